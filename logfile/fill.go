@@ -233,8 +233,8 @@ func Length(f io.ReaderAt, size int64) (int64, error) {
 		if _, err := f.ReadAt(buf, end); err != nil && !errors.Is(err, io.EOF) {
 			return 0, fmt.Errorf("look for the end of a log: %w", err)
 		}
-		if n := len(bytes.TrimRight(buf, "\x00")); n > 0 {
-			return recordEnd(f, end+int64(n), size)
+		if bytes.Count(buf, []byte{0}) < len(buf) { // much faster than TrimRight, which reads single bytes
+			return recordEnd(f, end+int64(len(bytes.TrimRight(buf, "\x00"))), size)
 		}
 	}
 	return size, nil // not from a Writer, which fills only behind a record
