@@ -70,7 +70,7 @@ tests: deps lint
 	if [ -s $$MARS_SKIPS ]; then echo "Skipped, because this machine lacks something:"; cat $$MARS_SKIPS; fi; \
 	echo "The slowest tests:"; cat $$RESULTS/*.json | $(GO) tool gotestsum tool slowest --num 10; exit $$code
 
-GOTEST = $(GO) tool gotestsum --hide-summary=skipped --jsonfile-timing-events=$${RESULTS:-/tmp}/$@.json -- -count=1
+GOTEST = $(GO) tool gotestsum --hide-summary=skipped --jsonfile-timing-events=$${RESULTS:-/tmp}/$@.json -- -count=1 -vet=off
 # These drive real programs or the whole engine: the race detector would cost most of their time.
 REAL   = ./cmd/internal/sim/exact ./device/sweep ./e2e ./bench/spindle
 # The longest first, so that both processors have work to the end.
