@@ -57,19 +57,8 @@ func invalidate(ctx context.Context, j *job) error {
 	if err := checkInvalidate(j.tree, j.r, j.host, j.forced()); err != nil {
 		return err
 	}
-	dead, err := j.waitCluster(ctx, string(j.r), exchangeChanges)
-	if err != nil {
+	if err := j.confirmSource(ctx); err != nil {
 		return err
-	}
-	if err := checkInvalidate(j.tree, j.r, j.host, j.forced()); err != nil {
-		return err
-	}
-	if p, _ := j.tree.Get(j.r.PrimaryPath()); slices.Contains(dead, p) {
-		const why = "%s, the primary to copy from, does not answer: until it does there is no usable replica on %s"
-		if !j.forced() {
-			return refuse(fmt.Sprintf("marsadm why %s; with --force the present content is given up all the same", j.r), why, p, j.host)
-		}
-		j.warn(why, p, j.host)
 	}
 	now := j.context(string(j.r)).Report(j.host) // first, because a closed disk has no current state
 	src, err := findSource(j.tree, j.r, j.host)
@@ -89,6 +78,9 @@ func invalidate(ctx context.Context, j *job) error {
 		return err
 	}
 	x, err := j.askResync(ctx, lacksLog(now))
+	if err == nil && !j.forced() && !j.opt.dryRun {
+		err = j.confirmSource(ctx) // again: the last two steps can take minutes, and this may be the only copy now
+	}
 	if err != nil {
 		return errors.Join(err, j.apply(before)) // the replica is still intact
 	}
@@ -101,6 +93,26 @@ func invalidate(ctx context.Context, j *job) error {
 		}
 	}
 	return fmt.Errorf("%w, %d times; try again", errRace, joinRounds)
+}
+
+// confirmSource asks the members for their latest links, and refuses if the replica cannot be copied again from the primary. With
+// --force a silent primary causes only a warning.
+func (j *job) confirmSource(ctx context.Context) error {
+	dead, err := j.waitCluster(ctx, string(j.r), exchangeChanges)
+	if err != nil {
+		return err
+	}
+	if err := checkInvalidate(j.tree, j.r, j.host, j.forced()); err != nil {
+		return err
+	}
+	if p, _ := j.tree.Get(j.r.PrimaryPath()); slices.Contains(dead, p) {
+		const why = "%s, the primary to copy from, does not answer: until it does there is no usable replica on %s"
+		if !j.forced() {
+			return refuse(fmt.Sprintf("marsadm why %s; with --force the present content is given up all the same", j.r), why, p, j.host)
+		}
+		j.warn(why, p, j.host)
+	}
+	return nil
 }
 
 // closeOrder has the switches in the order in which closeDisk turns them off.
