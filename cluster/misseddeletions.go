@@ -13,7 +13,7 @@ import (
 // A logfile is not a link, so the digests of the tree do not show its deletion. A node that was down when a log was
 // deleted, or still needed it, would keep the file for ever. So it fetches some directories although their digests are
 // equal:
-//   - after a gap in the connection: those in which it has logs that it does not need;
+//   - after a gap in the connection: those in which it has logs that peers may have deleted;
 //   - at every comparison: those of which it has refused a deletion.
 
 // refusedDeletions are the directories of which this node has refused to delete logs, by the peer that has sent the
@@ -62,21 +62,20 @@ func (n *Node) dirsToRecheck(peer string, gap bool) (dirs, again []string) {
 	}
 	s := n.tree.Snapshot()
 	for _, r := range symlinktree.Resources(s) {
-		if slices.Contains(symlinktree.Members(s, r), peer) && n.hasUnneededLogs(s, r) {
+		if slices.Contains(symlinktree.Members(s, r), peer) && n.hasDeletableLogs(s, r) {
 			dirs = append(dirs, r.Dir())
 		}
 	}
 	return dirs, again
 }
 
-// hasUnneededLogs reports whether this node has logs that it will not replay: it is no member, it has replayed them, or
-// it is in front of a gap.
-func (n *Node) hasUnneededLogs(s *symlinktree.Snapshot, r symlinktree.Resource) bool {
+// hasDeletableLogs reports whether this node has logs that peers may have deleted: it is no member, or a newer log
+// exists. Logs that it still needs count, too, because a restart forgets which deletions were refused.
+func (n *Node) hasDeletableLogs(s *symlinktree.Snapshot, r symlinktree.Resource) bool {
 	list, err := logfile.List(n.cfg.FS, path.Join(n.cfg.Root, r.Dir()))
 	if err != nil || len(list) == 0 {
 		return false
 	}
-	needs := history.Read(s, r).Needs().List
-	own := slices.IndexFunc(needs, func(m history.Need) bool { return m.Member == n.cfg.Node })
-	return own < 0 || list[0].Name.Seq < needs[own].From || list[len(list)-1].Name.Seq > needs[own].To
+	_, member := s.Get(r.DataPath(n.cfg.Node))
+	return !member || len(list) > 1 || list[0].Name.Seq < history.Read(s, r).Highest("")
 }
