@@ -216,10 +216,18 @@ func divided(a, b *history) bool {
 // replica.
 func (w *world) served(n *node) *history {
 	w.mu.Lock()
-	defer w.mu.Unlock()
-	if n.gaveUp {
+	gaveUp := n.gaveUp
+	w.mu.Unlock()
+	if gaveUp {
 		return nil
 	}
+	return w.lastServed(n)
+}
+
+// lastServed is served, also after a command that was to discard the replica of n: that command may have been refused.
+func (w *world) lastServed(n *node) *history {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	for _, s := range slices.Backward(w.sessions) {
 		if s.n == n && s.hist.server == s {
 			return s.hist

@@ -459,7 +459,7 @@ func (w *world) checkImage(n *node, fs *crashfs.FS) {
 	s := t.Snapshot()
 	w.links.reset(n, s)
 	w.checkDisk(n, fs, s, "after its crash")
-	if h := w.served(n); h != nil && h.power.Load() {
+	if h := w.lastServed(n); h != nil && h.power.Load() {
 		link, _ := s.Get(res.ReplayPath(n.name))
 		if rep, err := symlinktree.ParseReplay(link); err == nil {
 			w.died(h, rep.Seq)

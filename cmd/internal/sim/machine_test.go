@@ -52,11 +52,12 @@ func (w *world) losable() (*node, *incarnation) {
 	return p, inc
 }
 
-// hasCopy reports whether another member than p has a copy of its device.
+// hasCopy reports whether another member than p has a copy of its device. A member on which a command runs does not
+// count: the command may be discarding that copy.
 func (w *world) hasCopy(p *node) bool {
 	for _, x := range w.nodes {
 		s := x.snapshot()
-		if x == p || s == nil || x.isStale() != "" || status.BehindHole(s, string(res), x.name) != "" {
+		if x == p || s == nil || len(x.admin) > 0 || x.isStale() != "" || status.BehindHole(s, string(res), x.name) != "" {
 			continue
 		}
 		if _, ok := position(s, x.name); ok {
@@ -114,7 +115,7 @@ func (w *world) replace(n *node, inc *incarnation, img *crashfs.FS, e event) boo
 	if !inc.claim() {
 		return false
 	}
-	h := w.served(n)
+	h := w.lastServed(n)
 	n.giveUp()
 	n.halfDone(false)
 	for l := range logs(inc.fs) {

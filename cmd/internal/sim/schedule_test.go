@@ -117,6 +117,10 @@ func (s *schedule) with(events []event) *schedule {
 	return &c
 }
 
+// withoutIdentityEvent has seeds that found their fault without an event from primaryRebuilt on. They get no such event,
+// because keepQuiet would remove other events for it.
+var withoutIdentityEvent = []uint64{16, 178, 291, 426, 639, 950, 1306, 1367, 1404, 1563, 1573, 1654, 101249}
+
 // newSchedule draws a schedule.
 func newSchedule(seed uint64) *schedule {
 	if s, ok := storyOf(seed); ok {
@@ -186,7 +190,7 @@ func newSchedule(seed uint64) *schedule {
 		e.at, e.kind = e.at/2, []kind{rebuilt, restored}[later.IntN(2)]
 		s.events = append(s.events, e)
 	}
-	if later := rand.New(rand.NewPCG(seed, 0x6964656e)); later.IntN(4) == 0 && !slices.Contains(faulty, seed) {
+	if later := rand.New(rand.NewPCG(seed, 0x6964656e)); later.IntN(4) == 0 && !slices.Contains(withoutIdentityEvent, seed) {
 		e := s.draw(later)
 		e.at, e.kind = s.length/4+e.at/2, primaryRebuilt+kind(later.IntN(int(kinds-primaryRebuilt)))
 		s.events = append(s.events, e)
