@@ -1,6 +1,10 @@
 package history
 
-import "mars/logfile"
+import (
+	"slices"
+
+	"mars/logfile"
+)
 
 // Only lists the parts of logs that host has and no other host with a position has, oldest first. Another host for
 // which synced is true has the whole history up to its position, even if its version links for it were deleted.
@@ -33,4 +37,15 @@ func (h *History) Only(host string, synced func(host string) bool) (list []Stret
 		}
 	}
 	return list
+}
+
+// HasUnlogged reports whether host may have writes that are in no log and that other lacks: its history has a gap behind
+// their common history. No count of bytes includes such writes.
+func (h *History) HasUnlogged(host, other string) bool {
+	rel := h.Relate(host, other)
+	if rel.Kind != Diverged {
+		return rel.Kind == AfterGap
+	}
+	l, common := h.lineage(host), rel.Common.Log.Seq
+	return l.gapSeq > common || slices.ContainsFunc(l.sections, func(s section) bool { return s.afterGap && s.log.Seq > common })
 }

@@ -12,46 +12,6 @@ import (
 	"mars/symlinktree"
 )
 
-// split reports a split brain: the operator has to choose a side. Members that are in front of the fork lose nothing.
-func (x *finder) split() bool {
-	s := x.r.Split
-	if s == nil {
-		return false
-	}
-	keep, lose := 0, 1
-	if x.followsPrimary(s.Hosts[1]) && !x.followsPrimary(s.Hosts[0]) {
-		keep, lose = 1, 0
-	}
-	link := x.res().ReplayPath(s.Hosts[lose])
-	values := []string{"keep", s.Hosts[keep], "lose", s.Hosts[lose], "losedisk", x.c.Value(x.res().DataPath(s.Hosts[lose])), "size", HumanNumber(float64(x.r.SizeBytes)),
-		"keeps", HumanNumber(float64(s.Lost[keep])), "loses", HumanNumber(float64(s.Lost[lose])), "reason", s.Reason}
-	gone := x.c.Contact(s.Hosts[lose])
-	if s.Hosts[lose] != x.r.Host && gone.Within(x.c.silenceLimit()) {
-		x.unusable(s.Hosts[lose]) // first, because nothing can be saved without its disk
-	}
-	switch {
-	case s.CreatedTwice:
-		x.add("created-twice", link, values...)
-	case x.c.Designated() == "": // invalidate has no source
-		x.add("split-brain-no-primary", link, values...)
-	case s.Hosts[lose] != x.c.Node && !gone.Within(x.c.silenceLimit()) && x.c.Alive(s.Hosts[keep]): // no command can run on it
-		x.add("split-brain-silent", link, append(values, "member", s.Hosts[lose], "age", HumanSeconds(gone.Silence.Seconds()))...).worse(x.c.limits().Silent.Rising(gone.Silence.Seconds()))
-		x.reported[s.Hosts[lose]] = true
-	case s.Lost[keep] == 0 && s.Lost[lose] > 0 && x.c.Designated() == s.Hosts[keep] && !OtherDisk(x.c.Tree, x.r.Resource, s.Hosts[lose]):
-		x.add("split-brain-empty", link, values...)
-	default:
-		x.add("split-brain", link, values...)
-	}
-	return true
-}
-
-// followsPrimary reports whether host is the designated primary, or has the same history. If none is designated, the
-// last one counts.
-func (x *finder) followsPrimary(host string) bool {
-	p := cmp.Or(x.c.Designated(), x.c.Value(x.res().LastPrimaryPath()))
-	return p == host || p != "" && x.c.history().Relate(host, p).Kind != history.Diverged
-}
-
 func (x *finder) historyUnknown() {
 	if why := x.r.Unknown; why != nil {
 		x.add("history-unknown", "", "reason", *why)

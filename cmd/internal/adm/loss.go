@@ -3,6 +3,7 @@ package adm
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -50,6 +51,13 @@ func logsOnlyAt(t status.Tree, r symlinktree.Resource, host string) loss {
 	return l
 }
 
+// unloggedOnlyAt reports whether there are other members, and all of them lack writes of host that are in no log. It is pure.
+func unloggedOnlyAt(t status.Tree, r symlinktree.Resource, host string) bool {
+	h := history.Read(t, r)
+	others := slices.DeleteFunc(h.Hosts(), func(other string) bool { return other == host || needsSync(t, r, other) })
+	return len(others) > 0 && !slices.ContainsFunc(others, func(other string) bool { return !h.HasUnlogged(host, other) })
+}
+
 // onlyUnpublished reports whether l is only the newest part of the log that the running primary writes. The primary has all of it, but
 // its published length is older.
 func onlyUnpublished(c *status.Context, l loss, host string) bool {
@@ -70,6 +78,10 @@ func (j *job) warnOnlyHere(others, disk string) {
 	if onlyUnpublished(&j.context(string(j.r)).Context, l, j.host) {
 		l = loss{}
 	}
+	unlogged := unloggedOnlyAt(j.tree.Snapshot(), j.r, j.host)
+	if unlogged {
+		j.warn("no other member has what %s has written without a log (emergency mode); the amount is not known", j.host)
+	}
 	split := status.DetectSplit(j.tree.Snapshot(), string(j.r))
 	switch {
 	case split.CreatedTwice && (split.Host1 == j.host || split.Host2 == j.host):
@@ -82,7 +94,7 @@ func (j *job) warnOnlyHere(others, disk string) {
 	case others == "":
 		size, _ := j.tree.Get(j.r.SizePath())
 		j.warn("%s is the last member: all %d bytes of the resource are given up (its disk stays as it is)", j.host, macro.Number(size))
-	default:
+	case !unlogged:
 		j.detail("nothing is lost: all that is known of the log of %s is at %s, too", j.host, others)
 	}
 }
