@@ -375,4 +375,13 @@ var stories = []story{
 		{2412, 195, failover, 1, 0, 13764080619909299982},
 		{2994, 568, syncMode, 0, 1, 867128659313661875},
 	}},
+	{"a primary refuses to leave, and is installed again", schedule{seed: 501675, nodes: 3, members: 3, rotate: 16 << 10, disk: size, metadata: crashfs.Journaled, clocks: []time.Duration{0, 0, -16 * time.Millisecond}, length: 3837 * time.Millisecond}, []happens{
+		{386, 888, leaveJoin, 0, 2, 16617055506309368705},
+		{412, 1221, powerCut, 1, 2, 813673256275459256},
+		{1241, 2603, diskError, 2, 1, 3576655492263829290},
+		{1591, 221, primaryRebuilt, 1, 0, 4586435503637466853},
+		{2203, 1540, halfOpen, 1, 2, 8025382778323798793},
+		{2499, 545, restart, 0, 1, 9619655864671332403},
+		{2605, 348, cut, 2, 0, 16569503501067926831},
+	}},
 }
