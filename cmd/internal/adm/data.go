@@ -79,7 +79,7 @@ func invalidate(ctx context.Context, j *job) error {
 	}
 	x, err := j.askResync(ctx, lacksLog(now))
 	if err == nil && !j.forced() && !j.opt.dryRun {
-		err = j.confirmSource(ctx) // again: the last two steps can take minutes, and this may be the only copy now
+		err = j.confirmSameSource(ctx, src.host)
 	}
 	if err != nil {
 		return errors.Join(err, j.apply(before)) // the replica is still intact
@@ -106,11 +106,23 @@ func (j *job) confirmSource(ctx context.Context) error {
 		return err
 	}
 	if p, _ := j.tree.Get(j.r.PrimaryPath()); slices.Contains(dead, p) {
-		const why = "%s, the primary to copy from, does not answer: until it does there is no usable replica on %s"
+		const silent = "%s, the primary to copy from, does not answer: "
 		if !j.forced() {
-			return refuse(fmt.Sprintf("marsadm why %s; with --force the present content is given up all the same", j.r), why, p, j.host)
+			return refuse(fmt.Sprintf("marsadm why %s; --force discards the replica anyway", j.r), silent+"the replica on %s is unchanged", p, j.host)
 		}
-		j.warn(why, p, j.host)
+		j.warn(silent+"until it does there is no usable replica on %s", p, j.host)
+	}
+	return nil
+}
+
+// confirmSameSource repeats confirmSource right before the replica is discarded: closeDisk and askResync can take minutes. It also
+// refuses if another host has become primary, because that host may lack writes of the replica.
+func (j *job) confirmSameSource(ctx context.Context, source string) error {
+	if err := j.confirmSource(ctx); err != nil {
+		return err
+	}
+	if p := get(j.snap(), j.r.PrimaryPath()); p != source {
+		return refuse(fmt.Sprintf("marsadm why %s", j.r), "the primary has changed from %s to %s; the replica on %s is unchanged", source, p, j.host)
 	}
 	return nil
 }
@@ -207,7 +219,7 @@ func fakeSync(ctx context.Context, j *job) error {
 		j.done("%s is primary of %s: fake-sync is for secondaries\n", j.host, j.r)
 		return nil
 	}
-	if err := j.needHost(); err != nil {
+	if err := errors.Join(j.awaitDaemonIfLocked(ctx), j.needHost()); err != nil {
 		return err
 	}
 	todo := j.r.TodoPath(j.host, symlinktree.SwitchSync)

@@ -73,6 +73,9 @@ func detachFuse(ctx context.Context, j *job) error {
 		j.detail("%s has no block device by way of FUSE on %s", j.r, j.host)
 		return nil
 	}
+	if err := j.awaitDaemonIfLocked(ctx); err != nil {
+		return err
+	}
 	if err := j.apply([]op{set(path, "0")}); err != nil {
 		return err
 	}

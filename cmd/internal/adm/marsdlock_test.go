@@ -88,6 +88,26 @@ func TestSilentDaemon(t *testing.T) {
 	}
 }
 
+// TestSilentDaemonKeepsItsDisk: commands that also work without marsd change nothing while a silent marsd may be using the
+// disk.
+func TestSilentDaemonKeepsItsDisk(t *testing.T) {
+	for _, line := range []string{"set-disk r0 $DIR/new", "set-replay r0 1 --force", "fake-sync r0", "detach-fuse r0"} {
+		r, lock := lateHeartbeat(t)
+		r.put("resource-r0/primary -> hostb\nresource-r0/actual-hosta/is-primary -> 0\nresource-r0/local-hosta/attach-fuse -> 1")
+		must(t, unix.Flock(int(lock.Fd()), unix.LOCK_EX))
+		before := r.state()
+		res := r.run(strings.Fields("--timeout=0.1 " + line)...)
+		if res.code == ExitDone || !strings.Contains(res.err, "does not answer") {
+			t.Errorf("%s: exit code %d, want an error about the silent marsd:\n%s%s", line, res.code, res.out, res.err)
+		}
+		for path, e := range r.state() {
+			if strings.HasPrefix(e.value, " -> ") && e != before[path] {
+				t.Errorf("%s has changed %s", line, path)
+			}
+		}
+	}
+}
+
 // TestInterruptedStart: Ctrl-C ends the wait for a marsd that is starting, and the command does not say that marsd is
 // stopped.
 func TestInterruptedStart(t *testing.T) {

@@ -203,7 +203,7 @@ func (s *session) unknownHint() string {
 // fetchNews waits until the peers have exchanged their links with this node: a resource that is not known here may be new. Without marsd,
 // and in a dry run, it does nothing.
 func (s *session) fetchNews(ctx context.Context, resources []string) {
-	if s.opt.dryRun || !s.daemonRuns() {
+	if s.opt.dryRun || !s.daemonRuns() && !s.daemonLocks() {
 		return
 	}
 	ctx, cancel := s.within(ctx, min(firstNewsTimeout, s.opt.timeout))

@@ -48,6 +48,9 @@ func (j *job) replaceDisk(ctx context.Context) error {
 			return refuse("name another disk", "disk %s is used by resource %s", a.disk, o)
 		}
 	}
+	if err := j.awaitDaemonIfLocked(ctx); err != nil {
+		return err
+	}
 	back := planRestoreSwitches(t, j.r, j.host)
 	renamed := sameFile(old, a.disk) || j.marsdHasOpen(a.disk)
 	if j.hostRuns() {

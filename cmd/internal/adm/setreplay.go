@@ -2,6 +2,7 @@ package adm
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -84,7 +85,7 @@ func setReplay(ctx context.Context, j *job) error {
 	if err != nil || n < 1 || n > 999_999_999 {
 		return usage("%q is not the number of a log", j.args[0])
 	}
-	if err := j.needHost(); err != nil {
+	if err := errors.Join(j.awaitDaemonIfLocked(ctx), j.needHost()); err != nil {
 		return err
 	}
 	to, err := checkSetReplay(j.tree, j.r, j.host, n, j.forced())

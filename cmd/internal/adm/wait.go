@@ -79,7 +79,7 @@ func (s *session) needDaemon(ctx context.Context) error {
 	return nil
 }
 
-// A marsd that is starting has this time from the begin of the command.
+// Time limits for a starting marsd, from the start of the command.
 const (
 	startGrace = time.Second      // until it locks its tree
 	openGrace  = 10 * time.Second // until its first heartbeat
@@ -94,6 +94,16 @@ func (s *session) findDaemon(ctx context.Context) (runs bool, err error) {
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// awaitDaemonIfLocked waits for a marsd that holds the lock of the tree, and returns an error if it does not answer. Commands that
+// also work without marsd call it first, so that they do not take a starting or stalled marsd for a stopped one.
+func (s *session) awaitDaemonIfLocked(ctx context.Context) error {
+	if s.daemonRuns() || !s.daemonLocks() {
+		return nil
+	}
+	_, err := s.findDaemon(ctx)
+	return err
 }
 
 // findHost is findDaemon for the host of the job, as far as is known here.
