@@ -62,16 +62,16 @@ func (n *Node) dirsToRecheck(peer string, gap bool) (dirs, again []string) {
 	}
 	s := n.tree.Snapshot()
 	for _, r := range symlinktree.Resources(s) {
-		if slices.Contains(symlinktree.Members(s, r), peer) && n.hasDeletableLogs(s, r) {
+		if slices.Contains(symlinktree.Members(s, r), peer) && n.mayHaveDeletedLogs(s, r) {
 			dirs = append(dirs, r.Dir())
 		}
 	}
 	return dirs, again
 }
 
-// hasDeletableLogs reports whether this node has logs that peers may have deleted: it is no member, or a newer log
+// mayHaveDeletedLogs reports whether this node has logs that peers may have deleted: it is no member, or a newer log
 // exists. Logs that it still needs count, too, because a restart forgets which deletions were refused.
-func (n *Node) hasDeletableLogs(s *symlinktree.Snapshot, r symlinktree.Resource) bool {
+func (n *Node) mayHaveDeletedLogs(s *symlinktree.Snapshot, r symlinktree.Resource) bool {
 	list, err := logfile.List(n.cfg.FS, path.Join(n.cfg.Root, r.Dir()))
 	if err != nil || len(list) == 0 {
 		return false

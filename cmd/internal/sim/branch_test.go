@@ -224,7 +224,8 @@ func (w *world) served(n *node) *history {
 	return w.lastServed(n)
 }
 
-// lastServed is served, also after a command that was to discard the replica of n: that command may have been refused.
+// lastServed returns the history that n served last, if no other node has served it since. It ignores commands that
+// discard the replica of n, because they may have been refused.
 func (w *world) lastServed(n *node) *history {
 	w.mu.Lock()
 	defer w.mu.Unlock()

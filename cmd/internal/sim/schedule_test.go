@@ -117,8 +117,8 @@ func (s *schedule) with(events []event) *schedule {
 	return &c
 }
 
-// withoutIdentityEvent has seeds that found their fault without an event from primaryRebuilt on. They get no such event,
-// because keepQuiet would remove other events for it.
+// withoutIdentityEvent has seeds that found their fault without a lost primary, clone, other disk, old tree or wrong
+// clock at boot. They get no such event, because keepQuiet would remove other events for it.
 var withoutIdentityEvent = []uint64{16, 178, 291, 426, 639, 950, 1306, 1367, 1404, 1563, 1573, 1654, 101249}
 
 // newSchedule draws a schedule.

@@ -332,7 +332,7 @@ var stories = []story{
 		{2729, 1425, full, 1, 2, 3282084605595811116},
 		{3249, 121, clockRate, 1, 2, 11792893713391947587},
 	}},
-	{"the primary is to be restored while the only replica is invalidated", schedule{seed: 500143, nodes: 2, members: 2, rotate: 64 << 10, disk: size, syncRate: 64, clocks: []time.Duration{32 * time.Millisecond, -1024 * time.Millisecond}, length: 2514 * time.Millisecond}, []happens{
+	{"a restore of the primary is attempted while the only replica is invalidated", schedule{seed: 500143, nodes: 2, members: 2, rotate: 64 << 10, disk: size, syncRate: 64, clocks: []time.Duration{32 * time.Millisecond, -1024 * time.Millisecond}, length: 2514 * time.Millisecond}, []happens{
 		{323, 2848, diskError, 0, 1, 97855058204050979},
 		{848, 463, primaryRestored, 0, 1, 9161517942724086818},
 		{1278, 190, syncError, 1, 0, 9970165400057523030},
@@ -347,7 +347,7 @@ var stories = []story{
 		{3538, 246, powerCut, 0, 0, 12537921425762874338},
 		{4001, 478, powerCut, 0, 0, 11025441444068950256},
 	}},
-	{"a primary by force gives up its role without a write", schedule{seed: 500924, nodes: 2, members: 2, rotate: 64 << 10, disk: size + growth, syncRate: 64, clocks: []time.Duration{1 * time.Millisecond, 0}, length: 2794 * time.Millisecond}, []happens{
+	{"a forced primary gives up its role without a write", schedule{seed: 500924, nodes: 2, members: 2, rotate: 64 << 10, disk: size + growth, syncRate: 64, clocks: []time.Duration{1 * time.Millisecond, 0}, length: 2794 * time.Millisecond}, []happens{
 		{252, 828, rotate, 1, 0, 630199308708097306},
 		{265, 244, replayDelay, 1, 0, 18052346025779664365},
 		{397, 621, syncError, 0, 1, 3390180221711411373},
@@ -363,7 +363,7 @@ var stories = []story{
 		{2431, 170, powerCut, 0, 1, 8299739738300337207},
 		{2664, 317, syncMode, 0, 1, 6875139348465763912},
 	}},
-	{"a primary by force writes in emergency mode only", schedule{seed: 501091, nodes: 2, members: 2, disk: size, metadata: crashfs.Journaled, clocks: []time.Duration{0, 0}, length: 3079 * time.Millisecond}, []happens{
+	{"a forced primary writes in emergency mode only", schedule{seed: 501091, nodes: 2, members: 2, disk: size, metadata: crashfs.Journaled, clocks: []time.Duration{0, 0}, length: 3079 * time.Millisecond}, []happens{
 		{497, 3884, full, 1, 0, 8483197813148107193},
 		{502, 1691, burst, 0, 1, 1170668381467512886},
 		{518, 2404, replayDelay, 0, 1, 9853445115584801980},
