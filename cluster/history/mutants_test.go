@@ -7,10 +7,10 @@ import (
 	"mars/internal/testutil"
 )
 
-// TestMutants: the tests with generated histories detect each broken rule.
+// TestMutants: the tests with generated histories detect each broken rule. The short tier tries the first one.
 func TestMutants(t *testing.T) {
-	testutil.Long(t)
-	for _, m := range []struct{ name, file, old, new string }{
+	for i, m := range []struct{ name, file, old, new string }{
+		{"a gap behind a fork is ignored", "only.go", "s.afterGap && s.log.Seq > common", "false"},
 		{"a fork is ignored", "relate.go", "case i > 0 && j > 0:", "case false:"},
 		{"a member with own writes behind a fork counts as behind", "relate.go", "case at > s.end:\n\t\treturn Diverged", "case false:\n\t\treturn Diverged"},
 		{"a gap is ignored", "relate.go", "if l.sections[j-1].afterGap {", "if false {"},
@@ -27,7 +27,10 @@ func TestMutants(t *testing.T) {
 		{"version links of the common log are enough", "needed.go", "a.sections[min(i+1, len(a.sections)-1)]", "a.sections[i]"},
 	} {
 		t.Run(m.name, func(t *testing.T) {
-			testutil.Detects(t, overlay.Patch{File: "cluster/history/" + m.file, Old: m.old, New: m.new}, "-history.seeds=100")
+			if i > 0 {
+				testutil.Long(t)
+			}
+			testutil.Detects(t, overlay.Patch{File: "cluster/history/" + m.file, Old: m.old, New: m.new}, "-history.seeds=100", "-failfast", "-skip=^TestMutants$")
 		})
 	}
 }

@@ -39,8 +39,8 @@ func (h *History) Only(host string, synced func(host string) bool) (list []Stret
 	return list
 }
 
-// HasUnlogged reports whether host may have writes that are in no log and that other lacks: its history has a gap behind
-// their common history. No count of bytes includes such writes.
+// HasUnlogged reports whether host may have unlogged writes that other lacks: host has a gap after their last common
+// position. No count of bytes includes such writes.
 func (h *History) HasUnlogged(host, other string) bool {
 	rel := h.Relate(host, other)
 	if rel.Kind != Diverged {

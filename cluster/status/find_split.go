@@ -2,6 +2,7 @@ package status
 
 import (
 	"cmp"
+	"slices"
 
 	"mars/cluster/history"
 )
@@ -10,18 +11,22 @@ import (
 type side struct {
 	host     string
 	logged   int64 // bytes of log
-	unlogged bool  // it may also have writes that are in no log
+	unlogged bool  // the host may also have unlogged writes
 }
 
 func (s side) hasWritten() bool { return s.logged > 0 || s.unlogged }
 
 // amount describes the writes of the side.
 func (s side) amount() string {
-	text := HumanNumber(float64(s.logged))
-	if s.unlogged {
-		text += " plus unlogged writes"
+	const unlogged = "an unknown amount of unlogged writes"
+	logged := HumanNumber(float64(s.logged))
+	switch {
+	case !s.unlogged:
+		return logged
+	case s.logged == 0:
+		return unlogged
 	}
-	return text
+	return logged + " plus " + unlogged
 }
 
 // split reports a split brain: the operator has to choose a side. Members that are in front of the fork lose nothing.
@@ -46,7 +51,7 @@ func (x *finder) split() bool {
 	case lose.host != x.c.Node && !gone.Within(x.c.silenceLimit()) && x.c.Alive(keep.host): // no command can run on it
 		x.add("split-brain-silent", link, append(values, "member", lose.host, "age", HumanSeconds(gone.Silence.Seconds()))...).worse(x.c.limits().Silent.Rising(gone.Silence.Seconds()))
 		x.reported[lose.host] = true
-	case x.c.Designated() == keep.host && x.hasAllWrites(lose, keep):
+	case x.c.Designated() == keep.host && x.hasAllWrites(lose):
 		x.add("split-brain-empty", link, values...)
 	default:
 		x.add("split-brain", link, values...)
@@ -55,23 +60,49 @@ func (x *finder) split() bool {
 }
 
 // sides returns the side of the primary as the one to keep. Without a designated primary, a reachable side that has all
-// writes is kept instead.
+// writes is kept instead, and keep names the member that should become primary.
 func (x *finder) sides(s *SplitReport) (keep, lose side) {
-	h := x.c.history()
-	keep = side{s.Hosts[0], s.Lost[0], h.HasUnlogged(s.Hosts[0], s.Hosts[1])}
-	lose = side{s.Hosts[1], s.Lost[1], h.HasUnlogged(s.Hosts[1], s.Hosts[0])}
+	keep = side{s.Hosts[0], s.Lost[0], s.Unlogged[0]}
+	lose = side{s.Hosts[1], s.Lost[1], s.Unlogged[1]}
 	if x.followsPrimary(lose.host) && !x.followsPrimary(keep.host) {
 		keep, lose = lose, keep
 	}
-	if x.c.Designated() == "" && !s.CreatedTwice && x.hasAllWrites(lose, keep) && x.c.Alive(lose.host) {
+	if x.c.Designated() != "" || s.CreatedTwice {
+		return keep, lose
+	}
+	if x.hasAllWrites(lose) && x.c.Alive(lose.host) {
 		keep, lose = lose, keep
 	}
-	return keep, lose
+	return x.newestOnBranch(keep, lose.host), lose
 }
 
-// hasAllWrites reports whether only side a has written since the fork, and has a usable disk.
-func (x *finder) hasAllWrites(a, b side) bool {
-	return a.hasWritten() && !b.hasWritten() && !OtherDisk(x.c.Tree, x.r.Resource, a.host) && Unsynced(x.c.Tree, x.res(), a.host) == nil
+// newestOnBranch returns the usable member with the most writes on the branch of s, and the writes that other lacks.
+func (x *finder) newestOnBranch(s side, other string) side {
+	h := x.c.history()
+	for _, m := range h.Hosts() {
+		if kind := h.Relate(m, s.host).Kind; (kind == history.Ahead || kind == history.AfterGap) && x.hasUsableDisk(m) && x.c.Alive(m) {
+			s = side{m, h.Relate(m, other).ExtraA, h.HasUnlogged(m, other)}
+		}
+	}
+	return s
+}
+
+// hasUsableDisk reports whether the disk of host is a consistent replica.
+func (x *finder) hasUsableDisk(host string) bool {
+	return !OtherDisk(x.c.Tree, x.r.Resource, host) && !Unconfirmed(x.c.Tree, x.r.Resource, host) && Unsynced(x.c.Tree, x.res(), host) == nil
+}
+
+// hasAllWrites reports whether s has written since the fork and has a usable disk, and no member on another branch has
+// written.
+func (x *finder) hasAllWrites(s side) bool {
+	if !s.hasWritten() || !x.hasUsableDisk(s.host) {
+		return false
+	}
+	h := x.c.history()
+	return !slices.ContainsFunc(h.Hosts(), func(other string) bool {
+		rel := h.Relate(other, s.host)
+		return rel.Kind == history.Diverged && (rel.ExtraA > 0 || h.HasUnlogged(other, s.host))
+	})
 }
 
 // followsPrimary reports whether host is the designated primary, or has the same history. If none is designated, the

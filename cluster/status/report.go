@@ -123,6 +123,8 @@ type SplitReport struct {
 	// CreatedTwice: both have created the resource and have nothing in common, so the whole disk of one of them is
 	// lost.
 	CreatedTwice bool `json:"created_twice"`
+	// Unlogged: the host may also have unlogged writes, for example of emergency mode. Lost does not count them.
+	Unlogged [2]bool `json:"unlogged_writes"`
 }
 
 // BrokenReport is a link that is ignored, because its value is invalid.
@@ -280,6 +282,7 @@ func (c *Context) reportSplit(r *Report) {
 		return
 	}
 	r.Split = &SplitReport{Hosts: [2]string{s.Host1, s.Host2}, After: s.After, Lost: [2]int64{s.Amount1, s.Amount2}, Reason: s.Reason, CreatedTwice: s.CreatedTwice}
+	r.Split.Unlogged = [2]bool{c.history().HasUnlogged(s.Host1, s.Host2), c.history().HasUnlogged(s.Host2, s.Host1)}
 	if rep, err := symlinktree.ParseReplay(s.After + ",0"); err == nil {
 		if st := c.ForkStamp(rep); st > 0 {
 			r.Split.Age = secondsOf(c.Age(st))

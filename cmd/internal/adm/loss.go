@@ -3,7 +3,6 @@ package adm
 import (
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -51,11 +50,19 @@ func logsOnlyAt(t status.Tree, r symlinktree.Resource, host string) loss {
 	return l
 }
 
-// unloggedOnlyAt reports whether there are other members, and all of them lack writes of host that are in no log. It is pure.
-func unloggedOnlyAt(t status.Tree, r symlinktree.Resource, host string) bool {
+// unloggedOnlyAt reports whether host may have unlogged writes that a member lacks, and that no other member is known to have. It is pure.
+func unloggedOnlyAt(t status.Tree, r symlinktree.Resource, host string) (only bool) {
 	h := history.Read(t, r)
-	others := slices.DeleteFunc(h.Hosts(), func(other string) bool { return other == host || needsSync(t, r, other) })
-	return len(others) > 0 && !slices.ContainsFunc(others, func(other string) bool { return !h.HasUnlogged(host, other) })
+	for _, other := range h.Hosts() {
+		switch {
+		case other == host, needsSync(t, r, other), status.Unconfirmed(t, string(r), other):
+		case h.HasUnlogged(host, other):
+			only = true
+		case h.Relate(host, other).Kind != history.Unknown:
+			return false
+		}
+	}
+	return only
 }
 
 // onlyUnpublished reports whether l is only the newest part of the log that the running primary writes. The primary has all of it, but
@@ -80,7 +87,7 @@ func (j *job) warnOnlyHere(others, disk string) {
 	}
 	unlogged := unloggedOnlyAt(j.tree.Snapshot(), j.r, j.host)
 	if unlogged {
-		j.warn("no other member has what %s has written without a log (emergency mode); the amount is not known", j.host)
+		j.warn("%s may have unlogged writes of unknown size that no other member has: the resource goes on without them", j.host)
 	}
 	split := status.DetectSplit(j.tree.Snapshot(), string(j.r))
 	switch {
@@ -110,11 +117,15 @@ func (j *job) warnForced(old string) {
 	if s, err := symlinktree.ParseStamp(v); err == nil {
 		age = fmt.Sprintf(". Last contact with %s: %s ago", old, time.Duration(max(0, j.tree.Clock().Now()-s)).Round(time.Second))
 	}
+	unlogged := history.Read(c.Tree, j.r).HasUnlogged(old, j.host)
+	if unlogged {
+		j.warn("%s may have unlogged writes of unknown size that %s lacks: the device goes on without them%s", old, j.host, age)
+	}
 	if lost, seconds := c.Unfetched(j.host); lost > 0 {
 		j.warn("%s lacks %s that were written on %s: the device goes on without them%s", j.host, loss{bytes: lost, seconds: seconds}, old, age)
-		return
+	} else if !unlogged {
+		j.warn("%s has everything that %s is known to have written; the device goes on without later writes of %s%s", j.host, old, old, age)
 	}
-	j.warn("%s has everything that %s is known to have written; the device goes on without later writes of %s%s", j.host, old, old, age)
 }
 
 // warnPurge warns of the logs that a purge deletes.
