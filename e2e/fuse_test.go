@@ -135,6 +135,10 @@ func TestDeadFuse(t *testing.T) {
 		}
 	})
 	a.Kill()
+	testutil.WaitFor(t, waitLimit, "the kernel has noticed that the file of nbdfuse fails", func() bool {
+		_, err := os.Stat(filepath.Join(a.nbdDir(), "fuse/r0/r0"))
+		return err != nil
+	})
 	a.Start()
 	a.WaitFor("has a new device", func() bool { return a.Res("actual-"+a.Name+"/block-device") == dev })
 	do := "umount " + mnt + "; mount " + dev + " " + mnt

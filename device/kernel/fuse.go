@@ -53,10 +53,26 @@ func (f *Fuse) CleanUp() {
 		return
 	}
 	for _, e := range entries {
-		if err := f.remove(e.Name(), f.loopOf(f.exportFile(e.Name()))); err != nil {
+		if err := f.remove(e.Name(), f.leftoverLoop(e.Name())); err != nil {
 			f.cfg.Log.Warn("cannot remove the device of an earlier marsd", keyResource, e.Name(), keyErr, err)
 		}
 	}
+}
+
+// leftoverLoop returns the loop device that an earlier marsd has made for a resource; "" if there is none. After nbdfuse
+// has lost its server, the kernel tells only the name of the file. Then the link of the resource identifies the device.
+func (f *Fuse) leftoverLoop(resource string) string {
+	file := f.exportFile(resource)
+	if loop := f.loopOf(file); loop != "" {
+		return loop
+	}
+	linked, _ := os.Readlink(f.link(resource))
+	for loop, backing := range f.files.backings() {
+		if f.files.Node(loop) == linked && strings.TrimSuffix(backing, " (deleted)") == file && hasFailedFile(linked) {
+			return loop
+		}
+	}
+	return ""
 }
 
 // loopOf returns the loop device of a file; "" if there is none. The kernel also lists loop devices of other
@@ -264,7 +280,7 @@ const fuseTimeout = 10 * time.Second
 // make starts nbdfuse, waits for its file, and makes a loop device of that file.
 func (d *FuseDevice) make(ctx context.Context) (cmd *exec.Cmd, ended chan struct{}, err error) {
 	r := d.spec.Resource
-	if err := d.f.remove(r, d.f.loopOf(d.f.exportFile(r))); err != nil {
+	if err := d.f.remove(r, d.f.leftoverLoop(r)); err != nil {
 		return nil, nil, err
 	}
 	if err := os.MkdirAll(d.f.mountPoint(r), 0o700); err != nil {

@@ -42,3 +42,14 @@ func configureLoopInSteps(fd int, cfg *unix.LoopConfig) error {
 	}
 	return err
 }
+
+// hasFailedFile reports whether the kernel cannot read the attributes of the file of a loop device.
+func hasFailedFile(node string) bool {
+	fd, err := unix.Open(node, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd)
+	_, err = unix.IoctlLoopGetStatus64(fd)
+	return err != nil && !errors.Is(err, unix.ENXIO) // ENXIO: it has no file
+}
