@@ -74,17 +74,17 @@ func (n *Node) publishHeard() {
 
 // publishHeartbeat publishes the Lamport time of the node: the sign of life, and the answer to nodes that wait for
 // news. The users of the devices and the sizes of the disks are published before.
-func (n *Node) publishHeartbeat() { n.publishHeartbeatWith(n.tree.Touch) }
+func (n *Node) publishHeartbeat() { n.writeHeartbeat(true) }
 
-func (n *Node) publishHeartbeatWith(touch func(path, value string) error) {
+// writeHeartbeat is publishHeartbeat, but sends the heartbeat to peers only if shared is set.
+func (n *Node) writeHeartbeat(shared bool) {
 	for _, w := range n.allWorkers() {
 		w.device.PublishUse()
 		w.publishNewDiskSize()
 	}
 	n.publishSilence()
-	path := symlinktree.ActualPath(n.cfg.Node, "time")
-	if err := touch(path, n.tree.Clock().Now().String()); err != nil {
-		n.log.Error("cannot write link", keyPath, path, keyErr, err)
+	if err := n.tree.WriteHeartbeat(shared); err != nil {
+		n.log.Error("cannot write link", keyPath, symlinktree.ActualPath(n.cfg.Node, "time"), keyErr, err)
 	}
 }
 
@@ -116,11 +116,7 @@ func (n *Node) runHeartbeats(ctx context.Context) {
 		if clock.stepped(n.cfg.Now()) {
 			n.greetPeers(ctx)
 		}
-		if n.sharesHeartbeat(i) {
-			n.publishHeartbeat()
-		} else {
-			n.publishHeartbeatWith(n.tree.TouchHere)
-		}
+		n.writeHeartbeat(n.sharesHeartbeat(i))
 		if i%10 == 0 {
 			n.publishNodeStatus()
 		}

@@ -85,3 +85,19 @@ func TestCopiedTree(t *testing.T) {
 		t.Errorf("the next start has changed the tree:\n%s", d)
 	}
 }
+
+// TestSlowHeartbeat: the clock advances by minutes while a heartbeat is written. The tree does not count as copied.
+func TestSlowHeartbeat(t *testing.T) {
+	now := time.Now()
+	clock := NewClock(func() time.Time { now = now.Add(time.Minute); return now })
+	tree, err := Open(t.TempDir(), Options{Node: "a", Clock: clock})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := tree.WriteHeartbeat(true); err != nil {
+		t.Fatal(err)
+	}
+	if e, ok := tree.Entry(ActualPath("a", "time")); !ok || tree.lastHeartbeat(tree.top.Load()) != 0 {
+		t.Errorf("the heartbeat is %+v, want its stamp as its value", e)
+	}
+}

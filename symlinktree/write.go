@@ -20,6 +20,12 @@ func (t *Tree) TouchHere(path, value string) error {
 	return t.set(path, value, setOptions{force: true, localOnly: true})
 }
 
+// WriteHeartbeat writes the link actual-NODE/time, like Touch if shared is set, otherwise like TouchHere. Its value is
+// its stamp: Open takes a difference between them for the sign of a tree that was copied without its times.
+func (t *Tree) WriteHeartbeat(shared bool) error {
+	return t.set(ActualPath(t.node, "time"), t.clock.Now().String(), setOptions{force: true, localOnly: !shared, stampAsValue: true})
+}
+
 // SetDurable is Set, but makes the link durable before readers of this tree and peers see the value. Other writers wait
 // meanwhile.
 func (t *Tree) SetDurable(path, value string) error {
@@ -31,10 +37,10 @@ func (t *Tree) SetDurable(path, value string) error {
 func (t *Tree) Delete(path string) error { return t.set(path, Deleted, setOptions{}) }
 
 type setOptions struct {
-	force     bool // write a new stamp even if the value is equal
-	localOnly bool // Since does not report the change
-
-	durable bool // make it durable before it is published
+	force        bool // write a new stamp even if the value is equal
+	localOnly    bool // Since does not report the change
+	stampAsValue bool // the new stamp replaces the value
+	durable      bool // make it durable before it is published
 }
 
 func (t *Tree) set(path, value string, opt setOptions) error {
@@ -61,7 +67,11 @@ func (t *Tree) setLocked(path, value string, opt setOptions) error {
 				return writeDecision{}, nil
 			}
 		}
-		return writeDecision{write: true, value: value, stamp: t.stampAfter(d, known)}, nil
+		stamp := t.stampAfter(d, known)
+		if opt.stampAsValue {
+			value = stamp.String()
+		}
+		return writeDecision{write: true, value: value, stamp: stamp}, nil
 	})
 	if err != nil {
 		return fmt.Errorf("set %s/%s to %.80q: %w", t.root, path, value, err)

@@ -104,7 +104,7 @@ func TestStories(t *testing.T) {
 // faulty has the seeds above fixedSeeds that have found a fault. TestSim always plays them.
 var faulty = []uint64{
 	291, 426, 639, 950, 1306, 1367, 1404, 1563, 1573, 1654, 101249,
-	500143, 500245, 500272, 500924, 501091, 501675,
+	500143, 500245, 500272, 500924, 501091, 501675, 1798168535853702873,
 }
 
 const (
