@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
@@ -80,7 +81,10 @@ func (n *Node) learnAddress(in transport.Hello) error {
 		if _, _, err := peerAddr(in.Addr); err != nil {
 			return fmt.Errorf("address of node %s: %w", in.Node, err)
 		}
-		return n.tree.SetAt(path, in.Addr, max(preliminaryStamp, e.Stamp+1))
+		err := n.tree.SetAt(path, in.Addr, max(preliminaryStamp, e.Stamp+1))
+		if !errors.Is(err, symlinktree.ErrStale) { // stale: the link has just arrived from another peer
+			return err
+		}
 	case known && e.IsDeleted() && in.AddrStamp != int64(e.Stamp)+1: // else the node has refused the deletion, see keepUsedLink
 		n.log.Warn("a node that has left the cluster still runs: it can read the tree, and its changes are ignored; stop it, or let it join again with an empty root", keyPeer, in.Node, keyAddr, in.Addr)
 	case in.Addr != "" && in.AddrStamp > int64(e.Stamp):
