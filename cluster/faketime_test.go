@@ -53,6 +53,9 @@ type eventless struct {
 	vfs.Exchanger
 }
 
+// SyncDir does nothing: no test in fake time cuts the power below real files, and the wait for the disk is real time.
+func (eventless) SyncDir(string) error { return nil }
+
 // inMemory replaces the sockets of n by the in-memory network.
 func (n *testNode) inMemory(network *faultnet.Network, ip string) {
 	host := network.Host(ip)

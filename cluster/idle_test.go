@@ -15,7 +15,8 @@ import (
 func TestIdle(t *testing.T) { fakeTime(t, testIdle) }
 
 func testIdle(t *testing.T) {
-	a, b := newPair(t, nil)
+	// Reading the trees would take most of the time of this test.
+	a, b := newPair(t, func(a, b *testNode) { a.cfg.TreePoll, b.cfg.TreePoll = time.Second, time.Second })
 	a.create("r0")
 	c := a.device("r0")
 	defer c.Close()

@@ -29,7 +29,7 @@ func TestAdvice(t *testing.T) {
 		{"no primary", func() { a.Adm("secondary", "r0") }, a, []string{"no-primary"}},
 		{"primary link broken by hand", func() { a.spoilLink("resource-r0/primary", "nobody") }, a, []string{"no-such-primary"}},
 		{"switch broken by hand", func() { b.spoilLink("resource-r0/todo-hostb/connect", "maybe") }, b, []string{"broken-link"}},
-		{"wrong address", func() { b.Adm("lowlevel-set-host-ip", "hostb", strings.TrimSuffix(b.Addr, ".2")+".99") }, a, []string{"not-connected", "replica-silent"}},
+		{"wrong address", func() { b.Adm("lowlevel-set-host-ip", "hostb", loopbackAddrs(t, 1)[0]) }, a, []string{"not-connected", "replica-silent"}},
 		{"other secret", func() {
 			b.Stop()
 			if err := os.WriteFile(b.secret(), []byte(strings.Repeat("5", 64)+"\n"), 0o600); err != nil {

@@ -54,6 +54,7 @@ type Recorder struct {
 	due       time.Time            // next check if no link changes
 	budgetAt  time.Time            // when cpuSpent was last reduced
 	cpuSpent  time.Duration        // processor time used beyond the share
+	cpuTime   func() time.Duration // threadTime, except in tests
 }
 
 // schedule tells when a resource was checked, and when it has to be checked again.
@@ -70,7 +71,7 @@ func NewRecorder(src Source) (*Recorder, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Recorder{src: src, w: w, o: newObserver(t), schedules: make(map[string]*schedule)}, nil
+	return &Recorder{cpuTime: threadTime, src: src, w: w, o: newObserver(t), schedules: make(map[string]*schedule)}, nil
 }
 
 // Run records until ctx ends. It calls failed with each new error. A full file system only causes gaps.
@@ -112,7 +113,7 @@ func (r *Recorder) Step() error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	for _, res := range r.dueResources(names, changed, !ok, all, now) {
-		l, begin := r.schedules[res], threadTime()
+		l, begin := r.schedules[res], r.cpuTime()
 		if r.cpuSpent > cpuBurst && now.Sub(l.last) < busyInterval && !all && !l.hasToConfirm(now) {
 			continue // it is checked in the next step
 		}
@@ -120,7 +121,7 @@ func (r *Recorder) Step() error {
 		samples, happened := r.check(c, res, l)
 		maps.Copy(current, samples)
 		events = append(events, happened...)
-		r.cpuSpent = min(r.cpuSpent+threadTime()-begin, 2*cpuBurst)
+		r.cpuSpent = min(r.cpuSpent+r.cpuTime()-begin, 2*cpuBurst)
 	}
 	r.due = now.Add(Step)
 	for _, l := range r.schedules {

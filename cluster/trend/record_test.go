@@ -127,6 +127,7 @@ func newRecorded(t *testing.T) *recorded {
 	if err != nil {
 		t.Fatal(err)
 	}
+	r.cpuTime = func() time.Duration { return 0 } // tests set cpuSpent
 	t.Cleanup(func() { r.Close() })
 	return r
 }

@@ -22,7 +22,7 @@ const (
 	defaultSize = 128 << 20
 	resource    = "r0"
 	// limit of each wait; a machine that is this slow is broken.
-	waitLimit = 60 * time.Second
+	waitLimit = 5 * time.Minute
 	poll      = 20 * time.Millisecond
 )
 
