@@ -384,7 +384,7 @@ var stories = []story{
 		{2499, 545, restart, 0, 1, 9619655864671332403},
 		{2605, 348, cut, 2, 0, 16569503501067926831},
 	}},
-	{"a slow clock jumps ahead while a heartbeat is written, and the node loses power", schedule{seed: 1798168535853702873, nodes: 3, members: 3, rotate: 64 << 10, disk: size, syncRate: 16, clocks: []time.Duration{4 * time.Millisecond, -524288 * time.Millisecond, 0}, length: 4674 * time.Millisecond}, []happens{
+	{"a power cut loses the stamp of the heartbeat of a node with a slow clock", schedule{seed: 1798168535853702873, nodes: 3, members: 3, rotate: 64 << 10, disk: size, syncRate: 16, clocks: []time.Duration{4 * time.Millisecond, -524288 * time.Millisecond, 0}, length: 4674 * time.Millisecond}, []happens{
 		{1156, 572, syncError, 0, 1, 13677289136500229890},
 		{2211, 435, powerCut, 1, 2, 15458309747143239322},
 		{2694, 1698, powerCut, 2, 0, 8630399583939242522},

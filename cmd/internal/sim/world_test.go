@@ -281,6 +281,7 @@ func (w *world) build() {
 func (w *world) machine(n *node, disk []byte) *crashfs.FS {
 	f := crashfs.New(w.s.seed + uint64(n.i))
 	f.SetMetadata(w.s.metadata)
+	f.SetClock(n.clock.now) // a link whose stamp is lost in a power cut has the time of its machine
 	if err := f.Mkdir(root, 0o700); err != nil {
 		panic(err)
 	}
