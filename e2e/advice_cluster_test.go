@@ -19,13 +19,9 @@ func TestAdvice(t *testing.T) {
 		{"detached", func() { b.Adm("detach", "r0") }, b, []string{"detached"}},
 		{"fetching paused", func() { b.Adm("pause-fetch", "r0"); writeAt(t, a, 0, 'F') }, b, []string{"fetch-paused"}},
 		{"replay paused", func() { b.Adm("pause-replay", "r0"); writeAt(t, a, 0, 'R') }, b, []string{"replay-paused"}},
-		{"sync paused", func() {
-			b.Adm("pause-sync", "r0")
-			b.Try("invalidate", "r0", "--full", "--timeout=5")
-			b.Adm("pause-sync", "r0")
-		}, b, []string{"sync-paused", "sync-running"}},
+		{"sync paused", b.invalidatePaused, b, []string{"sync-paused", "sync-running"}},
 		{"replay paused, seen by the primary", func() { b.Adm("pause-replay", "r0"); writeAt(t, a, 0, 'P') }, a, []string{"replay-paused"}},
-		{"sync paused, seen by the primary", func() { b.Adm("invalidate", "r0", "--full"); b.Adm("pause-sync", "r0") }, a, []string{"sync-paused"}},
+		{"sync paused, seen by the primary", b.invalidatePaused, a, []string{"sync-paused"}},
 		{"no primary", func() { a.Adm("secondary", "r0") }, a, []string{"no-primary"}},
 		{"primary link broken by hand", func() { a.spoilLink("resource-r0/primary", "nobody") }, a, []string{"no-such-primary"}},
 		{"switch broken by hand", func() { b.spoilLink("resource-r0/todo-hostb/connect", "maybe") }, b, []string{"broken-link"}},

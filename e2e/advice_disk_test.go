@@ -174,8 +174,7 @@ func TestAdvicePrimaryDisk(t *testing.T) {
 			}
 		}, b, []string{"primary-without-disk-ahead"}},
 		{"away, no other copy", func() {
-			b.Adm("invalidate", "r0", "--full")
-			b.Adm("pause-sync", "r0")
+			b.invalidatePaused()
 			writeAt(t, a, 0, 'A')
 			p.startWithout(a)
 			b.showsProblem("primary-without-disk-alone")
@@ -188,8 +187,7 @@ func TestAdvicePrimaryDisk(t *testing.T) {
 			c.verify = func() { b.serves("E"); a.serves("E") }
 		}, a, []string{"disk-exchanged-primary"}},
 		{"exchanged, no other copy", func() {
-			b.Adm("invalidate", "r0", "--full")
-			b.Adm("pause-sync", "r0")
+			b.invalidatePaused()
 			exchange()
 			b.showsProblem("primary-without-disk-alone")
 		}, a, []string{"disk-exchanged-last"}},
@@ -258,10 +256,6 @@ func TestAdviceFailingDisk(t *testing.T) {
 		n.Adm("wait-resource", "r0", "is-device")
 	}
 	back := func(want string) func() { return func() { b.serves(want); a.serves(want) } }
-	unsynced := func() {
-		b.Adm("invalidate", "r0", "--full", "--no-wait")
-		b.Adm("pause-sync", "r0")
-	}
 	c.mend(t, []trouble{
 		{"secondary, for a moment", func() {
 			fails(b, writes...)
@@ -276,7 +270,7 @@ func TestAdviceFailingDisk(t *testing.T) {
 			c.verify = back("p")
 		}, a, []string{"disk-failed-primary"}},
 		{"primary, no other copy", func() {
-			unsynced()
+			b.invalidatePaused()
 			fails(a, writes...)
 			writeAt(t, a, 0, 'l')
 			b.showsProblem("source-unreadable")

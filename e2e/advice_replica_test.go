@@ -50,20 +50,13 @@ func TestAdviceReplicas(t *testing.T) {
 		writeRandom(t, a, 4*mib)
 		b.tells("replay-running")
 	}
-	// unsynced makes hostb a replica without any synced data, and pauses its sync.
-	unsynced := func() {
-		b.Adm("pause-sync", "r0")
-		b.Try("invalidate", "r0", "--full", "--timeout=5")
-		b.Adm("pause-sync", "r0")
-		b.WaitFor("is not synced", func() bool { return b.Res("syncstatus-hostb") == "0" })
-	}
 	c.mend(t, []trouble{
 		{"slow network", func() { a.Adm("set-check-limits", "r0", "lag=2:3600"); slow(); b.tells("fetch-running") }, b, []string{"behind"}},
 		{"slow network, seen by the primary", slow, a, []string{"replica-behind"}},
 		{"long copy of the disk", func() { held("lag=2:3600") }, b, []string{"not-replayed"}},
 		{"long copy of the disk, seen by the primary", func() { held("lag=2:3600") }, a, []string{"replica-not-replayed"}},
 		{"much is not replayed", func() { held("lag=3000:3600", "rest=1000000:1000000000") }, b, []string{"backlog"}},
-		{"synced, but the log is not here yet", func() { unsynced(); slow(); b.Adm("resume-sync", "r0") }, b, []string{"not-consistent"}},
+		{"synced, but the log is not here yet", func() { b.invalidatePaused(); slow(); b.Adm("resume-sync", "r0") }, b, []string{"not-consistent"}},
 		{"sync behind another one", func() {
 			a.Adm("set-check-limits", "r0", "default")
 			a.Adm("create-resource", "r1", a.Disk("r1", size))
@@ -73,14 +66,14 @@ func TestAdviceReplicas(t *testing.T) {
 			b.Adm("set-global-sync-limit-value", "1")
 			b.Adm("join-resource", "r1", b.Disk("r1", size))
 			b.WaitFor("r1 is synced", func() bool { return b.Link("resource-r1/actual-hostb/is-syncing") == "1" })
-			unsynced()
+			b.invalidatePaused()
 			b.WaitFor("finds sync-starting", func() bool { // lasts some seconds
 				b.Adm("pause-sync", "r0")
 				b.Adm("resume-sync", "r0")
 				return slices.ContainsFunc(b.problems(), func(p advice) bool { return p.Condition == "sync-starting" })
 			})
 		}, b, []string{"sync-queued"}},
-		{"primary killed before a sync", func() { unsynced(); a.Kill(); b.Adm("resume-sync", "r0") }, b, []string{"sync-waiting"}},
+		{"primary killed before a sync", func() { b.invalidatePaused(); a.Kill(); b.Adm("resume-sync", "r0") }, b, []string{"sync-waiting"}},
 		{"emergency limit on a secondary", func() {
 			b.Adm("set-emergency-limit", "r0", "99")
 			b.WaitView("is-emergency", "1") // otherwise it could still fetch the write

@@ -300,3 +300,15 @@ func (n *Node) spoilLink(path, value string) {
 	n.t.Helper()
 	tool(n.t, "ln", "-sfn", value, n.Root()+"/"+path)
 }
+
+// invalidatePaused discards the replica of n, and leaves its full sync paused at the start. invalidate switches the sync
+// on, which can end before pause-sync, so its progress is reset by hand.
+func (n *Node) invalidatePaused() {
+	n.t.Helper()
+	n.Adm("invalidate", "r0", "--full")
+	n.Adm("pause-sync", "r0")
+	n.Adm("detach", "r0")
+	n.hand("ln -sfn 0 resource-r0/syncstatus-%s", n.Name)
+	n.Adm("attach", "r0")
+	n.Adm("wait-cluster")
+}
