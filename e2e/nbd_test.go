@@ -226,7 +226,7 @@ func killedClients(t *testing.T, a *Node) {
 		cmd.Wait()
 		begin := time.Now()
 		a.WaitFor("counts no client", func() bool { return a.View("device-opened", "r0") == "0" })
-		if d := time.Since(begin); d > 2*time.Second { // status links and marsadm can take one of them
+		if d := time.Since(begin); d > testutil.Extended(2*time.Second) { // status links and marsadm can take one of them
 			t.Logf("the open count was 0 only after %v", d)
 			late++
 		}

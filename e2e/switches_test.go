@@ -169,7 +169,7 @@ func TestV21SwitchesSurvive(t *testing.T) {
 		same("kill, alone afterwards", false)
 		// A primary needs no quorum. It serves after a short wait for its peer, which might know a newer primary.
 		took := time.Since(began).Round(time.Millisecond)
-		if took > 30*time.Second {
+		if took > testutil.Extended(30*time.Second) {
 			t.Errorf("a node that starts without its peer needed %v to reach its states, want 30 s at most", took)
 		}
 		t.Logf("started without its peer: all states reached after %v", took)

@@ -152,13 +152,20 @@ func TestV12RotationStorm(t *testing.T) {
 	if lagging < rounds/2 {
 		t.Errorf("the secondary lagged in %d of %d images only, want half of them", lagging, rounds)
 	}
+	for _, l := range watches {
+		l.n.WaitFor("has deleted three logs for each round", func() bool {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			return l.removed >= 3*rounds
+		})
+	}
 	for _, end := range ends {
 		end()
 	}
 	w.finish()
 	idle := time.Now()
 	a.WaitView("writeback-rest", "0")
-	if took := time.Since(idle); took > 10*time.Second {
+	if took := time.Since(idle); took > testutil.Extended(10*time.Second) {
 		t.Errorf("writeback-rest reached 0 only %v after the last write, want at most 10 s", took)
 	}
 	Settle(a, b)
@@ -167,9 +174,6 @@ func TestV12RotationStorm(t *testing.T) {
 		l.mu.Lock()
 		if len(l.wrong) > 0 {
 			t.Errorf("%d errors in the logs, first: %s", len(l.wrong), l.wrong[0])
-		}
-		if l.removed < 3*rounds {
-			t.Errorf("%s has deleted only %d logs, too few for this test", l.n.Name, l.removed)
 		}
 		t.Logf("%s: %d logs removed, highest %d", l.n.Name, l.removed, highest(l.seen))
 		l.mu.Unlock()

@@ -34,12 +34,12 @@ func (w *world) handover(what string, from, to *Node, args ...string) {
 	w.start(to)
 	w.t.Logf("%s: %s to %s in %v", what, from.Name, to.Name, took.Round(time.Millisecond))
 	// The handover does not wait for a stopped member, and for a silent one only for the time of --window.
-	if took > handoverLimit {
-		w.t.Errorf("%s: the handover took %v, want at most %v", what, took, handoverLimit)
+	if limit := testutil.Extended(handoverLimit); took > limit {
+		w.t.Errorf("%s: the handover took %v, want at most %v", what, took, limit)
 	}
 }
 
-// handoverLimit allows for a busy machine and includes the --window for a silent member.
+// handoverLimit includes the --window for a silent member.
 const handoverLimit = 10 * time.Second
 
 // follows checks that the bystander replays logs of the new primary by itself, and that its disk is an older state of

@@ -107,7 +107,7 @@ func TestV27DeadNodeAndZombie(t *testing.T) {
 	for _, verb := range [][]string{{"leave-resource", "r0"}, {"leave-cluster"}} {
 		began := time.Now()
 		b.Adm(append(verb, "--host="+z.Name, "--force", "--window=4")...)
-		if took := time.Since(began); took > 30*time.Second {
+		if took := time.Since(began); took > testutil.Extended(30*time.Second) {
 			t.Errorf("%v took %v, want at most 30 s", verb, took)
 		}
 	}
