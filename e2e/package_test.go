@@ -3,6 +3,7 @@ package e2e
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,14 +27,18 @@ func newCleanRoot(t testing.TB, include ...string) *cleanRoot {
 	t.Helper()
 	release, err := exec.Command("sh", "-c", ". /etc/os-release && echo $VERSION_CODENAME").Output()
 	if err != nil {
-		t.Skip("no Debian: ", err)
+		testutil.Skip(t, "no Debian: "+err.Error())
 	}
 	sources, _ := filepath.Glob("/etc/apt/sources.list.d/debian.sources")
-	args := append([]string{"--quiet", "--variant=essential", "--include=" + strings.Join(include, ","), strings.TrimSpace(string(release)), filepath.Join(workDir(t), "root")}, sources...)
-	if out, err := exec.Command("mmdebstrap", args...).CombinedOutput(); err != nil {
-		t.Skipf("mmdebstrap: %v: %s", err, out)
+	r := &cleanRoot{t, filepath.Join(workDir(t), "root")}
+	args := []string{"--quiet", "--variant=essential"}
+	for _, name := range include {
+		args = append(args, "--include="+name)
 	}
-	r := &cleanRoot{t, args[4]}
+	args = append(append(args, strings.TrimSpace(string(release)), r.dir), sources...)
+	if out, err := exec.Command("mmdebstrap", args...).CombinedOutput(); err != nil {
+		testutil.Skip(t, fmt.Sprintf("mmdebstrap: %v: %s", err, out))
+	}
 	r.mount("proc", "/proc", "proc", 0)
 	r.mount("tmpfs", "/mars", "tmpfs", 0)
 	r.mount("tmpfs", "/srv", "tmpfs", 0)
@@ -95,7 +100,7 @@ func buildPackages(t testing.TB, version string, formats ...string) []string {
 	dir := filepath.Join(workDir(t), "source")
 	arch, err := exec.Command("dpkg", "--print-architecture").Output()
 	if err != nil {
-		t.Skip("no Debian: ", err)
+		testutil.Skip(t, "no Debian: "+err.Error())
 	}
 	for _, cmd := range []*exec.Cmd{
 		exec.Command("git", "clone", "--quiet", "..", dir),
