@@ -376,6 +376,10 @@ func (w *world) order(n, to *node, e event) {
 		n.giveUp()
 		n.halfDone(cmd("invalidate"))
 	case leaveJoin:
+		if n.isOnlyMember() {
+			w.note("%s is the only member: it does not leave", n.name)
+			return
+		}
 		if n.get(res.DataPath(n.name)) != "" {
 			n.giveUp()
 			if !cmd("down") || !cmd("leave-resource") {
@@ -408,6 +412,12 @@ func (w *world) order(n, to *node, e event) {
 		}
 		n.marsadm(commandTime, "set-replay-delay", string(res), "0")
 	}
+}
+
+// isOnlyMember reports whether n runs and knows no member but itself.
+func (n *node) isOnlyMember() bool {
+	s := n.snapshot()
+	return s != nil && slices.Equal(symlinktree.Members(s, res), []string{n.name})
 }
 
 // scramble overwrites parts of the disk of a node that is not a member.

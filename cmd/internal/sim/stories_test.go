@@ -391,4 +391,18 @@ var stories = []story{
 		{3721, 174, restart, 0, 2, 6833352465446927761},
 		{3834, 2997, handover, 0, 2, 3795647600592503079},
 	}},
+	{"a clone of the only member is attempted", schedule{seed: 1798174766967637057, nodes: 2, members: 2, rotate: 64 << 10, disk: size + growth, syncRate: 64, clocks: []time.Duration{-1024 * time.Millisecond, 0}, length: 4717 * time.Millisecond}, []happens{
+		{709, 527, grow, 0, 1, 3700552081681085713},
+		{743, 1240, failover, 1, 0, 314408273074228471},
+		{1217, 2358, down, 0, 1, 13955997299291740359},
+		{1644, 879, syncError, 0, 1, 13578012208006806051},
+		{2733, 1538, leaveJoin, 0, 1, 3912238233445623687},
+		{2965, 1364, cloned, 1, 0, 3353938891957910297},
+	}},
+	{"both members try to leave", schedule{seed: 1798174766967637435, nodes: 2, members: 2, gossip: true, rotate: 16 << 10, disk: size, clocks: []time.Duration{0, 0}, length: 3220 * time.Millisecond}, []happens{
+		{233, 1000, giveUpRole, 0, 1, 3889752546407937603},
+		{830, 3756, leaveJoin, 1, 0, 14145321508488898370},
+		{2536, 204, cut, 1, 0, 5670993079378485008},
+		{2670, 880, leaveJoin, 0, 1, 9587603759934124657},
+	}},
 }

@@ -19,6 +19,11 @@ func (w *world) clone(n *node, e event) {
 		w.note("%s is down: not cloned", n.name)
 		return
 	}
+	// A starting primary waits for the other members only. Without any, its clone serves until a node refuses it.
+	if n.isOnlyMember() {
+		w.note("%s is the only member: not cloned", n.name)
+		return
+	}
 	twin := &node{w: w, i: n.i, name: n.name, ip: fmt.Sprintf("10.0.1.%d", n.i+1), clock: newClock(w.s.clocks[n.i]), admin: make(chan struct{}, 1), twinOf: n}
 	twin.fs = inc.fs.KillState()
 	w.mu.Lock()
