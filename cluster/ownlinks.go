@@ -127,6 +127,35 @@ func (n *Node) dependsOn(path string) bool {
 	return path == r.PrimaryPath() || path == r.SizePath() || strings.HasPrefix(path, r.TodoDir(node)+"/")
 }
 
+// contradictsOpenDisk reports whether a link of a peer would change the replay link or a version link of this node while
+// the disk is open. Only this marsd writes them then, so the peer has an old value with a wrong stamp: after a power
+// cut on a file system without a journal, a link can have the time of its machine. For links from before the start, see
+// keepPosition.
+func (n *Node) contradictsOpenDisk(from string, news symlinktree.Entry) bool {
+	r, ok := resourceOf(news.Path)
+	if !ok || news.IsDeleted() {
+		return false
+	}
+	_, host, isVersion := symlinktree.NumberedOf(strings.TrimPrefix(news.Path, r.Dir()+"/"), "version")
+	if news.Path != r.ReplayPath(n.cfg.Node) && (!isVersion || host != n.cfg.Node) {
+		return false
+	}
+	own, known := n.tree.Entry(news.Path)
+	if !known || own.IsDeleted() || news.Stamp < own.Stamp || news.Value == own.Value || n.predatesStart(from, news) {
+		return false
+	}
+	w := n.worker(r)
+	return w != nil && w.Engine() != nil
+}
+
+// overrule makes the own value of a link win against that of a peer.
+func (n *Node) overrule(from string, news symlinktree.Entry) {
+	n.log.Warn("a peer has a wrong position of this node, set again", keyPeer, from, keyPath, news.Path, keyValue, news.Value)
+	if err := n.tree.Overrule(news); err != nil {
+		n.log.Error("cannot write link", keyPath, news.Path, keyErr, err)
+	}
+}
+
 func resourceOf(path string) (symlinktree.Resource, bool) {
 	dir, _, _ := strings.Cut(path, "/")
 	name, ok := symlinktree.HostOf(dir, "resource")

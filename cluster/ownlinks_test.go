@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -63,6 +64,42 @@ func testOwnLinksStay(t *testing.T) {
 	b.remove(d0 + "data-a")
 	a.start()
 	a.awaitLink(d0+"data-a", "")
+}
+
+// A peer returns from a power cut with old positions of this node, which have the time of its fast clock as stamps.
+func TestOwnPositionStays(t *testing.T) { fakeTime(t, testOwnPositionStays) }
+
+func testOwnPositionStays(t *testing.T) {
+	a, b := newPair(t, nil)
+	a.create("r0")
+	c := a.device("r0")
+	defer c.Close()
+	b.join("r0", "a")
+	b.await("is settled", func() bool { return settled(a, b, "r0") })
+	r := symlinktree.Resource("r0")
+	paths := []string{r.ReplayPath("a"), r.VersionPath(1, "a")}
+	values := func(n *testNode) []string { return []string{n.get(paths[0]), n.get(paths[1])} }
+	old := values(b)
+	write(t, c, 0, pattern('1'))
+	b.await("has the write", func() bool { return settled(a, b, "r0") && b.get(paths[0]) != old[0] })
+	want := values(a)
+
+	b.stop()
+	stamp := symlinktree.Stamp(time.Now().Add(time.Hour).UnixNano())
+	for i, path := range paths {
+		b.edit(func(tr *symlinktree.Tree) error { return tr.SetAt(path, old[i], stamp) })
+	}
+	b.start()
+	for _, path := range paths {
+		a.await("has received "+path, func() bool {
+			e, _ := a.node.tree.Entry(path)
+			return e.Stamp >= stamp
+		})
+	}
+	if got := values(a); !slices.Equal(got, want) {
+		t.Fatalf("a has the links %q, want %q", got, want)
+	}
+	b.await("has the links of a", func() bool { return slices.Equal(values(b), want) })
 }
 
 // A resource that is deleted on request disappears even while its members use it.

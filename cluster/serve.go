@@ -287,6 +287,10 @@ func (n *Node) merge(from string, list []transport.TreeEntry) (ahead symlinktree
 		} else {
 			news = n.keepUsedLink(from, news)
 		}
+		if n.contradictsOpenDisk(from, news) {
+			n.overrule(from, news)
+			continue
+		}
 		news = n.keepPosition(from, news)
 		n.noticeLostLog(from, news)
 		if err := n.noteMembershipFromPeer(news); err != nil {

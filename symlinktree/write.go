@@ -26,6 +26,28 @@ func (t *Tree) WriteHeartbeat(shared bool) error {
 	return t.set(ActualPath(t.node, "time"), t.clock.Now().String(), setOptions{force: true, localOnly: !shared, stampAsValue: true})
 }
 
+// Overrule gives the link at the path of rejected a stamp that is newer than that of rejected, so that its present value
+// wins on all nodes. It does nothing if the link is missing or newer already. Unlike Entry followed by Touch, it cannot
+// undo a concurrent write.
+func (t *Tree) Overrule(rejected Entry) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	err := t.checkMerge(rejected)
+	if err == nil {
+		known, _ := t.top.Load().entry(rejected.Path)
+		err = t.storeAndPublish(rejected.Path, known, setOptions{}, func(d diskEntry) (writeDecision, error) {
+			if d.kind != link || d.stamp > rejected.Stamp {
+				return writeDecision{}, nil
+			}
+			return writeDecision{write: true, value: d.value, stamp: t.stampAfter(d, known)}, nil
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("overrule %.200q at %v: %w", rejected.Path, rejected.Stamp, err)
+	}
+	return nil
+}
+
 // SetDurable is Set, but makes the link durable before readers of this tree and peers see the value. Other writers wait
 // meanwhile.
 func (t *Tree) SetDurable(path, value string) error {

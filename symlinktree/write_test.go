@@ -539,6 +539,30 @@ func watchStamps(t *testing.T, root string, paths []string, stop chan struct{}) 
 }
 
 // TouchHere changes a link of the tree without reporting the change to peers.
+// Overrule keeps the value on the disk, also one that another process has just written, and makes it win.
+func TestOverrule(t *testing.T) {
+	dir := t.TempDir()
+	tr, other := open(t, dir, Options{}), open(t, dir, Options{Passive: true})
+	path := Resource("r").SyncStatusPath("me")
+	rejected := Entry{Path: path, Value: "1", Stamp: tr.Clock().Now() + Stamp(time.Hour)}
+	if err := errors.Join(other.Set(path, "3"), tr.Overrule(rejected)); err != nil {
+		t.Fatal(err)
+	}
+	kept, _ := tr.Entry(path)
+	if kept.Value != "3" || kept.Stamp <= rejected.Stamp {
+		t.Errorf("the link is %v, want the value 3 with a stamp after %v", kept, rejected.Stamp)
+	}
+	missing := Entry{Path: Resource("r").SizePath(), Value: "1", Stamp: rejected.Stamp}
+	seq := tr.Seq()
+	if err := errors.Join(tr.Overrule(rejected), tr.Overrule(missing)); err != nil || tr.Seq() != seq {
+		t.Errorf("a newer and a missing link: %d changes, error %v; want none", tr.Seq()-seq, err)
+	}
+	rejected.Stamp += Stamp(2 * MaxFuture)
+	if err := tr.Overrule(rejected); !errors.Is(err, ErrFuture) {
+		t.Errorf("a stamp from the far future: %v, want ErrFuture", err)
+	}
+}
+
 func TestTouchHere(t *testing.T) {
 	tr, err := Open(t.TempDir(), Options{Node: "a"})
 	if err != nil {
