@@ -32,11 +32,16 @@ func Lacks(t Tree, r symlinktree.Resource, host, lost string) (bytes int64, why 
 	}
 }
 
-// FullestCopy returns the member that lacks least of what a lost primary had published. Only confirmed members with a
-// usable disk count; empty if there is none.
+// hasUsableDisk reports whether the disk of host is a consistent replica.
+func hasUsableDisk(t Tree, r symlinktree.Resource, host string) bool {
+	return !OtherDisk(t, string(r), host) && !Unconfirmed(t, string(r), host) && Unsynced(t, r, host) == nil
+}
+
+// FullestCopy returns the member that lacks least of what a lost primary had published. Only members with a usable disk
+// count; empty if there is none.
 func FullestCopy(t Tree, r symlinktree.Resource, lost string) (best string, bytes int64, why string) {
 	for _, m := range Members(t, string(r)) {
-		if _, replays := t.Get(r.ReplayPath(m)); m == lost || !replays || Unconfirmed(t, string(r), m) || Unsynced(t, r, m) != nil {
+		if _, replays := t.Get(r.ReplayPath(m)); m == lost || !replays || !hasUsableDisk(t, r, m) {
 			continue
 		}
 		b, w := Lacks(t, r, m, lost)

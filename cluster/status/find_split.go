@@ -80,22 +80,17 @@ func (x *finder) sides(s *SplitReport) (keep, lose side) {
 func (x *finder) newestOnBranch(s side, other string) side {
 	h := x.c.history()
 	for _, m := range h.Hosts() {
-		if kind := h.Relate(m, s.host).Kind; (kind == history.Ahead || kind == history.AfterGap) && x.hasUsableDisk(m) && x.c.Alive(m) {
+		if kind := h.Relate(m, s.host).Kind; (kind == history.Ahead || kind == history.AfterGap) && hasUsableDisk(x.c.Tree, x.res(), m) && x.c.Alive(m) {
 			s = side{m, h.Relate(m, other).ExtraA, h.HasUnlogged(m, other)}
 		}
 	}
 	return s
 }
 
-// hasUsableDisk reports whether the disk of host is a consistent replica.
-func (x *finder) hasUsableDisk(host string) bool {
-	return !OtherDisk(x.c.Tree, x.r.Resource, host) && !Unconfirmed(x.c.Tree, x.r.Resource, host) && Unsynced(x.c.Tree, x.res(), host) == nil
-}
-
 // hasAllWrites reports whether s has written since the fork and has a usable disk, and no member on another branch has
 // written.
 func (x *finder) hasAllWrites(s side) bool {
-	if !s.hasWritten() || !x.hasUsableDisk(s.host) {
+	if !s.hasWritten() || !hasUsableDisk(x.c.Tree, x.res(), s.host) {
 		return false
 	}
 	h := x.c.history()
