@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -357,7 +358,7 @@ func (w *world) seen(n *node, s *symlinktree.Snapshot, old, now *node) {
 }
 
 // beyond returns how many bytes of log a node has behind a position, by the length of its files; false if that is
-// unknown.
+// unknown. The copy of another node's log counts only up to the offset at which the node has left that log.
 func beyond(m *node, s *symlinktree.Snapshot, after string) (n int64, ok bool) {
 	name, pos, _ := strings.Cut(after, ",")
 	fork, err := logfile.ParseName(name)
@@ -371,12 +372,17 @@ func beyond(m *node, s *symlinktree.Snapshot, after string) (n int64, ok bool) {
 			at = l
 		}
 	}
+	leftAt := int64(math.MaxInt64)
 	for range 100 {
 		p, here := all[at]
 		if !here {
 			return 0, false
 		}
-		n += int64(len(p))
+		if at.Host == m.name {
+			n += int64(len(p))
+		} else {
+			n += min(int64(len(p)), leftAt)
+		}
 		if at == fork {
 			return n - symlinktree.LeadingInt(pos), true
 		}
@@ -385,7 +391,7 @@ func beyond(m *node, s *symlinktree.Snapshot, after string) (n int64, ok bool) {
 		if err != nil || !follows {
 			return 0, false
 		}
-		at = logfile.Name{Seq: prev.Seq, Host: prev.Origin}
+		at, leftAt = logfile.Name{Seq: prev.Seq, Host: prev.Origin}, prev.Pos
 	}
 	return 0, false
 }
