@@ -2,6 +2,9 @@ package oracle
 
 import (
 	"fmt"
+	"maps"
+	"math"
+	"sort"
 	"time"
 )
 
@@ -27,6 +30,41 @@ func (p *proof) cuts() {
 	}
 }
 
+// possible returns for each request how many of its sectors, from the first, may be in the image. The sectors alone do
+// not tell that for a request that later zeroings and trims cover. But a missing request covers nothing, and an ordered
+// image has no request that was submitted after a missing one was acknowledged. Both rules are applied until nothing
+// changes.
+func (p *proof) possible() []int64 {
+	sectors := make([]int64, p.live)
+	q := *p // q.live and q.absentees exclude the missing requests
+	q.absentees = map[int32]bool{}
+	maps.Copy(q.absentees, p.absentees)
+	for {
+		horizon := uint64(math.MaxUint64) // the first acknowledgement of a missing request
+		for i := int32(q.live) - 1; i >= 0; i-- {
+			w := &p.c.reqs[i]
+			if sectors[i] = q.absent(i); w.void || sectors[i] == w.n {
+				continue
+			}
+			if !p.opt.mayCut(w) {
+				sectors[i] = 0
+			}
+			if sectors[i] == 0 {
+				q.absentees[i] = true
+			}
+			if p.completed(w) {
+				horizon = min(horizon, w.complete)
+			}
+		}
+		live := sort.Search(q.live, func(i int) bool { return p.c.reqs[i].number > horizon })
+		if live == q.live || p.v.unsure || !p.v.OK() {
+			return sectors
+		}
+		clear(sectors[live:])
+		q.live = live
+	}
+}
+
 // summary fills in the figures and what Resolve needs.
 func (p *proof) summary() {
 	v, c := p.v, p.c
@@ -44,6 +82,7 @@ func (p *proof) summary() {
 		}
 	}
 	var oldest time.Time
+	possible := p.possible()
 	for i := range c.reqs[:p.live] {
 		w := &c.reqs[i]
 		if w.void {
@@ -57,17 +96,10 @@ func (p *proof) summary() {
 			}
 			v.present = append(v.present, part{w.number, p.need[i]})
 		}
-		if p.need[i] == w.n {
+		if possible[i] == w.n {
 			continue
 		}
-		rest := p.absent(int32(i))
-		if rest == w.n {
-			continue
-		}
-		if !p.opt.mayCut(w) {
-			rest = 0
-		}
-		v.missing = append(v.missing, part{w.number, rest})
+		v.missing = append(v.missing, part{w.number, possible[i]})
 		if acked {
 			v.Lag++
 			if r := find(c.all, w.number); oldest.IsZero() || r.When.Before(oldest) {

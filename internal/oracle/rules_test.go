@@ -375,6 +375,28 @@ func TestFork(t *testing.T) {
 	}
 }
 
+// A write is missing although zeros at its place fit a later zeroing, if that zeroing is missing itself.
+func TestForkDropsWritesBelowMissingZeroes(t *testing.T) {
+	for name, requests := range map[string]string{
+		"the zeroing is missing in another sector": "w a 0 1; a a; z b 0 2; a b",
+		"the zeroing follows a missing write":      "w a 0 1; w c 5 1; a a; a c; z b 0 1; a b",
+	} {
+		s := newScript(t, JournalConfig{Initial: 8})
+		s.do("z first 0 1; a first; =0 0;" + requests)
+		v, err := s.j.CheckImage(bytes.NewReader(s.img), Options{})
+		if err != nil || !v.OK() {
+			t.Fatal(name, err, v.Err())
+		}
+		fork, err := s.j.Fork(2, v, nil)
+		if err != nil {
+			t.Fatal(name, err)
+		}
+		if v, err = fork.CheckImage(bytes.NewReader(s.img), Options{Durable: Always}); err != nil || !v.OK() {
+			t.Errorf("%s: the fork rejects the image that it was made from: %v %v", name, err, v.Err())
+		}
+	}
+}
+
 func TestShortImageIsAnError(t *testing.T) {
 	s := newScript(t, JournalConfig{})
 	_, err := s.j.CheckImage(bytes.NewReader(s.img[:100]), Options{})
