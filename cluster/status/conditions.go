@@ -50,13 +50,13 @@ var Conditions = []Condition{
 	{"outsider", Info, "", "{host} has nothing to do with {res}. Members: {members}", "", "marsadm join-resource {res} DISK", "{host}"},
 	{"unconfirmed", Critical, "disk", "the disk of {member} is not known to be a replica: the machine was installed again or restored, or an old tree came back",
 		"the disk is not used. The action overwrites {memberdisk} with {res}, where they differ. If that disk is in other use now, or {res} was deleted: marsadm leave-resource {res}", "marsadm join-resource {res} {memberdisk}", "{member}"},
-	{"primary-replaced", Critical, "", "the designated primary {lost} was installed again or restored, and does not use its disk. {best} has everything that {lost} had published",
+	{"primary-replaced", Critical, "", "the primary {lost} was installed again or restored, and does not use its disk. {best} has everything that {lost} had published",
 		"no node serves {res}. After the action run on {lost}: marsadm join-resource {res} {lostdisk}. If the resource was deleted and an old tree has brought it back, run on {lost}: marsadm leave-resource {res}", "marsadm primary {res}", "{best}"},
-	{"primary-replaced-ahead", Critical, "", "the designated primary {lost} was installed again or restored, and does not use its disk. {best} lacks {missing} that {lost} had written",
+	{"primary-replaced-ahead", Critical, "", "the primary {lost} was installed again or restored, and does not use its disk. {best} lacks {missing} that {lost} had written",
 		"no node serves {res}. The action adopts the old disk {lostdisk}. If that disk is lost, go on without these writes, on {best}: marsadm pause-fetch {res}; marsadm primary --force {res}", "marsadm primary --force {res}", "{lost}"},
-	{"primary-replaced-behind", Critical, "", "the designated primary {lost} was restored from an older state than that of {best}. {best} lacks {missing} that {lost} had written since",
+	{"primary-replaced-behind", Critical, "", "the primary {lost} was restored from an older state than that of {best}. {best} lacks {missing} that {lost} had written since",
 		"no node serves {res}. If only the tree of {lost} was restored, its disk {lostdisk} can still have them: copy that disk before anything else. The action goes on without them", "marsadm pause-fetch {res}; marsadm primary --force {res}", "{best}"},
-	{"primary-replaced-alone", Critical, "", "the designated primary {lost} was installed again or restored, or an old tree came back, and no other member has a usable copy",
+	{"primary-replaced-alone", Critical, "", "the primary {lost} was installed again or restored, or an old tree came back, and no other member has a usable copy",
 		"no node serves {res}. The action adopts the old disk {lostdisk}. If the resource was deleted, run on {lost}: marsadm leave-resource {res}", "marsadm primary --force {res}", "{lost}"},
 
 	// Disk

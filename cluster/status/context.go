@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"time"
 
 	"mars/cluster/history"
@@ -146,6 +147,11 @@ func (c *Context) Designated() string {
 		return c.onlyPrimary()
 	}
 	return p
+}
+
+// designatedOrLast returns the designated primary, or the last one while none is designated.
+func (c *Context) designatedOrLast() string {
+	return cmp.Or(c.Designated(), c.Value(c.Resource().LastPrimaryPath()))
 }
 
 // onlyPrimary returns the actual primary if there is exactly one.

@@ -9,9 +9,13 @@ import (
 )
 
 // LostPrimary returns the designated primary if its machine was reinstalled or restored, so that its disk is not used;
-// else empty.
+// else empty. After marsadm secondary, the last primary counts.
 func LostPrimary(t Tree, r symlinktree.Resource) string {
-	if p, _ := t.Get(r.PrimaryPath()); Unconfirmed(t, string(r), p) {
+	p, _ := t.Get(r.PrimaryPath())
+	if p == symlinktree.NoHost {
+		p, _ = t.Get(r.LastPrimaryPath())
+	}
+	if Unconfirmed(t, string(r), p) {
 		return p
 	}
 	return ""

@@ -83,7 +83,9 @@ func (x *finder) emergencyOn(host string) bool {
 // logDamage reports a log that cannot be used. The advice is the same as that of marsd.
 func (x *finder) logDamage() bool {
 	r := x.r
-	if p := x.c.Designated(); p != r.Host && r.DesignatedPrimary != nil && (!slices.Contains(r.Members, p) || Unconfirmed(x.c.Tree, r.Resource, p) || OtherDisk(x.c.Tree, r.Resource, p)) {
+	source := x.c.designatedOrLast()
+	departed := r.DesignatedPrimary != nil && !slices.Contains(r.Members, source)
+	if source != r.Host && (departed || Unconfirmed(x.c.Tree, r.Resource, source) || OtherDisk(x.c.Tree, r.Resource, source)) {
 		return false // there is no disk to copy: another finding has the advice about the primary
 	}
 	switch {

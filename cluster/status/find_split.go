@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"slices"
 
 	"mars/cluster/history"
@@ -103,6 +102,6 @@ func (x *finder) hasAllWrites(s side) bool {
 // followsPrimary reports whether host is the designated primary, or has the same history. If none is designated, the
 // last one counts.
 func (x *finder) followsPrimary(host string) bool {
-	p := cmp.Or(x.c.Designated(), x.c.Value(x.res().LastPrimaryPath()))
+	p := x.c.designatedOrLast()
 	return p == host || p != "" && x.c.history().Relate(host, p).Kind != history.Diverged
 }

@@ -57,7 +57,7 @@ func (j *job) replaceLostPrimary(ctx context.Context, lost string) error {
 	return j.awaitPrimary(ctx)
 }
 
-// adoptReinstalled lets a designated primary that was installed again use its old disk. Writes that were only in its lost logs are lost.
+// adoptReinstalled lets a lost primary that was installed again use its old disk. Writes that were only in its lost logs are lost.
 func (j *job) adoptReinstalled(ctx context.Context) error {
 	disk, _ := j.tree.Get(j.r.DataPath(j.host))
 	if _, err := j.measureDisk(diskArgs{disk: disk}); err != nil {
@@ -76,6 +76,9 @@ func (j *job) adoptReinstalled(ctx context.Context) error {
 	j.warn("the disk %s is accepted as the one with which %s was primary; what was only in its logs is lost", disk, j.host)
 	size, _ := j.tree.Get(j.r.SizePath())
 	batch := append([]op{set(j.r.SyncStatusPath(j.host), size), set(j.r.DataPath(j.host), disk)}, planSwitches(j.r, j.host, true)...)
+	if t := j.snap(); get(t, j.r.PrimaryPath()) != j.host {
+		batch = append(batch, planDesignate(t, j.r, j.host)...)
+	}
 	if err := j.apply(batch); err != nil {
 		return err
 	}

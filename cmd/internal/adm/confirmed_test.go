@@ -31,9 +31,11 @@ func TestLostPrimary(t *testing.T) {
 			"on a: marsadm primary --force r", "b lacks 50 B"},
 		{"no other copy", lost.with("syncstatus-b", "0"), "on a: marsadm primary --force r", "no other member has a usable copy"},
 	} {
-		f := advice(tt.tree)
-		if !strings.HasPrefix(f.Name, "primary-replaced") || f.Command("b") != tt.next || !strings.Contains(f.Problem, tt.says) {
-			t.Errorf("%s: the advice is %+v", tt.name, f)
+		for _, designated := range []string{"a", "(none)"} { // the second one after marsadm secondary
+			f := advice(tt.tree.with("primary", designated, "userspace/last-primary", "a"))
+			if !strings.HasPrefix(f.Name, "primary-replaced") || f.Command("b") != tt.next || !strings.Contains(f.Problem, tt.says) {
+				t.Errorf("%s, designated is %s: the advice is %+v", tt.name, designated, f)
+			}
 		}
 	}
 	if f := advice(twoMembers); strings.HasPrefix(f.Name, "primary-replaced") {

@@ -51,7 +51,7 @@ func (j *job) replaceDisk(ctx context.Context) error {
 	if err := j.awaitDaemonIfLocked(ctx); err != nil {
 		return err
 	}
-	back := planRestoreSwitches(t, j.r, j.host)
+	back := planRestoreSwitches(j.snap(), j.r, j.host)
 	renamed := sameFile(old, a.disk) || j.marsdHasOpen(a.disk)
 	if j.hostRuns() {
 		if err := j.closeDisk(ctx, "is-syncing", "is-attached"); err != nil {
