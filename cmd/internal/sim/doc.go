@@ -22,6 +22,6 @@
 //
 //   - After a forced failover P8 is judged at the end only, by what it is for: everybody gets what it needs. That both
 //     sides see a split brain is judged from some seconds after the end of all faults on.
-//   - A replay repeats the schedule exactly, and what follows from it mostly; see DESIGN.md.
+//   - Without package exact, a replay repeats the schedule, but not the order of goroutines; see DESIGN.md.
 //   - NBD is not in it: the application talks to the Engine's Backend.
 package sim

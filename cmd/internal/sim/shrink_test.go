@@ -1,12 +1,8 @@
 package sim
 
 import (
-	"runtime"
 	"slices"
 	"testing"
-	"time"
-
-	"mars/internal/testutil"
 )
 
 // shrinkRuns limits the search for a shorter schedule.
@@ -78,44 +74,5 @@ func TestShrink(t *testing.T) {
 		}
 		t.Logf("%d events became %d: %v%v", len(s.events), len(short.events), short, again.found[0])
 		return
-	}
-}
-
-// TestDeterministic runs seeds twice on one processor. The schedules are always the same. The events that follow are
-// mostly the same, and nearly always in a build of package exact. See DESIGN.md.
-func TestDeterministic(t *testing.T) {
-	once(t)
-	testutil.Long(t)
-	if raceEnabled {
-		t.Skip("the runtime schedules at random under the race detector")
-	}
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	const seeds = 20
-	same := 0
-	began := time.Now()
-	for seed := uint64(1); seed <= seeds; seed++ {
-		a, b := newSchedule(seed), newSchedule(seed)
-		if a.String() != b.String() {
-			t.Fatalf("two schedules of one seed:\n%v%v", a, b)
-		}
-		ra, rb := run(t, a, options{}), run(t, b, options{})
-		if ra.hash() == rb.hash() {
-			same++
-			continue
-		}
-		for i := range min(len(ra.trace), len(rb.trace)) {
-			if ra.trace[i] != rb.trace[i] {
-				t.Logf("seed %d, line %d: %.140s | %.140s", seed, i, ra.trace[i], rb.trace[i])
-				break
-			}
-		}
-	}
-	t.Logf("%d of %d seeds had the same trace twice, in %v", same, seeds, time.Since(began))
-	want := seeds / 3 // about two thirds are the same, fewer on a busy machine
-	if *shareFlag != "" {
-		want = seeds * 17 / 20
-	}
-	if same < want {
-		t.Errorf("%d of %d seeds had the same trace twice, want %d", same, seeds, want)
 	}
 }

@@ -1,11 +1,15 @@
 package sim
 
 import (
+	cryptorand "crypto/rand"
+	"crypto/sha256"
 	"flag"
 	"fmt"
 	"hash/fnv"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -24,6 +28,7 @@ var (
 	firstFlag = flag.Uint64("sim.first", 1, "first seed")
 	kindFlag  = flag.String("sim.kind", "", "play only seeds with an event of this kind")
 	shareFlag = flag.String("sim.share", "", "I/N: every N-th seed from the I-th on, on one processor; for package exact")
+	printFlag = flag.Bool("sim.fingerprints", false, "print a fingerprint of the trace and the logs of each seed; for package exact")
 )
 
 // share and shares select the seeds that this process plays.
@@ -47,15 +52,26 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
-	secret := make(transport.Secret, transport.SecretSize)
-	for _, n := range names {
-		if identities[n], err = transport.NewIdentity(secret, n, filepath.Join(dir, n)); err != nil {
-			panic(err)
-		}
-	}
+	createIdentities(dir)
 	code := m.Run()
 	os.RemoveAll(dir)
 	os.Exit(code)
+}
+
+// createIdentities creates the same certificates in each process: their length decides which byte a fault of the network
+// hits.
+func createIdentities(dir string) {
+	system := cryptorand.Reader
+	defer func() { cryptorand.Reader = system }()
+	cryptorand.Reader = rand.NewChaCha8([32]byte{})
+	secret := make(transport.Secret, transport.SecretSize)
+	for _, n := range names {
+		id, err := transport.NewIdentity(secret, n, filepath.Join(dir, n))
+		if err != nil {
+			panic(err)
+		}
+		identities[n] = id
+	}
 }
 
 // once runs a test in only one of the processes of package exact, and not with the race detector, for which TestSim has
@@ -104,8 +120,9 @@ func TestStories(t *testing.T) {
 // faulty has the seeds above fixedSeeds that have found a fault. TestSim always plays them.
 var faulty = []uint64{
 	291, 426, 639, 950, 1306, 1367, 1404, 1563, 1573, 1654, 101249,
-	500143, 500245, 500272, 500924, 501091, 501371, 501675, 1798168535853702873, 1798174766967637057, 1798174766967637435,
-	1798174766967637574, 1798174766967637642, 1798174766967637883,
+	500143, 500245, 500272, 500924, 501091, 501371, 501675,
+	7000233, 7000462, 7000636, 7000782, 7000948, 7001261, 7001407,
+	1798168535853702873, 1798174766967637057, 1798174766967637435, 1798174766967637574, 1798174766967637642, 1798174766967637883,
 }
 
 const (
@@ -181,6 +198,9 @@ func play(t *testing.T, seeds []uint64, until time.Time) {
 					sum.add(r.stats)
 					played++
 					mu.Unlock()
+					if *printFlag {
+						fmt.Printf("fingerprint %d %x\n", seed, log.fingerprint())
+					}
 					if len(r.found) > 0 {
 						t.Errorf("%vfound: %.1200v\nwhat happened, with the logs of the nodes: %s\nrepeat it with: %s, make it short with: go test -run TestShrink ./cmd/internal/sim -sim.seed=%d", s, r.found[0], log.save(seed), again(seed), seed)
 					}
@@ -229,6 +249,14 @@ func replay(t *testing.T, seed uint64) {
 // record keeps the trace of a run and the logs of its nodes in memory. Writing them to a file would make fake time
 // depend on real time.
 type record struct{ testutil.Log }
+
+// tempName matches the part of the name of a temporary link that depends on the process.
+var tempName = regexp.MustCompile(`\.tmp\.\d+-\w*`)
+
+// fingerprint returns a digest of the record.
+func (r *record) fingerprint() [sha256.Size]byte {
+	return sha256.Sum256([]byte(tempName.ReplaceAllString(r.String(), "")))
+}
 
 // save writes the record to a file and returns its name.
 func (r *record) save(seed uint64) string {

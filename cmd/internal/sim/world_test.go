@@ -3,7 +3,6 @@ package sim
 import (
 	"context"
 	"fmt"
-	"hash/fnv"
 	"io"
 	"log/slog"
 	"math/rand/v2"
@@ -90,15 +89,6 @@ type stats struct {
 	writes, acked, checks, crashes, commands, refused, dials int
 	confirmed, shown, forced, splits, grown, emergency       int
 	took                                                     time.Duration // in fake time
-}
-
-// hash returns a fingerprint of the trace.
-func (r *result) hash() uint64 {
-	h := fnv.New64a()
-	for _, l := range r.trace {
-		io.WriteString(h, l+"\n")
-	}
-	return h.Sum64()
 }
 
 // has reports whether the run has violated a rule.

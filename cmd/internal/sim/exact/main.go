@@ -3,9 +3,8 @@
 //	go run ./cmd/internal/sim/exact -test.run TestSim$ -sim.seeds=2000
 //	go run ./cmd/internal/sim/exact -test.run TestSim$ -sim.seed=N     // replays one
 //
-// It builds the tests of package sim with a runtime in which each bubble of synctest begins with the same random numbers (order
-// of timers of the same instant, of ready cases of a select, of maps) and no goroutine is preempted, and runs one process on one
-// processor for each core.
+// It builds the tests of package sim with a runtime that makes the same choices in each run (runtime.go), and runs one
+// process on one processor for each core.
 package main
 
 import (
@@ -24,35 +23,6 @@ import (
 	"mars/internal/overlay"
 )
 
-// patches of package runtime.
-var patches = []overlay.Patch{
-	{File: "synctest.go", Old: "	active  int // other sources of activity\n", New: "	active  int // other sources of activity\n	draws   uint64\n"},
-	{File: "select.go", Old: "cheaprandn(uint32(norder + 1))", New: "uint32((uint64(simrand()) * uint64(norder+1)) >> 32)"},
-	{File: "time.go", Old: "t.rand = cheaprand()", New: "t.rand = simrand()"},
-	{File: "proc.go", Old: "if retake(now) != 0 {", New: "if false && retake(now) != 0 {"},
-	{File: "rand.go", Old: "func rand() uint64 {\n", New: `func rand() uint64 {
-	if getg().bubble != nil {
-		return uint64(simrand())<<32 | uint64(simrand())
-	}
-`},
-	{File: "rand.go", Old: "// randinit initializes", New: `// simrand is cheaprand; in a bubble its numbers depend on nothing but how many were drawn there.
-//
-//go:nosplit
-func simrand() uint32 {
-	b := getg().bubble
-	if b == nil {
-		return cheaprand()
-	}
-	b.draws += 0x9e3779b97f4a7c15 // splitmix64
-	z := b.draws
-	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
-	z = (z ^ z>>27) * 0x94d049bb133111eb
-	return uint32((z ^ z>>31) >> 32)
-}
-
-// randinit initializes`},
-}
-
 // build compiles the tests of package sim into dir, with a mutant of the product unless its name is empty.
 func build(dir, mutant string) (binary string, err error) {
 	goroot, err := exec.Command("go", "env", "GOROOT").Output()
@@ -61,18 +31,18 @@ func build(dir, mutant string) (binary string, err error) {
 	}
 	binary = filepath.Join(dir, "sim.test")
 	args := []string{"test", "-c", "-vet=off", "-o", binary}
-	exact := slices.Clone(patches)
+	exact := slices.Clone(runtimePatches)
 	for i := range exact {
-		exact[i].File = filepath.Join(strings.TrimSpace(string(goroot)), "src/runtime", exact[i].File)
+		exact[i].File = filepath.Join(strings.TrimSpace(string(goroot)), "src", exact[i].File)
 	}
-	var product []overlay.Patch
+	product := productPatches
 	if mutant != "" {
-		product = overlay.MutantPatches()
+		product = slices.Concat(product, overlay.MutantPatches())
 		args = append(args, overlay.Select(mutant))
 	}
 	flag, err := overlay.Write(dir, slices.Concat(exact, product))
 	if errors.Is(err, overlay.ErrNoMatch) { // another release of Go
-		fmt.Fprintln(os.Stderr, "exact: without the patches of the runtime only two of three seeds can be replayed:", err)
+		fmt.Fprintln(os.Stderr, "exact: without the patches of the runtime a seed can run differently each time:", err)
 		flag, err = overlay.Write(dir, product)
 	}
 	if err != nil {

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"fmt"
+	"maps"
 	"os/exec"
 	"slices"
+	"strings"
 	"testing"
 
 	"mars/internal/overlay"
@@ -17,6 +20,42 @@ func TestSimulation(t *testing.T) {
 	}
 	if err := run(args); err != nil {
 		t.Error(err)
+	}
+}
+
+// TestRepeatable: a seed gives the same trace and the same logs in another process, whichever seeds were played before it.
+func TestRepeatable(t *testing.T) {
+	seeds := 100
+	if testing.Short() {
+		seeds = 10
+	}
+	binary, err := build(t.TempDir(), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	fingerprints := func(shares int) map[string]string { // by seed
+		found := map[string]string{}
+		for i := range shares {
+			out, err := exec.Command(binary, "-test.run=^TestSim$", "-sim.fingerprints", fmt.Sprint("-sim.seeds=", seeds), fmt.Sprintf("-sim.share=%d/%d", i, shares)).CombinedOutput()
+			if err != nil {
+				t.Fatalf("%v\n%s", err, out)
+			}
+			for line := range strings.Lines(string(out)) {
+				if f := strings.Fields(line); len(f) == 3 && f[0] == "fingerprint" {
+					found[f[1]] = f[2]
+				}
+			}
+		}
+		return found
+	}
+	first, second := fingerprints(1), fingerprints(5)
+	if n := len(slices.Compact(slices.Sorted(maps.Values(first)))); n != seeds {
+		t.Fatalf("%d different fingerprints of %d seeds", n, seeds)
+	}
+	for seed, want := range first {
+		if second[seed] != want {
+			t.Errorf("seed %s has run differently in another process", seed)
+		}
 	}
 }
 
