@@ -328,12 +328,22 @@ func (w *world) splitPairs() (out []sides) {
 			continue
 		}
 		old, now := f.parent.server.n, f.server.n
-		if old == now || w.served(old) != f.parent || w.served(now) != f || f.missed == 0 && f.parent.acked() == f.fork {
+		if old == now || w.served(old) != f.parent || w.served(now) != f || !f.lacksWriteOfParent() {
 			continue
 		}
 		out = append(out, sides{old, now})
 	}
 	return out
+}
+
+// lacksWriteOfParent reports whether the parent has acknowledged a change that h does not have. The time of the answer
+// does not tell: in a sync mode it can come long after the fork, for a write that both have.
+func (h *history) lacksWriteOfParent() bool {
+	has := map[uint64]bool{}
+	for _, r := range h.j.Requests() {
+		has[r.Number] = !r.Void
+	}
+	return slices.ContainsFunc(h.parent.j.Requests(), func(r oracle.Request) bool { return isAckedChange(r) && !has[r.Number] })
 }
 
 // seen checks what n reports about the branches of two nodes.

@@ -13,15 +13,6 @@ import (
 // changeDisk stops marsd on a node, replaces its disk by another one or by an older state, or overwrites most of it,
 // and starts marsd again.
 func (w *world) changeDisk(n *node, e event) {
-	if n.serving() != nil {
-		if p, _ := w.losable(); p != n {
-			w.note("%s is needed: its disk stays", n.name)
-			return
-		}
-	} else if w.replaceable(n) == nil {
-		w.note("%s is needed: its disk stays", n.name)
-		return
-	}
 	disk, err := n.files().ReadFile(diskPath)
 	if err != nil {
 		return
@@ -41,6 +32,10 @@ func (w *world) changeDisk(n *node, e event) {
 	default:
 		fill(disk, e.arg)
 	}
+	if p, _ := w.losable(); p != n && w.replaceable(n) == nil {
+		w.note("%s is needed: its disk stays", n.name)
+		return
+	}
 	w.restart(n, e.lasts, func() {
 		now, err := n.files().ReadFile(diskPath)
 		w.mu.Lock()
@@ -53,7 +48,7 @@ func (w *world) changeDisk(n *node, e event) {
 			copy(disk, now)
 			fill(disk[:len(disk)*3/4], e.arg)
 		}
-		if !noticeable(disk, now) {
+		if disk = w.withinDevice(disk); !noticeable(disk, now) {
 			w.note("the disk of %s would have the same data: it stays", n.name)
 			return
 		}
@@ -132,6 +127,7 @@ func (w *world) returnOldTree(n, away *node, e event) {
 	}
 	disk := make([]byte, w.s.disk)
 	fill(disk, e.arg)
+	disk = w.withinDevice(disk)
 	time.Sleep(500 * time.Millisecond) // marsd has closed the disk
 	if n.life() == nil || n.life().isDead() {
 		return

@@ -78,11 +78,15 @@ func (h *history) judge(img []byte, level oracle.Durability) *oracle.Verdict {
 // acked counts the acknowledged changes.
 func (h *history) acked() (n int) {
 	for _, r := range h.j.Requests() {
-		if r.Complete != 0 && r.Kind != oracle.KindFlush && !r.Void {
+		if isAckedChange(r) {
 			n++
 		}
 	}
 	return n
+}
+
+func isAckedChange(r oracle.Request) bool {
+	return r.Complete != 0 && r.Kind != oracle.KindFlush && !r.Void
 }
 
 // before returns the device whose log the log of s continues, by the version links of its node; nil for the first one.
