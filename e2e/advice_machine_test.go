@@ -99,8 +99,20 @@ func TestAdviceMachines(t *testing.T) {
 				t.Errorf("primary on hostb, which lacks the last write: exit code %d, want an error that names the loss: %s", code, said)
 			}
 		}, b, []string{"primary-replaced-ahead"}},
+		{"primary installed again after marsadm secondary, with the newest writes on its disk", func() {
+			c.verify = has("EB")
+			ahead(0, 'E')
+			a.Adm("secondary", "r0")
+			b.WaitFor("knows that no primary is designated", func() bool { return b.Res("primary") == "(none)" })
+			a.Kill()
+			a.rebuild(b)
+			b.Adm("resume-fetch", "r0")
+			a.showsProblem("primary-replaced-ahead")
+		}, b, []string{"primary-replaced-ahead"}},
 		{"primary installed again, and the newest writes lost with its disk", func() {
 			c.verify = has("AB\x00")
+			writeAt(t, a, 0, 'A')
+			Settle(a, b)
 			ahead(2*4096, 'X')
 			emptied()
 			b.Adm("resume-fetch", "r0")
