@@ -57,9 +57,10 @@ type Engine struct {
 	wb      writeback
 	guard   rangeGuard
 
-	unflushed unflushedRange // by the last full sync; only one runs at a time
-	synced    bool           // a full sync of this engine has begun
-	fullSyncs atomic.Int32   // number of running ones
+	unflushed  unflushedRange // by the last full sync; only one runs at a time
+	synced     bool           // a full sync of this engine has begun
+	fullSyncs  atomic.Int32   // number of running ones
+	syncCursor atomic.Int64   // a running full sync writes nothing before this offset
 
 	mu            sync.Mutex
 	mode          Mode

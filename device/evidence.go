@@ -23,8 +23,8 @@ import (
 // sampled block is overwritten, its sample is removed durably, so the other samples stay valid after a crash, and
 // without the logs. Half of the samples come from the last records that reached the disk: they reveal an older state of
 // the same disk, too. The others come from the whole device: they stay when clients write to the same places all the
-// time. A full sync and emergency mode drop all samples before they write to the disk; afterwards new ones are
-// collected.
+// time. Emergency mode drops all samples before it writes to the disk; afterwards new ones are collected. A full sync
+// drops those behind its cursor and samples each step, so that it is not resumed on another disk.
 //
 // The samples are valid only at the log position for which they were saved. Another release, the kernel module or
 // marsadm may have changed the disk since, without updating them.
@@ -84,6 +84,7 @@ const (
 	wideSamples   = 32 // of the whole device
 	recentSamples = 16 // so many of the newest samples of writeback are always kept
 	cycleSamples  = 8  // of one writeback cycle
+	stepSamples   = 4  // of one step of a full sync
 
 	wideInterval = time.Minute // between two samplings of the whole device
 
@@ -194,6 +195,26 @@ func (v *Evidence) Discard() error {
 	return v.dropAll()
 }
 
+// dropFrom durably removes the samples that end behind an offset, in bytes.
+func (v *Evidence) dropFrom(off int64) error {
+	if v == nil {
+		return nil
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.drop(func(s sample) bool { return s.Off+sampleSize > off }); len(v.samples) == 0 {
+		return v.dropAll()
+	}
+	v.wideTaken = time.Time{}
+	return v.save(true)
+}
+
+// drop removes the samples that match from memory.
+func (v *Evidence) drop(match func(sample) bool) {
+	wide := slices.DeleteFunc(slices.Clone(v.samples[:v.wideCount]), match)
+	v.samples, v.wideCount = append(wide, slices.DeleteFunc(v.samples[v.wideCount:], match)...), len(wide)
+}
+
 // dropWritten removes the samples in ranges that are written next (offset and length in bytes, in order). dirtyEnd is
 // the new end of the dirty zone.
 func (v *Evidence) dropWritten(ranges iter.Seq2[int64, int64], dirtyEnd logfile.Position) error {
@@ -223,17 +244,7 @@ func (v *Evidence) dropWritten(ranges iter.Seq2[int64, int64], dirtyEnd logfile.
 	if len(hit) == 0 {
 		return v.save(false) // if a crash loses this, the samples are ignored
 	}
-	stay := make([]sample, 0, len(v.samples))
-	wide := 0
-	for i, s := range v.samples {
-		if hit[s.Off] {
-			continue
-		}
-		if stay = append(stay, s); i < v.wideCount {
-			wide++
-		}
-	}
-	v.samples, v.wideCount = stay, wide
+	v.drop(func(s sample) bool { return hit[s.Off] })
 	return v.save(true)
 }
 
@@ -248,22 +259,45 @@ func (v *Evidence) setPosition(from, to logfile.Position) error {
 	return v.save(true)
 }
 
-// collect samples the blocks at the given offsets, in bytes, unless the disk can be written meanwhile. setPosition
-// saves the samples.
-func (v *Evidence) collect(disk *Disk, size int64, offsets []int64, quiet func() bool) {
+// collect samples the blocks at the given offsets, in bytes, if they are before the end that stableEnd returns.
+// setPosition saves the samples.
+func (v *Evidence) collect(disk *Disk, offsets []int64, stableEnd func() int64) {
 	if v == nil || len(offsets) == 0 {
 		return
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if !quiet() {
-		return
-	}
+	end := stableEnd()
 	for _, off := range offsets {
-		if s, _, ok := v.sample(disk, size, off); ok {
-			v.samples = append(v.samples, s)
+		if s, _, ok := v.sample(disk, end, off); ok {
+			v.add(s)
 		}
 	}
+}
+
+// collectSynced samples a step of a full sync in the same way, and saves the samples. It skips blocks of zeros.
+func (v *Evidence) collectSynced(disk *Disk, step span, stableEnd func() int64) error {
+	if v == nil {
+		return nil
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	end, added := stableEnd(), false
+	for range stepSamples {
+		if s, zero, ok := v.sample(disk, end, step.off+rand.Int64N(step.len)); ok && !zero {
+			v.add(s)
+			added = true
+		}
+	}
+	if !added {
+		return nil
+	}
+	return v.save(true)
+}
+
+// add adds a sample of a recent write. If there are too many, an older one is removed.
+func (v *Evidence) add(s sample) {
+	v.samples = append(v.samples, s)
 	for len(v.samples)-v.wideCount > maxSamples-wideSamples {
 		i := v.wideCount + rand.IntN(len(v.samples)-v.wideCount-recentSamples)
 		v.samples = slices.Delete(v.samples, i, i+1)
@@ -362,11 +396,16 @@ func (v *Evidence) Check(disk *Disk) (c Comparison) {
 	return c
 }
 
-// onlyWritebackWrites reports whether nothing but writeback writes to the disk, and no part of it was lost by
-// truncation.
-func (e *Engine) onlyWritebackWrites() bool {
-	m := e.getMode()
-	return e.fullSyncs.Load() == 0 && m != Bypassing && m != Draining && e.LostFrom() >= e.Size()
+// stableEnd returns the end of the part of the disk that can be sampled: nothing but writeback writes to it, and no part
+// of the disk was lost by truncation.
+func (e *Engine) stableEnd() int64 {
+	switch m := e.getMode(); {
+	case m == Bypassing, m == Draining, e.LostFrom() < e.Size():
+		return 0
+	case e.fullSyncs.Load() > 0:
+		return e.syncCursor.Load()
+	}
+	return e.Size()
 }
 
 // sampleOffsets chooses the blocks of a layer to sample: that of the last record, which an older state of the disk
@@ -401,8 +440,28 @@ func (e *Engine) collectWide() {
 	if !v.needsWide() {
 		return
 	}
-	if applied, dirtyEnd := e.position(); applied.Offset != dirtyEnd || !e.onlyWritebackWrites() || e.disk.FlushSince(e.disk.Epoch()) != nil {
+	size := e.Size()
+	quiet := func() bool { return e.stableEnd() >= size }
+	if e.hasDirtyZone() || !quiet() || e.disk.FlushSince(e.disk.Epoch()) != nil {
 		return
 	}
-	v.collectWide(e.disk, e.Size(), e.onlyWritebackWrites)
+	v.collectWide(e.disk, size, quiet)
+}
+
+// collectSynced samples a step of a full sync that is flushed, unless the disk has a dirty zone.
+func (e *Engine) collectSynced(step span) error {
+	if e.hasDirtyZone() {
+		return nil // the sync does not wait for a cycle of writeback, which can take long and collects samples itself
+	}
+	e.wb.cycle.Lock()
+	defer e.wb.cycle.Unlock()
+	if e.hasDirtyZone() {
+		return nil
+	}
+	return e.cfg.Evidence.collectSynced(e.disk, step, e.stableEnd)
+}
+
+func (e *Engine) hasDirtyZone() bool {
+	applied, dirtyEnd := e.position()
+	return applied.Offset != dirtyEnd
 }

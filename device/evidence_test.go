@@ -2,9 +2,12 @@ package device
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -124,6 +127,53 @@ func TestEvidenceIsDiscarded(t *testing.T) {
 	}
 	must(t, w.e.StartLogging(name(2, "a")))
 	testutil.WaitFor(t, time.Minute, "evidence after emergency mode", collected)
+}
+
+// The part that an interrupted full sync has compared is recognised, also if the sync had nothing to copy. A resumed sync
+// keeps these samples, and one that starts over drops them.
+func TestEvidenceOfUnfinishedSync(t *testing.T) {
+	seed := testutil.Seed(t)
+	r := rand.New(rand.NewPCG(seed, 4))
+	const size, step = 1 << 20, 64 << 10
+	base, other := make([]byte, size), make([]byte, size)
+	fill(r, base)
+	fill(r, other)
+	src := newWorld(t, seed, size, base, nil)
+	src.primary()
+	w := newWorld(t, seed+1, size, base, func(c *EngineConfig) { c.FullSync.Step = step })
+	// firstStep syncs one step, and returns the state after a kill at that moment.
+	firstStep := func(from int64) (killed *crashfs.FS) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		_, err := w.e.FullSync(ctx, &engineSource{e: src.e}, nil, from, size, func(SyncProgress) {
+			if killed == nil {
+				killed = w.fs.KillState()
+			}
+			cancel()
+		})
+		if killed == nil {
+			t.Fatal("the sync has made no progress:", err)
+		}
+		return killed
+	}
+	compare := func(fsys *crashfs.FS, content []byte) Comparison {
+		disk, err := OpenDisk(fsys, diskPath)
+		must(t, err)
+		_, err = disk.WriteAt(content, 0)
+		must(t, errors.Join(err, disk.Close()))
+		c, err := compareDisk(fsys, w.jour)
+		must(t, err)
+		return c
+	}
+	for _, from := range []int64{0, step, 0} {
+		killed := firstStep(from)
+		if c := compare(killed, slices.Concat(base[:from+step], other[from+step:])); c.Places == 0 || c.Differ > 0 {
+			t.Errorf("sync from %d, other data behind the cursor: %+v, want samples that all match", from, c)
+		}
+		if c := compare(killed, other[:step]); c.Differ == 0 {
+			t.Errorf("sync from %d, other data in the first step: %+v, want a difference", from, c)
+		}
+	}
 }
 
 // A power cut while the file is written leaves the old or the new evidence.

@@ -61,10 +61,15 @@ func (e *Engine) FullSync(ctx context.Context, src SyncSource, only *DirtyBitmap
 	if from < 0 || from > size || size > e.Size() {
 		return end, fmt.Errorf("sync resource %s: %w: range %d..%d, the device ends at %d", e.cfg.Resource, syscall.EINVAL, from, size, e.Size())
 	}
+	first := from // the first byte that this sync can write
+	if e.unflushed.len > 0 {
+		first = min(from, e.unflushed.off)
+	}
+	e.syncCursor.Store(first)
 	e.fullSyncs.Add(1) // set before the rest: Hold and Evidence check it
 	defer func() { e.fullSyncs.Add(-1); e.wb.wake() }()
 	e.endHold(errors.New("a full sync begins"))
-	if err := errors.Join(e.cfg.Written.invalidateForFullSync(), e.cfg.Evidence.Discard()); err != nil {
+	if err := errors.Join(e.cfg.Written.invalidateForFullSync(), e.cfg.Evidence.dropFrom(first)); err != nil {
 		return end, fmt.Errorf("sync resource %s: %w", e.cfg.Resource, err)
 	}
 	s := &syncRun{e: e, src: src, SyncSizes: e.cfg.FullSync, key: newChunkKey()}
@@ -174,7 +179,7 @@ func (s *syncRun) digests(ctx context.Context, off, length, chunk int64) ([][32]
 	return sums, nil
 }
 
-// step syncs a range and flushes the disk.
+// step syncs a range, flushes the disk, and samples the range for Evidence.
 func (s *syncRun) step(ctx context.Context, off, length int64) error {
 	s.e.unflushed = unflushedRange{span{off, length}, s.e.disk.Epoch()}
 	s.hasData.Store(s.dense.Load())
@@ -189,7 +194,8 @@ func (s *syncRun) step(ctx context.Context, off, length int64) error {
 		return err
 	}
 	s.e.syncErr.Store(nil)
-	return nil
+	s.e.syncCursor.Store(off + length)
+	return s.e.collectSynced(span{off, length})
 }
 
 // noteDiskError puts an error of the own disk into the Status: writeback would not report it.

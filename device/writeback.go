@@ -200,7 +200,7 @@ func (e *Engine) writeLayer(l *layer, full bool) (journal bool, err error) {
 			return false, err
 		}
 		// Before the position is published, which saves the samples.
-		e.cfg.Evidence.collect(e.disk, e.Size(), offsets, e.onlyWritebackWrites)
+		e.cfg.Evidence.collect(e.disk, offsets, e.stableEnd)
 		e.idx.freeOldest(l)
 	}
 	if err := e.checkpoint(l); err != nil { // after an error only this is repeated: the layer is empty
