@@ -67,16 +67,16 @@ func (x *finder) otherDisk() bool {
 		sound, _, _ = FullestCopy(x.c.Tree, x.res(), r.Host)
 	}
 	switch {
-	case x.c.Designated() == r.Host && sound != "":
+	case x.c.designatedOrLast() == r.Host && sound != "":
 		name = "disk-exchanged-primary"
-	case x.c.Designated() == r.Host:
+	case x.c.designatedOrLast() == r.Host:
 		name = "disk-exchanged-last"
 	}
 	x.add(name, x.actual(symlinktree.DiskDiffers), "differ", fmt.Sprint(differ), "places", fmt.Sprint(places), "sound", sound)
 	return true
 }
 
-// replacedMachine reports that the machine of this host or of the designated primary was reinstalled or restored.
+// replacedMachine reports that the machine of this host or of the primary was reinstalled or restored.
 func (x *finder) replacedMachine() bool {
 	r, t := x.res(), x.c.Tree
 	own := Unconfirmed(t, x.r.Resource, x.r.Host)

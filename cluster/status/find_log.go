@@ -83,9 +83,8 @@ func (x *finder) emergencyOn(host string) bool {
 // logDamage reports a log that cannot be used. The advice is the same as that of marsd.
 func (x *finder) logDamage() bool {
 	r := x.r
-	source := x.c.designatedOrLast()
-	departed := r.DesignatedPrimary != nil && !slices.Contains(r.Members, source)
-	if source != r.Host && (departed || Unconfirmed(x.c.Tree, r.Resource, source) || OtherDisk(x.c.Tree, r.Resource, source)) {
+	p, lost := x.c.Designated(), LostPrimary(x.c.Tree, x.res())
+	if lost != "" && lost != r.Host || p != r.Host && r.DesignatedPrimary != nil && (!slices.Contains(r.Members, p) || OtherDisk(x.c.Tree, r.Resource, p)) {
 		return false // there is no disk to copy: another finding has the advice about the primary
 	}
 	switch {

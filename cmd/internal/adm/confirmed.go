@@ -54,7 +54,7 @@ func (j *job) replaceLostPrimary(ctx context.Context, lost string) error {
 	if err := j.apply(planDesignate(j.tree.Snapshot(), j.r, j.host)); err != nil {
 		return err
 	}
-	return j.awaitPrimary(ctx)
+	return j.takeOverWithServices(ctx)
 }
 
 // adoptReinstalled lets a lost primary that was installed again use its old disk. Writes that were only in its lost logs are lost.
@@ -76,7 +76,7 @@ func (j *job) adoptReinstalled(ctx context.Context) error {
 	j.warn("the disk %s is accepted as the one with which %s was primary; what was only in its logs is lost", disk, j.host)
 	size, _ := j.tree.Get(j.r.SizePath())
 	batch := append([]op{set(j.r.SyncStatusPath(j.host), size), set(j.r.DataPath(j.host), disk)}, planSwitches(j.r, j.host, true)...)
-	if t := j.snap(); get(t, j.r.PrimaryPath()) != j.host {
+	if t := j.snap(); get(t, j.r.PrimaryPath()) == symlinktree.NoHost {
 		batch = append(batch, planDesignate(t, j.r, j.host)...)
 	}
 	if err := j.apply(batch); err != nil {
@@ -93,5 +93,5 @@ func (j *job) adoptReinstalled(ctx context.Context) error {
 	if err := j.giveUpDamage(); err != nil {
 		return err
 	}
-	return j.awaitPrimary(ctx)
+	return j.takeOverWithServices(ctx)
 }

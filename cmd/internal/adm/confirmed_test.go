@@ -8,7 +8,7 @@ import (
 	"mars/cluster/status"
 )
 
-// TestLostPrimary: the designated primary a was installed again. The advice never prefers a copy to a more complete
+// TestLostPrimary: the primary a was installed again. The advice never prefers a copy to a more complete
 // one.
 func TestLostPrimary(t *testing.T) {
 	lost := twoMembers.with("actual-a/unconfirmed", "1")

@@ -327,7 +327,19 @@ func primary(ctx context.Context, j *job) error {
 	if err := j.apply(planDesignate(j.tree.Snapshot(), j.r, j.host)); err != nil {
 		return err
 	}
-	if j.forced() && servicesMove(j.tree, j.r) {
+	if j.forced() {
+		return j.takeOverWithServices(ctx)
+	}
+	if err := j.awaitPrimary(ctx); err != nil {
+		return err
+	}
+	return j.startServices(ctx)
+}
+
+// takeOverWithServices waits until this host, which was designated without a handover, is primary and runs the services
+// that use the device.
+func (j *job) takeOverWithServices(ctx context.Context) error {
+	if servicesMove(j.tree, j.r) {
 		if err := j.apply([]op{set(j.r.SystemdWantPath(), j.host)}); err != nil {
 			return err
 		}
