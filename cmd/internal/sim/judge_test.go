@@ -210,6 +210,13 @@ func (w *world) padded(img []byte) []byte {
 	return slices.Concat(img, w.base[len(img):])
 }
 
+// devicePart returns the part of a disk that is in the device by the links t, padded: the disk can be larger than the
+// device, and the node may not know a new size yet.
+func (w *world) devicePart(disk []byte, t reader) []byte {
+	v, _ := t.Get(res.SizePath())
+	return w.padded(disk[:min(symlinktree.LeadingInt(v), w.s.disk)])
+}
+
 // reader reads links of a tree.
 type reader interface {
 	Get(path string) (string, bool)
@@ -250,9 +257,7 @@ func (w *world) checkDisk(n *node, fs *crashfs.FS, t reader, when string) {
 		w.violation("P4", "%s, %s: the dirty zone of %v cannot be replayed: %v", n.name, when, rep, err)
 		return
 	}
-	if v, _ := t.Get(res.SizePath()); symlinktree.LeadingInt(v) < w.s.disk {
-		img = w.padded(img[:symlinktree.LeadingInt(v)]) // the disk is larger than the device, or the node does not know the new size yet
-	}
+	img = w.devicePart(img, t)
 	if emergency {
 		if h := w.served(n); h != nil {
 			w.checkEmergencyDisk(n, h, img, rep.Seq, when)

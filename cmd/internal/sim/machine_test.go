@@ -136,7 +136,7 @@ func (w *world) replace(n *node, inc *incarnation, img *crashfs.FS, e event) boo
 func (w *world) installed(n *node, e event) *crashfs.FS {
 	disk := make([]byte, w.s.disk)
 	fill(disk, e.arg)
-	img := w.machine(n, w.withinDevice(disk))
+	img := w.machine(n, disk)
 	t, err := symlinktree.Open(root, symlinktree.Options{FS: img, Node: n.name, Clock: symlinktree.NewClock(n.clock.now)})
 	if err != nil {
 		panic(err)
@@ -162,16 +162,6 @@ func fill(disk []byte, arg uint64) {
 	for i := range disk {
 		disk[i] = byte(rng.Uint32())
 	}
-}
-
-// withinDevice returns a disk that has the initial content behind the end of the device. The journals expect that content
-// when the device grows.
-func (w *world) withinDevice(disk []byte) []byte {
-	end := int64(size)
-	for _, n := range w.nodes {
-		end = max(end, symlinktree.LeadingInt(n.get(res.SizePath())))
-	}
-	return w.padded(disk[:end])
 }
 
 // rebuild installs a secondary again, and lets it join.

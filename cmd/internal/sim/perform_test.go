@@ -456,6 +456,9 @@ func (w *world) grow(n *node, bytes int64) {
 		}
 	}
 	s := n.serving()
+	if s != nil {
+		w.resetTail(s)
+	}
 	code, _ := n.marsadm(commandTime, "resize", string(res), fmt.Sprint(bytes))
 	if code != 0 {
 		return

@@ -117,11 +117,11 @@ func TestStories(t *testing.T) {
 	play(t, seeds, time.Time{})
 }
 
-// faulty has the seeds above fixedSeeds that have found a fault. TestSim always plays them.
+// faulty has the seeds above fixedSeeds that have found a fault. TestSim always plays them. Each fault has one story.
 var faulty = []uint64{
 	291, 426, 639, 950, 1306, 1367, 1404, 1563, 1573, 1654, 101249,
 	500143, 500245, 500272, 500924, 501091, 501371, 501675,
-	7000233, 7000462, 7000636, 7000782, 7000948, 7001261, 7001407,
+	7000233, 7000462, 7000636, 7000782, 7000948, 7001261, 7001407, 8000926,
 	1798168535853702873, 1798174766967637057, 1798174766967637435, 1798174766967637574, 1798174766967637642, 1798174766967637883,
 }
 

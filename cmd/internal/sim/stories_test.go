@@ -478,4 +478,14 @@ var stories = []story{
 		{4013, 3227, halfOpen, 2, 1, 7652213248225057189},
 		{4159, 345, down, 2, 0, 16677510789555009404},
 	}},
+	{"a disk is exchanged during its full sync", schedule{seed: 8000926, nodes: 3, members: 3, disk: size, syncRate: 16, clocks: []time.Duration{8 * time.Millisecond, 4096 * time.Millisecond, 0}, length: 4317 * time.Millisecond}, []happens{
+		{937, 1123, leaveJoin, 2, 0, 4499887883809479010},
+		{1622, 319, halfOpen, 0, 1, 12421885880860584919},
+		{2056, 521, exchanged, 2, 0, 5141260838308440983},
+		{2332, 112, oneWay, 1, 2, 7039411231124709588},
+		{2613, 252, slow, 2, 1, 6129764004229095095},
+		{2656, 703, pauseReplay, 2, 0, 18343601755718674365},
+		{2657, 144, slow, 0, 2, 11064290862878252218},
+		{2660, 3111, syncError, 0, 2, 11754255310694734349},
+	}},
 }
