@@ -129,8 +129,8 @@ func (n *Node) dependsOn(path string) bool {
 
 // contradictsOpenDisk reports whether a link of a peer would change the replay link or a version link of this node while
 // the disk is open. Only this marsd writes them then, so the peer has an old value with a wrong stamp: after a power
-// cut on a file system without a journal, a link can have the time of its machine. For links from before the start, see
-// keepPosition.
+// cut on a file system without a journal, a link can have its creation time instead of its stamp. Links from before
+// the start are left to keepPosition and noticeLostLog, because this node may have been restored.
 func (n *Node) contradictsOpenDisk(from string, news symlinktree.Entry) bool {
 	r, ok := resourceOf(news.Path)
 	if !ok || news.IsDeleted() {
@@ -150,7 +150,7 @@ func (n *Node) contradictsOpenDisk(from string, news symlinktree.Entry) bool {
 
 // overrule makes the own value of a link win against that of a peer.
 func (n *Node) overrule(from string, news symlinktree.Entry) {
-	n.log.Warn("a peer has a wrong position of this node, set again", keyPeer, from, keyPath, news.Path, keyValue, news.Value)
+	n.log.Warn("peer sent an outdated position of this node; keeping the local value", keyPeer, from, keyPath, news.Path, "outdated", news.Value)
 	if err := n.tree.Overrule(news); err != nil {
 		n.log.Error("cannot write link", keyPath, news.Path, keyErr, err)
 	}

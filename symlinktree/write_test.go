@@ -538,7 +538,6 @@ func watchStamps(t *testing.T, root string, paths []string, stop chan struct{}) 
 	}
 }
 
-// TouchHere changes a link of the tree without reporting the change to peers.
 // Overrule keeps the value on the disk, also one that another process has just written, and makes it win.
 func TestOverrule(t *testing.T) {
 	dir := t.TempDir()
@@ -563,6 +562,7 @@ func TestOverrule(t *testing.T) {
 	}
 }
 
+// TouchHere changes a link of the tree without reporting the change to peers.
 func TestTouchHere(t *testing.T) {
 	tr, err := Open(t.TempDir(), Options{Node: "a"})
 	if err != nil {

@@ -30,11 +30,11 @@ func (p *proof) cuts() {
 	}
 }
 
-// possible returns for each request how many of its sectors, from the first, may be in the image. The sectors alone do
+// maxPresent returns for each request how many of its sectors, from the first, may be in the image. The sectors alone do
 // not tell that for a request that later zeroings and trims cover. But a missing request covers nothing, and an ordered
 // image has no request that was submitted after a missing one was acknowledged. Both rules are applied until nothing
 // changes.
-func (p *proof) possible() []int64 {
+func (p *proof) maxPresent() []int64 {
 	sectors := make([]int64, p.live)
 	q := *p // q.live and q.absentees exclude the missing requests
 	q.absentees = map[int32]bool{}
@@ -82,7 +82,7 @@ func (p *proof) summary() {
 		}
 	}
 	var oldest time.Time
-	possible := p.possible()
+	possible := p.maxPresent()
 	for i := range c.reqs[:p.live] {
 		w := &c.reqs[i]
 		if w.void {
