@@ -43,6 +43,19 @@ func TestLostPrimary(t *testing.T) {
 	}
 }
 
+// A replica is not discarded while the primary has another disk: it may be the last copy.
+func TestInvalidateNeedsDiskOfPrimary(t *testing.T) {
+	exchanged := twoMembers.with("actual-a/disk-differs", "8,64,log-000000001-a,100", "actual-a/is-attached", "0")
+	for _, force := range []bool{false, true} {
+		if err := checkInvalidate(exchanged, "r", "b", force); err == nil || !strings.Contains(err.Error(), "a does not have its own disk") {
+			t.Errorf("force %v: %v, want a refusal that names the disk of a", force, err)
+		}
+	}
+	if err := checkInvalidate(exchanged.with("actual-a/is-attached", "1"), "r", "b", false); err != nil {
+		t.Errorf("a has adopted the disk: %v", err)
+	}
+}
+
 // advice returns the first finding about r on b, while marsd of both nodes is alive.
 func advice(tree memTree) status.Finding {
 	tree = tree.with()

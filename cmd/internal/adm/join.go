@@ -35,6 +35,8 @@ func findSource(t status.Tree, r symlinktree.Resource, host string) (source, err
 		return source{}, refuse(hint, "%s is its designated primary itself", host)
 	case status.Unconfirmed(t, string(r), p):
 		return source{}, refuse(hint, "its designated primary %s does not have the disk any more that it was primary with", p)
+	case status.OtherDisk(t, string(r), p) && !isAttached(t, r, p):
+		return source{}, refuse(fmt.Sprintf("marsadm why %s", r), "its designated primary %s does not have its own disk, so there is nothing to copy from", p)
 	}
 	if v, _ := t.Get(r.ActualPath(p, "has-emergency")); symlinktree.Switch(v) {
 		return source{}, refuse("free space on "+p+" and wait until it is over", "its primary %s is in emergency mode", p)
@@ -45,6 +47,11 @@ func findSource(t status.Tree, r symlinktree.Resource, host string) (source, err
 		return source{}, refuse("marsadm wait-cluster fetches the latest news", "the position of its primary %s is not known: %v", p, err)
 	}
 	return source{p, rep}, nil
+}
+
+func isAttached(t status.Tree, r symlinktree.Resource, host string) bool {
+	v, _ := t.Get(r.ActualPath(host, "is-attached"))
+	return symlinktree.Switch(v)
 }
 
 // planStartOver returns the links with which a replica begins at the start of the log in which the primary is, with nothing synced. The

@@ -220,6 +220,20 @@ resource-r0/userspace/systemd-status-start-hostb=0 => resource-r0/actual-hostb/o
 	}
 }
 
+// The services also start on the successor of a primary that was installed again.
+func TestSystemdAfterLostPrimary(t *testing.T) {
+	t.Parallel()
+	r := systemdRig(t, "hostb")
+	r.put("resource-r0/systemd-start-unit -> app-r0.service\nresource-r0/systemd-want -> hosta\nresource-r0/actual-hosta/unconfirmed -> 1\nresource-r0/actual-hosta/is-primary -> 0")
+	r.startDaemon(`resource-r0/primary=hostb => resource-r0/actual-hostb/if-on=1
+resource-r0/primary=hostb => resource-r0/actual-hostb/is-primary=1
+resource-r0/userspace/systemd-status-start-hostb=0 => resource-r0/actual-hostb/open-count=1`)
+	r.ok("primary", "r0")
+	if got := r.noted("calls"); !strings.Contains(got, "start --job-mode=fail app-r0.service") {
+		t.Errorf("systemctl %q, want a start of app-r0.service", got)
+	}
+}
+
 // If the services do not stop, the handover fails, and they are started again on the old primary.
 func TestSystemdHandoverFails(t *testing.T) {
 	t.Parallel()
