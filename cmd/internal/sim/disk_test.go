@@ -41,7 +41,7 @@ func (w *world) changeDisk(n *node, e event) {
 		w.mu.Lock()
 		forced := w.forced // a forced failover must go on with the disk as it is
 		w.mu.Unlock()
-		if err != nil || forced {
+		if err != nil || forced || w.diskFails(n) {
 			return
 		}
 		if e.kind == overwritten {
@@ -77,6 +77,13 @@ func noticeable(other, now []byte) bool {
 		}
 	}
 	return newest > 0 && !bytes.Equal(block(other), block(now))
+}
+
+// diskFails reports whether the schedule makes writes to the disk of n fail now.
+func (w *world) diskFails(n *node) bool {
+	return slices.ContainsFunc(w.s.events, func(e event) bool {
+		return e.kind == diskError && e.node == n.i && e.at <= w.now() && w.now() <= e.at+e.lasts
+	})
 }
 
 func writeDisk(fs *crashfs.FS, disk []byte) {
@@ -144,7 +151,7 @@ func (w *world) returnOldTree(n, away *node, e event) {
 	disk := make([]byte, w.s.disk)
 	fill(disk, e.arg)
 	time.Sleep(500 * time.Millisecond) // marsd has closed the disk
-	if n.life() == nil || n.life().isDead() {
+	if n.life() == nil || n.life().isDead() || w.diskFails(n) {
 		return
 	}
 	writeDisk(n.files(), disk)

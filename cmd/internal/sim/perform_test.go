@@ -380,6 +380,10 @@ func (w *world) order(n, to *node, e event) {
 			w.note("%s is the only member: it does not leave", n.name)
 			return
 		}
+		if p := w.named(n.get(res.PrimaryPath())); p != nil && p.foreign.Load() {
+			w.note("the primary has lost its disk: %s does not leave", n.name)
+			return
+		}
 		if n.get(res.DataPath(n.name)) != "" {
 			n.giveUp()
 			if !cmd("down") || !cmd("leave-resource") {

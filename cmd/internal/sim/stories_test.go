@@ -488,4 +488,23 @@ var stories = []story{
 		{2657, 144, slow, 0, 2, 11064290862878252218},
 		{2660, 3111, syncError, 0, 2, 11754255310694734349},
 	}},
+	{"the only replica is invalidated while the primary starts with another disk", schedule{seed: 9100011, nodes: 2, members: 2, rotate: 64 << 10, disk: size, clocks: []time.Duration{0, 0}, length: 2143 * time.Millisecond}, []happens{
+		{361, 772, isolate, 1, 0, 14108702474909132302},
+		{719, 112, replayDelay, 0, 1, 861976637677508119},
+		{831, 134, syncMode, 0, 1, 14622929701099814513},
+		{874, 1408, syncMode, 1, 0, 11260161589766610315},
+		{972, 4872, overwritten, 0, 1, 9134264317924835705},
+		{1112, 1251, pauseFetch, 0, 1, 4536747502642729395},
+		{1251, 220, invalidate, 1, 0, 8770610481347439768},
+		{1329, 142, full, 1, 0, 3525503538671374912},
+		{1667, 6166, cut, 1, 0, 9242427568833358639},
+		{1714, 2543, lossy, 1, 0, 1153557260608565073},
+		{2024, 106, isolate, 0, 1, 9450115746451017182},
+	}},
+	{"the only replica is asked to leave while the primary has an old disk", schedule{seed: 9003558, nodes: 3, members: 2, disk: size, syncRate: 64, clocks: []time.Duration{-16384 * time.Millisecond, 0, 0}, length: 4090 * time.Millisecond}, []happens{
+		{1222, 135, exchanged, 0, 1, 2915806633019795125},
+		{2543, 345, leaveJoin, 1, 0, 17101652529102090048},
+		{3509, 453, handover, 1, 0, 1366910493937245908},
+		{3524, 156, resets, 2, 1, 7141715724206103031},
+	}},
 }
