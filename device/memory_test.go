@@ -98,6 +98,8 @@ func TestMemoryBound(t *testing.T) {
 
 	debug.FreeOSMemory()
 	before := resident(t)
+	var start runtime.MemStats // includes what earlier tests have left
+	runtime.ReadMemStats(&start)
 	stop := make(chan struct{})
 	var acked atomic.Int64
 	var wg sync.WaitGroup
@@ -130,10 +132,10 @@ func TestMemoryBound(t *testing.T) {
 	grown := resident(t) - before
 	var ms runtime.MemStats
 	runtime.ReadMemStats(&ms)
-	heap := int64(ms.HeapSys - ms.HeapReleased) // RSS without the race detector
+	heap := int64(ms.HeapSys-ms.HeapReleased) - int64(start.HeapSys-start.HeapReleased) // RSS without the race detector
 	runtime.GC()
 	runtime.ReadMemStats(&ms)
-	live := float64(ms.HeapAlloc) / float64(held)
+	live := (float64(ms.HeapAlloc) - float64(start.HeapAlloc)) / float64(held)
 	t.Logf("%d extents pending, %.1f GiB of data; limit %d: RSS grew by %d MiB, %.1f bytes per extent, %.1f per extent of the limit; heap %d MiB, live %.1f bytes per extent",
 		held, float64(held)*4096/(1<<30), limit, grown>>20, float64(grown)/float64(held), float64(grown)/float64(limit), heap>>20, live)
 	if held > int64(limit) || held < int64(limit)/5 {
@@ -143,7 +145,7 @@ func TestMemoryBound(t *testing.T) {
 		t.Errorf("%.1f bytes of live heap per extent, want at most %d", live, perExtent)
 	}
 	if heap > ExtentBytes*int64(limit) {
-		t.Errorf("the heap has %d bytes, want at most %d for each extent of the limit", heap, ExtentBytes)
+		t.Errorf("the heap has grown by %d bytes, want at most %d for each extent of the limit", heap, ExtentBytes)
 	}
 	was := acked.Load()
 	close(g.open)
