@@ -296,5 +296,8 @@ func (s *Syncer) complete(ctx context.Context, p *progress, end logfile.Position
 	if err := p.saveCursor(size); err != nil {
 		return err
 	}
+	if err := s.Sync(); err != nil {
+		return err // otherwise a power cut makes the replica unusable until its source is back
+	}
 	return s.Tree.Delete(s.Res.SyncSourcePath(s.Node))
 }
