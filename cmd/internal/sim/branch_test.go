@@ -382,6 +382,9 @@ func beyond(m *node, s *symlinktree.Snapshot, after string) (n int64, ok bool) {
 			at = l
 		}
 	}
+	if at.Host != m.name {
+		return 0, false // it follows another member by now, and its links change
+	}
 	leftAt := int64(math.MaxInt64)
 	for range 100 {
 		p, here := all[at]

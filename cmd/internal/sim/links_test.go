@@ -92,8 +92,9 @@ func (l *links) reset(n *node, s *symlinktree.Snapshot) {
 // volatile reports whether a link changes permanently.
 func volatile(path string) bool { return strings.HasSuffix(path, "/time") }
 
-// mayLack reports whether node n, which has an older link or none, may lack e. The digests of trees do not cover
-// tombstones, and a tombstone has no effect where the link or logfile does not exist.
+// mayLack reports whether node n, which has an older link or none, may lack e. none is true for an older
+// tombstone, too. The digests of trees do not cover tombstones, and a tombstone has no effect where the link or logfile
+// does not exist.
 func mayLack(n *node, e symlinktree.Entry, none bool) bool {
 	if !e.IsDeleted() || !strings.Contains(e.Path, "/log-") {
 		return e.IsDeleted() && none
@@ -123,7 +124,7 @@ func (l *links) difference() string {
 			return n.name + " does not run"
 		}
 		for p, e := range best {
-			if have, ok := s.Entry(p); (!ok || newer(e, have)) && !mayLack(n, e, !ok) {
+			if have, ok := s.Entry(p); (!ok || newer(e, have)) && !mayLack(n, e, !ok || have.IsDeleted()) {
 				return n.name + " has " + p + " -> " + have.Value + " @" + have.Stamp.String() + ", another node had " + e.Value + " @" + e.Stamp.String()
 			}
 		}
