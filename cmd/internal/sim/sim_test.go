@@ -111,10 +111,18 @@ func TestStories(t *testing.T) {
 	var seeds []uint64
 	for _, st := range stories {
 		for v := range variants {
+			if v == 0 && !raceEnabled && isFaultySeed(st) {
+				continue // TestSim plays the same run
+			}
 			seeds = append(seeds, storySeed(st.about, v))
 		}
 	}
 	play(t, seeds, time.Time{})
+}
+
+// isFaultySeed reports whether the recorded schedule of a story is still that of a seed in faulty.
+func isFaultySeed(st story) bool {
+	return slices.Contains(faulty, st.in.seed) && newSchedule(st.in.seed).String() == newSchedule(storySeed(st.about, 0)).String()
 }
 
 // faulty has the seeds above fixedSeeds that have found a fault. TestSim always plays them. Each fault has one story.
