@@ -146,8 +146,14 @@ func (o *osFile) Size() (int64, error) {
 	if st.Mode()&fs.ModeDevice == 0 {
 		return 0, &fs.PathError{Op: "size", Path: o.f.Name(), Err: errors.New("neither a regular file nor a block device")}
 	}
-	n, err := unix.IoctlGetInt(int(o.f.Fd()), unix.BLKGETSIZE64)
+	// Control keeps the descriptor open: the size is also read while another goroutine closes the file.
+	conn, err := o.f.SyscallConn()
 	if err != nil {
+		return 0, err
+	}
+	var n int
+	closed := conn.Control(func(fd uintptr) { n, err = unix.IoctlGetInt(int(fd), unix.BLKGETSIZE64) })
+	if err = errors.Join(closed, err); err != nil {
 		return 0, &fs.PathError{Op: "BLKGETSIZE64", Path: o.f.Name(), Err: err}
 	}
 	return int64(n), nil
