@@ -120,9 +120,13 @@ func (j *job) awaitPaused(ctx context.Context, global bool) error {
 		return nil
 	}
 	todo, paused := j.r.TodoPath(j.host, symlinktree.SwitchAllowReplay), j.r.ActualPath(j.host, symlinktree.ReplayPaused)
+	resumed := false
 	err = j.await(ctx, j.where(), "replay has stopped and the disk equals one log position", []string{j.r.Dir(), j.r.TodoDir(j.host), j.r.ActualDir(j.host)},
 		func(t *symlinktree.Snapshot) (bool, string) {
 			position := get(t, j.r.ReplayPath(j.host))
+			if resumed = symlinktree.Switch(get(t, todo)); resumed {
+				return true, position
+			}
 			by, ok := t.Get(paused)
 			if !ok { // an older marsd does not publish this link
 				at, err := symlinktree.ParseReplay(position)
@@ -133,6 +137,9 @@ func (j *job) awaitPaused(ctx context.Context, global bool) error {
 		})
 	if err != nil || j.opt.dryRun {
 		return j.explain(err, "err-replay-stop", "err-transition", "err-disk")
+	}
+	if resumed {
+		return refuse(fmt.Sprintf("marsadm pause-replay %s pauses it again", j.r), "another command has resumed replay on %s meanwhile", j.host)
 	}
 	if !j.context(string(j.r)).Report(j.host).Consistent {
 		j.warn("the disk of %s on %s is not consistent: its full sync and the replay after that have not finished", j.r, j.host)
