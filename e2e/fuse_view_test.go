@@ -53,12 +53,14 @@ func (n *Node) shows(dev string) {
 		if err := c.Write(context.Background(), want, 1<<20); err != nil {
 			n.t.Fatal(err)
 		}
-		if err := again(); err != nil {
-			n.t.Fatal(err)
-		}
-		if _, err := f.ReadAt(got, 1<<20); err != nil || !bytes.Equal(got, want) {
-			n.t.Errorf("%s shows %q, want %q as written through the socket (%v)", dev, got[:1], want[:1], err)
-		}
+		// Only the last close drops the cache, and a process that another test is starting holds copies of all open files.
+		n.WaitFor(dev+" shows what was written through the socket", func() bool {
+			if err := again(); err != nil {
+				n.t.Fatal(err)
+			}
+			_, err := f.ReadAt(got, 1<<20)
+			return err == nil && bytes.Equal(got, want)
+		})
 	}
 }
 

@@ -2,9 +2,7 @@ package adm
 
 import (
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
 	"mars/internal/testutil"
 	"mars/symlinktree"
@@ -12,49 +10,42 @@ import (
 )
 
 // probed answers the requests of marsadm about other clusters as marsd does: with what it knows of each peer, or with
-// an error. It also merges.
+// an error. It also merges. It is a part of the simulated marsd, so that the clock of the rig waits for it.
 func (r *rig) probed(know map[string]map[string]string) {
 	tree := r.tree()
-	quit := make(chan struct{})
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for {
-			_, _ = tree.Rescan()
-			if q, ok := tree.Get(symlinktree.LocalPath(r.node, "probe")); ok {
-				words := strings.Fields(q)
-				for name, v := range know[words[0]] {
-					if name != neverMerges {
-						_ = tree.Touch(symlinktree.ProbePath(r.node, name), v)
-					}
-				}
-				if _, merging := tree.Get(mergeRequest(r.node)); merging {
-					for _, h := range symlinktree.Hosts(tree) {
-						_ = tree.Touch(symlinktree.ProbePath(r.node, "ip-"+h), "10.9.9.9")
-					}
-				}
-				if know[words[0]] != nil {
-					_ = tree.Touch(symlinktree.ProbePath(r.node, "got-"+words[0]), words[2])
-				} else {
-					_ = tree.Touch(symlinktree.ProbePath(r.node, "error-"+words[0]), "connection refused")
-				}
-				_ = tree.Unlink(symlinktree.LocalPath(r.node, "probe"))
-			}
-			if peer, merging := tree.Get(mergeRequest(r.node)); merging && know[peer][neverMerges] == "" {
-				_ = tree.Set(symlinktree.UUIDPath, know[peer]["uuid"])
-				for name, v := range know[peer] {
-					if h, ok := symlinktree.HostOf(name, "ip"); ok {
-						_ = tree.Set(symlinktree.IPPath(h), v)
-					}
+	serve := func() (acted bool) {
+		_, _ = tree.Rescan()
+		if q, ok := tree.Get(symlinktree.LocalPath(r.node, "probe")); ok {
+			_ = tree.Unlink(symlinktree.LocalPath(r.node, "probe")) // before the answer, which the next request can follow
+			acted = true
+			words := strings.Fields(q)
+			for name, v := range know[words[0]] {
+				if name != neverMerges {
+					_ = tree.Touch(symlinktree.ProbePath(r.node, name), v)
 				}
 			}
-			select {
-			case <-quit:
-				return
-			case <-time.After(4 * time.Millisecond):
+			if _, merging := tree.Get(mergeRequest(r.node)); merging {
+				for _, h := range symlinktree.Hosts(tree) {
+					_ = tree.Touch(symlinktree.ProbePath(r.node, "ip-"+h), "10.9.9.9")
+				}
+			}
+			if know[words[0]] != nil {
+				_ = tree.Touch(symlinktree.ProbePath(r.node, "got-"+words[0]), words[2])
+			} else {
+				_ = tree.Touch(symlinktree.ProbePath(r.node, "error-"+words[0]), "connection refused")
 			}
 		}
-	})
-	r.t.Cleanup(func() { close(quit); wg.Wait() })
+		if peer, merging := tree.Get(mergeRequest(r.node)); merging && know[peer][neverMerges] == "" {
+			_ = tree.Set(symlinktree.UUIDPath, know[peer]["uuid"])
+			for name, v := range know[peer] {
+				if h, ok := symlinktree.HostOf(name, "ip"); ok {
+					_ = tree.Set(symlinktree.IPPath(h), v)
+				}
+			}
+		}
+		return acted
+	}
+	r.alsoServes.Store(&serve)
 }
 
 // neverMerges marks a peer that answers probes, but never merges.

@@ -55,6 +55,8 @@ type rig struct {
 	puts      int
 	daemon    *daemon
 	fs        *lazyFS
+	// alsoServes is a part of each round of the simulated marsd; nil: none.
+	alsoServes atomic.Pointer[func() (acted bool)]
 
 	mu      sync.Mutex    // guards the clock
 	elapsed time.Duration // time that has passed on this clock
@@ -388,7 +390,8 @@ func (r *rig) startDaemon(text string) *daemon {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for quiet := r.quiet(); ; {
-			acted := false
+			serve := r.alsoServes.Load()
+			acted := serve != nil && (*serve)()
 			if !quiet() {
 				_, _ = tree.Rescan()
 			}
