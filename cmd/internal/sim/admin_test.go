@@ -106,7 +106,10 @@ func (n *node) failover(timeout time.Duration) bool {
 		n.takeForce()
 	}
 	if before != nil && before == n.serving() {
-		n.takeForce() // it was primary already, so there was no failover
+		n.takeForce() // it was primary already, so there is no new branch
+		if code == 0 {
+			n.w.reclaim(before.hist)
+		}
 	}
 	n.designated(began)
 	return code == 0

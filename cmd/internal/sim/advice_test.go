@@ -90,13 +90,20 @@ func (w *world) anyRebuilt() bool {
 	return slices.ContainsFunc(w.nodes, func(n *node) bool { return n.installed.Load() })
 }
 
+// reclaim notes that the administrator has chosen an older branch again; nil: a new one.
+func (w *world) reclaim(h *history) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.reclaimed = h
+}
+
 // designated returns the history with which the cluster shall continue.
 func (w *world) designated() *history {
 	w.mu.Lock()
-	list := slices.Clone(w.sessions)
+	list, reclaimed := slices.Clone(w.sessions), w.reclaimed
 	w.mu.Unlock()
 	for _, x := range slices.Backward(list) {
-		if w.newest(x.hist) {
+		if reclaimed == nil && w.newest(x.hist) || reclaimed != nil && !divided(x.hist, reclaimed) {
 			return x.hist
 		}
 	}

@@ -133,6 +133,9 @@ func (w *world) attribute(s *session, img []byte) {
 		h = b.hist
 	}
 	forced := s.n.takeForce()
+	if forced {
+		w.reclaim(nil)
+	}
 	w.mu.Lock()
 	s.n.gaveUp = false
 	w.mu.Unlock()

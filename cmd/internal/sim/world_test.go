@@ -61,8 +61,9 @@ type world struct {
 	forced    bool // a forced failover was ordered, so there can be branches
 	calm      bool // clients do not write any more
 	burst     bool
-	confirmed int     // FLUSHes that have waited for all members
-	twins     []*node // clones of nodes
+	confirmed int      // FLUSHes that have waited for all members
+	twins     []*node  // clones of nodes
+	reclaimed *history // its primary, which still served it, got the role back by the last forced failover
 	links     *links
 	tally     stats
 	work      sync.WaitGroup
