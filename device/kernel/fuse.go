@@ -60,7 +60,8 @@ func (f *Fuse) CleanUp() {
 }
 
 // leftoverLoop returns the loop device that an earlier marsd has made for a resource; "" if there is none. After nbdfuse
-// has lost its server, the kernel tells only the name of the file. Then the link of the resource identifies the device.
+// has lost its server, the kernel tells only the name of the file, without its directory if the mount is gone. Then the
+// link of the resource identifies the device.
 func (f *Fuse) leftoverLoop(resource string) string {
 	file := f.exportFile(resource)
 	if loop := f.loopOf(file); loop != "" {
@@ -68,18 +69,23 @@ func (f *Fuse) leftoverLoop(resource string) string {
 	}
 	linked, _ := os.Readlink(f.link(resource))
 	for loop, backing := range f.files.backings() {
-		if f.files.Node(loop) == linked && strings.TrimSuffix(backing, " (deleted)") == file && hasFailedFile(linked) {
+		name := strings.TrimSuffix(backing, deletedSuffix)
+		if f.files.Node(loop) == linked && (name == file || name == "/"+resource) && hasFailedFile(linked) {
 			return loop
 		}
 	}
 	return ""
 }
 
+// deletedSuffix follows the name of the file of a loop device after a lookup of that name has failed. The kernel can
+// still have the attributes of the file then.
+const deletedSuffix = " (deleted)"
+
 // loopOf returns the loop device of a file; "" if there is none. The kernel also lists loop devices of other
 // containers, whose files can have the same name.
 func (f *Fuse) loopOf(file string) string {
 	for loop, backing := range f.files.backings() {
-		if backing == file && f.files.backedBy(loop, f.files.fileSystem(file)) {
+		if strings.TrimSuffix(backing, deletedSuffix) == file && f.files.backedBy(loop, f.files.fileSystem(file)) {
 			return loop
 		}
 	}
