@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -323,7 +324,7 @@ func (k *fakeKernel) write(index int, off int64, p []byte) error {
 		}
 		slot := next % len(d.conns)
 		c := d.conns[slot]
-		if c == nil && next >= len(d.conns) {
+		if !slices.ContainsFunc(d.conns, func(c *fakeConn) bool { return c != nil }) {
 			k.changed.Wait() // for a reconfigure
 		}
 		k.mu.Unlock()
