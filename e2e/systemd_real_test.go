@@ -36,7 +36,7 @@ const systemdPath = "/lib/systemd/systemd"
 // have mounted, so that this machine does not keep it in use.
 const bootOwnCgroup = `set -e
 mount --make-rprivate /
-awk '$2 ~ "/me2e-" {print $2}' /proc/mounts | xargs -r umount -l
+awk '$2 ~ "/me2e-" {print $2}' /proc/mounts | xargs -r umount -l || true # a nested mount is gone with its parent
 mount -t tmpfs none /sys/fs/cgroup
 mount -t cgroup2 none /sys/fs/cgroup
 mkdir -p /sys/fs/cgroup/$1
