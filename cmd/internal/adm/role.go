@@ -218,10 +218,9 @@ func checkPositions(t status.Tree, r symlinktree.Resource, old, host string) (mi
 func handoverPosition(t status.Tree, r symlinktree.Resource, old string, end logfile.Position) string {
 	v, _ := t.Get(r.ReplayPath(old))
 	p, err := symlinktree.ParseReplay(v)
-	attached, _ := t.Get(r.ActualPath(old, "is-attached"))
 	switch code, _ := t.Get(r.ActualPath(old, "disk-error")); {
 	case err != nil:
-	case !symlinktree.Switch(attached) && status.AttachError(t, r, old) != "":
+	case !isAttached(t, r, old) && status.AttachError(t, r, old) != "":
 		return symlinktree.Replay{Seq: end.Log.Seq, Origin: end.Log.Host, Min: end.Offset}.String()
 	case macro.Number(code) < 0:
 		p.Min, p.Len = p.End(), 0

@@ -136,7 +136,7 @@ func (n *node) copyOf(h *history) (lacks int, ok bool) {
 		}
 		at, from = next, 0
 	}
-	v := h.judge(n.w.padded(img[:min(int64(len(img)), symlinktree.LeadingInt(n.get(res.SizePath())))]), oracle.OrderOnly)
+	v := h.judge(n.w.devicePart(img, s), oracle.OrderOnly)
 	return v.Lag, v.OK()
 }
 
