@@ -1,7 +1,6 @@
 package adm
 
 import (
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,37 +14,26 @@ func TestHeartbeatIsNoAnswer(t *testing.T) {
 	_, parts := readParts(t, "testdata/base/pair.txt")
 	r.put(parts[0].body)
 	r.put("actual-hosta/answered -> $NOW-100")
-	var looks atomic.Int64
-	r.env.Clock = func() time.Time { return base.Add(time.Duration(looks.Add(1)) * 20 * time.Millisecond) }
 	tree := r.tree()
 	touch := func(path string) { must(t, tree.Touch(path, tree.Clock().Now().String())) }
 	touch("actual-hostb/time")
-	end, ended := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(ended)
-		for asked := 0; ; {
-			select {
-			case <-end:
-				return
-			case <-time.After(time.Millisecond):
-			}
-			_, _ = tree.Rescan("local-hostb")
-			trigger := symlinktree.LocalPath("hostb", "trigger")
-			if !hasLink(tree, trigger) {
-				continue
-			}
-			_ = tree.Unlink(trigger)
+	now, asked := base, 0
+	r.env.Clock = func() time.Time { // marsd answers when marsadm reads the clock, so a busy machine uses up no timeout
+		_, err := tree.Rescan("local-hostb")
+		must(t, err)
+		if trigger := symlinktree.LocalPath("hostb", "trigger"); hasLink(tree, trigger) {
+			must(t, tree.Unlink(trigger))
 			if asked++; asked > 1 {
-				_ = tree.Set("resource-new/size", "1048576")
-				_ = tree.Set("resource-new/data-hosta", "/dev/new")
-				_ = tree.Touch("actual-hosta/answered", tree.Clock().Now().String())
+				must(t, tree.Set("resource-new/size", "1048576"))
+				must(t, tree.Set("resource-new/data-hosta", "/dev/new"))
+				touch("actual-hosta/answered")
 			}
-			_ = tree.Touch("actual-hosta/time", tree.Clock().Now().String())
+			touch("actual-hosta/time")
 		}
-	}()
+		now = now.Add(20 * time.Millisecond)
+		return now
+	}
 	got := r.run("wait-cluster", "new")
-	close(end)
-	<-ended
 	if got.code != ExitDone {
 		t.Errorf("exit code %d: %s%s", got.code, got.out, got.err)
 	}
