@@ -106,6 +106,9 @@ func (w *worker) publishMessages(msgs map[string]string, st device.Status) {
 		msgs[msgLogChanged] = text
 	}
 	m := w.messages()
+	if w.step.retrying() { // the cause of the failure stays until the step succeeds
+		msgs[plan.ReasonTransition] = m.text(plan.ReasonTransition)
+	}
 	if _, known := m.link(plan.ReasonReplayStop); !known {
 		w.Put(w.Actual("msg-"+plan.ReasonReplayStop), symlinktree.MessageOK) // marsadm warns when it is missing
 	}

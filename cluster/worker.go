@@ -55,11 +55,15 @@ type worker struct {
 // step is the transition that runs in the background. Only one at a time uses disk and log.
 type step struct {
 	name            string // "": none
+	failed          string // name of the last step, if it has failed
 	becomingPrimary bool   // it makes this node primary
 	pausing         bool   // replay was switched off, but the disk has not reached a log position in time
 	ready           chan completion
 	backoff         local.Backoff // after a failure
 }
+
+// retrying reports whether the running step repeats one that has failed.
+func (s *step) retrying() bool { return s.name != "" && s.name == s.failed }
 
 // completion is the result of a step; apply runs in the run goroutine.
 type completion struct {
@@ -325,11 +329,12 @@ func (w *worker) begin(name string, f transition) {
 }
 
 func (w *worker) complete(c completion) {
-	w.step.name, w.step.becomingPrimary = "", false
+	w.step.name, w.step.failed, w.step.becomingPrimary = "", "", false
 	if c.apply != nil {
 		c.apply() // also after an error
 	}
 	if c.err != nil {
+		w.step.failed = c.name
 		w.step.backoff.Fail(fmt.Sprintf("%s of %s: %v", c.name, w.Res, c.err), w.Wake)
 		w.Log.Error("failed", keyAction, c.name, keyErr, c.err)
 		return

@@ -281,14 +281,9 @@ func missingDisks(b *Node, list []*combination) {
 		if got := b.View("is-attach", k.res) + b.View("is-primary", k.res); got != "00" {
 			t.Errorf("%s (%s): is-attach and is-primary are %s without its disk, want 00", k.res, k.role, got)
 		}
-		// marsd has no message while it tries again.
-		b.WaitFor("attach "+k.res+" names the missing disk", func() bool {
-			out, errs, code := b.Try("attach", k.res, "--timeout=1")
-			if code == 0 {
-				t.Fatalf("attach %s without its disk has succeeded: %s%s", k.res, out, errs)
-			}
-			return strings.Contains(errs, k.disk)
-		})
+		if out, errs, code := b.Try("attach", k.res, "--timeout=1"); code == 0 || !strings.Contains(errs, k.disk) {
+			t.Errorf("attach %s: exit code %d, want an error that names %s: %s%s", k.res, code, k.disk, out, errs)
+		}
 		if _, err := os.Lstat(k.disk); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s must not exist: %v", k.disk, err)
 		}
