@@ -73,6 +73,8 @@ func (w *worker) executeNow(a plan.Action) error {
 		return w.restartSync()
 	case plan.RefetchTail:
 		w.refetchTail(a)
+	case plan.StartWriteback:
+		w.Engine().StartWriteback()
 	case plan.Export:
 		w.openExport()
 	case plan.MarkTailSynced:

@@ -42,6 +42,7 @@ func (w *worker) engineFacts(f *plan.Facts, chain *logfile.Chain, st device.Stat
 	if st.IngestEnd.Log == st.Current {
 		f.Ingested = st.IngestEnd.Offset
 	}
+	f.Dirty = st.LogBacklog > 0
 	f.LogSize, f.LogFailed = st.LogEnd, st.Mode == device.LogFailed
 	f.LogFull, f.Direct = st.LogFull, st.Mode == device.Bypassing
 	f.LogGone = st.Mode == device.Logging && chain.Removed(st.Current)

@@ -54,7 +54,7 @@ func (p *pacer) pause(ctx context.Context, done int) {
 // urgent reports whether the cycle must not be delayed, or clients leave the disk idle.
 func (p *pacer) urgent() bool {
 	e := p.e
-	if e.wb.forced.Load() > 0 || e.wb.roomWanted.Load() || e.idx.idle() >= e.idleAge() {
+	if e.wb.forced.Load() > 0 || e.wb.hurried.Load() || e.idx.idle() >= e.idleAge() {
 		return true
 	}
 	e.idx.mu.RLock()

@@ -17,11 +17,11 @@ var runBuffers = sync.Pool{New: func() any { return new([maxRun]byte) }}
 
 // writeback writes the layers of the index to the disk, oldest first.
 type writeback struct {
-	kick       chan struct{}
-	forced     atomic.Int32 // callers that wait until the disk has everything
-	roomWanted atomic.Bool  // a writer waits for room
-	cycle      chanMutex    // held while a layer is chosen and written
-	hold       *Hold        // while it is set, no cycle begins; guarded by cycle
+	kick    chan struct{}
+	forced  atomic.Int32 // callers that wait until the disk has everything
+	hurried atomic.Bool  // the next cycle is wanted at once
+	cycle   chanMutex    // held while a layer is chosen and written
+	hold    *Hold        // while it is set, no cycle begins; guarded by cycle
 
 	announced int64 // end of the dirty zone that was published, in the log of applied; guarded by cycle
 }
@@ -33,9 +33,9 @@ func (w *writeback) wake() {
 	}
 }
 
-// hurry starts a cycle at once, because a writer waits for room in the index.
+// hurry starts a cycle at once, for example because a writer waits for room in the index.
 func (w *writeback) hurry() {
-	if !w.roomWanted.Swap(true) {
+	if !w.hurried.Swap(true) {
 		w.wake()
 	}
 }
@@ -92,12 +92,12 @@ func (e *Engine) nextLayer() (l *layer, due time.Duration) {
 		return l, 0
 	}
 	if l.empty() {
-		e.wb.roomWanted.Store(false)
+		e.wb.hurried.Store(false)
 		return nil, 0
 	}
-	full := e.wb.roomWanted.Swap(false)
+	hurried := e.wb.hurried.Swap(false)
 	due = min(e.dirtyAge(l)-time.Since(l.dirtySince), e.idleAge()-x.idle())
-	if !full && e.wb.forced.Load() == 0 && due > 0 && l.end-l.start < e.cfg.WritebackBytes && l.ext.count < x.wakeExtents {
+	if !hurried && e.wb.forced.Load() == 0 && due > 0 && l.end-l.start < e.cfg.WritebackBytes && l.ext.count < x.wakeExtents {
 		return nil, due
 	}
 	x.freeze(l.log, l.end)

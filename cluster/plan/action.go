@@ -25,6 +25,8 @@ type (
 	}
 	// Resize makes the device larger; devices never shrink.
 	Resize struct{ Size int64 }
+	// StartWriteback writes dirty data to the disk without waiting for its age.
+	StartWriteback struct{}
 )
 
 // Steps of a replica.
@@ -118,7 +120,8 @@ func (a Recover) String() string {
 	}
 	return fmt.Sprintf("recover up to %s force=%v", last, a.Force)
 }
-func (a Resize) String() string { return fmt.Sprintf("resize to %d", a.Size) }
+func (a Resize) String() string       { return fmt.Sprintf("resize to %d", a.Size) }
+func (StartWriteback) String() string { return "start writeback" }
 
 func (a Replay) String() string      { return fmt.Sprintf("replay %v", a.On) }
 func (a NextLog) String() string     { return "next " + a.Log.String() }

@@ -114,6 +114,13 @@ func detached(f *Facts) {
 	*f = Facts{Node: "b", Heard: true, Logs: f.Logs, Alive: f.Alive}
 }
 
+func dirty(f *Facts) { f.Dirty = true }
+
+// unused returns the links of a after its last client has left. end is the length of its log.
+func unused(end int64) map[string]string {
+	return map[string]string{"actual-a/open-count": "0", "replay-a": "log-000000001-a,100,0", "version-000000001-a": version(1, "a", end, "")}
+}
+
 // own makes b a former primary that has written 50 bytes to its log 2.
 func own(f *Facts) {
 	idle(f)
@@ -254,6 +261,10 @@ func TestDecide(t *testing.T) {
 
 		// replay and the next log
 		{"replay", nil, func(f *Facts) { f.Mode = ModeIdle }, "replay true"},
+		{"the last write of an unused device", unused(100), dirty, "start writeback"},
+		{"... is on the disk", unused(100), nil, ""},
+		{"... has not arrived", unused(300), dirty, ""},
+		{"the device is in use, so more writes can follow", map[string]string{"actual-a/open-count": "1", "replay-a": "log-000000001-a,100,0"}, dirty, ""},
 		{"replay is paused", map[string]string{"todo-b/allow-replay": "0"}, nil, "replay false"},
 		{"... and the disk took too long", map[string]string{"todo-b/allow-replay": "0"}, func(f *Facts) { f.Mode, f.Pausing = ModeIdle, true }, "replay false"},
 		{"... and replay is allowed again", nil, func(f *Facts) { f.Mode, f.Pausing = ModeIdle, true }, "replay true"},
@@ -454,6 +465,8 @@ func TestDecide(t *testing.T) {
 		// primary
 		{"the device appears", ownTree, func(f *Facts) { leading(f); f.Exported = false }, "export"},
 		{"primary, nothing to do", ownTree, leading, ""},
+		{"the last client has left dirty data", ownTree, func(f *Facts) { leading(f); dirty(f) }, "start writeback"},
+		{"a client can overwrite the dirty data", ownTree, func(f *Facts) { leading(f); dirty(f); f.OpenCount = 1 }, ""},
 		{"a failed log is replaced by a new one", ownTree, func(f *Facts) { leading(f); f.LogFailed = true }, "start logging log-000000003-b"},
 		{"a log that another program has removed is replaced by a new one", ownTree, func(f *Facts) { leading(f); f.LogGone = true }, "replace the removed log by log-000000003-b"},
 		{"... before the handover", with("primary", "a"), func(f *Facts) { leading(f); f.LogGone = true }, "replace the removed log by log-000000003-b"},

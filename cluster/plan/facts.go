@@ -62,6 +62,7 @@ type Facts struct {
 	Recovered bool         // the own log has been scanned since attach
 	Current   logfile.Name // the log that the engine replays or writes
 	Ingested  int64        // end of the last record of Current that the engine has read
+	Dirty     bool         // the disk lacks records that were logged or replayed
 	LogSize   int64        // length of the log being written (ModeLogging)
 	LogFailed bool         // ModeLogging: writes to the log fail
 	LogFull   bool         // ... because there is no space

@@ -276,6 +276,9 @@ func (d *decision) serve() {
 		d.transition(ReplaceRemoved{next})
 		return
 	}
+	if d.f.Dirty && d.f.OpenCount == 0 {
+		d.emit(StartWriteback{}) // a handover waits for the disk of this node
+	}
 	_, asked := d.f.FindLog(next) // marsadm log-rotate creates an empty file
 	if asked || (d.f.RotateSize > 0 && d.f.LogSize >= d.f.RotateSize) || d.makeRoom() || d.h.Beside(cur) {
 		d.rotate(next)

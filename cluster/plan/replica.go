@@ -73,11 +73,23 @@ func (d *decision) replay(on bool) {
 		if d.sourceDiverged && d.in.Consistent() {
 			d.reportSplitBrain(&d.way)
 		}
+		if d.f.Dirty && d.hasLastWrite() {
+			d.emit(StartWriteback{}) // a handover waits for the disk of this node
+		}
 	case nextSplit:
 		d.reportSplitBrain(&d.way)
 	case nextBehind:
 		d.say(ReasonNotEqual, "%s has %d bytes of %s, and its primary wrote %d", d.f.Node, d.f.Ingested, cur, d.finalEnd(cur))
 	}
+}
+
+// hasLastWrite reports whether no client has the device of the primary open, and replay has reached the end of its log.
+func (d *decision) hasLastWrite() bool {
+	if opened, _ := d.s.Get(d.r.ActualPath(d.way.Head, "open-count")); opened != "0" {
+		return false
+	}
+	end, known := d.h.Stands(d.way.Head)
+	return known && end.Log == d.f.Current && end.Offset <= d.f.Ingested
 }
 
 // stopAtEnd reports whether replay must not continue in another log, and publishes the reason.
