@@ -74,7 +74,7 @@ func (w *worker) executeNow(a plan.Action) error {
 	case plan.RefetchTail:
 		w.refetchTail(a)
 	case plan.StartWriteback:
-		w.Engine().StartWriteback()
+		w.Engine().StartWritebackIfIdle()
 	case plan.Export:
 		w.openExport()
 	case plan.MarkTailSynced:

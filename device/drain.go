@@ -24,9 +24,6 @@ func (e *Engine) WriteBack(ctx context.Context) error {
 	return nil
 }
 
-// StartWriteback begins to write dirty data to the disk, whatever its age, and returns at once.
-func (e *Engine) StartWriteback() { e.wb.hurry() }
-
 // Progress grows while writeback makes progress, and is 0 while it fails. So a caller can tell a slow disk from a
 // broken one.
 func (e *Engine) Progress() int64 {

@@ -79,3 +79,14 @@ func (e *Engine) dirtyAge(l *layer) time.Duration {
 
 // idleAge is how long no records must have been added until dirty data is written back before dirtyAge.
 func (e *Engine) idleAge() time.Duration { return e.cfg.WritebackAge / 10 }
+
+// minIdle is how long no records must have been added for StartWritebackIfIdle.
+const minIdle = 200 * time.Millisecond
+
+// StartWritebackIfIdle begins to write dirty data to the disk, whatever its age, and returns at once. It does nothing
+// while records are being added.
+func (e *Engine) StartWritebackIfIdle() {
+	if e.idx.idle() >= minIdle {
+		e.wb.hurry()
+	}
+}

@@ -174,3 +174,27 @@ func TestWritebackIdle(t *testing.T) {
 		}
 	})
 }
+
+// StartWritebackIfIdle leaves a client that still writes alone, and writes back once the client has stopped.
+func TestStartWritebackIfIdle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1, 1<<20, nil, func(c *EngineConfig) { c.WritebackAge = time.Hour })
+		w.primary()
+		r := rand.New(rand.NewPCG(7, 1))
+		dirtyAfter := func(pause time.Duration) bool {
+			if err := w.write4k(r); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(pause)
+			w.e.StartWritebackIfIdle()
+			time.Sleep(time.Second)
+			return w.e.Status().LogBacklog > 0
+		}
+		if !dirtyAfter(minIdle / 2) {
+			t.Error("writeback has started right after a write")
+		}
+		if dirtyAfter(minIdle) {
+			t.Error("writeback has not started after a pause")
+		}
+	})
+}

@@ -25,7 +25,7 @@ type (
 	}
 	// Resize makes the device larger; devices never shrink.
 	Resize struct{ Size int64 }
-	// StartWriteback writes dirty data to the disk without waiting for its age.
+	// StartWriteback writes dirty data to the disk without waiting for its age, unless records are still being added.
 	StartWriteback struct{}
 )
 

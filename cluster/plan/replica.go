@@ -73,7 +73,7 @@ func (d *decision) replay(on bool) {
 		if d.sourceDiverged && d.in.Consistent() {
 			d.reportSplitBrain(&d.way)
 		}
-		if d.f.Dirty && d.hasLastWrite() {
+		if d.f.Dirty && d.caughtUpWithUnusedPrimary() {
 			d.emit(StartWriteback{}) // a handover waits for the disk of this node
 		}
 	case nextSplit:
@@ -83,8 +83,9 @@ func (d *decision) replay(on bool) {
 	}
 }
 
-// hasLastWrite reports whether no client has the device of the primary open, and replay has reached the end of its log.
-func (d *decision) hasLastWrite() bool {
+// caughtUpWithUnusedPrimary reports whether no client has the device of the primary open, and replay has reached the
+// end of its log.
+func (d *decision) caughtUpWithUnusedPrimary() bool {
 	if opened, _ := d.s.Get(d.r.ActualPath(d.way.Head, "open-count")); opened != "0" {
 		return false
 	}
