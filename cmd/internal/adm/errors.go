@@ -73,6 +73,18 @@ func (e *timeoutError) Error() string {
 	return s
 }
 
+// interruptedError is the error of a wait that a signal has ended.
+type interruptedError struct {
+	where, what string
+	cause       error
+}
+
+func (e *interruptedError) Error() string {
+	return fmt.Sprintf("%s: interrupted while waiting until %s: %v", e.where, e.what, e.cause)
+}
+
+func (e *interruptedError) Unwrap() error { return e.cause }
+
 // named adds command, resource and host to an error that does not have them.
 func named(err error, command, res, host string) error {
 	var r *Refusal
@@ -90,10 +102,12 @@ func named(err error, command, res, host string) error {
 	}
 	var u *usageError
 	var t *timeoutError
+	var i *interruptedError
 	var v checkExit
 	var x commandExit
 	var f failures // each of them has its own resource
-	if err == nil || errors.As(err, &f) || errors.As(err, &v) || errors.As(err, &x) || errors.As(err, &u) || errors.As(err, &t) || errors.Is(err, context.Canceled) {
+	if err == nil || errors.As(err, &f) || errors.As(err, &v) || errors.As(err, &x) || errors.As(err, &u) || errors.As(err, &t) ||
+		errors.As(err, &i) || errors.Is(err, context.Canceled) {
 		return err
 	}
 	about := (&Refusal{Command: command, Resource: res, Host: host}).about()

@@ -100,6 +100,9 @@ func TestHandoverInterrupted(t *testing.T) {
 	if res.code != ExitFailed || !strings.Contains(res.err, "interrupt") || !strings.Contains(res.err, "hosta is designated again") {
 		t.Errorf("exit %d, want a failure that names the designated primary: %s", res.code, res.err)
 	}
+	if n := strings.Count(res.err, "primary r0 on hostb"); n != 1 {
+		t.Errorf("the error names the command %d times: %s", n, res.err)
+	}
 	if v, _ := os.Readlink(link); v != "hosta" {
 		t.Errorf("primary -> %s, want hosta", v)
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
+	"time"
 
 	"mars/cluster/status"
 	"mars/cmd/internal/macro"
@@ -274,9 +276,22 @@ func (j *job) awaitAttached(ctx context.Context) error {
 	if err := j.needDaemon(ctx); err != nil {
 		return switchIsSet(err)
 	}
-	err := j.awaitLinks(ctx, "the disk is attached", linkIs{path: j.r.ActualPath(j.host, "is-attached"), want: "1"})
-	return j.explain(err, "err-attach", "err-transition", "err-disk")
+	keys := []string{"err-attach", "err-transition", "err-disk"}
+	attached := []linkIs{{path: j.r.ActualPath(j.host, "is-attached"), want: "1"}}
+	warnAt, warned := j.env.Clock().Add(warnDelay), false
+	err := j.await(ctx, j.where(), "the disk is attached", []string{j.r.ActualDir(j.host)}, func(t *symlinktree.Snapshot) (bool, string) {
+		missing := unmet(t, attached)
+		if reasons := j.reasons(t, keys); missing != "" && len(reasons) > 0 && !warned && j.env.Clock().After(warnAt) {
+			j.warn("%s: waiting while marsd tries again: %s", j.where(), strings.Join(reasons, "; "))
+			warned = true
+		}
+		return missing == "", missing
+	})
+	return j.explain(err, keys...)
 }
+
+// warnDelay is how long a command waits before it shows a failure of marsd, which can be over already.
+const warnDelay = 2 * time.Second
 
 func (j *job) awaitDetached(ctx context.Context) error {
 	if j.forced() || j.opt.noWait {
@@ -316,10 +331,18 @@ func (j *job) explain(err error, keys ...string) error {
 	if !ok {
 		return err
 	}
-	for _, k := range keys {
-		if text := status.MessageText(j.tree, j.r.ActualPath(j.host, "msg-"+k)); text != "" {
-			t.last += "; marsd says: " + text
-		}
+	for _, text := range j.reasons(j.tree, keys) {
+		t.last += "; marsd says: " + text
 	}
 	return t
+}
+
+// reasons returns the texts of the messages with these keys that marsd has published.
+func (j *job) reasons(t status.Tree, keys []string) (texts []string) {
+	for _, k := range keys {
+		if text := status.MessageText(t, j.r.ActualPath(j.host, "msg-"+k)); text != "" {
+			texts = append(texts, text)
+		}
+	}
+	return texts
 }

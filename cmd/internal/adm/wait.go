@@ -155,7 +155,7 @@ func (s *session) await(ctx context.Context, where, what string, dirs []string, 
 			if errors.Is(err, errDeadline) {
 				return &timeoutError{where: where, what: what, last: missing, after: limit.length}
 			}
-			return fmt.Errorf("%s: interrupted while waiting until %s: %w", where, what, err)
+			return &interruptedError{where: where, what: what, cause: err}
 		}
 	}
 }
