@@ -15,9 +15,9 @@ import (
 
 func dataVerbs() []verb {
 	return []verb{
-		{name: "invalidate", args: "RES", help: "discard this replica and copy what differs", res: oneRes, watch: true, each: invalidate},
-		{name: "fake-sync", args: "RES", help: "declare the disk equal to the primary's without looking (only for fresh disks)", res: oneRes, each: fakeSync},
-		{name: "set-replay", args: "RES NR", help: "let replay go on at the start of log NR (for experts)", hidden: true, res: oneRes, min: 1, max: 1, each: setReplay},
+		{name: "invalidate", args: "RES", help: "discard this replica and copy what differs", res: oneRes, watch: true, each: exclusive(invalidate)},
+		{name: "fake-sync", args: "RES", help: "declare the disk equal to the primary's without looking (only for fresh disks)", res: oneRes, each: exclusive(fakeSync)},
+		{name: "set-replay", args: "RES NR", help: "let replay go on at the start of log NR (for experts)", hidden: true, res: oneRes, min: 1, max: 1, each: exclusive(setReplay)},
 		{name: "resize", args: "RES [SIZE]", help: "enlarge a resource whose disks have grown", res: oneRes, max: 1, each: resize},
 	}
 }

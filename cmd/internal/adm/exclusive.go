@@ -12,6 +12,14 @@ import (
 	"mars/internal/vfs"
 )
 
+// exclusive makes commands that stop a replica to change its links run one after the other on a resource. Otherwise the second one
+// would save switches that the first one has turned off and restore them, or change links of a disk that is open again.
+func exclusive(each func(context.Context, *job) error) func(context.Context, *job) error {
+	return func(ctx context.Context, j *job) error {
+		return j.exclusively(ctx, j.r.Dir(), func() error { return each(ctx, j) })
+	}
+}
+
 // exclusively runs change while no other marsadm runs one in the same directory of the tree, so that the second of two conflicting
 // commands reads what the first one has written. It locks the directory itself.
 func (s *session) exclusively(ctx context.Context, dir string, change func() error) error {

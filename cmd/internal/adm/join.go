@@ -156,7 +156,11 @@ func joinResource(ctx context.Context, j *job) error {
 	if sameMember(j.tree, j.r, j.host, a) && !j.forced() {
 		return j.repeatedJoin()
 	}
-	err = j.joinResource(ctx, a)
+	join := func(ctx context.Context, j *job) error { return j.joinResource(ctx, a) }
+	if has(j.tree, j.r.DataPath(j.host)) { // --force replaces the replica
+		join = exclusive(join)
+	}
+	err = join(ctx, j)
 	if has(j.tree, j.r.DataPath(j.host)) {
 		return err
 	}

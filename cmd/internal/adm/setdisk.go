@@ -20,11 +20,6 @@ import (
 // setDisk changes the path of the disk of this node without copying anything: the disk has another name now, or the new one is a complete
 // copy of it.
 func setDisk(ctx context.Context, j *job) error {
-	// Otherwise a second marsadm takes the switches that are off during the change for those to restore.
-	return j.exclusively(ctx, j.r.Dir(), func() error { return j.replaceDisk(ctx) })
-}
-
-func (j *job) replaceDisk(ctx context.Context) error {
 	a, err := parseDiskArgs(string(j.r), j.args)
 	t := j.snap()
 	old := get(t, j.r.DataPath(j.host))
