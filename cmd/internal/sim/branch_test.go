@@ -337,13 +337,24 @@ func (w *world) splitPairs() (out []sides) {
 }
 
 // lacksWriteOfParent reports whether the parent has acknowledged a change that h does not have. The time of the answer
-// does not tell: in a sync mode it can come long after the fork, for a write that both have.
+// does not tell: in a sync mode it can come long after the fork, for a write that both have. After a power cut
+// only flushed changes count, because the parent may have lost the others, too.
 func (h *history) lacksWriteOfParent() bool {
 	has := map[uint64]bool{}
 	for _, r := range h.j.Requests() {
 		has[r.Number] = !r.Void
 	}
-	return slices.ContainsFunc(h.parent.j.Requests(), func(r oracle.Request) bool { return isAckedChange(r) && !has[r.Number] })
+	requests := h.parent.j.Requests()
+	var lastFlush uint64 // when it was submitted
+	for _, r := range requests {
+		if r.Kind == oracle.KindFlush && r.Complete != 0 {
+			lastFlush = max(lastFlush, r.Number)
+		}
+	}
+	return slices.ContainsFunc(requests, func(r oracle.Request) bool {
+		kept := !h.parent.power.Load() || r.Kind == oracle.KindFUA || r.Complete < lastFlush
+		return isAckedChange(r) && kept && !has[r.Number]
+	})
 }
 
 // seen checks what n reports about the branches of two nodes.

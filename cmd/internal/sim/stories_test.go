@@ -540,4 +540,13 @@ var stories = []story{
 		{2533, 3425, failover, 2, 3, 12008289372740903078},
 		{3634, 252, restart, 3, 2, 4520612462016584225},
 	}},
+	{"a power cut takes the only write that the forced primary lacks", schedule{seed: 1798239853616162069, nodes: 2, members: 2, rotate: 64 << 10, disk: size, syncRate: 16, metadata: crashfs.Journaled, clocks: []time.Duration{512 * time.Millisecond, 0}, length: 4442 * time.Millisecond}, []happens{
+		{793, 1880, powerCut, 0, 1, 7748052179501190385},
+		{1097, 135, syncMode, 0, 1, 150326264306901805},
+		{1411, 1415, failover, 1, 0, 6945122846363395656},
+		{1694, 1411, full, 1, 0, 6499072748911696069},
+		{2896, 217, cut, 0, 1, 6278000857786931400},
+		{3270, 109, handover, 1, 0, 13982318996381703515},
+		{3324, 4627, failover, 1, 0, 12689775329697818532},
+	}},
 }
