@@ -58,15 +58,21 @@ func (x *finder) split() bool {
 	return true
 }
 
-// sides returns the side of the primary as the one to keep. Without a designated primary, a reachable side that has all
-// writes is kept instead, and keep names the member that should become primary.
+// sides returns the side of the primary as the one to keep. If only the other side has written, lose names the member
+// that should take the role back. Without a designated primary, a reachable side that has all writes is kept instead,
+// and keep names the member that should become primary.
 func (x *finder) sides(s *SplitReport) (keep, lose side) {
 	keep = side{s.Hosts[0], s.Lost[0], s.Unlogged[0]}
 	lose = side{s.Hosts[1], s.Lost[1], s.Unlogged[1]}
 	if x.followsPrimary(lose.host) && !x.followsPrimary(keep.host) {
 		keep, lose = lose, keep
 	}
-	if x.c.Designated() != "" || s.CreatedTwice {
+	switch designated := x.c.Designated(); {
+	case s.CreatedTwice:
+		return keep, lose
+	case designated == keep.host && x.hasAllWrites(lose):
+		return keep, x.newestOnBranch(lose, keep.host)
+	case designated != "":
 		return keep, lose
 	}
 	if x.hasAllWrites(lose) && x.c.Alive(lose.host) {
