@@ -288,7 +288,8 @@ func branch(n *node, fs *crashfs.FS, rep symlinktree.Replay, t reader) ([]byte, 
 	}
 }
 
-// checkFalseSplit: without a forced failover no node reports a split brain.
+// checkFalseSplit: without a forced failover no node reports a split brain. A version link may be missing until a
+// primary that has lost power serves again: the cut can fall between its replay link and the version link of a new log.
 func (w *world) checkFalseSplit(n *node, s *symlinktree.Snapshot, when string) {
 	w.mu.Lock()
 	forced := w.forced
@@ -296,7 +297,8 @@ func (w *world) checkFalseSplit(n *node, s *symlinktree.Snapshot, when string) {
 	if forced {
 		return
 	}
-	if x := status.DetectSplit(s, string(res)); x.Found || x.Unknown {
+	recovering := slices.ContainsFunc(w.histories(), func(h *history) bool { return h.power.Load() })
+	if x := status.DetectSplit(s, string(res)); x.Found || x.Unknown && !recovering {
 		w.violation("P9", "%s, %s: it reports a split brain between %s and %s (%s), but there was no forced failover", n.name, when, x.Host1, x.Host2, x.Reason)
 	}
 }
