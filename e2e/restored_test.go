@@ -50,7 +50,8 @@ func TestSecondaryRestored(t *testing.T) {
 	b.Start()
 	writeAt(t, a, 4096, 'B')
 	Settle(a, b)
-	remembered := a.Res("replay-hostb")
+	remembered := b.Res("replay-hostb")
+	a.WaitFor("knows the position of hostb", func() bool { return a.Res("replay-hostb") == remembered })
 	b.Kill()
 	restore()
 
@@ -66,9 +67,7 @@ func TestSecondaryRestored(t *testing.T) {
 	b.Start()
 	b.WaitFor("has connected to its peer", func() bool { return strings.Count(b.Log(), "connected to peer") > 2 })
 	b.WaitFor("cannot open the disk", func() bool { return strings.Contains(b.Res("actual-hostb/msg-err-transition"), "attach") })
-	if now := a.Res("replay-hostb"); now == remembered {
-		a.WaitFor("receives the older position", func() bool { return a.Res("replay-hostb") != remembered })
-	}
+	a.WaitFor("receives the older position", func() bool { return a.Res("replay-hostb") != remembered })
 	b.Kill()
 	if err := f.Close(); err != nil {
 		t.Fatal(err)

@@ -178,6 +178,9 @@ func (w *world) crashed() {
 // judge checks that an image is a prefix of the history of writes.
 func (w *world) judge(what string, img []byte, opt oracle.Options) *oracle.Verdict {
 	w.t.Helper()
+	if opt.Durable == oracle.OrderOnly {
+		opt.RecordSectors = recordSectors // a replica can stop between two records of one long write
+	}
 	v, err := w.journal.CheckImage(bytes.NewReader(img), opt)
 	if err != nil {
 		w.t.Fatalf("%s: %v", what, err)
@@ -324,19 +327,23 @@ func repeat(t testing.TB, n int, f func(i int)) int {
 // mustCatch is the negative control of the oracle: it must detect faults in an otherwise correct image.
 func (w *world) mustCatch(img []byte, v *oracle.Verdict, asOf uint64) {
 	w.t.Helper()
-	var a, b int64 = -1, -1 // two sectors with stamps of different writes
-	var first oracle.Stamp
-	for s := int64(0); s < w.size/oracle.SectorSize && b < 0; s++ {
+	// a is a sector of the oldest write, b one of the youngest. Without one of the youngest writes the image would still be
+	// a correct older state.
+	var a, b int64
+	var oldest, youngest uint64
+	for s := range w.size / oracle.SectorSize {
 		st, err := oracle.ParseStamp(img[s*oracle.SectorSize : (s+1)*oracle.SectorSize])
-		switch {
-		case err != nil || st.Write == 0:
-		case a < 0:
-			a, first = s, st
-		case st.Write != first.Write:
-			b = s
+		if err != nil || st.Write == 0 {
+			continue
+		}
+		if oldest == 0 || st.Write < oldest {
+			a, oldest = s, st.Write
+		}
+		if st.Write > youngest {
+			b, youngest = s, st.Write
 		}
 	}
-	if b < 0 {
+	if oldest == youngest {
 		w.t.Fatalf("no two writes in the image: %s", v.Summary())
 	}
 	sector := func(p []byte, s int64) []byte { return p[s*oracle.SectorSize : (s+1)*oracle.SectorSize] }

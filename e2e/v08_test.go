@@ -32,7 +32,7 @@ func (w *world) device(n *Node) []byte {
 func (w *world) fork(n *Node, branch uint32) (*world, *oracle.Verdict) {
 	w.t.Helper()
 	asOf := w.journal.Tick()
-	v := w.judge("device of "+n.Name+" right after the forced handover", w.device(n), oracle.Options{AsOf: asOf, RecordSectors: recordSectors})
+	v := w.judge("device of "+n.Name+" right after the forced handover", w.device(n), oracle.Options{AsOf: asOf})
 	j, err := w.journal.Fork(branch, v, nil)
 	if err != nil {
 		w.t.Fatal(err)

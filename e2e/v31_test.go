@@ -152,7 +152,7 @@ func TestV31DelayedByPause(t *testing.T) {
 	if rest, err := strconv.ParseInt(b.View("replay-rest", "r0"), 10, 64); err != nil || rest < volume*9/10 {
 		t.Errorf("replay-rest is %d (%v), want nearly %d bytes", rest, err, volume)
 	}
-	w.judge("disk while replay is paused", frozen, oracle.Options{AsOf: w.journal.Tick(), RecordSectors: recordSectors})
+	w.judge("disk while replay is paused", frozen, oracle.Options{AsOf: w.journal.Tick()})
 
 	peakMemory(b)
 	base := peakMemory(b)
@@ -298,7 +298,7 @@ func TestV31ReplayDelay(t *testing.T) {
 		a.Adm("log-rotate", "r0")
 		w.more(a, 100)
 		img, pos := w.freeze(b)
-		v := w.judge("disk of the delayed replica", img, oracle.Options{AsOf: w.journal.Tick(), Since: last, RecordSectors: recordSectors})
+		v := w.judge("disk of the delayed replica", img, oracle.Options{AsOf: w.journal.Tick(), Since: last})
 		age := w.youngest(v, time.Now())
 		t.Logf("at %v: %d writes, %d behind, the youngest is %v old", pos, v.Low, v.Lag, age.Round(time.Millisecond))
 		// A record gets its time stamp shortly before the confirmation of its write.
@@ -329,7 +329,7 @@ func TestV31ReplayDelay(t *testing.T) {
 	replicates(a, b, "r0")
 	stop := time.Now() // the time for stopping replay does not count
 	img, _ := w.freeze(b)
-	v := w.judge("disk without a delay", img, oracle.Options{AsOf: w.journal.Tick(), Since: last, RecordSectors: recordSectors})
+	v := w.judge("disk without a delay", img, oracle.Options{AsOf: w.journal.Tick(), Since: last})
 	if age := w.youngest(v, stop); age >= delay-500*time.Millisecond {
 		t.Errorf("without a delay the youngest write on the disk is %v old", age)
 	}

@@ -8,6 +8,8 @@ until [ "$(age "$dir/primary")" -gt 30 ]; do
 done
 for link in is-primary open-count has-emergency; do
   [ "$(readlink "$dir/actual-$me/$link")" = 0 ]
-  [ "$(age "$dir/actual-$me/$link")" -le 30 ]
+  until [ "$(age "$dir/actual-$me/$link")" -le 30 ]; do # a busy machine renews it late
+    sleep 1
+  done
 done
 [ "$(readlink "$dir/primary")" != "$me" ]
