@@ -254,7 +254,7 @@ func TestAdviceFailingDisk(t *testing.T) {
 		n.Stop()
 		n.Start()
 		n.Adm("wait-resource", "r0", "is-device")
-		b.WaitFor("knows that "+n.Name+" runs again", func() bool { return strings.TrimSpace(b.Adm("view-is-alive", "r0", "--host="+n.Name)) == "1" })
+		alive(b, "1") // else hostb still takes the primary for stopped
 	}
 	back := func(want string) func() { return func() { b.serves(want); a.serves(want) } }
 	c.mend(t, []trouble{

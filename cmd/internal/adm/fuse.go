@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"mars/cluster/status"
 	"mars/symlinktree"
 )
 
@@ -130,10 +129,8 @@ func (j *job) blockUsers(t *symlinktree.Snapshot) string {
 // deviceProblem returns the reason that marsd reports for a missing or remaining block device.
 func (j *job) deviceProblem(t *symlinktree.Snapshot) string {
 	path := j.r.ActualPath(j.host, symlinktree.BlockDeviceLink)
-	for _, key := range []string{"msg-err-transition", "msg-err-block-device"} {
-		if text := status.MessageText(t, j.r.ActualPath(j.host, key)); text != "" {
-			return text
-		}
+	if reasons := j.reasons(t, []string{"err-transition", "err-block-device"}); len(reasons) > 0 {
+		return reasons[0]
 	}
 	return fmt.Sprintf("%s is %s", path, orMissing(get(t, path)))
 }

@@ -281,11 +281,14 @@ func (j *job) awaitAttached(ctx context.Context) error {
 	warnAt, warned := j.env.Clock().Add(warnDelay), false
 	err := j.await(ctx, j.where(), "the disk is attached", []string{j.r.ActualDir(j.host)}, func(t *symlinktree.Snapshot) (bool, string) {
 		missing := unmet(t, attached)
-		if reasons := j.reasons(t, keys); missing != "" && len(reasons) > 0 && !warned && j.env.Clock().After(warnAt) {
+		if missing == "" || warned {
+			return missing == "", missing
+		}
+		if reasons := j.reasons(t, keys); len(reasons) > 0 && j.env.Clock().After(warnAt) {
 			j.warn("%s: waiting while marsd tries again: %s", j.where(), strings.Join(reasons, "; "))
 			warned = true
 		}
-		return missing == "", missing
+		return false, missing
 	})
 	return j.explain(err, keys...)
 }
