@@ -468,25 +468,23 @@ func (s *syncRun) store(f *syncChunk, p, local []byte, always bool) (ok, wrote b
 	return true, true, s.noteDiskError(err)
 }
 
-// copyWithRetry copies a part until replay has not touched it meanwhile. After maxSpoiledCopies attempts replay has to
-// wait, so that the sync comes to an end.
+// copyWithRetry copies a part until replay and writeback have not touched it meanwhile. After maxSpoiledCopies attempts
+// replay has to wait until the part is copied, also between attempts: writeback then runs out of records, and the sync
+// comes to an end.
 func (s *syncRun) copyWithRetry(ctx context.Context, c span, always bool) (wrote bool, err error) {
 	p, local := make([]byte, c.len), make([]byte, c.len)
 	for try := 0; ctx.Err() == nil; try++ {
 		s.e.counters.syncRepeated.Add(1)
-		ok := false
-		func() {
-			if try >= maxSpoiledCopies {
-				s.e.replay.ingestMu.Lock()
-				defer s.e.replay.ingestMu.Unlock()
-			}
-			f := s.e.guard.begin(c.off, c.len)
-			defer f.end()
-			if err = s.read(ctx, c.off, p); err == nil {
-				ok, wrote, err = s.store(f, p, local, always)
-			}
-		}()
-		if ok || err != nil {
+		if try == maxSpoiledCopies {
+			s.e.replay.ingestMu.Lock()
+			defer s.e.replay.ingestMu.Unlock()
+		}
+		f := s.e.guard.begin(c.off, c.len)
+		if err := s.read(ctx, c.off, p); err != nil {
+			f.end()
+			return false, err
+		}
+		if ok, wrote, err := s.store(f, p, local, always); ok || err != nil {
 			return wrote, err
 		}
 	}

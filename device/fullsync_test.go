@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"mars/device/nbd"
 	"mars/internal/testutil"
@@ -237,44 +239,47 @@ func TestSyncWhileReplayingMutant(t *testing.T) {
 	t.Fatal("the targets are equal in all rounds although the marks were ignored")
 }
 
-// TestSyncEnds: FullSync copies a chunk in the end even if replay writes to it during each attempt.
+// TestSyncEnds: FullSync copies a chunk in the end even if the source writes to it during each attempt, and each
+// attempt takes so long that writeback writes the records of the attempt before.
 func TestSyncEnds(t *testing.T) {
-	const size = 64 << 10
-	src := newWorld(t, 3, size, nil, nil)
-	src.primary()
-	w := newWorld(t, 3, size, bytes.Repeat([]byte{5}, size), func(c *EngineConfig) { c.Host = "b" })
-	must(t, w.e.SetReplay(context.Background(), true))
-	log := src.e.Status().Current
-	var fetched int64
-	s := &engineSource{e: src.e}
-	var n atomic.Int32
-	s.hook = func(off int64) {
-		must(t, src.e.Submit([]nbd.Op{write(0, byte(n.Add(1)), 512)}))
-		must(t, src.flush())
-		durable, err := src.chain.Durable(log)
-		must(t, err)
-		p := make([]byte, durable-fetched)
-		_, err = src.chain.ReadAt(log, p, fetched)
-		must(t, err)
-		w.feed(log, fetched, p)
-		fetched = durable
-		// Wait for replay, unless FullSync blocks it.
-		testutil.WaitFor(t, testutil.Patience, "replay touches the chunk or is held", func() bool {
-			if w.e.replay.ingestMu.TryLock() {
-				defer w.e.replay.ingestMu.Unlock()
-				return w.e.idx.end().Offset == durable
+	synctest.Test(t, func(t *testing.T) {
+		const size, maxRequests = 64 << 10, 20
+		src := newWorld(t, 3, size, nil, nil)
+		src.primary()
+		w := newWorld(t, 3, size, bytes.Repeat([]byte{5}, size), func(c *EngineConfig) { c.Host = "b" })
+		must(t, w.e.SetReplay(t.Context(), true))
+		log := src.e.Status().Current
+		var fetched int64
+		requests := 0
+		s := &engineSource{e: src.e}
+		s.hook = func(int64) {
+			if requests++; requests > maxRequests {
+				return
 			}
-			return int(n.Load()) > maxSpoiledCopies
-		})
-	}
-	_, err := w.e.FullSync(context.Background(), s, nil, 0, size, func(SyncProgress) {})
-	must(t, err)
-	if c := w.e.Status().Counters.SyncRepeated; c == 0 {
-		t.Error("no copy was repeated")
-	}
-	w.until("replayed", func(s Status) bool { return s.IngestEnd.Offset == fetched })
-	w.pause()
-	must(t, diff(w.diskContent(), src.content()))
+			time.Sleep(time.Second) // the round trip, on the fake clock
+			must(t, src.e.Submit([]nbd.Op{write(0, byte(requests), 512)}))
+			must(t, src.flush())
+			durable, err := src.chain.Durable(log)
+			must(t, err)
+			p := make([]byte, durable-fetched)
+			_, err = src.chain.ReadAt(log, p, fetched)
+			must(t, err)
+			w.feed(log, fetched, p)
+			fetched = durable
+			synctest.Wait() // replay has taken the record, or has to wait
+		}
+		_, err := w.e.FullSync(t.Context(), s, nil, 0, size, func(SyncProgress) {})
+		must(t, err)
+		if requests > maxRequests {
+			t.Errorf("the sync ended only when the source had stopped writing, after %d requests", maxRequests)
+		}
+		if c := w.e.Status().Counters.SyncRepeated; c <= maxSpoiledCopies {
+			t.Errorf("%d copies were repeated, so replay never had to wait", c)
+		}
+		w.until("replayed", func(s Status) bool { return s.IngestEnd.Offset == fetched })
+		w.pause()
+		must(t, diff(w.diskContent(), src.content()))
+	})
 }
 
 // When the flush of the disk fails, the data since the last flush is written again: reading it back would find the
