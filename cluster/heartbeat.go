@@ -104,15 +104,18 @@ func (n *Node) runHeartbeats(ctx context.Context) {
 	defer tick.Stop()
 	var clock stepWatch
 	clock.stepped(n.cfg.Now())
+	start, renewed := time.Now(), time.Duration(0)
 	for i := 1; ; i++ {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		if err := n.renewStatusLinks(i); err != nil {
+		uptime := time.Since(start)
+		if err := n.renewStatusLinks(renewed, uptime); err != nil {
 			n.log.Error("cannot renew signs of life", keyErr, err)
 		}
+		renewed = uptime
 		if clock.stepped(n.cfg.Now()) {
 			n.greetPeers(ctx)
 		}

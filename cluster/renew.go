@@ -16,21 +16,26 @@ const (
 	slowRenewals = 2
 )
 
-// renewStatusLinks renews the times of these links for the resources whose turn it is at this heartbeat.
-func (n *Node) renewStatusLinks(beat int) error {
-	rounds := max(1, int(renewInterval/n.cfg.Heartbeat))
-	names := []string{"is-primary", "open-count", "has-emergency"}
-	if beat/rounds%slowRenewals != 0 {
-		names = names[:1]
-	}
+// renewStatusLinks renews the times of these links for the resources whose turn has come between two calls. from and to
+// are the times of these calls since the start of the node. Turns follow the clock, because a busy machine skips
+// heartbeats.
+func (n *Node) renewStatusLinks(from, to time.Duration) error {
+	interval := max(n.cfg.Heartbeat, renewInterval.Truncate(n.cfg.Heartbeat))
 	s := n.tree.Snapshot()
 	var paths []string
 	for _, w := range n.allWorkers() {
-		if int(crc32.ChecksumIEEE([]byte(w.Res))%uint32(rounds)) != beat%rounds {
+		// Each resource has its own phase, which spreads the writes over the interval.
+		phase := time.Duration(crc32.ChecksumIEEE([]byte(w.Res))) * time.Millisecond
+		due := func(every time.Duration) bool { return (from+phase)/every != (to+phase)/every }
+		if !due(interval) {
 			continue
 		}
 		if p, _ := s.Get(w.Res.PrimaryPath()); p == n.cfg.Node {
 			continue // its time stays: marsadm why shows since when the node is, or is not yet, primary
+		}
+		names := []string{"is-primary"}
+		if due(slowRenewals * interval) {
+			names = append(names, "open-count", "has-emergency")
 		}
 		for _, name := range names {
 			path := w.Res.ActualPath(n.cfg.Node, name)

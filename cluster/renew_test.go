@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"mars/symlinktree"
 )
@@ -19,11 +20,10 @@ func TestRenewStatusLinks(t *testing.T) {
 	a.create("r0")
 	const d = "resource-r0/actual-a/"
 	a.awaitLink(d+"is-primary", "1")
-	round := int(renewInterval / a.cfg.Heartbeat)
-	renewed := func(first, beats int) (names []string) {
+	renewed := func(from, to, step time.Duration) (names []string) {
 		now := a.node.tree.Clock().Now()
-		for beat := range beats {
-			if err := a.node.renewStatusLinks(first + beat); err != nil {
+		for at := from; at < to; at += step {
+			if err := a.node.renewStatusLinks(at, at+step); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -41,17 +41,19 @@ func TestRenewStatusLinks(t *testing.T) {
 		}
 		return names
 	}
-	if names := renewed(0, slowRenewals*round); len(names) > 0 {
+	if names := renewed(0, slowRenewals*renewInterval, time.Second); len(names) > 0 {
 		t.Errorf("the primary renews %v, but marsadm why reads from the link since when it is primary", names)
 	}
 	a.put("resource-r0/primary", symlinktree.NoHost)
 	a.awaitLink(d+"is-primary", "0")
-	if names := renewed(0, slowRenewals*round); len(names) != 3 {
-		t.Errorf("only %v are renewed, want 3 links", names)
-	}
-	for i := range slowRenewals {
-		if names := renewed(i*round, round); !slices.Contains(names, "is-primary") {
-			t.Errorf("renewal %d: is-primary is not renewed", i)
+	for _, step := range []time.Duration{time.Second, 5 * time.Second} { // the second: a busy machine skips heartbeats
+		if names := renewed(0, slowRenewals*renewInterval, step); len(names) != 3 {
+			t.Errorf("steps of %v: only %v are renewed, want 3 links", step, names)
+		}
+		for i := range time.Duration(slowRenewals) {
+			if names := renewed(i*renewInterval, (i+1)*renewInterval, step); !slices.Contains(names, "is-primary") {
+				t.Errorf("steps of %v: is-primary is not renewed in interval %d", step, i)
+			}
 		}
 	}
 }

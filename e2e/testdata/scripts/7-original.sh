@@ -6,10 +6,9 @@ age() { echo $(($(date +%s) - $(stat -c %Y "$1"))); }
 until [ "$(age "$dir/primary")" -gt 30 ]; do
   sleep 1
 done
-for link in is-primary open-count has-emergency; do
-  [ "$(readlink "$dir/actual-$me/$link")" = 0 ]
-  until [ "$(age "$dir/actual-$me/$link")" -le 30 ]; do # a busy machine renews it late
-    sleep 1
-  done
+for limit in is-primary:30 open-count:60 has-emergency:60; do
+  link=$dir/actual-$me/${limit%:*}
+  [ "$(readlink "$link")" = 0 ]
+  [ "$(age "$link")" -le "${limit#*:}" ]
 done
 [ "$(readlink "$dir/primary")" != "$me" ]
