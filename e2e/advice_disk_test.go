@@ -301,9 +301,16 @@ func TestAdviceFailingDisk(t *testing.T) {
 		{"source of a sync, with another copy", func() {
 			third.JoinResource(third.Disk("disk", size))
 			forget(a)
+			// The condition lasts only as long as the sync, so that has to copy everything, and slowly.
+			third.Adm("set-traffic-limit", "sync", "10")
+			b.Adm("detach", "r0")
+			randomFile(t, sick[b].backing, size, 2)
 			fails(a, "pread")
+			heal := c.cure
+			c.cure = func() { heal(); third.Adm("set-traffic-limit", "sync", "0") }
 			b.Adm("invalidate", "r0", "--full", "--no-wait")
 			a.showsProblem("disk-failed-primary")
+			c.verify = back("d")
 		}, b, []string{"source-failing"}},
 	})
 }
