@@ -289,7 +289,8 @@ func branch(n *node, fs *crashfs.FS, rep symlinktree.Replay, t reader) ([]byte, 
 }
 
 // checkFalseSplit: without a forced failover no node reports a split brain. A version link may be missing until a
-// primary that has lost power serves again: the cut can fall between its replay link and the version link of a new log.
+// primary that has lost power serves again: its recovery can enter a new log, whose version link it publishes only
+// after the first contact with all members.
 func (w *world) checkFalseSplit(n *node, s *symlinktree.Snapshot, when string) {
 	w.mu.Lock()
 	forced := w.forced

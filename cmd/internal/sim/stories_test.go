@@ -561,7 +561,7 @@ var stories = []story{
 		{2610, 109, full, 3, 2, 2127420631038200141},
 		{2615, 2377, giveUpRole, 0, 2, 15338967020000876371},
 	}},
-	{"a power cut comes between the replay link and the version link of a new log", schedule{seed: 1798239853616162386, nodes: 3, members: 3, rotate: 16 << 10, disk: size, metadata: crashfs.Journaled, clocks: []time.Duration{0, 0, 33554432 * time.Millisecond}, length: 3676 * time.Millisecond}, []happens{
+	{"a power cut comes between the creation of a log and its version link", schedule{seed: 1798239853616162386, nodes: 3, members: 3, rotate: 16 << 10, disk: size, metadata: crashfs.Journaled, clocks: []time.Duration{0, 0, 33554432 * time.Millisecond}, length: 3676 * time.Millisecond}, []happens{
 		{584, 254, site, 2, 0, 4045784373607892325},
 		{1091, 565, halfOpen, 2, 0, 6360423855193084109},
 		{1147, 447, deleteLogs, 1, 0, 2928178948912022984},
