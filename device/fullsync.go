@@ -470,7 +470,7 @@ func (s *syncRun) store(f *syncChunk, p, local []byte, always bool) (ok, wrote b
 
 // copyWithRetry copies a part until replay and writeback have not touched it meanwhile. After maxSpoiledCopies attempts
 // replay has to wait until the part is copied, also between attempts: writeback then runs out of records, and the sync
-// comes to an end.
+// comes to an end. Writeback that fails never runs out of them, so its error ends the sync.
 func (s *syncRun) copyWithRetry(ctx context.Context, c span, always bool) (wrote bool, err error) {
 	p, local := make([]byte, c.len), make([]byte, c.len)
 	for try := 0; ctx.Err() == nil; try++ {
@@ -486,6 +486,9 @@ func (s *syncRun) copyWithRetry(ctx context.Context, c span, always bool) (wrote
 		}
 		if ok, wrote, err := s.store(f, p, local, always); ok || err != nil {
 			return wrote, err
+		}
+		if err := s.e.writebackError(); err != nil && try >= maxSpoiledCopies {
+			return false, fmt.Errorf("writeback: %w", err)
 		}
 	}
 	return false, context.Cause(ctx)

@@ -239,46 +239,65 @@ func TestSyncWhileReplayingMutant(t *testing.T) {
 	t.Fatal("the targets are equal in all rounds although the marks were ignored")
 }
 
-// TestSyncEnds: FullSync copies a chunk in the end even if the source writes to it during each attempt, and each
-// attempt takes so long that writeback writes the records of the attempt before.
+// syncHotBlock runs a full sync from a source that writes to one block during each request. A request takes so long
+// that writeback writes the records of the one before. The sync has to end while the source writes. prepare gets the
+// target first. It needs fake time.
+func syncHotBlock(t *testing.T, prepare func(target *world)) (src, w *world, err error) {
+	const size, maxRequests = 64 << 10, 20
+	src = newWorld(t, 3, size, nil, nil)
+	src.primary()
+	w = newWorld(t, 3, size, bytes.Repeat([]byte{5}, size), func(c *EngineConfig) { c.Host = "b" })
+	must(t, w.e.SetReplay(t.Context(), true))
+	prepare(w)
+	log := src.e.Status().Current
+	var fetched int64
+	requests := 0
+	s := &engineSource{e: src.e}
+	s.hook = func(int64) {
+		if requests++; requests > maxRequests {
+			t.Errorf("the sync has not ended after %d requests", maxRequests)
+			return
+		}
+		time.Sleep(time.Second) // the round trip
+		must(t, src.e.Submit([]nbd.Op{write(0, byte(requests), 512)}))
+		must(t, src.flush())
+		durable, err := src.chain.Durable(log)
+		must(t, err)
+		p := make([]byte, durable-fetched)
+		_, err = src.chain.ReadAt(log, p, fetched)
+		must(t, err)
+		w.feed(log, fetched, p)
+		fetched = durable
+		synctest.Wait() // replay has taken the record, or has to wait
+	}
+	_, err = w.e.FullSync(t.Context(), s, nil, 0, size, func(SyncProgress) {})
+	w.until("replay has the whole log", func(s Status) bool { return s.IngestEnd.Offset == fetched })
+	return src, w, err
+}
+
+// TestSyncEnds: FullSync copies a chunk in the end even if replay or writeback touches it during each attempt.
 func TestSyncEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const size, maxRequests = 64 << 10, 20
-		src := newWorld(t, 3, size, nil, nil)
-		src.primary()
-		w := newWorld(t, 3, size, bytes.Repeat([]byte{5}, size), func(c *EngineConfig) { c.Host = "b" })
-		must(t, w.e.SetReplay(t.Context(), true))
-		log := src.e.Status().Current
-		var fetched int64
-		requests := 0
-		s := &engineSource{e: src.e}
-		s.hook = func(int64) {
-			if requests++; requests > maxRequests {
-				return
-			}
-			time.Sleep(time.Second) // the round trip, on the fake clock
-			must(t, src.e.Submit([]nbd.Op{write(0, byte(requests), 512)}))
-			must(t, src.flush())
-			durable, err := src.chain.Durable(log)
-			must(t, err)
-			p := make([]byte, durable-fetched)
-			_, err = src.chain.ReadAt(log, p, fetched)
-			must(t, err)
-			w.feed(log, fetched, p)
-			fetched = durable
-			synctest.Wait() // replay has taken the record, or has to wait
-		}
-		_, err := w.e.FullSync(t.Context(), s, nil, 0, size, func(SyncProgress) {})
+		src, w, err := syncHotBlock(t, func(*world) {})
 		must(t, err)
-		if requests > maxRequests {
-			t.Errorf("the sync ended only when the source had stopped writing, after %d requests", maxRequests)
-		}
 		if c := w.e.Status().Counters.SyncRepeated; c <= maxSpoiledCopies {
 			t.Errorf("%d copies were repeated, so replay never had to wait", c)
 		}
-		w.until("replayed", func(s Status) bool { return s.IngestEnd.Offset == fetched })
 		w.pause()
 		must(t, diff(w.diskContent(), src.content()))
+	})
+}
+
+// TestSyncEndsWhenWritebackFails: writeback that fails touches its chunks again and again. FullSync then returns the
+// error of the disk, and does not keep replay waiting.
+func TestSyncEndsWhenWritebackFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, _, err := syncHotBlock(t, func(w *world) {
+			w.fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Path: diskPath, Err: syscall.EIO})
+		})
+		if !errors.Is(err, syscall.EIO) {
+			t.Errorf("the sync ends with %v, want the error of the disk", err)
+		}
 	})
 }
 

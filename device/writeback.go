@@ -2,6 +2,7 @@ package device
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -163,6 +164,13 @@ func (e *Engine) runCycle() (did, ok bool, due time.Duration) {
 	}
 	e.notify()
 	return true, err == nil, 0
+}
+
+// writebackError returns the error of the last cycle.
+func (e *Engine) writebackError() error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return errors.Join(e.diskErr, e.journalErr)
 }
 
 // writeLayer is one writeback cycle. The order of its steps guarantees P3, P4 and P6. journal: the error comes from
