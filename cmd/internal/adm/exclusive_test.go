@@ -52,7 +52,7 @@ func (w watchedOpen) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File
 
 // TestOneChangeOfAReplica: while another marsadm changes a replica, these commands wait and change nothing.
 func TestOneChangeOfAReplica(t *testing.T) {
-	for _, command := range []string{"invalidate r0", "fake-sync r0", "set-replay r0 1", "set-disk r0 /new", "join-resource r0 /new --force"} {
+	for _, command := range []string{"invalidate r0", "fake-sync r0", "set-replay r0 1", "set-disk r0 /new", "join-resource r0 /new --force", "leave-resource r0"} {
 		t.Run(strings.Fields(command)[0], func(t *testing.T) {
 			r := newRig(t, "hostb")
 			r.use("pair")
