@@ -51,6 +51,7 @@ func runInFakeTime(t *testing.T, name string, test func(t *testing.T)) {
 type eventless struct {
 	vfs.FS
 	vfs.Exchanger
+	vfs.Toucher
 }
 
 // SyncDir does nothing: no test in fake time cuts the power below real files, and the wait for the disk is real time.
@@ -61,7 +62,7 @@ func (n *testNode) inMemory(network *faultnet.Network, ip string) {
 	host := network.Host(ip)
 	var exports sync.Map // resource -> address
 	n.cfg.Network.Listen, n.cfg.Network.ListenPacket, n.cfg.Network.Dial = host.Listen, host.ListenPacket, host.Dial
-	n.cfg.FS, n.cfg.TreePoll = eventless{vfs.OS, vfs.OS.(vfs.Exchanger)}, 50*time.Millisecond
+	n.cfg.FS, n.cfg.TreePoll = eventless{vfs.OS, vfs.OS.(vfs.Exchanger), vfs.OS.(vfs.Toucher)}, 50*time.Millisecond
 	n.cfg.OpenExport = func(resource string, eng *device.Engine) (Exported, error) {
 		l, err := host.Listen("", ip+":0")
 		if err != nil {

@@ -100,18 +100,18 @@ func (n *Node) sharesHeartbeat(beat int) bool {
 }
 
 func (n *Node) runHeartbeats(ctx context.Context) {
+	start, renewed := time.Now(), time.Duration(0)
 	tick := time.NewTicker(n.cfg.Heartbeat)
 	defer tick.Stop()
 	var clock stepWatch
 	clock.stepped(n.cfg.Now())
-	start, renewed := time.Now(), time.Duration(0)
 	for i := 1; ; i++ {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		uptime := time.Since(start)
+		uptime := time.Since(start).Truncate(n.cfg.Heartbeat) // the time at which this tick was due
 		if err := n.renewStatusLinks(renewed, uptime); err != nil {
 			n.log.Error("cannot renew signs of life", keyErr, err)
 		}

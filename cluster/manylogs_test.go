@@ -40,7 +40,7 @@ func TestCatchUpCost(t *testing.T) {
 			a.cfg.LogRotateSize = 1
 			for _, n := range []*testNode{a, b} {
 				n.cfg.TreePoll, n.cfg.Scan = time.Minute, time.Second
-				n.cfg.FS = counting{eventless{vfs.OS, vfs.OS.(vfs.Exchanger)}, &read}
+				n.cfg.FS = counting{eventless{vfs.OS, vfs.OS.(vfs.Exchanger), vfs.OS.(vfs.Toucher)}, &read}
 			}
 		})
 		a.create("r0")

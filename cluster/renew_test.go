@@ -57,3 +57,30 @@ func TestRenewStatusLinks(t *testing.T) {
 		}
 	}
 }
+
+// TestStatusLinksStayFresh: on a running node these links never get older than the original's marsadm accepts.
+func TestStatusLinksStayFresh(t *testing.T) { fakeTime(t, testStatusLinksStayFresh) }
+
+func testStatusLinksStayFresh(t *testing.T) {
+	a := newTestNodes(t, "a")["a"]
+	a.cfg.Heartbeat, a.cfg.AliveWindow, a.cfg.TreePoll = 8*time.Second, time.Minute, time.Second
+	a.makeDisk('A')
+	a.start()
+	a.create("r0")
+	a.awaitLink(actualA+"is-primary", "1")
+	a.put("resource-r0/primary", symlinktree.NoHost)
+	a.awaitLink(actualA+"is-primary", "0")
+	limits := map[string]time.Duration{"is-primary": 30 * time.Second, "open-count": time.Minute, "has-emergency": time.Minute}
+	for range 130 {
+		time.Sleep(time.Second)
+		for name, limit := range limits {
+			st, err := os.Lstat(filepath.Join(a.cfg.Root, actualA+name))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if age := time.Since(st.ModTime()); age < 0 || age > limit {
+				t.Fatalf("%s is %v old, want at most %v", name, age, limit)
+			}
+		}
+	}
+}
