@@ -176,3 +176,20 @@ func TestAgreesWithTheKernel(t *testing.T) {
 		}
 	}
 }
+
+// A directory can be renamed to itself only by another path.
+func TestRenameDirectoryToItself(t *testing.T) {
+	dir := t.TempDir()
+	twin := New(1)
+	must(t, twin.MkdirAll(dir))
+	for _, f := range []vfs.FS{vfs.OS, twin} {
+		must(t, f.Mkdir(dir+"/d", 0o700))
+		must(t, f.Symlink(".", dir+"/l", time.Unix(1, 0)))
+		if err := f.Rename(dir+"/d", dir+"/l/d"); err != nil {
+			t.Errorf("%T, by another path: %v", f, err)
+		}
+		if err := f.Rename(dir+"/d", dir+"/d"); !errors.Is(err, syscall.EEXIST) {
+			t.Errorf("%T, by the same path: %v, want EEXIST", f, err)
+		}
+	}
+}

@@ -183,7 +183,7 @@ func (f *FS) rename(oldname, newname string) error {
 	src, dst := f.inodes[from.ent.ino], f.inodes[to.ent.ino]
 	srcDir, dstDir := src != nil && src.dir, dst != nil && dst.dir
 	switch {
-	case dstDir: // os.Rename never replaces a directory
+	case dstDir && (src != dst || oldname == newname): // os.Rename never replaces a directory, except itself by another path
 		return syscall.EEXIST
 	case from.dir == to.dir && from.name == to.name:
 		return nil
