@@ -78,7 +78,7 @@ func (h *file) write(bufs [][]byte, n int, off int64) (int, error) {
 	defer f.mu.Unlock()
 	op := Op{Kind: OpWrite, Path: h.name, Off: off, Len: n}
 	v, err := f.begin(&op)
-	if err == nil {
+	if err == nil && n > 0 { // os.File makes no call for an empty write
 		err = h.usable(true)
 	}
 	if err == nil && off < 0 {
