@@ -25,7 +25,9 @@ func (h *History) sharedWay(r Replica, w *Way) {
 		l := h.lineage(host)
 		switch rel := h.relate(mine, l); rel.Kind {
 		case Behind, BeforeGap:
-			ahead = append(ahead, walk{l, l.find(r.At.Log)})
+			if i := l.find(r.At.Log); i >= 0 { // else that history is known only behind its gap
+				ahead = append(ahead, walk{l, i})
+			}
 		case Diverged:
 			if empty {
 				continue

@@ -6,6 +6,8 @@ import (
 
 	"mars/cluster/history/historytest"
 	"mars/internal/testutil"
+	"mars/logfile"
+	"mars/symlinktree"
 )
 
 // TestWay: with all links, each replica follows the history of the designated primary, and no further than that member
@@ -74,6 +76,25 @@ func checkLateWay(t *testing.T, seed uint64) {
 			}
 		}
 	})
+}
+
+// TestWayBeforeUnknownGap: a history that begins behind a gap has no log in common with a replica in front of the gap,
+// and so does not tell how that replica continues.
+func TestWayBeforeUnknownGap(t *testing.T) {
+	gap := symlinktree.Version{Digest: symlinktree.ZeroDigest, Seq: 10, Origin: "a"}
+	h := historyOf(map[int]map[string]symlinktree.Version{
+		1:  {"c": symlinktree.NewVersion(1, "a", 100, "")},
+		10: {"a": gap},
+		11: {"a": symlinktree.NewVersion(11, "a", 50, gap.String())},
+	})
+	if rel := h.relate(h.lineage("c"), h.lineage("a")); rel.Kind != BeforeGap {
+		t.Fatalf("c is %v, want before a gap", rel.Kind)
+	}
+	log := logfile.Name{Seq: 1, Host: "a"}
+	w := h.Way(Replica{Node: "c", At: logfile.Position{Log: log, Offset: 100}})
+	if len(w.Path) != 1 || w.Path[0].Log != log || !w.Next.IsZero() {
+		t.Errorf("the way is %+v, want only %v", w, log)
+	}
 }
 
 // TestNeeded: no log is deleted that a member can replay, and no version link that shows how members are related. No
