@@ -28,10 +28,7 @@ func (e *Engine) Hold(ctx context.Context, ended func(error)) (*Hold, error) {
 	end := e.idx.end()
 	for {
 		if err := e.await(ctx, func() (bool, error) { return e.exactFrom(end) }); err != nil {
-			e.mu.Lock()
-			cause := errors.Join(e.diskErr, e.journalErr)
-			e.mu.Unlock()
-			return nil, errors.Join(fmt.Errorf("resource %s: bring the disk to a log position: %w", e.cfg.Resource, err), cause)
+			return nil, errors.Join(fmt.Errorf("resource %s: bring the disk to a log position: %w", e.cfg.Resource, err), e.writebackError())
 		}
 		h, err := e.startHold(end, ended)
 		if h != nil || err != nil {
