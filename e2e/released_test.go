@@ -16,7 +16,7 @@ import (
 
 // released lists the versions with which today's version must stay compatible: it opens their trees, logs and disks,
 // and works with them in one cluster.
-var released = []string{"9cf02c3"}
+var released = []string{"9cf02c3", "a87efb3"}
 
 // releasedBin builds marsd and marsadm of a released version from the history of the repository.
 func releasedBin(t testing.TB, version string) string {
