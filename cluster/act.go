@@ -69,6 +69,8 @@ func (w *worker) executeNow(a plan.Action) error {
 	switch a := a.(type) {
 	case plan.Purge:
 		return w.purge(a)
+	case plan.Discard:
+		return w.discard(a)
 	case plan.RestartSync:
 		return w.restartSync()
 	case plan.RefetchTail:

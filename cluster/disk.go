@@ -12,6 +12,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/kernel"
+	"mars/internal/lineage"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -58,12 +59,15 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 			return nil, errors.Join(err, chain.Close(), disk.Close())
 		}
 	}
+	started, _ := s.Entry(w.Res.SkipCheckPath(w.Node)) // written whenever marsadm or a new sync sets the position
+	tracker := lineage.Open(lineage.Store{FS: w.FS, Path: w.File("lineage"), Start: started.Stamp.String()}, chain, from.Log, end.Offset > 0)
 	eng, err := device.OpenEngine(ctx, device.EngineConfig{
 		MaxRecord: maxRecord, ZeroesAsWrites: w.n.cfg.LogFormat == LogKernel,
 		Resource: string(w.Res), Host: w.Node, Disk: disk, Chain: chain, Size: in.Size,
 		Journal: &journal{w}, Now: func() time.Time { return w.Tree.Clock().Now().Time() }, Log: w.Log,
 		Written:        written,
 		Evidence:       evidence,
+		Lineage:        tracker,
 		DirectPatience: w.n.bypassPatience(), FullFails: !w.n.cfg.Emergency, Throttle: w.n.cfg.Throttle,
 		Durability: w.n.cfg.Durability, SyncInterval: w.n.cfg.SyncInterval, WritebackAge: w.n.cfg.WritebackAge, WritebackBytes: w.n.writebackBytes(),
 		IndexLimit: max(minIndex, int(w.n.cfg.IndexMemory/device.ExtentBytes)),
@@ -76,6 +80,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	return func() {
 		old, _ := w.Storage()
 		w.disk.Disk, w.disk.other, w.own.endsPublished = disk, nil, false
+		w.disk.lineage = tracker
 		w.disk.adopted.Store(adopted)
 		w.own.recovered.Store(false)
 		w.own.damage, w.own.damageErr = nil, nil // after a full sync the damaged logs are not needed
@@ -146,7 +151,7 @@ func (w *worker) detach(ctx context.Context) (func(), error) {
 	return func() {
 		chain, _ := w.Storage()
 		w.SetStorage(chain, nil)
-		w.disk.Disk = nil
+		w.disk.Disk, w.disk.lineage = nil, nil
 		w.device.Closed()
 	}, err
 }

@@ -9,7 +9,6 @@ import (
 
 	"mars/cluster/plan"
 	"mars/logfile"
-	"mars/symlinktree"
 )
 
 // bypassLog begins emergency mode. The gap is durable in the tree before the first write that is not logged.
@@ -39,7 +38,8 @@ func (w *worker) announceGap(next logfile.Name) error {
 	if err := w.deleteVersionsAfter(logfile.Name{Seq: eng.Status().Current.Seq, Host: node}); err != nil {
 		return err
 	}
-	gap := symlinktree.Version{Digest: symlinktree.ZeroDigest, Seq: next.Seq - 1, Origin: node}
+	w.disk.lineage.ExpectGap(next)
+	gap := w.gapBefore(next)
 	err := errors.Join(w.Tree.Set(w.Res.VersionPath(gap.Seq, node), gap.String()),
 		w.Tree.Set(w.Res.MaxNrPath(), fmt.Sprint(next.Seq)))
 	return errors.Join(err, w.Sync())

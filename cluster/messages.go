@@ -17,6 +17,7 @@ const (
 	msgBroken     = "err-broken-link"
 	msgConnection = "needed-connection-with-" // followed by the name of the peer
 	msgLog        = "err-log"
+	msgRefused    = "err-log-refused"
 	msgLinks      = "err-links"
 	msgLogRemoved = "wrn-log-removed"
 	msgLogChanged = "wrn-log-changed"
@@ -98,6 +99,9 @@ func (w *worker) publishMessages(msgs map[string]string, st device.Status) {
 	if st.Throttled && st.Mode == device.Logging {
 		msgs[msgThrottled] = fmt.Sprintf("large writes to %s on %s are slowed down: more than %d%% of the file system of the logs are in use (--write-throttle-start-percent)",
 			w.Res, w.Node, w.n.cfg.Throttle.StartPercent)
+	}
+	if refused := w.refusedLog(st); refused != nil {
+		msgs[msgRefused] = refused.Error()
 	}
 	if st.JournalErr != nil {
 		msgs[msgLinks] = fmt.Sprintf("position of %s on %s cannot be written: %v", w.Res, w.Node, st.JournalErr)

@@ -168,19 +168,17 @@ func (w *worker) setRecovered() {
 	w.own.recovered.Store(true)
 }
 
-// ownLogs returns this node's logs from the replay position on, ascending.
-func (w *worker) ownLogs() []logfile.Name {
+// ownLogs returns the logs of this node that the engine has passed since the replay position, ascending.
+func (w *worker) ownLogs() (own []logfile.Name) {
 	chain, eng := w.Storage()
 	st := eng.Status()
-	list, err := chain.List()
-	if err != nil {
-		return nil
-	}
-	var own []logfile.Name
-	for _, l := range list {
-		if l.Name.Host == w.Node && l.Name.Seq >= st.Applied.Log.Seq && l.Name.Seq <= st.IngestEnd.Log.Seq {
-			own = append(own, l.Name)
+	for log := st.Current; !log.IsZero() && log.Seq >= st.Applied.Log.Seq; {
+		if _, here := chain.Look(log); here && log.Host == w.Node {
+			own = append(own, log)
 		}
+		r, _ := w.disk.lineage.Record(log)
+		log = r.Prev.Log
 	}
+	slices.Reverse(own)
 	return own
 }

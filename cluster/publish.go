@@ -118,7 +118,7 @@ func (w *worker) decide(s *symlinktree.Snapshot, f plan.Facts) []plan.Action {
 func (w *worker) cleanUp(s *symlinktree.Snapshot) {
 	node, t := w.Node, w.Tree
 	if e, known := s.Entry(w.Res.DataPath(node)); known && e.IsDeleted() {
-		if err := errors.Join(w.Remove(w.File("resync")), w.Remove(w.File("written"))); err != nil {
+		if err := errors.Join(w.Remove(w.File("resync")), w.Remove(w.File("written")), w.Remove(w.File("lineage"))); err != nil {
 			w.Log.Error("cannot remove a file", keyPath, w.Dir(), keyErr, err)
 		}
 	}
@@ -190,6 +190,8 @@ func (w *worker) replayStopErr(st device.Status, f plan.Facts) error {
 		return errors.Join(w.own.damageErr, syscall.EBADMSG)
 	case st.ReplayErr != nil:
 		return st.ReplayErr
+	case w.refusedLog(st) != nil:
+		return w.refusedLog(st)
 	case !m.Log.IsZero() && f.SizeOf(m.Log) <= m.Offset && f.Ingested == f.SizeOf(f.Current) && (f.Current == m.Log || f.Current.Seq+1 == m.Log.Seq):
 		return fs.ErrNotExist // no member has sent the rest of it
 	}

@@ -61,7 +61,7 @@ func (w *worker) replaceRemoved(ctx context.Context, next logfile.Name) (apply f
 		}
 	}
 	w.Log.Warn("another program removed or truncated the log while it was written", keyLog, removed.name.String(), "bytes", size, "next", next.String(), keyErr, removed.lost)
-	if err := errors.Join(w.publishVersion(removed.name, size), w.announce(removed.name, next)); err != nil {
+	if err := errors.Join(w.publishVersion(removed.name, size), w.announce(next)); err != nil {
 		return nil, err
 	}
 	return func() { w.status.removed = removed }, nil

@@ -39,7 +39,7 @@ func (w *worker) nextLog(next logfile.Name) error {
 	if err != nil {
 		return err
 	}
-	return w.publishAfter(cur.Seq, next, w.fetch.Vouched(next, size))
+	return w.publishVersion(next, w.fetch.Vouched(next, size))
 }
 
 // finishLog publishes the present length of a log as its final one.
@@ -85,10 +85,13 @@ func (w *worker) startLogging(next logfile.Name) (apply func(), err error) {
 	if err := w.deleteVersionsAfter(next); err != nil {
 		return nil, err
 	}
+	if cur == next {
+		w.enterEmptyLog(next)
+	}
 	if err := eng.StartLogging(next); err != nil {
 		return nil, err
 	}
-	if err := w.announce(cur, next); err != nil {
+	if err := w.announce(next); err != nil {
 		return nil, err
 	}
 	return w.setRecovered, nil
@@ -105,16 +108,13 @@ func (w *worker) rotate(next logfile.Name) error {
 	if err := w.publishLength(cur); err != nil {
 		return err
 	}
-	return w.announce(cur, next)
+	return w.announce(next)
 }
 
-// announce publishes a new own log that follows prev. The links are durable, because peers build on them.
-func (w *worker) announce(prev, log logfile.Name) error {
-	before := prev.Seq
-	if prev == log {
-		before = w.predecessorSeq(log)
-	}
-	if err := w.publishAfter(before, log, 0); err != nil {
+// announce publishes the lineage and the version link of a new log of this node. The links are durable, because peers
+// build on them.
+func (w *worker) announce(log logfile.Name) error {
+	if err := w.publishVersion(log, 0); err != nil {
 		return err
 	}
 	if v, _ := w.Tree.Get(w.Res.MaxNrPath()); symlinktree.LeadingInt(v) < int64(log.Seq) {

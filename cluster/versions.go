@@ -3,7 +3,6 @@ package cluster
 import (
 	"time"
 
-	"mars/cluster/history"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/logfile"
@@ -20,67 +19,33 @@ func (w *worker) publishLength(log logfile.Name) error {
 	return w.publishVersion(log, w.publishableLength(log, size))
 }
 
-// publishVersion writes this node's version link of a log whose length here is pos. The link has a digest of the own
-// link of the log before.
-//
-// That one is corrected first if the file has another length: peers build on it, and an outdated one would look like a
-// split brain.
+// publishVersion writes this node's version link of a log whose length here is pos. The link follows from the lineage
+// of the log, and so does the final link of the log before.
 func (w *worker) publishVersion(log logfile.Name, pos int64) error {
-	return w.publishAfter(w.predecessorSeq(log), log, pos)
+	link, recorded, err := w.lineageOf(log)
+	if err != nil {
+		return err
+	}
+	if !recorded {
+		return w.publishDerived(log, pos)
+	}
+	if before, err := symlinktree.ParseVersion(link.Version); err == nil && w.Get(w.Res.VersionPath(before.Seq, w.Node)) != "" {
+		if err := w.setLink(w.Res.VersionPath(before.Seq, w.Node), link.Version); err != nil {
+			return err
+		}
+	}
+	return w.setLink(w.Res.VersionPath(log.Seq, w.Node), symlinktree.NewVersion(log.Seq, log.Host, pos, link.Version).String())
 }
 
-// predecessorSeq returns the number of the log that log follows, by the own version link; without one, one less.
-func (w *worker) predecessorSeq(log logfile.Name) int {
-	v := w.Get(w.Res.VersionPath(log.Seq, w.Node))
-	if l, err := symlinktree.ParseVersion(v); err == nil && plan.NameOf(l) == log {
-		if prev, ok := l.Predecessor(); ok && prev.Seq < log.Seq {
-			return prev.Seq
-		}
-	}
-	return log.Seq - 1
-}
-
-// publishAfter is publishVersion for a log that follows the one of number before.
-func (w *worker) publishAfter(before int, log logfile.Name, pos int64) error {
-	prev := ""
-	if before > 0 {
-		path := w.Res.VersionPath(before, w.Node)
-		if prev = w.Get(path); prev == "" {
-			w.relinkBefore(log)
-			prev = w.Get(path)
-		}
-		if before, err := symlinktree.ParseVersion(prev); err == nil && before.Seq >= plan.FirstSeq(w.Links(), w.Res, w.Node) {
-			chain, _ := w.Storage()
-			size, err := chain.Durable(plan.NameOf(before))
-			size = w.fetch.Vouched(plan.NameOf(before), size)
-			// Where others say that log builds on less of it, the rest of the file belongs to a branch
-			// that was given up (invalidate).
-			if at := history.Read(w.Tree.Snapshot(), w.Res).LeftAt(plan.NameOf(before), log, w.Node); at >= 0 {
-				size = min(size, at)
-			}
-			if err == nil && size != before.Pos {
-				if err := w.publishVersion(plan.NameOf(before), size); err != nil {
-					return err
-				}
-				prev = w.Get(path)
-			}
-		}
-	}
-	link := symlinktree.NewVersion(log.Seq, log.Host, pos, prev)
-	if prev == "" && before > 0 && log.Host != w.Node {
-		var ok bool
-		if link, ok = versionFromMembers(w.History().Links(log), link); !ok {
-			return nil // until a member has a link for this position
-		}
-	}
-	path, v := w.Res.VersionPath(log.Seq, w.Node), link.String()
-	if known, ok := w.Tree.Get(path); ok && known == v {
+// setLink writes a link about a log if its value has changed.
+func (w *worker) setLink(path, value string) error {
+	if known, ok := w.Tree.Get(path); ok && known == value {
 		return nil
 	}
 	if !w.Member() {
-		return nil // it has left meanwhile: the link would stay, and be wrong when the node joins again
+		return nil // this node has left meanwhile: the link would stay, and be wrong when the node joins again
 	}
-	return w.Tree.Set(path, v)
+	return w.Tree.Set(path, value)
 }
 
 // publishableLength returns how much of a log the version link may show: nothing behind the point where the history
@@ -136,42 +101,13 @@ func (p *versionPace) due(log logfile.Name, pos int64, every time.Duration, wake
 	return true
 }
 
-// versionFromMembers returns the version link for the position of computed if the own link of the log before is gone.
-// The digest covers that link, so it cannot be computed. It is copied from a host that has a link for the same
-// position; ok is false if there is none.
-func versionFromMembers(links map[string]symlinktree.Version, computed symlinktree.Version) (link symlinktree.Version, ok bool) {
-	known := false
-	for _, l := range links {
-		if known = known || l.Prev != ""; l.Prev != "" && l.Pos == computed.Pos {
-			return l, true
-		}
-	}
-	return computed, !known
-}
-
 func (w *worker) relink(list []symlinktree.Version) {
 	if !w.Member() {
-		return // it has left meanwhile; see publishAfter
+		return // it has left meanwhile; see setLink
 	}
 	for _, l := range list {
 		path := w.Res.VersionPath(l.Seq, w.Node)
 		w.Log.Info("a version link was missing: it is published again", keyPath, path)
 		w.Put(path, l.String())
 	}
-}
-
-// relinkBefore publishes missing version links in front of log again. It is called before the link of log is renewed
-// without them, which would lose its predecessor.
-func (w *worker) relinkBefore(log logfile.Name) {
-	chain, _ := w.Storage()
-	list, err := chain.List()
-	if err != nil {
-		return // the next round reports it
-	}
-	var logs []logfile.Position
-	for _, l := range list {
-		logs = append(logs, logfile.Position{Log: l.Name, Offset: l.Size})
-	}
-	s, node := w.Links(), w.Node
-	w.relink(history.Read(s, w.Res).Missing(node, log, logs, plan.FirstSeq(s, w.Res, node)))
 }

@@ -16,6 +16,7 @@ import (
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"
+	"mars/internal/lineage"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -56,6 +57,7 @@ type worker struct {
 type step struct {
 	name            string // "": none
 	failed          string // name of the last step, if it has failed
+	err             error  // of that step
 	becomingPrimary bool   // it makes this node primary
 	pausing         bool   // replay was switched off, but the disk has not reached a log position in time
 	ready           chan completion
@@ -84,11 +86,12 @@ type ownLogs struct {
 
 // openDisk is the disk while it is attached, and what is known of one that could not be attached.
 type openDisk struct {
-	*device.Disk                 // nil: closed
-	other        *plan.OtherDisk // see plan.Facts.OtherDisk
-	adopted      atomic.Bool     // it differs, the administrator has accepted it, and other members do not know that yet
-	lostFrom     int64           // the published value of Engine.LostFrom
-	size         atomic.Int64    // in bytes, as it was published last
+	*device.Disk                  // nil: closed
+	lineage      *lineage.Tracker // which logs the disk has; nil while it is closed
+	other        *plan.OtherDisk  // see plan.Facts.OtherDisk
+	adopted      atomic.Bool      // it differs, the administrator has accepted it, and other members do not know that yet
+	lostFrom     int64            // the published value of Engine.LostFrom
+	size         atomic.Int64     // in bytes, as it was published last
 	fault        diskFault
 }
 
@@ -251,6 +254,7 @@ func (w *worker) round() {
 		w.Log.Debug("step", keyAction, a.String())
 		w.act(a)
 	}
+	w.deleteDiscarded(f.Space)
 	w.reserveDevice(s)
 	w.publish(s, f, msgs)
 	w.fetch.Looked()
@@ -329,7 +333,7 @@ func (w *worker) begin(name string, f transition) {
 }
 
 func (w *worker) complete(c completion) {
-	w.step.name, w.step.failed, w.step.becomingPrimary = "", "", false
+	w.step.name, w.step.failed, w.step.err, w.step.becomingPrimary = "", "", c.err, false
 	if c.apply != nil {
 		c.apply() // also after an error
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/internal/defaults"
+	"mars/internal/lineage"
 	"mars/logfile"
 )
 
@@ -92,6 +93,7 @@ type EngineConfig struct {
 	Journal  Journal
 	Written  *RegionTracker   // regions written, for an incremental sync when logs are gone; nil: not recorded
 	Evidence *Evidence        // digests that recognise the disk; nil: not collected
+	Lineage  *lineage.Tracker // checks and records what each log continues; nil: neither is done
 	Now      func() time.Time // Lamport stamp source of records
 	Log      *slog.Logger
 

@@ -104,6 +104,8 @@ func (e *Engine) StartBypass(ctx context.Context, name logfile.Name, announce fu
 		return fmt.Errorf("%s: %w", op, err)
 	}
 	ref, left := &logRef{name: name, index: e.idx}, e.idx.end().Log.Seq
+	e.cfg.Lineage.ExpectGap(name)
+	e.cfg.Lineage.Enter(e.idx.end(), name)
 	e.logMu.Lock()
 	e.continueIn(ref)
 	e.ref = ref
@@ -249,6 +251,7 @@ func (e *Engine) resumeLog(op string, name logfile.Name) error {
 		return errors.Join(fmt.Errorf("%s: %w", op, err), ref.writer.Load().Close())
 	}
 	d.close()
+	e.cfg.Lineage.Begin(e.idx.end(), name)
 	e.install(ref)
 	e.log.Warn("emergency mode has ended: writes are logged again", "log", name.String())
 	return nil

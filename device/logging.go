@@ -72,6 +72,7 @@ func (e *Engine) StartLogging(name logfile.Name) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
+	e.cfg.Lineage.Begin(cur, name)
 	e.install(ref)
 	if cur.Log != name {
 		e.chain.MarkComplete(cur.Log)
@@ -102,6 +103,7 @@ func (e *Engine) createLog(name logfile.Name) (*logRef, error) {
 // openLog creates the file of a log. The log begins with everything that begin appends, durably, or it is empty.
 func (e *Engine) openLog(ref *logRef, begin func(*logfile.Writer) error) error {
 	opt := logfile.WriterOptions{Now: e.cfg.Now, MaxRecord: e.cfg.MaxRecord, OnAppend: e.onAppend(ref), Begin: begin, Fill: e.cfg.LogFill}
+	opt.Lineage = func() []byte { return e.cfg.Lineage.Payload(ref.name) }
 	if e.cfg.ZeroesAsWrites {
 		opt.Fill = logfile.Fill{} // the original reports zeroes behind the last record as damage
 	}
@@ -168,6 +170,7 @@ func (e *Engine) Rotate(name logfile.Name) error {
 		ref.writer.Load().Close()
 		return fmt.Errorf("%s: %w", op, e.failLog(old, err))
 	}
+	e.cfg.Lineage.Begin(e.idx.end(), name)
 	e.continueIn(ref)
 	e.writer, e.ref = ref.writer.Load(), ref
 	e.logMu.Unlock()

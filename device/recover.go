@@ -129,6 +129,12 @@ func (r *recovery) run(ctx context.Context) (torn int64, err error) {
 		if next.IsZero() {
 			return torn, nil
 		}
+		if err := e.cfg.Lineage.Continue(end, next); err != nil {
+			if r.force {
+				return torn, r.setAside(end.Log)
+			}
+			return torn, r.damageError(end, err)
+		}
 		e.replay.closeReader()
 		e.openLayer(&logRef{name: next})
 	}

@@ -248,7 +248,8 @@ func (e *Engine) repaired() bool {
 }
 
 // NextLog continues replay in another log, after the current one has been applied to its durable end. The position
-// (name, 0) is published when the disk has all of the current one.
+// (name, 0) is published when the disk has all of the current one. A log whose lineage does not continue there is
+// refused: here if its first record has arrived, else by replay.
 func (e *Engine) NextLog(name logfile.Name) error {
 	e.ctl.Lock()
 	defer e.ctl.Unlock()
@@ -274,6 +275,9 @@ func (e *Engine) NextLog(name logfile.Name) error {
 	}
 	if size = e.replay.limited(cur.Log, size); cur.Offset < size {
 		return e.stateErr("next log "+name.String(), fmt.Sprintf("%v has not been applied to its end at %d", cur, size))
+	}
+	if err := e.cfg.Lineage.Continue(cur, name); err != nil {
+		return err
 	}
 	e.replay.closeReader()
 	e.openLayer(&logRef{name: name})
@@ -407,6 +411,11 @@ func (e *Engine) ingest(ctx context.Context, limit int64, opt logfile.ReaderOpti
 	}
 	if r.reader == nil || r.name != pos.Log || r.next() != pos.Offset || r.upTo > limit {
 		r.closeReader()
+		if pos.Offset > 0 {
+			if err := e.cfg.Lineage.Resume(pos.Log); err != nil {
+				return err
+			}
+		}
 		opt.Start, opt.End, opt.MaxPos = pos.Offset, limit, e.Size()
 		rd, err := e.chain.NewReader(pos.Log, opt)
 		if err != nil {
@@ -427,6 +436,9 @@ func (e *Engine) ingest(ctx context.Context, limit int64, opt logfile.ReaderOpti
 	}
 	for range e.portionSize() {
 		rec, err := r.reader.Next(ctx)
+		if err == nil && rec.Offset == 0 {
+			err = e.cfg.Lineage.Admit(pos.Log, rec, !e.repaired())
+		}
 		if err == nil {
 			var x extent
 			if x, err = e.recordExtent(rec, pos.Log); err == nil {

@@ -31,6 +31,9 @@ func (e *Engine) restartLog(op string, name logfile.Name) error {
 		if err = e.chain.Truncate(old, good); err == nil {
 			ref, err = e.createLog(name)
 		}
+		if err == nil {
+			e.cfg.Lineage.Begin(e.idx.end(), name)
+		}
 	} else {
 		ref, err = e.relog(name, logfile.Position{Log: old, Offset: durable}, good)
 	}
@@ -54,8 +57,12 @@ func (e *Engine) relog(name logfile.Name, old logfile.Position, good int64) (*lo
 	}
 	ref := &logRef{name: name, index: fresh}
 	fresh.freeze(ref, 0)
+	e.cfg.Lineage.Begin(old, name)
 	err := e.openLog(ref, func(w *logfile.Writer) error {
 		err := e.scan(old.Log, old.Offset, good, func(rec *logfile.Record) error {
+			if rec.Code == logfile.CodeLineage {
+				return nil // the new log has its own
+			}
 			_, err := w.Append([]logfile.Entry{{Pos: rec.Pos, Code: rec.Code, Data: rec.Data}})
 			return err
 		})

@@ -177,6 +177,9 @@ func (e *Engine) writebackError() error {
 // Journal, Written or Evidence. full: the disk had no space in the last cycle. wb.cycle is held.
 func (e *Engine) writeLayer(l *layer, full bool) (journal bool, err error) {
 	applied, dirtyEnd := e.position()
+	if err := e.cfg.Lineage.Save(applied.Log); err != nil {
+		e.log.Warn("cannot store which log the disk has; after a restart one log is checked less strictly", "error", err)
+	}
 	if !l.empty() {
 		// The log must not lose data that the disk has.
 		if err := e.makeDurable(l); err != nil {

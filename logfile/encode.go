@@ -238,6 +238,8 @@ func (b *batch) record(pos int64, code Code, parts [][]byte, total int, z *packe
 		p.DataOffset = -1
 	case code == CodeDiscard || code == CodeZeroes:
 		p.Len, _ = ParseRangePayload(parts[0]) // checked by Entry.check
+	case code == CodeLineage:
+		p.Len = 0
 	}
 	b.end += int64(Overhead + area)
 	p.End = b.end

@@ -75,6 +75,9 @@ const (
 	// Their payload is RangePayload; the header's Pos is the device offset.
 	CodeDiscard Code = 0x4D01
 	CodeZeroes  Code = 0x4D02
+	// CodeLineage is the first record of a log: a line of text that identifies the log and tells what it continues. It
+	// changes no data, so readers that do not know it skip it.
+	CodeLineage Code = 0x4D03
 )
 
 func (c Code) String() string {
@@ -89,6 +92,8 @@ func (c Code) String() string {
 		return "discard"
 	case CodeZeroes:
 		return "zeroes"
+	case CodeLineage:
+		return "lineage"
 	}
 	return fmt.Sprintf("code(%#04x)", uint16(c))
 }

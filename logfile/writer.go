@@ -27,6 +27,9 @@ type WriterOptions struct {
 	// Begin, if set, appends the first records of the log. The file gets its name when all of them are durable, so no
 	// reader finds only a part of them, even after a crash.
 	Begin func(*Writer) error
+	// Lineage, if set, returns the payload of a record with CodeLineage, or nil. That record is written together with
+	// the first entries, so a log without entries stays empty.
+	Lineage func() []byte
 	// MaxRecord bounds the payload of a record, in bytes, 512 to MaxPayload (the
 	// default). With 4096 or less records never cross a 64 KiB border of the
 	// device either, as the original writes them.
@@ -292,8 +295,16 @@ func (w *Writer) write(calls []*appendCall) error {
 			need += arenaNeed(&c.entries[i], w.opt.MaxRecord)
 		}
 	}
+	var first []Entry
+	if start == 0 && need > 0 && w.opt.Lineage != nil {
+		if p := w.opt.Lineage(); len(p) > 0 {
+			first = []Entry{{Code: CodeLineage, Data: p}}
+			need += arenaNeed(&first[0], w.opt.MaxRecord)
+		}
+	}
 	b.reserve(need)
 	stamp := w.opt.Now()
+	b.add(first, w.opt.MaxRecord, stamp)
 	for _, c := range calls {
 		b.add(c.entries, w.opt.MaxRecord, stamp)
 		c.end = b.end

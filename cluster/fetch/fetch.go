@@ -151,7 +151,7 @@ func (f *Fetcher) finished(j *job, err error) {
 	switch {
 	case errors.Is(err, errOtherLog):
 		f.handleMismatch(j)
-	case errors.Is(err, ErrStalled):
+	case errors.Is(err, ErrStalled), errors.Is(err, errIdentity) && peer != log.Host:
 		f.sources.distrust(peer, 0)
 	case long && !j.answered.Load():
 		f.sources.distrust(peer, time.Since(j.started)) // otherwise it would be asked again after one failure of the others
@@ -359,6 +359,9 @@ func (f *Fetcher) store(chain *logfile.Chain, j *job, existing *overlap, syncer 
 		}
 		off, data, err := existing.skipKnown(off, data)
 		if err != nil {
+			return err
+		}
+		if err := f.checkIdentity(chain, j.fetch.Log, off, data); err != nil {
 			return err
 		}
 		limited := limit >= 0 && off+int64(len(data)) >= limit

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 
 	"mars/cluster/plan"
+	"mars/internal/lineage"
 	"mars/internal/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -50,6 +51,28 @@ func (j *overlap) skipKnown(off int64, data []byte) (int64, []byte, error) {
 	return j.have, data[len(known):], nil
 }
 
+// errIdentity: the source has a copy of an earlier log of this name, or the lineage link here is out of date.
+var errIdentity = errors.New("the log of the source has another identity than its writer has recorded")
+
+// checkIdentity refuses the first bytes of a log if they have another identity than its lineage link. data continues
+// the copy at off.
+func (f *Fetcher) checkIdentity(chain *logfile.Chain, log logfile.Name, off int64, data []byte) error {
+	if off >= lineage.MaxEncoded || len(data) == 0 {
+		return nil
+	}
+	start := make([]byte, off, off+lineage.MaxEncoded)
+	if off > 0 {
+		if _, err := chain.ReadAt(log, start, 0); err != nil {
+			return err
+		}
+	}
+	start = append(start, data[:min(len(data), lineage.MaxEncoded)]...)
+	if link, _ := f.History().Lineage(log); link.ID.Differs(lineage.IDIn(start, log)) {
+		return errIdentity
+	}
+	return nil
+}
+
 // validUpTo returns the end of the valid records in a copy with size bytes; -1 if it cannot be read. After a power
 // failure the file can have its full length although data is lost.
 func (f *Fetcher) validUpTo(ctx context.Context, chain *logfile.Chain, log logfile.Name, size int64) int64 {
@@ -82,14 +105,14 @@ func (f *Fetcher) handleMismatch(j *job) {
 		f.cfg.Cut(log, j.validEnd)
 	default:
 		if peer == log.Host || peer == f.Intent().Primary {
-			f.setOtherLog(log)
+			f.SetOtherLog(log)
 		}
 		f.sources.distrust(peer, 0)
 	}
 }
 
-// setOtherLog publishes that the copy of a log differs from that of its writer; zero: no copy does.
-func (f *Fetcher) setOtherLog(log logfile.Name) {
+// SetOtherLog publishes that the copy of a log differs from that of its writer; zero: no copy does.
+func (f *Fetcher) SetOtherLog(log logfile.Name) {
 	path, v := f.Actual(symlinktree.OtherLog), "0"
 	if !log.IsZero() {
 		v = log.String()
@@ -118,6 +141,6 @@ func (f *Fetcher) DropOtherLog(s *symlinktree.Snapshot, in plan.Intent, chain *l
 	if err := chain.Truncate(log, 0); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	f.setOtherLog(logfile.Name{})
+	f.SetOtherLog(logfile.Name{})
 	return nil
 }

@@ -17,7 +17,7 @@ func (h *History) Ahead(host string, primary bool) (list []Part) {
 		return nil
 	}
 	disk := logfile.Name{Seq: at.Seq, Host: at.Origin}
-	own := h.lineage(host)
+	own := h.ancestry(host)
 	path := own
 	head, _ := h.leader()
 	most := int64(-1)
@@ -27,7 +27,7 @@ func (h *History) Ahead(host string, primary bool) (list []Part) {
 		}
 		r := h.Relate(host, other)
 		if lacks := r.Kind == Behind || r.Kind == BeforeGap || r.Kind == Diverged && other == head; lacks && r.ExtraB > most {
-			path, most = h.lineage(other), r.ExtraB
+			path, most = h.ancestry(other), r.ExtraB
 		}
 	}
 	i := path.find(disk)
@@ -52,10 +52,10 @@ func (h *History) Ahead(host string, primary bool) (list []Part) {
 	return list
 }
 
-// lineage returns the history of a host up to its position. Without a replay link (the host has left, or the link is
+// ancestry returns the history of a host up to its position. Without a replay link (the host has left, or the link is
 // late) it ends at the newest version link.
-func (h *History) lineage(host string) lineage {
-	l, ok := h.lineages[host]
+func (h *History) ancestry(host string) ancestry {
+	l, ok := h.ancestries[host]
 	if !ok {
 		tip, stands := h.tip(host)
 		for by, v := range h.links.descending() {
@@ -65,7 +65,7 @@ func (h *History) lineage(host string) lineage {
 			}
 		}
 		l = h.traceBack(host, tip)
-		h.lineages[host] = l
+		h.ancestries[host] = l
 	}
 	return l
 }
@@ -76,7 +76,7 @@ func (h *History) Past(host string) (list []Part) {
 	if !ok {
 		return nil
 	}
-	own := h.lineage(host)
+	own := h.ancestry(host)
 	for _, s := range own.sections[own.find(logfile.Name{Seq: at.Seq, Host: at.Origin})+1:] {
 		list = append(list, Part{s.log, s.end})
 	}

@@ -14,15 +14,16 @@ type Tree interface {
 	Entry(path string) (symlinktree.Entry, bool)
 }
 
-// History holds the version links and replay links of one resource. It never changes after Read, but it caches results:
+// History holds the lineage links, version links and replay links of one resource. It never changes after Read, but it caches results:
 // use it from one goroutine at a time.
 type History struct {
 	r         symlinktree.Resource
-	links     links                         // with the names of uniqueName
-	rawLinks  links                         // as published
+	links     links // with the names of uniqueName
+	rawLinks  links // as published
+	lineages  links
 	positions map[string]symlinktree.Replay // by host
 
-	lineages map[string]lineage // cache, by host
+	ancestries map[string]ancestry // cache, by host
 
 	otherLog    map[string]logfile.Name // by host: the log of which its copy differs from that of the writer
 	members     []string                // hosts with a disk, sorted
@@ -34,14 +35,15 @@ type History struct {
 func newHistory(r symlinktree.Resource, versions links) *History {
 	return &History{
 		r: r, links: versions, rawLinks: versions,
-		positions: make(map[string]symlinktree.Replay), otherLog: make(map[string]logfile.Name), lineages: make(map[string]lineage), isPrimary: make(map[string]bool),
+		positions: make(map[string]symlinktree.Replay), otherLog: make(map[string]logfile.Name), ancestries: make(map[string]ancestry), isPrimary: make(map[string]bool),
 	}
 }
 
 // Read parses the links of a resource. A link that cannot be parsed counts as missing.
 func Read(t Tree, r symlinktree.Resource) *History {
-	versions, replays := readLinks(t, r.Dir())
+	versions, lineages, replays := readLinks(t, r.Dir())
 	h := newHistory(r, versions)
+	h.lineages = lineages
 	h.members = symlinktree.Members(t, r)
 	for _, m := range h.members {
 		v, _ := t.Get(r.ActualPath(m, symlinktree.OtherLog))
@@ -83,7 +85,10 @@ func (h *History) uniqueName(host string, log logfile.Name) logfile.Name {
 	return log
 }
 
-func aliasSuffix(host string) string { return "_of_" + host }
+// aliasMark separates the writer in the name of a log from what makes the name unique.
+const aliasMark = "_of_"
+
+func aliasSuffix(host string) string { return aliasMark + host }
 
 // renameLogs applies uniqueName to the logs that a version link names.
 func (h *History) renameLogs(l link) link {
@@ -93,17 +98,6 @@ func (h *History) renameLogs(l link) link {
 		l.Prev = strings.Replace(l.Prev, log.String(), h.uniqueName(l.host, log).String(), 1)
 	}
 	return newLink(l.host, l.Version)
-}
-
-// versionAt returns the version link for an offset of a log with this digest. It prefers a link that names its
-// predecessor.
-func (h *History) versionAt(digest string, log logfile.Name, end int64) (at symlinktree.Version, ok bool) {
-	for _, v := range h.links.numbered(log.Seq) {
-		if v.Pos == end && v.Digest == digest && v.Origin == log.Host && (!ok || at.Prev < v.Prev) {
-			at, ok = v, true
-		}
-	}
-	return at, ok
 }
 
 // nameOf returns the log that a version link describes.

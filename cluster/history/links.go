@@ -76,14 +76,21 @@ func (h *History) Newest(host string) (last logfile.Position) {
 	return last
 }
 
-// Highest returns the highest log number of all version links; with a writer, only of logs that it has written data to.
+// Highest returns the highest log number of all lineage links and version links. With a writer, only logs count whose
+// lineage it has recorded, or that it has written data to.
 func (h *History) Highest(writer string) (seq int) {
-	for _, v := range h.rawLinks.descending() {
-		if writer == "" || v.Origin == writer && v.Pos > 0 {
-			return v.Seq
+	for host, v := range h.lineages.descending() {
+		if writer == "" || host == writer {
+			seq = v.Seq
+			break
 		}
 	}
-	return 0
+	for _, v := range h.rawLinks.descending() {
+		if writer == "" || v.Origin == writer && v.Pos > 0 {
+			return max(seq, v.Seq)
+		}
+	}
+	return seq
 }
 
 // LeftAt returns the lowest offset at which a log was left for next (zero: for any log), by the links of all hosts

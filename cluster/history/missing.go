@@ -30,7 +30,7 @@ func (h *History) Missing(host string, from logfile.Name, logs []logfile.Positio
 			l = next
 			continue
 		}
-		gap := h.recoverLinks(host, l.Prev, prev, logs)
+		gap := h.recoverLinks(host, l, logs)
 		if len(gap) == 0 {
 			break
 		}
@@ -40,9 +40,17 @@ func (h *History) Missing(host string, from logfile.Name, logs []logfile.Positio
 	return slices.DeleteFunc(list, func(l symlinktree.Version) bool { return l.Seq < first })
 }
 
-// recoverLinks restores the link whose head is given (last is the same, parsed), and those between it and the next
-// older link that host still has. It takes them from another host, or computes them from the lengths of the logs.
-func (h *History) recoverLinks(host, head string, last symlinktree.Version, logs []logfile.Position) (gap []symlinktree.Version) {
+// recoverLinks restores the link that precedes next. The lineage of that log has it. For a log without lineage it is
+// taken from another host, or computed from the lengths of the logs, together with those between it and the next older
+// link that host still has.
+func (h *History) recoverLinks(host string, next symlinktree.Version, logs []logfile.Position) (gap []symlinktree.Version) {
+	head := next.Prev
+	last, _ := next.Predecessor()
+	if link, recorded := h.Lineage(nameOf(next)); recorded {
+		if l, err := symlinktree.ParseVersion(link.Version); err == nil && l.Head() == head {
+			return []symlinktree.Version{l}
+		}
+	}
 	for _, l := range h.rawLinks.numbered(last.Seq) {
 		if l.Head() == head {
 			return []symlinktree.Version{l}

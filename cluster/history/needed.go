@@ -79,7 +79,7 @@ func (h *History) NeededLinks() (seq int, known bool) {
 			seq = disk
 		}
 		for _, b := range members[i:] {
-			seq = min(seq, seqBeforeCommon(h.lineage(a), h.lineage(b)))
+			seq = min(seq, seqBeforeCommon(h.ancestry(a), h.ancestry(b)))
 		}
 	}
 	return seq, seq > 0
@@ -87,7 +87,7 @@ func (h *History) NeededLinks() (seq int, known bool) {
 
 // seqBeforeCommon returns the number of the log before the newest common log of two histories. Without a common log it
 // is the oldest known number.
-func seqBeforeCommon(a, b lineage) int {
+func seqBeforeCommon(a, b ancestry) int {
 	for i, s := range a.sections {
 		if b.find(s.log) >= 0 {
 			return a.sections[min(i+1, len(a.sections)-1)].log.Seq

@@ -46,6 +46,6 @@ func (h *History) HasUnlogged(host, other string) bool {
 	if rel.Kind != Diverged {
 		return rel.Kind == AfterGap
 	}
-	l, common := h.lineage(host), rel.Common.Log.Seq
+	l, common := h.ancestry(host), rel.Common.Log.Seq
 	return l.gapSeq > common || slices.ContainsFunc(l.sections, func(s section) bool { return s.afterGap && s.log.Seq > common })
 }

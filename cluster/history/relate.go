@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"mars/logfile"
-	"mars/symlinktree"
 )
 
 // Kind tells how the history of A relates to that of B.
@@ -63,10 +62,10 @@ func (h *History) Relate(a, b string) Relation {
 	case !okB:
 		return Relation{Missing: h.r.ReplayPath(b), Reason: b + " has no replay position"}
 	}
-	return h.relate(h.lineage(a), h.lineage(b))
+	return h.relate(h.ancestry(a), h.ancestry(b))
 }
 
-func (h *History) relate(a, b lineage) Relation {
+func (h *History) relate(a, b ancestry) Relation {
 	for i, s := range a.sections {
 		if j := b.find(s.log); j >= 0 {
 			return h.relateInLog(a, b, i, j)
@@ -104,7 +103,7 @@ func totalBytes(parts []section) (n int64) {
 }
 
 // relateInLog compares two histories whose newest common log is section i of a and section j of b.
-func (h *History) relateInLog(a, b lineage, i, j int) Relation {
+func (h *History) relateInLog(a, b ancestry, i, j int) Relation {
 	sa, sb := a.sections[i], b.sections[j]
 	end := min(sa.end, sb.end)
 	r := Relation{
@@ -151,7 +150,7 @@ func (r *Relation) setMissing(link string) {
 
 // ahead relates a history that has left a log, its section i, to a host that is at offset at of that log. If there is a
 // gap behind, the host can replay up to gap.
-func ahead(l lineage, i int, at int64) (k Kind, gap logfile.Position) {
+func ahead(l ancestry, i int, at int64) (k Kind, gap logfile.Position) {
 	switch s := l.sections[i]; {
 	case at > s.end && s.atLeast:
 		return Unknown, gap
@@ -164,23 +163,4 @@ func ahead(l lineage, i int, at int64) (k Kind, gap logfile.Position) {
 		}
 	}
 	return Ahead, gap
-}
-
-// digestIsComplete reports whether the digest of a section covers the whole history up to its end. The digest of a link
-// that was published without its predecessor does not, nor do those of later links.
-func (h *History) digestIsComplete(s section) bool {
-	if s.digest == "" || s.digest == symlinktree.ZeroDigest {
-		return false
-	}
-	for v, ok := h.versionAt(s.digest, s.log, s.end); ok && v.Seq > 1; {
-		prev, known := v.Predecessor()
-		if !known {
-			return false
-		}
-		if prev.Digest == symlinktree.ZeroDigest || prev.Seq >= v.Seq {
-			return true
-		}
-		v, ok = h.versionAt(prev.Digest, nameOf(prev), prev.Pos)
-	}
-	return true
 }

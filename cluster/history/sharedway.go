@@ -7,9 +7,9 @@ import (
 	"mars/logfile"
 )
 
-// walk is a lineage that is followed from old to new: section i is the next one.
+// walk is an ancestry that is followed from old to new: section i is the next one.
 type walk struct {
-	lineage
+	ancestry
 	i int
 }
 
@@ -22,7 +22,7 @@ func (h *History) sharedWay(r Replica, w *Way) {
 	var ahead []walk
 	var parted Relation
 	for _, host := range h.candidates(r) {
-		l := h.lineage(host)
+		l := h.ancestry(host)
 		switch rel := h.relate(mine, l); rel.Kind {
 		case Behind, BeforeGap:
 			if i := l.find(r.At.Log); i >= 0 { // else that history is known only behind its gap
@@ -82,13 +82,13 @@ func sharedPath(ahead []walk, first Part) (path []Part, fork bool) {
 
 // candidates returns the hosts whose histories the replica may have to follow.
 func (h *History) candidates(r Replica) (list []string) {
-	copied := lineage{}
+	copied := ancestry{}
 	if !r.Copied.Log.IsZero() {
 		copied = h.traceBack("", section{log: r.Copied.Log, end: r.Copied.Offset})
 	}
 	for _, host := range h.knownHosts() {
 		if len(copied.sections) > 0 {
-			if rel := h.relate(copied, h.lineage(host)); rel.Kind == Diverged && !rel.Common.Log.IsZero() {
+			if rel := h.relate(copied, h.ancestry(host)); rel.Kind == Diverged && !rel.Common.Log.IsZero() {
 				continue
 			}
 		}
@@ -120,7 +120,7 @@ func (h *History) forkedAfterLeaving(host string, here []logfile.Name) bool {
 	if len(h.members) == 0 || slices.Contains(h.members, host) {
 		return false
 	}
-	l, known := h.lineage(host), h.knownHosts()
+	l, known := h.ancestry(host), h.knownHosts()
 	members := slices.DeleteFunc(slices.Clone(h.members), func(m string) bool { return !slices.Contains(known, m) })
 	begun := l.sections // logs that are not in the history of any member
 	for _, m := range members {
@@ -130,8 +130,8 @@ func (h *History) forkedAfterLeaving(host string, here []logfile.Name) bool {
 		return false
 	}
 	for _, m := range members {
-		rel := h.relate(h.lineage(m), l)
-		if rel.Kind == Diverged || rel.Kind == Unknown || h.isPrimary[m] && h.lineage(m).sections[0].log.Host == m {
+		rel := h.relate(h.ancestry(m), l)
+		if rel.Kind == Diverged || rel.Kind == Unknown || h.isPrimary[m] && h.ancestry(m).sections[0].log.Host == m {
 			return true
 		}
 	}
@@ -140,9 +140,9 @@ func (h *History) forkedAfterLeaving(host string, here []logfile.Name) bool {
 
 // newestCommon returns the index of the newest section of l whose log is also in the history of host; len(l.sections)
 // if there is none.
-func (h *History) newestCommon(l lineage, host string) int {
+func (h *History) newestCommon(l ancestry, host string) int {
 	for i, s := range l.sections {
-		if h.lineage(host).find(s.log) >= 0 {
+		if h.ancestry(host).find(s.log) >= 0 {
 			return i
 		}
 	}
@@ -152,7 +152,7 @@ func (h *History) newestCommon(l lineage, host string) int {
 // Beside reports whether a former member wrote a log of its own behind this one after it had left.
 func (h *History) Beside(log logfile.Name) bool {
 	for _, host := range h.knownHosts() {
-		if !slices.Contains(h.members, host) && h.lineage(host).find(log) > 0 && h.forkedAfterLeaving(host, nil) {
+		if !slices.Contains(h.members, host) && h.ancestry(host).find(log) > 0 && h.forkedAfterLeaving(host, nil) {
 			return true
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"mars/logfile"
-	"mars/symlinktree"
 )
 
 // Errors of Since and InLine: the history does not lead back to the position.
@@ -56,25 +55,15 @@ func (h *History) Since(host string, current logfile.Name, base logfile.Position
 }
 
 // upTo returns the history of host up to a log.
-func (h *History) upTo(host string, log logfile.Name) lineage {
+func (h *History) upTo(host string, log logfile.Name) ancestry {
 	s := section{log: h.uniqueName(host, log)}
 	if v, ok := h.links.get(log.Seq, host); ok && nameOf(v) == s.log {
 		s.end, s.digest = v.Pos, v.Digest
 	}
-	if l := h.lineage(host); l.sections[0] == s {
+	if l := h.ancestry(host); l.sections[0] == s {
 		return l
 	}
 	return h.traceBack(host, s)
-}
-
-// lastBeforeGap returns the link of the last log in front of a gap, as published by the writer of the gap.
-func (h *History) lastBeforeGap(gap symlinktree.Version) (last symlinktree.Version, ok bool) {
-	for host, v := range h.links.descending() {
-		if host == gap.Origin && v.Seq > 0 && v.Seq < gap.Seq && !v.IsHole() {
-			return v, true
-		}
-	}
-	return last, false
 }
 
 // Has reports whether the history of host, whose position is now, contains everything up to p, without a gap since p.

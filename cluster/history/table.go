@@ -8,24 +8,26 @@ import (
 	"sort"
 	"strings"
 
+	"mars/internal/lineage"
 	"mars/symlinktree"
 )
 
-// links holds version links, sorted by number and host, in groups that are not empty. Successive snapshots share the
+// links holds version links or lineage links, sorted by number and host, in groups that are not empty. Successive snapshots share the
 // groups in which no link has changed, so the cost of a read does not grow with the number of logs.
 type links [][]link
 
-// link is a version link, published by host.
+// link is a version link, published by host. In the table of lineage links, host is the writer of the log.
 type link struct {
 	host string
 	symlinktree.Version
 	prev    symlinktree.Version // result of Version.Predecessor
 	hasPrev bool                // prev is valid
+	lineage *lineage.Link
 }
 
 func newLink(host string, v symlinktree.Version) link {
 	prev, ok := v.Predecessor()
-	return link{host, v, prev, ok}
+	return link{host: host, Version: v, prev: prev, hasPrev: ok}
 }
 
 // replayLink is a replay link, published by host.
@@ -36,12 +38,14 @@ type replayLink struct {
 
 // part holds the parsed links of one part of a directory.
 type part struct {
-	links   []link
-	replays []replayLink
+	links    []link
+	lineages []link
+	replays  []replayLink
 }
 
-// readLinks reads the version links and replay links in dir. A link that cannot be parsed counts as missing.
-func readLinks(t Tree, dir string) (versions links, replays []replayLink) {
+// readLinks reads the version links, lineage links and replay links in dir. A link that cannot be parsed counts as
+// missing.
+func readLinks(t Tree, dir string) (versions, lineages links, replays []replayLink) {
 	parts := []part{}
 	if s, ok := t.(*symlinktree.Snapshot); ok {
 		parts = symlinktree.Parsed(s, dir, parseLinks)
@@ -53,11 +57,14 @@ func readLinks(t Tree, dir string) (versions links, replays []replayLink) {
 		if len(p.links) > 0 {
 			versions = append(versions, p.links)
 		}
+		if len(p.lineages) > 0 {
+			lineages = append(lineages, p.lineages)
+		}
 	}
 	if !slices.IsSortedFunc(versions, func(a, b []link) int { return compare(a[len(a)-1], b[0]) }) {
 		versions = links{slices.SortedFunc(slices.Values(slices.Concat(versions...)), compare)} // numbers with more than 9 digits do not sort by name
 	}
-	return versions, replays
+	return versions, lineages, replays
 }
 
 func parseLinks(list []symlinktree.Entry) (p part) {
@@ -71,9 +78,14 @@ func parseLinks(list []symlinktree.Entry) (p part) {
 			if v, err := symlinktree.ParseVersion(e.Value); err == nil && v.Seq == seq {
 				p.links = append(p.links, newLink(host, v))
 			}
+		} else if log, ok := lineage.LogOf(name); ok {
+			if l, err := lineage.ParseLink(log, e.Value); err == nil {
+				p.lineages = append(p.lineages, link{host: log.Host, Version: symlinktree.Version{Seq: log.Seq, Origin: log.Host}, lineage: &l})
+			}
 		}
 	}
 	slices.SortFunc(p.links, compare)
+	slices.SortFunc(p.lineages, compare)
 	return p
 }
 
@@ -148,12 +160,20 @@ func (l links) descending() iter.Seq2[string, symlinktree.Version] {
 	}
 }
 
-func (l links) get(seq int, host string) (v symlinktree.Version, ok bool) {
+// find returns the link of host with a number; nil if there is none.
+func (l links) find(seq int, host string) *link {
 	row := l.row(seq)
 	for i := range row {
 		if row[i].host == host {
-			return row[i].Version, true
+			return &row[i]
 		}
+	}
+	return nil
+}
+
+func (l links) get(seq int, host string) (v symlinktree.Version, ok bool) {
+	if found := l.find(seq, host); found != nil {
+		return found.Version, true
 	}
 	return v, false
 }

@@ -107,7 +107,7 @@ func (h *History) Way(r Replica) Way {
 	if h.toHead(r.At, tip, &w) {
 		return w
 	}
-	rel := h.relate(h.traceBack(r.Node, h.sectionAt(r.Node, r.At)), h.lineage(host))
+	rel := h.relate(h.traceBack(r.Node, h.sectionAt(r.Node, r.At)), h.ancestry(host))
 	h.sharedWay(r, &w)
 	w.End, w.Next, w.Left, w.Fork, w.Relation = r.At.Offset, logfile.Name{}, false, false, rel
 	switch rel.Kind {
@@ -124,7 +124,7 @@ func (h *History) Way(r Replica) Way {
 // toHead fills in w for a position in the history of the head, which ends in tip. It is false if the position is not in
 // that history.
 func (h *History) toHead(at logfile.Position, tip section, w *Way) bool {
-	path := h.lineage(w.Head)
+	path := h.ancestry(w.Head)
 	switch i := path.find(at.Log); {
 	case i > 0 && at.Offset <= path.sections[i].end:
 		s, next := path.sections[i], path.sections[i-1]
@@ -146,7 +146,7 @@ func (h *History) toHead(at logfile.Position, tip section, w *Way) bool {
 }
 
 // pathFrom lists the logs from section i on, up to the next gap. End is -1 where it is not known yet.
-func (l lineage) pathFrom(i int) (list []Part) {
+func (l ancestry) pathFrom(i int) (list []Part) {
 	for ; i >= 0; i-- {
 		s := l.sections[i]
 		if i == 0 || s.atLeast {

@@ -87,7 +87,7 @@ func TestWayBeforeUnknownGap(t *testing.T) {
 		10: {"a": gap},
 		11: {"a": symlinktree.NewVersion(11, "a", 50, gap.String())},
 	})
-	if rel := h.relate(h.lineage("c"), h.lineage("a")); rel.Kind != BeforeGap {
+	if rel := h.relate(h.ancestry("c"), h.ancestry("a")); rel.Kind != BeforeGap {
 		t.Fatalf("c is %v, want before a gap", rel.Kind)
 	}
 	log := logfile.Name{Seq: 1, Host: "a"}

@@ -99,6 +99,8 @@ type (
 		Logs       []logfile.Name
 		Everywhere bool
 	}
+	// Discard moves logs out of the set of logs: they belong to a discarded branch, or only have the name of a log.
+	Discard []logfile.Name
 	// Relink publishes version links of this node again that were deleted.
 	Relink []symlinktree.Version
 	// MarkTailSynced marks the part by which the device has grown as synced on this node, up to Size.
@@ -149,6 +151,7 @@ func (Redesignate) String() string          { return "redesignate" }
 func (a Purge) String() string {
 	return fmt.Sprintf("purge %d logs up to %s everywhere=%v", len(a.Logs), a.Logs[len(a.Logs)-1], a.Everywhere)
 }
+func (a Discard) String() string        { return fmt.Sprintf("discard %d logs from %s", len(a), a[0]) }
 func (a Relink) String() string         { return fmt.Sprintf("relink %d from %s", len(a), a[len(a)-1].Log()) }
 func (a MarkTailSynced) String() string { return fmt.Sprintf("mark tail synced to %d", a.Size) }
 func (a InvalidateTail) String() string { return fmt.Sprintf("invalidate tail from %d", a.From) }

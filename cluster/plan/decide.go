@@ -95,6 +95,9 @@ func (d *decision) run() {
 		d.emit(Rewrite{d.f.Unsynced}) // before that, nothing may be replayed from this copy or appended to it
 		return
 	}
+	if d.discard() {
+		return
+	}
 	if d.f.LogLost {
 		d.lostLog()
 		return
@@ -190,6 +193,9 @@ func (d *decision) attach() {
 }
 
 func (d *decision) recover() {
+	if d.discardOwn(d.way.Path) {
+		return
+	}
 	cur := d.f.Current
 	known := d.h.Own(d.f.Node)
 	_, begun := d.ownLogAfter(cur) // even if no member has a link of it

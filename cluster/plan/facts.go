@@ -82,8 +82,9 @@ type Facts struct {
 	Tainted bool // the disk may have writes of Current that were lost from the log when its damage was given up
 
 	Logs     []LogFact
-	OtherLog logfile.Name // the log of which the copy here differs from that of the writer; zero: none
-	Unsynced logfile.Name // a copy for which fsync has failed; zero: none
+	Stale    []logfile.Name // copies, not in Logs, with another identity than the writer has recorded for their name
+	OtherLog logfile.Name   // the log of which the copy here differs from that of the writer; zero: none
+	Unsynced logfile.Name   // a copy for which fsync has failed; zero: none
 
 	Exported  bool
 	Held      bool // an earlier marsd has left a block device in the kernel

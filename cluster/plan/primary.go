@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"path"
 	"time"
 
 	"mars/logfile"
@@ -183,22 +184,29 @@ func (d *decision) awaitEndOfHistory() (reached bool) {
 // full sync: it leaves a gap, as after emergency mode.
 func (d *decision) startOwnLog() {
 	cur := d.f.Current
+	_, begun := d.h.Lineage(cur)
 	switch {
 	case d.f.Replaying():
 		d.transition(Replay{On: false})
+	case d.discardOwn(nil):
 	case d.f.Tainted:
 		d.transition(SkipGap{d.logBehindGap()})
-	case cur.Host == d.f.Node && d.f.SizeOf(cur) == 0 && d.h.Length(cur) == 0:
-		d.transition(StartLogging{cur}) // created, but nothing was ever written to it
+	case cur.Host == d.f.Node && !begun && d.f.SizeOf(cur) == 0 && d.h.Length(cur) == 0:
+		d.transition(StartLogging{cur}) // created, but it has neither data nor an identity yet
 	default:
 		d.transition(StartLogging{d.unusedLog()})
 	}
 }
 
-// unusedLog returns the next log whose number this node has never used for data, as far as is known: other members may
-// have data under the old names. It follows the current log unless later logs were given up.
+// unusedLog returns the next log whose number this node has never used, as far as is known: other members may have
+// data under the old names. It follows the current log unless this node has discarded or deleted later logs.
 func (d *decision) unusedLog() logfile.Name {
 	n := max(d.f.Current.Seq, d.f.GivenUp, d.h.Highest(d.f.Node))
+	for _, e := range d.s.Dir(d.r.Dir()) { // tombstones
+		if log, err := logfile.ParseName(path.Base(e.Path)); err == nil && log.Host == d.f.Node {
+			n = max(n, log.Seq)
+		}
+	}
 	for _, l := range d.f.Logs {
 		if l.Name.Host == d.f.Node && l.Size > 0 {
 			n = max(n, l.Name.Seq)

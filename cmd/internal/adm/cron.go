@@ -2,11 +2,14 @@ package adm
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"path/filepath"
 	"strings"
 	"time"
 
 	"mars/cluster/status"
+	"mars/internal/lineage"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -35,6 +38,7 @@ func cron(ctx context.Context, s *session, args []string) error {
 	for _, res := range purgeable(s.tree, list, len(args) > 0) {
 		j := &job{session: s, r: symlinktree.Resource(res)}
 		note(s.apply(planLeftoverLogs(s.tree.Snapshot(), j.r, j.logs().List(string(j.r)), s.env.Now().Add(-2*s.opt.window))), res)
+		note(j.deleteDiscarded(), res)
 		note(j.linkPurge(), res)
 	}
 	s.removeStaleUnits(ctx)
@@ -118,6 +122,21 @@ func planLeftoverLogs(t status.Tree, r symlinktree.Resource, logs []logfile.Info
 		}
 	}
 	return batch
+}
+
+// deleteDiscarded deletes the logs of discarded branches that marsd has moved aside more than --keep-backup-hours ago.
+func (j *job) deleteDiscarded() error {
+	list, err := lineage.ListDiscarded(j.env.FS, filepath.Join(j.tree.Root(), j.r.Dir()))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	var batch []op
+	for _, l := range list {
+		if j.env.Now().Sub(l.At) >= j.opt.keepBackups {
+			batch = append(batch, removeFile(j.r.Path(filepath.Base(l.Path))))
+		}
+	}
+	return errors.Join(err, j.apply(batch))
 }
 
 // fetchPositions asks all members for their current positions before logs are deleted. Without marsd the known positions are used: they

@@ -182,7 +182,7 @@ func (j *job) invalidateOnce(ctx context.Context, x resync) (again bool, err err
 	if err := j.apply(append(x.ops(j.tree, j.r, j.host), planDiscardReplica(j.tree.Snapshot(), j.r, j.host, src)...)); err != nil {
 		return false, err
 	}
-	if err := j.purge(false); err != nil {
+	if err := j.purgeUnrecorded(); err != nil {
 		return false, err
 	}
 	if err := j.apply(start); err != nil {

@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
 	"mars/cluster/history"
 	"mars/cluster/status"
+	"mars/internal/lineage"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -149,7 +151,7 @@ func planLogDelete(t status.Tree, in deleteInput) (batch []op, why string) {
 	return append(batch, planVersionDelete(t, in, limit)...), why
 }
 
-// planVersionDelete deletes version links of all hosts with numbers below limit-1. The links of one more number are kept than of logs,
+// planVersionDelete deletes version links and lineage links of all hosts with numbers below limit-1. The links of one more number are kept than of logs,
 // because a history is read back beyond its first log. Links that show how the members relate are kept, too. Links of one number are
 // deleted together, when all of them are old.
 func planVersionDelete(t status.Tree, in deleteInput, limit int) []op {
@@ -159,7 +161,7 @@ func planVersionDelete(t status.Tree, in deleteInput, limit int) []op {
 	young := make(map[int]bool)
 	var order []int
 	for _, e := range t.List(in.res.Dir()) {
-		n, _, ok := symlinktree.NumberedOf(filepath.Base(e.Path), "version")
+		n, ok := logNumberOf(e.Path, "version", lineage.LinkPrefix)
 		if !ok || n >= foot {
 			continue
 		}
@@ -210,6 +212,16 @@ func (j *job) purge(foreign bool) error {
 		return err
 	}
 	return j.apply(planPurge(j.tree.Snapshot(), j.r, j.host, j.logs().List(string(j.r)), foreign))
+}
+
+// purgeUnrecorded is purge for a member that stays. It leaves logs with a lineage to marsd, which keeps them for a while.
+func (j *job) purgeUnrecorded() error {
+	if _, err := j.tree.Rescan(j.r.Dir()); err != nil {
+		return err
+	}
+	t := j.tree.Snapshot()
+	logs := slices.DeleteFunc(j.logs().List(string(j.r)), func(l logfile.Info) bool { return has(t, j.r.Path(lineage.LinkName(l.Name))) })
+	return j.apply(planPurge(t, j.r, j.host, logs, false))
 }
 
 // planPurge returns the operations of purge. It is pure.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
+	"mars/internal/lineage"
 	"mars/symlinktree"
 )
 
@@ -21,19 +22,27 @@ const (
 	knownLogs = 100
 )
 
-// numbered is the tombstone of a log or of a version link.
+// numbered is the tombstone of a log, a version link or a lineage link.
 type numbered struct {
 	symlinktree.Entry
 	seq int
 }
 
-// numberedTombstones returns the tombstones of logs and version links, sorted by number.
+// logNumberOf returns N of a path whose name is PREFIX-N-HOST, for one of the prefixes.
+func logNumberOf(path string, prefixes ...string) (n int, ok bool) {
+	for _, prefix := range prefixes {
+		if n, _, ok = symlinktree.NumberedOf(filepath.Base(path), prefix); ok {
+			break
+		}
+	}
+	return n, ok
+}
+
+// numberedTombstones returns the tombstones of logs and of their links, sorted by number.
 func numberedTombstones(snap *symlinktree.Snapshot, r symlinktree.Resource) (list []numbered) {
 	for _, e := range snap.Dir(r.Dir()) {
-		for _, prefix := range []string{"log", "version"} {
-			if n, _, ok := symlinktree.NumberedOf(filepath.Base(e.Path), prefix); ok && e.IsDeleted() {
-				list = append(list, numbered{e, n})
-			}
+		if n, ok := logNumberOf(e.Path, "log", "version", lineage.LinkPrefix); ok && e.IsDeleted() {
+			list = append(list, numbered{e, n})
 		}
 	}
 	slices.SortStableFunc(list, func(a, b numbered) int { return cmp.Compare(a.seq, b.seq) })

@@ -20,6 +20,7 @@ const (
 	opSetAt              // write a link with a given stamp
 	opDelete             // put a tombstone in place of a link or a logfile
 	opUnlink             // remove a link here only
+	opRemove             // remove a regular file here only
 	opMkdir              // make a directory
 	opRmdir              // remove a directory here only, if it is empty
 	opLog                // create an empty logfile, which must not exist
@@ -37,6 +38,7 @@ func set(path, value string) op                        { return op{kind: opSet, 
 func setAt(path, value string, s symlinktree.Stamp) op { return op{opSetAt, path, value, s} }
 func del(path string) op                               { return op{kind: opDelete, path: path} }
 func unlink(path string) op                            { return op{kind: opUnlink, path: path} }
+func removeFile(path string) op                        { return op{kind: opRemove, path: path} }
 func mkdir(path string) op                             { return op{kind: opMkdir, path: path} }
 func rmdir(path string) op                             { return op{kind: opRmdir, path: path} }
 func createLog(path string) op                         { return op{kind: opLog, path: path} }
@@ -54,7 +56,7 @@ func (o op) describe(root string) string {
 		return fmt.Sprintf("DRY_RUN: would create symlink '%s' -> '%s' with stamp %s", p, o.value, o.stamp)
 	case opDelete:
 		return fmt.Sprintf("DRY_RUN: would create symlink '%s' -> '%s'", p, symlinktree.Deleted)
-	case opUnlink:
+	case opUnlink, opRemove:
 		return fmt.Sprintf("DRY_RUN: would remove '%s'", p)
 	case opMkdir:
 		return fmt.Sprintf("DRY_RUN: would create directory '%s'", p)
@@ -140,6 +142,8 @@ func (s *session) perform(o op) error {
 		return s.tree.Delete(o.path)
 	case opUnlink:
 		return s.tree.Unlink(o.path)
+	case opRemove:
+		return s.env.FS.Remove(abs)
 	case opMkdir:
 		return s.makeDir(o.path)
 	case opRmdir:

@@ -11,6 +11,8 @@ import (
 
 	"mars/cluster/status"
 	"mars/cmd/internal/macro"
+	"mars/internal/lineage"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -154,8 +156,10 @@ func writerOf(path string) string {
 			return "marsd on " + h
 		}
 	}
-	if _, h, ok := symlinktree.NumberedOf(name, "version"); ok {
-		return "marsd on " + h
+	for _, p := range []string{"version", lineage.LinkPrefix} {
+		if _, h, ok := symlinktree.NumberedOf(name, p); ok {
+			return "marsd on " + h
+		}
 	}
 	for _, p := range []string{"data", "device", "skip-check"} {
 		if h, ok := symlinktree.HostOf(name, p); ok {
@@ -190,10 +194,29 @@ func (b *treeBuilder) meaning(e symlinktree.Entry) string {
 		}
 		return text
 	}
+	if log, ok := lineage.LogOf(name); ok {
+		return lineageMeaning(log, e.Value)
+	}
 	if v, err := symlinktree.ParseVersion(e.Value); err == nil {
 		return "log " + strconv.Itoa(v.Seq) + " of " + v.Origin + " has " + status.HumanNumber(float64(v.Pos))
 	}
 	return ""
+}
+
+// lineageMeaning explains the lineage link of a log.
+func lineageMeaning(log logfile.Name, value string) string {
+	link, err := lineage.ParseLink(log, value)
+	switch {
+	case err != nil:
+		return "ignored: " + err.Error()
+	case link.Prev.Log.IsZero():
+		return "the first log"
+	}
+	text := "continues log " + strconv.Itoa(link.Prev.Log.Seq) + " of " + link.Prev.Log.Host + " at " + status.HumanNumber(float64(link.Prev.Offset))
+	if link.Gap {
+		text += ", after writes that are in no log"
+	}
+	return text
 }
 
 // confirmingLinks has for each switch the link that shows that marsd has carried it out.

@@ -44,6 +44,7 @@ const (
 	CodeWrite   int16 = 1
 	CodeDiscard int16 = 0x4D01
 	CodeZeroes  int16 = 0x4D02
+	CodeLineage int16 = 0x4D03 // changes no data
 )
 
 // Record is one sound record.
@@ -75,7 +76,7 @@ func (e *Error) Error() string {
 type Options struct {
 	// Sealed demands our record CRC, as in every log that this project wrote.
 	Sealed bool
-	// Original demands what a kernel MARS can replay without loss: nothing but writes,
+	// Original demands what a kernel MARS can replay without loss: after the lineage, which it skips, nothing but writes,
 	// of whole sectors, one digest each, in records of at most a page that stay
 	// within 64 KiB of the device, or compressed up to 31.5 KiB.
 	Original bool
@@ -212,7 +213,7 @@ func (r *Record) original(p []byte) string {
 		limit = 32256
 	}
 	switch {
-	case r.Code != CodeWrite:
+	case r.Code != CodeWrite && (r.Code != CodeLineage || r.Offset > 0):
 		return fmt.Sprintf("code %#x is skipped", uint16(r.Code))
 	case r.Seq == 0:
 		return "no sequence number"
@@ -224,7 +225,7 @@ func (r *Record) original(p []byte) string {
 		return "LZO, which nobody can check here"
 	case n > limit:
 		return fmt.Sprintf("%d bytes in one record", n)
-	case r.Pos%512 != 0 || n%512 != 0:
+	case r.Code == CodeWrite && (r.Pos%512 != 0 || n%512 != 0):
 		return fmt.Sprintf("[%d+%d] is not whole sectors", r.Pos, n)
 	case !r.Compressed && r.Pos>>16 != (r.Pos+n-1)>>16:
 		return fmt.Sprintf("[%d+%d] crosses a border of 64 KiB", r.Pos, n)

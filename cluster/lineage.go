@@ -1,0 +1,71 @@
+package cluster
+
+import (
+	"errors"
+
+	"mars/device"
+	"mars/internal/lineage"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// lineageOf returns the lineage link of the log that this node has under a name; ok is false if there is none. For a
+// log that this node writes, the engine has the lineage, and lineageOf publishes the link if that is missing or wrong.
+func (w *worker) lineageOf(log logfile.Name) (link lineage.Link, ok bool, err error) {
+	link, ok = w.History().Lineage(log)
+	if log.Host != w.Node {
+		return link, ok && log != w.fetch.OtherLog(w.Links()), nil
+	}
+	r, _ := w.disk.lineage.Record(log)
+	if r.ID == 0 {
+		return link, ok, nil
+	}
+	path := w.Res.Path(lineage.LinkName(log))
+	if link, err = lineage.ParseLink(log, w.Get(path)); err == nil && link.Record == r {
+		return link, true, nil
+	}
+	link = lineage.Link{Record: r, Version: w.gapBefore(log).String()}
+	if !r.Gap && !r.Prev.Log.IsZero() {
+		if err := w.publishVersion(r.Prev.Log, r.Prev.Offset); err != nil {
+			return link, false, err
+		}
+		link.Version = w.Get(w.Res.VersionPath(r.Prev.Log.Seq, w.Node))
+	}
+	return link, true, w.setLink(path, link.String())
+}
+
+// gapBefore returns the version link that marks a gap before a log of this node, or the creation of the resource.
+func (w *worker) gapBefore(log logfile.Name) symlinktree.Version {
+	return symlinktree.Version{Digest: symlinktree.ZeroDigest, Seq: log.Seq - 1, Origin: w.Node}
+}
+
+// enterEmptyLog tells the engine what its current log continues, if the engine has not entered that log itself:
+// marsadm create-resource or an older release has begun it.
+func (w *worker) enterEmptyLog(log logfile.Name) {
+	if _, known := w.disk.lineage.Record(log); known {
+		return
+	}
+	var prev logfile.Position
+	if past := w.History().Past(w.Node); len(past) > 0 {
+		prev = logfile.Position{Log: past[0].Log, Offset: past[0].End}
+	}
+	if gap := w.gapBefore(log); w.Get(w.Res.VersionPath(gap.Seq, w.Node)) == gap.String() {
+		w.disk.lineage.ExpectGap(log)
+	} else if prev.Log.IsZero() {
+		return // the links do not tell it, so the log gets no lineage
+	}
+	w.disk.lineage.Enter(prev, log)
+}
+
+// refusedLog returns why the engine refuses the log that it has to replay; nil if it does not.
+func (w *worker) refusedLog(st device.Status) error {
+	err := st.ReplayErr
+	if err == nil && w.own.damage == nil && (w.step.backoff.Reason() != "" || w.step.retrying()) {
+		err = w.step.err
+	}
+	var refused *lineage.RefusedError
+	if errors.As(err, &refused) {
+		return refused
+	}
+	return nil
+}

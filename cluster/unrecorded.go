@@ -1,0 +1,92 @@
+package cluster
+
+import (
+	"mars/cluster/history"
+	"mars/cluster/plan"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Older releases and the kernel module record no lineage. The version link of one of their logs is derived from this
+// node's link of the log before.
+
+// predecessorSeq returns the number of the log, or of the gap, that log follows: the one that the engine has left for
+// it, else the one in this node's version link, else one less.
+func (w *worker) predecessorSeq(log logfile.Name) int {
+	if r, _ := w.disk.lineage.Record(log); !r.Gap && !r.Prev.Log.IsZero() {
+		return r.Prev.Log.Seq
+	}
+	v := w.Get(w.Res.VersionPath(log.Seq, w.Node))
+	if l, err := symlinktree.ParseVersion(v); err == nil && plan.NameOf(l) == log {
+		if prev, ok := l.Predecessor(); ok && prev.Seq < log.Seq {
+			return prev.Seq
+		}
+	}
+	return log.Seq - 1
+}
+
+// publishDerived is publishVersion for a log without lineage. It first corrects this node's link of the log before if
+// that file has another length: peers build on the link, and an outdated one would look like a split brain.
+func (w *worker) publishDerived(log logfile.Name, pos int64) error {
+	before, prev := w.predecessorSeq(log), ""
+	if before > 0 {
+		path := w.Res.VersionPath(before, w.Node)
+		if prev = w.Get(path); prev == "" {
+			w.relinkBefore(log)
+			prev = w.Get(path)
+		}
+		if before, err := symlinktree.ParseVersion(prev); err == nil && before.Seq >= plan.FirstSeq(w.Links(), w.Res, w.Node) {
+			chain, _ := w.Storage()
+			size, err := chain.Durable(plan.NameOf(before))
+			size = w.fetch.Vouched(plan.NameOf(before), size)
+			// Where others say that log builds on less of it, the rest of the file belongs to a branch
+			// that was given up (invalidate).
+			if at := history.Read(w.Tree.Snapshot(), w.Res).LeftAt(plan.NameOf(before), log, w.Node); at >= 0 {
+				size = min(size, at)
+			}
+			if err == nil && size != before.Pos {
+				if err := w.publishVersion(plan.NameOf(before), size); err != nil {
+					return err
+				}
+				prev = w.Get(path)
+			}
+		}
+	}
+	link := symlinktree.NewVersion(log.Seq, log.Host, pos, prev)
+	if prev == "" && before > 0 && log.Host != w.Node {
+		var ok bool
+		if link, ok = versionFromMembers(w.History().Links(log), link); !ok {
+			return nil // until a member has a link for this position
+		}
+	}
+	return w.setLink(w.Res.VersionPath(log.Seq, w.Node), link.String())
+}
+
+// versionFromMembers returns the version link for the position of computed if the own link of the log before is gone.
+// The digest covers that link, so it cannot be computed. It is copied from a host that has a link for the same
+// position; ok is false if there is none.
+func versionFromMembers(links map[string]symlinktree.Version, computed symlinktree.Version) (link symlinktree.Version, ok bool) {
+	known := false
+	for _, l := range links {
+		if known = known || l.Prev != ""; l.Prev != "" && l.Pos == computed.Pos {
+			return l, true
+		}
+	}
+	return computed, !known
+}
+
+// relinkBefore publishes missing version links in front of log again. It is called before the link of log is renewed
+// without them, which would lose its predecessor.
+func (w *worker) relinkBefore(log logfile.Name) {
+	chain, _ := w.Storage()
+	list, err := chain.List()
+	if err != nil {
+		return // the next round reports it
+	}
+	var logs []logfile.Position
+	for _, l := range list {
+		logs = append(logs, logfile.Position{Log: l.Name, Offset: l.Size})
+	}
+	s, node := w.Links(), w.Node
+	w.relink(history.Read(s, w.Res).Missing(node, log, logs, plan.FirstSeq(s, w.Res, node)))
+}

@@ -1,0 +1,157 @@
+package lineage
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+
+	"mars/logfile"
+)
+
+// ID is the identity of a log. Zero means unknown: the log is empty, or its writer has recorded none.
+type ID uint64
+
+func newID() ID { return ID(max(rand.Uint64(), 1)) }
+
+func (id ID) String() string { return fmt.Sprintf("%016x", uint64(id)) }
+
+// Differs reports whether both identities are known and are not the same.
+func (id ID) Differs(other ID) bool { return id != 0 && other != 0 && id != other }
+
+func parseID(s string) (ID, error) {
+	n, err := strconv.ParseUint(s, 16, 64)
+	if err != nil || len(s) != 16 {
+		return 0, fmt.Errorf("identity %.40q is not 16 hex digits", s)
+	}
+	return ID(n), nil
+}
+
+// Mark is a position in a log with an identity.
+type Mark struct {
+	logfile.Position
+	ID ID
+}
+
+func (m Mark) String() string { return m.Position.String() + "," + m.ID.String() }
+
+func (m Mark) known() bool { return !m.Log.IsZero() }
+
+func parseMark(s string) (m Mark, err error) {
+	i := strings.LastIndexByte(s, ',')
+	if m.Position, err = logfile.ParsePosition(s[:max(i, 0)]); err == nil {
+		m.ID, err = parseID(s[i+1:])
+	}
+	return m, err
+}
+
+// Record is the lineage of a log.
+type Record struct {
+	ID ID
+	// Prev is where the writer left the previous log. Zero: this is the first log of the resource.
+	Prev Mark
+	// Gap tells that the disk got writes after Prev that are in no log.
+	Gap bool
+	// Data is set if the previous log is empty, and so has no record: it is what that log continues. Zero: unknown.
+	Data Mark
+}
+
+// base returns what a disk must have before it gets the log with this record; zero if that is unknown. No log leads to
+// the first log or across a gap, so the base of such a log is its own start.
+func (r Record) base(log logfile.Name) Mark {
+	switch {
+	case r.Gap || !r.Prev.known():
+		return Mark{Position: logfile.Position{Log: log}}
+	case r.Prev.Offset == 0:
+		return r.Data
+	}
+	return r.Prev
+}
+
+// format is the first word of a record. A later format that older releases must ignore gets another one.
+const format = "v1"
+
+// String returns the text that is stored in logs and links; see docs/LOG-FORMAT.md.
+func (r Record) String() string {
+	words := []string{format, "id=" + r.ID.String()}
+	if r.Prev.known() {
+		words = append(words, "prev="+r.Prev.String())
+	}
+	if r.Gap {
+		words = append(words, "gap")
+	}
+	if r.Data.known() {
+		words = append(words, "data="+r.Data.String())
+	}
+	return strings.Join(words, " ")
+}
+
+// parseRecord is the inverse of Record.String. It ignores words that it does not know.
+func parseRecord(log logfile.Name, s string) (r Record, err error) {
+	words := strings.Fields(s)
+	if len(words) < 2 || words[0] != format {
+		return r, fmt.Errorf("lineage %.80q: want %s and an identity", s, format)
+	}
+	for _, word := range words[1:] {
+		switch key, value, _ := strings.Cut(word, "="); key {
+		case "id":
+			r.ID, err = parseID(value)
+		case "prev":
+			r.Prev, err = parseMark(value)
+		case "data":
+			r.Data, err = parseMark(value)
+		case "gap":
+			r.Gap = true
+		}
+		if err != nil {
+			return Record{}, fmt.Errorf("lineage %.80q: %w", s, err)
+		}
+	}
+	if r.Prev.Log.Seq >= log.Seq {
+		return Record{}, fmt.Errorf("lineage %.80q: %s cannot precede %s", s, r.Prev.Log, log)
+	}
+	return r, nil
+}
+
+// LinkPrefix begins the name of a Link in the directory of a resource: lineage-N-ORIGIN.
+const LinkPrefix = "lineage"
+
+// LinkName returns the name of the link of a log.
+func LinkName(log logfile.Name) string {
+	return LinkPrefix + "-" + strings.TrimPrefix(log.String(), logfile.Prefix)
+}
+
+// LogOf is the inverse of LinkName.
+func LogOf(name string) (log logfile.Name, ok bool) {
+	rest, ok := strings.CutPrefix(name, LinkPrefix+"-")
+	if !ok {
+		return log, false
+	}
+	log, err := logfile.ParseName(logfile.Prefix + rest)
+	return log, err == nil
+}
+
+// Link is the lineage of a log as the tree has it.
+type Link struct {
+	Record
+	// Version is the final version link of the previous log, or that of the gap; empty if the writer has none. The
+	// version links of this log are computed from it.
+	Version string
+}
+
+const versionKey = " version="
+
+func (l Link) String() string { return l.Record.String() + versionKey + l.Version }
+
+// ParseLink parses the value of the link of a log.
+func ParseLink(log logfile.Name, s string) (l Link, err error) {
+	if l.Record, err = parseRecord(log, s); err != nil {
+		return Link{}, err
+	}
+	if l.ID == 0 {
+		return Link{}, fmt.Errorf("lineage %.80q: want an identity", s)
+	}
+	_, rest, _ := strings.Cut(s, versionKey)
+	l.Version, _, _ = strings.Cut(rest, " ")
+	return l, nil
+}

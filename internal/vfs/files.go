@@ -1,0 +1,60 @@
+package vfs
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+// WriteFile replaces a file, and creates its directory and the parent of that if they are missing. Without durable,
+// the file can be missing or truncated after a power failure.
+func WriteFile(fsys FS, file string, b []byte, durable bool) error {
+	dir := filepath.Dir(file)
+	for _, d := range []string{filepath.Dir(dir), dir} {
+		err := fsys.Mkdir(d, 0o700)
+		if errors.Is(err, fs.ErrExist) {
+			continue
+		}
+		if err == nil && durable {
+			err = fsys.SyncDir(filepath.Dir(d))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	tmp := filepath.Join(dir, ".tmp-"+filepath.Base(file))
+	f, err := fsys.OpenFile(tmp, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt(b, 0)
+	if err == nil && durable {
+		err = f.Datasync()
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		return errors.Join(err, fsys.Remove(tmp))
+	}
+	if err := fsys.Rename(tmp, file); err != nil || !durable {
+		return err
+	}
+	return fsys.SyncDir(dir)
+}
+
+// ReadFile reads at most limit bytes of a file.
+func ReadFile(fsys FS, file string, limit int64) ([]byte, error) {
+	f, err := fsys.OpenFile(file, os.O_RDONLY, 0)
+	if err != nil {
+		return nil, err
+	}
+	size, err := f.Size()
+	b := make([]byte, min(size, limit))
+	if err == nil {
+		_, err = f.ReadAt(b, 0)
+	}
+	if cerr := f.Close(); err != nil && !errors.Is(err, io.EOF) || cerr != nil {
+		return nil, errors.Join(err, cerr)
+	}
+	return b, nil
+}
