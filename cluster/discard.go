@@ -28,7 +28,7 @@ func (w *worker) discard(logs plan.Discard) error {
 			return err
 		}
 		w.fetch.Refetched(log, 0)
-		delete(w.logs.identities, log)
+		delete(w.logs.firsts, log)
 		w.logs.recheck = append(w.logs.recheck, log)
 	}
 	w.Wake()
@@ -54,16 +54,16 @@ func (w *worker) deleteDiscarded(sp space.State) {
 // copy that differs does not count. If the disk has writes of it, this replica has diverged.
 func (w *worker) staleFacts(f *plan.Facts) {
 	h := w.History()
-	recorded := func(log logfile.Name) lineage.ID { l, _ := h.Lineage(log); return l.ID }
+	recorded := func(log logfile.Name) lineage.Link { link, _ := h.Lineage(log); return link }
 	if f.Current.Host != w.Node && w.hasWritesOfCurrent() {
-		if have, _ := w.disk.lineage.Record(f.Current); have.ID.Differs(recorded(f.Current)) {
+		if have, _ := w.disk.lineage.Record(f.Current); have.ID.Differs(recorded(f.Current).ID) {
 			f.OtherLog = f.Current
 			w.fetch.SetOtherLog(f.Current)
 		}
 	}
 	for _, l := range f.Logs {
 		ahead := l.Name.Seq > f.Current.Seq || l.Name == f.Current && !w.hasWritesOfCurrent()
-		if ahead && w.logs.identities[l.Name].id.Differs(recorded(l.Name)) {
+		if ahead && w.logs.firsts[l.Name].Contradicts(recorded(l.Name)) {
 			f.Stale = append(f.Stale, l.Name)
 		}
 	}

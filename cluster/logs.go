@@ -18,14 +18,14 @@ type logs struct {
 	facts    []plan.LogFact // sorted
 	recheck  []logfile.Name // the next round checks them, too
 
-	copies     []logfile.Info            // logs of other nodes in the directory
-	identities map[logfile.Name]identity // of the copies that replay has not left
+	copies []logfile.Info               // logs of other nodes in the directory
+	firsts map[logfile.Name]firstRecord // of the copies that replay has not left
 }
 
-// identity is what the first record of a copy had when the file was in a state.
-type identity struct {
+// firstRecord is the first record of a copy. It is read again when the size or the time of the file has changed.
+type firstRecord struct {
 	file logfile.Info
-	id   lineage.ID
+	lineage.First
 }
 
 // logFacts adds the logfiles to the facts. Copies that another program has changed are read or fetched again.
@@ -38,14 +38,14 @@ func (w *worker) logFacts(f *plan.Facts, chain *logfile.Chain) {
 	look := slices.Concat(chain.Used(), l.recheck, w.polledLogs())
 	l.recheck = nil
 	var copies []logfile.Info
-	known, from := l.identities, w.Intent().Pos.Seq
+	known, from := l.firsts, w.Intent().Pos.Seq
 	seen := func(i logfile.Info) {
 		if i.Name.Host != w.Node {
 			copies = append(copies, i)
 		}
 		if i.Name.Host != w.Node && i.Name.Seq >= from {
-			if l.identities[i.Name] = known[i.Name]; known[i.Name].file != i {
-				l.identities[i.Name] = identity{i, lineage.IDOf(chain, i.Name)}
+			if l.firsts[i.Name] = known[i.Name]; known[i.Name].file != i {
+				l.firsts[i.Name] = firstRecord{i, lineage.ReadFirst(chain, i.Name)}
 			}
 		}
 		w.lookAtLog(f, i)
@@ -56,7 +56,7 @@ func (w *worker) logFacts(f *plan.Facts, chain *logfile.Chain) {
 			w.Log.Error("cannot list logfiles", keyPath, w.Dir(), keyErr, err)
 			return
 		}
-		*l = logs{chain: chain, listedAt: time.Now(), listed: true, identities: make(map[logfile.Name]identity)}
+		*l = logs{chain: chain, listedAt: time.Now(), listed: true, firsts: make(map[logfile.Name]firstRecord)}
 		for _, i := range list {
 			seen(i)
 		}

@@ -52,9 +52,9 @@ func TestDamagedOwnLog(t *testing.T) {
 
 	path := filepath.Join(a.Root(), "resource-r0", name)
 	log := readFile(t, path)
-	borders := logdamage.Borders(log)
+	borders := logdamage.Borders(log)[1:] // after the lineage record
 	if n := len(borders); n != 17 {
-		t.Fatalf("the log has %d records, want 16", n-1)
+		t.Fatalf("the log has %d writes, want 16", n-1)
 	}
 	at := borders[8]
 	damaged := bytes.Clone(log)

@@ -67,7 +67,7 @@ func (f *Fetcher) checkIdentity(chain *logfile.Chain, log logfile.Name, off int6
 		}
 	}
 	start = append(start, data[:min(len(data), lineage.MaxEncoded)]...)
-	if link, _ := f.History().Lineage(log); link.ID.Differs(lineage.IDIn(start, log)) {
+	if link, _ := f.History().Lineage(log); lineage.ParseFirst(log, start).Contradicts(link) {
 		return errIdentity
 	}
 	return nil

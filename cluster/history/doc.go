@@ -1,9 +1,9 @@
-// Package history tells which member has which writes. It reads the version links and replay links of a resource. marsd
-// and marsadm both use it, so that they give the same answer.
+// Package history tells which member has which writes. It reads the lineage links, version links and replay links of a
+// resource. marsd and marsadm both use it, so that they give the same answer.
 //
-// A history is a chain of logs. A new primary starts its first log where its own history ends. The version link of that
-// log names the previous log and the offset at which the primary left it. Two histories are the same up to their newest
-// common log, and in that log up to the lower of the two offsets.
+// A history is a chain of logs. The writer of a log records once which log it continues, and at which offset: its
+// lineage. The history of a member is found by following these records back from its position. Two histories are the
+// same up to their newest common log, and in that log up to the lower of the two offsets.
 //
 //	log-1-a ───────────┬───────────> a continues to write
 //	        offset 100 └ log-2-b ──> b was made primary by force
@@ -16,11 +16,9 @@
 //	both have left a log, for different ones             diverged
 //	two logs with the same number                        diverged
 //	a member's copy is another log of that name          diverged where that log begins (link other-log)
-//	same position, different digests                     diverged; the digest of a link without its predecessor proves nothing
-//	a gap in between (version link with a zero digest)   behind; only a full sync brings what was written in emergency mode
-//	a host has started a log, its link has not arrived   its link of the previous log gives a lower bound
+//	a log continues another log of the same name         diverged
+//	a gap in between                                     behind; only a full sync brings what was written in emergency mode
 //	a primary has logs that its disk does not have yet   they are its history if they continue from the position of its disk
-//	a host has no links from before it joined            links of other hosts with the same digest are used
 //	a link that decides is missing                       unknown, with the name of the link
 //
 //	a member is designated                               its history is the head: replicas replay nothing else
@@ -32,7 +30,17 @@
 //
 //	a member can still replay a log                      the log is needed
 //	a member is in front of a gap                        it needs the logs up to the gap, and none behind it
-//	members have a common log                            version links are needed from the log before it on
+//	members have a common log                            links are needed from the log before it on
+//	a log is in the history of no member                 it is discarded, once the designated primary writes without it
+//
+// # Logs without a lineage
+//
+// Older releases and the kernel module record none. The version links of the members then tell the previous log:
+//
+//	same position, different digests                     diverged; the digest of a link without its predecessor proves nothing
+//	a version link with a zero digest                    a gap
+//	a host has started a log, its link has not arrived   its link of the previous log gives a lower bound
+//	a host has no links from before it joined            links of other hosts with the same digest are used
 //
 // # Guarantees
 //
@@ -41,6 +49,6 @@
 //
 // # Non-guarantees
 //
-// Only the links of the host that wrote a gap describe the logs in front of it. They have to arrive in the order in which
-// they were written. When that host is copied from another one, its history in front of the gap is unknown.
+// Until the log after a gap has a lineage, only the links of its writer describe the logs before the gap. They have to
+// arrive in the order in which they were written. When that host is copied from another one, that history is unknown.
 package history

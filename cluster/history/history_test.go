@@ -2,7 +2,9 @@ package history
 
 import (
 	"flag"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,7 +23,13 @@ const longSeeds = 100
 // faulty are seeds that once found a fault.
 var faulty = []uint64{170, 319, 1067, 1540, 2881}
 
-// seeds plays n histories, or the number of a quick test if that is larger, and those that once found a fault.
+// Bits of a seed that make hosts record the lineage of their logs: see historytest.New.
+const (
+	allRecord  = 0b11111 << 32
+	someRecord = 0b10101 << 32
+)
+
+// seeds plays n histories without and with recorded lineage, or the number of a quick test if that is larger, and those that once found a fault.
 func seeds(t *testing.T, n uint64, play func(t *testing.T, seed uint64)) {
 	t.Helper()
 	n = max(n, *count)
@@ -34,6 +42,7 @@ func seeds(t *testing.T, n uint64, play func(t *testing.T, seed uint64)) {
 	}
 	for s := uint64(1); s <= n && !t.Failed(); s++ {
 		play(t, s)
+		play(t, s|[]uint64{allRecord, someRecord}[s%2])
 	}
 }
 
@@ -70,7 +79,7 @@ func checkRelate(t *testing.T, seed uint64) {
 			for _, b := range c.Members() {
 				truth := c.Compare(a, b)
 				got := h.Relate(a, b)
-				if got.Kind == Unknown && c.Lost() {
+				if got.Kind == Unknown && c.Lost() && seed&allRecord != allRecord {
 					continue
 				}
 				// Without a common log, an older gap counts, too.
@@ -81,6 +90,12 @@ func checkRelate(t *testing.T, seed uint64) {
 				if got.Kind != want(truth) || known && (got.Common != truth.Common || got.ExtraA != truth.ExtraA || got.ExtraB != truth.ExtraB) {
 					t.Fatalf("seed %d: %s is %v to %s, want %v\n%+v\n%+v\n%s\n%s", seed, a, got.Kind, b, want(truth), got, truth, strings.Join(c.Events, "\n"), dump(c.Tree))
 				}
+			}
+		}
+		h.isPrimary[c.Primary()] = true
+		for _, log := range h.Discarded(slices.Collect(maps.Keys(c.Logs()))) {
+			if c.Wanted()[log] {
+				t.Fatalf("seed %d: %s counts as discarded, but a member needs it\n%s\n%s", seed, log, strings.Join(c.Events, "\n"), dump(c.Tree))
 			}
 		}
 	}

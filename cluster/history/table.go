@@ -80,6 +80,7 @@ func parseLinks(list []symlinktree.Entry) (p part) {
 			}
 		} else if log, ok := lineage.LogOf(name); ok {
 			if l, err := lineage.ParseLink(log, e.Value); err == nil {
+				l.Stamp = e.Stamp.Time()
 				p.lineages = append(p.lineages, link{host: log.Host, Version: symlinktree.Version{Seq: log.Seq, Origin: log.Host}, lineage: &l})
 			}
 		}

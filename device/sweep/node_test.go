@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mars/device"
+	"mars/internal/lineage"
 	"mars/internal/vfs"
 	"mars/internal/vfs/crashfs"
 	"mars/logfile"
@@ -99,6 +100,7 @@ func open(fs vfs.FS, tune func(*device.EngineConfig)) (*node, error) {
 		Resource: string(res), Host: host, Disk: n.disk, Chain: n.chain, Size: n.disk.Size(), Journal: n,
 		Now: func() time.Time { return n.tree.Clock().Now().Time() }, Log: slog.New(slog.DiscardHandler),
 		Written:      device.OpenRegionTracker(fs, resDir+"/local-"+host+"/written", n.disk.Size(), 4096, logfile.Position{Log: n.told.pos.Log, Offset: n.told.end}, nil),
+		Lineage:      lineage.Open(lineage.Store{FS: fs, Path: resDir + "/local-" + host + "/lineage"}, n.chain, n.told.pos.Log, n.told.end > 0),
 		WritebackAge: 1000 * time.Hour, SyncInterval: time.Hour, WritebackJobs: 1,
 	}
 	if tune != nil {

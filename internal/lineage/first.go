@@ -3,6 +3,7 @@ package lineage
 import (
 	"bytes"
 	"context"
+	"time"
 
 	"mars/logfile"
 )
@@ -10,41 +11,51 @@ import (
 // MaxEncoded is an upper bound of the length of a lineage record in a log, in bytes.
 const MaxEncoded = 1024
 
-// of returns the lineage in the first record of a log; zero if that is another kind of record, or of a later format.
-func of(log logfile.Name, first *logfile.Record) Record {
+// First is what the first record of a logfile tells about the log. It is zero if that record cannot be read.
+type First struct {
+	Record           // zero: the record is of another kind, or of a later format
+	Stamp  time.Time // Lamport time at which it was written
+}
+
+func (f First) readable() bool { return !f.Stamp.IsZero() }
+
+// Contradicts reports whether the file is another log than the one that link describes. A file without lineage is
+// another log if it is older than the link. A newer one was begun by this release and written by an older one.
+func (f First) Contradicts(link Link) bool {
+	if f.ID == 0 {
+		return f.readable() && f.Stamp.Before(link.Stamp)
+	}
+	return f.ID.Differs(link.ID)
+}
+
+// ReadFirst reads the first record of a logfile.
+func ReadFirst(chain *logfile.Chain, log logfile.Name) First {
+	reader, err := chain.NewReader(log, logfile.ReaderOptions{End: -1})
+	if err != nil {
+		return First{}
+	}
+	return readFirst(log, reader)
+}
+
+// ParseFirst is ReadFirst for the first bytes of a log.
+func ParseFirst(log logfile.Name, start []byte) First {
+	return readFirst(log, logfile.NewReader(bytes.NewReader(start), int64(len(start)), log, logfile.ReaderOptions{End: -1}))
+}
+
+func readFirst(log logfile.Name, reader *logfile.Reader) First {
+	defer reader.Close()
+	rec, err := reader.Next(context.Background())
+	if err != nil {
+		return First{}
+	}
+	return First{recordIn(log, rec), rec.Stamp}
+}
+
+// recordIn returns the lineage in the first record of a log; zero if it has none.
+func recordIn(log logfile.Name, first *logfile.Record) Record {
 	if first.Code != logfile.CodeLineage {
 		return Record{}
 	}
 	r, _ := parseRecord(log, string(first.Data))
 	return r
-}
-
-// read returns the lineage of a log, as of does. ok is false if the first record is missing or cannot be read.
-func read(chain *logfile.Chain, log logfile.Name) (r Record, ok bool) {
-	reader, err := chain.NewReader(log, logfile.ReaderOptions{End: -1})
-	if err != nil {
-		return r, false
-	}
-	return readFrom(log, reader)
-}
-
-func readFrom(log logfile.Name, reader *logfile.Reader) (r Record, ok bool) {
-	defer reader.Close()
-	first, err := reader.Next(context.Background())
-	if err != nil {
-		return r, false
-	}
-	return of(log, first), true
-}
-
-// IDOf returns the identity that a logfile has in its first record; zero if it has none.
-func IDOf(chain *logfile.Chain, log logfile.Name) ID {
-	r, _ := read(chain, log)
-	return r.ID
-}
-
-// IDIn is IDOf for the first bytes of a log.
-func IDIn(start []byte, log logfile.Name) ID {
-	r, _ := readFrom(log, logfile.NewReader(bytes.NewReader(start), int64(len(start)), log, logfile.ReaderOptions{End: -1}))
-	return r.ID
 }

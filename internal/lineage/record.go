@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
+	"time"
 
 	"mars/logfile"
 )
@@ -137,6 +138,8 @@ type Link struct {
 	// Version is the final version link of the previous log, or that of the gap; empty if the writer has none. The
 	// version links of this log are computed from it.
 	Version string
+	// Stamp is the Lamport time of the link. It is no part of the value.
+	Stamp time.Time
 }
 
 const versionKey = " version="

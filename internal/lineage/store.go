@@ -46,6 +46,9 @@ func (s Store) load(log logfile.Name) (r Record, ok bool) {
 func (s Store) save(list []entry) error {
 	text := []byte(s.header())
 	for _, e := range list {
+		if e.unwritten {
+			e.ID = 0
+		}
 		text = fmt.Appendf(text, "%s %s\n", e.log, e.Record)
 	}
 	err := vfs.WriteFile(s.FS, s.Path, text, true)

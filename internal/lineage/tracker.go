@@ -34,6 +34,9 @@ type Tracker struct {
 type entry struct {
 	log logfile.Name
 	Record
+	// unwritten: the identity is in no file yet, so it is not stored. After a downgrade, an older release can write the
+	// log without it.
+	unwritten bool
 }
 
 // Open returns the Tracker of a disk that is in a log. started: the disk has writes of that log. Without stored
@@ -44,12 +47,12 @@ func Open(store Store, chain *logfile.Chain, log logfile.Name, started bool) *Tr
 	if !started {
 		r.ID = 0
 	} else if r.ID == 0 {
-		if inFile, _ := read(chain, log); inFile.ID != 0 {
-			r, known, t.unsaved = inFile, true, true
+		if first := ReadFirst(chain, log); first.ID != 0 {
+			r, known, t.unsaved = first.Record, true, true
 		}
 	}
 	if known {
-		t.logs = []entry{{log, r}}
+		t.logs = []entry{{log: log, Record: r}}
 	}
 	return t
 }
@@ -75,13 +78,20 @@ func (t *Tracker) index(log logfile.Name) int {
 	return slices.IndexFunc(t.logs, func(e entry) bool { return e.log == log })
 }
 
-// Payload returns the first record of a log that the engine writes; nil if the log gets none.
+// Payload returns the first record of a log that the engine writes now; nil if the log gets none.
 func (t *Tracker) Payload(log logfile.Name) []byte {
-	if r, _ := t.Record(log); r.ID != 0 {
-		text := r.String()
-		return []byte(text + strings.Repeat(" ", -len(text)&7)) // later records keep the alignment that the kernel module writes
+	if t == nil {
+		return nil
 	}
-	return nil
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	i := t.index(log)
+	if i < 0 || t.logs[i].ID == 0 {
+		return nil
+	}
+	t.logs[i].unwritten, t.unsaved = false, true
+	text := t.logs[i].Record.String()
+	return []byte(text + strings.Repeat(" ", -len(text)&7)) // later records keep the alignment that the kernel module writes
 }
 
 // ExpectGap tells that the disk gets writes that are in no log before the engine enters next.
@@ -101,7 +111,7 @@ func (t *Tracker) Enter(from logfile.Position, next logfile.Name) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.append(from.Log, entry{next, t.following(from, next)})
+	t.append(from.Log, entry{log: next, Record: t.following(from, next)})
 }
 
 // following returns the lineage, without an identity, of a log that continues from.
@@ -132,7 +142,7 @@ func (t *Tracker) Begin(from logfile.Position, next logfile.Name) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if i := t.index(next); i >= 0 {
-		t.logs[i].ID, t.unsaved = newID(), true
+		t.logs[i].ID, t.logs[i].unwritten = newID(), true
 	}
 }
 
@@ -142,7 +152,7 @@ func (t *Tracker) Continue(from logfile.Position, next logfile.Name) error {
 	if t == nil {
 		return nil
 	}
-	got, _ := read(t.chain, next)
+	got := ReadFirst(t.chain, next).Record
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.following(from, next)
@@ -152,7 +162,7 @@ func (t *Tracker) Continue(from logfile.Position, next logfile.Name) error {
 		}
 		r = got
 	}
-	t.append(from.Log, entry{next, r})
+	t.append(from.Log, entry{log: next, Record: r})
 	return nil
 }
 
@@ -162,7 +172,7 @@ func (t *Tracker) Admit(log logfile.Name, first *logfile.Record, started bool) e
 	if t == nil {
 		return nil
 	}
-	return t.admit(log, of(log, first), started)
+	return t.admit(log, recordIn(log, first), started)
 }
 
 // Resume is Admit for an engine that continues in the middle of a log. A first record that cannot be read is no reason
@@ -171,8 +181,8 @@ func (t *Tracker) Resume(log logfile.Name) error {
 	if t == nil {
 		return nil
 	}
-	if got, ok := read(t.chain, log); ok {
-		return t.admit(log, got, true)
+	if first := ReadFirst(t.chain, log); first.readable() {
+		return t.admit(log, first.Record, true)
 	}
 	return nil
 }
@@ -183,7 +193,7 @@ func (t *Tracker) admit(log logfile.Name, got Record, started bool) error {
 	i := t.index(log)
 	if i < 0 {
 		if got.ID != 0 {
-			t.logs, t.unsaved = []entry{{log, got}}, true
+			t.logs, t.unsaved = []entry{{log: log, Record: got}}, true
 		}
 		return nil
 	}

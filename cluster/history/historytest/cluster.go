@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"mars/internal/lineage"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -56,11 +57,15 @@ type Cluster struct {
 	lost     bool            // a version link was deleted that no other member has
 	gapped   map[string]bool // hosts that were in emergency mode
 	restored bool            // a member has begun again since Mark
+	records  uint64          // bit i: the i-th host records the lineage of its logs
+	ids      map[logfile.Name]lineage.ID
 }
 
-// New creates a resource on host a, with one or two more members that are equal.
+// New creates a resource on host a, with one or two more members that are equal. Bit 32 of the seed makes host a record
+// the lineage of its logs, bit 33 host b, and so on; the other hosts behave like an older release.
 func New(seed uint64) *Cluster {
-	c := &Cluster{Tree: newTree(), rng: rand.New(rand.NewPCG(seed, 1)), members: make(map[string]*member), gapped: make(map[string]bool)}
+	c := &Cluster{Tree: newTree(), rng: rand.New(rand.NewPCG(uint64(uint32(seed)), 1)), members: make(map[string]*member), gapped: make(map[string]bool)}
+	c.records, c.ids = seed>>32, make(map[logfile.Name]lineage.ID)
 	c.Tree.set("size", "4096")
 	a := &member{name: "a", at: &write{log: logfile.Name{Seq: 1, Host: "a"}}, copies: make(map[logfile.Name]int64), version: make(map[int]string), writes: true}
 	c.members["a"] = a
@@ -176,6 +181,11 @@ func (c *Cluster) begin(m *member, seq int, gap bool) {
 			}
 		}
 	}
+	for log := range c.ids {
+		if log.Host == m.name {
+			seq = max(seq, log.Seq+1)
+		}
+	}
 	c.publish(m)
 	m.at = &write{before: m.at, log: logfile.Name{Seq: seq, Host: m.name}, gap: gap}
 	m.writes = true
@@ -194,6 +204,7 @@ func (c *Cluster) publish(m *member) {
 	}
 	if m.writes {
 		m.copies[w.log] = w.end
+		c.record(m, w.first(), prev)
 	}
 	c.version(m, w.log.Seq, symlinktree.NewVersion(w.log.Seq, w.log.Host, w.end, prev).String())
 	disk := w
@@ -206,6 +217,19 @@ func (c *Cluster) publish(m *member) {
 		pos.Len = c.rng.Int64N(w.end - pos.Min + 1)
 	}
 	c.Tree.set("replay-"+m.name, pos.String())
+}
+
+// record writes the lineage link of the log that m begins with start, once. prev is the version link before that log.
+func (c *Cluster) record(m *member, start *write, prev string) {
+	if c.records>>(m.name[0]-'a')&1 == 0 || start.log.Host != m.name || c.ids[start.log] != 0 {
+		return
+	}
+	c.ids[start.log] = lineage.ID(len(c.ids) + 1)
+	link := lineage.Link{Record: lineage.Record{ID: c.ids[start.log], Gap: start.gap}, Version: prev}
+	if b := start.before; b != nil {
+		link.Prev = lineage.Mark{Position: logfile.Position{Log: b.log, Offset: b.end}, ID: c.ids[b.log]}
+	}
+	c.Tree.set(lineage.LinkName(start.log), link.String())
 }
 
 // first returns the start of the log of w.
@@ -321,6 +345,9 @@ func (c *Cluster) emergency(m *member) {
 			seq = max(seq, n)
 		}
 	}
+	for log := range c.ids {
+		seq = max(seq, log.Seq)
+	}
 	for n := range m.version {
 		if n > m.at.log.Seq {
 			c.forget(m, n)
@@ -433,6 +460,11 @@ func (c *Cluster) deleteLinks() {
 				c.forget(m, n)
 				c.lost = lost // these links are not needed
 			}
+		}
+	}
+	for _, log := range slices.SortedFunc(maps.Keys(c.ids), logfile.Name.Compare) {
+		if log.Seq < foot {
+			c.Tree.delete(lineage.LinkName(log))
 		}
 	}
 	c.note("version links below %d are deleted", foot)

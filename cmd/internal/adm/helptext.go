@@ -51,7 +51,7 @@ var details = map[string]detail{
 	"wait-resource": {"CONDITION is [is-]{attach|fetch|replay|sync|primary|secondary}[-on|-off], or is-{device|consistent}[-on|-off]. With is- it is what marsd reports, without what is ordered.", "marsadm wait-resource r0 is-device --timeout=60"},
 	"wait-umount":   {"", "marsadm wait-umount r0 && marsadm secondary r0"},
 
-	"cron":           {"Rotates logs on the primary, deletes what every member has replayed, removes old tombstones. --autoclean=DAYS also deletes links of unknown hosts.", "*/10 * * * * root marsadm cron"},
+	"cron":           {"Rotates logs on the primary, deletes what every member has replayed, removes old tombstones, and deletes logs of discarded branches after --keep-backup-hours. --autoclean=DAYS also deletes links of unknown hosts.", "*/10 * * * * root marsadm cron"},
 	"log-rotate":     {"Nothing happens elsewhere than on the primary, or if the log is empty. --force rotates although there are many small logs.", "marsadm log-rotate r0"},
 	"log-delete":     {"Never the last log, never one that a member still needs, and none while a member is joining. Files younger than two windows stay unless --force.", "marsadm log-delete-all all"},
 	"log-purge-all":  {"Own logs only; with --force those of other hosts, too. Prints names and bytes before it deletes.", "marsadm log-purge-all r0"},
@@ -98,7 +98,7 @@ var details = map[string]detail{
 	"show-errors": {"", "marsadm show-errors r0"},
 	"show-state":  {"is_primary, becoming_primary, or secondary with inconsistent, outdated or uptodate.", "marsadm show-state r0"},
 	"cat":         {"Stamps become local times, error numbers names.", "marsadm cat /mars/resource-r0/actual-hosta/msg-err-replay-stop"},
-	"log-dump":    {"offset, seq, stamp, position, length, code, digest, compression and verdict of each record.", "marsadm log-dump /mars/resource-r0/log-000000001-hosta --json"},
+	"log-dump":    {"offset, seq, stamp, position, length, code, digest, compression and verdict of each record, and the lineage of the log.", "marsadm log-dump /mars/resource-r0/log-000000001-hosta --json"},
 	"log-verify":  {"Names the offset and the reason of the first damage.", "marsadm log-verify /mars/resource-r0/log-000000001-hosta"},
 	"version":     {"", "marsadm version"},
 	"help":        {"", "marsadm help primary"},

@@ -1,0 +1,88 @@
+package plan
+
+import (
+	"maps"
+	"testing"
+
+	"mars/internal/lineage"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// lineageLink returns the link of a log that continues log 1 of a at an offset.
+func lineageLink(offset int64) string {
+	prev := lineage.Mark{Position: logfile.Position{Log: log(1, "a"), Offset: offset}}
+	return lineage.Link{Record: lineage.Record{ID: 7, Prev: prev}, Version: version(1, "a", offset, "")}.String()
+}
+
+func merged(trees ...map[string]string) map[string]string {
+	all := make(map[string]string)
+	for _, tree := range trees {
+		maps.Copy(all, tree)
+	}
+	return all
+}
+
+func hasLog(name logfile.Name, more ...func(*Facts)) func(*Facts) {
+	return func(f *Facts) {
+		f.Logs = append(f.Logs, LogFact{name, 50})
+		for _, change := range more {
+			change(f)
+		}
+	}
+}
+
+func TestDiscardRows(t *testing.T) {
+	// c was forced at offset 60, and was copied from a since.
+	forked := map[string]string{"lineage-000000002-c": lineageLink(60), "replay-a": "log-000000001-a,100,0", "replay-c": "log-000000001-a,100,0"}
+	stale := func(name logfile.Name) func(*Facts) { return func(f *Facts) { f.Stale = []logfile.Name{name} } }
+	for _, r := range []row{
+		{"a copy of a discarded log", forked, hasLog(log(2, "c")), "discard 1 logs from log-000000002-c"},
+		{"... not during a transition", forked, hasLog(log(2, "c"), func(f *Facts) { f.Busy = "rewrite" }), ""},
+		{"... not before the disk is in the log of the engine", merged(forked, map[string]string{"replay-b": "log-000000001-c,0,0"}), hasLog(log(2, "c")), ""},
+		{"a stale copy of a later log", nil, stale(log(2, "a")), "stop-fetch; discard 1 logs from log-000000002-a"},
+		{"a stale copy of the current log: replay stops first", nil, stale(log(1, "a")), "stop-fetch; replay false"},
+		{"... then it goes", nil, func(f *Facts) { idle(f); stale(log(1, "a"))(f) }, "discard 1 logs from log-000000001-a"},
+	} {
+		t.Run(r.name, r.run)
+	}
+}
+
+func TestNewLogAvoidsUsedNames(t *testing.T) {
+	designated := map[string]string{"primary": "b", "actual-a/is-primary": "0"}
+	inEmptyLog := func(f *Facts) { idle(f); f.Current, f.Ingested, f.Logs = log(2, "b"), 0, []LogFact{{log(2, "b"), 0}} }
+	emptyLog := merged(designated, map[string]string{"replay-b": "log-000000002-b,0,0", "version-000000002-b": version(2, "b", 0, version(1, "a", 100, ""))})
+	for _, r := range []row{
+		{"no name was used", designated, idle, "start logging log-000000002-b"},
+		{"a discarded log has left its lineage", merged(designated, map[string]string{"lineage-000000003-b": lineageLink(60)}), idle, "start logging log-000000004-b"},
+		{"a deleted log has left its tombstone", merged(designated, map[string]string{"log-000000002-b": symlinktree.Deleted}), idle, "start logging log-000000003-b"},
+		{"names of other hosts do not count", merged(designated, map[string]string{"lineage-000000003-c": lineageLink(60)}), idle, "start logging log-000000002-b"},
+		{"an empty log without an identity is used", emptyLog, inEmptyLog, "start logging log-000000002-b"},
+		{"an empty log with an identity is not", merged(emptyLog, map[string]string{"lineage-000000002-b": lineageLink(100)}), inEmptyLog, "start logging log-000000003-b"},
+	} {
+		t.Run(r.name, r.run)
+	}
+}
+
+// A log that this node wrote before it was copied again is in the way of its next log, even while another member is on
+// that branch. A log that it began later is its history.
+func TestDiscardOwn(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		copied symlinktree.Stamp // the lineage link has the stamp 20
+		want   string
+	}{
+		{"written before the copy", 30, "discard 1 logs from log-000000002-b"},
+		{"written after the copy", 10, "start logging log-000000003-b"},
+	} {
+		s := snapshot(t, merged(base, map[string]string{"primary": "b", "actual-a/is-primary": "0"})).With([]symlinktree.Entry{
+			{Path: "resource-r0/lineage-000000002-b", Value: lineageLink(60), Stamp: 20},
+			{Path: "resource-r0/skip-check-b", Value: "1", Stamp: c.copied},
+		}, nil)
+		f := caughtUpFacts()
+		hasLog(log(2, "b"), idle)(&f)
+		if got := decide(s, "r0", f); len(got) != 1 || got[0].String() != c.want {
+			t.Errorf("%s: got %v, want %s", c.name, got, c.want)
+		}
+	}
+}

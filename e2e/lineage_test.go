@@ -1,0 +1,186 @@
+package e2e
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"mars/internal/testutil"
+)
+
+// qemuWrite fills 64 KiB of the device on n with a value, with qemu-io, and flushes them. It does the same in image,
+// unless that is nil.
+func (n *Node) qemuWrite(image []byte, value byte, off int) {
+	n.t.Helper()
+	n.Adm("--timeout=60", "wait-resource", "r0", "is-device")
+	tool(n.t, "qemu-io", "-f", "raw", "-c", fmt.Sprintf("write -P %d %d 64k", value, off), "-c", "flush", n.URI("r0"))
+	if image != nil {
+		copy(image[off:], bytes.Repeat([]byte{value}, 64<<10))
+	}
+}
+
+// takeOver makes n primary by force, with the commands of the manual.
+func (n *Node) takeOver() {
+	n.t.Helper()
+	n.Adm("pause-fetch", "r0")
+	n.Adm("primary", "--force", "r0")
+	n.Adm("resume-fetch", "r0")
+}
+
+// rotate makes the primary n begin a log, and waits until its disk is in that log.
+func (n *Node) rotate() {
+	n.t.Helper()
+	log := func() string { name, _, _ := strings.Cut(n.Res("replay-"+n.Name), ","); return name }
+	before := log()
+	n.Adm("log-rotate", "r0")
+	n.WaitFor("has rotated", func() bool { return log() != before })
+}
+
+func (n *Node) resourceFiles(pattern string) []string {
+	list, _ := filepath.Glob(filepath.Join(n.Root(), "resource-r0", pattern)) // the pattern is valid
+	return list
+}
+
+// replicateAll creates r0 on the first node and joins all others.
+func replicateAll(c *Cluster) (image []byte, disks map[*Node]string) {
+	image, disks = replicate(c.Nodes[0], c.Nodes[1], mib)
+	for _, n := range c.Nodes[2:] {
+		disks[n] = n.Disk("disk", mib)
+		n.JoinResource(disks[n])
+	}
+	return image, disks
+}
+
+// forkAndRepair forces the third node while the first one has a client, writes there, takes the role back, and
+// invalidates the two secondaries. The second node has followed the discarded branch.
+func forkAndRepair(c *Cluster, image []byte) {
+	a, b, wrong := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	a.qemuWrite(image, 1, 0)
+	Settle(a, b)
+	Settle(a, wrong)
+	client := a.Client()
+	defer client.Close()
+	a.WaitFor("counts its client", func() bool { return a.Res("actual-"+a.Name+"/open-count") == "1" })
+	wrong.takeOver()
+	wrong.qemuWrite(nil, 9, 128<<10)
+	Settle(wrong, b)
+	a.takeOver()
+	a.qemuWrite(image, 2, 192<<10)
+	for _, n := range []*Node{wrong, b} {
+		n.WaitFor("knows that the role is back", func() bool { return n.Res("primary") == a.Name && n.Res("actual-"+n.Name+"/is-primary") == "0" })
+		n.Adm("invalidate", "r0")
+		n.WaitView("is-consistent", "1")
+	}
+}
+
+// handOverPastLag moves the role from the first node to the third, while the second one lacks two logs.
+func handOverPastLag(c *Cluster, image []byte) {
+	a, b, next := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	b.Adm("pause-fetch", "r0")
+	a.rotate()
+	a.qemuWrite(image, 3, 256<<10)
+	next.Primary()
+	next.qemuWrite(image, 4, 320<<10)
+	b.Adm("resume-fetch", "r0")
+}
+
+// TestDiscardedBranch: after a takeover on the wrong node was repaired, that node becomes primary by a handover while
+// another member lags. No disk gets the discarded write. The discarded log is kept until cron deletes it.
+func TestDiscardedBranch(t *testing.T) {
+	t.Parallel()
+	c := NewCluster(t, 3, WithArgs(fastArgs...))
+	b, wrong := c.Nodes[1], c.Nodes[2]
+	image, disks := replicateAll(c)
+	forkAndRepair(c, image)
+	log := "log-000000002-" + wrong.Name
+	for _, n := range []*Node{b, wrong} {
+		n.WaitFor("has moved the discarded log aside", func() bool { return len(n.resourceFiles("discarded-"+log+",*")) == 1 && len(n.resourceFiles(log)) == 0 })
+	}
+	record, _, _ := strings.Cut(b.Res("lineage-000000002-"+wrong.Name), " version=")
+	if dump := b.Adm("log-dump", b.resourceFiles("discarded-*")[0]); !strings.Contains(record, "prev=log-000000001-") || !strings.Contains(dump, record) {
+		t.Errorf("log-dump does not show the lineage %q:\n%s", record, dump)
+	}
+	handOverPastLag(c, image)
+	c.isFine()
+	b.Adm("cron")
+	wrong.Adm("cron", "--keep-backup-hours=0")
+	if kept, deleted := b.resourceFiles("discarded-*"), wrong.resourceFiles("discarded-*"); len(kept) != 1 || len(deleted) != 0 {
+		t.Errorf("cron has left %v of a new log, and %v of an old one", kept, deleted)
+	}
+	equalDisks(t, image, wrong, disks)
+}
+
+// TestDiscardedBranchMixed: the first primary or the lagging member runs a released version. It follows the new primary,
+// also if that leaves out the number of its discarded log.
+func TestDiscardedBranchMixed(t *testing.T) {
+	testutil.Long(t)
+	for _, version := range released {
+		for _, x := range []struct {
+			old int
+			lag bool
+		}{{0, true}, {1, true}, {0, false}, {1, false}} {
+			t.Run(fmt.Sprintf("%s on host%c, lag=%v", version, 'a'+x.old, x.lag), func(t *testing.T) {
+				t.Parallel()
+				c := NewCluster(t, 3, WithArgs(fastArgs...))
+				old, next := c.Nodes[x.old], c.Nodes[2]
+				old.Stop()
+				old.Bin = releasedBin(t, version)
+				old.Start()
+				image, disks := replicateAll(c)
+				forkAndRepair(c, image)
+				if x.lag {
+					handOverPastLag(c, image)
+				} else {
+					next.Primary()
+					next.qemuWrite(image, 4, 320<<10)
+				}
+				if log := highestVersion(next, next.Name); !strings.Contains(log, ",log-000000003-"+next.Name+",") {
+					t.Errorf("the new primary writes %s, want its log 3", log)
+				}
+				equalDisks(t, image, next, disks)
+			})
+		}
+	}
+}
+
+// TestWrongLineageLink: a wrong link makes a replica leave a log too early. Its engine refuses the next log, all members
+// report that, and the advised command repairs the replica.
+func TestWrongLineageLink(t *testing.T) {
+	t.Parallel()
+	c := NewCluster(t, 2, WithArgs(fastArgs...))
+	a, b := c.Nodes[0], c.Nodes[1]
+	image, disks := replicateAll(c)
+	a.qemuWrite(image, 1, 0)
+	Settle(a, b)
+	b.Adm("pause-fetch", "r0")
+	b.WaitView("is-fetch", "0")
+	before, position := bytes.Clone(image), b.Res("replay-"+b.Name)
+	a.qemuWrite(image, 2, 64<<10)
+	for i := range 2 {
+		a.rotate()
+		a.qemuWrite(image, 3, (2+i)*64<<10)
+	}
+	name := "lineage-000000002-" + a.Name
+	b.WaitFor("has the link", func() bool { return b.Res(name) != "" })
+	wrong := regexp.MustCompile(`prev=log-[^,]+,\d+`).ReplaceAllLiteralString(b.Res(name), "prev="+strings.TrimSuffix(position, ",0"))
+	b.Adm("pause-replay", "r0")
+	tool(t, "ln", "-sfn", wrong, filepath.Join(b.Root(), "resource-r0", name))
+	b.Adm("resume-fetch", "r0")
+	b.WaitFor("has fetched log 2", func() bool {
+		st, err := os.Stat(filepath.Join(b.Root(), "resource-r0", "log-000000002-"+a.Name))
+		return err == nil && st.Size() > 64<<10
+	})
+	b.Adm("resume-replay", "r0")
+
+	b.finds("log-refused", nil)
+	a.finds("replica-unusable", nil)
+	if state := b.View("diskstate", "r0"); state == "UpToDate" || b.Res("replay-"+b.Name) != position || !bytes.Equal(readFile(t, disks[b]), before) {
+		t.Errorf("after the refusal the replica is %s at %s, want it unchanged at %s", state, b.Res("replay-"+b.Name), position)
+	}
+	b.follow("log-refused")
+	equalDisks(t, image, a, disks)
+}
