@@ -38,7 +38,6 @@ func (w *worker) announceGap(next logfile.Name) error {
 	if err := w.deleteVersionsAfter(logfile.Name{Seq: eng.Status().Current.Seq, Host: node}); err != nil {
 		return err
 	}
-	w.disk.lineage.ExpectGap(next)
 	gap := w.gapBefore(next)
 	err := errors.Join(w.Tree.Set(w.Res.VersionPath(gap.Seq, node), gap.String()),
 		w.Tree.Set(w.Res.MaxNrPath(), fmt.Sprint(next.Seq)))

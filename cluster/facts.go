@@ -61,6 +61,9 @@ func (w *worker) engineFacts(f *plan.Facts, chain *logfile.Chain, st device.Stat
 	default:
 		f.Mode, f.Pausing = plan.ModeIdle, w.step.pausing
 	}
+	if refused := w.refusedLog(st); refused != nil {
+		f.RefusedLog = refused.Log
+	}
 	var torn *logfile.TornError
 	var corrupt *logfile.CorruptError
 	switch {

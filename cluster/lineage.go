@@ -58,14 +58,11 @@ func (w *worker) enterEmptyLog(log logfile.Name) {
 }
 
 // refusedLog returns why the engine refuses the log that it has to replay; nil if it does not.
-func (w *worker) refusedLog(st device.Status) error {
+func (w *worker) refusedLog(st device.Status) (refused *lineage.RefusedError) {
 	err := st.ReplayErr
 	if err == nil && w.own.damage == nil && (w.step.backoff.Reason() != "" || w.step.retrying()) {
 		err = w.step.err
 	}
-	var refused *lineage.RefusedError
-	if errors.As(err, &refused) {
-		return refused
-	}
-	return nil
+	errors.As(err, &refused)
+	return refused
 }

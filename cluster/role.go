@@ -58,6 +58,7 @@ func (w *worker) skipGap(ctx context.Context, next logfile.Name) error {
 	if err := w.announceGap(next); err != nil {
 		return err
 	}
+	w.disk.lineage.ExpectGap(next)
 	if err := w.Engine().NextLog(next); err != nil {
 		return err
 	}

@@ -152,8 +152,30 @@ func TestDiscardedBranchMixed(t *testing.T) {
 func TestWrongLineageLink(t *testing.T) {
 	t.Parallel()
 	c := NewCluster(t, 2, WithArgs(fastArgs...))
+	image, disks := replicateAll(c)
+	refuseLog(c, image, disks)
+	c.Nodes[1].follow("log-refused")
+	equalDisks(t, image, c.Nodes[0], disks)
+}
+
+// TestForceAfterRefusal: a replica that has refused a log can take over with what it has.
+func TestForceAfterRefusal(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	c := NewCluster(t, 2, WithArgs(fastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]
 	image, disks := replicateAll(c)
+	before := refuseLog(c, image, disks)
+	a.Kill()
+	b.takeOver()
+	if !bytes.Equal(b.content("r0"), before) {
+		t.Error("the device differs from the disk before the refusal")
+	}
+}
+
+// refuseLog makes the second node refuse a log, by a wrong lineage link. It returns the content of its disk.
+func refuseLog(c *Cluster, image []byte, disks map[*Node]string) (before []byte) {
+	t, a, b := c.t, c.Nodes[0], c.Nodes[1]
 	a.qemuWrite(image, 1, 0)
 	Settle(a, b)
 	b.Adm("pause-fetch", "r0")
@@ -181,6 +203,5 @@ func TestWrongLineageLink(t *testing.T) {
 	if state := b.View("diskstate", "r0"); state == "UpToDate" || b.Res("replay-"+b.Name) != position || !bytes.Equal(readFile(t, disks[b]), before) {
 		t.Errorf("after the refusal the replica is %s at %s, want it unchanged at %s", state, b.Res("replay-"+b.Name), position)
 	}
-	b.follow("log-refused")
-	equalDisks(t, image, a, disks)
+	return before
 }

@@ -48,6 +48,25 @@ func TestDiscardRows(t *testing.T) {
 	}
 }
 
+// A replica that has refused a log becomes primary only by force, and without that log.
+func TestRefusedLogRows(t *testing.T) {
+	two := version(2, "a", 50, version(1, "a", 100, ""))
+	tree := map[string]string{"primary": "b", "actual-a/is-primary": "0", "version-000000002-a": two, "replay-a": "log-000000002-a,50,0"}
+	forced := merged(tree, map[string]string{"todo-b/connect": "0"})
+	refused := hasLog(log(2, "a"), func(f *Facts) { f.Fetch, f.RefusedLog, f.Holdoff = nil, log(2, "a"), "next log-000000002-a: refused" })
+	entered := hasLog(log(2, "a"), func(f *Facts) {
+		f.Fetch, f.Current, f.Ingested, f.RefusedLog, f.Damaged, f.DamagedAt = nil, log(2, "a"), 0, log(2, "a"), "refused", -1
+	})
+	for _, r := range []row{
+		{"the next log", tree, refused, "say:err-transition; say:inf-primary"},
+		{"... by force", forced, refused, "say:err-transition; discard 1 logs from log-000000002-a"},
+		{"the current log", tree, entered, "say:err-replay-stop"},
+		{"... by force", forced, entered, "cut log-000000002-a at 0"},
+	} {
+		t.Run(r.name, r.run)
+	}
+}
+
 func TestNewLogAvoidsUsedNames(t *testing.T) {
 	designated := map[string]string{"primary": "b", "actual-a/is-primary": "0"}
 	inEmptyLog := func(f *Facts) { idle(f); f.Current, f.Ingested, f.Logs = log(2, "b"), 0, []LogFact{{log(2, "b"), 0}} }

@@ -81,10 +81,11 @@ type Facts struct {
 
 	Tainted bool // the disk may have writes of Current that were lost from the log when its damage was given up
 
-	Logs     []LogFact
-	Stale    []logfile.Name // copies, not in Logs, with another identity than the writer has recorded for their name
-	OtherLog logfile.Name   // the log of which the copy here differs from that of the writer; zero: none
-	Unsynced logfile.Name   // a copy for which fsync has failed; zero: none
+	Logs       []LogFact
+	Stale      []logfile.Name // copies, not in Logs, with another identity than the writer has recorded for their name
+	RefusedLog logfile.Name   // the log that does not continue what the disk has, by the check of the engine; zero: none
+	OtherLog   logfile.Name   // the log of which the copy here differs from that of the writer; zero: none
+	Unsynced   logfile.Name   // a copy for which fsync has failed; zero: none
 
 	Exported  bool
 	Held      bool // an earlier marsd has left a block device in the kernel

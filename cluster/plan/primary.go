@@ -76,7 +76,7 @@ func (d *decision) becomePrimary() {
 		d.catchUp()
 		return
 	}
-	if !own && !d.in.fetchOn && d.f.SizeOf(cur) > d.f.Ingested && (d.tornAt > 0 || d.damaged != "" && d.damagedAt >= 0) {
+	if !own && !d.in.fetchOn && d.f.SizeOf(cur) > d.f.Ingested && (d.tornAt > 0 || d.damaged != "" && d.damagedAt >= 0 || d.f.RefusedLog == cur) {
 		d.stopFetch()
 		d.transition(GiveUpTail{cur, d.f.Ingested}) // the administrator accepts the loss of the rest
 		return
@@ -169,6 +169,11 @@ func (d *decision) awaitEndOfHistory() (reached bool) {
 	default:
 		if d.lossAccepted() && !here {
 			return true
+		}
+		if d.lossAccepted() && next == d.f.RefusedLog && d.f.Busy == "" {
+			d.stopFetch()
+			d.emit(Discard{next})
+			return false
 		}
 		if state == nextBehind {
 			d.say(ReasonPrimary, "%s has %s up to %d and waits for the rest, up to %d, before it becomes primary of %s", d.f.Node, cur, d.f.Ingested, way.End, d.r)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -35,10 +36,14 @@ func cron(ctx context.Context, s *session, args []string) error {
 	note(s.apply(append([]op{set(symlinktree.ActualPath(s.host, "marsadm-version"), admVersion)}, s.planLinkPurge(globalDirs(s.tree))...)), "")
 	note(s.apply(planDeparted(s.tree.Snapshot(), s.node, s.tree.Clock().Now()-symlinktree.Stamp(2*s.opt.window))), "")
 	note(s.removeTemps(), "")
+	for _, res := range status.Resources(s.tree) { // also those that this node has left
+		if len(args) == 0 || args[0] == "all" || slices.Contains(list, res) {
+			note((&job{session: s, r: symlinktree.Resource(res)}).deleteDiscarded(), res)
+		}
+	}
 	for _, res := range purgeable(s.tree, list, len(args) > 0) {
 		j := &job{session: s, r: symlinktree.Resource(res)}
 		note(s.apply(planLeftoverLogs(s.tree.Snapshot(), j.r, j.logs().List(string(j.r)), s.env.Now().Add(-2*s.opt.window))), res)
-		note(j.deleteDiscarded(), res)
 		note(j.linkPurge(), res)
 	}
 	s.removeStaleUnits(ctx)
