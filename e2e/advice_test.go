@@ -141,11 +141,11 @@ func (c *Cluster) do(n *Node, command string) {
 	n.t.Helper()
 	if on, rest, found := strings.Cut(command, ": "); found && strings.HasPrefix(on, "on ") {
 		for _, m := range c.Nodes {
-			if m.Name == on[3:] {
-				n = m
+			if slices.Contains(strings.Split(on[3:], ", "), m.Name) {
+				c.do(m, rest)
 			}
 		}
-		command = rest
+		return
 	}
 	for part := range strings.SplitSeq(command, "; ") {
 		switch w := strings.Fields(part); {

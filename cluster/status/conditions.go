@@ -28,7 +28,7 @@ type Condition struct {
 	Problem  string
 	Effect   string
 	Action   string // a command
-	On       string // the host to type it on
+	On       string // the host to type it on, or several: "b, c"
 }
 
 // Conditions is the table of all conditions. docs/CONDITIONS.md is generated from it.
@@ -80,18 +80,24 @@ var Conditions = []Condition{
 	{"not-attached", Critical, "disk", "marsd has not opened the disk {disk}{reason}", "{host} replicates nothing", "journalctl -u marsd -n 20", "{host}"},
 
 	// Histories
-	{"split-brain", Critical, "", "split brain: {reason}. {keep} has {keeps} and {lose} has {loses} that the other one lacks", "nothing is replicated between them. The action keeps the data of {keep} and discards {loses} of {lose}", "marsadm invalidate {res}", "{lose}"},
-	{"split-brain-empty", Critical, "", "split brain: {keep} was made primary by force, and has written nothing. {lose} has {loses} that {keep} lacks",
-		"nothing is replicated between them. The action makes {lose} primary again, and loses nothing. Afterwards run on {keep}: marsadm invalidate {res}. To go on with {keep} and give {loses} up, run on {lose}: marsadm invalidate {res}",
-		"marsadm pause-fetch {res}; marsadm primary --force {res}; marsadm resume-fetch {res}", "{lose}"},
-	{"split-brain-no-primary", Critical, "", "split brain: {reason}. {keep} has {keeps} and {lose} has {loses} that the other one lacks, and no host is designated to be primary",
-		"no node serves {res}. The action goes on with the data of {keep}. Afterwards run on {lose}, which discards {loses}: marsadm invalidate {res}", "marsadm pause-fetch {res}; marsadm primary --force {res}; marsadm resume-fetch {res}", "{keep}"},
+	{"split-brain", Critical, "", "split brain: {reason}. {sides}", "nothing is replicated between them. The action keeps the data of {keep} and discards {loses}{hint}", "marsadm invalidate {res}", "{losers}"},
+	{"split-brain-empty", Critical, "", "split brain: {lose} was made primary by force, and has written nothing. {sides}",
+		"nothing is replicated between them. The action makes {taker} primary. Afterwards run on {losers}, which discards {loses}: marsadm invalidate {res}{hint}. To go on with {primary} and discard the writes that it lacks, run on {others}: marsadm invalidate {res}",
+		"marsadm pause-fetch {res}; marsadm primary --force {res}; marsadm resume-fetch {res}", "{taker}"},
+	{"split-brain-no-primary", Critical, "", "split brain: {reason}. {sides}, and no host is designated to be primary",
+		"no node serves {res}. The action goes on with the data of {taker}. Afterwards run on {losers}, which discards {loses}: marsadm invalidate {res}{hint}", "marsadm pause-fetch {res}; marsadm primary --force {res}; marsadm resume-fetch {res}", "{taker}"},
 	{"split-brain-silent", Warning, "", "{lose} has {loses} that {keep} lacks, and has been silent for {age}", "go on with {keep}. When {lose} is back, a split brain is reported: decide then whose data to keep", "marsadm view --watch {res}", "{keep}"},
 	{"created-twice", Critical, "", "split brain: {keep} and {lose} have both created {res}, each from its own disk",
-		"nothing is replicated between them. The action keeps the disk of {keep} and overwrites all {size} of {losedisk}. To keep both, run on {lose}: marsadm down {res}; marsadm leave-resource {res}; marsadm create-resource OTHERNAME {losedisk}", "marsadm invalidate {res}", "{lose}"},
+		"nothing is replicated between them. The action keeps the disk of {keep} and overwrites all {size} of {losedisk}{hint}. To keep both, run on {creator}: marsadm down {res}; marsadm leave-resource {res}; marsadm create-resource OTHERNAME {losedisk}", "marsadm invalidate {res}", "{losers}"},
 	{"history-unknown", Warning, "", "history unknown: {reason}", "a split brain would not be seen. Members publish their histories again when they are connected", "marsadm wait-cluster", "{host}"},
 	{"before-gap", Critical, "disk", "{behind} is out of date: it ends at {position}, and later data of {writer} are in no log (after emergency mode, a discarded log end or a change of disks)", "{behind} gets no new data. The data that it has are consistent", "marsadm invalidate {res}", "{behind}"},
 	{"emergency", Critical, "disk", "{writer} is in emergency mode: {reason}", "{writer} logs nothing, and the other members get no new data{use}. Afterwards run on each of them: marsadm invalidate {res}", "{command}", "{at}"},
+	{"log-refused", Critical, "disk", "replay on {host} has refused a log: {text}", "the disk of {host} is unchanged and gets no new data. The action copies the disk of the primary {primary}", "marsadm invalidate {res}", "{host}"},
+	{"log-refused-primary", Critical, "disk", "replay on {host} has refused a log: {text}",
+		"no node serves {res}, and the disk of {host} is unchanged. The action makes {best} primary, which has a usable copy{hint}. Afterwards run on {host}: marsadm invalidate {res}", "{command}", "{best}"},
+	{"log-refused-last", Critical, "disk", "replay on {host} has refused a log: {text}",
+		"no node serves {res}, and no other member has a usable copy. The action creates {res} again from the unchanged disk of {host}, and gives up the writes of the refused log and of later ones. Afterwards the other members have to join again",
+		"marsadm secondary {res}; marsadm down {res}; marsadm delete-resource --force {res}; marsadm create-resource {res} {disk}", "{host}"},
 	{"log-missing", Critical, "disk", "the log at {position}, where replay goes on, is not on {host}", "{host} gets no new data unless a member still has this log. The action copies the disk of the primary {primary} instead", "marsadm invalidate {res}", "{host}"},
 	{"log-damaged-primary", Critical, "", "the log of {host} is damaged at {position}, with {bytes} bytes of log behind it", "no node serves {res}. If another member has these bytes, make it primary instead. The action gives them up", "marsadm primary --force {res}", "{host}"},
 	{"log-damaged-elsewhere", Critical, "", "the log of {host} is damaged at {position}. {best} has everything that {host} had published", "no node serves {res}. Afterwards run on {host}: marsadm invalidate {res}", "marsadm pause-fetch {res}; marsadm primary --force {res}; marsadm resume-fetch {res}", "{best}"},
@@ -166,7 +172,8 @@ var coveredBy = map[string][]string{
 	brokenMessage:                 {"broken-link"},
 	"err-replaylink-not-readable": {"broken-link"},
 	"err-attach":                  {"not-attached", "disk-missing", "primary-without-disk"},
-	"err-transition":              {"disk-missing", "not-attached", "primary-without-disk"}, // nothing can change without the disk
+	"err-transition":              {"disk-missing", "not-attached", "primary-without-disk", "log-refused"}, // nothing can change without the disk or the log
+	refusedMessage:                {"log-refused"},
 	"err-log":                     {"device-failed"},
 	"err-disk":                    {"disk-", "not-attached", "primary-without-disk"},
 	"err-other-disk":              {"disk-exchanged"},
@@ -221,7 +228,7 @@ func (c *Context) newFinding(host, name, link string, values ...string) Finding 
 	return f
 }
 
-// Command returns the action. If it has to be typed on another host than node, it names that host.
+// Command returns the action. Unless it has to be typed only on node, it names the hosts: "on b, c: COMMAND".
 func (f *Finding) Command(node string) string {
 	if f.On == "" || f.On == node || f.Action == "" {
 		return f.Action

@@ -75,6 +75,7 @@ type evaluation struct {
 
 	h       *history.History
 	split   *Split
+	sides   []side             // valid if split is set
 	amounts map[string]Amounts // by host
 }
 
@@ -90,13 +91,18 @@ func (c *Context) evaluation() *evaluation {
 func (c *Context) history() *history.History { return c.evaluation().h }
 
 // Split returns the result of DetectSplit for the resource of the context.
-func (c *Context) Split() Split {
+func (c *Context) Split() Split { return *c.evaluateSplit().split }
+
+// sides returns the sides of the split brain, that of the primary first; nil if there is none.
+func (c *Context) sides() []side { return c.evaluateSplit().sides }
+
+func (c *Context) evaluateSplit() *evaluation {
 	e := c.evaluation()
 	if e.split == nil {
-		s := detectSplit(c.Tree, e.h, c.Res)
-		e.split = &s
+		s, sides := detectSplit(c.Tree, e.h, c.Res)
+		e.split, e.sides = &s, sides
 	}
-	return *e.split
+	return e
 }
 
 // Value returns the value of a link; empty if it is missing or deleted.

@@ -128,7 +128,7 @@ func (c *Context) soundCopy(host string) (best string) {
 	var rest int64
 	for _, m := range Members(c.Tree, c.Res) {
 		if m == host || !c.Alive(m) || DiskFault(c.Tree, c.Resource(), m) != "" || c.Int(c.Actual(m, "disk-error")) != 0 ||
-			!c.Consistent(m, true) || c.BehindHole(m) != "" || c.Split().Found {
+			!c.Consistent(m, true) || c.BehindHole(m) != "" || c.refusedLog(m) != "" || c.Split().Found {
 			continue
 		}
 		if left := c.Amounts(m).WorkRest(); best == "" || left < rest {

@@ -87,7 +87,9 @@ func (x *finder) logDamage() bool {
 	if lost != "" && lost != r.Host || p != r.Host && r.DesignatedPrimary != nil && (!slices.Contains(r.Members, p) || OtherDisk(x.c.Tree, r.Resource, p)) {
 		return false // there is no disk to copy: another finding has the advice about the primary
 	}
-	switch {
+	switch refused := x.c.refusedLog(r.Host); {
+	case refused != "":
+		x.logRefused(refused)
 	case r.Log.Damage != "":
 		at, lost := OwnDamage(x.c.Tree, x.res(), r.Host)
 		name := "log-damaged-primary"

@@ -46,7 +46,7 @@ func (x *finder) replicas() {
 		}
 		if f := x.paused(m.Host); f != nil {
 			f.worse(late)
-		} else if late > Info {
+		} else if late > Info && !diverged(x.c.history(), m.Host, x.c.Designated()) { // the split brain is the cause
 			x.behind(m).worse(late)
 		}
 	}
@@ -126,6 +126,8 @@ func (x *finder) unusable(member string) {
 		x.add("replica-unusable", r.ActualPath(member, symlinktree.DiskDiffers), "member", member, "state", x.c.Diskstate(member))
 	case x.c.Int(disk) != 0:
 		x.add("replica-unusable", disk, "member", member, "state", x.c.Diskstate(member))
+	case x.c.refusedLog(member) != "":
+		x.add("replica-unusable", r.ActualPath(member, "msg-"+refusedMessage), "member", member, "state", "replay has refused a log: "+x.c.refusedLog(member))
 	case symlinktree.LeadingInt(x.c.Value(replay)) < 0:
 		x.add("replica-unusable", replay, "member", member, "state", x.c.Diskstate(member))
 	case x.c.On(r.TodoPath(member, symlinktree.SwitchAttach)) && !x.c.On(r.ActualPath(member, "is-attached")) && x.longUnattached(member):

@@ -38,7 +38,7 @@ func (x *finder) primaryDisk() bool {
 		y := x.finderFor(p)
 		y.disk()
 		x.adopt(y.findings, Critical)
-	case x.servesNothing(p):
+	case x.servesNothing(p), x.c.refusedLog(p) != "":
 		y := x.finderFor(p)
 		if !y.logDamage() && y.r.Role == "NotYetPrimary" && y.r.Active.Attach {
 			y.notYetPrimary()
@@ -72,7 +72,7 @@ func (x *finder) withoutDisk(p string) bool {
 		return false
 	case other && p == x.r.Host: // otherDisk reports more
 		return false
-	case damage != "" && damage != "0", x.c.Int(r.ActualPath(p, "replay-code")) < 0: // logDamage reports it
+	case damage != "" && damage != "0", x.c.Int(r.ActualPath(p, "replay-code")) < 0, x.c.refusedLog(p) != "": // logDamage reports it
 		return false
 	}
 	reason := ": it is another one, or empty"

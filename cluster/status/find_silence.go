@@ -33,13 +33,14 @@ func (x *finder) primarySilent() bool {
 }
 
 // successor returns the host that can take over from a dead primary: the host of the report, unless another member has
-// more. It is empty if no reachable member has a complete replica.
+// more, or only the other one is on the side of the primary. It is empty if no reachable member has a complete replica.
 func (x *finder) successor(dead string) (best string) {
+	h := x.c.history()
 	for _, m := range append([]string{x.r.Host}, x.r.Members...) {
-		if m == dead || m != x.r.Host && !x.c.Contact(m).Within(x.c.silenceLimit()) || Unconfirmed(x.c.Tree, x.r.Resource, m) || Unsynced(x.c.Tree, x.res(), m) != nil {
+		if m == dead || m != x.r.Host && !x.c.Contact(m).Within(x.c.silenceLimit()) || Unconfirmed(x.c.Tree, x.r.Resource, m) || Unsynced(x.c.Tree, x.res(), m) != nil || x.c.refusedLog(m) != "" {
 			continue
 		}
-		if best == "" || x.c.history().Relate(m, best).Kind == history.Ahead {
+		if best == "" || h.Relate(m, best).Kind == history.Ahead || diverged(h, m, best) && diverged(h, best, dead) && !diverged(h, m, dead) {
 			best = m
 		}
 	}
@@ -57,7 +58,7 @@ func (x *finder) silentMember(member, never, silent string, values ...string) bo
 		return false
 	case l.running && l.reason != "":
 		x.addNotConnected(x.c.Node, member, l).worse(limit)
-	case !k.Heard:
+	case !k.Heard, x.c.awaitsFirstContact(member):
 		x.addUnreachable(never, member)
 	default:
 		f := x.addUnreachable(silent, member, append(values, "age", HumanSeconds(k.Silence.Seconds()))...)

@@ -2,112 +2,226 @@ package status
 
 import (
 	"slices"
-
-	"mars/cluster/history"
+	"strings"
 )
 
-// side is one host of a split brain, with the writes that the other host lacks.
-type side struct {
-	host     string
-	logged   int64 // bytes of log
-	unlogged bool  // the host may also have unlogged writes
+// resolution is the advised end of a split brain.
+type resolution struct {
+	keep side
+	lose []side
+	// taker is the member of keep that has to become primary by force; empty if the designated primary stays.
+	taker string
 }
 
-func (s side) hasWritten() bool { return s.logged > 0 || s.unlogged }
-
-// amount describes the writes of the side.
-func (s side) amount() string {
-	const unlogged = "an unknown amount of unlogged writes"
-	logged := HumanNumber(float64(s.logged))
-	switch {
-	case !s.unlogged:
-		return logged
-	case s.logged == 0:
-		return unlogged
+// source returns the member whose writes are kept.
+func (r resolution) source() string {
+	if r.taker != "" {
+		return r.taker
 	}
-	return logged + " plus " + unlogged
+	return r.keep.tip()
 }
 
-// split reports a split brain: the operator has to choose a side. Members that are in front of the fork lose nothing.
+// split reports a split brain: the operator has to choose a side. It returns false for a secondary that can follow the
+// designated primary, because the split brain does not explain its state.
 func (x *finder) split() bool {
-	s := x.r.Split
-	if s == nil {
+	sides := x.c.sides()
+	if len(sides) == 0 {
 		return false
 	}
-	keep, lose := x.sides(s)
-	link := x.res().ReplayPath(lose.host)
-	values := []string{"keep", keep.host, "lose", lose.host, "losedisk", x.c.Value(x.res().DataPath(lose.host)), "size", HumanNumber(float64(x.r.SizeBytes)),
-		"keeps", keep.amount(), "loses", lose.amount(), "reason", s.Reason}
-	gone := x.c.Contact(lose.host)
-	if lose.host != x.r.Host && gone.Within(x.c.silenceLimit()) {
-		x.unusable(lose.host) // first, because nothing can be saved without its disk
+	r := x.resolve(sides)
+	reachable, silent := x.toInvalidate(r)
+	for _, m := range reachable {
+		if m != x.r.Host && x.c.refusedLog(m) == "" {
+			x.unusable(m) // first, because nothing can be saved without its disk
+		}
 	}
+	p := x.c.Designated()
 	switch {
-	case s.CreatedTwice:
-		x.add("created-twice", link, values...)
-	case x.c.Designated() == "": // invalidate has no source
-		x.add("split-brain-no-primary", link, values...)
-	case lose.host != x.c.Node && !gone.Within(x.c.silenceLimit()) && x.c.Alive(keep.host): // no command can run on it
-		x.add("split-brain-silent", link, append(values, "member", lose.host, "age", HumanSeconds(gone.Silence.Seconds()))...).worse(x.c.limits().Silent.Rising(gone.Silence.Seconds()))
-		x.reported[lose.host] = true
-	case x.c.Designated() == keep.host && x.hasAllWrites(lose):
-		x.add("split-brain-empty", link, values...)
+	case p == "":
+		x.addSplit("split-brain-no-primary", r, reachable, silent)
+	case r.taker != "":
+		x.addSplit("split-brain-empty", r, reachable, silent)
+	case x.r.Split.CreatedTwice:
+		x.addSplit("created-twice", r, reachable, silent)
+	case len(reachable) == 0:
+		x.silentSides(r)
 	default:
-		x.add("split-brain", link, values...)
+		x.addSplit("split-brain", r, reachable, silent)
 	}
+	if p == "" || p == x.r.Host {
+		return true
+	}
+	if !diverged(x.c.history(), x.r.Host, p) {
+		return false
+	}
+	x.primarySilent()
 	return true
 }
 
-// sides returns the side of the primary as the one to keep. If only the other side has written, lose names the member
-// that should take the role back. Without a designated primary, a reachable side that has all writes is kept instead,
-// and keep names the member that should become primary.
-func (x *finder) sides(s *SplitReport) (keep, lose side) {
-	keep = side{s.Hosts[0], s.Lost[0], s.Unlogged[0]}
-	lose = side{s.Hosts[1], s.Lost[1], s.Unlogged[1]}
-	if x.followsPrimary(lose.host) && !x.followsPrimary(keep.host) {
-		keep, lose = lose, keep
-	}
-	switch designated := x.c.Designated(); {
-	case s.CreatedTwice:
-		return keep, lose
-	case designated == keep.host && x.hasAllWrites(lose):
-		return keep, x.newestOnBranch(lose, keep.host)
-	case designated != "":
-		return keep, lose
-	}
-	if x.hasAllWrites(lose) && x.c.Alive(lose.host) {
-		keep, lose = lose, keep
-	}
-	return x.newestOnBranch(keep, lose.host), lose
-}
+// reachable reports whether a command can run on a member.
+func (x *finder) reachable(member string) bool { return member == x.c.Node || !x.c.Silent(member) }
 
-// newestOnBranch returns the usable member with the most writes on the branch of s, and the writes that other lacks.
-func (x *finder) newestOnBranch(s side, other string) side {
+// resolve chooses the side to keep. That is the side of the designated or last primary, unless a reachable member of
+// another side has all its writes and more. Of several such sides the one with the most writes is kept.
+func (x *finder) resolve(sides []side) resolution {
 	h := x.c.history()
-	for _, m := range h.Hosts() {
-		if kind := h.Relate(m, s.host).Kind; (kind == history.Ahead || kind == history.AfterGap) && hasUsableDisk(x.c.Tree, x.res(), m) && x.c.Alive(m) {
-			s = side{m, h.Relate(m, other).ExtraA, h.HasUnlogged(m, other)}
+	keep, taker, most := 0, "", writes{}
+	for i := 1; i < len(sides) && !x.r.Split.CreatedTwice; i++ {
+		m := x.takerOn(sides[i])
+		if m == "" || !writesBeyond(h, sides[0].tip(), m).none() {
+			continue
+		}
+		if more := writesBeyond(h, m, sides[0].tip()); more.compare(most) > 0 {
+			keep, taker, most = i, m, more
 		}
 	}
-	return s
-}
-
-// hasAllWrites reports whether s has written since the fork and has a usable disk, and no member on another branch has
-// written.
-func (x *finder) hasAllWrites(s side) bool {
-	if !s.hasWritten() || !hasUsableDisk(x.c.Tree, x.res(), s.host) {
-		return false
+	if taker == "" && x.c.Designated() == "" { // invalidate needs a primary as its source
+		if taker = x.takerOn(sides[0]); taker == "" {
+			taker = sides[0].writer
+		}
 	}
-	h := x.c.history()
-	return !slices.ContainsFunc(h.Hosts(), func(other string) bool {
-		rel := h.Relate(other, s.host)
-		return rel.Kind == history.Diverged && (rel.ExtraA > 0 || h.HasUnlogged(other, s.host))
-	})
+	sides = keepSide(h, sides, keep)
+	return resolution{keep: sides[0], lose: sides[1:], taker: taker}
 }
 
-// followsPrimary reports whether host is the designated primary, or has the same history. If none is designated, the
-// last one counts.
-func (x *finder) followsPrimary(host string) bool {
-	p := x.c.designatedOrLast()
-	return p == host || p != "" && x.c.history().Relate(host, p).Kind != history.Diverged
+// takerOn returns the reachable member of a side with the most writes on a usable disk; empty if there is none.
+func (x *finder) takerOn(s side) string {
+	h, list := x.c.history(), s.members
+	if lastWriter(h, s.writer) == s.writer && lastWriter(h, s.tip()) == s.writer {
+		list = slices.Concat([]string{s.writer}, list) // it has its whole log, even if its published length is older
+	}
+	for _, m := range list {
+		if x.reachable(m) && x.c.canTakeOver(m) {
+			return m
+		}
+	}
+	return ""
+}
+
+// overtaken returns the members of the kept side that have writes which the taker lacks. They diverge when it becomes
+// primary.
+func (x *finder) overtaken(r resolution) (list []string) {
+	h := x.c.history()
+	if r.taker == "" || r.taker == r.keep.writer && lastWriter(h, r.taker) == r.taker {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(r.keep.members), func(m string) bool { return !isAhead(h, m, r.taker) })
+}
+
+// toInvalidate returns the members that have to be copied again, by name.
+func (x *finder) toInvalidate(r resolution) (reachable, silent []string) {
+	all := x.overtaken(r)
+	for _, s := range r.lose {
+		all = append(all, s.members...)
+	}
+	slices.Sort(all)
+	for _, m := range all {
+		if x.reachable(m) {
+			reachable = append(reachable, m)
+		} else {
+			silent = append(silent, m)
+		}
+	}
+	return reachable, silent
+}
+
+// addSplit adds the finding that names all sides, and what the resolution keeps and discards.
+func (x *finder) addSplit(name string, r resolution, reachable, silent []string) {
+	first, losers := r.lose[0], reachable
+	if len(losers) == 0 {
+		losers = silent
+	}
+	link, sides := x.res().ReplayPath(first.writer), x.describeSides(r)
+	text := sentenceList(sides) + " that the other one lacks"
+	switch {
+	case name == "split-brain-empty": // the problem begins with the side of the primary
+		link, text = x.res().ReplayPath(r.taker), sentenceList(slices.Delete(sides, 1, 2))+" that "+x.c.Designated()+" lacks"
+	case len(sides) > 2:
+		text = sentenceList(sides) + " that another side lacks"
+	}
+	x.add(name, link, "reason", x.r.Split.Reason, "sides", text, "keep", r.keep.String(), "lose", first.String(), "taker", r.taker,
+		"loses", x.discarded(r), "losers", hostList(losers), "hint", x.silenceHint(r, reachable, silent), "others", hostList(x.opponents()),
+		"creator", first.writer, "losedisk", x.c.Value(x.res().DataPath(first.writer)), "size", HumanNumber(float64(x.r.SizeBytes)))
+}
+
+// describeSides returns "SIDE has AMOUNT" for each side, the kept one first. Its amount is the most that another side
+// lacks. The other amounts are what it lacks itself.
+func (x *finder) describeSides(r resolution) (list []string) {
+	h, kept := x.c.history(), writes{}
+	for _, s := range r.lose {
+		list = append(list, s.String()+" has "+writesBeyond(h, s.tip(), r.keep.tip()).String())
+		if w := writesBeyond(h, r.keep.tip(), s.tip()); w.compare(kept) > 0 {
+			kept = w
+		}
+	}
+	return slices.Insert(list, 0, r.keep.String()+" has "+kept.String())
+}
+
+// opponents returns the members that are not on the side of the primary, by name.
+func (x *finder) opponents() (list []string) {
+	for _, s := range x.c.sides()[1:] {
+		list = append(list, s.members...)
+	}
+	slices.Sort(list)
+	return list
+}
+
+// discarded describes the writes that are lost by a resolution.
+func (x *finder) discarded(r resolution) string {
+	if x.r.Split.CreatedTwice {
+		return "the whole disk of " + r.lose[0].writer
+	}
+	var parts []string
+	add := func(host, name string) {
+		if w := writesBeyond(x.c.history(), host, r.source()); !w.none() {
+			parts = append(parts, w.String()+" of "+name)
+		}
+	}
+	if ahead := x.overtaken(r); len(ahead) > 0 {
+		add(ahead[0], ahead[0])
+	}
+	for _, s := range r.lose {
+		add(s.tip(), s.writer)
+	}
+	if len(parts) == 0 {
+		return "nothing"
+	}
+	return sentenceList(parts)
+}
+
+// silenceHint tells what silent members mean for a resolution; empty if all are reachable.
+func (x *finder) silenceHint(r resolution, reachable, silent []string) (hint string) {
+	needed := r.taker
+	if needed == "" {
+		needed = x.c.Designated()
+	}
+	if !x.reachable(needed) {
+		hint = ". The action needs " + needed + ", which is silent"
+	}
+	if len(silent) > 0 {
+		hint += ". Silent, and possibly with more writes: " + hostList(silent)
+	}
+	if len(silent) > 0 && len(reachable) > 0 {
+		hint += ". Run marsadm why again when a silent member is back"
+	}
+	return hint
+}
+
+// silentSides reports that only silent members have diverged from the primary. No command can run on them.
+func (x *finder) silentSides(r resolution) {
+	for _, s := range r.lose {
+		silence := x.c.Contact(s.writer).Silence.Seconds()
+		x.add("split-brain-silent", x.res().ReplayPath(s.writer), "member", s.writer, "keep", r.keep.writer, "lose", s.String(),
+			"loses", writesBeyond(x.c.history(), s.tip(), r.keep.tip()).String(), "age", HumanSeconds(silence)).worse(x.c.limits().Silent.Rising(silence))
+		x.reported[s.writer] = true
+	}
+}
+
+// sentenceList joins parts like "x, y and z".
+func sentenceList(parts []string) string {
+	last := len(parts) - 1
+	if last == 0 {
+		return parts[0]
+	}
+	return strings.Join(parts[:last], ", ") + " and " + parts[last]
 }

@@ -13,8 +13,9 @@ type Split struct {
 	// Unknown: version links are missing, so the histories of Host1 and Host2 cannot be compared. That does not prove a
 	// split brain.
 	Unknown bool
-	// Host1 and Host2 are the first pair that was found. After is their last common position ("log-N-ORIGIN,POS"),
-	// empty if none is known.
+	// Host1 and Host2, sorted by name, have the most writes on the side of the primary and on one other side.
+	// Context.SplitSides has all sides. After is their last common position ("log-N-ORIGIN,POS"), empty if none is
+	// known.
 	Host1, Host2, After string
 	// Amount1 and Amount2 are the bytes of log that each side has behind After. They are lost if the other side is
 	// kept.
@@ -25,32 +26,52 @@ type Split struct {
 	CreatedTwice bool
 }
 
-// DetectSplit searches for a split brain of a resource. It needs only the tree. It returns the first pair found.
+// DetectSplit searches for a split brain of a resource. It needs only the tree.
 func DetectSplit(t Tree, res string) Split {
-	return detectSplit(t, history.Read(t, symlinktree.Resource(res)), res)
+	s, _ := detectSplit(t, history.Read(t, symlinktree.Resource(res)), res)
+	return s
 }
 
-func detectSplit(t Tree, h *history.History, res string) Split {
+// detectSplit also returns all sides, that of the designated or last primary first.
+func detectSplit(t Tree, h *history.History, res string) (Split, []side) {
 	hosts := slices.DeleteFunc(h.Hosts(), func(host string) bool { return Unconfirmed(t, res, host) }) // their links describe a disk that they do not have
-	var unknown Split
+	sides := groupSides(h, hosts, (&Context{Tree: t, Res: res}).designatedOrLast())
+	if len(sides) == 0 {
+		return unknownHistory(h, hosts), nil
+	}
+	a, b := sides[0].tip(), sides[1].tip()
+	if b < a {
+		a, b = b, a
+	}
+	r := h.Relate(a, b)
+	s := Split{Found: true, Host1: a, Host2: b, Amount1: r.ExtraA, Amount2: r.ExtraB, Reason: r.Reason}
+	if !r.Common.Log.IsZero() {
+		s.After = r.Common.String()
+	} else if slices.ContainsFunc(sides[0].members, h.Created) && slices.ContainsFunc(sides[1].members, h.Created) {
+		s.CreatedTwice, s.Reason = true, "both have created it, each from its own disk"
+	}
+	return s, sides
+}
+
+// unknownHistory returns the first pair of hosts whose histories cannot be compared; zero if there is none.
+func unknownHistory(h *history.History, hosts []string) Split {
 	for i, a := range hosts {
 		for _, b := range hosts[i+1:] {
-			r := h.Relate(a, b)
-			s := Split{Host1: a, Host2: b, Amount1: r.ExtraA, Amount2: r.ExtraB, Reason: r.Reason}
-			switch {
-			case r.Kind == history.Diverged:
-				if s.Found = true; !r.Common.Log.IsZero() {
-					s.After = r.Common.String()
-				} else if h.Created(a) && h.Created(b) {
-					s.CreatedTwice, s.Reason = true, "both have created it, each from its own disk"
-				}
-				return s
-			case r.Kind == history.Unknown && !unknown.Unknown:
-				unknown = Split{Unknown: true, Host1: a, Host2: b, Reason: r.Reason}
+			if r := h.Relate(a, b); r.Kind == history.Unknown {
+				return Split{Unknown: true, Host1: a, Host2: b, Reason: r.Reason}
 			}
 		}
 	}
-	return unknown
+	return Split{}
+}
+
+// SplitSides returns the members of each side of a split brain, the writer of the side first; nil if there is no split
+// brain. The first side is that of the primary. Members in front of all forks are on no side.
+func (c *Context) SplitSides() (list [][]string) {
+	for _, s := range c.sides() {
+		list = append(list, s.writerFirst())
+	}
+	return list
 }
 
 // BehindHole returns the member in whose history there is a gap behind the position of host, so that host needs a full

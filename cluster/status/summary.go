@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -25,8 +24,9 @@ type Problem struct {
 	Resources []string `json:"resources"` // empty: it concerns the whole node
 	Text      string   `json:"text"`      // text for the first resource
 	Effect    string   `json:"effect"`
-	Action    string   `json:"action"` // a command, with the first resource
-	On        string   `json:"action_host"`
+	Action    string   `json:"action"`      // a command, with the first resource
+	Command   string   `json:"command"`     // the action for all resources
+	On        string   `json:"action_host"` // one host, or several: "b, c"
 	Link      string   `json:"link"`
 	Since     *float64 `json:"since_seconds"` // null: unknown
 }
@@ -51,7 +51,7 @@ type ResourceSummary struct {
 	SizeBytes int64           `json:"size_bytes"`
 	Primary   *string         `json:"designated_primary"`
 	Members   []MemberSummary `json:"members"`     // primaries first
-	Split     []string        `json:"split_brain"` // members that have diverged
+	Split     []string        `json:"split_brain"` // members of all sides
 }
 
 // Severity returns the severity of the worst problem of the resource.
@@ -131,9 +131,10 @@ func (c *Context) Summary(resources []string) *Summary {
 		r := one.Report(one.Host)
 		list := slices.DeleteFunc(Problems(Causes(one.Findings(r))), func(f Finding) bool { return f.AboutDaemon() })
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary, Members: one.MemberSummaries(r), Split: []string{}}
-		if r.Split != nil {
-			sum.Split = r.Split.Hosts[:]
+		for _, members := range one.SplitSides() {
+			sum.Split = append(sum.Split, members...)
 		}
+		slices.Sort(sum.Split)
 		worst := Info
 		for _, f := range list {
 			worst = max(worst, f.Severity)
@@ -143,7 +144,7 @@ func (c *Context) Summary(resources []string) *Summary {
 	}
 	own := c.nodes(s, found)
 	found = append(own, Besides(own, found)...)
-	s.Problems = group(found)
+	s.Problems = group(found, len(Resources(c.Tree)))
 	if len(s.Problems) > 0 {
 		s.Level = s.Problems[0].Level
 	}
@@ -216,42 +217,6 @@ func (c *Context) spaceForLogs(r *NodeReport) (free, total *int64) {
 	links.FreeSpace = nil
 	l := links.NodeReport()
 	return l.RestSpace, l.TotalSpace
-}
-
-// maxSimilar is how many findings of one condition are listed separately because their numbers differ.
-const maxSimilar = 4
-
-// group merges the findings that several resources have in common, the worst first.
-func group(found []Finding) []Problem {
-	type key struct{ name, about, on, text string }
-	count := make(map[key]int)
-	for _, f := range found {
-		count[key{f.Name, f.About, f.On, ""}]++
-	}
-	at := make(map[key]int)
-	out := []Problem{}
-	for _, f := range found {
-		k := key{f.Name, f.About, f.On, ""}
-		if f.Name == "broken-link" && f.Resource == "" { // each node reports it
-			k.about, k.on = "", ""
-		}
-		if count[k] <= maxSimilar || f.Resource == "" {
-			k.text = strings.ReplaceAll(f.Problem, f.Resource, "")
-		}
-		i, seen := at[k]
-		if !seen {
-			i = len(out)
-			at[k] = i
-			out = append(out, Problem{Condition: f.Name, Host: f.About, Text: f.Problem, Effect: f.Effect, Action: f.Action, On: f.On, Link: f.Link, Resources: []string{}})
-		}
-		p := &out[i]
-		if f.Resource != "" && !slices.Contains(p.Resources, f.Resource) {
-			p.Resources = append(p.Resources, f.Resource)
-		}
-		p.Level = max(severityOf(p.Level), f.Severity).String()
-	}
-	slices.SortStableFunc(out, func(a, b Problem) int { return cmp.Compare(severityOf(b.Level), severityOf(a.Level)) })
-	return out
 }
 
 // Progress returns how much of a full sync is done, from 0 to 1.

@@ -69,6 +69,9 @@ func (c *Context) diskWord(host string) string {
 	if code := c.Value(c.Actual(host, "replay-code")); symlinktree.LeadingInt(code) < 0 {
 		return damageWord(symlinktree.LeadingInt(code)) + "[" + code + "=" + ErrnoText(code) + "]"
 	}
+	if c.refusedLog(host) != "" {
+		return "DefectiveLog"
+	}
 	if c.Orphan(host) {
 		return "Orphan"
 	}

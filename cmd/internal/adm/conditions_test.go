@@ -3,6 +3,7 @@ package adm
 import (
 	"encoding/json"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -72,6 +73,21 @@ func TestConditionsAreFound(t *testing.T) {
 	for _, c := range status.Conditions {
 		if found[c.Name] == (elsewhere[c.Name] != "") {
 			t.Errorf("%s: found here: %v, elsewhere: %q", c.Name, found[c.Name], elsewhere[c.Name])
+		}
+	}
+}
+
+// TestMergedCommandsAreAccepted: marsadm status gives a list of resources only to verbs that accept one. Each verb that
+// a condition advises for a resource is checked.
+func TestMergedCommandsAreAccepted(t *testing.T) {
+	advised := regexp.MustCompile(`marsadm ([a-z-]+)(?: --[a-z-]+)* \{res\}`)
+	withoutLists := []string{"join-resource", "create-resource"} // as in cluster/status/group.go
+	for _, c := range status.Conditions {
+		for _, m := range advised.FindAllStringSubmatch(c.Action+" "+c.Effect, -1) {
+			v := findVerb(m[1])
+			if v == nil || v.res == noRes || (v.single || v.newResource) != slices.Contains(withoutLists, v.name) {
+				t.Errorf("%s advises %q: the verb is unknown, or status is wrong about its RES word", c.Name, m[0])
+			}
 		}
 	}
 }

@@ -171,14 +171,7 @@ func (p *page) problem(x status.Problem, full bool) {
 	if x.Effect != "" {
 		p.b.WriteString(wrapAt("  ", "effect: "+printable(x.Effect), "          ", p.columns()))
 	}
-	if x.Action != "" {
-		action := x.Action
-		if len(x.Resources) > 1 {
-			action = strings.Replace(action, " "+x.Resources[0], " "+strings.Join(x.Resources, ","), 1)
-			if len(action) > p.columns() {
-				action = strings.Replace(x.Action, " "+x.Resources[0], " RES", 1)
-			}
-		}
+	if action := x.Command; action != "" {
 		if x.On != "" && x.On != p.node {
 			action = "on " + x.On + ": " + action
 		}

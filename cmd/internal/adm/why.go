@@ -28,7 +28,7 @@ type reason struct {
 	Link     string   `json:"link"` // the link that says so, or empty
 	Value    string   `json:"value"`
 	Since    *float64 `json:"since_seconds"` // age of that link
-	WaitsFor string   `json:"waits_for"`     // the host on which the command has to run, if it is another one
+	WaitsFor string   `json:"waits_for"`     // the first other host on which the command has to run, or empty
 	Next     string   `json:"next_command"`
 
 	Condition string `json:"condition"` // its row in docs/CONDITIONS.md
@@ -42,8 +42,11 @@ func reasons(c *status.Context, r *status.Report) []reason {
 	out := make([]reason, len(list))
 	for i, f := range list {
 		e := reason{Text: f.Problem, Link: f.Link, Next: f.Command(c.Node), Condition: f.Name, Level: f.Severity.String(), Effect: f.Effect}
-		if f.On != c.Node {
-			e.WaitsFor = f.On
+		for host := range strings.SplitSeq(f.On, ", ") {
+			if host != c.Node {
+				e.WaitsFor = host
+				break
+			}
 		}
 		if v, ok := c.Tree.Get(f.Link); ok && f.Link != "" {
 			e.Value = v

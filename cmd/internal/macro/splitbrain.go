@@ -2,6 +2,7 @@ package macro
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"mars/cluster/status"
@@ -27,20 +28,35 @@ func (c *Context) SplitLines(s status.Split) []string {
 		}
 	}
 	out := []string{fmt.Sprintf("SPLIT BRAIN of resource '%s' after logfile '%s'%s", c.Res, after, age)}
-	for _, h := range []string{s.Host1, s.Host2} {
-		if h != c.Node && h != c.Designated() && c.Silent(h) {
-			out[0] += fmt.Sprintf(", if '%s' comes back as it was", h)
+	sides := c.SplitSides()
+	heard := func(h string) bool { return h == c.Node || h == c.Designated() || !c.Silent(h) }
+	for _, side := range sides {
+		if len(sides) == 2 && !slices.ContainsFunc(side, heard) {
+			out[0] += fmt.Sprintf(", if '%s' comes back as it was", side[0])
 		}
 	}
 	for i, h := range []string{s.Host1, s.Host2} {
-		amount := s.Amount1
-		if i == 1 {
-			amount = s.Amount2
+		amount := []int64{s.Amount1, s.Amount2}[i]
+		line := fmt.Sprintf("   host%d = '%s'%s logfile_amount='%d' (%s)", i+1, h, c.splitRole(h), amount, status.HumanNumber(float64(amount)))
+		if at := slices.IndexFunc(sides, func(side []string) bool { return slices.Contains(side, h) }); at >= 0 {
+			line += sameSide(sides[at], h)
+			sides = slices.Delete(sides, at, at+1)
 		}
-		out = append(out, fmt.Sprintf("   host%d = '%s'%s logfile_amount='%d' (%s)", i+1, h, c.splitRole(h), amount,
-			status.HumanNumber(float64(amount))))
+		out = append(out, line)
+	}
+	for i, side := range sides {
+		out = append(out, fmt.Sprintf("   host%d = '%s'%s%s", i+3, side[0], c.splitRole(side[0]), sameSide(side, side[0])))
 	}
 	return out
+}
+
+// sameSide names the members of a side other than host.
+func sameSide(side []string, host string) string {
+	others := slices.DeleteFunc(slices.Clone(side), func(m string) bool { return m == host })
+	if len(others) == 0 {
+		return ""
+	}
+	return " with '" + strings.Join(others, "', '") + "'"
 }
 
 func (c *Context) splitRole(h string) string {

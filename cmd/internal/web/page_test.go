@@ -102,7 +102,7 @@ func words(html string) string {
 func TestPageNames(t *testing.T) {
 	odd := "r\"><script>alert(1)</script>'&{{.}}\u202e\x1b[31m"
 	sum := clusterOf(resource(odd, member(odd, isPrimary), member("b")))
-	sum.Problems = []status.Problem{{Level: "WARNING", Host: odd, Resources: []string{odd}, Text: odd, Effect: odd, Action: "marsadm why " + odd, On: odd}}
+	sum.Problems = []status.Problem{{Level: "WARNING", Host: odd, Resources: []string{odd}, Text: odd, Effect: odd, Command: "marsadm why " + odd, On: odd}}
 	s := pageOf(t, sum)
 	home := s.get("/").Body.String()
 	link := regexp.MustCompile(`href="(\?resource=[^"]*)"`).FindStringSubmatch(home)
@@ -217,7 +217,7 @@ func TestPageProblems(t *testing.T) {
 	sum := clusterOf(list...)
 	since := 75.0
 	sum.Level, sum.Problems = "CRITICAL", []status.Problem{{Level: "CRITICAL", Host: "b", Resources: []string{"vm41", "vm42", "vm43", "vm44", "vm45"}, Text: "replay stopped", Effect: "b gets no new data",
-		Action: "marsadm invalidate vm41", On: "b", Since: &since}}
+		Command: "marsadm invalidate vm41,vm42,vm43,vm44,vm45", On: "b", Since: &since}}
 	html := pageOf(t, sum).get("/").Body.String()
 	text := words(html)
 	if want := "1 problem 60 resources on 2 nodes"; !strings.Contains(text, want) {

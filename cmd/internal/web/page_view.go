@@ -191,11 +191,7 @@ func names(list []string) string {
 
 func newProblem(p status.Problem) problem {
 	out := problem{Mark: markOf(p.Level), Resources: names(p.Resources), Text: status.Printable(p.Text), Effect: status.Printable(p.Effect), On: status.Printable(p.On)}
-	action := p.Action
-	if len(p.Resources) > 1 {
-		action = strings.ReplaceAll(action, " "+p.Resources[0], " "+strings.Join(p.Resources, ","))
-	}
-	out.Action = status.Printable(action)
+	out.Action = status.Printable(p.Command)
 	if p.Since != nil {
 		out.Since = status.SpanText(*p.Since)
 	}
