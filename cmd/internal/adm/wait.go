@@ -264,7 +264,7 @@ func newsOf(t status.Tree, host string) (s peerNews) {
 }
 
 // stateOfPeer compares the news of a peer before and after the wait began, at Lamport time start. A peer whose marsd was stopped in order
-// is dead at once.
+// is dead without a time of silence. See also mayStillAnswer.
 func stateOfPeer(before, after peerNews, k status.Contact, start, now symlinktree.Stamp, window time.Duration) peerState {
 	beats := after.beat > before.beat && after.beat > start
 	switch {
@@ -285,6 +285,28 @@ func stateOfPeer(before, after peerNews, k status.Contact, start, now symlinktre
 // answerTimeout is the time after which a heartbeat counts as an answer: the peer may run a released version again, or get the request
 // through other nodes only.
 const answerTimeout = 5 * time.Second
+
+// answerGrace returns how long after its begin a command waits for a peer whose links say that it is dead: the peer may have just been
+// started again. waited is the time since that begin, and silence what the own marsd has measured. If that marsd has just started and its
+// connection to the peer has not failed, the age of the links is the downtime of this node. The peer then gets as much time as one that
+// was never heard.
+func answerGrace(silence status.Silence, unreachable bool, waited time.Duration) time.Duration {
+	if silence.AtLeast && !unreachable {
+		return max(returnGrace, waited+firstNewsTimeout-silence.For)
+	}
+	return returnGrace
+}
+
+// mayStillAnswer reports whether it is too early to believe the links that say that a peer is dead. It leaves half of the timeout to the
+// command.
+func (s *session) mayStillAnswer(peer string, unreachable bool) bool {
+	var silence status.Silence
+	if d := machine.Daemon(s.tree.Root()); d != nil && d.Measured != nil {
+		silence = d.Measured.Silent[peer]
+	}
+	waited := s.env.Clock().Sub(s.begin)
+	return waited < min(answerGrace(silence, unreachable, waited), s.opt.timeout/2)
+}
 
 // waitCluster asks all peers of a resource, or of the cluster, for news, and waits until each has answered or is known to be dead. It
 // returns the dead ones. With exchangeTrees it asks for their whole trees.
@@ -320,17 +342,15 @@ func (s *session) askAll(ctx context.Context, peersIn func(status.Tree) []string
 		for _, p := range peersIn(t) {
 			after := newsOf(t, p)
 			problem, _ := t.Get(symlinktree.ActualPath(s.node, "msg-needed-connection-with-"+p))
-			if problem != "" && problem != symlinktree.MessageOK {
+			unreachable := problem != "" && problem != symlinktree.MessageOK
+			if unreachable {
 				after.answers = false // the request does not reach it
 			}
-			switch stateOfPeer(before[p], after, s.contact(t, p), start, s.tree.Clock().Now(), s.opt.window) {
-			case peerDead:
+			switch state := stateOfPeer(before[p], after, s.contact(t, p), start, s.tree.Clock().Now(), s.opt.window); {
+			case state == peerAlive:
+			case state == peerDead && !s.mayStillAnswer(p, unreachable), state == peerUnknown && after.beat == 0 && unreachable:
 				dead = append(dead, p)
-			case peerUnknown:
-				if after.beat == 0 && problem != "" && problem != symlinktree.MessageOK {
-					dead = append(dead, p)
-					break
-				}
+			default:
 				unknown = append(unknown, p)
 			}
 		}
