@@ -34,7 +34,7 @@ func TestStatusFitsScreen(t *testing.T) {
 	syncing := fine
 	syncing.Sync = status.ProgressReport{Size: 100, Rest: 25, Remaining: &lag}
 	sum := &status.Summary{Nodes: []status.NodeSummary{{Host: "hosta", State: "alive"}, {Host: "hostb", State: "alive"}, {Host: "hostc", State: "silent", NewsAge: &age}},
-		Problems: []status.Problem{{Level: "CRITICAL", Text: "no news of the replica on hostc", Effect: "it gets no new data", Action: "marsadm why r0"}}}
+		Problems: []status.Problem{{Level: "CRITICAL", Text: "no news of the replica on hostc", Effect: "it gets no new data", Command: "marsadm why all"}}}
 	for i := range 60 {
 		r := status.ResourceSummary{Resource: fmt.Sprintf("r%d", i), Level: "CRITICAL", SizeBytes: 64 << 20, Members: []status.MemberSummary{{Host: "hosta", Primary: true, State: &fine},
 			{Host: "hostb", Lag: &lag, Rest: &rest, State: &fine}, {Host: "hostc", Silent: true, NewsAge: &age}}}
@@ -48,7 +48,7 @@ func TestStatusFitsScreen(t *testing.T) {
 
 CRITICAL r0, r1, r2 and 57 more: no news of the replica on hostc
   effect: it gets no new data
-  action: marsadm why RES
+  action: marsadm why all
 
 NODE   STATE                PRIMARY  DISKS  SPACE FOR LOGS
 hosta  alive                      0      0  -
