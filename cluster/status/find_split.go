@@ -30,8 +30,8 @@ func (x *finder) split() bool {
 	}
 	r := x.resolve(sides)
 	reachable, silent := x.toInvalidate(r)
-	for _, m := range reachable {
-		if m != x.r.Host && x.c.refusedLog(m) == "" {
+	for _, m := range append([]string{r.taker}, reachable...) {
+		if m != "" && m != x.r.Host && x.reachable(m) && x.c.refusedLog(m) == "" {
 			x.unusable(m) // first, because nothing can be saved without its disk
 		}
 	}

@@ -157,6 +157,15 @@ func TestSplitHidesNoProblem(t *testing.T) {
 	find(x, "replay-paused")
 }
 
+// TestSplitAfterMissingDisk: the disk of the member that shall take over has to be repaired first.
+func TestSplitAfterMissingDisk(t *testing.T) {
+	x := splitCluster("b", "b", []string{"a 1a150", "b 1a100 2b0"})
+	x.Tree.(listedLinks).links["resource-r/actual-a/is-attached"] = "0"
+	if list := x.Findings(x.Report("b")); len(list) < 2 || list[0].Name != "replica-unusable" || list[1].Name != "split-brain-empty" {
+		t.Errorf("%+v, want replica-unusable, then split-brain-empty", list)
+	}
+}
+
 // TestOwnDowntimeIsNoSilence: marsd on b has just started. It advises no takeover before it could have heard of a.
 func TestOwnDowntimeIsNoSilence(t *testing.T) {
 	for uptime, want := range map[time.Duration]string{time.Second: "primary-unheard", time.Minute: "primary-silent"} {
