@@ -114,7 +114,7 @@ func TestLineageAfterPowerCut(t *testing.T) {
 	w.refuses()
 }
 
-// The copy of the current log is replaced by a longer log of the same name.
+// The current log is replaced by a longer log of the same name: a replica refuses it, and for its writer it is damage.
 func TestLineageReplacedLog(t *testing.T) {
 	one, _ := twoLogs(t, 1)
 	w := replaying(t, one).powerCut()
@@ -128,6 +128,13 @@ func TestLineageReplacedLog(t *testing.T) {
 	must(t, w.chain.Truncate(name(1, "a"), 0))
 	w.feed(name(1, "a"), 0, other.logBytes(name(1, "a")))
 	w.refuses()
+
+	w.host = "a"
+	w = w.powerCut()
+	var damage *DamageError
+	if _, _, err := w.e.Recover(context.Background(), false); !errors.As(err, &damage) || w.content()[0] != 1 {
+		t.Errorf("recovery: %v, want damage and an unchanged device", err)
+	}
 }
 
 // A primary does not recover a later log of its own that continues something else.

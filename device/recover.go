@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 
+	"mars/internal/lineage"
 	"mars/logfile"
 )
 
@@ -17,7 +18,7 @@ type DamageError struct {
 	At       logfile.Position // the last sound record ends here
 	Lost     int64            // bytes of own logs behind At that force gives up, as far as known
 	Later    int              // own logs behind At.Log that have data
-	Err      error            // what is wrong: a *logfile.CorruptError, a *logfile.TornError, or something missing
+	Err      error            // what is wrong: a *logfile.CorruptError, a *logfile.TornError, another log, or something missing
 }
 
 func (e *DamageError) Error() string {
@@ -310,6 +311,7 @@ func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err erro
 	pos := e.idx.end()
 	var tail *logfile.TornError
 	var bad *logfile.CorruptError
+	var refused *lineage.RefusedError
 	switch {
 	case errors.Is(err, io.EOF):
 		if pos.Offset >= r.confirmedLength(pos.Log) {
@@ -327,7 +329,7 @@ func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err erro
 		} else if ended {
 			return r.cutLog(pos, size, fmt.Errorf("%w; later logs have data, so this one was complete once", err), true)
 		}
-	case errors.As(err, &bad):
+	case errors.As(err, &bad), errors.As(err, &refused):
 		ended = true
 	default:
 		return 0, false, err

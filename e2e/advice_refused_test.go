@@ -39,7 +39,6 @@ func TestAdviceLogRefused(t *testing.T) {
 	b.Adm("wait-cluster")
 	c.do(b, b.adviceForRefusal("log-refused-last"))
 	b.Adm("wait-resource", "r0", "is-device")
-	a.Adm("wait-cluster")
-	a.JoinResource(a.Path("disk"))
+	a.Adm("resume-sync", "r0")
 	c.allHave(b, "A")
 }
