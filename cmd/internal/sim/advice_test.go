@@ -2,8 +2,10 @@ package sim
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
 	"mars/internal/oracle"
@@ -32,20 +34,29 @@ type advice struct {
 // lostDisk precedes the commands for the case that the disk of a lost primary is gone.
 const lostDisk = "If that disk is lost, go on without these writes, "
 
+// screen is the output of marsadm why --json.
+type screen struct {
+	DiskState string `json:"disk_state"`
+	Reasons   []struct {
+		Text      string `json:"text"`
+		Next      string `json:"next_command"`
+		Effect    string `json:"effect"`
+		Condition string `json:"condition"`
+	} `json:"reasons"`
+}
+
+// why runs marsadm why on n. The screen is empty if the command fails.
+func (n *node) why() (s screen) {
+	code, text := n.marsadm(2*time.Second, "why", "--json", string(res))
+	if code != 0 || json.Unmarshal([]byte(text), &s) != nil {
+		return screen{}
+	}
+	return s
+}
+
 // advised returns what marsadm why on n recommends for n.
 func (n *node) advised() (out []advice) {
-	code, text := n.marsadm(2*time.Second, "why", "--json", string(res))
-	var doc struct {
-		Reasons []struct {
-			Text   string `json:"text"`
-			Next   string `json:"next_command"`
-			Effect string `json:"effect"`
-		} `json:"reasons"`
-	}
-	if code != 0 || json.Unmarshal([]byte(text), &doc) != nil {
-		return nil
-	}
-	for _, r := range doc.Reasons {
+	for _, r := range n.why().Reasons {
 		next := r.Next
 		if _, other, ok := strings.Cut(r.Effect, lostDisk); ok && n.w.anyRebuilt() {
 			next = other // the administrator knows that the disk is gone
@@ -59,21 +70,44 @@ func (n *node) advised() (out []advice) {
 	return out
 }
 
-// steps parses the recommended commands; nil if they are not commands of marsadm.
+// steps parses the recommended commands; nil if they are not commands of marsadm. After "on b, c: " each of these
+// hosts runs all commands.
 func (n *node) steps(next string) (out []step) {
-	on := n
-	if host, cmd, ok := strings.Cut(strings.TrimPrefix(next, "on "), ": "); ok && strings.HasPrefix(next, "on ") {
-		on, next = n.w.named(host), cmd
+	hosts := n.name
+	if list, cmd, ok := strings.Cut(strings.TrimPrefix(next, "on "), ": "); ok && strings.HasPrefix(next, "on ") {
+		hosts, next = list, cmd
 	}
-	for _, c := range strings.Split(next, "; ") {
-		f := strings.Fields(c)
-		if on == nil || len(f) < 3 || f[0] != "marsadm" {
-			return nil
+	for host := range strings.SplitSeq(hosts, ", ") {
+		on := n.w.named(host)
+		for c := range strings.SplitSeq(next, "; ") {
+			f := strings.Fields(c)
+			if on == nil || len(f) < 3 || f[0] != "marsadm" {
+				return nil
+			}
+			args := slices.DeleteFunc(f[1:], func(a string) bool { return a == string(res) || a == diskPath })
+			out = append(out, step{on, args})
 		}
-		args := slices.DeleteFunc(f[1:], func(a string) bool { return a == string(res) || a == diskPath })
-		out = append(out, step{on, args})
 	}
 	return out
+}
+
+// TestSteps: an action can have several commands and several hosts.
+func TestSteps(t *testing.T) {
+	w := &world{}
+	for _, name := range names {
+		w.nodes = append(w.nodes, &node{w: w, name: name})
+	}
+	for next, want := range map[string]string{
+		"marsadm invalidate r":               "[on a: marsadm invalidate]",
+		"on b: marsadm down r; marsadm up r": "[on b: marsadm down on b: marsadm up]",
+		"on b, c: marsadm invalidate r":      "[on b: marsadm invalidate on c: marsadm invalidate]",
+		"on b, x: marsadm invalidate r":      "[]",
+		"on b: systemctl start marsd":        "[]",
+	} {
+		if got := fmt.Sprint(w.nodes[0].steps(next)); got != want {
+			t.Errorf("steps(%q) = %s, want %s", next, got, want)
+		}
+	}
 }
 
 func (w *world) named(host string) *node {
@@ -113,17 +147,27 @@ func (w *world) designated() *history {
 // copyOf reports whether the replica of n is a copy of h, and how many acknowledged changes it lacks after replaying
 // all its logs.
 func (n *node) copyOf(h *history) (lacks int, ok bool) {
-	s := n.snapshot()
-	if s == nil || n.unseen.Load() {
-		return 0, false
-	}
-	rep, ok := position(s, n.name)
+	img, ok := n.replica()
 	if !ok {
 		return 0, false
 	}
+	v := h.judge(img, oracle.OrderOnly)
+	return v.Lag, v.OK()
+}
+
+// replica returns the disk of n after replaying all its logs; false if it is not consistent.
+func (n *node) replica() ([]byte, bool) {
+	s := n.snapshot()
+	if s == nil || n.unseen.Load() {
+		return nil, false
+	}
+	rep, ok := position(s, n.name)
+	if !ok {
+		return nil, false
+	}
 	img, err := n.files().ReadFile(diskPath)
 	if err != nil {
-		return 0, false
+		return nil, false
 	}
 	all := logs(n.files())
 	at, from := logfile.Name{Seq: rep.Seq, Host: rep.Origin}, rep.Min
@@ -136,8 +180,7 @@ func (n *node) copyOf(h *history) (lacks int, ok bool) {
 		}
 		at, from = next, 0
 	}
-	v := h.judge(n.w.devicePart(img, s), oracle.OrderOnly)
-	return v.Lag, v.OK()
+	return n.w.devicePart(img, s), true
 }
 
 // following returns the local log that continues at, and the position where at ends; zero if there is none.
@@ -177,7 +220,7 @@ func (w *world) loses(s step) string {
 		return ""
 	}
 	h := w.designated()
-	if h.forced && h.parent != nil && h.acked() <= h.fork-h.missed { // it has no own writes, so nothing is lost if the old primary gets its role back
+	if h.forced && h.parent != nil && !h.parent.closed.Load() && h.acked() <= h.fork-h.missed { // it has no own writes, so nothing is lost if the old primary gets its role back
 		h = h.parent
 	}
 	lacks, ok := s.on.copyOf(h)
@@ -208,7 +251,11 @@ func (n *node) obey() bool {
 	if len(list) == 0 {
 		return false
 	}
+	defer n.w.recordChoice(n, list[0])()
 	for _, s := range list[0].steps {
+		if n.w.misadvise != nil {
+			s = n.w.misadvise(s)
+		}
 		n.w.note("marsadm why on %s recommends %v", n.name, s)
 		m := s.on
 		ok := false

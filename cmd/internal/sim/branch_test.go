@@ -77,16 +77,14 @@ func (w *world) upToDate(serving map[*history]*session) {
 
 // newest reports whether h continues the last branch.
 func (w *world) newest(h *history) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, f := range slices.Backward(w.history) {
+	for _, f := range slices.Backward(w.histories()) {
 		if f.forced {
 			for ; h != nil && h != f; h = h.parent {
 			}
 			return h == f
 		}
 	}
-	return true
+	return !h.closed.Load()
 }
 
 // pending reports whether a forced failover was ordered and has not happened yet.
@@ -288,7 +286,7 @@ func branch(n *node, fs *crashfs.FS, rep symlinktree.Replay, t reader) ([]byte, 
 	}
 }
 
-// checkFalseSplit: without a forced failover no node reports a split brain. A version link may be missing until a
+// checkFalseSplit: without a forced failover in this round no node reports a split brain. A version link may be missing until a
 // primary that has lost power serves again: its recovery can enter a new log, whose version link it publishes only
 // after the first contact with all members.
 func (w *world) checkFalseSplit(n *node, s *symlinktree.Snapshot, when string) {
@@ -323,11 +321,8 @@ type sides struct{ old, now *node }
 
 // splitPairs returns all pairs of nodes in a split brain.
 func (w *world) splitPairs() (out []sides) {
-	w.mu.Lock()
-	list := slices.Clone(w.history)
-	w.mu.Unlock()
-	for _, f := range list {
-		if !f.forced || f.server.n.w != w {
+	for _, f := range w.histories() {
+		if !f.forced || f.parent.closed.Load() || f.server.n.w != w {
 			continue
 		}
 		old, now := f.parent.server.n, f.server.n

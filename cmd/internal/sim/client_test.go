@@ -37,6 +37,7 @@ type session struct {
 	ops, acked int
 	waited     time.Duration // time that the current request has waited for members
 	wrote      time.Duration // when the last write was answered
+	active     time.Duration // when the device appeared, or the last request ended. Guarded by mu.
 }
 
 type span struct{ off, len int64 }
@@ -47,7 +48,7 @@ func (inc *incarnation) openExport(_ string, eng *device.Engine) (cluster.Export
 		return nil, errors.New("the machine is dead")
 	}
 	w := inc.n.w
-	s := &session{w: w, n: inc.n, inc: inc, eng: eng, dev: eng.Backend(), log: eng.Status().Current, idle: make(chan struct{})}
+	s := &session{w: w, n: inc.n, inc: inc, eng: eng, dev: eng.Backend(), log: eng.Status().Current, idle: make(chan struct{}), active: w.now()}
 	img := make([]byte, eng.Size())
 	if err := s.dev.ReadAt(img, 0); err != nil {
 		return nil, err // like a client
@@ -123,6 +124,7 @@ func (s *session) enter() bool {
 func (s *session) leave() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.active = s.w.now()
 	if s.flying--; s.flying == 0 && s.closed {
 		close(s.idle)
 	}
@@ -136,12 +138,13 @@ func (s *session) application() {
 		if s.w.burst {
 			pause /= 10
 		}
-		stop := s.w.calm || s.n.noApp > 0
+		stop := s.w.calm || s.n.noApp > 0 || s.n.unused
+		silent := s.n.silent
 		s.w.mu.Unlock()
 		s.mu.Lock()
 		s.inUse = !stop && !s.closed
 		s.mu.Unlock()
-		if stop {
+		if stop || silent {
 			pause = 20 * time.Millisecond
 		} else if !s.enter() {
 			return

@@ -81,8 +81,11 @@ func noticeable(other, now []byte) bool {
 
 // diskFails reports whether the schedule makes writes to the disk of n fail now.
 func (w *world) diskFails(n *node) bool {
-	return slices.ContainsFunc(w.s.events, func(e event) bool {
-		return e.kind == diskError && e.node == n.i && e.at <= w.now() && w.now() <= e.at+e.lasts
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	now := w.now() - w.began
+	return slices.ContainsFunc(w.events, func(e event) bool {
+		return e.kind == diskError && e.node == n.i && e.at <= now && now <= e.at+e.lasts
 	})
 }
 

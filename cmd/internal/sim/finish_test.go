@@ -57,9 +57,13 @@ func (w *world) heal() {
 		if w.failed() {
 			return
 		}
-		if said = w.missing(); said == "" {
+		if said = w.missing(); said == "" && w.s.rounds {
+			said = w.unfinished()
+		}
+		if said == "" {
 			w.until(w.now() + time.Second)
 			w.check("at the end")
+			w.checkOutcome()
 			w.note("recovered after %v", w.now()-began)
 			return
 		}

@@ -22,16 +22,18 @@ import (
 // history has all writes of one branch: of one application, or of several that follow each other by handovers. A forced
 // failover begins another branch.
 type history struct {
-	id     int
-	j      *oracle.Journal
-	parent *history
-	fork   int                       // acknowledged writes of the parent at the fork
-	server *session                  // the last device of this branch
-	power  atomic.Bool               // the machine of that device has lost power since
-	forced bool                      // it began with a forced failover
-	torn   bool                      // a write in emergency mode has failed, and may be on the disk in part
-	missed int                       // acknowledged writes of the parent that the failover has lost
-	lost   atomic.Pointer[published] // set if the machine of its primary was installed again or restored
+	id      int
+	j       *oracle.Journal
+	parent  *history
+	fork    int                       // acknowledged writes of the parent at the fork
+	server  *session                  // the last device of this branch
+	power   atomic.Bool               // the machine of that device has lost power since
+	forced  bool                      // it began with a forced failover
+	torn    bool                      // a write in emergency mode has failed, and may be on the disk in part
+	missed  int                       // acknowledged writes of the parent that the failover has lost
+	closed  atomic.Bool               // a round has ended with the device on another history
+	rebased bool                      // its journal begins with an image, and has no requests of the parent
+	lost    atomic.Pointer[published] // set if the machine of its primary was installed again or restored
 
 	// log is the number of the log at the last answer, or of the one behind the gap. until is the tick of that answer,
 	// and before the tick of the last answer in an earlier log. Guarded by mu of the world.
@@ -61,10 +63,11 @@ func (w *world) addHistory(base io.ReaderAt, j *oracle.Journal) *history {
 	return h
 }
 
+// histories returns the histories that a disk may have in this round.
 func (w *world) histories() []*history {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.Clone(w.history)
+	return slices.DeleteFunc(slices.Clone(w.history), func(h *history) bool { return h.closed.Load() })
 }
 
 func (h *history) judge(img []byte, level oracle.Durability) *oracle.Verdict {
@@ -90,10 +93,11 @@ func isAckedChange(r oracle.Request) bool {
 }
 
 // before returns the device whose log the log of s continues, by the version links of its node; nil for the first one.
+// Devices of closed histories do not count.
 func (w *world) before(s *session) *session {
 	at := func(l logfile.Name) *session {
 		for i := len(w.sessions) - 1; i >= 0; i-- {
-			if w.sessions[i].log == l {
+			if w.sessions[i].log == l && !w.sessions[i].hist.closed.Load() {
 				return w.sessions[i]
 			}
 		}
@@ -118,7 +122,7 @@ func (w *world) before(s *session) *session {
 	}
 	// Its links are deleted: take the last device of that host before.
 	for i := len(w.sessions) - 1; i >= 0; i-- {
-		if x := w.sessions[i]; x.log.Host == log.Host && x.log.Seq <= log.Seq {
+		if x := w.sessions[i]; x.log.Host == log.Host && x.log.Seq <= log.Seq && !x.hist.closed.Load() {
 			return x
 		}
 	}
@@ -128,7 +132,7 @@ func (w *world) before(s *session) *session {
 // attribute determines which history a new device continues, and checks its content: no required write may be missing,
 // and no other node may serve that history.
 func (w *world) attribute(s *session, img []byte) {
-	h := w.history[0]
+	h := w.histories()[0]
 	if b := w.before(s); b != nil {
 		h = b.hist
 	}
@@ -200,7 +204,7 @@ func (w *world) crashedInEmergency(s *session) bool {
 // no order, or no check can tell which of them it has.
 func (w *world) rebase(s *session, h *history, img []byte) {
 	f := w.addHistory(bytes.NewReader(img), nil)
-	f.server, f.parent, f.fork = s, h, h.acked()
+	f.server, f.parent, f.fork, f.rebased = s, h, h.acked(), true
 	s.hist = f
 	w.outdate(s.n)
 }
@@ -459,6 +463,7 @@ func (w *world) check(when string) {
 		}
 	}
 	w.checkLogs(when)
+	w.checkGreen(when)
 }
 
 // checkImage checks the disks of n after a power cut.
@@ -488,7 +493,7 @@ func (w *world) count() stats {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	st.checks, st.crashes, st.commands, st.refused = w.tally.checks, w.tally.crashes, w.tally.commands, w.tally.refused
-	st.shown = w.tally.shown
+	st.shown, st.rounds, st.green, st.reversed, st.judged = w.tally.shown, w.tally.rounds, w.tally.green, w.tally.reversed, w.tally.judged
 	st.confirmed, st.forced, st.splits, st.grown, st.emergency = w.confirmed, w.tally.forced, w.tally.splits, w.tally.grown, w.tally.emergency
 	return st
 }

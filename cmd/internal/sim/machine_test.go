@@ -239,10 +239,5 @@ func (w *world) restorePrimary(e event) {
 
 // later waits until a snapshot is old enough; false if the run ends before.
 func (w *world) later(e event) bool {
-	select {
-	case <-time.After(time.Duration(200+e.arg%1500) * time.Millisecond):
-		return true
-	case <-w.hurry:
-		return false
-	}
+	return w.wait(time.Duration(200+e.arg%1500) * time.Millisecond)
 }

@@ -27,17 +27,18 @@ type mutant struct {
 	file  func(f *mutantFile) *mutantFile
 	sync  func(dir string) bool // false: this directory is not synced
 	// handover replaces marsadm primary.
-	handover func(w *world, n *node)
-	spoil    func(w *world) // changes the nodes before both sides of a split brain are checked
-	first    uint64         // the first seed; it detects the mistake, which keeps the search short
-	full     bool           // only seeds in which a node runs out of space for logs
+	handover  func(w *world, n *node)
+	spoil     func(w *world)    // changes the nodes before both sides of a split brain are checked
+	misadvise func(s step) step // changes each command that marsadm why recommends
+	first     uint64            // the first seed; it detects the mistake, which keeps the search short
+	full      bool              // only seeds in which a node runs out of space for logs
 }
 
 // maxMutantSeeds is the number of seeds in which a mutant must be detected.
 const maxMutantSeeds = 150
 
 func (m *mutant) options() options {
-	return options{handover: m.handover, spoil: m.spoil, wrap: func(n *node, f *crashfs.FS) vfs.FS {
+	return options{handover: m.handover, spoil: m.spoil, misadvise: m.misadvise, wrap: func(n *node, f *crashfs.FS) vfs.FS {
 		if m.file == nil && m.sync == nil {
 			return f
 		}

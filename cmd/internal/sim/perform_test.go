@@ -17,16 +17,16 @@ import (
 // checkEvery is the interval of the periodic checks; each event has checks of its own.
 const checkEvery = 700 * time.Millisecond
 
-// perform triggers the events of the schedule, and runs all checks before each of them.
+// perform triggers the events of the round, and runs all checks before each of them.
 func (w *world) perform() {
-	next := checkEvery
-	for _, e := range w.s.events {
-		for next < e.at {
+	next := w.began + checkEvery
+	for _, e := range w.events {
+		for next < w.began+e.at {
 			w.until(next)
 			w.check("on the way")
 			next += checkEvery
 		}
-		w.until(e.at)
+		w.until(w.began + e.at)
 		w.check("before " + e.kind.String())
 		if w.failed() {
 			return
@@ -34,7 +34,7 @@ func (w *world) perform() {
 		w.happen(e)
 		synctest.Wait()
 	}
-	for ; next <= w.s.length; next += checkEvery {
+	for ; next <= w.began+w.s.length; next += checkEvery {
 		w.until(next)
 		w.check("on the way")
 	}
@@ -62,27 +62,31 @@ func (w *world) happen(e event) {
 	case kill:
 		w.kill(n, e)
 	case restart:
-		w.work.Go(func() { w.restart(n, e.lasts, func() {}) })
+		w.launch(func() { w.restart(n, e.lasts, func() {}) })
 	case site:
 		for _, x := range w.nodes {
 			w.powerCut(x, e)
 		}
 	case rebuilt:
-		w.work.Go(func() { w.rebuild(n, e) })
+		w.launch(func() { w.rebuild(n, e) })
 	case restored:
-		w.work.Go(func() { w.restore(n, e) })
+		w.launch(func() { w.restore(n, e) })
 	case primaryRebuilt:
-		w.work.Go(func() { w.rebuildPrimary(e) })
+		w.launch(func() { w.rebuildPrimary(e) })
 	case primaryRestored:
-		w.work.Go(func() { w.restorePrimary(e) })
+		w.launch(func() { w.restorePrimary(e) })
 	case cloned:
-		w.work.Go(func() { w.clone(n, e) })
+		w.launch(func() { w.clone(n, e) })
 	case exchanged, overwritten:
-		w.work.Go(func() { w.changeDisk(n, e) })
+		w.launch(func() { w.changeDisk(n, e) })
 	case oldTree:
-		w.work.Go(func() { w.returnOldTree(n, to, e) })
+		w.launch(func() { w.returnOldTree(n, to, e) })
+	case takeover:
+		w.launch(func() { w.takeOver(n, e) })
+	case laggingHandover:
+		w.launch(func() { w.handOverPast(n, to, e) })
 	case bootClock:
-		w.work.Go(func() { w.restart(n, e.lasts, func() { n.clock.jump(bootJump(e.arg)) }) })
+		w.launch(func() { w.restart(n, e.lasts, func() { n.clock.jump(bootJump(e.arg)) }) })
 	case clockJump:
 		n.clock.jump(jump(e.arg))
 	case clockRate:
@@ -97,8 +101,17 @@ func (w *world) happen(e event) {
 		w.setBurst(true)
 		time.AfterFunc(e.lasts, func() { w.setBurst(false) })
 	default:
-		w.work.Go(func() { w.order(n, to, e) })
+		w.launch(func() { w.order(n, to, e) })
 	}
+}
+
+// launch runs the commands of an event beside the other events.
+func (w *world) launch(commands func()) {
+	w.running.Add(1)
+	w.work.Go(func() {
+		defer w.running.Add(-1)
+		commands()
+	})
 }
 
 func (w *world) setBurst(on bool) {
@@ -258,10 +271,7 @@ func (w *world) reboot(n *node, img *crashfs.FS, after time.Duration, power bool
 		n.lost()
 	}
 	w.checkImage(n, img)
-	select {
-	case <-time.After(after):
-	case <-w.hurry:
-	}
+	w.wait(after)
 	w.start(n)
 }
 
@@ -291,10 +301,7 @@ func (w *world) restart(n *node, after time.Duration, change func()) {
 		return
 	}
 	change()
-	select {
-	case <-time.After(after):
-	case <-w.hurry:
-	}
+	w.wait(after)
 	w.start(n)
 }
 
@@ -347,10 +354,7 @@ func (w *world) order(n, to *node, e event) {
 		return code == 0
 	}
 	again := func(verb string) {
-		select {
-		case <-time.After(e.lasts):
-		case <-w.hurry:
-		}
+		w.wait(e.lasts)
 		cmd(verb)
 	}
 	switch e.kind {
@@ -410,10 +414,7 @@ func (w *world) order(n, to *node, e event) {
 		w.grow(n, w.s.grown(e.arg))
 	case replayDelay:
 		n.marsadm(commandTime, "set-replay-delay", string(res), fmt.Sprint(1+e.arg%4))
-		select {
-		case <-time.After(e.lasts):
-		case <-w.hurry:
-		}
+		w.wait(e.lasts)
 		n.marsadm(commandTime, "set-replay-delay", string(res), "0")
 	}
 }
@@ -498,7 +499,7 @@ func (w *world) handover(n *node) {
 
 func (w *world) stopped() bool {
 	select {
-	case <-w.hurry:
+	case <-w.hurried():
 		return true
 	default:
 		return false

@@ -22,7 +22,8 @@ type schedule struct {
 	syncRate int   // KiB/s that each node sends to full syncs, 0 for any: slow ones are interrupted more often
 	metadata crashfs.Metadata
 	clocks   []time.Duration // initial errors of the clocks
-	length   time.Duration
+	length   time.Duration   // of each round, without its repair
+	rounds   bool            // the events belong to several rounds
 	events   []event
 }
 
@@ -66,18 +67,20 @@ const (
 	restored  // machine and disk of a secondary return to a snapshot
 	primaryRebuilt
 	primaryRestored
-	cloned      // a copy of the machine is switched on as well
-	exchanged   // another disk, or an older state of the same one, while marsd is stopped
-	overwritten // another program writes most of the disk while marsd is stopped
-	oldTree     // a node that was down returns a membership that has ended, of a disk that is in other use
-	bootClock   // the machine starts again with a wrong clock
+	cloned          // a copy of the machine is switched on as well
+	exchanged       // another disk, or an older state of the same one, while marsd is stopped
+	overwritten     // another program writes most of the disk while marsd is stopped
+	oldTree         // a node that was down returns a membership that has ended, of a disk that is in other use
+	bootClock       // the machine starts again with a wrong clock
+	takeover        // primary --force on a wrong node while the primary keeps its client, and mostly its reversal
+	laggingHandover // a handover while another member pauses fetch or replay
 	kinds
 )
 
 var kindNames = [kinds]string{"cut", "isolate", "one-way", "half-open", "slow", "lossy", "flips", "resets", "power-cut", "kill", "restart", "site-power-cut",
 	"clock-jump", "clock-rate", "full", "disk-error", "handover", "failover", "secondary", "pause-fetch", "pause-replay", "pause-sync", "down",
 	"invalidate", "leave-join", "log-rotate", "log-delete", "burst", "sync-mode", "replay-delay", "resize", "sync-error", "rebuilt", "restored",
-	"primary-rebuilt", "primary-restored", "cloned", "exchanged", "overwritten", "old-tree", "boot-clock"}
+	"primary-rebuilt", "primary-restored", "cloned", "exchanged", "overwritten", "old-tree", "boot-clock", "takeover", "lagging-handover"}
 
 func (k kind) String() string { return kindNames[k] }
 
@@ -86,7 +89,8 @@ var weights = [kinds]int{8, 6, 5, 4, 4, 4, 3, 4, 12, 5, 4, 2, 4, 2, 4, 3, 14, 7,
 
 // event is one event of the schedule.
 type event struct {
-	at, lasts time.Duration
+	round     int
+	at, lasts time.Duration // at counts from the beginning of the round
 	kind      kind
 	node, to  int
 	arg       uint64
@@ -95,7 +99,7 @@ type event struct {
 func (e event) String() string {
 	s := fmt.Sprintf("%6.3fs %s %s", e.at.Seconds(), e.kind, names[e.node])
 	switch e.kind {
-	case cut, oneWay, halfOpen, slow, lossy, flips, resets:
+	case cut, oneWay, halfOpen, slow, lossy, flips, resets, laggingHandover:
 		s += "-" + names[e.to]
 	}
 	return fmt.Sprintf("%s for %.3fs (%d)", s, e.lasts.Seconds(), e.arg%1000)
@@ -105,6 +109,9 @@ func (s *schedule) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %d nodes, %d members, gossip %v, rotation at %d, disks of %d, syncs at %d KiB/s, metadata %v, clocks %v\n", s.seed, s.nodes, s.members, s.gossip, s.rotate, s.disk, s.syncRate, s.metadata, s.clocks)
 	for i, e := range s.events {
+		if s.rounds && (i == 0 || e.round != s.events[i-1].round) {
+			fmt.Fprintf(&b, "  round %d\n", e.round+1)
+		}
 		fmt.Fprintf(&b, "  %2d  %v\n", i, e)
 	}
 	return b.String()
@@ -124,6 +131,9 @@ var withoutIdentityEvent = []uint64{16, 178, 291, 426, 639, 950, 1306, 1367, 140
 // newSchedule draws a schedule.
 func newSchedule(seed uint64) *schedule {
 	if s, ok := storyOf(seed); ok {
+		return s
+	}
+	if s, ok := roundsOf(seed); ok {
 		return s
 	}
 	r := rand.New(rand.NewPCG(seed, 0x73636865))
@@ -192,12 +202,17 @@ func newSchedule(seed uint64) *schedule {
 	}
 	if later := rand.New(rand.NewPCG(seed, 0x6964656e)); later.IntN(4) == 0 && !slices.Contains(withoutIdentityEvent, seed) {
 		e := s.draw(later)
-		e.at, e.kind = s.length/4+e.at/2, primaryRebuilt+kind(later.IntN(int(kinds-primaryRebuilt)))
+		e.at, e.kind = s.length/4+e.at/2, drawIdentityKind(later)
 		s.events = append(s.events, e)
 		s.keepQuiet(e)
 	}
 	slices.SortStableFunc(s.events, func(a, b event) int { return int(a.at - b.at) })
 	return s
+}
+
+// drawIdentityKind draws a kind from primaryRebuilt to bootClock.
+func drawIdentityKind(r *rand.Rand) kind {
+	return primaryRebuilt + kind(r.IntN(int(bootClock-primaryRebuilt)+1))
 }
 
 // keepQuiet removes faults after which e cannot be detected: the other members detect two machines of one name, or an
@@ -207,7 +222,7 @@ func (s *schedule) keepQuiet(e event) {
 		return
 	}
 	s.events = slices.DeleteFunc(s.events, func(x event) bool {
-		return (x.kind <= site || x.kind == rebuilt || x.kind == restored) && x.at+x.lasts+settling > e.at
+		return x.round == e.round && (x.kind <= site || x.kind == rebuilt || x.kind == restored) && x.at+x.lasts+settling > e.at
 	})
 }
 

@@ -38,16 +38,21 @@ func storyOf(seed uint64) (*schedule, bool) {
 	s := st.in
 	s.seed += variant
 	for _, h := range st.events {
-		e := event{at: h.at * time.Millisecond, lasts: h.lasts * time.Millisecond, kind: h.kind, node: h.node, to: h.to, arg: h.arg}
-		if variant > 0 {
-			e.at += time.Duration(r.IntN(100)) * time.Millisecond
-		}
-		if e.arg == 0 {
-			e.arg = r.Uint64()
-		}
-		s.events = append(s.events, e)
+		s.events = append(s.events, h.event(r, variant))
 	}
 	return &s, true
+}
+
+// event returns the event of a variant.
+func (h happens) event(r *rand.Rand, variant uint64) event {
+	e := event{at: h.at * time.Millisecond, lasts: h.lasts * time.Millisecond, kind: h.kind, node: h.node, to: h.to, arg: h.arg}
+	if variant > 0 {
+		e.at += time.Duration(r.IntN(100)) * time.Millisecond
+	}
+	if e.arg == 0 {
+		e.arg = r.Uint64()
+	}
+	return e
 }
 
 // storySeed returns the seed of variant v of a story.
@@ -55,6 +60,11 @@ func storySeed(about string, v uint64) uint64 {
 	for i, st := range stories {
 		if st.about == about {
 			return uint64(i+1)*storySeeds + v
+		}
+	}
+	for i, st := range roundStories {
+		if st.about == about {
+			return roundStorySeeds + uint64(i)*roundVariants + v
 		}
 	}
 	panic(fmt.Sprintf("no story about %q", about))

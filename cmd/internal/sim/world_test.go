@@ -47,10 +47,11 @@ type world struct {
 	nodes []*node
 	base  []byte // initial content of all disks
 	// wrap adds the file layer of a mutant to a node; nil: none.
-	wrap    func(n *node, fs *crashfs.FS) vfs.FS
-	mutated func(w *world, n *node) // replaces a handover
-	hasty   bool                    // nodes do not wait for others before they become primary
-	spoil   func(w *world)          // changes the nodes before both sides of a split brain are checked
+	wrap      func(n *node, fs *crashfs.FS) vfs.FS
+	mutated   func(w *world, n *node) // replaces a handover
+	hasty     bool                    // nodes do not wait for others before they become primary
+	spoil     func(w *world)          // changes the nodes before both sides of a split brain are checked
+	misadvise func(s step) step       // changes each command that marsadm why recommends
 
 	mu        sync.Mutex
 	trace     []string
@@ -58,16 +59,14 @@ type world struct {
 	history   []*history
 	sessions  []*session
 	faults    []*fault
-	forced    bool // a forced failover was ordered, so there can be branches
-	calm      bool // clients do not write any more
+	round     // the current one
 	burst     bool
-	confirmed int      // FLUSHes that have waited for all members
-	twins     []*node  // clones of nodes
-	reclaimed *history // its primary, which still served it, got the role back by the last forced failover
+	confirmed int     // FLUSHes that have waited for all members
+	twins     []*node // clones of nodes
 	links     *links
 	tally     stats
 	work      sync.WaitGroup
-	hurry     chan struct{} // closed when no more events may begin
+	running   atomic.Int32  // events whose commands have not ended
 	ended     chan struct{} // closed when everything has to end
 }
 
@@ -89,6 +88,7 @@ type result struct {
 type stats struct {
 	writes, acked, checks, crashes, commands, refused, dials int
 	confirmed, shown, forced, splits, grown, emergency       int
+	rounds, green, reversed, judged                          int
 	took                                                     time.Duration // in fake time
 }
 
@@ -104,12 +104,13 @@ func (r *result) has(rule string) bool {
 
 // options are the options of a run beside its schedule.
 type options struct {
-	handover func(w *world, n *node) // of a mutant
-	spoil    func(w *world)          // of a mutant
-	hasty    bool                    // of a mutant: nodes do not wait for others before they become primary
-	script   func(w *world)          // replaces the events
-	log      io.Writer
-	wrap     func(n *node, fs *crashfs.FS) vfs.FS
+	handover  func(w *world, n *node) // of a mutant
+	spoil     func(w *world)          // of a mutant
+	hasty     bool                    // of a mutant: nodes do not wait for others before they become primary
+	misadvise func(s step) step       // of a mutant
+	script    func(w *world)          // replaces the events
+	log       io.Writer
+	wrap      func(n *node, fs *crashfs.FS) vfs.FS
 }
 
 // run plays a schedule in its own synctest bubble.
@@ -120,7 +121,7 @@ func run(t *testing.T, s *schedule, opt options) (r *result) {
 		defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	}
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{s: s, log: opt.log, wrap: opt.wrap, mutated: opt.handover, hasty: opt.hasty, spoil: opt.spoil, net: faultnet.New(s.seed), begin: time.Now(), hurry: make(chan struct{}), ended: make(chan struct{})}
+		w := &world{s: s, log: opt.log, wrap: opt.wrap, mutated: opt.handover, hasty: opt.hasty, spoil: opt.spoil, misadvise: opt.misadvise, net: faultnet.New(s.seed), begin: time.Now(), ended: make(chan struct{})}
 		r = w.play(opt.script)
 	})
 	return r
@@ -129,15 +130,16 @@ func run(t *testing.T, s *schedule, opt options) (r *result) {
 func (w *world) play(script func(w *world)) *result {
 	w.links = newLinks(w)
 	w.build()
+	w.round = round{hurry: make(chan struct{})}
 	for _, n := range w.nodes {
 		w.start(n)
 	}
 	if script != nil {
 		script(w)
+		w.finish()
 	} else {
-		w.perform()
+		w.playRounds()
 	}
-	w.finish()
 	close(w.ended)
 	for _, n := range slices.Concat(w.nodes, w.twins) {
 		w.stop(n)
@@ -196,6 +198,8 @@ type node struct {
 	inc      *incarnation // nil: marsd is down
 	lives    int
 	noApp    int  // > 0: the application is stopped
+	unused   bool // no application uses its device in this round
+	silent   bool // the application keeps its device open, but sends no requests
 	full     bool // little space for logs, now or recently
 	force    bool // a forced failover to this node was ordered, and its device has not appeared yet
 	forcedAt time.Duration

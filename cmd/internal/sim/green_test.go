@@ -1,0 +1,139 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"mars/internal/oracle"
+	"mars/symlinktree"
+)
+
+// quietTime is the time without requests after which the primary has published the end of its log, and has written it
+// to its disk.
+const quietTime = 2 * time.Second
+
+// checkGreen: while marsadm why reports no problem on any member, each disk is a prefix of the history of the device,
+// and equals the device if the application is quiet. A screen cannot show what its node has not received yet, so the
+// check waits until the members know each other's logs.
+func (w *world) checkGreen(when string) {
+	device := w.onlyDevice()
+	if device == nil || w.failed() {
+		return
+	}
+	members := w.informedMembers(device.n)
+	wrong := w.wrongDisk(device, members)
+	if wrong == "" {
+		return
+	}
+	began := w.now()
+	if slices.ContainsFunc(members, func(n *node) bool { return len(n.admin) > 0 || !n.why().green() }) {
+		return
+	}
+	if w.now() == began { // otherwise the screens are younger than the disks
+		w.violation("green", "%s: marsadm why reports no problem on any member, but %s", when, wrong)
+	}
+}
+
+// green reports whether the screen shows a current disk and no problem. A wrong clock says nothing about data.
+func (s screen) green() bool {
+	for _, r := range s.Reasons {
+		if !slices.Contains([]string{"primary-fine", "secondary-fine", "clock-off"}, r.Condition) {
+			return false
+		}
+	}
+	return s.DiskState == "UpToDate"
+}
+
+// informedMembers returns the members if all nodes run, and each member knows the designation of p, the size of the
+// device, and the log at which each other member is. Otherwise nil.
+func (w *world) informedMembers(p *node) (members []*node) {
+	for _, n := range w.nodes {
+		if n.snapshot() == nil || n.files().Frozen() {
+			return nil
+		}
+		if n.isMember() {
+			members = append(members, n)
+		}
+	}
+	logOf := func(viewer, n *node) symlinktree.Replay {
+		rep, _ := symlinktree.ParseReplay(viewer.get(res.ReplayPath(n.name)))
+		return symlinktree.Replay{Seq: rep.Seq, Origin: rep.Origin}
+	}
+	for _, viewer := range members {
+		if viewer.get(res.PrimaryPath()) != p.name || viewer.get(res.SizePath()) != p.get(res.SizePath()) ||
+			slices.ContainsFunc(members, func(n *node) bool { return logOf(viewer, n) != logOf(n, n) }) {
+			return nil
+		}
+	}
+	return members
+}
+
+// wrongDisk describes a disk that does not fit the device; "" if all fit, or if one is not consistent by its links.
+func (w *world) wrongDisk(device *session, members []*node) string {
+	var content []byte // of the device, if the disks must equal it
+	end := res.ReplayPath(device.n.name)
+	if device.quiet() && !slices.ContainsFunc(members, func(n *node) bool { return n.get(end) != device.n.get(end) }) {
+		content = make([]byte, device.eng.Size())
+		if device.dev.ReadAt(content, 0) != nil {
+			return ""
+		}
+	}
+	wrong := ""
+	for _, n := range members {
+		s := n.snapshot()
+		rep, ok := position(s, n.name)
+		if !ok {
+			return ""
+		}
+		disk, err := repaired(n.files(), rep)
+		if err != nil {
+			return "" // checkDisk reports it
+		}
+		if k := differ(disk, content); k >= 0 {
+			wrong = fmt.Sprintf("the disk of %s at %v differs at %d from the quiet device on %s", n.name, rep, k, device.n.name)
+		} else if err := device.hist.prefixError(w.devicePart(disk, s)); err != nil {
+			wrong = fmt.Sprintf("the disk of %s at %v is no prefix of history %d of the device on %s: %v", n.name, rep, device.hist.id, device.n.name, err)
+		}
+	}
+	return wrong
+}
+
+// quiet reports whether the device has had no request for quietTime.
+func (s *session) quiet() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.flying == 0 && s.w.now()-s.active >= quietTime
+}
+
+// prefixError returns why img is no prefix of h; nil if it is one. A journal that begins with an image cannot judge
+// older states, so the journal before it does.
+func (h *history) prefixError(img []byte) error {
+	err := h.judge(img, oracle.OrderOnly).Err()
+	if first := h.root(); err != nil && first.rebased && !first.parent.closed.Load() && first.parent.prefixError(img) == nil {
+		return nil
+	}
+	return err
+}
+
+// root returns the history with which the journal of h begins.
+func (h *history) root() *history {
+	for h.parent != nil && !h.rebased {
+		h = h.parent
+	}
+	return h
+}
+
+// countGreen counts a round that ends with green screens, so that the statistics show how often checkGreen applies.
+func (w *world) countGreen() {
+	for _, n := range w.nodes {
+		if !n.isMember() {
+			continue
+		}
+		if s := n.why(); !s.green() {
+			w.note("the round ends with a problem on %s: %+v", n.name, s)
+			return
+		}
+	}
+	w.stat(func(s *stats) { s.green++ })
+}
