@@ -102,6 +102,13 @@ func (n *node) giveUp() {
 	n.gaveUp = true
 }
 
+// hasGivenUp reports whether the replica of n was discarded since its device last appeared.
+func (n *node) hasGivenUp() bool {
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	return n.gaveUp
+}
+
 // lost notes that n may have lost data that it had received.
 func (n *node) lost() {
 	at := n.w.now()
@@ -214,10 +221,7 @@ func divided(a, b *history) bool {
 // served returns the history that n served last, if no other node has served it since, and n has not discarded its
 // replica.
 func (w *world) served(n *node) *history {
-	w.mu.Lock()
-	gaveUp := n.gaveUp
-	w.mu.Unlock()
-	if gaveUp {
+	if n.hasGivenUp() {
 		return nil
 	}
 	return w.lastServed(n)

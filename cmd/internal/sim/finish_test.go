@@ -200,7 +200,7 @@ func (w *world) operate(since time.Duration) {
 	if v := serving.n.get(res.SyncModePath()); v != "" && v != "async" {
 		serving.n.marsadm(2*time.Second, "set-sync-mode", string(res), "async") // there may be too few members
 	}
-	if since < 20*time.Second {
+	if since < 20*time.Second && !(w.s.rounds && since > seenAfter*time.Second) { // with rounds the waits would add up
 		return
 	}
 	for _, n := range w.nodes {

@@ -76,6 +76,8 @@ type mutantFile struct {
 	late      bool // a write happens after the next one
 	small     bool // writes behind the first end of the device are dropped
 	slow      bool // some syncs are slow
+	frozen    bool // all writes are dropped
+	keeps     bool // writes are dropped after the replica was discarded
 	synced    atomic.Int32
 
 	mu  sync.Mutex
@@ -95,7 +97,7 @@ func (f *mutantFile) Datasync() error {
 }
 
 func (f *mutantFile) WritevAt(bufs [][]byte, off int64) (int, error) {
-	if f.small && off >= size {
+	if f.small && off >= size || f.frozen || f.keeps && f.n.hasGivenUp() {
 		return len(slices.Concat(bufs...)), nil
 	}
 	if !f.late {
@@ -113,7 +115,7 @@ func (f *mutantFile) WritevAt(bufs [][]byte, off int64) (int, error) {
 }
 
 func (f *mutantFile) WriteAt(p []byte, off int64) (int, error) {
-	if f.late || f.small {
+	if f.late || f.small || f.frozen || f.keeps {
 		return f.WritevAt([][]byte{p}, off)
 	}
 	return f.File.WriteAt(p, off)
@@ -190,6 +192,21 @@ func mutants() []*mutant {
 			}
 			w.check("with logs removed")
 		}},
+		{name: "a replica reports writes that it has not done", first: storySeed(idlePair, 0), rules: []string{"green"}, file: func(f *mutantFile) *mutantFile {
+			f.frozen = f.name == diskPath && f.n.i > 0
+			return f
+		}},
+		{name: "a replica keeps a discarded branch", first: storySeed(discardedLog, 0), rules: []string{"green"}, file: func(f *mutantFile) *mutantFile {
+			f.keeps = f.name == diskPath
+			return f
+		}},
+		{name: "advice discards the only side that has written", first: storySeed(idlePair, 0), rules: []string{"outcome"}, misadvise: func(s step) step {
+			if s.verb() == "primary" {
+				s.args = []string{"invalidate"}
+			}
+			return s
+		}},
+		{name: "a handover has no effect", first: storySeed(idlePair, 0), rules: []string{"handover"}, handover: func(*world, *node) {}},
 	}
 }
 

@@ -492,9 +492,10 @@ func (w *world) idle(f func()) {
 func (w *world) handover(n *node) {
 	if w.mutated != nil {
 		w.mutated(w, n)
-		return
+	} else {
+		w.idle(func() { n.primary(commandTime) })
 	}
-	w.idle(func() { n.primary(commandTime) })
+	w.checkHandover(n)
 }
 
 func (w *world) stopped() bool {

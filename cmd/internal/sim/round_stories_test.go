@@ -47,7 +47,7 @@ func TestRoundStories(t *testing.T) {
 		testutil.Long(t)
 		variants = 1
 	case testing.Short():
-		variants = 2
+		variants = 1
 	}
 	var seeds []uint64
 	for _, st := range roundStories {
@@ -60,10 +60,12 @@ func TestRoundStories(t *testing.T) {
 
 // Stories with rounds, which also detect mutants.
 const (
-	discardedLog = "a takeover by c is reversed; later c becomes primary by a handover while b lags"
-	reusedName   = "c follows a takeover by b, which is reversed; later b becomes primary and reaches the number of its discarded log"
-	idleTakeover = "c is forced while a has a client, and only a writes"
-	bothWrite    = "c is forced while a has a client, and both write"
+	discardedLog     = "a takeover by c is reversed; later c becomes primary by a handover while b lags"
+	reusedName       = "c follows a takeover by b, which is reversed; b joins again, and becomes primary while c has a copy of its discarded log"
+	blockedSuccessor = "a takeover by b with two logs is reversed; later b becomes primary by a handover"
+	idleTakeover     = "c is forced while a has a client, and only a writes"
+	idlePair         = "b is forced while a has a client, and only a writes; there is no third member"
+	bothWrite        = "c is forced while a has a client, and both write"
 )
 
 // noOptions is an argument without any bit of a takeover or handover. With 0 each variant would draw an argument.
@@ -76,11 +78,11 @@ func threeMembers(seed uint64) schedule {
 
 var roundStories = []roundStory{
 	{discardedLog, threeMembers(900000000), [][]happens{
-		{{at: 600, lasts: 1000, kind: takeover, node: 2, arg: wrongWrites}},
+		{{at: 600, lasts: 1000, kind: takeover, node: 2, arg: wrongWrites | primaryPauses}},
 		{{at: 600, lasts: 1000, kind: laggingHandover, node: 2, to: 1, arg: noOptions}},
 	}},
 	{reusedName, threeMembers(900001000), [][]happens{
-		{{at: 600, lasts: 1600, kind: takeover, node: 1, arg: wrongWrites | wrongRotates | primaryPauses}},
+		{{at: 600, lasts: 1000, kind: takeover, node: 1, arg: wrongWrites | wrongRotates | primaryPauses | wrongRejoins}},
 		{{at: 600, kind: handover, node: 1}},
 	}},
 	{idleTakeover, threeMembers(900002000), [][]happens{
@@ -90,5 +92,13 @@ var roundStories = []roundStory{
 	{bothWrite, threeMembers(900003000), [][]happens{
 		{{at: 600, lasts: 1000, kind: takeover, node: 2, arg: byAdvice | wrongWrites}},
 		{{at: 600, lasts: 1000, kind: laggingHandover, node: 0, to: 1}},
+	}},
+	{blockedSuccessor, threeMembers(900004000), [][]happens{
+		{{at: 600, lasts: 1000, kind: takeover, node: 1, arg: wrongWrites | wrongRotates}},
+		{{at: 600, kind: handover, node: 1}},
+	}},
+	{idlePair, schedule{seed: 900005000, nodes: 2, members: 2, disk: size, clocks: make([]time.Duration, 2), length: 4 * time.Second}, [][]happens{
+		{{at: 600, lasts: 1000, kind: takeover, node: 1, arg: byAdvice}},
+		{{at: 600, kind: handover, node: 1}},
 	}},
 }

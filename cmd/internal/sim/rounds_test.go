@@ -15,7 +15,7 @@ const roundSeeds = 500_000_000
 
 const (
 	// fixedRoundSeeds is the number of such seeds in the short tier. The complete suite plays newRoundSeeds more.
-	fixedRoundSeeds, newRoundSeeds = 16, 500
+	fixedRoundSeeds, newRoundSeeds = 14, 500
 	// roundsPerSeed is the number of rounds that a seed draws.
 	roundsPerSeed = 3
 )
@@ -73,6 +73,7 @@ func roundsOf(seed uint64) (*schedule, bool) {
 	}
 	d := roundDrawer{s: s, r: r}
 	for d.round = range roundsPerSeed {
+		d.drawCleanup()
 		d.drawRoleChange()
 		d.drawFaults()
 	}
@@ -99,6 +100,14 @@ func (d *roundDrawer) draw() event {
 	e := d.s.draw(d.r)
 	e.round = d.round
 	return e
+}
+
+// drawCleanup often deletes old logs after a forced failover, as cron does. That frees the names of discarded logs.
+func (d *roundDrawer) drawCleanup() {
+	if e := d.draw(); len(d.forced) > 0 && d.r.IntN(3) == 0 {
+		e.at, e.kind = 100*time.Millisecond, deleteLogs
+		d.s.events = append(d.s.events, e)
+	}
 }
 
 // drawRoleChange adds an early event that moves the role: mostly a forced one until a node was forced, then mostly a

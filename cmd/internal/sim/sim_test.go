@@ -23,12 +23,13 @@ import (
 )
 
 var (
-	seedFlag  = flag.Uint64("sim.seed", 0, "replay the run of this seed, and keep the logs of its nodes")
-	seedsFlag = flag.Int("sim.seeds", 0, "number of seeds")
-	firstFlag = flag.Uint64("sim.first", 1, "first seed")
-	kindFlag  = flag.String("sim.kind", "", "play only seeds with an event of this kind")
-	shareFlag = flag.String("sim.share", "", "I/N: every N-th seed from the I-th on, on one processor; for package exact")
-	printFlag = flag.Bool("sim.fingerprints", false, "print a fingerprint of the trace and the logs of each seed; for package exact")
+	seedFlag   = flag.Uint64("sim.seed", 0, "replay the run of this seed, and keep the logs of its nodes")
+	seedsFlag  = flag.Int("sim.seeds", 0, "number of seeds")
+	firstFlag  = flag.Uint64("sim.first", 1, "first seed")
+	kindFlag   = flag.String("sim.kind", "", "play only seeds with an event of this kind")
+	shareFlag  = flag.String("sim.share", "", "I/N: every N-th seed from the I-th on, on one processor; for package exact")
+	ignoreFlag = flag.String("sim.ignore", "", "go on after findings of these rules, separated by commas, to see what follows from them")
+	printFlag  = flag.Bool("sim.fingerprints", false, "print a fingerprint of the trace and the logs of each seed; for package exact")
 )
 
 // share and shares select the seeds that this process plays.

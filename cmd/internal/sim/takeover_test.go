@@ -10,6 +10,7 @@ const (
 	wrongRotates              // the wrong node rotates its log
 	primaryPauses             // the client of the primary keeps the device open, but does not write until the role is back
 	byAdvice                  // the role is not taken back by hand: the administrator follows marsadm why at the end of the round
+	wrongRejoins              // at the end the wrong node leaves and joins again, which removes its logs
 )
 
 // Bits of the argument of a handover past a lagging member.
@@ -76,6 +77,9 @@ func (w *world) takeOver(n *node, e event) {
 			x.halfDone(x.succeeds(commandTime, []string{"invalidate"}))
 		}
 	}
+	if e.arg&wrongRejoins != 0 && w.primary() == p {
+		w.order(wrong, nil, event{kind: leaveJoin, arg: e.arg})
+	}
 	w.stat(func(s *stats) { s.reversed++ })
 }
 
@@ -117,4 +121,21 @@ func (w *world) handOverPast(n, lagging *node, e event) {
 		rotateOn(n)
 	}
 	w.wait(e.lasts)
+}
+
+// checkHandover: after a repair a handover to a member succeeds, unless another event has disturbed the cluster, or a
+// FLUSH waits for members.
+func (w *world) checkHandover(n *node) {
+	w.mu.Lock()
+	disturbances := 0 // including the handover
+	for _, e := range w.events {
+		if w.began+e.at <= w.now() && e.kind != rotate && e.kind != deleteLogs {
+			disturbances++
+		}
+	}
+	healthy := w.began > 0 && disturbances == 1
+	w.mu.Unlock()
+	if mode := n.get(res.SyncModePath()); healthy && n.isMember() && (mode == "" || mode == "async") && w.primary() != n {
+		w.violation("handover", "%s has not become primary of a healthy cluster%s", n.name, w.messages())
+	}
 }

@@ -24,6 +24,7 @@ import (
 	"mars/internal/vfs/crashfs"
 	"mars/logfile"
 	"mars/symlinktree"
+	"mars/transport"
 )
 
 const (
@@ -167,6 +168,9 @@ func (w *world) note(format string, args ...any) {
 const maxFindings = 8
 
 func (w *world) violation(rule, format string, args ...any) {
+	if slices.Contains(strings.Split(*ignoreFlag, ","), rule) {
+		return
+	}
 	f := finding{rule, fmt.Sprintf(format, args...), w.now()}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -383,7 +387,7 @@ func (w *world) logger(n *node) *slog.Logger {
 func (w *world) config(n *node, inc *incarnation, fs vfs.FS) cluster.Config {
 	c := cluster.DefaultConfig(root, n.name)
 	c.Bind = n.ip + ":7777"
-	c.Identity = identities[n.name]
+	c.Identity, c.Secret = identities[n.name], strings.Repeat("00", transport.SecretSize)
 	c.FS, c.Now, c.Log = fs, n.clock.now, w.logger(n)
 	c.Network.Listen, c.Network.ListenPacket, c.Network.Dial = inc.host.Listen, inc.host.ListenPacket, inc.host.Dial
 	c.OpenExport = inc.openExport
