@@ -1,27 +1,29 @@
-// Package sim holds the deterministic simulation of whole clusters: tests only, no code.
-// N nodes live in one process and a synctest bubble, on fake time: the real cluster, transport (TLS and
-// all), logfile, device and symlinktree code and the real marsadm, on crashfs disks and a faultnet
-// network, with clocks that are wrong. See DESIGN.md beside this file. It is below cmd
-// because marsadm is.
+// Package sim holds the deterministic simulation of whole clusters: tests only, no code. The nodes run in one process
+// and one synctest bubble, on fake time: the real cluster, transport with TLS, logfile, device and symlinktree code and
+// the real marsadm, on crashfs disks and a faultnet network, with wrong clocks. The package is below cmd because marsadm
+// is. See DESIGN.md beside this file.
 //
-//	go test ./cmd/internal/sim -run TestSim -sim.seeds=2000
-//	go test ./cmd/internal/sim -run TestSim/seed -sim.seed=N     // replays one, and keeps the logs of its nodes
-//	go run ./cmd/internal/sim/exact -test.run TestSim$ -sim.seeds=2000    // in a way that can be replayed (-sim.seed=N)
-//	go test ./cmd/internal/sim -run TestShrink -sim.seed=N       // finds a shorter schedule with the same finding
+//	go test ./cmd/internal/sim -run 'TestSim$' -sim.seeds=2000            // seeds with one round
+//	go test ./cmd/internal/sim -run 'TestRounds$' -sim.seeds=500          // seeds with several rounds
+//	go test ./cmd/internal/sim -run TestSim/seed -sim.seed=N              // replays any seed, and keeps the logs of its nodes
+//	go test ./cmd/internal/sim -run TestShrink -sim.seed=N                // finds a shorter schedule with the same finding
+//	go run ./cmd/internal/sim/exact -test.run 'TestSim$' -sim.seed=N      // replays a seed with the same order of goroutines
 //
 // # Guarantees
 //
-//   - A seed decides the cluster, everything that is done to it and when: the schedule is a
-//     function of the seed, drawn before the run.
-//   - At every event, and on the way, while nobody can go on: P1 to P8 and P10, at most one device for each
-//     history, no link that goes back or vanishes; at the end liveness: all replicas
-//     equal, all trees equal, no split brain, within a bound of fake time.
-//   - Every promise that a finding names has a negative control among the mutants.
+//   - A seed decides the cluster and all events with their times within a round. The schedule is drawn before the run.
+//   - Before each event and periodically, while the cluster stands still, the checks cover P1 to P8 and P10, at most one
+//     device for each history, links that go back or vanish, and disks that are wrong while no member reports a problem.
+//   - Each round ends within a bound of fake time with equal replicas, equal trees and no split brain. The next round
+//     begins on that cluster, with all checks in force.
+//   - Each rule has a mutant or a test that shows that it can fail.
 //
 // # Non-guarantees
 //
-//   - After a forced failover P8 is judged at the end only, by what it is for: everybody gets what it needs. That both
-//     sides see a split brain is judged from some seconds after the end of all faults on.
-//   - Without package exact, a replay repeats the schedule, but not the order of goroutines; see DESIGN.md.
-//   - NBD is not in it: the application talks to the Engine's Backend.
+//   - From a forced failover to the end of its round, P8 and false reports of a split brain are not checked. Both sides
+//     must report a split brain only some seconds after the end of all faults.
+//   - Advice is judged by its outcome only in seeds with several rounds, and only among replicas that one journal
+//     describes: not across a crash in emergency mode.
+//   - Without package exact, a replay repeats the schedule, but not the order of goroutines.
+//   - NBD is not simulated: the application uses the Backend of the Engine.
 package sim
