@@ -1,8 +1,10 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"mars/internal/oracle"
@@ -124,16 +126,23 @@ func (h *history) root() *history {
 	return h
 }
 
-// countGreen counts a round that ends with green screens, so that the statistics show how often checkGreen applies.
-func (w *world) countGreen() {
+// problemShown returns the first screen that is not green; "" if there is none. The disks work again, so the
+// administrator clears their errors.
+func (w *world) problemShown() (problem string) {
 	for _, n := range w.nodes {
 		if !n.isMember() {
 			continue
 		}
-		if s := n.why(); !s.green() {
-			w.note("the round ends with a problem on %s: %+v", n.name, s)
-			return
+		s := n.why()
+		if s.green() {
+			continue
+		}
+		problem = cmp.Or(problem, fmt.Sprintf("marsadm why on %s reports %+v", n.name, s))
+		for _, r := range s.Reasons {
+			if strings.HasPrefix(r.Condition, "disk-failed") {
+				n.succeeds(commandTime, []string{"clear-disk-error"})
+			}
 		}
 	}
-	w.stat(func(s *stats) { s.green++ })
+	return problem
 }

@@ -493,7 +493,7 @@ func (w *world) count() stats {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	st.checks, st.crashes, st.commands, st.refused = w.tally.checks, w.tally.crashes, w.tally.commands, w.tally.refused
-	st.shown, st.rounds, st.green, st.reversed, st.judged = w.tally.shown, w.tally.rounds, w.tally.green, w.tally.reversed, w.tally.judged
+	st.shown, st.rounds, st.reversed, st.judged = w.tally.shown, w.tally.rounds, w.tally.reversed, w.tally.judged
 	st.confirmed, st.forced, st.splits, st.grown, st.emergency = w.confirmed, w.tally.forced, w.tally.splits, w.tally.grown, w.tally.emergency
 	return st
 }

@@ -46,9 +46,6 @@ func (w *world) playRounds() {
 			return
 		}
 		w.stat(func(s *stats) { s.rounds++ })
-		if w.s.rounds {
-			w.countGreen()
-		}
 	}
 }
 
@@ -100,7 +97,7 @@ func (w *world) unfinished() string {
 			return n.name + " is paused or delays its replay"
 		}
 	}
-	return ""
+	return w.problemShown()
 }
 
 // isMember reports whether n runs and is a member of the resource.

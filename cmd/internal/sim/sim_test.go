@@ -237,7 +237,6 @@ func (s *stats) add(o stats) {
 	s.grown += o.grown
 	s.emergency += o.emergency
 	s.rounds += o.rounds
-	s.green += o.green
 	s.reversed += o.reversed
 	s.judged += o.judged
 	s.took += o.took

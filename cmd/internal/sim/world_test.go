@@ -89,7 +89,7 @@ type result struct {
 type stats struct {
 	writes, acked, checks, crashes, commands, refused, dials int
 	confirmed, shown, forced, splits, grown, emergency       int
-	rounds, green, reversed, judged                          int
+	rounds, reversed, judged                                 int
 	took                                                     time.Duration // in fake time
 }
 
