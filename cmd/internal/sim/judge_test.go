@@ -22,18 +22,19 @@ import (
 // history has all writes of one branch: of one application, or of several that follow each other by handovers. A forced
 // failover begins another branch.
 type history struct {
-	id      int
-	j       *oracle.Journal
-	parent  *history
-	fork    int                       // acknowledged writes of the parent at the fork
-	server  *session                  // the last device of this branch
-	power   atomic.Bool               // the machine of that device has lost power since
-	forced  bool                      // it began with a forced failover
-	torn    bool                      // a write in emergency mode has failed, and may be on the disk in part
-	missed  int                       // acknowledged writes of the parent that the failover has lost
-	closed  atomic.Bool               // a round has ended with the device on another history
-	rebased bool                      // its journal begins with an image, and has no requests of the parent
-	lost    atomic.Pointer[published] // set if the machine of its primary was installed again or restored
+	id       int
+	j        *oracle.Journal
+	parent   *history
+	fork     int                       // acknowledged writes of the parent at the fork
+	server   *session                  // the last device of this branch
+	power    atomic.Bool               // the machine of that device has lost power since
+	forced   bool                      // it began with a forced failover
+	torn     bool                      // a write in emergency mode has failed, and may be on the disk in part
+	missed   int                       // acknowledged writes of the parent that the failover has lost
+	closed   atomic.Bool               // a round has ended with the device on another history
+	bypassed atomic.Bool               // a check of this round has seen its device in emergency mode
+	rebased  bool                      // its journal begins with an image, and has no requests of the parent
+	lost     atomic.Pointer[published] // set if the machine of its primary was installed again or restored
 
 	// log is the number of the log at the last answer, or of the one behind the gap. until is the tick of that answer,
 	// and before the tick of the last answer in an earlier log. Guarded by mu of the world.
@@ -441,6 +442,9 @@ func (w *world) check(when string) {
 			w.violation("one-primary", "%s: %s and %s serve history %d", when, y.n.name, x.n.name, x.hist.id)
 		}
 		serving[x.hist] = x
+		if x.n.inEmergency() {
+			x.hist.bypassed.Store(true)
+		}
 		w.checkNeeded(x, when)
 	}
 	for a, x := range serving {

@@ -58,7 +58,7 @@ func (w *world) flushed() changes {
 // candidate is a replica with which the cluster could continue.
 type candidate struct {
 	on   *node
-	root *history // only candidates with the same root can be compared
+	hist *history
 	has  changes
 }
 
@@ -72,7 +72,7 @@ func (w *world) candidates() (out []candidate) {
 		for _, h := range w.histories() {
 			const unusedBranch = 1 << 30
 			if j, err := h.j.Fork(unusedBranch, h.judge(img, oracle.OrderOnly), nil); err == nil { // img is a prefix of h
-				out = append(out, candidate{n, h.root(), changesOf(j)})
+				out = append(out, candidate{n, h, changesOf(j)})
 			}
 		}
 	}
@@ -106,7 +106,7 @@ func (w *world) recordChoice(n *node, a advice) (done func()) {
 
 // checkOutcome: advice has destroyed no flushed write that a better choice would have kept. A replica was a better
 // choice if it had everything that the device has after the repair. If both sides of a split brain have written,
-// neither is better.
+// neither is better. Emergency mode counts as a write, because the links do not tell whether it had any.
 func (w *world) checkOutcome() {
 	device := w.onlyDevice()
 	if device == nil {
@@ -116,7 +116,7 @@ func (w *world) checkOutcome() {
 	for _, c := range w.choices {
 		w.stat(func(s *stats) { s.judged++ })
 		for _, r := range c.candidates {
-			if r.root != device.hist.root() || !r.has.includes(kept) {
+			if r.hist.root() != device.hist.root() || !r.has.includes(kept) || device.hist.bypassedSince(r.hist) {
 				continue
 			}
 			lost := 0
@@ -132,4 +132,18 @@ func (w *world) checkOutcome() {
 			}
 		}
 	}
+}
+
+// bypassedSince reports whether a device was in emergency mode in this round, on a branch that leads to h and not to other.
+func (h *history) bypassedSince(other *history) bool {
+	common := map[*history]bool{}
+	for ; other != nil; other = other.parent {
+		common[other] = true
+	}
+	for ; h != nil && !common[h]; h = h.parent {
+		if h.bypassed.Load() {
+			return true
+		}
+	}
+	return false
 }

@@ -55,6 +55,7 @@ func (w *world) closeRound() {
 	device := w.onlyDevice()
 	for _, h := range w.histories() {
 		h.closed.Store(device != nil && h != device.hist)
+		h.bypassed.Store(false)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
