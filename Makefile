@@ -113,6 +113,7 @@ soak: deps ## long forms: MARS_SOAK is the time per scenario
 	MARS_SOAK=$${MARS_SOAK:-10m} $(GO) test -timeout 24h -count=1 -v -run '^TestOverload$$' ./bench/spindle
 	MARS_SWEEP=$${MARS_SWEEP:-$${MARS_SOAK:-10m}} $(GO) test -timeout 24h -count=1 -v -run TestSweep ./device/sweep
 	MARS_SIM=$${MARS_SIM:-$${MARS_SOAK:-10m}} $(GO) run ./cmd/internal/sim/exact -test.timeout 24h -test.v -test.run 'TestSim$$'
+	$(GO) run ./cmd/internal/sim/exact -test.timeout 24h -test.v -test.run 'TestRounds$$'
 	MARS_SIM=1 $(GO) test -timeout 24h -count=1 -v -run TestHandoverBreaksOff ./cmd/internal/sim
 	$(MAKE) vmtest
 

@@ -83,6 +83,8 @@ var Mutants = []Mutant{
 	{"any-disk", "a disk is not compared with what the node has written"},
 	{"old-membership-counts", "a membership that has ended counts when an old tree brings it back"},
 	{"wall-clock-stamps", "links get the time of the clock of the node, also if that is slow"},
+	{"names-identify-logs", "names of discarded logs are used again, and old copies of them count; the engine still checks each log"},
+	{"engine-admits-all", "as names-identify-logs, and the engine does not check what a log continues"},
 	{"logs-not-synced", "logs are not synced, so writes are acknowledged before they are durable"},
 	{"dirs-not-synced", "directories are not synced, so created and renamed files may be lost after a power cut"},
 }
@@ -112,6 +114,12 @@ func MutantPatches() []Patch {
 		{File: "cluster/status/copies.go", Old: "	case history.Behind:\n		return rel.ExtraB, \"\"", New: "	case history.Behind:\n		if successorLacksWrites { return 0, \"\" }; return rel.ExtraB, \"\""},
 		{File: "cluster/status/copies.go", Old: "return ok && has.Pos >= at.Offset", New: "return !oldDiskFirst && ok && has.Pos >= at.Offset"},
 		{File: "cluster/status/mutant.go", New: statusMutants},
+		{File: "cluster/facts.go", Old: "w.staleFacts(&f)", New: "if !namesIdentifyLogs { w.staleFacts(&f) }"},
+		{File: "cluster/plan/decide.go", Old: "if d.discard() {", New: "if !namesIdentifyLogs && d.discard() {"},
+		{File: "cluster/plan/primary.go", Old: "func (d *decision) unusedLog() logfile.Name {", New: "func (d *decision) unusedLog() logfile.Name { if namesIdentifyLogs { return d.nextOwn() }"},
+		{File: "cluster/plan/mutant.go", New: planMutants},
+		{File: "internal/lineage/tracker.go", Old: "if has.Position == needs.Position && !has", New: "if admitsAll || has.Position == needs.Position && !has"},
+		{File: "internal/lineage/mutant.go", New: lineageMutants},
 		{File: "symlinktree/clock.go", Old: "c.last = max(stampOf(c.real()), c.last+1)", New: "c.last = max(stampOf(c.real()), c.last+1); if wallClockStamps { c.last = stampOf(c.real()) }"},
 		{File: "symlinktree/mutant.go", New: treeMutants},
 	}
@@ -136,7 +144,22 @@ var (
 	cloneStays          = vfs.Mutant == "clone-stays"
 	anyDisk             = vfs.Mutant == "any-disk"
 	oldMembershipCounts = vfs.Mutant == "old-membership-counts"
+	namesIdentifyLogs   = vfs.Mutant == "names-identify-logs" || vfs.Mutant == "engine-admits-all"
 )
+`
+
+const planMutants = `package plan
+
+import "mars/internal/vfs"
+
+var namesIdentifyLogs = vfs.Mutant == "names-identify-logs" || vfs.Mutant == "engine-admits-all"
+`
+
+const lineageMutants = `package lineage
+
+import "mars/internal/vfs"
+
+var admitsAll = vfs.Mutant == "engine-admits-all"
 `
 
 const syncMutants = `package fullsync

@@ -306,6 +306,13 @@ func (w *world) checkFalseSplit(n *node, s *symlinktree.Snapshot, when string) {
 	}
 }
 
+// checkRefusal is P17: the links never lead a replica to a log that its engine has to refuse.
+func (w *world) checkRefusal(n *node, s *symlinktree.Snapshot, when string) {
+	if v, ok := s.Get(res.ActualPath(n.name, "msg-err-log-refused")); ok && v != symlinktree.MessageOK {
+		w.violation("P17", "%s, %s: its engine has refused a log: %s", n.name, when, v)
+	}
+}
+
 // checkSplit is P9: some time after all faults have ended, both sides of a split brain report it, and how much each
 // side would lose.
 func (w *world) checkSplit() {

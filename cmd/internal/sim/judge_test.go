@@ -459,6 +459,7 @@ func (w *world) check(when string) {
 		if s := n.snapshot(); s != nil {
 			w.links.look(n, s, when)
 			w.checkFalseSplit(n, s, when)
+			w.checkRefusal(n, s, when)
 			w.checkShown(n, s, when)
 			if !n.files().Frozen() {
 				w.checkDisk(n, n.files(), s, when)

@@ -320,6 +320,15 @@ func TestProductMutant(t *testing.T) {
 	if *productMutant == "" {
 		t.Skip("the tests of package exact build the product with mistakes and call this one")
 	}
+	// With only the check of the engine left, the first finding is its refusal. Without that, too, it is wrong data.
+	if rule, ok := map[string]string{"names-identify-logs": "P17", "engine-admits-all": "P4"}[*productMutant]; ok {
+		*ignoreFlag = "P5,P7,link-lost" // the two logs of one name are noticed before either is replayed
+		s := newSchedule(storySeed(reusedName, 0))
+		if r := run(t, s, options{}); len(r.found) == 0 || r.found[0].rule != rule {
+			t.Errorf("%s: findings %.600v, want %s first", *productMutant, r.found, rule)
+		}
+		return
+	}
 	first := map[string]uint64{
 		"sync-source-by-name":    storySeed(toAndFro, 0),
 		"peers-tell-membership":  6,
