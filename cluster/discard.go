@@ -2,12 +2,13 @@ package cluster
 
 import (
 	"errors"
-	"io/fs"
+	"fmt"
 	"path/filepath"
 	"slices"
 
 	"mars/cluster/plan"
 	"mars/cluster/space"
+	"mars/device"
 	"mars/internal/lineage"
 	"mars/logfile"
 )
@@ -18,7 +19,9 @@ func (w *worker) discard(logs plan.Discard) error {
 	chain, _ := w.Storage()
 	for _, log := range logs {
 		if i, ok := chain.Look(log); ok && i.Size > 0 {
-			to := filepath.Join(w.Dir(), lineage.DiscardedName(log, w.n.cfg.Now()))
+			link, _ := w.History().Lineage(log)
+			d := lineage.DiscardedLog{Log: log, At: w.n.cfg.Now(), Stale: lineage.ReadFirst(chain, log).Contradicts(link)}
+			to := filepath.Join(w.Dir(), d.FileName())
 			if err := w.FS.Rename(filepath.Join(w.Dir(), log.String()), to); err != nil {
 				return err
 			}
@@ -31,38 +34,53 @@ func (w *worker) discard(logs plan.Discard) error {
 		delete(w.logs.firsts, log)
 		w.logs.recheck = append(w.logs.recheck, log)
 	}
+	w.discarded.none = false
 	w.Wake()
 	return w.Sync()
 }
 
-// deleteDiscarded deletes the logs that discard has renamed while space is low: replication needs it more.
-func (w *worker) deleteDiscarded(sp space.State) {
-	if !w.logs.listed || sp.Level < space.LevelWarn && !sp.Near && !sp.Emergency {
-		return
+// discardedLogs is what the worker knows about the files that discard has made.
+type discardedLogs struct {
+	none  bool   // the directory had none when it was read last
+	stale string // the name of a stale copy; empty if there is none
+}
+
+// watchDiscarded reports stale copies as long as they exist: a restored writer has lost their writes. While space is
+// low it deletes all discarded logs, because replication needs the space.
+func (w *worker) watchDiscarded(sp space.State, msgs map[string]string) {
+	if w.logs.listed && !w.discarded.none {
+		list, err := lineage.ListDiscarded(w.FS, w.Dir())
+		w.discarded = discardedLogs{none: len(list) == 0 && err == nil}
+		for _, d := range list {
+			if sp.Level >= space.LevelWarn || sp.Near || sp.Emergency {
+				w.Log.Warn("deleting a log of a discarded branch, because space is low", keyPath, d.FileName())
+				err = errors.Join(err, w.Remove(filepath.Join(w.Dir(), d.FileName())))
+			} else if d.Stale {
+				w.discarded.stale = d.FileName()
+			}
+		}
+		if err != nil {
+			w.Log.Error("cannot list or delete logs of discarded branches", keyPath, w.Dir(), keyErr, err)
+		}
 	}
-	list, err := lineage.ListDiscarded(w.FS, w.Dir())
-	for _, l := range list {
-		w.Log.Warn("deleting a log of a discarded branch, because space is low", keyPath, l.Path)
-		err = errors.Join(err, w.Remove(l.Path))
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		w.Log.Error("cannot delete logs of discarded branches", keyPath, w.Dir(), keyErr, err)
+	if w.discarded.stale != "" {
+		msgs[msgStaleCopy] = fmt.Sprintf("%s had fetched writes that their writer has lost, for example because it was restored. They are not in %s, only in the file %s: move it away or delete it",
+			w.Node, w.Res, filepath.Join(w.Dir(), w.discarded.stale))
 	}
 }
 
 // staleFacts compares the logs that replay is in or has ahead with the identities that their writers have recorded. A
-// copy that differs does not count. If the disk has writes of it, this replica has diverged.
-func (w *worker) staleFacts(f *plan.Facts) {
+// copy that differs does not count. If the log that replay is in differs, this replica has diverged.
+func (w *worker) staleFacts(f *plan.Facts, st device.Status) {
 	h := w.History()
 	recorded := func(log logfile.Name) lineage.Link { link, _ := h.Lineage(log); return link }
-	if f.Current.Host != w.Node && w.hasWritesOfCurrent() {
-		if have, _ := w.disk.lineage.Record(f.Current); have.ID.Differs(recorded(f.Current).ID) {
-			f.OtherLog = f.Current
-			w.fetch.SetOtherLog(f.Current)
-		}
+	started := st.IngestEnd.Offset > 0 || st.Applied.Log == st.Current && st.DirtyEnd > 0 // the disk has writes of the current log
+	if f.Current.Host != w.Node && w.disk.lineage.Contradicts(f.Current, recorded(f.Current), started) {
+		f.OtherLog = f.Current
+		w.fetch.SetOtherLog(f.Current)
 	}
 	for _, l := range f.Logs {
-		ahead := l.Name.Seq > f.Current.Seq || l.Name == f.Current && !w.hasWritesOfCurrent()
+		ahead := l.Name.Seq > f.Current.Seq || l.Name == f.Current && !started
 		if ahead && w.logs.firsts[l.Name].Contradicts(recorded(l.Name)) {
 			f.Stale = append(f.Stale, l.Name)
 		}
@@ -70,10 +88,4 @@ func (w *worker) staleFacts(f *plan.Facts) {
 	if len(f.Stale) > 0 {
 		f.Logs = slices.DeleteFunc(slices.Clone(f.Logs), func(l plan.LogFact) bool { return slices.Contains(f.Stale, l.Name) })
 	}
-}
-
-// hasWritesOfCurrent reports whether the engine has applied a record of the log that it is in.
-func (w *worker) hasWritesOfCurrent() bool {
-	st := w.Engine().Status()
-	return st.IngestEnd.Offset > 0 || st.Applied.Log == st.Current && st.DirtyEnd > 0
 }

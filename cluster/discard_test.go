@@ -70,8 +70,15 @@ func TestStaleCopy(t *testing.T) {
 			want := contentSum(t, c)
 			b.await("has the disk of a", func() bool { return settled(a, b, "r0") && b.diskSum() == want })
 			if list := b.discardedLogs(); len(list) != 1 {
-				t.Errorf("discarded logs: %v, want the old copy", list)
+				t.Fatalf("discarded logs: %v, want the old copy", list)
 			}
+			const message = d0 + "actual-b/msg-" + msgStaleCopy
+			file := b.discardedLogs()[0]
+			b.await("names the file", func() bool { return strings.Contains(b.get(message), file) })
+			if err := os.Remove(file); err != nil {
+				t.Fatal(err)
+			}
+			b.awaitLink(message, symlinktree.MessageOK)
 		})
 	}
 }

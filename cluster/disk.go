@@ -12,7 +12,6 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/kernel"
-	"mars/internal/lineage"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -59,8 +58,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 			return nil, errors.Join(err, chain.Close(), disk.Close())
 		}
 	}
-	started, _ := s.Entry(w.Res.SkipCheckPath(w.Node)) // written whenever marsadm or a new sync sets the position
-	tracker := lineage.Open(lineage.Store{FS: w.FS, Path: w.File("lineage"), Start: started.Stamp.String()}, chain, from.Log, end.Offset > 0)
+	tracker := w.openTracker(s, chain, end)
 	eng, err := device.OpenEngine(ctx, device.EngineConfig{
 		MaxRecord: maxRecord, ZeroesAsWrites: w.n.cfg.LogFormat == LogKernel,
 		Resource: string(w.Res), Host: w.Node, Disk: disk, Chain: chain, Size: in.Size,

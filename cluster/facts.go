@@ -27,8 +27,9 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	if eng == nil {
 		return f
 	}
-	w.engineFacts(&f, chain, eng.Status())
-	w.staleFacts(&f)
+	st := eng.Status()
+	w.engineFacts(&f, chain, st)
+	w.staleFacts(&f, st)
 	f.Unheard, f.Refused = n.pendingMember(members, f.Current.Host), n.refusedMember(members)
 	if p, _ := s.Get(w.Res.PrimaryPath()); p == f.Node && f.Mode != plan.ModeLogging {
 		f.Awaited = n.awaited(f.Alive, w.designationSettled(s))

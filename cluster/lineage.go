@@ -3,11 +3,25 @@ package cluster
 import (
 	"errors"
 
+	"mars/cluster/history"
 	"mars/device"
 	"mars/internal/lineage"
 	"mars/logfile"
 	"mars/symlinktree"
 )
+
+// openTracker returns what this node knows about the logs of its disk, whose dirty zone ends at end.
+func (w *worker) openTracker(s *symlinktree.Snapshot, chain *logfile.Chain, end logfile.Position) *lineage.Tracker {
+	start, _ := s.Entry(w.Res.SkipCheckPath(w.Node)) // written whenever marsadm or a new sync sets the position
+	t := lineage.Open(lineage.Store{FS: w.FS, Path: w.File("lineage"), Start: start.Stamp.String()}, chain, end.Log, end.Offset > 0)
+	if link, ok := history.Read(s, w.Res).Lineage(end.Log); ok {
+		t.Expect(end.Log, link)
+	}
+	if err := t.Save(end.Log); err != nil { // the engine saves only when it has something to write
+		w.Log.Warn("cannot store which log the disk has", keyErr, err)
+	}
+	return t
+}
 
 // lineageOf returns the lineage link of the log that this node has under a name; ok is false if there is none. For a
 // log that this node writes, the engine has the lineage, and lineageOf publishes the link if that is missing or wrong.
@@ -34,6 +48,14 @@ func (w *worker) lineageOf(log logfile.Name) (link lineage.Link, ok bool, err er
 	return link, true, w.setLink(path, link.String())
 }
 
+// comesNext reports whether next follows log directly: by its lineage, else by its number.
+func (w *worker) comesNext(log, next logfile.Name) bool {
+	if link, ok := w.History().Lineage(next); ok {
+		return link.Prev.Log == log
+	}
+	return log.Seq+1 == next.Seq
+}
+
 // gapBefore returns the version link that marks a gap before a log of this node, or the creation of the resource.
 func (w *worker) gapBefore(log logfile.Name) symlinktree.Version {
 	return symlinktree.Version{Digest: symlinktree.ZeroDigest, Seq: log.Seq - 1, Origin: w.Node}
@@ -52,7 +74,7 @@ func (w *worker) enterEmptyLog(log logfile.Name) {
 	if gap := w.gapBefore(log); w.Get(w.Res.VersionPath(gap.Seq, w.Node)) == gap.String() {
 		w.disk.lineage.ExpectGap(log)
 	} else if prev.Log.IsZero() {
-		return // the links do not tell it, so the log gets no lineage
+		return // the links name no previous log, so the log gets no lineage
 	}
 	w.disk.lineage.Enter(prev, log)
 }

@@ -70,7 +70,7 @@ func (w *worker) logFacts(f *plan.Facts, chain *logfile.Chain) {
 		}
 	}
 	w.fetch.CheckChanged(copies, l.listed)
-	f.Logs = l.facts
+	f.Logs, f.Listed = l.facts, l.listed
 	for _, name := range w.activeLogs() {
 		if _, ok := f.FindLog(name); !ok && name.Host != w.Node {
 			w.fetch.Recheck(chain, name)

@@ -20,6 +20,7 @@ const (
 	msgRefused    = "err-log-refused"
 	msgLinks      = "err-links"
 	msgLogRemoved = "wrn-log-removed"
+	msgStaleCopy  = "wrn-log-stale"
 	msgLogChanged = "wrn-log-changed"
 	msgDisk       = "err-disk"
 	msgHeld       = "inf-disk-held"

@@ -192,7 +192,7 @@ func (w *worker) replayStopErr(st device.Status, f plan.Facts) error {
 		return st.ReplayErr
 	case w.refusedLog(st) != nil:
 		return w.refusedLog(st)
-	case !m.Log.IsZero() && f.SizeOf(m.Log) <= m.Offset && f.Ingested == f.SizeOf(f.Current) && (f.Current == m.Log || f.Current.Seq+1 == m.Log.Seq):
+	case !m.Log.IsZero() && f.SizeOf(m.Log) <= m.Offset && f.Ingested == f.SizeOf(f.Current) && (f.Current == m.Log || w.comesNext(f.Current, m.Log)):
 		return fs.ErrNotExist // no member has sent the rest of it
 	}
 	return w.sourceDamage(f)

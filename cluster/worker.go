@@ -45,6 +45,7 @@ type worker struct {
 	status      publishedState
 	schedule    schedule
 	logs        logs
+	discarded   discardedLogs
 
 	branchedAt atomic.Pointer[logfile.Position] // where the history that is followed leaves the log that replay is in; zero: it does not
 	holding    atomic.Bool                      // holdDisk runs
@@ -254,7 +255,7 @@ func (w *worker) round() {
 		w.Log.Debug("step", keyAction, a.String())
 		w.act(a)
 	}
-	w.deleteDiscarded(f.Space)
+	w.watchDiscarded(f.Space, msgs)
 	w.reserveDevice(s)
 	w.publish(s, f, msgs)
 	w.fetch.Looked()

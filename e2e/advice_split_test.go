@@ -73,12 +73,7 @@ func TestAdviceWrongNodeForced(t *testing.T) {
 // TestAdviceSplitWithDeadMember: b lags when a dies, is made primary by force, and writes. c had more than b. The dead
 // member does not hide that c has diverged.
 func TestAdviceSplitWithDeadMember(t *testing.T) {
-	cl, a, b, c := advisedThree(t)
-	b.Adm("pause-fetch", "r0")
-	writeAt(t, a, 4096, 'L')
-	Settle(a, c)
-	a.Kill()
-	cl.do(b, forceCommand)
+	cl, a, b, c := forcedWhileLagging(t)
 	writeAt(t, b, 4096, 'B')
 	for _, n := range []*Node{b, c} {
 		n.finds("split-brain", func(p advice) bool {
@@ -99,15 +94,21 @@ func TestAdviceSplitWithDeadMember(t *testing.T) {
 
 // TestAdviceReplicaHasMore is the same without a write on b: c takes over, and the write that only c has is kept.
 func TestAdviceReplicaHasMore(t *testing.T) {
-	cl, a, b, c := advisedThree(t)
-	b.Adm("pause-fetch", "r0")
-	writeAt(t, a, 4096, 'L')
-	Settle(a, c)
-	a.Kill()
-	cl.do(b, forceCommand)
+	cl, a, b, c := forcedWhileLagging(t)
 	b.finds("split-brain-empty", func(p advice) bool { return p.Next == "on hostc: "+forceCommand })
 	cl.do(c, forceCommand)
 	a.Start()
 	c.follow("split-brain")
 	cl.allHave(c, "AL")
+}
+
+// forcedWhileLagging returns a cluster in which a is dead, and b was made primary by force without a write that c has.
+func forcedWhileLagging(t *testing.T) (cl *Cluster, a, b, c *Node) {
+	cl, a, b, c = advisedThree(t)
+	b.Adm("pause-fetch", "r0")
+	writeAt(t, a, 4096, 'L')
+	Settle(a, c)
+	a.Kill()
+	cl.do(b, forceCommand)
+	return cl, a, b, c
 }

@@ -205,3 +205,64 @@ func refuseLog(c *Cluster, image []byte, disks map[*Node]string) (before []byte)
 	}
 	return before
 }
+
+// TestSetReplayKeepsOwnLogs: set-replay moves a former primary back. Its later log is no discarded one, and is replayed
+// again.
+func TestSetReplayKeepsOwnLogs(t *testing.T) {
+	t.Parallel()
+	c := NewCluster(t, 2, WithArgs(fastArgs...))
+	a, b := c.Nodes[0], c.Nodes[1]
+	image, disks := replicateAll(c)
+	a.qemuWrite(image, 1, 0)
+	b.Adm("pause-fetch", "r0")
+	a.rotate()
+	a.qemuWrite(image, 2, 0)
+	a.qemuWrite(image, 3, 64<<10)
+	for _, command := range [][]string{{"secondary"}, {"pause-replay"}, {"detach"}, {"set-replay", "1"}, {"attach"}, {"resume-replay"}, {"primary"}} {
+		a.Adm(append([]string{command[0], "r0"}, command[1:]...)...)
+	}
+	b.Adm("resume-fetch", "r0")
+	equalDisks(t, image, a, disks)
+}
+
+// TestRestoredPrimaryReusesEmptyLog: a replica is at the start of an empty log. The primary is restored, writes other
+// data, and comes to an empty log of the same name. That is a split brain, also for a replica that has joined in the
+// empty log, and invalidate makes the disks equal.
+func TestRestoredPrimaryReusesEmptyLog(t *testing.T) {
+	for _, joinsLate := range []bool{false, true} {
+		t.Run(fmt.Sprint("joinsLate=", joinsLate), func(t *testing.T) {
+			if joinsLate {
+				testutil.Long(t)
+			}
+			t.Parallel()
+			c := NewCluster(t, 2, WithArgs(fastArgs...))
+			a, b := c.Nodes[0], c.Nodes[1]
+			image, disks := replicateAll(c)
+			a.qemuWrite(image, 1, 0)
+			Settle(a, b)
+			a.Stop()
+			restore := a.snapshot(disks[a])
+			a.Start()
+			a.qemuWrite(nil, 2, 64<<10)
+			a.rotate()
+			if joinsLate {
+				b.Adm("invalidate", "r0")
+				b.WaitView("is-consistent", "1")
+			}
+			Settle(a, b)
+			a.Kill()
+			b.Stop()
+			restore()
+			a.Start()
+			a.qemuWrite(image, 3, 128<<10)
+			a.rotate()
+			b.Start()
+			for _, n := range c.Nodes {
+				n.WaitView("is-split-brain", "1")
+			}
+			b.Adm("invalidate", "r0")
+			b.WaitView("is-consistent", "1")
+			equalDisks(t, image, a, disks)
+		})
+	}
+}

@@ -130,7 +130,9 @@ func (h *History) relateInLog(a, b ancestry, i, j int) Relation {
 	}
 	switch r.Kind {
 	case Diverged:
-		if r.Reason == "" {
+		if r.Reason == "" && (r.ExtraA == 0 || r.ExtraB == 0) {
+			r.Reason = fmt.Sprintf("the histories fork at %s", r.Common)
+		} else if r.Reason == "" {
 			r.Reason = fmt.Sprintf("both have written after %s", r.Common)
 		}
 	case Unknown: // the late link is the one of the host that has left the log

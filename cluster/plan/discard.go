@@ -2,6 +2,7 @@ package plan
 
 import (
 	"slices"
+	"strings"
 
 	"mars/cluster/history"
 	"mars/internal/lineage"
@@ -22,6 +23,9 @@ func (d *decision) discard() (done bool) {
 			d.emit(Discard(d.f.Stale))
 		}
 		return true
+	}
+	if !d.f.Listed {
+		return false // the search reads the whole history
 	}
 	if d.f.Busy != "" || d.in.DiskPosition().Log != d.f.Current {
 		return false // the engine uses logs that the links do not show yet
@@ -46,6 +50,9 @@ func (d *decision) ownLogsKnown() bool { return d.f.Current.Host != d.f.Node || 
 // that branch. Logs in keep stay. done: the node must do nothing else now.
 func (d *decision) discardOwn(keep []history.Part) (done bool) {
 	copied, _ := d.s.Entry(d.r.SkipCheckPath(d.f.Node))
+	if strings.HasSuffix(copied.Value, lineage.NotCopied) {
+		return false
+	}
 	var logs Discard
 	for _, l := range d.f.Logs {
 		if l.Name.Host != d.f.Node || l.Name.Seq <= d.f.Current.Seq {

@@ -25,7 +25,7 @@ func merged(trees ...map[string]string) map[string]string {
 
 func hasLog(name logfile.Name, more ...func(*Facts)) func(*Facts) {
 	return func(f *Facts) {
-		f.Logs = append(f.Logs, LogFact{name, 50})
+		f.Logs, f.Listed = append(f.Logs, LogFact{name, 50}), true
 		for _, change := range more {
 			change(f)
 		}
@@ -88,15 +88,17 @@ func TestNewLogAvoidsUsedNames(t *testing.T) {
 func TestDiscardOwn(t *testing.T) {
 	for _, c := range []struct {
 		name   string
+		value  string
 		copied symlinktree.Stamp // the lineage link has the stamp 20
 		want   string
 	}{
-		{"written before the copy", 30, "discard 1 logs from log-000000002-b"},
-		{"written after the copy", 10, "start logging log-000000003-b"},
+		{"written before the copy", "1", 30, "discard 1 logs from log-000000002-b"},
+		{"written before set-replay", "1" + lineage.NotCopied, 30, "start logging log-000000003-b"},
+		{"written after the copy", "1", 10, "start logging log-000000003-b"},
 	} {
 		s := snapshot(t, merged(base, map[string]string{"primary": "b", "actual-a/is-primary": "0"})).With([]symlinktree.Entry{
 			{Path: "resource-r0/lineage-000000002-b", Value: lineageLink(60), Stamp: 20},
-			{Path: "resource-r0/skip-check-b", Value: "1", Stamp: c.copied},
+			{Path: "resource-r0/skip-check-b", Value: c.value, Stamp: c.copied},
 		}, nil)
 		f := caughtUpFacts()
 		hasLog(log(2, "b"), idle)(&f)

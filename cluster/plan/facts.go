@@ -82,6 +82,7 @@ type Facts struct {
 	Tainted bool // the disk may have writes of Current that were lost from the log when its damage was given up
 
 	Logs       []LogFact
+	Listed     bool           // the directory was listed for these facts, which happens about once a second
 	Stale      []logfile.Name // copies, not in Logs, with another identity than the writer has recorded for their name
 	RefusedLog logfile.Name   // the log that does not continue what the disk has, by the check of the engine; zero: none
 	OtherLog   logfile.Name   // the log of which the copy here differs from that of the writer; zero: none

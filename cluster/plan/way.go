@@ -8,7 +8,7 @@ import (
 )
 
 // A replica follows one history, that of the designated primary; see package history. It keeps its copies of logs from
-// other branches: they may be the only copies of these writes.
+// other branches while a member is on them: they may be the only copies of these writes.
 
 // describeReplica returns what package history has to know about this replica. diverged: see copyOrigin.
 func (d *decision) describeReplica() (r history.Replica, diverged bool) {

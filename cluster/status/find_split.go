@@ -139,9 +139,24 @@ func (x *finder) addSplit(name string, r resolution, reachable, silent []string)
 	case len(sides) > 2:
 		text = sentenceList(sides) + " that another side lacks"
 	}
+	hint := x.silenceHint(r, reachable, silent)
+	if name == "split-brain" {
+		hint += x.otherChoice(r)
+	}
 	x.add(name, link, "reason", x.r.Split.Reason, "sides", text, "keep", r.keep.String(), "lose", first.String(), "taker", r.taker,
-		"loses", x.discarded(r), "losers", hostList(losers), "hint", x.silenceHint(r, reachable, silent), "others", hostList(x.opponents()),
+		"loses", x.discarded(r), "losers", hostList(losers), "hint", hint, "others", hostList(x.opponents()),
 		"creator", first.writer, "losedisk", x.c.Value(x.res().DataPath(first.writer)), "size", HumanNumber(float64(x.r.SizeBytes)))
+}
+
+// otherChoice tells how to keep a losing side on which an application still runs; empty if there is none.
+func (x *finder) otherChoice(r resolution) string {
+	for _, s := range r.lose {
+		if m, res := s.writer, x.r.Resource; x.reachable(m) && x.c.On(x.c.Actual(m, "is-primary")) && x.c.On(x.c.Actual(m, "open-count")) {
+			return ". The device is still in use on " + m + ", and has to be closed for the action. If " + x.c.Designated() + " was made primary by mistake, run instead on " + m +
+				": marsadm pause-fetch " + res + "; marsadm primary --force " + res + "; marsadm resume-fetch " + res
+		}
+	}
+	return ""
 }
 
 // describeSides returns "SIDE has AMOUNT" for each side, the kept one first. Its amount is the most that another side

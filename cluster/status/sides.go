@@ -8,7 +8,7 @@ import (
 	"mars/cluster/history"
 )
 
-// side is one branch of a split brain, with the members that follow it. Members in front of all forks are on no side.
+// side is one branch of a split brain, with the members that follow it. Members before all forks are on no side.
 type side struct {
 	// members has the member with the most writes first. The others have a part of these writes.
 	members []string

@@ -66,7 +66,7 @@ func unknownHistory(h *history.History, hosts []string) Split {
 }
 
 // SplitSides returns the members of each side of a split brain, the writer of the side first; nil if there is no split
-// brain. The first side is that of the primary. Members in front of all forks are on no side.
+// brain. The first side is that of the primary. Members before all forks are on no side.
 func (c *Context) SplitSides() (list [][]string) {
 	for _, s := range c.sides() {
 		list = append(list, s.writerFirst())

@@ -51,7 +51,7 @@ type ResourceSummary struct {
 	SizeBytes int64           `json:"size_bytes"`
 	Primary   *string         `json:"designated_primary"`
 	Members   []MemberSummary `json:"members"`     // primaries first
-	Split     []string        `json:"split_brain"` // members of all sides
+	Split     []string        `json:"split_brain"` // the writer of the primary's side, and all members of other sides
 }
 
 // Severity returns the severity of the worst problem of the resource.
@@ -131,7 +131,10 @@ func (c *Context) Summary(resources []string) *Summary {
 		r := one.Report(one.Host)
 		list := slices.DeleteFunc(Problems(Causes(one.Findings(r))), func(f Finding) bool { return f.AboutDaemon() })
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary, Members: one.MemberSummaries(r), Split: []string{}}
-		for _, members := range one.SplitSides() {
+		for i, members := range one.SplitSides() {
+			if i == 0 {
+				members = members[:1] // the others follow the primary, and have no problem
+			}
 			sum.Split = append(sum.Split, members...)
 		}
 		slices.Sort(sum.Split)

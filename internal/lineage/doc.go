@@ -13,6 +13,7 @@
 //
 // # Non-guarantees
 //
-// Logs of older releases and of the kernel module have no record, and are admitted. So is the first log after
-// join-resource, invalidate or set-replay: the disk has nothing yet that the log could continue.
+// Logs of older releases and of the kernel module have no record, and are admitted. The first log after join-resource,
+// invalidate or set-replay continues nothing that the disk has. It is compared with its link as that was when the disk
+// was opened ([Tracker.Expect]).
 package lineage

@@ -78,6 +78,24 @@ func (t *Tracker) index(log logfile.Name) int {
 	return slices.IndexFunc(t.logs, func(e entry) bool { return e.log == log })
 }
 
+// Expect tells what the log at the position of the disk continues, if the Tracker does not know that: the disk is being
+// copied, and replay begins with that log.
+func (t *Tracker) Expect(log logfile.Name, link Link) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.logs) == 0 {
+		link.ID = 0 // no record was read
+		t.logs, t.unsaved = []entry{{log: log, Record: link.Record}}, true
+	}
+}
+
+// Contradicts reports whether link describes another log than the one that the engine has entered under its name.
+// started: the disk has writes of that log. An empty log is another one only if it continues something else.
+func (t *Tracker) Contradicts(log logfile.Name, link Link, started bool) bool {
+	have, known := t.Record(log)
+	return known && link.ID != 0 && (started && have.ID.Differs(link.ID) || checkBase(log, have, link.Record) != nil)
+}
+
 // Payload returns the first record of a log that the engine writes now; nil if the log gets none.
 func (t *Tracker) Payload(log logfile.Name) []byte {
 	if t == nil {

@@ -114,7 +114,7 @@ func MutantPatches() []Patch {
 		{File: "cluster/status/copies.go", Old: "	case history.Behind:\n		return rel.ExtraB, \"\"", New: "	case history.Behind:\n		if successorLacksWrites { return 0, \"\" }; return rel.ExtraB, \"\""},
 		{File: "cluster/status/copies.go", Old: "return ok && has.Pos >= at.Offset", New: "return !oldDiskFirst && ok && has.Pos >= at.Offset"},
 		{File: "cluster/status/mutant.go", New: statusMutants},
-		{File: "cluster/facts.go", Old: "w.staleFacts(&f)", New: "if !namesIdentifyLogs { w.staleFacts(&f) }"},
+		{File: "cluster/facts.go", Old: "w.staleFacts(&f, st)", New: "if !namesIdentifyLogs { w.staleFacts(&f, st) }"},
 		{File: "cluster/plan/decide.go", Old: "if d.discard() {", New: "if !namesIdentifyLogs && d.discard() {"},
 		{File: "cluster/plan/primary.go", Old: "func (d *decision) unusedLog() logfile.Name {", New: "func (d *decision) unusedLog() logfile.Name { if namesIdentifyLogs { return d.nextOwn() }"},
 		{File: "cluster/plan/mutant.go", New: planMutants},

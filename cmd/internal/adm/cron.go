@@ -3,7 +3,6 @@ package adm
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -132,13 +131,10 @@ func planLeftoverLogs(t status.Tree, r symlinktree.Resource, logs []logfile.Info
 // deleteDiscarded deletes the logs of discarded branches that marsd has moved aside more than --keep-backup-hours ago.
 func (j *job) deleteDiscarded() error {
 	list, err := lineage.ListDiscarded(j.env.FS, filepath.Join(j.tree.Root(), j.r.Dir()))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
 	var batch []op
 	for _, l := range list {
 		if j.env.Now().Sub(l.At) >= j.opt.keepBackups {
-			batch = append(batch, removeFile(j.r.Path(filepath.Base(l.Path))))
+			batch = append(batch, removeFile(j.r.Path(l.FileName())))
 		}
 	}
 	return errors.Join(err, j.apply(batch))

@@ -117,11 +117,16 @@ func (j *job) warnForced(old string) {
 	if s, err := symlinktree.ParseStamp(v); err == nil {
 		age = fmt.Sprintf(". Last contact with %s: %s ago", old, time.Duration(max(0, j.tree.Clock().Now()-s)).Round(time.Second))
 	}
-	unlogged := history.Read(c.Tree, j.r).HasUnlogged(old, j.host)
+	h := history.Read(c.Tree, j.r)
+	unlogged := h.HasUnlogged(old, j.host)
 	if unlogged {
 		j.warn("%s may have unlogged writes of unknown size that %s lacks: the device goes on without them%s", old, j.host, age)
 	}
-	if lost, seconds := c.Unfetched(j.host); lost > 0 {
+	lost, seconds := c.Unfetched(j.host)
+	if rel := h.Relate(j.host, old); rel.Kind == history.Diverged && rel.ExtraB > lost {
+		lost, seconds = rel.ExtraB, 0 // the other branch is never replayed here, even if it was fetched
+	}
+	if lost > 0 {
 		j.warn("%s lacks %s that were written on %s: the device goes on without them%s", j.host, loss{bytes: lost, seconds: seconds}, old, age)
 	} else if !unlogged {
 		j.warn("%s has everything that %s is known to have written; the device goes on without later writes of %s%s", j.host, old, old, age)

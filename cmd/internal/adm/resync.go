@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -61,6 +62,12 @@ func planResync(t status.Tree, r symlinktree.Resource, host string, src source, 
 			return "", "fake-sync or set-replay was used on " + h
 		case !comparedSince(t, r, host, h, e.Stamp) || !comparedSince(t, r, src.host, h, e.Stamp):
 			return "", "the new part of the device was not compared with " + h + " yet"
+		}
+	}
+	for _, h := range []string{host, src.host} {
+		v, _ := t.Get(r.ActualPath(h, symlinktree.OtherLog))
+		if log, err := logfile.ParseName(v); err == nil {
+			return "", "two logs have the name " + log.String() + ", so the names of earlier logs do not tell what is common"
 		}
 	}
 	if base = status.CommonPast(t, string(r), host, src.host); base != "" {

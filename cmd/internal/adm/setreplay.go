@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/status"
+	"mars/internal/lineage"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -77,7 +78,7 @@ func planSetReplay(t status.Tree, r symlinktree.Resource, host string, to symlin
 	for _, l := range slices.Backward(startLinks(t, r, host, to.Seq)) {
 		start = append(start, set(r.VersionPath(l.Seq, host), l.String()))
 	}
-	return forget, append(start, set(r.SkipCheckPath(host), strconv.Itoa(to.Seq)))
+	return forget, append(start, set(r.SkipCheckPath(host), strconv.Itoa(to.Seq)+lineage.NotCopied))
 }
 
 func setReplay(ctx context.Context, j *job) error {

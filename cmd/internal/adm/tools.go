@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"mars/cmd/internal/build"
+	"mars/internal/lineage"
 	"mars/internal/vfs"
 	"mars/logfile"
 )
@@ -26,7 +27,9 @@ func openLog(path string) (f vfs.File, size int64, name logfile.Name, err error)
 	if err != nil {
 		return nil, 0, name, err
 	}
-	if name, err = logfile.ParseName(filepath.Base(abs)); err != nil {
+	if d, ok := lineage.ParseDiscarded(filepath.Base(abs)); ok {
+		name = d.Log
+	} else if name, err = logfile.ParseName(filepath.Base(abs)); err != nil {
 		name = logfile.Name{Seq: 1, Host: "unknown"}
 	}
 	if st, err := os.Stat(abs); err != nil {
