@@ -184,7 +184,7 @@ func TestLineageAfterFailedSync(t *testing.T) {
 	}
 }
 
-// TestLineageMutants: the tests above detect the loss of each check. The short tier tries the first one.
+// TestLineageMutants: the tests above detect the loss of each check. The short tier tries the first two.
 func TestLineageMutants(t *testing.T) {
 	for i, m := range []overlay.Patch{
 		{File: "device/replay.go", Old: "if err == nil && rec.Offset == 0 {", New: "if false {"},
@@ -194,7 +194,7 @@ func TestLineageMutants(t *testing.T) {
 		{File: "device/writeback.go", Old: "e.cfg.Lineage.Save(applied.Log)", New: "error(nil)"},
 	} {
 		t.Run(m.Old, func(t *testing.T) {
-			if i > 0 {
+			if i > 1 {
 				testutil.Long(t)
 			}
 			testutil.Detects(t, m, "-run=^TestLineage", "-skip=Mutants")
