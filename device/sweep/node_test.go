@@ -103,6 +103,8 @@ func open(fs vfs.FS, tune func(*device.EngineConfig)) (*node, error) {
 		Lineage:      lineage.Open(lineage.Store{FS: fs, Path: resDir + "/local-" + host + "/lineage"}, n.chain, n.told.pos.Log, n.told.end > 0),
 		WritebackAge: 1000 * time.Hour, SyncInterval: time.Hour, WritebackJobs: 1,
 	}
+	id := lineage.ID(n.told.pos.Log.Seq) << 16
+	cfg.Lineage.NewID = func() lineage.ID { id++; return id } // runs must be repeatable
 	if tune != nil {
 		tune(&cfg)
 	}

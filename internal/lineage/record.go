@@ -13,7 +13,7 @@ import (
 // ID is the identity of a log. Zero means unknown: the log is empty, or its writer has recorded none.
 type ID uint64
 
-func newID() ID { return ID(max(rand.Uint64(), 1)) }
+func randomID() ID { return ID(max(rand.Uint64(), 1)) }
 
 func (id ID) String() string { return fmt.Sprintf("%016x", uint64(id)) }
 

@@ -21,6 +21,9 @@ func (e *RefusedError) Error() string { return e.Log.String() + " " + e.Reason }
 // each further log, and makes the lineage of the logs that the engine writes. A nil *Tracker admits all logs and
 // records nothing. All methods are safe for concurrent use.
 type Tracker struct {
+	// NewID returns the identity of the next log. Open sets it to a random source; a test may replace it before use.
+	NewID func() ID
+
 	chain *logfile.Chain
 	store Store
 
@@ -42,7 +45,7 @@ type entry struct {
 // Open returns the Tracker of a disk that is in a log. started: the disk has writes of that log. Without stored
 // knowledge, as after an upgrade, the logfile counts as the one that was applied.
 func Open(store Store, chain *logfile.Chain, log logfile.Name, started bool) *Tracker {
-	t := &Tracker{chain: chain, store: store}
+	t := &Tracker{NewID: randomID, chain: chain, store: store}
 	r, known := store.load(log)
 	if !started {
 		r.ID = 0
@@ -160,7 +163,7 @@ func (t *Tracker) Begin(from logfile.Position, next logfile.Name) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if i := t.index(next); i >= 0 {
-		t.logs[i].ID, t.logs[i].unwritten = newID(), true
+		t.logs[i].ID, t.logs[i].unwritten = t.NewID(), true
 	}
 }
 

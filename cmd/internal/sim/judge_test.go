@@ -177,7 +177,9 @@ func (w *world) attribute(s *session, img []byte) {
 			w.rebase(s, h, img)
 			return
 		}
+		w.mu.Lock()
 		s.hist, h.server = h, s
+		w.mu.Unlock()
 		h.power.Store(false)
 		return
 	}
