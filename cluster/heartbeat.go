@@ -122,6 +122,9 @@ func (n *Node) runHeartbeats(ctx context.Context) {
 		n.writeHeartbeat(n.sharesHeartbeat(i))
 		if i%10 == 0 {
 			n.publishNodeStatus()
+			for _, p := range n.peers.all() {
+				p.clearOldProblem()
+			}
 		}
 	}
 }

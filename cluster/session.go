@@ -235,6 +235,16 @@ func (p *peer) noteConnected() {
 	}
 }
 
+// clearOldProblem clears the message about the connection if that works. A message that a power cut has taken from this
+// node can come back from another one after noteConnected.
+func (p *peer) clearOldProblem() {
+	p.mu.Lock()
+	defer p.mu.Unlock() // noteFailure publishes a new problem only after this
+	if p.exchanged && p.problem == "" {
+		p.n.messages().set(msgConnection+p.name, "")
+	}
+}
+
 func (p *peer) isConnected() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

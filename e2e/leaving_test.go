@@ -39,7 +39,7 @@ func ofMember(path, res, host string) bool {
 	}
 	dir, name := filepath.Split(rest)
 	switch {
-	case strings.HasPrefix(name, ".tmp."), strings.HasPrefix(name, "log-"), strings.HasPrefix(name, "version-"), dir == "local-"+host+"/":
+	case strings.HasPrefix(name, ".tmp."), strings.HasPrefix(name, "log-"), strings.HasPrefix(name, "version-"), strings.HasPrefix(name, "lineage-"), dir == "local-"+host+"/":
 		return false
 	case dir != "":
 		return strings.TrimSuffix(dir, "/") == "actual-"+host || dir == "todo-"+host+"/" || dir == "defaults-"+host+"/"

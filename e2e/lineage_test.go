@@ -266,3 +266,28 @@ func TestRestoredPrimaryReusesEmptyLog(t *testing.T) {
 		})
 	}
 }
+
+// TestIdlePrimaryTakesRoleBack: the primary has written nothing since the takeover, so the other member seems to be
+// ahead. Its writes are not in the device, and both members report a split brain.
+func TestIdlePrimaryTakesRoleBack(t *testing.T) {
+	t.Parallel()
+	c := NewCluster(t, 2, WithArgs(fastArgs...))
+	a, b := c.Nodes[0], c.Nodes[1]
+	image, disks := replicateAll(c)
+	a.qemuWrite(image, 1, 0)
+	Settle(a, b)
+	client := a.Client()
+	a.WaitFor("counts its client", func() bool { return a.Res("actual-"+a.Name+"/open-count") == "1" })
+	b.takeOver()
+	b.qemuWrite(nil, 9, 128<<10)
+	a.WaitFor("knows the takeover", func() bool { return a.Res("primary") == b.Name })
+	a.takeOver()
+	for _, n := range c.Nodes {
+		n.WaitView("is-split-brain", "1")
+	}
+	client.Close()
+	b.WaitView("is-primary", "0")
+	b.Adm("invalidate", "r0")
+	b.WaitView("is-consistent", "1")
+	equalDisks(t, image, a, disks)
+}

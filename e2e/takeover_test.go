@@ -294,7 +294,7 @@ func backToKernel(t *testing.T, a, b *Node, image []byte) {
 
 // ours lists names that only this project writes. The original's kernel module replicates links with unknown names and
 // ignores them.
-var ours = []string{"syncsource-", "given-up-"}
+var ours = []string{"syncsource-", "given-up-", "lineage-", "discarded-"}
 
 // foreignNames returns entries in the directory of the resource that neither the original uses nor the list ours has.
 func foreignNames(n *Node) (bad []string) {

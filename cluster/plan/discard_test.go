@@ -107,3 +107,33 @@ func TestDiscardOwn(t *testing.T) {
 		}
 	}
 }
+
+// b is an idle primary at the end of its log 1. c was forced there, and has written its log 2. If b has got the role back
+// since, it begins a new log, so that c does not seem to be merely ahead.
+func TestIdlePrimaryShowsFork(t *testing.T) {
+	one := version(1, "b", 100, "")
+	link := lineage.Link{Record: lineage.Record{ID: 7, Prev: lineage.Mark{Position: logfile.Position{Log: log(1, "b"), Offset: 100}}}, Version: one}
+	for _, c := range []struct {
+		name       string
+		designated symlinktree.Stamp // the lineage link has the stamp 20
+		written    int64
+		want       int // number of rotations
+	}{
+		{"the role is back", 30, 50, 1},
+		{"the designation of c has not arrived yet", 10, 50, 0},
+		{"c has written nothing", 30, 0, 0},
+	} {
+		s := snapshot(t, merged(base, map[string]string{
+			"replay-b": "log-000000001-b,100,0", "version-000000001-a": "", "version-000000001-b": one,
+			"replay-c": "log-000000002-c,0,0", "version-000000002-c": version(2, "c", c.written, one),
+		})).With([]symlinktree.Entry{
+			{Path: "resource-r0/lineage-000000002-c", Value: link.String(), Stamp: 20},
+			{Path: "resource-r0/primary", Value: "b", Stamp: c.designated},
+		}, nil)
+		f := caughtUpFacts()
+		f.Mode, f.Exported, f.Fetch, f.Current, f.Logs = ModeLogging, true, nil, log(1, "b"), []LogFact{{log(1, "b"), 100}}
+		if got := decide(s, "r0", f); len(got) != c.want || c.want > 0 && got[0] != Action(Rotate{log(2, "b")}) {
+			t.Errorf("%s: got %v, want %d rotations", c.name, got, c.want)
+		}
+	}
+}

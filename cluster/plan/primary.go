@@ -4,6 +4,7 @@ import (
 	"path"
 	"time"
 
+	"mars/cluster/history"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -293,9 +294,30 @@ func (d *decision) serve() {
 		d.emit(StartWriteback{}) // a handover waits for the disk of this node
 	}
 	_, asked := d.f.FindLog(next) // marsadm log-rotate creates an empty file
-	if asked || (d.f.RotateSize > 0 && d.f.LogSize >= d.f.RotateSize) || d.makeRoom() || d.h.Beside(cur) {
+	if asked || (d.f.RotateSize > 0 && d.f.LogSize >= d.f.RotateSize) || d.makeRoom() || d.h.Beside(cur) || d.hidesFork() {
 		d.rotate(next)
 	}
+}
+
+// hidesFork reports whether this primary got its role back after a member had written a branch that begins exactly at
+// the end of the current log. Until the next write here that member only seems to be ahead, although its writes never
+// reach the device. A new log shows the split brain at once.
+func (d *decision) hidesFork() bool {
+	order, _ := d.s.Entry(d.r.PrimaryPath())
+	for _, m := range d.in.members {
+		tip, _ := d.h.Stands(m)
+		if d.primary != d.f.Node || m == d.f.Node || tip.Log.Seq <= d.f.Current.Seq {
+			continue
+		}
+		parts, _ := d.h.Since(m, tip.Log, logfile.Position{Log: d.f.Current, Offset: d.f.Ingested}) // none if the fork shows already
+		if len(parts) < 2 || d.h.Relate(m, d.f.Node).ExtraA == 0 && !history.HasGap(parts) {
+			continue
+		}
+		if first, ok := d.h.Lineage(parts[len(parts)-2].Log); ok && first.Stamp.Before(order.Stamp.Time()) {
+			return true
+		}
+	}
+	return false
 }
 
 // rotate starts the next log. The last log numbers are reserved for restarts and handovers.

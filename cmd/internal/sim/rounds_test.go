@@ -20,6 +20,9 @@ const (
 	roundsPerSeed = 3
 )
 
+// faultyRounds has the other seeds with several rounds that have found a fault. TestRounds always plays them.
+var faultyRounds = []uint64{591371154}
+
 // TestRounds plays seeds with several rounds, which must have no finding. -sim.first counts from roundSeeds.
 func TestRounds(t *testing.T) {
 	if *seedFlag != 0 {
@@ -37,11 +40,12 @@ func TestRounds(t *testing.T) {
 		count(*firstFlag, *seedsFlag)
 	case raceEnabled:
 		count(1, 1)
-	case testing.Short():
-		count(1, fixedRoundSeeds)
 	default:
+		seeds = slices.Clone(faultyRounds)
 		count(1, fixedRoundSeeds)
-		count(testutil.Seed(t), newRoundSeeds)
+		if !testing.Short() {
+			count(testutil.Seed(t), newRoundSeeds)
+		}
 	}
 	play(t, seeds, time.Time{})
 }
