@@ -67,7 +67,7 @@ func (n *Node) publishSilence() {
 	m := status.Measured{Silent: make(map[string]status.Silence)}
 	for _, p := range n.peers.all() {
 		p.mu.Lock()
-		calls := time.Since(p.lastAsked) < status.FreshAge && time.Since(p.lastNews) > status.FreshAge && n.server.IsThere(p.name, status.FreshAge)
+		calls := callsWhileSilent(time.Since(p.lastAsked), time.Since(p.lastNews)) && n.server.IsThere(p.name, status.FreshAge)
 		if p.lastNews.IsZero() {
 			m.Silent[p.name] = status.Silence{For: time.Since(p.since), AtLeast: true, Calls: calls}
 		} else if s := time.Since(p.lastNews); s > status.FreshAge {
@@ -78,4 +78,11 @@ func (n *Node) publishSilence() {
 	if err := n.lock.write(m); err != nil {
 		n.log.Debug("cannot write into the lock file", keyErr, err) // marsadm uses stamps then
 	}
+}
+
+// callsWhileSilent reports whether a peer still sends requests although its heartbeats do not arrive. The arguments are
+// the ages of its last request and of its last heartbeat. The request must be much younger: a peer that loses power
+// between two heartbeats may also have sent a request after the last one.
+func callsWhileSilent(request, heartbeat time.Duration) bool {
+	return request < status.FreshAge && heartbeat > status.FreshAge && heartbeat-request > status.FreshAge/2
 }
