@@ -30,7 +30,7 @@ func intent(n *Node) map[string]string {
 	for path, s := range links {
 		if strings.Contains(path, "/actual-") || strings.HasPrefix(path, "actual-") || strings.Contains(path, "/version-") ||
 			strings.Contains(path, "/replay-") || strings.Contains(path, "/syncstatus-") || strings.Contains(path, "/syncsource-") ||
-			strings.Contains(path, "/syncpos-") || strings.Contains(path, "/verifystatus-") {
+			strings.Contains(path, "/syncpos-") || strings.Contains(path, "/verifystatus-") || strings.Contains(path, "/lineage-") {
 			continue
 		}
 		out[path] = s.value

@@ -48,8 +48,8 @@ func TestCleanupJob(t *testing.T) {
 	equalDisks(t, image, a, disks)
 }
 
-// TestCleanupJobOnReleased: a released version replicates such removed links as tombstones. The primary sets its links
-// again and keeps its device.
+// TestCleanupJobOnReleased: the first released version replicates such removed links as tombstones. The primary sets its
+// links again and keeps its device. Later versions write the links back themselves.
 func TestCleanupJobOnReleased(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -65,7 +65,9 @@ func TestCleanupJobOnReleased(t *testing.T) {
 		l := startLoad(a, image)
 		l.more(a, 10)
 		b.hand("find . -ignore_readdir_race -type l -delete") // marsd renames its links while find reads the directory
-		a.WaitFor("has set its links again", func() bool { return strings.Contains(a.Log(), "set again") })
+		a.WaitFor("has set its links again, or hostb has written them back", func() bool {
+			return strings.Contains(a.Log(), "set again") || strings.Contains(b.Log(), "written back")
+		})
 		l.more(a, 100)
 		l.finish()
 		if a.View("is-primary", "r0") != "1" || a.Link("ips/ip-hosta") == "" || a.Res("data-hosta") == "" {
