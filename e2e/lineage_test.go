@@ -55,7 +55,7 @@ func replicateAll(c *Cluster) (image []byte, disks map[*Node]string) {
 	return image, disks
 }
 
-// forkAndRepair forces the third node while the first one has a client, writes there, takes the role back, and
+// forkAndRepair forces the third node while the first one has a client, writes on both, takes the role back, and
 // invalidates the two secondaries. The second node has followed the discarded branch.
 func forkAndRepair(c *Cluster, image []byte) {
 	a, b, wrong := c.Nodes[0], c.Nodes[1], c.Nodes[2]
@@ -68,8 +68,12 @@ func forkAndRepair(c *Cluster, image []byte) {
 	wrong.takeOver()
 	wrong.qemuWrite(nil, 9, 128<<10)
 	Settle(wrong, b)
+	kept := image[192<<10 : 256<<10]
+	copy(kept, bytes.Repeat([]byte{2}, len(kept)))
+	if err := client.Write(a.t.Context(), kept, 192<<10); err != nil { // an idle primary would begin a new log below
+		a.t.Fatal(err)
+	}
 	a.takeOver()
-	a.qemuWrite(image, 2, 192<<10)
 	for _, n := range []*Node{wrong, b} {
 		n.WaitFor("knows that the role is back", func() bool { return n.Res("primary") == a.Name && n.Res("actual-"+n.Name+"/is-primary") == "0" })
 		n.Adm("invalidate", "r0")
