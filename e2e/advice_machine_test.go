@@ -381,7 +381,7 @@ func TestAdviceDeadPrimary(t *testing.T) {
 	c.mend(t, []trouble{
 		{"secondary never heard", neverHeard(a, b), a, []string{"replica-unheard"}},
 		{"primary never heard", neverHeard(b, a), b, []string{"primary-unheard"}},
-		{"version links removed", func() {
+		{"version and lineage links removed", func() {
 			b.Adm("pause-fetch", "r0")
 			for range 2 {
 				log, _, _ := strings.Cut(b.Res("replay-hosta"), ",")
@@ -392,7 +392,7 @@ func TestAdviceDeadPrimary(t *testing.T) {
 			}
 			a.Kill()
 			b.Stop()
-			b.hand("rm resource-r0/version-*-hosta")
+			b.hand("rm resource-r0/version-*-hosta resource-r0/lineage-*-hosta")
 			b.Start()
 			b.showsProblem("history-unknown")
 		}, b, []string{"history-unknown", "primary-silent", "fetch-paused-silent"}},
