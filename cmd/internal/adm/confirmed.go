@@ -57,6 +57,22 @@ func (j *job) replaceLostPrimary(ctx context.Context, lost string) error {
 	return j.takeOverWithServices(ctx)
 }
 
+// designateIfNone designates this host if no primary is designated, and waits until its marsd has seen that. Until then
+// marsd resets the sync progress of an unconfirmed disk.
+func (j *job) designateIfNone(ctx context.Context) error {
+	t := j.snap()
+	if get(t, j.r.PrimaryPath()) != symlinktree.NoHost {
+		return nil
+	}
+	if err := j.apply(planDesignate(t, j.r, j.host)); err != nil {
+		return err
+	}
+	return j.await(ctx, j.where(), "marsd knows the designation", []string{j.r.Dir(), j.r.ActualDir(j.host)}, func(t *symlinktree.Snapshot) (bool, string) {
+		order, _ := t.Entry(j.r.PrimaryPath())
+		return get(t, j.r.ActualPath(j.host, symlinktree.KnownOrder)) == order.Stamp.String(), "marsd has not read it yet"
+	})
+}
+
 // adoptReinstalled lets a lost primary that was installed again use its old disk. Writes that were only in its lost logs are lost.
 func (j *job) adoptReinstalled(ctx context.Context) error {
 	disk, _ := j.tree.Get(j.r.DataPath(j.host))
@@ -76,8 +92,8 @@ func (j *job) adoptReinstalled(ctx context.Context) error {
 	j.warn("the disk %s is accepted as the one with which %s was primary; what was only in its logs is lost", disk, j.host)
 	size, _ := j.tree.Get(j.r.SizePath())
 	batch := append([]op{set(j.r.SyncStatusPath(j.host), size), set(j.r.DataPath(j.host), disk)}, planSwitches(j.r, j.host, true)...)
-	if t := j.snap(); get(t, j.r.PrimaryPath()) == symlinktree.NoHost {
-		batch = append(batch, planDesignate(t, j.r, j.host)...)
+	if err := j.designateIfNone(ctx); err != nil {
+		return err
 	}
 	if err := j.apply(batch); err != nil {
 		return err
