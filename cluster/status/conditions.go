@@ -65,7 +65,7 @@ var Conditions = []Condition{
 		"{host} cannot serve {res} after its next restart. After the action replace the disk: leave-resource, then join-resource with the new one", "marsadm primary {res}", "{sound}"},
 	{"primary-without-disk", Critical, "", "no node serves {res}: the designated primary {lost} cannot use its disk{reason}", "applications have no device. {sound} has everything that {lost} had written, or gets the rest from the log there", "marsadm primary {res}", "{sound}"},
 	{"primary-without-disk-ahead", Critical, "", "no node serves {res}: the designated primary {lost} cannot use its disk{reason}",
-		"applications have no device. {lacks}. To keep these writes, give {lost} its disk {lostdisk} back. The action goes on without them", "marsadm pause-fetch {res}; marsadm primary --force {res}; marsadm resume-fetch {res}", "{sound}"},
+		"applications have no device. {lacks}. To keep these writes, give {lost} its disk {lostdisk} back. The action goes on without them", forcedTakeover, "{sound}"},
 	{"primary-without-disk-alone", Critical, "", "no node serves {res}: the designated primary {lost} cannot use its disk{reason}", "applications have no device, and no other member has a sound copy. Give {lost} its disk back", "ls -l {lostdisk}", "{lost}"},
 	{"disk-full", Critical, "", "disk {disk}: no space left in its file system or thin pool", "new writes stay in the log. Enlarge the pool, or delete files in the device and run fstrim", "df -h {disk}", "{host}"},
 	{"disk-failed-primary", Critical, "", "disk {disk} of the primary {host} failed: {error}", "the copy of {sound} is sound. After the action replace the disk: leave-resource, then join-resource with the new one", "marsadm primary {res}", "{sound}"},
@@ -83,9 +83,9 @@ var Conditions = []Condition{
 	{"split-brain", Critical, "", "split brain: {reason}. {sides}", "nothing is replicated between them. The action keeps the data of {keep} and discards {loses}{hint}", "marsadm invalidate {res}", "{losers}"},
 	{"split-brain-empty", Critical, "", "split brain: {lose} was made primary by force, and has written nothing. {sides}",
 		"nothing is replicated between them. The action makes {taker} primary. Afterwards run on {losers}, which discards {loses}: marsadm invalidate {res}{hint}. To go on with {primary} and discard the writes that it lacks, run on {others}: marsadm invalidate {res}",
-		"marsadm pause-fetch {res}; marsadm primary --force {res}; marsadm resume-fetch {res}", "{taker}"},
+		forcedTakeover, "{taker}"},
 	{"split-brain-no-primary", Critical, "", "split brain: {reason}. {sides}, and no host is designated to be primary",
-		"no node serves {res}. The action goes on with the data of {taker}. Afterwards run on {losers}, which discards {loses}: marsadm invalidate {res}{hint}", "marsadm pause-fetch {res}; marsadm primary --force {res}; marsadm resume-fetch {res}", "{taker}"},
+		"no node serves {res}. The action goes on with the data of {taker}. Afterwards run on {losers}, which discards {loses}: marsadm invalidate {res}{hint}", forcedTakeover, "{taker}"},
 	{"split-brain-silent", Warning, "", "{lose} has {loses} that {keep} lacks, and has been silent for {age}", "go on with {keep}. When {lose} is back, a split brain is reported: decide then whose data to keep", "marsadm view --watch {res}", "{keep}"},
 	{"created-twice", Critical, "", "split brain: {keep} and {lose} have both created {res}, each from its own disk",
 		"nothing is replicated between them. The action keeps the disk of {keep} and overwrites all {size} of {losedisk}{hint}. To keep both, run on {creator}: marsadm down {res}; marsadm leave-resource {res}; marsadm create-resource OTHERNAME {losedisk}", "marsadm invalidate {res}", "{losers}"},
@@ -97,16 +97,16 @@ var Conditions = []Condition{
 		"no node serves {res}, and the disk of {host} is unchanged. The action makes {best} primary, which has a usable copy{hint}. Afterwards run on {host}: marsadm invalidate {res}", "{command}", "{best}"},
 	{"log-refused-last", Critical, "disk", "replay on {host} has refused a log: {text}",
 		"no node serves {res}, and no other member has a usable copy. The action continues with the unchanged disk of {host}, and discards the writes of the refused log and of later ones",
-		"marsadm pause-fetch {res}; marsadm primary --force {res}; marsadm resume-fetch {res}", "{host}"},
+		forcedTakeover, "{host}"},
 	{"log-missing", Critical, "disk", "the log at {position}, where replay goes on, is not on {host}", "{host} gets no new data unless a member still has this log. The action copies the disk of the primary {primary} instead", "marsadm invalidate {res}", "{host}"},
 	{"log-damaged-primary", Critical, "", "the log of {host} is damaged at {position}, with {bytes} bytes of log behind it", "no node serves {res}. If another member has these bytes, make it primary instead. The action gives them up", "marsadm primary --force {res}", "{host}"},
-	{"log-damaged-elsewhere", Critical, "", "the log of {host} is damaged at {position}. {best} has everything that {host} had published", "no node serves {res}. Afterwards run on {host}: marsadm invalidate {res}", "marsadm pause-fetch {res}; marsadm primary --force {res}; marsadm resume-fetch {res}", "{best}"},
+	{"log-damaged-elsewhere", Critical, "", "the log of {host} is damaged at {position}. {best} has everything that {host} had published", "no node serves {res}. Afterwards run on {host}: marsadm invalidate {res}", forcedTakeover, "{best}"},
 	{"log-damaged", Critical, "", "the log of {host} is damaged at {position}, with {bytes} bytes of log behind it", "{host} gets no new data from the primary {primary}", "marsadm invalidate {res}", "{host}"},
 	{"replay-refetch", Critical, "disk", "replay stopped at {position}: {error}", "marsd fetches the log again from there, which repairs a copy that is damaged only on {host}{hint}", "{command}", "{at}"},
 	{"replay-damaged-paused", Critical, "disk", "replay stopped at {position}: {error}. Fetching is paused, so that no sound copy can come", "{host} gets no new data", "marsadm resume-fetch {res}", "{host}"},
 	{"replay-damaged-elsewhere", Critical, "disk", "replay stopped at {position}: {error}. {where}. {best} has what is behind it", "no node serves {res}", "marsadm primary {res}", "{best}"},
 	{"replay-damaged-primary", Critical, "disk", "replay stopped at {position}: {error}. {where}", "no node serves {res}. If another member has what is behind the damage, make it primary instead. The action gives that up",
-		"marsadm pause-fetch {res}; marsadm primary --force {res}; marsadm resume-fetch {res}", "{host}"},
+		forcedTakeover, "{host}"},
 	{"replay-damaged-source", Critical, "disk", "replay stopped at {position}: {error}. {where}, and {primary} still writes it", "{host} gets no new data. The action begins a new log. Afterwards run on {host}: marsadm invalidate {res}", "marsadm log-rotate {res}", "{primary}"},
 	{"replay-damaged", Critical, "disk", "replay stopped at {position}: {error}. {where}", "{host} gets no new data. The action copies the disk of the primary {primary} instead", "marsadm invalidate {res}", "{host}"},
 
@@ -235,3 +235,9 @@ func (f *Finding) Command(node string) string {
 	}
 	return "on " + f.On + ": " + f.Action
 }
+
+// forcedTakeover is the action that makes a member primary without the writes that it lacks.
+const forcedTakeover = "marsadm pause-fetch {res}; marsadm primary --force {res}; marsadm resume-fetch {res}"
+
+// forcedTakeoverOf returns forcedTakeover for a resource.
+func forcedTakeoverOf(res string) string { return strings.ReplaceAll(forcedTakeover, "{res}", res) }

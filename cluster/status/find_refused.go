@@ -38,7 +38,7 @@ func (x *finder) logRefused(text string) {
 		return
 	}
 	res, hint := x.r.Resource, ""
-	command := "marsadm pause-fetch " + res + "; marsadm primary --force " + res + "; marsadm resume-fetch " + res
+	command := forcedTakeoverOf(res)
 	if x.r.Split == nil && isAhead(x.c.history(), best, x.r.Host) && symlinktree.LeadingInt(x.r.Log.ReplayText) < 0 {
 		command = "marsadm primary " + res // it waits for the position of any other primary
 	}

@@ -153,7 +153,7 @@ func (x *finder) otherChoice(r resolution) string {
 	for _, s := range r.lose {
 		if m, res := s.writer, x.r.Resource; x.reachable(m) && x.c.On(x.c.Actual(m, "is-primary")) && x.c.On(x.c.Actual(m, "open-count")) {
 			return ". The device is still in use on " + m + ", and has to be closed for the action. If " + x.c.Designated() + " was made primary by mistake, run instead on " + m +
-				": marsadm pause-fetch " + res + "; marsadm primary --force " + res + "; marsadm resume-fetch " + res
+				": " + forcedTakeoverOf(res)
 		}
 	}
 	return ""
