@@ -303,10 +303,13 @@ func (d *decision) serve() {
 // the end of the current log. Until the next write here that member only seems to be ahead, although its writes never
 // reach the device. A new log shows the split brain at once.
 func (d *decision) hidesFork() bool {
+	if d.primary != d.f.Node {
+		return false
+	}
 	order, _ := d.s.Entry(d.r.PrimaryPath())
 	for _, m := range d.in.members {
 		tip, _ := d.h.Stands(m)
-		if d.primary != d.f.Node || m == d.f.Node || tip.Log.Seq <= d.f.Current.Seq {
+		if m == d.f.Node || tip.Log.Seq <= d.f.Current.Seq {
 			continue
 		}
 		parts, _ := d.h.Since(m, tip.Log, logfile.Position{Log: d.f.Current, Offset: d.f.Ingested}) // none if the fork shows already
