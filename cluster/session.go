@@ -235,8 +235,8 @@ func (p *peer) noteConnected() {
 	}
 }
 
-// clearOldProblem clears the message about the connection if that works. A message that a power cut has taken from this
-// node can come back from another one after noteConnected.
+// clearOldProblem clears the message about the connection while the peer is connected. After a power cut, a peer can
+// return an old message of this node after noteConnected has run.
 func (p *peer) clearOldProblem() {
 	p.mu.Lock()
 	defer p.mu.Unlock() // noteFailure publishes a new problem only after this

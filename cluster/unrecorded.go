@@ -39,8 +39,8 @@ func (w *worker) publishDerived(log logfile.Name, pos int64) error {
 			chain, _ := w.Storage()
 			size, err := chain.Durable(plan.NameOf(before))
 			size = w.fetch.Vouched(plan.NameOf(before), size)
-			// Where others say that log builds on less of it, the rest of the file belongs to a branch
-			// that was given up (invalidate).
+			// If the links of other members continue the previous log at a lower offset, the rest of its file
+			// belongs to a branch that invalidate has discarded.
 			if at := history.Read(w.Tree.Snapshot(), w.Res).LeftAt(plan.NameOf(before), log, w.Node); at >= 0 {
 				size = min(size, at)
 			}
@@ -62,7 +62,7 @@ func (w *worker) publishDerived(log logfile.Name, pos int64) error {
 	return w.setLink(w.Res.VersionPath(log.Seq, w.Node), link.String())
 }
 
-// versionFromMembers returns the version link for the position of computed if the own link of the log before is gone.
+// versionFromMembers returns the version link for the position of computed if this node's link of the previous log is gone.
 // The digest covers that link, so it cannot be computed. It is copied from a host that has a link for the same
 // position; ok is false if there is none.
 func versionFromMembers(links map[string]symlinktree.Version, computed symlinktree.Version) (link symlinktree.Version, ok bool) {
@@ -75,7 +75,7 @@ func versionFromMembers(links map[string]symlinktree.Version, computed symlinktr
 	return computed, !known
 }
 
-// relinkBefore publishes missing version links in front of log again. It is called before the link of log is renewed
+// relinkBefore publishes the missing version links of earlier logs again. It is called before the link of log is renewed
 // without them, which would lose its predecessor.
 func (w *worker) relinkBefore(log logfile.Name) {
 	chain, _ := w.Storage()

@@ -101,7 +101,7 @@ func (h *History) isGap(v symlinktree.Version) bool {
 	return !ok || published.IsHole()
 }
 
-// lastBeforeGap returns the link of the last log in front of a gap, as published by the writer of the gap.
+// lastBeforeGap returns the link of the last log before a gap, as published by the writer of the gap.
 func (h *History) lastBeforeGap(gap symlinktree.Version) (last symlinktree.Version, ok bool) {
 	for host, v := range h.links.descending() {
 		if host == gap.Origin && v.Seq > 0 && v.Seq < gap.Seq && !v.IsHole() {

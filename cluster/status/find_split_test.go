@@ -75,7 +75,7 @@ func TestSplitAdvice(t *testing.T) {
 			"[[c] [a b]]", "split-brain-empty", "a", []string{"a (with b) has 50 B", "run on c, which discards nothing", "run on a, b: marsadm invalidate"}},
 		{"the writer takes over, although its published length is older", "a", []string{"a 1c100 2a0", "b 1c150", "c 1c140"},
 			"[[a] [c b]]", "split-brain-empty", "c", []string{"run on a, which discards nothing"}},
-		{"a member in front of the fork loses nothing", "c", []string{"a 1a150", "b 1a90", "c 1a100 2c20"},
+		{"a member before the fork loses nothing", "c", []string{"a 1a150", "b 1a90", "c 1a100 2c20"},
 			"[[c] [a]]", "split-brain", "a", []string{"keeps the data of c and discards 50 B of a"}},
 		{"two members on each side", "d", []string{"a 1b120", "b 1b150", "c 1b100 2d10", "d 1b100 2d20"},
 			"[[d c] [b a]]", "split-brain", "a, b", []string{"d (with c) has 20 B and b (with a) has 50 B", "discards 50 B of b"}},
@@ -157,7 +157,7 @@ func TestSplitHidesNoProblem(t *testing.T) {
 	find(x, "replay-paused")
 }
 
-// TestSplitAfterMissingDisk: the disk of the member that shall take over has to be repaired first.
+// TestSplitAfterMissingDisk: the disk of the member that is to take over must be repaired first.
 func TestSplitAfterMissingDisk(t *testing.T) {
 	x := splitCluster("b", "b", []string{"a 1a150", "b 1a100 2b0"})
 	x.Tree.(listedLinks).links["resource-r/actual-a/is-attached"] = "0"

@@ -73,8 +73,8 @@ func groupSides(h *history.History, hosts []string, primary string) (sides []sid
 	return sides
 }
 
-// divergedHosts returns the hosts that have diverged from another one. Each comes before those that are behind it, and
-// a writer before its equals.
+// divergedHosts returns the hosts that have diverged from another one. A host with more writes comes first. Of
+// hosts with the same writes, the writer comes first.
 func divergedHosts(h *history.History, hosts []string) (list []string) {
 	for _, a := range hosts {
 		if slices.ContainsFunc(hosts, func(b string) bool { return a != b && diverged(h, a, b) }) {

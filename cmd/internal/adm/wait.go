@@ -286,8 +286,8 @@ func stateOfPeer(before, after peerNews, k status.Contact, start, now symlinktre
 // through other nodes only.
 const answerTimeout = 5 * time.Second
 
-// answerGrace returns how long after its begin a command waits for a peer whose links say that it is dead: the peer may have just been
-// started again. waited is the time since that begin, and silence what the own marsd has measured. If that marsd has just started and its
+// answerGrace returns how long a command waits, from its start, for a peer whose links say that it is dead: the peer may have just
+// restarted. waited is the time since the command started. The local marsd has measured silence. If it has just started and its
 // connection to the peer has not failed, the age of the links is the downtime of this node. The peer then gets as much time as one that
 // was never heard.
 func answerGrace(silence status.Silence, unreachable bool, waited time.Duration) time.Duration {
