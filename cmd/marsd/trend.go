@@ -6,8 +6,8 @@ import (
 	"mars/cluster"
 	"mars/cluster/status"
 	"mars/cluster/trend"
-	"mars/cmd/internal/machine"
 	"mars/cmd/internal/settings"
+	"mars/internal/machine"
 )
 
 // recordTrend records lag, rates and events for marsadm history, from when the node serves its resources until ctx ends.

@@ -8,9 +8,9 @@ import (
 	"mars/cluster"
 	"mars/cluster/status"
 	"mars/cluster/trend"
-	"mars/cmd/internal/machine"
 	"mars/cmd/internal/settings"
 	"mars/cmd/internal/web"
+	"mars/internal/machine"
 )
 
 // startWeb starts the server of --http; nil if it is off.

@@ -18,10 +18,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/cluster/status"
-	"mars/cmd/internal/machine"
 	"mars/device"
 	"mars/device/kernel"
 	"mars/internal/defaults"
+	"mars/internal/machine"
 	"mars/internal/vfs"
 	"mars/symlinktree"
 )

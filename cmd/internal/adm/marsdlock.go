@@ -2,7 +2,7 @@ package adm
 
 import (
 	"mars/cluster/status"
-	"mars/cmd/internal/machine"
+	"mars/internal/machine"
 )
 
 // contact returns when marsd of a host was last heard here.

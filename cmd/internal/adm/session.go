@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/cmd/internal/machine"
 	"mars/cmd/internal/macro"
+	"mars/internal/machine"
 	"mars/symlinktree"
 )
 

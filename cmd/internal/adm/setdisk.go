@@ -9,9 +9,9 @@ import (
 	"syscall"
 
 	"mars/cluster/status"
-	"mars/cmd/internal/machine"
 	"mars/cmd/internal/macro"
 	"mars/device"
+	"mars/internal/machine"
 	"mars/internal/procfd"
 	"mars/logfile"
 	"mars/symlinktree"

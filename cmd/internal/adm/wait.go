@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/cmd/internal/machine"
 	"mars/cmd/internal/macro"
+	"mars/internal/machine"
 	"mars/symlinktree"
 )
 

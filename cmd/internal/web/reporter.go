@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/cmd/internal/machine"
+	"mars/internal/machine"
 	"mars/symlinktree"
 )
 
