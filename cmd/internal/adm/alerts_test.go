@@ -2,6 +2,7 @@ package adm
 
 import (
 	"fmt"
+	"io"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -9,7 +10,6 @@ import (
 	"time"
 
 	"github.com/prometheus/common/expfmt"
-	"github.com/spf13/pflag"
 
 	"mars/cluster"
 	"mars/cluster/status"
@@ -26,9 +26,7 @@ func (noCounts) ClockOffsets() map[string]time.Duration              { return ni
 
 // overview returns what the marsd of a host reports.
 func (r *rig) overview(host string) *status.Overview {
-	s := &session{env: r.env.withDefaults(), opt: bind(pflag.NewFlagSet("", pflag.ContinueOnError)), err: newLineWriter(&strings.Builder{})}
-	s.opt.root, s.opt.node = r.root, host
-	must(r.t, s.open(&verb{readOnly: true}))
+	s := r.session("", host, io.Discard, io.Discard)
 	c := &s.context("").Context
 	return c.Overview(status.ResourcesOf(c.Tree, host))
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"mars/cmd/internal/macro"
+	"mars/internal/admin/refusal"
 )
 
 // arity tells whether an option takes a value.
@@ -123,12 +124,12 @@ func normalise(argv []string) (normalised, error) {
 		}
 		if opt.arity == oneValue && !hasValue {
 			if i++; i >= len(argv) {
-				return normalised{}, usage("option --%s needs a value: --%s=%s", opt.name, opt.name, opt.value)
+				return normalised{}, refusal.Usage("option --%s needs a value: --%s=%s", opt.name, opt.name, opt.value)
 			}
 			value, hasValue = strings.TrimSpace(argv[i]), true
 		}
 		if opt.arity == noValue && hasValue {
-			return normalised{}, usage("option --%s takes no value (got %q)", opt.name, value)
+			return normalised{}, refusal.Usage("option --%s takes no value (got %q)", opt.name, value)
 		}
 		switch {
 		case opt.ignored:
@@ -139,11 +140,11 @@ func normalise(argv []string) (normalised, error) {
 		}
 	}
 	if len(n.words) > 0 && strings.TrimSpace(n.words[0]) == "" {
-		return normalised{}, &usageError{msg: "the command word is empty", hint: "an unset variable in a script, perhaps; marsadm help lists the commands"}
+		return normalised{}, &refusal.UsageError{Reason: "the command word is empty", Hint: "an unset variable in a script, perhaps; marsadm help lists the commands"}
 	}
 	n = n.finish(opts)
 	if strings.HasPrefix(n.command, "-") {
-		return normalised{}, usage("unknown command %q", n.command)
+		return normalised{}, refusal.Usage("unknown command %q", n.command)
 	}
 	return n, nil
 }
@@ -163,7 +164,7 @@ func (n *normalised) lookup(name, value string, hasValue bool) (*option, error) 
 	}
 	if peer, ok := strings.CutPrefix(name, "--ip-"); ok && peer != "" {
 		if !hasValue || value == "" {
-			return nil, usage("option %s needs a value: %s=ADDR", name, name)
+			return nil, refusal.Usage("option %s needs a value: %s=ADDR", name, name)
 		}
 		n.peerIPs[peer] = value
 		return nil, nil
@@ -210,9 +211,9 @@ func unknownOption(name string) error {
 			best, least = o.name, d
 		}
 	}
-	e := &usageError{msg: fmt.Sprintf("unknown option %s", name), hint: "see marsadm help"}
+	e := &refusal.UsageError{Reason: fmt.Sprintf("unknown option %s", name), Hint: "see marsadm help"}
 	if best != "" {
-		e.hint = "did you mean --" + best + "?"
+		e.Hint = "did you mean --" + best + "?"
 	}
 	return e
 }

@@ -5,6 +5,9 @@ import (
 	"maps"
 	"strings"
 	"testing"
+
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
 )
 
 func TestNormalise(t *testing.T) {
@@ -88,7 +91,7 @@ func TestNormalise(t *testing.T) {
 			}
 			continue
 		}
-		var u *usageError
+		var u *refusal.UsageError
 		if err == nil || !errors.As(err, &u) || !strings.Contains(err.Error(), why) {
 			t.Errorf("normalise(%s): error %v, want one with %q", in, err, why)
 		}
@@ -151,51 +154,16 @@ func FuzzParseSize(f *testing.F) {
 	f.Add("64M")
 	f.Add("99999999999999999P")
 	f.Fuzz(func(t *testing.T, s string) {
-		if n, err := ParseSize(s); err == nil && (n < 0 || n%pageSize != 0) {
+		if n, err := ParseSize(s); err == nil && (n < 0 || n%rules.PageSize != 0) {
 			t.Fatalf("ParseSize(%q) = %d, want an error or whole pages", s, n)
 		}
 	})
 }
 
-func TestCheckAddress(t *testing.T) {
-	for _, v := range []string{"10.0.0.1", "10.0.0.1:7777", "::1", "[::1]:7777", "fe80::1%eth0", "[fe80::1%eth0]:7777", "127.0.0.2:1"} {
-		if err := checkAddress(v); err != nil {
-			t.Errorf("%s is refused: %v", v, err)
-		}
-	}
-	for _, v := range []string{"", "hosta", "10.0.0.300", "10.0.0.1:", "10.0.0.1:0", "10.0.0.1:65536", "10.0.0.1:x", ":7777", "[::1", "10.0.0.1 ", "1.2.3.4:5:6", "fe80::1", "[fe80::1]:7777", "10.0.0.1/24"} {
-		if err := checkAddress(v); err == nil {
-			t.Errorf("%q is accepted as an address", v)
-		}
-	}
-}
-
-func TestParseCondition(t *testing.T) {
-	for word, want := range map[string]condition{
-		"is-device-off":   {"is-device-off", true, "device", false},
-		"is-primary":      {"is-primary", true, "primary", true},
-		"is-secondary-1":  {"is-secondary-1", true, "secondary", true},
-		"fetch-0":         {"fetch-0", false, "fetch", false},
-		"is-copying":      {"is-copying", true, "fetch", true},
-		"attached-on":     {"attached-on", false, "attach", true},
-		"is-replaying-on": {"is-replaying-on", true, "replay", true},
-		"is-consistent":   {"is-consistent", true, "consistent", true},
-	} {
-		if got, err := parseCondition(word); err != nil || got != want {
-			t.Errorf("%s: %+v, %v; want %+v", word, got, err, want)
-		}
-	}
-	for _, word := range []string{"", "is-", "-on", "is-on", "device", "consistent", "is-attach-on-on", "primary-maybe"} {
-		if got, err := parseCondition(word); err == nil {
-			t.Errorf("%q: %+v, want an error", word, got)
-		}
-	}
-}
-
 // TestSuggestOption: a misspelled option gets a suggestion, and an unrelated word does not.
 func TestSuggestOption(t *testing.T) {
 	for name, want := range map[string]string{"--forse": "did you mean --force?", "--tiemout": "did you mean --timeout?", "--foo": "see marsadm help", "-x": "see marsadm help"} {
-		if got := hintOf(unknownOption(name)); got != want {
+		if got := refusal.Hint(unknownOption(name)); got != want {
 			t.Errorf("%s: %q, want %q", name, got, want)
 		}
 	}

@@ -9,6 +9,9 @@ import (
 
 	"mars/cmd/internal/macro"
 	"mars/device/kernel"
+	"mars/internal/admin/change"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
 	"mars/symlinktree"
 )
 
@@ -16,21 +19,21 @@ import (
 func setBlockSize(_ context.Context, j *job) error {
 	n, err := symlinktree.ParseBlockSize(j.args[0])
 	if err != nil {
-		return usage("%v", err)
+		return refusal.Usage("%v", err)
 	}
-	size, _ := j.tree.Get(j.r.SizePath())
+	size, _ := j.Tree.Get(j.Res.SizePath())
 	if rest := macro.Number(size) % n; rest != 0 {
-		return refuse("", "its size of %s bytes is no multiple of %d", size, n)
+		return refusal.New("", "its size of %s bytes is no multiple of %d", size, n)
 	}
-	old := get(j.snap(), j.r.BlockSizePath())
-	if err := j.apply([]op{set(j.r.BlockSizePath(), strconv.FormatInt(n, 10))}); err != nil {
+	old := rules.Value(j.snap(), j.Res.BlockSizePath())
+	if err := j.Apply([]change.Op{change.Set(j.Res.BlockSizePath(), strconv.FormatInt(n, 10))}); err != nil {
 		return err
 	}
 	j.warnUnusable(n, old)
 	t := j.snap()
-	for _, m := range symlinktree.Members(t, j.r) {
-		if dev := get(t, j.r.ActualPath(m, symlinktree.BlockDeviceLink)); dev != "" && dev != symlinktree.NoHost {
-			j.warn("%s on %s keeps its block size until it is made again: umount it, then marsadm secondary %s, marsadm primary %s", dev, m, j.r, j.r)
+	for _, m := range symlinktree.Members(t, j.Res) {
+		if dev := rules.Value(t, j.Res.ActualPath(m, symlinktree.BlockDeviceLink)); dev != "" && dev != symlinktree.NoHost {
+			j.Warn("%s on %s keeps its block size until it is made again: umount it, then marsadm secondary %s, marsadm primary %s", dev, m, j.Res, j.Res)
 		}
 	}
 	return nil
@@ -42,11 +45,11 @@ const contentTimeout = 3 * time.Second
 // warnUnusable warns if the data on the device cannot be used with blocks of this size, and names the command that changes it back.
 func (j *job) warnUnusable(block int64, old string) {
 	t := j.snap()
-	path := get(t, j.r.DataPath(j.node))
+	path := rules.Value(t, j.Res.DataPath(j.Node))
 	if path == "" {
 		return // no replica here
 	}
-	if dev := get(t, j.r.ActualPath(j.node, symlinktree.BlockDeviceLink)); dev != "" && dev != symlinktree.NoHost && j.daemonRuns() {
+	if dev := rules.Value(t, j.Res.ActualPath(j.Node, symlinktree.BlockDeviceLink)); dev != "" && dev != symlinktree.NoHost && j.DaemonRuns() {
 		path = dev // the disk can lack the latest writes
 	}
 	found := make(chan kernel.Content, 1)
@@ -57,10 +60,10 @@ func (j *job) warnUnusable(block int64, old string) {
 			if old == "" || old == strconv.FormatInt(block, 10) {
 				old = strconv.FormatInt(min(c.Unit, kernel.LargeBlock), 10)
 			}
-			j.warn("%s has a %s: it cannot be used with blocks of %d bytes. Its data stay; to go back: marsadm set-block-size %s %s", j.r, c, block, j.r, old)
+			j.Warn("%s has a %s: it cannot be used with blocks of %d bytes. Its data stay; to go back: marsadm set-block-size %s %s", j.Res, c, block, j.Res, old)
 		}
 	case <-time.After(contentTimeout):
-		j.warn("%s does not answer, so it is not known whether its content can be used with blocks of %d bytes", path, block)
+		j.Warn("%s does not answer, so it is not known whether its content can be used with blocks of %d bytes", path, block)
 	}
 }
 
@@ -82,5 +85,5 @@ func contentOf(path string) kernel.Content {
 }
 
 func getBlockSize(_ context.Context, j *job) error {
-	return j.printLink(j.r.BlockSizePath())
+	return j.printLink(j.Res.BlockSizePath())
 }

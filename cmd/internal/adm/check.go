@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"mars/cluster/status"
+	"mars/internal/admin/refusal"
 	"mars/internal/input"
 )
 
@@ -189,7 +190,7 @@ func checkVerb(ctx context.Context, s *session, args []string) error {
 	}
 	var list []string
 	if word == "all" {
-		list = status.ResourcesOf(s.tree, s.host)
+		list = status.ResourcesOf(s.Tree, s.Host)
 	} else {
 		var err error
 		if list, err = s.resources(ctx, &verb{name: "check", anyResource: true}, word); err != nil {
@@ -197,8 +198,8 @@ func checkVerb(ctx context.Context, s *session, args []string) error {
 		}
 	}
 	k := &checker{limits: s.opt.check, problems: []problem{}, measures: []measure{}}
-	if _, ok := s.tree.Get("uuid"); !ok {
-		return refuse("marsadm create-cluster or marsadm join-cluster", "%s belongs to no cluster", s.node)
+	if _, ok := s.Tree.Get("uuid"); !ok {
+		return refusal.New("marsadm create-cluster or marsadm join-cluster", "%s belongs to no cluster", s.Node)
 	}
 	k.node(&s.context("").Context)
 	for _, r := range list {
@@ -207,13 +208,13 @@ func checkVerb(ctx context.Context, s *session, args []string) error {
 	}
 	worst := k.worst()
 	if s.opt.json {
-		doc := checkDocument{s.jsonHead(), worst.String(), int(worst), s.host, append([]string{}, list...), k.problems, k.measures}
+		doc := checkDocument{s.jsonHead(), worst.String(), int(worst), s.Host, append([]string{}, list...), k.problems, k.measures}
 		if err := s.printJSON(s.out.write, doc); err != nil {
 			return err
 		}
 		return checkExit(worst)
 	}
-	s.print("%s", k.text(fmt.Sprintf("%d resources on %s", len(list), s.host)))
+	s.print("%s", k.text(fmt.Sprintf("%d resources on %s", len(list), s.Host)))
 	return checkExit(worst)
 }
 

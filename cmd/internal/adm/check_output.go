@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"mars/cluster/status"
+	"mars/internal/admin/refusal"
 )
 
 // Limits of the output. Nagios reads its first 4,096 bytes and ignores performance data that are cut off.
@@ -168,7 +169,7 @@ func perfdata(list []measure) string {
 // checkFailed reports to the monitoring system that the check itself has failed.
 func checkFailed(out *lineWriter, err error) int {
 	text := pluginLine("", err.Error())
-	if hint := hintOf(err); hint != "" {
+	if hint := refusal.Hint(err); hint != "" {
 		text += " (" + hint + ")"
 	}
 	out.write("MARS UNKNOWN - " + text + "\n")

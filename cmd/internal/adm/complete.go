@@ -14,6 +14,8 @@ import (
 	"mars/cluster/status"
 	"mars/cmd/internal/macro"
 	"mars/cmd/internal/systemd"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
 	"mars/symlinktree"
 )
 
@@ -40,7 +42,7 @@ func CompletionScript(shell string) (string, error) {
 	case "fish":
 		err = root.GenFishCompletion(&b, true)
 	default:
-		return "", usage("no completion for %q: bash, zsh or fish", shell)
+		return "", refusal.Usage("no completion for %q: bash, zsh or fish", shell)
 	}
 	return b.String(), err
 }
@@ -102,7 +104,7 @@ func (c *completer) peek(args []string) []string {
 // tree opens the tree that the options name. ok is false if that fails.
 func (c *completer) tree() (*session, bool) {
 	if c.s == nil {
-		s := &session{env: c.env, opt: c.opt, out: newLineWriter(io.Discard), err: newLineWriter(io.Discard)}
+		s := newSession("", c.env, c.opt, newLineWriter(io.Discard), newLineWriter(io.Discard))
 		if err := s.open(&verb{readOnly: true}); err != nil {
 			return nil, false
 		}
@@ -116,7 +118,7 @@ func (c *completer) hosts() []string {
 	if !ok {
 		return nil
 	}
-	return symlinktree.Hosts(s.tree)
+	return symlinktree.Hosts(s.Tree)
 }
 
 // resources returns the resources on which a command can work.
@@ -126,8 +128,8 @@ func (c *completer) resources(v *verb) []string {
 		return nil
 	}
 	var out []string
-	for _, r := range s.known() {
-		member := status.IsMember(s.tree, r, s.host)
+	for _, r := range rules.Known(s.Tree) {
+		member := status.IsMember(s.Tree, r, s.Host)
 		if v.name == "join-resource" || v.name == "activate-guest" {
 			member = !member
 		}

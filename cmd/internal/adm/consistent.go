@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"time"
 
+	"mars/internal/admin/control"
+	"mars/internal/admin/refusal"
 	"mars/symlinktree"
 )
 
@@ -36,13 +38,13 @@ func consistent(ctx context.Context, j *job) error {
 	}
 	name, err := exec.LookPath(j.args[0])
 	if err != nil {
-		return refuse("", "%v", err)
+		return refusal.New("", "%v", err)
 	}
-	if j.opt.dryRun {
+	if j.DryRun {
 		j.print("DRY_RUN: would hold the disk and run '%s'\n", strings.Join(j.args, " "))
 		return nil
 	}
-	if err := j.needDaemon(ctx); err != nil {
+	if err := j.NeedDaemon(ctx); err != nil {
 		return err
 	}
 	h := &diskHold{j: j, token: rand.Text()}
@@ -53,7 +55,7 @@ func consistent(ctx context.Context, j *job) error {
 	code, err := j.runCommand(ctx, name, h.position)
 	if lost := h.check(); lost != nil {
 		if code != 0 {
-			j.warn("the command has failed, too: exit code %d", code)
+			j.Warn("the command has failed, too: exit code %d", code)
 		}
 		return lost
 	}
@@ -74,29 +76,29 @@ type diskHold struct {
 }
 
 func (h *diskHold) requestPath() string {
-	return symlinktree.LocalPath(h.j.node, symlinktree.HoldRequest+string(h.j.r))
+	return symlinktree.LocalPath(h.j.Node, symlinktree.HoldRequest+string(h.j.Res))
 }
 
 func (h *diskHold) answerPath() string {
-	return symlinktree.LocalPath(h.j.node, symlinktree.HoldAnswer+string(h.j.r))
+	return symlinktree.LocalPath(h.j.Node, symlinktree.HoldAnswer+string(h.j.Res))
 }
 
 // acquire waits until marsd keeps the disk at one log position.
 func (h *diskHold) acquire(ctx context.Context) error {
 	j := h.j
-	if v, ok := j.tree.Get(h.requestPath()); ok {
-		if e, _ := j.tree.Entry(h.requestPath()); time.Duration(j.tree.Clock().Now()-e.Stamp) < symlinktree.HoldLease {
-			return refuse("wait until it has ended", "another marsadm consistent holds the disk (%s)", v)
+	if v, ok := j.Tree.Get(h.requestPath()); ok {
+		if e, _ := j.Tree.Entry(h.requestPath()); time.Duration(j.Tree.Clock().Now()-e.Stamp) < symlinktree.HoldLease {
+			return refusal.InUse.New("wait until it has ended", "another marsadm consistent holds the disk (%s)", v)
 		}
 	}
-	if err := j.tree.Touch(h.requestPath(), h.token); err != nil {
+	if err := j.Tree.Touch(h.requestPath(), h.token); err != nil {
 		return err
 	}
 	h.keepAlive()
-	ctx, cancel := j.within(ctx, j.opt.timeout)
+	ctx, cancel := j.Within(ctx, j.Timeout)
 	defer cancel()
 	why := ""
-	err := j.await(ctx, j.where(), "the disk is at one log position", []string{"local-" + j.node}, func(t *symlinktree.Snapshot) (bool, string) {
+	err := j.Await(ctx, j.Where(), "the disk is at one log position", []string{"local-" + j.Node}, func(t *symlinktree.Snapshot) (bool, string) {
 		v, _ := t.Get(h.answerPath())
 		verdict, token, text := symlinktree.ParseHoldAnswer(v)
 		switch {
@@ -112,7 +114,7 @@ func (h *diskHold) acquire(ctx context.Context) error {
 		return true, ""
 	})
 	if err == nil && why != "" {
-		err = refuse("", "the disk cannot be held: %s", why)
+		err = refusal.New("", "the disk cannot be held: %s", why)
 	}
 	return err
 }
@@ -123,16 +125,16 @@ func (h *diskHold) keepAlive() {
 	h.stop, h.stopped = stop, make(chan struct{})
 	go func() {
 		defer close(h.stopped)
-		for pause(ctx, holdRefresh) == nil {
+		for control.Pause(ctx, holdRefresh) == nil {
 			// If this fails, the next renewal is still in time: marsd accepts several missing ones.
-			_ = h.j.tree.Touch(h.requestPath(), h.token)
+			_ = h.j.Tree.Touch(h.requestPath(), h.token)
 		}
 	}()
 }
 
 // check returns an error if the disk has changed since acquire.
 func (h *diskHold) check() error {
-	now, err := h.j.env.FS.Readlink(h.j.tree.Root() + "/" + h.answerPath())
+	now, err := h.j.env.FS.Readlink(h.j.Tree.Root() + "/" + h.answerPath())
 	if err == nil && now == h.answer {
 		return nil
 	}
@@ -140,7 +142,7 @@ func (h *diskHold) check() error {
 	if why == "" {
 		why = "marsd no longer holds the disk"
 	}
-	return refuse("throw the copy away and try again", "the disk has changed while the command ran, the copy is not consistent: %s", why)
+	return refusal.New("throw the copy away and try again", "the disk has changed while the command ran, the copy is not consistent: %s", why)
 }
 
 // release lets marsd write to the disk again.
@@ -150,8 +152,8 @@ func (h *diskHold) release() {
 	}
 	h.stop()
 	<-h.stopped
-	if err := h.j.tree.Unlink(h.requestPath()); err != nil {
-		h.j.warn("marsd goes on in %v at the latest: %v", symlinktree.HoldLease, err)
+	if err := h.j.Tree.Unlink(h.requestPath()); err != nil {
+		h.j.Warn("marsd goes on in %v at the latest: %v", symlinktree.HoldLease, err)
 	}
 }
 
@@ -166,8 +168,8 @@ func (j *job) runCommand(ctx context.Context, name, position string) (code int, 
 	cmd := exec.CommandContext(ctx, name, j.args[1:]...)
 	cmd.Args[0] = j.args[0]
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	disk, _ := j.tree.Get(j.r.DataPath(j.host))
-	cmd.Env = append(os.Environ(), "MARS_ROOT="+j.tree.Root(), "MARS_NODE="+j.node, "MARS_RESOURCE="+string(j.r), "MARS_DISK="+disk, "MARS_POSITION="+position)
+	disk, _ := j.Tree.Get(j.Res.DataPath(j.Host))
+	cmd.Env = append(os.Environ(), "MARS_ROOT="+j.Tree.Root(), "MARS_NODE="+j.Node, "MARS_RESOURCE="+string(j.Res), "MARS_DISK="+disk, "MARS_POSITION="+position)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = j.env.Stdin, j.out.w, j.err.w
 	err = cmd.Run()
 	var exit *exec.ExitError

@@ -3,6 +3,9 @@ package adm
 import (
 	"context"
 
+	"mars/internal/admin/change"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
 	"mars/symlinktree"
 )
 
@@ -20,8 +23,8 @@ func setDefaultExport(_ context.Context, s *session, args []string) error {
 	if len(args) == 0 {
 		return s.unset(defaultExportPath)
 	}
-	if r := symlinktree.Resource(args[0]); args[0] != symlinktree.NoHost && !has(s.tree, r.SizePath()) {
-		return refuse("marsadm view all", "resource %s does not exist", r)
+	if r := symlinktree.Resource(args[0]); args[0] != symlinktree.NoHost && !rules.Has(s.Tree, r.SizePath()) {
+		return refusal.NotFound.New("marsadm view all", "resource %s does not exist", r)
 	}
-	return s.apply([]op{set(defaultExportPath, args[0])})
+	return s.Apply([]change.Op{change.Set(defaultExportPath, args[0])})
 }

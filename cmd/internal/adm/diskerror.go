@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"mars/cluster/status"
+	"mars/internal/admin/change"
 	"mars/symlinktree"
 )
 
@@ -17,9 +18,9 @@ func init() {
 }
 
 func clearDiskError(_ context.Context, j *job) error {
-	if status.DiskFault(j.tree, j.r, j.host) == "" {
-		j.detail("no error of the disk of %s on %s is known", j.r, j.host)
+	if status.DiskFault(j.Tree, j.Res, j.Host) == "" {
+		j.Detail("no error of the disk of %s on %s is known", j.Res, j.Host)
 		return nil
 	}
-	return j.apply([]op{set(j.r.TodoPath(j.host, symlinktree.DiskErrorSeen), "1")})
+	return j.Apply([]change.Op{change.Set(j.Res.TodoPath(j.Host, symlinktree.DiskErrorSeen), "1")})
 }

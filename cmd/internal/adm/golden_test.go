@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"mars/cmd/internal/build"
+	"mars/internal/admin/rules"
 	"mars/transport"
 )
 
@@ -245,5 +246,5 @@ func (r *rig) step(args []string, long string) string {
 		}
 	}
 	b.WriteString(r.shrink(changes(before, after)))
-	return strings.ReplaceAll(strings.Trim(b.String(), "\n"), "Version: "+admVersion+" "+build.Version(), "Version: "+admVersion+" $BUILD")
+	return strings.ReplaceAll(strings.Trim(b.String(), "\n"), "Version: "+rules.Version+" "+build.Version(), "Version: "+rules.Version+" $BUILD")
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"mars/cmd/internal/macro"
+	"mars/internal/admin/refusal"
 )
 
 func hasAnyPrefix(s string, prefixes ...string) bool {
@@ -35,9 +36,9 @@ func help(_ context.Context, s *session, args []string) error {
 	v := findVerb(name)
 	if v == nil {
 		root, _ := newRoot(nil)
-		var e *usageError
+		var e *refusal.UsageError
 		errors.As(unknownCommand(root, name), &e)
-		return &usageError{msg: fmt.Sprintf("no help for %q: no such command", name), hint: e.hint}
+		return &refusal.UsageError{Reason: fmt.Sprintf("no help for %q: no such command", name), Hint: e.Hint}
 	}
 	s.out.write(commandHelp(v))
 	return nil

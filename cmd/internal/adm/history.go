@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
+	"mars/internal/admin/rules"
 )
 
 func historyVerbs() []verb {
@@ -50,17 +51,17 @@ type memberHistory struct {
 }
 
 func historyVerb(ctx context.Context, s *session, args []string) error {
-	list, err := s.resources(ctx, &verb{name: s.command, anyResource: true}, args[0])
+	list, err := s.resources(ctx, &verb{name: s.Command, anyResource: true}, args[0])
 	if err != nil {
 		return err
 	}
 	show := func(context.Context) error {
-		t, err := trend.Read(s.env.FS, s.tree.Root(), s.node)
+		t, err := trend.Read(s.env.FS, s.Tree.Root(), s.Node)
 		if err != nil {
 			return err
 		}
 		if s.opt.json {
-			doc := historyDocument{s.jsonHead(), s.node, []resourceHistory{}}
+			doc := historyDocument{s.jsonHead(), s.Node, []resourceHistory{}}
 			for _, r := range list {
 				doc.Resources = append(doc.Resources, historyOf(t, r, s.env.Now()))
 			}
@@ -108,7 +109,7 @@ func (p *page) history(t *trend.Trend, res string, sum *status.Summary, now time
 		}
 		why := "marsd has not recorded anything yet"
 		if !slices.Contains(members, p.node) {
-			why = "marsd records on the members " + words(members)
+			why = "marsd records on the members " + rules.Words(members)
 		}
 		fmt.Fprintf(&p.b, "%s: no history on %s: %s\n", res, p.node, why)
 		return

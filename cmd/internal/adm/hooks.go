@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"mars/cmd/internal/macro"
+	"mars/internal/admin/refusal"
 )
 
 // searchPath returns the directories with hooks, macros and templates of an administrator: MARS_PATH, or the usual ones. The default of
@@ -78,16 +79,16 @@ func trusted(path string) error {
 
 // runHooks runs the hooks of one moment as COMMAND RESOURCE ARGS. If one fails, the command stops for that resource, unless it is forced.
 func (s *session) runHooks(ctx context.Context, moment, res string, args []string) error {
-	for _, hook := range hooks(s.env, moment, s.command) {
-		if s.opt.dryRun {
-			s.print("DRY_RUN: would run hook '%s'\n", strings.Join(append([]string{hook, s.command, res}, args...), " "))
+	for _, hook := range hooks(s.env, moment, s.Command) {
+		if s.DryRun {
+			s.print("DRY_RUN: would run hook '%s'\n", strings.Join(append([]string{hook, s.Command, res}, args...), " "))
 			continue
 		}
 		err := trusted(hook)
 		if err == nil {
-			s.detail("running hook %s", hook)
-			cmd := exec.CommandContext(ctx, hook, append([]string{s.command, res}, args...)...)
-			cmd.Env = append(os.Environ(), "MARS_ROOT="+s.tree.Root(), "MARS_NODE="+s.node, "MARS_HOST="+s.host)
+			s.Detail("running hook %s", hook)
+			cmd := exec.CommandContext(ctx, hook, append([]string{s.Command, res}, args...)...)
+			cmd.Env = append(os.Environ(), "MARS_ROOT="+s.Tree.Root(), "MARS_NODE="+s.Node, "MARS_HOST="+s.Host)
 			cmd.WaitDelay = killDelay
 			var out []byte
 			out, err = cmd.CombinedOutput()
@@ -97,10 +98,10 @@ func (s *session) runHooks(ctx context.Context, moment, res string, args []strin
 		}
 		switch {
 		case err == nil:
-		case s.forced():
-			s.warn("hook %s: %v", hook, err)
+		case s.Force:
+			s.Warn("hook %s: %v", hook, err)
 		default:
-			return refuse("repair the hook, or --force to go on without it", "hook %s: %v", hook, hookError(err))
+			return refusal.New("repair the hook, or --force to go on without it", "hook %s: %v", hook, hookError(err))
 		}
 	}
 	return nil

@@ -13,6 +13,9 @@ import (
 
 	"mars/cluster/status"
 	"mars/cmd/internal/macro"
+	"mars/internal/admin/control"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
 	"mars/symlinktree"
 )
 
@@ -61,7 +64,7 @@ var retired = []retiredCommand{
 func (r retiredCommand) verb() verb {
 	run := func(_ context.Context, s *session, _ []string) error {
 		if !r.done {
-			return refuse(r.hint, "%s", r.why)
+			return refusal.New(r.hint, "%s", r.why)
 		}
 		text := "ignoring command " + r.name
 		if r.why != "" {
@@ -80,16 +83,16 @@ func (r retiredCommand) verb() verb {
 // showVerb prints the links that scripts of the original search for. Paths are relative to the root.
 func showVerb(_ context.Context, j *job) error {
 	line := func(path string) {
-		if v, ok := j.tree.Get(path); ok {
+		if v, ok := j.Tree.Get(path); ok {
 			j.print("%s=%s\n", path, v)
 		}
 	}
-	for _, p := range []string{symlinktree.IPPath(j.host), j.r.DevicePath(j.host), j.r.PrimaryPath(), j.r.SizePath(),
-		j.r.ActSizePath(j.host), j.r.SyncStatusPath(j.host), j.r.ReplayPath(j.host)} {
+	for _, p := range []string{symlinktree.IPPath(j.Host), j.Res.DevicePath(j.Host), j.Res.PrimaryPath(), j.Res.SizePath(),
+		j.Res.ActSizePath(j.Host), j.Res.SyncStatusPath(j.Host), j.Res.ReplayPath(j.Host)} {
 		line(p)
 	}
-	for _, dir := range []string{j.r.ActualDir(j.host), j.r.TodoDir(j.host)} {
-		for _, e := range j.tree.List(dir) {
+	for _, dir := range []string{j.Res.ActualDir(j.Host), j.Res.TodoDir(j.Host)} {
+		for _, e := range j.Tree.List(dir) {
 			line(e.Path)
 		}
 	}
@@ -98,37 +101,37 @@ func showVerb(_ context.Context, j *job) error {
 
 // showErrors prints the error messages of marsd about a resource, and the status file that debug builds of the kernel module leave.
 func showErrors(_ context.Context, j *job) error {
-	status := readMatching(filepath.Join(j.tree.Root(), j.r.Dir(), "logstatus-"+j.host+".status"))
+	status := readMatching(filepath.Join(j.Tree.Root(), j.Res.Dir(), "logstatus-"+j.Host+".status"))
 	j.print("%s", status)
 	n := strings.Count(status, "\n")
-	for _, e := range j.tree.List(j.r.ActualDir(j.host)) {
+	for _, e := range j.Tree.List(j.Res.ActualDir(j.Host)) {
 		name := filepath.Base(e.Path)
-		if v, ok := j.tree.Get(e.Path); ok && strings.HasPrefix(name, "msg-err-") && !strings.HasPrefix(v, "OK") {
+		if v, ok := j.Tree.Get(e.Path); ok && strings.HasPrefix(name, "msg-err-") && !strings.HasPrefix(v, "OK") {
 			j.print("%s: %s\n", strings.TrimPrefix(name, "msg-"), pretty(v))
 			n++
 		}
 	}
 	if n > 0 {
-		return refuse(fmt.Sprintf("marsadm view %s", j.r), "%d error messages", n)
+		return refusal.New(fmt.Sprintf("marsadm view %s", j.Res), "%d error messages", n)
 	}
 	return nil
 }
 
 // showState describes the replica of this host in the words of the original.
 func showState(_ context.Context, j *job) error {
-	c := j.context(string(j.r))
+	c := j.context(string(j.Res))
 	value := func(m string) string { v, _ := c.Eval(m); return v }
-	primary, _ := j.tree.Get(j.r.PrimaryPath())
+	primary, _ := j.Tree.Get(j.Res.PrimaryPath())
 	pos, size := value("sync-pos"), value("sync-size")
 	switch {
 	case value("is-primary") == "1":
 		j.print("is_primary\n")
-	case !status.IsMember(j.tree, string(j.r), j.host):
+	case !status.IsMember(j.Tree, string(j.Res), j.Host):
 		j.print("secondary\n")
-	case primary == j.host:
+	case primary == j.Host:
 		j.print("becoming_primary\n")
-	case needsSync(j.tree, j.r, j.host):
-		j.print("secondary inconsistent (%s bytes of %s)\n", orMissing(pos), orMissing(size))
+	case rules.NeedsSync(j.Tree, j.Res, j.Host):
+		j.print("secondary inconsistent (%s bytes of %s)\n", rules.OrMissing(pos), rules.OrMissing(size))
 	case macro.Number(value("work-rest")) > 0:
 		j.print("secondary outdated (%s instead of %s)\n", value("work-pos"), value("work-size"))
 	default:
@@ -156,8 +159,8 @@ func pretty(text string) string {
 
 // catVerb prints files, or the values of links.
 func catVerb(_ context.Context, s *session, args []string) error {
-	var errs failures
-	root, _ := rootDir(s.env, s.opt)
+	var errs refusal.List
+	root, _ := control.RootDir(s.Env, s.Root)
 	for _, path := range args {
 		if !filepath.IsAbs(path) {
 			if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
@@ -170,7 +173,7 @@ func catVerb(_ context.Context, s *session, args []string) error {
 		} else {
 			var data []byte
 			if data, err = os.ReadFile(path); err != nil {
-				errs = append(errs, named(refuse("", "%v", err), "cat", "", ""))
+				errs = append(errs, refusal.Named(refusal.New("", "%v", err), "cat", "", ""))
 				continue
 			}
 			text = string(data)

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"mars/cluster/status"
+	"mars/internal/admin/change"
+	"mars/internal/admin/refusal"
 	"mars/symlinktree"
 )
 
@@ -34,42 +36,42 @@ func linkVerbs() []verb {
 func setEmergencyLimit(_ context.Context, j *job) error {
 	n, err := strconv.Atoi(j.args[0])
 	if err != nil || n < 0 || n > 100 {
-		return usage("%q is not a percentage from 0 to 100", j.args[0])
+		return refusal.Usage("%q is not a percentage from 0 to 100", j.args[0])
 	}
-	return j.apply([]op{set(j.r.TodoPath(j.host, symlinktree.SwitchEmergencyLimit), strconv.Itoa(n))})
+	return j.Apply([]change.Op{change.Set(j.Res.TodoPath(j.Host, symlinktree.SwitchEmergencyLimit), strconv.Itoa(n))})
 }
 
 func getEmergencyLimit(_ context.Context, j *job) error {
-	return j.printLink(j.r.TodoPath(j.host, symlinktree.SwitchEmergencyLimit))
+	return j.printLink(j.Res.TodoPath(j.Host, symlinktree.SwitchEmergencyLimit))
 }
 
 func setCheckLimits(_ context.Context, j *job) error {
-	path, text := j.r.DefaultsPath(symlinktree.CheckLimits), strings.Join(j.args, ",")
+	path, text := j.Res.DefaultsPath(symlinktree.CheckLimits), strings.Join(j.args, ",")
 	if text == "default" {
-		return j.apply([]op{del(path)})
+		return j.Apply([]change.Op{change.Delete(path)})
 	}
 	if err := new(status.Limits).Set(text); err != nil {
-		return usage("%v", err)
+		return refusal.Usage("%v", err)
 	}
-	return j.apply([]op{set(path, text)})
+	return j.Apply([]change.Op{change.Set(path, text)})
 }
 
 func getCheckLimits(_ context.Context, j *job) error {
-	return j.printLinkOr(j.r.DefaultsPath(symlinktree.CheckLimits), "default")
+	return j.printLinkOr(j.Res.DefaultsPath(symlinktree.CheckLimits), "default")
 }
 
 func setSyncLimit(_ context.Context, s *session, args []string) error {
 	n, err := strconv.Atoi(args[0])
 	if err != nil || n < 0 {
-		return usage("%q is not a number, 0 or more", args[0])
+		return refusal.Usage("%q is not a number, 0 or more", args[0])
 	}
-	return s.apply([]op{set(symlinktree.HostDefaultsPath(s.host, "sync-limit"), strconv.Itoa(n))})
+	return s.Apply([]change.Op{change.Set(symlinktree.HostDefaultsPath(s.Host, "sync-limit"), strconv.Itoa(n))})
 }
 
 func getSyncLimit(_ context.Context, s *session, _ []string) error {
-	v, ok := s.tree.Get(symlinktree.HostDefaultsPath(s.host, "sync-limit"))
+	v, ok := s.Tree.Get(symlinktree.HostDefaultsPath(s.Host, "sync-limit"))
 	if !ok {
-		return refuse("marsadm set-global-sync-limit-value N", "it is not set on %s", s.host)
+		return refusal.New("marsadm set-global-sync-limit-value N", "it is not set on %s", s.Host)
 	}
 	s.print("%s\n", v)
 	return nil
@@ -80,12 +82,12 @@ func (s *session) relative(path string) (string, error) {
 	rel := path
 	if filepath.IsAbs(path) {
 		var err error
-		if rel, err = filepath.Rel(s.tree.Root(), filepath.Clean(path)); err != nil || strings.HasPrefix(rel, "..") {
-			return "", usage("path %q is not below the root %s", path, s.tree.Root())
+		if rel, err = filepath.Rel(s.Tree.Root(), filepath.Clean(path)); err != nil || strings.HasPrefix(rel, "..") {
+			return "", refusal.Usage("path %q is not below the root %s", path, s.Tree.Root())
 		}
 	}
 	if err := symlinktree.ValidPath(rel); err != nil {
-		return "", usage("path %q: %v", path, err)
+		return "", refusal.Usage("path %q: %v", path, err)
 	}
 	return rel, nil
 }
@@ -93,30 +95,30 @@ func (s *session) relative(path string) (string, error) {
 // checkUserspace refuses links outside of userspace directories unless forced: marsd acts upon them.
 func checkUserspace(rel string, force bool) error {
 	if !strings.HasPrefix(rel, "userspace/") && !strings.Contains(rel, "/userspace/") && !force {
-		return refuse("choose a path below a userspace directory, or --force if you know what marsd makes of it", "%s is not below a userspace directory", rel)
+		return refusal.New("choose a path below a userspace directory, or --force if you know what marsd makes of it", "%s is not below a userspace directory", rel)
 	}
 	return nil
 }
 
 func setLink(_ context.Context, s *session, args []string) error {
 	if len(args)%2 != 0 {
-		return usage("set-link wants pairs of VALUE PATH")
+		return refusal.Usage("set-link wants pairs of VALUE PATH")
 	}
-	var batch []op
+	var batch []change.Op
 	for i := 0; i < len(args); i += 2 {
 		if err := symlinktree.ValidNewValue(args[i]); err != nil {
-			return usage("%v", err)
+			return refusal.Usage("%v", err)
 		}
 		rel, err := s.relative(args[i+1])
 		if err != nil {
 			return err
 		}
-		if err := checkUserspace(rel, s.forced()); err != nil {
+		if err := checkUserspace(rel, s.Force); err != nil {
 			return err
 		}
-		batch = append(batch, set(rel, args[i]))
+		batch = append(batch, change.Set(rel, args[i]))
 	}
-	return s.apply(batch)
+	return s.Apply(batch)
 }
 
 func getLink(_ context.Context, s *session, args []string) error {
@@ -124,9 +126,9 @@ func getLink(_ context.Context, s *session, args []string) error {
 	if err != nil {
 		return err
 	}
-	v, ok := s.tree.Get(rel)
+	v, ok := s.Tree.Get(rel)
 	if !ok {
-		return refuse("", "no link %s/%s", s.tree.Root(), rel)
+		return refusal.NotFound.New("", "no link %s/%s", s.Tree.Root(), rel)
 	}
 	s.print("%s\n", v)
 	return nil
@@ -137,13 +139,13 @@ func deleteFile(_ context.Context, s *session, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := checkUserspace(rel, s.forced()); err != nil {
+	if err := checkUserspace(rel, s.Force); err != nil {
 		return err
 	}
 	// The tree would make missing directories, even for a typing error.
-	dir := filepath.Dir(filepath.Join(s.tree.Root(), rel))
+	dir := filepath.Dir(filepath.Join(s.Tree.Root(), rel))
 	if st, err := s.env.FS.Lstat(dir); err != nil || !st.IsDir() {
-		return refuse("", "no directory %s", dir)
+		return refusal.New("", "no directory %s", dir)
 	}
-	return s.apply([]op{del(rel)})
+	return s.Apply([]change.Op{change.Delete(rel)})
 }

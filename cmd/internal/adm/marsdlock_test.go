@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mars/internal/admin/control"
 	"mars/internal/testutil"
 )
 
@@ -55,7 +56,7 @@ func TestCommandsAwaitStart(t *testing.T) {
 			if looks++; looks == 5 {
 				r.put("actual-hosta/time -> $NOW")
 			}
-			return begin.Add(time.Duration(looks) * startGrace / 2)
+			return begin.Add(time.Duration(looks) * control.StartGrace / 2)
 		}
 		res := r.run("attach-fuse", "r0", "--no-wait")
 		if running := !strings.Contains(res.out, "when hosta is primary and marsd runs"); running != locked {
@@ -140,7 +141,7 @@ func TestOneWaitForMarsd(t *testing.T) {
 		return end
 	}
 	res := r.run("down", "all")
-	if took, limit := end.Sub(begin), testutil.Extended(5*startGrace); res.code != ExitDone || strings.Count(res.err, "not running") != 9 || took > limit {
+	if took, limit := end.Sub(begin), testutil.Extended(5*control.StartGrace); res.code != ExitDone || strings.Count(res.err, "not running") != 9 || took > limit {
 		t.Errorf("exit code %d after %v, want success within %v:\n%s%s", res.code, took, limit, res.out, res.err)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"mars/internal/admin/change"
+	"mars/internal/admin/rules"
 	"mars/internal/testutil"
 	"mars/symlinktree"
 	"mars/transport"
@@ -24,7 +26,7 @@ func (r *rig) probed(know map[string]map[string]string) {
 					_ = tree.Touch(symlinktree.ProbePath(r.node, name), v)
 				}
 			}
-			if _, merging := tree.Get(mergeRequest(r.node)); merging {
+			if _, merging := tree.Get(rules.MergeRequest(r.node)); merging {
 				for _, h := range symlinktree.Hosts(tree) {
 					_ = tree.Touch(symlinktree.ProbePath(r.node, "ip-"+h), "10.9.9.9")
 				}
@@ -35,7 +37,7 @@ func (r *rig) probed(know map[string]map[string]string) {
 				_ = tree.Touch(symlinktree.ProbePath(r.node, "error-"+words[0]), "connection refused")
 			}
 		}
-		if peer, merging := tree.Get(mergeRequest(r.node)); merging && know[peer][neverMerges] == "" {
+		if peer, merging := tree.Get(rules.MergeRequest(r.node)); merging && know[peer][neverMerges] == "" {
 			_ = tree.Set(symlinktree.UUIDPath, know[peer]["uuid"])
 			for name, v := range know[peer] {
 				if h, ok := symlinktree.HostOf(name, "ip"); ok {
@@ -147,31 +149,31 @@ func TestPlanUnmerge(t *testing.T) {
 	r := newRig(t, "hosta")
 	r.use("alone")
 	tree := r.tree()
-	f := otherCluster{uuid: "hostx_1.000000000", ips: map[string]string{"hostx": "10.9.1.1", "hosty": "10.9.1.2"}}
+	f := rules.OtherCluster{UUID: "hostx_1.000000000", IPs: map[string]string{"hostx": "10.9.1.1", "hosty": "10.9.1.2"}}
 	before := tree.Snapshot()
 	uuid, _ := before.Get(symlinktree.UUIDPath)
-	must(t, tree.SetAt("ips/ip-hostx", "10.9.1.1", preliminary))
+	must(t, tree.SetAt("ips/ip-hostx", "10.9.1.1", rules.Preliminary))
 	must(t, tree.Set("todo-global/uuid-hostx_1.000000000", "1"))
 	must(t, tree.Set("todo-global/uuid-"+uuid, "1"))
 	prepared := tree.Snapshot()
-	back := planUnmerge(before, prepared, "hostx", f)
+	back := rules.PlanUnmerge(before, prepared, "hostx", f)
 	if len(back) != 3 {
 		t.Fatalf("the planned steps are %v, want 3 of them", back)
 	}
 	for _, o := range back {
-		if o.path == "ips/ip-hostx" && (o.kind != opSetAt || o.stamp != preliminary+1) {
+		if o.Path == "ips/ip-hostx" && (o.Kind != change.KindSetAt || o.Stamp != rules.Preliminary+1) {
 			t.Errorf("the address is removed by %+v, want an older stamp than its own", o)
 		}
 	}
-	if back := planUnmerge(prepared, prepared, "hostx", f); back != nil {
+	if back := rules.PlanUnmerge(prepared, prepared, "hostx", f); back != nil {
 		t.Errorf("links from before the merge are removed: %v", back)
 	}
 	must(t, tree.Set("ips/ip-hosty", "10.9.1.2"))
-	if back := planUnmerge(before, tree.Snapshot(), "hostx", f); back != nil {
+	if back := rules.PlanUnmerge(before, tree.Snapshot(), "hostx", f); back != nil {
 		t.Errorf("links are removed although hosty has arrived: %v", back)
 	}
 	must(t, tree.Set("uuid", "hostx_1.000000000"))
-	if back := planUnmerge(before, tree.Snapshot(), "hostx", otherCluster{uuid: f.uuid}); back != nil {
+	if back := rules.PlanUnmerge(before, tree.Snapshot(), "hostx", rules.OtherCluster{UUID: f.UUID}); back != nil {
 		t.Errorf("links are removed although the clusters are merged: %v", back)
 	}
 }

@@ -5,10 +5,11 @@ import (
 	"strconv"
 	"time"
 
-	"mars/cluster/status"
-
 	"github.com/spf13/pflag"
 
+	"mars/cluster/status"
+	"mars/internal/admin/control"
+	"mars/internal/admin/rules"
 	"mars/internal/input"
 )
 
@@ -41,14 +42,15 @@ type options struct {
 
 // bind defines the options on a flag set and returns the struct that gets their values.
 func bind(fs *pflag.FlagSet) *options {
+	d := control.DefaultOptions()
 	o := &options{
-		timeout:        600 * time.Second,
-		window:         status.DefaultWindow,
-		stuck:          status.DefaultStuck,
-		keepBackups:    168 * time.Hour,
+		timeout:        d.Timeout,
+		window:         d.Window,
+		stuck:          d.Stuck,
+		keepBackups:    d.KeepBackups,
 		threshold:      status.DefaultThreshold,
-		threshLogfiles: 10,
-		threshLogsize:  5,
+		threshLogfiles: d.ManyLogs,
+		threshLogsize:  float64(d.BigLog) / 1e9,
 		check:          status.DefaultLimits(),
 		systemd:        1,
 	}
@@ -92,6 +94,16 @@ func bind(fs *pflag.FlagSet) *options {
 		}
 	}
 	return o
+}
+
+// common returns the options that all operations have.
+func (o *options) common() control.Options {
+	return control.Options{
+		Root: o.root, Node: o.node, Host: o.host, Secret: o.secret,
+		Force: o.force > 0, DryRun: o.dryRun, NoWait: o.noWait, NoServices: o.systemd == 0,
+		Timeout: o.timeout, Window: o.window, Stuck: o.stuck, KeepBackups: o.keepBackups,
+		ManyLogs: o.threshLogfiles, BigLog: int64(o.threshLogsize * 1e9),
+	}
 }
 
 // seconds is the value of an option for a duration, given as a number of units.
@@ -173,9 +185,6 @@ func (p *parallel) Set(v string) error {
 func (p *parallel) String() string { return strconv.Itoa(int(*p)) }
 func (p *parallel) Type() string   { return "workers" }
 
-// pageSize is the unit of sizes in bytes: they have to be multiples of it.
-const pageSize = 4096
-
 // ParseSize reads a number of bytes with a unit: k m g t p count in thousands,
 // K M G T P in 1024s. It must be a multiple of 4096.
 func ParseSize(s string) (int64, error) {
@@ -183,8 +192,8 @@ func ParseSize(s string) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if n%pageSize != 0 {
-		return 0, fmt.Errorf("size %s = %d bytes is not a multiple of %d; %d and %d are", s, n, pageSize, n-n%pageSize, n-n%pageSize+pageSize)
+	if n%rules.PageSize != 0 {
+		return 0, fmt.Errorf("size %s = %d bytes is not a multiple of %d; %d and %d are", s, n, rules.PageSize, n-n%rules.PageSize, n-n%rules.PageSize+rules.PageSize)
 	}
 	return n, nil
 }

@@ -3,8 +3,6 @@ package adm
 import (
 	"strings"
 	"testing"
-
-	"mars/symlinktree"
 )
 
 // TestOrdersForSilentHost: a command for another host is refused if the marsd there would ignore it after its start.
@@ -22,20 +20,5 @@ func TestOrdersForSilentHost(t *testing.T) {
 				t.Errorf("%s, alive %s: exit %d, %s", line, alive, res.code, res.err)
 			}
 		}
-	}
-}
-
-// TestSpentOrder: the link that deletes a resource under its members is removed when all hosts have received it.
-func TestSpentOrder(t *testing.T) {
-	tree := memTree{"resource-r/defaults/deleted": "1"}
-	e, _ := tree.Entry("resource-r/defaults/deleted")
-	for limit, want := range map[symlinktree.Stamp]int{e.Stamp: 0, e.Stamp + 1: 1} {
-		if got := planClearDeletion(tree, "r", limit); len(got) != want {
-			t.Errorf("limit %v: the steps are %+v, want %d", limit, got, want)
-		}
-	}
-	tree["resource-r/defaults/deleted"] = symlinktree.Deleted
-	if got := planClearDeletion(tree, "r", e.Stamp+1); got != nil {
-		t.Errorf("a tombstone is deleted again: %+v", got)
 	}
 }

@@ -6,6 +6,9 @@ import (
 	"strconv"
 	"strings"
 
+	"mars/internal/admin/change"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
 	"mars/symlinktree"
 )
 
@@ -18,10 +21,10 @@ func paramVerbs() []verb {
 		{name: "get-connect-pref-list", args: "RES", help: "print it (nothing if unset)", res: oneRes, readOnly: true, each: getPrefList},
 		{name: "set-disabled-digests", args: "RES FLAGS", hidden: true, help: "digests that nodes of the original must not use for a resource", res: oneRes, guests: true, max: -1,
 			each: func(_ context.Context, j *job) error {
-				return j.setFlags(j.r.DefaultsPath("disabled-digests"), digestFlags, j.args)
+				return j.setFlags(j.Res.DefaultsPath("disabled-digests"), digestFlags, j.args)
 			}},
 		{name: "get-disabled-digests", args: "RES", hidden: true, help: "print them", res: oneRes, readOnly: true,
-			each: func(_ context.Context, j *job) error { return j.printLink(j.r.DefaultsPath("disabled-digests")) }},
+			each: func(_ context.Context, j *job) error { return j.printLink(j.Res.DefaultsPath("disabled-digests")) }},
 	}
 	for _, p := range []struct {
 		name  string
@@ -45,7 +48,7 @@ func paramVerbs() []verb {
 
 // printLink prints a parameter, or nothing if it is not set.
 func (s *session) printLink(path string) error {
-	if v, ok := s.tree.Get(path); ok {
+	if v, ok := s.Tree.Get(path); ok {
 		s.print("%s\n", v)
 	}
 	return nil
@@ -53,7 +56,7 @@ func (s *session) printLink(path string) error {
 
 // printLinkOr prints a parameter, or standard, the value that applies if it is not set.
 func (s *session) printLinkOr(path, standard string) error {
-	if !has(s.tree, path) {
+	if !rules.Has(s.Tree, path) {
 		s.print("%s\n", standard)
 	}
 	return s.printLink(path)
@@ -90,10 +93,10 @@ func parseFlags(text string, known []flagName) (uint32, error) {
 		}
 		if n, err := strconv.ParseUint(word, 0, 32); bit == 0 && err == nil {
 			if bit = uint32(n); bit&^all != 0 {
-				return 0, usage("0x%08x has bits beyond 0x%08x (%s)", bit, all, strings.Join(names, "|"))
+				return 0, refusal.Usage("0x%08x has bits beyond 0x%08x (%s)", bit, all, strings.Join(names, "|"))
 			}
 		} else if bit == 0 {
-			return 0, &usageError{msg: fmt.Sprintf("unknown flag %q", word), hint: "known here: " + strings.Join(names, "|")}
+			return 0, &refusal.UsageError{Reason: fmt.Sprintf("unknown flag %q", word), Hint: "known here: " + strings.Join(names, "|")}
 		}
 		mask |= bit
 	}
@@ -110,36 +113,36 @@ func (s *session) setFlags(path string, known []flagName, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := s.apply([]op{set(path, fmt.Sprintf("0x%08x", mask))}); err != nil {
+	if err := s.Apply([]change.Op{change.Set(path, fmt.Sprintf("0x%08x", mask))}); err != nil {
 		return err
 	}
 	if path == symlinktree.DefaultsPath("enabled-net-compressions") {
 		return nil
 	}
-	s.warn("%s concerns nodes that run the original: marsd chooses digests and compression by itself", path)
+	s.Warn("%s concerns nodes that run the original: marsd chooses digests and compression by itself", path)
 	return nil
 }
 
 func (s *session) unset(path string) error {
-	if !has(s.tree, path) {
-		s.detail("%s is not set", path)
+	if !rules.Has(s.Tree, path) {
+		s.Detail("%s is not set", path)
 		return nil
 	}
-	return s.apply([]op{del(path)})
+	return s.Apply([]change.Op{change.Delete(path)})
 }
 
 func setPrefList(_ context.Context, j *job) error {
 	var hosts []string
 	for _, h := range strings.FieldsFunc(strings.Join(j.args, ","), func(r rune) bool { return r == ',' || r == ' ' || r == '|' }) {
-		if !has(j.tree, symlinktree.IPPath(h)) {
-			return refuse("hosts of this cluster: "+words(symlinktree.Hosts(j.tree)), "no host %s in the cluster", h)
+		if !rules.Has(j.Tree, symlinktree.IPPath(h)) {
+			return refusal.NotFound.New("hosts of this cluster: "+rules.Words(symlinktree.Hosts(j.Tree)), "no host %s in the cluster", h)
 		}
 		hosts = append(hosts, h)
 	}
 	if len(hosts) == 0 {
-		return j.unset(j.r.ConnectPath(j.host))
+		return j.unset(j.Res.ConnectPath(j.Host))
 	}
-	return j.apply([]op{set(j.r.ConnectPath(j.host), strings.Join(hosts, ","))})
+	return j.Apply([]change.Op{change.Set(j.Res.ConnectPath(j.Host), strings.Join(hosts, ","))})
 }
 
-func getPrefList(_ context.Context, j *job) error { return j.printLink(j.r.ConnectPath(j.host)) }
+func getPrefList(_ context.Context, j *job) error { return j.printLink(j.Res.ConnectPath(j.Host)) }

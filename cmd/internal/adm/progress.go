@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/cluster/status"
+	"mars/internal/admin/operation"
 	"mars/symlinktree"
 )
 
@@ -40,7 +41,7 @@ func (p *progress) update(missing string) {
 	if now.Sub(p.looked) >= every {
 		p.state, p.looked = p.s.activity(), now
 		if !line && p.state != "" && p.state != p.shown {
-			p.s.print("%s: %s\n", p.s.currentRes, p.state)
+			p.s.print("%s: %s\n", p.s.Res, p.state)
 			p.shown = p.state
 		}
 	}
@@ -49,7 +50,7 @@ func (p *progress) update(missing string) {
 	}
 	text := fmt.Sprintf("%s waiting until %s: ", status.HumanSeconds(now.Sub(p.begin).Seconds()), p.what)
 	if p.state != "" {
-		text = fmt.Sprintf("%s %s: %s", status.HumanSeconds(now.Sub(p.begin).Seconds()), p.s.currentRes, p.state)
+		text = fmt.Sprintf("%s %s: %s", status.HumanSeconds(now.Sub(p.begin).Seconds()), p.s.Res, p.state)
 	} else {
 		text += missing
 	}
@@ -71,10 +72,10 @@ func (p *progress) done() {
 
 // activity describes a long operation of the resource, like a full sync, with the time left. It is empty if there is none.
 func (s *session) activity() string {
-	if s.currentRes == "" {
+	if s.Res == "" {
 		return ""
 	}
-	c := &s.context(s.currentRes).Context
+	c := &s.context(string(s.Res)).Context
 	r := c.Report(c.Host)
 	if sync := r.Sync; r.Kind == "member" && sync.Rest > 0 && r.Role != "Primary" && r.Active.Sync {
 		text := fmt.Sprintf("full sync %.0f %% %s %s left", 100*sync.Progress(), progressBar(sync.Progress(), 12), size(sync.Rest))
@@ -111,17 +112,16 @@ func terminalWidth(w io.Writer) int {
 
 // followCopy shows the copy that a command has started until it is complete. If the command is interrupted, the copy continues.
 func (j *job) followCopy(ctx context.Context) error {
-	const forever = 10000 * time.Hour
-	ctx = context.WithValue(ctx, deadlineKey{}, budget{j.env.Clock().Add(forever), forever})
+	ctx = j.Unlimited(ctx)
 	begin := time.Now()
-	dirs := []string{j.r.Dir(), j.r.ActualDir(j.host), j.r.TodoDir(j.host)}
-	err := j.await(ctx, j.where(), "the copy is complete", dirs, func(*symlinktree.Snapshot) (bool, string) { return j.isConsistent(true) })
+	dirs := []string{j.Res.Dir(), j.Res.ActualDir(j.Host), j.Res.TodoDir(j.Host)}
+	err := j.Await(ctx, j.Where(), "the copy is complete", dirs, func(*symlinktree.Snapshot) (bool, string) { return operation.IsConsistent(j.Session, true) })
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return fmt.Errorf("not waiting any longer, the copy goes on: %w", context.Cause(ctx))
 	case err != nil:
 		return err
 	}
-	j.print("%s is complete on %s after %s\n", j.r, j.host, span(time.Since(begin).Seconds()))
+	j.print("%s is complete on %s after %s\n", j.Res, j.Host, span(time.Since(begin).Seconds()))
 	return nil
 }

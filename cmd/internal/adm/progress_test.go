@@ -17,9 +17,8 @@ resource-r0/actual-hostb/amount-sync_rate -> 10240`)
 	show := func(terminal bool, follow time.Duration) string {
 		var out, err bytes.Buffer
 		r.env.Terminal = terminal
-		s := &session{env: r.env.withDefaults(), opt: &options{window: time.Minute}, command: "wait-resource", out: newLineWriter(&out), err: newLineWriter(&err), currentRes: "r0", followInterval: follow}
-		s.opt.root, s.opt.node = r.root, "hostb"
-		must(t, s.open(&verb{readOnly: true}))
+		s := r.session("wait-resource", "hostb", &out, &err).job("r0", nil)
+		s.followInterval = follow
 		p := s.newProgress("the copy is complete")
 		p.update("early")
 		p.begin = p.begin.Add(-5 * time.Second)

@@ -1,6 +1,8 @@
 package adm
 
-import "testing"
+import (
+	"testing"
+)
 
 // The disk of this node was just enlarged, and marsd has not published its new size yet: resize reads the size itself.
 func TestResizeReadsTheDisk(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -16,8 +17,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/pflag"
+
 	"mars/cluster/status"
 	"mars/device"
+	"mars/internal/admin/control"
 	"mars/internal/testutil"
 	"mars/internal/treeschema"
 	"mars/internal/vfs"
@@ -69,7 +73,7 @@ func newRig(t testing.TB, node string) *rig {
 	r := &rig{t: t, root: filepath.Join(dir, "mars"), dir: dir, node: node, vars: map[string]string{}, looked: time.Now()}
 	must(t, os.Mkdir(r.root, 0o700))
 	r.fs = &lazyFS{FS: vfs.OS, Exchanger: vfs.OS.(vfs.Exchanger), synced: map[string]int{}}
-	r.env = Env{
+	r.env = Env{Env: control.Env{
 		FS:        r.fs,
 		Getenv:    func(k string) string { return r.vars[k] },
 		Now:       func() time.Time { return base },
@@ -81,14 +85,14 @@ func newRig(t testing.TB, node string) *rig {
 			if path == "/dev/mars/r0" { // a device of the simulated marsd
 				return 1 << 30, nil
 			}
-			return diskSize(path, exclusive)
+			return control.DiskSize(path, exclusive)
 		},
 		SyncAll:    func() {},
 		Mounts:     func() []status.Mount { return []status.Mount{{Device: "/dev/sda1", Point: "/"}} },
 		Poll:       daemonPause,
 		Clock:      r.clock,
 		BlockGrace: time.Minute,
-	}
+	}}
 	t.Cleanup(func() { treeschema.Check(t, r.root) })
 	return r
 }
@@ -480,4 +484,14 @@ func (r *rig) holdDisk(path string) *device.Disk {
 	d, err := device.OpenDisk(vfs.OS, path)
 	must(r.t, err)
 	return d
+}
+
+// session returns an open session of a command that only reads.
+func (r *rig) session(command, node string, out, errOut io.Writer) *session {
+	r.t.Helper()
+	opt := bind(pflag.NewFlagSet("", pflag.ContinueOnError))
+	opt.root, opt.node = r.root, node
+	s := newSession(command, r.env.withDefaults(), opt, newLineWriter(out), newLineWriter(errOut))
+	must(r.t, s.open(&verb{readOnly: true}))
+	return s
 }

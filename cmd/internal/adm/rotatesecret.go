@@ -5,6 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	"mars/internal/admin/operation"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -18,68 +21,68 @@ func secretVerbs() []verb {
 // rotateSecret adds a new secret to the one in use. marsd removes the old one when all nodes have the new one.
 func rotateSecret(_ context.Context, s *session, args []string) error {
 	if len(args) > 0 && args[0] != "status" {
-		return usage("unknown word %q", args[0])
+		return refusal.Usage("unknown word %q", args[0])
 	}
-	file, inline := s.secretSource()
+	file, inline := operation.SecretSource(s.Session)
 	if inline {
-		return refuse("write the secret to a file, mode 0600, and name that in MARS_SECRET", "the cluster secret is in MARS_SECRET itself: marsd cannot follow a change")
+		return refusal.New("write the secret to a file, mode 0600, and name that in MARS_SECRET", "the cluster secret is in MARS_SECRET itself: marsd cannot follow a change")
 	}
 	list, err := transport.LoadSecrets(file)
 	if err != nil {
-		return refuse("copy it from a node of the cluster (mode 0600)", "%v", err)
+		return refusal.New("copy it from a node of the cluster (mode 0600)", "%v", err)
 	}
 	newest := list[len(list)-1]
 	var without []string // nodes that do not have the newest secret
-	for _, host := range symlinktree.Hosts(s.tree) {
-		marks, _ := s.tree.Get(symlinktree.SecretsPath(host))
+	for _, host := range symlinktree.Hosts(s.Tree) {
+		marks, _ := s.Tree.Get(symlinktree.SecretsPath(host))
 		known := strings.Split(marks, ",")
-		if host != s.node && len(known) > 1 && slices.ContainsFunc(known, func(mark string) bool {
+		if host != s.Node && len(known) > 1 && slices.ContainsFunc(known, func(mark string) bool {
 			return !slices.ContainsFunc(list, func(x transport.Secret) bool { return x.Mark() == mark })
 		}) {
 			hint := "copy " + file + " from " + host + " to this node and to all others"
 			switch {
 			case len(list) > 1 || !slices.Contains(known, newest.Mark()):
-				return refuse(hint, "%s has begun a change of the secret as well: there can be only one", host)
+				return refusal.New(hint, "%s has begun a change of the secret as well: there can be only one", host)
 			case len(args) > 0: // only one side has removed the old secret yet, or the new one has not come from there
-				s.done("%s still has two secrets. If that lasts for more than some seconds, a change was begun there: %s\n", host, hint)
+				s.Done("%s still has two secrets. If that lasts for more than some seconds, a change was begun there: %s", host, hint)
 				return nil
 			}
-			return refuse("wait some seconds. If that lasts, a change was begun there: "+hint, "%s still has two secrets", host)
+			return refusal.New("wait some seconds. If that lasts, a change was begun there: "+hint, "%s still has two secrets", host)
 		}
-		if host != s.node && !slices.Contains(known, newest.Mark()) {
+		if host != s.Node && !slices.Contains(known, newest.Mark()) {
 			without = append(without, host)
 		}
 	}
 	switch {
 	case len(list) == 1 && len(args) > 0 && len(without) > 0:
-		s.done("without the secret of %s: %s. Copy %s there, mode 0600\n", s.node, words(without), file)
+		s.Done("without the secret of %s: %s. Copy %s there, mode 0600", s.Node, rules.Words(without), file)
 	case len(list) == 1 && len(args) > 0:
-		s.done("all nodes have the same secret\n")
-	case len(list) == 1 && s.opt.dryRun:
+		s.Done("all nodes have the same secret")
+	case len(list) == 1 && s.DryRun:
 		s.print("DRY_RUN: would add a new secret to '%s'\n", file)
 	case len(list) == 1:
 		if err := transport.ReplaceSecrets(file, newest, transport.NewSecret()); err != nil {
 			return err
 		}
-		s.done("%s has a new secret beside the old one; both are valid. Next: copy that file, mode 0600, to %s. The old secret ends when all nodes have the new one\n",
-			file, words(otherHosts(s)))
-	case s.forced():
-		if s.opt.dryRun {
+		s.Done("%s has a new secret beside the old one; both are valid. Next: copy that file, mode 0600, to %s. The old secret ends when all nodes have the new one",
+			file, rules.Words(otherHosts(s)))
+	case s.Force:
+		if s.DryRun {
 			s.print("DRY_RUN: would remove the old secret from '%s'\n", file)
 			return nil
 		}
 		if err := transport.ReplaceSecrets(file, newest); err != nil {
 			return err
 		}
-		s.done("the old secret is not valid any more on %s; do the same on the other nodes. Without the new one: %s\n", s.node, words(without))
+		s.Done("the old secret is not valid any more on %s; do the same on the other nodes. Without the new one: %s", s.Node, rules.Words(without))
 	case len(without) > 0:
-		s.done("without the new secret: %s. Copy %s there, mode 0600. For a node that is gone for good: marsadm leave-cluster --host=HOST --force\n", words(without), file)
+		s.Done("without the new secret: %s. Copy %s there, mode 0600. For a node that is gone for good: marsadm leave-cluster --host=HOST --force", rules.Words(without), file)
 	default:
-		s.done("all nodes have the new secret; marsd removes the old one within seconds\n")
+		s.Done("all nodes have the new secret; marsd removes the old one within seconds")
 	}
 	return nil
 }
 
 func otherHosts(s *session) []string {
-	return slices.DeleteFunc(symlinktree.Hosts(s.tree), func(h string) bool { return h == s.node })
+	return slices.DeleteFunc(symlinktree.Hosts(s.Tree), func(h string) bool { return h == s.Node })
 }

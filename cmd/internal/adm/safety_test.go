@@ -3,12 +3,15 @@ package adm
 import (
 	"bytes"
 	"context"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"mars/internal/admin/operation"
 )
 
 // TestBadWords: errors in the words of a command line, in front of the command and behind it, are found before anything
@@ -225,8 +228,8 @@ func TestBackup(t *testing.T) {
 	if res.code != ExitDone {
 		t.Fatalf("wait-cluster --dry-run fails: %+v", res)
 	}
-	s := &session{env: r.env, opt: &options{backupDir: r.dir}, node: "hosta", out: newLineWriter(&bytes.Buffer{}), tree: r.tree()}
-	must(t, s.backup())
+	s := r.session("merge-cluster", "hosta", io.Discard, io.Discard)
+	must(t, operation.BackupTree(s.Session, r.dir))
 	list, err := filepath.Glob(filepath.Join(r.dir, "mars-tree-hosta-*.txt"))
 	if err != nil || len(list) != 1 {
 		t.Fatalf("backup files are %q (%v), want one", list, err)
@@ -235,8 +238,7 @@ func TestBackup(t *testing.T) {
 	if err != nil || !strings.Contains(string(data), "resource-r0/todo-hosta/attach -> 1 @") || !strings.Contains(string(data), "ips/ip-hostb -> 10.9.0.2 @") {
 		t.Errorf("links are missing in the backup (%v):\n%s", err, data)
 	}
-	s.opt.backupDir = filepath.Join(r.dir, "missing")
-	if s.backup() == nil {
+	if operation.BackupTree(s.Session, filepath.Join(r.dir, "missing")) == nil {
 		t.Error("a backup that cannot be written is not reported")
 	}
 }

@@ -10,6 +10,8 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
 )
 
 func statusVerbs() []verb {
@@ -40,7 +42,7 @@ func statusVerb(ctx context.Context, s *session, args []string) error {
 			return err
 		}
 		if s.opt.json {
-			return s.printJSON(s.out.write, statusDocument{s.jsonHead(), s.node, sum})
+			return s.printJSON(s.out.write, statusDocument{s.jsonHead(), s.Node, sum})
 		}
 		s.print("%s", s.newPage(s.opt.verbose > 0 || word != "all").render(sum))
 		return nil
@@ -53,16 +55,16 @@ func statusVerb(ctx context.Context, s *session, args []string) error {
 
 // summary reports on the resources that word names. all means all resources of the cluster.
 func (s *session) summary(ctx context.Context, word string) (*status.Summary, error) {
-	if _, ok := s.tree.Get("uuid"); !ok {
-		return nil, refuse("marsadm create-cluster or marsadm join-cluster; marsadm demo shows a cluster on this machine", "%s belongs to no cluster", s.node)
+	if _, ok := s.Tree.Get("uuid"); !ok {
+		return nil, refusal.New("marsadm create-cluster or marsadm join-cluster; marsadm demo shows a cluster on this machine", "%s belongs to no cluster", s.Node)
 	}
 	var list []string
 	if word == "all" {
-		list = s.known()
+		list = rules.Known(s.Tree)
 		slices.SortFunc(list, status.NaturalCompare)
 	} else {
 		var err error
-		if list, err = s.resources(ctx, &verb{name: s.command, anyResource: true}, word); err != nil {
+		if list, err = s.resources(ctx, &verb{name: s.Command, anyResource: true}, word); err != nil {
 			return nil, err
 		}
 	}
@@ -70,9 +72,9 @@ func (s *session) summary(ctx context.Context, word string) (*status.Summary, er
 		s.recheckSplit(r)
 	}
 	sum := s.context("").Summary(list)
-	t, err := trend.Read(s.env.FS, s.tree.Root(), s.node)
+	t, err := trend.Read(s.env.FS, s.Tree.Root(), s.Node)
 	if err != nil {
-		s.detail("history of the last days: %v", err)
+		s.Detail("history of the last days: %v", err)
 	}
 	t.Date(sum.Problems, s.env.Now())
 	return sum, nil
@@ -99,7 +101,7 @@ type page struct {
 
 // newPage returns a page for the standard output.
 func (s *session) newPage(all bool) *page {
-	p := &page{colour: s.colour(), all: all, node: s.node, ascii: !utf8Locale(s.env.Getenv)}
+	p := &page{colour: s.colour(), all: all, node: s.Node, ascii: !utf8Locale(s.env.Getenv)}
 	if s.env.OutTerminal {
 		p.width = terminalWidth(s.out.w)
 	}

@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 
+	"mars/internal/admin/change"
+	"mars/internal/admin/refusal"
 	"mars/symlinktree"
 )
 
@@ -24,7 +26,7 @@ func parseSyncMode(args []string) (symlinktree.SyncMode, error) {
 	}
 	m, err := symlinktree.ParseSyncMode(text)
 	if err != nil {
-		return m, usage("%v", err)
+		return m, refusal.Usage("%v", err)
 	}
 	return m, nil
 }
@@ -34,21 +36,21 @@ func setSyncMode(_ context.Context, j *job) error {
 	if err != nil {
 		return err
 	}
-	if others := len(symlinktree.Members(j.snap(), j.r)) - 1; m.Members > others {
+	if others := len(symlinktree.Members(j.snap(), j.Res)) - 1; m.Members > others {
 		what := "every FLUSH will wait the whole time without gaining a copy"
 		if m.Patience == 0 {
 			what = "no FLUSH will be answered"
 		}
-		if !j.forced() {
-			return refuse("marsadm join-resource on another node first, or --force", "it has %d members beside the primary, %d are asked for: %s", others, m.Members, what)
+		if !j.Force {
+			return refusal.New("marsadm join-resource on another node first, or --force", "it has %d members beside the primary, %d are asked for: %s", others, m.Members, what)
 		}
-		j.warn("it has %d members beside the primary, %d are asked for: %s", others, m.Members, what)
+		j.Warn("it has %d members beside the primary, %d are asked for: %s", others, m.Members, what)
 	}
-	return j.apply([]op{set(j.r.SyncModePath(), m.String())})
+	return j.Apply([]change.Op{change.Set(j.Res.SyncModePath(), m.String())})
 }
 
 func getSyncMode(_ context.Context, j *job) error {
-	return j.printLinkOr(j.r.SyncModePath(), symlinktree.SyncMode{}.String())
+	return j.printLinkOr(j.Res.SyncModePath(), symlinktree.SyncMode{}.String())
 }
 
 // maxReplayDelay is ten years, in seconds.
@@ -57,14 +59,14 @@ const maxReplayDelay = 10 * 366 * 24 * 3600
 func setReplayDelay(_ context.Context, j *job) error {
 	n, err := strconv.Atoi(j.args[0])
 	if err != nil || n < 0 || n > maxReplayDelay {
-		return usage("%q is not a number of seconds from 0 to %d", j.args[0], maxReplayDelay)
+		return refusal.Usage("%q is not a number of seconds from 0 to %d", j.args[0], maxReplayDelay)
 	}
-	if p, _ := j.tree.Get(j.r.PrimaryPath()); p == j.host && n > 0 {
-		j.warn("%s is the designated primary: the delay counts when it is not any more", j.host)
+	if p, _ := j.Tree.Get(j.Res.PrimaryPath()); p == j.Host && n > 0 {
+		j.Warn("%s is the designated primary: the delay counts when it is not any more", j.Host)
 	}
-	return j.apply([]op{set(j.r.TodoPath(j.host, symlinktree.ReplayDelay), strconv.Itoa(n))})
+	return j.Apply([]change.Op{change.Set(j.Res.TodoPath(j.Host, symlinktree.ReplayDelay), strconv.Itoa(n))})
 }
 
 func getReplayDelay(_ context.Context, j *job) error {
-	return j.printLinkOr(j.r.TodoPath(j.host, symlinktree.ReplayDelay), "0")
+	return j.printLinkOr(j.Res.TodoPath(j.Host, symlinktree.ReplayDelay), "0")
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -15,6 +14,10 @@ import (
 
 	"mars/cluster/status"
 	"mars/cmd/internal/systemd"
+	"mars/internal/admin/change"
+	"mars/internal/admin/control"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
 	"mars/symlinktree"
 )
 
@@ -24,7 +27,7 @@ func systemdVerbs() []verb {
 		{name: "get-systemd-unit", args: "RES", help: "print them", res: oneRes, readOnly: true, anyResource: true, each: getSystemdUnit},
 		{name: "set-systemd-want", args: "RES HOST|(none)", help: "host on which the services are to run", res: oneRes, guests: true, min: 1, max: 1, each: setSystemdWant},
 		{name: "get-systemd-want", args: "RES", help: "print it", res: oneRes, readOnly: true, anyResource: true,
-			each: func(_ context.Context, j *job) error { return j.printLink(j.r.SystemdWantPath()) }},
+			each: func(_ context.Context, j *job) error { return j.printLink(j.Res.SystemdWantPath()) }},
 		{name: "systemd-trigger", args: "[RES]", help: "generate units again and let systemd look at the state", res: optRes, anyResource: true, each: systemdTrigger},
 		{name: "systemd-trigger-extern", args: "RES", help: "start or stop the services here, as the state demands (called by units)", hidden: true, res: optRes, anyResource: true, each: systemdExtern},
 	}
@@ -63,18 +66,18 @@ func (j *job) systemdOn() bool {
 
 // templateVars returns the variables for templates.
 func (j *job) templateVars() systemd.Vars {
-	c := j.context(string(j.r))
+	c := j.context(string(j.Res))
 	value := func(m string) string { v, _ := c.Eval(m); return v }
-	start, _ := j.tree.Get(j.r.SystemdStartPath())
-	stop, _ := j.tree.Get(j.r.SystemdStopPath())
-	disk, _ := j.tree.Get(j.r.DataPath(j.host))
-	socket, published := j.tree.Get(j.r.ActualPath(j.host, symlinktree.NBDSocketLink))
+	start, _ := j.Tree.Get(j.Res.SystemdStartPath())
+	stop, _ := j.Tree.Get(j.Res.SystemdStopPath())
+	disk, _ := j.Tree.Get(j.Res.DataPath(j.Host))
+	socket, published := j.Tree.Get(j.Res.ActualPath(j.Host, symlinktree.NBDSocketLink))
 	if !published {
-		socket = filepath.Join("/run/mars", string(j.r)+".sock")
+		socket = filepath.Join("/run/mars", string(j.Res)+".sock")
 	}
 	return systemd.Vars{
-		"res": string(j.r), "resdir": filepath.Join(j.tree.Root(), j.r.Dir()), "mars": j.tree.Root(), "host": j.host, "node": j.node,
-		"cmd": j.command, "dev": value("get-device"), "disk": disk, "start_unit": start, "stop_unit": stop,
+		"res": string(j.Res), "resdir": filepath.Join(j.Tree.Root(), j.Res.Dir()), "mars": j.Tree.Root(), "host": j.Host, "node": j.Node,
+		"cmd": j.Command, "dev": value("get-device"), "disk": disk, "start_unit": start, "stop_unit": stop,
 		"socket": socket, "marsadm": marsadmPath(),
 	}
 }
@@ -87,26 +90,11 @@ func marsadmPath() string {
 	return "marsadm"
 }
 
-// units returns the units of a resource. Without a stop unit the start unit is stopped.
-func units(t status.Tree, r symlinktree.Resource) (start, stop string) {
-	start, _ = t.Get(r.SystemdStartPath())
-	if stop, _ = t.Get(r.SystemdStopPath()); stop == "" {
-		stop = start
-	}
-	return start, stop
-}
-
-// servicesMove reports whether the services of a resource follow its primary: it has units, and the link with the host on which they run.
-func servicesMove(t status.Tree, r symlinktree.Resource) bool {
-	start, _ := units(t, r)
-	return start != "" && has(t, r.SystemdWantPath())
-}
-
 // unitNames returns the units that the words of set-systemd-unit mean. Two empty words remove the units. A stop unit needs a start unit.
 func (j *job) unitNames() (start, stop string, err error) {
 	words := [2]string{j.args[0], j.args[len(j.args)-1]}
 	if words[0] == "" && words[1] != "" {
-		return "", "", refuse(fmt.Sprintf("marsadm set-systemd-unit %s START %s, or marsadm set-systemd-unit %s \"\" to take both away", j.r, words[1], j.r),
+		return "", "", refusal.New(fmt.Sprintf("marsadm set-systemd-unit %s START %s, or marsadm set-systemd-unit %s \"\" to take both away", j.Res, words[1], j.Res),
 			"a stop unit (%s) without a start unit would never be used", words[1])
 	}
 	e, vars := j.engine(), j.templateVars()
@@ -120,7 +108,7 @@ func (j *job) unitNames() (start, stop string, err error) {
 			err = symlinktree.ValidNewValue(name)
 		}
 		if err != nil {
-			return "", "", refuse(`name a unit, or DEFAULT for the one that a template has; "" takes them away`, "%s unit %q: %v", strings.ToLower(phase), words[i], err)
+			return "", "", refusal.New(`name a unit, or DEFAULT for the one that a template has; "" takes them away`, "%s unit %q: %v", strings.ToLower(phase), words[i], err)
 		}
 		names[i] = name
 	}
@@ -133,32 +121,32 @@ func setSystemdUnit(ctx context.Context, j *job) error {
 		return err
 	}
 	if start == "" {
-		var batch []op
-		for _, p := range []string{j.r.SystemdStartPath(), j.r.SystemdStopPath(), j.r.SystemdWantPath()} {
-			if has(j.tree, p) {
-				batch = append(batch, del(p))
+		var batch []change.Op
+		for _, p := range []string{j.Res.SystemdStartPath(), j.Res.SystemdStopPath(), j.Res.SystemdWantPath()} {
+			if rules.Has(j.Tree, p) {
+				batch = append(batch, change.Delete(p))
 			}
 		}
-		if err := j.apply(batch); err != nil {
+		if err := j.Apply(batch); err != nil {
 			return err
 		}
 		j.removeUnits(ctx)
 		return nil
 	}
 	if err := j.engine().Check([]string{start, stop}, j.templateVars()); err != nil {
-		return refuse("correct the template; nothing has changed", "%v", err)
+		return refusal.New("correct the template; nothing has changed", "%v", err)
 	}
-	want, _ := j.tree.Get(j.r.PrimaryPath())
+	want, _ := j.Tree.Get(j.Res.PrimaryPath())
 	if want == "" {
 		want = symlinktree.NoHost
 	}
-	batch := []op{set(j.r.SystemdStartPath(), start)}
+	batch := []change.Op{change.Set(j.Res.SystemdStartPath(), start)}
 	if stop != "" {
-		batch = append(batch, set(j.r.SystemdStopPath(), stop))
-	} else if has(j.tree, j.r.SystemdStopPath()) {
-		batch = append(batch, del(j.r.SystemdStopPath()))
+		batch = append(batch, change.Set(j.Res.SystemdStopPath(), stop))
+	} else if rules.Has(j.Tree, j.Res.SystemdStopPath()) {
+		batch = append(batch, change.Delete(j.Res.SystemdStopPath()))
 	}
-	if err := j.apply(append(batch, set(j.r.SystemdWantPath(), want))); err != nil || j.host != j.node || !j.systemdOn() || j.opt.dryRun {
+	if err := j.Apply(append(batch, change.Set(j.Res.SystemdWantPath(), want))); err != nil || j.Host != j.Node || !j.systemdOn() || j.DryRun {
 		return err
 	}
 	unlock, err := j.lockServices(ctx)
@@ -178,7 +166,7 @@ func setSystemdUnit(ctx context.Context, j *job) error {
 }
 
 func getSystemdUnit(_ context.Context, j *job) error {
-	if start, stop := units(j.tree, j.r); start != "" {
+	if start, stop := rules.Units(j.Tree, j.Res); start != "" {
 		j.print("%s %s\n", start, stop)
 	}
 	return nil
@@ -186,17 +174,17 @@ func getSystemdUnit(_ context.Context, j *job) error {
 
 // checkWant refuses to run the services on a host that is not the designated primary, unless forced. It is pure.
 func checkWant(t status.Tree, r symlinktree.Resource, want string, force bool) error {
-	if start, _ := units(t, r); start == "" {
-		return refuse(fmt.Sprintf("marsadm set-systemd-unit %s START [STOP]", r), "it has no units")
+	if start, _ := rules.Units(t, r); start == "" {
+		return refusal.New(fmt.Sprintf("marsadm set-systemd-unit %s START [STOP]", r), "it has no units")
 	}
 	if want == symlinktree.NoHost {
 		return nil
 	}
-	if !has(t, symlinktree.IPPath(want)) {
-		return refuse("hosts of this cluster: "+words(status.Hosts(t)), "no host %s in the cluster", want)
+	if !rules.Has(t, symlinktree.IPPath(want)) {
+		return refusal.NotFound.New("hosts of this cluster: "+rules.Words(status.Hosts(t)), "no host %s in the cluster", want)
 	}
 	if p, _ := t.Get(r.PrimaryPath()); p != want && !force {
-		return refuse(fmt.Sprintf("marsadm primary %s on %s moves the services with the role", r, want), "designated primary is %s, not %s", orMissing(p), want)
+		return refusal.New(fmt.Sprintf("marsadm primary %s on %s moves the services with the role", r, want), "designated primary is %s, not %s", rules.OrMissing(p), want)
 	}
 	return nil
 }
@@ -206,32 +194,32 @@ func setSystemdWant(ctx context.Context, j *job) error {
 	if want == "none" {
 		want = symlinktree.NoHost
 	}
-	if err := checkWant(j.tree, j.r, want, j.forced()); err != nil {
+	if err := checkWant(j.Tree, j.Res, want, j.Force); err != nil {
 		return err
 	}
-	if err := j.apply([]op{set(j.r.SystemdWantPath(), want)}); err != nil {
+	if err := j.Apply([]change.Op{change.Set(j.Res.SystemdWantPath(), want)}); err != nil {
 		return err
 	}
 	if err := j.updateServices(ctx); err != nil {
 		return err
 	}
-	if j.opt.noWait {
+	if j.NoWait {
 		return nil
 	}
 	if want == symlinktree.NoHost {
-		var links []linkIs
-		for _, m := range status.Members(j.tree, string(j.r)) {
-			links = append(links, linkIs{path: j.r.ActualPath(m, "open-count"), want: "0"})
+		var links []control.LinkIs
+		for _, m := range status.Members(j.Tree, string(j.Res)) {
+			links = append(links, control.LinkIs{Path: j.Res.ActualPath(m, "open-count"), Want: "0"})
 		}
-		return j.awaitLinks(ctx, "the services have closed the device", links...)
+		return j.AwaitLinks(ctx, "the services have closed the device", links...)
 	}
-	return j.awaitLinks(ctx, "the services have opened the device", linkIs{path: j.r.ActualPath(want, "open-count"), want: "1"})
+	return j.AwaitLinks(ctx, "the services have opened the device", control.LinkIs{Path: j.Res.ActualPath(want, "open-count"), Want: "1"})
 }
 
 // generate writes the units of the resource and the unit that watches its state, and removes older ones. replaced is set if there were
 // any.
 func (j *job) generate(ctx context.Context) (replaced bool, err error) {
-	start, stop := units(j.tree, j.r)
+	start, stop := rules.Units(j.Tree, j.Res)
 	e := j.engine()
 	names := []string{start, stop}
 	// The unit that watches systemd-trigger, if there is a template for it.
@@ -242,21 +230,21 @@ func (j *job) generate(ctx context.Context) (replaced bool, err error) {
 	}
 	rep, err := e.Generate(ctx, names, j.templateVars())
 	for _, n := range rep.Written {
-		j.detail("generated unit %s", n)
+		j.Detail("generated unit %s", n)
 	}
 	if err != nil {
 		return false, err
 	}
 	made := slices.Concat(rep.Written, rep.Same)
-	for _, name := range e.Generated(j.tree.Root(), string(j.r)) {
+	for _, name := range e.Generated(j.Tree.Root(), string(j.Res)) {
 		if (name == start || name == stop) && !slices.Contains(made, name) { // removing the unit would stop the service
-			return false, refuse("put the template back, or set MARS_PATH as it was; marsadm set-systemd-unit "+string(j.r)+" \"\" takes the units away",
+			return false, refusal.New("put the template back, or set MARS_PATH as it was; marsadm set-systemd-unit "+string(j.Res)+" \"\" takes the units away",
 				"the template of %s is not found any more in %s", name, strings.Join(searchPath(j.env), ", "))
 		}
 	}
-	removed, err := e.Remove(ctx, j.tree.Root(), string(j.r), made...)
+	removed, err := e.Remove(ctx, j.Tree.Root(), string(j.Res), made...)
 	if len(removed) > 0 {
-		j.detail("removed units: %s", words(removed))
+		j.Detail("removed units: %s", rules.Words(removed))
 	}
 	return len(removed) > 0, err
 }
@@ -265,7 +253,7 @@ func (j *job) generate(ctx context.Context) (replaced bool, err error) {
 // device is missing: the device will appear, or marsd restarts and clients wait for it. marsd triggers systemd when the device is there.
 // It is pure.
 func serviceAction(t status.Tree, r symlinktree.Resource, host string) (verb, unit string) {
-	start, stop := units(t, r)
+	start, stop := rules.Units(t, r)
 	want, _ := t.Get(r.SystemdWantPath())
 	primary, _ := t.Get(r.PrimaryPath())
 	if want != host || primary != host {
@@ -280,18 +268,18 @@ func serviceAction(t status.Tree, r symlinktree.Resource, host string) (verb, un
 // lockServices makes this process the only one that reads the state and controls the services. A command changes several links, and each
 // change triggers systemd: the last process must read the last state.
 func (j *job) lockServices(ctx context.Context) (unlock func(), err error) {
-	return systemd.Lock(ctx, filepath.Join(j.tree.Root(), j.r.Dir()))
+	return systemd.Lock(ctx, filepath.Join(j.Tree.Root(), j.Res.Dir()))
 }
 
 // updateServices starts or stops the services on this machine as the state requires, and publishes the exit code. Without systemd it does
 // nothing.
 func (j *job) updateServices(ctx context.Context) error {
-	start, _ := units(j.tree, j.r)
-	if start == "" || j.host != j.node || !j.systemdOn() {
+	start, _ := rules.Units(j.Tree, j.Res)
+	if start == "" || j.Host != j.Node || !j.systemdOn() {
 		return nil
 	}
-	if j.opt.dryRun {
-		if verb, unit := serviceAction(j.tree.Snapshot(), j.r, j.host); verb != "" {
+	if j.DryRun {
+		if verb, unit := serviceAction(j.Tree.Snapshot(), j.Res, j.Host); verb != "" {
 			j.print("DRY_RUN: would %s unit '%s'\n", verb, unit)
 		}
 		return nil
@@ -301,10 +289,10 @@ func (j *job) updateServices(ctx context.Context) error {
 		return err
 	}
 	defer unlock()
-	if _, err := j.tree.Rescan(j.r.Dir(), j.r.ActualDir(j.host)); err != nil && !errors.Is(err, symlinktree.ErrVanished) {
+	if _, err := j.Tree.Rescan(j.Res.Dir(), j.Res.ActualDir(j.Host)); err != nil && !errors.Is(err, symlinktree.ErrVanished) {
 		return err
 	}
-	verb, unit := serviceAction(j.tree.Snapshot(), j.r, j.host)
+	verb, unit := serviceAction(j.Tree.Snapshot(), j.Res, j.Host)
 	if unit == "" {
 		return nil // another command has removed the units
 	}
@@ -326,26 +314,26 @@ func (j *job) updateServices(ctx context.Context) error {
 	} else if err != nil {
 		code = -1
 	}
-	report := j.apply([]op{set(j.r.SystemdStatusPath(verb, j.host), strconv.Itoa(code))})
+	report := j.Apply([]change.Op{change.Set(j.Res.SystemdStatusPath(verb, j.Host), strconv.Itoa(code))})
 	if err != nil {
-		err = refuse(fmt.Sprintf("systemctl status %s; journalctl -u %s; then marsadm systemd-trigger %s", unit, unit, j.r), "%v", err)
+		err = refusal.New(fmt.Sprintf("systemctl status %s; journalctl -u %s; then marsadm systemd-trigger %s", unit, unit, j.Res), "%v", err)
 	}
 	return errors.Join(err, report)
 }
 
 // systemdTrigger generates the units and touches the file that path units watch.
 func systemdTrigger(ctx context.Context, j *job) error {
-	if start, _ := units(j.tree, j.r); start == "" {
-		j.detail("%s has no units", j.r)
+	if start, _ := rules.Units(j.Tree, j.Res); start == "" {
+		j.Detail("%s has no units", j.Res)
 		j.removeUnits(ctx)
 		return nil
 	}
 	if !j.systemdOn() {
-		j.warn("systemd does not run here, or is switched off: nothing to do")
+		j.Warn("systemd does not run here, or is switched off: nothing to do")
 		return nil
 	}
-	if j.opt.dryRun {
-		j.print("DRY_RUN: would generate the units of %s and touch '%s'\n", j.r, filepath.Join(j.tree.Root(), j.r.SystemdTriggerPath()))
+	if j.DryRun {
+		j.print("DRY_RUN: would generate the units of %s and touch '%s'\n", j.Res, filepath.Join(j.Tree.Root(), j.Res.SystemdTriggerPath()))
 		return nil
 	}
 	unlock, err := j.lockServices(ctx)
@@ -361,7 +349,7 @@ func systemdTrigger(ctx context.Context, j *job) error {
 
 // touchTrigger writes systemd-trigger, the file that a path unit watches.
 func (j *job) touchTrigger() error {
-	return os.WriteFile(filepath.Join(j.tree.Root(), j.r.SystemdTriggerPath()), []byte(j.tree.Clock().Now().String()+"\n"), 0o600)
+	return os.WriteFile(filepath.Join(j.Tree.Root(), j.Res.SystemdTriggerPath()), []byte(j.Tree.Clock().Now().String()+"\n"), 0o600)
 }
 
 // revokeTimeout is how long systemdExtern waits after a failure for a command that is revoked because of it.
@@ -372,22 +360,22 @@ const revokeTimeout = 3 * time.Second
 // restores the old state.
 func systemdExtern(ctx context.Context, j *job) error {
 	for {
-		verb, unit := serviceAction(j.tree.Snapshot(), j.r, j.host)
+		verb, unit := serviceAction(j.Tree.Snapshot(), j.Res, j.Host)
 		err := j.updateServices(ctx)
-		if j.opt.dryRun || !j.systemdOn() {
+		if j.DryRun || !j.systemdOn() {
 			return err
 		}
 		changed := false
 		for done := j.env.Clock(); ; {
-			if _, scan := j.tree.Rescan(j.r.Dir(), j.r.ActualDir(j.host)); scan != nil && !errors.Is(scan, symlinktree.ErrVanished) {
+			if _, scan := j.Tree.Rescan(j.Res.Dir(), j.Res.ActualDir(j.Host)); scan != nil && !errors.Is(scan, symlinktree.ErrVanished) {
 				return errors.Join(err, scan)
 			}
-			v, u := serviceAction(j.tree.Snapshot(), j.r, j.host)
+			v, u := serviceAction(j.Tree.Snapshot(), j.Res, j.Host)
 			changed = v != verb || u != unit
 			if err == nil || changed || j.env.Clock().Sub(done) >= revokeTimeout {
 				break
 			}
-			if stop := pause(ctx, j.env.Poll); stop != nil {
+			if stop := control.Pause(ctx, j.env.Poll); stop != nil {
 				return errors.Join(err, stop)
 			}
 		}
@@ -397,133 +385,9 @@ func systemdExtern(ctx context.Context, j *job) error {
 	}
 }
 
-// stopServices stops the services of a resource on holder, before the role or the disk goes, and waits until the device is closed. want
-// is the host on which they run next. It reports whether marsadm manages services of the resource.
-func (j *job) stopServices(ctx context.Context, want, holder string) (bool, error) {
-	if !servicesMove(j.tree, j.r) || j.opt.systemd == 0 {
-		return false, nil
-	}
-	if err := j.apply([]op{set(j.r.SystemdWantPath(), want)}); err != nil {
-		return true, err
-	}
-	if holder == j.host {
-		if err := j.updateServices(ctx); err != nil {
-			return true, err
-		}
-	}
-	if holder == "" || j.opt.noWait {
-		return true, nil
-	}
-	return true, j.awaitClosed(ctx, holder)
-}
-
-// awaitClosed waits until the services on holder have closed the device. A failure to stop them ends the wait.
-func (j *job) awaitClosed(ctx context.Context, holder string) error {
-	order, _ := j.tree.Entry(j.r.SystemdWantPath())
-	open, status := j.r.ActualPath(holder, "open-count"), j.r.SystemdStatusPath("stop", holder)
-	what := "the services on " + holder + " have closed the device"
-	var failed error
-	err := j.await(ctx, j.where(), what, []string{j.r.Dir(), j.r.ActualDir(holder), path.Dir(status)}, func(t *symlinktree.Snapshot) (bool, string) {
-		closed := linkIs{path: open, want: "0"}
-		if failed = nil; closed.met(t) {
-			return true, ""
-		}
-		if e, ok := t.Entry(status); ok && e.Stamp > order.Stamp && e.Value != "0" && e.Value != symlinktree.Deleted {
-			_, unit := units(t, j.r)
-			failed = refuse(fmt.Sprintf("on %s: systemctl status %s; journalctl -u %s", holder, unit, unit),
-				"the services on %s could not be stopped (exit code %s), and the device is still open there", holder, e.Value)
-		}
-		v, _ := t.Get(open)
-		return failed != nil, open + " is " + orMissing(v)
-	})
-	return errors.Join(err, failed)
-}
-
-// withServices stops the services on holder and then calls act, which needs the device closed. want is the host on which they run next.
-// If either fails, the services are started again where they were. If act succeeds they stay stopped, even if the caller then waits for
-// its effect in vain.
-func (j *job) withServices(ctx context.Context, want, holder string, act func(moving bool) error) error {
-	before, _ := j.tree.Get(j.r.SystemdWantPath())
-	moving, err := j.stopServices(ctx, want, holder)
-	if err == nil {
-		err = act(moving)
-	}
-	if err != nil && moving && !j.opt.dryRun && before != want {
-		j.restoreServices(ctx, want, before)
-	}
-	return err
-}
-
-// warnServicesStopped warns that the services stay stopped, if a command fails after its change has been written: marsd will carry it
-// out, and the services must not use the device then. It returns err.
-func (j *job) warnServicesStopped(err error, before string) error {
-	now, _ := j.tree.Get(j.r.SystemdWantPath())
-	if err != nil && before != now && before != symlinktree.NoHost {
-		j.warn("%s of %s stays in effect, and its services stay stopped; to start them again: marsadm set-systemd-want %s %s", j.command, j.r, j.r, before)
-	}
-	return err
-}
-
-// restoreServices starts services again where they were before, unless another command has chosen a host meanwhile. It also works after a
-// time-out or a signal, and without --singlestep.
-func (j *job) restoreServices(ctx context.Context, want, before string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), serviceGrace)
-	defer cancel()
-	sub, opt := *j.session, *j.opt
-	opt.singlestep = false
-	sub.opt = &opt
-	again := &job{session: &sub, r: j.r, args: j.args}
-	if _, err := j.tree.Rescan(j.r.Dir()); err != nil {
-		j.detail("look at the tree: %v", err)
-	}
-	if now, _ := j.tree.Get(j.r.SystemdWantPath()); now != want {
-		return
-	}
-	if err := again.apply([]op{set(j.r.SystemdWantPath(), before)}); err != nil {
-		j.warn("the services of %s are not wanted on %s any more: %v; then: marsadm set-systemd-want %s '%s'", j.r, before, err, j.r, before)
-		return
-	}
-	if before == symlinktree.NoHost {
-		j.warn("the services of %s stay stopped on all hosts, as before", j.r)
-		return
-	}
-	j.warn("the services of %s are wanted on %s again", j.r, before)
-	if before != j.host {
-		return // marsd on that host triggers systemd
-	}
-	if err := again.updateServices(ctx); err != nil {
-		j.warn("the services of %s could not be started again: %v; look at systemctl, then: marsadm systemd-trigger %s", j.r, err, j.r)
-	}
-}
-
-// serviceGrace is how long a service may take to open the device before a warning.
-const serviceGrace = 30 * time.Second
-
-// startServices starts the services on this host after a handover.
-func (j *job) startServices(ctx context.Context) error {
-	if !servicesMove(j.tree, j.r) || j.opt.systemd == 0 {
-		return nil
-	}
-	if err := j.updateServices(ctx); err != nil {
-		return err
-	}
-	if !j.systemdOn() || j.opt.dryRun {
-		return nil
-	}
-	ctx, cancel := j.within(ctx, serviceGrace)
-	defer cancel()
-	err := j.awaitLinks(ctx, "the services have opened the device", linkIs{path: j.r.ActualPath(j.host, "open-count"), want: "1"})
-	var late *timeoutError
-	if errors.As(err, &late) {
-		j.warn("the services of %s have been started, but the device is not open yet", j.r)
-		return nil
-	}
-	return err
-}
-
 // removeUnits removes the generated units of a resource that this host has left, or that has no units any more.
 func (j *job) removeUnits(ctx context.Context) {
-	if j.host != j.node || !j.systemdOn() || j.opt.dryRun {
+	if j.Host != j.Node || !j.systemdOn() || j.DryRun {
 		return
 	}
 	// Another command may be starting them: wait for its end.
@@ -531,28 +395,43 @@ func (j *job) removeUnits(ctx context.Context) {
 	if err == nil {
 		defer unlock()
 	} else if !errors.Is(err, fs.ErrNotExist) { // after leave-resource there may be no directory to lock
-		j.warn("generated units of %s: %v", j.r, err)
+		j.Warn("generated units of %s: %v", j.Res, err)
 		return
 	}
-	removed, err := j.engine().Remove(ctx, j.tree.Root(), string(j.r))
+	removed, err := j.engine().Remove(ctx, j.Tree.Root(), string(j.Res))
 	if err != nil {
-		j.warn("generated units of %s: %v; marsadm cron tries again", j.r, err)
+		j.Warn("generated units of %s: %v; marsadm cron tries again", j.Res, err)
 	}
 	if len(removed) > 0 {
-		j.detail("removed units: %s", words(removed))
+		j.Detail("removed units: %s", rules.Words(removed))
 	}
 }
 
-// removeStaleUnits removes generated units on this host if another node has removed the units of their resource.
-func (s *session) removeStaleUnits(ctx context.Context) {
-	here := &job{session: s}
-	if s.host != s.node || !here.systemdOn() {
+// localUnits lets operations control the units on this machine.
+type localUnits struct{ s *session }
+
+// job returns a job that makes its changes in the session of an operation.
+func (u localUnits) job(in *control.Session) *job {
+	sub := *u.s
+	sub.Session = in
+	return &job{session: &sub}
+}
+
+func (u localUnits) Managed() bool { return u.job(u.s.Session).systemdOn() }
+
+func (u localUnits) Update(ctx context.Context, s *control.Session) error {
+	return u.job(s).updateServices(ctx)
+}
+
+func (u localUnits) Remove(ctx context.Context, s *control.Session) { u.job(s).removeUnits(ctx) }
+
+func (u localUnits) RemoveStale(ctx context.Context, s *control.Session) {
+	if s.Host != s.Node || !u.Managed() {
 		return
 	}
-	for _, res := range here.engine().Resources(s.tree.Root()) {
-		j := &job{session: s, r: symlinktree.Resource(res)}
-		if start, _ := units(s.tree, j.r); start == "" {
-			j.removeUnits(ctx)
+	for _, res := range u.job(s).engine().Resources(s.Tree.Root()) {
+		if start, _ := rules.Units(s.Tree, symlinktree.Resource(res)); start == "" {
+			u.Remove(ctx, s.For(res))
 		}
 	}
 }

@@ -13,7 +13,7 @@ func (j *job) evalTemplate(text string, vars systemd.Vars) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), j.opt.timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), j.Timeout)
 	defer cancel()
-	return j.context(string(j.r)).RunWith(ctx, p, vars)
+	return j.context(string(j.Res)).RunWith(ctx, p, vars)
 }

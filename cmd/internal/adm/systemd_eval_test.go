@@ -4,17 +4,14 @@ import (
 	"io"
 	"testing"
 
-	"github.com/spf13/pflag"
-
 	"mars/cmd/internal/systemd"
-	"mars/symlinktree"
 )
 
 // @eval in a template evaluates the macro language with the variables of the template, which it can change and extend.
 func TestEvalTemplate(t *testing.T) {
 	r := newRig(t, "hosta")
 	r.use("pair")
-	j := &job{session: &session{env: r.env.withDefaults(), opt: bind(pflag.NewFlagSet("", pflag.ContinueOnError)), node: "hosta", host: "hosta", tree: r.tree(), out: newLineWriter(io.Discard), err: newLineWriter(io.Discard)}, r: symlinktree.Resource("r0")}
+	j := r.session("", "hosta", io.Discard, io.Discard).job("r0", nil)
 	odd := "/a b%{res}#\\x{/*c*/}\n-$"
 	for _, c := range []struct{ text, want, set string }{
 		{"plain", "plain", ""},

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 
 	"mars/cmd/internal/build"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
 	"mars/internal/lineage"
 	"mars/internal/vfs"
 	"mars/logfile"
@@ -33,9 +35,9 @@ func openLog(path string) (f vfs.File, size int64, name logfile.Name, err error)
 		name = logfile.Name{Seq: 1, Host: "unknown"}
 	}
 	if st, err := os.Stat(abs); err != nil {
-		return nil, 0, name, usage("%v", err)
+		return nil, 0, name, refusal.Usage("%v", err)
 	} else if !st.Mode().IsRegular() {
-		return nil, 0, name, usage("%s is not a regular file", path)
+		return nil, 0, name, refusal.Usage("%s is not a regular file", path)
 	}
 	if f, err = vfs.OS.OpenFile(abs, os.O_RDONLY, 0); err != nil {
 		return nil, 0, name, err
@@ -68,7 +70,7 @@ func logVerify(_ context.Context, s *session, args []string) error {
 	}
 	if res.Err != nil {
 		s.print("%s: damaged: %d good records up to offset %d of %d bytes\n", args[0], res.Records, res.End, size)
-		return refuse("", "%v", res.Err)
+		return refusal.New("", "%v", res.Err)
 	}
 	s.print("%s: sound: %d records, %d bytes\n", args[0], res.Records, res.End)
 	if res.Reserved > 0 {
@@ -78,6 +80,6 @@ func logVerify(_ context.Context, s *session, args []string) error {
 }
 
 func version(_ context.Context, s *session, _ []string) error {
-	s.print("marsadm Version: %s %s\n", admVersion, build.Version())
+	s.print("marsadm Version: %s %s\n", rules.Version, build.Version())
 	return nil
 }

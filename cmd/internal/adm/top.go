@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
+	"mars/internal/admin/refusal"
 )
 
 func topVerbs() []verb {
@@ -27,7 +28,7 @@ const topInterval = 2 * time.Second
 
 func topVerb(ctx context.Context, s *session, _ []string) error {
 	if !s.env.OutTerminal {
-		return refuse("marsadm status --watch works everywhere", "it needs a terminal")
+		return refusal.New("marsadm status --watch works everywhere", "it needs a terminal")
 	}
 	src := &topSource{s: s}
 	if _, err := src.load(ctx); err != nil {
@@ -64,13 +65,13 @@ type topData struct {
 func (t *topSource) load(ctx context.Context) (topData, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if _, err := t.s.tree.Rescan(); err != nil {
-		t.s.detail("look at the tree: %v", err)
+	if _, err := t.s.Tree.Rescan(); err != nil {
+		t.s.Detail("look at the tree: %v", err)
 	}
 	l := topData{at: t.s.env.Now()}
 	if t.trend == nil || l.at.Sub(t.read) >= trend.Step/2 {
 		// Without this file there are no curves.
-		t.trend, _ = trend.Read(t.s.env.FS, t.s.tree.Root(), t.s.node)
+		t.trend, _ = trend.Read(t.s.env.FS, t.s.Tree.Root(), t.s.Node)
 		t.read = l.at
 	}
 	l.trend = t.trend

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"mars/internal/admin/change"
+	"mars/internal/admin/refusal"
 	"mars/symlinktree"
 )
 
@@ -21,10 +23,10 @@ func trafficVerbs() []verb {
 // trafficValue checks class and rate of a limit, and returns the name of its link.
 func trafficValue(class, rate string, classes ...string) (string, error) {
 	if !slices.Contains(classes, class) {
-		return "", usage("%q is not one of %s", class, strings.Join(classes, ", "))
+		return "", refusal.Usage("%q is not one of %s", class, strings.Join(classes, ", "))
 	}
 	if n, err := strconv.ParseInt(rate, 10, 32); err != nil || n < 0 {
-		return "", usage("%q is not a number of KiB per second, 0 or more", rate)
+		return "", refusal.Usage("%q is not a number of KiB per second, 0 or more", rate)
 	}
 	return symlinktree.TrafficLimit + class, nil
 }
@@ -36,12 +38,12 @@ func setTrafficLimit(_ context.Context, s *session, args []string) error {
 	}
 	if len(args) > 2 {
 		peer := args[2]
-		if _, known := s.tree.Get(symlinktree.IPPath(peer)); !known || peer == s.host {
-			return refuse("marsadm lowlevel-ls-host-ips", "%s is no peer of %s", peer, s.host)
+		if _, known := s.Tree.Get(symlinktree.IPPath(peer)); !known || peer == s.Host {
+			return refusal.New("marsadm lowlevel-ls-host-ips", "%s is no peer of %s", peer, s.Host)
 		}
 		key += "-" + peer
 	}
-	return s.apply([]op{set(symlinktree.HostDefaultsPath(s.host, key), args[1])})
+	return s.Apply([]change.Op{change.Set(symlinktree.HostDefaultsPath(s.Host, key), args[1])})
 }
 
 func setResourceTrafficLimit(_ context.Context, j *job) error {
@@ -49,16 +51,16 @@ func setResourceTrafficLimit(_ context.Context, j *job) error {
 	if err != nil {
 		return err
 	}
-	return j.apply([]op{set(j.r.HostDefaultsPath(j.host, key), j.args[1])})
+	return j.Apply([]change.Op{change.Set(j.Res.HostDefaultsPath(j.Host, key), j.args[1])})
 }
 
 func getTrafficLimit(_ context.Context, s *session, _ []string) error {
-	dirs := []string{filepath.Dir(symlinktree.HostDefaultsPath(s.host, symlinktree.TrafficLimit))}
-	for _, r := range symlinktree.Resources(s.tree) {
-		dirs = append(dirs, filepath.Dir(r.HostDefaultsPath(s.host, symlinktree.TrafficLimit)))
+	dirs := []string{filepath.Dir(symlinktree.HostDefaultsPath(s.Host, symlinktree.TrafficLimit))}
+	for _, r := range symlinktree.Resources(s.Tree) {
+		dirs = append(dirs, filepath.Dir(r.HostDefaultsPath(s.Host, symlinktree.TrafficLimit)))
 	}
 	for _, dir := range dirs {
-		for _, e := range s.tree.List(dir) {
+		for _, e := range s.Tree.List(dir) {
 			if strings.HasPrefix(filepath.Base(e.Path), symlinktree.TrafficLimit) {
 				s.print("%s %s\n", e.Path, e.Value)
 			}

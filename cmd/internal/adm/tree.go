@@ -46,14 +46,14 @@ func treeVerb(ctx context.Context, s *session, args []string) error {
 	}
 	var dirs []string
 	if word == "all" {
-		dirs = allDirs(s.tree.Snapshot(), "")
+		dirs = allDirs(s.Tree.Snapshot(), "")
 	} else {
 		list, err := s.resources(ctx, &verb{name: "tree", anyResource: true}, word)
 		if err != nil {
 			return err
 		}
 		for _, r := range list {
-			dirs = append(dirs, allDirs(s.tree.Snapshot(), symlinktree.Resource(r).Dir())...)
+			dirs = append(dirs, allDirs(s.Tree.Snapshot(), symlinktree.Resource(r).Dir())...)
 		}
 	}
 	b := treeBuilder{c: s.context("")}
@@ -61,9 +61,9 @@ func treeVerb(ctx context.Context, s *session, args []string) error {
 		b.dir(d, s.entries(d))
 	}
 	if s.opt.json {
-		return s.printJSON(s.out.write, treeDocument{s.jsonHead(), s.tree.Root(), append([]treeLink{}, b.links...)})
+		return s.printJSON(s.out.write, treeDocument{s.jsonHead(), s.Tree.Root(), append([]treeLink{}, b.links...)})
 	}
-	s.print("%s", b.text(s.tree.Root()))
+	s.print("%s", b.text(s.Tree.Root()))
 	return nil
 }
 
@@ -78,9 +78,9 @@ func allDirs(t status.Tree, dir string) []string {
 
 // entries returns the links of a directory, with --verbose the tombstones, too.
 func (s *session) entries(dir string) []symlinktree.Entry {
-	out := append([]symlinktree.Entry(nil), s.tree.List(dir)...)
+	out := append([]symlinktree.Entry(nil), s.Tree.List(dir)...)
 	if s.opt.verbose > 0 {
-		for _, e := range s.tree.Dir(dir) {
+		for _, e := range s.Tree.Dir(dir) {
 			if e.IsDeleted() {
 				out = append(out, e)
 			}

@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"mars/cmd/internal/macro"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
 )
 
 // resMode tells whether a command takes a RES word.
@@ -41,6 +43,7 @@ type verb struct {
 	anyResource bool // the host need not be a member
 	guests      bool // the host may be a guest
 	ends        bool // ends a membership or resource; succeeds if that has ended before
+	deletes     bool // with ends: it ends the resource
 	view        bool // shows a macro; accepts --macro, --watch and --json
 	json        bool // accepts --json
 	watch       bool // accepts --watch
@@ -52,6 +55,14 @@ type verb struct {
 
 // changes reports whether the command can change something. Such a command must not stop half way.
 func (v *verb) changes() bool { return !v.readOnly && !v.noTree }
+
+// access returns what the command needs of the tree and of its resource.
+func (v *verb) access() rules.Access {
+	return rules.Access{
+		ReadOnly: v.readOnly, NoCluster: v.noCluster, Joining: v.joining, Mounted: v.mounted,
+		NewResource: v.newResource, AnyResource: v.anyResource, Guests: v.guests, Ends: v.ends, Deletes: v.deletes,
+	}
+}
 
 // group is a group of commands with its heading in the help.
 type group struct {
@@ -116,36 +127,31 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer, env Env) 
 
 // report prints an error and its hint.
 func report(w *lineWriter, err error) {
-	var list failures
-	if errors.As(err, &list) {
-		for _, e := range list {
-			report(w, e)
+	for _, e := range refusal.Split(err) {
+		w.write("ERROR: " + e.Error() + "\n")
+		if hint := refusal.Hint(e); hint != "" {
+			w.write("   HINT: " + hint + "\n")
 		}
-		return
-	}
-	w.write("ERROR: " + err.Error() + "\n")
-	if hint := hintOf(err); hint != "" {
-		w.write("   HINT: " + hint + "\n")
 	}
 }
 
 // execute parses a normalised command line and runs its command.
 func execute(ctx context.Context, n normalised, out, errOut *lineWriter, env Env) error {
 	root, opt := newRoot(func(cmd *cobra.Command, opt *options, v *verb, name string, args []string) error {
-		s := &session{env: env, opt: opt, command: name, begin: env.Clock(), out: out, err: errOut}
+		s := newSession(name, env, opt, out, errOut)
 		ctx, stop := context.WithCancel(cmd.Context())
 		defer stop()
 		if !v.changes() {
 			out.stopOnError(stop)
 		}
 		err := s.start(ctx, v, args)
-		if s.tree != nil && s.tree.Err() != nil {
-			err = named(s.tree.Err(), name, "", s.node) // links that could not be read have counted as missing
+		if s.Tree != nil && s.Tree.Err() != nil {
+			err = refusal.Named(s.Tree.Err(), name, "", s.Node) // links that could not be read have counted as missing
 		}
 		err = out.checkOutput(v, err)
-		var u *usageError
-		if errors.As(err, &u) && u.hint == "" && !strings.Contains(u.msg, "usage:") {
-			u.hint = "usage: marsadm " + strings.TrimSpace(name+" "+v.args)
+		var u *refusal.UsageError
+		if errors.As(err, &u) && u.Hint == "" && !strings.Contains(u.Reason, "usage:") {
+			u.Hint = "usage: marsadm " + strings.TrimSpace(name+" "+v.args)
 		}
 		return err
 	})
@@ -163,7 +169,7 @@ func newRoot(run func(cmd *cobra.Command, opt *options, v *verb, name string, ar
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 	}
 	opt := bind(root.PersistentFlags())
-	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usage("%v", err) })
+	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return refusal.Usage("%v", err) })
 	root.SetHelpCommand(&cobra.Command{Use: "no-help", Hidden: true})
 	for _, g := range groups() {
 		for i := range g.verbs {
@@ -175,7 +181,7 @@ func newRoot(run func(cmd *cobra.Command, opt *options, v *verb, name string, ar
 	root.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(args) == 0:
-			return &usageError{msg: "no command given", hint: "marsadm help lists the commands"}
+			return &refusal.UsageError{Reason: "no command given", Hint: "marsadm help lists the commands"}
 		case isMacroCommand(args[0]):
 			return run(cmd, opt, macroVerb(args[0]), args[0], args[1:])
 		}
@@ -186,9 +192,9 @@ func newRoot(run func(cmd *cobra.Command, opt *options, v *verb, name string, ar
 
 func unknownCommand(root *cobra.Command, name string) error {
 	root.SuggestionsMinimumDistance = 3
-	e := &usageError{msg: fmt.Sprintf("unknown command %q", name), hint: "marsadm help lists the commands"}
+	e := &refusal.UsageError{Reason: fmt.Sprintf("unknown command %q", name), Hint: "marsadm help lists the commands"}
 	if list := nearestOf(name, root.SuggestionsFor(name)); name != "" && len(list) > 0 {
-		e.hint = "did you mean " + strings.Join(list, " or ") + "?"
+		e.Hint = "did you mean " + strings.Join(list, " or ") + "?"
 	}
 	return e
 }
@@ -216,35 +222,36 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 		case len(args) > 0:
 			res, rest = args[0], args[1:]
 			if res == "" {
-				return usage("%s: the resource name is empty", s.command)
+				return refusal.Usage("%s: the resource name is empty", s.Command)
 			}
 		case v.res == oneRes:
-			return &usageError{msg: fmt.Sprintf("%s needs a resource: marsadm %s %s", s.command, s.command, v.args), hint: "a name, a comma list, or all"}
+			return &refusal.UsageError{Reason: fmt.Sprintf("%s needs a resource: marsadm %s %s", s.Command, s.Command, v.args), Hint: "a name, a comma list, or all"}
 		default:
 			res = "all"
 		}
 	}
 	switch {
 	case len(rest) < v.min:
-		return usage("%s: too few words; usage: marsadm %s", s.command, strings.TrimSpace(s.command+" "+v.args))
+		return refusal.Usage("%s: too few words; usage: marsadm %s", s.Command, strings.TrimSpace(s.Command+" "+v.args))
 	case (s.opt.watch > 0 && !v.watch || s.opt.macro != "") && !v.view:
-		return usage("%s: --watch and --macro are for views only", s.command)
+		return refusal.Usage("%s: --watch and --macro are for views only", s.Command)
 	case s.opt.json && v.readOnly && !v.view && !v.json:
-		return usage("%s prints no JSON; views, status, history, check, why, tree and log-dump do", s.command)
+		return refusal.Usage("%s prints no JSON; views, status, history, check, why, tree and log-dump do", s.Command)
 	case v.max >= 0 && len(rest) > v.max:
-		return usage("%s: surplus word %q; usage: marsadm %s", s.command, rest[v.max], strings.TrimSpace(s.command+" "+v.args))
+		return refusal.Usage("%s: surplus word %q; usage: marsadm %s", s.Command, rest[v.max], strings.TrimSpace(s.Command+" "+v.args))
 	}
 	if v.changes() {
 		s.followInterval, s.opt.watch = s.opt.watch, 0
 	}
 	if v.noTree {
-		return named(v.run(ctx, s, rest), s.command, "", "")
+		s.Host = "" // the command is about no host
+		return s.named(v.run(ctx, s, rest))
 	}
 	if (v.single || v.newResource) && res == "all" {
-		return usage("%s works on one resource at a time", s.command)
+		return refusal.Usage("%s works on one resource at a time", s.Command)
 	}
 	if err := s.open(v); err != nil {
-		return named(err, s.command, res, s.node)
+		return refusal.Named(err, s.Command, res, s.Node)
 	}
 	if v.run != nil {
 		if !v.unlimited {
@@ -255,7 +262,7 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 		if v.res != noRes {
 			rest = args
 		}
-		return named(v.run(ctx, s, rest), s.command, "", s.host)
+		return s.named(v.run(ctx, s, rest))
 	}
 	list, err := s.resources(ctx, v, res)
 	if err != nil {

@@ -15,6 +15,10 @@ import (
 
 	"mars/cluster/status"
 	"mars/cmd/internal/macro"
+	"mars/internal/admin/control"
+	"mars/internal/admin/operation"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
 	"mars/symlinktree"
 )
 
@@ -23,7 +27,7 @@ func viewVerbs() []verb {
 		{name: "view", args: "[RES]", help: "status of resources", res: optRes, readOnly: true, anyResource: true, view: true, max: -1, run: viewVerb("default")},
 		{name: "view-NAME", args: "[RES] [ARGS]", help: "one value or line: marsadm help view lists the names", hidden: true, readOnly: true, max: -1,
 			run: func(context.Context, *session, []string) error {
-				return usage("view-NAME stands for many commands: marsadm help view")
+				return refusal.Usage("view-NAME stands for many commands: marsadm help view")
 			}},
 		{name: "role", args: "RES [HOST]", help: "what this host is and should be", res: oneRes, max: 1, readOnly: true, anyResource: true, each: roleVerb},
 		{name: "state", args: "RES [HOST]", hidden: true, res: oneRes, max: 1, readOnly: true, anyResource: true, each: roleVerb},
@@ -80,14 +84,14 @@ func (s *session) newViewer(name string, args []string) (*viewer, error) {
 	if err != nil {
 		return nil, err
 	}
-	lib.Notice = func(line string) { s.warn("%s", line) }
+	lib.Notice = func(line string) { s.Warn("%s", line) }
 	v := &viewer{s: s, name: name, lib: lib}
 	if s.opt.macro != "" {
 		if v.program, err = macro.ParseFile("--macro", s.opt.macro); err != nil {
-			return nil, usage("%v", err)
+			return nil, refusal.Usage("%v", err)
 		}
 	} else if cond, ok := strings.CutPrefix(name, "wait-"); ok && !lib.Knows(name) {
-		if _, err := parseCondition(cond); err != nil {
+		if _, err := rules.ParseCondition(cond); err != nil {
 			return nil, err
 		}
 		if v.program, err = macro.ParseFile("view-"+name, "%"+name+"{}"); err != nil {
@@ -98,7 +102,7 @@ func (s *session) newViewer(name string, args []string) (*viewer, error) {
 	}
 	switch {
 	case len(args) > 0 && args[0] == "":
-		return nil, usage("%s: the resource name is empty", s.command)
+		return nil, refusal.Usage("%s: the resource name is empty", s.Command)
 	case len(args) > 0:
 		v.res, v.args = args[0], args[1:]
 		if err := s.checkHostArg(lib, name, v.args); err != nil && v.program == nil {
@@ -115,8 +119,8 @@ func (s *session) checkHostArg(lib *macro.Library, name string, args []string) e
 	if len(args) == 0 || !lib.PerHost(name) {
 		return nil
 	}
-	if hosts := status.Hosts(s.tree); !slices.Contains(hosts, args[0]) {
-		return refuse("hosts of this cluster: "+words(hosts), "%q: no such host in the cluster", args[0])
+	if hosts := status.Hosts(s.Tree); !slices.Contains(hosts, args[0]) {
+		return refusal.New("hosts of this cluster: "+rules.Words(hosts), "%q: no such host in the cluster", args[0])
 	}
 	return nil
 }
@@ -165,7 +169,7 @@ func (v *viewer) list(ctx context.Context) ([]string, error) {
 		return nil, nil
 	}
 	waits := v.program != nil && strings.HasPrefix(v.name, "wait-") // the condition never holds on a guest
-	list, err := v.s.resources(ctx, &verb{name: v.s.command, anyResource: !waits}, v.res)
+	list, err := v.s.resources(ctx, &verb{name: v.s.Command, anyResource: !waits}, v.res)
 	v.readAhead(list)
 	for _, r := range list {
 		v.s.recheckSplit(r)
@@ -180,12 +184,12 @@ func (v *viewer) readAhead(list []string) {
 	}
 	var wg sync.WaitGroup
 	var next atomic.Int64
-	tree := v.s.tree.Snapshot()
+	tree := v.s.Tree.Snapshot()
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
 			for i := next.Add(1) - 1; i < int64(len(list)); i = next.Add(1) - 1 {
 				r := symlinktree.Resource(list[i])
-				for _, dir := range []string{r.Dir(), r.ActualDir(v.s.host), r.TodoDir(v.s.host)} {
+				for _, dir := range []string{r.Dir(), r.ActualDir(v.s.Host), r.TodoDir(v.s.Host)} {
 					tree.Dirs(dir)
 				}
 			}
@@ -211,11 +215,11 @@ func (v *viewer) render(ctx context.Context) error {
 	if err := v.showOptional(ctx, "-header"); err != nil {
 		return err
 	}
-	var failed failures
+	var failed refusal.List
 	for _, r := range list {
 		v.buf.WriteString(v.context(r).ResourceHeading())
 		if err := v.show(ctx, v.name, r); err != nil {
-			failed = append(failed, named(err, v.s.command, r, v.s.host))
+			failed = append(failed, refusal.Named(err, v.s.Command, r, v.s.Host))
 		}
 	}
 	if err := errors.Join(v.showOptional(ctx, "-global"), v.showOptional(ctx, "-footer")); err != nil {
@@ -264,17 +268,17 @@ func (v *viewer) warnNode() {
 	node := s.context("").NodeReport()
 	switch {
 	case !node.Running:
-		s.warn("marsd is not running on %s", s.node)
+		s.Warn("marsd is not running on %s", s.Node)
 	case node.NewsAge != nil && *node.NewsAge > status.FreshAge.Seconds():
-		s.warn("no sign of life from marsd on %s for %s: it does not run, or hangs; the state shown is that old", s.node, status.HumanSeconds(*node.NewsAge))
+		s.Warn("no sign of life from marsd on %s for %s: it does not run, or hangs; the state shown is that old", s.Node, status.HumanSeconds(*node.NewsAge))
 	}
 	for _, b := range node.Broken {
-		s.warn("broken link is ignored: %s; set it again", b.Error)
+		s.Warn("broken link is ignored: %s; set it again", b.Error)
 	}
-	for _, e := range s.tree.Dir("ips") {
+	for _, e := range s.Tree.Dir("ips") {
 		host, ok := symlinktree.HostOf(filepath.Base(e.Path), "ip")
-		_, heard := s.tree.Get(symlinktree.ActualPath(host, "time"))
-		_, left := s.tree.Entry(symlinktree.TodoGlobalPath("deleted-" + host)) // it has left by leave-cluster
+		_, heard := s.Tree.Get(symlinktree.ActualPath(host, "time"))
+		_, left := s.Tree.Entry(symlinktree.TodoGlobalPath("deleted-" + host)) // it has left by leave-cluster
 		if ok && e.IsDeleted() && heard && !left {
 			s.err.write(fmt.Sprintf("HINT: Peer '%s' looks like decommissioned (or we are in split-cluster).\n", host))
 		}
@@ -285,28 +289,28 @@ func (v *viewer) warnNode() {
 func (v *viewer) context(res string) *macro.Context {
 	s := v.s
 	c := s.context(res)
-	c.Lib, c.Root = v.lib, s.tree.Root()
+	c.Lib, c.Root = v.lib, s.Tree.Root()
 	c.Vars = s.macroVars()
 	c.StatusText = func(res, pattern string) string {
-		return readMatching(filepath.Join(s.tree.Root(), symlinktree.Resource(res).Dir(), pattern))
+		return readMatching(filepath.Join(s.Tree.Root(), symlinktree.Resource(res).Dir(), pattern))
 	}
 	refresh := func() {
-		if _, err := s.tree.Rescan(); err != nil {
-			s.detail("look at the tree: %v", err)
+		if _, err := s.Tree.Rescan(); err != nil {
+			s.Detail("look at the tree: %v", err)
 		}
-		c.Tree, c.Now, c.Real, c.Logs = s.tree.Snapshot(), s.tree.Clock().Now(), s.env.Now(), s.logs().Once()
+		c.Tree, c.Now, c.Real, c.Logs = s.Tree.Snapshot(), s.Tree.Clock().Now(), s.env.Now(), s.Logs().Once()
 	}
 	c.Sleep = func(ctx context.Context, d time.Duration) error {
-		err := pause(ctx, d)
+		err := control.Pause(ctx, d)
 		refresh()
 		return err
 	}
 	c.SetLink = func(path, value string) error { return s.setLinkFromView(path, value) }
 	c.Wait = func(ctx context.Context, res, cond string, limit time.Duration) error {
 		defer refresh()
-		ctx, cancel := s.within(ctx, limit)
+		ctx, cancel := s.Within(ctx, limit)
 		defer cancel()
-		return waitResource(ctx, &job{session: s, r: symlinktree.Resource(res), args: []string{cond}})
+		return operation.WaitResource(ctx, s.For(res), cond)
 	}
 	return c
 }
@@ -320,11 +324,11 @@ func (s *session) macroVars() map[string]string {
 		return fmt.Sprint(n)
 	}
 	dry := ""
-	if s.opt.dryRun {
+	if s.DryRun {
 		dry = "1"
 	}
 	return map[string]string{
-		"cmd": s.command, "force": count(s.opt.force), "dry-run": dry, "verbose": count(s.opt.verbose),
+		"cmd": s.Command, "force": count(s.opt.force), "dry-run": dry, "verbose": count(s.opt.verbose),
 		"keep-backup-hours":   fmt.Sprint(int64(s.opt.keepBackups / time.Hour)),
 		"keep-backup-seconds": fmt.Sprint(int64(s.opt.keepBackups / time.Second)),
 	}
@@ -333,11 +337,11 @@ func (s *session) macroVars() map[string]string {
 // setLinkFromView is %setlink. It follows the rules of `marsadm set-link`, and opens the tree again, because a view has opened it for
 // reading only.
 func (s *session) setLinkFromView(path, value string) error {
-	w := &session{env: s.env, opt: s.opt, command: "set-link", out: s.out, err: s.err}
+	w := newSession("set-link", s.env, s.opt, s.out, s.err)
 	if err := w.open(&verb{name: "set-link"}); err != nil {
 		return err
 	}
-	return named(setLink(context.Background(), w, []string{value, path}), "set-link", "", s.host)
+	return refusal.Named(setLink(context.Background(), w, []string{value, path}), "set-link", "", s.Host)
 }
 
 // maxStatusText limits the text of status files, in bytes.
@@ -364,16 +368,16 @@ func readMatching(pattern string) string {
 
 // recheckSplit reads the links of a resource again if they show a split brain: they may have been read while marsd changed them.
 func (s *session) recheckSplit(res string) {
-	if split := status.DetectSplit(s.tree.Snapshot(), res); !split.Found && !split.Unknown {
+	if split := status.DetectSplit(s.Tree.Snapshot(), res); !split.Found && !split.Unknown {
 		return
 	}
-	if _, err := s.tree.Rescan(symlinktree.Resource(res).Dir()); err != nil {
-		s.detail("look again at %s: %v", res, err)
+	if _, err := s.Tree.Rescan(symlinktree.Resource(res).Dir()); err != nil {
+		s.Detail("look again at %s: %v", res, err)
 	}
 }
 
 func unknownMacro(name string) error {
-	e := &Refusal{Command: "view-" + name, Reason: "no such view", Hint: "marsadm help view lists them"}
+	e := &refusal.Error{Command: "view-" + name, Reason: "no such view", Hint: "marsadm help view lists them"}
 	if near := macro.Nearest(name); near != "" {
 		e.Hint = "did you mean view-" + near + "?"
 	}
@@ -396,19 +400,19 @@ func dumpMacros(all bool) func(context.Context, *session, []string) error {
 }
 
 func roleVerb(_ context.Context, j *job) error {
-	host := j.host
+	host := j.Host
 	if len(j.args) > 0 {
 		host = j.args[0]
 	}
-	is, _ := j.tree.Get(j.r.ActualPath(host, "is-primary"))
-	should, _ := j.tree.Get(j.r.PrimaryPath())
+	is, _ := j.Tree.Get(j.Res.ActualPath(host, "is-primary"))
+	should, _ := j.Tree.Get(j.Res.PrimaryPath())
 	role := "secondary"
 	if symlinktree.Switch(is) {
 		role = "primary"
 	}
 	text := "I am actually " + role
 	if symlinktree.Switch(is) != (should == host) {
-		text += fmt.Sprintf(" and %s should be primary", orMissing(should))
+		text += fmt.Sprintf(" and %s should be primary", rules.OrMissing(should))
 	}
 	j.print("%s\n", text)
 	return nil

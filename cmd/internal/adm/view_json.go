@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/cmd/internal/macro"
+	"mars/internal/admin/refusal"
 )
 
 // jsonFormat is the version of the JSON output. New versions only add keys; see docs/CLI-JSON.md.
@@ -20,7 +21,7 @@ type jsonHead struct {
 }
 
 func (s *session) jsonHead() jsonHead {
-	return jsonHead{jsonFormat, s.command, float64(s.env.Now().UnixMilli()) / 1000, float64(s.tree.Clock().Now()/1e6) / 1000}
+	return jsonHead{jsonFormat, s.Command, float64(s.env.Now().UnixMilli()) / 1000, float64(s.Tree.Clock().Now()/1e6) / 1000}
 }
 
 // printJSON prints one document: indented, or in one line while watching.
@@ -76,7 +77,7 @@ func (v *viewer) renderJSON(ctx context.Context) error {
 			text, err = c.EvalContext(ctx, v.name, v.args...)
 		}
 		if err != nil {
-			return named(err, v.s.command, r, v.s.host)
+			return refusal.Named(err, v.s.Command, r, v.s.Host)
 		}
 		values = append(values, map[string]any{"resource": r, kind.Key(): kind.Value(text)})
 	}
@@ -86,7 +87,7 @@ func (v *viewer) renderJSON(ctx context.Context) error {
 		Host   string           `json:"host"`
 		Args   []string         `json:"args"`
 		Values []map[string]any `json:"values"`
-	}{v.s.jsonHead(), v.name, v.s.host, append([]string{}, v.args...), values})
+	}{v.s.jsonHead(), v.name, v.s.Host, append([]string{}, v.args...), values})
 }
 
 // replaced reports whether a file of the administrator replaces this view.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"mars/internal/admin/control"
 )
 
 // minWatch is the shortest pause of --watch.
@@ -17,11 +19,11 @@ func (s *session) watch(ctx context.Context, every time.Duration, show func(cont
 	out := s.out
 	for first := true; ; first = false {
 		s.frame(ctx, show, out, every, first)
-		if pause(ctx, every) != nil {
+		if control.Pause(ctx, every) != nil {
 			return nil
 		}
-		if _, err := s.tree.Rescan(); err != nil {
-			s.detail("look at the tree: %v", err)
+		if _, err := s.Tree.Rescan(); err != nil {
+			s.Detail("look at the tree: %v", err)
 		}
 	}
 }
@@ -46,7 +48,7 @@ func (s *session) frame(ctx context.Context, show func(context.Context) error, o
 		if first {
 			start = "\x1b[2J" + start
 		}
-		head := fmt.Sprintf("every %s on %s: marsadm %s   %s\n\n", every, s.node, s.command, stamp)
+		head := fmt.Sprintf("every %s on %s: marsadm %s   %s\n\n", every, s.Node, s.Command, stamp)
 		// Every line clears the rest of its old text, and the end clears the rest of the screen.
 		text = start + strings.ReplaceAll(head+text, "\n", "\x1b[K\n") + "\x1b[J"
 	case !s.opt.json:

@@ -72,9 +72,9 @@ type whyDocument struct {
 }
 
 func whyVerb(_ context.Context, j *job) error {
-	j.recheckSplit(string(j.r))
-	c := &j.context(string(j.r)).Context
-	r := c.Report(j.host)
+	j.recheckSplit(string(j.Res))
+	c := &j.context(string(j.Res)).Context
+	r := c.Report(j.Host)
 	list := reasons(c, r)
 	if j.opt.json {
 		return j.printJSON(j.out.write, whyDocument{j.jsonHead(), r.Resource, r.Host, r.Role, r.DiskState, r.ReplicationState, list})

@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"time"
 
+	"mars/internal/admin/control"
+
 	"mars/cmd/internal/adm"
 	"mars/symlinktree"
 )
@@ -157,7 +159,7 @@ func (n *node) stop(timeout time.Duration) {
 // marsadm runs a command of marsadm as on that machine.
 func (n *node) marsadm(ctx context.Context, args ...string) (stdout, stderr []byte, code int) {
 	var out, errs bytes.Buffer
-	code = adm.Run(ctx, args, &out, &errs, adm.Env{
+	code = adm.Run(ctx, args, &out, &errs, adm.Env{Env: control.Env{
 		Getenv: func(key string) string {
 			for _, e := range n.env() {
 				if v, ok := strings.CutPrefix(e, key+"="); ok {
@@ -170,7 +172,7 @@ func (n *node) marsadm(ctx context.Context, args ...string) (stdout, stderr []by
 			return os.Getenv(key)
 		},
 		SyncAll: func() {}, // else marsadm syncs all filesystems of this machine
-	})
+	}})
 	return out.Bytes(), errs.Bytes(), code
 }
 

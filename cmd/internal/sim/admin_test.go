@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"mars/internal/admin/control"
+
 	"mars/cluster/status"
 	"mars/cmd/internal/adm"
 	"mars/internal/vfs"
@@ -44,7 +46,7 @@ func (n *node) marsadm(timeout time.Duration, args ...string) (code int, text st
 		w.mu.Unlock()
 	}
 	afs := &adminFS{FS: inc.fs, inc: inc, left: n.doomed.Swap(0), end: cancel}
-	env := adm.Env{
+	env := adm.Env{Env: control.Env{
 		Getenv: func(k string) string {
 			return map[string]string{"MARS_ROOT": root, "MARS_NODE": n.name, "MARS_PATH": "/nowhere", "ETC_MARSADM": "/nowhere"}[k]
 		},
@@ -60,7 +62,7 @@ func (n *node) marsadm(timeout time.Duration, args ...string) (code int, text st
 		DiskPresent: func(string) bool { return true },
 		SyncAll:     func() {},
 		Poll:        100 * time.Millisecond,
-	}
+	}}
 	var out, errs bytes.Buffer
 	began := w.now()
 	code = adm.Run(ctx, append([]string{fmt.Sprintf("--timeout=%g", timeout.Seconds()), "--window=10"}, args...), &out, &errs, env)

@@ -1,0 +1,110 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"mars/cluster/status"
+
+	"mars/internal/admin/control"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
+)
+
+// Config has the settings of a Client. Its zero value has the defaults of marsadm.
+type Config struct {
+	Root       string        // root of the tree; default: MARS_ROOT, else /mars
+	Node       string        // name of this node; default: MARS_NODE, else the host name
+	SecretFile string        // default: MARS_SECRET, else /etc/mars/secret
+	Window     time.Duration // news of a host that are older count as none; default: one minute
+	// Observer gets progress and warnings, in the goroutine of the operation. It may be nil.
+	Observer func(Event)
+}
+
+// Client carries out operations on one node.
+type Client struct {
+	config  Config
+	session *control.Session // of marsadm; nil: each operation opens its own
+}
+
+// New returns a client. It holds no resources: each operation opens the tree.
+func New(config Config) *Client { return &Client{config: config} }
+
+// FromSession returns the client of one command of marsadm. Other programs use New.
+func FromSession(s *control.Session) *Client { return &Client{session: s} }
+
+// Options are the options that all operations have.
+type Options struct {
+	Host    string        // act on behalf of this host, for example to remove a dead one; default: this node
+	Force   bool          // skip the checks that may be skipped
+	DryRun  bool          // change nothing, and do not wait
+	NoWait  bool          // do not wait until marsd has carried out the request
+	Timeout time.Duration // default: ten minutes
+}
+
+// Result is the result of an operation. It is also valid with an error.
+type Result struct {
+	// Changes describes the changes of the tree in their order. After a dry run these are the changes that it left out.
+	Changes []string
+}
+
+// open returns the session of one operation.
+func (c *Client) open(name string, a rules.Access, o Options) (*control.Session, error) {
+	if c.session != nil {
+		s := *c.session
+		s.Force, s.NoWait = o.Force, o.NoWait
+		return &s, nil
+	}
+	opt := control.DefaultOptions()
+	opt.Root, opt.Node, opt.Secret, opt.Window = c.config.Root, c.config.Node, c.config.SecretFile, cmp.Or(c.config.Window, opt.Window)
+	opt.Host, opt.Force, opt.DryRun, opt.NoWait, opt.Timeout = o.Host, o.Force, o.DryRun, o.NoWait, cmp.Or(o.Timeout, opt.Timeout)
+	// marsd syncs its own disk. marsadm also syncs all other file systems after a detach, as the original does.
+	env := control.Env{SyncAll: func() {}}.WithDefaults()
+	s := control.New(name, opt, env, observer(c.config.Observer))
+	if opt.Timeout < 0 || opt.Window < 0 {
+		return s, refusal.Usage("%s: the timeout or the window is negative", name)
+	}
+	return s, s.Open(a)
+}
+
+// onCluster runs an operation within its timeout, and converts its error.
+func (c *Client) onCluster(ctx context.Context, name string, a rules.Access, o Options, run func(context.Context, *control.Session) error) (Result, error) {
+	s, err := c.open(name, a, o)
+	changes := &recorder{Observer: s.Observer}
+	if err == nil {
+		err = context.Cause(ctx)
+	}
+	if err == nil {
+		s.Observer = changes
+		ctx, cancel := s.Within(ctx, s.Timeout)
+		defer cancel()
+		err = run(ctx, s)
+		err = cmp.Or(s.Tree.Err(), err) // links that could not be read have counted as missing
+	}
+	return Result{changes.list}, publicError(s.Named(err))
+}
+
+// onResource is onCluster for an operation on one resource.
+func (c *Client) onResource(ctx context.Context, name, res string, a rules.Access, o Options, run func(context.Context, *control.Session) error) (Result, error) {
+	return c.onCluster(ctx, name, a, o, func(ctx context.Context, s *control.Session) error {
+		if _, err := s.Resources(ctx, a, []string{res}); err != nil {
+			return err
+		}
+		s = s.For(res)
+		proceed, err := s.Admit(a)
+		if proceed {
+			if c.session == nil && !a.NewResource && !a.ReadOnly { // marsadm prints its own report
+				warnSplit(s)
+			}
+			err = run(ctx, s)
+		}
+		return s.Named(err)
+	})
+}
+
+func warnSplit(s *control.Session) {
+	if split := status.DetectSplit(s.Tree.Snapshot(), string(s.Res)); split.Found {
+		s.Warn("split brain between %s and %s: %s", split.Host1, split.Host2, split.Reason)
+	}
+}

@@ -1,0 +1,56 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"mars/internal/admin/control"
+	"mars/internal/admin/operation"
+	"mars/internal/admin/rules"
+)
+
+// ClusterOptions are the options of CreateCluster and JoinCluster. An address is ADDR, ADDR:PORT or [ADDR6]:PORT.
+type ClusterOptions struct {
+	Options
+	Address     string // of this node; default: the first address of this machine
+	PeerAddress string // JoinCluster: of the peer; default: its name is looked up
+}
+
+// CreateCluster makes a new cluster of this one node, and its secret if there is none. marsd need not run.
+func (c *Client) CreateCluster(ctx context.Context, o ClusterOptions) (Result, error) {
+	return c.onCluster(ctx, "create-cluster", rules.Access{NoCluster: true, Mounted: true}, o.Options, func(ctx context.Context, s *control.Session) error {
+		return operation.CreateCluster(ctx, s, o.Address)
+	})
+}
+
+// JoinCluster makes this node a member of the cluster of peer. The node needs a copy of the cluster secret.
+func (c *Client) JoinCluster(ctx context.Context, peer string, o ClusterOptions) (Result, error) {
+	return c.onCluster(ctx, "join-cluster", rules.Access{NoCluster: true, Mounted: true}, o.Options, func(ctx context.Context, s *control.Session) error {
+		return operation.JoinCluster(ctx, s, peer, o.PeerAddress, o.Address)
+	})
+}
+
+// LeaveCluster takes a host without resources out of the cluster, or cancels a JoinCluster that has not finished. With
+// Force the host leaves its resources first.
+func (c *Client) LeaveCluster(ctx context.Context, o Options) (Result, error) {
+	return c.onCluster(ctx, "leave-cluster", rules.Access{Joining: true}, o, operation.LeaveCluster)
+}
+
+// CronOptions are the options of Cron.
+type CronOptions struct {
+	Options
+	Resources []string      // default: all of this node
+	AutoClean time.Duration // also delete links of this age that belong to hosts outside the cluster; default: none
+}
+
+// Cron rotates logs, deletes those that no member needs, and removes old links. Each node needs it every ten minutes.
+func (c *Client) Cron(ctx context.Context, o CronOptions) (Result, error) {
+	a := rules.Access{AnyResource: true}
+	return c.onCluster(ctx, "cron", a, o.Options, func(ctx context.Context, s *control.Session) error {
+		list, err := s.Resources(ctx, a, o.Resources)
+		if err != nil {
+			return err
+		}
+		return operation.Cron(ctx, s, list, o.AutoClean)
+	})
+}

@@ -1,0 +1,74 @@
+package admin
+
+import (
+	"context"
+	"errors"
+
+	"mars/internal/admin/refusal"
+)
+
+// Code is the kind of an Error. marsadm --json prints the same values. Later releases can add codes.
+type Code string
+
+// The codes of errors.
+const (
+	NotFound      Code = "not-found"       // the resource, host, disk or membership does not exist
+	Exists        Code = "exists"          // it exists already, but not as asked for
+	InUse         Code = "in-use"          // a client, a member or another resource uses it
+	Precondition  Code = "precondition"    // the present state does not allow the operation
+	Timeout       Code = "timeout"         // the request may still be carried out
+	WouldLoseData Code = "would-lose-data" // the operation could discard writes that the caller has not agreed to lose
+	Invalid       Code = "invalid"         // an argument is wrong
+	Failed        Code = "failed"          // any other error, for example of I/O, or a cancelled context
+)
+
+// Error is the error of every operation. If several resources have failed, the fields describe the first failure that
+// is no timeout, and the text describes all.
+type Error struct {
+	Code     Code
+	Resource string // empty if the error is not about one resource
+	Hint     string // what to do next; may be empty
+
+	cause error
+}
+
+// Error returns the operation, its resource and host, and the reason.
+func (e *Error) Error() string {
+	if e.cause == nil {
+		return string(e.Code)
+	}
+	return e.cause.Error()
+}
+
+// Unwrap returns the cause, so that errors.Is finds the error of a context or of the system.
+func (e *Error) Unwrap() error { return e.cause }
+
+// CodeOf returns the code of an error of this package. It returns "" for nil, and Failed for any other error.
+func CodeOf(err error) Code {
+	var e *Error
+	switch {
+	case err == nil:
+		return ""
+	case errors.As(err, &e):
+		return e.Code
+	}
+	return Failed
+}
+
+func publicError(err error) error {
+	if err == nil {
+		return nil
+	}
+	code := refusal.CodeOf(err)
+	e := &Error{Code: Code(code), cause: err}
+	for _, one := range refusal.Split(err) {
+		if refusal.CodeOf(one) == code {
+			e.Resource, e.Hint = refusal.ResourceOf(one), refusal.Hint(one)
+			break
+		}
+	}
+	if e.Code == Failed && errors.Is(err, context.DeadlineExceeded) {
+		e.Code = Timeout
+	}
+	return e
+}

@@ -1,0 +1,90 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+
+	"mars/internal/admin/control"
+	"mars/internal/admin/operation"
+	"mars/internal/admin/rules"
+)
+
+// DiskOptions are the options of CreateResource and JoinResource. Sizes are bytes, and multiples of 4096.
+type DiskOptions struct {
+	Options
+	Disk     string // absolute path of a block device or a regular file
+	FileSize int64  // instead of Disk: create a sparse file of this size below the root of the tree
+	Device   string // name of the device in /dev/mars; default: that of the resource
+	Size     int64  // of the resource; default: the whole disk, or the size that the resource has
+}
+
+// withDisk runs an operation that gives a resource a disk on this node.
+func (c *Client) withDisk(ctx context.Context, name, res string, o DiskOptions, run func(context.Context, *control.Session, rules.Disk) error) (Result, error) {
+	return c.onResource(ctx, name, res, rules.Access{NewResource: true, Mounted: true}, o.Options, func(ctx context.Context, s *control.Session) error {
+		disk := rules.Disk{Path: o.Disk, FileSize: o.FileSize, Device: cmp.Or(o.Device, res), Size: o.Size}
+		if err := disk.Check(); err != nil {
+			return err
+		}
+		return run(ctx, s, disk)
+	})
+}
+
+// CreateResource makes a new resource of a disk, with its present content. This node becomes the primary. The device
+// appears a moment later: see Wait.
+func (c *Client) CreateResource(ctx context.Context, res string, o DiskOptions) (Result, error) {
+	return c.withDisk(ctx, "create-resource", res, o, operation.CreateResource)
+}
+
+// JoinResource makes a disk of this node a replica. The content of the disk is lost. It returns when the full sync has
+// been ordered: see Wait.
+func (c *Client) JoinResource(ctx context.Context, res string, o DiskOptions) (Result, error) {
+	return c.withDisk(ctx, "join-resource", res, o, operation.JoinResource)
+}
+
+// LeaveResource ends the membership of a host that is down: see Down. Its disk stays as it is.
+func (c *Client) LeaveResource(ctx context.Context, res string, o Options) (Result, error) {
+	return c.onResource(ctx, "leave-resource", res, rules.Access{Ends: true}, o, operation.LeaveResource)
+}
+
+// DeleteOptions are the options of DeleteResource.
+type DeleteOptions struct {
+	Options
+	EvenIfOpen bool // with Force: also while a client has the device open
+}
+
+// DeleteResource deletes the links and logs of a resource without members. With Force it may have members.
+func (c *Client) DeleteResource(ctx context.Context, res string, o DeleteOptions) (Result, error) {
+	return c.onResource(ctx, "delete-resource", res, rules.Access{AnyResource: true, Ends: true, Deletes: true}, o.Options, func(ctx context.Context, s *control.Session) error {
+		return operation.DeleteResource(ctx, s, o.EvenIfOpen)
+	})
+}
+
+// InvalidateOptions are the options of Invalidate.
+type InvalidateOptions struct {
+	Options
+	Full bool // compare the whole disk, also the parts that cannot differ
+}
+
+// Invalidate discards the replica of a secondary, and copies from the primary what differs. It returns when the full
+// sync has been ordered. Each call starts a new one.
+func (c *Client) Invalidate(ctx context.Context, res string, o InvalidateOptions) (Result, error) {
+	return c.onResource(ctx, "invalidate", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
+		return operation.Invalidate(ctx, s, o.Full)
+	})
+}
+
+// ResizeOptions are the options of Resize.
+type ResizeOptions struct {
+	Options
+	Size int64 // bytes, a multiple of 4096; default: the size of the smallest disk
+}
+
+// Resize enlarges a resource whose disks have grown. It runs on the primary.
+func (c *Client) Resize(ctx context.Context, res string, o ResizeOptions) (Result, error) {
+	return c.onResource(ctx, "resize", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
+		if err := rules.CheckSize(o.Size); err != nil {
+			return err
+		}
+		return operation.Resize(ctx, s, o.Size)
+	})
+}

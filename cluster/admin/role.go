@@ -1,0 +1,29 @@
+package admin
+
+import (
+	"context"
+
+	"mars/internal/admin/control"
+	"mars/internal/admin/operation"
+	"mars/internal/admin/rules"
+)
+
+// PrimaryOptions are the options of Primary.
+type PrimaryOptions struct {
+	Options
+	IgnoreSync bool // hand over although the full sync of another member would start again
+}
+
+// Primary hands the role over to this node without a loss. The old primary has to answer, and its device must be closed.
+//
+// With Force, which needs Fetch paused, this node takes over at once with the logs that it has. Failover loses less.
+func (c *Client) Primary(ctx context.Context, res string, o PrimaryOptions) (Result, error) {
+	return c.onResource(ctx, "primary", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
+		return operation.Primary(ctx, s, o.IgnoreSync)
+	})
+}
+
+// Secondary takes the role from this node, so that the resource has no primary. On a secondary it does nothing.
+func (c *Client) Secondary(ctx context.Context, res string, o Options) (Result, error) {
+	return c.onResource(ctx, "secondary", res, rules.Access{}, o, operation.Secondary)
+}

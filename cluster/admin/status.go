@@ -1,0 +1,71 @@
+package admin
+
+import (
+	"context"
+
+	"mars/cluster/status"
+	"mars/internal/admin/control"
+	"mars/internal/admin/rules"
+)
+
+// Status is the state of a resource on one host, as far as this node knows it. Its words are those of marsadm view.
+type Status struct {
+	Resource, Host string
+	Size           int64    // bytes
+	Members        []string // all hosts with a replica
+	Primary        string   // the designated one; empty if there is none
+
+	Role             string // like "Primary" or "Secondary"
+	DiskState        string // like "UpToDate"
+	ReplicationState string // like "Replicating"
+	Consistent       bool   // the disk is a version of the data
+	// Device is the block device for applications, else the NBD socket. It is empty while the host has no device.
+	Device string
+	// Behind is the number of bytes of log that the host is known to lack on its disk.
+	Behind int64
+
+	Conditions []Condition // what marsadm why shows
+}
+
+// Condition is one reason for the state of a resource.
+type Condition struct {
+	Name    string // its row in docs/CONDITIONS.md
+	Level   string // "info", "warning" or "critical"
+	Problem string
+	Action  string // the commands that help; may be empty
+}
+
+// Status returns the state of a resource. It changes nothing, and marsd need not run.
+func (c *Client) Status(ctx context.Context, res string, o Options) (st Status, err error) {
+	o.NoWait = true
+	_, err = c.onResource(ctx, "status", res, rules.Access{ReadOnly: true, AnyResource: true}, o, func(_ context.Context, s *control.Session) error {
+		st = statusOf(s.Status())
+		return nil
+	})
+	return st, err
+}
+
+func statusOf(c *status.Context) Status {
+	r := c.Report(c.Host)
+	st := Status{
+		Resource: r.Resource, Host: r.Host, Size: r.SizeBytes, Members: r.Members, Primary: c.Designated(),
+		Role: r.Role, DiskState: r.DiskState, ReplicationState: r.ReplicationState, Consistent: r.Consistent,
+		Behind: r.Fetch.Rest + r.Replay.Rest,
+	}
+	if r.Device.Present {
+		st.Device = r.Device.Path
+	}
+	for _, f := range status.Causes(status.Explain(c.NodeFindings(c.NodeReport()), c.Findings(r))) {
+		st.Conditions = append(st.Conditions, Condition{f.Name, f.Severity.String(), f.Problem, f.Command(c.Node)})
+	}
+	return st
+}
+
+// Resources returns the names of all resources that this node knows.
+func (c *Client) Resources(ctx context.Context) (names []string, err error) {
+	_, err = c.onCluster(ctx, "status", rules.Access{ReadOnly: true}, Options{}, func(_ context.Context, s *control.Session) error {
+		names = rules.Known(s.Tree)
+		return nil
+	})
+	return names, err
+}

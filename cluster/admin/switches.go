@@ -1,0 +1,70 @@
+package admin
+
+import (
+	"context"
+
+	"mars/internal/admin/control"
+	"mars/internal/admin/operation"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
+	"mars/symlinktree"
+)
+
+// Up attaches the disk, and resumes all activities.
+func (c *Client) Up(ctx context.Context, res string, o Options) (Result, error) {
+	return c.onResource(ctx, "up", res, rules.Access{}, o, operation.Up)
+}
+
+// Down pauses all activities, and detaches the disk.
+func (c *Client) Down(ctx context.Context, res string, o Options) (Result, error) {
+	return c.onResource(ctx, "down", res, rules.Access{}, o, operation.Down)
+}
+
+// Attach lets marsd open the disk.
+func (c *Client) Attach(ctx context.Context, res string, o Options) (Result, error) {
+	return c.onResource(ctx, "attach", res, rules.Access{}, o, operation.Attach)
+}
+
+// Detach lets marsd close the disk. It is refused while a client has the device open.
+func (c *Client) Detach(ctx context.Context, res string, o Options) (Result, error) {
+	return c.onResource(ctx, "detach", res, rules.Access{}, o, operation.Detach)
+}
+
+// Activity is a part of replication that can be paused.
+type Activity string
+
+// The activities of a member.
+const (
+	Fetch  Activity = "fetch"  // copying logs from other members
+	Replay Activity = "replay" // applying logs to the disk
+	Sync   Activity = "sync"   // the full sync
+)
+
+// switches has the link of each activity.
+var switches = map[Activity]string{Fetch: symlinktree.SwitchConnect, Replay: symlinktree.SwitchAllowReplay, Sync: symlinktree.SwitchSync}
+
+// SwitchOptions are the options of Pause and Resume.
+type SwitchOptions struct {
+	Options
+	AllMembers bool // not only on this host
+}
+
+// Pause stops an activity. For Replay it waits until the disk equals one log position.
+func (c *Client) Pause(ctx context.Context, res string, what Activity, o SwitchOptions) (Result, error) {
+	return c.setSwitch(ctx, "pause-", res, what, false, o)
+}
+
+// Resume allows an activity again.
+func (c *Client) Resume(ctx context.Context, res string, what Activity, o SwitchOptions) (Result, error) {
+	return c.setSwitch(ctx, "resume-", res, what, true, o)
+}
+
+func (c *Client) setSwitch(ctx context.Context, prefix, res string, what Activity, on bool, o SwitchOptions) (Result, error) {
+	return c.onResource(ctx, prefix+string(what), res, rules.Access{Guests: o.AllMembers}, o.Options, func(ctx context.Context, s *control.Session) error {
+		link, known := switches[what]
+		if !known {
+			return refusal.Usage("unknown activity %q", what)
+		}
+		return operation.SetSwitch(ctx, s, link, on, o.AllMembers)
+	})
+}

@@ -1,0 +1,50 @@
+package adm
+
+import (
+	"io"
+
+	"mars/internal/admin/control"
+	"mars/internal/admin/refusal"
+)
+
+// A session is the observer of its operations: it prints their messages and shows their progress.
+
+// Notify prints a message of an operation.
+func (s *session) Notify(_ *control.Session, kind control.Kind, text string) {
+	switch verbose := s.opt.verbose > 0; {
+	case kind == control.Warning:
+		s.err.write("WARNING: " + text + "\n")
+	case kind == control.Detail && verbose:
+		s.err.write(text + "\n")
+	case kind == control.Planned:
+		s.print("DRY_RUN: %s\n", text)
+	case kind == control.Changing && s.DryRun:
+		s.print("DRY_RUN: would %s\n", text)
+	case kind == control.Info, kind == control.Changing && verbose:
+		s.print("%s\n", text)
+	}
+}
+
+// Wait shows the progress of a wait.
+func (s *session) Wait(waiting *control.Session, what string) (update func(missing string), done func()) {
+	p := s.job(string(waiting.Res), nil).newProgress(what)
+	return p.update, p.done
+}
+
+// Confirm shows a batch and waits until the administrator confirms it (--singlestep).
+func (s *session) Confirm(changes []string) error {
+	if !s.opt.singlestep {
+		return nil
+	}
+	for _, text := range changes {
+		s.print("next: %s\n", text)
+	}
+	s.print("Enter to go on, Ctrl-C to stop: ")
+	for one := make([]byte, 1); one[0] != '\n'; {
+		if _, err := io.ReadFull(s.env.Stdin, one); err != nil {
+			s.print("\n")
+			return refusal.New("what was confirmed before has been done", "stopped by --singlestep: no consent for the next batch of %d", len(changes))
+		}
+	}
+	return nil
+}

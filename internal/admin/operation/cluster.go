@@ -1,0 +1,250 @@
+package operation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"mars/cluster/status"
+	"mars/internal/admin/change"
+	"mars/internal/admin/control"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
+	"mars/symlinktree"
+	"mars/transport"
+)
+
+// CreateCluster makes a new cluster of this one node. address may be empty.
+func CreateCluster(ctx context.Context, s *control.Session, address string) error {
+	if rules.CreatedCluster(s.Tree, s.Host, address) && !s.Force {
+		s.Done("the cluster of %s exists already", s.Host)
+		return nil
+	}
+	if hosts := symlinktree.Hosts(s.Tree); len(hosts) > 0 && !s.Force {
+		return refusal.Exists.New("this node is part of a cluster already; to start again use an empty root", "%s/ips has hosts: %s", s.Tree.Root(), rules.Words(hosts))
+	}
+	if uuid, ok := s.Tree.Get(symlinktree.UUIDPath); ok {
+		return refusal.Exists.New("a cluster keeps its identity for ever; to start again use an empty root", "there is a cluster already: uuid %s", uuid)
+	}
+	if err := symlinktree.ValidName(s.Host); err != nil {
+		return refusal.Usage("host name: %v", err)
+	}
+	ip, err := ownAddress(ctx, s, address)
+	if err != nil {
+		return err
+	}
+	if err := ensureSecret(s); err != nil {
+		return err
+	}
+	if err := s.Apply(rules.PlanCreateCluster(s.Host, ip, s.Tree.Clock().Now())); err != nil {
+		return err
+	}
+	s.Done("cluster created: %s at %s. Next: start marsd here; on other nodes, with a copy of the secret: marsadm join-cluster %s %s",
+		s.Host, ip, s.Host, ip)
+	return nil
+}
+
+// JoinCluster makes this node a member of the cluster of peer. Both addresses may be empty.
+func JoinCluster(ctx context.Context, s *control.Session, peer, peerAddress, address string) error {
+	in := rules.JoinInput{Host: s.Host, Peer: peer, PeerIP: peerAddress, Force: s.Force}
+	if err := symlinktree.ValidName(in.Peer); err != nil {
+		return refusal.Usage("PEER %q: %v", in.Peer, err)
+	}
+	if in.PeerIP != "" {
+		if err := rules.CheckAddress(in.PeerIP); err != nil {
+			return err
+		}
+	}
+	if rules.JoinedCluster(s.Tree, in) && !s.Force {
+		s.Done("%s is in the cluster of %s already", in.Host, in.Peer)
+		return nil
+	}
+	if err := rules.CheckJoinCluster(s.Tree, in); err != nil {
+		return err
+	}
+	var err error
+	if _, known := s.Tree.Get(symlinktree.IPPath(in.Peer)); !known && in.PeerIP == "" {
+		if in.PeerIP, err = lookupHost(ctx, s, in.Peer); err != nil {
+			return err
+		}
+	}
+	if in.IP, err = ownAddress(ctx, s, address); err != nil {
+		return err
+	}
+	if err := checkSecret(s); err != nil {
+		return err
+	}
+	if !s.NoWait {
+		if err := s.NeedDaemon(ctx); err != nil {
+			var r *refusal.Error
+			if errors.As(err, &r) {
+				r.Hint += "; or write the request now with --no-wait and start marsd afterwards"
+			}
+			return err
+		}
+	}
+	if err := s.Apply(rules.PlanJoinCluster(s.Tree.Snapshot(), in)); err != nil {
+		return err
+	}
+	if s.NoWait {
+		// This command does not wait for the tree, so finishJoin cannot write these links later.
+		if err := s.Apply(append([]change.Op{change.Set(symlinktree.IPPath(in.Host), in.IP)}, rules.HostDefaults(in.Host)...)); err != nil {
+			return err
+		}
+		s.Done("request written. Next: start marsd; it joins the cluster of %s", in.Peer)
+		return nil
+	}
+	return finishJoin(ctx, s, in)
+}
+
+// finishJoin waits until marsd has fetched the tree of the peer. Then it writes the address of this node with a real stamp, which wins
+// over the link of an older membership.
+func finishJoin(ctx context.Context, s *control.Session, in rules.JoinInput) error {
+	var again, refused time.Time
+	where := s.Command + " " + in.Peer + " on " + in.Host
+	err := s.Await(ctx, where, "the tree of "+in.Peer+" has arrived", []string{"", "ips"}, func(t *symlinktree.Snapshot) (bool, string) {
+		if now := s.Env.Clock(); now.After(again) {
+			again = now.Add(time.Second)
+			// A request that fails is repeated a second later.
+			_, _ = s.Pull(in.Peer), s.Trigger(control.ExchangeChanges)
+		}
+		uuid, ok := t.Get(symlinktree.UUIDPath)
+		arrived, trouble := ok && uuid != symlinktree.AnyUUID, joinProblem(s, t, in)
+		switch now := s.Env.Clock(); {
+		case arrived || joinRefused(s, t, in, trouble) == nil:
+			refused = time.Time{}
+		case refused.IsZero():
+			refused = now
+		case now.Sub(refused) > refusalGrace:
+			return true, trouble
+		}
+		return arrived, trouble
+	})
+	if err == nil && !refused.IsZero() {
+		t := s.Tree.Snapshot()
+		return joinRefused(s, t, in, joinProblem(s, t, in))
+	}
+	var late *refusal.TimeoutError
+	if errors.As(err, &late) {
+		late.Hint = fmt.Sprintf("with the right address: marsadm join-cluster %s ADDR; to give up: marsadm leave-cluster", in.Peer)
+	}
+	if err != nil {
+		return err
+	}
+	batch := append([]change.Op{change.Set(symlinktree.IPPath(in.Host), in.IP)}, rules.HostDefaults(in.Host)...)
+	if err := s.Apply(batch); err != nil {
+		return err
+	}
+	if err := s.Trigger(control.ExchangeChanges); err != nil {
+		return err
+	}
+	uuid, _ := s.Tree.Get(symlinktree.UUIDPath)
+	s.Done("joined the cluster %s", uuid)
+	if known, _ := s.Tree.Get(symlinktree.IPPath(in.Peer)); in.PeerIP != "" && !sameAddress(known, in.PeerIP) {
+		s.Warn("%s was reached at %s, but its address in the cluster is %s. If other nodes cannot reach that, as behind NAT: marsadm lowlevel-set-host-ip %s %s",
+			in.Peer, in.PeerIP, known, in.Peer, in.PeerIP)
+	}
+	for _, r := range status.ResourcesOf(s.Tree, in.Host) {
+		s.Warn("%s was a member of %s before. It does not use its disk until you say what that holds: marsadm why %s", in.Host, r, r)
+	}
+	return nil
+}
+
+// sameAddress reports whether two values of ips/ip-H are the same address.
+func sameAddress(a, b string) bool {
+	x, err := symlinktree.ParseAddr(a, transport.DefaultPort)
+	y, yerr := symlinktree.ParseAddr(b, transport.DefaultPort)
+	return err == nil && yerr == nil && x == y
+}
+
+// refusalGrace is how long a join has to be refused before join-cluster gives up: the message can be that of an earlier attempt, and
+// marsd needs up to a second to read a changed secret.
+const refusalGrace = 4 * time.Second
+
+// joinRefused returns an error if the join cannot work before the operator changes something.
+func joinRefused(s *control.Session, t status.Tree, in rules.JoinInput, trouble string) error {
+	const again = ", and run the same command again; to give up: marsadm leave-cluster"
+	addr, _ := t.Get(symlinktree.IPPath(in.Peer))
+	switch {
+	case status.SecretRefused(trouble):
+		hint := "give the secret of the cluster in MARS_SECRET"
+		if file, inline := SecretSource(s); !inline {
+			hint = fmt.Sprintf("copy the secret of %s to %s:%s", in.Peer, in.Host, file)
+		}
+		return refusal.New(hint+again, "%s refuses %s: their cluster secrets differ", in.Peer, in.Host)
+	case in.PeerIP != "" && !sameAddress(addr, in.PeerIP) && strings.Contains(trouble, "could not be established"):
+		return refusal.New(fmt.Sprintf("on %s: marsadm lowlevel-set-host-ip %s %s", in.Peer, in.Peer, in.PeerIP)+again,
+			"%s answers at %s, but its cluster has the address %s for it, and %s cannot connect to that one", in.Peer, in.PeerIP, addr, in.Host)
+	}
+	return nil
+}
+
+// joinProblem returns the reason that marsd reports for a join that has not worked yet.
+func joinProblem(s *control.Session, t *symlinktree.Snapshot, in rules.JoinInput) string {
+	message := func(key string) string { return status.MessageText(t, symlinktree.ActualPath(in.Host, "msg-"+key)) }
+	addr, _ := t.Get(symlinktree.IPPath(in.Peer))
+	switch why, secret := message("needed-connection-with-"+in.Peer), message("err-secret"); {
+	case secret != "":
+		return "marsd says: " + secret
+	case !s.Contact(t, s.Node).Within(status.FreshAge):
+		return "marsd has stopped: its last log lines tell why"
+	case why != "":
+		return "marsd says: " + why
+	}
+	return fmt.Sprintf("marsd has not reached %s at %s yet; check address, secret and firewall", in.Peer, addr)
+}
+
+// LeaveCluster takes the host out of the cluster, or cancels a pending JoinCluster.
+func LeaveCluster(ctx context.Context, s *control.Session) error {
+	if rules.JoinPending(s.Tree) {
+		if err := s.Apply(rules.PlanCancelJoin(s.Tree.Snapshot(), append(rules.AddressPaths(s.Tree), symlinktree.UUIDPath))); err != nil {
+			return err
+		}
+		s.Done("the request to join a cluster is taken back")
+		return nil
+	}
+	if rules.LeftCluster(s.Tree, s.Host, s.Node) {
+		s.Done("%s is not a member of the cluster any more", s.Host)
+		return nil
+	}
+	if err := rules.CheckLeaveCluster(s.Tree, s.Host, s.Force); err != nil {
+		return err
+	}
+	begun := s.Tree.Clock().Now()
+	if _, err := s.WaitCluster(ctx, "", control.ExchangeChanges); err != nil && !s.Force {
+		return err
+	}
+	if err := rules.CheckLeaveCluster(s.Tree, s.Host, s.Force); err != nil {
+		return err
+	}
+	// With --force: the host must not stay a member of resources, because the others would keep their logs for it.
+	resources := status.ResourcesOf(s.Tree, s.Host)
+	for _, r := range resources {
+		if err := checkSilent(s.For(r), begun); err != nil {
+			return err
+		}
+	}
+	for _, r := range resources {
+		if err := removeMember(ctx, s.For(r)); err != nil {
+			return err
+		}
+		s.Done("%s has left %s", s.Host, r)
+	}
+	// First the note that the host leaves in order: once its address is gone, the other nodes accept no links from it.
+	batch := append([]change.Op{change.Delete(symlinktree.TodoGlobalPath("deleted-" + s.Host))}, rules.PlanLeaveCluster(s.Tree.Snapshot(), s.Host, s.Node)...)
+	if err := s.Apply(batch); err != nil {
+		return err
+	}
+	ctx, cancel := s.Within(ctx, leaveGrace)
+	defer cancel()
+	if _, err := s.WaitCluster(ctx, "", control.ExchangeChanges); err != nil {
+		s.Warn("%s has left, but not every peer has confirmed it yet: %v", s.Host, err)
+	}
+	s.Done("%s has left the cluster", s.Host)
+	return nil
+}
+
+// leaveGrace is how long a command waits until the other nodes know that a host has left.
+const leaveGrace = 10 * time.Second

@@ -1,0 +1,96 @@
+package operation
+
+import (
+	"context"
+	"fmt"
+
+	"mars/cluster/status"
+	"mars/internal/admin/change"
+	"mars/internal/admin/control"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
+	"mars/symlinktree"
+)
+
+// replaceLostPrimary makes this host primary after the last primary has lost its disk. It refuses if this host lacks writes that the last
+// primary has published.
+func replaceLostPrimary(ctx context.Context, s *control.Session, lost string) error {
+	disk, _ := s.Tree.Get(s.Res.DataPath(lost))
+	err := s.AwaitChecked(ctx, "everything is replayed here", func(t *symlinktree.Snapshot) (bool, string, error) {
+		bytes, why := status.Lacks(t, s.Res, s.Host, lost)
+		if bytes == 0 && why == "" {
+			return true, "", nil
+		}
+		if c := s.Status().Report(s.Host); c.Replay.Rest > 0 && c.Active.Replay {
+			return false, status.HumanNumber(float64(c.Replay.Rest)) + " are not replayed yet", nil
+		}
+		if status.RestoredBehind(t, s.Res, lost, s.Host) {
+			return false, "", refusal.WouldLoseData.New(fmt.Sprintf("marsadm pause-fetch %s; marsadm primary --force %s goes on without them", s.Res, s.Res),
+				"%s lacks %s that the last primary %s had written before it was restored from an older state", s.Host, status.MissingText(bytes, why), lost)
+		}
+		return false, "", refusal.WouldLoseData.New(fmt.Sprintf("if the disk %s of %s still exists, adopt it: on %s: marsadm primary --force %s. If it is lost: marsadm pause-fetch %s; marsadm primary --force %s",
+			disk, lost, lost, s.Res, s.Res, s.Res), "%s lacks %s that the last primary %s had written", s.Host, status.MissingText(bytes, why), lost)
+	})
+	if err != nil {
+		return err
+	}
+	if err := s.Apply(rules.PlanDesignate(s.Tree.Snapshot(), s.Res, s.Host)); err != nil {
+		return err
+	}
+	return takeOverWithServices(ctx, s)
+}
+
+// designateIfNone designates this host if no primary is designated, and waits until its marsd has seen that. Until then
+// marsd resets the sync progress of an unconfirmed disk.
+func designateIfNone(ctx context.Context, s *control.Session) error {
+	t := s.Tree.Snapshot()
+	if rules.Value(t, s.Res.PrimaryPath()) != symlinktree.NoHost {
+		return nil
+	}
+	if err := s.Apply(rules.PlanDesignate(t, s.Res, s.Host)); err != nil {
+		return err
+	}
+	return s.Await(ctx, s.Where(), "marsd knows the designation", []string{s.Res.Dir(), s.Res.ActualDir(s.Host)}, func(t *symlinktree.Snapshot) (bool, string) {
+		order, _ := t.Entry(s.Res.PrimaryPath())
+		return rules.Value(t, s.Res.ActualPath(s.Host, symlinktree.KnownOrder)) == order.Stamp.String(), "marsd has not read it yet"
+	})
+}
+
+// adoptReinstalled lets a lost primary that was installed again use its old disk. Writes that were only in its lost logs are lost.
+func adoptReinstalled(ctx context.Context, s *control.Session) error {
+	disk, _ := s.Tree.Get(s.Res.DataPath(s.Host))
+	if _, err := measureDisk(s, rules.Disk{Path: disk}); err != nil {
+		return err
+	}
+	empty, err := s.Env.DiskEmpty(disk)
+	if err != nil {
+		return err
+	}
+	if empty {
+		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "the disk %s is empty, so it is not the one that %s was primary with", disk, s.Host)
+	}
+	if best, _, _ := status.FullestCopy(s.Tree, s.Res, s.Host); best != "" && status.RestoredBehind(s.Tree, s.Res, s.Host, best) {
+		s.Warn("%s was restored from an older state: %s has newer data, which is given up. To keep it, on %s: marsadm pause-fetch %s; marsadm primary --force %s", s.Host, best, best, s.Res, s.Res)
+	}
+	s.Warn("the disk %s is accepted as the one with which %s was primary; what was only in its logs is lost", disk, s.Host)
+	size, _ := s.Tree.Get(s.Res.SizePath())
+	batch := append([]change.Op{change.Set(s.Res.SyncStatusPath(s.Host), size), change.Set(s.Res.DataPath(s.Host), disk)}, rules.PlanSwitches(s.Res, s.Host, true)...)
+	if err := designateIfNone(ctx, s); err != nil {
+		return err
+	}
+	if err := s.Apply(batch); err != nil {
+		return err
+	}
+	err = s.Await(ctx, s.Where(), "the disk is open", []string{s.Res.Dir(), s.Res.ActualDir(s.Host)}, func(t *symlinktree.Snapshot) (bool, string) {
+		at, _ := status.OwnDamage(t, s.Res, s.Host)
+		device, _ := t.Get(s.Res.ActualPath(s.Host, "if-on"))
+		return at != "" || symlinktree.Switch(device), "marsd has not opened it yet"
+	})
+	if err != nil {
+		return s.Explain(err, "err-attach", "err-disk", "err-transition")
+	}
+	if err := giveUpDamage(s); err != nil {
+		return err
+	}
+	return takeOverWithServices(ctx, s)
+}

@@ -1,0 +1,44 @@
+package operation
+
+import (
+	"context"
+
+	"mars/cluster/status"
+	"mars/internal/admin/change"
+	"mars/internal/admin/control"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
+)
+
+// ActivateGuest makes this host a guest. It fetches the latest state of the cluster first; in the original that needs an update-cluster
+// by hand.
+func ActivateGuest(ctx context.Context, s *control.Session) error {
+	if status.IsMember(s.Tree, string(s.Res), s.Host) {
+		return refusal.Exists.New("", "%s is a member of it, which is more than a guest", s.Host)
+	}
+	if !rules.Has(s.Tree, s.Res.SizePath()) && !s.NoWait {
+		if err := s.FindResources(ctx, []string{string(s.Res)}); err != nil {
+			return err
+		}
+	}
+	if !rules.Has(s.Tree, s.Res.SizePath()) && !s.DryRun {
+		return refusal.NotFound.New("resources known here: "+rules.Words(rules.Known(s.Tree))+"; marsadm update-cluster fetches the latest news", "no such resource")
+	}
+	return s.Apply([]change.Op{
+		change.Mkdir(s.Res.ActualDir(s.Host)),
+		change.Set(s.Res.DevicePath(s.Host), string(s.Res)),
+		change.Set(s.Res.ActualPath(s.Host, "if-on"), "0"),
+	})
+}
+
+// DeactivateGuest stops following the resource.
+func DeactivateGuest(_ context.Context, s *control.Session) error {
+	if err := rules.CheckGuest(s.Tree, s.Res, s.Host); err != nil {
+		return err
+	}
+	batch := []change.Op{change.Delete(s.Res.DevicePath(s.Host))}
+	for _, e := range s.Tree.List(s.Res.ActualDir(s.Host)) {
+		batch = append(batch, change.Delete(e.Path))
+	}
+	return s.Apply(batch)
+}

@@ -1,0 +1,166 @@
+package operation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"mars/internal/admin/change"
+	"mars/internal/admin/control"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
+	"mars/symlinktree"
+)
+
+// Invalidate discards the replica and copies what differs. With full it compares everything.
+func Invalidate(ctx context.Context, s *control.Session, full bool) error {
+	return s.Alone(ctx, func() error { return invalidate(ctx, s, full) })
+}
+
+func invalidate(ctx context.Context, s *control.Session, full bool) error {
+	if err := errors.Join(s.NeedDaemon(ctx), s.NeedHost()); err != nil {
+		return err
+	}
+	if err := rules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force); err != nil {
+		return err
+	}
+	if err := confirmSource(ctx, s); err != nil {
+		return err
+	}
+	now := s.Status().Report(s.Host) // first, because a closed disk has no current state
+	src, err := rules.FindSource(s.Tree, s.Res, s.Host)
+	if err == nil && !s.Force {
+		err = rules.CheckNewLog(now, src)
+	}
+	if err != nil {
+		return err
+	}
+	warnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
+	until := []string{"is-syncing", "is-copying", "is-replaying", "is-attached"}
+	if s.Force {
+		until = []string{"is-syncing", "is-attached"} // a running sync would publish how much it has copied, and replay its position
+	}
+	before := rules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)
+	if err := closeDisk(ctx, s, until...); err != nil {
+		return err
+	}
+	x, err := askResync(ctx, s, full, rules.LacksLog(now))
+	if err == nil && !s.Force && !s.DryRun {
+		err = confirmSameSource(ctx, s, src.Host)
+	}
+	if err != nil {
+		return errors.Join(err, s.Apply(before)) // the replica is still intact
+	}
+	size, _ := s.Tree.Get(s.Res.SizePath())
+	x.printAmounts(s, symlinktree.LeadingInt(size))
+	for range joinRounds {
+		again, err := invalidateOnce(ctx, s, x)
+		if err != nil || !again {
+			return err
+		}
+	}
+	return fmt.Errorf("%w, %d times; try again", errRace, joinRounds)
+}
+
+// confirmSource asks the members for their latest links, and refuses if the replica cannot be copied again from the primary. With
+// --force a silent primary causes only a warning.
+func confirmSource(ctx context.Context, s *control.Session) error {
+	dead, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
+	if err != nil {
+		return err
+	}
+	if err := rules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force); err != nil {
+		return err
+	}
+	if p, _ := s.Tree.Get(s.Res.PrimaryPath()); slices.Contains(dead, p) {
+		const silent = "%s, the primary to copy from, does not answer: "
+		if !s.Force {
+			return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s; --force discards the replica anyway", s.Res), silent+"the replica on %s is unchanged", p, s.Host)
+		}
+		s.Warn(silent+"until it does there is no usable replica on %s", p, s.Host)
+	}
+	return nil
+}
+
+// confirmSameSource repeats confirmSource right before the replica is discarded: closeDisk and askResync can take minutes. It also
+// refuses if another host has become primary, because that host may lack writes of the replica.
+func confirmSameSource(ctx context.Context, s *control.Session, source string) error {
+	if err := confirmSource(ctx, s); err != nil {
+		return err
+	}
+	if p := rules.Value(s.Tree.Snapshot(), s.Res.PrimaryPath()); p != source {
+		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "the primary has changed from %s to %s; the replica on %s is unchanged", source, p, s.Host)
+	}
+	return nil
+}
+
+// closeDisk turns off all switches of the resource, and waits until these links are 0. If that fails, it restores the switches. With
+// --force it does not wait for a dead host.
+func closeDisk(ctx context.Context, s *control.Session, until ...string) error {
+	if s.HostRuns() {
+		if err := awaitFree(ctx, s, s.Host, false); err != nil {
+			return err // --force does not apply here: the device has users
+		}
+	}
+	back := rules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)
+	var off []change.Op
+	for _, sw := range rules.CloseOrder {
+		off = append(off, change.Set(s.Res.TodoPath(s.Host, sw), "0"))
+	}
+	if err := s.Apply(off); err != nil || s.Force && !s.DryRun && !s.HostRuns() {
+		return err
+	}
+	var links []control.LinkIs
+	for _, name := range until {
+		links = append(links, control.LinkIs{Path: s.Res.ActualPath(s.Host, name), Want: "0"})
+	}
+	if err := s.AwaitLinks(ctx, "the disk is closed", links...); err != nil {
+		return errors.Join(err, s.Apply(back))
+	}
+	return nil
+}
+
+// invalidateOnce discards the replica and starts a new copy at the present log of the primary. again is true if that log was deleted
+// meanwhile.
+func invalidateOnce(ctx context.Context, s *control.Session, x resync) (again bool, err error) {
+	src, err := rules.FindSource(s.Tree, s.Res, s.Host)
+	if err != nil {
+		return false, err
+	}
+	// This can fail, so it comes before anything is discarded.
+	start, err := rules.PlanStartOver(s.Tree.Snapshot(), s.Res, s.Host, src)
+	if err != nil {
+		return false, err
+	}
+	// The sync reads at its start what it has to compare.
+	if err := s.Apply(append(x.ops(s.Tree, s.Res, s.Host), rules.PlanDiscardReplica(s.Tree.Snapshot(), s.Res, s.Host, src)...)); err != nil {
+		return false, err
+	}
+	if err := purgeUnrecorded(s); err != nil {
+		return false, err
+	}
+	if err := s.Apply(start); err != nil {
+		return false, err
+	}
+	_, late := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
+	if late == nil && checkRace(s) != nil {
+		return true, nil
+	}
+	// The old replica is discarded already, so the new one is started even if the peers have not answered.
+	on := []change.Op{}
+	for _, sw := range []string{symlinktree.SwitchAttach, symlinktree.SwitchConnect, symlinktree.SwitchAllowReplay} {
+		on = append(on, change.Set(s.Res.TodoPath(s.Host, sw), "1"))
+	}
+	if err := s.Apply(on); err != nil {
+		return false, err
+	}
+	if err := s.Apply([]change.Op{change.Set(s.Res.TodoPath(s.Host, symlinktree.SwitchSync), "1")}); err != nil {
+		return false, err
+	}
+	if late != nil {
+		return false, pendingError(s, late, src.Host)
+	}
+	s.Done("%s copies what differs of resource %s from %s; marsadm view %s shows the progress", s.Host, s.Res, src.Host, s.Res)
+	return false, nil
+}

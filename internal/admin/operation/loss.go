@@ -1,0 +1,103 @@
+package operation
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"mars/cluster/history"
+	"mars/cluster/status"
+	"mars/internal/admin/change"
+	"mars/internal/admin/control"
+	"mars/internal/admin/rules"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// warnOnlyHere warns of writes that no other member has, before the replica of this host is discarded. disk is the disk that keeps its
+// content, empty if it is overwritten.
+func warnOnlyHere(s *control.Session, others, disk string) {
+	l := rules.LogsOnlyAt(s.Tree.Snapshot(), s.Res, s.Host)
+	if rules.OnlyUnpublished(s.Status(), l, s.Host) {
+		l = rules.Loss{}
+	}
+	unlogged := rules.UnloggedOnlyAt(s.Tree.Snapshot(), s.Res, s.Host)
+	if unlogged {
+		s.Warn("%s may have unlogged writes of unknown size that no other member has: the resource goes on without them", s.Host)
+	}
+	split := status.DetectSplit(s.Tree.Snapshot(), string(s.Res))
+	switch {
+	case split.CreatedTwice && (split.Host1 == s.Host || split.Host2 == s.Host):
+		size, _ := s.Tree.Get(s.Res.SizePath())
+		s.Warn("%s has created %s from its own disk: no other member has a copy of its %s", s.Host, s.Res, status.HumanNumber(float64(symlinktree.LeadingInt(size))))
+	case l.Bytes > 0 && disk != "" && s.Status().Amounts(s.Host).ReplayRest() == 0:
+		s.Warn("no other member has %s that %s has: %s. They stay on its disk %s", l, s.Host, strings.Join(l.Logs, " "), disk)
+	case l.Bytes > 0:
+		s.Warn("%s that only %s has will be lost: %s", l, s.Host, strings.Join(l.Logs, " "))
+	case others == "":
+		size, _ := s.Tree.Get(s.Res.SizePath())
+		s.Warn("%s is the last member: all %d bytes of the resource are given up (its disk stays as it is)", s.Host, symlinktree.LeadingInt(size))
+	case !unlogged:
+		s.Detail("nothing is lost: all that is known of the log of %s is at %s, too", s.Host, others)
+	}
+}
+
+// warnForced warns of the writes that a forced handover discards, and tells how old that knowledge is.
+func warnForced(s *control.Session, old string) {
+	c := s.Status()
+	if old == "" || old == s.Host {
+		return
+	}
+	v, _ := s.Tree.Get(symlinktree.ActualPath(old, "time"))
+	age := ""
+	if last, err := symlinktree.ParseStamp(v); err == nil {
+		age = fmt.Sprintf(". Last contact with %s: %s ago", old, time.Duration(max(0, s.Tree.Clock().Now()-last)).Round(time.Second))
+	}
+	h := history.Read(c.Tree, s.Res)
+	unlogged := h.HasUnlogged(old, s.Host)
+	if unlogged {
+		s.Warn("%s may have unlogged writes of unknown size that %s lacks: the device goes on without them%s", old, s.Host, age)
+	}
+	lost, seconds := c.Unfetched(s.Host)
+	if rel := h.Relate(s.Host, old); rel.Kind == history.Diverged && rel.ExtraB > lost {
+		lost, seconds = rel.ExtraB, 0 // the other branch is never replayed here, even if it was fetched
+	}
+	if lost > 0 {
+		s.Warn("%s lacks %s that were written on %s: the device goes on without them%s", s.Host, rules.Loss{Bytes: lost, Seconds: seconds}, old, age)
+	} else if !unlogged {
+		s.Warn("%s has everything that %s is known to have written; the device goes on without later writes of %s%s", s.Host, old, old, age)
+	}
+}
+
+// warnPurge warns of the logs that a purge deletes.
+func warnPurge(s *control.Session, batch []change.Op, logs []logfile.Info) {
+	l := rules.Loss{Seconds: -1}
+	size := make(map[string]logfile.Info)
+	for _, i := range logs {
+		size[s.Res.Path(i.Name.String())] = i
+	}
+	var oldest, newest time.Time
+	for _, o := range batch {
+		i, ok := size[o.Path]
+		if !ok {
+			continue
+		}
+		l.Bytes += i.Size
+		l.Logs = append(l.Logs, i.Name.String())
+		if oldest.IsZero() || i.ModTime.Before(oldest) {
+			oldest = i.ModTime
+		}
+		if i.ModTime.After(newest) {
+			newest = i.ModTime
+		}
+	}
+	if l.Bytes == 0 {
+		return
+	}
+	ago := func(t time.Time) time.Duration { return s.Env.Now().Sub(t).Round(time.Second) }
+	when := fmt.Sprintf("%s ago", ago(newest))
+	if ago(oldest) != ago(newest) {
+		when = fmt.Sprintf("between %s and %s ago", ago(oldest), ago(newest))
+	}
+	s.Warn("deleting %s that belong to no member's history, last written %s: %s", l, when, strings.Join(l.Logs, " "))
+}

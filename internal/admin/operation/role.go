@@ -1,0 +1,252 @@
+package operation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"mars/cluster/status"
+	"mars/internal/admin/change"
+	"mars/internal/admin/control"
+	"mars/internal/admin/rules"
+	"mars/symlinktree"
+)
+
+// Primary makes the host primary: by a handover, or by force.
+func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
+	if err := s.NeedDaemon(ctx); err != nil {
+		return err
+	}
+	// Ask for the current state first: after `umount` on the old primary, its open-count may not have arrived here yet.
+	var dead []string
+	if !s.Force {
+		var err error
+		if dead, err = s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges); err != nil {
+			return err
+		}
+	}
+	if s.Force && status.LostPrimary(s.Tree, s.Res) == s.Host {
+		return adoptReinstalled(ctx, s)
+	}
+	old := rules.OldPrimary(s.Tree, s.Res)
+	in := rules.PrimaryInput{Res: s.Res, Host: s.Host, Force: s.Force, IgnoreSync: ignoreSync, Now: s.Tree.Clock().Now(), Window: s.Window}
+	if s.Force && s.DryRun {
+		warnForced(s, old) // before a refusal, because the administrator needs it to decide
+		in.FetchPaused = rules.CheckPrimary(s.Tree, in) != nil
+	}
+	if err := rules.CheckPrimary(s.Tree, in); err != nil {
+		return err
+	}
+	if in.FetchPaused {
+		s.Plan("type first: marsadm pause-fetch %s", s.Res)
+	}
+	if status.LostPrimary(s.Tree, s.Res) == old && old != "" && !s.Force {
+		return replaceLostPrimary(ctx, s, old)
+	}
+	if err := rules.CheckReachable(s.Tree, s.Res, old, dead); err != nil {
+		return err
+	}
+	if servicesLeave := rules.ServicesMove(s.Tree, s.Res) && !s.NoServices; old != "" && old != s.Host && !servicesLeave {
+		if err := awaitUnused(ctx, s, old); err != nil {
+			return err
+		}
+	}
+	designated, _ := s.Tree.Get(s.Res.PrimaryPath())
+	if old != "" && !status.IsMember(s.Tree, string(s.Res), designated) && designated != symlinktree.NoHost {
+		s.Warn("the designated primary %q is no member of %s: overwritten", designated, s.Res)
+		designated = old // designated again if this fails
+	}
+	switch {
+	case s.Force:
+		if !s.DryRun {
+			warnForced(s, old)
+		}
+		if err := s.AwaitLinks(ctx, "fetch has stopped", control.LinkIs{Path: s.Res.ActualPath(s.Host, "is-copying"), Want: "0"}); err != nil {
+			return err
+		}
+		// This comes last, because marsd cannot undo it if the command fails later.
+		if err := giveUpDamage(s); err != nil {
+			return err
+		}
+	case designated != s.Host:
+		if err := handoverWithServices(ctx, s, old, designated); err != nil {
+			return err
+		}
+	}
+	if err := s.Apply(rules.PlanDesignate(s.Tree.Snapshot(), s.Res, s.Host)); err != nil {
+		return err
+	}
+	if s.Force {
+		return takeOverWithServices(ctx, s)
+	}
+	if err := awaitPrimary(ctx, s); err != nil {
+		return err
+	}
+	return startServices(ctx, s)
+}
+
+// takeOverWithServices waits until this host, which was designated without a handover, is primary and runs the services
+// that use the device.
+func takeOverWithServices(ctx context.Context, s *control.Session) error {
+	if rules.ServicesMove(s.Tree, s.Res) {
+		if err := s.Apply([]change.Op{change.Set(s.Res.SystemdWantPath(), s.Host)}); err != nil {
+			return err
+		}
+	}
+	if err := awaitPrimary(ctx, s); err != nil {
+		return err
+	}
+	return startServices(ctx, s)
+}
+
+// handoverWithServices hands over the role together with the services that use the device. They are stopped on the old primary first. If the
+// handover fails, they are started there again.
+func handoverWithServices(ctx context.Context, s *control.Session, old, designated string) error {
+	return withServices(ctx, s, s.Host, old, func(bool) error { return releaseOldPrimary(ctx, s, old, designated) })
+}
+
+// giveUpDamage tells marsd to end the own log before its damage, and warns how much of the log is lost. marsd accepts this for the
+// present damage only.
+func giveUpDamage(s *control.Session) error {
+	if status.OtherDisk(s.Tree, string(s.Res), s.Host) {
+		return adoptDisk(s)
+	}
+	at, lost := status.OwnDamage(s.Tree, s.Res, s.Host)
+	if at == "" {
+		return nil
+	}
+	s.Warn("the own log of %s ends at %s from now on: %d bytes of log behind that (%s) are given up; logs behind it are kept as given-up-log-* in the resource directory (leave the empty ones there, marsd needs them)",
+		s.Host, at, lost, status.HumanNumber(float64(lost)))
+	return s.Apply([]change.Op{change.Set(s.Res.TodoPath(s.Host, symlinktree.GiveUp), at)})
+}
+
+// releaseOldPrimary removes the role from the old primary and waits until this host has replayed its whole history. If that fails, the old primary
+// is designated again.
+func releaseOldPrimary(ctx context.Context, s *control.Session, old, designated string) error {
+	passed := func(t *symlinktree.Snapshot) (bool, string, error) {
+		missing, err := rules.CheckPositions(t, s.Res, old, s.Host)
+		return missing == "" && err == nil, missing, err
+	}
+	if err := applySwitch(s, symlinktree.SwitchConnect, true, false); err != nil {
+		return err
+	}
+	if err := s.AwaitChecked(ctx, "everything is replayed here", passed); err != nil {
+		return err
+	}
+	if old != "" {
+		if err := awaitUnused(ctx, s, old); err != nil {
+			return err
+		}
+	}
+	if designated != symlinktree.NoHost {
+		if err := s.Apply(rules.PlanRelease(s.Tree.Snapshot(), s.Res)); err != nil {
+			return err
+		}
+	}
+	err := s.AwaitChecked(ctx, old+" is no longer primary and everything is replayed here", func(t *symlinktree.Snapshot) (bool, string, error) {
+		if err := rules.CheckDesignated(t, s.Res, symlinktree.NoHost); err != nil {
+			return false, "", err
+		}
+		if old != "" && old != s.Host {
+			if v, _ := t.Get(s.Res.ActualPath(old, "is-primary")); v != "0" {
+				opened, _ := t.Get(s.Res.ActualPath(old, "open-count"))
+				return false, fmt.Sprintf("%s still is primary (open-count %s)", old, rules.OrMissing(opened)), nil
+			}
+		}
+		return passed(t)
+	})
+	if err == nil {
+		_, err = s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
+	}
+	if err == nil {
+		// Check again with the latest links of all members.
+		err = s.AwaitChecked(ctx, "everything is replayed here", passed)
+	}
+	if err != nil && designated != symlinktree.NoHost && designated != "" {
+		return errors.Join(err, redesignate(s, designated))
+	}
+	return err
+}
+
+// redesignate designates the old primary again, unless another host has been designated meanwhile.
+func redesignate(s *control.Session, old string) error {
+	if _, err := s.Tree.Rescan(s.Res.Dir()); err != nil {
+		return err
+	}
+	if p, _ := s.Tree.Get(s.Res.PrimaryPath()); p != symlinktree.NoHost {
+		return nil
+	}
+	s.Warn("the handover of %s has failed: %s is designated again", s.Res, old)
+	return s.Apply([]change.Op{change.Set(s.Res.PrimaryPath(), old)})
+}
+
+// awaitPrimary waits for the device, and then turns all switches on. After a forced handover into a split brain fetch stays off until the
+// administrator decides.
+func awaitPrimary(ctx context.Context, s *control.Session) error {
+	if s.NoWait {
+		return nil
+	}
+	present := []control.LinkIs{{Path: s.Res.ActualPath(s.Host, "if-on"), Want: "1"}, {Path: s.Res.ActualPath(s.Host, "is-primary"), Want: "1"}}
+	err := s.AwaitChecked(ctx, "the device is present", func(t *symlinktree.Snapshot) (bool, string, error) {
+		missing := control.Unmet(t, present)
+		return missing == "", missing, rules.CheckDesignated(t, s.Res, s.Host)
+	})
+	if err != nil {
+		return s.Explain(err, "inf-primary", "err-primary-inconsistent", "err-replay-stop", "err-transition")
+	}
+	if status.DetectSplit(s.Tree.Snapshot(), string(s.Res)).Found && s.Force {
+		s.Warn("%s is primary of %s, but there is a split brain with another member; resolve it: marsadm invalidate %s on the loser, then marsadm resume-fetch %s here",
+			s.Host, s.Res, s.Res, s.Res)
+		return nil
+	}
+	for _, name := range []string{symlinktree.SwitchAttach, symlinktree.SwitchConnect, symlinktree.SwitchSync, symlinktree.SwitchAllowReplay} {
+		if err := applySwitch(s, name, true, false); err != nil {
+			return err
+		}
+	}
+	s.Done("%s is primary of %s", s.Host, s.Res)
+	return nil
+}
+
+// Secondary takes the role from the primary.
+func Secondary(ctx context.Context, s *control.Session) error {
+	if p, _ := s.Tree.Get(s.Res.PrimaryPath()); p != s.Host && p != symlinktree.NoHost && p != "" && !s.HostNamed && !s.Force {
+		return staySecondary(ctx, s, p)
+	}
+	old := rules.OldPrimary(s.Tree, s.Res)
+	before, _ := s.Tree.Get(s.Res.SystemdWantPath())
+	err := withServices(ctx, s, symlinktree.NoHost, old, func(moving bool) error {
+		if old != "" && !(s.DryRun && moving) {
+			if err := awaitUnused(ctx, s, old); err != nil {
+				return err
+			}
+		}
+		return s.Apply(rules.PlanRelease(s.Tree.Snapshot(), s.Res))
+	})
+	if err != nil {
+		return err
+	}
+	if s.NoWait {
+		return nil
+	}
+	if runs, err := s.FindDaemon(ctx); err != nil {
+		return err
+	} else if !runs {
+		s.Warn("marsd is not running on %s: the role counts from its next start", s.Node)
+		return nil
+	}
+	links := []control.LinkIs{{Path: s.Res.ActualPath(s.Host, "if-on"), Want: "0"}}
+	if old != "" && old != s.Host {
+		links = append(links, control.LinkIs{Path: s.Res.ActualPath(old, "is-primary"), Want: "0"})
+	}
+	return warnServicesStopped(s, s.AwaitLinks(ctx, "the device has disappeared", links...), before)
+}
+
+// staySecondary is `marsadm secondary` on a host that is not the designated primary. The designated one keeps its role.
+func staySecondary(ctx context.Context, s *control.Session, primary string) error {
+	if v, _ := s.Tree.Get(s.Res.ActualPath(s.Host, "is-primary")); symlinktree.Switch(v) && !s.NoWait {
+		return s.AwaitLinks(ctx, "the device has disappeared", control.LinkIs{Path: s.Res.ActualPath(s.Host, "if-on"), Want: "0"})
+	}
+	s.Done("%s is secondary already; %s stays primary of %s (--host=%s takes the role from it)", s.Host, primary, s.Res, primary)
+	return nil
+}

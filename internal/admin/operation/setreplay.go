@@ -1,0 +1,37 @@
+package operation
+
+import (
+	"context"
+	"errors"
+
+	"mars/internal/admin/control"
+	"mars/internal/admin/rules"
+)
+
+// SetReplay lets replay continue at the start of log n.
+func SetReplay(ctx context.Context, s *control.Session, n int) error {
+	return s.Alone(ctx, func() error { return setReplay(ctx, s, n) })
+}
+
+func setReplay(ctx context.Context, s *control.Session, n int) error {
+	if err := errors.Join(s.AwaitDaemonIfLocked(ctx), s.NeedHost()); err != nil {
+		return err
+	}
+	to, err := rules.CheckSetReplay(s.Tree, s.Res, s.Host, n, s.Force)
+	if err != nil {
+		return err
+	}
+	if s.HostRuns() {
+		if err := rules.CheckDetached(s.Tree, s.Res, s.Host); err != nil {
+			return err
+		}
+		if err := s.AwaitLinks(ctx, "replay has stopped", control.LinkIs{Path: s.Res.ActualPath(s.Host, "is-replaying"), Want: "0"}); err != nil {
+			return err
+		}
+	}
+	forget, start := rules.PlanSetReplay(s.Tree.Snapshot(), s.Res, s.Host, to)
+	if err := s.Apply(forget); err != nil {
+		return err
+	}
+	return s.Apply(start)
+}

@@ -1,0 +1,243 @@
+package operation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"mars/device/kernel"
+	"mars/internal/admin/change"
+	"mars/internal/admin/control"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
+	"mars/symlinktree"
+)
+
+// SetSwitch sets a switch of the session's host, or of all hosts that have it.
+func SetSwitch(ctx context.Context, s *control.Session, name string, on, global bool) error {
+	if name == symlinktree.SwitchSync && on {
+		if err := rules.CheckResumeSync(s.Tree, s.Res, s.Host); err != nil {
+			return err
+		}
+	}
+	if err := applySwitch(s, name, on, global); err != nil || name != symlinktree.SwitchAllowReplay || on {
+		return err
+	}
+	return awaitPaused(ctx, s, global)
+}
+
+// awaitPaused waits until replay has stopped and the disk equals one log position. It returns at once where replay does not write to the
+// disk.
+func awaitPaused(ctx context.Context, s *control.Session, global bool) error {
+	t := s.Tree.Snapshot()
+	actual := func(name string) string { return rules.Value(t, s.Res.ActualPath(s.Host, name)) }
+	if s.NoWait || !rules.Has(t, s.Res.DataPath(s.Host)) || !symlinktree.Switch(rules.Value(t, s.Res.TodoPath(s.Host, symlinktree.SwitchAttach))) {
+		return nil
+	}
+	runs, err := s.FindHost(ctx)
+	switch {
+	case err != nil:
+		return switchIsSet(err)
+	case !runs:
+		s.Warn("marsd is not running on %s: the switch counts from its next start", s.Host)
+		return nil
+	case symlinktree.Switch(actual("is-primary")) && global:
+		return nil
+	case symlinktree.Switch(actual("is-primary")):
+		s.Warn("%s is primary of %s: its disk goes on changing. For a snapshot: marsadm consistent %s -- COMMAND. The switch stays off after a handover: %s cannot become primary again before marsadm resume-replay %s",
+			s.Host, s.Res, s.Res, s.Host, s.Res)
+		return nil
+	}
+	todo, paused := s.Res.TodoPath(s.Host, symlinktree.SwitchAllowReplay), s.Res.ActualPath(s.Host, symlinktree.ReplayPaused)
+	resumed := false
+	err = s.Await(ctx, s.Where(), "replay has stopped and the disk equals one log position", []string{s.Res.Dir(), s.Res.TodoDir(s.Host), s.Res.ActualDir(s.Host)},
+		func(t *symlinktree.Snapshot) (bool, string) {
+			position := rules.Value(t, s.Res.ReplayPath(s.Host))
+			if resumed = symlinktree.Switch(rules.Value(t, todo)); resumed {
+				return true, position
+			}
+			by, ok := t.Get(paused)
+			if !ok { // an older marsd does not publish this link
+				at, err := symlinktree.ParseReplay(position)
+				return err == nil && at.Len == 0 && !symlinktree.Switch(rules.Value(t, s.Res.ActualPath(s.Host, "is-replaying"))), position
+			}
+			order, _ := t.Entry(todo)
+			return by == order.Stamp.String(), position
+		})
+	if err != nil || s.DryRun {
+		return s.Explain(err, "err-replay-stop", "err-transition", "err-disk")
+	}
+	if resumed {
+		return refusal.New(fmt.Sprintf("marsadm pause-replay %s pauses it again", s.Res), "another command has resumed replay on %s meanwhile", s.Host)
+	}
+	if !s.Status().Report(s.Host).Consistent {
+		s.Warn("the disk of %s on %s is not consistent: its full sync and the replay after that have not finished", s.Res, s.Host)
+	}
+	return nil
+}
+
+func applySwitch(s *control.Session, name string, on, global bool) error {
+	batch, already := rules.PlanSetSwitch(s.Tree.Snapshot(), s.Res, s.Host, name, on, global)
+	if already {
+		s.Detail("%s of %s on %s is already activated", name, s.Res, s.Host)
+		return nil
+	}
+	return s.Apply(batch)
+}
+
+// awaitUnused is CheckUnused with current data: before it refuses, it asks host for the users.
+func awaitUnused(ctx context.Context, s *control.Session, host string) error {
+	return awaitFree(ctx, s, host, s.Force)
+}
+
+// awaitFree is awaitUnused with its own force, because in some commands --force does not remove a device that is in use.
+func awaitFree(ctx context.Context, s *control.Session, host string, force bool) error {
+	err := rules.CheckUnused(s.Tree, s.Res, host, force)
+	if err == nil || s.DryRun {
+		return err
+	}
+	if _, silent := s.Ask(ctx, []string{host}, string(s.Res), control.ExchangeChanges); silent != nil {
+		return err
+	}
+	if err := awaitWritten(ctx, s, host); err != nil {
+		return err
+	}
+	return rules.CheckUnused(s.Tree, s.Res, host, force)
+}
+
+// awaitWritten waits while only the kernel of host uses the device, to write what its last user has left. That ends by itself.
+func awaitWritten(ctx context.Context, s *control.Session, host string) error {
+	users := s.Res.ActualPath(host, symlinktree.DeviceUsersLink)
+	return s.Await(ctx, s.Where(), "the kernel on "+host+" has written what the last user of the device left", []string{s.Res.ActualDir(host)},
+		func(t *symlinktree.Snapshot) (bool, string) {
+			v, _ := t.Get(users)
+			return v != kernel.StillWrites, users + " is " + rules.OrMissing(v)
+		})
+}
+
+// Attach opens the disk.
+func Attach(ctx context.Context, s *control.Session) error {
+	if err := applySwitch(s, symlinktree.SwitchAttach, true, false); err != nil {
+		return err
+	}
+	return awaitAttached(ctx, s)
+}
+
+// Up turns all switches on, and waits until the disk is open.
+func Up(ctx context.Context, s *control.Session) error {
+	var syncErr error
+	for _, name := range []string{symlinktree.SwitchAttach, symlinktree.SwitchConnect, symlinktree.SwitchSync, symlinktree.SwitchAllowReplay} {
+		if name == symlinktree.SwitchSync {
+			if syncErr = rules.CheckResumeSync(s.Tree, s.Res, s.Host); syncErr != nil {
+				continue
+			}
+		}
+		if err := applySwitch(s, name, true, false); err != nil {
+			return err
+		}
+	}
+	if err := awaitAttached(ctx, s); err != nil {
+		return err
+	}
+	if syncErr != nil && rules.NeedsSync(s.Tree, s.Res, s.Host) {
+		return syncErr
+	}
+	return nil
+}
+
+// closeDevice applies a batch that closes the device, and waits until it is closed. Before that it stops the services that marsadm
+// manages. Any other user of the device is an error.
+func closeDevice(ctx context.Context, s *control.Session, batch []change.Op) error {
+	act := func(moving bool) error {
+		if !(s.DryRun && moving) {
+			if err := awaitUnused(ctx, s, s.Host); err != nil {
+				return err
+			}
+		}
+		return s.Apply(batch)
+	}
+	want, _ := s.Tree.Get(s.Res.SystemdWantPath())
+	if want != s.Host {
+		if err := act(false); err != nil {
+			return err
+		}
+		return awaitDetached(ctx, s)
+	}
+	if err := withServices(ctx, s, symlinktree.NoHost, s.Host, act); err != nil {
+		return err
+	}
+	return warnServicesStopped(s, awaitDetached(ctx, s), want)
+}
+
+// Detach closes the disk.
+func Detach(ctx context.Context, s *control.Session) error {
+	batch, _ := rules.PlanSetSwitch(s.Tree.Snapshot(), s.Res, s.Host, symlinktree.SwitchAttach, false, false)
+	return closeDevice(ctx, s, batch)
+}
+
+// Down turns all switches off, and waits until the disk is closed.
+func Down(ctx context.Context, s *control.Session) error {
+	return closeDevice(ctx, s, rules.PlanSwitches(s.Res, s.Host, false))
+}
+
+// awaitAttached waits until the disk is open. Without marsd it returns an error: the switch is set, but the disk is not open.
+func awaitAttached(ctx context.Context, s *control.Session) error {
+	if s.Force || s.NoWait {
+		return nil
+	}
+	if err := s.NeedDaemon(ctx); err != nil {
+		return switchIsSet(err)
+	}
+	keys := []string{"err-attach", "err-transition", "err-disk"}
+	attached := []control.LinkIs{{Path: s.Res.ActualPath(s.Host, "is-attached"), Want: "1"}}
+	warnAt, warned := s.Env.Clock().Add(warnDelay), false
+	err := s.Await(ctx, s.Where(), "the disk is attached", []string{s.Res.ActualDir(s.Host)}, func(t *symlinktree.Snapshot) (bool, string) {
+		missing := control.Unmet(t, attached)
+		if missing == "" || warned {
+			return missing == "", missing
+		}
+		if reasons := s.Reasons(t, keys); len(reasons) > 0 && s.Env.Clock().After(warnAt) {
+			s.Warn("%s: waiting while marsd tries again: %s", s.Where(), strings.Join(reasons, "; "))
+			warned = true
+		}
+		return false, missing
+	})
+	return s.Explain(err, keys...)
+}
+
+// warnDelay is how long a command waits before it shows a failure of marsd, which can be over already.
+const warnDelay = 2 * time.Second
+
+func awaitDetached(ctx context.Context, s *control.Session) error {
+	if s.Force || s.NoWait {
+		return nil
+	}
+	if runs, err := s.FindDaemon(ctx); err != nil {
+		return switchIsSet(err)
+	} else if !runs {
+		s.Warn("marsd is not running on %s: the switch counts from its next start", s.Node)
+		return nil
+	}
+	links := []control.LinkIs{}
+	for _, name := range []string{"is-attached", "if-on", "is-replaying", "is-syncing"} {
+		links = append(links, control.LinkIs{Path: s.Res.ActualPath(s.Host, name), Want: "0"})
+	}
+	if err := s.AwaitLinks(ctx, "the disk is closed", links...); err != nil {
+		return err
+	}
+	if !s.DryRun {
+		s.Env.SyncAll()
+	}
+	return nil
+}
+
+// switchIsSet adds to the error of NeedDaemon that the command has set its switch.
+func switchIsSet(err error) error {
+	var r *refusal.Error
+	if errors.As(err, &r) {
+		r.Hint += "; the switch is set and counts from then on"
+	}
+	return err
+}

@@ -1,0 +1,98 @@
+package refusal
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+)
+
+// failure is an error other than a refusal, with the command that has failed.
+type failure struct {
+	about Error
+	err   error
+}
+
+func (f *failure) Error() string { return fmt.Sprintf("%s: %v", f.about.about(), f.err) }
+func (f *failure) Unwrap() error { return f.err }
+
+// Named adds command, resource and host to an error that does not have them.
+func Named(err error, command, res, host string) error {
+	if r, ok := as[*Error](err); ok {
+		r.Command, r.Resource, r.Host = cmp.Or(r.Command, command), cmp.Or(r.Resource, res), cmp.Or(r.Host, host)
+		return err
+	}
+	if err == nil || is[List](err) || is[*failure](err) || is[*UsageError](err) || is[*TimeoutError](err) || is[*InterruptedError](err) ||
+		errors.Is(err, context.Canceled) {
+		return err
+	}
+	return &failure{Error{Command: command, Resource: res, Host: host}, err}
+}
+
+// CodeOf returns the code of an error. Of a List it returns the first code other than Timeout, if there is one.
+func CodeOf(err error) Code {
+	if list, ok := as[List](err); ok {
+		for _, e := range list {
+			if code := CodeOf(e); code != Timeout {
+				return code
+			}
+		}
+		return Timeout
+	}
+	r, refused := as[*Error](err)
+	switch {
+	case is[*UsageError](err):
+		return Invalid
+	case is[*TimeoutError](err):
+		return Timeout
+	case refused:
+		return r.Code
+	}
+	return Failed
+}
+
+// Hint returns what to do after an error, "" if that is not known.
+func Hint(err error) string {
+	if r, ok := as[*Error](err); ok {
+		return r.Hint
+	}
+	if u, ok := as[*UsageError](err); ok {
+		return u.Hint
+	}
+	if t, ok := as[*TimeoutError](err); ok {
+		return t.Hint
+	}
+	return ""
+}
+
+// Split returns the errors of a List, or err alone.
+func Split(err error) []error {
+	if list, ok := as[List](err); ok {
+		return list
+	}
+	return []error{err}
+}
+
+// ResourceOf returns the resource of a refusal or a failure, "" if it is not known.
+func ResourceOf(err error) string {
+	if r, ok := as[*Error](err); ok {
+		return r.Resource
+	}
+	if f, ok := as[*failure](err); ok {
+		return f.about.Resource
+	}
+	if t, ok := as[*TimeoutError](err); ok {
+		return t.Resource
+	}
+	return ""
+}
+
+func as[T error](err error) (found T, ok bool) {
+	ok = errors.As(err, &found)
+	return found, ok
+}
+
+func is[T error](err error) bool {
+	_, ok := as[T](err)
+	return ok
+}

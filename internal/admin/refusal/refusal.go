@@ -1,0 +1,93 @@
+// Package refusal has the errors of administrative operations: refusals with a code and a hint, wrong arguments, and
+// waits that have ended early.
+package refusal
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// Code is the kind of an error. Programs see these values: see package admin.
+type Code string
+
+// The codes. Package admin describes them.
+const (
+	NotFound      Code = "not-found"
+	Exists        Code = "exists"
+	InUse         Code = "in-use"
+	Precondition  Code = "precondition"
+	Timeout       Code = "timeout"
+	WouldLoseData Code = "would-lose-data"
+	Invalid       Code = "invalid"
+	Failed        Code = "failed"
+)
+
+// Error is the error of an operation that is not carried out.
+type Error struct {
+	Code                    Code
+	Command, Resource, Host string
+	Reason                  string
+	Hint                    string // what to do next
+}
+
+// New returns a refusal with the code Precondition. Named adds command, resource and host.
+func New(hint, format string, args ...any) error { return Precondition.New(hint, format, args...) }
+
+// New returns a refusal with this code.
+func (c Code) New(hint, format string, args ...any) error {
+	return &Error{Code: c, Reason: fmt.Sprintf(format, args...), Hint: hint}
+}
+
+func (e *Error) Error() string {
+	if about := e.about(); about != "" {
+		return about + ": " + e.Reason
+	}
+	return e.Reason
+}
+
+// about returns "COMMAND RESOURCE on HOST", without unknown parts.
+func (e *Error) about() string {
+	var words []string
+	for _, w := range []string{e.Command, e.Resource} {
+		if w != "" {
+			words = append(words, w)
+		}
+	}
+	if e.Host != "" {
+		words = append(words, "on", e.Host)
+	}
+	return strings.Join(words, " ")
+}
+
+// UsageError is the error of a wrong argument.
+type UsageError struct{ Reason, Hint string }
+
+// Usage returns a UsageError without a hint.
+func Usage(format string, args ...any) error {
+	return &UsageError{Reason: fmt.Sprintf(format, args...)}
+}
+
+func (e *UsageError) Error() string { return e.Reason }
+
+// List has the errors of several resources.
+type List []error
+
+// Join returns nil, the only error, or a List of the errors that are not nil.
+func Join(errs []error) error {
+	var list List
+	for _, err := range errs {
+		if err != nil {
+			list = append(list, err)
+		}
+	}
+	switch len(list) {
+	case 0:
+		return nil
+	case 1:
+		return list[0]
+	}
+	return list
+}
+
+func (l List) Error() string { return errors.Join(l...).Error() }

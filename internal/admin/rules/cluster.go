@@ -1,0 +1,173 @@
+package rules
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+
+	"mars/cluster/status"
+	"mars/internal/admin/change"
+	"mars/internal/admin/refusal"
+	"mars/symlinktree"
+)
+
+// Version is the version of marsadm in the numbering of the original. It is also published as a link.
+const Version = "2.9"
+
+// Preliminary is the stamp of links that are written before the node has the tree of its cluster. Any link of the cluster is newer and
+// replaces them. Stamps from endOfPreliminary on are real times.
+const (
+	Preliminary      = symlinktree.Stamp(1_000_000_000)
+	endOfPreliminary = 100 * Preliminary
+)
+
+// clusterDirs makes the directories of a node without resources.
+func clusterDirs(host string) []change.Op {
+	return []change.Op{change.Mkdir("ips"), change.Mkdir("userspace"), change.Mkdir("defaults"), change.Mkdir("defaults-" + host), change.Mkdir("todo-global"), change.Mkdir("actual-" + host)}
+}
+
+func HostDefaults(host string) []change.Op {
+	return []change.Op{
+		change.Set(symlinktree.HostDefaultsPath(host, "sync-limit"), "0"),
+		change.Set(symlinktree.HostDefaultsPath(host, "sync-pref-list"), symlinktree.NoHost),
+	}
+}
+
+func PlanCreateCluster(host, ip string, now symlinktree.Stamp) []change.Op {
+	batch := append(clusterDirs(host),
+		change.Set(symlinktree.ActualPath(host, "marsadm-version"), Version),
+		change.Set(symlinktree.UUIDPath, host+"_"+now.String()))
+	batch = append(batch, HostDefaults(host)...)
+	return append(batch, change.Set(symlinktree.IPPath(host), ip))
+}
+
+// CheckAddress accepts ADDR, ADDR:PORT and [ADDR6]:PORT.
+func CheckAddress(v string) error {
+	host := v
+	if h, port, err := net.SplitHostPort(v); err == nil {
+		if n, err := strconv.ParseUint(port, 10, 16); err == nil && n != 0 {
+			host = h
+		}
+	}
+	ip, err := netip.ParseAddr(host)
+	if err != nil {
+		return refusal.Usage("%q is not an address: ADDR, ADDR:PORT or [ADDR6]:PORT", v)
+	}
+	if err := symlinktree.CheckZone(ip); err != nil {
+		return refusal.Usage("%v", err)
+	}
+	return nil
+}
+
+// JoinInput has what a plan for joining a cluster depends on beside the tree.
+type JoinInput struct {
+	Host, IP     string
+	Peer, PeerIP string // PeerIP is empty if it must be known already
+	Force        bool
+}
+
+// CheckJoinCluster refuses a join that cannot work. It is pure.
+func CheckJoinCluster(t status.Tree, in JoinInput) error {
+	switch uuid, ok := t.Get(symlinktree.UUIDPath); {
+	case in.Peer == in.Host:
+		return refusal.New("name a node of the cluster that this one shall join", "a node cannot join itself")
+	case ok && uuid != symlinktree.AnyUUID:
+		return refusal.Exists.New("leave it first (marsadm leave-cluster), stop marsd, empty its root and start it", "%s is a member of a cluster already: uuid %s", in.Host, uuid)
+	}
+	if list := status.Resources(t); len(list) > 0 && !in.Force {
+		return refusal.New("stop marsd, empty its root and start it; or --force to keep them", "there are resources here: %s", Words(list))
+	}
+	known, ok := t.Get(symlinktree.IPPath(in.Peer))
+	if ok && in.PeerIP != "" && known != in.PeerIP && !JoinPending(t) {
+		return refusal.New("give the right one, or none", "%s is known at %s, not %s", in.Peer, known, in.PeerIP)
+	}
+	return nil
+}
+
+// JoinPending reports whether this node has asked to join a cluster and does not have its tree yet. The peer and addresses of that
+// request may be wrong.
+func JoinPending(t status.Tree) bool {
+	uuid, _ := t.Get(symlinktree.UUIDPath)
+	return uuid == symlinktree.AnyUUID
+}
+
+// PlanCancelJoin deletes the links that a pending join-cluster has written, except those in keep. The stamps of the tombstones are
+// preliminary, too, so that a link of the cluster that is joined later wins. Addresses that have come from a cluster stay: a tombstone
+// would take those nodes out of it.
+func PlanCancelJoin(t status.Tree, paths []string, keep ...string) []change.Op {
+	var batch []change.Op
+	for _, p := range paths {
+		e, ok := t.Entry(p)
+		if _, live := t.Get(p); ok && live && !slices.Contains(keep, p) && (p == symlinktree.UUIDPath || e.Stamp < endOfPreliminary) {
+			batch = append(batch, change.SetAt(p, symlinktree.Deleted, e.Stamp+1))
+		}
+	}
+	return batch
+}
+
+// AddressPaths returns the paths of the address links of all hosts.
+func AddressPaths(t status.Tree) (paths []string) {
+	for _, h := range status.Hosts(t) {
+		paths = append(paths, symlinktree.IPPath(h))
+	}
+	return paths
+}
+
+func PlanJoinCluster(t status.Tree, in JoinInput) []change.Op {
+	batch := clusterDirs(in.Host)
+	if JoinPending(t) { // the earlier request may have named another peer
+		batch = append(batch, PlanCancelJoin(t, AddressPaths(t), symlinktree.IPPath(in.Host), symlinktree.IPPath(in.Peer))...)
+	}
+	if e, _ := t.Entry(symlinktree.UUIDPath); e.Value == "" || e.IsDeleted() {
+		batch = append(batch, change.SetAt(symlinktree.UUIDPath, symlinktree.AnyUUID, max(Preliminary, e.Stamp+1)))
+	}
+	for _, o := range []change.Op{
+		change.SetAt(symlinktree.IPPath(in.Host), in.IP, Preliminary),
+		change.SetAt(symlinktree.IPPath(in.Peer), in.PeerIP, Preliminary),
+		change.SetAt(symlinktree.ActualPath(in.Host, "marsadm-version"), Version, Preliminary),
+	} {
+		old, known := t.Get(o.Path)
+		if o.Value == "" || known && (old == o.Value || !JoinPending(t)) {
+			continue
+		}
+		if e, was := t.Entry(o.Path); was {
+			o.Stamp = max(o.Stamp, e.Stamp+1)
+		}
+		batch = append(batch, o)
+	}
+	return batch
+}
+
+// CheckLeaveCluster refuses to leave the cluster while host is a member of resources, unless forced. It is pure.
+func CheckLeaveCluster(t status.Tree, host string, force bool) error {
+	var mine []string
+	for _, r := range status.Resources(t) {
+		if _, ok := t.Get(symlinktree.Resource(r).DataPath(host)); ok {
+			mine = append(mine, r)
+		}
+	}
+	if len(mine) > 0 && !force {
+		return refusal.InUse.New("marsadm leave-resource first, or --force", "%s is a member of resources: %s", host, Words(mine))
+	}
+	if _, ok := t.Get(symlinktree.IPPath(host)); !ok && !force {
+		return refusal.NotFound.New("", "%s is not a member of the cluster", host)
+	}
+	return nil
+}
+
+func PlanLeaveCluster(t status.Tree, host, node string) []change.Op {
+	var batch []change.Op
+	for _, h := range status.Hosts(t) {
+		if p := symlinktree.ActualPath(h, "msg-needed-connection-with-"+host); h != host && Has(t, p) {
+			batch = append(batch, change.Delete(p))
+		}
+	}
+	if host != node {
+		// A dead host cannot delete its own status links.
+		for _, e := range t.List(symlinktree.ActualDir(host)) {
+			batch = append(batch, change.Delete(e.Path))
+		}
+	}
+	return append(batch, change.Delete(symlinktree.IPPath(host)))
+}

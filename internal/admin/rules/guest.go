@@ -1,0 +1,20 @@
+package rules
+
+import (
+	"fmt"
+
+	"mars/cluster/status"
+	"mars/internal/admin/refusal"
+	"mars/symlinktree"
+)
+
+// CheckGuest refuses if host is not a guest. It is pure.
+func CheckGuest(t status.Tree, r symlinktree.Resource, host string) error {
+	switch {
+	case status.IsMember(t, string(r), host):
+		return refusal.New(fmt.Sprintf("marsadm leave-resource %s", r), "%s is a member of it, not a guest", host)
+	case !Has(t, r.DevicePath(host)):
+		return refusal.NotFound.New("", "%s is no guest of it", host)
+	}
+	return nil
+}

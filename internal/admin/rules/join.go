@@ -1,0 +1,136 @@
+package rules
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+
+	"mars/cluster/history"
+	"mars/cluster/status"
+	"mars/internal/admin/change"
+	"mars/internal/admin/refusal"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Source is the primary that a replica copies from.
+type Source struct {
+	Host   string
+	Replay symlinktree.Replay
+}
+
+// FindSource returns the designated primary and its position, or refuses if no disk can be copied from it. It is pure.
+func FindSource(t status.Tree, r symlinktree.Resource, host string) (Source, error) {
+	p, _ := t.Get(r.PrimaryPath())
+	hint := fmt.Sprintf("make a member that has the right data primary: marsadm primary %s", r)
+	switch {
+	case p == "" || p == symlinktree.NoHost:
+		return Source{}, refusal.New(hint, "it has no designated primary to copy from")
+	case p == host:
+		return Source{}, refusal.New(hint, "%s is its designated primary itself", host)
+	case status.Unconfirmed(t, string(r), p):
+		return Source{}, refusal.New(hint, "its designated primary %s does not have the disk any more that it was primary with", p)
+	case status.OtherDisk(t, string(r), p) && !isAttached(t, r, p):
+		return Source{}, refusal.New(fmt.Sprintf("marsadm why %s", r), "its designated primary %s does not have its own disk, so there is nothing to copy from", p)
+	}
+	if v, _ := t.Get(r.ActualPath(p, "has-emergency")); symlinktree.Switch(v) {
+		return Source{}, refusal.New("free space on "+p+" and wait until it is over", "its primary %s is in emergency mode", p)
+	}
+	v, _ := t.Get(r.ReplayPath(p))
+	rep, err := symlinktree.ParseReplay(v)
+	if err != nil {
+		return Source{}, refusal.New("marsadm wait-cluster fetches the latest news", "the position of its primary %s is not known: %v", p, err)
+	}
+	return Source{p, rep}, nil
+}
+
+// PlanStartOver returns the links with which a replica begins at the start of the log in which the primary is, with nothing synced. The
+// log is that of the replay link of the primary: while the primary recovers, it can be one of another host.
+func PlanStartOver(t status.Tree, r symlinktree.Resource, host string, src Source) ([]change.Op, error) {
+	log := logfile.Name{Seq: src.Replay.Seq, Host: src.Replay.Origin}
+	batch := []change.Op{change.Set(r.ReplayPath(host), symlinktree.Replay{Seq: log.Seq, Origin: log.Host}.String())}
+	links := history.Read(t, r).Foot(src.Host, log)
+	for _, l := range slices.Backward(links) {
+		batch = append(batch, change.Set(r.VersionPath(l.Seq, host), l.String()))
+	}
+	if len(links) == 0 {
+		return nil, refusal.New("marsadm wait-cluster fetches the latest news", "the version links of its primary %s for log %d are not known", src.Host, log.Seq)
+	}
+	return append(batch, change.Set(r.SkipCheckPath(host), strconv.Itoa(log.Seq))), nil
+}
+
+// JoinResourceInput has what a plan for joining a resource depends on beside the tree.
+type JoinResourceInput struct {
+	Res  symlinktree.Resource
+	Host string
+	Disk
+	DiskSize int64
+	Logs     []logfile.Info
+	Force    bool
+}
+
+// CheckJoin refuses a join that cannot work. It runs twice: with the links that are known here, and after the latest ones have arrived.
+// It is pure.
+func CheckJoin(t status.Tree, in JoinResourceInput) error {
+	r, h := in.Res, in.Host
+	if Has(t, r.DataPath(h)) && !in.Force && !status.Unconfirmed(t, string(r), h) {
+		return refusal.Exists.New(fmt.Sprintf("marsadm invalidate %s copies everything again", r), "%s is a member already", h)
+	}
+	if !Has(t, symlinktree.IPPath(h)) {
+		return refusal.New("", "%s has no address link in the cluster", h)
+	}
+	if err := CheckDiskUse(t, r, h, in.Disk); err != nil {
+		return err
+	}
+	text, known := t.Get(r.SizePath())
+	if !known {
+		return refusal.NotFound.New("resources known here: "+Words(status.Resources(t)), "no such resource in the cluster")
+	}
+	size := symlinktree.LeadingInt(text)
+	switch {
+	case in.Size != 0 && in.Size != size:
+		return refusal.New("leave the size out", "its size is %d, not %d", size, in.Size)
+	case in.DiskSize < size && !in.Force:
+		return refusal.New("use a bigger disk", "%s has %d bytes, but the resource has %d", in.Path, in.DiskSize, size)
+	}
+	src, err := FindSource(t, r, h)
+	if err != nil || in.Force {
+		return err
+	}
+	return checkLeftovers(t, r, h, in.Logs, src.Replay.Seq)
+}
+
+// PlanActivate makes the host a guest, so that marsd gets all links of the resource.
+func PlanActivate(in JoinResourceInput) []change.Op {
+	return []change.Op{
+		change.Mkdir(in.Res.ActualDir(in.Host)),
+		change.Set(in.Res.DevicePath(in.Host), in.Device),
+		change.Set(in.Res.ActualPath(in.Host, "if-on"), "0"),
+	}
+}
+
+// PlanJoin makes the disk a replica with nothing synced. It is pure.
+func PlanJoin(t status.Tree, in JoinResourceInput) ([]change.Op, error) {
+	r, h := in.Res, in.Host
+	src, err := FindSource(t, r, h)
+	if err != nil {
+		return nil, err
+	}
+	start, err := PlanStartOver(t, r, h, src)
+	if err != nil {
+		return nil, err
+	}
+	batch := append(memberDirs(r, h), change.Set(r.SyncStatusPath(h), "0"))
+	// With --force: links about the old disk go before the new one is named.
+	batch = append(batch, DeleteAll(t, r.ResyncPath(h), r.SyncPosPath(h), r.SyncSourcePath(h))...)
+	batch = append(batch, memberLinks(r, h, in.Path, in.Device)...)
+	if status.Unconfirmed(t, string(r), h) {
+		for _, e := range t.List(r.Dir()) {
+			if _, host, ok := symlinktree.NumberedOf(path.Base(e.Path), "version"); ok && host == h {
+				batch = append(batch, change.Delete(e.Path))
+			}
+		}
+	}
+	return append(batch, start...), nil
+}

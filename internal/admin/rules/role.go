@@ -1,0 +1,257 @@
+package rules
+
+import (
+	"fmt"
+	"time"
+
+	"mars/cluster/history"
+	"mars/cluster/status"
+	"mars/internal/admin/change"
+	"mars/internal/admin/refusal"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// PrimaryInput has what the preconditions of a handover depend on beside the tree.
+type PrimaryInput struct {
+	Res               symlinktree.Resource
+	Host              string
+	Force, IgnoreSync bool
+	Now               symlinktree.Stamp
+	Window            time.Duration
+	FetchPaused       bool // check as if fetch were paused
+}
+
+// OldPrimary returns the last host with the role: the designated one, else the one in the link last-primary, else the writer of the
+// newest log if there is only one.
+func OldPrimary(t status.Tree, r symlinktree.Resource) string {
+	// A value that names no member will be overwritten.
+	if p, _ := t.Get(r.PrimaryPath()); p != "" && p != symlinktree.NoHost && status.IsMember(t, string(r), p) {
+		return p
+	}
+	if p, ok := t.Get(r.LastPrimaryPath()); ok && Has(t, r.DataPath(p)) {
+		return p
+	}
+	best, owner := 0, ""
+	for _, m := range status.Members(t, string(r)) {
+		v, _ := t.Get(r.ReplayPath(m))
+		rep, err := symlinktree.ParseReplay(v)
+		if err != nil {
+			continue
+		}
+		switch {
+		case rep.Seq > best:
+			best, owner = rep.Seq, rep.Origin
+		case rep.Seq == best && rep.Origin != owner:
+			owner = ""
+		}
+	}
+	if owner != "" && !Has(t, r.DataPath(owner)) {
+		return ""
+	}
+	return owner
+}
+
+// CheckPrimary checks everything that can be checked before a handover begins. It is pure.
+func CheckPrimary(t status.Tree, in PrimaryInput) error {
+	r, h := in.Res, in.Host
+	on := func(path string) bool { v, _ := t.Get(path); return symlinktree.Switch(v) }
+	old := OldPrimary(t, r)
+	if v, _ := t.Get(r.SizePath()); symlinktree.CheckValue(r.SizePath(), v) != nil {
+		return refusal.New(fmt.Sprintf("marsadm why %s tells what it was; then ln -sfn BYTES %s in the root of the tree", r, r.SizePath()), "its size link is broken: %q", v)
+	}
+	if n := history.Read(t, r).Highest(""); old != h && n >= logfile.MaxSeq {
+		return refusal.New("let its disk become a resource of another name", "the log numbers of %s are used up (%d), and a new primary needs one", r, n)
+	}
+	at, _ := status.OwnDamage(t, r, h)
+	other := status.OtherDisk(t, string(r), h)
+	if other && (!in.Force || old != h) {
+		return refusal.New(fmt.Sprintf("marsadm why %s", r), "%s does not have its own disk: what %s has written is not there", h, h)
+	}
+	if in.Force && at == "" && !other && !in.FetchPaused && on(r.TodoPath(h, symlinktree.SwitchConnect)) {
+		return refusal.WouldLoseData.New(fmt.Sprintf("to accept that loss: marsadm pause-fetch %s; marsadm primary --force %s", r, r),
+			"a forced handover may lose data and is refused while fetch is on")
+	}
+	if !in.Force && at != "" {
+		return refusal.WouldLoseData.New(fmt.Sprintf("see marsadm view %s for what would be lost; then make a member primary that has it, or give it up: marsadm primary --force %s", r, r),
+			"the own log of %s is damaged at %s", h, at)
+	}
+	if old != h {
+		if err := checkSynced(t, r, h); err != nil {
+			return err
+		}
+		if err := checkOthersSynced(t, in, old); err != nil {
+			return err
+		}
+	}
+	for _, sw := range []struct{ name, cmd, off string }{
+		{symlinktree.SwitchAttach, "attach", "the disk is detached"}, {symlinktree.SwitchConnect, "resume-fetch", "fetching is paused"}, {symlinktree.SwitchAllowReplay, "resume-replay", "replay is paused"},
+	} {
+		if !on(r.TodoPath(h, sw.name)) && !(in.Force && sw.name == symlinktree.SwitchConnect) {
+			return refusal.New(fmt.Sprintf("marsadm %s %s (or marsadm up %s)", sw.cmd, r, r), "%s on %s", sw.off, h)
+		}
+	}
+	if in.Force || old == "" || old == h || status.LostPrimary(t, r) == old {
+		return nil
+	}
+	if code, _ := t.Get(r.ActualPath(h, "replay-code")); symlinktree.LeadingInt(code) < 0 {
+		return refusal.New(fmt.Sprintf("look at marsadm view %s; marsadm invalidate %s copies everything again", r, r),
+			"replay has stopped on %s with an error: %s", h, status.ErrnoText(code))
+	}
+	return nil
+}
+
+// checkSynced refuses to make an inconsistent disk primary. --force does not override this.
+func checkSynced(t status.Tree, r symlinktree.Resource, host string) error {
+	if err := checkConfirmed(t, r, host); err != nil {
+		return err
+	}
+	if err := status.Unsynced(t, r, host); err != nil {
+		return refusal.New(fmt.Sprintf("wait until it is: marsadm view %s; no --force overrides this", r), "%v", err)
+	}
+	return nil
+}
+
+// checkOthersSynced refuses a handover while another member has an unfinished sync, which would start over. It does not if the disk of
+// the old primary fails: then the handover is more important.
+func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
+	if in.Force || in.IgnoreSync || diskFails(t, in.Res, old) {
+		return nil
+	}
+	// If the designated primary has to be copied itself, for example because the device has grown meanwhile, it is no source: no sync
+	// continues before another host is primary.
+	if v, _ := t.Get(in.Res.ActualPath(old, "is-primary")); old != "" && !symlinktree.Switch(v) && NeedsSync(t, in.Res, old) {
+		return nil
+	}
+	for _, m := range status.Members(t, string(in.Res)) {
+		if m == in.Host || m == old || !NeedsSync(t, in.Res, m) {
+			continue
+		}
+		v, _ := t.Get(symlinktree.ActualPath(m, "time"))
+		if s, err := symlinktree.ParseStamp(v); err != nil || time.Duration(in.Now-s) > 2*in.Window {
+			continue // a host that has been silent for long does not sync
+		}
+		return refusal.New("wait until it has finished, or --ignore-sync", "%s is still syncing, and a handover would restart its sync", m)
+	}
+	return nil
+}
+
+func diskFails(t status.Tree, r symlinktree.Resource, host string) bool {
+	v, _ := t.Get(r.ActualPath(host, "disk-error"))
+	return symlinktree.LeadingInt(v) < 0 || status.DiskFault(t, r, host) != ""
+}
+
+// CheckPositions returns nothing if a handover from old to host loses no write: both are at the same position of the same history.
+// missing is what the wait still needs; err is a reason that does not go away by waiting.
+func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (missing string, err error) {
+	if v, _ := t.Get(r.ActualPath(host, "has-emergency")); symlinktree.Switch(v) {
+		return "", refusal.New("free space there, and wait until that is over", "the space for logs on %s is used up", host)
+	}
+	if s := status.DetectSplit(t, string(r)); s.Found {
+		return "", refusal.WouldLoseData.New(fmt.Sprintf("decide for one side: marsadm primary --force %s there, marsadm invalidate %s on the others", r, r),
+			"split brain between %s and %s: %s", s.Host1, s.Host2, s.Reason)
+	}
+	if w := status.BehindHole(t, string(r), host); w != "" {
+		return "", refusal.WouldLoseData.New(fmt.Sprintf("when %s logs again: marsadm invalidate %s; to go on with the old version: marsadm pause-fetch %s; marsadm primary --force %s", w, r, r, r),
+			"the disk of %s is older than what %s has written without a log (emergency mode)", host, w)
+	}
+	members := replayMembers(t, r)
+	if len(members) < 2 || old == host {
+		return "", nil
+	}
+	if v, _ := t.Get(r.TodoPath(host, symlinktree.ReplayDelay)); symlinktree.LeadingInt(v) > 0 {
+		return "", refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0, then again", r), "%s replays only what is %s s old", host, v)
+	}
+	if v, _ := t.Get(r.ActualPath(host, "replay-code")); symlinktree.LeadingInt(v) < 0 {
+		return "", refusal.New(fmt.Sprintf("look at marsadm view %s", r), "replay has stopped on %s with an error: %s", host, status.ErrnoText(v))
+	}
+	h := history.Read(t, r)
+	if old == "" {
+		for _, m := range members[1:] {
+			if h.Relate(members[0], m).Kind != history.Equal {
+				return fmt.Sprintf("%s and %s are not at the same position yet", members[0], m), nil
+			}
+		}
+		return "", nil
+	}
+	end, _ := h.Stands(old)
+	leads, _ := t.Get(r.ActualPath(old, "is-primary"))
+	if v, _ := t.Get(r.ActualPath(old, "replay-code")); symlinktree.LeadingInt(v) < 0 && !symlinktree.Switch(leads) && h.Relate(host, old).Kind == history.Ahead {
+		return "", nil // old was designated before, but its replay has stopped at an error, and host is further
+	}
+	if status.OtherDisk(t, string(r), old) {
+		return lacksPublished(t, r, old, host, end.Log.Seq), nil
+	}
+	if v, _ := t.Get(r.ActualPath(old, symlinktree.LogRecovered)); v == "0" {
+		if why := status.AttachError(t, r, old); why != "" {
+			return "", refusal.WouldLoseData.New(fmt.Sprintf("give %s its disk back; or, if its last writes may be lost: marsadm pause-fetch %s; marsadm primary --force %s; marsadm resume-fetch %s", old, r, r, r),
+				"%s cannot open its disk, so the end of its log is unknown%s", old, why)
+		}
+		return fmt.Sprintf("%s has not found the end of its own log yet", old), nil
+	}
+	version := func(h string) string { v, _ := t.Get(r.VersionPath(end.Log.Seq, h)); return v }
+	ours, _ := t.Get(r.ReplayPath(host))
+	for _, x := range [][2]string{{handoverPosition(t, r, old, end), ours}, {version(old), version(host)}} {
+		if x[0] != x[1] || x[0] == "" {
+			return fmt.Sprintf("%s stands at %s, %s at %s", old, OrMissing(x[0]), host, OrMissing(x[1])), nil
+		}
+	}
+	if rel := h.Relate(host, old); rel.Kind != history.Equal {
+		return fmt.Sprintf("%s is %s compared with %s", host, rel.Kind, old), nil
+	}
+	if next, ok := h.Begun(end); ok {
+		return fmt.Sprintf("%s follows, and neither %s nor %s has replayed it", next, old, host), nil
+	}
+	return "", nil
+}
+
+// handoverPosition returns the replay link that the new primary needs for a handover: that of the old one. If the disk of the old primary
+// is missing or refuses writes, its replay link stays behind, and the end of its log counts instead.
+func handoverPosition(t status.Tree, r symlinktree.Resource, old string, end logfile.Position) string {
+	v, _ := t.Get(r.ReplayPath(old))
+	p, err := symlinktree.ParseReplay(v)
+	switch code, _ := t.Get(r.ActualPath(old, "disk-error")); {
+	case err != nil:
+	case !isAttached(t, r, old) && status.AttachError(t, r, old) != "":
+		return symlinktree.Replay{Seq: end.Log.Seq, Origin: end.Log.Host, Min: end.Offset}.String()
+	case symlinktree.LeadingInt(code) < 0:
+		p.Min, p.Len = p.End(), 0
+		return p.String()
+	}
+	return v
+}
+
+// PlanDesignate makes host the designated primary, and stores the one before it in prev-primary.
+func PlanDesignate(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+	var batch []change.Op
+	if last, ok := t.Get(r.LastPrimaryPath()); ok && last != host {
+		batch = append(batch, change.Set(r.PrevPrimaryPath(), last))
+	}
+	return append(batch, change.Set(r.PrimaryPath(), host), change.Set(r.LastPrimaryPath(), host))
+}
+
+// PlanRelease removes the designation. Its stamp is only just newer than that of the old value, so that a designation that is made
+// elsewhere at the same time wins.
+func PlanRelease(t status.Tree, r symlinktree.Resource) []change.Op {
+	e, _ := t.Entry(r.PrimaryPath())
+	return []change.Op{change.SetAt(r.PrimaryPath(), symlinktree.NoHost, change.JustAfter(e.Stamp))}
+}
+
+// CheckReachable refuses a handover from an unreachable primary.
+func CheckReachable(t status.Tree, r symlinktree.Resource, old string, dead []string) error {
+	for _, h := range dead {
+		if v, _ := t.Get(r.ActualPath(old, "is-primary")); h == old && v != "0" {
+			return refusal.WouldLoseData.New(fmt.Sprintf("restore it or its network; or, if its latest data may be lost: marsadm pause-fetch %s; marsadm primary --force %s", r, r),
+				"its primary %s is unreachable", old)
+		}
+	}
+	return nil
+}
+
+// CheckDesignated returns an error if another command has designated a different host than expected. It ends waits for the role.
+func CheckDesignated(t status.Tree, r symlinktree.Resource, expected string) error {
+	if p, _ := t.Get(r.PrimaryPath()); p != expected {
+		return refusal.New(fmt.Sprintf("marsadm view %s; to move the role again, repeat the command when %s has it", r, p), "%s has been designated meanwhile", OrMissing(p))
+	}
+	return nil
+}

@@ -1,0 +1,71 @@
+// Package memtree has a tree of links in memory, for tests of pure functions.
+package memtree
+
+import (
+	"sort"
+	"strings"
+
+	"mars/symlinktree"
+)
+
+// Tree is a tree in memory: path to value. The stamp of every link is 1000 s.
+type Tree map[string]string
+
+// Get returns the value of a link that is not deleted.
+func (m Tree) Get(path string) (string, bool) {
+	v, ok := m[path]
+	return v, ok && v != symlinktree.Deleted
+}
+
+// Entry returns a link or a tombstone.
+func (m Tree) Entry(path string) (symlinktree.Entry, bool) {
+	v, ok := m[path]
+	return symlinktree.Entry{Path: path, Value: v, Stamp: 1000e9}, ok
+}
+
+// List returns the links of a directory, sorted by path.
+func (m Tree) List(dir string) []symlinktree.Entry {
+	var out []symlinktree.Entry
+	for p, v := range m {
+		if i := strings.LastIndexByte(p, '/'); p[:max(i, 0)] == dir && v != symlinktree.Deleted {
+			out = append(out, symlinktree.Entry{Path: p, Value: v, Stamp: 1000e9})
+		}
+	}
+	sort.Slice(out, func(i, k int) bool { return out[i].Path < out[k].Path })
+	return out
+}
+
+// Dirs returns the directories in dir.
+func (m Tree) Dirs(dir string) []string {
+	seen := map[string]bool{}
+	var out []string
+	for p := range m {
+		rest := p
+		if dir != "" {
+			var ok bool
+			if rest, ok = strings.CutPrefix(p, dir+"/"); !ok {
+				continue
+			}
+		}
+		if name, _, ok := strings.Cut(rest, "/"); ok && !seen[name] {
+			seen[name] = true
+			out = append(out, strings.TrimPrefix(dir+"/"+name, "/"))
+		}
+	}
+	sort.Strings(out)
+	return out
+}
+
+// With returns a copy with further links: pairs of a path and a value.
+func (m Tree) With(pairs ...string) Tree {
+	out := Tree{}
+	for p, v := range m {
+		out[p] = v
+	}
+	for i := 0; i < len(pairs); i += 2 {
+		if out["resource-r/"+pairs[i]] = pairs[i+1]; pairs[i+1] == "" {
+			delete(out, "resource-r/"+pairs[i])
+		}
+	}
+	return out
+}
