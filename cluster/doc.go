@@ -2,6 +2,9 @@
 // the peers, and brings each resource of this node to the state that the tree
 // asks for. See DESIGN.md beside this file.
 //
+// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
+// written for a released version compile.
+//
 // # Guarantees
 //
 // P6: what the tree says about this node became true before it was written: the

@@ -11,6 +11,9 @@
 // Power cuts (power*_test.go) are simulated: /mars and the disk of a node are disks of package crashdisk. The node starts
 // again with contents that these disks could have had at any moment of the run.
 //
+// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
+// written for a released version compile.
+//
 // # Guarantees
 //
 //   - A panic, a data race or an unexpected end of a marsd fails the test that started it and prints its log.

@@ -2,6 +2,9 @@
 // subscriptions, bulk reads for sync (Server, Peer), and gossip (Gossip). It moves bytes and takes no decisions. The formats are
 // in docs/WIRE-PROTOCOL.md, the reasons in DESIGN.md beside this file.
 //
+// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
+// written for a released version compile.
+//
 // # Guarantees
 //
 //   - Admission: without the cluster secret no connection reaches a Handler, and no gossip message is accepted. The name of the

@@ -10,6 +10,9 @@
 // of 40 lines, so each test here is also one of a start without both. Only TestInstalled
 // (systemd_test.go) lets systemd take over, to run what users install.
 //
+// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
+// written for a released version compile.
+//
 // # Guarantees
 //
 //   - A panic, an oops or a hung task of the kernel, and a machine that ends without

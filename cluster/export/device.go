@@ -1,5 +1,8 @@
 // Package export provides the device of a resource to clients: an export on a socket, and a block device of the kernel
 // or of FUSE that uses it.
+//
+// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
+// written for a released version compile.
 package export
 
 import (

@@ -1,5 +1,8 @@
 // Package fetch copies the logs of other nodes. It chooses when to leave a source, decides how much of a copy is valid,
 // and reports progress to the writer of the log.
+//
+// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
+// written for a released version compile.
 package fetch
 
 import (

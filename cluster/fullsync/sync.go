@@ -1,5 +1,8 @@
 // Package fullsync copies the device of the primary: all of it, or only what can differ after a split brain. It also
 // answers the requests of other members that copy this node.
+//
+// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
+// written for a released version compile.
 package fullsync
 
 import (

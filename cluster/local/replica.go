@@ -1,5 +1,8 @@
 // Package local holds what this node has of one resource: links, logs and engine. The components of a resource share
 // it.
+//
+// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
+// written for a released version compile.
 package local
 
 import (

@@ -1,6 +1,9 @@
 // Package trend records how replication went during the last days: lag and rates of each replica, and events. marsd
 // writes it to one small file below its root. marsadm and the status page read it, even if marsd does not run.
 //
+// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
+// written for a released version compile.
+//
 // # Guarantees
 //
 //   - The file never grows beyond its limit. Older samples are merged into longer steps, then deleted.

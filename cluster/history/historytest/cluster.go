@@ -1,6 +1,9 @@
 // Package historytest simulates a cluster that writes, rotates logs, hands over, fails over, and loses and regains
 // members. It writes the links that marsd and marsadm would write, and knows the true history. Tests of package history
 // and of its users take their cases from it.
+//
+// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
+// written for a released version compile.
 package historytest
 
 import (
