@@ -8,6 +8,7 @@ import (
 	"go/types"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -26,13 +27,8 @@ func TestAPI(t *testing.T) {
 		write(t, *writeAPI)
 		return
 	}
-	files, err := filepath.Glob("testdata/*.zip")
-	if err != nil || len(files) == 0 {
-		t.Fatal("no API of a released version", err)
-	}
-	for _, file := range files {
-		old := read(t, file)
-		for _, change := range incompatible(old, load(t, nil, paths(old)...)) {
+	for _, file := range releases(t) {
+		for _, change := range incompatible(read(t, file), currentAPI(t)) {
 			t.Errorf("%s: %s\nPrograms written against that version no longer compile. Keep the old name as a deprecated alias, or the old type.", file, change)
 		}
 	}
@@ -40,19 +36,77 @@ func TestAPI(t *testing.T) {
 
 // Negative control: TestAPI detects a renamed function.
 func TestAPIDetectsRename(t *testing.T) {
-	file, err := filepath.Abs("../../logfile/dump.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	source, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	mutant := strings.Replace(string(source), "func Dump(", "func Print(", 1)
-	today, changed := load(t, nil, "mars/logfile"), load(t, map[string][]byte{file: []byte(mutant)}, "mars/logfile")
-	if got := incompatible(today, changed); len(got) != 1 || !strings.Contains(got[0], "Dump") {
+	today := map[string]*types.Package{"mars/logfile": currentAPI(t)["mars/logfile"]}
+	if got := incompatible(today, renamedDump(t)); len(got) != 1 || !strings.Contains(got[0], "Dump") {
 		t.Errorf("after renaming logfile.Dump: %q", got)
 	}
+}
+
+// loaded keeps packages for all tests, because loading takes seconds.
+var loaded struct {
+	importable       []*packages.Package
+	current, renamed map[string]*types.Package
+}
+
+// importablePackages returns the names and files of the packages that other programs can import.
+func importablePackages(t *testing.T) []*packages.Package {
+	t.Helper()
+	if loaded.importable == nil {
+		list, err := packages.Load(&packages.Config{Mode: packages.NeedName | packages.NeedFiles}, "mars/...")
+		if err != nil {
+			t.Fatal(err)
+		}
+		loaded.importable = slices.DeleteFunc(list, func(p *packages.Package) bool {
+			return p.Name == "main" || isInternal(p.PkgPath) || len(p.GoFiles) == 0
+		})
+	}
+	if len(loaded.importable) == 0 {
+		t.Fatal("no importable package found")
+	}
+	return loaded.importable
+}
+
+func isInternal(path string) bool { return strings.Contains(path+"/", "/internal/") }
+
+// currentAPI returns the types of all importable packages.
+func currentAPI(t *testing.T) map[string]*types.Package {
+	t.Helper()
+	if loaded.current == nil {
+		var paths []string
+		for _, p := range importablePackages(t) {
+			paths = append(paths, p.PkgPath)
+		}
+		loaded.current = load(t, nil, paths...)
+	}
+	return loaded.current
+}
+
+// renamedDump returns the types of a mutant of logfile, in which Dump is named Print.
+func renamedDump(t *testing.T) map[string]*types.Package {
+	t.Helper()
+	if loaded.renamed == nil {
+		file, err := filepath.Abs("../../logfile/dump.go")
+		if err != nil {
+			t.Fatal(err)
+		}
+		source, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		mutant := strings.Replace(string(source), "func Dump(", "func Print(", 1)
+		loaded.renamed = load(t, map[string][]byte{file: []byte(mutant)}, "mars/logfile")
+	}
+	return loaded.renamed
+}
+
+// releases returns the files with the APIs of the released versions.
+func releases(t *testing.T) []string {
+	t.Helper()
+	files, err := filepath.Glob("testdata/*.zip")
+	if err != nil || len(files) == 0 {
+		t.Fatal("no API of a released version", err)
+	}
+	return files
 }
 
 func incompatible(old, today map[string]*types.Package) (changes []string) {
@@ -73,13 +127,6 @@ func incompatible(old, today map[string]*types.Package) (changes []string) {
 	return changes
 }
 
-func paths(api map[string]*types.Package) (list []string) {
-	for path := range api {
-		list = append(list, path)
-	}
-	return list
-}
-
 // load returns the types of packages by path. overlay replaces source files.
 func load(t *testing.T, overlay map[string][]byte, patterns ...string) map[string]*types.Package {
 	t.Helper()
@@ -92,9 +139,7 @@ func load(t *testing.T, overlay map[string][]byte, patterns ...string) map[strin
 		for _, e := range p.Errors {
 			t.Fatalf("%s: %v", p.PkgPath, e)
 		}
-		if p.Name != "main" && !strings.Contains(p.PkgPath+"/", "/internal/") {
-			api[p.PkgPath] = p.Types
-		}
+		api[p.PkgPath] = p.Types
 	}
 	return api
 }
@@ -108,7 +153,7 @@ func write(t *testing.T, file string) {
 	}
 	defer f.Close()
 	z := zip.NewWriter(f)
-	for path, p := range load(t, nil, "mars/...") {
+	for path, p := range currentAPI(t) {
 		w, err := z.Create(path + ".x")
 		if err == nil {
 			err = gcexportdata.Write(w, fset, p)

@@ -99,20 +99,23 @@ type only struct{ p *types.Package }
 
 func (o only) Import(string) (*types.Package, error) { return o.p, nil }
 
+// typeCheck returns the types of a package that has one file, and imports at most one package.
+func typeCheck(t *testing.T, path, source string, imports *types.Package) *types.Package {
+	t.Helper()
+	f, err := parser.ParseFile(fset, path+".go", source, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, err := (&types.Config{Importer: only{imports}}).Check(path, fset, []*ast.File{f}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
 // A type may move and get another name if it keeps its fields and methods.
 func TestMoved(t *testing.T) {
-	check := func(path, source string, imports *types.Package) *types.Package {
-		f, err := parser.ParseFile(fset, path+".go", source, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		p, err := (&types.Config{Importer: only{imports}}).Check(path, fset, []*ast.File{f}, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return p
-	}
-	old := check("m/p", "package p; type T struct { A int; B *T }; func (T) M(T) {}; type I interface { M(T) }; func F(T) {}", nil)
+	old := typeCheck(t, "m/p", "package p; type T struct { A int; B *T }; func (T) M(T) {}; type I interface { M(T) }; func F(T) {}", nil)
 	for _, c := range []struct{ moved, lacks string }{
 		{"type U struct { A int; B *U; c int }; func (*U) M(U) {}; type I interface { M(U) }", ""},
 		{"type U struct { B *U }; func (U) M(U) {}; type I interface { M(U) }", "T: A"},
@@ -120,7 +123,7 @@ func TestMoved(t *testing.T) {
 		{"type U struct { A int; B *U }; type I interface { M(U) }", "T: M"},
 		{"type U struct { A int; B *U }; func (U) M(U) {}; type I interface { M(U); N() }", "I: "},
 	} {
-		today := check("m/p", `package p; import "m/q"; type (T = q.U; I = q.I); func F(T) {}`, check("m/q", "package q; "+c.moved, nil))
+		today := typeCheck(t, "m/p", `package p; import "m/q"; type (T = q.U; I = q.I); func F(T) {}`, typeCheck(t, "m/q", "package q; "+c.moved, nil))
 		got := incompatible(map[string]*types.Package{"m/p": old}, map[string]*types.Package{"m/p": today})
 		if c.lacks == "" && len(got) > 0 || c.lacks != "" && (len(got) != 1 || !strings.Contains(got[0], c.lacks)) {
 			t.Errorf("%s: %q, want %q", c.moved, got, c.lacks)
