@@ -161,6 +161,10 @@ var Conditions = []Condition{
 	{"replica-behind", Warning, "", "the replica on {member} is {age} behind the primary", "a forced takeover by {member} would lose the writes of that time", "marsadm why {res}", "{member}"},
 	{"replica-not-replayed", Warning, "", "the disk of {member} is {age} behind the primary. Its log is {log}", "a takeover by {member} has to replay the log first. Logs are kept for it", "marsadm why {res}", "{member}"},
 
+	// Sync modes
+	{"flush-waits", Critical, "", "applications on {primary} wait for FLUSH: sync mode {mode} needs {needed}, but {cause}", "they stand still until enough members have the log{hint}", "{command}", "{at}"},
+	{"flush-will-wait", Warning, "", "sync mode {mode} cannot be met: it needs {needed}, but {cause}", "applications on {primary} will stand still at their next FLUSH{hint}", "{command}", "{at}"},
+
 	// Nothing is wrong.
 	{"primary-fine", Info, "", "no problem: {host} is primary, its device {device} is ready and {use}", "", "", ""},
 	{"secondary-fine", Info, "", "no problem: everything that {primary} is known to have written is on the disk", "", "", ""},
@@ -189,7 +193,8 @@ var coveredBy = map[string][]string{
 	"err-primary-inconsistent":    {"primary-syncing", "not-consistent", "sync-"},
 	"wrn-sync-stalled":            {"sync-", "source-"},
 	"wrn-fetch-stalled":           {"fetch-", "primary-silent", "secret-differs", "not-connected", "log-missing", "replay-damaged"},
-	"wrn-device-slow":             {"device-hangs"},
+	"wrn-device-slow":             {"device-hangs", "flush-waits"},
+	waitingMessage:                {"flush-waits"},
 }
 
 var byName = func() map[string]*Condition {

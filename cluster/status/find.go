@@ -43,6 +43,7 @@ func (c *Context) Findings(r *Report) []Finding {
 	}
 	x.device()
 	x.replicas()
+	x.syncMode()
 	x.historyUnknown() // after the silence of a member that could explain it
 	x.messages()
 	x.amounts()

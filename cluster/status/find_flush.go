@@ -1,0 +1,157 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"mars/symlinktree"
+)
+
+// waitingMessage is published by a primary on which a FLUSH has waited for members for some seconds.
+const waitingMessage = "wrn-sync-waiting"
+
+// obstacle is the reason why a member does not confirm the log of a primary.
+type obstacle struct {
+	member, text string
+	command, at  string // the command that removes it, and its host; empty if that needs more than one safe command
+	silent       bool   // only this node has measured it: the primary may still reach the member
+}
+
+// syncMode reports each primary on which a FLUSH waits for other members, or will wait. A former primary counts as long
+// as it has its device. The links of a silent primary are outdated.
+func (x *finder) syncMode() {
+	for _, p := range x.r.ActualPrimaries {
+		if mode := x.modeAt(p); mode.Members > 0 && !x.c.Silent(p) {
+			x.flush(p, mode)
+		}
+	}
+}
+
+// modeAt returns the sync mode of a primary. While the link is broken, the earlier mode stays in force.
+func (x *finder) modeAt(primary string) symlinktree.SyncMode {
+	v, set := x.c.Tree.Get(x.res().SyncModePath())
+	if !set {
+		return symlinktree.SyncMode{}
+	}
+	mode, err := symlinktree.ParseSyncMode(v)
+	if err != nil {
+		mode, _ = symlinktree.ParseSyncMode(x.c.Value(x.c.Actual(primary, symlinktree.SyncModeLink)))
+	}
+	return mode
+}
+
+func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
+	var able []string
+	var obstacles []obstacle
+	for _, m := range x.r.Members {
+		if m == primary {
+			continue
+		}
+		if o := x.obstacle(primary, m); o.text != "" {
+			o.member = m
+			obstacles = append(obstacles, o)
+		} else {
+			able = append(able, m)
+		}
+	}
+	unmet := mode.Patience == 0 && len(able) < mode.Members
+	certain := primary == x.c.Node || !slices.ContainsFunc(obstacles, func(o obstacle) bool { return o.silent })
+	long := slices.ContainsFunc(x.c.reportMessages(x.res().ActualDir(primary)), func(m MessageReport) bool { return m.Key == waitingMessage })
+	name, link := "flush-waits", x.c.Actual(primary, symlinktree.SyncWaitingLink)
+	switch {
+	case long, unmet && certain && x.c.On(link):
+		if primary == x.r.Host { // an effect, whose advice is to look at the disk
+			x.findings = slices.DeleteFunc(x.findings, func(f Finding) bool { return f.Name == "device-hangs" })
+		}
+	case unmet && primary == x.c.Designated():
+		name, link = "flush-will-wait", x.res().SyncModePath()
+	default:
+		return
+	}
+	if len(able) >= mode.Members {
+		obstacles = append(obstacles, x.slowMembers(able)...)
+	}
+	needed := fmt.Sprintf("%d other members", mode.Members)
+	if mode.Members == 1 {
+		needed = "1 other member"
+	}
+	x.add(name, link, append(x.flushAdvice(primary, mode, obstacles), "member", primary, "primary", primary, "mode", mode.String(), "needed", needed)...)
+}
+
+// flushAdvice returns the cause and the advice as values of a finding. The action brings a member back if one command
+// does that without a loss. Otherwise it changes the mode.
+func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacles []obstacle) []string {
+	res := x.r.Resource
+	var causes []string
+	for _, o := range obstacles {
+		causes = append(causes, o.text)
+	}
+	async := "marsadm set-sync-mode " + res + " async"
+	hint, command, at := ". The action lets "+primary+" answer alone. To keep the mode, ", async, primary
+	repair := slices.IndexFunc(obstacles, func(o obstacle) bool { return o.command != "" })
+	switch others := len(x.r.Members) - 1; {
+	case others < mode.Members:
+		count := "no other member"
+		if others > 0 {
+			count = fmt.Sprintf("only %d", others)
+		}
+		causes = slices.Insert(causes, 0, "the resource has "+count)
+		hint += "run on another node: marsadm join-resource " + res + " DISK"
+	case repair >= 0:
+		hint, command, at = ". To let "+primary+" answer alone instead: "+async, obstacles[repair].command, obstacles[repair].at
+	default:
+		hint += "repair " + obstacles[0].member + " as marsadm why " + res + " advises there"
+	}
+	return []string{"cause", strings.Join(causes, "; "), "hint", hint, "command", command, "at", at}
+}
+
+// obstacle returns why member m cannot confirm the log of primary; the zero value if no reason is known. A member
+// confirms what it has fetched, if its replica is consistent. It need not replay.
+func (x *finder) obstacle(primary, m string) obstacle {
+	c, res := x.c, x.r.Resource
+	off := func(name string) bool {
+		v, ok := c.Tree.Get(c.Todo(m, name))
+		return ok && !symlinktree.Switch(v)
+	}
+	switch {
+	case c.Contact(m).Ended:
+		return obstacle{text: "marsd on " + m + " is stopped", command: "systemctl start marsd", at: m}
+	case c.Silent(m):
+		l := c.checkConnection(c.Node, m)
+		return obstacle{text: m + " is silent", command: l.command, at: l.commandHost, silent: true}
+	case Unconfirmed(c.Tree, res, m), OtherDisk(c.Tree, res, m):
+		return obstacle{text: "the disk of " + m + " is not a replica"}
+	case diverged(c.history(), m, primary):
+		return obstacle{text: m + " is in a split brain with " + primary}
+	case c.On(c.Actual(m, "is-primary")):
+		return obstacle{text: m + " is also primary"}
+	case c.BehindHole(m) != "":
+		return obstacle{text: "the replica on " + m + " is out of date"}
+	case off(symlinktree.SwitchAttach):
+		return obstacle{text: "the disk of " + m + " is detached", command: "marsadm up " + res, at: m}
+	case off(symlinktree.SwitchConnect):
+		return obstacle{text: "fetching is paused on " + m, command: "marsadm resume-fetch " + res, at: m}
+	case !c.On(c.Actual(m, "is-attached")):
+		return obstacle{text: "marsd on " + m + " has not opened its disk"}
+	case c.SyncRest(m) > 0 && off(symlinktree.SwitchSync):
+		return obstacle{text: "the full sync of " + m + " is paused", command: "marsadm resume-sync " + res, at: m}
+	case Unsynced(c.Tree, x.res(), m) != nil:
+		return obstacle{text: "the full sync of " + m + " has not ended"}
+	case c.On(c.Actual(m, "has-emergency")), c.Int(c.Global(m, "emergency")) >= fetchStopLevel:
+		return obstacle{text: m + " has no space for logs"}
+	}
+	return obstacle{}
+}
+
+// slowMembers returns the members without an obstacle for which a FLUSH waits: those that are known to lack a part of
+// the log, or else all of them.
+func (x *finder) slowMembers(able []string) (list []obstacle) {
+	if behind := slices.DeleteFunc(slices.Clone(able), func(m string) bool { return x.c.Amounts(m).FetchRest() == 0 }); len(behind) > 0 {
+		able = behind
+	}
+	for _, m := range able {
+		list = append(list, obstacle{member: m, text: m + " has not confirmed the log"})
+	}
+	return list
+}
