@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"mars/internal/takeover"
 	"slices"
 
 	"mars/cluster/history"
@@ -52,6 +53,7 @@ type decision struct {
 	way            history.Way // how the replica continues
 	sourceDiverged bool        // the history of the primary does not contain all that was copied from it
 	primary        string      // the designated member; see designated
+	forced         bool        // this node is designated, and may become primary with the logs that it has; see package takeover
 	// Facts.TornAt, Damaged and DamagedAt, corrected by what the writer of the log has published.
 	tornAt    int64
 	damaged   string
@@ -72,6 +74,7 @@ func newDecision(s *symlinktree.Snapshot, r symlinktree.Resource, f Facts) *deci
 		d.tornAt, d.damaged, d.damagedAt = 0, "it ends inside a record, although its writer has left it", f.Ingested
 	}
 	d.primary = d.designated()
+	d.forced = f.Mode != ModeLogging && takeover.Accepted(s, r, f.Node, f.Current)
 	return d
 }
 

@@ -9,7 +9,7 @@ import (
 
 // fetch chooses the log to copy next, and its source.
 func (d *decision) fetch() {
-	if !d.in.fetchOn || d.damaged != "" {
+	if !d.mayFetch() || d.damaged != "" {
 		d.stopFetch()
 		return
 	}
@@ -40,6 +40,10 @@ func (d *decision) fetch() {
 		d.say(ReasonFetchStalled, "fetch of %s from %s stands at %d, although %d bytes of it are known to exist", want.Log, d.f.Fetch.Peer, d.f.SizeOf(want.Log), d.h.Length(want.Log))
 	}
 }
+
+// mayFetch reports whether logs are fetched. A takeover uses the logs that are here: an old primary that still writes
+// would delay it for ever.
+func (d *decision) mayFetch() bool { return d.in.fetchOn && !d.forced }
 
 // fetchTarget returns the first log from the current one on that is incomplete here, or that still grows. It does not
 // matter how far replay is behind.

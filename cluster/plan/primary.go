@@ -36,7 +36,8 @@ func (d *decision) replaceFormerMember() {
 func (d *decision) becomePrimary() {
 	cur := d.f.Current
 	own := cur.Host == d.f.Node
-	if d.f.Refused != "" && d.in.fetchOn {
+	careful := d.in.fetchOn || !d.forced // primary --force, with fetch paused, does not wait for any other member
+	if d.f.Refused != "" && careful {
 		d.say(ReasonPrimary, "%s waits before it becomes primary of %s: it cannot take the news of %s, because their clocks are more than %d days apart; set the wrong one; if both were ahead, restart marsd on both",
 			d.f.Node, d.r, d.f.Refused, symlinktree.MaxFuture/(24*time.Hour))
 		return
@@ -45,7 +46,7 @@ func (d *decision) becomePrimary() {
 		d.say(ReasonPrimary, "waiting to hear from the other members before %s becomes primary of %s", d.f.Node, d.r)
 		return
 	}
-	if d.f.Unheard != "" && d.in.fetchOn {
+	if d.f.Unheard != "" && careful {
 		d.say(ReasonPrimary, "%s has just started and may have become primary of %s again: %s waits for its state", d.f.Unheard, d.r, d.f.Node)
 		return
 	}
@@ -67,22 +68,26 @@ func (d *decision) becomePrimary() {
 			d.f.Node, d.r, d.in.Pos, d.in.SyncPos)
 		return
 	}
-	if p := d.otherPrimary(); p != "" && d.in.fetchOn {
+	if p := d.otherPrimary(); p != "" && !d.forced {
 		d.say(ReasonPrimary, "%s waits: %s is still actual primary of %s", d.f.Node, p, d.r)
 		d.catchUp()
 		return
 	}
-	if m := d.memberWithOldDesignation(); m != "" && d.in.fetchOn {
+	if m := d.memberWithOldDesignation(); m != "" && careful {
 		d.say(ReasonPrimary, "%s waits: %s may not know yet that %s is to be primary of %s", d.f.Node, m, d.f.Node, d.r)
 		d.catchUp()
 		return
 	}
-	if !own && !d.in.fetchOn && d.f.SizeOf(cur) > d.f.Ingested && (d.tornAt > 0 || d.damaged != "" && d.damagedAt >= 0 || d.f.RefusedLog == cur) {
+	if !own && d.forced && d.f.SizeOf(cur) > d.f.Ingested && (d.tornAt > 0 || d.damaged != "" && d.damagedAt >= 0 || d.f.RefusedLog == cur) {
 		d.stopFetch()
 		d.transition(GiveUpTail{cur, d.f.Ingested}) // the administrator accepts the loss of the rest
 		return
 	}
 	if !d.caughtUp() {
+		if !d.in.fetchOn && !d.forced && d.f.SizeOf(cur) < d.h.Length(cur) {
+			d.say(ReasonPrimary, "%s lacks a part of %s, and fetching is paused; marsadm resume-fetch %s lets it become primary without a loss, marsadm failover %s also without the old primary",
+				d.f.Node, cur, d.r, d.r)
+		}
 		d.catchUp()
 		return
 	}
@@ -130,8 +135,8 @@ func (d *decision) remainPrimary() {
 	d.startOwnLog()
 }
 
-// caughtUp reports whether replay has reached the end of the current log: of the copy here, and, unless fetch is off,
-// of what any member has.
+// caughtUp reports whether replay has reached the end of the current log: of the copy here, and, unless a loss is
+// accepted, of what any member has.
 func (d *decision) caughtUp() bool {
 	cur := d.f.Current
 	if cur.Host == d.f.Node && d.f.Recovered {
@@ -141,7 +146,7 @@ func (d *decision) caughtUp() bool {
 	if d.f.Ingested < local && d.tornAt == 0 {
 		return false
 	}
-	return !d.in.fetchOn || d.f.Ingested >= d.h.Length(cur)
+	return d.forced || d.f.Ingested >= d.h.Length(cur)
 }
 
 // catchUp continues fetch and replay until the node can become primary.
@@ -231,11 +236,11 @@ func (d *decision) ownLogAfter(log logfile.Name) (next logfile.Name, ok bool) {
 	return next, ok
 }
 
-// lossAccepted reports whether the administrator accepts the loss of logs that are not here: this node is designated, and
-// fetch is off or the link give-up names the present position.
+// lossAccepted reports whether the administrator accepts the loss of logs that are not here: the takeover is forced,
+// or this node is designated and the link give-up names the present position.
 func (d *decision) lossAccepted() bool {
 	here := logfile.Position{Log: d.f.Current, Offset: d.f.Ingested}
-	return d.primary == d.f.Node && (!d.in.fetchOn || d.in.GiveUp == here.String())
+	return d.forced || d.primary == d.f.Node && d.in.GiveUp == here.String()
 }
 
 // otherPrimary returns another reachable member that is actual primary.
@@ -256,6 +261,9 @@ func (d *decision) memberWithOldDesignation() string {
 		return ""
 	}
 	for _, m := range d.in.members {
+		if d.forced && (m == d.f.Current.Host || d.isPrimary(m)) {
+			continue // the takeover passes over the old primary
+		}
 		v, _ := d.s.Get(d.r.ActualPath(m, symlinktree.KnownOrder))
 		if known, err := symlinktree.ParseStamp(v); err == nil && d.f.Awaited[m] && known < order.Stamp {
 			return m

@@ -124,7 +124,7 @@ func (d *decision) repair() {
 		d.transition(RefetchTail{cur, final}) // its writer has given up that part
 		return
 	}
-	if !d.in.fetchOn {
+	if !d.mayFetch() {
 		return
 	}
 	if d.damagedAt < 0 {
@@ -147,7 +147,7 @@ func (d *decision) damageAdvice() string {
 	switch {
 	case d.damagedAt >= 0 && cur.Host != d.f.Node && !d.in.fetchOn && d.primary != d.f.Node:
 		return fmt.Sprintf("fetch is off: marsadm resume-fetch %s gets a sound copy", d.r)
-	case d.damagedAt >= 0 && cur.Host != d.f.Node && d.in.fetchOn && d.f.Refetches < MaxRefetches:
+	case d.damagedAt >= 0 && cur.Host != d.f.Node && d.mayFetch() && d.f.Refetches < MaxRefetches:
 		return "it is fetched again"
 	case d.primary == d.f.Node:
 		return fmt.Sprintf("marsadm pause-fetch %s; marsadm primary --force %s gives up what is behind it", d.r, d.r)

@@ -123,7 +123,7 @@ var Conditions = []Condition{
 
 	// Replication
 	{"secret-differs", Warning, "", "the cluster secret of {wrong} differs from that of {right}", "{wrong} and {right} refuse each other, and no data get from one to the other", "scp {right}:/etc/mars/secret /etc/mars/secret", "{wrong}"},
-	{"primary-silent", Warning, "", "the primary {primary} ({addr}) has been silent for {age}{reason}", "what {primary} has written since is unknown on {host}{hint}. If {primary} stays dead, take over on {taker}: marsadm pause-fetch {res}; marsadm primary --force {res}; marsadm resume-fetch {res}", "{command}", "{at}"},
+	{"primary-silent", Warning, "", "the primary {primary} ({addr}) has been silent for {age}{reason}", "what {primary} has written since is unknown on {host}{hint}. If {primary} stays dead, take over on {taker}: marsadm failover {res}", "{command}", "{at}"},
 	{"primary-silent-last", Warning, "", "the primary {primary} ({addr}) has been silent for {age}{reason}", "no other member has a complete copy, so none can take over{hint}", "{command}", "{at}"},
 	{"primary-unheard", Warning, "", "nothing was heard of the primary {primary} ({addr}) yet{reason}", "what {primary} writes is unknown on {host}{hint}", "{command}", "{at}"},
 	{"sync-paused", Critical, "replication", "the full sync of {host} is paused at {done}, {left} left", "{host} cannot take over", "marsadm resume-sync {res}", "{host}"},
@@ -135,7 +135,7 @@ var Conditions = []Condition{
 	{"source-failing", Warning, "", "disk {sourcedisk} of the primary {primary} failed: {error}", "the full sync takes these parts from {sound}, whose copy is sound", "marsadm primary {res}", "{sound}"},
 	{"fetch-paused", Warning, "replication", "fetching is paused on {host}, {left} are known to be missing", "{host} gets no new data", "marsadm resume-fetch {res}", "{host}"},
 	{"fetch-paused-silent", Warning, "replication", "fetching is paused on {host}, {left} are known to be missing, and the primary {primary} has been silent for {age}",
-		"for a takeover go on with marsadm primary --force {res}, then marsadm resume-fetch {res}. If {primary} comes back instead: marsadm resume-fetch {res}{hint}", "{command}", "{at}"},
+		"if {primary} stays dead, take over on {host}: marsadm failover {res}. If {primary} comes back instead: marsadm resume-fetch {res}{hint}", "{command}", "{at}"},
 	{"fetch-stalled", Warning, "", "{host} lacks {left} of log and fetches nothing{reason}", "{host} gets no new data{hint}", "{command}", "{at}"},
 	{"fetch-running", Info, "", "{host} fetches {left} of log{remaining}", "", "marsadm view --watch {res}", "{host}"},
 	{"replay-paused", Warning, "replication", "replay is paused on {host}, {left} of fetched log wait", "the data of {host} get older, and all members keep logs for it. A takeover by {host} is refused until replay goes on: run the action first", "marsadm resume-replay {res}", "{host}"},

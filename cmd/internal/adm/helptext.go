@@ -38,7 +38,7 @@ var details = map[string]detail{
 	"disconnect": {"News of the tree still travel.", "marsadm disconnect r0"},
 	"switch":     {"The switch stays as it is over restarts. A name with -global turns it on all hosts, one with -local only here, as the plain name does. pause-replay returns when the disk here equals one log position (--no-wait: at once).", "marsadm pause-replay r0"},
 
-	"primary": {"Planned handover: refused while the device is in use, while this replica is not consistent, and in split brain. Waits until the old primary has let go and everything is replayed here; on failure the old primary is designated again. Services with systemd units move along. --force takes the role without the old primary's consent: pause-fetch first; prints what is lost. --ignore-sync: a sync of a third host may start over.",
+	"primary": {"Planned handover: refused while the device is in use, while this replica is not consistent, and in split brain. Waits until the old primary has let go and everything is replayed here; on failure the old primary is designated again. Services with systemd units move along. --force takes the role without the old primary's consent: pause-fetch first; prints what is lost. After the death of a primary, failover loses less. --ignore-sync: a sync of a third host may start over.",
 		"marsadm primary r0"},
 	"secondary": {"Nobody is designated afterwards, and replication stops on all hosts. For a handover use primary on the other host instead.", "marsadm secondary r0"},
 

@@ -27,6 +27,7 @@ type options struct {
 	dryRun             bool
 	verbose            int
 	noWait             bool
+	maxLoss            optionalSeconds
 	ignoreSync         bool
 	full               bool
 	parallel           int // 0: one after the other; < 0: all at once
@@ -72,6 +73,7 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.Lookup("verbose").NoOptDefVal = "+1"
 	fs.BoolVar(&o.noWait, "no-wait", false, "")
 	fs.BoolVar(&o.ignoreSync, "ignore-sync", false, "")
+	fs.Var(&o.maxLoss, "max-loss", "")
 	fs.BoolVar(&o.full, "full", false, "")
 	fs.Var((*parallel)(&o.parallel), "parallel", "")
 	fs.Lookup("parallel").NoOptDefVal = "0"
@@ -139,6 +141,16 @@ func (s *seconds) String() string {
 	return s.to.String()
 }
 func (s *seconds) Type() string { return "seconds" }
+
+// optionalSeconds is the value of an option for a duration that has no default.
+type optionalSeconds struct{ limit *time.Duration }
+
+func (o *optionalSeconds) Set(v string) error {
+	o.limit = new(time.Duration)
+	return (&seconds{o.limit, time.Second}).Set(v)
+}
+func (o *optionalSeconds) String() string { return (&seconds{to: o.limit}).String() }
+func (o *optionalSeconds) Type() string   { return "seconds" }
 
 // sizeFlag is the value of an option for a size in bytes, a multiple of 4096.
 type sizeFlag int64

@@ -22,7 +22,8 @@ type session struct {
 	env            Env
 	opt            *options
 	out, err       *lineWriter
-	followInterval time.Duration // --watch of a command that starts a copy: how often to print its progress, until it is complete
+	result         *resultDocument // with --json: what the command adds to its document
+	followInterval time.Duration   // --watch of a command that starts a copy: how often to print its progress, until it is complete
 }
 
 // newSession returns a session without a tree.

@@ -75,7 +75,7 @@ func groups() []group {
 		{"Cluster", slices.Concat(clusterVerbs(), secretVerbs(), mergeVerbs())},
 		{"Resources", append(resourceVerbs(), guestVerbs()...)},
 		{"Switches", switchVerbs()},
-		{"Roles", roleVerbs()},
+		{"Roles", append(failoverVerbs(), roleVerbs()...)},
 		{"Consistency and size", slices.Concat(dataVerbs(), consistentVerbs(), diskErrorVerbs())},
 		{"Waiting", waitVerbs()},
 		{"Logs and housekeeping", maintenanceVerbs()},
@@ -144,10 +144,13 @@ func execute(ctx context.Context, n normalised, out, errOut *lineWriter, env Env
 		if !v.changes() {
 			out.stopOnError(stop)
 		}
-		err := s.start(ctx, v, args)
-		if s.Tree != nil && s.Tree.Err() != nil {
-			err = refusal.Named(s.Tree.Err(), name, "", s.Node) // links that could not be read have counted as missing
-		}
+		err := s.startJSON(v, func() error {
+			err := s.start(ctx, v, args)
+			if s.Tree != nil && s.Tree.Err() != nil {
+				return refusal.Named(s.Tree.Err(), name, "", s.Node) // links that could not be read have counted as missing
+			}
+			return err
+		})
 		err = out.checkOutput(v, err)
 		var u *refusal.UsageError
 		if errors.As(err, &u) && u.Hint == "" && !strings.Contains(u.Reason, "usage:") {
@@ -190,10 +193,18 @@ func newRoot(run func(cmd *cobra.Command, opt *options, v *verb, name string, ar
 	return root, opt
 }
 
+// otherWords has the commands for the words that other products use.
+var otherWords = map[string]string{
+	"takeover": "failover", "take-over": "failover", "promote": "failover", "fail-over": "failover", "failback": "failover",
+	"switchover": "failover or primary", "handover": "failover or primary", "demote": "secondary",
+}
+
 func unknownCommand(root *cobra.Command, name string) error {
 	root.SuggestionsMinimumDistance = 3
 	e := &refusal.UsageError{Reason: fmt.Sprintf("unknown command %q", name), Hint: "marsadm help lists the commands"}
-	if list := nearestOf(name, root.SuggestionsFor(name)); name != "" && len(list) > 0 {
+	if ours, known := otherWords[strings.ToLower(name)]; known {
+		e.Hint = "did you mean " + ours + "?"
+	} else if list := nearestOf(name, root.SuggestionsFor(name)); name != "" && len(list) > 0 {
 		e.Hint = "did you mean " + strings.Join(list, " or ") + "?"
 	}
 	return e
@@ -237,6 +248,8 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 		return refusal.Usage("%s: --watch and --macro are for views only", s.Command)
 	case s.opt.json && v.readOnly && !v.view && !v.json:
 		return refusal.Usage("%s prints no JSON; views, status, history, check, why, tree and log-dump do", s.Command)
+	case s.opt.maxLoss.limit != nil && v.name != "failover":
+		return refusal.Usage("%s: --max-loss is for failover only", s.Command)
 	case v.max >= 0 && len(rest) > v.max:
 		return refusal.Usage("%s: surplus word %q; usage: marsadm %s", s.Command, rest[v.max], strings.TrimSpace(s.Command+" "+v.args))
 	}

@@ -21,7 +21,12 @@ type jsonHead struct {
 }
 
 func (s *session) jsonHead() jsonHead {
-	return jsonHead{jsonFormat, s.Command, float64(s.env.Now().UnixMilli()) / 1000, float64(s.Tree.Clock().Now()/1e6) / 1000}
+	now := float64(s.env.Now().UnixMilli()) / 1000
+	head := jsonHead{jsonFormat, s.Command, now, now}
+	if s.Tree != nil {
+		head.Lamport = float64(s.Tree.Clock().Now()/1e6) / 1000
+	}
+	return head
 }
 
 // printJSON prints one document: indented, or in one line while watching.

@@ -37,6 +37,7 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 		return err
 	}
 	warnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
+	warnStopsConfirming(s, []change.Op{change.Set(s.Res.SyncStatusPath(s.Host), "0")})
 	until := []string{"is-syncing", "is-copying", "is-replaying", "is-attached"}
 	if s.Force {
 		until = []string{"is-syncing", "is-attached"} // a running sync would publish how much it has copied, and replay its position

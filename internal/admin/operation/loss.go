@@ -2,6 +2,7 @@ package operation
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -61,6 +62,12 @@ func warnForced(s *control.Session, old string) {
 	lost, seconds := c.Unfetched(s.Host)
 	if rel := h.Relate(s.Host, old); rel.Kind == history.Diverged && rel.ExtraB > lost {
 		lost, seconds = rel.ExtraB, 0 // the other branch is never replayed here, even if it was fetched
+	}
+	silent := slices.DeleteFunc(status.Members(c.Tree, c.Res), func(m string) bool { return m != old && !c.Silent(m) })
+	if x := rules.ReachOf(c.Tree, s.Res, s.Host, silent); x.Fetch > 0 {
+		s.Warn("%s has %s that %s lacks, and cannot follow it afterwards; marsadm failover %s fetches them first", strings.Join(x.Sources, " or "), status.SizeText(x.Fetch), s.Host, s.Res)
+	} else if x.Fuller != "" {
+		s.Warn("%s has writes that %s lacks, and cannot follow it afterwards", x.Fuller, s.Host)
 	}
 	if lost > 0 {
 		s.Warn("%s lacks %s that were written on %s: the device goes on without them%s", s.Host, rules.Loss{Bytes: lost, Seconds: seconds}, old, age)

@@ -217,7 +217,9 @@ func leaveResource(ctx context.Context, s *control.Session) error {
 func removeMember(ctx context.Context, s *control.Session) error {
 	disk, _ := s.Tree.Get(s.Res.DataPath(s.Host))
 	warnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), disk)
-	if err := s.Apply(rules.PlanLeave(s.Tree.Snapshot(), s.Res, s.Host)); err != nil {
+	batch := rules.PlanLeave(s.Tree.Snapshot(), s.Res, s.Host)
+	warnStopsConfirming(s, batch)
+	if err := s.Apply(batch); err != nil {
 		return err
 	}
 	if err := purgeLogs(s, false); err != nil {

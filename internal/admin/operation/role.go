@@ -29,7 +29,7 @@ func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
 		return adoptReinstalled(ctx, s)
 	}
 	old := rules.OldPrimary(s.Tree, s.Res)
-	in := rules.PrimaryInput{Res: s.Res, Host: s.Host, Force: s.Force, IgnoreSync: ignoreSync, Now: s.Tree.Clock().Now(), Window: s.Window}
+	in := primaryInput(s, ignoreSync)
 	if s.Force && s.DryRun {
 		warnForced(s, old) // before a refusal, because the administrator needs it to decide
 		in.FetchPaused = rules.CheckPrimary(s.Tree, in) != nil
@@ -46,10 +46,8 @@ func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
 	if err := rules.CheckReachable(s.Tree, s.Res, old, dead); err != nil {
 		return err
 	}
-	if servicesLeave := rules.ServicesMove(s.Tree, s.Res) && !s.NoServices; old != "" && old != s.Host && !servicesLeave {
-		if err := awaitUnused(ctx, s, old); err != nil {
-			return err
-		}
+	if err := awaitOldUnused(ctx, s, old); err != nil {
+		return err
 	}
 	designated, _ := s.Tree.Get(s.Res.PrimaryPath())
 	if old != "" && !status.IsMember(s.Tree, string(s.Res), designated) && designated != symlinktree.NoHost {
@@ -61,6 +59,7 @@ func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
 		if !s.DryRun {
 			warnForced(s, old)
 		}
+		warnFlushWaits(s, s.Host, rules.AsPrimary(s.Tree, s.Res, s.Host))
 		if err := s.AwaitLinks(ctx, "fetch has stopped", control.LinkIs{Path: s.Res.ActualPath(s.Host, "is-copying"), Want: "0"}); err != nil {
 			return err
 		}
@@ -73,16 +72,31 @@ func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
 			return err
 		}
 	}
+	if t := s.Tree.Snapshot(); s.Force {
+		if err := s.Apply(rules.PlanTakeover(t, s.Res, s.Host, rules.ReachOf(t, s.Res, s.Host, nil).Has)); err != nil {
+			return err
+		}
+		return takeOverWithServices(ctx, s)
+	}
 	if err := s.Apply(rules.PlanDesignate(s.Tree.Snapshot(), s.Res, s.Host)); err != nil {
 		return err
-	}
-	if s.Force {
-		return takeOverWithServices(ctx, s)
 	}
 	if err := awaitPrimary(ctx, s); err != nil {
 		return err
 	}
 	return startServices(ctx, s)
+}
+
+func primaryInput(s *control.Session, ignoreSync bool) rules.PrimaryInput {
+	return rules.PrimaryInput{Res: s.Res, Host: s.Host, Force: s.Force, IgnoreSync: ignoreSync, Now: s.Tree.Clock().Now(), Window: s.Window}
+}
+
+// awaitOldUnused refuses a handover while the device of old is in use, unless the services that use it move with the role.
+func awaitOldUnused(ctx context.Context, s *control.Session, old string) error {
+	if old == "" || old == s.Host || rules.ServicesMove(s.Tree, s.Res) && !s.NoServices {
+		return nil
+	}
+	return awaitUnused(ctx, s, old)
 }
 
 // takeOverWithServices waits until this host, which was designated without a handover, is primary and runs the services

@@ -22,6 +22,10 @@ func SetSwitch(ctx context.Context, s *control.Session, name string, on, global 
 			return err
 		}
 	}
+	if name == symlinktree.SwitchConnect && !on {
+		batch, _ := rules.PlanSetSwitch(s.Tree.Snapshot(), s.Res, s.Host, name, on, global)
+		warnFlushWaits(s, s.Status().Designated(), batch)
+	}
 	if err := applySwitch(s, name, on, global); err != nil || name != symlinktree.SwitchAllowReplay || on {
 		return err
 	}
@@ -150,6 +154,7 @@ func Up(ctx context.Context, s *control.Session) error {
 // closeDevice applies a batch that closes the device, and waits until it is closed. Before that it stops the services that marsadm
 // manages. Any other user of the device is an error.
 func closeDevice(ctx context.Context, s *control.Session, batch []change.Op) error {
+	warnStopsConfirming(s, batch)
 	act := func(moving bool) error {
 		if !(s.DryRun && moving) {
 			if err := awaitUnused(ctx, s, s.Host); err != nil {

@@ -241,7 +241,7 @@ func PlanRelease(t status.Tree, r symlinktree.Resource) []change.Op {
 func CheckReachable(t status.Tree, r symlinktree.Resource, old string, dead []string) error {
 	for _, h := range dead {
 		if v, _ := t.Get(r.ActualPath(old, "is-primary")); h == old && v != "0" {
-			return refusal.WouldLoseData.New(fmt.Sprintf("restore it or its network; or, if its latest data may be lost: marsadm pause-fetch %s; marsadm primary --force %s", r, r),
+			return refusal.WouldLoseData.New(fmt.Sprintf("restore it or its network; or, if its latest data may be lost: marsadm failover %s", r),
 				"its primary %s is unreachable", old)
 		}
 	}

@@ -1,0 +1,82 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"mars/internal/admin/control"
+	"mars/internal/admin/operation"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
+)
+
+// FailoverOptions are the options of Failover. Force passes over a primary that answers, and over writes that another
+// member has but cannot send. Timeout is for all resources together.
+type FailoverOptions struct {
+	Options
+	// MaxLoss refuses a takeover whose LostTime is longer, or unknown. Zero allows no known loss, and nil any.
+	MaxLoss *time.Duration
+	// IgnoreSync allows a handover although the full sync of another member would start again.
+	IgnoreSync bool
+}
+
+// FailoverResult is the result of Failover. It is also valid with an error.
+type FailoverResult struct {
+	Result
+	Resources []FailoverReport
+}
+
+// FailoverReport tells how the role of one resource moves, and what that loses.
+type FailoverReport struct {
+	Resource   string
+	OldPrimary string // empty if none is known
+	Takeover   bool   // the old primary takes no part; else the role is handed over without a loss, or stays
+	Done       bool   // this node is primary now
+
+	// LostBytes is the length of the log that the old primary is known to have written, and that this node does not get.
+	LostBytes int64
+	// LostTime is an upper limit for the time in which the lost writes were made. It is negative if that is not known,
+	// as for writes in emergency mode, which are in no log.
+	LostTime time.Duration
+	// Unknown describes the writes that may exist beside those: a silent primary has not told of its last ones.
+	Unknown []string
+	// KeepsConfirmed is set if the sync mode guarantees that a takeover loses no write that a FLUSH has confirmed.
+	KeepsConfirmed bool
+}
+
+// Failover makes this node primary of the resources, with the least loss.
+//
+// If the old primary answers, directly or through another member, the role is handed over as by Primary. If it has been
+// silent for ten seconds, this node first fetches all that the other members have, and then takes over. The caller has to
+// make sure that a silent primary does not serve clients any more, or accept a split brain.
+//
+// No role changes before all resources are checked. A replica on a branch that has lost an earlier failover is refused.
+func (c *Client) Failover(ctx context.Context, resources []string, o FailoverOptions) (result FailoverResult, err error) {
+	var a rules.Access
+	result.Result, err = c.onCluster(ctx, "failover", a, o.Options, func(ctx context.Context, s *control.Session) error {
+		if len(resources) == 0 || o.MaxLoss != nil && *o.MaxLoss < 0 {
+			return refusal.Usage("failover needs a resource, and a limit of 0 or more")
+		}
+		list, err := s.Resources(ctx, a, resources)
+		if err != nil {
+			return err
+		}
+		var errs []error
+		for _, res := range list {
+			_, err := s.For(res).Admit(a)
+			errs = append(errs, s.For(res).Named(err))
+		}
+		if err := refusal.Join(errs); err != nil {
+			return err
+		}
+		outcomes, err := operation.Failover(ctx, s, list, operation.FailoverOptions{MaxLoss: o.MaxLoss, IgnoreSync: o.IgnoreSync})
+		for _, x := range outcomes {
+			result.Resources = append(result.Resources, FailoverReport{
+				Resource: string(x.Res), OldPrimary: x.Old, Takeover: x.Method == rules.Takeover, Done: x.Done,
+				LostBytes: x.Lost, LostTime: x.LostTime, Unknown: x.Unknown, KeepsConfirmed: x.KeepsConfirmed,
+			})
+		}
+		return err
+	})
+	return result, err
+}

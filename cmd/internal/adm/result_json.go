@@ -1,0 +1,56 @@
+package adm
+
+import (
+	"errors"
+	"strings"
+
+	"mars/internal/admin/refusal"
+)
+
+// resultDocument is the output with --json of a command that fails, and of failover.
+type resultDocument struct {
+	jsonHead
+	Errors   []errorReport    `json:"errors"`
+	Messages []string         `json:"messages"` // the lines of the standard output without --json
+	Failover []failoverReport `json:"failover,omitempty"`
+}
+
+// errorReport is one error in a resultDocument.
+type errorReport struct {
+	Code     refusal.Code `json:"code"`
+	Resource string       `json:"resource"`
+	Message  string       `json:"message"`
+	Hint     string       `json:"hint"`
+}
+
+// startJSON is start with --json. It holds the output back until the result is known, so that a program gets one
+// document with the codes of the errors. Commands that print or ask while they run are left alone.
+func (s *session) startJSON(v *verb, start func() error) error {
+	if !s.opt.json || v.noTree || v.unlimited && v.changes() || v.name == "check" || s.opt.watch > 0 || s.opt.singlestep {
+		return start()
+	}
+	var text strings.Builder
+	out := s.out
+	s.out, s.result = newLineWriter(&text), &resultDocument{Errors: []errorReport{}, Messages: []string{}}
+	err := start()
+	s.out = out
+	var exit commandExit
+	ownDocument := !v.changes() && text.Len() > 0
+	if ownDocument || errors.As(err, &exit) || err == nil && !(v.changes() && v.json) {
+		out.write(text.String())
+		return err
+	}
+	s.result.jsonHead = s.jsonHead()
+	for line := range strings.Lines(text.String()) {
+		s.result.Messages = append(s.result.Messages, strings.TrimSuffix(line, "\n"))
+	}
+	if err != nil {
+		for _, e := range refusal.Split(err) {
+			s.result.Errors = append(s.result.Errors, errorReport{refusal.CodeOf(e), refusal.ResourceOf(e), e.Error(), refusal.Hint(e)})
+		}
+	}
+	if jsonErr := s.printJSON(out.write, s.result); err == nil {
+		return jsonErr
+	}
+	return err
+}

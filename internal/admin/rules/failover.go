@@ -1,0 +1,271 @@
+package rules
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/cluster/history"
+	"mars/cluster/status"
+	"mars/internal/admin/change"
+	"mars/internal/admin/refusal"
+	"mars/internal/takeover"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Method is the way in which a failover makes its host primary.
+type Method string
+
+// The methods of a failover.
+const (
+	Unchanged Method = "none"     // the host is primary already
+	Handover  Method = "handover" // the old primary gives the role up, and no write is lost
+	Takeover  Method = "takeover" // without the old primary, with all that the other members have
+)
+
+// FailoverInput has what a failover depends on beside the tree.
+type FailoverInput struct {
+	Silent  []string       // the members that do not answer
+	Force   bool           // pass over a primary that answers, and over writes that a member cannot send
+	MaxLoss *time.Duration // nil: no limit
+	NoFetch bool           // only the logs that the host has count
+}
+
+// Failover is the plan for the failover of one resource. Only a takeover has the fields after Old.
+type Failover struct {
+	Method Method
+	Old    string // the member that had the role; empty if none is known
+	Reach
+	// DesignateFirst is set if the host fetches up to End only when it is designated.
+	DesignateFirst bool
+	LostTime       time.Duration // see LostTime
+	// Unknown has one sentence for each member that may have writes of which the tree does not tell.
+	Unknown []string
+	// KeepsConfirmed is set if the sync mode guarantees that no write is lost that a FLUSH has confirmed.
+	KeepsConfirmed bool
+}
+
+// PlanFailover decides how the host of c becomes primary, or refuses. For a handover the checks of CheckPrimary and
+// CheckPositions remain to be made. The plan of a takeover is also valid with the refusal of its loss.
+func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
+	t, r, host := c.Tree, c.Resource(), c.Host
+	f := Failover{Old: OldPrimary(t, r)}
+	if Serves(t, r, host) {
+		f.Method = Unchanged
+		return f, nil
+	}
+	reach := ReachOf(t, r, host, in.Silent)
+	if in.NoFetch {
+		reach.End, reach.Lost, reach.Fetch, reach.Sources = reach.Has, reach.Lost+reach.Fetch, 0, nil
+	}
+	if f.Old == host && Has(t, r.DataPath(reach.Writer)) {
+		f.Old = reach.Writer // an earlier command has designated this host, which still waits
+	}
+	if err := checkBranch(t, r, host, f.Old); err != nil {
+		return f, err
+	}
+	answers := func(m string) bool {
+		return m != "" && !slices.Contains(in.Silent, m) && !status.Unconfirmed(t, string(r), m)
+	}
+	if f.Old == host || answers(f.Old) && !in.Force {
+		f.Method = Handover
+		return f, nil
+	}
+	for _, m := range status.Members(t, string(r)) {
+		if m != host && answers(m) && isPrimary(t, r, m) && !in.Force {
+			return f, refusal.InUse.New(fmt.Sprintf("to go on with its data, on %s: marsadm failover %s; --force passes over it", m, r), "%s answers and is still primary", m)
+		}
+	}
+	if err := checkTakeover(t, r, host); err != nil {
+		return f, err
+	}
+	f.Method, f.Reach, f.DesignateFirst, f.LostTime = Takeover, reach, !leaderHasWritten(t, r), LostTime(c, reach)
+	f.Unknown, f.KeepsConfirmed = unknownWrites(c, f.Old, in.Silent), keepsConfirmed(t, r, host, f, in.Silent)
+	if err := checkLeastLoss(t, r, host, f, in); err != nil {
+		return f, err
+	}
+	if f.Fetch > 0 && in.MaxLoss != nil && *in.MaxLoss > 0 {
+		return f, nil // LostTime still includes the time of the logs that will be fetched
+	}
+	return f, CheckLoss(r, f, in.MaxLoss)
+}
+
+// Serves reports whether host is the designated and the actual primary.
+func Serves(t status.Tree, r symlinktree.Resource, host string) bool {
+	return isPrimary(t, r, host) && Value(t, r.PrimaryPath()) == host
+}
+
+// AsPrimary returns the changes of the tree by which host has become the only primary.
+func AsPrimary(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+	batch := []change.Op{change.Set(r.PrimaryPath(), host)}
+	for _, m := range status.Members(t, string(r)) {
+		batch = append(batch, change.Set(r.ActualPath(m, "is-primary"), symlinktree.SwitchValue(m == host)))
+	}
+	return batch
+}
+
+func isPrimary(t status.Tree, r symlinktree.Resource, host string) bool {
+	return symlinktree.Switch(Value(t, r.ActualPath(host, "is-primary")))
+}
+
+// forceHint returns the commands that make a member primary with exactly the logs that it has.
+func forceHint(r symlinktree.Resource) string {
+	return fmt.Sprintf("marsadm pause-fetch %s; marsadm primary --force %s; marsadm resume-fetch %s", r, r, r)
+}
+
+// checkBranch refuses a replica on a branch that has lost an earlier failover. No force overrides this.
+func checkBranch(t status.Tree, r symlinktree.Resource, host, old string) error {
+	rel := history.Read(t, r).Relate(host, old)
+	if old == "" || rel.Kind != history.Diverged {
+		return nil
+	}
+	return refusal.WouldLoseData.New(
+		fmt.Sprintf("run it on a member that follows %s; marsadm invalidate %s makes %s one. To go back to this branch instead: %s", old, r, host, forceHint(r)),
+		"%s is on another branch than %s, and a failover would undo all that %s has written since: %s", host, old, old, rel.Reason)
+}
+
+// checkTakeover refuses a host that cannot serve the history of the resource. Paused fetch and replay are resumed.
+func checkTakeover(t status.Tree, r symlinktree.Resource, host string) error {
+	resumed := change.After(t, PlanResume(t, r, host)...)
+	if err := CheckPrimary(resumed, PrimaryInput{Res: r, Host: host, IgnoreSync: true}); err != nil {
+		return err
+	}
+	if err := checkSynced(t, r, host); err != nil {
+		return err
+	}
+	if code := Value(t, r.ActualPath(host, "replay-code")); symlinktree.LeadingInt(code) < 0 {
+		return refusal.New(fmt.Sprintf("run it on another member; or, to go on without the rest of the log: %s", forceHint(r)),
+			"replay has stopped on %s with an error: %s", host, status.ErrnoText(code))
+	}
+	return nil
+}
+
+// checkLeastLoss refuses, unless forced, to lose writes that a host has which answers.
+func checkLeastLoss(t status.Tree, r symlinktree.Resource, host string, f Failover, in FailoverInput) error {
+	force := fmt.Sprintf("; marsadm failover --force %s goes on without them", r)
+	switch m := f.Fuller; {
+	case in.Force:
+	case m != "" && !isAttached(t, r, m):
+		return refusal.WouldLoseData.New(fmt.Sprintf("on %s: marsadm up %s, then again", m, r)+force, "%s has writes that %s lacks, but its disk is detached", m, host)
+	case m != "":
+		return refusal.WouldLoseData.New("run it on "+m+force, "%s has writes that %s lacks and cannot fetch", m, host)
+	case (f.Lost > 0 || f.Unlogged) && status.LostPrimary(t, r) == f.Old && f.Old != "" && !slices.Contains(in.Silent, f.Old):
+		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s tells how to keep them", r)+force,
+			"the old disk of %s, which was installed again or restored, may have writes that no other member has", f.Old)
+	}
+	return nil
+}
+
+// CheckLoss refuses a takeover whose known loss is above the limit, or cannot be measured in time. nil is no limit.
+func CheckLoss(r symlinktree.Resource, f Failover, limit *time.Duration) error {
+	if limit == nil || f.LostTime >= 0 && f.LostTime <= *limit {
+		return nil
+	}
+	return refusal.WouldLoseData.New(fmt.Sprintf("bring %s back, or accept the loss: marsadm failover %s", OrMissing(f.Old), r),
+		"it would lose %s, and the limit is %s", f.lossText(), *limit)
+}
+
+// SteppedDown reports whether old has given up the role on an order, so that it cannot have written since.
+func SteppedDown(t status.Tree, r symlinktree.Resource, old string) bool {
+	order, _ := t.Entry(r.PrimaryPath())
+	return order.Value != old && !isPrimary(t, r, old) && Value(t, r.ActualPath(old, symlinktree.LogRecovered)) != "0" &&
+		Value(t, r.ActualPath(old, symlinktree.KnownOrder)) == order.Stamp.String()
+}
+
+// unknownWrites describes the writes that may exist beside those that the tree tells of.
+func unknownWrites(c *status.Context, old string, silent []string) (list []string) {
+	t, r := c.Tree, c.Resource()
+	for _, m := range status.Members(t, c.Res) {
+		switch k := c.Contact(m); {
+		case m == c.Host:
+		case !slices.Contains(silent, m):
+			if isPrimary(t, r, m) && openClients(t, r, m) > 0 {
+				list = append(list, fmt.Sprintf("%s still serves its clients: all that they write from now on", m))
+			}
+		case m == old && SteppedDown(t, r, old):
+		case m == old && k.Heard:
+			list = append(list, fmt.Sprintf("what %s has written since shortly before its last contact, %s ago", m, k.Silence.Round(time.Second)))
+		case m == old:
+			list = append(list, fmt.Sprintf("what %s has written, because it was never heard", m))
+		default:
+			list = append(list, fmt.Sprintf("whether %s, which does not answer, has more", m))
+		}
+	}
+	return list
+}
+
+// keepsConfirmed reports whether, in mode sync, one of the members that have confirmed the last FLUSH must be among
+// those whose logs the takeover gets.
+func keepsConfirmed(t status.Tree, r symlinktree.Resource, host string, f Failover, silent []string) bool {
+	mode, err := symlinktree.ParseSyncMode(Value(t, r.ActualPath(f.Old, symlinktree.SyncModeLink)))
+	degraded, _ := symlinktree.ParseStamp(Value(t, r.ActualPath(f.Old, symlinktree.SyncDegradedLink)))
+	missing := 0
+	for _, m := range status.Members(t, string(r)) {
+		if m != f.Old && m != host && (slices.Contains(silent, m) || !isAttached(t, r, m) || status.Unconfirmed(t, string(r), m)) {
+			missing++
+		}
+	}
+	return err == nil && mode.Patience == 0 && missing < mode.Members && degraded == 0 && f.Fuller == "" && !f.Unlogged && slices.Contains(silent, f.Old)
+}
+
+// lossText describes the known loss.
+func (f Failover) lossText() string {
+	var parts []string
+	if f.Lost > 0 {
+		text := fmt.Sprintf("%d bytes of log (%s)", f.Lost, status.HumanNumber(float64(f.Lost)))
+		if f.LostTime > 0 {
+			text += ", written within " + status.SpanText(f.LostTime.Seconds())
+		}
+		parts = append(parts, text)
+	}
+	if f.Unlogged {
+		parts = append(parts, "writes of unknown size that are in no log (emergency mode)")
+	}
+	return strings.Join(parts, ", and ")
+}
+
+// Statement tells what a takeover loses, in lines.
+func (f Failover) Statement() []string {
+	lines := []string{"known loss: none (0 bytes, 0 s)"}
+	if text := f.lossText(); text != "" {
+		lines[0] = "known loss: " + text
+	}
+	for _, text := range f.Unknown {
+		lines = append(lines, "unknown: "+text)
+	}
+	if f.KeepsConfirmed {
+		lines = append(lines, "mode sync: no write is lost that a FLUSH has confirmed")
+	}
+	return lines
+}
+
+// PlanResume turns on fetch and replay of host, where they are off.
+func PlanResume(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+	fetch, _ := PlanSetSwitch(t, r, host, symlinktree.SwitchConnect, true, false)
+	replay, _ := PlanSetSwitch(t, r, host, symlinktree.SwitchAllowReplay, true, false)
+	return append(fetch, replay...)
+}
+
+// PlanTakeover designates host, and accepts the loss of all writes after end.
+func PlanTakeover(t status.Tree, r symlinktree.Resource, host string, end logfile.Position) []change.Op {
+	return append(PlanDesignate(t, r, host), change.Set(r.TodoPath(host, takeover.AcceptLoss), end.String()))
+}
+
+// NotFetched returns what host lacks for a takeover that ends at end, "" if it has all. In a split brain it also has to
+// replay up to that log: as the designated member it would stop at the fork.
+func NotFetched(t status.Tree, r symlinktree.Resource, host string, end logfile.Position, silent []string) string {
+	x := ReachOf(t, r, host, silent)
+	if x.Has.Log.Seq < end.Log.Seq || x.Has.Log == end.Log && x.Has.Offset < end.Offset {
+		return fmt.Sprintf("%s are still to be fetched from %s", status.SizeText(x.Fetch), Words(x.Sources))
+	}
+	h := history.Read(t, r)
+	at, _ := h.Stands(host)
+	for _, m := range h.Hosts() {
+		if fork := h.Relate(m, x.Writer); fork.Kind == history.Diverged && at.Log.Seq <= fork.Common.Log.Seq && at.Log.Seq < end.Log.Seq {
+			return fmt.Sprintf("replay stands at %s, before the fork of a split brain", at)
+		}
+	}
+	return ""
+}
