@@ -324,7 +324,7 @@ func TestRemainsPrimaryAfterRestart(t *testing.T) {
 			}
 			tc.end(a)
 			if tc.force {
-				b.put("resource-r0/todo-b/connect", "0", "resource-r0/primary", "b")
+				b.force()
 				b.await("has the device", func() bool { return kb.name("r0") != "" })
 				kb.mustWrite(0, "B")
 				a.put("resource-r0/primary", "b") // a learns it before its marsd runs again

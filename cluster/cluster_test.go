@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/takeover"
+
 	"mars/cluster/fullsync"
 	"mars/internal/faultnet"
 	"mars/internal/nbdclient"
@@ -156,6 +158,20 @@ func (n *testNode) put(kv ...string) {
 			}
 		}
 		return nil
+	})
+}
+
+// force makes the node primary of r0 with the logs that it has, as marsadm primary --force does.
+func (n *testNode) force() {
+	n.t.Helper()
+	todo := "resource-r0/todo-" + n.name + "/"
+	at, err := symlinktree.ParseReplay(n.get("resource-r0/replay-" + n.name))
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	n.put(todo+"connect", "0", "resource-r0/primary", n.name)
+	n.edit(func(tr *symlinktree.Tree) error {
+		return tr.Touch(todo+takeover.AcceptLoss, fmt.Sprintf("%s,%d", at.Log(), at.Min))
 	})
 }
 
@@ -429,7 +445,7 @@ func testSplitBrainByLinks(t *testing.T) {
 	if err := ca.Flush(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	b.put("resource-r0/primary", "b")
+	b.force()
 	cb := b.device("r0")
 	write(t, cb, 16384, []byte(strings.Repeat("b", 4096)))
 	winner := contentSum(t, cb)

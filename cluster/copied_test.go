@@ -70,7 +70,7 @@ func testSyncStartsOverAfterFork(t *testing.T, whole bool) {
 		t.Fatalf("the sync has already finished at %d: the test needs an interrupted one", n)
 	}
 
-	b.put(d0+"primary", "b")
+	b.force()
 	dev = b.device("r0")
 	write(t, dev, 4096, bytes.Repeat([]byte{'b'}, 4096))
 	flush(t, dev)

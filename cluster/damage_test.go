@@ -173,7 +173,7 @@ func testDamagedOwnLogReplaced(t *testing.T) {
 	flip(t, filepath.Join(a.cfg.Root, "resource-r0", at.Log.String()), at.Offset+200)
 	a.start()
 	a.await("names the damage", func() bool { return strings.HasPrefix(a.get("resource-r0/actual-a/log-damage"), at.String()+",") })
-	b.put("resource-r0/todo-b/connect", "0", "resource-r0/primary", "b")
+	b.force()
 	b.device("r0").Close()
 	b.put("resource-r0/todo-b/connect", "1")
 	a.invalidate("r0", "b")
@@ -231,6 +231,7 @@ func TestForceOverDamagedCopy(t *testing.T) {
 				"resource-r0/device-b", "r0", "resource-r0/primary", "b", "resource-r0/syncstatus-b", fmt.Sprint(size),
 				"resource-r0/todo-b/attach", "1", "resource-r0/todo-b/connect", "0", "resource-r0/todo-b/allow-replay", "1",
 				"resource-r0/replay-b", log(1, "a").String()+",0,0", "resource-r0/version-000000001-a", v1, "resource-r0/version-000000001-b", v1)
+			n.force()
 			if l := c.Logs[0]; !l.Absent {
 				if err := os.WriteFile(filepath.Join(n.cfg.Root, "resource-r0", log(1, "a").String()), l.Data, 0o600); err != nil {
 					t.Fatal(err)

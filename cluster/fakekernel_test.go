@@ -17,6 +17,7 @@ import (
 
 	"github.com/pojntfx/go-nbd/pkg/protocol"
 	"golang.org/x/sys/unix"
+
 	"mars/device/kernel"
 	"mars/internal/nbdclient"
 	"mars/internal/nbdproto"

@@ -214,7 +214,7 @@ func testFailedLogWhileDeviceInUse(t *testing.T) {
 	defer c.Close()
 	b.put(d0+"todo-b/connect", "0")
 	b.awaitLink(d0+"actual-b/is-copying", "0")
-	b.put(d0+"primary", "b")
+	b.force()
 	a.await("remains primary", func() bool { return strings.Contains(a.get(actualA+"msg-inf-primary"), "remains") })
 	bad.logSync.Store(true)
 	write(t, c, 0, pattern('1'))

@@ -58,7 +58,7 @@ func TestLateReplicaFollowsTheNewPrimary(t *testing.T) {
 	dev.Close()
 	a.stop()
 
-	b.put(d0+"primary", "b")
+	b.force()
 	dev = b.device("r0")
 	defer dev.Close()
 	write(t, dev, 65536, pattern('b'))
@@ -84,7 +84,7 @@ func TestAbandonedForkIsNotFollowed(t *testing.T) {
 	cfg := c.cfg
 	c.cfg.Bind = fmt.Sprintf("127.0.0.99:%d", freePort(t, "127.0.0.99")) // an address that no other node knows
 	c.cfg.Network = transport.Network{Dial: func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("cut off") }}
-	c.put(d0+"primary", "c", d0+"todo-c/connect", "0")
+	c.force()
 	c.start()
 	forked := c.device("r0")
 	write(t, forked, 8192, pattern('c'))

@@ -38,7 +38,7 @@ func TestRemovedMemberHasWritten(t *testing.T) {
 			cfg := lone.cfg
 			lone.cfg.Bind = strings.Replace(lone.cfg.Bind, ":7777", ":7797", 1) // unknown to the others
 			lone.cfg.Network.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("cut off") }
-			lone.put(d0+"primary", "c", d0+"todo-c/connect", "0")
+			lone.force()
 			lone.start()
 			forked := lone.device("r0")
 			write(t, forked, 8192, pattern('c'))

@@ -29,7 +29,7 @@ func testOldPrimaryTakesNoNewClients(t *testing.T) {
 	if err := dial("127.0.0.7"); err != nil {
 		t.Fatalf("a client of the primary: %v", err)
 	}
-	b.put(d0+"todo-b/connect", "0", d0+"primary", "b")
+	b.force()
 	tries := 0
 	a.await("refuses new clients", func() bool { tries++; return dial(fmt.Sprintf("127.0.1.%d", tries)) != nil })
 	if err := dial("127.0.0.7"); err != nil {

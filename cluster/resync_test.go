@@ -162,7 +162,7 @@ func testResyncWithoutLogs(t *testing.T) {
 
 	b.put(d0+"todo-b/connect", "0")
 	b.awaitLink(d0+"actual-b/is-copying", "0")
-	b.put(d0+"primary", "b")
+	b.force()
 	cb := b.device("r0")
 	write(t, cb, 3<<20, pattern('b'))
 	write(t, ca, 5<<20, pattern('a'))

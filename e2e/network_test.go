@@ -97,7 +97,7 @@ func TestPowerFailureOfPrimary(t *testing.T) {
 		if strings.Contains(out, "hosta runs") {
 			t.Fatalf("hosta is unreachable, but why reports that it runs:\n%s", out)
 		}
-		return strings.Contains(out, "If hosta stays dead, take over on hostb: marsadm pause-fetch r0; marsadm primary --force r0")
+		return strings.Contains(out, "If hosta stays dead, take over on hostb: marsadm failover r0")
 	})
 	c.net.ip("-n", c.net.nodes[a.i], "link", "set", "eth0", "up")
 	c.isFine()

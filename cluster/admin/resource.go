@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 
+	"mars/internal/admin/refusal"
+
 	"mars/internal/admin/control"
 	"mars/internal/admin/operation"
 	"mars/internal/admin/rules"
@@ -22,6 +24,9 @@ type DiskOptions struct {
 func (c *Client) withDisk(ctx context.Context, name, res string, o DiskOptions, run func(context.Context, *control.Session, rules.Disk) error) (Result, error) {
 	return c.onResource(ctx, name, res, rules.Access{NewResource: true, Mounted: true}, o.Options, func(ctx context.Context, s *control.Session) error {
 		disk := rules.Disk{Path: o.Disk, FileSize: o.FileSize, Device: cmp.Or(o.Device, res), Size: o.Size}
+		if o.Disk != "" && o.FileSize != 0 {
+			return refusal.Usage("%s: give either a disk or the size of a file", name)
+		}
 		if err := disk.Check(); err != nil {
 			return err
 		}

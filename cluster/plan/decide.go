@@ -2,8 +2,9 @@ package plan
 
 import (
 	"fmt"
-	"mars/internal/takeover"
 	"slices"
+
+	"mars/internal/takeover"
 
 	"mars/cluster/history"
 	"mars/logfile"

@@ -2,6 +2,8 @@ package plan
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -45,7 +47,9 @@ func snapshot(t testing.TB, links map[string]string) *symlinktree.Snapshot {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for path, v := range links {
+	// In the order of the paths, so that todo-b/accept-loss is newer than primary.
+	for _, path := range slices.Sorted(maps.Keys(links)) {
+		v := links[path]
 		if v == "" {
 			continue
 		}
@@ -360,37 +364,37 @@ func TestDecide(t *testing.T) {
 		{"handover: stop replay first", map[string]string{"primary": "b", "actual-a/is-primary": "0"}, nil, "stop-fetch; replay false"},
 		{"then start logging", map[string]string{"primary": "b", "actual-a/is-primary": "0"}, idle, "start logging log-000000002-b"},
 		{"the old primary still serves the device", map[string]string{"primary": "b"}, nil, "say:inf-primary"},
-		{"the old primary still serves the device, forced", map[string]string{"primary": "b", "todo-b/connect": "0"}, nil, "stop-fetch; replay false"},
+		{"the old primary still serves the device, forced", map[string]string{"primary": "b", "todo-b/connect": "0", "todo-b/accept-loss": "log-000000001-a,100"}, nil, "stop-fetch; replay false"},
 		{"the old primary is down", map[string]string{"primary": "b"}, func(f *Facts) { idle(f); f.Alive["a"] = false }, "start logging log-000000002-b"},
 		{"not everything is fetched", map[string]string{"primary": "b", "actual-a/is-primary": "0", "version-000000001-a": version(1, "a", 300, "")}, nil, ""},
-		{"not everything is fetched, forced", map[string]string{"primary": "b", "todo-b/connect": "0", "version-000000001-a": version(1, "a", 300, "")}, idle, "start logging log-000000002-b"},
+		{"not everything is fetched, forced", map[string]string{"primary": "b", "todo-b/connect": "0", "todo-b/accept-loss": "log-000000001-a,100", "version-000000001-a": version(1, "a", 300, "")}, idle, "start logging log-000000002-b"},
 		{"not everything is ingested", map[string]string{"primary": "b", "actual-a/is-primary": "0"}, func(f *Facts) { f.Ingested = 50 }, ""},
-		{"incomplete last record, forced", map[string]string{"primary": "b", "todo-b/connect": "0"},
+		{"incomplete last record, forced", map[string]string{"primary": "b", "todo-b/connect": "0", "todo-b/accept-loss": "log-000000001-a,100"},
 			func(f *Facts) { idle(f); f.TornAt, f.Ingested = 95, 90 }, "cut log-000000001-a at 90"},
-		{"damaged copy, forced", map[string]string{"primary": "b", "todo-b/connect": "0"},
+		{"damaged copy, forced", map[string]string{"primary": "b", "todo-b/connect": "0", "todo-b/accept-loss": "log-000000001-a,100"},
 			func(f *Facts) { f.Damaged, f.DamagedAt, f.Ingested = "checksum", 90, 90 }, "stop-fetch; cut log-000000001-a at 90"},
-		{"copy that cannot be read, forced", map[string]string{"primary": "b", "todo-b/connect": "0"},
+		{"copy that cannot be read, forced", map[string]string{"primary": "b", "todo-b/connect": "0", "todo-b/accept-loss": "log-000000001-a,100"},
 			func(f *Facts) { f.Damaged, f.DamagedAt, f.Ingested = "input/output error", -1, 90 }, "stop-fetch; say:err-replay-stop"},
-		{"truncated copy, forced", map[string]string{"primary": "b", "todo-b/connect": "0"},
+		{"truncated copy, forced", map[string]string{"primary": "b", "todo-b/connect": "0", "todo-b/accept-loss": "log-000000001-a,100"},
 			func(f *Facts) { idle(f); f.Ingested, f.Logs[0].Size = 90, 90 }, "start logging log-000000002-b"},
 		{"numbers of discarded logs are not used again", ownTree, func(f *Facts) { own(f); f.Recovered, f.GivenUp = true, 6 }, "start logging log-000000007-b"},
-		{"never with an unfinished sync", map[string]string{"primary": "b", "syncstatus-b": "10", "todo-b/connect": "0"}, idle,
+		{"never with an unfinished sync", map[string]string{"primary": "b", "syncstatus-b": "10", "todo-b/connect": "0", "todo-b/accept-loss": "log-000000001-a,100"}, idle,
 			"say:err-primary-inconsistent; replay true"},
 		{"never before the sync end is replayed", map[string]string{"primary": "b", "actual-a/is-primary": "0", "syncpos-b": "log-000000001-a,400,0"}, nil,
 			"say:err-primary-inconsistent"},
 		{"the links of the other members have not arrived yet", map[string]string{"primary": "b"}, func(f *Facts) { f.Heard = false }, "say:inf-primary"},
 		{"links were refused because of a wrong clock", map[string]string{"primary": "b"}, func(f *Facts) { f.Refused = "a" }, "say:inf-primary"},
-		{"... which does not delay a forced primary", map[string]string{"primary": "b", "actual-a/is-primary": "0", "todo-b/connect": "0"},
+		{"... which does not delay a forced primary", map[string]string{"primary": "b", "actual-a/is-primary": "0", "todo-b/connect": "0", "todo-b/accept-loss": "log-000000001-a,100"},
 			func(f *Facts) { f.Refused, f.Fetch = "a", nil }, "replay false"},
 		{"a member that has just started can be primary again", map[string]string{"primary": "b", "actual-a/is-primary": "0"}, func(f *Facts) { f.Unheard = "a" }, "say:inf-primary"},
-		{"... which does not delay a forced primary", map[string]string{"primary": "b", "actual-a/is-primary": "0", "todo-b/connect": "0"},
+		{"... which does not delay a forced primary", map[string]string{"primary": "b", "actual-a/is-primary": "0", "todo-b/connect": "0", "todo-b/accept-loss": "log-000000001-a,100"},
 			func(f *Facts) { f.Unheard, f.Fetch = "a", nil }, "replay false"},
 
 		{"a member that does not know the new designation could become primary", map[string]string{"primary": "b", "actual-a/is-primary": "0", "actual-c/known-order": "1.000000000"}, nil, "say:inf-primary"},
 		{"... all members know it", map[string]string{"primary": "b", "actual-a/is-primary": "0", "actual-c/known-order": "9999999999.000000000"}, nil, "stop-fetch; replay false"},
 		{"... not every member is waited for", map[string]string{"primary": "b", "actual-a/is-primary": "0", "actual-c/known-order": "1.000000000"},
 			func(f *Facts) { f.Awaited = map[string]bool{"a": true} }, "stop-fetch; replay false"},
-		{"... nor does it delay a forced primary", map[string]string{"primary": "b", "todo-b/connect": "0", "actual-c/known-order": "1.000000000"},
+		{"... nor does it delay a forced primary", map[string]string{"primary": "b", "todo-b/connect": "0", "todo-b/accept-loss": "log-000000001-a,100", "actual-c/known-order": "1.000000000"},
 			func(f *Facts) { f.Fetch = nil }, "replay false"},
 
 		{"a known next log is replayed first", map[string]string{"primary": "b", "actual-a/is-primary": "0", "version-000000002-a": version(2, "a", 0, v1)},
@@ -398,9 +402,9 @@ func TestDecide(t *testing.T) {
 				f.Logs = append(f.Logs, LogFact{log(2, "a"), 500})
 				f.Fetch = &FetchFact{log(2, "a"), "a", -1}
 			}, "say:inf-primary; next log-000000002-a"},
-		{"a known next log is replayed first, forced as well if it is here", map[string]string{"primary": "b", "todo-b/connect": "0", "version-000000002-a": version(2, "a", 0, v1)},
+		{"a known next log is replayed first, forced as well if it is here", map[string]string{"primary": "b", "todo-b/connect": "0", "todo-b/accept-loss": "log-000000001-a,100", "version-000000002-a": version(2, "a", 0, v1)},
 			func(f *Facts) { f.Fetch = nil; f.Logs = append(f.Logs, LogFact{log(2, "a"), 500}) }, "say:inf-primary; next log-000000002-a"},
-		{"a next log that is not here is discarded by force", map[string]string{"primary": "b", "todo-b/connect": "0", "version-000000002-a": version(2, "a", 0, v1)},
+		{"a next log that is not here is discarded by force", map[string]string{"primary": "b", "todo-b/connect": "0", "todo-b/accept-loss": "log-000000001-a,100", "version-000000002-a": version(2, "a", 0, v1)},
 			idle, "start logging log-000000002-b"},
 		{"own log of an earlier start that did not finish", map[string]string{"primary": "b", "actual-a/is-primary": "0", "version-000000002-b": version(2, "b", 0, v1)},
 			func(f *Facts) { f.Fetch = nil; f.Logs = append(f.Logs, LogFact{log(2, "b"), 500}) }, "say:inf-primary; next log-000000002-b"},

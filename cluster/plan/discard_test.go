@@ -52,7 +52,7 @@ func TestDiscardRows(t *testing.T) {
 func TestRefusedLogRows(t *testing.T) {
 	two := version(2, "a", 50, version(1, "a", 100, ""))
 	tree := map[string]string{"primary": "b", "actual-a/is-primary": "0", "version-000000002-a": two, "replay-a": "log-000000002-a,50,0"}
-	forced := merged(tree, map[string]string{"todo-b/connect": "0"})
+	forced := merged(tree, map[string]string{"todo-b/connect": "0", "todo-b/accept-loss": "log-000000001-a,100"})
 	refused := hasLog(log(2, "a"), func(f *Facts) { f.Fetch, f.RefusedLog, f.Holdoff = nil, log(2, "a"), "next log-000000002-a: refused" })
 	entered := hasLog(log(2, "a"), func(f *Facts) {
 		f.Fetch, f.Current, f.Ingested, f.RefusedLog, f.Damaged, f.DamagedAt = nil, log(2, "a"), 0, log(2, "a"), "refused", -1

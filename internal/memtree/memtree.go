@@ -56,7 +56,7 @@ func (m Tree) Dirs(dir string) []string {
 	return out
 }
 
-// With returns a copy with further links: pairs of a path and a value.
+// With returns a copy with other links of resource r. pairs are a path below its directory and a value; "" removes the link.
 func (m Tree) With(pairs ...string) Tree {
 	out := Tree{}
 	for p, v := range m {

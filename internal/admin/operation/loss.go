@@ -63,9 +63,9 @@ func warnForced(s *control.Session, old string) {
 	if rel := h.Relate(s.Host, old); rel.Kind == history.Diverged && rel.ExtraB > lost {
 		lost, seconds = rel.ExtraB, 0 // the other branch is never replayed here, even if it was fetched
 	}
-	silent := slices.DeleteFunc(status.Members(c.Tree, c.Res), func(m string) bool { return m != old && !c.Silent(m) })
+	silent := slices.DeleteFunc(status.Members(c.Tree, c.Res), func(m string) bool { return m != old && !c.Silent(m) }) // the loss against old follows below
 	if x := rules.ReachOf(c.Tree, s.Res, s.Host, silent); x.Fetch > 0 {
-		s.Warn("%s has %s that %s lacks, and cannot follow it afterwards; marsadm failover %s fetches them first", strings.Join(x.Sources, " or "), status.SizeText(x.Fetch), s.Host, s.Res)
+		s.Warn("%s has %s that %s lacks, and cannot follow it afterwards; marsadm failover %s would fetch them first", strings.Join(x.Sources, " or "), status.SizeText(x.Fetch), s.Host, s.Res)
 	} else if x.Fuller != "" {
 		s.Warn("%s has writes that %s lacks, and cannot follow it afterwards", x.Fuller, s.Host)
 	}

@@ -69,7 +69,7 @@ func CheckPrimary(t status.Tree, in PrimaryInput) error {
 		return refusal.New(fmt.Sprintf("marsadm why %s", r), "%s does not have its own disk: what %s has written is not there", h, h)
 	}
 	if in.Force && at == "" && !other && !in.FetchPaused && on(r.TodoPath(h, symlinktree.SwitchConnect)) {
-		return refusal.WouldLoseData.New(fmt.Sprintf("to accept that loss: marsadm pause-fetch %s; marsadm primary --force %s", r, r),
+		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm failover %s loses least; to go on with only the logs that are here: marsadm pause-fetch %s; marsadm primary --force %s", r, r, r),
 			"a forced handover may lose data and is refused while fetch is on")
 	}
 	if !in.Force && at != "" {

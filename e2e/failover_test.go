@@ -1,0 +1,222 @@
+package e2e
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"mars/internal/testutil"
+)
+
+// trio is hosta, the primary of r0, with the replicas hostb and hostc.
+type trio struct {
+	*Cluster
+	a, b, c *Node
+	image   []byte // what the device has to contain
+	disks   map[*Node]string
+}
+
+func newTrio(t *testing.T, opts ...Option) *trio {
+	x := &trio{Cluster: NewCluster(t, 3, opts...)}
+	x.a, x.b, x.c = x.Nodes[0], x.Nodes[1], x.Nodes[2]
+	x.image, x.disks = replicate(x.a, x.b, 4*mib)
+	x.disks[x.c] = x.c.Disk("disk", 4*mib)
+	x.c.JoinResource(x.disks[x.c])
+	return x
+}
+
+// fill lets qemu write and flush MiB number n of the device of a node.
+func (x *trio) fill(on *Node, n int, pattern byte) {
+	x.t.Helper()
+	cmd := exec.Command("qemu-io", "-f", "raw", "-c", fmt.Sprintf("write -P %d %dM 1M", pattern, n), "-c", "flush", on.URI("r0"))
+	if out, err := cmd.CombinedOutput(); err != nil {
+		x.t.Fatalf("qemu-io: %v: %s", err, out)
+	}
+	copy(x.image[n*mib:], bytes.Repeat([]byte{pattern}, mib))
+}
+
+// failoverResult is the output of failover --json.
+type failoverResult struct {
+	Errors   []struct{ Code, Resource, Message, Hint string }
+	Messages []string
+	Failover []struct {
+		Takeover, Done bool
+		LostBytes      int64    `json:"lost_bytes"`
+		LostSeconds    *float64 `json:"lost_seconds"`
+		Unknown        []string
+		KeepsConfirmed bool `json:"keeps_confirmed"`
+	}
+	warnings string
+}
+
+// failover runs the command, which must succeed, or be refused with the given code.
+func (n *Node) failover(code string, args ...string) (r failoverResult) {
+	n.t.Helper()
+	out, errs, exit := n.Try(append([]string{"failover", "--json"}, args...)...)
+	err := json.Unmarshal([]byte(out), &r)
+	if err != nil || code == "" && (exit != 0 || len(r.Errors) > 0) || code != "" && (exit != 1 || len(r.Errors) != 1 || r.Errors[0].Code != code) {
+		n.t.Fatalf("failover %q on %s: exit code %d, want the refusal %q (%v):\n%s%s", args, n.Name, exit, code, err, out, errs)
+	}
+	r.warnings = errs
+	return r
+}
+
+// TestFailoverOnEachSurvivor: the primary dies while hostc lacks writes that hostb has. In each sync mode the command
+// gives the same data on either survivor, and the other one follows without a command.
+func TestFailoverOnEachSurvivor(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"sync", "near", "async"} {
+		for _, survivor := range []string{"hostc", "hostb"} {
+			t.Run(mode+" on "+survivor, func(t *testing.T) {
+				if mode != "sync" || survivor != "hostc" {
+					testutil.Long(t)
+				}
+				t.Parallel()
+				x := newTrio(t)
+				x.a.Adm("set-sync-mode", "r0", mode)
+				taker := x.c
+				if survivor == x.b.Name {
+					taker = x.b
+					x.a.Adm("set-traffic-limit", "log", "20", x.c.Name)
+					x.b.Adm("set-traffic-limit", "log", "20", x.c.Name)
+				} else {
+					x.c.Adm("pause-fetch", "r0")
+				}
+				x.a.Adm("wait-cluster")
+				x.fill(x.a, 0, 1)
+				x.a.Adm("log-rotate", "r0")
+				x.fill(x.a, 1, 2)
+				if mode != "sync" { // there the FLUSH has waited for hostb
+					Settle(x.a, x.b)
+				}
+				x.a.Kill()
+				r := taker.failover("", "r0", "--max-loss=0").Failover[0]
+				if !r.Takeover || !r.Done || r.LostBytes != 0 || len(r.Unknown) != 1 || r.KeepsConfirmed != (mode == "sync") {
+					t.Errorf("the report is %+v, want a takeover without a known loss", r)
+				}
+				x.b.Adm("set-traffic-limit", "log", "0", x.c.Name)
+				x.fill(taker, 2, 3) // in mode sync the other survivor has to confirm this
+				delete(x.disks, x.a)
+				equalDisks(t, x.image, taker, x.disks)
+			})
+		}
+	}
+}
+
+// TestFailoverWithLoss: the command states a known loss, and refuses it above a limit. The old primary returns on a
+// branch of its own, where no failover is possible until it is a replica again.
+func TestFailoverWithLoss(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	x := newTrio(t)
+	a, b, c := x.a, x.b, x.c
+	c.Adm("pause-fetch", "r0")
+	c.Adm("wait-resource", "r0", "is-fetch-off")
+	x.fill(a, 0, 1)
+	Settle(a, b)
+	b.Adm("pause-fetch", "r0")
+	b.Adm("wait-resource", "r0", "is-fetch-off")
+	kept := bytes.Clone(x.image)
+	x.fill(a, 1, 2)
+	x.image = kept
+	a.Adm("set-sync-mode", "r0", "sync", "2")
+	c.Adm("wait-cluster")
+	a.Kill()
+
+	for _, limit := range []string{"0", "1ms"} {
+		r := c.failover("would-lose-data", "r0", "--max-loss="+limit).Failover[0]
+		if r.Done || r.LostBytes < mib || r.LostBytes > mib+mib/8 || r.LostSeconds == nil || *r.LostSeconds <= 0 {
+			t.Errorf("--max-loss=%s: the report is %+v, want a loss of 1 MiB", limit, r)
+		}
+	}
+	said := c.Adm("failover", "r0", "--dry-run")
+	if !strings.Contains(said, "known loss: 105") || !strings.Contains(said, "unknown: what hosta has written") {
+		t.Errorf("the dry run does not state the loss:\n%s", said)
+	}
+	if c.Res("primary") != a.Name || c.Res("todo-hostc/connect") != "0" {
+		t.Errorf("refusals and the dry run have changed links: primary %s, fetch %s", c.Res("primary"), c.Res("todo-hostc/connect"))
+	}
+	if r := c.failover("", "r0", "--max-loss=1h"); !strings.Contains(r.warnings, "no FLUSH is answered") || !strings.Contains(r.warnings, "marsadm set-sync-mode r0 async") {
+		t.Errorf("no warning that mode sync,2 cannot be met: %s", r.warnings)
+	}
+	c.Adm("set-sync-mode", "r0", "async")
+	b.Adm("resume-fetch", "r0")
+	x.fill(c, 2, 3)
+
+	a.Start()
+	a.WaitView("get-primary", c.Name)
+	a.failover("would-lose-data", "r0")
+	a.failover("would-lose-data", "r0", "--force")
+	a.Adm("invalidate", "r0")
+	a.WaitView("is-consistent", "1")
+	if r := a.failover("", "r0").Failover[0]; r.Takeover || !r.Done {
+		t.Errorf("the way back is %+v, want a handover", r)
+	}
+	equalDisks(t, x.image, a, x.disks)
+}
+
+// TestFailoverPastLivingPrimary: a primary that answers only through a third member is not passed over. Of two
+// resources none moves while one is in use. Only --force passes over its clients.
+func TestFailoverPastLivingPrimary(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	x := newTrio(t, WithNetwork())
+	a, b := x.a, x.b
+	a.Adm("create-resource", "free", "1M")
+	b.Adm("join-resource", "free", "1M")
+	b.Adm("wait-resource", "free", "is-consistent")
+	client := a.Client()
+	unchanged := func() {
+		t.Helper()
+		if p, q := b.Res("primary"), b.Link("resource-free/primary"); p != a.Name || q != a.Name {
+			t.Fatalf("after a refusal %s and %s are designated", p, q)
+		}
+	}
+	if e := b.failover("in-use", "all").Errors[0]; e.Resource != "r0" {
+		t.Errorf("the refusal is about %q, want r0", e.Resource)
+	}
+	unchanged()
+
+	x.Cut(a, b)
+	b.WaitFor("knows that it cannot reach hosta", func() bool {
+		v := b.Link("actual-hostb/msg-needed-connection-with-hosta")
+		return v != "" && v != "OK"
+	})
+	b.failover("in-use", "r0")
+	unchanged()
+	client.Close()
+	x.fill(a, 0, 1)
+	if r := b.failover("", "r0").Failover[0]; r.Takeover {
+		t.Errorf("the report is %+v, want a handover", r)
+	}
+
+	x.Heal()
+	x.fill(b, 1, 2)
+	client = b.Client()
+	if r := a.failover("", "r0", "--force").Failover[0]; !r.Takeover || r.LostBytes != 0 || len(r.Unknown) != 1 {
+		t.Errorf("the report is %+v, want a takeover with all writes so far, and the clients of hostb as unknown", r)
+	}
+	client.Close()
+	b.WaitView("is-primary", "0")
+	x.fill(a, 2, 3)
+	equalDisks(t, x.image, a, x.disks)
+}
+
+// TestForceNamesFullerMember: primary --force, which fetches nothing, names the member that has more.
+func TestForceNamesFullerMember(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	x := newTrio(t)
+	x.c.Adm("pause-fetch", "r0")
+	x.c.Adm("wait-resource", "r0", "is-fetch-off")
+	x.fill(x.a, 0, 1)
+	Settle(x.a, x.b)
+	x.c.Adm("wait-cluster")
+	x.a.Kill()
+	if _, said, code := x.c.Try("primary", "--force", "r0"); code != 0 || !strings.Contains(said, "hostb has 1.0 MiB that hostc lacks") {
+		t.Errorf("exit code %d, want a warning that names hostb: %s", code, said)
+	}
+}
