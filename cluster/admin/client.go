@@ -31,8 +31,9 @@ type Client struct {
 // New returns a client. It holds no resources: each operation opens the tree.
 func New(config Config) *Client { return &Client{config: config} }
 
-// FromSession returns the client of one command of marsadm. Other programs use New.
-func FromSession(s *control.Session) *Client { return &Client{session: s} }
+
+// marsadm gets its clients in this way, so that the API shows no internal type.
+func init() { control.NewClient = func(s *control.Session) any { return &Client{session: s} } }
 
 // Options are the options that all operations have.
 type Options struct {

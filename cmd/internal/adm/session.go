@@ -35,7 +35,7 @@ func newSession(command string, env Env, opt *options, out, errOut *lineWriter) 
 }
 
 // client returns the library that carries out the operations of this command.
-func (s *session) client() *admin.Client { return admin.FromSession(s.Session) }
+func (s *session) client() *admin.Client { return control.NewClient(s.Session).(*admin.Client) }
 
 // options returns the global options in the form of the library.
 func (s *session) options() admin.Options {
