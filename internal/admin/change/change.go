@@ -8,18 +8,19 @@ import (
 	"mars/symlinktree"
 )
 
-// Kind is the type of an operation.
+// Kind is the type of a change.
 type Kind int
 
+// The kinds of changes. The functions below describe them.
 const (
-	KindSet    Kind = iota // write a link with a fresh stamp, even if it has that value
-	KindSetAt              // write a link with a given stamp
-	KindDelete             // put a tombstone in place of a link or a logfile
-	KindUnlink             // remove a link here only
-	KindRemove             // remove a regular file here only
-	KindMkdir              // make a directory
-	KindRmdir              // remove a directory here only, if it is empty
-	KindLog                // create an empty logfile, which must not exist
+	KindSet Kind = iota
+	KindSetAt
+	KindDelete
+	KindUnlink
+	KindRemove
+	KindMkdir
+	KindRmdir
+	KindLog
 )
 
 // Op is one step of a batch. Paths are relative to the root.
@@ -30,14 +31,29 @@ type Op struct {
 	Stamp symlinktree.Stamp // KindSetAt
 }
 
-func Set(path, value string) Op                        { return Op{Kind: KindSet, Path: path, Value: value} }
+// Set writes a link with a fresh stamp.
+func Set(path, value string) Op { return Op{Kind: KindSet, Path: path, Value: value} }
+
+// SetAt writes a link with a given stamp.
 func SetAt(path, value string, s symlinktree.Stamp) Op { return Op{KindSetAt, path, value, s} }
-func Delete(path string) Op                            { return Op{Kind: KindDelete, Path: path} }
-func Unlink(path string) Op                            { return Op{Kind: KindUnlink, Path: path} }
-func RemoveFile(path string) Op                        { return Op{Kind: KindRemove, Path: path} }
-func Mkdir(path string) Op                             { return Op{Kind: KindMkdir, Path: path} }
-func Rmdir(path string) Op                             { return Op{Kind: KindRmdir, Path: path} }
-func CreateLog(path string) Op                         { return Op{Kind: KindLog, Path: path} }
+
+// Delete puts a tombstone in place of a link or a logfile.
+func Delete(path string) Op { return Op{Kind: KindDelete, Path: path} }
+
+// Unlink removes a link on this node only.
+func Unlink(path string) Op { return Op{Kind: KindUnlink, Path: path} }
+
+// RemoveFile removes a regular file on this node only.
+func RemoveFile(path string) Op { return Op{Kind: KindRemove, Path: path} }
+
+// Mkdir makes a directory.
+func Mkdir(path string) Op { return Op{Kind: KindMkdir, Path: path} }
+
+// Rmdir removes an empty directory on this node only.
+func Rmdir(path string) Op { return Op{Kind: KindRmdir, Path: path} }
+
+// CreateLog creates an empty logfile.
+func CreateLog(path string) Op { return Op{Kind: KindLog, Path: path} }
 
 // JustAfter returns the weakest stamp that replaces a link with stamp s.
 func JustAfter(s symlinktree.Stamp) symlinktree.Stamp { return s + 1 }

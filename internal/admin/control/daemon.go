@@ -27,7 +27,7 @@ func (s *Session) DaemonRuns() bool {
 	return s.Contact(s.Tree.Snapshot(), s.Node).Within(status.FreshAge)
 }
 
-// HostRuns is DaemonRuns for the host of the job, as far as is known here.
+// HostRuns is DaemonRuns for the host of the session, as far as is known here.
 func (s *Session) HostRuns() bool {
 	return s.Host == s.Node && s.DaemonRuns() || s.Host != s.Node && s.Contact(s.Tree.Snapshot(), s.Host).Within(s.Window)
 }
@@ -110,7 +110,7 @@ func (s *Session) AwaitDaemonIfLocked(ctx context.Context) error {
 	return err
 }
 
-// FindHost is FindDaemon for the host of the job, as far as is known here.
+// FindHost is FindDaemon for the host of the session, as far as is known here.
 func (s *Session) FindHost(ctx context.Context) (runs bool, err error) {
 	if s.Host == s.Node {
 		return s.FindDaemon(ctx)

@@ -90,7 +90,7 @@ func (s *Session) Reasons(t status.Tree, keys []string) (texts []string) {
 }
 
 // Await reads the tree again and again until cond holds. cond also returns what is missing. dirs are the directories that cond reads.
-// await ends when marsd on this node stops, because then nothing changes any more.
+// Await ends when marsd on this node stops, because then nothing changes any more.
 func (s *Session) Await(ctx context.Context, where, what string, dirs []string, cond func(t *symlinktree.Snapshot) (bool, string)) error {
 	if s.DryRun {
 		s.Plan("would wait until %s", what)
@@ -129,6 +129,7 @@ func (s *Session) Await(ctx context.Context, where, what string, dirs []string, 
 	}
 }
 
+// Pause sleeps for d. It returns the cause of ctx if that ends first.
 func Pause(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -147,6 +148,7 @@ type LinkIs struct {
 	Literal    bool
 }
 
+// Met reports whether the condition holds.
 func (l LinkIs) Met(t status.Tree) bool {
 	v, _ := t.Get(l.Path)
 	if l.Literal {
@@ -182,6 +184,7 @@ func Unmet(t status.Tree, links []LinkIs) string {
 	return strings.Join(missing, ", ")
 }
 
+// Where returns "COMMAND RESOURCE on HOST", for errors.
 func (s *Session) Where() string { return fmt.Sprintf("%s %s on %s", s.Command, s.Res, s.Host) }
 
 // Unlimited returns a context in which waits have no time-out.

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"mars/internal/admin/change"
@@ -57,7 +59,7 @@ func MergeCluster(ctx context.Context, s *control.Session, peer string, o MergeO
 	if err := rules.CheckMerge(s.Tree.Snapshot(), f); err != nil {
 		return err
 	}
-	s.Inform("cluster of %s: uuid %s, hosts %s, resources %s", peer, f.UUID, rules.Words(rules.SortedKeys(f.IPs)), rules.Words(f.Resources))
+	s.Inform("cluster of %s: uuid %s, hosts %s, resources %s", peer, f.UUID, rules.Words(slices.Sorted(maps.Keys(f.IPs))), rules.Words(f.Resources))
 	if o.OnlyCheck {
 		s.Inform("it can be merged with this one")
 		return nil
@@ -126,7 +128,7 @@ func mergeWith(ctx context.Context, s *control.Session, peer, addr, uuid string,
 func awaitMerge(ctx context.Context, s *control.Session, peer, addr string, f rules.OtherCluster) error {
 	where := s.Command + " " + peer + " on " + s.Node
 	err := s.Await(ctx, where, "the tree of "+peer+" has arrived", []string{"", "ips"}, func(t *symlinktree.Snapshot) (bool, string) {
-		for _, h := range rules.SortedKeys(f.IPs) {
+		for _, h := range slices.Sorted(maps.Keys(f.IPs)) {
 			if !rules.Has(t, symlinktree.IPPath(h)) {
 				return false, h + " is not known here yet"
 			}

@@ -213,7 +213,7 @@ func leaveResource(ctx context.Context, s *control.Session) error {
 	return purgeLogs(s, false)
 }
 
-// removeMember ends the membership of the job's host, and deletes its logs, links and units that are not needed any more.
+// removeMember ends the membership of the session's host, and deletes its logs, links and units that are not needed any more.
 func removeMember(ctx context.Context, s *control.Session) error {
 	disk, _ := s.Tree.Get(s.Res.DataPath(s.Host))
 	warnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), disk)

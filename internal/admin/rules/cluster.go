@@ -27,6 +27,7 @@ func clusterDirs(host string) []change.Op {
 	return []change.Op{change.Mkdir("ips"), change.Mkdir("userspace"), change.Mkdir("defaults"), change.Mkdir("defaults-" + host), change.Mkdir("todo-global"), change.Mkdir("actual-" + host)}
 }
 
+// HostDefaults sets the defaults of a new host.
 func HostDefaults(host string) []change.Op {
 	return []change.Op{
 		change.Set(symlinktree.HostDefaultsPath(host, "sync-limit"), "0"),
@@ -34,6 +35,7 @@ func HostDefaults(host string) []change.Op {
 	}
 }
 
+// PlanCreateCluster makes a cluster of one host.
 func PlanCreateCluster(host, ip string, now symlinktree.Stamp) []change.Op {
 	batch := append(clusterDirs(host),
 		change.Set(symlinktree.ActualPath(host, "marsadm-version"), Version),
@@ -67,7 +69,7 @@ type JoinInput struct {
 	Force        bool
 }
 
-// CheckJoinCluster refuses a join that cannot work. It is pure.
+// CheckJoinCluster refuses a join that cannot work.
 func CheckJoinCluster(t status.Tree, in JoinInput) error {
 	switch uuid, ok := t.Get(symlinktree.UUIDPath); {
 	case in.Peer == in.Host:
@@ -114,6 +116,7 @@ func AddressPaths(t status.Tree) (paths []string) {
 	return paths
 }
 
+// PlanJoinCluster writes the links with which marsd finds the peer. Their stamps are preliminary.
 func PlanJoinCluster(t status.Tree, in JoinInput) []change.Op {
 	batch := clusterDirs(in.Host)
 	if JoinPending(t) { // the earlier request may have named another peer
@@ -139,7 +142,7 @@ func PlanJoinCluster(t status.Tree, in JoinInput) []change.Op {
 	return batch
 }
 
-// CheckLeaveCluster refuses to leave the cluster while host is a member of resources, unless forced. It is pure.
+// CheckLeaveCluster refuses to leave the cluster while host is a member of resources, unless forced.
 func CheckLeaveCluster(t status.Tree, host string, force bool) error {
 	var mine []string
 	for _, r := range status.Resources(t) {
@@ -156,6 +159,7 @@ func CheckLeaveCluster(t status.Tree, host string, force bool) error {
 	return nil
 }
 
+// PlanLeaveCluster deletes the address of host, and the messages about it. node is the machine on which the operation runs.
 func PlanLeaveCluster(t status.Tree, host, node string) []change.Op {
 	var batch []change.Op
 	for _, h := range status.Hosts(t) {

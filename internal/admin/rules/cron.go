@@ -12,7 +12,7 @@ import (
 )
 
 // PlanAutoclean deletes links older than limit that belong to hosts outside the cluster: what hosts have left behind that did not leave
-// in order. It is pure.
+// in order.
 func PlanAutoclean(t status.Tree, r symlinktree.Resource, limit symlinktree.Stamp) []change.Op {
 	known := make(map[string]bool)
 	for _, h := range status.Hosts(t) {
@@ -51,7 +51,7 @@ func Purgeable(t status.Tree, list []string, only bool) []string {
 }
 
 // PlanLeftoverLogs deletes the logs of a deleted resource on this node. delete-resource could list only those on the host where it ran.
-// An empty log newer than limit may belong to a new resource of the same name. It is pure.
+// An empty log newer than limit may belong to a new resource of the same name.
 func PlanLeftoverLogs(t status.Tree, r symlinktree.Resource, logs []logfile.Info, limit time.Time) []change.Op {
 	if e, ok := t.Entry(r.SizePath()); !ok || e.Value != symlinktree.Deleted || len(status.Peers(t, string(r))) > 0 {
 		return nil
@@ -112,7 +112,7 @@ func tombstones(snap *symlinktree.Snapshot, dirs []string, limit, ipLimit symlin
 	return batch
 }
 
-// PlanClearDeletion deletes the link that orders all members to delete the resource, once all hosts have received it. It is pure.
+// PlanClearDeletion deletes the link that orders all members to delete the resource, once all hosts have received it.
 func PlanClearDeletion(t status.Tree, r symlinktree.Resource, limit symlinktree.Stamp) []change.Op {
 	if e, ok := t.Entry(r.DeletedPath()); ok && !e.IsDeleted() && e.Stamp < limit {
 		return []change.Op{change.Delete(e.Path)}
@@ -122,7 +122,7 @@ func PlanClearDeletion(t status.Tree, r symlinktree.Resource, limit symlinktree.
 
 // PlanRemoveResourceDir deletes the highest log number of a deleted resource, and in a later run its directory. That number keeps the
 // logs of a new resource of this name apart from the old ones. It is not needed any more when all hosts know of the deletion: then all
-// other tombstones and the logs are gone. It is pure.
+// other tombstones and the logs are gone.
 func PlanRemoveResourceDir(snap *symlinktree.Snapshot, r symlinktree.Resource, logs []logfile.Info, limit symlinktree.Stamp) []change.Op {
 	if len(logs) > 0 {
 		return nil

@@ -9,8 +9,7 @@ import (
 )
 
 // PlanDeparted deletes the status links of hosts that have left the cluster before limit, and the messages of other hosts about the
-// connection with them. Only the tombstone of the address stays. marsd on such a host may have written links even after leave-cluster. It
-// is pure.
+// connection with them. Only the tombstone of the address stays. marsd on such a host may have written links even after leave-cluster.
 func PlanDeparted(snap *symlinktree.Snapshot, node string, limit symlinktree.Stamp) (batch []change.Op) {
 	for _, e := range snap.Dir("ips") {
 		host, ok := symlinktree.HostOf(filepath.Base(e.Path), "ip")

@@ -8,7 +8,7 @@ import (
 	"mars/symlinktree"
 )
 
-// CheckGuest refuses if host is not a guest. It is pure.
+// CheckGuest refuses if host is not a guest.
 func CheckGuest(t status.Tree, r symlinktree.Resource, host string) error {
 	switch {
 	case status.IsMember(t, string(r), host):

@@ -10,7 +10,7 @@ import (
 	"mars/symlinktree"
 )
 
-// CheckInvalidate refuses to invalidate a replica that cannot be copied again. It is pure.
+// CheckInvalidate refuses to invalidate a replica that cannot be copied again.
 func CheckInvalidate(t status.Tree, r symlinktree.Resource, host string, force bool) error {
 	if !Has(t, r.DataPath(host)) {
 		return refusal.NotFound.New(fmt.Sprintf("marsadm join-resource %s DISK", r), "%s does not store it", host)

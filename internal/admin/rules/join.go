@@ -20,7 +20,7 @@ type Source struct {
 	Replay symlinktree.Replay
 }
 
-// FindSource returns the designated primary and its position, or refuses if no disk can be copied from it. It is pure.
+// FindSource returns the designated primary and its position, or refuses if no disk can be copied from it.
 func FindSource(t status.Tree, r symlinktree.Resource, host string) (Source, error) {
 	p, _ := t.Get(r.PrimaryPath())
 	hint := fmt.Sprintf("make a member that has the right data primary: marsadm primary %s", r)
@@ -71,7 +71,6 @@ type JoinResourceInput struct {
 }
 
 // CheckJoin refuses a join that cannot work. It runs twice: with the links that are known here, and after the latest ones have arrived.
-// It is pure.
 func CheckJoin(t status.Tree, in JoinResourceInput) error {
 	r, h := in.Res, in.Host
 	if Has(t, r.DataPath(h)) && !in.Force && !status.Unconfirmed(t, string(r), h) {
@@ -110,7 +109,7 @@ func PlanActivate(in JoinResourceInput) []change.Op {
 	}
 }
 
-// PlanJoin makes the disk a replica with nothing synced. It is pure.
+// PlanJoin makes the disk a replica with nothing synced.
 func PlanJoin(t status.Tree, in JoinResourceInput) ([]change.Op, error) {
 	r, h := in.Res, in.Host
 	src, err := FindSource(t, r, h)

@@ -18,6 +18,7 @@ type Loss struct {
 	Logs    []string
 }
 
+// String describes the amount and the time.
 func (l Loss) String() string {
 	text := fmt.Sprintf("%d bytes of log (%s", l.Bytes, status.HumanNumber(float64(l.Bytes)))
 	if l.Seconds >= 1 {
@@ -26,7 +27,7 @@ func (l Loss) String() string {
 	return text + ")"
 }
 
-// LogsOnlyAt returns the part of the logs of host that no other member has. It is pure.
+// LogsOnlyAt returns the part of the logs of host that no other member has.
 func LogsOnlyAt(t status.Tree, r symlinktree.Resource, host string) Loss {
 	l := Loss{Seconds: -1}
 	for _, part := range history.Read(t, r).Only(host, func(other string) bool { return !NeedsSync(t, r, other) }) {
@@ -48,7 +49,7 @@ func LogsOnlyAt(t status.Tree, r symlinktree.Resource, host string) Loss {
 	return l
 }
 
-// UnloggedOnlyAt reports whether host may have unlogged writes that a member lacks, and that no other member is known to have. It is pure.
+// UnloggedOnlyAt reports whether host may have unlogged writes that a member lacks, and that no other member is known to have.
 func UnloggedOnlyAt(t status.Tree, r symlinktree.Resource, host string) (only bool) {
 	h := history.Read(t, r)
 	for _, other := range h.Hosts() {

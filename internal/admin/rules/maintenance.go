@@ -27,7 +27,7 @@ type RotateInput struct {
 }
 
 // PlanRotate creates the next log, empty: it asks the primary to continue in it. If no rotation is needed it returns nothing, and the
-// reason. It is pure.
+// reason.
 func PlanRotate(t status.Tree, in RotateInput) (batch []change.Op, why string) {
 	r, h := in.Res, in.Host
 	isPrimary, _ := t.Get(r.ActualPath(h, "is-primary"))
@@ -78,7 +78,7 @@ type DeleteInput struct {
 }
 
 // PlanLogDelete deletes logs, but never the last one, and none that a member has not replayed completely. While a node is joining (it has
-// a disk, but no position yet) it deletes nothing. It is pure.
+// a disk, but no position yet) it deletes nothing.
 func PlanLogDelete(t status.Tree, in DeleteInput) (batch []change.Op, why string) {
 	r := in.Res
 	needs := history.Read(t, r).Needs()
@@ -143,7 +143,7 @@ func planVersionDelete(t status.Tree, in DeleteInput, limit int) []change.Op {
 	return batch
 }
 
-// PlanPurge returns the operations of purge. It is pure.
+// PlanPurge returns the operations of purge.
 func PlanPurge(t status.Tree, r symlinktree.Resource, host string, logs []logfile.Info, foreign bool) []change.Op {
 	h := history.Read(t, r)
 	keep := h.Logs()

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"maps"
 	"path/filepath"
 	"slices"
 
@@ -17,7 +18,7 @@ type OtherCluster struct {
 	Resources []string
 }
 
-// ReadProbe returns the result of a probe, which marsd writes below probe-H. It is pure.
+// ReadProbe returns the result of a probe, which marsd writes below probe-H.
 func ReadProbe(t status.Tree, host string) OtherCluster {
 	f := OtherCluster{IPs: map[string]string{}}
 	for _, e := range t.List("probe-" + host) {
@@ -35,7 +36,7 @@ func ReadProbe(t status.Tree, host string) OtherCluster {
 }
 
 // CheckMerge refuses a merge if both clusters use a name for different hosts, or for resources. The original requires common names
-// instead. It is pure.
+// instead.
 func CheckMerge(t status.Tree, f OtherCluster) error {
 	for _, h := range status.Hosts(t) {
 		if ip, ok := t.Get(symlinktree.IPPath(h)); ok && f.IPs[h] != "" && f.IPs[h] != ip {
@@ -52,15 +53,6 @@ func CheckMerge(t status.Tree, f OtherCluster) error {
 		return refusal.Exists.New("leave and create one of each pair under another name", "both clusters have resources named: %s", Words(both))
 	}
 	return nil
-}
-
-func SortedKeys(m map[string]string) []string {
-	var out []string
-	for k := range m {
-		out = append(out, k)
-	}
-	slices.Sort(out)
-	return out
 }
 
 // MergeRequest returns the path of the link that lets marsd connect to a node of another cluster.
@@ -83,13 +75,13 @@ func PlanMerge(t status.Tree, node, peer, addr, uuid string, f OtherCluster) []c
 }
 
 // PlanUnmerge cancels PlanMerge. It returns nil if links of the other cluster have arrived already. before is the tree from before the
-// merge. Any real link with the address of the peer is newer than the tombstone that is written here. It is pure.
+// merge. Any real link with the address of the peer is newer than the tombstone that is written here.
 func PlanUnmerge(before, t status.Tree, peer string, f OtherCluster) (batch []change.Op) {
 	uuid, _ := before.Get(symlinktree.UUIDPath)
 	if now, _ := t.Get(symlinktree.UUIDPath); now != uuid {
 		return nil
 	}
-	for _, h := range SortedKeys(f.IPs) {
+	for _, h := range slices.Sorted(maps.Keys(f.IPs)) {
 		e, _ := t.Entry(symlinktree.IPPath(h))
 		if Has(t, e.Path) && !Has(before, e.Path) && e.Stamp >= endOfPreliminary {
 			return nil

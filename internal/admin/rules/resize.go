@@ -6,7 +6,7 @@ import (
 	"mars/symlinktree"
 )
 
-// CheckResize returns the new size, or refuses. wanted is 0 for the largest possible size. It is pure.
+// CheckResize returns the new size, or refuses. wanted is 0 for the largest possible size.
 func CheckResize(t status.Tree, r symlinktree.Resource, host string, wanted int64) (int64, error) {
 	if v, _ := t.Get(r.ActualPath(host, "is-primary")); !symlinktree.Switch(v) {
 		p, _ := t.Get(r.PrimaryPath())

@@ -63,7 +63,7 @@ type CreatePlan struct {
 	Batches [][]change.Op
 }
 
-// PlanCreate returns the batches that create a resource, or refuses. It is pure.
+// PlanCreate returns the batches that create a resource, or refuses.
 func PlanCreate(t status.Tree, in CreateInput) (CreatePlan, error) {
 	r, h := in.Res, in.Host
 	p := CreatePlan{Size: in.Size}
@@ -191,7 +191,7 @@ func checkLeftovers(t status.Tree, r symlinktree.Resource, host string, logs []l
 	return refusal.Exists.New(fmt.Sprintf("marsadm log-purge-all %s, or --force", r), "there are leftovers of a former membership: %s", strings.Join(found, " "))
 }
 
-// CheckDelete refuses to delete a resource with members, unless forced. It is pure.
+// CheckDelete refuses to delete a resource with members, unless forced.
 func CheckDelete(t status.Tree, r symlinktree.Resource, force bool) error {
 	if peers := status.Peers(t, string(r)); len(peers) > 0 && !force {
 		return refusal.InUse.New(fmt.Sprintf("marsadm leave-resource %s on each of them (deactivate guests), or --force", r), "it is still in use by: %s", Words(peers))
@@ -199,7 +199,7 @@ func CheckDelete(t status.Tree, r symlinktree.Resource, force bool) error {
 	return nil
 }
 
-// DeletionLoss describes the members of a resource that is deleted although it has some. It is pure.
+// DeletionLoss describes the members of a resource that is deleted although it has some.
 func DeletionLoss(t status.Tree, r symlinktree.Resource) string {
 	size, _ := t.Get(r.SizePath())
 	var members []string
@@ -215,8 +215,7 @@ func DeletionLoss(t status.Tree, r symlinktree.Resource) string {
 	return fmt.Sprintf("%s with %d bytes (%s) is taken from its members; their disks stay as they are. %s", r, bytes, status.HumanNumber(float64(bytes)), strings.Join(members, "; "))
 }
 
-// CheckDeviceClosed refuses to delete a resource while its device is open. explicit is set by --force --force and overrides that. It is
-// pure.
+// CheckDeviceClosed refuses to delete a resource while its device is open. explicit is set by --force --force and overrides that.
 func CheckDeviceClosed(t status.Tree, r symlinktree.Resource, explicit bool) error {
 	for _, m := range symlinktree.Members(t, r) {
 		if n := openClients(t, r, m); n > 0 && !explicit {
@@ -254,8 +253,7 @@ func PlanDelete(t status.Tree, r symlinktree.Resource, logs []logfile.Info) []ch
 	return append(first, batch...)
 }
 
-// CheckLeave refuses unless host is a member that is down and not primary. elsewhere is set if the command runs on another host. It is
-// pure.
+// CheckLeave refuses unless host is a member that is down and not primary. elsewhere is set if the command runs on another host.
 func CheckLeave(t status.Tree, r symlinktree.Resource, host string, elsewhere, force bool) error {
 	if !Has(t, r.DataPath(host)) && !Has(t, r.ReplayPath(host)) && !force {
 		return refusal.NotFound.New("", "%s does not store it", host)

@@ -37,7 +37,7 @@ func CheckNewLog(r *status.Report, src Source) error {
 }
 
 // PlanResync returns the position from which on the replica of host and the primary can differ, or the reason why everything has to be
-// compared. lacks is the result of LacksLog: such a replica is correct up to its position. It is pure.
+// compared. lacks is the result of LacksLog: such a replica is correct up to its position.
 func PlanResync(t status.Tree, r symlinktree.Resource, host string, src Source, full, lacks bool) (base, why string) {
 	if full {
 		return "", "--full was given"

@@ -52,7 +52,7 @@ func OldPrimary(t status.Tree, r symlinktree.Resource) string {
 	return owner
 }
 
-// CheckPrimary checks everything that can be checked before a handover begins. It is pure.
+// CheckPrimary checks everything that can be checked before a handover begins.
 func CheckPrimary(t status.Tree, in PrimaryInput) error {
 	r, h := in.Res, in.Host
 	on := func(path string) bool { v, _ := t.Get(path); return symlinktree.Switch(v) }

@@ -16,7 +16,7 @@ import (
 )
 
 // CheckSetReplay returns the new position at the start of log n. It refuses unless replay is paused, and without force if logs would be
-// skipped. It is pure.
+// skipped.
 func CheckSetReplay(t status.Tree, r symlinktree.Resource, host string, n int, force bool) (symlinktree.Replay, error) {
 	none := symlinktree.Replay{}
 	if !Has(t, r.DataPath(host)) {
@@ -54,7 +54,7 @@ func startLinks(t status.Tree, r symlinktree.Resource, host string, n int) []sym
 	return nil
 }
 
-// CheckDetached refuses while the disk is attached, because marsd reads the position only when it opens the disk. It is pure.
+// CheckDetached refuses while the disk is attached, because marsd reads the position only when it opens the disk.
 func CheckDetached(t status.Tree, r symlinktree.Resource, host string) error {
 	for _, p := range []string{r.TodoPath(host, symlinktree.SwitchAttach), r.ActualPath(host, "is-attached")} {
 		if v, _ := t.Get(p); symlinktree.Switch(v) {

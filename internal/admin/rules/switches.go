@@ -45,7 +45,7 @@ func PlanSetSwitch(t status.Tree, r symlinktree.Resource, host, name string, on,
 	return batch, len(batch) == 0
 }
 
-// CheckResumeSync refuses a sync without a primary, or from one in emergency mode. It is pure.
+// CheckResumeSync refuses a sync without a primary, or from one in emergency mode.
 func CheckResumeSync(t status.Tree, r symlinktree.Resource, host string) error {
 	p, _ := t.Get(r.PrimaryPath())
 	if p == "" || p == symlinktree.NoHost {

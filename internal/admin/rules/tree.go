@@ -9,6 +9,7 @@ import (
 	"mars/symlinktree"
 )
 
+// Has reports whether a link exists.
 func Has(t status.Tree, path string) bool { _, ok := t.Get(path); return ok }
 
 // DeleteAll deletes those of the links that exist.
@@ -51,6 +52,7 @@ func OthersOf(t status.Tree, r symlinktree.Resource, host string) string {
 	return strings.Join(out, " ")
 }
 
+// OrMissing returns v, or "nothing" if it is empty.
 func OrMissing(v string) string {
 	if v == "" {
 		return "nothing"
@@ -69,6 +71,7 @@ func replayMembers(t status.Tree, r symlinktree.Resource) []string {
 	return out
 }
 
+// Words joins a list with blanks; an empty one is "(none)".
 func Words(list []string) string {
 	if len(list) == 0 {
 		return "(none)"

@@ -16,7 +16,7 @@ type condition struct {
 	Wanted bool
 }
 
-// ParseCondition parses a CONDITION word. It is pure.
+// ParseCondition parses a CONDITION word.
 func ParseCondition(word string) (condition, error) {
 	c := condition{Text: word, Wanted: true}
 	rest := word
