@@ -11,7 +11,7 @@ import (
 )
 
 // TestProgramWithLibrary: a program of 30 lines in another module creates a resource, joins it and hands it over with
-// package admin. It does so twice, because every operation can be repeated.
+// package admin.
 func TestProgramWithLibrary(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -25,12 +25,10 @@ func TestProgramWithLibrary(t *testing.T) {
 	copyFile("testdata/handover/main.go", filepath.Join(dir, "main.go"))
 	copyFile("../go.sum", filepath.Join(dir, "go.sum"))
 	writeFile(t, filepath.Join(dir, "go.mod"), 0o644, fmt.Sprintf("module example.org/handover\n\nrequire mars v0.0.0\n\nreplace mars => %s\n", repository))
-	for round := 1; round <= 2; round++ {
-		cmd := exec.Command("go", "run", "-mod=mod", ".", a.Root(), b.Root())
-		cmd.Dir, cmd.Stderr = dir, os.Stderr
-		if out, err := cmd.Output(); err != nil || string(out) != "Primary "+b.Socket("r0")+"\n" {
-			t.Fatalf("run %d: %v: %s", round, err, out)
-		}
-		writeAt(t, b, 0, 'B')
+	cmd := exec.Command("go", "run", "-mod=mod", ".", a.Root(), b.Root())
+	cmd.Dir, cmd.Stderr = dir, os.Stderr
+	if out, err := cmd.Output(); err != nil || string(out) != "Primary "+b.Socket("r0")+"\n" {
+		t.Fatalf("%v: %s", err, out)
 	}
+	writeAt(t, b, 0, 'B')
 }

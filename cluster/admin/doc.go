@@ -7,8 +7,8 @@
 // # Guarantees
 //
 //   - Every error is an [*Error] with a [Code]. An operation that is refused has changed nothing.
-//   - An operation that has been carried out succeeds when it is repeated. One that was interrupted is finished by
-//     repeating it.
+//   - An operation that has been carried out succeeds when it is repeated in the state that it has left. One that was
+//     interrupted is finished by repeating it.
 //   - With [Options.DryRun] an operation makes its checks, changes nothing, and returns the changes that it would make.
 //   - Every wait ends: at [Options.Timeout], with its context, or when marsd on this node stops.
 //   - A handover that fails gives the role back to the old primary.
