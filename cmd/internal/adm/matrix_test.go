@@ -124,8 +124,8 @@ pause-sync,pause-sync-local r0                                     | R R D D D D
 pause-sync-global r0                                               | R R D D D D D D D D D D D D
 resume-sync,resume-sync-local r0                                   | R R n n n n D n R n n n n n
 resume-sync-global r0                                              | R R n n n n D n R n n n n n
-failover r0                                                        | R R D R n n R R D R D R n D
-failover r0 --force                                                | R R D R n n R R D R D R n D
+failover r0                                                        | R R D R n n R R D D R R n D
+failover r0 --force                                                | R R D R n n R R D D R R n D
 primary r0                                                         | R R D R D D R R D R R R D D
 primary r0 --ignore-sync                                           | R R D R D D R R D R R R D D
 primary r0 --force                                                 | R R R R R R R R R R R D R R
