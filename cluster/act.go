@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"mars/cluster/plan"
+	"mars/logfile"
 )
 
 // act executes one action. Actions that wait for the disk or the log run in the background, one at a time. The others
@@ -53,7 +54,9 @@ func (w *worker) transitionFor(a plan.Action) (name string, f transition) {
 	case plan.StartOver:
 		f = func(ctx context.Context) (func(), error) { return w.startOver(ctx, a) }
 	case plan.GiveUpTail:
-		f = func(ctx context.Context) (func(), error) { return nil, w.truncateCopy(ctx, a.Log, a.At) }
+		f = func(ctx context.Context) (func(), error) {
+			return func() { w.tailCutAt = logfile.Position{Log: a.Log, Offset: a.At} }, w.truncateCopy(ctx, a.Log, a.At)
+		}
 	case plan.Rewrite:
 		f = func(context.Context) (func(), error) { return w.rewriteCopy(a.Log), nil }
 	case plan.Resize:

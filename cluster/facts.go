@@ -3,6 +3,8 @@ package cluster
 import (
 	"errors"
 
+	"mars/internal/takeover"
+
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/logfile"
@@ -32,7 +34,11 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	w.staleFacts(&f, st)
 	f.Unheard, f.Refused = n.pendingMember(members, f.Current.Host), n.refusedMember(members)
 	if p, _ := s.Get(w.Res.PrimaryPath()); p == f.Node && f.Mode != plan.ModeLogging {
-		f.Awaited = n.awaited(f.Alive, w.designationSettled(s))
+		asked := f.Alive
+		if _, ok := takeover.Accepted(s, w.Res, f.Node, f.Current); ok {
+			asked = n.peers.heardWithin(min(n.cfg.AliveWindow, takeoverBeats*n.cfg.Heartbeat))
+		}
+		f.Awaited, f.TailCutAt = n.awaited(asked, w.designationSettled(s)), w.tailCutAt
 	}
 	return f
 }

@@ -234,6 +234,10 @@ func (n *Node) awaited(alive map[string]bool, settled bool) map[string]bool {
 	return out
 }
 
+// takeoverBeats is after how many heartbeats without news a takeover does not wait for a member. marsadm failover has
+// waited as long.
+const takeoverBeats = 10
+
 // silentBeats is after how many heartbeats without news a peer counts as silent.
 const silentBeats = 3
 

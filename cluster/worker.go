@@ -42,6 +42,7 @@ type worker struct {
 	own         ownLogs
 	disk        openDisk
 	designation designation
+	tailCutAt   logfile.Position // see plan.Facts
 	status      publishedState
 	schedule    schedule
 	logs        logs

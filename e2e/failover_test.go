@@ -1,10 +1,14 @@
 package e2e
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -43,7 +47,8 @@ type failoverResult struct {
 	Errors   []struct{ Code, Resource, Message, Hint string }
 	Messages []string
 	Failover []struct {
-		Takeover, Done bool
+		Method         string
+		Done           bool
 		LostBytes      int64    `json:"lost_bytes"`
 		LostSeconds    *float64 `json:"lost_seconds"`
 		Unknown        []string
@@ -94,7 +99,7 @@ func TestFailoverOnEachSurvivor(t *testing.T) {
 				}
 				x.a.Kill()
 				r := taker.failover("", "r0", "--max-loss=0").Failover[0]
-				if !r.Takeover || !r.Done || r.LostBytes != 0 || len(r.Unknown) != 1 || r.KeepsConfirmed != (mode == "sync") {
+				if r.Method != "takeover" || !r.Done || r.LostBytes != 0 || len(r.Unknown) != 1 || r.KeepsConfirmed != (mode == "sync") {
 					t.Errorf("the report is %+v, want a takeover without a known loss", r)
 				}
 				x.b.Adm("set-traffic-limit", "log", "0", x.c.Name)
@@ -152,7 +157,7 @@ func TestFailoverWithLoss(t *testing.T) {
 	a.failover("would-lose-data", "r0", "--force")
 	a.Adm("invalidate", "r0")
 	a.WaitView("is-consistent", "1")
-	if r := a.failover("", "r0").Failover[0]; r.Takeover || !r.Done {
+	if r := a.failover("", "r0").Failover[0]; r.Method != "handover" || !r.Done {
 		t.Errorf("the way back is %+v, want a handover", r)
 	}
 	equalDisks(t, x.image, a, x.disks)
@@ -189,20 +194,101 @@ func TestFailoverPastLivingPrimary(t *testing.T) {
 	unchanged()
 	client.Close()
 	x.fill(a, 0, 1)
-	if r := b.failover("", "r0").Failover[0]; r.Takeover {
+	if r := b.failover("", "r0").Failover[0]; r.Method != "handover" {
 		t.Errorf("the report is %+v, want a handover", r)
 	}
 
 	x.Heal()
 	x.fill(b, 1, 2)
 	client = b.Client()
-	if r := a.failover("", "r0", "--force").Failover[0]; !r.Takeover || r.LostBytes != 0 || len(r.Unknown) != 1 {
+	if r := a.failover("", "r0", "--force").Failover[0]; r.Method != "takeover" || r.LostBytes != 0 || len(r.Unknown) != 1 {
 		t.Errorf("the report is %+v, want a takeover with all writes so far, and the clients of hostb as unknown", r)
 	}
 	client.Close()
 	b.WaitView("is-primary", "0")
 	x.fill(a, 2, 3)
 	equalDisks(t, x.image, a, x.disks)
+}
+
+// TestFailoverRepairsDamagedCopy: a record is damaged in the log that hostc has fetched and not replayed. The takeover
+// gets it from hostb, and loses nothing.
+func TestFailoverRepairsDamagedCopy(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	x := newTrio(t)
+	x.c.Adm("pause-replay", "r0")
+	for n := range 3 {
+		x.fill(x.a, n, byte(n+1))
+	}
+	Settle(x.a, x.b)
+	x.c.WaitView("fetch-rest", "0")
+	x.a.Kill()
+	log, err := os.OpenFile(filepath.Join(x.c.Root(), "resource-r0", "log-000000001-hosta"), os.O_WRONLY, 0)
+	if err == nil {
+		_, err = log.WriteAt([]byte("damage"), mib/2)
+	}
+	if err := errors.Join(err, log.Close()); err != nil {
+		t.Fatal(err)
+	}
+	x.c.failover("", "r0", "--max-loss=0")
+	delete(x.disks, x.a)
+	equalDisks(t, x.image, x.c, x.disks)
+}
+
+// TestFailoverWhileMembersDie: hostc is behind a slow line, and a member dies while the command waits for logs.
+func TestFailoverWhileMembersDie(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	// run starts the command on hostc, and calls then once it has printed text.
+	run := func(x *trio, text string, then func(), args ...string) (output string, err error) {
+		cmd := exec.Command(filepath.Join(x.c.Bin, "marsadm"), append([]string{"failover", "r0"}, args...)...)
+		out, err := cmd.StdoutPipe()
+		if cmd.Env, cmd.Stderr = x.c.env(), cmd.Stdout; err != nil || cmd.Start() != nil {
+			x.t.Fatal("cannot start marsadm", err)
+		}
+		for lines := bufio.NewScanner(out); lines.Scan(); {
+			if output += lines.Text() + "\n"; then != nil && strings.Contains(output, text) {
+				then()
+				then = nil
+			}
+		}
+		return output, cmd.Wait()
+	}
+	lagging := func(t *testing.T) *trio {
+		t.Parallel()
+		x := newTrio(t)
+		x.a.Adm("set-traffic-limit", "log", "1", x.c.Name)
+		x.b.Adm("set-traffic-limit", "log", "1", x.c.Name)
+		x.a.Adm("wait-cluster")
+		noise := x.a.RandomDisk("noise", 2*mib) // it must not be compressed on the line
+		if out, err := exec.Command("nbdcopy", "--flush", noise, x.a.URI("r0")).CombinedOutput(); err != nil {
+			t.Fatalf("nbdcopy: %v: %s", err, out)
+		}
+		copy(x.image, readFile(t, noise))
+		Settle(x.a, x.b)
+		return x
+	}
+	for name, args := range map[string][]string{"the primary, during the handover": nil, "the primary that is passed over": {"--force"}} {
+		t.Run(name, func(t *testing.T) {
+			x := lagging(t)
+			out, err := run(x, "r0: ", func() { x.a.Kill(); x.b.Adm("set-traffic-limit", "log", "0", x.c.Name) }, args...)
+			if err != nil || !strings.Contains(out, "hostc is primary") {
+				t.Fatalf("%v: %s", err, out)
+			}
+			delete(x.disks, x.a)
+			equalDisks(t, x.image, x.c, x.disks)
+		})
+	}
+	t.Run("the member that has more", func(t *testing.T) {
+		x := lagging(t)
+		x.a.Kill()
+		if out, err := run(x, "fetching them first", x.b.Kill); err == nil || !strings.Contains(out, "hostb has become silent") || x.c.Res("primary") != x.a.Name {
+			t.Fatalf("%v, want a refusal that changes no role: %s", err, out)
+		}
+		if out := x.c.Adm("failover", "r0"); !strings.Contains(out, "on a replica that does not answer") {
+			t.Errorf("the second command does not tell where the lost writes are: %s", out)
+		}
+	})
 }
 
 // TestForceNamesFullerMember: primary --force, which fetches nothing, names the member that has more.

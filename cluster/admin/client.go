@@ -31,7 +31,6 @@ type Client struct {
 // New returns a client. It holds no resources: each operation opens the tree.
 func New(config Config) *Client { return &Client{config: config} }
 
-
 // marsadm gets its clients in this way, so that the API shows no internal type.
 func init() { control.NewClient = func(s *control.Session) any { return &Client{session: s} } }
 
@@ -39,7 +38,7 @@ func init() { control.NewClient = func(s *control.Session) any { return &Client{
 type Options struct {
 	Host    string        // act on behalf of this host, for example to remove a dead one; default: this node
 	Force   bool          // skip the checks that may be skipped
-	DryRun  bool          // change nothing, and do not wait
+	DryRun  bool          // change nothing, and wait for no change
 	NoWait  bool          // do not wait until marsd has carried out the request
 	Timeout time.Duration // default: ten minutes
 }

@@ -71,27 +71,27 @@ func TestCodes(t *testing.T) {
 		err  error
 		want admin.Code
 	}{
-		"unknown resource":       {errorOf(n.Down(ctx, "r9", short)), admin.NotFound},
-		"its status":             {status, admin.NotFound},
-		"unknown host":           {errorOf(n.Down(ctx, "r0", admin.Options{Host: "hostz"})), admin.NotFound},
-		"missing disk":           {errorOf(n.CreateResource(ctx, "r1", disk(admin.DiskOptions{Disk: n.disk + "2"}))), admin.NotFound},
-		"missing root":           {errorOf(admin.New(admin.Config{Root: n.root + "2", Node: "hosta"}).Up(ctx, "r0", short)), admin.NotFound},
-		"name with another disk": {errorOf(n.CreateResource(ctx, "r0", disk(admin.DiskOptions{FileSize: 1 << 20}))), admin.Exists},
-		"second cluster":         {errorOf(n.JoinCluster(ctx, "hostz", admin.ClusterOptions{PeerAddress: "192.0.2.9"})), admin.Exists},
-		"disk of another one":    {errorOf(n.CreateResource(ctx, "r1", disk(admin.DiskOptions{Disk: n.disk}))), admin.InUse},
-		"resource with members":  {errorOf(n.DeleteResource(ctx, "r0", admin.DeleteOptions{})), admin.InUse},
-		"host with resources":    {errorOf(n.LeaveCluster(ctx, short)), admin.InUse},
-		"no marsd":               {errorOf(n.Resize(ctx, "r0", admin.ResizeOptions{Options: short})), admin.Precondition},
-		"switch stays on":        {n.Wait(ctx, "r0", "fetch-off", short), admin.Timeout},
-		"bad name":               {errorOf(n.Up(ctx, "r0,r1", short)), admin.Invalid},
-		"no disk":                {errorOf(n.CreateResource(ctx, "r1", disk(admin.DiskOptions{}))), admin.Invalid},
-		"disk and file":          {errorOf(n.CreateResource(ctx, "r1", disk(admin.DiskOptions{Disk: n.disk, FileSize: 1 << 20}))), admin.Invalid},
-		"odd size":               {errorOf(n.Resize(ctx, "r0", admin.ResizeOptions{Size: 1000})), admin.Invalid},
-		"bad activity":           {errorOf(n.Pause(ctx, "r0", "all", admin.SwitchOptions{})), admin.Invalid},
-		"bad condition":          {n.Wait(ctx, "r0", "ready", short), admin.Invalid},
-		"negative timeout":       {errorOf(n.Up(ctx, "r0", admin.Options{Timeout: -1})), admin.Invalid},
-		"negative limit":         {failover, admin.Invalid},
-		"no resource":            {noResource, admin.Invalid},
+		"unknown resource":       {errorOf(n.Down(ctx, "r9", short)), admin.CodeNotFound},
+		"its status":             {status, admin.CodeNotFound},
+		"unknown host":           {errorOf(n.Down(ctx, "r0", admin.Options{Host: "hostz"})), admin.CodeNotFound},
+		"missing disk":           {errorOf(n.CreateResource(ctx, "r1", disk(admin.DiskOptions{Disk: n.disk + "2"}))), admin.CodeNotFound},
+		"missing root":           {errorOf(admin.New(admin.Config{Root: n.root + "2", Node: "hosta"}).Up(ctx, "r0", short)), admin.CodeNotFound},
+		"name with another disk": {errorOf(n.CreateResource(ctx, "r0", disk(admin.DiskOptions{FileSize: 1 << 20}))), admin.CodeExists},
+		"second cluster":         {errorOf(n.JoinCluster(ctx, "hostz", admin.ClusterOptions{PeerAddress: "192.0.2.9"})), admin.CodeExists},
+		"disk of another one":    {errorOf(n.CreateResource(ctx, "r1", disk(admin.DiskOptions{Disk: n.disk}))), admin.CodeInUse},
+		"resource with members":  {errorOf(n.DeleteResource(ctx, "r0", admin.DeleteOptions{})), admin.CodeInUse},
+		"host with resources":    {errorOf(n.LeaveCluster(ctx, short)), admin.CodeInUse},
+		"no marsd":               {errorOf(n.Resize(ctx, "r0", admin.ResizeOptions{Options: short})), admin.CodePrecondition},
+		"switch stays on":        {n.Wait(ctx, "r0", "fetch-off", short), admin.CodeTimeout},
+		"bad name":               {errorOf(n.Up(ctx, "r0,r1", short)), admin.CodeInvalid},
+		"no disk":                {errorOf(n.CreateResource(ctx, "r1", disk(admin.DiskOptions{}))), admin.CodeInvalid},
+		"disk and file":          {errorOf(n.CreateResource(ctx, "r1", disk(admin.DiskOptions{Disk: n.disk, FileSize: 1 << 20}))), admin.CodeInvalid},
+		"odd size":               {errorOf(n.Resize(ctx, "r0", admin.ResizeOptions{Size: 1000})), admin.CodeInvalid},
+		"bad activity":           {errorOf(n.Pause(ctx, "r0", "all", admin.SwitchOptions{})), admin.CodeInvalid},
+		"bad condition":          {n.Wait(ctx, "r0", "ready", short), admin.CodeInvalid},
+		"negative timeout":       {errorOf(n.Up(ctx, "r0", admin.Options{Timeout: -1})), admin.CodeInvalid},
+		"negative limit":         {failover, admin.CodeInvalid},
+		"no resource":            {noResource, admin.CodeInvalid},
 	} {
 		var e *admin.Error
 		if !errors.As(c.err, &e) || e.Code != c.want || admin.CodeOf(c.err) != c.want {
@@ -116,10 +116,10 @@ func TestDryRunAndRepeat(t *testing.T) {
 			return n.CreateResource(ctx, "r1", admin.DiskOptions{Options: o, Disk: other})
 		},
 		func(o admin.Options) (admin.Result, error) {
-			return n.Pause(ctx, "r1", admin.Fetch, admin.SwitchOptions{Options: o})
+			return n.Pause(ctx, "r1", admin.ActivityFetch, admin.SwitchOptions{Options: o})
 		},
 		func(o admin.Options) (admin.Result, error) {
-			return n.Resume(ctx, "r1", admin.Fetch, admin.SwitchOptions{Options: o, AllMembers: true})
+			return n.Resume(ctx, "r1", admin.ActivityFetch, admin.SwitchOptions{Options: o, AllMembers: true})
 		},
 		func(o admin.Options) (admin.Result, error) { return n.Detach(ctx, "r1", o) },
 		func(o admin.Options) (admin.Result, error) { return n.Attach(ctx, "r1", o) },
@@ -159,10 +159,10 @@ func TestContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var progress admin.Event
 	c := admin.New(admin.Config{Root: n.root, Node: "hosta", Observer: func(e admin.Event) { progress = e; cancel() }})
-	if err := c.Wait(ctx, "r0", "fetch-off", admin.Options{}); !errors.Is(err, context.Canceled) || admin.CodeOf(err) != admin.Failed {
+	if err := c.Wait(ctx, "r0", "fetch-off", admin.Options{}); !errors.Is(err, context.Canceled) || admin.CodeOf(err) != admin.CodeFailed {
 		t.Errorf("a cancelled wait has error %v with code %q", err, admin.CodeOf(err))
 	}
-	if progress.Kind != admin.Progress || progress.Resource != "r0" || !strings.Contains(progress.Text, "connect is 1") {
+	if progress.Kind != admin.EventProgress || progress.Resource != "r0" || !strings.Contains(progress.Text, "connect is 1") {
 		t.Errorf("the event is %+v, want the progress of the wait", progress)
 	}
 	if result, err := c.Down(ctx, "r0", admin.Options{}); !errors.Is(err, context.Canceled) || len(result.Changes) > 0 {
@@ -170,7 +170,7 @@ func TestContext(t *testing.T) {
 	}
 	ctx, cancel = context.WithTimeout(t.Context(), short.Timeout)
 	defer cancel()
-	if err := n.Wait(ctx, "r0", "fetch-off", admin.Options{}); admin.CodeOf(err) != admin.Timeout {
+	if err := n.Wait(ctx, "r0", "fetch-off", admin.Options{}); admin.CodeOf(err) != admin.CodeTimeout {
 		t.Errorf("at the deadline of its context a wait has error %v with code %q", err, admin.CodeOf(err))
 	}
 }

@@ -6,12 +6,12 @@
 //
 // # Guarantees
 //
-//   - Every error is an [*Error] with a [Code]. An operation that is refused has changed nothing.
+//   - Every error is an [*Error] with a [Code]. An operation that its checks refuse has changed nothing.
 //   - An operation that has been carried out succeeds when it is repeated in the state that it has left. One that was
-//     interrupted is finished by repeating it.
+//     interrupted is finished by repeating it. Only [Client.Invalidate] starts over each time.
 //   - With [Options.DryRun] an operation makes its checks, changes nothing, and returns the changes that it would make.
 //   - Every wait ends: at [Options.Timeout], with its context, or when marsd on this node stops.
-//   - A handover that fails gives the role back to the old primary.
+//   - A handover that fails before this node has all writes gives the role back to the old primary.
 //   - A client can be used by several goroutines at once.
 //
 // # Non-guarantees

@@ -12,14 +12,14 @@ type Code string
 
 // The codes of errors.
 const (
-	NotFound      Code = "not-found"       // the resource, host, disk or membership does not exist
-	Exists        Code = "exists"          // it exists already, but not as asked for
-	InUse         Code = "in-use"          // a client, a member or another resource uses it
-	Precondition  Code = "precondition"    // the present state does not allow the operation
-	Timeout       Code = "timeout"         // the request may still be carried out
-	WouldLoseData Code = "would-lose-data" // the operation could discard writes that the caller has not agreed to lose
-	Invalid       Code = "invalid"         // an argument is wrong
-	Failed        Code = "failed"          // any other error, for example of I/O, or a cancelled context
+	CodeNotFound      Code = "not-found"       // the resource, host, disk or membership does not exist
+	CodeExists        Code = "exists"          // it exists already, but not as asked for
+	CodeInUse         Code = "in-use"          // a client, a member or another resource uses it
+	CodePrecondition  Code = "precondition"    // the present state does not allow the operation
+	CodeTimeout       Code = "timeout"         // the request may still be carried out
+	CodeWouldLoseData Code = "would-lose-data" // the operation could discard writes that the caller has not agreed to lose
+	CodeInvalid       Code = "invalid"         // an argument is wrong
+	CodeFailed        Code = "failed"          // any other error, for example of I/O, or a cancelled context
 )
 
 // Error is the error of every operation. If several resources have failed, the fields describe the first failure that
@@ -43,7 +43,7 @@ func (e *Error) Error() string {
 // Unwrap returns the cause, so that errors.Is finds the error of a context or of the system.
 func (e *Error) Unwrap() error { return e.cause }
 
-// CodeOf returns the code of an error of this package. It returns "" for nil, and Failed for any other error.
+// CodeOf returns the code of an error of this package. It returns "" for nil, and CodeFailed for any other error.
 func CodeOf(err error) Code {
 	var e *Error
 	switch {
@@ -52,7 +52,7 @@ func CodeOf(err error) Code {
 	case errors.As(err, &e):
 		return e.Code
 	}
-	return Failed
+	return CodeFailed
 }
 
 func publicError(err error) error {
@@ -67,8 +67,8 @@ func publicError(err error) error {
 			break
 		}
 	}
-	if e.Code == Failed && errors.Is(err, context.DeadlineExceeded) {
-		e.Code = Timeout
+	if e.Code == CodeFailed && errors.Is(err, context.DeadlineExceeded) {
+		e.Code = CodeTimeout
 	}
 	return e
 }

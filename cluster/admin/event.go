@@ -15,10 +15,10 @@ type EventKind string
 
 // The kinds of events.
 const (
-	Info     EventKind = "info"     // a result, the next step, or a step that a dry run leaves out
-	Warning  EventKind = "warning"  // the operation goes on, but the administrator has to know
-	Progress EventKind = "progress" // what the operation waits for, each time that changes
-	Detail   EventKind = "detail"   // for fault finding, and each change of the tree
+	EventInfo     EventKind = "info"     // a result, the next step, or a step that a dry run leaves out
+	EventWarning  EventKind = "warning"  // the operation goes on, but the administrator has to know
+	EventProgress EventKind = "progress" // what the operation waits for, each time that changes
+	EventDetail   EventKind = "detail"   // for fault finding, and each change of the tree
 )
 
 // observer passes the messages of a session on as events. It may be nil.
@@ -33,11 +33,11 @@ func (o observer) send(s *control.Session, kind EventKind, text string) {
 func (o observer) Notify(s *control.Session, kind control.Kind, text string) {
 	switch kind {
 	case control.Info, control.Planned:
-		o.send(s, Info, text)
+		o.send(s, EventInfo, text)
 	case control.Warning:
-		o.send(s, Warning, text)
+		o.send(s, EventWarning, text)
 	default:
-		o.send(s, Detail, text)
+		o.send(s, EventDetail, text)
 	}
 }
 
@@ -46,7 +46,7 @@ func (o observer) Wait(s *control.Session, what string) (update func(missing str
 	return func(missing string) {
 		if text := "waiting until " + what + ": " + missing; text != last {
 			last = text
-			o.send(s, Progress, text)
+			o.send(s, EventProgress, text)
 		}
 	}, func() {}
 }

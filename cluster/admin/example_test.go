@@ -31,7 +31,7 @@ func Example() {
 	config, remove := newNode()
 	defer remove()
 	config.Observer = func(e admin.Event) {
-		if e.Kind == admin.Warning {
+		if e.Kind == admin.EventWarning {
 			fmt.Printf("%s %s: %s\n", e.Operation, e.Resource, e.Text)
 		}
 	}
@@ -63,7 +63,7 @@ func ExampleError() {
 	}
 
 	_, err := c.Up(ctx, "r9", admin.Options{})
-	if e := (*admin.Error)(nil); errors.As(err, &e) && e.Code == admin.NotFound {
+	if e := (*admin.Error)(nil); errors.As(err, &e) && e.Code == admin.CodeNotFound {
 		fmt.Println(e.Resource)
 		fmt.Println(e)
 	}
@@ -91,7 +91,7 @@ func ExampleClient_Failover() {
 	for _, r := range result.Resources {
 		fmt.Printf("%s: %d bytes lost, primary now: %v\n", r.Resource, r.LostBytes, r.Done)
 	}
-	if admin.CodeOf(err) == admin.WouldLoseData {
+	if admin.CodeOf(err) == admin.CodeWouldLoseData {
 		fmt.Println("an operator has to decide:", err)
 	} else if err != nil {
 		log.Fatal(err)

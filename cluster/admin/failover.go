@@ -14,7 +14,8 @@ import (
 // member has but cannot send. Timeout is for all resources together.
 type FailoverOptions struct {
 	Options
-	// MaxLoss refuses a takeover whose LostTime is longer, or unknown. Zero allows no known loss, and nil any.
+	// MaxLoss refuses a takeover whose LostTime is longer, or unknown. Zero allows no known loss, and nil any. It also
+	// refuses if marsd did not run on this node during all of a Silence that is longer.
 	MaxLoss *time.Duration
 	// IgnoreSync allows a handover although the full sync of another member would start again.
 	IgnoreSync bool
@@ -26,19 +27,32 @@ type FailoverResult struct {
 	Resources []FailoverReport
 }
 
+// Method is the way in which a failover moves the role.
+type Method string
+
+// The methods of a failover.
+const (
+	MethodNone     Method = "none"     // this node is primary already
+	MethodHandover Method = "handover" // the old primary gives the role up, and no write is lost
+	MethodTakeover Method = "takeover" // the old primary takes no part
+)
+
 // FailoverReport tells how the role of one resource moves, and what that loses.
 type FailoverReport struct {
-	Resource   string
-	OldPrimary string // empty if none is known
-	Takeover   bool   // the old primary takes no part; else the role is handed over without a loss, or stays
-	Done       bool   // this node is primary now
+	Resource    string
+	OldPrimary  string // empty if none is known
+	Method      Method // empty if the failover was refused before it had a plan; then the loss is not known
+	Done        bool   // this node is primary now
+	FlushBlocks bool   // too few members are left for the sync mode, so no FLUSH is answered: see SetSyncMode
 
 	// LostBytes is the length of the log that the old primary is known to have written, and that this node does not get.
 	LostBytes int64
 	// LostTime is an upper limit for the time in which the lost writes were made. It is negative if that is not known,
 	// as for writes in emergency mode, which are in no log.
 	LostTime time.Duration
-	// Unknown describes the writes that may exist beside those: a silent primary has not told of its last ones.
+	// Silence is the time since the last contact with a silent old primary. What it has written since is not known.
+	Silence time.Duration
+	// Unknown describes, for people, the writes that may exist beside the known loss.
 	Unknown []string
 	// KeepsConfirmed is set if the sync mode guarantees that a takeover loses no write that a FLUSH has confirmed.
 	KeepsConfirmed bool
@@ -51,11 +65,15 @@ type FailoverReport struct {
 // make sure that a silent primary does not serve clients any more, or accept a split brain.
 //
 // No role changes before all resources are checked. A replica on a branch that has lost an earlier failover is refused.
+// A dry run waits until it knows which members answer.
 func (c *Client) Failover(ctx context.Context, resources []string, o FailoverOptions) (result FailoverResult, err error) {
 	var a rules.Access
 	result.Result, err = c.onCluster(ctx, "failover", a, o.Options, func(ctx context.Context, s *control.Session) error {
-		if len(resources) == 0 || o.MaxLoss != nil && *o.MaxLoss < 0 {
-			return refusal.Usage("failover needs a resource, and a limit of 0 or more")
+		if len(resources) == 0 {
+			return refusal.Usage("failover needs a resource")
+		}
+		if o.MaxLoss != nil && *o.MaxLoss < 0 {
+			return refusal.Usage("failover: MaxLoss is negative")
 		}
 		list, err := s.Resources(ctx, a, resources)
 		if err != nil {
@@ -71,9 +89,12 @@ func (c *Client) Failover(ctx context.Context, resources []string, o FailoverOpt
 		}
 		outcomes, err := operation.Failover(ctx, s, list, operation.FailoverOptions{MaxLoss: o.MaxLoss, IgnoreSync: o.IgnoreSync})
 		for _, x := range outcomes {
+			if x.Method == "" {
+				x.LostTime = -1
+			}
 			result.Resources = append(result.Resources, FailoverReport{
-				Resource: string(x.Res), OldPrimary: x.Old, Takeover: x.Method == rules.Takeover, Done: x.Done,
-				LostBytes: x.Lost, LostTime: x.LostTime, Unknown: x.Unknown, KeepsConfirmed: x.KeepsConfirmed,
+				Resource: string(x.Res), OldPrimary: x.Old, Method: Method(x.Method), Done: x.Done, FlushBlocks: x.FlushBlocks,
+				LostBytes: x.Lost, LostTime: x.LostTime, Silence: x.Silence, Unknown: x.Unknown, KeepsConfirmed: x.KeepsConfirmed,
 			})
 		}
 		return err

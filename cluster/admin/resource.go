@@ -3,6 +3,9 @@ package admin
 import (
 	"cmp"
 	"context"
+	"time"
+
+	"mars/symlinktree"
 
 	"mars/internal/admin/refusal"
 
@@ -91,5 +94,23 @@ func (c *Client) Resize(ctx context.Context, res string, o ResizeOptions) (Resul
 			return err
 		}
 		return operation.Resize(ctx, s, o.Size)
+	})
+}
+
+// SyncModeOptions are the options of SetSyncMode. Their zero value is the mode async.
+type SyncModeOptions struct {
+	Options
+	Members  int           // how many other members have to confirm a FLUSH
+	Patience time.Duration // whole milliseconds that a FLUSH waits for them (mode near); 0: for ever (mode sync)
+}
+
+// SetSyncMode sets what a FLUSH on the primary waits for. Without Force the resource must have enough members.
+func (c *Client) SetSyncMode(ctx context.Context, res string, o SyncModeOptions) (Result, error) {
+	return c.onResource(ctx, "set-sync-mode", res, rules.Access{Guests: true}, o.Options, func(_ context.Context, s *control.Session) error {
+		want := symlinktree.SyncMode{Members: o.Members, Patience: o.Patience}
+		if m, err := symlinktree.ParseSyncMode(want.String()); err != nil || m != want {
+			return refusal.Usage("there is no sync mode with %d members and a patience of %v", o.Members, o.Patience)
+		}
+		return operation.SetSyncMode(s, want)
 	})
 }

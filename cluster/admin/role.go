@@ -16,7 +16,7 @@ type PrimaryOptions struct {
 
 // Primary hands the role over to this node without a loss. The old primary has to answer, and its device must be closed.
 //
-// With Force, which needs Fetch paused, this node takes over at once with the logs that it has. Failover loses less.
+// With Force, which needs ActivityFetch paused, this node takes over at once with the logs that it has. Failover loses less.
 func (c *Client) Primary(ctx context.Context, res string, o PrimaryOptions) (Result, error) {
 	return c.onResource(ctx, "primary", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
 		return operation.Primary(ctx, s, o.IgnoreSync)

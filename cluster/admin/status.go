@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"strings"
 
 	"mars/cluster/status"
 	"mars/internal/admin/control"
@@ -56,7 +57,7 @@ func statusOf(c *status.Context) Status {
 		st.Device = r.Device.Path
 	}
 	for _, f := range status.Causes(status.Explain(c.NodeFindings(c.NodeReport()), c.Findings(r))) {
-		st.Conditions = append(st.Conditions, Condition{f.Name, f.Severity.String(), f.Problem, f.Command(c.Node)})
+		st.Conditions = append(st.Conditions, Condition{f.Name, strings.ToLower(f.Severity.String()), f.Problem, f.Command(c.Node)})
 	}
 	return st
 }

@@ -35,13 +35,13 @@ type Activity string
 
 // The activities of a member.
 const (
-	Fetch  Activity = "fetch"  // copying logs from other members
-	Replay Activity = "replay" // applying logs to the disk
-	Sync   Activity = "sync"   // the full sync
+	ActivityFetch  Activity = "fetch"  // copying logs from other members
+	ActivityReplay Activity = "replay" // applying logs to the disk
+	ActivitySync   Activity = "sync"   // the full sync
 )
 
 // switches has the link of each activity.
-var switches = map[Activity]string{Fetch: symlinktree.SwitchConnect, Replay: symlinktree.SwitchAllowReplay, Sync: symlinktree.SwitchSync}
+var switches = map[Activity]string{ActivityFetch: symlinktree.SwitchConnect, ActivityReplay: symlinktree.SwitchAllowReplay, ActivitySync: symlinktree.SwitchSync}
 
 // SwitchOptions are the options of Pause and Resume.
 type SwitchOptions struct {
@@ -49,7 +49,7 @@ type SwitchOptions struct {
 	AllMembers bool // not only on this host
 }
 
-// Pause stops an activity. For Replay it waits until the disk equals one log position.
+// Pause stops an activity. For ActivityReplay it waits until the disk equals one log position.
 func (c *Client) Pause(ctx context.Context, res string, what Activity, o SwitchOptions) (Result, error) {
 	return c.setSwitch(ctx, "pause-", res, what, false, o)
 }

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"mars/internal/takeover"
-
 	"mars/cluster/history"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -75,7 +73,7 @@ func newDecision(s *symlinktree.Snapshot, r symlinktree.Resource, f Facts) *deci
 		d.tornAt, d.damaged, d.damagedAt = 0, "it ends inside a record, although its writer has left it", f.Ingested
 	}
 	d.primary = d.designated()
-	d.forced = f.Mode != ModeLogging && takeover.Accepted(s, r, f.Node, f.Current)
+	d.forced = d.takesOver()
 	return d
 }
 

@@ -73,7 +73,9 @@ type Facts struct {
 	TornAt    int64        // length of Current when replay found its last record incomplete; 0: it is complete
 	Damaged   string       // why replay stopped at a damaged record; empty: it did not
 	DamagedAt int64        // offset of that record; -1: the log could not be read, which is no proof of damage
-	Refetches int          // how often Current was fetched again since replay last made progress
+	// TailCutAt is where GiveUpTail has cut a copy last.
+	TailCutAt logfile.Position
+	Refetches int // how often Current was fetched again since replay last made progress
 
 	Damage    *Damage    // why the own logs cannot be recovered; nil: they can
 	GivenUp   int        // highest number of a log of which a part or everything was given up

@@ -68,12 +68,12 @@ func (d *decision) becomePrimary() {
 			d.f.Node, d.r, d.in.Pos, d.in.SyncPos)
 		return
 	}
-	if p := d.otherPrimary(); p != "" && !d.forced {
+	if p := d.otherPrimary(); p != "" {
 		d.say(ReasonPrimary, "%s waits: %s is still actual primary of %s", d.f.Node, p, d.r)
 		d.catchUp()
 		return
 	}
-	if m := d.memberWithOldDesignation(); m != "" && careful {
+	if m := d.memberWithOldDesignation(); m != "" {
 		d.say(ReasonPrimary, "%s waits: %s may not know yet that %s is to be primary of %s", d.f.Node, m, d.f.Node, d.r)
 		d.catchUp()
 		return
@@ -243,10 +243,10 @@ func (d *decision) lossAccepted() bool {
 	return d.forced || d.primary == d.f.Node && d.in.GiveUp == here.String()
 }
 
-// otherPrimary returns another reachable member that is actual primary.
+// otherPrimary returns another reachable member that is actual primary, unless a takeover passes over it.
 func (d *decision) otherPrimary() string {
 	for _, m := range d.in.members {
-		if m != d.f.Node && d.f.Alive[m] && d.isPrimary(m) {
+		if m != d.f.Node && d.f.Alive[m] && d.isPrimary(m) && !d.passesOver(m) {
 			return m
 		}
 	}
@@ -261,11 +261,8 @@ func (d *decision) memberWithOldDesignation() string {
 		return ""
 	}
 	for _, m := range d.in.members {
-		if d.forced && (m == d.f.Current.Host || d.isPrimary(m)) {
-			continue // the takeover passes over the old primary
-		}
 		v, _ := d.s.Get(d.r.ActualPath(m, symlinktree.KnownOrder))
-		if known, err := symlinktree.ParseStamp(v); err == nil && d.f.Awaited[m] && known < order.Stamp {
+		if known, err := symlinktree.ParseStamp(v); err == nil && d.f.Awaited[m] && known < order.Stamp && !d.passesOver(m) {
 			return m
 		}
 	}

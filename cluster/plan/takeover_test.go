@@ -1,6 +1,10 @@
 package plan
 
-import "testing"
+import (
+	"testing"
+
+	"mars/logfile"
+)
 
 // TestTakeoverRows: only the link accept-loss lets a designated member give up writes. Paused fetch does not.
 func TestTakeoverRows(t *testing.T) {
@@ -24,6 +28,17 @@ func TestTakeoverRows(t *testing.T) {
 		{"the order of released versions", with("todo-b/connect", "", "userspace/last-primary", "b"), idle, "start logging log-000000002-b"},
 		{"the old primary need not know the designation", with(accept, here, "actual-a/known-order", "1.000000000"), idle, "start logging log-000000002-b"},
 		{"another survivor has to: it may run a failover, too", with(accept, here, "actual-c/known-order", "1.000000000"), idle, "say:inf-primary; replay true"},
+		{"a survivor has taken over first", with(accept, here, "actual-c/is-primary", "1"), idle, "say:inf-primary; replay true"},
+		{"the position is not reached: the rest is fetched", with(accept, "log-000000001-a,200", "version-000000001-c", version(1, "a", 200, "")),
+			func(f *Facts) { idle(f); f.Alive["a"] = false }, "fetch log-000000001-a from c; replay true"},
+		{"pausing fetch then discards nothing", with(accept, "log-000000001-a,200", "todo-b/connect", "0", "actual-a/is-primary", "0"), idle, "say:inf-primary; replay true"},
+		{"damage before the position is repaired", with(accept, here, "version-000000001-c", version(1, "a", 100, "")),
+			func(f *Facts) { f.Alive["a"], f.Ingested, f.Damaged, f.DamagedAt = false, 40, "checksum", 40 }, "stop-fetch; say:err-replay-stop; refetch log-000000001-a at 40"},
+		{"the position is inside a record", with(accept, here), func(f *Facts) { idle(f); f.Ingested, f.TornAt = 90, 100 }, "cut log-000000001-a at 90"},
+		{"that record is not fetched again", with(accept, here), func(f *Facts) {
+			idle(f)
+			f.Ingested, f.Logs[0].Size, f.TailCutAt = 90, 90, logfile.Position{Log: f.Current, Offset: 90}
+		}, "start logging log-000000002-b"},
 		{"the old primary has just started", with(accept, here), func(f *Facts) { idle(f); f.Unheard = "a" }, "say:inf-primary"},
 	} {
 		t.Run(r.name, r.run)

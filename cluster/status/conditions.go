@@ -138,7 +138,7 @@ var Conditions = []Condition{
 		"if {primary} stays dead, take over on {host}: marsadm failover {res}. If {primary} comes back instead: marsadm resume-fetch {res}{hint}", "{command}", "{at}"},
 	{"fetch-stalled", Warning, "", "{host} lacks {left} of log and fetches nothing{reason}", "{host} gets no new data{hint}", "{command}", "{at}"},
 	{"fetch-running", Info, "", "{host} fetches {left} of log{remaining}", "", "marsadm view --watch {res}", "{host}"},
-	{"replay-paused", Warning, "replication", "replay is paused on {host}, {left} of fetched log wait", "the data of {host} get older, and all members keep logs for it. A takeover by {host} is refused until replay goes on: run the action first", "marsadm resume-replay {res}", "{host}"},
+	{"replay-paused", Warning, "replication", "replay is paused on {host}, {left} of fetched log wait", "the data of {host} get older, and all members keep logs for it. A takeover by {host} has to replay them first", "marsadm resume-replay {res}", "{host}"},
 	{"replay-stalled", Critical, "", "{host} has {left} of log to replay and replays nothing", "the data of {host} get older", "journalctl -u marsd -n 20", "{host}"},
 	{"replay-running", Info, "", "{host} replays {left} of log{remaining}", "", "marsadm view --watch {res}", "{host}"},
 	{"not-consistent", Critical, "disk", "the disk of {host} is not consistent yet: replay has to pass the end of the sync", "{host} cannot take over until then", "marsadm view --watch {res}", "{host}"},

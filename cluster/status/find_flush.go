@@ -91,6 +91,8 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 	hint, command, at := ". The action lets "+primary+" answer alone. To keep the mode, ", async, primary
 	repair := slices.IndexFunc(obstacles, func(o obstacle) bool { return o.command != "" })
 	switch others := len(x.r.Members) - 1; {
+	case primary != x.c.Designated() && x.c.Designated() != "": // it must not confirm writes that the new primary never gets
+		hint, command = ". "+x.c.Designated()+" is designated instead: end the applications on "+primary, closeCommand(x.c.Report(primary).Device)
 	case others < mode.Members:
 		count := "no other member"
 		if others > 0 {

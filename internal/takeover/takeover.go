@@ -8,8 +8,8 @@ import (
 	"mars/symlinktree"
 )
 
-// AcceptLoss is the name of the link in todo-H. Its value is the position up to which H had the history when the loss
-// was accepted.
+// AcceptLoss is the name of the link in todo-H. Its value is the position up to which H has to replay the history. The
+// writes after that may be lost.
 const AcceptLoss = "accept-loss"
 
 // Tree is the part of the symlink tree that is read here.
@@ -17,20 +17,20 @@ type Tree interface {
 	Entry(path string) (symlinktree.Entry, bool)
 }
 
-// Accepted reports whether host is designated, and may become primary with the logs that it has. current is the log in
-// which host stands.
+// Accepted reports whether host is designated, and may become primary with the logs that it has once it has replayed up
+// to the position from. current is the log in which host stands.
 //
 // The link counts for one designation: it has to be newer than the link primary. It is used up when host has begun a
 // log of its own, so that a later start of marsd makes all checks again.
-func Accepted(t Tree, r symlinktree.Resource, host string, current logfile.Name) bool {
+func Accepted(t Tree, r symlinktree.Resource, host string, current logfile.Name) (from logfile.Position, ok bool) {
 	order, _ := t.Entry(r.PrimaryPath())
-	if order.Value != host {
-		return false
+	if order.Value != host || forcedByReleased(t, r, host, order.Stamp) {
+		return from, order.Value == host
 	}
 	intent, _ := t.Entry(r.TodoPath(host, AcceptLoss))
-	at, err := logfile.ParsePosition(intent.Value)
-	usedUp := current.Host == host && current.Seq > at.Log.Seq
-	return err == nil && intent.Stamp > order.Stamp && !usedUp || forcedByReleased(t, r, host, order.Stamp)
+	from, err := logfile.ParsePosition(intent.Value)
+	usedUp := current.Host == host && current.Seq > from.Log.Seq
+	return from, err == nil && intent.Stamp > order.Stamp && !usedUp
 }
 
 // forcedByReleased recognises `primary --force` of released versions and of the original, which know no AcceptLoss:

@@ -45,7 +45,7 @@ func TestAccepted(t *testing.T) {
 		{"the same on a former primary", written{last, off, b}, foreign, false},
 		{"fetch is paused during a handover", written{b, last, off}, foreign, false},
 	} {
-		if got := Accepted(c.tree, "r0", "b", c.current); got != c.want {
+		if _, got := Accepted(c.tree, "r0", "b", c.current); got != c.want {
 			t.Errorf("%s: accepted is %v, want %v", c.name, got, c.want)
 		}
 	}

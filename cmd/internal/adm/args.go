@@ -48,7 +48,7 @@ var globalOptions = []option{
 	{name: "verbose", arity: optionalValue, value: "N", samples: []string{"0", "1", "2"}, help: "say more (-v)"},
 	{name: "no-wait", arity: noValue, help: "do not wait for marsd to carry the request out"},
 	{name: "ignore-sync", arity: noValue, help: "primary: other members need not have finished their sync"},
-	{name: "max-loss", arity: oneValue, value: "SECONDS", samples: []string{"0", "10s", "1m"}, help: "failover: refuse to lose writes of a longer time (no limit)"},
+	{name: "max-loss", arity: oneValue, value: "SECONDS", samples: []string{"0", "10s", "1m"}, help: "failover: refuse if the known loss spans a longer time (no limit)"},
 	{name: "full", arity: noValue, help: "invalidate: compare everything, also what cannot differ"},
 	{name: "parallel", arity: optionalValue, value: "N", samples: []string{"0", "2", "4"}, help: "work on several resources at once"},
 	{name: "singlestep", arity: noValue, help: "show each batch of links and wait for Enter before it is written"},

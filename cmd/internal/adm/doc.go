@@ -8,7 +8,7 @@
 //
 //   - Unknown and surplus words are refused before the tree is read.
 //   - Exit codes: 0 done, 1 refused or failed, 2 usage, 3 timed out. A timeout is never reported as success.
-//   - --dry-run writes nothing, neither links nor directories, and does not wait.
+//   - --dry-run writes nothing, neither links nor directories, and waits for no change.
 //
 // # Non-guarantees
 //

@@ -17,7 +17,7 @@ func init() {
 	details["failover"] = detail{"If the old primary answers, directly or through another member, this is a planned handover, or a refusal. " +
 		"If it has been silent for 10 seconds, this node first fetches all that the other members have, states the loss, and takes over; the others follow. " +
 		"Make sure that a silent primary serves no clients any more. Of several resources (a comma list, or all) all are checked before one changes. " +
-		"--max-loss refuses if writes of a longer time are known to be lost; --dry-run only tells. --force passes over a primary that answers.",
+		"--max-loss=10s refuses if the known loss spans more than 10 seconds; --dry-run only tells. --force passes over a primary that answers.",
 		"marsadm failover r0 --max-loss=10s"}
 }
 
@@ -59,19 +59,21 @@ func failover(ctx context.Context, s *session, args []string) error {
 
 // failoverReport is admin.FailoverReport as `failover --json` shows it.
 type failoverReport struct {
-	Resource       string   `json:"resource"`
-	OldPrimary     string   `json:"old_primary"`
-	Takeover       bool     `json:"takeover"`
-	Done           bool     `json:"done"`
-	LostBytes      int64    `json:"lost_bytes"`
-	LostSeconds    *float64 `json:"lost_seconds"`
-	Unknown        []string `json:"unknown"`
-	KeepsConfirmed bool     `json:"keeps_confirmed"`
+	Resource       string       `json:"resource"`
+	OldPrimary     string       `json:"old_primary"`
+	Method         admin.Method `json:"method"`
+	Done           bool         `json:"done"`
+	FlushBlocks    bool         `json:"flush_blocks"`
+	LostBytes      int64        `json:"lost_bytes"`
+	LostSeconds    *float64     `json:"lost_seconds"`
+	Silence        float64      `json:"silence_seconds"`
+	Unknown        []string     `json:"unknown"`
+	KeepsConfirmed bool         `json:"keeps_confirmed"`
 }
 
 func failoverJSON(reports []admin.FailoverReport) (list []failoverReport) {
 	for _, r := range reports {
-		e := failoverReport{r.Resource, r.OldPrimary, r.Takeover, r.Done, r.LostBytes, nil, append([]string{}, r.Unknown...), r.KeepsConfirmed}
+		e := failoverReport{r.Resource, r.OldPrimary, r.Method, r.Done, r.FlushBlocks, r.LostBytes, nil, r.Silence.Seconds(), append([]string{}, r.Unknown...), r.KeepsConfirmed}
 		if seconds := r.LostTime.Seconds(); seconds >= 0 {
 			e.LostSeconds = &seconds
 		}

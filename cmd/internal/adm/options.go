@@ -3,6 +3,7 @@ package adm
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -146,6 +147,9 @@ func (s *seconds) Type() string { return "seconds" }
 type optionalSeconds struct{ limit *time.Duration }
 
 func (o *optionalSeconds) Set(v string) error {
+	if _, err := input.Size(v, input.Binary); err == nil && strings.ContainsAny(v, "KMGTPB") {
+		return fmt.Errorf("%q is a size: give a span of time like 10s or 5m", v)
+	}
 	o.limit = new(time.Duration)
 	return (&seconds{o.limit, time.Second}).Set(v)
 }

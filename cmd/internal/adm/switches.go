@@ -11,9 +11,9 @@ var switchNames = []struct {
 	activity admin.Activity
 	help     string
 }{
-	{admin.Fetch, "copying of logs"},
-	{admin.Replay, "application of logs to the disk"},
-	{admin.Sync, "the full sync"},
+	{admin.ActivityFetch, "copying of logs"},
+	{admin.ActivityReplay, "application of logs to the disk"},
+	{admin.ActivitySync, "the full sync"},
 }
 
 func switchVerbs() []verb {
@@ -22,12 +22,12 @@ func switchVerbs() []verb {
 		{name: "down", args: "RES", help: "switch everything off and detach the disk", res: oneRes, each: call((*admin.Client).Down)},
 		{name: "attach", args: "RES", help: "open the disk", res: oneRes, each: call((*admin.Client).Attach)},
 		{name: "detach", args: "RES", help: "stop everything and close the disk", res: oneRes, each: call((*admin.Client).Detach)},
-		{name: "connect", args: "RES", help: "= resume-fetch", res: oneRes, each: setSwitch(admin.Fetch, true, false)},
-		{name: "disconnect", args: "RES", help: "= pause-fetch", res: oneRes, each: setSwitch(admin.Fetch, false, false)},
-		{name: "connect-local", args: "RES", hidden: true, res: oneRes, each: setSwitch(admin.Fetch, true, false)},
-		{name: "disconnect-local", args: "RES", hidden: true, res: oneRes, each: setSwitch(admin.Fetch, false, false)},
-		{name: "connect-global", args: "RES", hidden: true, res: oneRes, guests: true, each: setSwitch(admin.Fetch, true, true)},
-		{name: "disconnect-global", args: "RES", hidden: true, res: oneRes, guests: true, each: setSwitch(admin.Fetch, false, true)},
+		{name: "connect", args: "RES", help: "= resume-fetch", res: oneRes, each: setSwitch(admin.ActivityFetch, true, false)},
+		{name: "disconnect", args: "RES", help: "= pause-fetch", res: oneRes, each: setSwitch(admin.ActivityFetch, false, false)},
+		{name: "connect-local", args: "RES", hidden: true, res: oneRes, each: setSwitch(admin.ActivityFetch, true, false)},
+		{name: "disconnect-local", args: "RES", hidden: true, res: oneRes, each: setSwitch(admin.ActivityFetch, false, false)},
+		{name: "connect-global", args: "RES", hidden: true, res: oneRes, guests: true, each: setSwitch(admin.ActivityFetch, true, true)},
+		{name: "disconnect-global", args: "RES", hidden: true, res: oneRes, guests: true, each: setSwitch(admin.ActivityFetch, false, true)},
 	}
 	for _, sw := range switchNames {
 		for _, on := range []bool{false, true} {

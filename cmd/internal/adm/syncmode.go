@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 
+	"mars/cluster/admin"
+
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
 	"mars/symlinktree"
@@ -31,22 +33,12 @@ func parseSyncMode(args []string) (symlinktree.SyncMode, error) {
 	return m, nil
 }
 
-func setSyncMode(_ context.Context, j *job) error {
+func setSyncMode(ctx context.Context, j *job) error {
 	m, err := parseSyncMode(j.args)
 	if err != nil {
 		return err
 	}
-	if others := len(symlinktree.Members(j.snap(), j.Res)) - 1; m.Members > others {
-		what := "every FLUSH will wait the whole time without gaining a copy"
-		if m.Patience == 0 {
-			what = "no FLUSH will be answered"
-		}
-		if !j.Force {
-			return refusal.New("marsadm join-resource on another node first, or --force", "it has %d members beside the primary, %d are asked for: %s", others, m.Members, what)
-		}
-		j.Warn("it has %d members beside the primary, %d are asked for: %s", others, m.Members, what)
-	}
-	return j.Apply([]change.Op{change.Set(j.Res.SyncModePath(), m.String())})
+	return errorOf(j.client().SetSyncMode(ctx, string(j.Res), admin.SyncModeOptions{Options: j.options(), Members: m.Members, Patience: m.Patience}))
 }
 
 func getSyncMode(_ context.Context, j *job) error {

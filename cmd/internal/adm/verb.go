@@ -250,6 +250,8 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 		return refusal.Usage("%s prints no JSON; views, status, history, check, why, tree and log-dump do", s.Command)
 	case s.opt.maxLoss.limit != nil && v.name != "failover":
 		return refusal.Usage("%s: --max-loss is for failover only", s.Command)
+	case len(rest) > 0 && v.name == "failover":
+		return &refusal.UsageError{Reason: fmt.Sprintf("%s: surplus word %q", s.Command, rest[0]), Hint: "several resources are a comma list: " + strings.Join(args, ",")}
 	case v.max >= 0 && len(rest) > v.max:
 		return refusal.Usage("%s: surplus word %q; usage: marsadm %s", s.Command, rest[v.max], strings.TrimSpace(s.Command+" "+v.args))
 	}

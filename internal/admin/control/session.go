@@ -51,6 +51,8 @@ type Session struct {
 	Res      symlinktree.Resource // empty in an operation on the cluster
 	Tree     *symlinktree.Tree    // set by Open
 
+	// Watch, if set, is called in each round of a wait. An error ends the wait.
+	Watch func() error
 	// HostNamed is set by Open if the caller has named the host, even if that is this node.
 	HostNamed bool
 

@@ -113,6 +113,11 @@ func (s *Session) Await(ctx context.Context, where, what string, dirs []string, 
 			return nil
 		}
 		update(missing)
+		if s.Watch != nil {
+			if err := s.Watch(); err != nil {
+				return err
+			}
+		}
 		if k := s.Contact(snap, s.Node); k.Heard && k.Silence > maxSilence {
 			return s.notRunning()
 		}
@@ -191,12 +196,4 @@ func (s *Session) Where() string { return fmt.Sprintf("%s %s on %s", s.Command, 
 func (s *Session) Unlimited(ctx context.Context) context.Context {
 	const forever = 10000 * time.Hour
 	return context.WithValue(ctx, deadlineKey{}, budget{s.Env.Clock().Add(forever), forever})
-}
-
-// Sleep is a wait of the length d within a longer one that lasts until what. It ends with the same errors as Await.
-func (s *Session) Sleep(ctx context.Context, what string, d time.Duration) error {
-	end := s.Env.Clock().Add(d)
-	return s.Await(ctx, s.Command+" on "+s.Node, what, nil, func(*symlinktree.Snapshot) (bool, string) {
-		return !s.Env.Clock().Before(end), "not yet"
-	})
 }

@@ -16,10 +16,6 @@ import (
 	"mars/symlinktree"
 )
 
-// deadAfter is the silence after which a failover takes a primary for dead: ten heartbeats, and longer than a restart
-// of marsd. With a window above the default, half of that window counts, as in other operations.
-const deadAfter = 2 * status.FreshAge
-
 // FailoverOptions are the options of Failover.
 type FailoverOptions struct {
 	MaxLoss    *time.Duration // nil: no limit
@@ -29,20 +25,26 @@ type FailoverOptions struct {
 // Outcome is the failover of one resource.
 type Outcome struct {
 	rules.Failover
-	Res  symlinktree.Resource
-	Done bool // the host is primary
+	Res         symlinktree.Resource
+	Done        bool // the host is primary
+	FlushBlocks bool // too few members are left for the sync mode
 
-	s *control.Session
+	s     *control.Session
+	ended bool // its last step has run
 }
 
 // failover is the run of Failover.
 type failover struct {
 	FailoverOptions
-	s      *control.Session
-	list   []Outcome
-	silent []string
-	undo   []change.Op // restores the switches that were turned on to fetch
+	s       *control.Session
+	list    []Outcome
+	silent  []string
+	resumed []change.Op // restores the switches that were turned on to fetch
 }
+
+// errReplan ends a step whose plan is out of date: it has fetched logs, a member has become silent, or the old primary
+// is back.
+var errReplan = errors.New("the plan of the failover is out of date")
 
 // Failover makes the host primary of all resources. It changes no role before all are checked, and before the logs that
 // other members have are here.
@@ -54,100 +56,45 @@ func Failover(ctx context.Context, s *control.Session, resources []string, o Fai
 	for _, res := range resources {
 		f.list = append(f.list, Outcome{Res: symlinktree.Resource(res), s: s.For(res)})
 	}
-	if err := f.prepare(ctx); err != nil {
-		return f.list, refusal.Join(append(refusal.Split(err), s.Undoing().Apply(f.undo)))
+	err := f.attempt(ctx)
+	for errors.Is(err, errReplan) {
+		err = f.attempt(ctx)
 	}
-	for i := range f.list {
-		f.state(&f.list[i])
+	if err == nil {
+		return f.list, nil
 	}
-	// All takeovers are ordered first, so that their replays run side by side.
-	if err := f.each(f.order); err != nil {
-		return f.list, err
-	}
-	return f.list, f.each(func(x *Outcome) error { return f.finish(ctx, x) })
+	f.warnPartial()
+	return f.list, refusal.Join(append(refusal.Split(err), s.Undoing().Apply(f.resumed)))
 }
 
-// each calls step for every resource, also after an error.
-func (f *failover) each(step func(*Outcome) error) error {
-	errs := make([]error, len(f.list))
-	for i := range f.list {
-		errs[i] = f.list[i].s.Named(step(&f.list[i]))
+// attempt runs the steps of a failover once, each for all resources that are left.
+func (f *failover) attempt(ctx context.Context) (err error) {
+	if f.silent, err = findSilent(ctx, f.s, f.list); err != nil {
+		return err
 	}
-	return refusal.Join(errs)
-}
-
-// prepare plans all resources, and fetches what their takeovers need. Fetching can take long: it plans again after
-// that, because the old primary may be back, or a source gone.
-func (f *failover) prepare(ctx context.Context) error {
-	for {
-		if err := f.ask(ctx); err != nil {
-			return err
-		}
-		if err := f.each(func(x *Outcome) error { return f.plan(ctx, x) }); err != nil {
-			return err
-		}
-		waited := false
+	// All takeovers are ordered before the first wait for a device, so that their replays run side by side.
+	for _, step := range []func(context.Context, *Outcome) error{f.plan, f.fetch, f.state, f.order, f.finish} {
+		var errs []error
 		for i := range f.list {
-			x := &f.list[i]
-			if x.Method != rules.Takeover {
-				continue
+			if x := &f.list[i]; !x.ended {
+				errs = append(errs, x.s.Named(step(ctx, x)))
 			}
-			fetched, err := f.fetch(ctx, x)
-			if err != nil {
-				return x.s.Named(err)
-			}
-			// A primary that answers is passed over by force. It goes on writing, so there is always more to fetch.
-			waited = waited || fetched && (!f.s.Force || slices.Contains(f.silent, x.Old))
 		}
-		if !waited {
-			return f.each(f.settle)
-		}
-	}
-}
-
-// ask gets the latest links of all members, and finds the silent ones.
-func (f *failover) ask(ctx context.Context) (err error) {
-	s := f.s.For("")
-	if s.Window <= status.DefaultWindow {
-		s.Window = min(s.Window, 2*deadAfter)
-	}
-	var members, names []string
-	for _, x := range f.list {
-		if !rules.Serves(s.Tree, x.Res, s.Host) {
-			members = append(members, status.Members(s.Tree, string(x.Res))...)
-		}
-		names = append(names, string(x.Res))
-	}
-	slices.Sort(members)
-	members = slices.DeleteFunc(slices.Compact(members), func(m string) bool { return m == s.Node })
-	if s.DryRun {
-		c := s.Status()
-		f.silent = slices.DeleteFunc(members, func(m string) bool { return c.Contact(m).Within(s.Window / 2) })
-		return nil
-	}
-	for {
-		if f.silent, err = s.Ask(ctx, append(members, s.Node), strings.Join(names, ","), control.ExchangeChanges); err != nil {
-			return err
-		}
-		// Ask does not wait long for a marsd that has stopped in order. A primary may only be restarting.
-		restarting := slices.IndexFunc(f.list, func(x Outcome) bool {
-			old := rules.OldPrimary(s.Tree, x.Res)
-			k := s.Status().Contact(old)
-			return slices.Contains(f.silent, old) && k.Heard && k.Silence < s.Window/2 && !rules.SteppedDown(s.Tree, x.Res, old)
-		})
-		if restarting < 0 {
-			return nil
-		}
-		if err := s.Sleep(ctx, "the primary of "+names[restarting]+" is back, or has been silent for "+(s.Window/2).String(), time.Second); err != nil {
+		if err := refusal.Join(errs); err != nil {
 			return err
 		}
 	}
+	return f.checkDesignations()
 }
 
 // plan plans one resource. For a handover it also makes the checks of Primary.
 func (f *failover) plan(ctx context.Context, x *Outcome) (err error) {
-	s := x.s
+	s, before := x.s, x.Failover
 	x.Failover, err = rules.PlanFailover(s.Status(), rules.FailoverInput{Silent: f.silent, Force: s.Force, MaxLoss: f.MaxLoss})
+	if err == nil && !s.Force && before.Method == rules.Takeover && x.WithSilent > before.WithSilent {
+		return refusal.WouldLoseData.New("bring it back; or repeat the command to go on without them",
+			"%s has become silent, with %s that %s still lacks", strings.Join(before.Sources, " or "), status.SizeText(x.WithSilent), s.Host)
+	}
 	if err != nil || x.Method != rules.Handover {
 		return err
 	}
@@ -168,76 +115,74 @@ func (f *failover) plan(ctx context.Context, x *Outcome) (err error) {
 	return s.AwaitChecked(ctx, "a handover is possible", possible)
 }
 
-// unforced returns a session for a handover, in which force has no meaning.
+// unforced returns a copy of a session in which force has no meaning.
 func unforced(s *control.Session) *control.Session {
 	s = s.For(string(s.Res))
 	s.Force = false
 	return s
 }
 
-// fetch waits until the host has the logs of the members that answer, or one of them has become silent. It reports
-// whether it has waited.
-func (f *failover) fetch(ctx context.Context, x *Outcome) (waited bool, err error) {
-	s := x.s
-	lacks := func(t *symlinktree.Snapshot) string { return rules.NotFetched(t, s.Res, s.Host, x.End, f.silent) }
-	if lacks(s.Tree.Snapshot()) == "" {
-		return false, nil
+// fetch waits until the host has the logs of the members that answer. That can take long, and the time of the loss is
+// exact only with these logs, so it asks for a new plan afterwards.
+func (f *failover) fetch(ctx context.Context, x *Outcome) error {
+	if x.Method != rules.Takeover || !x.FetchFirst {
+		return nil
+	}
+	dead := ""
+	if slices.Contains(f.silent, x.Old) {
+		dead = x.Old
+	}
+	s := watching(x.s, x.Sources, dead)
+	lacks := func(t *symlinktree.Snapshot) (bool, string) {
+		missing := rules.NotFetched(t, s.Res, s.Host, x.End, f.silent)
+		return missing == "", missing
+	}
+	if done, _ := lacks(s.Tree.Snapshot()); done {
+		return nil
 	}
 	if x.Fetch > 0 {
 		s.Inform("%s: %s has %s that %s lacks: fetching them first", s.Res, strings.Join(x.Sources, " or "), status.SizeText(x.Fetch), s.Host)
 	}
 	batch := rules.PlanResume(s.Tree, s.Res, s.Host)
 	for _, o := range batch {
-		f.undo = append(f.undo, change.Set(o.Path, symlinktree.SwitchValue(false)))
-	}
-	if x.DesignateFirst {
-		batch = append(batch, rules.PlanDesignate(s.Tree, s.Res, s.Host)...)
+		f.resumed = append(f.resumed, change.Set(o.Path, symlinktree.SwitchValue(false)))
 	}
 	if err := s.Apply(batch); err != nil {
-		return false, err
+		return err
 	}
-	dirs := []string{s.Res.Dir(), s.Res.ActualDir(s.Host)}
-	for _, m := range append([]string{x.Old}, x.Sources...) {
-		dirs = append(dirs, symlinktree.ActualDir(m), s.Res.ActualDir(m))
+	err := s.Await(ctx, s.Where(), "the logs of the other members are here", []string{s.Res.Dir(), s.Res.ActualDir(s.Host)}, lacks)
+	if err != nil {
+		return withHint(s.Explain(err, "wrn-fetch-stalled", "inf-fetch", "err-replay-stop"),
+			fmt.Sprintf("no role has changed. Repeat it, or run it on %s; to go on without these logs: %s", rules.Words(x.Sources), rules.ForceHint(s.Res)))
 	}
-	err = s.Await(ctx, s.Where(), "the logs of the other members are here", dirs, func(t *symlinktree.Snapshot) (bool, string) {
-		c, missing := s.Status(), lacks(t)
-		gone := slices.ContainsFunc(x.Sources, func(m string) bool { return !c.Contact(m).Within(deadAfter) })
-		back := slices.Contains(f.silent, x.Old) && c.Contact(x.Old).Within(min(status.FreshAge, s.Window/2))
-		return missing == "" || gone || back, missing
-	})
-	var late *refusal.TimeoutError
-	if errors.As(s.Explain(err, "wrn-fetch-stalled", "inf-fetch", "err-replay-stop"), &late) {
-		late.Hint = fmt.Sprintf("no role has changed; repeat it with a longer --timeout, or run it on %s", strings.Join(x.Sources, " or "))
-	}
-	return !s.DryRun, err
-}
-
-// settle checks the loss of a takeover for the last time, with the logs that are here now.
-func (f *failover) settle(x *Outcome) error {
-	if x.Method != rules.Takeover {
+	if s.DryRun || slices.Contains(x.Sources, x.Old) { // a primary that is passed over by force goes on writing
 		return nil
 	}
-	s := x.s
-	if x.Fetch > 0 && !s.DryRun { // the plan is older than the logs
-		var err error
-		if x.Failover, err = rules.PlanFailover(s.Status(), rules.FailoverInput{Silent: f.silent, Force: s.Force, NoFetch: true}); err != nil {
-			return err
-		}
+	return errReplan
+}
+
+// withHint adds a hint to the error of a wait that has reached its time-out.
+func withHint(err error, hint string) error {
+	var late *refusal.TimeoutError
+	if errors.As(err, &late) {
+		late.Hint = hint
 	}
-	return rules.CheckLoss(s.Res, x.Failover, f.MaxLoss)
+	return err
 }
 
 // state tells what the failover of a resource is about to do, and what that loses.
-func (f *failover) state(x *Outcome) {
+func (f *failover) state(_ context.Context, x *Outcome) error {
 	s := x.s
 	switch {
 	case x.Method == rules.Unchanged:
-		return
+		return nil
 	case x.Method == rules.Handover && x.Old == s.Host:
-		s.Inform("%s: %s had the role last: no write is lost", s.Res, s.Host)
+		s.Inform("%s: %s is the last primary: no write is lost", s.Res, s.Host)
 	case x.Method == rules.Handover:
 		s.Inform("%s: %s answers: planned handover, no write is lost", s.Res, x.Old)
+		if silent := slices.DeleteFunc(slices.Clone(f.silent), func(m string) bool { return !status.IsMember(s.Tree, string(s.Res), m) }); len(silent) > 0 {
+			s.Inform("%s: %s does not answer, which can delay the handover by %s", s.Res, rules.Words(silent), s.Window/2)
+		}
 	case slices.Contains(f.silent, x.Old):
 		s.Inform("%s: %s does not answer: %s takes over", s.Res, x.Old, s.Host)
 	default:
@@ -248,31 +193,91 @@ func (f *failover) state(x *Outcome) {
 			s.Inform("%s: %s", s.Res, line)
 		}
 	}
-	warnFlushWaits(s, s.Host, rules.AsPrimary(s.Tree, s.Res, s.Host))
+	x.FlushBlocks = warnFlushWaits(s, s.Host, rules.AsPrimary(s.Tree, s.Res, s.Host))
+	return nil
 }
 
 // order designates the host for a takeover, and accepts its loss.
-func (f *failover) order(x *Outcome) error {
+func (f *failover) order(_ context.Context, x *Outcome) error {
 	if x.Method != rules.Takeover {
 		return nil
 	}
+	f.resumed = nil
 	t, s := x.s.Tree.Snapshot(), x.s
 	return s.Apply(append(rules.PlanResume(t, s.Res, s.Host), rules.PlanTakeover(t, s.Res, s.Host, x.End)...))
 }
 
-// finish waits for a takeover, or makes a handover.
+// finish waits for the device of a takeover, or makes a handover.
 func (f *failover) finish(ctx context.Context, x *Outcome) (err error) {
 	s := unforced(x.s)
 	switch x.Method {
 	case rules.Unchanged:
-		s.Inform("%s is primary of %s already", s.Host, s.Res)
+		if !s.DryRun && !s.NoWait {
+			err = s.AwaitLinks(ctx, "the device is present", control.LinkIs{Path: s.Res.ActualPath(s.Host, "if-on"), Want: "1"})
+		}
+		if err == nil {
+			s.Inform("%s is primary of %s already", s.Host, s.Res)
+		}
 	case rules.Handover:
-		err = Primary(ctx, s, f.IgnoreSync)
+		err = Primary(ctx, watching(s, []string{x.Old}, ""), f.IgnoreSync)
 	default:
-		if err = takeOverWithServices(ctx, s); err == nil && !s.NoWait && x.Old != "" && (x.Lost > 0 || x.Unlogged || len(x.Unknown) > 0) {
-			s.Done("%s: if %s has writes that %s lacks, marsadm why %s reports a split brain; then on %s: marsadm invalidate %s", s.Res, x.Old, s.Host, s.Res, x.Old, s.Res)
+		err = finishTakeover(ctx, s, x)
+	}
+	x.ended = err == nil
+	x.Done = x.ended && (x.Method == rules.Unchanged || !s.DryRun && !s.NoWait)
+	return err
+}
+
+// maxReplayStop is how long a takeover waits while replay stands at an error: marsd fetches a damaged log again.
+const maxReplayStop = 20 * time.Second
+
+func finishTakeover(ctx context.Context, s *control.Session, x *Outcome) error {
+	hint := fmt.Sprintf("%s stays designated. Run marsadm failover %s on another member; or, to go on with the logs that are here: %s", s.Host, s.Res, rules.ForceHint(s.Res))
+	waiting, running := s.For(string(s.Res)), s.Env.Clock()
+	waiting.Watch = func() error {
+		code := rules.Value(s.Tree, s.Res.ActualPath(s.Host, "replay-code"))
+		if symlinktree.LeadingInt(code) >= 0 {
+			running = s.Env.Clock()
+		} else if s.Env.Clock().Sub(running) > maxReplayStop {
+			return refusal.WouldLoseData.New(hint, "replay has stopped on %s before %s: %s", s.Host, x.End, status.ErrnoText(code))
+		}
+		return nil
+	}
+	if err := awaitPrimary(ctx, waiting); err != nil {
+		return withHint(err, hint)
+	}
+	if !s.NoWait && x.Old != "" && (x.Lost > 0 || x.Unlogged || len(x.Unknown) > 0) {
+		s.Done("%s: if %s returns with writes that %s lacks, marsadm why %s reports a split brain and tells how to end it", s.Res, x.Old, s.Host, s.Res)
+	}
+	return startServices(ctx, s)
+}
+
+// checkDesignations returns an error if another command has moved one resource while this one has moved the next.
+func (f *failover) checkDesignations() error {
+	var errs []error
+	for i := range f.list {
+		if x := &f.list[i]; x.Done && len(f.list) > 1 {
+			_, err := x.s.Tree.Rescan(x.Res.Dir())
+			if err == nil {
+				err = rules.CheckDesignated(x.s.Tree, x.Res, x.s.Host)
+			}
+			x.Done, errs = err == nil, append(errs, x.s.Named(err))
 		}
 	}
-	x.Done = err == nil && (x.Method == rules.Unchanged || !s.DryRun && !s.NoWait)
-	return err
+	return refusal.Join(errs)
+}
+
+// warnPartial warns after an error if the host is designated for some of the resources only.
+func (f *failover) warnPartial() {
+	var here, elsewhere []string
+	for _, x := range f.list {
+		if rules.Value(f.s.Tree, x.Res.PrimaryPath()) == f.s.Host {
+			here = append(here, string(x.Res))
+		} else {
+			elsewhere = append(elsewhere, string(x.Res))
+		}
+	}
+	if len(here) > 0 && len(elsewhere) > 0 {
+		f.s.Warn("%s has the role of %s, but not of %s; repeating the command moves the rest", f.s.Host, rules.Words(here), rules.Words(elsewhere))
+	}
 }

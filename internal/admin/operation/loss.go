@@ -65,9 +65,9 @@ func warnForced(s *control.Session, old string) {
 	}
 	silent := slices.DeleteFunc(status.Members(c.Tree, c.Res), func(m string) bool { return m != old && !c.Silent(m) }) // the loss against old follows below
 	if x := rules.ReachOf(c.Tree, s.Res, s.Host, silent); x.Fetch > 0 {
-		s.Warn("%s has %s that %s lacks, and cannot follow it afterwards; marsadm failover %s would fetch them first", strings.Join(x.Sources, " or "), status.SizeText(x.Fetch), s.Host, s.Res)
+		s.Warn("%s has %s that %s lacks, and will need marsadm invalidate; marsadm failover %s would fetch them first", strings.Join(x.Sources, " or "), status.SizeText(x.Fetch), s.Host, s.Res)
 	} else if x.Fuller != "" {
-		s.Warn("%s has writes that %s lacks, and cannot follow it afterwards", x.Fuller, s.Host)
+		s.Warn("%s has writes that %s lacks, and will need marsadm invalidate", x.Fuller, s.Host)
 	}
 	if lost > 0 {
 		s.Warn("%s lacks %s that were written on %s: the device goes on without them%s", s.Host, rules.Loss{Bytes: lost, Seconds: seconds}, old, age)

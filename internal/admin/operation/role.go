@@ -72,8 +72,11 @@ func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
 			return err
 		}
 	}
-	if t := s.Tree.Snapshot(); s.Force {
-		if err := s.Apply(rules.PlanTakeover(t, s.Res, s.Host, rules.ReachOf(t, s.Res, s.Host, nil).Has)); err != nil {
+	if t := status.Tree(s.Tree.Snapshot()); s.Force {
+		if in.FetchPaused { // in a dry run
+			t = change.After(t, change.Set(s.Res.TodoPath(s.Host, symlinktree.SwitchConnect), "0"))
+		}
+		if err := s.Apply(rules.PlanForce(t, s.Res, s.Host)); err != nil {
 			return err
 		}
 		return takeOverWithServices(ctx, s)

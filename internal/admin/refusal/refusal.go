@@ -90,4 +90,7 @@ func Join(errs []error) error {
 	return list
 }
 
+// Is reports whether one of the errors is target.
+func (l List) Is(target error) bool { return errors.Is(errors.Join(l...), target) }
+
 func (l List) Error() string { return errors.Join(l...).Error() }

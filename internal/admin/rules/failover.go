@@ -2,6 +2,7 @@ package rules
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -30,7 +31,6 @@ type FailoverInput struct {
 	Silent  []string       // the members that do not answer
 	Force   bool           // pass over a primary that answers, and over writes that a member cannot send
 	MaxLoss *time.Duration // nil: no limit
-	NoFetch bool           // only the logs that the host has count
 }
 
 // Failover is the plan for the failover of one resource. Only a takeover has the fields after Old.
@@ -38,13 +38,21 @@ type Failover struct {
 	Method Method
 	Old    string // the member that had the role; empty if none is known
 	Reach
-	// DesignateFirst is set if the host fetches up to End only when it is designated.
-	DesignateFirst bool
-	LostTime       time.Duration // see LostTime
+	// FetchFirst is set if the host fetches up to End before it is designated. Otherwise marsd does so afterwards,
+	// because the designated member has written no log, and the others do not follow beyond its position.
+	FetchFirst bool
+	LostTime   time.Duration // see LostTime
+	Silence    time.Duration // of the old primary; 0 if it answers, or was never heard
 	// Unknown has one sentence for each member that may have writes of which the tree does not tell.
 	Unknown []string
-	// KeepsConfirmed is set if the sync mode guarantees that no write is lost that a FLUSH has confirmed.
-	KeepsConfirmed bool
+	// WithSilent is the part of Lost, in bytes, that silent members other than the old primary have.
+	WithSilent int64
+	// SyncMode is set if the old primary was in mode sync. KeepsConfirmed is set if that guarantees that no write is lost
+	// that a FLUSH has confirmed.
+	SyncMode, KeepsConfirmed bool
+	// unwitnessed is set if marsd of this node did not run at the last contact with the old primary. That may have
+	// written for a long time since.
+	unwitnessed bool
 }
 
 // PlanFailover decides how the host of c becomes primary, or refuses. For a handover the checks of CheckPrimary and
@@ -56,41 +64,59 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 		f.Method = Unchanged
 		return f, nil
 	}
-	reach := ReachOf(t, r, host, in.Silent)
-	if in.NoFetch {
-		reach.End, reach.Lost, reach.Fetch, reach.Sources = reach.Has, reach.Lost+reach.Fetch, 0, nil
+	answers := func(m string) bool {
+		return m != "" && !slices.Contains(in.Silent, m) && !status.Unconfirmed(t, string(r), m)
 	}
-	if f.Old == host && Has(t, r.DataPath(reach.Writer)) {
-		f.Old = reach.Writer // an earlier command has designated this host, which still waits
-	}
+	reach, written := ReachOf(t, r, host, in.Silent), leaderHasWritten(t, r)
 	if err := checkBranch(t, r, host, f.Old); err != nil {
 		return f, err
 	}
-	answers := func(m string) bool {
-		return m != "" && !slices.Contains(in.Silent, m) && !status.Unconfirmed(t, string(r), m)
+	if !written && answers(f.Old) && !isPrimary(t, r, f.Old) && Has(t, r.DataPath(reach.Writer)) {
+		f.Old = reach.Writer // the designated member still waits for the writes of that one
+		if err := checkBranch(t, r, host, f.Old); err != nil {
+			return f, err
+		}
 	}
 	if f.Old == host || answers(f.Old) && !in.Force {
 		f.Method = Handover
 		return f, nil
 	}
 	for _, m := range status.Members(t, string(r)) {
-		if m != host && answers(m) && isPrimary(t, r, m) && !in.Force {
-			return f, refusal.InUse.New(fmt.Sprintf("to go on with its data, on %s: marsadm failover %s; --force passes over it", m, r), "%s answers and is still primary", m)
+		if m != host && answers(m) && isPrimary(t, r, m) && (!in.Force || m != reach.Writer) {
+			return f, refusal.InUse.New(fmt.Sprintf("close its device; or, to go on with its data, on %s: marsadm failover %s", m, r), "%s answers and is still primary", m)
 		}
 	}
 	if err := checkTakeover(t, r, host); err != nil {
 		return f, err
 	}
-	f.Method, f.Reach, f.DesignateFirst, f.LostTime = Takeover, reach, !leaderHasWritten(t, r), LostTime(c, reach)
-	f.Unknown, f.KeepsConfirmed = unknownWrites(c, f.Old, in.Silent), keepsConfirmed(t, r, host, f, in.Silent)
+	f.Method, f.Reach, f.FetchFirst, f.LostTime = Takeover, reach, written, LostTime(c, reach)
+	f.describeUnknown(c, in.Silent)
 	if err := checkLeastLoss(t, r, host, f, in); err != nil {
 		return f, err
 	}
-	if f.Fetch > 0 && in.MaxLoss != nil && *in.MaxLoss > 0 {
-		return f, nil // LostTime still includes the time of the logs that will be fetched
-	}
-	return f, CheckLoss(r, f, in.MaxLoss)
+	return f, checkLoss(r, f, in.MaxLoss)
 }
+
+// describeUnknown fills in the fields about the silent members.
+func (f *Failover) describeUnknown(c *status.Context, silent []string) {
+	t, r := c.Tree, c.Resource()
+	f.Unknown = unknownWrites(c, f.Old, silent)
+	if !slices.Contains(silent, f.Old) {
+		return
+	}
+	f.Silence = c.Contact(f.Old).Silence.Round(time.Millisecond)
+	f.WithSilent = f.Lost - ReachOf(t, r, c.Host, []string{f.Old}).Lost
+	mode, err := symlinktree.ParseSyncMode(Value(t, r.ActualPath(f.Old, symlinktree.SyncModeLink)))
+	degraded, _ := symlinktree.ParseStamp(Value(t, r.ActualPath(f.Old, symlinktree.SyncDegradedLink)))
+	f.SyncMode = err == nil && mode.Members > 0 && mode.Patience == 0
+	f.KeepsConfirmed = f.SyncMode && degraded == 0 && f.Fuller == "" && !f.Unlogged && missingConfirmers(t, r, c.Host, f.Old, silent) < mode.Members
+	if d := c.Daemon; d != nil && d.Measured != nil {
+		f.unwitnessed = d.Measured.Silent[f.Old].AtLeast && !f.KeepsConfirmed && !SteppedDown(t, r, f.Old)
+	}
+}
+
+// timePending reports whether LostTime still includes the time of logs that will be fetched before it is checked.
+func (f Failover) timePending() bool { return f.FetchFirst && f.Fetch > 0 && f.Silence > 0 }
 
 // Serves reports whether host is the designated and the actual primary.
 func Serves(t status.Tree, r symlinktree.Resource, host string) bool {
@@ -110,8 +136,8 @@ func isPrimary(t status.Tree, r symlinktree.Resource, host string) bool {
 	return symlinktree.Switch(Value(t, r.ActualPath(host, "is-primary")))
 }
 
-// forceHint returns the commands that make a member primary with exactly the logs that it has.
-func forceHint(r symlinktree.Resource) string {
+// ForceHint returns the commands that make a member primary with exactly the logs that it has.
+func ForceHint(r symlinktree.Resource) string {
 	return fmt.Sprintf("marsadm pause-fetch %s; marsadm primary --force %s; marsadm resume-fetch %s", r, r, r)
 }
 
@@ -122,8 +148,8 @@ func checkBranch(t status.Tree, r symlinktree.Resource, host, old string) error 
 		return nil
 	}
 	return refusal.WouldLoseData.New(
-		fmt.Sprintf("run it on a member that follows %s; marsadm invalidate %s makes %s one. To go back to this branch instead: %s", old, r, host, forceHint(r)),
-		"%s is on another branch than %s, and a failover would undo all that %s has written since: %s", host, old, old, rel.Reason)
+		fmt.Sprintf("run it on a member that follows %s; marsadm invalidate %s makes %s one. To go back to this branch instead: %s", old, r, host, ForceHint(r)),
+		"%s is on another branch than %s, and a failover would discard the branch of %s: %s", host, old, old, rel.Reason)
 }
 
 // checkTakeover refuses a host that cannot serve the history of the resource. Paused fetch and replay are resumed.
@@ -136,7 +162,7 @@ func checkTakeover(t status.Tree, r symlinktree.Resource, host string) error {
 		return err
 	}
 	if code := Value(t, r.ActualPath(host, "replay-code")); symlinktree.LeadingInt(code) < 0 {
-		return refusal.New(fmt.Sprintf("run it on another member; or, to go on without the rest of the log: %s", forceHint(r)),
+		return refusal.New(fmt.Sprintf("run it on another member; or, to go on without the rest of the log: %s", ForceHint(r)),
 			"replay has stopped on %s with an error: %s", host, status.ErrnoText(code))
 	}
 	return nil
@@ -158,13 +184,18 @@ func checkLeastLoss(t status.Tree, r symlinktree.Resource, host string, f Failov
 	return nil
 }
 
-// CheckLoss refuses a takeover whose known loss is above the limit, or cannot be measured in time. nil is no limit.
-func CheckLoss(r symlinktree.Resource, f Failover, limit *time.Duration) error {
-	if limit == nil || f.LostTime >= 0 && f.LostTime <= *limit {
-		return nil
+// checkLoss refuses a takeover whose known loss is above the limit, or cannot be measured in time. nil is no limit.
+func checkLoss(r symlinktree.Resource, f Failover, limit *time.Duration) error {
+	hint := fmt.Sprintf("bring %s back, or accept the loss: marsadm failover %s", OrMissing(f.Old), r)
+	switch {
+	case limit == nil:
+	case f.unwitnessed && f.Silence > *limit:
+		return refusal.WouldLoseData.New(hint, "the loss cannot be measured: the last news of %s are %s old, and marsd did not run here all that time",
+			f.Old, f.Silence.Round(time.Second))
+	case f.LostTime < 0 || f.LostTime > *limit && (*limit == 0 || !f.timePending()):
+		return refusal.WouldLoseData.New(hint, "it would lose %s, and the limit is %s", f.lossText(), *limit)
 	}
-	return refusal.WouldLoseData.New(fmt.Sprintf("bring %s back, or accept the loss: marsadm failover %s", OrMissing(f.Old), r),
-		"it would lose %s, and the limit is %s", f.lossText(), *limit)
+	return nil
 }
 
 // SteppedDown reports whether old has given up the role on an order, so that it cannot have written since.
@@ -188,7 +219,7 @@ func unknownWrites(c *status.Context, old string, silent []string) (list []strin
 		case m == old && k.Heard:
 			list = append(list, fmt.Sprintf("what %s has written since shortly before its last contact, %s ago", m, k.Silence.Round(time.Second)))
 		case m == old:
-			list = append(list, fmt.Sprintf("what %s has written, because it was never heard", m))
+			list = append(list, fmt.Sprintf("all writes of %s: there was no contact so far", m))
 		default:
 			list = append(list, fmt.Sprintf("whether %s, which does not answer, has more", m))
 		}
@@ -196,18 +227,32 @@ func unknownWrites(c *status.Context, old string, silent []string) (list []strin
 	return list
 }
 
-// keepsConfirmed reports whether, in mode sync, one of the members that have confirmed the last FLUSH must be among
-// those whose logs the takeover gets.
-func keepsConfirmed(t status.Tree, r symlinktree.Resource, host string, f Failover, silent []string) bool {
-	mode, err := symlinktree.ParseSyncMode(Value(t, r.ActualPath(f.Old, symlinktree.SyncModeLink)))
-	degraded, _ := symlinktree.ParseStamp(Value(t, r.ActualPath(f.Old, symlinktree.SyncDegradedLink)))
-	missing := 0
-	for _, m := range status.Members(t, string(r)) {
-		if m != f.Old && m != host && (slices.Contains(silent, m) || !isAttached(t, r, m) || status.Unconfirmed(t, string(r), m)) {
-			missing++
+// missingConfirmers counts the hosts that may have confirmed the last FLUSH of old, and whose logs host does not get. A
+// member that has left, or that has begun a full sync, does not have these logs any more.
+func missingConfirmers(t status.Tree, r symlinktree.Resource, host, old string, silent []string) (n int) {
+	for _, m := range hostsWithDisk(t, r) {
+		data, _ := t.Entry(r.DataPath(m))
+		if m != old && m != host && (data.IsDeleted() || slices.Contains(silent, m) || !isAttached(t, r, m) || checkSynced(t, r, m) != nil) {
+			n++
 		}
 	}
-	return err == nil && mode.Patience == 0 && missing < mode.Members && degraded == 0 && f.Fuller == "" && !f.Unlogged && slices.Contains(silent, f.Old)
+	return n
+}
+
+// hostsWithDisk returns the members, and the former members of which the tree still has the tombstone.
+func hostsWithDisk(t status.Tree, r symlinktree.Resource) (hosts []string) {
+	entries := t.List(r.Dir())
+	if all, ok := t.(interface {
+		Dir(string) []symlinktree.Entry
+	}); ok { // with tombstones
+		entries = all.Dir(r.Dir())
+	}
+	for _, e := range entries {
+		if m, ok := symlinktree.HostOf(path.Base(e.Path), "data"); ok {
+			hosts = append(hosts, m)
+		}
+	}
+	return hosts
 }
 
 // lossText describes the known loss.
@@ -215,8 +260,11 @@ func (f Failover) lossText() string {
 	var parts []string
 	if f.Lost > 0 {
 		text := fmt.Sprintf("%d bytes of log (%s)", f.Lost, status.HumanNumber(float64(f.Lost)))
-		if f.LostTime > 0 {
-			text += ", written within " + status.SpanText(f.LostTime.Seconds())
+		switch {
+		case f.timePending():
+			text += ", of a time that is known after the fetch"
+		case f.LostTime > 0:
+			text += ", written within " + status.SpanText(max(0.1, f.LostTime.Seconds()))
 		}
 		parts = append(parts, text)
 	}
@@ -232,11 +280,16 @@ func (f Failover) Statement() []string {
 	if text := f.lossText(); text != "" {
 		lines[0] = "known loss: " + text
 	}
+	if f.WithSilent > 0 {
+		lines = append(lines, status.SizeText(f.WithSilent)+" of them are on a replica that does not answer")
+	}
 	for _, text := range f.Unknown {
 		lines = append(lines, "unknown: "+text)
 	}
 	if f.KeepsConfirmed {
 		lines = append(lines, "mode sync: no write is lost that a FLUSH has confirmed")
+	} else if f.SyncMode {
+		lines = append(lines, "mode sync: writes that a FLUSH has confirmed can be lost, because a member that confirms is missing")
 	}
 	return lines
 }
@@ -248,9 +301,23 @@ func PlanResume(t status.Tree, r symlinktree.Resource, host string) []change.Op 
 	return append(fetch, replay...)
 }
 
-// PlanTakeover designates host, and accepts the loss of all writes after end.
+// PlanTakeover designates host, accepts the loss of all writes after end, and lets the services follow.
 func PlanTakeover(t status.Tree, r symlinktree.Resource, host string, end logfile.Position) []change.Op {
-	return append(PlanDesignate(t, r, host), change.Set(r.TodoPath(host, takeover.AcceptLoss), end.String()))
+	batch := append(PlanDesignate(t, r, host), change.Set(r.TodoPath(host, takeover.AcceptLoss), end.String()))
+	if ServicesMove(t, r) {
+		batch = append(batch, change.Set(r.SystemdWantPath(), host))
+	}
+	return batch
+}
+
+// PlanForce is the batch of primary --force. With fetch paused it accepts the loss of all logs that are not here. With
+// fetch on, the force is about a damaged own log or another disk, and marsd still waits for the other members.
+func PlanForce(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+	batch := PlanDesignate(t, r, host)
+	if at, known := history.Read(t, r).Stands(host); known && !symlinktree.Switch(Value(t, r.TodoPath(host, symlinktree.SwitchConnect))) {
+		batch = append(batch, change.Set(r.TodoPath(host, takeover.AcceptLoss), at.String()))
+	}
+	return batch
 }
 
 // NotFetched returns what host lacks for a takeover that ends at end, "" if it has all. In a split brain it also has to

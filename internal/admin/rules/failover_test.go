@@ -65,6 +65,8 @@ func TestPlanFailover(t *testing.T) {
 		{"an interrupted failover", "c", threeMembers.With("primary", "c"), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 300 from [b], lose 300"},
 		{"mode sync", "c", syncMode, FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 300 from [b], lose 300, keeps confirmed"},
 		{"mode sync without the confirming member", "c", syncMode, FailoverInput{Silent: []string{"a", "b"}}, "takeover from a up to log-000000001-a,300, fetch 0 from [], lose 600"},
+		{"mode sync while that member is copied again", "c", syncMode.With("syncstatus-b", "0").With(standsAt("b", 1, "a", 0, "")...), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,300, fetch 0 from [], lose 600"},
+		{"a designated member still waits", "c", threeMembers.With("primary", "b"), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 300 from [b], lose 300"},
 		{"mode near", "b", syncMode.With("actual-a/"+symlinktree.SyncModeLink, "near,1,100"), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 0 from [], lose 300"},
 		{"the winning branch of a split brain", "c", forked, FailoverInput{Silent: []string{"b"}}, "takeover from b up to log-000000001-a,600, fetch 300 from [a], lose 50"},
 
@@ -126,6 +128,18 @@ func TestUnknownWrites(t *testing.T) {
 		f, err := PlanFailover(failoverContext(c.tree, "c"), FailoverInput{Silent: c.silent, Force: true})
 		if err != nil || !slices.Equal(f.Unknown, c.want) {
 			t.Errorf("%s: unknown is %q, error %v, want %q", c.name, f.Unknown, err, c.want)
+		}
+	}
+}
+
+// TestLimitNeedsWitness: a node whose marsd was off cannot tell how long the primary has written since their last contact.
+func TestLimitNeedsWitness(t *testing.T) {
+	limit := 10 * time.Second
+	for wasOff, want := range map[bool]refusal.Code{true: refusal.WouldLoseData, false: ""} {
+		c := failoverContext(threeMembers.With(holding("b", 1, "a", 900, "")...), "b")
+		c.Daemon = &status.Daemon{Locked: true, Measured: &status.Measured{Silent: map[string]status.Silence{"a": {For: 30 * time.Second, AtLeast: wasOff}}}}
+		if _, err := PlanFailover(c, FailoverInput{Silent: []string{"a"}, MaxLoss: &limit}); (err != nil) != wasOff || wasOff && refusal.CodeOf(err) != want {
+			t.Errorf("marsd was off: %v: error %v, want the code %q", wasOff, err, want)
 		}
 	}
 }
