@@ -22,9 +22,17 @@ import (
 
 // marsadm runs the real command on a node, like another process on that machine.
 func (n *node) marsadm(timeout time.Duration, args ...string) (code int, text string) {
+	return n.marsadmWatched(timeout, func(string, string) {}, args...)
+}
+
+// marsadmWatched is marsadm, and calls watch before the command writes a link, with its output so far.
+func (n *node) marsadmWatched(timeout time.Duration, watch func(link, output string), args ...string) (code int, text string) {
 	w := n.w
 	n.admin <- struct{}{}
-	defer func() { <-n.admin }()
+	defer func() {
+		n.commandAt.Store(int64(w.now()))
+		<-n.admin
+	}()
 	inc := n.life()
 	line := strings.Join(args, " ")
 	if inc == nil || inc.isDead() {
@@ -64,6 +72,7 @@ func (n *node) marsadm(timeout time.Duration, args ...string) (code int, text st
 		Poll:        100 * time.Millisecond,
 	}}
 	var out, errs bytes.Buffer
+	afs.watch = func(link string) { watch(link, out.String()+errs.String()) }
 	began := w.now()
 	code = adm.Run(ctx, append([]string{fmt.Sprintf("--timeout=%g", timeout.Seconds()), "--window=10"}, args...), &out, &errs, env)
 	w.stat(func(s *stats) {
@@ -87,7 +96,7 @@ func (n *node) takeForce() bool {
 	return f
 }
 
-// failover does what an administrator does when the primary is lost.
+// failover makes n primary by pause-fetch and primary --force. marsadm failover is in failover_test.go.
 func (n *node) failover(timeout time.Duration) bool {
 	if s := n.snapshot(); n.foreign.Load() || s != nil && status.Unconfirmed(s, string(res), n.name) {
 		n.w.note("the disk of %s is not a replica: no forced failover", n.name)
@@ -97,24 +106,34 @@ func (n *node) failover(timeout time.Duration) bool {
 		return false
 	}
 	began := n.w.now()
-	n.w.mu.Lock()
-	n.force, n.forcedAt, n.w.forced = true, began, true
-	n.w.mu.Unlock()
-	n.w.outdate(n)
+	n.beginForce()
 	before := n.serving()
 	code, _ := n.marsadm(timeout, "--force", "primary", string(res))
+	n.endForce(before, began, code == 0)
+	return code == 0
+}
+
+// beginForce notes that n is about to be designated without a handover.
+func (n *node) beginForce() {
+	n.w.mu.Lock()
+	n.force, n.forcedAt, n.w.forced = true, n.w.now(), true
+	n.w.mu.Unlock()
+	n.w.outdate(n)
+}
+
+// endForce notes the end of the command that beginForce has announced. before is the device that n had until then.
+func (n *node) endForce(before *session, began time.Duration, ok bool) {
 	// A command that fails may already have designated the node.
-	if v, err := n.files().Readlink(root + "/" + res.PrimaryPath()); code != 0 && err == nil && v != n.name {
+	if v, err := n.files().Readlink(root + "/" + res.PrimaryPath()); !ok && err == nil && v != n.name {
 		n.takeForce()
 	}
 	if before != nil && before == n.serving() {
 		n.takeForce() // it was primary already, so there is no new branch
-		if code == 0 {
+		if ok {
 			n.w.reclaim(before.hist)
 		}
 	}
 	n.designated(began)
-	return code == 0
 }
 
 // serving returns the device of the node; nil if it has none.
@@ -155,6 +174,8 @@ type adminFS struct {
 	vfs.FS
 	inc *incarnation
 	end func() // cancels the context of the command
+	// watch is called before a link is written.
+	watch func(link string)
 
 	mu   sync.Mutex
 	dirs map[string]bool
@@ -223,6 +244,7 @@ func (a *adminFS) Rename(from, to string) error {
 	if err := a.step("write", to); err != nil {
 		return err
 	}
+	a.watch(strings.TrimPrefix(to, root+"/"))
 	err := a.FS.Rename(from, to)
 	a.touched(to)
 	return err

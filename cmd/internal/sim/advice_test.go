@@ -213,7 +213,7 @@ func (w *world) checkAdvice(n *node) {
 // loses returns what the command would lose; "" if another copy is as complete, or if the device is in use elsewhere.
 func (w *world) loses(s step) string {
 	discards := slices.Contains([]string{"invalidate", "join-resource", "leave-resource"}, s.verb())
-	if !discards && !(s.verb() == "primary" && s.force()) {
+	if !discards && !((s.verb() == "primary" || s.verb() == "failover") && s.force()) {
 		return ""
 	}
 	if p := w.primary(); p != nil && (discards && p != s.on || !discards && p == s.on) {
@@ -266,6 +266,8 @@ func (n *node) obey() bool {
 			} else {
 				ok = m.primary(8 * time.Second)
 			}
+		case "failover":
+			ok = m.failOver(s.args[1:]...).ok
 		case "join-resource":
 			ok = m.joinAgain(10 * time.Second)
 		case "invalidate":

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"mars/device"
@@ -27,6 +28,13 @@ func (s *session) promise() promise {
 	return p
 }
 
+// confirmation is a FLUSH that has waited for members.
+type confirmation struct {
+	number uint64
+	wrote  time.Duration // when the log last grew before it
+	by     []*node
+}
+
 // waitSlack is the time that a FLUSH may take in near mode beyond the configured one.
 const waitSlack = maxLatency
 
@@ -44,14 +52,14 @@ func (s *session) checkPromise(number uint64, p promise) {
 	if patience > 0 && (took >= patience || p.confirm.Degraded || now.confirm.Degraded) {
 		return // it may have been answered without members
 	}
-	have := 0
-	for _, m := range s.w.nodes {
-		if m != s.n && m.received(p) {
-			have++
-		}
+	have := slices.DeleteFunc(slices.Clone(s.w.nodes), func(m *node) bool { return m == s.n || !m.received(p) })
+	if patience == 0 {
+		s.w.mu.Lock()
+		s.hist.lastSync = confirmation{number, p.wrote, have}
+		s.w.mu.Unlock()
 	}
-	if have < k {
-		s.w.violation("sync-mode", "a FLUSH on %s was answered in mode %d,%v although only %d members have the log up to %v", s.n.name, k, patience, have, p.end)
+	if len(have) < k {
+		s.w.violation("sync-mode", "a FLUSH on %s was answered in mode %d,%v although only %d members have the log up to %v", s.n.name, k, patience, len(have), p.end)
 	}
 	if k >= len(p.members)-1 && k >= len(now.members)-1 {
 		s.w.mu.Lock()

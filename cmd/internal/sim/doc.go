@@ -14,6 +14,7 @@
 //   - A seed decides the cluster and all events with their times within a round. The schedule is drawn before the run.
 //   - Before each event and periodically, while the cluster stands still, the checks cover P1 to P8 and P10, at most one
 //     device for each history, links that go back or vanish, and disks that are wrong while no member reports a problem.
+//   - Each marsadm failover without --force is checked for P18, among the members that no fault has touched.
 //   - Each round ends within a bound of fake time with equal replicas, equal trees and no split brain. The next round
 //     begins on that cluster, with all checks in force.
 //   - Each rule has a mutant or a test that shows that it can fail.
@@ -25,5 +26,7 @@
 //   - Advice is judged by its outcome only in seeds with several rounds, and only among replicas that one journal
 //     describes: not across a crash in emergency mode.
 //   - Without package exact, a replay repeats the schedule, but not the order of goroutines.
+//   - marsadm judges silence by stamps, because the measurements of marsd are in a real file. With a wrong clock
+//     marsadm failover often times out, which is no finding.
 //   - NBD is not simulated: the application uses the Backend of the Engine.
 package sim

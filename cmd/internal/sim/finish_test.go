@@ -27,7 +27,7 @@ func (w *world) finish() {
 	}
 	w.mu.Lock()
 	for _, f := range w.faults {
-		f.gone = true
+		f.end(w.now())
 	}
 	w.mu.Unlock()
 	w.applyFaults()

@@ -43,6 +43,8 @@ type history struct {
 
 	confirmed   uint64 // number of the last FLUSH that has waited for all members
 	confirmedAt time.Duration
+	// lastSync is the last FLUSH that members have confirmed in mode sync. Guarded by mu of the world.
+	lastSync confirmation
 }
 
 // addHistory begins a branch over base (nil: the initial content), or with the journal of a fork.
@@ -501,6 +503,7 @@ func (w *world) count() stats {
 	defer w.mu.Unlock()
 	st.checks, st.crashes, st.commands, st.refused = w.tally.checks, w.tally.crashes, w.tally.commands, w.tally.refused
 	st.shown, st.rounds, st.reversed, st.judged = w.tally.shown, w.tally.rounds, w.tally.reversed, w.tally.judged
+	st.failovers, st.takeovers, st.compared, st.followed = w.tally.failovers, w.tally.takeovers, w.tally.compared, w.tally.followed
 	st.confirmed, st.forced, st.splits, st.grown, st.emergency = w.confirmed, w.tally.forced, w.tally.splits, w.tally.grown, w.tally.emergency
 	return st
 }

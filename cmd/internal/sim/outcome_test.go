@@ -70,9 +70,8 @@ func (w *world) candidates() (out []candidate) {
 			continue
 		}
 		for _, h := range w.histories() {
-			const unusedBranch = 1 << 30
-			if j, err := h.j.Fork(unusedBranch, h.judge(img, oracle.OrderOnly), nil); err == nil { // img is a prefix of h
-				out = append(out, candidate{n, h, changesOf(j)})
+			if has, ok := h.changesIn(img); ok {
+				out = append(out, candidate{n, h, has})
 			}
 		}
 	}

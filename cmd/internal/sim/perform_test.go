@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -34,7 +35,7 @@ func (w *world) perform() {
 		w.happen(e)
 		synctest.Wait()
 	}
-	for ; next <= w.began+w.s.length; next += checkEvery {
+	for ; next <= w.began+w.s.length || w.outages.Load() > 0 && !w.failed(); next += checkEvery {
 		w.until(next)
 		w.check("on the way")
 	}
@@ -45,15 +46,21 @@ func (w *world) until(t time.Duration) {
 	synctest.Wait()
 }
 
-// fault is a fault of the network while it lasts.
+// fault is a fault of the network or of a disk.
 type fault struct {
-	e    event
-	gone bool
+	e           event
+	gone        bool
+	from, until time.Duration
 }
 
 func (w *world) happen(e event) {
 	w.note("%v", e)
 	n, to := w.nodes[e.node], w.nodes[e.to]
+	if e.kind == full || e.kind == diskError || e.kind == syncError {
+		w.mu.Lock()
+		w.allFaults = append(w.allFaults, &fault{e: e, from: w.now(), until: w.now() + e.lasts})
+		w.mu.Unlock()
+	}
 	switch e.kind {
 	case cut, isolate, oneWay, halfOpen, slow, lossy, flips, resets:
 		w.netFault(e)
@@ -85,6 +92,14 @@ func (w *world) happen(e event) {
 		w.launch(func() { w.takeOver(n, e) })
 	case laggingHandover:
 		w.launch(func() { w.handOverPast(n, to, e) })
+	case failoverCommand:
+		w.launch(func() { w.failOverLiving(n, e) })
+	case outage:
+		w.outages.Add(1)
+		w.launch(func() {
+			defer w.outages.Add(-1)
+			w.failOverOutage(n, to, e)
+		})
 	case bootClock:
 		w.launch(func() { w.restart(n, e.lasts, func() { n.clock.jump(bootJump(e.arg)) }) })
 	case clockJump:
@@ -120,19 +135,26 @@ func (w *world) setBurst(on bool) {
 	w.burst = on
 }
 
-// netFault begins a fault, and ends it again later.
-func (w *world) netFault(e event) {
-	f := &fault{e: e}
+// beginFault begins a fault of the network.
+func (w *world) beginFault(e event) (end func()) {
+	f := &fault{e: e, from: w.now(), until: math.MaxInt64}
 	w.mu.Lock()
-	w.faults = append(w.faults, f)
+	w.faults, w.allFaults = append(w.faults, f), append(w.allFaults, f)
 	w.mu.Unlock()
 	w.applyFaults()
-	time.AfterFunc(e.lasts, func() {
+	return func() {
 		w.mu.Lock()
-		f.gone = true
+		f.end(w.now())
 		w.mu.Unlock()
 		w.applyFaults()
-	})
+	}
+}
+
+func (f *fault) end(now time.Duration) { f.gone, f.until = true, min(f.until, now) }
+
+// netFault begins a fault, and ends it again later.
+func (w *world) netFault(e event) {
+	time.AfterFunc(e.lasts, w.beginFault(e))
 	if e.kind == resets {
 		for d := time.Duration(0); d < e.lasts; d += 200 * time.Millisecond {
 			time.AfterFunc(d, func() { w.net.Reset(w.nodes[e.node].ip, w.nodes[e.to].ip) })
@@ -281,6 +303,7 @@ func (w *world) halt(n *node) bool {
 	if inc == nil || inc.isDead() {
 		return false
 	}
+	inc.stopping.Store(true)
 	inc.cancel()
 	select {
 	case <-inc.ended:

@@ -21,7 +21,10 @@ const (
 )
 
 // faultyRounds has the other seeds with several rounds that have found a fault. TestRounds always plays them.
-var faultyRounds = []uint64{591371154}
+var faultyRounds = slices.Concat(oldFaultyRounds, []uint64{})
+
+// oldFaultyRounds has those that found their fault without marsadm failover. They keep their schedules.
+var oldFaultyRounds = []uint64{591371154}
 
 // TestRounds plays seeds with several rounds, which must have no finding. -sim.first counts from roundSeeds.
 func TestRounds(t *testing.T) {
@@ -80,6 +83,9 @@ func roundsOf(seed uint64) (*schedule, bool) {
 		d.drawCleanup()
 		d.drawRoleChange()
 		d.drawFaults()
+		if seed > roundSeeds+fixedRoundSeeds && !slices.Contains(oldFaultyRounds, seed) {
+			s.addFailovers(d.round)
+		}
 	}
 	slices.SortStableFunc(s.events, func(a, b event) int {
 		if a.round != b.round {

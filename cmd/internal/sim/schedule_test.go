@@ -74,13 +74,16 @@ const (
 	bootClock       // the machine starts again with a wrong clock
 	takeover        // primary --force on a wrong node while the primary keeps its client, and mostly its reversal
 	laggingHandover // a handover while another member pauses fetch or replay
+	failoverCommand // marsadm failover, whatever state the primary is in
+	outage          // the primary fails for long, and a member runs marsadm failover
 	kinds
 )
 
 var kindNames = [kinds]string{"cut", "isolate", "one-way", "half-open", "slow", "lossy", "flips", "resets", "power-cut", "kill", "restart", "site-power-cut",
 	"clock-jump", "clock-rate", "full", "disk-error", "handover", "failover", "secondary", "pause-fetch", "pause-replay", "pause-sync", "down",
 	"invalidate", "leave-join", "log-rotate", "log-delete", "burst", "sync-mode", "replay-delay", "resize", "sync-error", "rebuilt", "restored",
-	"primary-rebuilt", "primary-restored", "cloned", "exchanged", "overwritten", "old-tree", "boot-clock", "takeover", "lagging-handover"}
+	"primary-rebuilt", "primary-restored", "cloned", "exchanged", "overwritten", "old-tree", "boot-clock", "takeover", "lagging-handover",
+	"failover-command", "outage"}
 
 func (k kind) String() string { return kindNames[k] }
 
@@ -99,7 +102,7 @@ type event struct {
 func (e event) String() string {
 	s := fmt.Sprintf("%6.3fs %s %s", e.at.Seconds(), e.kind, names[e.node])
 	switch e.kind {
-	case cut, oneWay, halfOpen, slow, lossy, flips, resets, laggingHandover:
+	case cut, oneWay, halfOpen, slow, lossy, flips, resets, laggingHandover, outage:
 		s += "-" + names[e.to]
 	}
 	return fmt.Sprintf("%s for %.3fs (%d)", s, e.lasts.Seconds(), e.arg%1000)
@@ -206,8 +209,38 @@ func newSchedule(seed uint64) *schedule {
 		s.events = append(s.events, e)
 		s.keepQuiet(e)
 	}
+	if seed > fixedSeeds && !slices.Contains(oldFaulty, seed) {
+		s.addFailovers(0)
+	}
 	slices.SortStableFunc(s.events, func(a, b event) int { return int(a.at - b.at) })
 	return s
+}
+
+// addFailovers lets half of all rounds use marsadm failover: for some of their changes of the role, and mostly after an
+// outage of the primary, in any sync mode.
+func (s *schedule) addFailovers(round int) {
+	r := rand.New(rand.NewPCG(s.seed, 0x6661696c+uint64(round)))
+	// keepQuiet tells why some events allow no outage.
+	needsQuiet := func(e event) bool { return e.round == round && (e.kind == cloned || e.kind == primaryRestored) }
+	if r.IntN(2) == 0 || slices.ContainsFunc(s.events, needsQuiet) {
+		return
+	}
+	for i, e := range s.events {
+		if e.round == round && (e.kind == failover || e.kind == handover) && r.IntN(2) == 0 {
+			s.events[i].kind = failoverCommand
+		}
+	}
+	e, mode := s.draw(r), s.draw(r)
+	e.round, e.kind = round, []kind{outage, outage, outage, failoverCommand}[r.IntN(4)]
+	if e.kind == outage && r.IntN(3) > 0 {
+		e.at += s.length // after the other events, which mostly leave no member that can take over
+	}
+	s.events = append(s.events, e)
+	if r.IntN(2) == 0 {
+		mode.round, mode.kind, mode.at = round, syncMode, e.at/3
+		mode.arg += 1 + r.Uint64N(2) - mode.arg%5 // sync or near
+		s.events = append(s.events, mode)
+	}
 }
 
 // drawIdentityKind draws a kind from primaryRebuilt to bootClock.

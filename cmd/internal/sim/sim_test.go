@@ -127,7 +127,11 @@ func isFaultySeed(st story) bool {
 }
 
 // faulty has the seeds above fixedSeeds that have found a fault. TestSim always plays them. Each fault has one story.
-var faulty = []uint64{
+var faulty = slices.Concat(oldFaulty, []uint64{})
+
+// oldFaulty has those that found their fault without marsadm failover. They keep their schedules, as the fixed
+// seeds do, on which mutants depend.
+var oldFaulty = []uint64{
 	291, 426, 639, 950, 1306, 1367, 1404, 1563, 1573, 1654, 101249,
 	500143, 500245, 500272, 500924, 501091, 501371, 501675,
 	7000233, 7000462, 7000636, 7000782, 7000948, 7001261, 7001407, 8000926, 9003558, 9100011, 9100839,
@@ -239,6 +243,10 @@ func (s *stats) add(o stats) {
 	s.rounds += o.rounds
 	s.reversed += o.reversed
 	s.judged += o.judged
+	s.failovers += o.failovers
+	s.takeovers += o.takeovers
+	s.compared += o.compared
+	s.followed += o.followed
 	s.took += o.took
 }
 
@@ -273,8 +281,8 @@ func (r *record) fingerprint() [sha256.Size]byte {
 }
 
 // save writes the record to a file and returns its name.
-func (r *record) save(seed uint64) string {
-	name := filepath.Join(os.TempDir(), fmt.Sprintf("mars-sim-%d.log", seed))
+func (r *record) save(run any) string {
+	name := filepath.Join(os.TempDir(), fmt.Sprintf("mars-sim-%v.log", run))
 	if err := os.WriteFile(name, []byte(r.String()), 0o600); err != nil {
 		return err.Error()
 	}

@@ -53,14 +53,17 @@ type world struct {
 	hasty     bool                    // nodes do not wait for others before they become primary
 	spoil     func(w *world)          // changes the nodes before both sides of a split brain are checked
 	misadvise func(s step) step       // changes each command that marsadm why recommends
+	// misfailover replaces marsadm failover.
+	misfailover func(f *failoverRun) bool
 
 	mu        sync.Mutex
 	trace     []string
 	found     []finding
 	history   []*history
 	sessions  []*session
-	faults    []*fault
-	round     // the current one
+	faults    []*fault // of the network, while they last
+	allFaults []*fault // of the network and of disks, also past ones
+	round              // the current one
 	burst     bool
 	confirmed int     // FLUSHes that have waited for all members
 	twins     []*node // clones of nodes
@@ -68,6 +71,7 @@ type world struct {
 	tally     stats
 	work      sync.WaitGroup
 	running   atomic.Int32  // events whose commands have not ended
+	outages   atomic.Int32  // events that keep the round from ending
 	ended     chan struct{} // closed when everything has to end
 }
 
@@ -90,6 +94,7 @@ type stats struct {
 	writes, acked, checks, crashes, commands, refused, dials int
 	confirmed, shown, forced, splits, grown, emergency       int
 	rounds, reversed, judged                                 int
+	failovers, takeovers, compared, followed                 int           // of marsadm failover
 	took                                                     time.Duration // in fake time
 }
 
@@ -105,11 +110,12 @@ func (r *result) has(rule string) bool {
 
 // options are the options of a run beside its schedule.
 type options struct {
-	handover  func(w *world, n *node) // of a mutant
-	spoil     func(w *world)          // of a mutant
-	hasty     bool                    // of a mutant: nodes do not wait for others before they become primary
-	misadvise func(s step) step       // of a mutant
-	script    func(w *world)          // replaces the events
+	handover  func(w *world, n *node)   // of a mutant
+	spoil     func(w *world)            // of a mutant
+	hasty     bool                      // of a mutant: nodes do not wait for others before they become primary
+	misadvise func(s step) step         // of a mutant
+	failover  func(f *failoverRun) bool // of a mutant
+	script    func(w *world)            // replaces the events
 	log       io.Writer
 	wrap      func(n *node, fs *crashfs.FS) vfs.FS
 }
@@ -122,7 +128,7 @@ func run(t *testing.T, s *schedule, opt options) (r *result) {
 		defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	}
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{s: s, log: opt.log, wrap: opt.wrap, mutated: opt.handover, hasty: opt.hasty, spoil: opt.spoil, misadvise: opt.misadvise, net: faultnet.New(s.seed), begin: time.Now(), ended: make(chan struct{})}
+		w := &world{s: s, log: opt.log, wrap: opt.wrap, mutated: opt.handover, hasty: opt.hasty, spoil: opt.spoil, misadvise: opt.misadvise, misfailover: opt.failover, net: faultnet.New(s.seed), begin: time.Now(), ended: make(chan struct{})}
 		r = w.play(opt.script)
 	})
 	return r
@@ -212,6 +218,10 @@ type node struct {
 	lostAt   time.Duration // when it last lost received data, by a power cut or with its replica
 	admin    chan struct{} // one command at a time
 	doomed   atomic.Int64  // the next command is killed at this step; 0: it is not killed
+	// startedAt is the time of the last start of marsd, and commandAt that of the end of the last command.
+	startedAt, commandAt atomic.Int64
+	// repaired is closed when the machine may start again after an outage. Guarded by mu.
+	repaired chan struct{}
 	// left has the copies of logs after the last power cut, with their lengths. Guarded by mu.
 	left map[logfile.Name]int
 
@@ -236,6 +246,8 @@ type incarnation struct {
 	dead   chan struct{} // closed when it crashes
 	once   sync.Once
 	taken  atomic.Bool
+	// stopping is set when a clean stop begins.
+	stopping atomic.Bool
 }
 
 // claim reports whether the caller may begin the next incarnation. Only the first call returns true.
@@ -345,10 +357,12 @@ func (m *memory) WriteAt(p []byte, off int64) (int, error) {
 
 // start starts the machine and its marsd.
 func (w *world) start(n *node) {
+	n.awaitRepair()
 	if n.life() != nil {
 		return
 	}
 	n.lives++
+	n.startedAt.Store(int64(w.now()))
 	inc := &incarnation{n: n, fs: n.files(), host: w.net.Host(n.ip), ended: make(chan struct{}), dead: make(chan struct{})}
 	var fs vfs.FS = n.files()
 	if w.wrap != nil {
