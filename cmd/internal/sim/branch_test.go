@@ -322,9 +322,19 @@ func (w *world) checkSplit() {
 			if s == nil || n.get(res.DataPath(p.old.name)) == "" || n.get(res.DataPath(p.now.name)) == "" {
 				continue
 			}
+			if slices.ContainsFunc([]*node{p.old, p.now}, (*node).isStopping) {
+				continue
+			}
 			w.seen(n, s, p.old, p.now)
 		}
 	}
+}
+
+// isStopping reports whether marsd on n exchanges no links any more because it stops. That takes long while a FLUSH waits
+// for members.
+func (n *node) isStopping() bool {
+	inc := n.life()
+	return inc != nil && inc.stopping.Load()
 }
 
 // sides are two nodes with different branches.
