@@ -71,6 +71,7 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs map[string]
 	put("disk-error", strconv.Itoa(errno(st.DiskErr)))
 	w.publishSyncMode(s, put, msgs, st)
 	w.publishVersions(f, st)
+	w.publishFetched(f)
 	w.publishRates(put, st)
 	w.reportDiskFault(s, msgs, st)
 	w.reportHold(msgs)

@@ -1,10 +1,12 @@
 package cluster
 
 import (
+	"slices"
 	"time"
 
 	"mars/cluster/plan"
 	"mars/device"
+	"mars/internal/takeover"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -80,6 +82,38 @@ func (w *worker) publishVersions(f plan.Facts, st device.Status) {
 	if err := w.publishVersion(cur, size.Size); err != nil {
 		w.Log.Error("cannot publish the version link", keyLog, cur.String(), keyErr, err)
 	}
+}
+
+// publishFetched publishes how far this node has logs that its replay has not reached. A failover needs them.
+func (w *worker) publishFetched(f plan.Facts) {
+	path, value := w.Actual(takeover.Fetched), "0"
+	if end := w.fetchedEnd(f); end.Log.Seq > f.Current.Seq {
+		if !w.status.fetched.due(end.Log, end.Offset, w.n.cfg.Publish, w.Wake) {
+			return
+		}
+		value = end.String()
+	} else if w.Get(path) == "" || f.Mode == plan.ModeDetached {
+		return
+	}
+	w.Put(path, value)
+}
+
+// fetchedEnd returns the end of the valid logs that continue the current one without a gap; zero if there is no later log.
+func (w *worker) fetchedEnd(f plan.Facts) (end logfile.Position) {
+	later := func(l plan.LogFact) bool { return l.Name.Seq > f.Current.Seq && l.Name.Host != w.Node }
+	if f.Mode == plan.ModeDetached || f.Mode == plan.ModeLogging || !slices.ContainsFunc(f.Logs, later) {
+		return end
+	}
+	for _, part := range w.History().Ahead(w.Node, false) {
+		file, ok := f.FindLog(part.Log)
+		if !ok || part.Log == f.OtherLog {
+			break
+		}
+		if end = (logfile.Position{Log: part.Log, Offset: w.publishableLength(part.Log, file.Size)}); end.Offset < part.End {
+			break
+		}
+	}
+	return end
 }
 
 // versionPace limits how often the version link is written: at once for another log, else once in Config.Publish.

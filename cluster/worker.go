@@ -102,6 +102,7 @@ type publishedState struct {
 	damage   damagedSource
 	rates    rates
 	progress versionPace
+	fetched  versionPace
 }
 
 func newWorker(n *Node, r symlinktree.Resource) *worker {

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/internal/logkey"
+	"mars/internal/takeover"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -115,6 +116,8 @@ func (c *Copies) Vouched(log logfile.Name, size int64) int64 {
 	if known.inherited > 0 {
 		if v, err := symlinktree.ParseVersion(c.r.Get(c.r.Res.VersionPath(log.Seq, c.r.Node))); err == nil && plan.NameOf(v) == log {
 			known.published = v.Pos
+		} else if link := c.r.Get(c.r.Res.ActualPath(c.r.Node, takeover.Fetched)); link != "" && link != "0" {
+			known.published, _ = takeover.Holds(c.r.Links(), c.r.Res, c.r.History(), c.r.Node, log)
 		}
 	}
 	if _, eng := c.r.Storage(); eng != nil {
@@ -132,7 +135,7 @@ type copyState struct {
 	log       logfile.Name
 	size      int64            // length of the file
 	inherited int64            // length when this marsd started
-	published int64            // length in the version link, possibly written by an earlier marsd
+	published int64            // length in the version link or the link fetched, possibly written by an earlier marsd
 	replayed  logfile.Position // replay position
 	damaged   bool             // replay has failed there
 }

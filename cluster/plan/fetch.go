@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"mars/cluster/history"
+	"mars/internal/takeover"
 	"mars/logfile"
 )
 
@@ -94,16 +95,21 @@ func (d *decision) source(log logfile.Name, have int64) string {
 		return p
 	}
 	last := d.sourceOf(log, have, true)
-	if pos, _ := d.h.Holds(last, log); last == "" || pos > have {
+	if pos, _ := d.holds(last, log); last == "" || pos > have {
 		return last
 	}
 	// No peer has more now. Subscribe to a trusted one that will send what comes.
 	for _, m := range d.in.members {
-		if pos, ok := d.h.Holds(m, log); ok && pos >= have && d.usable(m, log, false) {
+		if pos, ok := d.holds(m, log); ok && pos >= have && d.usable(m, log, false) {
 			return m
 		}
 	}
 	return last
+}
+
+// holds returns how much of a log a member can send.
+func (d *decision) holds(m string, log logfile.Name) (int64, bool) {
+	return takeover.Holds(d.s, d.r, d.h, m, log)
 }
 
 func (d *decision) usable(p string, log logfile.Name, distrusted bool) bool {
@@ -113,16 +119,16 @@ func (d *decision) usable(p string, log logfile.Name, distrusted bool) bool {
 func (d *decision) sourceOf(log logfile.Name, have int64, distrusted bool) string {
 	usable := func(p string) bool { return d.usable(p, log, distrusted) }
 	for _, p := range d.in.prefer {
-		if pos, ok := d.h.Holds(p, log); ok && pos >= have && usable(p) {
+		if pos, ok := d.holds(p, log); ok && pos >= have && usable(p) {
 			return p
 		}
 	}
-	if pos, ok := d.h.Holds(log.Host, log); ok && pos > have && usable(log.Host) {
+	if pos, ok := d.holds(log.Host, log); ok && pos > have && usable(log.Host) {
 		return log.Host
 	}
 	best, most := "", have
 	for _, m := range d.in.members {
-		if pos, ok := d.h.Holds(m, log); ok && usable(m) && pos > most {
+		if pos, ok := d.holds(m, log); ok && usable(m) && pos > most {
 			best, most = m, pos
 		}
 	}

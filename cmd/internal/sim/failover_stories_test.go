@@ -42,6 +42,9 @@ var failoverStories = []failoverStory{
 	{"both survivors run failover at the same time", 3, true, bothTakeOver},
 	{"the first taker dies before it begins a log", 3, false, takerDies},
 	{"the first taker dies before it begins a log, and d has more than c", 4, false, takerDies},
+	{"the taker delays its replay", 3, false, takerDelays},
+	{"the fuller member has paused replay, and the log was rotated", 3, true, sourceHasNotReplayed(false)},
+	{"the fuller member has paused replay, and starts again", 3, false, sourceHasNotReplayed(true)},
 	{"the loser of a failover is back, and c lags before the fork", 3, false, loserIsBack(true)},
 	{"the loser of a failover is back, c lags before the fork, and d follows the winner", 4, false, loserIsBack(true)},
 	{"the primary dies in the middle of a record, and b takes over", 3, false, tornRecord("b")},
@@ -293,6 +296,40 @@ func takerDies(w *world) {
 	})
 	b.failOver()
 	c.mustFailOver()
+}
+
+// takerDelays: a replay delay does not delay a takeover.
+func takerDelays(w *world) {
+	b := w.nodes[1]
+	b.marsadm(commandTime, "set-replay-delay", string(res), "3600")
+	b.must("pause-fetch")
+	w.awaitWrites(w.nodes[0])
+	w.nodes[0].must("log-rotate")
+	w.loseAheadOfB()
+	b.mustFailOver()
+}
+
+// sourceHasNotReplayed: logs count also if their member has no version links for them.
+func sourceHasNotReplayed(restarts bool) func(w *world) {
+	return func(w *world) {
+		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
+		c.must("pause-replay")
+		b.must("pause-fetch")
+		for range 2 {
+			w.awaitWrites(a)
+			a.must("log-rotate")
+		}
+		w.awaitWrites(a)
+		w.fail(a, kill, 0)
+		if restarts {
+			w.until(w.now() + time.Second) // c has published what it has
+			w.restart(c, 0, func() {})
+			w.await("c has a tree", c.isMember)
+		}
+		b.mustFailOver()
+		c.must("resume-replay")
+		w.awaitFollower(c, b)
+	}
 }
 
 // loserIsBack: b has taken over from a, which went on writing. Then a is back and b dies. A failover is refused on a, and

@@ -7,6 +7,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/status"
 	"mars/internal/admin/change"
+	"mars/internal/takeover"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -38,12 +39,15 @@ func ReachOf(t status.Tree, r symlinktree.Resource, host string, silent []string
 		}
 	}
 	holds := func(m string, p history.Part) int64 {
-		n, ok := h.Holds(m, p.Log)
+		n, ok := takeover.Holds(t, r, h, m, p.Log)
 		// A new replica copies the version link of the log before its first one, but not that log.
 		if !ok || !h.SameBefore(m, p.Log) || int64(p.Log.Seq) < symlinktree.LeadingInt(Value(t, r.SkipCheckPath(m))) {
 			return -1
 		}
-		return min(n, lengthOf(h, p))
+		if p.End >= 0 {
+			return min(n, p.End)
+		}
+		return n
 	}
 	x.Has, _ = h.Stands(host)
 	x.End, x.Writer = x.Has, x.Has.Log.Host

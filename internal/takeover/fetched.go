@@ -1,0 +1,34 @@
+package takeover
+
+import (
+	"mars/cluster/history"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Fetched is the name of a link in actual-H. Version links end with the log that H replays. If H has later logs, this
+// link is the position up to which it has them without a gap; else it is 0, or missing.
+const Fetched = "fetched"
+
+// Holds returns how much of a log host has, also if its replay has not reached that log.
+func Holds(t Tree, r symlinktree.Resource, h *history.History, host string, log logfile.Name) (size int64, ok bool) {
+	if size, ok := h.Holds(host, log); ok {
+		return size, true
+	}
+	link, _ := t.Entry(r.ActualPath(host, Fetched))
+	at, err := logfile.ParsePosition(link.Value)
+	if replayed, known := h.Stands(host); err != nil || !known || log.Seq <= replayed.Log.Seq {
+		return 0, false
+	}
+	for at.Log.Seq > log.Seq {
+		next, recorded := h.Lineage(at.Log)
+		if !recorded || next.Gap || next.Prev.Log.Seq >= at.Log.Seq {
+			return 0, false
+		}
+		at = next.Prev.Position
+	}
+	if at.Log != log {
+		return 0, false
+	}
+	return at.Offset, true
+}
