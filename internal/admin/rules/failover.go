@@ -89,6 +89,9 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 	if err := checkTakeover(t, r, host); err != nil {
 		return f, err
 	}
+	if delay := Value(t, r.TodoPath(host, symlinktree.ReplayDelay)); symlinktree.Switch(delay) && beforeFork(t, r, host, reach.Writer, reach.End) {
+		return f, refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0, then again", r), "%s has to replay past the fork of a split brain first, but replays only what is %s s old", host, delay)
+	}
 	f.Method, f.Reach, f.FetchFirst, f.LostTime = Takeover, reach, written, LostTime(c, reach)
 	f.describeUnknown(c, in.Silent)
 	if err := checkLeastLoss(t, r, host, f, in); err != nil {
@@ -327,12 +330,18 @@ func NotFetched(t status.Tree, r symlinktree.Resource, host string, end logfile.
 	if x.Has.Log.Seq < end.Log.Seq || x.Has.Log == end.Log && x.Has.Offset < end.Offset {
 		return fmt.Sprintf("%s are still to be fetched from %s", status.SizeText(x.Fetch), Words(x.Sources))
 	}
-	h := history.Read(t, r)
-	at, _ := h.Stands(host)
-	for _, m := range h.Hosts() {
-		if fork := h.Relate(m, x.Writer); fork.Kind == history.Diverged && at.Log.Seq <= fork.Common.Log.Seq && at.Log.Seq < end.Log.Seq {
-			return fmt.Sprintf("replay stands at %s, before the fork of a split brain", at)
-		}
+	if beforeFork(t, r, host, x.Writer, end) {
+		return "replay has not passed the fork of a split brain"
 	}
 	return ""
+}
+
+// beforeFork reports whether a branch leaves the history of writer between the position of host and end.
+func beforeFork(t status.Tree, r symlinktree.Resource, host, writer string, end logfile.Position) bool {
+	h := history.Read(t, r)
+	at, _ := h.Stands(host)
+	return at.Log.Seq < end.Log.Seq && slices.ContainsFunc(h.Hosts(), func(m string) bool {
+		fork := h.Relate(m, writer)
+		return fork.Kind == history.Diverged && at.Log.Seq <= fork.Common.Log.Seq
+	})
 }

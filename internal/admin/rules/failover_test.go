@@ -72,6 +72,7 @@ func TestPlanFailover(t *testing.T) {
 
 		{"the losing branch", "a", forked, FailoverInput{Silent: []string{"b"}}, "would-lose-data: another branch"},
 		{"the losing branch, by force", "a", forked, FailoverInput{Force: true}, "would-lose-data: another branch"},
+		{"a delayed replica before the fork", "c", forked.With("todo-c/replay-delay", "3600", "data-d", "/disk", "actual-d/is-attached", "1").With(standsAt("d", 2, "b", 50, first(600))...), FailoverInput{Silent: []string{"b"}}, "precondition: replay past the fork"},
 		{"another primary answers", "c", forked.With("actual-a/is-primary", "1"), FailoverInput{Silent: []string{"b"}}, "in-use: a answers and is still primary"},
 		{"the fuller member is detached", "c", threeMembers.With("actual-b/is-attached", "0"), FailoverInput{Silent: aDead}, "would-lose-data: its disk is detached"},
 		{"the same by force", "c", threeMembers.With("actual-b/is-attached", "0"), FailoverInput{Silent: aDead, Force: true}, "takeover from a up to log-000000001-a,300, fetch 0 from [], lose 600"},
