@@ -112,7 +112,7 @@ func (n *Node) Waiting() <-chan struct{} { return n.waiting }
 func (n *Node) Tree() *symlinktree.Tree { return n.openedTree.Load() }
 
 // Run serves until ctx ends, then stops cleanly: devices released, checkpoints
-// written, alive=0 published. It returns the first fatal error, or nil.
+// written, alive=0 published (not after HandOver). It returns the first fatal error, or nil.
 func (n *Node) Run(ctx context.Context) error {
 	lock, err := lockRoot(n.cfg.FS, n.cfg.Root)
 	if err != nil {
@@ -226,12 +226,22 @@ func (n *Node) shutdown() {
 	n.stopWorkers(idle)
 	n.stopWorkers(serving)
 	if !n.abandoned.Load() {
-		n.put(symlinktree.ActualPath(n.cfg.Node, "alive"), "0")
+		n.publishEnd()
 		n.drainFeed()
 	}
 	n.exports.close()
 	n.server.Close()
 	n.wg.Wait()
+}
+
+// publishEnd publishes that marsd has stopped, unless a successor follows: peers and cluster managers take the role
+// from a stopped primary. A last heartbeat then covers the moment in which no process holds the lock of the root.
+func (n *Node) publishEnd() {
+	if n.HandsOver() {
+		n.publishHeartbeat()
+		return
+	}
+	n.put(symlinktree.ActualPath(n.cfg.Node, "alive"), "0")
 }
 
 func (n *Node) stopWorkers(workers []*worker) {
