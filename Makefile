@@ -15,6 +15,8 @@ build: ## bin/marsd and bin/marsadm, linked statically
 # DESTDIR is put before all paths, for packages.
 PREFIX  ?= /usr/local
 DESTDIR ?=
+# Pacemaker looks for agents only here, whatever PREFIX is.
+OCFDIR  ?= /usr/lib/ocf
 INSTALL := install -D -m 644
 
 install: build ## programs, manuals, completion, units, settings, alerts, dashboard
@@ -29,7 +31,7 @@ install: build ## programs, manuals, completion, units, settings, alerts, dashbo
 	  sed -E 's,/usr/(sbin|lib)/mars,$(PREFIX)/\1/mars,g' $$unit | $(INSTALL) /dev/stdin $(DESTDIR)$(PREFIX)/lib/systemd/system/$${unit##*/}; done
 	sed 's|/usr/lib/|$(PREFIX)/lib/|g' packaging/generator/mars | install -D /dev/stdin $(DESTDIR)$(PREFIX)/lib/systemd/system-generators/mars
 	install -D -t $(DESTDIR)$(PREFIX)/lib/mars packaging/scripts/umount-devices
-	install -D -t $(DESTDIR)$(PREFIX)/lib/ocf/resource.d/mars packaging/ocf/device
+	install -D -t $(DESTDIR)$(OCFDIR)/resource.d/mars packaging/ocf/device
 	$(INSTALL) -t $(DESTDIR)$(PREFIX)/lib/udev/rules.d packaging/udev/61-mars.rules
 	$(INSTALL) -t $(DESTDIR)$(PREFIX)/lib/tmpfiles.d packaging/tmpfiles/mars.conf
 	$(INSTALL) -t $(DESTDIR)$(PREFIX)/lib/modules-load.d packaging/modules/mars.conf

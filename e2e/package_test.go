@@ -184,7 +184,8 @@ func TestMakeInstall(t *testing.T) {
 	}
 	tool(t, "git", "clone", "--quiet", "--bare", "..", filepath.Join(r.dir, "srv/mars.git"))
 	r.sh(strings.Join(env, " "), "cd /srv; git clone --quiet mars.git; make -C mars install GO=/srv/go/bin/go")
-	for _, line := range []string{"marsadm --help", "test -s /usr/local/share/man/man8/marsadm.8", "grep -q ExecStart=/usr/local/sbin/marsd /usr/local/lib/systemd/system/marsd.service"} {
+	for _, line := range []string{"marsadm --help", "test -s /usr/local/share/man/man8/marsadm.8", "test -x /usr/lib/ocf/resource.d/mars/device",
+		"grep -q ExecStart=/usr/local/sbin/marsd /usr/local/lib/systemd/system/marsd.service"} {
 		r.sh("", line)
 	}
 	r.cluster().equal()
