@@ -1,0 +1,198 @@
+package ocf
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"mars/cluster/status"
+	"mars/symlinktree"
+)
+
+// Order is the state that Pacemaker expects. The tree does not have it: marsd replicates also while the clone is stopped.
+type Order string
+
+// The orders, as the agent stores them.
+const (
+	Stopped  Order = "stopped"
+	Started  Order = "started"
+	Promoted Order = "promoted"
+)
+
+// Exit codes of the action monitor in OCF 1.1.
+const (
+	codeRunning        = 0
+	codeFailed         = 1
+	codeNotRunning     = 7
+	codePromoted       = 8
+	codeFailedPromoted = 9
+)
+
+// Role is what the agent has to give up in a demotion.
+type Role string
+
+const (
+	roleNone       Role = "none"       // no member
+	roleSecondary  Role = "secondary"  // nothing to give up
+	roleDesignated Role = "designated" // the device has not appeared yet
+	rolePrimary    Role = "primary"    // the device exists
+	roleAbandoned  Role = "abandoned"  // designated, but marsd does not run: no device, whatever its links say
+)
+
+// Promotion scores; 0 is none.
+const (
+	scorePrimary    = 1000
+	scoreLastChoice = 1
+	scoreFarBehind  = 10
+)
+
+// freshness gives the score of a replica by the time that it is behind. The steps are wide, because each change of a
+// score makes Pacemaker compute the placement again.
+var freshness = []struct {
+	behind time.Duration
+	score  int
+}{{2 * time.Second, 100}, {10 * time.Second, 80}, {time.Minute, 60}, {10 * time.Minute, 40}, {time.Hour, 20}}
+
+// reloadLimit is how long marsd may be without a heartbeat, or a primary without its device. `marsd reload` waits as long.
+const reloadLimit = 150 * time.Second
+
+// State is everything that the agent acts on.
+type State struct {
+	Code  int // of monitor
+	Score int
+	Role  Role
+	// MaxLoss is the option --max-loss of a failover to this node; empty: no limit.
+	MaxLoss string
+	// Fence is the node that may still run with newer data. While Pacemaker has it as a member, only a handover is allowed.
+	Fence string
+	// Sending: this node has given the role up, no replica has all of its log yet, and one is fetching it.
+	Sending bool
+	Reason  string // for the code if that is a failure, else for the score
+}
+
+// String returns one line KEY=VALUE for each field.
+func (s State) String() string {
+	return fmt.Sprintf("code=%d\nscore=%d\nrole=%s\nmax_loss=%s\nfence=%s\nsending=%s\nreason=%s\n",
+		s.Code, s.Score, s.Role, s.MaxLoss, s.Fence, symlinktree.SwitchValue(s.Sending), s.Reason)
+}
+
+// Decide returns the state of a resource. maxLoss is the parameter max_loss of the agent: seconds, or empty.
+func Decide(f Facts, order Order, maxLoss string) State {
+	if !f.Member {
+		return State{Code: codeNotRunning, Role: roleNone, Reason: "this node is no member of the resource"}
+	}
+	s := State{Role: role(f), MaxLoss: maxLoss}
+	if f.Primary.Released {
+		s.MaxLoss = "0" // a planned move: the former primary still has the writes
+	}
+	if !f.Primary.Stopped {
+		s.Fence = f.Primary.Host
+	}
+	if s.Reason = failure(f, s.Role, order); s.Reason != "" {
+		s.Code = failureCode(s.Role, order)
+		return s
+	}
+	s.Code = code(s.Role, order)
+	s.Sending = s.Role == roleSecondary && f.Primary.Released && f.Primary.Local && f.Fetching && !f.Replicated
+	if s.Role == roleSecondary {
+		s.Score, s.Reason = replicaScore(f, maxLoss)
+	} else {
+		s.Score, s.Reason = primaryScore(f, order)
+	}
+	return s
+}
+
+func role(f Facts) Role {
+	switch {
+	case f.Running && f.Device, f.BlockDevice && f.InUse: // a block device outlives marsd
+		return rolePrimary
+	case f.Running && f.Designated:
+		return roleDesignated
+	case f.Designated:
+		return roleAbandoned
+	}
+	return roleSecondary
+}
+
+// failure returns why the resource has failed on this node; empty if it has not.
+func failure(f Facts, r Role, order Order) string {
+	switch {
+	case !f.Running:
+		return "marsd does not run"
+	case f.Silence > reloadLimit:
+		return "marsd does not answer"
+	case r == roleDesignated && f.Unusable != "":
+		return "the primary has no device: " + f.Unusable
+	case r == roleDesignated && order == Promoted && f.Waiting > reloadLimit:
+		return "the primary has no device"
+	}
+	return ""
+}
+
+func failureCode(r Role, order Order) int {
+	switch {
+	case r != roleSecondary:
+		return codeFailedPromoted
+	case order == Stopped:
+		return codeNotRunning
+	}
+	return codeFailed
+}
+
+// code counts a designated node without a device as promoted only if Pacemaker has seen it so, as during a reload.
+// Otherwise Pacemaker would start the users of the device too early.
+func code(r Role, order Order) int {
+	switch {
+	case r == rolePrimary, r == roleDesignated && order == Promoted:
+		return codePromoted
+	case order == Stopped:
+		return codeNotRunning
+	}
+	return codeRunning
+}
+
+func primaryScore(f Facts, order Order) (int, string) {
+	switch {
+	case !f.Designated && !f.Primary.Released:
+		return 0, "another node is designated"
+	case order != Promoted && f.Alone && !f.InUse: // a fenced node that returns must not displace its successor
+		return scoreLastChoice, "no contact with other members, which may have taken over"
+	}
+	return scorePrimary, "primary"
+}
+
+func replicaScore(f Facts, maxLoss string) (int, string) {
+	p, lacks := f.Primary, "lacks "+status.HumanNumber(float64(f.Lacks))+" written on "+f.Primary.Host
+	limit, err := strconv.ParseUint(strings.TrimSuffix(maxLoss, "s"), 10, 31)
+	atRisk := f.Lacks > 0 && !f.Replicated // a failover fetches what other replicas have
+	switch {
+	case f.Unusable != "":
+		return 0, f.Unusable
+	case maxLoss != "" && err != nil:
+		return 0, "max_loss is not a number of seconds"
+	case atRisk && p.Released && (p.Stopped || p.Silence > 0):
+		return 0, lacks + ", which has left in order: start marsd there, or accept the loss with marsadm failover"
+	case atRisk && !p.Released && maxLoss != "" && (limit == 0 || f.Loss < 0 || f.Loss > time.Duration(limit)*time.Second):
+		return 0, lacks + ", more than max_loss allows"
+	case f.Impaired != "":
+		return scoreLastChoice, f.Impaired
+	case f.Alone:
+		return scoreLastChoice, "no contact with other members"
+	case f.Loss < 0:
+		return scoreFarBehind, lacks
+	}
+	behind, reason := f.Loss, "up to date"
+	if f.Lacks > 0 {
+		reason = lacks
+	}
+	if p.Silence > 0 && !p.Stopped { // it may have written all the time
+		behind, reason = behind+p.Silence, "no contact with "+p.Host
+	}
+	for _, step := range freshness {
+		if behind <= step.behind {
+			return step.score, reason
+		}
+	}
+	return scoreFarBehind, reason
+}
