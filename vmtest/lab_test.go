@@ -27,7 +27,8 @@ func kernels() []string {
 }
 
 // packages are what the lab takes programs from, with everything that they depend on.
-var packages = []string{"qemu-system-x86", "busybox-static", "bash", "drbd-utils", "fio", "e2fsprogs", "xfsprogs", "iproute2", "dmsetup", "systemd", "udev", "mount"}
+var packages = []string{"qemu-system-x86", "busybox-static", "bash", "drbd-utils", "fio", "e2fsprogs", "xfsprogs", "iproute2", "dmsetup", "systemd", "udev", "mount",
+	"corosync", "pacemaker", "pacemaker-cli-utils"}
 
 const (
 	fetchLimit = 15 * time.Minute
