@@ -157,11 +157,12 @@ func (c Cluster) plannedMove() {
 	c.canTakeOver(c.A)
 }
 
-// plannedShutdown stops Pacemaker and marsd on hostb in one transaction of systemd, as a shutdown does, while hosta lags.
+// plannedShutdown stops Pacemaker and marsd on hostb while hosta lags. As in a shutdown, only the order of the units makes
+// marsd wait for Pacemaker.
 func (c Cluster) plannedShutdown() {
 	c.Run(c.B, "marsadm set-traffic-limit log 200")
 	sum := c.write(c.B)
-	c.Run(c.B, "systemctl stop marsd pacemaker corosync")
+	c.Run(c.B, "systemctl stop pacemaker corosync marsd")
 	c.RunsOn(c.A)
 	c.holds(c.A, sum, "a shutdown of the primary")
 	c.Run(c.B, "systemctl start marsd corosync pacemaker && "+fastLine)

@@ -27,7 +27,7 @@ func TestOCFState(t *testing.T) {
 		{equal, "", "code=0 score=100 role=secondary max_loss= fence=b sending=0 reason=up to date"},
 		{equal, "resource-r/actual-a/is-attached -> 0", "score=100 "}, // in a reload
 		{equal, "actual-b/time -> 9700.000000000", "score=40 "},
-		{equal, "actual-b/alive -> 0", "score=100 role=secondary max_loss= fence= "},
+		{equal, "actual-b/alive -> 0", "score=100 role=secondary max_loss=0 fence= "},
 		{equal, "resource-r/primary -> (none)\nresource-r/userspace/last-primary -> b", "score=100 role=secondary max_loss=0 fence=b "},
 		{equal, "resource-r/todo-a/connect -> 0", "score=1 "},
 		{equal, "resource-r/todo-a/replay-delay -> 60", "score=1 "},

@@ -83,8 +83,8 @@ func Decide(f Facts, order Order, maxLoss string) State {
 		return State{Code: codeNotRunning, Role: roleNone, Reason: "this node is no member of the resource"}
 	}
 	s := State{Role: role(f), MaxLoss: maxLoss}
-	if f.Primary.Released {
-		s.MaxLoss = "0" // a planned move: the former primary still has the writes
+	if leftInOrder(f.Primary, maxLoss) {
+		s.MaxLoss = "0"
 	}
 	if !f.Primary.Stopped {
 		s.Fence = f.Primary.Host
@@ -102,6 +102,10 @@ func Decide(f Facts, order Order, maxLoss string) State {
 	}
 	return s
 }
+
+// leftInOrder reports whether the primary has given the role up, or its marsd was stopped, for example for a restart. That
+// is no failure: it still has its writes, and none may be lost. For a stopped marsd, max_loss can allow a loss.
+func leftInOrder(p Primary, maxLoss string) bool { return p.Released || p.Stopped && maxLoss == "" }
 
 func role(f Facts) Role {
 	switch {
@@ -171,7 +175,7 @@ func replicaScore(f Facts, maxLoss string) (int, string) {
 		return 0, f.Unusable
 	case maxLoss != "" && err != nil:
 		return 0, "max_loss is not a number of seconds"
-	case atRisk && p.Released && (p.Stopped || p.Silence > 0):
+	case atRisk && leftInOrder(p, maxLoss) && (p.Stopped || p.Silence > 0):
 		return 0, lacks + ", which has left in order: start marsd there, or accept the loss with marsadm failover"
 	case atRisk && !p.Released && maxLoss != "" && (limit == 0 || f.Loss < 0 || f.Loss > time.Duration(limit)*time.Second):
 		return 0, lacks + ", more than max_loss allows"
