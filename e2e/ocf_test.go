@@ -336,6 +336,7 @@ func TestOCFFailover(t *testing.T) {
 	a.want("promote", ocfError)
 	b.want("promote", ocfSuccess)
 	b.holds("3")
+	b.WaitView("todo-fetch", "1")
 
 	a.Adm("invalidate", "r0")
 	a.waitScore([]string{"100"})

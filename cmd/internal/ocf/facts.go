@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/status"
+	"mars/internal/admin/rules"
 	"mars/symlinktree"
 )
 
@@ -24,6 +25,8 @@ type Facts struct {
 
 	Unusable string // why the disk cannot serve; empty if it can
 	Impaired string // why the replica is only the last choice; empty if it is not
+
+	SplitBrain bool // between any two members
 
 	Primary Primary
 	Lacks   int64         // bytes of the primary's log that are not here
@@ -65,12 +68,12 @@ func Read(c *status.Context) Facts {
 		Waiting:     min(age(c, r.PrimaryPath()), age(c, c.Actual(node, "if-on"))),
 		Unusable:    unusable(c, h, node, p.Host),
 		Impaired:    impaired(c, h, p.Host),
+		SplitBrain:  c.Split().Found,
 		Primary:     p,
 	}
 	if !p.Local {
-		bytes, seconds := c.Unfetched(node)
-		if f.Lacks = bytes; bytes > 0 {
-			f.Loss = time.Duration(seconds * float64(time.Second))
+		if f.Lacks = c.Amounts(node).FetchRest(); f.Lacks > 0 { // the time is that which failover compares with --max-loss
+			f.Loss = rules.LostTime(c, rules.ReachOf(c.Tree, r, node, status.Members(c.Tree, c.Res)))
 		}
 	}
 	for _, m := range status.Members(c.Tree, c.Res) {
@@ -144,8 +147,6 @@ func unusable(c *status.Context, h *history.History, host, primary string) strin
 		return "split brain: the replica has diverged from the primary"
 	case h.GapBehind(host) != "":
 		return "the replica lacks writes from emergency mode"
-	case !c.On(c.Todo(host, symlinktree.SwitchAllowReplay)):
-		return "replay is paused"
 	}
 	return ""
 }
@@ -165,8 +166,8 @@ func impaired(c *status.Context, h *history.History, primary string) string {
 	switch node := c.Node; {
 	case !c.On(c.Todo(node, symlinktree.SwitchConnect)):
 		return "fetching is paused"
-	case c.Int(c.Todo(node, symlinktree.ReplayDelay)) > 0:
-		return "replay is delayed"
+	case !c.On(c.Todo(node, symlinktree.SwitchAllowReplay)), c.Int(c.Todo(node, symlinktree.ReplayDelay)) > 0:
+		return "replay is paused or delayed"
 	case c.On(c.Actual(node, "has-emergency")):
 		return "the space for logs is used up"
 	case primary != "" && primary != node && h.Relate(node, primary).Kind == history.Unknown:

@@ -66,6 +66,8 @@ type State struct {
 	MaxLoss string
 	// Fence is the node that may still run with newer data. While Pacemaker has it as a member, only a handover is allowed.
 	Fence string
+	// Resume: this node had the role last, so it takes it back without a loss, but a split brain forbids a handover.
+	Resume bool
 	// Sending: this node has given the role up, no replica has all of its log yet, and one is fetching it.
 	Sending bool
 	Reason  string // for the code if that is a failure, else for the score
@@ -73,8 +75,8 @@ type State struct {
 
 // String returns one line KEY=VALUE for each field.
 func (s State) String() string {
-	return fmt.Sprintf("code=%d\nscore=%d\nrole=%s\nmax_loss=%s\nfence=%s\nsending=%s\nreason=%s\n",
-		s.Code, s.Score, s.Role, s.MaxLoss, s.Fence, symlinktree.SwitchValue(s.Sending), s.Reason)
+	return fmt.Sprintf("code=%d\nscore=%d\nrole=%s\nmax_loss=%s\nfence=%s\nresume=%s\nsending=%s\nreason=%s\n",
+		s.Code, s.Score, s.Role, s.MaxLoss, s.Fence, symlinktree.SwitchValue(s.Resume), symlinktree.SwitchValue(s.Sending), s.Reason)
 }
 
 // Decide returns the state of a resource. maxLoss is the parameter max_loss of the agent: seconds, or empty.
@@ -94,7 +96,9 @@ func Decide(f Facts, order Order, maxLoss string) State {
 		return s
 	}
 	s.Code = code(s.Role, order)
-	s.Sending = s.Role == roleSecondary && f.Primary.Released && f.Primary.Local && f.Fetching && !f.Replicated
+	demoted := s.Role == roleSecondary && f.Primary.Released && f.Primary.Local
+	s.Resume = demoted && f.SplitBrain
+	s.Sending = demoted && f.Fetching && !f.Replicated
 	if s.Role == roleSecondary {
 		s.Score, s.Reason = replicaScore(f, maxLoss)
 	} else {

@@ -145,3 +145,21 @@ func TestMove(t *testing.T) {
 		}
 	}
 }
+
+func TestResume(t *testing.T) {
+	split := func(f *Facts) { f.SplitBrain = true }
+	for _, tc := range []struct {
+		name   string
+		facts  Facts
+		resume bool
+	}{
+		{"demoted in a split brain", primary.with(noDevice, released, split), true},
+		{"demoted", primary.with(noDevice, released), false},
+		{"replica in a split brain", replica.with(released, split), false},
+		{"replaced in a split brain", primary.with(noDevice, replaced, split), false},
+	} {
+		if s := Decide(tc.facts, Started, ""); s.Resume != tc.resume {
+			t.Errorf("%s: %+v, want resume %v", tc.name, s, tc.resume)
+		}
+	}
+}
