@@ -105,7 +105,7 @@ lint:
 	$(GO) tool staticcheck ./...
 	$(GO) mod tidy -diff
 
-vmtest: ## virtual machines with a stock kernel and a real /dev/nbd: all of it, about half an hour
+vmtest: ## virtual machines with a stock kernel and a real /dev/nbd: all of it, up to an hour
 	VMTEST=$${VMTEST:-require} $(GO) test -timeout 2h -count=1 -v ./vmtest
 	VMTEST=$${VMTEST:-require} VMTEST_KERNEL=linux-image-cloud-amd64 $(GO) test -timeout 30m -count=1 -v -run 'TestMachine$$|TestDriver$$' ./vmtest # the kernel of this Debian
 
