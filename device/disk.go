@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"mars/internal/imagelock"
+
 	"golang.org/x/sys/unix"
 
 	"mars/internal/vfs"
@@ -98,6 +100,10 @@ func OpenDisk(fsys vfs.FS, path string) (*Disk, error) {
 		if err != nil {
 			f.Close()
 			return nil, fmt.Errorf("lock disk %s: %w", path, err)
+		}
+		if err := imagelock.Take(d.fd); err != nil {
+			f.Close()
+			return nil, fmt.Errorf("open disk %s: %w: %w", path, ErrInUse, err)
 		}
 		if err := checkDiskUse(d.fd, block); err != nil {
 			f.Close()
