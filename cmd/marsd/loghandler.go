@@ -11,10 +11,11 @@ import (
 
 // newLogHandler writes lines of text. Lines for journald begin with their priority, as sd-daemon(3) describes it.
 func newLogHandler(w *os.File, level slog.Leveler) slog.Handler {
+	out := newMessageWriter(w)
 	if !isJournal(w, os.Getenv("JOURNAL_STREAM")) {
-		return slog.NewTextHandler(w, &slog.HandlerOptions{Level: level})
+		return slog.NewTextHandler(out, &slog.HandlerOptions{Level: level})
 	}
-	return newJournalHandler(w, level)
+	return newJournalHandler(out, level)
 }
 
 // isJournal reports whether w is the stream that systemd has named as DEVICE:INODE.

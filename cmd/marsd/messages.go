@@ -1,0 +1,76 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// messagePatience is how long marsd waits for the reader of its messages, once for each time that it hangs.
+	messagePatience = 100 * time.Millisecond
+	// queuedMessages is the number of lines that are kept while the reader hangs.
+	queuedMessages = 4096
+)
+
+// messageWriter writes lines to a reader that may hang or be gone. It counts the lines that are lost, and reports their
+// number when the reader takes lines again. While the reader keeps up, a line is written when Write returns, so that a
+// crash loses none.
+type messageWriter struct {
+	queue chan message
+	hangs atomic.Bool // until the queue is empty again
+	lost  atomic.Int64
+}
+
+type message struct {
+	line    []byte
+	written chan struct{}
+}
+
+// newMessageWriter starts a goroutine that lasts as long as the process.
+func newMessageWriter(to io.Writer) *messageWriter {
+	w := &messageWriter{queue: make(chan message, queuedMessages)}
+	go w.run(to)
+	return w
+}
+
+// Write takes one line. It never fails.
+func (w *messageWriter) Write(line []byte) (int, error) {
+	m := message{bytes.Clone(line), make(chan struct{})}
+	select {
+	case w.queue <- m:
+	default:
+		w.lost.Add(1)
+		return len(line), nil
+	}
+	if !w.hangs.Load() {
+		select {
+		case <-m.written:
+		case <-time.After(messagePatience):
+			w.hangs.Store(true)
+		}
+	}
+	return len(line), nil
+}
+
+func (w *messageWriter) run(to io.Writer) {
+	for m := range w.queue {
+		if _, err := to.Write(m.line); err != nil {
+			w.lost.Add(1)
+		} else if len(w.queue) == 0 {
+			w.hangs.Store(false)
+			w.reportLost(to)
+		}
+		close(m.written)
+	}
+}
+
+func (w *messageWriter) reportLost(to io.Writer) {
+	if n := w.lost.Load(); n > 0 {
+		if _, err := fmt.Fprintf(to, "level=WARN msg=\"messages were lost, because their reader did not take them\" count=%d\n", n); err == nil {
+			w.lost.Add(-n)
+		}
+	}
+}

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// TestReaderOfMessagesHangs: marsd waits once, keeps the first lines in their order, and reports how many it has lost.
+func TestReaderOfMessagesHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, to := io.Pipe()
+		w, begin := newMessageWriter(to), time.Now()
+		defer close(w.queue)
+		const kept, lost = queuedMessages + 1, 7
+		for i := range kept + lost {
+			fmt.Fprintln(w, i)
+		}
+		if took := time.Since(begin); took != messagePatience {
+			t.Errorf("the messages have taken %v, want %v", took, messagePatience)
+		}
+		lines := bufio.NewScanner(r)
+		for i := range kept {
+			if lines.Scan(); lines.Text() != fmt.Sprint(i) {
+				t.Fatalf("line %d is %q", i, lines.Text())
+			}
+		}
+		if lines.Scan(); !strings.HasSuffix(lines.Text(), fmt.Sprint("count=", lost)) {
+			t.Errorf("the last line is %q, want the number of lost ones", lines.Text())
+		}
+	})
+}
+
+// failing is a reader that is gone for its first lines.
+type failing struct {
+	strings.Builder
+	failures int
+}
+
+func (f *failing) Write(p []byte) (int, error) {
+	if f.failures--; f.failures >= 0 {
+		return 0, syscall.EPIPE
+	}
+	return f.Builder.Write(p)
+}
+
+func TestReaderOfMessagesIsGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		to := &failing{failures: 2}
+		w := newMessageWriter(to)
+		defer close(w.queue)
+		for _, line := range []string{"one", "two", "three"} {
+			if _, err := fmt.Fprintln(w, line); err != nil {
+				t.Error(err)
+			}
+		}
+		if got := to.String(); !strings.HasPrefix(got, "three\n") || !strings.HasSuffix(got, "count=2\n") {
+			t.Errorf("the reader has got %q, want the third line and the number of lost ones", got)
+		}
+	})
+}
