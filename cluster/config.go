@@ -210,6 +210,9 @@ func (c *Config) Validate() error {
 	if err := c.nbdConfig().Validate(); err != nil {
 		bad("%w", err)
 	}
+	if err := c.Transport.Validate(); err != nil {
+		bad("%w", err)
+	}
 	if err := c.NBDTLS.validate(); err != nil {
 		bad("%w", err)
 	}

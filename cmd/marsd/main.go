@@ -22,7 +22,7 @@ func main() {
 
 func newCommand() *cobra.Command {
 	s := settings.New()
-	check := false
+	check, show := false, false
 	cmd := &cobra.Command{
 		Use:   "marsd",
 		Short: "replicate block devices asynchronously over any distance",
@@ -36,7 +36,10 @@ are its user interface. "marsd demo" shows everything on this machine.`,
 			if err := s.Complete(cmd.Flags()); err != nil {
 				return err
 			}
-			if check {
+			if show {
+				s.Print(cmd.OutOrStdout())
+			}
+			if check || show {
 				if err := s.CheckStart(); err != nil {
 					return err
 				}
@@ -48,6 +51,7 @@ are its user interface. "marsd demo" shows everything on this machine.`,
 	}
 	s.Flags(cmd.Flags())
 	cmd.Flags().BoolVar(&check, "check", false, "name everything that would keep marsd from starting, and end")
+	cmd.Flags().BoolVar(&show, "print", false, "print the effective value of each setting, and go on as with --check")
 	cmd.AddCommand(demo.Command(), nbdClientCommand(&s.Node), reloadCommand(), claimCommand())
 	return cmd
 }

@@ -16,7 +16,11 @@ import (
 // run serves until SIGTERM or SIGINT. SIGHUP reads the settings again, SIGUSR2 executes the installed program.
 func run(ctx context.Context, s *settings.Settings) error {
 	hup, usr2 := caught(syscall.SIGHUP), caught(syscall.SIGUSR2)
+	caught(syscall.SIGPIPE) // a write to a closed error output fails, and does not end marsd
 	execRequested(s.Node.Root)
+	if err := s.Validate(); err != nil {
+		return err
+	}
 	execAsFlusher()
 	level := new(slog.LevelVar)
 	level.Set(s.LogLevel)
@@ -98,7 +102,7 @@ func reloadOnSignal(ctx context.Context, hup <-chan os.Signal, node *cluster.Nod
 		}
 		next, err := settings.Read(os.Args[1:])
 		if err == nil {
-			err = next.Node.Validate()
+			err = next.Validate()
 		}
 		if err != nil {
 			now.Node.Log.Error("settings not reloaded: the old ones stay", "err", err)

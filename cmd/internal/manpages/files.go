@@ -112,6 +112,7 @@ func settingsPage(flags *pflag.FlagSet) string {
 # All settings of marsd
 
 A setting is a line ` + "`SETTING = VALUE` in `/etc/mars/marsd.conf`, followed by `systemctl reload marsd`, or a flag `--SETTING VALUE`" + `. Sizes count in units of 1024.
+` + "`marsd --config FILE --print` shows the effective values and checks them. `marsadm` takes `root`, `node` and `secret` from the same file." + `
 
 | setting | unit | default | what it is | change it when |
 |---|---|---|---|---|

@@ -103,6 +103,7 @@ func TestSettingsFile(t *testing.T) {
 	text := settingsFile(settingsFlags())
 	plain := read(text)
 	all := regexp.MustCompile(`(?m)^#([a-z-]+ =)`).ReplaceAllString(text, "$1")
+	all = strings.Replace(all, "\nnode =\n", "\nnode = another\n", 1) // its default depends on the machine
 	if n := strings.Count(all, "\n#"); n == strings.Count(text, "\n#") {
 		t.Fatal("no setting was found in the example")
 	}

@@ -2,10 +2,15 @@ package settings
 
 import (
 	"errors"
+	"fmt"
+	"io"
 	"log/slog"
+	"math"
 	"os"
 	"strings"
 	"time"
+
+	"mars/internal/nbdproto"
 
 	"github.com/spf13/pflag"
 
@@ -51,6 +56,7 @@ func New() *Settings {
 	} else {
 		s.Node.Secret = inline
 	}
+	s.Node.Transport.LogConnections = transport.DefaultConfig().LogConnections
 	s.Node.NBDTLS.Mode = cluster.TLSRequire
 	s.Node.NBDMaxClients, s.Node.NBDClientMemory = nbd.DefaultConfig().MaxConns, nbd.DefaultConfig().MaxMemory
 	return s
@@ -64,7 +70,7 @@ func (s *Settings) Flags(f *pflag.FlagSet) {
 	s.logFlags(f)
 	s.intervalFlags(f)
 	f.Var((*portValue)(&s.HTTP.Addr), "http", "ADDR:PORT of a page with the state of the cluster, and of metrics for Prometheus. Every program that reaches it can read them (off)")
-	f.StringSliceVar(&s.HTTP.Names, "http-names", nil, "further host names in requests to --http; addresses, localhost and the name of the machine are always accepted")
+	f.Var(listValue{&s.HTTP.Names, checkHostName}, "http-names", "further host names in requests to --http; addresses, localhost and the name of the machine are always accepted")
 	f.Var((*levelValue)(&s.LogLevel), "log-level", "least important messages in the log: debug, info, warn or error")
 	f.StringVar(&s.File, fileFlag, "", "file with lines SETTING = VALUE; the command line wins; read again by SIGHUP and systemctl reload")
 }
@@ -72,11 +78,11 @@ func (s *Settings) Flags(f *pflag.FlagSet) {
 func (s *Settings) nodeFlags(f *pflag.FlagSet) {
 	c := &s.Node
 	f.StringVar(&c.Root, "root", c.Root, "directory of the symlink tree (MARS_ROOT)")
-	f.StringVar(&c.Node, "node", c.Node, "name of this node (MARS_NODE, or the name of the machine)")
+	f.Var((*nameValue)(&c.Node), "node", "name of this node (MARS_NODE, or the name of the machine)")
 	f.StringVar(&c.Bind, "bind", c.Bind, "ADDR[:PORT] for gossip; data uses PORT+1")
 	f.Var(secretValue{c}, "secret", "file with the cluster secret, mode 0600 (MARS_SECRET: the file, or the secret itself)")
 	onOff(f, &c.Gossip, "gossip", "spread news by gossip; everything works, slower, without")
-	f.IntVar(&c.Transport.LogConnections, "log-connections", transport.DefaultConfig().LogConnections, "connections that a log which is far behind may take over a line with a long round trip; 1 to 16")
+	f.Var(number(&c.Transport.LogConnections, 16), "log-connections", "connections that a log which is far behind may take over a line with a long round trip; 1 to 16")
 }
 
 func (s *Settings) nbdFlags(f *pflag.FlagSet) {
@@ -88,30 +94,30 @@ func (s *Settings) nbdFlags(f *pflag.FlagSet) {
 	f.StringVar(&c.NBDTLS.Cert, "nbd-tls-cert", "", "certificate of --nbd-tcp in PEM form (derived from the cluster secret)")
 	f.StringVar(&c.NBDTLS.Key, "nbd-tls-key", "", "key of --nbd-tls-cert in PEM form")
 	f.StringVar(&c.NBDTLS.CA, "nbd-tls-ca", "", "authority in PEM form that vouches for the clients of --nbd-tcp")
-	f.IntVar(&c.NBDMaxClients, "nbd-max-clients", c.NBDMaxClients, "most connections of each socket in --nbd-dir, and of --nbd-tcp")
-	f.Var((*sizeValue)(&c.NBDClientMemory), "nbd-client-memory", "memory for the data of all clients of the sockets together, and as much for those of --nbd-tcp; clients that need more wait")
+	f.Var(number(&c.NBDMaxClients, math.MaxInt32), "nbd-max-clients", "most connections of each socket in --nbd-dir, and of --nbd-tcp")
+	f.Var(sizeValue{&c.NBDClientMemory, 4 * nbdproto.MaxPayload}, "nbd-client-memory", "memory for the data of all clients of the sockets together, and as much for those of --nbd-tcp; clients that need more wait")
 	f.Var(choice(&s.NBD, KernelAuto, KernelOn, KernelOff), "kernel-nbd", "block devices by the NBD driver of the kernel: auto (if there is one), on or off")
 	f.StringVar(&k.Dir, "dev-dir", k.Dir, "directory of the links to the block devices, one per resource")
 	f.Var((*durationValue)(&k.Timeout), "nbd-timeout", "time that the kernel gives one request before it sends it again on another connection; the stall after a marsd that was killed has come back")
 	f.Var((*durationValue)(&k.DeadConn), "nbd-dead-timeout", "time that requests wait for a marsd that is gone, before they fail")
-	f.Int64Var(&k.BlockSize, "nbd-block-size", k.BlockSize, "logical block size of the block devices in bytes; 0: that of the resource (marsadm set-block-size)")
-	f.IntVar(&k.Connections, "nbd-connections", k.Connections, "connections of each block device")
+	f.Var((*blockSizeValue)(&k.BlockSize), "nbd-block-size", "logical block size of the block devices in bytes; 0: that of the resource (marsadm set-block-size)")
+	f.Var(number(&k.Connections, 64), "nbd-connections", "connections of each block device")
 }
 
 func (s *Settings) logFlags(f *pflag.FlagSet) {
 	c := &s.Node
 	f.Var(durabilityValue{&c.Durability}, "durability", "when a write is acknowledged: flush, always or none")
-	f.Var((*sizeValue)(&c.LogRotateSize), "log-rotate-size", "size at which a primary starts its next logfile; 0 = only on demand")
+	f.Var(sizeValue{to: &c.LogRotateSize}, "log-rotate-size", "size at which a primary starts its next logfile; 0 = only on demand")
 	f.Var(choice(&c.LogFormat, cluster.LogNative, cluster.LogKernel), "log-format", "native, or kernel: logs that a kernel MARS can replay (larger with TRIM; whole sectors only)")
 	f.Var((*reservesValue)(&c.Reserves), "space-reserve", "what shall stay free in the file system of --root for the levels warn, purge, fetch and emergency: 4 amounts, each SIZE, PERCENT% or SIZE:PERCENT% (the smaller)")
 	onOff(f, &c.Emergency, "emergency", "a primary without space for its log goes on without one; else its clients get errors")
 	f.Var((*durationValue)(&c.EmergencyHold), "emergency-hold", "shortest time that a primary goes on without a log")
-	f.IntVar(&c.Throttle.StartPercent, "write-throttle-start-percent", c.Throttle.StartPercent, "from this use of the file system of --root on, large writes are slowed down; 0 = never")
-	f.IntVar(&c.Throttle.EndPercent, "write-throttle-end-percent", c.Throttle.EndPercent, "use of the file system of --root at which large writes are slowed down most")
-	f.Int64Var(&c.Throttle.RateKB, "write-throttle-ratelimit-kb", c.Throttle.RateKB, "KiB a second that large writes of a resource keep when they are slowed down most")
+	f.Var(percent(&c.Throttle.StartPercent), "write-throttle-start-percent", "from this use of the file system of --root on, large writes are slowed down; 0 = never")
+	f.Var(percent(&c.Throttle.EndPercent), "write-throttle-end-percent", "use of the file system of --root at which large writes are slowed down most")
+	f.Var(number(&c.Throttle.RateKB, math.MaxInt32), "write-throttle-ratelimit-kb", "KiB a second that large writes of a resource keep when they are slowed down most")
 	f.Var((*durationValue)(&c.WritebackAge), "writeback-age", "dirty data older than this goes to the disk; under load a primary waits up to ten times as long")
-	f.StringSliceVar(&c.DiscardZeroes, "discard-zeroes", nil, "disks that read zeroes after a discard although the kernel does not say so, as patterns like /dev/ssd/*; TRIM frees their space. Thin volumes and disks with an efficient command for zeroes need none")
-	f.Var((*sizeValue)(&c.IndexMemory), "index-memory", "memory per resource for the index of data that is logged and not yet on the disk (64 bytes per extent); writers are slowed down from a quarter on and wait beyond")
+	f.Var(listValue{&c.DiscardZeroes, checkDiskPattern}, "discard-zeroes", "disks that read zeroes after a discard although the kernel does not say so, as patterns like /dev/ssd/*; TRIM frees their space. Thin volumes and disks with an efficient command for zeroes need none")
+	f.Var(sizeValue{to: &c.IndexMemory}, "index-memory", "memory per resource for the index of data that is logged and not yet on the disk (64 bytes per extent); writers are slowed down from a quarter on and wait beyond")
 }
 
 func (s *Settings) intervalFlags(f *pflag.FlagSet) {
@@ -170,9 +176,34 @@ func hostname() string {
 	return h
 }
 
-// CheckStart returns all errors that would keep a marsd with these settings from starting.
-func (s *Settings) CheckStart() error {
-	return errors.Join(s.Node.CheckStart(), s.KernelConfig().Validate())
+// Validate returns all errors in the settings themselves. The start, --check, a reload and SIGHUP use it.
+func (s *Settings) Validate() error { return errors.Join(s.Node.Validate(), s.validateRest()) }
+
+// CheckStart is Validate, and also returns what on this machine would keep marsd from starting.
+func (s *Settings) CheckStart() error { return errors.Join(s.Node.CheckStart(), s.validateRest()) }
+
+// validateRest checks what cluster.Config does not.
+func (s *Settings) validateRest() error {
+	err := s.KernelConfig().Validate()
+	if c := &s.Node; c.Heartbeat >= c.AliveWindow {
+		err = errors.Join(err, fmt.Errorf("heartbeat = %v is not shorter than alive-window = %v: running peers would count as unreachable", c.Heartbeat, c.AliveWindow))
+	}
+	return err
+}
+
+// Print writes the effective settings in the form of the file.
+func (s *Settings) Print(w io.Writer) {
+	known := pflag.NewFlagSet("", pflag.ContinueOnError)
+	New().Flags(known)
+	known.VisitAll(func(f *pflag.Flag) {
+		value := s.flags.Lookup(f.Name).Value.String()
+		if f.Value.Type() == "stringSlice" {
+			value = value[1 : len(value)-1]
+		}
+		if f.Name != fileFlag {
+			fmt.Fprintf(w, "%s = \"%s\"\n", f.Name, value)
+		}
+	})
 }
 
 // KernelConfig is the configuration of the kernel's devices on this node.

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -69,18 +70,30 @@ func TestFileAsSaved(t *testing.T) {
 // An error names the wrong line, and the settings do not change.
 func TestWrongLine(t *testing.T) {
 	for line, want := range map[string]string{
-		"no-such-setting = 1":           "no-such-setting",
-		"node":                          "SETTING = VALUE",
-		"config = x":                    "config",
-		"log-rotate-size = 64m":         "write 64M",
-		"retry-max = 5":                 "5s",
-		"kernel-nbd = maybe":            "auto, on, off",
-		"space-reserve = much":          "much",
-		"nbd-connections = two":         "two",
-		"http = 7780":                   "ADDR:PORT",
-		"http = 127.0.0.1:http":         "ADDR:PORT",
-		"node = 'a' b":                  "quotes",
-		"write-throttle-end-percent=0%": "0%",
+		"no-such-setting = 1":             "no-such-setting",
+		"node":                            "SETTING = VALUE",
+		"config = x":                      "config",
+		"log-rotate-size = 64m":           "write 64M",
+		"retry-max = 5":                   "5s",
+		"kernel-nbd = maybe":              "auto, on, off",
+		"space-reserve = much":            "much",
+		"nbd-connections = two":           "two",
+		"http = 7780":                     "ADDR:PORT",
+		"http = 127.0.0.1:http":           "ADDR:PORT",
+		"node = 'a' b":                    "quotes",
+		"write-throttle-end-percent=120%": "0 to 100",
+		"log-connections = 20":            "0 to 16",
+		"log-connections = -3":            "0 to 16",
+		"nbd-connections = 070":           "0 to 64",
+		"log-rotate-size = 32":            "32M",
+		"index-memory = 128":              "128M",
+		"nbd-client-memory = 256":         "256M",
+		"nbd-client-memory = 1M":          "128M",
+		"nbd-block-size = 8K":             "512, 1024",
+		"node =":                          "node name",
+		"http-names = a:7780":             "port",
+		"http-names = a ; note":           "host name",
+		"discard-zeroes = yes":            "/dev/ssd/*",
 	} {
 		s := New()
 		f := pflag.NewFlagSet("", pflag.ContinueOnError)
@@ -105,5 +118,36 @@ func TestCommandLineWins(t *testing.T) {
 	}
 	if s.Node.Secret != "" || s.Node.SecretFile != "/s" {
 		t.Errorf("secret %q, file %q: want the file of the settings, not MARS_SECRET", s.Node.Secret, s.Node.SecretFile)
+	}
+}
+
+// Values have their obvious meaning, and what Print writes gives the same settings again.
+func TestValues(t *testing.T) {
+	s, err := Read([]string{"--config", writeFile(t, `
+http-names = one.example, two.example
+http-names = three.example four.example
+discard-zeroes = /dev/ssd/*, /dev/nvme[01]n1
+nbd-max-clients = 070
+nbd-block-size = 4K
+write-throttle-start-percent = 60 %
+write-throttle-end-percent = 90%
+log-rotate-size = 65536
+`)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := fmt.Sprintf("%q %q %d %d %d %d %d", s.HTTP.Names, s.Node.DiscardZeroes, s.Node.NBDMaxClients, s.Kernel.BlockSize,
+		s.Node.Throttle.StartPercent, s.Node.Throttle.EndPercent, s.Node.LogRotateSize)
+	if want := `["one.example" "two.example" "three.example" "four.example"] ["/dev/ssd/*" "/dev/nvme[01]n1"] 70 4096 60 90 65536`; got != want {
+		t.Errorf("the settings are\n%s, want\n%s", got, want)
+	}
+	var printed strings.Builder
+	s.Print(&printed)
+	again, err := Read([]string{"--config", writeFile(t, printed.String())})
+	if err != nil {
+		t.Fatalf("%v:\n%s", err, printed.String())
+	}
+	if diff := again.Changed(s); len(diff) != 1 || diff[0] != fileFlag {
+		t.Errorf("the printed settings differ in %v:\n%s", diff, printed.String())
 	}
 }

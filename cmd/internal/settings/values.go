@@ -4,10 +4,14 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
+
+	"mars/symlinktree"
 
 	"github.com/spf13/pflag"
 
@@ -15,19 +19,6 @@ import (
 	"mars/device"
 	"mars/internal/input"
 )
-
-// sizeValue is a flag for an amount of bytes.
-type sizeValue int64
-
-func (v *sizeValue) Set(s string) error {
-	n, err := input.Size(s, input.Binary)
-	if err == nil {
-		*v = sizeValue(n)
-	}
-	return err
-}
-func (v *sizeValue) String() string { return input.FormatSize(int64(*v)) }
-func (v *sizeValue) Type() string   { return "size" }
 
 // durationValue is a flag for a span of time.
 type durationValue time.Duration
@@ -160,3 +151,57 @@ func (v *levelValue) Set(s string) error {
 }
 func (v *levelValue) String() string { return strings.ToLower(slog.Level(*v).String()) }
 func (v *levelValue) Type() string   { return "string" }
+
+// nameValue is the flag for the name of this node.
+type nameValue string
+
+func (v *nameValue) Set(s string) error {
+	if err := symlinktree.ValidName(s); err != nil {
+		return fmt.Errorf("node name: %w", err)
+	}
+	*v = nameValue(s)
+	return nil
+}
+func (v *nameValue) String() string { return string(*v) }
+func (v *nameValue) Type() string   { return "string" }
+
+// listValue is a flag for words that are separated by commas or blanks. Each use of the flag adds to the list.
+type listValue struct {
+	to    *[]string
+	check func(word string) error
+}
+
+func (v listValue) Set(s string) error {
+	words := strings.FieldsFunc(s, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+	for i, w := range words {
+		words[i] = input.Unquote(w)
+		if err := v.check(words[i]); err != nil {
+			return err
+		}
+	}
+	*v.to = append(*v.to, words...)
+	return nil
+}
+func (v listValue) String() string {
+	if v.to == nil {
+		return "[]"
+	}
+	return "[" + strings.Join(*v.to, ",") + "]"
+}
+func (v listValue) Type() string { return "stringSlice" }
+
+// checkHostName refuses a word that the Host header of no request can have.
+func checkHostName(name string) error {
+	if strings.ContainsAny(name, ":/;*") {
+		return fmt.Errorf("%q is not a host name: write it without scheme, port and wildcard", name)
+	}
+	return nil
+}
+
+// checkDiskPattern refuses a pattern that the path of no disk can match.
+func checkDiskPattern(pattern string) error {
+	if _, err := path.Match(pattern, ""); err != nil || !path.IsAbs(pattern) {
+		return fmt.Errorf("%q is not a pattern for the paths of disks, like /dev/ssd/*", pattern)
+	}
+	return nil
+}
