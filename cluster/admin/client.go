@@ -12,7 +12,8 @@ import (
 	"mars/internal/admin/rules"
 )
 
-// Config has the settings of a Client. Its zero value has the defaults of marsadm.
+// Config has the settings of a Client. Its zero value has the defaults of marsadm: after the environment, the
+// settings of marsd in /etc/mars/marsd.conf count.
 type Config struct {
 	Root       string        // root of the tree; default: MARS_ROOT, else /mars
 	Node       string        // name of this node; default: MARS_NODE, else the host name

@@ -81,6 +81,7 @@ func manualEnd(p *roff.Page) {
 	for _, e := range [][2]string{
 		{"MARS_ROOT", "Root of the tree, /mars if unset."}, {"MARS_NODE", "Name of this node, the host name if unset."},
 		{"MARS_SECRET", "The file with the cluster secret, or the secret itself."},
+		{"MARS_CONFIG", "The settings of marsd, /etc/mars/marsd.conf if unset. Its root, node and secret count where no option and no variable gives them, unless another root is named."},
 		{"MARS_PATH", "Directories with hooks, macros and templates, separated by colons; else ~/.marsadm, /etc/marsadm, /usr/lib/marsadm and /usr/local/lib/marsadm."},
 		{"ETC_MARSADM", "Instead of /etc/marsadm."},
 		{"SYSTEMCTL, SYSTEMD_SUBDIR, SYSTEMD_SCRIPTS_SUBDIR, SYSTEMD_TARGET_DIR, SYSTEMD_ESCAPE, SYSTEMD_INCAPE, SYSTEMD_DEPENDENCIES",

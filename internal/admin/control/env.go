@@ -15,6 +15,9 @@ import (
 	"syscall"
 	"time"
 
+	"mars/internal/conffile"
+	"mars/internal/imagelock"
+
 	"golang.org/x/sys/unix"
 
 	"mars/cluster/status"
@@ -39,6 +42,8 @@ type Env struct {
 	Hostname func() (string, error)
 	Now      func() time.Time
 	FS       vfs.FS
+	// Settings is the file with the settings of marsd, unless MARS_CONFIG names one.
+	Settings string
 	// IsMountPoint reports whether path is the root of a mounted filesystem.
 	IsMountPoint func(path string) (bool, error)
 	// Addresses lists the addresses of this machine, best first.
@@ -72,6 +77,9 @@ func (e Env) WithDefaults() Env {
 		FS: vfs.OS, IsMountPoint: isMountPoint, Mounts: machine.Mounts, Resolve: machine.Resolve, SyncAll: unix.Sync,
 		Addresses: interfaceAddresses, Lookup: net.DefaultResolver.LookupHost,
 		DiskSize: DiskSize, BlockSize: kernel.DiskBlockSize, DiskEmpty: diskEmpty, DiskPresent: machine.DiskPresent,
+	}
+	if e.Getenv == nil { // else the caller describes another machine
+		real.Settings = conffile.Default
 	}
 	if e.DiskSize != nil { // there are no real disks
 		real.BlockSize = func(string) (int64, error) { return symlinktree.DefaultBlockSize, nil }
@@ -125,7 +133,13 @@ func DiskSize(path string, exclusive bool) (int64, error) {
 	d, err := device.OpenDisk(vfs.OS, path)
 	if err == nil {
 		size := d.Size()
-		return size, d.Close()
+		if err := d.Close(); err != nil || !exclusive {
+			return size, err
+		}
+		if err := imagelock.CheckUnused(path); err != nil { // marsd allows readers, but this disk is about to be overwritten
+			return 0, fmt.Errorf("%w: %w", device.ErrInUse, err)
+		}
+		return size, nil
 	}
 	if exclusive {
 		return 0, err

@@ -15,10 +15,10 @@ import (
 
 // Options are the settings that all operations have.
 type Options struct {
-	Root   string // "": MARS_ROOT, else /mars
-	Node   string // this machine; "": MARS_NODE, else the host name
+	Root   string // "": MARS_ROOT, the settings of marsd, else /mars
+	Node   string // this machine; "": MARS_NODE, the settings, else the host name
 	Host   string // the host that the operation is about; "": Node
-	Secret string // file of the cluster secret; "": MARS_SECRET, else the default file
+	Secret string // file of the cluster secret; "": MARS_SECRET, the settings, else the default file
 
 	Force      bool // skip the checks that may be skipped
 	DryRun     bool // change nothing, and do not wait
@@ -62,6 +62,7 @@ type Session struct {
 
 // New returns a session without a tree. env must have its defaults.
 func New(command string, opt Options, env Env, observer Observer) *Session {
+	opt.applySettings(env)
 	return &Session{Options: opt, Env: env, Observer: observer, Units: noUnits{}, Command: command, begin: env.Clock()}
 }
 
