@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	"mars/internal/input"
+
 	"mars/cmd/internal/macro"
 	"mars/device/kernel"
 	"mars/internal/admin/change"
@@ -17,7 +19,11 @@ import (
 
 // setBlockSize changes the sector size that clients see, not the data on the device.
 func setBlockSize(_ context.Context, j *job) error {
-	n, err := symlinktree.ParseBlockSize(j.args[0])
+	word := j.args[0]
+	if bytes, err := input.Size(word, input.Binary); err == nil {
+		word = strconv.FormatInt(bytes, 10)
+	}
+	n, err := symlinktree.ParseBlockSize(word)
 	if err != nil {
 		return refusal.Usage("%v", err)
 	}

@@ -1,6 +1,7 @@
 package adm
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -13,8 +14,8 @@ import (
 )
 
 func historyVerbs() []verb {
-	return []verb{{name: "history", args: "RES", help: "lag, write rate and events of a resource during the last days",
-		res: oneRes, readOnly: true, anyResource: true, json: true, watch: true, run: historyVerb}}
+	return []verb{{name: "history", args: "[RES]", help: "lag, write rate and events of a resource during the last days",
+		res: optRes, readOnly: true, anyResource: true, json: true, watch: true, run: historyVerb}}
 }
 
 func init() {
@@ -51,7 +52,7 @@ type memberHistory struct {
 }
 
 func historyVerb(ctx context.Context, s *session, args []string) error {
-	list, err := s.resources(ctx, &verb{name: s.Command, anyResource: true}, args[0])
+	list, err := s.resources(ctx, &verb{name: s.Command, anyResource: true}, cmp.Or(strings.Join(args, ""), "all"))
 	if err != nil {
 		return err
 	}

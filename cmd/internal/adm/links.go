@@ -34,7 +34,7 @@ func linkVerbs() []verb {
 }
 
 func setEmergencyLimit(_ context.Context, j *job) error {
-	n, err := strconv.Atoi(j.args[0])
+	n, err := strconv.Atoi(strings.TrimSuffix(j.args[0], "%"))
 	if err != nil || n < 0 || n > 100 {
 		return refusal.Usage("%q is not a percentage from 0 to 100", j.args[0])
 	}

@@ -213,3 +213,13 @@ func ParseSize(s string) (int64, error) {
 	}
 	return n, nil
 }
+
+// wholeUnits reads a number of units, or a span of time that is a multiple of the unit. It is 0 or more.
+func wholeUnits(word string, unit time.Duration) (n int, ok bool) {
+	n, err := strconv.Atoi(word)
+	if err == nil {
+		return n, n >= 0
+	}
+	d, err := input.Duration(word)
+	return int(d / unit), err == nil && d >= 0 && d%unit == 0
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 	"strings"
+	"time"
 
 	"mars/cluster/admin"
 
@@ -17,6 +18,11 @@ const defaultPatience = "100"
 
 // parseSyncMode reads MODE [MEMBERS [MILLISECONDS]].
 func parseSyncMode(args []string) (symlinktree.SyncMode, error) {
+	if len(args) > 2 {
+		if n, ok := wholeUnits(args[2], time.Millisecond); ok {
+			args = []string{args[0], args[1], strconv.Itoa(n)}
+		}
+	}
 	text := strings.Join(args, ",")
 	switch {
 	case args[0] == "sync" && len(args) == 1:
@@ -49,9 +55,9 @@ func getSyncMode(_ context.Context, j *job) error {
 const maxReplayDelay = 10 * 366 * 24 * 3600
 
 func setReplayDelay(_ context.Context, j *job) error {
-	n, err := strconv.Atoi(j.args[0])
-	if err != nil || n < 0 || n > maxReplayDelay {
-		return refusal.Usage("%q is not a number of seconds from 0 to %d", j.args[0], maxReplayDelay)
+	n, ok := wholeUnits(j.args[0], time.Second)
+	if !ok || n > maxReplayDelay {
+		return refusal.Usage("%q is not a number of seconds from 0 to %d, nor a span of time like 10m", j.args[0], maxReplayDelay)
 	}
 	if p, _ := j.Tree.Get(j.Res.PrimaryPath()); p == j.Host && n > 0 {
 		j.Warn("%s is the designated primary: the delay counts when it is not any more", j.Host)

@@ -2,10 +2,13 @@ package adm
 
 import (
 	"context"
+	"math"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+
+	"mars/internal/input"
 
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
@@ -20,19 +23,27 @@ func trafficVerbs() []verb {
 	}
 }
 
-// trafficValue checks class and rate of a limit, and returns the name of its link.
-func trafficValue(class, rate string, classes ...string) (string, error) {
+// trafficLimit checks class and rate of a limit, and returns name and value of its link. A rate is KiB a second, or a size with a unit.
+func trafficLimit(class, rate string, classes ...string) (key, value string, err error) {
 	if !slices.Contains(classes, class) {
-		return "", refusal.Usage("%q is not one of %s", class, strings.Join(classes, ", "))
+		return "", "", refusal.Usage("%q is not one of %s", class, strings.Join(classes, ", "))
 	}
-	if n, err := strconv.ParseInt(rate, 10, 32); err != nil || n < 0 {
-		return "", refusal.Usage("%q is not a number of KiB per second, 0 or more", rate)
+	n, err := strconv.ParseInt(rate, 10, 64)
+	if size := strings.TrimSuffix(rate, "/s"); err != nil && strings.ContainsAny(size, "KMG") && !strings.HasSuffix(size, "b") { // Mb would be bits
+		if n, err = input.Size(size, input.Binary); n >= 1024 {
+			n /= 1024
+		} else {
+			n = min(n, 1)
+		}
 	}
-	return symlinktree.TrafficLimit + class, nil
+	if err != nil || n < 0 || n > math.MaxInt32 {
+		return "", "", refusal.Usage("%q is not a number of KiB per second, 0 or more, nor a size like 10M", rate)
+	}
+	return symlinktree.TrafficLimit + class, strconv.FormatInt(n, 10), nil
 }
 
 func setTrafficLimit(_ context.Context, s *session, args []string) error {
-	key, err := trafficValue(args[0], args[1], "log", "sync", "tree")
+	key, rate, err := trafficLimit(args[0], args[1], "log", "sync", "tree")
 	if err != nil {
 		return err
 	}
@@ -43,15 +54,15 @@ func setTrafficLimit(_ context.Context, s *session, args []string) error {
 		}
 		key += "-" + peer
 	}
-	return s.Apply([]change.Op{change.Set(symlinktree.HostDefaultsPath(s.Host, key), args[1])})
+	return s.Apply([]change.Op{change.Set(symlinktree.HostDefaultsPath(s.Host, key), rate)})
 }
 
 func setResourceTrafficLimit(_ context.Context, j *job) error {
-	key, err := trafficValue(j.args[0], j.args[1], "log", "sync")
+	key, rate, err := trafficLimit(j.args[0], j.args[1], "log", "sync")
 	if err != nil {
 		return err
 	}
-	return j.Apply([]change.Op{change.Set(j.Res.HostDefaultsPath(j.Host, key), j.args[1])})
+	return j.Apply([]change.Op{change.Set(j.Res.HostDefaultsPath(j.Host, key), rate)})
 }
 
 func getTrafficLimit(_ context.Context, s *session, _ []string) error {

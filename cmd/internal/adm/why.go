@@ -10,8 +10,8 @@ import (
 )
 
 func explainVerbs() []verb {
-	return []verb{{name: "why", args: "RES", explains: true, help: "why a resource is in its state, what it waits for, and what to type next",
-		res: oneRes, readOnly: true, anyResource: true, json: true, each: whyVerb}}
+	return []verb{{name: "why", args: "[RES]", explains: true, help: "why a resource is in its state, what it waits for, and what to type next",
+		res: optRes, readOnly: true, anyResource: true, json: true, each: whyVerb}}
 }
 
 func init() {

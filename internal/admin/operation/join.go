@@ -8,6 +8,7 @@ import (
 
 	"mars/internal/admin/change"
 	"mars/internal/admin/control"
+	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/symlinktree"
 )
@@ -17,6 +18,9 @@ const joinRounds = 5
 
 // JoinResource makes a disk a replica.
 func JoinResource(ctx context.Context, s *control.Session, a rules.Disk) error {
+	if s.Host != s.Node {
+		return refusal.New("run it on "+s.Host, "only %s itself can check its disk and make it a replica", s.Host)
+	}
 	undo, err := makeDisk(s, &a)
 	if err != nil {
 		return err

@@ -50,16 +50,16 @@ func awaitPaused(ctx context.Context, s *control.Session, global bool) error {
 	case symlinktree.Switch(actual("is-primary")) && global:
 		return nil
 	case symlinktree.Switch(actual("is-primary")):
-		s.Warn("%s is primary of %s: its disk goes on changing. For a snapshot: marsadm consistent %s -- COMMAND. The switch stays off after a handover: %s cannot become primary again before marsadm resume-replay %s",
-			s.Host, s.Res, s.Res, s.Host, s.Res)
+		warnPausedPrimary(s)
 		return nil
 	}
 	todo, paused := s.Res.TodoPath(s.Host, symlinktree.SwitchAllowReplay), s.Res.ActualPath(s.Host, symlinktree.ReplayPaused)
-	resumed := false
+	resumed, promoted := false, false
 	err = s.Await(ctx, s.Where(), "replay has stopped and the disk equals one log position", []string{s.Res.Dir(), s.Res.TodoDir(s.Host), s.Res.ActualDir(s.Host)},
 		func(t *symlinktree.Snapshot) (bool, string) {
 			position := rules.Value(t, s.Res.ReplayPath(s.Host))
-			if resumed = symlinktree.Switch(rules.Value(t, todo)); resumed {
+			promoted = symlinktree.Switch(rules.Value(t, s.Res.ActualPath(s.Host, "is-primary")))
+			if resumed = symlinktree.Switch(rules.Value(t, todo)); resumed || promoted {
 				return true, position
 			}
 			by, ok := t.Get(paused)
@@ -76,10 +76,18 @@ func awaitPaused(ctx context.Context, s *control.Session, global bool) error {
 	if resumed {
 		return refusal.New(fmt.Sprintf("marsadm pause-replay %s pauses it again", s.Res), "another command has resumed replay on %s meanwhile", s.Host)
 	}
-	if !s.Status().Report(s.Host).Consistent {
+	if promoted {
+		warnPausedPrimary(s)
+	} else if !s.Status().Report(s.Host).Consistent {
 		s.Warn("the disk of %s on %s is not consistent: its full sync and the replay after that have not finished", s.Res, s.Host)
 	}
 	return nil
+}
+
+// warnPausedPrimary warns that a pause of replay has no effect on a primary.
+func warnPausedPrimary(s *control.Session) {
+	s.Warn("%s is primary of %s: its disk goes on changing. For a snapshot: marsadm consistent %s -- COMMAND. The switch stays off after a handover: %s cannot become primary again before marsadm resume-replay %s",
+		s.Host, s.Res, s.Res, s.Host, s.Res)
 }
 
 func applySwitch(s *control.Session, name string, on, global bool) error {
