@@ -246,7 +246,7 @@ func finishTakeover(ctx context.Context, s *control.Session, x *Outcome) error {
 	if err := awaitPrimary(ctx, waiting); err != nil {
 		return withHint(err, hint)
 	}
-	if !s.NoWait && x.Old != "" && (x.Lost > 0 || x.Unlogged || len(x.Unknown) > 0) {
+	if !s.NoWait && x.Old != "" && x.Old != s.Host && (x.Lost > 0 || x.Unlogged || len(x.Unknown) > 0) {
 		s.Done("%s: if %s returns with writes that %s lacks, marsadm why %s reports a split brain and tells how to end it", s.Res, x.Old, s.Host, s.Res)
 	}
 	return startServices(ctx, s)

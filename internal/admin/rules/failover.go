@@ -77,7 +77,8 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 			return f, err
 		}
 	}
-	if f.Old == host || answers(f.Old) && !in.Force {
+	// No handover is possible in a split brain, but the last primary can go on with its own branch.
+	if f.Old == host && !status.DetectSplit(t, string(r)).Found || f.Old != host && answers(f.Old) && !in.Force {
 		f.Method = Handover
 		return f, nil
 	}

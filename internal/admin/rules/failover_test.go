@@ -68,6 +68,7 @@ func TestPlanFailover(t *testing.T) {
 		{"mode sync while that member is copied again", "c", syncMode.With("syncstatus-b", "0").With(standsAt("b", 1, "a", 0, "")...), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,300, fetch 0 from [], lose 600"},
 		{"a designated member still waits", "c", threeMembers.With("primary", "b"), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 300 from [b], lose 300"},
 		{"mode near", "b", syncMode.With("actual-a/"+symlinktree.SyncModeLink, "near,1,100"), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 0 from [], lose 300"},
+		{"the last primary in a split brain", "b", forked.With("primary", symlinktree.NoHost, "userspace/last-primary", "b", "actual-b/is-primary", "0"), FailoverInput{MaxLoss: limit(0)}, "takeover from b up to log-000000002-b,50, fetch 0 from [], lose 0"},
 		{"the winning branch of a split brain", "c", forked, FailoverInput{Silent: []string{"b"}}, "takeover from b up to log-000000001-a,600, fetch 300 from [a], lose 50"},
 
 		{"the losing branch", "a", forked, FailoverInput{Silent: []string{"b"}}, "would-lose-data: another branch"},
