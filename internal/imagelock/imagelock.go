@@ -11,8 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The bytes of the permissions to write and to resize.
+// The bytes of the permissions to read, to write and to resize.
 const (
+	reads        = 100
 	writes       = 101
 	deniesWrite  = 201
 	deniesResize = 203
@@ -37,8 +38,7 @@ func Take(fd int) error {
 	return nil
 }
 
-// CheckUnused returns an error if QEMU depends on the content of the file, also as a reader. It must not be called
-// while this process has taken the file.
+// CheckUnused returns an error if QEMU depends on the content of the file, also as a reader.
 func CheckUnused(path string) error {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
@@ -48,7 +48,7 @@ func CheckUnused(path string) error {
 	switch {
 	case held(fd, writes):
 		return ErrWriter
-	case held(fd, deniesWrite):
+	case held(fd, reads):
 		return ErrReader
 	}
 	return nil
