@@ -2,8 +2,15 @@ package e2e
 
 import (
 	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"mars/internal/testutil"
@@ -121,4 +128,36 @@ func TestPageWithoutScripts(t *testing.T) {
 	if live := b.Eval(`document.querySelector("#stale").hidden`); live != true {
 		t.Error("without JavaScript the page shows that marsd does not answer")
 	}
+}
+
+// TestPageBehindProxy: a proxy answers 502 while marsd restarts. The page says that it is out of date, also in its title,
+// and connects again.
+func TestPageBehindProxy(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	b := NewBrowser(t)
+	a := NewCluster(t, 1).Nodes[0]
+	a.Args = append(a.Args[:len(a.Args):len(a.Args)], "--http", a.Addr+webPort)
+	a.Stop()
+	a.Start()
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: a.Addr + webPort})
+	forward.ErrorLog = log.New(io.Discard, "", 0)
+	var unbuffered atomic.Bool
+	forward.ModifyResponse = func(r *http.Response) error {
+		if r.Header.Get("X-Accel-Buffering") == "no" {
+			unbuffered.Store(true)
+		}
+		return nil
+	}
+	proxy := httptest.NewServer(forward)
+	t.Cleanup(func() { proxy.CloseClientConnections(); proxy.Close() })
+	b.Open(proxy.URL)
+	a.WaitFor("the events forbid buffering", unbuffered.Load)
+
+	a.Stop()
+	b.WaitFor("the page is marked", `!document.querySelector("#stale").hidden && document.title.startsWith("No answer")`)
+	a.Start()
+	a.CreateResource(a.Disk("disk", mib))
+	b.Shows("r0")
+	b.WaitFor("the mark is gone", `document.querySelector("#stale").hidden && !document.title.startsWith("No answer")`)
 }

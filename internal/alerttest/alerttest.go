@@ -43,12 +43,6 @@ type Case struct {
 // Check runs "promtool test rules" with the alert rules of packaging. root is the root directory of the repository.
 func Check(t testing.TB, root string, cases ...Case) {
 	t.Helper()
-	promtool := testutil.Program(t, "promtool")
-	rules, err := filepath.Abs(filepath.Join(root, "packaging/prometheus/mars_alerts.yml"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	type dict = map[string]any
 	series, want := []dict{}, []dict{} // all cases are instances in one test, because promtool creates a database for each test
 	for _, c := range cases {
 		for line := range strings.Lines(c.Scrape) {
@@ -70,7 +64,20 @@ func Check(t testing.TB, root string, cases ...Case) {
 		}
 	}
 	test := dict{"interval": "5m", "input_series": series, "promql_expr_test": []dict{{"expr": `ALERTS{alertstate="firing"}`, "eval_time": "1h", "exp_samples": want}}}
-	doc, err := json.Marshal(dict{"rule_files": []string{rules}, "evaluation_interval": "5m", "tests": []dict{test}}) // JSON is also valid YAML
+	run(t, root, "5m", test)
+}
+
+type dict = map[string]any
+
+// run lets promtool evaluate the rules at an interval for one test.
+func run(t testing.TB, root, interval string, test dict) {
+	t.Helper()
+	promtool := testutil.Program(t, "promtool")
+	rules, err := filepath.Abs(filepath.Join(root, "packaging/prometheus/mars_alerts.yml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	doc, err := json.Marshal(dict{"rule_files": []string{rules}, "evaluation_interval": interval, "tests": []dict{test}}) // JSON is also valid YAML
 	if err != nil {
 		t.Fatal(err)
 	}

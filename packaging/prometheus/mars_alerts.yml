@@ -29,8 +29,8 @@ groups:
           severity: warning
         annotations: *condition
 
-      - alert: MarsDown
-        expr: (up == 0) * on (job, instance) group_left (node) max by (job, instance, node) (last_over_time(mars_node_info[2d]))
+      - alert: MarsDown # names the newest node of the instance, which may have been renamed
+        expr: (up == 0) * on (job, instance) group_left (node) (0 * topk by (job, instance) (1, max by (job, instance, node) (max_over_time(timestamp(mars_node_info)[2d:1m]))) + 1)
         for: 2m
         labels:
           severity: critical

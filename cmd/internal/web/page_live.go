@@ -18,6 +18,7 @@ const (
 // that the server still runs.
 func (p *page) serveLive(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
+	w.Header().Set("X-Accel-Buffering", "no") // otherwise nginx collects the events
 	if r.Method == http.MethodHead {
 		return
 	}

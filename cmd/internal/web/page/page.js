@@ -2,6 +2,8 @@
 // Updates the page by server-sent events. Without JavaScript the browser reloads the page periodically.
 {
   const silence = 15000; // milliseconds without an event after which the page is marked as out of date
+  const retry = 3000; // milliseconds
+  const staleTitle = 'No answer: ';
   const stale = document.getElementById('stale');
   let heard = new Date();
 
@@ -22,19 +24,27 @@
     before.slice(after.length).forEach(n => n.remove());
   };
 
-  const source = new EventSource(document.body.dataset.live);
-  source.onmessage = message => {
+  const show = message => {
     heard = new Date();
     stale.hidden = true;
+    document.title = document.title.replace(staleTitle, '');
     for (const [id, html] of Object.entries(JSON.parse(message.data))) {
       const old = document.getElementById(id), template = document.createElement('template');
       template.innerHTML = html;
       if (old) change(old, template.content.firstElementChild);
     }
   };
+  const connect = () => {
+    const source = new EventSource(document.body.dataset.live);
+    source.onmessage = show;
+    // The browser connects again by itself, but not after an answer other than 200, as a proxy gives while marsd restarts.
+    source.onerror = () => { if (source.readyState === EventSource.CLOSED) setTimeout(connect, retry); };
+  };
+  connect();
   setInterval(() => {
     if (new Date() - heard < silence || !stale.hidden) return;
     stale.querySelector('time').textContent = heard.toLocaleTimeString('en-GB');
     stale.hidden = false;
+    document.title = staleTitle + document.title;
   }, 1000);
 }
