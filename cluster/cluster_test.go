@@ -14,11 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/takeover"
-
 	"mars/cluster/fullsync"
 	"mars/internal/faultnet"
 	"mars/internal/nbdclient"
+	"mars/internal/takeover"
 	"mars/internal/testutil"
 	"mars/internal/treeschema"
 	"mars/symlinktree"

@@ -3,10 +3,9 @@ package cluster
 import (
 	"errors"
 
-	"mars/internal/takeover"
-
 	"mars/cluster/plan"
 	"mars/device"
+	"mars/internal/takeover"
 	"mars/logfile"
 	"mars/symlinktree"
 )

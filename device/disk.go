@@ -11,10 +11,9 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"mars/internal/imagelock"
-
 	"golang.org/x/sys/unix"
 
+	"mars/internal/imagelock"
 	"mars/internal/vfs"
 )
 

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"mars/cluster/status"
-
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"

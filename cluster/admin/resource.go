@@ -5,13 +5,11 @@ import (
 	"context"
 	"time"
 
-	"mars/symlinktree"
-
-	"mars/internal/admin/refusal"
-
 	"mars/internal/admin/control"
 	"mars/internal/admin/operation"
+	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/symlinktree"
 )
 
 // DiskOptions are the options of CreateResource and JoinResource. Sizes are bytes, and multiples of 4096.

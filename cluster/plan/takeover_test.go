@@ -6,7 +6,7 @@ import (
 	"mars/logfile"
 )
 
-// TestTakeoverRows: only the link accept-loss lets a designated member give up writes. Paused fetch does not.
+// TestTakeoverRows: only the link accept-loss lets a designated member discard writes. Paused fetch does not.
 func TestTakeoverRows(t *testing.T) {
 	idle := func(f *Facts) { f.Mode, f.Fetch = ModeIdle, nil }
 	lacks := map[string]string{"primary": "b", "version-000000001-a": version(1, "a", 300, "")}

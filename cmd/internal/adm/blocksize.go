@@ -7,13 +7,12 @@ import (
 	"strconv"
 	"time"
 
-	"mars/internal/input"
-
 	"mars/cmd/internal/macro"
 	"mars/device/kernel"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/input"
 	"mars/symlinktree"
 )
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"mars/cluster/admin"
-
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
 	"mars/symlinktree"

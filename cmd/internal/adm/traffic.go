@@ -8,10 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"mars/internal/input"
-
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
+	"mars/internal/input"
 	"mars/symlinktree"
 )
 

@@ -15,9 +15,8 @@ import (
 	"syscall"
 	"time"
 
-	"mars/internal/admin/control"
-
 	"mars/cmd/internal/adm"
+	"mars/internal/admin/control"
 	"mars/symlinktree"
 )
 

@@ -29,12 +29,12 @@ const (
 	codeFailedPromoted = 9
 )
 
-// Role is what the agent has to give up in a demotion.
+// Role is the role that a demotion has to end.
 type Role string
 
 const (
 	roleNone       Role = "none"       // no member
-	roleSecondary  Role = "secondary"  // nothing to give up
+	roleSecondary  Role = "secondary"  // a demotion has nothing to do
 	roleDesignated Role = "designated" // the device has not appeared yet
 	rolePrimary    Role = "primary"    // the device exists
 	roleAbandoned  Role = "abandoned"  // designated, but marsd does not run: no device, whatever its links say

@@ -3,9 +3,9 @@ package settings
 import (
 	"fmt"
 
-	"mars/internal/conffile"
-
 	"github.com/spf13/pflag"
+
+	"mars/internal/conffile"
 )
 
 // fileFlag is the flag that names the file of the settings; the file itself cannot have it.

@@ -10,13 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/nbdproto"
-
 	"github.com/spf13/pflag"
 
 	"mars/cluster"
 	"mars/device/kernel"
 	"mars/device/nbd"
+	"mars/internal/nbdproto"
 	"mars/transport"
 )
 

@@ -11,13 +11,12 @@ import (
 	"time"
 	"unicode"
 
-	"mars/symlinktree"
-
 	"github.com/spf13/pflag"
 
 	"mars/cluster"
 	"mars/device"
 	"mars/internal/input"
+	"mars/symlinktree"
 )
 
 // durationValue is a flag for a span of time.

@@ -12,10 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"mars/internal/admin/control"
-
 	"mars/cluster/status"
 	"mars/cmd/internal/adm"
+	"mars/internal/admin/control"
 	"mars/internal/vfs"
 	"mars/symlinktree"
 )

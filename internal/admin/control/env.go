@@ -15,16 +15,15 @@ import (
 	"syscall"
 	"time"
 
-	"mars/internal/conffile"
-	"mars/internal/imagelock"
-
 	"golang.org/x/sys/unix"
 
 	"mars/cluster/status"
 	"mars/device"
 	"mars/device/kernel"
 	"mars/internal/admin/refusal"
+	"mars/internal/conffile"
 	"mars/internal/defaults"
+	"mars/internal/imagelock"
 	"mars/internal/machine"
 	"mars/internal/vfs"
 	"mars/symlinktree"

@@ -4,9 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/memtree"
-
 	"mars/cluster/status"
+	"mars/internal/memtree"
 	"mars/symlinktree"
 )
 

@@ -26,7 +26,7 @@ func findSilent(ctx context.Context, s *control.Session, list []Outcome) (silent
 	limit := deadAfter(s)
 	s = s.For("")
 	s.Window = 2 * limit
-	var members, names, active []string // active: old primaries that have not given up their role
+	var members, names []string
 	for _, x := range list {
 		if !rules.Serves(s.Tree, x.Res, s.Host) {
 			members = append(members, status.Members(s.Tree, string(x.Res))...)
@@ -43,7 +43,7 @@ func findSilent(ctx context.Context, s *control.Session, list []Outcome) (silent
 			return nil, err
 		}
 		// Ask does not wait long for a marsd that has stopped in order. A primary may only be restarting.
-		active = active[:0]
+		var active []string // silent primaries that have not stepped down
 		for _, x := range list {
 			if old := rules.OldPrimary(s.Tree, x.Res); slices.Contains(silent, old) && !rules.SteppedDown(s.Tree, x.Res, old) {
 				active = append(active, old)

@@ -5,9 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/memtree"
-
 	"mars/internal/admin/change"
+	"mars/internal/memtree"
 	"mars/logfile"
 	"mars/symlinktree"
 )

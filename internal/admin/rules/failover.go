@@ -2,9 +2,7 @@ package rules
 
 import (
 	"fmt"
-	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"mars/cluster/history"
@@ -101,27 +99,6 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 	return f, checkLoss(r, f, in.MaxLoss)
 }
 
-// describeUnknown fills in the fields about the silent members.
-func (f *Failover) describeUnknown(c *status.Context, silent []string) {
-	t, r := c.Tree, c.Resource()
-	f.Unknown = unknownWrites(c, f.Old, silent)
-	if !slices.Contains(silent, f.Old) {
-		return
-	}
-	f.Silence = c.Contact(f.Old).Silence.Round(time.Millisecond)
-	f.WithSilent = f.Lost - ReachOf(t, r, c.Host, []string{f.Old}).Lost
-	mode, err := symlinktree.ParseSyncMode(Value(t, r.ActualPath(f.Old, symlinktree.SyncModeLink)))
-	degraded, _ := symlinktree.ParseStamp(Value(t, r.ActualPath(f.Old, symlinktree.SyncDegradedLink)))
-	f.SyncMode = err == nil && mode.Members > 0 && mode.Patience == 0
-	f.KeepsConfirmed = f.SyncMode && degraded == 0 && f.Fuller == "" && !f.Unlogged && missingConfirmers(t, r, c.Host, f.Old, silent) < mode.Members
-	if d := c.Daemon; d != nil && d.Measured != nil {
-		f.unwitnessed = d.Measured.Silent[f.Old].AtLeast && !f.KeepsConfirmed && !SteppedDown(t, r, f.Old)
-	}
-}
-
-// timePending reports whether LostTime still includes the time of logs that will be fetched before it is checked.
-func (f Failover) timePending() bool { return f.FetchFirst && f.Fetch > 0 && f.Silence > 0 }
-
 // Serves reports whether host is the designated and the actual primary.
 func Serves(t status.Tree, r symlinktree.Resource, host string) bool {
 	return isPrimary(t, r, host) && Value(t, r.PrimaryPath()) == host
@@ -170,132 +147,6 @@ func checkTakeover(t status.Tree, r symlinktree.Resource, host string) error {
 			"replay has stopped on %s with an error: %s", host, status.ErrnoText(code))
 	}
 	return nil
-}
-
-// checkLeastLoss refuses, unless forced, to lose writes that a host has which answers.
-func checkLeastLoss(t status.Tree, r symlinktree.Resource, host string, f Failover, in FailoverInput) error {
-	force := fmt.Sprintf("; marsadm failover --force %s goes on without them", r)
-	switch m := f.Fuller; {
-	case in.Force:
-	case m != "" && !isAttached(t, r, m):
-		return refusal.WouldLoseData.New(fmt.Sprintf("on %s: marsadm up %s, then again", m, r)+force, "%s has writes that %s lacks, but its disk is detached", m, host)
-	case m != "":
-		return refusal.WouldLoseData.New("run it on "+m+force, "%s has writes that %s lacks and cannot fetch", m, host)
-	case (f.Lost > 0 || f.Unlogged) && status.LostPrimary(t, r) == f.Old && f.Old != "" && !slices.Contains(in.Silent, f.Old):
-		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s tells how to keep them", r)+force,
-			"the old disk of %s, which was installed again or restored, may have writes that no other member has", f.Old)
-	}
-	return nil
-}
-
-// checkLoss refuses a takeover whose known loss is above the limit, or cannot be measured in time. nil is no limit.
-func checkLoss(r symlinktree.Resource, f Failover, limit *time.Duration) error {
-	hint := fmt.Sprintf("bring %s back, or accept the loss: marsadm failover %s", OrMissing(f.Old), r)
-	switch {
-	case limit == nil:
-	case f.unwitnessed && f.Silence > *limit:
-		return refusal.WouldLoseData.New(hint, "the loss cannot be measured: the last news of %s are %s old, and marsd did not run here all that time",
-			f.Old, f.Silence.Round(time.Second))
-	case f.LostTime < 0 || f.LostTime > *limit && (*limit == 0 || !f.timePending()):
-		return refusal.WouldLoseData.New(hint, "it would lose %s, and the limit is %s", f.lossText(), *limit)
-	}
-	return nil
-}
-
-// SteppedDown reports whether old has given up the role on an order, so that it cannot have written since.
-func SteppedDown(t status.Tree, r symlinktree.Resource, old string) bool {
-	order, _ := t.Entry(r.PrimaryPath())
-	return order.Value != old && !isPrimary(t, r, old) && Value(t, r.ActualPath(old, symlinktree.LogRecovered)) != "0" &&
-		Value(t, r.ActualPath(old, symlinktree.KnownOrder)) == order.Stamp.String()
-}
-
-// unknownWrites describes the writes that may exist beside those that the tree tells of.
-func unknownWrites(c *status.Context, old string, silent []string) (list []string) {
-	t, r := c.Tree, c.Resource()
-	for _, m := range status.Members(t, c.Res) {
-		switch k := c.Contact(m); {
-		case m == c.Host:
-		case !slices.Contains(silent, m):
-			if isPrimary(t, r, m) && openClients(t, r, m) > 0 {
-				list = append(list, fmt.Sprintf("%s still serves its clients: all that they write from now on", m))
-			}
-		case m == old && SteppedDown(t, r, old):
-		case m == old && k.Heard:
-			list = append(list, fmt.Sprintf("what %s has written since shortly before its last contact, %s ago", m, k.Silence.Round(time.Second)))
-		case m == old:
-			list = append(list, fmt.Sprintf("all writes of %s: there was no contact so far", m))
-		default:
-			list = append(list, fmt.Sprintf("whether %s, which does not answer, has more", m))
-		}
-	}
-	return list
-}
-
-// missingConfirmers counts the hosts that may have confirmed the last FLUSH of old, and whose logs host does not get. A
-// member that has left, or that has begun a full sync, does not have these logs any more.
-func missingConfirmers(t status.Tree, r symlinktree.Resource, host, old string, silent []string) (n int) {
-	for _, m := range hostsWithDisk(t, r) {
-		data, _ := t.Entry(r.DataPath(m))
-		if m != old && m != host && (data.IsDeleted() || slices.Contains(silent, m) || !isAttached(t, r, m) || checkSynced(t, r, m) != nil) {
-			n++
-		}
-	}
-	return n
-}
-
-// hostsWithDisk returns the members, and the former members of which the tree still has the tombstone.
-func hostsWithDisk(t status.Tree, r symlinktree.Resource) (hosts []string) {
-	entries := t.List(r.Dir())
-	if all, ok := t.(interface {
-		Dir(string) []symlinktree.Entry
-	}); ok { // with tombstones
-		entries = all.Dir(r.Dir())
-	}
-	for _, e := range entries {
-		if m, ok := symlinktree.HostOf(path.Base(e.Path), "data"); ok {
-			hosts = append(hosts, m)
-		}
-	}
-	return hosts
-}
-
-// lossText describes the known loss.
-func (f Failover) lossText() string {
-	var parts []string
-	if f.Lost > 0 {
-		text := fmt.Sprintf("%d bytes of log (%s)", f.Lost, status.HumanNumber(float64(f.Lost)))
-		switch {
-		case f.timePending():
-			text += ", of a time that is known after the fetch"
-		case f.LostTime > 0:
-			text += ", written within " + status.SpanText(max(0.1, f.LostTime.Seconds()))
-		}
-		parts = append(parts, text)
-	}
-	if f.Unlogged {
-		parts = append(parts, "writes of unknown size that are in no log (emergency mode)")
-	}
-	return strings.Join(parts, ", and ")
-}
-
-// Statement tells what a takeover loses, in lines.
-func (f Failover) Statement() []string {
-	lines := []string{"known loss: none (0 bytes, 0 s)"}
-	if text := f.lossText(); text != "" {
-		lines[0] = "known loss: " + text
-	}
-	if f.WithSilent > 0 {
-		lines = append(lines, status.SizeText(f.WithSilent)+" of them are on a replica that does not answer")
-	}
-	for _, text := range f.Unknown {
-		lines = append(lines, "unknown: "+text)
-	}
-	if f.KeepsConfirmed {
-		lines = append(lines, "mode sync: no write is lost that a FLUSH has confirmed")
-	} else if f.SyncMode {
-		lines = append(lines, "mode sync: writes that a FLUSH has confirmed can be lost, because a member that confirms is missing")
-	}
-	return lines
 }
 
 // PlanResume turns on fetch and replay of host, where they are off.

@@ -61,7 +61,7 @@ func TestPlanFailover(t *testing.T) {
 		{"it was installed again", "c", threeMembers.With("actual-b/"+symlinktree.Unconfirmed, "1"), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,300, fetch 0 from [], lose 600"},
 		{"it has a later log that it has not replayed", "c", rotated, FailoverInput{Silent: aDead}, "takeover from a up to log-000000002-a,200, fetch 800 from [b], lose 300"},
 		{"fetch and replay are paused", "c", threeMembers.With("todo-c/connect", "0", "todo-c/allow-replay", "0"), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 300 from [b], lose 300"},
-		{"the primary had given up the role", "c", threeMembers.With("primary", symlinktree.NoHost), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 300 from [b], lose 300"},
+		{"the primary had stepped down", "c", threeMembers.With("primary", symlinktree.NoHost), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 300 from [b], lose 300"},
 		{"an interrupted failover", "c", threeMembers.With("primary", "c"), FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 300 from [b], lose 300"},
 		{"mode sync", "c", syncMode, FailoverInput{Silent: aDead}, "takeover from a up to log-000000001-a,600, fetch 300 from [b], lose 300, keeps confirmed"},
 		{"mode sync without the confirming member", "c", syncMode, FailoverInput{Silent: []string{"a", "b"}}, "takeover from a up to log-000000001-a,300, fetch 0 from [], lose 600"},

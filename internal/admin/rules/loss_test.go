@@ -5,9 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/memtree"
-
 	"mars/cluster/status"
+	"mars/internal/memtree"
 	"mars/symlinktree"
 )
 

@@ -8,9 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/memtree"
-
 	"mars/internal/admin/change"
+	"mars/internal/memtree"
 	"mars/logfile"
 	"mars/symlinktree"
 )

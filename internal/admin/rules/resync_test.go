@@ -5,9 +5,8 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/internal/memtree"
-
 	"mars/cluster/status"
+	"mars/internal/memtree"
 )
 
 // TestPlanResync: an incremental sync starts at the fork, or at the position of a replica whose next log is lost. It is
