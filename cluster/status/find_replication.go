@@ -149,7 +149,11 @@ func (x *finder) replay() {
 	case r.Replay.Rest > 0 && !r.Active.Replay:
 		x.add("replay-stalled", x.actual("is-replaying"), "left", left)
 	case r.Replay.Rest > 0:
-		x.add("replay-running", x.res().ReplayPath(r.Host), "left", left, "remaining", cmp.Or(x.quoteMessage("inf-disk-held"), remaining(r.Replay)))
+		progress := remaining(r.Replay)
+		if delay := x.c.replayDelay(r.Host); delay > 0 {
+			progress = ", and stays " + SpanText(delay) + " behind on purpose (marsadm set-replay-delay)"
+		}
+		x.add("replay-running", x.res().ReplayPath(r.Host), "left", left, "remaining", cmp.Or(x.quoteMessage("inf-disk-held"), progress))
 	}
 }
 

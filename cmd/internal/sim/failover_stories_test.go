@@ -250,10 +250,12 @@ func (w *world) duringFetch(f func()) *failoverRun {
 	return b.failOver()
 }
 
-// sourceDies: the failover goes on with what it has, and states the loss.
+// sourceDies: the failover is refused once. The next one goes on with what it has, and states the loss.
 func sourceDies(w *world) {
 	w.loseAheadOfB()
 	f := w.duringFetch(func() { w.fail(w.nodes[2], kill, 0) })
+	w.expect(!f.ordered && strings.Contains(f.text, "c has become silent"), "want a refusal that names c: %s", f.text)
+	f = w.nodes[1].failOver()
 	w.expect(f.ok && !strings.Contains(f.text, "known loss: none"), "want a takeover with a known loss: %s", f.text)
 }
 
