@@ -327,6 +327,9 @@ func checkPrefix(t testing.TB, n *Node, disk string) {
 			if err != nil {
 				t.Fatalf("%s of %s: %v", l.Name, n.Name, err)
 			}
+			if rec.Code == logfile.CodeLineage {
+				continue
+			}
 			data := rec.Data
 			if rec.Code == logfile.CodeDiscard || rec.Code == logfile.CodeZeroes {
 				length, err := logfile.ParseRangePayload(rec.Data)

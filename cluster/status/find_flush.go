@@ -15,6 +15,7 @@ const waitingMessage = "wrn-sync-waiting"
 type obstacle struct {
 	member, text string
 	command, at  string // the command that removes it, and its host; empty if that needs more than one safe command
+	passes       bool   // it ends by itself
 	silent       bool   // only this node has measured it: the primary may still reach the member
 }
 
@@ -80,7 +81,7 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 }
 
 // flushAdvice returns the cause and the advice as values of a finding. The action brings a member back if one command
-// does that without a loss. Otherwise it changes the mode.
+// does that without a loss. It waits for a member that is starting or slow. Otherwise it changes the mode.
 func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacles []obstacle) []string {
 	res := x.r.Resource
 	var causes []string
@@ -102,6 +103,8 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 		hint += "run on another node: marsadm join-resource " + res + " DISK"
 	case repair >= 0:
 		hint, command, at = ". To let "+primary+" answer alone instead: "+async, obstacles[repair].command, obstacles[repair].at
+	case slices.ContainsFunc(obstacles, func(o obstacle) bool { return o.passes }):
+		hint, command = ". That should end by itself. To let "+primary+" answer alone instead: "+async, "marsadm view --watch "+res
 	default:
 		hint += "repair " + obstacles[0].member + " as marsadm why " + res + " advises there"
 	}
@@ -135,7 +138,7 @@ func (x *finder) obstacle(primary, m string) obstacle {
 	case off(symlinktree.SwitchConnect):
 		return obstacle{text: "fetching is paused on " + m, command: "marsadm resume-fetch " + res, at: m}
 	case !c.On(c.Actual(m, "is-attached")):
-		return obstacle{text: "marsd on " + m + " has not opened its disk"}
+		return obstacle{text: "marsd on " + m + " has not opened its disk", passes: AttachError(c.Tree, x.res(), m) == ""}
 	case c.SyncRest(m) > 0 && off(symlinktree.SwitchSync):
 		return obstacle{text: "the full sync of " + m + " is paused", command: "marsadm resume-sync " + res, at: m}
 	case Unsynced(c.Tree, x.res(), m) != nil:
@@ -153,7 +156,7 @@ func (x *finder) slowMembers(able []string) (list []obstacle) {
 		able = behind
 	}
 	for _, m := range able {
-		list = append(list, obstacle{member: m, text: m + " has not confirmed the log"})
+		list = append(list, obstacle{member: m, text: m + " has not confirmed the log", passes: true})
 	}
 	return list
 }

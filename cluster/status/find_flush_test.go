@@ -42,7 +42,7 @@ func TestFlushCauses(t *testing.T) {
 		{"dead", "b 1a100 dead", "", "b is silent", "ping 10.0.0.1"},
 		{"down", "b 1a100", "todo-b/attach=0 todo-b/connect=0 actual-b/is-attached=0", "the disk of b is detached", "on b: marsadm up r"},
 		{"paused", "b 1a100", "todo-b/connect=0", "fetching is paused on b", "on b: marsadm resume-fetch r"},
-		{"disk not open", "b 1a100", "actual-b/is-attached=0", "marsd on b has not opened its disk", async},
+		{"disk not open", "b 1a100", "actual-b/is-attached=0", "marsd on b has not opened its disk", "on a: marsadm view --watch r"},
 		{"reinstalled", "b 1a100", "actual-b/unconfirmed=1", "the disk of b is not a replica", async},
 		{"diverged", "b 1a50 2b10", "", "b is in a split brain with a", async},
 		{"diverged and paused", "b 1a50 2b10", "todo-b/connect=0", "b is in a split brain with a", async},
