@@ -18,7 +18,7 @@ func (s *Session) Contact(t status.Tree, host string) status.Contact {
 	return c.Contact(host)
 }
 
-// maxSilence is the silence of the own marsd that ends a wait. It is longer than status.FreshAge, because marsd can be slow during a
+// maxSilence is the silence of marsd on this node that ends a wait. It is longer than status.FreshAge, because marsd can be slow during a
 // wait.
 const maxSilence = 15 * time.Second
 

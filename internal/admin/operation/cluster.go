@@ -159,7 +159,7 @@ func sameAddress(a, b string) bool {
 	return err == nil && yerr == nil && x == y
 }
 
-// refusalGrace is how long a join has to be refused before join-cluster gives up: the message can be that of an earlier attempt, and
+// refusalGrace is how long a join has to be refused before join-cluster fails: the message can be that of an earlier attempt, and
 // marsd needs up to a second to read a changed secret.
 const refusalGrace = 4 * time.Second
 

@@ -122,7 +122,7 @@ func handoverWithServices(ctx context.Context, s *control.Session, old, designat
 	return withServices(ctx, s, s.Host, old, func(bool) error { return releaseOldPrimary(ctx, s, old, designated) })
 }
 
-// giveUpDamage tells marsd to end the own log before its damage, and warns how much of the log is lost. marsd accepts this for the
+// giveUpDamage tells marsd to end the log of this host before its damage, and warns how much of the log is lost. marsd accepts this for the
 // present damage only.
 func giveUpDamage(s *control.Session) error {
 	if status.OtherDisk(s.Tree, string(s.Res), s.Host) {

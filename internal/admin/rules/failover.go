@@ -113,10 +113,6 @@ func AsPrimary(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	return batch
 }
 
-func isPrimary(t status.Tree, r symlinktree.Resource, host string) bool {
-	return symlinktree.Switch(Value(t, r.ActualPath(host, "is-primary")))
-}
-
 // ForceHint returns the commands that make a member primary with exactly the logs that it has.
 func ForceHint(r symlinktree.Resource) string {
 	return fmt.Sprintf("marsadm pause-fetch %s; marsadm primary --force %s; marsadm resume-fetch %s", r, r, r)

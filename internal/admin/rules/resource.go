@@ -18,7 +18,7 @@ import (
 // minDisk is the size in bytes that a disk must exceed.
 const minDisk = 65536
 
-// The logs of a resource that is created again begin numberGap behind the last number of its deleted predecessor, or less far when the
+// The logs of a resource that is created again begin numberGap after the last number of its deleted predecessor, or less far when the
 // numbers run out. Each resource has at least minNumbers numbers.
 const (
 	numberGap  = 100_000

@@ -120,7 +120,7 @@ func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
 	}
 	// If the designated primary has to be copied itself, for example because the device has grown meanwhile, it is no source: no sync
 	// continues before another host is primary.
-	if v, _ := t.Get(in.Res.ActualPath(old, "is-primary")); old != "" && !symlinktree.Switch(v) && NeedsSync(t, in.Res, old) {
+	if old != "" && !isPrimary(t, in.Res, old) && NeedsSync(t, in.Res, old) {
 		return nil
 	}
 	for _, m := range status.Members(t, string(in.Res)) {
@@ -175,8 +175,7 @@ func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (mi
 		return "", nil
 	}
 	end, _ := h.Stands(old)
-	leads, _ := t.Get(r.ActualPath(old, "is-primary"))
-	if v, _ := t.Get(r.ActualPath(old, "replay-code")); symlinktree.LeadingInt(v) < 0 && !symlinktree.Switch(leads) && h.Relate(host, old).Kind == history.Ahead {
+	if v, _ := t.Get(r.ActualPath(old, "replay-code")); symlinktree.LeadingInt(v) < 0 && !isPrimary(t, r, old) && h.Relate(host, old).Kind == history.Ahead {
 		return "", nil // old was designated before, but its replay has stopped at an error, and host is further
 	}
 	if status.OtherDisk(t, string(r), old) {
@@ -184,7 +183,7 @@ func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (mi
 	}
 	if v, _ := t.Get(r.ActualPath(old, symlinktree.LogRecovered)); v == "0" {
 		if why := status.AttachError(t, r, old); why != "" {
-			return "", refusal.WouldLoseData.New(fmt.Sprintf("give %s its disk back; or, if its last writes may be lost: marsadm pause-fetch %s; marsadm primary --force %s; marsadm resume-fetch %s", old, r, r, r),
+			return "", refusal.WouldLoseData.New(fmt.Sprintf("give %s its disk back; or, if its last writes may be lost: %s", old, ForceHint(r)),
 				"%s cannot open its disk, so the end of its log is unknown%s", old, why)
 		}
 		return fmt.Sprintf("%s has not found the end of its own log yet", old), nil

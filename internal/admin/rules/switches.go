@@ -60,11 +60,11 @@ func CheckResumeSync(t status.Tree, r symlinktree.Resource, host string) error {
 // CheckUnused refuses to remove a device that is in use, unless forced.
 func CheckUnused(t status.Tree, r symlinktree.Resource, host string, force bool) error {
 	if v, _ := t.Get(r.ActualPath(host, "open-count")); symlinktree.Switch(v) && !force {
-		who := ""
+		users := ""
 		if u, _ := t.Get(r.ActualPath(host, symlinktree.DeviceUsersLink)); u != "" && u != symlinktree.NoHost {
-			who = ": " + u
+			users = ": " + u
 		}
-		return refusal.InUse.New(fmt.Sprintf("umount it, disconnect its clients, wait with marsadm wait-umount %s", r), "device is in use on %s (open-count %s)%s", host, v, who)
+		return refusal.InUse.New(fmt.Sprintf("umount it, disconnect its clients, wait with marsadm wait-umount %s", r), "device is in use on %s (open-count %s)%s", host, v, users)
 	}
 	return nil
 }

@@ -105,3 +105,7 @@ func PeersOf(t status.Tree, res, node string) []string {
 	}
 	return out
 }
+
+func isPrimary(t status.Tree, r symlinktree.Resource, host string) bool {
+	return symlinktree.Switch(Value(t, r.ActualPath(host, "is-primary")))
+}
