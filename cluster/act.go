@@ -82,6 +82,10 @@ func (w *worker) executeNow(a plan.Action) error {
 		w.Engine().StartWritebackIfIdle()
 	case plan.Export:
 		w.openExport()
+	case plan.PublishSize:
+		return w.publishSize(a)
+	case plan.MarkZeroed:
+		return w.markZeroed(a.Size)
 	case plan.MarkTailSynced:
 		return w.markTailSynced(a.Size)
 	case plan.InvalidateTail:

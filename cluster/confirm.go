@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/growth"
+
 	"mars/device"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -51,7 +53,7 @@ func syncMode(s *symlinktree.Snapshot, r symlinktree.Resource) symlinktree.SyncM
 	return m
 }
 
-// configureEngine passes the settings in the tree on to the engine: sync mode, members and replay delay.
+// configureEngine passes the settings in the tree on to the engine: sync mode, members, replay delay and the coming size.
 func (w *worker) configureEngine(s *symlinktree.Snapshot) {
 	_, eng := w.Storage()
 	if eng == nil {
@@ -62,6 +64,7 @@ func (w *worker) configureEngine(s *symlinktree.Snapshot) {
 	if eng.SetConfirm(device.Confirm{Members: m.Members, Patience: m.Patience}) {
 		w.Log.Info("what FLUSH waits for", "mode", m.String())
 	}
+	eng.PrepareGrowth(growth.Read(s, w.Res, w.Node).ZeroTo)
 	eng.KeepMembers(symlinktree.Members(s, w.Res))
 	eng.SetReplayDelay(replayDelay(s, w.Res, w.Node))
 }

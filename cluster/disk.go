@@ -45,6 +45,11 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	if err != nil {
 		return func() { w.disk.other = other }, errors.Join(err, chain.Close(), disk.Close(), w.publishClosedEnd(ctx))
 	}
+	if in.Size <= disk.Size() { // otherwise OpenEngine reports the cause
+		if err := w.recordReplicaSize(in.Size); err != nil {
+			return nil, errors.Join(err, chain.Close(), disk.Close())
+		}
+	}
 	from := in.DiskPosition()
 	end := logfile.Position{Log: from.Log, Offset: in.Pos.End()} // end of the dirty zone
 	maxRecord := logfile.MaxPayload
@@ -166,21 +171,6 @@ func (w *worker) retryWhileProgress(ctx context.Context, progress func() int64, 
 		if err == nil || !late || ctx.Err() != nil || w.closing() || progress() <= before {
 			return err
 		}
-	}
-}
-
-// resize makes the device larger. It fails until the disk has grown. A secondary syncs the new part afterwards.
-func (w *worker) resize(size int64) (apply func()) {
-	err := w.Engine().Resize(size)
-	return func() {
-		if err != nil {
-			w.resizeRetry.Fail(err.Error(), w.Wake)
-			w.Log.Error("cannot resize", keyErr, err)
-			return
-		}
-		w.resizeRetry.OK()
-		w.device.Resize(size)
-		w.Log.Info("resized", "size", size)
 	}
 }
 

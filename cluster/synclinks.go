@@ -43,22 +43,6 @@ func (w *worker) startOver(ctx context.Context, a plan.StartOver) (func(), error
 	return closed, errors.Join(t.Set(r.SkipCheckPath(node), fmt.Sprint(at.Seq)), t.Set(r.ReplayPath(node), at.String()), sync())
 }
 
-// markTailSynced declares that this node has all of a device that has grown, as marsadm resize does on the node where
-// it runs. Members that have declared the same compare the new part: see plan.InvalidateTail.
-func (w *worker) markTailSynced(size int64) error {
-	from, note := w.Intent().Synced, w.Res.FakedPath(w.Node)
-	faked := symlinktree.ParseFaked(w.Get(note))
-	if faked.Grown >= 0 {
-		from = min(from, faked.Grown)
-	}
-	faked.Grown = from
-	w.Log.Info("this node is primary: the new part of the device counts as synced", "from", from, "size", size)
-	if err := w.Tree.Set(note, faked.String()); err != nil {
-		return err
-	}
-	return w.Tree.Set(w.Res.SyncStatusPath(w.Node), fmt.Sprint(size))
-}
-
 // restartSync sets the progress of a sync to 0.
 func (w *worker) restartSync() error {
 	w.Log.Warn("the sync starts from 0: its source was in emergency mode, or has discarded what was copied")

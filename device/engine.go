@@ -56,6 +56,7 @@ type Engine struct {
 	replay  replayer
 	wb      writeback
 	guard   rangeGuard
+	grow    grower
 
 	unflushed  unflushedRange // by the last full sync; only one runs at a time
 	synced     bool           // a full sync of this engine has begun
@@ -178,30 +179,6 @@ func (e *Engine) stateErr(op, why string) error {
 	return fmt.Errorf("%s: resource %s: %w: %s", op, e.cfg.Resource, ErrState, why)
 }
 
-// Resize changes the logical size after the disk has grown, or on a secondary the device of the primary. It refuses a
-// smaller size: the log may have data behind the new end.
-func (e *Engine) Resize(size int64) error {
-	e.ctl.Lock()
-	defer e.ctl.Unlock()
-	if err := e.disk.refresh(); err != nil {
-		return err
-	}
-	switch old := e.Size(); {
-	case size < old:
-		return fmt.Errorf("resize resource %s to %d: smaller than now (%d): %w", e.cfg.Resource, size, old, syscall.EINVAL)
-	case size > e.disk.Size():
-		return fmt.Errorf("resize resource %s to %d: disk %s has %d bytes: %w; grow it first", e.cfg.Resource, size, e.disk.Path(), e.disk.Size(), ErrTooSmall)
-	}
-	if size != e.Size() {
-		e.cfg.Written.discard(errors.New("the device has grown"))
-	}
-	e.size.Store(size)
-	e.disk.deviceSize.Store(size)
-	e.replay.restart() // a record beyond the old end may have stopped it
-	e.notify()
-	return nil
-}
-
 // Close stops the engine. If log and disk are healthy, it first writes everything back and publishes the position,
 // within CloseTimeout. Otherwise it returns an error, and the next engine replays the rest from the log. Disk and Chain
 // stay open.
@@ -252,6 +229,7 @@ func (e *Engine) stop() {
 	e.cancel(errClosed)
 	e.replay.wake()
 	e.wg.Wait()
+	e.grow.stopAnd(func() {})
 	e.endHold(errClosed)
 	e.bypass.mu.Lock() // waits for requests that use the disk
 	e.bypass.close()

@@ -21,6 +21,7 @@ type replayer struct {
 	ingestMu chanMutex
 	reader   *logfile.Reader // of the log at the end of the index; guarded by ingestMu
 	upTo     int64           // where reader ends; guarded by ingestMu
+	maxPos   int64           // the device size by which reader checks records; guarded by ingestMu
 	name     logfile.Name    // of the log of reader; guarded by ingestMu
 	delayed  *delayedRecord  // the last record of reader, if its delay is not over; guarded by ingestMu
 	delay    atomic.Int64    // minimum age of records, in nanoseconds
@@ -387,6 +388,12 @@ func (e *Engine) replayUpTo(waitCtx context.Context, limit, durable int64, seale
 			e.clearReplayError()
 			e.wait(waitCtx, min(e.nextDelayLeft(), maxDelayWait))
 			continue
+		case errors.Is(err, errAwaitsGrowth):
+			e.grow.replayWaits.Store(true)
+			e.clearReplayError()
+			<-waitCtx.Done() // Resize wakes replay
+			e.grow.replayWaits.Store(false)
+			return 0
 		case errors.As(err, &cut) && !sealed && limit == durable:
 			e.clearReplayError()
 			return durable
@@ -409,19 +416,20 @@ func (e *Engine) ingest(ctx context.Context, limit int64, opt logfile.ReaderOpti
 	if limit <= pos.Offset {
 		return io.EOF
 	}
-	if r.reader == nil || r.name != pos.Log || r.next() != pos.Offset || r.upTo > limit {
+	maxPos := max(e.Size(), e.grow.announced.Load())
+	if r.reader == nil || r.name != pos.Log || r.next() != pos.Offset || r.upTo > limit || r.maxPos != maxPos {
 		r.closeReader()
 		if pos.Offset > 0 {
 			if err := e.cfg.Lineage.Resume(pos.Log); err != nil {
 				return err
 			}
 		}
-		opt.Start, opt.End, opt.MaxPos = pos.Offset, limit, e.Size()
+		opt.Start, opt.End, opt.MaxPos = pos.Offset, limit, maxPos
 		rd, err := e.chain.NewReader(pos.Log, opt)
 		if err != nil {
 			return err
 		}
-		r.reader, r.name = rd, pos.Log
+		r.reader, r.name, r.maxPos = rd, pos.Log, maxPos
 	}
 	r.reader.Extend(limit)
 	r.upTo = limit
@@ -515,6 +523,9 @@ func (e *Engine) recordExtent(rec *logfile.Record, log logfile.Name) (extent, er
 		}
 	default:
 		return extent{}, nil
+	}
+	if e.awaitsGrowth(x.off, x.len) {
+		return x, errAwaitsGrowth
 	}
 	if x.off < 0 || x.len > e.Size()-x.off {
 		return x, &logfile.CorruptError{Defect: logfile.Defect{Log: log, Offset: rec.Offset, RepeatedByte: -1,

@@ -70,6 +70,7 @@ type Status struct {
 	Throttled  bool // large writes are delayed, because space for logs runs out
 
 	Confirm ConfirmStatus
+	Growth  GrowthStatus
 
 	Counters Counters
 }
@@ -83,7 +84,7 @@ func (e *Engine) Status() Status {
 	s.Replay, s.ReplayErr = e.replay.state()
 	s.LastFault = e.lastFault.Load()
 	torn := e.replay.torn.Load()
-	s.Confirm = e.confirm.status()
+	s.Confirm, s.Growth = e.confirm.status(), e.grow.snapshot()
 	s.Throttled = e.throttled()
 	if f := e.failed.Load(); f != nil {
 		s.LogErr, s.LogFull = f.err, f.err.full

@@ -111,6 +111,14 @@ func TestAdviceSecondaryDisk(t *testing.T) {
 			a.showsProblem("replica-unusable", "sync-running")
 			c.verify = func() { p.replaceDisk(b, "last") }
 		}, b, []string{"disk-full"}},
+		{"not enlarged with the resource", func() {
+			growDisk(t, p.disk[a], ownDiskSize, ownDiskSize+mib, 1)
+			c.cure = func() { growDisk(t, p.disk[b], ownDiskSize, ownDiskSize+mib, 2) }
+			a.spoilLink("resource-r0/grow-to", fmt.Sprint(ownDiskSize+mib)) // resize would refuse
+			c.verify = func() {
+				b.WaitFor("has the new size", func() bool { return b.Res("syncstatus-"+b.Name) == fmt.Sprint(ownDiskSize+mib) })
+			}
+		}, b, []string{"resize-disk-small"}},
 	})
 	p.equal(a, b)
 }

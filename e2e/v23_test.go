@@ -84,7 +84,7 @@ func (f *floor) end() {
 	}
 }
 
-// TestV23OnlineResize: a resource with three members is extended under load, first to a given size, then as far as the
+// TestV23OnlineResize: a resource with three members is extended under load with --keep-content, first to a given size, then as far as the
 // disks allow. Only the new part is synced, although one member is killed and another one isolated meanwhile. Writes to
 // the new part before the end of the sync are not lost. Invalid sizes are rejected.
 func TestV23OnlineResize(t *testing.T) {
@@ -141,7 +141,7 @@ func TestV23OnlineResize(t *testing.T) {
 	}
 	floors := map[*Node]*floor{b: watchFloor(b, was), d: watchFloor(d, was)}
 	before, logBefore := c.received(b)+c.received(d), logBytes(a)
-	a.Adm("resize", "r0", "12M")
+	a.Adm("resize", "r0", "12M", "--keep-content")
 	cl := a.Client()
 	if got := cl.Size(); got != now {
 		t.Errorf("a new client sees %d bytes, want %d", got, now)
@@ -201,7 +201,7 @@ func TestV23OnlineResize(t *testing.T) {
 		a.WaitFor("knows the disk of "+n.Name, func() bool { return a.Res("actsize-"+n.Name) == fmt.Sprint(now+grown) })
 	}
 	before, logBefore = c.received(b)+c.received(d), logBytes(a)
-	a.Adm("resize", "r0")
+	a.Adm("resize", "r0", "--keep-content")
 	if got := a.Res("size"); got != strconv.Itoa(now+more) {
 		t.Errorf("the size is %s, although the smallest disk has %d bytes", got, now+more+904)
 	}

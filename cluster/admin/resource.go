@@ -83,6 +83,9 @@ func (c *Client) Invalidate(ctx context.Context, res string, o InvalidateOptions
 type ResizeOptions struct {
 	Options
 	Size int64 // bytes, a multiple of 4096; default: the size of the smallest disk
+	// KeepContent gives the new part the content of the primary's disk instead of zeroes. The other members copy it,
+	// and are inconsistent meanwhile.
+	KeepContent bool
 }
 
 // Resize enlarges a resource whose disks have grown. It runs on the primary.
@@ -91,7 +94,7 @@ func (c *Client) Resize(ctx context.Context, res string, o ResizeOptions) (Resul
 		if err := rules.CheckSize(o.Size); err != nil {
 			return err
 		}
-		return operation.Resize(ctx, s, o.Size)
+		return operation.Resize(ctx, s, o.Size, o.KeepContent)
 	})
 }
 

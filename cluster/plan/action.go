@@ -25,6 +25,13 @@ type (
 	}
 	// Resize makes the device larger; devices never shrink.
 	Resize struct{ Size int64 }
+	// PublishSize raises the link size. With Zeroed it first publishes that the new part consists of zeroes.
+	PublishSize struct {
+		Size   int64
+		Zeroed bool
+	}
+	// MarkZeroed raises the sync progress of a complete replica to Size, up to which its disk is zeroed.
+	MarkZeroed struct{ Size int64 }
 	// StartWriteback writes dirty data to the disk without waiting for its age, unless records are still being added.
 	StartWriteback struct{}
 )
@@ -122,6 +129,10 @@ func (a Recover) String() string {
 	}
 	return fmt.Sprintf("recover up to %s force=%v", last, a.Force)
 }
+func (a PublishSize) String() string {
+	return fmt.Sprintf("publish size %d zeroed=%t", a.Size, a.Zeroed)
+}
+func (a MarkZeroed) String() string   { return fmt.Sprintf("mark zeroed to %d", a.Size) }
 func (a Resize) String() string       { return fmt.Sprintf("resize to %d", a.Size) }
 func (StartWriteback) String() string { return "start writeback" }
 

@@ -119,12 +119,8 @@ func (d *decision) run() {
 		d.stopFetch()
 		d.stopSync()
 	}
-	if wanted && d.f.Mode != ModeDetached && d.in.Size > d.f.Size {
-		if d.f.ResizeFailed == "" {
-			d.transition(Resize{d.in.Size})
-			return
-		}
-		d.say(ReasonResize, "%s", d.f.ResizeFailed)
+	if wanted && d.f.Mode != ModeDetached && d.resize() {
+		return
 	}
 	if d.f.Held && !d.f.HeldInUse && !shouldBePrimary && d.f.Mode != ModeLogging && !d.f.Closing && d.f.Busy == "" && d.f.Holdoff == "" {
 		d.emit(RemoveLeftoverDevice{})

@@ -43,6 +43,15 @@ type FetchFact struct {
 	Limit int64 // the history leaves the log here, so nothing beyond is copied; -1: no limit
 }
 
+// ZeroingFact describes the zeroing of the disk behind the end of the device.
+type ZeroingFact struct {
+	Ready       int64  // the disk is zero up to this offset, durably
+	Progress    int64  // the offset that zeroing has reached
+	Slow        bool   // it has been running for longer than a takeover should wait
+	Failed      string // why the last attempt has failed
+	ReplayWaits bool   // the next record lies behind the end of the device
+}
+
 // Facts is what Decide knows about this node besides the tree. It is a plain value, so that a table test can describe
 // any situation.
 type Facts struct {
@@ -55,6 +64,8 @@ type Facts struct {
 
 	// ResizeFailed tells why the last attempt to enlarge the device failed.
 	ResizeFailed string
+	// Zeroing tells how far the disk is prepared for a larger device.
+	Zeroing ZeroingFact
 
 	Mode      Mode
 	Pausing   bool         // ModeIdle: replay is off, but the last records are still being written to the disk

@@ -83,3 +83,47 @@ func TestInvalidateTail(t *testing.T) {
 		}
 	}
 }
+
+// A member zeroes the new part of its disk, and stays a complete replica meanwhile.
+func TestGrowByZeroes(t *testing.T) {
+	tree := func(extra ...string) map[string]string {
+		m := map[string]string{"actual-b/replica-size": "4096", "grow-to": "8192"}
+		for i := 0; i < len(extra); i += 2 {
+			m[extra[i]] = extra[i+1]
+		}
+		return m
+	}
+	grown := func(extra ...string) map[string]string {
+		return tree(append(extra, "grown", "4096,8192", "size", "8192")...)
+	}
+	designated := []string{"primary", "b", "actual-a/is-primary", "0"}
+	primary := append([]string{"replay-b", "log-000000002-b,50,0", "version-000000002-b", version(2, "b", 50, v1)}, designated...)
+	zeroing := func(z ZeroingFact, more ...func(*Facts)) func(*Facts) {
+		return func(f *Facts) {
+			for _, change := range more {
+				change(f)
+			}
+			f.Zeroing = z
+		}
+	}
+	ready, half, failed := ZeroingFact{Ready: 8192}, ZeroingFact{Progress: 6144}, ZeroingFact{Failed: "the disk of r0 is too small"}
+	const takesOver = "stop-fetch; replay false"
+	for _, r := range []row{
+		{"the primary keeps its size while it zeroes", tree(primary...), zeroing(half, leading), "say:inf-resize"},
+		{"then it publishes the size", tree(primary...), zeroing(ready, leading), "publish size 8192 zeroed=true"},
+		{"then it has the new part, without a declaration", grown(primary...), zeroing(ready, leading), "mark zeroed to 8192"},
+		{"a secondary does not publish the size", tree(), zeroing(ready), ""},
+		{"it does not copy the new part", grown(), zeroing(half), "say:inf-resize"},
+		{"it reports a failure", grown(), zeroing(failed), "say:err-resize"},
+		{"it has zeroed the new part", grown(), zeroing(ready), "mark zeroed to 8192"},
+		{"then its device grows", grown("syncstatus-b", "8192"), zeroing(ready), "resize to 8192"},
+		{"a takeover waits for the new size", grown(designated...), nil, "say:inf-primary"},
+		{"not if zeroing is slow", grown(designated...), zeroing(ZeroingFact{Slow: true}), takesOver},
+		{"not if zeroing fails", grown(designated...), zeroing(failed), "say:err-resize; " + takesOver},
+		{"the log shows that the old primary had grown", tree(designated...), zeroing(ZeroingFact{Ready: 8192, ReplayWaits: true}, func(f *Facts) { f.Ingested = 50 }),
+			"publish size 8192 zeroed=true"},
+		{"the smaller size of a split brain does not win", tree("size", "2048", "grow-to", "2048"), nil, "publish size 4096 zeroed=false"},
+	} {
+		t.Run(r.name, r.run)
+	}
+}

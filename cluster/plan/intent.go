@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"mars/internal/growth"
+
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -13,7 +15,8 @@ type Intent struct {
 	Member                        bool
 	expelled                      bool // the node was removed from the cluster
 	Disk                          string
-	Size                          int64
+	Size                          int64 // of this replica; less than that of the device while the new part is being zeroed
+	sizes                         growth.Sizes
 	Primary                       string
 	Attach, fetchOn, replay, sync bool
 	Pos                           symlinktree.Replay
@@ -34,7 +37,7 @@ func ReadIntent(s *symlinktree.Snapshot, r symlinktree.Resource, node string) In
 	str := func(path string) string { v, _ := s.Get(path); return v }
 	in := Intent{
 		Disk:    str(r.DataPath(node)),
-		Size:    symlinktree.LeadingInt(str(r.SizePath())),
+		sizes:   growth.Read(s, r, node),
 		Primary: str(r.PrimaryPath()),
 		Attach:  symlinktree.Switch(str(r.TodoPath(node, "attach"))),
 		fetchOn: symlinktree.Switch(str(r.TodoPath(node, "connect"))),
@@ -48,7 +51,7 @@ func ReadIntent(s *symlinktree.Snapshot, r symlinktree.Resource, node string) In
 		OtherDisk: symlinktree.Switch(str(r.ActualPath(node, symlinktree.DiskDiffers))),
 		maxNr:     int(symlinktree.LeadingInt(str(r.MaxNrPath()))),
 	}
-	in.Member = in.Disk != ""
+	in.Member, in.Size = in.Disk != "", in.sizes.Replica
 	// A missing link is no proof, only a tombstone is.
 	e, known := s.Entry(symlinktree.IPPath(node))
 	in.expelled = known && e.IsDeleted()

@@ -91,6 +91,11 @@ func (d *decision) becomePrimary() {
 		d.catchUp()
 		return
 	}
+	if d.aboutToGrow() {
+		d.say(ReasonPrimary, "%s zeroes the new part of its disk before it becomes primary of %s", d.f.Node, d.r)
+		d.catchUp()
+		return
+	}
 	if !d.awaitEndOfHistory() {
 		return
 	}
@@ -340,15 +345,6 @@ func (d *decision) rotate(next logfile.Name) {
 // nextOwn returns the next log of a primary.
 func (d *decision) nextOwn() logfile.Name {
 	return logfile.Name{Seq: d.f.Current.Seq + 1, Host: d.f.Node}
-}
-
-// tailUnmarked reports whether only the part by which the device has grown is missing in the sync progress of this
-// node. marsadm resize marks that part as synced on the node where it runs, but the new size can also come from a node
-// that was primary until this one took over. A log of its own proves that this node was complete when it began the log.
-// A running full sync has a source in its link.
-func (d *decision) tailUnmarked() bool {
-	complete := d.f.Mode == ModeLogging || d.f.Recovered && d.f.Current.Host == d.f.Node
-	return complete && d.in.Synced > 0 && d.in.Synced < d.in.Size && d.in.copied.From == "" && d.f.Size >= d.in.Size
 }
 
 // stepDown handles an actual primary that is not designated any more, or has to detach. It serves the device while

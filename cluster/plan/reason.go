@@ -18,6 +18,7 @@ const (
 	ReasonReplayLink   = "err-replaylink-not-readable"
 	ReasonOtherDisk    = "err-other-disk"
 	ReasonResize       = "err-resize"
+	reasonZeroing      = "inf-resize"
 	ReasonTransition   = "err-transition"
 	ReasonPrimary      = "inf-primary"
 	ReasonInconsistent = "err-primary-inconsistent"

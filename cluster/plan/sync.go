@@ -62,24 +62,6 @@ func (d *decision) sync() {
 	}
 }
 
-// invalidTailStart returns the offset up to which the sync progress of this replica is valid. The device can have grown
-// on two nodes, and each has declared its own new part to be right. A replica then compares the new part, unless its
-// sync progress is newer than that declaration. In a split brain, invalidate does this instead.
-func (d *decision) invalidTailStart() int64 {
-	from := d.in.Synced
-	cursor, _ := d.s.Entry(d.r.SyncStatusPath(d.f.Node))
-	for _, m := range d.in.members {
-		e, _ := d.s.Entry(d.r.FakedPath(m))
-		if at := symlinktree.ParseFaked(e.Value).Grown; at >= 0 && m != d.f.Node && e.Stamp > cursor.Stamp {
-			from = min(from, at)
-		}
-	}
-	if from == d.in.Synced || !d.isPrimary(d.primary) || d.h.HasLeft(d.primary, logfile.Position{Log: d.f.Current, Offset: d.f.Ingested}) {
-		return d.in.Synced
-	}
-	return from
-}
-
 // startOver restarts the full sync of an incomplete replica that is in front of a gap, as soon as its source is
 // available. A consistent replica stays as it is: it is an old state of the device that an operator may need.
 func (d *decision) startOver() (done bool) {

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"mars/internal/growth"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -112,7 +113,10 @@ func (c *Context) Size() int64 {
 
 // SyncAmounts returns how many bytes of the disk are synced, and how many have to be.
 func (c *Context) SyncAmounts(host string) (pos, size int64) {
-	return c.Int(c.Resource().SyncStatusPath(host)), c.Size()
+	if size = c.Size(); size > 0 {
+		size = growth.Read(c.Tree, c.Resource(), host).Replica
+	}
+	return c.Int(c.Resource().SyncStatusPath(host)), size
 }
 
 func (c *Context) SyncRest(host string) int64 {

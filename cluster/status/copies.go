@@ -3,6 +3,8 @@ package status
 import (
 	"fmt"
 
+	"mars/internal/growth"
+
 	"mars/cluster/history"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -84,8 +86,7 @@ func MissingText(bytes int64, why string) string {
 // sync end.
 func Unsynced(t Tree, r symlinktree.Resource, host string) error {
 	pos, _ := t.Get(r.SyncStatusPath(host))
-	size, _ := t.Get(r.SizePath())
-	if done, all := symlinktree.LeadingInt(pos), symlinktree.LeadingInt(size); done < all {
+	if done, all := symlinktree.LeadingInt(pos), growth.Read(t, r, host).Replica; done < all {
 		return fmt.Errorf("the full sync of %s is not finished (%d of %d bytes)", host, done, all)
 	}
 	v, ok := t.Get(r.SyncPosPath(host))

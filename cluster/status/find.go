@@ -38,6 +38,7 @@ func (c *Context) Findings(r *Report) []Finding {
 		}
 	}
 	x.role()
+	x.growth()
 	if !x.explained {
 		x.replication()
 	}

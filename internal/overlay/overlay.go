@@ -80,6 +80,7 @@ var Mutants = []Mutant{
 	{"successor-lacks-writes", "a member that lacks writes of a lost primary takes over without force"},
 	{"old-disk-first", "the disk of a primary that was restored is advised although another member has newer data"},
 	{"clone-stays", "a clone of a node is not sent away"},
+	{"new-part-not-zeroed", "a disk counts as ready for a larger device without being zeroed"},
 	{"any-disk", "a disk is not compared with what the node has written"},
 	{"old-membership-counts", "a membership that has ended counts when an old tree brings it back"},
 	{"wall-clock-stamps", "links get the time of the clock of the node, also if that is slow"},
@@ -110,6 +111,8 @@ func MutantPatches() []Patch {
 		{File: "cluster/instances.go", Old: "return l.choose(in.epoch, c.copied)", New: "if cloneStays { return instanceAdmitted }; return l.choose(in.epoch, c.copied)"},
 		{File: "cluster/diskcheck.go", Old: "if c.Differ == 0 {", New: "if anyDisk || c.Differ == 0 {"},
 		{File: "cluster/membership.go", Old: "		return memberNote{}\n", New: "		if oldMembershipCounts { return m }; return memberNote{}\n"},
+		{File: "cluster/resize.go", Old: "	if g.Err != nil {", New: "	if newPartNotZeroed { z.Ready = 1 << 62 }\n	if g.Err != nil {"},
+		{File: "cluster/confirm.go", Old: "eng.PrepareGrowth(growth.Read(s, w.Res, w.Node).ZeroTo)", New: "if !newPartNotZeroed { eng.PrepareGrowth(growth.Read(s, w.Res, w.Node).ZeroTo) }"},
 		{File: "cluster/mutant.go", New: clusterMutants},
 		{File: "cluster/status/copies.go", Old: "	case history.Behind:\n		return rel.ExtraB, \"\"", New: "	case history.Behind:\n		if successorLacksWrites { return 0, \"\" }; return rel.ExtraB, \"\""},
 		{File: "cluster/status/copies.go", Old: "return ok && has.Pos >= at.Offset", New: "return !oldDiskFirst && ok && has.Pos >= at.Offset"},
@@ -142,6 +145,7 @@ var (
 	peersTellPosition   = vfs.Mutant == "peers-tell-position"
 	lostLogIgnored      = vfs.Mutant == "lost-log-ignored"
 	cloneStays          = vfs.Mutant == "clone-stays"
+	newPartNotZeroed    = vfs.Mutant == "new-part-not-zeroed"
 	anyDisk             = vfs.Mutant == "any-disk"
 	oldMembershipCounts = vfs.Mutant == "old-membership-counts"
 	namesIdentifyLogs   = vfs.Mutant == "names-identify-logs" || vfs.Mutant == "engine-admits-all"

@@ -49,6 +49,7 @@ var globalOptions = []option{
 	{name: "no-wait", arity: noValue, help: "do not wait for marsd to carry the request out"},
 	{name: "ignore-sync", arity: noValue, help: "primary: other members need not have finished their sync"},
 	{name: "max-loss", arity: oneValue, value: "SECONDS", samples: []string{"0", "10s", "1m"}, help: "failover: refuse if the known loss spans a longer time (no limit)"},
+	{name: "keep-content", arity: noValue, help: "resize: the new part keeps what the disk of the primary has there, and the other members copy it"},
 	{name: "full", arity: noValue, help: "invalidate: compare everything, also what cannot differ"},
 	{name: "parallel", arity: optionalValue, value: "N", samples: []string{"0", "2", "4"}, help: "work on several resources at once"},
 	{name: "singlestep", arity: noValue, help: "show each batch of links and wait for Enter before it is written"},

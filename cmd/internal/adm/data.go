@@ -31,7 +31,7 @@ func setReplay(ctx context.Context, j *job) error {
 }
 
 func resize(ctx context.Context, j *job) (err error) {
-	o := admin.ResizeOptions{Options: j.options()}
+	o := admin.ResizeOptions{Options: j.options(), KeepContent: j.opt.keepContent}
 	if len(j.args) > 0 {
 		if o.Size, err = ParseSize(j.args[0]); err != nil {
 			return refusal.Usage("%v", err)

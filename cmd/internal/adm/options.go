@@ -31,6 +31,7 @@ type options struct {
 	maxLoss            optionalSeconds
 	ignoreSync         bool
 	full               bool
+	keepContent        bool
 	parallel           int // 0: one after the other; < 0: all at once
 	json               bool
 	macro              string
@@ -76,6 +77,7 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.BoolVar(&o.ignoreSync, "ignore-sync", false, "")
 	fs.Var(&o.maxLoss, "max-loss", "")
 	fs.BoolVar(&o.full, "full", false, "")
+	fs.BoolVar(&o.keepContent, "keep-content", false, "")
 	fs.Var((*parallel)(&o.parallel), "parallel", "")
 	fs.Lookup("parallel").NoOptDefVal = "0"
 	fs.BoolVar(&o.json, "json", false, "")

@@ -180,7 +180,7 @@ func (n *node) replica() ([]byte, bool) {
 		}
 		at, from = next, 0
 	}
-	return n.w.devicePart(img, s), true
+	return n.w.devicePart(img, s, n.name), true
 }
 
 // following returns the local log that continues at, and the position where at ends; zero if there is none.

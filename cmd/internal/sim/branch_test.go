@@ -258,7 +258,7 @@ func (w *world) checkBranch(n *node, fs *crashfs.FS, rep symlinktree.Replay, t r
 	if h.power.Load() {
 		level = oracle.Flushed
 	}
-	if v := h.judge(w.devicePart(img, t), level); !v.OK() {
+	if v := h.judge(w.devicePart(img, t, n.name), level); !v.OK() {
 		w.violation("P3", "%s, %s: its disk at %v and its own logs lack required writes of history %d (%v): %v", n.name, when, rep, h.id, level, v.Err())
 	}
 }

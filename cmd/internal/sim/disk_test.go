@@ -101,22 +101,6 @@ func writeDisk(fs *crashfs.FS, disk []byte) {
 	fs.SyncAll()
 }
 
-// resetTail gives the disk of a primary the initial content behind the end of its device, if it has other data there. The
-// journals expect that content when the device grows.
-func (w *world) resetTail(s *session) {
-	end := s.eng.Size()
-	if disk, err := s.inc.fs.ReadFile(diskPath); err != nil || bytes.Equal(disk[end:], w.base[end:]) {
-		return
-	}
-	f, err := s.inc.fs.OpenFile(diskPath, os.O_RDWR, 0)
-	if err != nil {
-		return // the machine is dead
-	}
-	defer f.Close()
-	_, _ = f.WriteAt(w.base[end:], end)
-	_ = f.Datasync()
-}
-
 // returnOldTree: away is down while n leaves the resource and uses its disk for something else, and until the
 // tombstones are purged. Then away returns with links by which n is still a member.
 func (w *world) returnOldTree(n, away *node, e event) {

@@ -94,7 +94,7 @@ func (w *world) wrongDisk(device *session, members []*node) string {
 		}
 		if k := differ(disk, content); k >= 0 {
 			wrong = fmt.Sprintf("the disk of %s at %v differs at %d from the quiet device on %s", n.name, rep, k, device.n.name)
-		} else if err := device.hist.prefixError(w.devicePart(disk, s)); err != nil {
+		} else if err := device.hist.prefixError(w.devicePart(disk, s, n.name)); err != nil {
 			wrong = fmt.Sprintf("the disk of %s at %v is no prefix of history %d of the device on %s: %v", n.name, rep, device.hist.id, device.n.name, err)
 		}
 	}

@@ -53,7 +53,7 @@ func (w *world) addHistory(base io.ReaderAt, j *oracle.Journal) *history {
 	if j == nil {
 		cfg := oracle.JournalConfig{Run: w.s.seed, Branch: uint32(h.id), Size: w.s.disk, TrimZeroes: true, Base: base}
 		if base == nil {
-			cfg.Initial = w.s.disk / oracle.SectorSize
+			cfg.Initial = w.s.initialBytes() / oracle.SectorSize
 		}
 		var err error
 		if h.j, err = oracle.NewJournal(cfg); err != nil {
@@ -224,20 +224,20 @@ func (w *world) padded(img []byte) []byte {
 
 // devicePart returns the part of a disk that is in the device by the links t, padded: the disk can be larger than the
 // device, and the node may not know a new size yet.
-func (w *world) devicePart(disk []byte, t reader) []byte {
-	v, _ := t.Get(res.SizePath())
-	return w.padded(disk[:min(symlinktree.LeadingInt(v), w.s.disk)])
+func (w *world) devicePart(disk []byte, t reader, node string) []byte {
+	return w.padded(disk[:min(replicaSize(t, node), w.s.disk)])
 }
 
 // reader reads links of a tree.
 type reader interface {
 	Get(path string) (string, bool)
+	Entry(path string) (symlinktree.Entry, bool)
 }
 
 // position returns the position of a node's disk; false if the disk is not consistent by the links.
 func position(t reader, node string) (rep symlinktree.Replay, ok bool) {
 	get := func(p string) string { v, _ := t.Get(p); return v }
-	if get(res.DataPath(node)) == "" || isOn(get(res.ActualPath(node, symlinktree.Unconfirmed))) || isOn(get(res.ActualPath(node, symlinktree.DiskDiffers))) || symlinktree.LeadingInt(get(res.SyncStatusPath(node))) < symlinktree.LeadingInt(get(res.SizePath())) {
+	if get(res.DataPath(node)) == "" || isOn(get(res.ActualPath(node, symlinktree.Unconfirmed))) || isOn(get(res.ActualPath(node, symlinktree.DiskDiffers))) || symlinktree.LeadingInt(get(res.SyncStatusPath(node))) < replicaSize(t, node) {
 		return rep, false
 	}
 	rep, err := symlinktree.ParseReplay(get(res.ReplayPath(node)))
@@ -269,7 +269,7 @@ func (w *world) checkDisk(n *node, fs *crashfs.FS, t reader, when string) {
 		w.violation("P4", "%s, %s: the dirty zone of %v cannot be replayed: %v", n.name, when, rep, err)
 		return
 	}
-	img = w.devicePart(img, t)
+	img = w.devicePart(img, t, n.name)
 	if emergency {
 		if h := w.served(n); h != nil {
 			w.checkEmergencyDisk(n, h, img, rep.Seq, when)

@@ -329,6 +329,12 @@ func TestProductMutant(t *testing.T) {
 		}
 		return
 	}
+	if *productMutant == "new-part-not-zeroed" {
+		if r := playGrowth(t, 1, missesResize, options{}); len(r.found) == 0 || !slices.Contains([]string{"P2", "P3", "P4"}, r.found[0].rule) {
+			t.Errorf("%s: findings %.600v, want wrong data first", *productMutant, r.found)
+		}
+		return
+	}
 	first := map[string]uint64{
 		"sync-source-by-name":    storySeed(toAndFro, 0),
 		"peers-tell-membership":  6,

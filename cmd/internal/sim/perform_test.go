@@ -476,27 +476,6 @@ func (n *node) scramble(arg uint64) {
 	}
 }
 
-// grow enlarges the device by a command on the node that uses it; on n if there is none.
-func (w *world) grow(n *node, bytes int64) {
-	for _, x := range w.nodes {
-		if x.serving() != nil {
-			n = x
-		}
-	}
-	s := n.serving()
-	if s != nil {
-		w.resetTail(s)
-	}
-	code, _ := n.marsadm(commandTime, "resize", string(res), fmt.Sprint(bytes))
-	if code != 0 {
-		return
-	}
-	w.stat(func(s *stats) { s.grown++ })
-	if s != nil && s == n.serving() && s.eng.Size() < bytes {
-		w.violation("resize", "marsadm on %s reported that the device has %d bytes, but it has %d", n.name, bytes, s.eng.Size())
-	}
-}
-
 // idle stops the application on all nodes, calls f, and starts it again.
 func (w *world) idle(f func()) {
 	set := func(d int) {

@@ -77,6 +77,7 @@ func roundsOf(seed uint64) (*schedule, bool) {
 	}
 	if r.IntN(6) == 0 {
 		s.disk += growth
+		s.zeroes = growsByZeroes(s.seed)
 	}
 	d := roundDrawer{s: s, r: r}
 	for d.round = range roundsPerSeed {

@@ -18,6 +18,7 @@ type schedule struct {
 	members  int // of the resource; the others may join
 	gossip   bool
 	rotate   int64
+	zeroes   bool  // the device grows by zeroes; otherwise resize keeps the content of the primary's disk
 	disk     int64 // size of every disk: larger than the device at first if that grows
 	syncRate int   // KiB/s that each node sends to full syncs, 0 for any: slow ones are interrupted more often
 	metadata crashfs.Metadata
@@ -110,7 +111,7 @@ func (e event) String() string {
 
 func (s *schedule) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "seed %d: %d nodes, %d members, gossip %v, rotation at %d, disks of %d, syncs at %d KiB/s, metadata %v, clocks %v\n", s.seed, s.nodes, s.members, s.gossip, s.rotate, s.disk, s.syncRate, s.metadata, s.clocks)
+	fmt.Fprintf(&b, "seed %d: %d nodes, %d members, gossip %v, rotation at %d, disks of %d, growth by zeroes %v, syncs at %d KiB/s, metadata %v, clocks %v\n", s.seed, s.nodes, s.members, s.gossip, s.rotate, s.disk, s.zeroes, s.syncRate, s.metadata, s.clocks)
 	for i, e := range s.events {
 		if s.rounds && (i == 0 || e.round != s.events[i-1].round) {
 			fmt.Fprintf(&b, "  round %d\n", e.round+1)
@@ -176,6 +177,7 @@ func newSchedule(seed uint64) *schedule {
 	s.disk = size
 	if later := rand.New(rand.NewPCG(seed, 0x67726f77)); later.IntN(4) == 0 {
 		s.disk += growth
+		s.zeroes = growsByZeroes(seed)
 		for range 1 + later.IntN(2) {
 			e := s.draw(later)
 			e.kind = grow
@@ -273,9 +275,6 @@ func (s *schedule) syncMode(arg uint64) []string {
 	}
 	return []string{"near", k, fmt.Sprint(50 << (arg >> 16 % 5))}
 }
-
-// grown returns a new size of the device.
-func (s *schedule) grown(arg uint64) int64 { return size + 4096*int64(1+arg%(growth/4096)) }
 
 // jump returns the error of a clock: milliseconds to days, in both directions.
 func jump(arg uint64) time.Duration {

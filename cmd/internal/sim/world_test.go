@@ -266,14 +266,14 @@ func (inc *incarnation) isDead() bool {
 // members are up to date.
 func (w *world) build() {
 	base := &memory{}
-	if err := oracle.StampInitial(base, w.s.seed, w.s.disk/oracle.SectorSize); err != nil {
+	if err := oracle.StampInitial(base, w.s.seed, w.s.initialBytes()/oracle.SectorSize); err != nil {
 		panic(err)
 	}
-	w.base = base.b
+	w.base = append(base.b, make([]byte, w.s.disk-w.s.initialBytes())...)
 	w.addHistory(nil, nil)
 	for i := range w.s.nodes {
 		n := &node{w: w, i: i, name: names[i], ip: fmt.Sprintf("10.0.0.%d", i+1), clock: newClock(w.s.clocks[i]), admin: make(chan struct{}, 1)}
-		n.fs = w.machine(n, base.b)
+		n.fs = w.machine(n, w.firstDisk(n))
 		if err := n.fs.Mkdir(root+"/"+res.Dir(), 0o700); err != nil {
 			panic(err)
 		}

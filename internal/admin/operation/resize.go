@@ -2,7 +2,14 @@ package operation
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strconv"
+
+	"mars/cluster/plan"
+
+	"mars/internal/admin/refusal"
+	"mars/internal/growth"
 
 	"mars/internal/admin/change"
 	"mars/internal/admin/control"
@@ -28,8 +35,9 @@ func publishDiskSize(s *control.Session) error {
 	return s.Apply([]change.Op{change.Set(path, text)})
 }
 
-// Resize enlarges the resource to wanted bytes; 0: to the size of the smallest disk.
-func Resize(ctx context.Context, s *control.Session, wanted int64) error {
+// Resize enlarges the resource to wanted bytes; 0: to the size of the smallest disk. The new part consists of zeroes.
+// With keepContent it has the content of the primary's disk, which the other members copy.
+func Resize(ctx context.Context, s *control.Session, wanted int64, keepContent bool) error {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return err
 	}
@@ -43,25 +51,87 @@ func Resize(ctx context.Context, s *control.Session, wanted int64) error {
 	if err != nil {
 		return err
 	}
-	text, when := strconv.FormatInt(size, 10), "now"
-	if before, _ := s.Tree.Get(s.Res.SizePath()); symlinktree.LeadingInt(before) == size {
+	now, when := growth.Read(s.Tree, s.Res, s.Host), "now"
+	switch {
+	case now.Device == size && now.ZeroTo > size:
+		when = "as before: the resize to " + strconv.FormatInt(now.ZeroTo, 10) + " is cancelled"
+		err = s.Apply([]change.Op{change.Delete(growth.RequestPath(s.Res))})
+	case now.Device == size:
 		when = "already; to let it grow, enlarge the disks of all members first"
-	} else {
-		for _, o := range []change.Op{change.Set(s.Res.SyncStatusPath(s.Host), text), change.Set(s.Res.SizePath(), text)} {
-			if err := s.Apply([]change.Op{o}); err != nil {
-				return err
-			}
+		if wanted == 0 {
+			when = "already; to let it grow, enlarge " + rules.DisksBelow(s.Tree, s.Res, size+rules.PageSize)
 		}
+	case keepContent || growth.ReplicaSize(s.Tree, s.Res, s.Host) == 0:
+		err = resizeKeeping(s, size, keepContent)
+	default:
+		warnCopying(s, true, "an older release of marsd cannot zero the new part")
+		err = s.Apply([]change.Op{change.Set(growth.RequestPath(s.Res), strconv.FormatInt(size, 10))})
 	}
-	// marsd publishes the size of an open device only where it can change that.
-	if p := s.Res.ActualPath(s.Host, "device-size"); rules.Has(s.Tree, p) && !s.NoWait {
-		if err := s.AwaitLinks(ctx, "the device has grown", control.LinkIs{Path: p, Want: text, Literal: true}); err != nil {
+	if err != nil {
+		return err
+	}
+	if s.NoWait && !s.DryRun && growth.Read(s.Tree, s.Res, s.Host).Device < size {
+		s.Done("resource %s grows to %d bytes when %s has zeroed the new part of its disk", s.Res, size, s.Host)
+		return nil
+	}
+	if err := awaitSize(ctx, s, size); err != nil {
+		return err
+	}
+	s.Done("resource %s has %d bytes %s", s.Res, size, when)
+	warnOldSize(s, size)
+	return nil
+}
+
+// resizeKeeping enlarges the resource with the content of the primary's disk. asked is false if marsd knows no other way.
+func resizeKeeping(s *control.Session, size int64, asked bool) error {
+	if now := growth.Read(s.Tree, s.Res, s.Host); now.Replica < now.Device {
+		return refusal.New("marsadm why "+string(s.Res), "%s is still zeroing the part by which the resource has grown before", s.Host)
+	}
+	cause := "the new part keeps the content of the disk of " + s.Host
+	if !asked {
+		cause = s.Host + " runs an older release of marsd, which cannot zero the new part"
+	}
+	warnCopying(s, false, cause)
+	for _, o := range rules.PlanResizeKeeping(s.Tree, s.Res, s.Host, size) {
+		if err := s.Apply([]change.Op{o}); err != nil {
 			return err
 		}
 	}
-	s.Done("resource %s has %s bytes %s", s.Res, text, when)
-	warnOldSize(s, size)
 	return nil
+}
+
+// warnCopying warns of the members that have to copy the new part.
+func warnCopying(s *control.Session, zeroed bool, cause string) {
+	if list := rules.CopyingMembers(s.Tree, s.Res, s.Host, zeroed); len(list) > 0 {
+		s.Warn("%s: %s must copy it, and until then cannot take over and confirms no FLUSH in a sync mode", cause, rules.Words(list))
+	}
+}
+
+// awaitSize waits until the resource and its device on the primary have this size, or marsd reports that it cannot zero
+// its disk.
+func awaitSize(ctx context.Context, s *control.Session, size int64) error {
+	if s.NoWait {
+		return nil
+	}
+	text := strconv.FormatInt(size, 10)
+	links := []control.LinkIs{{Path: s.Res.SizePath(), Want: text, Literal: true}}
+	if p := s.Res.ActualPath(s.Host, "device-size"); rules.Has(s.Tree, p) { // marsd publishes it only where it can change the size of an open device
+		links = append(links, control.LinkIs{Path: p, Want: text, Literal: true})
+	}
+	var failed error
+	err := s.Await(ctx, s.Where(), "the device has grown", []string{s.Res.Dir(), s.Res.ActualDir(s.Host)}, func(t *symlinktree.Snapshot) (bool, string) {
+		missing := control.Unmet(t, links)
+		if missing == "" || growth.Read(t, s.Res, s.Host).ZeroTo == 0 {
+			return missing == "", missing
+		}
+		request, _ := t.Entry(growth.RequestPath(s.Res))
+		said, _ := t.Entry(s.Res.ActualPath(s.Host, "msg-"+plan.ReasonResize))
+		if m, err := symlinktree.ParseMessage(said.Value); err == nil && m.Text != "" && said.Stamp > request.Stamp {
+			failed = fmt.Errorf("%s; marsd tries again, and marsadm resize %s %d cancels that", m.Text, s.Res, growth.Read(t, s.Res, s.Host).Device)
+		}
+		return failed != nil, fmt.Sprintf("%s zeroes the new part of its disk, also after this command has ended; marsadm why %s shows the progress", s.Host, s.Res)
+	})
+	return errors.Join(err, failed)
 }
 
 // HasFuse reports whether the resource has a block device here that does not come from the kernel's NBD driver.

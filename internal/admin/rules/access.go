@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"mars/internal/growth"
+
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
 	"mars/symlinktree"
@@ -61,7 +63,7 @@ func CheckMember(t status.Tree, r symlinktree.Resource, host string, a Access, f
 			"%s is not a member of it", host)
 	}
 	act := Value(t, r.ActSizePath(host))
-	if have, want := symlinktree.LeadingInt(act), symlinktree.LeadingInt(Value(t, r.SizePath())); act != "" && have < want {
+	if have, want := symlinktree.LeadingInt(act), growth.Read(t, r, host).Replica; act != "" && have < want {
 		return refusal.New("enlarge the disk", "its disk %s has %d bytes, fewer than the resource's %d", Value(t, r.DataPath(host)), have, want)
 	}
 	return nil

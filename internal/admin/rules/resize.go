@@ -1,8 +1,14 @@
 package rules
 
 import (
+	"slices"
+	"strconv"
+	"strings"
+
 	"mars/cluster/status"
+	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
+	"mars/internal/growth"
 	"mars/symlinktree"
 )
 
@@ -15,18 +21,49 @@ func CheckResize(t status.Tree, r symlinktree.Resource, host string, wanted int6
 	if s := status.DetectSplit(t, string(r)); s.Found {
 		return 0, refusal.New("resolve it first", "split brain between %s and %s", s.Host1, s.Host2)
 	}
-	text, _ := t.Get(r.SizePath())
-	now, possible := symlinktree.LeadingInt(text), status.PossibleSize(t, string(r))/PageSize*PageSize
+	now, possible := symlinktree.LeadingInt(Value(t, r.SizePath())), status.PossibleSize(t, string(r))/PageSize*PageSize
 	if wanted == 0 {
 		wanted = possible
 	}
 	switch {
 	case possible == 0:
-		return 0, refusal.New("marsadm up on every member, then marsadm wait-cluster", "the disk size of a member is not known (no actsize link)")
+		return 0, refusal.New("marsadm up on every member, then marsadm wait-cluster", "the disk size of a member is not known (no actsize link): %s", DisksBelow(t, r, PageSize))
 	case wanted > possible:
-		return 0, refusal.New("enlarge the disks of all members first", "size %d is more than the smallest disk holds (%d)", wanted, possible)
+		return 0, refusal.New("enlarge the disks of all members first", "size %d is more than the smallest disk holds (%d): %s", wanted, possible, DisksBelow(t, r, wanted))
+	case wanted < now && wanted == possible:
+		return 0, refusal.New("enlarge the disks of all members first", "size %d is less than the present %d: %s", wanted, now, DisksBelow(t, r, now))
 	case wanted < now:
 		return 0, refusal.New("a resource can only grow", "size %d is less than the present %d", wanted, now)
 	}
 	return wanted, nil
+}
+
+// DisksBelow names the disks that hold less than size bytes, or whose size is not known.
+func DisksBelow(t status.Tree, r symlinktree.Resource, size int64) string {
+	var list []string
+	for _, m := range status.Members(t, string(r)) {
+		if symlinktree.LeadingInt(Value(t, r.ActSizePath(m))) < size {
+			list = append(list, Value(t, r.DataPath(m))+" on "+m)
+		}
+	}
+	return strings.Join(list, ", ")
+}
+
+// CopyingMembers returns the other members with a complete replica that have to copy the new part of the device from
+// host, and are inconsistent meanwhile. If the new part is zeroed, these are the members that cannot zero it.
+func CopyingMembers(t status.Tree, r symlinktree.Resource, host string, zeroed bool) []string {
+	return slices.DeleteFunc(status.Members(t, string(r)), func(m string) bool {
+		return m == host || NeedsSync(t, r, m) || zeroed && growth.ReplicaSize(t, r, m) > 0
+	})
+}
+
+// PlanResizeKeeping returns the changes that enlarge the device with the content that the disk of host has, in this
+// order.
+func PlanResizeKeeping(t status.Tree, r symlinktree.Resource, host string, size int64) []change.Op {
+	batch := DeleteAll(t, growth.RequestPath(r))
+	if growth.Zeroed(t, r).To > growth.Read(t, r, host).Device { // another primary was about to enlarge the device
+		batch = append(batch, change.Delete(growth.ZeroedPath(r)))
+	}
+	text := strconv.FormatInt(size, 10)
+	return append(batch, change.Set(r.SyncStatusPath(host), text), change.Set(r.SizePath(), text))
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"mars/internal/growth"
+
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/symlinktree"
@@ -87,8 +89,7 @@ func hasLinksOf(t status.Tree, r symlinktree.Resource, host string) bool {
 // NeedsSync reports whether the disk of host has not been copied completely.
 func NeedsSync(t status.Tree, r symlinktree.Resource, host string) bool {
 	pos, _ := t.Get(r.SyncStatusPath(host))
-	size, _ := t.Get(r.SizePath())
-	return symlinktree.LeadingInt(pos) < symlinktree.LeadingInt(size)
+	return symlinktree.LeadingInt(pos) < growth.Read(t, r, host).Replica
 }
 
 // PeersOf returns the members and guests of a resource, or all hosts of the cluster if res is empty, without this node.

@@ -1,0 +1,73 @@
+package plan
+
+import (
+	"math"
+
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// resize takes the next step toward a larger device; see package growth. done: the step changes the facts, so nothing
+// else is decided now.
+func (d *decision) resize() (done bool) {
+	sizes, z := d.in.sizes, d.f.Zeroing
+	if d.in.Size > d.f.Size {
+		if d.f.ResizeFailed == "" {
+			d.transition(Resize{d.in.Size})
+			return true
+		}
+		d.say(ReasonResize, "%s", d.f.ResizeFailed)
+		return false
+	}
+	// A record for the new part proves that the old primary had enlarged the device, even if its links have not arrived.
+	enlarges := d.primary == d.f.Node && (d.f.Mode == ModeLogging || z.ReplayWaits)
+	switch {
+	case sizes.Replica > sizes.Device:
+		d.emit(PublishSize{Size: sizes.Replica}) // both sides of a split brain have grown, and the smaller size was set last
+	case sizes.ZeroTo == 0:
+	case sizes.Device > sizes.Replica && z.Ready >= sizes.Device:
+		d.emit(MarkZeroed{sizes.Device})
+	case z.Ready >= sizes.ZeroTo:
+		if enlarges {
+			d.emit(PublishSize{Size: sizes.ZeroTo, Zeroed: true})
+		}
+	case z.Failed != "":
+		d.say(ReasonResize, "%s", z.Failed)
+	case z.Progress > sizes.Replica:
+		d.say(reasonZeroing, "%.0f %% of the new part of %s are zeroed", math.Floor(100*float64(z.Progress-sizes.Replica)/float64(sizes.ZeroTo-sizes.Replica)), d.r)
+	}
+	return false
+}
+
+// aboutToGrow reports whether this replica will have the new size of the device in a moment. A designated member waits
+// for that. If zeroing is slow or fails, the member becomes primary with the old size and grows later.
+func (d *decision) aboutToGrow() bool {
+	return d.in.sizes.Device > d.in.Size && !d.f.Zeroing.Slow && d.f.Zeroing.Failed == ""
+}
+
+// tailUnmarked reports whether only the part by which the device has grown is missing in the sync progress of this
+// node. marsadm resize --keep-content marks that part as synced on the node where it runs, but the new size can also come from a node
+// that was primary until this one took over. A log of its own proves that this node was complete when it began the log.
+// A running full sync has a source in its link.
+func (d *decision) tailUnmarked() bool {
+	complete := d.f.Mode == ModeLogging || d.f.Recovered && d.f.Current.Host == d.f.Node
+	return complete && d.in.Synced > 0 && d.in.Synced < d.in.Size && d.in.copied.From == "" && d.f.Size >= d.in.Size
+}
+
+// invalidTailStart returns the offset up to which the sync progress of this replica is valid. The device can have grown
+// on two nodes, and each has declared its own new part to be right. A replica then compares the new part, unless its
+// sync progress is newer than that declaration. In a split brain, invalidate does this instead.
+func (d *decision) invalidTailStart() int64 {
+	from := d.in.Synced
+	cursor, _ := d.s.Entry(d.r.SyncStatusPath(d.f.Node))
+	for _, m := range d.in.members {
+		e, _ := d.s.Entry(d.r.FakedPath(m))
+		if at := symlinktree.ParseFaked(e.Value).Grown; at >= 0 && m != d.f.Node && e.Stamp > cursor.Stamp {
+			from = min(from, at)
+		}
+	}
+	if from == d.in.Synced || !d.isPrimary(d.primary) || d.h.HasLeft(d.primary, logfile.Position{Log: d.f.Current, Offset: d.f.Ingested}) {
+		return d.in.Synced
+	}
+	return from
+}

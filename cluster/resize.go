@@ -1,0 +1,106 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"mars/cluster/plan"
+	"mars/device"
+	"mars/internal/growth"
+	"mars/symlinktree"
+)
+
+// zeroingPatience is how long a designated member waits for the zeroing of its disk, in multiples of Config.Scan.
+const zeroingPatience = 10
+
+func (w *worker) zeroingFact(g device.GrowthStatus) plan.ZeroingFact {
+	z := plan.ZeroingFact{Ready: g.Ready, Progress: g.Progress, ReplayWaits: g.ReplayWaits}
+	z.Slow = !g.Since.IsZero() && time.Since(g.Since) > zeroingPatience*w.n.cfg.Scan
+	if g.Err != nil {
+		z.Failed = g.Err.Error()
+	}
+	return z
+}
+
+// recordReplicaSize publishes that the disk is about to be used with this size.
+func (w *worker) recordReplicaSize(size int64) error {
+	path, value := growth.ReplicaSizePath(w.Res, w.Node), strconv.FormatInt(size, 10)
+	switch before := growth.ReplicaSize(w.Links(), w.Res, w.Node); {
+	case before >= size:
+	case before > 0:
+		return w.Tree.SetDurable(path, value) // with the old value, marsd would zero data of the device after a restart
+	default:
+		if err := w.Tree.Touch(path, value); err != nil { // without the link, the member only has to copy a new part
+			w.Log.Error("cannot write link", keyPath, path, keyErr, err)
+		}
+	}
+	return nil
+}
+
+// resize makes the device larger. It fails until the disk has grown.
+func (w *worker) resize(size int64) (apply func()) {
+	eng := w.Engine()
+	var err error
+	if size <= eng.DiskSize() { // otherwise Resize reports the cause
+		err = w.recordReplicaSize(size)
+	}
+	if err == nil {
+		err = eng.Resize(size)
+	}
+	return func() {
+		if err != nil {
+			w.resizeRetry.Fail(err.Error(), w.Wake)
+			w.Log.Error("cannot resize", keyErr, err)
+			return
+		}
+		w.resizeRetry.OK()
+		w.device.Resize(size)
+		w.Log.Info("resized", "size", size)
+	}
+}
+
+// publishSize raises the link size. The link that declares the new part to be zeroes is durable first.
+func (w *worker) publishSize(a plan.PublishSize) error {
+	s := w.Links()
+	size := growth.Read(s, w.Res, w.Node).Device
+	if size >= a.Size {
+		return nil
+	}
+	if a.Zeroed {
+		zeroed := growth.Zeroed(s, w.Res).Extend(growth.Range{From: size, To: a.Size})
+		if err := w.Tree.SetDurable(growth.ZeroedPath(w.Res), zeroed.String()); err != nil {
+			return err
+		}
+	}
+	w.Log.Info("the device grows", "from", size, "size", a.Size)
+	return w.Tree.SetDurable(w.Res.SizePath(), strconv.FormatInt(a.Size, 10))
+}
+
+// markZeroed raises the sync progress to size. The link keeps its age, which tells when the disk was last compared
+// with another one; and an invalidate that is on its way wins.
+func (w *worker) markZeroed(size int64) error {
+	s := w.Links()
+	synced, _ := s.Entry(w.Res.SyncStatusPath(w.Node))
+	if growth.Read(s, w.Res, w.Node).ZeroTo < size {
+		return nil // the links have changed since the decision
+	}
+	return errors.Join(w.Tree.SetAt(synced.Path, strconv.FormatInt(size, 10), synced.Stamp+1), w.Sync())
+}
+
+// markTailSynced declares that this node has all of a device that has grown, as marsadm resize --keep-content does on
+// the node where it runs. Members that have declared the same compare the new part: see plan.InvalidateTail.
+func (w *worker) markTailSynced(size int64) error {
+	from, note := w.Intent().Synced, w.Res.FakedPath(w.Node)
+	faked := symlinktree.ParseFaked(w.Get(note))
+	if faked.Grown >= 0 {
+		from = min(from, faked.Grown)
+	}
+	faked.Grown = from
+	w.Log.Info("this node is primary: the new part of the device counts as synced", "from", from, "size", size)
+	if err := w.Tree.Set(note, faked.String()); err != nil {
+		return err
+	}
+	return w.Tree.Set(w.Res.SyncStatusPath(w.Node), fmt.Sprint(size))
+}

@@ -1,0 +1,19 @@
+package status
+
+import (
+	"strconv"
+
+	"mars/internal/growth"
+)
+
+// growth reports a member that has not prepared its disk for a larger device yet.
+func (x *finder) growth() {
+	sizes := growth.Read(x.c.Tree, x.res(), x.r.Host)
+	wanted, link := max(sizes.ZeroTo, sizes.Replica), x.res().ActSizePath(x.r.Host)
+	switch disk := x.c.Int(link); {
+	case disk > 0 && disk < wanted && x.quoteMessage("err-resize") != "":
+		x.add("resize-disk-small", link, "have", HumanNumber(float64(disk)), "size", HumanNumber(float64(wanted)), "bytes", strconv.FormatInt(wanted, 10))
+	case sizes.ZeroTo > 0 && x.quoteMessage("inf-resize") != "":
+		x.add("resize-zeroing", x.actual("msg-inf-resize"), "size", HumanNumber(float64(wanted)), "progress", x.quoteMessage("inf-resize"))
+	}
+}

@@ -1,0 +1,192 @@
+package device
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"mars/device/nbd"
+)
+
+// GrowthStatus tells how far an Engine has prepared its disk for a larger device; see Engine.PrepareGrowth.
+type GrowthStatus struct {
+	Ready       int64     // from the end of the device up to this offset the disk is zero, durably
+	Progress    int64     // the offset that zeroing has reached
+	Since       time.Time // when zeroing began; zero if it does not run
+	Err         error     // why the last attempt has failed
+	ReplayWaits bool      // the next record lies behind the end of the device
+}
+
+// grower zeroes the disk behind the end of the device. Nothing else reads or writes that part.
+type grower struct {
+	announced   atomic.Int64 // the largest size that PrepareGrowth was called with
+	replayWaits atomic.Bool
+
+	mu     sync.Mutex
+	target int64              // of the present run; 0: there is none
+	cancel context.CancelFunc // of the present run
+	done   chan struct{}      // closed when all runs have returned; nil: there has been none since that was seen
+	status GrowthStatus
+}
+
+// errAwaitsGrowth: the next record lies in the part by which the device is about to grow.
+var errAwaitsGrowth = errors.New("the next record needs a larger device")
+
+// update changes the status, unless the run with this context was cancelled.
+func (g *grower) update(ctx context.Context, change func(*GrowthStatus)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if ctx.Err() == nil {
+		change(&g.status)
+	}
+}
+
+func (g *grower) snapshot() GrowthStatus {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s := g.status
+	s.ReplayWaits = g.replayWaits.Load()
+	return s
+}
+
+// cancelRun requires mu.
+func (g *grower) cancelRun() {
+	if g.target > 0 {
+		g.cancel()
+	}
+	g.target, g.status = 0, GrowthStatus{Ready: g.status.Ready}
+}
+
+// stopAnd ends zeroing, and calls f when nothing writes to the disk any more and no new run can begin.
+func (g *grower) stopAnd(f func()) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for g.cancelRun(); g.done != nil; g.cancelRun() {
+		done := g.done
+		g.mu.Unlock()
+		<-done
+		g.mu.Lock()
+		if g.done == done {
+			g.done = nil
+		}
+	}
+	f()
+}
+
+// PrepareGrowth makes the engine zero the disk from the end of the device up to size, in the background and again after
+// an error. 0 stops that. From now on replay waits before a record up to size until Resize is called, and does not
+// take it for damage. PrepareGrowth does not block.
+func (e *Engine) PrepareGrowth(size int64) {
+	g := &e.grow
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if size <= e.Size() || e.ctx.Err() != nil {
+		size = 0
+	}
+	if size == g.target {
+		return
+	}
+	if g.cancelRun(); size == 0 {
+		return
+	}
+	if size > g.announced.Load() {
+		g.announced.Store(size)
+		e.replay.retry() // such a record may have stopped it already
+	}
+	ctx, cancel := context.WithCancel(e.ctx)
+	previous, done := g.done, make(chan struct{})
+	g.target, g.cancel, g.done, g.status.Since = size, cancel, done, time.Now()
+	go func() {
+		defer close(done)
+		if previous != nil {
+			<-previous
+		}
+		e.zeroUntilReady(ctx, size)
+	}()
+}
+
+// zeroUntilReady calls zeroNewPart until it succeeds or ctx ends.
+func (e *Engine) zeroUntilReady(ctx context.Context, size int64) {
+	for pause := e.cfg.RetryMin; ctx.Err() == nil; pause = min(2*pause, e.cfg.RetryMax) {
+		err := e.zeroNewPart(ctx, size)
+		e.grow.update(ctx, func(s *GrowthStatus) {
+			if s.Err = err; err == nil {
+				s.Ready, s.Since = max(s.Ready, size), time.Time{}
+			}
+		})
+		if e.notify(); err == nil {
+			return
+		}
+		e.wait(ctx, pause)
+	}
+}
+
+// zeroNewPart makes the disk read as zeroes from the end of the device up to size, and flushes it. It keeps the
+// allocation of an image file as it is, sparse or not, and lets a thin volume stay thin.
+func (e *Engine) zeroNewPart(ctx context.Context, size int64) error {
+	if err := e.checkDiskHolds(size); err != nil {
+		return err
+	}
+	e.grow.update(ctx, func(s *GrowthStatus) {
+		if errors.Is(s.Err, ErrTooSmall) { // other errors stay until an attempt succeeds
+			s.Err = nil
+		}
+	})
+	step := func(at int64) error {
+		e.grow.update(ctx, func(s *GrowthStatus) { s.Progress = at })
+		e.sync.yieldToClientSync(ctx, maxClientSyncYield)
+		return nil
+	}
+	epoch := e.disk.Epoch()
+	for off := max(e.Size(), e.grow.snapshot().Ready); off < size; {
+		n, state := e.disk.state(off, size)
+		if state&nbd.StateZero == 0 {
+			if err := e.disk.zero(ctx, off, n, e.disk.block, step); err != nil {
+				return err
+			}
+		}
+		off += n
+	}
+	return e.disk.FlushSince(epoch)
+}
+
+// checkDiskHolds reads the size of the disk again, and fails if that is less than size.
+func (e *Engine) checkDiskHolds(size int64) error {
+	if err := e.disk.refresh(); err != nil {
+		return err
+	}
+	if size > e.disk.Size() {
+		return fmt.Errorf("resize resource %s to %d: disk %s has %d bytes: %w; grow it first", e.cfg.Resource, size, e.disk.Path(), e.disk.Size(), ErrTooSmall)
+	}
+	return nil
+}
+
+// Resize changes the logical size after the disk has grown. The new part has what the disk has there. Resize refuses a
+// smaller size: the log may have data behind the new end.
+func (e *Engine) Resize(size int64) error {
+	e.ctl.Lock()
+	defer e.ctl.Unlock()
+	if old := e.Size(); size < old {
+		return fmt.Errorf("resize resource %s to %d: smaller than now (%d): %w", e.cfg.Resource, size, old, syscall.EINVAL)
+	}
+	if err := e.checkDiskHolds(size); err != nil {
+		return err
+	}
+	if size != e.Size() {
+		e.cfg.Written.discard(errors.New("the device has grown"))
+	}
+	e.grow.stopAnd(func() { e.size.Store(size) })
+	e.disk.deviceSize.Store(size)
+	e.replay.retry() // a record beyond the old end may have stopped it
+	e.notify()
+	return nil
+}
+
+// awaitsGrowth reports whether a range lies behind the end of the device, within the size that was announced.
+func (e *Engine) awaitsGrowth(off, length int64) bool {
+	return off >= 0 && length > e.Size()-off && length <= e.grow.announced.Load()-off
+}

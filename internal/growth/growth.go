@@ -1,0 +1,101 @@
+// Package growth defines the links by which a device grows while every replica stays consistent.
+//
+// The new part of the device begins as zeroes, and each member zeroes that part of its own disk:
+//
+//  1. marsadm resize sets the link grow-to. Members with a complete replica begin to zero their disks up to there.
+//  2. When its own disk is ready, the primary sets the links grown and size.
+//  3. A member whose disk is ready raises its syncstatus to the new size. Until then it is a complete replica of the
+//     old size, and its replay waits before the first write to the new part.
+//
+// A size that the link grown does not cover comes from the original, from an older release or from resize
+// --keep-content. The new part then has the content of the primary's disk, and the other members copy it.
+package growth
+
+import (
+	"fmt"
+	"strings"
+
+	"mars/symlinktree"
+)
+
+// RequestPath returns the path of the link with the size that marsadm resize has asked for, in bytes.
+func RequestPath(r symlinktree.Resource) string { return r.Path("grow-to") }
+
+// ZeroedPath returns the path of the link with the Range that began as zeroes. Its name sorts before "size", so a node
+// that merges both links from one directory gets this one first.
+func ZeroedPath(r symlinktree.Resource) string { return r.Path("grown") }
+
+// ReplicaSizePath returns the path of the link with the largest size with which host has opened its disk, in bytes.
+// The link is durable before host writes data there, so the disk has no data of the device behind that size. Older
+// releases do not write it.
+func ReplicaSizePath(r symlinktree.Resource, host string) string {
+	return r.ActualPath(host, "replica-size")
+}
+
+// Tree is the part of the symlink tree that is read here.
+type Tree interface {
+	Get(path string) (value string, ok bool)
+	Entry(path string) (symlinktree.Entry, bool)
+}
+
+// Range is the part of a device from the offset From up to the offset To.
+type Range struct{ From, To int64 }
+
+func (g Range) String() string { return fmt.Sprintf("%d,%d", g.From, g.To) }
+
+// Zeroed returns the part of the device that began as zeroes; an empty range if the link is missing or broken.
+func Zeroed(t Tree, r symlinktree.Resource) Range {
+	v, _ := t.Get(ZeroedPath(r))
+	from, to, _ := strings.Cut(v, ",")
+	g := Range{symlinktree.LeadingInt(from), symlinktree.LeadingInt(to)}
+	if g.String() != v || g.From <= 0 {
+		return Range{}
+	}
+	return g
+}
+
+// Extend returns the zeroed part after the device has grown by next. The earlier part stays in it only if no copied part
+// lies between the two.
+func (g Range) Extend(next Range) Range {
+	if g.From <= next.From && next.From <= g.To {
+		next.From = g.From
+	}
+	return next
+}
+
+// ReplicaSize returns the value of the link at ReplicaSizePath; 0 if there is none, or if it describes an earlier
+// replica: join-resource, invalidate and set-replay begin a new one.
+func ReplicaSize(t Tree, r symlinktree.Resource, host string) int64 {
+	size, _ := t.Entry(ReplicaSizePath(r, host))
+	if begun, _ := t.Entry(r.SkipCheckPath(host)); begun.Stamp > size.Stamp {
+		return 0
+	}
+	return symlinktree.LeadingInt(size.Value)
+}
+
+// Sizes are the sizes that concern one member, in bytes.
+type Sizes struct {
+	Device  int64 // the link size
+	Replica int64 // what the disk of the member has to hold now: it is complete when its syncstatus has reached this
+	ZeroTo  int64 // the member zeroes its disk from Replica up to here; 0: it zeroes nothing
+}
+
+// Read returns the sizes for host.
+func Read(t Tree, r symlinktree.Resource, host string) Sizes {
+	number := func(path string) int64 { v, _ := t.Get(path); return symlinktree.LeadingInt(v) }
+	device, opened, synced := number(r.SizePath()), ReplicaSize(t, r, host), number(r.SyncStatusPath(host))
+	s := Sizes{Device: device, Replica: device}
+	if device <= 0 || opened <= 0 || synced < opened {
+		return s // an incomplete replica copies the new part with the rest
+	}
+	if opened < device {
+		if zeroed := Zeroed(t, r); synced >= device || opened < zeroed.From || device > zeroed.To {
+			return s
+		}
+	}
+	s.Replica = opened // also if the link size is smaller: a device never shrinks
+	if to := max(device, number(RequestPath(r))); to > opened {
+		s.ZeroTo = to
+	}
+	return s
+}
