@@ -51,6 +51,8 @@ type Failover struct {
 	// unwitnessed is set if marsd of this node did not run at the last contact with the old primary. That may have
 	// written for a long time since.
 	unwitnessed bool
+	// neverHeard is set if the tree has no heartbeat of the old primary, so that the age of its links is unknown.
+	neverHeard bool
 }
 
 // PlanFailover decides how the host of c becomes primary, or refuses. For a handover the checks of CheckPrimary and

@@ -145,3 +145,17 @@ func TestLimitNeedsWitness(t *testing.T) {
 		}
 	}
 }
+
+
+// TestLimitNeedsNews: without any heartbeat of the primary, its links can be of any age.
+func TestLimitNeedsNews(t *testing.T) {
+	limit := time.Hour
+	tree := threeMembers.With(holding("b", 1, "a", 900, "")...)
+	delete(tree, "actual-a/time")
+	if _, err := PlanFailover(failoverContext(tree, "b"), FailoverInput{Silent: []string{"a"}, MaxLoss: &limit}); refusal.CodeOf(err) != refusal.WouldLoseData {
+		t.Errorf("with a limit: error %v, want the code %q", err, refusal.WouldLoseData)
+	}
+	if _, err := PlanFailover(failoverContext(tree, "b"), FailoverInput{Silent: []string{"a"}}); err != nil {
+		t.Errorf("without a limit: %v", err)
+	}
+}

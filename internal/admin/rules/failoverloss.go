@@ -27,8 +27,12 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	degraded, _ := symlinktree.ParseStamp(Value(t, r.ActualPath(f.Old, symlinktree.SyncDegradedLink)))
 	f.SyncMode = err == nil && mode.Members > 0 && mode.Patience == 0
 	f.KeepsConfirmed = f.SyncMode && degraded == 0 && f.Fuller == "" && !f.Unlogged && missingConfirmers(t, r, c.Host, f.Old, silent) < mode.Members
+	if f.KeepsConfirmed || SteppedDown(t, r, f.Old) {
+		return
+	}
+	f.neverHeard = !c.Contact(f.Old).Heard
 	if d := c.Daemon; d != nil && d.Measured != nil {
-		f.unwitnessed = d.Measured.Silent[f.Old].AtLeast && !f.KeepsConfirmed && !SteppedDown(t, r, f.Old)
+		f.unwitnessed = d.Measured.Silent[f.Old].AtLeast
 	}
 }
 
@@ -56,6 +60,8 @@ func checkLoss(r symlinktree.Resource, f Failover, limit *time.Duration) error {
 	hint := fmt.Sprintf("bring %s back, or accept the loss: marsadm failover %s", OrMissing(f.Old), r)
 	switch {
 	case limit == nil:
+	case f.neverHeard:
+		return refusal.WouldLoseData.New(hint, "the loss cannot be measured: this node has no news of %s at all", f.Old)
 	case f.unwitnessed && f.Silence > *limit:
 		return refusal.WouldLoseData.New(hint, "the loss cannot be measured: the last news of %s are %s old, and marsd did not run here all that time",
 			f.Old, f.Silence.Round(time.Second))
