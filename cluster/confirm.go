@@ -8,8 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/growth"
-
 	"mars/device"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -53,7 +51,7 @@ func syncMode(s *symlinktree.Snapshot, r symlinktree.Resource) symlinktree.SyncM
 	return m
 }
 
-// configureEngine passes the settings in the tree on to the engine: sync mode, members, replay delay and the coming size.
+// configureEngine passes the settings in the tree on to the engine: sync mode, members and replay delay.
 func (w *worker) configureEngine(s *symlinktree.Snapshot) {
 	_, eng := w.Storage()
 	if eng == nil {
@@ -64,7 +62,6 @@ func (w *worker) configureEngine(s *symlinktree.Snapshot) {
 	if eng.SetConfirm(device.Confirm{Members: m.Members, Patience: m.Patience}) {
 		w.Log.Info("what FLUSH waits for", "mode", m.String())
 	}
-	eng.PrepareGrowth(growth.Read(s, w.Res, w.Node).ZeroTo)
 	eng.KeepMembers(symlinktree.Members(s, w.Res))
 	eng.SetReplayDelay(replayDelay(s, w.Res, w.Node))
 }

@@ -15,6 +15,18 @@ import (
 // zeroingPatience is how long a designated member waits for the zeroing of its disk, in multiples of Config.Scan.
 const zeroingPatience = 10
 
+// prepareGrowth tells the engine the coming size. Zeroing waits for news of the other members: if the tree was restored
+// from a backup, the disk can have data of a larger device.
+func (w *worker) prepareGrowth(s *symlinktree.Snapshot) {
+	eng := w.Engine()
+	if eng == nil {
+		return
+	}
+	sizes := growth.Read(s, w.Res, w.Node)
+	zero := sizes.ZeroTo > 0 && eng.Size() == sizes.Replica && w.n.firstContactDone(symlinktree.Members(s, w.Res)) && !w.n.unconfirmed(s, w.Res)
+	eng.PrepareGrowth(sizes.ZeroTo, zero)
+}
+
 func (w *worker) zeroingFact(g device.GrowthStatus) plan.ZeroingFact {
 	z := plan.ZeroingFact{Ready: g.Ready, Progress: g.Progress, ReplayWaits: g.ReplayWaits}
 	z.Slow = !g.Since.IsZero() && time.Since(g.Since) > zeroingPatience*w.n.cfg.Scan
@@ -43,10 +55,9 @@ func (w *worker) recordReplicaSize(size int64) error {
 func (w *worker) resize(size int64) (apply func()) {
 	eng := w.Engine()
 	var err error
-	if size <= eng.DiskSize() { // otherwise Resize reports the cause
-		err = w.recordReplicaSize(size)
-	}
-	if err == nil {
+	if have := eng.DiskSize(); have < size {
+		err = fmt.Errorf("resize resource %s to %d: disk %s has %d bytes: %w; grow it first", w.Res, size, w.Intent().Disk, have, device.ErrTooSmall)
+	} else if err = w.recordReplicaSize(size); err == nil {
 		err = eng.Resize(size)
 	}
 	return func() {
@@ -93,13 +104,8 @@ func (w *worker) markZeroed(size int64) error {
 // the node where it runs. Members that have declared the same compare the new part: see plan.InvalidateTail.
 func (w *worker) markTailSynced(size int64) error {
 	from, note := w.Intent().Synced, w.Res.FakedPath(w.Node)
-	faked := symlinktree.ParseFaked(w.Get(note))
-	if faked.Grown >= 0 {
-		from = min(from, faked.Grown)
-	}
-	faked.Grown = from
 	w.Log.Info("this node is primary: the new part of the device counts as synced", "from", from, "size", size)
-	if err := w.Tree.Set(note, faked.String()); err != nil {
+	if err := w.Tree.Touch(note, growth.Declare(w.Get(note), from)); err != nil {
 		return err
 	}
 	return w.Tree.Set(w.Res.SyncStatusPath(w.Node), fmt.Sprint(size))

@@ -236,6 +236,7 @@ func (w *worker) round() {
 	w.publishOwnEnds()
 	s := w.Links()
 	w.retryDecidedDisk(s)
+	w.prepareGrowth(s) // before the facts: a record of the new part is no damage
 	f := w.facts(s)
 	if w.step.name == "" {
 		if detach := w.device.SteerFuse(); detach != nil && w.step.backoff.Reason() == "" {

@@ -58,7 +58,7 @@ func (g *grower) cancelRun() {
 	if g.target > 0 {
 		g.cancel()
 	}
-	g.target, g.status = 0, GrowthStatus{Ready: g.status.Ready}
+	g.target, g.status = 0, GrowthStatus{} // the administrator may replace the part that was zeroed
 }
 
 // stopAnd ends zeroing, and calls f when nothing writes to the disk any more and no new run can begin.
@@ -77,14 +77,18 @@ func (g *grower) stopAnd(f func()) {
 	f()
 }
 
-// PrepareGrowth makes the engine zero the disk from the end of the device up to size, in the background and again after
-// an error. 0 stops that. From now on replay waits before a record up to size until Resize is called, and does not
-// take it for damage. PrepareGrowth does not block.
-func (e *Engine) PrepareGrowth(size int64) {
+// PrepareGrowth announces that the device will grow to size. From now on replay waits before a record of the new part
+// until Resize is called, and does not take it for damage. With zero the engine zeroes that part of the disk, in the
+// background and again after an error; a call without it stops that. PrepareGrowth does not block.
+func (e *Engine) PrepareGrowth(size int64, zero bool) {
 	g := &e.grow
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if size <= e.Size() || e.ctx.Err() != nil {
+	if size > g.announced.Load() {
+		g.announced.Store(size)
+		e.replay.retry() // such a record may have stopped it already
+	}
+	if !zero || size <= e.Size() || e.ctx.Err() != nil {
 		size = 0
 	}
 	if size == g.target {
@@ -92,10 +96,6 @@ func (e *Engine) PrepareGrowth(size int64) {
 	}
 	if g.cancelRun(); size == 0 {
 		return
-	}
-	if size > g.announced.Load() {
-		g.announced.Store(size)
-		e.replay.retry() // such a record may have stopped it already
 	}
 	ctx, cancel := context.WithCancel(e.ctx)
 	previous, done := g.done, make(chan struct{})
@@ -115,7 +115,7 @@ func (e *Engine) zeroUntilReady(ctx context.Context, size int64) {
 		err := e.zeroNewPart(ctx, size)
 		e.grow.update(ctx, func(s *GrowthStatus) {
 			if s.Err = err; err == nil {
-				s.Ready, s.Since = max(s.Ready, size), time.Time{}
+				s.Ready, s.Since = size, time.Time{}
 			}
 		})
 		if e.notify(); err == nil {
@@ -142,7 +142,7 @@ func (e *Engine) zeroNewPart(ctx context.Context, size int64) error {
 		return nil
 	}
 	epoch := e.disk.Epoch()
-	for off := max(e.Size(), e.grow.snapshot().Ready); off < size; {
+	for off := e.Size(); off < size; {
 		n, state := e.disk.state(off, size)
 		if state&nbd.StateZero == 0 {
 			if err := e.disk.zero(ctx, off, n, e.disk.block, step); err != nil {

@@ -35,12 +35,12 @@ func TestReplayAwaitsGrowth(t *testing.T) {
 		w := growingWorld(t, largeDevice)
 		must(t, w.e.SetReplay(context.Background(), true))
 		if announcedFirst {
-			w.e.PrepareGrowth(largeDevice)
+			w.e.PrepareGrowth(largeDevice, true)
 		}
 		w.feed(names[0], 0, data[0])
 		if !announcedFirst {
 			w.until("replay error", func(s Status) bool { return s.ReplayErr != nil })
-			w.e.PrepareGrowth(largeDevice)
+			w.e.PrepareGrowth(largeDevice, true)
 		}
 		w.until("replay waits, and the disk is ready", func(s Status) bool {
 			return s.Growth.ReplayWaits && s.ReplayErr == nil && s.Growth.Ready == largeDevice
@@ -57,7 +57,7 @@ func TestZeroingIsDurable(t *testing.T) {
 	for _, ops := range []crashfs.OpKind{crashfs.OpWrite, crashfs.OpDatasync} {
 		w := growingWorld(t, largeDevice)
 		repair := w.fs.Inject(crashfs.Fault{Ops: ops, Path: diskPath, Err: syscall.EIO})
-		w.e.PrepareGrowth(largeDevice)
+		w.e.PrepareGrowth(largeDevice, true)
 		w.until("the error", func(s Status) bool { return errors.Is(s.Growth.Err, syscall.EIO) })
 		if g := w.e.Status().Growth; g.Ready != 0 {
 			t.Fatalf("the disk counts as ready up to %d, although %v fails", g.Ready, ops)
@@ -82,7 +82,7 @@ func TestResizeEndsZeroing(t *testing.T) {
 		<-release
 		grownEarly = w.e.Size() != smallDevice
 	}})
-	w.e.PrepareGrowth(diskSize)
+	w.e.PrepareGrowth(diskSize, true)
 	<-begun
 	var resize sync.WaitGroup
 	resize.Go(func() { must(t, w.e.Resize(diskSize)) })
@@ -107,7 +107,7 @@ func TestGrowthOfImageFile(t *testing.T) {
 	must(t, err)
 	t.Cleanup(func() { disk.Close() })
 	w := newWorld(t, 5, smallDevice, nil, func(c *EngineConfig) { c.Disk = disk })
-	w.e.PrepareGrowth(size)
+	w.e.PrepareGrowth(size, true)
 	w.until("too small", func(s Status) bool { return errors.Is(s.Growth.Err, ErrTooSmall) })
 	must(t, os.Truncate(path, size))
 	w.until("ready", func(s Status) bool { return s.Growth.Ready == size })
@@ -117,5 +117,18 @@ func TestGrowthOfImageFile(t *testing.T) {
 	var st syscall.Stat_t
 	if must(t, syscall.Stat(path, &st)); st.Blocks*512 > 2*largeDevice {
 		t.Errorf("the file takes %d bytes, it took %d", st.Blocks*512, largeDevice)
+	}
+}
+
+// After a resize was cancelled, the part behind the device can be exchanged. So the next resize zeroes it again.
+func TestZeroingAfterCancel(t *testing.T) {
+	w := growingWorld(t, largeDevice)
+	for range 2 {
+		_, err := w.disk.WriteAt([]byte{1}, largeDevice-1)
+		must(t, err)
+		w.e.PrepareGrowth(largeDevice, true)
+		w.until("ready", func(s Status) bool { return s.Growth.Ready == largeDevice })
+		must(t, diff(w.diskContent(), make([]byte, largeDevice)))
+		w.e.PrepareGrowth(0, false)
 	}
 }

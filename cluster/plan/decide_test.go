@@ -47,8 +47,9 @@ func snapshot(t testing.TB, links map[string]string) *symlinktree.Snapshot {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// In the order of the paths, so that todo-b/accept-loss is newer than primary.
-	for _, path := range slices.Sorted(maps.Keys(links)) {
+	// In the order of the paths, so that todo-b/accept-loss is newer than primary. A request to grow is the newest link.
+	paths := slices.DeleteFunc(slices.Sorted(maps.Keys(links)), func(p string) bool { return p == "grow-to" })
+	for _, path := range append(paths, "grow-to") {
 		v := links[path]
 		if v == "" {
 			continue

@@ -94,7 +94,7 @@ func TestGrowByZeroes(t *testing.T) {
 		return m
 	}
 	grown := func(extra ...string) map[string]string {
-		return tree(append(extra, "grown", "4096,8192", "size", "8192")...)
+		return tree(append(extra, "grown-by-zeroes", "4096,8192", "size", "8192")...)
 	}
 	designated := []string{"primary", "b", "actual-a/is-primary", "0"}
 	primary := append([]string{"replay-b", "log-000000002-b,50,0", "version-000000002-b", version(2, "b", 50, v1)}, designated...)
@@ -121,7 +121,8 @@ func TestGrowByZeroes(t *testing.T) {
 		{"not if zeroing is slow", grown(designated...), zeroing(ZeroingFact{Slow: true}), takesOver},
 		{"not if zeroing fails", grown(designated...), zeroing(failed), "say:err-resize; " + takesOver},
 		{"the log shows that the old primary had grown", tree(designated...), zeroing(ZeroingFact{Ready: 8192, ReplayWaits: true}, func(f *Facts) { f.Ingested = 50 }),
-			"publish size 8192 zeroed=true"},
+			"publish size 8192 zeroed=true; say:inf-primary"},
+		{"replay needs a part that cannot be zeroed", grown(designated...), zeroing(ZeroingFact{Failed: failed.Failed, ReplayWaits: true}), "say:err-resize; say:inf-primary"},
 		{"the smaller size of a split brain does not win", tree("size", "2048", "grow-to", "2048"), nil, "publish size 4096 zeroed=false"},
 	} {
 		t.Run(r.name, r.run)

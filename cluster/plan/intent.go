@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"mars/internal/growth"
-
 	"mars/logfile"
 	"mars/symlinktree"
 )

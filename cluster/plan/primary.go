@@ -78,6 +78,10 @@ func (d *decision) becomePrimary() {
 		d.catchUp()
 		return
 	}
+	if d.awaitsSize() {
+		d.catchUp()
+		return
+	}
 	if !own && d.forced && d.f.SizeOf(cur) > d.f.Ingested && (d.tornAt > 0 || d.damaged != "" && d.damagedAt >= 0 || d.f.RefusedLog == cur) {
 		d.stopFetch()
 		d.transition(GiveUpTail{cur, d.f.Ingested}) // the administrator accepts the loss of the rest
@@ -88,11 +92,6 @@ func (d *decision) becomePrimary() {
 			d.say(ReasonPrimary, "%s lacks a part of %s, and fetching is paused; marsadm resume-fetch %s lets it become primary without a loss, marsadm failover %s also without the old primary",
 				d.f.Node, cur, d.r, d.r)
 		}
-		d.catchUp()
-		return
-	}
-	if d.aboutToGrow() {
-		d.say(ReasonPrimary, "%s zeroes the new part of its disk before it becomes primary of %s", d.f.Node, d.r)
 		d.catchUp()
 		return
 	}

@@ -39,16 +39,22 @@ func (d *decision) resize() (done bool) {
 	return false
 }
 
-// aboutToGrow reports whether this replica will have the new size of the device in a moment. A designated member waits
-// for that. If zeroing is slow or fails, the member becomes primary with the old size and grows later.
-func (d *decision) aboutToGrow() bool {
-	return d.in.sizes.Device > d.in.Size && !d.f.Zeroing.Slow && d.f.Zeroing.Failed == ""
+// awaitsSize reports whether a designated member has to wait until its replica has the new size of the device, and
+// publishes that. If zeroing is slow or fails, and replay does not need the new part, the member becomes primary with
+// the old size and grows later.
+func (d *decision) awaitsSize() bool {
+	z := d.f.Zeroing
+	if soon := d.in.sizes.Device > d.in.Size && !z.Slow && z.Failed == ""; !soon && !z.ReplayWaits {
+		return false
+	}
+	d.say(ReasonPrimary, "%s has to zero the new part of its disk before it becomes primary of %s", d.f.Node, d.r)
+	return true
 }
 
 // tailUnmarked reports whether only the part by which the device has grown is missing in the sync progress of this
-// node. marsadm resize --keep-content marks that part as synced on the node where it runs, but the new size can also come from a node
-// that was primary until this one took over. A log of its own proves that this node was complete when it began the log.
-// A running full sync has a source in its link.
+// node. marsadm resize --keep-content marks that part as synced on the node where it runs, but the new size can also
+// come from a node that was primary until this one took over. A log of its own proves that this node was complete when
+// it began the log. A running full sync has a source in its link.
 func (d *decision) tailUnmarked() bool {
 	complete := d.f.Mode == ModeLogging || d.f.Recovered && d.f.Current.Host == d.f.Node
 	return complete && d.in.Synced > 0 && d.in.Synced < d.in.Size && d.in.copied.From == "" && d.f.Size >= d.in.Size

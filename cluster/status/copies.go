@@ -3,9 +3,8 @@ package status
 import (
 	"fmt"
 
-	"mars/internal/growth"
-
 	"mars/cluster/history"
+	"mars/internal/growth"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -3,11 +3,11 @@
 // The new part of the device begins as zeroes, and each member zeroes that part of its own disk:
 //
 //  1. marsadm resize sets the link grow-to. Members with a complete replica begin to zero their disks up to there.
-//  2. When its own disk is ready, the primary sets the links grown and size.
+//  2. When its own disk is ready, the primary sets the links grown-by-zeroes and size.
 //  3. A member whose disk is ready raises its syncstatus to the new size. Until then it is a complete replica of the
 //     old size, and its replay waits before the first write to the new part.
 //
-// A size that the link grown does not cover comes from the original, from an older release or from resize
+// A size that the link grown-by-zeroes does not cover comes from the original, from an older release or from resize
 // --keep-content. The new part then has the content of the primary's disk, and the other members copy it.
 package growth
 
@@ -18,12 +18,13 @@ import (
 	"mars/symlinktree"
 )
 
-// RequestPath returns the path of the link with the size that marsadm resize has asked for, in bytes.
+// RequestPath returns the path of the link with the size that marsadm resize has asked for, in bytes. It counts while
+// it is newer than the link size.
 func RequestPath(r symlinktree.Resource) string { return r.Path("grow-to") }
 
 // ZeroedPath returns the path of the link with the Range that began as zeroes. Its name sorts before "size", so a node
 // that merges both links from one directory gets this one first.
-func ZeroedPath(r symlinktree.Resource) string { return r.Path("grown") }
+func ZeroedPath(r symlinktree.Resource) string { return r.Path("grown-by-zeroes") }
 
 // ReplicaSizePath returns the path of the link with the largest size with which host has opened its disk, in bytes.
 // The link is durable before host writes data there, so the disk has no data of the device behind that size. Older
@@ -42,6 +43,8 @@ type Tree interface {
 type Range struct{ From, To int64 }
 
 func (g Range) String() string { return fmt.Sprintf("%d,%d", g.From, g.To) }
+
+func (g Range) covers(part Range) bool { return g.From <= part.From && part.To <= g.To }
 
 // Zeroed returns the part of the device that began as zeroes; an empty range if the link is missing or broken.
 func Zeroed(t Tree, r symlinktree.Resource) Range {
@@ -82,20 +85,34 @@ type Sizes struct {
 
 // Read returns the sizes for host.
 func Read(t Tree, r symlinktree.Resource, host string) Sizes {
-	number := func(path string) int64 { v, _ := t.Get(path); return symlinktree.LeadingInt(v) }
-	device, opened, synced := number(r.SizePath()), ReplicaSize(t, r, host), number(r.SyncStatusPath(host))
+	size, _ := t.Entry(r.SizePath())
+	synced, _ := t.Get(r.SyncStatusPath(host))
+	device, opened, has := symlinktree.LeadingInt(size.Value), ReplicaSize(t, r, host), symlinktree.LeadingInt(synced)
 	s := Sizes{Device: device, Replica: device}
-	if device <= 0 || opened <= 0 || synced < opened {
-		return s // an incomplete replica copies the new part with the rest
+	if complete := opened > 0 && has >= opened; !complete || device <= 0 {
+		return s // the member copies the new part with the rest
 	}
-	if opened < device {
-		if zeroed := Zeroed(t, r); synced >= device || opened < zeroed.From || device > zeroed.To {
-			return s
-		}
+	has = max(opened, min(has, device)) // a device never shrinks, even if the link size does
+	if has < device && !Zeroed(t, r).covers(Range{has, device}) {
+		return s // the member copies the new part
 	}
-	s.Replica = opened // also if the link size is smaller: a device never shrinks
-	if to := max(device, number(RequestPath(r))); to > opened {
+	s.Replica = has
+	to := device
+	if request, _ := t.Entry(RequestPath(r)); request.Stamp > size.Stamp { // an older one is done, or belongs to an earlier resource
+		to = max(to, symlinktree.LeadingInt(request.Value))
+	}
+	if to > has {
 		s.ZeroTo = to
 	}
 	return s
+}
+
+// Declare returns the value of the link faked-H after H has declared that its disk has the right content from an offset
+// on. faked is the value before.
+func Declare(faked string, from int64) string {
+	f := symlinktree.ParseFaked(faked)
+	if f.Grown < 0 || from < f.Grown {
+		f.Grown = from
+	}
+	return f.String()
 }

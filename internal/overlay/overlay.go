@@ -112,7 +112,7 @@ func MutantPatches() []Patch {
 		{File: "cluster/diskcheck.go", Old: "if c.Differ == 0 {", New: "if anyDisk || c.Differ == 0 {"},
 		{File: "cluster/membership.go", Old: "		return memberNote{}\n", New: "		if oldMembershipCounts { return m }; return memberNote{}\n"},
 		{File: "cluster/resize.go", Old: "	if g.Err != nil {", New: "	if newPartNotZeroed { z.Ready = 1 << 62 }\n	if g.Err != nil {"},
-		{File: "cluster/confirm.go", Old: "eng.PrepareGrowth(growth.Read(s, w.Res, w.Node).ZeroTo)", New: "if !newPartNotZeroed { eng.PrepareGrowth(growth.Read(s, w.Res, w.Node).ZeroTo) }"},
+		{File: "cluster/resize.go", Old: "eng.PrepareGrowth(sizes.ZeroTo, zero)", New: "eng.PrepareGrowth(sizes.ZeroTo, zero && !newPartNotZeroed)"},
 		{File: "cluster/mutant.go", New: clusterMutants},
 		{File: "cluster/status/copies.go", Old: "	case history.Behind:\n		return rel.ExtraB, \"\"", New: "	case history.Behind:\n		if successorLacksWrites { return 0, \"\" }; return rel.ExtraB, \"\""},
 		{File: "cluster/status/copies.go", Old: "return ok && has.Pos >= at.Offset", New: "return !oldDiskFirst && ok && has.Pos >= at.Offset"},

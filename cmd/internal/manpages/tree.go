@@ -23,7 +23,7 @@ func tree() string {
 	p.Para("Below resource-R/:")
 	items(p, [][2]string{
 		{"size", "Bytes of the device."},
-		{"grow-to, grown", "The size that resize has asked for; the part of the device that began as zeroes."},
+		{"grow-to, grown-by-zeroes", "The size that resize has asked for; the part of the device that began as zeroes."},
 		{"primary", "The designated primary, or (none)."},
 		{"data-H, device-H", "The backing disk at H, and the name of the device; who has a disk is a member, who has only a device link a guest."},
 		{"actsize-H", "Bytes of the disk at H."},

@@ -4,16 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 
 	"mars/cluster/plan"
-
-	"mars/internal/admin/refusal"
-	"mars/internal/growth"
-
 	"mars/internal/admin/change"
 	"mars/internal/admin/control"
+	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/growth"
 	"mars/symlinktree"
 )
 
@@ -51,48 +51,49 @@ func Resize(ctx context.Context, s *control.Session, wanted int64, keepContent b
 	if err != nil {
 		return err
 	}
-	now, when := growth.Read(s.Tree, s.Res, s.Host), "now"
-	switch {
+	switch now := growth.Read(s.Tree, s.Res, s.Host); {
 	case now.Device == size && now.ZeroTo > size:
-		when = "as before: the resize to " + strconv.FormatInt(now.ZeroTo, 10) + " is cancelled"
-		err = s.Apply([]change.Op{change.Delete(growth.RequestPath(s.Res))})
+		return cancelResize(s, now)
+	case now.Device == size && wanted == 0:
+		return awaitSize(ctx, s, size, "already; to let it grow, enlarge "+rules.DisksBelow(s.Tree, s.Res, size+rules.PageSize))
 	case now.Device == size:
-		when = "already; to let it grow, enlarge the disks of all members first"
-		if wanted == 0 {
-			when = "already; to let it grow, enlarge " + rules.DisksBelow(s.Tree, s.Res, size+rules.PageSize)
-		}
-	case keepContent || growth.ReplicaSize(s.Tree, s.Res, s.Host) == 0:
-		err = resizeKeeping(s, size, keepContent)
+		return awaitSize(ctx, s, size, "already; to let it grow, enlarge the disks of all members first")
+	case keepContent:
+		err = resizeKeeping(s, size, "the new part keeps the content of the disk of "+s.Host)
+	case growth.ReplicaSize(s.Tree, s.Res, s.Host) == 0:
+		err = resizeKeeping(s, size, s.Host+" runs an older release of marsd, which cannot zero the new part")
 	default:
-		warnCopying(s, true, "an older release of marsd cannot zero the new part")
-		err = s.Apply([]change.Op{change.Set(growth.RequestPath(s.Res), strconv.FormatInt(size, 10))})
+		err = requestSize(s, size)
 	}
 	if err != nil {
 		return err
 	}
-	if s.NoWait && !s.DryRun && growth.Read(s.Tree, s.Res, s.Host).Device < size {
-		s.Done("resource %s grows to %d bytes when %s has zeroed the new part of its disk", s.Res, size, s.Host)
-		return nil
-	}
-	if err := awaitSize(ctx, s, size); err != nil {
+	return awaitSize(ctx, s, size, "now")
+}
+
+// requestSize asks the members to zero their disks up to size. The request gets a new stamp even if it is repeated.
+func requestSize(s *control.Session, size int64) error {
+	older := slices.DeleteFunc(rules.CompleteReplicas(s.Tree, s.Res, s.Host), func(m string) bool { return growth.ReplicaSize(s.Tree, s.Res, m) > 0 })
+	warnCopying(s, older, "an older release of marsd cannot zero the new part")
+	return s.Apply([]change.Op{change.SetAt(growth.RequestPath(s.Res), strconv.FormatInt(size, 10), s.Tree.Clock().Now())})
+}
+
+// cancelResize withdraws a request that the primary has not carried out yet.
+func cancelResize(s *control.Session, now growth.Sizes) error {
+	if err := s.Apply([]change.Op{change.Delete(growth.RequestPath(s.Res))}); err != nil {
 		return err
 	}
-	s.Done("resource %s has %d bytes %s", s.Res, size, when)
-	warnOldSize(s, size)
+	s.Done("the resize of %s to %d bytes is cancelled; it has %d bytes", s.Res, now.ZeroTo, now.Device)
 	return nil
 }
 
-// resizeKeeping enlarges the resource with the content of the primary's disk. asked is false if marsd knows no other way.
-func resizeKeeping(s *control.Session, size int64, asked bool) error {
-	if now := growth.Read(s.Tree, s.Res, s.Host); now.Replica < now.Device {
-		return refusal.New("marsadm why "+string(s.Res), "%s is still zeroing the part by which the resource has grown before", s.Host)
+// resizeKeeping enlarges the resource with the content of the primary's disk.
+func resizeKeeping(s *control.Session, size int64, cause string) error {
+	if missing := rules.MissingSize(s.Tree, s.Res, s.Host); missing != "" {
+		return refusal.New("marsadm why "+string(s.Res), "%s", missing)
 	}
-	cause := "the new part keeps the content of the disk of " + s.Host
-	if !asked {
-		cause = s.Host + " runs an older release of marsd, which cannot zero the new part"
-	}
-	warnCopying(s, false, cause)
-	for _, o := range rules.PlanResizeKeeping(s.Tree, s.Res, s.Host, size) {
+	warnCopying(s, rules.CompleteReplicas(s.Tree, s.Res, s.Host), cause)
+	for _, o := range rules.PlanResizeKeeping(s.Tree, s.Res, s.Host, size, s.Tree.Clock().Now()) {
 		if err := s.Apply([]change.Op{o}); err != nil {
 			return err
 		}
@@ -101,18 +102,30 @@ func resizeKeeping(s *control.Session, size int64, asked bool) error {
 }
 
 // warnCopying warns of the members that have to copy the new part.
-func warnCopying(s *control.Session, zeroed bool, cause string) {
-	if list := rules.CopyingMembers(s.Tree, s.Res, s.Host, zeroed); len(list) > 0 {
-		s.Warn("%s: %s must copy it, and until then cannot take over and confirms no FLUSH in a sync mode", cause, rules.Words(list))
+func warnCopying(s *control.Session, members []string, cause string) {
+	if len(members) > 0 {
+		s.Warn("%s: %s must copy it, and until then can neither take over nor confirm a FLUSH", cause, strings.Join(members, " and "))
 	}
 }
 
-// awaitSize waits until the resource and its device on the primary have this size, or marsd reports that it cannot zero
-// its disk.
-func awaitSize(ctx context.Context, s *control.Session, size int64) error {
-	if s.NoWait {
+// awaitSize reports the size of the resource when the primary has it. when ends that sentence.
+func awaitSize(ctx context.Context, s *control.Session, size int64, when string) error {
+	if !s.NoWait {
+		if err := awaitGrown(ctx, s, size); err != nil {
+			return err
+		}
+	} else if growth.Read(s.Tree, s.Res, s.Host).Device < size {
+		s.Done("resource %s grows to %d bytes when %s has zeroed the new part of its disk", s.Res, size, s.Host)
 		return nil
 	}
+	s.Done("resource %s has %d bytes %s", s.Res, size, when)
+	warnOldSize(s, size)
+	return nil
+}
+
+// awaitGrown waits until the resource and its device on the primary have this size, or marsd reports that it cannot zero
+// its disk.
+func awaitGrown(ctx context.Context, s *control.Session, size int64) error {
 	text := strconv.FormatInt(size, 10)
 	links := []control.LinkIs{{Path: s.Res.SizePath(), Want: text, Literal: true}}
 	if p := s.Res.ActualPath(s.Host, "device-size"); rules.Has(s.Tree, p) { // marsd publishes it only where it can change the size of an open device
@@ -151,4 +164,19 @@ func warnOldSize(s *control.Session, size int64) {
 	if now, err := s.Env.DiskSize(dev, false); err == nil && now < size {
 		s.Warn("%s has %d bytes as before until it is made again: umount it, then marsadm detach-fuse %s; marsadm attach-fuse %s", dev, now, s.Res, s.Res)
 	}
+}
+
+// awaitFullSize waits until the replica of this host has the size of the device, so that a handover does not shrink it.
+func awaitFullSize(ctx context.Context, s *control.Session) error {
+	if rules.MissingSize(s.Tree, s.Res, s.Host) == "" {
+		return nil
+	}
+	err := s.AwaitChecked(ctx, "the replica has the size of the device", func(t *symlinktree.Snapshot) (bool, string, error) {
+		missing := rules.MissingSize(t, s.Res, s.Host)
+		return missing == "", missing, nil
+	})
+	if err != nil {
+		return s.Explain(err, plan.ReasonResize)
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -119,6 +120,9 @@ func takeOverWithServices(ctx context.Context, s *control.Session) error {
 // handoverWithServices hands over the role together with the services that use the device. They are stopped on the old primary first. If the
 // handover fails, they are started there again.
 func handoverWithServices(ctx context.Context, s *control.Session, old, designated string) error {
+	if err := awaitFullSize(ctx, s); err != nil {
+		return err
+	}
 	return withServices(ctx, s, s.Host, old, func(bool) error { return releaseOldPrimary(ctx, s, old, designated) })
 }
 
@@ -142,6 +146,7 @@ func giveUpDamage(s *control.Session) error {
 func releaseOldPrimary(ctx context.Context, s *control.Session, old, designated string) error {
 	passed := func(t *symlinktree.Snapshot) (bool, string, error) {
 		missing, err := rules.CheckPositions(t, s.Res, old, s.Host)
+		missing = cmp.Or(rules.MissingSize(t, s.Res, s.Host), missing)
 		return missing == "" && err == nil, missing, err
 	}
 	if err := applySwitch(s, symlinktree.SwitchConnect, true, false); err != nil {
@@ -209,7 +214,10 @@ func awaitPrimary(ctx context.Context, s *control.Session) error {
 		return missing == "", missing, rules.CheckDesignated(t, s.Res, s.Host)
 	})
 	if err != nil {
-		return s.Explain(err, "inf-primary", "err-primary-inconsistent", "err-replay-stop", "err-transition")
+		return s.Explain(err, "err-resize", "inf-primary", "err-primary-inconsistent", "err-replay-stop", "err-transition")
+	}
+	if missing := rules.MissingSize(s.Tree, s.Res, s.Host); missing != "" && !s.DryRun {
+		s.Warn("%s", missing)
 	}
 	if status.DetectSplit(s.Tree.Snapshot(), string(s.Res)).Found && s.Force {
 		s.Warn("%s is primary of %s, but there is a split brain with another member; resolve it: marsadm invalidate %s on the loser, then marsadm resume-fetch %s here",

@@ -7,10 +7,9 @@ import (
 	"fmt"
 	"slices"
 
-	"mars/internal/growth"
-
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
+	"mars/internal/growth"
 	"mars/symlinktree"
 )
 

@@ -146,7 +146,6 @@ func TestLimitNeedsWitness(t *testing.T) {
 	}
 }
 
-
 // TestLimitNeedsNews: without any heartbeat of the primary, its links can be of any age.
 func TestLimitNeedsNews(t *testing.T) {
 	limit := time.Hour

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,21 +50,29 @@ func DisksBelow(t status.Tree, r symlinktree.Resource, size int64) string {
 	return strings.Join(list, ", ")
 }
 
-// CopyingMembers returns the other members with a complete replica that have to copy the new part of the device from
-// host, and are inconsistent meanwhile. If the new part is zeroed, these are the members that cannot zero it.
-func CopyingMembers(t status.Tree, r symlinktree.Resource, host string, zeroed bool) []string {
-	return slices.DeleteFunc(status.Members(t, string(r)), func(m string) bool {
-		return m == host || NeedsSync(t, r, m) || zeroed && growth.ReplicaSize(t, r, m) > 0
-	})
+// CompleteReplicas returns the members other than host that need no full sync.
+func CompleteReplicas(t status.Tree, r symlinktree.Resource, host string) []string {
+	return slices.DeleteFunc(status.Members(t, string(r)), func(m string) bool { return m == host || NeedsSync(t, r, m) })
 }
 
 // PlanResizeKeeping returns the changes that enlarge the device with the content that the disk of host has, in this
-// order.
-func PlanResizeKeeping(t status.Tree, r symlinktree.Resource, host string, size int64) []change.Op {
-	batch := DeleteAll(t, growth.RequestPath(r))
-	if growth.Zeroed(t, r).To > growth.Read(t, r, host).Device { // another primary was about to enlarge the device
+// order. at is the present time.
+func PlanResizeKeeping(t status.Tree, r symlinktree.Resource, host string, size int64, at symlinktree.Stamp) []change.Op {
+	batch, now := DeleteAll(t, growth.RequestPath(r)), growth.Read(t, r, host).Device
+	if growth.Zeroed(t, r).To > now { // another primary was about to enlarge the device
 		batch = append(batch, change.Delete(growth.ZeroedPath(r)))
 	}
+	// Members that have got the new part in another way, on the other side of a split brain, compare it.
+	faked := growth.Declare(Value(t, r.FakedPath(host)), now)
 	text := strconv.FormatInt(size, 10)
-	return append(batch, change.Set(r.SyncStatusPath(host), text), change.Set(r.SizePath(), text))
+	return append(batch, change.SetAt(r.FakedPath(host), faked, at), change.Set(r.SyncStatusPath(host), text), change.Set(r.SizePath(), text))
+}
+
+// MissingSize describes why host does not have the size of the device yet, although its replica is complete; empty if it
+// has.
+func MissingSize(t status.Tree, r symlinktree.Resource, host string) string {
+	if s := growth.Read(t, r, host); s.Replica < s.Device {
+		return fmt.Sprintf("%s has %d of the %d bytes of the device until it has zeroed the new part of its disk", host, s.Replica, s.Device)
+	}
+	return ""
 }

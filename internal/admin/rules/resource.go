@@ -11,6 +11,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
+	"mars/internal/growth"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -97,7 +98,7 @@ func PlanCreate(t status.Tree, in CreateInput) (CreatePlan, error) {
 	second = append(second, change.Set(r.MaxNrPath(), strconv.Itoa(n)))
 	p.Batches = [][]change.Op{
 		// The log comes first: if two commands run at the same time, one fails there, before it has changed anything.
-		{change.CreateLog(r.LogPath(n, h)), change.Set(r.SizePath(), sizeText)},
+		slices.Concat([]change.Op{change.CreateLog(r.LogPath(n, h))}, DeleteAll(t, growth.RequestPath(r), growth.ZeroedPath(r)), []change.Op{change.Set(r.SizePath(), sizeText)}),
 		second,
 		{change.Set(r.TodoPath(h, symlinktree.SwitchAttach), "1")},
 	}

@@ -4,10 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"mars/internal/growth"
-
 	"mars/cluster/status"
 	"mars/internal/admin/change"
+	"mars/internal/growth"
 	"mars/symlinktree"
 )
 
