@@ -35,7 +35,6 @@ install: build ## programs, manuals, completion, units, settings, alerts, dashbo
 	$(INSTALL) -t $(DESTDIR)$(PREFIX)/lib/udev/rules.d packaging/udev/61-mars.rules
 	$(INSTALL) -t $(DESTDIR)$(PREFIX)/lib/tmpfiles.d packaging/tmpfiles/mars.conf
 	$(INSTALL) -t $(DESTDIR)$(PREFIX)/lib/modules-load.d packaging/modules/mars.conf
-	$(INSTALL) -t $(DESTDIR)$(PREFIX)/lib/sysctl.d packaging/sysctl/10-mars.conf
 	$(INSTALL) -t $(DESTDIR)/etc/prometheus/mars packaging/prometheus/mars_alerts.yml
 	$(INSTALL) -t $(DESTDIR)/etc/grafana/dashboards/mars packaging/grafana/mars.json
 	test -e $(DESTDIR)/etc/mars/marsd.conf || $(INSTALL) packaging/marsd.conf $(DESTDIR)/etc/mars/marsd.conf

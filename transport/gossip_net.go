@@ -78,7 +78,7 @@ func newGossipNet(n Network, bind string, advertise netip.AddrPort, log *slog.Lo
 		return nil, err
 	}
 	if uc, ok := g.packets.(*net.UDPConn); ok {
-		uc.SetReadBuffer(2 << 20) // best effort
+		setReceiveBuffer(uc, 2<<20) // gossip of large clusters arrives in bursts
 	}
 	if err := g.completeAdvertised(); err != nil {
 		g.listener.Close()

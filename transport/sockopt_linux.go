@@ -54,6 +54,13 @@ func (c *Config) setDSCP(conn net.Conn, class Class) error {
 	})
 }
 
+// setReceiveBuffer sets the size of a receive buffer. Without CAP_NET_ADMIN the kernel limits it to net.core.rmem_max.
+func setReceiveBuffer(c *net.UDPConn, size int) {
+	if control(c, func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, size) }) != nil {
+		_ = c.SetReadBuffer(size) // the default size works, too
+	}
+}
+
 // lastAck returns how long ago the peer has acknowledged data; known is false if c is not TCP.
 func lastAck(c net.Conn) (age time.Duration, known bool) {
 	tc, ok := c.(*net.TCPConn)

@@ -1,7 +1,9 @@
 package transport
 
 import (
+	"fmt"
 	"net"
+	"os"
 	"testing"
 	"time"
 
@@ -55,4 +57,31 @@ func TestIsThere(t *testing.T) {
 		_, err := conn.Write([]byte("x"))
 		return err == nil && s.IsThere("b", 10*time.Millisecond)
 	})
+}
+
+// With CAP_NET_ADMIN the receive buffer can exceed the limit of the host, so that no package has to change that limit.
+func TestReceiveBufferAboveLimit(t *testing.T) {
+	var limit int
+	text, _ := os.ReadFile("/proc/sys/net/core/rmem_max")
+	if _, err := fmt.Sscan(string(text), &limit); err != nil || limit > 1<<28 {
+		t.Skipf("net.core.rmem_max is %q", text)
+	}
+	c, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	want := limit + 4096
+	if control(c, func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 4096) }) != nil {
+		want = limit
+	}
+	setReceiveBuffer(c, limit+4096)
+	var got int
+	err = control(c, func(fd int) (err error) {
+		got, err = unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF)
+		return err
+	})
+	if err != nil || got/2 != want { // the kernel doubles the size
+		t.Errorf("the receive buffer has %d bytes (%v), want %d", got/2, err, want)
+	}
 }
