@@ -152,6 +152,10 @@ func TestPackage(t *testing.T) {
 			if out := r.sh("", "marsd --version; marsadm version"); strings.Count(out, "1.0") != 2 {
 				t.Errorf("marsd and marsadm must have version 1.0: %s", out)
 			}
+			if kind.format == "deb" { // this root has no systemctl, which rpm needs to enable units
+				r.sh("", "cd /etc/systemd/system; test -e multi-user.target.wants/marsd.service; test -e timers.target.wants/mars-cron.timer")
+			}
+			r.sh("", "! ls /usr/lib/sysctl.d/*mars*")
 			c := r.cluster()
 			r.sh("", kind.install+" /srv/1.1."+kind.format)
 			if out := r.sh("", "marsd --version; grep ^bind /etc/mars/marsd.conf"); !strings.Contains(out, "1.1") || !strings.Contains(out, c.addr) {

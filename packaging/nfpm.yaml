@@ -21,6 +21,7 @@ contents:
   - {dst: /etc/mars, type: dir, file_info: {mode: 0700}}
   - {dst: /mars, type: dir, file_info: {mode: 0700}}
 scripts:
+  preinstall: packaging/scripts/preinstall.sh
   postinstall: packaging/scripts/postinstall.sh
   preremove: packaging/scripts/preremove.sh
   postremove: packaging/scripts/postremove.sh

@@ -1,18 +1,42 @@
 #!/bin/sh
-# After an installation or upgrade of the package. An upgrade keeps the block devices: the running marsd executes the new program.
+# After an installation or upgrade of the package. An installation enables and starts the units, except those that the administrator has
+# disabled or masked. An upgrade enables and starts nothing, and keeps the block devices: the running marsd executes the new program.
 set -e
-[ -d /run/systemd/system ] || exit 0
-systemctl daemon-reload
-systemd-tmpfiles --create mars.conf || true
-udevadm control --reload || true
-sysctl -q -p /usr/lib/sysctl.d/10-mars.conf || true
-if systemctl is-active --quiet marsd.service; then
-	systemctl reload marsd.service || echo "mars: marsd goes on with the program of before; see: journalctl -u marsd" >&2
-	exit 0
-fi
-case "$1:$2" in
-configure:?* | 2:*) exit 0 ;; # an upgrade, and marsd was not running
+units="marsd.service mars-cron.timer"
+installing=$DPKG_ROOT/var/lib/misc/mars-installing
+
+case "$1" in
+configure) # dpkg. Its helpers work without systemd, remember disabled units until a purge, and obey policy-rc.d.
+	invoke=deb-systemd-invoke
+	for unit in $units; do
+		if [ -e "$installing" ] && deb-systemd-helper --quiet was-enabled "$unit"; then
+			deb-systemd-helper enable "$unit" >/dev/null || true
+		fi
+		deb-systemd-helper update-state "$unit" >/dev/null || true
+	done
+	;;
+[0-9]*) # rpm
+	invoke=systemctl
+	for unit in $units; do
+		[ ! -e "$installing" ] || systemctl --quiet enable "$unit" || echo "mars: $unit is not enabled" >&2
+	done
+	;;
+*) exit 0 ;;
 esac
-modprobe -q nbd || true
-systemctl enable marsd.service mars-cron.timer
-systemctl start marsd.service mars-cron.timer || echo "mars: marsd does not start; see: journalctl -u marsd" >&2
+
+if [ -z "$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then
+	systemctl daemon-reload
+	systemd-tmpfiles --create mars.conf || true
+	udevadm control --reload || true
+	if systemctl is-active --quiet marsd.service; then
+		$invoke reload marsd.service || echo "mars: marsd still runs the previous program; see: journalctl -u marsd" >&2
+	fi
+	if [ -e "$installing" ]; then
+		modprobe -q nbd || true
+		for unit in $units; do
+			systemctl is-enabled --quiet "$unit" || continue
+			$invoke start "$unit" || echo "mars: $unit does not start; see: journalctl -u $unit" >&2
+		done
+	fi
+fi
+rm -f "$installing"

@@ -1,9 +1,15 @@
 #!/bin/sh
-# Before the package is removed; an upgrade leaves marsd running.
+# Before the package is removed; an upgrade leaves marsd running. With dpkg the units stay enabled or disabled until a purge.
 set -e
+units="mars-cron.timer marsd.service"
 case "$1" in
-remove | 0) ;;
+remove) invoke=deb-systemd-invoke ;;
+0) # rpm
+	invoke=systemctl
+	systemctl --quiet disable $units || true
+	;;
 *) exit 0 ;;
 esac
-[ -d /run/systemd/system ] || exit 0
-systemctl disable --now mars-cron.timer marsd.service || true
+if [ -z "$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then
+	$invoke stop $units || true
+fi
