@@ -46,6 +46,19 @@ func load(t *testing.T, name string) *Trend {
 	return tr
 }
 
+// Events are listed by their time, although a condition is recorded some seconds after it began.
+func TestEventsInOrder(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "local-a", "trend")
+	w, _ := openFile(t, name, Limit)
+	appendStep(t, w, start.Add(3*time.Second), nil, Event{Time: start.Add(3 * time.Second), Resource: "r0", Kind: RoleChanged, Text: "second"})
+	appendStep(t, w, start.Add(4*time.Second), nil, Event{Time: start, Resource: "r0", Kind: ProblemFound, Text: "first"})
+	for _, resource := range []string{"", "r0"} {
+		if list := load(t, name).Events(resource); len(list) != 2 || list[0].Text != "first" {
+			t.Errorf("events of %q: %+v", resource, list)
+		}
+	}
+}
+
 func TestCurve(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "local-a", "trend")
 	w, _ := openFile(t, name, Limit)

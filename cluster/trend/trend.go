@@ -64,7 +64,7 @@ const (
 type Trend struct {
 	until  int64 // time of the last recorded step
 	series map[Series]curve
-	events []Event // oldest first
+	events []Event // as recorded: a condition is recorded when it is confirmed, with the time at which it began
 }
 
 // Until returns when marsd has last recorded; zero: never.
@@ -119,10 +119,9 @@ func (t *Trend) Curve(s Series, until time.Time, step time.Duration, n int) []Sa
 
 // Events returns the events of a resource, oldest first; "" returns all events, including those of the node.
 func (t *Trend) Events(resource string) []Event {
-	if resource == "" {
-		return slices.Clone(t.events)
-	}
-	return slices.DeleteFunc(slices.Clone(t.events), func(e Event) bool { return e.Resource != resource })
+	list := slices.DeleteFunc(slices.Clone(t.events), func(e Event) bool { return resource != "" && e.Resource != resource })
+	slices.SortStableFunc(list, func(a, b Event) int { return a.Time.Compare(b.Time) })
+	return list
 }
 
 // Since returns the time at which a condition began that still lasts; zero: unknown.
