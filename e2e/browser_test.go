@@ -16,7 +16,7 @@ import (
 	"mars/internal/testutil"
 )
 
-// Browser is a headless Chromium with one page. It is controlled through the DevTools protocol over pipes: JSON
+// Browser is a headless Chromium. It is controlled through the DevTools protocol over pipes: JSON
 // messages that end with a zero byte.
 type Browser struct {
 	t       testing.TB
@@ -77,6 +77,14 @@ func NewBrowser(t testing.TB) *Browser {
 	if err := out.SetReadDeadline(time.Now().Add(10 * time.Minute)); err != nil {
 		t.Fatal(err)
 	}
+	b.NewTab()
+	return b
+}
+
+// NewTab opens an empty tab and returns its session. Further calls go to that tab.
+func (b *Browser) NewTab() string {
+	b.t.Helper()
+	b.session = ""
 	var target struct {
 		ID      string `json:"targetId"`
 		Session string `json:"sessionId"`
@@ -87,7 +95,7 @@ func NewBrowser(t testing.TB) *Browser {
 	for _, domain := range []string{"Page", "Runtime", "Log"} {
 		b.call(nil, domain+".enable", nil)
 	}
-	return b
+	return b.session
 }
 
 // call sends a request and waits for its response.

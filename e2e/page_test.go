@@ -16,6 +16,12 @@ import (
 	"mars/internal/testutil"
 )
 
+// redElements is a JavaScript expression for the names of visible elements with a red text, frame or background.
+const redElements = `[...document.body.querySelectorAll("*")].filter(e => e.checkVisibility() && ["color", "borderTopColor", "backgroundColor"].some(name => {
+	const [r, g, b] = getComputedStyle(e)[name].match(/[\d.]+/g).map(Number);
+	return r > 150 && r - g > 80 && g - b < 60;
+})).map(e => e.tagName + "." + e.getAttribute("class")).join(" ")`
+
 // TestPage: the status page in a browser shows problems of a cluster when they begin and end, without a reload.
 func TestPage(t *testing.T) {
 	testutil.Long(t)
@@ -45,6 +51,17 @@ func TestPage(t *testing.T) {
 	b.WaitFor("no full sync is shown", `!document.querySelector(".arrow .bar")`)
 	b.Shows("No problems", "hosta → hostb, hostc")
 	b.Picture("healthy")
+	for _, scheme := range []string{"dark", "light"} {
+		b.Size(1280, 900, scheme)
+		if red := b.Eval(redElements); red != "" {
+			t.Errorf("without a problem the %s page has red elements: %s", scheme, red)
+		}
+	}
+	a.Adm("create-resource", "r1", a.Disk("r1", mib)) // its primary stays during the split brain of r0
+	for _, n := range c.Nodes[1:] {
+		n.Adm("join-resource", "r1", n.Disk("r1", mib))
+		n.Adm("wait-resource", "r1", "is-consistent")
+	}
 
 	d.Kill()
 	b.Shows("the replica on hostc", "on hostc: systemctl start marsd", "no connection", "silent for")
@@ -66,7 +83,17 @@ func TestPage(t *testing.T) {
 	bb.Adm("resume-fetch", "r0")
 	b.Shows("split brain", "marsadm invalidate r0")
 	b.WaitFor("a broken arrow shows the split brain", `[...document.querySelectorAll(".arrow.broken")].some(a => a.textContent.includes("split brain"))`)
+	b.Shows("from host")
 	b.Picture("split-brain")
+	if nodes := b.Eval(`[...document.querySelectorAll(".box h3")].map(h => h.textContent).sort().join(" ")`); nodes != "hosta hostb hostc" {
+		t.Errorf("in a split brain the page draws %s, want each node once", nodes)
+	}
+	if b.Eval(redElements) == "" {
+		t.Error("in a split brain nothing is red")
+	}
+	b.Size(360, 1400, "dark")
+	b.Picture("split-brain-phone")
+	b.Size(1280, 900, "light")
 	a.Adm("invalidate", "r0")
 	d.Adm("invalidate", "r0")
 	b.Shows("No problems", "hostb → hosta, hostc")
@@ -81,13 +108,13 @@ func TestPage(t *testing.T) {
 	for i := range 60 {
 		a.Adm("create-resource", fmt.Sprintf("vm%d", i), a.Disk(fmt.Sprint("vm", i), mib))
 	}
-	b.Shows("61 resources", "vm59")
+	b.Shows("62 resources", "vm59")
 	b.Size(1920, 1080, "dark")
 	b.Picture("many-wall")
 	b.Size(360, 800, "light")
 	b.Picture("many-phone")
 	if wide := b.Eval("document.documentElement.scrollWidth"); wide != 360.0 {
-		t.Errorf("with 61 resources the page is %v pixels wide on a phone, want 360", wide)
+		t.Errorf("with 62 resources the page is %v pixels wide on a phone, want 360", wide)
 	}
 	b.Eval(`document.querySelector("a[href='?resource=vm7']").click()`)
 	b.WaitFor("the page of vm7 is shown", `document.title.startsWith("vm7:")`)
@@ -105,6 +132,27 @@ func TestPage(t *testing.T) {
 	}
 	a.Stop()
 	b.Shows("No answer from marsd on hosta since")
+	b.Picture("no-answer")
+}
+
+// TestPageInManyTabs: browsers open at most six connections to a host. More tabs than that load, and follow the cluster.
+func TestPageInManyTabs(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	b := NewBrowser(t)
+	c := NewCluster(t, 1)
+	c.serveWeb()
+	a := c.Nodes[0]
+	a.WaitFor("serves the status page", func() bool { code, _, err := a.Web("/"); return err == nil && code == 200 })
+	var tabs []string
+	for range 8 {
+		tabs = append(tabs, b.NewTab())
+		b.Open("http://" + a.Addr + webPort + "/")
+	}
+	a.CreateResource(a.Disk("disk", mib))
+	for _, b.session = range tabs {
+		b.Shows("1 resource on 1 node")
+	}
 }
 
 // TestPageWithoutScripts: without JavaScript the page reloads itself and shows the new state.

@@ -112,7 +112,7 @@ func (m *top) table(width int) (lines []string, first, last int) {
 	draw := func(marks int) []string {
 		p := m.page
 		p.width = width
-		t := table{page: &p, head: []string{"RESOURCE", "PRIMARY", ">WRITES", "", "REPLICA", "LAG", "STATE"}, optional: []int{1}}
+		t := table{page: &p, head: []string{"RESOURCE", "PRIMARY", ">WRITES", "PAST", "REPLICA", "LAG", "STATE"}, optional: []int{1}}
 		for _, r := range list {
 			if r.Resource == chosen {
 				first = len(t.rows) + 1

@@ -35,7 +35,7 @@ type page struct {
 	src     PageSource
 	cluster shared[*view] // the view of the whole cluster
 	trend   shared[*trend.Trend]
-	ending  context.Context // done when the server ends
+	recent  recentViews
 
 	charts struct { // of the whole cluster; only cluster.make uses them
 		until time.Time
@@ -43,8 +43,8 @@ type page struct {
 	}
 }
 
-func newPage(src PageSource, ending context.Context) *page {
-	p := &page{src: src, ending: ending}
+func newPage(src PageSource) *page {
+	p := &page{src: src}
 	p.trend = shared[*trend.Trend]{make: src.Trend}
 	p.cluster.make = func() (*view, error) { return p.makeView(context.Background(), "") }
 	return p
@@ -101,6 +101,7 @@ func (p *page) makeView(ctx context.Context, resource string) (*view, error) {
 		c.until, c.list = until, newCharts(t, only, until)
 	}
 	v.Charts = p.charts.list
+	p.recent.add(v)
 	return v, nil
 }
 
@@ -155,23 +156,23 @@ func (v *view) render() ([]part, error) {
 
 // changes returns the parts that differ from old, the parts that a client has. If the list of resources has become longer or shorter, it
 // returns everything.
-func (v *view) changes(old []part) (changed map[string]string, now []part, err error) {
-	now, err = v.parts()
+func (v *view) changes(old []part) (map[string]string, error) {
+	now, err := v.parts()
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	changed = make(map[string]string)
+	changed := make(map[string]string)
 	if len(old) == len(now) {
 		for i, p := range now {
 			if p != old[i] {
 				changed[p.id] = p.html
 			}
 		}
-		return changed, now, nil
+		return changed, nil
 	}
 	var b strings.Builder
 	if err := pageTemplates.ExecuteTemplate(&b, "resources", v); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	changed["resources"] = b.String()
 	for _, p := range now {
@@ -179,5 +180,5 @@ func (v *view) changes(old []part) (changed map[string]string, now []part, err e
 			changed[p.id] = p.html
 		}
 	}
-	return changed, now, nil
+	return changed, nil
 }

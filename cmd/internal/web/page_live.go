@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
+	"sync"
 	"time"
 )
 
@@ -14,40 +16,57 @@ const (
 	livePause = 5 * time.Second
 )
 
-// serveLive sends the changed parts of the page as server-sent events, until the client or the server ends. An event without parts shows
-// that the server still runs.
+// serveLive answers with one server-sent event: the parts of the page that have changed since the previous event of the client. The
+// browser asks again after a pause. A lasting stream would block the seventh tab, because browsers open at most six connections to a host.
 func (p *page) serveLive(w http.ResponseWriter, r *http.Request) {
+	begin := time.Now()
+	event, err := p.update(r)
+	if err != nil {
+		event = "" // page.js reports that it gets no events
+	}
+	pause := min(max(maxAge, livePart*time.Since(begin)), livePause)
 	w.Header().Set("Content-Type", "text/event-stream")
-	w.Header().Set("X-Accel-Buffering", "no") // otherwise nginx collects the events
-	if r.Method == http.MethodHead {
-		return
+	w.Header().Set("X-Accel-Buffering", "no")                      // nginx passes the answer on at once
+	fmt.Fprintf(w, "retry: %d\n%s\n", pause.Milliseconds(), event) // the client may have gone
+}
+
+// update returns the fields of the next event for a client.
+func (p *page) update(r *http.Request) (string, error) {
+	v, err := p.view(r.Context(), r.URL.Query().Get("resource"))
+	if err != nil {
+		return "", err
 	}
-	conn := http.NewResponseController(w)
-	_ = conn.SetReadDeadline(time.Time{}) // no deadline: the server notices by reading that a client has gone
-	resource := r.URL.Query().Get("resource")
-	var sent []part
-	for {
-		begin := time.Now()
-		if v, err := p.view(r.Context(), resource); err == nil { // after an error the client gets nothing, and reports that
-			var changed map[string]string
-			if changed, sent, err = v.changes(sent); err != nil {
-				return
-			}
-			b, err := json.Marshal(changed)
-			if err != nil {
-				return
-			}
-			_ = conn.SetWriteDeadline(time.Now().Add(answerTimeout)) // if this fails, the deadline of the server ends the stream, and the client connects again
-			if _, err := fmt.Fprintf(w, "data: %s\n\n", b); err != nil || conn.Flush() != nil {
-				return
+	changed, err := v.changes(p.recent.parts(r.Header.Get("Last-Event-ID")))
+	if err != nil {
+		return "", err
+	}
+	data, err := json.Marshal(changed)
+	return fmt.Sprintf("id: %s\ndata: %s\n", v.id, data), err
+}
+
+// recentViews keeps the views of the cluster that clients can still show. The page of a resource is small, and is always sent whole.
+type recentViews struct {
+	mu   sync.Mutex
+	list []*view
+}
+
+func (r *recentViews) add(v *view) {
+	const keep = int(livePause/maxAge) + 2
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.list = append(slices.Delete(r.list, 0, max(0, len(r.list)+1-keep)), v)
+}
+
+// parts returns the parts of the view with an id; nil if that view is unknown.
+func (r *recentViews) parts(id string) []part {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, v := range r.list {
+		if v.id == id {
+			if list, err := v.parts(); err == nil {
+				return list
 			}
 		}
-		select {
-		case <-r.Context().Done():
-			return
-		case <-p.ending.Done():
-			return
-		case <-time.After(min(max(maxAge, livePart*time.Since(begin)), livePause)):
-		}
 	}
+	return nil
 }

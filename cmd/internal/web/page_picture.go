@@ -8,7 +8,7 @@ import (
 	"mars/cluster/status"
 )
 
-// flow is a node with the nodes that exchange logs with it.
+// flow is a group of nodes that exchange logs. From is the node that sends most.
 type flow struct {
 	From  box
 	Links []link
@@ -26,7 +26,7 @@ type box struct {
 	Used    int // percent of the file system of its logs
 }
 
-// link connects a member with the node at the beginning of its flow.
+// link is one of the other nodes of a flow, with its arrows.
 type link struct {
 	To     box
 	Arrows []arrow
@@ -34,7 +34,8 @@ type link struct {
 
 // arrow is the flow of logs between two nodes, for one or more resources.
 type arrow struct {
-	Back    bool // to the node at the beginning of the flow
+	Peer    string // the node at the other end; empty: the node at the beginning of the flow
+	Back    bool   // to the other end
 	Mark    mark
 	Broken  bool // nothing flows
 	Moving  bool
@@ -54,8 +55,7 @@ type streams struct {
 	synced, syncOf int64 // bytes of full syncs: done, and in all
 }
 
-// picture arranges the nodes: the node from which most resources are copied, with all nodes that exchange logs with it, then the next
-// one. alone are the nodes that exchange no logs.
+// picture arranges the nodes in flows, each node once. alone are the nodes that exchange no logs.
 func picture(sum *status.Summary, m marks, all bool) (flows []flow, alone []box) {
 	edges := make(map[edge]*streams)
 	roles := make(map[string]*role)
@@ -85,22 +85,16 @@ func picture(sum *status.Summary, m marks, all bool) (flows []flow, alone []box)
 	seen := make(map[string]bool)
 	for len(edges) > 0 {
 		from := mostSent(order, edges)
+		group := connected(from, edges)
 		f := flow{From: boxes[from]}
-		seen[from] = true
-		for _, to := range order {
-			l := link{To: boxes[to]}
-			for _, e := range []edge{{from, to}, {to, from}} {
-				if s := edges[e]; s != nil {
-					l.Arrows = append(l.Arrows, s.arrow(e.from != from))
-					delete(edges, e)
-				}
-			}
-			if len(l.Arrows) > 0 {
-				f.Links = append(f.Links, l)
-				seen[to] = true
+		for _, host := range order {
+			if group[host] && host != from {
+				f.Links = append(f.Links, link{To: boxes[host], Arrows: arrowsOf(host, from, order, edges)})
 			}
 		}
 		flows = append(flows, f)
+		maps.Copy(seen, group)
+		maps.DeleteFunc(edges, func(e edge, _ *streams) bool { return group[e.from] })
 	}
 	for _, host := range order {
 		if !seen[host] {
@@ -108,6 +102,37 @@ func picture(sum *status.Summary, m marks, all bool) (flows []flow, alone []box)
 		}
 	}
 	return flows, alone
+}
+
+// connected returns the nodes that exchange logs with host, directly or through other nodes, and host itself.
+func connected(host string, edges map[edge]*streams) map[string]bool {
+	group := map[string]bool{host: true}
+	for size := 0; size < len(group); {
+		size = len(group)
+		for e := range edges {
+			if group[e.from] || group[e.to] {
+				group[e.from], group[e.to] = true, true
+			}
+		}
+	}
+	return group
+}
+
+// arrowsOf returns the arrows beside the box of host: those from and to first, which begins the flow, then those from other nodes.
+func arrowsOf(host, first string, order []string, edges map[edge]*streams) (list []arrow) {
+	for _, e := range []edge{{first, host}, {host, first}} {
+		if s := edges[e]; s != nil {
+			list = append(list, s.arrow(e.to == first))
+		}
+	}
+	for _, peer := range order {
+		if s := edges[edge{peer, host}]; s != nil && peer != first {
+			a := s.arrow(false)
+			a.Peer = status.Printable(peer)
+			list = append(list, a)
+		}
+	}
+	return list
 }
 
 // mostSent returns the node from which most resources are copied.
@@ -232,7 +257,7 @@ func (r *role) text(alive bool) string {
 	case r.secondary == 0:
 		return "primary"
 	}
-	return fmt.Sprintf("primary of %d", r.primary)
+	return "primary of " + plural(r.primary, "resource")
 }
 
 func newBox(n status.NodeSummary, r *role, m marks) box {

@@ -1,10 +1,10 @@
 package web
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -164,7 +164,7 @@ func drawn(sum *status.Summary) string {
 		for _, l := range f.Links {
 			for _, a := range l.Arrows {
 				shaft := map[bool]string{true: "-x-", false: "---"}[a.Broken]
-				fmt.Fprintf(&b, " %s%s%s[%s %s %s]", map[bool]string{true: "<"}[a.Back], shaft, map[bool]string{false: ">"}[a.Back], a.Mark, a.Text, a.Detail)
+				fmt.Fprintf(&b, " %s%s%s%s[%s %s %s]", a.Peer, map[bool]string{true: "<"}[a.Back], shaft, map[bool]string{false: ">"}[a.Back], a.Mark, a.Text, a.Detail)
 			}
 			fmt.Fprintf(&b, " %s (%s%s);", l.To.Host, l.To.Role, l.To.State)
 		}
@@ -179,6 +179,8 @@ func drawn(sum *status.Summary) string {
 func TestPicture(t *testing.T) {
 	split := resource("r0", member("a", isPrimary), member("b"))
 	split.Split = []string{"a", "b"}
+	forced := resource("r0", member("a"), member("b"), member("c", isPrimary))
+	forced.Primary, forced.Split = new("c"), []string{"a", "b", "c"}
 	lonely := clusterOf(resource("r0", member("a", isPrimary)))
 	lonely.Nodes = append(lonely.Nodes, status.NodeSummary{Host: "b", State: "alive"})
 	behind := member("b", func(m *status.MemberSummary) { *m.Lag, *m.Rest, m.State.FetchRate = 2.5, 4096, 1<<20 })
@@ -198,7 +200,13 @@ func TestPicture(t *testing.T) {
 		{"after emergency mode", clusterOf(resource("r0", member("a", isPrimary), member("b", func(m *status.MemberSummary) { m.State.ReplicationState = "BehindHole" }))),
 			"a (primary) -x->[warning before a gap ] b (secondary);\n"},
 		{"both ways", clusterOf(resource("r0", member("a", isPrimary), member("b")), resource("r1", member("a", isPrimary), member("b", isSilent)), resource("r2", member("b", isPrimary), member("a"))),
-			"a (primary of 2) --->[warning no connection 1 of 2 resources] <---[fine up to date ] b (primary of 1);\n"},
+			"a (primary of 2 resources) --->[warning no connection 1 of 2 resources] <---[fine up to date ] b (primary of 1 resource);\n"},
+		{"split brain in one resource", clusterOf(resource("r1", member("a", isPrimary), member("b"), member("c")), forced),
+			"a (primary of 1 resource) --->[fine up to date ] c-x->[critical split brain ] b (secondary); --->[fine up to date ] <-x-[critical split brain ] c (primary of 1 resource);\n"},
+		{"chain and pair", clusterOf(resource("r0", member("a", isPrimary), member("b")), resource("r1", member("c", isPrimary), member("d")),
+			resource("r2", member("d", isPrimary), member("b")), resource("r3", member("e", isPrimary), member("f"))),
+			"a (primary) --->[fine up to date ] d--->[fine up to date ] b (secondary); c (primary); c--->[fine up to date ] d (primary of 1 resource);\n" +
+				"e (primary) --->[fine up to date ] f (secondary);\n"},
 		{"no members elsewhere", lonely, "alone a\nalone b\n"},
 	} {
 		if got := drawn(tc.sum); got != tc.want {
@@ -231,28 +239,27 @@ func TestPageProblems(t *testing.T) {
 	}
 }
 
-// A live stream sends the whole page, then only the parts that have changed, and ends with the server.
+// A client gets the whole page, then only the parts that have changed. Each answer ends, so that it keeps no connection of the browser.
 func TestLive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sum atomic.Pointer[status.Summary]
 		r0 := resource("r0", member("a", isPrimary), member("b"))
 		sum.Store(clusterOf(r0, resource("r1", member("a", isPrimary), member("b"))))
 		s := pageBy(t, sum.Load)
-		w := &stream{ResponseRecorder: httptest.NewRecorder(), messages: make(chan map[string]string, 10)}
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			r := httptest.NewRequest("GET", "/live", nil).WithContext(t.Context())
-			r.Host = "localhost"
-			s.http.Handler.ServeHTTP(w, r)
-		}()
+		last := ""
 		ids := func() string {
-			var list []string
-			for id := range <-w.messages {
-				list = append(list, id)
+			r := httptest.NewRequest("GET", "/live", nil)
+			r.Host = "localhost"
+			r.Header.Set("Last-Event-ID", last)
+			body := s.ask(r).Body.String()
+			event := regexp.MustCompile(`^retry: 1000\nid: (.+)\ndata: (.+)\n\n$`).FindStringSubmatch(body)
+			var parts map[string]string
+			if event == nil || json.Unmarshal([]byte(event[2]), &parts) != nil {
+				t.Fatalf("the answer is not one event: %q", body)
 			}
-			slices.Sort(list)
-			return strings.Join(list, " ")
+			last = event[1]
+			time.Sleep(maxAge)
+			return strings.Join(slices.Sorted(maps.Keys(parts)), " ")
 		}
 		if got := ids(); got != "charts events head picture problems replicas resources title" {
 			t.Errorf("the first message has %s", got)
@@ -270,24 +277,23 @@ func TestLive(t *testing.T) {
 		if got := ids(); !strings.Contains(got, "resources") || strings.Contains(got, "row") {
 			t.Errorf("with a new resource the message has %s, want all resources", got)
 		}
-		s.end()
-		<-done
+		for range 20 { // other clients
+			s.get("/")
+			time.Sleep(maxAge)
+		}
+		if got := ids(); !strings.Contains(got, "picture") {
+			t.Errorf("after a long pause the message has %s, want the whole page", got)
+		}
 	})
 }
 
-// stream decodes server-sent events.
-type stream struct {
-	*httptest.ResponseRecorder
-	messages chan map[string]string
-}
-
-func (s *stream) Write(b []byte) (int, error) {
-	var m map[string]string
-	if err := json.Unmarshal([]byte(strings.TrimPrefix(string(b), "data: ")), &m); err != nil {
-		return 0, err
+// Each number in the list of resources has a label.
+func TestPageLabels(t *testing.T) {
+	written := member("a", isPrimary, func(m *status.MemberSummary) { m.State.WriteRate = 1 << 20 })
+	text := words(pageOf(t, clusterOf(resource("r0", member("a", isPrimary)), resource("r1", written))).get("/").Body.String())
+	if want := "r0 a size 1.0 GiB r1 a writes 1.0 MiB/s"; !strings.Contains(text, want) {
+		t.Errorf("no %q in %s", want, text)
 	}
-	s.messages <- m
-	return len(b), nil
 }
 
 func TestPageEvents(t *testing.T) {
@@ -304,6 +310,23 @@ func TestPageEvents(t *testing.T) {
 	}
 	if want := "fine 15:00:00  solved: full\nwarning 14:59:00 r2, r9, r10 no news of b\nbusy May 3, 15:00 r10 a is primary\n"; got != want {
 		t.Errorf("%swant\n%s", got, want)
+	}
+}
+
+// Merging equal events of several resources keeps the order of the events of each resource.
+func TestPageEventsKeepOrder(t *testing.T) {
+	now := time.Now()
+	var list []trend.Event
+	for i, text := range []string{"r0 began", "r1 began", "r0 ended", "r1 ended", "r2 began"} {
+		resource, text, _ := strings.Cut(text, " ")
+		list = append(list, trend.Event{Time: now.Add(time.Duration(i) * time.Second), Resource: resource, Text: text})
+	}
+	got := ""
+	for _, e := range newEvents(list, now) {
+		got += e.Resources + " " + e.Text + "; "
+	}
+	if want := "r2 began; r0, r1 ended; r0, r1 began; "; got != want {
+		t.Errorf("the events are %q, want %q", got, want)
 	}
 }
 
@@ -356,7 +379,7 @@ func TestPageIsShared(t *testing.T) {
 				return clusterOf(resource("r0", member("a", isPrimary))), nil
 			}}
 	})
-	p := newPage(s.cfg.Page, context.Background())
+	p := newPage(s.cfg.Page)
 	for range 5 {
 		if v, err := p.view(t.Context(), ""); err != nil || !v.known() {
 			t.Fatal(err)

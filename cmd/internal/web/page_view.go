@@ -2,6 +2,7 @@ package web
 
 import (
 	"cmp"
+	"crypto/rand"
 	"fmt"
 	"net/url"
 	"slices"
@@ -48,7 +49,7 @@ const rowID = "row-"
 type view struct {
 	Node     string // on which marsd runs
 	Resource string // the only one that is shown; empty: the cluster
-	Live     string // address of the stream
+	Live     string // address of the updates
 	Mark     mark
 	Headline string
 	Subtitle string
@@ -63,6 +64,7 @@ type view struct {
 	Rows     []row     // of resources, problems first
 	Replicas []replica // of the only resource
 
+	id    string                 // tells this view from all others, also from those of an earlier marsd
 	parts func() ([]part, error) // result of render, made once for all clients
 }
 
@@ -129,7 +131,7 @@ func newView(node, resource string, sum *status.Summary, t *trend.Trend, now tim
 	v.Flows, v.Alone = picture(sum, m, resource == "")
 	v.Events = newEvents(t.Events(resource), now)
 	v.headline(sum)
-	v.parts = sync.OnceValues(v.render)
+	v.id, v.parts = rand.Text(), sync.OnceValues(v.render)
 	return v
 }
 
@@ -330,7 +332,15 @@ func newEvents(list []trend.Event, now time.Time) []event {
 	}
 	var groups []*group
 	for _, e := range slices.Backward(list) {
-		i := slices.IndexFunc(groups, func(g *group) bool { return g.Kind == e.Kind && g.Text == e.Text && g.Time.Sub(e.Time) < eventWindow })
+		i := -1
+		for j, g := range slices.Backward(groups) {
+			if g.Kind == e.Kind && g.Text == e.Text && g.Time.Sub(e.Time) < eventWindow {
+				i = j
+			}
+			if i >= 0 || g.Resource == e.Resource || slices.Contains(g.resources, e.Resource) { // e stays below later events of its resource
+				break
+			}
+		}
 		if i < 0 {
 			if len(groups) == lastEvents {
 				break

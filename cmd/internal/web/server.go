@@ -23,7 +23,7 @@ const (
 	maxConnections = 256
 	maxHeader      = 16 << 10
 	headerTimeout  = 5 * time.Second
-	answerTimeout  = 30 * time.Second // streams extend it by http.ResponseController
+	answerTimeout  = 30 * time.Second
 	idleTimeout    = time.Minute
 	endTimeout     = 500 * time.Millisecond // for open requests when the server ends; users of block devices may wait for that
 	listenRetry    = 5 * time.Second
@@ -53,7 +53,7 @@ type Server struct {
 	process prometheus.Gatherer
 	http    *http.Server
 	open    sync.WaitGroup // open connections
-	// ending is done when streams have to end.
+	// ending is done when the server has to end.
 	ending context.Context
 	end    context.CancelFunc
 	done   chan struct{}
@@ -142,7 +142,7 @@ func (s *Server) routes() http.Handler {
 	mux.HandleFunc("/healthz", func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, "marsd runs") })
 	mux.HandleFunc("/readyz", s.serveReady)
 	mux.HandleFunc("/metrics", s.serveMetrics)
-	newPage(s.cfg.Page, s.ending).routes(mux)
+	newPage(s.cfg.Page).routes(mux)
 	return mux
 }
 

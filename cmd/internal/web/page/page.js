@@ -37,7 +37,7 @@
   const connect = () => {
     const source = new EventSource(document.body.dataset.live);
     source.onmessage = show;
-    // The browser connects again by itself, but not after an answer other than 200, as a proxy gives while marsd restarts.
+    // The browser asks for the next event by itself, but not after an answer other than 200, as a proxy gives while marsd restarts.
     source.onerror = () => { if (source.readyState === EventSource.CLOSED) setTimeout(connect, retry); };
   };
   connect();
