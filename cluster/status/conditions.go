@@ -151,6 +151,7 @@ var Conditions = []Condition{
 	// Device
 	{"device-failed", Critical, "", "the device {device} failed: {error}", "applications get I/O errors", "journalctl -u marsd -n 20", "{host}"},
 	{"device-hangs", Warning, "", "{count} requests on {device} hang for {age}", "applications wait", "iostat -x 1 3", "{host}"},
+	{"swap-on-device", Warning, "", "{host} swaps to {device}", "{host} can hang when memory is short, because marsd needs memory to write. Move the swap area to another disk", "swapon --show", "{host}"},
 
 	// Other members
 	{"replica-before-gap", Critical, "", "the replica on {member} is out of date: later data of {host} are in no log (after emergency mode, a discarded log end or a change of disks)", "{member} gets no new data", "marsadm invalidate {res}", "{member}"},

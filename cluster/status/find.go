@@ -250,6 +250,9 @@ func (x *finder) device() {
 	if d.Error != 0 {
 		x.add("device-failed", x.actual("if-state"), "device", d.Path, "error", ErrnoText(fmt.Sprint(d.Error)))
 	}
+	if d.Users != nil && strings.HasPrefix(*d.Users, "swap area") {
+		x.add("swap-on-device", x.actual(symlinktree.DeviceUsersLink), "device", d.Path)
+	}
 	if d.InFlight > 0 && d.CompletionAge != nil && *d.CompletionAge >= min(x.c.Window, longRequest).Seconds() {
 		x.add("device-hangs", x.actual("if-completion-stamp"), "device", d.Path, "count", fmt.Sprint(d.InFlight), "age", HumanSeconds(*d.CompletionAge)).
 			worse(x.c.limits().Silent.Rising(*d.CompletionAge))

@@ -9,6 +9,7 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -20,7 +21,7 @@ import (
 type Users struct {
 	Mounts  []Mount  // mounted file systems in all mount namespaces, each once
 	Holders []string // devices on top of it: dm, md, loop
-	Swap    bool
+	Swap    bool     // a swap area is on it, also through a file system or a holder
 	Openers []Opener // processes that have the device itself open
 	Writing bool     // it is closed, but the kernel still writes cached data
 	Hidden  bool     // an exclusive user that the kernel does not list: a file system after umount -l, or its journal
@@ -63,14 +64,14 @@ const StillWrites = "closed, but the kernel still writes"
 // String lists the users.
 func (u Users) String() string {
 	var s []string
+	if u.Swap { // first, because the condition swap-on-device looks for it in a text that can be shortened
+		s = append(s, "swap area")
+	}
 	for _, m := range u.Mounts {
 		s = append(s, fmt.Sprintf("mounted on %s (%s)", m.Point, m.FSType))
 	}
 	for _, h := range u.Holders {
 		s = append(s, "held by "+h)
-	}
-	if u.Swap {
-		s = append(s, "swap area")
 	}
 	for _, o := range u.Openers {
 		s = append(s, fmt.Sprintf("open in %s (process %d)", o.Name, o.PID))
@@ -228,12 +229,24 @@ func (f *files) swaps(disks []disk, out map[string]*Users) {
 		return
 	}
 	for line := range strings.Lines(string(b)) {
-		if fields := strings.Fields(line); len(fields) > 1 {
-			if d := f.diskOf(unescape(fields[0]), disks); d != nil {
-				out[d.name].Swap = true
+		if fields := strings.Fields(line); len(fields) > 1 && filepath.IsAbs(fields[0]) {
+			for _, d := range disks {
+				out[d.name].Swap = out[d.name].Swap || f.stores(d, unescape(fields[0]))
 			}
 		}
 	}
+}
+
+// stores reports whether a device or file lies on a disk, directly or through holders such as LVM and LUKS volumes.
+func (f *files) stores(d disk, path string) bool {
+	var st unix.Stat_t
+	if f.diskOf(path, []disk{d}) != nil || unix.Stat(path, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG && byNumber(st.Dev, []disk{d}) != nil {
+		return true
+	}
+	return slices.ContainsFunc(f.holders(d), func(name string) bool {
+		holder, err := f.disk(name)
+		return err == nil && f.stores(holder, path)
+	})
 }
 
 func (f *files) loops(disks []disk, out map[string]*Users) {

@@ -3,6 +3,7 @@ package kernel
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -37,6 +38,29 @@ func tree(t testing.TB, list map[string]string) *files {
 	return &files{sys: filepath.Join(dir, "sys"), proc: filepath.Join(dir, "proc"), dev: "/dev"}
 }
 
+// Swap areas are found on partitions, on volumes of the device mapper, and in files.
+func TestUsersFindSwap(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "swap")
+	var st unix.Stat_t
+	if err := errors.Join(os.WriteFile(file, nil, 0o600), unix.Stat(file, &st)); err != nil {
+		t.Fatal(err)
+	}
+	f := tree(t, map[string]string{
+		"sys/block/nbd0/dev": "43:0\n", "sys/block/nbd0/nbd0p1/dev": "43:1\n",
+		"sys/block/nbd1/dev": "43:32\n", "sys/block/nbd1/holders/dm-90": "",
+		"sys/block/dm-90/dev": "4000:90\n", "sys/block/dm-90/holders/dm-91": "", "sys/block/dm-91/dev": "4000:91\n",
+		"sys/block/nbd2/dev": fmt.Sprintf("%d:%d\n", unix.Major(st.Dev), unix.Minor(st.Dev)),
+		"sys/block/nbd3/dev": "43:96\n", "sys/block/nbd3/holders/dm-92": "", "sys/block/dm-92/dev": "4000:92\n",
+		"proc/swaps": "Filename Type Size Used Priority\n/dev/nbd0p1 partition 1 0 -2\n/dev/dm-91 partition 1 0 -3\n" + file + " file 1 0 -4\n",
+	})
+	got := f.Users([]string{"nbd0", "nbd1", "nbd2", "nbd3"})
+	for name, want := range map[string]bool{"nbd0": true, "nbd1": true, "nbd2": true, "nbd3": false} {
+		if got[name].Swap != want {
+			t.Errorf("swap on %s: %v, want %v", name, got[name].Swap, want)
+		}
+	}
+}
+
 // Users finds mounts, holders, swap areas and loop devices that use a device, in all mount namespaces, and reports each
 // once.
 func TestUsers(t *testing.T) {
@@ -66,7 +90,7 @@ func TestUsers(t *testing.T) {
 	for name, want := range map[string]string{
 		"nbd0": "mounted on /srv/with blank (ext4)",
 		"nbd1": "mounted on /b (btrfs), mounted on /container (xfs), held by dm-3",
-		"nbd2": "held by loop4, swap area",
+		"nbd2": "swap area, held by loop4",
 	} {
 		if u := got[name]; u.String() != want || u.Count() != strings.Count(want, ",")+1 {
 			t.Errorf("%s: %q (%d), want %q", name, u, u.Count(), want)
