@@ -59,48 +59,16 @@ func (n *Node) savedDevices() map[string]kernel.SavedIndex {
 	return list
 }
 
-// HandOver makes Run end for a successor: all block devices stay, and Run returns with their connections open. Call it
-// before the context is cancelled. Handed returns the connections afterwards.
-func (n *Node) HandOver() { n.handsOver.Store(true) }
-
-// HandsOver reports whether HandOver was called.
-func (n *Node) HandsOver() bool { return n.handsOver.Load() }
-
-// Handed returns the connections that Run has left open. The next marsd gets them as Config.Inherited.
-func (n *Node) Handed() Handed {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.handed
-}
-
-func (n *Node) keepHanded(r symlinktree.Resource, list []nbd.Handed) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.handed == nil {
-		n.handed = make(Handed)
-	}
-	n.handed[r] = list
-}
-
-// takeInherited returns the connections to the device of r that an earlier marsd has handed over. Only the first call
-// gets them.
-func (n *Node) takeInherited(r symlinktree.Resource) []nbd.Handed {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	list := n.cfg.Inherited[r]
-	delete(n.cfg.Inherited, r)
-	return list
-}
-
 // newDevice returns the device of a resource; it is not open yet.
 func (n *Node) newDevice(w *worker) *export.Device {
 	left, ok := n.leftover[w.Res]
 	if !ok {
 		left = -1
 	}
+	waiting := n.inherited[w.Res]
 	return export.New(w.Replica, export.Config{
-		Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices, Open: func(eng *device.Engine) (Exported, error) { return n.exports.open(string(w.Res), eng) },
-		Left: left, Down: n.lastAlive, Inherited: func() []nbd.Handed { return n.takeInherited(w.Res) },
+		Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices, Open: func(eng *device.Engine) (Exported, error) { return n.exports.open(string(w.Res), eng, waiting) },
+		Left: left, Down: n.lastAlive, Inherited: waiting.Take, Waiting: waiting,
 		Ends: w.closing, HandOver: n.handsOver.Load, Give: func(list []nbd.Handed) { n.keepHanded(w.Res, list) },
 		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax,
 	})

@@ -84,7 +84,7 @@ type Config struct {
 	// BlockDevices are the devices of the kernel; nil: none, clients use the sockets.
 	BlockDevices BlockDevices
 	FuseDevices  FuseMaker     // makes devices for marsadm attach-fuse where there are no BlockDevices; nil: none
-	Inherited    Handed        // connections that an earlier marsd has handed over; Run uses them up
+	Inherited    Handed        // parts of devices that an earlier marsd has handed over; Run uses them up
 	TreePoll     time.Duration // poll interval of a tree whose file layer has no change events
 }
 

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 
+	"mars/cluster/internal/inherited"
 	"mars/device"
 	"mars/device/nbd"
 	"mars/symlinktree"
@@ -60,6 +61,9 @@ func (n *Node) openExports() error {
 // failure matters only when the device is to appear, and is reported again then.
 func (n *Node) removeStaleSockets() {
 	for _, r := range symlinktree.Resources(n.tree.Snapshot()) {
+		if n.inherited[r].Listener(device.SocketPath(n.cfg.NBDDir, string(r))) != nil {
+			continue
+		}
 		switch removed, err := device.RemoveStale(n.cfg.NBDDir, string(r)); {
 		case err != nil:
 			n.log.Warn("socket of an earlier time", keyResource, string(r), keyErr, err)
@@ -98,11 +102,11 @@ func (c *Config) nbdTLS(secrets []transport.Secret) (*tls.Config, error) {
 
 func (x *exports) close() { x.server.Close() }
 
-func (x *exports) open(name string, eng *device.Engine) (Exported, error) {
+func (x *exports) open(name string, eng *device.Engine, waiting *inherited.Device) (Exported, error) {
 	if x.openExport != nil {
 		return x.openExport(name, eng)
 	}
-	e, err := device.OpenExport(device.ExportConfig{Engine: eng, Resource: name, Dir: x.dir, Server: x.server})
+	e, err := device.OpenExport(device.ExportConfig{Engine: eng, Resource: name, Dir: x.dir, Server: x.server, Listener: waiting.Listener(device.SocketPath(x.dir, name))})
 	if err != nil {
 		return nil, err
 	}

@@ -51,6 +51,7 @@ type polledInputs struct {
 	fetchedBytes int64           // of logs
 	inFlight     int             // requests of clients
 	fuse         bool            // marsadm attach-fuse has asked for a device
+	noSocket     bool            // the socket of the device is missing, and cannot be created again
 }
 
 // idle is what the last round has found, after which the resource was idle.
@@ -74,7 +75,7 @@ func (w *worker) polledInputs() (now polledInputs) {
 		now.inFlight = x.InFlight()
 	}
 	now.fetchedBytes = w.fetch.Bytes()
-	now.fuse = w.device.WantsFuse()
+	now.fuse, now.noSocket = w.device.WantsFuse(), w.device.RepairSocket() != nil
 	return now
 }
 

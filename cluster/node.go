@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"mars/cluster/fullsync"
+	"mars/cluster/internal/inherited"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/cluster/space"
@@ -46,10 +47,11 @@ type Node struct {
 	lastAlive       time.Time  // last sign of life of the marsd before this one
 	// handsOver: Run ends for the next marsd, which takes the devices over.
 	handsOver      atomic.Bool
-	handed         Handed                       // guarded by mu
-	leftover       map[symlinktree.Resource]int // block devices of an earlier marsd; written before workers run
-	started        time.Time                    // when it began to contact its peers; written before workers run
-	heartbeatPhase int                          // see sharesHeartbeat
+	handed         Handed                                     // guarded by mu
+	leftover       map[symlinktree.Resource]int               // block devices of an earlier marsd; written before workers run
+	inherited      map[symlinktree.Resource]*inherited.Device // written before workers run
+	started        time.Time                                  // when it began to contact its peers; written before workers run
+	heartbeatPhase int                                        // see sharesHeartbeat
 	// rotateSize can be reloaded; the rest of cfg stays as it was at the start.
 	rotateSize       atomic.Int64
 	ready            chan struct{} // closed when the node serves
@@ -123,6 +125,8 @@ func (n *Node) Run(ctx context.Context) error {
 	if err := n.openTree(); err != nil {
 		return err
 	}
+	n.inherit()
+	defer n.releaseInherited()
 	stop := ctx.Done()
 	ctx, n.cancel = context.WithCancelCause(ctx)
 	defer n.cancel(nil)
@@ -186,6 +190,7 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) resetStaleStatus() {
 	for _, r := range symlinktree.Resources(n.tree.Snapshot()) {
 		_, held := n.leftover[r] // a process may have the device open, and wait for this marsd
+		held = held || n.inherited[r].Exists()
 		for _, name := range []string{"if-on", "open-count", "is-attached", "is-replaying", "is-copying", "is-syncing"} {
 			path := r.ActualPath(n.cfg.Node, name)
 			if v, ok := n.tree.Get(path); ok && v != "0" && !(held && (name == "if-on" || name == "open-count")) {
@@ -213,7 +218,7 @@ const shutdownGrace = time.Second
 func (n *Node) shutdown() {
 	n.mu.Lock()
 	n.stopping = true
-	// Those with block devices come last, because their users wait from then on.
+	// Those whose devices stay come last, because their users wait from then on.
 	var idle, serving []*worker
 	for _, w := range n.workers {
 		if w.device.Outlives() {

@@ -158,7 +158,7 @@ func (w *worker) demote(ctx context.Context) (apply func(), err error) {
 	return apply, errors.Join(w.publishLength(eng.Status().Current), w.Sync())
 }
 
-// detachKeepingDevice ends this marsd's part of a primary whose block device stays; its users wait until the next marsd
+// detachKeepingDevice ends this marsd's part of a primary whose device stays; its users wait until the next marsd
 // serves it. The disk is written back while they are still served. After that only the log is made durable, for the
 // peers. The next marsd finds everything in the log, as after a crash.
 func (w *worker) detachKeepingDevice(ctx context.Context) (apply func(), err error) {
@@ -168,9 +168,9 @@ func (w *worker) detachKeepingDevice(ctx context.Context) (apply func(), err err
 		w.Log.Warn("not everything is on the disk, the rest is in the log", keyErr, err)
 	}
 	cancel()
+	w.device.Leave(ctx)
 	patient, cancel = context.WithTimeout(ctx, export.LeavePatience)
 	defer cancel()
-	w.device.Leave(patient)
 	synced := make(chan error, 1)
 	eng.Flush(func(err error) { synced <- err })
 	select {

@@ -170,3 +170,23 @@ func clearFuse(n *Node) {
 		tool(n.t, "fusermount3", "-u", "-z", point)
 	}
 }
+
+// TestFuseFollowsRole: after one attach-fuse the device exists whenever the node is primary, also after a restart.
+func TestFuseFollowsRole(t *testing.T) {
+	t.Parallel()
+	a := withDevices(t)
+	t.Cleanup(func() { clearFuse(a) })
+	a.CreateResource(a.Disk("disk", mib))
+	a.Adm("attach-fuse", "r0")
+	there := func() bool { _, err := os.Stat(a.Path("dev/r0")); return err == nil }
+	if a.Adm("secondary", "r0"); there() {
+		t.Error("the secondary has a device")
+	}
+	a.Stop()
+	a.Start()
+	a.Primary()
+	a.WaitFor("has the device as primary", there)
+	a.Stop()
+	a.Start()
+	a.WaitFor("has the device after a restart", there)
+}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"mars/device/kernel"
-	"mars/device/nbd"
 )
 
 // connServer is an export that can serve connections without a handshake: *device.Export.
@@ -44,11 +43,6 @@ func (b *blockExport) Stop(ctx context.Context) error {
 		return err
 	}
 	return b.Exported.Stop(ctx)
-}
-
-// connHandover is an export that can hand its connections to another process: *device.Export.
-type connHandover interface {
-	HandOver(ctx context.Context) []nbd.Handed
 }
 
 // reservable is a device that can refuse new clients.

@@ -9,16 +9,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"mars/cluster/internal/inherited"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/kernel"
 	"mars/device/nbd"
+	"mars/internal/handover"
 	"mars/internal/logkey"
 	"mars/symlinktree"
 )
@@ -31,7 +34,8 @@ type Config struct {
 
 	Left      int                 // index of the block device that an earlier marsd has left; -1: none
 	Down      time.Time           // last heartbeat of that marsd
-	Inherited func() []nbd.Handed // returns its connections, once
+	Inherited func() []nbd.Handed // returns what it has handed over, once
+	Waiting   *inherited.Device   // has those parts until then; nil: none
 
 	Ends     func() bool // marsd is stopping
 	HandOver func() bool // ... and hands its connections to the next one
@@ -60,7 +64,7 @@ type Device struct {
 
 // New returns the device of a resource. It is not open yet.
 func New(r *local.Replica, cfg Config) *Device {
-	return &Device{Replica: r, cfg: cfg, leftover: leftover{index: cfg.Left}, retry: local.Backoff{Min: cfg.RetryMin, Max: cfg.RetryMax}}
+	return &Device{Replica: r, cfg: cfg, leftover: leftover{index: cfg.Left, since: time.Now()}, retry: local.Backoff{Min: cfg.RetryMin, Max: cfg.RetryMax}}
 }
 
 // Open creates the export, and the block device if there is to be one.
@@ -69,14 +73,15 @@ func (d *Device) Open() error {
 	if err != nil {
 		return err
 	}
-	d.current = d.attach(x)
+	d.current = d.attach(x, d.resume(x))
+	d.leftover = leftover{index: -1}
 	d.Log.Info("device appears", logkey.Path, x.Path())
 	d.Wake()
 	return nil
 }
 
 // Exists reports whether there is a device, including one that an earlier marsd has left.
-func (d *Device) Exists() bool { return d.current != nil || d.leftover.exists() }
+func (d *Device) Exists() bool { return d.current != nil || d.hasLeftover() }
 
 // Exported reports whether this marsd serves a device.
 func (d *Device) Exported() bool { return d.current != nil }
@@ -91,23 +96,21 @@ func (d *Device) InFlight() int {
 
 // OldestRequest returns the age of the oldest request that is not answered yet; 0 if there is none.
 func (d *Device) OldestRequest() time.Duration {
-	x := d.current
-	if b := d.block(); b != nil {
-		x = b.Exported
-	}
-	if o, ok := x.(interface{ OldestRequest() time.Duration }); ok {
+	if o, ok := d.export().(interface{ OldestRequest() time.Duration }); ok {
 		return o.OldestRequest()
 	}
 	return 0
 }
 
-// Outlives reports whether there is a block device that can be left to the next marsd. It can be called from any
-// goroutine.
-func (d *Device) Outlives() bool { return d.canLeave.Load() }
+// Outlives reports whether there is a device that can be left to the next marsd. It can be called from any goroutine.
+func (d *Device) Outlives() bool {
+	return d.canLeave.Load() || d.cfg.HandOver() && d.Published() != nil
+}
 
 // Facts sets the facts about the device.
 func (d *Device) Facts(to *plan.Facts) {
-	if to.Held = d.leftover.exists() && d.retry.Reason() == ""; to.Held {
+	d.closeWaiting()
+	if to.Held = d.hasLeftover() && d.retry.Reason() == ""; to.Held {
 		to.HeldInUse = d.leftoverInUse()
 	}
 	if d.current != nil {
@@ -122,24 +125,27 @@ func (d *Device) block() *blockExport {
 }
 
 // attach creates a block device for an export, or adopts the one that an earlier marsd has left.
-func (d *Device) attach(x Exported) Exported {
+func (d *Device) attach(x Exported, parts []nbd.Handed) Exported {
 	j, ok := x.(connServer)
 	maker := d.maker()
+	if slices.ContainsFunc(parts, func(h nbd.Handed) bool { return h.Kind == handover.Fuse }) {
+		maker = d.cfg.Fuse // it may be in use; SteerFuse removes it if it is not wanted
+	}
 	if !ok || maker == nil {
+		CloseInherited(parts)
 		return x
 	}
 	eng := d.Engine()
 	disk, _ := d.Tree.Get(d.Res.DataPath(d.Node))
-	b := &blockExport{Exported: x, adopted: d.leftover.exists(), wantedBlockSize: d.blockSize()}
+	b := &blockExport{Exported: x, adopted: d.leftover.exists() || len(parts) > 0, wantedBlockSize: d.blockSize()}
 	b.dev = maker.Attach(kernel.Spec{
 		Socket: x.Path(), Resource: string(d.Res), Size: eng.Size(), Index: d.leftover.index, Serve: j.Join, Oldest: j.OldestRequest, Changed: d.Wake,
 		BlockSize: b.wantedBlockSize, NoTrim: !eng.CanTrim(), Head: func(p []byte) error { return eng.ReadAt(p, 0) }, Disk: disk,
-		Inherited: d.cfg.Inherited(), Down: d.cfg.Down, Taken: d.saveDeviceIndex,
+		Inherited: parts, Down: d.cfg.Down, Taken: d.saveDeviceIndex,
 	})
 	if b.adopted {
 		b.dev.Refresh() // clients that have had the device open all the time are known at once
 	}
-	d.leftover = leftover{index: -1}
 	d.canLeave.Store(b.dev.Outlives())
 	return b
 }
@@ -158,19 +164,24 @@ func (d *Device) maker() BlockMaker {
 // WantsFuse reports whether marsadm attach-fuse has requested a device and this node can create one. It can be called
 // from any goroutine.
 func (d *Device) WantsFuse() bool {
+	return d.cfg.Block == nil && d.cfg.Fuse != nil && d.fuseRequested()
+}
+
+func (d *Device) fuseRequested() bool {
 	v, _ := d.Tree.Get(d.Res.LocalPath(d.Node, symlinktree.AttachFuse))
-	return d.cfg.Block == nil && d.cfg.Fuse != nil && symlinktree.Switch(v)
+	return symlinktree.Switch(v)
 }
 
 // SteerFuse applies marsadm attach-fuse and detach-fuse while the resource is exported. Detaching takes time, so it is
 // returned as a function; otherwise the result is nil.
 func (d *Device) SteerFuse() (detach func(context.Context) (apply func(), err error)) {
-	b, wants := d.block(), d.WantsFuse()
+	b := d.block()
 	switch {
-	case d.cfg.Fuse == nil || d.cfg.Block != nil || d.current == nil || d.cfg.Ends():
-	case b == nil && wants:
-		d.current = d.attach(d.current)
-	case b != nil && !wants:
+	case d.cfg.Fuse == nil || d.current == nil || d.cfg.Ends():
+	case b == nil:
+		d.current = d.attach(d.current, nil)
+	case b.dev.Outlives():
+	case !d.fuseRequested(), d.cfg.Block != nil && b.dev.State().Users.Count() == 0: // a reload has found the NBD driver
 		return func(ctx context.Context) (func(), error) {
 			ctx, cancel := context.WithTimeout(ctx, Patience)
 			defer cancel()
@@ -225,7 +236,7 @@ func (d *Device) Close() (used bool, err error) {
 	if !errors.Is(err, kernel.ErrInUse) {
 		return false, err
 	}
-	if b := d.block(); b != nil && d.cfg.Ends() && !b.dev.Outlives() {
+	if b := d.block(); b != nil && d.cfg.Ends() && !b.dev.Outlives() && !d.handsOver() {
 		d.Log.Error("removing a block device in use: it cannot outlive marsd", "users", b.dev.State().Users.String())
 		b.dev.Leave()
 		return false, closeExport(b.Exported)
@@ -236,25 +247,27 @@ func (d *Device) Close() (used bool, err error) {
 // Closed records that there is no device any more.
 func (d *Device) Closed() { d.current = nil; d.canLeave.Store(false) }
 
-// Leaves reports whether the block device has to be left to the next marsd: this one is stopping, and clients have the
-// device open, or connections are handed over.
+// Leaves reports whether the device has to be left to the next marsd: this one is stopping, and its sockets are handed
+// over, or clients have a block device open that outlives marsd.
 func (d *Device) Leaves() bool {
 	b := d.block()
-	return b != nil && b.dev.Outlives() && d.cfg.Ends() && (d.cfg.HandOver() || b.dev.Refresh().Count() > 0)
+	return d.cfg.Ends() && (d.handsOver() || b != nil && b.dev.Outlives() && (d.cfg.HandOver() || b.dev.Refresh().Count() > 0))
 }
 
 // LeavePatience limits the work for peers while no marsd serves the device.
 const LeavePatience = 2 * time.Second
 
-// Leave leaves the block device to the next marsd. HasLeft has to follow in the run goroutine.
+// Leave leaves the device to the next marsd. HasLeft has to follow in the run goroutine.
 func (d *Device) Leave(ctx context.Context) {
-	b := d.block()
-	d.Log.Info("leaving the block device to the next marsd", "users", b.dev.State().Users.String())
-	b.dev.Leave()
-	if h, ok := b.Exported.(connHandover); ok && d.cfg.HandOver() {
-		d.cfg.Give(h.HandOver(ctx))
+	parts := d.leaveBlock(ctx)
+	if d.handsOver() {
+		patient, cancel := context.WithTimeout(ctx, handOverPatience)
+		d.cfg.Give(append(parts, d.export().(handable).HandOver(patient)...))
+		cancel()
 	}
-	if err := b.Exported.Stop(ctx); err != nil {
+	ctx, cancel := context.WithTimeout(ctx, LeavePatience)
+	defer cancel()
+	if err := d.export().Stop(ctx); err != nil {
 		d.Log.Warn("requests of the device are still under way: the next marsd gets them again", logkey.Err, err)
 		d.Cut()
 	}
@@ -268,11 +281,7 @@ func (d *Device) Left() bool { return d.leftToNext }
 
 // Cut disconnects the clients without answering their requests. The kernel sends them again to the next marsd.
 func (d *Device) Cut() {
-	x := d.current
-	if b := d.block(); b != nil {
-		x = b.Exported
-	}
-	if j, ok := x.(connServer); ok {
+	if j, ok := d.export().(connServer); ok {
 		j.Cut()
 	}
 }

@@ -101,5 +101,5 @@ type fuseDevice struct{ *kernel.FuseDevice }
 func (fuseDevice) Outlives() bool { return false }
 func (d fuseDevice) Leave()       { d.FuseDevice.Leave() } // it logs failures itself
 
-// Handed holds the connections of block devices that one marsd hands to the next, by resource.
+// Handed holds the parts of the devices that one marsd hands to the next, by resource.
 type Handed map[symlinktree.Resource][]nbd.Handed

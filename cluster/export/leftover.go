@@ -10,15 +10,20 @@ import (
 	"mars/internal/logkey"
 )
 
-// leftover is a block device that an earlier marsd has left in the kernel, until it is attached or removed.
+// leftover is a device that an earlier marsd has left, until it is served or removed: a block device in the kernel, and
+// the sockets of Config.Waiting.
 type leftover struct {
-	index     int  // -1: none
+	index     int // of the block device; -1: none
+	since     time.Time
+	clients   int  // connections to the socket
 	inUse     bool // clients have had it open since that marsd ended
 	users     kernel.Users
 	lastCheck time.Time
 }
 
 func (l *leftover) exists() bool { return l.index >= 0 }
+
+func (d *Device) hasLeftover() bool { return d.leftover.exists() || d.cfg.Waiting.Exists() }
 
 // checkInterval is how often marsd searches for users of a leftover device.
 const checkInterval = time.Second
@@ -31,8 +36,12 @@ func (d *Device) leftoverInUse() bool {
 		return l.inUse
 	}
 	first := l.lastCheck.IsZero()
-	l.users, l.lastCheck = d.cfg.Block.Users(l.index), time.Now()
-	l.inUse = l.users.Count() > 0 && (first || l.inUse)
+	l.clients, l.users = d.cfg.Waiting.Users()
+	if l.exists() {
+		l.users = d.cfg.Block.Users(l.index)
+	}
+	l.lastCheck = time.Now()
+	l.inUse = l.clients+l.users.Count() > 0 && (first || l.inUse)
 	time.AfterFunc(checkInterval, d.Wake)
 	return l.inUse
 }
@@ -44,7 +53,9 @@ const removeTimeout = 2 * time.Second
 func (d *Device) RemoveLeftover(ctx context.Context) (apply func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
-	err = d.cfg.Block.Drop(ctx, string(d.Res), d.leftover.index, false)
+	if d.leftover.exists() {
+		err = d.cfg.Block.Drop(ctx, string(d.Res), d.leftover.index, false)
+	}
 	switch {
 	case errors.Is(err, kernel.ErrInUse):
 		// The device was opened meanwhile, or the kernel has data to write. Both would get errors, so it is served
@@ -59,9 +70,9 @@ func (d *Device) RemoveLeftover(ctx context.Context) (apply func(), err error) {
 			d.Log.Error("cannot take away the block device of an earlier marsd", logkey.Err, err)
 		}, nil
 	}
+	d.cfg.Waiting.Close()
 	return func() {
-		d.Log.Info("took the block device of an earlier marsd away: it is not in use, and this node is not the designated primary")
-		CloseInherited(d.cfg.Inherited())
+		d.Log.Info("took the device of an earlier marsd away: it is not in use, and this node is not the designated primary")
 		d.leftover = leftover{index: -1}
 	}, nil
 }

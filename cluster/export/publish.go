@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mars/device/kernel"
+	"mars/internal/logkey"
 	"mars/symlinktree"
 )
 
@@ -16,6 +17,7 @@ const (
 	MsgDeadDevice = "err-dead-device"
 	MsgPaused     = "wrn-device-paused"
 	MsgSlow       = "wrn-device-slow"
+	msgSocket     = "err-socket"
 )
 
 // Publish writes the links about the device: its path, the number of its users, and messages while their requests wait.
@@ -23,8 +25,8 @@ const (
 func (d *Device) Publish(put func(name, value string), messages map[string]string) {
 	d.publishUsers(func() int {
 		switch {
-		case d.leftover.exists():
-			return d.leftover.users.Count()
+		case d.hasLeftover():
+			return d.leftover.clients + d.leftover.users.Count()
 		case d.current != nil:
 			return d.current.OpenCount()
 		}
@@ -36,6 +38,9 @@ func (d *Device) Publish(put func(name, value string), messages map[string]strin
 		d.published.Store(nil)
 	}
 	d.warnDeadDevice(messages)
+	if err := d.RepairSocket(); err != nil {
+		messages[msgSocket] = fmt.Sprintf("new clients cannot connect to %s on %s: its socket was removed or replaced, and cannot be created again: %v", d.Res, d.Node, err)
+	}
 	b := d.block()
 	if b == nil {
 		d.publishNoBlock(put, messages)
@@ -61,6 +66,23 @@ func (d *Device) Publish(put func(name, value string), messages map[string]strin
 		messages[MsgSlow] = fmt.Sprintf("block device of %s on %s: a request has been under way for more than %v; the kernel cuts its connection after %v and sends it again (disk or log too slow, log full, or other members not there in time)",
 			d.Res, d.Node, limit/2, limit)
 	}
+}
+
+// RepairSocket creates the socket of the device again if it is missing. It can be called from any goroutine.
+func (d *Device) RepairSocket() error {
+	x := d.Published()
+	if b, ok := x.(*blockExport); ok {
+		x = b.Exported
+	}
+	r, ok := x.(interface{ Repair() (bool, error) })
+	if !ok {
+		return nil
+	}
+	repaired, err := r.Repair()
+	if repaired {
+		d.Log.Warn("another program has removed the socket of the device: created it again", logkey.Path, x.Path())
+	}
+	return err
 }
 
 // Hide replaces Publish when this node is not a member any more.
@@ -143,10 +165,15 @@ func (d *Device) pausedSince(t time.Time) string {
 
 // publishNoBlock clears the links about a block device, or publishes the users that wait for one.
 func (d *Device) publishNoBlock(put func(name, value string), messages map[string]string) {
-	if d.leftover.exists() {
-		put(symlinktree.DeviceUsersLink, usersText(d.leftover.users))
-		if d.leftover.inUse {
+	if l := &d.leftover; d.hasLeftover() {
+		if l.exists() || l.users.Count() > 0 {
+			put(symlinktree.DeviceUsersLink, usersText(l.users))
+		}
+		switch {
+		case l.inUse && l.exists():
 			messages[MsgPaused] = d.pausedSince(d.cfg.Down)
+		case l.inUse && time.Since(l.since) >= checkInterval: // the usual pause of a reload is no problem
+			messages[MsgPaused] = d.clientsWait()
 		}
 		return
 	}

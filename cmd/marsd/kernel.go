@@ -54,7 +54,9 @@ type warningFuse struct {
 }
 
 func (f warningFuse) Attach(spec kernel.Spec) cluster.BlockDevice {
-	f.warn()
+	if spec.Socket != "" { // otherwise it only watches an inherited device, which is attached later
+		f.warn()
+	}
 	return f.FuseMaker.Attach(spec)
 }
 

@@ -44,6 +44,7 @@ are its user interface. "marsd demo" shows everything on this machine.`,
 					return err
 				}
 				fmt.Fprintln(cmd.OutOrStdout(), "marsd: the settings are in order")
+				printFeatures(cmd.OutOrStdout())
 				return nil
 			}
 			return run(cmd.Context(), s)

@@ -41,8 +41,8 @@ func reloadCommand() *cobra.Command {
 		Use:   "reload [FLAGS]",
 		Short: "make the running marsd execute the installed program, with these flags and the current settings",
 		Long: `reload checks the settings first. If they are wrong it names the cause, and the running marsd goes on with
-the old ones. Block devices pause for a moment; clients of the sockets are disconnected. FLAGS are all flags of
-marsd, as for a start. systemctl reload marsd calls it.`,
+the old ones. Block devices and clients of the unix sockets pause for a moment; clients of --nbd-tcp are disconnected.
+FLAGS are all flags of marsd, as for a start. systemctl reload marsd calls it.`,
 		DisableFlagParsing: true, // they are those of marsd
 		SilenceUsage:       true, SilenceErrors: true,
 		RunE: func(cmd *cobra.Command, args []string) error {

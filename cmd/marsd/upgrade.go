@@ -23,6 +23,7 @@ import (
 
 	"mars/cluster"
 	"mars/device/nbd"
+	parts "mars/internal/handover"
 	"mars/symlinktree"
 )
 
@@ -34,6 +35,27 @@ const handoverEnv = "MARSD_HANDOVER"
 type handover struct {
 	Listeners map[string]int // by network and address
 	Devices   map[string][]deviceSocket
+	Exports   map[string][]exportPart `json:",omitempty"` // only for a successor that has announced exportsFeature
+}
+
+// exportPart is a part of a device that the first releases cannot take over; see nbd.Handed.
+type exportPart struct {
+	deviceSocket // FD is 0 if the part has no socket
+	Kind, State  string
+}
+
+// A marsd that runs with --check and featuresEnv prints exportsFeature if it takes over handover.Exports. An older one
+// would keep those sockets open and never serve them.
+const (
+	featuresEnv    = "MARSD_FEATURES"
+	exportsFeature = "feature=handover-exports"
+)
+
+// printFeatures answers the question of checkProgram.
+func printFeatures(out io.Writer) {
+	if os.Getenv(featuresEnv) != "" {
+		fmt.Fprintln(out, exportsFeature)
+	}
 }
 
 // deviceSocket is a connection to the NBD driver of the kernel.
@@ -42,12 +64,13 @@ type deviceSocket struct {
 	Received []byte `json:",omitempty"` // beginning of the next request
 }
 
-// upgrade replaces the running marsd by another program without an interruption for users of block devices: at SIGUSR2 the process
+// upgrade replaces the running marsd by another program without an interruption for users of devices: at SIGUSR2 the process
 // executes the file that is at the path of its program now.
 type upgrade struct {
 	root    string   // where "marsd reload" leaves its request
 	program string   // absolute; "" if it is not known
 	args    []string // of the next marsd
+	exports bool     // the next marsd has exportsFeature
 
 	mu sync.Mutex
 	// listeners of the predecessor, later those for the successor; by network and address.
@@ -102,6 +125,17 @@ func (u *upgrade) inherit() (cluster.Handed, error) {
 			devices[r] = append(devices[r], nbd.Handed{Socket: os.NewFile(uintptr(s.FD), "nbd"), Received: s.Received})
 		}
 	}
+	for name, list := range h.Exports {
+		for _, p := range list {
+			part := nbd.Handed{Kind: p.Kind, State: p.State, Received: p.Received}
+			if p.FD != 0 {
+				unix.CloseOnExec(p.FD)
+				part.Socket = os.NewFile(uintptr(p.FD), "nbd")
+			}
+			r := symlinktree.Resource(name)
+			devices[r] = append(devices[r], part)
+		}
+	}
 	return devices, nil
 }
 
@@ -126,6 +160,14 @@ func parseHandover(b []byte) (h handover, err error) {
 		}
 		for _, s := range list {
 			check(s.FD)
+		}
+	}
+	for name, list := range h.Exports {
+		err = errors.Join(err, symlinktree.ValidName(name))
+		for _, p := range list {
+			if p.FD != 0 {
+				check(p.FD)
+			}
 		}
 	}
 	return h, err
@@ -203,7 +245,9 @@ func (u *upgrade) watch(ctx context.Context, usr2 <-chan os.Signal, node *cluste
 			answerRequest(u.root, err.Error())
 			continue
 		}
-		u.args = args
+		if u.args = args; !u.exports {
+			log.Warn("upgrade: the new program is an older release: clients of the sockets are disconnected, devices of attach-fuse fail")
+		}
 		log.Info("upgrade: making room for the new program", "path", u.program)
 		notify("RELOADING=1\nMONOTONIC_USEC=" + strconv.FormatInt(monotonic(), 10))
 		node.HandOver()
@@ -223,7 +267,10 @@ func (u *upgrade) checkProgram(ctx context.Context, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	args = append(slices.Clone(args), "--check")
-	out, err := exec.CommandContext(ctx, u.program, args...).CombinedOutput()
+	check := exec.CommandContext(ctx, u.program, args...)
+	check.Env = append(os.Environ(), featuresEnv+"=1")
+	out, err := check.CombinedOutput()
+	u.exports = slices.Contains(strings.Fields(string(out)), exportsFeature)
 	if strings.Contains(string(out), "unknown flag: --check") { // an older marsd
 		args = []string{"--help"}
 		out, err = exec.CommandContext(ctx, u.program, args...).CombinedOutput()
@@ -240,7 +287,7 @@ func (u *upgrade) checkProgram(ctx context.Context, args []string) error {
 // exec executes the new program in this process and leaves it the listeners and the connections of devices. It returns only if that
 // fails.
 func (u *upgrade) exec(devices cluster.Handed) error {
-	h := handover{Listeners: make(map[string]int), Devices: make(map[string][]deviceSocket)}
+	h := handover{Listeners: make(map[string]int), Devices: make(map[string][]deviceSocket), Exports: make(map[string][]exportPart)}
 	pass := func(fd int) (int, error) { return unix.FcntlInt(uintptr(fd), unix.F_DUPFD, 3) } // without close-on-exec
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -255,11 +302,21 @@ func (u *upgrade) exec(devices cluster.Handed) error {
 	}
 	for r, list := range devices {
 		for _, d := range list {
-			fd, err := pass(int(d.Socket.Fd()))
-			if err != nil {
-				return err
+			if d.Kind != parts.Kernel && !u.exports {
+				continue // exec closes it
 			}
-			h.Devices[string(r)] = append(h.Devices[string(r)], deviceSocket{fd, d.Received})
+			s := deviceSocket{Received: d.Received}
+			if d.Socket != nil {
+				var err error
+				if s.FD, err = pass(int(d.Socket.Fd())); err != nil {
+					return err
+				}
+			}
+			if d.Kind == parts.Kernel {
+				h.Devices[string(r)] = append(h.Devices[string(r)], s)
+			} else {
+				h.Exports[string(r)] = append(h.Exports[string(r)], exportPart{s, d.Kind, d.State})
+			}
 		}
 	}
 	b, err := json.Marshal(h)

@@ -34,7 +34,8 @@ type Spec struct {
 	// Serve serves one end of a socket pair whose other end belongs to the kernel. It does not block. received is what
 	// another process has already read from the connection.
 	Serve func(nc net.Conn, received []byte) (Conn, error)
-	// Inherited are connections that an earlier marsd has handed over. For the kernel they are unchanged.
+	// Inherited are the parts of the device that an earlier marsd has handed over: connections, which are unchanged for
+	// the kernel, or a device of Fuse.
 	Inherited []nbd.Handed
 	// Oldest returns the age of the oldest request in flight; nil: not known.
 	Oldest func() time.Duration

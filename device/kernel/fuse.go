@@ -18,14 +18,16 @@ import (
 )
 
 // Fuse makes block devices without an NBD driver: nbdfuse shows the export as a file, and a loop device makes a block
-// device of that file. They end with this marsd.
+// device of that file. They end with this process, but outlive a reload.
 type Fuse struct {
 	cfg    Config
 	dir    string // directory of the mount points
 	files  *files
 	claims *claims
 	dead   *deadLoops
-	made   *sync.Map // diskseq of each loop device that makeLoop has made
+	made   *sync.Map // diskseq of each loop device that makeLoop has made, also before a reload
+
+	adopted *sync.Map // resources whose device was taken over at a reload
 }
 
 // OpenFuse returns a Fuse with its mount points below dir. It does not check for nbdfuse and loop devices; Attach
@@ -39,7 +41,7 @@ func OpenFuse(cfg Config, dir string) (*Fuse, error) {
 	if cfg.Files == nil {
 		cfg.Files = f
 	}
-	return &Fuse{cfg: cfg, dir: dir, files: f, claims: newClaims(cfg.Files), dead: &deadLoops{list: make(map[string][]deadLoop)}, made: new(sync.Map)}, nil
+	return &Fuse{cfg: cfg, dir: dir, files: f, claims: newClaims(cfg.Files), dead: &deadLoops{list: make(map[string][]deadLoop)}, made: new(sync.Map), adopted: new(sync.Map)}, nil
 }
 
 func (f *Fuse) mountPoint(resource string) string { return filepath.Join(f.dir, resource) }
@@ -53,6 +55,9 @@ func (f *Fuse) CleanUp() {
 		return
 	}
 	for _, e := range entries {
+		if _, ok := f.adopted.Load(e.Name()); ok {
+			continue
+		}
 		if err := f.remove(e.Name(), f.leftoverLoop(e.Name())); err != nil {
 			f.cfg.Log.Warn("cannot remove the device of an earlier marsd", keyResource, e.Name(), keyErr, err)
 		}
@@ -170,12 +175,13 @@ type FuseDevice struct {
 	reserved bool // Reserve has removed its link
 }
 
-// Attach begins to make the device of a resource. It returns at once.
+// Attach begins to make the device of a resource, or takes over the one in Spec.Inherited. It returns at once. Without
+// Spec.Socket it makes no new device.
 func (f *Fuse) Attach(spec Spec) *FuseDevice {
 	ctx, stop := context.WithCancel(context.Background())
 	d := &FuseDevice{f: f, spec: spec, log: f.cfg.Log.With(keyResource, spec.Resource), stop: stop, done: make(chan struct{}),
 		state: State{Index: -1, Since: time.Now()}}
-	go d.run(ctx)
+	go d.run(ctx, d.adopt())
 	return d
 }
 
@@ -227,29 +233,33 @@ func (d *FuseDevice) Resize(size int64) {
 	d.log.Warn("the block device keeps its size until it is made again", "size", size, keyHint, "umount, marsadm detach-fuse, marsadm attach-fuse")
 }
 
-// run makes the device, checks its users regularly, and makes it again when it is lost.
-func (d *FuseDevice) run(ctx context.Context) {
+// run makes the device, checks it regularly, and makes it again when it is lost. If the device exists already, ended
+// is closed at the end of its nbdfuse.
+func (d *FuseDevice) run(ctx context.Context, ended chan struct{}) {
 	defer close(d.done)
-	pause := retryMin
-	for ctx.Err() == nil {
-		cmd, ended, err := d.make(ctx)
-		if err != nil {
+	for pause := retryMin; ctx.Err() == nil && (ended != nil || d.spec.Socket != ""); {
+		if ended != nil {
+			if err := d.watch(ctx, ended); err != nil {
+				d.log.Error("the block device is lost and is made again; programs that still use the old one get errors", keyErr, err)
+				d.takeAway()
+			}
+			pause = retryMin
+			ended = nil
+			continue
+		}
+		var err error
+		if ended, err = d.make(ctx); err != nil {
 			d.update(func(s *State) { s.Err = err })
 			d.log.Warn("cannot make the block device", keyErr, err, keyRetry, pause)
 			sleep(ctx, pause)
 			pause = min(2*pause, retryMax)
-			continue
-		}
-		pause = retryMin
-		if err := d.watch(ctx, cmd, ended); err != nil {
-			d.log.Error("the block device is lost and is made again; programs that still use the old one get errors", keyErr, err)
-			d.takeAway()
 		}
 	}
 }
 
-// watch checks the users of the device regularly. It returns nil at the end of ctx, and an error when the device is lost.
-func (d *FuseDevice) watch(ctx context.Context, cmd *exec.Cmd, ended <-chan struct{}) error {
+// watch checks the link and the users of the device regularly. It returns nil at the end of ctx, and an error when the
+// device is lost.
+func (d *FuseDevice) watch(ctx context.Context, ended <-chan struct{}) error {
 	tick := time.NewTicker(d.f.cfg.Look)
 	defer tick.Stop()
 	d.mu.Lock()
@@ -260,10 +270,13 @@ func (d *FuseDevice) watch(ctx context.Context, cmd *exec.Cmd, ended <-chan stru
 		case <-ctx.Done():
 			return nil
 		case <-ended:
-			return fmt.Errorf("nbdfuse has ended: %s", cmd.ProcessState)
+			return errors.New("nbdfuse has ended")
 		case <-tick.C:
 			if d.f.isGone(loop) {
 				return fmt.Errorf("another program has removed %s", loop)
+			}
+			if d.spec.Socket != "" {
+				d.setLink()
 			}
 			d.Refresh()
 		}
@@ -284,31 +297,31 @@ func (d *FuseDevice) update(f func(s *State)) {
 const fuseTimeout = 10 * time.Second
 
 // make starts nbdfuse, waits for its file, and makes a loop device of that file.
-func (d *FuseDevice) make(ctx context.Context) (cmd *exec.Cmd, ended chan struct{}, err error) {
+func (d *FuseDevice) make(ctx context.Context) (ended chan struct{}, err error) {
 	r := d.spec.Resource
 	if err := d.f.remove(r, d.f.leftoverLoop(r)); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if err := os.MkdirAll(d.f.mountPoint(r), 0o700); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	cmd = exec.Command("nbdfuse", d.f.exportFile(r), "--unix", d.spec.Socket)
+	cmd := exec.Command("nbdfuse", d.f.exportFile(r), "--unix", d.spec.Socket)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for marsd
 	var stderr limitedBuffer
 	cmd.Stderr = &stderr
 	if err := cmd.Start(); err != nil {
-		return nil, nil, fmt.Errorf("%w; the package libnbd-bin or nbdfuse has it", err)
+		return nil, fmt.Errorf("%w; the package libnbd-bin or nbdfuse has it", err)
 	}
 	d.mu.Lock()
 	d.pid = cmd.Process.Pid
 	d.mu.Unlock()
 	ended = make(chan struct{})
-	process, end := cmd, ended // a return with an error sets the named results to nil
-	go func() { process.Wait(); close(end) }()
+	end := ended // a return with an error sets the named result to nil
+	go func() { cmd.Wait(); close(end) }()
 	defer func() {
 		if err != nil {
 			unmount(d.f.mountPoint(r))
-			d.waitExit(process, end)
+			d.waitExit(cmd, end)
 			d.mu.Lock()
 			d.pid = 0
 			d.mu.Unlock()
@@ -322,58 +335,74 @@ func (d *FuseDevice) make(ctx context.Context) (cmd *exec.Cmd, ended chan struct
 		}
 		select {
 		case <-ended:
-			return nil, nil, fmt.Errorf("nbdfuse has ended: %s: %s", cmd.ProcessState, stderr.String())
+			return nil, fmt.Errorf("nbdfuse has ended: %s: %s", cmd.ProcessState, stderr.String())
 		case <-ctx.Done():
-			return nil, nil, context.Cause(ctx)
+			return nil, context.Cause(ctx)
 		case <-time.After(10 * time.Millisecond):
 		}
 		if time.Now().After(deadline) {
-			return nil, nil, fmt.Errorf("nbdfuse does not show %s within %v: %v: %s", d.f.exportFile(r), fuseTimeout, err, stderr.String())
+			return nil, fmt.Errorf("nbdfuse does not show %s within %v: %v: %s", d.f.exportFile(r), fuseTimeout, err, stderr.String())
 		}
 	}
 	block, err := d.f.cfg.blockSize(&d.spec, d.spec.Size, d.log)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	d.spec.BlockSize = block // a device that is made again keeps its block size
 	loop, err := d.f.makeLoop(d.f.exportFile(r), block)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	d.f.dead.remove(r, loop)
 	if err := d.f.cfg.linkTo(r, d.f.files.Node(loop)); err != nil {
 		d.f.freeLoop(loop)
-		return nil, nil, fmt.Errorf("name of the block device: %w", err)
+		return nil, fmt.Errorf("name of the block device: %w", err)
 	}
 	d.log.Info("block device made", keyPath, d.f.link(r), keyDevice, loop)
 	d.update(func(s *State) {
 		d.loop, d.reserved = loop, false
 		s.Path, s.Link, s.Err, s.BlockSize = d.f.files.Node(loop), d.f.link(r), nil, block
 	})
-	return cmd, ended, nil
+	return ended, nil
 }
 
 // Reserve does the same as Device.Reserve.
 func (d *FuseDevice) Reserve(reason string) {
 	d.mu.Lock()
-	same, loop := d.reserved == (reason != ""), d.loop
+	same := d.reserved == (reason != "")
 	d.reserved = reason != ""
 	d.mu.Unlock()
-	if same || loop == "" {
+	if !same {
+		d.setLink()
+	}
+}
+
+// setLink makes the link to the device, or removes it if the device is reserved. A failure is State.Err.
+func (d *FuseDevice) setLink() {
+	d.mu.Lock()
+	if d.loop == "" {
+		d.mu.Unlock()
 		return
 	}
-	r := d.spec.Resource
-	link, err := d.f.link(r), error(nil)
-	if reason == "" {
-		err = d.f.cfg.linkTo(r, d.f.files.Node(loop))
-	} else {
-		err, link = os.Remove(link), d.f.files.Node(loop)
+	r, before := d.spec.Resource, d.state
+	link, node := d.f.link(r), d.f.files.Node(d.loop)
+	var err error
+	if !d.reserved {
+		err = d.f.cfg.linkTo(r, node)
+	} else if have, _ := os.Readlink(link); have == node {
+		err = os.Remove(link)
+	}
+	if d.state.Link, d.state.Err = link, nil; d.reserved || err != nil {
+		d.state.Link = node
 	}
 	if err != nil {
-		d.log.Warn("cannot change the link to the block device", keyErr, err)
-		return
+		d.state.Err = fmt.Errorf("name of the block device: %w", err)
 	}
-	d.update(func(s *State) { s.Link = link })
+	same := d.state.Link == before.Link && (err == nil) == (before.Err == nil)
+	d.mu.Unlock()
+	if !same && d.spec.Changed != nil {
+		d.spec.Changed()
+	}
 }
 
 // waitExit waits for the end of nbdfuse, and kills it after fuseTimeout.
@@ -466,7 +495,7 @@ func (d *FuseDevice) Detach(ctx context.Context) error {
 	return d.Leave()
 }
 
-// Leave removes the device, even if it is in use: it cannot outlive this marsd.
+// Leave removes the device, even if it is in use: it cannot outlive this process.
 func (d *FuseDevice) Leave() error {
 	d.stop()
 	<-d.done

@@ -159,7 +159,7 @@ func (c *conn) submit() int {
 			return later
 		}
 	}
-	c.out.expectSync(n)
+	c.out.expectSync(s)
 	// Sync does not block, so it does not delay the replies to plain writes.
 	c.exp.Backend.Sync(s.fn)
 	return later + n
@@ -190,7 +190,7 @@ func (h *heldReplies) start(c *conn) int {
 		return 0
 	}
 	n, answer, backend := len(h.wait.handles), h.wait.fn, c.exp.Backend
-	c.out.expectSync(n)
+	c.out.expectSync(h.wait)
 	if h.sync {
 		h.wait.took = &c.exp.flushes
 		time.AfterFunc(h.hold, func() { backend.Sync(answer) })
@@ -206,6 +206,7 @@ type syncWait struct {
 	c       *conn
 	began   time.Duration // since gaugeEpoch
 	slot    int           // in export.inflight
+	index   int           // in outbox.syncWaits
 	took    *latency.Histogram
 	handles []uint64
 	fn      func(error) // the method done, bound once to save an allocation for each sync
@@ -294,9 +295,9 @@ func (s *syncWait) done(err error) {
 		}
 	}
 	s.took.Add(time.Since(gaugeEpoch)-s.began, n)
-	s.free()
 	c.exp.inflight.end(slot, n)
-	c.out.postSync(b, n)
+	c.out.postSync(b, s)
+	s.free()
 }
 
 // maxInlineRead is the longest read that the connection's goroutine copies itself.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,6 +28,11 @@ type conn struct {
 
 	kernelConn *KernelConn // set for a connection of the kernel's NBD driver (Server.ServeKernel), nil for others
 	checked    time.Time   // when checkPeer last found the client connected
+
+	received []byte                 // what the process that served it before has read and not answered
+	handed   atomic.Pointer[Handed] // set if another process continues to serve it
+	done     chan struct{}          // closed when it has ended
+	err      error                  // why a connection without a handshake has ended; valid after done
 
 	uncounted   bool // its listener no longer counts it; guarded by Server.mu
 	stopping    atomic.Bool
@@ -51,7 +57,7 @@ type conn struct {
 
 func newConn(s *Server, nc net.Conn, l *listener, id uint64) *conn {
 	cred := peerCred(nc)
-	c := &conn{srv: s, nc: nc, listener: l, id: id, peer: peerName(nc, cred), stopped: make(chan struct{})}
+	c := &conn{srv: s, nc: nc, listener: l, id: id, peer: peerName(nc, cred), stopped: make(chan struct{}), done: make(chan struct{})}
 	if cred != nil {
 		c.pid = int(cred.Pid)
 	}
@@ -112,7 +118,7 @@ func (c *conn) transmit(secure *tls.Conn) error {
 	if secure != nil {
 		w = &connWire{nc: secure, raw: c.nc}
 	} else {
-		w = newWire(c.nc)
+		w, c.received = newWire(c.nc, c.received), nil
 	}
 	defer w.Close()
 	c.stopMu.Lock()
@@ -129,9 +135,6 @@ func (c *conn) transmit(secure *tls.Conn) error {
 	c.stopMu.Unlock()
 	c.batch.checkPeer = c.checkPeer
 	c.rx = receiver{w: w, buf: c.srv.receiveBuffer(c.listener.budget)}
-	if c.kernelConn != nil {
-		c.rx.n = copy(c.rx.buf, c.kernelConn.received)
-	}
 	defer c.srv.releaseReceiveBuffer(c.listener.budget, c.rx.buf)
 	c.log.Info("nbd: client connected", keyTLS, secure != nil, keyOpen, c.srv.OpenCount(c.exp.Name))
 
@@ -141,7 +144,7 @@ func (c *conn) transmit(secure *tls.Conn) error {
 		c.log.Warn("nbd: protocol error, connection closed", keyErr, err)
 	}
 	if errors.Is(err, errReleased) {
-		return c.handOver(w)
+		return c.handOver(w.(*sockWire))
 	}
 	// Requests that the backend has are finished. Then the client gets DrainTimeout to read its replies.
 	c.out.waitPending(c.srv.cfg.DrainTimeout)
@@ -251,7 +254,7 @@ func (x *receiver) fill(want int) error {
 	}
 	read := x.w.ReadRequest
 	if x.skip > 0 {
-		read = x.w.Read // in the middle of a request
+		read = x.w.Read // the start of the request is discarded, so it cannot be handed over
 	}
 	n, err := read(x.buf[x.n:])
 	x.n += n
@@ -348,14 +351,22 @@ func (c *conn) receiveLarge(r request) error {
 	}
 	x.large = getBuffer(r.payload())
 	data := x.large.take(r.payload())
+	header := x.pending()[:nbdproto.RequestSize]
 	have := copy(data, x.pending()[nbdproto.RequestSize:])
+	read := x.w.ReadRequest
+	if c.kernelConn != nil {
+		read = x.w.Read // the kernel sends the rest at once, and the first releases take over only what fits into x.buf
+	}
 	x.r, x.n = 0, 0
 	c.receivingLarge.Store(true)
 	defer c.receivingLarge.Store(false)
 	for have < len(data) {
-		n, err := x.w.Read(data[have:])
+		n, err := read(data[have:])
 		have += n
 		c.receivedLarge.Add(int64(n))
+		if errors.Is(err, errReleased) {
+			x.buf, x.n = slices.Concat(header, data[:have]), len(header)+have // pending, for handOver
+		}
 		if err != nil {
 			c.freeLarge()
 			if errors.Is(err, io.EOF) {

@@ -104,10 +104,6 @@ func TestServeKernel(t *testing.T) {
 	if _, err := s.ServeKernel(other, "nix", nil); err == nil {
 		t.Error("ServeKernel accepted an unknown export")
 	}
-	other, _ = socketPair(t)
-	if _, err := s.ServeKernel(other, "disk", make([]byte, DefaultConfig().ReceiveBuffer)); err == nil {
-		t.Error("ServeKernel accepted more received bytes than its buffer holds")
-	}
 }
 
 // Remove answers all requests that the client has sent before. After that the client cannot send more.

@@ -35,6 +35,7 @@ type listener struct {
 	only       *string     // the only export, nil for all
 	tls        *tls.Config // for STARTTLS, nil if it is not offered
 	requireTLS bool        // clients must use STARTTLS
+	local      bool        // it has one export and unix sockets, so HandOver can pass its clients on
 
 	budget   *budget // memory of its clients; nil: no limit
 	maxConns int
@@ -48,6 +49,7 @@ type listener struct {
 func (s *Server) setLimits(d *listener, l net.Listener) {
 	d.budget, d.maxConns = s.local.socketBudget(), s.cfg.MaxConns
 	if l.Addr().Network() == "unix" {
+		d.local = d.only != nil
 		return
 	}
 	d.budget = s.remote
@@ -142,6 +144,7 @@ func (s *Server) start(nc net.Conn, d *listener) {
 		delete(s.conns, c)
 		s.uncount(c)
 		s.mu.Unlock()
+		close(c.done)
 	}()
 }
 

@@ -28,6 +28,9 @@ type outbox struct {
 	heldBytes int64 // reserved for replies to those requests, and queued; changed by addHeld
 	sent      int64 // completed writes to the socket
 
+	syncWaits []*syncWait // the requests that syncs counts
+	withdrawn bool        // another process answers them
+
 	// Used by the writer only.
 	batch []*buffer
 	vec   [][]byte
@@ -98,15 +101,28 @@ func (o *outbox) reserve(n int64) {
 }
 
 // expectSync counts requests that Backend.Sync will answer by postSync.
-func (o *outbox) expectSync(requests int) {
+func (o *outbox) expectSync(s *syncWait) {
 	o.mu.Lock()
-	o.waiting += requests
-	o.syncs += requests
+	o.waiting += len(s.handles)
+	o.syncs += len(s.handles)
+	s.index, o.syncWaits = len(o.syncWaits), append(o.syncWaits, s)
 	o.mu.Unlock()
 }
 
 // postSync is post for requests that expectSync has counted.
-func (o *outbox) postSync(b *buffer, requests int) { o.deliver(b, requests, requests, 0) }
+func (o *outbox) postSync(b *buffer, s *syncWait) {
+	o.mu.Lock()
+	if o.withdrawn {
+		o.mu.Unlock()
+		b.free()
+		return
+	}
+	last := len(o.syncWaits) - 1
+	o.syncWaits[s.index], o.syncWaits[last].index = o.syncWaits[last], s.index
+	o.syncWaits = o.syncWaits[:last]
+	o.syncs -= len(s.handles)
+	o.deliver(b, len(s.handles))
+}
 
 // send queues replies of the connection's goroutine and sends them, unless another goroutine is the writer.
 func (o *outbox) send(list []*buffer) {
@@ -119,13 +135,15 @@ func (o *outbox) send(list []*buffer) {
 }
 
 // post queues a reply to requests that reserve has counted with `reserved` bytes. It never waits.
-func (o *outbox) post(b *buffer, requests int, reserved int64) { o.deliver(b, requests, 0, reserved) }
-
-func (o *outbox) deliver(b *buffer, requests, syncs int, reserved int64) {
+func (o *outbox) post(b *buffer, requests int, reserved int64) {
 	o.mu.Lock()
-	o.waiting -= requests
-	o.syncs -= syncs
 	o.addHeld(-reserved)
+	o.deliver(b, requests)
+}
+
+// deliver queues the reply to waiting requests. The caller holds o.mu, and deliver unlocks it.
+func (o *outbox) deliver(b *buffer, requests int) {
+	o.waiting -= requests
 	one := [1]*buffer{b}
 	isWriter := o.enqueue(one[:])
 	o.cond.Signal()
@@ -260,18 +278,25 @@ var errUnanswered = errors.New("the client disconnected while a FLUSH waited for
 // waitPending waits until no other goroutine will post replies. It waits for syncs no longer than timeout: they can
 // depend on other nodes, and so take for ever. Their replies are dropped.
 func (o *outbox) waitPending(timeout time.Duration) {
+	if len(o.withdrawSyncs(timeout)) > 0 {
+		o.fail(errUnanswered)
+	}
+}
+
+// withdrawSyncs waits until no other goroutine will post replies, but for syncs no longer than timeout. It returns the
+// handles of the requests that still wait then. They get no reply.
+func (o *outbox) withdrawSyncs(timeout time.Duration) (handles []uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for o.waiting > o.syncs {
 		o.cond.Wait()
 	}
 	if o.syncs == 0 {
-		return
+		return nil
 	}
 	// This waits although the client has disconnected (o.err): its FLUSH still uses the backend.
 	inTime := true
 	timer := time.AfterFunc(timeout, func() {
-		o.fail(errUnanswered)
 		o.mu.Lock()
 		inTime = false
 		o.cond.Signal()
@@ -281,6 +306,11 @@ func (o *outbox) waitPending(timeout time.Duration) {
 	for o.waiting > 0 && inTime {
 		o.cond.Wait()
 	}
+	for _, s := range o.syncWaits {
+		handles = append(handles, s.handles...)
+	}
+	o.withdrawn, o.syncWaits, o.waiting, o.syncs = true, nil, 0, 0
+	return handles
 }
 
 // waitSent waits until all replies are sent or the socket is broken.

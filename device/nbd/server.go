@@ -38,7 +38,7 @@ type Server struct {
 	quit      chan struct{} // closed by Close
 	exports   map[string]*export
 	listeners map[net.Listener]struct{}
-	conns     map[*conn]struct{} // accepted, or from ServeKernel, and not yet closed
+	conns     map[*conn]struct{} // accepted, or from ServeKernel or Resume, and not yet closed
 	nextConn  uint64
 	// firstExport is the default export if Config.DefaultExport is not set; "" until a client has asked for it.
 	firstExport string

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -19,7 +20,7 @@ import (
 type wire interface {
 	// Read is like io.Reader. After StopReading it returns io.EOF.
 	Read(p []byte) (int, error)
-	// ReadRequest is Read between two requests: after Release it returns errReleased.
+	// ReadRequest is Read at a point where another process can continue: after Release it returns errReleased.
 	ReadRequest(p []byte) (int, error)
 	// Writev sends all of bufs and waits for the peer as long as necessary. It may change bufs.
 	Writev(bufs [][]byte) error
@@ -37,13 +38,15 @@ type wire interface {
 	Close()
 }
 
-// newWire returns the fastest wire for a connection whose handshake has ended. It owns nc.
-func newWire(nc net.Conn) wire {
+// newWire returns the fastest wire for a connection whose handshake has ended. It owns nc. Read returns unread
+// before the data of nc.
+func newWire(nc net.Conn, unread []byte) wire {
 	if w := newSockWire(nc); w != nil {
+		w.unread = unread
 		nc.Close() // w has a duplicate of the socket, outside the runtime's poller
 		return w
 	}
-	return &connWire{nc: nc, raw: nc}
+	return &connWire{nc: nc, raw: nc, peeked: unread}
 }
 
 // connWire is a wire over any net.Conn.
@@ -113,6 +116,7 @@ func (w *connWire) Shutdown() {
 // scheduling round for each request, while an idle connection needs no thread.
 type sockWire struct {
 	fd      int
+	unread  []byte // data that another process has read from fd, and Read has not returned yet
 	stopped atomic.Bool
 	idle    atomic.Bool // a receive waits in the poller, without a thread
 	spinner spinner
@@ -124,7 +128,7 @@ type sockWire struct {
 	waiting *os.File // file of the receive that waits in the poller, or nil
 }
 
-// errReleased ends a connection between two requests, with the socket still open.
+// errReleased ends a connection with the socket still open.
 var errReleased = errors.New("handed over to another process")
 
 // idleAfter is how long a receive blocks its thread before the connection counts as idle.
@@ -166,10 +170,17 @@ func (w *sockWire) ReadRequest(p []byte) (int, error) { return w.read(p, true) }
 
 func (w *sockWire) read(p []byte, atRequest bool) (int, error) {
 	for !w.stopped.Load() {
-		if atRequest {
-			if w.released.Load() {
-				return 0, errReleased
+		if atRequest && w.released.Load() {
+			return 0, errReleased
+		}
+		if len(w.unread) > 0 {
+			n := copy(p, w.unread)
+			if w.unread = w.unread[n:]; len(w.unread) == 0 {
+				w.unread = nil // frees a large payload
 			}
+			return n, nil
+		}
+		if atRequest {
 			if n, ok := w.spinner.receive(w.fd, p, maxSpinners); ok {
 				return n, nil
 			}
@@ -320,13 +331,13 @@ func hungUp(fd int) bool {
 func (w *sockWire) Peek() []byte {
 	n, err := unix.IoctlGetInt(w.fd, unix.TIOCINQ)
 	if err != nil || n <= 0 {
-		return nil
+		return w.unread
 	}
 	p := make([]byte, n)
 	if n, _, err = unix.Recvfrom(w.fd, p, unix.MSG_PEEK|unix.MSG_DONTWAIT); err != nil {
-		return nil
+		return w.unread
 	}
-	return p[:n]
+	return slices.Concat(w.unread, p[:n])
 }
 
 func (w *sockWire) Close() {

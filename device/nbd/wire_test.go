@@ -82,7 +82,7 @@ func TestTryWritev(t *testing.T) {
 	defer client.Close()
 	server, err := l.Accept()
 	check(t, err)
-	w := newWire(server)
+	w := newWire(server, nil)
 	defer w.Close()
 	chunk := make([]byte, 100_000)
 	for i := range chunk {

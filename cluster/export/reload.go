@@ -1,0 +1,90 @@
+package export
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"mars/device/nbd"
+	"mars/internal/handover"
+	"mars/internal/logkey"
+)
+
+// handable is an export or a block device that can hand its parts to another process: *device.Export,
+// *kernel.FuseDevice.
+type handable interface {
+	HandOver(ctx context.Context) []nbd.Handed
+}
+
+// resumable is an export that can serve the clients of another process: *device.Export.
+type resumable interface {
+	Resume(list []nbd.Handed) error
+}
+
+// handOverPatience limits how long a reload waits for a connection that is not ready to be handed over. All other
+// clients of the device wait meanwhile.
+const handOverPatience = 5 * time.Second
+
+// maxClientWait limits how long inherited clients of the socket wait for a device that this marsd cannot serve.
+const maxClientWait = 5 * time.Minute
+
+// export returns the device without its block device; nil if there is none.
+func (d *Device) export() Exported {
+	if b := d.block(); b != nil {
+		return b.Exported
+	}
+	return d.current
+}
+
+// handsOver reports whether the sockets of the device go to the next marsd.
+func (d *Device) handsOver() bool {
+	_, ok := d.export().(handable)
+	return ok && d.cfg.HandOver()
+}
+
+// leaveBlock leaves the block device to the next marsd, and returns what that needs to take it over.
+func (d *Device) leaveBlock(ctx context.Context) []nbd.Handed {
+	b := d.block()
+	if b == nil {
+		return nil
+	}
+	d.Log.Info("leaving the block device to the next marsd", "users", b.dev.State().Users.String())
+	if h, ok := b.dev.(handable); ok && d.handsOver() {
+		return h.HandOver(ctx)
+	}
+	b.dev.Leave()
+	return nil
+}
+
+// resume serves the inherited clients of the socket. It returns the parts that belong to the block device.
+func (d *Device) resume(x Exported) (rest []nbd.Handed) {
+	list := d.cfg.Inherited()
+	if r, ok := x.(resumable); ok {
+		if err := r.Resume(list); err != nil {
+			d.Log.Warn("cannot take over a client of an earlier marsd", logkey.Err, err)
+		}
+	}
+	return slices.DeleteFunc(list, func(h nbd.Handed) bool {
+		if h.Kind == handover.Kernel || h.Kind == handover.Fuse {
+			return false
+		}
+		h.Socket.Close()
+		return true
+	})
+}
+
+// closeWaiting disconnects inherited clients that have waited for too long, or for a resource that has left this node.
+func (d *Device) closeWaiting() {
+	_, member := d.Tree.Get(d.Res.DataPath(d.Node))
+	if d.cfg.Waiting.Exists() && (!member || time.Since(d.leftover.since) > maxClientWait) {
+		d.Log.Error("disconnecting the clients of an earlier marsd: this one cannot serve the device")
+		d.cfg.Waiting.Close()
+	}
+}
+
+// clientsWait returns the message that inherited clients wait.
+func (d *Device) clientsWait() string {
+	return fmt.Sprintf("device of %s on %s: its clients wait since the reload of marsd at %s; if that does not end they are disconnected at %s",
+		d.Res, d.Node, d.leftover.since.Format(time.RFC3339), d.leftover.since.Add(maxClientWait).Format(time.RFC3339))
+}

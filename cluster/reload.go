@@ -1,0 +1,64 @@
+package cluster
+
+import (
+	"mars/cluster/internal/inherited"
+	"mars/device/kernel"
+	"mars/device/nbd"
+	"mars/symlinktree"
+)
+
+// HandOver makes Run end for a successor: all devices stay, and Run returns with their sockets open. Call it before the
+// context is cancelled. Handed returns the sockets afterwards.
+func (n *Node) HandOver() { n.handsOver.Store(true) }
+
+// HandsOver reports whether HandOver was called.
+func (n *Node) HandsOver() bool { return n.handsOver.Load() }
+
+// Handed returns the parts of the devices that Run has left open. The next marsd gets them as Config.Inherited.
+func (n *Node) Handed() Handed {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.handed
+}
+
+func (n *Node) keepHanded(r symlinktree.Resource, list []nbd.Handed) {
+	if len(list) == 0 {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.handed == nil {
+		n.handed = make(Handed)
+	}
+	n.handed[r] = append(n.handed[r], list...)
+}
+
+// inherit takes over Config.Inherited. It closes the devices of resources that are not on this node any more.
+func (n *Node) inherit() {
+	n.inherited = make(map[symlinktree.Resource]*inherited.Device)
+	for r, parts := range n.cfg.Inherited {
+		n.inherited[r] = inherited.New(parts, func(parts []nbd.Handed) inherited.Fuse {
+			if n.cfg.FuseDevices == nil {
+				return nil
+			}
+			fuse, _ := n.cfg.FuseDevices.Attach(kernel.Spec{Resource: string(r), Inherited: parts}).(inherited.Fuse)
+			return fuse
+		})
+		if _, member := n.tree.Get(r.DataPath(n.cfg.Node)); !member {
+			n.inherited[r].Close()
+		}
+	}
+	n.cfg.Inherited = nil
+}
+
+// releaseInherited passes the devices that this marsd has inherited and never served on to the next one, or closes
+// them if there is none.
+func (n *Node) releaseInherited() {
+	for r, d := range n.inherited {
+		if n.HandsOver() {
+			n.keepHanded(r, d.Take())
+		} else {
+			d.Close()
+		}
+	}
+}

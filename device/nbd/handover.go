@@ -1,0 +1,172 @@
+package nbd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/pojntfx/go-nbd/pkg/protocol"
+
+	"mars/internal/handover"
+	"mars/internal/nbdproto"
+)
+
+// Handed is a connection, or another part of a device, that another process continues to serve.
+type Handed struct {
+	Socket   *os.File
+	Received []byte // requests that were read from Socket and have no reply; the last one can be incomplete
+	Kind     string // see package handover; "": a connection of ServeKernel
+	State    string // depends on Kind
+}
+
+// Words in the State of a client.
+const (
+	stateStructured  = "structured"
+	stateBlockStatus = nbdproto.ContextAllocation
+)
+
+// HandOver stops serving the connections of ServeKernel and those on the unix sockets of ServeExport, and returns their
+// sockets for another process. Requests in flight are answered first, so the clients see only a pause. A connection
+// that is not ready when ctx ends is left out: its client does not finish the handshake or does not read its replies,
+// or the backend hangs.
+func (s *Server) HandOver(ctx context.Context, name string) []Handed {
+	s.mu.Lock()
+	var list []*conn
+	for c := range s.conns {
+		if c.listener.local && *c.listener.only == name {
+			list = append(list, c)
+		}
+	}
+	s.mu.Unlock()
+	for _, c := range list {
+		c.stopMu.Lock()
+		c.handingOver = true
+		c.stopForHandOver()
+		c.stopMu.Unlock()
+	}
+	var out []Handed
+	for _, c := range list {
+		select {
+		case <-c.done:
+		case <-ctx.Done():
+		}
+		if h := c.handed.Load(); h != nil {
+			out = append(out, *h)
+		} else if ctx.Err() != nil {
+			s.log.Warn("nbd: connection not ready for the handover, closing it", keyPeer, c.peer, keyExport, name)
+		}
+	}
+	return out
+}
+
+// stopForHandOver stops reading requests if the socket goes to another process. The caller holds stopMu.
+func (c *conn) stopForHandOver() {
+	if w, ok := c.wire.(*sockWire); ok && c.handingOver {
+		w.Release()
+	}
+}
+
+// handOver waits for the replies to requests in flight and keeps the socket open in c.handed. A request that waits for
+// durability can depend on other nodes, and so take for ever. Its data is written already, so the next process gets it
+// as a FLUSH, which has the same reply.
+func (c *conn) handOver(w *sockWire) error {
+	var requests []byte
+	for _, handle := range c.out.withdrawSyncs(c.srv.cfg.DrainTimeout) {
+		var p [nbdproto.RequestSize]byte
+		nbdproto.PutRequest(p[:], &protocol.TransmissionRequestHeader{RequestMagic: protocol.TRANSMISSION_MAGIC_REQUEST, Type: nbdproto.CmdFlush, Handle: handle})
+		requests = append(requests, p[:]...)
+	}
+	if err := c.out.waitSent(); err != nil {
+		return err
+	}
+	fd := w.Take()
+	if fd < 0 {
+		return errReleased
+	}
+	h := &Handed{Socket: os.NewFile(uintptr(fd), "nbd"), Received: slices.Concat(requests, c.rx.pending(), w.unread)}
+	if c.kernelConn == nil {
+		h.Kind, h.State = handover.Client, c.negotiated()
+	}
+	c.handed.Store(h)
+	c.log.Info("nbd: client handed over")
+	return errReleased
+}
+
+// negotiated returns the result of the handshake, as Handed.State.
+func (c *conn) negotiated() string {
+	var words []string
+	if c.structured {
+		words = append(words, stateStructured)
+	}
+	if c.blockStatus {
+		words = append(words, stateBlockStatus)
+	}
+	return strings.Join(words, " ")
+}
+
+// Resume serves the export to the clients that HandOver has returned in another process. It closes their files. Other
+// kinds in list are ignored. A client is disconnected if it has negotiated something that this server does not know.
+func (s *Server) Resume(name string, list []Handed) error {
+	l := &listener{only: &name, local: true, budget: s.local.socketBudget()}
+	var errs []error
+	for _, h := range list {
+		if h.Kind == handover.Client {
+			errs = append(errs, s.resume(l, h))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (s *Server) resume(l *listener, h Handed) error {
+	defer h.Socket.Close()
+	var ses session
+	for word := range strings.FieldsSeq(h.State) {
+		switch word {
+		case stateStructured:
+			ses.structured = true
+		case stateBlockStatus:
+			ses.blockStatus = true
+		default:
+			return fmt.Errorf("resume a client of %q: it has negotiated %q, which this version does not support", *l.only, word)
+		}
+	}
+	nc, err := net.FileConn(h.Socket)
+	if err != nil {
+		return fmt.Errorf("resume a client of %q: %w", *l.only, err)
+	}
+	return s.serveNegotiated(nc, l, func(c *conn) {
+		c.structured, c.blockStatus, c.received = ses.structured, ses.blockStatus, h.Received
+		c.exp.known[c.identity()] = true
+	})
+}
+
+// serveNegotiated serves a connection that needs no handshake, and closes nc at its end. prepare runs under s.mu.
+func (s *Server) serveNegotiated(nc net.Conn, l *listener, prepare func(*conn)) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e, err := s.lookup(nil, *l.only)
+	if err != nil {
+		nc.Close()
+		return err
+	}
+	s.nextConn++
+	c := newConn(s, nc, l, s.nextConn)
+	c.exp = e
+	prepare(c)
+	c.log = s.log.With(keyConn, c.id, keyPeer, c.peer, keyExport, e.Name)
+	s.conns[c], e.conns[c] = struct{}{}, struct{}{}
+	s.wg.Go(func() {
+		c.err = c.transmit(nil)
+		nc.Close()
+		s.detach(c, e)
+		s.mu.Lock()
+		delete(s.conns, c)
+		s.mu.Unlock()
+		close(c.done)
+	})
+	return nil
+}

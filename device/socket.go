@@ -1,0 +1,129 @@
+package device
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+// maxSocketPath is the longest path of a unix socket that the kernel accepts (sun_path, with its NUL).
+const maxSocketPath = 107
+
+// socket is a listening unix socket with its file.
+type socket struct {
+	l      *net.UnixListener
+	path   string
+	file   fs.FileInfo   // nil: it was removed
+	served chan struct{} // closed when the accept loop has ended
+}
+
+// openSocket listens on path, or takes a copy of inherited if that is not nil.
+func openSocket(path string, inherited *os.File) (*socket, error) {
+	s := &socket{path: path, served: make(chan struct{})}
+	if inherited != nil {
+		if l, err := net.FileListener(inherited); err == nil {
+			s.l, _ = l.(*net.UnixListener)
+		}
+	}
+	if s.l == nil {
+		err := os.MkdirAll(filepath.Dir(path), 0o700)
+		if err == nil {
+			s.l, err = listenUnix(path)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if st, err := os.Lstat(path); err == nil && st.Mode()&fs.ModeSocket != 0 {
+		s.file = st
+	}
+	return s, nil
+}
+
+// reachable reports whether the path still leads to the socket.
+func (s *socket) reachable() bool {
+	st, err := os.Lstat(s.path)
+	return err == nil && s.file != nil && os.SameFile(st, s.file)
+}
+
+// close ends the accept loop. The file stays.
+func (s *socket) close() {
+	s.l.Close()
+	<-s.served
+}
+
+// SocketPath is the unix socket of the export of a resource.
+func SocketPath(dir, resource string) string { return filepath.Join(dir, resource+".sock") }
+
+// RemoveStale removes the socket of a resource that a killed marsd has left: until the export is opened again it looks
+// like a device. A socket that is in use stays.
+func RemoveStale(dir, resource string) (removed bool, err error) {
+	path := SocketPath(dir, resource)
+	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if err := freeSocket(path); err != nil {
+		return false, err
+	}
+	return true, nil
+}
+
+var sockets atomic.Uint32 // numbers temporary socket names
+
+// listenUnix listens on path, with mode 0600 from the first moment on.
+func listenUnix(path string) (*net.UnixListener, error) {
+	if err := freeSocket(path); err != nil {
+		return nil, err
+	}
+	// Bind under a temporary name: so clients find the socket only when it is 0600 and
+	// listening, and if two processes start at the same time, one fails.
+	tmp := filepath.Join(filepath.Dir(path), fmt.Sprintf(".%d.%d", os.Getpid(), sockets.Add(1)))
+	os.Remove(tmp)
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: tmp, Net: "unix"})
+	if err != nil {
+		return nil, err
+	}
+	l.SetUnlinkOnClose(false)
+	err = os.Chmod(tmp, 0o600)
+	if err == nil {
+		err = os.Link(tmp, path) // unlike rename it replaces nothing
+	}
+	os.Remove(tmp)
+	if err != nil {
+		l.Close()
+		return nil, err
+	}
+	return l, nil
+}
+
+// freeSocket makes sure that path is free. It removes a socket that no process listens on.
+func freeSocket(path string) error {
+	st, err := os.Lstat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	case st.Mode()&fs.ModeSocket == 0:
+		return fmt.Errorf("%s exists and is not a socket; remove it or use another --nbd-dir", path)
+	}
+	c, err := net.DialTimeout("unix", path, time.Second)
+	if err == nil {
+		c.Close()
+		return fmt.Errorf("socket %s: %w by a running server", path, ErrInUse)
+	}
+	// Only this error proves that no process listens; a full backlog gives another one.
+	if !errors.Is(err, syscall.ECONNREFUSED) {
+		return fmt.Errorf("socket %s: %w: its owner does not answer: %v", path, ErrInUse, err)
+	}
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("remove stale socket: %w", err)
+	}
+	return nil
+}

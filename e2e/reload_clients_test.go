@@ -1,0 +1,262 @@
+package e2e
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"mars/internal/testutil"
+)
+
+// Reload runs marsd reload with further arguments, and returns when the next marsd serves r0.
+func (n *Node) Reload(args ...string) {
+	n.t.Helper()
+	before := strings.Count(n.Log(), "device appears")
+	n.reloadNoWait(args...)
+	n.WaitFor("serves the device again", func() bool { return strings.Count(n.Log(), "device appears") > before })
+}
+
+func (n *Node) reloadNoWait(args ...string) {
+	n.t.Helper()
+	cmd := n.daemon(args...)
+	cmd.Args = slices.Insert(cmd.Args, 1, "reload")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		n.t.Fatalf("reload: %v: %s", err, out)
+	}
+}
+
+// keepCalling calls step in the background until stop is called or step fails. more waits for another complete call.
+func keepCalling(n *Node, step func() error) (more, stop func()) {
+	var calls atomic.Int64
+	var end atomic.Bool
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for ; !end.Load(); calls.Add(1) {
+			if err := step(); err != nil {
+				n.t.Error(err)
+				end.Store(true)
+			}
+		}
+	}()
+	stop = func() { end.Store(true); <-done }
+	n.t.Cleanup(stop)
+	return func() {
+		want := calls.Load() + 2
+		n.WaitFor("the client makes progress", func() bool { return end.Load() || calls.Load() >= want })
+	}, stop
+}
+
+// libnbdSession connects libnbd with structured replies and base:allocation. ask runs a Python expression with the
+// handle h, and returns its value or its error.
+func libnbdSession(n *Node) (ask func(expression string) string) {
+	const script = `
+import sys
+h.add_meta_context("base:allocation")
+h.connect_uri(%q)
+def contexts():
+    seen = []
+    h.block_status(4096, 0, lambda context, *_: seen.append(context) or 0)
+    return seen
+for line in iter(sys.stdin.readline, ""):
+    try:
+        print(eval(line), flush=True)
+    except nbd.Error as e:
+        print("error:", e, flush=True)
+`
+	cmd := exec.Command("nbdsh", "-c", fmt.Sprintf(script, n.URI("r0")))
+	cmd.Env = append(os.Environ(), "PATH=/usr/bin:/bin:"+os.Getenv("PATH"))
+	in, _ := cmd.StdinPipe()
+	out, _ := cmd.StdoutPipe()
+	if err := start(cmd); err != nil {
+		n.t.Fatal(err)
+	}
+	n.t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
+	lines := bufio.NewReader(out)
+	ask = func(expression string) string {
+		fmt.Fprintln(in, expression)
+		answer := make(chan string, 1)
+		go func() { line, _ := lines.ReadString('\n'); answer <- strings.TrimSpace(line) }()
+		testutil.WaitFor(n.t, waitLimit, "an answer to "+expression, func() bool { return len(answer) > 0 })
+		return <-answer
+	}
+	if got := ask("contexts()"); got != "['base:allocation']" {
+		n.t.Fatalf("block status: %q", got)
+	}
+	return ask
+}
+
+// TestReloadKeepsClients: fio writes and verifies with many requests in flight, and connects again and again, while
+// marsd is reloaded. An idle client keeps what it has negotiated, and still counts as a user.
+func TestReloadKeepsClients(t *testing.T) {
+	t.Parallel()
+	a := NewCluster(t, 1).Nodes[0]
+	a.CreateResource(a.Disk("disk", 16*mib))
+	ask := libnbdSession(a)
+	more, stop := keepCalling(a, func() error {
+		out, err := try(t, "fio", "--name=load", "--ioengine=nbd", "--uri="+a.URI("r0"), "--size=16m", "--rw=randwrite", "--bssplit=4k/90:1m/10",
+			"--iodepth=32", "--fsync=16", "--verify=crc32c", "--verify_state_save=0")
+		if err != nil {
+			return fmt.Errorf("fio: %w\n%s", err, out)
+		}
+		return nil
+	})
+	for range 3 {
+		a.WaitFor("fio has connected", func() bool {
+			log := a.Log()
+			return t.Failed() || strings.LastIndex(log, "client connected") > strings.LastIndex(log, "client gone") && strings.Contains(log, "open=2")
+		})
+		a.Reload()
+	}
+	more()
+	stop()
+	a.Reload("--nbd-dir", a.Path("other"))
+	if got := ask("contexts()"); got != "['base:allocation']" {
+		t.Errorf("block status after the reloads: %q", got)
+	}
+	if _, err := os.Lstat(a.Socket("r0")); err == nil {
+		t.Error("the socket in the former --nbd-dir still exists")
+	}
+	a.WaitFor("counts one client", func() bool { return a.Res("actual-"+a.Name+"/open-count") == "1" })
+}
+
+// mountFuse mounts a new file system on the device of attach-fuse.
+func mountFuse(a *Node) (point string) {
+	t := a.t
+	t.Cleanup(func() { clearFuse(a) })
+	a.Adm("attach-fuse", "r0")
+	point = t.TempDir()
+	tool(t, "mkfs.ext4", "-q", "-F", a.Path("dev/r0"))
+	tool(t, "mount", "-t", "ext4", a.Path("dev/r0"), point)
+	t.Cleanup(func() {
+		if _, err := try(t, "mountpoint", "-q", point); err == nil {
+			testutil.Unmount(t, point)
+		}
+	})
+	return point
+}
+
+// TestReloadKeepsFuse: a file system on a device of attach-fuse is written during reloads and gets no error. The next
+// marsd knows its users, and can remove the device.
+func TestReloadKeepsFuse(t *testing.T) {
+	t.Parallel()
+	a := withDevices(t)
+	a.CreateResource(a.Disk("disk", 32*mib))
+	point, dev := mountFuse(a), a.Path("dev/r0")
+	loop := base(dev)
+	more, stop := keepCalling(a, func() error {
+		if out, err := try(t, "dd", "if=/dev/urandom", "of="+filepath.Join(point, "file"), "bs=1M", "count=4", "conv=fsync"); err != nil {
+			return fmt.Errorf("dd: %w\n%s", err, out)
+		}
+		return nil
+	})
+	for range 2 {
+		more()
+		a.Reload()
+	}
+	more()
+	stop()
+	if base(dev) != loop {
+		t.Errorf("the device is %s after the reloads, want %s", base(dev), loop)
+	}
+	if _, errs, code := a.Try("detach-fuse", "r0"); code != 1 || !strings.Contains(errs, point) {
+		t.Errorf("detach-fuse of the mounted device: exit code %d, want 1 and the mount point: %s", code, errs)
+	}
+	want := readFile(t, filepath.Join(point, "file"))
+	testutil.Unmount(t, point)
+	a.Adm("detach-fuse", "r0")
+	a.Adm("attach-fuse", "r0")
+	tool(t, "e2fsck", "-f", "-n", dev)
+	tool(t, "mount", "-t", "ext4", dev, point)
+	if !bytes.Equal(readFile(t, filepath.Join(point, "file")), want) {
+		t.Error("the file differs on a new device")
+	}
+}
+
+// TestReloadAndRole: a FLUSH that waits for a member keeps waiting through a reload. Clients keep the role on their
+// node, as without a reload. When they are gone, the role moves, and socket and block device disappear.
+func TestReloadAndRole(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	c := NewCluster(t, 2, WithArgs(fastArgs...))
+	a, b := c.Nodes[0], c.Nodes[1]
+	replicate(a, b, 4*mib)
+	a.Args = append(a.Args, "--dev-dir", a.Path("dev"))
+	a.Reload()
+	a.Adm("attach-fuse", "r0")
+	ask := libnbdSession(a)
+	a.Adm("set-sync-mode", "r0", "sync", "1")
+	b.Stop()
+	ask(`h.pwrite(b"mars", 0)`)
+	flush := ask(`h.aio_flush()`)
+	a.Reload()
+	if got := ask(`h.pread(4, 0)`); !strings.Contains(got, "mars") {
+		t.Errorf("read after the reload: %q", got)
+	}
+	if got := ask("h.poll(1000), h.aio_in_flight()"); got != "(0, 1)" {
+		t.Errorf("poll and requests in flight while the member is down: %s, want the FLUSH to wait", got)
+	}
+	b.Start()
+	a.WaitFor("answers the FLUSH", func() bool { return ask("h.poll(10), h.aio_in_flight()") == "(1, 0)" })
+	if got := ask("h.aio_command_completed(" + flush + ")"); got != "True" {
+		t.Errorf("result of the FLUSH: %q", got)
+	}
+
+	tool(t, "ln", "-sfn", b.Name, filepath.Join(a.Root(), "resource-r0/primary"))
+	a.Reload()
+	if got := ask(`h.pwrite(b"late", 0)`); got != "None" || b.Res("actual-"+b.Name+"/is-primary") == "1" {
+		t.Errorf("a write of the client that keeps the role: %q", got)
+	}
+	ask("h.shutdown()")
+	b.Adm("wait-resource", "r0", "is-device")
+	for _, path := range []string{a.Socket("r0"), a.Path("dev/r0")} {
+		if _, err := os.Lstat(path); err == nil {
+			t.Errorf("%s exists on the secondary", path)
+		}
+	}
+}
+
+// TestReloadReleased: a reload from a released version and back to it works. Those versions do not keep the clients of
+// the sockets: they get an error and do not hang. A device of attach-fuse that fails in this way is reported.
+func TestReloadReleased(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	for _, version := range released {
+		t.Run(version, func(t *testing.T) {
+			a := NewCluster(t, 1).Nodes[0]
+			a.Stop()
+			a.Args, a.Bin = append(a.Args, "--dev-dir", a.Path("dev")), t.TempDir()
+			tool(t, "ln", "-s", filepath.Join(bin, "marsadm"), a.Bin)
+			install := func(dir string) { tool(t, "ln", "-sfn", filepath.Join(dir, "marsd"), a.Bin) }
+			replace := func(dir string) {
+				before := strings.Count(a.Log(), "device appears")
+				install(dir)
+				a.signal(syscall.SIGUSR2)
+				a.WaitFor("serves the device again", func() bool { return strings.Count(a.Log(), "device appears") > before })
+			}
+			install(releasedBin(t, version))
+			a.Start()
+			a.CreateResource(a.Disk("disk", 16*mib))
+			point := mountFuse(a)
+			replace(bin)
+			a.WaitFor("names the failed device", func() bool { return strings.Contains(a.Adm("why", "r0"), "umount "+point) })
+			testutil.Unmount(t, point)
+
+			ask := libnbdSession(a)
+			replace(releasedBin(t, version))
+			if got := ask("contexts()"); !strings.HasPrefix(got, "error:") {
+				t.Errorf("a client after the reload to the released version: %q, want an error", got)
+			}
+			tool(t, "qemu-io", "-f", "raw", "-c", "read 0 4k", a.URI("r0"))
+			a.WaitFor("has a block device", func() bool { _, err := try(t, "e2fsck", "-n", a.Path("dev/r0")); return err == nil })
+		})
+	}
+}

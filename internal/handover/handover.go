@@ -1,0 +1,10 @@
+// Package handover names the parts of a device that one marsd hands to the next at a reload: the values of
+// nbd.Handed.Kind. They are passed between versions, so they never change.
+package handover
+
+const (
+	Kernel   = ""         // a connection of the kernel's NBD driver; the only kind of the first releases
+	Listener = "listener" // the listening socket of an export; State is its path
+	Client   = "client"   // a connection to that socket; State lists what was negotiated
+	Fuse     = "fuse"     // a device of nbdfuse; it has no socket, and State describes it
+)
