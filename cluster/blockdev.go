@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"strings"
 
 	"mars/cluster/export"
 	"mars/device"
@@ -21,6 +22,7 @@ func (n *Node) adoptDevices() {
 	}
 	if n.cfg.FuseDevices != nil {
 		n.cfg.FuseDevices.CleanUp()
+		n.recallDeadDevices()
 	}
 	if n.cfg.BlockDevices == nil {
 		return
@@ -44,6 +46,20 @@ func (n *Node) adoptDevices() {
 		}
 	}
 	n.cfg.BlockDevices.Sweep(held)
+}
+
+// recallDeadDevices finds the devices of attach-fuse that an earlier marsd has removed although they were in use. Only
+// its last message names them.
+func (n *Node) recallDeadDevices() {
+	f, ok := n.cfg.FuseDevices.(interface{ NoteDead(resource, path string) })
+	if !ok {
+		return
+	}
+	for _, r := range symlinktree.Resources(n.tree.Snapshot()) {
+		if path, _, found := strings.Cut(messages{n, r.ActualDir(n.cfg.Node)}.text(export.MsgDeadDevice), ","); found {
+			f.NoteDead(string(r), path)
+		}
+	}
 }
 
 // savedDevices returns the kernel index of each block device, as an earlier marsd has stored it in the tree.

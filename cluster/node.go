@@ -55,6 +55,7 @@ type Node struct {
 	// rotateSize can be reloaded; the rest of cfg stays as it was at the start.
 	rotateSize       atomic.Int64
 	ready            chan struct{} // closed when the node serves
+	workersRun       chan struct{} // closed when each resource of the start has a worker
 	waiting          chan struct{} // closed when the node waits for a cluster
 	peers            peers
 	space            *space.Watch
@@ -92,6 +93,7 @@ func NewNode(cfg Config) (*Node, error) {
 	n := &Node{
 		cfg: cfg, log: cfg.Log.With(keyNode, cfg.Node),
 		ready:          make(chan struct{}),
+		workersRun:     make(chan struct{}),
 		waiting:        make(chan struct{}),
 		workers:        make(map[symlinktree.Resource]*worker),
 		heartbeatPhase: rand.IntN(1 << 16),
@@ -120,7 +122,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer lock.file.Close()
+	defer lock.close()
 	n.lock = lock
 	if err := n.openTree(); err != nil {
 		return err
@@ -420,6 +422,7 @@ func (n *Node) dispatch(ctx context.Context, seq uint64) {
 	n.refreshPeers(ctx)
 	n.started = time.Now() // reading a large tree from a cold disk can have taken minutes
 	n.refreshWorkers(nil)
+	close(n.workersRun)
 	n.follow(ctx)
 	tick := time.NewTicker(n.cfg.Scan)
 	defer tick.Stop()

@@ -47,6 +47,33 @@ func lockRoot(fsys vfs.FS, root string) (*rootLock, error) {
 	return nil, fmt.Errorf("another marsd already runs on %s (it holds %s)", root, name)
 }
 
+// repair takes the lock again if another program has removed its file: without it marsadm and marsd reload do not find
+// this marsd, and a second one could start.
+func (l *rootLock) repair(fsys vfs.FS, root string) (repaired bool, err error) {
+	if l.boot == "" {
+		return false, nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var st syscall.Stat_t
+	if err := syscall.Fstat(int(l.file.(vfs.Fd).Fd()), &st); err != nil || st.Nlink > 0 {
+		return false, err
+	}
+	next, err := lockRoot(fsys, root)
+	if err != nil {
+		return false, err
+	}
+	l.file.Close()
+	l.file = next.file
+	return true, nil
+}
+
+func (l *rootLock) close() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.file.Close()
+}
+
 // write stores a measurement in the file, for marsadm.
 func (l *rootLock) write(m status.Measured) error {
 	if l.boot == "" {
@@ -74,6 +101,11 @@ func (n *Node) publishSilence() {
 			m.Silent[p.name] = status.Silence{For: s, Calls: calls}
 		}
 		p.mu.Unlock()
+	}
+	if repaired, err := n.lock.repair(n.cfg.FS, n.cfg.Root); repaired {
+		n.log.Warn("another program has removed the lock file: created it again", keyPath, symlinktree.DaemonLock)
+	} else if err != nil {
+		n.log.Debug("cannot create the lock file again", keyErr, err)
 	}
 	if err := n.lock.write(m); err != nil {
 		n.log.Debug("cannot write into the lock file", keyErr, err) // marsadm uses stamps then

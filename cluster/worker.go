@@ -32,6 +32,8 @@ type worker struct {
 	once  sync.Once
 	calls chan func() // functions of background jobs for the run goroutine
 
+	settled chan struct{} // see noteSettled
+
 	ctx    context.Context // of the run goroutine
 	cancel context.CancelFunc
 
@@ -110,7 +112,7 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 	retry := local.Backoff{Min: n.cfg.RetryMin, Max: n.cfg.RetryMax}
 	w := &worker{
 		Replica: (&local.Replica{Node: n.cfg.Node, Res: r, Root: n.cfg.Root, Tree: n.tree, FS: n.cfg.FS, Log: n.log.With(keyResource, string(r))}).Init(),
-		n:       n, stop: make(chan struct{}), done: make(chan struct{}), calls: make(chan func(), 4),
+		n:       n, stop: make(chan struct{}), done: make(chan struct{}), calls: make(chan func(), 4), settled: make(chan struct{}),
 		step:        step{ready: make(chan completion, 1), backoff: local.Backoff{Min: n.cfg.RetryMin, Max: maxHoldoff}},
 		disk:        openDisk{lostFrom: math.MaxInt64},
 		resizeRetry: retry, rewriteRetry: retry,
@@ -154,6 +156,7 @@ func (w *worker) run() {
 		}
 		if !unchanged {
 			w.round()
+			w.noteSettled()
 		}
 		if w.removable() && w.n.retire(w) {
 			return

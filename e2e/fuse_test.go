@@ -117,38 +117,34 @@ func TestAttachFuse(t *testing.T) {
 	}
 }
 
-// TestDeadFuse: marsd was killed while a file system on a device of attach-fuse was mounted, and the file system gets
-// only I/O errors. view and why report that and name the commands that repair it.
+// TestDeadFuse: marsd was killed or stopped while a file system on a device of attach-fuse was mounted, and the file
+// system gets only I/O errors. view and why report that, also after a reload, and name the commands that repair it.
 func TestDeadFuse(t *testing.T) {
 	t.Parallel()
+	t.Run("killed", func(t *testing.T) { deadFuse(t, (*Node).Kill) })
+	t.Run("stopped", func(t *testing.T) { deadFuse(t, (*Node).Stop) })
+}
+
+func deadFuse(t *testing.T, end func(*Node)) {
+	t.Parallel()
 	a := withDevices(t)
-	t.Cleanup(func() { clearFuse(a) })
 	a.CreateResource(a.Disk("disk", 16*mib))
-	a.Adm("attach-fuse", "r0")
-	dev, mnt := a.Path("dev/r0"), t.TempDir()
-	tool(t, "mkfs.ext4", "-q", "-F", dev)
-	tool(t, "mount", "-t", "ext4", dev, mnt)
-	mounted := true
-	t.Cleanup(func() {
-		if mounted {
-			testutil.Unmount(t, mnt)
-		}
-	})
-	a.Kill()
+	dev, mnt := a.Path("dev/r0"), mountFuse(a)
+	end(a)
 	testutil.WaitFor(t, waitLimit, "the kernel has noticed that the file of nbdfuse fails", func() bool {
 		_, err := os.Stat(filepath.Join(a.nbdDir(), "fuse/r0/r0"))
 		return err != nil
 	})
 	a.Start()
 	a.WaitFor("has a new device", func() bool { return a.Res("actual-"+a.Name+"/block-device") == dev })
+	a.WaitFor("reports the dead device", func() bool { return strings.Contains(a.Adm("why", "r0"), "umount "+mnt+"; mount") })
+	a.Reload()
 	do := "umount " + mnt + "; mount " + dev + " " + mnt
 	for _, command := range []string{"view", "why"} {
 		a.WaitFor(command+" names the dead device", func() bool { return strings.Contains(a.Adm(command, "r0"), do) })
 	}
 	tool(t, "sh", "-ec", do)
 	a.WaitFor("reports no I/O errors", func() bool { return !strings.Contains(a.Adm("why", "r0"), "I/O errors") })
-	testutil.Unmount(t, mnt)
-	mounted = false
 }
 
 // base returns the name of the device to which a link points.

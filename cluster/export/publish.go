@@ -152,7 +152,8 @@ func (d *Device) warnDeadDevice(messages map[string]string) {
 			do += "; mount " + b.dev.State().Link + " " + point
 		}
 	}
-	messages[MsgDeadDevice] = fmt.Sprintf("%s, an earlier block device of %s on %s, gives only I/O errors since its marsd was killed, and is still in use (%s): %s",
+	// The next marsd reads the path from the start of the message.
+	messages[MsgDeadDevice] = fmt.Sprintf("%s, an earlier block device of %s on %s, gives only I/O errors since its marsd has ended, and is still in use (%s): %s",
 		path, d.Res, d.Node, shorten(users.String()), do)
 }
 

@@ -26,7 +26,7 @@ func openKernel(s *settings.Settings) error {
 		c.Log.Warn("no protection against deadlocks when memory is short: avoid heavy writes to block devices of this node", "err", unprotected)
 	}
 	if unprotected != nil {
-		c.FuseDevices = warningFuse{c.FuseDevices, warn}
+		c.FuseDevices = warningFuse{fuse, warn}
 	}
 	if s.NBD == settings.KernelOff {
 		return nil
@@ -49,7 +49,7 @@ func openKernel(s *settings.Settings) error {
 // warningFuse logs the missing protection against deadlocks when a FUSE device is attached. There is no warning at the start, because
 // most nodes without an NBD driver have no block devices.
 type warningFuse struct {
-	cluster.FuseMaker
+	*kernel.Fuse
 	warn func()
 }
 
@@ -57,15 +57,7 @@ func (f warningFuse) Attach(spec kernel.Spec) cluster.BlockDevice {
 	if spec.Socket != "" { // otherwise it only watches an inherited device, which is attached later
 		f.warn()
 	}
-	return f.FuseMaker.Attach(spec)
-}
-
-// Dead implements cluster.DeadDevices.
-func (f warningFuse) Dead(resource string) (path string, users kernel.Users) {
-	if d, ok := f.FuseMaker.(cluster.DeadDevices); ok {
-		return d.Dead(resource)
-	}
-	return "", kernel.Users{}
+	return cluster.FuseDevices(f.Fuse).Attach(spec)
 }
 
 // claimCommand returns the hidden command that runs kernel.Claim: marsd starts it to take a device away from its users.

@@ -108,6 +108,9 @@ func (d *Device) updateConnections() {
 	})
 }
 
+// errDisconnected means that the kernel accepts no connections for a device until its last user has closed it.
+var errDisconnected = errors.New("it was disconnected while it was open (nbd-client -d) and gives only I/O errors; umount or close it, then marsd attaches it again")
+
 // reconnect gives new connections to a device that lacks some. The kernel takes them only in place of connections that
 // it knows to be dead. It drops the others, and run tries again.
 func (d *Device) reconnect(index, missing int) error {
@@ -118,6 +121,9 @@ func (d *Device) reconnect(index, missing int) error {
 	s := d.setup(index, fds)
 	err = d.k.cfg.Netlink.Reconfigure(s)
 	free()
+	if errors.Is(err, unix.EINVAL) { // the driver still reports it as connected, with its mark
+		return fmt.Errorf("%w: %w", errDisconnected, err)
+	}
 	if err != nil {
 		return err
 	}

@@ -1,12 +1,14 @@
 package kernel
 
 import (
+	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 )
 
 // deadLoops lists loop devices that were removed but may still be in use, by resource. The kernel keeps such a device
-// until its last user closes it. A file system that was mounted when marsd was killed gets only errors from then on,
+// until its last user closes it. A file system that was mounted when marsd ended gets only errors from then on,
 // even if the resource has a new device.
 type deadLoops struct {
 	mu   sync.Mutex
@@ -45,4 +47,14 @@ func (f *Fuse) Dead(resource string) (path string, users Users) {
 		f.dead.remove(resource, loop.name)
 	}
 	return "", Users{}
+}
+
+// NoteDead adds a loop device that an earlier marsd has found dead, unless it has another file by now. The kernel tells
+// only the last part of the name of that file.
+func (f *Fuse) NoteDead(resource, path string) {
+	loop := filepath.Base(path)
+	file := strings.TrimSuffix(f.files.Get(loop, "loop/backing_file"), deletedSuffix)
+	if file == "/"+resource && f.files.Get(loop, "loop/autoclear") == "1" {
+		f.dead.add(resource, deadLoop{loop, f.files.Get(loop, "diskseq")})
+	}
 }

@@ -66,7 +66,7 @@ type State struct {
 }
 
 // Paused reports whether users of the device wait for connections.
-func (s State) Paused() bool { return s.paused }
+func (s State) Paused() bool { return s.paused && !errors.Is(s.Err, errDisconnected) }
 
 // Device is a block device that the kernel has or will get. It is attached in the background,
 // and again whenever the kernel drops a connection, until Detach or Leave.
@@ -204,8 +204,10 @@ func (d *Device) run(ctx context.Context) {
 	pause := retryMin
 	for ctx.Err() == nil {
 		if err := d.attach(); err != nil {
+			if !errors.Is(err, errDisconnected) || !errors.Is(d.State().Err, errDisconnected) { // that can last for days
+				d.log.Warn("cannot attach the block device", keyErr, err, keyRetry, pause)
+			}
 			d.update(func(s *State) { s.Err = err })
-			d.log.Warn("cannot attach the block device", keyErr, err, keyRetry, pause)
 		} else if d.complete() {
 			pause = retryMin
 			d.wait(ctx, 0)

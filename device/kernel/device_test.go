@@ -127,6 +127,42 @@ func TestDisconnectedByOtherProgram(t *testing.T) {
 	testutil.WaitFor(t, patience, "device", func() bool { _, n := w.kernel.get(0); return n == 4 && d.complete() })
 }
 
+// A device that is disconnected while it is open accepts no connections. That is an error and no pause, until its last
+// user has closed it.
+func TestDisconnectedWhileOpen(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	d := w.attach(-1)
+	w.await(d)
+	w.kernel.mu.Lock()
+	w.kernel.devices[0].unbound = true
+	w.kernel.mu.Unlock()
+	w.kernel.kill(0)
+	testutil.WaitFor(t, patience, "reason", func() bool { s := d.State(); return errors.Is(s.Err, errDisconnected) && s.Connections == 0 })
+	if d.State().Paused() {
+		t.Error("the device counts as paused, but its users get errors")
+	}
+	if err := w.kernel.Disconnect(0); err != nil { // the last user closes it
+		t.Fatal(err)
+	}
+	testutil.WaitFor(t, patience, "device", func() bool { _, n := w.kernel.get(0); return n == 4 && d.State().Err == nil })
+}
+
+// A link that another program has removed is made again.
+func TestLinkRemoved(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	d := w.attach(-1)
+	w.await(d)
+	testutil.WaitFor(t, patience, "all connections", d.complete)
+	for range 2 {
+		if err := os.Remove(filepath.Join(w.dir, "r")); err != nil {
+			t.Fatal(err)
+		}
+		testutil.WaitFor(t, patience, "link", func() bool { _, err := os.Lstat(filepath.Join(w.dir, "r")); return err == nil })
+	}
+}
+
 // Detach removes a device only if it is not mounted, not open and not locked.
 func TestDetach(t *testing.T) {
 	t.Parallel()

@@ -39,6 +39,7 @@ func (k *fakeKernel) Marks() bool  { return !k.old }
 func (k *fakeKernel) Boot() string { return k.boot }
 
 type fakeDevice struct {
+	unbound bool // disconnected while it is open: it keeps its status and its mark
 	backend string
 	size    int64
 	block   int64
@@ -115,7 +116,7 @@ func (k *fakeKernel) Reconfigure(s *Setup) error {
 		return err
 	}
 	d := k.devices[s.Index]
-	if d == nil || d.backend != s.Backend {
+	if d == nil || d.backend != s.Backend || d.unbound {
 		return fmt.Errorf("reconfigure: %w", unix.EINVAL)
 	}
 	for _, fd := range s.Sockets {

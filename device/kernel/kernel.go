@@ -381,13 +381,14 @@ func (k *Kernel) pollUsers(stop chan struct{}) {
 	}
 }
 
-// Look checks the connections and the users of all devices now.
+// Look checks the connections, the links and the users of all devices now.
 func (k *Kernel) Look() {
 	k.mu.Lock()
 	byName := make(map[string]*Device, len(k.devices))
 	var names []string
 	for d := range k.devices {
 		d.findCutConns()
+		d.findLostLink()
 		if index := d.State().Index; index >= 0 {
 			names = append(names, deviceName(index))
 			byName[deviceName(index)] = d

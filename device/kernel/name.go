@@ -52,3 +52,10 @@ func (d *Device) Reserve(reason string) {
 		}
 	}
 }
+
+// findLostLink wakes the device if another program has removed or changed its link. Then publish sets it again.
+func (d *Device) findLostLink() {
+	if s := d.State(); s.Link == d.k.Link(d.spec.Resource) && !d.k.linksTo(d.spec.Resource, s.Index) {
+		d.kick()
+	}
+}
