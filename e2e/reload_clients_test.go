@@ -247,7 +247,9 @@ func TestReloadReleased(t *testing.T) {
 			a.CreateResource(a.Disk("disk", 16*mib))
 			point := mountFuse(a)
 			replace(bin)
-			a.WaitFor("names the failed device", func() bool { return strings.Contains(a.Adm("why", "r0"), "umount "+point) })
+			if version != released[0] { // the first release leaves no trace of it
+				a.WaitFor("names the failed device", func() bool { return strings.Contains(a.Adm("why", "r0"), "umount "+point) })
+			}
 			testutil.Unmount(t, point)
 
 			ask := libnbdSession(a)

@@ -30,6 +30,7 @@ type session struct {
 	mu      sync.Mutex
 	closed  bool
 	inUse   bool
+	dropped bool // it was closed while it was in use, and not for a reload
 	flying  int
 	idle    chan struct{} // closed when flying is 0 and the device is closed
 	blocked []span        // areas of requests without an answer
@@ -88,6 +89,7 @@ func (s *session) InFlight() int {
 func (s *session) Stop(ctx context.Context) error {
 	s.mu.Lock()
 	if !s.closed {
+		s.dropped = s.inUse
 		s.closed, s.inUse = true, false
 		if s.flying == 0 {
 			close(s.idle)

@@ -70,6 +70,8 @@ func (w *world) happen(e event) {
 		w.kill(n, e)
 	case restart:
 		w.launch(func() { w.restart(n, e.lasts, func() {}) })
+	case reload:
+		w.launch(func() { w.reload(n, unchanged) })
 	case site:
 		for _, x := range w.nodes {
 			w.powerCut(x, e)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"math/rand/v2"
+	"os"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -232,6 +233,8 @@ type node struct {
 	rewound   atomic.Int64 // its logs up to this number are lost, or older than the copies of others
 	otherUse  []byte       // content of a disk that is in other use. Guarded by mu of the world.
 
+	inherited atomic.Pointer[cluster.Handed] // during a reload
+
 	answered []promise // the last FLUSHes. Guarded by mu of the world.
 }
 
@@ -248,6 +251,7 @@ type incarnation struct {
 	taken  atomic.Bool
 	// stopping is set when a clean stop begins.
 	stopping atomic.Bool
+	client   atomic.Pointer[os.File] // the application's end of the connection that it has handed over
 }
 
 // claim reports whether the caller may begin the next incarnation. Only the first call returns true.
@@ -404,7 +408,7 @@ func (w *world) config(n *node, inc *incarnation, fs vfs.FS) cluster.Config {
 	c.Identity, c.Secret = identities[n.name], strings.Repeat("00", transport.SecretSize)
 	c.FS, c.Now, c.Log = fs, n.clock.now, w.logger(n)
 	c.Network.Listen, c.Network.ListenPacket, c.Network.Dial = inc.host.Listen, inc.host.ListenPacket, inc.host.Dial
-	c.OpenExport = inc.openExport
+	c.OpenExport, c.Inherited = inc.openExport, n.takeInherited()
 	c.Gossip = w.s.gossip
 	c.TreePoll = 5 * time.Second
 	c.Heartbeat, c.AliveWindow, c.FirstContact = time.Second, 6*time.Second, 3*time.Second
