@@ -169,6 +169,7 @@ func clearFuse(n *Node) {
 
 // TestFuseFollowsRole: after one attach-fuse the device exists whenever the node is primary, also after a restart.
 func TestFuseFollowsRole(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	a := withDevices(t)
 	t.Cleanup(func() { clearFuse(a) })

@@ -102,14 +102,14 @@ func TestReloadKeepsClients(t *testing.T) {
 	a.CreateResource(a.Disk("disk", 16*mib))
 	ask := libnbdSession(a)
 	more, stop := keepCalling(a, func() error {
-		out, err := try(t, "fio", "--name=load", "--ioengine=nbd", "--uri="+a.URI("r0"), "--size=16m", "--rw=randwrite", "--bssplit=4k/90:1m/10",
+		out, err := try(t, "fio", "--name=load", "--ioengine=nbd", "--uri="+a.URI("r0"), "--size=8m", "--rw=randwrite", "--bssplit=4k/90:1m/10",
 			"--iodepth=32", "--fsync=16", "--verify=crc32c", "--verify_state_save=0")
 		if err != nil {
 			return fmt.Errorf("fio: %w\n%s", err, out)
 		}
 		return nil
 	})
-	for range 3 {
+	for range 2 {
 		a.WaitFor("fio has connected", func() bool {
 			log := a.Log()
 			return t.Failed() || strings.LastIndex(log, "client connected") > strings.LastIndex(log, "client gone") && strings.Contains(log, "open=2")

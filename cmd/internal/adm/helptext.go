@@ -71,7 +71,7 @@ var details = map[string]detail{
 	"get-traffic-limit":           {"", "marsadm get-traffic-limit"},
 	"set-sync-mode":               {"async: for nothing, the way of MARS. near: until MEMBERS (1) others have received the log, at most MILLISECONDS (100); after that for none until they have caught up, which view shows. sync: for ever. After a forced failover to a member that was near, nothing is lost that a FLUSH had confirmed.", "marsadm set-sync-mode r0 near 1 50"},
 	"get-sync-mode":               {"", "marsadm get-sync-mode r0"},
-	"attach-fuse":                 {"Waits for it if this host is primary. It needs nbdfuse and loop devices, is slower than a device of the NBD driver, and ends with marsd: umount before you stop that.", "marsadm attach-fuse r0 && mount /dev/mars/r0 /mnt"},
+	"attach-fuse":                 {"The device exists whenever this host is primary, until detach-fuse. It needs nbdfuse and loop devices, and is slower than a device of the NBD driver. It survives a reload; umount it before you stop marsd.", "marsadm attach-fuse r0 && mount /dev/mars/r0 /mnt"},
 	"detach-fuse":                 {"Refused while it is in use.", "umount /mnt && marsadm detach-fuse r0"},
 	"set-block-size":              {"create-resource takes that of the disk, 512 for a file. A partition table, and most file systems, can only be used with the block size that they were made for. A device that exists keeps its own: the new one counts when the resource becomes primary again. --nbd-block-size of marsd overrides it.", "marsadm set-block-size r0 4096"},
 	"get-block-size":              {"Nothing if it was never stored: marsd chooses when it makes the next block device.", "marsadm get-block-size r0"},

@@ -1,0 +1,58 @@
+package cluster
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"mars/device/nbd"
+	"mars/internal/handover"
+	"mars/symlinktree"
+)
+
+// inheritClient gives the next start of n a client of r. It returns a function that reports whether that is
+// disconnected.
+func (n *testNode) inheritClient(r symlinktree.Resource) (disconnected func() bool) {
+	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	n.t.Cleanup(func() { unix.Close(pair[0]) })
+	n.cfg.Inherited[r] = append(n.cfg.Inherited[r], nbd.Handed{Kind: handover.Client, Socket: os.NewFile(uintptr(pair[1]), "nbd")})
+	return func() bool {
+		_, _, err := unix.Recvfrom(pair[0], make([]byte, 1), unix.MSG_DONTWAIT)
+		return err == nil
+	}
+}
+
+// TestInheritedClientsNotServed: after a reload, the clients of a resource that has left the node are disconnected at
+// once. Those of a device that cannot be served are reported, outlast another reload, and do not wait for ever.
+func TestInheritedClientsNotServed(t *testing.T) { fakeTime(t, testInheritedClientsNotServed) }
+
+func testInheritedClientsNotServed(t *testing.T) {
+	a := newTestNodes(t, "a")["a"]
+	a.create("r0") // without its disk
+	a.cfg.Inherited = Handed{}
+	a.cfg.Scan, a.cfg.Heartbeat, a.cfg.AliveWindow, a.cfg.TreePoll = time.Second, 10*time.Second, time.Minute, time.Minute
+	waiting, left := a.inheritClient("r0"), a.inheritClient("r1")
+	a.start()
+	if !left() {
+		t.Error("the client of a resource that is not on the node is still connected")
+	}
+	a.await("reports the waiting client", func() bool { return strings.Contains(a.get(actualA+"msg-wrn-device-paused"), "its clients wait") })
+	first := a.node
+	first.HandOver()
+	a.stop()
+	a.cfg.Inherited = first.Handed()
+	a.start()
+	time.Sleep(4 * time.Minute)
+	if waiting() || a.get(actualA+"is-primary") != "1" || a.get(actualA+"open-count") != "1" {
+		t.Errorf("disconnected %v, is-primary %s, open-count %s; want a client that keeps the role", waiting(), a.get(actualA+"is-primary"), a.get(actualA+"open-count"))
+	}
+	time.Sleep(time.Minute)
+	a.await("disconnects the client", waiting)
+	a.awaitLink(actualA+"is-primary", "0")
+}
