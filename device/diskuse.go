@@ -118,7 +118,7 @@ func (l *loopChecker) end(attr string) {
 // see new content.
 func isLoopOf(dev, attr string, file *unix.Stat_t) bool {
 	path, err := os.ReadFile(attr)
-	if err != nil {
+	if err != nil || isOtherFuseMount(filepath.Dir(string(path)), file.Dev) {
 		return false
 	}
 	var st unix.Stat_t
@@ -132,6 +132,18 @@ func isLoopOf(dev, attr string, file *unix.Stat_t) bool {
 	defer f.Close()
 	info, err := unix.IoctlLoopGetStatus64(int(f.Fd()))
 	return err == nil && info.Device == file.Dev && info.Inode == file.Ino
+}
+
+// isOtherFuseMount reports whether dir is the mount point of a FUSE file system that does not have the number dev. It
+// does not ask that file system: after a reload, nbdfuse answers only when the disk of its resource is attached.
+func isOtherFuseMount(dir string, dev uint64) (other bool) {
+	table, _ := os.ReadFile("/proc/self/mountinfo")
+	for line := range strings.Lines(string(table)) {
+		if f := strings.Fields(line); len(f) > 4 && f[4] == dir { // the last mount covers earlier ones
+			other = strings.Contains(line, " - fuse") && f[2] != fmt.Sprintf("%d:%d", unix.Major(dev), unix.Minor(dev))
+		}
+	}
+	return other
 }
 
 // isClaimed reports whether a block device has an exclusive user.

@@ -102,7 +102,9 @@ func TestReloadKeepsClients(t *testing.T) {
 	a.CreateResource(a.Disk("disk", 16*mib))
 	ask := libnbdSession(a)
 	more, stop := keepCalling(a, func() error {
-		out, err := try(t, "fio", "--name=load", "--ioengine=nbd", "--uri="+a.URI("r0"), "--size=8m", "--rw=randwrite", "--bssplit=4k/90:1m/10",
+		// fio repeats its error without end when it has lost the connection: head ends it.
+		out, err := try(t, "bash", "-o", "pipefail", "-c", `fio "$@" 2>&1 | head -c 20000`, "-", "--thread", "--name=load",
+			"--ioengine=nbd", "--uri="+a.URI("r0"), "--size=8m", "--rw=randwrite", "--bssplit=4k/90:1m/10",
 			"--iodepth=32", "--fsync=16", "--verify=crc32c", "--verify_state_save=0")
 		if err != nil {
 			return fmt.Errorf("fio: %w\n%s", err, out)

@@ -67,24 +67,22 @@ func caught(sig os.Signal) <-chan os.Signal {
 	return c
 }
 
-// announce tells a waiting "marsd reload" when marsd runs, and systemd when it is ready and when it stops. Mounts begin
-// to wait for their devices when marsd is ready, so the logs are read before.
+// announce tells systemd and a waiting "marsd reload" when marsd is ready, and systemd when it stops. Mounts begin to
+// wait for their devices when marsd is ready, so the logs are read before.
 func announce(ctx context.Context, node *cluster.Node, up *upgrade) {
-	select {
-	case <-node.Waiting(): // marsadm join-cluster needs a marsd that has been started
+	ready := func() {
 		notify("READY=1")
 		answerRequest(up.root, reloadDone)
-	case <-node.Ready():
-	case <-ctx.Done():
 	}
 	select {
+	case <-node.Waiting(): // marsadm join-cluster needs a marsd that has been started
+		ready()
 	case <-node.Ready():
-		answerRequest(up.root, reloadDone)
-		up.closeUnused()
 	case <-ctx.Done():
 	}
 	if node.AwaitRecovery(ctx) == nil {
-		notify("READY=1")
+		up.closeUnused()
+		ready()
 	}
 	<-ctx.Done()
 	if !node.HandsOver() {
