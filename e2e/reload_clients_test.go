@@ -174,7 +174,8 @@ func TestReloadKeepsFuse(t *testing.T) {
 	}
 	want := readFile(t, filepath.Join(point, "file"))
 	testutil.Unmount(t, point)
-	a.Adm("detach-fuse", "r0")
+	// The mount namespace of another test can still have a copy of the mount.
+	a.WaitFor("removes the device", func() bool { _, _, code := a.Try("detach-fuse", "r0"); return code == 0 })
 	a.Adm("attach-fuse", "r0")
 	tool(t, "e2fsck", "-f", "-n", dev)
 	tool(t, "mount", "-t", "ext4", dev, point)
