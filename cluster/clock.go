@@ -27,8 +27,20 @@ func (n *Node) compareClock(name string, at int64, transit time.Duration) {
 	}
 	p.mu.Lock()
 	p.clockAhead, p.compared = ahead, true
+	p.clockRead, p.clockReadAt = time.Unix(0, at), time.Now()
 	p.mu.Unlock()
 	n.reportClock()
+}
+
+// clockOf returns what the wall clock of a peer shows now, by its last greeting. The clock of this node plays no part.
+func (n *Node) clockOf(name string) (now time.Time, known bool) {
+	p := n.peer(name)
+	if p == nil {
+		return now, false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.clockRead.Add(time.Since(p.clockReadAt)), p.compared
 }
 
 // peerClock is how far the clock of a peer is ahead of the own one.

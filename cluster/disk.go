@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -67,7 +66,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	eng, err := device.OpenEngine(ctx, device.EngineConfig{
 		MaxRecord: maxRecord, ZeroesAsWrites: w.n.cfg.LogFormat == LogKernel,
 		Resource: string(w.Res), Host: w.Node, Disk: disk, Chain: chain, Size: in.Size,
-		Journal: &journal{w}, Now: func() time.Time { return w.Tree.Clock().Now().Time() }, Log: w.Log,
+		Journal: &journal{w}, Now: w.n.cfg.Now, RecordAge: w.recordAge, Log: w.Log,
 		Written:        written,
 		Evidence:       evidence,
 		Lineage:        tracker,

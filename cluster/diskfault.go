@@ -13,7 +13,7 @@ import (
 type diskFault struct {
 	text         string            // empty: none
 	at           symlinktree.Stamp // of the last error
-	since        symlinktree.Stamp // when text was set
+	since        time.Time         // when text was set
 	lastReported *device.DiskFault // last one that the engine has reported
 }
 
@@ -30,12 +30,11 @@ func (w *worker) reportDiskFault(s *symlinktree.Snapshot, msgs map[string]string
 	f, node := &w.disk.fault, w.Node
 	if last := st.LastFault; last != nil && last != f.lastReported {
 		f.lastReported = last
-		now := w.Tree.Clock().Now()
-		if f.text == "" || time.Duration(now-f.since) > faultInterval {
-			f.since = now
+		if f.text == "" || time.Since(f.since) > faultInterval {
+			f.since = time.Now()
 			f.text = fmt.Sprintf("disk of %s on %s: %v; marsadm clear-disk-error %s hides this", w.Res, node, last.Err, w.Res)
 		}
-		f.at = now
+		f.at = w.Tree.Clock().Now()
 	}
 	for _, path := range []string{w.Res.TodoPath(node, symlinktree.DiskErrorSeen), w.Res.DataPath(node)} {
 		if e, _ := s.Entry(path); e.Stamp > f.at && f.text != "" {

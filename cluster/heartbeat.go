@@ -83,6 +83,7 @@ func (n *Node) writeHeartbeat(shared bool) {
 		w.publishNewDiskSize()
 	}
 	n.publishSilence()
+	n.noteLamportTime()
 	if err := n.tree.WriteHeartbeat(shared); err != nil {
 		n.log.Error("cannot write link", keyPath, symlinktree.ActualPath(n.cfg.Node, "time"), keyErr, err)
 	}

@@ -85,7 +85,7 @@ func (w *worker) noteIdle(before polledInputs, f *plan.Facts, actions []plan.Act
 	nothingToDo := w.quiet() && w.logs.listed && len(actions) == 0 && len(msgs) == 0
 	waits := w.step.name != "" || w.sync.Running() || f.Held || f.Awaited != nil || before.inFlight > 0 || w.status.rates.pending
 	space := f.Space.Level > 0 || f.Space.Near || f.Space.Emergency
-	if nothingToDo && !waits && !space && !before.dirModTime.IsZero() && time.Since(before.dirModTime) >= modTimeAge {
+	if nothingToDo && !waits && !space && !before.dirModTime.IsZero() && time.Since(before.dirModTime).Abs() >= modTimeAge {
 		w.schedule.idle.Store(&idle{before, w.logs.copies})
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/cluster/space"
+	"mars/internal/elapsed"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -63,6 +64,7 @@ type Node struct {
 	refusedDeletions refusedDeletions
 	memberNotes      memberNotes
 	restored         restored
+	linkAges         *elapsed.Links
 	startStamp       symlinktree.Stamp // when this marsd started: older links about this node that peers send are from before
 	keptLinks        keptLinks
 	instances        instancesByNode
@@ -149,6 +151,7 @@ func (n *Node) Run(ctx context.Context) error {
 	// Only a node that has all its ports writes status links: a second daemon or a wrong address has failed before.
 	n.server = transport.NewServer(n.id, &handler{n}, n.transportConfig())
 	n.startStamp = n.tree.Clock().Now()
+	n.openLinkAges()
 	n.noteMemberships()
 	n.resetStaleStatus()
 	n.inheritLevel()

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"mars/device"
 	"mars/symlinktree"
@@ -86,7 +85,7 @@ func (n *Node) keepUsedLink(from string, news symlinktree.Entry) symlinktree.Ent
 	}
 	p := n.peer(from) // nil: its address was deleted just before
 	// A tombstone that is older than AliveWindow was delayed: its writer could not reach the peer, either.
-	if p != nil && !p.connectedAt(news.Stamp) || time.Duration(n.tree.Clock().Now()-news.Stamp) > n.cfg.AliveWindow {
+	if p != nil && !p.connectedAt(news.Stamp) || n.linkAges.Age(news.Stamp, n.tree.Clock().Now()) > n.cfg.AliveWindow {
 		return news
 	}
 	n.log.Warn("link was deleted elsewhere while this node uses it, set again", keyPeer, from, keyPath, mine.Path, keyValue, mine.Value)

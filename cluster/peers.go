@@ -210,7 +210,7 @@ func (n *Node) noteHeartbeat(name string) {
 	}
 	p.mu.Lock()
 	silent := p.lastNews.IsZero() || time.Since(p.lastNews) > n.cfg.AliveWindow
-	p.lastNews = time.Now()
+	p.noteNews()
 	p.mu.Unlock()
 	if silent {
 		n.wakeAll()

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/plan"
 	"mars/device"
+	"mars/internal/elapsed"
 	"mars/symlinktree"
 )
 
@@ -95,7 +96,7 @@ func (w *worker) publishSlowRequest() {
 	age := w.device.OldestRequest()
 	since := time.Now().Add(-age)
 	switch {
-	case age >= slowRequest && (err != nil || since.Sub(known.Time()) > slowRequest):
+	case age >= slowRequest && (err != nil || since.Sub(known.Time()).Abs() > slowRequest):
 		w.Put(path, symlinktree.Stamp(since.UnixNano()).String())
 	case age < slowRequest && err == nil:
 		if err := w.Tree.Delete(path); err != nil {
@@ -119,7 +120,7 @@ func (w *worker) decide(s *symlinktree.Snapshot, f plan.Facts) []plan.Action {
 func (w *worker) cleanUp(s *symlinktree.Snapshot) {
 	node, t := w.Node, w.Tree
 	if e, known := s.Entry(w.Res.DataPath(node)); known && e.IsDeleted() {
-		if err := errors.Join(w.Remove(w.File("resync")), w.Remove(w.File("written")), w.Remove(w.File("lineage"))); err != nil {
+		if err := errors.Join(w.Remove(w.File("resync")), w.Remove(w.File("written")), w.Remove(w.File("lineage")), w.Remove(w.File(elapsed.FileName))); err != nil {
 			w.Log.Error("cannot remove a file", keyPath, w.Dir(), keyErr, err)
 		}
 	}

@@ -46,6 +46,9 @@ type peer struct {
 type nodeState struct {
 	lastNews time.Time // its last sign of life: a new time link, or a complete exchange; zero = never
 
+	silentFrom, silentUntil time.Time // its last silence that has ended
+	clockRead, clockReadAt  time.Time // what its clock showed when they were last compared, and when that was
+
 	lastAsked  time.Time     // when it last asked this node for news
 	clockAhead time.Duration // how far its clock was ahead of the own one when they were last compared
 	compared   bool          // clockAhead is known
@@ -223,7 +226,7 @@ func (p *peer) noteConnected() {
 	p.mu.Lock()
 	first, had := !p.exchanged, p.problem
 	p.exchanged, p.problem = true, ""
-	p.lastNews = time.Now() // links of a peer count only while it counts as alive
+	p.noteNews() // links of a peer count only while it counts as alive
 	if had != "" || first {
 		p.connectedSince, p.connectedStamp = p.lastNews, p.n.tree.Clock().Now()
 	}

@@ -48,6 +48,7 @@ type worker struct {
 	status      publishedState
 	schedule    schedule
 	logs        logs
+	ages        logAges
 	discarded   discardedLogs
 
 	branchedAt atomic.Pointer[logfile.Position] // where the history that is followed leaves the log that replay is in; zero: it does not
@@ -246,6 +247,7 @@ func (w *worker) round() {
 			w.begin("detach-fuse", detach)
 		}
 	}
+	w.noteLogEnd(s, f)
 	w.configureEngine(s) // before a device can appear
 	actions := w.decide(s, f)
 	msgs := make(map[string]string)

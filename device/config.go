@@ -94,8 +94,12 @@ type EngineConfig struct {
 	Written  *RegionTracker   // regions written, for an incremental sync when logs are gone; nil: not recorded
 	Evidence *Evidence        // digests that recognise the disk; nil: not collected
 	Lineage  *lineage.Tracker // checks and records what each log continues; nil: neither is done
-	Now      func() time.Time // Lamport stamp source of records
+	Now      func() time.Time // wall clock, for the stamps of records
 	Log      *slog.Logger
+
+	// RecordAge returns how long ago the record at a position was written, for SetReplayDelay. It must not block. nil: the
+	// difference between Now and its stamp.
+	RecordAge func(at logfile.Position, stamp time.Time) time.Duration
 
 	Throttle       Throttle // zero: none
 	Durability     Durability

@@ -133,11 +133,14 @@ func (e *Engine) SetReplayDelay(d time.Duration) {
 	}
 }
 
-// delayLeft is how long a record has to wait until its delay is over.
+// delayLeft is how long a record of the reader has to wait until its delay is over. ingestMu is held.
 func (e *Engine) delayLeft(rec *logfile.Record) time.Duration {
 	d := time.Duration(e.replay.delay.Load())
 	if d == 0 || !e.repaired() || e.getMode() == Recovering {
 		return 0
+	}
+	if age := e.cfg.RecordAge; age != nil {
+		return d - age(logfile.Position{Log: e.replay.name, Offset: rec.Offset}, rec.Stamp)
 	}
 	return rec.Stamp.Add(d).Sub(e.cfg.Now())
 }
@@ -471,7 +474,7 @@ func (e *Engine) ingest(ctx context.Context, limit int64, opt logfile.ReaderOpti
 	return nil
 }
 
-// maxDelayWait bounds one wait for the delay of a record, because clocks can be changed.
+// maxDelayWait bounds one wait for the delay of a record, because its age can be corrected.
 const maxDelayWait = 10 * time.Second
 
 // nextDelayLeft is how long the next record has to wait until its delay is over.

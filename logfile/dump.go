@@ -66,7 +66,7 @@ const (
 type DumpRecord struct {
 	Offset      int64  `json:"offset"` // bytes from the start of the file
 	Seq         uint32 `json:"seq"`
-	Stamp       string `json:"stamp"` // seconds.nanoseconds since 1970, Lamport time
+	Stamp       string `json:"stamp"` // seconds.nanoseconds since 1970, by the clock of the writer
 	Pos         int64  `json:"pos"`   // bytes from the start of the device
 	Len         int64  `json:"len"`   // device bytes: payload, or range of discard and zeroes
 	Stored      int    `json:"stored"`

@@ -172,7 +172,7 @@ func (f Flags) String() string {
 type Record struct {
 	Offset int64     // file offset of the first byte
 	Total  int       // bytes in the file; the next record starts at Offset+Total
-	Stamp  time.Time // Lamport time of the write
+	Stamp  time.Time // wall clock of the writer; a later record can have an earlier time
 	Pos    int64     // target, bytes on the device
 	Code   Code
 	Data   []byte // uncompressed payload

@@ -17,7 +17,7 @@ import (
 type WriterOptions struct {
 	// FS defaults to vfs.OS.
 	FS vfs.FS
-	// Now is the Lamport clock; it is asked once a batch. Defaults to time.Now.
+	// Now is the clock for the stamps of records; it is asked once a batch. Defaults to time.Now.
 	Now func() time.Time
 	// OnAppend is called with the records of each batch, in log order, after they
 	// were written and before End moves and any Append of the batch returns. It runs

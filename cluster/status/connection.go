@@ -3,7 +3,6 @@ package status
 import (
 	"net"
 	"strings"
-	"time"
 
 	"mars/symlinktree"
 )
@@ -43,8 +42,8 @@ func (c *Context) checkConnection(from, to string) connection {
 		return l
 	}
 	_, text, _ := strings.Cut(m.Text, "could not be established: ")
-	since := c.Real.Sub(m.Real.Time())
-	started := time.Duration(symlinktree.Stamp(c.Real.UnixNano()) - c.stamp(c.Global(to, "alive")))
+	since := c.since(m.Real, l.source)
+	started := c.Age(c.stamp(c.Global(to, "alive")))
 	l.broken, l.reason = since >= minOutage && (started < 0 || started >= minOutage), ": "+text
 	k := c.Contact(to)
 	heardSince := k.Heard && !k.Ended && k.Silence+FreshAge < since

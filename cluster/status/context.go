@@ -54,6 +54,11 @@ type Context struct {
 	Logs func(res string) []logfile.Info
 	// Written returns when the record at a position of such a logfile was written (logfile.StampAt).
 	Written func(res string, at logfile.Position) (time.Time, bool)
+	// LinkAge returns the real time since the Lamport clock, which shows now, has passed a stamp.
+	LinkAge func(stamp, now symlinktree.Stamp) time.Duration
+	// LogAge returns the limits that marsd has measured for the age of the first record from a position on. least is 0
+	// for a record that it has not noted yet.
+	LogAge func(res string, at logfile.Position) (least, most time.Duration, ok bool)
 	// DiskPresent reports whether a path on this machine is a usable backing disk.
 	DiskPresent func(path string) bool
 	// Mounts lists the mounted filesystems of this machine.
@@ -137,9 +142,6 @@ func (c *Context) Todo(host, name string) string { return c.Resource().TodoPath(
 
 // Global returns the path of a status link about host as a whole.
 func (c *Context) Global(host, name string) string { return symlinktree.ActualPath(host, name) }
-
-// Age returns how long ago a link was written, in Lamport time.
-func (c *Context) Age(s symlinktree.Stamp) time.Duration { return time.Duration(c.Now - s) }
 
 // Designated returns the host that the primary link names, or empty. If the link is broken, marsd uses its last valid
 // value. The actual primary shows which that was.

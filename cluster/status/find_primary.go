@@ -3,7 +3,6 @@ package status
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"mars/symlinktree"
 )
@@ -52,14 +51,14 @@ func (x *finder) primaryDisk() bool {
 // handover take less.
 func (x *finder) servesNothing(p string) bool {
 	since := max(x.c.stamp(x.res().PrimaryPath()), x.c.stamp(x.res().ActualPath(p, "is-primary")))
-	return len(x.r.ActualPrimaries) == 0 && time.Duration(x.c.Now-since) > FreshAge && x.longUnattached(p)
+	return len(x.r.ActualPrimaries) == 0 && x.c.Age(since) > FreshAge && x.longUnattached(p)
 }
 
 // longUnattached reports whether a member has had enough time to open its disk, since marsd started, or the disk was
 // opened or closed.
 func (x *finder) longUnattached(member string) bool {
 	since := max(x.c.stamp(symlinktree.ActualPath(member, "alive")), x.c.stamp(x.res().ActualPath(member, "is-attached")), x.c.stamp(x.res().TodoPath(member, symlinktree.SwitchAttach)))
-	return time.Duration(x.c.Now-since) > FreshAge
+	return x.c.Age(since) > FreshAge
 }
 
 // withoutDisk reports that no node serves the resource, because the designated primary p does not use its disk.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"strings"
-	"time"
 
 	"mars/symlinktree"
 )
@@ -62,7 +61,7 @@ func (x *finder) syncWaiting(left string) {
 	}
 	if l.reason != "" {
 		x.reported[p] = true
-	} else if time.Duration(x.c.Now-begun) <= FreshAge {
+	} else if x.c.Age(begun) <= FreshAge {
 		x.add("sync-starting", x.res().SyncStatusPath(x.r.Host), "left", left)
 		return
 	} else {

@@ -1,8 +1,6 @@
 package status
 
 import (
-	"time"
-
 	"mars/logfile"
 )
 
@@ -21,8 +19,8 @@ func (c *Context) Lag(host, what string) (seconds float64, known bool) {
 		if rest == 0 {
 			return c.silence(p, host)
 		}
-		if since, ok := c.writtenAt(nr, off); ok {
-			return max(0, c.Now.Time().Sub(since).Seconds()), true
+		if age, ok := c.WriteAge(positionIn(nr, off)); ok {
+			return age.Seconds(), true
 		}
 	}
 	// The logs here do not show it. It is at least the time between the last progress of both hosts, and the age of the
@@ -31,7 +29,7 @@ func (c *Context) Lag(host, what string) (seconds float64, known bool) {
 	if there == 0 || here == 0 {
 		return -1, false
 	}
-	least := time.Duration(there - here)
+	least := c.Age(here) - c.Age(there)
 	if a.ok && host != p && what != "alive" {
 		least = max(least, c.Age(there))
 	}
@@ -42,12 +40,12 @@ func (c *Context) Lag(host, what string) (seconds float64, known bool) {
 // negative if that is unknown.
 func (c *Context) Unfetched(host string) (bytes int64, seconds float64) {
 	a := c.Amounts(host)
-	since, ok := c.writtenAt(a.FetchNr, a.FetchOff)
+	age, ok := c.WriteAge(positionIn(a.FetchNr, a.FetchOff))
 	until := c.StampOf(c.Designated(), "fetch")
 	if !ok || until == 0 {
 		return a.FetchRest(), -1
 	}
-	return a.FetchRest(), max(0, until.Time().Sub(since).Seconds())
+	return a.FetchRest(), max(0, (age - c.Age(until)).Seconds())
 }
 
 // silence returns the longest silence of the given hosts if it is at least Window, else 0: what was complete then may
@@ -65,23 +63,7 @@ func (c *Context) silence(hosts ...string) (seconds float64, known bool) {
 	return seconds, true
 }
 
-// writtenAt returns when the first record behind an offset of log nr was written. If the logs of this machine end
-// there, it returns the time of the last record.
-func (c *Context) writtenAt(nr int, off int64) (time.Time, bool) {
-	if c.Logs == nil || c.Written == nil {
-		return time.Time{}, false
-	}
-	var end logfile.Name
-	for _, f := range c.Logs(c.Res) {
-		switch {
-		case f.Name.Seq < nr || f.Size == 0:
-		case f.Name.Seq > nr:
-			return c.Written(c.Res, logfile.Position{Log: f.Name})
-		case f.Size > off:
-			return c.Written(c.Res, logfile.Position{Log: f.Name, Offset: off})
-		default:
-			end = f.Name
-		}
-	}
-	return c.Written(c.Res, logfile.Position{Log: end, Offset: off})
+// positionIn returns an offset in log nr, whichever host has written it.
+func positionIn(nr int, off int64) logfile.Position {
+	return logfile.Position{Log: logfile.Name{Seq: nr}, Offset: off}
 }

@@ -14,7 +14,7 @@ const MaxEncoded = 1024
 // First is what the first record of a logfile tells about the log. It is zero if that record cannot be read.
 type First struct {
 	Record           // zero: the record is of another kind, or of a later format
-	Stamp  time.Time // Lamport time at which it was written
+	Stamp  time.Time // when it was written. Releases that write no lineage use Lamport time, so that it can be compared with a link
 }
 
 func (f First) readable() bool { return !f.Stamp.IsZero() }

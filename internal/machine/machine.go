@@ -23,9 +23,10 @@ import (
 // Context returns what a report of node is made from, with the limits of marsadm. It is a snapshot: make a new one for each report.
 func Context(tree *symlinktree.Tree, node string) *status.Context {
 	files := Logs{FS: vfs.OS, Root: tree.Root(), Node: node}
+	ages := NewAges(vfs.OS, tree.Root(), node, time.Now)
 	return &status.Context{
 		Tree: tree.Snapshot(), Node: node, Host: node, Root: tree.Root(), Daemon: Daemon(tree.Root()),
-		Now: tree.Clock().Now(), Real: time.Now(),
+		Now: tree.Clock().Now(), Real: time.Now(), LinkAge: ages.OfLink, LogAge: ages.OfRecord,
 		Window: status.DefaultWindow, Stuck: status.DefaultStuck, Threshold: status.DefaultThreshold,
 		FreeSpace:   func() (free, total int64, err error) { return vfs.OS.FreeSpace(tree.Root()) },
 		Logs:        files.Once(),

@@ -84,6 +84,8 @@ var Mutants = []Mutant{
 	{"any-disk", "a disk is not compared with what the node has written"},
 	{"old-membership-counts", "a membership that has ended counts when an old tree brings it back"},
 	{"wall-clock-stamps", "links get the time of the clock of the node, also if that is slow"},
+	{"lag-by-stamps", "the lag is the difference between the Lamport clock and the stamp of a record"},
+	{"delay-by-stamps", "a delayed replica compares the stamp of a record with its clock"},
 	{"names-identify-logs", "names of discarded logs are used again, and old copies of them count; the engine still checks each log"},
 	{"engine-admits-all", "as names-identify-logs, and the engine does not check what a log continues"},
 	{"logs-not-synced", "logs are not synced, so writes are acknowledged before they are durable"},
@@ -116,6 +118,8 @@ func MutantPatches() []Patch {
 		{File: "cluster/mutant.go", New: clusterMutants},
 		{File: "cluster/status/copies.go", Old: "	case history.Behind:\n		return rel.ExtraB, \"\"", New: "	case history.Behind:\n		if successorLacksWrites { return 0, \"\" }; return rel.ExtraB, \"\""},
 		{File: "cluster/status/copies.go", Old: "return ok && has.Pos >= at.Offset", New: "return !oldDiskFirst && ok && has.Pos >= at.Offset"},
+		{File: "cluster/status/age.go", Old: "case !measured:", New: "case lagByStamps || !measured:"},
+		{File: "cluster/ages.go", Old: "least, most, _ := ages.Age(at)", New: "if delayByStamps { return w.n.cfg.Now().Sub(stamp) }; least, most, _ := ages.Age(at)"},
 		{File: "cluster/status/mutant.go", New: statusMutants},
 		{File: "cluster/facts.go", Old: "w.staleFacts(&f, st)", New: "if !namesIdentifyLogs { w.staleFacts(&f, st) }"},
 		{File: "cluster/plan/decide.go", Old: "if d.discard() {", New: "if !namesIdentifyLogs && d.discard() {"},
@@ -146,6 +150,7 @@ var (
 	lostLogIgnored      = vfs.Mutant == "lost-log-ignored"
 	cloneStays          = vfs.Mutant == "clone-stays"
 	newPartNotZeroed    = vfs.Mutant == "new-part-not-zeroed"
+	delayByStamps       = vfs.Mutant == "delay-by-stamps"
 	anyDisk             = vfs.Mutant == "any-disk"
 	oldMembershipCounts = vfs.Mutant == "old-membership-counts"
 	namesIdentifyLogs   = vfs.Mutant == "names-identify-logs" || vfs.Mutant == "engine-admits-all"
@@ -179,6 +184,7 @@ import "mars/internal/vfs"
 
 var (
 	successorLacksWrites = vfs.Mutant == "successor-lacks-writes"
+	lagByStamps          = vfs.Mutant == "lag-by-stamps"
 	oldDiskFirst         = vfs.Mutant == "old-disk-first"
 )
 `

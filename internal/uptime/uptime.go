@@ -11,8 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Now returns the monotonic time of the machine.
-func Now() time.Duration {
+// Now returns the monotonic time of the machine. It advances like the clock of package time, also where a test fakes that.
+func Now() time.Duration { return atStart + time.Since(start) }
+
+var start, atStart = time.Now(), monotonic()
+
+func monotonic() time.Duration {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &t); err != nil {
 		return 0

@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"strings"
 	"syscall"
-	"time"
 
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
@@ -87,7 +86,7 @@ func (h *diskHold) answerPath() string {
 func (h *diskHold) acquire(ctx context.Context) error {
 	j := h.j
 	if v, ok := j.Tree.Get(h.requestPath()); ok {
-		if e, _ := j.Tree.Entry(h.requestPath()); time.Duration(j.Tree.Clock().Now()-e.Stamp) < symlinktree.HoldLease {
+		if e, _ := j.Tree.Entry(h.requestPath()); j.Age(e.Stamp) < symlinktree.HoldLease {
 			return refusal.InUse.New("wait until it has ended", "another marsadm consistent holds the disk (%s)", v)
 		}
 	}

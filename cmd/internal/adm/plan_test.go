@@ -8,6 +8,7 @@ import (
 
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/symlinktree"
 )
 
 // TestAddressTombstones: cron never removes the tombstone of a removed host, except with --force.
@@ -17,7 +18,7 @@ func TestAddressTombstones(t *testing.T) {
 	tree := r.tree()
 	paths := func(force bool) string {
 		var out []string
-		for _, o := range rules.PlanLinkPurge(tree.Snapshot(), []string{"ips", "userspace"}, "a", tree.Clock().Now(), time.Minute, 168*time.Hour, force) {
+		for _, o := range rules.PlanLinkPurge(tree.Snapshot(), []string{"ips", "userspace"}, "a", tree.Clock().Now(), tree.Clock().Now()-symlinktree.Stamp(168*time.Hour), time.Minute, force) {
 			out = append(out, o.Path)
 		}
 		return strings.Join(out, " ")

@@ -298,7 +298,8 @@ func (v *viewer) context(res string) *macro.Context {
 		if _, err := s.Tree.Rescan(); err != nil {
 			s.Detail("look at the tree: %v", err)
 		}
-		c.Tree, c.Now, c.Real, c.Logs = s.Tree.Snapshot(), s.Tree.Clock().Now(), s.env.Now(), s.Logs().Once()
+		now := s.Status()
+		c.Tree, c.Now, c.Real, c.Logs, c.LinkAge, c.LogAge = now.Tree, now.Now, now.Real, now.Logs, now.LinkAge, now.LogAge
 	}
 	c.Sleep = func(ctx context.Context, d time.Duration) error {
 		err := control.Pause(ctx, d)

@@ -265,7 +265,7 @@ func rateMacros() []Macro {
 				if s == 0 {
 					return "-1"
 				}
-				return itoa(max(0, c.Now.Time().Unix()-s.Time().Unix()))
+				return itoa(max(0, c.Now.Time().Unix()-c.Now.Time().Add(-c.Age(s)).Unix()))
 			}),
 			perHost(what+"-lag", "seconds behind the designated primary, -1 unknown", func(c *Context, h string) string {
 				lag, known := c.Lag(h, what)

@@ -320,6 +320,10 @@ func TestProductMutant(t *testing.T) {
 	if *productMutant == "" {
 		t.Skip("the tests of package exact build the product with mistakes and call this one")
 	}
+	if strings.HasSuffix(*productMutant, "-by-stamps") {
+		noticeClockMutant(t)
+		return
+	}
 	// With only the check of the engine left, the first finding is its refusal. Without that, too, it is wrong data.
 	if rule, ok := map[string]string{"names-identify-logs": "P17", "engine-admits-all": "P4"}[*productMutant]; ok {
 		*ignoreFlag = "P5,P7,link-lost" // the two logs of one name are noticed before either is replayed

@@ -106,6 +106,8 @@ func (w *world) happen(e event) {
 		w.launch(func() { w.restart(n, e.lasts, func() { n.clock.jump(bootJump(e.arg)) }) })
 	case clockJump:
 		n.clock.jump(jump(e.arg))
+	case clockSlip:
+		w.slipClock(n, jump(e.arg), e.lasts)
 	case clockRate:
 		n.clock.run(0.5 + float64(e.arg%1000)/500)
 	case full:

@@ -78,6 +78,7 @@ const (
 	failoverCommand // marsadm failover, whatever state the primary is in
 	outage          // the primary fails for long, and a member runs marsadm failover
 	reload          // marsd is replaced by its successor, which takes the application over
+	clockSlip       // the clock is wrong for a while
 	kinds
 )
 
@@ -85,7 +86,7 @@ var kindNames = [kinds]string{"cut", "isolate", "one-way", "half-open", "slow", 
 	"clock-jump", "clock-rate", "full", "disk-error", "handover", "failover", "secondary", "pause-fetch", "pause-replay", "pause-sync", "down",
 	"invalidate", "leave-join", "log-rotate", "log-delete", "burst", "sync-mode", "replay-delay", "resize", "sync-error", "rebuilt", "restored",
 	"primary-rebuilt", "primary-restored", "cloned", "exchanged", "overwritten", "old-tree", "boot-clock", "takeover", "lagging-handover",
-	"failover-command", "outage", "reload"}
+	"failover-command", "outage", "reload", "clock-slip"}
 
 func (k kind) String() string { return kindNames[k] }
 
@@ -215,6 +216,7 @@ func newSchedule(seed uint64) *schedule {
 	if seed > fixedSeeds && !slices.Contains(oldFaulty, seed) {
 		s.addFailovers(0)
 		s.addReloads()
+		s.addClockSlip()
 	}
 	slices.SortStableFunc(s.events, func(a, b event) int { return int(a.at - b.at) })
 	return s

@@ -14,7 +14,7 @@ import (
 
 // Contact returns when marsd of a host was last heard here.
 func (s *Session) Contact(t status.Tree, host string) status.Contact {
-	c := status.Context{Tree: t, Node: s.Node, Now: s.Tree.Clock().Now(), Real: s.Env.Now(), Daemon: machine.Daemon(s.Tree.Root())}
+	c := status.Context{Tree: t, Node: s.Node, Now: s.Tree.Clock().Now(), Real: s.Env.Now(), LinkAge: s.ages().OfLink, Daemon: machine.Daemon(s.Tree.Root())}
 	return c.Contact(host)
 }
 

@@ -122,10 +122,10 @@ func (s *Session) Open(a rules.Access) error {
 
 // Status returns the inputs of a report about the resource, with the present links.
 func (s *Session) Status() *status.Context {
-	real := s.Env.Now()
+	real, ages := s.Env.Now(), s.ages()
 	return &status.Context{
 		Tree: s.Tree.Snapshot(), Node: s.Node, Host: s.Host, Res: string(s.Res), Root: s.Tree.Root(), Daemon: machine.Daemon(s.Tree.Root()),
-		Now: s.Tree.Clock().Now(), Real: real,
+		Now: s.Tree.Clock().Now(), Real: real, LinkAge: ages.OfLink, LogAge: ages.OfRecord,
 		Window: s.Window, Stuck: s.Stuck, Threshold: status.DefaultThreshold,
 		FreeSpace:   func() (free, total int64, err error) { return s.Env.FS.FreeSpace(s.Tree.Root()) },
 		Logs:        s.Logs().Once(),

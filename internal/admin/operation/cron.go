@@ -33,7 +33,7 @@ func Cron(ctx context.Context, s *control.Session, list []string, autoclean time
 		}
 	}
 	note(s.Apply(append([]change.Op{change.Set(symlinktree.ActualPath(s.Host, "marsadm-version"), rules.Version)}, planLinkPurge(s, rules.GlobalDirs(s.Tree))...)), "")
-	note(s.Apply(rules.PlanDeparted(s.Tree.Snapshot(), s.Node, s.Tree.Clock().Now()-symlinktree.Stamp(2*s.Window))), "")
+	note(s.Apply(rules.PlanDeparted(s.Tree.Snapshot(), s.Node, s.StampBefore(2*s.Window))), "")
 	note(removeTemps(s), "")
 	for _, res := range status.Resources(s.Tree) { // also those that this node has left
 		if all || slices.Contains(list, res) {
@@ -42,7 +42,7 @@ func Cron(ctx context.Context, s *control.Session, list []string, autoclean time
 	}
 	for _, res := range rules.Purgeable(s.Tree, list, !all) {
 		s := s.For(res)
-		note(s.Apply(rules.PlanLeftoverLogs(s.Tree.Snapshot(), s.Res, s.Logs().List(string(s.Res)), s.Env.Now().Add(-2*s.Window))), res)
+		note(s.Apply(rules.PlanLeftoverLogs(s.Tree.Snapshot(), s.Res, s.Logs().List(string(s.Res)), s.TimeBefore(2*s.Window))), res)
 		note(linkPurge(s), res)
 	}
 	s.Units.RemoveStale(ctx, s)
@@ -65,7 +65,7 @@ func Cron(ctx context.Context, s *control.Session, list []string, autoclean time
 	}
 	if autoclean > 0 {
 		for _, res := range list {
-			note(s.Apply(rules.PlanAutoclean(s.Tree.Snapshot(), symlinktree.Resource(res), s.Tree.Clock().Now()-symlinktree.Stamp(autoclean))), res)
+			note(s.Apply(rules.PlanAutoclean(s.Tree.Snapshot(), symlinktree.Resource(res), s.StampBefore(autoclean))), res)
 		}
 	}
 	if len(errs) == 0 {
@@ -79,7 +79,7 @@ func deleteDiscarded(s *control.Session) error {
 	list, err := lineage.ListDiscarded(s.Env.FS, filepath.Join(s.Tree.Root(), s.Res.Dir()))
 	var batch []change.Op
 	for _, l := range list {
-		if s.Env.Now().Sub(l.At) >= s.KeepBackups {
+		if !l.At.After(s.TimeBefore(s.KeepBackups)) {
 			batch = append(batch, change.RemoveFile(s.Res.Path(l.FileName())))
 		}
 	}
@@ -101,7 +101,7 @@ func fetchPositions(ctx context.Context, s *control.Session) {
 
 // planLinkPurge is rules.PlanLinkPurge with the settings of the session.
 func planLinkPurge(s *control.Session, dirs []string) []change.Op {
-	return rules.PlanLinkPurge(s.Tree.Snapshot(), dirs, s.Node, s.Tree.Clock().Now(), s.Window, s.KeepBackups, s.Force)
+	return rules.PlanLinkPurge(s.Tree.Snapshot(), dirs, s.Node, s.Tree.Clock().Now(), s.StampBefore(s.KeepBackups), s.Window, s.Force)
 }
 
 func linkPurge(s *control.Session) error {

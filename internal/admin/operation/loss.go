@@ -52,7 +52,7 @@ func warnForced(s *control.Session, old string) {
 	v, _ := s.Tree.Get(symlinktree.ActualPath(old, "time"))
 	age := ""
 	if last, err := symlinktree.ParseStamp(v); err == nil {
-		age = fmt.Sprintf(". Last contact with %s: %s ago", old, time.Duration(max(0, s.Tree.Clock().Now()-last)).Round(time.Second))
+		age = fmt.Sprintf(". Last contact with %s: %s ago", old, max(0, s.Age(last)).Round(time.Second))
 	}
 	h := history.Read(c.Tree, s.Res)
 	unlogged := h.HasUnlogged(old, s.Host)

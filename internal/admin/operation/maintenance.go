@@ -40,7 +40,7 @@ func RotateLog(_ context.Context, s *control.Session) error {
 
 func deleteOldLogs(s *control.Session, one bool) (why string, err error) {
 	batch, why := rules.PlanLogDelete(s.Tree.Snapshot(), rules.DeleteInput{
-		Res: s.Res, Host: s.Host, Logs: s.Logs().List(string(s.Res)), Now: s.Env.Now(), Lamport: s.Tree.Clock().Now(),
+		Res: s.Res, Host: s.Host, Logs: s.Logs().List(string(s.Res)), Now: s.Env.Now(), Settled: s.StampBefore(2 * s.Window),
 		Window: s.Window, Force: s.Force, One: one,
 	})
 	return why, s.Apply(batch)

@@ -92,7 +92,7 @@ func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
 }
 
 func primaryInput(s *control.Session, ignoreSync bool) rules.PrimaryInput {
-	return rules.PrimaryInput{Res: s.Res, Host: s.Host, Force: s.Force, IgnoreSync: ignoreSync, Now: s.Tree.Clock().Now(), Window: s.Window}
+	return rules.PrimaryInput{Res: s.Res, Host: s.Host, Force: s.Force, IgnoreSync: ignoreSync, LongAgo: s.StampBefore(2 * s.Window)}
 }
 
 // awaitOldUnused refuses a handover while the device of old is in use, unless the services that use it move with the role.

@@ -71,7 +71,7 @@ type DeleteInput struct {
 	Host    string // whose logs they are
 	Logs    []logfile.Info
 	Now     time.Time         // for the age of files
-	Lamport symlinktree.Stamp // for the age of links
+	Settled symlinktree.Stamp // links up to this stamp are old enough to be deleted
 	Window  time.Duration
 	Force   bool // delete new files and links, too
 	One     bool // delete only the oldest log
@@ -130,7 +130,7 @@ func planVersionDelete(t status.Tree, in DeleteInput, limit int) []change.Op {
 			order = append(order, n)
 		}
 		byNumber[n] = append(byNumber[n], change.Delete(e.Path))
-		if time.Duration(in.Lamport-e.Stamp) < 2*in.Window && !in.Force {
+		if e.Stamp > in.Settled && !in.Force {
 			young[n] = true
 		}
 	}

@@ -100,7 +100,7 @@ func TestOldPrimary(t *testing.T) {
 // TestNeverOverridable: --force skips many checks of a handover, but the new primary must have a consistent disk.
 func TestNeverOverridable(t *testing.T) {
 	off := twoMembers.With("todo-b/connect", "0")
-	in := PrimaryInput{Res: "r", Host: "b", Force: true, IgnoreSync: true, Now: 2000e9, Window: time.Minute}
+	in := PrimaryInput{Res: "r", Host: "b", Force: true, IgnoreSync: true, LongAgo: 1880e9}
 	if err := CheckPrimary(off, in); err != nil {
 		t.Fatalf("a valid new primary is refused: %v", err)
 	}
@@ -123,9 +123,9 @@ func TestNeverOverridable(t *testing.T) {
 
 // TestOthersSynced: a handover is refused while another member syncs, unless that sync has no source.
 func TestOthersSynced(t *testing.T) {
-	in := PrimaryInput{Res: "r", Host: "b", Now: 2000e9, Window: time.Minute}
+	in := PrimaryInput{Res: "r", Host: "b", LongAgo: 1880e9}
 	tree := twoMembers.With("data-c", "/d", "syncstatus-c", "0", "actual-a/is-primary", "1")
-	tree["actual-c/time"] = symlinktree.Stamp(in.Now).String()
+	tree["actual-c/time"] = symlinktree.Stamp(2000e9).String()
 	for _, c := range []struct {
 		name string
 		tree memtree.Tree
@@ -188,7 +188,7 @@ func TestDeleteNeverNeeded(t *testing.T) {
 			tree[symlinktree.Resource("r").VersionPath(n, "a")] = "x"
 		}
 		for _, force := range []bool{false, true} {
-			batch, _ := PlanLogDelete(tree, DeleteInput{Res: "r", Logs: logs, Now: now, Lamport: symlinktree.Stamp(now.UnixNano()), Window: time.Minute, Force: force})
+			batch, _ := PlanLogDelete(tree, DeleteInput{Res: "r", Logs: logs, Now: now, Settled: symlinktree.Stamp(now.Add(-2 * time.Minute).UnixNano()), Window: time.Minute, Force: force})
 			deleted := map[string]bool{}
 			for _, o := range batch {
 				if deleted[o.Path] = true; o.Kind != change.KindDelete {

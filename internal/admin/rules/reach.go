@@ -116,13 +116,13 @@ func LostTime(c *status.Context, x Reach) time.Duration {
 	if x.Lost == 0 && !x.Unlogged {
 		return 0
 	}
-	since, known := c.Written(c.Res, x.Has)
+	age, known := c.WriteAge(x.Has)
 	if first, ok := history.Read(c.Tree, c.Resource()).Lineage(x.Has.Log); !known && ok {
-		since, known = first.Stamp, true
+		age, known = c.Age(symlinktree.Stamp(first.Stamp.UnixNano())), true
 	}
 	until := c.StampOf(x.Writer, "fetch")
 	if !known || until == 0 || x.Unlogged {
 		return -1
 	}
-	return max(time.Millisecond, until.Time().Sub(since))
+	return max(time.Millisecond, age-c.Age(until))
 }

@@ -2,7 +2,6 @@ package rules
 
 import (
 	"fmt"
-	"time"
 
 	"mars/cluster/history"
 	"mars/cluster/status"
@@ -17,9 +16,8 @@ type PrimaryInput struct {
 	Res               symlinktree.Resource
 	Host              string
 	Force, IgnoreSync bool
-	Now               symlinktree.Stamp
-	Window            time.Duration
-	FetchPaused       bool // check as if fetch were paused
+	LongAgo           symlinktree.Stamp // a host whose last heartbeat is older does not sync
+	FetchPaused       bool              // check as if fetch were paused
 }
 
 // OldPrimary returns the last host with the role: the designated one, else the one in the link last-primary, else the writer of the
@@ -128,7 +126,7 @@ func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
 			continue
 		}
 		v, _ := t.Get(symlinktree.ActualPath(m, "time"))
-		if s, err := symlinktree.ParseStamp(v); err != nil || time.Duration(in.Now-s) > 2*in.Window {
+		if s, err := symlinktree.ParseStamp(v); err != nil || s < in.LongAgo {
 			continue // a host that has been silent for long does not sync
 		}
 		return refusal.New("wait until it has finished, or --ignore-sync", "%s is still syncing, and a handover would restart its sync", m)

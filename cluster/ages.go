@@ -1,0 +1,139 @@
+package cluster
+
+import (
+	"cmp"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"mars/cluster/history"
+	"mars/cluster/plan"
+	"mars/cluster/status"
+	"mars/internal/elapsed"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// newsDelay is how long it may take until a connected node learns of a write.
+const newsDelay = time.Second
+
+// openLinkAges continues the notes of the previous marsd.
+func (n *Node) openLinkAges() {
+	n.linkAges = elapsed.OpenLinks(elapsed.File{FS: n.cfg.FS, Path: filepath.Join(n.cfg.Root, symlinktree.LocalPath(n.cfg.Node, elapsed.FileName)), Now: n.cfg.Now})
+}
+
+// noteLamportTime notes how far the Lamport clock has come, so that links have an age in real time.
+func (n *Node) noteLamportTime() {
+	if err := n.linkAges.Note(n.tree.Clock().Now()); err != nil {
+		n.log.Debug("cannot write the ages of links", keyErr, err) // marsadm uses stamps then
+	}
+}
+
+// logAges has the ages of the records of a resource.
+type logAges struct {
+	log     atomic.Pointer[elapsed.Log] // nil: this node has no position in the logs
+	saveDue time.Time                   // when the worker is woken to save them
+}
+
+// noteLogEnd notes how far the logs have come, so that records have an age in real time.
+func (w *worker) noteLogEnd(s *symlinktree.Snapshot, f plan.Facts) {
+	if !w.Member() {
+		w.ages.log.Store(nil)
+		return
+	}
+	h := history.Read(s, w.Res)
+	end, ok := w.knownEnd(h, f)
+	if !ok {
+		return
+	}
+	ages, newest := w.ages.log.Load(), w.n.newsGap(end.Log.Host)
+	if ages == nil {
+		ages, newest = elapsed.OpenLog(elapsed.File{FS: w.FS, Path: w.File(elapsed.FileName), Now: w.n.cfg.Now}), elapsed.Unknown
+	}
+	ages.Note(end, newest)
+	ages.Forget(oldestPosition(h, symlinktree.Members(s, w.Res)))
+	w.ages.log.Store(ages)
+	switch again, err := ages.Save(); {
+	case err != nil:
+		w.Log.Debug("cannot write the ages of records", keyErr, err) // marsadm uses their stamps then
+	case again > 0 && !time.Now().Before(w.ages.saveDue):
+		w.ages.saveDue = time.Now().Add(again)
+		time.AfterFunc(again, w.Wake)
+	}
+}
+
+// knownEnd returns the end of the last record in the history that this node follows, even if it has not arrived.
+func (w *worker) knownEnd(h *history.History, f plan.Facts) (end logfile.Position, ok bool) {
+	for _, part := range slices.Backward(h.Ahead(w.Node, f.Mode == plan.ModeLogging)) {
+		size := part.End
+		if size < 0 {
+			size = max(h.Length(part.Log), f.SizeOf(part.Log))
+		}
+		if size > 0 {
+			return logfile.Position{Log: part.Log, Offset: size}, true
+		}
+	}
+	for _, part := range h.Past(w.Node) {
+		if part.End > 0 {
+			return logfile.Position{Log: part.Log, Offset: part.End}, true
+		}
+	}
+	at, ok := h.Stands(w.Node)
+	return logfile.Position{Log: at.Log}, ok
+}
+
+// oldestPosition returns the position of the member that is most behind.
+func oldestPosition(h *history.History, members []string) (oldest logfile.Position) {
+	for _, m := range members {
+		at, ok := h.Stands(m)
+		if ok && (oldest.Log.IsZero() || cmp.Or(cmp.Compare(at.Log.Seq, oldest.Log.Seq), cmp.Compare(at.Offset, oldest.Offset)) < 0) {
+			oldest = at
+		}
+	}
+	return oldest
+}
+
+// newsGap returns the greatest age of a write on host of which this node learns only now.
+func (n *Node) newsGap(host string) time.Duration {
+	if host == n.cfg.Node {
+		return newsDelay
+	}
+	p := n.peer(host)
+	if p == nil {
+		return elapsed.Unknown
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	complete := time.Now()
+	switch {
+	case time.Since(p.lastNews) > status.FreshAge:
+		complete = p.lastNews
+	case time.Since(p.silentUntil) < newsDelay:
+		complete = p.silentFrom
+	}
+	return min(time.Since(complete), elapsed.Unknown) + newsDelay
+}
+
+// noteNews notes a sign of life, and the silence that it ends. mu of the peer is held.
+func (s *nodeState) noteNews() {
+	now := time.Now()
+	if now.Sub(s.lastNews) > status.FreshAge {
+		s.silentFrom, s.silentUntil = s.lastNews, now
+	}
+	s.lastNews = now
+}
+
+// recordAge returns the age of a record for the replay delay. Its stamp counts only if it fits what this node has
+// measured. Otherwise the least age counts, so that a wrong clock can only make replay wait longer.
+func (w *worker) recordAge(at logfile.Position, stamp time.Time) time.Duration {
+	ages := w.ages.log.Load()
+	if ages == nil {
+		return 0
+	}
+	least, most, _ := ages.Age(at)
+	if now, ok := w.n.clockOf(at.Log.Host); ok && least > 0 && now.Sub(stamp) <= most {
+		return max(least, now.Sub(stamp))
+	}
+	return least
+}

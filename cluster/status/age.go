@@ -1,0 +1,78 @@
+package status
+
+import (
+	"time"
+
+	"mars/internal/elapsed"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Age returns how long ago a link with that stamp was written.
+func (c *Context) Age(s symlinktree.Stamp) time.Duration {
+	if c.LinkAge == nil {
+		return time.Duration(c.Now - s)
+	}
+	return c.LinkAge(s, c.Now)
+}
+
+// since returns how long ago something began that a link dates by the wall clock of its writer. That was before the link
+// was written, and no earlier than the difference to the stamp allows.
+func (c *Context) since(began symlinktree.Stamp, link string) time.Duration {
+	age, stamp := c.Real.Sub(began.Time()), c.stamp(link)
+	if c.LinkAge == nil || stamp < began {
+		return age
+	}
+	least := c.Age(stamp)
+	return min(max(age, least), least+time.Duration(stamp-began))
+}
+
+// WriteAge returns how long ago the first record from a position on was written. The stamp of a record counts only within
+// the limits that marsd has measured, because the clocks may have been set since.
+func (c *Context) WriteAge(at logfile.Position) (age time.Duration, known bool) {
+	written, exact, known := c.writtenAt(at)
+	var least, most time.Duration
+	measured := false
+	if c.LogAge != nil {
+		least, most, measured = c.LogAge(c.Res, at)
+	}
+	age = c.Real.Sub(written)
+	switch {
+	case !measured: // an older marsd runs, whose records have Lamport stamps
+		return max(0, c.Now.Time().Sub(written)), known
+	case least == 0 && exact && known && age >= 0 && age <= most:
+		return age, true
+	case least == 0: // marsd notes it in a moment
+		return min(max(0, c.Age(c.StampOf(c.designatedOrLast(), "fetch"))), most), true
+	case known:
+		return min(max(age, least), most), true
+	case most < elapsed.Unknown:
+		return most, true
+	}
+	return least, true
+}
+
+// writtenAt returns the stamp of the first record from a position on. If the logs of this machine end before it, exact is
+// false and the stamp is that of their last record.
+func (c *Context) writtenAt(at logfile.Position) (stamp time.Time, exact, ok bool) {
+	if c.Logs == nil || c.Written == nil {
+		return stamp, false, false
+	}
+	var last logfile.Name
+	for _, f := range c.Logs(c.Res) {
+		switch {
+		case f.Name.Seq < at.Log.Seq || f.Size == 0:
+		case f.Name.Seq > at.Log.Seq:
+			stamp, ok = c.Written(c.Res, logfile.Position{Log: f.Name})
+			return stamp, true, ok
+		case at.Log.Host != "" && f.Name != at.Log:
+		case f.Size > at.Offset:
+			stamp, ok = c.Written(c.Res, logfile.Position{Log: f.Name, Offset: at.Offset})
+			return stamp, true, ok
+		default:
+			last = f.Name
+		}
+	}
+	stamp, ok = c.Written(c.Res, logfile.Position{Log: last, Offset: at.Offset})
+	return stamp, false, ok
+}
