@@ -115,7 +115,7 @@ soak: deps ## long forms: MARS_SOAK is the time per scenario
 	MARS_SWEEP=$${MARS_SWEEP:-$${MARS_SOAK:-10m}} $(GO) test -timeout 24h -count=1 -v -run TestSweep ./device/sweep
 	MARS_SIM=$${MARS_SIM:-$${MARS_SOAK:-10m}} $(GO) run ./cmd/internal/sim/exact -test.timeout 24h -test.v -test.run 'TestSim$$'
 	$(GO) run ./cmd/internal/sim/exact -test.timeout 24h -test.v -test.run 'TestRounds$$'
-	MARS_SIM=1 $(GO) test -timeout 24h -count=1 -v -run TestHandoverBreaksOff ./cmd/internal/sim
+	MARS_SIM=1 $(GO) test -timeout 24h -count=1 -v -run 'TestHandoverBreaksOff|TestClockSlips' ./cmd/internal/sim
 	$(MAKE) vmtest
 
 BENCHFLAGS ?= -json bench.json

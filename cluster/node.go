@@ -151,7 +151,6 @@ func (n *Node) Run(ctx context.Context) error {
 	// Only a node that has all its ports writes status links: a second daemon or a wrong address has failed before.
 	n.server = transport.NewServer(n.id, &handler{n}, n.transportConfig())
 	n.startStamp = n.tree.Clock().Now()
-	n.openLinkAges()
 	n.noteMemberships()
 	n.resetStaleStatus()
 	n.inheritLevel()
@@ -295,6 +294,7 @@ func awaitStopped(ctx context.Context, workers []*worker) bool {
 }
 
 func (n *Node) openTree() error {
+	n.openLinkAges()
 	clock := symlinktree.NewClock(n.cfg.Now)
 	tree, err := symlinktree.Open(n.cfg.Root, symlinktree.Options{FS: n.cfg.FS, Node: n.cfg.Node, Clock: clock, Log: n.log, PollInterval: n.cfg.TreePoll})
 	if err != nil {

@@ -55,11 +55,15 @@ func (c *Context) WriteAge(at logfile.Position) (age time.Duration, known bool) 
 // writtenAt returns the stamp of the first record from a position on. If the logs of this machine end before it, exact is
 // false and the stamp is that of their last record.
 func (c *Context) writtenAt(at logfile.Position) (stamp time.Time, exact, ok bool) {
-	if c.Logs == nil || c.Written == nil {
+	if c.Written == nil {
 		return stamp, false, false
 	}
-	var last logfile.Name
-	for _, f := range c.Logs(c.Res) {
+	var files []logfile.Info
+	if c.Logs != nil {
+		files = c.Logs(c.Res)
+	}
+	last := at.Log
+	for _, f := range files {
 		switch {
 		case f.Name.Seq < at.Log.Seq || f.Size == 0:
 		case f.Name.Seq > at.Log.Seq:
