@@ -109,7 +109,7 @@ func (n *Node) newsGap(host string) time.Duration {
 	switch {
 	case time.Since(p.lastNews) > status.FreshAge:
 		complete = p.lastNews
-	case time.Since(p.silentUntil) < newsDelay:
+	case time.Since(p.silentUntil) < status.FreshAge:
 		complete = p.silentFrom
 	}
 	return min(time.Since(complete), elapsed.Unknown) + newsDelay

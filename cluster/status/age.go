@@ -16,9 +16,9 @@ func (c *Context) Age(s symlinktree.Stamp) time.Duration {
 	return c.LinkAge(s, c.Now)
 }
 
-// since returns how long ago something began that a link dates by the wall clock of its writer. That was before the link
+// Since returns how long ago something began that a link dates by the wall clock of its writer. That was before the link
 // was written, and no earlier than the difference to the stamp allows.
-func (c *Context) since(began symlinktree.Stamp, link string) time.Duration {
+func (c *Context) Since(began symlinktree.Stamp, link string) time.Duration {
 	age, stamp := c.Real.Sub(began.Time()), c.stamp(link)
 	if c.LinkAge == nil || stamp < began {
 		return age

@@ -42,7 +42,7 @@ func (c *Context) checkConnection(from, to string) connection {
 		return l
 	}
 	_, text, _ := strings.Cut(m.Text, "could not be established: ")
-	since := c.since(m.Real, l.source)
+	since := c.Since(m.Real, l.source)
 	started := c.Age(c.stamp(c.Global(to, "alive")))
 	l.broken, l.reason = since >= minOutage && (started < 0 || started >= minOutage), ": "+text
 	k := c.Contact(to)

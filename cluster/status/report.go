@@ -252,7 +252,7 @@ func (c *Context) reportIO(r *Report, host string) {
 		r.Device.MountPoint = m.Point
 	}
 	if done, err := symlinktree.ParseStamp(c.Value(c.Actual(host, "if-completion-stamp"))); err == nil {
-		r.Device.CompletionAge = secondsOf(c.since(done, c.Actual(host, "if-completion-stamp")))
+		r.Device.CompletionAge = secondsOf(c.Since(done, c.Actual(host, "if-completion-stamp")))
 	}
 }
 
@@ -306,7 +306,7 @@ func (c *Context) reportMessages(dir string) []MessageReport {
 			m.Level = "warning"
 		}
 		if parsed, err := symlinktree.ParseMessage(e.Value); err == nil {
-			m.Text, m.Age = parsed.Text, secondsOf(c.since(parsed.Real, e.Path))
+			m.Text, m.Age = parsed.Text, secondsOf(c.Since(parsed.Real, e.Path))
 		}
 		out = append(out, m)
 	}
@@ -395,7 +395,7 @@ func (c *Context) SyncMode() ModeReport {
 		m.Active = &s
 	}
 	if since, err := symlinktree.ParseStamp(c.Value(c.Actual(p, symlinktree.SyncDegradedLink))); err == nil && since > 0 {
-		m.Degraded = secondsOf(c.since(since, c.Actual(p, symlinktree.SyncDegradedLink)))
+		m.Degraded = secondsOf(c.Since(since, c.Actual(p, symlinktree.SyncDegradedLink)))
 	}
 	m.Waiting = c.Int(c.Actual(p, symlinktree.SyncWaitingLink))
 	return m

@@ -100,6 +100,20 @@ func TestRecordAges(t *testing.T) {
 	})
 }
 
+// The notes also stay small if the log grows while its writer is not heard.
+func TestSilentWriter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := OpenLog(testFile(t))
+		for i := range int64(5000) {
+			log.Note(position(1, "a", i+1), Unknown)
+			time.Sleep(100 * time.Millisecond)
+		}
+		if least, _, _ := log.Age(position(1, "a", 2000)); len(log.spans) > 700 || !near(least, 300*time.Second) {
+			t.Errorf("%d spans; a record of 300 s ago is at least %v old", len(log.spans), least)
+		}
+	})
+}
+
 // The records of another branch do not inherit the age of those that had their position.
 func TestOtherBranch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

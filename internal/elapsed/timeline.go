@@ -65,7 +65,11 @@ func (t timeline) thin(now time.Duration, exact func(start mark, s span) bool) t
 	for _, s := range t[1:] {
 		n := len(kept) - 1
 		joined := span{s.end, min(kept[n].from, s.from), s.to}
-		short := joined.to-joined.from <= max(resolution, (now-joined.to)/precision)
+		limit := max(resolution, (now-joined.to)/precision)
+		short := joined.to-joined.from <= limit
+		if n > 0 && joined.from < kept[n-1].to-resolution && (s.from-kept[n].from).Abs() <= limit {
+			short = short || joined.to-kept[n-1].to <= limit // both begin in the same time without news
+		}
 		if short || exact != nil && n > 0 && exact(kept[n-1].end, kept[n]) && exact(kept[n-1].end, joined) {
 			kept[n] = joined
 		} else {

@@ -120,7 +120,7 @@ func stateMacros() []Macro {
 			if err != nil || done == 0 {
 				return "0" // there was no request yet
 			}
-			return itoa(c.Real.Unix() - done.Time().Unix())
+			return itoa(c.Real.Unix() - c.Real.Add(-c.Since(done, c.Actual(h, "if-completion-stamp"))).Unix())
 		}),
 		perHost("present-disk", "deprecated: = disk-present", func(c *Context, h string) string { return flag(c.HasDisk(h) == "1") }),
 		perHost("present-device", "deprecated: = device-present", func(c *Context, h string) string { return flag(c.DevicePresent(h)) }),

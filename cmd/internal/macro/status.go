@@ -39,7 +39,7 @@ func (c *Context) deviceStats(host string) string {
 	if n := c.Int(c.Actual(host, "if-flying")); n > 0 {
 		parts = append(parts, fmt.Sprintf("%d Flying", n))
 		if done, err := symlinktree.ParseStamp(c.Value(c.Actual(host, "if-completion-stamp"))); err == nil {
-			if age := c.Real.Sub(done.Time()); age >= c.Window {
+			if age := c.Since(done, c.Actual(host, "if-completion-stamp")); age >= c.Window {
 				parts = append(parts, "HANGING age: "+status.HumanSeconds(age.Seconds()))
 			}
 		}
