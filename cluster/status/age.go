@@ -62,7 +62,10 @@ func (c *Context) writtenAt(at logfile.Position) (stamp time.Time, exact, ok boo
 	if c.Logs != nil {
 		files = c.Logs(c.Res)
 	}
-	last := at.Log
+	var last logfile.Name
+	if at.Log.Host != "" {
+		last = at.Log
+	}
 	for _, f := range files {
 		switch {
 		case f.Name.Seq < at.Log.Seq || f.Size == 0:
