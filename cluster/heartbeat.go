@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"mars/internal/treefault"
 	"mars/symlinktree"
 )
 
@@ -84,7 +85,12 @@ func (n *Node) writeHeartbeat(shared bool) {
 	}
 	n.publishSilence()
 	n.noteLamportTime()
-	if err := n.tree.WriteHeartbeat(shared); err != nil {
+	switch err := n.tree.WriteHeartbeat(shared); {
+	case err == nil:
+		n.noteTreeWritable()
+	case treefault.Is(err):
+		n.noteTreeFault(err)
+	default:
 		n.log.Error("cannot write link", keyPath, symlinktree.ActualPath(n.cfg.Node, "time"), keyErr, err)
 	}
 }
@@ -120,6 +126,7 @@ func (n *Node) runHeartbeats(ctx context.Context) {
 		if clock.stepped(n.cfg.Now()) {
 			n.greetPeers(ctx)
 		}
+		n.publishInodes()
 		n.writeHeartbeat(n.sharesHeartbeat(i))
 		if i%10 == 0 {
 			n.publishNodeStatus()

@@ -68,6 +68,7 @@ type Node struct {
 	startStamp       symlinktree.Stamp // when this marsd started: older links about this node that peers send are from before
 	keptLinks        keptLinks
 	instances        instancesByNode
+	unwritten        unwritten
 
 	secrets        secretState
 	secretsChanged chan struct{} // gossip has to start again
@@ -155,6 +156,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.resetStaleStatus()
 	n.inheritLevel()
 	n.lookAtSpace()
+	n.publishInodes()
 	n.publishNodeStatus() // alive=1 before the first heartbeat: marsadm checks both
 	n.publishHeard()
 	n.publishAnswerSupport()

@@ -145,8 +145,8 @@ func (n *Node) refreshPeers(ctx context.Context) {
 		if err != nil || ctx.Err() != nil {
 			return nil
 		}
-		return &peer{n: n, name: name, addr: addr, retry: make(chan struct{}, 1), randomRank: rand.Uint64(), since: time.Now(), cancel: func() {},
-			client: transport.NewPeer(n.id, name, data, n.transportConfig())}
+		return &peer{n: n, name: name, addr: addr, retry: make(chan struct{}, 1), compare: make(chan struct{}, 1), randomRank: rand.Uint64(),
+			since: time.Now(), cancel: func() {}, client: transport.NewPeer(n.id, name, data, n.transportConfig())}
 	}))
 }
 
@@ -174,7 +174,8 @@ func (n *Node) noteGreeting(name string, at feedPos) {
 
 // pendingMember returns a member that has greeted this node, but whose changes from before are not here yet; "" if
 // there is none. It has asked this node already, so it can have become primary without this node's tree telling so. For
-// last, the last known primary, this node waits without a limit, for others during FirstContact.
+// last, the last known primary, this node waits without a limit, for others during FirstContact. It also waits for a
+// connected member whose links it could not store.
 func (n *Node) pendingMember(members []string, last string) string {
 	for _, m := range members {
 		p := n.peer(m)
@@ -183,8 +184,9 @@ func (n *Node) pendingMember(members []string, last string) string {
 		}
 		p.mu.Lock()
 		known := p.caughtUp() || m != last && time.Since(p.firstGreeted) > n.cfg.FirstContact
+		lost := p.unstored > 0 && p.problem == "" && p.wanted.Load()
 		p.mu.Unlock()
-		if !known {
+		if !known || lost {
 			return m
 		}
 	}

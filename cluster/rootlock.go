@@ -88,10 +88,10 @@ func (l *rootLock) write(m status.Measured) error {
 	return l.file.Truncate(int64(len(text)))
 }
 
-// publishSilence tells marsadm which peers are silent. Stamps do not show that after a clock was ahead: they stand
-// still until real time has reached them.
+// publishSilence tells marsadm which peers are silent, and why the tree cannot be written. Stamps do not show silence
+// after a clock was ahead: they stand still until real time has reached them.
 func (n *Node) publishSilence() {
-	m := status.Measured{Silent: make(map[string]status.Silence)}
+	m := status.Measured{Silent: make(map[string]status.Silence), TreeFault: n.unwritten.fault()}
 	for _, p := range n.peers.all() {
 		p.mu.Lock()
 		calls := callsWhileSilent(time.Since(p.lastAsked), time.Since(p.lastNews)) && n.server.IsThere(p.name, status.FreshAge)

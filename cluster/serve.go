@@ -113,7 +113,7 @@ func (h *handler) TreeSince(_ context.Context, peer string, epoch, seq uint64) (
 		heartbeat := list[i]
 		list = append(slices.Delete(list, i, i+1), heartbeat)
 	}
-	return toWire(list), epoch, next, ok, nil
+	return append(toWire(list), h.n.unwritten.entries()...), epoch, next, ok, nil
 }
 
 func (h *handler) TreeWait(ctx context.Context, peer string, epoch, seq uint64) error {
@@ -122,6 +122,7 @@ func (h *handler) TreeWait(ctx context.Context, peer string, epoch, seq uint64) 
 	defer stop()
 	end := h.n.followers.streamEnd(peer)
 	h.n.followers.sentUpTo(peer, seq) // the peer asks for what follows seq
+	unwritten := h.n.unwritten.next()
 	var idle <-chan time.Time
 	for seen := seq; epoch == t.Epoch(); {
 		list, next, ok := t.Since(seen)
@@ -137,6 +138,8 @@ func (h *handler) TreeWait(ctx context.Context, peer string, epoch, seq uint64) 
 		case <-end:
 			return transport.ErrSuperseded
 		case <-idle:
+			return nil
+		case <-unwritten:
 			return nil
 		case <-wake:
 		}
@@ -295,12 +298,16 @@ func (n *Node) merge(from string, list []transport.TreeEntry) (ahead symlinktree
 		n.noticeLostLog(from, news)
 		if err := n.noteMembershipFromPeer(news); err != nil {
 			n.log.Error("cannot take a membership of this node over", keyPeer, from, keyPath, e.Path, keyErr, err)
+			n.noteUnstored(from, err)
 			continue
 		}
 		entries = append(entries, news)
 	}
 	if _, err := n.tree.Merge(from, entries); err != nil {
-		n.log.Error("links of peer refused", keyPeer, from, keyErr, err)
+		n.noteUnstored(from, err)
+		if n.unwritten.fault() == "" { // else the cause is in the log already
+			n.log.Error("links of peer refused", keyPeer, from, keyErr, err)
+		}
 	}
 	return ahead
 }

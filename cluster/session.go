@@ -24,6 +24,7 @@ type peer struct {
 	addr       string // value of its ips link
 	client     *transport.Peer
 	retry      chan struct{} // nudge: try now
+	compare    chan struct{} // fetch the links that could not be stored
 	randomRank uint64        // decides which peers are followed in a large cluster
 	since      time.Time     // when it became known here
 
@@ -55,6 +56,7 @@ type nodeState struct {
 
 	newestRefused symlinktree.Stamp // newest stamp of its links that the clock of this node refuses; 0 = none
 	refusals      int               // how often links were refused
+	unstored      int               // how often its links could not be written since they were last complete
 
 	greeted, seen feedPos     // end of its change feed when it last greeted, and how far this node has received the feed
 	firstGreeted  time.Time   // when its present instance first greeted
@@ -352,16 +354,20 @@ func (p *peer) antiEntropy(ctx context.Context, cancel context.CancelCauseFunc) 
 		if ahead > 0 {
 			retry = time.After(p.n.cfg.RetryMax)
 		}
+		var err error
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+			_, _, err = p.exchange(ctx, false)
 		case <-retry:
-			if ahead > p.n.tree.Clock().Limit() {
-				continue // the clock still refuses the links
+			if ahead <= p.n.tree.Clock().Limit() { // else the clock still refuses the links
+				_, _, err = p.exchange(ctx, false)
 			}
+		case <-p.compare:
+			err = p.fetchUnstored(ctx)
 		}
-		if _, _, err := p.exchange(ctx, false); err != nil {
+		if err != nil {
 			cancel(fmt.Errorf("compare trees with %s: %w", p.name, err))
 			return
 		}

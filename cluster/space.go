@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/fetch"
 	"mars/device"
+	"mars/internal/vfs"
 	"mars/symlinktree"
 )
 
@@ -101,6 +102,14 @@ func (n *Node) publishSpace(level int, free, total int64) {
 	rest, all := n.cfg.Reserves.Rest(free, total)
 	for name, v := range map[string]int64{"emergency": int64(level), "rest-space": rest >> 30, "total-space": all >> 30} {
 		n.put(symlinktree.ActualPath(n.cfg.Node, name), strconv.FormatInt(v, 10))
+	}
+}
+
+// publishInodes publishes how many inodes are in use. They do not count for the emergency levels: deleting logs frees
+// none, because tombstones take their places, and emergency mode would only spoil the replicas.
+func (n *Node) publishInodes() {
+	if percent, known := vfs.UsedInodes(n.cfg.FS, n.cfg.Root); known && n.unwritten.fault() == "" {
+		n.put(symlinktree.ActualPath(n.cfg.Node, "used-inodes"), strconv.FormatInt(percent, 10))
 	}
 }
 

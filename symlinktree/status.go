@@ -305,6 +305,7 @@ var hostStatus = map[string]checker{
 	"emergency":            checkInt,
 	"rest-space":           checkInt,
 	"total-space":          checkInt,
+	"used-inodes":          checkInt,
 	"used-log-digest":      checkInt,
 	"used-net-digest":      checkInt,
 	"used-log-compression": checkInt,

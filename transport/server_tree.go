@@ -217,7 +217,7 @@ func (lw *lineWriter) follow(epoch, seq uint64) error {
 		if err != nil {
 			return err
 		}
-		news := newEpoch != epoch || newSeq != seq
+		news := newEpoch != epoch || newSeq != seq || len(entries) > 0
 		switch {
 		case !ok:
 			err = lw.send(treeLine{Type: lineResync, Epoch: newEpoch, Seq: newSeq})

@@ -37,11 +37,14 @@ var Conditions = []Condition{
 	{"daemon-never", Critical, "", "marsd has never run on {host}", "{host} replicates nothing", "systemctl start marsd", "{host}"},
 	{"daemon-stopped", Critical, "", "marsd does not run on {host}", "{host} replicates nothing and serves no devices", "systemctl start marsd", "{host}"},
 	{"daemon-silent", Warning, "", "no sign of life of marsd on {host} for {age}", "the state of {host} is unknown since then", "systemctl restart marsd", "{host}"},
+	{"tree-unwritable", Critical, "", "{member} cannot write its tree: {cause}",
+		"{member} takes no orders, stores no news of other nodes, and writes no log to its disks. {repair}: a running marsd then goes on by itself", "{command}", "{member}"},
 	{"broken-link", Warning, "", "broken link {error}", "marsd ignores the link. The value before it stays in force{value}", "{command}", "{at}"},
 	{"clock-off", Warning, "", "{text}", "logs and messages show wrong times. Set the clock, and keep it right by NTP", "timedatectl set-ntp true", "{member}"},
 	{"emergency-level", Warning, "", "the filesystem of the tree is {fill} (emergency level {level})", "at level 3 secondaries stop fetching, at level 4 primaries stop logging{use}", "{command}", "{at}"},
 	{"space-used", Warning, "", "the filesystem of the tree is {fill}", "when it is full, primaries stop logging, and secondaries get no new data{use}", "{command}", "{at}"},
 	{"space-free", Warning, "", "the filesystem of the tree is {fill}", "when it is full, primaries stop logging, and secondaries get no new data{use}", "{command}", "{at}"},
+	{"inodes-used", Warning, "", "the filesystem of the tree on {host} uses {percent} % of its inodes", "when none is left, {host} cannot write its tree. The action shows what uses them", "{command}", "{host}"},
 	{"message", Warning, "", "{key}: {text}", "", "journalctl -u marsd -n 20", "{host}"},
 
 	// Membership
@@ -157,6 +160,8 @@ var Conditions = []Condition{
 	{"replica-before-gap", Critical, "", "the replica on {member} is out of date: later data of {host} are in no log (after emergency mode, a discarded log end or a change of disks)", "{member} gets no new data", "marsadm invalidate {res}", "{member}"},
 	{"replica-unusable", Critical, "", "the replica on {member} has an error: {state}", "{member} cannot take over", "marsadm why {res}", "{member}"},
 	{"replica-full", Critical, "", "the filesystem of the tree on {member} is full (emergency level {level})", "{member} gets no new data, and logs are kept for it", "marsadm why {res}", "{member}"},
+	{"member-tree-unwritable", Critical, "", "{member} runs, but cannot write its tree: {cause}",
+		"the state of {member} is out of date, it can neither hand over nor take over, and logs are kept for it. {repair}: marsd then goes on by itself", "{command}", "{member}"},
 	{"replica-stopped", Warning, "", "marsd on {member} is stopped", "its replica gets no new data, and logs are kept for it", "systemctl start marsd", "{member}"},
 	{"replica-unheard", Warning, "", "nothing was heard of the replica on {member} ({addr}) yet{reason}", "{member} cannot take over{hint}", "{command}", "{at}"},
 	{"replica-silent", Warning, "", "the replica on {member} ({addr}) has been silent for {age}{reason}", "it gets no new data, and logs are kept for it{hint}", "{command}", "{at}"},

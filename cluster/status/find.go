@@ -113,6 +113,11 @@ func (x *finder) daemon() bool {
 func (c *Context) daemon(host string) *Finding {
 	link := symlinktree.ActualPath(host, "time")
 	own := host == c.Node
+	for _, h := range []string{c.Node, host} { // a node that cannot store news knows nothing of the others
+		if f := c.treeFinding(h, "tree-unwritable", h); f != nil && !c.Contact(h).Ended {
+			return f
+		}
+	}
 	var f Finding
 	switch k := c.Contact(host); {
 	case !k.Heard:

@@ -11,6 +11,9 @@ import (
 func (x *finder) replicas() {
 	limits := x.c.limits()
 	for _, m := range x.r.Replicas {
+		if x.unwritableMember(m.Host) {
+			continue
+		}
 		if m.Unconfirmed {
 			if m.Host != x.c.Designated() { // primary-replaced covers that one
 				x.add("unconfirmed", x.res().ActualPath(m.Host, symlinktree.Unconfirmed), "member", m.Host, "memberdisk", x.c.Value(x.res().DataPath(m.Host)))

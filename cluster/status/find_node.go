@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/internal/treefault"
 	"mars/symlinktree"
 )
 
@@ -13,7 +14,11 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 	node.Res = ""
 	x := &finder{c: &node, r: &Report{Host: n.Host, Messages: n.Messages}}
 	x.leftCluster()
+	if f := node.treeFinding(n.Host, "tree-unwritable", n.Host); f != nil && c.Contact(n.Host).Ended { // else it is the DaemonFinding
+		x.findings = append(x.findings, *f)
+	}
 	x.space(n)
+	x.inodes(n)
 	for _, h := range n.Hosts { // a wrong clock concerns all nodes
 		link := symlinktree.ActualPath(h, symlinktree.ClockMessage)
 		if text := MessageText(c.Tree, link); text != "" && c.Alive(h) {
@@ -25,7 +30,7 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 		if m.Level == "info" || m.Key == brokenMessage && len(n.Broken) > 0 {
 			continue
 		}
-		if m.Key == strings.TrimPrefix(symlinktree.ClockMessage, "msg-") {
+		if m.Key == strings.TrimPrefix(symlinktree.ClockMessage, "msg-") || m.Key == treefault.Key {
 			continue
 		}
 		f := x.add("message", symlinktree.ActualPath(n.Host, "msg-"+m.Key), "key", m.Key, "text", m.Text)

@@ -37,7 +37,8 @@ func (x *finder) primarySilent() bool {
 func (x *finder) successor(dead string) (best string) {
 	h := x.c.history()
 	for _, m := range append([]string{x.r.Host}, x.r.Members...) {
-		if m == dead || m != x.r.Host && !x.c.Contact(m).Within(x.c.silenceLimit()) || Unconfirmed(x.c.Tree, x.r.Resource, m) || Unsynced(x.c.Tree, x.res(), m) != nil || x.c.refusedLog(m) != "" {
+		if m == dead || m != x.r.Host && !x.c.Contact(m).Within(x.c.silenceLimit()) || Unconfirmed(x.c.Tree, x.r.Resource, m) || Unsynced(x.c.Tree, x.res(), m) != nil || x.c.refusedLog(m) != "" ||
+			x.c.TreeFault(m) != "" {
 			continue
 		}
 		if best == "" || h.Relate(m, best).Kind == history.Ahead || diverged(h, m, best) && diverged(h, best, dead) && !diverged(h, m, dead) {

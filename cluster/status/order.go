@@ -15,13 +15,13 @@ var (
 	spaceConditions  = []string{"emergency-level", "space-used", "space-free"}                         // the file system of the tree is filling up
 	sourceConditions = []string{"source-unreadable", "source-failing"}                                 // the disk of the primary has errors; each member that copies it finds them
 	lagConditions    = []string{"behind", "not-replayed", "backlog", "primary-fine", "secondary-fine"} // effects of other conditions, if there are any
-	daemonConditions = []string{"daemon-never", "daemon-stopped", "daemon-silent"}
+	daemonConditions = []string{"daemon-never", "daemon-stopped", "daemon-silent", "tree-unwritable"}
 )
 
 func (f *Finding) in(group []string) bool { return slices.Contains(group, f.Name) }
 
-// AboutDaemon reports whether the finding is that marsd of a host does not run or answer. That concerns the node and
-// all its resources.
+// AboutDaemon reports whether the finding is that marsd of a host does not run, answer or publish. That concerns the
+// node and all its resources.
 func (f *Finding) AboutDaemon() bool { return f.in(daemonConditions) }
 
 // Besides removes findings of a resource that a finding of its node covers: the node has left the cluster, or fetching

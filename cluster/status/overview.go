@@ -5,7 +5,7 @@ type Overview struct {
 	Node      *NodeReport
 	Findings  []Finding // conditions of marsd, and those that concern all resources
 	Resources []ResourceOverview
-	Peers     []PeerOverview // the other nodes of the cluster
+	Peers     []PeerOverview // the other nodes of the cluster; none while their news cannot be stored
 }
 
 // PeerOverview is the state of marsd on another node.
@@ -31,7 +31,7 @@ func (c *Context) Overview(resources []string) *Overview {
 	}
 	o.Findings = append(o.Findings, node.NodeFindings(o.Node)...)
 	for _, h := range o.Node.Hosts {
-		if k := c.Contact(h); h != c.Host {
+		if k := c.Contact(h); h != c.Host && c.TreeFault(c.Node) == "" {
 			o.Peers = append(o.Peers, PeerOverview{h, !c.Silent(h), k.seconds()})
 		}
 	}

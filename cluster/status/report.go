@@ -324,6 +324,7 @@ type NodeReport struct {
 	Emergency   int64           `json:"emergency_level"`
 	RestSpace   *int64          `json:"rest_space_bytes"`
 	TotalSpace  *int64          `json:"total_space_bytes"`
+	UsedInodes  *int64          `json:"used_inodes_percent"`
 	LamportSlip float64         `json:"lamport_slip_seconds"`
 	Messages    []MessageReport `json:"messages"`
 	Broken      []BrokenReport  `json:"broken_links"`
@@ -344,7 +345,7 @@ func (c *Context) NodeReport() *NodeReport {
 			}
 		}
 	}
-	r.NewsAge = c.Contact(c.Host).seconds()
+	r.NewsAge, r.UsedInodes = c.Contact(c.Host).seconds(), c.usedInodes()
 	if c.Host == c.Node && c.FreeSpace != nil {
 		if free, total, err := c.FreeSpace(); err == nil {
 			r.RestSpace, r.TotalSpace, r.exactSpace = &free, &total, true

@@ -180,7 +180,7 @@ func (c *Context) nodes(s *Summary, found []Finding) []Finding {
 		n := NodeSummary{Host: h, Address: c.Value(symlinktree.IPPath(h)), State: "alive", NewsAge: r.NewsAge, Emergency: r.Emergency}
 		n.RestSpace, n.TotalSpace = node.spaceForLogs(r)
 		switch {
-		case !k.Heard:
+		case !k.Heard, h != c.Node && c.TreeFault(c.Node) != "":
 			n.State = "unknown"
 		case k.Ended:
 			n.State = "stopped"

@@ -49,6 +49,7 @@ func Daemon(root string) *status.Daemon {
 	if data, err := io.ReadAll(f); err == nil {
 		d.Measured = status.ParseMeasured(data, uptime.Boot(), uptime.Now())
 	}
+	d.TreeFault = treeFault(root, d)
 	return d
 }
 

@@ -137,6 +137,9 @@ func (k *checker) node(c *status.Context) {
 		k.addMeasure("space_used", used, "%", &k.limits.Used)
 		k.addMeasure("space_free", left, "B", &free).falling = true
 	}
+	if n.UsedInodes != nil {
+		k.addMeasure("inodes_used", float64(*n.UsedInodes), "%", &k.limits.Used)
+	}
 }
 
 // resource adds problems and measures of a resource, without the findings that node has added.

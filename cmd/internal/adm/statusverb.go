@@ -95,7 +95,8 @@ type page struct {
 	all    bool // list all resources and events
 	ascii  bool // draw curves in ASCII
 	node   string
-	width  int // 0: pageWidth
+	noNews bool // this node cannot store news of the others
+	width  int  // 0: pageWidth
 	b      strings.Builder
 }
 
@@ -120,6 +121,7 @@ func (p *page) paint(colour, text string) string {
 }
 
 func (p *page) render(sum *status.Summary) string {
+	p.noNews = slices.ContainsFunc(sum.Problems, func(x status.Problem) bool { return x.Condition == "tree-unwritable" && x.Host == p.node })
 	p.headline(sum)
 	for _, x := range sum.Problems {
 		p.problem(x, len(sum.Problems) <= manyProblems)
@@ -330,6 +332,9 @@ func (p *page) resource(t *table, r status.ResourceSummary, name string) {
 		text, colour := memberState(m, r.Severity())
 		if slices.Contains(r.Split, m.Host) && !m.Silent {
 			text, colour = "split brain", red
+		}
+		if p.noNews {
+			text, colour = "unknown", yellow
 		}
 		t.add(append(first, cell{m.Host, ""}, cell{text, colour})...)
 		first = make([]cell, 4)

@@ -206,14 +206,15 @@ func setSystemdWant(ctx context.Context, j *job) error {
 	if j.NoWait {
 		return nil
 	}
+	s := j.Unless(j.Res.SystemdWantPath(), func(now string) bool { return now != want })
 	if want == symlinktree.NoHost {
 		var links []control.LinkIs
 		for _, m := range status.Members(j.Tree, string(j.Res)) {
 			links = append(links, control.LinkIs{Path: j.Res.ActualPath(m, "open-count"), Want: "0"})
 		}
-		return j.AwaitLinks(ctx, "the services have closed the device", links...)
+		return s.AwaitLinks(ctx, "the services have closed the device", links...)
 	}
-	return j.AwaitLinks(ctx, "the services have opened the device", control.LinkIs{Path: j.Res.ActualPath(want, "open-count"), Want: "1"})
+	return s.AwaitLinks(ctx, "the services have opened the device", control.LinkIs{Path: j.Res.ActualPath(want, "open-count"), Want: "1"})
 }
 
 // generate writes the units of the resource and the unit that watches its state, and removes older ones. replaced is set if there were

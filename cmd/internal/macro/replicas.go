@@ -9,9 +9,14 @@ import (
 
 // replicaLines returns a line for each other member that gets no data, with the reason.
 func (c *Context) replicaLines(host string) string {
+	if cause := c.TreeFault(c.Node); cause != "" { // it stores no news of the others
+		return fmt.Sprintf("     Node %s: cannot write its tree: %s\n", c.Node, cause)
+	}
 	var b strings.Builder
 	for _, r := range c.Replicas(host) {
 		switch {
+		case c.TreeFault(r.Host) != "":
+			fmt.Fprintf(&b, "     Node %s: cannot write its tree: %s\n", r.Host, c.TreeFault(r.Host))
 		case r.Unconfirmed:
 			fmt.Fprintf(&b, "     Replica %s: its disk is not confirmed as a replica\n", r.Host)
 		case r.OtherSecret:

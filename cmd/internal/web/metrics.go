@@ -83,6 +83,7 @@ var (
 	emergencyLevel = gauge("emergency_level", "How short the space for logs is, from 0 to 4. From 3 on secondaries stop fetching, at 4 primaries stop logging.")
 	spaceFree      = gauge("space_free_bytes", "Free space in the file system of the tree and the logs.")
 	spaceSize      = gauge("space_size_bytes", "Size of the file system of the tree and the logs.")
+	inodesUsed     = gauge("space_inodes_used_ratio", "Part of the inodes that is in use in the file system of the tree, from 0 to 1.")
 	peerUp         = gauge("peer_up", "Whether marsd on another node is heard.", "peer")
 	peerSilent     = gauge("peer_silence_seconds", "Time since the last sign of life of another node.", "peer")
 	clockAhead     = gauge("peer_clock_offset_seconds", "How far the clock of another node was ahead when it was last connected.", "peer")
@@ -170,6 +171,9 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	o.put(emergencyLevel, float64(n.Emergency))
 	putIfKnown(o, spaceFree, n.RestSpace)
 	putIfKnown(o, spaceSize, n.TotalSpace)
+	if n.UsedInodes != nil {
+		o.put(inodesUsed, float64(*n.UsedInodes)/100)
+	}
 	for _, p := range c.Peers {
 		o.putBool(peerUp, p.Alive, p.Host)
 		putIfKnown(o, peerSilent, p.NewsAge, p.Host)

@@ -64,9 +64,9 @@ func (r *Reporter) Overview() *status.Overview {
 }
 
 // forget deletes the reports of resources with changed links. It deletes all if the changes are not known (all), or if a node has become
-// silent or alive.
+// silent, unable to write its tree, or well again.
 func (r *Reporter) forget(c *status.Context, changed []symlinktree.Entry, all bool) {
-	alive := slices.DeleteFunc(status.Hosts(c.Tree), func(h string) bool { return c.Silent(h) })
+	alive := slices.DeleteFunc(status.Hosts(c.Tree), func(h string) bool { return c.Silent(h) || c.TreeFault(h) != "" })
 	if all || r.quiet == nil || !slices.Equal(alive, r.alive) {
 		r.quiet = make(map[string]quietReport)
 	}

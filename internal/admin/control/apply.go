@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,6 +10,8 @@ import (
 	"strings"
 
 	"mars/internal/admin/change"
+	"mars/internal/admin/rules"
+	"mars/internal/treefault"
 	"mars/symlinktree"
 )
 
@@ -36,13 +39,22 @@ func (s *Session) Apply(batch []change.Op) error {
 			continue
 		}
 		if err := s.perform(o); err != nil {
-			return err
+			return s.explainWrite(err)
 		}
 	}
 	if err := s.syncDirs(batch); err != nil {
 		return err
 	}
 	return s.Trigger(code)
+}
+
+// explainWrite replaces the error of a write by the fault of the tree, if one is known: "no space left on device" also
+// stands for a lack of inodes.
+func (s *Session) explainWrite(err error) error {
+	if treefault.Is(err) {
+		return cmp.Or(rules.CheckWritable(s.Status(), s.Node), err)
+	}
+	return err
 }
 
 // syncDirs makes a batch durable: what was reported as done survives a power failure.
@@ -139,7 +151,7 @@ func (s *Session) Trigger(code int) error {
 		s.Plan("would execute trigger '%d'", code)
 		return nil
 	}
-	return s.Tree.Touch(symlinktree.LocalPath(s.Node, "trigger"), fmt.Sprint(code))
+	return s.explainWrite(s.Tree.Touch(symlinktree.LocalPath(s.Node, "trigger"), fmt.Sprint(code)))
 }
 
 // Pull asks marsd for a complete exchange of trees with a host.

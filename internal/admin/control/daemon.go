@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
 	"mars/internal/machine"
 	"mars/symlinktree"
 )
@@ -44,6 +45,9 @@ func (s *Session) NeedHost() error {
 
 // notRunning returns the error for a marsd that does not run, or does not answer.
 func (s *Session) notRunning() error {
+	if err := rules.CheckWritable(s.Status(), s.Node); err != nil {
+		return err
+	}
 	seen := "it was never seen"
 	if k := s.Contact(s.Tree.Snapshot(), s.Node); k.Heard {
 		seen = fmt.Sprintf("last sign of life %s ago", k.Silence.Round(time.Second))

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/rules"
 	"mars/internal/machine"
+	"mars/internal/treefault"
 	"mars/symlinktree"
 )
 
@@ -157,8 +158,8 @@ func (s *Session) askAll(ctx context.Context, peersIn func(status.Tree) []string
 			after := newsOf(t, p)
 			problem, _ := t.Get(symlinktree.ActualPath(s.Node, "msg-needed-connection-with-"+p))
 			unreachable := problem != "" && problem != symlinktree.MessageOK
-			if unreachable {
-				after.answers = false // the request does not reach it
+			if unreachable || status.MessageText(t, treefault.Link(p)) != "" {
+				after.answers = false // the request does not reach it, or it cannot write its answer
 			}
 			switch state := stateOfPeer(before[p], after, s.Contact(t, p), start, s.Tree.Clock().Now(), s.Window); {
 			case state == peerAlive:

@@ -90,7 +90,7 @@ func (s *Session) Reasons(t status.Tree, keys []string) (texts []string) {
 }
 
 // Await reads the tree again and again until cond holds. cond also returns what is missing. dirs are the directories that cond reads.
-// Await ends when marsd on this node stops, because then nothing changes any more.
+// Await ends when marsd on this node stops, because then nothing changes any more, and when it is futile (whileUseful).
 func (s *Session) Await(ctx context.Context, where, what string, dirs []string, cond func(t *symlinktree.Snapshot) (bool, string)) error {
 	if s.DryRun {
 		s.Plan("would wait until %s", what)
@@ -103,20 +103,17 @@ func (s *Session) Await(ctx context.Context, where, what string, dirs []string, 
 	dirs = append(dirs, symlinktree.ActualDir(s.Node))
 	update, end := s.Observer.Wait(s, what)
 	defer end()
+	futile := s.whileUseful().Watch
 	for {
-		if _, err := s.Tree.Rescan(dirs...); err != nil {
-			s.Detail("look at the tree: %v", err)
-		}
+		s.rescan(dirs...)
 		snap := s.Tree.Snapshot()
 		done, missing := cond(snap)
 		if done {
 			return nil
 		}
 		update(missing)
-		if s.Watch != nil {
-			if err := s.Watch(); err != nil {
-				return err
-			}
+		if err := futile(); err != nil {
+			return err
 		}
 		if k := s.Contact(snap, s.Node); k.Heard && k.Silence > maxSilence {
 			return s.notRunning()
@@ -131,6 +128,13 @@ func (s *Session) Await(ctx context.Context, where, what string, dirs []string, 
 			}
 			return &refusal.InterruptedError{Where: where, What: what, Cause: err}
 		}
+	}
+}
+
+// rescan reads directories again for a wait, which goes on after an error.
+func (s *Session) rescan(dirs ...string) {
+	if _, err := s.Tree.Rescan(dirs...); err != nil {
+		s.Detail("look at the tree: %v", err)
 	}
 }
 

@@ -81,7 +81,7 @@ func adoptReinstalled(ctx context.Context, s *control.Session) error {
 	if err := s.Apply(batch); err != nil {
 		return err
 	}
-	err = s.Await(ctx, s.Where(), "the disk is open", []string{s.Res.Dir(), s.Res.ActualDir(s.Host)}, func(t *symlinktree.Snapshot) (bool, string) {
+	err = whileDesignated(s).WhileSwitched(true, symlinktree.SwitchAttach).Await(ctx, s.Where(), "the disk is open", []string{s.Res.Dir(), s.Res.ActualDir(s.Host)}, func(t *symlinktree.Snapshot) (bool, string) {
 		at, _ := status.OwnDamage(t, s.Res, s.Host)
 		device, _ := t.Get(s.Res.ActualPath(s.Host, "if-on"))
 		return at != "" || symlinktree.Switch(device), "marsd has not opened it yet"

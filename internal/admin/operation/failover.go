@@ -150,7 +150,7 @@ func (f *failover) fetch(ctx context.Context, x *Outcome) error {
 	if err := s.Apply(batch); err != nil {
 		return err
 	}
-	err := s.Await(ctx, s.Where(), "the logs of the other members are here", []string{s.Res.Dir(), s.Res.ActualDir(s.Host)}, lacks)
+	err := s.WhileSwitched(true, symlinktree.SwitchAttach, symlinktree.SwitchConnect).Await(ctx, s.Where(), "the logs of the other members are here", []string{s.Res.Dir(), s.Res.ActualDir(s.Host)}, lacks)
 	if err != nil {
 		return withHint(s.Explain(err, "wrn-fetch-stalled", "inf-fetch", "err-replay-stop"),
 			fmt.Sprintf("no role has changed. Repeat it, or run it on %s; to go on without these logs: %s", rules.Words(x.Sources), rules.ForceHint(s.Res)))
@@ -192,6 +192,11 @@ func (f *failover) state(_ context.Context, x *Outcome) error {
 		for _, line := range x.Statement() {
 			s.Inform("%s: %s", s.Res, line)
 		}
+		for _, m := range status.Members(s.Tree, string(s.Res)) {
+			if s.Status().TreeFault(m) != "" {
+				s.Warn("%s: %s cannot write its tree, so it can have more writes than are known here", s.Res, m)
+			}
+		}
 	}
 	x.FlushBlocks = warnFlushWaits(s, s.Host, rules.AsPrimary(s.Tree, s.Res, s.Host))
 	return nil
@@ -213,7 +218,7 @@ func (f *failover) finish(ctx context.Context, x *Outcome) (err error) {
 	switch x.Method {
 	case rules.Unchanged:
 		if !s.DryRun && !s.NoWait {
-			err = s.AwaitLinks(ctx, "the device is present", control.LinkIs{Path: s.Res.ActualPath(s.Host, "if-on"), Want: "1"})
+			err = whileDesignated(s).WhileSwitched(true, symlinktree.SwitchAttach).AwaitLinks(ctx, "the device is present", control.LinkIs{Path: s.Res.ActualPath(s.Host, "if-on"), Want: "1"})
 		}
 		if err == nil {
 			s.Inform("%s is primary of %s already", s.Host, s.Res)
@@ -233,8 +238,8 @@ const maxReplayStop = 20 * time.Second
 
 func finishTakeover(ctx context.Context, s *control.Session, x *Outcome) error {
 	hint := fmt.Sprintf("%s stays designated. Run marsadm failover %s on another member; or, to go on with the logs that are here: %s", s.Host, s.Res, rules.ForceHint(s.Res))
-	waiting, running := s.For(string(s.Res)), s.Env.Clock()
-	waiting.Watch = func() error {
+	running := s.Env.Clock()
+	waiting := s.Watching(func() error {
 		code := rules.Value(s.Tree, s.Res.ActualPath(s.Host, "replay-code"))
 		if symlinktree.LeadingInt(code) >= 0 {
 			running = s.Env.Clock()
@@ -242,7 +247,7 @@ func finishTakeover(ctx context.Context, s *control.Session, x *Outcome) error {
 			return refusal.WouldLoseData.New(hint, "replay has stopped on %s before %s: %s", s.Host, x.End, status.ErrnoText(code))
 		}
 		return nil
-	}
+	})
 	if err := awaitPrimary(ctx, waiting); err != nil {
 		return withHint(err, hint)
 	}

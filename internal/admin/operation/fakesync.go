@@ -34,7 +34,7 @@ func fakeSync(ctx context.Context, s *control.Session) error {
 		return err
 	}
 	if s.DaemonRuns() || s.DryRun {
-		if err := s.AwaitLinks(ctx, "the sync has stopped", control.LinkIs{Path: s.Res.ActualPath(s.Host, "is-syncing"), Want: "0"}); err != nil {
+		if err := s.WhileSwitched(false, symlinktree.SwitchSync).AwaitLinks(ctx, "the sync has stopped", control.LinkIs{Path: s.Res.ActualPath(s.Host, "is-syncing"), Want: "0"}); err != nil {
 			// fake-sync has not taken effect: the sync goes on.
 			if symlinktree.Switch(before) {
 				s.Warn("fake-sync has no effect: the sync of %s goes on", s.Host)

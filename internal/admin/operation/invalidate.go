@@ -116,7 +116,7 @@ func closeDisk(ctx context.Context, s *control.Session, until ...string) error {
 	for _, name := range until {
 		links = append(links, control.LinkIs{Path: s.Res.ActualPath(s.Host, name), Want: "0"})
 	}
-	if err := s.AwaitLinks(ctx, "the disk is closed", links...); err != nil {
+	if err := s.WhileSwitched(false, symlinktree.SwitchAttach).AwaitLinks(ctx, "the disk is closed", links...); err != nil {
 		return errors.Join(err, s.Apply(back))
 	}
 	return nil

@@ -61,7 +61,7 @@ func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
 			warnForced(s, old)
 		}
 		warnFlushWaits(s, s.Host, rules.AsPrimary(s.Tree, s.Res, s.Host))
-		if err := s.AwaitLinks(ctx, "fetch has stopped", control.LinkIs{Path: s.Res.ActualPath(s.Host, "is-copying"), Want: "0"}); err != nil {
+		if err := awaitFetchStopped(ctx, s); err != nil {
 			return err
 		}
 		// This comes last, because marsd cannot undo it if the command fails later.
@@ -91,13 +91,28 @@ func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
 	return startServices(ctx, s)
 }
 
+// awaitFetchStopped waits until nothing is fetched. If fetch is paused, a command that resumes it ends the wait.
+func awaitFetchStopped(ctx context.Context, s *control.Session) error {
+	if !symlinktree.Switch(rules.Value(s.Tree, s.Res.TodoPath(s.Host, symlinktree.SwitchConnect))) {
+		s = s.WhileSwitched(false, symlinktree.SwitchConnect)
+	}
+	return s.AwaitLinks(ctx, "fetch has stopped", control.LinkIs{Path: s.Res.ActualPath(s.Host, "is-copying"), Want: "0"})
+}
+
 func primaryInput(s *control.Session, ignoreSync bool) rules.PrimaryInput {
 	return rules.PrimaryInput{Res: s.Res, Host: s.Host, Force: s.Force, IgnoreSync: ignoreSync, LongAgo: s.StampBefore(2 * s.Window)}
 }
 
-// awaitOldUnused refuses a handover while the device of old is in use, unless the services that use it move with the role.
+// awaitOldUnused refuses a handover while old cannot write its tree, or while its device is in use, unless the services that use it move
+// with the role.
 func awaitOldUnused(ctx context.Context, s *control.Session, old string) error {
-	if old == "" || old == s.Host || rules.ServicesMove(s.Tree, s.Res) && !s.NoServices {
+	if old == "" || old == s.Host {
+		return nil
+	}
+	if err := rules.CheckWritable(s.Status(), old); err != nil && !s.Force && !rules.SteppedDown(s.Tree, s.Res, old) {
+		return err
+	}
+	if rules.ServicesMove(s.Tree, s.Res) && !s.NoServices {
 		return nil
 	}
 	return awaitUnused(ctx, s, old)
@@ -151,6 +166,10 @@ func releaseOldPrimary(ctx context.Context, s *control.Session, old, designated 
 	}
 	if err := applySwitch(s, symlinktree.SwitchConnect, true, false); err != nil {
 		return err
+	}
+	s = s.WhileSwitched(true, symlinktree.SwitchAttach, symlinktree.SwitchConnect, symlinktree.SwitchAllowReplay)
+	if !rules.SteppedDown(s.Tree, s.Res, old) {
+		s = s.WhileWritable(old)
 	}
 	if err := s.AwaitChecked(ctx, "everything is replayed here", passed); err != nil {
 		return err
@@ -209,7 +228,7 @@ func awaitPrimary(ctx context.Context, s *control.Session) error {
 		return nil
 	}
 	present := []control.LinkIs{{Path: s.Res.ActualPath(s.Host, "if-on"), Want: "1"}, {Path: s.Res.ActualPath(s.Host, "is-primary"), Want: "1"}}
-	err := s.AwaitChecked(ctx, "the device is present", func(t *symlinktree.Snapshot) (bool, string, error) {
+	err := s.WhileSwitched(true, symlinktree.SwitchAttach).AwaitChecked(ctx, "the device is present", func(t *symlinktree.Snapshot) (bool, string, error) {
 		missing := control.Unmet(t, present)
 		return missing == "", missing, rules.CheckDesignated(t, s.Res, s.Host)
 	})
@@ -264,13 +283,23 @@ func Secondary(ctx context.Context, s *control.Session) error {
 	if old != "" && old != s.Host {
 		links = append(links, control.LinkIs{Path: s.Res.ActualPath(old, "is-primary"), Want: "0"})
 	}
-	return warnServicesStopped(s, s.AwaitLinks(ctx, "the device has disappeared", links...), before)
+	return warnServicesStopped(s, untilDesignated(s, old).WhileWritable(old).AwaitLinks(ctx, "the device has disappeared", links...), before)
+}
+
+// untilDesignated returns a copy of the session whose waits end when host is designated.
+func untilDesignated(s *control.Session, host string) *control.Session {
+	return s.Unless(s.Res.PrimaryPath(), func(p string) bool { return p == host })
+}
+
+// whileDesignated returns a copy of the session whose waits end when its host is no longer designated.
+func whileDesignated(s *control.Session) *control.Session {
+	return s.Unless(s.Res.PrimaryPath(), func(p string) bool { return p != s.Host })
 }
 
 // staySecondary is `marsadm secondary` on a host that is not the designated primary. The designated one keeps its role.
 func staySecondary(ctx context.Context, s *control.Session, primary string) error {
 	if v, _ := s.Tree.Get(s.Res.ActualPath(s.Host, "is-primary")); symlinktree.Switch(v) && !s.NoWait {
-		return s.AwaitLinks(ctx, "the device has disappeared", control.LinkIs{Path: s.Res.ActualPath(s.Host, "if-on"), Want: "0"})
+		return untilDesignated(s, s.Host).AwaitLinks(ctx, "the device has disappeared", control.LinkIs{Path: s.Res.ActualPath(s.Host, "if-on"), Want: "0"})
 	}
 	s.Done("%s is secondary already; %s stays primary of %s (--host=%s takes the role from it)", s.Host, primary, s.Res, primary)
 	return nil

@@ -40,6 +40,7 @@ func awaitClosed(ctx context.Context, s *control.Session, holder string) error {
 	open, status := s.Res.ActualPath(holder, "open-count"), s.Res.SystemdStatusPath("stop", holder)
 	what := "the services on " + holder + " have closed the device"
 	var failed error
+	s = s.Unless(order.Path, func(want string) bool { return want == holder && want != order.Value }).WhileWritable(holder)
 	err := s.Await(ctx, s.Where(), what, []string{s.Res.Dir(), s.Res.ActualDir(holder), path.Dir(status)}, func(t *symlinktree.Snapshot) (bool, string) {
 		closed := control.LinkIs{Path: open, Want: "0"}
 		if failed = nil; closed.Met(t) {

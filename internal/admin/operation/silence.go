@@ -85,8 +85,7 @@ func listen(ctx context.Context, s *control.Session, hosts []string, limit time.
 // watching returns a copy of the session whose waits end with errReplan when one of the needed hosts has become silent,
 // or when the host dead is heard again. dead may be empty.
 func watching(s *control.Session, needed []string, dead string) *control.Session {
-	sub := s.For(string(s.Res))
-	sub.Watch = func() error {
+	return s.Watching(func() error {
 		for _, h := range append([]string{dead}, needed...) {
 			if h == "" || h == s.Node {
 				continue
@@ -99,6 +98,5 @@ func watching(s *control.Session, needed []string, dead string) *control.Session
 			}
 		}
 		return nil
-	}
-	return sub
+	})
 }

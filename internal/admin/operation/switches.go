@@ -206,7 +206,7 @@ func awaitAttached(ctx context.Context, s *control.Session) error {
 	keys := []string{"err-attach", "err-transition", "err-disk"}
 	attached := []control.LinkIs{{Path: s.Res.ActualPath(s.Host, "is-attached"), Want: "1"}}
 	warnAt, warned := s.Env.Clock().Add(warnDelay), false
-	err := s.Await(ctx, s.Where(), "the disk is attached", []string{s.Res.ActualDir(s.Host)}, func(t *symlinktree.Snapshot) (bool, string) {
+	err := s.WhileSwitched(true, symlinktree.SwitchAttach).Await(ctx, s.Where(), "the disk is attached", []string{s.Res.ActualDir(s.Host)}, func(t *symlinktree.Snapshot) (bool, string) {
 		missing := control.Unmet(t, attached)
 		if missing == "" || warned {
 			return missing == "", missing
@@ -237,7 +237,7 @@ func awaitDetached(ctx context.Context, s *control.Session) error {
 	for _, name := range []string{"is-attached", "if-on", "is-replaying", "is-syncing"} {
 		links = append(links, control.LinkIs{Path: s.Res.ActualPath(s.Host, name), Want: "0"})
 	}
-	if err := s.AwaitLinks(ctx, "the disk is closed", links...); err != nil {
+	if err := s.WhileSwitched(false, symlinktree.SwitchAttach).AwaitLinks(ctx, "the disk is closed", links...); err != nil {
 		return err
 	}
 	if !s.DryRun {

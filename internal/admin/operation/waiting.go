@@ -62,6 +62,8 @@ func WaitResource(ctx context.Context, s *control.Session, condition string) err
 			hint = fmt.Sprintf("on %s: marsadm wait-resource %s is-device", p, s.Res)
 		}
 		return refusal.New(hint, "the device appears only on the primary %s, not on %s", rules.OrMissing(p), s.Host)
+	} else if c.What == "device" && c.Wanted {
+		s = whileDesignated(s)
 	}
 	met := func(t *symlinktree.Snapshot) (bool, string) { return c.Met(t, s.Res, s.Host) }
 	if c.What == "consistent" {
