@@ -120,6 +120,8 @@ func (c *Context) daemon(host string) *Finding {
 	}
 	var f Finding
 	switch k := c.Contact(host); {
+	case c.isNew(host):
+		f = c.newFinding(host, "daemon-awaited", link)
 	case !k.Heard:
 		f = c.newFinding(host, "daemon-never", link)
 	case k.Ended:

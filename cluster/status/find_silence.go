@@ -59,6 +59,8 @@ func (x *finder) silentMember(member, never, silent string, values ...string) bo
 		return false
 	case l.running && l.reason != "":
 		x.addNotConnected(x.c.Node, member, l).worse(limit)
+	case x.c.isNew(member):
+		x.addUnreachable(never, member).Severity = Info
 	case !k.Heard, x.c.awaitsFirstContact(member):
 		x.addUnreachable(never, member)
 	default:

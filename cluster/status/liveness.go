@@ -60,6 +60,14 @@ func (c *Context) awaitsFirstContact(host string) bool {
 	return m != nil && m.Age <= FreshAge && m.Silent[host].AtLeast && m.Silent[host].For <= FreshAge
 }
 
+// isNew reports whether marsd of this node has only just learned of host, as after join-cluster on either of them. The
+// first heartbeat of host can still be on its way.
+func (c *Context) isNew(host string) bool {
+	m, ip := c.measured(), symlinktree.IPPath(host)
+	return host != c.Node && !c.Contact(host).Heard && m != nil && m.Age <= FreshAge && m.Silent[host].For <= FreshAge &&
+		symlinktree.CheckValue(ip, c.Value(ip)) == nil // marsd measures only nodes with an address
+}
+
 // contactsUs reports whether host contacts this node, while this node cannot reach host. So host runs, but not at its
 // address.
 func (c *Context) contactsUs(host string) bool {

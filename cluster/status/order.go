@@ -15,7 +15,7 @@ var (
 	spaceConditions  = []string{"emergency-level", "space-used", "space-free"}                         // the file system of the tree is filling up
 	sourceConditions = []string{"source-unreadable", "source-failing"}                                 // the disk of the primary has errors; each member that copies it finds them
 	lagConditions    = []string{"behind", "not-replayed", "backlog", "primary-fine", "secondary-fine"} // effects of other conditions, if there are any
-	daemonConditions = []string{"daemon-never", "daemon-stopped", "daemon-silent", "tree-unwritable"}
+	daemonConditions = []string{"daemon-awaited", "daemon-never", "daemon-stopped", "daemon-silent", "tree-unwritable"}
 )
 
 func (f *Finding) in(group []string) bool { return slices.Contains(group, f.Name) }

@@ -202,7 +202,7 @@ func (c *Context) nodes(s *Summary, found []Finding) []Finding {
 		if n.State == "alive" || h == c.Node { // the last messages of marsd on this machine tell why it has stopped
 			out = append(out, Problems(node.NodeFindings(r))...)
 		}
-		if f := node.DaemonFinding(); f != nil && !told {
+		if f := node.DaemonFinding(); f != nil && f.Severity > Info && !told {
 			out = append(out, *f)
 		}
 	}

@@ -190,6 +190,9 @@ func (p *page) nodes(list []status.NodeSummary) {
 		state, colour := n.State, green
 		if n.State != "alive" {
 			colour = red
+			if n.State == "unknown" {
+				colour = yellow
+			}
 			if n.NewsAge != nil {
 				state += " for " + span(*n.NewsAge)
 			}
@@ -345,6 +348,8 @@ func (p *page) resource(t *table, r status.ResourceSummary, name string) {
 func memberState(m status.MemberSummary, worst status.Severity) (text, colour string) {
 	st := m.State
 	switch {
+	case m.Silent && m.NewsAge == nil && worst == status.Info:
+		return "not heard yet", yellow
 	case m.Silent && m.NewsAge == nil:
 		return "never heard", red
 	case m.Silent || st == nil:
