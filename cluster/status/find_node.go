@@ -17,8 +17,10 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 	if f := node.treeFinding(n.Host, "tree-unwritable", n.Host); f != nil && c.Contact(n.Host).Ended { // else it is the DaemonFinding
 		x.findings = append(x.findings, *f)
 	}
-	x.space(n)
-	x.inodes(n)
+	if c.TreeFault(n.Host) == "" { // else the links about space are out of date
+		x.space(n)
+		x.inodes(n)
+	}
 	for _, h := range n.Hosts { // a wrong clock concerns all nodes
 		link := symlinktree.ActualPath(h, symlinktree.ClockMessage)
 		if text := MessageText(c.Tree, link); text != "" && c.Alive(h) {

@@ -61,7 +61,7 @@ func (c *Context) usedInodes() *int64 {
 
 // inodes reports that the file system of the tree is running out of inodes.
 func (x *finder) inodes(n *NodeReport) {
-	if n.UsedInodes == nil || x.c.TreeFault(n.Host) != "" {
+	if n.UsedInodes == nil {
 		return
 	}
 	if s := x.c.limits().Used.Rising(float64(*n.UsedInodes)); s > Info {

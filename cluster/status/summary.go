@@ -184,7 +184,7 @@ func (c *Context) nodes(s *Summary, found []Finding) []Finding {
 			n.State = "unknown"
 		case k.Ended:
 			n.State = "stopped"
-		case c.Silent(h):
+		case c.Silent(h) && c.TreeFault(h) == "":
 			n.State = "silent"
 		}
 		for _, res := range s.Resources {

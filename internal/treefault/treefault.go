@@ -59,13 +59,14 @@ func LacksInodes(text string) bool { return strings.HasSuffix(text, noInodes) }
 
 // Advice returns the repair for a description, as an imperative sentence, and the command that shows where to begin.
 func Advice(text string) (repair, command string) {
+	const makeRoom = "Delete files of other programs in that file system, or enlarge it"
 	if root, ok := strings.CutSuffix(text, noInodes); ok {
-		return "Delete files of other programs in that file system, or enlarge it", InodeCommand(root)
+		return makeRoom, InodeCommand(root)
 	}
 	if root, ok := strings.CutSuffix(text, noSpace); ok {
-		return "Delete files of other programs in that file system, or enlarge it", "du -xahd1 " + root + " | sort -h | tail"
+		return makeRoom, "du -xahd1 " + root + " | sort -h | tail"
 	}
-	return "Repair that file system, and make it writable", "dmesg | tail"
+	return "Make that file system writable; if it has errors, stop marsd and check it", "dmesg | tail"
 }
 
 // InodeCommand returns the command that shows which directories use the inodes.

@@ -9,8 +9,8 @@ import (
 
 // replicaLines returns a line for each other member that gets no data, with the reason.
 func (c *Context) replicaLines(host string) string {
-	if cause := c.TreeFault(c.Node); cause != "" { // it stores no news of the others
-		return fmt.Sprintf("     Node %s: cannot write its tree: %s\n", c.Node, cause)
+	if c.TreeFault(c.Node) != "" {
+		return "" // it stores no news of the others
 	}
 	var b strings.Builder
 	for _, r := range c.Replicas(host) {
