@@ -13,7 +13,8 @@ import (
 
 // Keys of messages. Those of decisions are in package plan, those about devices in package export.
 const (
-	msgSecret     = "err-secret" // about the node
+	msgSecret     = "err-secret"      // about the node
+	msgSecretFile = "wrn-secret-file" // likewise, while marsd goes on with the secret that it has
 	msgBroken     = "err-broken-link"
 	msgConnection = "needed-connection-with-" // followed by the name of the peer
 	msgLog        = "err-log"

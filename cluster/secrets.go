@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/oldsecret"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -38,15 +39,21 @@ func (n *Node) watchSecrets(ctx context.Context) {
 	if n.cfg.Identity != nil || n.cfg.Secret != "" {
 		return // there is no file that can change
 	}
-	lastErr := ""
+	logged := make(map[string]string)
+	report := func(key, text string) {
+		if text != "" && text != logged[key] {
+			n.log.Error(text)
+		}
+		logged[key] = text
+		n.messages().set(key, text)
+	}
 	for {
-		switch err := n.chooseSecrets(); {
-		case err == nil:
-			lastErr = ""
+		if err := n.chooseSecrets(); err != nil {
+			report(msgSecretFile, "the former cluster secret stays in use: "+err.Error())
+		} else {
+			report(msgSecretFile, "")
+			report(oldsecret.Key, n.removeOldSecret())
 			n.put(symlinktree.SecretsPath(n.cfg.Node), strings.Join(n.secrets.used, ","))
-		case err.Error() != lastErr:
-			lastErr = err.Error()
-			n.log.Error("cluster secret: the former one stays in use", keyErr, err)
 		}
 		select {
 		case <-ctx.Done():
@@ -82,6 +89,9 @@ func (n *Node) chooseSecrets() error {
 			k.marks = append(k.marks, s.Mark())
 		}
 	}
+	if len(k.marks) > 1 && slices.Equal(k.used, k.marks[1:]) {
+		return nil // the old secret has ended, even if it is still in the file
+	}
 	use := secretsToUse(k.marks, n.publishedMarks())
 	if !slices.Equal(use, k.used) {
 		if err := n.changeSecrets(use); err != nil {
@@ -89,10 +99,20 @@ func (n *Node) chooseSecrets() error {
 		}
 		k.used = use
 	}
-	if len(use) == len(k.marks) {
-		return nil
+	return nil
+}
+
+// removeOldSecret removes a secret that has ended from the file. It returns why it cannot, else "". The change of the
+// secret does not depend on it.
+func (n *Node) removeOldSecret() (problem string) {
+	k := &n.secrets
+	if len(k.used) == len(k.marks) {
+		return ""
 	}
-	return transport.ReplaceSecrets(n.cfg.SecretFile, k.secrets[len(k.secrets)-1])
+	if err := transport.ReplaceSecrets(n.cfg.SecretFile, k.secrets[len(k.secrets)-1]); err != nil {
+		return oldsecret.Text(n.cfg.SecretFile, err)
+	}
+	return ""
 }
 
 // publishedMarks returns the marks that each other member has published; one "" for a member that has not.

@@ -42,6 +42,7 @@ var Conditions = []Condition{
 		"{member} takes no orders and stores no news of other nodes. Its disks get no new data, and writes to its devices can stand still. {repair}", "{command}", "{member}"},
 	{"broken-link", Warning, "", "broken link {error}", "marsd ignores the link. The value before it stays in force{value}", "{command}", "{at}"},
 	{"clock-off", Warning, "", "{text}", "logs and messages show wrong times. Set the clock, and keep it right by NTP", "timedatectl set-ntp true", "{member}"},
+	{"old-secret-stays", Warning, "", "{member} cannot remove the old cluster secret from {file}: {cause}", "{member} uses only the new secret, but still stores the old one. {repair}", "findmnt -T {file}", "{member}"},
 	{"emergency-level", Warning, "", "the filesystem of the tree is {fill} (emergency level {level})", "at level 3 secondaries stop fetching, at level 4 primaries stop logging{use}", "{command}", "{at}"},
 	{"space-used", Warning, "", "the filesystem of the tree is {fill}", "when it is full, primaries stop logging, and secondaries get no new data{use}", "{command}", "{at}"},
 	{"space-free", Warning, "", "the filesystem of the tree is {fill}", "when it is full, primaries stop logging, and secondaries get no new data{use}", "{command}", "{at}"},

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/internal/oldsecret"
 	"mars/internal/treefault"
 	"mars/symlinktree"
 )
@@ -21,7 +22,8 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 		x.space(n)
 		x.inodes(n)
 	}
-	for _, h := range n.Hosts { // a wrong clock concerns all nodes
+	for _, h := range n.Hosts { // a wrong clock and an old secret concern all nodes
+		x.oldSecret(h)
 		link := symlinktree.ActualPath(h, symlinktree.ClockMessage)
 		if text := MessageText(c.Tree, link); text != "" && c.Alive(h) {
 			x.add("clock-off", link, "text", text, "member", h)
@@ -32,7 +34,7 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 		if m.Level == "info" || m.Key == brokenMessage && len(n.Broken) > 0 {
 			continue
 		}
-		if m.Key == strings.TrimPrefix(symlinktree.ClockMessage, "msg-") || m.Key == treefault.Key {
+		if m.Key == strings.TrimPrefix(symlinktree.ClockMessage, "msg-") || m.Key == treefault.Key || m.Key == oldsecret.Key {
 			continue
 		}
 		f := x.add("message", symlinktree.ActualPath(n.Host, "msg-"+m.Key), "key", m.Key, "text", m.Text)

@@ -5,9 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/status"
 	"mars/internal/admin/operation"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/oldsecret"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -17,6 +19,9 @@ func secretVerbs() []verb {
 		{name: "rotate-secret", args: "[status]", help: "change the cluster secret without an outage; status names the nodes that do not have the new one", max: 1, run: rotateSecret},
 	}
 }
+
+// unlessUnwritable is about an older marsd, which shows two secrets for ever if it cannot write its file.
+const unlessUnwritable = "But if the log of marsd there says that it cannot write the file, copy the file of this node there instead"
 
 // rotateSecret adds a new secret to the one in use. marsd removes the old one when all nodes have the new one.
 func rotateSecret(_ context.Context, s *session, args []string) error {
@@ -44,16 +49,21 @@ func rotateSecret(_ context.Context, s *session, args []string) error {
 			case len(list) > 1 || !slices.Contains(known, newest.Mark()):
 				return refusal.New(hint, "%s has begun a change of the secret as well: there can be only one", host)
 			case len(args) > 0: // only one side has removed the old secret yet, or the new one has not come from there
-				s.Done("%s still has two secrets. If that lasts for more than some seconds, a change was begun there: %s", host, hint)
+				s.Done("%s still has two secrets. If that lasts for more than some seconds, a change was begun there: %s. %s", host, hint, unlessUnwritable)
 				return nil
 			}
-			return refusal.New("wait some seconds. If that lasts, a change was begun there: "+hint, "%s still has two secrets", host)
+			return refusal.New("wait some seconds. If that lasts, a change was begun there: "+hint+". "+unlessUnwritable, "%s still has two secrets", host)
 		}
 		if host != s.Node && !slices.Contains(known, newest.Mark()) {
 			without = append(without, host)
 		}
 	}
+	stays := warnOldSecrets(s)
 	switch {
+	case len(list) > 1 && slices.Contains(stays, s.Node) && len(args) == 0 && !s.Force:
+		return refusal.New("repair that first", "%s cannot write %s", s.Node, file)
+	case len(stays) > 0 && len(args) > 0 && len(without) == 0 && (len(list) == 1 || slices.Contains(stays, s.Node)):
+		s.Done("all nodes use the new secret; the old one is still stored on %s", rules.Words(stays))
 	case len(list) == 1 && len(args) > 0 && len(without) > 0:
 		s.Done("without the secret of %s: %s. Copy %s there, mode 0600", s.Node, rules.Words(without), file)
 	case len(list) == 1 && len(args) > 0:
@@ -62,7 +72,7 @@ func rotateSecret(_ context.Context, s *session, args []string) error {
 		s.print("DRY_RUN: would add a new secret to '%s'\n", file)
 	case len(list) == 1:
 		if err := transport.ReplaceSecrets(file, newest, transport.NewSecret()); err != nil {
-			return err
+			return refusal.Failed.New("make "+file+" and its directory writable, or run the command on another node", "%v", err)
 		}
 		s.Done("%s has a new secret beside the old one; both are valid. Next: copy that file, mode 0600, to %s. The old secret ends when all nodes have the new one",
 			file, rules.Words(otherHosts(s)))
@@ -81,6 +91,17 @@ func rotateSecret(_ context.Context, s *session, args []string) error {
 		s.Done("all nodes have the new secret; marsd removes the old one within seconds")
 	}
 	return nil
+}
+
+// warnOldSecrets warns of the nodes that cannot remove the old secret from their files, and returns them.
+func warnOldSecrets(s *session) (hosts []string) {
+	for _, h := range symlinktree.Hosts(s.Tree) {
+		if file, cause := oldsecret.Parse(status.MessageText(s.Tree, symlinktree.ActualPath(h, "msg-"+oldsecret.Key))); file != "" {
+			s.Warn("%s cannot remove the old secret from %s: %s. %s", h, file, cause, oldsecret.Repair)
+			hosts = append(hosts, h)
+		}
+	}
+	return hosts
 }
 
 func otherHosts(s *session) []string {
