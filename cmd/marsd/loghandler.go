@@ -9,13 +9,14 @@ import (
 	"syscall"
 )
 
-// newLogHandler writes lines of text. Lines for journald begin with their priority, as sd-daemon(3) describes it.
-func newLogHandler(w *os.File, level slog.Leveler) slog.Handler {
+// newLogHandler writes lines of text. Lines for journald begin with their priority, as sd-daemon(3) describes it. lost returns
+// how many lines could not be written.
+func newLogHandler(w *os.File, level slog.Leveler) (h slog.Handler, lost func() int64) {
 	out := newMessageWriter(w)
 	if !isJournal(w, os.Getenv("JOURNAL_STREAM")) {
-		return slog.NewTextHandler(out, &slog.HandlerOptions{Level: level})
+		return slog.NewTextHandler(out, &slog.HandlerOptions{Level: level}), out.lost.Load
 	}
-	return newJournalHandler(out, level)
+	return newJournalHandler(out, level), out.lost.Load
 }
 
 // isJournal reports whether w is the stream that systemd has named as DEVICE:INODE.

@@ -19,9 +19,10 @@ const (
 // number when the reader takes lines again. While the reader keeps up, a line is written when Write returns, so that a
 // crash loses none.
 type messageWriter struct {
-	queue chan message
-	hangs atomic.Bool // until the queue is empty again
-	lost  atomic.Int64
+	queue    chan message
+	hangs    atomic.Bool  // until the queue is empty again
+	lost     atomic.Int64 // since the start
+	reported int64        // part of lost that the reader was told of; used by run only
 }
 
 type message struct {
@@ -68,9 +69,9 @@ func (w *messageWriter) run(to io.Writer) {
 }
 
 func (w *messageWriter) reportLost(to io.Writer) {
-	if n := w.lost.Load(); n > 0 {
+	if n := w.lost.Load() - w.reported; n > 0 {
 		if _, err := fmt.Fprintf(to, "level=WARN msg=\"messages were lost, because their reader did not take them\" count=%d\n", n); err == nil {
-			w.lost.Add(-n)
+			w.reported += n
 		}
 	}
 }

@@ -24,7 +24,8 @@ func run(ctx context.Context, s *settings.Settings) error {
 	execAsFlusher()
 	level := new(slog.LevelVar)
 	level.Set(s.LogLevel)
-	log := slog.New(newLogHandler(os.Stderr, level))
+	handler, lostMessages := newLogHandler(os.Stderr, level)
+	log := slog.New(handler)
 	s.Node.Log = log
 	up := newUpgrade(s.Node.Root)
 	inherited, err := up.inherit()
@@ -47,7 +48,7 @@ func run(ctx context.Context, s *settings.Settings) error {
 	go announce(ctx, node, up)
 	go up.watch(ctx, usr2, node, end, log)
 	go recordTrend(ctx, s, node)
-	web := startWeb(ctx, s, node, up)
+	web := startWeb(ctx, s, node, up, lostMessages)
 	err = node.Run(ctx)
 	web.Close() // its shutdown has begun with the end of ctx, so users of devices do not wait for it
 	if err != nil || !node.HandsOver() {

@@ -14,7 +14,7 @@ import (
 )
 
 // startWeb starts the server of --http; nil if it is off.
-func startWeb(ctx context.Context, s *settings.Settings, node *cluster.Node, up *upgrade) *web.Server {
+func startWeb(ctx context.Context, s *settings.Settings, node *cluster.Node, up *upgrade, lostMessages func() int64) *web.Server {
 	if s.HTTP.Addr == "" {
 		return nil
 	}
@@ -24,7 +24,7 @@ func startWeb(ctx context.Context, s *settings.Settings, node *cluster.Node, up 
 		Addr: s.HTTP.Addr, Names: append([]string{s.Node.Node}, s.HTTP.Names...), Listen: up.listen, Log: s.Node.Log,
 		Ready:  node.Ready(),
 		Report: func() (*status.Overview, error) { return overview(node, reports) },
-		Counts: node,
+		Counts: node, LostMessages: lostMessages,
 		Page: web.PageSource{Node: s.Node.Node,
 			Summary: func(resources ...string) (*status.Summary, error) { return summary(node, s.Node.Node, resources) },
 			Trend:   history.Read},

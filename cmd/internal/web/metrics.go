@@ -55,10 +55,14 @@ func Metrics(o *status.Overview, counts Counts) prometheus.Gatherer {
 	return scrape
 }
 
-// newProcessMetrics returns the metrics of the process: memory, processor time, files.
-func newProcessMetrics() prometheus.Gatherer {
+// newProcessMetrics returns the metrics of the process: memory, processor time, files, lost messages.
+func newProcessMetrics(lostMessages func() int64) prometheus.Gatherer {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector())
+	if lostMessages != nil {
+		opts := prometheus.CounterOpts{Name: "mars_messages_lost_total", Help: "Messages that marsd could not write, because their reader was hanging or gone."}
+		r.MustRegister(prometheus.NewCounterFunc(opts, func() float64 { return float64(lostMessages()) }))
+	}
 	return r
 }
 

@@ -41,6 +41,8 @@ type Config struct {
 	// Report makes a report. It is called at most once a second.
 	Report func() (*status.Overview, error)
 	Counts Counts
+	// LostMessages returns how many messages marsd could not write; nil: unknown.
+	LostMessages func() int64
 	// Page has the data of the page for browsers.
 	Page PageSource
 }
@@ -85,7 +87,7 @@ func Start(ctx context.Context, cfg Config) *Server {
 func newServer(ctx context.Context, cfg Config) *Server {
 	machine, _ := os.Hostname()
 	named, _, _ := net.SplitHostPort(cfg.Addr)
-	s := &Server{cfg: cfg, hosts: newKnownHosts(append([]string{machine, named}, cfg.Names...)...), reports: reports{make: cfg.Report}, process: newProcessMetrics(), done: make(chan struct{})}
+	s := &Server{cfg: cfg, hosts: newKnownHosts(append([]string{machine, named}, cfg.Names...)...), reports: reports{make: cfg.Report}, process: newProcessMetrics(cfg.LostMessages), done: make(chan struct{})}
 	s.ending, s.end = context.WithCancel(ctx)
 	s.http = &http.Server{
 		Handler:           s.guard(s.routes()),
