@@ -27,6 +27,7 @@ const DefaultPort = transport.DefaultPort
 type Config struct {
 	Root       string // the /mars directory
 	Node       string // this node's name
+	Build      string // version of the program, for other nodes; "" = unknown
 	Bind       string // ADDR:PORT of gossip (UDP and TCP); data is on PORT+1
 	SecretFile string // the cluster secret, mode 0600, outside Root
 	Secret     string // the secret itself (from MARS_SECRET); wins over SecretFile

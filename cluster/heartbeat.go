@@ -1,11 +1,13 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
 	"time"
 
+	"mars/internal/buildtag"
 	"mars/internal/treefault"
 	"mars/symlinktree"
 )
@@ -145,7 +147,7 @@ func (n *Node) publishNodeStatus() {
 	features := fmt.Sprintf("%s,0x%08x", featuresValue, featureMask)
 	put("features", features)
 	put("usable", features)
-	put("buildtag", Version)
+	put("buildtag", buildtag.Of(cmp.Or(n.cfg.Build, "unknown")))
 	put("compat-alivelinks", "0")
 	export, _ := n.defaultExport(n.links())
 	put(symlinktree.DefaultExportLink, export)

@@ -28,9 +28,7 @@ import (
 	"mars/transport"
 )
 
-// Version of the software, shown to peers and in buildtag. The original's marsadm
-// reads digits before a parenthesis as an old kernel's build number, so there
-// are none.
+// Version names the software in the greeting of a node. It is the same for all releases; Config.Build tells them apart.
 const Version = "marsd-userspace-v0.1.x"
 
 // Node is one node of a cluster: its tree, the sessions with its peers, and a worker for each resource.

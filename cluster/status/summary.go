@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/internal/buildtag"
 	"mars/symlinktree"
 )
 
@@ -42,6 +43,7 @@ type NodeSummary struct {
 	RestSpace  *int64   `json:"rest_space_bytes"` // free space for logs, without the reserves of marsd
 	TotalSpace *int64   `json:"total_space_bytes"`
 	Emergency  int64    `json:"emergency_level"`
+	Version    *string  `json:"version"` // of marsd; "older" for releases that do not publish it
 }
 
 // ResourceSummary is one resource with all its members.
@@ -178,6 +180,10 @@ func (c *Context) nodes(s *Summary, found []Finding) []Finding {
 		node.Res, node.Host = "", h
 		r, k := node.NodeReport(), c.Contact(h)
 		n := NodeSummary{Host: h, Address: c.Value(symlinktree.IPPath(h)), State: "alive", NewsAge: r.NewsAge, Emergency: r.Emergency}
+		if tag, ok := c.Tree.Get(c.Global(h, "buildtag")); ok {
+			version := buildtag.Version(tag)
+			n.Version = &version
+		}
 		n.RestSpace, n.TotalSpace = node.spaceForLogs(r)
 		switch {
 		case !k.Heard, h != c.Node && c.TreeFault(c.Node) != "":

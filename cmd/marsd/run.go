@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"mars/cluster"
+	"mars/cmd/internal/build"
 	"mars/cmd/internal/settings"
 )
 
@@ -26,7 +27,7 @@ func run(ctx context.Context, s *settings.Settings) error {
 	level.Set(s.LogLevel)
 	handler, lostMessages := newLogHandler(os.Stderr, level)
 	log := slog.New(handler)
-	s.Node.Log = log
+	s.Node.Log, s.Node.Build = log, build.Version()
 	up := newUpgrade(s.Node.Root)
 	inherited, err := up.inherit()
 	if err != nil {

@@ -185,7 +185,7 @@ func (p *page) problem(x status.Problem, full bool) {
 }
 
 func (p *page) nodes(list []status.NodeSummary) {
-	t := table{page: p, head: []string{"NODE", "STATE", ">PRIMARY", ">DISKS", "SPACE FOR LOGS"}, optional: []int{3, 2}}
+	t := table{page: p, head: []string{"NODE", "STATE", ">PRIMARY", ">DISKS", "SPACE FOR LOGS", "VERSION"}, optional: []int{3, 2, 5}}
 	for _, n := range list {
 		state, colour := n.State, green
 		if n.State != "alive" {
@@ -205,10 +205,27 @@ func (p *page) nodes(list []status.NodeSummary) {
 			space += fmt.Sprintf(", emergency level %d", n.Emergency)
 			full = red
 		}
-		t.add(cell{n.Host, ""}, cell{state, colour}, cell{fmt.Sprint(n.Primary), ""}, cell{fmt.Sprint(n.Resources), ""}, cell{space, full})
+		version := "-"
+		if n.Version != nil {
+			version = shortVersion(*n.Version)
+		}
+		t.add(cell{n.Host, ""}, cell{state, colour}, cell{fmt.Sprint(n.Primary), ""}, cell{fmt.Sprint(n.Resources), ""}, cell{space, full}, cell{version, ""})
 	}
 	t.write()
 	p.b.WriteString("\n")
+}
+
+// pseudoVersion matches what Go names a build without a tag. The group is its commit.
+var pseudoVersion = regexp.MustCompile(`^v[0-9.]+-(?:.*\.)?[0-9]{14}-([0-9a-f]{8})[0-9a-f]{4}`)
+
+// shortVersion shortens a version for a table.
+func shortVersion(version string) string {
+	const most = 24
+	r := []rune(pseudoVersion.ReplaceAllString(version, "$1"))
+	if len(r) > most {
+		return string(r[:most-3]) + "..."
+	}
+	return string(r)
 }
 
 // resources writes the table of resources, those with problems first.

@@ -1,0 +1,26 @@
+// Package buildtag is the format of the link actual-H/buildtag, which names the software of a node.
+package buildtag
+
+import "strings"
+
+// program is the beginning of each tag of marsd.
+const program = "marsd-userspace"
+
+// Older stands for the releases that all have the same tag, which does not tell their version.
+const Older = "older"
+
+// Of returns the tag for a version of marsd. The original's marsadm reads digits at the end, or before a parenthesis, as
+// the build number of an old kernel module, so the version is in brackets.
+func Of(version string) string { return program + "[" + version + "]" }
+
+// Version returns the version in a tag. The tag of other software is returned as it is.
+func Version(tag string) string {
+	rest, ours := strings.CutPrefix(tag, program)
+	if !ours {
+		return tag
+	}
+	if version, ok := strings.CutPrefix(rest, "["); ok {
+		return strings.TrimSuffix(version, "]")
+	}
+	return Older
+}
