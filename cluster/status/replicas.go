@@ -29,13 +29,14 @@ type ReplicaState struct {
 	WriteRate        int64          `json:"write_rate_bytes_per_second"` // writes of applications to its device
 	FetchRate        int64          `json:"fetch_rate_bytes_per_second"`
 	ReplayRate       int64          `json:"replay_rate_bytes_per_second"`
+	ReplayDelay      float64        `json:"replay_delay_seconds"` // by which it stays behind on purpose while it is a secondary
 }
 
 func (c *Context) replicaState(host string) *ReplicaState {
 	pos, size := c.SyncAmounts(host)
 	return &ReplicaState{Role: c.Role(host), DiskState: c.Diskstate(host), ReplicationState: c.Replstate(host), Consistent: c.Consistent(host, true),
 		Emergency: c.On(c.Actual(host, "has-emergency")), Sync: c.progress(host, "sync", "sync", pos, size, c.SyncRest(host)),
-		WriteRate: c.WriteRate(host), FetchRate: c.Rate(host, "file"), ReplayRate: c.Rate(host, "replay")}
+		WriteRate: c.WriteRate(host), FetchRate: c.Rate(host, "file"), ReplayRate: c.Rate(host, "replay"), ReplayDelay: c.replayDelay(host)}
 }
 
 // Silent reports whether the member is stopped, or had no heartbeat within the window.

@@ -44,6 +44,7 @@ type Report struct {
 	Sync     ProgressReport   `json:"sync"`
 	Fetch    ProgressReport   `json:"fetch"`
 	Replay   ProgressReport   `json:"replay"`
+	Delay    float64          `json:"replay_delay_seconds"` // see ReplicaState.ReplayDelay
 	Log      LogReport        `json:"log"`
 	Split    *SplitReport     `json:"split_brain"`
 	Unknown  *string          `json:"history_unknown"`
@@ -155,7 +156,7 @@ func (c *Context) Report(host string) *Report {
 			c.On(c.Todo(host, symlinktree.SwitchConnect)), c.On(c.Todo(host, symlinktree.SwitchAllowReplay))},
 		Active: ActivityReport{c.On(c.Actual(host, "is-attached")), c.On(c.Actual(host, "is-syncing")),
 			c.On(c.Actual(host, "is-copying")), c.On(c.Actual(host, "is-replaying"))},
-		Hints: map[string]int64{}, Replicas: c.Replicas(host),
+		Hints: map[string]int64{}, Replicas: c.Replicas(host), Delay: c.replayDelay(host),
 	}
 	if n := c.BlockSize(); n != 0 {
 		r.BlockSize = &n

@@ -279,7 +279,7 @@ func placementOf(r status.ResourceSummary) (key string, common bool) {
 	common = len(r.Members) > 0 && len(r.Split) == 0
 	for _, m := range r.Members {
 		silent = silent || m.Silent
-		common = common && (m.Silent || m.State != nil && normal(m))
+		common = common && (m.Silent || m.State != nil && normal(m) && delayOf(m) == 0)
 		key += fmt.Sprintln(m.Host, m.Primary, m.Silent)
 	}
 	return key, common && (r.Severity() == status.Info || silent)
@@ -320,6 +320,14 @@ func (sum *placement) add(r status.ResourceSummary) {
 func normal(m status.MemberSummary) bool {
 	disk, _, _ := strings.Cut(m.State.DiskState, "[")
 	return !m.Silent && m.State.Sync.Rest == 0 && (m.Primary || m.State.ReplicationState == "Replaying" && (disk == "UpToDate" || disk == "OutDated"))
+}
+
+// delayOf returns by how many seconds a member stays behind on purpose.
+func delayOf(m status.MemberSummary) float64 {
+	if m.Primary || m.State == nil {
+		return 0
+	}
+	return m.State.ReplayDelay
 }
 
 // resource adds a line for each replica of a resource.
@@ -389,12 +397,19 @@ func memberState(m status.MemberSummary, worst status.Severity) (text, colour st
 		}
 		colour = cmp.Or(stateColours[text], yellow)
 	}
-	if m.Rest != nil && *m.Rest > 0 {
-		behind := size(*m.Rest) + " behind"
-		if m.Lag != nil {
-			behind = span(*m.Lag) + ", " + behind
-		}
-		return strings.TrimPrefix(text+", "+behind, ", "), colour
+	var words []string
+	if text != "" {
+		words = append(words, text)
 	}
-	return cmp.Or(text, "up to date"), colour
+	if m.Rest != nil && *m.Rest > 0 {
+		if m.Lag != nil {
+			words = append(words, span(*m.Lag))
+		}
+		words = append(words, size(*m.Rest)+" behind")
+	}
+	text = cmp.Or(strings.Join(words, ", "), "up to date")
+	if delay := delayOf(m); delay > 0 {
+		text += " (delay " + span(delay) + ")"
+	}
+	return text, colour
 }

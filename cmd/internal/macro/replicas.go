@@ -5,14 +5,20 @@ import (
 	"strings"
 
 	"mars/cluster/status"
+	"mars/symlinktree"
 )
 
-// replicaLines returns a line for each other member that gets no data, with the reason.
+// replicaLines returns a line for each other member that gets no data, with the reason, and for each delayed replica.
 func (c *Context) replicaLines(host string) string {
 	if c.TreeFault(c.Node) != "" {
 		return "" // it stores no news of the others
 	}
 	var b strings.Builder
+	for _, m := range status.Members(c.Tree, c.Res) {
+		if delay := c.Int(c.Todo(m, symlinktree.ReplayDelay)); delay > 0 && m != c.Designated() {
+			fmt.Fprintf(&b, "     Replica %s: stays %s behind on purpose (set-replay-delay)\n", m, status.SpanText(float64(delay)))
+		}
+	}
 	for _, r := range c.Replicas(host) {
 		switch {
 		case c.TreeFault(r.Host) != "":
