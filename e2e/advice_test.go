@@ -170,7 +170,7 @@ func (c *Cluster) do(n *Node, command string) {
 			}
 		case w[0] == "ln":
 			tool(n.t, w[0], w[1:]...)
-		case w[0] == "marsadm" && w[1] == "view", slices.Contains([]string{"ping", "df", "du", "ip", "journalctl", "ls", "dmesg", "iostat", "ss", "swapon", "timedatectl"}, w[0]): // commands that only look or wait
+		case w[0] == "marsadm" && w[1] == "view", slices.Contains([]string{"ping", "df", "du", "ip", "journalctl", "ls", "dmesg", "findmnt", "iostat", "ss", "swapon", "timedatectl"}, w[0]): // commands that only look or wait
 			c.mendCause()
 		case w[0] == "marsadm":
 			if strings.HasPrefix(w[1], "wait-") {

@@ -34,7 +34,7 @@ type Condition struct {
 // Conditions is the table of all conditions. docs/CONDITIONS.md is generated from it.
 var Conditions = []Condition{
 	// marsd
-	{"daemon-awaited", Info, "", "{host} has just become known here, and its first sign of life has not arrived yet", "", "marsadm wait-cluster", ""},
+	{"daemon-awaited", Info, "", "{host} has just become known here, and its first sign of life has not arrived yet", "", "", ""},
 	{"daemon-never", Critical, "", "marsd has never run on {host}", "{host} replicates nothing", "systemctl start marsd", "{host}"},
 	{"daemon-stopped", Critical, "", "marsd does not run on {host}", "{host} replicates nothing and serves no devices", "systemctl start marsd", "{host}"},
 	{"daemon-silent", Warning, "", "no sign of life of marsd on {host} for {age}", "the state of {host} is unknown since then", "systemctl restart marsd", "{host}"},

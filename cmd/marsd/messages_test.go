@@ -62,5 +62,8 @@ func TestReaderOfMessagesIsGone(t *testing.T) {
 		if got := to.String(); !strings.HasPrefix(got, "three\n") || !strings.HasSuffix(got, "count=2\n") {
 			t.Errorf("the reader has got %q, want the third line and the number of lost ones", got)
 		}
+		if n := w.lost.Load(); n != 2 {
+			t.Errorf("the metric has %d lost lines after they were reported, want 2", n)
+		}
 	})
 }

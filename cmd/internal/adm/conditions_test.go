@@ -17,6 +17,7 @@ var elsewhere = map[string]string{
 	"space-free": "check/small-root.txt", // needs an option
 	"behind":     "check/warning.txt", "backlog": "check/warning.txt",
 	"primary-replaced": "TestLostPrimary", "primary-replaced-ahead": "TestLostPrimary", "primary-replaced-behind": "TestLostPrimary", "primary-replaced-alone": "TestLostPrimary",
+	"tree-unwritable": "TestOwnTreeFault", "daemon-awaited": "TestNewPeer", // they need the lock file of marsd
 	"disk-exchanged-primary": "e2e TestAdvicePrimaryDisk", "disk-exchanged-last": "e2e TestAdvicePrimaryDisk",
 }
 

@@ -104,7 +104,7 @@ func TestMetrics(t *testing.T) {
 		return list
 	}
 	o := &status.Overview{
-		Node:     &status.NodeReport{Host: "hosta", Emergency: 1, RestSpace: bytes(3 << 30), TotalSpace: bytes(9 << 30)},
+		Node:     &status.NodeReport{Host: "hosta", Emergency: 1, RestSpace: bytes(3 << 30), TotalSpace: bytes(9 << 30), UsedInodes: bytes(12)},
 		Findings: find("emergency-level"),
 		Peers:    []status.PeerOverview{{Host: "hostb", Alive: true, NewsAge: number(0.5)}, {Host: "odd\"\n\xff{}"}},
 		Resources: []status.ResourceOverview{
@@ -119,6 +119,7 @@ func TestMetrics(t *testing.T) {
 	}
 	s := testServer(t, func(c *Config) {
 		c.Counts, c.Report = counted{}, func() (*status.Overview, error) { return o, nil }
+		c.LostMessages = func() int64 { return 3 }
 	})
 	var got strings.Builder
 	for line := range strings.Lines(scrape(t, s)) {

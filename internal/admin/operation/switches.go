@@ -62,6 +62,9 @@ func awaitPaused(ctx context.Context, s *control.Session, global bool) error {
 			if resumed = symlinktree.Switch(rules.Value(t, todo)); resumed || promoted {
 				return true, position
 			}
+			if rules.CheckDetached(t, s.Res, s.Host) == nil {
+				return true, position
+			}
 			by, ok := t.Get(paused)
 			if !ok { // an older marsd does not publish this link
 				at, err := symlinktree.ParseReplay(position)
