@@ -50,10 +50,10 @@ CRITICAL r0, r1, r2 and 57 more: no news of the replica on hostc
   effect: it gets no new data
   action: marsadm why all
 
-NODE   STATE                PRIMARY  DISKS  SPACE FOR LOGS
-hosta  alive                      0      0  -
-hostb  alive                      0      0  -
-hostc  silent for 00:50:00        0      0  -
+NODE   STATE                PRIMARY  DISKS  SPACE FOR LOGS  VERSION
+hosta  alive                      0      0  -               -
+hostb  alive                      0      0  -               -
+hostc  silent for 00:50:00        0      0  -               -
 
 RESOURCE      SIZE  PRIMARY     WRITES  REPLICA  STATE
 r7          64 MiB  hosta    1.0 MiB/s  hostb    sync 75 %, 2.5 s left
@@ -116,15 +116,15 @@ func TestStatusOfManual(t *testing.T) {
 	want, _, _ = strings.Cut(want, "```\n")
 
 	gib := func(n int64) *int64 { n <<= 30; return &n }
-	node := func(host string, primary int, free int64) status.NodeSummary {
-		return status.NodeSummary{Host: host, State: "alive", Primary: primary, Resources: 3, RestSpace: gib(free), TotalSpace: gib(80)}
+	node := func(host string, primary int, free int64, version string) status.NodeSummary {
+		return status.NodeSummary{Host: host, State: "alive", Primary: primary, Resources: 3, RestSpace: gib(free), TotalSpace: gib(80), Version: &version}
 	}
 	resource := func(name string, size, writes, rest int64, lag float64, sync status.ProgressReport) status.ResourceSummary {
 		return status.ResourceSummary{Resource: name, Level: "OK", SizeBytes: size << 30, Members: []status.MemberSummary{
 			{Host: "hosta", Primary: true, State: &status.ReplicaState{WriteRate: writes}}, {Host: "hostb", Lag: &lag, Rest: &rest, State: &status.ReplicaState{Sync: sync}}}}
 	}
 	left := 200.0
-	sum := &status.Summary{Level: "WARNING", Nodes: []status.NodeSummary{node("hosta", 3, 76), node("hostb", 0, 71)},
+	sum := &status.Summary{Level: "WARNING", Nodes: []status.NodeSummary{node("hosta", 3, 76, "v0.4.0"), node("hostb", 0, 71, "older")},
 		Problems: []status.Problem{{Level: "WARNING", Resources: []string{"r2"}, Text: "the full sync of hostb is running, 12.500 GiB left, about 00:03:20 at 64.000 MiB/s",
 			Effect: "hostb cannot take over until then", Command: "marsadm view --watch r2", On: "hostb"}},
 		Resources: []status.ResourceSummary{
