@@ -147,7 +147,11 @@ func (n *Node) publishNodeStatus() {
 	features := fmt.Sprintf("%s,0x%08x", featuresValue, featureMask)
 	put("features", features)
 	put("usable", features)
-	put("buildtag", buildtag.Of(cmp.Or(n.cfg.Build, "unknown")))
+	if err := n.forgetReplicaSizes(); err != nil {
+		n.log.Error("cannot delete the links of an earlier run", keyErr, err)
+	} else {
+		put("buildtag", buildtag.Of(cmp.Or(n.cfg.Build, "unknown")))
+	}
 	put("compat-alivelinks", "0")
 	export, _ := n.defaultExport(n.links())
 	put(symlinktree.DefaultExportLink, export)

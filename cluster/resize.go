@@ -51,6 +51,25 @@ func (w *worker) recordReplicaSize(size int64) error {
 	return nil
 }
 
+// forgetReplicaSizes deletes the recorded sizes if an older release has run here, because that may have enlarged the
+// replicas. It has to succeed before this marsd publishes its own version.
+func (n *Node) forgetReplicaSizes() error {
+	s, node := n.tree.Snapshot(), n.cfg.Node
+	if !growth.RunsOlderRelease(s, node) {
+		return nil
+	}
+	for _, r := range symlinktree.Resources(s) {
+		path := growth.ReplicaSizePath(r, node)
+		if _, recorded := s.Get(path); !recorded {
+			continue
+		}
+		if err := errors.Join(n.tree.Delete(path), n.tree.SyncDir(r.ActualDir(node))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // resize makes the device larger. It fails until the disk has grown.
 func (w *worker) resize(size int64) (apply func()) {
 	eng := w.Engine()

@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"strings"
 
+	"mars/internal/buildtag"
 	"mars/symlinktree"
 )
 
@@ -66,14 +67,21 @@ func (g Range) Extend(next Range) Range {
 	return next
 }
 
-// ReplicaSize returns the value of the link at ReplicaSizePath; 0 if there is none, or if it describes an earlier
-// replica: join-resource, invalidate and set-replay begin a new one.
+// ReplicaSize returns the value of the link at ReplicaSizePath; 0 if there is none, if host runs an older release now,
+// or if the link describes an earlier replica: join-resource, invalidate and set-replay begin a new one.
 func ReplicaSize(t Tree, r symlinktree.Resource, host string) int64 {
 	size, _ := t.Entry(ReplicaSizePath(r, host))
-	if begun, _ := t.Entry(r.SkipCheckPath(host)); begun.Stamp > size.Stamp {
+	if begun, _ := t.Entry(r.SkipCheckPath(host)); begun.Stamp > size.Stamp || RunsOlderRelease(t, host) {
 		return 0
 	}
 	return symlinktree.LeadingInt(size.Value)
+}
+
+// RunsOlderRelease reports whether the last marsd of host was a release that does not keep the link at ReplicaSizePath
+// up to date.
+func RunsOlderRelease(t Tree, host string) bool {
+	tag, _ := t.Get(symlinktree.ActualPath(host, "buildtag"))
+	return buildtag.Version(tag) == buildtag.Older
 }
 
 // Sizes are the sizes that concern one member, in bytes.

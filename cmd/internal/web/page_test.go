@@ -389,3 +389,12 @@ func TestPageIsShared(t *testing.T) {
 		t.Errorf("five requests have made %d summaries, want 1", made)
 	}
 }
+
+// A replica that stays behind on purpose says so.
+func TestPageNamesDelay(t *testing.T) {
+	rest, lag := int64(4096), 590.0
+	state := &status.ReplicaState{ReplicationState: "Replaying", DiskState: "OutDated", ReplayDelay: 600}
+	if got := stateText(status.MemberSummary{State: state, Rest: &rest, Lag: &lag}); !strings.HasSuffix(got, "behind, delayed by "+status.SpanText(600)) {
+		t.Errorf("the state is %q, want its lag and its delay", got)
+	}
+}

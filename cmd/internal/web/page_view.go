@@ -286,6 +286,9 @@ func stateText(m status.MemberSummary) string {
 		}
 		words = append(words, behind+" behind")
 	}
+	if st.ReplayDelay > 0 && m.Rest != nil && *m.Rest > 0 {
+		words = append(words, "delayed by "+status.SpanText(st.ReplayDelay))
+	}
 	if len(words) == 0 {
 		return upToDate
 	}
