@@ -7,6 +7,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/status"
 	"mars/internal/admin/change"
+	"mars/internal/elapsed"
 	"mars/internal/takeover"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -116,13 +117,34 @@ func LostTime(c *status.Context, x Reach) time.Duration {
 	if x.Lost == 0 && !x.Unlogged {
 		return 0
 	}
-	age, known := c.WriteAge(x.Has)
+	since, known := c.Written(c.Res, x.Has)
 	if first, ok := history.Read(c.Tree, c.Resource()).Lineage(x.Has.Log); !known && ok {
-		age, known = c.Age(symlinktree.Stamp(first.Stamp.UnixNano())), true
+		since, known = first.Stamp, true
 	}
 	until := c.StampOf(x.Writer, "fetch")
-	if !known || until == 0 || x.Unlogged {
+	if until == 0 || x.Unlogged {
 		return -1
 	}
-	return max(time.Millisecond, age-c.Age(until))
+	least, most := measuredAge(c, x.Has)
+	end := c.Age(until)
+	limit := most - end + status.FreshAge // marsd does not notice a shorter delay of news
+	// The first is too low if the clock of the writer was set back, the second if that of this node is behind.
+	byStamps := max(until.Time().Sub(since), c.Real.Add(-end).Sub(since))
+	switch {
+	case known && byStamps >= least-end-status.FreshAge:
+		return max(time.Millisecond, min(max(byStamps, least-end), limit))
+	case most < elapsed.Unknown:
+		return max(time.Millisecond, limit)
+	}
+	return -1
+}
+
+// measuredAge returns the limits that marsd has measured for the age of the first record from a position on.
+func measuredAge(c *status.Context, at logfile.Position) (least, most time.Duration) {
+	if c.LogAge != nil {
+		if least, most, ok := c.LogAge(c.Res, at); ok {
+			return least, most
+		}
+	}
+	return 0, elapsed.Unknown
 }
