@@ -44,7 +44,7 @@ func (c *Context) WriteAge(at logfile.Position) (age time.Duration, known bool) 
 		return age, true
 	case least == 0: // marsd notes it in a moment
 		return min(max(0, c.Age(c.StampOf(c.designatedOrLast(), "fetch"))), most), true
-	case known:
+	case known && age >= least-FreshAge: // else a clock is wrong, and the stamp tells nothing
 		return min(max(age, least), most), true
 	case most < elapsed.Unknown:
 		return most, true

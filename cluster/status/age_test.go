@@ -18,9 +18,11 @@ func TestWriteAge(t *testing.T) {
 		stamp, least, most, want time.Duration
 	}{
 		{"right clocks", 200, 21 * s, 20 * s, 22 * s, 21 * s},
-		{"a stamp of tomorrow", 200, -day, 20 * s, 22 * s, 20 * s},
+		{"a stamp of tomorrow", 200, -day, 20 * s, 22 * s, 22 * s},
+		{"a clock that is a little behind", 200, 19 * s, 20 * s, 22 * s, 20 * s},
 		{"the clock was set forward", 200, day, 20 * s, 22 * s, 22 * s},
 		{"written while this node was cut off", 200, 300 * s, 20 * s, 600 * s, 300 * s},
+		{"cut off, with a clock that is behind", 200, -day, s, 600 * s, 600 * s},
 		{"not fetched, after an idle hour", 100, time.Hour, 20 * s, 22 * s, 22 * s},
 		{"older than the notes", 200, day, 20 * s, elapsed.Unknown, day},
 		{"not noted yet", 200, s / 2, 0, time.Hour, s / 2},
