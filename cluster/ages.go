@@ -43,7 +43,8 @@ func (w *worker) noteLogEnd(s *symlinktree.Snapshot, f plan.Facts) {
 		return
 	}
 	h := history.Read(s, w.Res)
-	end, ok := w.knownEnd(h, f)
+	ahead := h.Ahead(w.Node, f.Mode == plan.ModeLogging)
+	end, ok := w.knownEnd(h, ahead, f)
 	if !ok {
 		return
 	}
@@ -51,6 +52,11 @@ func (w *worker) noteLogEnd(s *symlinktree.Snapshot, f plan.Facts) {
 	if ages == nil {
 		ages, newest = elapsed.OpenLog(elapsed.File{FS: w.FS, Path: w.File(elapsed.FileName), Now: w.n.cfg.Now}), elapsed.Unknown
 	}
+	logs := make([]logfile.Name, len(ahead))
+	for i, part := range ahead {
+		logs[i] = part.Log
+	}
+	ages.Follow(logs)
 	ages.Note(end, newest)
 	ages.Forget(oldestPosition(h, symlinktree.Members(s, w.Res)))
 	w.ages.log.Store(ages)
@@ -64,8 +70,8 @@ func (w *worker) noteLogEnd(s *symlinktree.Snapshot, f plan.Facts) {
 }
 
 // knownEnd returns the end of the last record in the history that this node follows, even if it has not arrived.
-func (w *worker) knownEnd(h *history.History, f plan.Facts) (end logfile.Position, ok bool) {
-	for _, part := range slices.Backward(h.Ahead(w.Node, f.Mode == plan.ModeLogging)) {
+func (w *worker) knownEnd(h *history.History, ahead []history.Part, f plan.Facts) (end logfile.Position, ok bool) {
+	for _, part := range slices.Backward(ahead) {
 		size := part.End
 		if size < 0 {
 			size = max(h.Length(part.Log), f.SizeOf(part.Log))
@@ -125,7 +131,7 @@ func (s *nodeState) noteNews() {
 }
 
 // recordAge returns the age of a record for the replay delay. Its stamp counts only if it fits what this node has
-// measured. Otherwise the least age counts, so that a wrong clock can only make replay wait longer.
+// measured. Otherwise the least age counts.
 func (w *worker) recordAge(at logfile.Position, stamp time.Time) time.Duration {
 	ages := w.ages.log.Load()
 	if ages == nil {

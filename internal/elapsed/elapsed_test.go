@@ -116,18 +116,22 @@ func TestSilentWriter(t *testing.T) {
 
 // The records of another branch do not inherit the age of those that had their position.
 func TestOtherBranch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		log := OpenLog(testFile(t))
-		log.Note(position(2, "a", 900), Unknown)
-		time.Sleep(time.Hour)
-		log.Note(position(2, "b", 1000), time.Second)
-		if least, _, _ := log.Age(position(2, "b", 0)); least > time.Second {
-			t.Errorf("a record of the new branch is %v old", least)
-		}
-		if least, _, _ := log.Age(position(1, "a", 0)); least != time.Hour {
-			t.Errorf("a record before the fork is %v old, want an hour", least)
-		}
-	})
+	for newest := 2; newest <= 4; newest++ { // log of the new branch when this node learns of it
+		synctest.Test(t, func(t *testing.T) {
+			log := OpenLog(testFile(t))
+			log.Follow([]logfile.Name{{Seq: 1, Host: "a"}, {Seq: 2, Host: "a"}, {Seq: 3, Host: "a"}})
+			log.Note(position(3, "a", 900), Unknown)
+			time.Sleep(time.Hour)
+			log.Follow([]logfile.Name{{Seq: 1, Host: "a"}, {Seq: 2, Host: "b"}, {Seq: 3, Host: "b"}, {Seq: 4, Host: "b"}}[:newest])
+			log.Note(position(newest, "b", 1000), time.Second)
+			if least, _, _ := log.Age(position(2, "b", 0)); least > time.Second {
+				t.Errorf("up to log %d: a record of the new branch is %v old", newest, least)
+			}
+			if least, _, _ := log.Age(position(1, "a", 0)); least != time.Hour {
+				t.Errorf("up to log %d: a record before the fork is %v old, want an hour", newest, least)
+			}
+		})
+	}
 }
 
 // After a restart the wall clock changes no age. After a reboot it changes only the greatest age.

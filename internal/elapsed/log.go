@@ -1,6 +1,7 @@
 package elapsed
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -14,9 +15,9 @@ type Log struct {
 
 	mu      sync.Mutex
 	spans   timeline
-	end     logfile.Position // as it was noted last; zero: not since OpenLog
-	cutBack bool             // the end has moved back, so the next records can be of any age
-	changed bool             // since the file was written
+	logs    []logfile.Name // see Follow; nil: not called since OpenLog
+	cutBack bool           // the end has moved back, so the next records can be of any age
+	changed bool           // since the file was written
 	saved   time.Time
 }
 
@@ -28,19 +29,32 @@ func OpenLog(f File) *Log {
 
 func markOf(p logfile.Position) mark { return mark{int64(p.Log.Seq), p.Offset} }
 
+// Follow names the logs that are still to be replayed, oldest first. A new one does not inherit the ages of a log of
+// another branch that has its number.
+func (l *Log) Follow(logs []logfile.Name) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.logs != nil && !slices.Equal(logs, l.logs) {
+		if i := slices.IndexFunc(logs, func(n logfile.Name) bool { return !slices.Contains(l.logs, n) }); i >= 0 {
+			l.cut(markOf(logfile.Position{Log: logs[i]}))
+		}
+	}
+	l.logs = logs
+}
+
+// cut drops the notes about the records after m. mu is held.
+func (l *Log) cut(m mark) {
+	if len(l.spans) > 0 && m.compare(l.spans.last().end) < 0 {
+		l.spans, l.cutBack, l.changed = l.spans.cut(m), true, true
+	}
+}
+
 // Note notes the end of the newest log that has records. Those that were not noted before are at most newest old.
 func (l *Log) Note(end logfile.Position, newest time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now, m := uptime.Now(), markOf(end)
-	valid := m
-	if end.Log.Host != l.end.Log.Host && end.Log.Seq <= l.end.Log.Seq {
-		valid.minor = 0 // another branch uses the number
-	}
-	if len(l.spans) > 0 && valid.compare(l.spans.last().end) < 0 {
-		l.spans, l.cutBack, l.changed = l.spans.cut(valid), true, true
-	}
-	l.end = end
+	l.cut(m)
 	from := now - Unknown
 	if len(l.spans) > 0 {
 		if m == l.spans.last().end {
