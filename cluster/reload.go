@@ -4,6 +4,7 @@ import (
 	"mars/cluster/internal/inherited"
 	"mars/device/kernel"
 	"mars/device/nbd"
+	"mars/internal/handover"
 	"mars/symlinktree"
 )
 
@@ -31,6 +32,17 @@ func (n *Node) keepHanded(r symlinktree.Resource, list []nbd.Handed) {
 		n.handed = make(Handed)
 	}
 	n.handed[r] = append(n.handed[r], list...)
+}
+
+// noteFlushFailed makes the next marsd fail the next FLUSH of each client of r that is handed over.
+func (n *Node) noteFlushFailed(r symlinktree.Resource) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for i, h := range n.handed[r] {
+		if h.Kind == handover.Client {
+			n.handed[r][i].State += " " + handover.FlushFailed
+		}
+	}
 }
 
 // inherit takes over Config.Inherited. It closes the devices of resources that are not on this node any more.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -55,4 +56,52 @@ func testInheritedClientsNotServed(t *testing.T) {
 	time.Sleep(time.Minute)
 	a.await("disconnects the client", waiting)
 	a.awaitLink(actualA+"is-primary", "0")
+}
+
+// TestReloadKeepsFlushError: in emergency mode only one flush of the disk reports that writes were lost. If that is
+// the one of a reload, the client gets the error with its next FLUSH, also after another reload.
+func TestReloadKeepsFlushError(t *testing.T) {
+	t.Parallel()
+	a := newTestNodes(t, "a")["a"]
+	bad := &brokenFS{FS: a.cfg.FS}
+	a.cfg.FS = bad
+	a.makeDisk(0)
+	a.create("r0")
+	a.start()
+	c := a.device("r0")
+	defer c.Close()
+	bad.free.Store(1)
+	bad.total.Store(1 << 40)
+	a.awaitLink(actualA+"is-emergency", "1")
+	reload := func() {
+		old := a.node
+		old.HandOver()
+		a.stop()
+		bad.disk.Store(false)
+		a.cfg.Inherited = old.Handed()
+		a.start()
+		if err := a.node.AwaitRecovery(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write := func() {
+		if err := c.Write(t.Context(), make([]byte, 4096), 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write()
+	reload()
+	if err := c.Flush(t.Context()); err != nil {
+		t.Errorf("FLUSH after a reload with a sound disk: %v", err)
+	}
+	write()
+	bad.disk.Store(true)
+	reload()
+	reload()
+	if err := c.Flush(t.Context()); !errors.Is(err, unix.EIO) {
+		t.Errorf("FLUSH after the disk has lost a write: %v, want EIO", err)
+	}
+	if err := c.Flush(t.Context()); err != nil {
+		t.Errorf("the next FLUSH: %v", err)
+	}
 }

@@ -168,20 +168,27 @@ func (w *worker) detachKeepingDevice(ctx context.Context) (apply func(), err err
 		w.Log.Warn("not everything is on the disk, the rest is in the log", keyErr, err)
 	}
 	cancel()
+	failedFlushes := w.disk.Epoch()
 	w.device.Leave(ctx)
 	patient, cancel = context.WithTimeout(ctx, export.LeavePatience)
 	defer cancel()
 	synced := make(chan error, 1)
 	eng.Flush(func(err error) { synced <- err })
+	var failed bool
 	select {
 	case err := <-synced:
-		if err == nil && chain != nil {
+		if failed = err != nil; !failed && chain != nil {
 			err = errors.Join(w.publishLength(eng.Status().Current), w.Sync())
 		}
 		if err != nil {
 			w.Log.Warn("peers may not know the end of the log yet", keyErr, err)
 		}
 	case <-patient.Done():
+	}
+	// In emergency mode no log has the writes, and only one flush reports their loss.
+	if eng.Status().Mode == device.Bypassing && (failed || w.disk.Epoch() != failedFlushes) {
+		w.Log.Error("the disk has lost writes of emergency mode")
+		w.n.noteFlushFailed(w.Res)
 	}
 	return w.device.HasLeft, nil
 }

@@ -150,6 +150,12 @@ func (c *conn) submit() int {
 	if s == nil {
 		return later
 	}
+	if c.flushFailed {
+		c.flushFailed = false
+		c.answerSync(s.handles, errFlushFailed)
+		s.free()
+		return later
+	}
 	n := len(s.handles)
 	if c.inlineSync.allowed {
 		if done, err := c.exp.Backend.SyncNow(); done {

@@ -46,6 +46,7 @@ type conn struct {
 	exp            *export
 	structured     bool
 	blockStatus    bool         // base:allocation is negotiated
+	flushFailed    bool         // see handover.FlushFailed
 	out            *outbox      // set under stopMu
 	receivingLarge atomic.Bool  // receiveLarge waits for the client
 	receivedLarge  atomic.Int64 // received by receiveLarge, in bytes

@@ -29,6 +29,9 @@ const (
 	stateBlockStatus = nbdproto.ContextAllocation
 )
 
+// errFlushFailed answers the first FLUSH of a client with handover.FlushFailed.
+var errFlushFailed = errors.New("the disk has lost writes during a reload")
+
 // HandOver stops serving the connections of ServeKernel and those on the unix sockets of ServeExport, and returns their
 // sockets for another process. Requests in flight are answered first, so the clients see only a pause. A connection
 // that is not ready when ctx ends is left out: its client does not finish the handshake or does not read its replies,
@@ -89,21 +92,24 @@ func (c *conn) handOver(w *sockWire) error {
 	}
 	h := &Handed{Socket: os.NewFile(uintptr(fd), "nbd"), Received: slices.Concat(requests, c.rx.pending(), w.unread)}
 	if c.kernelConn == nil {
-		h.Kind, h.State = handover.Client, c.negotiated()
+		h.Kind, h.State = handover.Client, c.state()
 	}
 	c.handed.Store(h)
 	c.log.Info("nbd: client handed over")
 	return errReleased
 }
 
-// negotiated returns the result of the handshake, as Handed.State.
-func (c *conn) negotiated() string {
+// state returns Handed.State.
+func (c *conn) state() string {
 	var words []string
 	if c.structured {
 		words = append(words, stateStructured)
 	}
 	if c.blockStatus {
 		words = append(words, stateBlockStatus)
+	}
+	if c.flushFailed {
+		words = append(words, handover.FlushFailed)
 	}
 	return strings.Join(words, " ")
 }
@@ -124,12 +130,15 @@ func (s *Server) Resume(name string, list []Handed) error {
 func (s *Server) resume(l *listener, h Handed) error {
 	defer h.Socket.Close()
 	var ses session
+	var flushFailed bool
 	for word := range strings.FieldsSeq(h.State) {
 		switch word {
 		case stateStructured:
 			ses.structured = true
 		case stateBlockStatus:
 			ses.blockStatus = true
+		case handover.FlushFailed:
+			flushFailed = true
 		default:
 			return fmt.Errorf("resume a client of %q: it has negotiated %q, which this version does not support", *l.only, word)
 		}
@@ -139,7 +148,7 @@ func (s *Server) resume(l *listener, h Handed) error {
 		return fmt.Errorf("resume a client of %q: %w", *l.only, err)
 	}
 	return s.serveNegotiated(nc, l, func(c *conn) {
-		c.structured, c.blockStatus, c.received = ses.structured, ses.blockStatus, h.Received
+		c.structured, c.blockStatus, c.flushFailed, c.received = ses.structured, ses.blockStatus, flushFailed, h.Received
 		c.exp.known[c.identity()] = true
 	})
 }

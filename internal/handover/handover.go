@@ -8,3 +8,6 @@ const (
 	Client   = "client"   // a connection to that socket; State lists what was negotiated
 	Fuse     = "fuse"     // a device of nbdfuse; it has no socket, and State describes it
 )
+
+// FlushFailed is a word in the State of a Client: the disk has lost writes, and the client has not got that error yet.
+const FlushFailed = "flush-failed"
