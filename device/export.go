@@ -27,7 +27,8 @@ type ExportConfig struct {
 	// made from Config.
 	Server *nbd.Server
 	Config nbd.Config
-	// Listener, if set, is the socket as another process has handed it over. The export uses a copy.
+	// Listener, if set, is the socket as another process has handed it over. The export uses a copy, and
+	// accepts its clients from Resume on.
 	Listener *os.File
 }
 
@@ -72,13 +73,15 @@ func OpenExport(cfg ExportConfig) (*Export, error) {
 		s.l.Close()
 		return nil, fmt.Errorf("export %s: %w", x.name, err)
 	}
-	x.serve(s)
+	if x.socket = s; cfg.Listener == nil {
+		x.serve(s)
+	}
 	return x, nil
 }
 
 // serve accepts clients on s.
 func (x *Export) serve(s *socket) {
-	x.socket = s
+	x.socket, s.served = s, make(chan struct{})
 	go func() {
 		defer close(s.served)
 		x.server.ServeExport(s.l, x.name) // it ends when s is closed
@@ -143,15 +146,21 @@ func (x *Export) HandOver(ctx context.Context) (list []nbd.Handed) {
 	return append(list, x.server.HandOver(ctx, x.name)...)
 }
 
-// Resume serves the clients that HandOver has returned in another process; see nbd.Server.Resume. It removes the socket
-// of that process if it has another path.
+// Resume serves the clients that HandOver has returned in another process; see nbd.Server.Resume. Then it accepts new
+// ones. It removes the socket of that process if it has another path.
 func (x *Export) Resume(list []nbd.Handed) error {
 	for _, h := range list {
 		if h.Kind == handover.Listener && h.State != x.path {
 			os.Remove(h.State)
 		}
 	}
-	return x.server.Resume(x.name, list)
+	err := x.server.Resume(x.name, list)
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.socket != nil && x.socket.served == nil {
+		x.serve(x.socket)
+	}
+	return err
 }
 
 // Cut disconnects the clients without answering the requests in flight; see nbd.Server.Cut. Stop has to follow.

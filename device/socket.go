@@ -20,12 +20,12 @@ type socket struct {
 	l      *net.UnixListener
 	path   string
 	file   fs.FileInfo   // nil: it was removed
-	served chan struct{} // closed when the accept loop has ended
+	served chan struct{} // closed when the accept loop has ended; nil before it begins
 }
 
 // openSocket listens on path, or takes a copy of inherited if that is not nil.
 func openSocket(path string, inherited *os.File) (*socket, error) {
-	s := &socket{path: path, served: make(chan struct{})}
+	s := &socket{path: path}
 	if inherited != nil {
 		if l, err := net.FileListener(inherited); err == nil {
 			s.l, _ = l.(*net.UnixListener)
@@ -55,7 +55,9 @@ func (s *socket) reachable() bool {
 // close ends the accept loop. The file stays.
 func (s *socket) close() {
 	s.l.Close()
-	<-s.served
+	if s.served != nil {
+		<-s.served
+	}
 }
 
 // SocketPath is the unix socket of the export of a resource.

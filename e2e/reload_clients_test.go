@@ -3,6 +3,7 @@ package e2e
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -13,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 
+	"mars/internal/nbdclient"
 	"mars/internal/testutil"
 )
 
@@ -263,5 +265,35 @@ func TestReloadReleased(t *testing.T) {
 			tool(t, "qemu-io", "-f", "raw", "-c", "read 0 4k", a.URI("r0"))
 			a.WaitFor("has a block device", func() bool { _, err := try(t, "e2fsck", "-n", a.Path("dev/r0")); return err == nil })
 		})
+	}
+}
+
+// TestReloadRefusesNewClients: a node that keeps the role only for its present clients refuses new ones, also those
+// that connect during a reload.
+func TestReloadRefusesNewClients(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	c := NewCluster(t, 2, WithArgs(fastArgs...))
+	a, b := c.Nodes[0], c.Nodes[1]
+	replicate(a, b, 4*mib)
+	t.Cleanup(func() { clearFuse(a) })
+	a.Args = append(a.Args, "--dev-dir", a.Path("dev"))
+	a.Reload()
+	a.Adm("attach-fuse", "r0") // to take it over lengthens the start of the device
+	libnbdSession(a)
+	tool(t, "ln", "-sfn", b.Name, filepath.Join(a.Root(), "resource-r0/primary"))
+	connect := func() error {
+		client, err := nbdclient.Dial(t.Context(), nbdclient.Options{Network: "unix", Address: a.Socket("r0"), Export: "r0"})
+		if err != nil {
+			return nil
+		}
+		client.Close()
+		return errors.New("a new client was admitted although another node is designated")
+	}
+	a.WaitFor("removes the name of the block device", func() bool { _, err := os.Lstat(a.Path("dev/r0")); return err != nil })
+	more, _ := keepCalling(a, connect)
+	for range 3 {
+		a.Reload()
+		more()
 	}
 }

@@ -51,7 +51,8 @@ type Device struct {
 	cfg        Config
 	current    Exported // nil: there is none
 	leftover   leftover
-	leftToNext bool // the block device was left to the next marsd
+	leftToNext bool   // the block device was left to the next marsd
+	reserved   string // see Reserve
 	retry      local.Backoff
 
 	published atomic.Pointer[Exported] // current, as last published
@@ -72,6 +73,9 @@ func (d *Device) Open() error {
 	x, err := d.cfg.Open(d.Engine())
 	if err != nil {
 		return err
+	}
+	if r, ok := x.(reservable); ok {
+		r.Reserve(d.reserved) // before resume: new clients can wait on an inherited socket
 	}
 	d.current = d.attach(x, d.resume(x))
 	d.leftover = leftover{index: -1}
@@ -205,6 +209,7 @@ func (d *Device) Resize(size int64) {
 
 // Reserve refuses new clients with a reason; "" admits them again. Connected clients keep the device.
 func (d *Device) Reserve(reason string) {
+	d.reserved = reason
 	devices := []any{d.current}
 	if b := d.block(); b != nil {
 		devices = []any{b.Exported, b.dev}
