@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -68,5 +69,31 @@ func TestReload(t *testing.T) {
 	a.Adm("wait-resource", "r0", "is-device")
 	if a.cmd.Process.Pid != pid || !a.Running() {
 		t.Error("marsd has ended, or runs as another process")
+	}
+}
+
+// TestReloadsAtOnce: reloads that begin at the same time run one after the other, and each gets its answer.
+func TestReloadsAtOnce(t *testing.T) {
+	t.Parallel()
+	a := NewCluster(t, 1).Nodes[0]
+	a.CreateResource(a.Disk("disk", mib))
+	client := a.Client()
+	const reloads = 3
+	var wg sync.WaitGroup
+	for range reloads {
+		cmd := a.daemon()
+		cmd.Args = slices.Insert(cmd.Args, 1, "reload")
+		wg.Go(func() {
+			if out, err := cmd.CombinedOutput(); err != nil {
+				t.Errorf("reload: %v: %s", err, out)
+			}
+		})
+	}
+	wg.Wait()
+	if n := strings.Count(a.Log(), "making room for the new program"); n != reloads {
+		t.Errorf("marsd was replaced %d times, want %d", n, reloads)
+	}
+	if err := client.Flush(t.Context()); err != nil {
+		t.Errorf("FLUSH after the reloads: %v", err)
 	}
 }

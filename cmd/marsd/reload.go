@@ -56,7 +56,12 @@ FLAGS are all flags of marsd, as for a start. systemctl reload marsd calls it.`,
 
 func reload(args []string, out io.Writer) error {
 	s, err := settings.Read(args)
+	var lock *os.File
 	if err == nil {
+		lock, err = lockReloads(s.Node.Root)
+	}
+	if err == nil {
+		defer lock.Close()
 		err = s.CheckStart()
 	}
 	if err != nil {
@@ -89,6 +94,21 @@ func reload(args []string, out io.Writer) error {
 		}
 	}
 	return fmt.Errorf("no answer of marsd within %s; its log has the reason", reloadTimeout)
+}
+
+// lockReloads waits until no other reload runs, because all use requestFile. Closing the result ends the lock.
+func lockReloads(root string) (*os.File, error) {
+	dir, err := os.Open(root)
+	if err != nil {
+		return nil, err
+	}
+	for deadline := time.Now().Add(reloadTimeout); time.Now().Before(deadline); time.Sleep(reloadPoll) {
+		if !errors.Is(syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
+			return dir, nil // also if the file system has no locks
+		}
+	}
+	dir.Close()
+	return nil, fmt.Errorf("another reload or a marsadm command has locked %s for %s", root, reloadTimeout)
 }
 
 func readRequest(root string) (r reloadRequest, err error) {
