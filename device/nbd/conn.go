@@ -131,8 +131,8 @@ func (c *conn) transmit(secure *tls.Conn) error {
 	if c.severed.Load() {
 		w.Shutdown()
 	}
-	c.stopForHandOver()
 	c.out = newOutbox(w, c.srv.cfg, c.listener.budget)
+	c.stopForHandOver()
 	c.stopMu.Unlock()
 	c.batch.checkPeer = c.checkPeer
 	c.rx = receiver{w: w, buf: c.srv.receiveBuffer(c.listener.budget)}

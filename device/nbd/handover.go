@@ -70,6 +70,7 @@ func (s *Server) HandOver(ctx context.Context, name string) []Handed {
 func (c *conn) stopForHandOver() {
 	if w, ok := c.wire.(*sockWire); ok && c.handingOver {
 		w.Release()
+		c.out.liftRequestLimit()
 	}
 }
 

@@ -133,3 +133,17 @@ func TestResumeUnknownSession(t *testing.T) {
 	}
 	closed(t, r)
 }
+
+// A client is handed over although the server reads no more of its requests, because MaxInFlight wait for a sync.
+func TestHandOverAtRequestLimit(t *testing.T) {
+	t.Parallel()
+	m := NewMemory(1 << 20)
+	syncs := make(chan func(error), 2)
+	ts := socketServer(t, Config{DrainTimeout: time.Millisecond, MaxInFlight: 1}, &hookBackend{Memory: m, sync: func(done func(error)) { syncs <- done }})
+	r := ts.rawGo("disk", false)
+	check(t, r.Send(nbdclient.RequestHeader(nbdproto.CmdFlush, 0, 1, 0, 0)))
+	defer (<-syncs)(nil)
+	ts.passOn(t, m)
+	reply(t, r, 1, 0)
+	inStep(t, r)
+}

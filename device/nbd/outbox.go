@@ -2,6 +2,7 @@ package nbd
 
 import (
 	"errors"
+	"math"
 	"sync"
 	"time"
 )
@@ -50,6 +51,14 @@ func (o *outbox) waitRoom() (int, error) {
 		o.cond.Wait()
 	}
 	return o.maxRequests - o.waiting, o.err
+}
+
+// liftRequestLimit ends a waitRoom that only syncs block. No more is read from the socket, so memory stays limited.
+func (o *outbox) liftRequestLimit() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.maxRequests = math.MaxInt
+	o.cond.Signal()
 }
 
 // addHeld adds n to heldBytes and to the budget. The caller holds o.mu.
