@@ -181,8 +181,9 @@ func TestFuseFollowsRole(t *testing.T) {
 	}
 	a.Stop()
 	a.Start()
-	a.Primary()
-	a.WaitFor("has the device as primary", there)
+	if a.Primary(); !there() {
+		t.Error("marsadm primary has returned before the device is there")
+	}
 	a.Stop()
 	a.Start()
 	a.WaitFor("has the device after a restart", there)

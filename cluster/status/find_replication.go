@@ -23,7 +23,10 @@ func (x *finder) replication() {
 			f.worse(Critical)
 		}
 	}
-	x.add("not-consistent", x.res().SyncPosPath(r.Host))
+	f := x.add("not-consistent", x.res().SyncPosPath(r.Host))
+	if delay := x.c.replayDelay(r.Host); delay > 0 {
+		f.Effect += fmt.Sprintf(". Its replay is delayed by %s; marsadm set-replay-delay %s 0 ends that", SpanText(delay), r.Resource)
+	}
 }
 
 func (x *finder) sync() {

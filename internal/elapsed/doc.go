@@ -9,10 +9,11 @@
 //
 //   - Setting a clock on any node changes no age by more than 2 seconds or 1/64 of that age.
 //   - The least age of a record is never more than its real age, also after a restart of marsd or of the machine.
-//   - Memory and files grow with the logarithm of the oldest age. A missing or damaged file loses only precision.
+//   - Memory and files grow with the logarithm of the oldest age.
 //
 // # Non-guarantees
 //
 //   - Of what was written while this node had no news of the writer, only the beginning and the end of that time are known.
+//   - If a file is missing or damaged, the stamps date what was written before.
 //   - Only the wall clock tells how long a machine was switched off.
 package elapsed

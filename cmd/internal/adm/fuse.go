@@ -52,17 +52,7 @@ func attachFuse(ctx context.Context, j *job) error {
 	if j.NoWait {
 		return nil
 	}
-	return j.Await(ctx, j.Where(), "the block device can be opened", []string{j.Res.ActualDir(j.Host)}, func(t *symlinktree.Snapshot) (bool, string) {
-		v := rules.Value(t, j.Res.ActualPath(j.Host, symlinktree.BlockDeviceLink))
-		if v == "" || v == symlinktree.NoHost {
-			return false, j.deviceProblem(t)
-		}
-		// After a kill of marsd its link is still there, without the device.
-		if _, err := j.env.DiskSize(v, false); err != nil {
-			return false, err.Error()
-		}
-		return true, ""
-	})
+	return operation.AwaitBlockDevice(ctx, j.Session)
 }
 
 // detachFuse asks marsd to remove the block device of attachFuse.
@@ -89,7 +79,7 @@ func detachFuse(ctx context.Context, j *job) error {
 	users, begin := "", j.env.Clock()
 	err := j.Await(ctx, j.Where(), "the block device is gone", []string{j.Res.ActualDir(j.Host)}, func(t *symlinktree.Snapshot) (bool, string) {
 		users = j.blockUsers(t)
-		return !operation.HasFuse(j.Session, t) || users != "" && j.env.Clock().Sub(begin) > maxUsersAge, j.deviceProblem(t)
+		return !operation.HasFuse(j.Session, t) || users != "" && j.env.Clock().Sub(begin) > maxUsersAge, operation.DeviceProblem(j.Session, t)
 	})
 	if err != nil || !operation.HasFuse(j.Session, j.snap()) {
 		return err
@@ -109,13 +99,4 @@ func (j *job) blockUsers(t *symlinktree.Snapshot) string {
 		return u
 	}
 	return ""
-}
-
-// deviceProblem returns the reason that marsd reports for a missing or remaining block device.
-func (j *job) deviceProblem(t *symlinktree.Snapshot) string {
-	path := j.Res.ActualPath(j.Host, symlinktree.BlockDeviceLink)
-	if reasons := j.Reasons(t, []string{"err-transition", "err-block-device"}); len(reasons) > 0 {
-		return reasons[0]
-	}
-	return fmt.Sprintf("%s is %s", path, rules.OrMissing(rules.Value(t, path)))
 }

@@ -106,6 +106,11 @@ func warnCopying(s *control.Session, members []string, cause string) {
 	if len(members) > 0 {
 		s.Warn("%s: %s must copy it, and until then can neither take over nor confirm a FLUSH", cause, strings.Join(members, " and "))
 	}
+	for _, m := range members {
+		if symlinktree.LeadingInt(rules.Value(s.Tree, s.Res.TodoPath(m, symlinktree.ReplayDelay))) > 0 {
+			s.Warn("%s delays its replay: it is no state of the past any more, and stays inconsistent for the time of its delay", m)
+		}
+	}
 }
 
 // awaitSize reports the size of the resource when the primary has it. when ends that sentence.
@@ -145,25 +150,6 @@ func awaitGrown(ctx context.Context, s *control.Session, size int64) error {
 		return failed != nil, fmt.Sprintf("%s zeroes the new part of its disk, also after this command has ended; marsadm why %s shows the progress", s.Host, s.Res)
 	})
 	return errors.Join(err, failed)
-}
-
-// HasFuse reports whether the resource has a block device here that does not come from the kernel's NBD driver.
-func HasFuse(s *control.Session, t *symlinktree.Snapshot) bool {
-	v := rules.Value(t, s.Res.ActualPath(s.Host, symlinktree.BlockDeviceLink))
-	nbd := rules.Value(t, s.Res.LocalPath(s.Host, symlinktree.BlockDeviceIndex))
-	return v != "" && v != symlinktree.NoHost && (nbd == "" || nbd == symlinktree.NoHost)
-}
-
-// warnOldSize warns if the block device has not grown with its resource: the file of nbdfuse keeps its first size.
-func warnOldSize(s *control.Session, size int64) {
-	t := s.Tree.Snapshot()
-	if s.Host != s.Node || !HasFuse(s, t) {
-		return
-	}
-	dev := rules.Value(t, s.Res.ActualPath(s.Host, symlinktree.BlockDeviceLink))
-	if now, err := s.Env.DiskSize(dev, false); err == nil && now < size {
-		s.Warn("%s has %d bytes as before until it is made again: umount it, then marsadm detach-fuse %s; marsadm attach-fuse %s", dev, now, s.Res, s.Res)
-	}
 }
 
 // awaitFullSize waits until the replica of this host has the size of the device, so that a handover does not shrink it.

@@ -235,6 +235,9 @@ func awaitPrimary(ctx context.Context, s *control.Session) error {
 	if err != nil {
 		return s.Explain(err, "err-resize", "inf-primary", "err-primary-inconsistent", "err-replay-stop", "err-transition")
 	}
+	if err := awaitFuse(ctx, s); err != nil {
+		return err
+	}
 	if missing := rules.MissingSize(s.Tree, s.Res, s.Host); missing != "" && !s.DryRun {
 		s.Warn("%s", missing)
 	}

@@ -75,7 +75,10 @@ func WaitResource(ctx context.Context, s *control.Session, condition string) err
 		}
 	}
 	dirs := []string{s.Res.Dir(), s.Res.ActualDir(s.Host), s.Res.TodoDir(s.Host)}
-	return s.Await(ctx, s.Where(), c.Text, dirs, met)
+	if err := s.Await(ctx, s.Where(), c.Text, dirs, met); err != nil || c.What != "device" || !c.Wanted {
+		return err
+	}
+	return awaitFuse(ctx, s)
 }
 
 // IsConsistent reports whether the consistency of the disk has the wanted value, and describes the present one.

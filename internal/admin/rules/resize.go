@@ -44,7 +44,11 @@ func DisksBelow(t status.Tree, r symlinktree.Resource, size int64) string {
 	var list []string
 	for _, m := range status.Members(t, string(r)) {
 		if symlinktree.LeadingInt(Value(t, r.ActSizePath(m))) < size {
-			list = append(list, Value(t, r.DataPath(m))+" on "+m)
+			text := Value(t, r.DataPath(m)) + " on " + m
+			if !isAttached(t, r, m) {
+				text += " (by its last known size: marsd there has to run and attach it first)"
+			}
+			list = append(list, text)
 		}
 	}
 	return strings.Join(list, ", ")
