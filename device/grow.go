@@ -18,10 +18,10 @@ type GrowthStatus struct {
 	Progress    int64     // the offset that zeroing has reached
 	Since       time.Time // when zeroing began; zero if it does not run
 	Err         error     // why the last attempt has failed
-	ReplayWaits bool      // the next record lies behind the end of the device
+	ReplayWaits bool      // the next record lies after the end of the device
 }
 
-// grower zeroes the disk behind the end of the device. Nothing else reads or writes that part.
+// grower zeroes the disk after the end of the device. Nothing else reads or writes that part.
 type grower struct {
 	announced   atomic.Int64 // the largest size that PrepareGrowth was called with
 	replayWaits atomic.Bool
@@ -166,7 +166,7 @@ func (e *Engine) checkDiskHolds(size int64) error {
 }
 
 // Resize changes the logical size after the disk has grown. The new part has what the disk has there. Resize refuses a
-// smaller size: the log may have data behind the new end.
+// smaller size: the log may have data after the new end.
 func (e *Engine) Resize(size int64) error {
 	e.ctl.Lock()
 	defer e.ctl.Unlock()
@@ -186,7 +186,7 @@ func (e *Engine) Resize(size int64) error {
 	return nil
 }
 
-// awaitsGrowth reports whether a range lies behind the end of the device, within the size that was announced.
+// awaitsGrowth reports whether a range lies after the end of the device, within the size that was announced.
 func (e *Engine) awaitsGrowth(off, length int64) bool {
 	return off >= 0 && length > e.Size()-off && length <= e.grow.announced.Load()-off
 }

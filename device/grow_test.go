@@ -120,7 +120,7 @@ func TestGrowthOfImageFile(t *testing.T) {
 	}
 }
 
-// After a resize was cancelled, the part behind the device can be exchanged. So the next resize zeroes it again.
+// After a resize was cancelled, the part after the device can be exchanged. So the next resize zeroes it again.
 func TestZeroingAfterCancel(t *testing.T) {
 	w := growingWorld(t, largeDevice)
 	for range 2 {

@@ -43,13 +43,13 @@ type FetchFact struct {
 	Limit int64 // the history leaves the log here, so nothing beyond is copied; -1: no limit
 }
 
-// ZeroingFact describes the zeroing of the disk behind the end of the device.
+// ZeroingFact describes the zeroing of the disk after the end of the device.
 type ZeroingFact struct {
 	Ready       int64  // the disk is zero up to this offset, durably
 	Progress    int64  // the offset that zeroing has reached
 	Slow        bool   // it has been running for longer than a takeover should wait
 	Failed      string // why the last attempt has failed
-	ReplayWaits bool   // the next record lies behind the end of the device
+	ReplayWaits bool   // the next record lies after the end of the device
 }
 
 // Facts is what Decide knows about this node besides the tree. It is a plain value, so that a table test can describe

@@ -28,7 +28,7 @@ func RequestPath(r symlinktree.Resource) string { return r.Path("grow-to") }
 func ZeroedPath(r symlinktree.Resource) string { return r.Path("grown-by-zeroes") }
 
 // ReplicaSizePath returns the path of the link with the largest size with which host has opened its disk, in bytes.
-// The link is durable before host writes data there, so the disk has no data of the device behind that size. Older
+// The link is durable before host writes data there, so the disk has no data of the device beyond that size. Older
 // releases do not write it.
 func ReplicaSizePath(r symlinktree.Resource, host string) string {
 	return r.ActualPath(host, "replica-size")

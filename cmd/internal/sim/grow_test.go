@@ -15,7 +15,7 @@ import (
 func growsByZeroes(seed uint64) bool { return rand.New(rand.NewPCG(seed, 0x7a65726f)).IntN(4) > 0 }
 
 // initialBytes returns how much of the disks has the initial content that the journals expect. They expect zeroes
-// behind that.
+// after that.
 func (s *schedule) initialBytes() int64 {
 	if s.zeroes {
 		return size
@@ -68,7 +68,7 @@ func (w *world) resize(n *node, bytes int64) bool {
 	return true
 }
 
-// resetTail gives the disk of a primary the initial content behind the end of its device, if it has other data there. The
+// resetTail gives the disk of a primary the initial content after the end of its device, if it has other data there. The
 // journals expect that content when the device grows.
 func (w *world) resetTail(s *session) {
 	end := s.eng.Size()
