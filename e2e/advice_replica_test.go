@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -80,6 +81,19 @@ func TestAdviceReplicas(t *testing.T) {
 			writeAt(t, a, 0, 'L')
 		}, b, []string{"fetch-stalled"}},
 		{"primary killed while fetching is paused", func() { b.Adm("pause-fetch", "r0"); a.Kill() }, b, []string{"fetch-paused-silent"}},
+		{"a directory has the name of the socket", func() {
+			socket := a.Socket("r0")
+			a.Freeze() // marsd would create the socket again in between
+			err := errors.Join(os.Remove(socket), os.MkdirAll(socket+"/other", 0o700))
+			if a.Thaw(); err != nil {
+				t.Fatal(err)
+			}
+			c.cure = func() {
+				if err := os.RemoveAll(socket); err != nil {
+					t.Error(err)
+				}
+			}
+		}, a, []string{"message"}},
 		{"size set by hand beyond that of the disks", func() {
 			c.cure = func() {
 				for _, n := range c.Nodes {
@@ -89,6 +103,6 @@ func TestAdviceReplicas(t *testing.T) {
 				}
 			}
 			a.spoilLink("resource-r0/size", strconv.Itoa(2*size))
-		}, a, []string{"message"}},
+		}, a, []string{"resize-disk-small"}},
 	})
 }
