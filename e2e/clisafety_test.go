@@ -105,6 +105,7 @@ func TestV25Timeouts(t *testing.T) {
 		_, errs, code := b.Try("wait-cluster")
 		return code == 0 && !strings.Contains(errs, "does not answer")
 	})
+	alive(b, "1") // marsd stores the silence of its peers with its next heartbeat; frozen before that, it would tell the old one
 
 	b.Freeze()
 	for _, args := range [][]string{{"wait-cluster"}, {"primary", "r0"}, {"invalidate", "r0"}, {"wait-resource", "r0", "is-sync"}} {
