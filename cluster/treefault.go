@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"mars/cluster/local"
 	"mars/internal/treefault"
 	"mars/symlinktree"
 	"mars/transport"
@@ -89,10 +90,7 @@ func (n *Node) noteTreeWritable() {
 	n.messages().set(treefault.Key, "") // peers return the message of an earlier marsd
 	for _, p := range n.peers.all() {
 		if p.lacksLinks() {
-			select {
-			case p.compare <- struct{}{}:
-			default:
-			}
+			local.Notify(p.compare)
 		}
 	}
 }

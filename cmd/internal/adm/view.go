@@ -266,11 +266,11 @@ func (v *viewer) print(text string) {
 func (v *viewer) warnNode() {
 	s := v.s
 	node := s.context("").NodeReport()
-	switch {
+	switch fault := s.Status().TreeFault(s.Node); {
 	case !node.Running:
 		s.Warn("marsd is not running on %s", s.Node)
-	case s.Status().TreeFault(s.Node) != "":
-		s.Warn("%s cannot write its tree: %s; the state shown is out of date", s.Node, s.Status().TreeFault(s.Node))
+	case fault != "":
+		s.Warn("%s cannot write its tree: %s; the state shown is out of date", s.Node, fault)
 	case node.NewsAge != nil && *node.NewsAge > status.FreshAge.Seconds():
 		s.Warn("no sign of life from marsd on %s for %s: it does not run, or hangs; the state shown is that old", s.Node, status.HumanSeconds(*node.NewsAge))
 	}

@@ -192,8 +192,9 @@ func (f *failover) state(_ context.Context, x *Outcome) error {
 		for _, line := range x.Statement() {
 			s.Inform("%s: %s", s.Res, line)
 		}
+		now := s.Status()
 		for _, m := range status.Members(s.Tree, string(s.Res)) {
-			if s.Status().TreeFault(m) != "" {
+			if now.TreeFault(m) != "" {
 				s.Warn("%s: %s cannot write its tree, so it can have more writes than are known here", s.Res, m)
 			}
 		}
