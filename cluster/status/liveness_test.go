@@ -39,7 +39,7 @@ func TestContact(t *testing.T) {
 		{name: "marsd has no contact", time: "999.000000000", host: "b", daemon: &Daemon{Locked: true, Measured: &Measured{Age: time.Second, Silent: silent("b", Silence{For: time.Hour})}}, silence: time.Hour},
 		{name: "silent since marsd was started", time: "100.000000000", host: "b", daemon: &Daemon{Locked: true, Measured: &Measured{Age: time.Second, Silent: silent("b", Silence{For: time.Minute, AtLeast: true})}}, silence: 15 * time.Minute},
 		{name: "ahead, silent peer", now: ahead, time: "29800.000000000", host: "b", daemon: &Daemon{Locked: true, Measured: &Measured{Age: time.Second, Silent: silent("b", Silence{For: time.Hour})}}, silence: time.Hour},
-		{name: "ahead, contact until the own marsd was killed", now: ahead, time: "29800.000000000", host: "b", daemon: &Daemon{Locked: false, Measured: &Measured{Age: time.Hour}}, silence: time.Hour},
+		{name: "ahead, contact until marsd of this node was killed", now: ahead, time: "29800.000000000", host: "b", daemon: &Daemon{Locked: false, Measured: &Measured{Age: time.Hour}}, silence: time.Hour},
 		{name: "own marsd runs", time: "999.000000000", host: "a", daemon: &Daemon{Locked: true, Measured: &Measured{Age: time.Second}}, silence: time.Second},
 		{name: "own marsd killed", time: "990.000000000", host: "a", daemon: &Daemon{Locked: false, Measured: &Measured{Age: 10 * time.Second}}, ended: true, silence: 10 * time.Second},
 		{name: "own marsd killed, nothing measured", time: "990.000000000", host: "a", daemon: &Daemon{}, ended: true, silence: 10 * time.Second},
