@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 
+	"mars/cluster/internal/logstate"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/takeover"
@@ -50,18 +51,12 @@ func (w *worker) engineFacts(f *plan.Facts, chain *logfile.Chain, st device.Stat
 		f.Ingested = st.IngestEnd.Offset
 	}
 	f.Dirty = st.LogBacklog > 0
-	f.LogSize, f.LogFailed = st.LogEnd, st.Mode == device.LogFailed
-	f.LogFull, f.Direct = st.LogFull, st.Mode == device.Bypassing
-	f.LogGone = st.Mode == device.Logging && chain.Removed(st.Current)
-	f.LogLost = errors.Is(st.DiskErr, logfile.ErrTruncated)
-	f.LogCut = (st.Mode == device.Logging || st.Current.Host != w.Node) && chain.Truncated(st.Current)
+	f.LogSize, f.LogState = st.LogEnd, w.logState(chain, st)
 	switch st.Mode {
 	case device.Replaying:
 		f.Mode = plan.ModeReplaying
-	case device.Logging, device.LogFailed, device.Bypassing:
+	case device.Logging, device.LogFailed, device.Draining, device.Bypassing:
 		f.Mode = plan.ModeLogging
-	case device.Draining:
-		f.Mode, f.LogFailed, f.LogFull = plan.ModeLogging, true, true
 	case device.Closed:
 		f.Mode = plan.ModeDetached
 	default:
@@ -86,4 +81,23 @@ func (w *worker) engineFacts(f *plan.Facts, chain *logfile.Chain, st device.Stat
 		f.Damaged, f.DamagedAt = st.ReplayErr.Error(), -1
 		f.Refetches = plan.MaxRefetches // fetching the log again does not help
 	}
+}
+
+// logState returns the state of the log that the engine is in.
+func (w *worker) logState(chain *logfile.Chain, st device.Status) logstate.State {
+	switch logging := st.Mode == device.Logging; {
+	case errors.Is(st.DiskErr, logfile.ErrTruncated):
+		return logstate.Lost
+	case st.Mode == device.Bypassing:
+		return logstate.Bypassed
+	case st.Mode == device.Draining, st.Mode == device.LogFailed && st.LogFull:
+		return logstate.Full
+	case st.Mode == device.LogFailed:
+		return logstate.Failed
+	case (logging || st.Current.Host != w.Node) && chain.Truncated(st.Current):
+		return logstate.Truncated
+	case logging && chain.Removed(st.Current):
+		return logstate.Removed
+	}
+	return logstate.Sound
 }

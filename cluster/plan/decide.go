@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/logstate"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -63,6 +64,7 @@ type decision struct {
 
 // newDecision computes what follows from the inputs. It chooses no action.
 func newDecision(s *symlinktree.Snapshot, r symlinktree.Resource, f Facts) *decision {
+	f.LogState = f.logState()
 	d := &decision{s: s, r: r, f: f, in: ReadIntent(s, r, f.Node), h: history.Read(s, r), tornAt: f.TornAt, damaged: f.Damaged, damagedAt: f.DamagedAt}
 	d.replica, d.sourceDiverged = d.describeReplica()
 	if !f.Current.IsZero() && f.Mode != ModeLogging { // a primary follows no other history
@@ -100,7 +102,7 @@ func (d *decision) run() {
 	if d.discard() {
 		return
 	}
-	if d.f.LogLost {
+	if d.f.LogState == logstate.Lost {
 		d.lostLog()
 		return
 	}

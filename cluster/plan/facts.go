@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 
+	"mars/cluster/internal/logstate"
 	"mars/cluster/space"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -68,22 +69,17 @@ type Facts struct {
 	Zeroing ZeroingFact
 
 	Mode      Mode
-	Pausing   bool         // ModeIdle: replay is off, but the last records are still being written to the disk
-	Size      int64        // of the device, in bytes
-	Recovered bool         // the own log has been scanned since attach
-	Current   logfile.Name // the log that the engine replays or writes
-	Ingested  int64        // end of the last record of Current that the engine has read
-	Dirty     bool         // the disk lacks records that were logged or replayed
-	LogSize   int64        // length of the log being written (ModeLogging)
-	LogFailed bool         // ModeLogging: writes to the log fail
-	LogFull   bool         // ... because there is no space
-	LogGone   bool         // ModeLogging: another program has removed the own log
-	LogCut    bool         // another program has truncated Current, or the own log
-	LogLost   bool         // ... before all its writes were on the disk
-	Direct    bool         // ModeLogging: emergency mode, writes are not logged
-	TornAt    int64        // length of Current when replay found its last record incomplete; 0: it is complete
-	Damaged   string       // why replay stopped at a damaged record; empty: it did not
-	DamagedAt int64        // offset of that record; -1: the log could not be read, which is no proof of damage
+	Pausing   bool           // ModeIdle: replay is off, but the last records are still being written to the disk
+	Size      int64          // of the device, in bytes
+	Recovered bool           // the own log has been scanned since attach
+	Current   logfile.Name   // the log that the engine replays or writes
+	Ingested  int64          // end of the last record of Current that the engine has read
+	Dirty     bool           // the disk lacks records that were logged or replayed
+	LogSize   int64          // length of the log being written (ModeLogging)
+	LogState  logstate.State // of Current
+	TornAt    int64          // length of Current when replay found its last record incomplete; 0: it is complete
+	Damaged   string         // why replay stopped at a damaged record; empty: it did not
+	DamagedAt int64          // offset of that record; -1: the log could not be read, which is no proof of damage
 	// TailCutAt is where GiveUpTail has cut a copy last.
 	TailCutAt logfile.Position
 	Refetches int // how often Current was fetched again since replay last made progress
@@ -128,6 +124,9 @@ type Facts struct {
 
 	Space      space.State
 	SyncQueued bool // the full sync waits, because the sync-limit of this node is reached
+
+	// Deprecated: Decide translates these into LogState.
+	LogFailed, LogFull, LogGone, LogCut, LogLost, Direct bool
 }
 
 // Replaying reports whether records are written to the disk, including the last ones after replay was paused.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/logstate"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -286,16 +287,15 @@ func (d *decision) serve() {
 		d.transition(Export{})
 		return
 	}
-	if d.f.Direct {
-		return
-	}
 	cur := d.f.Current
 	next := d.nextOwn()
-	if d.f.LogFailed {
+	switch d.f.LogState {
+	case logstate.Bypassed:
+		return
+	case logstate.Failed, logstate.Full:
 		d.transition(StartLogging{next}) // writes that were acknowledged and are not durable are logged again there
 		return
-	}
-	if d.f.LogGone || d.f.LogCut {
+	case logstate.Removed, logstate.Truncated:
 		d.transition(ReplaceRemoved{next})
 		return
 	}
@@ -366,13 +366,16 @@ func (d *decision) stepDown() {
 		d.serve()
 		return
 	}
-	if d.f.LogFailed && !d.f.Exported && !d.f.Closing && d.f.SizeOf(d.f.Current) < d.f.Ingested {
-		d.transition(StartLogging{d.nextOwn()}) // the device is closed, but its log could not be made durable: log the rest again for the others
-		return
+	var step Action = Demote{}
+	switch d.f.LogState {
+	case logstate.Failed, logstate.Full:
+		if !d.f.Closing && !d.f.Exported && d.f.SizeOf(d.f.Current) < d.f.Ingested {
+			step = StartLogging{d.nextOwn()} // the device is closed, but its log could not be made durable: log the rest again for the others
+		}
+	case logstate.Removed, logstate.Truncated:
+		if !d.f.Closing {
+			step = ReplaceRemoved{d.nextOwn()} // other members may need that log
+		}
 	}
-	if (d.f.LogGone || d.f.LogCut) && !d.f.Closing {
-		d.transition(ReplaceRemoved{d.nextOwn()}) // other members may need that log
-		return
-	}
-	d.transition(Demote{})
+	d.transition(step)
 }

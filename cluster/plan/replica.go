@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/logstate"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -160,7 +161,7 @@ const MaxRefetches = 3
 
 // refetchTruncated fetches a log again that another program has truncated here: other members may need the copy.
 func (d *decision) refetchTruncated() (done bool) {
-	if !d.f.LogCut || !d.in.fetchOn || d.source(d.f.Current, 0) == "" {
+	if d.f.LogState != logstate.Truncated || !d.in.fetchOn || d.source(d.f.Current, 0) == "" {
 		return false
 	}
 	d.stopFetch()

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/logstate"
 	"mars/cluster/space"
 	"mars/cluster/status"
 	"mars/logfile"
@@ -32,23 +33,26 @@ func (d *decision) mustBypassLog() bool {
 	if !d.f.Space.Allowed {
 		return false
 	}
-	if d.f.LogFailed {
+	switch d.f.LogState {
+	case logstate.Failed:
+		return false
+	case logstate.Full:
 		// A log that is still empty has found no space: the next one would not, either.
-		return d.f.LogFull && (d.f.Space.Level > 0 || d.f.Space.Emergency || d.f.LogSize == 0)
+		return d.f.Space.Level > 0 || d.f.Space.Emergency || d.f.LogSize == 0
 	}
 	return d.f.Space.Emergency
 }
 
 // handleEmergency begins and ends emergency mode. done: the node must do nothing else now.
 func (d *decision) handleEmergency() (done bool) {
-	must := d.mustBypassLog()
-	if must || d.f.Direct {
+	must, bypassed := d.mustBypassLog(), d.f.LogState == logstate.Bypassed
+	if must || bypassed {
 		d.say(ReasonEmergency, "%s", status.EmergencyMessage(string(d.r), d.f.Node, d.emergencyCause(must)))
 	}
 	switch {
-	case d.f.Direct && must:
+	case bypassed && must:
 		return false
-	case d.f.Direct:
+	case bypassed:
 		d.transition(StartLogging{d.f.Current}) // the log behind the gap
 		return true
 	case must:
