@@ -2,12 +2,12 @@ package cluster
 
 import (
 	"context"
-	"strings"
 
 	"mars/cluster/export"
 	"mars/device"
 	"mars/device/kernel"
 	"mars/device/nbd"
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
@@ -56,7 +56,7 @@ func (n *Node) recallDeadDevices() {
 		return
 	}
 	for _, r := range symlinktree.Resources(n.tree.Snapshot()) {
-		if path, _, found := strings.Cut(messages{n, r.ActualDir(n.cfg.Node)}.text(export.MsgDeadDevice), ","); found {
+		if path := message.Of(r, n.cfg.Node).Get(n.tree, message.KeyDeadDevice).Reason.Arg(message.Path); path != "" {
 			f.NoteDead(string(r), path)
 		}
 	}

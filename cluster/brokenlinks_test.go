@@ -216,7 +216,7 @@ func testLongMessage(t *testing.T) {
 	a := newTestNodes(t, "a")["a"]
 	a.start()
 	path := symlinktree.ActualPath("a", "msg-"+msgSecret) // one that marsd does not change here
-	a.node.put(path, a.node.messageValue(strings.Repeat("ü", 3000)))
+	a.node.messages().Say(msgSecret, strings.Repeat("ü", 3000))
 	if v := a.get(path); len(v) < 1000 || len(v) > symlinktree.MaxNewValue {
 		t.Errorf("the link has %d bytes, want at least 1000 and at most symlinktree.MaxNewValue", len(v))
 	}

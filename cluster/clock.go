@@ -1,11 +1,10 @@
 package cluster
 
 import (
-	"cmp"
 	"fmt"
 	"time"
 
-	"mars/symlinktree"
+	"mars/internal/message"
 )
 
 // clockTolerance is the clock difference that is ignored: a slow connection can cause as much.
@@ -80,17 +79,11 @@ func (n *Node) reportClock() {
 		}
 		p.mu.Unlock()
 	}
-	text := cmp.Or(wrongClock(n.cfg.Node, clocks), symlinktree.MessageOK)
-	path := symlinktree.ActualPath(n.cfg.Node, symlinktree.ClockMessage)
-	old, had := n.tree.Get(path)
-	if m, err := symlinktree.ParseMessage(old); err == nil && m.Text == text || old == text || !had && text == symlinktree.MessageOK {
-		return
-	}
-	if text != symlinktree.MessageOK {
+	text := wrongClock(n.cfg.Node, clocks)
+	if text != "" && text != n.messages().Current(message.KeyClock).Text {
 		n.log.Warn(text + "; set it")
-		text = n.messageValue(text)
 	}
-	n.put(path, text)
+	n.messages().Say(message.KeyClock, text)
 }
 
 // stepWatch detects that the system clock was set.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/device"
+	"mars/internal/message"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
@@ -93,7 +94,7 @@ func (w *worker) unansweredFlush(members []string, c device.ConfirmStatus) strin
 
 // publishSyncMode publishes the sync mode in force, and since when members lack confirmed writes. A resource whose sync
 // mode was never set gets no such links.
-func (w *worker) publishSyncMode(s *symlinktree.Snapshot, put func(name, value string), msgs map[string]string, st device.Status) {
+func (w *worker) publishSyncMode(s *symlinktree.Snapshot, put func(name, value string), msgs message.Set, st device.Status) {
 	_, wanted := s.Get(w.Res.SyncModePath())
 	_, shown := s.Get(w.Actual(symlinktree.SyncModeLink))
 	if !wanted && !shown {
@@ -102,13 +103,13 @@ func (w *worker) publishSyncMode(s *symlinktree.Snapshot, put func(name, value s
 	c := st.Confirm
 	put(symlinktree.SyncWaitingLink, strconv.Itoa(c.Waiting))
 	if !c.Oldest.IsZero() && time.Since(c.Oldest) > waitScans*w.n.cfg.Scan {
-		msgs[msgWaiting] = w.unansweredFlush(symlinktree.Members(s, w.Res), c)
+		msgs.Say(msgWaiting, w.unansweredFlush(symlinktree.Members(s, w.Res), c))
 	}
 	switch {
 	case st.Current.IsZero() || !w.ownEndKnown(s):
 		// The state is unknown, so an earlier warning stays.
-		if text := w.messages().text(msgDegraded); text != "" {
-			msgs[msgDegraded] = text
+		if text := w.messages().Current(msgDegraded).Text; text != "" {
+			msgs.Say(msgDegraded, text)
 		}
 		return
 	case st.Current.Host != w.Node:
@@ -127,5 +128,5 @@ func (w *worker) publishSyncMode(s *symlinktree.Snapshot, put func(name, value s
 	if c.Degraded {
 		text += ", and FLUSH waits for none of them"
 	}
-	msgs[msgDegraded] = fmt.Sprintf(text, c.Members, w.Res, w.Node)
+	msgs.Say(msgDegraded, fmt.Sprintf(text, c.Members, w.Res, w.Node))
 }

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/space"
 	"mars/device"
 	"mars/internal/lineage"
+	"mars/internal/message"
 	"mars/logfile"
 )
 
@@ -47,7 +48,7 @@ type discardedLogs struct {
 
 // watchDiscarded reports stale copies as long as they exist: a restored writer has lost their writes. While space is
 // low it deletes all discarded logs, because replication needs the space.
-func (w *worker) watchDiscarded(sp space.State, msgs map[string]string) {
+func (w *worker) watchDiscarded(sp space.State, msgs message.Set) {
 	if w.logs.listed && !w.discarded.none {
 		list, err := lineage.ListDiscarded(w.FS, w.Dir())
 		w.discarded = discardedLogs{none: len(list) == 0 && err == nil}
@@ -64,8 +65,8 @@ func (w *worker) watchDiscarded(sp space.State, msgs map[string]string) {
 		}
 	}
 	if w.discarded.stale != "" {
-		msgs[msgStaleCopy] = fmt.Sprintf("%s had fetched writes that their writer has lost, for example because it was restored. They are not in %s, only in the file %s: move it away or delete it",
-			w.Node, w.Res, filepath.Join(w.Dir(), w.discarded.stale))
+		msgs.Say(msgStaleCopy, fmt.Sprintf("%s had fetched writes that their writer has lost, for example because it was restored. They are not in %s, only in the file %s: move it away or delete it",
+			w.Node, w.Res, filepath.Join(w.Dir(), w.discarded.stale)))
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"mars/device"
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
@@ -22,11 +23,11 @@ const faultInterval = 10 * time.Second
 
 // restoreDiskFault loads the fault that was published before marsd was restarted.
 func (w *worker) restoreDiskFault() {
-	m, _ := w.messages().link(msgDisk)
+	m := w.messages().Current(msgDisk)
 	w.disk.fault.text, w.disk.fault.at = m.Text, m.Lamport
 }
 
-func (w *worker) reportDiskFault(s *symlinktree.Snapshot, msgs map[string]string, st device.Status) {
+func (w *worker) reportDiskFault(s *symlinktree.Snapshot, msgs message.Set, st device.Status) {
 	f, node := &w.disk.fault, w.Node
 	if last := st.LastFault; last != nil && last != f.lastReported {
 		f.lastReported = last
@@ -45,6 +46,6 @@ func (w *worker) reportDiskFault(s *symlinktree.Snapshot, msgs map[string]string
 		}
 	}
 	if f.text != "" {
-		msgs[msgDisk] = f.text
+		msgs.Say(msgDisk, f.text)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/local"
 	"mars/device"
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
@@ -20,13 +21,13 @@ func TestDiskFaultIsRecent(t *testing.T) {
 			t.Fatal(err)
 		}
 		w := &worker{n: &Node{tree: tree, cfg: Config{Node: "a"}}, Replica: &local.Replica{Node: "a", Res: "r0", Tree: tree}}
-		msgs := make(map[string]string)
+		msgs := make(message.Set)
 		for i := range 30 {
 			w.reportDiskFault(tree.Snapshot(), msgs, device.Status{LastFault: &device.DiskFault{Err: fmt.Errorf("error %d;", i), At: time.Now()}})
 			time.Sleep(time.Second)
 		}
-		if strings.Contains(msgs[msgDisk], "error 0;") {
-			t.Errorf("after 30 s of other errors the message is still: %s", msgs[msgDisk])
+		if strings.Contains(msgs[msgDisk].Text, "error 0;") {
+			t.Errorf("after 30 s of other errors the message is still: %s", msgs[msgDisk].Text)
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/device"
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
@@ -128,9 +129,9 @@ func (w *worker) holdAnswer() (verdict, token, text string) {
 }
 
 // reportHold reports why the disk falls behind.
-func (w *worker) reportHold(msgs map[string]string) {
+func (w *worker) reportHold(msgs message.Set) {
 	if verdict, _, at := w.holdAnswer(); verdict == symlinktree.HoldStands && w.holding.Load() {
-		msgs[msgHeld] = fmt.Sprintf("the disk of %s on %s stays at %s while marsadm consistent runs a command", w.Res, w.Node, at)
+		msgs.Say(msgHeld, fmt.Sprintf("the disk of %s on %s stays at %s while marsadm consistent runs a command", w.Res, w.Node, at))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/plan"
 	"mars/device"
+	"mars/internal/message"
 	"mars/logfile"
 )
 
@@ -81,7 +82,7 @@ func (w *worker) polledInputs() (now polledInputs) {
 
 // noteIdle notes after a round whether the resource is idle: it was not woken for long, there is nothing to do or to
 // report, and nothing runs that only time changes. before are the inputs at the beginning of the round.
-func (w *worker) noteIdle(before polledInputs, f *plan.Facts, actions []plan.Action, msgs map[string]string) {
+func (w *worker) noteIdle(before polledInputs, f *plan.Facts, actions []plan.Action, msgs message.Set) {
 	nothingToDo := w.quiet() && w.logs.listed && len(actions) == 0 && len(msgs) == 0
 	waits := w.step.name != "" || w.sync.Running() || f.Held || f.Awaited != nil || before.inFlight > 0 || w.status.rates.pending
 	space := f.Space.Level > 0 || f.Space.Near || f.Space.Emergency

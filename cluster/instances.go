@@ -181,7 +181,7 @@ const duplicateReportWindows = 10
 func (n *Node) reportDuplicate(peer, addr string) {
 	n.log.Error("two machines run under one node name; the second one is sent away", keyPeer, peer, keyAddr, addr)
 	key := symlinktree.DuplicateNode + peer
-	n.messages().set(key, fmt.Sprintf("two machines run as node %s; one of them was told to stop. Switch it off, or give it a name of its own (--node); writes that it acknowledged are on its disk only", peer))
+	n.messages().Say(key, fmt.Sprintf("two machines run as node %s; one of them was told to stop. Switch it off, or give it a name of its own (--node); writes that it acknowledged are on its disk only", peer))
 	p := n.peer(peer)
 	if p == nil {
 		return
@@ -191,7 +191,7 @@ func (n *Node) reportDuplicate(peer, addr string) {
 	if p.duplicate != nil {
 		p.duplicate.Stop()
 	}
-	p.duplicate = time.AfterFunc(duplicateReportWindows*n.cfg.AliveWindow, func() { n.messages().set(key, "") })
+	p.duplicate = time.AfterFunc(duplicateReportWindows*n.cfg.AliveWindow, func() { n.messages().Say(key, "") })
 }
 
 // stopAsDuplicate ends this node because another machine runs under its name. The links of the node belong to that

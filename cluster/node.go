@@ -352,7 +352,7 @@ func (n *Node) watchSecret(before string) (problem string) {
 	if problem != "" && problem != before {
 		n.log.Warn("no usable cluster secret", keyErr, problem)
 	}
-	n.messages().set(msgSecret, problem)
+	n.messages().Say(msgSecret, problem)
 	return problem
 }
 

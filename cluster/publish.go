@@ -13,11 +13,12 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/elapsed"
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
 // publish writes the status links that have changed. A node that is no member any more deletes them.
-func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs map[string]string) {
+func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set) {
 	node := w.Node
 	if _, member := s.Get(w.Res.DataPath(node)); !member {
 		w.device.Hide()
@@ -53,7 +54,11 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs map[string]
 	if order, ok := s.Entry(w.Res.PrimaryPath()); ok && !w.step.becomingPrimary {
 		put(symlinktree.KnownOrder, order.Stamp.String()) // after is-primary: a node that sees this link also sees what an older designation has led to
 	}
-	w.device.Publish(put, msgs)
+	texts := make(map[string]string)
+	w.device.Publish(put, texts)
+	for key, text := range texts {
+		msgs.Say(key, text)
+	}
 	flag("if-on", exported)
 	if w.device.Exported() {
 		inFlight := w.device.InFlight()
@@ -79,7 +84,7 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs map[string]
 	w.reportRemovedLog(s, msgs)
 	if w.sourceDamage(f) != nil {
 		for _, key := range []string{plan.ReasonReplayStop, plan.ReasonRefetch} {
-			msgs[key] = cmp.Or(msgs[key], w.messages().text(key))
+			msgs[key] = cmp.Or(msgs[key], w.messages().Current(key).Message)
 		}
 	}
 	w.publishMessages(msgs, st)

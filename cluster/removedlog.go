@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/plan"
+	"mars/internal/message"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -78,14 +79,14 @@ func (w *worker) putBack(log logfile.Name, size int64) error {
 
 // reportRemovedLog reports a removed log. If the log could not be written again, it does so as long as a member needs
 // the log.
-func (w *worker) reportRemovedLog(s *symlinktree.Snapshot, msgs map[string]string) {
+func (w *worker) reportRemovedLog(s *symlinktree.Snapshot, msgs message.Set) {
 	r := w.status.removed
 	switch {
 	case r.name.IsZero():
 	case r.lost == nil && time.Since(r.at) < removedReportTime:
-		msgs[msgLogRemoved] = fmt.Sprintf("another program has removed %s from %s while marsd wrote it; nothing is lost, it was written again; to make room use: marsadm log-delete-all %s", r.name, w.Dir(), w.Res)
+		msgs.Say(msgLogRemoved, fmt.Sprintf("another program has removed %s from %s while marsd wrote it; nothing is lost, it was written again; to make room use: marsadm log-delete-all %s", r.name, w.Dir(), w.Res))
 	case r.lost != nil && history.Read(s, w.Res).Needs().Has(r.name.Seq):
-		msgs[plan.ReasonLogLost] = fmt.Sprintf("another program has removed or truncated %s in %s while marsd wrote it, and it could not be written again: %v. The disk here has everything; on members that have not replayed it: marsadm invalidate %s", r.name, w.Dir(), r.lost, w.Res)
+		msgs.Say(plan.ReasonLogLost, fmt.Sprintf("another program has removed or truncated %s in %s while marsd wrote it, and it could not be written again: %v. The disk here has everything; on members that have not replayed it: marsadm invalidate %s", r.name, w.Dir(), r.lost, w.Res))
 	default:
 		w.status.removed = removedLog{}
 	}

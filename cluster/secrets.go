@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/message"
 	"mars/internal/oldsecret"
 	"mars/symlinktree"
 	"mars/transport"
@@ -40,19 +41,19 @@ func (n *Node) watchSecrets(ctx context.Context) {
 		return // there is no file that can change
 	}
 	logged := make(map[string]string)
-	report := func(key, text string) {
-		if text != "" && text != logged[key] {
-			n.log.Error(text)
+	report := func(key string, m message.Message) {
+		if m.Text != "" && m.Text != logged[key] {
+			n.log.Error(m.Text)
 		}
-		logged[key] = text
-		n.messages().set(key, text)
+		logged[key] = m.Text
+		n.messages().Set(key, m)
 	}
 	for {
 		if err := n.chooseSecrets(); err != nil {
-			report(msgSecretFile, "the former cluster secret stays in use: "+err.Error())
+			report(msgSecretFile, message.Message{Text: "the former cluster secret stays in use: " + err.Error()})
 		} else {
-			report(msgSecretFile, "")
-			report(oldsecret.Key, n.removeOldSecret())
+			report(msgSecretFile, message.Message{})
+			report(message.KeyOldSecret, n.removeOldSecret())
 			n.put(symlinktree.SecretsPath(n.cfg.Node), strings.Join(n.secrets.used, ","))
 		}
 		select {
@@ -100,19 +101,6 @@ func (n *Node) chooseSecrets() error {
 		k.used = use
 	}
 	return nil
-}
-
-// removeOldSecret removes a secret that has ended from the file. It returns why it cannot, else "". The change of the
-// secret does not depend on it.
-func (n *Node) removeOldSecret() (problem string) {
-	k := &n.secrets
-	if len(k.used) == len(k.marks) {
-		return ""
-	}
-	if err := transport.ReplaceSecrets(n.cfg.SecretFile, k.secrets[len(k.secrets)-1]); err != nil {
-		return oldsecret.Text(n.cfg.SecretFile, err)
-	}
-	return ""
 }
 
 // publishedMarks returns the marks that each other member has published; one "" for a member that has not.
@@ -178,4 +166,17 @@ func (n *Node) nbdTLSConfig() (*tls.Config, error) {
 	c := n.nbdTLS.Load().Clone()
 	c.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return n.nbdTLS.Load(), nil }
 	return c, nil
+}
+
+// removeOldSecret removes a secret that has ended from the file. It returns why it cannot, if so. The change of the
+// secret does not depend on it.
+func (n *Node) removeOldSecret() (problem message.Message) {
+	k := &n.secrets
+	if len(k.used) == len(k.marks) {
+		return message.Message{}
+	}
+	if err := transport.ReplaceSecrets(n.cfg.SecretFile, k.secrets[len(k.secrets)-1]); err != nil {
+		return oldsecret.Message(n.cfg.SecretFile, err)
+	}
+	return message.Message{}
 }

@@ -305,7 +305,7 @@ func (n *Node) merge(from string, list []transport.TreeEntry) (ahead symlinktree
 	}
 	if _, err := n.tree.Merge(from, entries); err != nil {
 		n.noteUnstored(from, err)
-		if n.unwritten.fault() == "" { // else the cause is in the log already
+		if n.unwritten.fault().Text == "" { // else the cause is in the log already
 			n.log.Error("links of peer refused", keyPeer, from, keyErr, err)
 		}
 	}

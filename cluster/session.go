@@ -13,6 +13,7 @@ import (
 
 	"mars/cluster/local"
 	"mars/cluster/status"
+	"mars/internal/message"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -141,7 +142,7 @@ func (p *peer) clearProblem() {
 	p.mu.Lock()
 	p.problem = ""
 	p.mu.Unlock()
-	p.n.messages().set(msgConnection+p.name, "")
+	p.n.messages().Say(msgConnection+p.name, "")
 }
 
 func (p *peer) setListens(addr string) {
@@ -219,7 +220,7 @@ func (p *peer) noteFailure(err error, other string) {
 	if changed && p.wanted.Load() {
 		p.n.log.Warn("no connection to peer", keyPeer, p.name, keyAddr, p.addr, keyErr, err)
 		text := fmt.Sprintf("connection to '%s' (%s) could not be established: %v", p.name, p.addr, err)
-		p.n.messages().setSince(since, msgConnection+p.name, text)
+		p.n.messages().SetSince(since, msgConnection+p.name, message.Message{Text: text})
 	}
 }
 
@@ -235,7 +236,7 @@ func (p *peer) noteConnected() {
 	p.mu.Unlock()
 	if had != "" || first {
 		p.n.log.Info("connected to peer", keyPeer, p.name, keyAddr, p.addr)
-		p.n.messages().set(msgConnection+p.name, "")
+		p.n.messages().Say(msgConnection+p.name, "")
 		p.n.wakeAll()
 	}
 }
@@ -246,7 +247,7 @@ func (p *peer) clearOldProblem() {
 	p.mu.Lock()
 	defer p.mu.Unlock() // noteFailure publishes a new problem only after this
 	if p.exchanged && p.problem == "" {
-		p.n.messages().set(msgConnection+p.name, "")
+		p.n.messages().Say(msgConnection+p.name, "")
 	}
 }
 

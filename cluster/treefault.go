@@ -2,10 +2,12 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"mars/cluster/local"
+	"mars/internal/message"
 	"mars/internal/treefault"
 	"mars/symlinktree"
 	"mars/transport"
@@ -18,13 +20,13 @@ import (
 // unwritten has the links that this node sends to its peers although it cannot write them. The zero value is ready.
 type unwritten struct {
 	mu        sync.Mutex
-	cause     string // "": the tree can be written
-	message   transport.TreeEntry
+	cause     message.Message       // none: the tree can be written
+	message   []transport.TreeEntry // its reason and its text
 	heartbeat transport.TreeEntry
 	sent      chan struct{} // closed at the next heartbeat
 }
 
-func (u *unwritten) fault() string {
+func (u *unwritten) fault() message.Message {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.cause
@@ -34,10 +36,10 @@ func (u *unwritten) fault() string {
 func (u *unwritten) entries() []transport.TreeEntry {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.cause == "" {
+	if u.cause.Text == "" {
 		return nil
 	}
-	return []transport.TreeEntry{u.message, u.heartbeat}
+	return append(slices.Clone(u.message), u.heartbeat)
 }
 
 // next returns a channel that is closed when there is a new heartbeat in entries.
@@ -58,7 +60,10 @@ func (n *Node) noteTreeFault(err error) {
 	changed := u.cause != cause
 	if changed {
 		u.cause = cause
-		u.message = transport.TreeEntry{Path: treefault.Link(n.cfg.Node), Value: n.messageValue(cause), Stamp: int64(n.tree.Clock().Now())}
+		b := n.messages()
+		text, reason := b.Stamped(b.Now(), cause).Values()
+		stamp := int64(n.tree.Clock().Now())
+		u.message = []transport.TreeEntry{{Path: b.ReasonLink(message.KeyTree), Value: reason, Stamp: stamp}, {Path: b.Link(message.KeyTree), Value: text, Stamp: stamp}}
 	}
 	now := n.tree.Clock().Now()
 	u.heartbeat = transport.TreeEntry{Path: symlinktree.ActualPath(n.cfg.Node, "time"), Value: now.String(), Stamp: int64(now)}
@@ -68,8 +73,8 @@ func (n *Node) noteTreeFault(err error) {
 	}
 	u.mu.Unlock()
 	if changed {
-		repair, _ := treefault.Advice(cause)
-		n.log.Error("cannot write the tree: "+cause+". "+repair, keyErr, err)
+		repair, _ := treefault.Advice(cause.Reason)
+		n.log.Error("cannot write the tree: "+cause.Text+". "+repair, keyErr, err)
 		n.publishSilence()
 	}
 }
@@ -78,16 +83,16 @@ func (n *Node) noteTreeFault(err error) {
 func (n *Node) noteTreeWritable() {
 	u := &n.unwritten
 	u.mu.Lock()
-	repaired := u.cause != ""
-	u.cause = ""
+	repaired := u.cause.Text != ""
+	u.cause = message.Message{}
 	u.mu.Unlock()
 	if repaired {
 		n.log.Info("the tree can be written again")
-		n.put(treefault.Link(n.cfg.Node), symlinktree.MessageOK)
+		n.put(n.messages().Link(message.KeyTree), symlinktree.MessageOK)
 		n.publishSilence()
 		n.wakeAll()
 	}
-	n.messages().set(treefault.Key, "") // peers return the message of an earlier marsd
+	n.messages().Say(message.KeyTree, "") // peers return the message of an earlier marsd
 	for _, p := range n.peers.all() {
 		if p.lacksLinks() {
 			local.Notify(p.compare)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/internal/treefault"
+	"mars/internal/message"
 	"mars/internal/vfs"
 	"mars/symlinktree"
 )
@@ -30,7 +30,7 @@ func (l *linklessFS) Symlink(target, name string, mtime time.Time) error {
 
 // faultOf returns what n knows of a fault of the tree of host.
 func (n *testNode) faultOf(host string) string {
-	return status.MessageText(n.node.tree, treefault.Link(host))
+	return status.MessageText(n.node.tree, message.OfNode(host).Link(message.KeyTree))
 }
 
 // A node that cannot write its tree stays alive for its peers, and tells them why. After the repair it has all that it
@@ -93,7 +93,7 @@ func testTreeRepairedWithoutDaemon(t *testing.T) {
 	a.stop()
 	files.errno.Store(0)
 	a.start()
-	b.awaitLink(treefault.Link("a"), symlinktree.MessageOK)
+	b.awaitLink(message.OfNode("a").Link(message.KeyTree), symlinktree.MessageOK)
 }
 
 // A file system without free blocks takes heartbeats, but no long links. They are fetched when it has space again, and

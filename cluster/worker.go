@@ -17,6 +17,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/lineage"
+	"mars/internal/message"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -250,14 +251,14 @@ func (w *worker) round() {
 	w.noteLogEnd(s, f)
 	w.configureEngine(s) // before a device can appear
 	actions := w.decide(s, f)
-	msgs := make(map[string]string)
+	msgs := make(message.Set)
 	w.Mend(s)
 	if text := w.Broken(); text != "" {
-		msgs[msgBroken] = text
+		msgs.Say(msgBroken, text)
 	}
 	for _, a := range actions {
 		if m, ok := a.(plan.Say); ok {
-			msgs[m.Key] = m.Text
+			msgs.Say(m.Key, m.Text)
 			continue
 		}
 		w.Log.Debug("step", keyAction, a.String())

@@ -13,6 +13,8 @@ var (
 	ErrWrongNode = errors.New("another node answers at this address")
 	// ErrTimeout: the peer has sent nothing for too long. The connection may be half open; open a new one.
 	ErrTimeout = errors.New("peer is silent")
+	// ErrHandshake: TCP has connected, but the TLS handshake has not ended in time. The error is also an ErrTimeout.
+	ErrHandshake = errors.New("no TLS handshake")
 	// ErrCorrupt: the peer cannot have sent this data: a wrong checksum, header, length or offset.
 	ErrCorrupt = errors.New("corrupt data from peer")
 	// ErrTruncated: the connection ended in the middle of a message.

@@ -140,7 +140,7 @@ func (p *Peer) dial(ctx context.Context, class Class) (net.Conn, error) {
 	if err := tc.HandshakeContext(hctx); err != nil {
 		raw.Close()
 		if hctx.Err() != nil && ctx.Err() == nil {
-			err = fmt.Errorf("%w: no TLS handshake within %v", ErrTimeout, p.cfg.HandshakeTimeout)
+			err = fmt.Errorf("%w: %w within %v", ErrTimeout, ErrHandshake, p.cfg.HandshakeTimeout)
 		}
 		return nil, err
 	}

@@ -3,6 +3,8 @@ package status
 import (
 	"cmp"
 	"strings"
+
+	"mars/internal/message"
 )
 
 // Severity rates a condition. The numbers are the exit codes of monitoring plugins.
@@ -183,27 +185,27 @@ var Conditions = []Condition{
 // coveredBy maps the keys of marsd's messages to the conditions that say the same, by the beginnings of their names. A
 // message is shown only if none of these conditions was found.
 var coveredBy = map[string][]string{
-	brokenMessage:                 {"broken-link"},
+	message.KeyBroken:             {"broken-link"},
 	"err-replaylink-not-readable": {"broken-link"},
 	"err-attach":                  {"not-attached", "disk-missing", "primary-without-disk"},
 	"err-transition":              {"disk-missing", "not-attached", "primary-without-disk", "log-refused"}, // nothing can change without the disk or the log
-	refusedMessage:                {"log-refused"},
+	message.KeyRefused:            {"log-refused"},
 	"err-log":                     {"device-failed"},
-	"err-disk":                    {"disk-", "not-attached", "primary-without-disk"},
+	message.KeyDisk:               {"disk-", "not-attached", "primary-without-disk"},
 	"err-resize":                  {"resize-disk-small"},
 	"err-other-disk":              {"disk-exchanged"},
 	"err-unconfirmed-member":      {"unconfirmed", "primary-replaced"},
 	"err-left-cluster":            {"not-in-cluster"},
 	"err-splitbrain-detected":     {"split-brain", "created-twice"},
 	"err-log-not-contiguous":      {"before-gap", "emergency", "split-brain"},
-	"err-emergency":               {"emergency"},
+	message.KeyEmergency:          {"emergency"},
 	"err-space-low":               {"emergency"},
 	"wrn-space-low":               {"emergency"},
 	"err-replay-stop":             {"log-", "replay-damaged", "replay-refetch", "before-gap", "split-brain"},
 	"wrn-log-refetch":             {"replay-damaged", "replay-refetch"},
 	"err-primary-inconsistent":    {"primary-syncing", "not-consistent", "sync-"},
 	"wrn-sync-stalled":            {"sync-", "source-"},
-	"wrn-fetch-stalled":           {"fetch-", "primary-silent", "secret-differs", "not-connected", "log-missing", "replay-damaged"},
+	message.KeyFetchStalled:       {"fetch-", "primary-silent", "secret-differs", "not-connected", "log-missing", "replay-damaged"},
 	"wrn-device-slow":             {"device-hangs", "flush-waits"},
 	waitingMessage:                {"flush-waits"},
 }

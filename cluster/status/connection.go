@@ -4,6 +4,7 @@ import (
 	"net"
 	"strings"
 
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
@@ -22,7 +23,8 @@ const AnswersAt = "; it answers at "
 
 // checkConnection evaluates what host from has published about its connection to host to.
 func (c *Context) checkConnection(from, to string) connection {
-	l := connection{addr: c.Value(symlinktree.IPPath(to)), commandHost: from, source: symlinktree.ActualPath(from, "msg-needed-connection-with-"+to)}
+	source, key := message.OfNode(from), message.KeyConnection+to
+	l := connection{addr: c.Value(symlinktree.IPPath(to)), commandHost: from, source: source.Link(key)}
 	host := l.addr
 	if h, _, err := net.SplitHostPort(l.addr); err == nil {
 		host = h
@@ -34,35 +36,34 @@ func (c *Context) checkConnection(from, to string) connection {
 		l.addr = words(strings.Fields(l.addr))
 		l.hint = ". Its address in the cluster cannot be read. ADDR is one that " + from + " can reach"
 	}
-	m, err := symlinktree.ParseMessage(c.Value(l.source))
+	m := source.Get(c.Tree, key)
 	if c.Contact(to).Ended {
 		l.command, l.commandHost = "systemctl start marsd", to
 	}
-	if err != nil || m.Text == "" {
+	if m.Text == "" {
 		return l
 	}
-	_, text, _ := strings.Cut(m.Text, "could not be established: ")
 	since := c.Since(m.Real, l.source)
 	started := c.Age(c.stamp(c.Global(to, "alive")))
-	l.broken, l.reason = since >= minOutage && (started < 0 || started >= minOutage), ": "+text
+	l.broken, l.reason = since >= minOutage && (started < 0 || started >= minOutage), ": "+m.Reason.Arg(message.Cause)
 	k := c.Contact(to)
 	heardSince := k.Heard && !k.Ended && k.Silence+FreshAge < since
-	switch {
-	case SecretRefused(text):
+	switch code := m.Reason.Code; {
+	case code == message.WrongSecret:
 		l.running, l.wrongSecret = true, from
 		if c.hasClusterSecret(from, to) {
 			l.wrongSecret = to
 		}
-	case strings.Contains(text, "no TLS handshake"), strings.Contains(text, "read: connection timed out"): // small packets arrive, large ones do not
+	case code == message.TimedOut: // small packets arrive, large ones do not
 		l.running, l.commandHost, l.hint, l.command = true, from, mtuHint, fullSizePing(ping)
-	case strings.Contains(text, AnswersAt):
+	case code == message.OtherAddress:
 		l.running = true
-		l.command, l.commandHost = "marsadm lowlevel-set-host-ip "+to+" "+text[strings.LastIndex(text, AnswersAt)+len(AnswersAt):], from
-	case heardSince, c.contactsUs(to), strings.Contains(text, "another node"), strings.Contains(text, "another machine"):
+		l.command, l.commandHost = "marsadm lowlevel-set-host-ip "+to+" "+m.Reason.Arg(message.Addr), from
+	case heardSince, c.contactsUs(to), code == message.OtherNode:
 		l.running = true
 		l.hint = ". " + to + " runs: it has another address, or a firewall closes the port. The action lists its addresses. Set one that " + from + " can reach: marsadm lowlevel-set-host-ip " + to + " ADDR"
 		l.command, l.commandHost = "ip -brief address", to
-	case strings.Contains(text, "connection refused"):
+	case code == message.Refused:
 		l.hint = ". The machine at this address is on, but marsd does not run there, or a firewall refuses the port"
 		l.command, l.commandHost = "systemctl start marsd", to
 	default:
@@ -78,10 +79,6 @@ const mtuHint = ". Small packets get through: the MTU of a line between them is 
 func fullSizePing(ping string) string {
 	return strings.Replace(ping, "ping ", "ping -M do -s 1472 ", 1)
 }
-
-// SecretRefused reports whether a message of marsd says that two nodes have different cluster secrets
-// (transport.ErrSecret).
-func SecretRefused(text string) bool { return strings.Contains(text, "same cluster secret") }
 
 // hasClusterSecret reports whether a, rather than b, has the right secret. That is the primary, or the node that is
 // connected with the primary.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
@@ -229,7 +230,7 @@ func (x *finder) notYetPrimary() {
 		x.explained = true
 		return
 	}
-	reason := x.quoteMessage("inf-primary")
+	reason := quote(x.message("inf-primary"))
 	if left := r.Fetch.Rest + r.Replay.Rest; left > 0 {
 		reason = ": it replays " + HumanNumber(float64(left)) + " of log"
 	}
@@ -257,7 +258,7 @@ func (x *finder) device() {
 	if d.Error != 0 {
 		x.add("device-failed", x.actual("if-state"), "device", d.Path, "error", ErrnoText(fmt.Sprint(d.Error)))
 	}
-	if d.Users != nil && strings.HasPrefix(*d.Users, "swap area") {
+	if d.Users != nil && (x.message(message.KeySwap).Text != "" || message.LegacySwap(*d.Users)) {
 		x.add("swap-on-device", x.actual(symlinktree.DeviceUsersLink), "device", d.Path)
 	}
 	if d.InFlight > 0 && d.CompletionAge != nil && *d.CompletionAge >= min(x.c.Window, longRequest).Seconds() {
@@ -269,10 +270,10 @@ func (x *finder) device() {
 // messages adds the messages of marsd that no finding covers.
 func (x *finder) messages() {
 	for _, m := range x.r.Messages {
-		if m.Level == "info" || m.Key == "err-disk" && x.diskFault(x.r.Host) != "" || x.isCovered(m) {
+		if m.Level == "info" || m.Key == message.KeyDisk && x.diskFault(x.r.Host) != "" || x.isCovered(m) {
 			continue
 		}
-		f := x.add("message", x.actual("msg-"+m.Key), "key", m.Key, "text", m.Text)
+		f := x.add("message", x.source().Link(m.Key), "key", m.Key, "text", m.Text)
 		if m.Level == "error" {
 			f.worse(Critical)
 		}
@@ -285,7 +286,7 @@ func (x *finder) isCovered(m MessageReport) bool {
 		return true // NodeFindings has emergency-level
 	}
 	return slices.ContainsFunc(x.findings, func(f Finding) bool {
-		return strings.Contains(f.Problem, m.Text) || slices.ContainsFunc(coveredBy[m.Key], func(name string) bool { return strings.HasPrefix(f.Name, name) })
+		return slices.ContainsFunc(coveredBy[m.Key], func(name string) bool { return strings.HasPrefix(f.Name, name) })
 	})
 }
 
@@ -305,15 +306,25 @@ func (x *finder) noProblem() {
 	x.add("primary-fine", x.actual("is-primary"), "device", r.Device.Path, "use", use)
 }
 
-// quoteMessage returns the text of the first message of marsd with one of the keys, after a colon; empty if there is
-// none.
-func (x *finder) quoteMessage(keys ...string) string {
-	for _, m := range x.r.Messages {
-		if slices.Contains(keys, m.Key) {
-			return ": " + m.Text
+// source returns the source of the messages about the resource and the host of the report.
+func (x *finder) source() message.Source { return message.Of(x.res(), x.r.Host) }
+
+// message returns the first message of marsd that exists with one of the keys.
+func (x *finder) message(keys ...string) message.Message {
+	for _, key := range keys {
+		if m := x.source().Get(x.c.Tree, key); m.Text != "" {
+			return m.Message
 		}
 	}
-	return ""
+	return message.Message{}
+}
+
+// quote returns the text of a message after a colon; empty if there is none.
+func quote(m message.Message) string {
+	if m.Text == "" {
+		return ""
+	}
+	return ": " + m.Text
 }
 
 // releaseCommand returns the command after which a device that should not exist is gone.

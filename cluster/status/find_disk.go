@@ -1,11 +1,13 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"syscall"
 
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
@@ -34,7 +36,7 @@ func (x *finder) disk() bool {
 		x.add("not-attached", x.actual("is-attached"), "reason", AttachError(x.c.Tree, x.res(), r.Host))
 	default:
 		if fault := x.diskFault(r.Host); fault != "" {
-			x.diskFailed(x.actual("msg-err-disk"), fault) // the disk still works, except for some sectors
+			x.diskFailed(x.source().Link(message.KeyDisk), fault) // the disk still works, except for some sectors
 		}
 		return false
 	}
@@ -112,7 +114,7 @@ func (x *finder) sourceDiskFaulty() bool {
 	if p == x.r.Host || fault == "" {
 		return false
 	}
-	link := x.res().ActualPath(p, "msg-err-disk")
+	link := message.Of(x.res(), p).Link(message.KeyDisk)
 	disk := x.c.Value(x.res().DataPath(p))
 	if sound := x.c.soundCopy(p); sound != "" && sound != x.r.Host {
 		x.add("source-failing", link, "sourcedisk", disk, "error", fault, "sound", sound)
@@ -143,8 +145,8 @@ func DiskFault(t Tree, r symlinktree.Resource, host string) string {
 	if attached, _ := t.Get(r.ActualPath(host, "is-attached")); !symlinktree.Switch(attached) {
 		return "" // it could not be opened: see AttachError
 	}
-	text, _, _ := strings.Cut(MessageText(t, r.ActualPath(host, "msg-err-disk")), "; marsadm clear-disk-error")
-	return strings.TrimPrefix(text, fmt.Sprintf("disk of %s on %s: ", r, host))
+	m := message.Of(r, host).Get(t, message.KeyDisk)
+	return cmp.Or(m.Reason.Arg(message.Cause), m.Text)
 }
 
 // DiskDifferences reads the link DiskDiffers: how many of the sampled blocks differ, and the position that the disk

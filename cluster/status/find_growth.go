@@ -11,9 +11,9 @@ func (x *finder) growth() {
 	sizes := growth.Read(x.c.Tree, x.res(), x.r.Host)
 	wanted, link := max(sizes.ZeroTo, sizes.Replica), x.res().ActSizePath(x.r.Host)
 	switch disk := x.c.Int(link); {
-	case disk > 0 && disk < wanted && x.quoteMessage("err-resize") != "":
+	case disk > 0 && disk < wanted && x.message("err-resize").Text != "":
 		x.add("resize-disk-small", link, "have", HumanNumber(float64(disk)), "size", HumanNumber(float64(wanted)), "bytes", strconv.FormatInt(wanted, 10))
-	case sizes.ZeroTo > 0 && x.quoteMessage("inf-resize") != "":
-		x.add("resize-zeroing", x.actual("msg-inf-resize"), "size", HumanNumber(float64(wanted)), "progress", x.quoteMessage("inf-resize"))
+	case sizes.ZeroTo > 0 && x.message("inf-resize").Text != "":
+		x.add("resize-zeroing", x.source().Link("inf-resize"), "size", HumanNumber(float64(wanted)), "progress", quote(x.message("inf-resize")))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"mars/cluster/history"
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
@@ -44,26 +45,19 @@ func (x *finder) emergency() bool {
 // LogStopLevel is the level of actual-H/emergency at which primaries go into emergency mode.
 const LogStopLevel = 4
 
-const emergencyBegin, emergencyEnd = " goes on without a log: ", "; secondaries stay at an old state"
-
 // EmergencyMessage returns the message that marsd of host publishes in emergency mode.
 func EmergencyMessage(res, host, cause string) string {
-	return res + " on " + host + emergencyBegin + cause + emergencyEnd + " until that is over and each has been told to copy everything: marsadm invalidate " + res
-}
-
-// emergencyCause returns the cause from the EmergencyMessage of host; empty if there is none yet.
-func (c *Context) emergencyCause(host string) string {
-	_, cause, _ := strings.Cut(MessageText(c.Tree, c.Actual(host, "msg-err-emergency")), emergencyBegin)
-	cause, _, _ = strings.Cut(cause, emergencyEnd)
-	return cause
+	return res + " on " + host + " goes on without a log: " + cause +
+		"; secondaries stay at an old state until that is over and each has been told to copy everything: marsadm invalidate " + res
 }
 
 // emergencyOn reports why host is in emergency mode, and how to end it.
 func (x *finder) emergencyOn(host string) bool {
-	cause, use, command, at, full := x.c.emergencyCause(host), "", "marsadm why "+x.r.Resource, host, false
+	reason := message.Of(x.res(), host).Get(x.c.Tree, message.KeyEmergency).Reason
+	cause, use, command, at, full := reason.Arg(message.Cause), "", "marsadm why "+x.r.Resource, host, false
 	limit, level := x.c.Int(x.res().TodoPath(host, symlinktree.SwitchEmergencyLimit)), x.c.Int(symlinktree.ActualPath(host, "emergency"))
 	switch {
-	case level < LogStopLevel && limit > 0 && (cause == "" || strings.Contains(cause, "emergency limit")):
+	case level < LogStopLevel && limit > 0 && (cause == "" || reason.Code == message.EmergencyLimit):
 		cause = fmt.Sprintf("less than its emergency limit of %d%% of the space for logs is free", limit)
 		command = "marsadm set-emergency-limit " + x.r.Resource + " 0"
 	case cause != "" && level == 0: // it will end without a command
@@ -118,7 +112,7 @@ func (x *finder) logLost() bool {
 		return true
 	}
 	log, _ := x.c.Tree.Entry(x.res().LogPath(rep.Seq, rep.Origin))
-	return log.IsDeleted() || x.c.Alive(x.c.Designated()) && strings.Contains(x.quoteMessage("inf-fetch"), "no live member has")
+	return log.IsDeleted() || x.c.Alive(x.c.Designated()) && x.message(message.KeyFetch).Reason.Code == message.NoSource
 }
 
 // copyDamage reports that replay has failed at a damaged place in a copy of a log.
@@ -128,7 +122,7 @@ func (x *finder) copyDamage() {
 	name, where, best := "replay-damaged", "", ""
 	l := connection{command: "marsadm view --watch " + r.Resource, commandHost: r.Host}
 	switch number := *r.Log.ReplayCode; {
-	case x.quoteMessage("wrn-log-refetch") != "":
+	case x.message("wrn-log-refetch").Text != "":
 		where = "The log is damaged at its source, too"
 		if disk, err := symlinktree.ParseReplay(x.c.Value(x.res().ReplayPath(p))); err == nil && disk.Log() == at.Log() {
 			name = "replay-damaged-source" // a new copy of that disk would also start in front of the damage
@@ -173,35 +167,21 @@ func OwnDamage(t Tree, r symlinktree.Resource, host string) (at string, lost int
 	return v[:i], symlinktree.LeadingInt(v[i+1:])
 }
 
-// brokenMessage is the key of marsd's message that lists broken links.
-const brokenMessage = "err-broken-link"
-
 // broken reports broken links, with the value in force and the command that sets the link again.
 func (x *finder) broken(list []BrokenReport) {
 	for _, b := range list {
 		value := x.valueInForce(b.Path)
 		command, at := x.repairCommand(b.Path, value)
 		if value != "" {
-			value = ": " + value
+			value = ": " + strconv.Quote(value)
 		}
 		x.add("broken-link", b.Path, "error", b.Error, "value", value, "command", command, "at", at)
 	}
 }
 
-// valueInForce returns the value that marsd uses instead of a broken link, from its message; empty if there is none.
+// valueInForce returns the value that marsd uses instead of a broken link; empty if there is none.
 func (x *finder) valueInForce(path string) string {
-	for _, m := range append(x.c.reportMessages(symlinktree.ActualDir(x.r.Host)), x.r.Messages...) {
-		_, of, found := strings.Cut(m.Text, path+":")
-		if m.Key != brokenMessage || !found {
-			continue
-		}
-		for part := range strings.SplitSeq(of, "; ") {
-			if v, ok := strings.CutSuffix(part, " stays in force"); ok {
-				return v
-			}
-		}
-	}
-	return ""
+	return cmp.Or(message.OfNode(x.r.Host).Get(x.c.Tree, message.KeyBroken).Reason.Arg(path), x.message(message.KeyBroken).Reason.Arg(path))
 }
 
 // repairCommand returns the command that sets a broken link again, and the host to type it on.
@@ -214,12 +194,8 @@ func (x *finder) repairCommand(path, value string) (command, at string) {
 		}
 		return "marsadm " + verb + " " + x.r.Resource, at
 	}
-	v, err := strconv.Unquote(value)
-	if err != nil {
-		v = "VALUE"
-	}
 	if x.c.Root != "" {
 		path = x.c.Root + "/" + path
 	}
-	return "ln -sfn " + v + " " + path, x.c.Node
+	return "ln -sfn " + cmp.Or(value, "VALUE") + " " + path, x.c.Node
 }

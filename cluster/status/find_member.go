@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
@@ -130,7 +131,7 @@ func (x *finder) unusable(member string) {
 	case x.c.Int(disk) != 0:
 		x.add("replica-unusable", disk, "member", member, "state", x.c.Diskstate(member))
 	case x.c.refusedLog(member) != "":
-		x.add("replica-unusable", r.ActualPath(member, "msg-"+refusedMessage), "member", member, "state", "replay has refused a log: "+x.c.refusedLog(member))
+		x.add("replica-unusable", message.Of(r, member).Link(message.KeyRefused), "member", member, "state", "replay has refused a log: "+x.c.refusedLog(member))
 	case symlinktree.LeadingInt(x.c.Value(replay)) < 0:
 		x.add("replica-unusable", replay, "member", member, "state", x.c.Diskstate(member))
 	case x.c.On(r.TodoPath(member, symlinktree.SwitchAttach)) && !x.c.On(r.ActualPath(member, "is-attached")) && x.longUnattached(member):

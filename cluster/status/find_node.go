@@ -2,11 +2,8 @@ package status
 
 import (
 	"slices"
-	"strings"
 
-	"mars/internal/oldsecret"
-	"mars/internal/treefault"
-	"mars/symlinktree"
+	"mars/internal/message"
 )
 
 // NodeFindings returns the conditions of the host that concern all its resources, except those of marsd itself.
@@ -24,20 +21,20 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 	}
 	for _, h := range n.Hosts { // a wrong clock and an old secret concern all nodes
 		x.oldSecret(h)
-		link := symlinktree.ActualPath(h, symlinktree.ClockMessage)
-		if text := MessageText(c.Tree, link); text != "" && c.Alive(h) {
-			x.add("clock-off", link, "text", text, "member", h)
+		source := message.OfNode(h)
+		if text := source.Get(c.Tree, message.KeyClock).Text; text != "" && c.Alive(h) {
+			x.add("clock-off", source.Link(message.KeyClock), "text", text, "member", h)
 		}
 	}
 	x.broken(n.Broken)
 	for _, m := range n.Messages {
-		if m.Level == "info" || m.Key == brokenMessage && len(n.Broken) > 0 {
+		if m.Level == "info" || m.Key == message.KeyBroken && len(n.Broken) > 0 {
 			continue
 		}
-		if m.Key == strings.TrimPrefix(symlinktree.ClockMessage, "msg-") || m.Key == treefault.Key || m.Key == oldsecret.Key {
+		if m.Key == message.KeyClock || m.Key == message.KeyTree || m.Key == message.KeyOldSecret {
 			continue
 		}
-		f := x.add("message", symlinktree.ActualPath(n.Host, "msg-"+m.Key), "key", m.Key, "text", m.Text)
+		f := x.add("message", x.source().Link(m.Key), "key", m.Key, "text", m.Text)
 		if m.Level == "error" {
 			f.worse(Critical)
 		}

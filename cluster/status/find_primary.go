@@ -2,8 +2,8 @@ package status
 
 import (
 	"slices"
-	"strings"
 
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
@@ -103,10 +103,9 @@ func AttachError(t Tree, r symlinktree.Resource, host string) string {
 	if attached, _ := t.Get(r.ActualPath(host, "is-attached")); symlinktree.Switch(attached) {
 		return ""
 	}
-	for _, key := range []string{"err-disk", "err-attach", "err-transition"} {
-		if text := MessageText(t, r.ActualPath(host, "msg-"+key)); text != "" {
-			text, _, _ = strings.Cut(text, "; ") // the rest is advice for that host
-			return ": " + text
+	for _, key := range []string{message.KeyDisk, "err-attach", "err-transition"} {
+		if m := message.Of(r, host).Get(t, key); m.Text != "" {
+			return ": " + m.Brief()
 		}
 	}
 	return ""

@@ -4,17 +4,15 @@ import (
 	"cmp"
 	"slices"
 
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
-// refusedMessage is the key of marsd's message about a log that does not continue what the disk has.
-const refusedMessage = "err-log-refused"
-
 // refusedLog returns why replay on host has refused a log; empty if it has not.
 func (c *Context) refusedLog(host string) string {
-	link := c.Actual(host, "msg-"+refusedMessage)
+	link := message.Of(c.Resource(), host).Link(message.KeyRefused)
 	v, ok := c.Tree.Get(link)
-	if !ok || !Says(refusedMessage, v, 0) {
+	if !ok || !Says(message.KeyRefused, v, 0) {
 		return ""
 	}
 	return cmp.Or(MessageText(c.Tree, link), v)
@@ -27,7 +25,7 @@ func (c *Context) canTakeOver(host string) bool {
 
 // logRefused reports a log that replay has refused. The disk has to be copied again, from a primary on another host.
 func (x *finder) logRefused(text string) {
-	link, p := x.actual("msg-"+refusedMessage), x.c.Designated()
+	link, p := x.source().Link(message.KeyRefused), x.c.Designated()
 	if p != "" && p != x.r.Host {
 		x.add("log-refused", link, "text", text)
 		return

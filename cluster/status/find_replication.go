@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"strings"
 
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
@@ -68,10 +68,11 @@ func (x *finder) syncWaiting(left string) {
 		x.add("sync-starting", x.res().SyncStatusPath(x.r.Host), "left", left)
 		return
 	} else {
-		l.command, l.commandHost, l.hint, l.reason = "journalctl -u marsd -n 20", x.r.Host, "", x.quoteMessage("wrn-sync-stalled", "inf-sync-start")
+		m := x.message(message.KeySyncStart, "wrn-sync-stalled")
+		l.command, l.commandHost, l.hint, l.reason = "journalctl -u marsd -n 20", x.r.Host, "", quote(m)
 		switch {
-		case strings.Contains(l.reason, "waits for its turn"):
-			x.add("sync-queued", x.actual("msg-inf-sync-start"), "left", left)
+		case m.Reason.Code == message.Queued:
+			x.add("sync-queued", x.source().Link(message.KeySyncStart), "left", left)
 			return
 		case l.reason == "":
 			l.command, l.reason = "marsadm get-global-sync-limit-value", ": for its turn (sync-limit), or for "+words([]string{p})
@@ -117,24 +118,24 @@ func (x *finder) fetchPaused(host, left string) *Finding {
 
 func (x *finder) fetchStalled(left string) {
 	p := x.c.Designated()
-	l, reason, full := x.c.checkConnection(x.r.Host, p), x.quoteMessage("wrn-fetch-stalled", "inf-fetch"), false
-	switch {
+	l, m, full := x.c.checkConnection(x.r.Host, p), x.message(message.KeyFetch, message.KeyFetchStalled), false
+	switch code := m.Reason.Code; {
 	case l.reason != "":
 		x.reported[p] = true
-	case strings.Contains(reason, "emergency limit"):
+	case code == message.EmergencyLimit:
 		l.hint, l.command, l.commandHost = "", "marsadm set-emergency-limit "+x.r.Resource+" 0", x.r.Host
-	case strings.Contains(reason, "free space there"), reason == "" && x.c.Int(symlinktree.ActualPath(x.r.Host, "emergency")) >= fetchStopLevel: // the message may have been truncated
+	case code == message.NoSpace, m.Text == "" && x.c.Int(symlinktree.ActualPath(x.r.Host, "emergency")) >= fetchStopLevel: // the message may not have been written
 		full = true
 		l.hint, l.command, l.commandHost = x.c.spaceUse(x.r.Host)
-	case strings.Contains(reason, "timed out"):
+	case code == message.TimedOut:
 		l.hint, l.command = mtuHint, fullSizePing(l.command)
-	case reason == "":
+	case m.Text == "":
 		l.hint, l.command, l.commandHost = "", "marsadm view --watch "+x.r.Resource, x.r.Host
 	default:
 		l.hint, l.command, l.commandHost = "", "journalctl -u marsd -n 20", x.r.Host
 	}
 	if l.reason == "" {
-		l.reason = reason
+		l.reason = quote(m)
 	}
 	x.add("fetch-stalled", x.actual("is-copying"), "left", left, "reason", l.reason, "hint", l.hint, "command", l.command, "at", l.commandHost).logSpaceFull = full
 }
@@ -155,7 +156,7 @@ func (x *finder) replay() {
 		if delay := x.c.replayDelay(r.Host); delay > 0 {
 			progress = ", and stays " + SpanText(delay) + " behind on purpose (marsadm set-replay-delay)"
 		}
-		x.add("replay-running", x.res().ReplayPath(r.Host), "left", left, "remaining", cmp.Or(x.quoteMessage("inf-disk-held"), progress))
+		x.add("replay-running", x.res().ReplayPath(r.Host), "left", left, "remaining", cmp.Or(quote(x.message("inf-disk-held")), progress))
 	}
 }
 

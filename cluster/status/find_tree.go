@@ -4,23 +4,28 @@ import (
 	"cmp"
 	"fmt"
 
+	"mars/internal/message"
 	"mars/internal/treefault"
 )
 
 // TreeFault returns why host cannot write its tree; "" if it can, or if it is another node and silent. The links of
 // such a node are out of date, and it takes no orders.
-func (c *Context) TreeFault(host string) string {
-	if host == c.Node {
-		if c.Daemon == nil {
-			return ""
+func (c *Context) TreeFault(host string) string { return c.treeFault(host).Text }
+
+// TreeRepair returns the repair of that fault, as an imperative sentence, and the command that shows where to begin.
+func (c *Context) TreeRepair(host string) (repair, command string) {
+	return treefault.Advice(c.treeFault(host).Reason)
+}
+
+func (c *Context) treeFault(host string) (none message.Message) {
+	if host != c.Node {
+		if m := message.OfNode(host).Get(c.Tree, message.KeyTree); m.Text != "" && !c.Silent(host) {
+			return m.Message
 		}
+	} else if c.Daemon != nil {
 		return c.Daemon.TreeFault
 	}
-	text := MessageText(c.Tree, treefault.Link(host))
-	if text != "" && c.Silent(host) {
-		return ""
-	}
-	return text
+	return none
 }
 
 // treeFinding returns the condition of that name if member cannot write its tree, else nil.
@@ -29,7 +34,7 @@ func (c *Context) treeFinding(host, name, member string) *Finding {
 	if cause == "" {
 		return nil
 	}
-	repair, command := treefault.Advice(cause)
+	repair, command := c.TreeRepair(member)
 	f := c.newFinding(host, name, "", "member", member, "cause", cause, "repair", repair, "command", command)
 	return &f
 }
@@ -49,7 +54,7 @@ const usedInodesLink = "used-inodes"
 // usedInodes returns that percentage for the host of the context; nil if it is unknown.
 func (c *Context) usedInodes() *int64 {
 	percent := int64(100)
-	if !treefault.LacksInodes(c.TreeFault(c.Host)) {
+	if c.treeFault(c.Host).Reason.Code != message.NoInodes {
 		link := c.Global(c.Host, usedInodesLink)
 		if _, ok := c.Tree.Get(link); !ok {
 			return nil

@@ -2,10 +2,13 @@ package status
 
 import (
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
 	"mars/internal/memtree"
+	"mars/internal/message"
+	"mars/internal/treefault"
 	"mars/symlinktree"
 )
 
@@ -34,8 +37,8 @@ func TestOwnTreeFault(t *testing.T) {
 		daemon Daemon
 		want   []string
 	}{
-		{"no inodes", Daemon{Locked: true, Measured: &Measured{Silent: map[string]Silence{"b": {For: time.Hour}}}, TreeFault: "/mars has no free inodes"}, []string{"tree-unwritable"}},
-		{"read-only", Daemon{Locked: true, Measured: &Measured{Age: 900 * time.Second}, TreeFault: "/mars is read-only"}, []string{"tree-unwritable"}},
+		{"no inodes", Daemon{Locked: true, Measured: &Measured{Silent: map[string]Silence{"b": {For: time.Hour}}}, TreeFault: noInodes}, []string{"tree-unwritable"}},
+		{"read-only", Daemon{Locked: true, Measured: &Measured{Age: 900 * time.Second}, TreeFault: readOnly}, []string{"tree-unwritable"}},
 	} {
 		x := twoNodes(&c.daemon, old)
 		s := x.Summary([]string{"r0"})
@@ -43,14 +46,14 @@ func TestOwnTreeFault(t *testing.T) {
 			t.Errorf("%s: problems %v, nodes %+v; want %v, a alive and b unknown", c.name, got, s.Nodes, c.want)
 		}
 	}
-	got := conditionsOf(twoNodes(&Daemon{TreeFault: "/mars is read-only"}, old).Summary(nil))
+	got := conditionsOf(twoNodes(&Daemon{TreeFault: readOnly}, old).Summary(nil))
 	if !slices.Contains(got, "tree-unwritable") || !slices.Contains(got, "daemon-stopped") {
 		t.Errorf("with a stopped marsd the problems are %v, want the tree and marsd", got)
 	}
 }
 
 func TestMeasuredTreeFault(t *testing.T) {
-	const cause = "/my tree\n is full"
+	cause := message.Message{Text: "/my tree\n is full", Reason: noInodes.Reason}
 	if got := ParseMeasured(Measured{TreeFault: cause}.Encode("x", time.Hour), "x", time.Hour); got == nil || got.TreeFault != cause || len(got.Silent) > 0 {
 		t.Errorf("parsed %+v, want only the fault %q", got, cause)
 	}
@@ -75,3 +78,8 @@ func TestNewPeer(t *testing.T) {
 		}
 	}
 }
+
+var (
+	noInodes = message.Message{Text: "/mars has no free inodes", Reason: message.NoInodes.With(message.Path, "/mars")}
+	readOnly = treefault.Describe(nil, "/mars", syscall.EROFS)
+)

@@ -9,20 +9,22 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"mars/internal/message"
 )
 
 // Daemon has facts about marsd of this machine that are not in the tree.
 type Daemon struct {
-	Locked    bool      // it holds the lock of its root
-	Measured  *Measured // nil: no measurement since the last boot
-	TreeFault string    // why the tree cannot be written; empty if it can
+	Locked    bool            // it holds the lock of its root
+	Measured  *Measured       // nil: no measurement since the last boot
+	TreeFault message.Message // why the tree cannot be written, if so
 }
 
 // Measured is what marsd has measured with the monotonic clock of the machine. Durations count up to now.
 type Measured struct {
 	Age       time.Duration // time since the measurement
 	Silent    map[string]Silence
-	TreeFault string // why marsd could not write its heartbeat; empty if it could
+	TreeFault message.Message // why marsd could not write its heartbeat, if so
 }
 
 // Silence is the time since the last heartbeat of a node.
@@ -37,8 +39,8 @@ type Silence struct {
 func (m Measured) Encode(boot string, uptime time.Duration) []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, "boot %s\nuptime %.3f\n", boot, uptime.Seconds())
-	if m.TreeFault != "" { // in one word: older versions take a line of three words for a host
-		fmt.Fprintf(&b, "fault %s\n", url.QueryEscape(m.TreeFault))
+	if m.TreeFault.Text != "" { // in one word: older versions take a line of three words for a host
+		fmt.Fprintf(&b, "fault %s\nfault-reason %s\n", url.QueryEscape(m.TreeFault.Text), url.QueryEscape(m.TreeFault.Reason.String()))
 	}
 	for _, host := range slices.Sorted(maps.Keys(m.Silent)) {
 		s, word := m.Silent[host], "last"
@@ -78,7 +80,10 @@ func ParseMeasured(data []byte, boot string, uptime time.Duration) *Measured {
 		case len(f) == 2 && f[0] == "uptime":
 			m.Age = since()
 		case len(f) == 2 && f[0] == "fault":
-			m.TreeFault, _ = url.QueryUnescape(f[1]) // the sum has proved it
+			m.TreeFault.Text, _ = url.QueryUnescape(f[1]) // the sum has proved it
+		case len(f) == 2 && f[0] == "fault-reason":
+			reason, _ := url.QueryUnescape(f[1])
+			m.TreeFault.Reason = message.ParseReason(reason)
 		case len(f) >= 3:
 			m.Silent[f[0]] = Silence{For: since(), AtLeast: f[1] == "before", Calls: len(f) > 3}
 		}

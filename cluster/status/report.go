@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
@@ -295,8 +296,8 @@ func (c *Context) reportSplit(r *Report) {
 func (c *Context) reportMessages(dir string) []MessageReport {
 	out := []MessageReport{}
 	for _, e := range c.Tree.List(dir) {
-		key, ok := strings.CutPrefix(base(e.Path), "msg-")
-		if !ok || !Says(key, e.Value, e.Stamp) {
+		key, isReason, ok := message.KeyOf(e.Path)
+		if !ok || isReason || !Says(key, e.Value, e.Stamp) {
 			continue
 		}
 		m := MessageReport{Key: key, Level: "info", Text: e.Value}

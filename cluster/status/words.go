@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
@@ -286,8 +287,8 @@ func PossibleSize(t Tree, res string) int64 {
 func (c *Context) Messages(dir, kind string, keep func(key, value string, stamp symlinktree.Stamp) bool) []string {
 	var out []string
 	for _, e := range c.Tree.List(dir) {
-		key, ok := strings.CutPrefix(base(e.Path), "msg-")
-		if ok && strings.HasPrefix(key, kind) && keep(key, e.Value, e.Stamp) {
+		key, isReason, ok := message.KeyOf(e.Path)
+		if ok && !isReason && strings.HasPrefix(key, kind) && keep(key, e.Value, e.Stamp) {
 			out = append(out, key+": "+e.Value)
 		}
 	}

@@ -7,14 +7,15 @@ import (
 	"syscall"
 
 	"mars/cluster/status"
+	"mars/internal/message"
 	"mars/internal/treefault"
 	"mars/internal/vfs"
 )
 
-// treeFault returns why the tree in root cannot be written, "" if no reason is known. marsd notes it in its lock file.
+// treeFault returns why the tree in root cannot be written, if a reason is known. marsd notes it in its lock file.
 // If marsd has not written there lately, the state of the file system tells. A test write would hang on a disk that
 // hangs.
-func treeFault(root string, d *status.Daemon) string {
+func treeFault(root string, d *status.Daemon) message.Message {
 	if m := d.Measured; d.Locked && m != nil && m.Age <= status.FreshAge/2 {
 		return m.TreeFault
 	}
@@ -27,7 +28,7 @@ func treeFault(root string, d *status.Daemon) string {
 	if d.Locked && d.Measured != nil {
 		return d.Measured.TreeFault
 	}
-	return ""
+	return message.Message{}
 }
 
 // readOnly reports whether dir is on a read-only mount. After an error, ext4 shows emergency_ro beside rw.

@@ -4,33 +4,26 @@ package oldsecret
 
 import (
 	"errors"
-	"strings"
 	"syscall"
-)
 
-// Key is the key of the message.
-const Key = "wrn-old-secret"
+	"mars/internal/message"
+)
 
 // Repair tells what ends the message.
 const Repair = "Make the file and its directory writable, or replace the file by that of a node that has only the new secret"
 
-const prefix = "cannot remove the old cluster secret from "
-
-// Text returns the message for the error of writing file.
-func Text(file string, err error) string {
+// Message returns the message for the error of writing file. Its key is message.KeyOldSecret.
+func Message(file string, err error) message.Message {
 	var errno syscall.Errno
 	if errors.As(err, &errno) {
 		err = errno // without the name of the temporary file
 	}
-	return prefix + file + ": " + err.Error()
+	return message.Message{Text: "cannot remove the old cluster secret from " + file + ": " + err.Error(),
+		Reason: message.OldSecret.With(message.Path, file).With(message.Cause, err.Error())}
 }
 
-// Parse is the inverse of Text. file is empty for any other text.
-func Parse(text string) (file, cause string) {
-	rest, ok := strings.CutPrefix(text, prefix)
-	if !ok {
-		return "", ""
-	}
-	file, cause, _ = strings.Cut(rest, ": ")
-	return file, cause
+// Read returns the file from which host cannot remove the old secret, and why; empty if it has not published that.
+func Read(t message.Tree, host string) (file, cause string) {
+	r := message.OfNode(host).Get(t, message.KeyOldSecret).Reason
+	return r.Arg(message.Path), r.Arg(message.Cause)
 }

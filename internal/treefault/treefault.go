@@ -4,25 +4,10 @@ package treefault
 
 import (
 	"errors"
-	"strings"
 	"syscall"
 
+	"mars/internal/message"
 	"mars/internal/vfs"
-	"mars/symlinktree"
-)
-
-// Key is the key of the message with the description. It is not on the disk of the node, which sends it from memory.
-const Key = "err-tree"
-
-// Link returns the path of that message.
-func Link(host string) string { return symlinktree.ActualPath(host, "msg-"+Key) }
-
-// A description is the root of the tree and one of these, or else the root and the text of the error.
-const (
-	noInodes = " has no free inodes"
-	noSpace  = " is full"
-	readOnly = " is read-only"
-	other    = " fails: "
 )
 
 // Is reports whether a write to the tree has failed because of its file system, and not because of the link.
@@ -35,35 +20,33 @@ func Is(err error) bool {
 	return false
 }
 
-// Describe returns the description of an error for which Is holds.
-func Describe(fsys vfs.FS, root string, err error) string {
+// Describe returns the message for an error for which Is holds. Its key is message.KeyTree. It is not on the disk of
+// the node, which sends it from memory.
+func Describe(fsys vfs.FS, root string, err error) message.Message {
 	var errno syscall.Errno
 	errors.As(err, &errno)
 	switch {
 	case errno == syscall.EROFS:
-		return root + readOnly
+		return message.Message{Text: root + " is read-only", Reason: message.Reason{Code: message.TreeFails}}
 	case errno != syscall.ENOSPC:
-		return root + other + errno.Error()
+		return message.Message{Text: root + " fails: " + errno.Error(), Reason: message.Reason{Code: message.TreeFails}}
 	}
 	// A file system that allocates inodes on demand has none left when it has no blocks left.
 	const someBlocks = 1 << 20
 	free, _, _ := fsys.FreeSpace(root)
 	if used, _ := vfs.UsedInodes(fsys, root); used >= 99 && free > someBlocks {
-		return root + noInodes
+		return message.Message{Text: root + " has no free inodes", Reason: message.NoInodes.With(message.Path, root)}
 	}
-	return root + noSpace
+	return message.Message{Text: root + " is full", Reason: message.TreeFull.With(message.Path, root)}
 }
 
-// LacksInodes reports whether a description says that there are no free inodes.
-func LacksInodes(text string) bool { return strings.HasSuffix(text, noInodes) }
-
-// Advice returns the repair for a description, as an imperative sentence, and the command that shows where to begin.
-func Advice(text string) (repair, command string) {
+// Advice returns the repair of a fault, as an imperative sentence, and the command that shows where to begin.
+func Advice(r message.Reason) (repair, command string) {
 	const makeRoom = "Delete files of other programs in that file system, or enlarge it"
-	if root, ok := strings.CutSuffix(text, noInodes); ok {
+	switch root := r.Arg(message.Path); r.Code {
+	case message.NoInodes:
 		return makeRoom, InodeCommand(root)
-	}
-	if root, ok := strings.CutSuffix(text, noSpace); ok {
+	case message.TreeFull:
 		return makeRoom, "du -xahd1 " + root + " | sort -h | tail"
 	}
 	return "Make that file system writable; if it has errors, stop marsd and check it", "dmesg | tail"

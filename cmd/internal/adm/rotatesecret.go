@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/status"
 	"mars/internal/admin/operation"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
@@ -96,7 +95,7 @@ func rotateSecret(_ context.Context, s *session, args []string) error {
 // warnOldSecrets warns of the nodes that cannot remove the old secret from their files, and returns them.
 func warnOldSecrets(s *session) (hosts []string) {
 	for _, h := range symlinktree.Hosts(s.Tree) {
-		if file, cause := oldsecret.Parse(status.MessageText(s.Tree, symlinktree.ActualPath(h, "msg-"+oldsecret.Key))); file != "" {
+		if file, cause := oldsecret.Read(s.Tree, h); file != "" {
 			s.Warn("%s cannot remove the old secret from %s: %s. %s", h, file, cause, oldsecret.Repair)
 			hosts = append(hosts, h)
 		}

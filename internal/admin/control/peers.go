@@ -10,7 +10,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/rules"
 	"mars/internal/machine"
-	"mars/internal/treefault"
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
@@ -156,9 +156,8 @@ func (s *Session) askAll(ctx context.Context, peersIn func(status.Tree) []string
 		dead = dead[:0]
 		for _, p := range peersIn(t) {
 			after := newsOf(t, p)
-			problem, _ := t.Get(symlinktree.ActualPath(s.Node, "msg-needed-connection-with-"+p))
-			unreachable := problem != "" && problem != symlinktree.MessageOK
-			if unreachable || status.MessageText(t, treefault.Link(p)) != "" {
+			unreachable := message.OfNode(s.Node).Get(t, message.KeyConnection+p).Text != ""
+			if unreachable || message.OfNode(p).Get(t, message.KeyTree).Text != "" {
 				after.answers = false // the request does not reach it, or it cannot write its answer
 			}
 			switch state := stateOfPeer(before[p], after, s.Contact(t, p), start, s.Tree.Clock().Now(), s.Window); {

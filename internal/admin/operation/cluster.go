@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"mars/cluster/status"
@@ -12,6 +11,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/message"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -111,9 +111,10 @@ func finishJoin(ctx context.Context, s *control.Session, in rules.JoinInput) err
 			_, _ = s.Pull(in.Peer), s.Trigger(control.ExchangeChanges)
 		}
 		uuid, ok := t.Get(symlinktree.UUIDPath)
-		arrived, trouble := ok && uuid != symlinktree.AnyUUID, joinProblem(s, t, in)
+		arrived := ok && uuid != symlinktree.AnyUUID
+		trouble, reason := joinProblem(s, t, in)
 		switch now := s.Env.Clock(); {
-		case arrived || joinRefused(s, t, in, trouble) == nil:
+		case arrived || joinRefused(s, t, in, reason) == nil:
 			refused = time.Time{}
 		case refused.IsZero():
 			refused = now
@@ -124,7 +125,8 @@ func finishJoin(ctx context.Context, s *control.Session, in rules.JoinInput) err
 	})
 	if err == nil && !refused.IsZero() {
 		t := s.Tree.Snapshot()
-		return joinRefused(s, t, in, joinProblem(s, t, in))
+		_, reason := joinProblem(s, t, in)
+		return joinRefused(s, t, in, reason)
 	}
 	var late *refusal.TimeoutError
 	if errors.As(err, &late) {
@@ -164,36 +166,36 @@ func sameAddress(a, b string) bool {
 const refusalGrace = 4 * time.Second
 
 // joinRefused returns an error if the join cannot work before the operator changes something.
-func joinRefused(s *control.Session, t status.Tree, in rules.JoinInput, trouble string) error {
+func joinRefused(s *control.Session, t status.Tree, in rules.JoinInput, connection message.Code) error {
 	const again = ", and run the same command again; to give up: marsadm leave-cluster"
 	addr, _ := t.Get(symlinktree.IPPath(in.Peer))
 	switch {
-	case status.SecretRefused(trouble):
+	case connection == message.WrongSecret:
 		hint := "give the secret of the cluster in MARS_SECRET"
 		if file, inline := SecretSource(s); !inline {
 			hint = fmt.Sprintf("copy the secret of %s to %s:%s", in.Peer, in.Host, file)
 		}
 		return refusal.New(hint+again, "%s refuses %s: their cluster secrets differ", in.Peer, in.Host)
-	case in.PeerIP != "" && !sameAddress(addr, in.PeerIP) && strings.Contains(trouble, "could not be established"):
+	case in.PeerIP != "" && !sameAddress(addr, in.PeerIP) && connection != "":
 		return refusal.New(fmt.Sprintf("on %s: marsadm lowlevel-set-host-ip %s %s", in.Peer, in.Peer, in.PeerIP)+again,
 			"%s answers at %s, but its cluster has the address %s for it, and %s cannot connect to that one", in.Peer, in.PeerIP, addr, in.Host)
 	}
 	return nil
 }
 
-// joinProblem returns the reason that marsd reports for a join that has not worked yet.
-func joinProblem(s *control.Session, t *symlinktree.Snapshot, in rules.JoinInput) string {
-	message := func(key string) string { return status.MessageText(t, symlinktree.ActualPath(in.Host, "msg-"+key)) }
+// joinProblem returns what marsd reports about a join that has not worked yet, and the code if the connection fails.
+func joinProblem(s *control.Session, t *symlinktree.Snapshot, in rules.JoinInput) (text string, connection message.Code) {
+	own := message.OfNode(in.Host)
 	addr, _ := t.Get(symlinktree.IPPath(in.Peer))
-	switch why, secret := message("needed-connection-with-"+in.Peer), message("err-secret"); {
+	switch why, secret := own.Get(t, message.KeyConnection+in.Peer), own.Get(t, message.KeySecret).Text; {
 	case secret != "":
-		return "marsd says: " + secret
+		return "marsd says: " + secret, ""
 	case !s.Contact(t, s.Node).Within(status.FreshAge):
-		return "marsd has stopped: its last log lines tell why"
-	case why != "":
-		return "marsd says: " + why
+		return "marsd has stopped: its last log lines tell why", ""
+	case why.Text != "":
+		return "marsd says: " + why.Text, why.Reason.Code
 	}
-	return fmt.Sprintf("marsd has not reached %s at %s yet; check address, secret and firewall", in.Peer, addr)
+	return fmt.Sprintf("marsd has not reached %s at %s yet; check address, secret and firewall", in.Peer, addr), ""
 }
 
 // LeaveCluster takes the host out of the cluster, or cancels a pending JoinCluster.

@@ -2,13 +2,14 @@ package operation
 
 import (
 	"context"
-	"path/filepath"
 	"slices"
+	"strings"
 
 	"mars/internal/admin/change"
 	"mars/internal/admin/control"
 	"mars/internal/admin/rules"
 	"mars/internal/lineage"
+	"mars/internal/message"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -85,7 +86,7 @@ func PurgeErrors(_ context.Context, s *control.Session) error {
 	var batch []change.Op
 	for _, dir := range []string{symlinktree.ActualDir(s.Host), s.Res.ActualDir(s.Host)} {
 		for _, e := range s.Tree.List(dir) {
-			if m, _ := filepath.Match("msg-err-*", filepath.Base(e.Path)); m {
+			if key, _, ok := message.KeyOf(e.Path); ok && strings.HasPrefix(key, "err-") {
 				batch = append(batch, change.Delete(e.Path))
 			}
 		}

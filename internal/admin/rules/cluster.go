@@ -9,6 +9,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
@@ -163,8 +164,11 @@ func CheckLeaveCluster(t status.Tree, host string, force bool) error {
 func PlanLeaveCluster(t status.Tree, host, node string) []change.Op {
 	var batch []change.Op
 	for _, h := range status.Hosts(t) {
-		if p := symlinktree.ActualPath(h, "msg-needed-connection-with-"+host); h != host && Has(t, p) {
-			batch = append(batch, change.Delete(p))
+		from, key := message.OfNode(h), message.KeyConnection+host
+		for _, p := range []string{from.Link(key), from.ReasonLink(key)} {
+			if h != host && Has(t, p) {
+				batch = append(batch, change.Delete(p))
+			}
 		}
 	}
 	if host != node {

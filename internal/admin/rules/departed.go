@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"mars/internal/admin/change"
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
@@ -23,7 +24,7 @@ func PlanDeparted(snap *symlinktree.Snapshot, node string, limit symlinktree.Sta
 				batch = append(batch, change.Rmdir(dir))
 			}
 			for _, l := range snap.List(dir) {
-				if own || strings.HasPrefix(dir, "actual-") && filepath.Base(l.Path) == "msg-needed-connection-with-"+host {
+				if key, _, _ := message.KeyOf(l.Path); own || strings.HasPrefix(dir, "actual-") && key == message.KeyConnection+host {
 					batch = append(batch, change.Delete(l.Path))
 				}
 			}

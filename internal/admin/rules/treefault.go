@@ -6,7 +6,6 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
-	"mars/internal/treefault"
 )
 
 // CheckWritable refuses if one of the hosts cannot write its tree: it can neither store an order nor publish a result.
@@ -16,7 +15,7 @@ func CheckWritable(c *status.Context, hosts ...string) error {
 		if cause == "" {
 			continue
 		}
-		repair, command := treefault.Advice(cause)
+		repair, command := c.TreeRepair(h)
 		hint := fmt.Sprintf("%s (on %s: %s)", strings.ToLower(repair), h, command)
 		if h != c.Node && c.Res != "" && isPrimary(c.Tree, c.Resource(), h) {
 			hint += fmt.Sprintf(". If that takes too long, stop the applications and marsd on %s, then: marsadm failover %s", h, c.Res)
