@@ -108,8 +108,8 @@ func (w *worker) publishSyncMode(s *symlinktree.Snapshot, put func(name, value s
 	switch {
 	case st.Current.IsZero() || !w.ownEndKnown(s):
 		// The state is unknown, so an earlier warning stays.
-		if text := w.messages().Current(msgDegraded).Text; text != "" {
-			msgs.Say(msgDegraded, text)
+		if m := w.messages().Current(msgDegraded); m.Text != "" {
+			msgs[msgDegraded] = m.Message
 		}
 		return
 	case st.Current.Host != w.Node:

@@ -12,9 +12,9 @@ import (
 // diskFault is the last I/O error of the disk. It stays published until the administrator has confirmed it, or the node
 // is a member with another disk. A sector that could not be read once deserves a warning even if everything works.
 type diskFault struct {
-	text         string            // empty: none
+	msg          message.Message   // zero: none
 	at           symlinktree.Stamp // of the last error
-	since        time.Time         // when text was set
+	since        time.Time         // when msg was set
 	lastReported *device.DiskFault // last one that the engine has reported
 }
 
@@ -24,28 +24,29 @@ const faultInterval = 10 * time.Second
 // restoreDiskFault loads the fault that was published before marsd was restarted.
 func (w *worker) restoreDiskFault() {
 	m := w.messages().Current(msgDisk)
-	w.disk.fault.text, w.disk.fault.at = m.Text, m.Lamport
+	w.disk.fault.msg, w.disk.fault.at = m.Message, m.Lamport
 }
 
 func (w *worker) reportDiskFault(s *symlinktree.Snapshot, msgs message.Set, st device.Status) {
 	f, node := &w.disk.fault, w.Node
 	if last := st.LastFault; last != nil && last != f.lastReported {
 		f.lastReported = last
-		if f.text == "" || time.Since(f.since) > faultInterval {
+		if f.msg.Text == "" || time.Since(f.since) > faultInterval {
 			f.since = time.Now()
-			f.text = fmt.Sprintf("disk of %s on %s: %v; marsadm clear-disk-error %s hides this", w.Res, node, last.Err, w.Res)
+			f.msg.Reason = message.DiskError.With(message.Cause, fmt.Sprint(last.Err))
+			f.msg.Text = fmt.Sprintf("disk of %s on %s: %v; marsadm clear-disk-error %s hides this", w.Res, node, last.Err, w.Res)
 		}
 		f.at = w.Tree.Clock().Now()
 	}
 	for _, path := range []string{w.Res.TodoPath(node, symlinktree.DiskErrorSeen), w.Res.DataPath(node)} {
-		if e, _ := s.Entry(path); e.Stamp > f.at && f.text != "" {
-			f.text = ""
+		if e, _ := s.Entry(path); e.Stamp > f.at && f.msg.Text != "" {
+			f.msg = message.Message{}
 			if eng := w.Engine(); eng != nil {
 				eng.ForgetReadErrors()
 			}
 		}
 	}
-	if f.text != "" {
-		msgs.Say(msgDisk, f.text)
+	if f.msg.Text != "" {
+		msgs[msgDisk] = f.msg
 	}
 }

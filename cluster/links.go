@@ -21,5 +21,5 @@ func (n *Node) links() *symlinktree.Snapshot {
 // reportBrokenLinks publishes which links of the cluster are broken.
 func (n *Node) reportBrokenLinks() {
 	n.links()
-	n.messages().Say(msgBroken, n.filter.Complaint())
+	n.messages().Set(msgBroken, n.filter.Message())
 }

@@ -253,12 +253,12 @@ func (w *worker) round() {
 	actions := w.decide(s, f)
 	msgs := make(message.Set)
 	w.Mend(s)
-	if text := w.Broken(); text != "" {
-		msgs.Say(msgBroken, text)
+	if m := w.BrokenLinks(); m.Text != "" {
+		msgs[msgBroken] = m
 	}
 	for _, a := range actions {
 		if m, ok := a.(plan.Say); ok {
-			msgs.Say(m.Key, m.Text)
+			msgs[m.Key] = message.Message{Text: m.Text, Reason: m.Reason}
 			continue
 		}
 		w.Log.Debug("step", keyAction, a.String())

@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"mars/cluster/local"
@@ -47,6 +48,7 @@ type Fetcher struct {
 	completed        completedLog
 	missingAtPrimary logfile.Position // end of a log of which the primary has no more
 	failure          string           // see plan.Facts.FetchError
+	timedOut         bool             // see plan.Facts.FetchTimedOut
 	sources          *sources
 	refetches        refetches
 	replayed         replayedCopies
@@ -150,6 +152,7 @@ func (f *Fetcher) finished(j *job, err error) {
 	}
 	f.Log.Warn("fetch interrupted", logkey.Log, log.String(), logkey.Peer, peer, logkey.Err, err)
 	f.failure = fmt.Sprintf("fetch of %s from %s fails: %v", log, peer, rootCause(err))
+	f.timedOut = errors.Is(err, syscall.ETIMEDOUT)
 	lacksLog := false
 	switch {
 	case errors.Is(err, errOtherLog):
@@ -188,7 +191,7 @@ func (f *Fetcher) Facts(to *plan.Facts) {
 			f.failure = ""
 		}
 	}
-	to.FetchError = f.failure
+	to.FetchError, to.FetchTimedOut = f.failure, f.timedOut
 }
 
 // Looked tells the running subscription that the links were read: another member may have more of the log.

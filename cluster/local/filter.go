@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"mars/internal/logkey"
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
@@ -97,12 +98,16 @@ func (v *Filter) markBroken(path, why string, before symlinktree.Entry, known bo
 	v.Log.Warn("ignoring a broken link", logkey.Path, path, logkey.Err, why, "in-force", inForce)
 }
 
-// Complaint describes the broken links; empty if there are none.
-func (v *Filter) Complaint() string {
+// Message describes the broken links; zero if there are none.
+func (v *Filter) Message() message.Message {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if len(v.bad) == 0 {
-		return ""
+		return message.Message{}
+	}
+	reason := message.Reason{Code: message.BrokenLinks}
+	for _, p := range slices.Sorted(maps.Keys(v.good)) {
+		reason = reason.With(p, v.good[p].Value)
 	}
 	var parts []string
 	for _, p := range slices.Sorted(maps.Keys(v.bad)) {
@@ -116,7 +121,7 @@ func (v *Filter) Complaint() string {
 		}
 		parts = append(parts, fmt.Sprintf("%s: %.200s; %s", p, v.bad[p], inForce))
 	}
-	return "broken links are ignored, set them again: " + strings.Join(parts, "; ")
+	return message.Message{Text: "broken links are ignored, set them again: " + strings.Join(parts, "; "), Reason: reason}
 }
 
 // Lost returns the last valid values of the broken links.

@@ -15,6 +15,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/logkey"
+	"mars/internal/message"
 	"mars/internal/vfs"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -130,8 +131,8 @@ func Put(t *symlinktree.Tree, log *slog.Logger, path, value string) {
 // Sync makes the links of the resource durable.
 func (r *Replica) Sync() error { return r.Tree.SyncDir(r.Res.Dir()) }
 
-// Broken describes the broken links; empty if there are none.
-func (r *Replica) Broken() string { return r.filter.Complaint() }
+// BrokenLinks describes the broken links; zero if there are none.
+func (r *Replica) BrokenLinks() message.Message { return r.filter.Message() }
 
 // Mend rewrites broken links that only this node writes. Otherwise their last valid value would be lost at a restart.
 func (r *Replica) Mend(s *symlinktree.Snapshot) {

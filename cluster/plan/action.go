@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 
+	"mars/internal/message"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -117,7 +118,10 @@ type (
 	InvalidateTail struct{ From int64 }
 	// Say publishes a message in the link msg-KEY. Key is one of the reasons. The message is cleared as soon as a plan
 	// does not contain it.
-	Say struct{ Key, Text string }
+	Say struct {
+		Key, Text string
+		Reason    message.Reason // zero if the key tells programs enough
+	}
 )
 
 func (Attach) String() string { return "attach" }

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/logstate"
+	"mars/internal/message"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -154,8 +155,14 @@ func (d *decision) run() {
 
 func (d *decision) emit(a Action) { d.actions = append(d.actions, a) }
 
+// say publishes a message whose key tells programs enough.
 func (d *decision) say(key, format string, args ...any) {
-	d.emit(Say{key, fmt.Sprintf(format, args...)})
+	d.explain(key, message.Reason{}, format, args...)
+}
+
+// explain publishes a message with its reason.
+func (d *decision) explain(key string, why message.Reason, format string, args ...any) {
+	d.emit(Say{key, fmt.Sprintf(format, args...), why})
 }
 
 // transition adds an action that changes the mode of the engine, unless another one is running or has just failed.

@@ -2,11 +2,13 @@ package plan
 
 import (
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
 	"mars/cluster/internal/logstate"
 	"mars/cluster/space"
+	"mars/internal/message"
 )
 
 // The message about emergency mode names its cause, and the message of a secondary tells the operator what to do and
@@ -215,8 +217,38 @@ func TestEmergencyCause(t *testing.T) {
 	} {
 		d := decision{}
 		d.f.Space = state
-		if got := d.emergencyCause(true); !strings.Contains(got, want) {
+		if _, got := d.emergencyCause(true); !strings.Contains(got, want) {
 			t.Errorf("%+v: %q, want %q", state, got, want)
+		}
+	}
+}
+
+// Programs tell the causes of these messages apart by their reasons.
+func TestMessageReasons(t *testing.T) {
+	limit := withSpace(func(s *space.State) { s.Emergency, s.Limit = true, 30 })
+	incomplete := map[string]string{"syncstatus-b": "0"}
+	for _, c := range []struct {
+		tree  map[string]string
+		facts func(f *Facts)
+		key   string
+		want  message.Code
+	}{
+		{primaryTree(nil), limit, ReasonEmergency, message.EmergencyLimit},
+		{primaryTree(nil), withSpace(level(4)), ReasonEmergency, message.Other},
+		{nil, func(f *Facts) { f.Space.Emergency = true }, ReasonFetch, message.EmergencyLimit},
+		{nil, func(f *Facts) { f.Space.Emergency, f.Space.Level = true, space.LevelFetch }, ReasonFetch, message.NoSpace},
+		{nil, func(f *Facts) { f.Logs, f.Alive = nil, nil }, ReasonFetch, message.NoSource},
+		{nil, func(f *Facts) { f.Logs, f.FetchError = nil, "x" }, ReasonFetchStalled, message.Other},
+		{nil, func(f *Facts) { f.Logs, f.FetchError, f.FetchTimedOut = nil, "x", true }, ReasonFetchStalled, message.TimedOut},
+		{incomplete, func(f *Facts) { f.SyncQueued = true }, ReasonSyncStart, message.Queued},
+		{incomplete, func(f *Facts) { f.Alive = nil }, ReasonSyncStart, message.Other},
+	} {
+		links, f := maps.Clone(base), caughtUpFacts()
+		maps.Copy(links, c.tree)
+		c.facts(&f)
+		actions := decide(snapshot(t, links), "r0", f)
+		if !slices.ContainsFunc(actions, func(a Action) bool { m, _ := a.(Say); return m.Key == c.key && m.Reason.Code == c.want }) {
+			t.Errorf("no message %s with the reason %s: %v", c.key, c.want, actions)
 		}
 	}
 }

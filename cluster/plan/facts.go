@@ -102,13 +102,14 @@ type Facts struct {
 	HeldInUse bool // ... and clients have had it open since then
 	OpenCount int
 
-	Fetch        *FetchFact
-	FetchStalled bool            // ... and no data has arrived for a long time, although another member has more
-	FetchError   string          // why the last subscription failed; empty once data has arrived again
-	Avoid        map[string]bool // peers that failed recently as a source: not asked
-	Distrust     map[string]bool // peers that sent damaged data, or nothing, recently: asked last
-	Syncing      string          // source of the running full sync; empty: none runs
-	SyncStalled  bool            // ... and it has not made progress for a long time
+	Fetch         *FetchFact
+	FetchStalled  bool            // ... and no data has arrived for a long time, although another member has more
+	FetchError    string          // why the last subscription failed; empty once data has arrived again
+	FetchTimedOut bool            // ... because its connection has timed out
+	Avoid         map[string]bool // peers that failed recently as a source: not asked
+	Distrust      map[string]bool // peers that sent damaged data, or nothing, recently: asked last
+	Syncing       string          // source of the running full sync; empty: none runs
+	SyncStalled   bool            // ... and it has not made progress for a long time
 
 	Restored    symlinktree.Replay // position of this node before it was restored from an older state; zero: it was not
 	Unconfirmed bool               // only links from peers say that this node is a member

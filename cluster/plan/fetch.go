@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"mars/cluster/history"
+	"mars/cluster/space"
+	"mars/internal/message"
 	"mars/internal/takeover"
 	"mars/logfile"
 )
@@ -16,14 +18,18 @@ func (d *decision) fetch() {
 	}
 	want := d.fetchTarget()
 	if want != nil && d.f.FetchError != "" && d.h.Length(want.Log) > d.f.SizeOf(want.Log) {
-		d.say(ReasonFetchStalled, "%s", d.f.FetchError)
+		d.sayFetchError()
 	}
 	if want != nil && want.Log == d.f.OtherLog {
 		want = nil // a split brain; see package history
 	}
 	if why := d.f.Space.FetchObstacle(d.primary == d.f.Node); why != "" {
 		if want != nil {
-			d.say(ReasonFetch, "%s does not fetch %s: %s in its file system of the logs; free space there%s", d.f.Node, want.Log, why, d.keptFor())
+			reason := message.Reason{Code: message.NoSpace}
+			if d.f.Space.Level < space.LevelFetch {
+				reason.Code = message.EmergencyLimit
+			}
+			d.explain(ReasonFetch, reason, "%s does not fetch %s: %s in its file system of the logs; free space there%s", d.f.Node, want.Log, why, d.keptFor())
 		}
 		d.stopFetch()
 		return
@@ -38,8 +44,17 @@ func (d *decision) fetch() {
 		// A running subscription keeps its source while that is reachable.
 		d.emit(StopFetch{})
 	case d.f.FetchStalled:
-		d.say(ReasonFetchStalled, "fetch of %s from %s stands at %d, although %d bytes of it are known to exist", want.Log, d.f.Fetch.Peer, d.f.SizeOf(want.Log), d.h.Length(want.Log))
+		d.explain(ReasonFetchStalled, otherReason, "fetch of %s from %s stands at %d, although %d bytes of it are known to exist", want.Log, d.f.Fetch.Peer, d.f.SizeOf(want.Log), d.h.Length(want.Log))
 	}
+}
+
+// sayFetchError reports why the last subscription has failed.
+func (d *decision) sayFetchError() {
+	reason := otherReason
+	if d.f.FetchTimedOut {
+		reason.Code = message.TimedOut
+	}
+	d.explain(ReasonFetchStalled, reason, "%s", d.f.FetchError)
 }
 
 // mayFetch reports whether logs are fetched. A takeover uses the logs that are here: an old primary that still writes
@@ -71,9 +86,9 @@ func (d *decision) fetchTarget() *FetchFact {
 			if peer == "" {
 				switch missing := d.h.Length(log) > here; {
 				case missing && d.f.FetchError != "":
-					d.say(ReasonFetchStalled, "%s", d.f.FetchError)
+					d.sayFetchError()
 				case missing:
-					d.say(ReasonFetch, "no live member has %s beyond %d", log, here)
+					d.explain(ReasonFetch, message.Reason{Code: message.NoSource}, "no live member has %s beyond %d", log, here)
 				}
 				return nil
 			}

@@ -1,5 +1,7 @@
 package plan
 
+import "mars/internal/message"
+
 // Reasons are the keys of messages (links msg-KEY). Scripts search for them. Where the original has a key, it is the
 // same.
 const (
@@ -7,12 +9,12 @@ const (
 	ReasonSplitBrain   = "err-splitbrain-detected"
 	ReasonHole         = "err-log-not-contiguous"
 	ReasonNotEqual     = "inf-versionlink-not-equal"
-	ReasonFetch        = "inf-fetch"
-	ReasonFetchStalled = "wrn-fetch-stalled"
+	ReasonFetch        = message.KeyFetch
+	ReasonFetchStalled = message.KeyFetchStalled
 	ReasonRefetch      = "wrn-log-refetch"
 	ReasonLogNumbers   = "err-log-numbers"
 	ReasonLogLost      = "err-log-removed"
-	ReasonSyncStart    = "inf-sync-start"
+	ReasonSyncStart    = message.KeySyncStart
 	ReasonSyncStalled  = "wrn-sync-stalled"
 	ReasonAttach       = "err-attach"
 	ReasonReplayLink   = "err-replaylink-not-readable"
@@ -27,5 +29,8 @@ const (
 	ReasonRestored     = "wrn-restored"
 	ReasonSpaceLow     = "wrn-space-low"
 	ReasonSpaceErr     = "err-space-low"
-	ReasonEmergency    = "err-emergency"
+	ReasonEmergency    = message.KeyEmergency
 )
+
+// otherReason is the reason of a message to which none of the codes of its key applies.
+var otherReason = message.Reason{Code: message.Other}

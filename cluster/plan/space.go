@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/logstate"
 	"mars/cluster/space"
 	"mars/cluster/status"
+	"mars/internal/message"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -47,7 +48,8 @@ func (d *decision) mustBypassLog() bool {
 func (d *decision) handleEmergency() (done bool) {
 	must, bypassed := d.mustBypassLog(), d.f.LogState == logstate.Bypassed
 	if must || bypassed {
-		d.say(ReasonEmergency, "%s", status.EmergencyMessage(string(d.r), d.f.Node, d.emergencyCause(must)))
+		code, cause := d.emergencyCause(must)
+		d.explain(ReasonEmergency, code.With(message.Cause, cause), "%s", status.EmergencyMessage(string(d.r), d.f.Node, cause))
 	}
 	switch {
 	case bypassed && must:
@@ -63,21 +65,21 @@ func (d *decision) handleEmergency() (done bool) {
 }
 
 // emergencyCause tells why writes are not logged.
-func (d *decision) emergencyCause(must bool) string {
+func (d *decision) emergencyCause(must bool) (message.Code, string) {
 	sp := d.f.Space
 	switch {
 	case !must:
-		return "this is about to end, there is space again"
+		return message.Other, "this is about to end, there is space again"
 	case sp.Held:
-		return "its log got no space, and is tried again after --emergency-hold (a quota, if that does not help)"
+		return message.Other, "its log got no space, and is tried again after --emergency-hold (a quota, if that does not help)"
 	case sp.Level >= space.LevelEmergency:
-		return fmt.Sprintf("the space for logs is used up (level %d of %d: less than %d bytes are free)", sp.Level, space.LevelEmergency, sp.Below)
+		return message.Other, fmt.Sprintf("the space for logs is used up (level %d of %d: less than %d bytes are free)", sp.Level, space.LevelEmergency, sp.Below)
 	case sp.Emergency && sp.Limit > 0:
-		return fmt.Sprintf("less than %d%% of the space for logs is free, its emergency limit (marsadm set-emergency-limit)", sp.Limit)
+		return message.EmergencyLimit, fmt.Sprintf("less than %d%% of the space for logs is free, its emergency limit (marsadm set-emergency-limit)", sp.Limit)
 	case sp.Emergency && sp.Level > 0:
-		return fmt.Sprintf("the space for logs was used up, and not enough is free yet (level %d, 0 ends it)", sp.Level)
+		return message.Other, fmt.Sprintf("the space for logs was used up, and not enough is free yet (level %d, 0 ends it)", sp.Level)
 	}
-	return "its log got no space although the file system seems to have some (a quota?)"
+	return message.Other, "its log got no space although the file system seems to have some (a quota?)"
 }
 
 // logBehindGap returns the log with which logging starts again after emergency mode.

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"mars/cluster/history"
+	"mars/internal/message"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -31,7 +32,7 @@ func (d *decision) sync() {
 			d.emit(RestartSync{})
 		}
 		if d.in.sync {
-			d.say(ReasonSyncStart, "full sync of %s waits: %s has data that is in no log; it starts again when %s logs again", d.r, src, src)
+			d.explain(ReasonSyncStart, otherReason, "full sync of %s waits: %s has data that is in no log; it starts again when %s logs again", d.r, src, src)
 		}
 		return
 	}
@@ -44,11 +45,11 @@ func (d *decision) sync() {
 	case why != "":
 		d.stopSync()
 		if d.in.sync {
-			d.say(ReasonSyncStart, "full sync of %s waits: %s", d.r, why)
+			d.explain(ReasonSyncStart, otherReason, "full sync of %s waits: %s", d.r, why)
 		}
 	case d.f.SyncQueued:
 		d.stopSync()
-		d.say(ReasonSyncStart, "full sync of %s waits for its turn: as many run on %s as its sync-limit allows", d.r, d.f.Node)
+		d.explain(ReasonSyncStart, message.Reason{Code: message.Queued}, "full sync of %s waits for its turn: as many run on %s as its sync-limit allows", d.r, d.f.Node)
 	case d.f.Syncing == "":
 		if d.f.Busy == "" {
 			// Data that was copied from another member, or at an unknown position, does not count.
