@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"mars/cluster/internal/peers"
 	"mars/symlinktree"
 )
 
@@ -16,7 +17,7 @@ func TestNewAddress(t *testing.T) { fakeTime(t, testNewAddress) }
 func testNewAddress(t *testing.T) {
 	nodes := newTestNodes(t, "a", "b")
 	a, b := nodes["a"], nodes["b"]
-	_, old, err := peerAddr(b.cfg.Bind)
+	old, err := peers.DataAddr(b.cfg.Bind)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,22 +69,5 @@ func testJoinAfterRemoval(t *testing.T) {
 	b.awaitLink("userspace/news", "1") // b has connected, and can read the tree of a
 	if v := a.get("ips/ip-b"); v != "" {
 		t.Errorf("a accepts the address %s of a node that was removed", v)
-	}
-}
-
-func TestOtherAddresses(t *testing.T) {
-	for _, c := range []struct{ addr, listens, caller, want string }{
-		{"10.0.0.9", "10.0.0.2:7777", "10.0.0.2", "10.0.0.2"},
-		{"10.0.0.9", "0.0.0.0:7777", "10.0.0.2", "10.0.0.2"},
-		{"10.0.0.9", "0.0.0.0:7900", "10.0.0.2", "10.0.0.2:7900"},
-		{"10.0.0.9:7900", "", "10.0.0.2", "10.0.0.2:7900"},
-		{"10.0.0.9", "192.168.0.2", "10.0.0.1", "192.168.0.2 10.0.0.1"}, // behind NAT
-		{"10.0.0.2", "0.0.0.0", "10.0.0.2", ""},
-		{"10.0.0.2", "", "", ""},
-		{"nowhere", "", "fe80::1%eth0", "fe80::1%eth0"},
-	} {
-		if got := strings.Join(otherAddresses(c.addr, c.listens, c.caller), " "); got != c.want {
-			t.Errorf("%+v: got %q", c, got)
-		}
 	}
 }

@@ -9,14 +9,10 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/plan"
-	"mars/cluster/status"
 	"mars/internal/elapsed"
 	"mars/logfile"
 	"mars/symlinktree"
 )
-
-// newsDelay is how long it may take until a connected node learns of a write.
-const newsDelay = time.Second
 
 // openLinkAges continues the notes of the previous marsd.
 func (n *Node) openLinkAges() {
@@ -48,7 +44,7 @@ func (w *worker) noteLogEnd(s *symlinktree.Snapshot, f plan.Facts) {
 	if !ok {
 		return
 	}
-	ages, newest := w.ages.log.Load(), w.n.newsGap(end.Log.Host)
+	ages, newest := w.ages.log.Load(), w.n.peers.NewsGap(end.Log.Host)
 	if ages == nil {
 		ages, newest = elapsed.OpenLog(elapsed.File{FS: w.FS, Path: w.File(elapsed.FileName), Now: w.n.cfg.Now}), elapsed.Unknown
 	}
@@ -100,36 +96,6 @@ func oldestPosition(h *history.History, members []string) (oldest logfile.Positi
 	return oldest
 }
 
-// newsGap returns the greatest age of a write on host of which this node learns only now.
-func (n *Node) newsGap(host string) time.Duration {
-	if host == n.cfg.Node {
-		return newsDelay
-	}
-	p := n.peer(host)
-	if p == nil {
-		return elapsed.Unknown
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	complete := time.Now()
-	switch {
-	case time.Since(p.lastNews) > status.FreshAge:
-		complete = p.lastNews
-	case time.Since(p.silentUntil) < status.FreshAge:
-		complete = p.silentFrom
-	}
-	return min(time.Since(complete), elapsed.Unknown) + newsDelay
-}
-
-// noteNews notes a sign of life, and the silence that it ends. mu of the peer is held.
-func (s *nodeState) noteNews() {
-	now := time.Now()
-	if now.Sub(s.lastNews) > status.FreshAge {
-		s.silentFrom, s.silentUntil = s.lastNews, now
-	}
-	s.lastNews = now
-}
-
 // recordAge returns the age of a record for the replay delay. Its stamp counts only if it fits what this node has
 // measured. Otherwise the least age counts.
 func (w *worker) recordAge(at logfile.Position, stamp time.Time) time.Duration {
@@ -138,7 +104,7 @@ func (w *worker) recordAge(at logfile.Position, stamp time.Time) time.Duration {
 		return 0
 	}
 	least, most, _ := ages.Age(at)
-	if now, ok := w.n.clockOf(at.Log.Host); ok && least > 0 && now.Sub(stamp) <= most {
+	if now, ok := w.n.peers.ClockOf(at.Log.Host); ok && least > 0 && now.Sub(stamp) <= most {
 		return max(least, now.Sub(stamp))
 	}
 	return least

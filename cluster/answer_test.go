@@ -28,7 +28,7 @@ func testAnswerHasWhatWasWritten(t *testing.T) {
 	if v := b.get("userspace/word"); v != "" || stamp(symlinktree.AnsweredLink) > written {
 		t.Fatalf("before the request b has word %q, want none; the last answer of a is from %v, the word from %v", v, stamp(symlinktree.AnsweredLink), written)
 	}
-	b.node.nudgePeers(t.Context())
+	b.node.peers.NudgeAll(t.Context())
 	b.await("has an answer of a", func() bool { return stamp(symlinktree.AnsweredLink) > written })
 	if v := b.get("userspace/word"); v != "1" {
 		t.Errorf("with the answer b has word %q, want 1", v)

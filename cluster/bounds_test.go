@@ -10,6 +10,7 @@ import (
 	"mars/cluster/export"
 	"mars/cluster/fetch"
 	"mars/cluster/fullsync"
+	"mars/cluster/internal/peers"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/internal/testutil"
@@ -23,10 +24,10 @@ func TestDocumentedBounds(t *testing.T) {
 	known := testutil.Durations(c)
 	delete(known, "TreePoll") // only the simulation sets it
 	maps.Copy(known, map[string]time.Duration{
-		"nudgeTimeout": nudgeTimeout, "lastReportTimeout": fetch.LastReportTimeout, "mergeProbeTimeout": mergeProbeTimeout,
+		"nudgeTimeout": peers.NudgeTimeout, "lastReportTimeout": fetch.LastReportTimeout, "mergeProbeTimeout": peers.ProbeTimeout,
 		"offerDeadline": fullsync.OfferDeadline, "resyncTimeout": fullsync.ChangesTimeout, "maxHoldoff": maxHoldoff,
-		"feedDrainTimeout": feedDrainTimeout, "gossipLeaveTimeout": gossipLeaveTimeout, "leavePatience": export.LeavePatience, "exportPatience": export.Patience,
-		"shutdownTimeout": shutdownTimeout, "RejoinInterval": rejoinRetries * c.RetryMax,
+		"feedDrainTimeout": peers.DrainTimeout, "gossipLeaveTimeout": peers.LeaveTimeout, "leavePatience": export.LeavePatience, "exportPatience": export.Patience,
+		"shutdownTimeout": shutdownTimeout, "RejoinInterval": peers.RejoinRetries * c.RetryMax,
 	})
 	for name, d := range known {
 		if told[name] != d.String() {
@@ -40,11 +41,11 @@ func TestDocumentedBounds(t *testing.T) {
 			t.Errorf("the documentation has a bound %s that the code does not have", name)
 		}
 	}
-	if gossipPreset("10.0.0.1") != transport.PresetWAN {
+	if peers.GossipPreset("10.0.0.1") != transport.PresetWAN {
 		t.Error("the documentation has the intervals of another preset")
 	}
 	retry := c.RetryMax / time.Second
-	for _, text := range []string{fmt.Sprintf("sends nothing for %d x %d s", local.StallRetries, retry), fmt.Sprintf("at least %d x `RetryMax`", contactRetries),
+	for _, text := range []string{fmt.Sprintf("sends nothing for %d x %d s", local.StallRetries, retry), fmt.Sprintf("at least %d x `RetryMax`", peers.ContactRetries),
 		fmt.Sprintf("asked last for %d x %d s", fetch.DistrustTries, retry),
 		fmt.Sprintf("fetched again %d times at once", plan.MaxRefetches), fmt.Sprintf("then every %d x %d s", fetch.SlowRefetch, retry),
 		fmt.Sprintf("not answered for %d s", waitScans*c.Scan/time.Second)} {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"mars/cluster/fullsync"
+	"mars/cluster/internal/peers"
 	"mars/internal/faultnet"
 	"mars/internal/nbdclient"
 	"mars/internal/takeover"
@@ -103,7 +104,7 @@ func newTestNodes(t *testing.T, names ...string) map[string]*testNode {
 		} else {
 			first := nodes[names[0]]
 			n.edit(func(tr *symlinktree.Tree) error {
-				return errors.Join(tr.SetAt("uuid", symlinktree.AnyUUID, preliminaryStamp), tr.SetAt("ips/ip-"+first.name, first.cfg.Bind, preliminaryStamp))
+				return errors.Join(tr.SetAt("uuid", symlinktree.AnyUUID, peers.PreliminaryStamp), tr.SetAt("ips/ip-"+first.name, first.cfg.Bind, peers.PreliminaryStamp))
 			})
 		}
 		nodes[name] = n

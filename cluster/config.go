@@ -6,13 +6,13 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
-	"net/netip"
 	"os"
 	"path"
 	"slices"
 	"strconv"
 	"time"
 
+	"mars/cluster/internal/peers"
 	"mars/cluster/space"
 	"mars/device"
 	"mars/internal/vfs"
@@ -185,7 +185,7 @@ func (c *Config) Validate() error {
 	} else if !st.IsDir() {
 		bad("root %s is not a directory", c.Root)
 	}
-	if _, _, err := splitBind(c.Bind); err != nil {
+	if _, _, err := peers.SplitAddr(c.Bind); err != nil {
 		bad("bind: %w", err)
 	}
 	if c.Secret == "" && c.SecretFile == "" && c.Identity == nil {
@@ -224,17 +224,6 @@ func (c *Config) Validate() error {
 		bad("log rotate size %d is negative", c.LogRotateSize)
 	}
 	return errors.Join(errs...)
-}
-
-// contactRetries x RetryMax is the least time that a starting node waits for members that do not answer. A member with
-// a new address can only connect from its side, and pauses for up to RetryMax between two tries.
-const contactRetries = 2
-
-func (c *Config) firstContact() time.Duration {
-	if c.FirstContact == 0 {
-		return 0
-	}
-	return max(c.FirstContact, contactRetries*c.RetryMax)
 }
 
 // discardZeroes reports whether a disk matches Config.DiscardZeroes.
@@ -319,37 +308,6 @@ func (c *Config) WriteNBDClient(dir, name string) error {
 		return err
 	}
 	return a.WriteClient(dir, name)
-}
-
-// splitBind parses ADDR[:PORT] of the gossip port.
-func splitBind(bind string) (host string, port int, err error) {
-	host, p, err := net.SplitHostPort(bind)
-	if err != nil {
-		host, p = bind, strconv.Itoa(DefaultPort)
-		if _, err := netip.ParseAddr(host); err != nil {
-			return "", 0, fmt.Errorf("%q is not ADDR or ADDR:PORT", bind)
-		}
-	}
-	if ip, err := netip.ParseAddr(host); err == nil {
-		if err := symlinktree.CheckZone(ip); err != nil {
-			return "", 0, err
-		}
-	}
-	port, err = strconv.Atoi(p)
-	if err != nil || port < 1 || port > 65534 {
-		return "", 0, fmt.Errorf("%q: port must be 1..65534 (data uses the next one)", bind)
-	}
-	return host, port, nil
-}
-
-// peerAddr turns the value of an ips/ip-HOST link (ADDR or ADDR:PORT) into the
-// addresses of gossip and data.
-func peerAddr(value string) (gossip, data string, err error) {
-	host, port, err := splitBind(value)
-	if err != nil {
-		return "", "", err
-	}
-	return net.JoinHostPort(host, strconv.Itoa(port)), net.JoinHostPort(host, strconv.Itoa(port+1)), nil
 }
 
 // Reload takes over the settings that can change while the node runs. The others

@@ -17,7 +17,7 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	f := plan.Facts{
 		Node: w.Node, Busy: w.step.name, Holdoff: w.step.backoff.Reason(), ResizeFailed: w.resizeRetry.Reason(), Closing: w.closing(),
 		Recovered: w.own.recovered.Load(), Damage: w.own.damage, GivenUp: w.own.maxDiscardedSeq, OtherDisk: w.disk.other,
-		Alive: n.alive(), Heard: n.firstContactDone(members), Unconfirmed: n.unconfirmed(s, w.Res), Restored: n.restoredTo(w.Res),
+		Alive: n.peers.Alive(), Heard: n.peers.FirstContactDone(members), Unconfirmed: n.merger.Unconfirmed(s, w.Res), Restored: n.merger.RestoredTo(w.Res),
 		OtherLog: w.fetch.OtherLog(s), RotateSize: n.rotateSize.Load(), Space: n.space.State(string(w.Res), w.emergencyLimit()),
 	}
 	f.SyncQueued = !w.syncTurn(s, f.Alive)
@@ -32,13 +32,13 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	st := eng.Status()
 	w.engineFacts(&f, chain, st)
 	w.staleFacts(&f, st)
-	f.Unheard, f.Refused = n.pendingMember(members, f.Current.Host), n.refusedMember(members)
+	f.Unheard, f.Refused = n.peers.PendingMember(members, f.Current.Host), n.peers.RefusedMember(members)
 	if p, _ := s.Get(w.Res.PrimaryPath()); p == f.Node && f.Mode != plan.ModeLogging {
 		asked := f.Alive
 		if _, ok := takeover.Accepted(s, w.Res, f.Node, f.Current); ok {
-			asked = n.peers.heardWithin(min(n.cfg.AliveWindow, takeoverBeats*n.cfg.Heartbeat))
+			asked = n.peers.HeardWithin(min(n.cfg.AliveWindow, takeoverBeats*n.cfg.Heartbeat))
 		}
-		f.Awaited, f.TailCutAt = n.awaited(asked, w.designationSettled(s)), w.tailCutAt
+		f.Awaited, f.TailCutAt = n.peers.Awaited(asked, w.designationSettled(s)), w.tailCutAt
 	}
 	return f
 }
@@ -101,3 +101,7 @@ func (w *worker) logState(chain *logfile.Chain, st device.Status) logstate.State
 	}
 	return logstate.Sound
 }
+
+// takeoverBeats is after how many heartbeats without news a takeover does not wait for a member. marsadm failover has
+// waited as long.
+const takeoverBeats = 10

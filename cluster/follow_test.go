@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -12,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mars/cluster/internal/peers"
 	"mars/internal/faultnet"
 	"mars/internal/testutil"
 	"mars/internal/vfs/crashfs"
@@ -76,9 +76,9 @@ func newBubble(t *testing.T, network *faultnet.Network, members, joining, resour
 			}
 		} else { // as marsadm join-cluster does
 			set(symlinktree.IPPath(name(i)), bubbleIP(i)+":7777")
-			stamp = preliminaryStamp - 1
+			stamp = peers.PreliminaryStamp - 1
 			set(symlinktree.IPPath(name(0)), bubbleIP(0)+":7777")
-			stamp = preliminaryStamp - 1
+			stamp = peers.PreliminaryStamp - 1
 			set(symlinktree.UUIDPath, symlinktree.AnyUUID)
 		}
 		for j := range resources {
@@ -228,7 +228,7 @@ func TestJoinLargeCluster(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b := newBubble(t, faultnet.New(1), 2*fullMeshPeers, 2, 0, nil)
+		b := newBubble(t, faultnet.New(1), 2*peers.FullMesh, 2, 0, nil)
 		defer b.stop()
 		for _, n := range b.nodes {
 			if took := b.all(symlinktree.ActualPath(n.cfg.Node, "time"), ""); took > 5*time.Second {
@@ -241,73 +241,4 @@ func TestJoinLargeCluster(t *testing.T) {
 			}
 		}
 	})
-}
-
-// Whichever nodes are down, changes reach all others, and each node follows only as many peers as necessary.
-func TestChooseFollowed(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 1))
-	for _, count := range []int{2, 5, fullMeshPeers + 1, fullMeshPeers + 2, 50, 200} {
-		for _, dead := range []int{0, count / 10, count / 2, count - 2} {
-			name := func(i int) string { return fmt.Sprintf("n%03d", i) }
-			down := make(map[string]bool)
-			for _, i := range rng.Perm(count)[:dead] {
-				down[name(i)] = true
-			}
-			follows := make(map[string]map[string]bool)
-			for i := range count {
-				var peers []candidate
-				for j := range count {
-					if j != i {
-						peers = append(peers, candidate{name: name(j), randomRank: rng.Uint64(), down: down[name(j)], sharesResource: j == (i+7)%count})
-					}
-				}
-				chosen := chooseFollowed(name(i), peers)
-				follows[name(i)] = chosen
-				if near := name((i + 7) % count); near != name(i) && !chosen[near] {
-					t.Fatalf("%d nodes: %s does not follow %s, with which it shares a resource", count, name(i), near)
-				}
-				if dead == 0 && len(chosen) > max(fullMeshPeers, randomPeers+2) {
-					t.Fatalf("%d nodes: %s follows %d, more than necessary", count, name(i), len(chosen))
-				}
-			}
-			for i := range count {
-				if down[name(i)] {
-					continue
-				}
-				heard, todo := map[string]bool{name(i): true}, []string{name(i)}
-				for len(todo) > 0 {
-					at := todo[0]
-					todo = todo[1:]
-					for next := range follows[at] {
-						if !down[next] && !heard[next] {
-							heard[next] = true
-							todo = append(todo, next)
-						}
-					}
-				}
-				if len(heard) != count-dead {
-					t.Fatalf("%d nodes, %d down: %s gets the changes of only %d nodes", count, dead, name(i), len(heard))
-				}
-			}
-		}
-	}
-}
-
-// In a large cluster a node sends fewer heartbeats to its peers, but still enough.
-func TestSharedHeartbeats(t *testing.T) {
-	for count, want := range map[int]int{1: 60, 19: 60, 39: 30, 199: 6, 5000: 6} {
-		n := &Node{cfg: DefaultConfig("/mars", "a"), peers: peers{known: make(map[string]*peer)}, heartbeatPhase: 12345}
-		for i := range count {
-			n.peers.known[fmt.Sprint(i)] = nil
-		}
-		told := 0
-		for i := range 60 {
-			if n.sharesHeartbeat(i) {
-				told++
-			}
-		}
-		if told != want {
-			t.Errorf("%d peers get %d heartbeats in a minute, want %d", count, told, want)
-		}
-	}
 }

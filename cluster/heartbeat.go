@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"mars/cluster/internal/peers"
 	"mars/internal/buildtag"
 	"mars/internal/treefault"
 	"mars/symlinktree"
@@ -49,7 +50,7 @@ func (n *Node) answerNudge() {
 func (n *Node) publishAnswerSupport() {
 	path := symlinktree.ActualPath(n.cfg.Node, symlinktree.AnsweredLink)
 	if _, ok := n.tree.Get(path); !ok {
-		n.put(path, preliminaryStamp.String())
+		n.put(path, peers.PreliminaryStamp.String())
 	}
 }
 
@@ -89,31 +90,20 @@ func (n *Node) writeHeartbeat(shared bool) {
 	n.noteLamportTime()
 	switch err := n.tree.WriteHeartbeat(shared); {
 	case err == nil:
-		n.noteTreeWritable()
+		n.peers.NoteTreeWritable()
 	case treefault.Is(err):
-		n.noteTreeFault(err)
+		n.peers.NoteTreeFault(err)
 	default:
 		n.log.Error("cannot write link", keyPath, symlinktree.ActualPath(n.cfg.Node, "time"), keyErr, err)
 	}
-}
-
-// maxBeatsReceived is how many heartbeats of other nodes a node has to receive during one of its own. In a larger cluster
-// each node sends only some of its heartbeats to the others, but enough for AliveWindow.
-const maxBeatsReceived = 20
-
-// sharesHeartbeat reports whether the heartbeat with this number is sent to the peers. The nodes take turns.
-func (n *Node) sharesHeartbeat(beat int) bool {
-	every := 1 + n.peers.count()/maxBeatsReceived
-	every = min(every, max(1, int(n.cfg.AliveWindow/(3*n.cfg.Heartbeat))))
-	return (beat+n.heartbeatPhase)%every == 0
 }
 
 func (n *Node) runHeartbeats(ctx context.Context) {
 	start, renewed := time.Now(), time.Duration(0)
 	tick := time.NewTicker(n.cfg.Heartbeat)
 	defer tick.Stop()
-	var clock stepWatch
-	clock.stepped(n.cfg.Now())
+	var clock peers.StepWatch
+	clock.Stepped(n.cfg.Now())
 	for i := 1; ; i++ {
 		select {
 		case <-ctx.Done():
@@ -125,16 +115,14 @@ func (n *Node) runHeartbeats(ctx context.Context) {
 			n.log.Error("cannot renew signs of life", keyErr, err)
 		}
 		renewed = uptime
-		if clock.stepped(n.cfg.Now()) {
-			n.greetPeers(ctx)
+		if clock.Stepped(n.cfg.Now()) {
+			n.peers.GreetAll(ctx)
 		}
 		n.publishInodes()
-		n.writeHeartbeat(n.sharesHeartbeat(i))
+		n.writeHeartbeat(n.peers.SharesHeartbeat(i))
 		if i%10 == 0 {
 			n.publishNodeStatus()
-			for _, p := range n.peers.all() {
-				p.clearOldProblem()
-			}
+			n.peers.ClearOldProblems()
 		}
 	}
 }
@@ -158,5 +146,5 @@ func (n *Node) publishNodeStatus() {
 	put("used-log-digest", strconv.Itoa(digestCRC32C))
 	put("used-net-digest", strconv.Itoa(digestCRC32C))
 	put("used-log-compression", "0")
-	put("used-net-compression", strconv.Itoa(n.usedCompression()))
+	put("used-net-compression", strconv.Itoa(n.peers.UsedCompression()))
 }

@@ -44,7 +44,7 @@ func TestHeartbeatIsSentLast(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	list, _, _, ok, err := (&handler{a.node}).TreeSince(t.Context(), "b", tree.Epoch(), seq)
+	list, _, _, ok, err := (&handler{a.node.peers, a.node}).TreeSince(t.Context(), "b", tree.Epoch(), seq)
 	if err != nil || !ok {
 		t.Fatal(ok, err)
 	}

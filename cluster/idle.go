@@ -112,13 +112,13 @@ func (w *worker) unchanged() bool {
 func (n *Node) watchPeers(ctx context.Context) {
 	tick := time.NewTicker(n.cfg.Scan)
 	defer tick.Stop()
-	for alive := n.alive(); ; {
+	for alive := n.peers.Alive(); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		if now := n.alive(); !maps.Equal(now, alive) {
+		if now := n.peers.Alive(); !maps.Equal(now, alive) {
 			alive = now
 			n.wakeAll()
 		}

@@ -33,14 +33,4 @@ func (n *Node) Load(r symlinktree.Resource) (l Load, ok bool) {
 }
 
 // ClockOffsets returns how far the clock of each reachable node was ahead of the own one when they last connected.
-func (n *Node) ClockOffsets() map[string]time.Duration {
-	out := make(map[string]time.Duration)
-	for _, p := range n.peers.all() {
-		p.mu.Lock()
-		if p.compared && time.Since(p.lastNews) < n.cfg.AliveWindow {
-			out[p.name] = p.clockAhead
-		}
-		p.mu.Unlock()
-	}
-	return out
-}
+func (n *Node) ClockOffsets() map[string]time.Duration { return n.peers.ClockOffsets() }

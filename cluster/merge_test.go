@@ -35,7 +35,7 @@ func testMergeByLinks(t *testing.T) {
 		t.Fatalf("b has accepted the address %q of a node that only probed", v)
 	}
 
-	a.put("local-a/merge", "b", mergedUUIDPath(first), "1", mergedUUIDPath(second), "1", "ips/ip-b", b.cfg.Bind)
+	a.put("local-a/merge", "b", "todo-global/uuid-"+first, "1", "todo-global/uuid-"+second, "1", "ips/ip-b", b.cfg.Bind)
 	a.awaitLink("uuid", second)
 	a.awaitLink("resource-rb/size", "4096")
 	b.awaitLink("ips/ip-c", c.cfg.Bind)

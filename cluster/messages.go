@@ -14,7 +14,6 @@ const (
 	msgSecret     = message.KeySecret // about the node
 	msgSecretFile = "wrn-secret-file" // likewise, while marsd goes on with the secret that it has
 	msgBroken     = message.KeyBroken
-	msgConnection = message.KeyConnection // followed by the name of the peer
 	msgLog        = "err-log"
 	msgRefused    = message.KeyRefused
 	msgLinks      = "err-links"

@@ -7,12 +7,10 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,6 +18,8 @@ import (
 
 	"mars/cluster/fullsync"
 	"mars/cluster/internal/inherited"
+	"mars/cluster/internal/merge"
+	"mars/cluster/internal/peers"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/cluster/space"
@@ -45,42 +45,31 @@ type Node struct {
 	answerMu        sync.Mutex // held by answerNudge, so that the link has the time of the last question
 	lastAlive       time.Time  // last sign of life of the marsd before this one
 	// handsOver: Run ends for the next marsd, which takes the devices over.
-	handsOver      atomic.Bool
-	handed         Handed                                     // guarded by mu
-	leftover       map[symlinktree.Resource]int               // block devices of an earlier marsd; written before workers run
-	inherited      map[symlinktree.Resource]*inherited.Device // written before workers run
-	started        time.Time                                  // when it began to contact its peers; written before workers run
-	heartbeatPhase int                                        // see sharesHeartbeat
+	handsOver atomic.Bool
+	handed    Handed                                     // guarded by mu
+	leftover  map[symlinktree.Resource]int               // block devices of an earlier marsd; written before workers run
+	inherited map[symlinktree.Resource]*inherited.Device // written before workers run
 	// rotateSize can be reloaded; the rest of cfg stays as it was at the start.
-	rotateSize       atomic.Int64
-	ready            chan struct{} // closed when the node serves
-	workersRun       chan struct{} // closed when each resource of the start has a worker
-	waiting          chan struct{} // closed when the node waits for a cluster
-	peers            peers
-	space            *space.Watch
-	slots            fullsync.Slots
-	refusedDeletions refusedDeletions
-	memberNotes      memberNotes
-	restored         restored
-	linkAges         *elapsed.Links
-	startStamp       symlinktree.Stamp // when this marsd started: older links about this node that peers send are from before
-	keptLinks        keptLinks
-	instances        instancesByNode
-	unwritten        unwritten
+	rotateSize atomic.Int64
+	ready      chan struct{} // closed when the node serves
+	workersRun chan struct{} // closed when each resource of the start has a worker
+	waiting    chan struct{} // closed when the node waits for a cluster
+	peers      *peers.Set
+	merger     *merge.Merger
+	space      *space.Watch
+	slots      fullsync.Slots
+	linkAges   *elapsed.Links
 
-	secrets        secretState
-	secretsChanged chan struct{} // gossip has to start again
-	nbdTLS         atomic.Pointer[tls.Config]
+	secrets secretState
+	nbdTLS  atomic.Pointer[tls.Config]
 
-	filter           local.Filter                         // for the links of the cluster
-	triggers         map[symlinktree.Resource]*time.Timer // to touch the triggers of systemd again; used by dispatch only
-	compressedFrames int64                                // compressed frames sent until the last publishNodeStatus
+	filter   local.Filter                         // for the links of the cluster
+	triggers map[symlinktree.Resource]*time.Timer // to touch the triggers of systemd again; used by dispatch only
 
 	mu      sync.Mutex
 	workers map[symlinktree.Resource]*worker
 	// stopping: no worker is started any more.
 	stopping  bool
-	followers followers
 	abandoned atomic.Bool
 	wg        sync.WaitGroup
 	cancel    context.CancelCauseFunc
@@ -93,16 +82,14 @@ func NewNode(cfg Config) (*Node, error) {
 	}
 	n := &Node{
 		cfg: cfg, log: cfg.Log.With(keyNode, cfg.Node),
-		ready:          make(chan struct{}),
-		workersRun:     make(chan struct{}),
-		waiting:        make(chan struct{}),
-		workers:        make(map[symlinktree.Resource]*worker),
-		heartbeatPhase: rand.IntN(1 << 16),
-		secretsChanged: make(chan struct{}, 1),
-		space:          space.NewWatch(cfg.Reserves, cfg.Emergency),
+		ready:      make(chan struct{}),
+		workersRun: make(chan struct{}),
+		waiting:    make(chan struct{}),
+		workers:    make(map[symlinktree.Resource]*worker),
+		space:      space.NewWatch(cfg.Reserves, cfg.Emergency),
 	}
 	n.filter.Log = n.log
-	n.peers = peers{cfg: &n.cfg, known: make(map[string]*peer)}
+	n.peers = peers.New(n.peersConfig())
 	n.rotateSize.Store(cfg.LogRotateSize)
 	return n, nil
 }
@@ -148,9 +135,8 @@ func (n *Node) Run(ctx context.Context) error {
 		return err
 	}
 	// Only a node that has all its ports writes status links: a second daemon or a wrong address has failed before.
-	n.server = transport.NewServer(n.id, &handler{n}, n.transportConfig())
-	n.startStamp = n.tree.Clock().Now()
-	n.noteMemberships()
+	n.server = n.peers.NewServer(n.id, &handler{n.peers, n})
+	n.merger.Start()
 	n.resetStaleStatus()
 	n.inheritLevel()
 	n.lookAtSpace()
@@ -170,7 +156,9 @@ func (n *Node) Run(ctx context.Context) error {
 	n.spawn(func() { n.watchSecrets(ctx) })
 	n.spawn(func() { n.watchSpace(ctx) })
 	n.spawn(func() { n.watchPeers(ctx) })
-	n.spawn(func() { n.runGossip(ctx) })
+	if n.cfg.Gossip {
+		n.spawn(func() { n.peers.RunGossip(ctx) })
+	}
 	n.spawn(func() { n.dispatch(ctx, seq) })
 	close(n.ready)
 	n.log.Info("node runs", keyRoot, n.cfg.Root, keyAddr, listener.Addr().String())
@@ -236,7 +224,7 @@ func (n *Node) shutdown() {
 	n.stopWorkers(serving)
 	if !n.abandoned.Load() {
 		n.publishEnd()
-		n.drainFeed()
+		n.peers.DrainFeed()
 	}
 	n.exports.close()
 	n.server.Close()
@@ -301,6 +289,8 @@ func (n *Node) openTree() error {
 		return fmt.Errorf("open tree %s: %w", n.cfg.Root, err)
 	}
 	n.tree = tree
+	n.merger = merge.New(n.mergeConfig())
+	n.peers.Attach(tree, n.merger)
 	n.openedTree.Store(tree)
 	return nil
 }
@@ -378,11 +368,10 @@ func (n *Node) openIdentity() error {
 }
 
 func (n *Node) listen() (net.Listener, error) {
-	host, port, err := splitBind(n.cfg.Bind)
+	addr, err := peers.DataAddr(n.cfg.Bind)
 	if err != nil {
 		return nil, err
 	}
-	addr := net.JoinHostPort(host, strconv.Itoa(port+1))
 	listen := n.cfg.Network.Listen
 	if listen == nil {
 		listen = net.Listen
@@ -392,15 +381,6 @@ func (n *Node) listen() (net.Listener, error) {
 		return nil, fmt.Errorf("data port: %w (another marsd? choose one with --bind)", err)
 	}
 	return l, nil
-}
-
-func (n *Node) transportConfig() transport.Config {
-	c := n.cfg.Transport
-	c.Log = n.log
-	if c.Dial == nil {
-		c.Dial = n.cfg.Network.Dial
-	}
-	return c
 }
 
 // put writes a status link of this node; a failure is logged, and the next round tries again.
@@ -417,16 +397,15 @@ func (n *Node) watch(ctx context.Context) {
 func (n *Node) dispatch(ctx context.Context, seq uint64) {
 	wake, stop := n.tree.Subscribe()
 	defer stop()
-	defer func() { n.closePeers(n.peers.stop()) }()
+	defer n.peers.Stop()
 	n.triggers = make(map[symlinktree.Resource]*time.Timer)
 	defer n.stopTriggers()
 	n.reportBrokenLinks()
-	n.applyTraffic()
-	n.refreshPeers(ctx)
-	n.started = time.Now() // reading a large tree from a cold disk can have taken minutes
+	n.peers.ApplyTraffic()
+	n.peers.Start(ctx)
 	n.refreshWorkers(nil)
 	close(n.workersRun)
-	n.follow(ctx)
+	n.peers.Follow(ctx)
 	tick := time.NewTicker(n.cfg.Scan)
 	defer tick.Stop()
 	for {
@@ -435,17 +414,17 @@ func (n *Node) dispatch(ctx context.Context, seq uint64) {
 			return
 		case <-wake:
 		case <-tick.C:
-			n.follow(ctx)
+			n.peers.Follow(ctx)
 		}
 		n.reportBrokenLinks()
 		list, next, ok := n.tree.Since(seq)
 		seq = next
 		if !ok {
-			n.noteMemberships()
-			n.applyTraffic()
-			n.refreshPeers(ctx)
+			n.merger.NoteMemberships()
+			n.peers.ApplyTraffic()
+			n.peers.Refresh(ctx)
 			n.refreshWorkers(nil)
-			n.follow(ctx)
+			n.peers.Follow(ctx)
 		} else {
 			n.dispatchChanges(ctx, list)
 		}
@@ -455,21 +434,21 @@ func (n *Node) dispatch(ctx context.Context, seq uint64) {
 
 func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry) {
 	touched := make(map[symlinktree.Resource]bool)
-	if slices.ContainsFunc(list, func(e symlinktree.Entry) bool { return affectsTraffic(e.Path) }) {
-		n.applyTraffic()
+	if slices.ContainsFunc(list, func(e symlinktree.Entry) bool { return peers.AffectsTraffic(e.Path) }) {
+		n.peers.ApplyTraffic()
 	}
 	refollow := slices.ContainsFunc(list, func(e symlinktree.Entry) bool {
 		return strings.HasPrefix(e.Path, "ips/") || e.Path == symlinktree.UUIDPath
 	})
 	if refollow {
-		n.refreshPeers(ctx)
+		n.peers.Refresh(ctx)
 		n.wakeAll() // this node may have been taken out of the cluster
 	}
 	for _, e := range list {
 		dir, rest, _ := strings.Cut(e.Path, "/")
 		switch {
 		case e.Path == symlinktree.IPPath(n.cfg.Node):
-			n.greetPeers(ctx) // peers cannot reach this node at the old address
+			n.peers.GreetAll(ctx) // peers cannot reach this node at the old address
 		case strings.HasPrefix(dir, "resource-"):
 			if r, ok := wakesServices(e, n.cfg.Node); ok && n.usesSystemd(r) {
 				n.touchTrigger(r)
@@ -478,19 +457,19 @@ func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry) {
 			host, member := symlinktree.HostOf(rest, "data")
 			refollow = refollow || member
 			if member && host == n.cfg.Node {
-				n.noteMembership(symlinktree.Resource(strings.TrimPrefix(dir, "resource-")))
+				n.merger.NoteMembership(symlinktree.Resource(strings.TrimPrefix(dir, "resource-")))
 			}
 		case dir == "defaults-"+n.cfg.Node:
 			n.wakeAll() // the limit of syncs, or their order
 		case strings.HasPrefix(dir, "actual-") && rest == "time":
-			n.noteHeartbeat(strings.TrimPrefix(dir, "actual-"))
+			n.peers.NoteHeartbeat(strings.TrimPrefix(dir, "actual-"))
 		}
 	}
 	if len(touched) > 0 {
 		n.refreshWorkers(touched)
 	}
 	if refollow {
-		n.follow(ctx)
+		n.peers.Follow(ctx)
 	}
 }
 
@@ -537,4 +516,12 @@ func (n *Node) wakeAll() {
 	for _, w := range n.allWorkers() {
 		w.Wake()
 	}
+}
+
+// stopAsDuplicate ends this node because another machine runs under its name. The links of the node belong to that
+// machine now, so this one publishes nothing more.
+func (n *Node) stopAsDuplicate(err error) {
+	n.log.Error("this machine stops: another one runs under its node name", keyErr, err)
+	n.Abandon()
+	n.cancel(err)
 }

@@ -46,7 +46,7 @@ func (w *worker) publishOwnEnds() {
 	if !w.own.recovered.Load() || w.own.endsPublished || w.step.name != "" || w.Engine() == nil {
 		return
 	}
-	if s := w.Links(); !w.n.firstContactDone(symlinktree.Members(s, w.Res)) || w.n.unconfirmed(s, w.Res) {
+	if s := w.Links(); !w.n.peers.FirstContactDone(symlinktree.Members(s, w.Res)) || w.n.merger.Unconfirmed(s, w.Res) {
 		return
 	}
 	var err error
@@ -67,7 +67,7 @@ func (w *worker) publishClosedEnd(ctx context.Context) error {
 	s := w.Links()
 	chain, _ := w.Storage()
 	newest := history.Read(s, w.Res).Newest(w.Node)
-	if chain == nil || newest.Log.IsZero() || !w.n.firstContactDone(symlinktree.Members(s, w.Res)) || w.n.unconfirmed(s, w.Res) {
+	if chain == nil || newest.Log.IsZero() || !w.n.peers.FirstContactDone(symlinktree.Members(s, w.Res)) || w.n.merger.Unconfirmed(s, w.Res) {
 		return nil
 	}
 	if size, err := chain.Size(newest.Log); err != nil || size <= newest.Offset {

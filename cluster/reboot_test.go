@@ -13,7 +13,6 @@ import (
 	"mars/internal/testutil"
 	"mars/internal/vfs"
 	"mars/symlinktree"
-	"mars/transport"
 )
 
 // coldFS delays the first read of a directory.
@@ -65,86 +64,6 @@ func testSlowStart(t *testing.T) {
 	close(gate)
 	a.awaitLink("resource-r0/primary", "b")
 	a.await("follows", func() bool { return settled(b, a, "r0") })
-}
-
-// A starting node waits longer for a member that has answered than for a silent one, but not forever.
-func TestFirstContactDone(t *testing.T) {
-	for _, c := range []struct {
-		name     string
-		late     bool
-		retry    time.Duration
-		asked    bool
-		answered time.Duration // age of the last answer; 0 = never
-		want     bool
-	}{
-		{"just started", false, 0, false, 0, false},
-		{"silent", true, 0, false, 0, true},
-		{"silent, and perhaps about to greet with a new address", true, 3 * time.Hour, false, 0, false},
-		{"its tree is on the way", true, 0, false, time.Minute, false},
-		{"its tree does not come", true, 0, false, 3 * time.Hour, true},
-		{"its tree is here", false, 0, true, time.Second, true},
-	} {
-		p := &peer{exchanged: c.asked}
-		if c.answered > 0 {
-			p.answered = time.Now().Add(-c.answered)
-		}
-		n := &Node{cfg: Config{FirstContact: time.Hour, AliveWindow: 2 * time.Hour, RetryMax: c.retry}, started: time.Now(), peers: peers{known: map[string]*peer{"b": p}}}
-		if c.late {
-			n.started = n.started.Add(-4 * time.Hour)
-		}
-		if got := n.firstContactDone([]string{"a", "b"}); got != c.want {
-			t.Errorf("%s: done is %v, want %v", c.name, got, c.want)
-		}
-	}
-}
-
-// Links of a node whose clock is far ahead are refused. They delay a new primary only if they tell which node is primary.
-func TestClockInTheFuture(t *testing.T) { fakeTime(t, testClockInTheFuture) }
-
-func testClockInTheFuture(t *testing.T) {
-	a := newTestNodes(t, "a")["a"]
-	a.makeDisk('A')
-	a.start()
-	a.create("r0")
-	future := time.Now().Add(2 * symlinktree.MaxFuture).UnixNano()
-	for _, tc := range []struct {
-		path, value string
-		matters     bool
-	}{
-		{"actual-c/time", "1", false}, {"resource-r0/actual-c/is-primary", "0", false},
-		{"resource-r0/actual-c/is-primary", "1", true}, {"resource-r0/primary", "c", true},
-	} {
-		if ahead := a.node.merge("c", []transport.TreeEntry{{Path: tc.path, Value: tc.value, Stamp: future}}); ahead > 0 != tc.matters {
-			t.Errorf("%s=%s from the future matters: %v, want %v", tc.path, tc.value, ahead > 0, tc.matters)
-		}
-	}
-}
-
-// A new primary waits for a member whose links about the role were refused, as long as that member is reachable. An
-// exchange that began before the refusal does not clear it.
-func TestRefused(t *testing.T) {
-	p := &peer{}
-	n := &Node{cfg: Config{AliveWindow: time.Hour}, peers: peers{known: map[string]*peer{"c": p}}}
-	p.n = n
-	check := func(what, want string) {
-		t.Helper()
-		if got := n.refusedMember([]string{"a", "c"}); got != want {
-			t.Errorf("%s: %q, want %q", what, got, want)
-		}
-	}
-	check("nothing was refused", "")
-	p.noteRefused(9, 0)
-	check("a link about the primary was refused", "c")
-	p.noteRefused(0, 0)
-	check("an earlier exchange ends without refusals", "c")
-	p.problem, p.failing = "no route", time.Now()
-	check("unreachable for a moment", "c")
-	p.failing = time.Now().Add(-2 * time.Hour)
-	check("unreachable for long", "")
-	p.problem = ""
-	check("reachable again", "c")
-	p.noteRefused(0, p.refusals)
-	check("a later exchange ends without refusals", "")
 }
 
 // A node has started with a clock far ahead. When its clock is set, the others accept its links again, without a

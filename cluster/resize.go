@@ -23,7 +23,7 @@ func (w *worker) prepareGrowth(s *symlinktree.Snapshot) {
 		return
 	}
 	sizes := growth.Read(s, w.Res, w.Node)
-	zero := sizes.ZeroTo > 0 && eng.Size() == sizes.Replica && w.n.firstContactDone(symlinktree.Members(s, w.Res)) && !w.n.unconfirmed(s, w.Res)
+	zero := sizes.ZeroTo > 0 && eng.Size() == sizes.Replica && w.n.peers.FirstContactDone(symlinktree.Members(s, w.Res)) && !w.n.merger.Unconfirmed(s, w.Res)
 	eng.PrepareGrowth(sizes.ZeroTo, zero)
 }
 

@@ -247,7 +247,7 @@ func emergencyAndRestart(t *testing.T, damaged bool) {
 	a.start()
 	c = a.device("r0")
 	defer c.Close()
-	b.await("knows that a is alive", func() bool { return b.node.alive()["a"] })
+	b.await("knows that a is alive", func() bool { return b.node.peers.Alive()["a"] })
 	if damaged {
 		b.put(d0+"todo-b/attach", "0")
 		b.awaitLink(d0+"actual-b/is-attached", "0")
@@ -326,7 +326,7 @@ func lostLog(t *testing.T, damaged bool) {
 	}
 	b.start()
 	b.await("knows that a is alive, and can neither fetch nor replay", func() bool {
-		return b.node.alive()["a"] && b.get(d0+"actual-b/is-replaying") == "1" && b.get(d0+"actual-b/is-copying") == "0"
+		return b.node.peers.Alive()["a"] && b.get(d0+"actual-b/is-replaying") == "1" && b.get(d0+"actual-b/is-copying") == "0"
 	})
 	if n := b.resync(fmt.Sprintf("%s,%d", at.Log(), at.Min), a); n == 0 || n > 1<<20 {
 		t.Errorf("%d bytes were compared, want some and at most 1 MiB", n)

@@ -91,17 +91,7 @@ func (l *rootLock) write(m status.Measured) error {
 // publishSilence tells marsadm which peers are silent, and why the tree cannot be written. Stamps do not show silence
 // after a clock was ahead: they stand still until real time has reached them.
 func (n *Node) publishSilence() {
-	m := status.Measured{Silent: make(map[string]status.Silence), TreeFault: n.unwritten.fault()}
-	for _, p := range n.peers.all() {
-		p.mu.Lock()
-		calls := callsWhileSilent(time.Since(p.lastAsked), time.Since(p.lastNews)) && n.server.IsThere(p.name, status.FreshAge)
-		if p.lastNews.IsZero() {
-			m.Silent[p.name] = status.Silence{For: time.Since(p.since), AtLeast: true, Calls: calls}
-		} else if s := time.Since(p.lastNews); s > status.FreshAge {
-			m.Silent[p.name] = status.Silence{For: s, Calls: calls}
-		}
-		p.mu.Unlock()
-	}
+	m := status.Measured{Silent: n.peers.Silences(), TreeFault: n.peers.TreeFault()}
 	if repaired, err := n.lock.repair(n.cfg.FS, n.cfg.Root); repaired {
 		n.log.Warn("another program has removed the lock file: created it again", keyPath, symlinktree.DaemonLock)
 	} else if err != nil {
@@ -110,11 +100,4 @@ func (n *Node) publishSilence() {
 	if err := n.lock.write(m); err != nil {
 		n.log.Debug("cannot write into the lock file", keyErr, err) // marsadm uses stamps then
 	}
-}
-
-// callsWhileSilent reports whether a peer still sends requests although its heartbeats do not arrive. The arguments are
-// the ages of its last request and of its last heartbeat. The request must be much younger: a peer that loses power
-// between two heartbeats may also have sent a request after the last one.
-func callsWhileSilent(request, heartbeat time.Duration) bool {
-	return request < status.FreshAge && heartbeat > status.FreshAge && heartbeat-request > status.FreshAge/2
 }

@@ -134,10 +134,7 @@ func (n *Node) changeSecrets(marks []string) error {
 			return err
 		}
 	}
-	select {
-	case n.secretsChanged <- struct{}{}: // restart gossip with the new keys
-	default:
-	}
+	n.peers.RestartGossip()
 	if len(marks) == 1 { // end the connections that the old secret has admitted; members connect again
 		n.server.Disconnect()
 	}

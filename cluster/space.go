@@ -108,7 +108,7 @@ func (n *Node) publishSpace(level int, free, total int64) {
 // publishInodes publishes how many inodes are in use. They do not count for the emergency levels: deleting logs frees
 // none, because tombstones take their places, and emergency mode would only spoil the replicas.
 func (n *Node) publishInodes() {
-	if percent, known := vfs.UsedInodes(n.cfg.FS, n.cfg.Root); known && n.unwritten.fault().Text == "" {
+	if percent, known := vfs.UsedInodes(n.cfg.FS, n.cfg.Root); known && n.peers.TreeFault().Text == "" {
 		n.put(symlinktree.ActualPath(n.cfg.Node, "used-inodes"), strconv.FormatInt(percent, 10))
 	}
 }

@@ -30,7 +30,7 @@ func testStalledFetchIsReported(t *testing.T) {
 		return err == nil && v.Pos >= 32*4096
 	})
 	a.stop()
-	c.await("misses a", func() bool { return !c.node.alive()["a"] })
+	c.await("misses a", func() bool { return !c.node.peers.Alive()["a"] })
 
 	c.put(d0+"todo-c/connect", "1")
 	c.await("reports the stalled fetch", func() bool {

@@ -7,9 +7,9 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strconv"
 	"syscall"
 
+	"mars/cluster/internal/peers"
 	"mars/internal/procfd"
 	"mars/symlinktree"
 )
@@ -24,8 +24,8 @@ func (c *Config) CheckStart() error {
 	if err != nil && (hasCluster || !errors.Is(err, fs.ErrNotExist)) {
 		errs = append(errs, err)
 	}
-	if host, port, err := splitBind(c.Bind); err == nil {
-		errs = append(errs, c.checkPort("data port", net.JoinHostPort(host, strconv.Itoa(port+1))))
+	if addr, err := peers.DataAddr(c.Bind); err == nil {
+		errs = append(errs, c.checkPort("data port", addr))
 	}
 	if c.NBDTCP != "" {
 		errs = append(errs, c.checkPort("NBD port", c.NBDTCP))

@@ -23,7 +23,7 @@ func testNotOpenYet(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &handler{n}
+	h := &handler{n.peers, n}
 	for r, want := range map[string]error{"r0": transport.ErrBusy, "r1": fs.ErrNotExist} {
 		if _, err := h.OpenLog(t.Context(), "b", r, log(1, "a").String()); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", r, err, want)

@@ -67,7 +67,7 @@ func testUnwritableTree(t *testing.T) {
 		b.put("userspace/word", f.cause)
 		fill(t, dev, byte('1'+i))
 		b.await("hears a for longer than the window", func() bool {
-			if !b.node.alive()["a"] || !c.node.alive()["a"] {
+			if !b.node.peers.Alive()["a"] || !c.node.peers.Alive()["a"] {
 				t.Fatal("a peer takes a for dead")
 			}
 			return i > 0 || time.Since(broke) > b.cfg.AliveWindow*5/4
@@ -87,7 +87,7 @@ func TestTreeRepairedWithoutDaemon(t *testing.T) { fakeTime(t, testTreeRepairedW
 func testTreeRepairedWithoutDaemon(t *testing.T) {
 	files := &linklessFS{FS: vfs.OS}
 	a, b := newPair(t, func(a, _ *testNode) { a.cfg.FS = files })
-	b.await("hears a", func() bool { return b.node.alive()["a"] && a.node.alive()["b"] })
+	b.await("hears a", func() bool { return b.node.peers.Alive()["a"] && a.node.peers.Alive()["b"] })
 	files.errno.Store(uintptr(syscall.EROFS))
 	b.await("knows the cause", func() bool { return b.faultOf("a") != "" })
 	a.stop()
@@ -103,8 +103,8 @@ func TestLongLinksAreFetchedAgain(t *testing.T) { fakeTime(t, testLongLinksAreFe
 func testLongLinksAreFetchedAgain(t *testing.T) {
 	files := &linklessFS{FS: vfs.OS}
 	a, b := newPair(t, func(a, _ *testNode) { a.cfg.FS, a.cfg.AntiEntropy = files, time.Hour })
-	pending := func() string { return a.node.pendingMember([]string{"b"}, "b") }
-	a.await("has the tree of b", func() bool { return a.node.alive()["b"] && pending() == "" })
+	pending := func() string { return a.node.peers.PendingMember([]string{"b"}, "b") }
+	a.await("has the tree of b", func() bool { return a.node.peers.Alive()["b"] && pending() == "" })
 	files.long.Store(true)
 	files.errno.Store(uintptr(syscall.ENOSPC))
 	long := strings.Repeat("x", 100)

@@ -21,7 +21,7 @@ func TestNudgeUpdatesOpenCount(t *testing.T) {
 	open := func(want int) {
 		t.Helper()
 		testutil.WaitFor(t, deadline, "the server has counted its clients", func() bool { return a.node.exports.server.OpenCount("r0") == want })
-		if err := (&handler{a.node}).Nudge(context.Background(), "b"); err != nil {
+		if err := (&handler{a.node.peers, a.node}).Nudge(context.Background(), "b"); err != nil {
 			t.Fatal(err)
 		}
 		if v, _ := a.node.tree.Get("resource-r0/actual-a/open-count"); v != string(rune('0'+want)) {
@@ -49,7 +49,7 @@ func TestNudgeUpdatesMounts(t *testing.T) {
 	a.node.worker("r0").device.Look()
 	a.awaitLink(actualA+"open-count", "1")
 	k.umount(0)
-	if err := (&handler{a.node}).Nudge(context.Background(), "b"); err != nil {
+	if err := (&handler{a.node.peers, a.node}).Nudge(context.Background(), "b"); err != nil {
 		t.Fatal(err)
 	}
 	if v, _ := a.node.tree.Get(actualA + "open-count"); v != "0" {

@@ -123,11 +123,11 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 	w.device = n.newDevice(w)
 	w.fetch = fetch.New(w.ctx, w.Replica, fetch.Config{
 		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax, Scan: n.cfg.Scan,
-		Peer: n.client, Alive: n.alive, Back: n.reconnectedSince, Room: n.mayFetch, Later: w.callLater, Cut: w.cutCopy,
+		Peer: n.peers.Client, Alive: n.peers.Alive, Back: n.peers.ReconnectedSince, Room: n.mayFetch, Later: w.callLater, Cut: w.cutCopy,
 	})
 	w.sync = fullsync.New(w.ctx, w.Replica, &n.slots, fullsync.Config{
 		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax, Publish: n.cfg.Publish, Sizes: n.cfg.SyncSizes,
-		Peer: n.client, Alive: n.alive, Later: w.callLater, Run: w.inRun, Idle: func() bool { return w.step.name == "" }, Next: n.wakeAll,
+		Peer: n.peers.Client, Alive: n.peers.Alive, Later: w.callLater, Run: w.inRun, Idle: func() bool { return w.step.name == "" }, Next: n.wakeAll,
 		CheckDisk: w.checkClosedDisk, GivenUp: func() bool { return w.maxDiscardedSeq() > 0 }, ForgetDoubts: w.forgetOldContent,
 	})
 	w.restoreDiskFault()

@@ -107,15 +107,17 @@ func MutantPatches() []Patch {
 },`},
 		{File: "cluster/fullsync/copied.go", Old: "!s.History().Has(source, now, upTo)", New: "!trustsSourceName && !s.History().Has(source, now, upTo)"},
 		{File: "cluster/fullsync/mutant.go", New: syncMutants},
-		{File: "cluster/membership.go", Old: "return data.Value == m.Disk ||", New: "return peersTellMembership || data.Value == m.Disk ||"},
-		{File: "cluster/serve.go", Old: "news = n.keepPosition(from, news)", New: "if !peersTellPosition { news = n.keepPosition(from, news) }"},
-		{File: "cluster/serve.go", Old: "n.noticeLostLog(from, news)", New: "if !lostLogIgnored { n.noticeLostLog(from, news) }"},
-		{File: "cluster/instances.go", Old: "return l.choose(in.epoch, c.copied)", New: "if cloneStays { return instanceAdmitted }; return l.choose(in.epoch, c.copied)"},
+		{File: "cluster/internal/merge/membership.go", Old: "return data.Value == note.Disk ||", New: "return peersTellMembership || data.Value == note.Disk ||"},
+		{File: "cluster/internal/merge/merge.go", Old: "news = m.keepPosition(from, news)", New: "if !peersTellPosition { news = m.keepPosition(from, news) }"},
+		{File: "cluster/internal/merge/merge.go", Old: "m.noticeLostLog(from, news)", New: "if !lostLogIgnored { m.noticeLostLog(from, news) }"},
+		{File: "cluster/internal/peers/instances.go", Old: "return l.choose(in.epoch, c.copied)", New: "if cloneStays { return instanceAdmitted }; return l.choose(in.epoch, c.copied)"},
 		{File: "cluster/diskcheck.go", Old: "if c.Differ == 0 {", New: "if anyDisk || c.Differ == 0 {"},
-		{File: "cluster/membership.go", Old: "		return memberNote{}\n", New: "		if oldMembershipCounts { return m }; return memberNote{}\n"},
+		{File: "cluster/internal/merge/membership.go", Old: "		return memberNote{}\n", New: "		if oldMembershipCounts { return note }; return memberNote{}\n"},
 		{File: "cluster/resize.go", Old: "	if g.Err != nil {", New: "	if newPartNotZeroed { z.Ready = 1 << 62 }\n	if g.Err != nil {"},
 		{File: "cluster/resize.go", Old: "eng.PrepareGrowth(sizes.ZeroTo, zero)", New: "eng.PrepareGrowth(sizes.ZeroTo, zero && !newPartNotZeroed)"},
 		{File: "cluster/mutant.go", New: clusterMutants},
+		{File: "cluster/internal/merge/mutant.go", New: mergeMutants},
+		{File: "cluster/internal/peers/mutant.go", New: peersMutants},
 		{File: "cluster/status/copies.go", Old: "	case history.Behind:\n		return rel.ExtraB, \"\"", New: "	case history.Behind:\n		if successorLacksWrites { return 0, \"\" }; return rel.ExtraB, \"\""},
 		{File: "cluster/status/copies.go", Old: "return ok && has.Pos >= at.Offset", New: "return !oldDiskFirst && ok && has.Pos >= at.Offset"},
 		{File: "cluster/status/age.go", Old: "case !measured:", New: "case lagByStamps || !measured:"},
@@ -145,16 +147,30 @@ const clusterMutants = `package cluster
 import "mars/internal/vfs"
 
 var (
-	peersTellMembership = vfs.Mutant == "peers-tell-membership"
-	peersTellPosition   = vfs.Mutant == "peers-tell-position"
-	lostLogIgnored      = vfs.Mutant == "lost-log-ignored"
-	cloneStays          = vfs.Mutant == "clone-stays"
 	newPartNotZeroed    = vfs.Mutant == "new-part-not-zeroed"
 	delayByStamps       = vfs.Mutant == "delay-by-stamps"
 	anyDisk             = vfs.Mutant == "any-disk"
-	oldMembershipCounts = vfs.Mutant == "old-membership-counts"
 	namesIdentifyLogs   = vfs.Mutant == "names-identify-logs" || vfs.Mutant == "engine-admits-all"
 )
+`
+
+const mergeMutants = `package merge
+
+import "mars/internal/vfs"
+
+var (
+	peersTellMembership = vfs.Mutant == "peers-tell-membership"
+	peersTellPosition   = vfs.Mutant == "peers-tell-position"
+	lostLogIgnored      = vfs.Mutant == "lost-log-ignored"
+	oldMembershipCounts = vfs.Mutant == "old-membership-counts"
+)
+`
+
+const peersMutants = `package peers
+
+import "mars/internal/vfs"
+
+var cloneStays = vfs.Mutant == "clone-stays"
 `
 
 const planMutants = `package plan

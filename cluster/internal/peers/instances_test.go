@@ -1,4 +1,4 @@
-package cluster
+package peers
 
 import (
 	"errors"
@@ -51,15 +51,12 @@ func TestInstances(t *testing.T) {
 // TestGreetedEarly: a node can connect before this one has read its list of peers. A second machine with its name is
 // detected all the same.
 func TestGreetedEarly(t *testing.T) {
-	n, err := NewNode(DefaultConfig(t.TempDir(), "a"))
-	if err != nil {
+	s := newSet(t)
+	if err := s.admit("b", transport.Hello{Node: "b", Epoch: 1}); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.admit("b", transport.Hello{Node: "b", Epoch: 1}); err != nil {
-		t.Fatal(err)
-	}
-	n.followers.sentUpTo("b", 1)
-	if err := n.admit("b", transport.Hello{Node: "b", Epoch: 2}); !errors.Is(err, transport.ErrContested) {
+	s.followers.sentUpTo("b", 1)
+	if err := s.admit("b", transport.Hello{Node: "b", Epoch: 2}); !errors.Is(err, transport.ErrContested) {
 		t.Errorf("a second machine is admitted beside the first one: %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-package cluster
+package peers
 
 import (
 	"reflect"
@@ -54,7 +54,7 @@ func TestReadTraffic(t *testing.T) {
 		"defaults/enabled-net-compressions": true, "defaults-a/sync-limit": true, "resource-r/defaults-a/traffic-limit-log": true,
 		"resource-r/size": false, "actual-a/time": false,
 	} {
-		if affectsTraffic(path) != want {
+		if AffectsTraffic(path) != want {
 			t.Errorf("%s affects the traffic: %v, want the opposite", path, !want)
 		}
 	}

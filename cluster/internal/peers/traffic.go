@@ -1,8 +1,9 @@
-package cluster
+package peers
 
 import (
 	"strings"
 
+	"mars/internal/logkey"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -10,8 +11,8 @@ import (
 // compressLZ4 is the bit of LZ4, the only compression for the network.
 const compressLZ4 = 0x02000000
 
-// affectsTraffic reports whether readTraffic reads a link.
-func affectsTraffic(path string) bool {
+// AffectsTraffic reports whether readTraffic reads a link.
+func AffectsTraffic(path string) bool {
 	return strings.HasPrefix(path, "defaults") || strings.HasPrefix(path, "resource-") && strings.Contains(path, "/defaults-")
 }
 
@@ -62,21 +63,21 @@ func readTraffic(s *symlinktree.Snapshot, node string) (t transport.Traffic, com
 	return t, !set || err != nil || mask&compressLZ4 != 0
 }
 
-// applyTraffic puts the traffic settings in the tree into force.
-func (n *Node) applyTraffic() {
-	t, compress := readTraffic(n.links(), n.cfg.Node)
-	if err := n.server.SetTraffic(t); err != nil {
-		n.log.Error("limits of traffic refused; those before stay in force", keyErr, err)
+// ApplyTraffic puts the traffic settings in the tree into force.
+func (s *Set) ApplyTraffic() {
+	t, compress := readTraffic(s.cfg.Links(), s.cfg.Node)
+	if err := s.server.SetTraffic(t); err != nil {
+		s.log.Error("limits of traffic refused; those before stay in force", logkey.Err, err)
 	}
-	n.server.SetCompression(compress)
-	n.peers.compress(compress)
+	s.server.SetCompression(compress)
+	s.compress(compress)
 }
 
-// usedCompression returns the mask of compressions that were used for sending since the last call.
-func (n *Node) usedCompression() int {
-	now := n.server.Compressed()
-	defer func() { n.compressedFrames = now }()
-	if now != n.compressedFrames {
+// UsedCompression returns the mask of compressions that were used for sending since the last call.
+func (s *Set) UsedCompression() int {
+	now := s.server.Compressed()
+	defer func() { s.compressedFrames = now }()
+	if now != s.compressedFrames {
 		return compressLZ4
 	}
 	return 0

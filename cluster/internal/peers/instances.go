@@ -1,4 +1,4 @@
-package cluster
+package peers
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"mars/internal/logkey"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -143,28 +144,26 @@ func (m *instancesByNode) wasRefused(node string, epoch uint64) bool {
 }
 
 // admit returns an error if the instance that greets has to wait or to stop.
-func (n *Node) admit(peer string, in transport.Hello) error {
+func (s *Set) admit(peer string, in transport.Hello) error {
 	if in.Epoch == 0 {
 		return nil
 	}
 	var c contact
-	c.since, c.follows = n.followers.followingSince(peer)
-	for _, w := range n.allWorkers() {
-		c.copied = c.copied || w.fetch.Peer() == peer
-	}
+	c.since, c.follows = s.followers.followingSince(peer)
+	c.copied = s.cfg.CopiesFrom(peer)
 	// If the admitted instance still runs, it greets again within 3/2 RetryMax, on a busy machine later. Until then the
-	// waiting one does not become primary: see firstContactDone.
-	patience := max(2*n.cfg.RetryMax, n.cfg.FirstContact)
+	// waiting one does not become primary: see FirstContactDone.
+	patience := max(2*s.cfg.RetryMax, s.cfg.FirstContact)
 	joined := symlinktree.Stamp(in.AddrStamp)
 	if in.UUID == symlinktree.AnyUUID {
-		joined = n.tree.Clock().Now() // it is joining now
+		joined = s.tree.Clock().Now() // it is joining now
 	}
-	got, refused := n.instances.greet(peer, instance{in.Epoch, joined}, c, patience)
+	got, refused := s.instances.greet(peer, instance{in.Epoch, joined}, c, patience)
 	if got == instanceWaits || refused && got == instanceAdmitted {
-		n.followers.endStream(peer) // if it still runs, it greets again
+		s.followers.endStream(peer) // if it still runs, it greets again
 	}
 	if refused {
-		n.reportDuplicate(peer, in.Addr)
+		s.reportDuplicate(peer, in.Addr)
 	}
 	switch got {
 	case instanceRefused:
@@ -178,11 +177,11 @@ func (n *Node) admit(peer string, in transport.Hello) error {
 // duplicateReportWindows x AliveWindow is how long a refused machine is reported.
 const duplicateReportWindows = 10
 
-func (n *Node) reportDuplicate(peer, addr string) {
-	n.log.Error("two machines run under one node name; the second one is sent away", keyPeer, peer, keyAddr, addr)
+func (s *Set) reportDuplicate(peer, addr string) {
+	s.log.Error("two machines run under one node name; the second one is sent away", logkey.Peer, peer, logkey.Addr, addr)
 	key := symlinktree.DuplicateNode + peer
-	n.messages().Say(key, fmt.Sprintf("two machines run as node %s; one of them was told to stop. Switch it off, or give it a name of its own (--node); writes that it acknowledged are on its disk only", peer))
-	p := n.peer(peer)
+	s.messages.Say(key, fmt.Sprintf("two machines run as node %s; one of them was told to stop. Switch it off, or give it a name of its own (--node); writes that it acknowledged are on its disk only", peer))
+	p := s.get(peer)
 	if p == nil {
 		return
 	}
@@ -191,13 +190,5 @@ func (n *Node) reportDuplicate(peer, addr string) {
 	if p.duplicate != nil {
 		p.duplicate.Stop()
 	}
-	p.duplicate = time.AfterFunc(duplicateReportWindows*n.cfg.AliveWindow, func() { n.messages().Say(key, "") })
-}
-
-// stopAsDuplicate ends this node because another machine runs under its name. The links of the node belong to that
-// machine now, so this one publishes nothing more.
-func (n *Node) stopAsDuplicate(err error) {
-	n.log.Error("this machine stops: another one runs under its node name", keyErr, err)
-	n.Abandon()
-	n.cancel(err)
+	p.duplicate = time.AfterFunc(duplicateReportWindows*s.cfg.AliveWindow, func() { s.messages.Say(key, "") })
 }

@@ -1,4 +1,4 @@
-package cluster
+package peers
 
 import (
 	"cmp"
@@ -16,8 +16,8 @@ import (
 // ring of next nodes leaves no node out, and the random ones keep the paths short. Connections and copies of a change
 // grow with the number of nodes, not with its square.
 const (
-	fullMeshPeers = 10 // with at most so many peers, all are followed
-	randomPeers   = 4
+	FullMesh    = 10 // with at most so many peers, all are followed
+	randomPeers = 4
 )
 
 // candidate is a peer that chooseFollowed can choose.
@@ -33,11 +33,11 @@ type candidate struct {
 func chooseFollowed(node string, peers []candidate) map[string]bool {
 	chosen := make(map[string]bool)
 	for _, c := range peers {
-		if c.sharesResource || len(peers) <= fullMeshPeers {
+		if c.sharesResource || len(peers) <= FullMesh {
 			chosen[c.name] = true
 		}
 	}
-	if len(peers) <= fullMeshPeers {
+	if len(peers) <= FullMesh {
 		return chosen
 	}
 	choose := func(order []candidate, want int) {
@@ -59,16 +59,16 @@ func chooseFollowed(node string, peers []candidate) map[string]bool {
 	return chosen
 }
 
-// follow starts sessions with the peers to be followed, and ends those with peers that are not to be followed any more.
-func (n *Node) follow(ctx context.Context) {
-	for _, p := range n.peers.follow(ctx, n.resourcePeers()) {
+// Follow starts sessions with the peers to be followed, and ends those with peers that are not to be followed any more.
+func (s *Set) Follow(ctx context.Context) {
+	for _, p := range s.follow(ctx, s.resourcePeers()) {
 		p.clearProblem()
 	}
 }
 
 // follow returns the peers with which it has ended sessions. resourcePeers are the members of the resources of this
 // node.
-func (s *peers) follow(ctx context.Context, resourcePeers map[string]bool) (left []*peer) {
+func (s *Set) follow(ctx context.Context, resourcePeers map[string]bool) (left []*peer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if ctx.Err() != nil {
@@ -98,14 +98,14 @@ func (s *peers) follow(ctx context.Context, resourcePeers map[string]bool) (left
 
 // resourcePeers returns the members of the resources of this node; nil in a small cluster, where all peers are
 // followed.
-func (n *Node) resourcePeers() map[string]bool {
-	if n.peers.count() <= fullMeshPeers {
+func (s *Set) resourcePeers() map[string]bool {
+	if s.count() <= FullMesh {
 		return nil
 	}
 	members := make(map[string]bool)
-	s := n.tree.Snapshot()
-	for _, w := range n.allWorkers() {
-		for _, m := range symlinktree.Members(s, w.Res) {
+	links := s.tree.Snapshot()
+	for _, r := range s.cfg.Resources() {
+		for _, m := range symlinktree.Members(links, r) {
 			members[m] = true
 		}
 	}
@@ -114,7 +114,7 @@ func (n *Node) resourcePeers() map[string]bool {
 
 // visitSilent starts sessions with peers that have been silent for AliveWindow, because perhaps only this node can
 // reach them: with all that have greeted this node, and with one of the others at random. mu is held.
-func (s *peers) visitSilent(ctx context.Context, list []*peer) {
+func (s *Set) visitSilent(ctx context.Context, list []*peer) {
 	if time.Since(s.visited) < s.cfg.RetryMax {
 		return
 	}
@@ -143,13 +143,15 @@ func (s *peers) visitSilent(ctx context.Context, list []*peer) {
 	}
 }
 
-// visit starts a session with the peer if there is none.
-func (n *Node) visit(ctx context.Context, p *peer) {
-	n.peers.mu.Lock()
-	if ctx.Err() == nil && n.peers.known[p.name] == p {
+// Visit starts a session with a peer if there is none. It returns false if there is no such peer.
+func (s *Set) Visit(ctx context.Context, name string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.known[name]
+	if p != nil && ctx.Err() == nil {
 		p.visited = true
 		p.start(ctx)
+		p.nudge()
 	}
-	n.peers.mu.Unlock()
-	p.nudge()
+	return p != nil
 }

@@ -1,4 +1,4 @@
-package cluster
+package merge
 
 import (
 	"errors"
@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"mars/device"
+	"mars/internal/logkey"
 	"mars/symlinktree"
-	"mars/transport"
 )
 
 // A node refuses a tombstone for a link that it uses if the tombstone was written while this node was connected: the
@@ -56,59 +56,57 @@ func (k *keptLinks) take(r symlinktree.Resource, order symlinktree.Stamp) []stri
 }
 
 // applyResourceDeletions merges the orders to delete whole resources, before the tombstones of their links are checked.
-func (n *Node) applyResourceDeletions(from string, list []transport.TreeEntry) {
+func (m *Merger) applyResourceDeletions(from Sender, list []symlinktree.Entry) {
 	for _, e := range list {
 		r, ok := resourceOf(e.Path)
 		if !ok || e.Path != r.DeletedPath() || e.Value == symlinktree.Deleted {
 			continue
 		}
-		order := symlinktree.Entry{Path: e.Path, Value: e.Value, Stamp: symlinktree.Stamp(e.Stamp)}
-		_, err := n.tree.Merge(from, []symlinktree.Entry{order})
-		for _, path := range n.keptLinks.take(r, order.Stamp) {
-			err = errors.Join(err, n.tree.Delete(path))
+		_, err := m.tree.Merge(from.Name(), []symlinktree.Entry{e})
+		for _, path := range m.keptLinks.take(r, e.Stamp) {
+			err = errors.Join(err, m.tree.Delete(path))
 		}
 		if err != nil {
-			n.log.Error("cannot delete a resource", keyResource, string(r), keyPeer, from, keyErr, err)
+			m.log.Error("cannot delete a resource", logkey.Resource, string(r), logkey.Peer, from.Name(), logkey.Err, err)
 		}
 	}
 }
 
 // keepUsedLink returns the entry to merge for one of a peer: instead of a refused tombstone the present value of the
 // link, with a newer stamp.
-func (n *Node) keepUsedLink(from string, news symlinktree.Entry) symlinktree.Entry {
+func (m *Merger) keepUsedLink(from Sender, news symlinktree.Entry) symlinktree.Entry {
 	if !news.IsDeleted() {
 		return news
 	}
-	mine, _ := n.tree.Entry(news.Path)
-	if mine.Value == "" || mine.IsDeleted() || news.Stamp < mine.Stamp || !n.dependsOn(news.Path) {
+	mine, _ := m.tree.Entry(news.Path)
+	if mine.Value == "" || mine.IsDeleted() || news.Stamp < mine.Stamp || !m.dependsOn(news.Path) {
 		return news
 	}
-	p := n.peer(from) // nil: its address was deleted just before
 	// A tombstone that is older than AliveWindow was delayed: its writer could not reach the peer, either.
-	if p != nil && !p.connectedAt(news.Stamp) || n.linkAges.Age(news.Stamp, n.tree.Clock().Now()) > n.cfg.AliveWindow {
+	if !from.ConnectedAt(news.Stamp) || m.cfg.Ages.Age(news.Stamp, m.tree.Clock().Now()) > m.cfg.AliveWindow {
 		return news
 	}
-	n.log.Warn("link was deleted elsewhere while this node uses it, set again", keyPeer, from, keyPath, mine.Path, keyValue, mine.Value)
+	m.log.Warn("link was deleted elsewhere while this node uses it, set again", logkey.Peer, from.Name(), logkey.Path, mine.Path, logkey.Value, mine.Value)
 	if r, ok := resourceOf(mine.Path); ok {
-		joined, _ := n.tree.Entry(r.DataPath(n.cfg.Node))
-		n.keptLinks.add(r, joined.Stamp, mine.Path)
+		joined, _ := m.tree.Entry(r.DataPath(m.cfg.Node))
+		m.keptLinks.add(r, joined.Stamp, mine.Path)
 	}
 	return symlinktree.Entry{Path: mine.Path, Value: mine.Value, Stamp: news.Stamp + 1}
 }
 
 // dependsOn reports whether this node needs the link for a disk that it has open: its address and its memberships; on a
 // primary also the links that define the device.
-func (n *Node) dependsOn(path string) bool {
-	node := n.cfg.Node
+func (m *Merger) dependsOn(path string) bool {
+	node := m.cfg.Node
 	if path == symlinktree.IPPath(node) {
-		return slices.ContainsFunc(n.allWorkers(), func(w *worker) bool { return w.Engine() != nil })
+		return m.cfg.HasOpenDisk()
 	}
 	r, ok := resourceOf(path)
-	w := n.worker(r)
-	if !ok || w == nil || w.Engine() == nil {
+	w := m.cfg.Replica(r)
+	if !ok || w == nil || !w.Open() {
 		return false
 	}
-	s := n.tree.Snapshot()
+	s := m.tree.Snapshot()
 	order, _ := s.Entry(r.DeletedPath())
 	if joined, _ := s.Entry(r.DataPath(node)); joined.IsDeleted() || order.Stamp > joined.Stamp {
 		return false // the resource is deleted under its members
@@ -120,7 +118,7 @@ func (n *Node) dependsOn(path string) bool {
 	if slices.Contains([]string{r.DataPath(node), r.DevicePath(node), r.ReplayPath(node), r.SyncStatusPath(node), r.SyncPosPath(node)}, path) {
 		return true
 	}
-	if mode := w.Engine().Status().Mode; mode == device.Idle || mode == device.Replaying || mode == device.Recovering {
+	if mode := w.Mode(); mode == device.Idle || mode == device.Replaying || mode == device.Recovering {
 		return false
 	}
 	return path == r.PrimaryPath() || path == r.SizePath() || strings.HasPrefix(path, r.TodoDir(node)+"/")
@@ -130,28 +128,28 @@ func (n *Node) dependsOn(path string) bool {
 // the disk is open. Only this marsd writes them then, so the peer has an old value with a wrong stamp: after a power
 // cut on a file system without a journal, a link can have its creation time instead of its stamp. Links from before
 // the start are left to keepPosition and noticeLostLog, because this node may have been restored.
-func (n *Node) contradictsOpenDisk(from string, news symlinktree.Entry) bool {
+func (m *Merger) contradictsOpenDisk(from Sender, news symlinktree.Entry) bool {
 	r, ok := resourceOf(news.Path)
 	if !ok || news.IsDeleted() {
 		return false
 	}
 	_, host, isVersion := symlinktree.NumberedOf(strings.TrimPrefix(news.Path, r.Dir()+"/"), "version")
-	if news.Path != r.ReplayPath(n.cfg.Node) && (!isVersion || host != n.cfg.Node) {
+	if news.Path != r.ReplayPath(m.cfg.Node) && (!isVersion || host != m.cfg.Node) {
 		return false
 	}
-	own, known := n.tree.Entry(news.Path)
-	if !known || own.IsDeleted() || news.Stamp < own.Stamp || news.Value == own.Value || n.predatesStart(from, news) {
+	own, known := m.tree.Entry(news.Path)
+	if !known || own.IsDeleted() || news.Stamp < own.Stamp || news.Value == own.Value || m.predatesStart(from, news) {
 		return false
 	}
-	w := n.worker(r)
-	return w != nil && w.Engine() != nil
+	w := m.cfg.Replica(r)
+	return w != nil && w.Open()
 }
 
 // overrule makes the own value of a link win against that of a peer.
-func (n *Node) overrule(from string, news symlinktree.Entry) {
-	n.log.Warn("peer sent an outdated position of this node; keeping the local value", keyPeer, from, keyPath, news.Path, "outdated", news.Value)
-	if err := n.tree.Overrule(news); err != nil {
-		n.log.Error("cannot write link", keyPath, news.Path, keyErr, err)
+func (m *Merger) overrule(from Sender, news symlinktree.Entry) {
+	m.log.Warn("peer sent an outdated position of this node; keeping the local value", logkey.Peer, from.Name(), logkey.Path, news.Path, "outdated", news.Value)
+	if err := m.tree.Overrule(news); err != nil {
+		m.log.Error("cannot write link", logkey.Path, news.Path, logkey.Err, err)
 	}
 }
 

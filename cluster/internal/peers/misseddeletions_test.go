@@ -1,4 +1,4 @@
-package cluster
+package peers
 
 import (
 	"context"
@@ -29,28 +29,19 @@ func (h *unhelpful) TreeDirs(_ context.Context, _ string, dirs []string) ([]tran
 // trees do not show a missed deletion.
 func TestRefusedDeletionIsRemembered(t *testing.T) {
 	t.Parallel()
-	nodes := newTestNodes(t, "a", "c")
-	a := nodes["a"]
-	a.start()
-	c, err := NewNode(nodes["c"].cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(c.openTree(), c.openIdentity()); err != nil {
-		t.Fatal(err)
-	}
+	s := newSet(t)
 	l, err := net.Listen("tcp", "127.0.0.42:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	h := &unhelpful{}
-	srv := transport.NewServer(c.id, h, a.node.transportConfig())
+	srv := transport.NewServer(identity(t, "c"), h, s.cfg.Transport)
 	go srv.Serve(l)
 	defer srv.Close()
-	p := &peer{n: a.node, name: "c", client: transport.NewPeer(a.node.id, "c", l.Addr().String(), a.node.transportConfig())}
+	p := &peer{set: s, name: "c", client: transport.NewPeer(s.id, "c", l.Addr().String(), s.cfg.Transport)}
 	defer p.client.Close()
 
-	a.node.refusedDeletions.add("c", "resource-r0/log-000000001-c")
+	s.merger.Recheck("c", "resource-r0")
 	for range 2 {
 		h.asked = nil
 		if _, _, err := p.exchange(t.Context(), false); err == nil {
@@ -60,10 +51,10 @@ func TestRefusedDeletionIsRemembered(t *testing.T) {
 			t.Errorf("asked for %q, want resource-r0", h.asked)
 		}
 	}
-	if dirs := a.node.refusedDeletions.take("c"); len(dirs) != 1 || dirs[0] != "resource-r0" {
+	if dirs, _ := s.merger.DirsToRecheck("c", false); len(dirs) != 1 || dirs[0] != "resource-r0" {
 		t.Errorf("remembered directories are %q, want resource-r0", dirs)
 	}
-	if dirs := a.node.refusedDeletions.take("c"); len(dirs) != 0 {
-		t.Errorf("take has returned a directory twice: %q", dirs)
+	if dirs, _ := s.merger.DirsToRecheck("c", false); len(dirs) != 0 {
+		t.Errorf("a directory is returned twice: %q", dirs)
 	}
 }

@@ -1,4 +1,4 @@
-package cluster
+package peers
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/local"
+	"mars/internal/logkey"
 	"mars/internal/message"
 	"mars/internal/treefault"
 	"mars/symlinktree"
@@ -26,10 +27,11 @@ type unwritten struct {
 	sent      chan struct{} // closed at the next heartbeat
 }
 
-func (u *unwritten) fault() message.Message {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return u.cause
+// TreeFault returns why the tree cannot be written; no message if it can.
+func (s *Set) TreeFault() message.Message {
+	s.unwritten.mu.Lock()
+	defer s.unwritten.mu.Unlock()
+	return s.unwritten.cause
 }
 
 // entries returns the links, with the heartbeat last.
@@ -52,21 +54,21 @@ func (u *unwritten) next() <-chan struct{} {
 	return u.sent
 }
 
-// noteTreeFault takes the place of a heartbeat that could not be written.
-func (n *Node) noteTreeFault(err error) {
-	cause := treefault.Describe(n.cfg.FS, n.tree.Root(), err)
-	u := &n.unwritten
+// NoteTreeFault takes the place of a heartbeat that could not be written.
+func (s *Set) NoteTreeFault(err error) {
+	cause := treefault.Describe(s.cfg.FS, s.tree.Root(), err)
+	u := &s.unwritten
 	u.mu.Lock()
 	changed := u.cause != cause
 	if changed {
 		u.cause = cause
-		b := n.messages()
+		b := s.messages
 		text, reason := b.Stamped(b.Now(), cause).Values()
-		stamp := int64(n.tree.Clock().Now())
+		stamp := int64(s.tree.Clock().Now())
 		u.message = []transport.TreeEntry{{Path: b.ReasonLink(message.KeyTree), Value: reason, Stamp: stamp}, {Path: b.Link(message.KeyTree), Value: text, Stamp: stamp}}
 	}
-	now := n.tree.Clock().Now()
-	u.heartbeat = transport.TreeEntry{Path: symlinktree.ActualPath(n.cfg.Node, "time"), Value: now.String(), Stamp: int64(now)}
+	now := s.tree.Clock().Now()
+	u.heartbeat = transport.TreeEntry{Path: symlinktree.ActualPath(s.cfg.Node, "time"), Value: now.String(), Stamp: int64(now)}
 	if u.sent != nil {
 		close(u.sent)
 		u.sent = nil
@@ -74,38 +76,29 @@ func (n *Node) noteTreeFault(err error) {
 	u.mu.Unlock()
 	if changed {
 		repair, _ := treefault.Advice(cause.Reason)
-		n.log.Error("cannot write the tree: "+cause.Text+". "+repair, keyErr, err)
-		n.publishSilence()
+		s.log.Error("cannot write the tree: "+cause.Text+". "+repair, logkey.Err, err)
+		s.cfg.FaultChanged()
 	}
 }
 
-// noteTreeWritable follows each written heartbeat. It catches up with what a fault has prevented.
-func (n *Node) noteTreeWritable() {
-	u := &n.unwritten
+// NoteTreeWritable follows each written heartbeat. It catches up with what a fault has prevented.
+func (s *Set) NoteTreeWritable() {
+	u := &s.unwritten
 	u.mu.Lock()
 	repaired := u.cause.Text != ""
 	u.cause = message.Message{}
 	u.mu.Unlock()
 	if repaired {
-		n.log.Info("the tree can be written again")
-		n.put(n.messages().Link(message.KeyTree), symlinktree.MessageOK)
-		n.publishSilence()
-		n.wakeAll()
+		s.log.Info("the tree can be written again")
+		local.Put(s.tree, s.log, s.messages.Link(message.KeyTree), symlinktree.MessageOK)
+		s.cfg.FaultChanged()
+		s.cfg.Wake()
 	}
-	n.messages().Say(message.KeyTree, "") // peers return the message of an earlier marsd
-	for _, p := range n.peers.all() {
+	s.messages.Say(message.KeyTree, "") // peers return the message of an earlier marsd
+	for _, p := range s.all() {
 		if p.lacksLinks() {
 			local.Notify(p.compare)
 		}
-	}
-}
-
-// noteUnstored notes that links of a peer are missing here, if err is a fault of the tree.
-func (n *Node) noteUnstored(from string, err error) {
-	if p := n.peer(from); p != nil && treefault.Is(err) {
-		p.mu.Lock()
-		p.unstored++
-		p.mu.Unlock()
 	}
 }
 
@@ -135,12 +128,12 @@ func (p *peer) fetchUnstored(ctx context.Context) error {
 	}
 	p.mu.Unlock()
 	if complete {
-		p.n.wakeAll()
+		p.set.cfg.Wake()
 		return nil
 	}
 	select {
 	case <-ctx.Done():
-	case <-time.After(p.n.cfg.RetryMax):
+	case <-time.After(p.set.cfg.RetryMax):
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package cluster
+package peers
 
 import (
 	"fmt"
@@ -15,12 +15,12 @@ const greetingLimit = 15 * time.Second
 
 // compareClock notes how far the clock of a peer is ahead of the own one. at is the time in its greeting, which was in
 // transit for at most transit; older versions send none (0).
-func (n *Node) compareClock(name string, at int64, transit time.Duration) {
-	p := n.peer(name)
+func (s *Set) compareClock(name string, at int64, transit time.Duration) {
+	p := s.get(name)
 	if p == nil || at == 0 {
 		return
 	}
-	ahead := time.Unix(0, at).Sub(n.cfg.Now())
+	ahead := time.Unix(0, at).Sub(s.cfg.Now())
 	if ahead < -clockTolerance && -ahead <= transit {
 		return // the time in transit explains the difference
 	}
@@ -28,12 +28,12 @@ func (n *Node) compareClock(name string, at int64, transit time.Duration) {
 	p.clockAhead, p.compared = ahead, true
 	p.clockRead, p.clockReadAt = time.Unix(0, at), time.Now()
 	p.mu.Unlock()
-	n.reportClock()
+	s.reportClock()
 }
 
-// clockOf returns what the wall clock of a peer shows now, by its last greeting. The clock of this node plays no part.
-func (n *Node) clockOf(name string) (now time.Time, known bool) {
-	p := n.peer(name)
+// ClockOf returns what the wall clock of a peer shows now, by its last greeting. The clock of this node plays no part.
+func (s *Set) ClockOf(name string) (now time.Time, known bool) {
+	p := s.get(name)
 	if p == nil {
 		return now, false
 	}
@@ -70,29 +70,42 @@ func wrongClock(node string, clocks []peerClock) string {
 }
 
 // reportClock publishes a warning if the own clock is wrong. In a cluster of two, both nodes publish it.
-func (n *Node) reportClock() {
+func (s *Set) reportClock() {
 	var clocks []peerClock
-	for _, p := range n.peers.all() {
+	for _, p := range s.all() {
 		p.mu.Lock()
-		if time.Since(p.lastNews) < n.cfg.AliveWindow {
+		if time.Since(p.lastNews) < s.cfg.AliveWindow {
 			clocks = append(clocks, peerClock{p.name, p.clockAhead})
 		}
 		p.mu.Unlock()
 	}
-	text := wrongClock(n.cfg.Node, clocks)
-	if text != "" && text != n.messages().Current(message.KeyClock).Text {
-		n.log.Warn(text + "; set it")
+	text := wrongClock(s.cfg.Node, clocks)
+	if text != "" && text != s.messages.Current(message.KeyClock).Text {
+		s.log.Warn(text + "; set it")
 	}
-	n.messages().Say(message.KeyClock, text)
+	s.messages.Say(message.KeyClock, text)
 }
 
-// stepWatch detects that the system clock was set.
-type stepWatch struct{ wall, running time.Time }
+// StepWatch detects that the system clock was set.
+type StepWatch struct{ wall, running time.Time }
 
-// stepped reports whether the clock was set since the last call: wall clock and monotonic clock then differ.
-func (s *stepWatch) stepped(wall time.Time) bool {
+// Stepped reports whether the clock was set since the last call: wall clock and monotonic clock then differ.
+func (s *StepWatch) Stepped(wall time.Time) bool {
 	last := *s
 	s.wall, s.running = wall.Round(0), time.Now()
 	step := s.wall.Sub(last.wall) - s.running.Sub(last.running)
 	return !last.wall.IsZero() && step.Abs() > clockTolerance/2
+}
+
+// ClockOffsets returns how far the clock of each reachable node was ahead of the own one when they last connected.
+func (s *Set) ClockOffsets() map[string]time.Duration {
+	out := make(map[string]time.Duration)
+	for _, p := range s.all() {
+		p.mu.Lock()
+		if p.compared && time.Since(p.lastNews) < s.cfg.AliveWindow {
+			out[p.name] = p.clockAhead
+		}
+		p.mu.Unlock()
+	}
+	return out
 }

@@ -1,4 +1,4 @@
-package cluster
+package peers
 
 import (
 	"context"
@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// A node that stops waits until its followers have received its last changes, at most for feedDrainTimeout, and not for
+// A node that stops waits until its followers have received its last changes, at most for DrainTimeout, and not for
 // followers that disconnect.
 func TestAwaitSent(t *testing.T) {
 	t.Parallel()
@@ -32,13 +32,13 @@ func TestAwaitSent(t *testing.T) {
 		} {
 			var l followers
 			c.do(&l)
-			ctx, cancel := context.WithTimeout(context.Background(), feedDrainTimeout)
+			ctx, cancel := context.WithTimeout(context.Background(), DrainTimeout)
 			begin := time.Now()
 			err := l.awaitSent(ctx, 7)
 			took := time.Since(begin)
 			cancel()
 			switch {
-			case c.want < 0 && (err == nil || took != feedDrainTimeout):
+			case c.want < 0 && (err == nil || took != DrainTimeout):
 				t.Errorf("%s: %v after %v, want a timeout", c.name, err, took)
 			case c.want >= 0 && (err != nil || took != c.want):
 				t.Errorf("%s: %v after %v, want %v", c.name, err, took, c.want)

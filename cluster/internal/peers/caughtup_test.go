@@ -1,8 +1,7 @@
-package cluster
+package peers
 
 import (
 	"testing"
-	"time"
 )
 
 // TestCaughtUp: a node has caught up with a peer when it has read the change feed up to the position in the last
@@ -29,21 +28,14 @@ func TestCaughtUp(t *testing.T) {
 
 // TestNewAddressKeepsPeerState: after a change of its address a peer still counts as alive, and as having changes that
 // are missing here.
-func TestNewAddressKeepsPeerState(t *testing.T) { fakeTime(t, testNewAddressKeepsPeerState) }
-
-func testNewAddressKeepsPeerState(t *testing.T) {
-	a := newTestNodes(t, "a")["a"]
-	a.cfg.AliveWindow = time.Hour
-	a.put("ips/ip-b", "127.0.0.62:7777")
-	a.start()
-	a.await("knows b", func() bool { return a.node.peer("b") != nil })
-	a.node.noteHeartbeat("b")
-	a.node.noteGreeting("b", feedPos{1, 7})
-	a.node.peer("b").noteRefused(9, 0)
-	a.put("ips/ip-b", "127.0.0.63:7777")
-	a.await("knows the new address", func() bool { p := a.node.peer("b"); return p != nil && p.addr == "127.0.0.63:7777" })
+func TestNewAddressKeepsPeerState(t *testing.T) {
+	s := newSet(t, "b")
+	s.NoteHeartbeat("b")
+	s.noteGreeting("b", feedPos{1, 7}, "")
+	s.get("b").noteRefused(9, 0)
+	setAddress(t, s, "b", "127.0.0.63:7777")
 	b := []string{"b"}
-	if !a.node.alive()["b"] || a.node.pendingMember(b, "b") != "b" || a.node.refusedMember(b) != "b" {
-		t.Errorf("alive: %v, want true; pending: %q, refused: %q, want b for both", a.node.alive()["b"], a.node.pendingMember(b, "b"), a.node.refusedMember(b))
+	if !s.Alive()["b"] || s.PendingMember(b, "b") != "b" || s.RefusedMember(b) != "b" {
+		t.Errorf("alive: %v, want true; pending: %q, refused: %q, want b for both", s.Alive()["b"], s.PendingMember(b, "b"), s.RefusedMember(b))
 	}
 }

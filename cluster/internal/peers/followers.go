@@ -1,14 +1,16 @@
-package cluster
+package peers
 
 import (
 	"context"
 	"sync"
 	"time"
+
+	"mars/internal/logkey"
 )
 
-// feedDrainTimeout is how long a stopping node waits until its last changes are sent. Without them other nodes would
+// DrainTimeout is how long a stopping node waits until its last changes are sent. Without them other nodes would
 // notice only its silence, and a command that asks all peers for news would wait half of AliveWindow for it.
-const feedDrainTimeout = 300 * time.Millisecond
+const DrainTimeout = 300 * time.Millisecond
 
 // followers are the peers that follow the change feed of this node. The zero value is ready.
 type followers struct {
@@ -97,11 +99,11 @@ func (l *followers) awaitSent(ctx context.Context, seq uint64) error {
 	}
 }
 
-// drainFeed waits until all followers were sent the last changes of this node, for feedDrainTimeout at most.
-func (n *Node) drainFeed() {
-	ctx, cancel := context.WithTimeout(context.Background(), feedDrainTimeout)
+// DrainFeed waits until all followers were sent the last changes of this node, for DrainTimeout at most.
+func (s *Set) DrainFeed() {
+	ctx, cancel := context.WithTimeout(context.Background(), DrainTimeout)
 	defer cancel()
-	if err := n.followers.awaitSent(ctx, n.tree.Seq()); err != nil {
-		n.log.Debug("not all peers have received the last changes", keyErr, err)
+	if err := s.followers.awaitSent(ctx, s.tree.Seq()); err != nil {
+		s.log.Debug("not all peers have received the last changes", logkey.Err, err)
 	}
 }

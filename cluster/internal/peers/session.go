@@ -1,18 +1,16 @@
-package cluster
+package peers
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"mars/cluster/local"
 	"mars/cluster/status"
+	"mars/internal/logkey"
 	"mars/internal/message"
 	"mars/symlinktree"
 	"mars/transport"
@@ -20,7 +18,7 @@ import (
 
 // peer is another node, with the session in which this node receives its tree.
 type peer struct {
-	n          *Node
+	set        *Set
 	name       string
 	addr       string // value of its ips link
 	client     *transport.Peer
@@ -29,8 +27,8 @@ type peer struct {
 	randomRank uint64        // decides which peers are followed in a large cluster
 	since      time.Time     // when it became known here
 
-	wanted  atomic.Bool // to be followed; written with peers.mu held
-	running bool        // it has a session or retries; guarded by peers.mu, like cancel
+	wanted  atomic.Bool // to be followed; written with Set.mu held
+	running bool        // it has a session or retries; guarded by Set.mu, like cancel
 	visited bool        // ... although it was not chosen, until the session breaks; likewise
 	cancel  context.CancelFunc
 
@@ -68,26 +66,21 @@ type nodeState struct {
 // feedPos is a position in the change feed of an instance of a node.
 type feedPos struct{ epoch, seq uint64 }
 
-func (p *peer) nudge() {
-	select {
-	case p.retry <- struct{}{}:
-	default:
-	}
-}
+func (p *peer) nudge() { local.Notify(p.retry) }
 
-// start starts the loop of sessions; peers.mu is held.
+// start starts the loop of sessions; Set.mu is held.
 func (p *peer) start(ctx context.Context) {
 	if p.running {
 		return
 	}
 	p.running = true
 	ctx, p.cancel = context.WithCancel(ctx)
-	p.n.spawn(func() { p.run(ctx) })
+	p.set.cfg.Spawn(func() { p.run(ctx) })
 }
 
 // run keeps a session with the peer as long as it is wanted. After a partition of any length the next try connects.
 func (p *peer) run(ctx context.Context) {
-	cfg := &p.n.cfg
+	cfg := &p.set.cfg
 	pause := cfg.RetryMin
 	nudge := p.retry // nil after a try that a nudge had caused: two peers that greet each other in vain would never pause
 	for ctx.Err() == nil {
@@ -124,13 +117,13 @@ func (p *peer) run(ctx context.Context) {
 
 // endIfUnwanted ends the loop of sessions if the peer is not to be followed, and reports whether it has.
 func (p *peer) endIfUnwanted() bool {
-	p.n.peers.mu.Lock()
+	p.set.mu.Lock()
 	done := !p.wanted.Load()
 	if done {
 		p.running, p.visited = false, false
 		p.cancel()
 	}
-	p.n.peers.mu.Unlock()
+	p.set.mu.Unlock()
 	if done {
 		p.clearProblem()
 	}
@@ -142,66 +135,7 @@ func (p *peer) clearProblem() {
 	p.mu.Lock()
 	p.problem = ""
 	p.mu.Unlock()
-	p.n.messages().Say(msgConnection+p.name, "")
-}
-
-func (p *peer) setListens(addr string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.listens = addr
-}
-
-// otherAddress returns an address at which the peer answers although its ips link has another one; "" if there is none,
-// as can be behind NAT. It tries the address at which the peer listens, and the one from which the peer calls this
-// node.
-func (p *peer) otherAddress(ctx context.Context) string {
-	p.mu.Lock()
-	listens := p.listens
-	p.mu.Unlock()
-	for _, addr := range otherAddresses(p.addr, listens, p.n.server.Caller(p.name)) {
-		if p.answersAt(ctx, addr) {
-			return addr
-		}
-	}
-	return ""
-}
-
-// otherAddresses returns possible values for the ips link of a node that is not reached at addr. It is pure.
-func otherAddresses(addr, listens, caller string) (list []string) {
-	_, port, err := splitBind(addr)
-	if err != nil {
-		port = DefaultPort
-	}
-	host, p, err := splitBind(listens)
-	if err == nil {
-		port = p
-	}
-	if ip := net.ParseIP(host); ip == nil || ip.IsUnspecified() {
-		host = ""
-	}
-	for _, h := range []string{host, caller} {
-		value := h
-		if port != DefaultPort {
-			value = net.JoinHostPort(h, strconv.Itoa(port))
-		}
-		if h != "" && value != addr && !slices.Contains(list, value) {
-			list = append(list, value)
-		}
-	}
-	return list
-}
-
-func (p *peer) answersAt(ctx context.Context, addr string) bool {
-	_, data, err := peerAddr(addr)
-	if err != nil {
-		return false
-	}
-	client := transport.NewPeer(p.n.id, p.name, data, p.n.transportConfig())
-	defer client.Close()
-	ctx, cancel := context.WithTimeout(ctx, nudgeTimeout)
-	defer cancel()
-	_, err = client.Hello(ctx, p.n.helloTo(p.name, ""))
-	return err == nil
+	p.set.messages.Say(message.KeyConnection+p.name, "")
 }
 
 // noteFailure notes why there is no connection, and the other address at which the peer answers, if there is one.
@@ -215,12 +149,12 @@ func (p *peer) noteFailure(err error, other string) {
 		p.failing = time.Now()
 	}
 	p.problem = err.Error()
-	since := p.n.cfg.Now().Add(-time.Since(p.failing))
+	since := p.set.cfg.Now().Add(-time.Since(p.failing))
 	p.mu.Unlock()
 	if changed && p.wanted.Load() {
-		p.n.log.Warn("no connection to peer", keyPeer, p.name, keyAddr, p.addr, keyErr, err)
+		p.set.log.Warn("no connection to peer", logkey.Peer, p.name, logkey.Addr, p.addr, logkey.Err, err)
 		text := fmt.Sprintf("connection to '%s' (%s) could not be established: %v", p.name, p.addr, err)
-		p.n.messages().SetSince(since, msgConnection+p.name, message.Message{Text: text})
+		p.set.messages.SetSince(since, message.KeyConnection+p.name, message.Message{Text: text})
 	}
 }
 
@@ -231,23 +165,25 @@ func (p *peer) noteConnected() {
 	p.exchanged, p.problem = true, ""
 	p.noteNews() // links of a peer count only while it counts as alive
 	if had != "" || first {
-		p.connectedSince, p.connectedStamp = p.lastNews, p.n.tree.Clock().Now()
+		p.connectedSince, p.connectedStamp = p.lastNews, p.set.tree.Clock().Now()
 	}
 	p.mu.Unlock()
 	if had != "" || first {
-		p.n.log.Info("connected to peer", keyPeer, p.name, keyAddr, p.addr)
-		p.n.messages().Say(msgConnection+p.name, "")
-		p.n.wakeAll()
+		p.set.log.Info("connected to peer", logkey.Peer, p.name, logkey.Addr, p.addr)
+		p.set.messages.Say(message.KeyConnection+p.name, "")
+		p.set.cfg.Wake()
 	}
 }
 
-// clearOldProblem clears the message about the connection while the peer is connected. After a power cut, a peer can
-// return an old message of this node after noteConnected has run.
-func (p *peer) clearOldProblem() {
-	p.mu.Lock()
-	defer p.mu.Unlock() // noteFailure publishes a new problem only after this
-	if p.exchanged && p.problem == "" {
-		p.n.messages().Say(msgConnection+p.name, "")
+// ClearOldProblems clears the messages about the connections with connected peers. After a power cut, a peer can return
+// an old message of this node after noteConnected has run.
+func (s *Set) ClearOldProblems() {
+	for _, p := range s.all() {
+		p.mu.Lock() // noteFailure publishes a new problem only after this
+		if p.exchanged && p.problem == "" {
+			s.messages.Say(message.KeyConnection+p.name, "")
+		}
+		p.mu.Unlock()
 	}
 }
 
@@ -265,45 +201,30 @@ func (p *peer) noteAnswer() {
 	}
 }
 
-// reconnectedSince reports whether the connection has come back after that time.
-func (p *peer) reconnectedSince(t time.Time) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.connectedSince.After(t)
-}
-
-// connectedAt reports whether the peer was connected when it, or a node whose changes it passes on, wrote a link with
-// that stamp.
-func (p *peer) connectedAt(s symlinktree.Stamp) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.connectedStamp > 0 && p.problem == "" && s > p.connectedStamp
-}
-
 // session is one connection: greeting, comparison of the trees, then the live stream of changes.
 func (p *peer) session(ctx context.Context) error {
-	n := p.n
+	s := p.set
 	asked := time.Now()
-	hello, err := p.client.Hello(ctx, n.helloTo(p.name, ""))
+	hello, err := p.client.Hello(ctx, s.helloTo(p.name, ""))
 	switch {
 	case errors.Is(err, transport.ErrDuplicate):
-		n.stopAsDuplicate(err)
+		s.cfg.Duplicate(err)
 		return err
 	case errors.Is(err, transport.ErrContested):
 		p.mu.Lock()
-		p.answered = time.Now() // firstContactDone waits until it is clear whether another machine runs as this node
+		p.answered = time.Now() // FirstContactDone waits until it is clear whether another machine runs as this node
 		p.mu.Unlock()
 	}
 	if err != nil {
 		return err
 	}
-	if n.instances.wasRefused(p.name, hello.Epoch) {
+	if s.instances.wasRefused(p.name, hello.Epoch) {
 		return fmt.Errorf("another machine than the one that stays as node %s answers at this address", p.name)
 	}
 	p.noteAnswer()
 	p.setListens(hello.Listens)
-	n.compareClock(p.name, hello.Clock, time.Since(asked))
-	if err := n.sameCluster(hello); err != nil {
+	s.compareClock(p.name, hello.Clock, time.Since(asked))
+	if err := s.sameCluster(hello); err != nil {
 		return err
 	}
 	// The stream continues where the last one broke. Its first line comes at once, with the changes since then.
@@ -323,9 +244,9 @@ func (p *peer) session(ctx context.Context) error {
 	// unnoticed.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	n.spawn(func() { p.antiEntropy(ctx, cancel) })
+	s.cfg.Spawn(func() { p.antiEntropy(ctx, cancel) })
 	err = p.client.TreeStream(ctx, epoch, seq, func(entries []transport.TreeEntry, epoch, seq uint64, resync bool) error {
-		if ahead := n.merge(p.name, entries); ahead > 0 {
+		if ahead := s.merge(p.name, entries); ahead > 0 {
 			p.noteRefused(ahead, 0)
 		}
 		if resync {
@@ -346,114 +267,6 @@ func (p *peer) session(ctx context.Context) error {
 	return err
 }
 
-func (p *peer) antiEntropy(ctx context.Context, cancel context.CancelCauseFunc) {
-	tick := time.NewTicker(p.n.cfg.AntiEntropy)
-	defer tick.Stop()
-	for {
-		var retry <-chan time.Time
-		ahead := p.refused()
-		if ahead > 0 {
-			retry = time.After(p.n.cfg.RetryMax)
-		}
-		var err error
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			_, _, err = p.exchange(ctx, false)
-		case <-retry:
-			if ahead <= p.n.tree.Clock().Limit() { // else the clock still refuses the links
-				_, _, err = p.exchange(ctx, false)
-			}
-		case <-p.compare:
-			err = p.fetchUnstored(ctx)
-		}
-		if err != nil {
-			cancel(fmt.Errorf("compare trees with %s: %w", p.name, err))
-			return
-		}
-	}
-}
-
-// exchange compares digests and fetches the directories that differ. It returns the end of the peer's change feed from
-// before that, so that a stream from there misses nothing. gap: changes may have been missed since the last exchange.
-func (p *peer) exchange(ctx context.Context, gap bool) (epoch, seq uint64, err error) {
-	n := p.n
-	p.mu.Lock()
-	refusals := p.refusals
-	p.mu.Unlock()
-	before := n.tree.Clock().Now()
-	root, dirs, epoch, seq, err := p.client.TreeDigests(ctx)
-	if err != nil {
-		return 0, 0, err
-	}
-	differ, refused := n.dirsToRecheck(p.name, gap)
-	if root != n.tree.RootDigest() {
-		differ = append(differ, differing(n.tree.DirDigests(), dirs)...)
-	}
-	if len(differ) == 0 {
-		p.noteRefused(0, refusals)
-		return epoch, seq, nil
-	}
-	slices.Sort(differ)
-	differ = slices.Compact(differ)
-	entries, err := p.client.TreeDirs(ctx, differ)
-	if err != nil {
-		n.refusedDeletions.remember(p.name, refused...)
-		return 0, 0, err
-	}
-	p.noteRefused(n.merge(p.name, withoutLaterHeartbeats(entries, before)), refusals)
-	return epoch, seq, nil
-}
-
-// withoutLaterHeartbeats removes heartbeats that are newer than the digests by which the directories were chosen. A heartbeat
-// promises that everything before it is here, but a directory that was created after the digests is missing. The change
-// feed brings both, in order.
-func withoutLaterHeartbeats(entries []transport.TreeEntry, digests symlinktree.Stamp) []transport.TreeEntry {
-	return slices.DeleteFunc(entries, func(e transport.TreeEntry) bool {
-		return symlinktree.Stamp(e.Stamp) > digests && symlinktree.IsBeacon(e.Path)
-	})
-}
-
-// differing returns the directories whose digests are not equal.
-func differing(mine, theirs map[string][16]byte) (list []string) {
-	for dir, sum := range theirs {
-		if mine[dir] != sum {
-			list = append(list, dir)
-		}
-	}
-	for dir := range mine {
-		if _, ok := theirs[dir]; !ok {
-			list = append(list, dir) // it may hold tombstones for what we have
-		}
-	}
-	return list
-}
-
-// noteRefused notes whether the clock of this node refuses links of the peer: ahead is the newest stamp of such a link.
-// 0 means that an exchange has taken all links. It counts only if no link was refused since the exchange began, when
-// refusals were counted.
-func (p *peer) noteRefused(ahead symlinktree.Stamp, refusals int) {
-	p.mu.Lock()
-	if ahead > 0 {
-		p.refusals++
-	} else if p.refusals != refusals {
-		ahead = p.newestRefused
-	}
-	changed := (ahead > 0) != (p.newestRefused > 0)
-	p.newestRefused = ahead
-	p.mu.Unlock()
-	if changed {
-		p.n.wakeAll()
-	}
-}
-
-func (p *peer) refused() symlinktree.Stamp {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.newestRefused
-}
-
 // unreachableFor reports whether the peer has been unreachable for longer than that.
 func (p *peer) unreachableFor(than time.Duration) bool {
 	p.mu.Lock()
@@ -469,7 +282,7 @@ func (p *peer) setSeen(at feedPos) {
 	after := p.caughtUp()
 	p.mu.Unlock()
 	if after && !before {
-		p.n.wakeAll()
+		p.set.cfg.Wake()
 	}
 }
 

@@ -1,0 +1,176 @@
+package merge
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"mars/cluster/local"
+	"mars/cluster/plan"
+	"mars/device"
+	"mars/internal/logkey"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// The position of the disk is that of the replay link in the own root, which is as old as the disk. Peers have a newer
+// link if machine and disk were restored from a snapshot, or if a power cut came before the link was durable. Their
+// position is not taken over, because the log between the two would never be replayed. If only the tree was restored,
+// the disk can have everything up to their position, so the replica is consistent only behind that.
+
+// restored are positions of this node's replicas that peers have and the logs here do not reach. The zero value is
+// ready.
+type restored struct {
+	mu sync.Mutex
+	at map[symlinktree.Resource]symlinktree.Replay
+}
+
+// predatesStart reports whether a peer's link about this node was written before this marsd started. That holds for all
+// links of the first exchange, whatever the clocks say, and later for those with an older stamp.
+func (m *Merger) predatesStart(from Sender, news symlinktree.Entry) bool {
+	return news.Stamp <= m.startStamp || from.InFirstExchange()
+}
+
+// keepPosition returns the entry to merge for one of a peer. A position of this node that was written before this marsd
+// started gets the present value of the own link, with a newer stamp.
+func (m *Merger) keepPosition(from Sender, news symlinktree.Entry) symlinktree.Entry {
+	dir, name, _ := strings.Cut(news.Path, "/")
+	resource, ok := strings.CutPrefix(dir, "resource-")
+	r, node := symlinktree.Resource(resource), m.cfg.Node
+	if !ok || name != "replay-"+node && name != "syncstatus-"+node || news.IsDeleted() || !m.predatesStart(from, news) {
+		return news // written since the start: marsadm has changed it
+	}
+	own, known := m.tree.Entry(news.Path)
+	_, member := m.tree.Get(r.DataPath(node))
+	if !known || own.IsDeleted() || !member || news.Stamp <= own.Stamp || m.Unconfirmed(m.tree.Snapshot(), r) {
+		return news
+	}
+	if name == "replay-"+node && news.Value != own.Value {
+		if err := m.noteRestored(r, news.Value); err != nil {
+			m.log.Error("cannot note that this node was restored", logkey.Resource, string(r), logkey.Err, err)
+		}
+	}
+	news.Value = own.Value
+	news.Stamp++
+	return news
+}
+
+// noteRestored makes the replica consistent only behind the position that peers remember. If the log is here up to
+// there, it was only a power cut, and nothing changes.
+func (m *Merger) noteRestored(r symlinktree.Resource, remembered string) error {
+	was, err := symlinktree.ParseReplay(remembered)
+	if err != nil || was.Origin == m.cfg.Node {
+		return err // recovery looks for the end of the own logs anyway
+	}
+	in := plan.ReadIntent(m.tree.Snapshot(), r, m.cfg.Node)
+	end := symlinktree.Replay{Seq: was.Seq, Origin: was.Origin, Min: was.End()}
+	if !in.PosOK || symlinktree.CompareReplay(end, in.Pos) <= 0 {
+		return nil
+	}
+	if size, err := m.logSize(r, logfile.Name{Seq: was.Seq, Host: was.Origin}); err != nil || size >= was.End() {
+		return err
+	}
+	m.log.Warn("other nodes remember a newer position of this replica: it was restored from an older state, and is consistent when it has got there again",
+		logkey.Resource, string(r), logkey.Pos, in.Pos.String(), "remembered", remembered)
+	m.restored.mu.Lock()
+	if m.restored.at == nil {
+		m.restored.at = make(map[symlinktree.Resource]symlinktree.Replay)
+	}
+	m.restored.at[r] = end
+	m.restored.mu.Unlock()
+	if in.SyncPosOK && symlinktree.CompareReplay(in.SyncPos, end) >= 0 {
+		return nil
+	}
+	return errors.Join(m.tree.Set(r.SyncPosPath(m.cfg.Node), end.String()), m.tree.SyncDir(r.Dir()))
+}
+
+// noticeLostLog detects that machine and disk of a primary were restored from an older state: a peer has the version
+// link of an own log that is missing or shorter here. A log is published only when it is durable, so a power cut does
+// not cause that. The disk is not used then: the member with the newer logs goes on.
+func (m *Merger) noticeLostLog(from Sender, news symlinktree.Entry) {
+	dir, name, _ := strings.Cut(news.Path, "/")
+	resource, ok := strings.CutPrefix(dir, "resource-")
+	_, host, isVersion := symlinktree.NumberedOf(name, "version")
+	if !ok || !isVersion || host != m.cfg.Node || news.IsDeleted() || !m.predatesStart(from, news) {
+		return
+	}
+	r := symlinktree.Resource(resource)
+	v, err := symlinktree.ParseVersion(news.Value)
+	own, known := m.tree.Entry(news.Path)
+	if err != nil || v.Origin != m.cfg.Node || v.Pos == 0 || known && news.Stamp <= own.Stamp {
+		return
+	}
+	w := m.cfg.Replica(r)
+	if in := plan.ReadIntent(m.tree.Snapshot(), r, m.cfg.Node); !in.PosOK || v.Seq < in.Pos.Seq || w != nil && w.Mode() == device.Logging {
+		return
+	}
+	if size, err := m.logSize(r, plan.NameOf(v)); err != nil || size >= v.Pos {
+		return
+	}
+	data, member := m.tree.Entry(r.DataPath(m.cfg.Node))
+	if !member || data.IsDeleted() || m.Unconfirmed(m.tree.Snapshot(), r) {
+		return
+	}
+	m.log.Error("other nodes remember a log of this node that is not here: its disk is of an older state, and is not used", logkey.Resource, string(r), logkey.Log, plan.NameOf(v).String(), logkey.Pos, v.Pos)
+	if err := m.changeMemberNote(r, func(note memberNote) memberNote { return memberNote{Peers: max(note.Peers, data.Stamp)} }); err != nil {
+		m.log.Error("cannot note the membership", logkey.Path, m.memberFile(r), logkey.Err, err)
+	}
+	if end, err := m.ownEnd(r); err != nil {
+		m.log.Error("cannot look for the end of the own logs", logkey.Resource, string(r), logkey.Err, err)
+	} else {
+		local.Put(m.tree, m.log, r.ActualPath(m.cfg.Node, symlinktree.RestoredAt), end.String())
+	}
+	local.Put(m.tree, m.log, r.ActualPath(m.cfg.Node, symlinktree.Unconfirmed), "1")
+	if w != nil {
+		w.Wake()
+	}
+}
+
+// ownEnd returns the end of the last own log that is here, or the position of the disk if that is beyond.
+func (m *Merger) ownEnd(r symlinktree.Resource) (logfile.Position, error) {
+	in := plan.ReadIntent(m.tree.Snapshot(), r, m.cfg.Node)
+	end := in.DiskPosition()
+	list, err := m.cfg.FS.ReadDir(filepath.Join(m.cfg.Root, r.Dir()))
+	if err != nil {
+		return end, err
+	}
+	for _, e := range list {
+		log, err := logfile.ParseName(e.Name())
+		if err != nil || log.Host != m.cfg.Node || log.Seq < end.Log.Seq {
+			continue
+		}
+		size, err := m.logSize(r, log)
+		if err != nil {
+			return end, err
+		}
+		if at := (logfile.Position{Log: log, Offset: size}); log.Seq > end.Log.Seq || size > end.Offset {
+			end = at
+		}
+	}
+	return end, nil
+}
+
+// logSize returns the length of a logfile here, 0 if there is none.
+func (m *Merger) logSize(r symlinktree.Resource, log logfile.Name) (int64, error) {
+	path := filepath.Join(m.cfg.Root, r.Dir(), log.String())
+	st, err := m.cfg.FS.Lstat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist), err == nil && !st.Mode().IsRegular():
+		return 0, nil
+	case err != nil:
+		return 0, err
+	}
+	if log.Host != m.cfg.Node {
+		return st.Size(), nil
+	}
+	return logfile.WrittenLength(m.cfg.FS, path, st.Size())
+}
+
+// RestoredTo returns the position behind which a restored replica is consistent; zero if it was not restored.
+func (m *Merger) RestoredTo(r symlinktree.Resource) symlinktree.Replay {
+	m.restored.mu.Lock()
+	defer m.restored.mu.Unlock()
+	return m.restored.at[r]
+}

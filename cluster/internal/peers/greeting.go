@@ -1,0 +1,127 @@
+package peers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"mars/internal/logkey"
+	"mars/symlinktree"
+	"mars/transport"
+)
+
+func (s *Set) hello() transport.Hello {
+	links := s.cfg.Links()
+	uuid, _ := links.Get(symlinktree.UUIDPath)
+	h := transport.Hello{Node: s.cfg.Node, UUID: uuid, Epoch: s.tree.Epoch(), Seq: s.tree.Seq(), Clock: s.cfg.Now().UnixNano(), Version: s.cfg.Version, Listens: s.cfg.Bind}
+	if e, ok := links.Entry(symlinktree.IPPath(s.cfg.Node)); ok && !e.IsDeleted() {
+		h.Addr, h.AddrStamp = e.Value, int64(e.Stamp)
+	}
+	return h
+}
+
+// helloTo returns the greeting for a peer. uuid is that of the peer's own greeting, "" if there was none.
+func (s *Set) helloTo(peer, uuid string) transport.Hello {
+	h := s.hello()
+	switch {
+	case s.merging(peer):
+		h.UUID = symlinktree.AnyUUID
+	case uuid != "" && uuid != h.UUID && s.merged(uuid):
+		h.UUID = uuid // the peer was down during the merge and has the old UUID
+	}
+	return h
+}
+
+// sameCluster returns an error if the peer belongs to another cluster.
+func (s *Set) sameCluster(h transport.Hello) error {
+	mine, _ := s.cfg.Links().Get(symlinktree.UUIDPath)
+	if mine == h.UUID || mine == symlinktree.AnyUUID || h.UUID == symlinktree.AnyUUID || s.merging(h.Node) || s.merged(h.UUID) {
+		return nil
+	}
+	return fmt.Errorf("node %s belongs to cluster %s, node %s to cluster %s: two clusters are never mixed by accident", h.Node, h.UUID, s.cfg.Node, mine)
+}
+
+// Two clusters become one when an administrator asks for it (marsadm merge-cluster). A request link in local-H names
+// the peer. As long as it exists, this node and that peer greet each other like a joining node and its cluster, so
+// their trees are merged. Of the two uuids the newer one wins, as with every link. The link todo-global/uuid-UUID then
+// stays for ever: it admits nodes that were down during the merge and still have the old uuid.
+
+// mergedUUIDPath is the link that admits nodes of a cluster that has been merged
+// into this one.
+func mergedUUIDPath(uuid string) string { return symlinktree.TodoGlobalPath("uuid-" + uuid) }
+
+// merging reports whether an administrator has asked to merge with the cluster of peer.
+func (s *Set) merging(peer string) bool {
+	v, ok := s.tree.Get(symlinktree.LocalPath(s.cfg.Node, "merge"))
+	return ok && v == peer
+}
+
+// merged reports whether the cluster with that uuid was merged into this one.
+func (s *Set) merged(uuid string) bool {
+	_, ok := s.tree.Get(mergedUUIDPath(uuid))
+	return ok
+}
+
+// Hello answers the greeting of a peer.
+func (s *Set) Hello(_ context.Context, peer string, in transport.Hello) (transport.Hello, error) {
+	if in.Node != peer {
+		return transport.Hello{}, fmt.Errorf("the certificate says %s, the greeting says %s", peer, in.Node)
+	}
+	if peer == s.cfg.Node {
+		return transport.Hello{}, fmt.Errorf("two nodes are named %s: each needs a --node of its own", peer)
+	}
+	if err := s.sameCluster(in); err != nil {
+		return transport.Hello{}, err
+	}
+	if err := s.admit(peer, in); err != nil {
+		return transport.Hello{}, err
+	}
+	if err := s.learnAddress(in); err != nil {
+		return transport.Hello{}, err
+	}
+	s.noteGreeting(peer, feedPos{in.Epoch, in.Seq}, in.Listens)
+	s.compareClock(peer, in.Clock, greetingLimit)
+	return s.helloTo(peer, in.UUID), nil
+}
+
+// learnAddress stores the address in the greeting of a node, because a node that has moved cannot be followed at its
+// old one. The address of a joining node is only preliminary: its own link arrives as soon as its tree is followed.
+func (s *Set) learnAddress(in transport.Hello) error {
+	path := symlinktree.IPPath(in.Node)
+	e, known := s.tree.Entry(path)
+	switch {
+	case in.Addr != "" && (!known || e.IsDeleted() && in.UUID == symlinktree.AnyUUID):
+		if _, err := DataAddr(in.Addr); err != nil {
+			return fmt.Errorf("address of node %s: %w", in.Node, err)
+		}
+		err := s.tree.SetAt(path, in.Addr, max(PreliminaryStamp, e.Stamp+1))
+		if !errors.Is(err, symlinktree.ErrStale) { // stale: the link has just arrived from another peer
+			return err
+		}
+	case known && e.IsDeleted() && in.AddrStamp != int64(e.Stamp)+1: // else the node has refused the deletion, see keepUsedLink
+		s.log.Warn("a node that has left the cluster still runs: it can read the tree, and its changes are ignored; stop it, or let it join again with an empty root", logkey.Peer, in.Node, logkey.Addr, in.Addr)
+	case in.Addr != "" && in.AddrStamp > int64(e.Stamp):
+		s.merge(in.Node, []transport.TreeEntry{{Path: path, Value: in.Addr, Stamp: in.AddrStamp}})
+	}
+	return nil
+}
+
+// PreliminaryStamp is a stamp that is older than that of every real link.
+const PreliminaryStamp = symlinktree.Stamp(1e9)
+
+// noteGreeting notes where the change feed of a peer was when it greeted: its latest changes may not be here yet. The
+// note stays if the greeting also changes the address of the peer.
+func (s *Set) noteGreeting(name string, at feedPos, listens string) {
+	p := s.get(name)
+	if p == nil {
+		return
+	}
+	p.mu.Lock()
+	if p.greeted.epoch != at.epoch {
+		p.firstGreeted = time.Now()
+	}
+	p.greeted, p.listens = at, listens
+	p.mu.Unlock()
+	p.nudge()
+}
