@@ -3,40 +3,9 @@ package symlinktree
 import (
 	"fmt"
 	"math"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 )
-
-// Stamp is a Lamport time in nanoseconds since 1970: the mtime of a link.
-type Stamp int64
-
-// String prints SEC.NNNNNNNNN.
-func (s Stamp) String() string {
-	sec, ns := int64(s)/1e9, int64(s)%1e9
-	if ns < 0 {
-		sec, ns = sec-1, ns+1e9
-	}
-	return fmt.Sprintf("%d.%09d", sec, ns)
-}
-
-// Time returns the stamp as wall-clock time.
-func (s Stamp) Time() time.Time { return time.Unix(0, int64(s)) }
-
-// ParseStamp is the inverse of String for stamps since 1970.
-func ParseStamp(v string) (Stamp, error) {
-	sec, frac, ok := strings.Cut(v, ".")
-	n, err := ParseInt(sec)
-	if !ok || err != nil || len(frac) != 9 || strings.Trim(frac, "0123456789") != "" {
-		return 0, fmt.Errorf("%w: stamp %.40q: want SECONDS.NNNNNNNNN", ErrValue, v)
-	}
-	ns, _ := strconv.ParseInt(frac, 10, 64)
-	if n > (math.MaxInt64-ns)/1_000_000_000 {
-		return 0, fmt.Errorf("%w: stamp %.40q: beyond the year 2262", ErrValue, v)
-	}
-	return Stamp(n*1e9 + ns), nil
-}
 
 // stampOf converts an mtime. Times before 1970 become the first nanosecond and those after 2262 the last, so that all
 // stamps can be compared.

@@ -1,6 +1,10 @@
 package symlinktree
 
-import "time"
+import (
+	"time"
+
+	"mars/internal/schema"
+)
 
 // The times of links define which value is newer. "cp -r" and some backup tools give all links the time of the copy, so
 // old values would win against newer ones of other nodes. The heartbeat of this node reveals it: its text is the time
@@ -12,12 +16,11 @@ const heartbeatDelay = 2 * time.Second
 // lastHeartbeat returns when marsd of this node last wrote to the tree if the times of the links have been lost since
 // then; otherwise 0.
 func (t *Tree) lastHeartbeat(top *node) Stamp {
-	e, ok := top.entry(ActualPath(t.node, "time"))
-	written, err := ParseStamp(e.Value)
-	if !ok || err != nil || e.Stamp-written <= Stamp(heartbeatDelay) {
+	beat := schema.Time.Of(t.node).Read(&Snapshot{top})
+	if beat.State != schema.Present || beat.Stamp-beat.V <= Stamp(heartbeatDelay) {
 		return 0
 	}
-	return written
+	return beat.V
 }
 
 // restoreTimes sets the times of all links that are newer than the last heartbeat back to it, if the tree has lost its
@@ -31,7 +34,7 @@ func (t *Tree) restoreTimes(top *node) (changed bool, err error) {
 	defer t.mu.Unlock()
 	var errs errorList
 	count := 0
-	beat := ActualPath(t.node, "time")
+	beat := schema.Time.Of(t.node).Path
 	set := func(e Entry) {
 		_, v, err := t.store(e.Path, func(now diskEntry) (writeDecision, error) {
 			return writeDecision{write: now == diskEntry{kind: link, value: e.Value, stamp: e.Stamp}, value: e.Value, stamp: last}, nil

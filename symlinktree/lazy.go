@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+
+	"mars/internal/schema"
 )
 
 // A tree with Options.Lazy reads a directory when one of its links is first needed. Memory and snapshots share the
@@ -173,6 +175,6 @@ func (t *Tree) newestStamps(top *node) []Stamp {
 			add(dir.path + "/time")
 		}
 	}
-	add(LocalPath(t.node, "trigger"))
+	add(schema.Trigger.Of(t.node).Path)
 	return out
 }

@@ -5,18 +5,17 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
-)
 
-// Deleted is the value of a tombstone, which records that the link was deleted at its stamp. Readers treat a tombstone
-// as absent.
-const Deleted = ".deleted"
+	"mars/internal/schema"
+	"mars/internal/schema/value"
+)
 
 // Limits for links on the disk and from peers.
 const (
-	MaxPath  = 512  // bytes of a path relative to the root
-	MaxValue = 4096 // bytes of a link text
-	MaxDepth = 4    // components of a path
-	MaxName  = 63   // bytes of a host or resource name
+	MaxPath  = 512           // bytes of a path relative to the root
+	MaxValue = 4096          // bytes of a link text
+	MaxDepth = 4             // components of a path
+	MaxName  = value.MaxName // bytes of a host or resource name
 )
 
 // MaxNewValue is the longest value that this package writes, in bytes. xfs stores no longer link, and a value must be
@@ -26,38 +25,9 @@ const MaxNewValue = 1023
 // Causes of a refused path, value or name. They are wrapped with the text in question.
 var (
 	ErrPath  = errors.New("bad path")
-	ErrValue = errors.New("bad value")
-	ErrName  = errors.New("bad name")
+	ErrValue = value.ErrValue
+	ErrName  = value.ErrName
 )
-
-// reserved lists words with a meaning in marsadm, which cannot be names of hosts or resources.
-var reserved = map[string]bool{
-	"none": true, "all": true, "any": true, "full": true, "empty": true,
-	"undefined": true, "remote": true, "local": true, "localhost": true,
-}
-
-// ValidName returns nil if s can be the name of a host or a resource, else the reason.
-func ValidName(s string) error {
-	switch {
-	case s == "":
-		return fmt.Errorf("%w: empty", ErrName)
-	case len(s) > MaxName:
-		return fmt.Errorf("%w %q: %d bytes, at most %d are allowed", ErrName, s[:16]+"...", len(s), MaxName)
-	case reserved[s]:
-		return fmt.Errorf("%w %q: reserved word", ErrName, s)
-	case s[0] == '-':
-		return fmt.Errorf("%w %q: starts with a dash", ErrName, s)
-	}
-	for i := 0; i < len(s); i++ {
-		c := s[i]
-		switch {
-		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', c == '_', c == '-':
-		default:
-			return fmt.Errorf("%w %q: only letters, digits, '_' and '-' are allowed", ErrName, s)
-		}
-	}
-	return nil
-}
 
 // ValidValue returns nil if v can be the text of a link, else the reason.
 func ValidValue(v string) error {
@@ -256,7 +226,22 @@ func isLogName(path string) bool {
 
 // IsBeacon reports whether path is a heartbeat of a host. Merge writes it last, so a reader that sees it also sees all
 // earlier changes.
-func IsBeacon(path string) bool {
-	dir, name := splitPath(path)
-	return (name == "time" || name == "alive") && !strings.Contains(dir, "/") && strings.HasPrefix(dir, "actual-")
+func IsBeacon(path string) bool { return schema.Time.Matches(path) || schema.Alive.Matches(path) }
+
+// DaemonLock is the file in the root that marsd holds locked while it runs.
+const DaemonLock = ".marsd.lock"
+
+// CheckValue returns an error if text is not a valid value for the link at path. Links that the schema does not know
+// can have any value. Merge does not use it: even a value that this node cannot parse must be the same on all nodes.
+func CheckValue(path, text string) error {
+	if err := ValidPath(path); err != nil {
+		return err
+	}
+	if err := ValidValue(text); err != nil || text == Deleted {
+		return err
+	}
+	if err := schema.Find(path).Check(text); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
 }

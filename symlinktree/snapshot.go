@@ -9,17 +9,6 @@ import (
 	"sync/atomic"
 )
 
-// Entry is a link: its path relative to the root (separated by slashes, without a leading one), its text, and its
-// mtime. A tombstone has the value Deleted.
-type Entry struct {
-	Path  string
-	Value string
-	Stamp Stamp
-}
-
-// IsDeleted reports whether e is a tombstone.
-func (e Entry) IsDeleted() bool { return e.Value == Deleted }
-
 // newer is the rule for merging: the greater stamp wins, and then the greater value, so that all nodes choose the same
 // entry in whatever order entries arrive.
 func newer(a, b Entry) bool {

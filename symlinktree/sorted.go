@@ -10,10 +10,9 @@ import (
 // maxItems is the maximum of items or children in a node of a list.
 const maxItems = 64
 
-type keyed interface{ key() string }
+type keyed interface{ Key() string }
 
-func (e Entry) key() string { return e.Path }
-func (n *node) key() string { return n.path }
+func (n *node) Key() string { return n.path }
 
 // sorted is an immutable list in the order of keys: a tree with the items in its leaves. A change copies the nodes from
 // the root to the item and shares all others, so its cost hardly depends on the length of the list.
@@ -33,7 +32,7 @@ type branch[T keyed] struct {
 
 // sortedOf returns a list of these items, in any order and without duplicates. It owns the slice.
 func sortedOf[T keyed](list []T) sorted[T] {
-	slices.SortFunc(list, func(a, b T) int { return strings.Compare(a.key(), b.key()) })
+	slices.SortFunc(list, func(a, b T) int { return strings.Compare(a.Key(), b.Key()) })
 	var level []*branch[T]
 	for items := range slices.Chunk(list, maxItems) {
 		level = append(level, leaf(items))
@@ -41,7 +40,7 @@ func sortedOf[T keyed](list []T) sorted[T] {
 	return sorted[T]{buildTree(level), len(list)}
 }
 
-func leaf[T keyed](items []T) *branch[T] { return &branch[T]{first: items[0].key(), items: items} }
+func leaf[T keyed](items []T) *branch[T] { return &branch[T]{first: items[0].Key(), items: items} }
 
 // buildTree returns the root of a tree with these nodes.
 func buildTree[T keyed](level []*branch[T]) *branch[T] {
@@ -68,7 +67,7 @@ func (b *branch[T]) childIndex(key string) int {
 }
 
 func (b *branch[T]) search(key string) (at int, found bool) {
-	return slices.BinarySearchFunc(b.items, key, func(v T, k string) int { return strings.Compare(v.key(), k) })
+	return slices.BinarySearchFunc(b.items, key, func(v T, k string) int { return strings.Compare(v.Key(), k) })
 }
 
 func (s sorted[T]) get(key string) (v T, ok bool) {
@@ -159,14 +158,14 @@ func (s sorted[T]) with(v T) sorted[T] {
 // with returns the replacement of b: two nodes if one would be too large.
 func (b *branch[T]) with(v T) (changed []*branch[T], added bool) {
 	if b.children == nil {
-		at, found := b.search(v.key())
+		at, found := b.search(v.Key())
 		items := splice(b.items, at, found, v)
 		if half := len(items) / 2; len(items) > maxItems {
 			return []*branch[T]{leaf(items[:half:half]), leaf(items[half:])}, true
 		}
 		return []*branch[T]{leaf(items)}, !found
 	}
-	i := b.childIndex(v.key())
+	i := b.childIndex(v.Key())
 	changed, added = b.children[i].with(v)
 	below := splice(b.children, i, true, changed...)
 	if half := len(below) / 2; len(below) > maxItems {

@@ -2,8 +2,9 @@ package symlinktree
 
 import (
 	"slices"
-	"strings"
 	"time"
+
+	"mars/internal/schema"
 )
 
 // If an administrator removes a single link from the disk, it is deleted. If several vanish together, a cleanup job or
@@ -12,7 +13,7 @@ import (
 // isRemovable reports whether an administrator can delete the link by removing it from the disk. Without the uuid and
 // the addresses the cluster would not work.
 func isRemovable(path string) bool {
-	return path != UUIDPath && !strings.HasPrefix(path, "ips/")
+	return !schema.UUID.Matches(path) && !schema.Address.Matches(path)
 }
 
 // handleMissing handles a link that is missing on the disk. It forgets a tombstone or an unreplicated link, and reports

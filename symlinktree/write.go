@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"mars/internal/schema"
 )
 
 // Set writes a value with a stamp that is newer than those on the disk and in memory. It does nothing if the link
@@ -23,7 +25,7 @@ func (t *Tree) TouchHere(path, value string) error {
 // WriteHeartbeat writes the link actual-NODE/time, like Touch if shared is set, otherwise like TouchHere. Its value is
 // its stamp: Open takes a difference between them for the sign of a tree that was copied without its times.
 func (t *Tree) WriteHeartbeat(shared bool) error {
-	return t.set(ActualPath(t.node, "time"), t.clock.Now().String(), setOptions{force: true, localOnly: !shared, stampAsValue: true})
+	return t.set(schema.Time.Of(t.node).Path, t.clock.Now().String(), setOptions{force: true, localOnly: !shared, stampAsValue: true})
 }
 
 // Overrule gives the link at the path of rejected a stamp that is newer than that of rejected, so that its present value

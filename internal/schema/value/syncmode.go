@@ -1,4 +1,4 @@
-package symlinktree
+package value
 
 import (
 	"fmt"
@@ -6,17 +6,6 @@ import (
 	"strings"
 	"time"
 )
-
-// Links that configure and show what FLUSH and FUA wait for, and the delay of replay.
-const (
-	SyncModeLink     = "sync-mode"     // in resource-R: the configured mode; in actual-H: the mode in force
-	SyncDegradedLink = "sync-degraded" // in actual-H: since when FLUSH has been answered before enough members had the data, or 0.000000000
-	SyncWaitingLink  = "sync-waiting"  // in actual-H: number of requests that wait for members
-	ReplayDelay      = "replay-delay"  // in todo-H: seconds
-)
-
-// SyncModePath is the link with the sync mode of the resource.
-func (r Resource) SyncModePath() string { return r.Path(SyncModeLink) }
 
 // SyncMode defines what a FLUSH or FUA waits for, besides the log of the primary: that this many other members have
 // received all data up to there. The zero value is async.

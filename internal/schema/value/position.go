@@ -1,4 +1,4 @@
-package symlinktree
+package value
 
 import (
 	"cmp"
@@ -65,43 +65,6 @@ func parseLogName(s string) (n int, origin string, err error) {
 		return 0, "", fmt.Errorf("%w: logfile name %.80q: want log-NNNNNNNNN-HOST", ErrValue, s)
 	}
 	return n, origin, nil
-}
-
-// ParseInt parses a non-negative decimal number without sign, leading zeros or blanks.
-func ParseInt(s string) (int64, error) {
-	n, err := strconv.ParseUint(s, 10, 63)
-	if err != nil || len(s) > 1 && s[0] == '0' {
-		return 0, fmt.Errorf("%w: %.40q is not a non-negative decimal number", ErrValue, s)
-	}
-	return int64(n), nil
-}
-
-// Switch returns the meaning of a value in todo-* or of a boolean in actual-*: true if the decimal number at its start
-// is not zero. A missing link ("") is false.
-func Switch(value string) bool { return LeadingInt(value) != 0 }
-
-// SwitchValue is the inverse of Switch.
-func SwitchValue(on bool) string {
-	if on {
-		return "1"
-	}
-	return "0"
-}
-
-// LeadingInt parses the decimal number at the start of value, 0 if there is none.
-func LeadingInt(value string) int64 {
-	end := 0
-	if strings.HasPrefix(value, "-") {
-		end = 1
-	}
-	for end < len(value) && value[end] >= '0' && value[end] <= '9' {
-		end++
-	}
-	n, err := strconv.ParseInt(value[:end], 10, 64)
-	if err != nil {
-		return 0
-	}
-	return n
 }
 
 // ZeroDigest is the digest of a version link that proves nothing about a log.

@@ -1,0 +1,88 @@
+package schema
+
+// The directories in the root.
+var (
+	AddressDir      = single("ips/", directory, marsadm, 0, "the nodes and their addresses")
+	DefaultsDir     = single("defaults/", directory, marsadm, 0, "settings of all nodes")
+	HostDefaultsDir = ofHost("defaults-H/", directory, marsadm, 0, "settings of H")
+	HostStatusDir   = ofHost("actual-H/", directory, marsd, 0, "the status of H")
+	OrdersDir       = single("todo-global/", directory, marsadm, 0, "orders to all nodes")
+	UserspaceDir    = single("userspace/", directory, by("set-link"), 0, "free for administrators")
+	_               = other("lost+found/", directory, original, Local, "belongs to the file system")
+)
+
+// Membership and settings of the cluster.
+var (
+	UUID = single("uuid", uuid, by("create-cluster, join-cluster, merge-cluster"), KeepsName,
+		"the identity of the cluster; `(any)` while the node joins. Trees of different clusters are never mixed")
+	Address = ofHost("ips/ip-H", address, by("create-cluster, join-cluster, lowlevel-set-host-ip"), KeptWhileOpen,
+		"H is a node of the cluster, reachable there. marsd adds the address of a node that joins")
+	MergedUUID = ofKey("todo-global/uuid-UUID", text, by("merge-cluster"), Ours,
+		"the cluster UUID became part of this one, and its nodes are admitted")
+	SystemdGlobalTrigger = single("todo-global/systemd-global-trigger", text, marsadm, 0,
+		"the templates of units have to be read again")
+	OldDeleted      = ofHost("todo-global/deleted-H", text, original, 0, "of old versions; ignored, removed by cron")
+	OldDelete       = ofKey("todo-global/delete-KEY", text, original, 0, "of old versions; ignored, removed by cron")
+	NetCompressions = single("defaults/enabled-net-compressions", mask, by("set-global-enabled-net-compressions"), 0,
+		"compressions of the traffic of log and sync: marsd uses LZ4 if its bit is set or the link is missing")
+	LogCompressions = single("defaults/enabled-log-compressions", mask, by("set-global-enabled-log-compressions"), 0,
+		"for nodes of the original; marsd chooses for itself")
+	DisabledLogDigests = single("defaults/disabled-log-digests", mask, by("set-global-disabled-log-digests"), 0,
+		"for nodes of the original; marsd chooses for itself")
+	DisabledNetDigests = single("defaults/disabled-net-digests", mask, by("set-global-disabled-net-digests"), 0,
+		"for nodes of the original; marsd chooses for itself")
+	DefaultExport = single("defaults/nbd-default-export", name, by("set-global-nbd-default-export"), Ours,
+		"the resource for clients of `--nbd-tcp` that name no export. marsd sets it when the first such client comes and the cluster has "+
+			"exactly one resource. It stays when the resource is deleted; nodes that do not serve the resource refuse such clients")
+	Default   = ofKey("defaults/KEY", text, by("set-link --force"), 0, "settings of other programs")
+	SyncLimit = ofHost("defaults-H/sync-limit", setting, by("create-cluster, join-cluster, set-global-sync-limit-value"), 0,
+		"full syncs of H at a time; 0: no limit")
+	SyncOrder = ofHost("defaults-H/sync-pref-list", list, by("create-cluster, join-cluster"), 0,
+		"the resources that H syncs first, or `(none)`")
+	TrafficLimit = ofHostKey("defaults-H/traffic-limit-CLASS", setting, by("set-traffic-limit"), Ours,
+		"KiB/s that H sends of the class log, sync or tree to each peer; 0: no limit")
+	PeerTrafficLimit = ofHostKeys("defaults-H/traffic-limit-CLASS-P", setting, by("set-traffic-limit"), Ours,
+		"replaces that limit for the peer P")
+	Userspace = ofKey("userspace/NAME", text, by("set-link"), 0,
+		"free for administrators; the regular file `systemd-trigger` stays local")
+)
+
+// The status of a node.
+var (
+	Time  = ofHost("actual-H/time", stamp, marsd, 0, "the Lamport time of H: its heartbeat, each second and on request")
+	Heard = ofHost("actual-H/heard", stamp, marsd, Ours,
+		"H has heard all other hosts since then, and knows what was deleted before; `cron` keeps younger tombstones. Written at the start "+
+			"and on request, a minute apart")
+	Answered = ofHost("actual-H/answered", stamp, marsd, Ours,
+		"when H began to read its tree for its last answer to a request for changes. A node that has this link and a newer `time` has all "+
+			"that was written on H before. Nodes of the first release answer by `time` alone")
+	Alive              = ofHost("actual-H/alive", boolean, marsd, 0, "whether marsd runs; it stays 1 during `marsd reload`")
+	TreeVersion        = ofHost("actual-H/tree", release, marsd, 0, "the version of this schema: `0.1`")
+	Features           = ofHost("actual-H/features", features, marsd, 0, "what H can do")
+	Usable             = ofHost("actual-H/usable", features, marsd, 0, "what H can use")
+	DefaultExportInUse = ofHost("actual-H/nbd-default-export", name, marsd, Ours,
+		"the default export that H uses. The first release reports `defaults/nbd-default-export` as broken, so marsd writes that link "+
+			"only when all nodes have this one")
+	Secrets = ofHost("actual-H/secrets", list, marsd, Ours,
+		"marks of the cluster secrets that H uses, the presented one first; two during `marsadm rotate-secret`")
+	Buildtag = ofHost("actual-H/buildtag", text, marsd, 0,
+		"the software of H: `marsd-userspace[v0.4.0]`, with no digit directly before `(` or at the end. Older releases all write "+
+			"`marsd-userspace-v0.1.x`")
+	CompatAlivelinks = ofHost("actual-H/compat-alivelinks", onOff, marsd, 0,
+		"0: the links of old versions in the root may be removed")
+	SpaceLevel = ofHost("actual-H/emergency", count, marsd, 0, "how full the file system of the tree is, 0 to 4; 4 stops logging")
+	RestSpace  = ofHost("actual-H/rest-space", count, marsd, 0, "GiB of free space without the reserves")
+	TotalSpace = ofHost("actual-H/total-space", count, marsd, 0, "GiB of total space without the reserves")
+	UsedInodes = ofHost("actual-H/used-inodes", count, marsd, Ours,
+		"percent of the inodes in use in the file system of the tree; missing if it has no limit")
+	UsedLogDigest      = ofHost("actual-H/used-log-digest", count, marsd, 0, "mask of the digest that H uses in logs")
+	UsedLogCompression = ofHost("actual-H/used-log-compression", count, marsd, 0, "mask of the compression that H uses in logs")
+	UsedNetDigest      = ofHost("actual-H/used-net-digest", count, marsd, 0, "mask of the digest that H uses on the network")
+	UsedNetCompression = ofHost("actual-H/used-net-compression", count, marsd, 0,
+		"mask of the compression that H uses on the network")
+	AdmVersion = ofHost("actual-H/marsadm-version", release, by("create-cluster, join-cluster, cron"), 0,
+		"the version of marsadm on H: `2.9`")
+	HostMessage = ofHostKey("actual-H/msg-KEY", message, marsd, 0,
+		"a message of H. H sends `msg-err-tree` and `time` to its peers from memory when it cannot write its tree")
+	_ = other("actual-H/read-stamp", stamp, original, Local, "when the original last read the links of H")
+)

@@ -1,0 +1,60 @@
+package symlinktree
+
+import (
+	"sort"
+
+	"mars/internal/schema"
+)
+
+// Reader is a *Tree or a *Snapshot, for the functions below.
+type Reader interface {
+	Get(path string) (value string, ok bool)
+	List(dir string) []Entry
+	Dirs(dir string) []string
+}
+
+// Resources lists the resource directories, sorted. A deleted resource is listed as long as its directory exists;
+// Members shows whether it is in use.
+func Resources(s Reader) []Resource {
+	var list []Resource
+	for _, d := range s.Dirs("") {
+		if at, ok := schema.ResourceDir.Match(d); ok {
+			list = append(list, at.Res)
+		}
+	}
+	return list
+}
+
+// Hosts lists the members of the cluster: the live links in ips/, sorted.
+func Hosts(s Reader) []string { return hostsIn(s, schema.Address.Of("")) }
+
+// Members lists the hosts with a disk for the resource: live data-H, sorted.
+func Members(s Reader, r Resource) []string { return hostsIn(s, schema.Disk.Of(r, "")) }
+
+// Guests lists the hosts that use the device without a disk for the resource: live device-H without data-H, sorted.
+func Guests(s Reader, r Resource) []string {
+	var list []string
+	for _, h := range hostsIn(s, schema.Device.Of(r, "")) {
+		if !schema.Disk.Of(r, h).Exists(s) {
+			list = append(list, h)
+		}
+	}
+	return list
+}
+
+// hostsIn lists the hosts that have a link of the same row. link is that of the host "": their common prefix.
+func hostsIn(s Reader, link schema.Link[string]) []string {
+	var list []string
+	dir, prefix := splitPath(link.Path)
+	links := s.List
+	if s, ok := s.(*Snapshot); ok {
+		links = func(dir string) []Entry { return s.ListPrefix(dir, prefix) }
+	}
+	for _, e := range links(dir) {
+		if at, ok := link.Match(e.Path); ok {
+			list = append(list, at.Host)
+		}
+	}
+	sort.Strings(list)
+	return list
+}
