@@ -18,14 +18,14 @@ type moved struct {
 	rename     *strings.Replacer // from today's names to the old ones
 }
 
-// findRenamed returns the types that have got another name in their package, as pairs of new and old name: "q.New
-// q.Old".
+// findRenamed returns the types that have got another name in their package, or have moved to an internal one, as pairs
+// of new and old name: "q.New q.Old".
 func findRenamed(today map[string]*types.Package) (names []string) {
 	for path, p := range today {
 		for _, name := range p.Scope().Names() {
 			if tn, ok := p.Scope().Lookup(name).(*types.TypeName); ok && tn.IsAlias() {
-				if now, ok := types.Unalias(tn.Type()).(*types.Named); ok && now.Obj().Pkg() != nil && now.Obj().Pkg().Path() == path {
-					names = append(names, path+"."+now.Obj().Name()+" "+path+"."+name)
+				if now, ok := types.Unalias(tn.Type()).(*types.Named); ok && now.Obj().Pkg() != nil && (now.Obj().Pkg() == p || isInternal(now.Obj().Pkg().Path())) {
+					names = append(names, now.Obj().Pkg().Path()+"."+now.Obj().Name()+" "+path+"."+name)
 				}
 			}
 		}
@@ -35,7 +35,9 @@ func findRenamed(today map[string]*types.Package) (names []string) {
 
 func findMoved(old, today *types.Package, renamed []string) moved {
 	m := moved{old: old, today: today}
-	names := slices.Clone(renamed)
+	names := slices.DeleteFunc(slices.Clone(renamed), func(pair string) bool { // the loop adds these without the package
+		return isInternal(pair) && strings.Contains(pair, " "+today.Path()+".")
+	})
 	for _, name := range today.Scope().Names() {
 		tn, ok := today.Scope().Lookup(name).(*types.TypeName)
 		if !ok || !tn.IsAlias() {

@@ -154,6 +154,14 @@ func releasedNames(t *testing.T) nameSet {
 	for _, file := range releases(t) {
 		maps.Copy(names, exportedNames(read(t, file)))
 	}
+	for _, pair := range findRenamed(currentAPI(t)) { // the members of a moved type were released under its old name
+		now, was, _ := strings.Cut(pair, " ")
+		for name := range maps.Clone(names) {
+			if member, ok := strings.CutPrefix(name, was+"."); ok && isInternal(now) {
+				names[now+"."+member] = true
+			}
+		}
+	}
 	return names
 }
 
