@@ -112,6 +112,9 @@ func (r Row2[A, B, T]) Of(a A, b B) Link[T] {
 	return Link[T]{Row: r.Row, typ: r.typ, Path: r.texts[0] + string(a) + r.texts[1] + string(b) + r.texts[2]}
 }
 
+// Flag is the row of a switch or a state that each member has.
+type Flag = Row2[value.Resource, string, bool]
+
 // Row3 is a row whose pattern has three names.
 type Row3[A ~string, T any] Row1[A, T]
 

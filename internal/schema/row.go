@@ -2,6 +2,7 @@ package schema
 
 import (
 	"cmp"
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
@@ -136,6 +137,20 @@ func (r *Row) Match(path string) (at Names, ok bool) {
 
 // Matches reports whether path fits the pattern.
 func (r *Row) Matches(path string) bool { _, ok := r.Match(path); return ok }
+
+// In yields those of the entries that fit the pattern, with their names.
+func (r *Row) In(entries []value.Entry) iter.Seq2[Names, value.Entry] {
+	return func(yield func(Names, value.Entry) bool) {
+		for _, e := range entries {
+			if at, ok := r.Match(e.Path); ok && !yield(at, e) {
+				return
+			}
+		}
+	}
+}
+
+// Name returns the last component of the pattern, for messages.
+func (r *Row) Name() string { return leafOf(r.Pattern) }
 
 // Place is a path as the table sees it.
 type Place struct {

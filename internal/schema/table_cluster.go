@@ -84,5 +84,7 @@ var (
 		"the version of marsadm on H: `2.9`")
 	HostMessage = ofHostKey("actual-H/msg-KEY", message, marsd, 0,
 		"a message of H. H sends `msg-err-tree` and `time` to its peers from memory when it cannot write its tree")
+	HostReason = ofHostKey("actual-H/reason-KEY", text, marsd, Ours,
+		"for programs: the two stamps of `msg-KEY`, then the code and the arguments of its reason")
 	_ = other("actual-H/read-stamp", stamp, original, Local, "when the original last read the links of H")
 )

@@ -44,6 +44,8 @@ var (
 		"throughput of replay, file, sync or if; ours: write, which is if without reads")
 	Message = ofMemberKey("resource-R/actual-H/msg-KEY", message, marsd, 0,
 		"a message of H about R; KEY begins with inf-, wrn- or err-")
+	Reason = ofMemberKey("resource-R/actual-H/reason-KEY", text, marsd, Ours,
+		"for programs: the two stamps of `msg-KEY`, then the code and the arguments of its reason")
 	_ = other("resource-R/actual-H/prosumer-on", text, original, 0, "of other branches of the original; ignored")
 	_ = other("resource-R/actual-H/logfile-KEY", text, original, 0, "of other branches of the original; ignored")
 )
