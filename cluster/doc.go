@@ -5,6 +5,19 @@
 // This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
 // written for a released version compile.
 //
+// # From a link to an action
+//
+// A change of intent, such as resource-R/primary, takes one way:
+//
+//  1. The link gets into the tree: symlinktree.Watch reads it from the root, or internal/peers receives it and
+//     internal/merge takes it.
+//  2. dispatch.go wakes the worker of R. It passes no data.
+//  3. worker.go runs a round: facts.go collects the links and the state of the replica.
+//  4. plan.Decide returns the actions. It is pure.
+//  5. act.go executes them, and publish.go writes the status links.
+//
+// The result of an action is a fact of the next round; no step calls an earlier one.
+//
 // # Guarantees
 //
 // P6: what the tree says about this node became true before it was written: the

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"sync/atomic"
 
 	"mars/cluster/internal/inherited"
 	"mars/device"
@@ -19,6 +20,7 @@ type exports struct {
 	dir        string
 	server     *nbd.Server
 	openExport func(string, *device.Engine) (Exported, error) // Config.OpenExport
+	tls        atomic.Pointer[tls.Config]                     // of the TCP port
 }
 
 func (c *Config) nbdConfig() nbd.Config {
@@ -34,7 +36,7 @@ func (n *Node) openExports() error {
 	if n.cfg.NBDTCP == "" {
 		return nil
 	}
-	secure, err := n.nbdTLSConfig()
+	secure, err := n.exports.tlsConfig(&n.cfg)
 	if err != nil {
 		return err
 	}
@@ -111,4 +113,28 @@ func (x *exports) open(name string, eng *device.Engine, waiting *inherited.Devic
 		return nil, err
 	}
 	return e, nil
+}
+
+// renewTLS derives the TLS configuration of the NBD port again. Clients with files from before a rotation know only
+// the oldest secret.
+func (x *exports) renewTLS(cfg *Config, oldestFirst []transport.Secret) error {
+	c, err := cfg.nbdTLS(oldestFirst)
+	if err == nil {
+		x.tls.Store(c)
+	}
+	return err
+}
+
+// tlsConfig returns the TLS configuration of the NBD port, nil for none. It follows changes of the secret.
+func (x *exports) tlsConfig(cfg *Config) (*tls.Config, error) {
+	list, err := cfg.secrets()
+	if err != nil && cfg.NBDTLS.derived() {
+		return nil, err
+	}
+	if err := x.renewTLS(cfg, list); err != nil || x.tls.Load() == nil {
+		return nil, err
+	}
+	c := x.tls.Load().Clone()
+	c.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return x.tls.Load(), nil }
+	return c, nil
 }

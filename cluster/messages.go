@@ -12,7 +12,6 @@ import (
 // Keys of messages. Those of decisions are in package plan, those about devices in package export.
 const (
 	msgSecret     = message.KeySecret // about the node
-	msgSecretFile = "wrn-secret-file" // likewise, while marsd goes on with the secret that it has
 	msgBroken     = message.KeyBroken
 	msgLog        = "err-log"
 	msgRefused    = message.KeyRefused

@@ -2,15 +2,10 @@ package cluster
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net"
-	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,8 +15,8 @@ import (
 	"mars/cluster/internal/inherited"
 	"mars/cluster/internal/merge"
 	"mars/cluster/internal/peers"
+	"mars/cluster/internal/secrets"
 	"mars/cluster/local"
-	"mars/cluster/plan"
 	"mars/cluster/space"
 	"mars/internal/elapsed"
 	"mars/symlinktree"
@@ -55,16 +50,13 @@ type Node struct {
 	workersRun chan struct{} // closed when each resource of the start has a worker
 	waiting    chan struct{} // closed when the node waits for a cluster
 	peers      *peers.Set
+	secrets    *secrets.Keeper // nil: there is no file that can change
 	merger     *merge.Merger
 	space      *space.Watch
 	slots      fullsync.Slots
 	linkAges   *elapsed.Links
 
-	secrets secretState
-	nbdTLS  atomic.Pointer[tls.Config]
-
-	filter   local.Filter                         // for the links of the cluster
-	triggers map[symlinktree.Resource]*time.Timer // to touch the triggers of systemd again; used by dispatch only
+	filter local.Filter // for the links of the cluster
 
 	mu      sync.Mutex
 	workers map[symlinktree.Resource]*worker
@@ -153,7 +145,9 @@ func (n *Node) Run(ctx context.Context) error {
 		}
 	})
 	n.spawn(func() { n.runHeartbeats(ctx) })
-	n.spawn(func() { n.watchSecrets(ctx) })
+	if n.secrets != nil {
+		n.spawn(func() { n.secrets.Watch(ctx, n.useSecrets) })
+	}
 	n.spawn(func() { n.watchSpace(ctx) })
 	n.spawn(func() { n.watchPeers(ctx) })
 	if n.cfg.Gossip {
@@ -333,40 +327,6 @@ func (n *Node) awaitCluster(ctx context.Context) error {
 	}
 }
 
-// watchSecret logs and publishes what is wrong with the secret when that has changed. A cluster needs the secret, and
-// marsadm join-cluster reads the message.
-func (n *Node) watchSecret(before string) (problem string) {
-	if _, err := n.cfg.secret(); err != nil {
-		problem = err.Error()
-	}
-	if problem != "" && problem != before {
-		n.log.Warn("no usable cluster secret", keyErr, problem)
-	}
-	n.messages().Say(msgSecret, problem)
-	return problem
-}
-
-func (n *Node) openIdentity() error {
-	if n.id = n.cfg.Identity; n.id != nil {
-		return nil
-	}
-	secret, err := n.cfg.secret()
-	if err != nil {
-		return err
-	}
-	if err := os.MkdirAll(filepath.Dir(n.cfg.SecretFile), 0o700); err != nil {
-		return err // for the key below; it can be missing if MARS_SECRET holds the secret
-	}
-	n.id, err = transport.NewIdentity(secret, n.cfg.Node, n.cfg.SecretFile+"."+n.cfg.Node+".key")
-	if err != nil {
-		return fmt.Errorf("identity of node %s: %w", n.cfg.Node, err)
-	}
-	if n.cfg.Secret != "" {
-		return nil
-	}
-	return n.chooseSecrets()
-}
-
 func (n *Node) listen() (net.Listener, error) {
 	addr, err := peers.DataAddr(n.cfg.Bind)
 	if err != nil {
@@ -389,132 +349,6 @@ func (n *Node) put(path, value string) { local.Put(n.tree, n.log, path, value) }
 func (n *Node) watch(ctx context.Context) {
 	if err := n.tree.Watch(ctx); err != nil && ctx.Err() == nil {
 		n.cancel(fmt.Errorf("watch %s: %w", n.cfg.Root, err))
-	}
-}
-
-// dispatch turns the changes of the tree after seq into wake-ups: of the resource that a link belongs to, of the peers
-// when addresses change, and of the request handler.
-func (n *Node) dispatch(ctx context.Context, seq uint64) {
-	wake, stop := n.tree.Subscribe()
-	defer stop()
-	defer n.peers.Stop()
-	n.triggers = make(map[symlinktree.Resource]*time.Timer)
-	defer n.stopTriggers()
-	n.reportBrokenLinks()
-	n.peers.ApplyTraffic()
-	n.peers.Start(ctx)
-	n.refreshWorkers(nil)
-	close(n.workersRun)
-	n.peers.Follow(ctx)
-	tick := time.NewTicker(n.cfg.Scan)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-wake:
-		case <-tick.C:
-			n.peers.Follow(ctx)
-		}
-		n.reportBrokenLinks()
-		list, next, ok := n.tree.Since(seq)
-		seq = next
-		if !ok {
-			n.merger.NoteMemberships()
-			n.peers.ApplyTraffic()
-			n.peers.Refresh(ctx)
-			n.refreshWorkers(nil)
-			n.peers.Follow(ctx)
-		} else {
-			n.dispatchChanges(ctx, list)
-		}
-		n.handleRequests(ctx)
-	}
-}
-
-func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry) {
-	touched := make(map[symlinktree.Resource]bool)
-	if slices.ContainsFunc(list, func(e symlinktree.Entry) bool { return peers.AffectsTraffic(e.Path) }) {
-		n.peers.ApplyTraffic()
-	}
-	refollow := slices.ContainsFunc(list, func(e symlinktree.Entry) bool {
-		return strings.HasPrefix(e.Path, "ips/") || e.Path == symlinktree.UUIDPath
-	})
-	if refollow {
-		n.peers.Refresh(ctx)
-		n.wakeAll() // this node may have been taken out of the cluster
-	}
-	for _, e := range list {
-		dir, rest, _ := strings.Cut(e.Path, "/")
-		switch {
-		case e.Path == symlinktree.IPPath(n.cfg.Node):
-			n.peers.GreetAll(ctx) // peers cannot reach this node at the old address
-		case strings.HasPrefix(dir, "resource-"):
-			if r, ok := wakesServices(e, n.cfg.Node); ok && n.usesSystemd(r) {
-				n.touchTrigger(r)
-			}
-			touched[symlinktree.Resource(strings.TrimPrefix(dir, "resource-"))] = true
-			host, member := symlinktree.HostOf(rest, "data")
-			refollow = refollow || member
-			if member && host == n.cfg.Node {
-				n.merger.NoteMembership(symlinktree.Resource(strings.TrimPrefix(dir, "resource-")))
-			}
-		case dir == "defaults-"+n.cfg.Node:
-			n.wakeAll() // the limit of syncs, or their order
-		case strings.HasPrefix(dir, "actual-") && rest == "time":
-			n.peers.NoteHeartbeat(strings.TrimPrefix(dir, "actual-"))
-		}
-	}
-	if len(touched) > 0 {
-		n.refreshWorkers(touched)
-	}
-	if refollow {
-		n.peers.Follow(ctx)
-	}
-}
-
-// refreshWorkers starts workers for the resources of which this node has a disk or old links, and wakes those that were
-// touched (nil = all).
-func (n *Node) refreshWorkers(touched map[symlinktree.Resource]bool) {
-	s := n.tree.Snapshot()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, r := range symlinktree.Resources(s) {
-		if touched != nil && !touched[r] {
-			continue
-		}
-		w := n.workers[r]
-		if w == nil {
-			if _, ok := s.Get(r.DataPath(n.cfg.Node)); !ok && len(plan.Leftovers(s, r, n.cfg.Node)) == 0 || n.stopping {
-				continue
-			}
-			w = newWorker(n, r)
-			n.workers[r] = w
-			was, _ := n.tree.Get(r.ActualPath(n.cfg.Node, "has-emergency"))
-			n.space.Open(string(r), symlinktree.Switch(was), w.emergencyLimit())
-			go w.run()
-		}
-		w.Wake()
-	}
-}
-
-func (n *Node) worker(r symlinktree.Resource) *worker {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.workers[r]
-}
-
-// allWorkers returns the workers of all resources.
-func (n *Node) allWorkers() []*worker {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return slices.Collect(maps.Values(n.workers))
-}
-
-// wakeAll wakes every resource, after a change that can concern all of them.
-func (n *Node) wakeAll() {
-	for _, w := range n.allWorkers() {
-		w.Wake()
 	}
 }
 

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,36 +10,44 @@ import (
 	"mars/symlinktree"
 )
 
-// touchTrigger rewrites the regular file resource-R/systemd-trigger. It is called when the designated primary or a
+// triggers tell systemd of changes that concern the services of resources. Only dispatch calls its methods.
+type triggers struct {
+	cfg   *Config
+	log   *slog.Logger
+	tree  *symlinktree.Tree
+	again map[symlinktree.Resource]*time.Timer
+}
+
+// touch rewrites the regular file resource-R/systemd-trigger. It is called when the designated primary or a
 // systemd link has changed, and when the device has appeared, which the services need. A systemd .path unit that
 // watches the file then runs `marsadm systemd-trigger-extern R`, so that services move on every node, wherever the
 // command was given.
 //
 // While the service of that unit runs, systemd does not watch, and would miss a change. So the file is written once
 // more a little later.
-func (n *Node) touchTrigger(r symlinktree.Resource) {
-	n.writeTrigger(r)
-	if t := n.triggers[r]; t != nil {
-		t.Reset(n.cfg.RetryMax)
+func (t *triggers) touch(r symlinktree.Resource) {
+	t.write(r)
+	if timer := t.again[r]; timer != nil {
+		timer.Reset(t.cfg.RetryMax)
 		return
 	}
-	n.triggers[r] = time.AfterFunc(n.cfg.RetryMax, func() { n.writeTrigger(r) })
+	t.again[r] = time.AfterFunc(t.cfg.RetryMax, func() { t.write(r) })
 }
 
-func (n *Node) stopTriggers() {
-	for _, t := range n.triggers {
-		t.Stop()
+func (t *triggers) stop() {
+	for _, timer := range t.again {
+		timer.Stop()
 	}
 }
 
-func (n *Node) writeTrigger(r symlinktree.Resource) {
-	name := filepath.Join(n.cfg.Root, r.SystemdTriggerPath())
+func (t *triggers) write(r symlinktree.Resource) {
+	name := filepath.Join(t.cfg.Root, r.SystemdTriggerPath())
 	if st, err := os.Lstat(name); err == nil && !st.Mode().IsRegular() {
 		return // a link or a directory of that name is not ours
 	}
-	text := n.tree.Clock().Now().String() + "\n"
+	text := t.tree.Clock().Now().String() + "\n"
 	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-		n.log.Warn("cannot tell systemd of a change", keyResource, r, keyPath, name, keyErr, err)
+		t.log.Warn("cannot tell systemd of a change", keyResource, r, keyPath, name, keyErr, err)
 	}
 }
 
@@ -59,8 +68,8 @@ func wakesServices(e symlinktree.Entry, node string) (symlinktree.Resource, bool
 }
 
 // usesSystemd reports whether the resource is stored here and has systemd units. Other resources need no trigger.
-func (n *Node) usesSystemd(r symlinktree.Resource) bool {
-	_, units := n.tree.Get(r.SystemdStartPath())
-	_, here := n.tree.Get(r.DataPath(n.cfg.Node))
+func (t *triggers) usesSystemd(r symlinktree.Resource) bool {
+	_, units := t.tree.Get(r.SystemdStartPath())
+	_, here := t.tree.Get(r.DataPath(t.cfg.Node))
 	return units && here
 }

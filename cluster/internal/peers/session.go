@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"mars/cluster/local"
-	"mars/cluster/status"
 	"mars/internal/logkey"
 	"mars/internal/message"
 	"mars/symlinktree"
@@ -130,34 +129,6 @@ func (p *peer) endIfUnwanted() bool {
 	return done
 }
 
-// clearProblem clears the message about a connection that is not needed any more.
-func (p *peer) clearProblem() {
-	p.mu.Lock()
-	p.problem = ""
-	p.mu.Unlock()
-	p.set.messages.Say(message.KeyConnection+p.name, "")
-}
-
-// noteFailure notes why there is no connection, and the other address at which the peer answers, if there is one.
-func (p *peer) noteFailure(err error, other string) {
-	p.mu.Lock()
-	if other != "" {
-		err = fmt.Errorf("%w%s%s", err, status.AnswersAt, other)
-	}
-	changed := p.problem != err.Error()
-	if p.problem == "" {
-		p.failing = time.Now()
-	}
-	p.problem = err.Error()
-	since := p.set.cfg.Now().Add(-time.Since(p.failing))
-	p.mu.Unlock()
-	if changed && p.wanted.Load() {
-		p.set.log.Warn("no connection to peer", logkey.Peer, p.name, logkey.Addr, p.addr, logkey.Err, err)
-		text := fmt.Sprintf("connection to '%s' (%s) could not be established: %v", p.name, p.addr, err)
-		p.set.messages.SetSince(since, message.KeyConnection+p.name, message.Message{Text: text})
-	}
-}
-
 // noteConnected notes a complete exchange: the tree has everything that the peer knew.
 func (p *peer) noteConnected() {
 	p.mu.Lock()
@@ -172,18 +143,6 @@ func (p *peer) noteConnected() {
 		p.set.log.Info("connected to peer", logkey.Peer, p.name, logkey.Addr, p.addr)
 		p.set.messages.Say(message.KeyConnection+p.name, "")
 		p.set.cfg.Wake()
-	}
-}
-
-// ClearOldProblems clears the messages about the connections with connected peers. After a power cut, a peer can return
-// an old message of this node after noteConnected has run.
-func (s *Set) ClearOldProblems() {
-	for _, p := range s.all() {
-		p.mu.Lock() // noteFailure publishes a new problem only after this
-		if p.exchanged && p.problem == "" {
-			s.messages.Say(message.KeyConnection+p.name, "")
-		}
-		p.mu.Unlock()
 	}
 }
 
@@ -219,7 +178,7 @@ func (p *peer) session(ctx context.Context) error {
 		return err
 	}
 	if s.instances.wasRefused(p.name, hello.Epoch) {
-		return fmt.Errorf("another machine than the one that stays as node %s answers at this address", p.name)
+		return fmt.Errorf("%w as node %s answers at this address", errOtherInstance, p.name)
 	}
 	p.noteAnswer()
 	p.setListens(hello.Listens)

@@ -1,0 +1,56 @@
+package peers
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"mars/internal/message"
+	"mars/transport"
+)
+
+// The reason of a failed connection follows from the type of its error. It is the one that reports derive from the
+// same text of an older release.
+func TestFailureReason(t *testing.T) {
+	failed := func(op string, errno syscall.Errno) error {
+		return &net.OpError{Op: op, Net: "tcp", Err: os.NewSyscallError(op, errno)}
+	}
+	for _, c := range []struct {
+		err   error
+		other string
+		want  message.Code
+	}{
+		{transport.ErrSecret, "", message.WrongSecret},
+		{transport.ErrSecret, "10.0.0.2", message.WrongSecret},
+		{fmt.Errorf("%w: %w", transport.ErrTimeout, transport.ErrHandshake), "", message.TimedOut},
+		{failed("read", syscall.ETIMEDOUT), "", message.TimedOut},
+		{failed("dial", syscall.ETIMEDOUT), "", message.Other},
+		{failed("dial", syscall.ECONNREFUSED), "", message.Refused},
+		{failed("dial", syscall.ECONNREFUSED), "10.0.0.2", message.OtherAddress},
+		{transport.ErrWrongNode, "", message.OtherNode},
+		{transport.ErrContested, "", message.OtherNode},
+		{errOtherInstance, "", message.OtherNode},
+		{transport.ErrTimeout, "", message.Other},
+	} {
+		s := newSet(t, "b")
+		p := s.get("b")
+		p.wanted.Store(true)
+		p.noteFailure(&transport.Error{Op: "hello", Peer: "b", Err: c.err}, c.other)
+		if !strings.Contains(p.problem, c.err.Error()) {
+			t.Fatalf("%v: the problem is %q", c.err, p.problem)
+		}
+		key := message.KeyConnection + "b"
+		_, published := s.tree.Get(s.messages.ReasonLink(key))
+		got := s.messages.Current(key).Reason
+		if old := message.LegacyConnection(p.problem); !published || got.Code != c.want || got != old {
+			t.Errorf("%s: reason %v (published: %v), want code %s and %v", p.problem, got, published, c.want, old)
+		}
+	}
+	if got := failureReason(errors.New("connection refused"), ""); got.Code != message.Other {
+		t.Errorf("a text is classified as %s", got.Code)
+	}
+}
