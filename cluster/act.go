@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"mars/cluster/plan"
+	"mars/internal/schema"
 	"mars/logfile"
 )
 
@@ -90,7 +91,7 @@ func (w *worker) executeNow(a plan.Action) error {
 		return w.markTailSynced(a.Size)
 	case plan.InvalidateTail:
 		w.Log.Warn("another member marked the new part of the device as synced: comparing it", "from", a.From)
-		w.Put(w.Res.SyncStatusPath(w.Node), fmt.Sprint(a.From))
+		show(w, schema.SyncStatus, a.From)
 	case plan.Relink:
 		w.relink(a)
 	case plan.Redesignate:

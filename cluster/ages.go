@@ -10,13 +10,14 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/plan"
 	"mars/internal/elapsed"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
 
 // openLinkAges continues the notes of the previous marsd.
 func (n *Node) openLinkAges() {
-	n.linkAges = elapsed.OpenLinks(elapsed.File{FS: n.cfg.FS, Path: filepath.Join(n.cfg.Root, symlinktree.LocalPath(n.cfg.Node, elapsed.FileName)), Now: n.cfg.Now})
+	n.linkAges = elapsed.OpenLinks(elapsed.File{FS: n.cfg.FS, Path: filepath.Join(n.cfg.Root, schema.LinkAgesFile.Of(n.cfg.Node).Path), Now: n.cfg.Now})
 }
 
 // noteLamportTime notes how far the Lamport clock has come, so that links have an age in real time.
@@ -46,7 +47,7 @@ func (w *worker) noteLogEnd(s *symlinktree.Snapshot, f plan.Facts) {
 	}
 	ages, newest := w.ages.log.Load(), w.n.peers.NewsGap(end.Log.Host)
 	if ages == nil {
-		ages, newest = elapsed.OpenLog(elapsed.File{FS: w.FS, Path: w.File(elapsed.FileName), Now: w.n.cfg.Now}), elapsed.Unknown
+		ages, newest = elapsed.OpenLog(elapsed.File{FS: w.FS, Path: w.file(schema.LogAgesFile), Now: w.n.cfg.Now}), elapsed.Unknown
 	}
 	logs := make([]logfile.Name, len(ahead))
 	for i, part := range ahead {

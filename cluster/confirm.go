@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"mars/device"
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
@@ -38,18 +38,11 @@ func (h *handler) Received(_ context.Context, peer, resource, log string, length
 		return err
 	}
 	_, eng := w.Storage()
-	if _, member := w.Links().Get(w.Res.DataPath(peer)); !member || eng == nil {
+	if !schema.Disk.Of(w.Res, peer).Exists(w.Links()) || eng == nil {
 		// The membership or the engine may appear in a moment: ErrBusy makes the member repeat its report.
 		return fmt.Errorf("resource %s: %s does not wait for reports of %s: %w", resource, h.n.cfg.Node, peer, transport.ErrBusy)
 	}
 	return eng.Received(peer, logfile.Position{Log: name, Offset: length})
-}
-
-// syncMode returns the sync mode that the tree asks for; async if the link cannot be read.
-func syncMode(s *symlinktree.Snapshot, r symlinktree.Resource) symlinktree.SyncMode {
-	v, _ := s.Get(r.SyncModePath())
-	m, _ := symlinktree.ParseSyncMode(v)
-	return m
 }
 
 // configureEngine passes the settings in the tree on to the engine: sync mode, members and replay delay.
@@ -58,7 +51,7 @@ func (w *worker) configureEngine(s *symlinktree.Snapshot) {
 	if eng == nil {
 		return
 	}
-	m := syncMode(s, w.Res)
+	m := schema.SyncMode.Of(w.Res).Get(s)
 	w.fetch.Report(m.Members > 0)
 	if eng.SetConfirm(device.Confirm{Members: m.Members, Patience: m.Patience}) {
 		w.Log.Info("what FLUSH waits for", "mode", m.String())
@@ -74,11 +67,10 @@ func modeOf(c device.Confirm) symlinktree.SyncMode {
 // replayDelay returns the age from which on this node replays a record. The designated primary replays everything at
 // once.
 func replayDelay(s *symlinktree.Snapshot, r symlinktree.Resource, node string) time.Duration {
-	if p, _ := s.Get(r.PrimaryPath()); p == node {
+	if schema.Primary.Of(r).Get(s) == node {
 		return 0
 	}
-	v, _ := s.Get(r.TodoPath(node, symlinktree.ReplayDelay))
-	return time.Duration(max(0, symlinktree.LeadingInt(v))) * time.Second
+	return time.Duration(max(0, schema.ReplayDelay.Of(r, node).Get(s))) * time.Second
 }
 
 // unansweredFlush returns the message about a FLUSH that waits for members.
@@ -94,14 +86,12 @@ func (w *worker) unansweredFlush(members []string, c device.ConfirmStatus) strin
 
 // publishSyncMode publishes the sync mode in force, and since when members lack confirmed writes. A resource whose sync
 // mode was never set gets no such links.
-func (w *worker) publishSyncMode(s *symlinktree.Snapshot, put func(name, value string), msgs message.Set, st device.Status) {
-	_, wanted := s.Get(w.Res.SyncModePath())
-	_, shown := s.Get(w.Actual(symlinktree.SyncModeLink))
-	if !wanted && !shown {
+func (w *worker) publishSyncMode(s *symlinktree.Snapshot, msgs message.Set, st device.Status) {
+	if !schema.SyncMode.Of(w.Res).Exists(s) && !schema.SyncModeInForce.Of(w.Res, w.Node).Exists(s) {
 		return
 	}
 	c := st.Confirm
-	put(symlinktree.SyncWaitingLink, strconv.Itoa(c.Waiting))
+	show(w, schema.SyncWaiting, int64(c.Waiting))
 	if !c.Oldest.IsZero() && time.Since(c.Oldest) > waitScans*w.n.cfg.Scan {
 		msgs.Say(msgWaiting, w.unansweredFlush(symlinktree.Members(s, w.Res), c))
 	}
@@ -115,14 +105,14 @@ func (w *worker) publishSyncMode(s *symlinktree.Snapshot, put func(name, value s
 	case st.Current.Host != w.Node:
 		c.Since = time.Time{} // another primary answers FLUSH now
 	}
-	mode := func() { put(symlinktree.SyncModeLink, modeOf(c.Confirm).String()) }
+	mode := func() { show(w, schema.SyncModeInForce, modeOf(c.Confirm)) }
 	if c.Since.IsZero() {
 		mode()
-		put(symlinktree.SyncDegradedLink, symlinktree.Stamp(0).String())
+		show(w, schema.SyncDegraded, 0)
 		return
 	}
 	// In this order: no node may see the new mode together with an old state.
-	put(symlinktree.SyncDegradedLink, symlinktree.Stamp(c.Since.UnixNano()).String())
+	show(w, schema.SyncDegraded, symlinktree.Stamp(c.Since.UnixNano()))
 	mode()
 	text := "fewer than %d members have all that FLUSH of %s on %s has confirmed: until they have caught up it may be on this node alone"
 	if c.Degraded {

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/kernel"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -31,7 +32,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	if w.n.cfg.discardZeroes(in.Disk) {
 		disk.TrustDiscard()
 	}
-	w.Put(w.Res.ActSizePath(w.Node), fmt.Sprint(disk.Size()))
+	show(w, schema.DiskSize, disk.Size())
 	w.publishSocketPath()
 	chain, err := logfile.OpenChain(w.FS, w.Dir())
 	if err != nil {
@@ -55,10 +56,10 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	if w.n.cfg.LogFormat == LogKernel {
 		maxRecord = 4096
 	}
-	written := device.OpenRegionTracker(w.FS, w.File("written"), in.Size, w.n.cfg.SyncSizes.Region, end, w.writtenInvalidReason(s, in))
+	written := device.OpenRegionTracker(w.FS, w.file(schema.WrittenFile), in.Size, w.n.cfg.SyncSizes.Region, end, w.writtenInvalidReason(s, in))
 	if adopted {
 		written = nil // the disk was changed without it
-		if err := w.Remove(w.File("written")); err != nil {
+		if err := w.Remove(w.file(schema.WrittenFile)); err != nil {
 			return nil, errors.Join(err, chain.Close(), disk.Close())
 		}
 	}
@@ -112,7 +113,7 @@ func (n *Node) writebackBytes() int64 {
 // writtenInvalidReason returns why the stored record of written regions does not apply to the disk that is being
 // attached; nil if it does.
 func (w *worker) writtenInvalidReason(s *symlinktree.Snapshot, in plan.Intent) error {
-	if v, _ := s.Get(w.Res.FakedPath(w.Node)); symlinktree.ParseFaked(v).All {
+	if schema.Faked.Of(w.Res, w.Node).Get(s).All {
 		return errors.New("fake-sync was used on the disk")
 	}
 	if !in.Consistent() {
@@ -187,18 +188,17 @@ func (w *worker) reportLostTail() {
 		return
 	}
 	w.sync.Stop() // it would write its own source into the link
-	node := w.Node
 	in := w.Intent()
 	if !in.Member {
 		return
 	}
 	w.Log.Error("the disk was truncated while in use: this replica is not consistent", keyPath, in.Disk, "from", at, "size", in.Size)
-	err := w.Tree.Set(w.Res.SyncSourcePath(node), node)
+	err := w.Tree.Set(schema.SyncSource.Of(w.Res, w.Node).To(schema.Source{From: w.Node}))
 	if err == nil && at < in.Synced {
-		err = w.Tree.Set(w.Res.SyncStatusPath(node), fmt.Sprint(at))
+		err = w.Tree.Set(schema.SyncStatus.Of(w.Res, w.Node).To(at))
 	}
 	if err != nil {
-		w.Log.Error("cannot write link", keyPath, w.Res.SyncStatusPath(node), keyErr, err)
+		w.Log.Error("cannot write link", keyPath, schema.SyncStatus.Of(w.Res, w.Node).Path, keyErr, err)
 		return
 	}
 	w.disk.lostFrom = at
@@ -219,15 +219,15 @@ func (j *journal) Checkpoint(log logfile.Name, min, end int64) error {
 func (j *journal) put(log logfile.Name, min, end int64) error {
 	w := j.w
 	t := w.Tree
-	if _, member := t.Get(w.Res.DataPath(w.Node)); !member {
+	if !w.Member() {
 		return fmt.Errorf("%s is no longer a member of %s: its position is not written any more", w.Node, w.Res)
 	}
 	v := symlinktree.Replay{Seq: log.Seq, Origin: log.Host, Min: min, Len: end - min}
-	path := w.Res.ReplayPath(w.Node)
-	if was, err := symlinktree.ParseReplay(w.Get(path)); err != nil || was.Seq != log.Seq {
-		return t.SetDurable(path, v.String()) // durable, because members now delete the logs before this one
+	link := schema.Replay.Of(w.Res, w.Node)
+	if link.Get(w.Links()).Seq != log.Seq {
+		return t.SetDurable(link.To(v)) // durable, because members now delete the logs before this one
 	}
-	if err := t.Set(path, v.String()); err != nil {
+	if err := t.Set(link.To(v)); err != nil {
 		return err
 	}
 	return t.SyncDir(w.Res.Dir())

@@ -7,6 +7,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/plan"
 	"mars/device"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -23,7 +24,7 @@ var errOtherDisk = errors.New("not the disk that this node has written")
 // decided to use it.
 func (w *worker) checkDisk(s *symlinktree.Snapshot, in plan.Intent, disk *device.Disk) (e *device.Evidence, other *plan.OtherDisk, adopted bool, err error) {
 	at := in.DiskPosition()
-	e = device.OpenEvidence(w.FS, w.File("disk"), at, in.Pos.End())
+	e = device.OpenEvidence(w.FS, w.file(schema.SamplesFile), at, in.Pos.End())
 	if w.contentReplaced(s, in) {
 		return e, nil, false, e.Discard()
 	}
@@ -58,7 +59,7 @@ func (w *worker) checkClosedDisk(in *plan.Intent) error {
 	if err != nil {
 		return err
 	}
-	c := device.OpenEvidence(w.FS, w.File("disk"), in.DiskPosition(), in.Pos.End()).Check(disk)
+	c := device.OpenEvidence(w.FS, w.file(schema.SamplesFile), in.DiskPosition(), in.Pos.End()).Check(disk)
 	if err := disk.Close(); err != nil {
 		return err
 	}
@@ -78,11 +79,11 @@ func (w *worker) contentReplaced(s *symlinktree.Snapshot, in plan.Intent) bool {
 	if before, ok := history.Read(s, w.Res).Link(w.Node, in.Pos.Seq-1); ok && before.IsHole() && in.Pos.End() == 0 {
 		return true
 	}
-	faked, ok := s.Entry(w.Res.FakedPath(w.Node))
-	if !ok || faked.IsDeleted() || !symlinktree.ParseFaked(faked.Value).All {
+	faked := schema.Faked.Of(w.Res, w.Node).Read(s)
+	if !faked.V.All {
 		return false
 	}
-	st, err := w.FS.Lstat(w.File("disk"))
+	st, err := w.FS.Lstat(w.file(schema.SamplesFile))
 	return err != nil || st.ModTime().Before(faked.Stamp.Time())
 }
 
@@ -92,7 +93,7 @@ func (w *worker) finishAdoption() error {
 	if !w.disk.adopted.Load() {
 		return nil
 	}
-	if err := device.OpenEvidence(w.FS, w.File("disk"), logfile.Position{}, 0).Discard(); err != nil {
+	if err := device.OpenEvidence(w.FS, w.file(schema.SamplesFile), logfile.Position{}, 0).Discard(); err != nil {
 		return err
 	}
 	w.disk.adopted.Store(false)

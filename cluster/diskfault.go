@@ -6,6 +6,7 @@ import (
 
 	"mars/device"
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -38,8 +39,8 @@ func (w *worker) reportDiskFault(s *symlinktree.Snapshot, msgs message.Set, st d
 		}
 		f.at = w.Tree.Clock().Now()
 	}
-	for _, path := range []string{w.Res.TodoPath(node, symlinktree.DiskErrorSeen), w.Res.DataPath(node)} {
-		if e, _ := s.Entry(path); e.Stamp > f.at && f.msg.Text != "" {
+	for _, changed := range []symlinktree.Stamp{schema.DiskErrorSeen.Of(w.Res, node).Read(s).Stamp, schema.Disk.Of(w.Res, node).Read(s).Stamp} {
+		if changed > f.at && f.msg.Text != "" {
 			f.msg = message.Message{}
 			if eng := w.Engine(); eng != nil {
 				eng.ForgetReadErrors()

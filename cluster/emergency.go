@@ -3,11 +3,11 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"time"
 
 	"mars/cluster/plan"
+	"mars/internal/schema"
 	"mars/logfile"
 )
 
@@ -39,8 +39,8 @@ func (w *worker) announceGap(next logfile.Name) error {
 		return err
 	}
 	gap := w.gapBefore(next)
-	err := errors.Join(w.Tree.Set(w.Res.VersionPath(gap.Seq, node), gap.String()),
-		w.Tree.Set(w.Res.MaxNrPath(), fmt.Sprint(next.Seq)))
+	err := errors.Join(w.Tree.Set(w.versionLink(gap.Seq).To(gap)),
+		w.Tree.Set(schema.MaxNr.Of(w.Res).To(int64(next.Seq))))
 	return errors.Join(err, w.Sync())
 }
 
@@ -50,7 +50,7 @@ func (w *worker) purge(a plan.Purge) error {
 	var errs []error
 	for _, l := range a.Logs {
 		if a.Everywhere {
-			if err := w.Tree.Delete(w.Res.Path(l.String())); err != nil {
+			if err := w.Tree.Delete(schema.Log.Of(w.Res, l.Seq, l.Host).Path); err != nil {
 				errs = append(errs, err)
 				continue
 			}

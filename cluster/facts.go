@@ -6,6 +6,7 @@ import (
 	"mars/cluster/internal/logstate"
 	"mars/cluster/plan"
 	"mars/device"
+	"mars/internal/schema"
 	"mars/internal/takeover"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -33,7 +34,7 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	w.engineFacts(&f, chain, st)
 	w.staleFacts(&f, st)
 	f.Unheard, f.Refused = n.peers.PendingMember(members, f.Current.Host), n.peers.RefusedMember(members)
-	if p, _ := s.Get(w.Res.PrimaryPath()); p == f.Node && f.Mode != plan.ModeLogging {
+	if schema.Primary.Of(w.Res).Get(s) == f.Node && f.Mode != plan.ModeLogging {
 		asked := f.Alive
 		if _, ok := takeover.Accepted(s, w.Res, f.Node, f.Current); ok {
 			asked = n.peers.HeardWithin(min(n.cfg.AliveWindow, takeoverBeats*n.cfg.Heartbeat))

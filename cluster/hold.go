@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"mars/device"
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -26,7 +26,7 @@ var errHoldDone = errors.New("the command has ended")
 func (w *worker) holdDisk(ctx context.Context, request symlinktree.Entry) {
 	defer w.holding.Store(false)
 	token := request.Value
-	if verdict, of, _ := w.holdAnswer(); of == token && verdict != symlinktree.HoldWaits { // marsd was restarted meanwhile
+	if h := w.holdAnswer().Get(w.Tree); h.Token == token && h.Verdict != schema.HoldWaits { // marsd was restarted meanwhile
 		w.endStaleHold()
 		w.removeHoldLink(request.Path)
 		return
@@ -40,7 +40,7 @@ func (w *worker) holdDisk(ctx context.Context, request symlinktree.Entry) {
 	defer func() { <-watched }()
 	h, err := w.startHold(ctx, token, cancel)
 	if err != nil {
-		w.answerHold(symlinktree.HoldRefused, token, err.Error())
+		w.answerHold(schema.HoldRefused, token, err.Error())
 		cancel(err)
 		w.removeHoldLink(request.Path)
 		return
@@ -50,13 +50,13 @@ func (w *worker) holdDisk(ctx context.Context, request symlinktree.Entry) {
 	defer w.Wake()
 	<-ctx.Done()
 	err = context.Cause(ctx)
-	if verdict, _, _ := w.holdAnswer(); verdict == symlinktree.HoldStands && err != errHoldDone {
-		w.answerHold(symlinktree.HoldEnded, token, err.Error())
+	if w.holdAnswer().Get(w.Tree).Verdict == schema.HoldStands && err != errHoldDone {
+		w.answerHold(schema.HoldEnded, token, err.Error())
 	}
 	h.Release()
 	w.Log.Info("the disk is not held any longer", "reason", err)
 	if err == errHoldDone {
-		w.removeHoldLink(w.holdAnswerPath())
+		w.removeHoldLink(w.holdAnswer().Path)
 	}
 	w.removeHoldLink(request.Path)
 }
@@ -95,11 +95,11 @@ func (w *worker) startHold(ctx context.Context, token string, ended func(error))
 			return nil, fmt.Errorf("the disk of %s on %s is not consistent: its full sync has not finished", w.Res, w.Node)
 		case eng != nil:
 			h, err := eng.Hold(ctx, func(why error) {
-				w.answerHold(symlinktree.HoldEnded, token, why.Error())
+				w.answerHold(schema.HoldEnded, token, why.Error())
 				ended(why)
 			})
 			if err == nil {
-				w.answerHold(symlinktree.HoldStands, token, h.At.String())
+				w.answerHold(schema.HoldStands, token, h.At.String())
 				return h, nil
 			}
 			if !errors.Is(err, device.ErrState) {
@@ -109,7 +109,7 @@ func (w *worker) startHold(ctx context.Context, token string, ended func(error))
 		}
 		if why.Error() != answered {
 			answered = why.Error()
-			w.answerHold(symlinktree.HoldWaits, token, answered)
+			w.answerHold(schema.HoldWaits, token, answered)
 		}
 		select {
 		case <-time.After(holdPollInterval):
@@ -119,34 +119,26 @@ func (w *worker) startHold(ctx context.Context, token string, ended func(error))
 	}
 }
 
-func (w *worker) holdAnswerPath() string {
-	return symlinktree.LocalPath(w.Node, symlinktree.HoldAnswer+string(w.Res))
-}
-
-func (w *worker) holdAnswer() (verdict, token, text string) {
-	v, _ := w.Tree.Get(w.holdAnswerPath())
-	return symlinktree.ParseHoldAnswer(v)
-}
+func (w *worker) holdAnswer() schema.Link[schema.Hold] { return schema.HoldAnswer.Of(w.Node, w.Res) }
 
 // reportHold reports why the disk falls behind.
 func (w *worker) reportHold(msgs message.Set) {
-	if verdict, _, at := w.holdAnswer(); verdict == symlinktree.HoldStands && w.holding.Load() {
-		msgs.Say(msgHeld, fmt.Sprintf("the disk of %s on %s stays at %s while marsadm consistent runs a command", w.Res, w.Node, at))
+	if h := w.holdAnswer().Get(w.Tree); h.Verdict == schema.HoldStands && w.holding.Load() {
+		msgs.Say(msgHeld, fmt.Sprintf("the disk of %s on %s stays at %s while marsadm consistent runs a command", w.Res, w.Node, h.Text))
 	}
 }
 
-func (w *worker) answerHold(verdict, token, text string) {
-	v := symlinktree.CutValue(verdict + "," + token + "," + strings.Join(strings.Fields(text), " "))
-	if err := w.Tree.Touch(w.holdAnswerPath(), v); err != nil {
+func (w *worker) answerHold(verdict schema.Verdict, token, text string) {
+	if err := w.Tree.Touch(w.holdAnswer().To(schema.Hold{Verdict: verdict, Token: token, Text: text})); err != nil {
 		w.Log.Error("cannot answer marsadm", keyErr, err)
-		w.removeHoldLink(w.holdAnswerPath()) // the old answer is false now, and removing it needs no space
+		w.removeHoldLink(w.holdAnswer().Path) // the old answer is false now, and removing it needs no space
 	}
 }
 
 // endStaleHold answers that the hold of an earlier marsd has ended. It is called before the disk is written.
 func (w *worker) endStaleHold() {
-	if verdict, token, _ := w.holdAnswer(); verdict == symlinktree.HoldStands {
-		w.answerHold(symlinktree.HoldEnded, token, "marsd was restarted")
+	if h := w.holdAnswer().Get(w.Tree); h.Verdict == schema.HoldStands {
+		w.answerHold(schema.HoldEnded, h.Token, "marsd was restarted")
 	}
 }
 

@@ -6,14 +6,15 @@ import (
 	"mars/cluster/history"
 	"mars/device"
 	"mars/internal/lineage"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
 
 // openTracker returns what this node knows about the logs of its disk, whose dirty zone ends at end.
 func (w *worker) openTracker(s *symlinktree.Snapshot, chain *logfile.Chain, end logfile.Position) *lineage.Tracker {
-	start, _ := s.Entry(w.Res.SkipCheckPath(w.Node)) // written whenever marsadm or a new sync sets the position
-	t := lineage.Open(lineage.Store{FS: w.FS, Path: w.File("lineage"), Start: start.Stamp.String()}, chain, end.Log, end.Offset > 0)
+	start := schema.SkipCheck.Of(w.Res, w.Node).Read(s) // written whenever marsadm or a new sync sets the position
+	t := lineage.Open(lineage.Store{FS: w.FS, Path: w.file(schema.LineageFile), Start: start.Stamp.String()}, chain, end.Log, end.Offset > 0)
 	if link, ok := history.Read(s, w.Res).Lineage(end.Log); ok {
 		t.Expect(end.Log, link)
 	}
@@ -34,8 +35,8 @@ func (w *worker) lineageOf(log logfile.Name) (link lineage.Link, ok bool, err er
 	if r.ID == 0 {
 		return link, ok, nil
 	}
-	path := w.Res.Path(lineage.LinkName(log))
-	if link, err = lineage.ParseLink(log, w.Get(path)); err == nil && link.Record == r {
+	recorded := schema.Lineage.Of(w.Res, log.Seq, log.Host)
+	if link, ok = recorded.Lookup(w.Links()); ok && link.Record == r {
 		return link, true, nil
 	}
 	link = lineage.Link{Record: r, Version: w.gapBefore(log).String()}
@@ -43,9 +44,9 @@ func (w *worker) lineageOf(log logfile.Name) (link lineage.Link, ok bool, err er
 		if err := w.publishVersion(r.Prev.Log, r.Prev.Offset); err != nil {
 			return link, false, err
 		}
-		link.Version = w.Get(w.Res.VersionPath(r.Prev.Log.Seq, w.Node))
+		link.Version = w.versionLink(r.Prev.Log.Seq).Text(w.Links())
 	}
-	return link, true, w.setLink(path, link.String())
+	return link, true, w.setLink(recorded.To(link))
 }
 
 // comesNext reports whether next follows log directly: by its lineage, else by its number.
@@ -71,7 +72,7 @@ func (w *worker) enterEmptyLog(log logfile.Name) {
 	if past := w.History().Past(w.Node); len(past) > 0 {
 		prev = logfile.Position{Log: past[0].Log, Offset: past[0].End}
 	}
-	if gap := w.gapBefore(log); w.Get(w.Res.VersionPath(gap.Seq, w.Node)) == gap.String() {
+	if gap := w.gapBefore(log); w.versionLink(gap.Seq).Get(w.Links()) == gap {
 		w.disk.lineage.ExpectGap(log)
 	} else if prev.Log.IsZero() {
 		return // the links name no previous log, so the log gets no lineage

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"path"
 	"slices"
 
 	"mars/cluster/history"
 	"mars/cluster/plan"
 	"mars/device"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -112,8 +112,7 @@ func (w *worker) setDamage(err error, forced bool) {
 // deleteVersionsAfter deletes this node's version links of the logs behind last, which were given up.
 func (w *worker) deleteVersionsAfter(last logfile.Name) error {
 	for _, e := range w.Tree.Snapshot().List(w.Res.Dir()) {
-		seq, host, ok := symlinktree.NumberedOf(path.Base(e.Path), "version")
-		if !ok || host != w.Node || seq <= last.Seq {
+		if at, ok := schema.Version.Match(e.Path); !ok || at.Host != w.Node || at.Seq <= last.Seq {
 			continue
 		}
 		if err := w.Tree.Delete(e.Path); err != nil {
@@ -155,7 +154,7 @@ func (w *worker) forgetOldContent() error {
 		return err
 	}
 	chain, _ := w.Storage()
-	return errors.Join(chain.ForgetGivenUp(), w.Tree.Delete(w.Res.FakedPath(w.Node)), sync())
+	return errors.Join(chain.ForgetGivenUp(), w.Tree.Delete(schema.Faked.Of(w.Res, w.Node).Path), sync())
 }
 
 func (w *worker) setRecovered() {

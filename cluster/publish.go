@@ -5,80 +5,81 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
-	"strconv"
 	"syscall"
 	"time"
 
 	"mars/cluster/history"
 	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/elapsed"
 	"mars/internal/message"
+	"mars/internal/schema"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
+// show writes this node's link of a row if its value has changed. A failure is logged, and the next round tries again.
+func show[T any](w *worker, row schema.Row2[symlinktree.Resource, string, T], v T) {
+	w.Put(row.Of(w.Res, w.Node).To(v))
+}
+
 // publish writes the status links that have changed. A node that is no member any more deletes them.
 func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set) {
-	node := w.Node
-	if _, member := s.Get(w.Res.DataPath(node)); !member {
+	r, node := w.Res, w.Node
+	if !schema.Disk.Of(r, node).Exists(s) {
 		w.device.Hide()
 		w.cleanUp(s)
 		return
 	}
-	put := func(name, value string) { w.Put(w.Res.ActualPath(node, name), value) }
-	flag := func(name string, on bool) { put(name, symlinktree.SwitchValue(on)) }
 	_, eng := w.Storage()
 	var st device.Status
 	if eng != nil {
 		st = eng.Status()
 	}
 	exported := w.device.Exists()
-	if known, _ := s.Get(w.Res.ActualPath(node, symlinktree.Unconfirmed)); f.Unconfirmed || known != "" {
-		flag(symlinktree.Unconfirmed, f.Unconfirmed)
+	if f.Unconfirmed || schema.Unconfirmed.Of(r, node).Exists(s) {
+		show(w, schema.Unconfirmed, f.Unconfirmed)
 	}
-	if known, _ := s.Get(w.Res.ActualPath(node, symlinktree.RestoredAt)); known != "" && !f.Unconfirmed {
-		put(symlinktree.RestoredAt, "0")
+	if !f.Unconfirmed && schema.RestoredAt.Of(r, node).Exists(s) {
+		show(w, schema.RestoredAt, logfile.Position{})
 	}
-	if p, _ := s.Get(w.Res.PrimaryPath()); f.Unconfirmed && p != "" && p != node {
-		w.Put(w.Res.SyncStatusPath(node), "0") // releases that do not know the link above understand this
+	if p := schema.Primary.Of(r).Get(s); f.Unconfirmed && p != "" && p != node {
+		show(w, schema.SyncStatus, 0) // releases that do not know the link above understand this
 	}
-	flag(symlinktree.LogRecovered, w.ownEndKnown(s) || w.allPublished(s, f))
-	flag("is-attached", eng != nil)
-	flag("is-primary", exported || f.Mode == plan.ModeLogging || w.step.becomingPrimary)
-	flag("is-replaying", f.Replaying() || w.step.name == plan.Replay{On: false}.String()) // a pause has begun only when the disk is at a log position
-	put(symlinktree.ReplayPaused, w.replayPausedStamp(s, f, st))
-	flag("is-copying", w.fetch.Works())
-	flag("is-syncing", w.sync.Running())
-	flag("has-emergency", f.Space.Emergency)
-	flag("is-emergency", st.Mode == device.Bypassing || st.Mode == device.Draining)
-	if order, ok := s.Entry(w.Res.PrimaryPath()); ok && !w.step.becomingPrimary {
-		put(symlinktree.KnownOrder, order.Stamp.String()) // after is-primary: a node that sees this link also sees what an older designation has led to
+	show(w, schema.LogRecovered, w.ownEndKnown(s) || w.allPublished(s, f))
+	show(w, schema.IsAttached, eng != nil)
+	show(w, schema.IsPrimary, exported || f.Mode == plan.ModeLogging || w.step.becomingPrimary)
+	show(w, schema.IsReplaying, f.Replaying() || w.step.name == plan.Replay{On: false}.String()) // a pause has begun only when the disk is at a log position
+	show(w, schema.ReplayPaused, w.replayPausedStamp(s, f, st))
+	show(w, schema.IsCopying, w.fetch.Works())
+	show(w, schema.IsSyncing, w.sync.Running())
+	show(w, schema.HasEmergency, f.Space.Emergency)
+	show(w, schema.IsEmergency, st.Mode == device.Bypassing || st.Mode == device.Draining)
+	if order, ok := s.Entry(schema.Primary.Of(r).Path); ok && !w.step.becomingPrimary {
+		show(w, schema.KnownOrder, order.Stamp) // after is-primary: a node that sees this link also sees what an older designation has led to
 	}
-	texts := make(map[string]string)
-	w.device.Publish(put, texts)
-	for key, text := range texts {
-		msgs.Say(key, text)
-	}
-	flag("if-on", exported)
+	w.device.Report(msgs)
+	show(w, schema.DeviceOn, exported)
 	if w.device.Exported() {
 		inFlight := w.device.InFlight()
-		put("device-size", strconv.FormatInt(st.Size, 10))
-		if known := w.Get(w.Res.ActualPath(node, "if-flying")); inFlight == 0 || known == "0" || known == "" || time.Since(w.status.rates.at) >= time.Second {
-			put("if-flying", strconv.Itoa(inFlight)) // the exact number changes all the time
+		show(w, schema.DeviceSize, st.Size)
+		if inFlight == 0 || schema.InFlight.Of(r, node).Get(w.Links()) == 0 || time.Since(w.status.rates.at) >= time.Second {
+			show(w, schema.InFlight, int64(inFlight)) // the exact number changes all the time
 		}
-		put("if-state", strconv.Itoa(errno(st.LogErr)))
+		show(w, schema.LogError, int64(errno(st.LogErr)))
 	}
 	w.publishSlowRequest()
-	put("replay-code", replayCode(w.replayStopErr(st, f), f))
-	put(symlinktree.LogDamage, damageLink(f.Damage))
-	if f.OtherDisk != nil || w.Get(w.Res.ActualPath(node, symlinktree.DiskDiffers)) != "" {
-		put(symlinktree.DiskDiffers, f.OtherDisk.String())
+	show(w, schema.ReplayCode, replayCode(w.replayStopErr(st, f), f))
+	show(w, schema.LogDamage, damageLink(f.Damage))
+	if o := f.OtherDisk; o != nil {
+		show(w, schema.DiskDiffers, schema.Difference{Differ: o.Differ, Places: o.Places, At: o.At})
+	} else if schema.DiskDiffers.Of(r, node).Exists(s) {
+		show(w, schema.DiskDiffers, schema.Difference{})
 	}
-	put("disk-error", strconv.Itoa(errno(st.DiskErr)))
-	w.publishSyncMode(s, put, msgs, st)
+	show(w, schema.DiskError, int64(errno(st.DiskErr)))
+	w.publishSyncMode(s, msgs, st)
 	w.publishVersions(f, st)
 	w.publishFetched(f)
-	w.publishRates(put, st)
+	w.publishRates(st)
 	w.reportDiskFault(s, msgs, st)
 	w.reportHold(msgs)
 	w.reportRemovedLog(s, msgs)
@@ -96,16 +97,16 @@ const slowRequest = 2 * time.Second
 // publishSlowRequest publishes since when the oldest request of the device has had no answer. The link exists only
 // while a request takes long.
 func (w *worker) publishSlowRequest() {
-	path := w.Actual("if-completion-stamp")
-	known, err := symlinktree.ParseStamp(w.Get(path))
+	link := schema.SlowRequest.Of(w.Res, w.Node)
+	known, shown := link.Lookup(w.Links())
 	age := w.device.OldestRequest()
 	since := time.Now().Add(-age)
 	switch {
-	case age >= slowRequest && (err != nil || since.Sub(known.Time()).Abs() > slowRequest):
-		w.Put(path, symlinktree.Stamp(since.UnixNano()).String())
-	case age < slowRequest && err == nil:
-		if err := w.Tree.Delete(path); err != nil {
-			w.Log.Error("cannot delete link", keyPath, path, keyErr, err)
+	case age >= slowRequest && (!shown || since.Sub(known.Time()).Abs() > slowRequest):
+		w.Put(link.To(symlinktree.Stamp(since.UnixNano())))
+	case age < slowRequest && shown:
+		if err := w.Tree.Delete(link.Path); err != nil {
+			w.Log.Error("cannot delete link", keyPath, link.Path, keyErr, err)
 		}
 	}
 }
@@ -124,15 +125,13 @@ func (w *worker) decide(s *symlinktree.Snapshot, f plan.Facts) []plan.Action {
 // node that has not received that of its membership yet can publish status links again.
 func (w *worker) cleanUp(s *symlinktree.Snapshot) {
 	node, t := w.Node, w.Tree
-	if e, known := s.Entry(w.Res.DataPath(node)); known && e.IsDeleted() {
-		if err := errors.Join(w.Remove(w.File("resync")), w.Remove(w.File("written")), w.Remove(w.File("lineage")), w.Remove(w.File(elapsed.FileName))); err != nil {
+	if plan.HasLeft(s, w.Res, node) {
+		if err := errors.Join(w.Remove(w.file(schema.ResyncFile)), w.Remove(w.file(schema.WrittenFile)), w.Remove(w.file(schema.LineageFile)), w.Remove(w.file(schema.LogAgesFile))); err != nil {
 			w.Log.Error("cannot remove a file", keyPath, w.Dir(), keyErr, err)
 		}
 	}
 	for _, path := range plan.Leftovers(s, w.Res, node) {
-		_, member := t.Get(w.Res.DataPath(node))
-		_, device := t.Get(w.Res.DevicePath(node))
-		if member || device {
+		if w.Member() || schema.Device.Of(w.Res, node).Exists(t) {
 			return // it joins again
 		}
 		if err := t.Delete(path); err != nil {
@@ -143,13 +142,13 @@ func (w *worker) cleanUp(s *symlinktree.Snapshot) {
 
 // replayPausedStamp returns the stamp of the switch that has paused replay, if the disk is exactly at a log position
 // and stays there; else 0.
-func (w *worker) replayPausedStamp(s *symlinktree.Snapshot, f plan.Facts, st device.Status) string {
-	e, _ := s.Entry(w.Res.TodoPath(w.Node, symlinktree.SwitchAllowReplay))
+func (w *worker) replayPausedStamp(s *symlinktree.Snapshot, f plan.Facts, st device.Status) symlinktree.Stamp {
+	allowed := schema.AllowReplay.Of(w.Res, w.Node).Read(s)
 	exact := st.DirtyEnd == st.Applied.Offset && st.Applied == st.IngestEnd
-	if symlinktree.Switch(e.Value) || w.step.name != "" || f.Mode != plan.ModeIdle || f.Pausing || st.Mode != device.Idle || !exact {
-		return "0"
+	if allowed.V || w.step.name != "" || f.Mode != plan.ModeIdle || f.Pausing || st.Mode != device.Idle || !exact {
+		return 0
 	}
-	return e.Stamp.String()
+	return allowed.Stamp
 }
 
 // publishDiskSize publishes the size of the disk of a member. Volumes grow while they are open, and marsadm resize
@@ -160,7 +159,7 @@ func (w *worker) publishDiskSize() {
 	}
 	if eng := w.Engine(); eng != nil {
 		size := eng.DiskSize()
-		w.Put(w.Res.ActSizePath(w.Node), strconv.FormatInt(size, 10))
+		show(w, schema.DiskSize, size)
 		w.disk.size.Store(size)
 	}
 }
@@ -214,7 +213,7 @@ type rates struct {
 }
 
 // publishRates writes operations/s and KiB/s; they fall to 0 when nothing moves.
-func (w *worker) publishRates(put func(name, value string), st device.Status) {
+func (w *worker) publishRates(st device.Status) {
 	r := &w.status.rates
 	now := time.Now()
 	d := now.Sub(r.at)
@@ -240,10 +239,10 @@ func (w *worker) publishRates(put func(name, value string), st device.Status) {
 		"sync":   per(c.SyncSame+c.SyncDifferent-l.SyncSame-l.SyncDifferent) >> 10,
 	}
 	for k, v := range ops {
-		put("ops-"+k+"_rate", strconv.FormatInt(v, 10))
+		w.Put(schema.OpsRate.Of(w.Res, w.Node, k).To(v))
 	}
 	for k, v := range kib {
-		put("amount-"+k+"_rate", strconv.FormatInt(v, 10))
+		w.Put(schema.AmountRate.Of(w.Res, w.Node, k).To(v))
 	}
 	r.at, r.last, r.fetch, r.pending = now, c, fetched, moves
 }

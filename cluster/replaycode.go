@@ -2,26 +2,27 @@ package cluster
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
-	"strconv"
 	"syscall"
 
 	"mars/cluster/plan"
+	"mars/internal/schema"
 	"mars/logfile"
+	"mars/symlinktree"
 )
 
-// damageLink returns the position of the damage in the own log, and how many bytes would be lost; 0 if there is none.
-func damageLink(d *plan.Damage) string {
+// damageLink returns the position of the damage in the own log, and how many bytes would be lost; zero if there is none.
+func damageLink(d *plan.Damage) schema.Damage {
 	if d == nil || d.At.Log.IsZero() {
-		return "0"
+		return schema.Damage{}
 	}
-	return fmt.Sprintf("%s,%d", d.At, d.Lost)
+	return schema.Damage{At: d.At, Lost: d.Lost}
 }
 
 // replayCode returns the value of the original's link replay-code: 0 running, 1 finished, 2 incomplete, <0 -errno,
 // followed by the MARS error and a repeated byte if they are known.
-func replayCode(stopped error, f plan.Facts) string {
+func replayCode(stopped error, f plan.Facts) symlinktree.ReplayCode {
+	code := 1
 	var corrupt *logfile.CorruptError
 	var torn *logfile.TornError
 	switch {
@@ -30,32 +31,24 @@ func replayCode(stopped error, f plan.Facts) string {
 	case errors.As(stopped, &torn) && f.Damage != nil:
 		return defectCode(&torn.Defect)
 	case errors.As(stopped, &torn):
-		return "2"
+		code = 2
 	case errors.Is(stopped, fs.ErrNotExist):
-		return strconv.Itoa(-int(syscall.ENOENT))
+		code = -int(syscall.ENOENT)
 	case stopped != nil:
-		return strconv.Itoa(errno(stopped))
+		code = errno(stopped)
+	case f.Mode == plan.ModeReplaying && f.Ingested < f.SizeOf(f.Current):
+		code = 0
 	}
-	if f.Mode == plan.ModeReplaying && f.Ingested < f.SizeOf(f.Current) {
-		return "0"
-	}
-	return "1"
+	return symlinktree.ReplayCode{Code: code, Byte: -1}
 }
 
 // defectCode returns the replay-code of a defect. A record that is not complete has ERESTART.
-func defectCode(d *logfile.Defect) string {
+func defectCode(d *logfile.Defect) symlinktree.ReplayCode {
 	code := d.Errno
 	if code == 0 || code == int(syscall.EAGAIN) {
 		code = int(syscall.ERESTART)
 	}
-	text := strconv.Itoa(-code)
-	if d.MarsCode != 0 || d.RepeatedByte >= 0 {
-		text += "," + strconv.Itoa(d.MarsCode)
-	}
-	if d.RepeatedByte >= 0 {
-		text += fmt.Sprintf(",0x%02x", d.RepeatedByte)
-	}
-	return text
+	return symlinktree.ReplayCode{Code: -code, MarsCode: d.MarsCode, Byte: d.RepeatedByte}
 }
 
 // errno returns the negative errno of an error, as disk-error and if-state show it.

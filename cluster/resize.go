@@ -3,12 +3,12 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"strconv"
 	"time"
 
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/growth"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -38,7 +38,7 @@ func (w *worker) zeroingFact(g device.GrowthStatus) plan.ZeroingFact {
 
 // recordReplicaSize publishes that the disk is about to be used with this size.
 func (w *worker) recordReplicaSize(size int64) error {
-	path, value := growth.ReplicaSizePath(w.Res, w.Node), strconv.FormatInt(size, 10)
+	path, value := schema.ReplicaSize.Of(w.Res, w.Node).To(size)
 	switch before := growth.ReplicaSize(w.Links(), w.Res, w.Node); {
 	case before >= size:
 	case before > 0:
@@ -59,11 +59,11 @@ func (n *Node) forgetReplicaSizes() error {
 		return nil
 	}
 	for _, r := range symlinktree.Resources(s) {
-		path := growth.ReplicaSizePath(r, node)
-		if _, recorded := s.Get(path); !recorded {
+		link := schema.ReplicaSize.Of(r, node)
+		if !link.Exists(s) {
 			continue
 		}
-		if err := errors.Join(n.tree.Delete(path), n.tree.SyncDir(r.ActualDir(node))); err != nil {
+		if err := errors.Join(n.tree.Delete(link.Path), n.tree.SyncDir(schema.StatusDir.Of(r, node).Path)); err != nil {
 			return err
 		}
 	}
@@ -100,32 +100,32 @@ func (w *worker) publishSize(a plan.PublishSize) error {
 	}
 	if a.Zeroed {
 		zeroed := growth.Zeroed(s, w.Res).Extend(growth.Range{From: size, To: a.Size})
-		if err := w.Tree.SetDurable(growth.ZeroedPath(w.Res), zeroed.String()); err != nil {
+		if err := w.Tree.SetDurable(schema.GrownByZeroes.Of(w.Res).To(schema.Range(zeroed))); err != nil {
 			return err
 		}
 	}
 	w.Log.Info("the device grows", "from", size, "size", a.Size)
-	return w.Tree.SetDurable(w.Res.SizePath(), strconv.FormatInt(a.Size, 10))
+	return w.Tree.SetDurable(schema.Size.Of(w.Res).To(a.Size))
 }
 
 // markZeroed raises the sync progress to size. The link keeps its age, which tells when the disk was last compared
 // with another one; and an invalidate that is on its way wins.
 func (w *worker) markZeroed(size int64) error {
-	s := w.Links()
-	synced, _ := s.Entry(w.Res.SyncStatusPath(w.Node))
+	s, synced := w.Links(), schema.SyncStatus.Of(w.Res, w.Node)
 	if growth.Read(s, w.Res, w.Node).ZeroTo < size {
 		return nil // the links have changed since the decision
 	}
-	return errors.Join(w.Tree.SetAt(synced.Path, strconv.FormatInt(size, 10), synced.Stamp+1), w.Sync())
+	path, text := synced.To(size)
+	return errors.Join(w.Tree.SetAt(path, text, synced.Read(s).Stamp+1), w.Sync())
 }
 
 // markTailSynced declares that this node has all of a device that has grown, as marsadm resize --keep-content does on
 // the node where it runs. Members that have declared the same compare the new part: see plan.InvalidateTail.
 func (w *worker) markTailSynced(size int64) error {
-	from, note := w.Intent().Synced, w.Res.FakedPath(w.Node)
+	from, note := w.Intent().Synced, schema.Faked.Of(w.Res, w.Node)
 	w.Log.Info("this node is primary: the new part of the device counts as synced", "from", from, "size", size)
-	if err := w.Tree.Touch(note, growth.Declare(w.Get(note), from)); err != nil {
+	if err := w.Tree.Touch(note.Path, growth.Declare(note.Text(w.Links()), from)); err != nil {
 		return err
 	}
-	return w.Tree.Set(w.Res.SyncStatusPath(w.Node), fmt.Sprint(size))
+	return w.Tree.Set(schema.SyncStatus.Of(w.Res, w.Node).To(size))
 }

@@ -1,6 +1,9 @@
 package cluster
 
-import "mars/cluster/plan"
+import (
+	"mars/cluster/plan"
+	"mars/internal/schema"
+)
 
 // removable reports whether the worker is not needed any more: this node has left the resource, has deleted its status
 // links, and has no disk, device or log of it. Logs stay until no member needs them, and are served until then.
@@ -9,7 +12,7 @@ func (w *worker) removable() bool {
 		return false
 	}
 	s := w.Tree.Snapshot()
-	if _, member := s.Get(w.Res.DataPath(w.Node)); member || len(plan.Leftovers(s, w.Res, w.Node)) > 0 {
+	if schema.Disk.Of(w.Res, w.Node).Exists(s) || len(plan.Leftovers(s, w.Res, w.Node)) > 0 {
 		return false
 	}
 	chain, _ := w.Storage()

@@ -8,6 +8,7 @@ import (
 	"mars/cluster/export"
 	"mars/cluster/plan"
 	"mars/device"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -118,8 +119,8 @@ func (w *worker) announce(log logfile.Name) error {
 	if err := w.publishVersion(log, 0); err != nil {
 		return err
 	}
-	if v, _ := w.Tree.Get(w.Res.MaxNrPath()); symlinktree.LeadingInt(v) < int64(log.Seq) {
-		if err := w.Tree.Set(w.Res.MaxNrPath(), fmt.Sprint(log.Seq)); err != nil {
+	if highest := schema.MaxNr.Of(w.Res); highest.Get(w.Tree) < int64(log.Seq) {
+		if err := w.Tree.Set(highest.To(int64(log.Seq))); err != nil {
 			return err
 		}
 	}
@@ -196,13 +197,13 @@ func (w *worker) detachKeepingDevice(ctx context.Context) (apply func(), err err
 // redesignate gives the link a stamp just above that of the former designation, so that a newer order of an
 // administrator, which may not be here yet, wins.
 func (w *worker) redesignate() error {
-	s := w.Tree.Snapshot()
-	e, ok := s.Entry(w.Res.PrimaryPath())
-	if !ok || e.IsDeleted() || !plan.HasLeft(s, w.Res, e.Value) {
+	s, link := w.Tree.Snapshot(), schema.Primary.Of(w.Res)
+	former := link.Read(s)
+	if former.State != schema.Present || !plan.HasLeft(s, w.Res, former.V) {
 		return nil // the link has changed since the decision
 	}
-	w.Log.Warn("the designated primary is no member any more: this node, which is actual primary, is designated again", keyPath, e.Path, keyValue, e.Value)
-	err := w.Tree.SetAt(e.Path, w.Node, e.Stamp+1)
+	w.Log.Warn("the designated primary is no member any more: this node, which is actual primary, is designated again", keyPath, link.Path, keyValue, former.V)
+	err := w.Tree.SetAt(link.Path, w.Node, former.Stamp+1)
 	if errors.Is(err, symlinktree.ErrStale) {
 		return nil // a newer designation has just arrived
 	}

@@ -7,7 +7,6 @@ import (
 
 	"mars/cluster/plan"
 	"mars/logfile"
-	"mars/symlinktree"
 	"mars/transport"
 )
 
@@ -64,8 +63,7 @@ func (s *servedLog) limit(size int64) (limit int64, preliminary bool) {
 
 // published returns the length in this node's version link of the log.
 func (s *servedLog) published() int64 {
-	v := s.w.Get(s.w.Res.VersionPath(s.name.Seq, s.name.Host))
-	if l, err := symlinktree.ParseVersion(v); err == nil && plan.NameOf(l) == s.name {
+	if l, ok := s.w.versionLink(s.name.Seq).Lookup(s.w.Links()); ok && plan.NameOf(l) == s.name {
 		return l.Pos
 	}
 	return 0

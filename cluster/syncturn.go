@@ -3,18 +3,14 @@ package cluster
 import (
 	"mars/cluster/fullsync"
 	"mars/cluster/plan"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
 // syncLimit returns how many syncs may run here at the same time, and which resources come first.
 func (n *Node) syncLimit() (limit int, prefer []string) {
 	s := n.links()
-	v, _ := s.Get(symlinktree.HostDefaultsPath(n.cfg.Node, "sync-limit"))
-	p, _ := s.Get(symlinktree.HostDefaultsPath(n.cfg.Node, "sync-pref-list"))
-	if p != "" && p != symlinktree.NoHost {
-		prefer = plan.SplitList(p)
-	}
-	return int(symlinktree.LeadingInt(v)), prefer
+	return int(schema.SyncLimit.Of(n.cfg.Node).Get(s)), schema.SyncOrder.Of(n.cfg.Node).Get(s)
 }
 
 // syncTurn reports whether the sync of w may run now.

@@ -3,6 +3,7 @@ package cluster
 import (
 	"mars/cluster/history"
 	"mars/cluster/plan"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -16,8 +17,7 @@ func (w *worker) predecessorSeq(log logfile.Name) int {
 	if r, _ := w.disk.lineage.Record(log); !r.Gap && !r.Prev.Log.IsZero() {
 		return r.Prev.Log.Seq
 	}
-	v := w.Get(w.Res.VersionPath(log.Seq, w.Node))
-	if l, err := symlinktree.ParseVersion(v); err == nil && plan.NameOf(l) == log {
+	if l, ok := w.versionLink(log.Seq).Lookup(w.Links()); ok && plan.NameOf(l) == log {
 		if prev, ok := l.Predecessor(); ok && prev.Seq < log.Seq {
 			return prev.Seq
 		}
@@ -30,25 +30,26 @@ func (w *worker) predecessorSeq(log logfile.Name) int {
 func (w *worker) publishDerived(log logfile.Name, pos int64) error {
 	before, prev := w.predecessorSeq(log), ""
 	if before > 0 {
-		path := w.Res.VersionPath(before, w.Node)
-		if prev = w.Get(path); prev == "" {
+		earlier := w.versionLink(before)
+		if prev = earlier.Text(w.Links()); prev == "" {
 			w.relinkBefore(log)
-			prev = w.Get(path)
+			prev = earlier.Text(w.Links())
 		}
-		if before, err := symlinktree.ParseVersion(prev); err == nil && before.Seq >= plan.FirstSeq(w.Links(), w.Res, w.Node) {
+		if v := earlier.Parse(prev); v.State == schema.Present && v.V.Seq >= plan.FirstSeq(w.Links(), w.Res, w.Node) {
+			name := plan.NameOf(v.V)
 			chain, _ := w.Storage()
-			size, err := chain.Durable(plan.NameOf(before))
-			size = w.fetch.Vouched(plan.NameOf(before), size)
+			size, err := chain.Durable(name)
+			size = w.fetch.Vouched(name, size)
 			// If the links of other members continue the previous log at a lower offset, the rest of its file
 			// belongs to a branch that invalidate has discarded.
-			if at := history.Read(w.Tree.Snapshot(), w.Res).LeftAt(plan.NameOf(before), log, w.Node); at >= 0 {
+			if at := history.Read(w.Tree.Snapshot(), w.Res).LeftAt(name, log, w.Node); at >= 0 {
 				size = min(size, at)
 			}
-			if err == nil && size != before.Pos {
-				if err := w.publishVersion(plan.NameOf(before), size); err != nil {
+			if err == nil && size != v.V.Pos {
+				if err := w.publishVersion(name, size); err != nil {
 					return err
 				}
-				prev = w.Get(path)
+				prev = earlier.Text(w.Links())
 			}
 		}
 	}
@@ -59,7 +60,7 @@ func (w *worker) publishDerived(log logfile.Name, pos int64) error {
 			return nil // until a member has a link for this position
 		}
 	}
-	return w.setLink(w.Res.VersionPath(log.Seq, w.Node), link.String())
+	return w.setLink(w.versionLink(log.Seq).To(link))
 }
 
 // versionFromMembers returns the version link for the position of computed if this node's link of the previous log is gone.

@@ -6,10 +6,15 @@ import (
 
 	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/takeover"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
+
+// versionLink returns this node's version link for log number seq.
+func (w *worker) versionLink(seq int) schema.Link[symlinktree.Version] {
+	return schema.Version.Of(w.Res, seq, w.Node)
+}
 
 // publishLength publishes the version link of a log with its present length here.
 func (w *worker) publishLength(log logfile.Name) error {
@@ -31,12 +36,12 @@ func (w *worker) publishVersion(log logfile.Name, pos int64) error {
 	if !recorded {
 		return w.publishDerived(log, pos)
 	}
-	if before, err := symlinktree.ParseVersion(link.Version); err == nil && w.Get(w.Res.VersionPath(before.Seq, w.Node)) != "" {
-		if err := w.setLink(w.Res.VersionPath(before.Seq, w.Node), link.Version); err != nil {
+	if before, err := symlinktree.ParseVersion(link.Version); err == nil && w.versionLink(before.Seq).Exists(w.Links()) {
+		if err := w.setLink(w.versionLink(before.Seq).Path, link.Version); err != nil {
 			return err
 		}
 	}
-	return w.setLink(w.Res.VersionPath(log.Seq, w.Node), symlinktree.NewVersion(log.Seq, log.Host, pos, link.Version).String())
+	return w.setLink(w.versionLink(log.Seq).To(symlinktree.NewVersion(log.Seq, log.Host, pos, link.Version)))
 }
 
 // setLink writes a link about a log if its value has changed.
@@ -86,16 +91,13 @@ func (w *worker) publishVersions(f plan.Facts, st device.Status) {
 
 // publishFetched publishes how far this node has logs that its replay has not reached. A failover needs them.
 func (w *worker) publishFetched(f plan.Facts) {
-	path, value := w.Actual(takeover.Fetched), "0"
 	if end := w.fetchedEnd(f); end.Log.Seq > f.Current.Seq {
-		if !w.status.fetched.due(end.Log, end.Offset, w.n.cfg.Publish, w.Wake) {
-			return
+		if w.status.fetched.due(end.Log, end.Offset, w.n.cfg.Publish, w.Wake) {
+			show(w, schema.Fetched, end)
 		}
-		value = end.String()
-	} else if w.Get(path) == "" || f.Mode == plan.ModeDetached {
-		return
+	} else if f.Mode != plan.ModeDetached && schema.Fetched.Of(w.Res, w.Node).Exists(w.Links()) {
+		show(w, schema.Fetched, logfile.Position{})
 	}
-	w.Put(path, value)
 }
 
 // fetchedEnd returns the end of the valid logs that continue the current one without a gap; zero if there is no later log.
@@ -140,8 +142,8 @@ func (w *worker) relink(list []symlinktree.Version) {
 		return // it has left meanwhile; see setLink
 	}
 	for _, l := range list {
-		path := w.Res.VersionPath(l.Seq, w.Node)
-		w.Log.Info("a version link was missing: it is published again", keyPath, path)
-		w.Put(path, l.String())
+		link := w.versionLink(l.Seq)
+		w.Log.Info("a version link was missing: it is published again", keyPath, link.Path)
+		w.Put(link.To(l))
 	}
 }

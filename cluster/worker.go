@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"mars/device"
 	"mars/internal/lineage"
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -132,6 +134,11 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 	})
 	w.restoreDiskFault()
 	return w
+}
+
+// file returns the path of a file that this node keeps for the resource.
+func (w *worker) file(row schema.Row2[symlinktree.Resource, string, string]) string {
+	return filepath.Join(w.Root, row.Of(w.Res, w.Node).Path)
 }
 
 func (w *worker) close() { w.once.Do(func() { close(w.stop); w.Wake() }) }
@@ -275,7 +282,7 @@ func (w *worker) round() {
 // reserveDevice refuses new clients while another node is designated, because what they write can be discarded.
 func (w *worker) reserveDevice(s *symlinktree.Snapshot) {
 	reason := ""
-	if p, _ := s.Get(w.Res.PrimaryPath()); p != "" && p != symlinktree.NoHost && p != w.Node && !plan.HasLeft(s, w.Res, p) {
+	if p, ok := schema.Primary.Of(w.Res).Lookup(s); ok && p != w.Node && !plan.HasLeft(s, w.Res, p) {
 		reason = "the primary is " + p
 	}
 	w.device.Reserve(reason)
@@ -309,7 +316,7 @@ type designation struct {
 // designationSettled reports whether this node has known the present designation for FirstContact.
 func (w *worker) designationSettled(s *symlinktree.Snapshot) bool {
 	patience := w.n.cfg.FirstContact
-	if e, _ := s.Entry(w.Res.PrimaryPath()); e.Stamp != w.designation.stamp {
+	if e := schema.Primary.Of(w.Res).Read(s); e.Stamp != w.designation.stamp {
 		w.designation = designation{e.Stamp, time.Now()}
 		time.AfterFunc(patience, w.Wake)
 	}

@@ -9,8 +9,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,6 +23,7 @@ import (
 	"mars/device/nbd"
 	"mars/internal/handover"
 	"mars/internal/logkey"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -44,10 +45,16 @@ type Config struct {
 	RetryMin, RetryMax time.Duration // pauses between attempts to remove a leftover device
 }
 
-// Device is the device of one resource. Its methods are for the run goroutine of the resource, or for the transition
+// frontend is the device of one resource. Its methods are for the run goroutine of the resource, or for the transition
 // that runs beside it, unless they say otherwise.
-type Device struct {
-	*local.Replica
+type frontend struct {
+	r    replica
+	tree schema.Getter
+	own  ownLinks
+	node string
+	res  symlinktree.Resource
+	log  *slog.Logger
+
 	cfg        Config
 	current    Exported // nil: there is none
 	leftover   leftover
@@ -63,14 +70,9 @@ type Device struct {
 	}
 }
 
-// New returns the device of a resource. It is not open yet.
-func New(r *local.Replica, cfg Config) *Device {
-	return &Device{Replica: r, cfg: cfg, leftover: leftover{index: cfg.Left, since: time.Now()}, retry: local.Backoff{Min: cfg.RetryMin, Max: cfg.RetryMax}}
-}
-
 // Open creates the export, and the block device if there is to be one.
-func (d *Device) Open() error {
-	x, err := d.cfg.Open(d.Engine())
+func (d *frontend) Open() error {
+	x, err := d.cfg.Open(d.r.Engine())
 	if err != nil {
 		return err
 	}
@@ -79,19 +81,19 @@ func (d *Device) Open() error {
 	}
 	d.current = d.attach(x, d.resume(x))
 	d.leftover = leftover{index: -1}
-	d.Log.Info("device appears", logkey.Path, x.Path())
-	d.Wake()
+	d.log.Info("device appears", logkey.Path, x.Path())
+	d.r.Wake()
 	return nil
 }
 
 // Exists reports whether there is a device, including one that an earlier marsd has left.
-func (d *Device) Exists() bool { return d.current != nil || d.hasLeftover() }
+func (d *frontend) Exists() bool { return d.current != nil || d.hasLeftover() }
 
 // Exported reports whether this marsd serves a device.
-func (d *Device) Exported() bool { return d.current != nil }
+func (d *frontend) Exported() bool { return d.current != nil }
 
 // InFlight returns the number of requests that are not answered yet.
-func (d *Device) InFlight() int {
+func (d *frontend) InFlight() int {
 	if d.current == nil {
 		return 0
 	}
@@ -99,7 +101,7 @@ func (d *Device) InFlight() int {
 }
 
 // OldestRequest returns the age of the oldest request that is not answered yet; 0 if there is none.
-func (d *Device) OldestRequest() time.Duration {
+func (d *frontend) OldestRequest() time.Duration {
 	if o, ok := d.export().(interface{ OldestRequest() time.Duration }); ok {
 		return o.OldestRequest()
 	}
@@ -107,12 +109,12 @@ func (d *Device) OldestRequest() time.Duration {
 }
 
 // Outlives reports whether there is a device that can be left to the next marsd. It can be called from any goroutine.
-func (d *Device) Outlives() bool {
+func (d *frontend) Outlives() bool {
 	return d.canLeave.Load() || d.cfg.HandOver() && d.Published() != nil
 }
 
 // Facts sets the facts about the device.
-func (d *Device) Facts(to *plan.Facts) {
+func (d *frontend) Facts(to *plan.Facts) {
 	d.closeWaiting()
 	if to.Held = d.hasLeftover() && d.retry.Reason() == ""; to.Held {
 		to.HeldInUse = d.leftoverInUse()
@@ -123,13 +125,13 @@ func (d *Device) Facts(to *plan.Facts) {
 }
 
 // block returns the export with its block device; nil if there is none.
-func (d *Device) block() *blockExport {
+func (d *frontend) block() *blockExport {
 	b, _ := d.current.(*blockExport)
 	return b
 }
 
 // attach creates a block device for an export, or adopts the one that an earlier marsd has left.
-func (d *Device) attach(x Exported, parts []nbd.Handed) Exported {
+func (d *frontend) attach(x Exported, parts []nbd.Handed) Exported {
 	j, ok := x.(connServer)
 	maker := d.maker()
 	if slices.ContainsFunc(parts, func(h nbd.Handed) bool { return h.Kind == handover.Fuse }) {
@@ -139,11 +141,11 @@ func (d *Device) attach(x Exported, parts []nbd.Handed) Exported {
 		CloseInherited(parts)
 		return x
 	}
-	eng := d.Engine()
-	disk, _ := d.Tree.Get(d.Res.DataPath(d.Node))
+	eng := d.r.Engine()
+	disk := schema.Disk.Of(d.res, d.node).Get(d.tree)
 	b := &blockExport{Exported: x, adopted: d.leftover.exists() || len(parts) > 0, wantedBlockSize: d.blockSize()}
 	b.dev = maker.Attach(kernel.Spec{
-		Socket: x.Path(), Resource: string(d.Res), Size: eng.Size(), Index: d.leftover.index, Serve: j.Join, Oldest: j.OldestRequest, Changed: d.Wake,
+		Socket: x.Path(), Resource: string(d.res), Size: eng.Size(), Index: d.leftover.index, Serve: j.Join, Oldest: j.OldestRequest, Changed: d.r.Wake,
 		BlockSize: b.wantedBlockSize, NoTrim: !eng.CanTrim(), Head: func(p []byte) error { return eng.ReadAt(p, 0) }, Disk: disk,
 		Inherited: parts, Down: d.cfg.Down, Taken: d.saveDeviceIndex,
 	})
@@ -155,7 +157,7 @@ func (d *Device) attach(x Exported, parts []nbd.Handed) Exported {
 }
 
 // maker returns what creates the block device of the resource; nil if it needs none.
-func (d *Device) maker() BlockMaker {
+func (d *frontend) maker() BlockMaker {
 	switch {
 	case d.cfg.Block != nil:
 		return d.cfg.Block
@@ -167,18 +169,15 @@ func (d *Device) maker() BlockMaker {
 
 // WantsFuse reports whether marsadm attach-fuse has requested a device and this node can create one. It can be called
 // from any goroutine.
-func (d *Device) WantsFuse() bool {
+func (d *frontend) WantsFuse() bool {
 	return d.cfg.Block == nil && d.cfg.Fuse != nil && d.fuseRequested()
 }
 
-func (d *Device) fuseRequested() bool {
-	v, _ := d.Tree.Get(d.Res.LocalPath(d.Node, symlinktree.AttachFuse))
-	return symlinktree.Switch(v)
-}
+func (d *frontend) fuseRequested() bool { return schema.AttachFuse.Of(d.res, d.node).Get(d.tree) }
 
 // SteerFuse applies marsadm attach-fuse and detach-fuse while the resource is exported. Detaching takes time, so it is
 // returned as a function; otherwise the result is nil.
-func (d *Device) SteerFuse() (detach func(context.Context) (apply func(), err error)) {
+func (d *frontend) SteerFuse() (detach func(context.Context) (apply func(), err error)) {
 	b := d.block()
 	switch {
 	case d.cfg.Fuse == nil || d.current == nil || d.cfg.Ends():
@@ -192,7 +191,7 @@ func (d *Device) SteerFuse() (detach func(context.Context) (apply func(), err er
 			if err := b.dev.Detach(ctx); errors.Is(err, kernel.ErrInUse) {
 				return nil, fmt.Errorf("%w; umount it", err)
 			} else if err != nil {
-				d.Log.Warn("not everything of the block device is gone", logkey.Err, err)
+				d.log.Warn("not everything of the block device is gone", logkey.Err, err)
 			}
 			return func() { d.current = b.Exported }, nil
 		}
@@ -201,14 +200,14 @@ func (d *Device) SteerFuse() (detach func(context.Context) (apply func(), err er
 }
 
 // Resize enlarges the block device to the size of the resource.
-func (d *Device) Resize(size int64) {
+func (d *frontend) Resize(size int64) {
 	if b := d.block(); b != nil {
 		b.dev.Resize(size)
 	}
 }
 
 // Reserve refuses new clients with a reason; "" admits them again. Connected clients keep the device.
-func (d *Device) Reserve(reason string) {
+func (d *frontend) Reserve(reason string) {
 	d.reserved = reason
 	devices := []any{d.current}
 	if b := d.block(); b != nil {
@@ -233,7 +232,7 @@ func closeExport(x Exported) error {
 
 // Close closes the device. Closed has to follow in the run goroutine. used reports that a process has opened the block
 // device meanwhile, so that it stays.
-func (d *Device) Close() (used bool, err error) {
+func (d *frontend) Close() (used bool, err error) {
 	if d.current == nil {
 		return false, nil
 	}
@@ -242,7 +241,7 @@ func (d *Device) Close() (used bool, err error) {
 		return false, err
 	}
 	if b := d.block(); b != nil && d.cfg.Ends() && !b.dev.Outlives() && !d.handsOver() {
-		d.Log.Error("removing a block device in use: it cannot outlive marsd", "users", b.dev.State().Users.String())
+		d.log.Error("removing a block device in use: it cannot outlive marsd", "users", b.dev.State().Users.String())
 		b.dev.Leave()
 		return false, closeExport(b.Exported)
 	}
@@ -250,11 +249,11 @@ func (d *Device) Close() (used bool, err error) {
 }
 
 // Closed records that there is no device any more.
-func (d *Device) Closed() { d.current = nil; d.canLeave.Store(false) }
+func (d *frontend) Closed() { d.current = nil; d.canLeave.Store(false) }
 
 // Leaves reports whether the device has to be left to the next marsd: this one is stopping, and its sockets are handed
 // over, or clients have a block device open that outlives marsd.
-func (d *Device) Leaves() bool {
+func (d *frontend) Leaves() bool {
 	b := d.block()
 	return d.cfg.Ends() && (d.handsOver() || b != nil && b.dev.Outlives() && (d.cfg.HandOver() || b.dev.Refresh().Count() > 0))
 }
@@ -263,7 +262,7 @@ func (d *Device) Leaves() bool {
 const LeavePatience = 2 * time.Second
 
 // Leave leaves the device to the next marsd. HasLeft has to follow in the run goroutine.
-func (d *Device) Leave(ctx context.Context) {
+func (d *frontend) Leave(ctx context.Context) {
 	parts := d.leaveBlock(ctx)
 	if d.handsOver() {
 		patient, cancel := context.WithTimeout(ctx, handOverPatience)
@@ -273,26 +272,26 @@ func (d *Device) Leave(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, LeavePatience)
 	defer cancel()
 	if err := d.export().Stop(ctx); err != nil {
-		d.Log.Warn("requests of the device are still under way: the next marsd gets them again", logkey.Err, err)
+		d.log.Warn("requests of the device are still under way: the next marsd gets them again", logkey.Err, err)
 		d.Cut()
 	}
 }
 
 // HasLeft records that the device was left.
-func (d *Device) HasLeft() { d.current, d.leftToNext = nil, true }
+func (d *frontend) HasLeft() { d.current, d.leftToNext = nil, true }
 
 // Left reports whether the device was left to the next marsd.
-func (d *Device) Left() bool { return d.leftToNext }
+func (d *frontend) Left() bool { return d.leftToNext }
 
 // Cut disconnects the clients without answering their requests. The kernel sends them again to the next marsd.
-func (d *Device) Cut() {
+func (d *frontend) Cut() {
 	if j, ok := d.export().(connServer); ok {
 		j.Cut()
 	}
 }
 
 // Abandon closes the device without publishing anything. Clients of a block device wait for the next marsd.
-func (d *Device) Abandon() {
+func (d *frontend) Abandon() {
 	if d.current == nil {
 		return
 	}
@@ -301,38 +300,31 @@ func (d *Device) Abandon() {
 		d.current = b.Exported
 	}
 	if err := closeExport(d.current); err != nil {
-		d.Log.Error("cannot take the device away", logkey.Err, err)
+		d.log.Error("cannot take the device away", logkey.Err, err)
 	}
 }
 
 // blockSize returns the logical block size of the resource; 0 if none is stored.
-func (d *Device) blockSize() int64 {
-	v, _ := d.Tree.Get(d.Res.BlockSizePath())
-	n, _ := symlinktree.ParseBlockSize(v)
-	return n
-}
+func (d *frontend) blockSize() int64 { return d.own.blockSize.Read().V }
 
 // storeBlockSize stores the block size of the device as that of the resource: partition tables and file systems need
 // the same one on every member. It does so once for each device, so that set-block-size can choose another one for the
 // next.
-func (d *Device) storeBlockSize(b *blockExport, block int64) {
+func (d *frontend) storeBlockSize(b *blockExport, block int64) {
 	if block == 0 || b.blockSizeStored {
 		return
 	}
 	b.blockSizeStored = true
 	if now := d.blockSize(); now == 0 || now == b.wantedBlockSize && !b.adopted {
-		d.Put(d.Res.BlockSizePath(), strconv.FormatInt(block, 10))
+		d.own.blockSize.Put(block)
 	}
 }
 
 // saveDeviceIndex saves the index of the block device for the next marsd; index < 0: there is none.
-func (d *Device) saveDeviceIndex(index int) {
-	path := d.Res.LocalPath(d.Node, symlinktree.BlockDeviceIndex)
-	v := symlinktree.NoHost
-	if index >= 0 {
-		v = d.cfg.Block.Remember(index).String()
-	}
-	if have, ok := d.Tree.Get(path); have != v && (ok || index >= 0) {
-		d.Put(path, v)
+func (d *frontend) saveDeviceIndex(index int) {
+	if index < 0 {
+		d.own.index.Clear()
+	} else {
+		d.own.index.Put(schema.KernelIndex(d.cfg.Block.Remember(index)))
 	}
 }

@@ -23,14 +23,14 @@ type leftover struct {
 
 func (l *leftover) exists() bool { return l.index >= 0 }
 
-func (d *Device) hasLeftover() bool { return d.leftover.exists() || d.cfg.Waiting.Exists() }
+func (d *frontend) hasLeftover() bool { return d.leftover.exists() || d.cfg.Waiting.Exists() }
 
 // checkInterval is how often marsd searches for users of a leftover device.
 const checkInterval = time.Second
 
 // leftoverInUse reports whether clients have had the leftover device open since the first check. A process that opens
 // it later does not count: it has not read anything yet, and may only be a program that scans all devices.
-func (d *Device) leftoverInUse() bool {
+func (d *frontend) leftoverInUse() bool {
 	l := &d.leftover
 	if time.Since(l.lastCheck) < checkInterval {
 		return l.inUse
@@ -42,7 +42,7 @@ func (d *Device) leftoverInUse() bool {
 	}
 	l.lastCheck = time.Now()
 	l.inUse = l.clients+l.users.Count() > 0 && (first || l.inUse)
-	time.AfterFunc(checkInterval, d.Wake)
+	time.AfterFunc(checkInterval, d.r.Wake)
 	return l.inUse
 }
 
@@ -50,11 +50,11 @@ func (d *Device) leftoverInUse() bool {
 const removeTimeout = 2 * time.Second
 
 // RemoveLeftover removes the device of an earlier marsd, because this node is not to be primary any more.
-func (d *Device) RemoveLeftover(ctx context.Context) (apply func(), err error) {
+func (d *frontend) RemoveLeftover(ctx context.Context) (apply func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
 	if d.leftover.exists() {
-		err = d.cfg.Block.Drop(ctx, string(d.Res), d.leftover.index, false)
+		err = d.cfg.Block.Drop(ctx, string(d.res), d.leftover.index, false)
 	}
 	switch {
 	case errors.Is(err, kernel.ErrInUse):
@@ -62,17 +62,17 @@ func (d *Device) RemoveLeftover(ctx context.Context) (apply func(), err error) {
 		// until they have finished.
 		return func() {
 			d.leftover.inUse, d.leftover.lastCheck = true, time.Now()
-			time.AfterFunc(checkInterval, d.Wake)
+			time.AfterFunc(checkInterval, d.r.Wake)
 		}, nil
 	case err != nil:
 		return func() {
-			d.retry.Fail(err.Error(), d.Wake)
-			d.Log.Error("cannot take away the block device of an earlier marsd", logkey.Err, err)
+			d.retry.Fail(err.Error(), d.r.Wake)
+			d.log.Error("cannot take away the block device of an earlier marsd", logkey.Err, err)
 		}, nil
 	}
 	d.cfg.Waiting.Close()
 	return func() {
-		d.Log.Info("took the device of an earlier marsd away: it is not in use, and this node is not the designated primary")
+		d.log.Info("took the device of an earlier marsd away: it is not in use, and this node is not the designated primary")
 		d.leftover = leftover{index: -1}
 	}, nil
 }

@@ -1,28 +1,28 @@
 package export
 
 import (
+	"cmp"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
 	"mars/device/kernel"
 	"mars/internal/logkey"
+	"mars/internal/message"
 	"mars/symlinktree"
 )
 
 // Keys of messages.
 const (
 	MsgBlock      = "err-block-device"
-	MsgDeadDevice = "err-dead-device"
+	MsgDeadDevice = message.KeyDeadDevice
 	MsgPaused     = "wrn-device-paused"
 	MsgSlow       = "wrn-device-slow"
 	msgSocket     = "err-socket"
 )
 
-// Publish writes the links about the device: its path, the number of its users, and messages while their requests wait.
-// put writes a status link. Messages are added to messages.
-func (d *Device) Publish(put func(name, value string), messages map[string]string) {
+// Report writes the links about the device: its path and its users. It adds messages, for example while requests wait.
+func (d *frontend) Report(msgs message.Set) {
 	d.publishUsers(func() int {
 		switch {
 		case d.hasLeftover():
@@ -37,25 +37,25 @@ func (d *Device) Publish(put func(name, value string), messages map[string]strin
 	} else {
 		d.published.Store(nil)
 	}
-	d.warnDeadDevice(messages)
+	d.warnDeadDevice(msgs)
 	if err := d.RepairSocket(); err != nil {
-		messages[msgSocket] = fmt.Sprintf("new clients cannot connect to %s on %s: its socket was removed or replaced, and cannot be created again: %v", d.Res, d.Node, err)
+		msgs.Say(msgSocket, fmt.Sprintf("new clients cannot connect to %s on %s: its socket was removed or replaced, and cannot be created again: %v", d.res, d.node, err))
 	}
 	b := d.block()
 	if b == nil {
-		d.publishNoBlock(put, messages)
+		d.publishNoBlock(msgs)
 		return
 	}
 	s := b.dev.State()
 	d.storeBlockSize(b, s.BlockSize)
-	put(symlinktree.BlockDeviceLink, orNone(s.Link))
-	put(symlinktree.DeviceUsersLink, usersText(s.Users))
-	put(symlinktree.DevicePauseLink, strconv.FormatFloat(s.LastPause.Seconds(), 'f', 3, 64))
+	d.own.block.Put(orNone(s.Link))
+	d.reportUsers(s.Users, msgs)
+	d.own.pause.Put(s.LastPause)
 	if s.Err != nil {
-		messages[MsgBlock] = fmt.Sprintf("block device of %s on %s: %v", d.Res, d.Node, s.Err)
+		msgs.Say(MsgBlock, fmt.Sprintf("block device of %s on %s: %v", d.res, d.node, s.Err))
 	}
 	if s.Paused() {
-		messages[MsgPaused] = d.pausedSince(s.Since)
+		msgs.Say(MsgPaused, d.pausedSince(s.Since))
 	}
 	if d.cfg.Block == nil {
 		return
@@ -63,13 +63,13 @@ func (d *Device) Publish(put func(name, value string), messages map[string]strin
 	d.saveDeviceIndex(s.Index)
 	limit, _ := d.cfg.Block.Timeouts()
 	if j, ok := b.Exported.(connServer); ok && j.OldestRequest() > limit/2 {
-		messages[MsgSlow] = fmt.Sprintf("block device of %s on %s: a request has been under way for more than %v; the kernel cuts its connection after %v and sends it again (disk or log too slow, log full, or other members not there in time)",
-			d.Res, d.Node, limit/2, limit)
+		msgs.Say(MsgSlow, fmt.Sprintf("block device of %s on %s: a request has been under way for more than %v; the kernel cuts its connection after %v and sends it again (disk or log too slow, log full, or other members not there in time)",
+			d.res, d.node, limit/2, limit))
 	}
 }
 
 // RepairSocket creates the socket of the device again if it is missing. It can be called from any goroutine.
-func (d *Device) RepairSocket() error {
+func (d *frontend) RepairSocket() error {
 	x := d.Published()
 	if b, ok := x.(*blockExport); ok {
 		x = b.Exported
@@ -80,16 +80,16 @@ func (d *Device) RepairSocket() error {
 	}
 	repaired, err := r.Repair()
 	if repaired {
-		d.Log.Warn("another program has removed the socket of the device: created it again", logkey.Path, x.Path())
+		d.log.Warn("another program has removed the socket of the device: created it again", logkey.Path, x.Path())
 	}
 	return err
 }
 
-// Hide replaces Publish when this node is not a member any more.
-func (d *Device) Hide() { d.published.Store(nil) }
+// Hide replaces Report when this node is not a member any more.
+func (d *frontend) Hide() { d.published.Store(nil) }
 
 // Published returns the device as last published; nil if there is none. It can be called from any goroutine.
-func (d *Device) Published() Exported {
+func (d *frontend) Published() Exported {
 	if x := d.published.Load(); x != nil {
 		return *x
 	}
@@ -98,7 +98,7 @@ func (d *Device) Published() Exported {
 
 // Look counts the users of the block device now. Otherwise the number can be a second old. It can be called from any
 // goroutine.
-func (d *Device) Look() {
+func (d *frontend) Look() {
 	if b, ok := d.Published().(*blockExport); ok {
 		b.dev.Refresh()
 	}
@@ -106,27 +106,27 @@ func (d *Device) Look() {
 
 // PublishUse publishes at once how many clients use the device: the next round may be a minute away, and a node that
 // requests changes may be about to become primary. It can be called from any goroutine.
-func (d *Device) PublishUse() {
+func (d *frontend) PublishUse() {
 	x := d.Published()
 	if x == nil {
 		return
 	}
 	if b, ok := x.(*blockExport); ok {
-		d.Put(d.Actual(symlinktree.DeviceUsersLink), usersText(b.dev.State().Users))
+		d.own.users.Put(usersText(b.dev.State().Users))
 	}
 	if d.publishUsers(x.OpenCount, false) {
-		d.Wake()
+		d.r.Wake()
 	}
 }
 
 // publishUsers publishes the result of count if it has changed, or if anyway is set. It holds the lock while it counts,
 // so that the latest count wins.
-func (d *Device) publishUsers(count func() int, anyway bool) (news bool) {
+func (d *frontend) publishUsers(count func() int, anyway bool) (news bool) {
 	d.users.mu.Lock()
 	defer d.users.mu.Unlock()
 	now := count()
 	if news = now != d.users.said; news || anyway {
-		d.Put(d.Actual("open-count"), strconv.Itoa(now))
+		d.own.openCount.Put(int64(now))
 		d.users.said = now
 	}
 	return news
@@ -134,16 +134,16 @@ func (d *Device) publishUsers(count func() int, anyway bool) (news bool) {
 
 // warnDeadDevice warns of a block device that has failed together with an earlier marsd and is still mounted. The
 // present device looks unused then.
-func (d *Device) warnDeadDevice(messages map[string]string) {
+func (d *frontend) warnDeadDevice(msgs message.Set) {
 	f, ok := d.cfg.Fuse.(DeadDevices)
 	if !ok {
 		return
 	}
-	path, users := f.Dead(string(d.Res))
+	path, users := f.Dead(string(d.res))
 	if path == "" {
 		return
 	}
-	time.AfterFunc(checkInterval, d.Wake)
+	time.AfterFunc(checkInterval, d.r.Wake)
 	do := "close it"
 	if len(users.Mounts) > 0 {
 		point := users.Mounts[0].Point
@@ -152,29 +152,29 @@ func (d *Device) warnDeadDevice(messages map[string]string) {
 			do += "; mount " + b.dev.State().Link + " " + point
 		}
 	}
-	// The next marsd reads the path from the start of the message.
-	messages[MsgDeadDevice] = fmt.Sprintf("%s, an earlier block device of %s on %s, gives only I/O errors since its marsd has ended, and is still in use (%s): %s",
-		path, d.Res, d.Node, shorten(users.String()), do)
+	text := fmt.Sprintf("%s, an earlier block device of %s on %s, gives only I/O errors since its marsd has ended, and is still in use (%s): %s",
+		path, d.res, d.node, shorten(users.String()), do)
+	msgs[MsgDeadDevice] = message.Message{Text: text, Reason: message.DeadDevice.With(message.Path, path)} // the next marsd reads the path
 }
 
 // pausedSince returns the message that users of a block device wait, and for how long at most.
-func (d *Device) pausedSince(t time.Time) string {
+func (d *frontend) pausedSince(t time.Time) string {
 	_, dead := d.cfg.Block.Timeouts()
 	return fmt.Sprintf("block device of %s on %s: its users wait since %s; if that does not end they get I/O errors from %s on (--nbd-dead-timeout)",
-		d.Res, d.Node, t.Format(time.RFC3339), t.Add(dead).Format(time.RFC3339))
+		d.res, d.node, t.Format(time.RFC3339), t.Add(dead).Format(time.RFC3339))
 }
 
 // publishNoBlock clears the links about a block device, or publishes the users that wait for one.
-func (d *Device) publishNoBlock(put func(name, value string), messages map[string]string) {
+func (d *frontend) publishNoBlock(msgs message.Set) {
 	if l := &d.leftover; d.hasLeftover() {
 		if l.exists() || l.users.Count() > 0 {
-			put(symlinktree.DeviceUsersLink, usersText(l.users))
+			d.reportUsers(l.users, msgs)
 		}
 		switch {
 		case l.inUse && l.exists():
-			messages[MsgPaused] = d.pausedSince(d.cfg.Down)
+			msgs.Say(MsgPaused, d.pausedSince(d.cfg.Down))
 		case l.inUse && time.Since(l.since) >= checkInterval: // the usual pause of a reload is no problem
-			messages[MsgPaused] = d.clientsWait()
+			msgs.Say(MsgPaused, d.clientsWait())
 		}
 		return
 	}
@@ -182,22 +182,22 @@ func (d *Device) publishNoBlock(put func(name, value string), messages map[strin
 		return
 	}
 	d.saveDeviceIndex(-1)
-	for _, name := range []string{symlinktree.BlockDeviceLink, symlinktree.DeviceUsersLink} {
-		if _, ok := d.Tree.Get(d.Actual(name)); ok {
-			put(name, symlinktree.NoHost)
-		}
+	d.own.block.Clear()
+	d.own.users.Clear()
+}
+
+// reportUsers publishes the users of the block device.
+func (d *frontend) reportUsers(u kernel.Users, msgs message.Set) {
+	d.own.users.Put(usersText(u))
+	if u.Swap {
+		msgs.Say(message.KeySwap, fmt.Sprintf("the block device of %s on %s is a swap area", d.res, d.node))
 	}
 }
 
 // usersText returns the value of the link device-users.
 func usersText(u kernel.Users) string { return orNone(shorten(u.String())) }
 
-func orNone(s string) string {
-	if s == "" {
-		return symlinktree.NoHost
-	}
-	return s
-}
+func orNone(s string) string { return cmp.Or(s, symlinktree.NoHost) }
 
 // shorten limits a text to about 200 bytes, so that the link stays readable.
 func shorten(s string) string {

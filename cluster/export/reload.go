@@ -30,7 +30,7 @@ const handOverPatience = 5 * time.Second
 const maxClientWait = 5 * time.Minute
 
 // export returns the device without its block device; nil if there is none.
-func (d *Device) export() Exported {
+func (d *frontend) export() Exported {
 	if b := d.block(); b != nil {
 		return b.Exported
 	}
@@ -38,18 +38,18 @@ func (d *Device) export() Exported {
 }
 
 // handsOver reports whether the sockets of the device go to the next marsd.
-func (d *Device) handsOver() bool {
+func (d *frontend) handsOver() bool {
 	_, ok := d.export().(handable)
 	return ok && d.cfg.HandOver()
 }
 
 // leaveBlock leaves the block device to the next marsd, and returns what that needs to take it over.
-func (d *Device) leaveBlock(ctx context.Context) []nbd.Handed {
+func (d *frontend) leaveBlock(ctx context.Context) []nbd.Handed {
 	b := d.block()
 	if b == nil {
 		return nil
 	}
-	d.Log.Info("leaving the block device to the next marsd", "users", b.dev.State().Users.String())
+	d.log.Info("leaving the block device to the next marsd", "users", b.dev.State().Users.String())
 	if h, ok := b.dev.(handable); ok && d.handsOver() {
 		return h.HandOver(ctx)
 	}
@@ -58,11 +58,11 @@ func (d *Device) leaveBlock(ctx context.Context) []nbd.Handed {
 }
 
 // resume serves the inherited clients of the socket. It returns the parts that belong to the block device.
-func (d *Device) resume(x Exported) (rest []nbd.Handed) {
+func (d *frontend) resume(x Exported) (rest []nbd.Handed) {
 	list := d.cfg.Inherited()
 	if r, ok := x.(resumable); ok {
 		if err := r.Resume(list); err != nil {
-			d.Log.Warn("cannot take over a client of an earlier marsd", logkey.Err, err)
+			d.log.Warn("cannot take over a client of an earlier marsd", logkey.Err, err)
 		}
 	}
 	return slices.DeleteFunc(list, func(h nbd.Handed) bool {
@@ -75,16 +75,15 @@ func (d *Device) resume(x Exported) (rest []nbd.Handed) {
 }
 
 // closeWaiting disconnects inherited clients that have waited for too long, or for a resource that has left this node.
-func (d *Device) closeWaiting() {
-	_, member := d.Tree.Get(d.Res.DataPath(d.Node))
-	if d.cfg.Waiting.Exists() && (!member || time.Since(d.leftover.since) > maxClientWait) {
-		d.Log.Error("disconnecting the clients of an earlier marsd: this one cannot serve the device")
+func (d *frontend) closeWaiting() {
+	if d.cfg.Waiting.Exists() && (!d.r.Member() || time.Since(d.leftover.since) > maxClientWait) {
+		d.log.Error("disconnecting the clients of an earlier marsd: this one cannot serve the device")
 		d.cfg.Waiting.Close()
 	}
 }
 
 // clientsWait returns the message that inherited clients wait.
-func (d *Device) clientsWait() string {
+func (d *frontend) clientsWait() string {
 	return fmt.Sprintf("device of %s on %s: its clients wait since the reload of marsd at %s; if that does not end they are disconnected at %s",
-		d.Res, d.Node, d.leftover.since.Format(time.RFC3339), d.leftover.since.Add(maxClientWait).Format(time.RFC3339))
+		d.res, d.node, d.leftover.since.Format(time.RFC3339), d.leftover.since.Add(maxClientWait).Format(time.RFC3339))
 }

@@ -24,8 +24,8 @@ type replayedCopies struct {
 }
 
 // CheckChanged reads the copies in list that another program has changed. all: the list is complete.
-func (f *Fetcher) CheckChanged(list []logfile.Info, all bool) {
-	eng := f.Engine()
+func (f *fetcher) CheckChanged(list []logfile.Info, all bool) {
+	eng := f.r.Engine()
 	if eng == nil {
 		return
 	}
@@ -49,8 +49,8 @@ func (f *Fetcher) CheckChanged(list []logfile.Info, all bool) {
 }
 
 // readChanged checks all records of a copy.
-func (f *Fetcher) readChanged(log logfile.Name) {
-	chain, _ := f.Storage()
+func (f *fetcher) readChanged(log logfile.Name) {
+	chain, _ := f.r.Storage()
 	if chain == nil {
 		return
 	}
@@ -75,14 +75,14 @@ func (f *Fetcher) readChanged(log logfile.Name) {
 			f.replayed.damaged = make(map[logfile.Name]int64)
 		}
 		f.replayed.damaged[log] = at
-		f.Log.Warn("another program has damaged a copy of a log", logkey.Log, log.String(), logkey.Pos, at, logkey.Err, err)
-		f.Wake()
+		f.log.Warn("another program has damaged a copy of a log", logkey.Log, log.String(), logkey.Pos, at, logkey.Err, err)
+		f.r.Wake()
 	})
 }
 
 // Damaged describes the copies that another program has damaged; empty if there are none. Replay on this node does not
 // need them any more.
-func (f *Fetcher) Damaged() string {
+func (f *fetcher) Damaged() string {
 	var list []string
 	for _, l := range slices.SortedFunc(maps.Keys(f.replayed.damaged), func(a, b logfile.Name) int { return a.Seq - b.Seq }) {
 		list = append(list, logfile.Position{Log: l, Offset: f.replayed.damaged[l]}.String())
@@ -91,5 +91,5 @@ func (f *Fetcher) Damaged() string {
 		return ""
 	}
 	return fmt.Sprintf("another program has damaged copies of logs in %s, from these places on: %s. The disk here has their data. Members that need them have to get them from another node; when all have replayed them, marsadm log-delete-all %s removes them",
-		f.Dir(), strings.Join(list, " "), f.Res)
+		f.dir, strings.Join(list, " "), f.res)
 }

@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
 
-	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/internal/logkey"
+	"mars/internal/schema"
 	"mars/internal/takeover"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -19,7 +20,10 @@ import (
 // Copies tracks how much of each copy is known to be valid. After a power failure, a copy from an earlier run of marsd
 // can have its full length although data is lost.
 type Copies struct {
-	r *local.Replica
+	r    replica
+	node string
+	res  symlinktree.Resource
+	log  *slog.Logger
 
 	mu        sync.Mutex
 	inherited map[logfile.Name]int64 // length up to which a copy has to be read before it counts: an earlier marsd has left it, or it was doubted
@@ -86,7 +90,7 @@ func (c *Copies) verifyAll(ctx context.Context, list []logfile.Name) {
 		if errors.Is(err, fs.ErrNotExist) {
 			c.Refetched(l, 0) // deleted meanwhile
 		} else if err != nil {
-			c.r.Log.Debug("a copy from before the start of marsd does not count", logkey.Log, l.String(), logkey.Err, err)
+			c.log.Debug("a copy from before the start of marsd does not count", logkey.Log, l.String(), logkey.Err, err)
 		}
 	}
 }
@@ -109,21 +113,22 @@ func (c *Copies) verifyRecords(ctx context.Context, chain *logfile.Chain, log lo
 
 // Vouched returns how much of a log with size bytes is valid here. The version link and reports to the primary use it.
 func (c *Copies) Vouched(log logfile.Name, size int64) int64 {
-	if log.Host == c.r.Node {
+	if log.Host == c.node {
 		return size // the recovery of own logs decides about those
 	}
 	known := copyState{log: log, size: size, inherited: c.Inherited(log)}
 	if known.inherited > 0 {
-		if v, err := symlinktree.ParseVersion(c.r.Get(c.r.Res.VersionPath(log.Seq, c.r.Node))); err == nil && plan.NameOf(v) == log {
+		s := c.r.Links()
+		if v, ok := schema.Version.Of(c.res, log.Seq, c.node).Lookup(s); ok && plan.NameOf(v) == log {
 			known.published = v.Pos
-		} else if link := c.r.Get(c.r.Res.ActualPath(c.r.Node, takeover.Fetched)); link != "" && link != "0" {
-			known.published, _ = takeover.Holds(c.r.Links(), c.r.Res, c.r.History(), c.r.Node, log)
+		} else if _, ok := schema.Fetched.Of(c.res, c.node).Lookup(s); ok {
+			known.published, _ = takeover.Holds(s, c.res, c.r.History(), c.node, log)
 		}
 	}
 	if _, eng := c.r.Storage(); eng != nil {
 		st := eng.Status()
 		known.replayed, known.damaged = st.IngestEnd, st.ReplayErr != nil
-	} else if pos, err := symlinktree.ParseReplay(c.r.Get(c.r.Res.ReplayPath(c.r.Node))); err == nil {
+	} else if pos, ok := schema.Replay.Of(c.res, c.node).Lookup(c.r.Links()); ok {
 		// While the disk is closed nothing is read. The disk has everything up to its position.
 		known.replayed = logfile.Position{Log: logfile.Name{Seq: pos.Seq, Host: pos.Origin}, Offset: pos.Min}
 	}

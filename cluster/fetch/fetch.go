@@ -15,10 +15,12 @@ import (
 	"syscall"
 	"time"
 
+	"mars/cluster/internal/owned"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/cluster/space"
 	"mars/internal/logkey"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/transport"
 )
@@ -36,13 +38,14 @@ type Config struct {
 	Cut   func(log logfile.Name, at int64)        // truncates a damaged copy there
 }
 
-// Fetcher copies the logs of one resource, one at a time. Its methods are for the run goroutine of the resource, unless
+// fetcher copies the logs of one resource, one at a time. Its methods are for the run goroutine of the resource, unless
 // they say otherwise.
-type Fetcher struct {
-	*local.Replica
-	*Copies
-	cfg Config
-	ctx context.Context
+type fetcher struct {
+	*Copies                           // with the replica
+	otherLog owned.Link[logfile.Name] // the only link that a fetcher writes
+	dir      string                   // of the logs
+	cfg      Config
+	ctx      context.Context
 
 	job              *job
 	completed        completedLog
@@ -56,12 +59,6 @@ type Fetcher struct {
 	reportsOn atomic.Bool // the primary waits for reports (sync-mode)
 	bytes     atomic.Int64
 	peer      atomic.Pointer[string]
-}
-
-// New returns a Fetcher that stops when ctx ends.
-func New(ctx context.Context, r *local.Replica, cfg Config) *Fetcher {
-	return &Fetcher{Replica: r, Copies: &Copies{r: r}, cfg: cfg, ctx: ctx, sources: newSources(cfg.RetryMin, cfg.RetryMax, r.Wake),
-		refetches: refetches{min: cfg.RetryMax, slow: SlowRefetch * cfg.RetryMax}, replayed: replayedCopies{modTimes: make(map[logfile.Name]time.Time)}}
 }
 
 // job is a running log subscription.
@@ -91,10 +88,10 @@ var ErrStalled = errors.New("another member has more of the log, and this one ha
 var errLimit = errors.New("the branch that this node follows leaves the log here")
 
 // Start subscribes to a log.
-func (f *Fetcher) Start(what plan.FetchFact) {
+func (f *fetcher) Start(what plan.FetchFact) {
 	client := f.cfg.Peer(what.Peer)
-	chain, _ := f.Storage()
-	if client == nil || chain == nil || f.completed.applies(what.Log, chain) && f.History().Length(what.Log) <= f.completed.at {
+	chain, _ := f.r.Storage()
+	if client == nil || chain == nil || f.completed.applies(what.Log, chain) && f.r.History().Length(what.Log) <= f.completed.at {
 		return
 	}
 	ctx, cancel := context.WithCancelCause(f.ctx)
@@ -118,7 +115,7 @@ func (f *Fetcher) Start(what plan.FetchFact) {
 }
 
 // Stop ends the subscription. When it returns, all received data is in the file.
-func (f *Fetcher) Stop() {
+func (f *fetcher) Stop() {
 	if f.job != nil {
 		f.job.cancel(context.Canceled)
 		<-f.job.done
@@ -127,21 +124,21 @@ func (f *Fetcher) Stop() {
 }
 
 // clearJob removes the current job and records what its source has sent.
-func (f *Fetcher) clearJob() {
+func (f *fetcher) clearJob() {
 	f.sources.recordSupply(f.job.fetch.Log, f.job.fetch.Peer, f.job.start, f.job.pos.Load())
 	f.job = nil
 	f.peer.Store(nil)
 }
 
 // finished evaluates how a subscription has ended, also after Stop.
-func (f *Fetcher) finished(j *job, err error) {
+func (f *fetcher) finished(j *job, err error) {
 	if f.job == j {
 		f.clearJob()
 	}
 	log, peer := j.fetch.Log, j.fetch.Peer
 	if err == nil && j.pos.Load() == j.start {
 		f.completed = completedLog{log, j.start, time.Now().Add(f.cfg.RetryMax)}
-		time.AfterFunc(f.cfg.RetryMax, f.Wake)
+		time.AfterFunc(f.cfg.RetryMax, f.r.Wake)
 	}
 	long := time.Since(j.started) > f.cfg.RetryMax
 	if j.pos.Load() > j.start || j.answered.Load() && long {
@@ -150,7 +147,7 @@ func (f *Fetcher) finished(j *job, err error) {
 	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, errLimit) || errors.Is(err, ErrSpace) {
 		return
 	}
-	f.Log.Warn("fetch interrupted", logkey.Log, log.String(), logkey.Peer, peer, logkey.Err, err)
+	f.log.Warn("fetch interrupted", logkey.Log, log.String(), logkey.Peer, peer, logkey.Err, err)
 	f.failure = fmt.Sprintf("fetch of %s from %s fails: %v", log, peer, rootCause(err))
 	f.timedOut = errors.Is(err, syscall.ETIMEDOUT)
 	lacksLog := false
@@ -163,7 +160,7 @@ func (f *Fetcher) finished(j *job, err error) {
 		f.sources.distrust(peer, time.Since(j.started)) // otherwise it would be asked again after one failure of the others
 	case errors.Is(err, fs.ErrNotExist):
 		lacksLog = true
-		if peer == f.Intent().Primary {
+		if peer == f.r.Intent().Primary {
 			f.missingAtPrimary = logfile.Position{Log: log, Offset: j.pos.Load()}
 		}
 	}
@@ -182,7 +179,7 @@ func rootCause(err error) error {
 }
 
 // Facts sets the facts about fetching.
-func (f *Fetcher) Facts(to *plan.Facts) {
+func (f *fetcher) Facts(to *plan.Facts) {
 	to.Avoid, to.Distrust = f.sources.state(f.cfg.Back)
 	if f.job != nil {
 		what := f.job.fetch
@@ -195,20 +192,20 @@ func (f *Fetcher) Facts(to *plan.Facts) {
 }
 
 // Looked tells the running subscription that the links were read: another member may have more of the log.
-func (f *Fetcher) Looked() {
+func (f *fetcher) Looked() {
 	if f.job != nil {
 		local.Notify(f.job.recheck)
 	}
 }
 
 // Running reports whether there is a subscription.
-func (f *Fetcher) Running() bool { return f.job != nil }
+func (f *fetcher) Running() bool { return f.job != nil }
 
 // Works reports whether there is a subscription whose source sends data, or has no more.
-func (f *Fetcher) Works() bool { return f.job != nil && f.job.delivers.Load() }
+func (f *fetcher) Works() bool { return f.job != nil && f.job.delivers.Load() }
 
 // Peer returns the source of the subscription; empty if there is none. It can be called from any goroutine.
-func (f *Fetcher) Peer() string {
+func (f *fetcher) Peer() string {
 	if p := f.peer.Load(); p != nil {
 		return *p
 	}
@@ -216,11 +213,11 @@ func (f *Fetcher) Peer() string {
 }
 
 // Bytes returns how much was fetched since the start. It can be called from any goroutine.
-func (f *Fetcher) Bytes() int64 { return f.bytes.Load() }
+func (f *fetcher) Bytes() int64 { return f.bytes.Load() }
 
 // Missing returns the end of a log of which the primary has no more, while no other member sends more either; zero if
 // there is none.
-func (f *Fetcher) Missing() logfile.Position {
+func (f *fetcher) Missing() logfile.Position {
 	if f.Works() {
 		return logfile.Position{}
 	}
@@ -246,7 +243,7 @@ func (e *completedLog) applies(log logfile.Name, chain *logfile.Chain) bool {
 // watch ends a subscription that sends nothing although another reachable member has more, and marks it as stalled if
 // no other member can help. If no member has more, it waits until the links change. The transport notices much earlier
 // if a source is unreachable.
-func (f *Fetcher) watch(ctx context.Context, j *job) {
+func (f *fetcher) watch(ctx context.Context, j *job) {
 	limit := local.StallRetries * f.cfg.RetryMax
 	for behind := true; ; {
 		if !behind {
@@ -266,7 +263,7 @@ func (f *Fetcher) watch(ctx context.Context, j *job) {
 }
 
 // checkProgress checks a subscription once. again is false if the next check can wait until the links change.
-func (f *Fetcher) checkProgress(j *job, limit time.Duration) (again bool) {
+func (f *fetcher) checkProgress(j *job, limit time.Duration) (again bool) {
 	quiet := time.Since(j.started)-time.Duration(j.lastData.Load()) >= limit && !j.storing.Load()
 	if !quiet {
 		j.stalled.Store(false)
@@ -276,7 +273,7 @@ func (f *Fetcher) checkProgress(j *job, limit time.Duration) (again bool) {
 	if j.fetch.Limit >= 0 && pos >= j.fetch.Limit {
 		return false
 	}
-	h := f.History()
+	h := f.r.History()
 	for host, v := range h.Links(j.fetch.Log) {
 		if v.Pos > pos && host != j.fetch.Peer && alive[host] && h.SameBefore(host, j.fetch.Log) {
 			j.cancel(fmt.Errorf("%w for %v", ErrStalled, limit))
@@ -285,18 +282,18 @@ func (f *Fetcher) checkProgress(j *job, limit time.Duration) (again bool) {
 	}
 	stalled := h.Length(j.fetch.Log) > pos
 	if j.stalled.Swap(stalled) != stalled {
-		f.Wake()
+		f.r.Wake()
 	}
 	return stalled
 }
 
 // Needs reports whether the copy of a log has to exist, because the running subscription has written to it.
-func (f *Fetcher) Needs(log logfile.Name) bool {
+func (f *fetcher) Needs(log logfile.Name) bool {
 	return f.job != nil && f.job.fetch.Log == log && f.job.pos.Load() > 0
 }
 
 // Current returns the log of the subscription; zero if there is none.
-func (f *Fetcher) Current() (log logfile.Name) {
+func (f *fetcher) Current() (log logfile.Name) {
 	if f.job != nil {
 		log = f.job.fetch.Log
 	}
@@ -305,7 +302,7 @@ func (f *Fetcher) Current() (log logfile.Name) {
 
 // Recheck handles a copy that is missing or shorter than expected, because another program has changed it. A
 // subscription of that log ends, so that a new one starts at the present end.
-func (f *Fetcher) Recheck(chain *logfile.Chain, name logfile.Name) (changed bool) {
+func (f *fetcher) Recheck(chain *logfile.Chain, name logfile.Name) (changed bool) {
 	changed, err := chain.Recheck(name)
 	if f.Needs(name) && err == nil {
 		// The chain may have noticed the change earlier.
@@ -314,20 +311,20 @@ func (f *Fetcher) Recheck(chain *logfile.Chain, name logfile.Name) (changed bool
 	}
 	switch {
 	case err != nil:
-		f.Log.Error("cannot look at a copy of a logfile", logkey.Log, name.String(), logkey.Err, err)
+		f.log.Error("cannot look at a copy of a logfile", logkey.Log, name.String(), logkey.Err, err)
 	case changed:
-		f.Log.Warn("a copy of a logfile has been cut, replaced or removed; what is missing is fetched again", logkey.Log, name.String())
+		f.log.Warn("a copy of a logfile has been cut, replaced or removed; what is missing is fetched again", logkey.Log, name.String())
 		if f.Current() == name {
 			f.Stop()
 		}
-		f.Wake()
+		f.r.Wake()
 	}
 	return changed
 }
 
 // copyLog appends the data from the peer to the local copy until the log is complete, the history leaves it, or the
 // connection ends. A second goroutine calls fdatasync; the next frames collect meanwhile.
-func (f *Fetcher) copyLog(ctx context.Context, client *transport.Peer, chain *logfile.Chain, j *job) (err error) {
+func (f *fetcher) copyLog(ctx context.Context, client *transport.Peer, chain *logfile.Chain, j *job) (err error) {
 	log := j.fetch.Log
 	off, err := chain.Size(log)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -339,10 +336,10 @@ func (f *Fetcher) copyLog(ctx context.Context, client *transport.Peer, chain *lo
 	syncer := newSyncer(chain, log, j.cancel)
 	defer func() { err = errors.Join(err, syncer.close()) }()
 	store := f.store(chain, j, existing, syncer)
-	err = client.Log(ctx, string(f.Res), log.String(), existing.startAt(off), store)
-	if published, _ := f.History().Holds(j.fetch.Peer, log); errors.Is(err, transport.ErrBeyond) && published > 0 && published < off {
+	err = client.Log(ctx, string(f.res), log.String(), existing.startAt(off), store)
+	if published, _ := f.r.History().Holds(j.fetch.Peer, log); errors.Is(err, transport.ErrBeyond) && published > 0 && published < off {
 		// The source has less than this node. Compare the common part to find out whether it is the same log.
-		err = client.Log(ctx, string(f.Res), log.String(), existing.startAt(published), store)
+		err = client.Log(ctx, string(f.res), log.String(), existing.startAt(published), store)
 	}
 	if errors.Is(err, errOtherLog) {
 		j.validEnd = f.validUpTo(ctx, chain, log, off)
@@ -351,9 +348,9 @@ func (f *Fetcher) copyLog(ctx context.Context, client *transport.Peer, chain *lo
 }
 
 // store returns the function that receives the pieces of a log.
-func (f *Fetcher) store(chain *logfile.Chain, j *job, existing *overlap, syncer *syncer) func(int64, []byte, int64, bool) error {
+func (f *fetcher) store(chain *logfile.Chain, j *job, existing *overlap, syncer *syncer) func(int64, []byte, int64, bool) error {
 	stop, limit := space.LevelFetch, j.fetch.Limit
-	if p, _ := f.Tree.Get(f.Res.PrimaryPath()); p == f.Node {
+	if schema.Primary.Of(f.res).Get(f.r.Links()) == f.node {
 		stop = space.LevelEmergency // it has to catch up before it can become primary
 	}
 	return func(off int64, data []byte, durable int64, _ bool) error {
@@ -389,7 +386,7 @@ func (f *Fetcher) store(chain *logfile.Chain, j *job, existing *overlap, syncer 
 			local.Notify(j.progress)
 		}
 		if (len(data) > 0 || durable <= off) && !j.delivers.Swap(true) {
-			f.Wake()
+			f.r.Wake()
 		}
 		if limited {
 			return errLimit

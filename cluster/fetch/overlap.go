@@ -10,6 +10,7 @@ import (
 	"mars/cluster/plan"
 	"mars/internal/lineage"
 	"mars/internal/logkey"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -56,7 +57,7 @@ var errIdentity = errors.New("the log of the source has another identity than it
 
 // checkIdentity refuses the first bytes of a log if they have another identity than its lineage link. data continues
 // the copy at off.
-func (f *Fetcher) checkIdentity(chain *logfile.Chain, log logfile.Name, off int64, data []byte) error {
+func (f *fetcher) checkIdentity(chain *logfile.Chain, log logfile.Name, off int64, data []byte) error {
 	if off >= lineage.MaxEncoded || len(data) == 0 {
 		return nil
 	}
@@ -67,7 +68,7 @@ func (f *Fetcher) checkIdentity(chain *logfile.Chain, log logfile.Name, off int6
 		}
 	}
 	start = append(start, data[:min(len(data), lineage.MaxEncoded)]...)
-	if link, _ := f.History().Lineage(log); lineage.ParseFirst(log, start).Contradicts(link) {
+	if link, _ := f.r.History().Lineage(log); lineage.ParseFirst(log, start).Contradicts(link) {
 		return errIdentity
 	}
 	return nil
@@ -75,9 +76,9 @@ func (f *Fetcher) checkIdentity(chain *logfile.Chain, log logfile.Name, off int6
 
 // validUpTo returns the end of the valid records in a copy with size bytes; -1 if it cannot be read. After a power
 // failure the file can have its full length although data is lost.
-func (f *Fetcher) validUpTo(ctx context.Context, chain *logfile.Chain, log logfile.Name, size int64) int64 {
+func (f *fetcher) validUpTo(ctx context.Context, chain *logfile.Chain, log logfile.Name, size int64) int64 {
 	from := int64(0)
-	if eng := f.Engine(); eng != nil {
+	if eng := f.r.Engine(); eng != nil {
 		if at := eng.Status().IngestEnd; at.Log == log {
 			from = at.Offset // replay has read the records before it
 		}
@@ -89,7 +90,7 @@ func (f *Fetcher) validUpTo(ctx context.Context, chain *logfile.Chain, log logfi
 	case err == nil:
 		return size
 	case errors.As(err, &torn), errors.As(err, &corrupt):
-		f.Log.Info("the copy of a log is damaged where it was to be continued", logkey.Log, log.String(), logkey.Pos, end, logkey.Err, err)
+		f.log.Info("the copy of a log is damaged where it was to be continued", logkey.Log, log.String(), logkey.Pos, end, logkey.Err, err)
 		return end
 	}
 	return -1
@@ -97,14 +98,14 @@ func (f *Fetcher) validUpTo(ctx context.Context, chain *logfile.Chain, log logfi
 
 // handleMismatch handles a copy that differs from its source: a damaged end is fetched again, otherwise it is a
 // different log.
-func (f *Fetcher) handleMismatch(j *job) {
+func (f *fetcher) handleMismatch(j *job) {
 	log, peer := j.fetch.Log, j.fetch.Peer
 	switch {
 	case j.validEnd < 0:
 	case j.validEnd < j.start:
 		f.cfg.Cut(log, j.validEnd)
 	default:
-		if peer == log.Host || peer == f.Intent().Primary {
+		if peer == log.Host || peer == f.r.Intent().Primary {
 			f.SetOtherLog(log)
 		}
 		f.sources.distrust(peer, 0)
@@ -112,28 +113,21 @@ func (f *Fetcher) handleMismatch(j *job) {
 }
 
 // SetOtherLog publishes that the copy of a log differs from that of its writer; zero: no copy does.
-func (f *Fetcher) SetOtherLog(log logfile.Name) {
-	path, v := f.Actual(symlinktree.OtherLog), "0"
-	if !log.IsZero() {
-		v = log.String()
-	}
-	if known := f.Get(path); known != v && (known != "" || !log.IsZero()) {
-		f.Put(path, v)
+func (f *fetcher) SetOtherLog(log logfile.Name) {
+	if log.IsZero() {
+		f.otherLog.Clear()
+	} else {
+		f.otherLog.Put(log)
 	}
 }
 
 // OtherLog returns the log of which the copy here differs from that of its writer; zero if there is none.
-func (f *Fetcher) OtherLog(s *symlinktree.Snapshot) logfile.Name {
-	v, _ := s.Get(f.Actual(symlinktree.OtherLog))
-	log, err := logfile.ParseName(v)
-	if err != nil {
-		return logfile.Name{}
-	}
-	return log
+func (f *fetcher) OtherLog(s *symlinktree.Snapshot) logfile.Name {
+	return schema.OtherLog.Of(f.res, f.node).Get(s)
 }
 
 // DropOtherLog removes the copy of OtherLog when the replica starts over, or has continued without it.
-func (f *Fetcher) DropOtherLog(s *symlinktree.Snapshot, in plan.Intent, chain *logfile.Chain) error {
+func (f *fetcher) DropOtherLog(s *symlinktree.Snapshot, in plan.Intent, chain *logfile.Chain) error {
 	log := f.OtherLog(s)
 	if log.IsZero() || in.Synced >= in.Size && in.Pos.Seq == log.Seq && in.Pos.Origin == log.Host {
 		return nil

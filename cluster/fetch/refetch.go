@@ -9,20 +9,20 @@ import (
 )
 
 // Tries returns how often a damaged place was fetched again, see refetches.count.
-func (f *Fetcher) Tries(log logfile.Name, at int64) int {
-	return f.refetches.count(log, at, newSourceState(f.History(), log, f.Node), time.Now())
+func (f *fetcher) Tries(log logfile.Name, at int64) int {
+	return f.refetches.count(log, at, newSourceState(f.r.History(), log, f.node), time.Now())
 }
 
 // Tried records that a copy was truncated at a damaged place to be fetched again. The peer that sent this place is
 // asked last from now on.
-func (f *Fetcher) Tried(log logfile.Name, at int64, source sourceState) {
+func (f *fetcher) Tried(log logfile.Name, at int64, source sourceState) {
 	f.refetches.add(log, at, source, time.Now())
 	f.sources.blame(log, at)
 }
 
 // Source returns the state of a log at its source, for Tried.
-func (f *Fetcher) Source(log logfile.Name) sourceState {
-	return newSourceState(f.History(), log, f.Node)
+func (f *fetcher) Source(log logfile.Name) sourceState {
+	return newSourceState(f.r.History(), log, f.node)
 }
 
 // sourceState is the published state of a log at its source.

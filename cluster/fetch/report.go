@@ -11,14 +11,14 @@ import (
 )
 
 // Report switches reports on or off. They are on while the primary waits for what this node receives (sync-mode).
-func (f *Fetcher) Report(on bool) {
+func (f *fetcher) Report(on bool) {
 	if f.reportsOn.Swap(on) != on && f.job != nil {
 		local.Notify(f.job.progress)
 	}
 }
 
 // reportProgress reports the length of the copy to the writer of the log while reports are on.
-func (f *Fetcher) reportProgress(ctx context.Context, j *job) {
+func (f *fetcher) reportProgress(ctx context.Context, j *job) {
 	reported := int64(-1)
 	var reader sync.WaitGroup
 	var reading atomic.Bool
@@ -51,7 +51,7 @@ func (f *Fetcher) reportProgress(ctx context.Context, j *job) {
 
 // report sends the verified length of the copy to the writer of the log, if reports are on and the length has changed
 // since reported. It returns the length that the writer knows afterwards.
-func (f *Fetcher) report(ctx context.Context, j *job, reported int64) int64 {
+func (f *fetcher) report(ctx context.Context, j *job, reported int64) int64 {
 	if !f.reportsOn.Load() {
 		return reported
 	}
@@ -60,15 +60,15 @@ func (f *Fetcher) report(ctx context.Context, j *job, reported int64) int64 {
 		return reported
 	}
 	// An inconsistent replica could not become primary, so it does not count as a copy.
-	if in := f.Intent(); !in.Consistent() {
+	if in := f.r.Intent(); !in.Consistent() {
 		return reported
 	}
 	p := f.cfg.Peer(j.fetch.Log.Host)
 	if p == nil {
 		return reported
 	}
-	if err := p.Received(ctx, string(f.Res), j.fetch.Log.String(), pos); err != nil {
-		f.Log.Debug("report of what was received", logkey.Log, j.fetch.Log.String(), logkey.Err, err)
+	if err := p.Received(ctx, string(f.res), j.fetch.Log.String(), pos); err != nil {
+		f.log.Debug("report of what was received", logkey.Log, j.fetch.Log.String(), logkey.Err, err)
 		return reported // retried with the next data, or after Scan
 	}
 	return pos
@@ -78,15 +78,15 @@ func (f *Fetcher) report(ctx context.Context, j *job, reported int64) int64 {
 const LastReportTimeout = time.Second
 
 // reportEnd reports a completed log before the next one is requested.
-func (f *Fetcher) reportEnd(ctx context.Context, j *job) {
+func (f *fetcher) reportEnd(ctx context.Context, j *job) {
 	ctx, cancel := context.WithTimeout(ctx, LastReportTimeout)
 	defer cancel()
 	f.report(ctx, j, -1)
 }
 
 // verifiedBytes returns how much of the subscribed log is valid here.
-func (f *Fetcher) verifiedBytes(j *job) int64 {
-	if _, eng := f.Storage(); eng == nil {
+func (f *fetcher) verifiedBytes(j *job) int64 {
+	if _, eng := f.r.Storage(); eng == nil {
 		return 0
 	}
 	return f.Vouched(j.fetch.Log, j.pos.Load())

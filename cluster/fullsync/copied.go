@@ -5,42 +5,42 @@ import (
 	"fmt"
 	"time"
 
-	"mars/cluster/plan"
 	"mars/internal/logkey"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
 
 // publishCopied makes durable what the next value of the cursor covers: the source, and the end of its writes that were
 // copied.
-func (s *Syncer) publishCopied(from string, upTo logfile.Position) error {
+func (s *syncer) publishCopied(from string, upTo logfile.Position) error {
 	if upTo.Log.IsZero() {
 		return nil // nothing was copied since the last call
 	}
-	v := plan.Copied{From: from, UpTo: s.History().Written(from, upTo)}.String()
-	if s.Get(s.Res.SyncSourcePath(s.Node)) == v {
+	v := schema.Source{From: from, UpTo: s.r.History().Written(from, upTo)}
+	if s.own.source.Read().V == v {
 		return nil
 	}
-	if err := s.Tree.Set(s.Res.SyncSourcePath(s.Node), v); err != nil {
+	if err := s.own.source.Set(v); err != nil {
 		return err
 	}
-	return s.Sync()
+	return s.r.Sync()
 }
 
 // sourceDiverged reports whether the history of the source, whose position is now, lacks what was copied from it. The
 // version links may be late, so it waits for them. If they do not arrive, the result is true, and everything is
 // compared.
-func (s *Syncer) sourceDiverged(ctx context.Context, source string, now logfile.Position) (bool, error) {
-	in := s.Intent()
+func (s *syncer) sourceDiverged(ctx context.Context, source string, now logfile.Position) (bool, error) {
+	in := s.r.Intent()
 	upTo, matters := in.CopiedUpTo()
 	if !matters {
 		return false, nil
 	}
 	tick := time.NewTicker(s.cfg.Publish)
 	defer tick.Stop()
-	for began := time.Now(); !s.History().Has(source, now, upTo); {
+	for began := time.Now(); !s.r.History().Has(source, now, upTo); {
 		if time.Since(began) > s.cfg.RetryMax {
-			s.Log.Warn("the sync starts from 0: its source does not have, or is not known to have, what was copied from it before",
+			s.log.Warn("the sync starts from 0: its source does not have, or is not known to have, what was copied from it before",
 				logkey.Peer, source, "copied", upTo.String(), "now", now.String())
 			return true, nil
 		}
@@ -55,19 +55,18 @@ func (s *Syncer) sourceDiverged(ctx context.Context, source string, now logfile.
 
 // publishSyncEnd publishes the position at which the complete copy becomes consistent. It does so between two
 // transitions of replay, which from then on stays on the way to the sync end.
-func (s *Syncer) publishSyncEnd(ctx context.Context, end logfile.Position) error {
+func (s *syncer) publishSyncEnd(ctx context.Context, end logfile.Position) error {
 	published, answer := false, make(chan error, 1)
 	publish := func() error {
-		eng := s.Engine()
+		eng := s.r.Engine()
 		if ctx.Err() != nil || eng == nil || !s.cfg.Idle() {
 			return nil
 		}
-		if err := s.History().InLine(s.Node, eng.Status().IngestEnd, end); err != nil {
+		if err := s.r.History().InLine(s.node, eng.Status().IngestEnd, end); err != nil {
 			return fmt.Errorf("replay does not lead to %s, where the copy is consistent: %w", end, err)
 		}
 		published = true
-		pos := symlinktree.Replay{Seq: end.Log.Seq, Origin: end.Log.Host, Min: end.Offset}
-		return s.Tree.Set(s.Res.SyncPosPath(s.Node), pos.String())
+		return s.own.end.Set(symlinktree.Replay{Seq: end.Log.Seq, Origin: end.Log.Host, Min: end.Offset})
 	}
 	for {
 		s.cfg.Run(ctx, func() { answer <- publish() })

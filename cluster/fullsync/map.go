@@ -9,13 +9,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"strings"
+	"path/filepath"
 	"time"
 
 	"mars/cluster/history"
 	"mars/cluster/local"
 	"mars/device"
 	"mars/internal/logkey"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
@@ -39,84 +40,84 @@ type changeMap struct {
 	changes *device.DirtyBitmap
 }
 
-func (s *Syncer) mapFile() string { return s.File("resync") }
+func (s *syncer) mapFile() string {
+	return filepath.Join(s.root, schema.ResyncFile.Of(s.res, s.node).Path)
+}
+
+// token returns the token of the map that the sync has to use; "" if it has to compare everything.
+func (s *syncer) token() string { return schema.Resync.Of(s.res, s.node).Get(s.r.Links()) }
 
 // Offer prepares the map and answers marsadm. It can be called from any goroutine. The disk must be closed, because the
 // map lacks later writes.
-func (s *Syncer) Offer(ctx context.Context, since string) {
+func (s *syncer) Offer(ctx context.Context, since string) {
 	answer, err := s.prepareMap(ctx, since)
 	if err != nil {
-		answer = symlinktree.CutValue("no," + strings.Join(strings.Fields(err.Error()), " "))
+		answer = schema.ResyncOffer{Why: err.Error()}
 	}
-	if len(answer) > maxAnswer {
-		answer = strings.ToValidUTF8(answer[:maxAnswer], "")
-	}
-	if err := s.Tree.Touch(symlinktree.LocalPath(s.Node, symlinktree.ResyncAnswer+string(s.Res)), answer); err != nil {
-		s.Log.Error("cannot answer marsadm", logkey.Err, err)
+	if err := s.own.offer.Touch(answer); err != nil {
+		s.log.Error("cannot answer marsadm", logkey.Err, err)
 	}
 }
 
 // Limits of requests.
 const (
-	maxAnswer      = 500
 	OfferDeadline  = 60 * time.Second // for the answer to marsadm; scanning logs takes about a second per GB
 	ChangesTimeout = 10 * time.Minute // for the answer of the source
 	maxMapFile     = transport.MaxChanges + 4096
 )
 
-func (s *Syncer) prepareMap(ctx context.Context, since string) (answer string, err error) {
+func (s *syncer) prepareMap(ctx context.Context, since string) (answer schema.ResyncOffer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, OfferDeadline)
 	defer cancel()
-	v, err := symlinktree.ParseReplay(since + ",0")
-	if err != nil {
-		return "", err
+	request := schema.ResyncRequest.Of(s.node, s.res).Parse(since)
+	if request.State != schema.Present {
+		return answer, fmt.Errorf("%.80q is no log position", since)
 	}
-	base := logfile.Position{Log: logfile.Name{Seq: v.Seq, Host: v.Origin}, Offset: v.Min}
-	node := s.Node
-	in := s.Intent()
+	node := s.node
+	in := s.r.Intent()
 	switch {
 	case !s.diskClosed(ctx):
-		return "", fmt.Errorf("the disk of %s on %s is not closed", s.Res, node)
+		return answer, fmt.Errorf("the disk of %s on %s is not closed", s.res, node)
 	case !in.Consistent():
-		return "", fmt.Errorf("the disk of %s on %s is no old version of the device: its sync has not finished", s.Res, node)
+		return answer, fmt.Errorf("the disk of %s on %s is no old version of the device: its sync has not finished", s.res, node)
 	case s.cfg.GivenUp():
-		return "", fmt.Errorf("a part of a log was given up on %s", node)
+		return answer, fmt.Errorf("a part of a log was given up on %s", node)
 	}
 	if err := s.cfg.CheckDisk(&in); err != nil {
-		return "", err
+		return answer, err
 	}
-	base = limitToDisk(base, in.Pos)
+	base := limitToDisk(request.V, in.Pos)
 	m := &changeMap{Token: rand.Text(), Base: base, Size: in.Size, Disk: in.Disk, changes: device.NewDirtyBitmap(in.Size, s.cfg.Sizes.Fine)}
-	parts, err := changedSince(s.History(), node, logfile.Name{Seq: in.Pos.Seq, Host: in.Pos.Origin}, base)
+	parts, err := changedSince(s.r.History(), node, in.DiskPosition().Log, base)
 	if err != nil {
-		return "", err
+		return answer, err
 	}
 	parts[0].AtLeast = in.Pos.End() // the disk can have writes up to here
-	chain, err := logfile.OpenChain(s.FS, s.Dir())
+	chain, err := logfile.OpenChain(s.fs, filepath.Join(s.root, s.res.Dir()))
 	if err != nil {
-		return "", err
+		return answer, err
 	}
 	defer chain.Close()
-	written := device.ReadRegionTracker(s.FS, s.File("written"), in.Size, logfile.Name{Seq: in.Pos.Seq, Host: in.Pos.Origin})
+	written := device.ReadRegionTracker(s.fs, filepath.Join(s.root, schema.WrittenFile.Of(s.res, s.node).Path), in.Size, in.DiskPosition().Log)
 	if err := device.ScanChanges(ctx, chain, written, m.changes, parts); err != nil {
-		return "", err
+		return answer, err
 	}
 	if err := s.saveMap(m); err != nil {
-		return "", err
+		return answer, err
 	}
 	// If the disk is opened from now on, VoidMap removes the file.
-	if !s.diskClosed(ctx) || s.Intent().Pos != in.Pos {
-		return "", fmt.Errorf("the disk of %s on %s was opened meanwhile", s.Res, node)
+	if !s.diskClosed(ctx) || s.r.Intent().Pos != in.Pos {
+		return answer, fmt.Errorf("the disk of %s on %s was opened meanwhile", s.res, node)
 	}
 	here := m.changes.Bytes()
 	p := s.cfg.Peer(in.Primary)
 	if p == nil {
-		return "", fmt.Errorf("the primary %q is not known", in.Primary)
+		return answer, fmt.Errorf("the primary %q is not known", in.Primary)
 	}
 	if err := s.addChanges(ctx, p, m); err != nil {
-		return "", err
+		return answer, err
 	}
-	return fmt.Sprintf("ok,%s,%d,%d", m.Token, here, m.changes.Bytes()), nil
+	return schema.ResyncOffer{Token: m.Token, Local: here, All: m.changes.Bytes()}, nil
 }
 
 // limitToDisk returns base, or the position of the disk if that is earlier in the same log: a node that could not write
@@ -130,10 +131,10 @@ func limitToDisk(base logfile.Position, disk symlinktree.Replay) logfile.Positio
 }
 
 // addChanges adds the regions that the source has written. fs.ErrNotExist: the source does not know them.
-func (s *Syncer) addChanges(ctx context.Context, p *transport.Peer, m *changeMap) error {
+func (s *syncer) addChanges(ctx context.Context, p *transport.Peer, m *changeMap) error {
 	ctx, cancel := context.WithTimeout(ctx, ChangesTimeout)
 	defer cancel()
-	b, err := p.Changes(ctx, string(s.Res), m.Size, device.DirtyBitmapLen(m.Size, s.cfg.Sizes.Fine), transport.Position{Log: m.Base.Log.String(), Offset: m.Base.Offset})
+	b, err := p.Changes(ctx, string(s.res), m.Size, device.DirtyBitmapLen(m.Size, s.cfg.Sizes.Fine), transport.Position{Log: m.Base.Log.String(), Offset: m.Base.Offset})
 	if err != nil {
 		return err
 	}
@@ -146,8 +147,8 @@ func (s *Syncer) addChanges(ctx context.Context, p *transport.Peer, m *changeMap
 
 // regionsToCompare returns the regions that a sync from p has to compare; nil: everything. It stores the changes of
 // this source in the file: the sync also copies some data next to these regions, which another source may lack.
-func (s *Syncer) regionsToCompare(ctx context.Context, p *peer) (*device.DirtyBitmap, error) {
-	token := s.Get(s.Res.ResyncPath(s.Node))
+func (s *syncer) regionsToCompare(ctx context.Context, p *peer) (*device.DirtyBitmap, error) {
+	token := s.token()
 	if token == "" {
 		return nil, nil
 	}
@@ -161,7 +162,7 @@ func (s *Syncer) regionsToCompare(ctx context.Context, p *peer) (*device.DirtyBi
 		err = s.saveMap(m)
 	}
 	if err != nil {
-		s.Log.Warn("everything is compared, because it is not known what can differ", logkey.Peer, p.name, logkey.Err, err)
+		s.log.Warn("everything is compared, because it is not known what can differ", logkey.Peer, p.name, logkey.Err, err)
 		return nil, s.ForgetMap()
 	}
 	return m.changes, nil
@@ -169,32 +170,31 @@ func (s *Syncer) regionsToCompare(ctx context.Context, p *peer) (*device.DirtyBi
 
 // ForgetMap deletes the map, so that the next sync compares everything. That is durable before any link that depends on
 // it is written.
-func (s *Syncer) ForgetMap() error {
-	if _, ok := s.Tree.Get(s.Res.ResyncPath(s.Node)); ok {
-		if err := errors.Join(s.Tree.Delete(s.Res.ResyncPath(s.Node)), s.Sync()); err != nil {
+func (s *syncer) ForgetMap() error {
+	if s.own.token.Read().State != schema.Missing {
+		if err := errors.Join(s.own.token.Delete(), s.r.Sync()); err != nil {
 			return err
 		}
 	}
-	return s.Remove(s.mapFile())
+	return s.r.Remove(s.mapFile())
 }
 
 // VoidMap deletes a map that no sync uses yet, because the disk is being opened: the map would lack all later writes.
-func (s *Syncer) VoidMap() {
-	token := s.Get(s.Res.ResyncPath(s.Node))
-	if token != "" {
+func (s *syncer) VoidMap() {
+	if s.token() != "" {
 		return // a sync uses it: what is replayed from now on is in the history of the source
 	}
-	if err := s.Remove(s.mapFile()); err != nil {
-		s.Log.Error("cannot remove a file", logkey.Path, s.mapFile(), logkey.Err, err)
+	if err := s.r.Remove(s.mapFile()); err != nil {
+		s.log.Error("cannot remove a file", logkey.Path, s.mapFile(), logkey.Err, err)
 	}
 }
 
 // diskClosed reports whether the disk is closed and will remain so: no transition is running, and attach is off.
-func (s *Syncer) diskClosed(ctx context.Context) bool {
+func (s *syncer) diskClosed(ctx context.Context) bool {
 	answer := make(chan bool, 1)
 	s.cfg.Run(ctx, func() {
-		in := s.Intent()
-		answer <- s.Engine() == nil && s.cfg.Idle() && !in.Attach
+		in := s.r.Intent()
+		answer <- s.r.Engine() == nil && s.cfg.Idle() && !in.Attach
 	})
 	select {
 	case closed := <-answer:
@@ -205,19 +205,19 @@ func (s *Syncer) diskClosed(ctx context.Context) bool {
 	return false
 }
 
-func (s *Syncer) saveMap(m *changeMap) error {
+func (s *syncer) saveMap(m *changeMap) error {
 	b := m.changes.Encode()
 	m.Sum = sha256.Sum256(b)
 	head, err := json.Marshal(m)
 	if err != nil {
 		return err
 	}
-	return local.WriteFile(s.FS, s.mapFile(), append(append(head, '\n'), b...), true)
+	return local.WriteFile(s.fs, s.mapFile(), append(append(head, '\n'), b...), true)
 }
 
 // loadMap reads the map if it belongs to the sync with this token.
-func (s *Syncer) loadMap(token string) (*changeMap, error) {
-	b, err := local.ReadFile(s.FS, s.mapFile(), maxMapFile)
+func (s *syncer) loadMap(token string) (*changeMap, error) {
+	b, err := local.ReadFile(s.fs, s.mapFile(), maxMapFile)
 	if err != nil {
 		return nil, err
 	}
@@ -232,7 +232,7 @@ func (s *Syncer) loadMap(token string) (*changeMap, error) {
 	if m.Token != token {
 		return nil, errors.New("the map of what can differ belongs to another sync")
 	}
-	if disk := s.Get(s.Res.DataPath(s.Node)); m.Disk != disk {
+	if disk := s.r.Intent().Disk; m.Disk != disk {
 		return nil, fmt.Errorf("the map of what can differ is of %q, and the disk is %q now", m.Disk, disk)
 	}
 	m.changes, err = device.DecodeDirtyBitmap(m.Size, s.cfg.Sizes.Fine, b)
@@ -241,24 +241,24 @@ func (s *Syncer) loadMap(token string) (*changeMap, error) {
 
 // Changes returns the regions that this primary has written since base. fs.ErrNotExist: they are unknown. It can be
 // called from any goroutine.
-func (s *Syncer) Changes(ctx context.Context, size int64, base logfile.Position) ([]byte, error) {
-	eng := s.Engine()
+func (s *syncer) Changes(ctx context.Context, size int64, base logfile.Position) ([]byte, error) {
+	eng := s.r.Engine()
 	if eng == nil || eng.Status().Mode != device.Logging {
-		return nil, fmt.Errorf("%s does not write %s now", s.Node, s.Res)
+		return nil, fmt.Errorf("%s does not write %s now", s.node, s.res)
 	}
 	if size != eng.Size() {
-		return nil, fmt.Errorf("%s has %d bytes on %s: %w", s.Res, eng.Size(), s.Node, fs.ErrNotExist)
+		return nil, fmt.Errorf("%s has %d bytes on %s: %w", s.res, eng.Size(), s.node, fs.ErrNotExist)
 	}
 	m := device.NewDirtyBitmap(size, s.cfg.Sizes.Fine)
 	err := device.ErrChangesUnknown
 	if !s.cfg.GivenUp() { // writes that were given up can be on the disk, but are in no log
 		var parts []device.LogPart
-		if parts, err = changedSince(s.History(), s.Node, eng.Status().Current, base); err == nil {
+		if parts, err = changedSince(s.r.History(), s.node, eng.Status().Current, base); err == nil {
 			err = eng.Changes(ctx, m, parts)
 		}
 	}
 	if errors.Is(err, device.ErrChangesUnknown) {
-		return nil, fmt.Errorf("%s of %s since %s: %w: %w", s.Res, s.Node, base, err, fs.ErrNotExist)
+		return nil, fmt.Errorf("%s of %s since %s: %w: %w", s.res, s.node, base, err, fs.ErrNotExist)
 	}
 	return m.Encode(), err
 }

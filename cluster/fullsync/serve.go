@@ -13,28 +13,28 @@ import (
 // These methods answer requests of other members. They can be called from any goroutine.
 
 // ReadRange reads from the device of this node, which must be primary.
-func (s *Syncer) ReadRange(ctx context.Context, p []byte, off int64) (transport.Position, error) {
+func (s *syncer) ReadRange(ctx context.Context, p []byte, off int64) (transport.Position, error) {
 	return s.queryPrimary(func(eng *device.Engine) (logfile.Position, error) { return eng.ReadStable(ctx, p, off) })
 }
 
 // queryPrimary calls query with the engine of this node, which must be primary.
-func (s *Syncer) queryPrimary(query func(*device.Engine) (logfile.Position, error)) (transport.Position, error) {
-	eng := s.Engine()
+func (s *syncer) queryPrimary(query func(*device.Engine) (logfile.Position, error)) (transport.Position, error) {
+	eng := s.r.Engine()
 	if eng == nil {
-		return transport.Position{}, fmt.Errorf("resource %s is not attached on %s", s.Res, s.Node)
+		return transport.Position{}, fmt.Errorf("resource %s is not attached on %s", s.res, s.node)
 	}
 	end, err := query(eng)
 	if err != nil {
 		return transport.Position{}, err
 	}
 	if eng.Status().Mode != device.Logging { // its disk may be in any state
-		return transport.Position{}, fmt.Errorf("%s does not write %s now", s.Node, s.Res)
+		return transport.Position{}, fmt.Errorf("%s does not write %s now", s.node, s.res)
 	}
 	return transport.Position{Log: end.Log.String(), Offset: end.Offset}, nil
 }
 
 // Zeros returns how many bytes from off on, at most length, are known to be zero on the primary's device.
-func (s *Syncer) Zeros(ctx context.Context, off, length int64) (n int64, pos transport.Position, err error) {
+func (s *syncer) Zeros(ctx context.Context, off, length int64) (n int64, pos transport.Position, err error) {
 	pos, err = s.queryPrimary(func(eng *device.Engine) (end logfile.Position, err error) {
 		n, end, err = eng.ZerosStable(ctx, off, length)
 		return end, err
@@ -47,11 +47,11 @@ const replicaTimeout = 5 * time.Second
 
 // ReadReplica reads from a consistent replica that has replayed everything up to since. Other members use it for parts
 // that the primary cannot read.
-func (s *Syncer) ReadReplica(ctx context.Context, p []byte, off int64, since logfile.Position) (transport.Position, error) {
-	in := s.Intent()
-	eng := s.Engine()
+func (s *syncer) ReadReplica(ctx context.Context, p []byte, off int64, since logfile.Position) (transport.Position, error) {
+	in := s.r.Intent()
+	eng := s.r.Engine()
 	if eng == nil || !in.Consistent() {
-		return transport.Position{}, fmt.Errorf("%s has no consistent replica of %s", s.Node, s.Res)
+		return transport.Position{}, fmt.Errorf("%s has no consistent replica of %s", s.node, s.res)
 	}
 	ctx, cancel := context.WithTimeout(ctx, replicaTimeout)
 	defer cancel()
@@ -60,7 +60,7 @@ func (s *Syncer) ReadReplica(ctx context.Context, p []byte, off int64, since log
 }
 
 // Digests returns the digests of the chunks in a range of the primary's device. The transport limits the range.
-func (s *Syncer) Digests(ctx context.Context, key []byte, off, length, chunk int64) ([][32]byte, transport.Position, error) {
+func (s *syncer) Digests(ctx context.Context, key []byte, off, length, chunk int64) ([][32]byte, transport.Position, error) {
 	var sums [][32]byte
 	var pos transport.Position
 	buf := make([]byte, min(chunk, length))

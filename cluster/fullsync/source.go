@@ -21,7 +21,7 @@ import (
 // source reads the device of the primary through its engine. It reads parts that the disk of the primary cannot read
 // from another member.
 type source struct {
-	s       *Syncer
+	s       *syncer
 	primary *peer
 	noZeros bool // the primary does not know this request
 
@@ -50,7 +50,7 @@ func (s *source) markUnreadable(off, length int64, err error) {
 	defer s.mu.Unlock()
 	for at := off / unreadableUnit; at*unreadableUnit < off+length; at++ {
 		if !s.unreadable[at] {
-			s.s.Log.Warn("the primary cannot read a part of its disk, another member is asked", logkey.Peer, s.primary.name, "offset", at*unreadableUnit, logkey.Err, err)
+			s.s.log.Warn("the primary cannot read a part of its disk, another member is asked", logkey.Peer, s.primary.name, "offset", at*unreadableUnit, logkey.Err, err)
 		}
 		s.unreadable[at] = true
 	}
@@ -66,7 +66,7 @@ func isReadError(err error) bool {
 func (s *source) Read(ctx context.Context, off int64, p []byte) (logfile.Position, error) {
 	length := int64(len(p))
 	if !s.isUnreadable(off, length) {
-		pos, err := s.primary.client.ReadRange(ctx, string(s.s.Res), off, p)
+		pos, err := s.primary.client.ReadRange(ctx, string(s.s.res), off, p)
 		if err == nil {
 			return Position(pos)
 		}
@@ -83,7 +83,7 @@ func (s *source) Zeros(ctx context.Context, off, length int64) (int64, logfile.P
 	if s.noZeros {
 		return 0, logfile.Position{}, nil
 	}
-	n, pos, err := s.primary.client.Zeros(ctx, string(s.s.Res), off, length)
+	n, pos, err := s.primary.client.Zeros(ctx, string(s.s.res), off, length)
 	if err != nil {
 		s.noZeros = errors.Is(err, fs.ErrNotExist) || errors.Is(err, transport.ErrRefused)
 		return 0, logfile.Position{}, err
@@ -95,7 +95,7 @@ func (s *source) Zeros(ctx context.Context, off, length int64) (int64, logfile.P
 // Digests returns the digests of a range. If the primary cannot read all of it, each chunk is requested on its own.
 func (s *source) Digests(ctx context.Context, key []byte, off, length, chunk int64) (sums [][32]byte, end logfile.Position, err error) {
 	if !s.isUnreadable(off, length) {
-		sums, pos, err := s.primary.client.Digests(ctx, string(s.s.Res), key, off, length, chunk)
+		sums, pos, err := s.primary.client.Digests(ctx, string(s.s.res), key, off, length, chunk)
 		if err == nil {
 			end, err = Position(pos)
 			return sums, end, err
@@ -131,19 +131,19 @@ func (s *source) Digests(ctx context.Context, key []byte, off, length, chunk int
 // readFromReplica reads from a consistent member that has replayed everything that this node has, so that its data is
 // not older than the data here.
 func (s *source) readFromReplica(ctx context.Context, off int64, p []byte) (logfile.Position, error) {
-	eng := s.s.Engine()
+	eng := s.s.r.Engine()
 	if eng == nil {
-		return logfile.Position{}, fmt.Errorf("the disk of %s was closed", s.s.Res)
+		return logfile.Position{}, fmt.Errorf("the disk of %s was closed", s.s.res)
 	}
 	here := eng.Status().IngestEnd
 	since := transport.Position{Log: here.Log.String(), Offset: here.Offset}
 	failed := fmt.Errorf("the disk of %s cannot be read at %d, and no other member has a sound replica", s.primary.name, off)
-	for _, m := range soundMembers(s.s.Links(), s.s.Res, s.s.Node, s.primary.name, s.s.cfg.Alive()) {
+	for _, m := range soundMembers(s.s.r.Links(), s.s.res, s.s.node, s.primary.name, s.s.cfg.Alive()) {
 		p2 := s.s.cfg.Peer(m)
 		if p2 == nil {
 			continue
 		}
-		pos, err := p2.ReadReplica(ctx, string(s.s.Res), off, p, since)
+		pos, err := p2.ReadReplica(ctx, string(s.s.res), off, p, since)
 		if err == nil {
 			return Position(pos)
 		}
@@ -162,8 +162,7 @@ func soundMembers(t *symlinktree.Snapshot, r symlinktree.Resource, node, primary
 		if m == node || m == primary || !alive[m] || !in.Consistent() || in.OtherDisk {
 			continue
 		}
-		at := logfile.Position{Log: logfile.Name{Seq: in.Pos.Seq, Host: in.Pos.Origin}, Offset: in.Pos.Min}
-		if parts, err := h.Since(primary, now.Log, at); err == nil && !history.HasGap(parts) {
+		if parts, err := h.Since(primary, now.Log, in.DiskPosition()); err == nil && !history.HasGap(parts) {
 			list = append(list, m)
 		}
 	}

@@ -8,7 +8,7 @@ package fullsync
 import (
 	"context"
 	"errors"
-	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +17,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/logkey"
+	"mars/internal/vfs"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
@@ -40,10 +41,17 @@ type Config struct {
 	ForgetDoubts func() error             // forgets what was given up or declared about the old content of the disk, because all of it will be compared
 }
 
-// Syncer runs the full syncs of one resource. Its methods are for the run goroutine of the resource, unless they say
+// syncer runs the full syncs of one resource. Its methods are for the run goroutine of the resource, unless they say
 // otherwise.
-type Syncer struct {
-	*local.Replica
+type syncer struct {
+	r    replica
+	own  ownLinks
+	node string
+	res  symlinktree.Resource
+	root string // the directory of the tree
+	fs   vfs.FS
+	log  *slog.Logger
+
 	cfg   Config
 	ctx   context.Context
 	slots *Slots
@@ -51,11 +59,6 @@ type Syncer struct {
 	job          *job
 	retry        local.Backoff
 	retryPending atomic.Bool // the last sync has failed, and retry has not ended its pause
-}
-
-// New returns a Syncer that stops when ctx ends.
-func New(ctx context.Context, r *local.Replica, slots *Slots, cfg Config) *Syncer {
-	return &Syncer{Replica: r, cfg: cfg, ctx: ctx, slots: slots, retry: local.Backoff{Min: cfg.RetryMin, Max: cfg.RetryMax}}
 }
 
 // job is one running full sync.
@@ -74,10 +77,10 @@ type peer struct {
 }
 
 // Start begins a sync if there is a slot for it.
-func (s *Syncer) Start(a plan.Sync, limit int) {
+func (s *syncer) Start(a plan.Sync, limit int) {
 	client := s.cfg.Peer(a.Peer)
-	eng := s.Engine()
-	if client == nil || eng == nil || s.retry.Reason() != "" || !s.slots.acquire(s.Res, limit) {
+	eng := s.r.Engine()
+	if client == nil || eng == nil || s.retry.Reason() != "" || !s.slots.acquire(s.res, limit) {
 		return
 	}
 	s.retryPending.Store(false)
@@ -96,7 +99,7 @@ func (s *Syncer) Start(a plan.Sync, limit int) {
 }
 
 // Stop ends the sync.
-func (s *Syncer) Stop() {
+func (s *syncer) Stop() {
 	if s.job != nil {
 		s.job.cancel()
 		<-s.job.done
@@ -106,13 +109,13 @@ func (s *Syncer) Stop() {
 }
 
 // Running reports whether a sync is running.
-func (s *Syncer) Running() bool { return s.job != nil }
+func (s *syncer) Running() bool { return s.job != nil }
 
 // Held reports whether a sync has failed and waits for its next attempt. It can be called from any goroutine.
-func (s *Syncer) Held() bool { return s.retryPending.Load() }
+func (s *syncer) Held() bool { return s.retryPending.Load() }
 
 // Facts sets the facts about full syncs.
-func (s *Syncer) Facts(to *plan.Facts) {
+func (s *syncer) Facts(to *plan.Facts) {
 	if s.job != nil {
 		to.Syncing, to.SyncStalled = s.job.peer, s.job.stalled.Load()
 	}
@@ -120,7 +123,7 @@ func (s *Syncer) Facts(to *plan.Facts) {
 
 // watch marks a sync as stalled while it makes no progress. It need not end the sync: requests have their own
 // deadlines.
-func (s *Syncer) watch(ctx context.Context, j *job, eng *device.Engine) {
+func (s *syncer) watch(ctx context.Context, j *job, eng *device.Engine) {
 	limit := local.StallRetries * s.cfg.RetryMax
 	tick := time.NewTicker(max(limit/8, time.Millisecond))
 	defer tick.Stop()
@@ -136,13 +139,13 @@ func (s *Syncer) watch(ctx context.Context, j *job, eng *device.Engine) {
 			last, since = now, time.Now()
 		}
 		if stalled := time.Since(since) >= limit; j.stalled.Swap(stalled) != stalled {
-			s.Wake()
+			s.r.Wake()
 		}
 	}
 }
 
 // finished evaluates how a sync has ended. After Stop there is nothing left to do.
-func (s *Syncer) finished(j *job, err error) {
+func (s *syncer) finished(j *job, err error) {
 	if s.job != j {
 		return // stopped meanwhile
 	}
@@ -152,48 +155,44 @@ func (s *Syncer) finished(j *job, err error) {
 		s.retry.OK()
 	case errors.Is(err, context.Canceled) && !errors.Is(err, symlinktree.ErrStale):
 	default: // also if the cursor was changed: the next sync uses the present links
-		s.Log.Warn("full sync interrupted", logkey.Peer, j.peer, logkey.Err, err)
+		s.log.Warn("full sync interrupted", logkey.Peer, j.peer, logkey.Err, err)
 		s.retryPending.Store(true)
-		s.retry.Fail(err.Error(), func() { s.retryPending.Store(false); s.Wake() })
+		s.retry.Fail(err.Error(), func() { s.retryPending.Store(false); s.r.Wake() })
 	}
 	s.releaseSlot()
 }
 
 // releaseSlot lets the next sync of this node run. It first publishes the end of this one, so that other members never
 // see more syncs than the limit.
-func (s *Syncer) releaseSlot() {
-	if s.Member() {
-		s.Put(s.Actual("is-syncing"), "0")
+func (s *syncer) releaseSlot() {
+	if s.r.Member() {
+		s.own.running.Put(false)
 	}
-	if s.slots.release(s.Res) {
+	if s.slots.release(s.res) {
 		s.cfg.Next()
 	}
 }
 
 // progress publishes the progress of a sync.
 type progress struct {
-	*Syncer
-	from   *peer
-	cursor symlinktree.Entry // the link syncstatus, as this sync has read or written it
-	at     device.SyncProgress
-}
+	s    *syncer
+	from *peer
+	at   device.SyncProgress
 
-// saveCursor publishes how much is copied. It fails if another program or node has changed the link since, for example
-// because the disk was replaced.
-func (p *progress) saveCursor(to int64) (err error) {
-	p.cursor, err = p.Tree.Replace(p.cursor, fmt.Sprint(to))
-	return err
+	// saveCursor publishes how much is copied. It fails if another program or node has changed the link since, for
+	// example because the disk was replaced.
+	saveCursor func(to int64) error
 }
 
 // VerifyUnit is the unit of the link verifystatus, in bytes.
 const VerifyUnit = 4096
 
 func (p *progress) publishCompared() error {
-	return p.Tree.Set(p.Res.VerifyStatusPath(p.Node), fmt.Sprintf("%d,%d", p.at.Same/VerifyUnit, p.at.Different/VerifyUnit))
+	return p.s.own.compared.Set(symlinktree.VerifyStatus{Same: p.at.Same / VerifyUnit, Different: p.at.Different / VerifyUnit})
 }
 
 func (p *progress) publish() error {
-	if err := p.publishCopied(p.from.name, p.at.End); err != nil {
+	if err := p.s.publishCopied(p.from.name, p.at.End); err != nil {
 		return err
 	}
 	return errors.Join(p.saveCursor(p.at.Done), p.publishCompared())
@@ -201,21 +200,21 @@ func (p *progress) publish() error {
 
 // run copies what differs. The cursor survives restarts. It is reset to 0 if the history of the source does not
 // contain, or no longer contains, what was copied so far.
-func (s *Syncer) run(ctx context.Context, j *job, from *peer, restart bool) error {
+func (s *syncer) run(ctx context.Context, j *job, from *peer, restart bool) error {
 	src := &source{s: s, primary: from, unreadable: make(map[int64]bool)}
 	p, err := s.prepare(ctx, src, restart)
 	if err != nil {
 		return err
 	}
-	in := s.Intent()
+	in := s.r.Intent()
 	only, err := s.regionsToCompare(ctx, from)
 	if err != nil {
 		return err
 	}
 	if only != nil {
-		s.Log.Info("incremental sync starts: only what can differ is compared", logkey.Peer, from.name, "from", in.Synced, "size", in.Size, "bytes", only.Bytes())
+		s.log.Info("incremental sync starts: only what can differ is compared", logkey.Peer, from.name, "from", in.Synced, "size", in.Size, "bytes", only.Bytes())
 	} else {
-		s.Log.Info("full sync starts", logkey.Peer, from.name, "from", in.Synced, "size", in.Size)
+		s.log.Info("full sync starts", logkey.Peer, from.name, "from", in.Synced, "size", in.Size)
 	}
 	if only == nil && in.Synced == 0 {
 		if err := s.cfg.ForgetDoubts(); err != nil {
@@ -224,7 +223,7 @@ func (s *Syncer) run(ctx context.Context, j *job, from *peer, restart bool) erro
 	}
 	p.at.Done = in.Synced
 	last := time.Now()
-	end, err := s.Engine().FullSync(ctx, src, only, in.Synced, in.Size, func(done device.SyncProgress) {
+	end, err := s.r.Engine().FullSync(ctx, src, only, in.Synced, in.Size, func(done device.SyncProgress) {
 		p.at = done
 		if time.Since(last) < s.cfg.Publish || done.Done >= in.Size {
 			return // complete publishes the last step together with the sync end
@@ -232,10 +231,10 @@ func (s *Syncer) run(ctx context.Context, j *job, from *peer, restart bool) erro
 		last = time.Now()
 		switch err := p.publish(); {
 		case errors.Is(err, symlinktree.ErrStale):
-			s.Log.Info("the sync begins again: its cursor was set", logkey.Err, err)
+			s.log.Info("the sync begins again: its cursor was set", logkey.Err, err)
 			j.cancel()
 		case err != nil:
-			s.Log.Error("cannot say how far the sync is", logkey.Err, err)
+			s.log.Error("cannot say how far the sync is", logkey.Err, err)
 		}
 	})
 	if err != nil {
@@ -245,12 +244,12 @@ func (s *Syncer) run(ctx context.Context, j *job, from *peer, restart bool) erro
 		}
 		return err
 	}
-	s.Log.Info("full sync done", logkey.Peer, from.name, "consistent-at", end.String())
+	s.log.Info("full sync done", logkey.Peer, from.name, "consistent-at", end.String())
 	return s.complete(ctx, p, end, in.Size)
 }
 
 // prepare sets the links to the start of the sync.
-func (s *Syncer) prepare(ctx context.Context, src *source, restart bool) (*progress, error) {
+func (s *syncer) prepare(ctx context.Context, src *source, restart bool) (*progress, error) {
 	from := src.primary
 	now, err := src.Read(ctx, 0, make([]byte, 512))
 	if err != nil {
@@ -265,7 +264,7 @@ func (s *Syncer) prepare(ctx context.Context, src *source, restart bool) (*progr
 		// The map does not describe data that was copied from another history, so everything has to be compared. The
 		// cursor 0 must be durable before the new source is published. Otherwise data of the old source would count as
 		// copied from the new one.
-		if err := errors.Join(s.ForgetMap(), s.Tree.Set(s.Res.SyncStatusPath(s.Node), "0"), s.Sync()); err != nil {
+		if err := errors.Join(s.ForgetMap(), s.own.cursor.Set(0), s.r.Sync()); err != nil {
 			return nil, err
 		}
 	}
@@ -273,24 +272,20 @@ func (s *Syncer) prepare(ctx context.Context, src *source, restart bool) (*progr
 	if err := s.publishCopied(from.name, now); err != nil {
 		return nil, err
 	}
-	if err := s.Tree.Delete(s.Res.SyncPosPath(s.Node)); err != nil {
+	if err := s.own.end.Delete(); err != nil {
 		return nil, err
 	}
 	// Read the cursor before the rest of the links: a later change of it has to end this sync.
-	cursor, ok := s.Tree.Entry(s.Res.SyncStatusPath(s.Node)) // the raw link, valid or not
-	if !ok {
-		cursor.Path = s.Res.SyncStatusPath(s.Node)
-	}
-	return &progress{Syncer: s, from: from, cursor: cursor}, nil
+	return &progress{s: s, from: from, saveCursor: s.own.cursor.Claim()}, nil
 }
 
 // complete publishes that everything is copied. The sync end comes first: without it a finished sync would count as
 // consistent too early.
-func (s *Syncer) complete(ctx context.Context, p *progress, end logfile.Position, size int64) error {
+func (s *syncer) complete(ctx context.Context, p *progress, end logfile.Position, size int64) error {
 	if err := errors.Join(s.publishSyncEnd(ctx, end), p.publishCompared()); err != nil {
 		return err
 	}
-	if err := s.Sync(); err != nil {
+	if err := s.r.Sync(); err != nil {
 		return err
 	}
 	if err := s.ForgetMap(); err != nil {
@@ -299,8 +294,8 @@ func (s *Syncer) complete(ctx context.Context, p *progress, end logfile.Position
 	if err := p.saveCursor(size); err != nil {
 		return err
 	}
-	if err := s.Sync(); err != nil {
+	if err := s.r.Sync(); err != nil {
 		return err // otherwise a power cut makes the replica unusable until its source is back
 	}
-	return s.Tree.Delete(s.Res.SyncSourcePath(s.Node))
+	return s.own.source.Delete()
 }

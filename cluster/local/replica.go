@@ -1,5 +1,5 @@
-// Package local holds what this node has of one resource: links, logs and engine. The components of a resource share
-// it.
+// Package local holds what this node has of one resource: links, logs and engine. The worker of the resource owns it;
+// its components use it through interfaces of their own.
 //
 // This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
 // written for a released version compile.
@@ -7,7 +7,6 @@ package local
 
 import (
 	"log/slog"
-	"path"
 	"path/filepath"
 	"sync"
 
@@ -16,6 +15,7 @@ import (
 	"mars/device"
 	"mars/internal/logkey"
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/internal/vfs"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -46,11 +46,6 @@ func (r *Replica) Init() *Replica {
 
 // Dir returns the directory of the resource.
 func (r *Replica) Dir() string { return filepath.Join(r.Root, r.Res.Dir()) }
-
-// File returns the path of a file in the node's own directory of the resource.
-func (r *Replica) File(name string) string {
-	return filepath.Join(r.Root, r.Res.LocalPath(r.Node, name))
-}
 
 // Wake starts another round of the resource's worker soon.
 func (r *Replica) Wake() { Notify(r.wake) }
@@ -87,16 +82,10 @@ func (r *Replica) Engine() *device.Engine { _, e := r.Storage(); return e }
 func (r *Replica) Links() *symlinktree.Snapshot {
 	s := r.Tree.Snapshot()
 	dirs := []string{r.Res.Dir()}
-	for _, d := range s.Dirs(r.Res.Dir()) {
-		dirs = append(dirs, r.Res.Path(d))
+	for _, d := range s.Dirs(dirs[0]) {
+		dirs = append(dirs, dirs[0]+"/"+d)
 	}
 	return r.filter.Clean(s, dirs)
-}
-
-// Get returns the value of one of Links.
-func (r *Replica) Get(path string) string {
-	v, _ := r.Links().Get(path)
-	return v
 }
 
 // Intent reads the links that tell this node what to do.
@@ -107,12 +96,8 @@ func (r *Replica) History() *history.History { return history.Read(r.Links(), r.
 
 // Member reports whether this node is a member of the resource now. A former member publishes nothing.
 func (r *Replica) Member() bool {
-	_, ok := r.Tree.Get(r.Res.DataPath(r.Node))
-	return ok
+	return schema.Disk.Of(r.Res, r.Node).Exists(r.Tree)
 }
-
-// Actual returns the path of a status link of this node.
-func (r *Replica) Actual(name string) string { return r.Res.ActualPath(r.Node, name) }
 
 // Put writes a link. A failure is logged, and the next round of the worker tries again.
 func (r *Replica) Put(path, value string) { Put(r.Tree, r.Log, path, value) }
@@ -135,22 +120,14 @@ func (r *Replica) Sync() error { return r.Tree.SyncDir(r.Res.Dir()) }
 func (r *Replica) BrokenLinks() message.Message { return r.filter.Message() }
 
 // Mend rewrites broken links that only this node writes. Otherwise their last valid value would be lost at a restart.
+// Status links need no mending, because each round publishes them.
 func (r *Replica) Mend(s *symlinktree.Snapshot) {
-	if _, member := s.Get(r.Res.DataPath(r.Node)); !member {
+	if !schema.Disk.Of(r.Res, r.Node).Exists(s) {
 		return
 	}
 	for _, e := range r.filter.Lost() {
-		dir, name := path.Split(e.Path)
-		if dir != r.Res.Dir()+"/" {
-			continue
-		}
-		_, host, ok := symlinktree.NumberedOf(name, "version")
-		for _, prefix := range []string{"replay", "syncstatus", "syncpos", "verifystatus", "actsize"} {
-			if h, is := symlinktree.HostOf(name, prefix); is {
-				host, ok = h, true
-			}
-		}
-		if ok && host == r.Node {
+		now, _ := r.Tree.Get(e.Path)
+		if p := schema.Find(e.Path); p.Dir == schema.ResourceDir.Row && p.Host == r.Node && p.Writer().Daemon && p.Check(now) != nil {
 			r.Put(e.Path, e.Value)
 		}
 	}

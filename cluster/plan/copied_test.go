@@ -4,6 +4,7 @@ import (
 	"maps"
 	"testing"
 
+	"mars/internal/schema"
 	"mars/logfile"
 )
 
@@ -33,13 +34,13 @@ func TestCopiedUpTo(t *testing.T) {
 }
 
 func TestCopiedLink(t *testing.T) {
-	for v, want := range map[string]Copied{
-		"a,log-000000001-b,7": {"a", logfile.Position{Log: log(1, "b"), Offset: 7}},
+	for v, want := range map[string]schema.Source{
+		"a,log-000000001-b,7": {From: "a", UpTo: logfile.Position{Log: log(1, "b"), Offset: 7}},
 		"a":                   {From: "a"}, // by an older release
 		"a,log-1-b,7":         {From: "a"},
 		"":                    {},
 	} {
-		if got := parseCopied(v); got != want {
+		if got := schema.SyncSource.Of("r0", "b").Parse(v).V; got != want {
 			t.Errorf("%q: %+v, want %+v", v, got, want)
 		} else if !got.UpTo.Log.IsZero() && got.String() != v {
 			t.Errorf("%+v is formatted as %q", got, got.String())

@@ -7,6 +7,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/logstate"
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -189,8 +190,8 @@ func (d *decision) attach() {
 	case d.in.Size <= 0:
 		d.say(ReasonAttach, "%s has no size link yet", d.r)
 	case !d.in.PosOK:
-		v, _ := d.s.Get(d.r.ReplayPath(d.f.Node))
-		d.say(ReasonReplayLink, "%s=%q is not a log position; marsadm invalidate %s sets a new one", d.r.ReplayPath(d.f.Node), v, d.r)
+		link := schema.Replay.Of(d.r, d.f.Node)
+		d.say(ReasonReplayLink, "%s=%q is not a log position; marsadm invalidate %s sets a new one", link.Path, link.Text(d.s), d.r)
 	default:
 		if d.f.OtherDisk != nil {
 			d.sayOtherDisk()
@@ -248,7 +249,4 @@ func (d *decision) lostLog() {
 	d.transition(Detach{})
 }
 
-func (d *decision) isPrimary(peer string) bool {
-	v, _ := d.s.Get(d.r.ActualPath(peer, "is-primary"))
-	return symlinktree.Switch(v)
-}
+func (d *decision) isPrimary(peer string) bool { return schema.IsPrimary.Of(d.r, peer).Get(d.s) }

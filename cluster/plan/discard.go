@@ -2,10 +2,9 @@ package plan
 
 import (
 	"slices"
-	"strings"
 
 	"mars/cluster/history"
-	"mars/internal/lineage"
+	"mars/internal/schema"
 	"mars/logfile"
 )
 
@@ -49,8 +48,8 @@ func (d *decision) ownLogsKnown() bool { return d.f.Current.Host != d.f.Node || 
 // than the current log: recovery would take them for its continuation. It does not wait until other members have left
 // that branch. Logs in keep stay. done: the node must do nothing else now.
 func (d *decision) discardOwn(keep []history.Part) (done bool) {
-	copied, _ := d.s.Entry(d.r.SkipCheckPath(d.f.Node))
-	if strings.HasSuffix(copied.Value, lineage.NotCopied) {
+	copied := schema.SkipCheck.Of(d.r, d.f.Node).Read(d.s)
+	if copied.V.NotCopied {
 		return false
 	}
 	var logs Discard
@@ -58,7 +57,7 @@ func (d *decision) discardOwn(keep []history.Part) (done bool) {
 		if l.Name.Host != d.f.Node || l.Name.Seq <= d.f.Current.Seq {
 			continue
 		}
-		begun, recorded := d.s.Entry(d.r.Path(lineage.LinkName(l.Name)))
+		begun, recorded := d.s.Entry(schema.Lineage.Of(d.r, l.Name.Seq, l.Name.Host).Path)
 		_, claimed := d.h.Holds(d.f.Node, l.Name)
 		kept := slices.ContainsFunc(keep, func(p history.Part) bool { return p.Log == l.Name })
 		if recorded && begun.Stamp < copied.Stamp && !claimed && !kept {

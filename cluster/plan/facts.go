@@ -1,8 +1,6 @@
 package plan
 
 import (
-	"fmt"
-
 	"mars/cluster/internal/logstate"
 	"mars/cluster/space"
 	"mars/logfile"
@@ -162,12 +160,4 @@ type OtherDisk struct {
 	Differ, Places int // number of sampled blocks, and how many of them differ
 	At             logfile.Position
 	Decided        bool // the operator has decided about the disk, so marsd checks it again
-}
-
-// String returns the value of the link DiskDiffers.
-func (o *OtherDisk) String() string {
-	if o == nil {
-		return "0"
-	}
-	return fmt.Sprintf("%d,%d,%v", o.Differ, o.Places, o.At)
 }

@@ -1,10 +1,8 @@
 package plan
 
 import (
-	"path/filepath"
-	"strings"
-
 	"mars/internal/growth"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -23,44 +21,37 @@ type Intent struct {
 	Synced                        int64
 	SyncPos                       symlinktree.Replay
 	SyncPosOK                     bool
-	copied                        Copied // progress of the unfinished full sync
-	OtherDisk                     bool   // the disk is not in use; see DiskDiffers
-	GiveUp                        string // position of a damage whose loss the administrator accepts
-	maxNr                         int    // highest log number used
+	copied                        schema.Source // progress of the unfinished full sync
+	OtherDisk                     bool          // the disk is not in use; see DiskDiffers
+	GiveUp                        string        // position of a damage whose loss the administrator accepts
+	maxNr                         int           // highest log number used
 	members                       []string
 	prefer                        []string // preferred sources of logs, most preferred first
 }
 
 // ReadIntent reads the intent for node.
 func ReadIntent(s *symlinktree.Snapshot, r symlinktree.Resource, node string) Intent {
-	str := func(path string) string { v, _ := s.Get(path); return v }
 	in := Intent{
-		Disk:    str(r.DataPath(node)),
+		Disk:    schema.Disk.Of(r, node).Get(s),
 		sizes:   growth.Read(s, r, node),
-		Primary: str(r.PrimaryPath()),
-		Attach:  symlinktree.Switch(str(r.TodoPath(node, "attach"))),
-		fetchOn: symlinktree.Switch(str(r.TodoPath(node, "connect"))),
-		replay:  symlinktree.Switch(str(r.TodoPath(node, "allow-replay"))),
-		sync:    symlinktree.Switch(str(r.TodoPath(node, "sync"))),
-		Synced:  symlinktree.LeadingInt(str(r.SyncStatusPath(node))),
-		copied:  parseCopied(str(r.SyncSourcePath(node))),
-		GiveUp:  str(r.TodoPath(node, symlinktree.GiveUp)),
+		Primary: schema.Primary.Of(r).Get(s),
+		Attach:  schema.Attach.Of(r, node).Get(s),
+		fetchOn: schema.Connect.Of(r, node).Get(s),
+		replay:  schema.AllowReplay.Of(r, node).Get(s),
+		sync:    schema.AllowSync.Of(r, node).Get(s),
+		Synced:  schema.SyncStatus.Of(r, node).Get(s),
+		copied:  schema.SyncSource.Of(r, node).Get(s),
+		GiveUp:  schema.GiveUp.Of(r, node).Text(s),
 		members: symlinktree.Members(s, r),
+		prefer:  schema.PreferredSources.Of(r, node).Get(s),
+		maxNr:   int(schema.MaxNr.Of(r).Get(s)),
 
-		OtherDisk: symlinktree.Switch(str(r.ActualPath(node, symlinktree.DiskDiffers))),
-		maxNr:     int(symlinktree.LeadingInt(str(r.MaxNrPath()))),
+		OtherDisk: schema.DiskDiffers.Of(r, node).Get(s).Differ != 0,
+		expelled:  schema.Address.Of(node).Read(s).Deleted, // a missing link is no proof
 	}
 	in.Member, in.Size = in.Disk != "", in.sizes.Replica
-	// A missing link is no proof, only a tombstone is.
-	e, known := s.Entry(symlinktree.IPPath(node))
-	in.expelled = known && e.IsDeleted()
-	in.prefer = SplitList(str(r.ConnectPath(node)))
-	if v, err := symlinktree.ParseReplay(str(r.ReplayPath(node))); err == nil {
-		in.Pos, in.PosOK = v, true
-	}
-	if v, err := symlinktree.ParseReplay(str(r.SyncPosPath(node))); err == nil {
-		in.SyncPos, in.SyncPosOK = v, true
-	}
+	in.Pos, in.PosOK = schema.Replay.Of(r, node).Lookup(s)
+	in.SyncPos, in.SyncPosOK = schema.SyncPos.Of(r, node).Lookup(s)
 	return in
 }
 
@@ -100,43 +91,17 @@ func (in *Intent) DiskPosition() logfile.Position {
 	return logfile.Position{Log: logfile.Name{Seq: in.Pos.Seq, Host: in.Pos.Origin}, Offset: in.Pos.Min}
 }
 
-// SplitList splits a list of hosts, separated by commas or spaces.
-func SplitList(v string) []string {
-	return strings.FieldsFunc(v, func(c rune) bool { return c == ',' || c == ' ' })
-}
-
-// Copied describes what an unfinished full sync has copied: parts of the disk of From, with writes up to UpTo of its
-// history. They are worthless if the history of From changes: it may have followed another member, or given up a
-// damaged log. Copied is the value of the link syncsource-H. It is durable before the sync progress that it describes.
-type Copied struct {
-	From string
-	UpTo logfile.Position // zero: unknown, as in links of older versions
-}
-
-func (c Copied) String() string { return c.From + "," + c.UpTo.String() }
-
-func parseCopied(v string) Copied {
-	from, at, _ := strings.Cut(v, ",")
-	pos, err := symlinktree.ParseReplay(at + ",0")
-	if err != nil {
-		return Copied{From: from}
-	}
-	return Copied{from, logfile.Position{Log: logfile.Name{Seq: pos.Seq, Host: pos.Origin}, Offset: pos.Min}}
-}
-
 // HasLeft reports whether host is a former member. Only a tombstone proves that: the link of a joining host may not
 // have arrived yet.
 func HasLeft(s *symlinktree.Snapshot, r symlinktree.Resource, host string) bool {
-	e, known := s.Entry(r.DataPath(host))
-	return known && e.IsDeleted()
+	return schema.Disk.Of(r, host).Read(s).Deleted
 }
 
 // FirstSeq returns the number of the first log of the replica of node. Its version link for the log before was copied
 // from the primary and has to stay. A logfile with a lower number can be left from an earlier membership and is
 // ignored.
 func FirstSeq(s *symlinktree.Snapshot, r symlinktree.Resource, node string) int {
-	v, _ := s.Get(r.SkipCheckPath(node))
-	return int(symlinktree.LeadingInt(v))
+	return schema.SkipCheck.Of(r, node).Get(s).Seq
 }
 
 // NameOf returns the log that a version link describes.
@@ -145,15 +110,17 @@ func NameOf(v symlinktree.Version) logfile.Name { return logfile.Name{Seq: v.Seq
 // Leftovers returns the links of node that have no meaning after it has left the resource. Only a tombstone proves that
 // it has left. Its version links stay while the resource has members: these need them to relate the node's logs.
 func Leftovers(s *symlinktree.Snapshot, r symlinktree.Resource, node string) (list []string) {
-	e, known := s.Entry(r.DataPath(node))
-	if _, device := s.Get(r.DevicePath(node)); !known || e.Value != symlinktree.Deleted || device {
+	if !HasLeft(s, r, node) || schema.Device.Of(r, node).Exists(s) {
 		return nil
 	}
-	for _, e := range s.List(r.ActualDir(node)) {
+	for _, e := range s.List(schema.StatusDir.Of(r, node).Path) {
 		list = append(list, e.Path)
 	}
 	// A transition that was running when the tombstone arrived can have published more links.
-	for _, path := range []string{r.ReplayPath(node), r.ActSizePath(node), r.SyncStatusPath(node), r.SyncPosPath(node), r.VerifyStatusPath(node), r.SyncSourcePath(node)} {
+	for _, path := range []string{
+		schema.Replay.Of(r, node).Path, schema.DiskSize.Of(r, node).Path, schema.SyncStatus.Of(r, node).Path,
+		schema.SyncPos.Of(r, node).Path, schema.VerifyStatus.Of(r, node).Path, schema.SyncSource.Of(r, node).Path,
+	} {
 		if _, ok := s.Get(path); ok {
 			list = append(list, path)
 		}
@@ -162,7 +129,7 @@ func Leftovers(s *symlinktree.Snapshot, r symlinktree.Resource, node string) (li
 		return list
 	}
 	for _, e := range s.List(r.Dir()) {
-		if _, host, ok := symlinktree.NumberedOf(filepath.Base(e.Path), "version"); ok && host == node {
+		if at, ok := schema.Version.Match(e.Path); ok && at.Host == node {
 			list = append(list, e.Path)
 		}
 	}

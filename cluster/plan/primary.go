@@ -1,11 +1,11 @@
 package plan
 
 import (
-	"path"
 	"time"
 
 	"mars/cluster/history"
 	"mars/cluster/internal/logstate"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -219,7 +219,7 @@ func (d *decision) startOwnLog() {
 func (d *decision) unusedLog() logfile.Name {
 	n := max(d.f.Current.Seq, d.f.GivenUp, d.h.Highest(d.f.Node))
 	for _, e := range d.s.Dir(d.r.Dir()) { // tombstones
-		if log, err := logfile.ParseName(path.Base(e.Path)); err == nil && log.Host == d.f.Node {
+		if log, ok := schema.Log.Match(e.Path); ok && log.Host == d.f.Node {
 			n = max(n, log.Seq)
 		}
 	}
@@ -261,13 +261,9 @@ func (d *decision) otherPrimary() string {
 // memberWithOldDesignation returns a reachable member that has not confirmed the designation of this node yet. It could still
 // follow an older designation and become primary at the same moment, if two administrators have designated two nodes.
 func (d *decision) memberWithOldDesignation() string {
-	order, ok := d.s.Entry(d.r.PrimaryPath())
-	if !ok {
-		return ""
-	}
+	order := schema.Primary.Of(d.r).Read(d.s)
 	for _, m := range d.in.members {
-		v, _ := d.s.Get(d.r.ActualPath(m, symlinktree.KnownOrder))
-		if known, err := symlinktree.ParseStamp(v); err == nil && d.f.Awaited[m] && known < order.Stamp && !d.passesOver(m) {
+		if known, ok := schema.KnownOrder.Of(d.r, m).Lookup(d.s); ok && d.f.Awaited[m] && known < order.Stamp && !d.passesOver(m) {
 			return m
 		}
 	}
@@ -315,7 +311,7 @@ func (d *decision) hidesFork() bool {
 	if d.primary != d.f.Node {
 		return false
 	}
-	order, _ := d.s.Entry(d.r.PrimaryPath())
+	order := schema.Primary.Of(d.r).Read(d.s)
 	for _, m := range d.in.members {
 		tip, _ := d.h.Stands(m)
 		if m == d.f.Node || tip.Log.Seq <= d.f.Current.Seq {

@@ -1,6 +1,12 @@
 package plan
 
-import "mars/cluster/internal/logstate"
+import (
+	"strings"
+
+	"mars/cluster/internal/logstate"
+	"mars/internal/schema"
+	"mars/logfile"
+)
 
 // logState returns f.LogState, or the state that a program for a released version describes with the deprecated fields.
 func (f *Facts) logState() logstate.State {
@@ -19,4 +25,31 @@ func (f *Facts) logState() logstate.State {
 		return logstate.Removed
 	}
 	return f.LogState
+}
+
+// SplitList splits a list of hosts, separated by commas or spaces.
+//
+// Deprecated: package schema parses lists.
+func SplitList(v string) []string {
+	return strings.FieldsFunc(v, func(c rune) bool { return c == ',' || c == ' ' })
+}
+
+// Copied is the value of the link syncsource-H.
+//
+// Deprecated: package schema has the type.
+type Copied struct {
+	From string
+	UpTo logfile.Position // zero: unknown
+}
+
+func (c Copied) String() string { return c.From + "," + c.UpTo.String() }
+
+// String returns the value of the link disk-differs.
+//
+// Deprecated: package schema formats it.
+func (o *OtherDisk) String() string {
+	if o == nil {
+		return "0"
+	}
+	return schema.Difference{Differ: o.Differ, Places: o.Places, At: o.At}.String()
 }

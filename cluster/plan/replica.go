@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/logstate"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -87,7 +88,7 @@ func (d *decision) replay(on bool) {
 // caughtUpWithUnusedPrimary reports whether no client has the device of the primary open, and replay has reached the
 // end of its log.
 func (d *decision) caughtUpWithUnusedPrimary() bool {
-	if opened, _ := d.s.Get(d.r.ActualPath(d.way.Head, "open-count")); opened != "0" {
+	if clients, known := schema.OpenCount.Of(d.r, d.way.Head).Lookup(d.s); !known || clients != 0 {
 		return false
 	}
 	end, known := d.h.Stands(d.way.Head)
@@ -172,8 +173,8 @@ func (d *decision) refetchTruncated() (done bool) {
 // emptyLogLost reports whether a log was empty at every member, and its writer has lost it together with its
 // membership. A designated primary can then continue with an empty copy.
 func (d *decision) emptyLogLost(log logfile.Name) bool {
-	lost, _ := d.s.Get(d.r.ActualPath(log.Host, symlinktree.Unconfirmed))
-	return d.primary == d.f.Node && log.Host != d.f.Node && symlinktree.Switch(lost) && d.h.Length(log) == 0
+	lost := schema.Unconfirmed.Of(d.r, log.Host).Get(d.s)
+	return d.primary == d.f.Node && log.Host != d.f.Node && lost && d.h.Length(log) == 0
 }
 
 func (d *decision) reportSplitBrain(way *history.Way) {

@@ -3,8 +3,8 @@ package plan
 import (
 	"math"
 
+	"mars/internal/schema"
 	"mars/logfile"
-	"mars/symlinktree"
 )
 
 // resize takes the next step toward a larger device; see package growth. done: the step changes the facts, so nothing
@@ -65,11 +65,11 @@ func (d *decision) tailUnmarked() bool {
 // sync progress is newer than that declaration. In a split brain, invalidate does this instead.
 func (d *decision) invalidTailStart() int64 {
 	from := d.in.Synced
-	cursor, _ := d.s.Entry(d.r.SyncStatusPath(d.f.Node))
+	cursor := schema.SyncStatus.Of(d.r, d.f.Node).Read(d.s)
 	for _, m := range d.in.members {
-		e, _ := d.s.Entry(d.r.FakedPath(m))
-		if at := symlinktree.ParseFaked(e.Value).Grown; at >= 0 && m != d.f.Node && e.Stamp > cursor.Stamp {
-			from = min(from, at)
+		faked := schema.Faked.Of(d.r, m).Read(d.s)
+		if faked.State == schema.Present && faked.V.Grown >= 0 && m != d.f.Node && faked.Stamp > cursor.Stamp {
+			from = min(from, faked.V.Grown)
 		}
 	}
 	if from == d.in.Synced || !d.isPrimary(d.primary) || d.h.HasLeft(d.primary, logfile.Position{Log: d.f.Current, Offset: d.f.Ingested}) {

@@ -9,8 +9,8 @@ import (
 	"mars/cluster/space"
 	"mars/cluster/status"
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/logfile"
-	"mars/symlinktree"
 )
 
 // spaceMessages warns if the space for logs is low.
@@ -152,7 +152,7 @@ func (d *decision) reportGap() (found bool) {
 		return found // its full sync starts over: see startOver
 	}
 	next := fmt.Sprintf("marsadm invalidate %s copies everything again", d.r)
-	if v, _ := d.s.Get(d.r.ActualPath(h, "has-emergency")); symlinktree.Switch(v) {
+	if schema.HasEmergency.Of(d.r, h).Get(d.s) {
 		next = "when that is over, " + next
 	}
 	d.say(ReasonHole, "%s on %s is out of date since %s: %s has later writes that are in no log (because of emergency mode, or because the end of a damaged log was discarded); %s", d.r, d.f.Node, d.f.Current, h, next)

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -124,7 +125,6 @@ func (d *decision) syncObstacle() string {
 
 // SyncObstacle tells why a full sync cannot run; empty if it can.
 func SyncObstacle(s *symlinktree.Snapshot, r symlinktree.Resource, in Intent, node string, alive map[string]bool) string {
-	flag := func(name string) bool { v, _ := s.Get(r.ActualPath(in.Primary, name)); return symlinktree.Switch(v) }
 	switch {
 	case !in.sync:
 		return "paused"
@@ -132,9 +132,9 @@ func SyncObstacle(s *symlinktree.Snapshot, r symlinktree.Resource, in Intent, no
 		return "no other node is designated primary"
 	case !alive[in.Primary]:
 		return in.Primary + " is silent"
-	case !flag("is-primary"):
+	case !schema.IsPrimary.Of(r, in.Primary).Get(s):
 		return in.Primary + " is not primary yet"
-	case flag("is-emergency"):
+	case schema.IsEmergency.Of(r, in.Primary).Get(s):
 		return in.Primary + " is in emergency mode"
 	}
 	return ""

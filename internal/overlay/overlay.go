@@ -105,7 +105,7 @@ func MutantPatches() []Patch {
 	}
 	return newer(a, b)
 },`},
-		{File: "cluster/fullsync/copied.go", Old: "!s.History().Has(source, now, upTo)", New: "!trustsSourceName && !s.History().Has(source, now, upTo)"},
+		{File: "cluster/fullsync/copied.go", Old: "!s.r.History().Has(source, now, upTo)", New: "!trustsSourceName && !s.r.History().Has(source, now, upTo)"},
 		{File: "cluster/fullsync/mutant.go", New: syncMutants},
 		{File: "cluster/internal/merge/membership.go", Old: "return data.Value == note.Disk ||", New: "return peersTellMembership || data.Value == note.Disk ||"},
 		{File: "cluster/internal/merge/merge.go", Old: "news = m.keepPosition(from, news)", New: "if !peersTellPosition { news = m.keepPosition(from, news) }"},

@@ -40,7 +40,7 @@ func TestExportedNames(t *testing.T) {
 		{"generic type", "type T[E any] struct { A E }; func (T[E]) M() {}", "T T.A T.M"},
 		{"nested struct", "type T struct { A []struct{ B int } }", "T T.A T.A.B"},
 		{"embedded exported type", "type T struct { E }; type E struct { A int }", "E E.A T T.E"},
-		{"embedded unexported type", "type T struct { *e }; type e struct { A int }; func (e) M() {}", "T e.A e.M"},
+		{"embedded unexported type", "type T struct { *e }; type e struct { A int }; func (e) M() {}", "T T.A T.M"},
 		{"unexported result", "func F() map[int]*t { return nil }; type t struct { A int }", "F t.A"},
 		{"unexported type that is not reachable", "type T struct { f t }; type t struct { A int }", "T"},
 		{"alias of an exported type", "type T = E; type E struct { A int }", "E E.A T"},
@@ -219,8 +219,8 @@ func (w nameWalk) addType(prefix string, t types.Type) {
 	case *types.Struct:
 		for f := range t.Fields() {
 			w.add(prefix, f)
-			if f.Embedded() { // its members are promoted, even if it is unexported
-				w.addType(prefix, f.Type())
+			if f.Embedded() && !f.Exported() {
+				w.addPromoted(prefix, f.Type())
 			}
 		}
 	case *types.Interface:
@@ -239,4 +239,17 @@ func (w nameWalk) addType(prefix string, t types.Type) {
 	case interface{ Elem() types.Type }: // pointer, slice, array, channel
 		w.addType(prefix, t.Elem())
 	}
+}
+
+// addPromoted adds the members of an unexported embedded type. Other programs know them as members of the outer type.
+func (w nameWalk) addPromoted(outer string, t types.Type) {
+	if p, ok := t.(*types.Pointer); ok {
+		t = p.Elem()
+	}
+	if named, ok := types.Unalias(t).(*types.Named); ok {
+		for m := range named.Methods() {
+			w.add(outer, m)
+		}
+	}
+	w.addType(outer, t.Underlying())
 }

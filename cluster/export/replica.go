@@ -1,0 +1,47 @@
+package export
+
+import (
+	"time"
+
+	"mars/cluster/internal/owned"
+	"mars/cluster/local"
+	"mars/device"
+	"mars/internal/schema"
+)
+
+// replica is what a device may use of the resource on this node. Its methods do not block.
+type replica interface {
+	Engine() *device.Engine
+	Member() bool
+	Wake()
+}
+
+// ownLinks are the only links that a device writes.
+type ownLinks struct {
+	openCount, blockSize owned.Link[int64]
+	block, users         owned.Link[string]
+	pause                owned.Link[time.Duration]
+	index                owned.Link[schema.KernelIndex]
+}
+
+// Device is the device of one resource. Its methods belong to frontend, which cannot reach the rest of the replica.
+type Device struct {
+	*local.Replica // only for programs written for a released version
+	frontend
+}
+
+// New returns the device of a resource. It is not open yet.
+func New(r *local.Replica, cfg Config) *Device {
+	own := ownLinks{
+		openCount: owned.By(r, schema.OpenCount.Of(r.Res, r.Node)),
+		blockSize: owned.By(r, schema.BlockSize.Of(r.Res)),
+		block:     owned.By(r, schema.BlockDevice.Of(r.Res, r.Node)),
+		users:     owned.By(r, schema.DeviceUsers.Of(r.Res, r.Node)),
+		pause:     owned.By(r, schema.DevicePause.Of(r.Res, r.Node)),
+		index:     owned.By(r, schema.KernelDevice.Of(r.Res, r.Node)),
+	}
+	return &Device{r, frontend{
+		r: r, tree: r.Tree, own: own, node: r.Node, res: r.Res, log: r.Log,
+		cfg: cfg, leftover: leftover{index: cfg.Left, since: time.Now()}, retry: local.Backoff{Min: cfg.RetryMin, Max: cfg.RetryMax},
+	}}
+}

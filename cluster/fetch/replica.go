@@ -1,0 +1,43 @@
+package fetch
+
+import (
+	"context"
+	"time"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/owned"
+	"mars/cluster/local"
+	"mars/cluster/plan"
+	"mars/device"
+	"mars/internal/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// replica is what fetching may use of the resource on this node. Its methods do not block.
+type replica interface {
+	Storage() (*logfile.Chain, *device.Engine)
+	Engine() *device.Engine
+	Links() *symlinktree.Snapshot
+	Intent() plan.Intent
+	History() *history.History
+	Wake()
+}
+
+// Fetcher copies the logs of one resource. Its methods belong to fetcher, which cannot reach the rest of the replica.
+type Fetcher struct {
+	*local.Replica // only for programs written for a released version
+	*Copies
+	fetcher
+}
+
+// New returns a Fetcher that stops when ctx ends.
+func New(ctx context.Context, r *local.Replica, cfg Config) *Fetcher {
+	copies := &Copies{r: r, node: r.Node, res: r.Res, log: r.Log}
+	return &Fetcher{r, copies, fetcher{
+		Copies: copies, otherLog: owned.By(r, schema.OtherLog.Of(r.Res, r.Node)), dir: r.Dir(), cfg: cfg, ctx: ctx,
+		sources:   newSources(cfg.RetryMin, cfg.RetryMax, r.Wake),
+		refetches: refetches{min: cfg.RetryMax, slow: SlowRefetch * cfg.RetryMax},
+		replayed:  replayedCopies{modTimes: make(map[logfile.Name]time.Time)},
+	}}
+}

@@ -1,0 +1,59 @@
+package fullsync
+
+import (
+	"context"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/owned"
+	"mars/cluster/local"
+	"mars/cluster/plan"
+	"mars/device"
+	"mars/internal/schema"
+	"mars/symlinktree"
+)
+
+// replica is what a sync may use of the resource on this node. Only Sync and Remove block.
+type replica interface {
+	Engine() *device.Engine
+	Links() *symlinktree.Snapshot
+	Intent() plan.Intent
+	History() *history.History
+	Member() bool
+	Wake()
+	Sync() error
+	Remove(file string) error
+}
+
+// ownLinks are the only links that a sync writes.
+type ownLinks struct {
+	running  owned.Link[bool]
+	cursor   owned.Link[int64]
+	source   owned.Link[schema.Source]
+	end      owned.Link[symlinktree.Replay]
+	compared owned.Link[symlinktree.VerifyStatus]
+	token    owned.Link[string] // of the map
+	offer    owned.Link[schema.ResyncOffer]
+}
+
+// Syncer runs the full syncs of one resource. Its methods belong to syncer, which cannot reach the rest of the replica.
+type Syncer struct {
+	*local.Replica // only for programs written for a released version
+	syncer
+}
+
+// New returns a Syncer that stops when ctx ends.
+func New(ctx context.Context, r *local.Replica, slots *Slots, cfg Config) *Syncer {
+	own := ownLinks{
+		running:  owned.By(r, schema.IsSyncing.Of(r.Res, r.Node)),
+		cursor:   owned.By(r, schema.SyncStatus.Of(r.Res, r.Node)),
+		source:   owned.By(r, schema.SyncSource.Of(r.Res, r.Node)),
+		end:      owned.By(r, schema.SyncPos.Of(r.Res, r.Node)),
+		compared: owned.By(r, schema.VerifyStatus.Of(r.Res, r.Node)),
+		token:    owned.By(r, schema.Resync.Of(r.Res, r.Node)),
+		offer:    owned.By(r, schema.ResyncAnswer.Of(r.Node, r.Res)),
+	}
+	return &Syncer{r, syncer{
+		r: r, own: own, node: r.Node, res: r.Res, root: r.Root, fs: r.FS, log: r.Log,
+		cfg: cfg, ctx: ctx, slots: slots, retry: local.Backoff{Min: cfg.RetryMin, Max: cfg.RetryMax},
+	}}
+}

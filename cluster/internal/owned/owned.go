@@ -1,0 +1,57 @@
+// Package owned gives a component of a resource the right to write single links, so that it does not need the tree.
+package owned
+
+import (
+	"log/slog"
+
+	"mars/cluster/local"
+	"mars/internal/schema"
+	"mars/symlinktree"
+)
+
+// Link is one link that its holder may write. Its methods can be called from any goroutine.
+type Link[T any] struct {
+	link schema.Link[T]
+	tree *symlinktree.Tree
+	log  *slog.Logger
+}
+
+// By returns the right to write a link in the tree of r.
+func By[T any](r *local.Replica, l schema.Link[T]) Link[T] { return Link[T]{l, r.Tree, r.Log} }
+
+// Read reads the link as it is in the tree, even if it is broken.
+func (l Link[T]) Read() schema.Value[T] { return l.link.Read(l.tree) }
+
+// Put writes the link if its value has changed. A failure is logged.
+func (l Link[T]) Put(v T) {
+	path, text := l.link.To(v)
+	local.Put(l.tree, l.log, path, text)
+}
+
+// Clear makes the link Empty unless it is missing. A failure is logged.
+func (l Link[T]) Clear() {
+	if path, text := l.link.ToEmpty(); l.link.Exists(l.tree) {
+		local.Put(l.tree, l.log, path, text)
+	}
+}
+
+// Set writes the link if its value has changed.
+func (l Link[T]) Set(v T) error { return l.tree.Set(l.link.To(v)) }
+
+// Touch writes the link with a new stamp.
+func (l Link[T]) Touch(v T) error { return l.tree.Touch(l.link.To(v)) }
+
+// Delete replaces the link by a tombstone.
+func (l Link[T]) Delete() error { return l.tree.Delete(l.link.Path) }
+
+// Claim returns a function that sets the link. It fails with symlinktree.ErrStale if another writer has changed the link
+// since Claim. It is for one goroutine at a time.
+func (l Link[T]) Claim() (set func(T) error) {
+	last, _ := l.tree.Entry(l.link.Path)
+	last.Path = l.link.Path
+	return func(v T) (err error) {
+		_, text := l.link.To(v)
+		last, err = l.tree.Replace(last, text)
+		return err
+	}
+}
