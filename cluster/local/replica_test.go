@@ -1,0 +1,51 @@
+package local
+
+import (
+	"log/slog"
+	"testing"
+
+	"mars/symlinktree"
+)
+
+// Mend restores the links of the replica that marsd of this node writes, and no others.
+func TestMend(t *testing.T) {
+	tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "a"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := (&Replica{Node: "a", Res: "r0", Tree: tree, Log: slog.New(slog.DiscardHandler)}).Init()
+	links := []struct {
+		name, value string
+		mended      bool
+	}{
+		{"replay-a", "log-000000001-a,0,0", true},
+		{"syncpos-a", "log-000000001-a,0,0", true},
+		{"version-000000001-a", symlinktree.NewVersion(1, "a", 0, "").String(), true},
+		{"syncstatus-a", "4096", true},
+		{"actsize-a", "4096", true},
+		{"verifystatus-a", "1,2", true},
+		{"syncstatus-b", "4096", false},
+		{"size", "4096", false},
+		{"skip-check-a", "1", false},
+		{"todo-a/attach", "1", false},
+	}
+	r.Put("resource-r0/data-a", "/dev/null")
+	for _, l := range links {
+		r.Put("resource-r0/"+l.name, l.value)
+	}
+	r.Links()
+	for _, l := range links {
+		r.Put("resource-r0/"+l.name, "junk")
+	}
+	r.Mend(r.Links())
+	reason := r.BrokenLinks().Reason
+	for _, l := range links {
+		path := "resource-r0/" + l.name
+		if got, _ := tree.Get(path); (got == l.value) != l.mended {
+			t.Errorf("%s is %q after Mend", l.name, got)
+		}
+		if got := reason.Arg(path); got != l.value {
+			t.Errorf("the reason of the message gives %q as the value of %s, want %q", got, l.name, l.value)
+		}
+	}
+}
