@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -41,17 +42,15 @@ func newHistory(r symlinktree.Resource, versions links) *History {
 
 // Read parses the links of a resource. A link that cannot be parsed counts as missing.
 func Read(t Tree, r symlinktree.Resource) *History {
-	versions, lineages, replays := readLinks(t, r.Dir())
+	versions, lineages, replays := readLinks(t, schema.ResourceDir.Of(r).Path)
 	h := newHistory(r, versions)
 	h.lineages = lineages
 	h.members = symlinktree.Members(t, r)
 	for _, m := range h.members {
-		v, _ := t.Get(r.ActualPath(m, symlinktree.OtherLog))
-		if log, err := logfile.ParseName(v); err == nil {
+		if log, ok := schema.OtherLog.Of(r, m).Lookup(t); ok {
 			h.otherLog[m] = log
 		}
-		v, _ = t.Get(r.ActualPath(m, "is-primary"))
-		h.isPrimary[m] = symlinktree.Switch(v)
+		h.isPrimary[m] = schema.IsPrimary.Of(r, m).Get(t)
 	}
 	for _, at := range replays {
 		at.Origin = h.uniqueName(at.host, logfile.Name{Seq: at.Seq, Host: at.Origin}).Host
@@ -65,14 +64,14 @@ func Read(t Tree, r symlinktree.Resource) *History {
 			}
 		}
 	}
-	member := func(path string) string {
-		if p, _ := t.Get(path); slices.Contains(h.members, p) {
+	member := func(link schema.Link[string]) string {
+		if p := link.Get(t); slices.Contains(h.members, p) {
 			return p
 		}
 		return ""
 	}
-	if h.primary = member(r.PrimaryPath()); h.primary == "" {
-		h.lastPrimary = member(r.LastPrimaryPath())
+	if h.primary = member(schema.Primary.Of(r)); h.primary == "" {
+		h.lastPrimary = member(schema.LastPrimary.Of(r))
 	}
 	return h
 }

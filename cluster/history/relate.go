@@ -3,6 +3,7 @@ package history
 import (
 	"fmt"
 
+	"mars/internal/schema"
 	"mars/logfile"
 )
 
@@ -58,9 +59,9 @@ func (h *History) Relate(a, b string) Relation {
 	_, okB := h.positions[b]
 	switch {
 	case !okA:
-		return Relation{Missing: h.r.ReplayPath(a), Reason: a + " has no replay position"}
+		return Relation{Missing: schema.Replay.Of(h.r, a).Path, Reason: a + " has no replay position"}
 	case !okB:
-		return Relation{Missing: h.r.ReplayPath(b), Reason: b + " has no replay position"}
+		return Relation{Missing: schema.Replay.Of(h.r, b).Path, Reason: b + " has no replay position"}
 	}
 	return h.relate(h.ancestry(a), h.ancestry(b))
 }
@@ -140,7 +141,7 @@ func (h *History) relateInLog(a, b ancestry, i, j int) Relation {
 		if j > 0 {
 			s = b.sections[j-1]
 		}
-		r.setMissing(h.r.VersionPath(s.log.Seq, s.log.Host))
+		r.setMissing(schema.Version.Of(h.r, s.log.Seq, s.log.Host).Path)
 	}
 	return r
 }

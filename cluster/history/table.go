@@ -3,12 +3,12 @@ package history
 import (
 	"cmp"
 	"iter"
-	"path"
 	"slices"
 	"sort"
 	"strings"
 
 	"mars/internal/lineage"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -69,19 +69,19 @@ func readLinks(t Tree, dir string) (versions, lineages links, replays []replayLi
 
 func parseLinks(list []symlinktree.Entry) (p part) {
 	for _, e := range list {
-		name := path.Base(e.Path)
-		if host, ok := symlinktree.HostOf(name, "replay"); ok {
-			if v, err := symlinktree.ParseReplay(e.Value); err == nil {
-				p.replays = append(p.replays, replayLink{host, v})
+		if at, ok := schema.Version.Match(e.Path); ok {
+			if v := schema.Version.Of(at.Res, at.Seq, at.Host).Parse(e.Value); v.State == schema.Present {
+				p.links = append(p.links, newLink(at.Host, v.V))
 			}
-		} else if seq, host, ok := symlinktree.NumberedOf(name, "version"); ok {
-			if v, err := symlinktree.ParseVersion(e.Value); err == nil && v.Seq == seq {
-				p.links = append(p.links, newLink(host, v))
-			}
-		} else if log, ok := lineage.LogOf(name); ok {
-			if l, err := lineage.ParseLink(log, e.Value); err == nil {
+		} else if at, ok := schema.Lineage.Match(e.Path); ok {
+			if v := schema.Lineage.Of(at.Res, at.Seq, at.Host).Parse(e.Value); v.State == schema.Present {
+				l := v.V
 				l.Stamp = e.Stamp.Time()
-				p.lineages = append(p.lineages, link{host: log.Host, Version: symlinktree.Version{Seq: log.Seq, Origin: log.Host}, lineage: &l})
+				p.lineages = append(p.lineages, link{host: at.Host, Version: symlinktree.Version{Seq: at.Seq, Origin: at.Host}, lineage: &l})
+			}
+		} else if at, ok := schema.Replay.Match(e.Path); ok {
+			if v := schema.Replay.Of(at.Res, at.Host).Parse(e.Value); v.State == schema.Present {
+				p.replays = append(p.replays, replayLink{at.Host, v.V})
 			}
 		}
 	}

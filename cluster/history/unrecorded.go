@@ -1,6 +1,7 @@
 package history
 
 import (
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -29,7 +30,7 @@ func (h *History) derivedBefore(host string, l *ancestry) (before section, ok bo
 	// Only the writer of the gap knows its history before the gap, and only until it is copied from another member.
 	_, published := h.links.get(prev.Seq, prev.Origin)
 	if now, stands := h.positions[prev.Origin]; !published || stands && now.Seq < prev.Seq {
-		l.missing = h.r.VersionPath(prev.Seq, prev.Origin)
+		l.missing = schema.Version.Of(h.r, prev.Seq, prev.Origin).Path
 		return before, false
 	}
 	last, ok := h.lastBeforeGap(prev)
@@ -89,7 +90,7 @@ func (h *History) predecessor(host string, s section) (prev symlinktree.Version,
 	if published && nameOf(v) == s.log {
 		seq-- // the link has arrived, but without its predecessor
 	}
-	return prev, certainty{missing: h.r.VersionPath(seq, host)}
+	return prev, certainty{missing: schema.Version.Of(h.r, seq, host).Path}
 }
 
 // isGap reports whether a version link marks a gap: its digest and its offset are zero.

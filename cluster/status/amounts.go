@@ -2,6 +2,7 @@ package status
 
 import (
 	"mars/internal/growth"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -56,8 +57,8 @@ func (c *Context) Amounts(host string) Amounts {
 }
 
 func (c *Context) countLogs(host string) Amounts {
-	rep, err := symlinktree.ParseReplay(c.Value(c.Resource().ReplayPath(host)))
-	if err != nil {
+	rep, ok := schema.Replay.Of(c.Resource(), host).Lookup(c.Tree)
+	if !ok {
 		return Amounts{}
 	}
 	here, known := c.logSizes(host)
@@ -74,7 +75,7 @@ func (c *Context) countLogs(host string) Amounts {
 	a.ReplayPos = older + rep.Min
 	a.FetchPos, a.WorkSize = a.ReplayPos, a.ReplayPos
 	fetched := true // all logs so far are complete here
-	for i, p := range h.Ahead(host, c.On(c.Actual(host, "is-primary"))) {
+	for i, p := range h.Ahead(host, c.is(schema.IsPrimary, host)) {
 		size := func(of func(logfile.Name) (int64, bool)) (int64, bool) {
 			n, ok := of(p.Log)
 			if p.End >= 0 {
@@ -104,9 +105,8 @@ func (c *Context) countLogs(host string) Amounts {
 
 // Size returns the size of the resource in bytes; 0 while its link is broken.
 func (c *Context) Size() int64 {
-	path := c.Resource().SizePath()
-	if v := c.Value(path); symlinktree.CheckValue(path, v) == nil {
-		return symlinktree.LeadingInt(v)
+	if size, ok := schema.Size.Of(c.Resource()).Lookup(c.Tree); ok {
+		return size
 	}
 	return 0
 }
@@ -116,7 +116,7 @@ func (c *Context) SyncAmounts(host string) (pos, size int64) {
 	if size = c.Size(); size > 0 {
 		size = growth.Read(c.Tree, c.Resource(), host).Replica
 	}
-	return c.Int(c.Resource().SyncStatusPath(host)), size
+	return schema.SyncStatus.Of(c.Resource(), host).Get(c.Tree), size
 }
 
 func (c *Context) SyncRest(host string) int64 {
@@ -128,38 +128,36 @@ func (c *Context) SyncRest(host string) int64 {
 // moment: the full sync is complete, and replay has passed the sync end. While a disk has a dirty zone, it is
 // inconsistent if it is detached or nothing is replayed. With strict, that also applies to a primary.
 func (c *Context) Consistent(host string, strict bool) bool {
-	rep, err := symlinktree.ParseReplay(c.Value(c.Resource().ReplayPath(host)))
-	if err != nil || c.SyncRest(host) > 0 || Unconfirmed(c.Tree, c.Res, host) || OtherDisk(c.Tree, c.Res, host) {
+	rep, ok := schema.Replay.Of(c.Resource(), host).Lookup(c.Tree)
+	if !ok || c.SyncRest(host) > 0 || Unconfirmed(c.Tree, c.Res, host) || OtherDisk(c.Tree, c.Res, host) {
 		return false
 	}
 	if rep.Len > 0 {
-		primary := c.On(c.Actual(host, "is-primary"))
+		primary := c.is(schema.IsPrimary, host)
 		switch {
-		case !c.On(c.Actual(host, "is-attached")), strict && primary:
+		case !c.is(schema.IsAttached, host), strict && primary:
 			return false
-		case !primary && (!c.On(c.Actual(host, "is-replaying")) || !c.Alive(host)):
+		case !primary && (!c.is(schema.IsReplaying, host) || !c.Alive(host)):
 			return false // no running replay will leave the dirty zone
 		}
 	}
-	text, ok := c.Tree.Get(c.Resource().SyncPosPath(host))
-	if !ok {
-		return true
-	}
-	pos, err := symlinktree.ParseReplay(text)
-	if err != nil {
-		return false
-	}
+	end := schema.SyncPos.Of(c.Resource(), host).Read(c.Tree)
+	return end.State == schema.Missing || end.State == schema.Present && symlinktree.CompareReplay(rep, syncEnd(end.V)) >= 0
+}
+
+// syncEnd returns the position that replay has to reach after a full sync with this link syncpos.
+func syncEnd(pos symlinktree.Replay) symlinktree.Replay {
 	pos.Min, pos.Len = pos.End(), 0
-	return symlinktree.CompareReplay(rep, pos) >= 0
+	return pos
 }
 
 // Orphan reports whether the log at the replay position is missing on this machine, or too short.
 func (c *Context) Orphan(host string) bool {
-	if host != c.Node || c.Logs == nil || c.On(c.Actual(host, "is-primary")) {
+	if host != c.Node || c.Logs == nil || c.is(schema.IsPrimary, host) {
 		return false
 	}
-	rep, err := symlinktree.ParseReplay(c.Value(c.Resource().ReplayPath(host)))
-	if err != nil {
+	rep, ok := schema.Replay.Of(c.Resource(), host).Lookup(c.Tree)
+	if !ok {
 		return true
 	}
 	for _, f := range c.Logs(c.Res) {
@@ -172,26 +170,28 @@ func (c *Context) Orphan(host string) bool {
 
 // Rate returns a rate in bytes per second; kind is if, sync, file or replay. It is 0 for a silent host.
 func (c *Context) Rate(host, kind string) int64 {
-	return c.rateLink(host, "amount-"+kind+"_rate") * 1024
+	return c.rateLink(host, schema.AmountRate.Of(c.Resource(), host, kind)) * 1024
 }
 
 // WriteRate returns how much applications write to the device of host, in bytes per second. Older versions of marsd
 // publish only the sum of reads and writes.
 func (c *Context) WriteRate(host string) int64 {
-	if _, ok := c.Tree.Get(c.Actual(host, "amount-write_rate")); !ok {
+	if !schema.AmountRate.Of(c.Resource(), host, "write").Exists(c.Tree) {
 		return c.Rate(host, "if")
 	}
 	return c.Rate(host, "write")
 }
 
 // OpsRate returns a rate in operations per second.
-func (c *Context) OpsRate(host, kind string) int64 { return c.rateLink(host, "ops-"+kind+"_rate") }
+func (c *Context) OpsRate(host, kind string) int64 {
+	return c.rateLink(host, schema.OpsRate.Of(c.Resource(), host, kind))
+}
 
-func (c *Context) rateLink(host, link string) int64 {
+func (c *Context) rateLink(host string, link schema.Link[int64]) int64 {
 	if !c.Alive(host) {
 		return 0
 	}
-	return max(0, c.Int(c.Actual(host, link)))
+	return max(0, link.Get(c.Tree))
 }
 
 // Remain returns the remaining time in seconds: 0 when done, -1 when unknown.
@@ -210,14 +210,13 @@ func Remain(rest, rate int64) float64 {
 func (c *Context) StampOf(host, what string) symlinktree.Stamp {
 	switch what {
 	case "replay":
-		return c.stamp(c.Resource().ReplayPath(host))
+		return c.stamp(schema.Replay.Of(c.Resource(), host).Path)
 	case "alive":
-		s, _ := symlinktree.ParseStamp(c.Value(c.Global(host, "time")))
-		return s
+		return schema.Time.Of(host).Get(c.Tree)
 	}
 	var newest symlinktree.Stamp
-	for _, e := range c.Tree.List(c.Resource().Dir()) {
-		if _, h, ok := symlinktree.NumberedOf(base(e.Path), "version"); ok && h == host {
+	for at, e := range schema.Version.In(c.Tree.List(schema.ResourceDir.Of(c.Resource()).Path)) {
+		if at.Host == host {
 			newest = max(newest, e.Stamp)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"mars/internal/message"
+	"mars/internal/schema"
 )
 
 // Severity rates a condition. The numbers are the exit codes of monitoring plugins.
@@ -232,7 +233,7 @@ type Finding struct {
 // newFinding fills in a row of the table. values are pairs of a word and its value.
 func (c *Context) newFinding(host, name, link string, values ...string) Finding {
 	f := Finding{Condition: *byName[name], Resource: c.Res, Host: host, About: host, Link: link}
-	pairs := []string{"{host}", host, "{res}", c.Res, "{disk}", c.Value(c.Resource().DataPath(host)), "{primary}", cmp.Or(c.Designated(), "(none)")}
+	pairs := []string{"{host}", host, "{res}", c.Res, "{disk}", schema.Disk.Of(c.Resource(), host).Get(c.Tree), "{primary}", cmp.Or(c.Designated(), "(none)")}
 	for i := 0; i+1 < len(values); i += 2 {
 		if values[i] == "member" || name == "emergency" && values[i] == "writer" {
 			f.About = values[i+1]

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"mars/internal/message"
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // connection tells why one host cannot connect to another one, and what the operator can do.
@@ -24,14 +24,14 @@ const AnswersAt = "; it answers at "
 // checkConnection evaluates what host from has published about its connection to host to.
 func (c *Context) checkConnection(from, to string) connection {
 	source, key := message.OfNode(from), message.KeyConnection+to
-	l := connection{addr: c.Value(symlinktree.IPPath(to)), commandHost: from, source: source.Link(key)}
+	l := connection{addr: schema.Address.Of(to).Get(c.Tree), commandHost: from, source: source.Link(key)}
 	host := l.addr
 	if h, _, err := net.SplitHostPort(l.addr); err == nil {
 		host = h
 	}
 	ping := "ping " + strings.Trim(host, "[]")
 	l.command = ping
-	if symlinktree.CheckValue(symlinktree.IPPath(to), l.addr) != nil || l.addr == "" {
+	if schema.Address.Of(to).Read(c.Tree).State != schema.Present {
 		l.command = "marsadm lowlevel-set-host-ip " + to + " ADDR"
 		l.addr = words(strings.Fields(l.addr))
 		l.hint = ". Its address in the cluster cannot be read. ADDR is one that " + from + " can reach"
@@ -44,7 +44,7 @@ func (c *Context) checkConnection(from, to string) connection {
 		return l
 	}
 	since := c.Since(m.Real, l.source)
-	started := c.Age(c.stamp(c.Global(to, "alive")))
+	started := c.Age(c.stamp(schema.Alive.Of(to).Path))
 	l.broken, l.reason = since >= minOutage && (started < 0 || started >= minOutage), ": "+m.Reason.Arg(message.Cause)
 	k := c.Contact(to)
 	heardSince := k.Heard && !k.Ended && k.Silence+FreshAge < since

@@ -2,9 +2,12 @@ package status
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"mars/cluster/history"
+	"mars/internal/schema"
+	"mars/internal/schema/value"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -110,18 +113,6 @@ func (c *Context) evaluateSplit() *evaluation {
 	return e
 }
 
-// Value returns the value of a link; empty if it is missing or deleted.
-func (c *Context) Value(path string) string {
-	v, _ := c.Tree.Get(path)
-	return v
-}
-
-// Int returns the number at the start of a link's value; 0 if there is none.
-func (c *Context) Int(path string) int64 { return symlinktree.LeadingInt(c.Value(path)) }
-
-// On reports whether a switch or a state link is on.
-func (c *Context) On(path string) bool { return symlinktree.LeadingInt(c.Value(path)) != 0 }
-
 // stamp returns the Lamport time at which an existing link was written; 0 if there is none.
 func (c *Context) stamp(path string) symlinktree.Stamp {
 	if _, ok := c.Tree.Get(path); !ok {
@@ -134,43 +125,42 @@ func (c *Context) stamp(path string) symlinktree.Stamp {
 // Resource returns the resource of the report.
 func (c *Context) Resource() symlinktree.Resource { return symlinktree.Resource(c.Res) }
 
-// Actual returns the path of a status link of host about the resource.
-func (c *Context) Actual(host, name string) string { return c.Resource().ActualPath(host, name) }
+// is reports whether a switch or a state of a member is on.
+func (c *Context) is(flag schema.Flag, host string) bool {
+	return flag.Of(c.Resource(), host).Get(c.Tree)
+}
 
-// Todo returns the path of a switch of host for the resource.
-func (c *Context) Todo(host, name string) string { return c.Resource().TodoPath(host, name) }
+// isOff reports whether a switch of a member is known to be off. A missing link may still arrive.
+func (c *Context) isOff(flag schema.Flag, host string) bool {
+	v := flag.Of(c.Resource(), host).Read(c.Tree)
+	return v.State != schema.Missing && !v.V
+}
 
-// Global returns the path of a status link about host as a whole.
-func (c *Context) Global(host, name string) string { return symlinktree.ActualPath(host, name) }
+// replayCode returns the first number of the link replay-code. A negative one counts even if the rest is broken.
+func (c *Context) replayCode(host string) int64 {
+	return value.LeadingInt(schema.ReplayCode.Of(c.Resource(), host).Text(c.Tree))
+}
 
 // Designated returns the host that the primary link names, or empty. If the link is broken, marsd uses its last valid
 // value. The actual primary shows which that was.
 func (c *Context) Designated() string {
-	path := c.Resource().PrimaryPath()
-	p := c.Value(path)
-	if p == symlinktree.NoHost {
-		return ""
+	switch p := schema.Primary.Of(c.Resource()).Read(c.Tree); p.State {
+	case schema.Present:
+		return p.V
+	case schema.Broken:
+		if actual := c.membersThat(schema.IsPrimary); len(actual) == 1 {
+			return actual[0]
+		}
 	}
-	if p != "" && symlinktree.CheckValue(path, p) != nil {
-		return c.onlyPrimary()
-	}
-	return p
+	return ""
 }
 
 // designatedOrLast returns the designated primary, or the last one while none is designated.
 func (c *Context) designatedOrLast() string {
-	return cmp.Or(c.Designated(), c.Value(c.Resource().LastPrimaryPath()))
+	return cmp.Or(c.Designated(), schema.LastPrimary.Of(c.Resource()).Get(c.Tree))
 }
 
-// onlyPrimary returns the actual primary if there is exactly one.
-func (c *Context) onlyPrimary() (host string) {
-	for _, h := range Members(c.Tree, c.Res) {
-		if c.On(c.Actual(h, "is-primary")) {
-			if host != "" {
-				return ""
-			}
-			host = h
-		}
-	}
-	return host
+// membersThat lists the members on which a switch or a state is on.
+func (c *Context) membersThat(flag schema.Flag) []string {
+	return slices.DeleteFunc(Members(c.Tree, c.Res), func(h string) bool { return !c.is(flag, h) })
 }

@@ -5,16 +5,16 @@ import (
 
 	"mars/cluster/history"
 	"mars/internal/growth"
-	"mars/logfile"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
 // LostPrimary returns the designated primary if its machine was reinstalled or restored, so that its disk is not used;
 // else empty. After marsadm secondary, the last primary counts.
 func LostPrimary(t Tree, r symlinktree.Resource) string {
-	p, _ := t.Get(r.PrimaryPath())
+	p := schema.Primary.Of(r).Get(t)
 	if p == symlinktree.NoHost {
-		p, _ = t.Get(r.LastPrimaryPath())
+		p = schema.LastPrimary.Of(r).Get(t)
 	}
 	if Unconfirmed(t, string(r), p) {
 		return p
@@ -46,7 +46,7 @@ func hasUsableDisk(t Tree, r symlinktree.Resource, host string) bool {
 // count; empty if there is none.
 func FullestCopy(t Tree, r symlinktree.Resource, lost string) (best string, bytes int64, why string) {
 	for _, m := range Members(t, string(r)) {
-		if _, replays := t.Get(r.ReplayPath(m)); m == lost || !replays || !hasUsableDisk(t, r, m) {
+		if m == lost || !schema.Replay.Of(r, m).Exists(t) || !hasUsableDisk(t, r, m) {
 			continue
 		}
 		b, w := Lacks(t, r, m, lost)
@@ -60,9 +60,8 @@ func FullestCopy(t Tree, r symlinktree.Resource, lost string) (best string, byte
 // RestoredBehind reports whether a lost primary was restored from a snapshot that is not newer than the replica of
 // host. Then its disk does not have the missing writes.
 func RestoredBehind(t Tree, r symlinktree.Resource, lost, host string) bool {
-	v, _ := t.Get(r.ActualPath(lost, symlinktree.RestoredAt))
-	at, err := logfile.ParsePosition(v)
-	if err != nil {
+	at, ok := schema.RestoredAt.Of(r, lost).Lookup(t)
+	if !ok {
 		return false
 	}
 	h := history.Read(t, r)
@@ -84,23 +83,14 @@ func MissingText(bytes int64, why string) string {
 // Unsynced returns why the disk of host is not consistent: its full sync has not ended, or replay has not passed the
 // sync end.
 func Unsynced(t Tree, r symlinktree.Resource, host string) error {
-	pos, _ := t.Get(r.SyncStatusPath(host))
-	if done, all := symlinktree.LeadingInt(pos), growth.Read(t, r, host).Replica; done < all {
+	if done, all := schema.SyncStatus.Of(r, host).Get(t), growth.Read(t, r, host).Replica; done < all {
 		return fmt.Errorf("the full sync of %s is not finished (%d of %d bytes)", host, done, all)
 	}
-	v, ok := t.Get(r.SyncPosPath(host))
-	if !ok {
-		return nil
-	}
-	end, err := symlinktree.ParseReplay(v)
-	if err != nil {
-		return fmt.Errorf("the end position of the sync of %s cannot be read: %w", host, err)
-	}
-	v, _ = t.Get(r.ReplayPath(host))
-	at, err := symlinktree.ParseReplay(v)
-	end.Min, end.Len = end.End(), 0
-	if err != nil || symlinktree.CompareReplay(at, end) < 0 {
-		return fmt.Errorf("the disk of %s is not consistent yet: replay stands at %s, but the full sync needs %s", host, v, end)
+	switch end, at := schema.SyncPos.Of(r, host).Read(t), schema.Replay.Of(r, host).Read(t); {
+	case end.State == schema.Broken:
+		return fmt.Errorf("the end position of the sync of %s cannot be read: %w", host, end.Err)
+	case end.State == schema.Present && (at.State != schema.Present || symlinktree.CompareReplay(at.V, syncEnd(end.V)) < 0):
+		return fmt.Errorf("the disk of %s is not consistent yet: replay stands at %s, but the full sync needs %s", host, at.Text, syncEnd(end.V))
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -68,8 +69,6 @@ func (f *Finding) worse(s Severity) *Finding {
 }
 
 func (x *finder) res() symlinktree.Resource { return symlinktree.Resource(x.r.Resource) }
-func (x *finder) todo(name string) string   { return x.res().TodoPath(x.r.Host, name) }
-func (x *finder) actual(name string) string { return x.res().ActualPath(x.r.Host, name) }
 func (x *finder) isDesignated() bool        { return x.r.Role == "Primary" || x.c.Designated() == x.r.Host }
 
 func (x *finder) membership() bool {
@@ -79,7 +78,7 @@ func (x *finder) membership() bool {
 	}
 	switch r.Kind {
 	case "guest":
-		x.add("guest", x.res().DevicePath(r.Host))
+		x.add("guest", schema.Device.Of(x.res(), x.r.Host).Path)
 	case "none":
 		x.add("outsider", "", "members", words(r.Members))
 	default:
@@ -91,10 +90,10 @@ func (x *finder) membership() bool {
 // leftCluster reports whether the host is not a member of the cluster any more.
 func (x *finder) leftCluster() bool {
 	hosts := Hosts(x.c.Tree)
-	if own, _ := x.c.Tree.Entry(symlinktree.IPPath(x.r.Host)); !own.IsDeleted() || len(hosts) == 0 {
+	if !schema.Address.Of(x.r.Host).Read(x.c.Tree).Deleted || len(hosts) == 0 {
 		return false
 	}
-	x.add("not-in-cluster", "", "peer", hosts[0], "addr", x.c.Value(symlinktree.IPPath(hosts[0])), "root", cmp.Or(x.c.Root, "/mars"))
+	x.add("not-in-cluster", "", "peer", hosts[0], "addr", schema.Address.Of(hosts[0]).Get(x.c.Tree), "root", cmp.Or(x.c.Root, "/mars"))
 	return true
 }
 
@@ -105,14 +104,14 @@ func (x *finder) daemon() bool {
 	}
 	x.findings = append(x.findings, *f)
 	if d := x.r.Disk; d.Present != nil && !*d.Present {
-		x.add("disk-missing", x.res().DataPath(x.r.Host))
+		x.add("disk-missing", schema.Disk.Of(x.res(), x.r.Host).Path)
 	}
 	return true
 }
 
 // daemon returns the condition of marsd on host; nil if it is alive.
 func (c *Context) daemon(host string) *Finding {
-	link := symlinktree.ActualPath(host, "time")
+	link := schema.Time.Of(host).Path
 	own := host == c.Node
 	for _, h := range []string{c.Node, host} { // a node that cannot store news knows nothing of the others
 		if f := c.treeFinding(h, "tree-unwritable", h); f != nil && !c.Contact(h).Ended {
@@ -126,7 +125,7 @@ func (c *Context) daemon(host string) *Finding {
 	case !k.Heard:
 		f = c.newFinding(host, "daemon-never", link)
 	case k.Ended:
-		f = c.newFinding(host, "daemon-stopped", symlinktree.ActualPath(host, "alive"))
+		f = c.newFinding(host, "daemon-stopped", schema.Alive.Of(host).Path)
 	case own && k.Silence > FreshAge || k.Silence >= c.Window:
 		f = c.newFinding(host, "daemon-silent", link, "age", HumanSeconds(k.Silence.Seconds()))
 		f.worse(c.limits().Silent.Rising(k.Silence.Seconds()))
@@ -139,7 +138,7 @@ func (c *Context) daemon(host string) *Finding {
 // role reports a designated primary that is not primary yet, and a primary that is not designated.
 func (x *finder) role() {
 	r := x.r
-	primary := x.res().PrimaryPath()
+	primary := schema.Primary.Of(x.res()).Path
 	switch r.Role {
 	case "ForcedPrimary":
 		for _, other := range r.ActualPrimaries {
@@ -171,7 +170,7 @@ func (x *finder) otherPrimary(other string) {
 		x.addUnreachable("old-primary-silent", other, "age", HumanSeconds(k.Silence.Seconds())).worse(x.c.limits().Silent.Rising(k.Silence.Seconds()))
 		return
 	}
-	x.add("several-primaries", x.res().PrimaryPath(), "primaries", words(x.r.ActualPrimaries), "other", other, "command", x.releaseCommand(x.c.Report(other).Device))
+	x.add("several-primaries", schema.Primary.Of(x.res()).Path, "primaries", words(x.r.ActualPrimaries), "other", other, "command", x.releaseCommand(x.c.Report(other).Device))
 }
 
 // remainsPrimary reports that another host, or none, is designated now.
@@ -180,14 +179,14 @@ func (x *finder) remainsPrimary() {
 	switch {
 	case slices.Contains(r.ActualPrimaries, designated):
 		if r.Device.OpenCount > 0 || !x.explained {
-			x.add("several-primaries", x.res().PrimaryPath(), "primaries", words(r.ActualPrimaries), "other", r.Host, "command", x.releaseCommand(r.Device))
+			x.add("several-primaries", schema.Primary.Of(x.res()).Path, "primaries", words(r.ActualPrimaries), "other", r.Host, "command", x.releaseCommand(r.Device))
 		}
 	case r.Device.OpenCount == 0 && designated != "":
-		x.add("primary-retires", x.actual("is-primary"), "host", designated, "other", r.Host)
+		x.add("primary-retires", schema.IsPrimary.Of(x.res(), x.r.Host).Path, "host", designated, "other", r.Host)
 	case r.Device.OpenCount == 0:
-		x.add("no-primary", x.res().PrimaryPath())
+		x.add("no-primary", schema.Primary.Of(x.res()).Path)
 	default:
-		x.add("remains-primary", x.actual("open-count"), "opens", fmt.Sprint(r.Device.OpenCount), "command", closeCommand(r.Device))
+		x.add("remains-primary", schema.OpenCount.Of(x.res(), x.r.Host).Path, "opens", fmt.Sprint(r.Device.OpenCount), "command", closeCommand(r.Device))
 	}
 }
 
@@ -196,7 +195,7 @@ func (x *finder) remainsPrimary() {
 func (x *finder) lastPrimaryInUse() bool {
 	for _, other := range x.r.ActualPrimaries {
 		if d := x.c.Report(other).Device; d.OpenCount > 0 && x.c.Alive(other) {
-			x.add("remains-primary", x.res().ActualPath(other, "open-count"), "host", other, "member", other, "opens", fmt.Sprint(d.OpenCount), "command", closeCommand(d))
+			x.add("remains-primary", schema.OpenCount.Of(x.res(), other).Path, "host", other, "member", other, "opens", fmt.Sprint(d.OpenCount), "command", closeCommand(d))
 			return true
 		}
 	}
@@ -210,11 +209,11 @@ func (x *finder) notYetPrimary() {
 		if other == r.Host {
 			continue
 		}
-		if opened := x.res().ActualPath(other, "open-count"); x.c.On(opened) {
-			x.add("primary-in-use", opened, "other", other, "command", closeCommand(x.c.Report(other).Device))
+		if opened := schema.OpenCount.Of(x.res(), other); opened.Get(x.c.Tree) != 0 {
+			x.add("primary-in-use", opened.Path, "other", other, "command", closeCommand(x.c.Report(other).Device))
 			return
 		}
-		x.add("primary-retires", x.res().ActualPath(other, "is-primary"), "other", other)
+		x.add("primary-retires", schema.IsPrimary.Of(x.res(), other).Path, "other", other)
 		return
 	}
 	if r.Sync.Rest > 0 {
@@ -226,7 +225,7 @@ func (x *finder) notYetPrimary() {
 			hint = ". No member has a complete copy. If none will come back, marsadm fake-sync " + r.Resource + " accepts this one without what it lacks"
 			command, at = "marsadm view "+r.Resource, r.Host
 		}
-		x.add("primary-syncing", x.res().SyncStatusPath(r.Host), "left", HumanNumber(float64(r.Sync.Rest)), "hint", hint, "command", command, "at", at)
+		x.add("primary-syncing", schema.SyncStatus.Of(x.res(), x.r.Host).Path, "left", HumanNumber(float64(r.Sync.Rest)), "hint", hint, "command", command, "at", at)
 		x.explained = true
 		return
 	}
@@ -234,7 +233,7 @@ func (x *finder) notYetPrimary() {
 	if left := r.Fetch.Rest + r.Replay.Rest; left > 0 {
 		reason = ": it replays " + HumanNumber(float64(left)) + " of log"
 	}
-	x.add("primary-recovering", x.actual("is-primary"), "reason", reason)
+	x.add("primary-recovering", schema.IsPrimary.Of(x.res(), x.r.Host).Path, "reason", reason)
 }
 
 func (x *finder) noSuchPrimary() bool {
@@ -242,11 +241,11 @@ func (x *finder) noSuchPrimary() bool {
 	if r.DesignatedPrimary == nil || slices.Contains(r.Members, *r.DesignatedPrimary) {
 		return false
 	}
-	last := x.c.Value(x.res().LastPrimaryPath())
+	last := schema.LastPrimary.Of(x.res()).Get(x.c.Tree)
 	if !slices.Contains(r.Members, last) {
 		last = r.Host
 	}
-	x.add("no-such-primary", x.res().PrimaryPath(), "members", words(r.Members), "last", last)
+	x.add("no-such-primary", schema.Primary.Of(x.res()).Path, "members", words(r.Members), "last", last)
 	return true
 }
 
@@ -256,13 +255,13 @@ const longRequest = 10 * time.Second
 func (x *finder) device() {
 	d := x.r.Device
 	if d.Error != 0 {
-		x.add("device-failed", x.actual("if-state"), "device", d.Path, "error", ErrnoText(fmt.Sprint(d.Error)))
+		x.add("device-failed", schema.LogError.Of(x.res(), x.r.Host).Path, "device", d.Path, "error", ErrnoText(fmt.Sprint(d.Error)))
 	}
 	if d.Users != nil && (x.message(message.KeySwap).Text != "" || message.LegacySwap(*d.Users)) {
-		x.add("swap-on-device", x.actual(symlinktree.DeviceUsersLink), "device", d.Path)
+		x.add("swap-on-device", schema.DeviceUsers.Of(x.res(), x.r.Host).Path, "device", d.Path)
 	}
 	if d.InFlight > 0 && d.CompletionAge != nil && *d.CompletionAge >= min(x.c.Window, longRequest).Seconds() {
-		x.add("device-hangs", x.actual("if-completion-stamp"), "device", d.Path, "count", fmt.Sprint(d.InFlight), "age", HumanSeconds(*d.CompletionAge)).
+		x.add("device-hangs", schema.SlowRequest.Of(x.res(), x.r.Host).Path, "device", d.Path, "count", fmt.Sprint(d.InFlight), "age", HumanSeconds(*d.CompletionAge)).
 			worse(x.c.limits().Silent.Rising(*d.CompletionAge))
 	}
 }
@@ -282,7 +281,7 @@ func (x *finder) messages() {
 
 // isCovered reports whether a finding says the same as a message of marsd.
 func (x *finder) isCovered(m MessageReport) bool {
-	if strings.HasSuffix(m.Key, "-space-low") && x.c.Int(symlinktree.ActualPath(x.r.Host, "emergency")) > 0 {
+	if strings.HasSuffix(m.Key, "-space-low") && schema.SpaceLevel.Of(x.r.Host).Get(x.c.Tree) > 0 {
 		return true // NodeFindings has emergency-level
 	}
 	return slices.ContainsFunc(x.findings, func(f Finding) bool {
@@ -293,7 +292,7 @@ func (x *finder) isCovered(m MessageReport) bool {
 func (x *finder) noProblem() {
 	r := x.r
 	if r.Role != "Primary" {
-		x.add("secondary-fine", x.res().ReplayPath(r.Host))
+		x.add("secondary-fine", schema.Replay.Of(x.res(), x.r.Host).Path)
 		return
 	}
 	use := "not in use"
@@ -303,7 +302,7 @@ func (x *finder) noProblem() {
 			use = "mounted on " + r.Device.MountPoint
 		}
 	}
-	x.add("primary-fine", x.actual("is-primary"), "device", r.Device.Path, "use", use)
+	x.add("primary-fine", schema.IsPrimary.Of(x.res(), x.r.Host).Path, "device", r.Device.Path, "use", use)
 }
 
 // source returns the source of the messages about the resource and the host of the report.

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"syscall"
 
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -15,25 +15,25 @@ import (
 // of that.
 func (x *finder) disk() bool {
 	r := x.r
-	attach := x.todo(symlinktree.SwitchAttach)
+	attach := schema.Attach.Of(x.res(), x.r.Host).Path
 	missing := r.Disk.Present != nil && !*r.Disk.Present
 	switch {
 	case x.c.Designated() == r.Host && x.withoutDisk(r.Host):
 	case missing && slices.Contains(r.ActualPrimaries, r.Host) && x.c.soundCopy(r.Host) != "":
-		x.add("disk-lost-primary", x.res().DataPath(r.Host), "sound", x.c.soundCopy(r.Host))
+		x.add("disk-lost-primary", schema.Disk.Of(x.res(), x.r.Host).Path, "sound", x.c.soundCopy(r.Host))
 	case missing:
-		x.add("disk-missing", x.res().DataPath(r.Host))
+		x.add("disk-missing", schema.Disk.Of(x.res(), x.r.Host).Path)
 	case Unconfirmed(x.c.Tree, r.Resource, r.Host): // replacedMachine reports it
 	case r.Disk.Error == -int64(syscall.ENOSPC):
-		x.add("disk-full", x.actual("disk-error"))
+		x.add("disk-full", schema.DiskError.Of(x.res(), x.r.Host).Path)
 	case r.Disk.Error != 0:
-		x.diskFailed(x.actual("disk-error"), ErrnoText(fmt.Sprint(r.Disk.Error)))
+		x.diskFailed(schema.DiskError.Of(x.res(), x.r.Host).Path, ErrnoText(fmt.Sprint(r.Disk.Error)))
 	case !r.Wanted.Attach && r.Active.Attach:
 		x.add("detaching", attach)
 	case !r.Wanted.Attach:
 		x.add("detached", attach)
 	case !r.Active.Attach && r.Log.Damage == "" && (r.Log.ReplayCode == nil || *r.Log.ReplayCode >= 0) && !OtherDisk(x.c.Tree, r.Resource, r.Host):
-		x.add("not-attached", x.actual("is-attached"), "reason", AttachError(x.c.Tree, x.res(), r.Host))
+		x.add("not-attached", schema.IsAttached.Of(x.res(), x.r.Host).Path, "reason", AttachError(x.c.Tree, x.res(), r.Host))
 	default:
 		if fault := x.diskFault(r.Host); fault != "" {
 			x.diskFailed(x.source().Link(message.KeyDisk), fault) // the disk still works, except for some sectors
@@ -74,7 +74,7 @@ func (x *finder) otherDisk() bool {
 	case x.c.designatedOrLast() == r.Host:
 		name = "disk-exchanged-last"
 	}
-	x.add(name, x.actual(symlinktree.DiskDiffers), "differ", fmt.Sprint(differ), "places", fmt.Sprint(places), "sound", sound)
+	x.add(name, schema.DiskDiffers.Of(x.res(), x.r.Host).Path, "differ", fmt.Sprint(differ), "places", fmt.Sprint(places), "sound", sound)
 	return true
 }
 
@@ -85,7 +85,7 @@ func (x *finder) replacedMachine() bool {
 	lost := LostPrimary(t, r)
 	if lost == "" {
 		if own {
-			x.add("unconfirmed", x.actual(symlinktree.Unconfirmed), "member", x.r.Host, "memberdisk", x.r.Disk.Path)
+			x.add("unconfirmed", schema.Unconfirmed.Of(x.res(), x.r.Host).Path, "member", x.r.Host, "memberdisk", x.r.Disk.Path)
 		}
 		return own
 	}
@@ -99,9 +99,9 @@ func (x *finder) replacedMachine() bool {
 	case RestoredBehind(t, r, lost, best):
 		name = "primary-replaced-behind"
 	}
-	x.add(name, r.ActualPath(lost, symlinktree.Unconfirmed), "lost", lost, "lostdisk", x.c.Value(r.DataPath(lost)), "best", best, "missing", MissingText(bytes, why))
+	x.add(name, schema.Unconfirmed.Of(r, lost).Path, "lost", lost, "lostdisk", schema.Disk.Of(r, lost).Get(x.c.Tree), "best", best, "missing", MissingText(bytes, why))
 	if own && lost != x.r.Host {
-		x.add("unconfirmed", x.actual(symlinktree.Unconfirmed), "member", x.r.Host, "memberdisk", x.r.Disk.Path)
+		x.add("unconfirmed", schema.Unconfirmed.Of(x.res(), x.r.Host).Path, "member", x.r.Host, "memberdisk", x.r.Disk.Path)
 	}
 	return true
 }
@@ -115,7 +115,7 @@ func (x *finder) sourceDiskFaulty() bool {
 		return false
 	}
 	link := message.Of(x.res(), p).Link(message.KeyDisk)
-	disk := x.c.Value(x.res().DataPath(p))
+	disk := schema.Disk.Of(x.res(), p).Get(x.c.Tree)
 	if sound := x.c.soundCopy(p); sound != "" && sound != x.r.Host {
 		x.add("source-failing", link, "sourcedisk", disk, "error", fault, "sound", sound)
 		return false
@@ -129,7 +129,7 @@ func (x *finder) sourceDiskFaulty() bool {
 func (c *Context) soundCopy(host string) (best string) {
 	var rest int64
 	for _, m := range Members(c.Tree, c.Res) {
-		if m == host || !c.Alive(m) || DiskFault(c.Tree, c.Resource(), m) != "" || c.Int(c.Actual(m, "disk-error")) != 0 ||
+		if m == host || !c.Alive(m) || DiskFault(c.Tree, c.Resource(), m) != "" || schema.DiskError.Of(c.Resource(), m).Get(c.Tree) != 0 ||
 			!c.Consistent(m, true) || c.BehindHole(m) != "" || c.refusedLog(m) != "" || c.Split().Found {
 			continue
 		}
@@ -142,7 +142,7 @@ func (c *Context) soundCopy(host string) (best string) {
 
 // DiskFault returns the last unacknowledged error of the disk of a host; "" if there is none.
 func DiskFault(t Tree, r symlinktree.Resource, host string) string {
-	if attached, _ := t.Get(r.ActualPath(host, "is-attached")); !symlinktree.Switch(attached) {
+	if !schema.IsAttached.Of(r, host).Get(t) {
 		return "" // it could not be opened: see AttachError
 	}
 	m := message.Of(r, host).Get(t, message.KeyDisk)
@@ -152,10 +152,9 @@ func DiskFault(t Tree, r symlinktree.Resource, host string) string {
 // DiskDifferences reads the link DiskDiffers: how many of the sampled blocks differ, and the position that the disk
 // should have.
 func DiskDifferences(t Tree, r symlinktree.Resource, host string) (differ, places int64, at string) {
-	v, _ := t.Get(r.ActualPath(host, symlinktree.DiskDiffers))
-	f := strings.SplitN(v, ",", 3)
-	if len(f) < 3 {
-		return 0, 0, ""
+	d, ok := schema.DiskDiffers.Of(r, host).Lookup(t)
+	if ok {
+		at = d.At.String()
 	}
-	return symlinktree.LeadingInt(f[0]), symlinktree.LeadingInt(f[1]), f[2]
+	return int64(d.Differ), int64(d.Places), at
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -31,15 +33,11 @@ func (x *finder) syncMode() {
 
 // modeAt returns the sync mode of a primary. While the link is broken, the earlier mode stays in force.
 func (x *finder) modeAt(primary string) symlinktree.SyncMode {
-	v, set := x.c.Tree.Get(x.res().SyncModePath())
-	if !set {
-		return symlinktree.SyncMode{}
+	mode := schema.SyncMode.Of(x.res()).Read(x.c.Tree)
+	if mode.State == schema.Broken {
+		return schema.SyncModeInForce.Of(x.res(), primary).Get(x.c.Tree)
 	}
-	mode, err := symlinktree.ParseSyncMode(v)
-	if err != nil {
-		mode, _ = symlinktree.ParseSyncMode(x.c.Value(x.c.Actual(primary, symlinktree.SyncModeLink)))
-	}
-	return mode
+	return mode.V
 }
 
 func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
@@ -58,15 +56,15 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 	}
 	unmet := mode.Patience == 0 && len(able) < mode.Members
 	certain := primary == x.c.Node || !slices.ContainsFunc(obstacles, func(o obstacle) bool { return o.silent })
-	long := slices.ContainsFunc(x.c.reportMessages(x.res().ActualDir(primary)), func(m MessageReport) bool { return m.Key == waitingMessage })
-	name, link := "flush-waits", x.c.Actual(primary, symlinktree.SyncWaitingLink)
+	long := slices.ContainsFunc(x.c.reportMessages(message.Of(x.res(), primary)), func(m MessageReport) bool { return m.Key == waitingMessage })
+	name, link := "flush-waits", schema.SyncWaiting.Of(x.c.Resource(), primary).Path
 	switch {
-	case long, unmet && certain && x.c.On(link):
+	case long, unmet && certain && schema.SyncWaiting.Of(x.res(), primary).Get(x.c.Tree) != 0:
 		if primary == x.r.Host { // an effect, whose advice is to look at the disk
 			x.findings = slices.DeleteFunc(x.findings, func(f Finding) bool { return f.Name == "device-hangs" })
 		}
 	case unmet && primary == x.c.Designated():
-		name, link = "flush-will-wait", x.res().SyncModePath()
+		name, link = "flush-will-wait", schema.SyncMode.Of(x.res()).Path
 	default:
 		return
 	}
@@ -115,10 +113,6 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 // confirms what it has fetched, if its replica is consistent. It need not replay.
 func (x *finder) obstacle(primary, m string) obstacle {
 	c, res := x.c, x.r.Resource
-	off := func(name string) bool {
-		v, ok := c.Tree.Get(c.Todo(m, name))
-		return ok && !symlinktree.Switch(v)
-	}
 	switch {
 	case c.Contact(m).Ended:
 		return obstacle{text: "marsd on " + m + " is stopped", command: "systemctl start marsd", at: m}
@@ -129,21 +123,21 @@ func (x *finder) obstacle(primary, m string) obstacle {
 		return obstacle{text: "the disk of " + m + " is not a replica"}
 	case diverged(c.history(), m, primary):
 		return obstacle{text: m + " is in a split brain with " + primary}
-	case c.On(c.Actual(m, "is-primary")):
+	case c.is(schema.IsPrimary, m):
 		return obstacle{text: m + " is also primary"}
 	case c.BehindHole(m) != "":
 		return obstacle{text: "the replica on " + m + " is out of date"}
-	case off(symlinktree.SwitchAttach):
+	case c.isOff(schema.Attach, m):
 		return obstacle{text: "the disk of " + m + " is detached", command: "marsadm up " + res, at: m}
-	case off(symlinktree.SwitchConnect):
+	case c.isOff(schema.Connect, m):
 		return obstacle{text: "fetching is paused on " + m, command: "marsadm resume-fetch " + res, at: m}
-	case !c.On(c.Actual(m, "is-attached")):
+	case !c.is(schema.IsAttached, m):
 		return obstacle{text: "marsd on " + m + " has not opened its disk", passes: AttachError(c.Tree, x.res(), m) == ""}
-	case c.SyncRest(m) > 0 && off(symlinktree.SwitchSync):
+	case c.SyncRest(m) > 0 && c.isOff(schema.AllowSync, m):
 		return obstacle{text: "the full sync of " + m + " is paused", command: "marsadm resume-sync " + res, at: m}
 	case Unsynced(c.Tree, x.res(), m) != nil:
 		return obstacle{text: "the full sync of " + m + " has not ended"}
-	case c.On(c.Actual(m, "has-emergency")), c.Int(c.Global(m, "emergency")) >= fetchStopLevel:
+	case c.is(schema.HasEmergency, m), schema.SpaceLevel.Of(m).Get(c.Tree) >= fetchStopLevel:
 		return obstacle{text: m + " has no space for logs"}
 	}
 	return obstacle{}

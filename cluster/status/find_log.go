@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -25,10 +26,10 @@ func (x *finder) beforeGap() bool {
 		return false
 	}
 	w := *x.r.BehindHole
-	if x.c.On(x.res().ActualPath(w, "has-emergency")) {
+	if x.c.is(schema.HasEmergency, w) {
 		return x.emergencyOn(w)
 	}
-	x.add("before-gap", x.res().ReplayPath(x.r.Host), "behind", x.r.Host, "writer", w, "position", x.r.Log.Position)
+	x.add("before-gap", schema.Replay.Of(x.res(), x.r.Host).Path, "behind", x.r.Host, "writer", w, "position", x.r.Log.Position)
 	return true
 }
 
@@ -39,7 +40,7 @@ func (x *finder) emergency() bool {
 		}
 	}
 	p := cmp.Or(x.c.Designated(), x.r.Host)
-	return x.c.On(x.res().ActualPath(p, "has-emergency")) && x.emergencyOn(p)
+	return x.c.is(schema.HasEmergency, p) && x.emergencyOn(p)
 }
 
 // LogStopLevel is the level of actual-H/emergency at which primaries go into emergency mode.
@@ -55,7 +56,7 @@ func EmergencyMessage(res, host, cause string) string {
 func (x *finder) emergencyOn(host string) bool {
 	reason := message.Of(x.res(), host).Get(x.c.Tree, message.KeyEmergency).Reason
 	cause, use, command, at, full := reason.Arg(message.Cause), "", "marsadm why "+x.r.Resource, host, false
-	limit, level := x.c.Int(x.res().TodoPath(host, symlinktree.SwitchEmergencyLimit)), x.c.Int(symlinktree.ActualPath(host, "emergency"))
+	limit, level := schema.EmergencyLimit.Of(x.res(), host).Get(x.c.Tree), schema.SpaceLevel.Of(host).Get(x.c.Tree)
 	switch {
 	case level < LogStopLevel && limit > 0 && (cause == "" || reason.Code == message.EmergencyLimit):
 		cause = fmt.Sprintf("less than its emergency limit of %d%% of the space for logs is free", limit)
@@ -70,7 +71,7 @@ func (x *finder) emergencyOn(host string) bool {
 			use, command, at = x.c.spaceUse(host)
 		}
 	}
-	x.add("emergency", x.res().ActualPath(host, "has-emergency"), "writer", host, "reason", cause, "use", use, "command", command, "at", at).logSpaceFull = full
+	x.add("emergency", schema.HasEmergency.Of(x.res(), host).Path, "writer", host, "reason", cause, "use", use, "command", command, "at", at).logSpaceFull = full
 	return true
 }
 
@@ -93,11 +94,11 @@ func (x *finder) logDamage() bool {
 		} else if best != "" && lacks == 0 && why == "" {
 			name = "log-damaged-elsewhere"
 		}
-		x.add(name, x.actual(symlinktree.LogDamage), "position", at, "bytes", fmt.Sprint(lost), "best", best)
+		x.add(name, schema.LogDamage.Of(x.res(), x.r.Host).Path, "position", at, "bytes", fmt.Sprint(lost), "best", best)
 	case r.Log.ReplayCode != nil && *r.Log.ReplayCode < 0:
 		x.copyDamage()
 	case r.Orphan && r.BehindHole == nil && r.Split == nil && x.logLost():
-		x.add("log-missing", x.res().ReplayPath(r.Host), "position", r.Log.Position)
+		x.add("log-missing", schema.Replay.Of(x.res(), x.r.Host).Path, "position", r.Log.Position)
 	default:
 		return false
 	}
@@ -107,24 +108,24 @@ func (x *finder) logDamage() bool {
 // logLost reports whether no member has the log that replay needs next. A log that is only missing here will be
 // fetched.
 func (x *finder) logLost() bool {
-	rep, err := symlinktree.ParseReplay(x.c.Value(x.res().ReplayPath(x.r.Host)))
-	if err != nil {
+	rep, ok := schema.Replay.Of(x.res(), x.r.Host).Lookup(x.c.Tree)
+	if !ok {
 		return true
 	}
-	log, _ := x.c.Tree.Entry(x.res().LogPath(rep.Seq, rep.Origin))
-	return log.IsDeleted() || x.c.Alive(x.c.Designated()) && x.message(message.KeyFetch).Reason.Code == message.NoSource
+	return schema.Log.Of(x.res(), rep.Seq, rep.Origin).Read(x.c.Tree).Deleted ||
+		x.c.Alive(x.c.Designated()) && x.message(message.KeyFetch).Reason.Code == message.NoSource
 }
 
 // copyDamage reports that replay has failed at a damaged place in a copy of a log.
 func (x *finder) copyDamage() {
 	r, p := x.r, x.c.Designated()
-	at, _ := symlinktree.ParseReplay(x.c.Value(x.res().ReplayPath(r.Host)))
+	at := schema.Replay.Of(x.res(), r.Host).Get(x.c.Tree)
 	name, where, best := "replay-damaged", "", ""
 	l := connection{command: "marsadm view --watch " + r.Resource, commandHost: r.Host}
 	switch number := *r.Log.ReplayCode; {
 	case x.message("wrn-log-refetch").Text != "":
 		where = "The log is damaged at its source, too"
-		if disk, err := symlinktree.ParseReplay(x.c.Value(x.res().ReplayPath(p))); err == nil && disk.Log() == at.Log() {
+		if disk, ok := schema.Replay.Of(x.res(), p).Lookup(x.c.Tree); ok && disk.Log() == at.Log() {
 			name = "replay-damaged-source" // a new copy of that disk would also start in front of the damage
 		}
 	case number == -int64(syscall.ENOENT) && p != r.Host:
@@ -153,18 +154,20 @@ func (x *finder) copyDamage() {
 			name = "replay-damaged-elsewhere"
 		}
 	}
-	x.add(name, x.actual("replay-code"), "position", r.Log.Position, "error", ErrnoText(r.Log.ReplayText), "where", where, "best", best, "hint", l.hint, "command", l.command, "at", l.commandHost)
+	x.add(name, schema.ReplayCode.Of(x.res(), x.r.Host).Path, "position", r.Log.Position, "error", ErrnoText(r.Log.ReplayText), "where", where, "best", best, "hint", l.hint, "command", l.command, "at", l.commandHost)
 }
 
 // OwnDamage returns the position at which host's own log is damaged, and the number of bytes of log behind it; empty if
 // it is not damaged.
 func OwnDamage(t Tree, r symlinktree.Resource, host string) (at string, lost int64) {
-	v, _ := t.Get(r.ActualPath(host, symlinktree.LogDamage))
-	i := strings.LastIndexByte(v, ',')
-	if i < 0 {
-		return "", 0
+	switch d := schema.LogDamage.Of(r, host).Read(t); d.State {
+	case schema.Present:
+		return d.V.At.String(), d.V.Lost
+	case schema.Broken: // it still says that there is damage
+		at, _, _ = strings.Cut(d.Text, ",")
+		return at, 0
 	}
-	return v[:i], symlinktree.LeadingInt(v[i+1:])
+	return "", 0
 }
 
 // broken reports broken links, with the value in force and the command that sets the link again.
@@ -186,8 +189,10 @@ func (x *finder) valueInForce(path string) string {
 
 // repairCommand returns the command that sets a broken link again, and the host to type it on.
 func (x *finder) repairCommand(path, value string) (command, at string) {
-	verbs := map[string]string{x.res().PrimaryPath(): "primary", x.todo(symlinktree.SwitchAttach): "attach", x.todo(symlinktree.SwitchConnect): "resume-fetch",
-		x.todo(symlinktree.SwitchAllowReplay): "resume-replay", x.todo(symlinktree.SwitchSync): "resume-sync"}
+	res, host := x.res(), x.r.Host
+	verbs := map[string]string{schema.Primary.Of(res).Path: "primary", schema.Attach.Of(res, host).Path: "attach",
+		schema.Connect.Of(res, host).Path: "resume-fetch", schema.AllowReplay.Of(res, host).Path: "resume-replay",
+		schema.AllowSync.Of(res, host).Path: "resume-sync"}
 	if verb, ok := verbs[path]; ok {
 		if at = x.r.Host; verb == "primary" && len(x.r.ActualPrimaries) == 1 {
 			at = x.r.ActualPrimaries[0]

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"mars/internal/message"
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // replicas reports problems of the other members that prevent them from taking over.
@@ -17,12 +17,12 @@ func (x *finder) replicas() {
 		}
 		if m.Unconfirmed {
 			if m.Host != x.c.Designated() { // primary-replaced covers that one
-				x.add("unconfirmed", x.res().ActualPath(m.Host, symlinktree.Unconfirmed), "member", m.Host, "memberdisk", x.c.Value(x.res().DataPath(m.Host)))
+				x.add("unconfirmed", schema.Unconfirmed.Of(x.res(), m.Host).Path, "member", m.Host, "memberdisk", schema.Disk.Of(x.res(), m.Host).Get(x.c.Tree))
 			}
 			continue
 		}
 		if x.r.Role == "Primary" && !x.r.Emergency && BehindHole(x.c.Tree, x.r.Resource, m.Host) != "" {
-			x.add("replica-before-gap", x.res().ReplayPath(m.Host), "member", m.Host)
+			x.add("replica-before-gap", schema.Replay.Of(x.res(), m.Host).Path, "member", m.Host)
 		}
 		if x.secretDiffers(m.Host) || x.reported[m.Host] {
 			continue
@@ -32,7 +32,7 @@ func (x *finder) replicas() {
 			continue
 		}
 		if m.Stopped {
-			x.add("replica-stopped", symlinktree.ActualPath(m.Host, "alive"), "member", m.Host)
+			x.add("replica-stopped", schema.Alive.Of(m.Host).Path, "member", m.Host)
 			continue
 		}
 		if x.silentMember(m.Host, "replica-unheard", "replica-silent") {
@@ -58,7 +58,7 @@ func (x *finder) replicas() {
 
 // syncing reports the full sync of a reachable member, with the findings that this member has itself.
 func (x *finder) syncing(member string) bool {
-	if x.c.SyncRest(member) == 0 || !x.c.On(x.res().TodoPath(member, symlinktree.SwitchAttach)) {
+	if x.c.SyncRest(member) == 0 || !x.c.is(schema.Attach, member) {
 		return false
 	}
 	if p := x.c.Designated(); p != "" && p != x.r.Host && x.secretDiffers(p) {
@@ -75,31 +75,27 @@ func (x *finder) syncing(member string) bool {
 // paused reports a reachable member on which a switch is off that it needs, with the conditions that this member finds
 // itself.
 func (x *finder) paused(m string) *Finding {
-	off := func(name string) bool {
-		v, ok := x.c.Tree.Get(x.res().TodoPath(m, name))
-		return ok && !symlinktree.Switch(v)
-	}
-	add := func(name, by string, left int64) *Finding {
-		f := x.add(name, x.res().TodoPath(m, by), "host", m, "member", m, "left", HumanNumber(float64(left)))
+	add := func(name string, by schema.Flag, left int64) *Finding {
+		f := x.add(name, by.Of(x.res(), m).Path, "host", m, "member", m, "left", HumanNumber(float64(left)))
 		f.State = "" // the state words belong to the host of the report
 		return f
 	}
 	switch a := x.c.Amounts(m); {
-	case off(symlinktree.SwitchAttach):
-		return add("detached", symlinktree.SwitchAttach, 0)
-	case off(symlinktree.SwitchConnect):
+	case x.c.isOff(schema.Attach, m):
+		return add("detached", schema.Attach, 0)
+	case x.c.isOff(schema.Connect, m):
 		f := x.fetchPaused(m, HumanNumber(float64(a.FetchRest())))
 		f.State = ""
 		return f
-	case off(symlinktree.SwitchAllowReplay):
-		return add("replay-paused", symlinktree.SwitchAllowReplay, a.ReplayRest())
+	case x.c.isOff(schema.AllowReplay, m):
+		return add("replay-paused", schema.AllowReplay, a.ReplayRest())
 	}
 	return nil
 }
 
 // behind reports a member whose disk is old. Writes in its log are not lost.
 func (x *finder) behind(m ReplicaReport) *Finding {
-	link, age := x.res().ReplayPath(m.Host), HumanSeconds(*m.Lag)
+	link, age := schema.Replay.Of(x.res(), m.Host).Path, HumanSeconds(*m.Lag)
 	lacks, log := x.missingLogAge(m.Host, x.c.Amounts(m.Host).FetchRest())
 	if lacks {
 		return x.add("replica-behind", link, "member", m.Host, "age", age)
@@ -112,9 +108,9 @@ const fetchStopLevel = 3
 
 // spaceLow reports a reachable member that has no space for new logs.
 func (x *finder) spaceLow(m ReplicaReport) {
-	link := symlinktree.ActualPath(m.Host, "emergency")
-	if level := x.c.Int(link); level >= fetchStopLevel && x.c.Alive(m.Host) {
-		x.add("replica-full", link, "member", m.Host, "level", fmt.Sprint(level))
+	link := schema.SpaceLevel.Of(m.Host)
+	if level := link.Get(x.c.Tree); level >= fetchStopLevel && x.c.Alive(m.Host) {
+		x.add("replica-full", link.Path, "member", m.Host, "level", fmt.Sprint(level))
 	}
 }
 
@@ -125,16 +121,16 @@ func (x *finder) unusable(member string) {
 		return
 	}
 	r := x.res()
-	switch disk, replay := r.ActualPath(member, "disk-error"), r.ActualPath(member, "replay-code"); {
+	switch disk := schema.DiskError.Of(r, member); {
 	case OtherDisk(x.c.Tree, x.r.Resource, member):
-		x.add("replica-unusable", r.ActualPath(member, symlinktree.DiskDiffers), "member", member, "state", x.c.Diskstate(member))
-	case x.c.Int(disk) != 0:
-		x.add("replica-unusable", disk, "member", member, "state", x.c.Diskstate(member))
+		x.add("replica-unusable", schema.DiskDiffers.Of(r, member).Path, "member", member, "state", x.c.Diskstate(member))
+	case disk.Get(x.c.Tree) != 0:
+		x.add("replica-unusable", disk.Path, "member", member, "state", x.c.Diskstate(member))
 	case x.c.refusedLog(member) != "":
 		x.add("replica-unusable", message.Of(r, member).Link(message.KeyRefused), "member", member, "state", "replay has refused a log: "+x.c.refusedLog(member))
-	case symlinktree.LeadingInt(x.c.Value(replay)) < 0:
-		x.add("replica-unusable", replay, "member", member, "state", x.c.Diskstate(member))
-	case x.c.On(r.TodoPath(member, symlinktree.SwitchAttach)) && !x.c.On(r.ActualPath(member, "is-attached")) && x.longUnattached(member):
-		x.add("replica-unusable", r.ActualPath(member, "is-attached"), "member", member, "state", x.c.Diskstate(member)+AttachError(x.c.Tree, r, member))
+	case x.c.replayCode(member) < 0:
+		x.add("replica-unusable", schema.ReplayCode.Of(r, member).Path, "member", member, "state", x.c.Diskstate(member))
+	case x.c.is(schema.Attach, member) && !x.c.is(schema.IsAttached, member) && x.longUnattached(member):
+		x.add("replica-unusable", schema.IsAttached.Of(r, member).Path, "member", member, "state", x.c.Diskstate(member)+AttachError(x.c.Tree, r, member))
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -32,7 +33,7 @@ func (x *finder) primaryDisk() bool {
 	if p == x.r.Host || !slices.Contains(x.r.Members, p) || Unconfirmed(x.c.Tree, x.r.Resource, p) || !x.c.Contact(p).Within(x.c.silenceLimit()) || x.withoutDisk(p) {
 		return false
 	}
-	switch disk := x.c.Int(x.res().ActualPath(p, "disk-error")) != 0 || x.diskFault(p) != ""; {
+	switch disk := schema.DiskError.Of(x.res(), p).Get(x.c.Tree) != 0 || x.diskFault(p) != ""; {
 	case slices.Contains(x.r.ActualPrimaries, p) && disk && x.r.Sync.Rest == 0: // sourceDiskFaulty covers the other case
 		y := x.finderFor(p)
 		y.disk()
@@ -50,14 +51,14 @@ func (x *finder) primaryDisk() bool {
 // servesNothing reports whether no member has had a device for some seconds, although p is designated. A start and a
 // handover take less.
 func (x *finder) servesNothing(p string) bool {
-	since := max(x.c.stamp(x.res().PrimaryPath()), x.c.stamp(x.res().ActualPath(p, "is-primary")))
+	since := max(x.c.stamp(schema.Primary.Of(x.res()).Path), x.c.stamp(schema.IsPrimary.Of(x.res(), p).Path))
 	return len(x.r.ActualPrimaries) == 0 && x.c.Age(since) > FreshAge && x.longUnattached(p)
 }
 
 // longUnattached reports whether a member has had enough time to open its disk, since marsd started, or the disk was
 // opened or closed.
 func (x *finder) longUnattached(member string) bool {
-	since := max(x.c.stamp(symlinktree.ActualPath(member, "alive")), x.c.stamp(x.res().ActualPath(member, "is-attached")), x.c.stamp(x.res().TodoPath(member, symlinktree.SwitchAttach)))
+	since := max(x.c.stamp(schema.Alive.Of(member).Path), x.c.stamp(schema.IsAttached.Of(x.res(), member).Path), x.c.stamp(schema.Attach.Of(x.res(), member).Path))
 	return x.c.Age(since) > FreshAge
 }
 
@@ -65,13 +66,13 @@ func (x *finder) longUnattached(member string) bool {
 func (x *finder) withoutDisk(p string) bool {
 	r, t := x.res(), x.c.Tree
 	other := OtherDisk(t, x.r.Resource, p)
-	damage := x.c.Value(r.ActualPath(p, symlinktree.LogDamage))
+	damage := schema.LogDamage.Of(r, p).Read(t).State
 	switch {
-	case Unconfirmed(t, x.r.Resource, p), !x.servesNothing(p), x.c.On(r.ActualPath(p, "is-attached")), !x.c.On(r.TodoPath(p, symlinktree.SwitchAttach)):
+	case Unconfirmed(t, x.r.Resource, p), !x.servesNothing(p), x.c.is(schema.IsAttached, p), !x.c.is(schema.Attach, p):
 		return false
 	case other && p == x.r.Host: // otherDisk reports more
 		return false
-	case damage != "" && damage != "0", x.c.Int(r.ActualPath(p, "replay-code")) < 0, x.c.refusedLog(p) != "": // logDamage reports it
+	case damage == schema.Present, damage == schema.Broken, x.c.replayCode(p) < 0, x.c.refusedLog(p) != "": // logDamage reports it
 		return false
 	}
 	reason := ": it is another one, or empty"
@@ -80,7 +81,8 @@ func (x *finder) withoutDisk(p string) bool {
 	}
 	sound, name, lacks := x.c.soundCopy(p), "primary-without-disk", ""
 	bytes, why := Lacks(t, r, sound, p)
-	complete := x.c.Value(r.ActualPath(p, symlinktree.LogRecovered)) != "0" // the other member can fetch what it lacks
+	recovered, known := schema.LogRecovered.Of(r, p).Lookup(t)
+	complete := recovered || !known // the other member can fetch what it lacks
 	switch {
 	case sound == "":
 		name = "primary-without-disk-alone"
@@ -89,9 +91,9 @@ func (x *finder) withoutDisk(p string) bool {
 	case !other && !complete:
 		name, lacks = "primary-without-disk-ahead", sound+" has everything that "+p+" had published, but can lack its last writes"
 	}
-	f := x.add(name, r.ActualPath(p, "is-attached"), "lost", p, "lostdisk", x.c.Value(r.DataPath(p)), "sound", sound, "lacks", lacks, "reason", reason)
+	f := x.add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", schema.Disk.Of(r, p).Get(x.c.Tree), "sound", sound, "lacks", lacks, "reason", reason)
 	f.About = p
-	if fetch, ok := t.Get(r.TodoPath(sound, symlinktree.SwitchConnect)); ok && !symlinktree.Switch(fetch) && name == "primary-without-disk" {
+	if x.c.isOff(schema.Connect, sound) && name == "primary-without-disk" {
 		f.Action = "marsadm resume-fetch " + x.r.Resource + "; " + f.Action
 	}
 	return true
@@ -100,7 +102,7 @@ func (x *finder) withoutDisk(p string) bool {
 // AttachError returns the message of marsd of host about a disk that it cannot open, after a colon; "" if there is
 // none.
 func AttachError(t Tree, r symlinktree.Resource, host string) string {
-	if attached, _ := t.Get(r.ActualPath(host, "is-attached")); symlinktree.Switch(attached) {
+	if schema.IsAttached.Of(r, host).Get(t) {
 		return ""
 	}
 	for _, key := range []string{message.KeyDisk, "err-attach", "err-transition"} {

@@ -1,21 +1,19 @@
 package status
 
 import (
-	"cmp"
 	"slices"
 
 	"mars/internal/message"
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // refusedLog returns why replay on host has refused a log; empty if it has not.
 func (c *Context) refusedLog(host string) string {
-	link := message.Of(c.Resource(), host).Link(message.KeyRefused)
-	v, ok := c.Tree.Get(link)
-	if !ok || !Says(message.KeyRefused, v, 0) {
-		return ""
+	v := message.Of(c.Resource(), host).Read(c.Tree, message.KeyRefused)
+	if v.State == schema.Broken {
+		return v.Text
 	}
-	return cmp.Or(MessageText(c.Tree, link), v)
+	return v.V.Text
 }
 
 // canTakeOver reports whether a forced takeover by host ends with a device.
@@ -37,7 +35,7 @@ func (x *finder) logRefused(text string) {
 	}
 	res, hint := x.r.Resource, ""
 	command := forcedTakeoverOf(res)
-	if x.r.Split == nil && isAhead(x.c.history(), best, x.r.Host) && symlinktree.LeadingInt(x.r.Log.ReplayText) < 0 {
+	if x.r.Split == nil && isAhead(x.c.history(), best, x.r.Host) && x.c.replayCode(x.r.Host) < 0 {
 		command = "marsadm primary " + res // it waits for the position of any other primary
 	}
 	if !x.reachable(best) {

@@ -6,7 +6,7 @@ import (
 	"math"
 
 	"mars/internal/message"
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // replication reports what prevents a secondary from copying and replaying the logs of its primary.
@@ -23,7 +23,7 @@ func (x *finder) replication() {
 			f.worse(Critical)
 		}
 	}
-	f := x.add("not-consistent", x.res().SyncPosPath(r.Host))
+	f := x.add("not-consistent", schema.SyncPos.Of(x.res(), x.r.Host).Path)
 	if delay := x.c.replayDelay(r.Host); delay > 0 {
 		f.Effect += fmt.Sprintf(". Its replay is delayed by %s; marsadm set-replay-delay %s 0 ends that", SpanText(delay), r.Resource)
 	}
@@ -37,9 +37,9 @@ func (x *finder) sync() {
 	left := HumanNumber(float64(r.Sync.Rest))
 	switch {
 	case !r.Wanted.Sync:
-		x.add("sync-paused", x.todo(symlinktree.SwitchSync), "left", left, "done", fmt.Sprintf("%.0f %%", math.Floor(100*r.Sync.Progress())))
+		x.add("sync-paused", schema.AllowSync.Of(x.res(), x.r.Host).Path, "left", left, "done", fmt.Sprintf("%.0f %%", math.Floor(100*r.Sync.Progress())))
 	case r.Active.Sync:
-		x.add("sync-running", x.res().SyncStatusPath(r.Host), "left", left, "remaining", remaining(r.Sync))
+		x.add("sync-running", schema.SyncStatus.Of(x.res(), x.r.Host).Path, "left", left, "remaining", remaining(r.Sync))
 	default:
 		x.syncWaiting(left)
 	}
@@ -58,14 +58,14 @@ func (x *finder) syncWaiting(left string) {
 			l.reason += " for " + HumanSeconds(k.Silence.Seconds())
 		}
 	}
-	begun := x.c.stamp(x.todo(symlinktree.SwitchSync))
+	begun := x.c.stamp(schema.AllowSync.Of(x.res(), x.r.Host).Path)
 	if r := x.r; r.Sync.Pos == 0 {
-		begun = max(begun, x.c.stamp(x.res().SyncStatusPath(r.Host)), x.c.stamp(x.res().DataPath(r.Host)))
+		begun = max(begun, x.c.stamp(schema.SyncStatus.Of(x.res(), x.r.Host).Path), x.c.stamp(schema.Disk.Of(x.res(), x.r.Host).Path))
 	}
 	if l.reason != "" {
 		x.reported[p] = true
 	} else if x.c.Age(begun) <= FreshAge {
-		x.add("sync-starting", x.res().SyncStatusPath(x.r.Host), "left", left)
+		x.add("sync-starting", schema.SyncStatus.Of(x.res(), x.r.Host).Path, "left", left)
 		return
 	} else {
 		m := x.message(message.KeySyncStart, "wrn-sync-stalled")
@@ -78,7 +78,7 @@ func (x *finder) syncWaiting(left string) {
 			l.command, l.reason = "marsadm get-global-sync-limit-value", ": for its turn (sync-limit), or for "+words([]string{p})
 		}
 	}
-	x.add("sync-waiting", x.actual("is-syncing"), "left", left, "reason", l.reason, "hint", l.hint, "command", l.command, "at", l.commandHost)
+	x.add("sync-waiting", schema.IsSyncing.Of(x.res(), x.r.Host).Path, "left", left, "reason", l.reason, "hint", l.hint, "command", l.command, "at", l.commandHost)
 }
 
 func (x *finder) fetch() {
@@ -98,14 +98,14 @@ func (x *finder) fetch() {
 	case r.Fetch.Rest > 0 && !r.Active.Fetch:
 		x.fetchStalled(left)
 	case r.Fetch.Rest > 0:
-		x.add("fetch-running", x.actual("is-copying"), "left", left, "remaining", remaining(r.Fetch))
+		x.add("fetch-running", schema.IsCopying.Of(x.res(), x.r.Host).Path, "left", left, "remaining", remaining(r.Fetch))
 	}
 }
 
 // fetchPaused reports a member on which fetch is off. While the primary is silent, that is a step of a failover, so the
 // advice is not resume-fetch.
 func (x *finder) fetchPaused(host, left string) *Finding {
-	p, link := x.c.Designated(), x.res().TodoPath(host, symlinktree.SwitchConnect)
+	p, link := x.c.Designated(), schema.Connect.Of(x.res(), host).Path
 	k := x.c.Contact(p)
 	if p == "" || !k.Heard || k.Within(x.c.silenceLimit()) || x.secretDiffers(p) || x.successor(p) != host {
 		return x.add("fetch-paused", link, "host", host, "member", host, "left", left)
@@ -124,7 +124,7 @@ func (x *finder) fetchStalled(left string) {
 		x.reported[p] = true
 	case code == message.EmergencyLimit:
 		l.hint, l.command, l.commandHost = "", "marsadm set-emergency-limit "+x.r.Resource+" 0", x.r.Host
-	case code == message.NoSpace, m.Text == "" && x.c.Int(symlinktree.ActualPath(x.r.Host, "emergency")) >= fetchStopLevel: // the message may not have been written
+	case code == message.NoSpace, m.Text == "" && schema.SpaceLevel.Of(x.r.Host).Get(x.c.Tree) >= fetchStopLevel: // the message may not have been written
 		full = true
 		l.hint, l.command, l.commandHost = x.c.spaceUse(x.r.Host)
 	case code == message.TimedOut:
@@ -137,7 +137,7 @@ func (x *finder) fetchStalled(left string) {
 	if l.reason == "" {
 		l.reason = quote(m)
 	}
-	x.add("fetch-stalled", x.actual("is-copying"), "left", left, "reason", l.reason, "hint", l.hint, "command", l.command, "at", l.commandHost).logSpaceFull = full
+	x.add("fetch-stalled", schema.IsCopying.Of(x.res(), x.r.Host).Path, "left", left, "reason", l.reason, "hint", l.hint, "command", l.command, "at", l.commandHost).logSpaceFull = full
 }
 
 func (x *finder) replay() {
@@ -148,15 +148,15 @@ func (x *finder) replay() {
 	left := HumanNumber(float64(r.Replay.Rest))
 	switch {
 	case !r.Wanted.Replay:
-		x.add("replay-paused", x.todo(symlinktree.SwitchAllowReplay), "left", left)
+		x.add("replay-paused", schema.AllowReplay.Of(x.res(), x.r.Host).Path, "left", left)
 	case r.Replay.Rest > 0 && !r.Active.Replay:
-		x.add("replay-stalled", x.actual("is-replaying"), "left", left)
+		x.add("replay-stalled", schema.IsReplaying.Of(x.res(), x.r.Host).Path, "left", left)
 	case r.Replay.Rest > 0:
 		progress := remaining(r.Replay)
 		if delay := x.c.replayDelay(r.Host); delay > 0 {
 			progress = ", and stays " + SpanText(delay) + " behind on purpose (marsadm set-replay-delay)"
 		}
-		x.add("replay-running", x.res().ReplayPath(r.Host), "left", left, "remaining", cmp.Or(quote(x.message("inf-disk-held")), progress))
+		x.add("replay-running", schema.Replay.Of(x.res(), x.r.Host).Path, "left", left, "remaining", cmp.Or(quote(x.message("inf-disk-held")), progress))
 	}
 }
 
@@ -165,7 +165,7 @@ func (x *finder) amounts() {
 	if x.r.Role != "Secondary" {
 		return
 	}
-	limits, link := x.c.limits(), x.res().ReplayPath(x.r.Host)
+	limits, link := x.c.limits(), schema.Replay.Of(x.res(), x.r.Host).Path
 	if s := limits.Lag.Rising(x.r.BehindSeconds() - x.c.replayDelay(x.r.Host)); s > Info {
 		if lacks, log := x.missingLogAge(x.r.Host, x.r.Fetch.Rest); lacks {
 			x.add("behind", link, "age", HumanSeconds(x.r.BehindSeconds())).worse(s)
@@ -194,7 +194,7 @@ func (x *finder) missingLogAge(host string, rest int64) (lacks bool, text string
 
 // replayDelay returns how many seconds host has to stay behind (set-replay-delay).
 func (c *Context) replayDelay(host string) float64 {
-	return float64(c.Int(c.Todo(host, symlinktree.ReplayDelay)))
+	return float64(schema.ReplayDelay.Of(c.Resource(), host).Get(c.Tree))
 }
 
 // BehindSeconds returns how many seconds the disk is behind the primary; 0 if it lacks no known writes.

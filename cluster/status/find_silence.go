@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // nodesPerExtraSecond is the number of nodes in the cluster for which the interval between heartbeats to other nodes
@@ -77,7 +77,7 @@ func (x *finder) silentMember(member, never, silent string, values ...string) bo
 // suggests.
 func (x *finder) addUnreachable(name, host string, values ...string) *Finding {
 	l := x.c.checkConnection(x.c.Node, host)
-	return x.add(name, symlinktree.ActualPath(host, "time"), append(values, "member", host, "addr", l.addr, "reason", l.reason, "hint", l.hint, "command", l.command, "at", l.commandHost)...)
+	return x.add(name, schema.Time.Of(host).Path, append(values, "member", host, "addr", l.addr, "reason", l.reason, "hint", l.hint, "command", l.command, "at", l.commandHost)...)
 }
 
 // addNotConnected adds a finding about a running host to which another one cannot connect.

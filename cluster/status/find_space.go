@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // Space returns how full the file system of the tree is, in percent, and the free bytes. Links contain whole GiB,
@@ -25,7 +25,7 @@ func (n *NodeReport) Space() (used, left float64, known bool) {
 
 // space reports that the file system of the tree is filling up. It is one finding, even if several limits are exceeded.
 func (x *finder) space(n *NodeReport) {
-	limits, link := x.c.limits(), symlinktree.ActualPath(n.Host, "rest-space")
+	limits, link := x.c.limits(), schema.RestSpace.Of(n.Host).Path
 	used, left, known := n.Space()
 	fill, name, worst := "filling up", "", Info
 	if known {
@@ -38,7 +38,7 @@ func (x *finder) space(n *NodeReport) {
 		}
 	}
 	if n.Emergency > 0 {
-		name, worst, link = "emergency-level", max(worst, min(Critical, Severity(n.Emergency))), symlinktree.ActualPath(n.Host, "emergency")
+		name, worst, link = "emergency-level", max(worst, min(Critical, Severity(n.Emergency))), schema.SpaceLevel.Of(n.Host).Path
 	}
 	if name != "" {
 		use, command, at := x.c.spaceUse(n.Host)
@@ -101,9 +101,12 @@ func (c *Context) lastToReplay() (last laggingMember) {
 
 // catchUpCommand returns the command with which the member continues, and the host to type it on.
 func (w *laggingMember) catchUpCommand() (command, at string) {
-	for _, s := range [][2]string{{symlinktree.SwitchAttach, "up"}, {symlinktree.SwitchConnect, "resume-fetch"}, {symlinktree.SwitchAllowReplay, "resume-replay"}} {
-		if !w.c.On(w.c.Todo(w.member, s[0])) {
-			return "marsadm " + s[1] + " " + w.c.Res, w.member
+	for _, s := range []struct {
+		flag schema.Flag
+		verb string
+	}{{schema.Attach, "up"}, {schema.Connect, "resume-fetch"}, {schema.AllowReplay, "resume-replay"}} {
+		if !w.c.is(s.flag, w.member) {
+			return "marsadm " + s.verb + " " + w.c.Res, w.member
 		}
 	}
 	if !w.c.Contact(w.member).Within(w.c.silenceLimit()) {

@@ -3,6 +3,8 @@ package status
 import (
 	"slices"
 	"strings"
+
+	"mars/internal/schema"
 )
 
 // resolution is the advised end of a split brain.
@@ -131,11 +133,11 @@ func (x *finder) addSplit(name string, r resolution, reachable, silent []string)
 	if len(losers) == 0 {
 		losers = silent
 	}
-	link, sides := x.res().ReplayPath(first.writer), x.describeSides(r)
+	link, sides := schema.Replay.Of(x.res(), first.writer).Path, x.describeSides(r)
 	text := sentenceList(sides) + " that the other one lacks"
 	switch {
 	case name == "split-brain-empty": // the problem begins with the side of the primary
-		link, text = x.res().ReplayPath(r.taker), sentenceList(slices.Delete(sides, 1, 2))+" that "+x.c.Designated()+" lacks"
+		link, text = schema.Replay.Of(x.res(), r.taker).Path, sentenceList(slices.Delete(sides, 1, 2))+" that "+x.c.Designated()+" lacks"
 	case len(sides) > 2:
 		text = sentenceList(sides) + " that another side lacks"
 	}
@@ -145,13 +147,13 @@ func (x *finder) addSplit(name string, r resolution, reachable, silent []string)
 	}
 	x.add(name, link, "reason", x.r.Split.Reason, "sides", text, "keep", r.keep.String(), "lose", first.String(), "taker", r.taker,
 		"loses", x.discarded(r), "losers", hostList(losers), "hint", hint, "others", hostList(x.opponents()),
-		"creator", first.writer, "losedisk", x.c.Value(x.res().DataPath(first.writer)), "size", HumanNumber(float64(x.r.SizeBytes)))
+		"creator", first.writer, "losedisk", schema.Disk.Of(x.res(), first.writer).Get(x.c.Tree), "size", HumanNumber(float64(x.r.SizeBytes)))
 }
 
 // otherChoice tells how to keep a losing side on which an application still runs; empty if there is none.
 func (x *finder) otherChoice(r resolution) string {
 	for _, s := range r.lose {
-		if m, res := s.writer, x.r.Resource; x.reachable(m) && x.c.On(x.c.Actual(m, "is-primary")) && x.c.On(x.c.Actual(m, "open-count")) {
+		if m, res := s.writer, x.r.Resource; x.reachable(m) && x.c.is(schema.IsPrimary, m) && schema.OpenCount.Of(x.res(), m).Get(x.c.Tree) != 0 {
 			return ". The device is still in use on " + m + ", and has to be closed for the action. If " + x.c.Designated() + " was made primary by mistake, run instead on " + m +
 				": " + forcedTakeoverOf(res)
 		}
@@ -226,7 +228,7 @@ func (x *finder) silenceHint(r resolution, reachable, silent []string) (hint str
 func (x *finder) silentSides(r resolution) {
 	for _, s := range r.lose {
 		silence := x.c.Contact(s.writer).Silence.Seconds()
-		x.add("split-brain-silent", x.res().ReplayPath(s.writer), "member", s.writer, "keep", r.keep.writer, "lose", s.String(),
+		x.add("split-brain-silent", schema.Replay.Of(x.res(), s.writer).Path, "member", s.writer, "keep", r.keep.writer, "lose", s.String(),
 			"loses", writesBeyond(x.c.history(), s.tip(), r.keep.tip()).String(), "age", HumanSeconds(silence)).worse(x.c.limits().Silent.Rising(silence))
 		x.reported[s.writer] = true
 	}

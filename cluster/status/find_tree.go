@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/internal/treefault"
 )
 
@@ -48,20 +49,12 @@ func (x *finder) unwritableMember(member string) bool {
 	return f != nil
 }
 
-// usedInodesLink is the link in actual-H with the percentage of the inodes that are in use.
-const usedInodesLink = "used-inodes"
-
-// usedInodes returns that percentage for the host of the context; nil if it is unknown.
+// usedInodes returns the percentage of the inodes that the host of the context uses; nil if it is unknown.
 func (c *Context) usedInodes() *int64 {
-	percent := int64(100)
-	if c.treeFault(c.Host).Reason.Code != message.NoInodes {
-		link := c.Global(c.Host, usedInodesLink)
-		if _, ok := c.Tree.Get(link); !ok {
-			return nil
-		}
-		percent = c.Int(link)
+	if all := int64(100); c.treeFault(c.Host).Reason.Code == message.NoInodes {
+		return &all
 	}
-	return &percent
+	return c.optional(schema.UsedInodes.Of(c.Host), 1)
 }
 
 // inodes reports that the file system of the tree is running out of inodes.
@@ -74,6 +67,6 @@ func (x *finder) inodes(n *NodeReport) {
 		if n.Host == x.c.Node {
 			dir = cmp.Or(x.c.mountOfRoot(), dir)
 		}
-		x.add("inodes-used", x.c.Global(n.Host, usedInodesLink), "percent", fmt.Sprint(*n.UsedInodes), "command", treefault.InodeCommand(dir)).worse(s)
+		x.add("inodes-used", schema.UsedInodes.Of(n.Host).Path, "percent", fmt.Sprint(*n.UsedInodes), "command", treefault.InodeCommand(dir)).worse(s)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"mars/symlinktree"
+	"mars/internal/schema/value"
 
 	"golang.org/x/sys/unix"
 )
@@ -93,7 +93,7 @@ func ErrnoText(codes string) string {
 			b.WriteString(",HEXCODE=" + word)
 			continue
 		}
-		n := symlinktree.LeadingInt(word)
+		n := value.LeadingInt(word)
 		if n < 0 {
 			n = -n
 		}

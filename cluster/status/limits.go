@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // Limit has the two thresholds of a number, for a warning and for a critical state.
@@ -57,7 +57,7 @@ func DefaultLimits() Limits {
 func (c *Context) limits() Limits {
 	l := DefaultLimits()
 	if c.Res != "" {
-		_ = l.Set(c.Value(c.Resource().DefaultsPath(symlinktree.CheckLimits))) // invalid text changes nothing
+		_ = l.Set(schema.CheckLimits.Of(c.Resource()).Get(c.Tree)) // invalid text changes nothing
 	}
 	if c.Limits == nil {
 		return l

@@ -3,7 +3,7 @@ package status
 import (
 	"time"
 
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // FreshAge is a multiple of the interval between two heartbeats, which is one second. If marsd is silent for longer, it
@@ -21,12 +21,12 @@ type Contact struct {
 // silence that marsd of this node has measured. Stamps of links count only if nothing was measured: they do not advance
 // while they are ahead of real time.
 func (c *Context) Contact(host string) Contact {
-	stamp, err := symlinktree.ParseStamp(c.Value(c.Global(host, "time")))
-	if err != nil {
+	stamp, ok := schema.Time.Of(host).Lookup(c.Tree)
+	if !ok {
 		return Contact{}
 	}
-	alive, said := c.Tree.Get(c.Global(host, "alive"))
-	k := Contact{Heard: true, Ended: said && alive == "0", Silence: max(0, c.Age(stamp))}
+	alive, said := schema.Alive.Of(host).Lookup(c.Tree)
+	k := Contact{Heard: true, Ended: said && !alive, Silence: max(0, c.Age(stamp))}
 	m := c.measured()
 	if host == c.Node {
 		if m != nil {
@@ -63,9 +63,9 @@ func (c *Context) awaitsFirstContact(host string) bool {
 // isNew reports whether marsd of this node has only just learned of host, as after join-cluster on either of them. The
 // first heartbeat of host can still be on its way.
 func (c *Context) isNew(host string) bool {
-	m, ip := c.measured(), symlinktree.IPPath(host)
+	m := c.measured()
 	return host != c.Node && !c.Contact(host).Heard && m != nil && m.Age <= FreshAge && m.Silent[host].For <= FreshAge &&
-		symlinktree.CheckValue(ip, c.Value(ip)) == nil // marsd measures only nodes with an address
+		schema.Address.Of(host).Read(c.Tree).State == schema.Present // marsd measures only nodes with an address
 }
 
 // contactsUs reports whether host contacts this node, while this node cannot reach host. So host runs, but not at its
@@ -82,8 +82,8 @@ func (c *Context) measured() *Measured {
 		return nil
 	}
 	m := c.Daemon.Measured
-	own, err := symlinktree.ParseStamp(c.Value(c.Global(c.Node, "time")))
-	if c.Daemon.Locked && err == nil && c.Now.Time().Sub(c.Real) < time.Second && m.Age > c.Age(own)+FreshAge {
+	own, ok := schema.Time.Of(c.Node).Lookup(c.Tree)
+	if c.Daemon.Locked && ok && c.Now.Time().Sub(c.Real) < time.Second && m.Age > c.Age(own)+FreshAge {
 		return nil
 	}
 	return m
@@ -115,5 +115,5 @@ func (c *Context) DaemonRuns() bool {
 
 // killed reports whether marsd of this machine was killed: it has a published socket, but no heartbeat.
 func (c *Context) killed(host string) bool {
-	return host == c.Node && c.Value(c.Actual(host, symlinktree.NBDSocketLink)) != "" && !c.Contact(host).Within(FreshAge)
+	return host == c.Node && schema.Socket.Of(c.Resource(), host).Get(c.Tree) != "" && !c.Contact(host).Within(FreshAge)
 }

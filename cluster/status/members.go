@@ -3,19 +3,17 @@ package status
 import (
 	"cmp"
 	"slices"
-	"sort"
 	"strings"
 
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
 // Resources lists the names of all resources in the tree, in natural order.
 func Resources(t Tree) []string {
 	var out []string
-	for _, d := range t.Dirs("") {
-		if name, ok := symlinktree.HostOf(base(d), "resource"); ok {
-			out = append(out, name)
-		}
+	for _, r := range symlinktree.Resources(t) {
+		out = append(out, string(r))
 	}
 	slices.SortFunc(out, NaturalCompare)
 	return out
@@ -25,7 +23,7 @@ func Resources(t Tree) []string {
 func ResourcesOf(t Tree, host string) []string {
 	var out []string
 	for _, r := range Resources(t) {
-		if _, ok := t.Get(symlinktree.Resource(r).DevicePath(host)); ok || IsMember(t, r, host) {
+		if schema.Device.Of(symlinktree.Resource(r), host).Exists(t) || IsMember(t, r, host) {
 			out = append(out, r)
 		}
 	}
@@ -34,38 +32,17 @@ func ResourcesOf(t Tree, host string) []string {
 
 // IsMember reports whether host is one of Members.
 func IsMember(t Tree, res, host string) bool {
-	_, ok := t.Get(symlinktree.Resource(res).DataPath(host))
-	return ok
+	return schema.Disk.Of(symlinktree.Resource(res), host).Exists(t)
 }
 
 // Unconfirmed reports whether only links from other nodes say that host is a member. Such a host does not use its disk.
 func Unconfirmed(t Tree, res, host string) bool {
-	v, _ := t.Get(symlinktree.Resource(res).ActualPath(host, symlinktree.Unconfirmed))
-	return IsMember(t, res, host) && symlinktree.Switch(v)
+	return IsMember(t, res, host) && schema.Unconfirmed.Of(symlinktree.Resource(res), host).Get(t)
 }
 
 // OtherDisk reports whether host does not use its disk, because it is not the one that host has written.
 func OtherDisk(t Tree, res, host string) bool {
-	v, _ := t.Get(symlinktree.Resource(res).ActualPath(host, symlinktree.DiskDiffers))
-	return symlinktree.Switch(v)
-}
-
-// hostsWith lists the hosts H with a link PREFIX-H directly in dir.
-func hostsWith(t Tree, dir string, prefixes ...string) []string {
-	seen := make(map[string]bool)
-	for _, e := range t.List(dir) {
-		for _, p := range prefixes {
-			if h, ok := symlinktree.HostOf(base(e.Path), p); ok {
-				seen[h] = true
-			}
-		}
-	}
-	out := make([]string, 0, len(seen))
-	for h := range seen {
-		out = append(out, h)
-	}
-	sort.Strings(out)
-	return out
+	return schema.DiskDiffers.Of(symlinktree.Resource(res), host).Get(t).Differ != 0
 }
 
 // Members lists the hosts with a disk for a resource.
@@ -73,24 +50,21 @@ func Members(t Tree, res string) []string {
 	return symlinktree.Members(t, symlinktree.Resource(res))
 }
 
-// Peers lists the members and guests of a resource.
+// Peers lists the members and guests of a resource, and the hosts that have only a replay link.
 func Peers(t Tree, res string) []string {
-	return hostsWith(t, symlinktree.Resource(res).Dir(), "data", "replay", "device")
+	out := append(append([]string{}, Members(t, res)...), Guests(t, res)...)
+	for at := range schema.Replay.In(t.List(schema.ResourceDir.Of(symlinktree.Resource(res)).Path)) {
+		out = append(out, at.Host)
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
 }
 
 // Hosts lists the hosts of the cluster.
 func Hosts(t Tree) []string { return symlinktree.Hosts(t) }
 
 // Guests lists the hosts that have a device link but no disk.
-func Guests(t Tree, res string) []string {
-	var out []string
-	for _, h := range hostsWith(t, symlinktree.Resource(res).Dir(), "device") {
-		if !IsMember(t, res, h) {
-			out = append(out, h)
-		}
-	}
-	return out
-}
+func Guests(t Tree, res string) []string { return symlinktree.Guests(t, symlinktree.Resource(res)) }
 
 // NaturalCompare orders lv-2 before lv-10.
 func NaturalCompare(a, b string) int {
@@ -125,5 +99,3 @@ func Digits(s string) int {
 	}
 	return n
 }
-
-func base(path string) string { return path[strings.LastIndexByte(path, '/')+1:] }

@@ -1,5 +1,7 @@
 package status
 
+import "mars/internal/schema"
+
 // ReplicaReport is the state of another member's replica. While that member is silent, only its silence is reported,
 // because its last state can be outdated.
 type ReplicaReport struct {
@@ -35,7 +37,7 @@ type ReplicaState struct {
 func (c *Context) replicaState(host string) *ReplicaState {
 	pos, size := c.SyncAmounts(host)
 	return &ReplicaState{Role: c.Role(host), DiskState: c.Diskstate(host), ReplicationState: c.Replstate(host), Consistent: c.Consistent(host, true),
-		Emergency: c.On(c.Actual(host, "has-emergency")), Sync: c.progress(host, "sync", "sync", pos, size, c.SyncRest(host)),
+		Emergency: c.is(schema.HasEmergency, host), Sync: c.progress(host, "sync", "sync", pos, size, c.SyncRest(host)),
 		WriteRate: c.WriteRate(host), FetchRate: c.Rate(host, "file"), ReplayRate: c.Rate(host, "replay"), ReplayDelay: c.replayDelay(host)}
 }
 

@@ -3,11 +3,12 @@ package status
 import (
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"mars/internal/message"
+	"mars/internal/schema"
+	"mars/internal/schema/value"
 	"mars/symlinktree"
 )
 
@@ -149,14 +150,14 @@ func (c *Context) Report(host string) *Report {
 	r := &Report{
 		Resource: c.Res, Host: host, Kind: "none",
 		SizeBytes: c.Size(), Members: emptyNotNil(Members(c.Tree, c.Res)), Guests: emptyNotNil(Guests(c.Tree, c.Res)),
-		ActualPrimaries: []string{},
+		ActualPrimaries: emptyNotNil(c.membersThat(schema.IsPrimary)),
 		DiskState:       c.Diskstate(host), ReplicationState: c.Replstate(host), Flags: c.Flags(host),
 		Role: c.Role(host), WantedRole: c.TodoRole(host),
-		Consistent: c.Consistent(host, true), Orphan: c.Orphan(host), Emergency: c.On(c.Actual(host, "has-emergency")),
-		Wanted: ActivityReport{c.On(c.Todo(host, symlinktree.SwitchAttach)), c.On(c.Todo(host, symlinktree.SwitchSync)),
-			c.On(c.Todo(host, symlinktree.SwitchConnect)), c.On(c.Todo(host, symlinktree.SwitchAllowReplay))},
-		Active: ActivityReport{c.On(c.Actual(host, "is-attached")), c.On(c.Actual(host, "is-syncing")),
-			c.On(c.Actual(host, "is-copying")), c.On(c.Actual(host, "is-replaying"))},
+		Consistent: c.Consistent(host, true), Orphan: c.Orphan(host), Emergency: c.is(schema.HasEmergency, host),
+		Wanted: ActivityReport{c.is(schema.Attach, host), c.is(schema.AllowSync, host),
+			c.is(schema.Connect, host), c.is(schema.AllowReplay, host)},
+		Active: ActivityReport{c.is(schema.IsAttached, host), c.is(schema.IsSyncing, host),
+			c.is(schema.IsCopying, host), c.is(schema.IsReplaying, host)},
 		Hints: map[string]int64{}, Replicas: c.Replicas(host), Delay: c.replayDelay(host),
 	}
 	if n := c.BlockSize(); n != 0 {
@@ -172,11 +173,6 @@ func (c *Context) Report(host string) *Report {
 		r.DesignatedPrimary = &p
 		r.PrimaryNewsAge = c.Contact(p).seconds()
 	}
-	for _, h := range r.Members {
-		if c.On(c.Actual(h, "is-primary")) {
-			r.ActualPrimaries = append(r.ActualPrimaries, h)
-		}
-	}
 	if h := c.BehindHole(host); h != "" {
 		r.BehindHole = &h
 	}
@@ -186,24 +182,25 @@ func (c *Context) Report(host string) *Report {
 	r.Sync = c.progress(host, "sync", "sync", pos, size, c.SyncRest(host))
 	r.Fetch = c.progress(host, "fetch", "file", a.FetchPos, a.WorkSize, a.FetchRest())
 	r.Replay = c.progress(host, "replay", "replay", a.ReplayPos, a.FetchPos, a.ReplayRest())
-	r.Log = LogReport{ReplayNumber: a.ReplayNr, FetchNumber: a.FetchNr, KnownNumber: a.WorkNr, ReplayText: c.Value(c.Actual(host, "replay-code"))}
+	r.Log = LogReport{ReplayNumber: a.ReplayNr, FetchNumber: a.FetchNr, KnownNumber: a.WorkNr, ReplayText: schema.ReplayCode.Of(c.Resource(), host).Text(c.Tree)}
 	if r.Log.ReplayText != "" {
-		code := symlinktree.LeadingInt(r.Log.ReplayText)
+		code := c.replayCode(host)
 		r.Log.ReplayCode = &code
 	}
-	if rep, err := symlinktree.ParseReplay(c.Value(c.Resource().ReplayPath(host))); err == nil {
+	if rep, ok := schema.Replay.Of(c.Resource(), host).Lookup(c.Tree); ok {
 		r.Log.Position, r.Log.DirtyBytes = rep.String(), rep.Len
 	}
-	if d := c.Value(c.Actual(host, symlinktree.LogDamage)); d != "0" {
-		r.Log.Damage = d
+	if d := schema.LogDamage.Of(c.Resource(), host).Read(c.Tree); d.State != schema.Empty {
+		r.Log.Damage = d.Text
 	}
 	if host == c.Node {
 		r.Log.LocalBytes, r.Log.FreeableSize = c.LogBytes(false), c.LogBytes(true)
 	}
 	c.reportSplit(r)
-	r.Messages = c.reportMessages(c.Resource().ActualDir(host))
-	r.Broken = c.broken(c.Resource().Dir(), c.Resource().Path("defaults"), c.Resource().ActualDir(host), c.Resource().TodoDir(host))
-	if waste := c.Int(c.Resource().ActSizePath(host)) - r.SizeBytes; r.SizeBytes > 0 && waste > c.Threshold {
+	r.Messages = c.reportMessages(message.Of(c.Resource(), host))
+	r.Broken = c.broken(schema.ResourceDir.Of(c.Resource()).Path, schema.ResourceDefaultsDir.Of(c.Resource()).Path,
+		schema.StatusDir.Of(c.Resource(), host).Path, schema.TodoDir.Of(c.Resource(), host).Path)
+	if waste := schema.DiskSize.Of(c.Resource(), host).Get(c.Tree) - r.SizeBytes; r.SizeBytes > 0 && waste > c.Threshold {
 		r.Hints["unused_disk_bytes"] = waste
 	}
 	if more := PossibleSize(c.Tree, c.Res) - r.SizeBytes; r.SizeBytes > 0 && more > c.Threshold {
@@ -226,19 +223,16 @@ func (c *Context) broken(dirs ...string) []BrokenReport {
 }
 
 func (c *Context) reportIO(r *Report, host string) {
-	r.Disk = DiskReport{Path: c.Value(c.Resource().DataPath(host)), Error: c.Int(c.Actual(host, "disk-error"))}
+	r.Disk = DiskReport{Path: schema.Disk.Of(c.Resource(), host).Get(c.Tree), Error: schema.DiskError.Of(c.Resource(), host).Get(c.Tree)}
 	if p := c.HasDisk(host); p != "" {
 		there := p == "1"
 		r.Disk.Present = &there
 	}
-	if v, ok := c.Tree.Get(c.Resource().ActSizePath(host)); ok {
-		n := symlinktree.LeadingInt(v)
-		r.Disk.SizeBytes = &n
-	}
+	r.Disk.SizeBytes = c.optional(schema.DiskSize.Of(c.Resource(), host), 1)
 	r.Device = DeviceReport{Path: c.Device(host), Present: c.DevicePresent(host),
-		OpenCount: c.Int(c.Actual(host, "open-count")), InFlight: c.Int(c.Actual(host, "if-flying")),
-		Error: c.Int(c.Actual(host, "if-state")), Ops: c.OpsRate(host, "if"), Rate: c.Rate(host, "if"), WriteRate: c.WriteRate(host)}
-	if s := c.Value(c.Actual(host, symlinktree.NBDSocketLink)); s != "" {
+		OpenCount: schema.OpenCount.Of(c.Resource(), host).Get(c.Tree), InFlight: schema.InFlight.Of(c.Resource(), host).Get(c.Tree),
+		Error: schema.LogError.Of(c.Resource(), host).Get(c.Tree), Ops: c.OpsRate(host, "if"), Rate: c.Rate(host, "if"), WriteRate: c.WriteRate(host)}
+	if s := schema.Socket.Of(c.Resource(), host).Get(c.Tree); s != "" {
 		r.Device.Socket = &s
 	}
 	if s := c.blockDevice(host); s != "" {
@@ -247,14 +241,14 @@ func (c *Context) reportIO(r *Report, host string) {
 	if s := c.DeviceUsers(host); s != "" {
 		r.Device.Users = &s
 	}
-	if v, err := strconv.ParseFloat(c.Value(c.Actual(host, symlinktree.DevicePauseLink)), 64); err == nil {
-		r.Device.LastPause = &v
+	if pause, ok := schema.DevicePause.Of(c.Resource(), host).Lookup(c.Tree); ok {
+		r.Device.LastPause = secondsOf(pause)
 	}
 	if m, ok := c.Mounted(host); ok {
 		r.Device.MountPoint = m.Point
 	}
-	if done, err := symlinktree.ParseStamp(c.Value(c.Actual(host, "if-completion-stamp"))); err == nil {
-		r.Device.CompletionAge = secondsOf(c.Since(done, c.Actual(host, "if-completion-stamp")))
+	if done, ok := schema.SlowRequest.Of(c.Resource(), host).Lookup(c.Tree); ok {
+		r.Device.CompletionAge = secondsOf(c.Since(done, schema.SlowRequest.Of(c.Resource(), host).Path))
 	}
 }
 
@@ -285,17 +279,17 @@ func (c *Context) reportSplit(r *Report) {
 	}
 	r.Split = &SplitReport{Hosts: [2]string{s.Host1, s.Host2}, After: s.After, Lost: [2]int64{s.Amount1, s.Amount2}, Reason: s.Reason, CreatedTwice: s.CreatedTwice}
 	r.Split.Unlogged = [2]bool{c.history().HasUnlogged(s.Host1, s.Host2), c.history().HasUnlogged(s.Host2, s.Host1)}
-	if rep, err := symlinktree.ParseReplay(s.After + ",0"); err == nil {
+	if rep, err := value.ParseReplay(s.After + ",0"); err == nil {
 		if st := c.ForkStamp(rep); st > 0 {
 			r.Split.Age = secondsOf(c.Age(st))
 		}
 	}
 }
 
-// reportMessages lists the messages of marsd in a directory.
-func (c *Context) reportMessages(dir string) []MessageReport {
+// reportMessages lists the messages of a source. A broken one is shown as it is written.
+func (c *Context) reportMessages(source message.Source) []MessageReport {
 	out := []MessageReport{}
-	for _, e := range c.Tree.List(dir) {
+	for _, e := range c.Tree.List(source.Dir()) {
 		key, isReason, ok := message.KeyOf(e.Path)
 		if !ok || isReason || !Says(key, e.Value, e.Stamp) {
 			continue
@@ -307,8 +301,8 @@ func (c *Context) reportMessages(dir string) []MessageReport {
 		case strings.HasPrefix(key, "wrn-"):
 			m.Level = "warning"
 		}
-		if parsed, err := symlinktree.ParseMessage(e.Value); err == nil {
-			m.Text, m.Age = parsed.Text, secondsOf(c.Since(parsed.Real, e.Path))
+		if v := source.Read(c.Tree, key); v.State == schema.Present {
+			m.Text, m.Age = v.V.Text, secondsOf(c.Since(v.V.Real, e.Path))
 		}
 		out = append(out, m)
 	}
@@ -336,13 +330,14 @@ type NodeReport struct {
 
 // NodeReport collects the report of the host of the context.
 func (c *Context) NodeReport() *NodeReport {
-	r := &NodeReport{Node: c.Node, Host: c.Host, UUID: c.Value(symlinktree.UUIDPath), Hosts: emptyNotNil(Hosts(c.Tree)),
-		Running: c.DaemonRuns(), Emergency: c.Int(c.Global(c.Host, "emergency")),
-		LamportSlip: *secondsOf(c.Now.Time().Sub(c.Real)), Messages: c.reportMessages(symlinktree.ActualDir(c.Host)),
-		Broken: c.broken("", "ips", "todo-global", "defaults", "defaults-"+c.Host, symlinktree.ActualDir(c.Host))}
+	r := &NodeReport{Node: c.Node, Host: c.Host, UUID: schema.UUID.Get(c.Tree), Hosts: emptyNotNil(Hosts(c.Tree)),
+		Running: c.DaemonRuns(), Emergency: schema.SpaceLevel.Of(c.Host).Get(c.Tree),
+		LamportSlip: *secondsOf(c.Now.Time().Sub(c.Real)), Messages: c.reportMessages(message.OfNode(c.Host)),
+		Broken: c.broken("", schema.AddressDir.Path, schema.OrdersDir.Path, schema.DefaultsDir.Path, schema.HostDefaultsDir.Of(c.Host).Path,
+			schema.HostStatusDir.Of(c.Host).Path)}
 	for _, h := range r.Hosts {
-		for _, m := range c.reportMessages(symlinktree.ActualDir(h)) {
-			if h != c.Host && strings.HasPrefix(m.Key, symlinktree.DuplicateNode) {
+		for _, m := range c.reportMessages(message.OfNode(h)) {
+			if h != c.Host && strings.HasPrefix(m.Key, message.KeyDuplicate) {
 				r.Messages = append(r.Messages, m) // a duplicate node concerns all nodes
 			}
 		}
@@ -354,16 +349,17 @@ func (c *Context) NodeReport() *NodeReport {
 			return r
 		}
 	}
-	for _, s := range []struct {
-		link string
-		to   **int64
-	}{{"rest-space", &r.RestSpace}, {"total-space", &r.TotalSpace}} {
-		if v, ok := c.Tree.Get(c.Global(c.Host, s.link)); ok {
-			n := symlinktree.LeadingInt(v) << 30
-			*s.to = &n
-		}
-	}
+	r.RestSpace, r.TotalSpace = c.optional(schema.RestSpace.Of(c.Host), 1<<30), c.optional(schema.TotalSpace.Of(c.Host), 1<<30)
 	return r
+}
+
+// optional returns the number in a link, multiplied by its unit; nil if the link is missing.
+func (c *Context) optional(link schema.Link[int64], unit int64) *int64 {
+	if !link.Exists(c.Tree) {
+		return nil
+	}
+	n := link.Get(c.Tree) * unit
+	return &n
 }
 
 func secondsOf(d time.Duration) *float64 {
@@ -391,21 +387,20 @@ type ModeReport struct {
 
 // SyncMode returns the sync mode of the resource and its state at the designated primary.
 func (c *Context) SyncMode() ModeReport {
-	wanted, _ := symlinktree.ParseSyncMode(c.Value(c.Resource().SyncModePath()))
+	wanted := schema.SyncMode.Of(c.Resource()).Get(c.Tree)
 	m := ModeReport{Wanted: wanted.String()}
 	p := c.Designated()
-	if s := c.Value(c.Actual(p, symlinktree.SyncModeLink)); s != "" {
+	if s := schema.SyncModeInForce.Of(c.Resource(), p).Text(c.Tree); s != "" {
 		m.Active = &s
 	}
-	if since, err := symlinktree.ParseStamp(c.Value(c.Actual(p, symlinktree.SyncDegradedLink))); err == nil && since > 0 {
-		m.Degraded = secondsOf(c.Since(since, c.Actual(p, symlinktree.SyncDegradedLink)))
+	if since := schema.SyncDegraded.Of(c.Resource(), p).Get(c.Tree); since > 0 {
+		m.Degraded = secondsOf(c.Since(since, schema.SyncDegraded.Of(c.Resource(), p).Path))
 	}
-	m.Waiting = c.Int(c.Actual(p, symlinktree.SyncWaitingLink))
+	m.Waiting = schema.SyncWaiting.Of(c.Resource(), p).Get(c.Tree)
 	return m
 }
 
 // BlockSize returns the logical block size of the resource in bytes; 0 if none is stored.
 func (c *Context) BlockSize() int64 {
-	n, _ := symlinktree.ParseBlockSize(c.Value(c.Resource().BlockSizePath()))
-	return n
+	return schema.BlockSize.Of(c.Resource()).Get(c.Tree)
 }

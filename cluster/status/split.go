@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"mars/cluster/history"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -90,9 +91,8 @@ func CommonPast(t Tree, res, host, other string) string {
 		return rel.Common.String()
 	case rel.Kind == history.BeforeGap:
 		at, _ := h.Stands(host)
-		v, _ := t.Get(r.ReplayPath(host))
-		rep, _ := symlinktree.ParseReplay(v) // valid, because Stands has parsed it
-		at.Offset = rep.Min                  // behind this offset the disk can have a part of the writes
+		rep := schema.Replay.Of(r, host).Get(t) // valid, because Stands has parsed it
+		at.Offset = rep.Min                     // behind this offset the disk can have a part of the writes
 		return at.String()
 	}
 	return ""
@@ -100,7 +100,7 @@ func CommonPast(t Tree, res, host, other string) string {
 
 // BehindHole does the same for the resource of the context; empty for a primary.
 func (c *Context) BehindHole(host string) string {
-	if c.On(c.Actual(host, "is-primary")) {
+	if c.is(schema.IsPrimary, host) {
 		return ""
 	}
 	return c.history().GapBehind(host)
@@ -110,9 +110,8 @@ func (c *Context) BehindHole(host string) string {
 // the common log.
 func (c *Context) ForkStamp(fork symlinktree.Replay) symlinktree.Stamp {
 	var first symlinktree.Stamp
-	for _, e := range c.Tree.List(c.Resource().Dir()) {
-		n, _, ok := symlinktree.NumberedOf(base(e.Path), "version")
-		if ok && n == fork.Seq && (first == 0 || e.Stamp < first) {
+	for at, e := range schema.Version.In(c.Tree.List(schema.ResourceDir.Of(c.Resource()).Path)) {
+		if at.Seq == fork.Seq && (first == 0 || e.Stamp < first) {
 			first = e.Stamp
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"mars/internal/buildtag"
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // Summary is the state of the whole cluster as seen by one node: `marsadm status --json`.
@@ -179,8 +179,8 @@ func (c *Context) nodes(s *Summary, found []Finding) []Finding {
 		node := *c
 		node.Res, node.Host = "", h
 		r, k := node.NodeReport(), c.Contact(h)
-		n := NodeSummary{Host: h, Address: c.Value(symlinktree.IPPath(h)), State: "alive", NewsAge: r.NewsAge, Emergency: r.Emergency}
-		if tag, ok := c.Tree.Get(c.Global(h, "buildtag")); ok {
+		n := NodeSummary{Host: h, Address: schema.Address.Of(h).Get(c.Tree), State: "alive", NewsAge: r.NewsAge, Emergency: r.Emergency}
+		if tag, ok := schema.Buildtag.Of(h).Lookup(c.Tree); ok {
 			version := buildtag.Version(tag)
 			n.Version = &version
 		}

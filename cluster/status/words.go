@@ -7,18 +7,19 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
 // DevicePresent reports whether host has a device. If marsd of this machine was killed, its last state does not count.
 func (c *Context) DevicePresent(host string) bool {
-	return c.On(c.Actual(host, "if-on")) && !c.killed(host)
+	return c.is(schema.DeviceOn, host) && !c.killed(host)
 }
 
 // HasDisk returns "1", "0", or "" if host has no data link. On this machine it checks the disk. For another host the
 // data link counts.
 func (c *Context) HasDisk(host string) string {
-	disk, ok := c.Tree.Get(c.Resource().DataPath(host))
+	disk, ok := schema.Disk.Of(c.Resource(), host).Lookup(c.Tree)
 	switch {
 	case !ok:
 		return ""
@@ -31,15 +32,15 @@ func (c *Context) HasDisk(host string) string {
 // Diskstate returns the state word of the disk: the first one that applies.
 func (c *Context) Diskstate(host string) string {
 	prefix := ""
-	if code := c.Int(c.Actual(host, "disk-error")); code != 0 {
+	if code := schema.DiskError.Of(c.Resource(), host).Get(c.Tree); code != 0 {
 		prefix = fmt.Sprintf("DISK_ERROR=%d%s ", code, ErrnoText(fmt.Sprint(code)))
 	}
 	return prefix + c.diskWord(host)
 }
 
 func (c *Context) diskWord(host string) string {
-	attached, wanted := c.On(c.Actual(host, "is-attached")), c.On(c.Todo(host, "attach"))
-	primary, designated := c.On(c.Actual(host, "is-primary")), c.Designated() == host
+	attached, wanted := c.is(schema.IsAttached, host), c.is(schema.Attach, host)
+	primary, designated := c.is(schema.IsPrimary, host), c.Designated() == host
 	a := c.Amounts(host)
 	behind := func() string {
 		switch {
@@ -67,8 +68,8 @@ func (c *Context) diskWord(host string) string {
 	if !attached && OtherDisk(c.Tree, c.Res, host) {
 		return "OtherDisk"
 	}
-	if code := c.Value(c.Actual(host, "replay-code")); symlinktree.LeadingInt(code) < 0 {
-		return damageWord(symlinktree.LeadingInt(code)) + "[" + code + "=" + ErrnoText(code) + "]"
+	if code := schema.ReplayCode.Of(c.Resource(), host).Text(c.Tree); c.replayCode(host) < 0 {
+		return damageWord(c.replayCode(host)) + "[" + code + "=" + ErrnoText(code) + "]"
 	}
 	if c.refusedLog(host) != "" {
 		return "DefectiveLog"
@@ -94,7 +95,7 @@ func (c *Context) diskWord(host string) string {
 	if c.BehindHole(host) != "" {
 		return "OutDated" + c.Outdated(host)
 	}
-	if p := c.Designated(); p != "" && c.On(c.Actual(p, "has-emergency")) {
+	if p := c.Designated(); p != "" && c.is(schema.HasEmergency, p) {
 		return "EmergencyMode"
 	}
 	return "UpToDate"
@@ -123,23 +124,23 @@ func (c *Context) Replstate(host string) string {
 		return "UnResponsive"
 	case c.HasDisk(host) == "":
 		return "NotJoined"
-	case !c.On(c.Todo(host, "attach")):
+	case !c.is(schema.Attach, host):
 		return "NotStarted"
 	case designated == host:
 		switch {
-		case c.On(c.Actual(host, "has-emergency")):
+		case c.is(schema.HasEmergency, host):
 			return "EmergencyMode"
-		case c.On(c.Actual(host, "is-primary")):
+		case c.is(schema.IsPrimary, host):
 			return "Replicating"
 		}
 		return "NotYetPrimary"
-	case c.SyncRest(host) > 0 && !c.On(c.Todo(host, "sync")):
+	case c.SyncRest(host) > 0 && !c.is(schema.AllowSync, host):
 		return "PausedSync"
-	case c.On(c.Actual(host, "is-syncing")):
+	case c.is(schema.IsSyncing, host):
 		return "Syncing"
-	case !c.On(c.Todo(host, "connect")):
+	case !c.is(schema.Connect, host):
 		return "PausedFetch"
-	case !c.On(c.Todo(host, "allow-replay")):
+	case !c.is(schema.AllowReplay, host):
 		return "PausedReplay"
 	case designated == "":
 		return "NoPrimaryDesignated"
@@ -171,25 +172,25 @@ func (c *Context) Flags(host string) string {
 	if disk != "1" {
 		return letter(c.DevicePresent(host), false, "D") + "-----"
 	}
-	attached, wanted := c.On(c.Actual(host, "is-attached")), c.On(c.Todo(host, "attach"))
+	attached, wanted := c.is(schema.IsAttached, host), c.is(schema.Attach, host)
 	a := c.Amounts(host)
 	return letter(c.DevicePresent(host), true, "D") +
 		letter(c.Consistent(host, true), true, "C") +
 		letter(attached && wanted, attached || wanted, "A") +
-		letter(c.SyncRest(host) == 0, c.On(c.Todo(host, "sync")), "S") +
-		letter(a.ok && a.FetchRest() == 0 && c.BehindHole(host) == "", c.On(c.Todo(host, "connect")), "F") +
-		letter(a.ok && a.ReplayRest() == 0 && !c.Orphan(host), c.On(c.Todo(host, "allow-replay")), "R")
+		letter(c.SyncRest(host) == 0, c.is(schema.AllowSync, host), "S") +
+		letter(a.ok && a.FetchRest() == 0 && c.BehindHole(host) == "", c.is(schema.Connect, host), "F") +
+		letter(a.ok && a.ReplayRest() == 0 && !c.Orphan(host), c.is(schema.AllowReplay, host), "R")
 }
 
 // Role returns the role of host, with a word of its own if that is not the designated one.
 func (c *Context) Role(host string) string {
-	is, should := c.On(c.Actual(host, "is-primary")), c.Designated() == host
+	is, should := c.is(schema.IsPrimary, host), c.Designated() == host
 	switch {
 	case !IsMember(c.Tree, c.Res, host):
 		return "None"
 	case is && !should:
 		return "RemainsPrimary"
-	case is && c.Count("is-primary") > 1:
+	case is && len(c.membersThat(schema.IsPrimary)) > 1:
 		return "ForcedPrimary"
 	case is:
 		return "Primary"
@@ -209,27 +210,16 @@ func (c *Context) TodoRole(host string) string {
 	return "Secondary"
 }
 
-// Count returns the number of members whose state link name is on.
-func (c *Context) Count(name string) int {
-	n := 0
-	for _, h := range Members(c.Tree, c.Res) {
-		if c.On(c.Actual(h, name)) {
-			n++
-		}
-	}
-	return n
-}
-
 // Device returns the path of the device for applications: the block device, else the NBD socket, else the device of the
 // original's kernel module.
 func (c *Context) Device(host string) string {
 	if b := c.blockDevice(host); b != "" {
 		return b
 	}
-	if s := c.Value(c.Actual(host, symlinktree.NBDSocketLink)); s != "" {
+	if s := schema.Socket.Of(c.Resource(), host).Get(c.Tree); s != "" {
 		return s
 	}
-	if d := c.Value(c.Resource().DevicePath(host)); d != "" {
+	if d := schema.Device.Of(c.Resource(), host).Get(c.Tree); d != "" {
 		return "/dev/mars/" + d
 	}
 	return ""
@@ -237,7 +227,7 @@ func (c *Context) Device(host string) string {
 
 // blockDevice returns the block device that marsd has created; "" if there is none.
 func (c *Context) blockDevice(host string) string {
-	if b := c.Value(c.Actual(host, symlinktree.BlockDeviceLink)); b != symlinktree.NoHost && c.On(c.Actual(host, "if-on")) {
+	if b, ok := schema.BlockDevice.Of(c.Resource(), host).Lookup(c.Tree); ok && c.is(schema.DeviceOn, host) {
 		return b
 	}
 	return ""
@@ -245,7 +235,7 @@ func (c *Context) blockDevice(host string) string {
 
 // DeviceUsers returns the programs and mounts that use the block device, as text; "" if there are none.
 func (c *Context) DeviceUsers(host string) string {
-	if u := c.Value(c.Actual(host, symlinktree.DeviceUsersLink)); u != symlinktree.NoHost && c.blockDevice(host) != "" {
+	if u, ok := schema.DeviceUsers.Of(c.Resource(), host).Lookup(c.Tree); ok && c.blockDevice(host) != "" {
 		return u
 	}
 	return ""
@@ -271,9 +261,8 @@ func (c *Context) Mounted(host string) (Mount, bool) {
 func PossibleSize(t Tree, res string) int64 {
 	r := symlinktree.Resource(res)
 	least := int64(0)
-	for _, h := range hostsWith(t, r.Dir(), "data") {
-		v, _ := t.Get(r.ActSizePath(h))
-		if n := symlinktree.LeadingInt(v); least == 0 || n < least {
+	for _, h := range Members(t, res) {
+		if n := schema.DiskSize.Of(r, h).Get(t); least == 0 || n < least {
 			least = n
 		}
 		if least == 0 {
@@ -293,16 +282,6 @@ func (c *Context) Messages(dir, kind string, keep func(key, value string, stamp 
 		}
 	}
 	return out
-}
-
-// MessageText returns the text of a message of marsd; "" if there is none.
-func MessageText(t Tree, link string) string {
-	v, _ := t.Get(link)
-	m, err := symlinktree.ParseMessage(v)
-	if err != nil {
-		return ""
-	}
-	return m.Text
 }
 
 // Says reports whether a message is in force. marsd sets the value OK when its reason is gone.

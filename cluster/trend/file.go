@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"mars/internal/schema"
 	"mars/internal/vfs"
-	"mars/symlinktree"
 )
 
 // Limit is the maximum size of a file in bytes. 10 busy resources need a quarter of it for a week.
@@ -22,7 +22,7 @@ const keepalive = 5 * time.Minute
 
 // File is the path of the file of a node below its root.
 func File(root, node string) string {
-	return filepath.Join(root, symlinktree.LocalPath(node, "trend"))
+	return filepath.Join(root, schema.TrendFile.Of(node).Path)
 }
 
 // Read reads the file of a node. It is no error if the file is missing, damaged or of another format: the result has

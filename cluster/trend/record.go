@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/cluster/status"
+	"mars/internal/schema"
 	"mars/internal/vfs"
 	"mars/symlinktree"
 )
@@ -198,11 +199,8 @@ func (r *Recorder) check(c *status.Context, res string, l *schedule) (map[Series
 func changedResources(list []symlinktree.Entry) map[string]bool {
 	out := make(map[string]bool)
 	for _, e := range list {
-		dir, name, below := strings.Cut(e.Path, "/")
-		if res, is := strings.CutPrefix(dir, "resource-"); is && below {
-			out[res] = true
-		} else if name != "time" {
-			out[""] = true
+		if at := schema.Find(e.Path); at.Row != schema.Time.Row {
+			out[string(at.Res)] = true
 		}
 	}
 	return out

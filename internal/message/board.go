@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"mars/internal/logkey"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -29,18 +30,17 @@ func (b Board) Set(key string, m Message) { b.SetSince(b.Now(), key, m) }
 // SetSince is Set for something that began earlier.
 func (b Board) SetSince(since time.Time, key string, m Message) {
 	link, reasonLink := b.Link(key), b.ReasonLink(key)
-	old, known := b.Tree.Get(link)
+	old := b.Read(b.Tree, key)
 	text, reason := symlinktree.MessageOK, ""
 	if m.Text != "" {
-		was, _ := symlinktree.ParseMessage(old)
-		if text, reason = (Published{m, was.Real, was.Lamport}).Values(); text != old {
+		if text, reason = (Published{m, old.V.Real, old.V.Lamport}).Values(); text != old.Text {
 			text, reason = b.Stamped(since, m).Values()
 		}
 	}
 	if reason != "" { // first: a new message is never seen without it
 		b.put(reasonLink, reason)
 	}
-	if known || m.Text != "" {
+	if old.State != schema.Missing || m.Text != "" {
 		b.put(link, text)
 	}
 	if _, left := b.Tree.Get(reasonLink); left && reason == "" {

@@ -1,15 +1,16 @@
 package message
 
 import (
-	"path"
 	"strings"
 
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
 // Keys of the messages that both marsd and reports name.
 const (
 	KeyConnection   = "needed-connection-with-" // followed by the name of the peer
+	KeyDuplicate    = "err-duplicate-node-"     // followed by the name that two machines use
 	KeyTree         = "err-tree"
 	KeySecret       = "err-secret"
 	KeyOldSecret    = "wrn-old-secret"
@@ -49,11 +50,6 @@ type Published struct {
 	Real, Lamport symlinktree.Stamp // when it began
 }
 
-// Tree is what readers need of a tree.
-type Tree interface {
-	Get(path string) (value string, ok bool)
-}
-
 // Source is a host that publishes messages: about a resource, or about itself if Res is empty.
 type Source struct {
 	Res  symlinktree.Resource
@@ -69,39 +65,57 @@ func Of(r symlinktree.Resource, host string) Source { return Source{r, host} }
 // Dir returns the directory of the messages.
 func (s Source) Dir() string {
 	if s.Res == "" {
-		return symlinktree.ActualDir(s.Host)
+		return schema.HostStatusDir.Of(s.Host).Path
 	}
-	return s.Res.ActualDir(s.Host)
+	return schema.StatusDir.Of(s.Res, s.Host).Path
+}
+
+func (s Source) text(key string) schema.Link[symlinktree.Message] {
+	if s.Res == "" {
+		return schema.HostMessage.Of(s.Host, key)
+	}
+	return schema.Message.Of(s.Res, s.Host, key)
+}
+
+func (s Source) reason(key string) schema.Link[string] {
+	if s.Res == "" {
+		return schema.HostReason.Of(s.Host, key)
+	}
+	return schema.Reason.Of(s.Res, s.Host, key)
 }
 
 // Link returns the path of the link with the text of a message.
-func (s Source) Link(key string) string { return s.Dir() + "/msg-" + key }
+func (s Source) Link(key string) string { return s.text(key).Path }
 
 // ReasonLink returns the path of the link with its reason.
-func (s Source) ReasonLink(key string) string { return s.Dir() + "/reason-" + key }
+func (s Source) ReasonLink(key string) string { return s.reason(key).Path }
 
 // KeyOf returns the key of the message whose text or reason a link has.
 func KeyOf(link string) (key string, isReason, ok bool) {
-	if key, ok = strings.CutPrefix(path.Base(link), "msg-"); ok {
-		return key, false, true
+	for _, row := range []*schema.Row{schema.Message.Row, schema.Reason.Row, schema.HostMessage.Row, schema.HostReason.Row} {
+		if at, ok := row.Match(link); ok {
+			return at.Key, row == schema.Reason.Row || row == schema.HostReason.Row, true
+		}
 	}
-	key, ok = strings.CutPrefix(path.Base(link), "reason-")
-	return key, ok, ok
+	return "", false, false
+}
+
+// Read reads the link with the text of a message. It is Empty after the message was cleared.
+func (s Source) Read(t schema.Getter, key string) schema.Value[symlinktree.Message] {
+	link := s.text(key)
+	return link.Parse(link.Text(t))
 }
 
 // Get returns a message; the zero value if there is none, or if its link is broken.
-func (s Source) Get(t Tree, key string) Published {
-	v, _ := t.Get(s.Link(key))
-	if v == "" {
-		return Published{}
-	}
-	m, err := symlinktree.ParseMessage(v)
-	if err != nil || m.Text == "" {
+func (s Source) Get(t schema.Getter, key string) Published {
+	link := s.text(key)
+	m, ok := link.Lookup(t)
+	if !ok {
 		return Published{}
 	}
 	p := Published{Message{Text: m.Text}, m.Real, m.Lamport}
-	v, _ = t.Get(s.ReasonLink(key))
-	if r, err := symlinktree.ParseMessage(v); err == nil && r.Text != "" && r.Real == m.Real && r.Lamport == m.Lamport {
+	// A reason is stored like a text: after the two stamps.
+	if r := link.Parse(s.reason(key).Text(t)).V; r.Text != "" && r.Real == m.Real && r.Lamport == m.Lamport {
 		p.Reason = ParseReason(r.Text)
 	} else {
 		p.Reason = legacyReason(s, key, m.Text)

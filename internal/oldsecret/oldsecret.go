@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"mars/internal/message"
+	"mars/internal/schema"
 )
 
 // Repair tells what ends the message.
@@ -23,7 +24,7 @@ func Message(file string, err error) message.Message {
 }
 
 // Read returns the file from which host cannot remove the old secret, and why; empty if it has not published that.
-func Read(t message.Tree, host string) (file, cause string) {
+func Read(t schema.Getter, host string) (file, cause string) {
 	r := message.OfNode(host).Get(t, message.KeyOldSecret).Reason
 	return r.Arg(message.Path), r.Arg(message.Cause)
 }
