@@ -8,6 +8,7 @@ import (
 	"mars/device/kernel"
 	"mars/device/nbd"
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -15,10 +16,8 @@ import (
 // It removes those of resources that are not on this node any more.
 func (n *Node) adoptDevices() {
 	n.leftover = make(map[symlinktree.Resource]int)
-	if v, ok := n.tree.Get(symlinktree.ActualPath(n.cfg.Node, "time")); ok {
-		if at, err := symlinktree.ParseStamp(v); err == nil {
-			n.lastAlive = at.Time()
-		}
+	if at, ok := schema.Time.Of(n.cfg.Node).Lookup(n.tree); ok {
+		n.lastAlive = at.Time()
 	}
 	if n.cfg.FuseDevices != nil {
 		n.cfg.FuseDevices.CleanUp()
@@ -34,7 +33,7 @@ func (n *Node) adoptDevices() {
 	}
 	for name, index := range held {
 		r := symlinktree.Resource(name)
-		if _, member := n.tree.Get(r.DataPath(n.cfg.Node)); member {
+		if schema.Disk.Of(r, n.cfg.Node).Exists(n.tree) {
 			n.leftover[r] = index
 			n.log.Info("block device of an earlier marsd", keyResource, name, "index", index)
 			continue
@@ -66,10 +65,8 @@ func (n *Node) recallDeadDevices() {
 func (n *Node) savedDevices() map[string]kernel.SavedIndex {
 	list := make(map[string]kernel.SavedIndex)
 	for _, r := range symlinktree.Resources(n.tree.Snapshot()) {
-		if v, ok := n.tree.Get(r.LocalPath(n.cfg.Node, symlinktree.BlockDeviceIndex)); ok {
-			if m, err := kernel.ParseSavedIndex(v); err == nil {
-				list[string(r)] = m
-			}
+		if saved, ok := schema.KernelDevice.Of(r, n.cfg.Node).Lookup(n.tree); ok {
+			list[string(r)] = kernel.SavedIndex(saved)
 		}
 	}
 	return list

@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -31,21 +33,21 @@ func (n *Node) chooseDefaultExport() (string, error) {
 	if n.cfg.NBDDefaultExport != "" {
 		return name, nil
 	}
-	path := symlinktree.DefaultsPath(symlinktree.DefaultExportLink)
-	if _, published := s.Get(path); published {
+	link, local := schema.DefaultExport, schema.LocalDefaultExport.Of(n.cfg.Node)
+	if link.Exists(s) {
 		return name, nil
 	}
 	if !canBeClusterDefault(s, name) {
-		path = symlinktree.LocalPath(n.cfg.Node, symlinktree.DefaultExportLink)
+		link = local
 	}
-	if v, _ := s.Get(path); v != name {
-		if err := n.tree.SetAllDurable(symlinktree.Entry{Path: path, Value: name}); err != nil {
+	if link.Get(s) != name {
+		if err := n.tree.SetAllDurable(symlinktree.Entry{Path: link.Path, Value: name}); err != nil {
 			return "", fmt.Errorf("cannot store the default export: %w", err)
 		}
-		n.log.Info("default export of the NBD port chosen", keyResource, name, keyPath, path)
-		if local := symlinktree.LocalPath(n.cfg.Node, symlinktree.DefaultExportLink); path != local {
-			if err := n.tree.Unlink(local); err != nil {
-				n.log.Warn("cannot remove link", keyPath, local, keyErr, err)
+		n.log.Info("default export of the NBD port chosen", keyResource, name, keyPath, link.Path)
+		if link != local {
+			if err := n.tree.Unlink(local.Path); err != nil {
+				n.log.Warn("cannot remove link", keyPath, local.Path, keyErr, err)
 			}
 		}
 	}
@@ -58,12 +60,8 @@ func (n *Node) defaultExport(s *symlinktree.Snapshot) (name string, chosen bool)
 	if n.cfg.NBDDefaultExport != "" {
 		return n.cfg.NBDDefaultExport, true
 	}
-	for _, path := range []string{symlinktree.DefaultsPath(symlinktree.DefaultExportLink), symlinktree.LocalPath(n.cfg.Node, symlinktree.DefaultExportLink)} {
-		if v, ok := s.Get(path); ok {
-			return v, true
-		}
-	}
-	return symlinktree.NoHost, false
+	name = cmp.Or(schema.DefaultExport.Get(s), schema.LocalDefaultExport.Of(n.cfg.Node).Get(s))
+	return cmp.Or(name, symlinktree.NoHost), name != ""
 }
 
 // canBeClusterDefault reports whether name can be the default export of the cluster: every node has published its own one, and
@@ -72,7 +70,7 @@ func (n *Node) defaultExport(s *symlinktree.Snapshot) (name string, chosen bool)
 // resource.
 func canBeClusterDefault(s *symlinktree.Snapshot, name string) bool {
 	for _, h := range symlinktree.Hosts(s) {
-		if v, ok := s.Get(symlinktree.ActualPath(h, symlinktree.DefaultExportLink)); !ok || v != symlinktree.NoHost && v != name {
+		if used := schema.DefaultExportInUse.Of(h).Read(s); used.State != schema.Empty && used.V != name {
 			return false
 		}
 	}
@@ -82,7 +80,7 @@ func canBeClusterDefault(s *symlinktree.Snapshot, name string) bool {
 // onlyResource returns the resource of a cluster that has exactly one; else "".
 func onlyResource(s *symlinktree.Snapshot) (name string) {
 	for _, r := range symlinktree.Resources(s) {
-		if _, exists := s.Get(r.SizePath()); !exists {
+		if !schema.Size.Of(r).Exists(s) {
 			continue // deleted
 		}
 		if name != "" {

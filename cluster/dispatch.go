@@ -4,11 +4,11 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"mars/cluster/internal/peers"
 	"mars/cluster/plan"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -52,37 +52,37 @@ func (n *Node) dispatch(ctx context.Context, seq uint64) {
 	}
 }
 
+// dispatchChanges handles a list of changes: first those that concern all peers, then each link by its row.
 func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry, systemd *triggers) {
-	touched := make(map[symlinktree.Resource]bool)
-	if slices.ContainsFunc(list, func(e symlinktree.Entry) bool { return peers.AffectsTraffic(e.Path) }) {
+	places := make([]schema.Place, len(list))
+	for i, e := range list {
+		places[i] = schema.Find(e.Path)
+	}
+	if slices.ContainsFunc(places, peers.AffectsTraffic) {
 		n.peers.ApplyTraffic()
 	}
-	refollow := slices.ContainsFunc(list, func(e symlinktree.Entry) bool {
-		return strings.HasPrefix(e.Path, "ips/") || e.Path == symlinktree.UUIDPath
-	})
+	refollow := slices.ContainsFunc(places, func(at schema.Place) bool { return at.Dir == schema.AddressDir.Row || at.Row == schema.UUID.Row })
 	if refollow {
 		n.peers.Refresh(ctx)
 		n.wakeAll() // this node may have been taken out of the cluster
 	}
-	for _, e := range list {
-		dir, rest, _ := strings.Cut(e.Path, "/")
+	touched := make(map[symlinktree.Resource]bool)
+	for i, at := range places {
+		own := at.Host == n.cfg.Node
 		switch {
-		case e.Path == symlinktree.IPPath(n.cfg.Node):
+		case at.Row == schema.Address.Row && own:
 			n.peers.GreetAll(ctx) // peers cannot reach this node at the old address
-		case strings.HasPrefix(dir, "resource-"):
-			if r, ok := wakesServices(e, n.cfg.Node); ok && systemd.usesSystemd(r) {
-				systemd.touch(r)
-			}
-			touched[symlinktree.Resource(strings.TrimPrefix(dir, "resource-"))] = true
-			host, member := symlinktree.HostOf(rest, "data")
-			refollow = refollow || member
-			if member && host == n.cfg.Node {
-				n.merger.NoteMembership(symlinktree.Resource(strings.TrimPrefix(dir, "resource-")))
-			}
-		case dir == "defaults-"+n.cfg.Node:
+		case at.Row == schema.Time.Row:
+			n.peers.NoteHeartbeat(at.Host)
+		case at.Dir == schema.HostDefaultsDir.Row && own:
 			n.wakeAll() // the limit of syncs, or their order
-		case strings.HasPrefix(dir, "actual-") && rest == "time":
-			n.peers.NoteHeartbeat(strings.TrimPrefix(dir, "actual-"))
+		case at.Res != "":
+			touched[at.Res] = true
+			systemd.noteChange(at, list[i].Value)
+			refollow = refollow || at.Row == schema.Disk.Row
+			if at.Row == schema.Disk.Row && own {
+				n.merger.NoteMembership(at.Res)
+			}
 		}
 	}
 	if len(touched) > 0 {
@@ -105,13 +105,12 @@ func (n *Node) refreshWorkers(touched map[symlinktree.Resource]bool) {
 		}
 		w := n.workers[r]
 		if w == nil {
-			if _, ok := s.Get(r.DataPath(n.cfg.Node)); !ok && len(plan.Leftovers(s, r, n.cfg.Node)) == 0 || n.stopping {
+			if !schema.Disk.Of(r, n.cfg.Node).Exists(s) && len(plan.Leftovers(s, r, n.cfg.Node)) == 0 || n.stopping {
 				continue
 			}
 			w = newWorker(n, r)
 			n.workers[r] = w
-			was, _ := n.tree.Get(r.ActualPath(n.cfg.Node, "has-emergency"))
-			n.space.Open(string(r), symlinktree.Switch(was), w.emergencyLimit())
+			n.space.Open(string(r), schema.HasEmergency.Of(r, n.cfg.Node).Get(n.tree), w.emergencyLimit())
 			go w.run()
 		}
 		w.Wake()

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/inherited"
 	"mars/device"
 	"mars/device/nbd"
+	"mars/internal/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -78,7 +79,7 @@ func (n *Node) removeStaleSockets() {
 // publishSocketPath publishes the path of the socket, which exists while this node is primary.
 func (w *worker) publishSocketPath() {
 	if x := w.n.exports; x != nil && x.openExport == nil {
-		w.Put(w.Actual(symlinktree.NBDSocketLink), device.SocketPath(x.dir, string(w.Res)))
+		w.Put(schema.Socket.Of(w.Res, w.Node).To(device.SocketPath(x.dir, string(w.Res))))
 	}
 }
 

@@ -3,12 +3,11 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"strconv"
 	"time"
 
 	"mars/cluster/internal/peers"
 	"mars/internal/buildtag"
+	"mars/internal/schema"
 	"mars/internal/treefault"
 	"mars/symlinktree"
 )
@@ -16,10 +15,12 @@ import (
 // Digests and compressions that this software can read or write, as the bit mask
 // of the features link.
 const (
-	featureMask   = 0x06_1f0000 // MD5_OLD MD5 CRC32C CRC32 SHA1, LZ4 ZLIB
-	digestCRC32C  = 0x00_040000
-	featuresValue = "4,5"
+	featureMask  = 0x06_1f0000 // MD5_OLD MD5 CRC32C CRC32 SHA1, LZ4 ZLIB
+	digestCRC32C = 0x00_040000
 )
+
+// features is what this software can do.
+var features = symlinktree.Features{Version: 4, Strategy: 5, Mask: featureMask}
 
 // treeEventTimeout is how long the kernel may take to report a changed directory.
 const treeEventTimeout = 10 * time.Second
@@ -41,16 +42,15 @@ func (n *Node) answerNudge() {
 		}
 	}
 	n.publishHeard()
-	n.put(symlinktree.ActualPath(n.cfg.Node, symlinktree.AnsweredLink), asked.String())
+	n.put(schema.Answered.Of(n.cfg.Node).To(asked))
 	n.publishHeartbeat()
 }
 
 // publishAnswerSupport creates the link with which this node answers a nudge. Peers that see it do not take a heartbeat
 // for an answer. Nodes of the first release do not have the link.
 func (n *Node) publishAnswerSupport() {
-	path := symlinktree.ActualPath(n.cfg.Node, symlinktree.AnsweredLink)
-	if _, ok := n.tree.Get(path); !ok {
-		n.put(path, peers.PreliminaryStamp.String())
+	if link := schema.Answered.Of(n.cfg.Node); !link.Exists(n.tree) {
+		n.put(link.To(peers.PreliminaryStamp))
 	}
 }
 
@@ -64,15 +64,13 @@ func (n *Node) publishHeard() {
 	s := n.tree.Snapshot()
 	var heard symlinktree.Stamp
 	for _, h := range symlinktree.Hosts(s) {
-		v, _ := s.Get(symlinktree.ActualPath(h, "time"))
-		if at, err := symlinktree.ParseStamp(v); err == nil && h != n.cfg.Node && (heard == 0 || at < heard) {
+		if at, ok := schema.Time.Of(h).Lookup(s); ok && h != n.cfg.Node && (heard == 0 || at < heard) {
 			heard = at
 		}
 	}
-	path := symlinktree.ActualPath(n.cfg.Node, symlinktree.HeardLink)
-	v, _ := s.Get(path)
-	if published, err := symlinktree.ParseStamp(v); heard > 0 && (err != nil || heard < published || heard-published >= symlinktree.Stamp(heardStep)) {
-		n.put(path, heard.String())
+	link := schema.Heard.Of(n.cfg.Node)
+	if published, ok := link.Lookup(s); heard > 0 && (!ok || heard < published || heard-published >= symlinktree.Stamp(heardStep)) {
+		n.put(link.To(heard))
 	}
 }
 
@@ -94,7 +92,7 @@ func (n *Node) writeHeartbeat(shared bool) {
 	case treefault.Is(err):
 		n.peers.NoteTreeFault(err)
 	default:
-		n.log.Error("cannot write link", keyPath, symlinktree.ActualPath(n.cfg.Node, "time"), keyErr, err)
+		n.log.Error("cannot write link", keyPath, schema.Time.Of(n.cfg.Node).Path, keyErr, err)
 	}
 }
 
@@ -129,22 +127,21 @@ func (n *Node) runHeartbeats(ctx context.Context) {
 
 // publishNodeStatus writes those status links of the node that seldom change; unchanged values cost nothing.
 func (n *Node) publishNodeStatus() {
-	put := func(name, value string) { n.put(symlinktree.ActualPath(n.cfg.Node, name), value) }
-	put("alive", "1")
-	put("tree", "0.1")
-	features := fmt.Sprintf("%s,0x%08x", featuresValue, featureMask)
-	put("features", features)
-	put("usable", features)
+	node := n.cfg.Node
+	n.put(schema.Alive.Of(node).To(true))
+	n.put(schema.TreeVersion.Of(node).To("0.1"))
+	n.put(schema.Features.Of(node).To(features))
+	n.put(schema.Usable.Of(node).To(features))
 	if err := n.forgetReplicaSizes(); err != nil {
 		n.log.Error("cannot delete the links of an earlier run", keyErr, err)
 	} else {
-		put("buildtag", buildtag.Of(cmp.Or(n.cfg.Build, "unknown")))
+		n.put(schema.Buildtag.Of(node).To(buildtag.Of(cmp.Or(n.cfg.Build, "unknown"))))
 	}
-	put("compat-alivelinks", "0")
+	n.put(schema.CompatAlivelinks.Of(node).To(false))
 	export, _ := n.defaultExport(n.links())
-	put(symlinktree.DefaultExportLink, export)
-	put("used-log-digest", strconv.Itoa(digestCRC32C))
-	put("used-net-digest", strconv.Itoa(digestCRC32C))
-	put("used-log-compression", "0")
-	put("used-net-compression", strconv.Itoa(n.peers.UsedCompression()))
+	n.put(schema.DefaultExportInUse.Of(node).To(export))
+	n.put(schema.UsedLogDigest.Of(node).To(digestCRC32C))
+	n.put(schema.UsedNetDigest.Of(node).To(digestCRC32C))
+	n.put(schema.UsedLogCompression.Of(node).To(0))
+	n.put(schema.UsedNetCompression.Of(node).To(n.peers.UsedCompression()))
 }

@@ -1,17 +1,16 @@
 package cluster
 
 import (
-	"strings"
-
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
 // links returns the links of the cluster. Broken ones have their last readable value, or are missing.
 func (n *Node) links() *symlinktree.Snapshot {
 	s := n.tree.Snapshot()
-	dirs := []string{"", "ips", "todo-global", "defaults"}
+	dirs := []string{"", schema.AddressDir.Path, schema.OrdersDir.Path, schema.DefaultsDir.Path}
 	for _, d := range s.Dirs("") {
-		if strings.HasPrefix(d, "defaults-") {
+		if schema.HostDefaultsDir.Matches(d) {
 			dirs = append(dirs, d)
 		}
 	}

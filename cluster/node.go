@@ -19,6 +19,7 @@ import (
 	"mars/cluster/local"
 	"mars/cluster/space"
 	"mars/internal/elapsed"
+	"mars/internal/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -174,12 +175,19 @@ func (n *Node) Run(ctx context.Context) error {
 // resetStaleStatus resets the status links that a killed marsd has left, before the first heartbeat makes them
 // credible: there is no device, and no disk is open. is-primary stays until the real end of the own log is known.
 func (n *Node) resetStaleStatus() {
+	node := n.cfg.Node
 	for _, r := range symlinktree.Resources(n.tree.Snapshot()) {
 		_, held := n.leftover[r] // a process may have the device open, and wait for this marsd
 		held = held || n.inherited[r].Exists()
-		for _, name := range []string{"if-on", "open-count", "is-attached", "is-replaying", "is-copying", "is-syncing"} {
-			path := r.ActualPath(n.cfg.Node, name)
-			if v, ok := n.tree.Get(path); ok && v != "0" && !(held && (name == "if-on" || name == "open-count")) {
+		var stale []string
+		if !held {
+			stale = []string{schema.DeviceOn.Of(r, node).Path, schema.OpenCount.Of(r, node).Path}
+		}
+		for _, flag := range []schema.Flag{schema.IsAttached, schema.IsReplaying, schema.IsCopying, schema.IsSyncing} {
+			stale = append(stale, flag.Of(r, node).Path)
+		}
+		for _, path := range stale {
+			if _, ok := n.tree.Get(path); ok {
 				n.put(path, "0")
 			}
 		}
@@ -232,7 +240,7 @@ func (n *Node) publishEnd() {
 		n.publishHeartbeat()
 		return
 	}
-	n.put(symlinktree.ActualPath(n.cfg.Node, "alive"), "0")
+	n.put(schema.Alive.Of(n.cfg.Node).To(false))
 }
 
 func (n *Node) stopWorkers(workers []*worker) {
@@ -295,8 +303,8 @@ func (n *Node) awaitCluster(ctx context.Context) error {
 	problem := ""
 	for waiting := false; ; waiting = true {
 		problem = n.watchSecret(problem)
-		if _, ok := n.tree.Get(symlinktree.UUIDPath); ok {
-			if _, ok := n.tree.Get(symlinktree.IPPath(n.cfg.Node)); ok {
+		if schema.UUID.Exists(n.tree) {
+			if schema.Address.Of(n.cfg.Node).Exists(n.tree) {
 				return nil
 			}
 			if hosts := symlinktree.Hosts(n.tree.Snapshot()); len(hosts) > 0 {
@@ -305,11 +313,11 @@ func (n *Node) awaitCluster(ctx context.Context) error {
 			}
 		}
 		if !waiting {
-			alive := symlinktree.ActualPath(n.cfg.Node, "alive")
-			n.put(alive, "1") // an earlier marsd has set it to 0
+			alive := schema.Alive.Of(n.cfg.Node)
+			n.put(alive.To(true)) // an earlier marsd has set it to 0
 			defer func() {
 				if ctx.Err() != nil {
-					n.put(alive, "0")
+					n.put(alive.To(false))
 				}
 			}()
 			close(n.waiting)
@@ -321,7 +329,7 @@ func (n *Node) awaitCluster(ctx context.Context) error {
 			return nil
 		case <-time.After(n.cfg.Scan):
 		}
-		if _, err := n.tree.Rescan("", "ips"); err != nil {
+		if _, err := n.tree.Rescan("", schema.AddressDir.Path); err != nil {
 			return fmt.Errorf("read tree %s: %w", n.cfg.Root, err)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"mars/device/kernel"
 	"mars/device/nbd"
 	"mars/internal/handover"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -56,7 +57,7 @@ func (n *Node) inherit() {
 			fuse, _ := n.cfg.FuseDevices.Attach(kernel.Spec{Resource: string(r), Inherited: parts}).(inherited.Fuse)
 			return fuse
 		})
-		if _, member := n.tree.Get(r.DataPath(n.cfg.Node)); !member {
+		if !schema.Disk.Of(r, n.cfg.Node).Exists(n.tree) {
 			n.inherited[r].Close()
 		}
 	}

@@ -3,6 +3,9 @@ package cluster
 import (
 	"hash/crc32"
 	"time"
+
+	"mars/internal/schema"
+	"mars/symlinktree"
 )
 
 // The original's marsadm judges the state of its own node by the age of some links, so marsd has to rewrite them
@@ -30,19 +33,23 @@ func (n *Node) renewStatusLinks(from, to time.Duration) error {
 		if !due(interval) {
 			continue
 		}
-		if p, _ := s.Get(w.Res.PrimaryPath()); p == n.cfg.Node {
+		if schema.Primary.Of(w.Res).Get(s) == n.cfg.Node {
 			continue // its time stays: marsadm why shows since when the node is, or is not yet, primary
 		}
-		names := []string{"is-primary"}
+		paths = appendIfZero(paths, s, schema.IsPrimary.Of(w.Res, n.cfg.Node))
 		if due(slowRenewals * interval) {
-			names = append(names, "open-count", "has-emergency")
-		}
-		for _, name := range names {
-			path := w.Res.ActualPath(n.cfg.Node, name)
-			if v, _ := s.Get(path); v == "0" {
-				paths = append(paths, path)
-			}
+			paths = appendIfZero(paths, s, schema.OpenCount.Of(w.Res, n.cfg.Node))
+			paths = appendIfZero(paths, s, schema.HasEmergency.Of(w.Res, n.cfg.Node))
 		}
 	}
 	return n.tree.Renew(paths...)
+}
+
+// appendIfZero appends the path of a link that is present and has the zero value.
+func appendIfZero[T comparable](paths []string, s *symlinktree.Snapshot, link schema.Link[T]) []string {
+	var zero T
+	if v, ok := link.Lookup(s); ok && v == zero {
+		return append(paths, link.Path)
+	}
+	return paths
 }

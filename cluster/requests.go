@@ -2,47 +2,41 @@ package cluster
 
 import (
 	"context"
-	"strings"
 
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // handleRequests carries out the requests of marsadm in the node's own directory, which is not replicated, and removes
 // their links.
 func (n *Node) handleRequests(ctx context.Context) {
-	dir := "local-" + n.cfg.Node
-	for _, e := range n.tree.List(dir) {
-		name := strings.TrimPrefix(e.Path, dir+"/")
-		switch name {
-		case "trigger":
+	for _, e := range n.tree.List(schema.LocalDir.Of(n.cfg.Node).Path) {
+		switch at := schema.Find(e.Path); at.Row {
+		case schema.Trigger.Row:
 			// Peers first: their answers travel while we publish ours.
 			n.peers.NudgeAll(ctx)
 			n.answerNudge()
 			n.wakeAll()
-		case "pull":
+		case schema.Pull.Row:
 			if !n.peers.Visit(ctx, e.Value) {
 				n.log.Warn("request to pull from an unknown peer", keyPeer, e.Value)
 			}
-		case "probe":
-			n.spawn(func() { n.peers.Probe(ctx, e.Value) })
-		case "merge":
+		case schema.ProbeRequest.Row:
+			n.spawn(func() { n.peers.Probe(ctx, schema.ProbeRequest.Of(at.Host).Parse(e.Value).V) })
+		case schema.Merge.Row:
 			// The request is valid as long as its link exists.
 			n.peers.Visit(ctx, e.Value)
 			continue
-		default:
-			if res, ok := strings.CutPrefix(name, symlinktree.HoldRequest); ok {
-				if w := n.worker(symlinktree.Resource(res)); w != nil && w.holding.CompareAndSwap(false, true) {
-					n.spawn(func() { w.holdDisk(ctx, e) })
-				}
-				continue // valid as long as marsadm renews it
+		case schema.HoldRequest.Row:
+			if w := n.worker(at.Res); w != nil && w.holding.CompareAndSwap(false, true) {
+				n.spawn(func() { w.holdDisk(ctx, e) })
 			}
-			res, ok := strings.CutPrefix(name, symlinktree.ResyncRequest)
-			if !ok {
-				continue
-			}
-			if w := n.worker(symlinktree.Resource(res)); w != nil {
+			continue // valid as long as marsadm renews it
+		case schema.ResyncRequest.Row:
+			if w := n.worker(at.Res); w != nil {
 				n.spawn(func() { w.sync.Offer(ctx, e.Value) })
 			}
+		default:
+			continue
 		}
 		if err := n.tree.Unlink(e.Path); err != nil {
 			n.log.Warn("cannot remove request link", keyPath, e.Path, keyErr, err)

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"mars/cluster/status"
+	"mars/internal/schema"
 	"mars/internal/uptime"
 	"mars/internal/vfs"
-	"mars/symlinktree"
 )
 
 // marsd tries several times, because marsadm takes the lock for a moment to see whether marsd holds it.
@@ -28,7 +28,7 @@ type rootLock struct {
 }
 
 func lockRoot(fsys vfs.FS, root string) (*rootLock, error) {
-	name := filepath.Join(root, symlinktree.DaemonLock)
+	name := filepath.Join(root, schema.LockFile.Path)
 	f, err := fsys.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("lock %s: %w", root, err)
@@ -93,7 +93,7 @@ func (l *rootLock) write(m status.Measured) error {
 func (n *Node) publishSilence() {
 	m := status.Measured{Silent: n.peers.Silences(), TreeFault: n.peers.TreeFault()}
 	if repaired, err := n.lock.repair(n.cfg.FS, n.cfg.Root); repaired {
-		n.log.Warn("another program has removed the lock file: created it again", keyPath, symlinktree.DaemonLock)
+		n.log.Warn("another program has removed the lock file: created it again", keyPath, schema.LockFile.Path)
 	} else if err != nil {
 		n.log.Debug("cannot create the lock file again", keyErr, err)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/fullsync"
 	"mars/cluster/internal/peers"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
@@ -51,7 +52,7 @@ func (h *handler) resource(name string) (*worker, error) {
 	}
 	w := h.n.worker(symlinktree.Resource(name))
 	if w == nil {
-		if _, member := h.n.tree.Get(symlinktree.Resource(name).DataPath(h.n.cfg.Node)); member {
+		if schema.Disk.Of(symlinktree.Resource(name), h.n.cfg.Node).Exists(h.n.tree) {
 			return nil, fmt.Errorf("resource %s is not open on %s: %w", name, h.n.cfg.Node, transport.ErrBusy)
 		}
 		return nil, fmt.Errorf("resource %s is not on %s: %w", name, h.n.cfg.Node, fs.ErrNotExist)

@@ -3,12 +3,12 @@ package cluster
 import (
 	"context"
 	"path/filepath"
-	"strconv"
 	"syscall"
 	"time"
 
 	"mars/cluster/fetch"
 	"mars/device"
+	"mars/internal/schema"
 	"mars/internal/vfs"
 	"mars/symlinktree"
 )
@@ -16,8 +16,7 @@ import (
 // inheritLevel begins with the level that this node has published last.
 func (n *Node) inheritLevel() {
 	if free, total, err := n.cfg.FS.FreeSpace(n.cfg.Root); err == nil { // else lookAtSpace reports it
-		v, _ := n.tree.Get(symlinktree.ActualPath(n.cfg.Node, "emergency"))
-		n.space.Inherit(int(symlinktree.LeadingInt(v)), free, total)
+		n.space.Inherit(int(schema.SpaceLevel.Of(n.cfg.Node).Get(n.tree)), free, total)
 	}
 }
 
@@ -68,8 +67,7 @@ func (n *Node) lookAtSpace() {
 
 // emergencyLimit returns the emergency-limit of the resource in percent, 0 if it has none.
 func (w *worker) emergencyLimit() int64 {
-	v, _ := w.Tree.Get(w.Res.TodoPath(w.Node, symlinktree.SwitchEmergencyLimit))
-	if limit := symlinktree.LeadingInt(v); limit >= 0 && limit <= 100 {
+	if limit := schema.EmergencyLimit.Of(w.Res, w.Node).Get(w.Tree); limit >= 0 && limit <= 100 {
 		return limit
 	}
 	return 0
@@ -100,16 +98,16 @@ func (n *Node) allocatedAhead(workers []*worker) (sum int64) {
 
 func (n *Node) publishSpace(level int, free, total int64) {
 	rest, all := n.cfg.Reserves.Rest(free, total)
-	for name, v := range map[string]int64{"emergency": int64(level), "rest-space": rest >> 30, "total-space": all >> 30} {
-		n.put(symlinktree.ActualPath(n.cfg.Node, name), strconv.FormatInt(v, 10))
-	}
+	n.put(schema.SpaceLevel.Of(n.cfg.Node).To(int64(level)))
+	n.put(schema.RestSpace.Of(n.cfg.Node).To(rest >> 30))
+	n.put(schema.TotalSpace.Of(n.cfg.Node).To(all >> 30))
 }
 
 // publishInodes publishes how many inodes are in use. They do not count for the emergency levels: deleting logs frees
 // none, because tombstones take their places, and emergency mode would only spoil the replicas.
 func (n *Node) publishInodes() {
 	if percent, known := vfs.UsedInodes(n.cfg.FS, n.cfg.Root); known && n.peers.TreeFault().Text == "" {
-		n.put(symlinktree.ActualPath(n.cfg.Node, "used-inodes"), strconv.FormatInt(percent, 10))
+		n.put(schema.UsedInodes.Of(n.cfg.Node).To(percent))
 	}
 }
 

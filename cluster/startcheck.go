@@ -11,14 +11,14 @@ import (
 
 	"mars/cluster/internal/peers"
 	"mars/internal/procfd"
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // CheckStart returns everything that would keep a node with this configuration from running: wrong settings, a secret
 // or certificate that cannot be used, a port in use. The ports of the marsd that runs on the same root count as free.
 func (c *Config) CheckStart() error {
 	errs := []error{c.Validate()}
-	_, err := os.Readlink(filepath.Join(c.Root, symlinktree.UUIDPath))
+	_, err := os.Readlink(filepath.Join(c.Root, schema.UUID.Path))
 	hasCluster := err == nil
 	secrets, err := c.secrets()
 	if err != nil && (hasCluster || !errors.Is(err, fs.ErrNotExist)) {
@@ -51,7 +51,7 @@ func (c *Config) checkPort(what, addr string) error {
 	if !found {
 		return fmt.Errorf("%s: %w", what, err)
 	}
-	if root, err := filepath.EvalSymlinks(c.Root); err == nil && holder.Has(filepath.Join(root, symlinktree.DaemonLock)) {
+	if root, err := filepath.EvalSymlinks(c.Root); err == nil && holder.Has(filepath.Join(root, schema.LockFile.Path)) {
 		return nil
 	}
 	return fmt.Errorf("%s %s is in use by %s", what, addr, holder)

@@ -4,9 +4,9 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -16,6 +16,14 @@ type triggers struct {
 	log   *slog.Logger
 	tree  *symlinktree.Tree
 	again map[symlinktree.Resource]*time.Timer
+}
+
+// noteChange touches the trigger if a changed link concerns the services of a resource that is stored here and has
+// systemd units.
+func (t *triggers) noteChange(at schema.Place, value string) {
+	if wakesServices(at, value, t.cfg.Node) && schema.StartUnit.Of(at.Res).Exists(t.tree) && schema.Disk.Of(at.Res, t.cfg.Node).Exists(t.tree) {
+		t.touch(at.Res)
+	}
 }
 
 // touch rewrites the regular file resource-R/systemd-trigger. It is called when the designated primary or a
@@ -41,7 +49,7 @@ func (t *triggers) stop() {
 }
 
 func (t *triggers) write(r symlinktree.Resource) {
-	name := filepath.Join(t.cfg.Root, r.SystemdTriggerPath())
+	name := filepath.Join(t.cfg.Root, schema.SystemdTrigger.Of(r).Path)
 	if st, err := os.Lstat(name); err == nil && !st.Mode().IsRegular() {
 		return // a link or a directory of that name is not ours
 	}
@@ -51,25 +59,13 @@ func (t *triggers) write(r symlinktree.Resource) {
 	}
 }
 
-// wakesServices reports whether a change of a link concerns the services of a
-// resource on node.
-func wakesServices(e symlinktree.Entry, node string) (symlinktree.Resource, bool) {
-	dir, name, _ := strings.Cut(e.Path, "/")
-	r, ok := strings.CutPrefix(dir, "resource-")
-	switch {
-	case !ok:
-		return "", false
-	case name == "actual-"+node+"/if-on":
-		// also after a restart of the machine or of marsd
-		return symlinktree.Resource(r), symlinktree.Switch(e.Value)
+// wakesServices reports whether a change of a link concerns the services of its resource on node.
+func wakesServices(at schema.Place, value, node string) bool {
+	switch at.Row {
+	case schema.DeviceOn.Row: // also after a restart of the machine or of marsd
+		return at.Host == node && schema.DeviceOn.Of(at.Res, node).Parse(value).V
+	case schema.Primary.Row, schema.StartUnit.Row, schema.StopUnit.Row, schema.SystemdWant.Row:
+		return true
 	}
-	// data-H too: a joining node may receive its own membership after the units.
-	return symlinktree.Resource(r), name == "primary" || strings.HasPrefix(name, "data-") || strings.HasPrefix(name, "systemd-") && name != "systemd-trigger"
-}
-
-// usesSystemd reports whether the resource is stored here and has systemd units. Other resources need no trigger.
-func (t *triggers) usesSystemd(r symlinktree.Resource) bool {
-	_, units := t.tree.Get(r.SystemdStartPath())
-	_, here := t.tree.Get(r.DataPath(t.cfg.Node))
-	return units && here
+	return at.Row == schema.Disk.Row // a joining node may receive its own membership after the units
 }

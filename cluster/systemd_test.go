@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 func TestWakesServices(t *testing.T) {
@@ -16,8 +16,8 @@ func TestWakesServices(t *testing.T) {
 		"resource-r0/systemd-trigger": false, "resource-r0/userspace/primary": false, "resource-r0/size": false, "ips/primary": false,
 	} {
 		path, value, _ := strings.Cut(link, "=")
-		if r, got := wakesServices(symlinktree.Entry{Path: path, Value: value}, "a"); got != want || got && r != "r0" {
-			t.Errorf("%s wakes services: %v (of %q), want %v", link, got, r, want)
+		if got := wakesServices(schema.Find(path), value, "a"); got != want {
+			t.Errorf("%s wakes services: %v, want %v", link, got, want)
 		}
 	}
 }

@@ -1,5 +1,6 @@
 // Package merge merges the links of peers into the tree of a node. The newer stamp wins, except for the links with which
-// a peer could damage what this node has: its position, its memberships, its logs, and the links that it uses.
+// a peer could damage what this node has: its position, its memberships, its logs, and the links that it uses. The
+// row of a link in package schema names its rules; merge.go has the table of their functions.
 //
 // # Guarantees
 //

@@ -2,12 +2,12 @@ package merge
 
 import (
 	"path"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 
 	"mars/cluster/history"
+	"mars/internal/logkey"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -78,39 +78,40 @@ func (m *Merger) mayHaveDeletedLogs(s *symlinktree.Snapshot, r symlinktree.Resou
 	if err != nil || len(list) == 0 {
 		return false
 	}
-	_, member := s.Get(r.DataPath(m.cfg.Node))
-	return !member || len(list) > 1 || list[0].Name.Seq < history.Read(s, r).Highest("")
+	return !schema.Disk.Of(r, m.cfg.Node).Exists(s) || len(list) > 1 || list[0].Name.Seq < history.Read(s, r).Highest("")
 }
 
-// stillNeeded reports whether a deletion concerns a log at or after this node's replay position. The peer has decided
-// it without knowing that position (P8).
-func (m *Merger) stillNeeded(e symlinktree.Entry) bool {
-	if e.Value != symlinktree.Deleted || !strings.HasPrefix(e.Path, "resource-") {
+// keepNeededLog refuses the deletion of a log that this node still needs. The peer has decided it without knowing the
+// position of this node (P8).
+func (m *Merger) keepNeededLog(news *incoming) bool {
+	if !news.IsDeleted() || !m.stillNeeded(news.at.Res, news.at.Log()) {
+		return true
+	}
+	m.log.Warn("not deleting a logfile that this node still needs", logkey.Peer, news.from.Name(), logkey.Path, news.Path)
+	m.Recheck(news.from.Name(), news.at.Res.Dir())
+	return false
+}
+
+// stillNeeded reports whether a log is at or after the replay position of this node. history.Needs, by which a node
+// decides to delete, cannot serve here: it goes by numbers alone, and so also keeps the logs of a discarded branch.
+func (m *Merger) stillNeeded(r symlinktree.Resource, log logfile.Name) bool {
+	if !schema.Disk.Of(r, m.cfg.Node).Exists(m.tree) {
 		return false
 	}
-	dir, name, _ := strings.Cut(e.Path, "/")
-	log, err := logfile.ParseName(name)
-	if err != nil {
-		return false
-	}
-	r := symlinktree.Resource(strings.TrimPrefix(dir, "resource-"))
-	if _, member := m.tree.Get(r.DataPath(m.cfg.Node)); !member {
-		return false
-	}
-	v, _ := m.tree.Get(r.ReplayPath(m.cfg.Node))
+	var links schema.Getter = m.tree
 	if w := m.cfg.Replica(r); w != nil {
-		v, _ = w.Links().Get(r.ReplayPath(m.cfg.Node)) // also if the link was broken by hand
+		links = w.Links() // also if the link was broken by hand
 	}
-	pos, err := symlinktree.ParseReplay(v)
-	if err != nil {
+	pos, ok := schema.Replay.Of(r, m.cfg.Node).Lookup(links)
+	if !ok {
 		return false
 	}
 	if log.Seq <= pos.Seq || log.Host == m.cfg.Node {
 		return log.Seq >= pos.Seq && (log.Host == m.cfg.Node || log.Host == pos.Origin)
 	}
 	// A later log of another node is needed if it is here, or if it follows the present one. The deletion of a log of a
-	// branch that was given up must not be refused for ever: the trees would never become equal.
-	st, err := m.cfg.FS.Lstat(filepath.Join(m.cfg.Root, e.Path))
+	// discarded branch must not be refused for ever: the trees would never become equal.
+	st, err := m.cfg.FS.Lstat(path.Join(m.cfg.Root, r.Dir(), log.String()))
 	return err == nil && st.Mode().IsRegular() ||
 		history.Read(m.tree.Snapshot(), r).Follows(logfile.Name{Seq: pos.Seq, Host: pos.Origin}, log)
 }

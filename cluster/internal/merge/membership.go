@@ -5,11 +5,11 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
-	"strings"
 	"sync"
 
 	"mars/cluster/local"
 	"mars/internal/logkey"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -61,7 +61,7 @@ type memberNotes struct {
 const maxMemberNote = 8192
 
 func (m *Merger) memberFile(r symlinktree.Resource) string {
-	return filepath.Join(m.cfg.Root, r.LocalPath(m.cfg.Node, "member"))
+	return filepath.Join(m.cfg.Root, schema.MemberFile.Of(r, m.cfg.Node).Path)
 }
 
 // memberNote reads the note of a resource; one that cannot be read counts as empty. memberNotes.mu is held.
@@ -117,7 +117,7 @@ func (m *Merger) changeMemberNote(r symlinktree.Resource, change func(memberNote
 
 // NoteMembership updates the note after the own link data-H may have changed.
 func (m *Merger) NoteMembership(r symlinktree.Resource) {
-	data, known := m.tree.Entry(r.DataPath(m.cfg.Node))
+	data, known := m.tree.Entry(schema.Disk.Of(r, m.cfg.Node).Path)
 	if !known {
 		return
 	}
@@ -135,36 +135,31 @@ func (m *Merger) NoteMemberships() {
 
 // noteMembershipFromPeer notes a peer's link about a disk of this node before it is merged. If that fails the link must
 // not be merged: after a restart it would count as made here.
-func (m *Merger) noteMembershipFromPeer(news symlinktree.Entry) error {
-	dir, name, _ := strings.Cut(news.Path, "/")
-	resource, ok := strings.CutPrefix(dir, "resource-")
-	if !ok || name != "data-"+m.cfg.Node {
-		return nil
-	}
+func (m *Merger) noteMembershipFromPeer(news *incoming) bool {
 	own, known := m.tree.Entry(news.Path)
-	if known && (news == own || news.Stamp < own.Stamp) || news.Stamp > m.tree.Clock().Limit() {
-		return nil // merging will ignore it
+	if known && (news.Entry == own || news.Stamp < own.Stamp) || news.Stamp > m.tree.Clock().Limit() {
+		return true // merging will ignore it
 	}
-	r := symlinktree.Resource(resource)
-	if err := m.changeMemberNote(r, func(note memberNote) memberNote { return note.afterPeer(own, news) }); err != nil {
-		return err
+	r := news.at.Res
+	if err := m.changeMemberNote(r, func(note memberNote) memberNote { return note.afterPeer(own, news.Entry) }); err != nil {
+		m.log.Error("cannot take a membership of this node over", logkey.Peer, news.from.Name(), logkey.Path, news.Path, logkey.Err, err)
+		news.from.NoteUnstored(err)
+		return false
 	}
-	m.memberNotes.mu.Lock()
-	confirmed := news.IsDeleted() || m.memberNote(r).confirms(news)
-	m.memberNotes.mu.Unlock()
-	if !confirmed { // published first, because the other links of the membership call the disk a replica
-		local.Put(m.tree, m.log, r.ActualPath(m.cfg.Node, symlinktree.Unconfirmed), "1")
+	if !news.IsDeleted() && !m.confirms(r, news.Entry) { // published first, because the other links of the membership call the disk a replica
+		m.put(schema.Unconfirmed.Of(r, m.cfg.Node).To(true))
 	}
-	return nil
+	return true
 }
 
 // Unconfirmed reports whether this node is a member only by the links of its peers.
 func (m *Merger) Unconfirmed(s *symlinktree.Snapshot, r symlinktree.Resource) bool {
-	data, known := s.Entry(r.DataPath(m.cfg.Node))
-	if !known || data.IsDeleted() {
-		return false
-	}
+	data, known := s.Entry(schema.Disk.Of(r, m.cfg.Node).Path)
+	return known && !data.IsDeleted() && !m.confirms(r, data)
+}
+
+func (m *Merger) confirms(r symlinktree.Resource, data symlinktree.Entry) bool {
 	m.memberNotes.mu.Lock()
 	defer m.memberNotes.mu.Unlock()
-	return !m.memberNote(r).confirms(data)
+	return m.memberNote(r).confirms(data)
 }

@@ -2,13 +2,12 @@ package merge
 
 import (
 	"log/slog"
-	"path"
-	"path/filepath"
 	"time"
 
+	"mars/cluster/local"
 	"mars/device"
 	"mars/internal/elapsed"
-	"mars/internal/logkey"
+	"mars/internal/schema"
 	"mars/internal/vfs"
 	"mars/symlinktree"
 )
@@ -71,63 +70,85 @@ func (m *Merger) Start() {
 	m.NoteMemberships()
 }
 
+func (m *Merger) put(path, value string) { local.Put(m.tree, m.log, path, value) }
+
 // Merge merges a peer's entries into the tree. Malformed ones are left out, and err names them. ahead is the newest
 // stamp of a link about the primary that is too far in the future for the clock of this node; 0: there is none.
 func (m *Merger) Merge(from Sender, list []symlinktree.Entry) (ahead symlinktree.Stamp, err error) {
 	if len(list) == 0 {
 		return 0, nil
 	}
-	m.applyResourceDeletions(from, list)
+	received := make([]incoming, len(list))
+	for i, e := range list {
+		received[i] = incoming{e, schema.Find(e.Path), from}
+		if received[i].at.Traits.Has(schema.MergedFirst) {
+			m.deleteResource(&received[i])
+		}
+	}
 	limit := m.tree.Clock().Limit()
 	entries := make([]symlinktree.Entry, 0, len(list))
-	for _, news := range list {
-		if news.Stamp > limit && concernsPrimary(news) {
+	for i := range received {
+		news := &received[i]
+		if news.Stamp > limit && news.designates() {
 			ahead = max(ahead, news.Stamp)
 		}
-		if m.stillNeeded(news) {
-			m.log.Warn("not deleting a logfile that this node still needs", logkey.Peer, from.Name(), logkey.Path, news.Path)
-			m.Recheck(from.Name(), path.Dir(news.Path))
-			continue
+		if m.applyRules(news) {
+			entries = append(entries, news.Entry)
 		}
-		if news.Path == symlinktree.UUIDPath {
-			news = m.keepUUID(news)
-		} else {
-			news = m.keepUsedLink(from, news)
-		}
-		if m.contradictsOpenDisk(from, news) {
-			m.overrule(from, news)
-			continue
-		}
-		news = m.keepPosition(from, news)
-		m.noticeLostLog(from, news)
-		if err := m.noteMembershipFromPeer(news); err != nil {
-			m.log.Error("cannot take a membership of this node over", logkey.Peer, from.Name(), logkey.Path, news.Path, logkey.Err, err)
-			from.NoteUnstored(err)
-			continue
-		}
-		entries = append(entries, news)
 	}
 	_, err = m.tree.Merge(from.Name(), entries)
 	return ahead, err
 }
 
-// keepUUID returns the entry to merge for the uuid of a peer. A peer whose root was emptied under its marsd has none:
-// it gets the present one back.
-func (m *Merger) keepUUID(news symlinktree.Entry) symlinktree.Entry {
-	named := func(e symlinktree.Entry) bool {
-		return e.Value != "" && e.Value != symlinktree.AnyUUID && !e.IsDeleted()
-	}
-	mine, _ := m.tree.Entry(symlinktree.UUIDPath)
-	if named(mine) && !named(news) && news.Stamp > mine.Stamp {
-		news.Value = mine.Value
-		news.Stamp++
-	}
-	return news
+// incoming is the entry of a peer on its way into the tree.
+type incoming struct {
+	symlinktree.Entry
+	at   schema.Place
+	from Sender
 }
 
-// concernsPrimary reports whether a link tells which node is or becomes primary. Only such a link prevents a member
-// from becoming primary while the clocks are too far apart.
-func concernsPrimary(e symlinktree.Entry) bool {
-	name := filepath.Base(e.Path)
-	return name == "primary" || name == "is-primary" && symlinktree.Switch(e.Value)
+// replaceWith gives the entry the value of this node, and a stamp with which that wins on all nodes.
+func (news *incoming) replaceWith(own symlinktree.Entry) {
+	news.Value = own.Value
+	news.Stamp++
+}
+
+// designates reports whether the entry tells which node is or becomes primary. A flag does so only if it is set.
+func (news *incoming) designates() bool {
+	if !news.at.Traits.Has(schema.Designates) {
+		return false
+	}
+	v, _ := news.at.Decode(news.Value)
+	set, isFlag := v.(bool)
+	return set || !isFlag
+}
+
+// rule is what the merger does with the entries whose row has one of the traits.
+type rule struct {
+	traits  schema.Traits
+	anyHost bool // it also applies if the path names another host than this node
+	// apply can change the entry. It returns false if the entry must not be merged.
+	apply func(*Merger, *incoming) bool
+}
+
+// rules are applied in this order.
+var rules = []rule{
+	{schema.KeptWhileNeeded, true, (*Merger).keepNeededLog},
+	{schema.KeepsName, false, (*Merger).keepName},
+	{schema.KeptWhileOpen | schema.KeptWhilePrimary, false, (*Merger).keepUsedLink},
+	{schema.OwnWhileOpen, false, (*Merger).overruleWhileOpen},
+	{schema.OwnPosition, false, (*Merger).keepPosition},
+	{schema.ProvesLog, false, (*Merger).noticeLostLog},
+	{schema.Membership, false, (*Merger).noteMembershipFromPeer},
+}
+
+// applyRules applies the rules that the row of the entry names, and reports whether the entry is to be merged.
+func (m *Merger) applyRules(news *incoming) bool {
+	ofOther := news.at.Host != "" && news.at.Host != m.cfg.Node
+	for _, r := range rules {
+		if news.at.Traits.Has(r.traits) && (r.anyHost || !ofOther) && !r.apply(m, news) {
+			return false
+		}
+	}
+	return true
 }

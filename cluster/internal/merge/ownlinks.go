@@ -3,11 +3,11 @@ package merge
 import (
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 
 	"mars/device"
 	"mars/internal/logkey"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -55,106 +55,86 @@ func (k *keptLinks) take(r symlinktree.Resource, order symlinktree.Stamp) []stri
 	return m.paths
 }
 
-// applyResourceDeletions merges the orders to delete whole resources, before the tombstones of their links are checked.
-func (m *Merger) applyResourceDeletions(from Sender, list []symlinktree.Entry) {
-	for _, e := range list {
-		r, ok := resourceOf(e.Path)
-		if !ok || e.Path != r.DeletedPath() || e.Value == symlinktree.Deleted {
-			continue
-		}
-		_, err := m.tree.Merge(from.Name(), []symlinktree.Entry{e})
-		for _, path := range m.keptLinks.take(r, e.Stamp) {
-			err = errors.Join(err, m.tree.Delete(path))
-		}
-		if err != nil {
-			m.log.Error("cannot delete a resource", logkey.Resource, string(r), logkey.Peer, from.Name(), logkey.Err, err)
-		}
+// deleteResource merges the order to delete a whole resource, before the tombstones of its links are checked.
+func (m *Merger) deleteResource(order *incoming) {
+	if order.IsDeleted() {
+		return
+	}
+	_, err := m.tree.Merge(order.from.Name(), []symlinktree.Entry{order.Entry})
+	for _, path := range m.keptLinks.take(order.at.Res, order.Stamp) {
+		err = errors.Join(err, m.tree.Delete(path))
+	}
+	if err != nil {
+		m.log.Error("cannot delete a resource", logkey.Resource, string(order.at.Res), logkey.Peer, order.from.Name(), logkey.Err, err)
 	}
 }
 
-// keepUsedLink returns the entry to merge for one of a peer: instead of a refused tombstone the present value of the
-// link, with a newer stamp.
-func (m *Merger) keepUsedLink(from Sender, news symlinktree.Entry) symlinktree.Entry {
-	if !news.IsDeleted() {
-		return news
+// keepName gives a peer whose root was emptied under its marsd the present uuid back.
+func (m *Merger) keepName(news *incoming) bool {
+	named := func(e symlinktree.Entry) bool {
+		return e.Value != "" && e.Value != symlinktree.AnyUUID && !e.IsDeleted()
 	}
-	mine, _ := m.tree.Entry(news.Path)
-	if mine.Value == "" || mine.IsDeleted() || news.Stamp < mine.Stamp || !m.dependsOn(news.Path) {
-		return news
+	if own, _ := m.tree.Entry(news.Path); named(own) && !named(news.Entry) && news.Stamp > own.Stamp {
+		news.replaceWith(own)
+	}
+	return true
+}
+
+// keepUsedLink refuses a tombstone for a link that this node uses.
+func (m *Merger) keepUsedLink(news *incoming) bool {
+	if !news.IsDeleted() {
+		return true
+	}
+	own, _ := m.tree.Entry(news.Path)
+	if own.Value == "" || own.IsDeleted() || news.Stamp < own.Stamp || !m.dependsOn(news.at) {
+		return true
 	}
 	// A tombstone that is older than AliveWindow was delayed: its writer could not reach the peer, either.
-	if !from.ConnectedAt(news.Stamp) || m.cfg.Ages.Age(news.Stamp, m.tree.Clock().Now()) > m.cfg.AliveWindow {
-		return news
+	if !news.from.ConnectedAt(news.Stamp) || m.cfg.Ages.Age(news.Stamp, m.tree.Clock().Now()) > m.cfg.AliveWindow {
+		return true
 	}
-	m.log.Warn("link was deleted elsewhere while this node uses it, set again", logkey.Peer, from.Name(), logkey.Path, mine.Path, logkey.Value, mine.Value)
-	if r, ok := resourceOf(mine.Path); ok {
-		joined, _ := m.tree.Entry(r.DataPath(m.cfg.Node))
-		m.keptLinks.add(r, joined.Stamp, mine.Path)
+	m.log.Warn("link was deleted elsewhere while this node uses it, set again", logkey.Peer, news.from.Name(), logkey.Path, own.Path, logkey.Value, own.Value)
+	if r := news.at.Res; r != "" {
+		m.keptLinks.add(r, schema.Disk.Of(r, m.cfg.Node).Read(m.tree).Stamp, own.Path)
 	}
-	return symlinktree.Entry{Path: mine.Path, Value: mine.Value, Stamp: news.Stamp + 1}
+	news.replaceWith(own)
+	return true
 }
 
-// dependsOn reports whether this node needs the link for a disk that it has open: its address and its memberships; on a
-// primary also the links that define the device.
-func (m *Merger) dependsOn(path string) bool {
-	node := m.cfg.Node
-	if path == symlinktree.IPPath(node) {
+// dependsOn reports whether this node needs a link for a disk that it has open.
+func (m *Merger) dependsOn(at schema.Place) bool {
+	if at.Res == "" {
 		return m.cfg.HasOpenDisk()
 	}
-	r, ok := resourceOf(path)
-	w := m.cfg.Replica(r)
-	if !ok || w == nil || !w.Open() {
+	w := m.cfg.Replica(at.Res)
+	if w == nil || !w.Open() {
 		return false
 	}
 	s := m.tree.Snapshot()
-	order, _ := s.Entry(r.DeletedPath())
-	if joined, _ := s.Entry(r.DataPath(node)); joined.IsDeleted() || order.Stamp > joined.Stamp {
+	if joined := schema.Disk.Of(at.Res, m.cfg.Node).Read(s); joined.Deleted || schema.Deleted.Of(at.Res).Read(s).Stamp > joined.Stamp {
 		return false // the resource is deleted under its members
 	}
-	attach := r.TodoPath(node, symlinktree.SwitchAttach)
-	if v, _ := s.Get(attach); !symlinktree.Switch(v) {
+	if !schema.Attach.Of(at.Res, m.cfg.Node).Get(s) {
 		return false // the administrator detaches the disk
 	}
-	if slices.Contains([]string{r.DataPath(node), r.DevicePath(node), r.ReplayPath(node), r.SyncStatusPath(node), r.SyncPosPath(node)}, path) {
+	return at.Traits.Has(schema.KeptWhileOpen) || !slices.Contains([]device.Mode{device.Idle, device.Replaying, device.Recovering}, w.Mode())
+}
+
+// overruleWhileOpen makes the value of this node win against that of a peer while the disk is open. Only this marsd
+// writes the link then, so the peer has an old value with a wrong stamp: after a power cut on a file system without a
+// journal, a link can have its creation time instead of its stamp. Links from before the start are left to keepPosition
+// and noticeLostLog, because this node may have been restored.
+func (m *Merger) overruleWhileOpen(news *incoming) bool {
+	own, known := m.tree.Entry(news.Path)
+	if news.IsDeleted() || !known || own.IsDeleted() || news.Stamp < own.Stamp || news.Value == own.Value || m.predatesStart(news) {
 		return true
 	}
-	if mode := w.Mode(); mode == device.Idle || mode == device.Replaying || mode == device.Recovering {
-		return false
+	if w := m.cfg.Replica(news.at.Res); w == nil || !w.Open() {
+		return true
 	}
-	return path == r.PrimaryPath() || path == r.SizePath() || strings.HasPrefix(path, r.TodoDir(node)+"/")
-}
-
-// contradictsOpenDisk reports whether a link of a peer would change the replay link or a version link of this node while
-// the disk is open. Only this marsd writes them then, so the peer has an old value with a wrong stamp: after a power
-// cut on a file system without a journal, a link can have its creation time instead of its stamp. Links from before
-// the start are left to keepPosition and noticeLostLog, because this node may have been restored.
-func (m *Merger) contradictsOpenDisk(from Sender, news symlinktree.Entry) bool {
-	r, ok := resourceOf(news.Path)
-	if !ok || news.IsDeleted() {
-		return false
-	}
-	_, host, isVersion := symlinktree.NumberedOf(strings.TrimPrefix(news.Path, r.Dir()+"/"), "version")
-	if news.Path != r.ReplayPath(m.cfg.Node) && (!isVersion || host != m.cfg.Node) {
-		return false
-	}
-	own, known := m.tree.Entry(news.Path)
-	if !known || own.IsDeleted() || news.Stamp < own.Stamp || news.Value == own.Value || m.predatesStart(from, news) {
-		return false
-	}
-	w := m.cfg.Replica(r)
-	return w != nil && w.Open()
-}
-
-// overrule makes the own value of a link win against that of a peer.
-func (m *Merger) overrule(from Sender, news symlinktree.Entry) {
-	m.log.Warn("peer sent an outdated position of this node; keeping the local value", logkey.Peer, from.Name(), logkey.Path, news.Path, "outdated", news.Value)
-	if err := m.tree.Overrule(news); err != nil {
+	m.log.Warn("peer sent an outdated position of this node; keeping the local value", logkey.Peer, news.from.Name(), logkey.Path, news.Path, "outdated", news.Value)
+	if err := m.tree.Overrule(news.Entry); err != nil {
 		m.log.Error("cannot write link", logkey.Path, news.Path, logkey.Err, err)
 	}
-}
-
-func resourceOf(path string) (symlinktree.Resource, bool) {
-	dir, _, _ := strings.Cut(path, "/")
-	name, ok := symlinktree.HostOf(dir, "resource")
-	return symlinktree.Resource(name), ok
+	return false
 }

@@ -4,21 +4,20 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
-	"strings"
 	"sync"
 
-	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/logkey"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
 
-// The position of the disk is that of the replay link in the own root, which is as old as the disk. Peers have a newer
+// The position of the disk is that of the replay link in the root of this node, which is as old as the disk. Peers have a newer
 // link if machine and disk were restored from a snapshot, or if a power cut came before the link was durable. Their
 // position is not taken over, because the log between the two would never be replayed. If only the tree was restored,
-// the disk can have everything up to their position, so the replica is consistent only behind that.
+// the disk can have everything up to their position, so the replica is consistent only after that.
 
 // restored are positions of this node's replicas that peers have and the logs here do not reach. The zero value is
 // ready.
@@ -29,40 +28,37 @@ type restored struct {
 
 // predatesStart reports whether a peer's link about this node was written before this marsd started. That holds for all
 // links of the first exchange, whatever the clocks say, and later for those with an older stamp.
-func (m *Merger) predatesStart(from Sender, news symlinktree.Entry) bool {
-	return news.Stamp <= m.startStamp || from.InFirstExchange()
+func (m *Merger) predatesStart(news *incoming) bool {
+	return news.Stamp <= m.startStamp || news.from.InFirstExchange()
 }
 
-// keepPosition returns the entry to merge for one of a peer. A position of this node that was written before this marsd
-// started gets the present value of the own link, with a newer stamp.
-func (m *Merger) keepPosition(from Sender, news symlinktree.Entry) symlinktree.Entry {
-	dir, name, _ := strings.Cut(news.Path, "/")
-	resource, ok := strings.CutPrefix(dir, "resource-")
-	r, node := symlinktree.Resource(resource), m.cfg.Node
-	if !ok || name != "replay-"+node && name != "syncstatus-"+node || news.IsDeleted() || !m.predatesStart(from, news) {
-		return news // written since the start: marsadm has changed it
+// keepPosition refuses a position of this node that was written before this marsd started.
+func (m *Merger) keepPosition(news *incoming) bool {
+	if news.IsDeleted() || !m.predatesStart(news) {
+		return true // written since the start: marsadm has changed it
 	}
+	r := news.at.Res
 	own, known := m.tree.Entry(news.Path)
-	_, member := m.tree.Get(r.DataPath(node))
+	member := schema.Disk.Of(r, m.cfg.Node).Exists(m.tree)
 	if !known || own.IsDeleted() || !member || news.Stamp <= own.Stamp || m.Unconfirmed(m.tree.Snapshot(), r) {
-		return news
+		return true
 	}
-	if name == "replay-"+node && news.Value != own.Value {
+	if news.at.Row == schema.Replay.Row && news.Value != own.Value {
 		if err := m.noteRestored(r, news.Value); err != nil {
 			m.log.Error("cannot note that this node was restored", logkey.Resource, string(r), logkey.Err, err)
 		}
 	}
-	news.Value = own.Value
-	news.Stamp++
-	return news
+	news.replaceWith(own)
+	return true
 }
 
-// noteRestored makes the replica consistent only behind the position that peers remember. If the log is here up to
+// noteRestored makes the replica consistent only after the position that peers remember. If the log is here up to
 // there, it was only a power cut, and nothing changes.
 func (m *Merger) noteRestored(r symlinktree.Resource, remembered string) error {
-	was, err := symlinktree.ParseReplay(remembered)
-	if err != nil || was.Origin == m.cfg.Node {
-		return err // recovery looks for the end of the own logs anyway
+	link := schema.Replay.Of(r, m.cfg.Node).Parse(remembered)
+	was := link.V
+	if link.Err != nil || was.Origin == m.cfg.Node {
+		return link.Err // recovery looks for the end of the own logs anyway
 	}
 	in := plan.ReadIntent(m.tree.Snapshot(), r, m.cfg.Node)
 	end := symlinktree.Replay{Seq: was.Seq, Origin: was.Origin, Min: was.End()}
@@ -83,35 +79,29 @@ func (m *Merger) noteRestored(r symlinktree.Resource, remembered string) error {
 	if in.SyncPosOK && symlinktree.CompareReplay(in.SyncPos, end) >= 0 {
 		return nil
 	}
-	return errors.Join(m.tree.Set(r.SyncPosPath(m.cfg.Node), end.String()), m.tree.SyncDir(r.Dir()))
+	return errors.Join(m.tree.Set(schema.SyncPos.Of(r, m.cfg.Node).To(end)), m.tree.SyncDir(r.Dir()))
 }
 
 // noticeLostLog detects that machine and disk of a primary were restored from an older state: a peer has the version
 // link of an own log that is missing or shorter here. A log is published only when it is durable, so a power cut does
 // not cause that. The disk is not used then: the member with the newer logs goes on.
-func (m *Merger) noticeLostLog(from Sender, news symlinktree.Entry) {
-	dir, name, _ := strings.Cut(news.Path, "/")
-	resource, ok := strings.CutPrefix(dir, "resource-")
-	_, host, isVersion := symlinktree.NumberedOf(name, "version")
-	if !ok || !isVersion || host != m.cfg.Node || news.IsDeleted() || !m.predatesStart(from, news) {
-		return
-	}
-	r := symlinktree.Resource(resource)
-	v, err := symlinktree.ParseVersion(news.Value)
+func (m *Merger) noticeLostLog(news *incoming) bool {
+	r := news.at.Res
+	v := schema.Version.Of(r, news.at.Seq, m.cfg.Node).Parse(news.Value).V
 	own, known := m.tree.Entry(news.Path)
-	if err != nil || v.Origin != m.cfg.Node || v.Pos == 0 || known && news.Stamp <= own.Stamp {
-		return
+	if v.Origin != m.cfg.Node || v.Pos == 0 || known && news.Stamp <= own.Stamp || !m.predatesStart(news) {
+		return true
 	}
 	w := m.cfg.Replica(r)
 	if in := plan.ReadIntent(m.tree.Snapshot(), r, m.cfg.Node); !in.PosOK || v.Seq < in.Pos.Seq || w != nil && w.Mode() == device.Logging {
-		return
+		return true
 	}
 	if size, err := m.logSize(r, plan.NameOf(v)); err != nil || size >= v.Pos {
-		return
+		return true
 	}
-	data, member := m.tree.Entry(r.DataPath(m.cfg.Node))
-	if !member || data.IsDeleted() || m.Unconfirmed(m.tree.Snapshot(), r) {
-		return
+	data := schema.Disk.Of(r, m.cfg.Node).Read(m.tree)
+	if data.State == schema.Missing || m.Unconfirmed(m.tree.Snapshot(), r) {
+		return true
 	}
 	m.log.Error("other nodes remember a log of this node that is not here: its disk is of an older state, and is not used", logkey.Resource, string(r), logkey.Log, plan.NameOf(v).String(), logkey.Pos, v.Pos)
 	if err := m.changeMemberNote(r, func(note memberNote) memberNote { return memberNote{Peers: max(note.Peers, data.Stamp)} }); err != nil {
@@ -120,12 +110,13 @@ func (m *Merger) noticeLostLog(from Sender, news symlinktree.Entry) {
 	if end, err := m.ownEnd(r); err != nil {
 		m.log.Error("cannot look for the end of the own logs", logkey.Resource, string(r), logkey.Err, err)
 	} else {
-		local.Put(m.tree, m.log, r.ActualPath(m.cfg.Node, symlinktree.RestoredAt), end.String())
+		m.put(schema.RestoredAt.Of(r, m.cfg.Node).To(end))
 	}
-	local.Put(m.tree, m.log, r.ActualPath(m.cfg.Node, symlinktree.Unconfirmed), "1")
+	m.put(schema.Unconfirmed.Of(r, m.cfg.Node).To(true))
 	if w != nil {
 		w.Wake()
 	}
+	return true
 }
 
 // ownEnd returns the end of the last own log that is here, or the position of the disk if that is beyond.
@@ -168,7 +159,7 @@ func (m *Merger) logSize(r symlinktree.Resource, log logfile.Name) (int64, error
 	return logfile.WrittenLength(m.cfg.FS, path, st.Size())
 }
 
-// RestoredTo returns the position behind which a restored replica is consistent; zero if it was not restored.
+// RestoredTo returns the position after which a restored replica is consistent; zero if it was not restored.
 func (m *Merger) RestoredTo(r symlinktree.Resource) symlinktree.Replay {
 	m.restored.mu.Lock()
 	defer m.restored.mu.Unlock()

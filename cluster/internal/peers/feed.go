@@ -3,9 +3,9 @@ package peers
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
+	"mars/internal/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -24,7 +24,7 @@ func (s *Set) TreeSince(_ context.Context, peer string, epoch, seq uint64) ([]tr
 	}
 	list, next, ok := t.Since(seq)
 	// The own heartbeat comes last, also if the list is sent in several lines: it promises that everything before it has arrived.
-	alive := symlinktree.ActualPath(s.cfg.Node, "time")
+	alive := schema.Time.Of(s.cfg.Node).Path
 	if i := slices.IndexFunc(list, func(e symlinktree.Entry) bool { return e.Path == alive }); i >= 0 {
 		heartbeat := list[i]
 		list = append(slices.Delete(list, i, i+1), heartbeat)
@@ -70,9 +70,8 @@ const beatBatches = 2
 // urgent reports whether a change has to reach peers at once. Heartbeats of other nodes are collected, because there
 // are as many as nodes.
 func (s *Set) urgent(e symlinktree.Entry) bool {
-	host, beat := strings.CutPrefix(e.Path, "actual-")
-	host, beat2 := strings.CutSuffix(host, "/time")
-	return !beat || !beat2 || host == s.cfg.Node
+	at, beat := schema.Time.Match(e.Path)
+	return !beat || at.Host == s.cfg.Node
 }
 
 func (s *Set) TreeLeft(peer string) { s.followers.remove(peer) }

@@ -11,7 +11,7 @@ import (
 
 	"mars/cluster/local"
 	"mars/internal/logkey"
-	"mars/symlinktree"
+	"mars/internal/schema"
 	"mars/transport"
 )
 
@@ -65,7 +65,7 @@ func (s *Set) gossip(ctx context.Context) (again bool) {
 		case <-s.secretsChanged:
 			return true
 		case <-wake:
-			if id, ok := s.tree.Get(symlinktree.UUIDPath); ok && id != label && id != symlinktree.AnyUUID {
+			if id, ok := s.uuid(); ok && id != label {
 				return true
 			}
 			if a, p := s.advertisedAddr(host, port); a != adv || p != advPort {
@@ -78,11 +78,17 @@ func (s *Set) gossip(ctx context.Context) (again bool) {
 	}
 }
 
+// uuid returns the uuid of the cluster, also a broken one; ok is false while the node joins.
+func (s *Set) uuid() (id string, ok bool) {
+	link := schema.UUID.Read(s.tree)
+	return link.V, link.State == schema.Present || link.State == schema.Broken
+}
+
 // awaitUUID waits until a joining node knows the uuid of its cluster. Gossip has it as its label, so that clusters do
 // not mix.
 func (s *Set) awaitUUID(ctx context.Context) (string, error) {
 	for {
-		if id, ok := s.tree.Get(symlinktree.UUIDPath); ok && id != symlinktree.AnyUUID {
+		if id, ok := s.uuid(); ok {
 			return id, nil
 		}
 		select {
@@ -94,10 +100,8 @@ func (s *Set) awaitUUID(ctx context.Context) (string, error) {
 }
 
 func (s *Set) advertisedAddr(host string, port int) (string, int) {
-	if v, ok := s.tree.Get(symlinktree.IPPath(s.cfg.Node)); ok {
-		if h, p, err := SplitAddr(v); err == nil {
-			return h, p
-		}
+	if h, p, err := SplitAddr(schema.Address.Of(s.cfg.Node).Get(s.tree)); err == nil {
+		return h, p
 	}
 	return host, port
 }

@@ -7,16 +7,16 @@ import (
 	"time"
 
 	"mars/internal/logkey"
+	"mars/internal/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )
 
 func (s *Set) hello() transport.Hello {
 	links := s.cfg.Links()
-	uuid, _ := links.Get(symlinktree.UUIDPath)
-	h := transport.Hello{Node: s.cfg.Node, UUID: uuid, Epoch: s.tree.Epoch(), Seq: s.tree.Seq(), Clock: s.cfg.Now().UnixNano(), Version: s.cfg.Version, Listens: s.cfg.Bind}
-	if e, ok := links.Entry(symlinktree.IPPath(s.cfg.Node)); ok && !e.IsDeleted() {
-		h.Addr, h.AddrStamp = e.Value, int64(e.Stamp)
+	h := transport.Hello{Node: s.cfg.Node, UUID: schema.UUID.Get(links), Epoch: s.tree.Epoch(), Seq: s.tree.Seq(), Clock: s.cfg.Now().UnixNano(), Version: s.cfg.Version, Listens: s.cfg.Bind}
+	if addr := schema.Address.Of(s.cfg.Node).Read(links); addr.State != schema.Missing {
+		h.Addr, h.AddrStamp = addr.V, int64(addr.Stamp)
 	}
 	return h
 }
@@ -35,7 +35,7 @@ func (s *Set) helloTo(peer, uuid string) transport.Hello {
 
 // sameCluster returns an error if the peer belongs to another cluster.
 func (s *Set) sameCluster(h transport.Hello) error {
-	mine, _ := s.cfg.Links().Get(symlinktree.UUIDPath)
+	mine := schema.UUID.Get(s.cfg.Links())
 	if mine == h.UUID || mine == symlinktree.AnyUUID || h.UUID == symlinktree.AnyUUID || s.merging(h.Node) || s.merged(h.UUID) {
 		return nil
 	}
@@ -47,21 +47,14 @@ func (s *Set) sameCluster(h transport.Hello) error {
 // their trees are merged. Of the two uuids the newer one wins, as with every link. The link todo-global/uuid-UUID then
 // stays for ever: it admits nodes that were down during the merge and still have the old uuid.
 
-// mergedUUIDPath is the link that admits nodes of a cluster that has been merged
-// into this one.
-func mergedUUIDPath(uuid string) string { return symlinktree.TodoGlobalPath("uuid-" + uuid) }
-
 // merging reports whether an administrator has asked to merge with the cluster of peer.
 func (s *Set) merging(peer string) bool {
-	v, ok := s.tree.Get(symlinktree.LocalPath(s.cfg.Node, "merge"))
-	return ok && v == peer
+	asked, ok := schema.Merge.Of(s.cfg.Node).Lookup(s.tree)
+	return ok && asked == peer
 }
 
 // merged reports whether the cluster with that uuid was merged into this one.
-func (s *Set) merged(uuid string) bool {
-	_, ok := s.tree.Get(mergedUUIDPath(uuid))
-	return ok
-}
+func (s *Set) merged(uuid string) bool { return schema.MergedUUID.Of(uuid).Exists(s.tree) }
 
 // Hello answers the greeting of a peer.
 func (s *Set) Hello(_ context.Context, peer string, in transport.Hello) (transport.Hello, error) {
@@ -88,7 +81,7 @@ func (s *Set) Hello(_ context.Context, peer string, in transport.Hello) (transpo
 // learnAddress stores the address in the greeting of a node, because a node that has moved cannot be followed at its
 // old one. The address of a joining node is only preliminary: its own link arrives as soon as its tree is followed.
 func (s *Set) learnAddress(in transport.Hello) error {
-	path := symlinktree.IPPath(in.Node)
+	path := schema.Address.Of(in.Node).Path
 	e, known := s.tree.Entry(path)
 	switch {
 	case in.Addr != "" && (!known || e.IsDeleted() && in.UUID == symlinktree.AnyUUID):
@@ -99,7 +92,7 @@ func (s *Set) learnAddress(in transport.Hello) error {
 		if !errors.Is(err, symlinktree.ErrStale) { // stale: the link has just arrived from another peer
 			return err
 		}
-	case known && e.IsDeleted() && in.AddrStamp != int64(e.Stamp)+1: // else the node has refused the deletion, see keepUsedLink
+	case known && e.IsDeleted() && in.AddrStamp != int64(e.Stamp)+1: // else the node has refused the deletion, see package merge
 		s.log.Warn("a node that has left the cluster still runs: it can read the tree, and its changes are ignored; stop it, or let it join again with an empty root", logkey.Peer, in.Node, logkey.Addr, in.Addr)
 	case in.Addr != "" && in.AddrStamp > int64(e.Stamp):
 		s.merge(in.Node, []transport.TreeEntry{{Path: path, Value: in.Addr, Stamp: in.AddrStamp}})

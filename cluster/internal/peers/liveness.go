@@ -5,7 +5,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/elapsed"
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // NoteHeartbeat notes a sign of life: the time link of the peer has changed.
@@ -56,8 +56,8 @@ func (s *Set) Awaited(alive map[string]bool, settled bool) map[string]bool {
 	out := make(map[string]bool, len(alive))
 	beating := s.HeardWithin(silentBeats * s.cfg.Heartbeat)
 	for m := range alive {
-		v, _ := s.tree.Get(symlinktree.ActualPath(m, "alive"))
-		out[m] = alive[m] && v != "0" && !(settled && beating[m])
+		runs, known := schema.Alive.Of(m).Lookup(s.tree)
+		out[m] = alive[m] && (runs || !known) && !(settled && beating[m])
 	}
 	return out
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mars/internal/logkey"
+	"mars/internal/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -16,32 +17,31 @@ const ProbeTimeout = 20 * time.Second
 
 // Probe writes what a node of another cluster knows into probe-H, for marsadm to read: uuid, ip-HOST, resource-RES, and
 // at the end got-PEER -> TOKEN or error-PEER.
-func (s *Set) Probe(ctx context.Context, request string) {
+func (s *Set) Probe(ctx context.Context, request schema.Probe) {
 	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
 	defer cancel()
-	words := append(strings.Fields(request), "", "", "")
-	peer, addr, token := words[0], words[1], words[2]
-	for _, e := range s.tree.List("probe-" + s.cfg.Node) {
+	node, peer := s.cfg.Node, request.Peer
+	for _, e := range s.tree.List(schema.ProbeDir.Of(node).Path) {
 		if err := s.tree.Unlink(e.Path); err != nil {
 			s.log.Warn("cannot remove what an older probe has left", logkey.Path, e.Path, logkey.Err, err)
 		}
 	}
-	put := func(name, value string) {
+	put := func(path, value string) {
 		// Touch writes an unchanged value, too: marsadm has removed the old links itself, and marsd may not have
 		// noticed that yet.
-		if err := s.tree.Touch(symlinktree.ProbePath(s.cfg.Node, name), value); err != nil {
-			s.log.Error("cannot write link", logkey.Path, name, logkey.Err, err)
+		if err := s.tree.Touch(path, value); err != nil {
+			s.log.Error("cannot write link", logkey.Path, path, logkey.Err, err)
 		}
 	}
-	if err := s.probeInto(ctx, peer, addr, put); err != nil {
-		s.log.Warn("cannot look at another cluster", logkey.Peer, peer, logkey.Addr, addr, logkey.Err, err)
-		put("error-"+peer, symlinktree.CutValue(strings.ReplaceAll(err.Error(), "\n", "; ")))
+	if err := s.probeInto(ctx, peer, request.Addr, put); err != nil {
+		s.log.Warn("cannot look at another cluster", logkey.Peer, peer, logkey.Addr, request.Addr, logkey.Err, err)
+		put(schema.ProbeError.Of(node, peer).To(symlinktree.CutValue(strings.ReplaceAll(err.Error(), "\n", "; "))))
 		return
 	}
-	put("got-"+peer, token)
+	put(schema.ProbeDone.Of(node, peer).To(request.Token))
 }
 
-func (s *Set) probeInto(ctx context.Context, peer, addr string, put func(name, value string)) error {
+func (s *Set) probeInto(ctx context.Context, peer, addr string, put func(path, value string)) error {
 	if err := symlinktree.ValidName(peer); err != nil {
 		return err
 	}
@@ -58,40 +58,39 @@ func (s *Set) probeInto(ctx context.Context, peer, addr string, put func(name, v
 	if err != nil {
 		return err
 	}
-	put("uuid", hello.UUID)
+	put(schema.ProbedUUID.Of(s.cfg.Node).To(hello.UUID))
 	_, dirs, _, _, err := c.TreeDigests(ctx)
 	if err != nil {
 		return err
 	}
 	for dir := range dirs {
-		if name, ok := strings.CutPrefix(dir, "resource-"); ok && symlinktree.ValidName(name) == nil {
-			if err := s.probeResource(ctx, c, name, put); err != nil {
+		if at, ok := schema.ResourceDir.Match(dir); ok {
+			if err := s.probeResource(ctx, c, at.Res, put); err != nil {
 				return err
 			}
 		}
 	}
-	ips, err := c.TreeDirs(ctx, []string{"ips"})
+	ips, err := c.TreeDirs(ctx, []string{schema.AddressDir.Path})
 	if err != nil {
 		return err
 	}
 	for _, e := range ips {
-		if h, ok := symlinktree.HostOf(strings.TrimPrefix(e.Path, "ips/"), "ip"); ok && e.Value != symlinktree.Deleted {
-			put("ip-"+h, e.Value)
+		if at, ok := schema.Address.Match(e.Path); ok && e.Value != symlinktree.Deleted {
+			put(schema.ProbedAddress.Of(s.cfg.Node, at.Host).To(e.Value))
 		}
 	}
 	return nil
 }
 
 // probeResource writes the size of a resource, unless the resource was deleted.
-func (s *Set) probeResource(ctx context.Context, c *transport.Peer, name string, put func(name, value string)) error {
-	r := symlinktree.Resource(name)
+func (s *Set) probeResource(ctx context.Context, c *transport.Peer, r symlinktree.Resource, put func(path, value string)) error {
 	list, err := c.TreeDirs(ctx, []string{r.Dir()})
 	if err != nil {
 		return err
 	}
 	for _, e := range list {
-		if e.Path == r.SizePath() && e.Value != symlinktree.Deleted {
-			put("resource-"+name, e.Value)
+		if e.Path == schema.Size.Of(r).Path && e.Value != symlinktree.Deleted {
+			put(schema.ProbedResource.Of(s.cfg.Node, r).To(e.Value))
 		}
 	}
 	return nil

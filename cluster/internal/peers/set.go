@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/merge"
 	"mars/internal/logkey"
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/internal/vfs"
 	"mars/symlinktree"
 	"mars/transport"
@@ -170,7 +171,7 @@ func (s *Set) Refresh(ctx context.Context) {
 		}
 		data, err := DataAddr(want[name])
 		if err != nil {
-			s.log.Error("peer has no usable address", logkey.Peer, name, logkey.Path, symlinktree.IPPath(name), logkey.Err, err)
+			s.log.Error("peer has no usable address", logkey.Peer, name, logkey.Path, schema.Address.Of(name).Path, logkey.Err, err)
 		}
 		if err != nil || ctx.Err() != nil {
 			continue
@@ -187,8 +188,8 @@ func (s *Set) addresses() map[string]string {
 	links := s.cfg.Links()
 	list := make(map[string]string)
 	for _, h := range symlinktree.Hosts(links) {
-		if addr, ok := links.Get(symlinktree.IPPath(h)); ok && h != s.cfg.Node {
-			list[h] = addr
+		if h != s.cfg.Node {
+			list[h] = schema.Address.Of(h).Get(links)
 		}
 	}
 	return list

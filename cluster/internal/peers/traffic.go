@@ -1,9 +1,8 @@
 package peers
 
 import (
-	"strings"
-
 	"mars/internal/logkey"
+	"mars/internal/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -11,38 +10,25 @@ import (
 // compressLZ4 is the bit of LZ4, the only compression for the network.
 const compressLZ4 = 0x02000000
 
-// AffectsTraffic reports whether readTraffic reads a link.
-func AffectsTraffic(path string) bool {
-	return strings.HasPrefix(path, "defaults") || strings.HasPrefix(path, "resource-") && strings.Contains(path, "/defaults-")
+// AffectsTraffic reports whether ApplyTraffic has to follow a change of a link.
+func AffectsTraffic(at schema.Place) bool {
+	return at.Dir == schema.DefaultsDir.Row || at.Dir == schema.HostDefaultsDir.Row || at.Dir == schema.MemberDefaultsDir.Row
 }
 
 // readTraffic returns the limits in the tree for what node sends, and whether it compresses.
 func readTraffic(s *symlinktree.Snapshot, node string) (t transport.Traffic, compress bool) {
-	classes := []string{"tree", "log", "sync"}
-	fields := func(l *transport.Limits) []*int64 { return []*int64{&l.Tree, &l.Log, &l.Sync} }
-	read := func(path string) (rate int64, ok bool) {
-		v, ok := s.Get(path)
-		if n := symlinktree.LeadingInt(v); n > 0 {
-			rate = min(n, 1<<40) << 10
-		}
-		return rate, ok
-	}
-	limits := func(path func(key string) string) (l transport.Limits, any bool) {
-		for i, c := range classes {
-			rate, ok := read(path(symlinktree.TrafficLimit + c))
-			*fields(&l)[i] = rate
-			any = any || ok
+	// limits returns l with the limits of the links that exist.
+	limits := func(l transport.Limits, of func(class string) schema.Link[int64]) (_ transport.Limits, any bool) {
+		for class, rate := range map[string]*int64{"tree": &l.Tree, "log": &l.Log, "sync": &l.Sync} {
+			if kib := of(class).Read(s); kib.State != schema.Missing {
+				*rate, any = min(max(kib.V, 0), 1<<40)<<10, true
+			}
 		}
 		return l, any
 	}
-	t.Limits, _ = limits(func(key string) string { return symlinktree.HostDefaultsPath(node, key) })
+	t.Limits, _ = limits(transport.Limits{}, func(class string) schema.Link[int64] { return schema.TrafficLimit.Of(node, class) })
 	for _, peer := range symlinktree.Hosts(s) {
-		l := t.Limits
-		for i, c := range classes {
-			if rate, ok := read(symlinktree.HostDefaultsPath(node, symlinktree.TrafficLimit+c+"-"+peer)); ok {
-				*fields(&l)[i] = rate
-			}
-		}
+		l, _ := limits(t.Limits, func(class string) schema.Link[int64] { return schema.PeerTrafficLimit.Of(node, class, peer) })
 		if l != t.Limits {
 			if t.Peers == nil {
 				t.Peers = make(map[string]transport.Limits)
@@ -51,16 +37,15 @@ func readTraffic(s *symlinktree.Snapshot, node string) (t transport.Traffic, com
 		}
 	}
 	for _, r := range symlinktree.Resources(s) {
-		if l, any := limits(func(key string) string { return r.HostDefaultsPath(node, key) }); any {
+		if l, any := limits(transport.Limits{}, func(class string) schema.Link[int64] { return schema.ResourceTrafficLimit.Of(r, node, class) }); any {
 			if t.Resources == nil {
 				t.Resources = make(map[string]transport.Limits)
 			}
 			t.Resources[string(r)] = l
 		}
 	}
-	v, set := s.Get(symlinktree.DefaultsPath("enabled-net-compressions"))
-	mask, err := symlinktree.ParseMask(v)
-	return t, !set || err != nil || mask&compressLZ4 != 0
+	mask, set := schema.NetCompressions.Lookup(s)
+	return t, !set || mask&compressLZ4 != 0
 }
 
 // ApplyTraffic puts the traffic settings in the tree into force.
@@ -74,7 +59,7 @@ func (s *Set) ApplyTraffic() {
 }
 
 // UsedCompression returns the mask of compressions that were used for sending since the last call.
-func (s *Set) UsedCompression() int {
+func (s *Set) UsedCompression() int64 {
 	now := s.server.Compressed()
 	defer func() { s.compressedFrames = now }()
 	if now != s.compressedFrames {

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"testing"
 
+	"mars/internal/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -54,7 +55,7 @@ func TestReadTraffic(t *testing.T) {
 		"defaults/enabled-net-compressions": true, "defaults-a/sync-limit": true, "resource-r/defaults-a/traffic-limit-log": true,
 		"resource-r/size": false, "actual-a/time": false,
 	} {
-		if AffectsTraffic(path) != want {
+		if AffectsTraffic(schema.Find(path)) != want {
 			t.Errorf("%s affects the traffic: %v, want the opposite", path, !want)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"mars/cluster/local"
 	"mars/internal/logkey"
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/internal/treefault"
 	"mars/symlinktree"
 	"mars/transport"
@@ -68,7 +69,8 @@ func (s *Set) NoteTreeFault(err error) {
 		u.message = []transport.TreeEntry{{Path: b.ReasonLink(message.KeyTree), Value: reason, Stamp: stamp}, {Path: b.Link(message.KeyTree), Value: text, Stamp: stamp}}
 	}
 	now := s.tree.Clock().Now()
-	u.heartbeat = transport.TreeEntry{Path: symlinktree.ActualPath(s.cfg.Node, "time"), Value: now.String(), Stamp: int64(now)}
+	u.heartbeat.Path, u.heartbeat.Value = schema.Time.Of(s.cfg.Node).To(now)
+	u.heartbeat.Stamp = int64(now)
 	if u.sent != nil {
 		close(u.sent)
 		u.sent = nil

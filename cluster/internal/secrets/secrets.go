@@ -3,7 +3,7 @@
 // A cluster changes its secret without an outage: marsadm rotate-secret puts the new one into the file as a second
 // line, and the operator copies that file to all nodes. Both secrets admit peers until every node has the new one and
 // presents it. Then marsd removes the old one from the file. Each node publishes the marks of its secrets in
-// symlinktree.SecretsPath, that of the presented one first.
+// schema.Secrets, that of the presented one first.
 package secrets
 
 import (
@@ -17,6 +17,7 @@ import (
 	"mars/cluster/local"
 	"mars/internal/message"
 	"mars/internal/oldsecret"
+	"mars/internal/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -89,7 +90,8 @@ func (k *Keeper) Watch(ctx context.Context, changed func(oldestFirst []transport
 		} else {
 			report(keyFile, message.Message{})
 			report(message.KeyOldSecret, k.removeOld())
-			local.Put(k.cfg.Tree, k.cfg.Log, symlinktree.SecretsPath(k.cfg.Node), strings.Join(k.used, ","))
+			path, marks := schema.Secrets.Of(k.cfg.Node).To(k.used)
+			local.Put(k.cfg.Tree, k.cfg.Log, path, marks)
 		}
 		select {
 		case <-ctx.Done():
@@ -129,13 +131,12 @@ func (k *Keeper) choose() error {
 	return nil
 }
 
-// publishedMarks returns the marks that each other member has published; one "" for a member that has not.
+// publishedMarks returns the marks that each other member has published; none for a member that has not.
 func (k *Keeper) publishedMarks() (marks [][]string) {
 	links := k.cfg.Links()
 	for _, host := range symlinktree.Hosts(links) {
 		if host != k.cfg.Node {
-			v, _ := links.Get(symlinktree.SecretsPath(host))
-			marks = append(marks, strings.Split(v, ","))
+			marks = append(marks, schema.Secrets.Of(host).Get(links))
 		}
 	}
 	return marks
