@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mars/internal/logkey"
+	"mars/internal/message"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -179,7 +180,7 @@ const duplicateReportWindows = 10
 
 func (s *Set) reportDuplicate(peer, addr string) {
 	s.log.Error("two machines run under one node name; the second one is sent away", logkey.Peer, peer, logkey.Addr, addr)
-	key := symlinktree.DuplicateNode + peer
+	key := message.KeyDuplicate + peer
 	s.messages.Say(key, fmt.Sprintf("two machines run as node %s; one of them was told to stop. Switch it off, or give it a name of its own (--node); writes that it acknowledged are on its disk only", peer))
 	p := s.get(peer)
 	if p == nil {

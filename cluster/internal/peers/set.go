@@ -43,8 +43,8 @@ type Config struct {
 	Duplicate    func(error)                   // stops the node, because another machine runs under its name
 }
 
-// Set is the peers of a node: all other nodes of its cluster. Call Attach and NewServer before Start; the methods that
-// only report state work from New on.
+// Set is the peers of a node: all other nodes of its cluster. Call Attach and NewServer before Start; until then
+// it has no peers.
 type Set struct {
 	cfg      Config
 	log      *slog.Logger
