@@ -194,6 +194,7 @@ func (n *testNode) start() {
 	go func() { n.ended <- node.Run(ctx) }()
 	select {
 	case <-node.Ready():
+		n.t.Cleanup(checkReasons(n.t, node.tree, n.name))
 	case err := <-n.ended:
 		n.t.Fatalf("node %s: %v", n.name, err)
 	case <-time.After(deadline):
