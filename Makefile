@@ -125,7 +125,7 @@ bench: deps ## the tables of docs/BENCHMARKS.md, side by side with the peers, in
 demo:
 	$(GO) run ./cmd/marsd demo
 
-man: ## docs/man, packaging/completion and the generated part of docs/MIGRATION.md
+man: ## docs/man, packaging/completion and the generated pages and tables in docs
 	$(GO) run ./cmd/internal/manpages
 
 FUZZTIME ?= 30s

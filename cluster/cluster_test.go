@@ -18,9 +18,8 @@ import (
 	"mars/cluster/internal/peers"
 	"mars/internal/faultnet"
 	"mars/internal/nbdclient"
-	"mars/internal/takeover"
+	"mars/internal/schema/schematest"
 	"mars/internal/testutil"
-	"mars/internal/treeschema"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -110,7 +109,7 @@ func newTestNodes(t *testing.T, names ...string) map[string]*testNode {
 		nodes[name] = n
 		t.Cleanup(func() {
 			n.stop()
-			treeschema.Check(t, n.cfg.Root)
+			schematest.Check(t, n.cfg.Root)
 			if t.Failed() || os.Getenv("MARS_TEST_LOG") != "" {
 				t.Logf("log of %s:\n%s", n.name, tail(n.logs.String(), 60000))
 			}
@@ -171,7 +170,7 @@ func (n *testNode) force() {
 	}
 	n.put(todo+"connect", "0", "resource-r0/primary", n.name)
 	n.edit(func(tr *symlinktree.Tree) error {
-		return tr.Touch(todo+takeover.AcceptLoss, fmt.Sprintf("%s,%d", at.Log(), at.Min))
+		return tr.Touch(todo+"accept-loss", fmt.Sprintf("%s,%d", at.Log(), at.Min))
 	})
 }
 

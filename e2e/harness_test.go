@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/schema/schematest"
 	"mars/internal/testutil"
-	"mars/internal/treeschema"
 )
 
 // bin is the directory of the binaries under test.
@@ -260,7 +260,7 @@ func (c *Cluster) end() {
 	}
 	wg.Wait()
 	for _, n := range c.Nodes {
-		treeschema.Check(n.t, n.Root())
+		schematest.Check(n.t, n.Root())
 		n.checkLog()
 	}
 	if c.net != nil {

@@ -9,6 +9,7 @@ import (
 	"mars/internal/admin/operation"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -109,7 +110,7 @@ type SyncModeOptions struct {
 func (c *Client) SetSyncMode(ctx context.Context, res string, o SyncModeOptions) (Result, error) {
 	return c.onResource(ctx, "set-sync-mode", res, rules.Access{Guests: true}, o.Options, func(_ context.Context, s *control.Session) error {
 		want := symlinktree.SyncMode{Members: o.Members, Patience: o.Patience}
-		if m, err := symlinktree.ParseSyncMode(want.String()); err != nil || m != want {
+		if schema.SyncMode.Of(s.Res).Parse(want.String()).V != want {
 			return refusal.Usage("there is no sync mode with %d members and a patience of %v", o.Members, o.Patience)
 		}
 		return operation.SetSyncMode(s, want)

@@ -7,7 +7,7 @@ import (
 	"mars/internal/admin/operation"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // Up attaches the disk, and resumes all activities.
@@ -41,7 +41,7 @@ const (
 )
 
 // switches has the link of each activity.
-var switches = map[Activity]string{ActivityFetch: symlinktree.SwitchConnect, ActivityReplay: symlinktree.SwitchAllowReplay, ActivitySync: symlinktree.SwitchSync}
+var switches = map[Activity]schema.Flag{ActivityFetch: schema.Connect, ActivityReplay: schema.AllowReplay, ActivitySync: schema.AllowSync}
 
 // SwitchOptions are the options of Pause and Resume.
 type SwitchOptions struct {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mars/internal/elapsed"
+	"mars/internal/schema"
 	"mars/internal/vfs"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -25,7 +26,7 @@ func NewAges(fsys vfs.FS, root, node string, now func() time.Time) *Ages {
 	a.file = func(path string) elapsed.File {
 		return elapsed.File{FS: fsys, Path: filepath.Join(root, path), Now: now}
 	}
-	a.Links = sync.OnceValue(func() *elapsed.Links { return elapsed.OpenLinks(a.file(symlinktree.LocalPath(node, elapsed.FileName))) })
+	a.Links = sync.OnceValue(func() *elapsed.Links { return elapsed.OpenLinks(a.file(schema.LinkAgesFile.Of(node).Path)) })
 	return a
 }
 
@@ -35,7 +36,7 @@ func (a *Ages) OfLink(stamp, now symlinktree.Stamp) time.Duration { return a.Lin
 // OfRecord is status.Context.LogAge.
 func (a *Ages) OfRecord(res string, at logfile.Position) (least, most time.Duration, ok bool) {
 	if a.logs[res] == nil {
-		a.logs[res] = elapsed.OpenLog(a.file(symlinktree.Resource(res).LocalPath(a.node, elapsed.FileName)))
+		a.logs[res] = elapsed.OpenLog(a.file(schema.LogAgesFile.Of(symlinktree.Resource(res), a.node).Path))
 	}
 	return a.logs[res].Age(at)
 }

@@ -81,6 +81,9 @@ func (l Link[T]) Lookup(t Getter) (T, bool) {
 	return v.V, v.State == Present
 }
 
+// Is reports whether the link has exactly the value v. A Missing link has no value.
+func (l Link[T]) Is(t Getter, v T) bool { return l.Text(t) == l.typ.format(v) }
+
 // Exists reports whether the link is not Missing.
 func (l Link[T]) Exists(t Getter) bool { _, ok := t.Get(l.Path); return ok }
 
@@ -115,6 +118,9 @@ func (r Row2[A, B, T]) Of(a A, b B) Link[T] {
 // Flag is the row of a switch or a state that each member has.
 type Flag = Row2[value.Resource, string, bool]
 
+// Off is the text of a Flag that is off.
+const Off = "0"
+
 // Row3 is a row whose pattern has three names.
 type Row3[A ~string, T any] Row1[A, T]
 
@@ -131,6 +137,11 @@ func (r LogRow[T]) Of(res value.Resource, seq int, host string) Link[T] {
 	l := r.Row3.Of(res, fmt.Sprintf("%09d", seq), host)
 	l.log = logfile.Name{Seq: seq, Host: host}
 	return l
+}
+
+// For returns the link of a log.
+func (r LogRow[T]) For(res value.Resource, log logfile.Name) Link[T] {
+	return r.Of(res, log.Seq, log.Host)
 }
 
 // The functions below add a row to the table. They differ in the names that the pattern has.

@@ -117,6 +117,9 @@ func leafOf(path string) string { return path[strings.LastIndexByte(path, '/')+1
 // IsDir reports whether the row describes directories.
 func (r *Row) IsDir() bool { return r.Format == directory.Format }
 
+// IsFile reports whether the row describes regular files.
+func (r *Row) IsFile() bool { return r.Format == file.Format }
+
 // Match returns the names in path, if path fits the pattern. The path of a directory has no slash at its end.
 func (r *Row) Match(path string) (at Names, ok bool) {
 	rest, ok := strings.CutPrefix(path, r.texts[0])

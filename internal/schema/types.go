@@ -127,7 +127,7 @@ var (
 	features     = record(Format{Syntax: "FEATURES,STRATEGY,0xMASK: `4,5,0x031f0000`"}, value.ParseFeatures)
 	message      = record(Format{Syntax: "`OK`, or real TS, Lamport TS and text", empty: value.MessageOK}, value.ParseMessage)
 	replay       = record(Format{Syntax: "REPLAY"}, value.ParseReplay)
-	replayCode   = record(Format{Syntax: "CODE[,MARSCODE[,0xBYTE]]: `-85,10003,0x00`"}, value.ParseReplayCode)
+	replayCode   = record(Format{Syntax: "CODE[,MARSCODE[,0xBYTE]]: `-85,10003,0x00`"}, parseReplayCode)
 	verifyStatus = record(Format{Syntax: "EQUAL,DIFFERENT"}, value.ParseVerifyStatus)
 	syncMode     = record(Format{Syntax: "`async`, `sync,MEMBERS` or `near,MEMBERS,MILLISECONDS`"}, value.ParseSyncMode)
 	faked        = fakedType()
@@ -176,6 +176,12 @@ func parseBool(v string) (bool, error) {
 	return value.Switch(v), want(v == "0" || v == "1", "%.40q is neither 0 nor 1", v)
 }
 func parseSwitch(v string) (bool, error) { return value.Switch(v), checkLeadingInt(v) }
+
+func parseReplayCode(v string) (value.ReplayCode, error) {
+	c, err := value.ParseReplayCode(v)
+	c.Code = int(value.LeadingInt(v))
+	return c, err
+}
 
 func parseSeconds(v string) (time.Duration, error) { return time.ParseDuration(v + "s") }
 

@@ -2,6 +2,7 @@ package takeover
 
 import (
 	"mars/cluster/history"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -11,13 +12,13 @@ import (
 const Fetched = "fetched"
 
 // Holds returns how much of a log host has, also if its replay has not reached that log.
-func Holds(t Tree, r symlinktree.Resource, h *history.History, host string, log logfile.Name) (size int64, ok bool) {
+func Holds(t schema.Reader, r symlinktree.Resource, h *history.History, host string, log logfile.Name) (size int64, ok bool) {
 	if size, ok := h.Holds(host, log); ok {
 		return size, true
 	}
-	link, _ := t.Entry(r.ActualPath(host, Fetched))
-	at, err := logfile.ParsePosition(link.Value)
-	if replayed, known := h.Stands(host); err != nil || !known || log.Seq <= replayed.Log.Seq {
+	fetched := schema.Fetched.Of(r, host).Read(t)
+	at := fetched.V
+	if replayed, known := h.Stands(host); fetched.State != schema.Present || !known || log.Seq <= replayed.Log.Seq {
 		return 0, false
 	}
 	for at.Log.Seq > log.Seq {

@@ -7,12 +7,13 @@ import (
 	"strconv"
 	"time"
 
-	"mars/cmd/internal/macro"
+	"mars/internal/schema/value"
+
 	"mars/device/kernel"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
-	"mars/internal/admin/rules"
 	"mars/internal/input"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -22,22 +23,21 @@ func setBlockSize(_ context.Context, j *job) error {
 	if bytes, err := input.Size(word, input.Binary); err == nil {
 		word = strconv.FormatInt(bytes, 10)
 	}
-	n, err := symlinktree.ParseBlockSize(word)
+	n, err := value.ParseBlockSize(word)
 	if err != nil {
 		return refusal.Usage("%v", err)
 	}
-	size, _ := j.Tree.Get(j.Res.SizePath())
-	if rest := macro.Number(size) % n; rest != 0 {
-		return refusal.New("", "its size of %s bytes is no multiple of %d", size, n)
+	if size := schema.Size.Of(j.Res).Get(j.Tree); size%n != 0 {
+		return refusal.New("", "its size of %d bytes is no multiple of %d", size, n)
 	}
-	old := rules.Value(j.snap(), j.Res.BlockSizePath())
-	if err := j.Apply([]change.Op{change.Set(j.Res.BlockSizePath(), strconv.FormatInt(n, 10))}); err != nil {
+	old := schema.BlockSize.Of(j.Res).Text(j.snap())
+	if err := j.Apply([]change.Op{change.Set(schema.BlockSize.Of(j.Res).To(n))}); err != nil {
 		return err
 	}
 	j.warnUnusable(n, old)
 	t := j.snap()
 	for _, m := range symlinktree.Members(t, j.Res) {
-		if dev := rules.Value(t, j.Res.ActualPath(m, symlinktree.BlockDeviceLink)); dev != "" && dev != symlinktree.NoHost {
+		if dev := schema.BlockDevice.Of(j.Res, m).Get(t); dev != "" && dev != symlinktree.NoHost {
 			j.Warn("%s on %s keeps its block size until it is made again: umount it, then marsadm secondary %s, marsadm primary %s", dev, m, j.Res, j.Res)
 		}
 	}
@@ -50,11 +50,11 @@ const contentTimeout = 3 * time.Second
 // warnUnusable warns if the data on the device cannot be used with blocks of this size, and names the command that changes it back.
 func (j *job) warnUnusable(block int64, old string) {
 	t := j.snap()
-	path := rules.Value(t, j.Res.DataPath(j.Node))
+	path := schema.Disk.Of(j.Res, j.Node).Get(t)
 	if path == "" {
 		return // no replica here
 	}
-	if dev := rules.Value(t, j.Res.ActualPath(j.Node, symlinktree.BlockDeviceLink)); dev != "" && dev != symlinktree.NoHost && j.DaemonRuns() {
+	if dev := schema.BlockDevice.Of(j.Res, j.Node).Get(t); dev != "" && dev != symlinktree.NoHost && j.DaemonRuns() {
 		path = dev // the disk can lack the latest writes
 	}
 	found := make(chan kernel.Content, 1)
@@ -90,5 +90,5 @@ func contentOf(path string) kernel.Content {
 }
 
 func getBlockSize(_ context.Context, j *job) error {
-	return j.printLink(j.Res.BlockSizePath())
+	return j.printLink(schema.BlockSize.Of(j.Res).Path)
 }

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/admin"
 	"mars/internal/admin/operation"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -22,7 +23,7 @@ func clusterVerbs() []verb {
 
 func listHostIPs(_ context.Context, s *session, _ []string) error {
 	for _, h := range symlinktree.Hosts(s.Tree) {
-		ip, _ := s.Tree.Get(symlinktree.IPPath(h))
+		ip := schema.Address.Of(h).Get(s.Tree)
 		s.print("%s %s\n", h, ip)
 	}
 	return nil

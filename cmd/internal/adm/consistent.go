@@ -1,6 +1,7 @@
 package adm
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -12,6 +13,7 @@ import (
 
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -74,41 +76,34 @@ type diskHold struct {
 	stopped  chan struct{}
 }
 
-func (h *diskHold) requestPath() string {
-	return symlinktree.LocalPath(h.j.Node, symlinktree.HoldRequest+string(h.j.Res))
-}
-
-func (h *diskHold) answerPath() string {
-	return symlinktree.LocalPath(h.j.Node, symlinktree.HoldAnswer+string(h.j.Res))
+func (h *diskHold) requestLink() schema.Link[string] { return schema.HoldRequest.Of(h.j.Node, h.j.Res) }
+func (h *diskHold) answerLink() schema.Link[schema.Hold] {
+	return schema.HoldAnswer.Of(h.j.Node, h.j.Res)
 }
 
 // acquire waits until marsd keeps the disk at one log position.
 func (h *diskHold) acquire(ctx context.Context) error {
 	j := h.j
-	if v, ok := j.Tree.Get(h.requestPath()); ok {
-		if e, _ := j.Tree.Entry(h.requestPath()); j.Age(e.Stamp) < symlinktree.HoldLease {
-			return refusal.InUse.New("wait until it has ended", "another marsadm consistent holds the disk (%s)", v)
-		}
+	if other := h.requestLink().Read(j.Tree); other.State == schema.Present && j.Age(other.Stamp) < symlinktree.HoldLease {
+		return refusal.InUse.New("wait until it has ended", "another marsadm consistent holds the disk (%s)", other.V)
 	}
-	if err := j.Tree.Touch(h.requestPath(), h.token); err != nil {
+	if err := j.Tree.Touch(h.requestLink().To(h.token)); err != nil {
 		return err
 	}
 	h.keepAlive()
 	ctx, cancel := j.Within(ctx, j.Timeout)
 	defer cancel()
 	why := ""
-	err := j.Await(ctx, j.Where(), "the disk is at one log position", []string{"local-" + j.Node}, func(t *symlinktree.Snapshot) (bool, string) {
-		v, _ := t.Get(h.answerPath())
-		verdict, token, text := symlinktree.ParseHoldAnswer(v)
-		switch {
-		case token != h.token:
+	err := j.Await(ctx, j.Where(), "the disk is at one log position", []string{schema.LocalDir.Of(j.Node).Path}, func(t *symlinktree.Snapshot) (bool, string) {
+		switch answer := h.answerLink().Read(t); {
+		case answer.V.Token != h.token:
 			return false, "marsd has not answered yet"
-		case verdict == symlinktree.HoldWaits:
-			return false, text
-		case verdict == symlinktree.HoldStands:
-			h.answer, h.position = v, text
+		case answer.V.Verdict == schema.HoldWaits:
+			return false, answer.V.Text
+		case answer.V.Verdict == schema.HoldStands:
+			h.answer, h.position = answer.Text, answer.V.Text
 		default:
-			why = text
+			why = answer.V.Text
 		}
 		return true, ""
 	})
@@ -126,21 +121,18 @@ func (h *diskHold) keepAlive() {
 		defer close(h.stopped)
 		for control.Pause(ctx, holdRefresh) == nil {
 			// If this fails, the next renewal is still in time: marsd accepts several missing ones.
-			_ = h.j.Tree.Touch(h.requestPath(), h.token)
+			_ = h.j.Tree.Touch(h.requestLink().To(h.token))
 		}
 	}()
 }
 
 // check returns an error if the disk has changed since acquire.
 func (h *diskHold) check() error {
-	now, err := h.j.env.FS.Readlink(h.j.Tree.Root() + "/" + h.answerPath())
+	now, err := h.j.env.FS.Readlink(h.j.Tree.Root() + "/" + h.answerLink().Path)
 	if err == nil && now == h.answer {
 		return nil
 	}
-	_, _, why := symlinktree.ParseHoldAnswer(now)
-	if why == "" {
-		why = "marsd no longer holds the disk"
-	}
+	why := cmp.Or(h.answerLink().Parse(now).V.Text, "marsd no longer holds the disk")
 	return refusal.New("throw the copy away and try again", "the disk has changed while the command ran, the copy is not consistent: %s", why)
 }
 
@@ -167,7 +159,7 @@ func (j *job) runCommand(ctx context.Context, name, position string) (code int, 
 	cmd := exec.CommandContext(ctx, name, j.args[1:]...)
 	cmd.Args[0] = j.args[0]
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	disk, _ := j.Tree.Get(j.Res.DataPath(j.Host))
+	disk := schema.Disk.Of(j.Res, j.Host).Get(j.Tree)
 	cmd.Env = append(os.Environ(), "MARS_ROOT="+j.Tree.Root(), "MARS_NODE="+j.Node, "MARS_RESOURCE="+string(j.Res), "MARS_DISK="+disk, "MARS_POSITION="+position)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = j.env.Stdin, j.out.w, j.err.w
 	err = cmd.Run()

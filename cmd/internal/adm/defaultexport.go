@@ -5,7 +5,7 @@ import (
 
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
-	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -17,13 +17,13 @@ func defaultExportVerbs() []verb {
 	}
 }
 
-var defaultExportPath = symlinktree.DefaultsPath(symlinktree.DefaultExportLink)
+var defaultExportPath = schema.DefaultExport.Path
 
 func setDefaultExport(_ context.Context, s *session, args []string) error {
 	if len(args) == 0 {
 		return s.unset(defaultExportPath)
 	}
-	if r := symlinktree.Resource(args[0]); args[0] != symlinktree.NoHost && !rules.Has(s.Tree, r.SizePath()) {
+	if r := symlinktree.Resource(args[0]); args[0] != symlinktree.NoHost && !schema.Size.Of(r).Exists(s.Tree) {
 		return refusal.NotFound.New("marsadm view all", "resource %s does not exist", r)
 	}
 	return s.Apply([]change.Op{change.Set(defaultExportPath, args[0])})

@@ -5,7 +5,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/admin/change"
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 func diskErrorVerbs() []verb {
@@ -22,5 +22,5 @@ func clearDiskError(_ context.Context, j *job) error {
 		j.Detail("no error of the disk of %s on %s is known", j.Res, j.Host)
 		return nil
 	}
-	return j.Apply([]change.Op{change.Set(j.Res.TodoPath(j.Host, symlinktree.DiskErrorSeen), "1")})
+	return j.Apply([]change.Op{change.Set(schema.DiskErrorSeen.Of(j.Res, j.Host).To(true))})
 }

@@ -8,7 +8,7 @@ import (
 	"mars/internal/admin/change"
 	"mars/internal/admin/operation"
 	"mars/internal/admin/refusal"
-	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -32,14 +32,14 @@ func attachFuse(ctx context.Context, j *job) error {
 	if err := checkHere(j); err != nil {
 		return err
 	}
-	if err := j.Apply([]change.Op{change.Set(j.Res.LocalPath(j.Host, symlinktree.AttachFuse), "1")}); err != nil {
+	if err := j.Apply([]change.Op{change.Set(schema.AttachFuse.Of(j.Res, j.Host).To(true))}); err != nil {
 		return err
 	}
 	if j.DryRun {
 		return nil
 	}
 	runs := false
-	if rules.Value(j.snap(), j.Res.PrimaryPath()) == j.Host {
+	if schema.Primary.Of(j.Res).Get(j.snap()) == j.Host {
 		var err error
 		if runs, err = j.FindDaemon(ctx); err != nil {
 			return err
@@ -60,16 +60,15 @@ func detachFuse(ctx context.Context, j *job) error {
 	if err := checkHere(j); err != nil {
 		return err
 	}
-	path := j.Res.LocalPath(j.Host, symlinktree.AttachFuse)
-	wanted, _ := j.Tree.Get(path)
-	if !symlinktree.Switch(wanted) && !operation.HasFuse(j.Session, j.snap()) {
+	wanted := schema.AttachFuse.Of(j.Res, j.Host)
+	if !wanted.Get(j.Tree) && !operation.HasFuse(j.Session, j.snap()) {
 		j.Detail("%s has no block device by way of FUSE on %s", j.Res, j.Host)
 		return nil
 	}
 	if err := j.AwaitDaemonIfLocked(ctx); err != nil {
 		return err
 	}
-	if err := j.Apply([]change.Op{change.Set(path, "0")}); err != nil {
+	if err := j.Apply([]change.Op{change.Set(wanted.To(false))}); err != nil {
 		return err
 	}
 	if j.DryRun || !j.DaemonRuns() || !operation.HasFuse(j.Session, j.snap()) {
@@ -77,14 +76,14 @@ func detachFuse(ctx context.Context, j *job) error {
 	}
 	// marsd publishes the users periodically: wait until that is current.
 	users, begin := "", j.env.Clock()
-	err := j.Await(ctx, j.Where(), "the block device is gone", []string{j.Res.ActualDir(j.Host)}, func(t *symlinktree.Snapshot) (bool, string) {
+	err := j.Await(ctx, j.Where(), "the block device is gone", []string{schema.StatusDir.Of(j.Res, j.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
 		users = j.blockUsers(t)
 		return !operation.HasFuse(j.Session, t) || users != "" && j.env.Clock().Sub(begin) > maxUsersAge, operation.DeviceProblem(j.Session, t)
 	})
 	if err != nil || !operation.HasFuse(j.Session, j.snap()) {
 		return err
 	}
-	if err := j.Apply([]change.Op{change.Set(path, "1")}); err != nil {
+	if err := j.Apply([]change.Op{change.Set(wanted.To(true))}); err != nil {
 		return err
 	}
 	return refusal.InUse.New("umount it", "the block device is in use on %s: %s", j.Host, users)
@@ -95,7 +94,7 @@ const maxUsersAge = 2 * time.Second
 
 // blockUsers returns the users of the block device, "" if there are none.
 func (j *job) blockUsers(t *symlinktree.Snapshot) string {
-	if u := rules.Value(t, j.Res.ActualPath(j.Host, symlinktree.DeviceUsersLink)); u != symlinktree.NoHost {
+	if u := schema.DeviceUsers.Of(j.Res, j.Host).Get(t); u != symlinktree.NoHost {
 		return u
 	}
 	return ""

@@ -16,6 +16,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -87,11 +88,11 @@ func showVerb(_ context.Context, j *job) error {
 			j.print("%s=%s\n", path, v)
 		}
 	}
-	for _, p := range []string{symlinktree.IPPath(j.Host), j.Res.DevicePath(j.Host), j.Res.PrimaryPath(), j.Res.SizePath(),
-		j.Res.ActSizePath(j.Host), j.Res.SyncStatusPath(j.Host), j.Res.ReplayPath(j.Host)} {
+	for _, p := range []string{schema.Address.Of(j.Host).Path, schema.Device.Of(j.Res, j.Host).Path, schema.Primary.Of(j.Res).Path, schema.Size.Of(j.Res).Path,
+		schema.DiskSize.Of(j.Res, j.Host).Path, schema.SyncStatus.Of(j.Res, j.Host).Path, schema.Replay.Of(j.Res, j.Host).Path} {
 		line(p)
 	}
-	for _, dir := range []string{j.Res.ActualDir(j.Host), j.Res.TodoDir(j.Host)} {
+	for _, dir := range []string{schema.StatusDir.Of(j.Res, j.Host).Path, schema.TodoDir.Of(j.Res, j.Host).Path} {
 		for _, e := range j.Tree.List(dir) {
 			line(e.Path)
 		}
@@ -104,10 +105,9 @@ func showErrors(_ context.Context, j *job) error {
 	status := readMatching(filepath.Join(j.Tree.Root(), j.Res.Dir(), "logstatus-"+j.Host+".status"))
 	j.print("%s", status)
 	n := strings.Count(status, "\n")
-	for _, e := range j.Tree.List(j.Res.ActualDir(j.Host)) {
-		name := filepath.Base(e.Path)
-		if v, ok := j.Tree.Get(e.Path); ok && strings.HasPrefix(name, "msg-err-") && !strings.HasPrefix(v, "OK") {
-			j.print("%s: %s\n", strings.TrimPrefix(name, "msg-"), pretty(v))
+	for at, e := range schema.Message.In(j.Tree.List(schema.StatusDir.Of(j.Res, j.Host).Path)) {
+		if strings.HasPrefix(at.Key, "err-") && e.Value != symlinktree.MessageOK {
+			j.print("%s: %s\n", at.Key, pretty(e.Value))
 			n++
 		}
 	}
@@ -121,7 +121,7 @@ func showErrors(_ context.Context, j *job) error {
 func showState(_ context.Context, j *job) error {
 	c := j.context(string(j.Res))
 	value := func(m string) string { v, _ := c.Eval(m); return v }
-	primary, _ := j.Tree.Get(j.Res.PrimaryPath())
+	primary := schema.Primary.Of(j.Res).Get(j.Tree)
 	pos, size := value("sync-pos"), value("sync-size")
 	switch {
 	case value("is-primary") == "1":

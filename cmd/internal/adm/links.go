@@ -9,6 +9,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -38,15 +39,15 @@ func setEmergencyLimit(_ context.Context, j *job) error {
 	if err != nil || n < 0 || n > 100 {
 		return refusal.Usage("%q is not a percentage from 0 to 100", j.args[0])
 	}
-	return j.Apply([]change.Op{change.Set(j.Res.TodoPath(j.Host, symlinktree.SwitchEmergencyLimit), strconv.Itoa(n))})
+	return j.Apply([]change.Op{change.Set(schema.EmergencyLimit.Of(j.Res, j.Host).To(int64(n)))})
 }
 
 func getEmergencyLimit(_ context.Context, j *job) error {
-	return j.printLink(j.Res.TodoPath(j.Host, symlinktree.SwitchEmergencyLimit))
+	return j.printLink(schema.EmergencyLimit.Of(j.Res, j.Host).Path)
 }
 
 func setCheckLimits(_ context.Context, j *job) error {
-	path, text := j.Res.DefaultsPath(symlinktree.CheckLimits), strings.Join(j.args, ",")
+	path, text := schema.CheckLimits.Of(j.Res).Path, strings.Join(j.args, ",")
 	if text == "default" {
 		return j.Apply([]change.Op{change.Delete(path)})
 	}
@@ -57,7 +58,7 @@ func setCheckLimits(_ context.Context, j *job) error {
 }
 
 func getCheckLimits(_ context.Context, j *job) error {
-	return j.printLinkOr(j.Res.DefaultsPath(symlinktree.CheckLimits), "default")
+	return j.printLinkOr(schema.CheckLimits.Of(j.Res).Path, "default")
 }
 
 func setSyncLimit(_ context.Context, s *session, args []string) error {
@@ -65,11 +66,11 @@ func setSyncLimit(_ context.Context, s *session, args []string) error {
 	if err != nil || n < 0 {
 		return refusal.Usage("%q is not a number, 0 or more", args[0])
 	}
-	return s.Apply([]change.Op{change.Set(symlinktree.HostDefaultsPath(s.Host, "sync-limit"), strconv.Itoa(n))})
+	return s.Apply([]change.Op{change.Set(schema.SyncLimit.Of(s.Host).To(int64(n)))})
 }
 
 func getSyncLimit(_ context.Context, s *session, _ []string) error {
-	v, ok := s.Tree.Get(symlinktree.HostDefaultsPath(s.Host, "sync-limit"))
+	v, ok := s.Tree.Get(schema.SyncLimit.Of(s.Host).Path)
 	if !ok {
 		return refusal.New("marsadm set-global-sync-limit-value N", "it is not set on %s", s.Host)
 	}
@@ -94,7 +95,7 @@ func (s *session) relative(path string) (string, error) {
 
 // checkUserspace refuses links outside of userspace directories unless forced: marsd acts upon them.
 func checkUserspace(rel string, force bool) error {
-	if !strings.HasPrefix(rel, "userspace/") && !strings.Contains(rel, "/userspace/") && !force {
+	if dir := schema.Find(rel).Dir; dir != schema.UserspaceDir.Row && dir != schema.ResourceUserspaceDir.Row && !force {
 		return refusal.New("choose a path below a userspace directory, or --force if you know what marsd makes of it", "%s is not below a userspace directory", rel)
 	}
 	return nil

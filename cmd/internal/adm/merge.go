@@ -6,6 +6,7 @@ import (
 
 	"mars/internal/admin/operation"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -22,11 +23,11 @@ func mergeVerbs() []verb {
 // mergeList prints uuid, addresses and resources in the format of the original.
 func mergeList(_ context.Context, s *session, _ []string) error {
 	abs := func(rel string) string { return filepath.Join(s.Tree.Root(), rel) }
-	uuid, _ := s.Tree.Get(symlinktree.UUIDPath)
-	s.print("UUID:\n%s -> %s\nIPs:\n", abs(symlinktree.UUIDPath), uuid)
+	uuid := schema.UUID.Get(s.Tree)
+	s.print("UUID:\n%s -> %s\nIPs:\n", abs(schema.UUID.Path), uuid)
 	for _, h := range symlinktree.Hosts(s.Tree) {
-		ip, _ := s.Tree.Get(symlinktree.IPPath(h))
-		s.print("%s -> %s\n", abs(symlinktree.IPPath(h)), ip)
+		ip := schema.Address.Of(h).Get(s.Tree)
+		s.print("%s -> %s\n", abs(schema.Address.Of(h).Path), ip)
 	}
 	s.print("RESOURCEs:\n")
 	for _, r := range rules.Known(s.Tree) {

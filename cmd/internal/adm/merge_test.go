@@ -6,6 +6,7 @@ import (
 
 	"mars/internal/admin/change"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/internal/testutil"
 	"mars/symlinktree"
 	"mars/transport"
@@ -26,7 +27,7 @@ func (r *rig) probed(know map[string]map[string]string) {
 					_ = tree.Touch(symlinktree.ProbePath(r.node, name), v)
 				}
 			}
-			if _, merging := tree.Get(rules.MergeRequest(r.node)); merging {
+			if _, merging := tree.Get(schema.Merge.Of(r.node).Path); merging {
 				for _, h := range symlinktree.Hosts(tree) {
 					_ = tree.Touch(symlinktree.ProbePath(r.node, "ip-"+h), "10.9.9.9")
 				}
@@ -37,7 +38,7 @@ func (r *rig) probed(know map[string]map[string]string) {
 				_ = tree.Touch(symlinktree.ProbePath(r.node, "error-"+words[0]), "connection refused")
 			}
 		}
-		if peer, merging := tree.Get(rules.MergeRequest(r.node)); merging && know[peer][neverMerges] == "" {
+		if peer, merging := tree.Get(schema.Merge.Of(r.node).Path); merging && know[peer][neverMerges] == "" {
 			_ = tree.Set(symlinktree.UUIDPath, know[peer]["uuid"])
 			for name, v := range know[peer] {
 				if h, ok := symlinktree.HostOf(name, "ip"); ok {

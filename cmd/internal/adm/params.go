@@ -9,6 +9,7 @@ import (
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -21,26 +22,26 @@ func paramVerbs() []verb {
 		{name: "get-connect-pref-list", args: "RES", help: "print it (nothing if unset)", res: oneRes, readOnly: true, each: getPrefList},
 		{name: "set-disabled-digests", args: "RES FLAGS", hidden: true, help: "digests that nodes of the original must not use for a resource", res: oneRes, guests: true, max: -1,
 			each: func(_ context.Context, j *job) error {
-				return j.setFlags(j.Res.DefaultsPath("disabled-digests"), digestFlags, j.args)
+				return j.setFlags(schema.DisabledDigests.Of(j.Res).Path, digestFlags, j.args)
 			}},
 		{name: "get-disabled-digests", args: "RES", hidden: true, help: "print them", res: oneRes, readOnly: true,
-			each: func(_ context.Context, j *job) error { return j.printLink(j.Res.DefaultsPath("disabled-digests")) }},
+			each: func(_ context.Context, j *job) error { return j.printLink(schema.DisabledDigests.Of(j.Res).Path) }},
 	}
 	for _, p := range []struct {
-		name  string
+		link  schema.Link[uint32]
 		flags []flagName
 		what  string
 	}{
-		{"enabled-log-compressions", compressionFlags, "compressions of log records that the original may use"},
-		{"enabled-net-compressions", compressionFlags, "compressions of the network traffic of log and sync: COMPRESS_LZ4 or none set allows it, 0 forbids it"},
-		{"disabled-log-digests", digestFlags, "digests of log records that the original shall not use"},
-		{"disabled-net-digests", digestFlags, "digests of its network traffic"},
+		{schema.LogCompressions, compressionFlags, "compressions of log records that the original may use"},
+		{schema.NetCompressions, compressionFlags, "compressions of the network traffic of log and sync: COMPRESS_LZ4 or none set allows it, 0 forbids it"},
+		{schema.DisabledLogDigests, digestFlags, "digests of log records that the original shall not use"},
+		{schema.DisabledNetDigests, digestFlags, "digests of its network traffic"},
 	} {
-		path := symlinktree.DefaultsPath(p.name)
+		path := p.link.Path
 		out = append(out,
-			verb{name: "set-global-" + p.name, args: "[FLAG|FLAG...]", help: p.what + "; nothing = unset", max: -1,
+			verb{name: "set-global-" + p.link.Name(), args: "[FLAG|FLAG...]", help: p.what + "; nothing = unset", max: -1,
 				run: func(_ context.Context, s *session, args []string) error { return s.setFlags(path, p.flags, args) }},
-			verb{name: "get-global-" + p.name, hidden: true, help: "print them", readOnly: true,
+			verb{name: "get-global-" + p.link.Name(), hidden: true, help: "print them", readOnly: true,
 				run: func(_ context.Context, s *session, _ []string) error { return s.printLink(path) }})
 	}
 	return out
@@ -116,7 +117,7 @@ func (s *session) setFlags(path string, known []flagName, args []string) error {
 	if err := s.Apply([]change.Op{change.Set(path, fmt.Sprintf("0x%08x", mask))}); err != nil {
 		return err
 	}
-	if path == symlinktree.DefaultsPath("enabled-net-compressions") {
+	if path == schema.NetCompressions.Path {
 		return nil
 	}
 	s.Warn("%s concerns nodes that run the original: marsd chooses digests and compression by itself", path)
@@ -134,15 +135,17 @@ func (s *session) unset(path string) error {
 func setPrefList(_ context.Context, j *job) error {
 	var hosts []string
 	for _, h := range strings.FieldsFunc(strings.Join(j.args, ","), func(r rune) bool { return r == ',' || r == ' ' || r == '|' }) {
-		if !rules.Has(j.Tree, symlinktree.IPPath(h)) {
+		if !schema.Address.Of(h).Exists(j.Tree) {
 			return refusal.NotFound.New("hosts of this cluster: "+rules.Words(symlinktree.Hosts(j.Tree)), "no host %s in the cluster", h)
 		}
 		hosts = append(hosts, h)
 	}
 	if len(hosts) == 0 {
-		return j.unset(j.Res.ConnectPath(j.Host))
+		return j.unset(schema.PreferredSources.Of(j.Res, j.Host).Path)
 	}
-	return j.Apply([]change.Op{change.Set(j.Res.ConnectPath(j.Host), strings.Join(hosts, ","))})
+	return j.Apply([]change.Op{change.Set(schema.PreferredSources.Of(j.Res, j.Host).To(hosts))})
 }
 
-func getPrefList(_ context.Context, j *job) error { return j.printLink(j.Res.ConnectPath(j.Host)) }
+func getPrefList(_ context.Context, j *job) error {
+	return j.printLink(schema.PreferredSources.Of(j.Res, j.Host).Path)
+}

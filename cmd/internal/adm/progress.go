@@ -12,6 +12,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/admin/operation"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -114,7 +115,7 @@ func terminalWidth(w io.Writer) int {
 func (j *job) followCopy(ctx context.Context) error {
 	ctx = j.Unlimited(ctx)
 	begin := time.Now()
-	dirs := []string{j.Res.Dir(), j.Res.ActualDir(j.Host), j.Res.TodoDir(j.Host)}
+	dirs := []string{j.Res.Dir(), schema.StatusDir.Of(j.Res, j.Host).Path, schema.TodoDir.Of(j.Res, j.Host).Path}
 	err := j.Await(ctx, j.Where(), "the copy is complete", dirs, func(*symlinktree.Snapshot) (bool, string) { return operation.IsConsistent(j.Session, true) })
 	switch {
 	case err != nil && ctx.Err() != nil:

@@ -22,8 +22,8 @@ import (
 	"mars/cluster/status"
 	"mars/device"
 	"mars/internal/admin/control"
+	"mars/internal/schema/schematest"
 	"mars/internal/testutil"
-	"mars/internal/treeschema"
 	"mars/internal/vfs"
 	"mars/symlinktree"
 )
@@ -93,7 +93,7 @@ func newRig(t testing.TB, node string) *rig {
 		Clock:      r.clock,
 		BlockGrace: time.Minute,
 	}}
-	t.Cleanup(func() { treeschema.Check(t, r.root) })
+	t.Cleanup(func() { schematest.Check(t, r.root) })
 	return r
 }
 

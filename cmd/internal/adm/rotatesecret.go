@@ -3,12 +3,12 @@ package adm
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"mars/internal/admin/operation"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/internal/oldsecret"
+	"mars/internal/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -38,8 +38,7 @@ func rotateSecret(_ context.Context, s *session, args []string) error {
 	newest := list[len(list)-1]
 	var without []string // nodes that do not have the newest secret
 	for _, host := range symlinktree.Hosts(s.Tree) {
-		marks, _ := s.Tree.Get(symlinktree.SecretsPath(host))
-		known := strings.Split(marks, ",")
+		known := schema.Secrets.Of(host).Get(s.Tree)
 		if host != s.Node && len(known) > 1 && slices.ContainsFunc(known, func(mark string) bool {
 			return !slices.ContainsFunc(list, func(x transport.Secret) bool { return x.Mark() == mark })
 		}) {

@@ -6,9 +6,12 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/schema/value"
+
 	"mars/cluster/admin"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -31,7 +34,7 @@ func parseSyncMode(args []string) (symlinktree.SyncMode, error) {
 	case args[0] == "near" && len(args) == 2:
 		text += "," + defaultPatience
 	}
-	m, err := symlinktree.ParseSyncMode(text)
+	m, err := value.ParseSyncMode(text)
 	if err != nil {
 		return m, refusal.Usage("%v", err)
 	}
@@ -47,7 +50,7 @@ func setSyncMode(ctx context.Context, j *job) error {
 }
 
 func getSyncMode(_ context.Context, j *job) error {
-	return j.printLinkOr(j.Res.SyncModePath(), symlinktree.SyncMode{}.String())
+	return j.printLinkOr(schema.SyncMode.Of(j.Res).Path, symlinktree.SyncMode{}.String())
 }
 
 // maxReplayDelay is ten years, in seconds.
@@ -58,12 +61,12 @@ func setReplayDelay(_ context.Context, j *job) error {
 	if !ok || n > maxReplayDelay {
 		return refusal.Usage("%q is not a number of seconds from 0 to %d, nor a span of time like 10m", j.args[0], maxReplayDelay)
 	}
-	if p, _ := j.Tree.Get(j.Res.PrimaryPath()); p == j.Host && n > 0 {
+	if schema.Primary.Of(j.Res).Get(j.Tree) == j.Host && n > 0 {
 		j.Warn("%s is the designated primary: the delay counts when it is not any more", j.Host)
 	}
-	return j.Apply([]change.Op{change.Set(j.Res.TodoPath(j.Host, symlinktree.ReplayDelay), strconv.Itoa(n))})
+	return j.Apply([]change.Op{change.Set(schema.ReplayDelay.Of(j.Res, j.Host).To(int64(n)))})
 }
 
 func getReplayDelay(_ context.Context, j *job) error {
-	return j.printLinkOr(j.Res.TodoPath(j.Host, symlinktree.ReplayDelay), "0")
+	return j.printLinkOr(schema.ReplayDelay.Of(j.Res, j.Host).Path, "0")
 }

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -27,7 +27,7 @@ func systemdVerbs() []verb {
 		{name: "get-systemd-unit", args: "RES", help: "print them", res: oneRes, readOnly: true, anyResource: true, each: getSystemdUnit},
 		{name: "set-systemd-want", args: "RES HOST|(none)", help: "host on which the services are to run", res: oneRes, guests: true, min: 1, max: 1, each: setSystemdWant},
 		{name: "get-systemd-want", args: "RES", help: "print it", res: oneRes, readOnly: true, anyResource: true,
-			each: func(_ context.Context, j *job) error { return j.printLink(j.Res.SystemdWantPath()) }},
+			each: func(_ context.Context, j *job) error { return j.printLink(schema.SystemdWant.Of(j.Res).Path) }},
 		{name: "systemd-trigger", args: "[RES]", help: "generate units again and let systemd look at the state", res: optRes, anyResource: true, each: systemdTrigger},
 		{name: "systemd-trigger-extern", args: "RES", help: "start or stop the services here, as the state demands (called by units)", hidden: true, res: optRes, anyResource: true, each: systemdExtern},
 	}
@@ -68,10 +68,10 @@ func (j *job) systemdOn() bool {
 func (j *job) templateVars() systemd.Vars {
 	c := j.context(string(j.Res))
 	value := func(m string) string { v, _ := c.Eval(m); return v }
-	start, _ := j.Tree.Get(j.Res.SystemdStartPath())
-	stop, _ := j.Tree.Get(j.Res.SystemdStopPath())
-	disk, _ := j.Tree.Get(j.Res.DataPath(j.Host))
-	socket, published := j.Tree.Get(j.Res.ActualPath(j.Host, symlinktree.NBDSocketLink))
+	start := schema.StartUnit.Of(j.Res).Get(j.Tree)
+	stop := schema.StopUnit.Of(j.Res).Get(j.Tree)
+	disk := schema.Disk.Of(j.Res, j.Host).Get(j.Tree)
+	socket, published := schema.Socket.Of(j.Res, j.Host).Lookup(j.Tree)
 	if !published {
 		socket = filepath.Join("/run/mars", string(j.Res)+".sock")
 	}
@@ -122,7 +122,7 @@ func setSystemdUnit(ctx context.Context, j *job) error {
 	}
 	if start == "" {
 		var batch []change.Op
-		for _, p := range []string{j.Res.SystemdStartPath(), j.Res.SystemdStopPath(), j.Res.SystemdWantPath()} {
+		for _, p := range []string{schema.StartUnit.Of(j.Res).Path, schema.StopUnit.Of(j.Res).Path, schema.SystemdWant.Of(j.Res).Path} {
 			if rules.Has(j.Tree, p) {
 				batch = append(batch, change.Delete(p))
 			}
@@ -136,17 +136,17 @@ func setSystemdUnit(ctx context.Context, j *job) error {
 	if err := j.engine().Check([]string{start, stop}, j.templateVars()); err != nil {
 		return refusal.New("correct the template; nothing has changed", "%v", err)
 	}
-	want, _ := j.Tree.Get(j.Res.PrimaryPath())
+	want := schema.Primary.Of(j.Res).Get(j.Tree)
 	if want == "" {
 		want = symlinktree.NoHost
 	}
-	batch := []change.Op{change.Set(j.Res.SystemdStartPath(), start)}
+	batch := []change.Op{change.Set(schema.StartUnit.Of(j.Res).To(start))}
 	if stop != "" {
-		batch = append(batch, change.Set(j.Res.SystemdStopPath(), stop))
-	} else if rules.Has(j.Tree, j.Res.SystemdStopPath()) {
-		batch = append(batch, change.Delete(j.Res.SystemdStopPath()))
+		batch = append(batch, change.Set(schema.StopUnit.Of(j.Res).To(stop)))
+	} else if schema.StopUnit.Of(j.Res).Exists(j.Tree) {
+		batch = append(batch, change.Delete(schema.StopUnit.Of(j.Res).Path))
 	}
-	if err := j.Apply(append(batch, change.Set(j.Res.SystemdWantPath(), want))); err != nil || j.Host != j.Node || !j.systemdOn() || j.DryRun {
+	if err := j.Apply(append(batch, change.Set(schema.SystemdWant.Of(j.Res).To(want)))); err != nil || j.Host != j.Node || !j.systemdOn() || j.DryRun {
 		return err
 	}
 	unlock, err := j.lockServices(ctx)
@@ -180,10 +180,10 @@ func checkWant(t status.Tree, r symlinktree.Resource, want string, force bool) e
 	if want == symlinktree.NoHost {
 		return nil
 	}
-	if !rules.Has(t, symlinktree.IPPath(want)) {
+	if !schema.Address.Of(want).Exists(t) {
 		return refusal.NotFound.New("hosts of this cluster: "+rules.Words(status.Hosts(t)), "no host %s in the cluster", want)
 	}
-	if p, _ := t.Get(r.PrimaryPath()); p != want && !force {
+	if p := schema.Primary.Of(r).Get(t); p != want && !force {
 		return refusal.New(fmt.Sprintf("marsadm primary %s on %s moves the services with the role", r, want), "designated primary is %s, not %s", rules.OrMissing(p), want)
 	}
 	return nil
@@ -197,7 +197,7 @@ func setSystemdWant(ctx context.Context, j *job) error {
 	if err := checkWant(j.Tree, j.Res, want, j.Force); err != nil {
 		return err
 	}
-	if err := j.Apply([]change.Op{change.Set(j.Res.SystemdWantPath(), want)}); err != nil {
+	if err := j.Apply([]change.Op{change.Set(schema.SystemdWant.Of(j.Res).To(want))}); err != nil {
 		return err
 	}
 	if err := j.updateServices(ctx); err != nil {
@@ -206,15 +206,15 @@ func setSystemdWant(ctx context.Context, j *job) error {
 	if j.NoWait {
 		return nil
 	}
-	s := j.Unless(j.Res.SystemdWantPath(), func(now string) bool { return now != want })
+	s := j.Unless(schema.SystemdWant.Of(j.Res).Path, func(now string) bool { return now != want })
 	if want == symlinktree.NoHost {
 		var links []control.LinkIs
 		for _, m := range status.Members(j.Tree, string(j.Res)) {
-			links = append(links, control.LinkIs{Path: j.Res.ActualPath(m, "open-count"), Want: "0"})
+			links = append(links, control.Is(schema.OpenCount.Of(j.Res, m), 0))
 		}
 		return s.AwaitLinks(ctx, "the services have closed the device", links...)
 	}
-	return s.AwaitLinks(ctx, "the services have opened the device", control.LinkIs{Path: j.Res.ActualPath(want, "open-count"), Want: "1"})
+	return s.AwaitLinks(ctx, "the services have opened the device", control.IsNot(schema.OpenCount.Of(j.Res, want), 0))
 }
 
 // generate writes the units of the resource and the unit that watches its state, and removes older ones. replaced is set if there were
@@ -255,12 +255,12 @@ func (j *job) generate(ctx context.Context) (replaced bool, err error) {
 // It is pure.
 func serviceAction(t status.Tree, r symlinktree.Resource, host string) (verb, unit string) {
 	start, stop := rules.Units(t, r)
-	want, _ := t.Get(r.SystemdWantPath())
-	primary, _ := t.Get(r.PrimaryPath())
+	want := schema.SystemdWant.Of(r).Get(t)
+	primary := schema.Primary.Of(r).Get(t)
 	if want != host || primary != host {
 		return "stop", stop
 	}
-	if device, _ := t.Get(r.ActualPath(host, "if-on")); !symlinktree.Switch(device) {
+	if !schema.DeviceOn.Of(r, host).Get(t) {
 		return "", start
 	}
 	return "start", start
@@ -290,7 +290,7 @@ func (j *job) updateServices(ctx context.Context) error {
 		return err
 	}
 	defer unlock()
-	if _, err := j.Tree.Rescan(j.Res.Dir(), j.Res.ActualDir(j.Host)); err != nil && !errors.Is(err, symlinktree.ErrVanished) {
+	if _, err := j.Tree.Rescan(j.Res.Dir(), schema.StatusDir.Of(j.Res, j.Host).Path); err != nil && !errors.Is(err, symlinktree.ErrVanished) {
 		return err
 	}
 	verb, unit := serviceAction(j.Tree.Snapshot(), j.Res, j.Host)
@@ -315,7 +315,7 @@ func (j *job) updateServices(ctx context.Context) error {
 	} else if err != nil {
 		code = -1
 	}
-	report := j.Apply([]change.Op{change.Set(j.Res.SystemdStatusPath(verb, j.Host), strconv.Itoa(code))})
+	report := j.Apply([]change.Op{change.Set(schema.UnitStatus.Of(j.Res, verb, j.Host).To(int64(code)))})
 	if err != nil {
 		err = refusal.New(fmt.Sprintf("systemctl status %s; journalctl -u %s; then marsadm systemd-trigger %s", unit, unit, j.Res), "%v", err)
 	}
@@ -334,7 +334,7 @@ func systemdTrigger(ctx context.Context, j *job) error {
 		return nil
 	}
 	if j.DryRun {
-		j.print("DRY_RUN: would generate the units of %s and touch '%s'\n", j.Res, filepath.Join(j.Tree.Root(), j.Res.SystemdTriggerPath()))
+		j.print("DRY_RUN: would generate the units of %s and touch '%s'\n", j.Res, filepath.Join(j.Tree.Root(), schema.SystemdTrigger.Of(j.Res).Path))
 		return nil
 	}
 	unlock, err := j.lockServices(ctx)
@@ -350,7 +350,7 @@ func systemdTrigger(ctx context.Context, j *job) error {
 
 // touchTrigger writes systemd-trigger, the file that a path unit watches.
 func (j *job) touchTrigger() error {
-	return os.WriteFile(filepath.Join(j.Tree.Root(), j.Res.SystemdTriggerPath()), []byte(j.Tree.Clock().Now().String()+"\n"), 0o600)
+	return os.WriteFile(filepath.Join(j.Tree.Root(), schema.SystemdTrigger.Of(j.Res).Path), []byte(j.Tree.Clock().Now().String()+"\n"), 0o600)
 }
 
 // revokeTimeout is how long systemdExtern waits after a failure for a command that is revoked because of it.
@@ -368,7 +368,7 @@ func systemdExtern(ctx context.Context, j *job) error {
 		}
 		changed := false
 		for done := j.env.Clock(); ; {
-			if _, scan := j.Tree.Rescan(j.Res.Dir(), j.Res.ActualDir(j.Host)); scan != nil && !errors.Is(scan, symlinktree.ErrVanished) {
+			if _, scan := j.Tree.Rescan(j.Res.Dir(), schema.StatusDir.Of(j.Res, j.Host).Path); scan != nil && !errors.Is(scan, symlinktree.ErrVanished) {
 				return errors.Join(err, scan)
 			}
 			v, u := serviceAction(j.Tree.Snapshot(), j.Res, j.Host)

@@ -3,7 +3,6 @@ package adm
 import (
 	"context"
 	"math"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
 	"mars/internal/input"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -22,10 +22,10 @@ func trafficVerbs() []verb {
 	}
 }
 
-// trafficLimit checks class and rate of a limit, and returns name and value of its link. A rate is KiB a second, or a size with a unit.
-func trafficLimit(class, rate string, classes ...string) (key, value string, err error) {
+// trafficLimit checks class and rate of a limit, and returns the rate in KiB/s. A rate is KiB a second, or a size with a unit.
+func trafficLimit(class, rate string, classes ...string) (int64, error) {
 	if !slices.Contains(classes, class) {
-		return "", "", refusal.Usage("%q is not one of %s", class, strings.Join(classes, ", "))
+		return 0, refusal.Usage("%q is not one of %s", class, strings.Join(classes, ", "))
 	}
 	n, err := strconv.ParseInt(rate, 10, 64)
 	if size := strings.TrimSuffix(rate, "/s"); err != nil && strings.ContainsAny(size, "KMG") && !strings.HasSuffix(size, "b") { // Mb would be bits
@@ -36,42 +36,43 @@ func trafficLimit(class, rate string, classes ...string) (key, value string, err
 		}
 	}
 	if err != nil || n < 0 || n > math.MaxInt32 {
-		return "", "", refusal.Usage("%q is not a number of KiB per second, 0 or more, nor a size like 10M", rate)
+		return 0, refusal.Usage("%q is not a number of KiB per second, 0 or more, nor a size like 10M", rate)
 	}
-	return symlinktree.TrafficLimit + class, strconv.FormatInt(n, 10), nil
+	return n, nil
 }
 
 func setTrafficLimit(_ context.Context, s *session, args []string) error {
-	key, rate, err := trafficLimit(args[0], args[1], "log", "sync", "tree")
+	rate, err := trafficLimit(args[0], args[1], "log", "sync", "tree")
 	if err != nil {
 		return err
 	}
+	link := schema.TrafficLimit.Of(s.Host, args[0])
 	if len(args) > 2 {
 		peer := args[2]
-		if _, known := s.Tree.Get(symlinktree.IPPath(peer)); !known || peer == s.Host {
+		if !schema.Address.Of(peer).Exists(s.Tree) || peer == s.Host {
 			return refusal.New("marsadm lowlevel-ls-host-ips", "%s is no peer of %s", peer, s.Host)
 		}
-		key += "-" + peer
+		link = schema.PeerTrafficLimit.Of(s.Host, args[0], peer)
 	}
-	return s.Apply([]change.Op{change.Set(symlinktree.HostDefaultsPath(s.Host, key), rate)})
+	return s.Apply([]change.Op{change.Set(link.To(rate))})
 }
 
 func setResourceTrafficLimit(_ context.Context, j *job) error {
-	key, rate, err := trafficLimit(j.args[0], j.args[1], "log", "sync")
+	rate, err := trafficLimit(j.args[0], j.args[1], "log", "sync")
 	if err != nil {
 		return err
 	}
-	return j.Apply([]change.Op{change.Set(j.Res.HostDefaultsPath(j.Host, key), rate)})
+	return j.Apply([]change.Op{change.Set(schema.ResourceTrafficLimit.Of(j.Res, j.Host, j.args[0]).To(rate))})
 }
 
 func getTrafficLimit(_ context.Context, s *session, _ []string) error {
-	dirs := []string{filepath.Dir(symlinktree.HostDefaultsPath(s.Host, symlinktree.TrafficLimit))}
+	dirs := []string{schema.HostDefaultsDir.Of(s.Host).Path}
 	for _, r := range symlinktree.Resources(s.Tree) {
-		dirs = append(dirs, filepath.Dir(r.HostDefaultsPath(s.Host, symlinktree.TrafficLimit)))
+		dirs = append(dirs, schema.MemberDefaultsDir.Of(r, s.Host).Path)
 	}
 	for _, dir := range dirs {
 		for _, e := range s.Tree.List(dir) {
-			if strings.HasPrefix(filepath.Base(e.Path), symlinktree.TrafficLimit) {
+			if schema.TrafficLimit.Matches(e.Path) || schema.PeerTrafficLimit.Matches(e.Path) || schema.ResourceTrafficLimit.Matches(e.Path) {
 				s.print("%s %s\n", e.Path, e.Value)
 			}
 		}

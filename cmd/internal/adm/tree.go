@@ -12,7 +12,7 @@ import (
 	"mars/cluster/status"
 	"mars/cmd/internal/macro"
 	"mars/internal/lineage"
-	"mars/logfile"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -98,121 +98,89 @@ type treeBuilder struct {
 
 func (b *treeBuilder) dir(dir string, list []symlinktree.Entry) {
 	for _, e := range list {
-		l := treeLink{Path: e.Path, Value: e.Value, Age: b.c.Real.Sub(e.Stamp.Time()).Round(time.Millisecond).Seconds(), Writer: writerOf(e.Path), Deleted: e.IsDeleted()}
+		p := schema.Find(e.Path)
+		l := treeLink{Path: e.Path, Value: e.Value, Age: b.c.Real.Sub(e.Stamp.Time()).Round(time.Millisecond).Seconds(), Writer: writerOf(p), Deleted: e.IsDeleted()}
 		if !l.Deleted {
 			if err := symlinktree.CheckValue(e.Path, e.Value); err != nil {
 				l.Broken = err.Error()
 			}
-			l.Meaning = b.meaning(e)
-			l.Pending = b.pending(e)
+			l.Meaning = b.meaning(p, e.Value)
+			l.Pending = b.pending(p)
 		}
 		b.links = append(b.links, l)
 	}
 }
 
-// splitResource splits the path of a link of a resource: "resource-r/actual-h/x" is r, h and "actual/x". Links directly in the directory
-// of the resource have no host.
-func splitResource(path string) (res symlinktree.Resource, host, name string, ok bool) {
-	f := strings.Split(path, "/")
-	r, ok := symlinktree.HostOf(f[0], "resource")
-	if !ok || len(f) < 2 {
-		return "", "", "", false
-	}
-	if len(f) == 2 {
-		return symlinktree.Resource(r), "", f[1], true
-	}
-	for _, class := range []string{"actual", "todo", "defaults", "local"} {
-		if h, ok := symlinktree.HostOf(f[1], class); ok {
-			return symlinktree.Resource(r), h, class + "/" + f[2], true
-		}
-	}
-	return symlinktree.Resource(r), "", strings.Join(f[1:], "/"), true
-}
-
-// writerOf returns the program and host that write links of that kind. Stamps have no name, but every path has one kind of writer
-// (docs/TREE-SCHEMA.md).
-func writerOf(path string) string {
-	if h, ok := symlinktree.HostOf(strings.Split(path, "/")[0], "actual"); ok {
-		if filepath.Base(path) == "marsadm-version" {
-			return "marsadm on " + h
-		}
-		return "marsd on " + h
-	}
-	if h, ok := symlinktree.HostOf(strings.Split(path, "/")[0], "local"); ok {
-		return "marsadm on " + h
-	}
-	_, host, name, ok := splitResource(path)
-	if !ok {
+// writerOf returns the program and host that write links of that kind. Stamps have no name, but the schema tells the writer of each path.
+func writerOf(p schema.Place) string {
+	switch daemon := p.Writer().Daemon; {
+	case daemon && p.Host == "":
+		return "marsd"
+	case daemon:
+		return "marsd on " + p.Host
+	case p.Host == "", p.Dir == schema.AddressDir.Row, p.Dir == schema.HostDefaultsDir.Row:
 		return "marsadm"
+	case p.Traits.Has(schema.Local), p.Dir == schema.HostStatusDir.Row, p.Row == schema.UnitStatus.Row:
+		return "marsadm on " + p.Host
 	}
-	switch class, _, _ := strings.Cut(name, "/"); class {
-	case "actual", "local":
-		return "marsd on " + host
-	case "todo", "defaults":
-		return "marsadm for " + host
-	}
-	for _, p := range []string{"actsize", "syncstatus", "syncpos", "verifystatus", "replay", "syncsource", "resync"} {
-		if h, ok := symlinktree.HostOf(name, p); ok {
-			return "marsd on " + h
-		}
-	}
-	for _, p := range []string{"version", lineage.LinkPrefix} {
-		if _, h, ok := symlinktree.NumberedOf(name, p); ok {
-			return "marsd on " + h
-		}
-	}
-	for _, p := range []string{"data", "device", "skip-check"} {
-		if h, ok := symlinktree.HostOf(name, p); ok {
-			return "marsadm for " + h
-		}
-	}
-	return "marsadm"
+	return "marsadm for " + p.Host
 }
 
 // meaning explains a value, or returns "" if it needs no explanation.
-func (b *treeBuilder) meaning(e symlinktree.Entry) string {
-	name := filepath.Base(e.Path)
-	if s, err := symlinktree.ParseStamp(e.Value); err == nil && strings.Contains(e.Value, ".") && name != "tree" {
-		return s.Time().In(b.c.Real.Location()).Format("2006-01-02 15:04:05") + ", " + age(max(0, b.c.Real.Sub(s.Time()))) + " ago"
-	}
-	_, _, full, ok := splitResource(e.Path)
-	n, err := strconv.ParseInt(e.Value, 10, 64)
-	switch {
-	case !ok:
+func (b *treeBuilder) meaning(p schema.Place, text string) string {
+	decoded, err := p.Decode(text)
+	if err != nil {
+		if p.Check(text) == nil { // marsd does not report it
+			return "ignored: " + err.Error()
+		}
 		return ""
-	case err == nil && (name == "size" || name == "device-size" || strings.HasPrefix(full, "actsize-") || strings.HasPrefix(full, "syncstatus-")):
-		return status.HumanNumber(float64(n))
-	case err == nil && n > 0 && strings.HasPrefix(name, "amount-"):
-		return status.HumanNumber(float64(n*1024)) + "/s"
-	case name == "replay-code" && strings.HasPrefix(e.Value, "-"), name == "disk-error" && err == nil && n != 0:
-		return status.ErrnoText(e.Value)
 	}
-	if r, err := symlinktree.ParseReplay(e.Value); err == nil {
-		text := "log " + strconv.Itoa(r.Seq) + " of " + r.Origin + " up to " + status.HumanNumber(float64(r.Min))
-		if r.Len > 0 {
-			text += ", " + status.HumanNumber(float64(r.Len)) + " dirty"
+	switch v := decoded.(type) {
+	case symlinktree.Stamp:
+		if v != 0 {
+			return v.Time().In(b.c.Real.Location()).Format("2006-01-02 15:04:05") + ", " + age(max(0, b.c.Real.Sub(v.Time()))) + " ago"
+		}
+	case int64:
+		return numberMeaning(v, p.Row.Format.Unit)
+	case symlinktree.ReplayCode:
+		if v.Code < 0 {
+			return status.ErrnoText(text)
+		}
+	case symlinktree.Replay:
+		text = logText(v.Seq, v.Origin) + " up to " + status.HumanNumber(float64(v.Min))
+		if v.Len > 0 {
+			text += ", " + status.HumanNumber(float64(v.Len)) + " dirty"
 		}
 		return text
+	case symlinktree.Version:
+		return logText(v.Seq, v.Origin) + " has " + status.HumanNumber(float64(v.Pos))
+	case lineage.Link:
+		return lineageMeaning(v)
 	}
-	if log, ok := lineage.LogOf(name); ok {
-		return lineageMeaning(log, e.Value)
-	}
-	if v, err := symlinktree.ParseVersion(e.Value); err == nil {
-		return "log " + strconv.Itoa(v.Seq) + " of " + v.Origin + " has " + status.HumanNumber(float64(v.Pos))
+	return ""
+}
+
+func logText(seq int, origin string) string { return "log " + strconv.Itoa(seq) + " of " + origin }
+
+// numberMeaning converts a number with a unit for people.
+func numberMeaning(n int64, unit schema.Unit) string {
+	switch {
+	case unit == schema.Bytes:
+		return status.HumanNumber(float64(n))
+	case unit == schema.KiBPerSecond && n > 0:
+		return status.HumanNumber(float64(n*1024)) + "/s"
+	case unit == schema.Errno && n != 0:
+		return status.ErrnoText(strconv.FormatInt(n, 10))
 	}
 	return ""
 }
 
 // lineageMeaning explains the lineage link of a log.
-func lineageMeaning(log logfile.Name, value string) string {
-	link, err := lineage.ParseLink(log, value)
-	switch {
-	case err != nil:
-		return "ignored: " + err.Error()
-	case link.Prev.Log.IsZero():
+func lineageMeaning(link lineage.Link) string {
+	if link.Prev.Log.IsZero() {
 		return "the first log"
 	}
-	text := "continues log " + strconv.Itoa(link.Prev.Log.Seq) + " of " + link.Prev.Log.Host + " at " + status.HumanNumber(float64(link.Prev.Offset))
+	text := "continues " + logText(link.Prev.Log.Seq, link.Prev.Log.Host) + " at " + status.HumanNumber(float64(link.Prev.Offset))
 	if link.Gap {
 		text += ", after writes that are in no log"
 	}
@@ -220,45 +188,39 @@ func lineageMeaning(log logfile.Name, value string) string {
 }
 
 // confirmingLinks has for each switch the link that shows that marsd has carried it out.
-var confirmingLinks = map[string]string{
-	"todo/" + symlinktree.SwitchAttach:      "is-attached",
-	"todo/" + symlinktree.SwitchConnect:     "is-copying",
-	"todo/" + symlinktree.SwitchAllowReplay: "is-replaying",
-	"todo/" + symlinktree.SwitchSync:        "is-syncing",
+var confirmingLinks = map[schema.Flag]schema.Flag{
+	schema.Attach:      schema.IsAttached,
+	schema.Connect:     schema.IsCopying,
+	schema.AllowReplay: schema.IsReplaying,
+	schema.AllowSync:   schema.IsSyncing,
 }
 
 // pending returns what marsd still has to do for a link, "" if there is nothing.
-func (b *treeBuilder) pending(e symlinktree.Entry) string {
-	if strings.HasPrefix(e.Path, "local-") {
+func (b *treeBuilder) pending(p schema.Place) string {
+	t := b.c.Tree
+	if p.Traits.Has(schema.Request) {
 		return "marsd has not yet carried this request out"
 	}
-	res, host, name, ok := splitResource(e.Path)
-	if !ok {
-		return ""
-	}
-	t := b.c.Tree
-	on := func(path string) bool { v, _ := t.Get(path); return symlinktree.Switch(v) }
-	if name == "primary" {
-		for _, h := range status.Members(t, string(res)) {
-			switch is := on(res.ActualPath(h, "is-primary")); {
-			case is && h != e.Value:
+	if p.Row == schema.Primary.Row {
+		for _, h := range status.Members(t, string(p.Res)) {
+			switch is, should := schema.IsPrimary.Of(p.Res, h).Get(t), schema.Primary.Of(p.Res).Is(t, h); {
+			case is && !should:
 				return h + " still is primary"
-			case !is && h == e.Value:
+			case !is && should:
 				return h + " is not yet primary"
 			}
 		}
-		return ""
 	}
-	answer, ok := confirmingLinks[name]
-	if !ok {
-		return ""
-	}
-	is := on(res.ActualPath(host, answer))
-	switch wanted := symlinktree.Switch(e.Value); {
-	case !wanted && is:
-		return answer + " is still 1"
-	case wanted && !is && name == "todo/"+symlinktree.SwitchAttach:
-		return answer + " is still 0"
+	for sw, state := range confirmingLinks {
+		if sw.Row != p.Row {
+			continue
+		}
+		switch wanted, is := sw.Of(p.Res, p.Host).Get(t), state.Of(p.Res, p.Host).Get(t); {
+		case !wanted && is:
+			return state.Name() + " is still 1"
+		case wanted && !is && sw == schema.Attach:
+			return state.Name() + " is still 0"
+		}
 	}
 	return ""
 }

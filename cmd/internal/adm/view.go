@@ -19,6 +19,7 @@ import (
 	"mars/internal/admin/operation"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -189,7 +190,7 @@ func (v *viewer) readAhead(list []string) {
 		wg.Go(func() {
 			for i := next.Add(1) - 1; i < int64(len(list)); i = next.Add(1) - 1 {
 				r := symlinktree.Resource(list[i])
-				for _, dir := range []string{r.Dir(), r.ActualDir(v.s.Host), r.TodoDir(v.s.Host)} {
+				for _, dir := range []string{r.Dir(), schema.StatusDir.Of(r, v.s.Host).Path, schema.TodoDir.Of(r, v.s.Host).Path} {
 					tree.Dirs(dir)
 				}
 			}
@@ -277,11 +278,11 @@ func (v *viewer) warnNode() {
 	for _, b := range node.Broken {
 		s.Warn("broken link is ignored: %s; set it again", b.Error)
 	}
-	for _, e := range s.Tree.Dir("ips") {
-		host, ok := symlinktree.HostOf(filepath.Base(e.Path), "ip")
-		_, heard := s.Tree.Get(symlinktree.ActualPath(host, "time"))
-		_, left := s.Tree.Entry(symlinktree.TodoGlobalPath("deleted-" + host)) // it has left by leave-cluster
-		if ok && e.IsDeleted() && heard && !left {
+	for at, e := range schema.Address.In(s.Tree.Dir(schema.AddressDir.Path)) {
+		host := at.Host
+		heard := schema.Time.Of(host).Exists(s.Tree)
+		_, left := s.Tree.Entry(schema.OldDeleted.Of(host).Path) // it has left by leave-cluster
+		if e.IsDeleted() && heard && !left {
 			s.err.write(fmt.Sprintf("HINT: Peer '%s' looks like decommissioned (or we are in split-cluster).\n", host))
 		}
 	}
@@ -407,14 +408,14 @@ func roleVerb(_ context.Context, j *job) error {
 	if len(j.args) > 0 {
 		host = j.args[0]
 	}
-	is, _ := j.Tree.Get(j.Res.ActualPath(host, "is-primary"))
-	should, _ := j.Tree.Get(j.Res.PrimaryPath())
+	is := schema.IsPrimary.Of(j.Res, host).Get(j.Tree)
+	should := schema.Primary.Of(j.Res).Get(j.Tree)
 	role := "secondary"
-	if symlinktree.Switch(is) {
+	if is {
 		role = "primary"
 	}
 	text := "I am actually " + role
-	if symlinktree.Switch(is) != (should == host) {
+	if is != (should == host) {
 		text += fmt.Sprintf(" and %s should be primary", rules.OrMissing(should))
 	}
 	j.print("%s\n", text)

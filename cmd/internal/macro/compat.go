@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"mars/cluster/status"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -33,7 +34,7 @@ func compatMacros() []Macro {
 		prim("actual-primary", "", "the host that says it is primary; the designated one if several do", func(c *Context, _ Args) string {
 			var found []string
 			for _, h := range status.Members(c.Tree, c.Res) {
-				if c.On(c.Actual(h, "is-primary")) {
+				if schema.IsPrimary.Of(c.Resource(), h).Get(c.Tree) {
 					found = append(found, h)
 				}
 			}
@@ -47,7 +48,7 @@ func compatMacros() []Macro {
 		prim("nr-emergency", "", "number of members in emergency mode", func(c *Context, _ Args) string { return strconv.Itoa(c.Count("has-emergency")) }),
 		perHost("known-device-users", "who has the block device open", func(c *Context, h string) string { return c.DeviceUsers(h) }),
 		perHost("known-device-pause", "seconds that users of the block device last waited for marsd", func(c *Context, h string) string {
-			return c.Value(c.Actual(h, symlinktree.DevicePauseLink))
+			return schema.DevicePause.Of(c.Resource(), h).Text(c.Tree)
 		}),
 		mount("mounted", "0", "1 if the device is mounted here", func(status.Mount) string { return "1" }),
 		mount("mountpoint", "", "where the device is mounted here", func(m status.Mount) string { return m.Point }),
@@ -63,18 +64,18 @@ func compatMacros() []Macro {
 			return lines(keep)
 		}),
 		prim("systemd-unit", "", "START STOP units", func(c *Context, _ Args) string {
-			start := c.Value(c.Resource().Path("systemd-start-unit"))
+			start := schema.StartUnit.Of(c.Resource()).Get(c.Tree)
 			if start == "" {
 				return ""
 			}
-			return start + " " + c.Value(c.Resource().Path("systemd-stop-unit"))
+			return start + " " + schema.StopUnit.Of(c.Resource()).Get(c.Tree)
 		}),
 		perHost("syncpos-size", "log position that replay has to pass after the sync", func(c *Context, h string) string { return itoa(c.syncEnd(h).Min) }),
 		perHost("syncpos-pos", "log position of replay, if in the same log", func(c *Context, h string) string {
-			rep, err := symlinktree.ParseReplay(c.Value(c.Resource().ReplayPath(h)))
+			rep, ok := schema.Replay.Of(c.Resource(), h).Lookup(c.Tree)
 			end := c.syncEnd(h)
 			switch {
-			case err != nil || rep.Seq < end.Seq:
+			case !ok || rep.Seq < end.Seq:
 				return "0"
 			case rep.Seq > end.Seq:
 				return itoa(end.Min)
@@ -99,13 +100,12 @@ func compatMacros() []Macro {
 		}))
 	}
 	for _, k := range []struct {
-		key  string
+		link schema.Link[uint32]
 		mask int64
-	}{{"enabled-log-compressions", compressionMask}, {"enabled-net-compressions", compressionMask},
-		{"disabled-log-digests", digestMask}, {"disabled-net-digests", digestMask}} {
-		out = append(out, prim(k.key, "", "cluster-wide setting of the original", func(c *Context, _ Args) string {
-			m, _ := symlinktree.ParseMask(c.Value(symlinktree.DefaultsPath(k.key)))
-			return flagText(int64(m) & k.mask)
+	}{{schema.LogCompressions, compressionMask}, {schema.NetCompressions, compressionMask},
+		{schema.DisabledLogDigests, digestMask}, {schema.DisabledNetDigests, digestMask}} {
+		out = append(out, prim(k.link.Name(), "", "cluster-wide setting of the original", func(c *Context, _ Args) string {
+			return flagText(int64(k.link.Get(c.Tree)) & k.mask)
 		}))
 	}
 	out = append(out, list("guest-members", "{res}", "guests of the resource", func(c *Context, a Args) []string { return status.Guests(c.Tree, res(c, a)) })...)
@@ -147,8 +147,8 @@ func switchLink(what string) string {
 
 // syncEnd returns the position that replay must reach before the copied disk of host is consistent; zero if there is none.
 func (c *Context) syncEnd(host string) symlinktree.Replay {
-	p, err := symlinktree.ParseReplay(c.Value(c.Resource().SyncPosPath(host)))
-	if err != nil {
+	p, ok := schema.SyncPos.Of(c.Resource(), host).Lookup(c.Tree)
+	if !ok {
 		return symlinktree.Replay{}
 	}
 	p.Min, p.Len = p.End(), 0

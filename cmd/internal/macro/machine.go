@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
+	"mars/internal/schema"
 )
 
 // Limits of one evaluation: every text ends and uses bounded memory.
@@ -407,7 +408,7 @@ func (m *machine) variable(name string) string {
 	case "real_host", "real-host":
 		return c.Node
 	case "ip":
-		return c.Value("ips/ip-" + m.variable("host"))
+		return schema.Address.Of(m.variable("host")).Get(c.Tree)
 	case "timeout":
 		return seconds(m.timeout)
 	case "window":

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"mars/cluster/status"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -59,7 +60,7 @@ func stateMacros() []Macro {
 			prim("nr-"+s.name, "", "number of members with "+s.is, func(c *Context, _ Args) string { return strconv.Itoa(c.Count(s.is)) }),
 		)
 	}
-	isPrimary := func(c *Context, h string) bool { return c.On(c.Actual(h, "is-primary")) }
+	isPrimary := func(c *Context, h string) bool { return schema.IsPrimary.Of(c.Resource(), h).Get(c.Tree) }
 	return append(out,
 		perHost("is-primary", "the device is there", func(c *Context, h string) string { return flag(isPrimary(c, h)) }),
 		perHost("is-secondary", "the contrary of is-primary", func(c *Context, h string) string { return flag(!isPrimary(c, h)) }),
@@ -69,7 +70,7 @@ func stateMacros() []Macro {
 		prim("nr-secondary", "", "number of members that are not primary", func(c *Context, _ Args) string {
 			return strconv.Itoa(len(status.Members(c.Tree, c.Res)) - c.Count("is-primary"))
 		}),
-		perHost("is-emergency", "the resource is in emergency mode", func(c *Context, h string) string { return flag(c.On(c.Actual(h, "has-emergency"))) }),
+		perHost("is-emergency", "the resource is in emergency mode", func(c *Context, h string) string { return flag(schema.HasEmergency.Of(c.Resource(), h).Get(c.Tree)) }),
 		prim("get-primary", "", "the designated primary", func(c *Context, _ Args) string { return c.Designated() }),
 		prim("is-split-brain", "", "the histories of two members have parted", func(c *Context, _ Args) string {
 			return flag(c.Split().Found)
@@ -99,35 +100,35 @@ func stateMacros() []Macro {
 		prim("is-guest", "{res}{host}", "host watches the resource without a disk", func(c *Context, a Args) string {
 			return flag(slices.Contains(status.Guests(c.Tree, a.At(0, c.Res)), a.At(1, c.Host)))
 		}),
-		perHost("get-disk", "the backing disk", func(c *Context, h string) string { return c.Value(c.Resource().DataPath(h)) }),
+		perHost("get-disk", "the backing disk", func(c *Context, h string) string { return schema.Disk.Of(c.Resource(), h).Get(c.Tree) }),
 		perHost("get-device", "the device name", func(c *Context, h string) string { return c.Device(h) }),
 		perHost("disk-present", "the backing disk is there", func(c *Context, h string) string { return flag(c.HasDisk(h) == "1") }),
-		perHost("disk-error", "last error of the disk", func(c *Context, h string) string { return c.Value(c.Actual(h, "disk-error")) }),
+		perHost("disk-error", "last error of the disk", func(c *Context, h string) string { return schema.DiskError.Of(c.Resource(), h).Text(c.Tree) }),
 		perHost("device-present", "the device is there", func(c *Context, h string) string {
 			return flag(c.DevicePresent(h))
 		}),
-		perHost("device-opened", "clients of the device", func(c *Context, h string) string { return itoa(c.Int(c.Actual(h, "open-count"))) }),
-		perHost("device-nrflying", "requests in flight", func(c *Context, h string) string { return itoa(c.Int(c.Actual(h, "if-flying"))) }),
-		perHost("device-error", "error state of the device", func(c *Context, h string) string { return itoa(c.Int(c.Actual(h, "if-state"))) }),
+		perHost("device-opened", "clients of the device", func(c *Context, h string) string { return itoa(schema.OpenCount.Of(c.Resource(), h).Get(c.Tree)) }),
+		perHost("device-nrflying", "requests in flight", func(c *Context, h string) string { return itoa(schema.InFlight.Of(c.Resource(), h).Get(c.Tree)) }),
+		perHost("device-error", "error state of the device", func(c *Context, h string) string { return itoa(schema.LogError.Of(c.Resource(), h).Get(c.Tree)) }),
 		perHost("device-completion-stamp", "when the last request was completed", func(c *Context, h string) string {
-			if v := c.Value(c.Actual(h, "if-completion-stamp")); v != "" {
+			if v := schema.SlowRequest.Of(c.Resource(), h).Text(c.Tree); v != "" {
 				return v
 			}
 			return "0"
 		}),
 		perHost("device-completion-age", "seconds since then", func(c *Context, h string) string {
-			done, err := symlinktree.ParseStamp(c.Value(c.Actual(h, "if-completion-stamp")))
-			if err != nil || done == 0 {
+			done, ok := schema.SlowRequest.Of(c.Resource(), h).Lookup(c.Tree)
+			if !ok || done == 0 {
 				return "0" // there was no request yet
 			}
-			return itoa(c.Real.Unix() - c.Real.Add(-c.Since(done, c.Actual(h, "if-completion-stamp"))).Unix())
+			return itoa(c.Real.Unix() - c.Real.Add(-c.Since(done, schema.SlowRequest.Of(c.Resource(), h).Path)).Unix())
 		}),
 		perHost("present-disk", "deprecated: = disk-present", func(c *Context, h string) string { return flag(c.HasDisk(h) == "1") }),
 		perHost("present-device", "deprecated: = device-present", func(c *Context, h string) string { return flag(c.DevicePresent(h)) }),
 		perHost("log-damage", "where the own log of host is damaged, and the bytes behind it", func(c *Context, h string) string {
-			return c.Value(c.Actual(h, symlinktree.LogDamage))
+			return schema.LogDamage.Of(c.Resource(), h).Text(c.Tree)
 		}),
-		perHost("replay-code", "how replay ended", func(c *Context, h string) string { return c.Value(c.Actual(h, "replay-code")) }),
+		perHost("replay-code", "how replay ended", func(c *Context, h string) string { return schema.ReplayCode.Of(c.Resource(), h).Text(c.Tree) }),
 	)
 }
 
@@ -187,13 +188,13 @@ func logMacros() []Macro {
 		perHost("writeback-rest", "bytes not yet on the disk", func(c *Context, h string) string { return itoa(c.Amounts(h).WorkRest()) }),
 		prim("deletable-size", "", "bytes of log that every member has on its disk", func(c *Context, _ Args) string { return itoa(c.LogBytes(true)) }),
 		prim("occupied-size", "", "bytes of log on this machine", func(c *Context, _ Args) string { return itoa(c.LogBytes(false)) }),
-		perHost("disk-size", "size of the backing disk", func(c *Context, h string) string { return c.Value(c.Resource().ActSizePath(h)) }),
-		prim("resource-size", "", "size of the resource", func(c *Context, _ Args) string { return c.Value(c.Resource().SizePath()) }),
+		perHost("disk-size", "size of the backing disk", func(c *Context, h string) string { return schema.DiskSize.Of(c.Resource(), h).Text(c.Tree) }),
+		prim("resource-size", "", "size of the resource", func(c *Context, _ Args) string { return schema.Size.Of(c.Resource()).Text(c.Tree) }),
 		prim("device-size", "", "size of the device while it is there", func(c *Context, _ Args) string {
 			if !c.DevicePresent(c.Host) {
 				return "0"
 			}
-			return itoa(c.Int(c.Resource().SizePath()))
+			return itoa(schema.Size.Of(c.Resource()).Get(c.Tree))
 		}),
 		prim("resource-possible-size", "", "size that every disk could hold", func(c *Context, _ Args) string { return itoa(status.PossibleSize(c.Tree, c.Res)) }),
 	)
@@ -288,17 +289,17 @@ func infoMacros() []Macro {
 		global("total-space", "total-space", "GiB of the tree's filesystem"),
 		global("tree", "tree", "version of the tree layout"),
 		global("tree-version", "tree", "version of the tree layout"),
-		prim("uuid", "", "identity of the cluster", func(c *Context, _ Args) string { return c.Value(symlinktree.UUIDPath) }),
+		prim("uuid", "", "identity of the cluster", func(c *Context, _ Args) string { return schema.UUID.Get(c.Tree) }),
 		prim("time", "", "Lamport seconds", func(c *Context, _ Args) string { return c.Now.String() }),
 		prim("real-time", "", "seconds of this machine's clock", func(c *Context, _ Args) string { return symlinktree.Stamp(c.Real.UnixNano()).String() }),
 		prim("get-emergency-limit", "{host}", "percentage of the space that must be left, or the resource gives up logging", func(c *Context, a Args) string {
-			return c.Value(c.Todo(a.At(0, c.Host), symlinktree.SwitchEmergencyLimit))
+			return schema.EmergencyLimit.Of(c.Resource(), a.At(0, c.Host)).Text(c.Tree)
 		}),
 		prim("global-sync-limit-value", "", "syncs that may run at once on the host, 0 = any number", func(c *Context, _ Args) string {
-			return c.Value(symlinktree.HostDefaultsPath(c.Host, "sync-limit"))
+			return schema.SyncLimit.Of(c.Host).Text(c.Tree)
 		}),
 		prim("features-version", "{host}", "value of the features link", func(c *Context, a Args) string {
-			return c.Value(c.Global(a.At(0, c.Host), "features"))
+			return schema.Features.Of(a.At(0, c.Host)).Text(c.Tree)
 		}),
 		prim("errno-text", "{numbers}", "names of error numbers", func(_ *Context, a Args) string { return status.ErrnoText(a.At(0, "0")) }),
 	}
@@ -307,10 +308,10 @@ func infoMacros() []Macro {
 		mask      int64
 	}{{"digests", "digest", digestMask}, {"compressions", "compression", compressionMask}} {
 		out = append(out, perHost("usable-"+f.name, "algorithms that every peer knows", func(c *Context, h string) string {
-			_, _, m := features(c.Value(c.Global(h, "usable")))
+			_, _, m := features(schema.Usable.Of(h).Text(c.Tree))
 			return flagText(m & f.mask)
 		}), perHost("implemented-"+f.name, "algorithms that host knows", func(c *Context, h string) string {
-			_, _, m := features(c.Value(c.Global(h, "features")))
+			_, _, m := features(schema.Features.Of(h).Text(c.Tree))
 			return flagText(m & f.mask)
 		}))
 		for _, where := range []string{"log", "net"} {
@@ -379,9 +380,9 @@ func messageMacros() []Macro {
 }
 
 func (c *Context) selectMessages(host, which, scope, kind string) []string {
-	dir := c.Resource().ActualDir(host)
+	dir := schema.StatusDir.Of(c.Resource(), host).Path
 	if scope != "" {
-		dir = symlinktree.ActualDir(host)
+		dir = schema.HostStatusDir.Of(host).Path
 	}
 	return c.Messages(dir, kind, func(key, value string, stamp symlinktree.Stamp) bool {
 		if which == "all" {

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"mars/cluster/status"
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // replicaLines returns a line for each other member that gets no data, with the reason, and for each delayed replica.
@@ -15,7 +15,7 @@ func (c *Context) replicaLines(host string) string {
 	}
 	var b strings.Builder
 	for _, m := range status.Members(c.Tree, c.Res) {
-		if delay := c.Int(c.Todo(m, symlinktree.ReplayDelay)); delay > 0 && m != c.Designated() {
+		if delay := schema.ReplayDelay.Of(c.Resource(), m).Get(c.Tree); delay > 0 && m != c.Designated() {
 			fmt.Fprintf(&b, "     Replica %s: stays %s behind on purpose (set-replay-delay)\n", m, status.SpanText(float64(delay)))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"mars/cluster/status"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -61,14 +62,14 @@ func sameSide(side []string, host string) string {
 
 func (c *Context) splitRole(h string) string {
 	var b strings.Builder
-	if c.On(c.Actual(h, "is-primary")) {
+	if schema.IsPrimary.Of(c.Resource(), h).Get(c.Tree) {
 		if h == c.Node {
 			b.WriteString(" primary")
 		} else {
 			b.WriteString(" reported-primary")
 		}
 	}
-	if _, ok := c.Tree.Get(symlinktree.IPPath(h)); !ok {
+	if !schema.Address.Of(h).Exists(c.Tree) {
 		b.WriteString(" unconfigured IP")
 	}
 	switch k := c.Contact(h); {

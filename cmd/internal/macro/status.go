@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"mars/cluster/status"
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // commstate returns how long the designated primary has been silent, "" if that is shorter than Window or unknown.
@@ -25,21 +25,21 @@ func (c *Context) counts() string {
 }
 
 func (c *Context) deviceStats(host string) string {
-	if c.Int(c.Actual(host, "open-count")) == 0 {
+	if schema.OpenCount.Of(c.Resource(), host).Get(c.Tree) == 0 {
 		return "Closed"
 	}
 	parts := []string{"Opened"}
 	if m, ok := c.Mounted(host); ok {
 		parts = append(parts, m.Point)
 	}
-	if code := c.Int(c.Actual(host, "if-state")); code != 0 {
+	if code := schema.LogError.Of(c.Resource(), host).Get(c.Tree); code != 0 {
 		parts = append(parts, fmt.Sprintf("DEVICE_ERROR=%d%s", code, status.ErrnoText(fmt.Sprint(code))))
 	}
 	parts = append(parts, fmt.Sprintf("%d IOPS", c.OpsRate(host, "if")))
-	if n := c.Int(c.Actual(host, "if-flying")); n > 0 {
+	if n := schema.InFlight.Of(c.Resource(), host).Get(c.Tree); n > 0 {
 		parts = append(parts, fmt.Sprintf("%d Flying", n))
-		if done, err := symlinktree.ParseStamp(c.Value(c.Actual(host, "if-completion-stamp"))); err == nil {
-			if age := c.Since(done, c.Actual(host, "if-completion-stamp")); age >= c.Window {
+		if done, ok := schema.SlowRequest.Of(c.Resource(), host).Lookup(c.Tree); ok {
+			if age := c.Since(done, schema.SlowRequest.Of(c.Resource(), host).Path); age >= c.Window {
 				parts = append(parts, "HANGING age: "+status.HumanSeconds(age.Seconds()))
 			}
 		}
@@ -51,8 +51,8 @@ func (c *Context) deviceStats(host string) string {
 func (c *Context) hints(host string) string {
 	var b strings.Builder
 	size := c.Size()
-	if waste := c.Int(c.Resource().ActSizePath(host)) - size; size > 0 && waste > c.Threshold {
-		fmt.Fprintf(&b, "     Hint: you are wasting %s on disk %s\n", status.HumanNumber(float64(waste)), c.Value(c.Resource().DataPath(host)))
+	if waste := schema.DiskSize.Of(c.Resource(), host).Get(c.Tree) - size; size > 0 && waste > c.Threshold {
+		fmt.Fprintf(&b, "     Hint: you are wasting %s on disk %s\n", status.HumanNumber(float64(waste)), schema.Disk.Of(c.Resource(), host).Get(c.Tree))
 	}
 	if more := status.PossibleSize(c.Tree, c.Res) - size; size > 0 && more > c.Threshold {
 		fmt.Fprintf(&b, "     Hint: marsadm resize would increase resource %s by %s\n", c.Res, status.HumanNumber(float64(more)))
@@ -63,7 +63,7 @@ func (c *Context) hints(host string) string {
 func (c *Context) messageBlock(host string) string {
 	var b strings.Builder
 	for _, k := range []struct{ kind, title string }{{"err-", "ERRORS  "}, {"wrn-", "WARNINGS"}} {
-		if list := c.Messages(c.Resource().ActualDir(host), k.kind, status.Says); len(list) > 0 {
+		if list := c.Messages(schema.StatusDir.Of(c.Resource(), host).Path, k.kind, status.Says); len(list) > 0 {
 			fmt.Fprintf(&b, "%s LNK  (%d):\n", k.title, len(list))
 			for _, m := range list {
 				b.WriteString(prettyStamps(m, c.Real.Location(), false) + "\n")

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"mars/cluster/status"
+	"mars/internal/schema"
 )
 
 // wordMacros return words and lines for screens. The texts in views/ arrange them.
@@ -29,7 +30,7 @@ func wordMacros() []Macro {
 		}),
 		perHost("role", "what the host is", (*Context).Role),
 		perHost("role-1and1", "Primary or Secondary", func(c *Context, h string) string {
-			if c.On(c.Actual(h, "is-primary")) {
+			if schema.IsPrimary.Of(c.Resource(), h).Get(c.Tree) {
 				return "Primary"
 			}
 			return "Secondary"
@@ -83,11 +84,11 @@ func (c *Context) restLine(host, what string, rest, rate int64, per, hrs string)
 func (c *Context) diskstateShort(host string) string {
 	a := c.Amounts(host)
 	switch {
-	case !c.On(c.Todo(host, "attach")):
+	case !schema.Attach.Of(c.Resource(), host).Get(c.Tree):
 		return "Detached"
 	case !c.Consistent(host, false):
 		return "Inconsistent"
-	case (a.WorkRest() > 0 || c.BehindHole(host) != "") && !c.On(c.Actual(host, "is-primary")):
+	case (a.WorkRest() > 0 || c.BehindHole(host) != "") && !schema.IsPrimary.Of(c.Resource(), host).Get(c.Tree):
 		return "Outdated" + c.Outdated(host)
 	}
 	return "Uptodate"

@@ -45,12 +45,16 @@ func generate(root string) (map[string]string, error) {
 	files["docs/man/marsd.8"] = daemon(settingsFlags())
 	files["packaging/marsd.conf"] = settingsFile(settingsFlags())
 	files["docs/SETTINGS.md"] = settingsPage(settingsFlags())
-	migration, err := os.ReadFile(filepath.Join(root, migrationPage))
-	if err != nil {
-		return nil, err
+	for _, part := range []struct{ page, begin, text string }{{migrationPage, begin, adm.Differences}, {schemaPage, schemaBegin, schemaTables()}} {
+		doc, err := os.ReadFile(filepath.Join(root, part.page))
+		if err == nil {
+			files[part.page], err = splice(string(doc), part.begin, part.text)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", part.page, err)
+		}
 	}
-	files[migrationPage], err = splice(string(migration), adm.Differences)
-	return files, err
+	return files, nil
 }
 
 // migrationPage has a copy of the differences from the original, between two lines.
@@ -61,16 +65,16 @@ const (
 	end   = "<!-- end -->"
 )
 
-// splice puts text between the two lines.
-func splice(doc, text string) (string, error) {
+// splice puts text between the line that starts with begin and the line end.
+func splice(doc, begin, text string) (string, error) {
 	i := strings.Index(doc, begin)
 	if i < 0 {
-		return "", errors.New(migrationPage + " has no line " + begin)
+		return "", errors.New("no line " + begin)
 	}
 	j := strings.IndexByte(doc[i:], '\n')
 	k := strings.Index(doc[i:], end)
 	if j < 0 || k < j {
-		return "", errors.New(migrationPage + " has no line " + end)
+		return "", errors.New("no line " + end)
 	}
 	return doc[:i+j+1] + "\n" + text + "\n" + doc[i+k:], nil
 }

@@ -22,8 +22,8 @@ func TestCurrent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(files) != 10 {
-		t.Errorf("%d files, want 10", len(files))
+	if len(files) != 11 {
+		t.Errorf("%d files, want 11", len(files))
 	}
 	for name, want := range files {
 		got, err := os.ReadFile(filepath.Join(root, name))
@@ -151,15 +151,15 @@ func TestLinks(t *testing.T) {
 
 func TestSplice(t *testing.T) {
 	doc := "a\n" + begin + " x -->\nold\n" + end + "\nb\n"
-	got, err := splice(doc, "new\n")
+	got, err := splice(doc, begin, "new\n")
 	if want := "a\n" + begin + " x -->\n\nnew\n\n" + end + "\nb\n"; err != nil || got != want {
 		t.Errorf("%q, %v, want %q", got, err, want)
 	}
-	if again, err := splice(got, "new\n"); err != nil || again != got {
+	if again, err := splice(got, begin, "new\n"); err != nil || again != got {
 		t.Errorf("splice again: %q, %v, want no change", again, err)
 	}
 	for _, bad := range []string{"", begin, begin + " -->\n", end + "\n" + begin + "\n"} {
-		if _, err := splice(bad, "x"); err == nil {
+		if _, err := splice(bad, begin, "x"); err == nil {
 			t.Errorf("%q is accepted", bad)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/status"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -45,8 +46,8 @@ type Primary struct {
 	Silence  time.Duration // 0 while it answers
 }
 
-// refusedLogLink is the message of marsd about a log that does not continue what the disk has.
-const refusedLogLink = "msg-err-log-refused"
+// refusedLog is the key of the message of marsd about a log that does not continue what the disk has.
+const refusedLog = "err-log-refused"
 
 // Read collects the facts about the resource of c on the node of c.
 func Read(c *status.Context) Facts {
@@ -62,10 +63,10 @@ func Read(c *status.Context) Facts {
 		Silence:     c.Contact(node).Silence,
 		Alone:       alone(c),
 		Designated:  c.Designated() == node,
-		Device:      c.On(c.Actual(node, "if-on")) || c.On(c.Actual(node, "is-primary")),
+		Device:      schema.DeviceOn.Of(c.Resource(), node).Get(c.Tree) || schema.IsPrimary.Of(c.Resource(), node).Get(c.Tree),
 		BlockDevice: hasBlockDevice(c),
-		InUse:       c.On(c.Actual(node, "open-count")),
-		Waiting:     min(age(c, r.PrimaryPath()), age(c, c.Actual(node, "if-on"))),
+		InUse:       schema.OpenCount.Of(r, node).Get(c.Tree) != 0,
+		Waiting:     min(age(c, schema.Primary.Of(r).Path), age(c, schema.DeviceOn.Of(c.Resource(), node).Path)),
 		Unusable:    unusable(c, h, node, p.Host),
 		Impaired:    impaired(c, h, p.Host),
 		SplitBrain:  c.Split().Found,
@@ -81,13 +82,13 @@ func Read(c *status.Context) Facts {
 			continue
 		}
 		f.Replicated = f.Replicated || c.Amounts(m).FetchRest() == 0
-		f.Fetching = f.Fetching || c.On(c.Todo(m, symlinktree.SwitchConnect))
+		f.Fetching = f.Fetching || schema.Connect.Of(c.Resource(), m).Get(c.Tree)
 	}
 	return f
 }
 
 func readPrimary(c *status.Context) Primary {
-	host := cmp.Or(c.Designated(), c.Value(c.Resource().LastPrimaryPath()))
+	host := cmp.Or(c.Designated(), schema.LastPrimary.Of(c.Resource()).Get(c.Tree))
 	if !status.IsMember(c.Tree, c.Res, host) {
 		return Primary{Released: c.Designated() == ""}
 	}
@@ -119,7 +120,7 @@ func alone(c *status.Context) bool {
 
 // hasBlockDevice looks at the machine, because the link stays after a power cut.
 func hasBlockDevice(c *status.Context) bool {
-	path := c.Value(c.Actual(c.Node, symlinktree.BlockDeviceLink))
+	path := schema.BlockDevice.Of(c.Resource(), c.Node).Get(c.Tree)
 	return path != "" && path != symlinktree.NoHost && (c.Resolve == nil || c.Resolve(path) != "")
 }
 
@@ -131,15 +132,15 @@ func unusable(c *status.Context, h *history.History, host, primary string) strin
 	switch {
 	case status.Unconfirmed(c.Tree, c.Res, host), status.OtherDisk(c.Tree, c.Res, host):
 		return "the disk is not the replica that the cluster knows"
-	case !c.On(c.Todo(host, symlinktree.SwitchAttach)):
+	case !schema.Attach.Of(c.Resource(), host).Get(c.Tree):
 		return "the disk is detached"
 	case c.HasDisk(host) != "1", status.AttachError(c.Tree, r, host) != "":
 		return "the disk cannot be opened"
-	case c.Int(c.Actual(host, "disk-error")) < 0, status.DiskFault(c.Tree, r, host) != "":
+	case schema.DiskError.Of(c.Resource(), host).Get(c.Tree) < 0, status.DiskFault(c.Tree, r, host) != "":
 		return "the disk fails"
 	case status.Unsynced(c.Tree, r, host) != nil:
 		return "the full sync is not finished"
-	case damage != "", c.Int(c.Actual(host, "replay-code")) < 0, status.MessageText(c.Tree, c.Actual(host, refusedLogLink)) != "":
+	case damage != "", schema.ReplayCode.Of(r, host).Get(c.Tree).Code < 0, schema.Message.Of(r, host, refusedLog).Get(c.Tree).Text != "":
 		return "a log is damaged or missing"
 	case host == c.Designated():
 		return ""
@@ -164,11 +165,11 @@ func diverged(h *history.History, host, primary string) bool {
 // impaired returns why the replica of this node may be older than it seems, or a handover to it would be refused.
 func impaired(c *status.Context, h *history.History, primary string) string {
 	switch node := c.Node; {
-	case !c.On(c.Todo(node, symlinktree.SwitchConnect)):
+	case !schema.Connect.Of(c.Resource(), node).Get(c.Tree):
 		return "fetching is paused"
-	case !c.On(c.Todo(node, symlinktree.SwitchAllowReplay)), c.Int(c.Todo(node, symlinktree.ReplayDelay)) > 0:
+	case !schema.AllowReplay.Of(c.Resource(), node).Get(c.Tree), schema.ReplayDelay.Of(c.Resource(), node).Get(c.Tree) > 0:
 		return "replay is paused or delayed"
-	case c.On(c.Actual(node, "has-emergency")):
+	case schema.HasEmergency.Of(c.Resource(), node).Get(c.Tree):
 		return "the space for logs is used up"
 	case primary != "" && primary != node && h.Relate(node, primary).Kind == history.Unknown:
 		return "the history cannot be compared with that of the primary"

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/symlinktree"
 )
 
 // Order is the state that Pacemaker expects. The tree does not have it: marsd replicates also while the clone is stopped.
@@ -75,8 +74,9 @@ type State struct {
 
 // String returns one line KEY=VALUE for each field.
 func (s State) String() string {
+	digit := map[bool]string{false: "0", true: "1"}
 	return fmt.Sprintf("code=%d\nscore=%d\nrole=%s\nmax_loss=%s\nfence=%s\nresume=%s\nsending=%s\nreason=%s\n",
-		s.Code, s.Score, s.Role, s.MaxLoss, s.Fence, symlinktree.SwitchValue(s.Resume), symlinktree.SwitchValue(s.Sending), s.Reason)
+		s.Code, s.Score, s.Role, s.MaxLoss, s.Fence, digit[s.Resume], digit[s.Sending], s.Reason)
 }
 
 // Decide returns the state of a resource. maxLoss is the parameter max_loss of the agent: seconds, or empty.

@@ -5,8 +5,9 @@ import (
 	"strconv"
 	"strings"
 
+	"mars/internal/schema/value"
+
 	"mars/internal/input"
-	"mars/symlinktree"
 )
 
 // numberValue is a flag for a whole number from 0 to most.
@@ -78,7 +79,7 @@ type blockSizeValue int64
 func (v *blockSizeValue) Set(s string) error {
 	n, err := input.Size(s, input.Binary)
 	if err == nil && n != 0 {
-		_, err = symlinktree.ParseBlockSize(strconv.FormatInt(n, 10))
+		_, err = value.ParseBlockSize(strconv.FormatInt(n, 10))
 	}
 	if err == nil {
 		*v = blockSizeValue(n)

@@ -3,11 +3,11 @@ package web
 import (
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"time"
 
 	"mars/cluster/status"
 	"mars/internal/machine"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -72,10 +72,7 @@ func (r *Reporter) forget(c *status.Context, changed []symlinktree.Entry, all bo
 	}
 	r.alive = alive
 	for _, e := range changed {
-		dir, _, _ := strings.Cut(e.Path, "/")
-		if res, is := strings.CutPrefix(dir, "resource-"); is {
-			delete(r.quiet, res)
-		}
+		delete(r.quiet, string(schema.Find(e.Path).Res))
 	}
 	for res, q := range r.quiet {
 		if left := q.until.Sub(c.Real); left <= 0 || left > quietAge { // the clock can have been set

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -48,6 +49,14 @@ func RemoveFile(path string) Op { return Op{Kind: KindRemove, Path: path} }
 
 // Mkdir makes a directory.
 func Mkdir(path string) Op { return Op{Kind: KindMkdir, Path: path} }
+
+// Mkdirs makes directories of the schema.
+func Mkdirs(dirs ...schema.Link[string]) (batch []Op) {
+	for _, d := range dirs {
+		batch = append(batch, Mkdir(d.Path))
+	}
+	return batch
+}
 
 // Rmdir removes an empty directory on this node only.
 func Rmdir(path string) Op { return Op{Kind: KindRmdir, Path: path} }

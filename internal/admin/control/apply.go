@@ -11,6 +11,7 @@ import (
 
 	"mars/internal/admin/change"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/internal/treefault"
 	"mars/symlinktree"
 )
@@ -31,7 +32,7 @@ func (s *Session) Apply(batch []change.Op) error {
 	}
 	code := 1
 	for i, o := range batch {
-		if strings.HasSuffix(o.Path, "/primary") || strings.HasPrefix(o.Path, "todo-global/") || strings.HasPrefix(o.Path, "ips/") {
+		if p := schema.Find(o.Path); p.Row == schema.Primary.Row || p.Dir == schema.OrdersDir.Row || p.Dir == schema.AddressDir.Row {
 			code = 2
 		}
 		s.Observer.Notify(s, Changing, changes[i])
@@ -151,7 +152,7 @@ func (s *Session) Trigger(code int) error {
 		s.Plan("would execute trigger '%d'", code)
 		return nil
 	}
-	return s.explainWrite(s.Tree.Touch(symlinktree.LocalPath(s.Node, "trigger"), fmt.Sprint(code)))
+	return s.explainWrite(s.Tree.Touch(schema.Trigger.Of(s.Node).To(fmt.Sprint(code))))
 }
 
 // Pull asks marsd for a complete exchange of trees with a host.
@@ -160,5 +161,5 @@ func (s *Session) Pull(host string) error {
 		s.Plan("would ask %s for its whole tree", host)
 		return nil
 	}
-	return s.Tree.Touch(symlinktree.LocalPath(s.Node, "pull"), host)
+	return s.Tree.Touch(schema.Pull.Of(s.Node).To(host))
 }

@@ -10,7 +10,7 @@ import (
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/internal/machine"
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // Contact returns when marsd of a host was last heard here.
@@ -52,7 +52,7 @@ func (s *Session) notRunning() error {
 	if k := s.Contact(s.Tree.Snapshot(), s.Node); k.Heard {
 		seen = fmt.Sprintf("last sign of life %s ago", k.Silence.Round(time.Second))
 	}
-	if why := status.MessageText(s.Tree, symlinktree.ActualPath(s.Node, "msg-err-secret")); why != "" {
+	if why := status.MessageText(s.Tree, schema.HostMessage.Of(s.Node, "err-secret").Path); why != "" {
 		return refusal.New("mend that, then: systemctl start marsd", "marsd does not start on %s: %s", s.Node, why)
 	}
 	if s.daemonLocks() {
@@ -68,7 +68,7 @@ func (s *Session) NeedDaemon(ctx context.Context) error {
 		return nil
 	}
 	for !s.DaemonRuns() {
-		if _, err := s.Tree.Rescan(symlinktree.ActualDir(s.Node)); err != nil {
+		if _, err := s.Tree.Rescan(schema.HostStatusDir.Of(s.Node).Path); err != nil {
 			return err
 		}
 		if s.DaemonRuns() {

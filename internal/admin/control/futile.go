@@ -6,7 +6,7 @@ import (
 
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // A wait ends as soon as it is futile. Await knows the causes that hold for all waits. A caller adds its own.
@@ -38,9 +38,10 @@ func (s *Session) Unless(link string, reversed func(value string) bool) *Session
 }
 
 // WhileSwitched returns a copy of the session whose waits end unless these switches of its host stay on, or stay off.
-func (s *Session) WhileSwitched(on bool, names ...string) *Session {
-	for _, name := range names {
-		s = s.Unless(s.Res.TodoPath(s.Host, name), func(v string) bool { return symlinktree.Switch(v) != on })
+func (s *Session) WhileSwitched(on bool, switches ...schema.Flag) *Session {
+	for _, sw := range switches {
+		link := sw.Of(s.Res, s.Host)
+		s = s.Unless(link.Path, func(text string) bool { return link.Parse(text).V != on })
 	}
 	return s
 }
@@ -51,7 +52,7 @@ func (s *Session) WhileWritable(host string) *Session {
 		return s
 	}
 	return s.Watching(func() error {
-		s.rescan(symlinktree.ActualDir(host))
+		s.rescan(schema.HostStatusDir.Of(host).Path)
 		return rules.CheckWritable(s.Status(), host)
 	})
 }
@@ -63,7 +64,7 @@ func (s *Session) whileUseful() *Session {
 	if s.Host != s.Node {
 		w = w.WhileWritable(s.Host)
 	}
-	disk := s.Res.DataPath(s.Host)
+	disk := schema.Disk.Of(s.Res, s.Host).Path
 	if s.Res == "" || !rules.Has(s.Tree, disk) {
 		return w
 	}

@@ -11,6 +11,7 @@ import (
 	"mars/internal/admin/rules"
 	"mars/internal/machine"
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -32,7 +33,7 @@ func (s *Session) FetchNews(ctx context.Context, resources []string) {
 func (s *Session) FindResources(ctx context.Context, resources []string) error {
 	for end := s.Env.Clock().Add(returnGrace); ; {
 		dead, err := s.WaitCluster(ctx, "", ExchangeTrees)
-		known := !slices.ContainsFunc(resources, func(r string) bool { return !rules.Has(s.Tree, symlinktree.Resource(r).SizePath()) })
+		known := !slices.ContainsFunc(resources, func(r string) bool { return !schema.Size.Of(symlinktree.Resource(r)).Exists(s.Tree) })
 		if err != nil || known || len(dead) == 0 || s.DryRun || s.Env.Clock().After(end) {
 			return err
 		}
@@ -66,14 +67,10 @@ type peerNews struct {
 	answered, answerStamp symlinktree.Stamp // value and stamp of that link
 }
 
-func newsOf(t status.Tree, host string) (s peerNews) {
-	v, _ := t.Get(symlinktree.ActualPath(host, "time"))
-	s.beat, _ = symlinktree.ParseStamp(v)
-	path := symlinktree.ActualPath(host, symlinktree.AnsweredLink)
-	if v, s.answers = t.Get(path); s.answers {
-		e, _ := t.Entry(path)
-		s.answered, _ = symlinktree.ParseStamp(v)
-		s.answerStamp = e.Stamp
+func newsOf(t status.Tree, host string) peerNews {
+	s := peerNews{beat: schema.Time.Of(host).Get(t)}
+	if answered := schema.Answered.Of(host).Read(t); answered.State != schema.Missing {
+		s.answers, s.answered, s.answerStamp = true, answered.V, answered.Stamp
 	}
 	return s
 }
@@ -141,10 +138,10 @@ func (s *Session) askAll(ctx context.Context, peersIn func(status.Tree) []string
 	}
 	start := s.Tree.Clock().Now()
 	before := make(map[string]peerNews)
-	dirs := []string{path.Dir(symlinktree.IPPath(s.Node))}
+	dirs := []string{path.Dir(schema.Address.Of(s.Node).Path)}
 	for _, p := range peersIn(s.Tree) {
 		before[p] = newsOf(s.Tree, p)
-		dirs = append(dirs, symlinktree.ActualDir(p))
+		dirs = append(dirs, schema.HostStatusDir.Of(p).Path)
 	}
 	if err := s.Trigger(code); err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -41,7 +42,7 @@ func (s *Session) Resources(ctx context.Context, a rules.Access, names []string)
 
 // unknownHint returns the hint for a resource that is not known here.
 func (s *Session) unknownHint() string {
-	if uuid, ok := s.Tree.Get(symlinktree.UUIDPath); !ok || uuid == symlinktree.AnyUUID {
+	if uuid, ok := s.Tree.Get(schema.UUID.Path); !ok || uuid == symlinktree.AnyUUID {
 		return fmt.Sprintf("%s is in no cluster yet: marsadm join-cluster PEER", s.Node)
 	}
 	return "resources known here: " + rules.Words(rules.Known(s.Tree)) + "; marsadm wait-cluster fetches the latest news"

@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -25,7 +26,7 @@ func (s *Session) AwaitChecked(ctx context.Context, what string, cond func(t *sy
 	var since time.Time
 	dirs := []string{s.Res.Dir()}
 	for _, m := range status.Members(s.Tree, string(s.Res)) {
-		dirs = append(dirs, s.Res.ActualDir(m))
+		dirs = append(dirs, schema.StatusDir.Of(s.Res, m).Path)
 	}
 	err := s.Await(ctx, s.Where(), what, dirs, func(t *symlinktree.Snapshot) (bool, string) {
 		done, missing, err := cond(t)
@@ -82,7 +83,7 @@ func (s *Session) Explain(err error, keys ...string) error {
 // Reasons returns the texts of the messages with these keys that marsd has published.
 func (s *Session) Reasons(t status.Tree, keys []string) (texts []string) {
 	for _, k := range keys {
-		if text := status.MessageText(t, s.Res.ActualPath(s.Host, "msg-"+k)); text != "" {
+		if text := status.MessageText(t, schema.Message.Of(s.Res, s.Host, k).Path); text != "" {
 			texts = append(texts, text)
 		}
 	}
@@ -100,7 +101,7 @@ func (s *Session) Await(ctx context.Context, where, what string, dirs []string, 
 	if !ok {
 		limit = budget{s.Env.Clock().Add(s.Timeout), s.Timeout}
 	}
-	dirs = append(dirs, symlinktree.ActualDir(s.Node))
+	dirs = append(dirs, schema.HostStatusDir.Of(s.Node).Path)
 	update, end := s.Observer.Wait(s, what)
 	defer end()
 	futile := s.whileUseful().Watch
@@ -150,20 +151,20 @@ func Pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// LinkIs is the condition that a link has a value; "0" also matches a missing one
-// unless literal.
+// LinkIs is a condition on the value of one link.
 type LinkIs struct {
-	Path, Want string
-	Literal    bool
+	Path string
+	Met  func(schema.Getter) bool
 }
 
-// Met reports whether the condition holds.
-func (l LinkIs) Met(t status.Tree) bool {
-	v, _ := t.Get(l.Path)
-	if l.Literal {
-		return v == l.Want
-	}
-	return (symlinktree.LeadingInt(v) != 0) == (symlinktree.LeadingInt(l.Want) != 0)
+// Is returns the condition that a link has a value. A missing link has the zero value.
+func Is[T comparable](link schema.Link[T], v T) LinkIs {
+	return LinkIs{link.Path, func(t schema.Getter) bool { return link.Get(t) == v }}
+}
+
+// IsNot returns the opposite of Is.
+func IsNot[T comparable](link schema.Link[T], v T) LinkIs {
+	return LinkIs{link.Path, func(t schema.Getter) bool { return link.Get(t) != v }}
 }
 
 // AwaitLinks waits until all links have their values.

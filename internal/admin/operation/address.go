@@ -10,17 +10,18 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
 // ownAddress returns the address of the session's host: the given one, the one in the tree, or that of this machine.
 func ownAddress(ctx context.Context, s *control.Session, given string) (string, error) {
-	if given == "" && s.Host == s.Node && !rules.Has(s.Tree, symlinktree.IPPath(s.Host)) {
+	if given == "" && s.Host == s.Node && !schema.Address.Of(s.Host).Exists(s.Tree) {
 		if list, err := s.Env.Addresses(); err == nil && len(list) > 0 {
 			return list[0], nil
 		}
 	}
-	if ip, known := s.Tree.Get(symlinktree.IPPath(s.Host)); known && given == "" {
+	if ip, known := s.Tree.Get(schema.Address.Of(s.Host).Path); known && given == "" {
 		return ip, nil
 	}
 	return addressOf(ctx, s, s.Host, given)
@@ -48,7 +49,7 @@ func SetHostIP(ctx context.Context, s *control.Session, host, address string) er
 	if err != nil {
 		return err
 	}
-	return s.Apply([]change.Op{change.Set(symlinktree.IPPath(host), ip)})
+	return s.Apply([]change.Op{change.Set(schema.Address.Of(host).To(ip))})
 }
 
 // addressOf checks the given address of a host. Without one it looks the name up.
@@ -64,17 +65,17 @@ func DeleteHost(_ context.Context, s *control.Session, h string) error {
 	if err := symlinktree.ValidName(h); err != nil {
 		return refusal.Usage("HOST %q: %v", h, err)
 	}
-	if !rules.Has(s.Tree, symlinktree.IPPath(h)) {
+	if !schema.Address.Of(h).Exists(s.Tree) {
 		return refusal.NotFound.New("hosts of this cluster: "+rules.Words(symlinktree.Hosts(s.Tree)), "no host %s in the cluster", h)
 	}
 	var stores []string
 	for _, r := range status.Resources(s.Tree) {
-		if rules.Has(s.Tree, symlinktree.Resource(r).DataPath(h)) {
+		if schema.Disk.Of(symlinktree.Resource(r), h).Exists(s.Tree) {
 			stores = append(stores, r)
 		}
 	}
 	if len(stores) > 0 && !s.Force {
 		return refusal.InUse.New(fmt.Sprintf("marsadm leave-resource --host=%s --force for each, or --force", h), "%s is a member of resources: %s", h, rules.Words(stores))
 	}
-	return s.Apply([]change.Op{change.Delete(symlinktree.IPPath(h))})
+	return s.Apply([]change.Op{change.Delete(schema.Address.Of(h).Path)})
 }

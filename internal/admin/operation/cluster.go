@@ -12,6 +12,7 @@ import (
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -25,7 +26,7 @@ func CreateCluster(ctx context.Context, s *control.Session, address string) erro
 	if hosts := symlinktree.Hosts(s.Tree); len(hosts) > 0 && !s.Force {
 		return refusal.Exists.New("this node is part of a cluster already; to start again use an empty root", "%s/ips has hosts: %s", s.Tree.Root(), rules.Words(hosts))
 	}
-	if uuid, ok := s.Tree.Get(symlinktree.UUIDPath); ok {
+	if uuid, ok := s.Tree.Get(schema.UUID.Path); ok {
 		return refusal.Exists.New("a cluster keeps its identity for ever; to start again use an empty root", "there is a cluster already: uuid %s", uuid)
 	}
 	if err := symlinktree.ValidName(s.Host); err != nil {
@@ -65,7 +66,7 @@ func JoinCluster(ctx context.Context, s *control.Session, peer, peerAddress, add
 		return err
 	}
 	var err error
-	if _, known := s.Tree.Get(symlinktree.IPPath(in.Peer)); !known && in.PeerIP == "" {
+	if !schema.Address.Of(in.Peer).Exists(s.Tree) && in.PeerIP == "" {
 		if in.PeerIP, err = lookupHost(ctx, s, in.Peer); err != nil {
 			return err
 		}
@@ -90,7 +91,7 @@ func JoinCluster(ctx context.Context, s *control.Session, peer, peerAddress, add
 	}
 	if s.NoWait {
 		// This command does not wait for the tree, so finishJoin cannot write these links later.
-		if err := s.Apply(append([]change.Op{change.Set(symlinktree.IPPath(in.Host), in.IP)}, rules.HostDefaults(in.Host)...)); err != nil {
+		if err := s.Apply(append([]change.Op{change.Set(schema.Address.Of(in.Host).To(in.IP))}, rules.HostDefaults(in.Host)...)); err != nil {
 			return err
 		}
 		s.Done("request written. Next: start marsd; it joins the cluster of %s", in.Peer)
@@ -104,13 +105,13 @@ func JoinCluster(ctx context.Context, s *control.Session, peer, peerAddress, add
 func finishJoin(ctx context.Context, s *control.Session, in rules.JoinInput) error {
 	var again, refused time.Time
 	where := s.Command + " " + in.Peer + " on " + in.Host
-	err := s.Await(ctx, where, "the tree of "+in.Peer+" has arrived", []string{"", "ips"}, func(t *symlinktree.Snapshot) (bool, string) {
+	err := s.Await(ctx, where, "the tree of "+in.Peer+" has arrived", []string{"", schema.AddressDir.Path}, func(t *symlinktree.Snapshot) (bool, string) {
 		if now := s.Env.Clock(); now.After(again) {
 			again = now.Add(time.Second)
 			// A request that fails is repeated a second later.
 			_, _ = s.Pull(in.Peer), s.Trigger(control.ExchangeChanges)
 		}
-		uuid, ok := t.Get(symlinktree.UUIDPath)
+		uuid, ok := t.Get(schema.UUID.Path)
 		arrived := ok && uuid != symlinktree.AnyUUID
 		trouble, reason := joinProblem(s, t, in)
 		switch now := s.Env.Clock(); {
@@ -135,16 +136,16 @@ func finishJoin(ctx context.Context, s *control.Session, in rules.JoinInput) err
 	if err != nil {
 		return err
 	}
-	batch := append([]change.Op{change.Set(symlinktree.IPPath(in.Host), in.IP)}, rules.HostDefaults(in.Host)...)
+	batch := append([]change.Op{change.Set(schema.Address.Of(in.Host).To(in.IP))}, rules.HostDefaults(in.Host)...)
 	if err := s.Apply(batch); err != nil {
 		return err
 	}
 	if err := s.Trigger(control.ExchangeChanges); err != nil {
 		return err
 	}
-	uuid, _ := s.Tree.Get(symlinktree.UUIDPath)
+	uuid := schema.UUID.Get(s.Tree)
 	s.Done("joined the cluster %s", uuid)
-	if known, _ := s.Tree.Get(symlinktree.IPPath(in.Peer)); in.PeerIP != "" && !sameAddress(known, in.PeerIP) {
+	if known := schema.Address.Of(in.Peer).Get(s.Tree); in.PeerIP != "" && !sameAddress(known, in.PeerIP) {
 		s.Warn("%s was reached at %s, but its address in the cluster is %s. If other nodes cannot reach that, as behind NAT: marsadm lowlevel-set-host-ip %s %s",
 			in.Peer, in.PeerIP, known, in.Peer, in.PeerIP)
 	}
@@ -168,7 +169,7 @@ const refusalGrace = 4 * time.Second
 // joinRefused returns an error if the join cannot work before the operator changes something.
 func joinRefused(s *control.Session, t status.Tree, in rules.JoinInput, connection message.Code) error {
 	const again = ", and run the same command again; to give up: marsadm leave-cluster"
-	addr, _ := t.Get(symlinktree.IPPath(in.Peer))
+	addr := schema.Address.Of(in.Peer).Get(t)
 	switch {
 	case connection == message.WrongSecret:
 		hint := "give the secret of the cluster in MARS_SECRET"
@@ -186,7 +187,7 @@ func joinRefused(s *control.Session, t status.Tree, in rules.JoinInput, connecti
 // joinProblem returns what marsd reports about a join that has not worked yet, and the code if the connection fails.
 func joinProblem(s *control.Session, t *symlinktree.Snapshot, in rules.JoinInput) (text string, connection message.Code) {
 	own := message.OfNode(in.Host)
-	addr, _ := t.Get(symlinktree.IPPath(in.Peer))
+	addr := schema.Address.Of(in.Peer).Get(t)
 	switch why, secret := own.Get(t, message.KeyConnection+in.Peer), own.Get(t, message.KeySecret).Text; {
 	case secret != "":
 		return "marsd says: " + secret, ""
@@ -201,7 +202,7 @@ func joinProblem(s *control.Session, t *symlinktree.Snapshot, in rules.JoinInput
 // LeaveCluster takes the host out of the cluster, or cancels a pending JoinCluster.
 func LeaveCluster(ctx context.Context, s *control.Session) error {
 	if rules.JoinPending(s.Tree) {
-		if err := s.Apply(rules.PlanCancelJoin(s.Tree.Snapshot(), append(rules.AddressPaths(s.Tree), symlinktree.UUIDPath))); err != nil {
+		if err := s.Apply(rules.PlanCancelJoin(s.Tree.Snapshot(), append(rules.AddressPaths(s.Tree), schema.UUID.Path))); err != nil {
 			return err
 		}
 		s.Done("the request to join a cluster is taken back")
@@ -235,7 +236,7 @@ func LeaveCluster(ctx context.Context, s *control.Session) error {
 		s.Done("%s has left %s", s.Host, r)
 	}
 	// First the note that the host leaves in order: once its address is gone, the other nodes accept no links from it.
-	batch := append([]change.Op{change.Delete(symlinktree.TodoGlobalPath("deleted-" + s.Host))}, rules.PlanLeaveCluster(s.Tree.Snapshot(), s.Host, s.Node)...)
+	batch := append([]change.Op{change.Delete(schema.OldDeleted.Of(s.Host).Path)}, rules.PlanLeaveCluster(s.Tree.Snapshot(), s.Host, s.Node)...)
 	if err := s.Apply(batch); err != nil {
 		return err
 	}

@@ -9,13 +9,14 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
 // replaceLostPrimary makes this host primary after the last primary has lost its disk. It refuses if this host lacks writes that the last
 // primary has published.
 func replaceLostPrimary(ctx context.Context, s *control.Session, lost string) error {
-	disk, _ := s.Tree.Get(s.Res.DataPath(lost))
+	disk := schema.Disk.Of(s.Res, lost).Get(s.Tree)
 	err := s.AwaitChecked(ctx, "everything is replayed here", func(t *symlinktree.Snapshot) (bool, string, error) {
 		bytes, why := status.Lacks(t, s.Res, s.Host, lost)
 		if bytes == 0 && why == "" {
@@ -44,21 +45,21 @@ func replaceLostPrimary(ctx context.Context, s *control.Session, lost string) er
 // marsd resets the sync progress of an unconfirmed disk.
 func designateIfNone(ctx context.Context, s *control.Session) error {
 	t := s.Tree.Snapshot()
-	if rules.Value(t, s.Res.PrimaryPath()) != symlinktree.NoHost {
+	if schema.Primary.Of(s.Res).Get(t) != symlinktree.NoHost {
 		return nil
 	}
 	if err := s.Apply(rules.PlanDesignate(t, s.Res, s.Host)); err != nil {
 		return err
 	}
-	return s.Await(ctx, s.Where(), "marsd knows the designation", []string{s.Res.Dir(), s.Res.ActualDir(s.Host)}, func(t *symlinktree.Snapshot) (bool, string) {
-		order, _ := t.Entry(s.Res.PrimaryPath())
-		return rules.Value(t, s.Res.ActualPath(s.Host, symlinktree.KnownOrder)) == order.Stamp.String(), "marsd has not read it yet"
+	return s.Await(ctx, s.Where(), "marsd knows the designation", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
+		order, _ := t.Entry(schema.Primary.Of(s.Res).Path)
+		return schema.KnownOrder.Of(s.Res, s.Host).Is(t, order.Stamp), "marsd has not read it yet"
 	})
 }
 
 // adoptReinstalled lets a lost primary that was installed again use its old disk. Writes that were only in its lost logs are lost.
 func adoptReinstalled(ctx context.Context, s *control.Session) error {
-	disk, _ := s.Tree.Get(s.Res.DataPath(s.Host))
+	disk := schema.Disk.Of(s.Res, s.Host).Get(s.Tree)
 	if _, err := measureDisk(s, rules.Disk{Path: disk}); err != nil {
 		return err
 	}
@@ -73,18 +74,17 @@ func adoptReinstalled(ctx context.Context, s *control.Session) error {
 		s.Warn("%s was restored from an older state: %s has newer data, which is given up. To keep it, on %s: marsadm pause-fetch %s; marsadm primary --force %s", s.Host, best, best, s.Res, s.Res)
 	}
 	s.Warn("the disk %s is accepted as the one with which %s was primary; what was only in its logs is lost", disk, s.Host)
-	size, _ := s.Tree.Get(s.Res.SizePath())
-	batch := append([]change.Op{change.Set(s.Res.SyncStatusPath(s.Host), size), change.Set(s.Res.DataPath(s.Host), disk)}, rules.PlanSwitches(s.Res, s.Host, true)...)
+	size := schema.Size.Of(s.Res).Get(s.Tree)
+	batch := append([]change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(size)), change.Set(schema.Disk.Of(s.Res, s.Host).To(disk))}, rules.PlanSwitches(s.Res, s.Host, true)...)
 	if err := designateIfNone(ctx, s); err != nil {
 		return err
 	}
 	if err := s.Apply(batch); err != nil {
 		return err
 	}
-	err = whileDesignated(s).WhileSwitched(true, symlinktree.SwitchAttach).Await(ctx, s.Where(), "the disk is open", []string{s.Res.Dir(), s.Res.ActualDir(s.Host)}, func(t *symlinktree.Snapshot) (bool, string) {
+	err = whileDesignated(s).WhileSwitched(true, schema.Attach).Await(ctx, s.Where(), "the disk is open", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
 		at, _ := status.OwnDamage(t, s.Res, s.Host)
-		device, _ := t.Get(s.Res.ActualPath(s.Host, "if-on"))
-		return at != "" || symlinktree.Switch(device), "marsd has not opened it yet"
+		return at != "" || schema.DeviceOn.Of(s.Res, s.Host).Get(t), "marsd has not opened it yet"
 	})
 	if err != nil {
 		return s.Explain(err, "err-attach", "err-disk", "err-transition")

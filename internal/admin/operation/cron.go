@@ -13,6 +13,7 @@ import (
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/internal/lineage"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -32,7 +33,7 @@ func Cron(ctx context.Context, s *control.Session, list []string, autoclean time
 			errs = append(errs, refusal.Named(err, s.Command, res, s.Host))
 		}
 	}
-	note(s.Apply(append([]change.Op{change.Set(symlinktree.ActualPath(s.Host, "marsadm-version"), rules.Version)}, planLinkPurge(s, rules.GlobalDirs(s.Tree))...)), "")
+	note(s.Apply(append([]change.Op{change.Set(schema.AdmVersion.Of(s.Host).To(rules.Version))}, planLinkPurge(s, rules.GlobalDirs(s.Tree))...)), "")
 	note(s.Apply(rules.PlanDeparted(s.Tree.Snapshot(), s.Node, s.StampBefore(2*s.Window))), "")
 	note(removeTemps(s), "")
 	for _, res := range status.Resources(s.Tree) { // also those that this node has left
@@ -80,7 +81,7 @@ func deleteDiscarded(s *control.Session) error {
 	var batch []change.Op
 	for _, l := range list {
 		if !l.At.After(s.TimeBefore(s.KeepBackups)) {
-			batch = append(batch, change.RemoveFile(s.Res.Path(l.FileName())))
+			batch = append(batch, change.RemoveFile(filepath.Join(s.Res.Dir(), l.FileName())))
 		}
 	}
 	return errors.Join(err, s.Apply(batch))

@@ -13,6 +13,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -145,12 +146,12 @@ func (f *failover) fetch(ctx context.Context, x *Outcome) error {
 	}
 	batch := rules.PlanResume(s.Tree, s.Res, s.Host)
 	for _, o := range batch {
-		f.resumed = append(f.resumed, change.Set(o.Path, symlinktree.SwitchValue(false)))
+		f.resumed = append(f.resumed, change.Set(o.Path, schema.Off))
 	}
 	if err := s.Apply(batch); err != nil {
 		return err
 	}
-	err := s.WhileSwitched(true, symlinktree.SwitchAttach, symlinktree.SwitchConnect).Await(ctx, s.Where(), "the logs of the other members are here", []string{s.Res.Dir(), s.Res.ActualDir(s.Host)}, lacks)
+	err := s.WhileSwitched(true, schema.Attach, schema.Connect).Await(ctx, s.Where(), "the logs of the other members are here", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path}, lacks)
 	if err != nil {
 		return withHint(s.Explain(err, "wrn-fetch-stalled", "inf-fetch", "err-replay-stop"),
 			fmt.Sprintf("no role has changed. Repeat it, or run it on %s; to go on without these logs: %s", rules.Words(x.Sources), rules.ForceHint(s.Res)))
@@ -219,7 +220,7 @@ func (f *failover) finish(ctx context.Context, x *Outcome) (err error) {
 	switch x.Method {
 	case rules.Unchanged:
 		if !s.DryRun && !s.NoWait {
-			err = whileDesignated(s).WhileSwitched(true, symlinktree.SwitchAttach).AwaitLinks(ctx, "the device is present", control.LinkIs{Path: s.Res.ActualPath(s.Host, "if-on"), Want: "1"})
+			err = whileDesignated(s).WhileSwitched(true, schema.Attach).AwaitLinks(ctx, "the device is present", control.Is(schema.DeviceOn.Of(s.Res, s.Host), true))
 		}
 		if err == nil {
 			s.Inform("%s is primary of %s already", s.Host, s.Res)
@@ -241,11 +242,10 @@ func finishTakeover(ctx context.Context, s *control.Session, x *Outcome) error {
 	hint := fmt.Sprintf("%s stays designated. Run marsadm failover %s on another member; or, to go on with the logs that are here: %s", s.Host, s.Res, rules.ForceHint(s.Res))
 	running := s.Env.Clock()
 	waiting := s.Watching(func() error {
-		code := rules.Value(s.Tree, s.Res.ActualPath(s.Host, "replay-code"))
-		if symlinktree.LeadingInt(code) >= 0 {
+		if why := rules.ReplayError(s.Tree, s.Res, s.Host); why == "" {
 			running = s.Env.Clock()
 		} else if s.Env.Clock().Sub(running) > maxReplayStop {
-			return refusal.WouldLoseData.New(hint, "replay has stopped on %s before %s: %s", s.Host, x.End, status.ErrnoText(code))
+			return refusal.WouldLoseData.New(hint, "replay has stopped on %s before %s: %s", s.Host, x.End, why)
 		}
 		return nil
 	})
@@ -277,7 +277,7 @@ func (f *failover) checkDesignations() error {
 func (f *failover) warnPartial() {
 	var here, elsewhere []string
 	for _, x := range f.list {
-		if rules.Value(f.s.Tree, x.Res.PrimaryPath()) == f.s.Host {
+		if schema.Primary.Of(x.Res).Get(f.s.Tree) == f.s.Host {
 			here = append(here, string(x.Res))
 		} else {
 			elsewhere = append(elsewhere, string(x.Res))

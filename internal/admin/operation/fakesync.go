@@ -8,6 +8,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -17,7 +18,7 @@ func FakeSync(ctx context.Context, s *control.Session) error {
 }
 
 func fakeSync(ctx context.Context, s *control.Session) error {
-	size, ok := s.Tree.Get(s.Res.SizePath())
+	size, ok := schema.Size.Of(s.Res).Lookup(s.Tree)
 	if !ok {
 		return refusal.New("", "its size is not known")
 	}
@@ -28,22 +29,22 @@ func fakeSync(ctx context.Context, s *control.Session) error {
 	if err := errors.Join(s.AwaitDaemonIfLocked(ctx), s.NeedHost()); err != nil {
 		return err
 	}
-	todo := s.Res.TodoPath(s.Host, symlinktree.SwitchSync)
-	before, _ := s.Tree.Get(todo)
-	if err := s.Apply([]change.Op{change.Set(todo, "0")}); err != nil {
+	todo := schema.AllowSync.Of(s.Res, s.Host)
+	before := todo.Read(s.Tree)
+	if err := s.Apply([]change.Op{change.Set(todo.To(false))}); err != nil {
 		return err
 	}
 	if s.DaemonRuns() || s.DryRun {
-		if err := s.WhileSwitched(false, symlinktree.SwitchSync).AwaitLinks(ctx, "the sync has stopped", control.LinkIs{Path: s.Res.ActualPath(s.Host, "is-syncing"), Want: "0"}); err != nil {
+		if err := s.WhileSwitched(false, schema.AllowSync).AwaitLinks(ctx, "the sync has stopped", control.Is(schema.IsSyncing.Of(s.Res, s.Host), false)); err != nil {
 			// fake-sync has not taken effect: the sync goes on.
-			if symlinktree.Switch(before) {
+			if before.V {
 				s.Warn("fake-sync has no effect: the sync of %s goes on", s.Host)
-				return errors.Join(err, s.Apply([]change.Op{change.Set(todo, before)}))
+				return errors.Join(err, s.Apply([]change.Op{change.Set(todo.Path, before.Text)}))
 			}
 			return err
 		}
 	}
-	batch := []change.Op{change.Set(s.Res.FakedPath(s.Host), "1")}
-	batch = append(batch, rules.DeleteAll(s.Tree, s.Res.ResyncPath(s.Host))...) // the map of an incremental sync does not include later differences
-	return s.Apply(append(batch, change.Set(s.Res.SyncStatusPath(s.Host), size)))
+	batch := []change.Op{change.Set(schema.Faked.Of(s.Res, s.Host).To(symlinktree.Faked{All: true, Grown: -1}))}
+	batch = append(batch, rules.DeleteAll(s.Tree, schema.Resync.Of(s.Res, s.Host).Path)...) // the map of an incremental sync does not include later differences
+	return s.Apply(append(batch, change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(size))))
 }

@@ -3,27 +3,27 @@ package operation
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
 // HasFuse reports whether the resource has a block device here that does not come from the kernel's NBD driver.
 func HasFuse(s *control.Session, t *symlinktree.Snapshot) bool {
-	v := rules.Value(t, s.Res.ActualPath(s.Host, symlinktree.BlockDeviceLink))
-	nbd := rules.Value(t, s.Res.LocalPath(s.Host, symlinktree.BlockDeviceIndex))
-	return v != "" && v != symlinktree.NoHost && (nbd == "" || nbd == symlinktree.NoHost)
+	_, block := schema.BlockDevice.Of(s.Res, s.Host).Lookup(t)
+	_, kernel := schema.KernelDevice.Of(s.Res, s.Host).Lookup(t)
+	return block && !kernel
 }
 
 // AwaitBlockDevice waits until the block device of the resource can be opened on this node.
 func AwaitBlockDevice(ctx context.Context, s *control.Session) error {
-	return s.Await(ctx, s.Where(), "the block device can be opened", []string{s.Res.ActualDir(s.Host)}, func(t *symlinktree.Snapshot) (bool, string) {
-		v := rules.Value(t, s.Res.ActualPath(s.Host, symlinktree.BlockDeviceLink))
-		if v == "" || v == symlinktree.NoHost {
+	return s.Await(ctx, s.Where(), "the block device can be opened", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
+		v, ok := schema.BlockDevice.Of(s.Res, s.Host).Lookup(t)
+		if !ok {
 			return false, DeviceProblem(s, t)
 		}
 		// After a kill of marsd its link is still there, without the device.
@@ -40,7 +40,7 @@ const fusePatience = 20 * time.Second
 // awaitFuse waits for the block device if attach-fuse has asked for one on this node, so that the next command can
 // mount it. The role does not depend on that device, so a failure is only a warning.
 func awaitFuse(ctx context.Context, s *control.Session) error {
-	if s.Host != s.Node || !symlinktree.Switch(rules.Value(s.Tree, s.Res.LocalPath(s.Host, symlinktree.AttachFuse))) {
+	if s.Host != s.Node || !schema.AttachFuse.Of(s.Res, s.Host).Get(s.Tree) {
 		return nil
 	}
 	ctx, cancel := s.Within(ctx, fusePatience)
@@ -55,11 +55,10 @@ func awaitFuse(ctx context.Context, s *control.Session) error {
 
 // DeviceProblem returns the reason that marsd reports for a missing or remaining block device.
 func DeviceProblem(s *control.Session, t *symlinktree.Snapshot) string {
-	path := s.Res.ActualPath(s.Host, symlinktree.BlockDeviceLink)
 	if reasons := s.Reasons(t, []string{"err-transition", "err-block-device"}); len(reasons) > 0 {
 		return reasons[0]
 	}
-	return fmt.Sprintf("%s is %s", path, rules.OrMissing(rules.Value(t, path)))
+	return rules.Describe(t, schema.BlockDevice.Of(s.Res, s.Host))
 }
 
 // warnOldSize warns if the block device has not grown with its resource: the file of nbdfuse keeps its first size.
@@ -68,7 +67,7 @@ func warnOldSize(s *control.Session, size int64) {
 	if s.Host != s.Node || !HasFuse(s, t) {
 		return
 	}
-	dev := rules.Value(t, s.Res.ActualPath(s.Host, symlinktree.BlockDeviceLink))
+	dev := schema.BlockDevice.Of(s.Res, s.Host).Get(t)
 	if now, err := s.Env.DiskSize(dev, false); err == nil && now < size {
 		s.Warn("%s has %d bytes as before until it is made again: umount it, then marsadm detach-fuse %s; marsadm attach-fuse %s", dev, now, s.Res, s.Res)
 	}

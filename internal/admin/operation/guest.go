@@ -8,6 +8,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 )
 
 // ActivateGuest makes this host a guest. It fetches the latest state of the cluster first; in the original that needs an update-cluster
@@ -16,18 +17,18 @@ func ActivateGuest(ctx context.Context, s *control.Session) error {
 	if status.IsMember(s.Tree, string(s.Res), s.Host) {
 		return refusal.Exists.New("", "%s is a member of it, which is more than a guest", s.Host)
 	}
-	if !rules.Has(s.Tree, s.Res.SizePath()) && !s.NoWait {
+	if !schema.Size.Of(s.Res).Exists(s.Tree) && !s.NoWait {
 		if err := s.FindResources(ctx, []string{string(s.Res)}); err != nil {
 			return err
 		}
 	}
-	if !rules.Has(s.Tree, s.Res.SizePath()) && !s.DryRun {
+	if !schema.Size.Of(s.Res).Exists(s.Tree) && !s.DryRun {
 		return refusal.NotFound.New("resources known here: "+rules.Words(rules.Known(s.Tree))+"; marsadm update-cluster fetches the latest news", "no such resource")
 	}
 	return s.Apply([]change.Op{
-		change.Mkdir(s.Res.ActualDir(s.Host)),
-		change.Set(s.Res.DevicePath(s.Host), string(s.Res)),
-		change.Set(s.Res.ActualPath(s.Host, "if-on"), "0"),
+		change.Mkdir(schema.StatusDir.Of(s.Res, s.Host).Path),
+		change.Set(schema.Device.Of(s.Res, s.Host).To(string(s.Res))),
+		change.Set(schema.DeviceOn.Of(s.Res, s.Host).To(false)),
 	})
 }
 
@@ -36,8 +37,8 @@ func DeactivateGuest(_ context.Context, s *control.Session) error {
 	if err := rules.CheckGuest(s.Tree, s.Res, s.Host); err != nil {
 		return err
 	}
-	batch := []change.Op{change.Delete(s.Res.DevicePath(s.Host))}
-	for _, e := range s.Tree.List(s.Res.ActualDir(s.Host)) {
+	batch := []change.Op{change.Delete(schema.Device.Of(s.Res, s.Host).Path)}
+	for _, e := range s.Tree.List(schema.StatusDir.Of(s.Res, s.Host).Path) {
 		batch = append(batch, change.Delete(e.Path))
 	}
 	return s.Apply(batch)

@@ -10,7 +10,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // Invalidate discards the replica and copies what differs. With full it compares everything.
@@ -37,10 +37,10 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 		return err
 	}
 	warnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
-	warnStopsConfirming(s, []change.Op{change.Set(s.Res.SyncStatusPath(s.Host), "0")})
-	until := []string{"is-syncing", "is-copying", "is-replaying", "is-attached"}
+	warnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})
+	until := []schema.Flag{schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached}
 	if s.Force {
-		until = []string{"is-syncing", "is-attached"} // a running sync would publish how much it has copied, and replay its position
+		until = []schema.Flag{schema.IsSyncing, schema.IsAttached} // a running sync would publish how much it has copied, and replay its position
 	}
 	before := rules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)
 	if err := closeDisk(ctx, s, until...); err != nil {
@@ -53,8 +53,7 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 	if err != nil {
 		return errors.Join(err, s.Apply(before)) // the replica is still intact
 	}
-	size, _ := s.Tree.Get(s.Res.SizePath())
-	x.printAmounts(s, symlinktree.LeadingInt(size))
+	x.printAmounts(s, schema.Size.Of(s.Res).Get(s.Tree))
 	for range joinRounds {
 		again, err := invalidateOnce(ctx, s, x)
 		if err != nil || !again {
@@ -74,7 +73,7 @@ func confirmSource(ctx context.Context, s *control.Session) error {
 	if err := rules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force); err != nil {
 		return err
 	}
-	if p, _ := s.Tree.Get(s.Res.PrimaryPath()); slices.Contains(dead, p) {
+	if p := schema.Primary.Of(s.Res).Get(s.Tree); slices.Contains(dead, p) {
 		const silent = "%s, the primary to copy from, does not answer: "
 		if !s.Force {
 			return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s; --force discards the replica anyway", s.Res), silent+"the replica on %s is unchanged", p, s.Host)
@@ -90,7 +89,7 @@ func confirmSameSource(ctx context.Context, s *control.Session, source string) e
 	if err := confirmSource(ctx, s); err != nil {
 		return err
 	}
-	if p := rules.Value(s.Tree.Snapshot(), s.Res.PrimaryPath()); p != source {
+	if p := schema.Primary.Of(s.Res).Get(s.Tree.Snapshot()); p != source {
 		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "the primary has changed from %s to %s; the replica on %s is unchanged", source, p, s.Host)
 	}
 	return nil
@@ -98,7 +97,7 @@ func confirmSameSource(ctx context.Context, s *control.Session, source string) e
 
 // closeDisk turns off all switches of the resource, and waits until these links are 0. If that fails, it restores the switches. With
 // --force it does not wait for a dead host.
-func closeDisk(ctx context.Context, s *control.Session, until ...string) error {
+func closeDisk(ctx context.Context, s *control.Session, until ...schema.Flag) error {
 	if s.HostRuns() {
 		if err := awaitFree(ctx, s, s.Host, false); err != nil {
 			return err // --force does not apply here: the device has users
@@ -107,16 +106,12 @@ func closeDisk(ctx context.Context, s *control.Session, until ...string) error {
 	back := rules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)
 	var off []change.Op
 	for _, sw := range rules.CloseOrder {
-		off = append(off, change.Set(s.Res.TodoPath(s.Host, sw), "0"))
+		off = append(off, change.Set(sw.Of(s.Res, s.Host).To(false)))
 	}
 	if err := s.Apply(off); err != nil || s.Force && !s.DryRun && !s.HostRuns() {
 		return err
 	}
-	var links []control.LinkIs
-	for _, name := range until {
-		links = append(links, control.LinkIs{Path: s.Res.ActualPath(s.Host, name), Want: "0"})
-	}
-	if err := s.WhileSwitched(false, symlinktree.SwitchAttach).AwaitLinks(ctx, "the disk is closed", links...); err != nil {
+	if err := awaitOff(ctx, s, until...); err != nil {
 		return errors.Join(err, s.Apply(back))
 	}
 	return nil
@@ -150,13 +145,13 @@ func invalidateOnce(ctx context.Context, s *control.Session, x resync) (again bo
 	}
 	// The old replica is discarded already, so the new one is started even if the peers have not answered.
 	on := []change.Op{}
-	for _, sw := range []string{symlinktree.SwitchAttach, symlinktree.SwitchConnect, symlinktree.SwitchAllowReplay} {
-		on = append(on, change.Set(s.Res.TodoPath(s.Host, sw), "1"))
+	for _, sw := range []schema.Flag{schema.Attach, schema.Connect, schema.AllowReplay} {
+		on = append(on, change.Set(sw.Of(s.Res, s.Host).To(true)))
 	}
 	if err := s.Apply(on); err != nil {
 		return false, err
 	}
-	if err := s.Apply([]change.Op{change.Set(s.Res.TodoPath(s.Host, symlinktree.SwitchSync), "1")}); err != nil {
+	if err := s.Apply([]change.Op{change.Set(schema.AllowSync.Of(s.Res, s.Host).To(true))}); err != nil {
 		return false, err
 	}
 	if late != nil {

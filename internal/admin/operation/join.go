@@ -10,6 +10,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -28,12 +29,12 @@ func JoinResource(ctx context.Context, s *control.Session, a rules.Disk) error {
 	if rules.SameMember(s.Tree, s.Res, s.Host, a) && !s.Force {
 		return repeatedJoin(s)
 	}
-	if rules.Has(s.Tree, s.Res.DataPath(s.Host)) { // --force replaces the replica
+	if schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) { // --force replaces the replica
 		err = s.Alone(ctx, func() error { return joinWithDisk(ctx, s, a) })
 	} else {
 		err = joinWithDisk(ctx, s, a)
 	}
-	if rules.Has(s.Tree, s.Res.DataPath(s.Host)) {
+	if schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) {
 		return err
 	}
 	return undo(err)
@@ -59,14 +60,14 @@ func joinWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	if err := rules.CheckJoin(s.Tree, in); err != nil {
 		return err
 	}
-	member := rules.Has(s.Tree, s.Res.DataPath(s.Host)) // with --force
+	member := schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) // with --force
 	err = activateForJoin(ctx, s, in)
 	if err == nil {
 		err = rules.CheckJoin(s.Tree, in)
 	}
 	if err == nil && member {
 		// marsd must stop using the old disk, and progress of its sync must not count for the new one.
-		err = closeDisk(ctx, s, "is-syncing", "is-attached")
+		err = closeDisk(ctx, s, schema.IsSyncing, schema.IsAttached)
 	}
 	if err == nil {
 		err = purgeLogs(s, s.Force)
@@ -93,10 +94,10 @@ func removeGuest(ctx context.Context, s *control.Session) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveGrace)
 	defer cancel()
 	return s.Exclusively(ctx, "", func() error {
-		if rules.Has(s.Tree, s.Res.DataPath(s.Host)) {
+		if schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) {
 			return nil
 		}
-		return s.Apply([]change.Op{change.Delete(s.Res.DevicePath(s.Host)), change.Delete(s.Res.ActualPath(s.Host, "if-on"))})
+		return s.Apply([]change.Op{change.Delete(schema.Device.Of(s.Res, s.Host).Path), change.Delete(schema.DeviceOn.Of(s.Res, s.Host).Path)})
 	})
 }
 
@@ -105,7 +106,7 @@ func activateForJoin(ctx context.Context, s *control.Session, in rules.JoinResou
 	if err := s.Apply(rules.PlanActivate(in)); err != nil {
 		return err
 	}
-	if p, _ := s.Tree.Get(s.Res.PrimaryPath()); p != "" && p != symlinktree.NoHost {
+	if p := schema.Primary.Of(s.Res).Get(s.Tree); p != "" && p != symlinktree.NoHost {
 		if err := s.Pull(p); err != nil {
 			return err
 		}
@@ -137,18 +138,18 @@ func joinOnce(ctx context.Context, s *control.Session, in rules.JoinResourceInpu
 	if err := s.Trigger(control.ExchangeChanges); err != nil {
 		return err
 	}
-	src, _ := s.Tree.Get(s.Res.PrimaryPath())
+	src := schema.Primary.Of(s.Res).Get(s.Tree)
 	var dead []string
 	if !s.NoWait {
 		if dead, err = s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges); err != nil {
 			// The host is a member already: the disk is attached even if the peers have not answered.
-			return errors.Join(pendingError(s, err, src), s.Apply([]change.Op{change.Set(s.Res.TodoPath(s.Host, symlinktree.SwitchAttach), "1")}))
+			return errors.Join(pendingError(s, err, src), s.Apply([]change.Op{change.Set(schema.Attach.Of(s.Res, s.Host).To(true))}))
 		}
 	}
 	if err := checkRace(s); err != nil {
 		return err
 	}
-	if err := s.Apply([]change.Op{change.Set(s.Res.TodoPath(s.Host, symlinktree.SwitchAttach), "1")}); err != nil {
+	if err := s.Apply([]change.Op{change.Set(schema.Attach.Of(s.Res, s.Host).To(true))}); err != nil {
 		return err
 	}
 	if slices.Contains(dead, src) && !s.DryRun {
@@ -172,17 +173,13 @@ func repeatedJoin(s *control.Session) error {
 		return nil
 	}
 	s.Done("%s is a member of %s already; its disk is opened now", s.Host, s.Res)
-	return s.Apply([]change.Op{change.Set(s.Res.TodoPath(s.Host, symlinktree.SwitchAttach), "1")})
+	return s.Apply([]change.Op{change.Set(schema.Attach.Of(s.Res, s.Host).To(true))})
 }
 
 // checkRace returns errRace if the first log of the new replica was deleted before the other members knew that this host needs it.
 func checkRace(s *control.Session) error {
-	v, _ := s.Tree.Get(s.Res.ReplayPath(s.Host))
-	rep, err := symlinktree.ParseReplay(v)
-	if err != nil || s.DryRun {
-		return nil
-	}
-	if e, ok := s.Tree.Entry(s.Res.LogPath(rep.Seq, rep.Origin)); !ok || e.Value != symlinktree.Deleted {
+	rep, ok := schema.Replay.Of(s.Res, s.Host).Lookup(s.Tree)
+	if !ok || s.DryRun || !schema.Log.Of(s.Res, rep.Seq, rep.Origin).Read(s.Tree).Deleted {
 		return nil
 	}
 	if src, err := rules.FindSource(s.Tree, s.Res, s.Host); err == nil && src.Replay.Seq == rep.Seq && src.Replay.Origin == rep.Origin {

@@ -11,8 +11,8 @@ import (
 	"mars/internal/admin/change"
 	"mars/internal/admin/control"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/logfile"
-	"mars/symlinktree"
 )
 
 // warnOnlyHere warns of writes that no other member has, before the replica of this host is discarded. disk is the disk that keeps its
@@ -29,15 +29,13 @@ func warnOnlyHere(s *control.Session, others, disk string) {
 	split := status.DetectSplit(s.Tree.Snapshot(), string(s.Res))
 	switch {
 	case split.CreatedTwice && (split.Host1 == s.Host || split.Host2 == s.Host):
-		size, _ := s.Tree.Get(s.Res.SizePath())
-		s.Warn("%s has created %s from its own disk: no other member has a copy of its %s", s.Host, s.Res, status.HumanNumber(float64(symlinktree.LeadingInt(size))))
+		s.Warn("%s has created %s from its own disk: no other member has a copy of its %s", s.Host, s.Res, status.HumanNumber(float64(schema.Size.Of(s.Res).Get(s.Tree))))
 	case l.Bytes > 0 && disk != "" && s.Status().Amounts(s.Host).ReplayRest() == 0:
 		s.Warn("no other member has %s that %s has: %s. They stay on its disk %s", l, s.Host, strings.Join(l.Logs, " "), disk)
 	case l.Bytes > 0:
 		s.Warn("%s that only %s has will be lost: %s", l, s.Host, strings.Join(l.Logs, " "))
 	case others == "":
-		size, _ := s.Tree.Get(s.Res.SizePath())
-		s.Warn("%s is the last member: all %d bytes of the resource are given up (its disk stays as it is)", s.Host, symlinktree.LeadingInt(size))
+		s.Warn("%s is the last member: all %d bytes of the resource are given up (its disk stays as it is)", s.Host, schema.Size.Of(s.Res).Get(s.Tree))
 	case !unlogged:
 		s.Detail("nothing is lost: all that is known of the log of %s is at %s, too", s.Host, others)
 	}
@@ -49,9 +47,8 @@ func warnForced(s *control.Session, old string) {
 	if old == "" || old == s.Host {
 		return
 	}
-	v, _ := s.Tree.Get(symlinktree.ActualPath(old, "time"))
 	age := ""
-	if last, err := symlinktree.ParseStamp(v); err == nil {
+	if last, ok := schema.Time.Of(old).Lookup(s.Tree); ok {
 		age = fmt.Sprintf(". Last contact with %s: %s ago", old, max(0, s.Age(last)).Round(time.Second))
 	}
 	h := history.Read(c.Tree, s.Res)
@@ -81,7 +78,7 @@ func warnPurge(s *control.Session, batch []change.Op, logs []logfile.Info) {
 	l := rules.Loss{Seconds: -1}
 	size := make(map[string]logfile.Info)
 	for _, i := range logs {
-		size[s.Res.Path(i.Name.String())] = i
+		size[schema.Log.For(s.Res, i.Name).Path] = i
 	}
 	var oldest, newest time.Time
 	for _, o := range batch {

@@ -8,10 +8,9 @@ import (
 	"mars/internal/admin/change"
 	"mars/internal/admin/control"
 	"mars/internal/admin/rules"
-	"mars/internal/lineage"
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/logfile"
-	"mars/symlinktree"
 )
 
 func rotateLog(s *control.Session) (why string, err error) {
@@ -27,9 +26,8 @@ func rotateLog(s *control.Session) (why string, err error) {
 
 // RotateLog lets the primary continue in a new log.
 func RotateLog(_ context.Context, s *control.Session) error {
-	isPrimary, _ := s.Tree.Get(s.Res.ActualPath(s.Host, "is-primary"))
-	designated, _ := s.Tree.Get(s.Res.PrimaryPath())
-	if !symlinktree.Switch(isPrimary) && designated != s.Host {
+	designated := schema.Primary.Of(s.Res).Get(s.Tree)
+	if !schema.IsPrimary.Of(s.Res, s.Host).Get(s.Tree) && designated != s.Host {
 		return nil // scripts run it on every node
 	}
 	why, err := rotateLog(s)
@@ -77,14 +75,14 @@ func purgeUnrecorded(s *control.Session) error {
 		return err
 	}
 	t := s.Tree.Snapshot()
-	logs := slices.DeleteFunc(s.Logs().List(string(s.Res)), func(l logfile.Info) bool { return rules.Has(t, s.Res.Path(lineage.LinkName(l.Name))) })
+	logs := slices.DeleteFunc(s.Logs().List(string(s.Res)), func(l logfile.Info) bool { return schema.Lineage.For(s.Res, l.Name).Exists(t) })
 	return s.Apply(rules.PlanPurge(t, s.Res, s.Host, logs, false))
 }
 
 // PurgeErrors deletes the error messages of the host.
 func PurgeErrors(_ context.Context, s *control.Session) error {
 	var batch []change.Op
-	for _, dir := range []string{symlinktree.ActualDir(s.Host), s.Res.ActualDir(s.Host)} {
+	for _, dir := range []string{schema.HostStatusDir.Of(s.Host).Path, schema.StatusDir.Of(s.Res, s.Host).Path} {
 		for _, e := range s.Tree.List(dir) {
 			if key, _, ok := message.KeyOf(e.Path); ok && strings.HasPrefix(key, "err-") {
 				batch = append(batch, change.Delete(e.Path))

@@ -15,6 +15,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -33,7 +34,7 @@ func MergeCluster(ctx context.Context, s *control.Session, peer string, o MergeO
 	if peer == s.Host {
 		return refusal.New("name a node of the other cluster", "a cluster cannot be merged with itself")
 	}
-	addr, err := addressOf(ctx, s, peer, cmp.Or(o.Address, rules.Value(s.Tree, symlinktree.IPPath(peer))))
+	addr, err := addressOf(ctx, s, peer, cmp.Or(o.Address, schema.Address.Of(peer).Get(s.Tree)))
 	if err != nil {
 		return err
 	}
@@ -51,7 +52,7 @@ func MergeCluster(ctx context.Context, s *control.Session, peer string, o MergeO
 	if err != nil {
 		return err
 	}
-	uuid, _ := s.Tree.Get(symlinktree.UUIDPath)
+	uuid := schema.UUID.Get(s.Tree)
 	if f.UUID == uuid {
 		s.Inform("%s is a member of this cluster already: uuid %s", peer, uuid)
 		return nil
@@ -72,8 +73,8 @@ func MergeCluster(ctx context.Context, s *control.Session, peer string, o MergeO
 
 // probeCluster lets marsd read names and addresses of another cluster.
 func probeCluster(ctx context.Context, s *control.Session, peer, addr string) (rules.OtherCluster, error) {
-	dir := "probe-" + s.Node
-	got, failed := symlinktree.ProbePath(s.Node, "got-"+peer), symlinktree.ProbePath(s.Node, "error-"+peer)
+	dir := schema.ProbeDir.Of(s.Node).Path
+	got, failed := schema.ProbeDone.Of(s.Node, peer), schema.ProbeError.Of(s.Node, peer)
 	for _, e := range s.Tree.List(dir) {
 		if err := s.Tree.Unlink(e.Path); err != nil {
 			return rules.OtherCluster{}, err
@@ -81,18 +82,17 @@ func probeCluster(ctx context.Context, s *control.Session, peer, addr string) (r
 	}
 	// The answer has this token, which tells it from an answer to an older request.
 	token := s.Tree.Clock().Now().String()
-	if err := s.Tree.Touch(symlinktree.LocalPath(s.Node, "probe"), strings.Join([]string{peer, addr, token}, " ")); err != nil {
+	if err := s.Tree.Touch(schema.ProbeRequest.Of(s.Node).To(schema.Probe{Peer: peer, Addr: addr, Token: token})); err != nil {
 		return rules.OtherCluster{}, err
 	}
 	where := s.Command + " " + peer + " on " + s.Node
 	err := s.Await(ctx, where, peer+" has told what its cluster has", []string{dir}, func(t *symlinktree.Snapshot) (bool, string) {
-		v, _ := t.Get(got)
-		return v == token || rules.Has(t, failed), "marsd has no answer yet"
+		return got.Is(t, token) || failed.Exists(t), "marsd has no answer yet"
 	})
 	if err != nil {
 		return rules.OtherCluster{}, err
 	}
-	if why, ok := s.Tree.Get(failed); ok {
+	if why, ok := failed.Lookup(s.Tree); ok {
 		return rules.OtherCluster{}, refusal.New("address, firewall, and the secret, which must be the same in both clusters", "%s at %s cannot be asked: %s", peer, addr, why)
 	}
 	f := rules.ReadProbe(s.Tree.Snapshot(), s.Node)
@@ -109,11 +109,11 @@ func mergeWith(ctx context.Context, s *control.Session, peer, addr, uuid string,
 	}
 	err := awaitMerge(ctx, s, peer, addr, f)
 	// After success and failure: marsd must not connect to other clusters any more.
-	out := s.Apply([]change.Op{change.Unlink(rules.MergeRequest(s.Node))})
+	out := s.Apply([]change.Op{change.Unlink(schema.Merge.Of(s.Node).Path)})
 	if err == nil || out != nil {
 		return errors.Join(err, out)
 	}
-	if _, rerr := s.Tree.Rescan("", "ips", "todo-global"); rerr != nil {
+	if _, rerr := s.Tree.Rescan("", schema.AddressDir.Path, schema.OrdersDir.Path); rerr != nil {
 		return errors.Join(err, rerr)
 	}
 	if back := rules.PlanUnmerge(before, s.Tree.Snapshot(), peer, f); back != nil {
@@ -127,9 +127,9 @@ func mergeWith(ctx context.Context, s *control.Session, peer, addr, uuid string,
 // awaitMerge waits until both clusters know the hosts of each other.
 func awaitMerge(ctx context.Context, s *control.Session, peer, addr string, f rules.OtherCluster) error {
 	where := s.Command + " " + peer + " on " + s.Node
-	err := s.Await(ctx, where, "the tree of "+peer+" has arrived", []string{"", "ips"}, func(t *symlinktree.Snapshot) (bool, string) {
+	err := s.Await(ctx, where, "the tree of "+peer+" has arrived", []string{"", schema.AddressDir.Path}, func(t *symlinktree.Snapshot) (bool, string) {
 		for _, h := range slices.Sorted(maps.Keys(f.IPs)) {
-			if !rules.Has(t, symlinktree.IPPath(h)) {
+			if !schema.Address.Of(h).Exists(t) {
 				return false, h + " is not known here yet"
 			}
 		}
@@ -143,10 +143,10 @@ func awaitMerge(ctx context.Context, s *control.Session, peer, addr string, f ru
 		if err != nil {
 			return err
 		}
-		if _, err := s.Tree.Rescan("", "ips"); err != nil {
+		if _, err := s.Tree.Rescan("", schema.AddressDir.Path); err != nil {
 			return err
 		}
-		mine, _ := s.Tree.Get(symlinktree.UUIDPath)
+		mine := schema.UUID.Get(s.Tree)
 		missing := ""
 		for _, h := range symlinktree.Hosts(s.Tree) {
 			if theirs.IPs[h] == "" {
@@ -192,8 +192,8 @@ func BackupTree(s *control.Session, dir string) error {
 
 // CreateUUID gives a tree without identity one.
 func CreateUUID(_ context.Context, s *control.Session) error {
-	if uuid, ok := s.Tree.Get(symlinktree.UUIDPath); ok {
+	if uuid, ok := s.Tree.Get(schema.UUID.Path); ok {
 		return refusal.Exists.New("a cluster keeps its identity for ever", "there is a uuid already: %s", uuid)
 	}
-	return s.Apply([]change.Op{change.Set(symlinktree.UUIDPath, s.Host+"_"+s.Tree.Clock().Now().String())})
+	return s.Apply([]change.Op{change.Set(schema.UUID.To(s.Host + "_" + s.Tree.Clock().Now().String()))})
 }

@@ -5,7 +5,7 @@ import (
 	"mars/internal/admin/change"
 	"mars/internal/admin/control"
 	"mars/internal/admin/rules"
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // marsd keeps a disk closed whose content is not what this host has written to it, until the administrator decides: see
@@ -19,5 +19,5 @@ func adoptDisk(s *control.Session) error {
 	if others != "" {
 		s.Warn("no log tells the other members what has changed: run marsadm invalidate %s on %s afterwards", s.Res, others)
 	}
-	return s.Apply([]change.Op{change.Set(s.Res.TodoPath(s.Host, symlinktree.GiveUp), at)})
+	return s.Apply([]change.Op{change.Set(schema.GiveUp.Of(s.Res, s.Host).Path, at)})
 }

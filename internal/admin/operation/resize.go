@@ -14,13 +14,14 @@ import (
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/internal/growth"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
 // publishDiskSize publishes the size of the disk of this node, which may have grown a moment ago. The other members do so when they are
 // asked for news.
 func publishDiskSize(s *control.Session) error {
-	disk, member := s.Tree.Get(s.Res.DataPath(s.Host))
+	disk, member := schema.Disk.Of(s.Res, s.Host).Lookup(s.Tree)
 	if !member || s.Host != s.Node {
 		return nil
 	}
@@ -28,11 +29,11 @@ func publishDiskSize(s *control.Session) error {
 	if err != nil {
 		return nil // marsd publishes the size of a disk that only it can open
 	}
-	text, path := strconv.FormatInt(size, 10), s.Res.ActSizePath(s.Host)
-	if known, _ := s.Tree.Get(path); known == text {
+	link := schema.DiskSize.Of(s.Res, s.Host)
+	if link.Is(s.Tree, size) {
 		return nil
 	}
-	return s.Apply([]change.Op{change.Set(path, text)})
+	return s.Apply([]change.Op{change.Set(link.To(size))})
 }
 
 // Resize enlarges the resource to wanted bytes; 0: to the size of the smallest disk. The new part consists of zeroes.
@@ -75,12 +76,12 @@ func Resize(ctx context.Context, s *control.Session, wanted int64, keepContent b
 func requestSize(s *control.Session, size int64) error {
 	older := slices.DeleteFunc(rules.CompleteReplicas(s.Tree, s.Res, s.Host), func(m string) bool { return growth.ReplicaSize(s.Tree, s.Res, m) > 0 })
 	warnCopying(s, older, "an older release of marsd cannot zero the new part")
-	return s.Apply([]change.Op{change.SetAt(growth.RequestPath(s.Res), strconv.FormatInt(size, 10), s.Tree.Clock().Now())})
+	return s.Apply([]change.Op{change.SetAt(schema.GrowTo.Of(s.Res).Path, strconv.FormatInt(size, 10), s.Tree.Clock().Now())})
 }
 
 // cancelResize withdraws a request that the primary has not carried out yet.
 func cancelResize(s *control.Session, now growth.Sizes) error {
-	if err := s.Apply([]change.Op{change.Delete(growth.RequestPath(s.Res))}); err != nil {
+	if err := s.Apply([]change.Op{change.Delete(schema.GrowTo.Of(s.Res).Path)}); err != nil {
 		return err
 	}
 	s.Done("the resize of %s to %d bytes is cancelled; it has %d bytes", s.Res, now.ZeroTo, now.Device)
@@ -107,7 +108,7 @@ func warnCopying(s *control.Session, members []string, cause string) {
 		s.Warn("%s: %s must copy it, and until then can neither take over nor confirm a FLUSH", cause, strings.Join(members, " and "))
 	}
 	for _, m := range members {
-		if symlinktree.LeadingInt(rules.Value(s.Tree, s.Res.TodoPath(m, symlinktree.ReplayDelay))) > 0 {
+		if schema.ReplayDelay.Of(s.Res, m).Get(s.Tree) > 0 {
 			s.Warn("%s delays its replay: it is no state of the past any more, and stays inconsistent for the time of its delay", m)
 		}
 	}
@@ -131,21 +132,19 @@ func awaitSize(ctx context.Context, s *control.Session, size int64, when string)
 // awaitGrown waits until the resource and its device on the primary have this size, or marsd reports that it cannot zero
 // its disk.
 func awaitGrown(ctx context.Context, s *control.Session, size int64) error {
-	text := strconv.FormatInt(size, 10)
-	links := []control.LinkIs{{Path: s.Res.SizePath(), Want: text, Literal: true}}
-	if p := s.Res.ActualPath(s.Host, "device-size"); rules.Has(s.Tree, p) { // marsd publishes it only where it can change the size of an open device
-		links = append(links, control.LinkIs{Path: p, Want: text, Literal: true})
+	links := []control.LinkIs{control.Is(schema.Size.Of(s.Res), size)}
+	if open := schema.DeviceSize.Of(s.Res, s.Host); open.Exists(s.Tree) { // marsd publishes it only where it can change the size of an open device
+		links = append(links, control.Is(open, size))
 	}
 	var failed error
-	err := s.Await(ctx, s.Where(), "the device has grown", []string{s.Res.Dir(), s.Res.ActualDir(s.Host)}, func(t *symlinktree.Snapshot) (bool, string) {
+	err := s.Await(ctx, s.Where(), "the device has grown", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
 		missing := control.Unmet(t, links)
 		if missing == "" || growth.Read(t, s.Res, s.Host).ZeroTo == 0 {
 			return missing == "", missing
 		}
-		request, _ := t.Entry(growth.RequestPath(s.Res))
-		said, _ := t.Entry(s.Res.ActualPath(s.Host, "msg-"+plan.ReasonResize))
-		if m, err := symlinktree.ParseMessage(said.Value); err == nil && m.Text != "" && said.Stamp > request.Stamp {
-			failed = fmt.Errorf("%s; marsd tries again, and marsadm resize %s %d cancels that", m.Text, s.Res, growth.Read(t, s.Res, s.Host).Device)
+		request, _ := t.Entry(schema.GrowTo.Of(s.Res).Path)
+		if said := schema.Message.Of(s.Res, s.Host, plan.ReasonResize).Read(t); said.State == schema.Present && said.Stamp > request.Stamp {
+			failed = fmt.Errorf("%s; marsd tries again, and marsadm resize %s %d cancels that", said.V.Text, s.Res, growth.Read(t, s.Res, s.Host).Device)
 		}
 		return failed != nil, fmt.Sprintf("%s zeroes the new part of its disk, also after this command has ended; marsadm why %s shows the progress", s.Host, s.Res)
 	})

@@ -13,6 +13,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -23,7 +24,7 @@ func makeDisk(s *control.Session, a *rules.Disk) (undo func(err error) error, er
 	if a.FileSize == 0 {
 		return keep, nil
 	}
-	rel := symlinktree.LocalPath(s.Host, "disk-"+string(s.Res))
+	rel := schema.SparseDisk.Of(s.Host, s.Res).Path
 	a.Path = filepath.Join(s.Tree.Root(), rel)
 	switch {
 	case s.Host != s.Node:
@@ -139,7 +140,7 @@ func createWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error
 func askPrimaries(ctx context.Context, s *control.Session) {
 	var hosts []string
 	for _, m := range symlinktree.Members(s.Tree, s.Res) {
-		if v, _ := s.Tree.Get(s.Res.ActualPath(m, "is-primary")); symlinktree.Switch(v) && m != s.Node {
+		if schema.IsPrimary.Of(s.Res, m).Get(s.Tree) && m != s.Node {
 			hosts = append(hosts, m)
 		}
 	}
@@ -170,10 +171,8 @@ func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
 
 // checkSilent refuses to remove another host by force if it has been heard after since and uses its disk: it would write its links again.
 func checkSilent(s *control.Session, since symlinktree.Stamp) error {
-	attach, _ := s.Tree.Get(s.Res.TodoPath(s.Host, symlinktree.SwitchAttach))
-	v, _ := s.Tree.Get(symlinktree.ActualPath(s.Host, "time"))
-	last, err := symlinktree.ParseStamp(v)
-	if s.Host == s.Node || !symlinktree.Switch(attach) || err != nil || last <= since {
+	last, ok := schema.Time.Of(s.Host).Lookup(s.Tree)
+	if s.Host == s.Node || !schema.Attach.Of(s.Res, s.Host).Get(s.Tree) || !ok || last <= since {
 		return nil
 	}
 	return refusal.InUse.New(fmt.Sprintf("on %s: marsadm down %s; marsadm leave-resource %s", s.Host, s.Res, s.Res), "%s is alive and uses its disk; --force takes out only a silent host", s.Host)
@@ -215,7 +214,7 @@ func leaveResource(ctx context.Context, s *control.Session) error {
 
 // removeMember ends the membership of the session's host, and deletes its logs, links and units that are not needed any more.
 func removeMember(ctx context.Context, s *control.Session) error {
-	disk, _ := s.Tree.Get(s.Res.DataPath(s.Host))
+	disk := schema.Disk.Of(s.Res, s.Host).Get(s.Tree)
 	warnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), disk)
 	batch := rules.PlanLeave(s.Tree.Snapshot(), s.Res, s.Host)
 	warnStopsConfirming(s, batch)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"strconv"
-	"strings"
 	"time"
 
 	"mars/cluster/status"
@@ -13,6 +12,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -40,61 +40,46 @@ func askResync(ctx context.Context, s *control.Session, full, lacks bool) (x res
 		x.why = "the logs of " + s.Host + " can be read only there"
 		return x, nil
 	}
-	request := symlinktree.LocalPath(s.Node, symlinktree.ResyncRequest+string(s.Res))
-	answer := symlinktree.LocalPath(s.Node, symlinktree.ResyncAnswer+string(s.Res))
+	request, answer := schema.ResyncRequest.Of(s.Node, s.Res), schema.ResyncAnswer.Of(s.Node, s.Res)
 	if s.DryRun {
 		s.Plan("would ask marsd what can differ since %s", x.base)
 		return x, nil
 	}
-	if rules.Has(s.Tree, answer) {
-		if err := s.Tree.Unlink(answer); err != nil {
+	if answer.Exists(s.Tree) {
+		if err := s.Tree.Unlink(answer.Path); err != nil {
 			return x, err
 		}
 	}
-	if err := s.Tree.Touch(request, x.base); err != nil {
+	if err := s.Tree.Touch(request.Path, x.base); err != nil {
 		return x, err
 	}
 	short, cancel := s.Within(ctx, resyncTimeout)
 	defer cancel()
-	text := ""
-	err = s.Await(short, s.Where(), "marsd knows what can differ", []string{"local-" + s.Node}, func(t *symlinktree.Snapshot) (bool, string) {
-		v, ok := t.Get(answer)
-		text = v
-		return ok, "no answer yet"
+	var offer schema.Value[schema.ResyncOffer]
+	err = s.Await(short, s.Where(), "marsd knows what can differ", []string{schema.LocalDir.Of(s.Node).Path}, func(t *symlinktree.Snapshot) (bool, string) {
+		offer = answer.Read(t)
+		return offer.State != schema.Missing, "no answer yet"
 	})
 	var late *refusal.TimeoutError
 	switch {
 	case err == nil:
 	case ctx.Err() == nil && errors.As(err, &late):
-		text = "no,marsd did not find out in time"
+		offer.V.Why = "marsd did not find out in time"
 	default:
 		return x, err
 	}
-	for _, path := range []string{request, answer} {
+	for _, path := range []string{request.Path, answer.Path} {
 		if rules.Has(s.Tree, path) {
 			if err := s.Tree.Unlink(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return x, err
 			}
 		}
 	}
-	x.parseAnswer(text)
+	if offer.State == schema.Broken {
+		offer.V.Why = "marsd answered " + strconv.Quote(offer.Text)
+	}
+	x.token, x.local, x.all, x.why = offer.V.Token, offer.V.Local, offer.V.All, offer.V.Why
 	return x, nil
-}
-
-// parseAnswer reads the answer of marsd: ok,TOKEN,LOCAL,ALL or no,REASON.
-func (x *resync) parseAnswer(text string) {
-	verdict, rest, _ := strings.Cut(text, ",")
-	if f := strings.Split(rest, ","); verdict == "ok" && len(f) == 3 && f[0] != "" {
-		local, lerr := strconv.ParseInt(f[1], 10, 64)
-		all, aerr := strconv.ParseInt(f[2], 10, 64)
-		if lerr == nil && aerr == nil {
-			x.token, x.local, x.all = f[0], local, all
-			return
-		}
-	}
-	if x.why = rest; verdict != "no" || rest == "" {
-		x.why = "marsd answered " + strconv.Quote(text)
-	}
 }
 
 // printAmounts prints how much will be compared, before the replica is discarded.
@@ -112,7 +97,7 @@ func (x *resync) printAmounts(s *control.Session, size int64) {
 
 // ops returns the operations that make the next sync use the map, or compare everything.
 func (x *resync) ops(t status.Tree, r symlinktree.Resource, host string) []change.Op {
-	path := r.ResyncPath(host)
+	path := schema.Resync.Of(r, host).Path
 	switch {
 	case x.token != "":
 		return []change.Op{change.Set(path, x.token)}

@@ -10,6 +10,7 @@ import (
 	"mars/internal/admin/change"
 	"mars/internal/admin/control"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -50,7 +51,7 @@ func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
 	if err := awaitOldUnused(ctx, s, old); err != nil {
 		return err
 	}
-	designated, _ := s.Tree.Get(s.Res.PrimaryPath())
+	designated := schema.Primary.Of(s.Res).Get(s.Tree)
 	if old != "" && !status.IsMember(s.Tree, string(s.Res), designated) && designated != symlinktree.NoHost {
 		s.Warn("the designated primary %q is no member of %s: overwritten", designated, s.Res)
 		designated = old // designated again if this fails
@@ -75,7 +76,7 @@ func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
 	}
 	if t := status.Tree(s.Tree.Snapshot()); s.Force {
 		if in.FetchPaused { // in a dry run
-			t = change.After(t, change.Set(s.Res.TodoPath(s.Host, symlinktree.SwitchConnect), "0"))
+			t = change.After(t, change.Set(schema.Connect.Of(s.Res, s.Host).To(false)))
 		}
 		if err := s.Apply(rules.PlanForce(t, s.Res, s.Host)); err != nil {
 			return err
@@ -93,10 +94,10 @@ func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
 
 // awaitFetchStopped waits until nothing is fetched. If fetch is paused, a command that resumes it ends the wait.
 func awaitFetchStopped(ctx context.Context, s *control.Session) error {
-	if !symlinktree.Switch(rules.Value(s.Tree, s.Res.TodoPath(s.Host, symlinktree.SwitchConnect))) {
-		s = s.WhileSwitched(false, symlinktree.SwitchConnect)
+	if !schema.Connect.Of(s.Res, s.Host).Get(s.Tree) {
+		s = s.WhileSwitched(false, schema.Connect)
 	}
-	return s.AwaitLinks(ctx, "fetch has stopped", control.LinkIs{Path: s.Res.ActualPath(s.Host, "is-copying"), Want: "0"})
+	return s.AwaitLinks(ctx, "fetch has stopped", control.Is(schema.IsCopying.Of(s.Res, s.Host), false))
 }
 
 func primaryInput(s *control.Session, ignoreSync bool) rules.PrimaryInput {
@@ -122,7 +123,7 @@ func awaitOldUnused(ctx context.Context, s *control.Session, old string) error {
 // that use the device.
 func takeOverWithServices(ctx context.Context, s *control.Session) error {
 	if rules.ServicesMove(s.Tree, s.Res) {
-		if err := s.Apply([]change.Op{change.Set(s.Res.SystemdWantPath(), s.Host)}); err != nil {
+		if err := s.Apply([]change.Op{change.Set(schema.SystemdWant.Of(s.Res).To(s.Host))}); err != nil {
 			return err
 		}
 	}
@@ -153,7 +154,7 @@ func giveUpDamage(s *control.Session) error {
 	}
 	s.Warn("the own log of %s ends at %s from now on: %d bytes of log behind that (%s) are given up; logs behind it are kept as given-up-log-* in the resource directory (leave the empty ones there, marsd needs them)",
 		s.Host, at, lost, status.HumanNumber(float64(lost)))
-	return s.Apply([]change.Op{change.Set(s.Res.TodoPath(s.Host, symlinktree.GiveUp), at)})
+	return s.Apply([]change.Op{change.Set(schema.GiveUp.Of(s.Res, s.Host).Path, at)})
 }
 
 // releaseOldPrimary removes the role from the old primary and waits until this host has replayed its whole history. If that fails, the old primary
@@ -164,10 +165,10 @@ func releaseOldPrimary(ctx context.Context, s *control.Session, old, designated 
 		missing = cmp.Or(rules.MissingSize(t, s.Res, s.Host), missing)
 		return missing == "" && err == nil, missing, err
 	}
-	if err := applySwitch(s, symlinktree.SwitchConnect, true, false); err != nil {
+	if err := applySwitch(s, schema.Connect, true, false); err != nil {
 		return err
 	}
-	s = s.WhileSwitched(true, symlinktree.SwitchAttach, symlinktree.SwitchConnect, symlinktree.SwitchAllowReplay)
+	s = s.WhileSwitched(true, schema.Attach, schema.Connect, schema.AllowReplay)
 	if !rules.SteppedDown(s.Tree, s.Res, old) {
 		s = s.WhileWritable(old)
 	}
@@ -189,8 +190,8 @@ func releaseOldPrimary(ctx context.Context, s *control.Session, old, designated 
 			return false, "", err
 		}
 		if old != "" && old != s.Host {
-			if v, _ := t.Get(s.Res.ActualPath(old, "is-primary")); v != "0" {
-				opened, _ := t.Get(s.Res.ActualPath(old, "open-count"))
+			if !schema.IsPrimary.Of(s.Res, old).Is(t, false) {
+				opened := schema.OpenCount.Of(s.Res, old).Text(t)
 				return false, fmt.Sprintf("%s still is primary (open-count %s)", old, rules.OrMissing(opened)), nil
 			}
 		}
@@ -214,11 +215,11 @@ func redesignate(s *control.Session, old string) error {
 	if _, err := s.Tree.Rescan(s.Res.Dir()); err != nil {
 		return err
 	}
-	if p, _ := s.Tree.Get(s.Res.PrimaryPath()); p != symlinktree.NoHost {
+	if schema.Primary.Of(s.Res).Get(s.Tree) != symlinktree.NoHost {
 		return nil
 	}
 	s.Warn("the handover of %s has failed: %s is designated again", s.Res, old)
-	return s.Apply([]change.Op{change.Set(s.Res.PrimaryPath(), old)})
+	return s.Apply([]change.Op{change.Set(schema.Primary.Of(s.Res).To(old))})
 }
 
 // awaitPrimary waits for the device, and then turns all switches on. After a forced handover into a split brain fetch stays off until the
@@ -227,8 +228,8 @@ func awaitPrimary(ctx context.Context, s *control.Session) error {
 	if s.NoWait {
 		return nil
 	}
-	present := []control.LinkIs{{Path: s.Res.ActualPath(s.Host, "if-on"), Want: "1"}, {Path: s.Res.ActualPath(s.Host, "is-primary"), Want: "1"}}
-	err := s.WhileSwitched(true, symlinktree.SwitchAttach).AwaitChecked(ctx, "the device is present", func(t *symlinktree.Snapshot) (bool, string, error) {
+	present := []control.LinkIs{control.Is(schema.DeviceOn.Of(s.Res, s.Host), true), control.Is(schema.IsPrimary.Of(s.Res, s.Host), true)}
+	err := s.WhileSwitched(true, schema.Attach).AwaitChecked(ctx, "the device is present", func(t *symlinktree.Snapshot) (bool, string, error) {
 		missing := control.Unmet(t, present)
 		return missing == "", missing, rules.CheckDesignated(t, s.Res, s.Host)
 	})
@@ -246,8 +247,8 @@ func awaitPrimary(ctx context.Context, s *control.Session) error {
 			s.Host, s.Res, s.Res, s.Res)
 		return nil
 	}
-	for _, name := range []string{symlinktree.SwitchAttach, symlinktree.SwitchConnect, symlinktree.SwitchSync, symlinktree.SwitchAllowReplay} {
-		if err := applySwitch(s, name, true, false); err != nil {
+	for _, sw := range []schema.Flag{schema.Attach, schema.Connect, schema.AllowSync, schema.AllowReplay} {
+		if err := applySwitch(s, sw, true, false); err != nil {
 			return err
 		}
 	}
@@ -257,11 +258,11 @@ func awaitPrimary(ctx context.Context, s *control.Session) error {
 
 // Secondary takes the role from the primary.
 func Secondary(ctx context.Context, s *control.Session) error {
-	if p, _ := s.Tree.Get(s.Res.PrimaryPath()); p != s.Host && p != symlinktree.NoHost && p != "" && !s.HostNamed && !s.Force {
+	if p := schema.Primary.Of(s.Res).Get(s.Tree); p != s.Host && p != symlinktree.NoHost && p != "" && !s.HostNamed && !s.Force {
 		return staySecondary(ctx, s, p)
 	}
 	old := rules.OldPrimary(s.Tree, s.Res)
-	before, _ := s.Tree.Get(s.Res.SystemdWantPath())
+	before := schema.SystemdWant.Of(s.Res).Get(s.Tree)
 	err := withServices(ctx, s, symlinktree.NoHost, old, func(moving bool) error {
 		if old != "" && !(s.DryRun && moving) {
 			if err := awaitUnused(ctx, s, old); err != nil {
@@ -282,27 +283,27 @@ func Secondary(ctx context.Context, s *control.Session) error {
 		s.Warn("marsd is not running on %s: the role counts from its next start", s.Node)
 		return nil
 	}
-	links := []control.LinkIs{{Path: s.Res.ActualPath(s.Host, "if-on"), Want: "0"}}
+	links := []control.LinkIs{control.Is(schema.DeviceOn.Of(s.Res, s.Host), false)}
 	if old != "" && old != s.Host {
-		links = append(links, control.LinkIs{Path: s.Res.ActualPath(old, "is-primary"), Want: "0"})
+		links = append(links, control.Is(schema.IsPrimary.Of(s.Res, old), false))
 	}
 	return warnServicesStopped(s, untilDesignated(s, old).WhileWritable(old).AwaitLinks(ctx, "the device has disappeared", links...), before)
 }
 
 // untilDesignated returns a copy of the session whose waits end when host is designated.
 func untilDesignated(s *control.Session, host string) *control.Session {
-	return s.Unless(s.Res.PrimaryPath(), func(p string) bool { return p == host })
+	return s.Unless(schema.Primary.Of(s.Res).Path, func(p string) bool { return p == host })
 }
 
 // whileDesignated returns a copy of the session whose waits end when its host is no longer designated.
 func whileDesignated(s *control.Session) *control.Session {
-	return s.Unless(s.Res.PrimaryPath(), func(p string) bool { return p != s.Host })
+	return s.Unless(schema.Primary.Of(s.Res).Path, func(p string) bool { return p != s.Host })
 }
 
 // staySecondary is `marsadm secondary` on a host that is not the designated primary. The designated one keeps its role.
 func staySecondary(ctx context.Context, s *control.Session, primary string) error {
-	if v, _ := s.Tree.Get(s.Res.ActualPath(s.Host, "is-primary")); symlinktree.Switch(v) && !s.NoWait {
-		return untilDesignated(s, s.Host).AwaitLinks(ctx, "the device has disappeared", control.LinkIs{Path: s.Res.ActualPath(s.Host, "if-on"), Want: "0"})
+	if schema.IsPrimary.Of(s.Res, s.Host).Get(s.Tree) && !s.NoWait {
+		return untilDesignated(s, s.Host).AwaitLinks(ctx, "the device has disappeared", control.Is(schema.DeviceOn.Of(s.Res, s.Host), false))
 	}
 	s.Done("%s is secondary already; %s stays primary of %s (--host=%s takes the role from it)", s.Host, primary, s.Res, primary)
 	return nil

@@ -11,6 +11,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -20,7 +21,7 @@ func stopServices(ctx context.Context, s *control.Session, want, holder string) 
 	if !rules.ServicesMove(s.Tree, s.Res) || s.NoServices {
 		return false, nil
 	}
-	if err := s.Apply([]change.Op{change.Set(s.Res.SystemdWantPath(), want)}); err != nil {
+	if err := s.Apply([]change.Op{change.Set(schema.SystemdWant.Of(s.Res).To(want))}); err != nil {
 		return true, err
 	}
 	if holder == s.Host {
@@ -36,23 +37,21 @@ func stopServices(ctx context.Context, s *control.Session, want, holder string) 
 
 // awaitClosed waits until the services on holder have closed the device. A failure to stop them ends the wait.
 func awaitClosed(ctx context.Context, s *control.Session, holder string) error {
-	order, _ := s.Tree.Entry(s.Res.SystemdWantPath())
-	open, status := s.Res.ActualPath(holder, "open-count"), s.Res.SystemdStatusPath("stop", holder)
+	order, _ := s.Tree.Entry(schema.SystemdWant.Of(s.Res).Path)
+	open, status := schema.OpenCount.Of(s.Res, holder), schema.UnitStatus.Of(s.Res, "stop", holder)
 	what := "the services on " + holder + " have closed the device"
 	var failed error
 	s = s.Unless(order.Path, func(want string) bool { return want == holder && want != order.Value }).WhileWritable(holder)
-	err := s.Await(ctx, s.Where(), what, []string{s.Res.Dir(), s.Res.ActualDir(holder), path.Dir(status)}, func(t *symlinktree.Snapshot) (bool, string) {
-		closed := control.LinkIs{Path: open, Want: "0"}
-		if failed = nil; closed.Met(t) {
+	err := s.Await(ctx, s.Where(), what, []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, holder).Path, path.Dir(status.Path)}, func(t *symlinktree.Snapshot) (bool, string) {
+		if failed = nil; open.Get(t) == 0 {
 			return true, ""
 		}
-		if e, ok := t.Entry(status); ok && e.Stamp > order.Stamp && e.Value != "0" && e.Value != symlinktree.Deleted {
+		if code := status.Read(t); code.State != schema.Missing && code.Stamp > order.Stamp && !status.Is(t, 0) {
 			_, unit := rules.Units(t, s.Res)
 			failed = refusal.InUse.New(fmt.Sprintf("on %s: systemctl status %s; journalctl -u %s", holder, unit, unit),
-				"the services on %s could not be stopped (exit code %s), and the device is still open there", holder, e.Value)
+				"the services on %s could not be stopped (exit code %s), and the device is still open there", holder, code.Text)
 		}
-		v, _ := t.Get(open)
-		return failed != nil, open + " is " + rules.OrMissing(v)
+		return failed != nil, rules.Describe(t, open)
 	})
 	return errors.Join(err, failed)
 }
@@ -61,7 +60,7 @@ func awaitClosed(ctx context.Context, s *control.Session, holder string) error {
 // If either fails, the services are started again where they were. If act succeeds they stay stopped, even if the caller then waits for
 // its effect in vain.
 func withServices(ctx context.Context, s *control.Session, want, holder string, act func(moving bool) error) error {
-	before, _ := s.Tree.Get(s.Res.SystemdWantPath())
+	before := schema.SystemdWant.Of(s.Res).Get(s.Tree)
 	moving, err := stopServices(ctx, s, want, holder)
 	if err == nil {
 		err = act(moving)
@@ -75,7 +74,7 @@ func withServices(ctx context.Context, s *control.Session, want, holder string, 
 // warnServicesStopped warns that the services stay stopped, if a command fails after its change has been written: marsd will carry it
 // out, and the services must not use the device then. It returns err.
 func warnServicesStopped(s *control.Session, err error, before string) error {
-	now, _ := s.Tree.Get(s.Res.SystemdWantPath())
+	now := schema.SystemdWant.Of(s.Res).Get(s.Tree)
 	if err != nil && before != now && before != symlinktree.NoHost {
 		s.Warn("%s of %s stays in effect, and its services stay stopped; to start them again: marsadm set-systemd-want %s %s", s.Command, s.Res, s.Res, before)
 	}
@@ -91,10 +90,10 @@ func restoreServices(ctx context.Context, s *control.Session, want, before strin
 	if _, err := s.Tree.Rescan(s.Res.Dir()); err != nil {
 		s.Detail("look at the tree: %v", err)
 	}
-	if now, _ := s.Tree.Get(s.Res.SystemdWantPath()); now != want {
+	if schema.SystemdWant.Of(s.Res).Get(s.Tree) != want {
 		return
 	}
-	if err := s.Apply([]change.Op{change.Set(s.Res.SystemdWantPath(), before)}); err != nil {
+	if err := s.Apply([]change.Op{change.Set(schema.SystemdWant.Of(s.Res).To(before))}); err != nil {
 		s.Warn("the services of %s are not wanted on %s any more: %v; then: marsadm set-systemd-want %s '%s'", s.Res, before, err, s.Res, before)
 		return
 	}
@@ -127,7 +126,7 @@ func startServices(ctx context.Context, s *control.Session) error {
 	}
 	ctx, cancel := s.Within(ctx, serviceGrace)
 	defer cancel()
-	err := s.AwaitLinks(ctx, "the services have opened the device", control.LinkIs{Path: s.Res.ActualPath(s.Host, "open-count"), Want: "1"})
+	err := s.AwaitLinks(ctx, "the services have opened the device", control.IsNot(schema.OpenCount.Of(s.Res, s.Host), 0))
 	var late *refusal.TimeoutError
 	if errors.As(err, &late) {
 		s.Warn("the services of %s have been started, but the device is not open yet", s.Res)

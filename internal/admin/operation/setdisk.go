@@ -16,6 +16,7 @@ import (
 	"mars/internal/admin/rules"
 	"mars/internal/machine"
 	"mars/internal/procfd"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -28,7 +29,7 @@ func SetDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 
 func setDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	t := s.Tree.Snapshot()
-	old := rules.Value(t, s.Res.DataPath(s.Host))
+	old := schema.Disk.Of(s.Res, s.Host).Get(t)
 	switch {
 	case a.FileSize > 0:
 		return refusal.Usage("disk %q is no absolute path", a.Path)
@@ -38,12 +39,12 @@ func setDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 		s.Done("%s is the disk of %s on %s already", a.Path, s.Res, s.Host)
 		return nil
 	}
-	a.Device = rules.Value(t, s.Res.DevicePath(s.Host))
+	a.Device = schema.Device.Of(s.Res, s.Host).Get(t)
 	if err := rules.CheckDiskUse(t, s.Res, s.Host, a); err != nil {
 		return err
 	}
 	for _, name := range status.Resources(t) {
-		if o := symlinktree.Resource(name); o != s.Res && sameFile(rules.Value(t, o.DataPath(s.Host)), a.Path) {
+		if o := symlinktree.Resource(name); o != s.Res && sameFile(schema.Disk.Of(o, s.Host).Get(t), a.Path) {
 			return refusal.InUse.New("name another disk", "disk %s is used by resource %s", a.Path, o)
 		}
 	}
@@ -53,18 +54,18 @@ func setDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	back := rules.PlanRestoreSwitches(s.Tree.Snapshot(), s.Res, s.Host)
 	renamed := sameFile(old, a.Path) || marsdHasOpen(s, a.Path)
 	if s.HostRuns() {
-		if err := closeDisk(ctx, s, "is-syncing", "is-attached"); err != nil {
+		if err := closeDisk(ctx, s, schema.IsSyncing, schema.IsAttached); err != nil {
 			return err
 		}
 	}
 	if err := checkContent(s, a, old, renamed); err != nil && !s.DryRun { // in a dry run the disk is still open, so its content cannot be checked
 		return errors.Join(err, s.Apply(back))
 	}
-	if err := s.Apply(append([]change.Op{change.Set(s.Res.DataPath(s.Host), a.Path)}, back...)); err != nil {
+	if err := s.Apply(append([]change.Op{change.Set(schema.Disk.Of(s.Res, s.Host).To(a.Path))}, back...)); err != nil {
 		return err
 	}
 	s.Done("%s is the disk of %s on %s now", a.Path, s.Res, s.Host)
-	if !s.HostRuns() || !symlinktree.Switch(rules.Value(t, s.Res.TodoPath(s.Host, symlinktree.SwitchAttach))) {
+	if !s.HostRuns() || !schema.Attach.Of(s.Res, s.Host).Get(t) {
 		return nil
 	}
 	return awaitAttached(ctx, s)
@@ -85,7 +86,7 @@ func checkContent(s *control.Session, a rules.Disk, old string, renamed bool) er
 		return err
 	}
 	t := s.Tree.Snapshot()
-	if size := symlinktree.LeadingInt(rules.Value(t, s.Res.SizePath())); have < size {
+	if size := schema.Size.Of(s.Res).Get(t); have < size {
 		return refusal.New("use a bigger disk", "%s has %d bytes, but the resource has %d", a.Path, have, size)
 	}
 	if renamed {
@@ -106,15 +107,15 @@ func checkContent(s *control.Session, a rules.Disk, old string, renamed bool) er
 
 // compareSamples compares a disk with the samples that marsd has stored of the disk of this node.
 func compareSamples(s *control.Session, t *symlinktree.Snapshot, path string) (c device.Comparison, err error) {
-	at, err := symlinktree.ParseReplay(rules.Value(t, s.Res.ReplayPath(s.Host)))
-	if err != nil {
-		return c, err
+	at, ok := schema.Replay.Of(s.Res, s.Host).Lookup(t)
+	if !ok {
+		return c, errors.New(rules.Describe(t, schema.Replay.Of(s.Res, s.Host)))
 	}
 	disk, err := device.OpenDisk(s.Env.FS, path)
 	if err != nil {
 		return c, err
 	}
-	file := filepath.Join(s.Tree.Root(), s.Res.Path("local-"+s.Host), "disk")
+	file := filepath.Join(s.Tree.Root(), schema.SamplesFile.Of(s.Res, s.Host).Path)
 	pos := logfile.Position{Log: logfile.Name{Seq: at.Seq, Host: at.Origin}, Offset: at.Min}
 	return device.OpenEvidence(s.Env.FS, file, pos, at.End()).Check(disk), disk.Close()
 }

@@ -6,7 +6,7 @@ import (
 
 	"mars/internal/admin/control"
 	"mars/internal/admin/rules"
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // SetReplay lets replay continue at the start of log n.
@@ -26,7 +26,7 @@ func setReplay(ctx context.Context, s *control.Session, n int) error {
 		if err := rules.CheckDetached(s.Tree, s.Res, s.Host); err != nil {
 			return err
 		}
-		if err := s.WhileSwitched(false, symlinktree.SwitchAttach).AwaitLinks(ctx, "replay has stopped", control.LinkIs{Path: s.Res.ActualPath(s.Host, "is-replaying"), Want: "0"}); err != nil {
+		if err := s.WhileSwitched(false, schema.Attach).AwaitLinks(ctx, "replay has stopped", control.Is(schema.IsReplaying.Of(s.Res, s.Host), false)); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/control"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -63,7 +64,7 @@ func listen(ctx context.Context, s *control.Session, hosts []string, limit time.
 	s.DryRun = false
 	var dirs []string
 	for _, h := range hosts {
-		dirs = append(dirs, symlinktree.ActualDir(h))
+		dirs = append(dirs, schema.HostStatusDir.Of(h).Path)
 	}
 	begin := s.Env.Clock()
 	err = s.Await(ctx, s.Command+" on "+s.Node, "each member is heard, or has been silent for "+limit.String(), dirs, func(*symlinktree.Snapshot) (bool, string) {
@@ -90,7 +91,7 @@ func watching(s *control.Session, needed []string, dead string) *control.Session
 			if h == "" || h == s.Node {
 				continue
 			}
-			if _, err := s.Tree.Rescan(symlinktree.ActualDir(h)); err != nil {
+			if _, err := s.Tree.Rescan(schema.HostStatusDir.Of(h).Path); err != nil {
 				return err
 			}
 			if k := s.Status().Contact(h); h == dead && k.Within(status.FreshAge) || h != dead && k.Silence >= deadAfter(s) {

@@ -12,21 +12,22 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
 // SetSwitch sets a switch of the session's host, or of all hosts that have it.
-func SetSwitch(ctx context.Context, s *control.Session, name string, on, global bool) error {
-	if name == symlinktree.SwitchSync && on {
+func SetSwitch(ctx context.Context, s *control.Session, sw schema.Flag, on, global bool) error {
+	if sw == schema.AllowSync && on {
 		if err := rules.CheckResumeSync(s.Tree, s.Res, s.Host); err != nil {
 			return err
 		}
 	}
-	if name == symlinktree.SwitchConnect && !on {
-		batch, _ := rules.PlanSetSwitch(s.Tree.Snapshot(), s.Res, s.Host, name, on, global)
+	if sw == schema.Connect && !on {
+		batch, _ := rules.PlanSetSwitch(s.Tree.Snapshot(), s.Res, s.Host, sw, on, global)
 		warnFlushWaits(s, s.Status().Designated(), batch)
 	}
-	if err := applySwitch(s, name, on, global); err != nil || name != symlinktree.SwitchAllowReplay || on {
+	if err := applySwitch(s, sw, on, global); err != nil || sw != schema.AllowReplay || on {
 		return err
 	}
 	return awaitPaused(ctx, s, global)
@@ -36,8 +37,8 @@ func SetSwitch(ctx context.Context, s *control.Session, name string, on, global 
 // disk.
 func awaitPaused(ctx context.Context, s *control.Session, global bool) error {
 	t := s.Tree.Snapshot()
-	actual := func(name string) string { return rules.Value(t, s.Res.ActualPath(s.Host, name)) }
-	if s.NoWait || !rules.Has(t, s.Res.DataPath(s.Host)) || !symlinktree.Switch(rules.Value(t, s.Res.TodoPath(s.Host, symlinktree.SwitchAttach))) {
+	primary := schema.IsPrimary.Of(s.Res, s.Host).Get(t)
+	if s.NoWait || !schema.Disk.Of(s.Res, s.Host).Exists(t) || !schema.Attach.Of(s.Res, s.Host).Get(t) {
 		return nil
 	}
 	runs, err := s.FindHost(ctx)
@@ -47,31 +48,30 @@ func awaitPaused(ctx context.Context, s *control.Session, global bool) error {
 	case !runs:
 		s.Warn("marsd is not running on %s: the switch counts from its next start", s.Host)
 		return nil
-	case symlinktree.Switch(actual("is-primary")) && global:
+	case primary && global:
 		return nil
-	case symlinktree.Switch(actual("is-primary")):
+	case primary:
 		warnPausedPrimary(s)
 		return nil
 	}
-	todo, paused := s.Res.TodoPath(s.Host, symlinktree.SwitchAllowReplay), s.Res.ActualPath(s.Host, symlinktree.ReplayPaused)
+	todo, paused := schema.AllowReplay.Of(s.Res, s.Host), schema.ReplayPaused.Of(s.Res, s.Host)
 	resumed, promoted := false, false
-	err = s.Await(ctx, s.Where(), "replay has stopped and the disk equals one log position", []string{s.Res.Dir(), s.Res.TodoDir(s.Host), s.Res.ActualDir(s.Host)},
+	err = s.Await(ctx, s.Where(), "replay has stopped and the disk equals one log position", []string{s.Res.Dir(), schema.TodoDir.Of(s.Res, s.Host).Path, schema.StatusDir.Of(s.Res, s.Host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
-			position := rules.Value(t, s.Res.ReplayPath(s.Host))
-			promoted = symlinktree.Switch(rules.Value(t, s.Res.ActualPath(s.Host, "is-primary")))
-			if resumed = symlinktree.Switch(rules.Value(t, todo)); resumed || promoted {
+			position := schema.Replay.Of(s.Res, s.Host).Text(t)
+			promoted = schema.IsPrimary.Of(s.Res, s.Host).Get(t)
+			if resumed = todo.Get(t); resumed || promoted {
 				return true, position
 			}
 			if rules.CheckDetached(t, s.Res, s.Host) == nil {
 				return true, position
 			}
-			by, ok := t.Get(paused)
-			if !ok { // an older marsd does not publish this link
-				at, err := symlinktree.ParseReplay(position)
-				return err == nil && at.Len == 0 && !symlinktree.Switch(rules.Value(t, s.Res.ActualPath(s.Host, "is-replaying"))), position
+			if !paused.Exists(t) { // an older marsd does not publish this link
+				at, ok := schema.Replay.Of(s.Res, s.Host).Lookup(t)
+				return ok && at.Len == 0 && !schema.IsReplaying.Of(s.Res, s.Host).Get(t), position
 			}
-			order, _ := t.Entry(todo)
-			return by == order.Stamp.String(), position
+			by, ok := paused.Lookup(t)
+			return ok && by == todo.Read(t).Stamp, position
 		})
 	if err != nil || s.DryRun {
 		return s.Explain(err, "err-replay-stop", "err-transition", "err-disk")
@@ -93,10 +93,10 @@ func warnPausedPrimary(s *control.Session) {
 		s.Host, s.Res, s.Res, s.Host, s.Res)
 }
 
-func applySwitch(s *control.Session, name string, on, global bool) error {
-	batch, already := rules.PlanSetSwitch(s.Tree.Snapshot(), s.Res, s.Host, name, on, global)
+func applySwitch(s *control.Session, sw schema.Flag, on, global bool) error {
+	batch, already := rules.PlanSetSwitch(s.Tree.Snapshot(), s.Res, s.Host, sw, on, global)
 	if already {
-		s.Detail("%s of %s on %s is already activated", name, s.Res, s.Host)
+		s.Detail("%s of %s on %s is already activated", sw.Name(), s.Res, s.Host)
 		return nil
 	}
 	return s.Apply(batch)
@@ -124,17 +124,16 @@ func awaitFree(ctx context.Context, s *control.Session, host string, force bool)
 
 // awaitWritten waits while only the kernel of host uses the device, to write what its last user has left. That ends by itself.
 func awaitWritten(ctx context.Context, s *control.Session, host string) error {
-	users := s.Res.ActualPath(host, symlinktree.DeviceUsersLink)
-	return s.Await(ctx, s.Where(), "the kernel on "+host+" has written what the last user of the device left", []string{s.Res.ActualDir(host)},
+	users := schema.DeviceUsers.Of(s.Res, host)
+	return s.Await(ctx, s.Where(), "the kernel on "+host+" has written what the last user of the device left", []string{schema.StatusDir.Of(s.Res, host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
-			v, _ := t.Get(users)
-			return v != kernel.StillWrites, users + " is " + rules.OrMissing(v)
+			return !users.Is(t, kernel.StillWrites), rules.Describe(t, users)
 		})
 }
 
 // Attach opens the disk.
 func Attach(ctx context.Context, s *control.Session) error {
-	if err := applySwitch(s, symlinktree.SwitchAttach, true, false); err != nil {
+	if err := applySwitch(s, schema.Attach, true, false); err != nil {
 		return err
 	}
 	return awaitAttached(ctx, s)
@@ -143,13 +142,13 @@ func Attach(ctx context.Context, s *control.Session) error {
 // Up turns all switches on, and waits until the disk is open.
 func Up(ctx context.Context, s *control.Session) error {
 	var syncErr error
-	for _, name := range []string{symlinktree.SwitchAttach, symlinktree.SwitchConnect, symlinktree.SwitchSync, symlinktree.SwitchAllowReplay} {
-		if name == symlinktree.SwitchSync {
+	for _, sw := range []schema.Flag{schema.Attach, schema.Connect, schema.AllowSync, schema.AllowReplay} {
+		if sw == schema.AllowSync {
 			if syncErr = rules.CheckResumeSync(s.Tree, s.Res, s.Host); syncErr != nil {
 				continue
 			}
 		}
-		if err := applySwitch(s, name, true, false); err != nil {
+		if err := applySwitch(s, sw, true, false); err != nil {
 			return err
 		}
 	}
@@ -174,7 +173,7 @@ func closeDevice(ctx context.Context, s *control.Session, batch []change.Op) err
 		}
 		return s.Apply(batch)
 	}
-	want, _ := s.Tree.Get(s.Res.SystemdWantPath())
+	want := schema.SystemdWant.Of(s.Res).Get(s.Tree)
 	if want != s.Host {
 		if err := act(false); err != nil {
 			return err
@@ -189,7 +188,7 @@ func closeDevice(ctx context.Context, s *control.Session, batch []change.Op) err
 
 // Detach closes the disk.
 func Detach(ctx context.Context, s *control.Session) error {
-	batch, _ := rules.PlanSetSwitch(s.Tree.Snapshot(), s.Res, s.Host, symlinktree.SwitchAttach, false, false)
+	batch, _ := rules.PlanSetSwitch(s.Tree.Snapshot(), s.Res, s.Host, schema.Attach, false, false)
 	return closeDevice(ctx, s, batch)
 }
 
@@ -207,9 +206,9 @@ func awaitAttached(ctx context.Context, s *control.Session) error {
 		return switchIsSet(err)
 	}
 	keys := []string{"err-attach", "err-transition", "err-disk"}
-	attached := []control.LinkIs{{Path: s.Res.ActualPath(s.Host, "is-attached"), Want: "1"}}
+	attached := []control.LinkIs{control.Is(schema.IsAttached.Of(s.Res, s.Host), true)}
 	warnAt, warned := s.Env.Clock().Add(warnDelay), false
-	err := s.WhileSwitched(true, symlinktree.SwitchAttach).Await(ctx, s.Where(), "the disk is attached", []string{s.Res.ActualDir(s.Host)}, func(t *symlinktree.Snapshot) (bool, string) {
+	err := s.WhileSwitched(true, schema.Attach).Await(ctx, s.Where(), "the disk is attached", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
 		missing := control.Unmet(t, attached)
 		if missing == "" || warned {
 			return missing == "", missing
@@ -236,17 +235,22 @@ func awaitDetached(ctx context.Context, s *control.Session) error {
 		s.Warn("marsd is not running on %s: the switch counts from its next start", s.Node)
 		return nil
 	}
-	links := []control.LinkIs{}
-	for _, name := range []string{"is-attached", "if-on", "is-replaying", "is-syncing"} {
-		links = append(links, control.LinkIs{Path: s.Res.ActualPath(s.Host, name), Want: "0"})
-	}
-	if err := s.WhileSwitched(false, symlinktree.SwitchAttach).AwaitLinks(ctx, "the disk is closed", links...); err != nil {
+	if err := awaitOff(ctx, s, schema.IsAttached, schema.DeviceOn, schema.IsReplaying, schema.IsSyncing); err != nil {
 		return err
 	}
 	if !s.DryRun {
 		s.Env.SyncAll()
 	}
 	return nil
+}
+
+// awaitOff waits until the states that show an open disk are off.
+func awaitOff(ctx context.Context, s *control.Session, states ...schema.Flag) error {
+	var links []control.LinkIs
+	for _, state := range states {
+		links = append(links, control.Is(state.Of(s.Res, s.Host), false))
+	}
+	return s.WhileSwitched(false, schema.Attach).AwaitLinks(ctx, "the disk is closed", links...)
 }
 
 // switchIsSet adds to the error of NeedDaemon that the command has set its switch.

@@ -4,6 +4,7 @@ import (
 	"mars/internal/admin/change"
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -11,7 +12,7 @@ import (
 // conditions of package status about that future tree, so the warning agrees with what why will show.
 func warnFlushWaits(s *control.Session, primary string, batch []change.Op) (warned bool) {
 	c := s.Status()
-	if primary == "" || c.Value(s.Res.SyncModePath()) == "" {
+	if primary == "" || !schema.SyncMode.Of(s.Res).Exists(c.Tree) {
 		return false
 	}
 	c.Tree, c.Host = change.After(c.Tree, batch...), primary
@@ -43,5 +44,5 @@ func SetSyncMode(s *control.Session, m symlinktree.SyncMode) error {
 		}
 		s.Warn("it has %d members beside the primary, %d are asked for: %s", others, m.Members, what)
 	}
-	return s.Apply([]change.Op{change.Set(s.Res.SyncModePath(), m.String())})
+	return s.Apply([]change.Op{change.Set(schema.SyncMode.Of(s.Res).To(m))})
 }

@@ -10,6 +10,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -56,7 +57,7 @@ func WaitResource(ctx context.Context, s *control.Session, condition string) err
 	if err != nil {
 		return err
 	}
-	if p, _ := s.Tree.Get(s.Res.PrimaryPath()); c.What == "device" && c.Wanted && p != s.Host {
+	if p := schema.Primary.Of(s.Res).Get(s.Tree); c.What == "device" && c.Wanted && p != s.Host {
 		hint := fmt.Sprintf("designate a primary: marsadm primary %s", s.Res)
 		if status.IsMember(s.Tree, string(s.Res), p) {
 			hint = fmt.Sprintf("on %s: marsadm wait-resource %s is-device", p, s.Res)
@@ -74,7 +75,7 @@ func WaitResource(ctx context.Context, s *control.Session, condition string) err
 			return err
 		}
 	}
-	dirs := []string{s.Res.Dir(), s.Res.ActualDir(s.Host), s.Res.TodoDir(s.Host)}
+	dirs := []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path, schema.TodoDir.Of(s.Res, s.Host).Path}
 	if err := s.Await(ctx, s.Where(), c.Text, dirs, met); err != nil || c.What != "device" || !c.Wanted {
 		return err
 	}
@@ -84,7 +85,7 @@ func WaitResource(ctx context.Context, s *control.Session, condition string) err
 // IsConsistent reports whether the consistency of the disk has the wanted value, and describes the present one.
 func IsConsistent(s *control.Session, wanted bool) (bool, string) {
 	now := s.Status().Consistent(s.Host, true)
-	return now == wanted, "view-is-consistent is " + symlinktree.SwitchValue(now)
+	return now == wanted, "view-is-consistent is " + map[bool]string{false: "0", true: "1"}[now]
 }
 
 // WaitUnused waits until no client has the device open.
@@ -96,5 +97,5 @@ func WaitUnused(ctx context.Context, s *control.Session) error {
 		}
 		s.Detail("users of the device of %s on %s: %v", s.Res, s.Host, err)
 	}
-	return s.AwaitLinks(ctx, "the device is not in use", control.LinkIs{Path: s.Res.ActualPath(s.Host, "open-count"), Want: "0"})
+	return s.AwaitLinks(ctx, "the device is not in use", control.Is(schema.OpenCount.Of(s.Res, s.Host), 0))
 }

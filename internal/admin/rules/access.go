@@ -10,6 +10,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
 	"mars/internal/growth"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -31,7 +32,7 @@ func CheckHost(t status.Tree, host string, force bool) error {
 	if err := symlinktree.ValidName(host); err != nil {
 		return refusal.Usage("--host=%s: %v", host, err)
 	}
-	if !Has(t, symlinktree.IPPath(host)) && !force {
+	if !schema.Address.Of(host).Exists(t) && !force {
 		return refusal.NotFound.New("hosts of this cluster: "+Words(symlinktree.Hosts(t)), "--host=%s: no such host in the cluster", host)
 	}
 	return nil
@@ -39,7 +40,7 @@ func CheckHost(t status.Tree, host string, force bool) error {
 
 // CheckCluster refuses an operation that needs a cluster if node has none.
 func CheckCluster(t status.Tree, node string, a Access) error {
-	switch uuid, ok := t.Get(symlinktree.UUIDPath); {
+	switch uuid, ok := t.Get(schema.UUID.Path); {
 	case a.NoCluster || a.ReadOnly:
 	case !ok:
 		return refusal.New("marsadm create-cluster makes a new one, marsadm join-cluster PEER joins one", "%s belongs to no cluster yet", node)
@@ -57,26 +58,25 @@ func CheckMember(t status.Tree, r symlinktree.Resource, host string, a Access, f
 	if a.AnyResource || a.NewResource || force && (a.Ends || hasLinksOf(t, r, host)) {
 		return nil
 	}
-	if !Has(t, r.DataPath(host)) && !Has(t, r.DevicePath(host)) {
+	if !schema.Disk.Of(r, host).Exists(t) && !schema.Device.Of(r, host).Exists(t) {
 		return refusal.NotFound.New("members: "+Words(status.Members(t, string(r)))+fmt.Sprintf("; marsadm join-resource %s DISK makes this host one", r),
 			"%s is not a member of it", host)
 	}
-	act := Value(t, r.ActSizePath(host))
-	if have, want := symlinktree.LeadingInt(act), growth.Read(t, r, host).Replica; act != "" && have < want {
-		return refusal.New("enlarge the disk", "its disk %s has %d bytes, fewer than the resource's %d", Value(t, r.DataPath(host)), have, want)
+	if have, want := schema.DiskSize.Of(r, host).Read(t), growth.Read(t, r, host).Replica; have.State != schema.Missing && have.V < want {
+		return refusal.New("enlarge the disk", "its disk %s has %d bytes, fewer than the resource's %d", schema.Disk.Of(r, host).Get(t), have.V, want)
 	}
 	return nil
 }
 
 // OnlyGuest reports whether the operation needs a member and host is only a guest.
 func OnlyGuest(t status.Tree, r symlinktree.Resource, host string, a Access) bool {
-	return !a.AnyResource && !a.NewResource && !a.ReadOnly && !a.Guests && Has(t, r.DevicePath(host)) && !Has(t, r.DataPath(host))
+	return !a.AnyResource && !a.NewResource && !a.ReadOnly && !a.Guests && schema.Device.Of(r, host).Exists(t) && !schema.Disk.Of(r, host).Exists(t)
 }
 
 // Exists reports whether a resource has more links than the one of the highest log number.
 func Exists(t status.Tree, res string) bool {
 	r := symlinktree.Resource(res)
-	return slices.ContainsFunc(t.List(r.Dir()), func(e symlinktree.Entry) bool { return e.Path != r.MaxNrPath() })
+	return slices.ContainsFunc(t.List(r.Dir()), func(e symlinktree.Entry) bool { return e.Path != schema.MaxNr.Of(r).Path })
 }
 
 // Known returns the resources of the cluster that exist.

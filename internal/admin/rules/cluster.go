@@ -10,6 +10,7 @@ import (
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
 	"mars/internal/message"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -25,24 +26,24 @@ const (
 
 // clusterDirs makes the directories of a node without resources.
 func clusterDirs(host string) []change.Op {
-	return []change.Op{change.Mkdir("ips"), change.Mkdir("userspace"), change.Mkdir("defaults"), change.Mkdir("defaults-" + host), change.Mkdir("todo-global"), change.Mkdir("actual-" + host)}
+	return change.Mkdirs(schema.AddressDir, schema.UserspaceDir, schema.DefaultsDir, schema.HostDefaultsDir.Of(host), schema.OrdersDir, schema.HostStatusDir.Of(host))
 }
 
 // HostDefaults sets the defaults of a new host.
 func HostDefaults(host string) []change.Op {
 	return []change.Op{
-		change.Set(symlinktree.HostDefaultsPath(host, "sync-limit"), "0"),
-		change.Set(symlinktree.HostDefaultsPath(host, "sync-pref-list"), symlinktree.NoHost),
+		change.Set(schema.SyncLimit.Of(host).To(0)),
+		change.Set(schema.SyncOrder.Of(host).ToEmpty()),
 	}
 }
 
 // PlanCreateCluster makes a cluster of one host.
 func PlanCreateCluster(host, ip string, now symlinktree.Stamp) []change.Op {
 	batch := append(clusterDirs(host),
-		change.Set(symlinktree.ActualPath(host, "marsadm-version"), Version),
-		change.Set(symlinktree.UUIDPath, host+"_"+now.String()))
+		change.Set(schema.AdmVersion.Of(host).To(Version)),
+		change.Set(schema.UUID.To(host+"_"+now.String())))
 	batch = append(batch, HostDefaults(host)...)
-	return append(batch, change.Set(symlinktree.IPPath(host), ip))
+	return append(batch, change.Set(schema.Address.Of(host).To(ip)))
 }
 
 // CheckAddress accepts ADDR, ADDR:PORT and [ADDR6]:PORT.
@@ -72,7 +73,7 @@ type JoinInput struct {
 
 // CheckJoinCluster refuses a join that cannot work.
 func CheckJoinCluster(t status.Tree, in JoinInput) error {
-	switch uuid, ok := t.Get(symlinktree.UUIDPath); {
+	switch uuid, ok := t.Get(schema.UUID.Path); {
 	case in.Peer == in.Host:
 		return refusal.New("name a node of the cluster that this one shall join", "a node cannot join itself")
 	case ok && uuid != symlinktree.AnyUUID:
@@ -81,7 +82,7 @@ func CheckJoinCluster(t status.Tree, in JoinInput) error {
 	if list := status.Resources(t); len(list) > 0 && !in.Force {
 		return refusal.New("stop marsd, empty its root and start it; or --force to keep them", "there are resources here: %s", Words(list))
 	}
-	known, ok := t.Get(symlinktree.IPPath(in.Peer))
+	known, ok := t.Get(schema.Address.Of(in.Peer).Path)
 	if ok && in.PeerIP != "" && known != in.PeerIP && !JoinPending(t) {
 		return refusal.New("give the right one, or none", "%s is known at %s, not %s", in.Peer, known, in.PeerIP)
 	}
@@ -91,7 +92,7 @@ func CheckJoinCluster(t status.Tree, in JoinInput) error {
 // JoinPending reports whether this node has asked to join a cluster and does not have its tree yet. The peer and addresses of that
 // request may be wrong.
 func JoinPending(t status.Tree) bool {
-	uuid, _ := t.Get(symlinktree.UUIDPath)
+	uuid := schema.UUID.Get(t)
 	return uuid == symlinktree.AnyUUID
 }
 
@@ -102,7 +103,7 @@ func PlanCancelJoin(t status.Tree, paths []string, keep ...string) []change.Op {
 	var batch []change.Op
 	for _, p := range paths {
 		e, ok := t.Entry(p)
-		if _, live := t.Get(p); ok && live && !slices.Contains(keep, p) && (p == symlinktree.UUIDPath || e.Stamp < endOfPreliminary) {
+		if _, live := t.Get(p); ok && live && !slices.Contains(keep, p) && (p == schema.UUID.Path || e.Stamp < endOfPreliminary) {
 			batch = append(batch, change.SetAt(p, symlinktree.Deleted, e.Stamp+1))
 		}
 	}
@@ -112,7 +113,7 @@ func PlanCancelJoin(t status.Tree, paths []string, keep ...string) []change.Op {
 // AddressPaths returns the paths of the address links of all hosts.
 func AddressPaths(t status.Tree) (paths []string) {
 	for _, h := range status.Hosts(t) {
-		paths = append(paths, symlinktree.IPPath(h))
+		paths = append(paths, schema.Address.Of(h).Path)
 	}
 	return paths
 }
@@ -121,15 +122,15 @@ func AddressPaths(t status.Tree) (paths []string) {
 func PlanJoinCluster(t status.Tree, in JoinInput) []change.Op {
 	batch := clusterDirs(in.Host)
 	if JoinPending(t) { // the earlier request may have named another peer
-		batch = append(batch, PlanCancelJoin(t, AddressPaths(t), symlinktree.IPPath(in.Host), symlinktree.IPPath(in.Peer))...)
+		batch = append(batch, PlanCancelJoin(t, AddressPaths(t), schema.Address.Of(in.Host).Path, schema.Address.Of(in.Peer).Path)...)
 	}
-	if e, _ := t.Entry(symlinktree.UUIDPath); e.Value == "" || e.IsDeleted() {
-		batch = append(batch, change.SetAt(symlinktree.UUIDPath, symlinktree.AnyUUID, max(Preliminary, e.Stamp+1)))
+	if e := schema.UUID.Read(t); e.State == schema.Missing {
+		batch = append(batch, change.SetAt(schema.UUID.Path, symlinktree.AnyUUID, max(Preliminary, e.Stamp+1)))
 	}
 	for _, o := range []change.Op{
-		change.SetAt(symlinktree.IPPath(in.Host), in.IP, Preliminary),
-		change.SetAt(symlinktree.IPPath(in.Peer), in.PeerIP, Preliminary),
-		change.SetAt(symlinktree.ActualPath(in.Host, "marsadm-version"), Version, Preliminary),
+		change.SetAt(schema.Address.Of(in.Host).Path, in.IP, Preliminary),
+		change.SetAt(schema.Address.Of(in.Peer).Path, in.PeerIP, Preliminary),
+		change.SetAt(schema.AdmVersion.Of(in.Host).Path, Version, Preliminary),
 	} {
 		old, known := t.Get(o.Path)
 		if o.Value == "" || known && (old == o.Value || !JoinPending(t)) {
@@ -147,14 +148,14 @@ func PlanJoinCluster(t status.Tree, in JoinInput) []change.Op {
 func CheckLeaveCluster(t status.Tree, host string, force bool) error {
 	var mine []string
 	for _, r := range status.Resources(t) {
-		if _, ok := t.Get(symlinktree.Resource(r).DataPath(host)); ok {
+		if schema.Disk.Of(symlinktree.Resource(r), host).Exists(t) {
 			mine = append(mine, r)
 		}
 	}
 	if len(mine) > 0 && !force {
 		return refusal.InUse.New("marsadm leave-resource first, or --force", "%s is a member of resources: %s", host, Words(mine))
 	}
-	if _, ok := t.Get(symlinktree.IPPath(host)); !ok && !force {
+	if !schema.Address.Of(host).Exists(t) && !force {
 		return refusal.NotFound.New("", "%s is not a member of the cluster", host)
 	}
 	return nil
@@ -173,9 +174,9 @@ func PlanLeaveCluster(t status.Tree, host, node string) []change.Op {
 	}
 	if host != node {
 		// A dead host cannot delete its own status links.
-		for _, e := range t.List(symlinktree.ActualDir(host)) {
+		for _, e := range t.List(schema.HostStatusDir.Of(host).Path) {
 			batch = append(batch, change.Delete(e.Path))
 		}
 	}
-	return append(batch, change.Delete(symlinktree.IPPath(host)))
+	return append(batch, change.Delete(schema.Address.Of(host).Path))
 }

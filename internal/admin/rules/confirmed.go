@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -13,7 +14,7 @@ import (
 
 // joinCommand returns the command that makes the disk of an unconfirmed secondary a replica again.
 func joinCommand(t status.Tree, r symlinktree.Resource, host string) string {
-	disk, _ := t.Get(r.DataPath(host))
+	disk := schema.Disk.Of(r, host).Get(t)
 	return fmt.Sprintf("marsadm join-resource %s %s", r, disk)
 }
 

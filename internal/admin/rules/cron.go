@@ -2,11 +2,11 @@ package rules
 
 import (
 	"path/filepath"
-	"strings"
 	"time"
 
 	"mars/cluster/status"
 	"mars/internal/admin/change"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -20,16 +20,11 @@ func PlanAutoclean(t status.Tree, r symlinktree.Resource, limit symlinktree.Stam
 	}
 	var batch []change.Op
 	for _, e := range t.List(r.Dir()) {
-		name := filepath.Base(e.Path)
-		if e.Stamp >= limit || e.Value == symlinktree.Deleted {
-			continue
-		}
-		for _, prefix := range []string{"data", "device", "replay", "syncstatus", "syncpos", "actsize", "skip-check", "verifystatus", "connect", "syncfrom", "syncsource", "resync"} {
-			if h, ok := symlinktree.HostOf(name, prefix); ok && !known[h] {
-				batch = append(batch, change.Delete(e.Path))
-			}
-		}
-		if _, h, ok := symlinktree.NumberedOf(name, "version"); ok && !known[h] && !Has(t, r.ReplayPath(h)) {
+		p := schema.Find(e.Path)
+		switch {
+		case e.Stamp >= limit, p.Host == "", known[p.Host]:
+		case p.Row == schema.Lineage.Row, p.Row == schema.Faked.Row: // they describe data that members can still have
+		case p.Row != schema.Version.Row || !schema.Replay.Of(r, p.Host).Exists(t):
 			batch = append(batch, change.Delete(e.Path))
 		}
 	}
@@ -53,13 +48,13 @@ func Purgeable(t status.Tree, list []string, only bool) []string {
 // PlanLeftoverLogs deletes the logs of a deleted resource on this node. delete-resource could list only those on the host where it ran.
 // An empty log newer than limit may belong to a new resource of the same name.
 func PlanLeftoverLogs(t status.Tree, r symlinktree.Resource, logs []logfile.Info, limit time.Time) []change.Op {
-	if e, ok := t.Entry(r.SizePath()); !ok || e.Value != symlinktree.Deleted || len(status.Peers(t, string(r))) > 0 {
+	if !schema.Size.Of(r).Read(t).Deleted || len(status.Peers(t, string(r))) > 0 {
 		return nil
 	}
 	var batch []change.Op
 	for _, l := range logs {
 		if l.Size > 0 || l.ModTime.Before(limit) {
-			batch = append(batch, change.Delete(r.Path(l.Name.String())))
+			batch = append(batch, change.Delete(schema.Log.For(r, l.Name).Path))
 		}
 	}
 	return batch
@@ -69,8 +64,8 @@ func PlanLeftoverLogs(t status.Tree, r symlinktree.Resource, logs []logfile.Info
 func GlobalDirs(t status.Tree) []string {
 	dirs := []string{""}
 	for _, d := range t.Dirs("") {
-		if !strings.HasPrefix(filepath.Base(d), "resource-") {
-			dirs = append(dirs, filepath.Base(d))
+		if !schema.ResourceDir.Matches(d) {
+			dirs = append(dirs, d)
 		}
 	}
 	return dirs
@@ -80,7 +75,7 @@ func GlobalDirs(t status.Tree) []string {
 func ResourceDirs(t status.Tree, r symlinktree.Resource) []string {
 	dirs := []string{r.Dir()}
 	for _, d := range t.Dirs(r.Dir()) {
-		dirs = append(dirs, r.Path(filepath.Base(d)))
+		dirs = append(dirs, filepath.Join(r.Dir(), d))
 	}
 	return dirs
 }
@@ -104,7 +99,7 @@ func tombstones(snap *symlinktree.Snapshot, dirs []string, limit, ipLimit symlin
 	var batch []change.Op
 	for _, dir := range dirs {
 		for _, e := range snap.Dir(dir) {
-			if e.IsDeleted() && e.Stamp < limit && (dir != "ips" || e.Stamp < ipLimit) {
+			if e.IsDeleted() && e.Stamp < limit && (dir != schema.AddressDir.Path || e.Stamp < ipLimit) {
 				batch = append(batch, change.Unlink(e.Path))
 			}
 		}
@@ -114,7 +109,7 @@ func tombstones(snap *symlinktree.Snapshot, dirs []string, limit, ipLimit symlin
 
 // PlanClearDeletion deletes the link that orders all members to delete the resource, once all hosts have received it.
 func PlanClearDeletion(t status.Tree, r symlinktree.Resource, limit symlinktree.Stamp) []change.Op {
-	if e, ok := t.Entry(r.DeletedPath()); ok && !e.IsDeleted() && e.Stamp < limit {
+	if e, ok := t.Entry(schema.Deleted.Of(r).Path); ok && !e.IsDeleted() && e.Stamp < limit {
 		return []change.Op{change.Delete(e.Path)}
 	}
 	return nil
@@ -129,13 +124,13 @@ func PlanRemoveResourceDir(snap *symlinktree.Snapshot, r symlinktree.Resource, l
 	}
 	for _, dir := range ResourceDirs(snap, r) {
 		for _, e := range snap.Dir(dir) {
-			if e.Path != r.MaxNrPath() || e.Stamp >= limit {
+			if e.Path != schema.MaxNr.Of(r).Path || e.Stamp >= limit {
 				return nil
 			}
 		}
 	}
-	if Has(snap, r.MaxNrPath()) {
-		return []change.Op{change.Delete(r.MaxNrPath())}
+	if schema.MaxNr.Of(r).Exists(snap) {
+		return []change.Op{change.Delete(schema.MaxNr.Of(r).Path)}
 	}
 	return []change.Op{change.Rmdir(r.Dir())}
 }

@@ -9,7 +9,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
-	"mars/internal/takeover"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -71,7 +71,7 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 	if err := checkBranch(t, r, host, f.Old); err != nil {
 		return f, err
 	}
-	if !written && answers(f.Old) && !isPrimary(t, r, f.Old) && Has(t, r.DataPath(reach.Writer)) {
+	if !written && answers(f.Old) && !schema.IsPrimary.Of(r, f.Old).Get(t) && schema.Disk.Of(r, reach.Writer).Exists(t) {
 		f.Old = reach.Writer // the designated member still waits for the writes of that one
 		if err := checkBranch(t, r, host, f.Old); err != nil {
 			return f, err
@@ -83,15 +83,15 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 		return f, nil
 	}
 	for _, m := range status.Members(t, string(r)) {
-		if m != host && answers(m) && isPrimary(t, r, m) && (!in.Force || m != reach.Writer) {
+		if m != host && answers(m) && schema.IsPrimary.Of(r, m).Get(t) && (!in.Force || m != reach.Writer) {
 			return f, refusal.InUse.New(fmt.Sprintf("close its device; or, to go on with its data, on %s: marsadm failover %s", m, r), "%s answers and is still primary", m)
 		}
 	}
 	if err := checkTakeover(t, r, host); err != nil {
 		return f, err
 	}
-	if delay := Value(t, r.TodoPath(host, symlinktree.ReplayDelay)); symlinktree.Switch(delay) && beforeFork(t, r, host, reach.Writer, reach.End) {
-		return f, refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0, then again", r), "%s has to replay past the fork of a split brain first, but replays only what is %s s old", host, delay)
+	if delay := schema.ReplayDelay.Of(r, host).Get(t); delay != 0 && beforeFork(t, r, host, reach.Writer, reach.End) {
+		return f, refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0, then again", r), "%s has to replay past the fork of a split brain first, but replays only what is %d s old", host, delay)
 	}
 	f.Method, f.Reach, f.FetchFirst, f.LostTime = Takeover, reach, written, LostTime(c, reach)
 	f.describeUnknown(c, in.Silent)
@@ -103,14 +103,14 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 
 // Serves reports whether host is the designated and the actual primary.
 func Serves(t status.Tree, r symlinktree.Resource, host string) bool {
-	return isPrimary(t, r, host) && Value(t, r.PrimaryPath()) == host
+	return schema.IsPrimary.Of(r, host).Get(t) && schema.Primary.Of(r).Get(t) == host
 }
 
 // AsPrimary returns the changes of the tree by which host has become the only primary.
 func AsPrimary(t status.Tree, r symlinktree.Resource, host string) []change.Op {
-	batch := []change.Op{change.Set(r.PrimaryPath(), host)}
+	batch := []change.Op{change.Set(schema.Primary.Of(r).To(host))}
 	for _, m := range status.Members(t, string(r)) {
-		batch = append(batch, change.Set(r.ActualPath(m, "is-primary"), symlinktree.SwitchValue(m == host)))
+		batch = append(batch, change.Set(schema.IsPrimary.Of(r, m).To(m == host)))
 	}
 	return batch
 }
@@ -140,25 +140,25 @@ func checkTakeover(t status.Tree, r symlinktree.Resource, host string) error {
 	if err := checkSynced(t, r, host); err != nil {
 		return err
 	}
-	if code := Value(t, r.ActualPath(host, "replay-code")); symlinktree.LeadingInt(code) < 0 {
+	if why := ReplayError(t, r, host); why != "" {
 		return refusal.New(fmt.Sprintf("run it on another member; or, to go on without the rest of the log: %s", ForceHint(r)),
-			"replay has stopped on %s with an error: %s", host, status.ErrnoText(code))
+			"replay has stopped on %s with an error: %s", host, why)
 	}
 	return nil
 }
 
 // PlanResume turns on fetch and replay of host, where they are off.
 func PlanResume(t status.Tree, r symlinktree.Resource, host string) []change.Op {
-	fetch, _ := PlanSetSwitch(t, r, host, symlinktree.SwitchConnect, true, false)
-	replay, _ := PlanSetSwitch(t, r, host, symlinktree.SwitchAllowReplay, true, false)
+	fetch, _ := PlanSetSwitch(t, r, host, schema.Connect, true, false)
+	replay, _ := PlanSetSwitch(t, r, host, schema.AllowReplay, true, false)
 	return append(fetch, replay...)
 }
 
 // PlanTakeover designates host, accepts the loss of all writes after end, and lets the services follow.
 func PlanTakeover(t status.Tree, r symlinktree.Resource, host string, end logfile.Position) []change.Op {
-	batch := append(PlanDesignate(t, r, host), change.Set(r.TodoPath(host, takeover.AcceptLoss), end.String()))
+	batch := append(PlanDesignate(t, r, host), change.Set(schema.AcceptLoss.Of(r, host).To(end)))
 	if ServicesMove(t, r) {
-		batch = append(batch, change.Set(r.SystemdWantPath(), host))
+		batch = append(batch, change.Set(schema.SystemdWant.Of(r).To(host)))
 	}
 	return batch
 }
@@ -167,8 +167,8 @@ func PlanTakeover(t status.Tree, r symlinktree.Resource, host string, end logfil
 // fetch on, the force is about a damaged own log or another disk, and marsd still waits for the other members.
 func PlanForce(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	batch := PlanDesignate(t, r, host)
-	if at, known := history.Read(t, r).Stands(host); known && !symlinktree.Switch(Value(t, r.TodoPath(host, symlinktree.SwitchConnect))) {
-		batch = append(batch, change.Set(r.TodoPath(host, takeover.AcceptLoss), at.String()))
+	if at, known := history.Read(t, r).Stands(host); known && !schema.Connect.Of(r, host).Get(t) {
+		batch = append(batch, change.Set(schema.AcceptLoss.Of(r, host).To(at)))
 	}
 	return batch
 }

@@ -2,13 +2,13 @@ package rules
 
 import (
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 	"time"
 
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -23,9 +23,9 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	}
 	f.Silence = c.Contact(f.Old).Silence.Round(time.Millisecond)
 	f.WithSilent = f.Lost - ReachOf(t, r, c.Host, []string{f.Old}).Lost
-	mode, err := symlinktree.ParseSyncMode(Value(t, r.ActualPath(f.Old, symlinktree.SyncModeLink)))
-	degraded, _ := symlinktree.ParseStamp(Value(t, r.ActualPath(f.Old, symlinktree.SyncDegradedLink)))
-	f.SyncMode = err == nil && mode.Members > 0 && mode.Patience == 0
+	mode, ok := schema.SyncModeInForce.Of(r, f.Old).Lookup(t)
+	degraded := schema.SyncDegraded.Of(r, f.Old).Get(t)
+	f.SyncMode = ok && mode.Members > 0 && mode.Patience == 0
 	f.KeepsConfirmed = f.SyncMode && degraded == 0 && f.Fuller == "" && !f.Unlogged && missingConfirmers(t, r, c.Host, f.Old, silent) < mode.Members
 	if f.KeepsConfirmed || SteppedDown(t, r, f.Old) {
 		return
@@ -44,7 +44,7 @@ func checkLeastLoss(t status.Tree, r symlinktree.Resource, host string, f Failov
 	force := fmt.Sprintf("; marsadm failover --force %s goes on without them", r)
 	switch m := f.Fuller; {
 	case in.Force:
-	case m != "" && !isAttached(t, r, m):
+	case m != "" && !schema.IsAttached.Of(r, m).Get(t):
 		return refusal.WouldLoseData.New(fmt.Sprintf("on %s: marsadm up %s, then again", m, r)+force, "%s has writes that %s lacks, but its disk is detached", m, host)
 	case m != "":
 		return refusal.WouldLoseData.New("run it on "+m+force, "%s has writes that %s lacks and cannot fetch", m, host)
@@ -73,9 +73,9 @@ func checkLoss(r symlinktree.Resource, f Failover, limit *time.Duration) error {
 
 // SteppedDown reports whether old has stepped down on an order, so that it cannot have written since.
 func SteppedDown(t status.Tree, r symlinktree.Resource, old string) bool {
-	order, _ := t.Entry(r.PrimaryPath())
-	return order.Value != old && !isPrimary(t, r, old) && Value(t, r.ActualPath(old, symlinktree.LogRecovered)) != "0" &&
-		Value(t, r.ActualPath(old, symlinktree.KnownOrder)) == order.Stamp.String()
+	order, _ := t.Entry(schema.Primary.Of(r).Path)
+	return order.Value != old && !schema.IsPrimary.Of(r, old).Get(t) && !schema.LogRecovered.Of(r, old).Is(t, false) &&
+		schema.KnownOrder.Of(r, old).Is(t, order.Stamp)
 }
 
 // unknownWrites describes the writes that may exist beside those that the tree tells of.
@@ -85,7 +85,7 @@ func unknownWrites(c *status.Context, old string, silent []string) (list []strin
 		switch k := c.Contact(m); {
 		case m == c.Host:
 		case !slices.Contains(silent, m):
-			if isPrimary(t, r, m) && openClients(t, r, m) > 0 {
+			if schema.IsPrimary.Of(r, m).Get(t) && schema.OpenCount.Of(r, m).Get(t) > 0 {
 				list = append(list, fmt.Sprintf("%s still serves its clients: all that they write from now on", m))
 			}
 		case m == old && SteppedDown(t, r, old):
@@ -104,8 +104,7 @@ func unknownWrites(c *status.Context, old string, silent []string) (list []strin
 // member that has left, or that has begun a full sync, does not have these logs any more.
 func missingConfirmers(t status.Tree, r symlinktree.Resource, host, old string, silent []string) (n int) {
 	for _, m := range hostsWithDisk(t, r) {
-		data, _ := t.Entry(r.DataPath(m))
-		if m != old && m != host && (data.IsDeleted() || slices.Contains(silent, m) || !isAttached(t, r, m) || checkSynced(t, r, m) != nil) {
+		if m != old && m != host && (schema.Disk.Of(r, m).Read(t).Deleted || slices.Contains(silent, m) || !schema.IsAttached.Of(r, m).Get(t) || checkSynced(t, r, m) != nil) {
 			n++
 		}
 	}
@@ -120,10 +119,8 @@ func hostsWithDisk(t status.Tree, r symlinktree.Resource) (hosts []string) {
 	}); ok { // with tombstones
 		entries = all.Dir(r.Dir())
 	}
-	for _, e := range entries {
-		if m, ok := symlinktree.HostOf(path.Base(e.Path), "data"); ok {
-			hosts = append(hosts, m)
-		}
+	for at := range schema.Disk.In(entries) {
+		hosts = append(hosts, at.Host)
 	}
 	return hosts
 }

@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -13,7 +14,7 @@ func CheckGuest(t status.Tree, r symlinktree.Resource, host string) error {
 	switch {
 	case status.IsMember(t, string(r), host):
 		return refusal.New(fmt.Sprintf("marsadm leave-resource %s", r), "%s is a member of it, not a guest", host)
-	case !Has(t, r.DevicePath(host)):
+	case !schema.Device.Of(r, host).Exists(t):
 		return refusal.NotFound.New("", "%s is no guest of it", host)
 	}
 	return nil

@@ -2,17 +2,17 @@ package rules
 
 import (
 	"fmt"
-	"path/filepath"
 
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
 // CheckInvalidate refuses to invalidate a replica that cannot be copied again.
 func CheckInvalidate(t status.Tree, r symlinktree.Resource, host string, force bool) error {
-	if !Has(t, r.DataPath(host)) {
+	if !schema.Disk.Of(r, host).Exists(t) {
 		return refusal.NotFound.New(fmt.Sprintf("marsadm join-resource %s DISK", r), "%s does not store it", host)
 	}
 	if err := checkConfirmed(t, r, host); err != nil {
@@ -28,24 +28,24 @@ func CheckInvalidate(t status.Tree, r symlinktree.Resource, host string, force b
 // PlanDiscardReplica marks nothing of the disk as synced, and deletes the position of host and its version links from the log of the
 // source on.
 func PlanDiscardReplica(t status.Tree, r symlinktree.Resource, host string, src Source) []change.Op {
-	batch := []change.Op{change.Set(r.SyncStatusPath(host), "0")}
-	for _, e := range t.List(r.Dir()) {
-		if n, h, ok := symlinktree.NumberedOf(filepath.Base(e.Path), "version"); ok && h == host && n >= src.Replay.Seq {
+	batch := []change.Op{change.Set(schema.SyncStatus.Of(r, host).To(0))}
+	for at, e := range schema.Version.In(t.List(r.Dir())) {
+		if at.Host == host && at.Seq >= src.Replay.Seq {
 			batch = append(batch, change.Delete(e.Path))
 		}
 	}
-	batch = append(batch, DeleteAll(t, r.SyncPosPath(host))...)
-	return append(batch, change.Delete(r.ReplayPath(host)))
+	batch = append(batch, DeleteAll(t, schema.SyncPos.Of(r, host).Path)...)
+	return append(batch, change.Delete(schema.Replay.Of(r, host).Path))
 }
 
 // CloseOrder has the switches in the order in which closeDisk turns them off.
-var CloseOrder = []string{symlinktree.SwitchAttach, symlinktree.SwitchSync, symlinktree.SwitchConnect, symlinktree.SwitchAllowReplay}
+var CloseOrder = []schema.Flag{schema.Attach, schema.AllowSync, schema.Connect, schema.AllowReplay}
 
 // PlanRestoreSwitches returns the operations that restore the present switches of a host.
 func PlanRestoreSwitches(t status.Tree, r symlinktree.Resource, host string) (back []change.Op) {
 	for _, sw := range CloseOrder {
-		if v, ok := t.Get(r.TodoPath(host, sw)); ok {
-			back = append(back, change.Set(r.TodoPath(host, sw), v))
+		if link := sw.Of(r, host); link.Exists(t) {
+			back = append(back, change.Set(link.Path, link.Text(t)))
 		}
 	}
 	return back

@@ -1,15 +1,16 @@
 package rules
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
-	"path"
 	"slices"
-	"strconv"
 
 	"mars/cluster/history"
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -22,7 +23,7 @@ type Source struct {
 
 // FindSource returns the designated primary and its position, or refuses if no disk can be copied from it.
 func FindSource(t status.Tree, r symlinktree.Resource, host string) (Source, error) {
-	p, _ := t.Get(r.PrimaryPath())
+	p := schema.Primary.Of(r).Get(t)
 	hint := fmt.Sprintf("make a member that has the right data primary: marsadm primary %s", r)
 	switch {
 	case p == "" || p == symlinktree.NoHost:
@@ -31,16 +32,16 @@ func FindSource(t status.Tree, r symlinktree.Resource, host string) (Source, err
 		return Source{}, refusal.New(hint, "%s is its designated primary itself", host)
 	case status.Unconfirmed(t, string(r), p):
 		return Source{}, refusal.New(hint, "its designated primary %s does not have the disk any more that it was primary with", p)
-	case status.OtherDisk(t, string(r), p) && !isAttached(t, r, p):
+	case status.OtherDisk(t, string(r), p) && !schema.IsAttached.Of(r, p).Get(t):
 		return Source{}, refusal.New(fmt.Sprintf("marsadm why %s", r), "its designated primary %s does not have its own disk, so there is nothing to copy from", p)
 	}
-	if v, _ := t.Get(r.ActualPath(p, "has-emergency")); symlinktree.Switch(v) {
+	if schema.HasEmergency.Of(r, p).Get(t) {
 		return Source{}, refusal.New("free space on "+p+" and wait until it is over", "its primary %s is in emergency mode", p)
 	}
-	v, _ := t.Get(r.ReplayPath(p))
-	rep, err := symlinktree.ParseReplay(v)
-	if err != nil {
-		return Source{}, refusal.New("marsadm wait-cluster fetches the latest news", "the position of its primary %s is not known: %v", p, err)
+	at := schema.Replay.Of(r, p).Read(t)
+	rep := at.V
+	if at.State != schema.Present {
+		return Source{}, refusal.New("marsadm wait-cluster fetches the latest news", "the position of its primary %s is not known: %v", p, cmp.Or(at.Err, errors.New("its replay link is missing")))
 	}
 	return Source{p, rep}, nil
 }
@@ -49,15 +50,15 @@ func FindSource(t status.Tree, r symlinktree.Resource, host string) (Source, err
 // log is that of the replay link of the primary: while the primary recovers, it can be one of another host.
 func PlanStartOver(t status.Tree, r symlinktree.Resource, host string, src Source) ([]change.Op, error) {
 	log := logfile.Name{Seq: src.Replay.Seq, Host: src.Replay.Origin}
-	batch := []change.Op{change.Set(r.ReplayPath(host), symlinktree.Replay{Seq: log.Seq, Origin: log.Host}.String())}
+	batch := []change.Op{change.Set(schema.Replay.Of(r, host).To(symlinktree.Replay{Seq: log.Seq, Origin: log.Host}))}
 	links := history.Read(t, r).Foot(src.Host, log)
 	for _, l := range slices.Backward(links) {
-		batch = append(batch, change.Set(r.VersionPath(l.Seq, host), l.String()))
+		batch = append(batch, change.Set(schema.Version.Of(r, l.Seq, host).To(l)))
 	}
 	if len(links) == 0 {
 		return nil, refusal.New("marsadm wait-cluster fetches the latest news", "the version links of its primary %s for log %d are not known", src.Host, log.Seq)
 	}
-	return append(batch, change.Set(r.SkipCheckPath(host), strconv.Itoa(log.Seq))), nil
+	return append(batch, change.Set(schema.SkipCheck.Of(r, host).To(schema.FirstLog{Seq: log.Seq}))), nil
 }
 
 // JoinResourceInput has what a plan for joining a resource depends on beside the tree.
@@ -73,20 +74,19 @@ type JoinResourceInput struct {
 // CheckJoin refuses a join that cannot work. It runs twice: with the links that are known here, and after the latest ones have arrived.
 func CheckJoin(t status.Tree, in JoinResourceInput) error {
 	r, h := in.Res, in.Host
-	if Has(t, r.DataPath(h)) && !in.Force && !status.Unconfirmed(t, string(r), h) {
+	if schema.Disk.Of(r, h).Exists(t) && !in.Force && !status.Unconfirmed(t, string(r), h) {
 		return refusal.Exists.New(fmt.Sprintf("marsadm invalidate %s copies everything again", r), "%s is a member already", h)
 	}
-	if !Has(t, symlinktree.IPPath(h)) {
+	if !schema.Address.Of(h).Exists(t) {
 		return refusal.New("", "%s has no address link in the cluster", h)
 	}
 	if err := CheckDiskUse(t, r, h, in.Disk); err != nil {
 		return err
 	}
-	text, known := t.Get(r.SizePath())
-	if !known {
+	if !schema.Size.Of(r).Exists(t) {
 		return refusal.NotFound.New("resources known here: "+Words(status.Resources(t)), "no such resource in the cluster")
 	}
-	size := symlinktree.LeadingInt(text)
+	size := schema.Size.Of(r).Get(t)
 	switch {
 	case in.Size != 0 && in.Size != size:
 		return refusal.New("leave the size out", "its size is %d, not %d", size, in.Size)
@@ -103,9 +103,9 @@ func CheckJoin(t status.Tree, in JoinResourceInput) error {
 // PlanActivate makes the host a guest, so that marsd gets all links of the resource.
 func PlanActivate(in JoinResourceInput) []change.Op {
 	return []change.Op{
-		change.Mkdir(in.Res.ActualDir(in.Host)),
-		change.Set(in.Res.DevicePath(in.Host), in.Device),
-		change.Set(in.Res.ActualPath(in.Host, "if-on"), "0"),
+		change.Mkdir(schema.StatusDir.Of(in.Res, in.Host).Path),
+		change.Set(schema.Device.Of(in.Res, in.Host).To(in.Device)),
+		change.Set(schema.DeviceOn.Of(in.Res, in.Host).To(false)),
 	}
 }
 
@@ -120,13 +120,13 @@ func PlanJoin(t status.Tree, in JoinResourceInput) ([]change.Op, error) {
 	if err != nil {
 		return nil, err
 	}
-	batch := append(memberDirs(r, h), change.Set(r.SyncStatusPath(h), "0"))
+	batch := append(memberDirs(r, h), change.Set(schema.SyncStatus.Of(r, h).To(0)))
 	// With --force: links about the old disk go before the new one is named.
-	batch = append(batch, DeleteAll(t, r.ResyncPath(h), r.SyncPosPath(h), r.SyncSourcePath(h))...)
+	batch = append(batch, DeleteAll(t, schema.Resync.Of(r, h).Path, schema.SyncPos.Of(r, h).Path, schema.SyncSource.Of(r, h).Path)...)
 	batch = append(batch, memberLinks(r, h, in.Path, in.Device)...)
 	if status.Unconfirmed(t, string(r), h) {
-		for _, e := range t.List(r.Dir()) {
-			if _, host, ok := symlinktree.NumberedOf(path.Base(e.Path), "version"); ok && host == h {
+		for at, e := range schema.Version.In(t.List(r.Dir())) {
+			if at.Host == h {
 				batch = append(batch, change.Delete(e.Path))
 			}
 		}

@@ -2,11 +2,11 @@ package rules
 
 import (
 	"fmt"
-	"path/filepath"
 	"time"
 
 	"mars/cluster/history"
 	"mars/cluster/status"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -35,11 +35,11 @@ func LogsOnlyAt(t status.Tree, r symlinktree.Resource, host string) Loss {
 		l.Logs = append(l.Logs, part.Log.String())
 	}
 	var newest, known symlinktree.Stamp
-	for _, e := range t.List(r.Dir()) {
-		switch _, by, ok := symlinktree.NumberedOf(filepath.Base(e.Path), "version"); {
-		case ok && by == host:
+	for at, e := range schema.Version.In(t.List(r.Dir())) {
+		switch {
+		case at.Host == host:
 			newest = max(newest, e.Stamp)
-		case ok && Has(t, r.ReplayPath(by)):
+		case schema.Replay.Of(r, at.Host).Exists(t):
 			known = max(known, e.Stamp)
 		}
 	}
@@ -68,7 +68,7 @@ func UnloggedOnlyAt(t status.Tree, r symlinktree.Resource, host string) (only bo
 // its published length is older.
 func OnlyUnpublished(c *status.Context, l Loss, host string) bool {
 	p := c.Designated()
-	if len(l.Logs) != 1 || p == host || !c.On(c.Actual(p, "is-primary")) || c.Silent(p) || status.LostPrimary(c.Tree, c.Resource()) == p {
+	if len(l.Logs) != 1 || p == host || !schema.IsPrimary.Of(c.Resource(), p).Get(c.Tree) || c.Silent(p) || status.LostPrimary(c.Tree, c.Resource()) == p {
 		return false
 	}
 	log, err := logfile.ParseName(l.Logs[0])

@@ -2,14 +2,12 @@ package rules
 
 import (
 	"fmt"
-	"path/filepath"
-	"strconv"
 	"time"
 
 	"mars/cluster/history"
 	"mars/cluster/status"
 	"mars/internal/admin/change"
-	"mars/internal/lineage"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -30,9 +28,7 @@ type RotateInput struct {
 // reason.
 func PlanRotate(t status.Tree, in RotateInput) (batch []change.Op, why string) {
 	r, h := in.Res, in.Host
-	isPrimary, _ := t.Get(r.ActualPath(h, "is-primary"))
-	device, _ := t.Get(r.ActualPath(h, "if-on"))
-	if !symlinktree.Switch(isPrimary) && !symlinktree.Switch(device) && !in.Force {
+	if !schema.IsPrimary.Of(r, h).Get(t) && !schema.DeviceOn.Of(r, h).Get(t) && !in.Force {
 		return nil, h + " is not primary"
 	}
 	var last logfile.Info
@@ -55,14 +51,14 @@ func PlanRotate(t status.Tree, in RotateInput) (batch []change.Op, why string) {
 		return nil, fmt.Sprintf("there are %d logs already, and %s is not big", own, last.Name)
 	case highest > last.Name.Seq:
 		return nil, fmt.Sprintf("there is a log number %d already", highest)
-	case !Has(t, r.VersionPath(last.Name.Seq, h)) && in.Now.Sub(last.ModTime) > 2*in.Window && !in.Force:
+	case !schema.Version.Of(r, last.Name.Seq, h).Exists(t) && in.Now.Sub(last.ModTime) > 2*in.Window && !in.Force:
 		return nil, "the version link of " + last.Name.String() + " is missing"
 	}
 	next := last.Name.Seq + 1
 	if next > logfile.MaxRotated {
 		return nil, "its log numbers are used up"
 	}
-	return []change.Op{change.CreateLog(r.LogPath(next, h)), change.Set(r.MaxNrPath(), strconv.Itoa(next))}, ""
+	return []change.Op{change.CreateLog(schema.Log.Of(r, next, h).Path), change.Set(schema.MaxNr.Of(r).To(int64(next)))}, ""
 }
 
 // DeleteInput has what a deletion of logs depends on beside the tree.
@@ -86,8 +82,7 @@ func PlanLogDelete(t status.Tree, in DeleteInput) (batch []change.Op, why string
 		return nil, "a member has no replay position (it is joining, or starting over)"
 	}
 	// The disk of this host can be dirty from the log of its position. That log stays even if no member needs it.
-	v, _ := t.Get(r.ReplayPath(in.Host))
-	own, _ := symlinktree.ParseReplay(v)
+	own := schema.Replay.Of(r, in.Host).Get(t)
 	highest := 0
 	for _, l := range in.Logs {
 		highest = max(highest, l.Name.Seq)
@@ -103,7 +98,7 @@ func PlanLogDelete(t status.Tree, in DeleteInput) (batch []change.Op, why string
 			limit = min(limit, l.Name.Seq) // so that its version links stay, too
 			break
 		}
-		batch = append(batch, change.Delete(r.Path(l.Name.String())))
+		batch = append(batch, change.Delete(schema.Log.For(r, l.Name).Path))
 		if in.One {
 			limit = min(limit, l.Name.Seq+1)
 			break
@@ -122,8 +117,9 @@ func planVersionDelete(t status.Tree, in DeleteInput, limit int) []change.Op {
 	young := make(map[int]bool)
 	var order []int
 	for _, e := range t.List(in.Res.Dir()) {
-		n, ok := logNumberOf(e.Path, "version", lineage.LinkPrefix)
-		if !ok || n >= foot {
+		p := schema.Find(e.Path)
+		n := p.Seq
+		if !isLinkOfLog(p) || n >= foot {
 			continue
 		}
 		if byNumber[n] == nil {
@@ -154,15 +150,14 @@ func PlanPurge(t status.Tree, r symlinktree.Resource, host string, logs []logfil
 	var batch []change.Op
 	for _, l := range logs {
 		if !keep[l.Name] && (l.Name.Host == host || foreign) {
-			batch = append(batch, change.Delete(r.Path(l.Name.String())))
+			batch = append(batch, change.Delete(schema.Log.For(r, l.Name).Path))
 		}
 	}
-	for _, e := range t.List(r.Dir()) {
-		n, by, ok := symlinktree.NumberedOf(filepath.Base(e.Path), "version")
-		if !ok || (by != host && !foreign) {
+	for at, e := range schema.Version.In(t.List(r.Dir())) {
+		if at.Host != host && !foreign {
 			continue
 		}
-		if v, readable := h.Link(by, n); readable && neededVersion(keep, by, v, member[by]) {
+		if v, readable := h.Link(at.Host, at.Seq); readable && neededVersion(keep, at.Host, v, member[at.Host]) {
 			continue
 		}
 		batch = append(batch, change.Delete(e.Path))

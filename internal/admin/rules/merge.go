@@ -2,12 +2,12 @@ package rules
 
 import (
 	"maps"
-	"path/filepath"
 	"slices"
 
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -20,16 +20,13 @@ type OtherCluster struct {
 
 // ReadProbe returns the result of a probe, which marsd writes below probe-H.
 func ReadProbe(t status.Tree, host string) OtherCluster {
-	f := OtherCluster{IPs: map[string]string{}}
-	for _, e := range t.List("probe-" + host) {
-		name := filepath.Base(e.Path)
-		if h, ok := symlinktree.HostOf(name, "ip"); ok {
-			f.IPs[h] = e.Value
-		} else if r, ok := symlinktree.HostOf(name, "resource"); ok {
-			f.Resources = append(f.Resources, r)
-		} else if name == "uuid" {
-			f.UUID = e.Value
-		}
+	f := OtherCluster{UUID: schema.ProbedUUID.Of(host).Get(t), IPs: map[string]string{}}
+	links := t.List(schema.ProbeDir.Of(host).Path)
+	for at, e := range schema.ProbedAddress.In(links) {
+		f.IPs[at.Peer] = e.Value
+	}
+	for at := range schema.ProbedResource.In(links) {
+		f.Resources = append(f.Resources, string(at.Res))
 	}
 	slices.SortFunc(f.Resources, status.NaturalCompare)
 	return f
@@ -39,13 +36,13 @@ func ReadProbe(t status.Tree, host string) OtherCluster {
 // instead.
 func CheckMerge(t status.Tree, f OtherCluster) error {
 	for _, h := range status.Hosts(t) {
-		if ip, ok := t.Get(symlinktree.IPPath(h)); ok && f.IPs[h] != "" && f.IPs[h] != ip {
+		if ip := schema.Address.Of(h).Get(t); ip != "" && f.IPs[h] != "" && f.IPs[h] != ip {
 			return refusal.Exists.New("rename one of them", "both clusters have a host %s: %s here, %s there", h, ip, f.IPs[h])
 		}
 	}
 	var both []string
 	for _, r := range f.Resources {
-		if Has(t, symlinktree.Resource(r).SizePath()) {
+		if schema.Size.Of(symlinktree.Resource(r)).Exists(t) {
 			both = append(both, r)
 		}
 	}
@@ -55,44 +52,41 @@ func CheckMerge(t status.Tree, f OtherCluster) error {
 	return nil
 }
 
-// MergeRequest returns the path of the link that lets marsd connect to a node of another cluster.
-func MergeRequest(node string) string { return symlinktree.LocalPath(node, "merge") }
-
 // PlanMerge starts a merge. Nodes that are down now keep the uuid of their old cluster; the links with both uuids admit them later.
 func PlanMerge(t status.Tree, node, peer, addr, uuid string, f OtherCluster) []change.Op {
 	batch := []change.Op{
-		change.Set(symlinktree.TodoGlobalPath("uuid-"+uuid), "1"),
-		change.Set(symlinktree.TodoGlobalPath("uuid-"+f.UUID), "1"),
+		change.Set(schema.MergedUUID.Of(uuid).Path, "1"),
+		change.Set(schema.MergedUUID.Of(f.UUID).Path, "1"),
 	}
-	if !Has(t, symlinktree.IPPath(peer)) {
+	if !schema.Address.Of(peer).Exists(t) {
 		stamp := Preliminary
-		if e, ok := t.Entry(symlinktree.IPPath(peer)); ok && e.Stamp < endOfPreliminary {
+		if e, ok := t.Entry(schema.Address.Of(peer).Path); ok && e.Stamp < endOfPreliminary {
 			stamp = max(stamp, e.Stamp+1) // an earlier merge was cancelled
 		}
-		batch = append(batch, change.SetAt(symlinktree.IPPath(peer), addr, stamp))
+		batch = append(batch, change.SetAt(schema.Address.Of(peer).Path, addr, stamp))
 	}
-	return append(batch, change.Set(MergeRequest(node), peer)) // after this marsd can fetch the address that the peer has in its cluster
+	return append(batch, change.Set(schema.Merge.Of(node).Path, peer)) // after this marsd can fetch the address that the peer has in its cluster
 }
 
 // PlanUnmerge cancels PlanMerge. It returns nil if links of the other cluster have arrived already. before is the tree from before the
 // merge. Any real link with the address of the peer is newer than the tombstone that is written here.
 func PlanUnmerge(before, t status.Tree, peer string, f OtherCluster) (batch []change.Op) {
-	uuid, _ := before.Get(symlinktree.UUIDPath)
-	if now, _ := t.Get(symlinktree.UUIDPath); now != uuid {
+	uuid := schema.UUID.Get(before)
+	if schema.UUID.Get(t) != uuid {
 		return nil
 	}
 	for _, h := range slices.Sorted(maps.Keys(f.IPs)) {
-		e, _ := t.Entry(symlinktree.IPPath(h))
+		e, _ := t.Entry(schema.Address.Of(h).Path)
 		if Has(t, e.Path) && !Has(before, e.Path) && e.Stamp >= endOfPreliminary {
 			return nil
 		}
 	}
 	for _, u := range []string{uuid, f.UUID} {
-		if path := symlinktree.TodoGlobalPath("uuid-" + u); Has(t, path) && !Has(before, path) {
+		if path := schema.MergedUUID.Of(u).Path; Has(t, path) && !Has(before, path) {
 			batch = append(batch, change.Delete(path))
 		}
 	}
-	if e, ok := t.Entry(symlinktree.IPPath(peer)); ok && Has(t, e.Path) && !Has(before, e.Path) {
+	if e, ok := t.Entry(schema.Address.Of(peer).Path); ok && Has(t, e.Path) && !Has(before, e.Path) {
 		batch = append(batch, change.SetAt(e.Path, symlinktree.Deleted, e.Stamp+1))
 	}
 	return batch

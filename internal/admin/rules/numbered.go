@@ -2,13 +2,12 @@ package rules
 
 import (
 	"cmp"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"mars/cluster/status"
 	"mars/internal/admin/change"
-	"mars/internal/lineage"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -29,21 +28,16 @@ type numbered struct {
 	seq int
 }
 
-// logNumberOf returns N of a path whose name is PREFIX-N-HOST, for one of the prefixes.
-func logNumberOf(path string, prefixes ...string) (n int, ok bool) {
-	for _, prefix := range prefixes {
-		if n, _, ok = symlinktree.NumberedOf(filepath.Base(path), prefix); ok {
-			break
-		}
-	}
-	return n, ok
+// isLinkOfLog reports whether p is a version link or a lineage link.
+func isLinkOfLog(p schema.Place) bool {
+	return p.Row == schema.Version.Row || p.Row == schema.Lineage.Row
 }
 
 // numberedTombstones returns the tombstones of logs and of their links, sorted by number.
 func numberedTombstones(snap *symlinktree.Snapshot, r symlinktree.Resource) (list []numbered) {
 	for _, e := range snap.Dir(r.Dir()) {
-		if n, ok := logNumberOf(e.Path, "log", "version", lineage.LinkPrefix); ok && e.IsDeleted() {
-			list = append(list, numbered{e, n})
+		if p := schema.Find(e.Path); e.IsDeleted() && (p.Row == schema.Log.Row || isLinkOfLog(p)) {
+			list = append(list, numbered{e, p.Seq})
 		}
 	}
 	slices.SortStableFunc(list, func(a, b numbered) int { return cmp.Compare(a.seq, b.seq) })
@@ -81,9 +75,8 @@ func PlanPurgeNumbered(snap *symlinktree.Snapshot, r symlinktree.Resource, node 
 // heardAllUntil returns the Lamport time up to which a host has received the links of all others, at most now. An older marsd publishes
 // only the time of its heartbeat.
 func heardAllUntil(t status.Tree, host string, now symlinktree.Stamp) symlinktree.Stamp {
-	for _, name := range []string{"time", symlinktree.HeardLink} {
-		v, _ := t.Get(symlinktree.ActualPath(host, name))
-		if s, err := symlinktree.ParseStamp(v); err == nil {
+	for _, link := range []schema.Link[symlinktree.Stamp]{schema.Time.Of(host), schema.Heard.Of(host)} {
+		if s, ok := link.Lookup(t); ok {
 			now = min(now, s)
 		}
 	}

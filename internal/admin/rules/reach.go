@@ -8,6 +8,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/elapsed"
+	"mars/internal/schema"
 	"mars/internal/takeover"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -30,7 +31,7 @@ type Reach struct {
 // ReachOf follows the history that host should have, log by log. silent are the members that do not answer.
 func ReachOf(t status.Tree, r symlinktree.Resource, host string, silent []string) (x Reach) {
 	if !leaderHasWritten(t, r) {
-		t = change.After(t, change.Set(r.PrimaryPath(), host)) // so that the longest history counts
+		t = change.After(t, change.Set(schema.Primary.Of(r).To(host))) // so that the longest history counts
 	}
 	h := history.Read(t, r)
 	var answering []string
@@ -42,7 +43,7 @@ func ReachOf(t status.Tree, r symlinktree.Resource, host string, silent []string
 	holds := func(m string, p history.Part) int64 {
 		n, ok := takeover.Holds(t, r, h, m, p.Log)
 		// A new replica copies the version link of the log before its first one, but not that log.
-		if !ok || !h.SameBefore(m, p.Log) || int64(p.Log.Seq) < symlinktree.LeadingInt(Value(t, r.SkipCheckPath(m))) {
+		if !ok || !h.SameBefore(m, p.Log) || p.Log.Seq < schema.SkipCheck.Of(r, m).Get(t).Seq {
 			return -1
 		}
 		if p.End >= 0 {
@@ -60,7 +61,7 @@ func ReachOf(t status.Tree, r symlinktree.Resource, host string, silent []string
 		}
 		most := here
 		for _, m := range answering {
-			if n := holds(m, p); getsAll && n > here && isAttached(t, r, m) {
+			if n := holds(m, p); getsAll && n > here && schema.IsAttached.Of(r, m).Get(t) {
 				most = max(most, n)
 				if !slices.Contains(x.Sources, m) {
 					x.Sources = append(x.Sources, m)

@@ -3,26 +3,26 @@ package rules
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
 	"mars/internal/growth"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
 // CheckResize returns the new size, or refuses. wanted is 0 for the largest possible size.
 func CheckResize(t status.Tree, r symlinktree.Resource, host string, wanted int64) (int64, error) {
-	if v, _ := t.Get(r.ActualPath(host, "is-primary")); !symlinktree.Switch(v) {
-		p, _ := t.Get(r.PrimaryPath())
+	if !schema.IsPrimary.Of(r, host).Get(t) {
+		p := schema.Primary.Of(r).Get(t)
 		return 0, refusal.New("run it there", "only the actual primary can enlarge it; designated primary: %s", OrMissing(p))
 	}
 	if s := status.DetectSplit(t, string(r)); s.Found {
 		return 0, refusal.New("resolve it first", "split brain between %s and %s", s.Host1, s.Host2)
 	}
-	now, possible := symlinktree.LeadingInt(Value(t, r.SizePath())), status.PossibleSize(t, string(r))/PageSize*PageSize
+	now, possible := schema.Size.Of(r).Get(t), status.PossibleSize(t, string(r))/PageSize*PageSize
 	if wanted == 0 {
 		wanted = possible
 	}
@@ -43,9 +43,9 @@ func CheckResize(t status.Tree, r symlinktree.Resource, host string, wanted int6
 func DisksBelow(t status.Tree, r symlinktree.Resource, size int64) string {
 	var list []string
 	for _, m := range status.Members(t, string(r)) {
-		if symlinktree.LeadingInt(Value(t, r.ActSizePath(m))) < size {
-			text := Value(t, r.DataPath(m)) + " on " + m
-			if !isAttached(t, r, m) {
+		if schema.DiskSize.Of(r, m).Get(t) < size {
+			text := schema.Disk.Of(r, m).Get(t) + " on " + m
+			if !schema.IsAttached.Of(r, m).Get(t) {
 				text += " (by its last known size: marsd there has to run and attach it first)"
 			}
 			list = append(list, text)
@@ -62,14 +62,13 @@ func CompleteReplicas(t status.Tree, r symlinktree.Resource, host string) []stri
 // PlanResizeKeeping returns the changes that enlarge the device with the content that the disk of host has, in this
 // order. at is the present time.
 func PlanResizeKeeping(t status.Tree, r symlinktree.Resource, host string, size int64, at symlinktree.Stamp) []change.Op {
-	batch, now := DeleteAll(t, growth.RequestPath(r)), growth.Read(t, r, host).Device
+	batch, now := DeleteAll(t, schema.GrowTo.Of(r).Path), growth.Read(t, r, host).Device
 	if growth.Zeroed(t, r).To > now { // another primary was about to enlarge the device
-		batch = append(batch, change.Delete(growth.ZeroedPath(r)))
+		batch = append(batch, change.Delete(schema.GrownByZeroes.Of(r).Path))
 	}
 	// Members that have got the new part in another way, on the other side of a split brain, compare it.
-	faked := growth.Declare(Value(t, r.FakedPath(host)), now)
-	text := strconv.FormatInt(size, 10)
-	return append(batch, change.SetAt(r.FakedPath(host), faked, at), change.Set(r.SyncStatusPath(host), text), change.Set(r.SizePath(), text))
+	faked := growth.Declare(schema.Faked.Of(r, host).Text(t), now)
+	return append(batch, change.SetAt(schema.Faked.Of(r, host).Path, faked, at), change.Set(schema.SyncStatus.Of(r, host).To(size)), change.Set(schema.Size.Of(r).To(size)))
 }
 
 // MissingSize describes why host does not have the size of the device yet, although its replica is complete; empty if it

@@ -5,13 +5,12 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
-	"mars/internal/growth"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -74,50 +73,47 @@ func PlanCreate(t status.Tree, in CreateInput) (CreatePlan, error) {
 	if err := checkCreate(t, in, p.Size); err != nil {
 		return p, err
 	}
-	old, _ := t.Get(r.MaxNrPath())
-	if p.First = firstLog(symlinktree.LeadingInt(old)); p.First == 0 {
-		return p, refusal.New("use another name", "its log numbers are used up (maxnr %s)", old)
+	old := schema.MaxNr.Of(r).Get(t)
+	if p.First = firstLog(old); p.First == 0 {
+		return p, refusal.New("use another name", "its log numbers are used up (maxnr %d)", old)
 	}
 	n := p.First
 	before := symlinktree.Version{Digest: symlinktree.ZeroDigest, Seq: n - 1, Origin: h}
 	now := symlinktree.Version{Digest: symlinktree.ZeroDigest, Seq: n, Origin: h, Prev: before.Head()}
-	sizeText := strconv.FormatInt(p.Size, 10)
-	second := append(memberDirs(r, h), change.Mkdir("userspace"), change.Set(r.BlockSizePath(), strconv.FormatInt(in.Block, 10)))
+	second := append(memberDirs(r, h), change.Mkdir(schema.UserspaceDir.Path), change.Set(schema.BlockSize.Of(r).To(in.Block)))
 	second = append(second, memberLinks(r, h, in.Path, in.Device)...)
 	second = append(second,
-		change.Set(r.PrimaryPath(), h),
-		change.Set(r.LastPrimaryPath(), h),
-		change.Set(r.SyncStatusPath(h), sizeText),
-		change.Set(r.ReplayPath(h), symlinktree.Replay{Seq: n, Origin: h}.String()),
-		change.Set(r.VersionPath(n-1, h), before.String()),
-		change.Set(r.VersionPath(n, h), now.String()),
+		change.Set(schema.Primary.Of(r).To(h)),
+		change.Set(schema.LastPrimary.Of(r).To(h)),
+		change.Set(schema.SyncStatus.Of(r, h).To(p.Size)),
+		change.Set(schema.Replay.Of(r, h).To(symlinktree.Replay{Seq: n, Origin: h})),
+		change.Set(schema.Version.Of(r, n-1, h).To(before)),
+		change.Set(schema.Version.Of(r, n, h).To(now)),
 	)
 	if n > 1 {
-		second = append(second, change.Set(r.SkipCheckPath(h), strconv.Itoa(n)))
+		second = append(second, change.Set(schema.SkipCheck.Of(r, h).To(schema.FirstLog{Seq: n})))
 	}
-	second = append(second, change.Set(r.MaxNrPath(), strconv.Itoa(n)))
+	second = append(second, change.Set(schema.MaxNr.Of(r).To(int64(n))))
 	p.Batches = [][]change.Op{
 		// The log comes first: if two commands run at the same time, one fails there, before it has changed anything.
-		slices.Concat([]change.Op{change.CreateLog(r.LogPath(n, h))}, DeleteAll(t, growth.RequestPath(r), growth.ZeroedPath(r)), []change.Op{change.Set(r.SizePath(), sizeText)}),
+		slices.Concat([]change.Op{change.CreateLog(schema.Log.Of(r, n, h).Path)}, DeleteAll(t, schema.GrowTo.Of(r).Path, schema.GrownByZeroes.Of(r).Path), []change.Op{change.Set(schema.Size.Of(r).To(p.Size))}),
 		second,
-		{change.Set(r.TodoPath(h, symlinktree.SwitchAttach), "1")},
+		{change.Set(schema.Attach.Of(r, h).To(true))},
 	}
 	return p, nil
 }
 
 // memberDirs makes the directories of a member.
 func memberDirs(r symlinktree.Resource, h string) []change.Op {
-	return []change.Op{
-		change.Mkdir(r.Path("userspace")), change.Mkdir(r.Path("defaults")), change.Mkdir(r.Path("defaults-" + h)), change.Mkdir(r.Path("local-" + h)),
-		change.Mkdir(r.ActualDir(h)), change.Mkdir(r.TodoDir(h)),
-	}
+	return change.Mkdirs(schema.ResourceUserspaceDir.Of(r), schema.ResourceDefaultsDir.Of(r), schema.MemberDefaultsDir.Of(r, h),
+		schema.MemberLocalDir.Of(r, h), schema.StatusDir.Of(r, h), schema.TodoDir.Of(r, h))
 }
 
 // memberLinks sets the disk and the device of a new member, and turns all its switches on, except attach, which comes last.
 func memberLinks(r symlinktree.Resource, h, disk, device string) []change.Op {
 	return []change.Op{
-		change.Set(r.DataPath(h), disk), change.Set(r.DevicePath(h), device), change.Set(r.ActualPath(h, "if-on"), "0"), change.Set(r.TodoPath(h, symlinktree.SwitchAttach), "0"),
-		change.Set(r.TodoPath(h, symlinktree.SwitchConnect), "1"), change.Set(r.TodoPath(h, symlinktree.SwitchSync), "1"), change.Set(r.TodoPath(h, symlinktree.SwitchAllowReplay), "1"),
+		change.Set(schema.Disk.Of(r, h).To(disk)), change.Set(schema.Device.Of(r, h).To(device)), change.Set(schema.DeviceOn.Of(r, h).To(false)), change.Set(schema.Attach.Of(r, h).To(false)),
+		change.Set(schema.Connect.Of(r, h).To(true)), change.Set(schema.AllowSync.Of(r, h).To(true)), change.Set(schema.AllowReplay.Of(r, h).To(true)),
 	}
 }
 
@@ -143,7 +139,7 @@ func checkCreate(t status.Tree, in CreateInput, size int64) error {
 // CheckNew refuses to create a resource that has members.
 func CheckNew(t status.Tree, r symlinktree.Resource) error {
 	for _, m := range status.Peers(t, string(r)) {
-		if Has(t, r.ReplayPath(m)) {
+		if schema.Replay.Of(r, m).Exists(t) {
 			return refusal.Exists.New(fmt.Sprintf("marsadm join-resource %s DISK makes this node a further member", r), "it exists already: members %s",
 				Words(status.Members(t, string(r))))
 		}
@@ -158,10 +154,10 @@ func CheckDiskUse(t status.Tree, r symlinktree.Resource, host string, a Disk) er
 		if o == r {
 			continue
 		}
-		if d, ok := t.Get(o.DataPath(host)); ok && d == a.Path {
+		if d, ok := schema.Disk.Of(o, host).Lookup(t); ok && d == a.Path {
 			return refusal.InUse.New("name another disk", "disk %s is used by resource %s", a.Path, o)
 		}
-		if d, ok := t.Get(o.DevicePath(host)); ok && d == a.Device {
+		if schema.Device.Of(o, host).Exists(t) && schema.Device.Of(o, host).Is(t, a.Device) {
 			return refusal.InUse.New("name another device", "device name %s is used by resource %s", a.Device, o)
 		}
 	}
@@ -178,8 +174,8 @@ func checkLeftovers(t status.Tree, r symlinktree.Resource, host string, logs []l
 		}
 	}
 	replaced := status.Unconfirmed(t, string(r), host) // PlanJoin deletes its version links
-	for _, e := range t.List(r.Dir()) {
-		if n, h, ok := symlinktree.NumberedOf(filepath.Base(e.Path), "version"); ok && h == host && n >= from && !replaced {
+	for at, e := range schema.Version.In(t.List(r.Dir())) {
+		if at.Host == host && at.Seq >= from && !replaced {
 			found = append(found, filepath.Base(e.Path))
 		}
 	}
@@ -202,24 +198,23 @@ func CheckDelete(t status.Tree, r symlinktree.Resource, force bool) error {
 
 // DeletionLoss describes the members of a resource that is deleted although it has some.
 func DeletionLoss(t status.Tree, r symlinktree.Resource) string {
-	size, _ := t.Get(r.SizePath())
 	var members []string
 	for _, m := range symlinktree.Members(t, r) {
-		disk, _ := t.Get(r.DataPath(m))
+		disk := schema.Disk.Of(r, m).Get(t)
 		text := m + ": disk " + disk
-		if v, _ := t.Get(r.ActualPath(m, "is-primary")); symlinktree.Switch(v) {
-			text += fmt.Sprintf(", primary, open clients: %d", openClients(t, r, m))
+		if schema.IsPrimary.Of(r, m).Get(t) {
+			text += fmt.Sprintf(", primary, open clients: %d", schema.OpenCount.Of(r, m).Get(t))
 		}
 		members = append(members, text)
 	}
-	bytes := symlinktree.LeadingInt(size)
+	bytes := schema.Size.Of(r).Get(t)
 	return fmt.Sprintf("%s with %d bytes (%s) is taken from its members; their disks stay as they are. %s", r, bytes, status.HumanNumber(float64(bytes)), strings.Join(members, "; "))
 }
 
 // CheckDeviceClosed refuses to delete a resource while its device is open. explicit is set by --force --force and overrides that.
 func CheckDeviceClosed(t status.Tree, r symlinktree.Resource, explicit bool) error {
 	for _, m := range symlinktree.Members(t, r) {
-		if n := openClients(t, r, m); n > 0 && !explicit {
+		if n := schema.OpenCount.Of(r, m).Get(t); n > 0 && !explicit {
 			return refusal.InUse.New(fmt.Sprintf("close the device, or --force --force: then it vanishes as soon as its clients have closed it, and nothing replicates what they write until then; marsadm why %s names them", r),
 				"its device on %s is open (%d)", m, n)
 		}
@@ -232,22 +227,22 @@ func CheckDeviceClosed(t status.Tree, r symlinktree.Resource, explicit bool) err
 func PlanDelete(t status.Tree, r symlinktree.Resource, logs []logfile.Info) []change.Op {
 	var first, batch []change.Op
 	if len(symlinktree.Members(t, r)) > 0 {
-		first = append(first, change.Set(r.DeletedPath(), "1"))
+		first = append(first, change.Set(schema.Deleted.Of(r).To("1")))
 	}
 	for _, dir := range t.Dirs(r.Dir()) {
-		for _, e := range t.List(r.Path(filepath.Base(dir))) {
-			if symlinktree.Replicated(e.Path) && e.Path != r.DeletedPath() {
+		for _, e := range t.List(filepath.Join(r.Dir(), dir)) {
+			if symlinktree.Replicated(e.Path) && e.Path != schema.Deleted.Of(r).Path {
 				batch = append(batch, change.Delete(e.Path))
 			}
 		}
 	}
 	for _, l := range logs {
-		batch = append(batch, change.Delete(r.Path(l.Name.String())))
+		batch = append(batch, change.Delete(schema.Log.For(r, l.Name).Path))
 	}
 	for _, e := range t.List(r.Dir()) {
-		if _, member := symlinktree.HostOf(filepath.Base(e.Path), "data"); member {
+		if schema.Disk.Matches(e.Path) {
 			first = append(first, change.Delete(e.Path))
-		} else if e.Path != r.MaxNrPath() {
+		} else if e.Path != schema.MaxNr.Of(r).Path {
 			batch = append(batch, change.Delete(e.Path))
 		}
 	}
@@ -256,7 +251,7 @@ func PlanDelete(t status.Tree, r symlinktree.Resource, logs []logfile.Info) []ch
 
 // CheckLeave refuses unless host is a member that is down and not primary. elsewhere is set if the command runs on another host.
 func CheckLeave(t status.Tree, r symlinktree.Resource, host string, elsewhere, force bool) error {
-	if !Has(t, r.DataPath(host)) && !Has(t, r.ReplayPath(host)) && !force {
+	if !schema.Disk.Of(r, host).Exists(t) && !schema.Replay.Of(r, host).Exists(t) && !force {
 		return refusal.NotFound.New("", "%s does not store it", host)
 	}
 	if status.Unconfirmed(t, string(r), host) {
@@ -273,15 +268,14 @@ func CheckLeave(t status.Tree, r symlinktree.Resource, host string, elsewhere, f
 		gone = "; or --force, if marsd will never run on " + host + " again"
 	}
 	// Not all links in this directory are switches: there are limits and delays, too.
-	for _, sw := range []string{symlinktree.SwitchAllowReplay, symlinktree.SwitchAttach, symlinktree.SwitchConnect, symlinktree.SwitchSync} {
-		p := r.TodoPath(host, sw)
-		if v, _ := t.Get(p); symlinktree.Switch(v) {
-			return refusal.New(fmt.Sprintf("marsadm down %s", r)+gone, "switch %s is not off", p)
+	for _, sw := range []schema.Flag{schema.AllowReplay, schema.Attach, schema.Connect, schema.AllowSync} {
+		if link := sw.Of(r, host); link.Get(t) {
+			return refusal.New(fmt.Sprintf("marsadm down %s", r)+gone, "switch %s is not off", link.Path)
 		}
 	}
-	for _, e := range t.List(r.ActualDir(host)) {
-		if strings.HasPrefix(filepath.Base(e.Path), "is-") && symlinktree.Switch(e.Value) {
-			return refusal.New(fmt.Sprintf("marsadm down %s, and wait until it is", r)+gone, "%s says that it is still at work (%s)", e.Path, e.Value)
+	for _, state := range []schema.Flag{schema.IsAttached, schema.IsCopying, schema.IsEmergency, schema.IsPrimary, schema.IsReplaying, schema.IsSyncing} {
+		if link := state.Of(r, host); link.Get(t) {
+			return refusal.New(fmt.Sprintf("marsadm down %s, and wait until it is", r)+gone, "%s says that it is still at work (%s)", link.Path, link.Text(t))
 		}
 	}
 	return checkNotLast(t, r, host)
@@ -301,8 +295,8 @@ func checkNotLast(t status.Tree, r symlinktree.Resource, host string) error {
 // CheckNotPrimary refuses if host is primary. The original waits until old status links do not count any more. Here the caller has asked
 // for current ones.
 func CheckNotPrimary(t status.Tree, r symlinktree.Resource, host string, force bool) error {
-	p, _ := t.Get(r.PrimaryPath())
-	if v, _ := t.Get(r.ActualPath(host, "is-primary")); symlinktree.Switch(v) && !force {
+	p := schema.Primary.Of(r).Get(t)
+	if schema.IsPrimary.Of(r, host).Get(t) && !force {
 		if p != host && p != "" && p != symlinktree.NoHost {
 			return refusal.InUse.New(fmt.Sprintf("close the device (marsadm why %s names its users): the role goes then by itself", r), "%s is still its actual primary, beside %s", host, p)
 		}
@@ -316,9 +310,9 @@ func CheckNotPrimary(t status.Tree, r symlinktree.Resource, host string, force b
 
 // PlanLeave removes a member. The original also removes the directories. Here they stay, for a later join.
 func PlanLeave(t status.Tree, r symlinktree.Resource, host string) []change.Op {
-	batch := DeleteAll(t, r.ReplayPath(host), r.DataPath(host), r.SyncStatusPath(host), r.SyncPosPath(host), r.SkipCheckPath(host),
-		r.VerifyStatusPath(host), r.SyncSourcePath(host), r.ResyncPath(host), r.FakedPath(host), r.SyncFromPath(host), r.ConnectPath(host), r.DevicePath(host), r.ActSizePath(host))
-	for _, dir := range []string{r.ActualDir(host), r.Path("defaults-" + host), r.TodoDir(host)} {
+	batch := DeleteAll(t, schema.Replay.Of(r, host).Path, schema.Disk.Of(r, host).Path, schema.SyncStatus.Of(r, host).Path, schema.SyncPos.Of(r, host).Path, schema.SkipCheck.Of(r, host).Path,
+		schema.VerifyStatus.Of(r, host).Path, schema.SyncSource.Of(r, host).Path, schema.Resync.Of(r, host).Path, schema.Faked.Of(r, host).Path, schema.SyncFrom.Of(r, host).Path, schema.PreferredSources.Of(r, host).Path, schema.Device.Of(r, host).Path, schema.DiskSize.Of(r, host).Path)
+	for _, dir := range []string{schema.StatusDir.Of(r, host).Path, schema.MemberDefaultsDir.Of(r, host).Path, schema.TodoDir.Of(r, host).Path} {
 		for _, e := range t.List(dir) {
 			batch = append(batch, change.Delete(e.Path))
 		}

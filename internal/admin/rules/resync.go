@@ -2,13 +2,12 @@ package rules
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
 	"syscall"
 
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
-	"mars/logfile"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -42,19 +41,16 @@ func PlanResync(t status.Tree, r symlinktree.Resource, host string, src Source, 
 	if full {
 		return "", "--full was given"
 	}
-	for _, e := range t.List(r.Dir()) {
-		h, ok := strings.CutPrefix(filepath.Base(e.Path), "faked-")
-		switch {
-		case !ok:
-		case symlinktree.ParseFaked(e.Value).All:
+	for at, e := range schema.Faked.In(t.List(r.Dir())) {
+		switch h := at.Host; {
+		case schema.Faked.Of(r, h).Get(t).All:
 			return "", "fake-sync or set-replay was used on " + h
 		case !comparedSince(t, r, host, h, e.Stamp) || !comparedSince(t, r, src.Host, h, e.Stamp):
 			return "", "the new part of the device was not compared with " + h + " yet"
 		}
 	}
 	for _, h := range []string{host, src.Host} {
-		v, _ := t.Get(r.ActualPath(h, symlinktree.OtherLog))
-		if log, err := logfile.ParseName(v); err == nil {
+		if log, ok := schema.OtherLog.Of(r, h).Lookup(t); ok {
 			return "", "two logs have the name " + log.String() + ", so the names of earlier logs do not tell what is common"
 		}
 	}
@@ -64,9 +60,8 @@ func PlanResync(t status.Tree, r symlinktree.Resource, host string, src Source, 
 	if !lacks {
 		return "", "no fork, no emergency of " + src.Host + " and no lost log tells what can differ"
 	}
-	v, _ := t.Get(r.ReplayPath(host))
-	at, err := symlinktree.ParseReplay(v)
-	if s := status.DetectSplit(t, string(r)); err != nil || s.Found || s.Unknown {
+	at, ok := schema.Replay.Of(r, host).Lookup(t)
+	if s := status.DetectSplit(t, string(r)); !ok || s.Found || s.Unknown {
 		return "", "a log is lost, and it is not known whether the histories of " + host + " and " + src.Host + " are one before it"
 	}
 	return fmt.Sprintf("%s,%d", at.Log(), at.Min), ""
@@ -75,6 +70,6 @@ func PlanResync(t status.Tree, r symlinktree.Resource, host string, src Source, 
 // comparedSince reports whether the disk of host has been compared with that of fakedBy since the time at. fakedBy itself needs no
 // comparison.
 func comparedSince(t status.Tree, r symlinktree.Resource, host, fakedBy string, at symlinktree.Stamp) bool {
-	e, _ := t.Entry(r.SyncStatusPath(host))
+	e, _ := t.Entry(schema.SyncStatus.Of(r, host).Path)
 	return host == fakedBy || e.Stamp > at && !NeedsSync(t, r, host)
 }

@@ -7,6 +7,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -24,17 +25,16 @@ type PrimaryInput struct {
 // newest log if there is only one.
 func OldPrimary(t status.Tree, r symlinktree.Resource) string {
 	// A value that names no member will be overwritten.
-	if p, _ := t.Get(r.PrimaryPath()); p != "" && p != symlinktree.NoHost && status.IsMember(t, string(r), p) {
+	if p := schema.Primary.Of(r).Get(t); p != "" && p != symlinktree.NoHost && status.IsMember(t, string(r), p) {
 		return p
 	}
-	if p, ok := t.Get(r.LastPrimaryPath()); ok && Has(t, r.DataPath(p)) {
+	if p, ok := schema.LastPrimary.Of(r).Lookup(t); ok && schema.Disk.Of(r, p).Exists(t) {
 		return p
 	}
 	best, owner := 0, ""
 	for _, m := range status.Members(t, string(r)) {
-		v, _ := t.Get(r.ReplayPath(m))
-		rep, err := symlinktree.ParseReplay(v)
-		if err != nil {
+		rep, ok := schema.Replay.Of(r, m).Lookup(t)
+		if !ok {
 			continue
 		}
 		switch {
@@ -44,7 +44,7 @@ func OldPrimary(t status.Tree, r symlinktree.Resource) string {
 			owner = ""
 		}
 	}
-	if owner != "" && !Has(t, r.DataPath(owner)) {
+	if owner != "" && !schema.Disk.Of(r, owner).Exists(t) {
 		return ""
 	}
 	return owner
@@ -53,10 +53,10 @@ func OldPrimary(t status.Tree, r symlinktree.Resource) string {
 // CheckPrimary checks everything that can be checked before a handover begins.
 func CheckPrimary(t status.Tree, in PrimaryInput) error {
 	r, h := in.Res, in.Host
-	on := func(path string) bool { v, _ := t.Get(path); return symlinktree.Switch(v) }
+
 	old := OldPrimary(t, r)
-	if v, _ := t.Get(r.SizePath()); symlinktree.CheckValue(r.SizePath(), v) != nil {
-		return refusal.New(fmt.Sprintf("marsadm why %s tells what it was; then ln -sfn BYTES %s in the root of the tree", r, r.SizePath()), "its size link is broken: %q", v)
+	if size := schema.Size.Of(r).Read(t); size.State != schema.Present {
+		return refusal.New(fmt.Sprintf("marsadm why %s tells what it was; then ln -sfn BYTES %s in the root of the tree", r, schema.Size.Of(r).Path), "its size link is broken: %q", size.Text)
 	}
 	if n := history.Read(t, r).Highest(""); old != h && n >= logfile.MaxSeq {
 		return refusal.New("let its disk become a resource of another name", "the log numbers of %s are used up (%d), and a new primary needs one", r, n)
@@ -66,7 +66,7 @@ func CheckPrimary(t status.Tree, in PrimaryInput) error {
 	if other && (!in.Force || old != h) {
 		return refusal.New(fmt.Sprintf("marsadm why %s", r), "%s does not have its own disk: what %s has written is not there", h, h)
 	}
-	if in.Force && at == "" && !other && !in.FetchPaused && on(r.TodoPath(h, symlinktree.SwitchConnect)) {
+	if in.Force && at == "" && !other && !in.FetchPaused && schema.Connect.Of(r, h).Get(t) {
 		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm failover %s loses least; to go on with only the logs that are here: marsadm pause-fetch %s; marsadm primary --force %s", r, r, r),
 			"a forced handover may lose data and is refused while fetch is on")
 	}
@@ -82,19 +82,22 @@ func CheckPrimary(t status.Tree, in PrimaryInput) error {
 			return err
 		}
 	}
-	for _, sw := range []struct{ name, cmd, off string }{
-		{symlinktree.SwitchAttach, "attach", "the disk is detached"}, {symlinktree.SwitchConnect, "resume-fetch", "fetching is paused"}, {symlinktree.SwitchAllowReplay, "resume-replay", "replay is paused"},
+	for _, sw := range []struct {
+		link     schema.Flag
+		cmd, off string
+	}{
+		{schema.Attach, "attach", "the disk is detached"}, {schema.Connect, "resume-fetch", "fetching is paused"}, {schema.AllowReplay, "resume-replay", "replay is paused"},
 	} {
-		if !on(r.TodoPath(h, sw.name)) && !(in.Force && sw.name == symlinktree.SwitchConnect) {
+		if !sw.link.Of(r, h).Get(t) && !(in.Force && sw.link == schema.Connect) {
 			return refusal.New(fmt.Sprintf("marsadm %s %s (or marsadm up %s)", sw.cmd, r, r), "%s on %s", sw.off, h)
 		}
 	}
 	if in.Force || old == "" || old == h || status.LostPrimary(t, r) == old {
 		return nil
 	}
-	if code, _ := t.Get(r.ActualPath(h, "replay-code")); symlinktree.LeadingInt(code) < 0 {
+	if why := ReplayError(t, r, h); why != "" {
 		return refusal.New(fmt.Sprintf("look at marsadm view %s; marsadm invalidate %s copies everything again", r, r),
-			"replay has stopped on %s with an error: %s", h, status.ErrnoText(code))
+			"replay has stopped on %s with an error: %s", h, why)
 	}
 	return nil
 }
@@ -118,15 +121,14 @@ func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
 	}
 	// If the designated primary has to be copied itself, for example because the device has grown meanwhile, it is no source: no sync
 	// continues before another host is primary.
-	if old != "" && !isPrimary(t, in.Res, old) && NeedsSync(t, in.Res, old) {
+	if old != "" && !schema.IsPrimary.Of(in.Res, old).Get(t) && NeedsSync(t, in.Res, old) {
 		return nil
 	}
 	for _, m := range status.Members(t, string(in.Res)) {
 		if m == in.Host || m == old || !NeedsSync(t, in.Res, m) {
 			continue
 		}
-		v, _ := t.Get(symlinktree.ActualPath(m, "time"))
-		if s, err := symlinktree.ParseStamp(v); err != nil || s < in.LongAgo {
+		if s, ok := schema.Time.Of(m).Lookup(t); !ok || s < in.LongAgo {
 			continue // a host that has been silent for long does not sync
 		}
 		return refusal.New("wait until it has finished, or --ignore-sync", "%s is still syncing, and a handover would restart its sync", m)
@@ -135,14 +137,13 @@ func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
 }
 
 func diskFails(t status.Tree, r symlinktree.Resource, host string) bool {
-	v, _ := t.Get(r.ActualPath(host, "disk-error"))
-	return symlinktree.LeadingInt(v) < 0 || status.DiskFault(t, r, host) != ""
+	return schema.DiskError.Of(r, host).Get(t) < 0 || status.DiskFault(t, r, host) != ""
 }
 
 // CheckPositions returns nothing if a handover from old to host loses no write: both are at the same position of the same history.
 // missing is what the wait still needs; err is a reason that does not go away by waiting.
 func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (missing string, err error) {
-	if v, _ := t.Get(r.ActualPath(host, "has-emergency")); symlinktree.Switch(v) {
+	if schema.HasEmergency.Of(r, host).Get(t) {
 		return "", refusal.New("free space there, and wait until that is over", "the space for logs on %s is used up", host)
 	}
 	if s := status.DetectSplit(t, string(r)); s.Found {
@@ -157,11 +158,11 @@ func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (mi
 	if len(members) < 2 || old == host {
 		return "", nil
 	}
-	if v, _ := t.Get(r.TodoPath(host, symlinktree.ReplayDelay)); symlinktree.LeadingInt(v) > 0 {
-		return "", refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0, then again", r), "%s replays only what is %s s old", host, v)
+	if v := schema.ReplayDelay.Of(r, host).Get(t); v > 0 {
+		return "", refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0, then again", r), "%s replays only what is %d s old", host, v)
 	}
-	if v, _ := t.Get(r.ActualPath(host, "replay-code")); symlinktree.LeadingInt(v) < 0 {
-		return "", refusal.New(fmt.Sprintf("look at marsadm view %s", r), "replay has stopped on %s with an error: %s", host, status.ErrnoText(v))
+	if why := ReplayError(t, r, host); why != "" {
+		return "", refusal.New(fmt.Sprintf("look at marsadm view %s", r), "replay has stopped on %s with an error: %s", host, why)
 	}
 	h := history.Read(t, r)
 	if old == "" {
@@ -173,21 +174,21 @@ func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (mi
 		return "", nil
 	}
 	end, _ := h.Stands(old)
-	if v, _ := t.Get(r.ActualPath(old, "replay-code")); symlinktree.LeadingInt(v) < 0 && !isPrimary(t, r, old) && h.Relate(host, old).Kind == history.Ahead {
+	if ReplayError(t, r, old) != "" && !schema.IsPrimary.Of(r, old).Get(t) && h.Relate(host, old).Kind == history.Ahead {
 		return "", nil // old was designated before, but its replay has stopped at an error, and host is further
 	}
 	if status.OtherDisk(t, string(r), old) {
 		return lacksPublished(t, r, old, host, end.Log.Seq), nil
 	}
-	if v, _ := t.Get(r.ActualPath(old, symlinktree.LogRecovered)); v == "0" {
+	if schema.LogRecovered.Of(r, old).Is(t, false) {
 		if why := status.AttachError(t, r, old); why != "" {
 			return "", refusal.WouldLoseData.New(fmt.Sprintf("give %s its disk back; or, if its last writes may be lost: %s", old, ForceHint(r)),
 				"%s cannot open its disk, so the end of its log is unknown%s", old, why)
 		}
 		return fmt.Sprintf("%s has not found the end of its own log yet", old), nil
 	}
-	version := func(h string) string { v, _ := t.Get(r.VersionPath(end.Log.Seq, h)); return v }
-	ours, _ := t.Get(r.ReplayPath(host))
+	version := func(h string) string { return schema.Version.Of(r, end.Log.Seq, h).Text(t) }
+	ours := schema.Replay.Of(r, host).Text(t)
 	for _, x := range [][2]string{{handoverPosition(t, r, old, end), ours}, {version(old), version(host)}} {
 		if x[0] != x[1] || x[0] == "" {
 			return fmt.Sprintf("%s stands at %s, %s at %s", old, OrMissing(x[0]), host, OrMissing(x[1])), nil
@@ -205,39 +206,38 @@ func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (mi
 // handoverPosition returns the replay link that the new primary needs for a handover: that of the old one. If the disk of the old primary
 // is missing or refuses writes, its replay link stays behind, and the end of its log counts instead.
 func handoverPosition(t status.Tree, r symlinktree.Resource, old string, end logfile.Position) string {
-	v, _ := t.Get(r.ReplayPath(old))
-	p, err := symlinktree.ParseReplay(v)
-	switch code, _ := t.Get(r.ActualPath(old, "disk-error")); {
-	case err != nil:
-	case !isAttached(t, r, old) && status.AttachError(t, r, old) != "":
+	at := schema.Replay.Of(r, old).Read(t)
+	switch p := at.V; {
+	case at.State != schema.Present:
+	case !schema.IsAttached.Of(r, old).Get(t) && status.AttachError(t, r, old) != "":
 		return symlinktree.Replay{Seq: end.Log.Seq, Origin: end.Log.Host, Min: end.Offset}.String()
-	case symlinktree.LeadingInt(code) < 0:
+	case schema.DiskError.Of(r, old).Get(t) < 0:
 		p.Min, p.Len = p.End(), 0
 		return p.String()
 	}
-	return v
+	return at.Text
 }
 
 // PlanDesignate makes host the designated primary, and stores the one before it in prev-primary.
 func PlanDesignate(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	var batch []change.Op
-	if last, ok := t.Get(r.LastPrimaryPath()); ok && last != host {
-		batch = append(batch, change.Set(r.PrevPrimaryPath(), last))
+	if last, ok := schema.LastPrimary.Of(r).Lookup(t); ok && last != host {
+		batch = append(batch, change.Set(schema.PrevPrimary.Of(r).To(last)))
 	}
-	return append(batch, change.Set(r.PrimaryPath(), host), change.Set(r.LastPrimaryPath(), host))
+	return append(batch, change.Set(schema.Primary.Of(r).To(host)), change.Set(schema.LastPrimary.Of(r).To(host)))
 }
 
 // PlanRelease removes the designation. Its stamp is only just newer than that of the old value, so that a designation that is made
 // elsewhere at the same time wins.
 func PlanRelease(t status.Tree, r symlinktree.Resource) []change.Op {
-	e, _ := t.Entry(r.PrimaryPath())
-	return []change.Op{change.SetAt(r.PrimaryPath(), symlinktree.NoHost, change.JustAfter(e.Stamp))}
+	e, _ := t.Entry(schema.Primary.Of(r).Path)
+	return []change.Op{change.SetAt(schema.Primary.Of(r).Path, symlinktree.NoHost, change.JustAfter(e.Stamp))}
 }
 
 // CheckReachable refuses a handover from an unreachable primary.
 func CheckReachable(t status.Tree, r symlinktree.Resource, old string, dead []string) error {
 	for _, h := range dead {
-		if v, _ := t.Get(r.ActualPath(old, "is-primary")); h == old && v != "0" {
+		if h == old && !schema.IsPrimary.Of(r, old).Is(t, false) {
 			return refusal.WouldLoseData.New(fmt.Sprintf("restore it or its network; or, if its latest data may be lost: marsadm failover %s", r),
 				"its primary %s is unreachable", old)
 		}
@@ -247,7 +247,7 @@ func CheckReachable(t status.Tree, r symlinktree.Resource, old string, dead []st
 
 // CheckDesignated returns an error if another command has designated a different host than expected. It ends waits for the role.
 func CheckDesignated(t status.Tree, r symlinktree.Resource, expected string) error {
-	if p, _ := t.Get(r.PrimaryPath()); p != expected {
+	if p := schema.Primary.Of(r).Get(t); p != expected {
 		return refusal.New(fmt.Sprintf("marsadm view %s; to move the role again, repeat the command when %s has it", r, p), "%s has been designated meanwhile", OrMissing(p))
 	}
 	return nil

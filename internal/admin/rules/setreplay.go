@@ -2,15 +2,13 @@ package rules
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
-	"strconv"
 
 	"mars/cluster/history"
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
-	"mars/internal/lineage"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -19,18 +17,17 @@ import (
 // skipped.
 func CheckSetReplay(t status.Tree, r symlinktree.Resource, host string, n int, force bool) (symlinktree.Replay, error) {
 	none := symlinktree.Replay{}
-	if !Has(t, r.DataPath(host)) {
+	if !schema.Disk.Of(r, host).Exists(t) {
 		return none, refusal.NotFound.New(fmt.Sprintf("marsadm join-resource %s DISK", r), "%s does not store it", host)
 	}
 	if err := CheckNotPrimary(t, r, host, false); err != nil {
 		return none, err
 	}
-	if v, _ := t.Get(r.TodoPath(host, symlinktree.SwitchAllowReplay)); symlinktree.Switch(v) {
+	if schema.AllowReplay.Of(r, host).Get(t) {
 		return none, refusal.New(fmt.Sprintf("marsadm pause-replay %s", r), "replay is not paused on %s", host)
 	}
-	v, _ := t.Get(r.ReplayPath(host))
-	now, err := symlinktree.ParseReplay(v)
-	if err == nil && n > now.Seq && !force {
+	now, ok := schema.Replay.Of(r, host).Lookup(t)
+	if ok && n > now.Seq && !force {
 		return none, refusal.WouldLoseData.New("--force, if a disk that no member ever had is what you want; marsadm invalidate gives a true replica",
 			"logs %d to %d would be left out: the disk of %s would be consistent no more", now.Seq, n-1, host)
 	}
@@ -43,7 +40,7 @@ func CheckSetReplay(t status.Tree, r symlinktree.Resource, host string, n int, f
 // startLinks returns the version links with which the replica of host begins at the start of log n: those of the primary, or of another
 // member that knows a log of that number.
 func startLinks(t status.Tree, r symlinktree.Resource, host string, n int) []symlinktree.Version {
-	p, _ := t.Get(r.PrimaryPath())
+	p := schema.Primary.Of(r).Get(t)
 	h := history.Read(t, r)
 	others := slices.DeleteFunc(status.Members(t, string(r)), func(m string) bool { return m == host })
 	for _, member := range append(append([]string{p}, others...), host) {
@@ -56,27 +53,25 @@ func startLinks(t status.Tree, r symlinktree.Resource, host string, n int) []sym
 
 // CheckDetached refuses while the disk is attached, because marsd reads the position only when it opens the disk.
 func CheckDetached(t status.Tree, r symlinktree.Resource, host string) error {
-	for _, p := range []string{r.TodoPath(host, symlinktree.SwitchAttach), r.ActualPath(host, "is-attached")} {
-		if v, _ := t.Get(p); symlinktree.Switch(v) {
-			return refusal.New(fmt.Sprintf("marsadm detach %s", r), "the disk is attached on %s, and replay would go on where it is", host)
-		}
+	if schema.Attach.Of(r, host).Get(t) || schema.IsAttached.Of(r, host).Get(t) {
+		return refusal.New(fmt.Sprintf("marsadm detach %s", r), "the disk is attached on %s, and replay would go on where it is", host)
 	}
 	return nil
 }
 
 // PlanSetReplay moves the replica of host to the position to. The operations in forget delete its old position and come first.
 func PlanSetReplay(t status.Tree, r symlinktree.Resource, host string, to symlinktree.Replay) (forget, start []change.Op) {
-	for _, e := range t.List(r.Dir()) {
-		if n, h, ok := symlinktree.NumberedOf(filepath.Base(e.Path), "version"); ok && h == host && n >= to.Seq {
+	for at, e := range schema.Version.In(t.List(r.Dir())) {
+		if at.Host == host && at.Seq >= to.Seq {
 			forget = append(forget, change.Delete(e.Path))
 		}
 	}
-	if Has(t, r.ReplayPath(host)) {
-		forget = append(forget, change.Delete(r.ReplayPath(host)))
+	if schema.Replay.Of(r, host).Exists(t) {
+		forget = append(forget, change.Delete(schema.Replay.Of(r, host).Path))
 	}
-	start = []change.Op{change.Set(r.FakedPath(host), "1"), change.Set(r.ReplayPath(host), to.String())}
+	start = []change.Op{change.Set(schema.Faked.Of(r, host).To(symlinktree.Faked{All: true, Grown: -1})), change.Set(schema.Replay.Of(r, host).To(to))}
 	for _, l := range slices.Backward(startLinks(t, r, host, to.Seq)) {
-		start = append(start, change.Set(r.VersionPath(l.Seq, host), l.String()))
+		start = append(start, change.Set(schema.Version.Of(r, l.Seq, host).To(l)))
 	}
-	return forget, append(start, change.Set(r.SkipCheckPath(host), strconv.Itoa(to.Seq)+lineage.NotCopied))
+	return forget, append(start, change.Set(schema.SkipCheck.Of(r, host).To(schema.FirstLog{Seq: to.Seq, NotCopied: true})))
 }

@@ -2,56 +2,54 @@ package rules
 
 import (
 	"fmt"
-	"path/filepath"
 
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
 // PlanSwitches turns all four switches on or off, in the order of up and down.
 func PlanSwitches(r symlinktree.Resource, host string, on bool) []change.Op {
-	order := []string{symlinktree.SwitchAllowReplay, symlinktree.SwitchSync, symlinktree.SwitchConnect, symlinktree.SwitchAttach}
+	order := []schema.Flag{schema.AllowReplay, schema.AllowSync, schema.Connect, schema.Attach}
 	if on {
-		order = []string{symlinktree.SwitchAttach, symlinktree.SwitchConnect, symlinktree.SwitchSync, symlinktree.SwitchAllowReplay}
+		order = []schema.Flag{schema.Attach, schema.Connect, schema.AllowSync, schema.AllowReplay}
 	}
 	var batch []change.Op
 	for _, sw := range order {
-		batch = append(batch, change.Set(r.TodoPath(host, sw), symlinktree.SwitchValue(on)))
+		batch = append(batch, change.Set(sw.Of(r, host).To(on)))
 	}
 	return batch
 }
 
 // PlanSetSwitch sets a switch, for host or for all hosts that have it. A switch that is on already stays as it is. One that is off gets a
 // new stamp, so that this command wins over an older opposite one that is still on its way.
-func PlanSetSwitch(t status.Tree, r symlinktree.Resource, host, name string, on, global bool) (batch []change.Op, already bool) {
+func PlanSetSwitch(t status.Tree, r symlinktree.Resource, host string, sw schema.Flag, on, global bool) (batch []change.Op, already bool) {
 	hosts := []string{host}
 	if global {
 		hosts = nil
-		for _, d := range t.Dirs(r.Dir()) {
-			if h, ok := symlinktree.HostOf(filepath.Base(d), "todo"); ok && Has(t, r.TodoPath(h, name)) {
-				hosts = append(hosts, h)
+		for _, dir := range ResourceDirs(t, r) {
+			if at, ok := schema.TodoDir.Match(dir); ok && sw.Of(r, at.Host).Exists(t) {
+				hosts = append(hosts, at.Host)
 			}
 		}
 	}
 	for _, h := range hosts {
-		p := r.TodoPath(h, name)
-		if v, _ := t.Get(p); on && symlinktree.Switch(v) {
-			continue
+		if link := sw.Of(r, h); !on || !link.Get(t) {
+			batch = append(batch, change.Set(link.To(on)))
 		}
-		batch = append(batch, change.Set(p, symlinktree.SwitchValue(on)))
 	}
 	return batch, len(batch) == 0
 }
 
 // CheckResumeSync refuses a sync without a primary, or from one in emergency mode.
 func CheckResumeSync(t status.Tree, r symlinktree.Resource, host string) error {
-	p, _ := t.Get(r.PrimaryPath())
+	p := schema.Primary.Of(r).Get(t)
 	if p == "" || p == symlinktree.NoHost {
 		return refusal.New(fmt.Sprintf("marsadm primary %s on the member with the right data", r), "it has no designated primary to sync from")
 	}
-	if v, _ := t.Get(r.ActualPath(p, "has-emergency")); p != host && symlinktree.Switch(v) {
+	if p != host && schema.HasEmergency.Of(r, p).Get(t) {
 		return refusal.New("free space on "+p+" and wait until it is over", "its primary %s is in emergency mode", p)
 	}
 	return nil
@@ -59,12 +57,12 @@ func CheckResumeSync(t status.Tree, r symlinktree.Resource, host string) error {
 
 // CheckUnused refuses to remove a device that is in use, unless forced.
 func CheckUnused(t status.Tree, r symlinktree.Resource, host string, force bool) error {
-	if v, _ := t.Get(r.ActualPath(host, "open-count")); symlinktree.Switch(v) && !force {
+	if v := schema.OpenCount.Of(r, host).Get(t); v != 0 && !force {
 		users := ""
-		if u, _ := t.Get(r.ActualPath(host, symlinktree.DeviceUsersLink)); u != "" && u != symlinktree.NoHost {
+		if u, ok := schema.DeviceUsers.Of(r, host).Lookup(t); ok {
 			users = ": " + u
 		}
-		return refusal.InUse.New(fmt.Sprintf("umount it, disconnect its clients, wait with marsadm wait-umount %s", r), "device is in use on %s (open-count %s)%s", host, v, users)
+		return refusal.InUse.New(fmt.Sprintf("umount it, disconnect its clients, wait with marsadm wait-umount %s", r), "device is in use on %s (open-count %d)%s", host, v, users)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/growth"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -23,24 +24,21 @@ func DeleteAll(t status.Tree, paths ...string) (batch []change.Op) {
 	return batch
 }
 
-// Value returns the value of a link, "" if it is missing.
-func Value(t status.Tree, path string) string {
-	v, _ := t.Get(path)
-	return v
+// Describe returns "PATH is VALUE", for the progress of a wait.
+func Describe[T any](t status.Tree, link schema.Link[T]) string {
+	return link.Path + " is " + OrMissing(link.Text(t))
 }
 
-func isAttached(t status.Tree, r symlinktree.Resource, host string) bool {
-	v, _ := t.Get(r.ActualPath(host, "is-attached"))
-	return symlinktree.Switch(v)
+// ReplayError returns the error at which replay has stopped on host; empty if it has not.
+func ReplayError(t status.Tree, r symlinktree.Resource, host string) string {
+	if code := schema.ReplayCode.Of(r, host).Read(t); code.V.Code < 0 {
+		return status.ErrnoText(code.Text)
+	}
+	return ""
 }
 
 // PageSize is the unit of sizes in bytes: they have to be multiples of it.
 const PageSize = 4096
-
-func openClients(t status.Tree, r symlinktree.Resource, host string) int64 {
-	v, _ := t.Get(r.ActualPath(host, "open-count"))
-	return symlinktree.LeadingInt(v)
-}
 
 // OthersOf returns the other members that have a position, separated by blanks.
 func OthersOf(t status.Tree, r symlinktree.Resource, host string) string {
@@ -65,7 +63,7 @@ func OrMissing(v string) string {
 func replayMembers(t status.Tree, r symlinktree.Resource) []string {
 	var out []string
 	for _, m := range status.Members(t, string(r)) {
-		if Has(t, r.ReplayPath(m)) {
+		if schema.Replay.Of(r, m).Exists(t) {
 			out = append(out, m)
 		}
 	}
@@ -82,13 +80,12 @@ func Words(list []string) string {
 
 // hasLinksOf reports whether a resource has links of host. Only then --force can mean that host.
 func hasLinksOf(t status.Tree, r symlinktree.Resource, host string) bool {
-	return slices.Contains(status.Peers(t, string(r)), host) || len(t.List(r.TodoDir(host))) > 0 || len(t.List(r.ActualDir(host))) > 0
+	return slices.Contains(status.Peers(t, string(r)), host) || len(t.List(schema.TodoDir.Of(r, host).Path)) > 0 || len(t.List(schema.StatusDir.Of(r, host).Path)) > 0
 }
 
 // NeedsSync reports whether the disk of host has not been copied completely.
 func NeedsSync(t status.Tree, r symlinktree.Resource, host string) bool {
-	pos, _ := t.Get(r.SyncStatusPath(host))
-	return symlinktree.LeadingInt(pos) < growth.Read(t, r, host).Replica
+	return schema.SyncStatus.Of(r, host).Get(t) < growth.Read(t, r, host).Replica
 }
 
 // PeersOf returns the members and guests of a resource, or all hosts of the cluster if res is empty, without this node.
@@ -104,8 +101,4 @@ func PeersOf(t status.Tree, res, node string) []string {
 		}
 	}
 	return out
-}
-
-func isPrimary(t status.Tree, r symlinktree.Resource, host string) bool {
-	return symlinktree.Switch(Value(t, r.ActualPath(host, "is-primary")))
 }

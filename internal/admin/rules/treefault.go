@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
+	"mars/internal/schema"
 )
 
 // CheckWritable refuses if one of the hosts cannot write its tree: it can neither store an order nor publish a result.
@@ -17,7 +18,7 @@ func CheckWritable(c *status.Context, hosts ...string) error {
 		}
 		repair, command := c.TreeRepair(h)
 		hint := fmt.Sprintf("%s (on %s: %s)", strings.ToLower(repair), h, command)
-		if h != c.Node && c.Res != "" && isPrimary(c.Tree, c.Resource(), h) {
+		if h != c.Node && c.Res != "" && schema.IsPrimary.Of(c.Resource(), h).Get(c.Tree) {
 			hint += fmt.Sprintf(". If that takes too long, stop the applications and marsd on %s, then: marsadm failover %s", h, c.Res)
 		}
 		return refusal.New(hint, "%s cannot write its tree: %s", h, cause)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"mars/internal/admin/refusal"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -50,27 +51,17 @@ func ParseCondition(word string) (condition, error) {
 
 // Met reports whether the condition holds, and the link that it depends on. With is-secondary the original waits for the opposite.
 func (c condition) Met(t *symlinktree.Snapshot, r symlinktree.Resource, host string) (bool, string) {
-	state := map[string]string{"attach": "is-attached", "fetch": "is-copying", "replay": "is-replaying", "sync": "is-syncing",
-		"primary": "is-primary", "secondary": "is-primary", "device": "if-on"}
-	todo := map[string]string{"attach": symlinktree.SwitchAttach, "fetch": symlinktree.SwitchConnect,
-		"replay": symlinktree.SwitchAllowReplay, "sync": symlinktree.SwitchSync}
-	designated, _ := t.Get(r.PrimaryPath())
-	path := r.PrimaryPath()
-	var now bool
-	switch {
-	case c.State:
-		path = r.ActualPath(host, state[c.What])
-		v, _ := t.Get(path)
-		now = symlinktree.Switch(v) != (c.What == "secondary")
-	case c.What == "primary":
-		now = designated == host
-	case c.What == "secondary":
-		now = designated == symlinktree.NoHost
-	default:
-		path = r.TodoPath(host, todo[c.What])
-		v, _ := t.Get(path)
-		now = symlinktree.Switch(v)
+	if primary := schema.Primary.Of(r); !c.State && (c.What == "primary" || c.What == "secondary") {
+		if c.What == "secondary" {
+			host = symlinktree.NoHost
+		}
+		return primary.Is(t, host) == c.Wanted, Describe(t, primary)
 	}
-	v, _ := t.Get(path)
-	return now == c.Wanted, path + " is " + OrMissing(v)
+	rows := map[string]schema.Flag{"attach": schema.Attach, "fetch": schema.Connect, "replay": schema.AllowReplay, "sync": schema.AllowSync}
+	if c.State {
+		rows = map[string]schema.Flag{"attach": schema.IsAttached, "fetch": schema.IsCopying, "replay": schema.IsReplaying, "sync": schema.IsSyncing,
+			"primary": schema.IsPrimary, "secondary": schema.IsPrimary, "device": schema.DeviceOn}
+	}
+	link := rows[c.What].Of(r, host)
+	return (link.Get(t) != (c.What == "secondary")) == c.Wanted, Describe(t, link)
 }
