@@ -51,9 +51,11 @@ type Link[T any] struct {
 
 // Read reads the link.
 func (l Link[T]) Read(t Reader) Value[T] {
-	e, _ := t.Entry(l.Path)
+	e, known := t.Entry(l.Path)
 	v := l.Parse(e.Value)
-	v.Stamp = e.Stamp
+	if known {
+		v.Stamp = e.Stamp
+	}
 	return v
 }
 

@@ -150,14 +150,14 @@ func TestStates(t *testing.T) {
 	link := schema.Primary.Of("r")
 	for text, want := range map[string]schema.Value[string]{
 		"":         {State: schema.Missing},
-		".deleted": {State: schema.Missing, Deleted: true, Stamp: 5},
-		"a b":      {State: schema.Broken, V: "a b", Text: "a b", Stamp: 5},
-		"(none)":   {State: schema.Empty, V: "(none)", Text: "(none)", Stamp: 5},
-		"a":        {State: schema.Present, V: "a", Text: "a", Stamp: 5},
+		".deleted": {State: schema.Missing, Deleted: true, Stamp: 1000e9},
+		"a b":      {State: schema.Broken, V: "a b", Text: "a b", Stamp: 1000e9},
+		"(none)":   {State: schema.Empty, V: "(none)", Text: "(none)", Stamp: 1000e9},
+		"a":        {State: schema.Present, V: "a", Text: "a", Stamp: 1000e9},
 	} {
 		tree := memtree.Tree{}
 		if text != "" {
-			tree[link.Path] = symlinktree.Entry{Path: link.Path, Value: text, Stamp: 5}
+			tree[link.Path] = text
 		}
 		got := link.Read(tree)
 		if (got.Err != nil) != (want.State == schema.Broken) {

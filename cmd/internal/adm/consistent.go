@@ -143,7 +143,7 @@ func (h *diskHold) release() {
 	}
 	h.stop()
 	<-h.stopped
-	if err := h.j.Tree.Unlink(h.requestPath()); err != nil {
+	if err := h.j.Tree.Unlink(h.requestLink().Path); err != nil {
 		h.j.Warn("marsd goes on in %v at the latest: %v", symlinktree.HoldLease, err)
 	}
 }
