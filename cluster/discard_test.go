@@ -60,7 +60,7 @@ func TestStaleCopy(t *testing.T) {
 			next(2)
 			next(3)
 			two := logfile.Name{Seq: 2, Host: "a"}
-			link, err := lineage.ParseLink(two, a.get(d0+lineage.LinkName(two)))
+			link, err := lineage.ParseLink(two, a.get(d0+lineageLink(two)))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -120,4 +120,9 @@ func testLineageLinkIsRestored(t *testing.T) {
 		})
 		a.awaitLink(path, want)
 	}
+}
+
+// lineageLink returns the name of the link with the lineage of a log.
+func lineageLink(log logfile.Name) string {
+	return "lineage-" + strings.TrimPrefix(log.String(), logfile.Prefix)
 }

@@ -99,8 +99,8 @@ func (w *worker) publishSize(a plan.PublishSize) error {
 		return nil
 	}
 	if a.Zeroed {
-		zeroed := growth.Zeroed(s, w.Res).Extend(growth.Range{From: size, To: a.Size})
-		if err := w.Tree.SetDurable(schema.GrownByZeroes.Of(w.Res).To(schema.Range(zeroed))); err != nil {
+		zeroed := growth.Extend(schema.GrownByZeroes.Of(w.Res).Get(s), schema.Range{From: size, To: a.Size})
+		if err := w.Tree.SetDurable(schema.GrownByZeroes.Of(w.Res).To(zeroed)); err != nil {
 			return err
 		}
 	}
@@ -124,7 +124,7 @@ func (w *worker) markZeroed(size int64) error {
 func (w *worker) markTailSynced(size int64) error {
 	from, note := w.Intent().Synced, schema.Faked.Of(w.Res, w.Node)
 	w.Log.Info("this node is primary: the new part of the device counts as synced", "from", from, "size", size)
-	if err := w.Tree.Touch(note.Path, growth.Declare(note.Text(w.Links()), from)); err != nil {
+	if err := w.Tree.Touch(note.To(growth.Declare(note.Get(w.Links()), from))); err != nil {
 		return err
 	}
 	return w.Tree.Set(schema.SyncStatus.Of(w.Res, w.Node).To(size))

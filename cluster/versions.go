@@ -36,7 +36,7 @@ func (w *worker) publishVersion(log logfile.Name, pos int64) error {
 	if !recorded {
 		return w.publishDerived(log, pos)
 	}
-	if before, err := symlinktree.ParseVersion(link.Version); err == nil && w.versionLink(before.Seq).Exists(w.Links()) {
+	if before, ok := schema.VersionBefore(link); ok && w.versionLink(before.Seq).Exists(w.Links()) {
 		if err := w.setLink(w.versionLink(before.Seq).Path, link.Version); err != nil {
 			return err
 		}

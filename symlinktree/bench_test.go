@@ -16,8 +16,8 @@ func fill(b *testing.B, tr *Tree, resources int) {
 		for k := range 15 {
 			name := fmt.Sprintf("link-number-%d", k)
 			list = append(list,
-				Entry{r.Path(name), "1", tr.Clock().Now()}, Entry{r.ActualPath("hostA", name), "1", tr.Clock().Now()},
-				Entry{r.ActualPath("hostB", name), "1", tr.Clock().Now()}, Entry{r.TodoPath("hostA", name), "1", tr.Clock().Now()})
+				Entry{Path: r.Path(name), Value: "1", Stamp: tr.Clock().Now()}, Entry{Path: r.ActualPath("hostA", name), Value: "1", Stamp: tr.Clock().Now()},
+				Entry{Path: r.ActualPath("hostB", name), Value: "1", Stamp: tr.Clock().Now()}, Entry{Path: r.TodoPath("hostA", name), Value: "1", Stamp: tr.Clock().Now()})
 		}
 	}
 	if _, err := tr.Merge("bench", list); err != nil {
@@ -69,7 +69,7 @@ func BenchmarkPublishAndSnapshot30k(b *testing.B) {
 	tr := open(b, b.TempDir(), Options{})
 	fill(b, tr, 500)
 	for i := 0; b.Loop(); i++ {
-		tr.publish(change{Entry: Entry{"resource-r0333/actual-hostA/link-number-3", "1", Stamp(i)}})
+		tr.publish(change{Entry: Entry{Path: "resource-r0333/actual-hostA/link-number-3", Value: "1", Stamp: Stamp(i)}})
 		tr.Snapshot().Get("resource-r0200/link-number-7")
 	}
 }
@@ -79,7 +79,7 @@ func BenchmarkRootDigest30k(b *testing.B) {
 	tr := open(b, b.TempDir(), Options{})
 	fill(b, tr, 500)
 	for i := 0; b.Loop(); i++ {
-		tr.publish(change{Entry: Entry{"resource-r0333/actual-hostA/link-number-3", "1", Stamp(i)}})
+		tr.publish(change{Entry: Entry{Path: "resource-r0333/actual-hostA/link-number-3", Value: "1", Stamp: Stamp(i)}})
 		tr.RootDigest()
 	}
 }
@@ -90,7 +90,7 @@ func benchmarkMerge(b *testing.B, same bool) {
 	for i := 0; b.Loop(); i++ {
 		if i == 0 || !same {
 			for k := range list {
-				list[k] = Entry{fmt.Sprintf("resource-r%d/actual-hostA/link-number-%d", k/20, k%20), fmt.Sprint(i), tr.Clock().Now()}
+				list[k] = Entry{Path: fmt.Sprintf("resource-r%d/actual-hostA/link-number-%d", k/20, k%20), Value: fmt.Sprint(i), Stamp: tr.Clock().Now()}
 			}
 		}
 		if _, err := tr.Merge("bench", list); err != nil {
@@ -121,12 +121,12 @@ func BenchmarkMergeLink(b *testing.B) {
 			}
 			list := make([]Entry, links)
 			for i := range list {
-				list[i] = Entry{fmt.Sprintf("resource-r/link-%07d", i), "1", Stamp(i + 1)}
+				list[i] = Entry{Path: fmt.Sprintf("resource-r/link-%07d", i), Value: "1", Stamp: Stamp(i + 1)}
 			}
 			tr.top.Store(&node{subs: sortedOf([]*node{{path: "resource-r", links: sortedOf(list)}})}) // these links exist only in memory
 			begin := processorTime()
 			for i := 0; b.Loop(); i++ {
-				if _, err := tr.Merge("bench", []Entry{{"resource-r/size", fmt.Sprint(i), tr.Clock().Now()}}); err != nil {
+				if _, err := tr.Merge("bench", []Entry{{Path: "resource-r/size", Value: fmt.Sprint(i), Stamp: tr.Clock().Now()}}); err != nil {
 					b.Fatal(err)
 				}
 			}

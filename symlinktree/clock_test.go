@@ -110,7 +110,7 @@ func TestClockWasAhead(t *testing.T) {
 	real := &fakeReal{at: testNow + Stamp(40*24*time.Hour)}
 	tr := open(t, t.TempDir(), Options{Clock: NewClock(real.now)})
 	const beat = "actual-me/time"
-	if _, err := tr.Merge("p", []Entry{{"actual-p/time", "1", testNow}, {"ips/ip-p", "10.0.0.1", testNow + 7}}); err != nil {
+	if _, err := tr.Merge("p", []Entry{{Path: "actual-p/time", Value: "1", Stamp: testNow}, {Path: "ips/ip-p", Value: "10.0.0.1", Stamp: testNow + 7}}); err != nil {
 		t.Fatal(err)
 	}
 	set(t, tr, beat, "1", "resource-r/size", "4096")
@@ -129,7 +129,7 @@ func TestClockWasAhead(t *testing.T) {
 		t.Errorf("%d changes of an unchanged link", now-seq)
 	}
 
-	old := []Entry{{"resource-r/size", "1", testNow}, {"actual-p/time", "2", testNow + Stamp(time.Second)}}
+	old := []Entry{{Path: "resource-r/size", Value: "1", Stamp: testNow}, {Path: "actual-p/time", Value: "2", Stamp: testNow + Stamp(time.Second)}}
 	if _, err := tr.Merge("p", old); err != nil {
 		t.Fatal(err)
 	}
@@ -149,13 +149,13 @@ func TestClockWasAhead(t *testing.T) {
 func TestClockSetBackByMistake(t *testing.T) {
 	real := &fakeReal{at: testNow}
 	tr := open(t, t.TempDir(), Options{Clock: NewClock(real.now)})
-	if _, err := tr.Merge("p", []Entry{{"actual-p/time", "1", testNow}}); err != nil {
+	if _, err := tr.Merge("p", []Entry{{Path: "actual-p/time", Value: "1", Stamp: testNow}}); err != nil {
 		t.Fatal(err)
 	}
 	set(t, tr, "resource-r/size", "4096")
 	real.at -= Stamp(40 * 24 * time.Hour)
 	before := disk(t, tr.Root())
-	for _, e := range []Entry{{"actual-p/time", "2", testNow + 5}, {"actual-p/time", "0", real.at}, {"actual-p/tree", "0.1", real.at}} {
+	for _, e := range []Entry{{Path: "actual-p/time", Value: "2", Stamp: testNow + 5}, {Path: "actual-p/time", Value: "0", Stamp: real.at}, {Path: "actual-p/tree", Value: "0.1", Stamp: real.at}} {
 		tr.Merge("p", []Entry{e})
 	}
 	after := disk(t, tr.Root())

@@ -115,7 +115,7 @@ func (w *world) tie(i int) {
 	w.ties++
 	path := UserspacePath(fmt.Sprintf("tie-%d", w.ties))
 	for k, value := range []string{"x", "y"} {
-		e := Entry{path, value, testNow}
+		e := Entry{Path: path, Value: value, Stamp: testNow}
 		if err := w.nodes[(i+k)%len(w.nodes)].tree.SetAt(path, value, e.Stamp); err == nil {
 			w.book(e)
 		}

@@ -20,19 +20,19 @@ func TestMergeRules(t *testing.T) {
 		offer Entry
 		taken bool
 	}{
-		{"new", nil, Entry{p, "a", at}, true},
-		{"newer", &Entry{p, "a", at}, Entry{p, "b", at + 1}, true},
-		{"newer, equal value", &Entry{p, "a", at}, Entry{p, "a", at + 1}, true},
-		{"older", &Entry{p, "a", at}, Entry{p, "b", at - 1}, false},
-		{"same", &Entry{p, "a", at}, Entry{p, "a", at}, false},
-		{"tie, larger value", &Entry{p, "a", at}, Entry{p, "b", at}, true},
-		{"tie, smaller value", &Entry{p, "b", at}, Entry{p, "a", at}, false},
-		{"tombstone over older", &Entry{p, "a", at}, Entry{p, Deleted, at + 1}, true},
-		{"tombstone under newer", &Entry{p, "a", at}, Entry{p, Deleted, at - 1}, false},
-		{"tombstone where nothing was", nil, Entry{p, Deleted, at}, true},
-		{"old link under a tombstone", &Entry{p, Deleted, at}, Entry{p, "a", at - 1}, false},
-		{"re-created after a tombstone", &Entry{p, Deleted, at}, Entry{p, "a", at + 1}, true},
-		{"preliminary, over nothing", nil, Entry{p, AnyUUID, Stamp(time.Second)}, true},
+		{"new", nil, Entry{Path: p, Value: "a", Stamp: at}, true},
+		{"newer", &Entry{Path: p, Value: "a", Stamp: at}, Entry{Path: p, Value: "b", Stamp: at + 1}, true},
+		{"newer, equal value", &Entry{Path: p, Value: "a", Stamp: at}, Entry{Path: p, Value: "a", Stamp: at + 1}, true},
+		{"older", &Entry{Path: p, Value: "a", Stamp: at}, Entry{Path: p, Value: "b", Stamp: at - 1}, false},
+		{"same", &Entry{Path: p, Value: "a", Stamp: at}, Entry{Path: p, Value: "a", Stamp: at}, false},
+		{"tie, larger value", &Entry{Path: p, Value: "a", Stamp: at}, Entry{Path: p, Value: "b", Stamp: at}, true},
+		{"tie, smaller value", &Entry{Path: p, Value: "b", Stamp: at}, Entry{Path: p, Value: "a", Stamp: at}, false},
+		{"tombstone over older", &Entry{Path: p, Value: "a", Stamp: at}, Entry{Path: p, Value: Deleted, Stamp: at + 1}, true},
+		{"tombstone under newer", &Entry{Path: p, Value: "a", Stamp: at}, Entry{Path: p, Value: Deleted, Stamp: at - 1}, false},
+		{"tombstone where nothing was", nil, Entry{Path: p, Value: Deleted, Stamp: at}, true},
+		{"old link under a tombstone", &Entry{Path: p, Value: Deleted, Stamp: at}, Entry{Path: p, Value: "a", Stamp: at - 1}, false},
+		{"re-created after a tombstone", &Entry{Path: p, Value: Deleted, Stamp: at}, Entry{Path: p, Value: "a", Stamp: at + 1}, true},
+		{"preliminary, over nothing", nil, Entry{Path: p, Value: AnyUUID, Stamp: Stamp(time.Second)}, true},
 	} {
 		tr := open(t, t.TempDir(), Options{Clock: NewClock((&fakeReal{at: at}).now)})
 		if tc.have != nil {
@@ -75,31 +75,31 @@ func TestMergeRefuses(t *testing.T) {
 		e    Entry
 		want error
 	}{
-		{Entry{"../evil", "x", at}, ErrPath},
-		{Entry{"/etc/passwd", "x", at}, ErrPath},
-		{Entry{"resource-r/../../evil", "x", at}, ErrPath},
-		{Entry{"resource-r", "/etc", at}, ErrPath},
-		{Entry{"defaults-h", Deleted, at}, ErrPath},
-		{Entry{"newdir/x", "x", at}, ErrPath},
-		{Entry{"resource-r/.tmp.1.x", "x", at}, ErrPath},
-		{Entry{"resource-r/x", "", at}, ErrValue},
-		{Entry{"resource-r/x", "a\nb", at}, ErrValue},
-		{Entry{"resource-r/x", strings.Repeat("x", MaxValue+1), at}, ErrValue},
-		{Entry{"resource-r/x", "1", 0}, ErrValue},
-		{Entry{"resource-r/x", "1", -5}, ErrValue},
-		{Entry{"resource-r/x", "1", testNow + Stamp(MaxFuture) + 100}, ErrFuture},
-		{Entry{"local-me/trigger", "x", at}, ErrUnreplicated},
-		{Entry{"resource-r/local-me/x", "x", at}, ErrUnreplicated},
-		{Entry{"cache-h/x", "x", at}, ErrUnreplicated},
-		{Entry{"actual-h/read-stamp", "x", at}, ErrUnreplicated},
-		{Entry{"ignore-x", "x", at}, ErrUnreplicated},
-		{Entry{"resource-r/log-000000001-h", "x", at}, ErrPath},
-		{Entry{"resource-r/log-000000009-h", "x", at}, ErrPath},
-		{Entry{"resource-r/data-h", "/dev/x", at}, ErrRegularFile},
-		{Entry{"resource-r/data-h", Deleted, at}, ErrRegularFile},
-		{Entry{"resource-r/directory", "x", at}, ErrIsDirectory},
+		{Entry{Path: "../evil", Value: "x", Stamp: at}, ErrPath},
+		{Entry{Path: "/etc/passwd", Value: "x", Stamp: at}, ErrPath},
+		{Entry{Path: "resource-r/../../evil", Value: "x", Stamp: at}, ErrPath},
+		{Entry{Path: "resource-r", Value: "/etc", Stamp: at}, ErrPath},
+		{Entry{Path: "defaults-h", Value: Deleted, Stamp: at}, ErrPath},
+		{Entry{Path: "newdir/x", Value: "x", Stamp: at}, ErrPath},
+		{Entry{Path: "resource-r/.tmp.1.x", Value: "x", Stamp: at}, ErrPath},
+		{Entry{Path: "resource-r/x", Value: "", Stamp: at}, ErrValue},
+		{Entry{Path: "resource-r/x", Value: "a\nb", Stamp: at}, ErrValue},
+		{Entry{Path: "resource-r/x", Value: strings.Repeat("x", MaxValue+1), Stamp: at}, ErrValue},
+		{Entry{Path: "resource-r/x", Value: "1", Stamp: 0}, ErrValue},
+		{Entry{Path: "resource-r/x", Value: "1", Stamp: -5}, ErrValue},
+		{Entry{Path: "resource-r/x", Value: "1", Stamp: testNow + Stamp(MaxFuture) + 100}, ErrFuture},
+		{Entry{Path: "local-me/trigger", Value: "x", Stamp: at}, ErrUnreplicated},
+		{Entry{Path: "resource-r/local-me/x", Value: "x", Stamp: at}, ErrUnreplicated},
+		{Entry{Path: "cache-h/x", Value: "x", Stamp: at}, ErrUnreplicated},
+		{Entry{Path: "actual-h/read-stamp", Value: "x", Stamp: at}, ErrUnreplicated},
+		{Entry{Path: "ignore-x", Value: "x", Stamp: at}, ErrUnreplicated},
+		{Entry{Path: "resource-r/log-000000001-h", Value: "x", Stamp: at}, ErrPath},
+		{Entry{Path: "resource-r/log-000000009-h", Value: "x", Stamp: at}, ErrPath},
+		{Entry{Path: "resource-r/data-h", Value: "/dev/x", Stamp: at}, ErrRegularFile},
+		{Entry{Path: "resource-r/data-h", Value: Deleted, Stamp: at}, ErrRegularFile},
+		{Entry{Path: "resource-r/directory", Value: "x", Stamp: at}, ErrIsDirectory},
 	}
-	list := []Entry{{"resource-r/good", strings.Repeat("x", MaxValue-1), at}} // older versions wrote values of this length
+	list := []Entry{{Path: "resource-r/good", Value: strings.Repeat("x", MaxValue-1), Stamp: at}} // older versions wrote values of this length
 	for _, b := range bad {
 		changed, err := tr.Merge("peer", []Entry{b.e})
 		if !errors.Is(err, b.want) || len(changed) > 0 {
@@ -114,7 +114,7 @@ func TestMergeRefuses(t *testing.T) {
 	if d := diff(before, disk(t, root)); d != "" {
 		t.Errorf("refused entries have changed the tree:\n%s", d)
 	}
-	list = append(list, Entry{"resource-r/good2", "1", at}, Entry{"resource-r/empty", "was empty", at})
+	list = append(list, Entry{Path: "resource-r/good2", Value: "1", Stamp: at}, Entry{Path: "resource-r/empty", Value: "was empty", Stamp: at})
 	changed, err := tr.Merge("peer", list)
 	var me *MergeError
 	if len(changed) != 3 || !errors.As(err, &me) || me.Total != len(bad) || len(me.Refused) != maxRefusals || len(err.Error()) > 8192 {
@@ -145,7 +145,7 @@ func TestMergeDeletesLogs(t *testing.T) {
 	os.WriteFile(root+"/"+p, []byte("log"), 0o600)
 	future := (testNow + Stamp(time.Hour)).Time()
 	os.Chtimes(root+"/"+p, future, future)
-	if changed, err := tr.Merge("peer", []Entry{{p, Deleted, testNow}}); err != nil || len(changed) != 1 {
+	if changed, err := tr.Merge("peer", []Entry{{Path: p, Value: Deleted, Stamp: testNow}}); err != nil || len(changed) != 1 {
 		t.Errorf("merge of the tombstone: changed %v, %v; want one change", changed, err)
 	}
 	agree(t, tr)
@@ -164,7 +164,7 @@ func TestPurgedTombstonesAreNotMerged(t *testing.T) {
 	tr := open(t, root, Options{Clock: NewClock((&fakeReal{at: testNow}).now)})
 	set(t, tr, "resource-r/size", "1")
 	link, log, deep := "resource-r/data-h", Resource("r").LogPath(1, "h"), "resource-r/todo-h/attach"
-	old := []Entry{{link, Deleted, testNow}, {log, Deleted, testNow}, {deep, Deleted, testNow}}
+	old := []Entry{{Path: link, Value: Deleted, Stamp: testNow}, {Path: log, Value: Deleted, Stamp: testNow}, {Path: deep, Value: Deleted, Stamp: testNow}}
 	merge := func(want int, list ...Entry) {
 		t.Helper()
 		if changed, err := tr.Merge("peer", list); err != nil || len(changed) != want {
@@ -186,9 +186,9 @@ func TestPurgedTombstonesAreNotMerged(t *testing.T) {
 	agree(t, tr)
 
 	os.WriteFile(root+"/"+log, []byte("log"), 0o600)
-	merge(1, Entry{link, "/dev/x", testNow - 5}) // from a node that did not know of the deletion
+	merge(1, Entry{Path: link, Value: "/dev/x", Stamp: testNow - 5}) // from a node that did not know of the deletion
 	merge(2, old...)
-	merge(1, Entry{deep, Deleted, testNow + 1})
+	merge(1, Entry{Path: deep, Value: Deleted, Stamp: testNow + 1})
 	agree(t, tr)
 }
 
@@ -198,9 +198,9 @@ func TestMergeHeartbeatLast(t *testing.T) {
 	fs := &spyFS{}
 	tr := open(t, t.TempDir(), Options{FS: fs})
 	at := tr.Clock().Now()
-	list := []Entry{{ActualPath("p", "time"), at.String(), at}, {ActualPath("p", "alive"), "1", at}}
+	list := []Entry{{Path: ActualPath("p", "time"), Value: at.String(), Stamp: at}, {Path: ActualPath("p", "alive"), Value: "1", Stamp: at}}
 	for i := range 2 * mergeChunk {
-		list = append(list, Entry{Resource("r").VersionPath(i, "p"), "x", at})
+		list = append(list, Entry{Path: Resource("r").VersionPath(i, "p"), Value: "x", Stamp: at})
 	}
 	changed, err := tr.Merge("p", list)
 	if err != nil || len(changed) != len(list) {
@@ -219,7 +219,10 @@ func TestRaceWithAnotherProcess(t *testing.T) {
 		return func(t *testing.T, root string) { byHand(t, root+"/"+p, value, s) }
 	}
 	set := func(tr *Tree) error { return tr.Set(p, "mine") }
-	merge := func(tr *Tree) error { _, err := tr.Merge("peer", []Entry{{p, "theirs", testNow + 50}}); return err }
+	merge := func(tr *Tree) error {
+		_, err := tr.Merge("peer", []Entry{{Path: p, Value: "theirs", Stamp: testNow + 50}})
+		return err
+	}
 	for _, tc := range []struct {
 		name string
 		op   string // file operation before which the other process changes the link
@@ -310,7 +313,7 @@ func TestTouchOfDisplacedEdit(t *testing.T) {
 			}
 		}
 	}
-	if _, err := tr.Merge("peer", []Entry{{p, "theirs", testNow + 50}}); err != nil {
+	if _, err := tr.Merge("peer", []Entry{{Path: p, Value: "theirs", Stamp: testNow + 50}}); err != nil {
 		t.Fatal(err)
 	}
 	if v, _ := os.Readlink(root + "/" + p); !touched || v != "edit" {

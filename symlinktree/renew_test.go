@@ -40,7 +40,7 @@ func TestRenew(t *testing.T) {
 	}
 
 	// An entry of a peer that is newer than the value wins, although the time on the disk is still newer.
-	if changed, err := tr.Merge("peer", []Entry{{path, "1", before.Stamp + 1}}); err != nil || len(changed) != 1 || onDisk() != before.Stamp+1 {
+	if changed, err := tr.Merge("peer", []Entry{{Path: path, Value: "1", Stamp: before.Stamp + 1}}); err != nil || len(changed) != 1 || onDisk() != before.Stamp+1 {
 		t.Errorf("merge: changed %v, %v; time on the disk %v", changed, err, onDisk())
 	}
 	if err := tr.Renew(path); err != nil {

@@ -188,7 +188,7 @@ func TestOpenWithBrokenClock(t *testing.T) {
 	if e, _ := tr.Entry("ips/ip-a"); e.Stamp <= testNow+8 {
 		t.Errorf("the timestamp of a new write, %v, is older than the tree", e.Stamp)
 	}
-	if _, err := tr.Merge("p", []Entry{{"ips/ip-b", "10.0.0.3", testNow + Stamp(time.Hour)}}); err != nil {
+	if _, err := tr.Merge("p", []Entry{{Path: "ips/ip-b", Value: "10.0.0.3", Stamp: testNow + Stamp(time.Hour)}}); err != nil {
 		t.Errorf("an entry of a peer with a correct clock was refused: %v", err)
 	}
 }
@@ -261,7 +261,7 @@ func TestDirectoryVanishes(t *testing.T) {
 	t.Run("comes back with a merge", func(t *testing.T) {
 		tr, _, _ := prepare(t)
 		tr.Rescan()
-		if changed, err := tr.Merge("p", []Entry{{"resource-r/size", "2", tr.Clock().Now()}}); err != nil || len(changed) != 1 {
+		if changed, err := tr.Merge("p", []Entry{{Path: "resource-r/size", Value: "2", Stamp: tr.Clock().Now()}}); err != nil || len(changed) != 1 {
 			t.Errorf("merge: changed %v, %v; want one change", changed, err)
 		}
 		if _, err := tr.Rescan(); !errors.Is(err, ErrVanished) { // todo-h is still missing
@@ -339,7 +339,7 @@ func TestRootGone(t *testing.T) {
 	try := func(what string) {
 		t.Helper()
 		_, rerr := tr.Rescan()
-		_, merr := tr.Merge("p", []Entry{{"ips/ip-p", "10.0.0.2", tr.Clock().Now()}})
+		_, merr := tr.Merge("p", []Entry{{Path: "ips/ip-p", Value: "10.0.0.2", Stamp: tr.Clock().Now()}})
 		for i, err := range []error{tr.Set(UUIDPath, "v"), tr.Delete("ips/ip-h"), rerr, merr} {
 			if !errors.Is(err, ErrRootGone) {
 				t.Errorf("root %s, operation %d: %v, want ErrRootGone", what, i, err)

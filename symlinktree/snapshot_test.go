@@ -35,7 +35,7 @@ func TestSnapshotDoesNotChange(t *testing.T) {
 // and of the root.
 func TestDigests(t *testing.T) {
 	at := Stamp(testNow)
-	base := []Entry{{"resource-r/a", "1", at}, {"resource-r/b", "2", at}, {"ips/ip-h", "10.0.0.1", at}, {"uuid", "u", at}}
+	base := []Entry{{Path: "resource-r/a", Value: "1", Stamp: at}, {Path: "resource-r/b", Value: "2", Stamp: at}, {Path: "ips/ip-h", Value: "10.0.0.1", Stamp: at}, {Path: "uuid", Value: "u", Stamp: at}}
 	tree := func(list ...Entry) *Tree {
 		tr := open(t, t.TempDir(), Options{Clock: NewClock((&fakeReal{at: testNow}).now)})
 		if _, err := tr.Merge("x", list); err != nil {
@@ -54,8 +54,8 @@ func TestDigests(t *testing.T) {
 		t.Errorf("directory digests: %v", d)
 	}
 	for name, e := range map[string]Entry{
-		"value": {"resource-r/a", "2", at}, "stamp": {"resource-r/a", "1", at + 1}, "more": {"resource-r/c", "1", at},
-		"new directory": {"resource-q/a", "1", at}, "deleted": {"resource-r/a", Deleted, at + 1}, "root": {"uuid", "v", at + 1},
+		"value": {Path: "resource-r/a", Value: "2", Stamp: at}, "stamp": {Path: "resource-r/a", Value: "1", Stamp: at + 1}, "more": {Path: "resource-r/c", Value: "1", Stamp: at},
+		"new directory": {Path: "resource-q/a", Value: "1", Stamp: at}, "deleted": {Path: "resource-r/a", Value: Deleted, Stamp: at + 1}, "root": {Path: "uuid", Value: "v", Stamp: at + 1},
 	} {
 		c := tree(append(slices.Clone(base), e)...)
 		if c.RootDigest() == a.RootDigest() {

@@ -70,10 +70,10 @@ func TestReplay(t *testing.T) {
 		s    string
 		want Replay
 	}{
-		{"log-000000001-hostA,0,0", Replay{1, "hostA", 0, 0}},
-		{"log-000000012-a-b,4096,77", Replay{12, "a-b", 4096, 77}},
-		{"log-1234567890-x,1,2", Replay{1234567890, "x", 1, 2}},
-		{"log-000000001-h,9223372036854775807,0", Replay{1, "h", 1<<63 - 1, 0}},
+		{"log-000000001-hostA,0,0", Replay{Seq: 1, Origin: "hostA", Min: 0, Len: 0}},
+		{"log-000000012-a-b,4096,77", Replay{Seq: 12, Origin: "a-b", Min: 4096, Len: 77}},
+		{"log-1234567890-x,1,2", Replay{Seq: 1234567890, Origin: "x", Min: 1, Len: 2}},
+		{"log-000000001-h,9223372036854775807,0", Replay{Seq: 1, Origin: "h", Min: 1<<63 - 1, Len: 0}},
 	} {
 		got, err := ParseReplay(tc.s)
 		if err != nil || got != tc.want || got.String() != tc.s {
@@ -89,7 +89,7 @@ func TestReplay(t *testing.T) {
 			t.Errorf("ParseReplay(%q) = %+v", s, r)
 		}
 	}
-	order := []Replay{{1, "z", 0, 9}, {1, "a", 9, 0}, {2, "a", 0, 0}, {10, "a", 0, 0}}
+	order := []Replay{{Seq: 1, Origin: "z", Min: 0, Len: 9}, {Seq: 1, Origin: "a", Min: 9, Len: 0}, {Seq: 2, Origin: "a", Min: 0, Len: 0}, {Seq: 10, Origin: "a", Min: 0, Len: 0}}
 	for i, a := range order {
 		for j, b := range order {
 			want := 0
@@ -103,7 +103,7 @@ func TestReplay(t *testing.T) {
 			}
 		}
 	}
-	if CompareReplay(Replay{1, "a", 5, 0}, Replay{1, "b", 5, 9}) != 0 {
+	if CompareReplay(Replay{Seq: 1, Origin: "a", Min: 5, Len: 0}, Replay{Seq: 1, Origin: "b", Min: 5, Len: 9}) != 0 {
 		t.Error("CompareReplay depends on the origin or the length")
 	}
 }
@@ -232,12 +232,12 @@ func FuzzParseVersion(f *testing.F) {
 }
 
 func TestFaked(t *testing.T) {
-	for v, want := range map[string]Faked{"": {false, -1}, Deleted: {false, -1}, "1": {true, -1}, "grown,50": {false, 50}, "1,grown,50": {true, 50}, "grown,x": {true, -1}, "grown,-5": {true, -1}} {
+	for v, want := range map[string]Faked{"": {All: false, Grown: -1}, Deleted: {All: false, Grown: -1}, "1": {All: true, Grown: -1}, "grown,50": {All: false, Grown: 50}, "1,grown,50": {All: true, Grown: 50}, "grown,x": {All: true, Grown: -1}, "grown,-5": {All: true, Grown: -1}} {
 		got := ParseFaked(v)
 		if got != want {
 			t.Errorf("%q: %+v, want %+v", v, got, want)
 		}
-		if again := ParseFaked(got.String()); want != (Faked{false, -1}) && again != want {
+		if again := ParseFaked(got.String()); want != (Faked{All: false, Grown: -1}) && again != want {
 			t.Errorf("%q: %q is %+v, want %+v", v, got, again, want)
 		}
 	}

@@ -235,8 +235,8 @@ func TestSetChecksTheDisk(t *testing.T) {
 
 	// A merged entry that is older than the edit on the disk must not replace it.
 	byHand(t, root+"/"+p, "d", testNow+3000)
-	changed, err := tr.Merge("peer", []Entry{{p, "x", testNow + 2000}})
-	if err != nil || len(changed) != 1 || changed[0] != (Entry{p, "d", testNow + 3000}) {
+	changed, err := tr.Merge("peer", []Entry{{Path: p, Value: "x", Stamp: testNow + 2000}})
+	if err != nil || len(changed) != 1 || changed[0] != (Entry{Path: p, Value: "d", Stamp: testNow + 3000}) {
 		t.Errorf("merge: changed %v, %v; want the edit on the disk", changed, err)
 	}
 	agree(t, tr)
@@ -296,7 +296,7 @@ func TestFaults(t *testing.T) {
 			fs.fail(op, errDisk)
 			err1 := tr.Set("resource-r/a", "2")
 			err2 := tr.Set("resource-q/new", "2")
-			_, err3 := tr.Merge("peer", []Entry{{"resource-r/a", "3", tr.Clock().Now()}})
+			_, err3 := tr.Merge("peer", []Entry{{Path: "resource-r/a", Value: "3", Stamp: tr.Clock().Now()}})
 			if !errors.Is(errors.Join(err1, err2, err3), errDisk) && op != "Rename" {
 				t.Errorf("none of three operations returned the error: %v, %v, %v", err1, err2, err3)
 			}
@@ -341,7 +341,7 @@ func TestRoundedStampsAreRefused(t *testing.T) {
 	if err := tr.Set("ips/ip-h", "10.0.0.1"); err == nil || !strings.Contains(err.Error(), "rounds time stamps") {
 		t.Errorf("Set: %v", err)
 	}
-	if _, err := tr.Merge("p", []Entry{{"ips/ip-h", "10.0.0.1", 5}}); err == nil || !strings.Contains(err.Error(), "rounds time stamps") {
+	if _, err := tr.Merge("p", []Entry{{Path: "ips/ip-h", Value: "10.0.0.1", Stamp: 5}}); err == nil || !strings.Contains(err.Error(), "rounds time stamps") {
 		t.Errorf("Merge: %v", err)
 	}
 }
@@ -473,7 +473,7 @@ func TestConcurrentWriters(t *testing.T) {
 					var err error
 					switch n % 5 {
 					case 0:
-						_, err = tr.Merge("peer", []Entry{{p, v, tr.Clock().Now()}})
+						_, err = tr.Merge("peer", []Entry{{Path: p, Value: v, Stamp: tr.Clock().Now()}})
 					case 1:
 						_, err = tr.Rescan()
 					default:

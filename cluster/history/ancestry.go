@@ -31,8 +31,7 @@ func (h *History) Lineage(log logfile.Name) (l lineage.Link, ok bool) {
 	if found == nil {
 		return l, false
 	}
-	head, _, _ := strings.Cut(found.lineage.Version, ":")
-	if v := h.rawLinks.find(log.Seq, log.Host); v != nil && nameOf(v.Version) == log && v.Prev != "" && v.Prev != head {
+	if v := h.rawLinks.find(log.Seq, log.Host); v != nil && nameOf(v.Version) == log && v.Prev != "" && v.Prev != lineage.VersionHead(*found.lineage) {
 		return l, false
 	}
 	return *found.lineage, true
@@ -73,7 +72,7 @@ func (h *History) recordedBefore(host string, link lineage.Link, l *ancestry) (b
 		before.log.Host += aliasSuffix(link.Prev.ID.String()) // a restored writer has given the name to another log
 	}
 	if at.afterGap = link.Gap; !link.Gap {
-		before.digest, _, _ = strings.Cut(link.Version, ",")
+		before.digest = lineage.VersionDigest(link)
 	}
 	return before, true
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"mars/internal/lineage"
@@ -37,11 +38,11 @@ func (l repaired) record(log logfile.Name, id lineage.ID, prev lineage.Mark) {
 	if !prev.Log.IsZero() {
 		link.Version = l.version(prev.Log, prev.Offset)
 	}
-	l[lineage.LinkName(log)] = link.String()
+	l[lineageLink(log)] = link.String()
 }
 
 func (l repaired) version(log logfile.Name, offset int64) string {
-	link, _ := lineage.ParseLink(log, l[lineage.LinkName(log)])
+	link, _ := lineage.ParseLink(log, l[lineageLink(log)])
 	return symlinktree.NewVersion(log.Seq, log.Host, offset, link.Version).String()
 }
 
@@ -112,7 +113,7 @@ func TestDiscarded(t *testing.T) {
 		want   []logfile.Name
 	}{
 		{"all have left the branch", func(repaired) {}, []logfile.Name{two, three}},
-		{"an older release wrote the branch", func(l repaired) { delete(l, lineage.LinkName(two)); delete(l, lineage.LinkName(three)) }, []logfile.Name{two}},
+		{"an older release wrote the branch", func(l repaired) { delete(l, lineageLink(two)); delete(l, lineageLink(three)) }, []logfile.Name{two}},
 		{"a member is in its first log", func(l repaired) { l.stands("b", two, 10) }, []logfile.Name{three}},
 		{"a member is in its last log", func(l repaired) { l.stands("b", three, 10) }, nil},
 		{"the replay link of its writer is late", func(l repaired) { l["version-000000003-c"] = l.version(three, 5) }, []logfile.Name{two}},
@@ -135,4 +136,9 @@ func TestDiscarded(t *testing.T) {
 			}
 		})
 	}
+}
+
+// lineageLink returns the name of the link with the lineage of a log.
+func lineageLink(log logfile.Name) string {
+	return "lineage-" + strings.TrimPrefix(log.String(), logfile.Prefix)
 }

@@ -93,7 +93,7 @@ func TestDiscardOwn(t *testing.T) {
 		want   string
 	}{
 		{"written before the copy", "1", 30, "discard 1 logs from log-000000002-b"},
-		{"written before set-replay", "1" + lineage.NotCopied, 30, "start logging log-000000003-b"},
+		{"written before set-replay", "1,set-replay", 30, "start logging log-000000003-b"},
 		{"written after the copy", "1", 10, "start logging log-000000003-b"},
 	} {
 		s := snapshot(t, merged(base, map[string]string{"primary": "b", "actual-a/is-primary": "0"})).With([]symlinktree.Entry{

@@ -12,76 +12,41 @@
 package growth
 
 import (
-	"fmt"
-	"strings"
-
 	"mars/internal/buildtag"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
-// RequestPath returns the path of the link with the size that marsadm resize has asked for, in bytes. It counts while
-// it is newer than the link size.
-func RequestPath(r symlinktree.Resource) string { return r.Path("grow-to") }
-
-// ZeroedPath returns the path of the link with the Range that began as zeroes. Its name sorts before "size", so a node
-// that merges both links from one directory gets this one first.
-func ZeroedPath(r symlinktree.Resource) string { return r.Path("grown-by-zeroes") }
-
-// ReplicaSizePath returns the path of the link with the largest size with which host has opened its disk, in bytes.
-// The link is durable before host writes data there, so the disk has no data of the device beyond that size. Older
-// releases do not write it.
-func ReplicaSizePath(r symlinktree.Resource, host string) string {
-	return r.ActualPath(host, "replica-size")
-}
-
 // Tree is the part of the symlink tree that is read here.
 type Tree interface {
-	Get(path string) (value string, ok bool)
-	Entry(path string) (symlinktree.Entry, bool)
-}
-
-// Range is the part of a device from the offset From up to the offset To.
-type Range struct{ From, To int64 }
-
-func (g Range) String() string { return fmt.Sprintf("%d,%d", g.From, g.To) }
-
-func (g Range) covers(part Range) bool { return g.From <= part.From && part.To <= g.To }
-
-// Zeroed returns the part of the device that began as zeroes; an empty range if the link is missing or broken.
-func Zeroed(t Tree, r symlinktree.Resource) Range {
-	v, _ := t.Get(ZeroedPath(r))
-	from, to, _ := strings.Cut(v, ",")
-	g := Range{symlinktree.LeadingInt(from), symlinktree.LeadingInt(to)}
-	if g.String() != v || g.From <= 0 {
-		return Range{}
-	}
-	return g
+	schema.Getter
+	schema.Reader
 }
 
 // Extend returns the zeroed part after the device has grown by next. The earlier part stays in it only if no copied part
 // lies between the two.
-func (g Range) Extend(next Range) Range {
-	if g.From <= next.From && next.From <= g.To {
-		next.From = g.From
+func Extend(zeroed, next schema.Range) schema.Range {
+	if zeroed.From <= next.From && next.From <= zeroed.To {
+		next.From = zeroed.From
 	}
 	return next
 }
 
-// ReplicaSize returns the value of the link at ReplicaSizePath; 0 if there is none, if host runs an older release now,
-// or if the link describes an earlier replica: join-resource, invalidate and set-replay begin a new one.
+// ReplicaSize returns the largest size with which host has opened its disk, in bytes. The disk has no data of the device
+// beyond it. It returns 0 if host has published none, if it runs an older release now, or if the link describes an
+// earlier replica: join-resource, invalidate and set-replay begin a new one.
 func ReplicaSize(t Tree, r symlinktree.Resource, host string) int64 {
-	size, _ := t.Entry(ReplicaSizePath(r, host))
-	if begun, _ := t.Entry(r.SkipCheckPath(host)); begun.Stamp > size.Stamp || RunsOlderRelease(t, host) {
+	size := schema.ReplicaSize.Of(r, host).Read(t)
+	if schema.SkipCheck.Of(r, host).Read(t).Stamp > size.Stamp || RunsOlderRelease(t, host) {
 		return 0
 	}
-	return symlinktree.LeadingInt(size.Value)
+	return size.V
 }
 
-// RunsOlderRelease reports whether the last marsd of host was a release that does not keep the link at ReplicaSizePath
-// up to date.
+// RunsOlderRelease reports whether the last marsd of host was a release that does not keep the link replica-size up to
+// date.
 func RunsOlderRelease(t Tree, host string) bool {
-	tag, _ := t.Get(symlinktree.ActualPath(host, "buildtag"))
-	return buildtag.Version(tag) == buildtag.Older
+	return buildtag.Version(schema.Buildtag.Of(host).Get(t)) == buildtag.Older
 }
 
 // Sizes are the sizes that concern one member, in bytes.
@@ -93,21 +58,20 @@ type Sizes struct {
 
 // Read returns the sizes for host.
 func Read(t Tree, r symlinktree.Resource, host string) Sizes {
-	size, _ := t.Entry(r.SizePath())
-	synced, _ := t.Get(r.SyncStatusPath(host))
-	device, opened, has := symlinktree.LeadingInt(size.Value), ReplicaSize(t, r, host), symlinktree.LeadingInt(synced)
+	size := schema.Size.Of(r).Read(t)
+	device, opened, has := size.V, ReplicaSize(t, r, host), schema.SyncStatus.Of(r, host).Get(t)
 	s := Sizes{Device: device, Replica: device}
 	if complete := opened > 0 && has >= opened; !complete || device <= 0 {
 		return s // the member copies the new part with the rest
 	}
 	has = max(opened, min(has, device)) // a device never shrinks, even if the link size does
-	if has < device && !Zeroed(t, r).covers(Range{has, device}) {
+	if zeroed := schema.GrownByZeroes.Of(r).Get(t); has < device && (has < zeroed.From || zeroed.To < device) {
 		return s // the member copies the new part
 	}
 	s.Replica = has
 	to := device
-	if request, _ := t.Entry(RequestPath(r)); request.Stamp > size.Stamp { // an older one is done, or belongs to an earlier resource
-		to = max(to, symlinktree.LeadingInt(request.Value))
+	if request := schema.GrowTo.Of(r).Read(t); request.Stamp > size.Stamp { // an older one is done, or belongs to an earlier resource
+		to = max(to, request.V)
 	}
 	if to > has {
 		s.ZeroTo = to
@@ -116,11 +80,10 @@ func Read(t Tree, r symlinktree.Resource, host string) Sizes {
 }
 
 // Declare returns the value of the link faked-H after H has declared that its disk has the right content from an offset
-// on. faked is the value before.
-func Declare(faked string, from int64) string {
-	f := symlinktree.ParseFaked(faked)
+// on. f is the value before.
+func Declare(f symlinktree.Faked, from int64) symlinktree.Faked {
 	if f.Grown < 0 || from < f.Grown {
 		f.Grown = from
 	}
-	return f.String()
+	return f
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -59,14 +60,14 @@ func TestRead(t *testing.T) {
 }
 
 func TestExtend(t *testing.T) {
-	for _, c := range []struct{ before, next, want Range }{
-		{Range{}, Range{100, 200}, Range{100, 200}},
-		{Range{100, 200}, Range{200, 300}, Range{100, 300}},
-		{Range{100, 200}, Range{250, 300}, Range{250, 300}}, // 200 to 250 was copied
-		{Range{100, 300}, Range{200, 250}, Range{100, 250}}, // another primary was about to grow further
-		{Range{200, 300}, Range{100, 400}, Range{100, 400}},
+	for _, c := range []struct{ before, next, want schema.Range }{
+		{schema.Range{}, schema.Range{From: 100, To: 200}, schema.Range{From: 100, To: 200}},
+		{schema.Range{From: 100, To: 200}, schema.Range{From: 200, To: 300}, schema.Range{From: 100, To: 300}},
+		{schema.Range{From: 100, To: 200}, schema.Range{From: 250, To: 300}, schema.Range{From: 250, To: 300}}, // 200 to 250 was copied
+		{schema.Range{From: 100, To: 300}, schema.Range{From: 200, To: 250}, schema.Range{From: 100, To: 250}}, // another primary was about to grow further
+		{schema.Range{From: 200, To: 300}, schema.Range{From: 100, To: 400}, schema.Range{From: 100, To: 400}},
 	} {
-		if got := c.before.Extend(c.next); got != c.want {
+		if got := Extend(c.before, c.next); got != c.want {
 			t.Errorf("%v extended by %v is %v, want %v", c.before, c.next, got, c.want)
 		}
 	}

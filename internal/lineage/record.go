@@ -114,24 +114,6 @@ func parseRecord(log logfile.Name, s string) (r Record, err error) {
 	return r, nil
 }
 
-// LinkPrefix begins the name of a Link in the directory of a resource: lineage-N-ORIGIN.
-const LinkPrefix = "lineage"
-
-// LinkName returns the name of the link of a log.
-func LinkName(log logfile.Name) string {
-	return LinkPrefix + "-" + strings.TrimPrefix(log.String(), logfile.Prefix)
-}
-
-// LogOf is the inverse of LinkName.
-func LogOf(name string) (log logfile.Name, ok bool) {
-	rest, ok := strings.CutPrefix(name, LinkPrefix+"-")
-	if !ok {
-		return log, false
-	}
-	log, err := logfile.ParseName(logfile.Prefix + rest)
-	return log, err == nil
-}
-
 // Link is the lineage of a log as the tree has it.
 type Link struct {
 	Record
@@ -145,6 +127,12 @@ type Link struct {
 const versionKey = " version="
 
 func (l Link) String() string { return l.Record.String() + versionKey + l.Version }
+
+// VersionHead returns the part of l.Version that the version links of this log repeat.
+func VersionHead(l Link) string { head, _, _ := strings.Cut(l.Version, ":"); return head }
+
+// VersionDigest returns the digest in l.Version.
+func VersionDigest(l Link) string { digest, _, _ := strings.Cut(l.Version, ","); return digest }
 
 // ParseLink parses the value of the link of a log.
 func ParseLink(log logfile.Name, s string) (l Link, err error) {

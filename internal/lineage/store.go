@@ -11,10 +11,6 @@ import (
 	"mars/logfile"
 )
 
-// NotCopied follows the number in the link skip-check-H if marsadm set-replay has set the position. The disk then keeps
-// its content, so later logs of H are still its history.
-const NotCopied = ",set-replay"
-
 // Store is the file in which a Tracker keeps what the disk has. Its first line is Start. Each further line has the name
 // of a log and its Record.
 type Store struct {

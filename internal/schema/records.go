@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"mars/internal/lineage"
 	"mars/internal/schema/value"
 	"mars/logfile"
 )
@@ -155,7 +156,7 @@ func parseResyncOffer(v string) (ResyncOffer, error) {
 		return ResyncOffer{Why: rest}, nil
 	}
 	f := append(strings.Split(rest, ","), "", "")
-	if o := (ResyncOffer{Token: f[0], Local: value.LeadingInt(f[1]), All: value.LeadingInt(f[2])}); o.String() == v {
+	if o := (ResyncOffer{Token: f[0], Local: value.LeadingInt(f[1]), All: value.LeadingInt(f[2])}); o.Token != "" && o.String() == v {
 		return o, nil
 	}
 	return ResyncOffer{}, want(false, "%.80q is not ok,TOKEN,LOCAL,ALL or no,WHY", v)
@@ -178,4 +179,10 @@ func (p Probe) String() string { return p.Peer + " " + p.Addr + " " + p.Token }
 func parseProbe(v string) (Probe, error) {
 	f := append(strings.Fields(v), "", "", "")
 	return Probe{f[0], f[1], f[2]}, nil
+}
+
+// VersionBefore returns the final version of the log or gap that a lineage link continues, if its writer had one.
+func VersionBefore(link lineage.Link) (value.Version, bool) {
+	v, err := value.ParseVersion(link.Version)
+	return v, err == nil
 }

@@ -221,7 +221,9 @@ func TestValues(t *testing.T) {
 	reads(t, schema.HoldAnswer.Of(h, r), "held,T,"+at, present, schema.Hold{Verdict: schema.HoldStands, Token: "T", Text: at})
 	reads(t, schema.ResyncAnswer.Of(h, r), "ok,T,1,2", present, schema.ResyncOffer{Token: "T", Local: 1, All: 2})
 	reads(t, schema.ResyncAnswer.Of(h, r), "no,a, b", present, schema.ResyncOffer{Why: "a, b"})
-	reads(t, schema.ResyncAnswer.Of(h, r), "ok,,1,2", broken, schema.ResyncOffer{})
+	for _, text := range []string{"ok,T,1", "ok,,1,2", "ok,T,x,2", "ok,T,1,2,3", "no,"} { // only a complete answer allows an incremental sync
+		reads(t, schema.ResyncAnswer.Of(h, r), text, broken, schema.ResyncOffer{})
+	}
 	reads(t, schema.ProbeRequest.Of(h), "b 10.0.0.2 T", present, schema.Probe{Peer: "b", Addr: "10.0.0.2", Token: "T"})
 }
 

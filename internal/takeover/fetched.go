@@ -7,10 +7,6 @@ import (
 	"mars/symlinktree"
 )
 
-// Fetched is the name of a link in actual-H. Version links end with the log that H replays. If H has later logs, this
-// link is the position up to which it has them without a gap; else it is 0, or missing.
-const Fetched = "fetched"
-
 // Holds returns how much of a log host has, also if its replay has not reached that log.
 func Holds(t schema.Reader, r symlinktree.Resource, h *history.History, host string, log logfile.Name) (size int64, ok bool) {
 	if size, ok := h.Holds(host, log); ok {

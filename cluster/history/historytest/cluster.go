@@ -11,6 +11,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 
 	"mars/internal/lineage"
 	"mars/logfile"
@@ -232,7 +233,7 @@ func (c *Cluster) record(m *member, start *write, prev string) {
 	if b := start.before; b != nil {
 		link.Prev = lineage.Mark{Position: logfile.Position{Log: b.log, Offset: b.end}, ID: c.ids[b.log]}
 	}
-	c.Tree.set(lineage.LinkName(start.log), link.String())
+	c.Tree.set(lineageLink(start.log), link.String())
 }
 
 // first returns the start of the log of w.
@@ -467,7 +468,7 @@ func (c *Cluster) deleteLinks() {
 	}
 	for _, log := range slices.SortedFunc(maps.Keys(c.ids), logfile.Name.Compare) {
 		if log.Seq < foot {
-			c.Tree.delete(lineage.LinkName(log))
+			c.Tree.delete(lineageLink(log))
 		}
 	}
 	c.note("version links below %d are deleted", foot)
@@ -601,4 +602,9 @@ func (c *Cluster) Wanted() map[logfile.Name]bool {
 // Has reports whether a member has the bytes of a log up to a position, replayed or only fetched.
 func (c *Cluster) Has(name string, at logfile.Position) bool {
 	return c.members[name].copies[at.Log] >= at.Offset
+}
+
+// lineageLink returns the name of the link with the lineage of a log.
+func lineageLink(log logfile.Name) string {
+	return "lineage-" + strings.TrimPrefix(log.String(), logfile.Prefix)
 }

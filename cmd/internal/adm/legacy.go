@@ -124,7 +124,7 @@ func showState(_ context.Context, j *job) error {
 	primary := schema.Primary.Of(j.Res).Get(j.Tree)
 	pos, size := value("sync-pos"), value("sync-size")
 	switch {
-	case value("is-primary") == "1":
+	case schema.IsPrimary.Of(j.Res, j.Host).Get(j.Tree):
 		j.print("is_primary\n")
 	case !status.IsMember(j.Tree, string(j.Res), j.Host):
 		j.print("secondary\n")

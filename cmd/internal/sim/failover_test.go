@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"mars/internal/oracle"
-	intent "mars/internal/takeover"
 	"mars/symlinktree"
 )
 
@@ -96,7 +95,7 @@ func (f *failoverRun) command(args ...string) bool {
 	n := f.n
 	code, text := n.marsadmWatched(failoverTime, func(link, output string) {
 		handover := strings.Contains(output, "planned handover") || strings.Contains(output, "had the role last")
-		if f.ordered || link != res.TodoPath(n.name, intent.AcceptLoss) && (link != res.PrimaryPath() || handover) {
+		if f.ordered || link != res.TodoPath(n.name, "accept-loss") && (link != res.PrimaryPath() || handover) {
 			return
 		}
 		f.ordered = true

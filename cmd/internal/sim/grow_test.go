@@ -9,6 +9,7 @@ import (
 	"time"
 
 	growlinks "mars/internal/growth"
+	"mars/internal/schema"
 )
 
 // growsByZeroes chooses how the device of a seed grows.
@@ -170,7 +171,7 @@ func powerCutInResize(victim int) func(*world) {
 	return func(w *world) {
 		n := w.nodes[victim]
 		w.launch(func() {
-			w.await("the resize begins", func() bool { return n.get(growlinks.RequestPath(res)) != "" })
+			w.await("the resize begins", func() bool { return n.get(schema.GrowTo.Of(res).Path) != "" })
 			w.fail(n, powerCut, rand.New(rand.NewPCG(w.s.seed, 0)).Uint64()>>1)()
 		})
 		w.resize(w.nodes[0], size+growth)

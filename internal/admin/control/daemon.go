@@ -52,7 +52,7 @@ func (s *Session) notRunning() error {
 	if k := s.Contact(s.Tree.Snapshot(), s.Node); k.Heard {
 		seen = fmt.Sprintf("last sign of life %s ago", k.Silence.Round(time.Second))
 	}
-	if why := status.MessageText(s.Tree, schema.HostMessage.Of(s.Node, "err-secret").Path); why != "" {
+	if why := schema.HostMessage.Of(s.Node, "err-secret").Get(s.Tree).Text; why != "" {
 		return refusal.New("mend that, then: systemctl start marsd", "marsd does not start on %s: %s", s.Node, why)
 	}
 	if s.daemonLocks() {

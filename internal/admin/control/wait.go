@@ -83,7 +83,7 @@ func (s *Session) Explain(err error, keys ...string) error {
 // Reasons returns the texts of the messages with these keys that marsd has published.
 func (s *Session) Reasons(t status.Tree, keys []string) (texts []string) {
 	for _, k := range keys {
-		if text := status.MessageText(t, schema.Message.Of(s.Res, s.Host, k).Path); text != "" {
+		if text := schema.Message.Of(s.Res, s.Host, k).Get(t).Text; text != "" {
 			texts = append(texts, text)
 		}
 	}

@@ -18,10 +18,8 @@ import (
 
 // resync is the part of the disk that an invalidation compares.
 type resync struct {
-	token      string // names the map of differences that marsd has made; "" = everything is compared
-	local, all int64  // bytes that can differ: written here since the common past, and in all
-	base       string // LOG,POSITION up to which both histories are the same
-	why        string // reason for comparing everything
+	schema.ResyncOffer        // without a token everything is compared
+	base               string // LOG,POSITION up to which both histories are the same
 }
 
 // resyncTimeout limits the wait for marsd, which has to read logs.
@@ -33,11 +31,11 @@ func askResync(ctx context.Context, s *control.Session, full, lacks bool) (x res
 	if err != nil {
 		return x, err
 	}
-	if x.base, x.why = rules.PlanResync(s.Tree, s.Res, s.Host, src, full, lacks); x.base == "" {
+	if x.base, x.Why = rules.PlanResync(s.Tree, s.Res, s.Host, src, full, lacks); x.base == "" {
 		return x, nil
 	}
 	if s.Host != s.Node {
-		x.why = "the logs of " + s.Host + " can be read only there"
+		x.Why = "the logs of " + s.Host + " can be read only there"
 		return x, nil
 	}
 	request, answer := schema.ResyncRequest.Of(s.Node, s.Res), schema.ResyncAnswer.Of(s.Node, s.Res)
@@ -75,10 +73,9 @@ func askResync(ctx context.Context, s *control.Session, full, lacks bool) (x res
 			}
 		}
 	}
-	if offer.State == schema.Broken {
-		offer.V.Why = "marsd answered " + strconv.Quote(offer.Text)
+	if x.ResyncOffer = offer.V; offer.State == schema.Broken {
+		x.Why = "marsd answered " + strconv.Quote(offer.Text)
 	}
-	x.token, x.local, x.all, x.why = offer.V.Token, offer.V.Local, offer.V.All, offer.V.Why
 	return x, nil
 }
 
@@ -87,20 +84,20 @@ func (x *resync) printAmounts(s *control.Session, size int64) {
 	if s.DryRun && x.base != "" {
 		return // only marsd can tell how much, and a dry run does not ask it
 	}
-	if x.token == "" {
-		s.Inform("%s: all %d bytes (%s) are compared, what differs is copied: %s", s.Res, size, status.HumanNumber(float64(size)), x.why)
+	if x.Token == "" {
+		s.Inform("%s: all %d bytes (%s) are compared, what differs is copied: %s", s.Res, size, status.HumanNumber(float64(size)), x.Why)
 		return
 	}
 	s.Inform("%s: of %d bytes (%s) at most %d (%s) can differ: %d were written on %s since %s, the others by the primary; only these are compared (--full compares all)",
-		s.Res, size, status.HumanNumber(float64(size)), x.all, status.HumanNumber(float64(x.all)), x.local, s.Host, x.base)
+		s.Res, size, status.HumanNumber(float64(size)), x.All, status.HumanNumber(float64(x.All)), x.Local, s.Host, x.base)
 }
 
 // ops returns the operations that make the next sync use the map, or compare everything.
 func (x *resync) ops(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	path := schema.Resync.Of(r, host).Path
 	switch {
-	case x.token != "":
-		return []change.Op{change.Set(path, x.token)}
+	case x.Token != "":
+		return []change.Op{change.Set(path, x.Token)}
 	case rules.Has(t, path):
 		return []change.Op{change.Delete(path)}
 	}

@@ -55,8 +55,8 @@ func CheckMerge(t status.Tree, f OtherCluster) error {
 // PlanMerge starts a merge. Nodes that are down now keep the uuid of their old cluster; the links with both uuids admit them later.
 func PlanMerge(t status.Tree, node, peer, addr, uuid string, f OtherCluster) []change.Op {
 	batch := []change.Op{
-		change.Set(schema.MergedUUID.Of(uuid).Path, "1"),
-		change.Set(schema.MergedUUID.Of(f.UUID).Path, "1"),
+		change.Set(schema.MergedUUID.Of(uuid).To("1")),
+		change.Set(schema.MergedUUID.Of(f.UUID).To("1")),
 	}
 	if !schema.Address.Of(peer).Exists(t) {
 		stamp := Preliminary
@@ -65,7 +65,7 @@ func PlanMerge(t status.Tree, node, peer, addr, uuid string, f OtherCluster) []c
 		}
 		batch = append(batch, change.SetAt(schema.Address.Of(peer).Path, addr, stamp))
 	}
-	return append(batch, change.Set(schema.Merge.Of(node).Path, peer)) // after this marsd can fetch the address that the peer has in its cluster
+	return append(batch, change.Set(schema.Merge.Of(node).To(peer))) // after this marsd can fetch the address that the peer has in its cluster
 }
 
 // PlanUnmerge cancels PlanMerge. It returns nil if links of the other cluster have arrived already. before is the tree from before the

@@ -63,12 +63,12 @@ func CompleteReplicas(t status.Tree, r symlinktree.Resource, host string) []stri
 // order. at is the present time.
 func PlanResizeKeeping(t status.Tree, r symlinktree.Resource, host string, size int64, at symlinktree.Stamp) []change.Op {
 	batch, now := DeleteAll(t, schema.GrowTo.Of(r).Path), growth.Read(t, r, host).Device
-	if growth.Zeroed(t, r).To > now { // another primary was about to enlarge the device
+	if schema.GrownByZeroes.Of(r).Get(t).To > now { // another primary was about to enlarge the device
 		batch = append(batch, change.Delete(schema.GrownByZeroes.Of(r).Path))
 	}
 	// Members that have got the new part in another way, on the other side of a split brain, compare it.
-	faked := growth.Declare(schema.Faked.Of(r, host).Text(t), now)
-	return append(batch, change.SetAt(schema.Faked.Of(r, host).Path, faked, at), change.Set(schema.SyncStatus.Of(r, host).To(size)), change.Set(schema.Size.Of(r).To(size)))
+	faked := growth.Declare(schema.Faked.Of(r, host).Get(t), now)
+	return append(batch, change.SetAt(schema.Faked.Of(r, host).Path, faked.String(), at), change.Set(schema.SyncStatus.Of(r, host).To(size)), change.Set(schema.Size.Of(r).To(size)))
 }
 
 // MissingSize describes why host does not have the size of the device yet, although its replica is complete; empty if it
