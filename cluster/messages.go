@@ -6,7 +6,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/message"
-	"mars/symlinktree"
+	"mars/internal/schema"
 )
 
 // Keys of messages. Those of decisions are in package plan, those about devices in package export.
@@ -58,8 +58,8 @@ func (w *worker) publishMessages(msgs message.Set, st device.Status) {
 	if w.step.retrying() { // the cause of the failure stays until the step succeeds
 		msgs[plan.ReasonTransition] = m.Current(plan.ReasonTransition).Message
 	}
-	if link := m.Link(plan.ReasonReplayStop); w.Get(link) == "" {
-		w.Put(link, symlinktree.MessageOK) // marsadm warns when it is missing
+	if link := schema.Message.Of(w.Res, w.Node, plan.ReasonReplayStop); !link.Exists(w.Links()) {
+		w.Put(link.ToEmpty()) // marsadm warns when it is missing
 	}
 	m.Publish(msgs)
 }

@@ -49,7 +49,7 @@ func (d *frontend) Report(msgs message.Set) {
 	s := b.dev.State()
 	d.storeBlockSize(b, s.BlockSize)
 	d.own.block.Put(orNone(s.Link))
-	d.reportUsers(s.Users, msgs)
+	d.own.users.Put(usersText(s.Users))
 	d.own.pause.Put(s.LastPause)
 	if s.Err != nil {
 		msgs.Say(MsgBlock, fmt.Sprintf("block device of %s on %s: %v", d.res, d.node, s.Err))
@@ -168,7 +168,7 @@ func (d *frontend) pausedSince(t time.Time) string {
 func (d *frontend) publishNoBlock(msgs message.Set) {
 	if l := &d.leftover; d.hasLeftover() {
 		if l.exists() || l.users.Count() > 0 {
-			d.reportUsers(l.users, msgs)
+			d.own.users.Put(usersText(l.users))
 		}
 		switch {
 		case l.inUse && l.exists():
@@ -184,14 +184,6 @@ func (d *frontend) publishNoBlock(msgs message.Set) {
 	d.saveDeviceIndex(-1)
 	d.own.block.Clear()
 	d.own.users.Clear()
-}
-
-// reportUsers publishes the users of the block device.
-func (d *frontend) reportUsers(u kernel.Users, msgs message.Set) {
-	d.own.users.Put(usersText(u))
-	if u.Swap {
-		msgs.Say(message.KeySwap, fmt.Sprintf("the block device of %s on %s is a swap area", d.res, d.node))
-	}
 }
 
 // usersText returns the value of the link device-users.

@@ -9,6 +9,7 @@ import (
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device/kernel"
+	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -39,7 +40,17 @@ func TestReleasedPublish(t *testing.T) {
 	d.Facts(&plan.Facts{})
 	links, messages := map[string]string{}, map[string]string{}
 	d.Publish(func(name, value string) { links[name] = value }, messages)
-	if !maps.Equal(links, map[string]string{"device-users": "swap area"}) || messages["inf-device-swap"] == "" || messages[MsgPaused] == "" {
+	if !maps.Equal(links, map[string]string{"device-users": "swap area"}) || messages[MsgPaused] == "" {
 		t.Errorf("links %q, messages %q", links, messages)
+	}
+}
+
+// Package kernel writes the two fixed phrases of the link device-users, and the schema reads them.
+func TestFixedPhrasesOfUsers(t *testing.T) {
+	if swap := usersText(kernel.Users{Swap: true}); !schema.HasSwap(swap) || schema.OnlyKernelWrites(swap) {
+		t.Errorf("%q is not read as a swap area", swap)
+	}
+	if schema.HasSwap(kernel.StillWrites) || !schema.OnlyKernelWrites(kernel.StillWrites) {
+		t.Errorf("%q is not read as writes of the kernel", kernel.StillWrites)
 	}
 }

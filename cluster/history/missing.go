@@ -3,7 +3,7 @@ package history
 import (
 	"slices"
 
-	"mars/internal/schema/value"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -48,7 +48,7 @@ func (h *History) recoverLinks(host string, next symlinktree.Version, logs []log
 	head := next.Prev
 	last, _ := next.Predecessor()
 	if link, recorded := h.Lineage(nameOf(next)); recorded {
-		if l, err := value.ParseVersion(link.Version); err == nil && l.Head() == head {
+		if l, ok := schema.VersionBefore(link); ok && l.Head() == head {
 			return []symlinktree.Version{l}
 		}
 	}

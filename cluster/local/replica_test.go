@@ -1,7 +1,10 @@
 package local
 
 import (
+	"errors"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"mars/symlinktree"
@@ -47,5 +50,36 @@ func TestMend(t *testing.T) {
 		if got := reason.Arg(path); got != l.value {
 			t.Errorf("the reason of the message gives %q as the value of %s, want %q", got, l.name, l.value)
 		}
+	}
+}
+
+// A link that has been replaced by a file, and then removed, is restored, too.
+func TestMendVanished(t *testing.T) {
+	root := t.TempDir()
+	tree, err := symlinktree.Open(root, symlinktree.Options{Node: "a"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := (&Replica{Node: "a", Res: "r0", Tree: tree, Log: slog.New(slog.DiscardHandler)}).Init()
+	const path, position = "resource-r0/replay-a", "log-000000001-a,0,0"
+	r.Put("resource-r0/data-a", "/dev/null")
+	r.Put(path, position)
+	r.Links()
+	file := filepath.Join(root, path)
+	for _, change := range []func() error{
+		func() error { return errors.Join(os.Remove(file), os.WriteFile(file, []byte("x"), 0o600)) },
+		func() error { return os.Remove(file) },
+	} {
+		if err := change(); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := tree.Rescan("resource-r0"); err != nil {
+			t.Fatal(err)
+		}
+		r.Links()
+	}
+	r.Mend(r.Links())
+	if got, _ := os.Readlink(file); got != position {
+		t.Errorf("%s is %q after Mend, want %q", path, got, position)
 	}
 }

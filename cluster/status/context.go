@@ -7,7 +7,6 @@ import (
 
 	"mars/cluster/history"
 	"mars/internal/schema"
-	"mars/internal/schema/value"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -134,11 +133,6 @@ func (c *Context) is(flag schema.Flag, host string) bool {
 func (c *Context) isOff(flag schema.Flag, host string) bool {
 	v := flag.Of(c.Resource(), host).Read(c.Tree)
 	return v.State != schema.Missing && !v.V
-}
-
-// replayCode returns the first number of the link replay-code. A negative one counts even if the rest is broken.
-func (c *Context) replayCode(host string) int64 {
-	return value.LeadingInt(schema.ReplayCode.Of(c.Resource(), host).Text(c.Tree))
 }
 
 // Designated returns the host that the primary link names, or empty. If the link is broken, marsd uses its last valid

@@ -257,7 +257,7 @@ func (x *finder) device() {
 	if d.Error != 0 {
 		x.add("device-failed", schema.LogError.Of(x.res(), x.r.Host).Path, "device", d.Path, "error", ErrnoText(fmt.Sprint(d.Error)))
 	}
-	if d.Users != nil && (x.message(message.KeySwap).Text != "" || message.LegacySwap(*d.Users)) {
+	if d.Users != nil && schema.HasSwap(*d.Users) {
 		x.add("swap-on-device", schema.DeviceUsers.Of(x.res(), x.r.Host).Path, "device", d.Path)
 	}
 	if d.InFlight > 0 && d.CompletionAge != nil && *d.CompletionAge >= min(x.c.Window, longRequest).Seconds() {
@@ -279,7 +279,8 @@ func (x *finder) messages() {
 	}
 }
 
-// isCovered reports whether a finding says the same as a message of marsd.
+// isCovered reports whether a finding says the same as a message of marsd. A finding that quotes a message needs an
+// entry in coveredBy.
 func (x *finder) isCovered(m MessageReport) bool {
 	if strings.HasSuffix(m.Key, "-space-low") && schema.SpaceLevel.Of(x.r.Host).Get(x.c.Tree) > 0 {
 		return true // NodeFindings has emergency-level

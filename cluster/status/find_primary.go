@@ -72,7 +72,7 @@ func (x *finder) withoutDisk(p string) bool {
 		return false
 	case other && p == x.r.Host: // otherDisk reports more
 		return false
-	case damage == schema.Present, damage == schema.Broken, x.c.replayCode(p) < 0, x.c.refusedLog(p) != "": // logDamage reports it
+	case damage == schema.Present, damage == schema.Broken, schema.ReplayCode.Of(x.c.Resource(), p).Get(x.c.Tree).Code < 0, x.c.refusedLog(p) != "": // logDamage reports it
 		return false
 	}
 	reason := ": it is another one, or empty"

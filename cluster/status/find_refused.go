@@ -35,7 +35,7 @@ func (x *finder) logRefused(text string) {
 	}
 	res, hint := x.r.Resource, ""
 	command := forcedTakeoverOf(res)
-	if x.r.Split == nil && isAhead(x.c.history(), best, x.r.Host) && x.c.replayCode(x.r.Host) < 0 {
+	if x.r.Split == nil && isAhead(x.c.history(), best, x.r.Host) && schema.ReplayCode.Of(x.c.Resource(), x.r.Host).Get(x.c.Tree).Code < 0 {
 		command = "marsadm primary " + res // it waits for the position of any other primary
 	}
 	if !x.reachable(best) {

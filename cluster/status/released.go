@@ -5,7 +5,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This file has names that only programs written for a released version use.
+// This file has names that only programs written for a released version use, and the views that are compatible with
+// the original.
 
 // SecretRefused reports whether a message of marsd says that two nodes have different cluster secrets.
 func SecretRefused(text string) bool {

@@ -8,7 +8,7 @@ import (
 
 	"mars/internal/message"
 	"mars/internal/schema"
-	"mars/internal/schema/value"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -184,7 +184,7 @@ func (c *Context) Report(host string) *Report {
 	r.Replay = c.progress(host, "replay", "replay", a.ReplayPos, a.FetchPos, a.ReplayRest())
 	r.Log = LogReport{ReplayNumber: a.ReplayNr, FetchNumber: a.FetchNr, KnownNumber: a.WorkNr, ReplayText: schema.ReplayCode.Of(c.Resource(), host).Text(c.Tree)}
 	if r.Log.ReplayText != "" {
-		code := c.replayCode(host)
+		code := int64(schema.ReplayCode.Of(c.Resource(), host).Get(c.Tree).Code)
 		r.Log.ReplayCode = &code
 	}
 	if rep, ok := schema.Replay.Of(c.Resource(), host).Lookup(c.Tree); ok {
@@ -279,8 +279,8 @@ func (c *Context) reportSplit(r *Report) {
 	}
 	r.Split = &SplitReport{Hosts: [2]string{s.Host1, s.Host2}, After: s.After, Lost: [2]int64{s.Amount1, s.Amount2}, Reason: s.Reason, CreatedTwice: s.CreatedTwice}
 	r.Split.Unlogged = [2]bool{c.history().HasUnlogged(s.Host1, s.Host2), c.history().HasUnlogged(s.Host2, s.Host1)}
-	if rep, err := value.ParseReplay(s.After + ",0"); err == nil {
-		if st := c.ForkStamp(rep); st > 0 {
+	if at, err := logfile.ParsePosition(s.After); err == nil {
+		if st := c.ForkStamp(symlinktree.Replay{Seq: at.Log.Seq, Origin: at.Log.Host, Min: at.Offset}); st > 0 {
 			r.Split.Age = secondsOf(c.Age(st))
 		}
 	}

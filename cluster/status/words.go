@@ -68,8 +68,8 @@ func (c *Context) diskWord(host string) string {
 	if !attached && OtherDisk(c.Tree, c.Res, host) {
 		return "OtherDisk"
 	}
-	if code := schema.ReplayCode.Of(c.Resource(), host).Text(c.Tree); c.replayCode(host) < 0 {
-		return damageWord(c.replayCode(host)) + "[" + code + "=" + ErrnoText(code) + "]"
+	if code := schema.ReplayCode.Of(c.Resource(), host).Read(c.Tree); code.V.Code < 0 {
+		return damageWord(int64(code.V.Code)) + "[" + code.Text + "=" + ErrnoText(code.Text) + "]"
 	}
 	if c.refusedLog(host) != "" {
 		return "DefectiveLog"

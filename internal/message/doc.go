@@ -21,9 +21,6 @@
 //	wrn-fetch-stalled         TimedOut, Other
 //	inf-sync-start            Queued, Other
 //
-// The message inf-device-swap has no reason, but it must be published while a swap area is on the device: the link
-// device-users is for people.
-//
 // A producer writes, for example:
 //
 //	msgs[key] = message.Message{Text: text, Reason: message.DiskError.With(message.Cause, err.Error())}

@@ -100,10 +100,6 @@ func legacyBroken(text string) Reason {
 	return r
 }
 
-// LegacySwap reports whether the link device-users of an older release, which does not publish KeySwap, lists a swap
-// area.
-func LegacySwap(users string) bool { return strings.HasPrefix(users, "swap area") }
-
 // LegacyConnection returns the reason for the text of a message about a connection, for programs written for a
 // released version.
 func LegacyConnection(text string) Reason {

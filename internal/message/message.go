@@ -23,7 +23,6 @@ const (
 	KeyFetch        = "inf-fetch"
 	KeyFetchStalled = "wrn-fetch-stalled"
 	KeySyncStart    = "inf-sync-start"
-	KeySwap         = "inf-device-swap" // a swap area is on the device
 )
 
 // Message is what marsd has to say under one key. The zero value is no message.

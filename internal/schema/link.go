@@ -68,7 +68,7 @@ func (l Link[T]) Parse(text string) Value[T] {
 	switch v.V, v.Err = l.typ.parse(text, l.log); {
 	case v.Err != nil:
 		v.State = Broken
-	case text == l.typ.empty:
+	case l.typ.isEmpty(text):
 		v.State = Empty
 	}
 	return v
@@ -84,7 +84,10 @@ func (l Link[T]) Lookup(t Getter) (T, bool) {
 }
 
 // Is reports whether the link has exactly the value v. A Missing link has no value.
-func (l Link[T]) Is(t Getter, v T) bool { return l.Text(t) == l.typ.format(v) }
+func (l Link[T]) Is(t Getter, v T) bool {
+	text, exists := t.Get(l.Path)
+	return exists && text == l.typ.format(v)
+}
 
 // Exists reports whether the link is not Missing.
 func (l Link[T]) Exists(t Getter) bool { _, ok := t.Get(l.Path); return ok }

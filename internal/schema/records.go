@@ -186,3 +186,10 @@ func VersionBefore(link lineage.Link) (value.Version, bool) {
 	v, err := value.ParseVersion(link.Version)
 	return v, err == nil
 }
+
+// HasSwap reports whether the value of a link device-users lists a swap area.
+func HasSwap(users string) bool { return strings.HasPrefix(users, "swap area") }
+
+// OnlyKernelWrites reports whether the value of a link device-users says that the last user has closed the device, and
+// that the kernel still writes its data.
+func OnlyKernelWrites(users string) bool { return users == "closed, but the kernel still writes" }

@@ -40,6 +40,7 @@ const (
 	Ours    Traits = 1 << iota // the original does not have the link
 	Local                      // peers do not exchange it
 	Request                    // marsd carries it out and removes it
+	Expires                    // cron --autoclean deletes it when H has been out of the cluster for long
 )
 
 // Rules for merging the entry of a peer. Without any, the greater (stamp, value) wins. H is this node.

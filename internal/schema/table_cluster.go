@@ -21,7 +21,8 @@ var (
 		"the cluster UUID became part of this one, and its nodes are admitted")
 	SystemdGlobalTrigger = single("todo-global/systemd-global-trigger", text, marsadm, 0,
 		"the templates of units have to be read again")
-	OldDeleted      = ofHost("todo-global/deleted-H", text, original, 0, "of old versions; ignored, removed by cron")
+	OldDeleted = ofHost("todo-global/deleted-H", text, by("leave-cluster"), 0,
+		"its tombstone tells that H has left the cluster in order; a value is of old versions, and ignored")
 	OldDelete       = ofKey("todo-global/delete-KEY", text, original, 0, "of old versions; ignored, removed by cron")
 	NetCompressions = single("defaults/enabled-net-compressions", mask, by("set-global-enabled-net-compressions"), 0,
 		"compressions of the traffic of log and sync: marsd uses LZ4 if its bit is set or the link is missing")

@@ -59,7 +59,7 @@ var (
 	Lineage = ofLog("resource-R/lineage-N-ORIGIN", logLineage, marsd, Ours,
 		"the identity of the log, and what it continues. It does not change, and stays until `cron` deletes the version links of that "+
 			"number")
-	Version = ofLog("resource-R/version-N-H", version, marsdAnd("create-resource, join-resource, invalidate"), OwnWhileOpen|ProvesLog,
+	Version = ofLog("resource-R/version-N-H", version, marsdAnd("create-resource, join-resource, invalidate"), OwnWhileOpen|ProvesLog|Expires,
 		"how much H has of log N. The rest of the value follows from `lineage-N-ORIGIN`, for the original and for older releases")
 	_ = other("resource-R/given-up-log-N-ORIGIN", file, marsd, Ours|Local,
 		"a damaged log of this node that was discarded; you may remove it. An empty one marks the end of a log of which the disk can have "+
@@ -73,32 +73,32 @@ var (
 
 // The replica of a member.
 var (
-	Disk = ofMember("resource-R/data-H", text, by("create-resource, join-resource, set-disk"), KeptWhileOpen|Membership,
+	Disk = ofMember("resource-R/data-H", text, by("create-resource, join-resource, set-disk"), KeptWhileOpen|Membership|Expires,
 		"the path of the backing disk; the link makes H a member")
-	Device = ofMember("resource-R/device-H", bareName, by("create-resource, join-resource, activate-guest"), KeptWhileOpen,
+	Device = ofMember("resource-R/device-H", bareName, by("create-resource, join-resource, activate-guest"), KeptWhileOpen|Expires,
 		"the name of the device; H is a member or a guest")
-	DiskSize = ofMember("resource-R/actsize-H", bytes, marsd, 0, "the real size of the backing disk")
-	Replay   = ofMember("resource-R/replay-H", replay, marsdAnd("create-resource, join-resource, invalidate, set-replay"), KeptWhileOpen|OwnWhileOpen|OwnPosition,
+	DiskSize = ofMember("resource-R/actsize-H", bytes, marsd, Expires, "the real size of the backing disk")
+	Replay   = ofMember("resource-R/replay-H", replay, marsdAnd("create-resource, join-resource, invalidate, set-replay"), KeptWhileOpen|OwnWhileOpen|OwnPosition|Expires,
 		"the position of the disk of H")
-	SkipCheck = ofMember("resource-R/skip-check-H", firstLog, by("join-resource, invalidate, set-replay"), 0,
+	SkipCheck = ofMember("resource-R/skip-check-H", firstLog, by("join-resource, invalidate, set-replay"), Expires,
 		"the replica of H began with this log, at the stamp of the link; `,set-replay` follows if the disk was not copied. For nodes of "+
 			"the original: the chain of H may jump to it once")
-	SyncStatus = ofMember("resource-R/syncstatus-H", bytes, marsdAnd("create-resource, join-resource, invalidate, resize, fake-sync"), KeptWhileOpen|OwnPosition,
+	SyncStatus = ofMember("resource-R/syncstatus-H", bytes, marsdAnd("create-resource, join-resource, invalidate, resize, fake-sync"), KeptWhileOpen|OwnPosition|Expires,
 		"the disk is synced up to here. It needs no sync if this has reached `size`, or `replica-size` while `grown-by-zeroes` covers the "+
 			"rest")
-	SyncPos    = ofMember("resource-R/syncpos-H", replay, marsd, KeptWhileOpen, "H is consistent once `replay-H` has passed it")
-	SyncSource = ofMember("resource-R/syncsource-H", source, marsd, Ours,
+	SyncPos    = ofMember("resource-R/syncpos-H", replay, marsd, KeptWhileOpen|Expires, "H is consistent once `replay-H` has passed it")
+	SyncSource = ofMember("resource-R/syncsource-H", source, marsd, Ours|Expires,
 		"the host that the unfinished sync of H copies, and the end of its log when it was read last. The sync goes on only while HOST "+
 			"has that in its history. H itself: its disk was truncated, and the next sync compares everything")
-	Resync = ofMember("resource-R/resync-H", text, marsdAnd("invalidate"), Ours,
+	Resync = ofMember("resource-R/resync-H", text, marsdAnd("invalidate"), Ours|Expires,
 		"the unfinished sync of H compares only what can differ; the token names the map in `local-H/resync`")
 	Faked = ofMember("resource-R/faked-H", faked, marsdAnd("fake-sync, set-replay, resize --keep-content"), Ours,
 		"1: the disk of H was declared right without a comparison. `grown`: so was its part from OFFSET on, when H was primary and the "+
 			"device grew with the content of its disk. Until a sync has compared all of it, invalidate compares everything")
-	VerifyStatus     = ofMember("resource-R/verifystatus-H", verifyStatus, marsd, 0, "the chunks of the last sync")
-	PreferredSources = ofMember("resource-R/connect-H", list, by("set-connect-pref-list"), 0,
+	VerifyStatus     = ofMember("resource-R/verifystatus-H", verifyStatus, marsd, Expires, "the chunks of the last sync")
+	PreferredSources = ofMember("resource-R/connect-H", list, by("set-connect-pref-list"), Expires,
 		"H fetches logs from the first of these hosts that has as much as H")
-	SyncFrom             = ofMember("resource-R/syncfrom-H", name, original, 0, "where the original syncs from; marsd asks the primary")
+	SyncFrom             = ofMember("resource-R/syncfrom-H", name, original, Expires, "where the original syncs from; marsd asks the primary")
 	ResourceTrafficLimit = ofMemberKey("resource-R/defaults-H/traffic-limit-CLASS", setting, by("set-resource-traffic-limit"), Ours,
 		"KiB/s that H sends of R in the class log or sync to all peers together; 0: no limit")
 	_ = other("resource-R/defaults-H/KEY", text, by("set-link --force"), 0, "settings of other programs")

@@ -65,7 +65,8 @@ var (
 	BlockDevice = ofMember("resource-R/actual-H/block-device", textOrNone, marsd, Ours,
 		"the path of the block device: `/dev/mars/r0`")
 	DeviceUsers = ofMember("resource-R/actual-H/device-users", textOrNone, marsd, Ours,
-		"the users of the block device, `swap area` first, in at most 204 bytes: `mounted on /srv (ext4)`")
+		"the users of the block device in at most 204 bytes: `mounted on /srv (ext4)`. Two phrases are fixed: `swap area` comes first, "+
+			"and `closed, but the kernel still writes` stands alone")
 	DevicePause = ofMember("resource-R/actual-H/device-pause", seconds, marsd, Ours,
 		"how long users of the block device last waited for a marsd that restarted or dropped its connections")
 )

@@ -22,6 +22,8 @@ type Format struct {
 	decode   func(text string, log logfile.Name) (any, error)
 }
 
+func (f *Format) isEmpty(text string) bool { return f.empty != "" && text == f.empty }
+
 // Unit is the unit of a number that screens convert.
 type Unit int
 
@@ -56,7 +58,7 @@ func record[T interface {
 }](f Format, parse func(string) (T, error)) *valueType[T] {
 	var zero T
 	return newType(f, func(text string) (T, error) {
-		if text == f.empty {
+		if f.isEmpty(text) {
 			return zero, nil
 		}
 		return parse(text)
@@ -71,7 +73,7 @@ func record[T interface {
 // words returns a type of texts that pass check. nil: all do.
 func words(f Format, check func(string) error) *valueType[string] {
 	return newType(f, func(text string) (string, error) {
-		if check == nil || text == f.empty {
+		if check == nil || f.isEmpty(text) {
 			return text, nil
 		}
 		return text, check(text)

@@ -126,15 +126,3 @@ func compareReworded(t *testing.T, parts []part, missed *sync.Map) {
 		}
 	}
 }
-
-// The message about a swap area counts, whatever the words of the link device-users are.
-func TestRewordedDeviceUsers(t *testing.T) {
-	const dir = "\nresource-r0/actual-hosta/"
-	r := pairRig(t, "hosta", dir+"block-device -> /dev/mars/r0"+dir+"device-users -> in other words")
-	for _, want := range []bool{false, true} {
-		if out := r.run("why", "r0").out; strings.Contains(out, "swapon --show") != want {
-			t.Errorf("with the message: %v\n%s", want, out)
-		}
-		r.put(dir + "msg-inf-device-swap -> $NOW $NOW in other words")
-	}
-}

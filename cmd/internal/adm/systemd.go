@@ -210,11 +210,11 @@ func setSystemdWant(ctx context.Context, j *job) error {
 	if want == symlinktree.NoHost {
 		var links []control.LinkIs
 		for _, m := range status.Members(j.Tree, string(j.Res)) {
-			links = append(links, control.Is(schema.OpenCount.Of(j.Res, m), 0))
+			links = append(links, control.Reads(schema.OpenCount.Of(j.Res, m), 0))
 		}
 		return s.AwaitLinks(ctx, "the services have closed the device", links...)
 	}
-	return s.AwaitLinks(ctx, "the services have opened the device", control.IsNot(schema.OpenCount.Of(j.Res, want), 0))
+	return s.AwaitLinks(ctx, "the services have opened the device", control.Differs(schema.OpenCount.Of(j.Res, want), 0))
 }
 
 // generate writes the units of the resource and the unit that watches its state, and removes older ones. replaced is set if there were

@@ -157,13 +157,13 @@ type LinkIs struct {
 	Met  func(schema.Getter) bool
 }
 
-// Is returns the condition that a link has a value. A missing link has the zero value.
-func Is[T comparable](link schema.Link[T], v T) LinkIs {
+// Reads returns the condition that Link.Get returns v. So a missing link counts as the zero value.
+func Reads[T comparable](link schema.Link[T], v T) LinkIs {
 	return LinkIs{link.Path, func(t schema.Getter) bool { return link.Get(t) == v }}
 }
 
-// IsNot returns the opposite of Is.
-func IsNot[T comparable](link schema.Link[T], v T) LinkIs {
+// Differs returns the opposite of Reads.
+func Differs[T comparable](link schema.Link[T], v T) LinkIs {
 	return LinkIs{link.Path, func(t schema.Getter) bool { return link.Get(t) != v }}
 }
 

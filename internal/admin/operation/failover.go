@@ -220,7 +220,7 @@ func (f *failover) finish(ctx context.Context, x *Outcome) (err error) {
 	switch x.Method {
 	case rules.Unchanged:
 		if !s.DryRun && !s.NoWait {
-			err = whileDesignated(s).WhileSwitched(true, schema.Attach).AwaitLinks(ctx, "the device is present", control.Is(schema.DeviceOn.Of(s.Res, s.Host), true))
+			err = whileDesignated(s).WhileSwitched(true, schema.Attach).AwaitLinks(ctx, "the device is present", control.Reads(schema.DeviceOn.Of(s.Res, s.Host), true))
 		}
 		if err == nil {
 			s.Inform("%s is primary of %s already", s.Host, s.Res)

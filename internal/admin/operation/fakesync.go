@@ -35,7 +35,7 @@ func fakeSync(ctx context.Context, s *control.Session) error {
 		return err
 	}
 	if s.DaemonRuns() || s.DryRun {
-		if err := s.WhileSwitched(false, schema.AllowSync).AwaitLinks(ctx, "the sync has stopped", control.Is(schema.IsSyncing.Of(s.Res, s.Host), false)); err != nil {
+		if err := s.WhileSwitched(false, schema.AllowSync).AwaitLinks(ctx, "the sync has stopped", control.Reads(schema.IsSyncing.Of(s.Res, s.Host), false)); err != nil {
 			// fake-sync has not taken effect: the sync goes on.
 			if before.V {
 				s.Warn("fake-sync has no effect: the sync of %s goes on", s.Host)

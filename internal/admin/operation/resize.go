@@ -132,9 +132,9 @@ func awaitSize(ctx context.Context, s *control.Session, size int64, when string)
 // awaitGrown waits until the resource and its device on the primary have this size, or marsd reports that it cannot zero
 // its disk.
 func awaitGrown(ctx context.Context, s *control.Session, size int64) error {
-	links := []control.LinkIs{control.Is(schema.Size.Of(s.Res), size)}
+	links := []control.LinkIs{control.Reads(schema.Size.Of(s.Res), size)}
 	if open := schema.DeviceSize.Of(s.Res, s.Host); open.Exists(s.Tree) { // marsd publishes it only where it can change the size of an open device
-		links = append(links, control.Is(open, size))
+		links = append(links, control.Reads(open, size))
 	}
 	var failed error
 	err := s.Await(ctx, s.Where(), "the device has grown", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {

@@ -97,7 +97,7 @@ func awaitFetchStopped(ctx context.Context, s *control.Session) error {
 	if !schema.Connect.Of(s.Res, s.Host).Get(s.Tree) {
 		s = s.WhileSwitched(false, schema.Connect)
 	}
-	return s.AwaitLinks(ctx, "fetch has stopped", control.Is(schema.IsCopying.Of(s.Res, s.Host), false))
+	return s.AwaitLinks(ctx, "fetch has stopped", control.Reads(schema.IsCopying.Of(s.Res, s.Host), false))
 }
 
 func primaryInput(s *control.Session, ignoreSync bool) rules.PrimaryInput {
@@ -228,7 +228,7 @@ func awaitPrimary(ctx context.Context, s *control.Session) error {
 	if s.NoWait {
 		return nil
 	}
-	present := []control.LinkIs{control.Is(schema.DeviceOn.Of(s.Res, s.Host), true), control.Is(schema.IsPrimary.Of(s.Res, s.Host), true)}
+	present := []control.LinkIs{control.Reads(schema.DeviceOn.Of(s.Res, s.Host), true), control.Reads(schema.IsPrimary.Of(s.Res, s.Host), true)}
 	err := s.WhileSwitched(true, schema.Attach).AwaitChecked(ctx, "the device is present", func(t *symlinktree.Snapshot) (bool, string, error) {
 		missing := control.Unmet(t, present)
 		return missing == "", missing, rules.CheckDesignated(t, s.Res, s.Host)
@@ -283,9 +283,9 @@ func Secondary(ctx context.Context, s *control.Session) error {
 		s.Warn("marsd is not running on %s: the role counts from its next start", s.Node)
 		return nil
 	}
-	links := []control.LinkIs{control.Is(schema.DeviceOn.Of(s.Res, s.Host), false)}
+	links := []control.LinkIs{control.Reads(schema.DeviceOn.Of(s.Res, s.Host), false)}
 	if old != "" && old != s.Host {
-		links = append(links, control.Is(schema.IsPrimary.Of(s.Res, old), false))
+		links = append(links, control.Reads(schema.IsPrimary.Of(s.Res, old), false))
 	}
 	return warnServicesStopped(s, untilDesignated(s, old).WhileWritable(old).AwaitLinks(ctx, "the device has disappeared", links...), before)
 }
@@ -303,7 +303,7 @@ func whileDesignated(s *control.Session) *control.Session {
 // staySecondary is `marsadm secondary` on a host that is not the designated primary. The designated one keeps its role.
 func staySecondary(ctx context.Context, s *control.Session, primary string) error {
 	if schema.IsPrimary.Of(s.Res, s.Host).Get(s.Tree) && !s.NoWait {
-		return untilDesignated(s, s.Host).AwaitLinks(ctx, "the device has disappeared", control.Is(schema.DeviceOn.Of(s.Res, s.Host), false))
+		return untilDesignated(s, s.Host).AwaitLinks(ctx, "the device has disappeared", control.Reads(schema.DeviceOn.Of(s.Res, s.Host), false))
 	}
 	s.Done("%s is secondary already; %s stays primary of %s (--host=%s takes the role from it)", s.Host, primary, s.Res, primary)
 	return nil

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"mars/device/kernel"
 	"mars/internal/admin/change"
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
@@ -127,7 +126,7 @@ func awaitWritten(ctx context.Context, s *control.Session, host string) error {
 	users := schema.DeviceUsers.Of(s.Res, host)
 	return s.Await(ctx, s.Where(), "the kernel on "+host+" has written what the last user of the device left", []string{schema.StatusDir.Of(s.Res, host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
-			return !users.Is(t, kernel.StillWrites), rules.Describe(t, users)
+			return !schema.OnlyKernelWrites(users.Get(t)), rules.Describe(t, users)
 		})
 }
 
@@ -206,7 +205,7 @@ func awaitAttached(ctx context.Context, s *control.Session) error {
 		return switchIsSet(err)
 	}
 	keys := []string{"err-attach", "err-transition", "err-disk"}
-	attached := []control.LinkIs{control.Is(schema.IsAttached.Of(s.Res, s.Host), true)}
+	attached := []control.LinkIs{control.Reads(schema.IsAttached.Of(s.Res, s.Host), true)}
 	warnAt, warned := s.Env.Clock().Add(warnDelay), false
 	err := s.WhileSwitched(true, schema.Attach).Await(ctx, s.Where(), "the disk is attached", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
 		missing := control.Unmet(t, attached)
@@ -248,7 +247,7 @@ func awaitDetached(ctx context.Context, s *control.Session) error {
 func awaitOff(ctx context.Context, s *control.Session, states ...schema.Flag) error {
 	var links []control.LinkIs
 	for _, state := range states {
-		links = append(links, control.Is(state.Of(s.Res, s.Host), false))
+		links = append(links, control.Reads(state.Of(s.Res, s.Host), false))
 	}
 	return s.WhileSwitched(false, schema.Attach).AwaitLinks(ctx, "the disk is closed", links...)
 }

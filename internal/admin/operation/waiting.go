@@ -97,5 +97,5 @@ func WaitUnused(ctx context.Context, s *control.Session) error {
 		}
 		s.Detail("users of the device of %s on %s: %v", s.Res, s.Host, err)
 	}
-	return s.AwaitLinks(ctx, "the device is not in use", control.Is(schema.OpenCount.Of(s.Res, s.Host), 0))
+	return s.AwaitLinks(ctx, "the device is not in use", control.Reads(schema.OpenCount.Of(s.Res, s.Host), 0))
 }

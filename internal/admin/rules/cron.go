@@ -21,10 +21,8 @@ func PlanAutoclean(t status.Tree, r symlinktree.Resource, limit symlinktree.Stam
 	var batch []change.Op
 	for _, e := range t.List(r.Dir()) {
 		p := schema.Find(e.Path)
-		switch {
-		case e.Stamp >= limit, p.Host == "", known[p.Host]:
-		case p.Row == schema.Lineage.Row, p.Row == schema.Faked.Row: // they describe data that members can still have
-		case p.Row != schema.Version.Row || !schema.Replay.Of(r, p.Host).Exists(t):
+		needed := p.Row == schema.Version.Row && schema.Replay.Of(r, p.Host).Exists(t)
+		if e.Stamp < limit && p.Traits.Has(schema.Expires) && !known[p.Host] && !needed {
 			batch = append(batch, change.Delete(e.Path))
 		}
 	}
