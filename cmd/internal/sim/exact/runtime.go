@@ -29,6 +29,10 @@ var runtimePatches = []overlay.Patch{
 	{File: "context/context.go", Old: "for child := range c.children", New: "for _, child := range c.children"},
 	{File: "context/context.go", Old: "	\"sync\"\n", New: "	\"slices\"\n	\"sync\"\n"},
 
+	// A select starts the timers of its channels in the order of their addresses. That order decides which of them draw a number.
+	{File: "runtime/select.go", Old: "		if c.timer != nil {\n			blockTimerChan(c)\n",
+		New: "	}\n	for _, casei := range pollorder {\n		if c := scases[casei].c; c.timer != nil {\n			blockTimerChan(c)\n"},
+
 	// No goroutine is preempted, and goroutines outside the bubble do not change the order of those in it.
 	{File: "runtime/proc.go", Old: "if retake(now) != 0 {", New: "if false && retake(now) != 0 {"},
 	{File: "runtime/proc.go", Old: "if pp.schedtick%61 == 0 && ", New: "if false && "},
