@@ -15,7 +15,7 @@ import (
 	"mars/cluster/export"
 	"mars/cluster/local"
 	"mars/device/kernel"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
 	"mars/symlinktree"
 )

@@ -13,7 +13,7 @@ import (
 	"mars/cluster/internal/peers"
 	"mars/cluster/local"
 	"mars/cluster/plan"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 	"mars/transport"
 )
 

@@ -16,10 +16,10 @@ import (
 
 	"mars/cluster/fullsync"
 	"mars/cluster/internal/peers"
-	"mars/internal/faultnet"
 	"mars/internal/nbdclient"
-	"mars/internal/schema/schematest"
-	"mars/internal/testutil"
+	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/schematest"
+	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 	"mars/transport"
 )

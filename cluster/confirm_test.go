@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mars/internal/nbdclient"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
 

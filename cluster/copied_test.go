@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"mars/device"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
 

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"mars/cluster/plan"
-	"mars/internal/logdamage"
 	"mars/internal/nbdclient"
+	"mars/internal/testkit/logdamage"
 	"mars/logfile"
 	"mars/symlinktree"
 )

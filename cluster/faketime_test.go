@@ -10,8 +10,8 @@ import (
 
 	"mars/device"
 	"mars/device/nbd"
-	"mars/internal/faultnet"
 	"mars/internal/nbdclient"
+	"mars/internal/testkit/faultnet"
 	"mars/internal/vfs"
 )
 

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"mars/cluster/internal/peers"
-	"mars/internal/faultnet"
-	"mars/internal/testutil"
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 	"mars/transport"
 )

@@ -3,7 +3,7 @@ package cluster
 import (
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 func TestMain(m *testing.M) {

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/faultnet"
+	"mars/internal/testkit/faultnet"
 	"mars/internal/vfs"
 	"mars/symlinktree"
 )

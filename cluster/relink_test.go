@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
 

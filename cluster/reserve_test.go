@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"mars/internal/faultnet"
 	"mars/internal/nbdclient"
+	"mars/internal/testkit/faultnet"
 )
 
 // After a forced failover the old primary keeps its clients, and refuses new ones.

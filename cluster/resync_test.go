@@ -16,7 +16,7 @@ import (
 	"mars/cluster/fullsync"
 	"mars/device"
 	"mars/internal/nbdclient"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
 	"mars/logfile"
 	"mars/symlinktree"

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"mars/cluster/fetch"
-	"mars/internal/faultnet"
 	"mars/internal/nbdclient"
-	"mars/internal/testutil"
+	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
 	"mars/symlinktree"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mars/device"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
 	"mars/symlinktree"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // TestNudgeUpdatesOpenCount: when a node answers a request for news, its open-count is current, also if nothing else

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"mars/device/nbd"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
 

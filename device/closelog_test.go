@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/overlay"
-	"mars/internal/testutil"
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/testutil"
 )
 
 // flushDuringStop submits a FLUSH while StopLogging waits for the last sync of the log, lets that sync fail, and

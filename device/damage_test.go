@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/device/nbd"
-	"mars/internal/logdamage"
-	"mars/internal/testutil"
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/logdamage"
+	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
 

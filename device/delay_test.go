@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
 

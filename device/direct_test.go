@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/testutil"
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
 

@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
-	"mars/internal/vfs/crashfs"
 )
 
 // OpenDisk refuses a missing file without creating it, and everything that is neither a file nor a block device of

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
 	"mars/logfile"
 )

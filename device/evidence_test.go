@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/testutil"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
-	"mars/internal/vfs/crashfs"
 	"mars/logfile"
 )
 

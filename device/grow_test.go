@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"mars/device/nbd"
+	"mars/internal/testkit/crashfs"
 	"mars/internal/vfs"
-	"mars/internal/vfs/crashfs"
 )
 
 const (

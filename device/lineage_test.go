@@ -9,9 +9,9 @@ import (
 
 	"mars/device/nbd"
 	"mars/internal/lineage"
-	"mars/internal/overlay"
-	"mars/internal/testutil"
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
 

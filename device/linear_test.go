@@ -13,8 +13,8 @@ import (
 
 	"mars/device/nbd"
 	"mars/internal/nbdclient"
-	"mars/internal/register"
-	"mars/internal/testutil"
+	"mars/internal/testkit/register"
+	"mars/internal/testkit/testutil"
 )
 
 const (

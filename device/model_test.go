@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // TestModel drives a primary through random writes, trims, flushes, rotations, restarts and kills, and compares every

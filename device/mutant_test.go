@@ -8,8 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"mars/internal/testkit/crashfs"
 	"mars/internal/vfs"
-	"mars/internal/vfs/crashfs"
 	"mars/logfile"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
 )
 
 // slowDisk lets the disk carry out one write at a time, each of which takes that long, and calls wrote after each.

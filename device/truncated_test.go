@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // If the disk file is truncated while in use, writeback does not extend it again with zeros, and the lost part returns

@@ -15,8 +15,8 @@ import (
 	"go.uber.org/goleak"
 
 	"mars/device/nbd"
+	"mars/internal/testkit/crashfs"
 	"mars/internal/vfs"
-	"mars/internal/vfs/crashfs"
 	"mars/logfile"
 )
 

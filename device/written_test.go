@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"mars/device/nbd"
+	"mars/internal/testkit/crashfs"
 	"mars/internal/vfs"
-	"mars/internal/vfs/crashfs"
 	"mars/logfile"
 )
 

@@ -16,7 +16,7 @@ import (
 	"mars/device/nbd"
 	"mars/internal/nbdclient"
 	"mars/internal/nbdproto"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
 )
 

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // pull renames a disk, so that the node no longer finds it. A marsd that has it open keeps it open.

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // TestAdviceSpace follows the advice for full file systems under /mars.

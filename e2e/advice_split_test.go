@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // advisedThree starts a long test with three nodes that replicate r0 of a.

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // TestAdviceSwap: all screens warn while a node swaps to its own device. marsd reads a file of the test as /proc/swaps, so the swap

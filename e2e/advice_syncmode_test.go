@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // TestAdviceSyncMode takes the only replica away in mode sync. check warns, and is critical once a FLUSH waits. After

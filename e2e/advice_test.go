@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/internal/alerttest"
-	"mars/internal/testutil"
+	"mars/internal/testkit/alerttest"
+	"mars/internal/testkit/testutil"
 )
 
 // advice is one condition in the output of `marsadm why r0 --json`.

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // limitInodes changes the tmpfs of the node so that percent of its inodes are in use; 0 removes the shortage.

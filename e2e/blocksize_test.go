@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // TestRestoredImage: an image of a file system with 1 KiB blocks can be written to the device of a new resource and

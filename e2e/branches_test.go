@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // followsBranch writes on n, whose history has a fork, and waits until replica has the same data on its disk.

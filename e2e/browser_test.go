@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // Browser is a headless Chromium. It is controlled through the DevTools protocol over pipes: JSON

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // slack is how much longer than its --timeout a command may take: two seconds, and four times what starting marsadm

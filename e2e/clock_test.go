@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/overlay"
+	"mars/internal/testkit/overlay"
 )
 
 // clockBin builds marsd and marsadm with a wall clock that is wrong by the number of seconds in the file $MARS_CLOCK.

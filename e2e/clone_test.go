@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // twin returns a clone of a node with a copy of its tree and disk. The clone is not running.

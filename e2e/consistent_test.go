@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/internal/oracle"
-	"mars/internal/oracle/logoracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/oracle/logoracle"
+	"mars/internal/testkit/testutil"
 )
 
 // copyInHalves copies a disk. After the first half it waits for the file "go".

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // container is a machine with a real systemd in namespaces of its own. Its root is an overlay of this machine's root;

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/oracle/logoracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/oracle/logoracle"
+	"mars/internal/testkit/testutil"
 )
 
 // linkWatch polls links in the background and records violations.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/logdamage"
+	"mars/internal/testkit/logdamage"
 )
 
 // TestDamagedOwnLog: the log of a crashed primary is damaged. The view shows the position, the cause, the number of

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // demoCommand prepares `marsd demo` with the binary under test.

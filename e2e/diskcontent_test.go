@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // diskContent is a typical content of a whole disk. Its commands write it to the block device $DEV.

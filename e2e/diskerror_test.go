@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // sickDisk is a disk that fails on demand: a file behind the error filter of nbdkit, which nbdfuse presents as a file

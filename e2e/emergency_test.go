@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"mars/internal/nbdclient"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // emergencyRows returns the commands in the first table of docs/EMERGENCY.md, by situation.

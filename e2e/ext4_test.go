@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // files records which files a filesystem must contain: name -> seed of the content.

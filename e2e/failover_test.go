@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // trio is hosta, the primary of r0, with the replicas hostb and hostc.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // tool runs a program, which must succeed, and returns its output.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // TestAttachFuse: marsadm attach-fuse creates the block device /dev/mars/RESOURCE without an NBD driver. A file system

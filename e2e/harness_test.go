@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/schema/schematest"
-	"mars/internal/testutil"
+	"mars/internal/testkit/schematest"
+	"mars/internal/testkit/testutil"
 )
 
 // bin is the directory of the binaries under test.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/trend"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // history is the report on one resource in `marsadm history --json`.

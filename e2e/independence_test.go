@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // processes says which of the three background processes of a secondary are switched on.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/oracle/logoracle"
+	"mars/internal/testkit/oracle/logoracle"
 	"mars/internal/vfs"
 	"mars/symlinktree"
 )

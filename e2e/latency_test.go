@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // connectionsTo returns the local addresses of a node's connections to the data port of a peer.

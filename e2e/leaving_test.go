@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"mars/internal/nbdclient"
-	"mars/internal/oracle"
-	"mars/internal/oracle/logoracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/oracle/logoracle"
+	"mars/internal/testkit/testutil"
 )
 
 // livePaths returns the logfiles and all links below a directory of n's tree, without tombstones.

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // TestProgramWithLibrary: a program of 30 lines in another module creates a resource, joins it and hands it over with

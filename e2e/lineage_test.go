@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // qemuWrite fills 64 KiB of the device on n with a value, with qemu-io, and flushes them. It does the same in image,

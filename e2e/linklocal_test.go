@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // TestLinkLocal: two nodes can form a cluster with only IPv6 link-local addresses.

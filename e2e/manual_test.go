@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // These tests run the commands of the manual and compare their output with the pages. HTML comments in a page control that:

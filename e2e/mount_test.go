@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // mount is a kernel filesystem on the device of a node: nbdfuse presents the export as a file, and a loop device makes

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // marsd runs a subcommand of marsd.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // qemuIO is a running qemu-io. It has the same block layer as a virtual machine.

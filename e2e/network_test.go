@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"mars/cluster/status"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // smallMTU lets the bridge drop large packets to a node; the interfaces of the nodes keep their MTU. With on = false

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"mars/internal/nbdclient"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // Node is one machine: its directories and its marsd.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // Exit codes of OCF.

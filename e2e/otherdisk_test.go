@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // ownDisks is a pair of nodes whose disks have the same random content. b has replayed everything.

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"mars/internal/pacemakertest"
-	"mars/internal/testutil"
+	"mars/internal/testkit/pacemakertest"
+	"mars/internal/testkit/testutil"
 )
 
 // installPacemaker prepares a machine with Pacemaker, without its web service. Its tree, secret and disk are outside of

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // systemctlStub replaces a running systemd. It records starts, stops and reloads, and leaves the files of units to the real program.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"mars/internal/nbdclient"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // cleanRoot is a minimal Debian in a directory, in which commands run.

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // redElements is a JavaScript expression for the names of visible elements with a red text, frame or background.

@@ -4,7 +4,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"mars/internal/overlay"
+	"mars/internal/testkit/overlay"
 )
 
 // patchedBin builds marsd and marsadm with changes to their source, and returns the directory of the programs.

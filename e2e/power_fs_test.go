@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/crashdisk"
-	"mars/internal/oracle/logoracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/crashdisk"
+	"mars/internal/testkit/oracle/logoracle"
+	"mars/internal/testkit/testutil"
 )
 
 // workloads returns the programs that write while the power is cut.

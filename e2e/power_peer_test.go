@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"testing"
 
-	"mars/internal/crashdisk"
-	"mars/internal/oracle"
-	"mars/internal/oracle/logoracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/crashdisk"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/oracle/logoracle"
+	"mars/internal/testkit/testutil"
 )
 
 // snapshot is the state of the peer at one index of the recorded history.

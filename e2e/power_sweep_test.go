@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/crashdisk"
-	"mars/internal/oracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/crashdisk"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/testutil"
 )
 
 // sweep is a recorded run of the oracle's load on crash disks, followed by power cuts.

@@ -18,10 +18,10 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/crashdisk"
 	"mars/internal/nbdclient"
-	"mars/internal/overlay"
-	"mars/internal/testutil"
+	"mars/internal/testkit/crashdisk"
+	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/testutil"
 )
 
 // needBlockLayer skips the test, with a reason, if a filesystem cannot be mounted over NBD.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // TestPrometheus: a Prometheus server scrapes a cluster during writes, reads and a full sync. Every query of the

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // rebuild simulates a machine that was reinstalled with its old name and address and joins the cluster of peer again.

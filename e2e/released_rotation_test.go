@@ -8,8 +8,8 @@ import (
 	"sync"
 	"testing"
 
-	"mars/internal/overlay"
-	"mars/internal/testutil"
+	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/testutil"
 )
 
 // rotationSteps lists, in order, the steps of a rotation at which the variable KILL_AT can kill marsd.

@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"mars/internal/nbdclient"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // Reload runs marsd reload with further arguments, and returns when the next marsd serves r0.

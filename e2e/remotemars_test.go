@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // TestRemoteMars: systemd has no ordering cycle if /mars is a remote file system, which is mounted after the network is

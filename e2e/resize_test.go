@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // growDisks appends other data to each disk, as new extents of a volume have, and expects zeroes there.

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // snapshot copies /mars and the disk of a stopped node, and returns a function that restores both.

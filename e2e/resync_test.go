@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"mars/internal/nbdclient"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // compared returns how many bytes the last sync of n has compared.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/oracle"
-	"mars/internal/oracle/logoracle"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/oracle/logoracle"
 )
 
 // TestV02AnytimeConsistency: a lagging secondary is paused repeatedly. Each time its disk must be an older state of the

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"mars/internal/oracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/testutil"
 )
 
 // TestV01LifeCycle: a resource is created from a disk with data. A second member joins with a larger disk full of other

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/faultnet"
-	"mars/internal/oracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/testutil"
 )
 
 // alive waits until view-is-alive on n has a value. A silence of three seconds counts as dead.

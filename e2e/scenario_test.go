@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"mars/internal/nbdclient"
-	"mars/internal/oracle"
-	"mars/internal/oracle/logoracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/oracle/logoracle"
+	"mars/internal/testkit/testutil"
 )
 
 // fastArgs let marsd detect silence and retry quickly.

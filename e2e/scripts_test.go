@@ -14,7 +14,7 @@ import (
 
 	"github.com/fsnotify/fsnotify"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // shell runs a script on this node, as an administrator would, and returns its output.

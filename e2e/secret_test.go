@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // TestRotateSecret: the secret of a cluster is rotated under load. A node that is down meanwhile is reported. The

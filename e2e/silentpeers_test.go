@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // silent keeps n idle connections to an address open, and replaces the oldest with new ones, perSecond in total. end

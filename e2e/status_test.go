@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // clockWasAhead gives a link of the node a stamp in the future, as if its clock had been ahead. All later stamps of the

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // combination is a resource with its switches and its role on the node under test.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // syncs counts the full syncs on a node at one moment: how many run, and how many resources are not synced yet.

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"testing"
 
-	"mars/internal/oracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/testutil"
 )
 
 // failover writes with FLUSH and FUA, kills the primary and makes b primary by force. It returns which confirmed writes

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // machine runs a real systemd as process 1 in namespaces of its own, for the services of one node. It can write only to

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // watchTemplates are the units of mars(5) that react to commands from other nodes.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/oracle/logoracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/oracle/logoracle"
+	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
 

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // sighting is the value and the Lamport stamp of a link at one moment.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // TestTruncatedDisk: the image file of a member is truncated while it is in use, and extended again. A secondary syncs

@@ -3,7 +3,7 @@ package e2e
 import (
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // TestForcedTwice: after two forced takeovers a node reuses the name of one of its abandoned logs. The other node must

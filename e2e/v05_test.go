@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/oracle"
-	"mars/internal/oracle/logoracle"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/oracle/logoracle"
 )
 
 // TestV05SecondaryKilled: marsd on the secondary is killed while it fetches, while it replays a backlog, and while it

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/oracle"
-	"mars/internal/oracle/logoracle"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/oracle/logoracle"
 	"mars/logfile"
 )
 

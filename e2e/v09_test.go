@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/logdamage"
-	"mars/internal/oracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/logdamage"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/testutil"
 )
 
 // copyDamage is a fault in a copy of a log.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/oracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/testutil"
 	"mars/logfile"
 	"mars/symlinktree"
 )

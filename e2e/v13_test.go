@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/oracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
 

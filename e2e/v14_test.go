@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/oracle"
-	"mars/internal/oracle/logoracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/oracle/logoracle"
+	"mars/internal/testkit/testutil"
 )
 
 // The factors of the split-brain matrix.

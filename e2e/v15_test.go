@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/faultnet"
-	"mars/internal/oracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/testutil"
 )
 
 // hostileNet is a faulty network between two nodes. Each knows the other one by the address of a forwarder.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/oracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/testutil"
 )
 
 // handover makes another node primary without regard to the third member, the bystander. The load continues on the new

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/oracle"
-	"mars/internal/oracle/logoracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/oracle/logoracle"
+	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
 

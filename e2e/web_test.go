@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/alerttest"
+	"mars/internal/testkit/alerttest"
 )
 
 // webPort is the port of marsd --http in these tests.

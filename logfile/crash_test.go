@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"mars/internal/testutil"
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/testutil"
 )
 
 // journal records what the calls of a workload have returned.

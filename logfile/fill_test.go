@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
-	"mars/internal/vfs/crashfs"
 )
 
 // eager fills the file ahead of the log from the second sync on.

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
 )
 
 // A View returns the bytes of its range of the file. If another program truncates the file, Read returns false; an

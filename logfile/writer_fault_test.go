@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // After a failed write nothing more is acknowledged, End stays before it, and the records before it are intact.

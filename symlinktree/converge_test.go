@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // world is a cluster without a network: its trees exchange entries in random order, with losses and duplicates, and

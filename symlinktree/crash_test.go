@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"testing"
 
-	"mars/internal/testutil"
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/testutil"
 )
 
 // After a power cut each link has the last value that SetAllDurable has confirmed, or a later one. The tree can be

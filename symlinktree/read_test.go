@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 func TestSnapshotDoesNotChange(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // TestSorted compares random changes of a sorted list with those of a map. Earlier versions of the list do not change.

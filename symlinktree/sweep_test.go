@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/testutil"
 )
 
 // told has all values of one link in order, and how many of them are known to be durable.

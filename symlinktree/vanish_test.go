@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // vanishRig is a tree with various links, and the state of Watch for links that are missing on the disk.

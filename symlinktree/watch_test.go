@@ -15,7 +15,7 @@ import (
 
 	"github.com/fsnotify/fsnotify"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // watching runs Watch until the test ends, and returns when it has started.

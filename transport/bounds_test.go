@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // The table of docs/WIRE-PROTOCOL.md has every duration of Config, and of GossipConfig as marsd uses it, with its

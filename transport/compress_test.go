@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/internal/faultnet"
+	"mars/internal/testkit/faultnet"
 
 	"github.com/pierrec/lz4/v4"
 )

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/faultnet"
+	"mars/internal/testkit/faultnet"
 
 	"go.uber.org/goleak"
 )

@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/internal/faultnet"
-	"mars/internal/testutil"
+	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/testutil"
 )
 
 const testUUID = "4c1f9a52-0000-4000-8000-000000000001"

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // The file of the cluster secret is created with mode 0600, never overwritten, and refused if others can read it.

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/internal/faultnet"
+	"mars/internal/testkit/faultnet"
 )
 
 // heartbeatsIn returns the number of frames that an idle log subscription gets in time d, and whether one of them

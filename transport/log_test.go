@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/internal/faultnet"
-	"mars/internal/testutil"
+	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/testutil"
 )
 
 func randomBytes(seed uint64, n int) []byte {

@@ -21,8 +21,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/internal/faultnet"
-	"mars/internal/testutil"
+	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/testutil"
 )
 
 // Ranges of the device, their digests and ranges of zeros are transferred together with the position that they belong

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // silentConn is a connection that never sends anything.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 func checkSockopts(t *testing.T, c net.Conn, tos int, congestion string, userTimeout int) {

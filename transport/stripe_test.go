@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/internal/faultnet"
+	"mars/internal/testkit/faultnet"
 )
 
 // Every byte belongs to exactly one stripe, and next returns where a stripe continues.

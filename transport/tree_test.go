@@ -15,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/internal/faultnet"
-	"mars/internal/testutil"
+	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/testutil"
 )
 
 func numbered(from, n int) (list []TreeEntry) {

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // kernels are meta packages; the first one that apt knows is used.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/pacemakertest"
+	"mars/internal/testkit/pacemakertest"
 )
 
 var pacemakerPrograms = []string{

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 	"mars/vmtest/agent"
 )
 

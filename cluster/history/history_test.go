@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"mars/cluster/history/historytest"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 var (

@@ -3,8 +3,8 @@ package history
 import (
 	"testing"
 
-	"mars/internal/overlay"
-	"mars/internal/testutil"
+	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/testutil"
 )
 
 // TestMutants: the tests with generated histories detect each broken rule. The short tier tries the first one.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"mars/cluster/history/historytest"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // headless is a tree in which no member is designated, and none ever was.

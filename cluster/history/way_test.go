@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"mars/cluster/history/historytest"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -3,8 +3,8 @@ package plan
 import (
 	"testing"
 
-	"mars/internal/overlay"
-	"mars/internal/testutil"
+	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/testutil"
 )
 
 // TestAgreementMutants: the generated histories detect when marsd and marsadm judge by different rules.

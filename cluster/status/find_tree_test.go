@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/memtree"
 	"mars/internal/message"
+	"mars/internal/testkit/memtree"
 	"mars/internal/treefault"
 	"mars/symlinktree"
 )

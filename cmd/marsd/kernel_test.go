@@ -12,7 +12,7 @@ import (
 	"mars/cluster"
 	"mars/cmd/internal/settings"
 	"mars/device/kernel"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // Without a usable NBD driver, --kernel-nbd=auto offers sockets and FUSE, and logs what to do; on is an error; off does

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 var writeFlags = flag.String("write-flags", "", "write today's commands and flags of marsd to this file, for a new release")

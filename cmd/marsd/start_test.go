@@ -15,7 +15,7 @@ import (
 	"mars/cluster"
 	"mars/cluster/admin"
 	"mars/cmd/internal/settings"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // samples has values for each type of setting: usual ones, the limits of ranges, and wrong ones.

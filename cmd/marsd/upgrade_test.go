@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/cluster"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 func TestParseHandover(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // After the device was closed the kernel may still write back its page cache. Until it has, the device stays connected

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // stuckServer keeps a connection until its requests are answered, even if the kernel has closed its end.

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/device/nbd"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 func TestMain(m *testing.M) {

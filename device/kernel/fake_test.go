@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 const patience = testutil.Patience

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 
 	"golang.org/x/sys/unix"
 )

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // unhex decodes hexadecimal digits, ignoring white space.

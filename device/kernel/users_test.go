@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 
 	"golang.org/x/sys/unix"
 )

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"mars/internal/nbdclient"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // volatileDisk models a device that loses everything since the last sync in a power cut. cover returns how many of the

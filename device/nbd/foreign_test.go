@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // These tests run common NBD clients against an export in memory. A missing client is a failure: `make test` installs

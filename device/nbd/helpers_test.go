@@ -15,7 +15,7 @@ import (
 
 	"mars/internal/nbdclient"
 	"mars/internal/nbdproto"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 func TestMain(m *testing.M) {

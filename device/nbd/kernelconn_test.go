@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/internal/nbdproto"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // socketPair returns both ends of a unix socket pair as connections.

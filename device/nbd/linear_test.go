@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"mars/internal/nbdclient"
-	"mars/internal/register"
-	"mars/internal/testutil"
+	"mars/internal/testkit/register"
+	"mars/internal/testkit/testutil"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 
 	"mars/internal/nbdclient"
 	"mars/internal/nbdproto"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // slowMemory refuses some inline reads, so that the server also uses its workers.

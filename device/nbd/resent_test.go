@@ -9,7 +9,7 @@ import (
 
 	"mars/internal/nbdclient"
 	"mars/internal/nbdproto"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // heldBackend blocks its first write until end is closed, and then carries it out only if Op.Current returns nil.

@@ -11,7 +11,7 @@ import (
 
 	"mars/internal/nbdclient"
 	"mars/internal/nbdproto"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // withPort makes the server listen on a loopback port as well, and returns its address.

@@ -17,7 +17,7 @@ import (
 
 	"mars/internal/nbdclient"
 	"mars/internal/nbdproto"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // When a client dies, whatever it was doing, the open count drops within openLimit, a partly received request changes

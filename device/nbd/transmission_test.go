@@ -15,7 +15,7 @@ import (
 
 	"mars/internal/nbdclient"
 	"mars/internal/nbdproto"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // Requests that the server refuses get the right errno, do not reach the backend, and leave the request stream usable.

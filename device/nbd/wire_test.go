@@ -9,7 +9,7 @@ import (
 
 	"mars/internal/nbdclient"
 	"mars/internal/nbdproto"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // idleConns returns how many connections of an export are idle and wait in the poller without a thread.

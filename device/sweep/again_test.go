@@ -9,8 +9,8 @@ import (
 	"os"
 	"time"
 
-	"mars/internal/oracle/logoracle"
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/oracle/logoracle"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -15,8 +15,8 @@ import (
 
 	"mars/device"
 	"mars/device/nbd"
-	"mars/internal/oracle"
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/oracle"
 	"mars/logfile"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"mars/device"
 	"mars/internal/lineage"
+	"mars/internal/testkit/crashfs"
 	"mars/internal/vfs"
-	"mars/internal/vfs/crashfs"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
 )
 
 // mutating are the operations at which a goroutine stops until the driver releases it.

@@ -13,8 +13,8 @@ import (
 	"go.uber.org/goleak"
 
 	"mars/device"
-	"mars/internal/testutil"
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -17,10 +17,10 @@ import (
 
 	"mars/device"
 	"mars/device/nbd"
-	"mars/internal/oracle"
-	"mars/internal/oracle/logoracle"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/oracle/logoracle"
 	"mars/internal/vfs"
-	"mars/internal/vfs/crashfs"
 	"mars/logfile"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // model is a simple Crowd that searches all members.

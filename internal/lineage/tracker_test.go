@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
 	"mars/logfile"
 )
 

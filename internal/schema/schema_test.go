@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/memtree"
 	"mars/internal/schema"
+	"mars/internal/testkit/memtree"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

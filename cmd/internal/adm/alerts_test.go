@@ -14,7 +14,7 @@ import (
 	"mars/cluster"
 	"mars/cluster/status"
 	"mars/cmd/internal/web"
-	"mars/internal/alerttest"
+	"mars/internal/testkit/alerttest"
 	"mars/symlinktree"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"mars/cluster/status"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // elsewhere has the conditions that marsadm why finds in no tree of testdata, and the tests that cover them.

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // cutting is a file layer that calls cut when a command has written a certain number of links.

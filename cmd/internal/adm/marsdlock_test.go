@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/internal/admin/control"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // lateHeartbeat returns a node whose marsd has not written a heartbeat for 20 s, and the lock file of the tree.

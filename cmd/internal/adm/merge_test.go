@@ -7,7 +7,7 @@ import (
 	"mars/internal/admin/change"
 	"mars/internal/admin/rules"
 	"mars/internal/schema"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 	"mars/transport"
 )

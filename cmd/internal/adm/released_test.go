@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"mars/cmd/internal/macro"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
 

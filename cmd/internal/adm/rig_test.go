@@ -22,8 +22,8 @@ import (
 	"mars/cluster/status"
 	"mars/device"
 	"mars/internal/admin/control"
-	"mars/internal/schema/schematest"
-	"mars/internal/testutil"
+	"mars/internal/testkit/schematest"
+	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
 	"mars/symlinktree"
 )

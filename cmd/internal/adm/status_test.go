@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"mars/cluster/status"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // putMany creates 60 resources like r0 of a tree in testdata/base, without logs.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 func TestImageIsExt4(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // world is the true state of a resource on all nodes. Bytes of the log are counted from the first one ever written.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/oracle"
+	"mars/internal/testkit/oracle"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -9,8 +9,8 @@ import (
 
 	"mars/cluster/status"
 	"mars/device"
-	"mars/internal/oracle"
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/oracle"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -12,7 +12,7 @@ import (
 	"mars/cluster"
 	"mars/device"
 	"mars/device/nbd"
-	"mars/internal/oracle"
+	"mars/internal/testkit/oracle"
 	"mars/logfile"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"mars/device"
-	"mars/internal/oracle"
+	"mars/internal/testkit/oracle"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/faultnet"
+	"mars/internal/testkit/faultnet"
 )
 
 // contest runs marsadm primary on all nodes at almost the same time, several times.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"mars/internal/oracle"
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/oracle"
 )
 
 // changeDisk stops marsd on a node, replaces its disk by another one or by an older state, or overwrites most of it,

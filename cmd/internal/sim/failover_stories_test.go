@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/oracle"
-	"mars/internal/oracle/logoracle"
-	"mars/internal/testutil"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/oracle/logoracle"
+	"mars/internal/testkit/testutil"
 )
 
 // failoverStory is a script with marsadm failover. Node a is primary at first. Steps that depend on each other wait for

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/oracle"
+	"mars/internal/testkit/oracle"
 	"mars/symlinktree"
 )
 

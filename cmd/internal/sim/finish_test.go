@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/internal/oracle"
+	"mars/internal/testkit/oracle"
 	"mars/symlinktree"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/oracle"
+	"mars/internal/testkit/oracle"
 	"mars/symlinktree"
 )
 

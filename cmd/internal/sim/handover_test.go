@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
 	"mars/symlinktree"
 )
 

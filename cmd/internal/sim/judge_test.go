@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/internal/oracle"
-	"mars/internal/oracle/logoracle"
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/oracle/logoracle"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
 	"mars/logfile"
 	"mars/symlinktree"
 )

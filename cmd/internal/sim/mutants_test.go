@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/oracle"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/oracle"
 	"mars/internal/vfs"
-	"mars/internal/vfs/crashfs"
 	"mars/symlinktree"
 	"mars/transport"
 )

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"mars/internal/oracle"
+	"mars/internal/testkit/oracle"
 )
 
 // change identifies a write, TRIM or zeroing.

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/internal/faultnet"
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/faultnet"
 	"mars/symlinktree"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/testutil"
 )
 
 // Seeds from roundSeeds up to roundStorySeeds draw several rounds.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
 )
 
 // schedule has everything that a seed determines: the cluster, and the events with their times. It is complete before

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 	"mars/transport"
 )
 

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"mars/internal/vfs/crashfs"
+	"mars/internal/testkit/crashfs"
 )
 
 // story is a schedule that once led to a fault, independent of newSchedule. Its variants move the events by up to 100

@@ -19,10 +19,10 @@ import (
 
 	"mars/cluster"
 	"mars/device"
-	"mars/internal/faultnet"
-	"mars/internal/oracle"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/oracle"
 	"mars/internal/vfs"
-	"mars/internal/vfs/crashfs"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // The queries of the Grafana dashboard are valid, and use existing metrics.

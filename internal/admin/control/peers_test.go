@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/internal/memtree"
+	"mars/internal/testkit/memtree"
 	"mars/symlinktree"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/internal/memtree"
+	"mars/internal/testkit/memtree"
 )
 
 // A replica is not discarded while the primary has another disk: it may be the last copy.

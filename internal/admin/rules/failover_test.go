@@ -9,7 +9,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
-	"mars/internal/memtree"
+	"mars/internal/testkit/memtree"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/internal/memtree"
+	"mars/internal/testkit/memtree"
 	"mars/symlinktree"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mars/internal/admin/change"
-	"mars/internal/memtree"
+	"mars/internal/testkit/memtree"
 	"mars/logfile"
 	"mars/symlinktree"
 )

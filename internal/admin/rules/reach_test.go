@@ -6,7 +6,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/elapsed"
-	"mars/internal/memtree"
+	"mars/internal/testkit/memtree"
 	"mars/logfile"
 	"mars/symlinktree"
 )

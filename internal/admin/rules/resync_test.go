@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"mars/cluster/status"
-	"mars/internal/memtree"
+	"mars/internal/testkit/memtree"
 )
 
 // TestPlanResync: an incremental sync starts at the fork, or at the position of a replica whose next log is lost. It is

@@ -20,7 +20,7 @@ import (
 	"sync"
 	"time"
 
-	"mars/internal/overlay"
+	"mars/internal/testkit/overlay"
 )
 
 // build compiles the tests of package sim into dir, with a mutant of the product unless its name is empty.

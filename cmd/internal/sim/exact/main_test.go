@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/overlay"
-	"mars/internal/testutil"
+	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/testutil"
 )
 
 // TestSimulation runs the tests of package sim in a build that can repeat a run exactly.

@@ -1,6 +1,6 @@
 package main
 
-import "mars/internal/overlay"
+import "mars/internal/testkit/overlay"
 
 // runtimePatches change the standard library so that the run of a synctest bubble on one processor depends on nothing
 // outside it: not on the process, on earlier bubbles, or on the load of the machine. The names are relative to GOROOT/src.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 func TestJournalFileRoundTrip(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 
 	"mars/device/nbd"
 	"mars/internal/nbdclient"
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

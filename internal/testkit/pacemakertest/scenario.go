@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // Machine has systemd, marsd and Pacemaker, and is configured by Configure.

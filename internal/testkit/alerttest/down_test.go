@@ -20,7 +20,7 @@ func TestMarsDown(t *testing.T) {
 	} {
 		series = append(series, dict{"series": name, "values": values})
 	}
-	run(t, "../..", "1m", dict{"interval": "1m", "input_series": series, "promql_expr_test": []dict{
+	run(t, "../../..", "1m", dict{"interval": "1m", "input_series": series, "promql_expr_test": []dict{
 		{"expr": `ALERTS{alertstate="firing"}`, "eval_time": "30m", "exp_samples": []dict{alert("renamed", "new"), alert("other", "b")}},
 	}})
 }

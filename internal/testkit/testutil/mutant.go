@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/overlay"
+	"mars/internal/testkit/overlay"
 )
 
 // Detects checks that the tests of the current package fail when mistake is built into the product. args select the

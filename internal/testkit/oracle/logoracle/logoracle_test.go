@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 func pattern(n int, b byte) []byte { return bytes.Repeat([]byte{b, b + 1, 'x', 'y'}, n/4+1)[:n] }

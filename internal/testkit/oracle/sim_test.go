@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // simLog is a device with a log. Each request gets its place in the order at some time between submission and answer.

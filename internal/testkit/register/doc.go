@@ -8,5 +8,5 @@
 // # Non-guarantees
 //
 //   - Nothing is said about the order between registers: a device promises it only through FLUSH, which
-//     internal/oracle checks.
+//     internal/testkit/oracle checks.
 package register

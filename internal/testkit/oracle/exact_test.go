@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // The exact definition of a legal image, by enumeration: there is a set of requests (one of which may be cut, or some

@@ -15,7 +15,7 @@ import (
 func DocumentedBounds(t testing.TB) (told map[string]string, section string) {
 	t.Helper()
 	_, self, _, _ := runtime.Caller(0)
-	doc, err := os.ReadFile(filepath.Join(filepath.Dir(self), "../../docs/WIRE-PROTOCOL.md"))
+	doc, err := os.ReadFile(filepath.Join(filepath.Dir(self), "../../../docs/WIRE-PROTOCOL.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 const hostA, hostB = "10.0.0.1", "10.0.0.2"

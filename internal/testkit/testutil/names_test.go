@@ -20,7 +20,7 @@ func TestNamesExist(t *testing.T) {
 	words, mutexes := map[string]bool{}, map[string]bool{} // mutexes: DIRECTORY/NAME
 	var pages []string
 	locks := map[string][]string{} // file -> names
-	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
+	err := filepath.WalkDir("../../..", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}

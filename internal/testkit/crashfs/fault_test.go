@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testutil"
+	"mars/internal/testkit/testutil"
 )
 
 // Faults hit the operations that they describe, and a failed operation changes nothing but what a short write has

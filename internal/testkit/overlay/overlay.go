@@ -26,7 +26,7 @@ var ErrNoMatch = errors.New("patch does not match")
 // root is the directory of this module.
 func root() string {
 	_, self, _, _ := runtime.Caller(0)
-	return filepath.Join(filepath.Dir(self), "../..")
+	return filepath.Join(filepath.Dir(self), "../../..")
 }
 
 // Write puts the patched files and their list into dir. It returns the flag for go build and go test.
