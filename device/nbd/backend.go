@@ -1,100 +1,39 @@
 package nbd
 
-import (
-	"time"
+import "mars/device/internal/request"
 
-	"mars/internal/nbdproto"
+// The types that all front ends share; see package request.
+type (
+	// Backend is a block device. The client gets its errors as Errno returns them, and their text if the client
+	// understands structured replies.
+	Backend = request.Backend
+	// PacedBackend is a Backend that throttles some clients.
+	PacedBackend = request.PacedBackend
+	// SparseBackend is a Backend that knows which parts are allocated. For other backends the export offers neither
+	// block status nor FAST_ZERO nor CACHE.
+	SparseBackend = request.SparseBackend
+	// Op is one request that changes the device.
+	Op = request.Op
+	// OpKind says what an Op does to its range.
+	OpKind = request.OpKind
+	// Extent is a part of a device in one state.
+	Extent = request.Extent
+	// State describes a part of a device, in the bits of the meta context base:allocation.
+	State = request.State
 )
-
-// OpKind says what an Op does to its range.
-type OpKind uint8
 
 // The kinds of Op.
 const (
-	OpWrite  OpKind = iota // Data goes to Off; Len is len(Data)
-	OpTrim                 // the range is no longer needed; Data is nil
-	OpZeroes               // the range reads as zeroes afterwards; Data is nil
+	OpWrite  = request.OpWrite
+	OpTrim   = request.OpTrim
+	OpZeroes = request.OpZeroes
 )
 
-// Op is one request that changes the device.
-type Op struct {
-	Kind OpKind
-	Off  int64
-	Len  int64  // > 0, and Off+Len is at most Backend.Size
-	Data []byte // OpWrite only; memory of the server, valid until Submit returns
-	// FUA: the client waits until this request is durable. The server calls Backend.Sync for that; a backend can ignore
-	// the field.
-	FUA    bool
-	NoHole bool // OpZeroes only: the range must stay allocated
-	// Current, if not nil, returns an error when the client has disconnected: it may have sent its requests again on
-	// another connection. A backend that can wait in Submit calls it for the first op just before it fixes the order of
-	// the writes, because newer writes may have been accepted meanwhile. It does not block.
-	Current func() error
-}
-
-// Backend is a block device. All methods are called concurrently, from all connections of the export. Ranges are never
-// empty and never reach beyond Size.
-//
-// The client gets an error as the errno that it wraps (see Errno), and its text if the client understands structured
-// replies. The server does not recover a panic: a device in an unknown state must not go on.
-type Backend interface {
-	// Size is the length of the device in bytes. The server reads it again for each batch of requests, so a device may
-	// grow while it is open. It must not block.
-	Size() int64
-	// ReadAt fills p from off. It may block. A read sees every write whose
-	// Submit has returned.
-	ReadAt(p []byte, off int64) error
-	// TryReadAt is ReadAt for callers that must not wait: it reads at memory speed, or returns done == false. Then p is
-	// undefined, and the caller uses ReadAt.
-	TryReadAt(p []byte, off int64) (done bool, err error)
-	// Submit executes ops in their order. If it returns nil, the server acknowledges all of them, except those with
-	// FUA, which wait for Sync. After an error it acknowledges none, and each of them may or may not have been
-	// executed. Submit blocks only for back-pressure. It must not keep ops or their Data.
-	Submit(ops []Op) error
-	// Sync calls done once, from any goroutine or before it returns, as soon as all ops whose Submit returned before
-	// are durable, whichever connection they came from. Neither Sync nor done may block.
-	Sync(done func(error))
-	// SyncNow is Sync for a caller that can wait: it returns when the data is durable, which saves a switch between
-	// goroutines. It waits for a disk only. If durability needs more than that, such as other nodes, it returns done ==
-	// false at once, and the caller uses Sync.
-	SyncNow() (done bool, err error)
-}
-
-// State describes a part of a device, in the bits of the meta context base:allocation.
-type State uint32
-
-// The bits of State. A part with neither is allocated and can contain any data.
+// The bits of State.
 const (
-	StateHole State = nbdproto.StateHole // takes no space
-	StateZero State = nbdproto.StateZero // reads as zeroes
+	StateHole = request.StateHole
+	StateZero = request.StateZero
 )
-
-// Extent is a part of a device in one state.
-type Extent struct {
-	Len   int64
-	State State
-}
-
-// PacedBackend is a Backend that throttles some clients.
-type PacedBackend interface {
-	Backend
-	// HoldBack returns how long the server delays the answer to a write. The server calls it once for each write, after
-	// Submit. Other requests are not delayed. It must not block.
-	HoldBack(op *Op) time.Duration
-}
-
-// SparseBackend is a Backend that knows which parts are allocated. For other backends the export offers neither block
-// status nor FAST_ZERO nor CACHE.
-type SparseBackend interface {
-	Backend
-	// Extents appends to dst the extents from off on, in order and without gaps: at least one, at most limit, none
-	// reaching beyond end. It may block. The result was correct at some moment during the call.
-	Extents(dst []Extent, off, end int64, limit int) ([]Extent, error)
-	// FastZeroes reports whether OpZeroes costs much less than writing as many bytes. It must not block.
-	FastZeroes() bool
-	// Prefetch loads a range into the cache, as far as that is useful. It may block.
-	Prefetch(off, length int64) error
-}
 
 // Export is a Backend under a name.
 type Export struct {

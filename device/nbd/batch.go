@@ -11,8 +11,8 @@ import (
 // batch is the group of requests that one receive has delivered. They are executed together.
 type batch struct {
 	ops       []Op      // for Submit; Data aliases the receive buffer
-	opReqs    []request // the requests that ops were made from
-	reads     []request // also block status and prefetch: all that may wait for the disk
+	opReqs    []command // the requests that ops were made from
+	reads     []command // also block status and prefetch: all that may wait for the disk
 	flushes   []uint64  // handles
 	trivial   []uint64  // handles of requests with nothing to do
 	refused   []refusedRequest
@@ -22,12 +22,12 @@ type batch struct {
 	checkPeer func() error  // Op.Current of all ops
 
 	// A refused request whose payload is not yet received and discarded.
-	skipped       request
+	skipped       command
 	skippedReason *refusal
 }
 
 type refusedRequest struct {
-	request request
+	command command
 	reason  *refusal
 }
 
@@ -46,12 +46,12 @@ func (b *batch) reset() {
 	b.disc = false
 }
 
-func (b *batch) refuse(r request, reason *refusal) {
+func (b *batch) refuse(r command, reason *refusal) {
 	b.refused = append(b.refused, refusedRequest{r, reason})
 }
 
 // add puts a request that limits.check has accepted into the batch.
-func (b *batch) add(r request, data []byte) {
+func (b *batch) add(r command, data []byte) {
 	switch r.cmd {
 	case nbdproto.CmdDisc:
 		b.disc = true
@@ -100,7 +100,7 @@ func (c *conn) execute() {
 		c.replyOK(h)
 	}
 	for _, f := range b.refused {
-		c.replyError(f.request.handle, f.reason.errno, f.reason.text)
+		c.replyError(f.command.handle, f.reason.errno, f.reason.text)
 	}
 	now -= c.submit()
 	for i := range b.reads {
@@ -178,7 +178,7 @@ type heldReplies struct {
 	sync bool // at least one of them has FUA
 }
 
-func (h *heldReplies) add(c *conn, r *request, hold time.Duration) bool {
+func (h *heldReplies) add(c *conn, r *command, hold time.Duration) bool {
 	if hold <= 0 {
 		return false
 	}
@@ -310,7 +310,7 @@ func (s *syncWait) done(err error) {
 const maxInlineRead = 256 << 10
 
 // read executes a read, or leaves it to a worker and returns false.
-func (c *conn) read(r request) bool {
+func (c *conn) read(r command) bool {
 	if r.cmd != nbdproto.CmdRead {
 		c.delegate(r, replyRoom)
 		return false
@@ -344,7 +344,7 @@ func (c *conn) read(r request) bool {
 
 // delegate leaves a request to a worker, or drops it if the client has been cut off. reserved is the largest size of
 // its reply in bytes.
-func (c *conn) delegate(r request, reserved int64) {
+func (c *conn) delegate(r command, reserved int64) {
 	if !c.out.fits(reserved) {
 		c.flushReplies() // the wait for memory must not delay replies that are ready
 	}
@@ -375,7 +375,7 @@ func (c *conn) serve(j readJob) {
 	}
 }
 
-func (c *conn) serveRead(r request, slot int) {
+func (c *conn) serveRead(r command, slot int) {
 	b := getBuffer(int(r.length) + replyRoom)
 	p := putData(b, c.structured, r)
 	if err := c.exp.Backend.ReadAt(p, int64(r.off)); err != nil {

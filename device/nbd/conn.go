@@ -16,7 +16,7 @@ import (
 )
 
 // conn is the connection of a client. Its goroutine does the handshake, then receives, decodes and dispatches requests,
-// batch by batch: see request.go and batch.go.
+// batch by batch: see command.go and batch.go.
 type conn struct {
 	srv      *Server
 	nc       net.Conn
@@ -344,7 +344,7 @@ func (c *conn) decode(lim limits, room int) (want int, err error) {
 }
 
 // receiveLarge receives a payload that is larger than the receive buffer, which is full of its first part.
-func (c *conn) receiveLarge(r request) error {
+func (c *conn) receiveLarge(r command) error {
 	x := &c.rx
 	size := bufferSize(r.payload())
 	if err := c.listener.budget.acquire(c, size); err != nil {

@@ -36,7 +36,7 @@ type export struct {
 // prefetch.
 type readJob struct {
 	c    *conn
-	r    request
+	r    command
 	slot int // in export.inflight
 }
 

@@ -71,7 +71,7 @@ func (m *Memory) Extents(dst []Extent, off, end int64, limit int) ([]Extent, err
 		} else if k-have == limit {
 			break
 		} else {
-			dst = append(dst, Extent{n, state})
+			dst = append(dst, Extent{Len: n, State: state})
 		}
 		off += n
 	}

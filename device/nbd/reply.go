@@ -59,7 +59,7 @@ func dataReplySize(structured bool, length int) int {
 
 // putData writes the header of the reply to a read to b and returns the memory for its data. The caller fills that
 // before the reply is sent. A read is never fragmented.
-func putData(b *buffer, structured bool, r request) []byte {
+func putData(b *buffer, structured bool, r command) []byte {
 	n := int(r.length)
 	p := b.take(dataReplySize(structured, n))
 	if !structured {
@@ -124,7 +124,7 @@ func (c *conn) replyError(handle uint64, errno uint32, text string) {
 }
 
 // replyData composes the reply to a read and returns the memory for its data.
-func (c *conn) replyData(r request) []byte {
+func (c *conn) replyData(r command) []byte {
 	return putData(c.space(dataReplySize(c.structured, int(r.length))), c.structured, r)
 }
 

@@ -99,7 +99,7 @@ const (
 )
 
 // serveStatus runs in a worker.
-func (c *conn) serveStatus(r request, slot int) {
+func (c *conn) serveStatus(r command, slot int) {
 	limit := maxStatus
 	if r.flags&nbdproto.CmdFlagReqOne != 0 {
 		limit = 1
@@ -116,7 +116,7 @@ func (c *conn) serveStatus(r request, slot int) {
 }
 
 // extents returns the state of a range, with neighbours of the same state joined.
-func (c *conn) extents(r request, limit int) ([]Extent, error) {
+func (c *conn) extents(r command, limit int) ([]Extent, error) {
 	off, end := int64(r.off), int64(r.off)+int64(r.length)
 	var list, part []Extent
 	for range maxLookups {
@@ -169,7 +169,7 @@ func putStatus(b *buffer, handle uint64, list []Extent) {
 }
 
 // servePrefetch runs in a worker.
-func (c *conn) servePrefetch(r request, slot int) {
+func (c *conn) servePrefetch(r command, slot int) {
 	b := getBuffer(replyRoom)
 	if err := c.exp.sparse.Prefetch(int64(r.off), int64(r.length)); err != nil {
 		putError(b, c.structured, r.handle, Errno(err), errorText(err.Error()))

@@ -55,7 +55,7 @@ func blockStatus(t testing.TB, r *nbdclient.Raw, flags uint16, off uint64, lengt
 	var list []Extent
 	var sum int64
 	for p := rep.Payload[4:]; len(p) > 0; p = p[8:] {
-		x := Extent{int64(binary.BigEndian.Uint32(p)), State(binary.BigEndian.Uint32(p[4:]))}
+		x := Extent{Len: int64(binary.BigEndian.Uint32(p)), State: State(binary.BigEndian.Uint32(p[4:]))}
 		if x.Len == 0 {
 			t.Fatal("an empty extent")
 		}
@@ -148,13 +148,13 @@ func TestBlockStatus(t *testing.T) {
 		length uint32
 		want   []Extent
 	}{
-		{"all of it", 0, mid, 7 * memoryPage, []Extent{{memoryPage, hole}, {memoryPage, 0}, {3 * memoryPage, hole}, {memoryPage, 0}, {memoryPage, hole}}},
-		{"only one", nbdproto.CmdFlagReqOne, mid, 7 * memoryPage, []Extent{{memoryPage, hole}}},
-		{"one that is longer", nbdproto.CmdFlagReqOne, mid + 3, 100, []Extent{{100, hole}}},
-		{"a byte", 0, mid + memoryPage + 7, 1, []Extent{{1, 0}}},
-		{"across a border", 0, mid + 2*memoryPage - 1, 2, []Extent{{1, 0}, {1, hole}}},
-		{"4 GiB", nbdproto.CmdFlagReqOne, 0, 0xffffffff, []Extent{{0xffffffff, hole}}},
-		{"the last byte", 0, size - 1, 1, []Extent{{1, hole}}},
+		{"all of it", 0, mid, 7 * memoryPage, []Extent{{Len: memoryPage, State: hole}, {Len: memoryPage, State: 0}, {Len: 3 * memoryPage, State: hole}, {Len: memoryPage, State: 0}, {Len: memoryPage, State: hole}}},
+		{"only one", nbdproto.CmdFlagReqOne, mid, 7 * memoryPage, []Extent{{Len: memoryPage, State: hole}}},
+		{"one that is longer", nbdproto.CmdFlagReqOne, mid + 3, 100, []Extent{{Len: 100, State: hole}}},
+		{"a byte", 0, mid + memoryPage + 7, 1, []Extent{{Len: 1, State: 0}}},
+		{"across a border", 0, mid + 2*memoryPage - 1, 2, []Extent{{Len: 1, State: 0}, {Len: 1, State: hole}}},
+		{"4 GiB", nbdproto.CmdFlagReqOne, 0, 0xffffffff, []Extent{{Len: 0xffffffff, State: hole}}},
+		{"the last byte", 0, size - 1, 1, []Extent{{Len: 1, State: hole}}},
 	} {
 		if got := blockStatus(t, r, tc.flags, tc.off, tc.length); fmt.Sprint(got) != fmt.Sprint(tc.want) {
 			t.Errorf("%s: %v, want %v", tc.name, got, tc.want)
@@ -214,7 +214,7 @@ func TestStatusOfBadBackends(t *testing.T) {
 		"nothing": func(dst []Extent, _, _ int64, _ int) ([]Extent, error) { return dst, nil },
 		"empty":   func(dst []Extent, _, _ int64, _ int) ([]Extent, error) { return append(dst, Extent{}), nil },
 		"too long": func(dst []Extent, off, end int64, _ int) ([]Extent, error) {
-			return append(dst, Extent{end - off + 1, 0}), nil
+			return append(dst, Extent{Len: end - off + 1, State: 0}), nil
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

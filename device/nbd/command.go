@@ -8,8 +8,8 @@ import (
 	"mars/internal/nbdproto"
 )
 
-// request is a decoded request header.
-type request struct {
+// command is a decoded request header.
+type command struct {
 	handle uint64
 	off    uint64
 	length uint32
@@ -17,11 +17,11 @@ type request struct {
 	flags  uint16
 }
 
-func (r request) fua() bool { return r.flags&nbdproto.CmdFlagFUA != 0 }
+func (r command) fua() bool { return r.flags&nbdproto.CmdFlagFUA != 0 }
 
 // payload returns the number of bytes that follow the header on the wire. Only a WRITE has any, whatever the length
 // field of other commands says. So the server finds the next request also after one that it refuses.
-func (r request) payload() int {
+func (r command) payload() int {
 	if r.cmd == nbdproto.CmdWrite {
 		return int(r.length)
 	}
@@ -35,15 +35,15 @@ func (e *streamError) Error() string { return e.reason }
 
 // decodeRequest decodes a header of nbdproto.RequestSize bytes. After an error the rest of the stream cannot be
 // decoded.
-func decodeRequest(p []byte) (request, error) {
+func decodeRequest(p []byte) (command, error) {
 	h := nbdproto.Request(p)
 	if h.RequestMagic != protocol.TRANSMISSION_MAGIC_REQUEST {
-		return request{}, &streamError{fmt.Sprintf("bad request magic %#08x, want %#08x: the peer does not speak NBD or the stream is out of step",
+		return command{}, &streamError{fmt.Sprintf("bad request magic %#08x, want %#08x: the peer does not speak NBD or the stream is out of step",
 			h.RequestMagic, protocol.TRANSMISSION_MAGIC_REQUEST)}
 	}
-	r := request{handle: h.Handle, off: h.Offset, length: h.Length, cmd: h.Type, flags: h.CommandFlags}
+	r := command{handle: h.Handle, off: h.Offset, length: h.Length, cmd: h.Type, flags: h.CommandFlags}
 	if r.payload() > nbdproto.MaxPayload {
-		return request{}, &streamError{fmt.Sprintf("impossible request: WRITE of %d bytes at %d, the limit is %d", h.Length, h.Offset, nbdproto.MaxPayload)}
+		return command{}, &streamError{fmt.Sprintf("impossible request: WRITE of %d bytes at %d, the limit is %d", h.Length, h.Offset, nbdproto.MaxPayload)}
 	}
 	return r, nil
 }
@@ -84,7 +84,7 @@ func (l limits) allowedFlags(cmd uint16) uint16 {
 }
 
 // check returns nil if r may reach the backend, or why it is refused.
-func (l limits) check(r request) *refusal {
+func (l limits) check(r command) *refusal {
 	if r.cmd == nbdproto.CmdDisc {
 		return nil // DISC has no reply, so it cannot be refused
 	}
