@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"mars/device/internal/request"
 	"mars/device/kernel"
 	"mars/device/nbd"
 	"mars/internal/handover"
@@ -37,6 +38,7 @@ type ExportConfig struct {
 type Export struct {
 	name      string
 	path      string
+	requests  *request.Device // for all front ends
 	server    *nbd.Server
 	ownServer bool
 
@@ -50,9 +52,10 @@ func OpenExport(cfg ExportConfig) (*Export, error) {
 		return nil, fmt.Errorf("export %q: %w: an engine and a plain resource name are needed", cfg.Resource, syscall.EINVAL)
 	}
 	x := &Export{
-		name:   cfg.Resource,
-		path:   SocketPath(cfg.Dir, cfg.Resource),
-		server: cfg.Server,
+		name:     cfg.Resource,
+		path:     SocketPath(cfg.Dir, cfg.Resource),
+		requests: request.NewDevice(cfg.Engine.Backend()),
+		server:   cfg.Server,
 	}
 	if len(x.path) > maxSocketPath {
 		return nil, fmt.Errorf("export %s: socket path %s has %d bytes, the kernel allows %d; use a shorter --nbd-dir", x.name, x.path, len(x.path), maxSocketPath)
@@ -68,7 +71,7 @@ func OpenExport(cfg ExportConfig) (*Export, error) {
 		}
 		x.server, x.ownServer = nbd.NewServer(cfg.Config), true
 	}
-	err = x.server.Add(nbd.Export{Name: x.name, Description: "MARS resource " + x.name, Backend: cfg.Engine.Backend(), MinBlock: cfg.Engine.minBlock(), NoTrim: !cfg.Engine.CanTrim()})
+	err = x.server.Add(nbd.Export{Name: x.name, Description: "MARS resource " + x.name, Backend: x.requests.Shared(), MinBlock: cfg.Engine.minBlock(), NoTrim: !cfg.Engine.CanTrim()})
 	if err != nil {
 		s.l.Close()
 		return nil, fmt.Errorf("export %s: %w", x.name, err)
@@ -104,23 +107,23 @@ func (x *Export) Repair() (repaired bool, err error) {
 	return true, nil
 }
 
-// Reserve refuses new clients and tells them the reason; see nbd.Server.Reserve.
-func (x *Export) Reserve(reason string) { x.server.Reserve(x.name, reason) }
+// Reserve refuses new clients and tells them the reason; "" admits them again.
+func (x *Export) Reserve(reason string) { x.requests.Reserve(reason) }
 
 // Path is the path of the unix socket.
 func (x *Export) Path() string { return x.path }
 
 // OpenCount is the number of clients that have the device open.
-func (x *Export) OpenCount() int { return x.server.OpenCount(x.name) }
+func (x *Export) OpenCount() int { return x.requests.OpenCount(0) }
 
 // OpenCountWithout is OpenCount without the connections of one process on this machine.
-func (x *Export) OpenCountWithout(pid int) int { return x.server.OpenCountWithout(x.name, pid) }
+func (x *Export) OpenCountWithout(pid int) int { return x.requests.OpenCount(pid) }
 
 // InFlight is the number of requests that have not been answered.
-func (x *Export) InFlight() int { return x.server.InFlight(x.name) }
+func (x *Export) InFlight() int { return x.requests.InFlight() }
 
 // OldestRequest is how long the oldest request has been waiting for its answer, to the half second.
-func (x *Export) OldestRequest() time.Duration { return x.server.OldestRequest(x.name) }
+func (x *Export) OldestRequest() time.Duration { return x.requests.OldestRequest() }
 
 // Join serves a client that needs no handshake; see nbd.Server.ServeKernel.
 func (x *Export) Join(nc net.Conn, received []byte) (kernel.Conn, error) {

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/device/nbd"
+	"mars/device/internal/request"
 )
 
 // Throttle delays large writes while the file system of the logs fills up, so that peers have more time to fetch.
@@ -75,9 +75,9 @@ func (e *Engine) throttled() bool {
 	return e.cfg.Throttle.StartPercent > 0 && e.logSpaceUsed() > float64(e.cfg.Throttle.StartPercent) && !e.bypass.on.Load()
 }
 
-// HoldBack implements nbd.PacedBackend: a write is logged at once, and its answer is delayed.
-func (e *Engine) HoldBack(op *nbd.Op) time.Duration {
-	if op.Kind != nbd.OpWrite || !e.throttled() {
+// HoldBack implements request.PacedBackend: a write is logged at once, and its answer is delayed.
+func (e *Engine) HoldBack(op *request.Op) time.Duration {
+	if op.Kind != request.OpWrite || !e.throttled() {
 		return 0
 	}
 	t := &e.throttle

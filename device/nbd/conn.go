@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/device/internal/request"
 	"mars/internal/nbdproto"
 )
 
@@ -23,11 +24,10 @@ type conn struct {
 	listener *listener // where it was accepted
 	id       uint64
 	peer     string
-	pid      int // of the client, on a unix socket; else 0
+	user     request.User // not counted for the kernel: it is connected whether or not the block device is open
 	log      *slog.Logger
 
 	kernelConn *KernelConn // set for a connection of the kernel's NBD driver (Server.ServeKernel), nil for others
-	checked    time.Time   // when checkPeer last found the client connected
 
 	received []byte                 // what the process that served it before has read and not answered
 	handed   atomic.Pointer[Handed] // set if another process continues to serve it
@@ -46,21 +46,23 @@ type conn struct {
 	exp            *export
 	structured     bool
 	blockStatus    bool         // base:allocation is negotiated
-	flushFailed    bool         // see handover.FlushFailed
+	flushFailed    bool         // the client was resumed with handover.FlushFailed
 	out            *outbox      // set under stopMu
 	receivingLarge atomic.Bool  // receiveLarge waits for the client
 	receivedLarge  atomic.Int64 // received by receiveLarge, in bytes
 	rx             receiver
 	batch          batch
 	replies        replies
-	inlineSync     inlineSyncPolicy
 }
 
 func newConn(s *Server, nc net.Conn, l *listener, id uint64) *conn {
 	cred := peerCred(nc)
 	c := &conn{srv: s, nc: nc, listener: l, id: id, peer: peerName(nc, cred), stopped: make(chan struct{}), done: make(chan struct{})}
 	if cred != nil {
-		c.pid = int(cred.Pid)
+		c.user.PID = int(cred.Pid)
+	}
+	if c.user.PID == 0 {
+		c.user.Host = c.host()
 	}
 	c.log = s.log.With(keyConn, id, keyPeer, c.peer)
 	return c
@@ -134,7 +136,10 @@ func (c *conn) transmit(secure *tls.Conn) error {
 	c.out = newOutbox(w, c.srv.cfg, c.listener.budget)
 	c.stopForHandOver()
 	c.stopMu.Unlock()
-	c.batch.checkPeer = c.checkPeer
+	c.batch.queue = c.exp.dev.NewQueue(c)
+	if c.flushFailed {
+		c.batch.queue.FailNextSync = errFlushFailed
+	}
 	c.rx = receiver{w: w, buf: c.srv.receiveBuffer(c.listener.budget)}
 	defer c.srv.releaseReceiveBuffer(c.listener.budget, c.rx.buf)
 	c.log.Info("nbd: client connected", keyTLS, secure != nil, keyOpen, c.srv.OpenCount(c.exp.Name))
@@ -182,10 +187,9 @@ func (c *conn) loop() error {
 		if err := c.receive(room); err != nil {
 			return err
 		}
-		if err := c.checkPeer(); err != nil {
+		if err := c.execute(); err != nil {
 			return err
 		}
-		c.execute()
 		if c.rx.large != nil {
 			c.freeLarge() // an idle connection holds no large buffer
 		}

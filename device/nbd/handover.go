@@ -109,7 +109,7 @@ func (c *conn) state() string {
 	if c.blockStatus {
 		words = append(words, stateBlockStatus)
 	}
-	if c.flushFailed {
+	if c.batch.queue.FailNextSync != nil {
 		words = append(words, handover.FlushFailed)
 	}
 	return strings.Join(words, " ")
@@ -150,7 +150,7 @@ func (s *Server) resume(l *listener, h Handed) error {
 	}
 	return s.serveNegotiated(nc, l, func(c *conn) {
 		c.structured, c.blockStatus, c.flushFailed, c.received = ses.structured, ses.blockStatus, flushFailed, h.Received
-		c.exp.known[c.identity()] = true
+		c.exp.dev.Adopt(&c.user)
 	})
 }
 

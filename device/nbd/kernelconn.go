@@ -2,7 +2,6 @@ package nbd
 
 import (
 	"net"
-	"time"
 )
 
 // KernelConn is a connection of the kernel's NBD driver. It has no handshake: the driver was configured by netlink and
@@ -43,15 +42,4 @@ func (c *conn) stopReading() {
 		return
 	}
 	c.wire.StopReading()
-}
-
-// OldestRequest returns the age of the oldest unanswered request of an export, in steps of half a second; 0 if there is
-// no such export.
-func (s *Server) OldestRequest(name string) (age time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if e := s.exports[name]; e != nil {
-		return e.inflight.oldest()
-	}
-	return 0
 }

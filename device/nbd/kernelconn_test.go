@@ -9,12 +9,12 @@ import (
 	"os"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/pojntfx/go-nbd/pkg/protocol"
 	"golang.org/x/sys/unix"
 
+	"mars/device/internal/request"
 	"mars/internal/nbdproto"
 	"mars/internal/testkit/testutil"
 )
@@ -176,7 +176,7 @@ func TestResentByKernel(t *testing.T) {
 			theirs.(*net.UnixConn).CloseRead()
 			theirs.(*net.UnixConn).CloseWrite()
 		}
-		testutil.WaitFor(t, patience, "a slow write", func() bool { return time.Since(begin) > checkPeerInterval })
+		testutil.WaitFor(t, patience, "a slow write", func() bool { return time.Since(begin) > request.CheckInterval })
 		close(b.end)
 		if !cut {
 			awaitReply(t, theirs)
@@ -194,8 +194,8 @@ func TestResentByKernel(t *testing.T) {
 		if got := content(t, b.Memory, 4096, 4); got != "\x00\x00\x00\x00" {
 			t.Errorf("a write from the old connection was carried out: %q", got)
 		}
-		if !errors.Is(b.current, errClientGone) {
-			t.Errorf("Current of the slow write: %v, want %v", b.current, errClientGone)
+		if !errors.Is(b.current, request.ErrClientGone) {
+			t.Errorf("Current of the slow write: %v, want %v", b.current, request.ErrClientGone)
 		}
 	}
 }
@@ -319,34 +319,5 @@ func awaitIdle(t testing.TB, s *Server) {
 			return ok && w.idle.Load()
 		}
 		return false
-	})
-}
-
-// gauge knows the age of the oldest running request.
-func TestGauge(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var g gauge
-		if g.oldest() != 0 {
-			t.Error("an empty gauge has an oldest request")
-		}
-		first := g.begin(time.Since(gaugeEpoch), 2)
-		time.Sleep(3 * time.Second)
-		second := g.begin(time.Since(gaugeEpoch), 1)
-		if got := g.oldest(); got != 3*time.Second {
-			t.Errorf("oldest is %v, want 3s", got)
-		}
-		g.end(first, 1)
-		if got := g.oldest(); got != 3*time.Second {
-			t.Errorf("oldest is %v, want 3s: one of its two requests is still running", got)
-		}
-		g.end(first, 1)
-		time.Sleep(time.Second)
-		if got := g.oldest(); got != time.Second {
-			t.Errorf("oldest is %v, want 1s", got)
-		}
-		g.end(second, 1)
-		if g.oldest() != 0 || g.total.Load() != 0 {
-			t.Errorf("oldest %v, %d running; want 0, 0", g.oldest(), g.total.Load())
-		}
 	})
 }

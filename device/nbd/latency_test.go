@@ -12,7 +12,7 @@ import (
 func TestLatencyCountsRequests(t *testing.T) {
 	ts, _ := memServer(t, 1<<20)
 	c, ctx := ts.dial(nbdclient.Options{Export: "disk"}), testContext(t)
-	const rounds = 2 * minStreak
+	const rounds = 16
 	for range rounds {
 		check(t, c.Write(ctx, make([]byte, 512), 0))
 		check(t, c.Write(ctx, make([]byte, 512), 0, nbdclient.FUA))

@@ -5,6 +5,8 @@ import (
 	"math"
 	"sync"
 	"time"
+
+	"mars/device/internal/request"
 )
 
 // outbox queues and sends the replies of one connection, and limits its requests in flight.
@@ -29,8 +31,8 @@ type outbox struct {
 	heldBytes int64 // reserved for replies to those requests, and queued; changed by addHeld
 	sent      int64 // completed writes to the socket
 
-	syncWaits []*syncWait // the requests that syncs counts
-	withdrawn bool        // another process answers them
+	syncWaits []*request.Wait // the requests that syncs counts
+	withdrawn bool            // another process answers them
 
 	// Used by the writer only.
 	batch []*buffer
@@ -110,16 +112,16 @@ func (o *outbox) reserve(n int64) {
 }
 
 // expectSync counts requests that Backend.Sync will answer by postSync.
-func (o *outbox) expectSync(s *syncWait) {
+func (o *outbox) expectSync(s *request.Wait) {
 	o.mu.Lock()
-	o.waiting += len(s.handles)
-	o.syncs += len(s.handles)
-	s.index, o.syncWaits = len(o.syncWaits), append(o.syncWaits, s)
+	o.waiting += len(s.Tags)
+	o.syncs += len(s.Tags)
+	s.Index, o.syncWaits = len(o.syncWaits), append(o.syncWaits, s)
 	o.mu.Unlock()
 }
 
 // postSync is post for requests that expectSync has counted.
-func (o *outbox) postSync(b *buffer, s *syncWait) {
+func (o *outbox) postSync(b *buffer, s *request.Wait) {
 	o.mu.Lock()
 	if o.withdrawn {
 		o.mu.Unlock()
@@ -127,10 +129,10 @@ func (o *outbox) postSync(b *buffer, s *syncWait) {
 		return
 	}
 	last := len(o.syncWaits) - 1
-	o.syncWaits[s.index], o.syncWaits[last].index = o.syncWaits[last], s.index
+	o.syncWaits[s.Index], o.syncWaits[last].Index = o.syncWaits[last], s.Index
 	o.syncWaits = o.syncWaits[:last]
-	o.syncs -= len(s.handles)
-	o.deliver(b, len(s.handles))
+	o.syncs -= len(s.Tags)
+	o.deliver(b, len(s.Tags))
 }
 
 // send queues replies of the connection's goroutine and sends them, unless another goroutine is the writer.
@@ -316,7 +318,7 @@ func (o *outbox) withdrawSyncs(timeout time.Duration) (handles []uint64) {
 		o.cond.Wait()
 	}
 	for _, s := range o.syncWaits {
-		handles = append(handles, s.handles...)
+		handles = append(handles, s.Tags...)
 	}
 	o.withdrawn, o.syncWaits, o.waiting, o.syncs = true, nil, 0, 0
 	return handles

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/device/internal/request"
 	"mars/internal/nbdclient"
 	"mars/internal/nbdproto"
 	"mars/internal/testkit/testutil"
@@ -96,9 +97,9 @@ func TestWriteSentAgain(t *testing.T) {
 				check(t, young.Send(write(3, 0, "first"), write(4, 0, "young")))
 				reply(t, young, 3, 0)
 				reply(t, young, 4, 0)
-				testutil.WaitFor(t, patience, "a slow write", func() bool { return time.Since(begun) > checkPeerInterval })
+				testutil.WaitFor(t, patience, "a slow write", func() bool { return time.Since(begun) > request.CheckInterval })
 				close(b.end)
-				if err := <-b.first; errors.Is(err, errClientGone) != (tc.old == "young") {
+				if err := <-b.first; errors.Is(err, request.ErrClientGone) != (tc.old == "young") {
 					t.Errorf("result of the blocked write: %v", err)
 				}
 				if !tc.leaves {

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"mars/internal/latency"
 	"mars/internal/nbdproto"
 	"mars/internal/quietlog"
 )
@@ -147,42 +146,6 @@ func (s *Server) Cut(name string) {
 	}
 }
 
-// OpenCount returns the number of clients connected to an export; 0 if there is no such export.
-func (s *Server) OpenCount(name string) int { return s.OpenCountWithout(name, 0) }
-
-// OpenCountWithout is OpenCount without the connections of one process of this machine.
-func (s *Server) OpenCountWithout(name string, pid int) int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if e := s.exports[name]; e != nil {
-		return e.openCount(pid)
-	}
-	return 0
-}
-
-// InFlight returns the number of requests of an export that are received and have no reply yet; 0 if there is no such
-// export.
-func (s *Server) InFlight(name string) int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if e := s.exports[name]; e != nil {
-		return int(e.inflight.total.Load())
-	}
-	return 0
-}
-
-// Latency returns how long an export has taken to answer writes (with TRIM and WRITE_ZEROES), and requests that wait
-// until data is durable (FLUSH, and requests with FUA), since it was added. ok is false if there is no such export.
-func (s *Server) Latency(name string) (writes, flushes latency.Counts, ok bool) {
-	s.mu.Lock()
-	e := s.exports[name]
-	s.mu.Unlock()
-	if e == nil {
-		return writes, flushes, false
-	}
-	return e.writes.Counts(), e.flushes.Counts(), true
-}
-
 func (s *Server) isClosed() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -216,10 +179,12 @@ func (s *Server) Close() error {
 func (s *Server) attach(c *conn, name string) (*export, error) {
 	var refused error
 	e, err := s.choose(c.listener.only, name, func(e *export) {
-		if refused = e.admit(c); refused == nil {
-			e.conns[c] = struct{}{}
-			c.listener.handshakes.Remove(c)
+		if reason := e.dev.Admit(&c.user); reason != nil {
+			refused = fmt.Errorf("export %q: %w for new clients: %v", e.Name, ErrUnknownExport, reason)
+			return
 		}
+		e.conns[c] = struct{}{}
+		c.listener.handshakes.Remove(c)
 	})
 	if refused != nil {
 		return nil, refused
@@ -280,6 +245,7 @@ func (s *Server) defaultExport() (string, error) {
 func (s *Server) detach(c *conn, e *export) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	e.dev.Release(&c.user)
 	delete(e.conns, c)
 	close(e.changed)
 	e.changed = make(chan struct{})

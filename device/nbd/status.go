@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"mars/device/internal/request"
 	"mars/internal/nbdproto"
 )
 
@@ -99,7 +100,7 @@ const (
 )
 
 // serveStatus runs in a worker.
-func (c *conn) serveStatus(r command, slot int) {
+func (c *conn) serveStatus(r command, ticket request.Ticket) {
 	limit := maxStatus
 	if r.flags&nbdproto.CmdFlagReqOne != 0 {
 		limit = 1
@@ -111,7 +112,7 @@ func (c *conn) serveStatus(r command, slot int) {
 	} else {
 		putStatus(b, r.handle, list)
 	}
-	c.exp.inflight.end(slot, 1)
+	ticket.Done()
 	c.out.post(b, 1, replyRoom)
 }
 
@@ -169,13 +170,13 @@ func putStatus(b *buffer, handle uint64, list []Extent) {
 }
 
 // servePrefetch runs in a worker.
-func (c *conn) servePrefetch(r command, slot int) {
+func (c *conn) servePrefetch(r command, ticket request.Ticket) {
 	b := getBuffer(replyRoom)
 	if err := c.exp.sparse.Prefetch(int64(r.off), int64(r.length)); err != nil {
 		putError(b, c.structured, r.handle, Errno(err), errorText(err.Error()))
 	} else {
 		putOK(b, r.handle)
 	}
-	c.exp.inflight.end(slot, 1)
+	ticket.Done()
 	c.out.post(b, 1, replyRoom)
 }

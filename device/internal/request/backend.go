@@ -90,4 +90,3 @@ type SparseBackend interface {
 	// Prefetch loads a range into the cache, as far as that is useful. It may block.
 	Prefetch(off, length int64) error
 }
-

@@ -1,11 +1,11 @@
-package nbd
+package request
 
 import (
 	"sync/atomic"
 	"time"
 )
 
-// gauge counts the requests in flight of an export by their time of arrival, and so knows the age of the oldest. It
+// gauge counts the requests in flight of a device by their time of arrival, and so knows the age of the oldest. It
 // costs one addition for each batch.
 type gauge struct {
 	total atomic.Int64
