@@ -2,24 +2,14 @@ package export
 
 import (
 	"context"
-	"net"
-	"time"
-
-	"mars/device/kernel"
 )
-
-// connServer is an export that can serve connections without a handshake: *device.Export.
-type connServer interface {
-	Join(nc net.Conn, received []byte) (kernel.Conn, error)
-	OldestRequest() time.Duration
-	OpenCountWithout(pid int) int
-	Cut()
-}
 
 // blockExport is an export that also has a block device.
 type blockExport struct {
-	Exported
-	dev BlockDevice
+	*socketExport
+	dev         BlockDevice
+	devReserve  reservable
+	devHandOver handable // nil: Leave is enough, or all that it can do
 
 	adopted         bool  // an earlier marsd has created the device
 	wantedBlockSize int64 // block size of the resource when the device was attached; 0: none
@@ -29,12 +19,17 @@ type blockExport struct {
 func (b *blockExport) OpenCount() int {
 	sockets := b.Exported.OpenCount()
 	if pid := b.dev.PID(); pid != 0 {
-		if j, ok := b.Exported.(connServer); ok {
-			sockets = j.OpenCountWithout(pid)
-		}
+		sockets = b.conns.OpenCountWithout(pid)
 	}
 	return sockets + b.dev.State().Users.Count()
 }
+
+// Reserve refuses new clients of the sockets and of the block device.
+func (b *blockExport) Reserve(reason string) {
+	b.socketExport.Reserve(reason)
+	b.devReserve.Reserve(reason)
+}
+
 func (b *blockExport) InFlight() int { return max(b.Exported.InFlight(), b.dev.InFlight()) }
 
 // Stop detaches the block device, then closes the sockets. It fails with kernel.ErrInUse if the block device is open.
@@ -44,6 +39,3 @@ func (b *blockExport) Stop(ctx context.Context) error {
 	}
 	return b.Exported.Stop(ctx)
 }
-
-// reservable is a device that can refuse new clients.
-type reservable interface{ Reserve(reason string) }

@@ -56,13 +56,14 @@ type frontend struct {
 	log  *slog.Logger
 
 	cfg        Config
-	current    Exported // nil: there is none
+	current    exported    // nil: there is none
+	dead       DeadDevices // of cfg.Fuse, or nil
 	leftover   leftover
 	leftToNext bool   // the block device was left to the next marsd
 	reserved   string // see Reserve
 	retry      local.Backoff
 
-	published atomic.Pointer[Exported] // current, as last published
+	published atomic.Pointer[exported] // current, as last published
 	canLeave  atomic.Bool              // the block device can be left to the next marsd
 	users     struct {
 		mu   sync.Mutex
@@ -72,13 +73,12 @@ type frontend struct {
 
 // Open creates the export, and the block device if there is to be one.
 func (d *frontend) Open() error {
-	x, err := d.cfg.Open(d.r.Engine())
+	opened, err := d.cfg.Open(d.r.Engine())
 	if err != nil {
 		return err
 	}
-	if r, ok := x.(reservable); ok {
-		r.Reserve(d.reserved) // before resume: new clients can wait on an inherited socket
-	}
+	x := newSocketExport(opened, d.log)
+	x.Reserve(d.reserved) // before resume: new clients can wait on an inherited socket
 	d.current = d.attach(x, d.resume(x))
 	d.leftover = leftover{index: -1}
 	d.log.Info("device appears", logkey.Path, x.Path())
@@ -102,10 +102,10 @@ func (d *frontend) InFlight() int {
 
 // OldestRequest returns the age of the oldest request that is not answered yet; 0 if there is none.
 func (d *frontend) OldestRequest() time.Duration {
-	if o, ok := d.export().(interface{ OldestRequest() time.Duration }); ok {
-		return o.OldestRequest()
+	if d.current == nil {
+		return 0
 	}
-	return 0
+	return d.current.OldestRequest()
 }
 
 // Outlives reports whether there is a device that can be left to the next marsd. It can be called from any goroutine.
@@ -131,24 +131,25 @@ func (d *frontend) block() *blockExport {
 }
 
 // attach creates a block device for an export, or adopts the one that an earlier marsd has left.
-func (d *frontend) attach(x Exported, parts []nbd.Handed) Exported {
-	j, ok := x.(connServer)
+func (d *frontend) attach(x *socketExport, parts []nbd.Handed) exported {
 	maker := d.maker()
 	if slices.ContainsFunc(parts, func(h nbd.Handed) bool { return h.Kind == handover.Fuse }) {
 		maker = d.cfg.Fuse // it may be in use; SteerFuse removes it if it is not wanted
 	}
-	if !ok || maker == nil {
+	if x.conns == nil || maker == nil {
 		CloseInherited(parts)
 		return x
 	}
 	eng := d.r.Engine()
 	disk := schema.Disk.Of(d.res, d.node).Get(d.tree)
-	b := &blockExport{Exported: x, adopted: d.leftover.exists() || len(parts) > 0, wantedBlockSize: d.blockSize()}
-	b.dev = maker.Attach(kernel.Spec{
-		Socket: x.Path(), Resource: string(d.res), Size: eng.Size(), Index: d.leftover.index, Serve: j.Join, Oldest: j.OldestRequest, Changed: d.r.Wake,
-		BlockSize: b.wantedBlockSize, NoTrim: !eng.CanTrim(), Head: func(p []byte) error { return eng.ReadAt(p, 0) }, Disk: disk,
+	adopted, blockSize := d.leftover.exists() || len(parts) > 0, d.blockSize()
+	dev := maker.Attach(kernel.Spec{
+		Socket: x.Path(), Resource: string(d.res), Size: eng.Size(), Index: d.leftover.index, Serve: x.conns.Join, Oldest: x.OldestRequest, Changed: d.r.Wake,
+		BlockSize: blockSize, NoTrim: !eng.CanTrim(), Head: func(p []byte) error { return eng.ReadAt(p, 0) }, Disk: disk,
 		Inherited: parts, Down: d.cfg.Down, Taken: d.saveDeviceIndex,
 	})
+	b := newBlockExport(x, dev, d.log)
+	b.adopted, b.wantedBlockSize = adopted, blockSize
 	if b.adopted {
 		b.dev.Refresh() // clients that have had the device open all the time are known at once
 	}
@@ -182,7 +183,7 @@ func (d *frontend) SteerFuse() (detach func(context.Context) (apply func(), err 
 	switch {
 	case d.cfg.Fuse == nil || d.current == nil || d.cfg.Ends():
 	case b == nil:
-		d.current = d.attach(d.current, nil)
+		d.current = d.attach(d.export(), nil)
 	case b.dev.Outlives():
 	case !d.fuseRequested(), d.cfg.Block != nil && b.dev.State().Users.Count() == 0: // a reload has found the NBD driver
 		return func(ctx context.Context) (func(), error) {
@@ -193,7 +194,7 @@ func (d *frontend) SteerFuse() (detach func(context.Context) (apply func(), err 
 			} else if err != nil {
 				d.log.Warn("not everything of the block device is gone", logkey.Err, err)
 			}
-			return func() { d.current = b.Exported }, nil
+			return func() { d.current = b.socketExport }, nil
 		}
 	}
 	return nil
@@ -209,14 +210,8 @@ func (d *frontend) Resize(size int64) {
 // Reserve refuses new clients with a reason; "" admits them again. Connected clients keep the device.
 func (d *frontend) Reserve(reason string) {
 	d.reserved = reason
-	devices := []any{d.current}
-	if b := d.block(); b != nil {
-		devices = []any{b.Exported, b.dev}
-	}
-	for _, x := range devices {
-		if r, ok := x.(reservable); ok {
-			r.Reserve(reason)
-		}
+	if d.current != nil {
+		d.current.Reserve(reason)
 	}
 }
 
@@ -266,7 +261,7 @@ func (d *frontend) Leave(ctx context.Context) {
 	parts := d.leaveBlock(ctx)
 	if d.handsOver() {
 		patient, cancel := context.WithTimeout(ctx, handOverPatience)
-		d.cfg.Give(append(parts, d.export().(handable).HandOver(patient)...))
+		d.cfg.Give(append(parts, d.export().handOver.HandOver(patient)...))
 		cancel()
 	}
 	ctx, cancel := context.WithTimeout(ctx, LeavePatience)
@@ -285,8 +280,8 @@ func (d *frontend) Left() bool { return d.leftToNext }
 
 // Cut disconnects the clients without answering their requests. The kernel sends them again to the next marsd.
 func (d *frontend) Cut() {
-	if j, ok := d.export().(connServer); ok {
-		j.Cut()
+	if x := d.export(); x != nil && x.conns != nil {
+		x.conns.Cut()
 	}
 }
 
@@ -297,7 +292,7 @@ func (d *frontend) Abandon() {
 	}
 	if b := d.block(); b != nil {
 		b.dev.Leave()
-		d.current = b.Exported
+		d.current = b.socketExport
 	}
 	if err := closeExport(d.current); err != nil {
 		d.log.Error("cannot take the device away", logkey.Err, err)

@@ -62,7 +62,7 @@ func (d *frontend) Report(msgs message.Set) {
 	}
 	d.saveDeviceIndex(s.Index)
 	limit, _ := d.cfg.Block.Timeouts()
-	if j, ok := b.Exported.(connServer); ok && j.OldestRequest() > limit/2 {
+	if b.OldestRequest() > limit/2 {
 		msgs.Say(MsgSlow, fmt.Sprintf("block device of %s on %s: a request has been under way for more than %v; the kernel cuts its connection after %v and sends it again (disk or log too slow, log full, or other members not there in time)",
 			d.res, d.node, limit/2, limit))
 	}
@@ -70,15 +70,12 @@ func (d *frontend) Report(msgs message.Set) {
 
 // RepairSocket creates the socket of the device again if it is missing. It can be called from any goroutine.
 func (d *frontend) RepairSocket() error {
-	x := d.Published()
-	if b, ok := x.(*blockExport); ok {
-		x = b.Exported
-	}
-	r, ok := x.(interface{ Repair() (bool, error) })
-	if !ok {
+	published := d.published.Load()
+	if published == nil {
 		return nil
 	}
-	repaired, err := r.Repair()
+	x := *published
+	repaired, err := x.Repair()
 	if repaired {
 		d.log.Warn("another program has removed the socket of the device: created it again", logkey.Path, x.Path())
 	}
@@ -135,11 +132,10 @@ func (d *frontend) publishUsers(count func() int, anyway bool) (news bool) {
 // warnDeadDevice warns of a block device that has failed together with an earlier marsd and is still mounted. The
 // present device looks unused then.
 func (d *frontend) warnDeadDevice(msgs message.Set) {
-	f, ok := d.cfg.Fuse.(DeadDevices)
-	if !ok {
+	if d.dead == nil {
 		return
 	}
-	path, users := f.Dead(string(d.res))
+	path, users := d.dead.Dead(string(d.res))
 	if path == "" {
 		return
 	}

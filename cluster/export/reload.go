@@ -11,17 +11,6 @@ import (
 	"mars/internal/logkey"
 )
 
-// handable is an export or a block device that can hand its parts to another process: *device.Export,
-// *kernel.FuseDevice.
-type handable interface {
-	HandOver(ctx context.Context) []nbd.Handed
-}
-
-// resumable is an export that can serve the clients of another process: *device.Export.
-type resumable interface {
-	Resume(list []nbd.Handed) error
-}
-
 // handOverPatience limits how long a reload waits for a connection that is not ready to be handed over. All other
 // clients of the device wait meanwhile.
 const handOverPatience = 5 * time.Second
@@ -30,17 +19,18 @@ const handOverPatience = 5 * time.Second
 const maxClientWait = 5 * time.Minute
 
 // export returns the device without its block device; nil if there is none.
-func (d *frontend) export() Exported {
+func (d *frontend) export() *socketExport {
 	if b := d.block(); b != nil {
-		return b.Exported
+		return b.socketExport
 	}
-	return d.current
+	x, _ := d.current.(*socketExport)
+	return x
 }
 
 // handsOver reports whether the sockets of the device go to the next marsd.
 func (d *frontend) handsOver() bool {
-	_, ok := d.export().(handable)
-	return ok && d.cfg.HandOver()
+	x := d.export()
+	return x != nil && x.handOver != nil && d.cfg.HandOver()
 }
 
 // leaveBlock leaves the block device to the next marsd, and returns what that needs to take it over.
@@ -50,20 +40,18 @@ func (d *frontend) leaveBlock(ctx context.Context) []nbd.Handed {
 		return nil
 	}
 	d.log.Info("leaving the block device to the next marsd", "users", b.dev.State().Users.String())
-	if h, ok := b.dev.(handable); ok && d.handsOver() {
-		return h.HandOver(ctx)
+	if b.devHandOver != nil && d.handsOver() {
+		return b.devHandOver.HandOver(ctx)
 	}
 	b.dev.Leave()
 	return nil
 }
 
 // resume serves the inherited clients of the socket. It returns the parts that belong to the block device.
-func (d *frontend) resume(x Exported) (rest []nbd.Handed) {
+func (d *frontend) resume(x *socketExport) (rest []nbd.Handed) {
 	list := d.cfg.Inherited()
-	if r, ok := x.(resumable); ok {
-		if err := r.Resume(list); err != nil {
-			d.log.Warn("cannot take over a client of an earlier marsd", logkey.Err, err)
-		}
+	if err := x.Resume(list); err != nil {
+		d.log.Warn("cannot take over a client of an earlier marsd", logkey.Err, err)
 	}
 	return slices.DeleteFunc(list, func(h nbd.Handed) bool {
 		if h.Kind == handover.Kernel || h.Kind == handover.Fuse {

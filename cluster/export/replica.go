@@ -42,6 +42,6 @@ func New(r *local.Replica, cfg Config) *Device {
 	}
 	return &Device{r, frontend{
 		r: r, tree: r.Tree, own: own, node: r.Node, res: r.Res, log: r.Log,
-		cfg: cfg, leftover: leftover{index: cfg.Left, since: time.Now()}, retry: local.Backoff{Min: cfg.RetryMin, Max: cfg.RetryMax},
+		cfg: cfg, dead: deadDevices(cfg.Fuse, r.Log), leftover: leftover{index: cfg.Left, since: time.Now()}, retry: local.Backoff{Min: cfg.RetryMin, Max: cfg.RetryMax},
 	}}
 }
