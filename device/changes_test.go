@@ -232,7 +232,7 @@ func TestSyncRaceIncremental(t *testing.T) {
 	must(t, err)
 	model := target.diskContent()
 	must(t, p.flush())
-	must(t, p.e.scan(name(3, "a"), 0, p.e.Status().IngestEnd.Offset, func(rec *logfile.Record) error {
+	must(t, p.e.reader.Logs.Scan(ctx, name(3, "a"), 0, p.e.Status().IngestEnd.Offset, p.size, func(rec *logfile.Record) error {
 		copy(model[rec.Pos:], rec.Data)
 		return nil
 	}))

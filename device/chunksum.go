@@ -6,6 +6,8 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
+
+	"mars/device/internal/extent"
 )
 
 // ChunkKeyLen is the length of the key of ChunkSum, in bytes.
@@ -24,7 +26,7 @@ func newChunkKey() []byte {
 // SHA-256, for peers that send none; it takes four times as long.
 func ChunkSum(key, p []byte) (sum [32]byte, err error) {
 	switch {
-	case allZero(p):
+	case extent.AllZero(p):
 		return sum, nil
 	case len(key) == 0:
 		return sha256.Sum256(p), nil

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"time"
 
+	"mars/device/internal/extent"
+	"mars/device/internal/report"
 	"mars/internal/defaults"
 	"mars/internal/lineage"
 	"mars/logfile"
@@ -58,30 +60,21 @@ type Journal interface {
 	Checkpoint(log logfile.Name, min, end int64) error
 }
 
+// Event is something that happened to an engine, at a log position.
+type Event = report.Event
+
 // EventKind classifies an Event.
-type EventKind int
+type EventKind = report.EventKind
 
 // The kinds of Event.
 const (
-	EventDiskError   EventKind = iota // writeback or flush failed; it is being retried
-	EventDiskOK                       // the first success after EventDiskError
-	EventLogError                     // the own log failed; writes wait, or get EIO, until StartLogging
-	EventReplayError                  // replay stopped at a torn or damaged record
-	EventCheckpoint                   // the replay position has moved
-	EventTornTail                     // recovery has cut a torn tail off the log
+	EventDiskError   = report.EventDiskError   // writeback or flush failed; it is being retried
+	EventDiskOK      = report.EventDiskOK      // the first success after EventDiskError
+	EventLogError    = report.EventLogError    // this node's log failed; writes wait, or get EIO, until StartLogging
+	EventReplayError = report.EventReplayError // replay stopped at a torn or damaged record
+	EventCheckpoint  = report.EventCheckpoint  // the replay position has moved
+	EventTornTail    = report.EventTornTail    // recovery has cut a torn tail off the log
 )
-
-func (k EventKind) String() string {
-	return [...]string{"disk-error", "disk-ok", "log-error", "replay-error", "checkpoint", "torn-tail"}[k]
-}
-
-// Event is something that happened to an engine, at a log position.
-type Event struct {
-	Kind     EventKind
-	Resource string
-	Position logfile.Position
-	Err      error
-}
 
 // EngineConfig has the parts and settings of an Engine. The caller closes Disk and Chain, after Engine.Close.
 type EngineConfig struct {
@@ -154,6 +147,11 @@ func (c EngineConfig) withDefaults() EngineConfig {
 	d.LogFill, d.Now, d.Log = logfile.DefaultFill(), time.Now, slog.Default()
 	c.FullSync = c.FullSync.withDefaults()
 	return defaults.Fill(c, d)
+}
+
+// indexLimits are the limits of the extent index.
+func (c *EngineConfig) indexLimits() extent.Limits {
+	return extent.Limits{Extents: c.IndexLimit, WakeBytes: c.WritebackBytes}
 }
 
 // Validate returns an error that names all invalid settings.

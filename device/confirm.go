@@ -73,7 +73,7 @@ func (e *Engine) SetConfirm(c Confirm) bool {
 	}
 	f.cfg = c
 	f.on.Store(c.Members > 0)
-	f.answered = e.idx.end() // read after on is set: earlier requests did not wait for members
+	f.answered = e.idx.End() // read after on is set: earlier requests did not wait for members
 	f.degraded = false
 	f.updateReplicated()
 	ready := f.takeReady()
@@ -81,7 +81,7 @@ func (e *Engine) SetConfirm(c Confirm) bool {
 	e.armConfirmTimeout()
 	f.mu.Unlock()
 	answer(ready, nil)
-	e.notify()
+	e.rep.Notify()
 	return true
 }
 
@@ -90,7 +90,7 @@ func (e *Engine) Received(member string, pos logfile.Position) error {
 	if pos.Log.Host != e.cfg.Host {
 		return fmt.Errorf("resource %s: %s reports %v: %w: not a log of %s", e.cfg.Resource, member, pos, syscall.EINVAL, e.cfg.Host)
 	}
-	end := e.idx.end()
+	end := e.idx.End()
 	if after(pos, end) {
 		return fmt.Errorf("resource %s: %s reports %v: %w: the log ends at %v", e.cfg.Resource, member, pos, syscall.EINVAL, end)
 	}
@@ -111,7 +111,7 @@ func (e *Engine) Received(member string, pos logfile.Position) error {
 	f.mu.Unlock()
 	answer(ready, nil)
 	if changed {
-		e.notify()
+		e.rep.Notify()
 	}
 	return nil
 }
@@ -129,7 +129,7 @@ func (e *Engine) KeepMembers(members []string) {
 	}
 	f.mu.Unlock()
 	if changed {
-		e.notify()
+		e.rep.Notify()
 	}
 }
 
@@ -163,7 +163,7 @@ func (e *Engine) answerWhenReplicated(done []func(error), err error) {
 		answer(done, err)
 		return
 	}
-	pos := e.idx.end() // maybe behind the data of the requests, never before it
+	pos := e.idx.End() // maybe behind the data of the requests, never before it
 	f.mu.Lock()
 	switch {
 	case f.closed != nil:
@@ -249,7 +249,7 @@ func (e *Engine) armConfirmTimeout() {
 // confirmTimedOut enters the degraded state if the first request has waited for cfg.Patience.
 func (e *Engine) confirmTimedOut() {
 	f := &e.confirm
-	end := e.idx.end()
+	end := e.idx.End()
 	f.mu.Lock()
 	if f.cfg.Patience == 0 || len(f.queue) == 0 || f.closed != nil {
 		f.mu.Unlock()
@@ -269,7 +269,7 @@ func (e *Engine) confirmTimedOut() {
 	answer(ready, nil)
 	e.log.Warn("members are too slow: FLUSH is answered without them until they have caught up",
 		"members", f.cfg.Members, "patience", f.cfg.Patience, "position", first.String())
-	e.notify()
+	e.rep.Notify()
 }
 
 func (f *replicaAckWaiter) status() ConfirmStatus {

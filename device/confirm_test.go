@@ -49,7 +49,7 @@ func confirmWorld(t *testing.T, c Confirm) (w *world, write1 func() logfile.Posi
 	return w, func() logfile.Position {
 		t.Helper()
 		must(t, w.e.Submit([]nbd.Op{write(0, 1, 4096)}))
-		return w.e.idx.end()
+		return w.e.idx.End()
 	}
 }
 
@@ -111,7 +111,7 @@ func TestConfirmNear(t *testing.T) {
 		const patience = 100 * time.Millisecond
 		w, more := confirmWorld(t, Confirm{Members: 1, Patience: patience})
 		defer w.e.Close()
-		must(t, w.e.Received("b", w.e.idx.end()))
+		must(t, w.e.Received("b", w.e.idx.End()))
 		more()
 		f := flushing(w.e)
 		time.Sleep(patience - time.Millisecond)
@@ -132,14 +132,14 @@ func TestConfirmNear(t *testing.T) {
 		}
 		isAnswered(t, flushing(w.e), "a FLUSH while the member is behind")
 		time.Sleep(patience / 2)
-		must(t, w.e.Received("b", w.e.idx.end()))
+		must(t, w.e.Received("b", w.e.idx.End()))
 		if w.e.Status().Confirm.Degraded {
 			t.Fatal("still degraded although the member has everything")
 		}
 		more()
 		f = flushing(w.e)
 		isWaiting(t, f, "a FLUSH after they caught up")
-		must(t, w.e.Received("b", w.e.idx.end()))
+		must(t, w.e.Received("b", w.e.idx.End()))
 		isAnswered(t, f, "that FLUSH")
 
 		// FLUSH requests without a time limit are answered soon after one is set.
@@ -183,7 +183,7 @@ func TestConfirmRotation(t *testing.T) {
 		isWaiting(t, f, "a FLUSH in the first log")
 		must(t, w.e.Rotate(logfile.Name{Seq: 2, Host: "a"}))
 		isWaiting(t, f, "a FLUSH in the first log, after the rotation")
-		must(t, w.e.Received("b", w.e.idx.end()))
+		must(t, w.e.Received("b", w.e.idx.End()))
 		isAnswered(t, f, "a FLUSH in a log that the member has finished")
 	})
 }
@@ -222,7 +222,7 @@ func TestConfirmAlone(t *testing.T) {
 		f := flushing(w.e)
 		time.Sleep(2 * patience)
 		isAnswered(t, f, "a FLUSH after its time limit")
-		caught := w.e.idx.end()
+		caught := w.e.idx.End()
 		more()
 		isAnswered(t, flushing(w.e), "a FLUSH while degraded")
 		must(t, w.e.Received("c", caught))
@@ -239,7 +239,7 @@ func TestConfirmAlone(t *testing.T) {
 		alone(true, "after a restart")
 		must(t, w.e.Received("c", caught))
 		alone(true, "after a restart, with a member that is behind")
-		must(t, w.e.Received("c", w.e.idx.end()))
+		must(t, w.e.Received("c", w.e.idx.End()))
 		alone(false, "after a restart, when the member is in the new log")
 		must(t, w.e.Close())
 	})

@@ -101,7 +101,7 @@ func crashRun(t testing.TB, seed uint64, m *mutant, cuts, ops int) ([]snapshot, 
 			must(t, w.e.Submit([]nbd.Op{op}))
 			h.acked.Add(1)
 		case n < 18:
-			acked, end := h.acked.Load(), w.e.idx.end()
+			acked, end := h.acked.Load(), w.e.idx.End()
 			must(t, w.flush())
 			h.safe.Store(acked)
 			h.known.Store(&end)

@@ -254,7 +254,7 @@ func TestForcedRecoveryFailsHalfWay(t *testing.T) {
 	w.primary()
 	var borders []int64
 	for i := range 3 {
-		borders = append(borders, w.e.idx.end().Offset)
+		borders = append(borders, w.e.idx.End().Offset)
 		must(t, w.e.Submit([]nbd.Op{write(int64(i)<<12, byte(i+1), 4096)}))
 	}
 	w.rotate()

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"mars/device/internal/extent"
+	"mars/device/internal/report"
 	"mars/device/nbd"
 	"mars/logfile"
 )
@@ -26,20 +28,7 @@ import (
 var errLogSuspended = errors.New("the log is closed for emergency mode")
 
 // ErrDirect: in emergency mode the content of the device has no log position.
-var ErrDirect = errors.New("emergency mode: the device is written without a log")
-
-// logError is the failure of a log, which takes no more records. full: a write found no space, and everything before it
-// is sound.
-type logError struct {
-	error
-	full bool
-}
-
-func (f logError) Unwrap() error { return f.error }
-
-func noSpace(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
-}
+var ErrDirect = report.ErrDirect
 
 // bypass sends requests to the disk instead of the log while it is on: emergency mode.
 type bypass struct {
@@ -84,7 +73,7 @@ func (e *Engine) StartBypass(ctx context.Context, name logfile.Name, announce fu
 		return nil
 	case Logging, LogFailed, Draining:
 	default:
-		return e.stateErr(op, "engine is "+mode.String())
+		return e.rep.StateErr(op, "engine is "+mode.String())
 	}
 	if err := e.mayWrite(name); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
@@ -103,11 +92,11 @@ func (e *Engine) StartBypass(ctx context.Context, name logfile.Name, announce fu
 	if err := announce(); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	ref, left := &logRef{name: name, index: e.idx}, e.idx.end().Log.Seq
+	ref, left := &extent.Log{Name: name, Index: e.idx}, e.idx.End().Log.Seq
 	e.cfg.Lineage.ExpectGap(name)
-	e.cfg.Lineage.Enter(e.idx.end(), name)
+	e.cfg.Lineage.Enter(e.idx.End(), name)
 	e.logMu.Lock()
-	e.continueIn(ref)
+	e.idx.ContinueIn(ref)
 	e.ref = ref
 	e.logMu.Unlock()
 	if err := e.waitWrittenBack(ctx, false); err != nil { // moves the position to the start of name
@@ -134,12 +123,12 @@ func (e *Engine) shrinkBacklog(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	for range rounds {
-		if e.failed.Load() != nil || e.backlog() <= maxFinalBacklog {
+		if e.failed.Load() != nil || e.idx.Stats().LogBytes <= maxFinalBacklog {
 			return nil
 		}
-		end := e.idx.end()
+		end := e.idx.End()
 		done := e.wb.force()
-		err := e.await(ctx, func() (bool, error) {
+		err := e.rep.Await(ctx, func() (bool, error) {
 			at, _ := e.position()
 			return e.failed.Load() != nil || !after(end, at), nil
 		})
@@ -149,16 +138,6 @@ func (e *Engine) shrinkBacklog(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// backlog is the length of the log that is not on the disk yet, in bytes.
-func (e *Engine) backlog() (n int64) {
-	e.idx.mu.RLock()
-	defer e.idx.mu.RUnlock()
-	for _, l := range e.idx.list {
-		n += l.end - l.start
-	}
-	return n
 }
 
 // suspendLog closes the log for good; then it is durable and complete. Writers wait for emergency mode or for another
@@ -190,18 +169,18 @@ func (e *Engine) suspendLog() error {
 // log is cut there, and the failure is over.
 func (e *Engine) finishLog() error {
 	if f := e.failed.Load(); f != nil {
-		end := e.idx.end().Offset
-		if d, err := e.chain.Durable(e.ref.name); err != nil || d < end {
-			f = &logFailure{logError{f.err.error, false}} // a part of the log is not durable: only another log helps
+		end := e.idx.End().Offset
+		if d, err := e.chain.Durable(e.ref.Name); err != nil || d < end {
+			f = &logFailure{report.LogError{Err: f.err.Err}} // a part of the log is not durable: only another log helps
 			e.failed.Store(f)
 			return f.err
 		}
-		if err := errors.Join(e.chain.CutExcess(), e.chain.Truncate(e.ref.name, end)); err != nil {
+		if err := errors.Join(e.chain.CutExcess(), e.chain.Truncate(e.ref.Name, end)); err != nil {
 			return err
 		}
 		e.failed.Store(nil)
 	}
-	e.chain.MarkComplete(e.ref.name)
+	e.chain.MarkComplete(e.ref.Name)
 	return nil
 }
 
@@ -227,15 +206,15 @@ func (e *Engine) persistBypassWrites() {
 	if past == nil {
 		return
 	}
-	if err := e.cfg.Written.endLogGap(e.idx.end().Log.Seq, past.ranges()); err != nil {
+	if err := e.cfg.Written.endLogGap(e.idx.End().Log.Seq, past.ranges()); err != nil {
 		e.log.Warn("cannot record the writes of emergency mode, so the next sync may compare everything", "error", err)
 	}
 }
 
 // resumeLog ends emergency mode: name is the log behind the gap.
 func (e *Engine) resumeLog(op string, name logfile.Name) error {
-	if end := e.idx.end(); end.Log != name {
-		return e.stateErr(op, fmt.Sprintf("the log after the gap must be %v", end.Log))
+	if end := e.idx.End(); end.Log != name {
+		return e.rep.StateErr(op, fmt.Sprintf("the log after the gap must be %v", end.Log))
 	}
 	ref, err := e.createLog(name)
 	if err != nil {
@@ -248,10 +227,10 @@ func (e *Engine) resumeLog(op string, name logfile.Name) error {
 		err = e.flushBypass(false)
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("%s: %w", op, err), ref.writer.Load().Close())
+		return errors.Join(fmt.Errorf("%s: %w", op, err), ref.Writer.Load().Close())
 	}
 	d.close()
-	e.cfg.Lineage.Begin(e.idx.end(), name)
+	e.cfg.Lineage.Begin(e.idx.End(), name)
 	e.install(ref)
 	e.log.Warn("emergency mode has ended: writes are logged again", "log", name.String())
 	return nil
@@ -274,9 +253,9 @@ func (e *Engine) flushBypass(clientWaits bool) error {
 
 // bypassError reports an error of the disk, and returns it with the errno that the client gets.
 func (e *Engine) bypassError(err error) error {
-	e.readFailed(err)
+	e.rep.ReadFailed(e.disk.Path(), e.idx.End(), err)
 	errno := syscall.EIO
-	if noSpace(err) {
+	if report.NoSpace(err) {
 		errno = syscall.ENOSPC
 	}
 	return fmt.Errorf("%w: resource %s: %v", errno, e.cfg.Resource, err)
@@ -317,9 +296,9 @@ func (e *Engine) submitBypass(ops []nbd.Op) (left []nbd.Op, err error) {
 			return nil, err
 		}
 	}
-	e.counters.writeOps.Add(int64(len(ops) - len(left)))
-	e.counters.writeBytes.Add(bytes)
-	e.counters.directBytes.Add(bytes)
+	e.rep.Counters.WriteOps.Add(int64(len(ops) - len(left)))
+	e.rep.Counters.WriteBytes.Add(bytes)
+	e.rep.Counters.DirectBytes.Add(bytes)
 	return left, nil
 }
 
@@ -379,8 +358,8 @@ func (e *Engine) syncBypass(clientWaits bool) (done bool, err error) {
 
 // isTemporary reports whether a request that failed with err can be repeated soon, in another log or in emergency mode.
 func (e *Engine) isTemporary(err error) bool {
-	var failed logError
-	return errors.Is(err, errLogSuspended) || e.cfg.DirectPatience > 0 && errors.As(err, &failed) && !(failed.full && e.cfg.FullFails)
+	var failed report.LogError
+	return errors.Is(err, errLogSuspended) || e.cfg.DirectPatience > 0 && errors.As(err, &failed) && !(failed.Full && e.cfg.FullFails)
 }
 
 // suspendPatience is how long requests wait for emergency mode or another log if DirectPatience is 0.
@@ -399,7 +378,7 @@ func (e *Engine) retryUntilWritable(err error, toDisk func() (bool, error), toLo
 		if done, err := toDisk(); done {
 			return err
 		}
-		if werr := e.awaitWritable(deadline); noSpace(werr) {
+		if werr := e.awaitWritable(deadline); report.NoSpace(werr) {
 			return werr
 		} else if werr != nil {
 			if now := e.Progress(); now > written && e.ctx.Err() == nil {
@@ -422,7 +401,7 @@ func (e *Engine) retryUntilWritable(err error, toDisk func() (bool, error), toLo
 func (e *Engine) awaitWritable(deadline time.Time) error {
 	ctx, cancel := context.WithDeadline(e.ctx, deadline)
 	defer cancel()
-	return e.await(ctx, func() (bool, error) {
+	return e.rep.Await(ctx, func() (bool, error) {
 		if e.bypass.on.Load() {
 			return true, nil
 		}
@@ -430,7 +409,7 @@ func (e *Engine) awaitWritable(deadline time.Time) error {
 		if f == nil && e.getMode() != Draining {
 			return true, nil
 		}
-		if f == nil || f.err.full {
+		if f == nil || f.err.Full {
 			return false, e.diskFullError() // emergency mode cannot begin while the disk is full, too
 		}
 		return false, nil

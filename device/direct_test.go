@@ -57,7 +57,7 @@ func TestDirect(t *testing.T) {
 	announced := false
 	must(t, w.e.StartBypass(context.Background(), name(gapSeq, "a"), func() error {
 		announced = true
-		if pos, end := w.jour.get(); pos != (logfile.Position{Log: name(1, "a"), Offset: w.e.idx.end().Offset}) || end != pos.Offset {
+		if pos, end := w.jour.get(); pos != (logfile.Position{Log: name(1, "a"), Offset: w.e.idx.End().Offset}) || end != pos.Offset {
 			t.Errorf("position %v..%d when the gap is announced, want the end of the log: it is not written back", pos, end)
 		}
 		must(t, diff(w.diskContent(), model))
@@ -327,7 +327,7 @@ func TestDirectPatienceRestartsWithProgress(t *testing.T) {
 	go func() { done <- w.e.Submit([]nbd.Op{{Off: 0, Len: 512, Data: make([]byte, 512)}}) }()
 	begin := time.Now()
 	testutil.WaitFor(t, testutil.Patience, "four times DirectPatience have passed", func() bool {
-		w.e.idx.writtenBack.Add(1)
+		w.e.idx.AddWrittenBack(1)
 		return time.Since(begin) > 4*patience
 	})
 	select {
@@ -493,7 +493,7 @@ func directRun(t testing.TB, seed uint64, m *mutant, cuts int) ([]directCut, *di
 	var open int // number of writes since the last FLUSH
 	step := func(direct bool) {
 		if r.IntN(5) == 0 || open >= 8 {
-			n, end := h.n(), w.e.idx.end()
+			n, end := h.n(), w.e.idx.End()
 			if w.flush() == nil {
 				h.safe.Store(n)
 				h.known.Store(&end)
@@ -514,7 +514,7 @@ func directRun(t testing.TB, seed uint64, m *mutant, cuts int) ([]directCut, *di
 	}
 	var writer sync.WaitGroup
 	writer.Go(func() { // waits while the log is drained, and continues in emergency mode
-		must(t, w.e.await(context.Background(), func() (bool, error) { m := w.e.getMode(); return m == Draining || m == Bypassing, nil }))
+		must(t, w.e.rep.Await(context.Background(), func() (bool, error) { m := w.e.getMode(); return m == Draining || m == Bypassing, nil }))
 		for range 12 {
 			step(true)
 		}
@@ -528,7 +528,7 @@ func directRun(t testing.TB, seed uint64, m *mutant, cuts int) ([]directCut, *di
 	}))
 	if m != nil {
 		m.from.Store(true)
-		testutil.WaitFor(t, testutil.Patience, "writes in emergency mode", func() bool { return w.e.counters.directBytes.Load() > 16<<10 })
+		testutil.WaitFor(t, testutil.Patience, "writes in emergency mode", func() bool { return w.e.rep.Counters.DirectBytes.Load() > 16<<10 })
 		m.release()
 		gapAnnounced.Store(true)
 	}
@@ -577,7 +577,7 @@ func (h *directHistory) check(t testing.TB, s directCut) error {
 		return fmt.Errorf("recovery at %v: %w", pos, err)
 	}
 	image := w.content()
-	records := w.e.idx.end().Log.Seq >= gapSeq && w.e.idx.end().Offset > 0
+	records := w.e.idx.End().Log.Seq >= gapSeq && w.e.idx.End().Offset > 0
 	firstDirect, lastDirect := -1, 0
 	for i, d := range h.direct {
 		if d && firstDirect < 0 {

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/device/internal/extent"
+	"mars/device/internal/report"
 	"mars/device/nbd"
 	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
@@ -90,7 +92,7 @@ func (p *thinPoolFS) allocate(off int64, zero bool) bool {
 
 func (f thinFile) WriteAt(b []byte, off int64) (int, error) {
 	for at := int64(0); at < int64(len(b)); at += zeroAlign {
-		zero := allZero(b[at:min(at+zeroAlign, int64(len(b)))])
+		zero := extent.AllZero(b[at:min(at+zeroAlign, int64(len(b)))])
 		if f.pool.allocate(off+at, zero) {
 			continue
 		}
@@ -163,7 +165,7 @@ func TestTrimMakesRoomOnFullDisk(t *testing.T) {
 	p := make([]byte, 16<<20)
 	_, err := e.disk.ReadAt(p, 0)
 	must(t, err)
-	if !bytes.Equal(p[:3<<20], bytes.Repeat([]byte{2}, 3<<20)) || !allZero(p[3<<20:]) {
+	if !bytes.Equal(p[:3<<20], bytes.Repeat([]byte{2}, 3<<20)) || !extent.AllZero(p[3<<20:]) {
 		t.Error("the disk has the wrong content")
 	}
 }
@@ -206,7 +208,7 @@ func TestFullLogBesideFullDisk(t *testing.T) {
 // ENOSPC of the log during writeback does not count as a full disk.
 func TestFullLogIsNoFullDisk(t *testing.T) {
 	full := fmt.Errorf("disk: %w", syscall.ENOSPC)
-	if !isDiskFull(full) || isDiskFull(fmt.Errorf("writeback: %w", logError{full, true})) || isDiskFull(nil) {
+	if !isDiskFull(full) || isDiskFull(fmt.Errorf("writeback: %w", report.LogError{full, true})) || isDiskFull(nil) {
 		t.Error("isDiskFull does not distinguish a full log from a full disk")
 	}
 }

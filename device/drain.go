@@ -10,9 +10,9 @@ import (
 // checkpointed. Clients and replay go on meanwhile.
 func (e *Engine) WriteBack(ctx context.Context) error {
 	defer e.wb.force()()
-	end := e.idx.end()
+	end := e.idx.End()
 	var cause error
-	err := e.await(ctx, func() (bool, error) {
+	err := e.rep.Await(ctx, func() (bool, error) {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		cause = errors.Join(e.diskErr, e.journalErr)
@@ -32,7 +32,7 @@ func (e *Engine) Progress() int64 {
 	if e.diskErr != nil || e.journalErr != nil {
 		return 0
 	}
-	return e.idx.writtenBack.Load()
+	return e.idx.WrittenBack()
 }
 
 // DiskSize is the present size of the disk in bytes, or the last known one if it cannot be read.

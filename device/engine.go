@@ -10,42 +10,41 @@ import (
 	"syscall"
 	"time"
 
+	"mars/device/internal/extent"
+	"mars/device/internal/report"
+	"mars/device/internal/wait"
 	"mars/logfile"
 )
 
 // ErrState: the operation is not possible in the present Mode of the engine.
-var ErrState = errors.New("not possible in this state")
-
-var errClosed = fmt.Errorf("engine is closed: %w", syscall.ESHUTDOWN)
+var ErrState = report.ErrState
 
 // Engine is the log, the extent index and the writeback of one resource; see the package comment. All methods are safe
 // for concurrent use. Control operations, which change the mode, run one at a time.
 type Engine struct {
-	cfg   EngineConfig
-	log   *slog.Logger
-	disk  *Disk
-	chain *logfile.Chain
-	idx   *extentIndex
-	size  atomic.Int64
+	cfg    EngineConfig
+	log    *slog.Logger
+	disk   *Disk
+	chain  *logfile.Chain
+	idx    *extent.Index
+	reader extent.Reader
+	rep    *report.Reporter
+	size   atomic.Int64
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelCauseFunc
 	wg     sync.WaitGroup
 
-	ctl     chanMutex // one control operation at a time
-	damaged error     // the own logs could not be recovered; guarded by ctl
+	ctl     wait.Mutex // one control operation at a time
+	damaged error      // the own logs could not be recovered; guarded by ctl
 
 	// logMu is held for reading during an append or a sync of the log, for writing
 	// to replace the writer.
 	logMu       sync.RWMutex
 	writer      *logfile.Writer
-	ref         *logRef // of the last writer, also after that is closed
-	noWriterErr error   // what writers get while writer is nil
+	ref         *extent.Log // of the last writer, also after that is closed
+	noWriterErr error       // what writers get while writer is nil
 	failed      atomic.Pointer[logFailure]
-
-	readErr   atomic.Pointer[readFailure]
-	syncErr   atomic.Pointer[readFailure]
-	lastFault atomic.Pointer[DiskFault]
 
 	bypass       bypass
 	bypassWrites bypassWrites
@@ -70,13 +69,9 @@ type Engine struct {
 	diskErr       error
 	diskFullSince time.Time // since when diskErr is a lack of space
 	journalErr    error
-	stateChanged  signal // fires when mode, positions or errors change
-	changed       chan struct{}
-
-	counters counters
 }
 
-type logFailure struct{ err logError }
+type logFailure struct{ err report.LogError }
 
 // OpenEngine returns an idle engine. The disk has every write before from, the replay position. Of the records between
 // from and dirtyEnd in the same log it can have any part (the dirty zone). A primary calls Recover next, a secondary
@@ -97,16 +92,17 @@ func OpenEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 		log:         cfg.Log.With("resource", cfg.Resource),
 		disk:        cfg.Disk,
 		chain:       cfg.Chain,
-		idx:         newExtentIndex(from, &cfg),
+		idx:         extent.NewIndex(from, cfg.indexLimits()),
 		noWriterErr: fmt.Errorf("resource %s: not primary: %w", cfg.Resource, syscall.ESHUTDOWN),
 		applied:     from,
 		dirtyEnd:    max(from.Offset, dirtyEnd),
-		changed:     make(chan struct{}, 1),
 	}
 	e.size.Store(cfg.Size)
 	e.disk.deviceSize.Store(cfg.Size)
 	// The engine keeps the values of ctx, but ends with Close only.
 	e.ctx, e.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	e.rep = report.New(cfg.Resource, e.log, cfg.Events, e.ctx.Done())
+	e.reader = extent.Reader{Index: e.idx, Logs: extent.Logs{Chain: cfg.Chain, Mode: cfg.ReaderMode}, Base: cfg.Disk}
 	e.sync.kick = make(chan struct{}, 1)
 	e.wb.kick = make(chan struct{}, 1)
 	e.wb.announced = e.dirtyEnd
@@ -121,27 +117,13 @@ func (e *Engine) Size() int64 { return e.size.Load() }
 
 // Changed delivers a wake-up after the Status has changed. Wake-ups are coalesced, and only one goroutine may receive
 // them.
-func (e *Engine) Changed() <-chan struct{} { return e.changed }
-
-func (e *Engine) notify() {
-	e.stateChanged.fire()
-	select {
-	case e.changed <- struct{}{}:
-	default:
-	}
-}
-
-func (e *Engine) event(kind EventKind, pos logfile.Position, err error) {
-	if e.cfg.Events != nil {
-		e.cfg.Events(Event{Kind: kind, Resource: e.cfg.Resource, Position: pos, Err: err})
-	}
-}
+func (e *Engine) Changed() <-chan struct{} { return e.rep.Changed() }
 
 func (e *Engine) setMode(m Mode) {
 	e.mu.Lock()
 	e.mode = m
 	e.mu.Unlock()
-	e.notify()
+	e.rep.Notify()
 }
 
 func (e *Engine) getMode() Mode {
@@ -155,28 +137,6 @@ func (e *Engine) position() (applied logfile.Position, dirtyEnd int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.applied, e.dirtyEnd
-}
-
-// await waits until cond returns true or an error. It calls cond again after each notify.
-func (e *Engine) await(ctx context.Context, cond func() (bool, error)) error {
-	for {
-		again := e.stateChanged.wait()
-		if ok, err := cond(); ok || err != nil {
-			return err
-		}
-		select {
-		case <-again:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-e.ctx.Done():
-			return errClosed
-		}
-	}
-}
-
-// stateErr returns the error of an operation that is not possible in the present mode.
-func (e *Engine) stateErr(op, why string) error {
-	return fmt.Errorf("%s: resource %s: %w: %s", op, e.cfg.Resource, ErrState, why)
 }
 
 // Close stops the engine. If log and disk are healthy, it first writes everything back and publishes the position,
@@ -216,7 +176,7 @@ func (e *Engine) Close() error {
 // Abandon stops the engine as a kill of the process would: it writes nothing back, and the rest stays in the log.
 // Running operations return an error.
 func (e *Engine) Abandon() {
-	e.cancel(errClosed)
+	e.cancel(report.ErrClosed)
 	e.ctl.Lock()
 	defer e.ctl.Unlock()
 	if e.getMode() != Closed {
@@ -226,23 +186,23 @@ func (e *Engine) Abandon() {
 
 // stop ends the goroutines and all waiting requests. It writes nothing back.
 func (e *Engine) stop() {
-	e.cancel(errClosed)
+	e.cancel(report.ErrClosed)
 	e.replay.wake()
 	e.wg.Wait()
 	e.grow.stopAnd(func() {})
-	e.endHold(errClosed)
+	e.endHold(report.ErrClosed)
 	e.bypass.mu.Lock() // waits for requests that use the disk
 	e.bypass.close()
 	e.bypass.mu.Unlock()
 	e.logMu.Lock()
 	if e.writer != nil {
 		e.writer.Close()
-		e.writer, e.noWriterErr = nil, errClosed
+		e.writer, e.noWriterErr = nil, report.ErrClosed
 	}
-	e.noWriterErr = errClosed
+	e.noWriterErr = report.ErrClosed
 	e.logMu.Unlock()
 	e.replay.close()
-	e.sync.finish(errClosed)
-	e.confirm.close(errClosed)
+	e.sync.finish(report.ErrClosed)
+	e.confirm.close(report.ErrClosed)
 	e.setMode(Closed)
 }

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"mars/device/internal/extent"
 	"mars/internal/vfs"
 	"mars/logfile"
 )
@@ -348,7 +349,7 @@ func (v *Evidence) sample(disk *Disk, size, off int64) (s sample, zero, ok bool)
 	if _, err := disk.ReadAt(block, off); err != nil {
 		return s, false, false
 	}
-	return sampleOf(off, block), allZero(block), true
+	return sampleOf(off, block), extent.AllZero(block), true
 }
 
 func sampleOf(off int64, block []byte) sample {
@@ -410,26 +411,25 @@ func (e *Engine) stableEnd() int64 {
 
 // sampleOffsets chooses the blocks of a layer to sample: that of the last record, which an older state of the disk
 // lacks, and some others.
-func sampleOffsets(l *layer) (offsets []int64) {
-	n, newest := 0, extent{pos: -1}
-	for _, leaf := range l.ext.leaf {
-		for _, x := range leaf.e[:leaf.n] {
-			if !x.data() {
-				continue // a discarded block may have any content
-			}
-			if x.pos > newest.pos {
-				newest = x
-			}
-			n++
-			if len(offsets) < cycleSamples-1 {
-				offsets = append(offsets, x.off)
-			} else if i := rand.IntN(n); i < len(offsets) {
-				offsets[i] = x.off
-			}
+func sampleOffsets(l *extent.Layer) (offsets []int64) {
+	n, newest := 0, extent.Extent{Pos: -1}
+	for c := l.Extents.First(); l.Extents.At(c) != nil; c = l.Extents.Next(c) {
+		x := *l.Extents.At(c)
+		if !x.HasData() {
+			continue // a discarded block may have any content
+		}
+		if x.Pos > newest.Pos {
+			newest = x
+		}
+		n++
+		if len(offsets) < cycleSamples-1 {
+			offsets = append(offsets, x.Off)
+		} else if i := rand.IntN(n); i < len(offsets) {
+			offsets[i] = x.Off
 		}
 	}
 	if n > 0 {
-		offsets = append(offsets, newest.off)
+		offsets = append(offsets, newest.Off)
 	}
 	return offsets
 }

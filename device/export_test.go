@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/device/internal/extent"
 	"mars/device/nbd"
 	"mars/internal/nbdclient"
 )
@@ -57,7 +58,7 @@ func TestExport(t *testing.T) {
 		must(t, diff(got, data))
 		must(t, c.Trim(ctx, int64(i)*300<<10, 4096))
 		must(t, c.Read(ctx, got[:4096], int64(i)*300<<10))
-		if !allZero(got[:4096]) {
+		if !extent.AllZero(got[:4096]) {
 			t.Error("a trimmed range is not zero")
 		}
 		must(t, c.Close())

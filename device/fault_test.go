@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/device/internal/extent"
 	"mars/device/nbd"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
@@ -107,7 +108,7 @@ func TestJournalErrors(t *testing.T) {
 	w.jour.setFail(errors.New("no space for links"), nil)
 	must(t, w.e.Submit([]nbd.Op{write(0, 1, 4096)}))
 	w.until("journal error", func(s Status) bool { return s.JournalErr != nil && s.DiskErr == nil })
-	if disk := w.diskContent(); !allZero(disk) {
+	if disk := w.diskContent(); !extent.AllZero(disk) {
 		t.Fatal("the disk was written although the dirty zone could not be announced")
 	}
 	must(t, w.e.Submit([]nbd.Op{write(4096, 2, 4096)}))

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"mars/device/internal/extent"
+	"mars/device/internal/wait"
 	"mars/internal/defaults"
 	"mars/logfile"
 )
@@ -193,7 +195,7 @@ func (s *syncRun) step(ctx context.Context, off, length int64) error {
 	if err := s.flush(ctx, s.e.unflushed); err != nil {
 		return err
 	}
-	s.e.syncErr.Store(nil)
+	s.e.rep.SyncWorked()
 	s.e.syncCursor.Store(off + length)
 	return s.e.collectSynced(span{off, length})
 }
@@ -204,8 +206,7 @@ func (s *syncRun) noteDiskError(err error) error {
 		return nil
 	}
 	err = s.e.disk.detectFullPool(err)
-	s.e.noteError(&s.e.syncErr, err)
-	s.e.notify()
+	s.e.rep.SyncFailed(err)
 	return err
 }
 
@@ -228,7 +229,7 @@ func (s *syncRun) flush(ctx context.Context, u unflushedRange) error {
 		}
 		// The disk may have lost data that the page cache still shows. So the range is
 		// written again without comparing.
-		s.e.wait(ctx, s.e.cfg.RetryMin<<try)
+		wait.Sleep(ctx, s.e.cfg.RetryMin<<try)
 		epoch := s.e.disk.Epoch()
 		if err := s.rewrite(ctx, u.off, u.len); err != nil {
 			return err
@@ -347,7 +348,7 @@ func (s *syncRun) equal(f *syncChunk, sum [32]byte, p []byte) (bool, error) {
 	}
 	s.hasData.Store(true)
 	p = p[:f.len]
-	if err := s.e.read(p, f.off); err != nil {
+	if err := s.e.reader.ReadAt(s.e.ctx, p, f.off); err != nil {
 		return false, s.noteDiskError(err)
 	}
 	return matchesSum(s.key, p, sum)
@@ -356,10 +357,10 @@ func (s *syncRun) equal(f *syncChunk, sum [32]byte, p []byte) (bool, error) {
 func (s *syncRun) count(n int64, same bool) {
 	if same {
 		s.same.Add(n)
-		s.e.counters.syncSame.Add(n)
+		s.e.rep.Counters.SyncSame.Add(n)
 	} else {
 		s.different.Add(n)
-		s.e.counters.syncDifferent.Add(n)
+		s.e.rep.Counters.SyncDifferent.Add(n)
 	}
 }
 
@@ -434,7 +435,7 @@ func (s *syncRun) copy(ctx context.Context, c span, buf []byte) (different int64
 			return different, err
 		}
 		s.count(f.len, !wrote)
-		if wrote && !allZero(buf[f.off-c.off:][:f.len]) {
+		if wrote && !extent.AllZero(buf[f.off-c.off:][:f.len]) {
 			different += f.len
 		}
 	}
@@ -450,7 +451,7 @@ func (s *syncRun) copy(ctx context.Context, c span, buf []byte) (different int64
 func (s *syncRun) store(f *syncChunk, p, local []byte, always bool) (ok, wrote bool, err error) {
 	defer f.end()
 	if !always {
-		if err := s.e.read(local, f.off); err != nil {
+		if err := s.e.reader.ReadAt(s.e.ctx, local, f.off); err != nil {
 			return false, false, s.noteDiskError(err)
 		}
 		if string(local) == string(p) {
@@ -460,7 +461,7 @@ func (s *syncRun) store(f *syncChunk, p, local []byte, always bool) (ok, wrote b
 	if !f.beginWrite() {
 		return false, false, nil
 	}
-	if allZero(p) {
+	if extent.AllZero(p) {
 		err = s.e.disk.Discard(f.off, f.len)
 	} else {
 		_, err = s.e.disk.WriteAt(p, f.off)
@@ -474,7 +475,7 @@ func (s *syncRun) store(f *syncChunk, p, local []byte, always bool) (ok, wrote b
 func (s *syncRun) copyWithRetry(ctx context.Context, c span, always bool) (wrote bool, err error) {
 	p, local := make([]byte, c.len), make([]byte, c.len)
 	for try := 0; ctx.Err() == nil; try++ {
-		s.e.counters.syncRepeated.Add(1)
+		s.e.rep.Counters.SyncRepeated.Add(1)
 		if try == maxSpoiledCopies {
 			s.e.replay.ingestMu.Lock()
 			defer s.e.replay.ingestMu.Unlock()

@@ -187,7 +187,7 @@ func syncRace(t testing.TB, seed uint64, ignoreMarks bool) error {
 				}
 				w.e.replay.ingestMu.Unlock()
 				applied, _ := w.e.position()
-				return applied == end || w.e.idx.end() == end && r.IntN(3) == 0
+				return applied == end || w.e.idx.End() == end && r.IntN(3) == 0
 			})
 		}
 		if ignoreMarks {

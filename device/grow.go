@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"mars/device/internal/wait"
 	"mars/device/nbd"
 )
 
@@ -118,10 +119,10 @@ func (e *Engine) zeroUntilReady(ctx context.Context, size int64) {
 				s.Ready, s.Since = size, time.Time{}
 			}
 		})
-		if e.notify(); err == nil {
+		if e.rep.Notify(); err == nil {
 			return
 		}
-		e.wait(ctx, pause)
+		wait.Sleep(ctx, pause)
 	}
 }
 
@@ -182,7 +183,7 @@ func (e *Engine) Resize(size int64) error {
 	e.grow.stopAnd(func() { e.size.Store(size) })
 	e.disk.deviceSize.Store(size)
 	e.replay.retry() // a record beyond the old end may have stopped it
-	e.notify()
+	e.rep.Notify()
 	return nil
 }
 

@@ -25,9 +25,9 @@ type Hold struct {
 // is called with the reason, before the disk changes. It must not block or call the engine.
 func (e *Engine) Hold(ctx context.Context, ended func(error)) (*Hold, error) {
 	defer e.wb.force()()
-	end := e.idx.end()
+	end := e.idx.End()
 	for {
-		if err := e.await(ctx, func() (bool, error) { return e.exactFrom(end) }); err != nil {
+		if err := e.rep.Await(ctx, func() (bool, error) { return e.exactFrom(end) }); err != nil {
 			return nil, errors.Join(fmt.Errorf("resource %s: bring the disk to a log position: %w", e.cfg.Resource, err), e.writebackError())
 		}
 		h, err := e.startHold(end, ended)
@@ -45,7 +45,7 @@ func (e *Engine) exactFrom(end logfile.Position) (bool, error) {
 	case Draining, Bypassing:
 		return false, ErrDirect
 	case Recovering, Closed:
-		return false, e.stateErr("hold the disk", "engine is "+e.mode.String())
+		return false, e.rep.StateErr("hold the disk", "engine is "+e.mode.String())
 	}
 	at := e.applied
 	return e.dirtyEnd == at.Offset && (at.Log.Seq > end.Log.Seq || at.Log == end.Log && at.Offset >= end.Offset), nil
@@ -60,9 +60,9 @@ func (e *Engine) startHold(end logfile.Position, ended func(error)) (*Hold, erro
 	}
 	switch {
 	case e.wb.hold != nil:
-		return nil, e.stateErr("hold the disk", "it is held already")
+		return nil, e.rep.StateErr("hold the disk", "it is held already")
 	case e.fullSyncs.Load() > 0:
-		return nil, e.stateErr("hold the disk", "a full sync writes to it")
+		return nil, e.rep.StateErr("hold the disk", "a full sync writes to it")
 	}
 	at, _ := e.position()
 	e.wb.hold = &Hold{At: at, e: e, ended: ended}
@@ -105,11 +105,11 @@ func (e *Engine) checkHold() (held bool, due time.Duration) {
 	var why error
 	log := e.failed.Load()
 	switch mode := e.getMode(); {
-	case log != nil && log.err.full:
+	case log != nil && log.err.Full:
 		why = errors.New("the log has no space, and old logs can be removed only after writeback")
 	case e.wb.forced.Load() > 0:
 		why = errors.New("a change of role, a detach or the end of marsd needs the disk")
-	case e.idx.waiters.Load() > 0 && mode != Replaying && mode != Idle:
+	case e.idx.Waiters() > 0 && mode != Replaying && mode != Idle:
 		why = errors.New("clients wait until the disk takes their writes")
 	default:
 		h.waitingSince = time.Time{}

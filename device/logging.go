@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"syscall"
 
+	"mars/device/internal/extent"
 	"mars/logfile"
 )
 
@@ -23,7 +24,7 @@ func (e *Engine) StartLogging(name logfile.Name) error {
 	switch mode {
 	case Idle, LogFailed, Draining, Bypassing:
 	default:
-		return e.stateErr(op, "engine is "+mode.String())
+		return e.rep.StateErr(op, "engine is "+mode.String())
 	}
 	if err := e.mayWrite(name); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
@@ -39,15 +40,15 @@ func (e *Engine) StartLogging(name logfile.Name) error {
 		return err
 	}
 	if on, _ := e.replay.state(); on || !e.repaired() {
-		return e.stateErr(op, "replay is on, or the dirty zone is not repaired")
+		return e.rep.StateErr(op, "replay is on, or the dirty zone is not repaired")
 	}
 	if e.damaged != nil {
-		return e.stateErr(op, "recovery has failed: "+e.damaged.Error())
+		return e.rep.StateErr(op, "recovery has failed: "+e.damaged.Error())
 	}
 	if err := e.chain.CutExcess(); err != nil { // later it would cut new records
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	cur := e.idx.end()
+	cur := e.idx.End()
 	size, err := e.chain.Size(cur.Log)
 	if err != nil && !errors.Is(err, errNotExist) {
 		return err
@@ -57,10 +58,10 @@ func (e *Engine) StartLogging(name logfile.Name) error {
 		return err
 	}
 	if later {
-		return e.stateErr(op, fmt.Sprintf("there are own logs with data after %v; recover first", cur))
+		return e.rep.StateErr(op, fmt.Sprintf("there are own logs with data after %v; recover first", cur))
 	}
 	if size > cur.Offset {
-		return e.stateErr(op, fmt.Sprintf("%v has %d bytes, applied are %d; recover first", cur.Log, size, cur.Offset))
+		return e.rep.StateErr(op, fmt.Sprintf("%v has %d bytes, applied are %d; recover first", cur.Log, size, cur.Offset))
 	}
 	if cur.Offset == 0 {
 		// Writes of emergency mode may still be in the page cache only, if marsd was killed. Flush the disk first.
@@ -82,7 +83,7 @@ func (e *Engine) StartLogging(name logfile.Name) error {
 
 // mayWrite checks that name is a log of this node, behind everything in the index.
 func (e *Engine) mayWrite(name logfile.Name) error {
-	cur := e.idx.end()
+	cur := e.idx.End()
 	switch {
 	case name.Host != e.cfg.Host:
 		return fmt.Errorf("it is not a log of this node (%s); a node only ever writes its own", e.cfg.Host)
@@ -95,46 +96,35 @@ func (e *Engine) mayWrite(name logfile.Name) error {
 }
 
 // createLog creates the log of that name.
-func (e *Engine) createLog(name logfile.Name) (*logRef, error) {
-	ref := &logRef{name: name, index: e.idx}
+func (e *Engine) createLog(name logfile.Name) (*extent.Log, error) {
+	ref := &extent.Log{Name: name, Index: e.idx}
 	return ref, e.openLog(ref, nil)
 }
 
 // openLog creates the file of a log. The log begins with everything that begin appends, durably, or it is empty.
-func (e *Engine) openLog(ref *logRef, begin func(*logfile.Writer) error) error {
+func (e *Engine) openLog(ref *extent.Log, begin func(*logfile.Writer) error) error {
 	opt := logfile.WriterOptions{Now: e.cfg.Now, MaxRecord: e.cfg.MaxRecord, OnAppend: e.onAppend(ref), Begin: begin, Fill: e.cfg.LogFill}
-	opt.Lineage = func() []byte { return e.cfg.Lineage.Payload(ref.name) }
+	opt.Lineage = func() []byte { return e.cfg.Lineage.Payload(ref.Name) }
 	if e.cfg.ZeroesAsWrites {
 		opt.Fill = logfile.Fill{} // the original reports zeroes behind the last record as damage
 	}
-	w, err := e.chain.Create(ref.name, opt)
+	w, err := e.chain.Create(ref.Name, opt)
 	if err == nil {
-		ref.writer.Store(w)
+		ref.Writer.Store(w)
 	}
 	return err
 }
 
 // install makes ref the log that Submit writes to.
-func (e *Engine) install(ref *logRef) {
+func (e *Engine) install(ref *extent.Log) {
 	e.logMu.Lock()
-	e.continueIn(ref)
-	e.writer, e.ref, e.noWriterErr = ref.writer.Load(), ref, nil
+	e.idx.ContinueIn(ref)
+	e.writer, e.ref, e.noWriterErr = ref.Writer.Load(), ref, nil
 	e.failed.Store(nil)
-	e.confirm.begin(logfile.Position{Log: ref.name})
+	e.confirm.begin(logfile.Position{Log: ref.Name})
 	e.setMode(Logging) // before the first write: its failure changes the mode
 	e.logMu.Unlock()
 	e.wb.wake()
-}
-
-// continueIn makes ref the log of the newest layer, which is a new one if necessary. logMu is held.
-func (e *Engine) continueIn(ref *logRef) {
-	e.idx.mu.Lock()
-	defer e.idx.mu.Unlock()
-	if top := e.idx.newest(); top.log.name == ref.name {
-		top.log = ref // the layer is empty, so no piece refers to the old logRef
-	} else {
-		e.idx.freeze(ref, 0)
-	}
 }
 
 // Rotate continues in another log. The old one is durable and complete before the first write in the new one is
@@ -145,9 +135,9 @@ func (e *Engine) Rotate(name logfile.Name) error {
 	defer e.ctl.Unlock()
 	op := "rotate to " + name.String()
 	if mode := e.getMode(); mode != Logging {
-		return e.stateErr(op, "engine is "+mode.String())
+		return e.rep.StateErr(op, "engine is "+mode.String())
 	}
-	if cur := e.idx.end(); cur.Log == name {
+	if cur := e.idx.End(); cur.Log == name {
 		return nil
 	}
 	if err := e.mayWrite(name); err != nil {
@@ -167,18 +157,18 @@ func (e *Engine) Rotate(name logfile.Name) error {
 	e.logMu.Lock()
 	if _, err := old.Sync(); err != nil {
 		e.logMu.Unlock()
-		ref.writer.Load().Close()
+		ref.Writer.Load().Close()
 		return fmt.Errorf("%s: %w", op, e.failLog(old, err))
 	}
-	e.cfg.Lineage.Begin(e.idx.end(), name)
-	e.continueIn(ref)
-	e.writer, e.ref = ref.writer.Load(), ref
+	e.cfg.Lineage.Begin(e.idx.End(), name)
+	e.idx.ContinueIn(ref)
+	e.writer, e.ref = ref.Writer.Load(), ref
 	e.logMu.Unlock()
 	err = old.Close() // everything in it is durable
-	oldRef.writer.Store(nil)
+	oldRef.Writer.Store(nil)
 	e.chain.MarkComplete(old.Name())
 	e.wb.wake()
-	e.notify()
+	e.rep.Notify()
 	if err != nil {
 		e.log.Warn("close of a rotated log failed; all of it is durable", "log", old.Name().String(), "error", err)
 	}
@@ -191,10 +181,8 @@ func (e *Engine) awaitLayers() error {
 		fmt.Errorf("%d parts of the log wait for writeback to %s", maxLayers, e.disk.Path()))
 	defer cancel()
 	defer e.wb.force()()
-	return e.await(ctx, func() (bool, error) {
-		e.idx.mu.RLock()
-		defer e.idx.mu.RUnlock()
-		return len(e.idx.list) < maxLayers, nil
+	return e.rep.Await(ctx, func() (bool, error) {
+		return e.idx.Stats().Layers < maxLayers, nil
 	})
 }
 
@@ -210,7 +198,7 @@ func (e *Engine) StopLogging(ctx context.Context) error {
 		}
 	case Idle:
 	default:
-		return e.stateErr("stop logging", "engine is "+mode.String())
+		return e.rep.StateErr("stop logging", "engine is "+mode.String())
 	}
 	return e.waitWrittenBack(ctx, false)
 }
@@ -254,5 +242,5 @@ func (e *Engine) closeLog(refuse error) {
 	if err := w.Close(); err != nil {
 		e.failLog(w, err)
 	}
-	e.ref.writer.Store(nil)
+	e.ref.Writer.Store(nil)
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"mars/bench/spindle"
+	"mars/device/internal/extent"
 	"mars/device/nbd"
 	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
@@ -66,12 +67,12 @@ func resident(tb testing.TB) int64 {
 
 // TestMemoryBound fills the index with 4 KiB extents while the disk blocks, and checks the memory per extent. By
 // default that is 1 GiB of dirty data, with MARS_SOAK 100 GiB. The file system below keeps no content, so only the
-// engine's own memory counts. Writers are slowed down from throttleStartPercent on, then wait without an error, and
+// engine's own memory counts. Writers are slowed down from extent.ThrottleStartPercent on, then wait without an error, and
 // continue when the disk does.
 func TestMemoryBound(t *testing.T) {
 	limit := 1 << 20
 	if os.Getenv("MARS_SOAK") != "" {
-		limit = 100 / throttleStartPercent * 100 << 30 / 4096
+		limit = 100 / extent.ThrottleStartPercent * 100 << 30 / 4096
 	} else if testing.Short() {
 		t.Skip("fills 50 MiB")
 	}
@@ -127,7 +128,7 @@ func TestMemoryBound(t *testing.T) {
 		})
 	}
 	// The disk blocks, so in the end every writer waits.
-	testutil.WaitFor(t, 10*time.Minute, "all writers wait", func() bool { return e.idx.waiters.Load() == writers })
+	testutil.WaitFor(t, 10*time.Minute, "all writers wait", func() bool { return e.idx.Waiters() == writers })
 	held := int64(e.Status().Extents)
 	grown := resident(t) - before
 	var ms runtime.MemStats

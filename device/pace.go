@@ -3,6 +3,9 @@ package device
 import (
 	"context"
 	"time"
+
+	"mars/device/internal/extent"
+	"mars/device/internal/wait"
 )
 
 // pacer spreads the disk writes of a writeback cycle over the time in which the next
@@ -18,9 +21,9 @@ type pacer struct {
 // paceFraction is the part of the time in which a layer filled that its writeback may take. The rest is a reserve.
 const paceFraction = 3.0 / 4
 
-func (e *Engine) newPacer(l *layer) *pacer {
-	p := &pacer{e: e, start: time.Now(), total: l.ext.count}
-	filled := l.frozenAt.Sub(l.dirtySince)
+func (e *Engine) newPacer(l *extent.Layer) *pacer {
+	p := &pacer{e: e, start: time.Now(), total: l.Extents.Count}
+	filled := l.FrozenAt.Sub(l.DirtySince)
 	p.duration = time.Duration(float64(min(filled, maxAgeFactor*e.cfg.WritebackAge)) * paceFraction)
 	return p
 }
@@ -47,19 +50,17 @@ func (p *pacer) pause(ctx context.Context, done int) {
 		if p.urgent() {
 			return
 		}
-		p.e.wait(ctx, min(ahead, maxPause))
+		wait.Sleep(ctx, min(ahead, maxPause))
 	}
 }
 
 // urgent reports whether the cycle must not be delayed, or clients leave the disk idle.
 func (p *pacer) urgent() bool {
 	e := p.e
-	if e.wb.forced.Load() > 0 || e.wb.hurried.Load() || e.idx.idle() >= e.idleAge() {
+	if e.wb.forced.Load() > 0 || e.wb.hurried.Load() || e.idx.Idle() >= e.idleAge() {
 		return true
 	}
-	e.idx.mu.RLock()
-	defer e.idx.mu.RUnlock()
-	return len(e.idx.list) > 2
+	return e.idx.Stats().Layers > 2
 }
 
 // Under load a primary delays writeback: clients get the processors and the disk, and data that is overwritten meanwhile
@@ -70,11 +71,11 @@ const (
 )
 
 // dirtyAge is the age at which a layer is written back.
-func (e *Engine) dirtyAge(l *layer) time.Duration {
-	if l.log.writer.Load() == nil {
+func (e *Engine) dirtyAge(l *extent.Layer) time.Duration {
+	if l.Log.Writer.Load() == nil {
 		return e.cfg.WritebackAge // a secondary stays close to its primary
 	}
-	return time.Duration(float64(e.cfg.WritebackAge) * min(max(1, float64(l.ext.count)/cheapExtents), maxAgeFactor))
+	return time.Duration(float64(e.cfg.WritebackAge) * min(max(1, float64(l.Extents.Count)/cheapExtents), maxAgeFactor))
 }
 
 // idleAge is how long no records must have been added until dirty data is written back before dirtyAge.
@@ -86,7 +87,7 @@ const minIdle = 200 * time.Millisecond
 // StartWritebackIfIdle begins to write dirty data to the disk, whatever its age, and returns at once. It does nothing
 // while records are being added.
 func (e *Engine) StartWritebackIfIdle() {
-	if e.idx.idle() >= minIdle {
+	if e.idx.Idle() >= minIdle {
 		e.wb.hurry()
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mars/device/internal/extent"
 	"mars/device/nbd"
 	"mars/internal/testkit/crashfs"
 )
@@ -38,7 +39,7 @@ func overload(t *testing.T, paced bool, length time.Duration) (share float64, wo
 		c.IndexLimit, c.WritebackAge, c.SyncInterval = 2048, 2*time.Second, 20*time.Millisecond
 	})
 	if !paced {
-		w.e.idx.throttleStart = math.MaxInt64
+		w.e.idx.ThrottleStart = math.MaxInt64
 	}
 	w.primary()
 	w.slowDisk(each, func() {})
@@ -135,7 +136,7 @@ func TestWritebackWaits(t *testing.T) {
 		const blocks = 2 * cheapExtents
 		w := newWorld(t, 4, blocks*4096, nil, func(c *EngineConfig) { c.WritebackAge, c.SyncInterval = 2*time.Second, 20*time.Millisecond })
 		w.primary()
-		start, first := time.Now(), w.e.idx.end()
+		start, first := time.Now(), w.e.idx.End()
 		ops := make([]nbd.Op, 512)
 		for i := 0; time.Since(start) < 10*time.Second; i++ {
 			for j := range ops {
@@ -150,7 +151,7 @@ func TestWritebackWaits(t *testing.T) {
 		if after := time.Since(start); after < 4*time.Second || after > 8*time.Second { // twice WritebackAge, plus the time that the writeback takes
 			t.Errorf("the disk was written after %v, want 4 to 8 s", after)
 		}
-		replayed := &layer{log: &logRef{name: first.Log}, ext: extentMap{count: blocks}}
+		replayed := &extent.Layer{Log: &extent.Log{Name: first.Log}, Extents: extent.Map{Count: blocks}}
 		if age := w.e.dirtyAge(replayed); age != 2*time.Second {
 			t.Errorf("a replica waits %v, want WritebackAge", age)
 		}
@@ -163,7 +164,7 @@ func TestWritebackIdle(t *testing.T) {
 		w := newWorld(t, 3, 1<<20, nil, func(c *EngineConfig) { c.WritebackAge, c.SyncInterval = 10*time.Second, 20*time.Millisecond })
 		w.primary()
 		must(t, w.write4k(rand.New(rand.NewPCG(7, 7))))
-		end := w.e.idx.end()
+		end := w.e.idx.End()
 		time.Sleep(900 * time.Millisecond)
 		if pos, _ := w.jour.get(); pos == end {
 			t.Error("written back less than a second after the last write")

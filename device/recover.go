@@ -7,6 +7,8 @@ import (
 	"io"
 	"io/fs"
 
+	"mars/device/internal/extent"
+	"mars/device/internal/report"
 	"mars/internal/lineage"
 	"mars/logfile"
 )
@@ -55,7 +57,7 @@ func (e *Engine) RecoverKnown(ctx context.Context, known []logfile.Position, for
 	switch mode := e.getMode(); mode {
 	case Idle, Replaying:
 	default:
-		return end, 0, e.stateErr("recover", "engine is "+mode.String())
+		return end, 0, e.rep.StateErr("recover", "engine is "+mode.String())
 	}
 	e.replay.setOn(false)
 	e.setMode(Recovering)
@@ -66,11 +68,11 @@ func (e *Engine) RecoverKnown(ctx context.Context, known []logfile.Position, for
 	defer e.replay.closeReader()
 	torn, err = (&recovery{e: e, known: known, force: force}).run(ctx)
 	e.damaged = err
-	e.confirm.begin(e.idx.end())
+	e.confirm.begin(e.idx.End())
 	if err != nil {
 		err = fmt.Errorf("recover resource %s: %w", e.cfg.Resource, err)
 	}
-	return e.idx.end(), torn, err
+	return e.idx.End(), torn, err
 }
 
 // recovery is one run of RecoverKnown.
@@ -118,7 +120,7 @@ func (r *recovery) run(ctx context.Context) (torn int64, err error) {
 		if err != nil {
 			return torn, err
 		}
-		end := e.idx.end()
+		end := e.idx.End()
 		e.chain.MarkComplete(end.Log)
 		if ended {
 			return torn, r.setAside(end.Log)
@@ -137,7 +139,7 @@ func (r *recovery) run(ctx context.Context) (torn int64, err error) {
 			return torn, r.damageError(end, err)
 		}
 		e.replay.closeReader()
-		e.openLayer(&logRef{name: next})
+		e.openLayer(&extent.Log{Name: next})
 	}
 }
 
@@ -212,7 +214,7 @@ func (r *recovery) setAside(name logfile.Name) error {
 // successor is the log that follows name. That is the next one of this node; or, if this node has only later ones, the
 // only log with the next number. Zero: name is the last one.
 func (e *Engine) successor(name logfile.Name) (logfile.Name, error) {
-	if next := e.idx.logAfter(name); !next.IsZero() {
+	if next := e.idx.LogAfter(name); !next.IsZero() {
 		return next, nil
 	}
 	list, err := e.chain.List()
@@ -270,7 +272,7 @@ func (r *recovery) rewriteEnd(log logfile.Name) error {
 	switch {
 	case errors.Is(err, errNotExist):
 		return nil
-	case noSpace(err) && !errors.As(err, &lost): // a copy-on-write file system needs space for this
+	case report.NoSpace(err) && !errors.As(err, &lost): // a copy-on-write file system needs space for this
 		r.e.log.Warn("no space to write the end of the log again", "log", log.String(), "error", err)
 		return nil
 	}
@@ -281,7 +283,7 @@ func (r *recovery) rewriteEnd(log logfile.Name) error {
 // damage, and no log may follow.
 func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err error) {
 	e := r.e
-	start := e.idx.end()
+	start := e.idx.End()
 	if err := r.rewriteEnd(start.Log); err != nil {
 		return 0, false, err
 	}
@@ -302,13 +304,13 @@ func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err erro
 	opt := r.options(start, size)
 	for err == nil {
 		n := e.portionSize()
-		if err = e.idx.reserve(ctx, n, e.wb.hurryAlways); err != nil {
+		if err = e.idx.Reserve(ctx, n, e.wb.hurryAlways); err != nil {
 			return 0, false, err
 		}
 		err = e.ingest(ctx, size, opt)
-		e.idx.release(n)
+		e.idx.Release(n)
 	}
-	pos := e.idx.end()
+	pos := e.idx.End()
 	var tail *logfile.TornError
 	var bad *logfile.CorruptError
 	var refused *lineage.RefusedError
@@ -366,7 +368,7 @@ func (r *recovery) cutLog(pos logfile.Position, size int64, cause error, damaged
 	} else {
 		e.log.Warn("the log was cut behind its last sound record", "position", pos.String(), "bytes", size-pos.Offset, "reason", cause)
 	}
-	e.event(EventTornTail, pos, cause)
+	e.rep.Event(EventTornTail, pos, cause)
 	return size - pos.Offset, damaged, nil
 }
 
@@ -391,7 +393,7 @@ func (r *recovery) restoreLength(start logfile.Position, size int64) error {
 	if err := r.e.chain.Restore(start.Log, start.Offset); err != nil {
 		return err
 	}
-	r.e.event(EventTornTail, start, cause)
+	r.e.rep.Event(EventTornTail, start, cause)
 	return nil
 }
 
@@ -425,16 +427,4 @@ func (e *Engine) laterBytes(name logfile.Name) (bool, error) {
 		}
 	}
 	return false, nil
-}
-
-// logAfter is the log that follows name in the index, zero if there is none.
-func (x *extentIndex) logAfter(name logfile.Name) logfile.Name {
-	x.mu.RLock()
-	defer x.mu.RUnlock()
-	for i, l := range x.list[1:] {
-		if x.list[i].log.name == name && l.log.name != name {
-			return l.log.name
-		}
-	}
-	return logfile.Name{}
 }

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/device/internal/extent"
+	"mars/device/internal/wait"
 	"mars/logfile"
 )
 
@@ -18,7 +20,7 @@ import (
 type replayer struct {
 	// ingestMu is held while records are added to the index: by the loop for one portion, by Recover for its
 	// whole run. Full sync holds it to copy a chunk that replay keeps touching.
-	ingestMu chanMutex
+	ingestMu wait.Mutex
 	reader   *logfile.Reader // of the log at the end of the index; guarded by ingestMu
 	upTo     int64           // where reader ends; guarded by ingestMu
 	maxPos   int64           // the device size by which reader checks records; guarded by ingestMu
@@ -38,7 +40,7 @@ type replayer struct {
 // delayedRecord is a record that was read before its delay was over.
 type delayedRecord struct {
 	rec logfile.Record // without its data
-	x   extent
+	x   extent.Extent
 }
 
 // errReplayDelay: the delay of the next record is not over.
@@ -148,11 +150,11 @@ func (e *Engine) delayLeft(rec *logfile.Record) time.Duration {
 // Follow makes replay open log again, and clears a replay error. log must be the current one; NextLog continues with
 // another.
 func (e *Engine) Follow(log logfile.Name) error {
-	if cur := e.idx.end().Log; cur != log {
-		return e.stateErr("follow "+log.String(), "the current log is "+cur.String()+"; NextLog goes on to the next one when that is complete")
+	if cur := e.idx.End().Log; cur != log {
+		return e.rep.StateErr("follow "+log.String(), "the current log is "+cur.String()+"; NextLog goes on to the next one when that is complete")
 	}
 	e.replay.restart() // the file may have been replaced
-	e.notify()
+	e.rep.Notify()
 	return nil
 }
 
@@ -166,7 +168,7 @@ func (e *Engine) SetReplay(ctx context.Context, on bool) error {
 	switch mode := e.getMode(); mode {
 	case Idle, Replaying:
 	default:
-		return e.stateErr("set replay", "engine is "+mode.String())
+		return e.rep.StateErr("set replay", "engine is "+mode.String())
 	}
 	e.replay.setOn(on)
 	if on {
@@ -208,7 +210,7 @@ func (r *replayer) limited(log logfile.Name, size int64) int64 {
 // writeback.
 func (e *Engine) waitWrittenBack(ctx context.Context, giveUp bool) error {
 	defer e.wb.force()()
-	if err := e.await(ctx, func() (bool, error) {
+	if err := e.rep.Await(ctx, func() (bool, error) {
 		if e.repaired() {
 			return true, nil
 		}
@@ -218,8 +220,8 @@ func (e *Engine) waitWrittenBack(ctx context.Context, giveUp bool) error {
 		return fmt.Errorf("resource %s: repair of the dirty zone, which needs the log up to %d: %w", e.cfg.Resource, e.dirtyZoneEnd(), err)
 	}
 	var cause error
-	err := e.await(ctx, func() (bool, error) {
-		end := e.idx.end()
+	err := e.rep.Await(ctx, func() (bool, error) {
+		end := e.idx.End()
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		cause = errors.Join(e.diskErr, e.journalErr)
@@ -247,7 +249,7 @@ func (e *Engine) dirtyZoneEnd() int64 {
 // repaired reports whether the index has all records of the dirty zone, so that writeback repairs it.
 func (e *Engine) repaired() bool {
 	applied, dirtyEnd := e.position()
-	end := e.idx.end()
+	end := e.idx.End()
 	return end.Log != applied.Log || end.Offset >= dirtyEnd
 }
 
@@ -260,42 +262,40 @@ func (e *Engine) NextLog(name logfile.Name) error {
 	switch mode := e.getMode(); mode {
 	case Idle, Replaying:
 	default:
-		return e.stateErr("next log "+name.String(), "engine is "+mode.String())
+		return e.rep.StateErr("next log "+name.String(), "engine is "+mode.String())
 	}
 	e.replay.ingestMu.Lock()
 	defer e.replay.ingestMu.Unlock()
-	cur := e.idx.end()
+	cur := e.idx.End()
 	switch {
 	case name == cur.Log:
 		return nil
 	case name.Seq <= cur.Log.Seq: // numbers may be left out: the caller knows what follows
-		return e.stateErr("next log "+name.String(), "it does not follow "+cur.Log.String())
+		return e.rep.StateErr("next log "+name.String(), "it does not follow "+cur.Log.String())
 	case !e.repaired():
-		return e.stateErr("next log "+name.String(), fmt.Sprintf("the dirty zone up to %v,%d is not repaired", cur.Log, e.dirtyZoneEnd()))
+		return e.rep.StateErr("next log "+name.String(), fmt.Sprintf("the dirty zone up to %v,%d is not repaired", cur.Log, e.dirtyZoneEnd()))
 	}
 	size, err := e.chain.Size(cur.Log)
 	if err != nil && !errors.Is(err, errNotExist) {
 		return err
 	}
 	if size = e.replay.limited(cur.Log, size); cur.Offset < size {
-		return e.stateErr("next log "+name.String(), fmt.Sprintf("%v has not been applied to its end at %d", cur, size))
+		return e.rep.StateErr("next log "+name.String(), fmt.Sprintf("%v has not been applied to its end at %d", cur, size))
 	}
 	if err := e.cfg.Lineage.Continue(cur, name); err != nil {
 		return err
 	}
 	e.replay.closeReader()
-	e.openLayer(&logRef{name: name})
+	e.openLayer(&extent.Log{Name: name})
 	return nil
 }
 
 // openLayer starts a layer for another log.
-func (e *Engine) openLayer(ref *logRef) {
-	e.idx.mu.Lock()
-	e.idx.freeze(ref, 0)
-	e.idx.mu.Unlock()
+func (e *Engine) openLayer(ref *extent.Log) {
+	e.idx.BeginLog(ref)
 	e.replay.retry()
 	e.wb.wake()
-	e.notify()
+	e.rep.Notify()
 }
 
 func (e *Engine) replayLoop() {
@@ -308,7 +308,7 @@ func (e *Engine) replayLoop() {
 		} else {
 			torn = e.replayOnce(waitCtx, limit, torn)
 			if r.torn.Swap(torn) != torn {
-				e.notify()
+				e.rep.Notify()
 			}
 		}
 		if waitCtx.Err() != nil {
@@ -321,17 +321,17 @@ func (e *Engine) replayLoop() {
 // replayOnce waits for records and replays them. After an error it tries again every RepairInterval: a log may be
 // repaired without growing. torn and the result are the durable length if that ends inside a record, else 0.
 func (e *Engine) replayOnce(waitCtx context.Context, limit, torn int64) (tornNow int64) {
-	pos := e.idx.end()
+	pos := e.idx.End()
 	beyond := max(pos.Offset, torn)
 	if _, err := e.replay.state(); err != nil {
-		e.wait(waitCtx, e.cfg.RepairInterval)
+		wait.Sleep(waitCtx, e.cfg.RepairInterval)
 		beyond = -1
 	}
 	durable, sealed, err := e.chain.Wait(waitCtx, pos.Log, beyond)
 	switch {
 	case waitCtx.Err() != nil:
 	case errors.Is(err, errNotExist):
-		e.wait(waitCtx, e.cfg.RepairInterval) // the log has not been fetched yet
+		wait.Sleep(waitCtx, e.cfg.RepairInterval) // the log has not been fetched yet
 	case err != nil:
 		e.replayFailed(pos, err)
 	case durable <= pos.Offset && sealed:
@@ -355,7 +355,7 @@ func (e *Engine) replayLimit() (limit int64, want bool) {
 	if !on || !e.repaired() {
 		limit = e.dirtyZoneEnd()
 	}
-	if end := e.idx.end(); on {
+	if end := e.idx.End(); on {
 		limit = max(limit, e.replay.limited(end.Log, math.MaxInt64))
 		return limit, limit > end.Offset
 	}
@@ -367,7 +367,7 @@ func (e *Engine) replayLimit() (limit int64, want bool) {
 func (e *Engine) replayUpTo(waitCtx context.Context, limit, durable int64, sealed bool) (torn int64) {
 	for waitCtx.Err() == nil {
 		n := e.portionSize()
-		if err := e.idx.reserve(waitCtx, n, e.wb.hurryAlways); err != nil {
+		if err := e.idx.Reserve(waitCtx, n, e.wb.hurryAlways); err != nil {
 			return 0
 		}
 		e.replay.ingestMu.Lock()
@@ -376,7 +376,7 @@ func (e *Engine) replayUpTo(waitCtx context.Context, limit, durable int64, seale
 			err = e.ingest(waitCtx, min(limit, now), logfile.ReaderOptions{Mode: e.cfg.ReaderMode})
 		}
 		e.replay.ingestMu.Unlock()
-		e.idx.release(n)
+		e.idx.Release(n)
 		var cut *logfile.TornError
 		switch {
 		case err == nil:
@@ -389,7 +389,7 @@ func (e *Engine) replayUpTo(waitCtx context.Context, limit, durable int64, seale
 			return 0
 		case errors.Is(err, errReplayDelay):
 			e.clearReplayError()
-			e.wait(waitCtx, min(e.nextDelayLeft(), maxDelayWait))
+			wait.Sleep(waitCtx, min(e.nextDelayLeft(), maxDelayWait))
 			continue
 		case errors.Is(err, errAwaitsGrowth):
 			e.grow.replayWaits.Store(true)
@@ -405,7 +405,7 @@ func (e *Engine) replayUpTo(waitCtx context.Context, limit, durable int64, seale
 			<-waitCtx.Done() // the limit is inside a record: wait for another one
 			return 0
 		}
-		e.replayFailed(e.idx.end(), err)
+		e.replayFailed(e.idx.End(), err)
 		return 0
 	}
 	return 0
@@ -415,7 +415,7 @@ func (e *Engine) replayUpTo(waitCtx context.Context, limit, durable int64, seale
 // on it returns the error of the Reader, which is io.EOF at limit. ingestMu is held.
 func (e *Engine) ingest(ctx context.Context, limit int64, opt logfile.ReaderOptions) error {
 	r := &e.replay
-	pos := e.idx.end()
+	pos := e.idx.End()
 	if limit <= pos.Offset {
 		return io.EOF
 	}
@@ -436,7 +436,7 @@ func (e *Engine) ingest(ctx context.Context, limit int64, opt logfile.ReaderOpti
 	}
 	r.reader.Extend(limit)
 	r.upTo = limit
-	e.idx.noteAdd()
+	e.idx.NoteAdd()
 	wake := false
 	if y := r.delayed; y != nil {
 		if e.delayLeft(&y.rec) > 0 {
@@ -451,7 +451,7 @@ func (e *Engine) ingest(ctx context.Context, limit int64, opt logfile.ReaderOpti
 			err = e.cfg.Lineage.Admit(pos.Log, rec, !e.repaired())
 		}
 		if err == nil {
-			var x extent
+			var x extent.Extent
 			if x, err = e.recordExtent(rec, pos.Log); err == nil {
 				if e.delayLeft(rec) <= 0 {
 					wake = e.indexRecord(rec, x) || wake
@@ -489,53 +489,28 @@ func (e *Engine) nextDelayLeft() time.Duration {
 }
 
 // indexRecord adds a record to the index, and reports whether to wake writeback.
-func (e *Engine) indexRecord(rec *logfile.Record, x extent) (wake bool) {
-	if x.len > 0 {
-		e.guard.touch(x.off, x.len)
+func (e *Engine) indexRecord(rec *logfile.Record, x extent.Extent) (wake bool) {
+	if x.Len > 0 {
+		e.guard.touch(x.Off, x.Len)
 	}
-	e.idx.mu.Lock()
-	wake = e.idx.add(x, rec.End())
-	e.idx.mu.Unlock()
-	e.counters.replayOps.Add(1)
-	if x.data() {
-		e.counters.replayBytes.Add(x.len)
+	wake = e.idx.Add(x, rec.End())
+	e.rep.Counters.ReplayOps.Add(1)
+	if x.HasData() {
+		e.rep.Counters.ReplayBytes.Add(x.Len)
 	}
 	return wake
 }
 
-// recordExtent returns the device range that a record changes, and where its content is. It is empty if the record
-// changes nothing.
-func (e *Engine) recordExtent(rec *logfile.Record, log logfile.Name) (extent, error) {
-	x := extent{off: rec.Pos, len: int64(len(rec.Data)), pos: rec.DataOffset}
-	switch rec.Code {
-	case logfile.CodeWrite:
-		if rec.DataOffset >= 0 {
-			break
-		}
-		if x.kind, x.pos = kindPacked, rec.Offset; allZero(rec.Data) {
-			x.kind = kindDiscard
-		}
-	case logfile.CodeDiscard, logfile.CodeZeroes:
-		n, err := logfile.ParseRangePayload(rec.Data)
-		if err != nil {
-			return x, &logfile.CorruptError{Defect: logfile.Defect{Log: log, Offset: rec.Offset, Reason: err.Error(), RepeatedByte: -1}}
-		}
-		x.len, x.kind = n, kindDiscard
-		if rec.Code == logfile.CodeZeroes {
-			x.kind = kindZero
-		}
-	default:
-		return extent{}, nil
+// recordExtent returns the extent of a record, if that lies within the device.
+func (e *Engine) recordExtent(rec *logfile.Record, log logfile.Name) (extent.Extent, error) {
+	x, err := extent.FromRecord(rec, log)
+	if err != nil {
+		return x, err
 	}
-	if e.awaitsGrowth(x.off, x.len) {
+	if e.awaitsGrowth(x.Off, x.Len) {
 		return x, errAwaitsGrowth
 	}
-	if x.off < 0 || x.len > e.Size()-x.off {
-		return x, &logfile.CorruptError{Defect: logfile.Defect{Log: log, Offset: rec.Offset, RepeatedByte: -1,
-			Reason: fmt.Sprintf("%v of %d bytes at device offset %d: the device ends at %d", rec.Code, x.len, x.off, e.Size()),
-			Hint:   "if the primary's device has grown, grow this disk and resize"}}
-	}
-	return x, nil
+	return x, x.CheckWithin(e.Size(), rec, log)
 }
 
 // replayFailed stops replay in front of a record. Earlier records are written back as usual.
@@ -549,8 +524,8 @@ func (e *Engine) replayFailed(pos logfile.Position, err error) {
 	}
 	e.log.Error("replay stopped; the disk stays at the position before it until a sound copy of the log has been fetched",
 		"position", pos.String(), "error", err)
-	e.notify()
-	e.event(EventReplayError, pos, err)
+	e.rep.Notify()
+	e.rep.Event(EventReplayError, pos, err)
 }
 
 // clearReplayError is called when replay has made progress, or has reached the end of the log.
@@ -558,5 +533,5 @@ func (e *Engine) clearReplayError() {
 	e.replay.mu.Lock()
 	e.replay.err = nil
 	e.replay.mu.Unlock()
-	e.notify()
+	e.rep.Notify()
 }

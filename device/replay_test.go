@@ -323,7 +323,7 @@ func TestReplayPackedZeros(t *testing.T) {
 	want := bytes.Repeat([]byte{1}, 256<<10)
 	clear(want[1024 : 1024+200<<10])
 	must(t, diff(w.content(), want))
-	if n := w.e.idx.end().Offset; n > 4000 {
+	if n := w.e.idx.End().Offset; n > 4000 {
 		t.Fatalf("200 KiB of zeros take %d bytes of log", n)
 	}
 	w.e.abandon()

@@ -314,13 +314,13 @@ func TestFlushWaitsForNextLog(t *testing.T) {
 	w.fs.Inject(crashfs.Fault{Ops: crashfs.OpDatasync, Path: "log-*", Count: 1, Err: syscall.EIO})
 	w.put(make([]byte, w.size), 0, 1, 4096)
 	<-failed // the background sync fails
-	flushes, done := w.e.counters.flushOps.Load(), make(chan error, 2)
+	flushes, done := w.e.rep.Counters.FlushOps.Load(), make(chan error, 2)
 	w.e.Flush(func(err error) { done <- err })
 	go func() {
 		_, err := w.e.FlushNow()
 		done <- err
 	}()
-	testutil.WaitFor(t, testutil.Patience, "both", func() bool { return w.e.counters.flushOps.Load() == flushes+2 })
+	testutil.WaitFor(t, testutil.Patience, "both", func() bool { return w.e.rep.Counters.FlushOps.Load() == flushes+2 })
 	w.restart()
 	must(t, <-done)
 	must(t, <-done)

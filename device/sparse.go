@@ -5,6 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mars/device/internal/extent"
 	"mars/device/nbd"
 )
 
@@ -20,14 +21,14 @@ func (e *Engine) Extents(dst []nbd.Extent, off, end int64, limit int) ([]nbd.Ext
 	}
 	max := len(dst) + limit
 	for off < end && len(dst) < max {
-		p := e.idx.first(off, end)
-		x := nbd.Extent{Len: p.len}
+		p := e.idx.First(off, end)
+		x := nbd.Extent{Len: p.Len}
 		switch {
-		case p.log == nil:
-			x.Len, x.State = e.disk.state(off, p.end())
-		case p.kind == kindDiscard:
+		case p.Log == nil:
+			x.Len, x.State = e.disk.state(off, p.End())
+		case p.Kind == extent.Discard:
 			x.State = nbd.StateHole | nbd.StateZero
-		case p.kind == kindZero:
+		case p.Kind == extent.Zero:
 			x.State = nbd.StateZero
 		}
 		off += x.Len
@@ -40,12 +41,12 @@ func (e *Engine) Extents(dst []nbd.Extent, off, end int64, limit int) ([]nbd.Ext
 func (e *Engine) zeros(off, length int64) int64 {
 	at, end := off, off+length
 	for at < end {
-		p := e.idx.first(at, end)
-		if p.data() && p.log != nil {
+		p := e.idx.First(at, end)
+		if p.HasData() && p.Log != nil {
 			break
 		}
-		next := p.end()
-		if p.log == nil {
+		next := p.End()
+		if p.Log == nil {
 			n, state := e.disk.state(at, next)
 			if state&nbd.StateZero == 0 {
 				break
@@ -74,36 +75,13 @@ func (e *Engine) Prefetch(off, length int64) error {
 		return err
 	}
 	for end := off + min(length, maxPrefetch); off < end; {
-		p := e.idx.first(off, end)
-		if p.log == nil {
-			e.disk.prefetch(p.off, p.len)
+		p := e.idx.First(off, end)
+		if p.Log == nil {
+			e.disk.prefetch(p.Off, p.Len)
 		}
-		off = p.end()
+		off = p.End()
 	}
 	return nil
-}
-
-// first is the first piece of [off, end). For a long range it is better than lookup: it allocates no memory, and holds
-// the lock only for a short time.
-func (x *extentIndex) first(off, end int64) piece {
-	x.mu.RLock()
-	defer x.mu.RUnlock()
-	for li := len(x.list) - 1; li >= 0; li-- {
-		l := x.list[li]
-		e := l.ext.at(l.ext.seek(off))
-		if e == nil || e.off >= end {
-			continue
-		}
-		if e.off > off {
-			end = e.off // an older layer may have a piece before it
-			continue
-		}
-		p := piece{*e, l.log}
-		p.cutFront(off)
-		p.len = min(p.len, end-off)
-		return p
-	}
-	return piece{extent: extent{off: off, len: end - off}}
 }
 
 // state returns the state at off, and how many bytes up to end have the same one. Block devices, and file systems

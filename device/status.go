@@ -3,6 +3,7 @@ package device
 import (
 	"time"
 
+	"mars/device/internal/report"
 	"mars/logfile"
 )
 
@@ -76,31 +77,24 @@ type Status struct {
 }
 
 // Counters returns the counters of the Status, at less cost.
-func (e *Engine) Counters() Counters { return e.counters.snapshot() }
+func (e *Engine) Counters() Counters { return readCounters(&e.rep.Counters) }
 
 // Status returns a snapshot.
 func (e *Engine) Status() Status {
-	s := Status{Size: e.Size(), Counters: e.counters.snapshot()}
+	s := Status{Size: e.Size(), Counters: readCounters(&e.rep.Counters)}
 	s.Replay, s.ReplayErr = e.replay.state()
-	s.LastFault = e.lastFault.Load()
+	s.LastFault = e.rep.LastFault()
 	torn := e.replay.torn.Load()
 	s.Confirm, s.Growth = e.confirm.status(), e.grow.snapshot()
 	s.Throttled = e.throttled()
 	if f := e.failed.Load(); f != nil {
-		s.LogErr, s.LogFull = f.err, f.err.full
+		s.LogErr, s.LogFull = f.err, f.err.Full
 	}
 	e.logMu.RLock()
 	w := e.writer
 	e.logMu.RUnlock()
-	e.idx.mu.RLock()
-	top := e.idx.newest()
-	s.IngestEnd = top.endPos()
-	for _, l := range e.idx.list {
-		s.Extents += l.ext.count
-		s.DirtyBytes += l.ext.bytes
-		s.LogBacklog += l.end - l.start
-	}
-	e.idx.mu.RUnlock()
+	x := e.idx.Stats()
+	s.IngestEnd, s.Extents, s.DirtyBytes, s.LogBacklog = x.End, x.Extents, x.DataBytes, x.LogBytes
 	e.mu.Lock()
 	s.Mode, s.Applied, s.DirtyEnd, s.DiskErr, s.JournalErr = e.mode, e.applied, e.dirtyEnd, e.diskErr, e.journalErr
 	e.mu.Unlock()
@@ -108,7 +102,7 @@ func (e *Engine) Status() Status {
 		s.DiskErr = lost
 	}
 	if s.DiskErr == nil {
-		s.DiskErr = e.lastReadError()
+		s.DiskErr = e.rep.LastReadError()
 	}
 	s.Current = s.IngestEnd.Log
 	if torn > s.IngestEnd.Offset && s.Mode == Replaying {
@@ -122,4 +116,19 @@ func (e *Engine) Status() Status {
 		s.LogDurable, _ = e.chain.Durable(s.Current)
 	}
 	return s
+}
+
+// readCounters reads the live counters.
+func readCounters(c *report.Counters) Counters {
+	return Counters{
+		ReadOps: c.ReadOps.Load(), ReadBytes: c.ReadBytes.Load(),
+		WriteOps: c.WriteOps.Load(), WriteBytes: c.WriteBytes.Load(), FlushOps: c.FlushOps.Load(),
+		ReplayOps: c.ReplayOps.Load(), ReplayBytes: c.ReplayBytes.Load(),
+		LogBytes: c.LogBytes.Load(), LogSyncs: c.LogSyncs.Load(),
+		WritebackOps: c.WritebackOps.Load(), WritebackBytes: c.WritebackBytes.Load(),
+		Cycles: c.Cycles.Load(), FailedCycles: c.FailedCycles.Load(),
+		SyncSame: c.SyncSame.Load(), SyncDifferent: c.SyncDifferent.Load(), SyncRepeated: c.SyncRepeated.Load(),
+		DirectBytes: c.DirectBytes.Load(),
+		WriterWaits: c.WriterWaits.Load(), WriterWaited: time.Duration(c.WriterWaited.Load()),
+	}
 }

@@ -64,7 +64,7 @@ func (e *Engine) SetUsed(percent float64) {
 	was := e.throttled()
 	e.throttle.used.Store(math.Float64bits(percent))
 	if e.throttled() != was {
-		e.notify()
+		e.rep.Notify()
 	}
 }
 

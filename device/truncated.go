@@ -38,8 +38,8 @@ func (e *Engine) checkLost(off, length int64) error {
 	if off+length <= e.disk.lostFrom.Load() {
 		return nil
 	}
-	for _, p := range e.idx.lookup(nil, off, off+length) {
-		if p.log == nil && p.end() > e.disk.lostFrom.Load() {
+	for _, p := range e.idx.Lookup(nil, off, off+length) {
+		if p.Log == nil && p.End() > e.disk.lostFrom.Load() {
 			return e.disk.truncated()
 		}
 	}

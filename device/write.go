@@ -10,6 +10,9 @@ import (
 	"syscall"
 	"time"
 
+	"mars/device/internal/extent"
+	"mars/device/internal/report"
+	"mars/device/internal/wait"
 	"mars/device/nbd"
 	"mars/logfile"
 )
@@ -110,8 +113,8 @@ func (e *Engine) submitLogged(ops []nbd.Op) error {
 	if err := e.append(b); err != nil {
 		return err
 	}
-	e.counters.writeOps.Add(int64(len(ops)))
-	e.counters.writeBytes.Add(bytes)
+	e.rep.Counters.WriteOps.Add(int64(len(ops)))
+	e.rep.Counters.WriteBytes.Add(bytes)
 	return nil
 }
 
@@ -152,7 +155,7 @@ func (e *Engine) append(b *batch) error {
 	if err := e.reserveExtents(n, b.onlyDiscards()); err != nil {
 		return err
 	}
-	defer e.idx.release(n)
+	defer e.idx.Release(n)
 	e.logMu.RLock()
 	defer e.logMu.RUnlock()
 	w := e.writer
@@ -191,65 +194,45 @@ func (b *batch) onlyDiscards() bool {
 // reserveExtents reserves room for n extents in the index, and slows the writer down when that fills up. With
 // onlyDiscards it may exceed the limit while the disk is full, because the disk needs them to get space.
 func (e *Engine) reserveExtents(n int, onlyDiscards bool) error {
-	throttled := e.idx.throttleCost(n) > 0
-	if !throttled && e.idx.tryReserve(n) {
+	throttled := e.idx.ThrottleCost(n) > 0
+	if !throttled && e.idx.TryReserve(n) {
 		return nil
 	}
-	if onlyDiscards && e.diskFull() && e.idx.tryReserveIn(n, e.idx.limit+e.idx.limit/4) {
+	if onlyDiscards && e.diskFull() && e.idx.TryOverdraw(n) {
 		return nil
 	}
 	start := time.Now()
-	e.counters.writerWaits.Add(1)
-	defer func() { e.counters.writerWaited.Add(int64(time.Since(start))) }()
+	e.rep.Counters.WriterWaits.Add(1)
+	defer func() { e.rep.Counters.WriterWaited.Add(int64(time.Since(start))) }()
 	if throttled {
-		if err := e.idx.throttle(e.ctx, n, e.hurryOrFail); err != nil {
+		if err := e.idx.Throttle(e.ctx, n, e.hurryOrFail); err != nil {
 			return err
 		}
 	}
-	return e.idx.reserve(e.ctx, n, e.hurryOrFail)
+	return e.idx.Reserve(e.ctx, n, e.hurryOrFail)
 }
 
 // onAppend returns the function that adds records of an own log to the index. The Writer calls it in log order, when
 // the records are in the file and before a client gets its answer.
-func (e *Engine) onAppend(ref *logRef) func([]logfile.Placed) {
+func (e *Engine) onAppend(ref *extent.Log) func([]logfile.Placed) {
 	return func(placed []logfile.Placed) {
-		wake := false
-		x := ref.index
-		x.mu.Lock()
-		from := x.newest().end
-		for i := range placed {
-			wake = x.add(placedExtent(&placed[i]), placed[i].End) || wake
-		}
-		to := x.newest().end
-		x.mu.Unlock()
-		x.noteAdd()
-		e.counters.logBytes.Add(to - from)
+		logged, wake := ref.Index.AddPlaced(placed)
+		e.rep.Counters.LogBytes.Add(logged)
 		if wake {
 			e.wb.wake()
 		}
 	}
 }
 
-func placedExtent(p *logfile.Placed) extent {
-	x := extent{off: p.Pos, len: p.Len, pos: p.DataOffset}
-	switch {
-	case p.Code == logfile.CodeZeroes:
-		x.kind = kindZero
-	case p.Code == logfile.CodeDiscard, p.DataOffset < 0: // compressed zeros
-		x.kind = kindDiscard
-	}
-	return x
-}
-
 // failLog records that the log of w has failed. From now on no write is acknowledged.
 func (e *Engine) failLog(w *logfile.Writer, cause error) error {
 	var lost *logfile.SyncError
-	errno, full := syscall.EIO, noSpace(cause) && !errors.As(cause, &lost)
+	errno, full := syscall.EIO, report.NoSpace(cause) && !errors.As(cause, &lost)
 	if full {
 		errno = syscall.ENOSPC // a virtual machine pauses instead of passing an error on to its file system
 	}
-	f := &logFailure{logError{fmt.Errorf("%w: resource %s: log %s failed after %d, durable up to %d: %v; writes are refused until a new log is started",
-		errno, e.cfg.Resource, w.Name(), w.End(), w.Durable(), cause), full}}
+	f := &logFailure{report.LogError{Err: fmt.Errorf("%w: resource %s: log %s failed after %d, durable up to %d: %v; writes are refused until a new log is started",
+		errno, e.cfg.Resource, w.Name(), w.End(), w.Durable(), cause), Full: full}}
 	if !e.failed.CompareAndSwap(nil, f) {
 		return e.failed.Load().err
 	}
@@ -260,8 +243,8 @@ func (e *Engine) failLog(w *logfile.Writer, cause error) error {
 		e.mode = LogFailed
 	}
 	e.mu.Unlock()
-	e.notify()
-	e.event(EventLogError, logfile.Position{Log: w.Name(), Offset: w.End()}, f.err)
+	e.rep.Notify()
+	e.rep.Event(EventLogError, logfile.Position{Log: w.Name(), Offset: w.End()}, f.err)
 	return f.err
 }
 
@@ -276,12 +259,12 @@ type syncer struct {
 	kick    chan struct{}
 
 	clientSyncs     atomic.Int32 // running syncs for which clients wait
-	clientSyncEnded signal       // fires when one of them has ended
+	clientSyncEnded wait.Signal  // fires when one of them has ended
 }
 
 func (s *syncer) clientSyncDone() {
 	s.clientSyncs.Add(-1)
-	s.clientSyncEnded.fire()
+	s.clientSyncEnded.Fire()
 }
 
 // yieldToClientSync waits until a sync for which clients wait has ended, at most for limit.
@@ -289,7 +272,7 @@ func (s *syncer) yieldToClientSync(ctx context.Context, limit time.Duration) {
 	if s.clientSyncs.Load() == 0 {
 		return
 	}
-	ended := s.clientSyncEnded.wait()
+	ended := s.clientSyncEnded.Wait()
 	if s.clientSyncs.Load() == 0 { // it ended before the call of wait
 		return
 	}
@@ -358,7 +341,7 @@ func (e *Engine) FlushNow() (done bool, err error) {
 	if e.confirm.on.Load() {
 		return false, nil
 	}
-	e.counters.flushOps.Add(1)
+	e.rep.Counters.FlushOps.Add(1)
 	if e.flushIsNoop() {
 		return true, nil
 	}
@@ -374,7 +357,7 @@ func (e *Engine) flushIsNoop() bool {
 // Flush calls done when everything is durable whose Submit has returned, on any connection: nbd.Backend.Sync. It does
 // not block.
 func (e *Engine) Flush(done func(error)) {
-	e.counters.flushOps.Add(1)
+	e.rep.Counters.FlushOps.Add(1)
 	if e.flushIsNoop() && !e.confirm.on.Load() {
 		done(nil)
 		return
@@ -401,7 +384,7 @@ func (e *Engine) syncLoop() {
 		waiting, armed := s.take(due)
 		if len(waiting) > 0 || (due && armed) {
 			due = false
-			start, logged := time.Now(), e.counters.logBytes.Load()
+			start, logged := time.Now(), e.rep.Counters.LogBytes.Load()
 			err := e.syncAll(len(waiting) > 0)
 			interval = pace.next(time.Since(start), logged-covered)
 			covered = logged
@@ -471,10 +454,10 @@ func (e *Engine) syncLog(clientWaits bool) error {
 // syncWriter syncs the log of w, and lets the durable length be published. Peers that copy the log wait for it in
 // logfile.Chain. logMu is held for reading.
 func (e *Engine) syncWriter(w *logfile.Writer) error {
-	e.counters.logSyncs.Add(1)
+	e.rep.Counters.LogSyncs.Add(1)
 	if _, err := w.Sync(); err != nil {
 		return e.failLog(w, err)
 	}
-	e.notify()
+	e.rep.Notify()
 	return nil
 }

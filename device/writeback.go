@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/device/internal/extent"
+	"mars/device/internal/wait"
 	"mars/logfile"
 )
 
@@ -21,7 +23,7 @@ type writeback struct {
 	kick    chan struct{}
 	forced  atomic.Int32 // callers that wait until the disk has everything
 	hurried atomic.Bool  // the next cycle is wanted at once
-	cycle   chanMutex    // held while a layer is chosen and written
+	cycle   wait.Mutex   // held while a layer is chosen and written
 	hold    *Hold        // while it is set, no cycle begins; guarded by cycle
 
 	announced int64 // end of the dirty zone that was published, in the log of applied; guarded by cycle
@@ -77,32 +79,23 @@ func (e *Engine) writebackLoop() {
 			backoff = e.cfg.RetryMin
 			continue
 		}
-		e.wait(e.ctx, backoff)
+		wait.Sleep(e.ctx, backoff)
 		backoff = min(backoff*2, e.cfg.RetryMax)
 	}
 }
 
 // nextLayer returns the oldest layer, frozen, if it is time to write it. Otherwise
 // due says when it will be, 0 if nothing is dirty.
-func (e *Engine) nextLayer() (l *layer, due time.Duration) {
-	x := e.idx
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	l = x.list[0]
-	if len(x.list) > 1 {
-		return l, 0
-	}
-	if l.empty() {
-		e.wb.hurried.Store(false)
-		return nil, 0
-	}
-	hurried := e.wb.hurried.Swap(false)
-	due = min(e.dirtyAge(l)-time.Since(l.dirtySince), e.idleAge()-x.idle())
-	if !hurried && e.wb.forced.Load() == 0 && due > 0 && l.end-l.start < e.cfg.WritebackBytes && l.ext.count < x.wakeExtents {
-		return nil, due
-	}
-	x.freeze(l.log, l.end)
-	return l, 0
+func (e *Engine) nextLayer() (l *extent.Layer, due time.Duration) {
+	l = e.idx.Oldest(func(l *extent.Layer) bool {
+		hurried := e.wb.hurried.Swap(false)
+		if l.Empty() {
+			return false
+		}
+		due = min(e.dirtyAge(l)-time.Since(l.DirtySince), e.idleAge()-e.idx.Idle())
+		return hurried || e.wb.forced.Load() > 0 || due <= 0 || e.idx.Large(l)
+	})
+	return l, due
 }
 
 // runCycle writes the oldest layer to the disk if it is time, and reports success. If it is not, due says when it will
@@ -120,7 +113,7 @@ func (e *Engine) runCycle() (did, ok bool, due time.Duration) {
 	}
 	full := e.diskFull()
 	if full {
-		e.idx.joinTrims(l)
+		e.idx.JoinTrims(l)
 	}
 	journal, err := e.writeLayer(l, full)
 	if !journal {
@@ -138,31 +131,31 @@ func (e *Engine) runCycle() (did, ok bool, due time.Duration) {
 		e.journalErr = err
 	default:
 		e.diskErr = err
-		e.noteFault(err)
+		e.rep.NoteFault(err)
 		if !full {
 			e.diskFullSince = time.Now()
 		}
 	}
 	e.mu.Unlock()
-	pos := l.endPos()
+	pos := l.EndPos()
 	switch {
 	case err != nil:
-		e.counters.failedCycles.Add(1)
+		e.rep.Counters.FailedCycles.Add(1)
 		if !was {
 			e.log.Error("writeback failed, it is repeated until it works; nothing is lost while the log is there",
 				"disk", e.disk.Path(), "position", pos.String(), "error", err)
 		}
-		e.event(EventDiskError, pos, err)
-		e.idx.room.fire() // writers that wait check whether the disk is full
+		e.rep.Event(EventDiskError, pos, err)
+		e.idx.WakeWaiters() // writers that wait check whether the disk is full
 	case was:
 		e.log.Warn("writeback works again", "disk", e.disk.Path(), "position", pos.String())
-		e.event(EventDiskOK, pos, nil)
+		e.rep.Event(EventDiskOK, pos, nil)
 	}
 	if err == nil {
-		e.counters.cycles.Add(1)
-		e.event(EventCheckpoint, pos, nil)
+		e.rep.Counters.Cycles.Add(1)
+		e.rep.Event(EventCheckpoint, pos, nil)
 	}
-	e.notify()
+	e.rep.Notify()
 	return true, err == nil, 0
 }
 
@@ -175,27 +168,27 @@ func (e *Engine) writebackError() error {
 
 // writeLayer is one writeback cycle. The order of its steps guarantees P3, P4 and P6. journal: the error comes from
 // Journal, Written or Evidence. full: the disk had no space in the last cycle. wb.cycle is held.
-func (e *Engine) writeLayer(l *layer, full bool) (journal bool, err error) {
+func (e *Engine) writeLayer(l *extent.Layer, full bool) (journal bool, err error) {
 	applied, dirtyEnd := e.position()
 	if err := e.cfg.Lineage.Save(applied.Log); err != nil {
 		e.log.Warn("cannot store which log the disk has; after a restart one log is checked less strictly", "error", err)
 	}
-	if !l.empty() {
+	if !l.Empty() {
 		// The log must not lose data that the disk has.
 		if err := e.makeDurable(l); err != nil {
 			return false, err
 		}
-		if l.end > e.wb.announced {
-			if err := e.cfg.Journal.Dirty(l.log.name, applied.Offset, l.end); err != nil {
-				return true, fmt.Errorf("announce dirty zone %v..%d: %w", applied, l.end, err)
+		if l.End > e.wb.announced {
+			if err := e.cfg.Journal.Dirty(l.Log.Name, applied.Offset, l.End); err != nil {
+				return true, fmt.Errorf("announce dirty zone %v..%d: %w", applied, l.End, err)
 			}
-			e.wb.announced = l.end
-			e.setPosition(applied, max(dirtyEnd, l.end))
+			e.wb.announced = l.End
+			e.setPosition(applied, max(dirtyEnd, l.End))
 		}
-		if err := e.cfg.Written.mark(inLog, l.log.name.Seq, l.ext.ranges()); err != nil {
+		if err := e.cfg.Written.mark(inLog, l.Log.Name.Seq, l.Extents.Ranges()); err != nil {
 			return true, err
 		}
-		if err := e.cfg.Evidence.dropWritten(l.ext.ranges(), logfile.Position{Log: l.log.name, Offset: e.wb.announced}); err != nil {
+		if err := e.cfg.Evidence.dropWritten(l.Extents.Ranges(), logfile.Position{Log: l.Log.Name, Offset: e.wb.announced}); err != nil {
 			return true, err
 		}
 		offsets := sampleOffsets(l)
@@ -212,43 +205,36 @@ func (e *Engine) writeLayer(l *layer, full bool) (journal bool, err error) {
 		}
 		// Before the position is published, which saves the samples.
 		e.cfg.Evidence.collect(e.disk, offsets, e.stableEnd)
-		e.idx.freeOldest(l)
+		e.idx.FreeOldest(l)
 	}
-	if err := e.checkpoint(l); err != nil { // after an error only this is repeated: the layer is empty
+	if err := e.checkpoint(); err != nil { // after an error only this is repeated: the layer is empty
 		return true, err
 	}
-	e.idx.dropOldest()
+	e.idx.DropOldest()
 	return false, nil
 }
 
 // makeDurable syncs the log of a layer up to its end.
-func (e *Engine) makeDurable(l *layer) error {
-	if w := l.log.writer.Load(); w != nil {
-		if err := w.SyncTo(l.end); err != nil {
+func (e *Engine) makeDurable(l *extent.Layer) error {
+	if w := l.Log.Writer.Load(); w != nil {
+		if err := w.SyncTo(l.End); err != nil {
 			return e.failLog(w, err)
 		}
 		return nil
 	}
-	durable, err := e.chain.Durable(l.log.name)
-	if err == nil && durable < l.end {
-		durable, err = e.chain.SyncRaw(l.log.name)
+	durable, err := e.chain.Durable(l.Log.Name)
+	if err == nil && durable < l.End {
+		durable, err = e.chain.SyncRaw(l.Log.Name)
 	}
-	if err == nil && durable < l.end {
-		err = fmt.Errorf("log %s has %d durable bytes, %d were applied: it was cut while in use", l.log.name, durable, l.end)
+	if err == nil && durable < l.End {
+		err = fmt.Errorf("log %s has %d durable bytes, %d were applied: it was cut while in use", l.Log.Name, durable, l.End)
 	}
 	return err
 }
 
-// checkpoint publishes that the disk has the layer. Behind the last layer of a log, the position is the start of the
-// next log.
-func (e *Engine) checkpoint(l *layer) error {
-	e.idx.mu.RLock()
-	next := e.idx.list[1]
-	pos := l.endPos()
-	if next.log != l.log {
-		pos = logfile.Position{Log: next.log.name, Offset: next.start}
-	}
-	e.idx.mu.RUnlock()
+// checkpoint publishes that the disk has the oldest layer.
+func (e *Engine) checkpoint() error {
+	pos := e.idx.AfterOldest()
 	applied, dirtyEnd := e.position()
 	if pos == applied && dirtyEnd == applied.Offset {
 		return nil
@@ -277,20 +263,20 @@ func (e *Engine) setPosition(applied logfile.Position, dirtyEnd int64) {
 	e.mu.Lock()
 	e.applied, e.dirtyEnd = applied, dirtyEnd
 	e.mu.Unlock()
-	e.notify()
+	e.rep.Notify()
 }
 
 // run is one write to the disk: neighbouring extents that have data, or a range of zeros.
 type run struct {
-	at       cursor
+	at       extent.Cursor
 	n        int
 	off, len int64
-	kind     kind
+	kind     extent.Kind
 }
 
 // unit is a group of neighbouring runs, which one job writes and waits for at a time.
 type unit struct {
-	at       cursor
+	at       extent.Cursor
 	runs     int
 	extents  int
 	off, end int64
@@ -303,9 +289,9 @@ const (
 	unitBytes = maxRun
 )
 
-func nextUnit(m *extentMap, c cursor) (unit, cursor) {
-	u := unit{at: c, off: m.at(c).off}
-	for bytes := int64(0); u.runs < unitRuns && bytes < unitBytes && c.li < len(m.leaf); u.runs++ {
+func nextUnit(m *extent.Map, c extent.Cursor) (unit, extent.Cursor) {
+	u := unit{at: c, off: m.At(c).Off}
+	for bytes := int64(0); u.runs < unitRuns && bytes < unitBytes && m.At(c) != nil; u.runs++ {
 		var r run
 		r, c = nextRun(m, c)
 		u.extents += r.n
@@ -317,10 +303,10 @@ func nextUnit(m *extentMap, c cursor) (unit, cursor) {
 
 // writeExtents writes a frozen layer in device order, several units at a time. It returns when the device has all of
 // it; a flush has to follow.
-func (e *Engine) writeExtents(l *layer) error {
+func (e *Engine) writeExtents(l *extent.Layer) error {
 	ctx, cancel := context.WithCancelCause(e.ctx)
 	defer cancel(nil)
-	e.idx.oldestWritten.Store(0)
+	e.idx.BeginWriteback()
 	view := e.viewOf(l)
 	if view != nil {
 		defer view.Close()
@@ -352,8 +338,8 @@ func (e *Engine) writeExtents(l *layer) error {
 			}
 		})
 	}
-	m, pace, done := &l.ext, e.newPacer(l), 0
-	for c := m.norm(cursor{}); c.li < len(m.leaf) && ctx.Err() == nil; {
+	m, pace, done := &l.Extents, e.newPacer(l), 0
+	for c := m.First(); m.At(c) != nil && ctx.Err() == nil; {
 		var u unit
 		u, c = nextUnit(m, c)
 		pace.pause(ctx, done)
@@ -376,22 +362,22 @@ const (
 
 // viewOf maps the newest part of a layer's log. It returns nil if that is not possible, or does not pay: few extents
 // are left, or most of the log was overwritten.
-func (e *Engine) viewOf(l *layer) *logfile.View {
-	if l.ext.count < minViewExtents || l.ext.bytes < (l.end-l.start)/8 {
+func (e *Engine) viewOf(l *extent.Layer) *logfile.View {
+	if l.Extents.Count < minViewExtents || l.Extents.Bytes < (l.End-l.Start)/8 {
 		return nil
 	}
-	view, err := e.chain.View(l.log.name, max(l.start, l.end-maxView), l.end)
+	view, err := e.chain.View(l.Log.Name, max(l.Start, l.End-maxView), l.End)
 	if err != nil {
 		return nil
 	}
 	return view
 }
 
-func (e *Engine) writeUnit(l *layer, u unit, view *logfile.View, buf []byte) error {
+func (e *Engine) writeUnit(l *extent.Layer, u unit, view *logfile.View, buf []byte) error {
 	c := u.at
 	for range u.runs {
 		var r run
-		r, c = nextRun(&l.ext, c)
+		r, c = nextRun(&l.Extents, c)
 		if err := e.writeRun(l, r, view, buf); err != nil {
 			return err
 		}
@@ -407,37 +393,37 @@ func (e *Engine) waitUnit(u unit) error {
 	if err := e.disk.WaitWriteOut(u.off, u.end-u.off); err != nil {
 		return err
 	}
-	e.idx.addWrittenBack(u.extents)
+	e.idx.AddWrittenBack(u.extents)
 	return nil
 }
 
 // nextRun returns the run that starts at c and the place behind it.
-func nextRun(m *extentMap, c cursor) (run, cursor) {
-	x := m.at(c)
-	r := run{at: c, n: 1, off: x.off, len: x.len, kind: x.kind}
-	c = m.next(c)
-	for y := m.at(c); y != nil && y.off == r.off+r.len; y = m.at(c) {
-		if x.data() != y.data() || (!x.data() && y.kind != x.kind) || (x.data() && r.len+y.len > maxRun) {
+func nextRun(m *extent.Map, c extent.Cursor) (run, extent.Cursor) {
+	x := m.At(c)
+	r := run{at: c, n: 1, off: x.Off, len: x.Len, kind: x.Kind}
+	c = m.Next(c)
+	for y := m.At(c); y != nil && y.Off == r.off+r.len; y = m.At(c) {
+		if x.HasData() != y.HasData() || (!x.HasData() && y.Kind != x.Kind) || (x.HasData() && r.len+y.Len > maxRun) {
 			break
 		}
 		r.n++
-		r.len += y.len
-		c = m.next(c)
+		r.len += y.Len
+		c = m.Next(c)
 	}
 	return r, c
 }
 
-func (e *Engine) writeRun(l *layer, r run, view *logfile.View, buf []byte) error {
-	data := r.kind == kindLog || r.kind == kindPacked
+func (e *Engine) writeRun(l *extent.Layer, r run, view *logfile.View, buf []byte) error {
+	data := r.kind == extent.Plain || r.kind == extent.Packed
 	if data {
 		buf = buf[:r.len]
 		c := r.at
 		for range r.n {
-			x := l.ext.at(c)
-			if err := e.readLogged(buf[x.off-r.off:x.end()-r.off], l.log.name, view, x); err != nil {
+			x := l.Extents.At(c)
+			if err := e.reader.Logs.Read(e.ctx, buf[x.Off-r.off:x.End()-r.off], l.Log.Name, view, x); err != nil {
 				return fmt.Errorf("writeback: %w", err)
 			}
-			c = l.ext.next(c)
+			c = l.Extents.Next(c)
 		}
 	}
 	e.guard.beginWriteback(r.off, r.len)
@@ -446,13 +432,13 @@ func (e *Engine) writeRun(l *layer, r run, view *logfile.View, buf []byte) error
 	switch {
 	case data:
 		_, err = e.disk.WriteAt(buf, r.off)
-		e.counters.wbBytes.Add(r.len)
+		e.rep.Counters.WritebackBytes.Add(r.len)
 	default:
-		err = e.disk.zero(e.ctx, r.off, r.len, r.kind == kindDiscard, func(int64) error {
+		err = e.disk.zero(e.ctx, r.off, r.len, r.kind == extent.Discard, func(int64) error {
 			e.sync.yieldToClientSync(e.ctx, maxClientSyncYield)
 			return nil
 		})
 	}
-	e.counters.wbOps.Add(1)
+	e.rep.Counters.WritebackOps.Add(1)
 	return err
 }

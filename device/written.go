@@ -16,6 +16,7 @@ import (
 	"strings"
 	"syscall"
 
+	"mars/device/internal/wait"
 	"mars/internal/vfs"
 	"mars/logfile"
 )
@@ -36,7 +37,7 @@ type RegionTracker struct {
 	fs   vfs.FS
 	path string
 
-	mu            chanMutex     // also held while the file is written
+	mu            wait.Mutex    // also held while the file is written
 	table         *writtenTable // content of the file
 	invalidReason error         // why nothing is known; nil: table is valid
 	mustDelete    bool          // nothing is known, and the file still exists

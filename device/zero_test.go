@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/device/internal/extent"
 	"mars/device/nbd"
 	"mars/internal/nbdclient"
 	"mars/internal/nbdproto"
@@ -56,7 +57,7 @@ func TestTrimWritesOnlyOverData(t *testing.T) {
 	}
 	_, err = d.ReadAt(data, 20<<20)
 	must(t, err)
-	if !allZero(data) {
+	if !extent.AllZero(data) {
 		t.Error("the range has data after Discard")
 	}
 }
@@ -202,7 +203,7 @@ func TestTrimIsOfferedIfDiskFrees(t *testing.T) {
 		must(t, e.WriteBack(ctx))
 		_, err = e.disk.ReadAt(p, 4096)
 		must(t, err)
-		if !allZero(p) {
+		if !extent.AllZero(p) {
 			t.Errorf("%s: the disk has data after the TRIM", dev)
 		}
 		c.Close()

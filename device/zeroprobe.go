@@ -13,6 +13,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"mars/device/internal/report"
 )
 
 // probeZeroing finds out how the disk can make ranges read as zeroes.
@@ -109,7 +111,7 @@ func thinPool(dev uint64) (pool uint64, zeroes bool) {
 // detectFullPool turns an error of the disk into ENOSPC if the thin pool is full: the page cache reports only an I/O
 // error.
 func (d *Disk) detectFullPool(err error) error {
-	if err == nil || noSpace(err) || d.pool == 0 {
+	if err == nil || report.NoSpace(err) || d.pool == 0 {
 		return err
 	}
 	_, args, stErr := dmTarget(d.pool, 0) // ID USED/ALL of the metadata, USED/ALL of the data, ...

@@ -39,7 +39,7 @@ func KillAt(step string) {
 			New: "	logfile.KillAt(\"finished\")\n	ref, err := e.createLog(name)\n	if err != nil {\n		return fmt.Errorf(\"%s: %w\", op, err)\n	}\n	logfile.KillAt(\"created\")\n	e.logMu.Lock()\n"},
 		{File: "device/logging.go", Old: "	err = old.Close() // everything", New: `	logfile.KillAt("switched")
 	for os.Getenv("KILL_AT") == "written" {
-		if ref.writer.Load().End() > 0 {
+		if ref.Writer.Load().End() > 0 {
 			logfile.KillAt("written")
 		}
 	}

@@ -1,4 +1,4 @@
-package device
+package extent
 
 import (
 	"math/rand/v2"
@@ -10,14 +10,14 @@ import (
 // flat is the model of an extentMap: for each byte of the device its position in the log plus 1, or 0.
 type flat []int64
 
-func (f flat) insert(x extent) {
-	for i := range x.len {
-		f[x.off+i] = x.pos + i + 1
+func (f flat) insert(x Extent) {
+	for i := range x.Len {
+		f[x.Off+i] = x.Pos + i + 1
 	}
 }
 
 // check compares m with its model want and checks the invariants of the tree.
-func (m *extentMap) check(t *testing.T, want flat) {
+func (m *Map) check(t *testing.T, want flat) {
 	t.Helper()
 	got := make(flat, len(want))
 	count, bytes, last := 0, int64(0), int64(0)
@@ -28,23 +28,23 @@ func (m *extentMap) check(t *testing.T, want flat) {
 		if l.n == 0 {
 			t.Fatalf("leaf %d is empty", li)
 		}
-		if m.first[li] != l.e[0].off {
-			t.Fatalf("leaf %d starts at %d, its key is %d", li, l.e[0].off, m.first[li])
+		if m.first[li] != l.e[0].Off {
+			t.Fatalf("leaf %d starts at %d, its key is %d", li, l.e[0].Off, m.first[li])
 		}
 		for _, x := range l.e[:l.n] {
-			if x.off < last || x.len <= 0 {
+			if x.Off < last || x.Len <= 0 {
 				t.Fatalf("extent %+v after end %d", x, last)
 			}
-			last = x.end()
+			last = x.End()
 			count++
-			if x.data() {
-				bytes += x.len
+			if x.HasData() {
+				bytes += x.Len
 			}
 			got.insert(x)
 		}
 	}
-	if count != m.count || bytes != m.bytes {
-		t.Fatalf("counted %d extents, %d bytes; the map has %d, %d", count, bytes, m.count, m.bytes)
+	if count != m.Count || bytes != m.Bytes {
+		t.Fatalf("counted %d extents, %d bytes; the map has %d, %d", count, bytes, m.Count, m.Bytes)
 	}
 	for i := range want {
 		if got[i] != want[i] {
@@ -52,7 +52,7 @@ func (m *extentMap) check(t *testing.T, want flat) {
 		}
 	}
 	for off := range int64(len(want)) {
-		x := m.at(m.seek(off))
+		x := m.At(m.seek(off))
 		for i := off; ; i++ { // the first extent that ends after off
 			if i == int64(len(want)) {
 				if x != nil {
@@ -61,7 +61,7 @@ func (m *extentMap) check(t *testing.T, want flat) {
 				break
 			}
 			if want[i] != 0 {
-				if x == nil || x.end() <= off || x.off > i {
+				if x == nil || x.End() <= off || x.Off > i {
 					t.Fatalf("seek %d found %+v, but byte %d is mapped", off, x, i)
 				}
 				break
@@ -76,7 +76,7 @@ func TestExtentMap(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, uint64(round)))
 		size := int64(300 + r.IntN(3000))
 		longest := 1 + r.Int64N(1+size/int64(1+r.IntN(40)))
-		var m extentMap
+		var m Map
 		want := make(flat, size)
 		pos := int64(0)
 		for i := range 1200 {
@@ -87,8 +87,8 @@ func TestExtentMap(t *testing.T) {
 			case 2: // descending
 				off = size - 1 - int64(i)*2%size
 			}
-			x := extent{off: off, len: min(1+r.Int64N(longest), size-off), pos: pos}
-			pos += x.len + 84
+			x := Extent{Off: off, Len: min(1+r.Int64N(longest), size-off), Pos: pos}
+			pos += x.Len + 84
 			m.insert(x)
 			want.insert(x)
 			if i%250 == 0 || i == 1199 {
@@ -110,12 +110,12 @@ func TestExtentMapMemory(t *testing.T) {
 		"inside out": func(i int) int64 { return n + int64(i)*int64(1-i%2*2) },
 	}
 	for name, at := range orders {
-		var m extentMap
+		var m Map
 		for i := range n {
-			m.insert(extent{off: at(i) * 8192, len: 4096})
+			m.insert(Extent{Off: at(i) * 8192, Len: 4096})
 		}
-		if per := len(m.leaf) * (4096 + 16) / m.count; per > 72 {
-			t.Errorf("%s: %d bytes per extent, want at most 72 (%d leaves for %d extents)", name, per, len(m.leaf), m.count)
+		if per := len(m.leaf) * (4096 + 16) / m.Count; per > 72 {
+			t.Errorf("%s: %d bytes per extent, want at most 72 (%d leaves for %d extents)", name, per, len(m.leaf), m.Count)
 		}
 	}
 }
@@ -124,10 +124,10 @@ func FuzzExtentMap(f *testing.F) {
 	f.Add([]byte{0, 10, 5, 2, 3, 200, 9, 1})
 	f.Add([]byte{10, 20, 15, 5, 0, 255})
 	f.Fuzz(func(t *testing.T, p []byte) {
-		var m extentMap
+		var m Map
 		want := make(flat, 512)
 		for i := 0; i+1 < len(p); i += 2 {
-			x := extent{off: int64(p[i]) * 2, len: 1 + int64(p[i+1])%int64(512-int(p[i])*2), pos: int64(i) * 1000}
+			x := Extent{Off: int64(p[i]) * 2, Len: 1 + int64(p[i+1])%int64(512-int(p[i])*2), Pos: int64(i) * 1000}
 			m.insert(x)
 			want.insert(x)
 		}
@@ -137,10 +137,10 @@ func FuzzExtentMap(f *testing.F) {
 
 // cutFront moves the log position or the offset in the packed data, as the kind of the extent requires.
 func TestExtentCut(t *testing.T) {
-	for _, c := range []struct{ in, want extent }{
-		{extent{off: 0, len: 100, pos: 1000}, extent{off: 40, len: 60, pos: 1040}},
-		{extent{off: 0, len: 100, pos: 1000, kind: kindPacked, skip: 5}, extent{off: 40, len: 60, pos: 1000, kind: kindPacked, skip: 45}},
-		{extent{off: 0, len: 100, pos: 1000, kind: kindDiscard}, extent{off: 40, len: 60, pos: 1000, kind: kindDiscard}},
+	for _, c := range []struct{ in, want Extent }{
+		{Extent{Off: 0, Len: 100, Pos: 1000}, Extent{Off: 40, Len: 60, Pos: 1040}},
+		{Extent{Off: 0, Len: 100, Pos: 1000, Kind: Packed, skip: 5}, Extent{Off: 40, Len: 60, Pos: 1000, Kind: Packed, skip: 45}},
+		{Extent{Off: 0, Len: 100, Pos: 1000, Kind: Discard}, Extent{Off: 40, Len: 60, Pos: 1000, Kind: Discard}},
 	} {
 		x := c.in
 		if x.cutFront(40); x != c.want {

@@ -1,0 +1,66 @@
+package extent
+
+// Lookup appends the pieces of [off, end) to dst, in order.
+func (x *Index) Lookup(dst []Piece, off, end int64) []Piece {
+	x.mu.RLock()
+	dst = x.lookupFrom(dst, len(x.list)-1, off, end)
+	x.mu.RUnlock()
+	return dst
+}
+
+// lookupFrom is Lookup in layer li and the older ones.
+func (x *Index) lookupFrom(dst []Piece, li int, off, end int64) []Piece {
+	for ; li >= 0; li-- {
+		l := x.list[li]
+		c := l.Extents.seek(off)
+		e := l.Extents.At(c)
+		if e == nil || e.Off >= end {
+			continue
+		}
+		for e != nil && e.Off < end {
+			p := Piece{*e, l.Log}
+			if p.Off < off {
+				p.cutFront(off)
+			}
+			if p.Off > off {
+				dst = x.lookupFrom(dst, li-1, off, p.Off)
+			}
+			p.Len = min(p.Len, end-p.Off)
+			dst = append(dst, p)
+			off = p.End()
+			c = l.Extents.Next(c)
+			e = l.Extents.At(c)
+		}
+		if off >= end {
+			return dst
+		}
+	}
+	if n := len(dst); n > 0 && dst[n-1].Log == nil && dst[n-1].End() == off {
+		dst[n-1].Len += end - off
+		return dst
+	}
+	return append(dst, Piece{Extent: Extent{Off: off, Len: end - off}})
+}
+
+// First is the first piece of [off, end). For a long range it is better than Lookup: it allocates no memory, and holds
+// the lock only for a short time.
+func (x *Index) First(off, end int64) Piece {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	for li := len(x.list) - 1; li >= 0; li-- {
+		l := x.list[li]
+		e := l.Extents.At(l.Extents.seek(off))
+		if e == nil || e.Off >= end {
+			continue
+		}
+		if e.Off > off {
+			end = e.Off // an older layer may have a piece before it
+			continue
+		}
+		p := Piece{*e, l.Log}
+		p.cutFront(off)
+		p.Len = min(p.Len, end-off)
+		return p
+	}
+	return Piece{Extent: Extent{Off: off, Len: end - off}}
+}

@@ -1,0 +1,160 @@
+package extent
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"mars/logfile"
+)
+
+// Reader reads the state of a device at the end of an Index.
+type Reader struct {
+	Index *Index
+	Logs  Logs
+	Base  io.ReaderAt // the disk: the state at the start of the index; it fills the buffer or fails
+}
+
+// ReadAt fills p from the logs, and from the disk where the index has nothing. Pieces on the disk stay valid, because the
+// disk only gets newer. But writeback may move a piece from the log to the disk, and its log may be removed: then the
+// read starts again.
+func (r *Reader) ReadAt(ctx context.Context, p []byte, off int64) error {
+	var arr [8]Piece
+	for {
+		moved := false
+		for _, pc := range r.Index.Lookup(arr[:0], off, off+int64(len(p))) {
+			err := r.ReadPiece(ctx, p[pc.Off-off:pc.End()-off], &pc)
+			if err == nil {
+				continue
+			}
+			if pc.Log == nil || r.stillIndexed(&pc) {
+				return err
+			}
+			moved = true
+			break
+		}
+		if !moved {
+			return nil
+		}
+	}
+}
+
+// stillIndexed reports whether the index still has the piece in the same place.
+func (r *Reader) stillIndexed(pc *Piece) bool {
+	var arr [8]Piece
+	now := r.Index.Lookup(arr[:0], pc.Off, pc.End())
+	return len(now) == 1 && now[0] == *pc
+}
+
+// ReadPiece fills p with the content of a piece.
+func (r *Reader) ReadPiece(ctx context.Context, p []byte, pc *Piece) error {
+	if pc.Log == nil {
+		_, err := r.Base.ReadAt(p, pc.Off)
+		return err
+	}
+	return r.Logs.Read(ctx, p, pc.Log.Name, nil, &pc.Extent)
+}
+
+// Logs reads records, and the content of extents, from the logs of a device.
+type Logs struct {
+	Chain *logfile.Chain
+	Mode  logfile.Mode // how strictly records are read
+}
+
+// Read fills p with the content of an extent of log. It reads through view if that is not nil.
+func (s Logs) Read(ctx context.Context, p []byte, log logfile.Name, view *logfile.View, x *Extent) error {
+	switch x.Kind {
+	case Plain:
+		n, err := s.readPayload(p, log, view, x.Pos)
+		zeroes := n == len(p) && bytes.Equal(p[:min(len(p), 8)], make([]byte, min(len(p), 8)))
+		if n < len(p) && s.Chain.Truncated(log) || zeroes && s.Chain.Lost(log, x.Pos) {
+			return fmt.Errorf("read %s at %d: %w", log, x.Pos, logfile.ErrTruncated)
+		}
+		if n < len(p) {
+			return fmt.Errorf("read %s at %d, length %d: got %d bytes: %w", log, x.Pos, len(p), n, err)
+		}
+	case Packed:
+		r, err := s.Chain.NewReader(log, logfile.ReaderOptions{Mode: s.Mode, Start: x.Pos, End: -1})
+		if err != nil {
+			return fmt.Errorf("read %s at %d: %w", log, x.Pos, err)
+		}
+		defer r.Close()
+		rec, err := r.Next(ctx)
+		if err != nil {
+			return err
+		}
+		if copy(p, rec.Data[min(int(x.skip), len(rec.Data)):]) < len(p) {
+			return fmt.Errorf("read %s at %d: the compressed record has changed", log, x.Pos)
+		}
+	default:
+		clear(p)
+	}
+	return nil
+}
+
+func (s Logs) readPayload(p []byte, log logfile.Name, view *logfile.View, off int64) (int, error) {
+	if view != nil && view.Read(p, off) {
+		return len(p), nil
+	}
+	return s.Chain.ReadAt(log, p, off)
+}
+
+// Scan calls f for the records [from, to) of a log of a device of size bytes.
+func (s Logs) Scan(ctx context.Context, log logfile.Name, from, to, size int64, f func(*logfile.Record) error) error {
+	if from >= to {
+		return nil
+	}
+	r, err := s.Chain.NewReader(log, logfile.ReaderOptions{Mode: s.Mode, Start: from, End: to, MaxPos: size})
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	for {
+		rec, err := r.Next(ctx)
+		if err == nil {
+			err = f(rec)
+		}
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// Fill adds the records from the end of x up to end, for a device of size bytes. successor returns the log that
+// follows another one, zero if there is none.
+func (s Logs) Fill(ctx context.Context, x *Index, end logfile.Position, size int64, successor func(logfile.Name) (logfile.Name, error)) error {
+	for {
+		cur := x.End()
+		to := end.Offset
+		if cur.Log != end.Log {
+			n, err := s.Chain.Size(cur.Log)
+			if err != nil {
+				return err
+			}
+			to = n
+		}
+		err := s.Scan(ctx, cur.Log, cur.Offset, to, size, func(rec *logfile.Record) error {
+			ext, err := FromRecord(rec, cur.Log)
+			if err == nil {
+				err = ext.CheckWithin(size, rec, cur.Log)
+			}
+			if err == nil {
+				x.Add(ext, rec.End())
+			}
+			return err
+		})
+		if err != nil || cur.Log == end.Log {
+			return err
+		}
+		next, err := successor(cur.Log)
+		if err != nil || next.IsZero() {
+			return errors.Join(err, fmt.Errorf("nothing follows %v", cur.Log))
+		}
+		x.BeginLog(&Log{Name: next})
+	}
+}

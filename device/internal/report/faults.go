@@ -1,0 +1,90 @@
+package report
+
+import (
+	"sync/atomic"
+	"time"
+
+	"mars/logfile"
+)
+
+// NoteFault records an error of the disk for Status.LastFault. A lack of space does not count: it is over when there is
+// space again.
+func (r *Reporter) NoteFault(err error) {
+	if !NoSpace(err) {
+		r.lastFault.Store(&DiskFault{err, time.Now()})
+	}
+}
+
+// readFailure is an error that a client or a full sync got. It is kept until the same operation works again or
+// readErrorAge has passed.
+type readFailure struct {
+	err error
+	at  time.Time
+}
+
+// readErrorAge is how long the Status shows a failed read if no other read follows.
+const readErrorAge = time.Minute
+
+// DiskFault is an error of the disk.
+type DiskFault struct {
+	Err error
+	At  time.Time
+}
+
+// ReadFailed reports an error of the disk that otherwise only a client would see.
+func (r *Reporter) ReadFailed(disk string, pos logfile.Position, err error) {
+	if r.noteError(&r.readErr, err) {
+		return
+	}
+	r.Log.Error("a client's read failed", "disk", disk, "error", err)
+	r.Event(EventDiskError, pos, err)
+	r.Notify()
+}
+
+// noteError stores err as the last error of its kind. again: there already was one.
+func (r *Reporter) noteError(last *atomic.Pointer[readFailure], err error) (again bool) {
+	r.NoteFault(err)
+	was := last.Swap(&readFailure{err, time.Now()})
+	if was == nil || time.Since(was.at) > time.Second {
+		time.AfterFunc(readErrorAge+2*time.Second, r.Notify) // then it is too old to be shown
+	}
+	return was != nil
+}
+
+// ForgetReadErrors removes read errors of the disk from the Status, because the operator has confirmed them. The next
+// error is shown again.
+func (r *Reporter) ForgetReadErrors() {
+	r.readErr.Store(nil)
+	r.syncErr.Store(nil)
+	r.Notify()
+}
+
+// LastReadError is the error of the last read of a client or the last step of a full sync, nil if both worked.
+func (r *Reporter) LastReadError() error {
+	for _, last := range []*atomic.Pointer[readFailure]{&r.readErr, &r.syncErr} {
+		if f := last.Load(); f != nil && time.Since(f.at) < readErrorAge {
+			return f.err
+		}
+	}
+	return nil
+}
+
+// ReadWorked ends the error of ReadFailed.
+func (r *Reporter) ReadWorked(disk string) {
+	if r.readErr.Load() != nil && r.readErr.Swap(nil) != nil {
+		r.Log.Warn("reads work again", "disk", disk)
+		r.Notify()
+	}
+}
+
+// SyncFailed reports an error of the disk in a step of a full sync.
+func (r *Reporter) SyncFailed(err error) {
+	r.noteError(&r.syncErr, err)
+	r.Notify()
+}
+
+// SyncWorked ends the error of SyncFailed.
+func (r *Reporter) SyncWorked() { r.syncErr.Store(nil) }
+
+// LastFault is the last error of the disk, even if the disk has worked since; nil: none.
+func (r *Reporter) LastFault() *DiskFault { return r.lastFault.Load() }
