@@ -13,66 +13,6 @@ import (
 	"mars/logfile"
 )
 
-// TestDirtyBitmap compares a DirtyBitmap with a model that has one entry for each byte of the device.
-func TestDirtyBitmap(t *testing.T) {
-	const granule = 512 // the model has an entry for each byte
-	r := rand.New(rand.NewPCG(7, 7))
-	for range 200 {
-		size := 1 + r.Int64N(40*granule)
-		m, model := NewDirtyBitmap(size, granule), make([]bool, size)
-		for range r.IntN(8) {
-			off, n := r.Int64N(size+granule), r.Int64N(3*granule)
-			m.Add(off, n)
-			for g := off / granule; n > 0 && g <= (off+n-1)/granule && off < size; g++ {
-				for i := g * granule; i < min((g+1)*granule, size); i++ {
-					model[i] = true
-				}
-			}
-		}
-		back, err := DecodeDirtyBitmap(size, granule, m.Encode())
-		must(t, err)
-		var want int64
-		for _, b := range model {
-			if b {
-				want++
-			}
-		}
-		if back.Bytes() != want || int64(len(m.Encode())) != DirtyBitmapLen(size, granule) {
-			t.Fatalf("size %d: %d bytes are marked, want %d", size, back.Bytes(), want)
-		}
-		for range 50 {
-			off := r.Int64N(size)
-			end := off + 1 + r.Int64N(size-off)
-			first := off
-			for first < end && !model[first] {
-				first++
-			}
-			last := end
-			for last > off && !model[last-1] {
-				last--
-			}
-			if got := back.next(off, end); got != first {
-				t.Fatalf("next(%d, %d) of %d = %d, want %d", off, end, size, got, first)
-			}
-			if got := back.last(off, end); got != last {
-				t.Fatalf("last(%d, %d) of %d = %d, want %d", off, end, size, got, last)
-			}
-		}
-	}
-	if _, err := DecodeDirtyBitmap(1<<20, 0, make([]byte, 3)); err == nil {
-		t.Error("a bitmap of the wrong length was decoded without an error")
-	}
-	if n := DirtyBitmapLen(1<<50, 0); n > 4<<20 {
-		t.Errorf("the bitmap of 1 PiB has %d bytes, want at most 4 MiB", n)
-	}
-	if m := NewDirtyBitmap(1<<20, 0); m.next(1<<20, 3<<20) != 1<<20 || m.last(1<<20, 3<<20) != 3<<20 {
-		t.Error("the range behind the size of the bitmap does not count as changed")
-	}
-	if err := NewDirtyBitmap(1<<20, 0).Union(NewDirtyBitmap(2<<20, 0)); err == nil {
-		t.Error("bitmaps of different device sizes were united without an error")
-	}
-}
-
 // forkedPair returns a primary and a replica that share log 1 up to fork. Since then each has written for itself: the
 // replica on in log 1, the primary in log 2 and to other places.
 func forkedPair(t *testing.T) (primary, replica *world, fork logfile.Position) {
@@ -239,42 +179,5 @@ func TestSyncRaceIncremental(t *testing.T) {
 	must(t, diff(model, p.content()))
 	if end.Log != name(3, "a") || end.Offset == 0 {
 		t.Errorf("the sync ends at %v, want a position in log 3 behind its start", end)
-	}
-}
-
-// bypassWrites keeps one bitmap, however often the primary enters emergency mode. It has all writes since the first
-// gap, and reports that it does not know those of earlier gaps or of another device size.
-func TestBypassWrites(t *testing.T) {
-	const granule = DefaultGranule
-	var d bypassWrites
-	asked := func(size int64, after int) (int64, bool) {
-		m := NewDirtyBitmap(size, 0)
-		known := d.addTo(m, after)
-		return m.Bytes(), known
-	}
-	d.add(0, 512)
-	if _, known := asked(1<<20, 1); known {
-		t.Error("writes are known before the first gap")
-	}
-	for i := range 5 {
-		d.start(20+11*i, 1<<20, 0)
-		d.add(int64(i)*granule, 512)
-	}
-	for after, want := range map[int]bool{9: false, 19: false, 20: true, 64: true} {
-		if n, known := asked(1<<20, after); known != want || known && n != 5*granule {
-			t.Errorf("gaps since log %d: %d bytes marked, known: %v; want known: %v", after, n, known, want)
-		}
-	}
-	if _, known := asked(2<<20, 64); known {
-		t.Error("writes are known after the device has grown")
-	}
-	d.add(1<<20, 512)
-	d.start(90, 2<<20, 0)
-	d.add(1<<20, 512)
-	if n, known := asked(2<<20, 90); !known || n != granule {
-		t.Errorf("after the device has grown: %d bytes marked, known: %v; want one granule", n, known)
-	}
-	if _, known := asked(2<<20, 64); known {
-		t.Error("writes from before the device grew are known for the new size")
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"mars/device/internal/extent"
 	"mars/logfile"
 )
 
@@ -91,12 +92,12 @@ func (e *Engine) Received(member string, pos logfile.Position) error {
 		return fmt.Errorf("resource %s: %s reports %v: %w: not a log of %s", e.cfg.Resource, member, pos, syscall.EINVAL, e.cfg.Host)
 	}
 	end := e.idx.End()
-	if after(pos, end) {
+	if extent.After(pos, end) {
 		return fmt.Errorf("resource %s: %s reports %v: %w: the log ends at %v", e.cfg.Resource, member, pos, syscall.EINVAL, end)
 	}
 	f := &e.confirm
 	f.mu.Lock()
-	if !after(pos, f.received[member]) {
+	if !extent.After(pos, f.received[member]) {
 		f.mu.Unlock()
 		return nil
 	}
@@ -144,7 +145,7 @@ func (f *replicaAckWaiter) begin(pos logfile.Position) {
 // updateUnreplicatedSince sets or clears the time since which members lack confirmed writes. It reports whether that
 // has changed. mu is held.
 func (f *replicaAckWaiter) updateUnreplicatedSince() bool {
-	behind := f.cfg.Members > 0 && (f.degraded || after(f.answered, f.replicated))
+	behind := f.cfg.Members > 0 && (f.degraded || extent.After(f.answered, f.replicated))
 	if behind != f.unreplicatedSince.IsZero() {
 		return false
 	}
@@ -168,7 +169,7 @@ func (e *Engine) answerWhenReplicated(done []func(error), err error) {
 	switch {
 	case f.closed != nil:
 		err = f.closed
-	case f.cfg.Members == 0, f.degraded, !after(pos, f.replicated):
+	case f.cfg.Members == 0, f.degraded, !extent.After(pos, f.replicated):
 		f.answered = pos
 	default:
 		f.queue = append(f.queue, unconfirmed{pos, time.Now(), append([]func(error){}, done...)})
@@ -194,11 +195,11 @@ func (f *replicaAckWaiter) updateReplicated() {
 	for _, p := range f.received {
 		n := 0
 		for _, q := range f.received {
-			if !after(p, q) {
+			if !extent.After(p, q) {
 				n++
 			}
 		}
-		if n >= f.cfg.Members && after(p, f.replicated) {
+		if n >= f.cfg.Members && extent.After(p, f.replicated) {
 			f.replicated = p
 		}
 	}
@@ -207,7 +208,7 @@ func (f *replicaAckWaiter) updateReplicated() {
 // takeReady removes the requests that can be answered from the queue. mu is held.
 func (f *replicaAckWaiter) takeReady() (ready []func(error)) {
 	n := 0
-	for ; n < len(f.queue) && (f.cfg.Members == 0 || f.degraded || !after(f.queue[n].pos, f.replicated)); n++ {
+	for ; n < len(f.queue) && (f.cfg.Members == 0 || f.degraded || !extent.After(f.queue[n].pos, f.replicated)); n++ {
 		ready = append(ready, f.queue[n].done...)
 		f.answered = f.queue[n].pos
 	}
@@ -221,10 +222,10 @@ func (f *replicaAckWaiter) takeReady() (ready []func(error)) {
 // endDegraded ends the degraded state when enough members have received goal within cfg.Patience: only then the next
 // FLUSH will not time out again. It reports whether the state has ended. mu is held.
 func (f *replicaAckWaiter) endDegraded(end logfile.Position) bool {
-	if !f.degraded || after(f.goal, f.replicated) {
+	if !f.degraded || extent.After(f.goal, f.replicated) {
 		return false
 	}
-	if caughtUp := time.Since(f.goalAt) <= f.cfg.Patience || !after(end, f.replicated); !caughtUp {
+	if caughtUp := time.Since(f.goalAt) <= f.cfg.Patience || !extent.After(end, f.replicated); !caughtUp {
 		f.goal, f.goalAt = end, time.Now()
 		return false
 	}
@@ -282,7 +283,7 @@ func (f *replicaAckWaiter) status() ConfirmStatus {
 	if len(f.queue) > 0 {
 		s.Oldest = f.queue[0].at
 		for m, pos := range f.received {
-			if !after(f.queue[0].pos, pos) {
+			if !extent.After(f.queue[0].pos, pos) {
 				s.Have = append(s.Have, m)
 			}
 		}

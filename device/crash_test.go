@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/device/internal/disk"
 	"mars/device/nbd"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
@@ -108,7 +109,7 @@ func crashRun(t testing.TB, seed uint64, m *mutant, cuts, ops int) ([]snapshot, 
 		case n < 19:
 			w.rotate()
 		default:
-			w.e.wb.force()()
+			w.e.wb.Force()()
 		}
 	}
 	w.fs.OnOp(nil)
@@ -123,15 +124,15 @@ func crashRun(t testing.TB, seed uint64, m *mutant, cuts, ops int) ([]snapshot, 
 func checkRegions(s snapshot, base []byte) error {
 	pos, _ := s.jour.get()
 	m := NewDirtyBitmap(crashSize, 512)
-	if err := ReadRegionTracker(s.fs, writtenPath, crashSize, pos.Log).addSince(inLog, 1, m); err != nil {
+	if err := disk.AddSince(ReadRegionTracker(s.fs, writtenPath, crashSize, pos.Log), disk.InLog, 1, m); err != nil {
 		return err
 	}
-	disk, err := s.fs.ReadFile(diskPath)
+	image, err := s.fs.ReadFile(diskPath)
 	if err != nil {
 		return err
 	}
-	for off := range disk {
-		if disk[off] != base[off] && m.next(int64(off), crashSize) != int64(off) {
+	for off := range image {
+		if image[off] != base[off] && disk.NextMarked(m, int64(off), crashSize) != int64(off) {
 			return fmt.Errorf("the disk has changed at %d, which the RegionTracker does not mark", off)
 		}
 	}

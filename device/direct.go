@@ -12,7 +12,7 @@ import (
 
 	"mars/device/internal/extent"
 	"mars/device/internal/report"
-	"mars/device/nbd"
+	"mars/device/internal/request"
 	"mars/logfile"
 )
 
@@ -102,11 +102,9 @@ func (e *Engine) StartBypass(ctx context.Context, name logfile.Name, announce fu
 	if err := e.waitWrittenBack(ctx, false); err != nil { // moves the position to the start of name
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	if err := errors.Join(e.cfg.Written.beginLogGap(name.Seq), e.cfg.Evidence.Discard()); err != nil {
+	if err := e.diskWriter.BeginBypass(left, name.Seq, e.cfg.FullSync.Fine); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	e.endHold(ErrDirect)
-	e.bypassWrites.start(left, e.Size(), e.cfg.FullSync.Fine)
 	e.bypass.open(e.disk.Epoch())
 	e.log.Warn("emergency mode: writes go to the disk without a log", "next", name.String())
 	e.setMode(Bypassing)
@@ -127,10 +125,10 @@ func (e *Engine) shrinkBacklog(ctx context.Context) error {
 			return nil
 		}
 		end := e.idx.End()
-		done := e.wb.force()
+		done := e.wb.Force()
 		err := e.rep.Await(ctx, func() (bool, error) {
-			at, _ := e.position()
-			return e.failed.Load() != nil || !after(end, at), nil
+			at, _ := e.wb.Position()
+			return e.failed.Load() != nil || !extent.After(end, at), nil
 		})
 		done()
 		if err != nil {
@@ -202,11 +200,7 @@ func (e *Engine) stopBypass() error {
 
 // persistBypassWrites stores which regions were written in emergency mode. Until then they count as unknown.
 func (e *Engine) persistBypassWrites() {
-	past := e.bypassWrites.marked()
-	if past == nil {
-		return
-	}
-	if err := e.cfg.Written.endLogGap(e.idx.End().Log.Seq, past.ranges()); err != nil {
+	if err := e.diskWriter.EndBypass(e.idx.End().Log.Seq); err != nil {
 		e.log.Warn("cannot record the writes of emergency mode, so the next sync may compare everything", "error", err)
 	}
 }
@@ -262,7 +256,7 @@ func (e *Engine) bypassError(err error) error {
 }
 
 // submitBypass executes ops on the disk. It returns those that are left when emergency mode is off, or ends meanwhile.
-func (e *Engine) submitBypass(ops []nbd.Op) (left []nbd.Op, err error) {
+func (e *Engine) submitBypass(ops []request.Op) (left []request.Op, err error) {
 	d := &e.bypass
 	d.mu.RLock()
 	defer d.mu.RUnlock()
@@ -275,7 +269,7 @@ func (e *Engine) submitBypass(ops []nbd.Op) (left []nbd.Op, err error) {
 		if err := e.checkRange(op.Off, op.Len); err != nil {
 			return nil, err
 		}
-		if op.Kind == nbd.OpWrite && int64(len(op.Data)) != op.Len {
+		if op.Kind == request.OpWrite && int64(len(op.Data)) != op.Len {
 			return nil, fmt.Errorf("%w: write of %d bytes carries %d", syscall.EINVAL, op.Len, len(op.Data))
 		}
 	}
@@ -305,43 +299,35 @@ func (e *Engine) submitBypass(ops []nbd.Op) (left []nbd.Op, err error) {
 // applyBypass executes op on the disk, up to at. It fails with errLogSuspended if emergency mode ends before the end of
 // op: a long TRIM lets that happen between its steps, so that writes need not wait for it. bypass.mu is held for
 // reading.
-func (e *Engine) applyBypass(op *nbd.Op) (at int64, err error) {
-	d, end := &e.bypass, op.Off+op.Len
-	begin := func(next int64) error {
-		at = next
-		if op.Current != nil { // after a wait: the client may have sent op again
-			if err := op.Current(); err != nil {
-				return err
-			}
+func (e *Engine) applyBypass(op *request.Op) (at int64, err error) {
+	d, at := &e.bypass, op.Off
+	current := func() error {
+		if op.Current == nil {
+			return nil
 		}
-		e.bypassWrites.add(at, end-at) // before the write, which may fail half way
-		return nil
+		return op.Current() // after a wait: the client may have sent op again
 	}
-	if err := begin(op.Off); err != nil {
+	if err := current(); err != nil {
 		return at, err
 	}
 	var stop error
-	if op.Kind == nbd.OpWrite {
-		_, err = e.disk.WriteAt(op.Data, op.Off)
-	} else {
-		err = e.disk.zero(e.ctx, op.Off, op.Len, op.Kind == nbd.OpTrim || !op.NoHole, func(next int64) error {
-			d.mu.RUnlock()
-			d.mu.RLock() // lets a StartLogging that waits for it go first
-			if !d.on.Load() {
-				at, stop = next, errLogSuspended // StartLogging has flushed everything before next
-			} else {
-				stop = begin(next)
-			}
-			return stop
-		})
-	}
+	err = e.diskWriter.Bypass(e.ctx, op, func(next int64) error {
+		d.mu.RUnlock()
+		d.mu.RLock() // lets a StartLogging that waits for it go first
+		if at = next; !d.on.Load() {
+			stop = errLogSuspended // StartLogging has flushed everything before next
+		} else {
+			stop = current()
+		}
+		return stop
+	})
 	switch {
 	case stop != nil:
 		return at, stop
 	case err != nil:
 		return at, e.bypassError(err)
 	}
-	return end, nil
+	return op.Off + op.Len, nil
 }
 
 // syncBypass executes a FLUSH in emergency mode; done is false if that is off. clientWaits is false for background
@@ -410,7 +396,7 @@ func (e *Engine) awaitWritable(deadline time.Time) error {
 			return true, nil
 		}
 		if f == nil || f.err.Full {
-			return false, e.diskFullError() // emergency mode cannot begin while the disk is full, too
+			return false, e.wb.DiskFullError() // emergency mode cannot begin while the disk is full, too
 		}
 		return false, nil
 	})

@@ -336,12 +336,6 @@ func TestDirectPatienceRestartsWithProgress(t *testing.T) {
 	default:
 	}
 	wantErr(t, <-done, syscall.EIO, "the disk took no data")
-	w.e.mu.Lock()
-	w.e.diskErr = errors.New("broken")
-	w.e.mu.Unlock()
-	if n := w.e.Progress(); n != 0 {
-		t.Errorf("progress %d with a disk error, want 0", n)
-	}
 }
 
 // When DirectPatience ends, the waiting write gets an error that names the reason.

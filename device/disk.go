@@ -1,300 +1,72 @@
 package device
 
 import (
-	"errors"
-	"fmt"
-	"io"
-	"io/fs"
-	"math"
-	"os"
-	"sync"
-	"sync/atomic"
-	"syscall"
-
-	"golang.org/x/sys/unix"
-
-	"mars/internal/imagelock"
+	"mars/device/internal/disk"
 	"mars/internal/vfs"
+	"mars/logfile"
 )
+
+// Disk is the backing store of a resource: a block device or a regular file, which no other process uses. It is safe
+// for concurrent use, but writes in flight must not overlap.
+type Disk = disk.Disk
 
 // Sentinels of OpenDisk.
 var (
 	// ErrInUse: another process or another resource uses the disk or socket.
-	ErrInUse = errors.New("in use")
+	ErrInUse = disk.ErrInUse
 	// ErrNotDisk: neither a block device nor a regular file.
-	ErrNotDisk = errors.New("neither a block device nor a regular file")
+	ErrNotDisk = disk.ErrNotDisk
 	// ErrTooSmall: the disk cannot hold the device.
-	ErrTooSmall = errors.New("too small")
+	ErrTooSmall = disk.ErrTooSmall
 )
 
 // MinDiskSize is the smallest disk that OpenDisk accepts, in bytes.
-const MinDiskSize = 4096
-
-// Disk is the backing store of a resource: a block device or a regular file, which no other process uses. It is safe
-// for concurrent use, but writes in flight must not overlap.
-type Disk struct {
-	path  string
-	file  vfs.File
-	fd    int // -1 if the file layer has none: then there are no locks and no punched holes
-	block bool
-	size  atomic.Int64
-
-	deviceSize atomic.Int64 // size of the resource's device, in bytes
-	lostFrom   atomic.Int64 // start of the part that was lost by truncation; math.MaxInt64: none
-
-	noWait      atomic.Bool // the kernel does not support RWF_NOWAIT here
-	noSyncRange bool        // nor sync_file_range; OpenDisk finds out
-	zeroing     zeroing
-	pool        uint64 // device number of the pool of a thin volume, else 0
-
-	// flushMu is held for reading during sync_file_range, which may get the only report of a lost write.
-	// So no flush succeeds before that is counted as failed.
-	flushMu       sync.RWMutex
-	failedFlushes atomic.Uint64 // flushes that failed so far
-}
+const MinDiskSize = disk.MinSize
 
 // OpenDisk opens path exclusively. It never creates a disk.
-func OpenDisk(fsys vfs.FS, path string) (*Disk, error) {
-	st, err := fsys.Lstat(path)
-	for hops := 0; err == nil && st.Mode()&fs.ModeSymlink != 0; hops++ { // /dev/VG/LV is a link
-		var real string
-		if real, err = resolve(fsys, path, hops); err == nil {
-			path = real
-			st, err = fsys.Lstat(path)
-		}
-	}
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("open disk %s: %w; create the volume or file first, it is never created here", path, err)
-	case err != nil:
-		return nil, fmt.Errorf("open disk %s: %w", path, err)
-	}
-	flags := os.O_RDWR
-	block := st.Mode()&fs.ModeDevice != 0 && st.Mode()&fs.ModeCharDevice == 0
-	switch {
-	case block:
-		flags |= os.O_EXCL // without O_CREATE: refused if mounted or claimed
-	case !st.Mode().IsRegular():
-		return nil, fmt.Errorf("open disk %s: %w (%v)", path, ErrNotDisk, st.Mode().Type())
-	}
-	f, err := fsys.OpenFile(path, flags, 0)
-	if errors.Is(err, syscall.EBUSY) {
-		return nil, fmt.Errorf("open disk %s: %w by another process (mounted, or part of a volume group, RAID or mapping): %w", path, ErrInUse, err)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("open disk: %w", err)
-	}
-	d := &Disk{path: path, file: f, fd: -1, block: block}
-	d.lostFrom.Store(math.MaxInt64)
-	if h, ok := f.(vfs.Fd); ok {
-		d.fd = int(h.Fd())
-		// O_EXCL does not protect regular files, a lock does. Block devices get none: udev locks them while it probes them.
-		if !block {
-			err = unix.Flock(d.fd, unix.LOCK_EX|unix.LOCK_NB)
-		}
-		if errors.Is(err, unix.EWOULDBLOCK) {
-			f.Close()
-			return nil, fmt.Errorf("open disk %s: %w by another process, which holds a lock on it", path, ErrInUse)
-		}
-		if err != nil {
-			f.Close()
-			return nil, fmt.Errorf("lock disk %s: %w", path, err)
-		}
-		if err := imagelock.Take(d.fd); err != nil {
-			f.Close()
-			return nil, fmt.Errorf("open disk %s: %w: %w", path, ErrInUse, err)
-		}
-		if err := checkDiskUse(d.fd, block); err != nil {
-			f.Close()
-			return nil, fmt.Errorf("open disk %s: %w", path, err)
-		}
-		// Tried before the first write: later the same error could report a lost one.
-		err = unix.SyncFileRange(d.fd, 0, 1, unix.SYNC_FILE_RANGE_WRITE)
-		d.noSyncRange = err != nil && !errors.Is(err, unix.EINTR)
-	}
-	if err := d.refresh(); err != nil {
-		f.Close()
-		return nil, err
-	}
-	d.probeZeroing()
-	if n := d.Size(); n < MinDiskSize {
-		f.Close()
-		return nil, fmt.Errorf("open disk %s: %w: %d bytes, need at least %d", path, ErrTooSmall, n, MinDiskSize)
-	}
-	return d, nil
+func OpenDisk(fsys vfs.FS, path string) (*Disk, error) { return disk.Open(fsys, path) }
+
+// Evidence recognises the disk of a resource when it is opened again, by digests of sampled blocks.
+type Evidence = disk.Evidence
+
+// Comparison is the result of Evidence.Check.
+type Comparison = disk.Comparison
+
+// OpenEvidence reads the samples of a disk that should be at a log position, with a dirty zone up to dirtyEnd.
+func OpenEvidence(fsys vfs.FS, path string, at logfile.Position, dirtyEnd int64) *Evidence {
+	return disk.OpenEvidence(fsys, path, at, dirtyEnd)
 }
 
-// resolve follows one symlink.
-func resolve(fsys vfs.FS, path string, hops int) (string, error) {
-	if hops > 40 {
-		return "", &fs.PathError{Op: "open", Path: path, Err: syscall.ELOOP}
-	}
-	to, err := fsys.Readlink(path)
-	if err != nil {
-		return "", err
-	}
-	if to != "" && to[0] != '/' {
-		i := len(path) - 1
-		for i > 0 && path[i] != '/' {
-			i--
-		}
-		to = path[:i+1] + to
-	}
-	return to, nil
+// RegionTracker records for each region of a device in which log, and in which gap (emergency mode), it was last
+// written. An incremental sync needs it for logs that are gone, and for gaps.
+type RegionTracker = disk.RegionTracker
+
+// ReadRegionTracker reads the file of a device of size bytes that is not attached. Its position is in log at. If the
+// file cannot be used, nothing is known.
+func ReadRegionTracker(fsys vfs.FS, path string, size int64, at logfile.Name) *RegionTracker {
+	return disk.ReadRegionTracker(fsys, path, size, at)
 }
 
-// refresh reads the size again: volumes can grow while they are open.
-func (d *Disk) refresh() error {
-	n, err := d.file.Size()
-	if err != nil {
-		return fmt.Errorf("size of disk %s: %w", d.path, err)
-	}
-	d.noteSize(n)
-	return nil
+// OpenRegionTracker is ReadRegionTracker for an engine whose dirty zone ends at end. If the file cannot be used, or
+// distrust gives a reason not to use it, a new file records all writes from now on. region is the smallest size of a
+// region in bytes; 0 is the default, 4 MiB.
+func OpenRegionTracker(fsys vfs.FS, path string, size, region int64, end logfile.Position, distrust error) *RegionTracker {
+	return disk.OpenRegionTracker(fsys, path, size, region, end, distrust)
 }
 
-// Size is the length in bytes when it was last read.
-func (d *Disk) Size() int64 { return d.size.Load() }
+// DirtyBitmap marks the parts of a device that may have changed. It may mark too much, never too little.
+type DirtyBitmap = disk.DirtyBitmap
 
-// Path is the path of the disk with symlinks resolved.
-func (d *Disk) Path() string { return d.path }
+// DefaultGranule is the smallest part that a full sync compares and a DirtyBitmap marks, in bytes.
+const DefaultGranule = disk.DefaultGranule
 
-// ReadAt fills p or fails.
-func (d *Disk) ReadAt(p []byte, off int64) (int, error) {
-	n, err := d.file.ReadAt(p, off)
-	if n == len(p) {
-		return n, nil
-	}
-	if err == nil || err == io.EOF {
-		err = io.ErrUnexpectedEOF
-	}
-	return n, fmt.Errorf("read disk %s at %d, length %d: %w", d.path, off, len(p), err)
-}
+// NewDirtyBitmap returns an empty bitmap for a device of size bytes. If granule is 0, it is DefaultGranule.
+func NewDirtyBitmap(size, granule int64) *DirtyBitmap { return disk.NewDirtyBitmap(size, granule) }
 
-// TryReadAt fills p if all of it is in the page cache. Otherwise it returns false without waiting for the disk.
-func (d *Disk) TryReadAt(p []byte, off int64) bool {
-	if d.fd < 0 || d.noWait.Load() {
-		return false
-	}
-	for {
-		n, err := unix.Preadv2(d.fd, [][]byte{p}, off, unix.RWF_NOWAIT)
-		switch {
-		case errors.Is(err, unix.EINTR):
-			continue
-		case errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.ENOSYS), errors.Is(err, unix.EINVAL):
-			d.noWait.Store(true)
-		}
-		return err == nil && n == len(p)
-	}
-}
+// DirtyBitmapLen is the length of the encoded bitmap of a device of size bytes, in bytes.
+func DirtyBitmapLen(size, granule int64) int64 { return disk.DirtyBitmapLen(size, granule) }
 
-// WriteAt writes all of p or fails.
-func (d *Disk) WriteAt(p []byte, off int64) (int, error) {
-	if err := d.checkWrite(off, len(p)); err != nil {
-		return 0, err
-	}
-	n, err := d.file.WriteAt(p, off)
-	return d.writeResult(n, err, off, len(p))
-}
-
-// WritevAt writes the concatenation of bufs or fails.
-func (d *Disk) WritevAt(bufs [][]byte, off int64) (int, error) {
-	want := 0
-	for _, b := range bufs {
-		want += len(b)
-	}
-	if err := d.checkWrite(off, want); err != nil {
-		return 0, err
-	}
-	n, err := d.file.WritevAt(bufs, off)
-	return d.writeResult(n, err, off, want)
-}
-
-// checkWrite refuses a write behind the end of the disk: it would grow a regular file, also one that has just been
-// truncated.
-func (d *Disk) checkWrite(off int64, n int) error {
-	if d.fd >= 0 && !d.block {
-		if err := d.refresh(); err != nil {
-			return err
-		}
-	}
-	if err := d.truncated(); err != nil && off+int64(n) > d.Size() {
-		return err
-	}
-	if off < 0 || off+int64(n) > d.Size() {
-		return fmt.Errorf("write disk %s at %d, length %d: beyond its end at %d: %w", d.path, off, n, d.Size(), syscall.ENOSPC)
-	}
-	return nil
-}
-
-// writeResult makes a short write an error.
-func (d *Disk) writeResult(n int, err error, off int64, want int) (int, error) {
-	if err == nil && n != want {
-		err = io.ErrShortWrite
-	}
-	if err != nil {
-		return n, fmt.Errorf("write disk %s at %d, length %d: %w", d.path, off, want, err)
-	}
-	return n, nil
-}
-
-// Epoch is the number of failed flushes. Callers of FlushSince read it before their first write.
-func (d *Disk) Epoch() uint64 { return d.failedFlushes.Load() }
-
-// Flush makes completed writes durable. A caller that shares the disk with others must use FlushSince.
-func (d *Disk) Flush() error { return d.FlushSince(d.Epoch()) }
-
-// FlushSince makes all writes since epoch durable. The kernel reports a lost write to one fdatasync only, and drops the
-// page. So FlushSince also fails if a flush by another caller has failed since epoch. After an error the caller must
-// repeat all its writes since epoch.
-func (d *Disk) FlushSince(epoch uint64) error {
-	d.flushMu.Lock()
-	defer d.flushMu.Unlock()
-	if err := d.file.Datasync(); err != nil {
-		d.failedFlushes.Add(1)
-		return fmt.Errorf("flush disk %s: %w", d.path, err)
-	}
-	if n := d.failedFlushes.Load() - epoch; n != 0 {
-		return fmt.Errorf("flush disk %s: %d earlier flushes failed, data before them must be written again: %w", d.path, n, syscall.EIO)
-	}
-	return nil
-}
-
-// StartWriteOut makes the kernel begin to write the dirty pages of a range. This keeps later flushes short, and makes
-// nothing durable.
-func (d *Disk) StartWriteOut(off, length int64) error {
-	return d.fileRange(off, length, unix.SYNC_FILE_RANGE_WRITE)
-}
-
-// WaitWriteOut waits until the device has the dirty pages of a range. That does not make them durable. An error counts
-// as a failed flush; see FlushSince.
-func (d *Disk) WaitWriteOut(off, length int64) error {
-	return d.fileRange(off, length, unix.SYNC_FILE_RANGE_WAIT_BEFORE|unix.SYNC_FILE_RANGE_WRITE|unix.SYNC_FILE_RANGE_WAIT_AFTER)
-}
-
-func (d *Disk) fileRange(off, length int64, flags int) error {
-	if d.fd < 0 || d.noSyncRange {
-		return nil
-	}
-	d.flushMu.RLock()
-	defer d.flushMu.RUnlock()
-	for {
-		err := unix.SyncFileRange(d.fd, off, length, flags)
-		switch {
-		case err == nil:
-			return nil
-		case errors.Is(err, unix.EINTR):
-			continue
-		}
-		d.failedFlushes.Add(1)
-		return fmt.Errorf("write disk %s at %d, length %d: %w", d.path, off, length, err)
-	}
-}
-
-// Close closes the disk without a flush.
-func (d *Disk) Close() error {
-	if err := d.file.Close(); err != nil {
-		return fmt.Errorf("close disk %s: %w", d.path, err)
-	}
-	return nil
+// DecodeDirtyBitmap is the inverse of DirtyBitmap.Encode.
+func DecodeDirtyBitmap(size, granule int64, b []byte) (*DirtyBitmap, error) {
+	return disk.DecodeDirtyBitmap(size, granule, b)
 }

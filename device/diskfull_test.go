@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,7 +15,6 @@ import (
 	"time"
 
 	"mars/device/internal/extent"
-	"mars/device/internal/report"
 	"mars/device/nbd"
 	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
@@ -51,8 +49,8 @@ func fullDisk(t *testing.T, tune func(*EngineConfig)) *Engine {
 	must(t, e.Submit(ops(nbd.Op{Off: 8 << 20, Data: bytes.Repeat([]byte{1}, 3<<20)})))
 	must(t, e.WriteBack(t.Context()))
 	must(t, e.Submit(ops(nbd.Op{Data: bytes.Repeat([]byte{2}, 3<<20)})))
-	t.Cleanup(e.wb.force())
-	testutil.WaitFor(t, time.Minute, "the disk is full", func() bool { return e.diskFull() })
+	t.Cleanup(e.wb.Force())
+	testutil.WaitFor(t, time.Minute, "the disk is full", func() bool { return e.wb.DiskFull() })
 	return e
 }
 
@@ -91,8 +89,8 @@ func (p *thinPoolFS) allocate(off int64, zero bool) bool {
 }
 
 func (f thinFile) WriteAt(b []byte, off int64) (int, error) {
-	for at := int64(0); at < int64(len(b)); at += zeroAlign {
-		zero := extent.AllZero(b[at:min(at+zeroAlign, int64(len(b)))])
+	for at := int64(0); at < int64(len(b)); at += 4096 {
+		zero := extent.AllZero(b[at:min(at+4096, int64(len(b)))])
 		if f.pool.allocate(off+at, zero) {
 			continue
 		}
@@ -121,7 +119,7 @@ func TestFullPoolBlocksNoClient(t *testing.T) {
 	must(t, e.Submit(ops(nbd.Op{Data: bytes.Repeat([]byte{1}, 1<<20)})))
 	must(t, e.WriteBack(t.Context()))
 	must(t, e.Submit(ops(nbd.Op{Off: 1 << 20, Data: bytes.Repeat([]byte{2}, 1<<20)})))
-	t.Cleanup(e.wb.force())
+	t.Cleanup(e.wb.Force())
 	testutil.WaitFor(t, time.Minute, "the pool blocks a write", func() bool { return pool.waiting.Load() > 0 })
 	served := make(chan error, 1)
 	go func() {
@@ -205,14 +203,6 @@ func TestFullLogBesideFullDisk(t *testing.T) {
 	}
 }
 
-// ENOSPC of the log during writeback does not count as a full disk.
-func TestFullLogIsNoFullDisk(t *testing.T) {
-	full := fmt.Errorf("disk: %w", syscall.ENOSPC)
-	if !isDiskFull(full) || isDiskFull(fmt.Errorf("writeback: %w", report.LogError{full, true})) || isDiskFull(nil) {
-		t.Error("isDiskFull does not distinguish a full log from a full disk")
-	}
-}
-
 // A full sync to a disk without space fails with ENOSPC, which the status shows until a sync succeeds.
 func TestSyncToFullDisk(t *testing.T) {
 	const size = 4 << 20
@@ -233,7 +223,7 @@ func TestSyncToFullDisk(t *testing.T) {
 	if st := e.Status(); !errors.Is(st.DiskErr, syscall.ENOSPC) || st.LastFault != nil {
 		t.Errorf("disk error %v, want ENOSPC; last fault %v, want none", st.DiskErr, st.LastFault)
 	}
-	mustRun(t, "mount", "-o", "remount,size=8m", dir)
+	must(t, exec.Command("mount", "-o", "remount,size=8m", dir).Run())
 	must(t, copyAll())
 	if err := e.Status().DiskErr; err != nil {
 		t.Errorf("disk error %v after a successful sync", err)

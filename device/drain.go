@@ -2,41 +2,44 @@ package device
 
 import (
 	"context"
-	"errors"
-	"fmt"
+
+	"mars/device/internal/disk"
 )
 
 // WriteBack returns when everything that was logged or replayed before the call is on the disk, flushed and
 // checkpointed. Clients and replay go on meanwhile.
-func (e *Engine) WriteBack(ctx context.Context) error {
-	defer e.wb.force()()
-	end := e.idx.End()
-	var cause error
-	err := e.rep.Await(ctx, func() (bool, error) {
-		e.mu.Lock()
-		defer e.mu.Unlock()
-		cause = errors.Join(e.diskErr, e.journalErr)
-		return !after(end, e.applied), nil
-	})
-	if err != nil {
-		return errors.Join(fmt.Errorf("resource %s: writeback: %w", e.cfg.Resource, err), cause)
-	}
-	return nil
-}
+func (e *Engine) WriteBack(ctx context.Context) error { return e.wb.Drain(ctx) }
 
 // Progress grows while writeback makes progress, and is 0 while it fails. So a caller can tell a slow disk from a
 // broken one.
-func (e *Engine) Progress() int64 {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.diskErr != nil || e.journalErr != nil {
-		return 0
-	}
-	return e.idx.WrittenBack()
-}
+func (e *Engine) Progress() int64 { return e.wb.Progress() }
 
 // DiskSize is the present size of the disk in bytes, or the last known one if it cannot be read.
 func (e *Engine) DiskSize() int64 {
-	e.disk.refresh()
+	disk.Refresh(e.disk)
 	return e.disk.Size()
+}
+
+// StartWritebackIfIdle begins to write dirty data to the disk, whatever its age, and returns at once. It does nothing
+// while records are being added.
+func (e *Engine) StartWritebackIfIdle() { e.wb.HurryIfIdle() }
+
+// Hold keeps the disk at one log position, so that it can be copied or snapshotted. Clients, replay and the log go on;
+// only writeback waits.
+type Hold = disk.Hold
+
+// Hold waits until the disk is exactly at a log position that covers everything acknowledged or replayed before the
+// call, and keeps it there until Release. The hold ends earlier when clients or a control operation (a handover,
+// detach, Close) have waited for the disk for HoldPatience, or when the log has had no space for that long. Then ended
+// is called with the reason, before the disk changes. It must not block or call the engine.
+func (e *Engine) Hold(ctx context.Context, ended func(error)) (*Hold, error) {
+	return e.wb.Hold(ctx, ended, func() error {
+		switch mode := e.getMode(); mode {
+		case Draining, Bypassing:
+			return ErrDirect
+		case Recovering, Closed:
+			return e.rep.StateErr("hold the disk", "engine is "+mode.String())
+		}
+		return nil
+	})
 }

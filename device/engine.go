@@ -2,17 +2,18 @@ package device
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
-	"time"
 
+	"mars/device/internal/disk"
 	"mars/device/internal/extent"
 	"mars/device/internal/report"
 	"mars/device/internal/wait"
+	"mars/device/internal/writeback"
 	"mars/logfile"
 )
 
@@ -46,29 +47,21 @@ type Engine struct {
 	noWriterErr error       // what writers get while writer is nil
 	failed      atomic.Pointer[logFailure]
 
-	bypass       bypass
-	bypassWrites bypassWrites
-	throttle     throttler
+	bypass   bypass
+	throttle throttler
 
-	sync    syncer
-	confirm replicaAckWaiter
-	replay  replayer
-	wb      writeback
-	guard   rangeGuard
-	grow    grower
+	sync       syncer
+	confirm    replicaAckWaiter
+	replay     replayer
+	wb         *writeback.Writeback
+	diskWriter *disk.Writer
+	grow       grower
 
-	unflushed  unflushedRange // by the last full sync; only one runs at a time
-	synced     bool           // a full sync of this engine has begun
-	fullSyncs  atomic.Int32   // number of running ones
-	syncCursor atomic.Int64   // a running full sync writes nothing before this offset
+	unflushed unflushedRange // by the last full sync; only one runs at a time
+	synced    bool           // a full sync of this engine has begun
 
-	mu            sync.Mutex
-	mode          Mode
-	applied       logfile.Position
-	dirtyEnd      int64
-	diskErr       error
-	diskFullSince time.Time // since when diskErr is a lack of space
-	journalErr    error
+	mu   sync.Mutex
+	mode Mode
 }
 
 type logFailure struct{ err report.LogError }
@@ -77,6 +70,11 @@ type logFailure struct{ err report.LogError }
 // from and dirtyEnd in the same log it can have any part (the dirty zone). A primary calls Recover next, a secondary
 // Follow and SetReplay. Reads return the state at the end of the extent index.
 func OpenEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, dirtyEnd int64) (*Engine, error) {
+	return openEngine(ctx, cfg, from, dirtyEnd, nil)
+}
+
+// openEngine is OpenEngine with a hook that runs before anything on the disk is overwritten; nil: none.
+func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, dirtyEnd int64, beforeOverwrite disk.Hook) (*Engine, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("open engine: %w", err)
@@ -94,19 +92,30 @@ func OpenEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 		chain:       cfg.Chain,
 		idx:         extent.NewIndex(from, cfg.indexLimits()),
 		noWriterErr: fmt.Errorf("resource %s: not primary: %w", cfg.Resource, syscall.ESHUTDOWN),
-		applied:     from,
-		dirtyEnd:    max(from.Offset, dirtyEnd),
 	}
 	e.size.Store(cfg.Size)
-	e.disk.deviceSize.Store(cfg.Size)
 	// The engine keeps the values of ctx, but ends with Close only.
 	e.ctx, e.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	e.rep = report.New(cfg.Resource, e.log, cfg.Events, e.ctx.Done())
 	e.reader = extent.Reader{Index: e.idx, Logs: extent.Logs{Chain: cfg.Chain, Mode: cfg.ReaderMode}, Base: cfg.Disk}
 	e.sync.kick = make(chan struct{}, 1)
-	e.wb.kick = make(chan struct{}, 1)
-	e.wb.announced = e.dirtyEnd
-	for _, loop := range []func(){e.syncLoop, e.replayLoop, e.writebackLoop} {
+	e.diskWriter = disk.NewWriter(disk.WriterConfig{
+		Disk: cfg.Disk, Regions: cfg.Written, Evidence: cfg.Evidence, BeforeOverwrite: beforeOverwrite,
+		Size:     e.Size,
+		Unlogged: func() bool { return e.inMode(Draining, Bypassing) },
+		Dirty:    func() bool { return e.wb.HasDirtyZone() },
+		Wake:     func() { e.wb.Wake() },
+	})
+	e.wb = writeback.New(e.ctx, writeback.Config{
+		Report: e.rep, Index: e.idx, Logs: e.reader.Logs, Disk: cfg.Disk, Writer: e.diskWriter, Journal: cfg.Journal, Lineage: cfg.Lineage,
+		Age: cfg.WritebackAge, Jobs: cfg.WritebackJobs, RetryMin: cfg.RetryMin, RetryMax: cfg.RetryMax,
+		HoldPatience: cfg.HoldPatience, FullPatience: cfg.FullPatience,
+		LogFailed: e.failLog,
+		LogFull:   func() bool { f := e.failed.Load(); return f != nil && f.err.Full },
+		Primary:   func() bool { return !e.inMode(Idle, Replaying) },
+		Yield:     e.sync.yieldToClientSync,
+	}, from, dirtyEnd)
+	for _, loop := range []func(){e.syncLoop, e.replayLoop, e.wb.Run} {
 		e.wg.Go(loop)
 	}
 	return e, nil
@@ -132,12 +141,8 @@ func (e *Engine) getMode() Mode {
 	return e.mode
 }
 
-// position returns the replay position and the end of the dirty zone.
-func (e *Engine) position() (applied logfile.Position, dirtyEnd int64) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.applied, e.dirtyEnd
-}
+// inMode reports whether the engine is in one of the modes.
+func (e *Engine) inMode(modes ...Mode) bool { return slices.Contains(modes, e.getMode()) }
 
 // Close stops the engine. If log and disk are healthy, it first writes everything back and publishes the position,
 // within CloseTimeout. Otherwise it returns an error, and the next engine replays the rest from the log. Disk and Chain
@@ -152,9 +157,7 @@ func (e *Engine) Close() error {
 		fmt.Errorf("close resource %s: writeback not finished within %v; the rest is in the log", e.cfg.Resource, e.cfg.CloseTimeout))
 	defer cancel()
 	var err error
-	e.mu.Lock()
-	mode, diskErr := e.mode, errors.Join(e.diskErr, e.journalErr)
-	e.mu.Unlock()
+	mode, diskErr := e.getMode(), e.wb.Err()
 	switch mode {
 	case Logging, LogFailed, Draining, Bypassing:
 		err = e.stopWriting()
@@ -164,8 +167,8 @@ func (e *Engine) Close() error {
 	case err != nil:
 	case diskErr != nil:
 		err = fmt.Errorf("close resource %s: not written back, the rest is in the log: %w", e.cfg.Resource, diskErr)
-	case !e.repaired():
-		err = fmt.Errorf("close resource %s: the disk is inconsistent, it has parts of the log up to %d that is not here", e.cfg.Resource, e.dirtyZoneEnd())
+	case !e.wb.Repaired():
+		err = fmt.Errorf("close resource %s: the disk is inconsistent, it has parts of the log up to %d that is not here", e.cfg.Resource, e.wb.DirtyZoneEnd())
 	default:
 		err = e.waitWrittenBack(ctx, true)
 	}
@@ -190,7 +193,7 @@ func (e *Engine) stop() {
 	e.replay.wake()
 	e.wg.Wait()
 	e.grow.stopAnd(func() {})
-	e.endHold(report.ErrClosed)
+	e.diskWriter.EndHold(report.ErrClosed)
 	e.bypass.mu.Lock() // waits for requests that use the disk
 	e.bypass.close()
 	e.bypass.mu.Unlock()

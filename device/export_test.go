@@ -16,6 +16,8 @@ import (
 	"mars/device/internal/extent"
 	"mars/device/nbd"
 	"mars/internal/nbdclient"
+	"mars/internal/nbdproto"
+	"mars/internal/testkit/testutil"
 )
 
 func newExport(t *testing.T, w *world, dir string) *Export {
@@ -138,4 +140,34 @@ func TestExportSharedServer(t *testing.T) {
 	}
 	must(t, open("one", 1<<20).Stop(ctx))
 	must(t, two.Stop(ctx))
+}
+
+// An export offers TRIM only if the disk can free space. A client may send it nevertheless, because it connected when
+// another node with another disk was primary. Then the range is zeroed.
+func TestTrimIsOfferedIfDiskFrees(t *testing.T) {
+	const size = 8 << 20
+	ctx := t.Context()
+	_, file := testutil.LoopDevice(t, size)
+	for dev, offered := range map[string]bool{file: true, testutil.PlainLoopDevice(t, size): false} {
+		e := engineOn(t, dev, size, nil)
+		x, err := OpenExport(ExportConfig{Engine: e, Resource: "r", Dir: t.TempDir(), Config: nbd.Config{Log: slog.New(slog.DiscardHandler)}})
+		must(t, err)
+		c, err := nbdclient.Dial(ctx, nbdclient.Options{Network: "unix", Address: x.Path()})
+		must(t, err)
+		if i := c.Info(); i.Has(nbdproto.TransTrim) != offered || !i.Has(nbdproto.TransWriteZeroes) {
+			t.Errorf("%s: transmission flags %#x, want TRIM offered: %v, and WRITE_ZEROES", dev, i.Flags, offered)
+		}
+		p := bytes.Repeat([]byte{7}, 8192)
+		must(t, c.Write(ctx, p, 4096))
+		must(t, e.WriteBack(ctx))
+		must(t, c.Trim(ctx, 4096, 8192))
+		must(t, e.WriteBack(ctx))
+		_, err = e.disk.ReadAt(p, 4096)
+		must(t, err)
+		if !extent.AllZero(p) {
+			t.Errorf("%s: the disk has data after the TRIM", dev)
+		}
+		c.Close()
+		must(t, x.Stop(ctx))
+	}
 }

@@ -2,14 +2,13 @@ package device
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"math"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
+	"mars/device/internal/disk"
 	"mars/device/internal/extent"
 	"mars/device/internal/wait"
 	"mars/internal/defaults"
@@ -36,11 +35,11 @@ type SyncSizes struct {
 }
 
 func (s SyncSizes) withDefaults() SyncSizes {
-	return defaults.Fill(s, SyncSizes{Chunk: maxRun, Fine: DefaultGranule, Window: 16 << 20, Step: 4 << 20})
+	return defaults.Fill(s, SyncSizes{Chunk: disk.MaxRun, Fine: DefaultGranule, Window: 16 << 20, Step: 4 << 20})
 }
 
 func (s SyncSizes) valid() bool {
-	return 0 < s.Fine && s.Fine <= s.Chunk && s.Chunk <= min(s.Window, maxRun) && s.Step > 0
+	return 0 < s.Fine && s.Fine <= s.Chunk && s.Chunk <= min(s.Window, disk.MaxRun) && s.Step > 0
 }
 
 // SyncProgress is the progress of a full sync.
@@ -67,11 +66,8 @@ func (e *Engine) FullSync(ctx context.Context, src SyncSource, only *DirtyBitmap
 	if e.unflushed.len > 0 {
 		first = min(from, e.unflushed.off)
 	}
-	e.syncCursor.Store(first)
-	e.fullSyncs.Add(1) // set before the rest: Hold and Evidence check it
-	defer func() { e.fullSyncs.Add(-1); e.wb.wake() }()
-	e.endHold(errors.New("a full sync begins"))
-	if err := errors.Join(e.cfg.Written.invalidateForFullSync(), e.cfg.Evidence.dropFrom(first)); err != nil {
+	defer e.diskWriter.EndSync()
+	if err := e.diskWriter.BeginSync(first); err != nil {
 		return end, fmt.Errorf("sync resource %s: %w", e.cfg.Resource, err)
 	}
 	s := &syncRun{e: e, src: src, SyncSizes: e.cfg.FullSync, key: newChunkKey()}
@@ -88,7 +84,7 @@ func (e *Engine) FullSync(ctx context.Context, src SyncSource, only *DirtyBitmap
 	s.only = only
 	step := s.Step // small at first, so that progress is reported soon on a slow line, too
 	for off := from; off < size; {
-		if next := only.next(off, size); next > off {
+		if next := disk.NextMarked(only, off, size); next > off {
 			if off = next; off == size {
 				progress(s.progress(off))
 				break
@@ -114,9 +110,8 @@ func (e *Engine) FullSync(ctx context.Context, src SyncSource, only *DirtyBitmap
 			step = max(step/2, s.Step)
 		}
 	}
-	if from <= e.disk.lostFrom.Load() && size == e.Size() {
-		e.disk.lostFrom.Store(math.MaxInt64) // the lost part is copied; noteSize detects a new truncation
-		if err := e.disk.refresh(); err != nil {
+	if size == e.Size() {
+		if err := e.diskWriter.SyncedFrom(from); err != nil {
 			return s.end, err
 		}
 	}
@@ -129,6 +124,9 @@ func (e *Engine) FullSync(ctx context.Context, src SyncSource, only *DirtyBitmap
 	}
 	return s.end, nil
 }
+
+// span is a range of the device, in bytes.
+type span struct{ off, len int64 }
 
 // syncRun is one call of FullSync.
 type syncRun struct {
@@ -149,7 +147,7 @@ type syncRun struct {
 func (s *syncRun) noteEnd(end logfile.Position) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if after(end, s.end) {
+	if extent.After(end, s.end) {
 		s.end = end
 	}
 }
@@ -196,8 +194,7 @@ func (s *syncRun) step(ctx context.Context, off, length int64) error {
 		return err
 	}
 	s.e.rep.SyncWorked()
-	s.e.syncCursor.Store(off + length)
-	return s.e.collectSynced(span{off, length})
+	return s.e.diskWriter.StepSynced(off, length)
 }
 
 // noteDiskError puts an error of the own disk into the Status: writeback would not report it.
@@ -205,7 +202,7 @@ func (s *syncRun) noteDiskError(err error) error {
 	if err == nil {
 		return nil
 	}
-	err = s.e.disk.detectFullPool(err)
+	err = disk.DetectFullPool(s.e.disk, err)
 	s.e.rep.SyncFailed(err)
 	return err
 }
@@ -257,8 +254,8 @@ func (s *syncRun) spans(off, length int64) (list []span) {
 	}
 	for at, end := off, off+length; at < end; {
 		to := min(at-at%window+window, end)
-		if first := s.only.next(at, to); first < to {
-			list = append(list, span{first, s.only.last(first, to) - first})
+		if first := disk.NextMarked(s.only, at, to); first < to {
+			list = append(list, span{first, disk.LastMarked(s.only, first, to) - first})
 		}
 		at = to
 	}
@@ -294,8 +291,8 @@ func (s *syncRun) windows(ctx context.Context, off, length int64) error {
 
 // window compares the chunks of a window and copies those that differ.
 func (s *syncRun) window(ctx context.Context, off, length int64) error {
-	buf := runBuffers.Get().(*[maxRun]byte)
-	defer runBuffers.Put(buf)
+	buf := disk.Buffers.Get().(*[disk.MaxRun]byte)
+	defer disk.Buffers.Put(buf)
 	for s.dense.Load() { // the next chunk probably differs, too
 		c := span{off, min(s.Chunk, length)}
 		if err := s.chunk(ctx, c, buf[:]); err != nil {
@@ -316,9 +313,9 @@ func (s *syncRun) window(ctx context.Context, off, length int64) error {
 		if err != nil {
 			return err
 		}
-		if stale := f.end(); equal && !stale {
-			s.count(f.len, true)
-		} else if err := s.chunk(ctx, f.span, buf[:]); err != nil {
+		if stale := f.End(); equal && !stale {
+			s.count(f.Len, true)
+		} else if err := s.chunk(ctx, span{f.Off, f.Len}, buf[:]); err != nil {
 			return err
 		}
 	}
@@ -326,29 +323,29 @@ func (s *syncRun) window(ctx context.Context, off, length int64) error {
 }
 
 // beginChunks registers the chunks of a range, and then gets their digests from the source.
-func (s *syncRun) beginChunks(ctx context.Context, off, length, chunk int64) ([]*syncChunk, [][32]byte, error) {
-	var chunks []*syncChunk
+func (s *syncRun) beginChunks(ctx context.Context, off, length, chunk int64) ([]*disk.Chunk, [][32]byte, error) {
+	var chunks []*disk.Chunk
 	for at := off; at < off+length; at += chunk {
-		chunks = append(chunks, s.e.guard.begin(at, min(chunk, off+length-at)))
+		chunks = append(chunks, s.e.diskWriter.BeginChunk(at, min(chunk, off+length-at)))
 	}
 	sums, err := s.digests(ctx, off, length, chunk)
 	return chunks, sums, err
 }
 
-func endChunks(chunks []*syncChunk) {
+func endChunks(chunks []*disk.Chunk) {
 	for _, f := range chunks {
-		f.end()
+		f.End()
 	}
 }
 
 // equal compares the local content of a chunk with a digest. It uses p as a buffer.
-func (s *syncRun) equal(f *syncChunk, sum [32]byte, p []byte) (bool, error) {
-	if sum == [32]byte{} && s.e.zeros(f.off, f.len) == f.len {
+func (s *syncRun) equal(f *disk.Chunk, sum [32]byte, p []byte) (bool, error) {
+	if sum == [32]byte{} && s.e.zeros(f.Off, f.Len) == f.Len {
 		return true, nil
 	}
 	s.hasData.Store(true)
-	p = p[:f.len]
-	if err := s.e.reader.ReadAt(s.e.ctx, p, f.off); err != nil {
+	p = p[:f.Len]
+	if err := s.e.reader.ReadAt(s.e.ctx, p, f.Off); err != nil {
 		return false, s.noteDiskError(err)
 	}
 	return matchesSum(s.key, p, sum)
@@ -383,25 +380,27 @@ func (s *syncRun) chunk(ctx context.Context, c span, buf []byte) error {
 		if err != nil {
 			return err
 		}
-		if equal && !f.end() {
-			s.count(f.len, true)
+		if equal && !f.End() {
+			s.count(f.Len, true)
 			continue
 		}
-		if !equal && sums[i] == [32]byte{} && f.beginWrite() {
-			err := s.e.disk.Discard(f.off, f.len)
-			f.end()
+		if !equal && sums[i] == [32]byte{} {
+			ok, err := f.Write(nil)
+			f.End()
 			if err != nil {
 				return s.noteDiskError(err)
 			}
-			s.count(f.len, false)
-			continue
+			if ok {
+				s.count(f.Len, false)
+				continue
+			}
 		}
-		f.end()
-		different += f.len
-		if n := len(todo); n > 0 && todo[n-1].off+todo[n-1].len == f.off {
-			todo[n-1].len += f.len
+		f.End()
+		different += f.Len
+		if n := len(todo); n > 0 && todo[n-1].off+todo[n-1].len == f.Off {
+			todo[n-1].len += f.Len
 		} else {
-			todo = append(todo, f.span)
+			todo = append(todo, span{f.Off, f.Len})
 		}
 	}
 	s.dense.Store(different > c.len/2)
@@ -417,9 +416,9 @@ func (s *syncRun) chunk(ctx context.Context, c span, buf []byte) error {
 // writeback touched meanwhile are copied again one by one. Zeros do not count as different: digests find the next ones
 // without reading them.
 func (s *syncRun) copy(ctx context.Context, c span, buf []byte) (different int64, err error) {
-	var chunks []*syncChunk
+	var chunks []*disk.Chunk
 	for at := c.off; at < c.off+c.len; at += s.Fine {
-		chunks = append(chunks, s.e.guard.begin(at, min(s.Fine, c.off+c.len-at)))
+		chunks = append(chunks, s.e.diskWriter.BeginChunk(at, min(s.Fine, c.off+c.len-at)))
 	}
 	defer endChunks(chunks)
 	if err := s.read(ctx, c.off, buf[:c.len]); err != nil {
@@ -427,16 +426,16 @@ func (s *syncRun) copy(ctx context.Context, c span, buf []byte) (different int64
 	}
 	local := make([]byte, s.Fine)
 	for _, f := range chunks {
-		ok, wrote, err := s.store(f, buf[f.off-c.off:][:f.len], local[:f.len], false)
+		ok, wrote, err := s.store(f, buf[f.Off-c.off:][:f.Len], local[:f.Len], false)
 		if err == nil && !ok {
-			wrote, err = s.copyWithRetry(ctx, f.span, false)
+			wrote, err = s.copyWithRetry(ctx, span{f.Off, f.Len}, false)
 		}
 		if err != nil {
 			return different, err
 		}
-		s.count(f.len, !wrote)
-		if wrote && !extent.AllZero(buf[f.off-c.off:][:f.len]) {
-			different += f.len
+		s.count(f.Len, !wrote)
+		if wrote && !extent.AllZero(buf[f.Off-c.off:][:f.Len]) {
+			different += f.Len
 		}
 	}
 	if different > 0 {
@@ -448,25 +447,18 @@ func (s *syncRun) copy(ctx context.Context, c span, buf []byte) (different int64
 
 // store writes p to the disk if the local content differs, or always. It ends the chunk; ok is false if that was
 // touched meanwhile.
-func (s *syncRun) store(f *syncChunk, p, local []byte, always bool) (ok, wrote bool, err error) {
-	defer f.end()
+func (s *syncRun) store(f *disk.Chunk, p, local []byte, always bool) (ok, wrote bool, err error) {
+	defer f.End()
 	if !always {
-		if err := s.e.reader.ReadAt(s.e.ctx, local, f.off); err != nil {
+		if err := s.e.reader.ReadAt(s.e.ctx, local, f.Off); err != nil {
 			return false, false, s.noteDiskError(err)
 		}
 		if string(local) == string(p) {
-			return !f.end(), false, nil
+			return !f.End(), false, nil
 		}
 	}
-	if !f.beginWrite() {
-		return false, false, nil
-	}
-	if extent.AllZero(p) {
-		err = s.e.disk.Discard(f.off, f.len)
-	} else {
-		_, err = s.e.disk.WriteAt(p, f.off)
-	}
-	return true, true, s.noteDiskError(err)
+	ok, err = f.Write(p)
+	return ok, ok, s.noteDiskError(err)
 }
 
 // copyWithRetry copies a part until replay and writeback have not touched it meanwhile. After maxSpoiledCopies attempts
@@ -480,15 +472,15 @@ func (s *syncRun) copyWithRetry(ctx context.Context, c span, always bool) (wrote
 			s.e.replay.ingestMu.Lock()
 			defer s.e.replay.ingestMu.Unlock()
 		}
-		f := s.e.guard.begin(c.off, c.len)
+		f := s.e.diskWriter.BeginChunk(c.off, c.len)
 		if err := s.read(ctx, c.off, p); err != nil {
-			f.end()
+			f.End()
 			return false, err
 		}
 		if ok, wrote, err := s.store(f, p, local, always); ok || err != nil {
 			return wrote, err
 		}
-		if err := s.e.writebackError(); err != nil && try >= maxSpoiledCopies {
+		if err := s.e.wb.Err(); err != nil && try >= maxSpoiledCopies {
 			return false, fmt.Errorf("writeback: %w", err)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"mars/device/nbd"
 	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
@@ -125,9 +126,8 @@ func TestSyncCopiesDifferences(t *testing.T) {
 }
 
 // syncRace copies a disk with wrong content from a source while the source is written, and the target fetches and
-// replays its log. It returns an error if the disks differ afterwards. With ignoreMarks it removes the marks of chunks
-// that replay has written during the copy.
-func syncRace(t testing.TB, seed uint64, ignoreMarks bool) error {
+// replays its log. It returns an error if the disks differ afterwards.
+func syncRace(t testing.TB, seed uint64) error {
 	const size = 1 << 20
 	r := rand.New(rand.NewPCG(seed, 23))
 	base := make([]byte, size)
@@ -186,12 +186,9 @@ func syncRace(t testing.TB, seed uint64, ignoreMarks bool) error {
 					return held > 10
 				}
 				w.e.replay.ingestMu.Unlock()
-				applied, _ := w.e.position()
+				applied, _ := w.e.wb.Position()
 				return applied == end || w.e.idx.End() == end && r.IntN(3) == 0
 			})
-		}
-		if ignoreMarks {
-			w.e.guard.clear()
 		}
 	}
 	end, err := w.e.FullSync(context.Background(), s, nil, 0, size, func(SyncProgress) {})
@@ -212,31 +209,17 @@ func syncRace(t testing.TB, seed uint64, ignoreMarks bool) error {
 func TestSyncWhileReplaying(t *testing.T) {
 	seed := testutil.Seed(t)
 	for round := range uint64(4) {
-		if err := syncRace(t, seed+round, false); err != nil {
+		if err := syncRace(t, seed+round); err != nil {
 			t.Fatalf("seed %d: target differs from the source: %v", seed+round, err)
 		}
 	}
 }
 
-// clear removes the marks that replay has written to chunks that are being copied.
-func (g *rangeGuard) clear() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, f := range g.chunks {
-		f.touched = false
-	}
-}
-
-// Negative control: without these marks newer writes are overwritten, and syncRace finds a difference.
+// Negative control: if full sync ignores the marks of replay and writeback, it overwrites newer writes.
 func TestSyncWhileReplayingMutant(t *testing.T) {
-	seed := testutil.Seed(t)
-	for round := range uint64(20) {
-		if err := syncRace(t, seed+round, true); err != nil {
-			t.Logf("found in round %d: %v", round, err)
-			return
-		}
-	}
-	t.Fatal("the targets are equal in all rounds although the marks were ignored")
+	testutil.Long(t)
+	ignoreMarks := overlay.Patch{File: "device/internal/disk/guard.go", Old: "f.writing = !f.touched", New: "f.writing = true"}
+	testutil.Detects(t, ignoreMarks, "-run=TestSyncWhileReplaying$", "-count=5", "-failfast")
 }
 
 // syncHotBlock runs a full sync from a source that writes to one block during each request. A request takes so long
@@ -469,7 +452,7 @@ func TestSyncComparesHolesWrittenByReplay(t *testing.T) {
 	src := &zeroSource{engineSource: engineSource{e: primary}}
 	src.answered = func(n int) {
 		if n == 2 {
-			w.e.guard.touch(size/2, 4096)
+			w.e.diskWriter.Touch(size/2, 4096)
 		}
 	}
 	_, err := w.e.FullSync(context.Background(), src, nil, 0, size, func(SyncProgress) {})

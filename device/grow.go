@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
+	"mars/device/internal/disk"
 	"mars/device/internal/wait"
-	"mars/device/nbd"
 )
 
 // GrowthStatus tells how far an Engine has prepared its disk for a larger device; see Engine.PrepareGrowth.
@@ -126,8 +126,7 @@ func (e *Engine) zeroUntilReady(ctx context.Context, size int64) {
 	}
 }
 
-// zeroNewPart makes the disk read as zeroes from the end of the device up to size, and flushes it. It keeps the
-// allocation of an image file as it is, sparse or not, and lets a thin volume stay thin.
+// zeroNewPart is one attempt to zero the disk from the end of the device up to size.
 func (e *Engine) zeroNewPart(ctx context.Context, size int64) error {
 	if err := e.checkDiskHolds(size); err != nil {
 		return err
@@ -139,25 +138,15 @@ func (e *Engine) zeroNewPart(ctx context.Context, size int64) error {
 	})
 	step := func(at int64) error {
 		e.grow.update(ctx, func(s *GrowthStatus) { s.Progress = at })
-		e.sync.yieldToClientSync(ctx, maxClientSyncYield)
+		e.sync.yieldToClientSync(ctx)
 		return nil
 	}
-	epoch := e.disk.Epoch()
-	for off := e.Size(); off < size; {
-		n, state := e.disk.state(off, size)
-		if state&nbd.StateZero == 0 {
-			if err := e.disk.zero(ctx, off, n, e.disk.block, step); err != nil {
-				return err
-			}
-		}
-		off += n
-	}
-	return e.disk.FlushSince(epoch)
+	return e.diskWriter.ZeroNewPart(ctx, size, step)
 }
 
 // checkDiskHolds reads the size of the disk again, and fails if that is less than size.
 func (e *Engine) checkDiskHolds(size int64) error {
-	if err := e.disk.refresh(); err != nil {
+	if err := disk.Refresh(e.disk); err != nil {
 		return err
 	}
 	if size > e.disk.Size() {
@@ -177,11 +166,7 @@ func (e *Engine) Resize(size int64) error {
 	if err := e.checkDiskHolds(size); err != nil {
 		return err
 	}
-	if size != e.Size() {
-		e.cfg.Written.discard(errors.New("the device has grown"))
-	}
-	e.grow.stopAnd(func() { e.size.Store(size) })
-	e.disk.deviceSize.Store(size)
+	e.diskWriter.Resize(size, func() { e.grow.stopAnd(func() { e.size.Store(size) }) })
 	e.replay.retry() // a record beyond the old end may have stopped it
 	e.rep.Notify()
 	return nil

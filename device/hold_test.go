@@ -50,7 +50,7 @@ func TestHoldPrimary(t *testing.T) {
 		w.held(base, h)
 		write()
 		write()
-		if did, _, _ := w.e.runCycle(); did {
+		if did, _, _ := w.e.wb.RunCycle(); did {
 			t.Error("a writeback cycle ran during the hold")
 		}
 		if err := diff(w.diskContent(), before); err != nil {
@@ -133,11 +133,11 @@ func TestHoldEndsForSpace(t *testing.T) {
 // Hold fails during a full sync and in emergency mode.
 func TestHoldRefused(t *testing.T) {
 	w := newWorld(t, 1, 64<<10, nil, nil)
-	w.e.fullSyncs.Add(1)
+	must(t, w.e.diskWriter.BeginSync(0))
 	if _, err := w.e.Hold(context.Background(), nil); !errors.Is(err, ErrState) {
 		t.Errorf("Hold during a full sync: %v, want ErrState", err)
 	}
-	w.e.fullSyncs.Add(-1)
+	w.e.diskWriter.EndSync()
 	w.primary()
 	must(t, w.e.StartBypass(context.Background(), name(2, "a"), func() error { return nil }))
 	if _, err := w.e.Hold(context.Background(), nil); !errors.Is(err, ErrDirect) {

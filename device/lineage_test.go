@@ -191,7 +191,7 @@ func TestLineageMutants(t *testing.T) {
 		{File: "device/replay.go", Old: "e.cfg.Lineage.Continue(cur, name); err != nil {", New: "e.cfg.Lineage.Continue(cur, name); false {"},
 		{File: "device/replay.go", Old: "e.cfg.Lineage.Resume(pos.Log); err != nil {", New: "e.cfg.Lineage.Resume(pos.Log); false {"},
 		{File: "device/recover.go", Old: "e.cfg.Lineage.Continue(end, next); err != nil {", New: "e.cfg.Lineage.Continue(end, next); false {"},
-		{File: "device/writeback.go", Old: "e.cfg.Lineage.Save(applied.Log)", New: "error(nil)"},
+		{File: "device/internal/writeback/cycle.go", Old: "w.cfg.Lineage.Save(applied.Log)", New: "error(nil)"},
 	} {
 		t.Run(m.Old, func(t *testing.T) {
 			if i > 1 {

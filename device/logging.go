@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"syscall"
 
 	"mars/device/internal/extent"
@@ -39,7 +40,7 @@ func (e *Engine) StartLogging(name logfile.Name) error {
 		}
 		return err
 	}
-	if on, _ := e.replay.state(); on || !e.repaired() {
+	if on, _ := e.replay.state(); on || !e.wb.Repaired() {
 		return e.rep.StateErr(op, "replay is on, or the dirty zone is not repaired")
 	}
 	if e.damaged != nil {
@@ -50,7 +51,7 @@ func (e *Engine) StartLogging(name logfile.Name) error {
 	}
 	cur := e.idx.End()
 	size, err := e.chain.Size(cur.Log)
-	if err != nil && !errors.Is(err, errNotExist) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	later, err := e.laterBytes(cur.Log)
@@ -124,7 +125,7 @@ func (e *Engine) install(ref *extent.Log) {
 	e.confirm.begin(logfile.Position{Log: ref.Name})
 	e.setMode(Logging) // before the first write: its failure changes the mode
 	e.logMu.Unlock()
-	e.wb.wake()
+	e.wb.Wake()
 }
 
 // Rotate continues in another log. The old one is durable and complete before the first write in the new one is
@@ -167,7 +168,7 @@ func (e *Engine) Rotate(name logfile.Name) error {
 	err = old.Close() // everything in it is durable
 	oldRef.Writer.Store(nil)
 	e.chain.MarkComplete(old.Name())
-	e.wb.wake()
+	e.wb.Wake()
 	e.rep.Notify()
 	if err != nil {
 		e.log.Warn("close of a rotated log failed; all of it is durable", "log", old.Name().String(), "error", err)
@@ -180,7 +181,7 @@ func (e *Engine) awaitLayers() error {
 	ctx, cancel := context.WithTimeoutCause(e.ctx, e.cfg.RotateTimeout,
 		fmt.Errorf("%d parts of the log wait for writeback to %s", maxLayers, e.disk.Path()))
 	defer cancel()
-	defer e.wb.force()()
+	defer e.wb.Force()()
 	return e.rep.Await(ctx, func() (bool, error) {
 		return e.idx.Stats().Layers < maxLayers, nil
 	})

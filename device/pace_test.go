@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/device/internal/extent"
+	"mars/device/internal/writeback"
 	"mars/device/nbd"
 	"mars/internal/testkit/crashfs"
 )
@@ -130,10 +130,9 @@ func TestWritebackSpread(t *testing.T) {
 }
 
 // The more extents a loaded primary has to write back, the longer it waits, so that overwritten data is never written.
-// A replica does not wait longer.
 func TestWritebackWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const blocks = 2 * cheapExtents
+		const blocks = 2 * writeback.CheapExtents
 		w := newWorld(t, 4, blocks*4096, nil, func(c *EngineConfig) { c.WritebackAge, c.SyncInterval = 2*time.Second, 20*time.Millisecond })
 		w.primary()
 		start, first := time.Now(), w.e.idx.End()
@@ -150,10 +149,6 @@ func TestWritebackWaits(t *testing.T) {
 		}
 		if after := time.Since(start); after < 4*time.Second || after > 8*time.Second { // twice WritebackAge, plus the time that the writeback takes
 			t.Errorf("the disk was written after %v, want 4 to 8 s", after)
-		}
-		replayed := &extent.Layer{Log: &extent.Log{Name: first.Log}, Extents: extent.Map{Count: blocks}}
-		if age := w.e.dirtyAge(replayed); age != 2*time.Second {
-			t.Errorf("a replica waits %v, want WritebackAge", age)
 		}
 	})
 }
@@ -191,10 +186,10 @@ func TestStartWritebackIfIdle(t *testing.T) {
 			time.Sleep(time.Second)
 			return w.e.Status().LogBacklog > 0
 		}
-		if !dirtyAfter(minIdle / 2) {
+		if !dirtyAfter(writeback.MinIdle / 2) {
 			t.Error("writeback has started right after a write")
 		}
-		if dirtyAfter(minIdle) {
+		if dirtyAfter(writeback.MinIdle) {
 			t.Error("writeback has not started after a pause")
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"syscall"
 
+	"mars/device/internal/disk"
 	"mars/device/internal/extent"
 	"mars/device/internal/report"
 	"mars/logfile"
@@ -49,7 +50,7 @@ func (e *Engine) TryReadAt(p []byte, off int64) (done bool, err error) {
 		b := p[pc.Off-off : pc.End()-off]
 		switch {
 		case pc.Log == nil:
-			if pc.End() > e.disk.lostFrom.Load() || !e.disk.TryReadAt(b, pc.Off) {
+			if pc.End() > disk.LostFrom(e.disk) || !e.disk.TryReadAt(b, pc.Off) {
 				return false, nil
 			}
 		case !pc.HasData():
@@ -92,7 +93,7 @@ func (e *Engine) ZerosStable(ctx context.Context, off, length int64) (n int64, e
 		}
 		n = e.zeros(off, length)
 		// The lost part of a truncated disk looks empty, too. ReadStable reports the error.
-		if err := e.disk.refresh(); err != nil {
+		if err := disk.Refresh(e.disk); err != nil {
 			return err
 		}
 		if e.checkLost(off, n) != nil {
@@ -143,7 +144,7 @@ func (e *Engine) ReadReplica(ctx context.Context, p []byte, off int64, since log
 			return false, e.rep.StateErr("read as a replica", "engine is "+mode.String())
 		}
 		end := e.idx.End()
-		return e.repaired() && (end.Log.Seq > since.Log.Seq || end.Log == since.Log && end.Offset >= since.Offset), nil
+		return e.wb.Repaired() && (end.Log.Seq > since.Log.Seq || end.Log == since.Log && end.Offset >= since.Offset), nil
 	})
 	if err != nil {
 		return end, fmt.Errorf("resource %s: replay up to %v: %w", e.cfg.Resource, since, err)
@@ -152,4 +153,21 @@ func (e *Engine) ReadReplica(ctx context.Context, p []byte, off int64, since log
 		return end, err
 	}
 	return e.idx.End(), nil
+}
+
+// LostFrom is the start of the part that was lost when the disk was truncated; math.MaxInt64: nothing was lost. It is
+// reset when a full sync has copied that part.
+func (e *Engine) LostFrom() int64 { return disk.LostFrom(e.disk) }
+
+// checkLost fails if a read of the range would need a lost part of the disk.
+func (e *Engine) checkLost(off, length int64) error {
+	if off+length <= disk.LostFrom(e.disk) {
+		return nil
+	}
+	for _, p := range e.idx.Lookup(nil, off, off+length) {
+		if p.Log == nil && p.End() > disk.LostFrom(e.disk) {
+			return disk.Truncated(e.disk)
+		}
+	}
+	return nil
 }

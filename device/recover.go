@@ -270,7 +270,7 @@ func (r *recovery) rewriteEnd(log logfile.Name) error {
 	_, err := r.e.chain.Rewrite(log, r.confirmedLength(log))
 	var lost *logfile.SyncError
 	switch {
-	case errors.Is(err, errNotExist):
+	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case report.NoSpace(err) && !errors.As(err, &lost): // a copy-on-write file system needs space for this
 		r.e.log.Warn("no space to write the end of the log again", "log", log.String(), "error", err)
@@ -288,11 +288,11 @@ func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err erro
 		return 0, false, err
 	}
 	size, err := e.chain.SyncRaw(start.Log)
-	if gone := errors.Is(err, errNotExist); gone || err == nil && size < start.Offset {
+	if gone := errors.Is(err, fs.ErrNotExist); gone || err == nil && size < start.Offset {
 		if gone && start.Offset == 0 && r.confirmedLength(start.Log) <= 0 {
 			return 0, false, nil // the log was never created
 		}
-		if n := r.confirmedLength(start.Log); gone && n >= 0 && n <= start.Offset && e.repaired() {
+		if n := r.confirmedLength(start.Log); gone && n >= 0 && n <= start.Offset && e.wb.Repaired() {
 			e.log.Warn("own log was removed; the disk has all of it", "log", start.Log.String(), "bytes", n)
 			return 0, false, nil
 		}
@@ -304,7 +304,7 @@ func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err erro
 	opt := r.options(start, size)
 	for err == nil {
 		n := e.portionSize()
-		if err = e.idx.Reserve(ctx, n, e.wb.hurryAlways); err != nil {
+		if err = e.idx.Reserve(ctx, n, e.wb.HurryAlways); err != nil {
 			return 0, false, err
 		}
 		err = e.ingest(ctx, size, opt)
@@ -317,7 +317,7 @@ func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err erro
 	switch {
 	case errors.Is(err, io.EOF):
 		if pos.Offset >= r.confirmedLength(pos.Log) {
-			if !e.repaired() {
+			if !e.wb.Repaired() {
 				return 0, r.force, e.cutDirtyZone(pos, r.force)
 			}
 			return 0, false, nil
@@ -346,7 +346,7 @@ func (r *recovery) cutLog(pos logfile.Position, size int64, cause error, damaged
 	if damaged && !r.force {
 		return 0, false, r.damageError(pos, cause)
 	}
-	if !e.repaired() {
+	if !e.wb.Repaired() {
 		if merr := e.cutDirtyZone(pos, r.force); merr != nil {
 			return 0, false, fmt.Errorf("%w: %w", merr, cause)
 		}
@@ -381,7 +381,7 @@ func (r *recovery) restoreLength(start logfile.Position, size int64) error {
 	if !r.force {
 		return r.damageError(start, cause)
 	}
-	if !r.e.repaired() {
+	if !r.e.wb.Repaired() {
 		if err := r.e.cutDirtyZone(start, true); err != nil {
 			return err
 		}
@@ -400,7 +400,7 @@ func (r *recovery) restoreLength(start logfile.Position, size int64) error {
 // cutDirtyZone handles a log that ends inside the dirty zone: the disk may have parts of records that are not in the
 // log. With force the dirty zone ends with the log from now on.
 func (e *Engine) cutDirtyZone(pos logfile.Position, force bool) error {
-	applied, dirtyEnd := e.position()
+	dirtyEnd := e.wb.DirtyZoneEnd()
 	if !force {
 		return fmt.Errorf("log ends at %v, but the disk may have parts of it up to %d: fetch it from a peer, or force and check the data", pos, dirtyEnd)
 	}
@@ -408,10 +408,7 @@ func (e *Engine) cutDirtyZone(pos logfile.Position, force bool) error {
 		return err
 	}
 	e.log.Error("forced: the disk may have incomplete writes; check the data. An empty given-up-log file notes it until this disk has been synced in full: leave it there", "position", pos.String(), "dirty_end", dirtyEnd)
-	e.wb.cycle.Lock()
-	defer e.wb.cycle.Unlock()
-	e.wb.announced = pos.Offset
-	e.setPosition(applied, pos.Offset)
+	e.wb.CutDirtyZone(pos.Offset)
 	return nil
 }
 

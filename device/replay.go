@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -138,7 +139,7 @@ func (e *Engine) SetReplayDelay(d time.Duration) {
 // delayLeft is how long a record of the reader has to wait until its delay is over. ingestMu is held.
 func (e *Engine) delayLeft(rec *logfile.Record) time.Duration {
 	d := time.Duration(e.replay.delay.Load())
-	if d == 0 || !e.repaired() || e.getMode() == Recovering {
+	if d == 0 || !e.wb.Repaired() || e.getMode() == Recovering {
 		return 0
 	}
 	if age := e.cfg.RecordAge; age != nil {
@@ -209,48 +210,24 @@ func (r *replayer) limited(log logfile.Name, size int64) int64 {
 // waitWrittenBack waits until the disk is exactly at the end of the index. With giveUp it returns at the first error of
 // writeback.
 func (e *Engine) waitWrittenBack(ctx context.Context, giveUp bool) error {
-	defer e.wb.force()()
+	defer e.wb.Force()()
 	if err := e.rep.Await(ctx, func() (bool, error) {
-		if e.repaired() {
+		if e.wb.Repaired() {
 			return true, nil
 		}
 		_, err := e.replay.state()
 		return err != nil, nil
 	}); err != nil {
-		return fmt.Errorf("resource %s: repair of the dirty zone, which needs the log up to %d: %w", e.cfg.Resource, e.dirtyZoneEnd(), err)
+		return fmt.Errorf("resource %s: repair of the dirty zone, which needs the log up to %d: %w", e.cfg.Resource, e.wb.DirtyZoneEnd(), err)
 	}
-	var cause error
-	err := e.rep.Await(ctx, func() (bool, error) {
-		end := e.idx.End()
-		e.mu.Lock()
-		defer e.mu.Unlock()
-		cause = errors.Join(e.diskErr, e.journalErr)
-		if giveUp && cause != nil {
-			return false, errors.New("given up")
-		}
-		return e.applied == end, nil
-	})
-	if err != nil {
-		return errors.Join(fmt.Errorf("resource %s: writeback: %w", e.cfg.Resource, err), cause)
+	if err := e.wb.AwaitExact(ctx, giveUp); err != nil {
+		return err
 	}
-	if !e.repaired() {
+	if !e.wb.Repaired() {
 		_, err := e.replay.state()
-		return fmt.Errorf("resource %s: the disk is inconsistent, it has parts of the log up to %d: %w", e.cfg.Resource, e.dirtyZoneEnd(), err)
+		return fmt.Errorf("resource %s: the disk is inconsistent, it has parts of the log up to %d: %w", e.cfg.Resource, e.wb.DirtyZoneEnd(), err)
 	}
 	return nil
-}
-
-// dirtyZoneEnd is the end of the dirty zone, in the log of the replay position.
-func (e *Engine) dirtyZoneEnd() int64 {
-	_, end := e.position()
-	return end
-}
-
-// repaired reports whether the index has all records of the dirty zone, so that writeback repairs it.
-func (e *Engine) repaired() bool {
-	applied, dirtyEnd := e.position()
-	end := e.idx.End()
-	return end.Log != applied.Log || end.Offset >= dirtyEnd
 }
 
 // NextLog continues replay in another log, after the current one has been applied to its durable end. The position
@@ -272,11 +249,11 @@ func (e *Engine) NextLog(name logfile.Name) error {
 		return nil
 	case name.Seq <= cur.Log.Seq: // numbers may be left out: the caller knows what follows
 		return e.rep.StateErr("next log "+name.String(), "it does not follow "+cur.Log.String())
-	case !e.repaired():
-		return e.rep.StateErr("next log "+name.String(), fmt.Sprintf("the dirty zone up to %v,%d is not repaired", cur.Log, e.dirtyZoneEnd()))
+	case !e.wb.Repaired():
+		return e.rep.StateErr("next log "+name.String(), fmt.Sprintf("the dirty zone up to %v,%d is not repaired", cur.Log, e.wb.DirtyZoneEnd()))
 	}
 	size, err := e.chain.Size(cur.Log)
-	if err != nil && !errors.Is(err, errNotExist) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if size = e.replay.limited(cur.Log, size); cur.Offset < size {
@@ -294,7 +271,7 @@ func (e *Engine) NextLog(name logfile.Name) error {
 func (e *Engine) openLayer(ref *extent.Log) {
 	e.idx.BeginLog(ref)
 	e.replay.retry()
-	e.wb.wake()
+	e.wb.Wake()
 	e.rep.Notify()
 }
 
@@ -330,7 +307,7 @@ func (e *Engine) replayOnce(waitCtx context.Context, limit, torn int64) (tornNow
 	durable, sealed, err := e.chain.Wait(waitCtx, pos.Log, beyond)
 	switch {
 	case waitCtx.Err() != nil:
-	case errors.Is(err, errNotExist):
+	case errors.Is(err, fs.ErrNotExist):
 		wait.Sleep(waitCtx, e.cfg.RepairInterval) // the log has not been fetched yet
 	case err != nil:
 		e.replayFailed(pos, err)
@@ -352,14 +329,14 @@ func (e *Engine) replayLimit() (limit int64, want bool) {
 		return 0, false
 	}
 	on, _ := e.replay.state()
-	if !on || !e.repaired() {
-		limit = e.dirtyZoneEnd()
+	if !on || !e.wb.Repaired() {
+		limit = e.wb.DirtyZoneEnd()
 	}
 	if end := e.idx.End(); on {
 		limit = max(limit, e.replay.limited(end.Log, math.MaxInt64))
 		return limit, limit > end.Offset
 	}
-	return limit, !e.repaired()
+	return limit, !e.wb.Repaired()
 }
 
 // replayUpTo replays records up to limit, or until waitCtx ends. It returns the durable length if that ends inside a
@@ -367,7 +344,7 @@ func (e *Engine) replayLimit() (limit int64, want bool) {
 func (e *Engine) replayUpTo(waitCtx context.Context, limit, durable int64, sealed bool) (torn int64) {
 	for waitCtx.Err() == nil {
 		n := e.portionSize()
-		if err := e.idx.Reserve(waitCtx, n, e.wb.hurryAlways); err != nil {
+		if err := e.idx.Reserve(waitCtx, n, e.wb.HurryAlways); err != nil {
 			return 0
 		}
 		e.replay.ingestMu.Lock()
@@ -448,7 +425,7 @@ func (e *Engine) ingest(ctx context.Context, limit int64, opt logfile.ReaderOpti
 	for range e.portionSize() {
 		rec, err := r.reader.Next(ctx)
 		if err == nil && rec.Offset == 0 {
-			err = e.cfg.Lineage.Admit(pos.Log, rec, !e.repaired())
+			err = e.cfg.Lineage.Admit(pos.Log, rec, !e.wb.Repaired())
 		}
 		if err == nil {
 			var x extent.Extent
@@ -463,13 +440,13 @@ func (e *Engine) ingest(ctx context.Context, limit int64, opt logfile.ReaderOpti
 			}
 		}
 		if wake {
-			e.wb.wake()
+			e.wb.Wake()
 		}
 		// Keep the reader: it knows the next sequence number, and Next reads the file again.
 		return err
 	}
 	if wake {
-		e.wb.wake()
+		e.wb.Wake()
 	}
 	return nil
 }
@@ -491,7 +468,7 @@ func (e *Engine) nextDelayLeft() time.Duration {
 // indexRecord adds a record to the index, and reports whether to wake writeback.
 func (e *Engine) indexRecord(rec *logfile.Record, x extent.Extent) (wake bool) {
 	if x.Len > 0 {
-		e.guard.touch(x.Off, x.Len)
+		e.diskWriter.Touch(x.Off, x.Len)
 	}
 	wake = e.idx.Add(x, rec.End())
 	e.rep.Counters.ReplayOps.Add(1)

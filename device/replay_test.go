@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io/fs"
 	"math/rand/v2"
 	"syscall"
 	"testing"
@@ -125,7 +126,7 @@ func replayRun(t *testing.T, seed uint64, tune func(*EngineConfig)) {
 				}
 				// The crash may have lost unsynced bytes of the log. Fetch continues where the log ends now.
 				have, err := w.chain.Size(log)
-				if errors.Is(err, errNotExist) {
+				if errors.Is(err, fs.ErrNotExist) {
 					have, err = 0, nil
 				}
 				must(t, err)

@@ -14,8 +14,8 @@ import (
 // between, each record is still there exactly once (logfile.Chain.NoteExcess).
 func (e *Engine) restartLog(op string, name logfile.Name) error {
 	e.closeLog(e.failed.Load().err)
-	e.wb.cycle.Lock() // no cycle reads frozen layers
-	defer e.wb.cycle.Unlock()
+	e.diskWriter.Turn.Lock() // no cycle reads frozen layers
+	defer e.diskWriter.Turn.Unlock()
 	if err := e.chain.CutExcess(); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
@@ -49,7 +49,7 @@ func (e *Engine) restartLog(op string, name logfile.Name) error {
 func (e *Engine) relog(name logfile.Name, old logfile.Position, good int64) (*extent.Log, error) {
 	e.log.Warn("records that were acknowledged but never became durable are logged again",
 		"from", old.String(), "to", good, "log", name.String())
-	applied, _ := e.position()
+	applied, _ := e.wb.Position()
 	fresh := extent.NewIndex(applied, e.cfg.indexLimits())
 	if err := e.reader.Logs.Fill(e.ctx, fresh, old, e.Size(), e.successor); err != nil {
 		return nil, err

@@ -1,12 +1,9 @@
 package device
 
 import (
-	"errors"
-
-	"golang.org/x/sys/unix"
-
+	"mars/device/internal/disk"
 	"mars/device/internal/extent"
-	"mars/device/nbd"
+	"mars/device/internal/request"
 )
 
 // Extents reports which parts of [off, end) have data, which read as zeroes, and which of those take no space. The
@@ -15,21 +12,21 @@ import (
 //
 // It asks the index before the disk. In between, writeback may write newer data to the disk; then the answer is that of
 // a later moment during the call.
-func (e *Engine) Extents(dst []nbd.Extent, off, end int64, limit int) ([]nbd.Extent, error) {
+func (e *Engine) Extents(dst []request.Extent, off, end int64, limit int) ([]request.Extent, error) {
 	if err := e.checkRange(off, end-off); err != nil {
 		return dst, err
 	}
 	max := len(dst) + limit
 	for off < end && len(dst) < max {
 		p := e.idx.First(off, end)
-		x := nbd.Extent{Len: p.Len}
+		x := request.Extent{Len: p.Len}
 		switch {
 		case p.Log == nil:
-			x.Len, x.State = e.disk.state(off, p.End())
+			x.Len, x.State = disk.State(e.disk, off, p.End())
 		case p.Kind == extent.Discard:
-			x.State = nbd.StateHole | nbd.StateZero
+			x.State = request.StateHole | request.StateZero
 		case p.Kind == extent.Zero:
-			x.State = nbd.StateZero
+			x.State = request.StateZero
 		}
 		off += x.Len
 		dst = append(dst, x)
@@ -47,8 +44,8 @@ func (e *Engine) zeros(off, length int64) int64 {
 		}
 		next := p.End()
 		if p.Log == nil {
-			n, state := e.disk.state(at, next)
-			if state&nbd.StateZero == 0 {
+			n, state := disk.State(e.disk, at, next)
+			if state&request.StateZero == 0 {
 				break
 			}
 			next = at + n
@@ -77,48 +74,9 @@ func (e *Engine) Prefetch(off, length int64) error {
 	for end := off + min(length, maxPrefetch); off < end; {
 		p := e.idx.First(off, end)
 		if p.Log == nil {
-			e.disk.prefetch(p.Off, p.Len)
+			disk.Prefetch(e.disk, p.Off, p.Len)
 		}
 		off = p.End()
 	}
 	return nil
-}
-
-// state returns the state at off, and how many bytes up to end have the same one. Block devices, and file systems
-// without holes, count as data.
-func (d *Disk) state(off, end int64) (length int64, state nbd.State) {
-	if d.fd < 0 || d.block {
-		return end - off, 0
-	}
-	data, err := seek(d.fd, off, unix.SEEK_DATA)
-	switch {
-	case errors.Is(err, unix.ENXIO):
-		return end - off, nbd.StateHole | nbd.StateZero // no data from here on
-	case err != nil || data < off:
-		return end - off, 0
-	case data > off:
-		return min(data, end) - off, nbd.StateHole | nbd.StateZero
-	}
-	hole, err := seek(d.fd, off, unix.SEEK_HOLE)
-	if err != nil || hole <= off { // or there is a hole at off by now
-		return end - off, 0
-	}
-	return min(hole, end) - off, 0
-}
-
-// seek moves the file offset, which no other code uses.
-func seek(fd int, off int64, whence int) (int64, error) {
-	for {
-		n, err := unix.Seek(fd, off, whence)
-		if !errors.Is(err, unix.EINTR) {
-			return n, err
-		}
-	}
-}
-
-func (d *Disk) prefetch(off, length int64) {
-	if d.fd >= 0 {
-		// Only a hint: the read reports errors.
-		unix.Fadvise(d.fd, off, length, unix.FADV_WILLNEED)
-	}
 }

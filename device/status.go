@@ -3,6 +3,7 @@ package device
 import (
 	"time"
 
+	"mars/device/internal/disk"
 	"mars/device/internal/report"
 	"mars/logfile"
 )
@@ -96,9 +97,10 @@ func (e *Engine) Status() Status {
 	x := e.idx.Stats()
 	s.IngestEnd, s.Extents, s.DirtyBytes, s.LogBacklog = x.End, x.Extents, x.DataBytes, x.LogBytes
 	e.mu.Lock()
-	s.Mode, s.Applied, s.DirtyEnd, s.DiskErr, s.JournalErr = e.mode, e.applied, e.dirtyEnd, e.diskErr, e.journalErr
+	wb := e.wb.State() // under mu, so that it belongs to the mode
+	s.Mode, s.Applied, s.DirtyEnd, s.DiskErr, s.JournalErr = e.mode, wb.Applied, wb.DirtyEnd, wb.DiskErr, wb.JournalErr
 	e.mu.Unlock()
-	if lost := e.disk.truncated(); lost != nil {
+	if lost := disk.Truncated(e.disk); lost != nil {
 		s.DiskErr = lost
 	}
 	if s.DiskErr == nil {

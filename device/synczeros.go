@@ -28,10 +28,10 @@ func (s *syncRun) skipZeros(ctx context.Context, off, size int64) int64 {
 		return 0 // a normal step costs less
 	}
 	// The range is known only now. Register it, and look at both sides again.
-	f := s.e.guard.begin(off, n)
-	defer f.end()
+	f := s.e.diskWriter.BeginChunk(off, n)
+	defer f.End()
 	again, end := s.commonZeros(ctx, src, off, n)
-	if again < n || f.end() {
+	if again < n || f.End() {
 		return 0
 	}
 	s.noteEnd(end)

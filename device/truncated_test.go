@@ -23,7 +23,7 @@ func TestTruncatedDisk(t *testing.T) {
 
 	must(t, os.Truncate(path, half))
 	must(t, e.Submit(ops(nbd.Op{Off: size - 4096, Data: data[:4096]})))
-	defer e.wb.force()()
+	defer e.wb.Force()()
 	testutil.WaitFor(t, time.Minute, "a disk error", func() bool { return e.Status().DiskErr != nil })
 	wantErr(t, e.Status().DiskErr, syscall.EIO, "truncated")
 	if st, err := os.Stat(path); err != nil || st.Size() != half {

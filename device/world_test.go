@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"mars/device/internal/disk"
 	"mars/device/nbd"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/vfs"
@@ -100,7 +101,8 @@ type world struct {
 	size  int64
 	host  string
 	tune  func(*EngineConfig)
-	m     *mutant // nil: none
+	m     *mutant   // nil: none
+	hook  disk.Hook // for the next open; nil: none
 }
 
 func newWorld(t testing.TB, seed uint64, size int64, base []byte, tune func(*EngineConfig)) *world {
@@ -163,7 +165,7 @@ func (w *world) open() {
 	w.chain, err = logfile.OpenChain(w.files(), logDir)
 	must(w.t, err)
 	pos, end := w.jour.get()
-	w.e, err = OpenEngine(context.Background(), w.config(), pos, end)
+	w.e, err = openEngine(context.Background(), w.config(), pos, end, w.hook)
 	must(w.t, err)
 	e, chain, disk := w.e, w.chain, w.disk
 	w.t.Cleanup(func() { e.abandon(); chain.Close(); disk.Close() })

@@ -12,13 +12,13 @@ import (
 
 	"mars/device/internal/extent"
 	"mars/device/internal/report"
+	"mars/device/internal/request"
 	"mars/device/internal/wait"
-	"mars/device/nbd"
 	"mars/logfile"
 )
 
 // Backend returns the engine as the NBD server uses it.
-func (e *Engine) Backend() nbd.Backend { return backend{e} }
+func (e *Engine) Backend() request.Backend { return backend{e} }
 
 // backend is needed because nbd.Backend has a method Sync, and Engine.Sync is a deprecated name of FullSync.
 type backend struct{ *Engine }
@@ -52,7 +52,7 @@ var batches = sync.Pool{New: func() any { return new(batch) }}
 // and reads see them. After an error none is acknowledged, and each may or may not have happened.
 //
 // In emergency mode they go to the disk instead (StartBypass).
-func (e *Engine) Submit(ops []nbd.Op) error {
+func (e *Engine) Submit(ops []request.Op) error {
 	err := errLogSuspended
 	if !e.bypass.on.Load() {
 		if err = e.submitLogged(ops); err == nil || !e.isTemporary(err) {
@@ -66,7 +66,7 @@ func (e *Engine) Submit(ops []nbd.Op) error {
 	return e.retryUntilWritable(err, toDisk, func() error { return e.submitLogged(ops) })
 }
 
-func (e *Engine) submitLogged(ops []nbd.Op) error {
+func (e *Engine) submitLogged(ops []request.Op) error {
 	b := batches.Get().(*batch)
 	defer func() {
 		clear(b.entries)
@@ -88,7 +88,7 @@ func (e *Engine) submitLogged(ops []nbd.Op) error {
 				syscall.EINVAL, e.cfg.Resource, op.Off, op.Len)
 		}
 		switch {
-		case op.Kind == nbd.OpWrite:
+		case op.Kind == request.OpWrite:
 			if int64(len(op.Data)) != op.Len {
 				return fmt.Errorf("%w: write of %d bytes carries %d", syscall.EINVAL, op.Len, len(op.Data))
 			}
@@ -104,7 +104,7 @@ func (e *Engine) submitLogged(ops []nbd.Op) error {
 			}
 		default:
 			code := logfile.CodeDiscard
-			if op.Kind == nbd.OpZeroes && op.NoHole {
+			if op.Kind == request.OpZeroes && op.NoHole {
 				code = logfile.CodeZeroes
 			}
 			b.entries = append(b.entries, logfile.Entry{Pos: op.Off, Code: code, Data: logfile.RangePayload(op.Len)})
@@ -198,18 +198,18 @@ func (e *Engine) reserveExtents(n int, onlyDiscards bool) error {
 	if !throttled && e.idx.TryReserve(n) {
 		return nil
 	}
-	if onlyDiscards && e.diskFull() && e.idx.TryOverdraw(n) {
+	if onlyDiscards && e.wb.DiskFull() && e.idx.TryOverdraw(n) {
 		return nil
 	}
 	start := time.Now()
 	e.rep.Counters.WriterWaits.Add(1)
 	defer func() { e.rep.Counters.WriterWaited.Add(int64(time.Since(start))) }()
 	if throttled {
-		if err := e.idx.Throttle(e.ctx, n, e.hurryOrFail); err != nil {
+		if err := e.idx.Throttle(e.ctx, n, e.wb.HurryOrFail); err != nil {
 			return err
 		}
 	}
-	return e.idx.Reserve(e.ctx, n, e.hurryOrFail)
+	return e.idx.Reserve(e.ctx, n, e.wb.HurryOrFail)
 }
 
 // onAppend returns the function that adds records of an own log to the index. The Writer calls it in log order, when
@@ -219,7 +219,7 @@ func (e *Engine) onAppend(ref *extent.Log) func([]logfile.Placed) {
 		logged, wake := ref.Index.AddPlaced(placed)
 		e.rep.Counters.LogBytes.Add(logged)
 		if wake {
-			e.wb.wake()
+			e.wb.Wake()
 		}
 	}
 }
@@ -267,8 +267,11 @@ func (s *syncer) clientSyncDone() {
 	s.clientSyncEnded.Fire()
 }
 
-// yieldToClientSync waits until a sync for which clients wait has ended, at most for limit.
-func (s *syncer) yieldToClientSync(ctx context.Context, limit time.Duration) {
+// maxClientSyncYield is how long writeback waits at most for the sync of a client.
+const maxClientSyncYield = 100 * time.Millisecond
+
+// yieldToClientSync waits until a sync for which clients wait has ended, at most for maxClientSyncYield.
+func (s *syncer) yieldToClientSync(ctx context.Context) {
 	if s.clientSyncs.Load() == 0 {
 		return
 	}
@@ -276,7 +279,7 @@ func (s *syncer) yieldToClientSync(ctx context.Context, limit time.Duration) {
 	if s.clientSyncs.Load() == 0 { // it ended before the call of wait
 		return
 	}
-	t := time.NewTimer(limit)
+	t := time.NewTimer(maxClientSyncYield)
 	defer t.Stop()
 	select {
 	case <-ended:

@@ -43,7 +43,11 @@ func findMoved(old, today *types.Package, renamed []string) moved {
 		if !ok || !tn.IsAlias() {
 			continue
 		}
-		names = append(names, types.TypeString(types.Unalias(tn.Type()), types.RelativeTo(today))+" "+name)
+		declared := declaredAs(old, today, tn)
+		names = append(names, types.TypeString(types.Unalias(tn.Type()), types.RelativeTo(today))+" "+declared)
+		if old.Scope().Lookup(name) == nil { // a type that was renamed, and has moved later
+			names = append(names, name+" "+declared)
+		}
 		if was, ok := old.Scope().Lookup(name).(*types.TypeName); ok && !was.IsAlias() {
 			m.names = append(m.names, name)
 		}
@@ -56,6 +60,18 @@ func findMoved(old, today *types.Package, renamed []string) moved {
 	}
 	m.rename = strings.NewReplacer(pairs...)
 	return m
+}
+
+// declaredAs returns the name under which old declared the type of an alias. One type can have several aliases today.
+func declaredAs(old, today *types.Package, alias *types.TypeName) string {
+	for _, name := range today.Scope().Names() {
+		was, _ := old.Scope().Lookup(name).(*types.TypeName)
+		now, _ := today.Scope().Lookup(name).(*types.TypeName)
+		if was != nil && now != nil && !was.IsAlias() && types.Identical(now.Type(), alias.Type()) {
+			return name
+		}
+	}
+	return alias.Name()
 }
 
 // same reports whether a message of apidiff is only about a moved type.

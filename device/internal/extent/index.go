@@ -290,3 +290,8 @@ func (x *Index) Stats() Stats {
 	}
 	return s
 }
+
+// After reports whether a is after b in one history, in which each log has another number.
+func After(a, b logfile.Position) bool {
+	return a.Log.Seq > b.Log.Seq || a.Log.Seq == b.Log.Seq && a.Offset > b.Offset
+}

@@ -1,4 +1,4 @@
-package device
+package disk
 
 import (
 	"bytes"
@@ -77,7 +77,7 @@ func (s *stepper) finished(n int64, took time.Duration) {
 // the next one, and its error ends zero. So does the end of ctx. hole: the space need not stay allocated.
 func (d *Disk) zero(ctx context.Context, off, length int64, hole bool, between func(at int64) error) error {
 	end := off + length
-	if err := d.truncated(); err != nil && end > d.Size() {
+	if err := Truncated(d); err != nil && end > d.Size() {
 		return err
 	}
 	if off < 0 || length < 0 || end > d.Size() {
@@ -246,10 +246,10 @@ func (d *Disk) overwrite(off, end int64, skipZeroes bool) error {
 	if !skipZeroes {
 		return d.writeZeros(off, end)
 	}
-	buf := runBuffers.Get().(*[maxRun]byte)
-	defer runBuffers.Put(buf)
+	buf := Buffers.Get().(*[MaxRun]byte)
+	defer Buffers.Put(buf)
 	for off < end {
-		p := buf[:min(end-off, maxRun-off%maxRun)]
+		p := buf[:min(end-off, MaxRun-off%MaxRun)]
 		// The error of such a flush may have gone to another process. So drop clean pages, and read from the disk.
 		_ = unix.Fadvise(d.fd, off, int64(len(p)), unix.FADV_DONTNEED)
 		if _, err := d.ReadAt(p, off); err != nil {

@@ -1,4 +1,4 @@
-package device
+package disk
 
 import (
 	"sync"
@@ -7,36 +7,37 @@ import (
 
 // rangeGuard keeps full sync from overwriting newer data with older. Full sync copies a
 // chunk as of some log position, and a later record may reach the disk before it. So:
-//   - replay and writeback mark the chunks that their records touch (touch, beginWriteback);
+//   - replay and writeback mark the chunks that their records touch (Touch, beginWriteback);
 //   - full sync drops a chunk that was marked before it is written;
 //   - writeback and full sync never write to the same range at the same time
-//     (beginWriteback, syncChunk.beginWrite).
+//     (beginWriteback, Chunk.beginWrite).
 //
 // A record that arrives while its chunk is being written is written back afterwards.
 type rangeGuard struct {
 	active     atomic.Int32 // number of chunks
 	mu         sync.Mutex
 	writeEnded sync.Cond
-	chunks     []*syncChunk
+	chunks     []*Chunk
 	writebacks []span // ranges that writeback is writing
 }
 
-type span struct{ off, len int64 }
+type span struct{ Off, Len int64 }
 
-func (s span) overlaps(off, length int64) bool { return s.off < off+length && off < s.off+s.len }
+func (s span) overlaps(off, length int64) bool { return s.Off < off+length && off < s.Off+s.Len }
 
-// syncChunk is a range that full sync compares or copies.
-type syncChunk struct {
+// Chunk is a range that full sync compares or copies.
+type Chunk struct {
 	span
-	g       *rangeGuard
+	w       *Writer
 	touched bool
 	writing bool
 	ended   bool
 }
 
-// begin registers a chunk. That comes before anything of it is read.
-func (g *rangeGuard) begin(off, length int64) *syncChunk {
-	f := &syncChunk{span: span{off, length}, g: g}
+// BeginChunk registers a chunk. That comes before anything of it is read.
+func (w *Writer) BeginChunk(off, length int64) *Chunk {
+	g := &w.guard
+	f := &Chunk{span: span{off, length}, w: w}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.chunks = append(g.chunks, f)
@@ -44,8 +45,9 @@ func (g *rangeGuard) begin(off, length int64) *syncChunk {
 	return f
 }
 
-// touch marks the chunks in a range for which a record is about to enter the index.
-func (g *rangeGuard) touch(off, length int64) {
+// Touch marks the chunks in a range for which a record is about to enter the index.
+func (w *Writer) Touch(off, length int64) {
+	g := &w.guard
 	if g.active.Load() == 0 {
 		return
 	}
@@ -96,8 +98,8 @@ func (g *rangeGuard) endWriteback(off, length int64) {
 
 // beginWrite waits until writeback does not write to the chunk. It returns false if the chunk is marked: then it must
 // not be written.
-func (f *syncChunk) beginWrite() bool {
-	g := f.g
+func (f *Chunk) beginWrite() bool {
+	g := &f.w.guard
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for !f.touched && g.writingTo(f.span) {
@@ -112,17 +114,17 @@ func (f *syncChunk) beginWrite() bool {
 
 func (g *rangeGuard) writingTo(s span) bool {
 	for _, w := range g.writebacks {
-		if w.overlaps(s.off, s.len) {
+		if w.overlaps(s.Off, s.Len) {
 			return true
 		}
 	}
 	return false
 }
 
-// end removes the chunk from the guard, and reports whether it was marked before it was written. It may be called
+// End removes the chunk from the guard, and reports whether it was marked before it was written. It may be called
 // again.
-func (f *syncChunk) end() (stale bool) {
-	g := f.g
+func (f *Chunk) End() (stale bool) {
+	g := &f.w.guard
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if f.ended {

@@ -1,4 +1,4 @@
-package device
+package disk
 
 import (
 	"bytes"
@@ -108,9 +108,9 @@ func thinPool(dev uint64) (pool uint64, zeroes bool) {
 	return pool, err == nil && kind == "thin-pool" && !origin && !slices.Contains(args, "skip_block_zeroing")
 }
 
-// detectFullPool turns an error of the disk into ENOSPC if the thin pool is full: the page cache reports only an I/O
+// DetectFullPool turns an error of the disk into ENOSPC if the thin pool is full: the page cache reports only an I/O
 // error.
-func (d *Disk) detectFullPool(err error) error {
+func DetectFullPool(d *Disk, err error) error {
 	if err == nil || report.NoSpace(err) || d.pool == 0 {
 		return err
 	}

@@ -1,4 +1,4 @@
-package device
+package disk
 
 import (
 	"bytes"
@@ -14,29 +14,29 @@ import (
 	"mars/internal/vfs"
 )
 
-// OpenDisk refuses a missing file without creating it, and everything that is neither a file nor a block device of
+// Open refuses a missing file without creating it, and everything that is neither a file nor a block device of
 // sufficient size.
 func TestOpenDiskRefusals(t *testing.T) {
 	dir := t.TempDir()
 	missing := filepath.Join(dir, "missing")
-	_, err := OpenDisk(vfs.OS, missing)
+	_, err := Open(vfs.OS, missing)
 	wantErr(t, err, fs.ErrNotExist, "never created")
 	if _, err := os.Lstat(missing); err == nil {
 		t.Error("a missing disk was created")
 	}
 	must(t, os.Symlink(missing, filepath.Join(dir, "dangling")))
-	_, err = OpenDisk(vfs.OS, filepath.Join(dir, "dangling"))
+	_, err = Open(vfs.OS, filepath.Join(dir, "dangling"))
 	wantErr(t, err, fs.ErrNotExist, "never created")
 	must(t, os.Symlink("loop", filepath.Join(dir, "loop")))
-	_, err = OpenDisk(vfs.OS, filepath.Join(dir, "loop"))
+	_, err = Open(vfs.OS, filepath.Join(dir, "loop"))
 	wantErr(t, err, nil, "too many levels")
-	_, err = OpenDisk(vfs.OS, dir)
+	_, err = Open(vfs.OS, dir)
 	wantErr(t, err, ErrNotDisk, dir)
-	_, err = OpenDisk(vfs.OS, "/dev/null")
+	_, err = Open(vfs.OS, "/dev/null")
 	wantErr(t, err, ErrNotDisk, "/dev/null")
 	small := filepath.Join(dir, "small")
-	must(t, os.WriteFile(small, make([]byte, MinDiskSize-1), 0o600))
-	_, err = OpenDisk(vfs.OS, small)
+	must(t, os.WriteFile(small, make([]byte, MinSize-1), 0o600))
+	_, err = Open(vfs.OS, small)
 	wantErr(t, err, ErrTooSmall, "4095 bytes")
 }
 
@@ -46,15 +46,15 @@ func TestDiskIsExclusive(t *testing.T) {
 	path := filepath.Join(dir, "disk")
 	must(t, os.WriteFile(path, make([]byte, 64<<10), 0o600))
 	must(t, os.Symlink("disk", filepath.Join(dir, "link")))
-	d, err := OpenDisk(vfs.OS, filepath.Join(dir, "link"))
+	d, err := Open(vfs.OS, filepath.Join(dir, "link"))
 	must(t, err)
 	if d.Path() != path || d.Size() != 64<<10 {
 		t.Errorf("disk %s, %d bytes, want %s, 64 KiB", d.Path(), d.Size(), path)
 	}
-	_, err = OpenDisk(vfs.OS, path)
+	_, err = Open(vfs.OS, path)
 	wantErr(t, err, ErrInUse, "by another process")
 	must(t, d.Close())
-	d, err = OpenDisk(vfs.OS, path) // a closed disk can be opened again
+	d, err = Open(vfs.OS, path) // a closed disk can be opened again
 	must(t, err)
 	must(t, d.Close())
 }
@@ -75,7 +75,7 @@ func TestDiskZeroes(t *testing.T) {
 	}{"kernel": {vfs.OS, path}, "memory": {memory, diskPath}} {
 		t.Run(name, func(t *testing.T) {
 			want := bytes.Clone(want)
-			d, err := OpenDisk(c.fs, c.path)
+			d, err := Open(c.fs, c.path)
 			must(t, err)
 			defer d.Close()
 			got := make([]byte, size)
@@ -123,7 +123,7 @@ func TestDiskZeroes(t *testing.T) {
 func TestDiscardFreesSpace(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "disk")
 	must(t, os.WriteFile(path, bytes.Repeat([]byte{1}, 4<<20), 0o600))
-	d, err := OpenDisk(vfs.OS, path)
+	d, err := Open(vfs.OS, path)
 	must(t, err)
 	defer d.Close()
 	must(t, d.Discard(0, 4<<20))

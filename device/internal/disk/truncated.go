@@ -1,4 +1,4 @@
-package device
+package disk
 
 import (
 	"fmt"
@@ -20,8 +20,8 @@ func (d *Disk) noteSize(n int64) {
 	}
 }
 
-// truncated returns an error if a part of the disk was lost.
-func (d *Disk) truncated() error {
+// Truncated returns an error if a part of the disk was lost.
+func Truncated(d *Disk) error {
 	at := d.lostFrom.Load()
 	if at == math.MaxInt64 {
 		return nil
@@ -29,19 +29,5 @@ func (d *Disk) truncated() error {
 	return fmt.Errorf("%w: disk %s was truncated to %d bytes while in use, the device has %d; what was behind that is lost", syscall.EIO, d.path, at, d.deviceSize.Load())
 }
 
-// LostFrom is the start of the part that was lost when the disk was truncated; math.MaxInt64: nothing was lost. It is
-// reset when a full sync has copied that part.
-func (e *Engine) LostFrom() int64 { return e.disk.lostFrom.Load() }
-
-// checkLost fails if a read of the range would need a lost part of the disk.
-func (e *Engine) checkLost(off, length int64) error {
-	if off+length <= e.disk.lostFrom.Load() {
-		return nil
-	}
-	for _, p := range e.idx.Lookup(nil, off, off+length) {
-		if p.Log == nil && p.End() > e.disk.lostFrom.Load() {
-			return e.disk.truncated()
-		}
-	}
-	return nil
-}
+// LostFrom is the start of the part of d that was lost by truncation; math.MaxInt64: none.
+func LostFrom(d *Disk) int64 { return d.lostFrom.Load() }

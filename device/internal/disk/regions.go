@@ -1,4 +1,4 @@
-package device
+package disk
 
 import (
 	"cmp"
@@ -20,6 +20,10 @@ import (
 	"mars/internal/vfs"
 	"mars/logfile"
 )
+
+// ErrChangesUnknown: the changes of a device since some log position are not known. A log is gone, or the device was
+// written in emergency mode, and the RegionTracker does not cover that. The whole device has to be compared.
+var ErrChangesUnknown = errors.New("not known what has changed")
 
 // RegionTracker records for each region of a device in which log it was last written, and in which gap (emergency
 // mode). An incremental sync needs it for logs that are gone, and for gaps. It may name too many regions, never too
@@ -67,8 +71,8 @@ type mark [2]uint32
 
 // Indices of a mark.
 const (
-	inLog = iota // written by a record
-	inGap        // written in emergency mode
+	InLog = iota // written by a record
+	InGap        // written in emergency mode
 )
 
 const (
@@ -77,6 +81,7 @@ const (
 
 	maxWhy = 160 // bytes of a reason, so that the head fits into a sector
 
+	sectorSize  = 512
 	sectorBody  = sectorSize - 8 // the rest is the number of the sector and its checksum
 	sectorMarks = sectorBody / 8 // marks in a sector
 )
@@ -141,7 +146,7 @@ func OpenRegionTracker(fsys vfs.FS, path string, size, region int64, end logfile
 }
 
 // mark stores durably that ranges of the device (offset and length in bytes, in order) are going to be written from log
-// seq (inLog), or were written in the gap before it (inGap).
+// seq (InLog), or were written in the gap before it (InGap).
 func (w *RegionTracker) mark(how, seq int, ranges iter.Seq2[int64, int64]) error {
 	return w.update(func(t *writtenTable) (sectors []int) {
 		for off, length := range ranges {
@@ -178,7 +183,7 @@ func (w *RegionTracker) beginLogGap(seq int) error {
 
 // endLogGap marks what was written in that gap. ranges are all writes of emergency mode since the engine was opened.
 func (w *RegionTracker) endLogGap(seq int, ranges iter.Seq2[int64, int64]) error {
-	if err := w.mark(inGap, seq, ranges); err != nil {
+	if err := w.mark(InGap, seq, ranges); err != nil {
 		return err
 	}
 	return w.update(func(t *writtenTable) []int { // after the marks: a power cut must not leave this alone
@@ -249,9 +254,9 @@ func (w *RegionTracker) remove() error {
 	return nil
 }
 
-// addSince marks in m everything that was written in log seq (inLog), or in the gap before it (inGap), or later.
-// ErrChangesUnknown: that is not known.
-func (w *RegionTracker) addSince(how, seq int, m *DirtyBitmap) error {
+// AddSince marks in m everything that w knows as written in log seq (InLog), or in the gap before it (InGap), or
+// later. ErrChangesUnknown: that is not known.
+func AddSince(w *RegionTracker, how, seq int, m *DirtyBitmap) error {
 	if w == nil {
 		return fmt.Errorf("%w: there is no record of older writes", ErrChangesUnknown)
 	}
@@ -265,7 +270,7 @@ func (w *RegionTracker) addSince(how, seq int, m *DirtyBitmap) error {
 		return fmt.Errorf("%w: the size of the device was %d", ErrChangesUnknown, t.Size)
 	case seq < t.From:
 		return fmt.Errorf("%w: before log %d nothing is known (%s)", ErrChangesUnknown, t.From, t.Why)
-	case how == inGap && seq <= t.UnmarkedGap:
+	case how == InGap && seq <= t.UnmarkedGap:
 		return fmt.Errorf("%w: emergency mode before log %d has not ended, or marsd was killed in it", ErrChangesUnknown, t.UnmarkedGap)
 	}
 	for r, k := range t.marks {
@@ -298,8 +303,8 @@ func (t *writtenTable) sector(n int) ([]byte, error) {
 		}
 	} else {
 		for _, m := range t.marks[(n-1)*sectorMarks : min(n*sectorMarks, len(t.marks))] {
-			b = binary.LittleEndian.AppendUint32(b, m[inLog])
-			b = binary.LittleEndian.AppendUint32(b, m[inGap])
+			b = binary.LittleEndian.AppendUint32(b, m[InLog])
+			b = binary.LittleEndian.AppendUint32(b, m[InGap])
 		}
 		b = b[:sectorBody]
 	}

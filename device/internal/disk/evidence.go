@@ -1,4 +1,4 @@
-package device
+package disk
 
 import (
 	"crypto/sha256"
@@ -84,7 +84,6 @@ const (
 	maxSamples    = 64
 	wideSamples   = 32 // of the whole device
 	recentSamples = 16 // so many of the newest samples of writeback are always kept
-	cycleSamples  = 8  // of one writeback cycle
 	stepSamples   = 4  // of one step of a full sync
 
 	wideInterval = time.Minute // between two samplings of the whole device
@@ -262,7 +261,7 @@ func (v *Evidence) setPosition(from, to logfile.Position) error {
 
 // collect samples the blocks at the given offsets, in bytes, if they are before the end that stableEnd returns.
 // setPosition saves the samples.
-func (v *Evidence) collect(disk *Disk, offsets []int64, stableEnd func() int64) {
+func (v *Evidence) collect(d *Disk, offsets []int64, stableEnd func() int64) {
 	if v == nil || len(offsets) == 0 {
 		return
 	}
@@ -270,14 +269,14 @@ func (v *Evidence) collect(disk *Disk, offsets []int64, stableEnd func() int64) 
 	defer v.mu.Unlock()
 	end := stableEnd()
 	for _, off := range offsets {
-		if s, _, ok := v.sample(disk, end, off); ok {
+		if s, _, ok := v.sample(d, end, off); ok {
 			v.add(s)
 		}
 	}
 }
 
 // collectSynced samples a step of a full sync in the same way, and saves the samples. It skips blocks of zeros.
-func (v *Evidence) collectSynced(disk *Disk, step span, stableEnd func() int64) error {
+func (v *Evidence) collectSynced(d *Disk, step span, stableEnd func() int64) error {
 	if v == nil {
 		return nil
 	}
@@ -285,7 +284,7 @@ func (v *Evidence) collectSynced(disk *Disk, step span, stableEnd func() int64) 
 	defer v.mu.Unlock()
 	end, added := stableEnd(), false
 	for range stepSamples {
-		if s, zero, ok := v.sample(disk, end, step.off+rand.Int64N(step.len)); ok && !zero {
+		if s, zero, ok := v.sample(d, end, step.Off+rand.Int64N(step.Len)); ok && !zero {
 			v.add(s)
 			added = true
 		}
@@ -306,7 +305,7 @@ func (v *Evidence) add(s sample) {
 }
 
 // collectWide samples the whole device in the same way. It skips blocks of zeros, which each empty disk has.
-func (v *Evidence) collectWide(disk *Disk, size int64, quiet func() bool) {
+func (v *Evidence) collectWide(d *Disk, size int64, quiet func() bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if !quiet() {
@@ -319,7 +318,7 @@ func (v *Evidence) collectWide(disk *Disk, size int64, quiet func() bool) {
 	}
 	was := v.wideCount
 	for _, off := range offsets {
-		if s, zero, ok := v.sample(disk, size, off); ok && !zero && v.wideCount < wideSamples {
+		if s, zero, ok := v.sample(d, size, off); ok && !zero && v.wideCount < wideSamples {
 			v.samples = slices.Insert(v.samples, v.wideCount, s)
 			v.wideCount++
 		}
@@ -340,13 +339,13 @@ func (v *Evidence) needsWide() bool {
 }
 
 // sample reads the block around off, unless there is a sample of it.
-func (v *Evidence) sample(disk *Disk, size, off int64) (s sample, zero, ok bool) {
+func (v *Evidence) sample(d *Disk, size, off int64) (s sample, zero, ok bool) {
 	off -= off % sampleSize
 	if off < 0 || off+sampleSize > size || slices.ContainsFunc(v.samples, func(s sample) bool { return s.Off == off }) {
 		return s, false, false
 	}
 	block := make([]byte, sampleSize)
-	if _, err := disk.ReadAt(block, off); err != nil {
+	if _, err := d.ReadAt(block, off); err != nil {
 		return s, false, false
 	}
 	return sampleOf(off, block), extent.AllZero(block), true
@@ -397,71 +396,5 @@ func (v *Evidence) Check(disk *Disk) (c Comparison) {
 	return c
 }
 
-// stableEnd returns the end of the part of the disk that can be sampled: nothing but writeback writes to it, and no part
-// of the disk was lost by truncation.
-func (e *Engine) stableEnd() int64 {
-	switch m := e.getMode(); {
-	case m == Bypassing, m == Draining, e.LostFrom() < e.Size():
-		return 0
-	case e.fullSyncs.Load() > 0:
-		return e.syncCursor.Load()
-	}
-	return e.Size()
-}
-
-// sampleOffsets chooses the blocks of a layer to sample: that of the last record, which an older state of the disk
-// lacks, and some others.
-func sampleOffsets(l *extent.Layer) (offsets []int64) {
-	n, newest := 0, extent.Extent{Pos: -1}
-	for c := l.Extents.First(); l.Extents.At(c) != nil; c = l.Extents.Next(c) {
-		x := *l.Extents.At(c)
-		if !x.HasData() {
-			continue // a discarded block may have any content
-		}
-		if x.Pos > newest.Pos {
-			newest = x
-		}
-		n++
-		if len(offsets) < cycleSamples-1 {
-			offsets = append(offsets, x.Off)
-		} else if i := rand.IntN(n); i < len(offsets) {
-			offsets[i] = x.Off
-		}
-	}
-	if n > 0 {
-		offsets = append(offsets, newest.Off)
-	}
-	return offsets
-}
-
-// collectWide samples the whole device if too few samples are left and the disk has everything. wb.cycle is held.
-func (e *Engine) collectWide() {
-	v := e.cfg.Evidence
-	if !v.needsWide() {
-		return
-	}
-	size := e.Size()
-	quiet := func() bool { return e.stableEnd() >= size }
-	if e.hasDirtyZone() || !quiet() || e.disk.FlushSince(e.disk.Epoch()) != nil {
-		return
-	}
-	v.collectWide(e.disk, size, quiet)
-}
-
-// collectSynced samples a step of a full sync that is flushed, unless the disk has a dirty zone.
-func (e *Engine) collectSynced(step span) error {
-	if e.hasDirtyZone() {
-		return nil // the sync does not wait for a cycle of writeback, which can take long and collects samples itself
-	}
-	e.wb.cycle.Lock()
-	defer e.wb.cycle.Unlock()
-	if e.hasDirtyZone() {
-		return nil
-	}
-	return e.cfg.Evidence.collectSynced(e.disk, step, e.stableEnd)
-}
-
-func (e *Engine) hasDirtyZone() bool {
-	applied, dirtyEnd := e.position()
-	return applied.Offset != dirtyEnd
-}
+// Outdated reports whether the file of v had samples when it was opened, but for another position.
+func Outdated(v *Evidence) bool { return v.otherPosition }

@@ -1,10 +1,9 @@
-package device
+package disk
 
 import (
 	"bytes"
 	"context"
 	"errors"
-	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -14,16 +13,13 @@ import (
 	"time"
 
 	"mars/device/internal/extent"
-	"mars/device/nbd"
-	"mars/internal/nbdclient"
-	"mars/internal/nbdproto"
 	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
 )
 
 func openDisk(t testing.TB, path string) *Disk {
 	t.Helper()
-	d, err := OpenDisk(vfs.OS, path)
+	d, err := Open(vfs.OS, path)
 	must(t, err)
 	t.Cleanup(func() { d.Close() })
 	return d
@@ -43,7 +39,7 @@ func sectorsWritten(t testing.TB, d *Disk) int64 {
 // A disk that cannot free space does not offer TRIM. If a TRIM arrives nevertheless, it writes zeros only where there
 // is data.
 func TestTrimWritesOnlyOverData(t *testing.T) {
-	d := openDisk(t, plainLoopDevice(t, 64<<20))
+	d := openDisk(t, testutil.PlainLoopDevice(t, 64<<20))
 	if d.CanTrim() {
 		t.Error("CanTrim is true for a disk without discard")
 	}
@@ -65,7 +61,7 @@ func TestTrimWritesOnlyOverData(t *testing.T) {
 // Whatever commands a disk supports, Discard and WriteZeroes make the range read as zeros and change nothing else.
 func TestZeroesOfBlockDevices(t *testing.T) {
 	const size = 8 << 20
-	loop, file := loopDevice(t, size)
+	loop, file := testutil.LoopDevice(t, size)
 	for _, c := range []struct {
 		name  string
 		dev   string
@@ -74,7 +70,7 @@ func TestZeroesOfBlockDevices(t *testing.T) {
 	}{
 		{"write-zeroes", loop, func(*zeroing) {}, true},
 		{"discard", loop, func(z *zeroing) { z.punches, z.writesZeroes, z.granule, z.granuleStart = false, false, 64<<10, 12<<10 }, true},
-		{"neither", plainLoopDevice(t, size), func(*zeroing) {}, false},
+		{"neither", testutil.PlainLoopDevice(t, size), func(*zeroing) {}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			d := openDisk(t, c.dev)
@@ -115,7 +111,7 @@ func TestZeroesOfBlockDevices(t *testing.T) {
 // A long range is zeroed in steps. Between them other requests can run, and the context can end the operation.
 func TestZeroingPauses(t *testing.T) {
 	const size = 64 << 20
-	d := openDisk(t, plainLoopDevice(t, size))
+	d := openDisk(t, testutil.PlainLoopDevice(t, size))
 	data := bytes.Repeat([]byte{7}, size)
 	_, err := d.WriteAt(data, 0)
 	must(t, err)
@@ -139,7 +135,7 @@ func TestZeroingPauses(t *testing.T) {
 // because they have other data as well.
 func TestFreeWritesNothing(t *testing.T) {
 	const size, granule = 8 << 20, 64 << 10
-	loop, _ := loopDevice(t, size)
+	loop, _ := testutil.LoopDevice(t, size)
 	d := openDisk(t, loop)
 	d.zeroing.punches, d.zeroing.writesZeroes, d.zeroing.granule = false, false, granule
 	want := bytes.Repeat([]byte{7}, size)
@@ -178,35 +174,5 @@ func TestStepLength(t *testing.T) {
 		if longest > c.longest || steps > c.atMost {
 			t.Errorf("%s: %d steps of up to %d MiB, want at most %d of up to %d MiB", c.name, steps, longest, c.atMost, c.longest)
 		}
-	}
-}
-
-// An export offers TRIM only if the disk can free space. A client may send it nevertheless, because it connected when
-// another node with another disk was primary. Then the range is zeroed.
-func TestTrimIsOfferedIfDiskFrees(t *testing.T) {
-	const size = 8 << 20
-	ctx := t.Context()
-	_, file := loopDevice(t, size)
-	for dev, offered := range map[string]bool{file: true, plainLoopDevice(t, size): false} {
-		e := engineOn(t, dev, size, nil)
-		x, err := OpenExport(ExportConfig{Engine: e, Resource: "r", Dir: t.TempDir(), Config: nbd.Config{Log: slog.New(slog.DiscardHandler)}})
-		must(t, err)
-		c, err := nbdclient.Dial(ctx, nbdclient.Options{Network: "unix", Address: x.Path()})
-		must(t, err)
-		if i := c.Info(); i.Has(nbdproto.TransTrim) != offered || !i.Has(nbdproto.TransWriteZeroes) {
-			t.Errorf("%s: transmission flags %#x, want TRIM offered: %v, and WRITE_ZEROES", dev, i.Flags, offered)
-		}
-		p := bytes.Repeat([]byte{7}, 8192)
-		must(t, c.Write(ctx, p, 4096))
-		must(t, e.WriteBack(ctx))
-		must(t, c.Trim(ctx, 4096, 8192))
-		must(t, e.WriteBack(ctx))
-		_, err = e.disk.ReadAt(p, 4096)
-		must(t, err)
-		if !extent.AllZero(p) {
-			t.Errorf("%s: the disk has data after the TRIM", dev)
-		}
-		c.Close()
-		must(t, x.Stop(ctx))
 	}
 }

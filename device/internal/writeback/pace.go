@@ -1,4 +1,4 @@
-package device
+package writeback
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 // layer fills, so that FLUSH and reads of clients find the disk free most of the
 // time. It does not delay the cycle when a caller waits for it, or when clients are idle.
 type pacer struct {
-	e        *Engine
+	w        *Writeback
 	start    time.Time
 	duration time.Duration // intended duration of the cycle; 0: as short as possible
 	total    int           // extents of the layer
@@ -21,10 +21,10 @@ type pacer struct {
 // paceFraction is the part of the time in which a layer filled that its writeback may take. The rest is a reserve.
 const paceFraction = 3.0 / 4
 
-func (e *Engine) newPacer(l *extent.Layer) *pacer {
-	p := &pacer{e: e, start: time.Now(), total: l.Extents.Count}
+func (w *Writeback) newPacer(l *extent.Layer) *pacer {
+	p := &pacer{w: w, start: time.Now(), total: l.Extents.Count}
 	filled := l.FrozenAt.Sub(l.DirtySince)
-	p.duration = time.Duration(float64(min(filled, maxAgeFactor*e.cfg.WritebackAge)) * paceFraction)
+	p.duration = time.Duration(float64(min(filled, maxAgeFactor*w.cfg.Age)) * paceFraction)
 	return p
 }
 
@@ -35,12 +35,9 @@ const (
 	maxPause = 10 * time.Millisecond
 )
 
-// maxClientSyncYield is how long writeback waits at most for the sync of a client.
-const maxClientSyncYield = 100 * time.Millisecond
-
 // pause waits until the next extents are due, when done extents are written.
 func (p *pacer) pause(ctx context.Context, done int) {
-	p.e.sync.yieldToClientSync(ctx, maxClientSyncYield)
+	p.w.cfg.Yield(ctx)
 	for p.duration > 0 && ctx.Err() == nil {
 		due := time.Duration(float64(p.duration) * float64(done) / float64(p.total))
 		ahead := due - time.Since(p.start)
@@ -56,38 +53,37 @@ func (p *pacer) pause(ctx context.Context, done int) {
 
 // urgent reports whether the cycle must not be delayed, or clients leave the disk idle.
 func (p *pacer) urgent() bool {
-	e := p.e
-	if e.wb.forced.Load() > 0 || e.wb.hurried.Load() || e.idx.Idle() >= e.idleAge() {
+	w := p.w
+	if w.forced.Load() > 0 || w.hurried.Load() || w.idx.Idle() >= w.idleAge() {
 		return true
 	}
-	return e.idx.Stats().Layers > 2
+	return w.idx.Stats().Layers > 2
 }
 
 // Under load a primary delays writeback: clients get the processors and the disk, and data that is overwritten meanwhile
 // is never written to the disk.
 const (
-	cheapExtents = 4096 // a layer of this size is written after WritebackAge: that costs next to nothing
-	maxAgeFactor = 10   // larger layers wait longer in proportion, at most this many times WritebackAge
+	CheapExtents = 4096 // a layer of this size is written after Config.Age: that costs next to nothing
+	maxAgeFactor = 10   // larger layers wait longer in proportion, at most this many times Config.Age
 )
 
 // dirtyAge is the age at which a layer is written back.
-func (e *Engine) dirtyAge(l *extent.Layer) time.Duration {
+func (w *Writeback) dirtyAge(l *extent.Layer) time.Duration {
 	if l.Log.Writer.Load() == nil {
-		return e.cfg.WritebackAge // a secondary stays close to its primary
+		return w.cfg.Age // a secondary stays close to its primary
 	}
-	return time.Duration(float64(e.cfg.WritebackAge) * min(max(1, float64(l.Extents.Count)/cheapExtents), maxAgeFactor))
+	return time.Duration(float64(w.cfg.Age) * min(max(1, float64(l.Extents.Count)/CheapExtents), maxAgeFactor))
 }
 
 // idleAge is how long no records must have been added until dirty data is written back before dirtyAge.
-func (e *Engine) idleAge() time.Duration { return e.cfg.WritebackAge / 10 }
+func (w *Writeback) idleAge() time.Duration { return w.cfg.Age / 10 }
 
-// minIdle is how long no records must have been added for StartWritebackIfIdle.
-const minIdle = 200 * time.Millisecond
+// MinIdle is how long no records must have been added for HurryIfIdle.
+const MinIdle = 200 * time.Millisecond
 
-// StartWritebackIfIdle begins to write dirty data to the disk, whatever its age, and returns at once. It does nothing
-// while records are being added.
-func (e *Engine) StartWritebackIfIdle() {
-	if e.idx.Idle() >= minIdle {
-		e.wb.hurry()
+// HurryIfIdle is Hurry, unless records are being added.
+func (w *Writeback) HurryIfIdle() {
+	if w.idx.Idle() >= MinIdle {
+		w.Hurry()
 	}
 }

@@ -1,0 +1,144 @@
+package disk
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"math/bits"
+)
+
+// DirtyBitmap marks the parts of a device that may have changed. It may mark too much, never too little. Each bit
+// stands for a granule: DefaultGranule bytes by default, more on devices beyond 2 TiB, so that a bitmap takes at most 4
+// MiB. It is not safe for concurrent use.
+type DirtyBitmap struct {
+	size    int64 // of the device; a range behind it has no bits and counts as changed
+	granule int64
+	bits    []byte
+}
+
+const (
+	maxBitmapBits = 32 << 20 // in one bitmap
+
+	// DefaultGranule is the smallest part that a full sync compares and a DirtyBitmap marks, in bytes.
+	DefaultGranule = 64 << 10
+)
+
+// NewDirtyBitmap returns an empty bitmap for a device of size bytes. If granule is 0, it is DefaultGranule.
+func NewDirtyBitmap(size, granule int64) *DirtyBitmap {
+	granule = bitmapGranule(size, granule)
+	return &DirtyBitmap{size: size, granule: granule, bits: make([]byte, DirtyBitmapLen(size, granule))}
+}
+
+// bitmapGranule doubles granule until a bitmap for size bytes fits into maxBitmapBits.
+func bitmapGranule(size, granule int64) int64 {
+	granule = cmp.Or(granule, DefaultGranule)
+	for (size+granule-1)/granule > maxBitmapBits {
+		granule *= 2
+	}
+	return granule
+}
+
+// DirtyBitmapLen is the length of the encoded bitmap of a device of size bytes, in bytes.
+func DirtyBitmapLen(size, granule int64) int64 {
+	granule = bitmapGranule(size, granule)
+	return ((size+granule-1)/granule + 7) / 8
+}
+
+// DecodeDirtyBitmap is the inverse of Encode.
+func DecodeDirtyBitmap(size, granule int64, b []byte) (*DirtyBitmap, error) {
+	m := NewDirtyBitmap(size, granule)
+	if len(b) != len(m.bits) {
+		return nil, fmt.Errorf("map of changes has %d bytes, a device of %d needs %d", len(b), size, len(m.bits))
+	}
+	copy(m.bits, b)
+	return m, nil
+}
+
+// Encode returns one bit for each granule, lowest bit first.
+func (m *DirtyBitmap) Encode() []byte { return append([]byte(nil), m.bits...) }
+
+// Size is the size of the device that the bitmap was made for, in bytes.
+func (m *DirtyBitmap) Size() int64 { return m.size }
+
+// Add marks [off, off+length).
+func (m *DirtyBitmap) Add(off, length int64) {
+	end := min(off+length, m.size)
+	if off < 0 || off >= end {
+		return
+	}
+	for g := off / m.granule; g*m.granule < end; g++ {
+		m.bits[g/8] |= 1 << (g % 8)
+	}
+}
+
+// Union adds the marks of o, a bitmap for the same device size.
+func (m *DirtyBitmap) Union(o *DirtyBitmap) error {
+	if m.size != o.size || m.granule != o.granule {
+		return fmt.Errorf("maps of changes of devices of %d and %d bytes cannot be joined", m.size, o.size)
+	}
+	for i, b := range o.bits {
+		m.bits[i] |= b
+	}
+	return nil
+}
+
+// Bytes is the number of marked bytes.
+func (m *DirtyBitmap) Bytes() (n int64) {
+	for i, b := range m.bits {
+		if b == 0 {
+			continue
+		}
+		n += int64(bits.OnesCount8(b)) * m.granule
+		if last := m.size / m.granule; last/8 == int64(i) && b>>(last%8)&1 != 0 {
+			n += m.size%m.granule - m.granule
+		}
+	}
+	return n
+}
+
+// NextMarked returns the first marked byte of [off, end), or end. A nil bitmap marks everything, and each bitmap marks what
+// lies behind its size: the device has grown since.
+func NextMarked(m *DirtyBitmap, off, end int64) int64 {
+	if m == nil {
+		return off
+	}
+	limit := min(end, m.size)
+	for g := off / m.granule; g*m.granule < limit; {
+		switch b := m.bits[g/8] >> (g % 8); {
+		case b == 0:
+			g = (g/8 + 1) * 8
+		case b&1 != 0:
+			return max(off, g*m.granule)
+		default:
+			g += int64(bits.TrailingZeros8(b))
+		}
+	}
+	return max(off, limit)
+}
+
+// LastMarked returns the end of the last marked byte of [off, end), or off.
+func LastMarked(m *DirtyBitmap, off, end int64) int64 {
+	if m == nil || end > m.size {
+		return end
+	}
+	for g := (end - 1) / m.granule; end > off && g >= 0; g-- {
+		if m.bits[g/8]>>(g%8)&1 != 0 {
+			return min(end, (g+1)*m.granule)
+		}
+		if g*m.granule <= off {
+			break
+		}
+	}
+	return off
+}
+
+// ranges yields offset and length of all marked granules, in order.
+func (m *DirtyBitmap) ranges() iter.Seq2[int64, int64] {
+	return func(yield func(off, length int64) bool) {
+		for off := NextMarked(m, 0, m.size); off < m.size; off = NextMarked(m, off+m.granule, m.size) {
+			if !yield(off, min(m.granule, m.size-off)) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,77 @@
+package disk
+
+import (
+	"context"
+	"fmt"
+	"iter"
+
+	"mars/logfile"
+)
+
+// Cycle writes the ranges that BeginCycle was called with. Its methods may be called concurrently, for ranges that do
+// not overlap.
+type Cycle struct{ w *Writer }
+
+// BeginCycle prepares a writeback cycle that writes ranges (offset and length in bytes, in order) from the log in which
+// the dirty zone ends at dirtyEnd. It marks their regions, drops their samples and calls the hook. Turn is held.
+func (w *Writer) BeginCycle(ranges iter.Seq2[int64, int64], dirtyEnd logfile.Position) (Cycle, error) {
+	if w.hold != nil {
+		return Cycle{}, fmt.Errorf("disk %s is held at %v", w.dev.path, w.hold.At)
+	}
+	if err := w.cfg.Regions.mark(InLog, dirtyEnd.Log.Seq, ranges); err != nil {
+		return Cycle{}, err
+	}
+	if err := w.cfg.Evidence.dropWritten(ranges, dirtyEnd); err != nil {
+		return Cycle{}, err
+	}
+	if hook := w.cfg.BeforeOverwrite; hook != nil {
+		if err := hook(ByWriteback, ranges); err != nil {
+			return Cycle{}, err
+		}
+	}
+	return Cycle{w}, nil
+}
+
+// Write writes p at off.
+func (c Cycle) Write(p []byte, off int64) error {
+	c.w.guard.beginWriteback(off, int64(len(p)))
+	defer c.w.guard.endWriteback(off, int64(len(p)))
+	_, err := c.w.dev.WriteAt(p, off)
+	return err
+}
+
+// Zero makes a range read as zeroes. hole: the space need not stay allocated. It calls between after each step of a
+// long range, with the start of the next one.
+func (c Cycle) Zero(ctx context.Context, off, length int64, hole bool, between func(at int64) error) error {
+	c.w.guard.beginWriteback(off, length)
+	defer c.w.guard.endWriteback(off, length)
+	return c.w.dev.zero(ctx, off, length, hole, between)
+}
+
+// Free frees as much of the space of a range as is possible without writing. Zero has to follow.
+func (c Cycle) Free(ctx context.Context, off, length int64) {
+	c.w.guard.beginWriteback(off, length)
+	defer c.w.guard.endWriteback(off, length)
+	c.w.dev.free(ctx, off, length)
+}
+
+// Finish makes all writes since epoch durable (Disk.FlushSince), and then samples the blocks at offsets. Writer.Move
+// saves the samples.
+func (c Cycle) Finish(epoch uint64, offsets []int64) error {
+	if err := c.w.dev.FlushSince(epoch); err != nil {
+		return err
+	}
+	c.w.cfg.Evidence.collect(c.w.dev, offsets, c.w.stableEnd)
+	return nil
+}
+
+// Move stores durably, with the region marks and the samples, that the position of the disk is going to change. It is
+// called before the new position is published. Turn is held.
+func (w *Writer) Move(from, to logfile.Position) error {
+	if to.Log != from.Log {
+		if err := w.cfg.Regions.setLog(from.Log, to.Log); err != nil {
+			return err
+		}
+	}
+	return w.cfg.Evidence.setPosition(from, to)
+}

@@ -1,0 +1,63 @@
+package disk
+
+import (
+	"errors"
+	"math"
+
+	"mars/device/internal/extent"
+)
+
+// BeginSync prepares a full sync that writes nothing before offset first. It ends a hold, and drops the region marks and
+// samples that the sync makes wrong. EndSync follows, also after an error.
+func (w *Writer) BeginSync(first int64) error {
+	w.syncCursor.Store(first)
+	w.fullSyncs.Add(1) // set before the rest: Hold and stableEnd check it
+	w.EndHold(errors.New("a full sync begins"))
+	return errors.Join(w.cfg.Regions.invalidateForFullSync(), w.cfg.Evidence.dropFrom(first))
+}
+
+// EndSync is called when a full sync writes no more.
+func (w *Writer) EndSync() {
+	w.fullSyncs.Add(-1)
+	w.cfg.Wake()
+}
+
+// StepSynced is called when a step of a full sync is flushed. It samples that range, unless the disk has a dirty zone.
+func (w *Writer) StepSynced(off, length int64) error {
+	w.syncCursor.Store(off + length)
+	if w.cfg.Dirty() {
+		return nil // the sync does not wait for a cycle of writeback, which can take long and collects samples itself
+	}
+	w.Turn.Lock()
+	defer w.Turn.Unlock()
+	if w.cfg.Dirty() {
+		return nil
+	}
+	return w.cfg.Evidence.collectSynced(w.dev, span{off, length}, w.stableEnd)
+}
+
+// SyncedFrom is called when a full sync has copied everything from off to the end of the device. If that covers the
+// part that was lost by truncation, the loss is over.
+func (w *Writer) SyncedFrom(off int64) error {
+	if off > w.dev.lostFrom.Load() {
+		return nil
+	}
+	w.dev.lostFrom.Store(math.MaxInt64) // noteSize detects a new truncation
+	return Refresh(w.dev)
+}
+
+// Write replaces the content of the chunk by p; nil stands for zeros, which are discarded. If replay or writeback has
+// touched the chunk, it writes nothing and ok is false. End follows.
+func (f *Chunk) Write(p []byte) (ok bool, err error) {
+	if !f.beginWrite() {
+		return false, nil
+	}
+	if err := f.w.announce(ByFullSync, f.Off, f.Len); err != nil {
+		return true, err
+	}
+	if extent.AllZero(p) {
+		return true, f.w.dev.Discard(f.Off, f.Len)
+	}
+	_, err = f.w.dev.WriteAt(p, f.Off)
+	return true, err
+}

@@ -1,0 +1,127 @@
+package disk
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"sync/atomic"
+
+	"mars/device/internal/request"
+	"mars/device/internal/wait"
+)
+
+// Cause says why the disk is overwritten.
+type Cause int
+
+// The causes of an overwrite.
+const (
+	ByWriteback Cause = iota // a cycle writes one layer of the index
+	ByEmergency              // a request of a client bypasses the log
+	ByFullSync               // a chunk is copied from another member
+	ByGrowth                 // the part after the end of the device is zeroed
+)
+
+// Hook is called before ranges of the disk (offset and length in bytes, in order) are written, zeroed or discarded. It
+// may read the disk and may block. If it returns an error, these ranges stay as they are.
+//
+// Calls can be concurrent. Writeback makes one call for a whole layer. A range is announced again when its write is
+// repeated after an error, or continued after a pause: then the disk may have a part of the new content already.
+type Hook func(why Cause, ranges iter.Seq2[int64, int64]) error
+
+// WriterConfig has the parts of a Writer, and what it needs to know about its engine. No function may block.
+type WriterConfig struct {
+	Disk            *Disk
+	Regions         *RegionTracker // may be nil
+	Evidence        *Evidence      // may be nil
+	BeforeOverwrite Hook           // may be nil
+
+	Size     func() int64 // of the device
+	Unlogged func() bool  // emergency mode is on or about to begin
+	Dirty    func() bool  // the disk has a dirty zone
+	Wake     func()       // called when a hold or a full sync has ended
+}
+
+// Writer is the only way by which an engine changes its disk. It calls the Hook, and keeps holds, region marks, samples
+// and the range guard right. It is safe for concurrent use.
+type Writer struct {
+	// Turn is held during a writeback cycle, and by callers that need no cycle to run.
+	Turn wait.Mutex
+
+	cfg      WriterConfig
+	dev      *Disk
+	hold     *Hold // while it is set, no cycle begins; guarded by Turn
+	guard    rangeGuard
+	bypassed bypassWrites
+
+	fullSyncs  atomic.Int32 // number of running ones
+	syncCursor atomic.Int64 // a running full sync writes nothing before this offset
+}
+
+// NewWriter returns the Writer of a disk.
+func NewWriter(cfg WriterConfig) *Writer {
+	cfg.Disk.deviceSize.Store(cfg.Size())
+	return &Writer{cfg: cfg, dev: cfg.Disk}
+}
+
+// announce calls the hook for one range.
+func (w *Writer) announce(why Cause, off, length int64) error {
+	if w.cfg.BeforeOverwrite == nil {
+		return nil
+	}
+	return w.cfg.BeforeOverwrite(why, func(yield func(int64, int64) bool) { yield(off, length) })
+}
+
+// stableEnd returns the end of the part of the disk that can be sampled: nothing but writeback writes to it, and no part
+// of the disk was lost by truncation.
+func (w *Writer) stableEnd() int64 {
+	switch {
+	case w.cfg.Unlogged(), LostFrom(w.dev) < w.cfg.Size():
+		return 0
+	case w.fullSyncs.Load() > 0:
+		return w.syncCursor.Load()
+	}
+	return w.cfg.Size()
+}
+
+// SampleWide samples the whole device if too few samples are left and the disk has everything. Turn is held.
+func (w *Writer) SampleWide() {
+	v := w.cfg.Evidence
+	if !v.needsWide() {
+		return
+	}
+	size := w.cfg.Size()
+	quiet := func() bool { return w.stableEnd() >= size }
+	if w.cfg.Dirty() || !quiet() || w.dev.FlushSince(w.dev.Epoch()) != nil {
+		return
+	}
+	v.collectWide(w.dev, size, quiet)
+}
+
+// ZeroNewPart makes the disk read as zeroes from the end of the device up to size, and flushes it. It keeps the
+// allocation of an image file as it is, sparse or not, and lets a thin volume stay thin. It calls between after each
+// step of a long range, with the start of the next one.
+func (w *Writer) ZeroNewPart(ctx context.Context, size int64, between func(at int64) error) error {
+	epoch := w.dev.Epoch()
+	for off := w.cfg.Size(); off < size; {
+		n, state := State(w.dev, off, size)
+		if state&request.StateZero == 0 {
+			if err := w.announce(ByGrowth, off, n); err != nil {
+				return err
+			}
+			if err := w.dev.zero(ctx, off, n, w.dev.block, between); err != nil {
+				return err
+			}
+		}
+		off += n
+	}
+	return w.dev.FlushSince(epoch)
+}
+
+// Resize records that the device gets another size. It calls change, after which WriterConfig.Size must return it.
+func (w *Writer) Resize(size int64, change func()) {
+	if size != w.cfg.Size() {
+		w.cfg.Regions.discard(errors.New("the device has grown"))
+	}
+	change()
+	w.dev.deviceSize.Store(size)
+}

@@ -1,0 +1,138 @@
+// Package writeback carries the content of the extent index from the logs to the disk, one layer in a cycle, and
+// publishes the position of the disk.
+package writeback
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"mars/device/internal/disk"
+	"mars/device/internal/extent"
+	"mars/device/internal/report"
+	"mars/device/internal/wait"
+	"mars/internal/lineage"
+	"mars/logfile"
+)
+
+// Journal publishes how far the disk is; device.Journal describes its methods.
+type Journal interface {
+	Dirty(log logfile.Name, min, end int64) error
+	Checkpoint(log logfile.Name, min, end int64) error
+}
+
+// Config has the parts and settings of a Writeback; device.EngineConfig describes the settings.
+type Config struct {
+	Report  *report.Reporter
+	Index   *extent.Index
+	Logs    extent.Logs
+	Disk    *disk.Disk // is flushed directly, and written only through Writer
+	Writer  *disk.Writer
+	Journal Journal
+	Lineage *lineage.Tracker
+
+	Age                time.Duration // of the oldest dirty data at which a cycle starts
+	Jobs               int           // disk writes in flight
+	RetryMin, RetryMax time.Duration
+	HoldPatience       time.Duration
+	FullPatience       time.Duration
+
+	// LogFailed is called when the sync of a log that is being written has failed. It returns the error of the cycle.
+	LogFailed func(*logfile.Writer, error) error
+	// LogFull reports whether the log has failed for lack of space.
+	LogFull func() bool
+	// Primary reports whether those that wait for room in the index are clients or recovery, and not replay.
+	Primary func() bool
+	// Yield waits for a short time while clients wait for a sync of the log.
+	Yield func(context.Context)
+}
+
+// Writeback writes the layers of the index to the disk, oldest first, and keeps the position of the disk. It is safe
+// for concurrent use.
+type Writeback struct {
+	cfg Config
+	ctx context.Context
+	rep *report.Reporter
+	idx *extent.Index
+
+	kick    chan struct{}
+	forced  atomic.Int32 // callers that wait until the disk has everything
+	hurried atomic.Bool  // the next cycle is wanted at once
+
+	// Guarded by Writer.Turn.
+	announced    int64     // end of the dirty zone that was published, in the log of applied
+	waitingSince time.Time // since when clients or a control operation have been waiting for a hold; zero: none is
+
+	mu            sync.Mutex
+	applied       logfile.Position
+	dirtyEnd      int64
+	diskErr       error
+	diskFullSince time.Time // since when diskErr is a lack of space
+	journalErr    error
+}
+
+// New returns the Writeback of a disk that has everything before from, and a dirty zone up to dirtyEnd. It works until
+// ctx ends. The caller starts Run.
+func New(ctx context.Context, cfg Config, from logfile.Position, dirtyEnd int64) *Writeback {
+	dirtyEnd = max(from.Offset, dirtyEnd)
+	return &Writeback{cfg: cfg, ctx: ctx, rep: cfg.Report, idx: cfg.Index, kick: make(chan struct{}, 1),
+		announced: dirtyEnd, applied: from, dirtyEnd: dirtyEnd}
+}
+
+// Wake makes the loop check whether a cycle is due.
+func (w *Writeback) Wake() {
+	select {
+	case w.kick <- struct{}{}:
+	default:
+	}
+}
+
+// Hurry starts a cycle at once, for example because a writer waits for room in the index.
+func (w *Writeback) Hurry() {
+	if !w.hurried.Swap(true) {
+		w.Wake()
+	}
+}
+
+// HurryAlways is Hurry for callers that wait without a limit.
+func (w *Writeback) HurryAlways() error {
+	w.Hurry()
+	return nil
+}
+
+// Force makes writeback go on without waiting for age or size, until the returned function is called.
+func (w *Writeback) Force() (done func()) {
+	w.forced.Add(1)
+	w.Wake()
+	return func() { w.forced.Add(-1) }
+}
+
+// Run writes layers back, and repeats failed cycles, until the context of New ends.
+func (w *Writeback) Run() {
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
+	backoff := w.cfg.RetryMin
+	for w.ctx.Err() == nil {
+		did, ok, due := w.RunCycle()
+		if !did {
+			if due > 0 {
+				timer.Reset(due)
+			} else {
+				timer.Stop()
+			}
+			select {
+			case <-w.kick:
+			case <-timer.C:
+			case <-w.ctx.Done():
+			}
+			continue
+		}
+		if ok {
+			backoff = w.cfg.RetryMin
+			continue
+		}
+		wait.Sleep(w.ctx, backoff)
+		backoff = min(backoff*2, w.cfg.RetryMax)
+	}
+}
