@@ -243,7 +243,13 @@ type receiver struct {
 	n int
 	skip  int     // payload bytes of a refused request that are still to be received and discarded
 	large *buffer // payload of the batch's only request, if it did not fit into buf
+	// afterLarge is set from the end of a large payload until the next request is decoded. That is probably large too,
+	// and what buf receives of it has to be copied.
+	afterLarge bool
 }
+
+// firstReceive is the maximum of a receive that looks for the header after a large payload, in bytes.
+const firstReceive = 4096
 
 // pending returns the bytes that are received and not decoded yet.
 func (x *receiver) pending() []byte { return x.buf[x.r:x.n] }
@@ -261,7 +267,11 @@ func (x *receiver) fill(want int) error {
 	if x.skip > 0 {
 		read = x.w.Read // the start of the request is discarded, so it cannot be handed over
 	}
-	n, err := read(x.buf[x.n:])
+	p := x.buf[x.n:]
+	if x.afterLarge {
+		p = p[:min(len(p), firstReceive)]
+	}
+	n, err := read(p)
 	x.n += n
 	if errors.Is(err, io.EOF) && (x.n > x.r || x.skip > 0) {
 		err = fmt.Errorf("in the middle of a request: %w", io.ErrUnexpectedEOF)
@@ -322,7 +332,8 @@ func (c *conn) decode(lim limits, room int) (want int, err error) {
 		if err != nil {
 			return 0, err
 		}
-		reject := lim.check(r)
+		reject, afterLarge := lim.check(r), x.afterLarge
+		x.afterLarge = false
 		end := nbdproto.RequestSize + r.payload()
 		switch {
 		case reject != nil && len(p) < end:
@@ -338,7 +349,7 @@ func (c *conn) decode(lim limits, room int) (want int, err error) {
 			return end, nil
 		case c.batch.len() > 0:
 			return 0, nil // does not fit into the buffer: it gets a batch of its own, after this one
-		case len(p) < len(x.buf):
+		case len(p) < len(x.buf) && !afterLarge:
 			return len(x.buf), nil // fill the buffer first: only clients that send data get more memory
 		default:
 			return 0, c.receiveLarge(r)
@@ -347,7 +358,7 @@ func (c *conn) decode(lim limits, room int) (want int, err error) {
 	return 0, nil
 }
 
-// receiveLarge receives a payload that is larger than the receive buffer, which is full of its first part.
+// receiveLarge receives a payload that is larger than the receive buffer, which has its header and first part.
 func (c *conn) receiveLarge(r command) error {
 	x := &c.rx
 	size := bufferSize(r.payload())
@@ -381,6 +392,7 @@ func (c *conn) receiveLarge(r command) error {
 		}
 	}
 	c.batch.add(r, data)
+	x.afterLarge = true
 	return nil
 }
 

@@ -1,10 +1,10 @@
 package nbd
 
 import (
-	"errors"
 	"runtime"
 	"sync/atomic"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -41,12 +41,13 @@ func (s *spinner) receive(fd int, p []byte, limit int32) (n int, ok bool) {
 	}
 	defer spinners.Add(-1)
 	for began := time.Now(); ; {
-		n, _, err := unix.Recvfrom(fd, p, unix.MSG_DONTWAIT)
-		if n > 0 {
+		// unix.Recvfrom would allocate memory for the address of the sender in each call.
+		n, _, errno := unix.Syscall6(unix.SYS_RECVFROM, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)), unix.MSG_DONTWAIT, 0, 0)
+		if errno == 0 && n > 0 {
 			s.quick = spinAfter + spinMisses
-			return n, true
+			return int(n), true
 		}
-		if !errors.Is(err, unix.EAGAIN) || time.Since(began) > spinTime {
+		if errno != unix.EAGAIN || time.Since(began) > spinTime {
 			s.quick--
 			return 0, false
 		}
