@@ -118,7 +118,7 @@ func (p *LogPart) checkEnd(end int64) error {
 // Changes marks in m, a bitmap for the present size of the device, everything that was written in the given parts of
 // the history of this primary. They reach up to its current log.
 func (e *Engine) Changes(ctx context.Context, m *DirtyBitmap, parts []LogPart) error {
-	if e.bypass.on.Load() {
+	if e.bypass.On() {
 		return fmt.Errorf("resource %s: %w", e.cfg.Resource, ErrDirect)
 	}
 	applied, _ := e.wb.Position()
@@ -128,13 +128,13 @@ func (e *Engine) Changes(ctx context.Context, m *DirtyBitmap, parts []LogPart) e
 			continue
 		}
 		// The current log is sound up to its size: an earlier end means damage.
-		size, err := e.chain.Size(parts[i].Name)
+		size, err := e.cfg.Chain.Size(parts[i].Name)
 		if err != nil {
 			return fmt.Errorf("resource %s: %w: %w", e.cfg.Resource, ErrChangesUnknown, err)
 		}
 		parts[i].AtLeast = size
 	}
-	if err := scanParts(ctx, e.chain, e.cfg.Written, applied.Log.Seq, e.diskWriter.AddBypassed, m, parts); err != nil {
+	if err := scanParts(ctx, e.cfg.Chain, e.cfg.Written, applied.Log.Seq, e.diskWriter.AddBypassed, m, parts); err != nil {
 		return fmt.Errorf("resource %s: %w", e.cfg.Resource, err)
 	}
 	return nil

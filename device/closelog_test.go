@@ -48,6 +48,7 @@ func TestFlushWhileLoggingStops(t *testing.T) {
 // TestFlushWhileLoggingStopsMutant: the test above notices when FLUSH does not wait for the last sync of the log.
 func TestFlushWhileLoggingStopsMutant(t *testing.T) {
 	testutil.Long(t)
-	noLastSync := overlay.Patch{File: "device/logging.go", Old: "if w != nil && e.failed.Load() == nil {", New: "if false {"}
+	noLastSync := overlay.Patch{File: "device/internal/logging/stop.go", Old: "if w != nil && l.failed.Load() == nil {\n\t\tif _, err := w.Finish(); err != nil {\n",
+		New: "if false {\n\t\tif _, err := w.Finish(); err != nil {\n"}
 	testutil.Detects(t, noLastSync, "-run=TestFlushWhileLoggingStops$")
 }

@@ -297,10 +297,10 @@ func TestLoggingResumesDuringTrim(t *testing.T) {
 	<-begun
 	go func() { resumed <- w.e.StartLogging(name(gapSeq, "a")) }()
 	testutil.WaitFor(t, time.Minute, "StartLogging waits for the current step of the TRIM", func() bool {
-		if !w.e.bypass.mu.TryRLock() {
+		if !w.e.bypass.Switch.TryRLock() {
 			return true
 		}
-		w.e.bypass.mu.RUnlock()
+		w.e.bypass.Switch.RUnlock()
 		return false
 	})
 	goOn <- struct{}{}
@@ -346,7 +346,7 @@ func TestDirectPatienceEnds(t *testing.T) {
 	wantErr(t, err, nil, "links cannot be written")
 	err = w.e.Submit([]nbd.Op{{Off: 0, Len: 512, Data: make([]byte, 512)}})
 	wantErr(t, err, syscall.EIO, "no log could be written")
-	if w.e.bypass.on.Load() {
+	if w.e.bypass.On() {
 		t.Fatal("emergency mode began although the gap was not announced")
 	}
 	// Emergency mode can still begin.

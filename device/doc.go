@@ -8,7 +8,7 @@
 // fetched log as they become durable. Both add them to an index of extents, which says
 // where in the logs the newest data is. Reads look there first and then on the disk.
 // Writeback writes the indexed data to the disk in device order. DESIGN.md in this
-// directory describes the states and the order of steps.
+// directory describes the parts, the states and the order of steps.
 //
 // This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
 // written for a released version compile.

@@ -2,6 +2,7 @@ package device
 
 import (
 	"context"
+	"fmt"
 
 	"mars/device/internal/disk"
 )
@@ -42,4 +43,27 @@ func (e *Engine) Hold(ctx context.Context, ended func(error)) (*Hold, error) {
 		}
 		return nil
 	})
+}
+
+// waitWrittenBack waits until the disk is exactly at the end of the index. With failFast it returns at the first error of
+// writeback.
+func (e *Engine) waitWrittenBack(ctx context.Context, failFast bool) error {
+	defer e.wb.Force()()
+	if err := e.rep.Await(ctx, func() (bool, error) {
+		if e.wb.Repaired() {
+			return true, nil
+		}
+		_, err := e.replay.State()
+		return err != nil, nil
+	}); err != nil {
+		return fmt.Errorf("resource %s: repair of the dirty zone, which needs the log up to %d: %w", e.cfg.Resource, e.wb.DirtyZoneEnd(), err)
+	}
+	if err := e.wb.AwaitExact(ctx, failFast); err != nil {
+		return err
+	}
+	if !e.wb.Repaired() {
+		_, err := e.replay.State()
+		return fmt.Errorf("resource %s: the disk is inconsistent, it has parts of the log up to %d: %w", e.cfg.Resource, e.wb.DirtyZoneEnd(), err)
+	}
+	return nil
 }

@@ -3,14 +3,15 @@ package device
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
+	"mars/device/internal/confirm"
 	"mars/device/internal/disk"
 	"mars/device/internal/extent"
+	"mars/device/internal/logging"
+	"mars/device/internal/replay"
 	"mars/device/internal/report"
 	"mars/device/internal/wait"
 	"mars/device/internal/writeback"
@@ -20,51 +21,40 @@ import (
 // ErrState: the operation is not possible in the present Mode of the engine.
 var ErrState = report.ErrState
 
-// Engine is the log, the extent index and the writeback of one resource; see the package comment. All methods are safe
-// for concurrent use. Control operations, which change the mode, run one at a time.
+// Engine is the facade of the parts of one resource, and decides which of them run; see the package comment. All methods
+// are safe for concurrent use. Control operations, which change the mode, run one at a time.
 type Engine struct {
-	cfg    EngineConfig
-	log    *slog.Logger
-	disk   *Disk
-	chain  *logfile.Chain
-	idx    *extent.Index
-	reader extent.Reader
-	rep    *report.Reporter
-	size   atomic.Int64
+	cfg  EngineConfig
+	disk *Disk
+	size atomic.Int64
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelCauseFunc
 	wg     sync.WaitGroup
 
-	ctl     wait.Mutex // one control operation at a time
-	damaged error      // the own logs could not be recovered; guarded by ctl
-
-	// logMu is held for reading during an append or a sync of the log, for writing
-	// to replace the writer.
-	logMu       sync.RWMutex
-	writer      *logfile.Writer
-	ref         *extent.Log // of the last writer, also after that is closed
-	noWriterErr error       // what writers get while writer is nil
-	failed      atomic.Pointer[logFailure]
-
-	bypass   bypass
-	throttle throttler
-
-	sync       syncer
-	confirm    replicaAckWaiter
-	replay     replayer
+	// The parts, from the clients down to the disk.
+	throttle   throttler
+	writes     *logging.Router
+	logging    *logging.Log
+	bypass     *logging.Bypass
+	confirm    *confirm.Waiter
+	replay     *replay.Replayer
+	reader     extent.Reader
+	idx        *extent.Index
 	wb         *writeback.Writeback
-	diskWriter *disk.Writer
 	grow       grower
+	diskWriter *disk.Writer
+	rep        *report.Reporter
 
 	unflushed unflushedRange // by the last full sync; only one runs at a time
 	synced    bool           // a full sync of this engine has begun
 
+	ctl     wait.Mutex // one control operation at a time
+	damaged error      // this node's logs could not be recovered; guarded by ctl
+
 	mu   sync.Mutex
 	mode Mode
 }
-
-type logFailure struct{ err report.LogError }
 
 // OpenEngine returns an idle engine. The disk has every write before from, the replay position. Of the records between
 // from and dirtyEnd in the same log it can have any part (the dirty zone). A primary calls Recover next, a secondary
@@ -85,37 +75,12 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 	if err := ctx.Err(); err != nil {
 		return nil, context.Cause(ctx)
 	}
-	e := &Engine{
-		cfg:         cfg,
-		log:         cfg.Log.With("resource", cfg.Resource),
-		disk:        cfg.Disk,
-		chain:       cfg.Chain,
-		idx:         extent.NewIndex(from, cfg.indexLimits()),
-		noWriterErr: fmt.Errorf("resource %s: not primary: %w", cfg.Resource, syscall.ESHUTDOWN),
-	}
+	e := &Engine{cfg: cfg, disk: cfg.Disk}
 	e.size.Store(cfg.Size)
 	// The engine keeps the values of ctx, but ends with Close only.
 	e.ctx, e.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	e.rep = report.New(cfg.Resource, e.log, cfg.Events, e.ctx.Done())
-	e.reader = extent.Reader{Index: e.idx, Logs: extent.Logs{Chain: cfg.Chain, Mode: cfg.ReaderMode}, Base: cfg.Disk}
-	e.sync.kick = make(chan struct{}, 1)
-	e.diskWriter = disk.NewWriter(disk.WriterConfig{
-		Disk: cfg.Disk, Regions: cfg.Written, Evidence: cfg.Evidence, BeforeOverwrite: beforeOverwrite,
-		Size:     e.Size,
-		Unlogged: func() bool { return e.inMode(Draining, Bypassing) },
-		Dirty:    func() bool { return e.wb.HasDirtyZone() },
-		Wake:     func() { e.wb.Wake() },
-	})
-	e.wb = writeback.New(e.ctx, writeback.Config{
-		Report: e.rep, Index: e.idx, Logs: e.reader.Logs, Disk: cfg.Disk, Writer: e.diskWriter, Journal: cfg.Journal, Lineage: cfg.Lineage,
-		Age: cfg.WritebackAge, Jobs: cfg.WritebackJobs, RetryMin: cfg.RetryMin, RetryMax: cfg.RetryMax,
-		HoldPatience: cfg.HoldPatience, FullPatience: cfg.FullPatience,
-		LogFailed: e.failLog,
-		LogFull:   func() bool { f := e.failed.Load(); return f != nil && f.err.Full },
-		Primary:   func() bool { return !e.inMode(Idle, Replaying) },
-		Yield:     e.sync.yieldToClientSync,
-	}, from, dirtyEnd)
-	for _, loop := range []func(){e.syncLoop, e.replayLoop, e.wb.Run} {
+	e.assemble(from, dirtyEnd, beforeOverwrite)
+	for _, loop := range []func(){e.writes.Run, e.replay.Run, e.wb.Run} {
 		e.wg.Go(loop)
 	}
 	return e, nil
@@ -133,6 +98,15 @@ func (e *Engine) setMode(m Mode) {
 	e.mode = m
 	e.mu.Unlock()
 	e.rep.Notify()
+}
+
+// setLogFailed changes the mode after a failure of the log, unless logging has ended already.
+func (e *Engine) setLogFailed() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.mode == Logging {
+		e.mode = LogFailed
+	}
 }
 
 func (e *Engine) getMode() Mode {
@@ -162,7 +136,7 @@ func (e *Engine) Close() error {
 	case Logging, LogFailed, Draining, Bypassing:
 		err = e.stopWriting()
 	}
-	e.replay.setOn(false)
+	e.replay.SetOn(false)
 	switch {
 	case err != nil:
 	case diskErr != nil:
@@ -190,22 +164,14 @@ func (e *Engine) Abandon() {
 // stop ends the goroutines and all waiting requests. It writes nothing back.
 func (e *Engine) stop() {
 	e.cancel(report.ErrClosed)
-	e.replay.wake()
+	e.replay.Wake()
 	e.wg.Wait()
 	e.grow.stopAnd(func() {})
 	e.diskWriter.EndHold(report.ErrClosed)
-	e.bypass.mu.Lock() // waits for requests that use the disk
-	e.bypass.close()
-	e.bypass.mu.Unlock()
-	e.logMu.Lock()
-	if e.writer != nil {
-		e.writer.Close()
-		e.writer, e.noWriterErr = nil, report.ErrClosed
-	}
-	e.noWriterErr = report.ErrClosed
-	e.logMu.Unlock()
-	e.replay.close()
-	e.sync.finish(report.ErrClosed)
-	e.confirm.close(report.ErrClosed)
+	e.bypass.Close()
+	e.logging.Abandon()
+	e.replay.Close()
+	e.writes.Close()
+	e.confirm.Close(report.ErrClosed)
 	e.setMode(Closed)
 }

@@ -412,7 +412,7 @@ func (s *syncRun) chunk(ctx context.Context, c span, buf []byte) error {
 	return nil
 }
 
-// copy reads a range of at most maxRun bytes from the source and writes the parts that differ. Parts that replay or
+// copy reads a range of at most disk.MaxRun bytes from the source and writes the parts that differ. Parts that replay or
 // writeback touched meanwhile are copied again one by one. Zeros do not count as different: digests find the next ones
 // without reading them.
 func (s *syncRun) copy(ctx context.Context, c span, buf []byte) (different int64, err error) {
@@ -469,8 +469,8 @@ func (s *syncRun) copyWithRetry(ctx context.Context, c span, always bool) (wrote
 	for try := 0; ctx.Err() == nil; try++ {
 		s.e.rep.Counters.SyncRepeated.Add(1)
 		if try == maxSpoiledCopies {
-			s.e.replay.ingestMu.Lock()
-			defer s.e.replay.ingestMu.Unlock()
+			s.e.replay.Turn.Lock()
+			defer s.e.replay.Turn.Unlock()
 		}
 		f := s.e.diskWriter.BeginChunk(c.off, c.len)
 		if err := s.read(ctx, c.off, p); err != nil {

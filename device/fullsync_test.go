@@ -181,11 +181,11 @@ func syncRace(t testing.TB, seed uint64) error {
 			testutil.WaitFor(t, testutil.Patience, "overtaking write on the disk", func() bool {
 				// After too many repeated copies FullSync blocks replay, so the overtaking write cannot be replayed
 				// now.
-				if !w.e.replay.ingestMu.TryLock() {
+				if !w.e.replay.Turn.TryLock() {
 					held++
 					return held > 10
 				}
-				w.e.replay.ingestMu.Unlock()
+				w.e.replay.Turn.Unlock()
 				applied, _ := w.e.wb.Position()
 				return applied == end || w.e.idx.End() == end && r.IntN(3) == 0
 			})

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -24,18 +23,12 @@ type GrowthStatus struct {
 
 // grower zeroes the disk after the end of the device. Nothing else reads or writes that part.
 type grower struct {
-	announced   atomic.Int64 // the largest size that PrepareGrowth was called with
-	replayWaits atomic.Bool
-
 	mu     sync.Mutex
 	target int64              // of the present run; 0: there is none
 	cancel context.CancelFunc // of the present run
 	done   chan struct{}      // closed when all runs have returned; nil: there has been none since that was seen
 	status GrowthStatus
 }
-
-// errAwaitsGrowth: the next record lies in the part by which the device is about to grow.
-var errAwaitsGrowth = errors.New("the next record needs a larger device")
 
 // update changes the status, unless the run with this context was cancelled.
 func (g *grower) update(ctx context.Context, change func(*GrowthStatus)) {
@@ -49,9 +42,7 @@ func (g *grower) update(ctx context.Context, change func(*GrowthStatus)) {
 func (g *grower) snapshot() GrowthStatus {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s := g.status
-	s.ReplayWaits = g.replayWaits.Load()
-	return s
+	return g.status
 }
 
 // cancelRun requires mu.
@@ -85,10 +76,7 @@ func (e *Engine) PrepareGrowth(size int64, zero bool) {
 	g := &e.grow
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if size > g.announced.Load() {
-		g.announced.Store(size)
-		e.replay.retry() // such a record may have stopped it already
-	}
+	e.replay.AnnounceGrowth(size)
 	if !zero || size <= e.Size() || e.ctx.Err() != nil {
 		size = 0
 	}
@@ -138,7 +126,7 @@ func (e *Engine) zeroNewPart(ctx context.Context, size int64) error {
 	})
 	step := func(at int64) error {
 		e.grow.update(ctx, func(s *GrowthStatus) { s.Progress = at })
-		e.sync.yieldToClientSync(ctx)
+		e.logging.YieldToClientSync(ctx)
 		return nil
 	}
 	return e.diskWriter.ZeroNewPart(ctx, size, step)
@@ -167,12 +155,7 @@ func (e *Engine) Resize(size int64) error {
 		return err
 	}
 	e.diskWriter.Resize(size, func() { e.grow.stopAnd(func() { e.size.Store(size) }) })
-	e.replay.retry() // a record beyond the old end may have stopped it
+	e.replay.Retry() // a record beyond the old end may have stopped it
 	e.rep.Notify()
 	return nil
-}
-
-// awaitsGrowth reports whether a range lies after the end of the device, within the size that was announced.
-func (e *Engine) awaitsGrowth(off, length int64) bool {
-	return off >= 0 && length > e.Size()-off && length <= e.grow.announced.Load()-off
 }

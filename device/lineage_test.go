@@ -187,10 +187,10 @@ func TestLineageAfterFailedSync(t *testing.T) {
 // TestLineageMutants: the tests above detect the loss of each check. The short tier tries the first two.
 func TestLineageMutants(t *testing.T) {
 	for i, m := range []overlay.Patch{
-		{File: "device/replay.go", Old: "if err == nil && rec.Offset == 0 {", New: "if false {"},
-		{File: "device/replay.go", Old: "e.cfg.Lineage.Continue(cur, name); err != nil {", New: "e.cfg.Lineage.Continue(cur, name); false {"},
-		{File: "device/replay.go", Old: "e.cfg.Lineage.Resume(pos.Log); err != nil {", New: "e.cfg.Lineage.Resume(pos.Log); false {"},
-		{File: "device/recover.go", Old: "e.cfg.Lineage.Continue(end, next); err != nil {", New: "e.cfg.Lineage.Continue(end, next); false {"},
+		{File: "device/internal/replay/loop.go", Old: "if err == nil && rec.Offset == 0 {", New: "if false {"},
+		{File: "device/internal/replay/replay.go", Old: "r.cfg.Lineage.Continue(cur, name); err != nil {", New: "r.cfg.Lineage.Continue(cur, name); false {"},
+		{File: "device/internal/replay/loop.go", Old: "r.cfg.Lineage.Resume(pos.Log); err != nil {", New: "r.cfg.Lineage.Resume(pos.Log); false {"},
+		{File: "device/internal/replay/recover.go", Old: "r.cfg.Lineage.Continue(end, next); err != nil {", New: "r.cfg.Lineage.Continue(end, next); false {"},
 		{File: "device/internal/writeback/cycle.go", Old: "w.cfg.Lineage.Save(applied.Log)", New: "error(nil)"},
 	} {
 		t.Run(m.Old, func(t *testing.T) {

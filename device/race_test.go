@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/device/internal/logging"
 	"mars/device/nbd"
 )
 
@@ -15,7 +16,7 @@ import (
 // logs and writeback run at the same time.
 func TestConcurrentUse(t *testing.T) {
 	const writers, blocks, rounds = 16, 8, 40
-	const size = writers * blocks * blockSize
+	const size = writers * blocks * logging.BlockSize
 	w := newWorld(t, 1, size, nil, func(c *EngineConfig) { c.IndexLimit, c.WritebackBytes = 256, 64<<10 })
 	w.primary()
 	var acked [writers * blocks]atomic.Uint64 // newest acknowledged version
@@ -31,12 +32,12 @@ func TestConcurrentUse(t *testing.T) {
 	var writing, others sync.WaitGroup
 	for g := range writers {
 		writing.Go(func() {
-			p := make([]byte, blockSize)
+			p := make([]byte, logging.BlockSize)
 			for v := uint64(1); v <= rounds; v++ {
 				b := g*blocks + int(v)%blocks
 				begun[b].Store(v)
 				stamp(p, b, v)
-				if err := w.e.Submit([]nbd.Op{{Off: int64(b) * blockSize, Len: blockSize, Data: p}}); err != nil {
+				if err := w.e.Submit([]nbd.Op{{Off: int64(b) * logging.BlockSize, Len: logging.BlockSize, Data: p}}); err != nil {
 					t.Error(err)
 					return
 				}
@@ -52,7 +53,7 @@ func TestConcurrentUse(t *testing.T) {
 	done := make(chan struct{})
 	for g := range 3 {
 		others.Go(func() {
-			p := make([]byte, blockSize)
+			p := make([]byte, logging.BlockSize)
 			for i := g; ; i++ {
 				select {
 				case <-done:
@@ -61,9 +62,9 @@ func TestConcurrentUse(t *testing.T) {
 				}
 				b := i * 7 % (writers * blocks)
 				low := acked[b].Load()
-				ok, err := w.e.TryReadAt(p, int64(b)*blockSize)
+				ok, err := w.e.TryReadAt(p, int64(b)*logging.BlockSize)
 				if err == nil && !ok {
-					err = w.e.ReadAt(p, int64(b)*blockSize)
+					err = w.e.ReadAt(p, int64(b)*logging.BlockSize)
 				}
 				if err != nil {
 					t.Error(err)
@@ -81,7 +82,7 @@ func TestConcurrentUse(t *testing.T) {
 		})
 	}
 	others.Go(func() {
-		p := make([]byte, 3*blockSize)
+		p := make([]byte, 3*logging.BlockSize)
 		for seq := w.e.Status().Current.Seq + 1; ; seq++ {
 			select {
 			case <-done:
@@ -111,13 +112,13 @@ func TestConcurrentUse(t *testing.T) {
 	others.Wait()
 	must(t, w.e.StopLogging(ctx))
 	disk := w.diskContent()
-	want := make([]byte, blockSize)
+	want := make([]byte, logging.BlockSize)
 	for b := range acked {
 		clear(want)
 		if v := acked[b].Load(); v > 0 {
 			stamp(want, b, v)
 		}
-		if err := diff(disk[b*blockSize:(b+1)*blockSize], want); err != nil {
+		if err := diff(disk[b*logging.BlockSize:(b+1)*logging.BlockSize], want); err != nil {
 			t.Fatalf("block %d on the disk: %v", b, err)
 		}
 	}

@@ -81,13 +81,13 @@ func (e *Engine) checkRange(off, length int64) error {
 // and makes the log durable up to there: a peer must not get data that this node can still lose (promise P5). In
 // emergency mode there is no such position, and it returns ErrDirect.
 func (e *Engine) ReadStable(ctx context.Context, p []byte, off int64) (end logfile.Position, err error) {
-	return e.stable(ctx, func() error { return e.ReadAt(p, off) })
+	return e.writes.Stable(ctx, func() error { return e.ReadAt(p, off) })
 }
 
 // ZerosStable returns how many bytes from off on, at most length, are known to be zero without reading them. The
 // position is that of ReadStable.
 func (e *Engine) ZerosStable(ctx context.Context, off, length int64) (n int64, end logfile.Position, err error) {
-	end, err = e.stable(ctx, func() error {
+	end, err = e.writes.Stable(ctx, func() error {
 		if err := e.checkRange(off, length); err != nil {
 			return err
 		}
@@ -108,32 +108,6 @@ func (e *Engine) ZerosStable(ctx context.Context, off, length int64) (n int64, e
 func (e *Engine) EmptyStable(ctx context.Context, off, length int64) (empty bool, end logfile.Position, err error) {
 	n, end, err := e.ZerosStable(ctx, off, length)
 	return err == nil && n == length, end, err
-}
-
-// stable calls read, and then returns the end of the log, which it makes durable.
-func (e *Engine) stable(ctx context.Context, read func() error) (end logfile.Position, err error) {
-	epoch := e.bypass.epoch.Load()
-	if err := read(); err != nil {
-		return end, err
-	}
-	if err := ctx.Err(); err != nil {
-		return end, context.Cause(ctx)
-	}
-	e.logMu.RLock()
-	defer e.logMu.RUnlock()
-	if f := e.failed.Load(); f != nil {
-		return end, f.err
-	}
-	if epoch%2 == 1 || e.bypass.epoch.Load() != epoch {
-		return end, fmt.Errorf("read resource %s: %w", e.cfg.Resource, ErrDirect)
-	}
-	end = e.idx.End()
-	if w := e.writer; w != nil {
-		if err := w.SyncTo(end.Offset); err != nil {
-			return end, e.failLog(w, err)
-		}
-	}
-	return end, nil
 }
 
 // ReadReplica fills p with the content of a secondary, as soon as replay has taken all records before since. The

@@ -347,7 +347,7 @@ func TestRepairEndsWithPortion(t *testing.T) {
 		ends = append(ends, rec.End())
 	}
 	r.Close()
-	zone := ends[2*w.e.portionSize()-1]
+	zone := ends[2*w.e.replay.PortionSize()-1]
 	w.e.abandon()
 	w.jour.end = zone
 	w.open()
@@ -355,7 +355,7 @@ func TestRepairEndsWithPortion(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		w.e.replayUpTo(w.e.ctx, zone, int64(len(data[0])), false)
+		w.e.replay.UpTo(w.e.ctx, zone, int64(len(data[0])), false)
 	}()
 	select {
 	case <-done:

@@ -247,10 +247,13 @@ func TestModeIsSetBeforeWritesStart(t *testing.T) {
 	w.fs.Inject(crashfs.Fault{Ops: crashfs.OpRename, Count: 1, Delay: func(crashfs.Op) { w.e.mu.Lock() }}) // the engine cannot report
 	started := make(chan error, 1)
 	go func() { started <- w.e.StartLogging(name(2, "a")) }()
-	testutil.WaitFor(t, testutil.Patience, "the new log", func() bool { return w.e.failed.Load() == nil })
-	if w.e.logMu.TryRLock() {
-		w.e.logMu.RUnlock()
+	testutil.WaitFor(t, testutil.Patience, "the new log", func() bool { _, err := w.e.logging.Failure(); return err == nil })
+	open := make(chan struct{})
+	go func() { w.e.logging.Writer(); close(open) }() // waits for the same lock as a request
+	select {
+	case <-open:
 		t.Errorf("requests can write to the log while the mode is %v", w.e.mode)
+	case <-time.After(20 * time.Millisecond): // a correct engine never lets it pass, however slow the machine is
 	}
 	w.e.mu.Unlock()
 	must(t, <-started)

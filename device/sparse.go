@@ -57,7 +57,7 @@ func (e *Engine) zeros(off, length int64) int64 {
 
 // FastZeroes reports whether WRITE_ZEROES is one record, whatever its length. In emergency mode its duration depends on
 // the disk.
-func (e *Engine) FastZeroes() bool { return !e.cfg.ZeroesAsWrites && !e.bypass.on.Load() }
+func (e *Engine) FastZeroes() bool { return !e.cfg.ZeroesAsWrites && !e.bypass.On() }
 
 // CanTrim reports whether to offer TRIM to clients: only if the disk gives space back.
 func (e *Engine) CanTrim() bool { return e.disk.CanTrim() }

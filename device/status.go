@@ -83,17 +83,14 @@ func (e *Engine) Counters() Counters { return readCounters(&e.rep.Counters) }
 // Status returns a snapshot.
 func (e *Engine) Status() Status {
 	s := Status{Size: e.Size(), Counters: readCounters(&e.rep.Counters)}
-	s.Replay, s.ReplayErr = e.replay.state()
+	s.Replay, s.ReplayErr = e.replay.State()
 	s.LastFault = e.rep.LastFault()
-	torn := e.replay.torn.Load()
-	s.Confirm, s.Growth = e.confirm.status(), e.grow.snapshot()
+	torn := e.replay.Torn()
+	s.Confirm, s.Growth = e.confirm.Status(), e.grow.snapshot()
+	s.Growth.ReplayWaits = e.replay.WaitsForGrowth()
 	s.Throttled = e.throttled()
-	if f := e.failed.Load(); f != nil {
-		s.LogErr, s.LogFull = f.err, f.err.Full
-	}
-	e.logMu.RLock()
-	w := e.writer
-	e.logMu.RUnlock()
+	s.LogFull, s.LogErr = e.logging.Failure()
+	w := e.logging.Writer()
 	x := e.idx.Stats()
 	s.IngestEnd, s.Extents, s.DirtyBytes, s.LogBacklog = x.End, x.Extents, x.DataBytes, x.LogBytes
 	e.mu.Lock()
@@ -114,8 +111,8 @@ func (e *Engine) Status() Status {
 		s.LogEnd, s.LogDurable = s.IngestEnd.Offset, w.Durable()
 	} else {
 		// A missing file counts as empty.
-		s.LogEnd, _ = e.chain.Size(s.Current)
-		s.LogDurable, _ = e.chain.Durable(s.Current)
+		s.LogEnd, _ = e.cfg.Chain.Size(s.Current)
+		s.LogDurable, _ = e.cfg.Chain.Durable(s.Current)
 	}
 	return s
 }

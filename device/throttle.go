@@ -72,7 +72,7 @@ func (e *Engine) logSpaceUsed() float64 { return math.Float64frombits(e.throttle
 
 // throttled reports whether large writes are delayed.
 func (e *Engine) throttled() bool {
-	return e.cfg.Throttle.StartPercent > 0 && e.logSpaceUsed() > float64(e.cfg.Throttle.StartPercent) && !e.bypass.on.Load()
+	return e.cfg.Throttle.StartPercent > 0 && e.logSpaceUsed() > float64(e.cfg.Throttle.StartPercent) && !e.bypass.On()
 }
 
 // HoldBack implements request.PacedBackend: a write is logged at once, and its answer is delayed.

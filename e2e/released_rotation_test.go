@@ -34,17 +34,17 @@ func KillAt(step string) {
 `},
 		alwaysFill,
 		{File: "logfile/fill.go", Old: "	running := f.running\n	f.mu.Unlock()\n", New: "	running := f.running\n	f.mu.Unlock()\n	if cut { KillAt(\"truncated\") }\n"},
-		{File: "device/logging.go", Old: "	if _, err := old.Finish(); err", New: "	logfile.KillAt(\"zeroes ahead\")\n	if _, err := old.Finish(); err"},
-		{File: "device/logging.go", Old: "	ref, err := e.createLog(name)\n	if err != nil {\n		return fmt.Errorf(\"%s: %w\", op, err)\n	}\n	e.logMu.Lock()\n",
-			New: "	logfile.KillAt(\"finished\")\n	ref, err := e.createLog(name)\n	if err != nil {\n		return fmt.Errorf(\"%s: %w\", op, err)\n	}\n	logfile.KillAt(\"created\")\n	e.logMu.Lock()\n"},
-		{File: "device/logging.go", Old: "	err = old.Close() // everything", New: `	logfile.KillAt("switched")
+		{File: "device/internal/logging/rotate.go", Old: "	if _, err := old.Finish(); err", New: "	logfile.KillAt(\"zeroes ahead\")\n	if _, err := old.Finish(); err"},
+		{File: "device/internal/logging/rotate.go", Old: "	ref, err := l.create(name)\n	if err != nil {\n		return fmt.Errorf(\"%s: %w\", op, err)\n	}\n	l.mu.Lock()\n",
+			New: "	logfile.KillAt(\"finished\")\n	ref, err := l.create(name)\n	if err != nil {\n		return fmt.Errorf(\"%s: %w\", op, err)\n	}\n	logfile.KillAt(\"created\")\n	l.mu.Lock()\n"},
+		{File: "device/internal/logging/rotate.go", Old: "	err = old.Close() // everything", New: `	logfile.KillAt("switched")
 	for os.Getenv("KILL_AT") == "written" {
 		if ref.Writer.Load().End() > 0 {
 			logfile.KillAt("written")
 		}
 	}
 	err = old.Close() // everything`},
-		{File: "device/logging.go", Old: "	\"fmt\"\n", New: "	\"fmt\"\n	\"os\"\n"},
+		{File: "device/internal/logging/rotate.go", Old: "	\"fmt\"\n", New: "	\"fmt\"\n	\"os\"\n"},
 	}
 }
 

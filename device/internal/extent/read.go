@@ -158,3 +158,51 @@ func (s Logs) Fill(ctx context.Context, x *Index, end logfile.Position, size int
 		x.BeginLog(&Log{Name: next})
 	}
 }
+
+// Successor is the log that follows name in x. If x has none, it is the next one of host; or, if host has only later
+// ones, the only log with the next number. Zero: name is the last one.
+func (s Logs) Successor(x *Index, host string, name logfile.Name) (logfile.Name, error) {
+	if next := x.LogAfter(name); !next.IsZero() {
+		return next, nil
+	}
+	list, err := s.Chain.List()
+	if err != nil {
+		return logfile.Name{}, err
+	}
+	var next []logfile.Name
+	later := false
+	for _, f := range list {
+		own := f.Name.Host == host
+		switch {
+		case f.Name.Seq == name.Seq+1 && own:
+			return f.Name, nil
+		case f.Name.Seq == name.Seq+1:
+			next = append(next, f.Name)
+		case f.Name.Seq > name.Seq+1 && own:
+			later = true
+		}
+	}
+	switch {
+	case !later:
+		return logfile.Name{}, nil
+	case len(next) == 1:
+		return next[0], nil
+	case len(next) == 0:
+		return logfile.Name{}, fmt.Errorf("a log is missing between %v and later own ones: fetch it, or remove the later ones if they are not needed", name)
+	}
+	return logfile.Name{}, fmt.Errorf("several logs follow %v (%v): split brain", name, next)
+}
+
+// LaterBytes reports whether a log of host after name has data.
+func (s Logs) LaterBytes(host string, name logfile.Name) (bool, error) {
+	list, err := s.Chain.List()
+	if err != nil {
+		return false, err
+	}
+	for _, f := range list {
+		if f.Name.Seq > name.Seq && f.Name.Host == host && f.Size > 0 {
+			return true, nil
+		}
+	}
+	return false, nil
+}

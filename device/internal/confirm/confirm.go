@@ -1,4 +1,5 @@
-package device
+// Package confirm delays the answers to FLUSH and FUA until enough members have received the log.
+package confirm
 
 import (
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"mars/device/internal/extent"
+	"mars/device/internal/report"
 	"mars/logfile"
 )
 
@@ -22,8 +24,8 @@ type Confirm struct {
 	Patience time.Duration
 }
 
-// ConfirmStatus is the present state of the confirmations.
-type ConfirmStatus struct {
+// Status is the present state of the confirmations.
+type Status struct {
 	Confirm
 	Degraded bool // FLUSH and FUA do not wait for members at present
 	// Since is the time since which confirmed writes are on fewer than Members members; zero: all of them are on enough.
@@ -36,10 +38,13 @@ type ConfirmStatus struct {
 	Received logfile.Position // Members members have received the log up to here
 }
 
-// replicaAckWaiter holds FLUSH and FUA requests back until enough members have received the log up to them. The queue
+// Waiter holds FLUSH and FUA requests back until enough members have received the log up to them. The queue
 // is in log order.
-type replicaAckWaiter struct {
-	on atomic.Bool // cfg.Members > 0
+type Waiter struct {
+	rep  *report.Reporter
+	idx  *extent.Index
+	host string
+	on   atomic.Bool // cfg.Members > 0
 
 	mu                sync.Mutex
 	cfg               Confirm
@@ -50,7 +55,7 @@ type replicaAckWaiter struct {
 	closed            error
 	timer             *time.Timer
 	degraded          bool
-	unreplicatedSince time.Time // see ConfirmStatus.Since
+	unreplicatedSince time.Time // see Status.Since
 	// While degraded: goal was the end of the log at goalAt. Members that receive it within cfg.Patience have
 	// caught up.
 	goal   logfile.Position
@@ -63,10 +68,16 @@ type unconfirmed struct {
 	done []func(error)
 }
 
-// SetConfirm changes for how many members FLUSH and FUA wait. It also applies to requests that are already waiting. It
-// reports whether c differs from the present setting.
-func (e *Engine) SetConfirm(c Confirm) bool {
-	f := &e.confirm
+// New returns the Waiter for the logs of host that are in idx. At first it waits for no member.
+func New(rep *report.Reporter, idx *extent.Index, host string) *Waiter {
+	return &Waiter{rep: rep, idx: idx, host: host}
+}
+
+// On reports whether requests wait for members.
+func (f *Waiter) On() bool { return f.on.Load() }
+
+// Set changes for how many members requests wait, and reports whether c differs from the present setting.
+func (f *Waiter) Set(c Confirm) bool {
 	f.mu.Lock()
 	if f.cfg == c {
 		f.mu.Unlock()
@@ -74,28 +85,27 @@ func (e *Engine) SetConfirm(c Confirm) bool {
 	}
 	f.cfg = c
 	f.on.Store(c.Members > 0)
-	f.answered = e.idx.End() // read after on is set: earlier requests did not wait for members
+	f.answered = f.idx.End() // read after on is set: earlier requests did not wait for members
 	f.degraded = false
 	f.updateReplicated()
 	ready := f.takeReady()
 	f.updateUnreplicatedSince()
-	e.armConfirmTimeout()
+	f.armTimeout()
 	f.mu.Unlock()
 	answer(ready, nil)
-	e.rep.Notify()
+	f.rep.Notify()
 	return true
 }
 
-// Received reports that a member has received the own logs up to pos. Reports may come late, twice and in any order.
-func (e *Engine) Received(member string, pos logfile.Position) error {
-	if pos.Log.Host != e.cfg.Host {
-		return fmt.Errorf("resource %s: %s reports %v: %w: not a log of %s", e.cfg.Resource, member, pos, syscall.EINVAL, e.cfg.Host)
+// Received records that a member has received the logs of this node up to pos.
+func (f *Waiter) Received(member string, pos logfile.Position) error {
+	if pos.Log.Host != f.host {
+		return fmt.Errorf("resource %s: %s reports %v: %w: not a log of %s", f.rep.Resource, member, pos, syscall.EINVAL, f.host)
 	}
-	end := e.idx.End()
+	end := f.idx.End()
 	if extent.After(pos, end) {
-		return fmt.Errorf("resource %s: %s reports %v: %w: the log ends at %v", e.cfg.Resource, member, pos, syscall.EINVAL, end)
+		return fmt.Errorf("resource %s: %s reports %v: %w: the log ends at %v", f.rep.Resource, member, pos, syscall.EINVAL, end)
 	}
-	f := &e.confirm
 	f.mu.Lock()
 	if !extent.After(pos, f.received[member]) {
 		f.mu.Unlock()
@@ -112,14 +122,13 @@ func (e *Engine) Received(member string, pos logfile.Position) error {
 	f.mu.Unlock()
 	answer(ready, nil)
 	if changed {
-		e.rep.Notify()
+		f.rep.Notify()
 	}
 	return nil
 }
 
-// KeepMembers drops the reports of all other nodes, which are no longer members.
-func (e *Engine) KeepMembers(members []string) {
-	f := &e.confirm
+// KeepMembers drops the reports of all other nodes.
+func (f *Waiter) KeepMembers(members []string) {
 	f.mu.Lock()
 	n := len(f.received)
 	maps.DeleteFunc(f.received, func(m string, _ logfile.Position) bool { return !slices.Contains(members, m) })
@@ -130,12 +139,12 @@ func (e *Engine) KeepMembers(members []string) {
 	}
 	f.mu.Unlock()
 	if changed {
-		e.rep.Notify()
+		f.rep.Notify()
 	}
 }
 
-// begin starts with a log at pos. Everything before pos counts as confirmed, whether members have it or not.
-func (f *replicaAckWaiter) begin(pos logfile.Position) {
+// Begin starts with a log at pos. Everything before pos counts as confirmed, whether members have it or not.
+func (f *Waiter) Begin(pos logfile.Position) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.answered = pos
@@ -144,7 +153,7 @@ func (f *replicaAckWaiter) begin(pos logfile.Position) {
 
 // updateUnreplicatedSince sets or clears the time since which members lack confirmed writes. It reports whether that
 // has changed. mu is held.
-func (f *replicaAckWaiter) updateUnreplicatedSince() bool {
+func (f *Waiter) updateUnreplicatedSince() bool {
 	behind := f.cfg.Members > 0 && (f.degraded || extent.After(f.answered, f.replicated))
 	if behind != f.unreplicatedSince.IsZero() {
 		return false
@@ -156,15 +165,14 @@ func (f *replicaAckWaiter) updateUnreplicatedSince() bool {
 	return true
 }
 
-// answerWhenReplicated answers requests whose data is durable in the own log: at once, or when enough members have
+// Answer answers requests whose data is durable in the own log: at once, or when enough members have
 // received it.
-func (e *Engine) answerWhenReplicated(done []func(error), err error) {
-	f := &e.confirm
+func (f *Waiter) Answer(done []func(error), err error) {
 	if err != nil || !f.on.Load() {
 		answer(done, err)
 		return
 	}
-	pos := e.idx.End() // maybe behind the data of the requests, never before it
+	pos := f.idx.End() // maybe behind the data of the requests, never before it
 	f.mu.Lock()
 	switch {
 	case f.closed != nil:
@@ -174,7 +182,7 @@ func (e *Engine) answerWhenReplicated(done []func(error), err error) {
 	default:
 		f.queue = append(f.queue, unconfirmed{pos, time.Now(), append([]func(error){}, done...)})
 		done = nil
-		e.armConfirmTimeout()
+		f.armTimeout()
 	}
 	f.mu.Unlock()
 	answer(done, err)
@@ -187,7 +195,7 @@ func answer(done []func(error), err error) {
 }
 
 // updateReplicated finds the position up to which cfg.Members members have received the log. mu is held.
-func (f *replicaAckWaiter) updateReplicated() {
+func (f *Waiter) updateReplicated() {
 	f.replicated = logfile.Position{}
 	if f.cfg.Members == 0 {
 		return
@@ -206,7 +214,7 @@ func (f *replicaAckWaiter) updateReplicated() {
 }
 
 // takeReady removes the requests that can be answered from the queue. mu is held.
-func (f *replicaAckWaiter) takeReady() (ready []func(error)) {
+func (f *Waiter) takeReady() (ready []func(error)) {
 	n := 0
 	for ; n < len(f.queue) && (f.cfg.Members == 0 || f.degraded || !extent.After(f.queue[n].pos, f.replicated)); n++ {
 		ready = append(ready, f.queue[n].done...)
@@ -221,7 +229,7 @@ func (f *replicaAckWaiter) takeReady() (ready []func(error)) {
 
 // endDegraded ends the degraded state when enough members have received goal within cfg.Patience: only then the next
 // FLUSH will not time out again. It reports whether the state has ended. mu is held.
-func (f *replicaAckWaiter) endDegraded(end logfile.Position) bool {
+func (f *Waiter) endDegraded(end logfile.Position) bool {
 	if !f.degraded || extent.After(f.goal, f.replicated) {
 		return false
 	}
@@ -233,31 +241,29 @@ func (f *replicaAckWaiter) endDegraded(end logfile.Position) bool {
 	return true
 }
 
-// armConfirmTimeout sets the timer for the first request of the queue. mu is held.
-func (e *Engine) armConfirmTimeout() {
-	f := &e.confirm
+// armTimeout sets the timer for the first request of the queue. mu is held.
+func (f *Waiter) armTimeout() {
 	if f.cfg.Patience == 0 || len(f.queue) == 0 {
 		return
 	}
 	wait := time.Until(f.queue[0].at.Add(f.cfg.Patience))
 	if f.timer == nil {
-		f.timer = time.AfterFunc(wait, e.confirmTimedOut)
+		f.timer = time.AfterFunc(wait, f.timedOut)
 	} else {
 		f.timer.Reset(wait)
 	}
 }
 
-// confirmTimedOut enters the degraded state if the first request has waited for cfg.Patience.
-func (e *Engine) confirmTimedOut() {
-	f := &e.confirm
-	end := e.idx.End()
+// timedOut enters the degraded state if the first request has waited for cfg.Patience.
+func (f *Waiter) timedOut() {
+	end := f.idx.End()
 	f.mu.Lock()
 	if f.cfg.Patience == 0 || len(f.queue) == 0 || f.closed != nil {
 		f.mu.Unlock()
 		return
 	}
 	if time.Since(f.queue[0].at) < f.cfg.Patience {
-		e.armConfirmTimeout()
+		f.armTimeout()
 		f.mu.Unlock()
 		return
 	}
@@ -268,15 +274,16 @@ func (e *Engine) confirmTimedOut() {
 	f.updateUnreplicatedSince()
 	f.mu.Unlock()
 	answer(ready, nil)
-	e.log.Warn("members are too slow: FLUSH is answered without them until they have caught up",
+	f.rep.Log.Warn("members are too slow: FLUSH is answered without them until they have caught up",
 		"members", f.cfg.Members, "patience", f.cfg.Patience, "position", first.String())
-	e.rep.Notify()
+	f.rep.Notify()
 }
 
-func (f *replicaAckWaiter) status() ConfirmStatus {
+// Status returns a snapshot.
+func (f *Waiter) Status() Status {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := ConfirmStatus{Confirm: f.cfg, Degraded: f.degraded, Since: f.unreplicatedSince, Received: f.replicated}
+	s := Status{Confirm: f.cfg, Degraded: f.degraded, Since: f.unreplicatedSince, Received: f.replicated}
 	for _, q := range f.queue {
 		s.Waiting += len(q.done)
 	}
@@ -291,8 +298,8 @@ func (f *replicaAckWaiter) status() ConfirmStatus {
 	return s
 }
 
-// close answers all waiting requests with err.
-func (f *replicaAckWaiter) close(err error) {
+// Close answers all waiting requests with err.
+func (f *Waiter) Close(err error) {
 	f.mu.Lock()
 	f.closed = err
 	queue := f.queue

@@ -1,4 +1,4 @@
-package device
+package replay
 
 import (
 	"context"
@@ -37,47 +37,19 @@ func (e *DamageError) Unwrap() error { return e.Err }
 // errLogMissing: a log that was durable is missing, or a part of it is.
 var errLogMissing = fmt.Errorf("log bytes are missing: %w", fs.ErrNotExist)
 
-// Recover prepares the engine of a designated primary for reads and StartLogging. It indexes the records from the
-// replay position to the end of this node's own logs, and writes nothing to the disk. It syncs each log before it uses
-// its records. It cuts a torn tail off and returns the length of that. If the torn part was known to be durable, or a
-// record before the end is damaged, it returns a *DamageError; with force it ends the log there instead.
-//
-// After an error Recover can be called again. Another call after a successful one changes nothing.
-func (e *Engine) Recover(ctx context.Context, force bool) (end logfile.Position, torn int64, err error) {
-	return e.RecoverKnown(ctx, nil, force)
+// Recover indexes this node's logs from the end of the index on, and returns the length of the torn tail that it has
+// cut off; see device.Engine.RecoverKnown. Config.Allowed is false meanwhile.
+func (r *Replayer) Recover(ctx context.Context, known []logfile.Position, force bool) (torn int64, err error) {
+	r.Turn.Lock()
+	defer r.Turn.Unlock()
+	r.closeReader()
+	defer r.closeReader()
+	return (&recovery{r, known, force}).run(ctx)
 }
 
-// RecoverKnown is Recover for a caller that knows the lengths of the own logs. known has them in order, each with the
-// length that was published or that a peer has. A log that is damaged or ends before that length is a DamageError.
-// Behind that length, everything unreadable in the last log is a torn tail of unsynced blocks. Logs that are not in
-// known follow each other by number.
-func (e *Engine) RecoverKnown(ctx context.Context, known []logfile.Position, force bool) (end logfile.Position, torn int64, err error) {
-	e.ctl.Lock()
-	defer e.ctl.Unlock()
-	switch mode := e.getMode(); mode {
-	case Idle, Replaying:
-	default:
-		return end, 0, e.rep.StateErr("recover", "engine is "+mode.String())
-	}
-	e.replay.setOn(false)
-	e.setMode(Recovering)
-	defer e.setMode(Idle)
-	e.replay.ingestMu.Lock()
-	defer e.replay.ingestMu.Unlock()
-	e.replay.closeReader()
-	defer e.replay.closeReader()
-	torn, err = (&recovery{e: e, known: known, force: force}).run(ctx)
-	e.damaged = err
-	e.confirm.begin(e.idx.End())
-	if err != nil {
-		err = fmt.Errorf("recover resource %s: %w", e.cfg.Resource, err)
-	}
-	return e.idx.End(), torn, err
-}
-
-// recovery is one run of RecoverKnown.
+// recovery is one run of Recover.
 type recovery struct {
-	e     *Engine
+	*Replayer
 	known []logfile.Position
 	force bool
 }
@@ -104,15 +76,14 @@ func (r *recovery) newestKnown() (last logfile.Name) {
 
 // run indexes all own logs from the replay position on.
 func (r *recovery) run(ctx context.Context) (torn int64, err error) {
-	e := r.e
-	if err := e.chain.CutExcess(); err != nil {
+	if err := r.chain.CutExcess(); err != nil {
 		return 0, err
 	}
-	if err := e.chain.CutFill(e.cfg.Host); err != nil {
+	if err := r.chain.CutFill(r.cfg.Host); err != nil {
 		return 0, err
 	}
-	if err := e.chain.RemoveUnnamed(e.cfg.Host); err != nil {
-		e.log.Warn("cannot remove the unfinished log that a crash has left", "error", err)
+	if err := r.chain.RemoveUnnamed(r.cfg.Host); err != nil {
+		r.rep.Log.Warn("cannot remove the unfinished log that a crash has left", "error", err)
 	}
 	for {
 		cut, ended, err := r.readLog(ctx)
@@ -120,8 +91,8 @@ func (r *recovery) run(ctx context.Context) (torn int64, err error) {
 		if err != nil {
 			return torn, err
 		}
-		end := e.idx.End()
-		e.chain.MarkComplete(end.Log)
+		end := r.idx.End()
+		r.chain.MarkComplete(end.Log)
 		if ended {
 			return torn, r.setAside(end.Log)
 		}
@@ -132,14 +103,14 @@ func (r *recovery) run(ctx context.Context) (torn int64, err error) {
 		if next.IsZero() {
 			return torn, nil
 		}
-		if err := e.cfg.Lineage.Continue(end, next); err != nil {
+		if err := r.cfg.Lineage.Continue(end, next); err != nil {
 			if r.force {
 				return torn, r.setAside(end.Log)
 			}
 			return torn, r.damageError(end, err)
 		}
-		e.replay.closeReader()
-		e.openLayer(&extent.Log{Name: next})
+		r.closeReader()
+		r.openLayer(&extent.Log{Name: next})
 	}
 }
 
@@ -152,7 +123,7 @@ func (r *recovery) nextLog(name logfile.Name) (logfile.Name, error) {
 		}
 		return r.known[i+1].Log, nil // if its file is missing, readLog finds out
 	}
-	next, err := r.e.successor(name)
+	next, err := r.cfg.Logs.Successor(r.idx, r.cfg.Host, name)
 	if err == nil && next.IsZero() {
 		for _, k := range r.known {
 			if k.Log.Seq > name.Seq && k.Offset > 0 {
@@ -165,16 +136,16 @@ func (r *recovery) nextLog(name logfile.Name) (logfile.Name, error) {
 
 // damageError describes a defect at pos, and what is behind it.
 func (r *recovery) damageError(pos logfile.Position, cause error) error {
-	d := &DamageError{Resource: r.e.cfg.Resource, At: pos, Err: cause}
+	d := &DamageError{Resource: r.rep.Resource, At: pos, Err: cause}
 	behind := map[logfile.Name]int64{pos.Log: 0}
 	for _, k := range r.known {
 		if k.Log.Seq >= pos.Log.Seq {
 			behind[k.Log] = k.Offset
 		}
 	}
-	if list, err := r.e.chain.List(); err == nil {
+	if list, err := r.chain.List(); err == nil {
 		for _, f := range list {
-			if f.Name == pos.Log || f.Name.Host == r.e.cfg.Host && f.Name.Seq > pos.Log.Seq {
+			if f.Name == pos.Log || f.Name.Host == r.cfg.Host && f.Name.Seq > pos.Log.Seq {
 				behind[f.Name] = max(behind[f.Name], f.Size)
 			}
 		}
@@ -193,61 +164,27 @@ func (r *recovery) damageError(pos logfile.Position, cause error) error {
 // setAside renames the own logs behind name: they continue a part that has been given up. An administrator can still
 // read them.
 func (r *recovery) setAside(name logfile.Name) error {
-	list, err := r.e.chain.List()
+	list, err := r.chain.List()
 	if err != nil {
 		return err
 	}
 	for _, f := range list {
-		if f.Name.Seq <= name.Seq || f.Name.Host != r.e.cfg.Host {
+		if f.Name.Seq <= name.Seq || f.Name.Host != r.cfg.Host {
 			continue
 		}
-		path, err := r.e.chain.SetAside(f.Name)
+		path, err := r.chain.SetAside(f.Name)
 		if err != nil {
 			return err
 		}
-		r.e.log.Warn("a log behind the discarded part was renamed; remove it when it is not needed any more, unless it is empty",
+		r.rep.Log.Warn("a log behind the discarded part was renamed; remove it when it is not needed any more, unless it is empty",
 			"log", f.Name.String(), "path", path, "bytes", f.Size)
 	}
 	return nil
 }
 
-// successor is the log that follows name. That is the next one of this node; or, if this node has only later ones, the
-// only log with the next number. Zero: name is the last one.
-func (e *Engine) successor(name logfile.Name) (logfile.Name, error) {
-	if next := e.idx.LogAfter(name); !next.IsZero() {
-		return next, nil
-	}
-	list, err := e.chain.List()
-	if err != nil {
-		return logfile.Name{}, err
-	}
-	var next []logfile.Name
-	later := false
-	for _, f := range list {
-		own := f.Name.Host == e.cfg.Host
-		switch {
-		case f.Name.Seq == name.Seq+1 && own:
-			return f.Name, nil
-		case f.Name.Seq == name.Seq+1:
-			next = append(next, f.Name)
-		case f.Name.Seq > name.Seq+1 && own:
-			later = true
-		}
-	}
-	switch {
-	case !later:
-		return logfile.Name{}, nil
-	case len(next) == 1:
-		return next[0], nil
-	case len(next) == 0:
-		return logfile.Name{}, fmt.Errorf("a log is missing between %v and later own ones: fetch it, or remove the later ones if they are not needed", name)
-	}
-	return logfile.Name{}, fmt.Errorf("several logs follow %v (%v): split brain", name, next)
-}
-
 // options tells the reader up to which length a defect is damage and not a torn tail.
 func (r *recovery) options(start logfile.Position, size int64) (opt logfile.ReaderOptions) {
-	opt.Mode = r.e.cfg.ReaderMode
+	opt.Mode = r.cfg.Logs.Mode
 	n, last := r.confirmedLength(start.Log), r.newestKnown()
 	switch {
 	case last.IsZero():
@@ -267,13 +204,13 @@ func (r *recovery) rewriteEnd(log logfile.Name) error {
 	if len(r.known) == 0 {
 		return nil // no length is known
 	}
-	_, err := r.e.chain.Rewrite(log, r.confirmedLength(log))
+	_, err := r.chain.Rewrite(log, r.confirmedLength(log))
 	var lost *logfile.SyncError
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case report.NoSpace(err) && !errors.As(err, &lost): // a copy-on-write file system needs space for this
-		r.e.log.Warn("no space to write the end of the log again", "log", log.String(), "error", err)
+		r.rep.Log.Warn("no space to write the end of the log again", "log", log.String(), "error", err)
 		return nil
 	}
 	return err
@@ -282,18 +219,17 @@ func (r *recovery) rewriteEnd(log logfile.Name) error {
 // readLog indexes the current log up to its end, and cuts a torn tail off. ended: the log was ended in front of its
 // damage, and no log may follow.
 func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err error) {
-	e := r.e
-	start := e.idx.End()
+	start := r.idx.End()
 	if err := r.rewriteEnd(start.Log); err != nil {
 		return 0, false, err
 	}
-	size, err := e.chain.SyncRaw(start.Log)
+	size, err := r.chain.SyncRaw(start.Log)
 	if gone := errors.Is(err, fs.ErrNotExist); gone || err == nil && size < start.Offset {
 		if gone && start.Offset == 0 && r.confirmedLength(start.Log) <= 0 {
 			return 0, false, nil // the log was never created
 		}
-		if n := r.confirmedLength(start.Log); gone && n >= 0 && n <= start.Offset && e.wb.Repaired() {
-			e.log.Warn("own log was removed; the disk has all of it", "log", start.Log.String(), "bytes", n)
+		if n := r.confirmedLength(start.Log); gone && n >= 0 && n <= start.Offset && r.wb.Repaired() {
+			r.rep.Log.Warn("own log was removed; the disk has all of it", "log", start.Log.String(), "bytes", n)
 			return 0, false, nil
 		}
 		return 0, true, r.restoreLength(start, max(size, 0))
@@ -303,22 +239,22 @@ func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err erro
 	}
 	opt := r.options(start, size)
 	for err == nil {
-		n := e.portionSize()
-		if err = e.idx.Reserve(ctx, n, e.wb.HurryAlways); err != nil {
+		n := r.PortionSize()
+		if err = r.idx.Reserve(ctx, n, r.wb.HurryAlways); err != nil {
 			return 0, false, err
 		}
-		err = e.ingest(ctx, size, opt)
-		e.idx.Release(n)
+		err = r.ingest(ctx, size, opt)
+		r.idx.Release(n)
 	}
-	pos := e.idx.End()
+	pos := r.idx.End()
 	var tail *logfile.TornError
 	var bad *logfile.CorruptError
 	var refused *lineage.RefusedError
 	switch {
 	case errors.Is(err, io.EOF):
 		if pos.Offset >= r.confirmedLength(pos.Log) {
-			if !e.wb.Repaired() {
-				return 0, r.force, e.cutDirtyZone(pos, r.force)
+			if !r.wb.Repaired() {
+				return 0, r.force, r.cutDirtyZone(pos, r.force)
 			}
 			return 0, false, nil
 		}
@@ -326,7 +262,7 @@ func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err erro
 		err = fmt.Errorf("%w: %v has %d bytes, %d of it were durable once", errLogMissing, pos.Log, pos.Offset, r.confirmedLength(pos.Log))
 	case errors.As(err, &tail):
 		// The next log gets its first byte after this one has been synced.
-		if ended, uerr := e.laterBytes(pos.Log); uerr != nil {
+		if ended, uerr := r.cfg.Logs.LaterBytes(r.cfg.Host, pos.Log); uerr != nil {
 			return 0, false, uerr
 		} else if ended {
 			return r.cutLog(pos, size, fmt.Errorf("%w; later logs have data, so this one was complete once", err), true)
@@ -342,12 +278,11 @@ func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err erro
 // cutLog cuts the log behind its last sound record. damaged: records behind that may have been acknowledged, so it
 // needs force.
 func (r *recovery) cutLog(pos logfile.Position, size int64, cause error, damaged bool) (cut int64, ended bool, err error) {
-	e := r.e
 	if damaged && !r.force {
 		return 0, false, r.damageError(pos, cause)
 	}
-	if !e.wb.Repaired() {
-		if merr := e.cutDirtyZone(pos, r.force); merr != nil {
+	if !r.wb.Repaired() {
+		if merr := r.cutDirtyZone(pos, r.force); merr != nil {
 			return 0, false, fmt.Errorf("%w: %w", merr, cause)
 		}
 	}
@@ -359,16 +294,16 @@ func (r *recovery) cutLog(pos logfile.Position, size int64, cause error, damaged
 		}
 	}
 	if size > pos.Offset {
-		if err := e.chain.Truncate(pos.Log, pos.Offset); err != nil {
+		if err := r.chain.Truncate(pos.Log, pos.Offset); err != nil {
 			return 0, false, err
 		}
 	}
 	if damaged {
-		e.log.Error("forced: the log was ended in front of its damage, what is behind it is given up", "position", pos.String(), "reason", lost)
+		r.rep.Log.Error("forced: the log was ended in front of its damage, what is behind it is given up", "position", pos.String(), "reason", lost)
 	} else {
-		e.log.Warn("the log was cut behind its last sound record", "position", pos.String(), "bytes", size-pos.Offset, "reason", cause)
+		r.rep.Log.Warn("the log was cut behind its last sound record", "position", pos.String(), "bytes", size-pos.Offset, "reason", cause)
 	}
-	e.rep.Event(EventTornTail, pos, cause)
+	r.rep.Event(report.EventTornTail, pos, cause)
 	return size - pos.Offset, damaged, nil
 }
 
@@ -381,47 +316,33 @@ func (r *recovery) restoreLength(start logfile.Position, size int64) error {
 	if !r.force {
 		return r.damageError(start, cause)
 	}
-	if !r.e.wb.Repaired() {
-		if err := r.e.cutDirtyZone(start, true); err != nil {
+	if !r.wb.Repaired() {
+		if err := r.cutDirtyZone(start, true); err != nil {
 			return err
 		}
 	}
-	r.e.log.Error("forced: the rest of the log is given up", "position", start.String(), "reason", cause)
+	r.rep.Log.Error("forced: the rest of the log is given up", "position", start.String(), "reason", cause)
 	if err := r.setAside(start.Log); err != nil { // before the rest, as in cutLog
 		return err
 	}
-	if err := r.e.chain.Restore(start.Log, start.Offset); err != nil {
+	if err := r.chain.Restore(start.Log, start.Offset); err != nil {
 		return err
 	}
-	r.e.rep.Event(EventTornTail, start, cause)
+	r.rep.Event(report.EventTornTail, start, cause)
 	return nil
 }
 
 // cutDirtyZone handles a log that ends inside the dirty zone: the disk may have parts of records that are not in the
 // log. With force the dirty zone ends with the log from now on.
-func (e *Engine) cutDirtyZone(pos logfile.Position, force bool) error {
-	dirtyEnd := e.wb.DirtyZoneEnd()
+func (r *Replayer) cutDirtyZone(pos logfile.Position, force bool) error {
+	dirtyEnd := r.wb.DirtyZoneEnd()
 	if !force {
 		return fmt.Errorf("log ends at %v, but the disk may have parts of it up to %d: fetch it from a peer, or force and check the data", pos, dirtyEnd)
 	}
-	if err := e.chain.NoteGivenUp(pos.Log); err != nil {
+	if err := r.chain.NoteGivenUp(pos.Log); err != nil {
 		return err
 	}
-	e.log.Error("forced: the disk may have incomplete writes; check the data. An empty given-up-log file notes it until this disk has been synced in full: leave it there", "position", pos.String(), "dirty_end", dirtyEnd)
-	e.wb.CutDirtyZone(pos.Offset)
+	r.rep.Log.Error("forced: the disk may have incomplete writes; check the data. An empty given-up-log file notes it until this disk has been synced in full: leave it there", "position", pos.String(), "dirty_end", dirtyEnd)
+	r.wb.CutDirtyZone(pos.Offset)
 	return nil
-}
-
-// laterBytes reports whether an own log behind name has data.
-func (e *Engine) laterBytes(name logfile.Name) (bool, error) {
-	list, err := e.chain.List()
-	if err != nil {
-		return false, err
-	}
-	for _, f := range list {
-		if f.Name.Seq > name.Seq && f.Name.Host == e.cfg.Host && f.Size > 0 {
-			return true, nil
-		}
-	}
-	return false, nil
 }

@@ -1,0 +1,186 @@
+package logging
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"mars/device/internal/extent"
+	"mars/device/internal/request"
+	"mars/logfile"
+)
+
+// BlockSize is where larger writes are split into records: at multiples of it on the device, so that a crash between
+// two records never tears a block.
+const BlockSize = 4096
+
+// SectorSize is the smallest unit that the original writes.
+const SectorSize = 512
+
+// maxUnsynced is how many bytes of log may wait for a sync. Beyond it writers wait: a larger sync would block
+// everything else on the same disk.
+const maxUnsynced = 32 << 20
+
+// maxEntries is how many compressed payloads of zeros are appended at a time.
+const maxEntries = 256
+
+type batch struct {
+	entries []logfile.Entry
+	current func() error // Op.Current of the first op, or nil
+}
+
+var batches = sync.Pool{New: func() any { return new(batch) }}
+
+// submit logs ops in this order.
+func (l *Log) submit(ops []request.Op) error {
+	b := batches.Get().(*batch)
+	defer func() {
+		clear(b.entries)
+		b.entries, b.current = b.entries[:0], nil
+		batches.Put(b)
+	}()
+	if len(ops) > 0 {
+		b.current = ops[0].Current
+	}
+	var bytes int64
+	for i := range ops {
+		op := &ops[i]
+		if err := l.cfg.CheckRange(op.Off, op.Len); err != nil {
+			return err
+		}
+		bytes += op.Len
+		if l.cfg.ZeroesAsWrites && (op.Off|op.Len)%SectorSize != 0 {
+			return fmt.Errorf("%w: resource %s: the log is written for the original, which replays whole sectors only; got %d+%d",
+				syscall.EINVAL, l.rep.Resource, op.Off, op.Len)
+		}
+		switch {
+		case op.Kind == request.OpWrite:
+			if int64(len(op.Data)) != op.Len {
+				return fmt.Errorf("%w: write of %d bytes carries %d", syscall.EINVAL, op.Len, len(op.Data))
+			}
+			b.write(op.Off, op.Data, l.cfg.MaxRecord)
+		case l.cfg.ZeroesAsWrites:
+			for z := range logfile.ZeroEntries(op.Off, op.Len) {
+				b.entries = append(b.entries, z)
+				if len(b.entries) >= maxEntries {
+					if err := l.append(b); err != nil {
+						return err
+					}
+				}
+			}
+		default:
+			code := logfile.CodeDiscard
+			if op.Kind == request.OpZeroes && op.NoHole {
+				code = logfile.CodeZeroes
+			}
+			b.entries = append(b.entries, logfile.Entry{Pos: op.Off, Code: code, Data: logfile.RangePayload(op.Len)})
+		}
+	}
+	if err := l.append(b); err != nil {
+		return err
+	}
+	l.rep.Counters.WriteOps.Add(int64(len(ops)))
+	l.rep.Counters.WriteBytes.Add(bytes)
+	return nil
+}
+
+// write adds the records of one write.
+func (b *batch) write(off int64, p []byte, maxRecord int) {
+	for len(p) > maxRecord {
+		n := maxRecord
+		if maxRecord >= BlockSize {
+			n -= int((off + int64(n)) % BlockSize)
+		}
+		b.entries = append(b.entries, logfile.Entry{Pos: off, Code: logfile.CodeWrite, Data: p[:n]})
+		off, p = off+int64(n), p[n:]
+	}
+	if len(p) > 0 {
+		b.entries = append(b.entries, logfile.Entry{Pos: off, Code: logfile.CodeWrite, Data: p})
+	}
+}
+
+// append logs the entries and empties the batch.
+func (l *Log) append(b *batch) error {
+	n := len(b.entries)
+	if n == 0 {
+		return nil
+	}
+	if l.cfg.MaxRecord <= BlockSize {
+		n *= 2 // records of a page or less are also split at 64 KiB borders of the device
+	}
+	if f := l.failed.Load(); f != nil {
+		return f.err // before waiting for room, which may never come
+	}
+	if err := l.reserveExtents(n, b.onlyDiscards()); err != nil {
+		return err
+	}
+	defer l.idx.Release(n)
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	w := l.writer
+	if w == nil {
+		return l.noWriterErr
+	}
+	if f := l.failed.Load(); f != nil {
+		return f.err
+	}
+	if b.current != nil { // after a wait for room or a new log: the client may have sent the write again
+		if err := b.current(); err != nil {
+			return err
+		}
+	}
+	if _, err := w.Append(b.entries); err != nil {
+		return l.Fail(w, err)
+	}
+	if l.cfg.SyncAlways || w.End()-w.Durable() > maxUnsynced {
+		l.sync.clientSyncs.Add(1)
+		defer l.sync.clientSyncDone()
+		if err := l.syncWriter(w); err != nil {
+			return err
+		}
+	} else {
+		l.sync.arm()
+	}
+	b.entries = b.entries[:0]
+	return nil
+}
+
+// onlyDiscards reports whether the batch needs no space on the disk.
+func (b *batch) onlyDiscards() bool {
+	return !slices.ContainsFunc(b.entries, func(x logfile.Entry) bool { return x.Code != logfile.CodeDiscard })
+}
+
+// reserveExtents reserves room for n extents in the index, and slows the writer down when that fills up. With
+// onlyDiscards it may exceed the limit while the disk is full, because the disk needs them to get space.
+func (l *Log) reserveExtents(n int, onlyDiscards bool) error {
+	throttled := l.idx.ThrottleCost(n) > 0
+	if !throttled && l.idx.TryReserve(n) {
+		return nil
+	}
+	if onlyDiscards && l.wb.DiskFull() && l.idx.TryOverdraw(n) {
+		return nil
+	}
+	start := time.Now()
+	l.rep.Counters.WriterWaits.Add(1)
+	defer func() { l.rep.Counters.WriterWaited.Add(int64(time.Since(start))) }()
+	if throttled {
+		if err := l.idx.Throttle(l.ctx, n, l.wb.HurryOrFail); err != nil {
+			return err
+		}
+	}
+	return l.idx.Reserve(l.ctx, n, l.wb.HurryOrFail)
+}
+
+// onAppend returns the function that adds records of an own log to the index. The Writer calls it in log order, when
+// the records are in the file and before a client gets its answer.
+func (l *Log) onAppend(ref *extent.Log) func([]logfile.Placed) {
+	return func(placed []logfile.Placed) {
+		logged, wake := ref.Index.AddPlaced(placed)
+		l.rep.Counters.LogBytes.Add(logged)
+		if wake {
+			l.wb.Wake()
+		}
+	}
+}

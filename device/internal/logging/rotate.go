@@ -1,0 +1,62 @@
+package logging
+
+import (
+	"context"
+	"fmt"
+
+	"mars/logfile"
+)
+
+// maxLayers is the number of layers at which Rotate waits for writeback: each one makes every read slower.
+const maxLayers = 64
+
+// Rotate continues in log name; see device.Engine.Rotate. Errors begin with op.
+func (l *Log) Rotate(op string, name logfile.Name) error {
+	if cur := l.idx.End(); cur.Log == name {
+		return nil
+	}
+	if err := l.MayWrite(name); err != nil {
+		return fmt.Errorf("%s: %w", op, err)
+	}
+	if err := l.awaitLayers(); err != nil {
+		return fmt.Errorf("%s: %w", op, err)
+	}
+	old, oldRef := l.writer, l.ref
+	if _, err := old.Finish(); err != nil { // most of it, while writes go on
+		return fmt.Errorf("%s: %w", op, l.Fail(old, err))
+	}
+	ref, err := l.create(name)
+	if err != nil {
+		return fmt.Errorf("%s: %w", op, err)
+	}
+	l.mu.Lock()
+	if _, err := old.Sync(); err != nil {
+		l.mu.Unlock()
+		ref.Writer.Load().Close()
+		return fmt.Errorf("%s: %w", op, l.Fail(old, err))
+	}
+	l.cfg.Lineage.Begin(l.idx.End(), name)
+	l.idx.ContinueIn(ref)
+	l.writer, l.ref = ref.Writer.Load(), ref
+	l.mu.Unlock()
+	err = old.Close() // everything in it is durable
+	oldRef.Writer.Store(nil)
+	l.chain.MarkComplete(old.Name())
+	l.wb.Wake()
+	l.rep.Notify()
+	if err != nil {
+		l.rep.Log.Warn("close of a rotated log failed; all of it is durable", "log", old.Name().String(), "error", err)
+	}
+	return nil
+}
+
+// awaitLayers waits until there are fewer than maxLayers.
+func (l *Log) awaitLayers() error {
+	ctx, cancel := context.WithTimeoutCause(l.ctx, l.cfg.RotateTimeout,
+		fmt.Errorf("%d parts of the log wait for writeback to %s", maxLayers, l.cfg.Disk.Path()))
+	defer cancel()
+	defer l.wb.Force()()
+	return l.rep.Await(ctx, func() (bool, error) {
+		return l.idx.Stats().Layers < maxLayers, nil
+	})
+}

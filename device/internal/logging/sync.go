@@ -1,0 +1,131 @@
+package logging
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"mars/device/internal/wait"
+	"mars/logfile"
+)
+
+// syncer makes the log durable: at once for FLUSH and FUA, and SyncInterval after a write, because peers get only
+// durable bytes.
+type syncer struct {
+	mu      sync.Mutex
+	waiting []func(error) // FLUSH requests
+	spare   []func(error) // the slice that waiting takes turns with
+	armed   bool          // a write needs a background sync
+	closed  error
+	kick    chan struct{}
+
+	clientSyncs     atomic.Int32 // running syncs for which clients wait
+	clientSyncEnded wait.Signal  // fires when one of them has ended
+}
+
+func (s *syncer) clientSyncDone() {
+	s.clientSyncs.Add(-1)
+	s.clientSyncEnded.Fire()
+}
+
+// maxClientSyncYield is how long writeback waits at most for the sync of a client.
+const maxClientSyncYield = 100 * time.Millisecond
+
+// YieldToClientSync waits until a sync for which clients wait has ended, at most for maxClientSyncYield.
+func (l *Log) YieldToClientSync(ctx context.Context) {
+	s := &l.sync
+	if s.clientSyncs.Load() == 0 {
+		return
+	}
+	ended := s.clientSyncEnded.Wait()
+	if s.clientSyncs.Load() == 0 { // it ended before the call of wait
+		return
+	}
+	t := time.NewTimer(maxClientSyncYield)
+	defer t.Stop()
+	select {
+	case <-ended:
+	case <-t.C:
+	case <-ctx.Done():
+	}
+}
+
+// arm requests a background sync.
+func (s *syncer) arm() {
+	s.mu.Lock()
+	first := !s.armed
+	s.armed = true
+	s.mu.Unlock()
+	if first {
+		s.wake()
+	}
+}
+
+func (s *syncer) wake() {
+	select {
+	case s.kick <- struct{}{}:
+	default:
+	}
+}
+
+// take returns the waiting requests, and whether a background sync is requested. disarm clears that request. This comes
+// before the sync, so that a write during the sync requests another one.
+func (s *syncer) take(disarm bool) (waiting []func(error), armed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	waiting, s.waiting, s.spare = s.waiting, s.spare[:0], nil
+	armed = s.armed
+	if disarm {
+		s.armed = false
+	}
+	return waiting, armed
+}
+
+func (s *syncer) recycle(waiting []func(error)) {
+	clear(waiting)
+	s.mu.Lock()
+	s.spare = waiting
+	s.mu.Unlock()
+}
+
+// finish answers the waiting requests with err.
+func (s *syncer) finish(err error) {
+	s.mu.Lock()
+	s.closed = err
+	waiting := s.waiting
+	s.waiting = nil
+	s.mu.Unlock()
+	for _, done := range waiting {
+		done(err)
+	}
+}
+
+// syncAll makes everything durable that has been appended to the log so far. clientWaits is false for background syncs.
+func (l *Log) syncAll(clientWaits bool) error {
+	if clientWaits {
+		l.sync.clientSyncs.Add(1)
+		defer l.sync.clientSyncDone()
+	}
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if f := l.failed.Load(); f != nil {
+		return f.err
+	}
+	w := l.writer
+	if w == nil || w.Durable() >= w.End() {
+		return nil // if the writer is closed, everything was synced before that
+	}
+	return l.syncWriter(w)
+}
+
+// syncWriter syncs the log of w, and lets the durable length be published. Peers that copy the log wait for it in
+// logfile.Chain. mu is held for reading.
+func (l *Log) syncWriter(w *logfile.Writer) error {
+	l.rep.Counters.LogSyncs.Add(1)
+	if _, err := w.Sync(); err != nil {
+		return l.Fail(w, err)
+	}
+	l.rep.Notify()
+	return nil
+}

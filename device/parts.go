@@ -1,0 +1,62 @@
+package device
+
+import (
+	"context"
+
+	"mars/device/internal/confirm"
+	"mars/device/internal/disk"
+	"mars/device/internal/extent"
+	"mars/device/internal/logging"
+	"mars/device/internal/replay"
+	"mars/device/internal/report"
+	"mars/device/internal/writeback"
+	"mars/logfile"
+)
+
+// assemble creates the parts of the engine, from the disk upwards. A part learns about the mode, and about parts above
+// it, only through the functions in its config.
+func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite disk.Hook) {
+	cfg := &e.cfg
+	logs := extent.Logs{Chain: cfg.Chain, Mode: cfg.ReaderMode}
+	e.idx = extent.NewIndex(from, cfg.indexLimits())
+	e.rep = report.New(cfg.Resource, cfg.Log.With("resource", cfg.Resource), cfg.Events, e.ctx.Done())
+	e.reader = extent.Reader{Index: e.idx, Logs: logs, Base: cfg.Disk}
+	e.diskWriter = disk.NewWriter(disk.WriterConfig{
+		Disk: cfg.Disk, Regions: cfg.Written, Evidence: cfg.Evidence, BeforeOverwrite: beforeOverwrite,
+		Size:     e.Size,
+		Unlogged: func() bool { return e.inMode(Draining, Bypassing) },
+		Dirty:    func() bool { return e.wb.HasDirtyZone() },
+		Wake:     func() { e.wb.Wake() },
+	})
+	e.wb = writeback.New(e.ctx, writeback.Config{
+		Report: e.rep, Index: e.idx, Logs: logs, Disk: cfg.Disk, Writer: e.diskWriter, Journal: cfg.Journal, Lineage: cfg.Lineage,
+		Age: cfg.WritebackAge, Jobs: cfg.WritebackJobs, RetryMin: cfg.RetryMin, RetryMax: cfg.RetryMax,
+		HoldPatience: cfg.HoldPatience, FullPatience: cfg.FullPatience,
+		LogFailed: func(w *logfile.Writer, err error) error { return e.logging.Fail(w, err) },
+		LogFull:   func() bool { full, _ := e.logging.Failure(); return full },
+		Primary:   func() bool { return !e.inMode(Idle, Replaying) },
+		Yield:     func(ctx context.Context) { e.logging.YieldToClientSync(ctx) },
+	}, from, dirtyEnd)
+	e.replay = replay.New(e.ctx, replay.Config{
+		Report: e.rep, Index: e.idx, Logs: logs, Writeback: e.wb, Writer: e.diskWriter, Lineage: cfg.Lineage,
+		Host: cfg.Host, Now: cfg.Now, RecordAge: cfg.RecordAge, IndexLimit: cfg.IndexLimit, RepairInterval: cfg.RepairInterval,
+		Size:       e.Size,
+		Allowed:    func() bool { return e.inMode(Idle, Replaying) },
+		Recovering: func() bool { return e.inMode(Recovering) },
+	})
+	e.confirm = confirm.New(e.rep, e.idx, cfg.Host)
+	e.logging = logging.NewLog(e.ctx, logging.Config{
+		Report: e.rep, Index: e.idx, Limits: cfg.indexLimits(), Logs: logs, Writeback: e.wb, Disk: cfg.Disk, Writer: e.diskWriter,
+		Confirm: e.confirm, Lineage: cfg.Lineage,
+		Host: cfg.Host, Now: cfg.Now, MaxRecord: cfg.MaxRecord, LogFill: cfg.LogFill, ZeroesAsWrites: cfg.ZeroesAsWrites,
+		SyncAlways: cfg.Durability == DurabilityAlways, SyncNever: cfg.Durability == DurabilityNone, SyncInterval: cfg.SyncInterval,
+		RotateTimeout: cfg.RotateTimeout, DirectPatience: cfg.DirectPatience, FullFails: cfg.FullFails, Granule: cfg.FullSync.Fine,
+		Size:       e.Size,
+		CheckRange: e.checkRange,
+		Draining:   func() bool { return e.inMode(Draining) },
+		Started:    func() { e.setMode(Logging) },
+		Failed:     e.setLogFailed,
+	})
+	e.bypass = logging.NewBypass(e.logging)
+	e.writes = logging.NewRouter(e.logging, e.bypass)
+}

@@ -1,0 +1,63 @@
+package device
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// layers lists the internal packages from the clients down to the disk. Each may import only those after it.
+var layers = []string{"logging", "confirm", "replay", "writeback", "disk", "extent", "report", "wait"}
+
+// parseProduct parses the files of a directory that are no tests.
+func parseProduct(t *testing.T, dir string) map[string]*ast.File {
+	names, err := filepath.Glob(filepath.Join(dir, "*.go"))
+	must(t, err)
+	files := map[string]*ast.File{}
+	for _, name := range names {
+		if !strings.HasSuffix(name, "_test.go") {
+			files[name], err = parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
+			must(t, err)
+		}
+	}
+	if len(files) == 0 {
+		t.Fatalf("%s has no source files", dir)
+	}
+	return files
+}
+
+// The parts import only parts below them, and only export.go knows a front end.
+func TestImportsPointDown(t *testing.T) {
+	for i, part := range append([]string{".."}, layers...) {
+		for name, f := range parseProduct(t, filepath.Join("internal", part)) {
+			for _, spec := range f.Imports {
+				path := strings.Trim(spec.Path.Value, `"`)
+				to := strings.TrimPrefix(path, "mars/device/internal/")
+				if strings.HasPrefix(path, "mars/device") && name != "export.go" && to != "request" && !slices.Contains(layers[i:], to) {
+					t.Errorf("%s imports %s, which is not below it", name, path)
+				}
+			}
+		}
+	}
+}
+
+// Engine is the facade and the control state machine. New logic belongs into a part.
+func TestEngineStaysSmall(t *testing.T) {
+	const limit = 70
+	n := 0
+	for _, f := range parseProduct(t, ".") {
+		for _, decl := range f.Decls {
+			if fn, ok := decl.(*ast.FuncDecl); ok && fn.Recv != nil && types.ExprString(fn.Recv.List[0].Type) == "*Engine" {
+				n++
+			}
+		}
+	}
+	if n == 0 || n > limit {
+		t.Errorf("Engine has %d methods, want 1 to %d", n, limit)
+	}
+}
