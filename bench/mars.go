@@ -47,6 +47,7 @@ func newMarsNode(bin, dir, node, ip, secret string) (*marsNode, error) {
 		root: filepath.Join(dir, "mars"), addr: l.Addr().String(), disk: filepath.Join(dir, "disk")}
 	n.name, n.export = "marsd", "r0"
 	n.socket = filepath.Join(dir, "r0.sock")
+	n.settle = n.writeBack
 	return n, os.MkdirAll(n.root, 0o700)
 }
 
@@ -66,6 +67,16 @@ func (n *marsNode) adm(ctx context.Context, args ...string) (string, error) {
 
 func (n *marsNode) daemon(ctx context.Context) error {
 	return n.run(ctx, n.env(), filepath.Join(n.bin, "marsd"), "--bind", n.addr, "--nbd-dir", filepath.Dir(n.socket), "--kernel-nbd", "off")
+}
+
+// writeBack waits until the disk has all writes, and deletes the logs.
+func (n *marsNode) writeBack(ctx context.Context) error {
+	for _, args := range [][]string{{"consistent", "r0", "--", "true"}, {"cron"}, {"cron"}} {
+		if _, err := n.adm(ctx, args...); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // view polls a macro until it has the value.
@@ -163,6 +174,12 @@ func startPair(ctx context.Context, o options, bin, dir string) (*server, error)
 	if err != nil {
 		a.stop()
 		return nil, err
+	}
+	a.settle = func(ctx context.Context) error {
+		if err := a.writeBack(ctx); err != nil {
+			return err
+		}
+		return b.view(ctx, "work-rest", "0")
 	}
 	alone := a.stop
 	a.stop = func() { alone(); b.stop() }

@@ -21,6 +21,7 @@ type server struct {
 	pprof  string // socket for profiles
 	proc   *exec.Cmd
 	stop   func()
+	settle func(context.Context) error // if set, waits until the server has done the work that a load has left
 }
 
 func (s *server) uri() string { return fmt.Sprintf("nbd+unix:///%s?socket=%s", s.export, s.socket) }

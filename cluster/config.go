@@ -67,6 +67,7 @@ type Config struct {
 	EmergencyHold time.Duration
 	WritebackAge  time.Duration // dirty data older than this is written to the disk
 	DiscardZeroes []string      // patterns (path.Match) of disks that read zeroes after a discard although the kernel does not say so
+	PageCache     int64         // bytes of the page cache that writes to all logs and disks may fill; 0: no limit
 	IndexMemory   int64         // bytes for the index of dirty data, per resource; writers wait beyond it
 	// DiskPatience is how long a role change waits for a disk that completes no writes, and how long a stopping marsd
 	// waits for a slow one. They go on without it: the log has everything.
@@ -158,6 +159,7 @@ func DefaultConfig(root, node string) Config {
 		FirstContact:  5 * time.Second,
 		SyncInterval:  10 * time.Millisecond,
 		WritebackAge:  2 * time.Second,
+		PageCache:     512 << 20,
 		IndexMemory:   128 << 20,
 		DiskPatience:  20 * time.Second,
 		FS:            vfs.OS,
@@ -165,6 +167,9 @@ func DefaultConfig(root, node string) Config {
 		Log:           slog.Default(),
 	}
 }
+
+// minPageCache is the smallest Config.PageCache, in bytes: twice the log that may wait for a sync.
+const minPageCache = 64 << 20
 
 // Validate returns all errors in the configuration.
 func (c *Config) Validate() error {
@@ -219,6 +224,9 @@ func (c *Config) Validate() error {
 	}
 	if c.LogFormat != LogNative && c.LogFormat != LogKernel {
 		bad("log format %q, want %s or %s", c.LogFormat, LogNative, LogKernel)
+	}
+	if c.PageCache != 0 && c.PageCache < minPageCache {
+		bad("page cache of %d bytes is too small: want at least %dM, or 0 for no limit", c.PageCache, minPageCache>>20)
 	}
 	if c.LogRotateSize < 0 {
 		bad("log rotate size %d is negative", c.LogRotateSize)

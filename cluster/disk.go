@@ -34,7 +34,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	}
 	show(w, schema.DiskSize, disk.Size())
 	w.publishSocketPath()
-	chain, err := logfile.OpenChain(w.FS, w.Dir())
+	chain, err := w.newChain()
 	if err != nil {
 		return nil, errors.Join(err, disk.Close())
 	}
@@ -93,6 +93,15 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 			old.Close()
 		}
 	}, nil
+}
+
+// newChain opens the logfiles of the resource.
+func (w *worker) newChain() (*logfile.Chain, error) {
+	chain, err := logfile.OpenChain(w.FS, w.Dir())
+	if err == nil {
+		chain.LimitCache(w.n.pageCache)
+	}
+	return chain, err
 }
 
 // writebackBytes returns how much log a primary under load collects before it writes back: 1/16 of the memory, so that

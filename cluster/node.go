@@ -19,6 +19,7 @@ import (
 	"mars/cluster/local"
 	"mars/cluster/space"
 	"mars/internal/elapsed"
+	"mars/internal/pagecache"
 	"mars/internal/schema"
 	"mars/symlinktree"
 	"mars/transport"
@@ -54,6 +55,7 @@ type Node struct {
 	secrets    *secrets.Keeper // nil: there is no file that can change
 	merger     *merge.Merger
 	space      *space.Watch
+	pageCache  *pagecache.Budget
 	slots      fullsync.Slots
 	linkAges   *elapsed.Links
 
@@ -83,6 +85,7 @@ func NewNode(cfg Config) (*Node, error) {
 	}
 	n.filter.Log = n.log
 	n.peers = peers.New(n.peersConfig())
+	n.pageCache = pagecache.New(cfg.PageCache)
 	n.rotateSize.Store(cfg.LogRotateSize)
 	return n, nil
 }

@@ -293,7 +293,7 @@ func (w *worker) openChain() error {
 	if c, _ := w.Storage(); c != nil {
 		return nil
 	}
-	c, err := logfile.OpenChain(w.FS, w.Dir())
+	c, err := w.newChain()
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}

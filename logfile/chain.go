@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/internal/pagecache"
 	"mars/internal/vfs"
 )
 
@@ -61,8 +62,9 @@ const maxOpen = 8
 // to, and those that are fetched piece by piece. It knows how much of each is durable, and wakes callers that wait for
 // more. All methods are safe for concurrent use.
 type Chain struct {
-	fs  vfs.FS
-	dir string
+	fs     vfs.FS
+	dir    string
+	budget *pagecache.Budget // nil: no limit
 
 	// createMu serialises Create, Remove and the creation of fetched files, which wait
 	// for the disk; it is taken before everything else.
@@ -78,7 +80,8 @@ type Chain struct {
 // chainFile is the state of one logfile. Its descriptor is opened when needed, and closed when it has not been used for
 // long.
 type chainFile struct {
-	name Name
+	name   Name
+	cached *pagecache.File
 
 	// Guarded by Chain.mu.
 	file     vfs.File
@@ -186,6 +189,7 @@ func (c *Chain) entry(name Name) (*chainFile, error) {
 			return nil, err
 		}
 		f = &chainFile{name: name}
+		f.cached = c.newAccount(name)
 		f.size.Store(-1)
 		f.durable.Store(-1)
 		c.files[name] = f
@@ -285,7 +289,7 @@ func (c *Chain) ReadAt(name Name, p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	defer c.release(f)
-	return f.file.ReadAt(p, off)
+	return f.ReadAt(p, off)
 }
 
 // NewReader opens a Reader, which keeps the file readable until Close (or until it is garbage collected), even if the
@@ -303,7 +307,7 @@ func (c *Chain) NewReader(name Name, opt ReaderOptions) (*Reader, error) {
 	if w := c.writerOf(f); w != nil {
 		size = min(size, w.End())
 	}
-	r := NewReader(f.file, size, name, opt)
+	r := NewReader(f, size, name, opt)
 	var once sync.Once
 	release := func() { once.Do(func() { c.release(f) }) }
 	r.releaseFile = release
@@ -337,7 +341,13 @@ func (c *Chain) Create(name Name, opt WriterOptions) (*Writer, error) {
 			f.inode = inodeOf(st)
 		}
 		f.writer = w
-		w.onSync = func() { c.notify(f) }
+		counted := int64(0)
+		w.onSync = func() {
+			durable := w.Durable()
+			f.cached.Add(counted, durable-counted)
+			counted = durable
+			c.notify(f)
+		}
 		w.onClose = func() { c.writerClosed(f, w) }
 	}
 	c.mu.Unlock()

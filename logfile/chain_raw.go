@@ -125,6 +125,9 @@ func (c *Chain) sync(f *chainFile) (int64, error) {
 	} else {
 		f.durable.Store(size)
 		f.dirty.Store(f.size.Load() != size)
+		if durable >= 0 {
+			f.cached.Add(durable, size-durable)
+		}
 	}
 	f.appendMu.Unlock()
 	c.notify(f)

@@ -28,7 +28,11 @@ func (c *Chain) View(name Name, start, end int64) (*View, error) {
 	if err != nil {
 		return nil, err
 	}
-	v := &View{start: start - start%int64(unix.Getpagesize()), releaseFile: func() { c.release(f) }}
+	v := &View{start: start - start%int64(unix.Getpagesize())}
+	v.releaseFile = func() {
+		f.cached.Add(v.start, end-v.start) // the kernel drops no pages while they are mapped
+		c.release(f)
+	}
 	if err := v.open(f.file, end); err != nil {
 		v.Close()
 		return nil, fmt.Errorf("map %s: %w", Position{name, start}, err)

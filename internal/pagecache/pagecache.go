@@ -1,0 +1,164 @@
+// Package pagecache limits how much of the kernel's page cache the logs and disks of a node fill by being written.
+// Without a limit each byte stays in memory twice, and pushes out the data of applications. The kernel also has to take
+// fresh pages for each write, which costs several times as much as reusing pages that were just freed.
+//
+// Files report the ranges that they bring into the cache. When the sum exceeds the limit, the Budget asks the kernel to
+// drop the oldest ones.
+//
+// # Guarantees
+//
+//   - The content of a file never changes: the kernel keeps dirty and mapped pages, and reads dropped ones again.
+//   - Add never waits for I/O.
+//   - Logs can always use half of the limit, and disks the other half. Each can use what the other leaves.
+//
+// # Non-guarantees
+//
+//   - The limit is exceeded for the moment that the kernel needs to drop pages, and by pages that are still dirty then.
+//   - Ranges that clients read do not count (Keep). The kernel caches and frees them like the data of any file.
+//   - Files on tmpfs stay in memory.
+package pagecache
+
+import (
+	"sync"
+
+	"golang.org/x/sys/unix"
+)
+
+// Kind is the use of a file. It decides which files lose their pages first.
+type Kind int
+
+// The kinds of files.
+const (
+	Log Kind = iota
+	Disk
+)
+
+// chunkSize is the unit of the accounts, in bytes. The kernel caches files in pieces of at most this size, and drops
+// only whole pieces.
+const chunkSize = 2 << 20
+
+// pageSize is the least that a range takes in the cache, in bytes.
+const pageSize = 4096
+
+// Budget is the share of the page cache that all files of a node may fill. A nil Budget has no limit.
+type Budget struct {
+	limit int64
+
+	mu       sync.Mutex
+	queues   [2]queue // by Kind
+	dropping bool     // a goroutine runs dropOldest
+}
+
+// queue has the cached chunks of one kind of files, oldest first.
+type queue struct {
+	chunks []*chunk
+	bytes  int64
+}
+
+// chunk describes what is cached of one chunk of a file.
+type chunk struct {
+	file     *File
+	from, to int64 // offsets between which the ranges lie
+	bytes    int64 // sum of the ranges, at most to-from
+	read     bool  // a client has read in the chunk since
+}
+
+// New returns a budget of limit bytes; nil if limit is 0.
+func New(limit int64) *Budget {
+	if limit <= 0 {
+		return nil
+	}
+	return &Budget{limit: limit}
+}
+
+// File is the account of one file. All methods of a nil File do nothing.
+type File struct {
+	budget *Budget
+	kind   Kind
+	drop   func(off, length int64)
+	chunks map[int64]*chunk // by offset/chunkSize; guarded by budget.mu
+}
+
+// Open returns an account for a file. The budget calls drop in a goroutine of its own, also after the file was closed.
+func (b *Budget) Open(kind Kind, drop func(off, length int64)) *File {
+	if b == nil {
+		return nil
+	}
+	return &File{budget: b, kind: kind, drop: drop, chunks: map[int64]*chunk{}}
+}
+
+// Add reports that a range has come into the cache.
+func (f *File) Add(off, length int64) {
+	if f == nil || length <= 0 {
+		return
+	}
+	b := f.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	q := &b.queues[f.kind]
+	for from, end := off&^(pageSize-1), (off+length+pageSize-1)&^(pageSize-1); from < end; {
+		index := from / chunkSize
+		to := min(end, (index+1)*chunkSize)
+		c := f.chunks[index]
+		if c == nil {
+			c = &chunk{file: f, from: from, to: to}
+			f.chunks[index], q.chunks = c, append(q.chunks, c)
+		}
+		c.from, c.to = min(c.from, from), max(c.to, to)
+		added := min(to-from, c.to-c.from-c.bytes)
+		c.bytes, q.bytes, from = c.bytes+added, q.bytes+added, to
+	}
+	if !b.dropping && b.overLimit() != nil {
+		b.dropping = true
+		go b.dropOldest()
+	}
+}
+
+// Keep reports that a client has read at an offset. The chunk around it is not dropped until it is written again.
+func (f *File) Keep(off int64) {
+	if f == nil {
+		return
+	}
+	f.budget.mu.Lock()
+	defer f.budget.mu.Unlock()
+	if c := f.chunks[off/chunkSize]; c != nil {
+		c.read = true
+	}
+}
+
+// overLimit returns the queue that has to lose a chunk; nil if none has to. mu is held.
+func (b *Budget) overLimit() *queue {
+	logs, disks := &b.queues[Log], &b.queues[Disk]
+	switch {
+	case logs.bytes+disks.bytes <= b.limit:
+		return nil
+	case disks.bytes > b.limit/2:
+		return disks
+	}
+	return logs
+}
+
+// dropOldest drops chunks until the limit is met.
+func (b *Budget) dropOldest() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for q := b.overLimit(); q != nil; q = b.overLimit() {
+		c := q.chunks[0]
+		q.chunks[0] = nil
+		q.chunks, q.bytes = q.chunks[1:], q.bytes-c.bytes
+		delete(c.file.chunks, c.from/chunkSize)
+		if !c.read {
+			b.mu.Unlock()
+			c.file.drop(c.from, c.to-c.from)
+			b.mu.Lock()
+		}
+	}
+	b.dropping = false
+}
+
+// Drop asks the kernel to free the clean pages of a range of an open file.
+func Drop(fd int, off, length int64) {
+	if length > 0 { // 0 would mean the rest of the file
+		_ = unix.Fadvise(fd, off, length, unix.FADV_DONTNEED) // it is only advice
+	}
+}

@@ -1,0 +1,78 @@
+package pagecache
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+)
+
+const mib = 1 << 20
+
+// recorder notes the ranges that a budget drops, as NAME:OFFSET+LENGTH in KiB.
+type recorder struct{ dropped []string }
+
+func (r *recorder) open(b *Budget, kind Kind, name string) *File {
+	return b.Open(kind, func(off, length int64) {
+		r.dropped = append(r.dropped, fmt.Sprintf("%s:%d+%d", name, off>>10, length>>10))
+	})
+}
+
+func TestDrops(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		use  func(log, disk *File)
+		want []string
+	}{
+		{"a log alone can use all", func(log, _ *File) { log.Add(0, 8*mib) }, nil},
+		{"the oldest part goes first", func(log, _ *File) { log.Add(0, 11*mib) }, []string{"log:0+2048", "log:2048+2048"}},
+		{"a disk takes its half from the log", func(log, disk *File) { log.Add(0, 8*mib); disk.Add(0, 2*mib) }, []string{"log:0+2048"}},
+		{"a disk takes no more", func(log, disk *File) { log.Add(0, 4*mib); disk.Add(0, 6*mib) }, []string{"disk:0+2048"}},
+		{"a log takes its half from the disk", func(log, disk *File) { disk.Add(0, 8*mib); log.Add(0, 2*mib) }, []string{"disk:0+2048"}},
+		{"a range that is written again counts once", func(_, disk *File) {
+			for range 3 {
+				disk.Add(0, 8*mib)
+			}
+		}, nil},
+		{"a small write counts and drops only its pages", func(_, disk *File) {
+			disk.Add(100*mib+5000, 100)
+			disk.Add(0, 8*mib)
+		}, []string{"disk:102404+4"}},
+		{"a chunk that a client has read stays", func(_, disk *File) {
+			disk.Add(0, 8*mib)
+			disk.Keep(4096)
+			disk.Add(8*mib, 4*mib)
+		}, []string{"disk:2048+2048"}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var r recorder
+			b := New(8 * mib)
+			c.use(r.open(b, Log, "log"), r.open(b, Disk, "disk"))
+			synctest.Wait()
+			if !slices.Equal(r.dropped, c.want) {
+				t.Errorf("%s: dropped %q, want %q", c.name, r.dropped, c.want)
+			}
+		})
+	}
+}
+
+// The accounts do not grow with the amount that is written.
+func TestAccountsStayBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := New(8 * mib)
+		log := b.Open(Log, func(int64, int64) {})
+		for off := int64(0); off < 1<<32; off += mib {
+			log.Add(off, mib)
+			synctest.Wait()
+		}
+		if q := b.queues[Log]; len(log.chunks) != 4 || len(q.chunks) != 4 || q.bytes != 8*mib {
+			t.Errorf("%d chunks in the file, %d in the queue, %d bytes", len(log.chunks), len(q.chunks), q.bytes)
+		}
+	})
+}
+
+func TestNoLimit(t *testing.T) {
+	f := New(0).Open(Log, func(int64, int64) { t.Error("a range was dropped") })
+	f.Add(0, 1<<40)
+	f.Keep(0)
+}

@@ -1,0 +1,39 @@
+package logfile
+
+import (
+	"mars/internal/pagecache"
+	"mars/internal/vfs"
+)
+
+// LimitCache makes the logfiles count against a budget of the page cache. It has to be called before they are used.
+func (c *Chain) LimitCache(b *pagecache.Budget) { c.budget = b }
+
+
+
+// newAccount returns the account of a logfile in the budget.
+func (c *Chain) newAccount(name Name) *pagecache.File {
+	return c.budget.Open(pagecache.Log, func(off, length int64) { c.dropCached(name, off, length) })
+}
+
+// dropCached frees the page cache of a range of a logfile, as far as it is durable. After a failed sync the cache has the
+// only copy of the rest, although the kernel takes its pages for clean.
+func (c *Chain) dropCached(name Name, off, length int64) {
+	f, err := c.acquire(name)
+	if err != nil {
+		return // the log was removed, or the chain is closed
+	}
+	defer c.release(f)
+	c.mu.Lock()
+	durable, _ := f.progress()
+	c.mu.Unlock()
+	if fd, ok := f.file.(vfs.Fd); ok {
+		pagecache.Drop(int(fd.Fd()), off, min(length, durable-off))
+	}
+}
+
+// ReadAt reads from the acquired file, and counts what that brings into the page cache.
+func (f *chainFile) ReadAt(p []byte, off int64) (int, error) {
+	n, err := f.file.ReadAt(p, off)
+	f.cached.Add(off, int64(n))
+	return n, err
+}
