@@ -71,6 +71,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		Written:        written,
 		Evidence:       evidence,
 		Lineage:        tracker,
+		PageCache:      w.n.pageCache,
 		DirectPatience: w.n.bypassPatience(), FullFails: !w.n.cfg.Emergency, Throttle: w.n.cfg.Throttle,
 		Durability: w.n.cfg.Durability, SyncInterval: w.n.cfg.SyncInterval, WritebackAge: w.n.cfg.WritebackAge, WritebackBytes: w.n.writebackBytes(),
 		IndexLimit: max(minIndex, int(w.n.cfg.IndexMemory/device.ExtentBytes)),

@@ -11,6 +11,7 @@ import (
 	"mars/device/internal/report"
 	"mars/internal/defaults"
 	"mars/internal/lineage"
+	"mars/internal/pagecache"
 	"mars/logfile"
 )
 
@@ -78,17 +79,18 @@ const (
 
 // EngineConfig has the parts and settings of an Engine. The caller closes Disk and Chain, after Engine.Close.
 type EngineConfig struct {
-	Resource string // for messages
-	Host     string // this node; the engine writes only logs of this host
-	Disk     *Disk
-	Chain    *logfile.Chain
-	Size     int64 // logical size in bytes, at most that of the disk
-	Journal  Journal
-	Written  *RegionTracker   // regions written, for an incremental sync when logs are gone; nil: not recorded
-	Evidence *Evidence        // digests that recognise the disk; nil: not collected
-	Lineage  *lineage.Tracker // checks and records what each log continues; nil: neither is done
-	Now      func() time.Time // wall clock, for the stamps of records
-	Log      *slog.Logger
+	Resource  string // for messages
+	Host      string // this node; the engine writes only logs of this host
+	Disk      *Disk
+	Chain     *logfile.Chain
+	Size      int64 // logical size in bytes, at most that of the disk
+	Journal   Journal
+	Written   *RegionTracker    // regions written, for an incremental sync when logs are gone; nil: not recorded
+	Evidence  *Evidence         // digests that recognise the disk; nil: not collected
+	Lineage   *lineage.Tracker  // checks and records what each log continues; nil: neither is done
+	PageCache *pagecache.Budget // limits what writes to Disk leave in the page cache, and sizes the steps of writeback; nil: no limit
+	Now       func() time.Time  // wall clock, for the stamps of records
+	Log       *slog.Logger
 
 	// RecordAge returns how long ago the record at a position was written, for SetReplayDelay. It must not block. nil: the
 	// difference between Now and its stamp.
@@ -151,7 +153,7 @@ func (c EngineConfig) withDefaults() EngineConfig {
 
 // indexLimits are the limits of the extent index.
 func (c *EngineConfig) indexLimits() extent.Limits {
-	return extent.Limits{Extents: c.IndexLimit, WakeBytes: c.WritebackBytes}
+	return extent.Limits{Extents: c.IndexLimit, WakeBytes: c.WritebackBytes, WakeBulk: c.PageCache.Window()}
 }
 
 // Validate returns an error that names all invalid settings.

@@ -77,6 +77,7 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 	}
 	e := &Engine{cfg: cfg, disk: cfg.Disk}
 	e.size.Store(cfg.Size)
+	disk.LimitCache(cfg.Disk, cfg.PageCache)
 	// The engine keeps the values of ctx, but ends with Close only.
 	e.ctx, e.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	e.assemble(from, dirtyEnd, beforeOverwrite)

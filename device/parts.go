@@ -20,7 +20,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	logs := extent.Logs{Chain: cfg.Chain, Mode: cfg.ReaderMode}
 	e.idx = extent.NewIndex(from, cfg.indexLimits())
 	e.rep = report.New(cfg.Resource, cfg.Log.With("resource", cfg.Resource), cfg.Events, e.ctx.Done())
-	e.reader = extent.Reader{Index: e.idx, Logs: logs, Base: cfg.Disk}
+	e.reader = extent.Reader{Index: e.idx, Logs: logs, Base: disk.ForClients(cfg.Disk)}
 	e.diskWriter = disk.NewWriter(disk.WriterConfig{
 		Disk: cfg.Disk, Regions: cfg.Written, Evidence: cfg.Evidence, BeforeOverwrite: beforeOverwrite,
 		Size:     e.Size,
@@ -30,7 +30,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	})
 	e.wb = writeback.New(e.ctx, writeback.Config{
 		Report: e.rep, Index: e.idx, Logs: logs, Disk: cfg.Disk, Writer: e.diskWriter, Journal: cfg.Journal, Lineage: cfg.Lineage,
-		Age: cfg.WritebackAge, Jobs: cfg.WritebackJobs, RetryMin: cfg.RetryMin, RetryMax: cfg.RetryMax,
+		Age: cfg.WritebackAge, Jobs: cfg.WritebackJobs, Window: cfg.PageCache.Window(), RetryMin: cfg.RetryMin, RetryMax: cfg.RetryMax,
 		HoldPatience: cfg.HoldPatience, FullPatience: cfg.FullPatience,
 		LogFailed: func(w *logfile.Writer, err error) error { return e.logging.Fail(w, err) },
 		LogFull:   func() bool { full, _ := e.logging.Failure(); return full },

@@ -29,10 +29,8 @@ func (c *Chain) View(name Name, start, end int64) (*View, error) {
 		return nil, err
 	}
 	v := &View{start: start - start%int64(unix.Getpagesize())}
-	v.releaseFile = func() {
-		f.cached.Add(v.start, end-v.start) // the kernel drops no pages while they are mapped
-		c.release(f)
-	}
+	unpin := f.cached.Pin(v.start, end-v.start)
+	v.releaseFile = func() { unpin(); c.release(f) }
 	if err := v.open(f.file, end); err != nil {
 		v.Close()
 		return nil, fmt.Errorf("map %s: %w", Position{name, start}, err)

@@ -14,6 +14,7 @@
 // # Non-guarantees
 //
 //   - The limit is exceeded for the moment that the kernel needs to drop pages, and by pages that are still dirty then.
+//   - Each resource that is being written back maps up to one Window, whatever the others do.
 //   - Ranges that clients read do not count (Keep). The kernel caches and frees them like the data of any file.
 //   - Files on tmpfs stay in memory.
 package pagecache
@@ -71,6 +72,15 @@ func New(limit int64) *Budget {
 	return &Budget{limit: limit}
 }
 
+// Window returns how many bytes of a log a resource should collect, or map, at a time: half of what logs can always use.
+// Without a limit it returns 0.
+func (b *Budget) Window() int64 {
+	if b == nil {
+		return 0
+	}
+	return b.limit / 4
+}
+
 // File is the account of one file. All methods of a nil File do nothing.
 type File struct {
 	budget *Budget
@@ -108,6 +118,38 @@ func (f *File) Add(off, length int64) {
 		added := min(to-from, c.to-c.from-c.bytes)
 		c.bytes, q.bytes, from = c.bytes+added, q.bytes+added, to
 	}
+	b.meetLimit()
+}
+
+// Pin counts a range that is being mapped, and that the kernel therefore does not drop. unpin has to be called after
+// the mapping has ended. It drops the chunks that the budget has let go meanwhile.
+func (f *File) Pin(off, length int64) (unpin func()) {
+	if f == nil {
+		return func() {}
+	}
+	b := f.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.queues[f.kind].bytes += length
+	b.meetLimit()
+	return func() {
+		var uncounted []int64
+		b.mu.Lock()
+		b.queues[f.kind].bytes -= length
+		for index := off / chunkSize; index*chunkSize < off+length; index++ {
+			if f.chunks[index] == nil {
+				uncounted = append(uncounted, index)
+			}
+		}
+		b.mu.Unlock()
+		for _, index := range uncounted {
+			f.drop(index*chunkSize, chunkSize)
+		}
+	}
+}
+
+// meetLimit starts dropOldest if it is needed. mu is held.
+func (b *Budget) meetLimit() {
 	if !b.dropping && b.overLimit() != nil {
 		b.dropping = true
 		go b.dropOldest()
@@ -134,6 +176,8 @@ func (b *Budget) overLimit() *queue {
 		return nil
 	case disks.bytes > b.limit/2:
 		return disks
+	case len(logs.chunks) == 0:
+		return nil // all is pinned
 	}
 	return logs
 }

@@ -38,6 +38,13 @@ func TestDrops(t *testing.T) {
 			disk.Add(100*mib+5000, 100)
 			disk.Add(0, 8*mib)
 		}, []string{"disk:102404+4"}},
+		{"a mapped range counts, and is dropped afterwards", func(log, _ *File) {
+			log.Add(100*mib, 8*mib)
+			unpin := log.Pin(0, 2*mib)
+			synctest.Wait()
+			unpin()
+		}, []string{"log:102400+2048", "log:0+2048"}},
+		{"more is mapped than the limit allows", func(log, _ *File) { log.Pin(0, 10*mib) }, nil},
 		{"a chunk that a client has read stays", func(_, disk *File) {
 			disk.Add(0, 8*mib)
 			disk.Keep(4096)

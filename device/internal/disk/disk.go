@@ -50,6 +50,7 @@ type Disk struct {
 	noWait      atomic.Bool // the kernel does not support RWF_NOWAIT here
 	noSyncRange bool        // nor sync_file_range; Open finds out
 	zeroing     zeroing
+	cache       cache
 	pool        uint64 // device number of the pool of a thin volume, else 0
 
 	// flushMu is held for reading during sync_file_range, which may get the only report of a lost write.
@@ -181,6 +182,7 @@ func (d *Disk) TryReadAt(p []byte, off int64) bool {
 	if d.fd < 0 || d.noWait.Load() {
 		return false
 	}
+	d.cache.account.Keep(off)
 	for {
 		n, err := unix.Preadv2(d.fd, [][]byte{p}, off, unix.RWF_NOWAIT)
 		switch {
@@ -232,8 +234,9 @@ func (d *Disk) checkWrite(off int64, n int) error {
 	return nil
 }
 
-// writeResult makes a short write an error.
+// writeResult counts a write in the page cache, and makes a short write an error.
 func (d *Disk) writeResult(n int, err error, off int64, want int) (int, error) {
+	d.cache.account.Add(off, int64(n))
 	if err == nil && n != want {
 		err = io.ErrShortWrite
 	}
@@ -298,6 +301,7 @@ func (d *Disk) fileRange(off, length int64, flags int) error {
 
 // Close closes the disk without a flush.
 func (d *Disk) Close() error {
+	d.cache.close()
 	if err := d.file.Close(); err != nil {
 		return fmt.Errorf("close disk %s: %w", d.path, err)
 	}

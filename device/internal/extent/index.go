@@ -63,6 +63,7 @@ type Index struct {
 	created time.Time
 
 	wakeBytes   int64 // log bytes in the newest layer at which writeback starts
+	wakeBulk    int64 // see Limits
 	wakeExtents int   // extents in it at which writeback starts
 }
 
@@ -70,12 +71,18 @@ type Index struct {
 type Limits struct {
 	Extents   int   // writers wait when the index has so many
 	WakeBytes int64 // log bytes in the newest layer at which writeback starts
+	// WakeBulk is the data in the newest layer at which writeback starts earlier if its extents are large; 0: it does not.
+	// Large writes gain little from waiting, and their log would leave the page cache meanwhile.
+	WakeBulk int64
 }
+
+// bulkExtent is the average length of extents from which on they count as large, in bytes.
+const bulkExtent = 16 << 10
 
 // NewIndex returns an empty index of the records from a position on.
 func NewIndex(from logfile.Position, lim Limits) *Index {
 	x := &Index{created: time.Now(), limit: int64(lim.Extents), ThrottleStart: int64(lim.Extents) * ThrottleStartPercent / 100,
-		wakeBytes: lim.WakeBytes, wakeExtents: lim.Extents / 8}
+		wakeBytes: lim.WakeBytes, wakeBulk: lim.WakeBulk, wakeExtents: lim.Extents / 8}
 	x.list = []*Layer{{Log: &Log{Name: from.Log}, Start: from.Offset, End: from.Offset}}
 	return x
 }
@@ -103,15 +110,14 @@ func (x *Index) add(e Extent, end int64) (wake bool) {
 	if wake = l.Empty(); wake {
 		l.DirtySince = time.Now()
 	}
-	wake = wake || (l.End-l.Start < x.wakeBytes && end-l.Start >= x.wakeBytes)
+	wasLarge := x.Large(l)
 	l.End = end
-	if e.Len == 0 {
-		return wake
+	if e.Len > 0 {
+		before := l.Extents.Count
+		l.Extents.insert(e)
+		x.count.Add(int64(l.Extents.Count - before))
 	}
-	before := l.Extents.Count
-	l.Extents.insert(e)
-	x.count.Add(int64(l.Extents.Count - before))
-	return wake || (before < x.wakeExtents && l.Extents.Count >= x.wakeExtents)
+	return wake || !wasLarge && x.Large(l)
 }
 
 // freeze ends the newest layer and starts another one at offset start of log. mu is held.
@@ -254,7 +260,8 @@ func (x *Index) Oldest(due func(*Layer) bool) *Layer {
 
 // Large reports whether a layer has reached the size at which writeback starts.
 func (x *Index) Large(l *Layer) bool {
-	return l.End-l.Start >= x.wakeBytes || l.Extents.Count >= x.wakeExtents
+	bulk := x.wakeBulk > 0 && l.Extents.Bytes >= max(x.wakeBulk, int64(l.Extents.Count)*bulkExtent)
+	return bulk || l.End-l.Start >= x.wakeBytes || l.Extents.Count >= x.wakeExtents
 }
 
 // AfterOldest is the position after the oldest layer, which is frozen. After the last layer of a log, that is the

@@ -16,6 +16,7 @@ type pacer struct {
 	start    time.Time
 	duration time.Duration // intended duration of the cycle; 0: as short as possible
 	total    int           // extents of the layer
+	done     int           // of these, those that were handed to the jobs
 }
 
 // paceFraction is the part of the time in which a layer filled that its writeback may take. The rest is a reserve.
@@ -35,11 +36,11 @@ const (
 	maxPause = 10 * time.Millisecond
 )
 
-// pause waits until the next extents are due, when done extents are written.
-func (p *pacer) pause(ctx context.Context, done int) {
+// pause waits until the next extents are due.
+func (p *pacer) pause(ctx context.Context) {
 	p.w.cfg.Yield(ctx)
 	for p.duration > 0 && ctx.Err() == nil {
-		due := time.Duration(float64(p.duration) * float64(done) / float64(p.total))
+		due := time.Duration(float64(p.duration) * float64(p.done) / float64(p.total))
 		ahead := due - time.Since(p.start)
 		if ahead < minPause {
 			return

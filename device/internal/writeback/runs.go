@@ -1,6 +1,7 @@
 package writeback
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -45,16 +46,38 @@ func nextUnit(m *extent.Map, c extent.Cursor) (unit, extent.Cursor) {
 	return u, c
 }
 
-// writeExtents writes a frozen layer in device order, several units at a time. It returns when the device has all of
-// it; a flush has to follow.
+// maxWindow is the most that a cycle maps of a log at a time, in bytes.
+const maxWindow = 1 << 30
+
+// writeExtents writes a frozen layer part by part, so that only a window of its log has to be in the page cache. It
+// returns when the device has all of the layer; a flush has to follow.
 func (w *Writeback) writeExtents(out disk.Cycle, l *extent.Layer) error {
+	w.idx.BeginWriteback()
+	pace := w.newPacer(l)
+	for part := range l.Parts(min(cmp.Or(w.cfg.Window, maxWindow), maxWindow)) {
+		src := source{l.Log.Name, part.Extents, w.viewOf(l.Log.Name, part)}
+		err := w.writePart(out, src, pace)
+		if src.view != nil {
+			src.view.Close()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// source has extents, and the log from which their payloads are read.
+type source struct {
+	log     logfile.Name
+	extents *extent.Map
+	view    *logfile.View // nil: none
+}
+
+// writePart writes extents in device order, several units at a time.
+func (w *Writeback) writePart(out disk.Cycle, src source, pace *pacer) error {
 	ctx, cancel := context.WithCancelCause(w.ctx)
 	defer cancel(nil)
-	w.idx.BeginWriteback()
-	view := w.viewOf(l)
-	if view != nil {
-		defer view.Close()
-	}
 	units := make(chan unit)
 	var wg sync.WaitGroup
 	for range w.cfg.Jobs {
@@ -66,7 +89,7 @@ func (w *Writeback) writeExtents(out disk.Cycle, l *extent.Layer) error {
 				if ctx.Err() != nil {
 					continue
 				}
-				err := w.writeUnit(out, l, u, view, buf[:])
+				err := w.writeUnit(out, src, u, buf[:])
 				if err == nil {
 					err = w.waitUnit(last)
 				}
@@ -82,14 +105,14 @@ func (w *Writeback) writeExtents(out disk.Cycle, l *extent.Layer) error {
 			}
 		})
 	}
-	m, pace, done := &l.Extents, w.newPacer(l), 0
+	m := src.extents
 	for c := m.First(); m.At(c) != nil && ctx.Err() == nil; {
 		var u unit
 		u, c = nextUnit(m, c)
-		pace.pause(ctx, done)
+		pace.pause(ctx)
 		select {
 		case units <- u:
-			done += u.extents
+			pace.done += u.extents
 		case <-ctx.Done():
 		}
 	}
@@ -98,31 +121,28 @@ func (w *Writeback) writeExtents(out disk.Cycle, l *extent.Layer) error {
 	return context.Cause(ctx)
 }
 
-// Bounds of the part of a log that is mapped while its layer is written back.
-const (
-	minViewExtents = 256     // fewer extents are read faster one by one
-	maxView        = 1 << 30 // bytes; of a longer layer the older extents are read one by one
-)
+// minViewExtents is the number of extents below which they are read faster one by one than through a mapping.
+const minViewExtents = 256
 
-// viewOf maps the newest part of a layer's log. It returns nil if that is not possible, or does not pay: few extents
-// are left, or most of the log was overwritten.
-func (w *Writeback) viewOf(l *extent.Layer) *logfile.View {
-	if l.Extents.Count < minViewExtents || l.Extents.Bytes < (l.End-l.Start)/8 {
+// viewOf maps the log of a part. It returns nil if that is not possible, or does not pay: few extents are left, or most
+// of the log was overwritten.
+func (w *Writeback) viewOf(log logfile.Name, p extent.Part) *logfile.View {
+	if p.Extents.Count < minViewExtents || p.Extents.Bytes < (p.End-p.Start)/8 {
 		return nil
 	}
-	view, err := w.cfg.Logs.Chain.View(l.Log.Name, max(l.Start, l.End-maxView), l.End)
+	view, err := w.cfg.Logs.Chain.View(log, p.Start, p.End)
 	if err != nil {
 		return nil
 	}
 	return view
 }
 
-func (w *Writeback) writeUnit(out disk.Cycle, l *extent.Layer, u unit, view *logfile.View, buf []byte) error {
+func (w *Writeback) writeUnit(out disk.Cycle, src source, u unit, buf []byte) error {
 	c := u.at
 	for range u.runs {
 		var r run
-		r, c = nextRun(&l.Extents, c)
-		if err := w.writeRun(out, l, r, view, buf); err != nil {
+		r, c = nextRun(src.extents, c)
+		if err := w.writeRun(out, src, r, buf); err != nil {
 			return err
 		}
 	}
@@ -157,17 +177,17 @@ func nextRun(m *extent.Map, c extent.Cursor) (run, extent.Cursor) {
 	return r, c
 }
 
-func (w *Writeback) writeRun(out disk.Cycle, l *extent.Layer, r run, view *logfile.View, buf []byte) error {
+func (w *Writeback) writeRun(out disk.Cycle, src source, r run, buf []byte) error {
 	data := r.kind == extent.Plain || r.kind == extent.Packed
 	if data {
 		buf = buf[:r.len]
 		c := r.at
 		for range r.n {
-			x := l.Extents.At(c)
-			if err := w.cfg.Logs.Read(w.ctx, buf[x.Off-r.off:x.End()-r.off], l.Log.Name, view, x); err != nil {
+			x := src.extents.At(c)
+			if err := w.cfg.Logs.Read(w.ctx, buf[x.Off-r.off:x.End()-r.off], src.log, src.view, x); err != nil {
 				return fmt.Errorf("writeback: %w", err)
 			}
-			c = l.Extents.Next(c)
+			c = src.extents.Next(c)
 		}
 	}
 	var err error

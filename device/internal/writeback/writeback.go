@@ -34,6 +34,7 @@ type Config struct {
 
 	Age                time.Duration // of the oldest dirty data at which a cycle starts
 	Jobs               int           // disk writes in flight
+	Window             int64         // bytes of log that a cycle needs in the page cache at a time; 0: no limit
 	RetryMin, RetryMax time.Duration
 	HoldPatience       time.Duration
 	FullPatience       time.Duration
