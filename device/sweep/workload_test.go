@@ -17,6 +17,7 @@ import (
 
 	"mars/device"
 	"mars/device/nbd"
+	"mars/internal/pagecache"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/oracle/logoracle"
@@ -40,6 +41,7 @@ type workload struct {
 	maxRecord         int
 	indexLimit        int
 	wbBytes           int64
+	window            int64 // bytes of log that writeback takes at a time; 0: the whole layer
 	zeroesAsWrites    bool
 	recordSectorsZero bool // the log may split a zeroing into several records
 	fill              bool // zero-fill the log ahead of its end, from the second sync on
@@ -52,6 +54,7 @@ func (w *workload) tune(mode device.Durability) func(*device.EngineConfig) {
 		if w.fill {
 			c.LogFill = logfile.Fill{Syncs: 1, Window: time.Hour, PerSync: 1 << 30, Ahead: 4 * kib, Anywhere: true}
 		}
+		c.PageCache = pagecache.New(4 * w.window)
 		if w.wbBytes > 0 {
 			c.WritebackBytes = w.wbBytes
 		}
@@ -62,12 +65,12 @@ const kib = 1 << 10
 
 var workloads = []*workload{
 	{name: "mixed", size: 48 * kib, longest: 6 * kib, batch: 3, zero: 5, trim: 5, fua: 15, rotate: 12, flush: 25, push: 15, publish: 20, batches: 30, fill: true},
-	{name: "overlap", size: 32 * kib, longest: 4 * kib, area: 6 * kib, batch: 2, zero: 8, trim: 8, fua: 10, rotate: 10, flush: 20, push: 20, publish: 15, batches: 34},
-	{name: "zeroes", size: 48 * kib, longest: 16 * kib, batch: 2, zero: 30, trim: 30, fua: 10, rotate: 12, flush: 20, push: 20, publish: 15, batches: 30},
+	{name: "overlap", window: 2 * kib, size: 32 * kib, longest: 4 * kib, area: 6 * kib, batch: 2, zero: 8, trim: 8, fua: 10, rotate: 10, flush: 20, push: 20, publish: 15, batches: 34},
+	{name: "zeroes", window: 3 * kib, size: 48 * kib, longest: 16 * kib, batch: 2, zero: 30, trim: 30, fua: 10, rotate: 12, flush: 20, push: 20, publish: 15, batches: 30},
 	{name: "rotate", size: 32 * kib, longest: 2 * kib, batch: 2, zero: 5, trim: 5, fua: 10, rotate: 45, flush: 15, push: 12, publish: 30, batches: 24, fill: true},
 	{name: "large", size: 64 * kib, longest: 24 * kib, batch: 2, zero: 5, trim: 5, fua: 15, rotate: 15, flush: 20, push: 15, publish: 15, batches: 16, maxRecord: 4096, fill: true},
 	{name: "crowded", size: 48 * kib, longest: 3 * kib, batch: 3, zero: 10, trim: 10, fua: 10, rotate: 15, flush: 15, push: 5, publish: 15, batches: 30, indexLimit: 64, wbBytes: 8 * kib, zeroesAsWrites: true, recordSectorsZero: true},
-	{name: "replay", size: 48 * kib, longest: 6 * kib, batch: 2, zero: 8, trim: 8, rotate: 15, push: 20, pause: 15, batches: 24, secondary: true},
+	{name: "replay", window: 4 * kib, size: 48 * kib, longest: 6 * kib, batch: 2, zero: 8, trim: 8, rotate: 15, push: 20, pause: 15, batches: 24, secondary: true},
 	{name: "replay-crowded", size: 48 * kib, longest: 3 * kib, batch: 3, zero: 10, trim: 10, rotate: 15, push: 5, pause: 10, batches: 26, secondary: true, indexLimit: 64, wbBytes: 8 * kib},
 }
 
