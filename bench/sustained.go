@@ -12,12 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sustainedLoads returns the loads that outlast the caches. They run one after the other on the same server.
+// sustainedLoads returns the loads that outlast the caches. They run one after the other on the same server, whose
+// disk is not cached at first.
 func sustainedLoads() []load {
 	return []load{
+		{name: "4 KiB random writes", block: 4 << 10, depth: 32, conns: 1},
 		{name: "1 MiB writes in order", block: 1 << 20, seq: true, depth: 8, conns: 1},
 		{name: "1 MiB reads in order, after those writes", block: 1 << 20, reads: 100, seq: true, depth: 8, conns: 1},
-		{name: "4 KiB random writes", block: 4 << 10, depth: 32, conns: 1},
 		{name: "16 KiB random, half reads", block: 16 << 10, reads: 50, depth: 16, conns: 1},
 	}
 }
@@ -48,8 +49,8 @@ func sustainedTable(ctx context.Context, o options, bin string, rep *report) err
 		"CPU s/GB: marsd, nbdkit", "page cache MiB: marsd, nbdkit", "with a replica: of marsd alone", "CPU of the primary: of marsd alone"}}
 	for i, l := range sustainedLoads() {
 		mars, nbdkit, replicated, ofBare := results[0][i], results[1][i], results[2][i], "-"
-		if l.seq {
-			bare, err := bareSustained(ctx, o, l)
+		if l.seq && l.reads == 0 {
+			bare, err := bareWrites(ctx, o, l)
 			if err != nil {
 				return err
 			}
@@ -77,6 +78,9 @@ func runSustained(ctx context.Context, o options, st starter) (list []sustained,
 	}
 	defer os.Remove(s.disk)
 	defer s.stop()
+	if err := dropCache(s.disk); err != nil {
+		return nil, err
+	}
 	for _, l := range sustainedLoads() {
 		unix.Sync()
 		before := cpu(s.proc.Process.Pid)
@@ -99,6 +103,15 @@ func runSustained(ctx context.Context, o options, st starter) (list []sustained,
 		list = append(list, sustained{rate, (cpu(s.proc.Process.Pid) - before) / (bytes / 1e9), float64(cached >> 20)})
 	}
 	return list, nil
+}
+
+// dropCache removes a file from the page cache.
+func dropCache(name string) error {
+	f, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED), f.Close())
 }
 
 // flushServer sends a FLUSH, so that a load includes the time for making its writes durable.
@@ -151,9 +164,9 @@ const (
 	bareCached   = 256 << 20
 )
 
-// bareSustained returns the MB/s of the system calls that a sequential load needs, without a server. Each written byte
-// is appended to one file and overwrites a part of another one. Reads begin without a cache.
-func bareSustained(ctx context.Context, o options, l load) (float64, error) {
+// bareWrites returns the MB/s of the system calls that sequential writes need, without a server: each byte is appended
+// to one file and overwrites a part of another one.
+func bareWrites(ctx context.Context, o options, l load) (float64, error) {
 	name, err := preparedDisk(o, "bare")
 	if err != nil {
 		return 0, err
@@ -170,40 +183,27 @@ func bareSustained(ctx context.Context, o options, l load) (float64, error) {
 	}
 	defer os.Remove(log.Name())
 	defer log.Close()
-	if err := unix.Fadvise(int(disk.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil {
+	if err := dropCache(name); err != nil {
 		return 0, err
 	}
 	buf, done, start := make([]byte, l.block), int64(0), time.Now()
 	for ; time.Since(start) < o.runtime && err == nil; done += bareSyncStep {
-		if l.reads > 0 {
-			err = eachBlock(buf, done%o.size, disk.ReadAt)
-		} else {
-			var wg sync.WaitGroup
-			var logErr error
-			wg.Go(func() { logErr = writeStep(log, buf, done, max(done-bareCached, 0)) })
-			err = writeStep(disk, buf, done%o.size, (done+o.size-bareCached)%o.size)
-			wg.Wait()
-			err = errors.Join(err, logErr)
-		}
-		err = errors.Join(err, ctx.Err())
+		var wg sync.WaitGroup
+		var logErr error
+		wg.Go(func() { logErr = writeStep(log, buf, done, max(done-bareCached, 0)) })
+		err = writeStep(disk, buf, done%o.size, (done+o.size-bareCached)%o.size)
+		wg.Wait()
+		err = errors.Join(err, logErr, ctx.Err())
 	}
 	return float64(done) / 1e6 / time.Since(start).Seconds(), err
 }
 
 // writeStep writes and syncs one step at off, and drops the pages of the step at old.
 func writeStep(f *os.File, buf []byte, off, old int64) error {
-	if err := eachBlock(buf, off, f.WriteAt); err != nil {
-		return err
-	}
-	return errors.Join(unix.Fdatasync(int(f.Fd())), unix.Fadvise(int(f.Fd()), old, bareSyncStep, unix.FADV_DONTNEED))
-}
-
-// eachBlock calls io for the blocks of one step from off on.
-func eachBlock(buf []byte, off int64, io func([]byte, int64) (int, error)) error {
 	for end := off + bareSyncStep; off < end; off += int64(len(buf)) {
-		if _, err := io(buf, off); err != nil {
+		if _, err := f.WriteAt(buf, off); err != nil {
 			return err
 		}
 	}
-	return nil
+	return errors.Join(unix.Fdatasync(int(f.Fd())), unix.Fadvise(int(f.Fd()), old, bareSyncStep, unix.FADV_DONTNEED))
 }

@@ -25,7 +25,8 @@ var bufferPools [len(bufferClasses)]sync.Pool
 
 // buffer is pooled memory of a size class. Bytes [0, n) are in use.
 type buffer struct {
-	b     []byte
+	mem   []byte // begins at a page
+	b     []byte // mem, or its end after alignAfter
 	n     int
 	class int
 }
@@ -46,10 +47,22 @@ func bufferSize(size int) int64 { return int64(bufferClasses[bufferClass(size)])
 func getBuffer(size int) *buffer {
 	class := bufferClass(size)
 	if b, ok := bufferPools[class].Get().(*buffer); ok {
-		b.n = 0
+		b.b, b.n = b.mem, 0
 		return b
 	}
-	return &buffer{b: make([]byte, bufferClasses[class]), class: class}
+	mem := make([]byte, bufferClasses[class])
+	return &buffer{mem: mem, b: mem, class: class}
+}
+
+// minAligned is the length from which on the data of a reply begins at a page, in bytes.
+const minAligned = 16 << 10
+
+// alignAfter moves the start of an empty buffer, so that length bytes of data begin at a page after a header. Some AMD
+// processors copy several times slower to a place that is a few bytes further in its page than the source.
+func (b *buffer) alignAfter(header, length int) {
+	if b.n == 0 && length >= minAligned && replyRoom+length <= len(b.mem) {
+		b.b = b.mem[replyRoom-header:]
+	}
 }
 
 // free returns the buffer to its pool. The caller must be its only user.

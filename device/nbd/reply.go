@@ -61,7 +61,9 @@ func dataReplySize(structured bool, length int) int {
 // before the reply is sent. A read is never fragmented.
 func putData(b *buffer, structured bool, r command) []byte {
 	n := int(r.length)
-	p := b.take(dataReplySize(structured, n))
+	size := dataReplySize(structured, n)
+	b.alignAfter(size-n, n)
+	p := b.take(size)
 	if !structured {
 		nbdproto.PutSimpleReply(p, 0, r.handle)
 		return p[nbdproto.SimpleReplySize:]
