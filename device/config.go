@@ -153,7 +153,7 @@ func (c EngineConfig) withDefaults() EngineConfig {
 
 // indexLimits are the limits of the extent index.
 func (c *EngineConfig) indexLimits() extent.Limits {
-	return extent.Limits{Extents: c.IndexLimit, WakeBytes: c.WritebackBytes, WakeBulk: c.PageCache.Window()}
+	return extent.Limits{Extents: c.IndexLimit, WakeBytes: c.WritebackBytes, WakeBulk: pagecache.Window(c.PageCache)}
 }
 
 // Validate returns an error that names all invalid settings.

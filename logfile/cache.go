@@ -8,11 +8,9 @@ import (
 // LimitCache makes the logfiles count against a budget of the page cache. It has to be called before they are used.
 func (c *Chain) LimitCache(b *pagecache.Budget) { c.budget = b }
 
-
-
 // newAccount returns the account of a logfile in the budget.
 func (c *Chain) newAccount(name Name) *pagecache.File {
-	return c.budget.Open(pagecache.Log, func(off, length int64) { c.dropCached(name, off, length) })
+	return pagecache.Open(c.budget, pagecache.Log, func(off, length int64) { c.dropCached(name, off, length) })
 }
 
 // dropCached frees the page cache of a range of a logfile, as far as it is durable. After a failed sync the cache has the

@@ -41,7 +41,8 @@ const chunkSize = 2 << 20
 // pageSize is the least that a range takes in the cache, in bytes.
 const pageSize = 4096
 
-// Budget is the share of the page cache that all files of a node may fill. A nil Budget has no limit.
+// Budget is the share of the page cache that all files of a node may fill. A nil Budget has no limit. Public
+// configurations name the type, so it has no exported methods.
 type Budget struct {
 	limit int64
 
@@ -74,7 +75,7 @@ func New(limit int64) *Budget {
 
 // Window returns how many bytes of a log a resource should collect, or map, at a time: half of what logs can always use.
 // Without a limit it returns 0.
-func (b *Budget) Window() int64 {
+func Window(b *Budget) int64 {
 	if b == nil {
 		return 0
 	}
@@ -90,7 +91,7 @@ type File struct {
 }
 
 // Open returns an account for a file. The budget calls drop in a goroutine of its own, also after the file was closed.
-func (b *Budget) Open(kind Kind, drop func(off, length int64)) *File {
+func Open(b *Budget, kind Kind, drop func(off, length int64)) *File {
 	if b == nil {
 		return nil
 	}

@@ -13,7 +13,7 @@ const mib = 1 << 20
 type recorder struct{ dropped []string }
 
 func (r *recorder) open(b *Budget, kind Kind, name string) *File {
-	return b.Open(kind, func(off, length int64) {
+	return Open(b, kind, func(off, length int64) {
 		r.dropped = append(r.dropped, fmt.Sprintf("%s:%d+%d", name, off>>10, length>>10))
 	})
 }
@@ -67,7 +67,7 @@ func TestDrops(t *testing.T) {
 func TestAccountsStayBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(8 * mib)
-		log := b.Open(Log, func(int64, int64) {})
+		log := Open(b, Log, func(int64, int64) {})
 		for off := int64(0); off < 1<<32; off += mib {
 			log.Add(off, mib)
 			synctest.Wait()
@@ -79,7 +79,7 @@ func TestAccountsStayBounded(t *testing.T) {
 }
 
 func TestNoLimit(t *testing.T) {
-	f := New(0).Open(Log, func(int64, int64) { t.Error("a range was dropped") })
+	f := Open(New(0), Log, func(int64, int64) { t.Error("a range was dropped") })
 	f.Add(0, 1<<40)
 	f.Keep(0)
 }

@@ -20,7 +20,7 @@ func LimitCache(d *Disk, b *pagecache.Budget) {
 	if d.fd < 0 {
 		return
 	}
-	d.cache.account = b.Open(pagecache.Disk, func(off, length int64) {
+	d.cache.account = pagecache.Open(b, pagecache.Disk, func(off, length int64) {
 		d.cache.mu.Lock()
 		defer d.cache.mu.Unlock()
 		if !d.cache.closed {
