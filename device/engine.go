@@ -39,7 +39,9 @@ type Engine struct {
 	bypass     *logging.Bypass
 	confirm    *confirm.Waiter
 	replay     *replay.Replayer
-	reader     extent.Reader
+	reader     extent.Reader // for clients
+	syncReader extent.Reader // for a full sync, whose reads must not keep its writes in the page cache
+	warmBytes  int64         // how much of the end of the current log is assumed to be in the page cache
 	idx        *extent.Index
 	wb         *writeback.Writeback
 	grow       grower

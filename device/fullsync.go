@@ -345,7 +345,7 @@ func (s *syncRun) equal(f *disk.Chunk, sum [32]byte, p []byte) (bool, error) {
 	}
 	s.hasData.Store(true)
 	p = p[:f.Len]
-	if err := s.e.reader.ReadAt(s.e.ctx, p, f.Off); err != nil {
+	if err := s.e.syncReader.ReadAt(s.e.ctx, p, f.Off); err != nil {
 		return false, s.noteDiskError(err)
 	}
 	return matchesSum(s.key, p, sum)
@@ -450,7 +450,7 @@ func (s *syncRun) copy(ctx context.Context, c span, buf []byte) (different int64
 func (s *syncRun) store(f *disk.Chunk, p, local []byte, always bool) (ok, wrote bool, err error) {
 	defer f.End()
 	if !always {
-		if err := s.e.reader.ReadAt(s.e.ctx, local, f.Off); err != nil {
+		if err := s.e.syncReader.ReadAt(s.e.ctx, local, f.Off); err != nil {
 			return false, false, s.noteDiskError(err)
 		}
 		if string(local) == string(p) {

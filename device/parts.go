@@ -1,6 +1,7 @@
 package device
 
 import (
+	"cmp"
 	"context"
 
 	"mars/device/internal/confirm"
@@ -22,6 +23,8 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	e.idx = extent.NewIndex(from, cfg.indexLimits())
 	e.rep = report.New(cfg.Resource, cfg.Log.With("resource", cfg.Resource), cfg.Events, e.ctx.Done())
 	e.reader = extent.Reader{Index: e.idx, Logs: logs, Base: disk.ForClients(cfg.Disk)}
+	e.syncReader = extent.Reader{Index: e.idx, Logs: logs, Base: cfg.Disk}
+	e.warmBytes = min(cmp.Or(pagecache.Window(cfg.PageCache), maxWarmBytes), maxWarmBytes)
 	e.diskWriter = disk.NewWriter(disk.WriterConfig{
 		Disk: cfg.Disk, Regions: cfg.Written, Evidence: cfg.Evidence, BeforeOverwrite: beforeOverwrite,
 		Size:     e.Size,

@@ -11,8 +11,8 @@ import (
 	"mars/logfile"
 )
 
-// warmBytes is how much of the end of the current log is assumed to be in the page cache.
-const warmBytes = 256 << 20
+// maxWarmBytes is the most of the end of the current log that is assumed to be in the page cache.
+const maxWarmBytes = 256 << 20
 
 // ReadAt fills p with the newest content of the device.
 func (e *Engine) ReadAt(p []byte, off int64) error {
@@ -57,7 +57,7 @@ func (e *Engine) TryReadAt(p []byte, off int64) (done bool, err error) {
 			clear(b)
 		default:
 			w := pc.Log.Writer.Load()
-			if w == nil || pc.Kind != extent.Plain || w.End()-pc.Pos > warmBytes {
+			if w == nil || pc.Kind != extent.Plain || w.End()-pc.Pos > e.warmBytes {
 				return false, nil
 			}
 			if err := e.reader.ReadPiece(e.ctx, b, &pc); err != nil {

@@ -13,8 +13,17 @@ func (c *Chain) newAccount(name Name) *pagecache.File {
 	return pagecache.Open(c.budget, pagecache.Log, func(off, length int64) { c.dropCached(name, off, length) })
 }
 
-// dropCached frees the page cache of a range of a logfile, as far as it is durable. After a failed sync the cache has the
-// only copy of the rest, although the kernel takes its pages for clean.
+// noteFound records the length of a file that has just been opened, if that is the first time. c.mu is held.
+func (c *Chain) noteFound(f *chainFile) {
+	if c.budget != nil && f.found < 0 {
+		if size, err := f.file.Size(); err == nil {
+			f.found = size
+		}
+	}
+}
+
+// dropCached frees the page cache of a range of a logfile, as far as this chain has written and synced it. After a
+// failed sync, also of an earlier process, the cache has the only copy, although the kernel takes its pages for clean.
 func (c *Chain) dropCached(name Name, off, length int64) {
 	f, err := c.acquire(name)
 	if err != nil {
@@ -23,9 +32,11 @@ func (c *Chain) dropCached(name Name, off, length int64) {
 	defer c.release(f)
 	c.mu.Lock()
 	durable, _ := f.progress()
+	found := f.found
 	c.mu.Unlock()
-	if fd, ok := f.file.(vfs.Fd); ok {
-		pagecache.Drop(int(fd.Fd()), off, min(length, durable-off))
+	if fd, ok := f.file.(vfs.Fd); ok && found >= 0 {
+		from := max(off, found)
+		pagecache.Drop(int(fd.Fd()), from, min(off+length, durable)-from)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"os"
 	"testing"
 
+	"mars/internal/pagecache"
 	"mars/internal/testkit/testutil"
 )
 
@@ -19,6 +20,7 @@ func TestDropsOnlyDurablePages(t *testing.T) {
 	c, err := OpenChain(nil, t.TempDir())
 	must(err)
 	defer c.Close()
+	c.LimitCache(pagecache.New(1 << 30))
 	name, data := Name{Seq: 1, Host: "a"}, make([]byte, half)
 	must(c.AppendRaw(name, 0, data))
 	_, err = c.SyncRaw(name)
@@ -35,6 +37,16 @@ func TestDropsOnlyDurablePages(t *testing.T) {
 	}
 	_, err = c.SyncRaw(name)
 	must(err)
+	restarted, err := OpenChain(nil, c.dir)
+	must(err)
+	defer restarted.Close()
+	restarted.LimitCache(pagecache.New(1 << 30))
+	_, err = restarted.Durable(name)
+	must(err)
+	restarted.dropCached(name, 0, 2*half)
+	if got := testutil.Cached(t, c.path(name)); got != half {
+		t.Errorf("%d bytes are cached, want the %d that the next process has found", got, half)
+	}
 	c.dropCached(name, 0, 2*half)
 	if got := testutil.Cached(t, c.path(name)); got != 0 {
 		t.Errorf("%d bytes are cached after the sync", got)

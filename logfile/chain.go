@@ -87,6 +87,7 @@ type chainFile struct {
 	file     vfs.File
 	refs     int    // users of file
 	used     uint64 // Chain.useClock at the last use
+	found    int64  // length of the file when the chain first opened it; -1 before that, and without a budget
 	inode    inode  // of the Writer's file
 	removed  bool   // removed; the last user closes file
 	complete bool
@@ -188,7 +189,7 @@ func (c *Chain) entry(name Name) (*chainFile, error) {
 		if err := name.valid(); err != nil {
 			return nil, err
 		}
-		f = &chainFile{name: name}
+		f = &chainFile{name: name, found: -1}
 		f.cached = c.newAccount(name)
 		f.size.Store(-1)
 		f.durable.Store(-1)
@@ -214,6 +215,7 @@ func (c *Chain) acquire(name Name) (*chainFile, error) {
 			return nil, fmt.Errorf("open %s: %w", name, err)
 		}
 		f.file = file
+		c.noteFound(f)
 		f.refs++ // evict must not close it
 		c.evict()
 		f.refs--

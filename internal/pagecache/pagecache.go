@@ -15,7 +15,8 @@
 //
 //   - The limit is exceeded for the moment that the kernel needs to drop pages, and by pages that are still dirty then.
 //   - Each resource that is being written back maps up to one Window, whatever the others do.
-//   - Ranges that clients read do not count (Keep). The kernel caches and frees them like the data of any file.
+//   - Chunks of a disk in which clients read are not dropped (Keep). The kernel caches and frees them like the data of any file.
+//   - One goroutine drops the pages of all files. While it waits for a device that hangs, the limit does not hold.
 //   - Files on tmpfs stay in memory.
 package pagecache
 
@@ -48,6 +49,7 @@ type Budget struct {
 
 	mu       sync.Mutex
 	queues   [2]queue // by Kind
+	pinned   int64    // bytes that are mapped; at most a Window of them counts, so that fresh parts of logs always have room
 	dropping bool     // a goroutine runs dropOldest
 }
 
@@ -122,7 +124,7 @@ func (f *File) Add(off, length int64) {
 	b.meetLimit()
 }
 
-// Pin counts a range that is being mapped, and that the kernel therefore does not drop. unpin has to be called after
+// Pin counts a range of a log that is being mapped, and that the kernel therefore does not drop. unpin has to be called after
 // the mapping has ended. It drops the chunks that the budget has let go meanwhile.
 func (f *File) Pin(off, length int64) (unpin func()) {
 	if f == nil {
@@ -131,12 +133,12 @@ func (f *File) Pin(off, length int64) (unpin func()) {
 	b := f.budget
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.queues[f.kind].bytes += length
+	b.pinned += length
 	b.meetLimit()
 	return func() {
 		var uncounted []int64
 		b.mu.Lock()
-		b.queues[f.kind].bytes -= length
+		b.pinned -= length
 		for index := off / chunkSize; index*chunkSize < off+length; index++ {
 			if f.chunks[index] == nil {
 				uncounted = append(uncounted, index)
@@ -157,7 +159,8 @@ func (b *Budget) meetLimit() {
 	}
 }
 
-// Keep reports that a client has read at an offset. The chunk around it is not dropped until it is written again.
+// Keep reports that a client has read at an offset. If the chunk around it is counted, it leaves the account without
+// being dropped.
 func (f *File) Keep(off int64) {
 	if f == nil {
 		return
@@ -173,12 +176,10 @@ func (f *File) Keep(off int64) {
 func (b *Budget) overLimit() *queue {
 	logs, disks := &b.queues[Log], &b.queues[Disk]
 	switch {
-	case logs.bytes+disks.bytes <= b.limit:
+	case logs.bytes+disks.bytes+min(b.pinned, Window(b)) <= b.limit:
 		return nil
 	case disks.bytes > b.limit/2:
 		return disks
-	case len(logs.chunks) == 0:
-		return nil // all is pinned
 	}
 	return logs
 }

@@ -44,7 +44,7 @@ func TestDrops(t *testing.T) {
 			synctest.Wait()
 			unpin()
 		}, []string{"log:102400+2048", "log:0+2048"}},
-		{"more is mapped than the limit allows", func(log, _ *File) { log.Pin(0, 10*mib) }, nil},
+		{"many mapped ranges leave room for the log", func(log, _ *File) { log.Pin(0, 10*mib); log.Add(100*mib, 6*mib) }, nil},
 		{"a chunk that a client has read stays", func(_, disk *File) {
 			disk.Add(0, 8*mib)
 			disk.Keep(4096)
