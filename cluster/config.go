@@ -15,6 +15,7 @@ import (
 	"mars/cluster/internal/peers"
 	"mars/cluster/space"
 	"mars/device"
+	"mars/internal/pagecache"
 	"mars/internal/vfs"
 	"mars/symlinktree"
 	"mars/transport"
@@ -168,9 +169,6 @@ func DefaultConfig(root, node string) Config {
 	}
 }
 
-// minPageCache is the smallest Config.PageCache, in bytes: twice the log that may wait for a sync.
-const minPageCache = 64 << 20
-
 // Validate returns all errors in the configuration.
 func (c *Config) Validate() error {
 	var errs []error
@@ -225,8 +223,8 @@ func (c *Config) Validate() error {
 	if c.LogFormat != LogNative && c.LogFormat != LogKernel {
 		bad("log format %q, want %s or %s", c.LogFormat, LogNative, LogKernel)
 	}
-	if c.PageCache != 0 && c.PageCache < minPageCache {
-		bad("page cache of %d bytes is too small: want at least %dM, or 0 for no limit", c.PageCache, minPageCache>>20)
+	if c.PageCache != 0 && c.PageCache < pagecache.MinLimit {
+		bad("page cache of %d bytes is too small: want at least %dM, or 0 for no limit", c.PageCache, pagecache.MinLimit>>20)
 	}
 	if c.LogRotateSize < 0 {
 		bad("log rotate size %d is negative", c.LogRotateSize)

@@ -42,6 +42,9 @@ const chunkSize = 2 << 20
 // pageSize is the least that a range takes in the cache, in bytes.
 const pageSize = 4096
 
+// MinLimit is the smallest limit that a node accepts, in bytes: twice the log that may wait for a sync.
+const MinLimit = 64 << 20
+
 // Budget is the share of the page cache that all files of a node may fill. A nil Budget has no limit. Public
 // configurations name the type, so it has no exported methods.
 type Budget struct {

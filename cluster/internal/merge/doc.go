@@ -10,5 +10,5 @@
 //
 // # Non-guarantees
 //
-// The rules protect against outdated peers and mistakes. They do not check who has written a link.
+// The rules protect against outdated peers and mistakes. They do not check the writer of a link.
 package merge

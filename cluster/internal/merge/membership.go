@@ -29,7 +29,7 @@ func (note memberNote) confirms(data symlinktree.Entry) bool {
 	return data.Value == note.Disk || data.Stamp > note.Peers
 }
 
-// afterLocal returns the note for the link in the own tree. A link that is older than Peers may be about to be
+// afterLocal returns the note for the link in this node's tree. A link that is older than Peers may be about to be
 // replaced.
 func (note memberNote) afterLocal(data symlinktree.Entry) memberNote {
 	switch {
@@ -41,7 +41,7 @@ func (note memberNote) afterLocal(data symlinktree.Entry) memberNote {
 	return note
 }
 
-// afterPeer returns the note for a peer's link that is about to replace the own one.
+// afterPeer returns the note for a peer's link that is about to replace this node's.
 func (note memberNote) afterPeer(own, news symlinktree.Entry) memberNote {
 	if own.IsDeleted() {
 		note.Disk = "" // the disk may be in other use since
@@ -115,7 +115,7 @@ func (m *Merger) changeMemberNote(r symlinktree.Resource, change func(memberNote
 	return err
 }
 
-// NoteMembership updates the note after the own link data-H may have changed.
+// NoteMembership updates the note after this node's link data-H may have changed.
 func (m *Merger) NoteMembership(r symlinktree.Resource) {
 	data, known := m.tree.Entry(schema.Disk.Of(r, m.cfg.Node).Path)
 	if !known {

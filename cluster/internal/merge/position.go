@@ -58,7 +58,7 @@ func (m *Merger) noteRestored(r symlinktree.Resource, remembered string) error {
 	link := schema.Replay.Of(r, m.cfg.Node).Parse(remembered)
 	was := link.V
 	if link.Err != nil || was.Origin == m.cfg.Node {
-		return link.Err // recovery looks for the end of the own logs anyway
+		return link.Err // recovery looks for the end of this node's logs anyway
 	}
 	in := plan.ReadIntent(m.tree.Snapshot(), r, m.cfg.Node)
 	end := symlinktree.Replay{Seq: was.Seq, Origin: was.Origin, Min: was.End()}
@@ -108,7 +108,7 @@ func (m *Merger) noticeLostLog(news *incoming) bool {
 		m.log.Error("cannot note the membership", logkey.Path, m.memberFile(r), logkey.Err, err)
 	}
 	if end, err := m.ownEnd(r); err != nil {
-		m.log.Error("cannot look for the end of the own logs", logkey.Resource, string(r), logkey.Err, err)
+		m.log.Error("cannot look for the end of this node's logs", logkey.Resource, string(r), logkey.Err, err)
 	} else {
 		m.put(schema.RestoredAt.Of(r, m.cfg.Node).To(end))
 	}

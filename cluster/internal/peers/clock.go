@@ -13,7 +13,7 @@ const clockTolerance = 5 * time.Second
 // greetingLimit is the longest time that a greeting of a peer can have been in transit.
 const greetingLimit = 15 * time.Second
 
-// compareClock notes how far the clock of a peer is ahead of the own one. at is the time in its greeting, which was in
+// compareClock notes how far the clock of a peer is ahead of this node's. at is the time in its greeting, which was in
 // transit for at most transit; older versions send none (0).
 func (s *Set) compareClock(name string, at int64, transit time.Duration) {
 	p := s.get(name)
@@ -42,7 +42,7 @@ func (s *Set) ClockOf(name string) (now time.Time, known bool) {
 	return p.clockRead.Add(time.Since(p.clockReadAt)), p.compared
 }
 
-// peerClock is how far the clock of a peer is ahead of the own one.
+// peerClock is how far the clock of a peer is ahead of this node's.
 type peerClock struct {
 	peer  string
 	ahead time.Duration
@@ -97,7 +97,7 @@ func (s *StepWatch) Stepped(wall time.Time) bool {
 	return !last.wall.IsZero() && step.Abs() > clockTolerance/2
 }
 
-// ClockOffsets returns how far the clock of each reachable node was ahead of the own one when they last connected.
+// ClockOffsets returns how far the clock of each reachable node was ahead of this node's when they last connected.
 func (s *Set) ClockOffsets() map[string]time.Duration {
 	out := make(map[string]time.Duration)
 	for _, p := range s.all() {

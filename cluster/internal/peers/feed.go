@@ -23,7 +23,7 @@ func (s *Set) TreeSince(_ context.Context, peer string, epoch, seq uint64) ([]tr
 		return nil, t.Epoch(), t.Seq(), false, nil
 	}
 	list, next, ok := t.Since(seq)
-	// The own heartbeat comes last, also if the list is sent in several lines: it promises that everything before it has arrived.
+	// This node's heartbeat comes last, also if the list is sent in several lines: it promises that everything before it has arrived.
 	alive := schema.Time.Of(s.cfg.Node).Path
 	if i := slices.IndexFunc(list, func(e symlinktree.Entry) bool { return e.Path == alive }); i >= 0 {
 		heartbeat := list[i]

@@ -49,7 +49,7 @@ type nodeState struct {
 	clockRead, clockReadAt  time.Time // what its clock showed when they were last compared, and when that was
 
 	lastAsked  time.Time     // when it last asked this node for news
-	clockAhead time.Duration // how far its clock was ahead of the own one when they were last compared
+	clockAhead time.Duration // how far its clock was ahead of this node's when they were last compared
 	compared   bool          // clockAhead is known
 
 	newestRefused symlinktree.Stamp // newest stamp of its links that the clock of this node refuses; 0 = none

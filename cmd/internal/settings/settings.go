@@ -16,6 +16,7 @@ import (
 	"mars/device/kernel"
 	"mars/device/nbd"
 	"mars/internal/nbdproto"
+	"mars/internal/pagecache"
 	"mars/transport"
 )
 
@@ -116,7 +117,7 @@ func (s *Settings) logFlags(f *pflag.FlagSet) {
 	f.Var(number(&c.Throttle.RateKB, math.MaxInt32), "write-throttle-ratelimit-kb", "KiB a second that large writes of a resource keep when they are slowed down most")
 	f.Var((*durationValue)(&c.WritebackAge), "writeback-age", "dirty data older than this goes to the disk; under load a primary waits up to ten times as long")
 	f.Var(listValue{&c.DiscardZeroes, checkDiskPattern}, "discard-zeroes", "disks that read zeroes after a discard although the kernel does not say so, as patterns like /dev/ssd/*; TRIM frees their space. Thin volumes and disks with an efficient command for zeroes need none")
-	f.Var(sizeValue{to: &c.PageCache}, "page-cache", "how much of the page cache writes to all logs and disks may fill; 0 = no limit")
+	f.Var(sizeValue{&c.PageCache, pagecache.MinLimit}, "page-cache", "how much of the page cache writes to all logs and disks may fill, at least 64M; 0 = no limit")
 	f.Var(sizeValue{to: &c.IndexMemory}, "index-memory", "memory per resource for the index of data that is logged and not yet on the disk (64 bytes per extent); writers are slowed down from a quarter on and wait beyond")
 }
 

@@ -221,7 +221,7 @@ func TestHoldBack(t *testing.T) {
 		w.want("data", w.disk.data[0], 2)
 		time.Sleep(time.Second - 1)
 		w.want("during the delay", w.answered(), answers{})
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		synctest.Wait()
 		w.want("after the delay", w.answered(), answers{1: nil})
 		if len(w.disk.syncs) > 0 {
