@@ -21,11 +21,15 @@ import (
 )
 
 // newKernelPair returns two nodes whose kernels have NBD; a has created r0, b has joined it and has everything.
-func newKernelPair(t *testing.T) (a, b *testNode, ka, kb *fakeKernel) {
+func newKernelPair(t *testing.T, configure ...func(*Config)) (a, b *testNode, ka, kb *fakeKernel) {
 	t.Helper()
 	nodes := newTestNodes(t, "a", "b")
 	a, b, ka, kb = nodes["a"], nodes["b"], newFakeKernel(t), newFakeKernel(t)
 	a.cfg.BlockDevices, b.cfg.BlockDevices = ka.devicesOf(a), kb.devicesOf(b)
+	for _, change := range configure {
+		change(&a.cfg)
+		change(&b.cfg)
+	}
 	a.makeDisk('A')
 	b.makeDisk('B')
 	a.start()
@@ -315,7 +319,11 @@ func TestRemainsPrimaryAfterRestart(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			a, b, ka, kb := newKernelPair(t)
+			a, b, ka, kb := newKernelPair(t, func(c *Config) {
+				if !tc.force {
+					c.AliveWindow = time.Hour // b takes over from a primary that is silent for longer
+				}
+			})
 			ka.mount(0)
 			ka.mustWrite(0, "1")
 			if !tc.force {

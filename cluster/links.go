@@ -7,6 +7,8 @@ import (
 
 // links returns the links of the cluster. Broken ones have their last readable value, or are missing.
 func (n *Node) links() *symlinktree.Snapshot {
+	n.linksMu.Lock()
+	defer n.linksMu.Unlock()
 	s := n.tree.Snapshot()
 	dirs := []string{"", schema.AddressDir.Path, schema.OrdersDir.Path, schema.DefaultsDir.Path}
 	for _, d := range s.Dirs("") {

@@ -59,7 +59,8 @@ type Node struct {
 	slots      fullsync.Slots
 	linkAges   *elapsed.Links
 
-	filter local.Filter // for the links of the cluster
+	filter  local.Filter // for the links of the cluster
+	linksMu sync.Mutex   // gives filter the snapshots in order
 
 	mu      sync.Mutex
 	workers map[symlinktree.Resource]*worker

@@ -60,7 +60,7 @@ func TestHistory(t *testing.T) {
 	a, b := c.Nodes[0], c.Nodes[1]
 	const size = 16 * mib
 	a.CreateResource(a.RandomDisk("disk", size))
-	a.Adm("set-traffic-limit", "sync", "500")
+	a.Adm("set-traffic-limit", "sync", "100") // the sync outlasts many samples, some of which see no progress
 	b.Adm("join-resource", "r0", b.Disk("disk", size))
 	syncing := func(s trend.Sample) bool { return s.SyncLeft > 0 && s.Sync > 0 }
 	a.WaitFor("history shows the full sync", func() bool { return a.history().shows(b.Name, syncing) && b.history().shows(b.Name, syncing) })

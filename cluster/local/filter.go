@@ -28,6 +28,7 @@ type Filter struct {
 const maxBrokenListed = 4
 
 // Clean returns s without broken links in dirs. Later calls must name the same directories; new ones may be added.
+// They must not pass an older snapshot.
 func (v *Filter) Clean(s *symlinktree.Snapshot, dirs []string) *symlinktree.Snapshot {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -30,8 +30,9 @@ type Replica struct {
 	FS   vfs.FS
 	Log  *slog.Logger
 
-	filter Filter
-	wake   chan struct{}
+	filter  Filter
+	linksMu sync.Mutex // gives filter the snapshots in order: after a newer one, it would take new links for vanished
+	wake    chan struct{}
 
 	mu    sync.Mutex
 	chain *logfile.Chain
@@ -80,6 +81,8 @@ func (r *Replica) Engine() *device.Engine { _, e := r.Storage(); return e }
 
 // Links returns the tree as this node may use it: broken links of the resource have their last valid value.
 func (r *Replica) Links() *symlinktree.Snapshot {
+	r.linksMu.Lock()
+	defer r.linksMu.Unlock()
 	s := r.Tree.Snapshot()
 	dirs := []string{r.Res.Dir()}
 	for _, d := range s.Dirs(dirs[0]) {

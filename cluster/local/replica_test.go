@@ -2,11 +2,15 @@ package local
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 	"testing"
 
+	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
 
@@ -81,5 +85,33 @@ func TestMendVanished(t *testing.T) {
 	r.Mend(r.Links())
 	if got, _ := os.Readlink(file); got != position {
 		t.Errorf("%s is %q after Mend, want %q", path, got, position)
+	}
+}
+
+// Goroutines that read the links while new ones appear find none of them broken.
+func TestLinksWhileTheyAppear(t *testing.T) {
+	tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "a"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var log testutil.Log
+	r := (&Replica{Node: "a", Res: "r0", Tree: tree, Log: slog.New(slog.NewTextHandler(&log, nil))}).Init()
+	var readers sync.WaitGroup
+	var done atomic.Bool
+	for range 8 {
+		readers.Go(func() {
+			for !done.Load() {
+				r.Links()
+			}
+		})
+	}
+	for i := range 50 {
+		r.Put(fmt.Sprint("resource-r0/userspace/x", i), "1")
+		r.Links()
+	}
+	done.Store(true)
+	readers.Wait()
+	if text := log.String(); text != "" {
+		t.Errorf("the filter has complained:\n%.500s", text)
 	}
 }
