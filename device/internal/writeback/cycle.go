@@ -87,7 +87,7 @@ func (w *Writeback) RunCycle() (did, ok bool, due time.Duration) {
 }
 
 // writeLayer is one writeback cycle. The order of its steps guarantees P3, P4 and P6. journal: the error comes from
-// the Journal, the region marks, the samples or the hook. full: the disk had no space in the last cycle. Writer.Turn is held.
+// the Journal, the region marks, the samples or the hook. full: the disk had no space in the last cycle. The caller holds Writer.Turn.
 func (w *Writeback) writeLayer(l *extent.Layer, full bool) (journal bool, err error) {
 	applied, dirtyEnd := w.Position()
 	if err := w.cfg.Lineage.Save(applied.Log); err != nil {

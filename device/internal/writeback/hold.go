@@ -49,7 +49,7 @@ func (w *Writeback) startHold(exact func() (bool, error), ended func(error)) (*d
 }
 
 // checkHold reports whether writeback has to wait for a hold, and when to check again. It ends a hold for which clients
-// or a control operation have waited too long. Writer.Turn is held.
+// or a control operation have waited too long. The caller holds Writer.Turn.
 func (w *Writeback) checkHold() (held bool, due time.Duration) {
 	if !w.cfg.Writer.Held() {
 		return false, 0

@@ -61,7 +61,7 @@ type Writeback struct {
 	forced  atomic.Int32 // callers that wait until the disk has everything
 	hurried atomic.Bool  // the next cycle is wanted at once
 
-	// Guarded by Writer.Turn.
+	// used only by the holder of Writer.Turn.
 	announced    int64     // end of the dirty zone that was published, in the log of applied
 	waitingSince time.Time // since when clients or a control operation have been waiting for a hold; zero: none is
 

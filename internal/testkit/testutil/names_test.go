@@ -14,7 +14,7 @@ import (
 func TestNamesExist(t *testing.T) {
 	noName := func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) }
 	quoted := regexp.MustCompile("`([\\w/.-]+)(\\(\\))?`")
-	mutex := regexp.MustCompile(`(\w+)\s+(?:sync\.(?:RW)?Mutex|chanMutex)\b`)
+	mutex := regexp.MustCompile(`(\w+)\s+(?:sync\.(?:RW)?Mutex|chanMutex|wait\.Mutex)\b`)
 	lock := regexp.MustCompile(`[Gg]uarded by ([\w.]+)|([\w.]*[mM]u) is held`)
 	files := map[string]bool{}
 	words, mutexes := map[string]bool{}, map[string]bool{} // mutexes: DIRECTORY/NAME
