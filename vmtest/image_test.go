@@ -307,7 +307,8 @@ func (l *lab) addOwn() error {
 	ctx, cancel := context.WithTimeout(context.Background(), fetchLimit)
 	defer cancel()
 	bin := filepath.Join(tmp, "bin")
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-o", bin+"/", "mars/cmd/marsd", "mars/cmd/marsadm", "mars/vmtest/guest")
+	// Without symbols, so that the image fits into the memory of the smallest machine.
+	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", bin+"/", "mars/cmd/marsd", "mars/cmd/marsadm", "mars/vmtest/guest")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if err := os.MkdirAll(bin, 0o755); err != nil {
 		return err

@@ -88,7 +88,7 @@ func skipUnchanged(t testing.TB) {
 
 // notePassed keeps the digest after a success of the whole package in which machines were booted.
 func notePassed() error {
-	if flag.Lookup("test.run").Value.String() != "" || flag.Lookup("test.skip").Value.String() != "" || theLab.lab == nil {
+	if flag.Lookup("test.run").Value.String() != "" || flag.Lookup("test.skip").Value.String() != "" || theLab.lab == nil || theLab.err != nil {
 		return nil
 	}
 	now, err := checkedDigest()
