@@ -11,7 +11,7 @@ import (
 	"mars/symlinktree"
 )
 
-// damageLink returns the position of the damage in the own log, and how many bytes would be lost; zero if there is none.
+// damageLink returns the position of the damage in this node's log, and how many bytes would be lost; zero if there is none.
 func damageLink(d *plan.Damage) schema.Damage {
 	if d == nil || d.At.Log.IsZero() {
 		return schema.Damage{}

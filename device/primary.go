@@ -24,9 +24,9 @@ func (e *Engine) Recover(ctx context.Context, force bool) (end logfile.Position,
 	return e.RecoverKnown(ctx, nil, force)
 }
 
-// RecoverKnown is Recover for a caller that knows the lengths of the own logs. known has them in order, each with the
+// RecoverKnown is Recover for a caller that knows the lengths of this node's logs. known has them in order, each with the
 // length that was published or that a peer has. A log that is damaged or ends before that length is a DamageError.
-// Behind that length, everything unreadable in the last log is a torn tail of unsynced blocks. Logs that are not in
+// After that length, everything unreadable in the last log is a torn tail of unsynced blocks. Logs that are not in
 // known follow each other by number.
 func (e *Engine) RecoverKnown(ctx context.Context, known []logfile.Position, force bool) (end logfile.Position, torn int64, err error) {
 	e.ctl.Lock()

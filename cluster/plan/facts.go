@@ -69,7 +69,7 @@ type Facts struct {
 	Mode      Mode
 	Pausing   bool           // ModeIdle: replay is off, but the last records are still being written to the disk
 	Size      int64          // of the device, in bytes
-	Recovered bool           // the own log has been scanned since attach
+	Recovered bool           // this node has scanned its log since attach
 	Current   logfile.Name   // the log that the engine replays or writes
 	Ingested  int64          // end of the last record of Current that the engine has read
 	Dirty     bool           // the disk lacks records that were logged or replayed

@@ -165,14 +165,14 @@ func (f *Waiter) updateUnreplicatedSince() bool {
 	return true
 }
 
-// Answer answers requests whose data is durable in the own log: at once, or when enough members have
+// Answer answers requests whose data is durable in this node's log: at once, or when enough members have
 // received it.
 func (f *Waiter) Answer(done []func(error), err error) {
 	if err != nil || !f.on.Load() {
 		answer(done, err)
 		return
 	}
-	pos := f.idx.End() // maybe behind the data of the requests, never before it
+	pos := f.idx.End() // maybe after the data of the requests, never before it
 	f.mu.Lock()
 	switch {
 	case f.closed != nil:

@@ -11,7 +11,7 @@ import (
 // stands for a granule: DefaultGranule bytes by default, more on devices beyond 2 TiB, so that a bitmap takes at most 4
 // MiB. It is not safe for concurrent use.
 type DirtyBitmap struct {
-	size    int64 // of the device; a range behind it has no bits and counts as changed
+	size    int64 // of the device; a range beyond it has no bits and counts as changed
 	granule int64
 	bits    []byte
 }

@@ -65,7 +65,7 @@ type bypassWrites struct {
 	bitmap     *DirtyBitmap // nil: not known
 }
 
-// start begins a gap behind the log of number after.
+// start begins a gap that follows the log with the number after.
 func (d *bypassWrites) start(after int, size, granule int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -217,7 +217,7 @@ func (d *Disk) WritevAt(bufs [][]byte, off int64) (int, error) {
 	return d.writeResult(n, err, off, want)
 }
 
-// checkWrite refuses a write behind the end of the disk: it would grow a regular file, also one that has just been
+// checkWrite refuses a write beyond the end of the disk: it would grow a regular file, also one that has just been
 // truncated.
 func (d *Disk) checkWrite(off int64, n int) error {
 	if d.fd >= 0 && !d.block {

@@ -168,7 +168,7 @@ func (l *Log) open(ref *extent.Log, begin func(*logfile.Writer) error) error {
 	opt := logfile.WriterOptions{Now: l.cfg.Now, MaxRecord: l.cfg.MaxRecord, OnAppend: l.onAppend(ref), Begin: begin, Fill: l.cfg.LogFill}
 	opt.Lineage = func() []byte { return l.cfg.Lineage.Payload(ref.Name) }
 	if l.cfg.ZeroesAsWrites {
-		opt.Fill = logfile.Fill{} // the original reports zeroes behind the last record as damage
+		opt.Fill = logfile.Fill{} // the original reports zeroes after the last record as damage
 	}
 	w, err := l.chain.Create(ref.Name, opt)
 	if err == nil {

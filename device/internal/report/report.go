@@ -91,7 +91,7 @@ type EventKind int
 const (
 	EventDiskError   EventKind = iota // writeback or flush failed; it is being retried
 	EventDiskOK                       // the first success after EventDiskError
-	EventLogError                     // the own log failed; writes wait, or get EIO, until StartLogging
+	EventLogError                     // this node's log failed; writes wait, or get EIO, until StartLogging
 	EventReplayError                  // replay stopped at a torn or damaged record
 	EventCheckpoint                   // the replay position has moved
 	EventTornTail                     // recovery has cut a torn tail off the log

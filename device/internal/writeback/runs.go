@@ -161,7 +161,7 @@ func (w *Writeback) waitUnit(u unit) error {
 	return nil
 }
 
-// nextRun returns the run that starts at c and the place behind it.
+// nextRun returns the run that starts at c and the place after it.
 func nextRun(m *extent.Map, c extent.Cursor) (run, extent.Cursor) {
 	x := m.At(c)
 	r := run{at: c, n: 1, off: x.Off, len: x.Len, kind: x.Kind}
