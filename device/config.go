@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"time"
 
+	"mars/internal/snapshot"
+
 	"mars/device/internal/extent"
 	"mars/device/internal/report"
 	"mars/internal/defaults"
@@ -88,6 +90,7 @@ type EngineConfig struct {
 	Written   *RegionTracker    // regions written, for an incremental sync when logs are gone; nil: not recorded
 	Evidence  *Evidence         // digests that recognise the disk; nil: not collected
 	Lineage   *lineage.Tracker  // checks and records what each log continues; nil: neither is done
+	Snapshots *snapshot.Store   // keeps the old content of the disk for snapshots; nil: there are none
 	PageCache *pagecache.Budget // limits what writes to Disk leave in the page cache, and sizes the steps of writeback; nil: no limit
 	Now       func() time.Time  // wall clock, for the stamps of records
 	Log       *slog.Logger

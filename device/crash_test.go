@@ -47,8 +47,8 @@ func (h *history) prefix(image []byte) int {
 	return -1
 }
 
-// snapshot is what a power cut in the middle of a run leaves.
-type snapshot struct {
+// crashState is what a power cut in the middle of a run leaves.
+type crashState struct {
 	fs     *crashfs.FS
 	jour   *memJournal
 	safe   int64
@@ -59,7 +59,7 @@ type snapshot struct {
 const crashSize = 96 << 10
 
 // crashRun writes to a primary, and takes up to cuts snapshots of power cuts at random file operations.
-func crashRun(t testing.TB, seed uint64, m *mutant, cuts, ops int) ([]snapshot, *history, []byte) {
+func crashRun(t testing.TB, seed uint64, m *mutant, cuts, ops int) ([]crashState, *history, []byte) {
 	r := rand.New(rand.NewPCG(seed, 11))
 	base := make([]byte, crashSize)
 	fill(r, base)
@@ -75,7 +75,7 @@ func crashRun(t testing.TB, seed uint64, m *mutant, cuts, ops int) ([]snapshot, 
 		w.fs.SetMetadata(crashfs.Journaled)
 	}
 	w.primary()
-	var snaps []snapshot
+	var snaps []crashState
 	var mu sync.Mutex
 	cr := rand.New(rand.NewPCG(seed, 13))
 	chance := float64(cuts) / float64(ops*3)
@@ -86,7 +86,7 @@ func crashRun(t testing.TB, seed uint64, m *mutant, cuts, ops int) ([]snapshot, 
 			return
 		}
 		p := crashfs.Policies[cr.IntN(len(crashfs.Policies))]
-		s := snapshot{jour: w.jour.clone(), safe: h.safe.Load(), policy: fmt.Sprintf("%v before %v %s", p, c.Op.Kind, c.Op.Path)}
+		s := crashState{jour: w.jour.clone(), safe: h.safe.Load(), policy: fmt.Sprintf("%v before %v %s", p, c.Op.Kind, c.Op.Path)}
 		if s.known = (logfile.Position{Log: name(1, "a")}); h.known.Load() != nil {
 			s.known = *h.known.Load()
 		}
@@ -121,7 +121,7 @@ func crashRun(t testing.TB, seed uint64, m *mutant, cuts, ops int) ([]snapshot, 
 
 // checkRegions checks that after a power cut the RegionTracker can be read and covers every byte of the disk that has
 // changed.
-func checkRegions(s snapshot, base []byte) error {
+func checkRegions(s crashState, base []byte) error {
 	pos, _ := s.jour.get()
 	m := NewDirtyBitmap(crashSize, 512)
 	if err := disk.AddSince(ReadRegionTracker(s.fs, writtenPath, crashSize, pos.Log), disk.InLog, 1, m); err != nil {
@@ -141,7 +141,7 @@ func checkRegions(s snapshot, base []byte) error {
 
 // checkCrash restarts from a snapshot and checks the promises P2 (FLUSH), P3 (prefix on the primary) and P4 (prefix on
 // a secondary).
-func checkCrash(t testing.TB, s snapshot, h *history, base []byte, patience time.Duration) error {
+func checkCrash(t testing.TB, s crashState, h *history, base []byte, patience time.Duration) error {
 	if err := checkRegions(s, base); err != nil {
 		return err
 	}

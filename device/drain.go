@@ -34,15 +34,20 @@ type Hold = disk.Hold
 // detach, Close) have waited for the disk for HoldPatience, or when the log has had no space for that long. Then ended
 // is called with the reason, before the disk changes. It must not block or call the engine.
 func (e *Engine) Hold(ctx context.Context, ended func(error)) (*Hold, error) {
-	return e.wb.Hold(ctx, ended, func() error {
+	return e.wb.Hold(ctx, ended, e.hasPosition("hold the disk"))
+}
+
+// hasPosition returns a function that fails in the modes in which the disk cannot reach a log position.
+func (e *Engine) hasPosition(op string) func() error {
+	return func() error {
 		switch mode := e.getMode(); mode {
 		case Draining, Bypassing:
 			return ErrDirect
 		case Recovering, Closed:
-			return e.rep.StateErr("hold the disk", "engine is "+mode.String())
+			return e.rep.StateErr(op, "engine is "+mode.String())
 		}
 		return nil
-	})
+	}
 }
 
 // waitWrittenBack waits until the disk is exactly at the end of the index. With failFast it returns at the first error of

@@ -82,6 +82,11 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 	disk.LimitCache(cfg.Disk, cfg.PageCache)
 	// The engine keeps the values of ctx, but ends with Close only.
 	e.ctx, e.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	beforeOverwrite, err := e.attachSnapshots(logfile.Position{Log: from.Log, Offset: max(from.Offset, dirtyEnd)}, beforeOverwrite)
+	if err != nil {
+		e.cancel(err)
+		return nil, fmt.Errorf("open engine: resource %s: %w", cfg.Resource, err)
+	}
 	e.assemble(from, dirtyEnd, beforeOverwrite)
 	for _, loop := range []func(){e.writes.Run, e.replay.Run, e.wb.Run} {
 		e.wg.Go(loop)
@@ -176,5 +181,6 @@ func (e *Engine) stop() {
 	e.replay.Close()
 	e.writes.Close()
 	e.confirm.Close(report.ErrClosed)
+	e.detachSnapshots()
 	e.setMode(Closed)
 }

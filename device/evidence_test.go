@@ -32,7 +32,7 @@ func compareDisk(fsys vfs.FS, jour *memJournal) (Comparison, error) {
 
 // recognised checks that after a crash the disk matches its evidence, and that the evidence belongs to the position of
 // the disk.
-func recognised(s snapshot) error {
+func recognised(s crashState) error {
 	c, err := compareDisk(s.fs.KillState(), s.jour)
 	at, end := s.jour.get()
 	switch {

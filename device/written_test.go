@@ -193,7 +193,7 @@ func TestUnsyncedMarksAreSynced(t *testing.T) {
 		w = w.at(killed, jour)
 		r := rand.New(rand.NewPCG(seed, 13))
 		w.fs.OnOp(func(c *crashfs.Cut) {
-			if err := checkRegions(snapshot{fs: c.Crash(crashfs.Policies[r.IntN(len(crashfs.Policies))], r), jour: w.jour}, base); err != nil {
+			if err := checkRegions(crashState{fs: c.Crash(crashfs.Policies[r.IntN(len(crashfs.Policies))], r), jour: w.jour}, base); err != nil {
 				t.Errorf("killed before %v: %v", at, err)
 			}
 		})

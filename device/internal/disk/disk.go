@@ -51,6 +51,7 @@ type Disk struct {
 	noSyncRange bool        // nor sync_file_range; Open finds out
 	zeroing     zeroing
 	cache       cache
+	direct      directFile
 	pool        uint64 // device number of the pool of a thin volume, else 0
 
 	// flushMu is held for reading during sync_file_range, which may get the only report of a lost write.
@@ -302,6 +303,7 @@ func (d *Disk) fileRange(off, length int64, flags int) error {
 // Close closes the disk without a flush.
 func (d *Disk) Close() error {
 	d.cache.close()
+	d.direct.close()
 	if err := d.file.Close(); err != nil {
 		return fmt.Errorf("close disk %s: %w", d.path, err)
 	}

@@ -21,7 +21,7 @@ func (w *Writer) Hold(at logfile.Position, ended func(error)) (*Hold, error) {
 	switch {
 	case w.hold != nil:
 		return nil, errors.New("it is held already")
-	case w.fullSyncs.Load() > 0:
+	case w.Syncing():
 		return nil, errors.New("a full sync writes to it")
 	}
 	w.hold = &Hold{At: at, w: w, ended: ended}

@@ -16,6 +16,9 @@ func (w *Writer) BeginSync(first int64) error {
 	return errors.Join(w.cfg.Regions.invalidateForFullSync(), w.cfg.Evidence.dropFrom(first))
 }
 
+// Syncing reports whether a full sync runs.
+func (w *Writer) Syncing() bool { return w.fullSyncs.Load() > 0 }
+
 // EndSync is called when a full sync writes no more.
 func (w *Writer) EndSync() {
 	w.fullSyncs.Add(-1)

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"time"
 
+	"mars/logfile"
+
 	"mars/device/internal/disk"
 )
 
-// Hold waits until the disk is exactly at a log position that is not before the present end of the index, and keeps it
-// there; see device.Engine.Hold. It fails as soon as allowed returns an error.
-func (w *Writeback) Hold(ctx context.Context, ended func(error), allowed func() error) (*disk.Hold, error) {
+// AtExactPosition waits until the disk is exactly at a log position that is not before the present end of the index, and
+// calls f with Writer.Turn held. It fails as soon as allowed returns an error.
+func (w *Writeback) AtExactPosition(ctx context.Context, allowed func() error, f func(at logfile.Position) error) error {
 	defer w.Force()()
 	end := w.idx.End()
 	exact := func() (bool, error) {
@@ -21,31 +23,35 @@ func (w *Writeback) Hold(ctx context.Context, ended func(error), allowed func() 
 		at, dirtyEnd := w.Position()
 		return dirtyEnd == at.Offset && (at.Log.Seq > end.Log.Seq || at.Log == end.Log && at.Offset >= end.Offset), nil
 	}
+	try := func() (done bool, err error) {
+		w.cfg.Writer.Turn.Lock()
+		defer w.cfg.Writer.Turn.Unlock()
+		if ok, err := exact(); !ok || err != nil { // another cycle has begun and failed
+			return false, err
+		}
+		at, _ := w.Position()
+		return true, f(at)
+	}
 	for {
 		if err := w.rep.Await(ctx, exact); err != nil {
-			return nil, errors.Join(fmt.Errorf("resource %s: bring the disk to a log position: %w", w.rep.Resource, err), w.Err())
+			return errors.Join(fmt.Errorf("resource %s: bring the disk to a log position: %w", w.rep.Resource, err), w.Err())
 		}
-		h, err := w.startHold(exact, ended)
-		if h != nil || err != nil {
-			return h, err
+		if done, err := try(); done || err != nil {
+			return err
 		}
 	}
 }
 
-// startHold returns nil if the disk is not exact any more, because another cycle has begun and failed.
-func (w *Writeback) startHold(exact func() (bool, error), ended func(error)) (*disk.Hold, error) {
-	w.cfg.Writer.Turn.Lock()
-	defer w.cfg.Writer.Turn.Unlock()
-	if ok, err := exact(); !ok || err != nil {
-		return nil, err
-	}
-	at, _ := w.Position()
-	h, err := w.cfg.Writer.Hold(at, ended)
-	if err != nil {
-		return nil, w.rep.StateErr("hold the disk", err.Error())
-	}
-	w.waitingSince = time.Time{}
-	return h, nil
+// Hold keeps the disk at the position of AtExactPosition; see device.Engine.Hold.
+func (w *Writeback) Hold(ctx context.Context, ended func(error), allowed func() error) (h *disk.Hold, err error) {
+	err = w.AtExactPosition(ctx, allowed, func(at logfile.Position) (err error) {
+		if h, err = w.cfg.Writer.Hold(at, ended); err != nil {
+			return w.rep.StateErr("hold the disk", err.Error())
+		}
+		w.waitingSince = time.Time{}
+		return nil
+	})
+	return h, err
 }
 
 // checkHold reports whether writeback has to wait for a hold, and when to check again. It ends a hold for which clients

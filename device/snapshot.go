@@ -1,0 +1,85 @@
+package device
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+
+	"mars/device/internal/disk"
+	"mars/internal/snapshot"
+	"mars/logfile"
+)
+
+// TakeSnapshot takes a snapshot at a log position that covers everything acknowledged or replayed before the call. It
+// waits until writeback has reached such a position; clients and replay go on. The caller checks that the disk is
+// consistent. An error that wraps ErrState is temporary; in emergency mode it returns ErrDirect.
+func (e *Engine) TakeSnapshot(ctx context.Context, spec snapshot.Spec) (snap *snapshot.Snapshot, err error) {
+	if e.cfg.Snapshots == nil {
+		return nil, fmt.Errorf("take snapshot %s: %w: the engine of %s has no store", spec.Name, errors.ErrUnsupported, e.cfg.Resource)
+	}
+	const op = "take a snapshot"
+	err = e.wb.AtExactPosition(ctx, e.hasPosition(op), func(at logfile.Position) (err error) {
+		if e.diskWriter.Syncing() {
+			return e.rep.StateErr(op, "a full sync writes to the disk")
+		}
+		// A full sync, or a marsd that was killed, can have left writes in the page cache.
+		if err := errors.Join(disk.Truncated(e.disk), e.disk.Flush()); err != nil {
+			return err
+		}
+		snap, err = e.cfg.Snapshots.Take(spec, at, e.Size())
+		return err
+	})
+	return snap, err
+}
+
+// attachSnapshots connects the store of snapshots with the disk, whose dirty zone ends at end. It returns the hook that
+// keeps the snapshots and then calls next, which may be nil.
+func (e *Engine) attachSnapshots(end logfile.Position, next disk.Hook) (disk.Hook, error) {
+	store := e.cfg.Snapshots
+	if store == nil {
+		return next, nil
+	}
+	if err := store.Attach(disk.ForSnapshots(e.disk), end); err != nil {
+		return nil, err
+	}
+	e.cfg.Journal = snapshotJournal{e.cfg.Journal, store}
+	return func(why disk.Cause, ranges iter.Seq2[int64, int64]) (err error) {
+		switch why {
+		case disk.ByWriteback:
+			err = store.Save(e.ctx, ranges)
+		case disk.ByEmergency: // saving would make clients wait, and there is no space for it
+			err = store.EndAll(snapshot.ByEmergency, "emergency mode writes to the disk directly")
+		case disk.ByFullSync: // saving each chunk durably would make the sync many times slower
+			for off := range ranges {
+				err = errors.Join(err, store.EndBeyond(off, snapshot.ByFullSync, "a full sync has overwritten the disk"))
+			}
+		case disk.ByGrowth: // no snapshot reaches beyond the end of the device
+		}
+		if err != nil || next == nil {
+			return err
+		}
+		return next(why, ranges)
+	}, nil
+}
+
+// detachSnapshots returns when no snapshot reads the disk.
+func (e *Engine) detachSnapshots() {
+	if e.cfg.Snapshots != nil {
+		e.cfg.Snapshots.Detach()
+	}
+}
+
+// snapshotJournal lets the store of snapshots record each position of the disk before it is published.
+type snapshotJournal struct {
+	Journal
+	store *snapshot.Store
+}
+
+func (j snapshotJournal) Dirty(log logfile.Name, min, end int64) error {
+	return j.store.Move(logfile.Position{Log: log, Offset: end}, func() error { return j.Journal.Dirty(log, min, end) })
+}
+
+func (j snapshotJournal) Checkpoint(log logfile.Name, min, end int64) error {
+	return j.store.Move(logfile.Position{Log: log, Offset: end}, func() error { return j.Journal.Checkpoint(log, min, end) })
+}

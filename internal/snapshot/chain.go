@@ -1,0 +1,65 @@
+package snapshot
+
+import "iter"
+
+// chain is a list of files in which the first one that has a block counts.
+type chain []*blockFile
+
+// locate fills in the places that are still zero; see blockFile.locate.
+func (c chain) locate(first int64, places []place) error {
+	for _, f := range c {
+		if err := f.locate(first, places); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// span is a number of consecutive blocks.
+type span struct{ first, n int64 }
+
+// regionSpans divides the blocks that [off, end) touches at the borders of regions.
+func regionSpans(off, end int64) iter.Seq[span] {
+	return func(yield func(span) bool) {
+		for first, last := off/blockSize, roundUp(end)/blockSize; off < end && first < last; {
+			n := min(last-first, regionBlocks-first%regionBlocks)
+			if !yield(span{first, n}) {
+				return
+			}
+			first += n
+		}
+	}
+}
+
+// runs divides places into parts that one read can fill, and yields each with its index.
+func runs(places []place) iter.Seq2[int, []place] {
+	return func(yield func(int, []place) bool) {
+		for i := 0; i < len(places); {
+			n := 1
+			for i+n < len(places) && places[i+n].follows(places[i+n-1]) {
+				n++
+			}
+			if !yield(i, places[i:i+n]) {
+				return
+			}
+			i += n
+		}
+	}
+}
+
+// follows reports whether one read can get the block of p together with that of before.
+func (p place) follows(before place) bool {
+	if before.slot < slotFirst {
+		return p.slot == before.slot
+	}
+	return p.file == before.file && p.slot == before.slot+1
+}
+
+// readSaved fills p with a run of blocks that a file has.
+func readSaved(p []byte, first int64, run []place) error {
+	if run[0].slot == slotZero {
+		clear(p)
+		return nil
+	}
+	return run[0].file.readSlots(p, first, run)
+}

@@ -1,0 +1,17 @@
+// Package snapshot keeps the content of a disk as it was at log positions, while the disk is overwritten. A Store
+// belongs to one resource. The engine tells it what it is going to overwrite, and the Store saves the old data first.
+// DESIGN.md describes the mechanism.
+//
+// # Guarantees
+//
+//   - A snapshot is exact or gone (P19): a read returns the content at its position, or an error.
+//   - A snapshot that is not temporary survives a power cut as soon as Take has returned.
+//   - Each block is saved once, however many snapshots exist.
+//   - Memory does not grow with the disk or with what is written.
+//
+// # Non-guarantees
+//
+//   - Writes to a writable snapshot survive a crash only after Flush.
+//   - Writeback waits while old data is saved. For a large TRIM that takes as long as copying its range.
+//   - A program that changes the disk without moving the replay position is not detected.
+package snapshot

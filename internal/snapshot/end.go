@@ -1,0 +1,105 @@
+package snapshot
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+)
+
+// EndAll ends all snapshots. After it has returned nil, the disk may be changed without Save.
+func (s *Store) EndAll(why Cause, detail string) error {
+	s.change.Lock()
+	defer s.change.Unlock()
+	return s.end(s.live(), why, detail)
+}
+
+// EndBeyond is EndAll before a write from an offset on. It ends nothing if the device had not reached that size at any
+// snapshot.
+func (s *Store) EndBeyond(off int64, why Cause, detail string) error {
+	s.change.Lock()
+	defer s.change.Unlock()
+	if n := len(s.periods); n > 0 && off >= s.periods[n-1].Size {
+		return s.storeIfStale()
+	}
+	return s.end(s.live(), why, detail)
+}
+
+// MakeRoom ends snapshots, oldest first, as long as Config.Room objects to them. It does not wait for a running Save,
+// which makes room by itself.
+func (s *Store) MakeRoom() {
+	if len(s.all()) == 0 || !s.change.TryLock() {
+		return
+	}
+	defer s.change.Unlock()
+	checked := make(map[string]bool)
+	for _, p := range slices.Backward(s.periods) {
+		if !checked[p.Dir] {
+			checked[p.Dir] = true
+			_ = s.makeRoomFor(p, 0) // end has logged why
+		}
+	}
+}
+
+// makeRoomFor ends snapshots, oldest first, until a period may grow by so many bytes. It returns errPeriodEnded if the
+// period is gone by then. change is held.
+func (s *Store) makeRoomFor(p *period, bytes int64) error {
+	for slices.Contains(s.periods, p) {
+		short := s.cfg.Room(s.dir(p), bytes)
+		if short == nil {
+			return nil
+		}
+		_ = s.end(s.live()[:1], BySpace, short.Error()) // after an error the catalog is stale, and Save stores it again
+	}
+	return errPeriodEnded
+}
+
+// end ends snapshots durably. They stay on the list. change is held.
+func (s *Store) end(snaps []*Snapshot, why Cause, detail string) error {
+	if len(snaps) == 0 {
+		return s.storeIfStale()
+	}
+	return s.store(s.markEnded(snaps, why, detail)...)
+}
+
+// markEnded ends snapshots in memory, and returns the files that have no use any more. change is held.
+func (s *Store) markEnded(snaps []*Snapshot, why Cause, detail string) []*blockFile {
+	for _, snap := range snaps {
+		info := *snap.info.Load()
+		info.Ended, info.Detail = why, detail
+		snap.info.Store(&info)
+		s.cfg.Log.Warn("snapshot has ended", "snapshot", info.Name, "cause", string(why), "reason", detail)
+	}
+	return s.release(snaps)
+}
+
+// release makes snapshots unreadable, and returns the files that no snapshot needs any more. Nothing uses them after it
+// has returned. change is held.
+func (s *Store) release(snaps []*Snapshot) (unused []*blockFile) {
+	for _, snap := range snaps {
+		if snap.period != nil && snap.scratch != nil {
+			unused = append(unused, snap.scratch.close())
+		}
+	}
+	s.view.Lock()
+	defer s.view.Unlock()
+	for _, snap := range snaps {
+		snap.period = nil
+	}
+	live := s.live()
+	for len(s.periods) > 0 && (len(live) == 0 || s.periods[0] != live[0].period) {
+		unused, s.periods = append(unused, s.periods[0].file), s.periods[1:]
+	}
+	if len(s.periods) == 0 {
+		s.buf = nil
+	}
+	return slices.DeleteFunc(unused, func(f *blockFile) bool { return f == nil }) // Open may have failed
+}
+
+// removeFiles closes and removes files. The next Open removes those that stay.
+func (s *Store) removeFiles(files []*blockFile) {
+	for _, f := range files {
+		if err := errors.Join(f.file.Close(), s.cfg.FS.Remove(f.path)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			s.cfg.Log.Warn("cannot remove the file of a snapshot", "path", f.path, "error", err)
+		}
+	}
+}

@@ -1,0 +1,129 @@
+package snapshot
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"mars/internal/vfs"
+	"mars/logfile"
+)
+
+// Disk is the disk of a Store. Its methods are called concurrently.
+type Disk interface {
+	// ReadAt fills p or fails.
+	ReadAt(p []byte, off int64) error
+	// ReadDirect is ReadAt past the page cache, for a buffer of AlignedBuffer and an offset that is a multiple of 4096.
+	ReadDirect(p []byte, off int64) error
+	// Extent returns whether off is in a hole, and for how many bytes up to end that stays so.
+	Extent(off, end int64) (length int64, hole bool)
+	// Prefetch announces a read.
+	Prefetch(off, length int64)
+}
+
+// positions are the two ends of the dirty zone that the replay link can show after a crash.
+type positions struct{ published, next logfile.Position }
+
+// positionSum is the stored form of a position. Its length is fixed, so that the file is overwritten within one sector.
+func positionSum(p logfile.Position) []byte {
+	sum := sha256.Sum256([]byte(p.String()))
+	return sum[:]
+}
+
+func (p positions) encode() []byte { return append(positionSum(p.published), positionSum(p.next)...) }
+
+func (s *Store) positionPath() string { return filepath.Join(s.cfg.StateDir, positionName) }
+
+func (s *Store) createPositionFile() error {
+	if err := s.storeIfStale(); err != nil { // the new file would make a stale catalog valid
+		return err
+	}
+	return vfs.WriteFile(s.cfg.FS, s.positionPath(), s.position.encode(), true)
+}
+
+// writePosition overwrites the file in place, which needs no space.
+func (s *Store) writePosition() error {
+	f, err := s.cfg.FS.OpenFile(s.positionPath(), os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	if _, err = f.WriteAt(s.position.encode(), 0); err == nil {
+		err = f.Datasync()
+	}
+	return errors.Join(err, f.Close())
+}
+
+// Attach gives the Store its disk, whose dirty zone ends at end. If the Store has not followed the disk to there, all
+// snapshots end. After an error the disk must not be written.
+func (s *Store) Attach(d Disk, end logfile.Position) error {
+	s.change.Lock()
+	defer s.change.Unlock()
+	if s.closed {
+		return os.ErrClosed
+	}
+	s.position = positions{end, end}
+	var unknown []*Snapshot
+	detail := fmt.Sprintf("the disk is at %v, and has got there without saving old data", end)
+	if len(s.periods) > 0 {
+		stored, err := vfs.ReadFile(s.cfg.FS, s.positionPath(), 2*sha256.Size)
+		if err != nil {
+			detail = err.Error()
+		}
+		if !bytes.HasPrefix(stored, positionSum(end)) && !bytes.HasSuffix(stored, positionSum(end)) {
+			unknown = s.live()
+		}
+	}
+	if err := s.end(unknown, ByOtherDisk, detail); err != nil {
+		return err
+	}
+	if err := s.recordPosition(); err != nil { // a killed process may not have synced the file
+		return err
+	}
+	s.view.Lock()
+	defer s.view.Unlock()
+	s.disk = d
+	return nil
+}
+
+// Detach takes the disk from the Store. It returns when no read uses the disk.
+func (s *Store) Detach() {
+	s.change.Lock()
+	defer s.change.Unlock()
+	s.view.Lock()
+	defer s.view.Unlock()
+	s.disk = nil
+}
+
+// Move records that the dirty zone is going to end at end, and then calls publish, which makes that known.
+func (s *Store) Move(end logfile.Position, publish func() error) error {
+	s.change.Lock()
+	var err error
+	if end != s.position.next {
+		s.position.next = end
+		err = s.recordPosition()
+	}
+	s.change.Unlock()
+	if err == nil {
+		err = publish()
+	}
+	if err == nil {
+		s.change.Lock()
+		s.position.published = end
+		s.change.Unlock()
+	}
+	return err
+}
+
+// recordPosition stores the positions if there are snapshots, or else ends these. change is held.
+func (s *Store) recordPosition() error {
+	if len(s.periods) == 0 {
+		return nil
+	}
+	if err := s.writePosition(); err != nil {
+		return s.end(s.live(), causeOf(err), err.Error())
+	}
+	return nil
+}

@@ -1,0 +1,158 @@
+package snapshot
+
+import (
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"unsafe"
+)
+
+// Snapshot is the content of a device at one log position. It is safe for concurrent use. The errors of its reads and
+// writes wrap an errno.
+type Snapshot struct {
+	store   *Store
+	info    atomic.Pointer[Info]
+	own     *blockFile // of its period; for its size only
+	scratch *scratch   // nil: read-only
+
+	// Changed under Store.change and Store.view.
+	period   *period // nil: it has ended or was deleted
+	released int64   // see Release
+}
+
+// Info describes the snapshot.
+func (snap *Snapshot) Info() Info {
+	info := *snap.info.Load()
+	if info.Ended == "" && snap.own != nil {
+		if info.Bytes = snap.own.bytes(); snap.scratch != nil {
+			info.Bytes += snap.scratch.file.bytes()
+		}
+	}
+	return info
+}
+
+// Size is the size of the device at the snapshot, in bytes.
+func (snap *Snapshot) Size() int64 { return snap.info.Load().Size }
+
+// Older returns the snapshots that were taken before this one and have not ended, oldest first.
+func (snap *Snapshot) Older() []*Snapshot {
+	all := snap.store.all()
+	older := slices.Clone(all[:max(slices.Index(all, snap), 0)])
+	return slices.DeleteFunc(older, func(o *Snapshot) bool { return o.info.Load().Ended != "" })
+}
+
+// Release says that nothing before an offset is read any more, also after a restart. Old data that no snapshot needs is
+// not saved.
+func (snap *Snapshot) Release(before int64) {
+	s := snap.store
+	s.change.Lock()
+	defer s.change.Unlock()
+	if before -= before % blockSize; snap.period == nil || before <= snap.released {
+		return
+	}
+	s.view.Lock()
+	snap.released = before
+	s.view.Unlock()
+	_ = s.store() // after an error the catalog is stale, and Save stores it again
+}
+
+// AlignedBuffer returns a buffer of n bytes for ReadDirect.
+func AlignedBuffer(n int) []byte {
+	b := make([]byte, roundUp(int64(n))+blockSize)
+	skip := -int(uintptr(unsafe.Pointer(&b[0]))) & (blockSize - 1)
+	return b[skip : skip+n]
+}
+
+// ReadAt fills p from off.
+func (snap *Snapshot) ReadAt(p []byte, off int64) error { return snap.lockAndRead(p, off, Disk.ReadAt) }
+
+// ReadDirect is ReadAt that reads the disk past the page cache. p comes from AlignedBuffer, and off is a multiple of 4096.
+// An error of the disk wraps ErrUnreadable.
+func (snap *Snapshot) ReadDirect(p []byte, off int64) error {
+	return snap.lockAndRead(p, off, Disk.ReadDirect)
+}
+
+// diskReader is a method of Disk that reads.
+type diskReader func(d Disk, p []byte, off int64) error
+
+func (snap *Snapshot) lockAndRead(p []byte, off int64, read diskReader) error {
+	if snap.scratch != nil {
+		snap.scratch.mu.RLock()
+		defer snap.scratch.mu.RUnlock()
+	}
+	return snap.read(p, off, read)
+}
+
+// check returns why a range cannot be used. Store.view is held.
+func (snap *Snapshot) check(off, length int64) error {
+	info := snap.info.Load()
+	switch {
+	case snap.period == nil || snap.scratch != nil && snap.scratch.closed:
+		return fmt.Errorf("snapshot %s: %w", info.Name, ErrEnded)
+	case snap.store.disk == nil:
+		return fmt.Errorf("snapshot %s: %w", info.Name, ErrDetached)
+	case off < snap.released || length < 0 || length > info.Size-off:
+		return fmt.Errorf("%w: snapshot %s has the range %d..%d, not %d+%d", syscall.EINVAL, info.Name, snap.released, info.Size, off, length)
+	}
+	return nil
+}
+
+// locate returns the places of blocks of one region, in buf. Store.view and scratch.mu are held.
+func (snap *Snapshot) locate(periods chain, blocks span, buf *[regionBlocks]place) ([]place, error) {
+	places := buf[:blocks.n]
+	clear(places)
+	if snap.scratch != nil {
+		if err := snap.scratch.locate(blocks.first, places); err != nil {
+			return nil, err
+		}
+	}
+	return places, periods.locate(blocks.first, places)
+}
+
+// read fills p from off. scratch.mu is held.
+func (snap *Snapshot) read(p []byte, off int64, read diskReader) error {
+	s := snap.store
+	s.view.RLock()
+	defer s.view.RUnlock()
+	if err := snap.check(off, int64(len(p))); err != nil {
+		return err
+	}
+	whole, start := p, off-off%blockSize
+	if start != off || len(p)%blockSize != 0 {
+		whole = AlignedBuffer(int(roundUp(off+int64(len(p))) - start))
+		defer func() { copy(p, whole[off-start:]) }()
+	}
+	periods := s.chainFrom(snap.period)
+	fromDisk := func(p []byte, off int64) error { return read(s.disk, p, off) }
+	var buf [regionBlocks]place
+	for blocks := range regionSpans(start, start+int64(len(whole))) {
+		places, err := snap.locate(periods, blocks, &buf)
+		if err != nil {
+			return err
+		}
+		for i, run := range runs(places) {
+			first := blocks.first + int64(i)
+			part := whole[first*blockSize-start:][:len(run)*blockSize]
+			if run[0].file == nil {
+				err = readDisk(fromDisk, part, first*blockSize, snap.period.Size)
+			} else {
+				err = readSaved(part, first, run)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// readDisk fills p with whole blocks of a device of size bytes. What lies beyond its end reads as zeroes.
+func readDisk(read func(p []byte, off int64) error, p []byte, off, size int64) error {
+	n := min(int64(len(p)), size-off)
+	clear(p[n:])
+	if err := read(p[:n], off); err != nil {
+		return fmt.Errorf("%w: %v", ErrUnreadable, err)
+	}
+	return nil
+}

@@ -1,0 +1,254 @@
+package snapshot
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"mars/internal/vfs"
+	"mars/logfile"
+)
+
+// Config has the parts and settings of a Store.
+type Config struct {
+	FS       vfs.FS
+	StateDir string // has the catalog; nothing is created before the first snapshot
+	// DataDir gets the files of new snapshots; "": StateDir. No other Store may use it. It is created if its parent
+	// exists.
+	DataDir string
+	// Room returns why snapshots must not take so many more bytes in dir, nil if they may. With 0 bytes it says whether
+	// they may stay. A nil Room allows everything.
+	Room    func(dir string, bytes int64) error
+	Changed func() // called when a snapshot was taken, has ended or was deleted; must not block; may be nil
+	Now     func() time.Time
+	Log     *slog.Logger
+}
+
+// Store has the snapshots of one resource on one node. It is safe for concurrent use. Locks are taken in the order
+// change, scratch.mu, view.
+type Store struct {
+	cfg  Config
+	list atomic.Pointer[[]*Snapshot] // oldest first; replaced under change, so that List never waits for I/O
+
+	change   sync.Mutex // held by everything that writes periods or the catalog; guards the fields below
+	lastID   uint64
+	stale    bool // the catalog may name snapshots that have ended
+	position positions
+	buf      []byte // of batches
+	merging  bool
+	closed   bool
+	merges   sync.WaitGroup
+
+	// view is held for reading from a lookup to the end of its read. It is held for writing, together with change, to
+	// write map entries and to change the fields below.
+	view    sync.RWMutex
+	periods []*period // oldest first
+	disk    Disk      // nil: detached
+}
+
+// period holds the old content of the blocks that were first overwritten between one snapshot and the next.
+type period struct {
+	ID   uint64 `json:"id"`
+	Dir  string `json:"dir,omitempty"` // "": Config.StateDir
+	Size int64  `json:"size"`          // of the device at its start
+
+	file       *blockFile
+	mergedInto *period // has its blocks before the offset merged
+	merged     int64
+}
+
+// Open returns the Store with the snapshots that its catalog names. Snapshots with a missing or damaged file have
+// ended. Temporary ones are deleted. Snapshots can be read after Attach.
+func Open(cfg Config) *Store {
+	cfg.Log = cmp.Or(cfg.Log, slog.Default())
+	if cfg.Now == nil {
+		cfg.Now = time.Now
+	}
+	if cfg.Room == nil {
+		cfg.Room = func(string, int64) error { return nil }
+	}
+	if cfg.Changed == nil {
+		cfg.Changed = func() {}
+	}
+	s := &Store{cfg: cfg}
+	s.list.Store(new([]*Snapshot))
+	s.change.Lock()
+	defer s.change.Unlock()
+	if err := s.load(); err != nil {
+		cfg.Log.Error("cannot open the snapshots", "error", err)
+	}
+	return s
+}
+
+// Close flushes writable snapshots and closes all files.
+func (s *Store) Close() error {
+	s.change.Lock()
+	s.closed = true
+	s.change.Unlock()
+	s.merges.Wait()
+	s.Detach()
+	var errs []error
+	for _, snap := range s.all() {
+		if snap.scratch != nil && snap.Info().Ended == "" {
+			errs = append(errs, snap.Flush())
+		}
+	}
+	s.change.Lock()
+	defer s.change.Unlock()
+	for _, f := range s.release(s.live()) {
+		errs = append(errs, f.file.Close())
+	}
+	return errors.Join(errs...)
+}
+
+func (s *Store) all() []*Snapshot { return *s.list.Load() }
+
+// live returns the snapshots that have not ended, oldest first. change or view is held.
+func (s *Store) live() []*Snapshot {
+	return slices.DeleteFunc(slices.Clone(s.all()), func(snap *Snapshot) bool { return snap.period == nil })
+}
+
+// chainFrom returns the files of p and of all newer periods. change or view is held.
+func (s *Store) chainFrom(p *period) (c chain) {
+	for _, q := range s.periods {
+		if q.ID >= p.ID {
+			c = append(c, q.file)
+		}
+	}
+	return c
+}
+
+// List describes all snapshots, oldest first.
+func (s *Store) List() (list []Info) {
+	for _, snap := range s.all() {
+		list = append(list, snap.Info())
+	}
+	return list
+}
+
+// Get returns a snapshot, which may have ended; nil if none has the name.
+func (s *Store) Get(name string) *Snapshot {
+	for _, snap := range s.all() {
+		if snap.info.Load().Name == name {
+			return snap
+		}
+	}
+	return nil
+}
+
+// Take makes the present content of the disk a snapshot. Only the engine calls it: the disk is flushed and equals the
+// log up to at, and nothing writes to it during the call.
+func (s *Store) Take(spec Spec, at logfile.Position, size int64) (*Snapshot, error) {
+	s.change.Lock()
+	defer s.change.Unlock()
+	snap, err := s.take(spec, at, size)
+	if err != nil {
+		return nil, fmt.Errorf("take snapshot %s: %w", spec.Name, err)
+	}
+	s.cfg.Log.Info("snapshot taken", "snapshot", spec.Name, "position", at.String())
+	return snap, nil
+}
+
+func (s *Store) take(spec Spec, at logfile.Position, size int64) (*Snapshot, error) {
+	switch {
+	case s.disk == nil || s.closed:
+		return nil, ErrDetached
+	case s.Get(spec.Name) != nil:
+		return nil, ErrExists
+	case len(s.all()) >= MaxSnapshots:
+		return nil, ErrLimit
+	}
+	// An ID is never used again, also after the catalog was removed: a file that was left must not fit a later catalog.
+	s.lastID = max(s.lastID+1, uint64(s.cfg.Now().Unix()))
+	p := &period{ID: s.lastID, Dir: s.cfg.DataDir, Size: size}
+	if p.Dir == s.cfg.StateDir {
+		p.Dir = ""
+	}
+	snap := &Snapshot{store: s, period: p}
+	snap.info.Store(&Info{Spec: spec, At: at, Time: s.cfg.Now(), Size: size})
+	if err := s.createFiles(snap); err != nil {
+		return nil, err
+	}
+	snap.own = p.file
+	s.view.Lock()
+	s.periods = append(slices.Clone(s.periods), p)
+	s.view.Unlock()
+	list := append(slices.Clone(s.all()), snap)
+	s.list.Store(&list)
+	err := s.store()
+	if snap.period == nil { // the catalog could not be written
+		return nil, errors.Join(errors.New(snap.Info().Detail), err, s.remove(snap))
+	}
+	return snap, nil
+}
+
+// createFiles creates the files of a new snapshot and records the position of the disk, durably.
+func (s *Store) createFiles(snap *Snapshot) (err error) {
+	p, dir := snap.period, s.dir(snap.period)
+	for _, d := range []string{s.cfg.StateDir, dir} {
+		if err := s.cfg.FS.Mkdir(d, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+		if err := s.cfg.FS.SyncDir(filepath.Dir(d)); err != nil {
+			return err
+		}
+	}
+	if err := s.cfg.Room(dir, batchBuffer); err != nil {
+		return fmt.Errorf("%w: %w", syscall.ENOSPC, err)
+	}
+	if len(s.periods) == 0 {
+		if err := s.createPositionFile(); err != nil {
+			return err
+		}
+	}
+	var files []*blockFile
+	defer func() {
+		if err != nil {
+			s.removeFiles(files)
+		}
+	}()
+	if p.file, err = createBlockFile(s.cfg.FS, s.path(p, oldSuffix), p.ID, p.Size, false); err != nil {
+		return err
+	}
+	files = append(files, p.file)
+	if snap.Info().Writable {
+		f, err := createBlockFile(s.cfg.FS, s.path(p, newSuffix), p.ID, p.Size, true)
+		if err != nil {
+			return err
+		}
+		files, snap.scratch = append(files, f), newScratch(f)
+	}
+	return s.cfg.FS.SyncDir(dir)
+}
+
+// Delete deletes a snapshot. Its readers get errors from then on. Space that older snapshots do not need is freed, in
+// the background if there are any. A name that does not exist is no error.
+func (s *Store) Delete(name string) error {
+	s.change.Lock()
+	defer s.change.Unlock()
+	snap := s.Get(name)
+	if snap == nil {
+		return nil
+	}
+	s.cfg.Log.Info("snapshot deleted", "snapshot", name)
+	return s.remove(snap)
+}
+
+// remove takes snapshots off the list. change is held.
+func (s *Store) remove(snaps ...*Snapshot) error {
+	if s.closed {
+		return fs.ErrClosed
+	}
+	unused := s.release(snaps)
+	list := slices.DeleteFunc(slices.Clone(s.all()), func(snap *Snapshot) bool { return slices.Contains(snaps, snap) })
+	s.list.Store(&list)
+	return s.store(unused...)
+}
