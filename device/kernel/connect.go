@@ -147,10 +147,7 @@ func (d *Device) connect(index int, size int64) error {
 	}
 	defer free()
 	s := d.setup(index, fds)
-	s.Size, s.BlockSize, s.ServerFlags = size, block, TransmissionFlags
-	if d.spec.NoTrim {
-		s.ServerFlags &^= nbdproto.TransTrim
-	}
+	s.Size, s.BlockSize, s.ServerFlags = size, block, d.spec.serverFlags()
 	got, err := d.k.cfg.Netlink.Connect(s)
 	if index >= 0 && errors.Is(err, unix.EBUSY) {
 		s.Index = -1 // the index now belongs to another program, or its old device is still open
@@ -173,6 +170,17 @@ func (d *Device) connect(index int, size int64) error {
 		d.log.Debug("event of the block device", keyErr, err)
 	}
 	return err
+}
+
+// serverFlags returns the transmission flags of the device.
+func (s *Spec) serverFlags() uint16 {
+	switch {
+	case s.ReadOnly:
+		return TransmissionFlags&^(nbdproto.TransTrim|nbdproto.TransWriteZeroes) | nbdproto.TransReadOnly
+	case s.NoTrim:
+		return TransmissionFlags &^ nbdproto.TransTrim
+	}
+	return TransmissionFlags
 }
 
 func (d *Device) setup(index int, fds []int) *Setup {

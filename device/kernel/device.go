@@ -20,8 +20,8 @@ type Conn interface {
 
 // Spec describes a device to be made.
 type Spec struct {
-	Resource string
-	Size     int64 // bytes
+	Resource string // name of the device: that of a resource, or RESOURCE@SNAPSHOT
+	Size     int64  // bytes
 	// BlockSize is the logical block size in bytes. 0: it was never stored, so the content of the device decides (Head,
 	// and the function BlockSize). An empty device gets the block size of Disk.
 	BlockSize int64
@@ -31,6 +31,8 @@ type Spec struct {
 	Socket string // unix socket of the export; for Fuse
 	Index  int    // index of the device that an earlier marsd has left; < 0: none
 	NoTrim bool   // TRIM is not offered to the kernel
+	// ReadOnly makes the kernel refuse writes to a new device.
+	ReadOnly bool
 	// Serve serves one end of a socket pair whose other end belongs to the kernel. It does not block. received is what
 	// another process has already read from the connection.
 	Serve func(nc net.Conn, received []byte) (Conn, error)

@@ -43,6 +43,7 @@ type fakeDevice struct {
 	backend string
 	size    int64
 	block   int64
+	flags   uint16
 	conns   []net.Conn // nil: dead
 }
 
@@ -101,7 +102,7 @@ func (k *fakeKernel) Connect(s *Setup) (int, error) {
 	if k.devices[index] != nil {
 		return -1, fmt.Errorf("connect: %w", unix.EBUSY)
 	}
-	d := &fakeDevice{backend: s.Backend, size: s.Size, block: s.BlockSize}
+	d := &fakeDevice{backend: s.Backend, size: s.Size, block: s.BlockSize, flags: s.ServerFlags}
 	for _, fd := range s.Sockets {
 		d.conns = append(d.conns, k.take(fd))
 	}

@@ -349,7 +349,7 @@ func (d *FuseDevice) make(ctx context.Context) (ended chan struct{}, err error) 
 		return nil, err
 	}
 	d.spec.BlockSize = block // a device that is made again keeps its block size
-	loop, err := d.f.makeLoop(d.f.exportFile(r), block)
+	loop, err := d.f.makeLoop(d.f.exportFile(r), block, d.spec.ReadOnly)
 	if err != nil {
 		return nil, err
 	}
@@ -437,8 +437,12 @@ func (l *limitedBuffer) String() string {
 
 // makeLoop makes a loop device of a file. It uses direct I/O, because the kernel's cache of the file would miss what
 // other clients of the export write. The kernel also makes devices for partitions.
-func (f *Fuse) makeLoop(file string, blockSize int64) (string, error) {
-	backing, err := os.OpenFile(file, os.O_RDWR, 0)
+func (f *Fuse) makeLoop(file string, blockSize int64, readOnly bool) (string, error) {
+	mode, flags := os.O_RDWR, uint32(unix.LO_FLAGS_DIRECT_IO|unix.LO_FLAGS_PARTSCAN)
+	if readOnly {
+		mode, flags = os.O_RDONLY, flags|unix.LO_FLAGS_READ_ONLY
+	}
+	backing, err := os.OpenFile(file, mode, 0)
 	if err != nil {
 		return "", err
 	}
@@ -449,7 +453,7 @@ func (f *Fuse) makeLoop(file string, blockSize int64) (string, error) {
 	}
 	defer ctl.Close()
 	cfg := unix.LoopConfig{Fd: uint32(backing.Fd()), Size: uint32(blockSize)}
-	cfg.Info.Flags = unix.LO_FLAGS_DIRECT_IO | unix.LO_FLAGS_PARTSCAN
+	cfg.Info.Flags = flags
 	copy(cfg.Info.File_name[:len(cfg.Info.File_name)-1], file)
 	for range 100 { // another program can take the free device first
 		n, err := unix.IoctlRetInt(int(ctl.Fd()), unix.LOOP_CTL_GET_FREE)

@@ -341,7 +341,7 @@ func (k *Kernel) linksTo(resource string, index int) bool {
 
 func deviceName(index int) string { return fmt.Sprintf("nbd%d", index) }
 
-// TransmissionFlags are the NBD transmission flags of every device. With FLUSH and FUA the kernel can order writes.
+// TransmissionFlags are the NBD transmission flags of a writable device. With FLUSH and FUA the kernel can order writes.
 // TRIM and WRITE_ZEROES save it from sending zeroes.
 const TransmissionFlags = nbdproto.TransHasFlags | nbdproto.TransFlush | nbdproto.TransFUA |
 	nbdproto.TransTrim | nbdproto.TransWriteZeroes | nbdproto.TransCanMultiConn

@@ -127,7 +127,7 @@ func TestRealUsers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	loop, err := fuse.makeLoop(image, 4096)
+	loop, err := fuse.makeLoop(image, 4096, false)
 	if err != nil {
 		testutil.Skip(t, "no loop devices here: "+err.Error())
 	}
@@ -248,7 +248,7 @@ func testReuse(t *testing.T, test func(fuse *Fuse, loop string, reuse func() boo
 		if err != nil {
 			t.Fatal(err)
 		}
-		loop, err := fuse.makeLoop(image, 4096)
+		loop, err := fuse.makeLoop(image, 4096, false)
 		if err != nil {
 			testutil.Skip(t, "no loop devices here: "+err.Error())
 		}

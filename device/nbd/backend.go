@@ -42,6 +42,8 @@ type Export struct {
 	Backend     Backend
 	ReadOnly    bool
 	NoTrim      bool // TRIM is not offered to clients. If one sends it anyway, it is executed
+	// NoDefault: on an address that serves all exports, only clients that name this export get it.
+	NoDefault bool
 	// MinBlock is the smallest request that the backend accepts, in bytes, a power of two. Clients are told. Default 1.
 	MinBlock uint32
 }

@@ -132,7 +132,11 @@ const maxInlineRead = 256 << 10
 
 // read executes a read, or leaves it to a worker.
 func (c *conn) read(r command) {
-	if r.cmd != nbdproto.CmdRead {
+	switch r.cmd {
+	case nbdproto.CmdBlockStatus:
+		c.delegate(r, c.statusRoom())
+		return
+	case nbdproto.CmdCache:
 		c.delegate(r, replyRoom)
 		return
 	}

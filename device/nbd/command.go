@@ -96,7 +96,7 @@ func (l limits) check(r command) *refusal {
 		}
 	case nbdproto.CmdBlockStatus:
 		if !l.blockStatus {
-			return &refusal{nbdproto.EINVAL, "BLOCK_STATUS needs the meta context " + nbdproto.ContextAllocation + ", which was not negotiated"}
+			return &refusal{nbdproto.EINVAL, "BLOCK_STATUS needs a meta context such as " + nbdproto.ContextAllocation + ", and none was negotiated"}
 		}
 		if r.length == 0 {
 			return &refusal{nbdproto.EINVAL, "BLOCK_STATUS of 0 bytes"}

@@ -45,7 +45,7 @@ type conn struct {
 
 	exp            *export
 	structured     bool
-	blockStatus    bool         // base:allocation is negotiated
+	contexts       contexts
 	flushFailed    bool         // the client was resumed with handover.FlushFailed
 	out            *outbox      // set under stopMu
 	receivingLarge atomic.Bool  // receiveLarge waits for the client
@@ -89,7 +89,7 @@ func (c *conn) run() {
 	c.nc.SetDeadline(time.Now().Add(c.srv.cfg.HandshakeTimeout))
 	ses, err := negotiate(c.nc, c, c.listener)
 	if ses.exp != nil {
-		c.exp, c.structured, c.blockStatus = ses.exp, ses.structured, ses.blockStatus
+		c.exp, c.structured, c.contexts = ses.exp, ses.structured, ses.contexts
 		defer func() {
 			c.nc.Close() // OpenCount falls only after the socket is closed
 			c.srv.detach(c, c.exp)
@@ -304,7 +304,7 @@ func (c *conn) receive(room int) error {
 func (c *conn) limits() limits {
 	e := c.exp
 	return limits{
-		size: e.Backend.Size(), trans: e.trans, structured: c.structured, blockStatus: c.blockStatus,
+		size: e.Backend.Size(), trans: e.trans, structured: c.structured, blockStatus: c.contexts.count() > 0,
 		slowZeroes: e.sparse != nil && !e.sparse.FastZeroes(),
 	}
 }

@@ -8,9 +8,10 @@ import (
 // export is an Export with its connections.
 type export struct {
 	Export
-	dev    *request.Device
-	sparse SparseBackend // nil if the backend is none
-	trans  uint16        // transmission flags without DF
+	dev     *request.Device
+	sparse  SparseBackend         // nil if the backend is none
+	bitmaps request.BitmapBackend // nil if the backend is none
+	trans   uint16                // transmission flags without DF
 	// readers has at most MaxInFlight requests of each connection. A connection waits for them before it closes.
 	readers request.Workers[readJob]
 
@@ -48,10 +49,12 @@ func newExport(e Export, cfg Config) *export {
 			trans |= nbdproto.TransFastZero
 		}
 	}
+	bitmaps, _ := e.Backend.(request.BitmapBackend)
 	return &export{
 		Export:  e,
 		dev:     dev,
 		sparse:  sparse,
+		bitmaps: bitmaps,
 		trans:   trans,
 		conns:   make(map[*conn]struct{}),
 		changed: make(chan struct{}),

@@ -23,11 +23,8 @@ type Handed struct {
 	State    string // depends on Kind
 }
 
-// Words in the State of a client.
-const (
-	stateStructured  = "structured"
-	stateBlockStatus = nbdproto.ContextAllocation
-)
+// stateStructured is a word in the State of a client. The names of its meta contexts are words, too.
+const stateStructured = "structured"
 
 // errFlushFailed answers the first FLUSH of a client with handover.FlushFailed.
 var errFlushFailed = errors.New("the disk has lost writes during a reload")
@@ -106,8 +103,8 @@ func (c *conn) state() string {
 	if c.structured {
 		words = append(words, stateStructured)
 	}
-	if c.blockStatus {
-		words = append(words, stateBlockStatus)
+	for _, name := range c.contexts.all {
+		words = append(words, name)
 	}
 	if c.batch.queue.FailNextSync != nil {
 		words = append(words, handover.FlushFailed)
@@ -136,12 +133,12 @@ func (s *Server) resume(l *listener, h Handed) error {
 		switch word {
 		case stateStructured:
 			ses.structured = true
-		case stateBlockStatus:
-			ses.blockStatus = true
 		case handover.FlushFailed:
 			flushFailed = true
 		default:
-			return fmt.Errorf("resume a client of %q: it has negotiated %q, which this version does not support", *l.only, word)
+			if !ses.contexts.add(word) {
+				return fmt.Errorf("resume a client of %q: it has negotiated %q, which this version does not support", *l.only, word)
+			}
 		}
 	}
 	nc, err := net.FileConn(h.Socket)
@@ -149,7 +146,7 @@ func (s *Server) resume(l *listener, h Handed) error {
 		return fmt.Errorf("resume a client of %q: %w", *l.only, err)
 	}
 	return s.serveNegotiated(nc, l, func(c *conn) {
-		c.structured, c.blockStatus, c.flushFailed, c.received = ses.structured, ses.blockStatus, flushFailed, h.Received
+		c.structured, c.contexts, c.flushFailed, c.received = ses.structured, ses.contexts, flushFailed, h.Received
 		c.exp.dev.Adopt(&c.user)
 	})
 }

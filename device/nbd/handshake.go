@@ -36,10 +36,10 @@ type directory interface {
 
 // session is the result of a handshake.
 type session struct {
-	exp         *export // the client counts as connected to it
-	structured  bool
-	blockStatus bool      // base:allocation is negotiated for exp
-	tls         *tls.Conn // nil without TLS
+	exp        *export // the client counts as connected to it
+	structured bool
+	contexts   contexts  // negotiated for exp
+	tls        *tls.Conn // nil without TLS
 }
 
 // handshake is the server's side of the fixed newstyle negotiation.
@@ -50,10 +50,11 @@ type handshake struct {
 	secure       *tls.Conn
 	noZeroes     bool
 	structured   bool
-	statusExport *export // the export for which the client has chosen base:allocation
-	in           []byte  // option data, at most maxOption
-	out          []byte  // replies to one option, sent in one write
-	refused      error   // why the last export that the client asked for was refused
+	contexts     contexts // chosen by SET_META_CONTEXT
+	statusExport *export  // the export for which they were chosen
+	in           []byte   // option data, at most maxOption
+	out          []byte   // replies to one option, sent in one write
+	refused      error    // why the last export that the client asked for was refused
 }
 
 // negotiate runs the handshake until the client has chosen an export. If session.exp is not nil, also with an error,
@@ -88,7 +89,10 @@ func negotiate(rw net.Conn, dir directory, l *listener) (session, error) {
 			err = h.refused // the client disconnected because of the refusal
 		}
 		if exp != nil || err != nil {
-			return session{exp: exp, structured: h.structured, blockStatus: exp != nil && exp == h.statusExport, tls: h.secure}, err
+			if exp != h.statusExport {
+				h.contexts = contexts{}
+			}
+			return session{exp: exp, structured: h.structured, contexts: h.contexts, tls: h.secure}, err
 		}
 	}
 }

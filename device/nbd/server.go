@@ -210,6 +210,8 @@ func (s *Server) choose(only *string, name string, found func(*export)) (*export
 	defer s.mu.Unlock()
 	e, err := s.lookup(only, name)
 	switch {
+	case err == nil && byDefault && e.NoDefault:
+		return nil, fmt.Errorf("%w by the empty name: %q cannot be the default export", ErrUnknownExport, name)
 	case err == nil:
 		found(e)
 	case byDefault && errors.Is(err, ErrUnknownExport):
@@ -232,11 +234,16 @@ func (s *Server) defaultExport() (string, error) {
 	}
 	defer s.mu.Unlock()
 	if s.firstExport == "" {
-		if len(s.exports) != 1 {
-			return "", fmt.Errorf("there are %d exports", len(s.exports))
+		var names []string
+		for name, e := range s.exports {
+			if !e.NoDefault {
+				names = append(names, name)
+			}
 		}
-		for s.firstExport = range s.exports {
+		if len(names) != 1 {
+			return "", fmt.Errorf("there are %d exports", len(names))
 		}
+		s.firstExport = names[0]
 	}
 	return s.firstExport, nil
 }

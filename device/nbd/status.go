@@ -2,7 +2,6 @@ package nbd
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -10,122 +9,61 @@ import (
 	"mars/internal/nbdproto"
 )
 
-// allocationID is the ID of the meta context base:allocation in replies.
-const allocationID = 1
-
-// parseMeta decodes the data of LIST_META_CONTEXT and SET_META_CONTEXT: the name of an export, and queries.
-func parseMeta(data []byte) (name string, queries []string, err error) {
-	text := func() (string, error) {
-		if len(data) < 4 {
-			return "", fmt.Errorf("length of a string is cut off: %d bytes left", len(data))
-		}
-		n := binary.BigEndian.Uint32(data)
-		data = data[4:]
-		if n > nbdproto.MaxName || int(n) > len(data) {
-			return "", fmt.Errorf("string of %d bytes in %d bytes of option data, the limit is %d", n, len(data), nbdproto.MaxName)
-		}
-		s := string(data[:n])
-		data = data[n:]
-		return s, nil
-	}
-	if name, err = text(); err != nil {
-		return "", nil, err
-	}
-	if len(data) < 4 {
-		return "", nil, fmt.Errorf("number of queries is cut off: %d bytes left", len(data))
-	}
-	count := binary.BigEndian.Uint32(data)
-	data = data[4:]
-	for range count { // text fails at the end of the data, so a wrong count ends here
-		q, err := text()
-		if err != nil {
-			return "", nil, err
-		}
-		queries = append(queries, q)
-	}
-	if len(data) > 0 {
-		return "", nil, fmt.Errorf("%d bytes behind the last of %d queries", len(data), count)
-	}
-	return name, queries, nil
-}
-
-// metaContext handles LIST_META_CONTEXT and SET_META_CONTEXT.
-func (h *handshake) metaContext(id uint32, data []byte) {
-	set := id == nbdproto.OptSetMetaContext
-	if set {
-		h.statusExport = nil // SET replaces the earlier choice, even if it fails
-	}
-	if !h.structured {
-		h.refuse(id, nbdproto.RepErrInvalid, "meta contexts need structured replies: send STRUCTURED_REPLY first")
-		return
-	}
-	name, queries, err := parseMeta(data)
-	if err != nil {
-		h.refuse(id, nbdproto.RepErrInvalid, err.Error())
-		return
-	}
-	exp, err := h.dir.find(name)
-	if err != nil {
-		code := nbdproto.RepErrUnknown
-		if errors.Is(err, ErrServerClosed) {
-			code = nbdproto.RepErrShutdown
-		}
-		h.refuse(id, code, err.Error())
-		return
-	}
-	wanted := !set && len(queries) == 0 // LIST without queries lists all contexts
-	for _, q := range queries {
-		namespace, leaf, _ := strings.Cut(q, ":")
-		wanted = wanted || q == nbdproto.ContextAllocation || !set && namespace == "base" && leaf == "" && q != namespace
-	}
-	if wanted && exp.sparse != nil {
-		var b []byte
-		if set {
-			h.statusExport = exp
-			b = binary.BigEndian.AppendUint32(b, allocationID)
-		} else {
-			b = binary.BigEndian.AppendUint32(b, 0)
-		}
-		h.reply(id, nbdproto.RepMeta, append(b, nbdproto.ContextAllocation...))
-	}
-	h.reply(id, nbdproto.RepAck, nil)
-}
-
 const (
-	// maxStatus is the maximum of extents in one reply, so that it fits into replyRoom. The client sends another
+	// maxStatus is the maximum of extents in one chunk, so that it fits into replyRoom. The client sends another
 	// request for the rest.
 	maxStatus = (replyRoom - nbdproto.ChunkHeaderSize - nbdproto.ContextIDSize) / nbdproto.DescriptorSize
-	// maxLookups is the maximum of calls of the backend for one reply.
+	// maxLookups is the maximum of calls of the backend for one chunk.
 	maxLookups = 8
 )
 
-// serveStatus runs in a worker.
+// statusRoom returns the largest size of a reply to a block status, in bytes. It has one chunk for each context.
+func (c *conn) statusRoom() int64 { return int64(c.contexts.count()) * replyRoom }
+
+// serveStatus runs in a worker. If one context fails, the whole request fails.
 func (c *conn) serveStatus(r command, ticket request.Ticket) {
-	limit := maxStatus
-	if r.flags&nbdproto.CmdFlagReqOne != 0 {
-		limit = 1
-	}
-	b := getBuffer(replyRoom)
-	list, err := c.extents(r, limit)
-	if err != nil {
-		putError(b, c.structured, r.handle, Errno(err), errorText(err.Error()))
-	} else {
-		putStatus(b, r.handle, list)
+	room, left := c.statusRoom(), c.contexts.count()
+	b := getBuffer(int(room))
+	for id, name := range c.contexts.all {
+		list, err := c.exp.extents(name, r)
+		if err != nil {
+			b.n = 0
+			putError(b, c.structured, r.handle, Errno(err), errorText(err.Error()))
+			break
+		}
+		left--
+		putStatus(b, r.handle, id, list, left == 0)
 	}
 	ticket.Done()
-	c.out.post(b, 1, replyRoom)
+	c.out.post(b, 1, room)
 }
 
-// extents returns the state of a range, with neighbours of the same state joined.
-func (c *conn) extents(r command, limit int) ([]Extent, error) {
+// lookUp asks the backend for the extents of a meta context.
+func (e *export) lookUp(context string, dst []Extent, off, end int64, limit int) ([]Extent, error) {
+	switch bitmap, dirty := strings.CutPrefix(context, nbdproto.ContextDirtyBitmap); {
+	case dirty && e.bitmaps != nil:
+		return e.bitmaps.DirtyExtents(bitmap, dst, off, end, limit)
+	case !dirty && e.sparse != nil:
+		return e.sparse.Extents(dst, off, end, limit)
+	}
+	return nil, fmt.Errorf("export %s has no meta context %s", e.Name, context) // another process has negotiated it
+}
+
+// extents returns the state of a range in a meta context, with neighbours of the same state joined.
+func (e *export) extents(context string, r command) ([]Extent, error) {
+	limit, ask := maxStatus, maxStatus
+	if r.flags&nbdproto.CmdFlagReqOne != 0 {
+		limit, ask = 1, 2 // the second extent usually shows where the first one ends
+	}
 	off, end := int64(r.off), int64(r.off)+int64(r.length)
 	var list, part []Extent
 	for range maxLookups {
 		var err error
-		part, err = c.exp.sparse.Extents(part[:0], off, end, maxStatus)
+		part, err = e.lookUp(context, part[:0], off, end, ask)
 		if err != nil {
 			return nil, err
 		}
+		ask = maxStatus
 		for _, x := range part {
 			if x.Len <= 0 || x.Len > end-off {
 				return nil, fmt.Errorf("block status at %d: the device answers with an extent of %d bytes of %d", off, x.Len, end-off)
@@ -150,17 +88,21 @@ func (c *conn) extents(r command, limit int) ([]Extent, error) {
 	return list, nil
 }
 
-// putStatus writes the reply to a block status to b. The lengths fit into 32 bits, because their sum is at most the
-// length of the request.
-func putStatus(b *buffer, handle uint64, list []Extent) {
+// putStatus writes one chunk of the reply to a block status to b. The lengths fit into 32 bits, because their sum is at
+// most the length of the request.
+func putStatus(b *buffer, handle uint64, contextID uint32, list []Extent, last bool) {
+	var flags uint16
+	if last {
+		flags = nbdproto.ChunkDone
+	}
 	n := nbdproto.ContextIDSize + len(list)*nbdproto.DescriptorSize
 	p := b.take(nbdproto.ChunkHeaderSize + n)
 	nbdproto.PutChunkHeader(p, nbdproto.ChunkHeader{
-		Magic: nbdproto.MagicStructuredReply, Flags: nbdproto.ChunkDone, Type: nbdproto.ChunkBlockStatus,
+		Magic: nbdproto.MagicStructuredReply, Flags: flags, Type: nbdproto.ChunkBlockStatus,
 		Handle: handle, Length: uint32(n),
 	})
 	p = p[nbdproto.ChunkHeaderSize:]
-	binary.BigEndian.PutUint32(p, allocationID)
+	binary.BigEndian.PutUint32(p, contextID)
 	p = p[nbdproto.ContextIDSize:]
 	for _, x := range list {
 		binary.BigEndian.PutUint32(p, uint32(x.Len))

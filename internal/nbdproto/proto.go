@@ -130,6 +130,9 @@ const (
 	StateZero = 1 << 1
 )
 
+// ContextDirtyBitmap is the start of the names of qemu's meta contexts for changed ranges. The name of a bitmap follows.
+const ContextDirtyBitmap = "qemu:dirty-bitmap:"
+
 // Sizes on the wire, and limits.
 const (
 	GreetingSize     = 18 // protocol.NegotiationNewstyleHeader

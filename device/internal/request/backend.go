@@ -90,3 +90,17 @@ type SparseBackend interface {
 	// Prefetch loads a range into the cache, as far as that is useful. It may block.
 	Prefetch(off, length int64) error
 }
+
+// StateDirty marks a part that has changed, in the extents of a BitmapBackend.
+const StateDirty State = 1 << 0
+
+// BitmapBackend is a Backend that knows which parts have changed since earlier moments. Each moment has a dirty bitmap.
+type BitmapBackend interface {
+	Backend
+	// Bitmaps returns the names of the dirty bitmaps. A name has no white space. It can disappear, but never stands for
+	// another moment. Bitmaps does not wait for a disk.
+	Bitmaps() []string
+	// DirtyExtents is SparseBackend.Extents for a dirty bitmap: parts that may have changed have StateDirty. It fails if
+	// the bitmap has disappeared.
+	DirtyExtents(bitmap string, dst []Extent, off, end int64, limit int) ([]Extent, error)
+}
