@@ -44,6 +44,7 @@ type state struct {
 	acks      int64
 	told      replayPos
 	published logfile.Position
+	taken     int64 // snapshots that TakeSnapshot has returned
 }
 
 func (s *state) String() string {
@@ -69,6 +70,7 @@ func (r *run) cut(parked []*parkedOp) {
 	tick, acks := r.j.Tick(), r.acks.Load()
 	give := func(s state) {
 		s.cut, s.op, s.tick, s.acks, s.told, s.published = r.cuts, next, tick, acks, told, published
+		s.taken = r.taken.Load()
 		s.hash = persisted(s.fs)
 		r.keep(&s)
 	}
@@ -211,6 +213,9 @@ func (c *checker) checkPrefix(s *state) error {
 		return err
 	}
 	defer n.kill(fsys)
+	if err := c.checkSnapshots(s, n); err != nil {
+		return err
+	}
 	found, _ := n.promises()
 	if before(found.pos, s.told.pos) {
 		return fmt.Errorf("the position went back from %v to %v", s.told.pos, found.pos)
@@ -231,10 +236,12 @@ func (c *checker) checkPrefix(s *state) error {
 	if err := c.matches(s, n, "the disk", disk, told.pos, false); err != nil {
 		return err
 	}
-	if !c.w.secondary {
-		return nil
+	if c.w.secondary {
+		if err := c.catchUp(fsys, n); err != nil {
+			return err
+		}
 	}
-	return c.catchUp(fsys, n)
+	return c.checkSnapshots(s, n)
 }
 
 // catchUp lets a secondary fetch and replay the rest of the logs.
@@ -351,7 +358,7 @@ func (c *checker) checkPrimary(s *state) (image []byte, err error) {
 	if err := n.e.Submit([]nbd.Op{extra}); err != nil {
 		return nil, err
 	}
-	if err := n.close(); err != nil {
+	if err := errors.Join(n.e.StopLogging(context.Background()), c.checkSnapshots(s, n), n.close()); err != nil {
 		return nil, err
 	}
 	disk, err := fsys.ReadFile(diskPath)

@@ -13,6 +13,9 @@
 // during recovery. Points count once for the same bytes, names, link texts, stamps, answers and mode. "make test-all" fails
 // with fewer than 20,000; MARS_SWEEP=100000 or MARS_SWEEP=1h visits more.
 //
+// Each workload also runs with snapshots. In each state, before and after recovery, they must have the log up to their
+// positions.
+//
 // A finding prints the command that visits just that point:
 //
 //	MARS_SEED=... MARS_POINT=WORKLOAD/MODE/METADATA:CUT/POLICY/VARIANT go test -run TestSweep ./device/sweep

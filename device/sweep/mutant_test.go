@@ -20,9 +20,10 @@ import (
 
 // mutant is a file layer with one deliberate fault, for negative controls. It acts like a node that breaks a rule.
 type mutant struct {
-	name     string
-	workload string
-	mode     device.Durability
+	name      string
+	workload  string
+	mode      device.Durability
+	snapshots bool
 
 	datasync func(m *mutant, f *mutantFile) error
 	syncDir  func(m *mutant, fs *crashfs.FS, dir string) error
@@ -188,6 +189,7 @@ func mutants() []*mutant {
 			recover: func(e *device.Engine, _ []logfile.Position) (logfile.Position, int64, error) {
 				return e.RecoverKnown(context.Background(), nil, false)
 			}},
+		{name: "old data of snapshots is not durable", workload: "mixed", snapshots: true, datasync: skipOldData},
 		{name: "recovery is forced", workload: "mixed",
 			recover: func(e *device.Engine, known []logfile.Position) (logfile.Position, int64, error) {
 				return e.RecoverKnown(context.Background(), known, true)
@@ -208,6 +210,9 @@ func TestMutants(t *testing.T) {
 			for round := range uint64(20) {
 				for _, meta := range []crashfs.Metadata{crashfs.Unordered, crashfs.Journaled} {
 					r := newRun(seed+round, workloadNamed(m.workload), m.mode, meta)
+					if m.snapshots {
+						r = newSnapshotRun(seed+round, r.w, meta)
+					}
 					r.mutant, m.run = m, r
 					found := ""
 					r.every = 3

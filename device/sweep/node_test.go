@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"mars/internal/snapshot"
 	"strings"
 	"sync"
 	"testing"
@@ -30,11 +31,12 @@ const (
 
 // node is what marsd has of one resource: tree, logs, disk and engine.
 type node struct {
-	fs    vfs.FS
-	tree  *symlinktree.Tree
-	chain *logfile.Chain
-	disk  *device.Disk
-	e     *device.Engine
+	fs        vfs.FS
+	tree      *symlinktree.Tree
+	chain     *logfile.Chain
+	disk      *device.Disk
+	e         *device.Engine
+	snapshots *snapshot.Store
 
 	// turn is a lock for writing links. synctest does not recognise that a goroutine waits for the tree's own mutex.
 	turn chan struct{}
@@ -96,8 +98,10 @@ func open(fs vfs.FS, tune func(*device.EngineConfig)) (*node, error) {
 	if n.chain, err = logfile.OpenChain(fs, resDir); err != nil {
 		return nil, err
 	}
+	n.snapshots = snapshot.Open(snapshot.Config{FS: fs, StateDir: resDir + "/local-" + host, Log: slog.New(slog.DiscardHandler)})
 	cfg := device.EngineConfig{
-		Resource: string(res), Host: host, Disk: n.disk, Chain: n.chain, Size: n.disk.Size(), Journal: n,
+		Snapshots: n.snapshots,
+		Resource:  string(res), Host: host, Disk: n.disk, Chain: n.chain, Size: n.disk.Size(), Journal: n,
 		Now: func() time.Time { return n.tree.Clock().Now().Time() }, Log: slog.New(slog.DiscardHandler),
 		Written:      device.OpenRegionTracker(fs, resDir+"/local-"+host+"/written", n.disk.Size(), 4096, logfile.Position{Log: n.told.pos.Log, Offset: n.told.end}, nil),
 		Lineage:      lineage.Open(lineage.Store{FS: fs, Path: resDir + "/local-" + host + "/lineage"}, n.chain, n.told.pos.Log, n.told.end > 0),
@@ -130,7 +134,7 @@ func (n *node) kill(fs *crashfs.FS) {
 
 // close stops the node cleanly.
 func (n *node) close() error {
-	return errors.Join(n.e.Close(), n.chain.Close(), n.disk.Close())
+	return errors.Join(n.e.Close(), n.snapshots.Close(), n.chain.Close(), n.disk.Close())
 }
 
 // Dirty and Checkpoint write the replay link, like the journal of package cluster.

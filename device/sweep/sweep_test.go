@@ -119,7 +119,8 @@ func workloadNamed(name string) *workload {
 	panic("no workload " + name)
 }
 
-// runs returns all combinations of workload, durability mode and metadata mode for one round.
+// runs returns all combinations of workload, durability mode and metadata mode for one round, and each workload with
+// snapshots.
 func runs(seed uint64) (list []*run) {
 	for _, meta := range []crashfs.Metadata{crashfs.Unordered, crashfs.Journaled} {
 		for _, mode := range []device.Durability{device.DurabilityFlush, device.DurabilityAlways, device.DurabilityNone} {
@@ -128,6 +129,9 @@ func runs(seed uint64) (list []*run) {
 					list = append(list, newRun(seed, w, mode, meta))
 				}
 			}
+		}
+		for _, w := range workloads {
+			list = append(list, newSnapshotRun(seed, w, meta))
 		}
 	}
 	return list
@@ -173,6 +177,9 @@ func TestSweep(t *testing.T) {
 			for _, r := range runs(seed + round) {
 				if points < promised {
 					r.every = uint64(max(1, roundPoints/points)) // cut the power at one of so many operations
+					if r.snapshots {
+						r.every *= 5 // these runs have more operations
+					}
 				}
 				t.Run(r.String(), func(t *testing.T) {
 					t.Parallel()

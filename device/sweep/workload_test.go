@@ -81,6 +81,10 @@ type run struct {
 	mode device.Durability
 	meta crashfs.Metadata
 
+	snapshots bool         // snapshots are taken
+	wanted    int          // number of those that have been drawn
+	taken     atomic.Int64 // and of those that TakeSnapshot has returned
+
 	rng  *rand.Rand
 	fs   *crashfs.FS
 	s    *sched
@@ -111,6 +115,9 @@ type pausedAt struct {
 }
 
 func (r *run) String() string {
+	if r.snapshots {
+		return fmt.Sprintf("%s/snapshots/%s", r.w.name, metaNames[r.meta])
+	}
 	return fmt.Sprintf("%s/%v/%s", r.w.name, r.mode, metaNames[r.meta])
 }
 
@@ -324,11 +331,12 @@ func (r *run) drawPrimary() (todo []func() bool) {
 	return append(todo, r.drawBoth()...)
 }
 
-// drawBoth draws tasks that a primary and a secondary have: writeback and the deletion of old logs.
+// drawBoth draws tasks that a primary and a secondary have: writeback, snapshots and the deletion of old logs.
 func (r *run) drawBoth() (todo []func() bool) {
 	if r.chance(r.w.push) {
 		todo = append(todo, r.thread("writeback", nil, func() error { return r.n.e.WriteBack(r.ctx) }))
 	}
+	todo = append(todo, r.drawSnapshot()...)
 	if r.chance(30) {
 		todo = append(todo, func() bool {
 			seq := r.n.unneeded()
