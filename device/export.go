@@ -8,14 +8,17 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
 
 	"mars/device/internal/request"
+	"mars/device/internal/snapdev"
 	"mars/device/kernel"
 	"mars/device/nbd"
 	"mars/internal/handover"
+	"mars/internal/snapshot"
 )
 
 // ExportConfig are the parts and settings of an Export.
@@ -23,6 +26,8 @@ type ExportConfig struct {
 	Engine   *Engine
 	Resource string // name of the export, and of the socket
 	Dir      string // of the socket; made with mode 0700 if it is missing
+	// Snapshot, if set, is served in place of the device of Engine, which may then be nil. Resource is RESOURCE@NAME.
+	Snapshot *snapshot.Snapshot
 	// Server, if set, is shared with other exports and outlives this one: it can serve
 	// all of them on one TCP address. Otherwise the export has a server of its own,
 	// made from Config.
@@ -34,7 +39,8 @@ type ExportConfig struct {
 }
 
 // Export serves an Engine to NBD clients, on the unix socket DIR/RESOURCE.sock, under the name of the resource and as
-// the default export. It exists only while the engine takes writes.
+// the default export. It exists only while the engine takes writes. An Export of a snapshot exists on any member, and is
+// the default export only of its own socket.
 type Export struct {
 	name      string
 	path      string
@@ -48,17 +54,18 @@ type Export struct {
 
 // OpenExport starts to serve. It replaces a socket that no process listens on, and fails with ErrInUse if one does.
 func OpenExport(cfg ExportConfig) (*Export, error) {
-	if cfg.Engine == nil || cfg.Resource == "" || cfg.Resource != filepath.Base(cfg.Resource) || cfg.Resource[0] == '.' {
-		return nil, fmt.Errorf("export %q: %w: an engine and a plain resource name are needed", cfg.Resource, syscall.EINVAL)
+	served, err := cfg.served()
+	if err != nil {
+		return nil, fmt.Errorf("export %q: %w", cfg.Resource, err)
 	}
 	x := &Export{
 		name:     cfg.Resource,
 		path:     SocketPath(cfg.Dir, cfg.Resource),
-		requests: request.NewDevice(cfg.Engine.Backend()),
+		requests: request.NewDevice(served.Backend),
 		server:   cfg.Server,
 	}
 	if len(x.path) > maxSocketPath {
-		return nil, fmt.Errorf("export %s: socket path %s has %d bytes, the kernel allows %d; use a shorter --nbd-dir", x.name, x.path, len(x.path), maxSocketPath)
+		return nil, fmt.Errorf("export %s: socket path %s has %d bytes, the kernel allows %d; use a shorter --nbd-dir or name", x.name, x.path, len(x.path), maxSocketPath)
 	}
 	s, err := openSocket(x.path, cfg.Listener)
 	if err != nil {
@@ -71,8 +78,8 @@ func OpenExport(cfg ExportConfig) (*Export, error) {
 		}
 		x.server, x.ownServer = nbd.NewServer(cfg.Config), true
 	}
-	err = x.server.Add(nbd.Export{Name: x.name, Description: "MARS resource " + x.name, Backend: x.requests.Shared(), MinBlock: cfg.Engine.minBlock(), NoTrim: !cfg.Engine.CanTrim()})
-	if err != nil {
+	served.Backend = x.requests.Shared()
+	if err := x.server.Add(served); err != nil {
 		s.l.Close()
 		return nil, fmt.Errorf("export %s: %w", x.name, err)
 	}
@@ -80,6 +87,28 @@ func OpenExport(cfg ExportConfig) (*Export, error) {
 		x.serve(s)
 	}
 	return x, nil
+}
+
+// served returns what clients get.
+func (cfg *ExportConfig) served() (nbd.Export, error) {
+	name := cfg.Resource
+	if cfg.Engine == nil && cfg.Snapshot == nil || name == "" || name != filepath.Base(name) || name[0] == '.' {
+		return nbd.Export{}, fmt.Errorf("%w: an engine and a plain resource name are needed", syscall.EINVAL)
+	}
+	e := nbd.Export{Name: name}
+	if cfg.Engine != nil {
+		e.MinBlock = cfg.Engine.minBlock()
+	}
+	if cfg.Snapshot == nil {
+		e.Description, e.Backend, e.NoTrim = "MARS resource "+name, cfg.Engine.Backend(), !cfg.Engine.CanTrim()
+		return e, nil
+	}
+	if !strings.Contains(name, "@") { // clients must not take a snapshot for a resource
+		return nbd.Export{}, fmt.Errorf("%w: the export of a snapshot needs a name RESOURCE@NAME", syscall.EINVAL)
+	}
+	b := snapdev.New(cfg.Snapshot)
+	e.Description, e.Backend, e.ReadOnly, e.NoDefault = "MARS snapshot "+name, b, !b.Writable(), true
+	return e, nil
 }
 
 // serve accepts clients on s.
