@@ -99,6 +99,11 @@ type EngineConfig struct {
 	// difference between Now and its stamp.
 	RecordAge func(at logfile.Position, stamp time.Time) time.Duration
 
+	// AtMark is called when the disk is exactly at a mark of the log (Engine.Mark). It returns the snapshot to take there,
+	// or false for none. It must not block or call the engine. It is not called inside a dirty zone or during a full sync,
+	// and can be called twice for a mark after a crash. nil: marks are ignored.
+	AtMark func(token string) (snapshot.Spec, bool)
+
 	Throttle       Throttle // zero: none
 	Durability     Durability
 	MaxRecord      int           // payload bytes of one record; default logfile.MaxPayload

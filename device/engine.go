@@ -82,7 +82,7 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 	disk.LimitCache(cfg.Disk, cfg.PageCache)
 	// The engine keeps the values of ctx, but ends with Close only.
 	e.ctx, e.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	beforeOverwrite, err := e.attachSnapshots(logfile.Position{Log: from.Log, Offset: max(from.Offset, dirtyEnd)}, beforeOverwrite)
+	beforeOverwrite, err := attachSnapshots(e, logfile.Position{Log: from.Log, Offset: max(from.Offset, dirtyEnd)}, beforeOverwrite)
 	if err != nil {
 		e.cancel(err)
 		return nil, fmt.Errorf("open engine: resource %s: %w", cfg.Resource, err)
@@ -181,6 +181,6 @@ func (e *Engine) stop() {
 	e.replay.Close()
 	e.writes.Close()
 	e.confirm.Close(report.ErrClosed)
-	e.detachSnapshots()
+	detachSnapshots(e)
 	e.setMode(Closed)
 }

@@ -35,7 +35,7 @@ func (e *Engine) TakeSnapshot(ctx context.Context, spec snapshot.Spec) (snap *sn
 
 // attachSnapshots connects the store of snapshots with the disk, whose dirty zone ends at end. It returns the hook that
 // keeps the snapshots and then calls next, which may be nil.
-func (e *Engine) attachSnapshots(end logfile.Position, next disk.Hook) (disk.Hook, error) {
+func attachSnapshots(e *Engine, end logfile.Position, next disk.Hook) (disk.Hook, error) {
 	store := e.cfg.Snapshots
 	if store == nil {
 		return next, nil
@@ -64,7 +64,7 @@ func (e *Engine) attachSnapshots(end logfile.Position, next disk.Hook) (disk.Hoo
 }
 
 // detachSnapshots returns when no snapshot reads the disk.
-func (e *Engine) detachSnapshots() {
+func detachSnapshots(e *Engine) {
 	if e.cfg.Snapshots != nil {
 		e.cfg.Snapshots.Detach()
 	}

@@ -327,7 +327,7 @@ func checkPrefix(t testing.TB, n *Node, disk string) {
 			if err != nil {
 				t.Fatalf("%s of %s: %v", l.Name, n.Name, err)
 			}
-			if rec.Code == logfile.CodeLineage {
+			if rec.Code == logfile.CodeLineage || rec.Code == logfile.CodeMark {
 				continue
 			}
 			data := rec.Data

@@ -76,6 +76,7 @@ type DumpRecord struct {
 	Compression string `json:"compression"`
 	Verdict     string `json:"verdict"`           // sealed, ok, unchecked
 	Lineage     string `json:"lineage,omitempty"` // the text of a record with CodeLineage
+	Mark        string `json:"mark,omitempty"`    // the text of a record with CodeMark
 }
 
 // DumpDefect is a line of Dump with json for a place that cannot be read.
@@ -177,19 +178,22 @@ func (d *dumper) record(rec *Record) error {
 	if n, err := rec.Length(); err == nil && n > 0 {
 		length = n
 	}
-	lineage := ""
-	if rec.Code == CodeLineage {
+	var lineage, mark string
+	switch rec.Code {
+	case CodeLineage:
 		lineage, length = string(bytes.TrimSpace(rec.Data)), 0
+	case CodeMark:
+		mark, length = string(bytes.TrimSpace(rec.Data)), 0
 	}
 	stamp := fmt.Sprintf("%d.%09d", rec.Stamp.Unix(), rec.Stamp.Nanosecond())
 	if d.json {
 		return d.encode(DumpRecord{
 			Offset: rec.Offset, Seq: rec.Seq, Stamp: stamp, Pos: rec.Pos, Len: length, Stored: rec.Stored, Total: rec.Total,
-			Code: rec.Code.String(), Digest: rec.Digest.String(), Compression: rec.Compression.String(), Verdict: verdict, Lineage: lineage,
+			Code: rec.Code.String(), Digest: rec.Digest.String(), Compression: rec.Compression.String(), Verdict: verdict, Lineage: lineage, Mark: mark,
 		})
 	}
-	if lineage != "" {
-		fmt.Fprintf(d.out, "# lineage: %+q\n", lineage) // the next line returns an error of the writer
+	if text := lineage + mark; text != "" {
+		fmt.Fprintf(d.out, "# %v: %+q\n", rec.Code, text) // the next line returns an error of the writer
 	}
 	_, err := fmt.Fprintf(d.out, "%d %d %s %d %d %v %v %v %s\n", rec.Offset, rec.Seq, stamp, rec.Pos, length,
 		rec.Code, rec.Digest, rec.Compression, verdict)

@@ -39,7 +39,8 @@ type Placed struct {
 	// DataOffset is the file offset of the payload; -1 for the compressed zeros of
 	// ZeroEntries, which need not be read.
 	DataOffset int64
-	End        int64 // log position behind the record
+	End        int64  // log position behind the record
+	Mark       string // the payload of CodeMark
 }
 
 func (e *Entry) check() error {
@@ -240,6 +241,8 @@ func (b *batch) record(pos int64, code Code, parts [][]byte, total int, z *packe
 		p.Len, _ = ParseRangePayload(parts[0]) // checked by Entry.check
 	case code == CodeLineage:
 		p.Len = 0
+	case code == CodeMark:
+		p.Len, p.Mark = 0, string(parts[0])
 	}
 	b.end += int64(Overhead + area)
 	p.End = b.end

@@ -7,6 +7,9 @@ import (
 	"syscall"
 )
 
+// codeUnsupported is also the code of a request that the version of the peer does not know.
+const codeUnsupported = "unsupported"
+
 // codes lists the errors that the peer gets as the same error, with their HTTP status.
 var codes = []struct {
 	code   string
@@ -23,6 +26,7 @@ var codes = []struct {
 	{"bad-request", http.StatusBadRequest, ErrRefused},
 	{"closing", http.StatusServiceUnavailable, ErrClosing},
 	{"io-error", http.StatusInternalServerError, syscall.EIO},
+	{codeUnsupported, http.StatusNotImplemented, errors.ErrUnsupported},
 }
 
 // maxErrorText is the longest error text on the wire, in bytes.

@@ -266,6 +266,9 @@ func (p *Peer) roundTrip(ctx context.Context, q request, x *exchange) error {
 		b, _ := io.ReadAll(io.LimitReader(resp.Body, 4*maxErrorText))
 		if json.Unmarshal(b, &we) != nil || we.Message == "" {
 			we = wireError{"failed", fmt.Sprintf("HTTP status %s", resp.Status)}
+			if resp.StatusCode == http.StatusNotFound { // no handler has answered
+				we.Code = codeUnsupported
+			}
 		}
 		return we.err()
 	}

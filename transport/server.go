@@ -211,6 +211,7 @@ func (s *Server) routes() http.Handler {
 	handle("GET /v1/digests/{resource}", ClassSync, true, (*call).digests)
 	handle("GET /v1/zeros/{resource}", ClassSync, true, (*call).zeros)
 	handle("GET /v1/changes/{resource}", ClassSync, true, (*call).changes)
+	handle("GET /v1/verify/{resource}", ClassSync, true, (*call).digestFile)
 	return mux
 }
 

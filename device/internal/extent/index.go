@@ -26,6 +26,7 @@ type Layer struct {
 	Start, End int64
 	DirtySince time.Time // when it got its first record
 	FrozenAt   time.Time // when it was frozen
+	Mark       string    // token of the mark that is its last record; "": there is none
 	Extents    Map
 }
 
@@ -164,7 +165,8 @@ func (x *Index) Replace(other *Index) {
 }
 
 // JoinTrims joins newer layers to the oldest one, l, up to the last one that has discarded ranges. Layers of a later
-// log stay, because a dirty zone lies in one log.
+// log stay, because a dirty zone lies in one log. Marks inside the joined layer are dropped: the disk never is at their
+// positions.
 func (x *Index) JoinTrims(l *Layer) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -186,7 +188,7 @@ func (x *Index) JoinTrims(l *Layer) {
 			l.Extents.insert(*y.Extents.At(c))
 		}
 		x.count.Add(int64(l.Extents.Count - before))
-		l.End, l.FrozenAt = y.End, y.FrozenAt
+		l.End, l.FrozenAt, l.Mark = y.End, y.FrozenAt, y.Mark
 		y.Extents.reset()
 	}
 	x.list = append([]*Layer{l}, x.list[n:]...)
@@ -205,11 +207,12 @@ func (x *Index) LogAfter(name logfile.Name) logfile.Name {
 }
 
 // Add puts the extent of a record that ends at log offset end into the newest layer, and reports whether to wake
-// writeback.
-func (x *Index) Add(e Extent, end int64) (wake bool) {
+// writeback. mark is MarkOf the record: a mark ends the layer.
+func (x *Index) Add(e Extent, mark string, end int64) (wake bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return x.add(e, end)
+	wake = x.add(e, end)
+	return x.endAtMark(mark) || wake
 }
 
 // AddPlaced is Add for records that a logfile.Writer has appended. It also returns their length in the log.
@@ -218,6 +221,9 @@ func (x *Index) AddPlaced(placed []logfile.Placed) (logged int64, wake bool) {
 	from := x.newest().End
 	for i := range placed {
 		wake = x.add(placedExtent(&placed[i]), placed[i].End) || wake
+		if placed[i].Code == logfile.CodeMark {
+			wake = x.endAtMark(parseMark(placed[i].Mark)) || wake
+		}
 	}
 	to := x.newest().End
 	x.mu.Unlock()

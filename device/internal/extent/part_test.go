@@ -17,7 +17,7 @@ func TestParts(t *testing.T) {
 		if end += e.Len + 100; i%10 == 0 {
 			e.Kind, e.Pos = Discard, -1
 		}
-		x.Add(e, end)
+		x.Add(e, "", end)
 	}
 	l := x.newest()
 	for _, window := range []int64{1000, 64 << 10, end - 501, end} {
@@ -43,7 +43,7 @@ func TestWakeBulk(t *testing.T) {
 	for length, want := range map[int64]int64{32 << 10: 1 << 20, 4 << 10: 8 << 20} {
 		x, end := NewIndex(logfile.Position{}, Limits{Extents: 1 << 20, WakeBytes: 8 << 20, WakeBulk: 1 << 20}), int64(0)
 		for ; !x.Large(x.newest()); end += length {
-			x.Add(Extent{Off: end, Len: length, Pos: end}, end+length)
+			x.Add(Extent{Off: end, Len: length, Pos: end}, "", end+length)
 		}
 		if end != want {
 			t.Errorf("writes of %d bytes start writeback at %d, want %d", length, end, want)

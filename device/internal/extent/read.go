@@ -144,7 +144,7 @@ func (s Logs) Fill(ctx context.Context, x *Index, end logfile.Position, size int
 				err = ext.CheckWithin(size, rec, cur.Log)
 			}
 			if err == nil {
-				x.Add(ext, rec.End())
+				x.Add(ext, MarkOf(rec), rec.End())
 			}
 			return err
 		})

@@ -178,6 +178,7 @@ func (l *Log) reserveExtents(n int, onlyDiscards bool) error {
 func (l *Log) onAppend(ref *extent.Log) func([]logfile.Placed) {
 	return func(placed []logfile.Placed) {
 		logged, wake := ref.Index.AddPlaced(placed)
+		l.watches.note(placed)
 		l.rep.Counters.LogBytes.Add(logged)
 		if wake {
 			l.wb.Wake()

@@ -74,9 +74,11 @@ type Log struct {
 	writer      *logfile.Writer
 	ref         *extent.Log // of the last writer, also after that is closed
 	noWriterErr error       // what writers get while writer is nil
+	starts      uint64      // how often a log was started, except by Rotate
 	failed      atomic.Pointer[logFailure]
 
-	sync syncer
+	sync    syncer
+	watches watches // of rewrites
 }
 
 type logFailure struct{ err report.LogError }
@@ -182,6 +184,7 @@ func (l *Log) install(ref *extent.Log) {
 	l.mu.Lock()
 	l.idx.ContinueIn(ref)
 	l.writer, l.ref, l.noWriterErr = ref.Writer.Load(), ref, nil
+	l.starts++
 	l.failed.Store(nil)
 	l.cfg.Confirm.Begin(logfile.Position{Log: ref.Name})
 	l.cfg.Started() // before the first write: its failure changes the mode

@@ -7,7 +7,7 @@ import (
 	"mars/logfile"
 )
 
-// maxLayers is the number of layers at which Rotate waits for writeback: each one makes every read slower.
+// maxLayers is the number of layers at which Rotate and Mark wait for writeback: each one makes every read slower.
 const maxLayers = 64
 
 // Rotate continues in log name; see device.Engine.Rotate. Errors begin with op.
@@ -18,7 +18,7 @@ func (l *Log) Rotate(op string, name logfile.Name) error {
 	if err := l.MayWrite(name); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
-	if err := l.awaitLayers(); err != nil {
+	if err := l.awaitLayers(l.ctx); err != nil {
 		return fmt.Errorf("%s: %w", op, err)
 	}
 	old, oldRef := l.writer, l.ref
@@ -51,8 +51,8 @@ func (l *Log) Rotate(op string, name logfile.Name) error {
 }
 
 // awaitLayers waits until there are fewer than maxLayers.
-func (l *Log) awaitLayers() error {
-	ctx, cancel := context.WithTimeoutCause(l.ctx, l.cfg.RotateTimeout,
+func (l *Log) awaitLayers(ctx context.Context) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, l.cfg.RotateTimeout,
 		fmt.Errorf("%d parts of the log wait for writeback to %s", maxLayers, l.cfg.Disk.Path()))
 	defer cancel()
 	defer l.wb.Force()()

@@ -155,7 +155,7 @@ func (r *Replayer) ingest(ctx context.Context, limit int64, opt logfile.ReaderOp
 			return errReplayDelay
 		}
 		r.delayed = nil
-		wake = r.indexRecord(&y.rec, y.x)
+		wake = r.indexRecord(&y.rec, y.x, y.mark)
 	}
 	for range r.PortionSize() {
 		rec, err := r.reader.Next(ctx)
@@ -166,10 +166,10 @@ func (r *Replayer) ingest(ctx context.Context, limit int64, opt logfile.ReaderOp
 			var x extent.Extent
 			if x, err = r.recordExtent(rec, pos.Log); err == nil {
 				if r.delayLeft(rec) <= 0 {
-					wake = r.indexRecord(rec, x) || wake
+					wake = r.indexRecord(rec, x, extent.MarkOf(rec)) || wake
 					continue
 				}
-				r.delayed = &delayedRecord{*rec, x}
+				r.delayed = &delayedRecord{*rec, x, extent.MarkOf(rec)}
 				r.delayed.rec.Data = nil
 				err = errReplayDelay
 			}
@@ -200,11 +200,11 @@ func (r *Replayer) nextDelayLeft() time.Duration {
 }
 
 // indexRecord adds a record to the index, and reports whether to wake writeback.
-func (r *Replayer) indexRecord(rec *logfile.Record, x extent.Extent) (wake bool) {
+func (r *Replayer) indexRecord(rec *logfile.Record, x extent.Extent, mark string) (wake bool) {
 	if x.Len > 0 {
 		r.cfg.Writer.Touch(x.Off, x.Len)
 	}
-	wake = r.idx.Add(x, rec.End())
+	wake = r.idx.Add(x, mark, rec.End())
 	r.rep.Counters.ReplayOps.Add(1)
 	if x.HasData() {
 		r.rep.Counters.ReplayBytes.Add(x.Len)

@@ -79,8 +79,9 @@ func New(ctx context.Context, cfg Config) *Replayer {
 
 // delayedRecord is a record that was read before its delay was over.
 type delayedRecord struct {
-	rec logfile.Record // without its data
-	x   extent.Extent
+	rec  logfile.Record // without its data
+	x    extent.Extent
+	mark string // its token, if it is a mark
 }
 
 // errReplayDelay: the delay of the next record is not over.

@@ -122,6 +122,9 @@ func (w *Writeback) writeLayer(l *extent.Layer, full bool) (journal bool, err er
 			return false, err
 		}
 		w.idx.FreeOldest(l)
+		if l.Mark != "" && l.End == w.announced { // otherwise a crash has left later writes on the disk
+			w.cfg.AtMark(l.Mark, l.EndPos())
+		}
 	}
 	if err := w.checkpoint(); err != nil { // after an error only this is repeated: the layer is empty
 		return true, err

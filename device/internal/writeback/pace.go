@@ -24,6 +24,9 @@ const paceFraction = 3.0 / 4
 
 func (w *Writeback) newPacer(l *extent.Layer) *pacer {
 	p := &pacer{w: w, start: time.Now(), total: l.Extents.Count}
+	if l.Mark != "" {
+		return p // verify waits for this layer
+	}
 	filled := l.FrozenAt.Sub(l.DirtySince)
 	p.duration = time.Duration(float64(min(filled, maxAgeFactor*w.cfg.Age)) * paceFraction)
 	return p

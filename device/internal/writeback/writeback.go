@@ -47,6 +47,9 @@ type Config struct {
 	Primary func() bool
 	// Yield waits for a short time while clients wait for a sync of the log.
 	Yield func(context.Context)
+	// AtMark is called when the disk is flushed and exactly at a mark, before that position is published. Writer.Turn is
+	// held. After a crash it can be called again for the same mark.
+	AtMark func(token string, at logfile.Position)
 }
 
 // Writeback writes the layers of the index to the disk, oldest first, and keeps the position of the disk. It is safe

@@ -45,6 +45,7 @@ const (
 	CodeDiscard int16 = 0x4D01
 	CodeZeroes  int16 = 0x4D02
 	CodeLineage int16 = 0x4D03 // changes no data
+	CodeMark    int16 = 0x4D04 // changes no data
 )
 
 // Record is one sound record.
@@ -213,7 +214,7 @@ func (r *Record) original(p []byte) string {
 		limit = 32256
 	}
 	switch {
-	case r.Code != CodeWrite && (r.Code != CodeLineage || r.Offset > 0):
+	case r.Code != CodeWrite && r.Code != CodeMark && (r.Code != CodeLineage || r.Offset > 0):
 		return fmt.Sprintf("code %#x is skipped", uint16(r.Code))
 	case r.Seq == 0:
 		return "no sequence number"

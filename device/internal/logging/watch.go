@@ -1,0 +1,97 @@
+package logging
+
+import (
+	"slices"
+	"sort"
+	"sync"
+	"sync/atomic"
+
+	"mars/logfile"
+)
+
+// span is the range [off, end) of the device, in bytes.
+type span struct{ off, end int64 }
+
+// watch knows the parts of a range for which no record has been appended since it began.
+type watch struct {
+	mu        sync.Mutex
+	unwritten []span // in order, not empty and not overlapping
+}
+
+// overlapping returns the indexes [i, j) of the unwritten parts that overlap s. mu is held.
+func (w *watch) overlapping(s span) (i, j int) {
+	i = sort.Search(len(w.unwritten), func(i int) bool { return w.unwritten[i].end > s.off })
+	for j = i; j < len(w.unwritten) && w.unwritten[j].off < s.end; {
+		j++
+	}
+	return i, j
+}
+
+// remove notes that s has been written.
+func (w *watch) remove(s span) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	i, j := w.overlapping(s)
+	if i == j {
+		return
+	}
+	rest := []span{{w.unwritten[i].off, s.off}, {s.end, w.unwritten[j-1].end}}
+	w.unwritten = slices.Replace(w.unwritten, i, j, slices.DeleteFunc(rest, func(s span) bool { return s.off >= s.end })...)
+}
+
+// within returns the unwritten parts of s.
+func (w *watch) within(s span) []span {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	i, j := w.overlapping(s)
+	parts := slices.Clone(w.unwritten[i:j])
+	for k, p := range parts {
+		parts[k] = span{max(p.off, s.off), min(p.end, s.end)}
+	}
+	return parts
+}
+
+// watches are the running watches of a Log. While there is none, an append costs one atomic load.
+type watches struct {
+	mu   sync.Mutex               // held to replace list
+	list atomic.Pointer[[]*watch] // nil: none
+}
+
+// begin starts a watch of s. It sees all records that enter the index after the call, until end is called.
+func (ws *watches) begin(s span) (w *watch, end func()) {
+	w = &watch{unwritten: []span{s}}
+	ws.change(func(list []*watch) []*watch { return append(list, w) })
+	return w, func() {
+		ws.change(func(list []*watch) []*watch { return slices.DeleteFunc(list, func(x *watch) bool { return x == w }) })
+	}
+}
+
+// change replaces the list by what f makes of a copy.
+func (ws *watches) change(f func([]*watch) []*watch) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	var list []*watch
+	if old := ws.list.Load(); old != nil {
+		list = slices.Clone(*old)
+	}
+	if list = f(list); len(list) == 0 {
+		ws.list.Store(nil)
+	} else {
+		ws.list.Store(&list)
+	}
+}
+
+// note tells all watches about records that are in the index already.
+func (ws *watches) note(placed []logfile.Placed) {
+	list := ws.list.Load()
+	if list == nil {
+		return
+	}
+	for _, w := range *list {
+		for i := range placed {
+			if p := &placed[i]; p.Len > 0 {
+				w.remove(span{p.Pos, p.Pos + p.Len})
+			}
+		}
+	}
+}

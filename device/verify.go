@@ -1,0 +1,61 @@
+package device
+
+import (
+	"context"
+	"errors"
+
+	"mars/device/internal/disk"
+	"mars/device/internal/logging"
+	"mars/device/internal/request"
+	"mars/internal/snapshot"
+	"mars/logfile"
+)
+
+// Mark appends a mark to the log of a primary, makes it durable, and returns the position after it. Each engine whose
+// disk reaches that position calls EngineConfig.AtMark, this one too. The token has 1 to 128 printable ASCII characters
+// and no blank.
+//
+// Mark returns ErrState unless the engine logs, and ErrDirect in emergency mode. After an error the mark can be in the
+// log nevertheless, so the next call needs another token.
+func (e *Engine) Mark(ctx context.Context, token string) (logfile.Position, error) {
+	return e.logging.Mark(ctx, token)
+}
+
+// Rewrite logs a range of a primary again, so that writeback and replay overwrite it on all members. Clients go on
+// meanwhile, and the parts that they write keep their content. When Rewrite returns nil, the records are durable.
+//
+// The content comes from read, in pieces of up to 1 MiB; nil stands for this device. read must return the content at
+// since or at a later position of this log, as ReadReplica of a secondary does.
+//
+// Rewrite returns ErrState unless the engine logs all the time, and ErrDirect in emergency mode. After an error a part
+// of the range can be logged; another call does no harm. Calls can be concurrent.
+func (e *Engine) Rewrite(ctx context.Context, off, length int64, read func(ctx context.Context, p []byte, off int64, since logfile.Position) error) error {
+	if read == nil {
+		read = func(_ context.Context, p []byte, off int64, _ logfile.Position) error { return e.ReadAt(p, off) }
+	}
+	return e.logging.Rewrite(ctx, off, length, logging.Source{Read: read, IsHole: func(off, length int64) bool {
+		first, err := e.Extents(nil, off, off+length, 1)
+		return err == nil && first[0].Len == length && first[0].State&request.StateHole != 0
+	}})
+}
+
+// snapshotAtMark returns the function by which writeback takes the snapshot of a mark. It only logs a failure, because
+// writeback must go on. The caller of Mark finds that the disk has passed the mark without a snapshot.
+func snapshotAtMark(e *Engine) func(token string, at logfile.Position) {
+	return func(token string, at logfile.Position) {
+		if e.cfg.AtMark == nil || e.cfg.Snapshots == nil || e.diskWriter.Syncing() {
+			return
+		}
+		spec, wanted := e.cfg.AtMark(token)
+		if !wanted {
+			return
+		}
+		err := disk.Truncated(e.disk)
+		if err == nil {
+			_, err = e.cfg.Snapshots.Take(spec, at, e.Size())
+		}
+		if err != nil && !errors.Is(err, snapshot.ErrExists) { // it exists if a crash came before the checkpoint
+			e.rep.Log.Warn("cannot take the snapshot at a mark, so this copy is not verified", "position", at.String(), "error", err)
+		}
+	}
+}
