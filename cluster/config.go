@@ -49,6 +49,7 @@ type Config struct {
 	Emergency     bool            // true: a primary without space for its log enters emergency mode; false: its clients get errors
 	Throttle      device.Throttle // slows large writes down while that file system fills
 	LogRotateSize int64           // bytes at which a primary starts its next log, 0 = only on demand
+	SnapshotDir   string          // directory for the data of new snapshots; "" = inside Root
 
 	Gossip bool // membership and hints by gossip; without it news arrives later, and everything else works
 
@@ -225,6 +226,9 @@ func (c *Config) Validate() error {
 	}
 	if c.PageCache != 0 && c.PageCache < pagecache.MinLimit {
 		bad("page cache of %d bytes is too small: want at least %dM, or 0 for no limit", c.PageCache, pagecache.MinLimit>>20)
+	}
+	if err := c.checkSnapshotDir(); err != nil {
+		bad("snapshot directory %q: %w", c.SnapshotDir, err)
 	}
 	if c.LogRotateSize < 0 {
 		bad("log rotate size %d is negative", c.LogRotateSize)

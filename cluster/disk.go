@@ -12,6 +12,7 @@ import (
 	"mars/device"
 	"mars/device/kernel"
 	"mars/internal/schema"
+	"mars/internal/snapshot"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -45,6 +46,9 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	if err != nil {
 		return func() { w.disk.other = other }, errors.Join(err, chain.Close(), disk.Close(), w.publishClosedEnd(ctx))
 	}
+	if err := w.endForeignSnapshots(s, in, adopted); err != nil {
+		return nil, errors.Join(err, chain.Close(), disk.Close())
+	}
 	if in.Size <= disk.Size() { // otherwise OpenEngine reports the cause
 		if err := w.recordReplicaSize(in.Size); err != nil {
 			return nil, errors.Join(err, chain.Close(), disk.Close())
@@ -72,6 +76,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		Evidence:       evidence,
 		Lineage:        tracker,
 		PageCache:      w.n.pageCache,
+		Snapshots:      w.snapshots,
 		DirectPatience: w.n.bypassPatience(), FullFails: !w.n.cfg.Emergency, Throttle: w.n.cfg.Throttle,
 		Durability: w.n.cfg.Durability, SyncInterval: w.n.cfg.SyncInterval, WritebackAge: w.n.cfg.WritebackAge, WritebackBytes: w.n.writebackBytes(),
 		IndexLimit: max(minIndex, int(w.n.cfg.IndexMemory/device.ExtentBytes)),
@@ -203,6 +208,9 @@ func (w *worker) reportLostTail() {
 		return
 	}
 	w.Log.Error("the disk was truncated while in use: this replica is not consistent", keyPath, in.Disk, "from", at, "size", in.Size)
+	if err := w.snapshots.EndAll(snapshot.ByOtherDisk, "the disk was truncated"); err != nil {
+		w.Log.Error("cannot end the snapshots", keyErr, err)
+	}
 	err := w.Tree.Set(schema.SyncSource.Of(w.Res, w.Node).To(schema.Source{From: w.Node}))
 	if err == nil && at < in.Synced {
 		err = w.Tree.Set(schema.SyncStatus.Of(w.Res, w.Node).To(at))

@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/merge"
 	"mars/cluster/internal/peers"
 	"mars/cluster/internal/secrets"
+	"mars/cluster/internal/snapshots"
 	"mars/cluster/local"
 	"mars/cluster/space"
 	"mars/internal/elapsed"
@@ -59,6 +60,8 @@ type Node struct {
 	slots      fullsync.Slots
 	linkAges   *elapsed.Links
 
+	snapshotRoom *snapshots.Room
+
 	filter  local.Filter // for the links of the cluster
 	linksMu sync.Mutex   // gives filter the snapshots in order
 
@@ -87,6 +90,7 @@ func NewNode(cfg Config) (*Node, error) {
 	n.filter.Log = n.log
 	n.peers = peers.New(n.peersConfig())
 	n.pageCache = pagecache.New(cfg.PageCache)
+	n.snapshotRoom = &snapshots.Room{FS: cfg.FS, Root: cfg.Root, Reserve: n.space.SnapshotReserve}
 	n.rotateSize.Store(cfg.LogRotateSize)
 	return n, nil
 }

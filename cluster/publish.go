@@ -126,6 +126,9 @@ func (w *worker) decide(s *symlinktree.Snapshot, f plan.Facts) []plan.Action {
 func (w *worker) cleanUp(s *symlinktree.Snapshot) {
 	node, t := w.Node, w.Tree
 	if plan.HasLeft(s, w.Res, node) {
+		if err := w.deleteSnapshots(); err != nil {
+			w.Log.Error("cannot delete the snapshots", keyErr, err)
+		}
 		if err := errors.Join(w.Remove(w.file(schema.ResyncFile)), w.Remove(w.file(schema.WrittenFile)), w.Remove(w.file(schema.LineageFile)), w.Remove(w.file(schema.LogAgesFile))); err != nil {
 			w.Log.Error("cannot remove a file", keyPath, w.Dir(), keyErr, err)
 		}

@@ -6,13 +6,13 @@ import (
 )
 
 // removable reports whether the worker is not needed any more: this node has left the resource, has deleted its status
-// links, and has no disk, device or log of it. Logs stay until no member needs them, and are served until then.
+// links, and has no disk, device, snapshot or log of it. Logs stay until no member needs them, and are served until then.
 func (w *worker) removable() bool {
 	if w.step.name != "" || w.disk.Disk != nil || w.device.Exists() || w.fetch.Running() || w.sync.Running() || w.Engine() != nil {
 		return false
 	}
 	s := w.Tree.Snapshot()
-	if schema.Disk.Of(w.Res, w.Node).Exists(s) || len(plan.Leftovers(s, w.Res, w.Node)) > 0 {
+	if schema.Disk.Of(w.Res, w.Node).Exists(s) || len(plan.Leftovers(s, w.Res, w.Node)) > 0 || len(w.snapshots.List()) > 0 {
 		return false
 	}
 	chain, _ := w.Storage()

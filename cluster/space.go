@@ -36,12 +36,13 @@ func (n *Node) watchSpace(ctx context.Context) {
 
 // lookAtSpace reads the free space, and wakes the resources that are affected by a change.
 func (n *Node) lookAtSpace() {
+	workers := n.allWorkers()
+	n.snapshotRoom.Make(snapshotStores(workers)) // first, so that the space of snapshots causes no level
 	free, total, err := n.cfg.FS.FreeSpace(n.cfg.Root)
 	if err != nil {
 		n.log.Error("cannot read free space", keyRoot, n.cfg.Root, keyErr, err)
 		return
 	}
-	workers := n.allWorkers()
 	if n.space.Exact(free, total) {
 		free += n.allocatedAhead(workers)
 	}

@@ -20,6 +20,7 @@ import (
 	"mars/internal/lineage"
 	"mars/internal/message"
 	"mars/internal/schema"
+	"mars/internal/snapshot"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -53,6 +54,8 @@ type worker struct {
 	logs        logs
 	ages        logAges
 	discarded   discardedLogs
+
+	snapshots *snapshot.Store // can be used from any goroutine
 
 	branchedAt atomic.Pointer[logfile.Position] // where the history that is followed leaves the log that replay is in; zero: it does not
 	holding    atomic.Bool                      // holdDisk runs
@@ -123,6 +126,7 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.device = n.newDevice(w)
+	w.openSnapshots()
 	w.fetch = fetch.New(w.ctx, w.Replica, fetch.Config{
 		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax, Scan: n.cfg.Scan,
 		Peer: n.peers.Client, Alive: n.peers.Alive, Back: n.peers.ReconnectedSince, Room: n.mayFetch, Later: w.callLater, Cut: w.cutCopy,
@@ -155,6 +159,7 @@ func (w *worker) closing() bool {
 // run decides, acts and publishes in rounds, until the resource is detached after close.
 func (w *worker) run() {
 	defer close(w.done)
+	defer w.closeSnapshots()
 	defer w.cancel()
 	look := time.NewTimer(w.n.cfg.Scan)
 	defer look.Stop()

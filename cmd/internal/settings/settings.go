@@ -110,6 +110,7 @@ func (s *Settings) logFlags(f *pflag.FlagSet) {
 	f.Var(sizeValue{to: &c.LogRotateSize}, "log-rotate-size", "size at which a primary starts its next logfile; 0 = only on demand")
 	f.Var(choice(&c.LogFormat, cluster.LogNative, cluster.LogKernel), "log-format", "native, or kernel: logs that a kernel MARS can replay (larger with TRIM; whole sectors only)")
 	f.Var((*reservesValue)(&c.Reserves), "space-reserve", "what shall stay free in the file system of --root for the levels warn, purge, fetch and emergency: 4 amounts, each SIZE, PERCENT% or SIZE:PERCENT% (the smaller)")
+	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "existing directory for the data of new snapshots (the file system of --root)")
 	onOff(f, &c.Emergency, "emergency", "a primary without space for its log goes on without one; else its clients get errors")
 	f.Var((*durationValue)(&c.EmergencyHold), "emergency-hold", "shortest time that a primary goes on without a log")
 	f.Var(percent(&c.Throttle.StartPercent), "write-throttle-start-percent", "from this use of the file system of --root on, large writes are slowed down; 0 = never")
