@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"mars/cluster/export"
+	"mars/cluster/internal/snapshots"
 	"mars/device"
 	"mars/device/kernel"
 	"mars/device/nbd"
@@ -32,9 +33,8 @@ func (n *Node) adoptDevices() {
 		return
 	}
 	for name, index := range held {
-		r := symlinktree.Resource(name)
-		if schema.Disk.Of(r, n.cfg.Node).Exists(n.tree) {
-			n.leftover[r] = index
+		if r, _ := snapshots.SplitDeviceName(name); schema.Disk.Of(r, n.cfg.Node).Exists(n.tree) {
+			n.leftover[symlinktree.Resource(name)] = index
 			n.log.Info("block device of an earlier marsd", keyResource, name, "index", index)
 			continue
 		}
@@ -67,6 +67,9 @@ func (n *Node) savedDevices() map[string]kernel.SavedIndex {
 	for _, r := range symlinktree.Resources(n.tree.Snapshot()) {
 		if saved, ok := schema.KernelDevice.Of(r, n.cfg.Node).Lookup(n.tree); ok {
 			list[string(r)] = kernel.SavedIndex(saved)
+		}
+		for name, saved := range snapshots.SavedDevices(n.tree.Snapshot(), r, n.cfg.Node) {
+			list[snapshots.DeviceName(r, name)] = kernel.SavedIndex(saved.KernelIndex)
 		}
 	}
 	return list

@@ -94,6 +94,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		w.own.recovered.Store(false)
 		w.own.damage, w.own.damageErr = nil, nil // after a full sync the damaged logs are not needed
 		w.SetStorage(chain, eng)
+		w.keeper.Attach(eng)
 		w.sync.VoidMap()
 		if old != nil {
 			old.Close()
@@ -158,6 +159,7 @@ func (w *worker) detach(ctx context.Context) (func(), error) {
 		return nil, errors.Join(err, fmt.Errorf("detach %s: %w", w.Res, kernel.ErrInUse))
 	}
 	err = errors.Join(err, xerr)
+	w.keeper.Detach()
 	if cerr := eng.Close(); cerr != nil {
 		err = errors.Join(err, cerr)
 	}

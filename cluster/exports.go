@@ -63,7 +63,7 @@ func (n *Node) openExports() error {
 // removeStaleSockets removes the sockets that a killed marsd has left, so that no client takes them for devices. A
 // failure matters only when the device is to appear, and is reported again then.
 func (n *Node) removeStaleSockets() {
-	for _, r := range symlinktree.Resources(n.tree.Snapshot()) {
+	for _, r := range append(n.exports.snapshotSockets(), symlinktree.Resources(n.tree.Snapshot())...) {
 		if n.inherited[r].Listener(device.SocketPath(n.cfg.NBDDir, string(r))) != nil {
 			continue
 		}

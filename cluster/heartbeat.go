@@ -137,6 +137,9 @@ func (n *Node) publishNodeStatus() {
 	} else {
 		n.put(schema.Buildtag.Of(node).To(buildtag.Of(cmp.Or(n.cfg.Build, "unknown"))))
 	}
+	if tag, ok := schema.Buildtag.Of(node).Lookup(n.tree); ok {
+		n.put(schema.SnapshotSupport.Of(node).To(tag))
+	}
 	n.put(schema.CompatAlivelinks.Of(node).To(false))
 	export, _ := n.defaultExport(n.links())
 	n.put(schema.DefaultExportInUse.Of(node).To(export))

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"mars/cluster/internal/inherited"
+	"mars/cluster/internal/snapshots"
 	"mars/device/kernel"
 	"mars/device/nbd"
 	"mars/internal/handover"
@@ -57,7 +58,7 @@ func (n *Node) inherit() {
 			fuse, _ := n.cfg.FuseDevices.Attach(kernel.Spec{Resource: string(r), Inherited: parts}).(inherited.Fuse)
 			return fuse
 		})
-		if !schema.Disk.Of(r, n.cfg.Node).Exists(n.tree) {
+		if res, _ := snapshots.SplitDeviceName(string(r)); !schema.Disk.Of(res, n.cfg.Node).Exists(n.tree) {
 			n.inherited[r].Close()
 		}
 	}

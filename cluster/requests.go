@@ -31,6 +31,11 @@ func (n *Node) handleRequests(ctx context.Context) {
 				n.spawn(func() { w.holdDisk(ctx, e) })
 			}
 			continue // valid as long as marsadm renews it
+		case schema.SnapshotAsk.Row:
+			if w := n.worker(at.Res); w != nil {
+				w.keeper.Wake()
+			}
+			continue // valid as long as marsadm renews it
 		case schema.ResyncRequest.Row:
 			if w := n.worker(at.Res); w != nil {
 				n.spawn(func() { w.sync.Offer(ctx, e.Value) })

@@ -164,6 +164,7 @@ func (w *worker) demote(ctx context.Context) (apply func(), err error) {
 // peers. The next marsd finds everything in the log, as after a crash.
 func (w *worker) detachKeepingDevice(ctx context.Context) (apply func(), err error) {
 	chain, eng := w.Storage()
+	w.keeper.Detach()
 	patient, cancel := context.WithTimeout(ctx, w.n.cfg.DiskPatience)
 	if err := eng.WriteBack(patient); err != nil {
 		w.Log.Warn("not everything is on the disk, the rest is in the log", keyErr, err)

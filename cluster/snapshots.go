@@ -2,28 +2,88 @@ package cluster
 
 import (
 	"errors"
+	"io/fs"
+	"maps"
+	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
+	"mars/cluster/internal/inherited"
+	"mars/cluster/internal/snapshots"
+	"mars/cluster/local"
 	"mars/cluster/plan"
+	"mars/device"
+	"mars/device/nbd"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
 	"mars/symlinktree"
 )
 
-// openSnapshots opens the store of the resource's snapshots. It stays open while the disk is detached.
+// openSnapshots opens the store of the resource's snapshots, and starts their Keeper. Both stay while the disk is
+// detached. The caller holds Node.mu.
 func (w *worker) openSnapshots() {
+	n, changed := w.n, make(chan struct{}, 1)
 	cfg := snapshot.Config{
-		FS: w.FS, StateDir: w.file(schema.MemberLocalDir), Room: w.n.snapshotRoom.Check, Changed: w.Wake,
-		Now: w.n.cfg.Now, Log: w.Log,
+		FS: w.FS, StateDir: w.file(schema.MemberLocalDir), Room: n.snapshotRoom.Check, Now: n.cfg.Now, Log: w.Log,
+		Changed: func() { w.Wake(); local.Notify(changed) },
 	}
-	if dir := w.n.cfg.SnapshotDir; dir != "" {
+	if dir := n.cfg.SnapshotDir; dir != "" {
 		cfg.DataDir = filepath.Join(dir, string(w.Res)+"."+w.Node) // no name has a dot
 	}
 	w.snapshots = snapshot.Open(cfg)
+	w.keeper = snapshots.Start(w.Replica, snapshots.Config{
+		Store: w.snapshots, Changed: changed, Open: n.exports.snapshotOpener(), Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,
+		Leftovers: w.takeSnapshotLeftovers(), Down: n.lastAlive,
+		Ends: w.closing, HandOver: n.handsOver.Load, Give: func(name string, parts []nbd.Handed) { n.keepHanded(symlinktree.Resource(name), parts) },
+		Poll: n.cfg.Scan, Lease: symlinktree.HoldLease,
+	})
+}
+
+// takeSnapshotLeftovers returns what an earlier marsd has left of the devices of the resource's snapshots.
+func (w *worker) takeSnapshotLeftovers() map[string]snapshots.Leftover {
+	n, found := w.n, make(map[string]snapshots.Leftover)
+	for _, dev := range slices.AppendSeq(slices.Collect(maps.Keys(n.leftover)), maps.Keys(n.inherited)) {
+		r, name := snapshots.SplitDeviceName(string(dev))
+		if _, seen := found[name]; r != w.Res || name == "" || seen {
+			continue
+		}
+		index, held := n.leftover[dev]
+		if !held {
+			index = -1
+		}
+		found[name] = snapshots.Leftover{Index: index, Waiting: n.inherited[dev]}
+		delete(n.leftover, dev)
+	}
+	return found
+}
+
+// snapshotOpener returns snapshots.Config.Open.
+func (x *exports) snapshotOpener() func(*device.Engine, *snapshot.Snapshot, string, *inherited.Device) (*device.Export, error) {
+	if x == nil || x.openExport != nil {
+		return nil
+	}
+	return func(eng *device.Engine, s *snapshot.Snapshot, name string, waiting *inherited.Device) (*device.Export, error) {
+		return device.OpenExport(device.ExportConfig{
+			Engine: eng, Snapshot: s, Resource: name, Dir: x.dir, Server: x.server, Listener: waiting.Listener(device.SocketPath(x.dir, name)),
+		})
+	}
+}
+
+// snapshotSockets returns the names of the exports of snapshots that have a socket.
+func (x *exports) snapshotSockets() (names []symlinktree.Resource) {
+	entries, _ := os.ReadDir(x.dir) // it is missing before the first export
+	for _, e := range entries {
+		name := strings.TrimSuffix(e.Name(), filepath.Ext(e.Name()))
+		if _, snap := snapshots.SplitDeviceName(name); snap != "" && e.Type() == fs.ModeSocket {
+			names = append(names, symlinktree.Resource(name))
+		}
+	}
+	return names
 }
 
 func (w *worker) closeSnapshots() {
+	w.keeper.Close()
 	if err := w.snapshots.Close(); err != nil {
 		w.Log.Error("cannot close the snapshots", keyErr, err)
 	}

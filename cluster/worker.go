@@ -14,6 +14,7 @@ import (
 	"mars/cluster/export"
 	"mars/cluster/fetch"
 	"mars/cluster/fullsync"
+	"mars/cluster/internal/snapshots"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"
@@ -55,7 +56,8 @@ type worker struct {
 	ages        logAges
 	discarded   discardedLogs
 
-	snapshots *snapshot.Store // can be used from any goroutine
+	snapshots *snapshot.Store   // can be used from any goroutine
+	keeper    *snapshots.Keeper // of the snapshots of users
 
 	branchedAt atomic.Pointer[logfile.Position] // where the history that is followed leaves the log that replay is in; zero: it does not
 	holding    atomic.Bool                      // holdDisk runs
@@ -279,6 +281,7 @@ func (w *worker) round() {
 	w.watchDiscarded(f.Space, msgs)
 	w.reserveDevice(s)
 	w.publish(s, f, msgs)
+	w.keeper.Wake()
 	w.fetch.Looked()
 	w.noteIdle(before, &f, actions, msgs)
 	w.schedule.lastRound = time.Now()

@@ -178,6 +178,12 @@ var Conditions = []Condition{
 	{"flush-waits", Critical, "", "applications on {primary} wait for FLUSH: sync mode {mode} needs {needed}, but {cause}", "they stand still until enough members have the log{hint}", "{command}", "{at}"},
 	{"flush-will-wait", Warning, "", "sync mode {mode} cannot be met: it needs {needed}, but {cause}", "applications on {primary} will stand still at their next FLUSH{hint}", "{command}", "{at}"},
 
+	// Snapshots
+	{"snapshot-ended", Warning, "", "snapshot {name} on {member} has ended: {cause}{others}", "its content is lost, and its readers have got I/O errors. Replication is not affected", "marsadm snapshot-delete {res} {names}", "{member}"},
+	{"snapshot-not-exported", Warning, "", "snapshot {name} on {member} lacks its socket or its block device: {cause}", "its content is kept, and marsd tries again", "journalctl -u marsd -n 20", "{member}"},
+	{"rehearsal-failed", Warning, "", "the last rehearsal on {member} has failed with exit code {code} after {took}",
+		"the application may not start after a failover to {member}. Repair the cause. The warning ends when a rehearsal passes there", "marsadm rehearse {res} -- COMMAND", "{member}"},
+
 	// Nothing is wrong.
 	{"primary-fine", Info, "", "no problem: {host} is primary, its device {device} is ready and {use}", "", "", ""},
 	{"secondary-fine", Info, "", "no problem: everything that {primary} is known to have written is on the disk", "", "", ""},

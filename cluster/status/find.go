@@ -50,6 +50,7 @@ func (c *Context) Findings(r *Report) []Finding {
 	x.historyUnknown() // after the silence of a member that could explain it
 	x.messages()
 	x.amounts()
+	x.snapshots()
 	if len(x.findings) == 0 {
 		x.noProblem()
 	}

@@ -54,6 +54,9 @@ type Report struct {
 	Broken   []BrokenReport   `json:"broken_links"`
 	Hints    map[string]int64 `json:"hints"`
 	Replicas []ReplicaReport  `json:"replicas"` // the other members
+
+	Snapshots  []SnapshotReport  `json:"snapshots"`  // of all members
+	Rehearsals []RehearsalReport `json:"rehearsals"` // the last one of each member, the newest first
 }
 
 // DiskReport describes the backing disk.
@@ -197,6 +200,7 @@ func (c *Context) Report(host string) *Report {
 		r.Log.LocalBytes, r.Log.FreeableSize = c.LogBytes(false), c.LogBytes(true)
 	}
 	c.reportSplit(r)
+	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), c.rehearsals(r.Members)
 	r.Messages = c.reportMessages(message.Of(c.Resource(), host))
 	r.Broken = c.broken(schema.ResourceDir.Of(c.Resource()).Path, schema.ResourceDefaultsDir.Of(c.Resource()).Path,
 		schema.StatusDir.Of(c.Resource(), host).Path, schema.TodoDir.Of(c.Resource(), host).Path)

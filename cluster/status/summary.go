@@ -54,6 +54,9 @@ type ResourceSummary struct {
 	Primary   *string         `json:"designated_primary"`
 	Members   []MemberSummary `json:"members"`     // primaries first
 	Split     []string        `json:"split_brain"` // the writer of the primary's side, and all members of other sides
+
+	Snapshots  []SnapshotReport  `json:"snapshots"`
+	Rehearsals []RehearsalReport `json:"rehearsals"` // the last one of each member, the newest first
 }
 
 // Severity returns the severity of the worst problem of the resource.
@@ -133,6 +136,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		r := one.Report(one.Host)
 		list := slices.DeleteFunc(Problems(Causes(one.Findings(r))), func(f Finding) bool { return f.AboutDaemon() })
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary, Members: one.MemberSummaries(r), Split: []string{}}
+		sum.Snapshots, sum.Rehearsals = r.Snapshots, r.Rehearsals
 		for i, members := range one.SplitSides() {
 			if i == 0 {
 				members = members[:1] // the others follow the primary, and have no problem

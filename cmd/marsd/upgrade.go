@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
@@ -24,6 +25,7 @@ import (
 	"mars/cluster"
 	"mars/device/nbd"
 	parts "mars/internal/handover"
+	"mars/internal/snapshot"
 	"mars/symlinktree"
 )
 
@@ -36,6 +38,17 @@ type handover struct {
 	Listeners map[string]int // by network and address
 	Devices   map[string][]deviceSocket
 	Exports   map[string][]exportPart `json:",omitempty"` // only for a successor that has announced exportsFeature
+	// Snapshots has all parts of the devices of snapshots, by RESOURCE@NAME. It is only for a successor that has announced
+	// snapshotsFeature.
+	Snapshots map[string][]exportPart `json:",omitempty"`
+}
+
+// parts returns Exports and Snapshots together.
+func (h *handover) parts() map[string][]exportPart {
+	all := make(map[string][]exportPart)
+	maps.Copy(all, h.Exports)
+	maps.Copy(all, h.Snapshots)
+	return all
 }
 
 // exportPart is a part of a device that the first releases cannot take over; see nbd.Handed.
@@ -47,14 +60,16 @@ type exportPart struct {
 // A marsd that runs with --check and featuresEnv prints exportsFeature if it takes over handover.Exports. An older one
 // would keep those sockets open and never serve them.
 const (
-	featuresEnv    = "MARSD_FEATURES"
-	exportsFeature = "feature=handover-exports"
+	featuresEnv      = "MARSD_FEATURES"
+	exportsFeature   = "feature=handover-exports"
+	snapshotsFeature = "feature=handover-snapshots" // likewise for handover.Snapshots
 )
 
 // printFeatures answers the question of checkProgram.
 func printFeatures(out io.Writer) {
 	if os.Getenv(featuresEnv) != "" {
 		fmt.Fprintln(out, exportsFeature)
+		fmt.Fprintln(out, snapshotsFeature)
 	}
 }
 
@@ -67,10 +82,11 @@ type deviceSocket struct {
 // upgrade replaces the running marsd by another program without an interruption for users of devices: at SIGUSR2 the process
 // executes the file that is at the path of its program now.
 type upgrade struct {
-	root    string   // where "marsd reload" leaves its request
-	program string   // absolute; "" if it is not known
-	args    []string // of the next marsd
-	exports bool     // the next marsd has exportsFeature
+	root      string   // where "marsd reload" leaves its request
+	program   string   // absolute; "" if it is not known
+	args      []string // of the next marsd
+	exports   bool     // the next marsd has exportsFeature
+	snapshots bool     // ... and snapshotsFeature
 
 	mu sync.Mutex
 	// listeners of the predecessor, later those for the successor; by network and address.
@@ -125,7 +141,7 @@ func (u *upgrade) inherit() (cluster.Handed, error) {
 			devices[r] = append(devices[r], nbd.Handed{Socket: os.NewFile(uintptr(s.FD), "nbd"), Received: s.Received})
 		}
 	}
-	for name, list := range h.Exports {
+	for name, list := range h.parts() {
 		for _, p := range list {
 			part := nbd.Handed{Kind: p.Kind, State: p.State, Received: p.Received}
 			if p.FD != 0 {
@@ -162,8 +178,14 @@ func parseHandover(b []byte) (h handover, err error) {
 			check(s.FD)
 		}
 	}
-	for name, list := range h.Exports {
+	for name := range h.Exports {
 		err = errors.Join(err, symlinktree.ValidName(name))
+	}
+	for name := range h.Snapshots {
+		res, snap, _ := strings.Cut(name, "@")
+		err = errors.Join(err, symlinktree.ValidName(res), snapshot.CheckName(snap))
+	}
+	for _, list := range h.parts() {
 		for _, p := range list {
 			if p.FD != 0 {
 				check(p.FD)
@@ -271,6 +293,7 @@ func (u *upgrade) checkProgram(ctx context.Context, args []string) error {
 	check.Env = append(os.Environ(), featuresEnv+"=1")
 	out, err := check.CombinedOutput()
 	u.exports = slices.Contains(strings.Fields(string(out)), exportsFeature)
+	u.snapshots = slices.Contains(strings.Fields(string(out)), snapshotsFeature)
 	if strings.Contains(string(out), "unknown flag: --check") { // an older marsd
 		args = []string{"--help"}
 		out, err = exec.CommandContext(ctx, u.program, args...).CombinedOutput()
@@ -287,7 +310,7 @@ func (u *upgrade) checkProgram(ctx context.Context, args []string) error {
 // exec executes the new program in this process and leaves it the listeners and the connections of devices. It returns only if that
 // fails.
 func (u *upgrade) exec(devices cluster.Handed) error {
-	h := handover{Listeners: make(map[string]int), Devices: make(map[string][]deviceSocket), Exports: make(map[string][]exportPart)}
+	h := handover{Listeners: make(map[string]int), Devices: make(map[string][]deviceSocket), Exports: make(map[string][]exportPart), Snapshots: make(map[string][]exportPart)}
 	pass := func(fd int) (int, error) { return unix.FcntlInt(uintptr(fd), unix.F_DUPFD, 3) } // without close-on-exec
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -301,8 +324,9 @@ func (u *upgrade) exec(devices cluster.Handed) error {
 		}
 	}
 	for r, list := range devices {
+		ofSnapshot := strings.Contains(string(r), "@")
 		for _, d := range list {
-			if d.Kind != parts.Kernel && !u.exports {
+			if d.Kind != parts.Kernel && !u.exports || ofSnapshot && !u.snapshots {
 				continue // exec closes it
 			}
 			s := deviceSocket{Received: d.Received}
@@ -312,9 +336,12 @@ func (u *upgrade) exec(devices cluster.Handed) error {
 					return err
 				}
 			}
-			if d.Kind == parts.Kernel {
+			switch {
+			case ofSnapshot:
+				h.Snapshots[string(r)] = append(h.Snapshots[string(r)], exportPart{s, d.Kind, d.State})
+			case d.Kind == parts.Kernel:
 				h.Devices[string(r)] = append(h.Devices[string(r)], s)
-			} else {
+			default:
 				h.Exports[string(r)] = append(h.Exports[string(r)], exportPart{s, d.Kind, d.State})
 			}
 		}

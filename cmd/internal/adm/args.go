@@ -51,6 +51,7 @@ var globalOptions = []option{
 	{name: "max-loss", arity: oneValue, value: "SECONDS", samples: []string{"0", "10s", "1m"}, help: "failover: refuse if the known loss spans a longer time (no limit)"},
 	{name: "keep-content", arity: noValue, help: "resize: the new part keeps what the disk of the primary has there, and the other members copy it"},
 	{name: "full", arity: noValue, help: "invalidate: compare everything, also what cannot differ"},
+	{name: "writable", arity: noValue, help: "snapshot: it takes writes, which never reach the resource"},
 	{name: "parallel", arity: optionalValue, value: "N", samples: []string{"0", "2", "4"}, help: "work on several resources at once"},
 	{name: "singlestep", arity: noValue, help: "show each batch of links and wait for Enter before it is written"},
 	{name: "backup-dir", arity: oneValue, value: "DIR", help: "merge-cluster: write all links of before into a file there"},
@@ -93,10 +94,11 @@ func findOption(name string) *option {
 // normalised is a command line in the form that the flag parser gets.
 type normalised struct {
 	// args are all options as --name or --name=value, then the command, "--" and the words after the command.
-	args    []string
-	command string
-	words   []string
-	peerIPs map[string]string // --ip-PEER=ADDR
+	args        []string
+	command     string
+	words       []string
+	peerIPs     map[string]string // --ip-PEER=ADDR
+	afterDashes int               // number of words after "--"
 }
 
 // normalise turns a command line in the style of the original into the form for the flag parser: options may stand anywhere; blanks
@@ -108,7 +110,7 @@ func normalise(argv []string) (normalised, error) {
 	for i := 0; i < len(argv); i++ {
 		word := argv[i]
 		if word == "--" {
-			n.words = append(n.words, argv[i+1:]...)
+			n.words, n.afterDashes = append(n.words, argv[i+1:]...), len(argv[i+1:])
 			break
 		}
 		if len(word) < 2 || word[0] != '-' || isNumber(word[1:]) {

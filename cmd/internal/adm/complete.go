@@ -229,6 +229,9 @@ func (c *completer) words(v *verb, args []string, begun string) ([]string, cobra
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		list, directive := c.values(v, place)
+		if v.name == "snapshot-delete" {
+			list = c.snapshots(args[0], args[1:])
+		}
 		return matching(list, begun), directive
 	}
 	if v.newResource && v.name == "create-resource" {

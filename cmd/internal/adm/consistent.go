@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -53,7 +54,7 @@ func consistent(ctx context.Context, j *job) error {
 	if err := h.acquire(ctx); err != nil {
 		return err
 	}
-	code, err := j.runCommand(ctx, name, h.position)
+	code, err := j.runCommand(ctx, name, "MARS_DISK="+schema.Disk.Of(j.Res, j.Host).Get(j.Tree), "MARS_POSITION="+h.position)
 	if lost := h.check(); lost != nil {
 		if code != 0 {
 			j.Warn("the command has failed, too: exit code %d", code)
@@ -153,14 +154,16 @@ type commandExit int
 
 func (c commandExit) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
 
-// runCommand runs the command with the terminal of marsadm. SIGTERM and SIGINT end the command, not marsadm, so that the disk is held
-// until the command has ended.
-func (j *job) runCommand(ctx context.Context, name, position string) (code int, err error) {
+// ExitCode returns the code for admin.Client.Rehearse.
+func (c commandExit) ExitCode() int { return int(c) }
+
+// runCommand runs the command with the terminal of marsadm, and adds env to its environment. SIGTERM and SIGINT end the command, not
+// marsadm, so that the disk or the snapshot is kept until the command has ended.
+func (j *job) runCommand(ctx context.Context, name string, env ...string) (code int, err error) {
 	cmd := exec.CommandContext(ctx, name, j.args[1:]...)
 	cmd.Args[0] = j.args[0]
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	disk := schema.Disk.Of(j.Res, j.Host).Get(j.Tree)
-	cmd.Env = append(os.Environ(), "MARS_ROOT="+j.Tree.Root(), "MARS_NODE="+j.Node, "MARS_RESOURCE="+string(j.Res), "MARS_DISK="+disk, "MARS_POSITION="+position)
+	cmd.Env = slices.Concat(os.Environ(), []string{"MARS_ROOT=" + j.Tree.Root(), "MARS_NODE=" + j.Node, "MARS_RESOURCE=" + string(j.Res)}, env)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = j.env.Stdin, j.out.w, j.err.w
 	err = cmd.Run()
 	var exit *exec.ExitError

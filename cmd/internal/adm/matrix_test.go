@@ -141,6 +141,11 @@ wait-cluster,wait-connect,update-cluster                           | R n n n n n
 wait-resource r0 is-attach                                         | R R n n n n T n n n n n n n
 wait-resource r0 primary-off                                       | R R n n T T n n n n n T T n
 clear-disk-error r0                                                | R R n n n n n n n n n n n n
+snapshot r0 s                                                      | R R D R D D R D D D R D D D
+snapshot r0 -- true                                                | R R n R n n R n n n R n n n
+rehearse r0 -- no-such-command                                     | R R R R R R R R R R R R R R
+snapshot-delete r0 s                                               | R R n n n n n n n n R n n n
+snapshot-list r0                                                   | R n n n n n n n n n n n n n
 consistent r0 -- true                                              | R R n n n n n n n n R n n n
 wait-umount r0                                                     | R n n n n T n n n n n n T n
 rotate-secret                                                      | R R R R R R R R R R R R R R

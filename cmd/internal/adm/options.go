@@ -32,6 +32,8 @@ type options struct {
 	ignoreSync         bool
 	full               bool
 	keepContent        bool
+	writable           bool
+	afterDashes        int // see normalised
 	parallel           int // 0: one after the other; < 0: all at once
 	json               bool
 	macro              string
@@ -78,6 +80,7 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.Var(&o.maxLoss, "max-loss", "")
 	fs.BoolVar(&o.full, "full", false, "")
 	fs.BoolVar(&o.keepContent, "keep-content", false, "")
+	fs.BoolVar(&o.writable, "writable", false, "")
 	fs.Var((*parallel)(&o.parallel), "parallel", "")
 	fs.Lookup("parallel").NoOptDefVal = "0"
 	fs.BoolVar(&o.json, "json", false, "")

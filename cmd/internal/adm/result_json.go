@@ -4,15 +4,17 @@ import (
 	"errors"
 	"strings"
 
+	"mars/cluster/status"
 	"mars/internal/admin/refusal"
 )
 
-// resultDocument is the output with --json of a command that fails, and of failover.
+// resultDocument is the output with --json of a command that fails, and of failover and snapshot.
 type resultDocument struct {
 	jsonHead
-	Errors   []errorReport    `json:"errors"`
-	Messages []string         `json:"messages"` // the lines of the standard output without --json
-	Failover []failoverReport `json:"failover,omitempty"`
+	Errors   []errorReport          `json:"errors"`
+	Messages []string               `json:"messages"` // the lines of the standard output without --json
+	Failover []failoverReport       `json:"failover,omitempty"`
+	Snapshot *status.SnapshotReport `json:"snapshot,omitempty"`
 }
 
 // errorReport is one error in a resultDocument.
@@ -26,7 +28,7 @@ type errorReport struct {
 // startJSON is start with --json. It holds the output back until the result is known, so that a program gets one
 // document with the codes of the errors. Commands that print or ask while they run are left alone.
 func (s *session) startJSON(v *verb, start func() error) error {
-	if !s.opt.json || v.noTree || v.unlimited && v.changes() || v.name == "check" || s.opt.watch > 0 || s.opt.singlestep {
+	if !s.opt.json || v.noTree || v.unlimited && v.changes() && (!v.json || s.opt.afterDashes > 0) || v.name == "check" || s.opt.watch > 0 || s.opt.singlestep {
 		return start()
 	}
 	var text strings.Builder

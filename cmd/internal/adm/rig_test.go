@@ -415,6 +415,7 @@ func (r *rig) startDaemon(text string) *daemon {
 			}
 			_ = tree.Unlink(symlinktree.LocalPath(r.node, "pull"))
 			for _, e := range tree.List("local-" + r.node) {
+				acted = answerSnapshots(tree, e) || acted
 				if res, ok := strings.CutPrefix(e.Path, symlinktree.LocalPath(r.node, symlinktree.HoldRequest)); ok {
 					answer := symlinktree.LocalPath(r.node, symlinktree.HoldAnswer+res)
 					if v, _ := tree.Get(answer); !strings.Contains(v, e.Value) {

@@ -77,6 +77,7 @@ func groups() []group {
 		{"Switches", switchVerbs()},
 		{"Roles", append(failoverVerbs(), roleVerbs()...)},
 		{"Consistency and size", slices.Concat(dataVerbs(), consistentVerbs(), diskErrorVerbs())},
+		{"Snapshots", snapshotVerbs()},
 		{"Waiting", waitVerbs()},
 		{"Logs and housekeeping", maintenanceVerbs()},
 		{"Services", systemdVerbs()},
@@ -158,7 +159,7 @@ func execute(ctx context.Context, n normalised, out, errOut *lineWriter, env Env
 		}
 		return err
 	})
-	opt.peerIPs = n.peerIPs
+	opt.peerIPs, opt.afterDashes = n.peerIPs, n.afterDashes
 	root.SetArgs(n.args)
 	return root.ExecuteContext(ctx)
 }
@@ -250,6 +251,8 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 		return refusal.Usage("%s prints no JSON; views, status, history, check, why, tree and log-dump do", s.Command)
 	case s.opt.maxLoss.limit != nil && v.name != "failover":
 		return refusal.Usage("%s: --max-loss is for failover only", s.Command)
+	case s.opt.writable && v.name != "snapshot" && v.name != "rehearse":
+		return refusal.Usage("%s: --writable is for snapshot only", s.Command)
 	case len(rest) > 0 && v.name == "failover":
 		return &refusal.UsageError{Reason: fmt.Sprintf("%s: surplus word %q", s.Command, rest[0]), Hint: "several resources are a comma list: " + strings.Join(args, ",")}
 	case v.max >= 0 && len(rest) > v.max:

@@ -189,6 +189,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		if r.Kind == "member" {
 			o.resource(r.Report)
 			o.conditions(r.Resource, r.Findings)
+			o.snapshots(r.Report)
 			o.load(r.Resource, c.counts)
 		}
 	}

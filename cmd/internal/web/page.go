@@ -141,7 +141,7 @@ func (v *view) render() ([]part, error) {
 		out = append(out, part{id, b.String()})
 		return err
 	}
-	for _, name := range []string{"title", "head", "problems", "picture", "charts", "events", "replicas"} {
+	for _, name := range []string{"title", "head", "problems", "picture", "charts", "events", "replicas", "snapshots"} {
 		if err := add(name, name, v); err != nil {
 			return nil, err
 		}

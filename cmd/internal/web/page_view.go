@@ -63,6 +63,7 @@ type view struct {
 	Events   []event
 	Rows     []row     // of resources, problems first
 	Replicas []replica // of the only resource
+	Notes    []note    // about snapshots and rehearsals
 
 	id    string                 // tells this view from all others, also from those of an earlier marsd
 	parts func() ([]part, error) // result of render, made once for all clients
@@ -86,6 +87,12 @@ type row struct {
 	Size     string
 	Writes   string
 }
+
+// note is a line about the snapshots or the last rehearsal of a resource.
+type note struct{ Resource, Text string }
+
+// maxNotes limits the notes of a page.
+const maxNotes = 20
 
 // replica is a member of a resource.
 type replica struct {
@@ -118,6 +125,11 @@ func newView(node, resource string, sum *status.Summary, t *trend.Trend, now tim
 	}
 	for _, r := range sum.Resources {
 		v.Rows = append(v.Rows, newRow(r, m))
+		for _, line := range r.SnapshotLines() {
+			if len(v.Notes) < maxNotes {
+				v.Notes = append(v.Notes, note{status.Printable(r.Resource), status.Printable(line)})
+			}
+		}
 	}
 	if resource != "" && v.known() {
 		for _, member := range sum.Resources[0].Members {

@@ -29,6 +29,7 @@ func fakeSync(ctx context.Context, s *control.Session) error {
 	if err := errors.Join(s.AwaitDaemonIfLocked(ctx), s.NeedHost()); err != nil {
 		return err
 	}
+	tellSnapshots(s, s.Warn, "can end when the disk is attached the next time")
 	todo := schema.AllowSync.Of(s.Res, s.Host)
 	before := todo.Read(s.Tree)
 	if err := s.Apply([]change.Op{change.Set(todo.To(false))}); err != nil {

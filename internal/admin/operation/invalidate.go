@@ -37,6 +37,7 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 		return err
 	}
 	warnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
+	tellSnapshots(s, s.Warn, "end with the replica")
 	warnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})
 	until := []schema.Flag{schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached}
 	if s.Force {
@@ -102,6 +103,9 @@ func closeDisk(ctx context.Context, s *control.Session, until ...schema.Flag) er
 		if err := awaitFree(ctx, s, s.Host, false); err != nil {
 			return err // --force does not apply here: the device has users
 		}
+	}
+	if err := checkSnapshotsUnused(ctx, s); err != nil {
+		return err
 	}
 	back := rules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)
 	var off []change.Op

@@ -216,6 +216,7 @@ func leaveResource(ctx context.Context, s *control.Session) error {
 func removeMember(ctx context.Context, s *control.Session) error {
 	disk := schema.Disk.Of(s.Res, s.Host).Get(s.Tree)
 	warnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), disk)
+	tellSnapshots(s, s.Warn, "are deleted")
 	batch := rules.PlanLeave(s.Tree.Snapshot(), s.Res, s.Host)
 	warnStopsConfirming(s, batch)
 	if err := s.Apply(batch); err != nil {

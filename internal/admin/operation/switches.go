@@ -163,6 +163,10 @@ func Up(ctx context.Context, s *control.Session) error {
 // closeDevice applies a batch that closes the device, and waits until it is closed. Before that it stops the services that marsadm
 // manages. Any other user of the device is an error.
 func closeDevice(ctx context.Context, s *control.Session, batch []change.Op) error {
+	if err := checkSnapshotsUnused(ctx, s); err != nil {
+		return err
+	}
+	tellSnapshots(s, s.Inform, "stay, and can be read again after attach")
 	warnStopsConfirming(s, batch)
 	act := func(moving bool) error {
 		if !(s.DryRun && moving) {

@@ -1,0 +1,115 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"mars/cluster/status"
+	"mars/internal/admin/control"
+	"mars/internal/admin/operation"
+	"mars/internal/admin/rules"
+)
+
+// Snapshot is the content that a resource had at one log position, kept by one member.
+type Snapshot struct {
+	Resource, Host, Name string
+	// State is "ready", "detached" while the disk is closed, "ended", or "unknown" while the host is silent.
+	State     string
+	Position  string // in the log
+	Time      time.Time
+	Size      int64 // bytes of the device
+	Used      int64 // bytes that the snapshot takes
+	Writable  bool
+	Temporary bool
+
+	Device  string // the block device; empty if there is none
+	Socket  string // the unix socket for NBD clients
+	URI     string // ... in the form that qemu-img and libnbd take
+	Users   string // in words; empty if there are none
+	Problem string // why it has ended, or lacks its socket or its block device
+}
+
+func snapshotOf(r status.SnapshotReport) Snapshot {
+	s := Snapshot{
+		Resource: r.Resource, Host: r.Host, Name: r.Name, State: r.State, Position: r.Position, Size: r.SizeBytes, Used: r.UsedBytes,
+		Writable: r.Writable, Temporary: r.Temporary, Device: r.Device, Socket: r.Socket, URI: r.URI, Users: r.Users, Problem: r.Problem,
+	}
+	if r.Time > 0 {
+		s.Time = time.UnixMilli(int64(r.Time*1000 + 0.5))
+	}
+	return s
+}
+
+// SnapshotOptions are the options of TakeSnapshot and WithSnapshot. Both always wait for marsd.
+type SnapshotOptions struct {
+	Options
+	Writable bool // writes go to scratch space, and never reach the resource
+}
+
+// TakeSnapshot takes a snapshot on this node, which has to have a consistent disk. It returns when the snapshot can be
+// used. A name that exists is refused with CodeExists, because that snapshot has an older content.
+func (c *Client) TakeSnapshot(ctx context.Context, res, name string, o SnapshotOptions) (snap Snapshot, result Result, err error) {
+	result, err = c.onResource(ctx, "snapshot", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
+		taken, err := operation.TakeSnapshot(ctx, s, name, o.Writable)
+		snap = snapshotOf(taken)
+		return err
+	})
+	return snap, result, err
+}
+
+// WithSnapshot calls use with a temporary snapshot, and deletes that afterwards. marsd deletes it if this process ends.
+// The timeout does not limit use. The error wraps that of use, unless the snapshot has ended meanwhile: then what use
+// has read is worthless, and the error says why.
+func (c *Client) WithSnapshot(ctx context.Context, res string, o SnapshotOptions, use func(context.Context, Snapshot) error) (Result, error) {
+	return c.onResource(ctx, "snapshot", res, rules.Access{}, o.Options, func(limited context.Context, s *control.Session) error {
+		var failed error
+		err := operation.WithSnapshot(limited, s, o.Writable, func(r status.SnapshotReport) { failed = use(ctx, snapshotOf(r)) })
+		return cmp.Or(err, failed)
+	})
+}
+
+// Rehearse is WithSnapshot with a writable snapshot, and records the result of test for the status of the cluster: nil
+// has passed. An error with a method ExitCode() int, like that of package os/exec, is recorded with this code. Nothing is
+// recorded if ctx has ended, or the snapshot has.
+func (c *Client) Rehearse(ctx context.Context, res string, o Options, test func(context.Context, Snapshot) error) (Result, error) {
+	return c.onResource(ctx, "rehearse", res, rules.Access{}, o, func(limited context.Context, s *control.Session) error {
+		var failed error
+		err := operation.Rehearse(limited, s, func(r status.SnapshotReport) (code int, valid bool) {
+			failed = cmp.Or(test(ctx, snapshotOf(r)), context.Cause(ctx))
+			return exitCodeOf(failed), ctx.Err() == nil
+		})
+		return cmp.Or(err, failed)
+	})
+}
+
+func exitCodeOf(err error) int {
+	var exit interface{ ExitCode() int }
+	switch {
+	case err == nil:
+		return 0
+	case errors.As(err, &exit) && exit.ExitCode() > 0:
+		return exit.ExitCode()
+	}
+	return 1
+}
+
+// DeleteSnapshot deletes a snapshot of this node. Without Force it refuses one that is in use. It always waits for marsd.
+func (c *Client) DeleteSnapshot(ctx context.Context, res, name string, o Options) (Result, error) {
+	return c.onResource(ctx, "snapshot-delete", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
+		return operation.DeleteSnapshot(ctx, s, name)
+	})
+}
+
+// Snapshots returns the snapshots of a resource on all members, by host and age. It changes nothing, and marsd need not
+// run.
+func (c *Client) Snapshots(ctx context.Context, res string) (list []Snapshot, err error) {
+	_, err = c.onResource(ctx, "snapshot-list", res, rules.Access{ReadOnly: true, AnyResource: true}, Options{NoWait: true}, func(_ context.Context, s *control.Session) error {
+		for _, r := range s.Status().Snapshots(status.Members(s.Tree, res)...) {
+			list = append(list, snapshotOf(r))
+		}
+		return nil
+	})
+	return list, err
+}

@@ -1,0 +1,142 @@
+package snapshots
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"time"
+
+	"mars/cluster/internal/inherited"
+	"mars/cluster/plan"
+	"mars/device"
+	"mars/internal/logkey"
+	"mars/internal/schema"
+	"mars/internal/snapshot"
+	"mars/symlinktree"
+)
+
+// DeviceName returns the name of the export and of the block device of a snapshot.
+func DeviceName(r symlinktree.Resource, snapshot string) string { return string(r) + "@" + snapshot }
+
+// SplitDeviceName is the inverse of DeviceName. For the device of a resource, snapshot is "".
+func SplitDeviceName(name string) (r symlinktree.Resource, snapshot string) {
+	res, snapshot, _ := strings.Cut(name, "@")
+	return symlinktree.Resource(res), snapshot
+}
+
+// Leftover is what an earlier marsd has left of the device of a snapshot. Its users wait.
+type Leftover struct {
+	Index   int               // of the kernel's device; -1: none
+	Waiting *inherited.Device // the parts that were handed over; nil: none
+}
+
+// leftoverPatience limits how long users of a leftover wait for a disk that is not attached.
+const leftoverPatience = 2 * time.Minute
+
+// steerExports exports each snapshot that can be read, and ends the other exports.
+func (k *Keeper) steerExports(list []snapshot.Info, eng *device.Engine, in plan.Intent) {
+	live := make(map[string]snapshot.Info, len(list))
+	for _, s := range list {
+		if s.Ended == "" && (k.taking == nil || k.taking.spec.Token != s.Token) {
+			live[s.Name] = s
+		}
+	}
+	k.closeExports(live, eng)
+	k.checkLeftovers(live, in)
+	if eng == nil || k.cfg.Open == nil || k.cfg.Ends() {
+		return
+	}
+	poll := time.Since(k.lastPoll) >= k.cfg.Poll
+	if poll {
+		k.lastPoll = time.Now()
+	}
+	for _, info := range list {
+		x := k.exports[info.Name]
+		if _, ok := live[info.Name]; x == nil && ok && in.Synced > 0 { // without progress of a sync the disk is not checked
+			if s := k.cfg.Store.Get(info.Name); s != nil {
+				x = &served{k: k, info: info, snap: s, name: DeviceName(k.r.Res, info.Name)}
+				k.exports[info.Name] = x
+			}
+		}
+		if x != nil {
+			x.steer(eng, poll)
+		}
+	}
+}
+
+// closeExports ends the exports of snapshots that cannot be read any more, all at once.
+func (k *Keeper) closeExports(live map[string]snapshot.Info, eng *device.Engine) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for name, x := range k.exports {
+		s, alive := live[name]
+		if alive = alive && s.Token == x.info.Token; alive && eng != nil {
+			continue
+		}
+		delete(k.exports, name)
+		if alive && k.cfg.Ends() && !s.Temporary {
+			wg.Go(x.leave)
+		} else {
+			wg.Go(func() { x.close(true) })
+		}
+	}
+}
+
+// checkLeftovers drops the leftovers that this marsd will not serve.
+func (k *Keeper) checkLeftovers(live map[string]snapshot.Info, in plan.Intent) {
+	if !k.looked {
+		for name := range SavedDevices(k.r.Tree.Snapshot(), k.r.Res, k.r.Node) {
+			if left, ok := k.cfg.Leftovers[name]; !ok || left.Index < 0 {
+				k.forgetDevice(name)
+			}
+		}
+	}
+	for name, left := range k.cfg.Leftovers {
+		s, alive := live[name]
+		saved, known := k.deviceLink(name).Lookup(k.r.Tree)
+		same := left.Index < 0 || known && saved.Index == left.Index && (saved.Flushed || !s.Writable)
+		if !alive || !same || !in.Member || !in.Attach || time.Since(k.started) >= leftoverPatience {
+			k.dropLeftover(name)
+		}
+	}
+}
+
+// dropLeftover removes the leftover of a snapshot, if there is one. Its users get errors.
+func (k *Keeper) dropLeftover(name string) {
+	left, ok := k.cfg.Leftovers[name]
+	if !ok {
+		return
+	}
+	delete(k.cfg.Leftovers, name)
+	k.r.Log.Warn("removing the device that an earlier marsd has left of a snapshot", keySnapshot, name)
+	left.Waiting.Close()
+	if left.Index >= 0 {
+		k.dropDevice(name, left.Index)
+	}
+}
+
+// dropDevice removes a kernel device that marsd does not manage, even if it is in use.
+func (k *Keeper) dropDevice(name string, index int) {
+	if err := k.cfg.Block.Drop(context.Background(), DeviceName(k.r.Res, name), index, true); err != nil {
+		k.r.Log.Error("cannot remove the block device of a snapshot", keySnapshot, name, logkey.Err, err)
+	}
+	k.forgetDevice(name)
+}
+
+func (k *Keeper) deviceLink(name string) schema.Link[schema.SnapshotIndex] {
+	return schema.SnapshotDevice.Of(k.r.Res, k.r.Node, name)
+}
+
+// saveDevice stores the index of a kernel device for the next marsd.
+func (k *Keeper) saveDevice(name string, index int, flushed bool) error {
+	return k.r.Tree.Set(k.deviceLink(name).To(schema.SnapshotIndex{KernelIndex: schema.KernelIndex(k.cfg.Block.Remember(index)), Flushed: flushed}))
+}
+
+// forgetDevice removes the stored index, so that no marsd serves that device again.
+func (k *Keeper) forgetDevice(name string) {
+	if link := k.deviceLink(name); link.Exists(k.r.Tree) {
+		if err := k.r.Tree.Unlink(link.Path); err != nil {
+			k.r.Log.Error("cannot remove link", logkey.Path, link.Path, logkey.Err, err)
+		}
+	}
+}

@@ -1,0 +1,217 @@
+package operation
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/cluster/status"
+	"mars/internal/admin/change"
+	"mars/internal/admin/control"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
+	"mars/internal/schema"
+	"mars/internal/snapshot"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// TakeSnapshot takes a named snapshot on this node, and waits until it can be used. In a dry run the report is zero.
+func TakeSnapshot(ctx context.Context, s *control.Session, name string, writable bool) (status.SnapshotReport, error) {
+	r, taken, err := takeSnapshot(ctx, s, schema.SnapshotRequest{Order: schema.OrderTake, Name: name, Writable: writable})
+	if r == nil {
+		return taken, err
+	}
+	r.withdraw()
+	if taken.Problem != "" {
+		s.Warn("snapshot %s lacks its socket or its block device: %s", name, taken.Problem)
+	}
+	s.Done("took snapshot %s of %s on %s at %s", name, s.Res, s.Host, taken.Position)
+	return taken, nil
+}
+
+// takeSnapshot waits until marsd has taken a snapshot. It returns the request, which is nil after an error and in a dry
+// run.
+func takeSnapshot(ctx context.Context, s *control.Session, order schema.SnapshotRequest) (r *snapshotRequest, taken status.SnapshotReport, err error) {
+	if err := snapshot.CheckName(order.Name); err != nil {
+		return nil, taken, refusal.Usage("%v", err)
+	}
+	if err := checkSnapshotHost(ctx, s); err != nil {
+		return nil, taken, err
+	}
+	if err := rules.CheckSnapshot(s.Tree, s.Res, s.Host, order.Name); err != nil {
+		return nil, taken, err
+	}
+	what := "take snapshot " + order.Name
+	if order.Order == schema.OrderBorrow {
+		what = "take a temporary snapshot"
+	}
+	if r, err = requestSnapshot(s, fmt.Sprintf("%s of %s on %s", what, s.Res, s.Host), order); r == nil {
+		return nil, taken, err
+	}
+	a, err := r.await(ctx, "the snapshot is ready", "")
+	list, why := s.Status().Snapshots(s.Host), fmt.Sprintf("marsadm why %s", s.Res)
+	switch i := slices.IndexFunc(list, func(x status.SnapshotReport) bool { return x.Name == order.Name }); {
+	case err != nil:
+	case a.Verdict == schema.SnapshotExists:
+		err = rules.SnapshotExists(s.Res, order.Name, a.Text)
+	case a.Verdict != schema.SnapshotTaken:
+		err = refusal.New(why, "marsd cannot take the snapshot: %s", a.Text)
+	case i < 0 || list[i].EndCause != "":
+		err = refusal.New(why, "the snapshot has ended at once")
+	default:
+		return r, list[i], nil
+	}
+	r.withdraw()
+	return nil, taken, err
+}
+
+// releasePatience limits the wait for the deletion of a temporary snapshot, which also follows an interruption.
+const releasePatience = time.Minute
+
+// WithSnapshot takes a temporary snapshot, calls use, and deletes the snapshot. ctx limits only the wait for it. If the
+// snapshot has ended meanwhile, the error says so, and the result of use is worthless. A dry run does not call use.
+func WithSnapshot(ctx context.Context, s *control.Session, writable bool, use func(status.SnapshotReport)) error {
+	name := "tmp-" + strings.ToLower(rand.Text()[:8])
+	r, taken, err := takeSnapshot(ctx, s, schema.SnapshotRequest{Order: schema.OrderBorrow, Name: name, Writable: writable})
+	if r == nil {
+		return err
+	}
+	defer r.withdraw()
+	if err := r.write(schema.OrderKeep); err != nil {
+		return err
+	}
+	if taken.Socket == "" && taken.Problem != "" {
+		return refusal.New("", "marsd cannot export the snapshot: %s", taken.Problem)
+	}
+	use(taken)
+	ctx, cancel := s.Within(context.Background(), releasePatience)
+	defer cancel()
+	var a schema.SnapshotAnswer
+	if err = r.write(schema.OrderRelease); err == nil {
+		a, err = r.await(ctx, "the snapshot is deleted", schema.SnapshotTaken)
+	}
+	const hint = "discard what was read from it, and try again"
+	switch {
+	case err != nil:
+		return refusal.New(hint, "marsd has not confirmed that the snapshot has lasted: %v", err)
+	case a.Verdict != schema.SnapshotDeleted:
+		return refusal.New(hint, "the snapshot has ended while it was in use: %s", a.Text)
+	case a.Text != "":
+		s.Warn("the snapshot is deleted, but its block device is still in use and gives I/O errors: %s", a.Text)
+	}
+	return nil
+}
+
+// Rehearse calls test with a temporary writable snapshot, and records its exit code. It records nothing if test has no
+// result, or if the snapshot has ended meanwhile.
+func Rehearse(ctx context.Context, s *control.Session, test func(status.SnapshotReport) (code int, valid bool)) error {
+	var result schema.Rehearsal
+	var position string
+	valid := false
+	err := WithSnapshot(ctx, s, true, func(snap status.SnapshotReport) {
+		begin := s.Env.Clock()
+		result.Code, valid = test(snap)
+		result.Took, position = s.Env.Clock().Sub(begin), snap.Position
+	})
+	if err != nil || !valid {
+		return err
+	}
+	if result.At, err = logfile.ParsePosition(position); err != nil {
+		return err
+	}
+	result.Time = symlinktree.Stamp(s.Env.Now().UnixNano())
+	if err := s.Apply([]change.Op{change.Set(schema.Rehearsed.Of(s.Res, s.Host).To(result))}); err != nil {
+		return fmt.Errorf("record the result: %w", err)
+	}
+	verdict := "passed"
+	if result.Code != 0 {
+		verdict = fmt.Sprintf("failed with exit code %d", result.Code)
+	}
+	s.Done("the rehearsal of %s on %s has %s after %s", s.Res, s.Host, verdict, status.SpanText(result.Took.Seconds()))
+	return nil
+}
+
+// DeleteSnapshot deletes a snapshot of this node. Without Force it refuses one that is in use.
+func DeleteSnapshot(ctx context.Context, s *control.Session, name string) error {
+	if err := snapshot.CheckName(name); err != nil {
+		return refusal.Usage("%v", err)
+	}
+	if err := checkSnapshotHost(ctx, s); err != nil {
+		return err
+	}
+	state, exists := schema.Snapshot.Of(s.Res, s.Host, name).Lookup(s.Tree)
+	inUse := func(users string) error {
+		return refusal.InUse.New("umount it and disconnect its clients; with --force they get I/O errors", "snapshot %s is in use: %s", name, users)
+	}
+	order := schema.SnapshotRequest{Order: schema.OrderDelete, Name: name}
+	switch {
+	case s.DryRun && !exists:
+		s.Inform("%s has no snapshot %s on %s", s.Res, name, s.Host)
+		return nil
+	case s.Force:
+		order.Order = schema.OrderForceDelete
+	case s.DryRun && (state.Users != "" || state.Temporary):
+		return inUse(cmp.Or(state.Users, "its command runs"))
+	}
+	r, err := requestSnapshot(s, fmt.Sprintf("delete snapshot %s of %s on %s", name, s.Res, s.Host), order)
+	if r == nil {
+		return err
+	}
+	defer r.withdraw()
+	switch a, err := r.await(ctx, "the snapshot is deleted", ""); {
+	case err != nil:
+		return err
+	case a.Verdict == schema.SnapshotInUse:
+		return inUse(a.Text)
+	case a.Verdict != schema.SnapshotDeleted:
+		return fmt.Errorf("marsd cannot delete snapshot %s: %s", name, a.Text)
+	case a.Text != "":
+		s.Warn("the block device of snapshot %s is still in use and gives I/O errors: %s", name, a.Text)
+	}
+	if exists {
+		s.Done("deleted snapshot %s of %s on %s", name, s.Res, s.Host)
+	} else {
+		s.Done("%s has no snapshot %s on %s", s.Res, name, s.Host)
+	}
+	return nil
+}
+
+// usersPatience is how long a command waits until marsd has noticed that the last user of a snapshot has ended.
+const usersPatience = 3 * time.Second
+
+// checkSnapshotsUnused refuses to close a disk without Force while one of its snapshots is in use.
+func checkSnapshotsUnused(ctx context.Context, s *control.Session) error {
+	_, used := rules.LiveSnapshots(s.Tree, s.Res, s.Host)
+	if used == "" || !s.HostRuns() {
+		return nil
+	}
+	if s.Force {
+		s.Warn("%s; its users get I/O errors", used)
+		return nil
+	}
+	if !s.DryRun {
+		ctx, cancel := s.Within(ctx, usersPatience)
+		defer cancel()
+		err := s.Await(ctx, s.Where(), "no snapshot is in use", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
+			_, used = rules.LiveSnapshots(t, s.Res, s.Host)
+			return used == "", used
+		})
+		if late := (*refusal.TimeoutError)(nil); !errors.As(err, &late) {
+			return err
+		}
+	}
+	return refusal.InUse.New("umount it and disconnect its clients; with --force they get I/O errors", "%s", used)
+}
+
+// tellSnapshots says what an operation does to the snapshots of the host, if it has any. tell is Inform or Warn.
+func tellSnapshots(s *control.Session, tell func(string, ...any), fate string) {
+	if names, _ := rules.LiveSnapshots(s.Tree, s.Res, s.Host); len(names) > 0 {
+		tell("the snapshots of %s on %s %s: %s", s.Res, s.Host, fate, rules.Words(names))
+	}
+}
