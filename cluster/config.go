@@ -70,6 +70,7 @@ type Config struct {
 	WritebackAge  time.Duration // dirty data older than this is written to the disk
 	DiscardZeroes []string      // patterns (path.Match) of disks that read zeroes after a discard although the kernel does not say so
 	PageCache     int64         // bytes of the page cache that writes to all logs and disks may fill; 0: no limit
+	VerifyRate    int64         // bytes per second that verify reads of all disks together, and repairs; 0: no limit
 	IndexMemory   int64         // bytes for the index of dirty data, per resource; writers wait beyond it
 	// DiskPatience is how long a role change waits for a disk that completes no writes, and how long a stopping marsd
 	// waits for a slow one. They go on without it: the log has everything.
@@ -162,6 +163,7 @@ func DefaultConfig(root, node string) Config {
 		SyncInterval:  10 * time.Millisecond,
 		WritebackAge:  2 * time.Second,
 		PageCache:     512 << 20,
+		VerifyRate:    100 << 20,
 		IndexMemory:   128 << 20,
 		DiskPatience:  20 * time.Second,
 		FS:            vfs.OS,
@@ -324,6 +326,7 @@ func (c *Config) WriteNBDClient(dir, name string) error {
 // need a restart, which costs clients a pause.
 func (n *Node) Reload(c Config) {
 	n.rotateSize.Store(c.LogRotateSize)
-	n.log.Info("settings reloaded", "log-rotate-size", c.LogRotateSize)
+	n.verifiers.SetRate(c.VerifyRate)
+	n.log.Info("settings reloaded", "log-rotate-size", c.LogRotateSize, "verify-rate", c.VerifyRate)
 	n.wakeAll()
 }

@@ -81,6 +81,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		Durability: w.n.cfg.Durability, SyncInterval: w.n.cfg.SyncInterval, WritebackAge: w.n.cfg.WritebackAge, WritebackBytes: w.n.writebackBytes(),
 		IndexLimit: max(minIndex, int(w.n.cfg.IndexMemory/device.ExtentBytes)),
 		FullSync:   w.n.cfg.SyncSizes,
+		AtMark:     w.verify.AtMark,
 		Events:     w.onEngineEvent,
 	}, from, end.Offset)
 	if err != nil {

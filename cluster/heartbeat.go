@@ -135,7 +135,9 @@ func (n *Node) publishNodeStatus() {
 	if err := n.forgetReplicaSizes(); err != nil {
 		n.log.Error("cannot delete the links of an earlier run", keyErr, err)
 	} else {
-		n.put(schema.Buildtag.Of(node).To(buildtag.Of(cmp.Or(n.cfg.Build, "unknown"))))
+		tag := buildtag.Of(cmp.Or(n.cfg.Build, "unknown"))
+		n.put(schema.Verifies.Of(node).To(tag))
+		n.put(schema.Buildtag.Of(node).To(tag))
 	}
 	if tag, ok := schema.Buildtag.Of(node).Lookup(n.tree); ok {
 		n.put(schema.SnapshotSupport.Of(node).To(tag))

@@ -17,6 +17,7 @@ import (
 	"mars/cluster/internal/peers"
 	"mars/cluster/internal/secrets"
 	"mars/cluster/internal/snapshots"
+	"mars/cluster/internal/verifier"
 	"mars/cluster/local"
 	"mars/cluster/space"
 	"mars/internal/elapsed"
@@ -57,6 +58,7 @@ type Node struct {
 	merger     *merge.Merger
 	space      *space.Watch
 	pageCache  *pagecache.Budget
+	verifiers  verifier.Shared
 	slots      fullsync.Slots
 	linkAges   *elapsed.Links
 
@@ -92,6 +94,7 @@ func NewNode(cfg Config) (*Node, error) {
 	n.pageCache = pagecache.New(cfg.PageCache)
 	n.snapshotRoom = &snapshots.Room{FS: cfg.FS, Root: cfg.Root, Reserve: n.space.SnapshotReserve}
 	n.rotateSize.Store(cfg.LogRotateSize)
+	n.verifiers.SetRate(cfg.VerifyRate)
 	return n, nil
 }
 

@@ -147,14 +147,14 @@ func (w *worker) hasDiscardedTail(log logfile.Name) bool {
 }
 
 // forgetOldContent is called before a sync that compares all of the disk. It removes the notes about logs that were
-// given up and about fake-sync, which apply to the old content only.
+// given up, about fake-sync and of verify, which apply to the old content only.
 func (w *worker) forgetOldContent() error {
 	sync := func() error { return w.Sync() }
 	if err := sync(); err != nil { // first make durable that the disk is not consistent
 		return err
 	}
 	chain, _ := w.Storage()
-	return errors.Join(chain.ForgetGivenUp(), w.Tree.Delete(schema.Faked.Of(w.Res, w.Node).Path), sync())
+	return errors.Join(chain.ForgetGivenUp(), w.Tree.Delete(schema.Faked.Of(w.Res, w.Node).Path), w.verify.Forget(), sync())
 }
 
 func (w *worker) setRecovered() {

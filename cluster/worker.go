@@ -15,6 +15,7 @@ import (
 	"mars/cluster/fetch"
 	"mars/cluster/fullsync"
 	"mars/cluster/internal/snapshots"
+	"mars/cluster/internal/verifier"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"
@@ -45,6 +46,7 @@ type worker struct {
 	device      *export.Device
 	fetch       *fetch.Fetcher
 	sync        *fullsync.Syncer
+	verify      *verifier.Verifier
 	step        step
 	own         ownLogs
 	disk        openDisk
@@ -138,6 +140,7 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 		Peer: n.peers.Client, Alive: n.peers.Alive, Later: w.callLater, Run: w.inRun, Idle: func() bool { return w.step.name == "" }, Next: n.wakeAll,
 		CheckDisk: w.checkClosedDisk, GivenUp: func() bool { return w.maxDiscardedSeq() > 0 }, ForgetDoubts: w.forgetOldContent,
 	})
+	w.verify = w.newVerifier()
 	w.restoreDiskFault()
 	return w
 }
@@ -162,6 +165,7 @@ func (w *worker) closing() bool {
 func (w *worker) run() {
 	defer close(w.done)
 	defer w.closeSnapshots()
+	defer w.verify.Close()
 	defer w.cancel()
 	look := time.NewTimer(w.n.cfg.Scan)
 	defer look.Stop()
@@ -282,6 +286,7 @@ func (w *worker) round() {
 	w.reserveDevice(s)
 	w.publish(s, f, msgs)
 	w.keeper.Wake()
+	w.verifyRound(s, f)
 	w.fetch.Looked()
 	w.noteIdle(before, &f, actions, msgs)
 	w.schedule.lastRound = time.Now()

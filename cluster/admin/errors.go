@@ -18,6 +18,8 @@ const (
 	CodePrecondition  Code = "precondition"    // the present state does not allow the operation
 	CodeTimeout       Code = "timeout"         // the request may still be carried out
 	CodeWouldLoseData Code = "would-lose-data" // the operation could discard writes that the caller has not agreed to lose
+	CodeDifferent     Code = "different"       // Verify has found a copy that differs or cannot be read
+	CodeIncomplete    Code = "incomplete"      // Verify has not compared all copies
 	CodeInvalid       Code = "invalid"         // an argument is wrong
 	CodeFailed        Code = "failed"          // any other error, for example of I/O, or a cancelled context
 )

@@ -174,6 +174,16 @@ var Conditions = []Condition{
 	{"replica-behind", Warning, "", "the replica on {member} is {age} behind the primary", "a forced takeover by {member} would lose the writes of that time", "marsadm why {res}", "{member}"},
 	{"replica-not-replayed", Warning, "", "the disk of {member} is {age} behind the primary. Its log is {log}", "a takeover by {member} has to replay the log first. Logs are kept for it", "marsadm why {res}", "{member}"},
 
+	// Verify
+	{"copy-differs", Critical, "", "the copy of {member} differs from the majority in {ranges}",
+		"applications read wrong data there while {member} is primary. The action writes the content of the majority to these ranges", "marsadm verify --repair {res}", "{host}"},
+	{"copies-differ", Critical, "", "the copies of {members} differ in {ranges}, and no majority tells which one is right",
+		"a handover changes the data there. The action keeps the content of the primary {primary}. To keep that of another member, make it primary first", "marsadm verify --repair {res}", "{host}"},
+	{"copy-unreadable", Critical, "", "the copy of {member} {defect}",
+		"applications get I/O errors there while {member} is primary. The action writes these ranges again from another copy. If they stay unreadable, replace the disk", "marsadm verify --repair {res}", "{host}"},
+	{"verify-overdue", Warning, "", "verify is scheduled every {interval}, but has not proven {members} equal for two intervals{hint}",
+		"a difference or a bad sector would stay unnoticed", "marsadm verify {res}", "{host}"},
+
 	// Sync modes
 	{"flush-waits", Critical, "", "applications on {primary} wait for FLUSH: sync mode {mode} needs {needed}, but {cause}", "they stand still until enough members have the log{hint}", "{command}", "{at}"},
 	{"flush-will-wait", Warning, "", "sync mode {mode} cannot be met: it needs {needed}, but {cause}", "applications on {primary} will stand still at their next FLUSH{hint}", "{command}", "{at}"},

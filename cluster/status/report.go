@@ -8,6 +8,7 @@ import (
 
 	"mars/internal/message"
 	"mars/internal/schema"
+	"mars/internal/verifystate"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -55,8 +56,9 @@ type Report struct {
 	Hints    map[string]int64 `json:"hints"`
 	Replicas []ReplicaReport  `json:"replicas"` // the other members
 
-	Snapshots  []SnapshotReport  `json:"snapshots"`  // of all members
-	Rehearsals []RehearsalReport `json:"rehearsals"` // the last one of each member, the newest first
+	Snapshots  []SnapshotReport    `json:"snapshots"`        // of all members
+	Rehearsals []RehearsalReport   `json:"rehearsals"`       // the last one of each member, the newest first
+	Verify     *verifystate.Report `json:"verify,omitempty"` // missing before the first verify
 }
 
 // DiskReport describes the backing disk.
@@ -181,7 +183,7 @@ func (c *Context) Report(host string) *Report {
 	}
 	c.reportIO(r, host)
 	pos, size := c.SyncAmounts(host)
-	r.SyncMode = c.SyncMode()
+	r.SyncMode, r.Verify = c.SyncMode(), c.Verify()
 	r.Sync = c.progress(host, "sync", "sync", pos, size, c.SyncRest(host))
 	r.Fetch = c.progress(host, "fetch", "file", a.FetchPos, a.WorkSize, a.FetchRest())
 	r.Replay = c.progress(host, "replay", "replay", a.ReplayPos, a.FetchPos, a.ReplayRest())

@@ -7,6 +7,7 @@ import (
 
 	"mars/internal/buildtag"
 	"mars/internal/schema"
+	"mars/internal/verifystate"
 )
 
 // Summary is the state of the whole cluster as seen by one node: `marsadm status --json`.
@@ -55,8 +56,9 @@ type ResourceSummary struct {
 	Members   []MemberSummary `json:"members"`     // primaries first
 	Split     []string        `json:"split_brain"` // the writer of the primary's side, and all members of other sides
 
-	Snapshots  []SnapshotReport  `json:"snapshots"`
-	Rehearsals []RehearsalReport `json:"rehearsals"` // the last one of each member, the newest first
+	Snapshots  []SnapshotReport    `json:"snapshots"`
+	Rehearsals []RehearsalReport   `json:"rehearsals"`       // the last one of each member, the newest first
+	Verify     *verifystate.Report `json:"verify,omitempty"` // missing before the first verify
 }
 
 // Severity returns the severity of the worst problem of the resource.
@@ -136,7 +138,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		r := one.Report(one.Host)
 		list := slices.DeleteFunc(Problems(Causes(one.Findings(r))), func(f Finding) bool { return f.AboutDaemon() })
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary, Members: one.MemberSummaries(r), Split: []string{}}
-		sum.Snapshots, sum.Rehearsals = r.Snapshots, r.Rehearsals
+		sum.Snapshots, sum.Rehearsals, sum.Verify = r.Snapshots, r.Rehearsals, r.Verify
 		for i, members := range one.SplitSides() {
 			if i == 0 {
 				members = members[:1] // the others follow the primary, and have no problem
@@ -163,7 +165,7 @@ func (c *Context) Summary(resources []string) *Summary {
 // Causes removes findings that only say that a replica is behind, if there are other problems.
 func Causes(list []Finding) []Finding {
 	told := slices.DeleteFunc(slices.Clone(list), func(f Finding) bool { return f.in(lagConditions) })
-	if len(Problems(told)) > 0 {
+	if slices.ContainsFunc(Problems(told), func(f Finding) bool { return !f.in(verifyConditions) }) {
 		return told
 	}
 	return list

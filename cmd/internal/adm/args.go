@@ -52,6 +52,7 @@ var globalOptions = []option{
 	{name: "keep-content", arity: noValue, help: "resize: the new part keeps what the disk of the primary has there, and the other members copy it"},
 	{name: "full", arity: noValue, help: "invalidate: compare everything, also what cannot differ"},
 	{name: "writable", arity: noValue, help: "snapshot: it takes writes, which never reach the resource"},
+	{name: "repair", arity: noValue, help: "verify: write the content of the majority to the ranges that differ"},
 	{name: "parallel", arity: optionalValue, value: "N", samples: []string{"0", "2", "4"}, help: "work on several resources at once"},
 	{name: "singlestep", arity: noValue, help: "show each batch of links and wait for Enter before it is written"},
 	{name: "backup-dir", arity: oneValue, value: "DIR", help: "merge-cluster: write all links of before into a file there"},
@@ -64,7 +65,7 @@ var globalOptions = []option{
 	{name: "check-silent", arity: oneValue, value: "WARN:CRIT", help: "check: seconds without news of a host (60:300)"},
 	{name: "check-used", arity: oneValue, value: "WARN:CRIT", help: "check: fill level of the tree's filesystem in percent (70:85)"},
 	{name: "check-free", arity: oneValue, value: "WARN:CRIT", help: "check: bytes left there (8G:4G, at most 10%:5% of it)"},
-	{name: "watch", arity: optionalValue, value: "SECONDS", help: "view, status, history: show it again and again (2); join-resource, invalidate: show the copy to its end"},
+	{name: "watch", arity: optionalValue, value: "SECONDS", help: "view, status, history: show it again and again (2); join-resource, invalidate: show the copy to its end; verify: show the progress"},
 	{name: "help", arity: noValue, help: "help for a command (-h)"},
 	{name: "version", arity: noValue, help: "version of this program"},
 

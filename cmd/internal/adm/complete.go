@@ -187,6 +187,8 @@ func (c *completer) values(v *verb, place int) ([]string, cobra.ShellCompDirecti
 		return flagNames(compressionFlags), words
 	case strings.HasPrefix(name, "set-emergency-limit") && place == 0:
 		return []string{"0", "5", "10", "20", "30", "50"}, words
+	case name == "set-verify-interval" && place == 0:
+		return []string{"0", "1d", "7d", "30d"}, words
 	case name == "completion" && place == 0:
 		return []string{"bash", "zsh", "fish"}, words
 	case name == "help" && place == 0:

@@ -54,7 +54,6 @@ var retired = []retiredCommand{
 	{"outdate", true, "", ""}, {"adjust", true, "", ""}, {"hidden-commands", true, "", ""},
 	{"create-md", true, "there are no metadata on the disk", ""}, {"dump-md", true, "there are no metadata on the disk", ""},
 	{"dump", true, "there is nothing to dump", ""}, {"new-current-uuid", true, "a resource has no uuid", ""},
-	{"verify", false, "there is no online verify", "marsadm invalidate RES copies what differs"},
 	{"invalidate-remote", false, "a host can only give up its own replica", "marsadm invalidate RES on the other host"},
 	{"cstate", false, "it is a word of DRBD", "marsadm view-replstate RES"},
 	{"dstate", false, "it is a word of DRBD", "marsadm view-diskstate RES"},

@@ -73,6 +73,7 @@ func manualEnd(p *roff.Page) {
 		{ExitDone, "Done."}, {ExitFailed, "Refused or failed. The error says why, the hint what to do."},
 		{ExitUsage, "The command line says nothing sensible."},
 		{ExitTimeout, "What was waited for did not come within --timeout. A timeout is never reported as success."},
+		{ExitDifferent, "verify has found a copy that differs or is unreadable."}, {ExitIncomplete, "verify has not compared all copies."},
 	} {
 		p.Item(fmt.Sprint(c.code), c.text)
 	}

@@ -163,6 +163,9 @@ get-traffic-limit                                                  | n n n n n n
 attach-fuse r0                                                     | R R D D D D D D D D D D D D
 detach-fuse r0                                                     | R R n n n n n n n n n n n n
 set-block-size r0 4096                                             | R R D D D D D D D D D D D D
+verify r0                                                          | R R R R R R R R R R R R R R
+verify-stop,get-verify-interval r0                                 | R R n n n n n n n n n n n n
+set-verify-interval r0 7d                                          | R R D D D D D D D D D D D D
 set-replay-delay r0 60                                             | R R D D D D D D D D D D D D
 set-check-limits r0 lag=60:600                                     | R R D D D D D D D D D D D D
 get-sync-mode,get-replay-delay,get-block-size,get-check-limits r0  | R R n n n n n n n n n n n n
@@ -200,7 +203,7 @@ check                                                              | 3 0 0 1 0 0
 syncer,check-resize,get-gi,show-gi,outdate,adjust,hidden-commands r0 | n n n n n n n n n n n n n n
 create-md,dump-md,dump,new-current-uuid r0                         | n n n n n n n n n n n n n n
 top                                                                | R R R R R R R R R R R R R R
-verify,invalidate-remote,cstate,dstate,split-cluster r0            | R R R R R R R R R R R R R R
+invalidate-remote,cstate,dstate,split-cluster r0                   | R R R R R R R R R R R R R R
 log-dump,log-verify $DIR/log-000000001-hosta                       | n n n n n n n n n n n n n n
 version,help,dump-macros,dump-all-macros                           | n n n n n n n n n n n n n n
 completion bash                                                    | n n n n n n n n n n n n n n

@@ -31,6 +31,8 @@ type options struct {
 	maxLoss            optionalSeconds
 	ignoreSync         bool
 	full               bool
+	repair             bool
+	timeoutGiven       func() bool
 	keepContent        bool
 	writable           bool
 	afterDashes        int // see normalised
@@ -65,6 +67,7 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.StringVar(&o.host, "host", "", "")
 	fs.StringVar(&o.ip, "ip", "", "")
 	fs.Var(&seconds{&o.timeout, time.Second}, "timeout", "")
+	o.timeoutGiven = func() bool { return fs.Changed("timeout") }
 	fs.Var(&seconds{&o.window, time.Second}, "window", "")
 	fs.Var(&seconds{&o.stuck, time.Second}, "stuck-seconds", "")
 	fs.Var(&seconds{&o.keepBackups, time.Hour}, "keep-backup-hours", "")
@@ -79,6 +82,7 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.BoolVar(&o.ignoreSync, "ignore-sync", false, "")
 	fs.Var(&o.maxLoss, "max-loss", "")
 	fs.BoolVar(&o.full, "full", false, "")
+	fs.BoolVar(&o.repair, "repair", false, "")
 	fs.BoolVar(&o.keepContent, "keep-content", false, "")
 	fs.BoolVar(&o.writable, "writable", false, "")
 	fs.Var((*parallel)(&o.parallel), "parallel", "")

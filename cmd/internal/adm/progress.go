@@ -78,6 +78,9 @@ func (s *session) activity() string {
 	}
 	c := &s.context(string(s.Res)).Context
 	r := c.Report(c.Host)
+	if s.Command == "verify" && r.Verify != nil {
+		return r.Verify.Progress
+	}
 	if sync := r.Sync; r.Kind == "member" && sync.Rest > 0 && r.Role != "Primary" && r.Active.Sync {
 		text := fmt.Sprintf("full sync %.0f %% %s %s left", 100*sync.Progress(), progressBar(sync.Progress(), 12), size(sync.Rest))
 		if sync.Remaining != nil {

@@ -131,6 +131,7 @@ func (p *page) render(sum *status.Summary) string {
 	}
 	p.nodes(sum.Nodes)
 	p.resources(sum.Resources)
+	p.verified(sum.Resources)
 	p.snapshotLines(sum.Resources)
 	return p.b.String()
 }

@@ -168,7 +168,7 @@ func daemon(flags *pflag.FlagSet) string {
 	p.Item("marsd demo", "Show a cluster of three nodes on this machine.")
 	p.Section("SIGNALS")
 	p.Item("SIGTERM, SIGINT", "Stop: devices are released, disks written back, positions published.")
-	p.Item("SIGHUP", "Read the file of --config again, for --log-rotate-size and --log-level; other settings need a restart or marsd reload.")
+	p.Item("SIGHUP", "Read the file of --config again, for --log-rotate-size, --log-level and --verify-rate; other settings need a restart or marsd reload.")
 	p.Item("SIGUSR2", "Put the program that is at the path of this one now into its place, as marsd reload does, with the same options.")
 	p.Section("ENVIRONMENT")
 	p.Para("MARS_ROOT, MARS_NODE and MARS_SECRET are as --root, --node and --secret; MARS_SECRET may hold the secret itself.")

@@ -39,7 +39,7 @@ type HTTP struct {
 }
 
 // Reloadable are the settings that can change in a running marsd; the others need marsd reload or a restart.
-var Reloadable = []string{"log-rotate-size", "log-level"}
+var Reloadable = []string{"log-rotate-size", "log-level", "verify-rate"}
 
 // Values of --kernel-nbd.
 const (
@@ -119,6 +119,7 @@ func (s *Settings) logFlags(f *pflag.FlagSet) {
 	f.Var((*durationValue)(&c.WritebackAge), "writeback-age", "dirty data older than this goes to the disk; under load a primary waits up to ten times as long")
 	f.Var(listValue{&c.DiscardZeroes, checkDiskPattern}, "discard-zeroes", "disks that read zeroes after a discard although the kernel does not say so, as patterns like /dev/ssd/*; TRIM frees their space. Thin volumes and disks with an efficient command for zeroes need none")
 	f.Var(sizeValue{&c.PageCache, pagecache.MinLimit}, "page-cache", "how much of the page cache writes to all logs and disks may fill, at least 64M; 0 = no limit")
+	f.Var(sizeValue{to: &c.VerifyRate}, "verify-rate", "how much marsadm verify reads in a second, of all disks of this node together, and how much it repairs; 0 = no limit")
 	f.Var(sizeValue{to: &c.IndexMemory}, "index-memory", "memory per resource for the index of data that is logged and not yet on the disk (64 bytes per extent); writers are slowed down from a quarter on and wait beyond")
 }
 

@@ -36,6 +36,7 @@ var When = map[string]string{
 	"writeback-age":                "the disk shall be up to date earlier, or get fewer writes",
 	"discard-zeroes":               "TRIM does not free space of the disk",
 	"page-cache":                   "clients without a cache read what they have just written, many resources are busy at once, or the disks are spindles",
+	"verify-rate":                  "a verify takes too long, or slows applications down",
 	"index-memory":                 "writers are slowed down while the disk is slow, or memory is short",
 	"heartbeat":                    "tests only",
 	"alive-window":                 "short interruptions are reported, or long ones too late",

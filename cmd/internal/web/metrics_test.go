@@ -119,6 +119,7 @@ func TestMetrics(t *testing.T) {
 			{Report: &status.Report{Resource: "r2", Kind: "guest"}},
 		},
 	}
+	o.Resources[0].Verify = someVerify()
 	s := testServer(t, func(c *Config) {
 		c.Counts, c.Report = counted{}, func() (*status.Overview, error) { return o, nil }
 		c.LostMessages = func() int64 { return 3 }

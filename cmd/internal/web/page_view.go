@@ -63,6 +63,7 @@ type view struct {
 	Events   []event
 	Rows     []row     // of resources, problems first
 	Replicas []replica // of the only resource
+	Verified *verified // likewise
 	Notes    []note    // about snapshots and rehearsals
 
 	id    string                 // tells this view from all others, also from those of an earlier marsd
@@ -132,6 +133,7 @@ func newView(node, resource string, sum *status.Summary, t *trend.Trend, now tim
 		}
 	}
 	if resource != "" && v.known() {
+		v.Verified = newVerified(sum.Resources[0].Verify)
 		for _, member := range sum.Resources[0].Members {
 			v.Replicas = append(v.Replicas, newReplica(sum.Resources[0], member, m))
 		}

@@ -19,6 +19,8 @@ const (
 	Precondition  Code = "precondition"
 	Timeout       Code = "timeout"
 	WouldLoseData Code = "would-lose-data"
+	Different     Code = "different"
+	Incomplete    Code = "incomplete"
 	Invalid       Code = "invalid"
 	Failed        Code = "failed"
 )

@@ -28,6 +28,8 @@ func For(node, resource, condition string, severity int) (a Alert, ok bool) {
 		return a, false
 	case condition == "not-consistent", condition == "replay-refetch":
 		a.Name = "MarsUnfinished"
+	case condition == "verify-overdue":
+		a.Name = "MarsNotVerified"
 	case severity > 1:
 		a.Name, a.Severity = "MarsCritical", "critical"
 	}

@@ -1,0 +1,78 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"mars/internal/admin/control"
+	"mars/internal/admin/operation"
+	"mars/internal/admin/rules"
+	"mars/internal/verifystate"
+)
+
+// VerifyOptions are the options of Verify. A large disk needs a longer Timeout than the default.
+type VerifyOptions struct {
+	Options
+	// Repair writes the content of the majority to the ranges that differ, and that of the primary where there is no
+	// majority. With Force the content of the primary also wins against a majority.
+	Repair bool
+}
+
+// VerifyResult is the result of Verify. It is also valid with an error.
+type VerifyResult struct {
+	Result
+	Copies []Copy // one for each member; nil if the operation has not waited until the end
+}
+
+// Copy is what verify has shown about the copy of one member.
+type Copy struct {
+	Host string
+	// Outcome is "equal", "repaired", "different", "unproven" or "skipped". Reason is a code for the last three. Later
+	// releases can add values; docs/VERIFY.md lists them.
+	Outcome, Reason string
+	Text            string // both in words
+	// Different is the number of bytes that are known to differ or to be unreadable. Ranges has the first of them.
+	Different int64
+	Ranges    []Range
+	Repaired  int64 // bytes
+}
+
+// Range is a part of a device, in bytes.
+type Range struct{ Offset, Length int64 }
+
+// Verify compares the disks of all members at one log position while the device is in use. If a verify is running, it
+// waits for that one. The error has CodeDifferent if a copy differs or cannot be read, else CodeIncomplete if a member
+// has not taken part. After CodeTimeout the verify goes on.
+func (c *Client) Verify(ctx context.Context, res string, o VerifyOptions) (r VerifyResult, err error) {
+	r.Result, err = c.onResource(ctx, "verify", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
+		copies, err := operation.Verify(ctx, s, o.Repair)
+		for _, one := range copies {
+			r.Copies = append(r.Copies, copyOf(one))
+		}
+		return err
+	})
+	return r, err
+}
+
+func copyOf(c verifystate.Copy) Copy {
+	out := Copy{Host: c.Host, Outcome: string(c.Outcome), Reason: string(c.Reason), Text: c.Text, Repaired: c.Repaired}
+	if c.Defect != nil {
+		out.Different = c.Defect.Bytes
+		for _, r := range c.Defect.Ranges {
+			out.Ranges = append(out.Ranges, Range{r.Off, r.Len})
+		}
+	}
+	return out
+}
+
+// StopVerify ends the verify that is running, if there is one.
+func (c *Client) StopVerify(ctx context.Context, res string, o Options) (Result, error) {
+	return c.onResource(ctx, "verify-stop", res, rules.Access{}, o, operation.StopVerify)
+}
+
+// SetVerifyInterval lets the primary start a verify whenever the last one is so old. 0 ends the schedule.
+func (c *Client) SetVerifyInterval(ctx context.Context, res string, interval time.Duration, o Options) (Result, error) {
+	return c.onResource(ctx, "set-verify-interval", res, rules.Access{}, o, func(_ context.Context, s *control.Session) error {
+		return operation.SetVerifyInterval(s, interval)
+	})
+}

@@ -1,0 +1,172 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"mars/internal/schema"
+	"mars/internal/verifystate"
+)
+
+// overdueIntervals is after how many intervals without a proof a copy is overdue.
+const overdueIntervals = 2
+
+// Verify returns when each copy was last proven equal, and the progress of a verify that runs. It returns nil if no
+// verify of the resource was ever ordered or scheduled.
+func (c *Context) Verify() *verifystate.Report {
+	state, interval := verifystate.Read(c.Tree, c.Resource()), schema.VerifyInterval.Of(c.Resource()).Get(c.Tree)
+	if state.Latest().Token == 0 && interval <= 0 {
+		return nil
+	}
+	r := &verifystate.Report{Phase: verifystate.Idle, Copies: []verifystate.Copy{}}
+	if seconds := float64(interval); seconds > 0 {
+		r.Interval = &seconds
+	}
+	members := Members(c.Tree, c.Res)
+	verdicts := verifystate.Verdicts(c.Tree, c.Resource(), members)
+	var scans []string
+	for _, m := range members {
+		v := verdicts[m]
+		one := verifystate.Copy{Host: m, Outcome: v.Outcome, Reason: v.Reason, Text: verdictText(v), Repaired: v.Repaired, Defect: defectReport(v.Defect), Order: int64(v.Order)}
+		if v.Equal != 0 {
+			one.EqualAge = secondsOf(c.Age(v.Equal.Stamp()))
+		}
+		// No verify waits for a long replay delay, so a warning could not be ended.
+		if r.Interval != nil && len(members) > 1 && one.Defect == nil && v.Reason != schema.ReasonDelayed {
+			one.Overdue = c.unprovenFor(m, v) > overdueIntervals**r.Interval
+		}
+		if state.Running() {
+			scan := schema.VerifyScanning.Of(c.Resource(), m).Get(c.Tree)
+			if scan.Mark != state.Run.Mark {
+				scan = schema.VerifyScan{}
+			}
+			if rest := max(0, scan.Total-scan.Read); scan.State == schema.ScanReads && scan.Total > 0 {
+				one.Rest = &rest
+			}
+			scans = append(scans, m+" "+scanText(scan))
+		}
+		r.Copies = append(r.Copies, one)
+	}
+	switch {
+	case state.Pending():
+		r.Phase, r.Progress = verifystate.Ordered, "waiting for the primary to begin"
+	case !state.Running():
+	case state.Run.Phase == schema.PhaseRepair:
+		r.Phase, r.Progress = string(state.Run.Phase), "repairing the ranges that differ"
+	case state.Run.Phase == schema.PhaseRecheck:
+		r.Phase, r.Progress = string(state.Run.Phase), "checking the repair: "+strings.Join(scans, ", ")
+	default:
+		r.Phase, r.Progress = string(state.Run.Phase), "comparing: "+strings.Join(scans, ", ")
+	}
+	return r
+}
+
+// unprovenFor returns for how many seconds a scheduled verify could have proven a copy equal, and has not.
+func (c *Context) unprovenFor(member string, v schema.VerifyVerdict) float64 {
+	r := c.Resource()
+	since := max(v.Equal.Stamp(), c.stamp(schema.VerifyInterval.Of(r).Path), c.stamp(schema.Disk.Of(r, member).Path), c.stamp(schema.SkipCheck.Of(r, member).Path))
+	return c.Age(since).Seconds()
+}
+
+func defectReport(d schema.Defect) *verifystate.Defect {
+	if d.Kind == "" {
+		return nil
+	}
+	r := &verifystate.Defect{Kind: d.Kind, Bytes: d.Bytes, Unreadable: d.Unreadable, Count: d.Count, Ranges: []verifystate.Range{}}
+	for _, s := range d.Spans {
+		r.Ranges = append(r.Ranges, verifystate.Range(s))
+	}
+	return r
+}
+
+// scanText describes the progress of a member.
+func scanText(s schema.VerifyScan) string {
+	switch s.State {
+	case schema.ScanWaits:
+		return "catches up"
+	case schema.ScanReads:
+		return fmt.Sprintf("%.0f %%", 100*float64(s.Read)/float64(max(1, s.Total)))
+	case schema.ScanDone:
+		return "done"
+	case schema.ScanFailed:
+		return "cannot take part"
+	}
+	return "has not answered"
+}
+
+// verdictText describes the outcome of the last verify of a copy, and the defect that it is known to have.
+func verdictText(v schema.VerifyVerdict) string {
+	why := cmp.Or(verifyReasons[v.Reason], string(v.Reason))
+	if v.Detail != "" {
+		why += ": " + v.Detail
+	}
+	defect := defectText(defectReport(v.Defect))
+	switch {
+	case v.Outcome == "":
+		return "not verified"
+	case v.Outcome == schema.CopyEqual:
+		return "equal"
+	case v.Outcome == schema.CopyRepaired:
+		return "equal after the repair of " + SizeText(v.Repaired)
+	case v.Outcome == schema.CopyDifferent && defect == "":
+		return "differed from a copy that has been replaced"
+	case v.Outcome == schema.CopyDifferent && v.Reason == "":
+		return defect
+	case v.Outcome == schema.CopyDifferent && v.Reason == schema.ReasonNotRepaired:
+		return defect + "; " + why
+	case v.Outcome == schema.CopyDifferent:
+		return defect + "; the repair was not checked: " + why
+	case defect != "":
+		return "not compared: " + why + "; an earlier verify found that it " + defect
+	}
+	return "not compared: " + why
+}
+
+// defectText describes a defect in a phrase whose subject is the copy; "" for nil.
+func defectText(d *verifystate.Defect) string {
+	switch {
+	case d == nil:
+		return ""
+	case d.Kind == schema.DefectUnreadable && d.Unreadable < d.Bytes:
+		return "is unreadable or differs in " + rangesText(d)
+	case d.Kind == schema.DefectUnreadable:
+		return "is unreadable in " + rangesText(d)
+	case d.Kind == schema.DefectTie:
+		return "differs from another copy in " + rangesText(d)
+	}
+	return "differs from the majority in " + rangesText(d)
+}
+
+// rangesText returns the amount of a defect, and the offsets of its first ranges.
+func rangesText(d *verifystate.Defect) string {
+	const most = 4
+	var offsets []string
+	for _, r := range d.Ranges[:min(len(d.Ranges), most)] {
+		offsets = append(offsets, fmt.Sprint(r.Off))
+	}
+	text := SizeText(d.Bytes) + " at offset " + strings.Join(offsets, ", ")
+	if more := d.Count - int64(len(offsets)); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+// verifyReasons has the words for each reason why a copy was not compared or not repaired.
+var verifyReasons = map[schema.VerifyReason]string{
+	schema.ReasonOldRelease:   "its marsd is of an older release",
+	schema.ReasonUnreachable:  "its marsd was stopped or unreachable",
+	schema.ReasonDetached:     "its disk was detached",
+	schema.ReasonInconsistent: "its full sync had not finished",
+	schema.ReasonSplitBrain:   "it is in a split brain with the primary",
+	schema.ReasonBeforeGap:    "it is out of date after a gap in the log",
+	schema.ReasonPaused:       "its fetch or replay was paused",
+	schema.ReasonDelayed:      "its replay is delayed",
+	schema.ReasonMissedMark:   "its disk passed the position of the comparison without a snapshot",
+	schema.ReasonEnded:        "its snapshot has ended",
+	schema.ReasonOtherSize:    "its size differed during a resize",
+	schema.ReasonStalled:      "it made no progress",
+	schema.ReasonFailed:       "an error occurred",
+	schema.ReasonAlone:        "no other sound copy took part",
+	schema.ReasonNotRepaired:  "the repair has failed",
+}

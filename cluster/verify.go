@@ -1,0 +1,55 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"mars/cluster/internal/verifier"
+	"mars/cluster/plan"
+	"mars/cluster/space"
+	"mars/internal/schema"
+	"mars/symlinktree"
+	"mars/transport"
+)
+
+// How long a verify waits for a member, in multiples of Config.Scan: see verifier.Config.
+const (
+	verifyGraceScans    = 10
+	verifyPatienceScans = 600
+)
+
+// newVerifier connects the verifier of a resource with this node.
+func (w *worker) newVerifier() *verifier.Verifier {
+	n := w.n
+	return verifier.New(w.ctx, w.Replica, verifier.Config{
+		Snapshots: w.snapshots, Shared: &n.verifiers,
+		Grace: verifyGraceScans * n.cfg.Scan, Patience: verifyPatienceScans * n.cfg.Scan, Publish: n.cfg.Scan,
+		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax,
+		Peer: n.peers.Client, Alive: n.peers.Alive, Room: w.roomForRepair,
+		Age: func(s symlinktree.Stamp) time.Duration { return n.linkAges.Age(s, n.tree.Clock().Now()) },
+	})
+}
+
+// verifyRound lets the verifier work. This node leads only while it is both the designated and the actual primary.
+func (w *worker) verifyRound(s *symlinktree.Snapshot, f plan.Facts) {
+	w.verify.Round(s, f.Mode == plan.ModeLogging && !f.Closing && schema.Primary.Of(w.Res).Get(s) == w.Node)
+}
+
+// roomForRepair returns an error if the log of a repair could lead to emergency mode.
+func (w *worker) roomForRepair() error {
+	if st := w.n.space.State(string(w.Res), w.emergencyLimit()); st.Level >= space.LevelPurge || st.Near || st.Emergency {
+		return errors.New("the space for logs is short; a replica that differs much needs marsadm invalidate --full")
+	}
+	return nil
+}
+
+var _ transport.DigestFileReader = (*handler)(nil)
+
+func (h *handler) ReadDigestFile(_ context.Context, _, resource, token string, off int64, p []byte) (int64, error) {
+	w, err := h.resource(resource)
+	if err != nil {
+		return 0, err
+	}
+	return w.verify.ReadDigests(token, p, off)
+}

@@ -1,0 +1,69 @@
+package web
+
+import (
+	"mars/cluster/status"
+	"mars/internal/schema"
+	"mars/internal/verifystate"
+)
+
+// The metrics of verify. Each member reports all copies, because the verdicts are in the tree.
+var (
+	verifyRunning   = gauge("verify_running", "Whether a verify is ordered or running.", "resource")
+	verifyInterval  = gauge("verify_interval_seconds", "Interval at which verify is scheduled.", "resource")
+	verifyEqualAge  = gauge("verify_equal_age_seconds", "Time since the copy of a member was last proven equal; missing if it never was.", "resource", "replica")
+	verifyDifferent = gauge("verify_different_bytes", "Bytes of the copy of a member that are known to differ or to be unreadable.", "resource", "replica")
+	verifyRest      = gauge("verify_remaining_bytes", "What a member still has to read for the verify that is running.", "resource", "replica")
+)
+
+// verify puts the metrics of a resource that was verified or has a schedule.
+func (o out) verify(res string, r *verifystate.Report) {
+	if r == nil {
+		return
+	}
+	o.putBool(verifyRunning, r.Phase != verifystate.Idle, res)
+	putIfKnown(o, verifyInterval, r.Interval, res)
+	for _, c := range r.Copies {
+		putIfKnown(o, verifyEqualAge, c.EqualAge, res, c.Host)
+		putIfKnown(o, verifyRest, c.Rest, res, c.Host)
+		var different int64
+		if c.Defect != nil {
+			different = c.Defect.Bytes
+		}
+		o.put(verifyDifferent, float64(different), res, c.Host)
+	}
+}
+
+// verified is the state of verify on the page of a resource.
+type verified struct {
+	Progress string
+	Copies   []proof
+}
+
+// proof is what verify has shown about one copy.
+type proof struct {
+	Host         string
+	Mark         mark
+	Outcome, Age string
+}
+
+// newVerified returns nil if the resource was never verified and has no schedule.
+func newVerified(r *verifystate.Report) *verified {
+	if r == nil {
+		return nil
+	}
+	v := &verified{Progress: status.Printable(r.Progress)}
+	for _, c := range r.Copies {
+		p := proof{Host: status.Printable(c.Host), Mark: fine, Outcome: status.Printable(c.Text), Age: "never proven equal"}
+		if c.EqualAge != nil {
+			p.Age = "proven equal " + verifystate.Days(*c.EqualAge, status.SpanText) + " ago"
+		}
+		switch {
+		case c.Defect != nil:
+			p.Mark = critical
+		case c.Overdue || c.Outcome != schema.CopyEqual && c.Outcome != schema.CopyRepaired:
+			p.Mark = warning
+		}
+		v.Copies = append(v.Copies, p)
+	}
+	return v
+}

@@ -1,0 +1,33 @@
+package web
+
+import (
+	"strings"
+	"testing"
+
+	"mars/internal/schema"
+	"mars/internal/verifystate"
+)
+
+// someVerify returns a running verify of one copy that was equal and one that differs.
+func someVerify() *verifystate.Report {
+	age, week, rest := 30.0, 7*24*3600.0, int64(1<<20)
+	return &verifystate.Report{Phase: "compare", Progress: "comparing: hosta 25 %, hostb done", Interval: &week, Copies: []verifystate.Copy{
+		{Host: "hosta", Outcome: schema.CopyEqual, Text: "equal", EqualAge: &age, Rest: &rest},
+		{Host: "hostb", Outcome: schema.CopyDifferent, Text: "differs <b>", Defect: &verifystate.Defect{Kind: schema.DefectOdd, Bytes: 65536}},
+	}}
+}
+
+// The page of a resource tells when each copy was proven equal.
+func TestPageVerify(t *testing.T) {
+	r := resource("r0", member("hosta", isPrimary), member("hostb"))
+	if got := pageOf(t, clusterOf(r)).get("/?resource=r0").Body.String(); strings.Contains(got, "Verify") {
+		t.Error("a resource that was never verified has a section Verify")
+	}
+	r.Verify = someVerify()
+	html := pageOf(t, clusterOf(r)).get("/?resource=r0").Body.String()
+	for _, want := range []string{"comparing: hosta 25 %", "proven equal 30 s ago", "differs &lt;b&gt;", "never proven equal", `<i class="sign critical"></i><b>hostb`} {
+		if !strings.Contains(html, want) {
+			t.Errorf("the page lacks %q: %s", want, words(html))
+		}
+	}
+}

@@ -1,0 +1,30 @@
+package schema
+
+// The comparison of the copies of a resource.
+var (
+	Verify = ofResource("resource-R/verify", verifyOrder, marsdAnd("verify, verify-stop"), Ours,
+		"the last order to compare the copies of R. The primary carries it out if TOKEN is higher than that in `verify-run`. A repair "+
+			"prefers the content of HOST")
+	VerifyInterval = ofResource("resource-R/verify-interval", setting, by("set-verify-interval"), Ours,
+		"the primary orders a verify so many seconds after the last order; 0 or missing: never")
+	VerifyRunning = ofResource("resource-R/verify-run", verifyRun, marsd, Ours,
+		"the order that the primary carries out or has finished last. Members read RANGES, or everything, at the mark with the token MARK")
+	Verified = ofMember("resource-R/verified-H", verifyVerdict, marsd, Ours|Expires,
+		"what the primary has concluded about the copy of H, when that was last proven equal, and where it is known to differ. H deletes "+
+			"the link when a sync begins that compares the whole disk")
+	VerifyScanning = ofMember("resource-R/actual-H/verify-scan", verifyScan, marsd, Ours,
+		"how much of its disk H has read at the mark with the token MARK, and the digest of all of it")
+	Verifies = ofHost("actual-H/verifies", text, marsd, Ours,
+		"H can take part in a verify while this link equals `buildtag`; older releases do not write it")
+	DigestsFile = ofMember("resource-R/local-H/verify-digests", file, marsd, 0,
+		"a digest of each chunk of the disk of H, while a verify runs")
+)
+
+var (
+	verifyOrder = record(Format{Syntax: "TOKEN,MODE,HOST", tolerant: true}, parseVerifyOrder)
+	verifyRun   = newType(Format{Syntax: "TOKEN,MODE,HOST,PHASE,BEGAN,MARK,TRIES,POSITION,RANGES", tolerant: true}, parseVerifyRun, VerifyRun.String)
+	verifyScan  = record(Format{Syntax: "MARK,STATE,READ,TOTAL,SIZE,UNREADABLE,DIGEST,REASON,TEXT", tolerant: true}, parseVerifyScan)
+
+	verifyVerdict = newType(Format{Syntax: "TOKEN,OUTCOME,EQUAL,REPAIRED,KIND,FOUND,BYTES,UNREADABLE,COUNT,RANGES,REASON,TEXT", tolerant: true},
+		parseVerifyVerdict, VerifyVerdict.String)
+)
