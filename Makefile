@@ -119,7 +119,7 @@ soak: deps ## long forms: MARS_SOAK is the time per scenario
 	$(MAKE) vmtest
 
 BENCHFLAGS ?= -json bench.json
-bench: deps ## the tables of docs/BENCHMARKS.md, side by side with the peers, in about 25 minutes; BENCHFLAGS='-rows fua -rounds 2' for a part
+bench: deps ## the tables of docs/BENCHMARKS.md, side by side with the peers, in about 30 minutes; BENCHFLAGS='-rows fua -rounds 2' for a part
 	$(GO) run ./bench $(BENCHFLAGS)
 
 demo:

@@ -112,7 +112,7 @@ func (g *generator) more(now time.Time) bool {
 	if g.l.count > 0 {
 		return g.sent < g.l.count
 	}
-	return now.Before(g.end)
+	return now.Before(g.end) && (g.l.limit == 0 || g.sent < g.l.limit)
 }
 
 func (g *generator) send() error {

@@ -27,6 +27,7 @@ type load struct {
 	flush int   // writes of a slot before each FLUSH; 0: never
 	fua   bool  // each write has FUA
 	count int64 // number of requests on each connection; 0: limited by time
+	limit int64 // most requests on each connection of a load that is limited by time; 0: any number
 }
 
 // loads returns all rows of the table.

@@ -19,8 +19,9 @@ func main() {
 	flag.DurationVar(&o.runtime, "time", 500*time.Millisecond, "time of one measurement")
 	flag.Int64Var(&o.size, "size", 256<<20, "device size in bytes")
 	flag.Int64Var(&o.syncSize, "sync-size", 1<<30, "device size of the sync, lag and handover rows, in bytes")
-	flag.Int64Var(&o.sustainedSize, "sustained-size", 2<<30, "device size of the sustained rows, in bytes; a multiple of 256 MiB")
-	flag.DurationVar(&o.sustainedTime, "sustained-time", 10*time.Second, "time of one sustained load")
+	flag.Int64Var(&o.sustainedSize, "sustained-size", 2<<30, "device size of the sustained rows, in bytes; a multiple of 1 MiB")
+	flag.DurationVar(&o.sustainedTime, "sustained-time", 6*time.Second, "time of one sustained load; half of it on tmpfs")
+	flag.StringVar(&o.tmpfs, "tmpfs", "/dev/shm", "directory on a tmpfs, in which the sustained loads are measured again")
 	flag.StringVar(&o.json, "json", "", "file for all figures of all rounds")
 	flag.StringVar(&o.profile, "profile", "", "directory for CPU, mutex, block and allocation profiles of marsd, one set per row")
 	flag.BoolVar(&o.detail, "detail", false, "print each server's latency, CPU and memory too")
@@ -58,6 +59,8 @@ type options struct {
 	// Device size and time of a load in the table of sustained loads.
 	sustainedSize int64
 	sustainedTime time.Duration
+	tmpfs         string
+	oneDisk       bool // all servers use the same prepared disk
 
 	nodes   []int // of the converge table
 	rows    *regexp.Regexp
@@ -91,7 +94,7 @@ func run(ctx context.Context, o options) error {
 	for _, step := range []func() error{
 		func() error { return userTable(ctx, o, bin, rep) },
 		func() error { return serverTable(ctx, o, bin, rep) },
-		func() error { return sustainedTable(ctx, o, bin, rep) },
+		func() error { return sustainedTables(ctx, o, bin, rep) },
 		func() error { return restartTable(ctx, o, rep) },
 		func() error { return spindleTable(ctx, o, rep) },
 		func() error { return replicationTable(ctx, o, bin, rep) },

@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// build compiles marsd, marsadm and the server of go-nbd, without the race detector.
+// build compiles marsd, marsadm, the bare server and the server of go-nbd, without the race detector.
 func build(ctx context.Context, o options) (string, error) {
 	bin := filepath.Join(o.dir, "bin")
 	args := []string{"build", "-o", bin + "/"}
 	if o.profile != "" {
 		args = append(args, "-tags", "profile")
 	}
-	cmd := exec.CommandContext(ctx, "go", append(args, "./cmd/marsd", "./cmd/marsadm")...)
+	cmd := exec.CommandContext(ctx, "go", append(args, "./cmd/marsd", "./cmd/marsadm", "./bench/bare")...)
 	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {
 		return "", fmt.Errorf("build marsd: %w", err)
@@ -37,17 +37,31 @@ type marsNode struct {
 	bin, root, node, addr, secret, disk string
 }
 
-func newMarsNode(bin, dir, node, ip, secret string) (*marsNode, error) {
+// freeAddress returns an address with an unused port.
+func freeAddress(ip string) (string, error) {
 	l, err := net.Listen("tcp", net.JoinHostPort(ip, "0"))
+	if err != nil {
+		return "", err
+	}
+	defer l.Close()
+	return l.Addr().String(), nil
+}
+
+func newMarsNode(bin, dir, node, ip, secret string) (*marsNode, error) {
+	addr, err := freeAddress(ip)
 	if err != nil {
 		return nil, err
 	}
-	defer l.Close()
 	n := &marsNode{bin: bin, node: node, secret: secret,
-		root: filepath.Join(dir, "mars"), addr: l.Addr().String(), disk: filepath.Join(dir, "disk")}
+		root: filepath.Join(dir, "mars"), addr: addr, disk: filepath.Join(dir, "disk")}
 	n.name, n.export = "marsd", "r0"
 	n.socket = filepath.Join(dir, "r0.sock")
+	n.logs = filepath.Join(n.root, "resource-*", "log-*")
 	n.settle = n.writeBack
+	n.deleteLogs = func(ctx context.Context) error {
+		_, err := n.adm(ctx, "log-delete-all", "r0", "--force")
+		return err
+	}
 	return n, os.MkdirAll(n.root, 0o700)
 }
 
@@ -69,7 +83,7 @@ func (n *marsNode) daemon(ctx context.Context) error {
 	return n.run(ctx, n.env(), filepath.Join(n.bin, "marsd"), "--bind", n.addr, "--nbd-dir", filepath.Dir(n.socket), "--kernel-nbd", "off")
 }
 
-// writeBack waits until the disk has all writes, and deletes the logs.
+// writeBack waits until the disk has all writes, and deletes old logs.
 func (n *marsNode) writeBack(ctx context.Context) error {
 	for _, args := range [][]string{{"consistent", "r0", "--", "true"}, {"cron"}, {"cron"}} {
 		if _, err := n.adm(ctx, args...); err != nil {
@@ -164,7 +178,7 @@ func startPair(ctx context.Context, o options, bin, dir string) (*server, error)
 	if err != nil {
 		return nil, err
 	}
-	b, err := newMarsNode(bin, filepath.Join(dir, "replica"), "nodeb", "127.0.0.62", a.secret)
+	b, err := newMarsNode(bin, filepath.Dir(replicaDisk(dir)), "nodeb", "127.0.0.62", a.secret)
 	if err == nil {
 		err = makeDisk(b.disk, o.size)
 	}
@@ -181,6 +195,7 @@ func startPair(ctx context.Context, o options, bin, dir string) (*server, error)
 		}
 		return b.view(ctx, "work-rest", "0")
 	}
+	a.replicaLogs = b.logs
 	alone := a.stop
 	a.stop = func() { alone(); b.stop() }
 	return &a.server, nil

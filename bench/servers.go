@@ -22,6 +22,9 @@ type server struct {
 	proc   *exec.Cmd
 	stop   func()
 	settle func(context.Context) error // if set, waits until the server has done the work that a load has left
+
+	logs, replicaLogs string                      // patterns of its logfiles and of their copies, if any
+	deleteLogs        func(context.Context) error // if set, deletes the logs that settle keeps because they are new
 }
 
 func (s *server) uri() string { return fmt.Sprintf("nbd+unix:///%s?socket=%s", s.export, s.socket) }
@@ -90,6 +93,9 @@ func starters(bin string) []starter {
 
 // preparedDisk returns the file for a server. It is created and written once.
 func preparedDisk(o options, name string) (string, error) {
+	if o.oneDisk {
+		name = "all"
+	}
 	path := filepath.Join(o.dir, strings.NewReplacer(" ", "-", "(", "", ")", "").Replace(name)+".disk")
 	if st, err := os.Stat(path); err == nil && st.Size() == o.size {
 		return path, nil

@@ -2,71 +2,149 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"sync"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"mars/internal/nbdclient"
+	"mars/internal/testkit/testutil"
+)
+
+// The indexes of sustainedLoads.
+const (
+	smallWrites = iota
+	largeWrites
+	largeReads
+	mixed
 )
 
 // sustainedLoads returns the loads that outlast the caches. They run one after the other on the same server, whose
 // disk is not cached at first.
 func sustainedLoads() []load {
 	return []load{
-		{name: "4 KiB random writes", block: 4 << 10, depth: 32, conns: 1},
-		{name: "1 MiB writes in order", block: 1 << 20, seq: true, depth: 8, conns: 1},
-		{name: "1 MiB reads in order, after those writes", block: 1 << 20, reads: 100, seq: true, depth: 8, conns: 1},
-		{name: "16 KiB random, half reads", block: 16 << 10, reads: 50, depth: 16, conns: 1},
+		smallWrites: {name: "4 KiB random writes", block: 4 << 10, depth: 32, conns: 1},
+		largeWrites: {name: "1 MiB writes in order", block: 1 << 20, seq: true, depth: 8, conns: 1},
+		largeReads:  {name: "1 MiB reads in order, after those writes", block: 1 << 20, reads: 100, seq: true, depth: 8, conns: 1},
+		mixed:       {name: "16 KiB random, half reads", block: 16 << 10, reads: 50, depth: 16, conns: 1},
 	}
 }
 
 // sustained is the result of one load on one server.
 type sustained struct {
-	rate     float64 // MB/s
+	rate     float64 // MB/s, until a FLUSH after the load is answered
 	cpu      float64 // processor seconds for 10^9 bytes, with the writeback that follows the load
-	cacheMiB float64 // most that the server's files had in the page cache, in the second half of the load
+	cacheMiB float64 // most that the server's files had in the page cache, in the second half of the load; 0: unknown
 }
 
-// sustainedTable measures marsd alone, marsd with a replica, nbdkit and the bare system calls on a large device.
-func sustainedTable(ctx context.Context, o options, bin string, rep *report) error {
+// contender has the results of a server with a log for one load.
+type contender struct{ alone, replicated sustained }
+
+// comparison has the results of all servers for one load.
+type comparison struct {
+	mars, bare contender
+	nbdkit     sustained
+}
+
+// place is a directory in which the sustained loads are measured.
+type place struct {
+	name    string
+	tmpfs   bool
+	results []comparison // for each load; nil: not measured
+}
+
+// tmpfsLogFactor limits a load on tmpfs, where the log takes memory, to so many times the size of the device.
+const tmpfsLogFactor = 2
+
+// sustainedTables measures marsd, the bare server and nbdkit on a large device, in the directory and on tmpfs.
+func sustainedTables(ctx context.Context, o options, bin string, rep *report) error {
 	if !o.rows.MatchString("sustained") {
 		return nil
 	}
-	o.size, o.runtime = o.sustainedSize, o.sustainedTime
-	pair := starter{name: "pair", start: func(ctx context.Context, o options, dir string) (*server, error) { return startPair(ctx, o, bin, dir) }}
-	var results [][]sustained
-	for _, st := range []starter{starters(bin)[0], starters(bin)[1], pair} {
-		list, err := runSustained(ctx, o, st)
-		if err != nil {
-			return fmt.Errorf("sustained loads on %s: %w", st.name, err)
-		}
-		results = append(results, list)
-	}
-	t := &table{Title: fmt.Sprintf("Sustained loads: %v on %d MiB", o.runtime, o.size>>20), Head: []string{"load", "marsd MB/s", "of nbdkit", "of the bare calls",
-		"CPU s/GB: marsd, nbdkit", "page cache MiB: marsd, nbdkit", "with a replica: of marsd alone", "CPU of the primary: of marsd alone"}}
-	for i, l := range sustainedLoads() {
-		mars, nbdkit, replicated, ofBare := results[0][i], results[1][i], results[2][i], "-"
-		if l.seq && l.reads == 0 {
-			bare, err := bareWrites(ctx, o, l)
-			if err != nil {
-				return err
+	o.size, o.runtime, o.oneDisk = o.sustainedSize, o.sustainedTime, true
+	places := []*place{{name: "disk"}, {name: "tmpfs", tmpfs: true}}
+	for _, p := range places {
+		if p.tmpfs {
+			o.dir, o.runtime = o.tmpfs, o.runtime/2
+			if err := checkTmpfs(o.dir, 2*(1+tmpfsLogFactor)*o.size); err != nil { // disk and log of two nodes
+				fmt.Printf("\nNo sustained loads on tmpfs: %v\n", err)
+				continue
 			}
-			ofBare = fmt.Sprintf("%.2f of %.0f", mars.rate/bare, bare)
 		}
-		t.Rows = append(t.Rows, []string{l.name, fmt.Sprintf("%.0f", mars.rate), fmt.Sprintf("%.2f", mars.rate/nbdkit.rate), ofBare,
-			fmt.Sprintf("%.1f, %.1f", mars.cpu, nbdkit.cpu), fmt.Sprintf("%.0f, %.0f", mars.cacheMiB, nbdkit.cacheMiB),
-			fmt.Sprintf("%.2f", replicated.rate/mars.rate), fmt.Sprintf("%.2f", replicated.cpu/mars.cpu)})
+		if err := p.measure(ctx, o, bin); err != nil {
+			return err
+		}
+		t := p.table(o)
+		t.print()
+		rep.Tables = append(rep.Tables, t)
 	}
+	t := goalTable(places)
 	t.print()
 	rep.Tables = append(rep.Tables, t)
 	return nil
 }
 
-// runSustained runs all loads on a new server.
-func runSustained(ctx context.Context, o options, st starter) (list []sustained, err error) {
+// checkTmpfs returns an error unless dir is on a tmpfs for which there are so many bytes of room and of memory.
+func checkTmpfs(dir string, need int64) error {
+	var fs unix.Statfs_t
+	if err := unix.Statfs(dir, &fs); err != nil || fs.Type != unix.TMPFS_MAGIC {
+		return fmt.Errorf("-tmpfs %q is not a directory on a tmpfs", dir)
+	}
+	info, err := os.ReadFile("/proc/meminfo")
+	if err != nil {
+		return err
+	}
+	var availableKiB int64
+	_, rest, _ := strings.Cut(string(info), "MemAvailable:")
+	if _, err := fmt.Sscan(rest, &availableKiB); err != nil {
+		return fmt.Errorf("available memory: %w", err)
+	}
+	if room := min(int64(fs.Bavail)*int64(fs.Bsize), availableKiB<<10); room < need {
+		return fmt.Errorf("they need %d MiB in %s, and %d MiB are available; lower -sustained-size", need>>20, dir, room>>20)
+	}
+	return nil
+}
+
+// measure runs the loads on one server after the other. All use the same disk. marsd with its replica is the first, so
+// that their disks are still equal and the full sync is short.
+func (p *place) measure(ctx context.Context, o options, bin string) (err error) {
+	if o.dir, err = os.MkdirTemp(o.dir, "sustained-"); err != nil {
+		return err
+	}
+	defer os.RemoveAll(o.dir)
+	disk, err := preparedDisk(o, "")
+	if err != nil {
+		return err
+	}
+	var results [][]sustained
+	for _, st := range []starter{
+		{name: "marsd with a replica", start: func(ctx context.Context, o options, dir string) (*server, error) { return startPair(ctx, o, bin, dir) }},
+		starters(bin)[0],
+		starters(bin)[1],
+		{name: "bare", start: func(ctx context.Context, _ options, dir string) (*server, error) {
+			return startBare(ctx, bin, dir, disk)
+		}},
+		{name: "bare with a replica", start: func(ctx context.Context, o options, dir string) (*server, error) {
+			return startBarePair(ctx, o, bin, dir, disk)
+		}},
+	} {
+		list, err := p.run(ctx, o, st)
+		if err != nil {
+			return fmt.Errorf("sustained loads on %s, %s: %w", p.name, st.name, err)
+		}
+		results = append(results, list)
+	}
+	for i := range sustainedLoads() {
+		p.results = append(p.results, comparison{mars: contender{results[1][i], results[0][i]}, nbdkit: results[2][i], bare: contender{results[3][i], results[4][i]}})
+	}
+	return nil
+}
+
+// run runs all loads on a new server.
+func (p *place) run(ctx context.Context, o options, st starter) (list []sustained, err error) {
 	dir, err := os.MkdirTemp(o.dir, "run-")
 	if err != nil {
 		return nil, err
@@ -76,52 +154,90 @@ func runSustained(ctx context.Context, o options, st starter) (list []sustained,
 	if err != nil {
 		return nil, err
 	}
-	defer os.Remove(s.disk)
 	defer s.stop()
-	if err := dropCache(s.disk); err != nil {
+	if err := testutil.DropCached(s.disk); err != nil {
 		return nil, err
 	}
 	for _, l := range sustainedLoads() {
-		unix.Sync()
-		before := cpu(s.proc.Process.Pid)
-		peak := watchCache(o.runtime/2, s.disk, filepath.Join(dir, "mars", "resource-*", "log-*"))
-		r, err := drive(ctx, s, l, o)
-		cached, start := peak(), time.Now()
-		if err == nil {
-			err = flushServer(ctx, s)
+		if p.tmpfs && s.logs != "" && l.reads < 100 {
+			l.limit = tmpfsLogFactor * o.size / l.block * 100 / int64(100-l.reads)
 		}
+		r, err := sustain(ctx, s, l, o.runtime)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("%s: %w", l.name, err)
 		}
-		bytes := r.iops * o.runtime.Seconds() * float64(l.block)
-		rate := bytes / 1e6 / (o.runtime + time.Since(start)).Seconds()
-		if s.settle != nil {
-			if err := s.settle(ctx); err != nil {
-				return nil, err
-			}
-		}
-		list = append(list, sustained{rate, (cpu(s.proc.Process.Pid) - before) / (bytes / 1e9), float64(cached >> 20)})
+		list = append(list, r)
 	}
 	return list, nil
 }
 
-// dropCache removes a file from the page cache.
-func dropCache(name string) error {
-	f, err := os.Open(name)
-	if err != nil {
-		return err
+// sustain runs one load, and waits for the work that it leaves.
+func sustain(ctx context.Context, s *server, l load, runtime time.Duration) (sustained, error) {
+	if err := syncFile(s.disk); err != nil {
+		return sustained{}, err
 	}
-	return errors.Join(f.Sync(), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED), f.Close())
+	g, err := dialGenerator(ctx, s, l, 0)
+	if err != nil {
+		return sustained{}, err
+	}
+	defer context.AfterFunc(ctx, func() { g.nc.Close() })()
+	before, start := cpu(s.proc.Process.Pid), time.Now()
+	g.end = start.Add(runtime)
+	g.from = g.end // no latencies are needed
+	peak := watchCache(runtime/2, s.disk, s.logs)
+	err = g.run()
+	cached := peak()
+	if err == nil {
+		err = flushServer(ctx, s)
+	}
+	took := time.Since(start)
+	if err == nil && s.settle != nil {
+		err = settleFully(ctx, s)
+	}
+	bytes := float64(g.sent * l.block)
+	return sustained{bytes / 1e6 / took.Seconds(), (cpu(s.proc.Process.Pid) - before) / (bytes / 1e9), float64(cached >> 20)}, err
+}
+
+// settleFully repeats s.settle until the logs of the server and its replica are deleted. Otherwise the next load would
+// pay for that, and on tmpfs the logs would fill the memory.
+func settleFully(ctx context.Context, s *server) error {
+	const emptyLogs = 40 << 20 // bytes that two nodes allocate ahead
+	for end := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
+		err := s.settle(ctx)
+		if err == nil && s.deleteLogs != nil {
+			err = s.deleteLogs(ctx)
+		}
+		if err != nil {
+			return err
+		}
+		left := sumFiles([]string{s.logs, s.replicaLogs}, allocatedBytes)
+		if left <= emptyLogs {
+			return nil
+		}
+		if time.Now().After(end) {
+			return fmt.Errorf("%s has not deleted %d MiB of logs", s.name, left>>20)
+		}
+	}
+}
+
+func allocatedBytes(name string) (int64, error) {
+	var st unix.Stat_t
+	err := unix.Stat(name, &st)
+	return st.Blocks * 512, err
 }
 
 // flushServer sends a FLUSH, so that a load includes the time for making its writes durable.
 func flushServer(ctx context.Context, s *server) error {
-	_, err := drive(ctx, s, load{block: 4096, depth: 1, conns: 1, flush: 1, count: 2}, options{size: 4096})
-	return err
+	c, err := nbdclient.Dial(ctx, nbdclient.Options{Network: "unix", Address: s.socket, Export: s.export})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return c.Flush(ctx)
 }
 
 // watchCache samples, after a delay, how many bytes the files that match the patterns have in the page cache. peak ends
-// that and returns the largest sum; 0 before Linux 6.5.
+// that and returns the largest sum; 0 before Linux 6.5, and on tmpfs.
 func watchCache(delay time.Duration, patterns ...string) (peak func() int64) {
 	stop, result := make(chan struct{}), make(chan int64)
 	go func() {
@@ -132,78 +248,21 @@ func watchCache(delay time.Duration, patterns ...string) (peak func() int64) {
 				result <- most
 				return
 			case <-time.After(wait):
-				most = max(most, cachedBytes(patterns))
+				most = max(most, sumFiles(patterns, testutil.CachedBytes))
 			}
 		}
 	}()
 	return func() int64 { close(stop); return <-result }
 }
 
-func cachedBytes(patterns []string) (sum int64) {
+// sumFiles adds the bytes of the files that match the patterns.
+func sumFiles(patterns []string, bytes func(name string) (int64, error)) (sum int64) {
 	for _, pattern := range patterns {
 		names, _ := filepath.Glob(pattern)
 		for _, name := range names {
-			f, err := os.Open(name)
-			if err != nil {
-				continue // a tombstone
-			}
-			var st unix.Cachestat_t
-			if unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{}, &st, 0) == nil {
-				sum += int64(st.Cache) * int64(os.Getpagesize())
-			}
-			f.Close()
+			n, _ := bytes(name) // 0 for a tombstone
+			sum += n
 		}
 	}
 	return sum
-}
-
-// Steps of the bare calls, in bytes: a sync follows as often as in a log of marsd under load, and pages are dropped as
-// with its default budget.
-const (
-	bareSyncStep = 32 << 20
-	bareCached   = 256 << 20
-)
-
-// bareWrites returns the MB/s of the system calls that sequential writes need, without a server: each byte is appended
-// to one file and overwrites a part of another one.
-func bareWrites(ctx context.Context, o options, l load) (float64, error) {
-	name, err := preparedDisk(o, "bare")
-	if err != nil {
-		return 0, err
-	}
-	defer os.Remove(name)
-	disk, err := os.OpenFile(name, os.O_RDWR, 0)
-	if err != nil {
-		return 0, err
-	}
-	defer disk.Close()
-	log, err := os.CreateTemp(o.dir, "bare-log-")
-	if err != nil {
-		return 0, err
-	}
-	defer os.Remove(log.Name())
-	defer log.Close()
-	if err := dropCache(name); err != nil {
-		return 0, err
-	}
-	buf, done, start := make([]byte, l.block), int64(0), time.Now()
-	for ; time.Since(start) < o.runtime && err == nil; done += bareSyncStep {
-		var wg sync.WaitGroup
-		var logErr error
-		wg.Go(func() { logErr = writeStep(log, buf, done, max(done-bareCached, 0)) })
-		err = writeStep(disk, buf, done%o.size, (done+o.size-bareCached)%o.size)
-		wg.Wait()
-		err = errors.Join(err, logErr, ctx.Err())
-	}
-	return float64(done) / 1e6 / time.Since(start).Seconds(), err
-}
-
-// writeStep writes and syncs one step at off, and drops the pages of the step at old.
-func writeStep(f *os.File, buf []byte, off, old int64) error {
-	for end := off + bareSyncStep; off < end; off += int64(len(buf)) {
-		if _, err := f.WriteAt(buf, off); err != nil {
-			return err
-		}
-	}
-	return errors.Join(unix.Fdatasync(int(f.Fd())), unix.Fadvise(int(f.Fd()), old, bareSyncStep, unix.FADV_DONTNEED))
 }

@@ -2,26 +2,47 @@ package testutil
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"testing"
 
 	"golang.org/x/sys/unix"
 )
 
-// Cached returns how many bytes of a file are in the page cache. It skips the test where the kernel cannot tell (before
-// Linux 6.5), or where files exist only there.
-func Cached(t testing.TB, name string) int64 {
-	t.Helper()
+// CachedBytes returns how many bytes of a file are in the page cache. The error is errors.ErrUnsupported where the kernel
+// cannot tell (before Linux 6.5), or where files exist only there.
+func CachedBytes(name string) (int64, error) {
 	f, err := os.Open(name)
 	if err != nil {
-		t.Fatal(err)
+		return 0, err
 	}
 	defer f.Close()
 	var fs unix.Statfs_t
 	var st unix.Cachestat_t
 	err = errors.Join(unix.Fstatfs(int(f.Fd()), &fs), unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{}, &st, 0))
 	if err != nil || fs.Type == unix.TMPFS_MAGIC {
-		t.Skipf("the page cache of %s cannot be measured (file system %#x): %v", name, fs.Type, err)
+		return 0, fmt.Errorf("measure the page cache of %s (file system %#x): %w", name, fs.Type, errors.Join(errors.ErrUnsupported, err))
 	}
-	return int64(st.Cache) * int64(os.Getpagesize())
+	return int64(st.Cache) * int64(os.Getpagesize()), nil
+}
+
+// Cached is CachedBytes for a test, which it skips where that is not supported.
+func Cached(t testing.TB, name string) int64 {
+	t.Helper()
+	n, err := CachedBytes(name)
+	if errors.Is(err, errors.ErrUnsupported) {
+		t.Skip(err)
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+// DropCached removes a file from the page cache.
+func DropCached(name string) error {
+	f, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED), f.Close())
 }

@@ -1,0 +1,71 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"mars/internal/nbdclient"
+	"mars/internal/nbdproto"
+)
+
+// startBare starts bench/bare on a disk, with further arguments.
+func startBare(ctx context.Context, bin, dir, disk string, args ...string) (*server, error) {
+	s := &server{name: "bare", socket: filepath.Join(dir, "sock"), disk: disk, logs: filepath.Join(dir, "log")}
+	s.settle = func(ctx context.Context) error { return settleBare(ctx, s) }
+	if err := s.run(ctx, nil, append([]string{filepath.Join(bin, "bare"), "-socket", s.socket, "-disk", disk, "-log", s.logs}, args...)...); err != nil {
+		return nil, err
+	}
+	return s, s.await(ctx)
+}
+
+// startBarePair is startBare with a replica, whose disk is replicaDisk(dir).
+func startBarePair(ctx context.Context, o options, bin, dir, disk string, args ...string) (*server, error) {
+	address, err := freeAddress("127.0.0.62")
+	if err != nil {
+		return nil, err
+	}
+	replicaDir := filepath.Dir(replicaDisk(dir))
+	if err := os.Mkdir(replicaDir, 0o700); err != nil {
+		return nil, err
+	}
+	if err := makeDisk(replicaDisk(dir), o.size); err != nil {
+		return nil, err
+	}
+	b, err := startBare(ctx, bin, replicaDir, replicaDisk(dir), append([]string{"-listen", address}, args...)...)
+	if err != nil {
+		return nil, err
+	}
+	a, err := startBare(ctx, bin, dir, disk, append([]string{"-replica", address}, args...)...)
+	if err != nil {
+		b.stop()
+		return nil, err
+	}
+	a.replicaLogs = b.logs
+	alone := a.stop
+	a.stop = func() { alone(); b.stop() }
+	return a, nil
+}
+
+func replicaDisk(dir string) string { return filepath.Join(dir, "replica", "disk") }
+
+// settleBare makes bench/bare and its replica write everything back and free their logs.
+func settleBare(ctx context.Context, s *server) error {
+	r, err := nbdclient.DialRaw(ctx, "unix", s.socket)
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	if _, err = r.Go("", false); err == nil {
+		err = r.Send(nbdclient.RequestHeader(nbdproto.CmdCache, 0, 0, 0, 0))
+	}
+	if err == nil {
+		_, err = r.ReadReply()
+	}
+	if err != nil {
+		log, _ := os.ReadFile(s.socket + ".log")
+		return fmt.Errorf("settle %s: %w: %s", s.name, err, log)
+	}
+	return nil
+}
