@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
 )
 
@@ -41,6 +42,43 @@ func TestPageCache(t *testing.T) {
 			a.Adm("down", "r0")
 			b.Adm("down", "r0")
 			tool(t, "cmp", disks[a], disks[b])
+		})
+	}
+}
+
+// TestPageCacheInFullSync: the disk that a full sync overwrites keeps to --page-cache all the time. In the negative
+// control, the reads for comparing count as those of a client, whose pages stay.
+func TestPageCacheInFullSync(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	const size, limit = 320 * mib, 160 * mib // 64M, and the parts that are being compared or are still dirty
+	for name, limited := range map[string]bool{"product": true, "mutant": false} {
+		t.Run(name, func(t *testing.T) {
+			c := NewCluster(t, 2, Apart(), WithArgs("--page-cache", "64M"))
+			a, b := c.Nodes[0], c.Nodes[1]
+			if a.Bin, b.Bin = plain(t, ""), plain(t, ""); !limited {
+				b.Bin = patchedBin(t, overlay.Patch{File: "device/parts.go", Old: "Base: cfg.Disk}", New: "Base: disk.ForClients(cfg.Disk)}"})
+			}
+			c.form()
+			source, target := a.RandomDisk("disk", size), b.RandomDisk("disk", size)
+			if err := testutil.DropCached(target); err != nil {
+				t.Fatal(err)
+			}
+			a.CreateResource(source)
+			b.Adm("join-resource", "r0", target)
+			var peak int64
+			b.WaitFor("has synced its disk", func() bool {
+				peak = max(peak, testutil.Cached(t, target))
+				return !syncing(b)
+			})
+			b.WaitView("is-consistent", "1")
+			t.Logf("at most %d MiB of the disk were in the page cache", peak/mib)
+			if peak <= limit != limited {
+				t.Errorf("within %d MiB: %v, want %v", limit/mib, !limited, limited)
+			}
+			a.Adm("down", "r0")
+			b.Adm("down", "r0")
+			tool(t, "cmp", source, target)
 		})
 	}
 }

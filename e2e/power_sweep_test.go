@@ -24,6 +24,8 @@ type sweep struct {
 	lo, hi int // the part of the history during which the load ran
 	rnd    *rand.Rand
 	filled int // number of cuts with zeroes behind the end of the log
+
+	longestZone int64 // longest dirty zone that a cut has left, in bytes
 }
 
 // recordSectors is the maximum size of a log record. A longer request without an answer can be stored in part.
@@ -32,7 +34,14 @@ const recordSectors = 63
 // prepareSweep puts n onto crash disks and prepares a load with FLUSH and FUA.
 func prepareSweep(t testing.TB, n *Node, fs fileSystem) *sweep {
 	t.Helper()
-	const size = 8 * mib
+	profile := scenarioLoad
+	profile.FUA, profile.FlushEvery = 0.05, 16
+	return prepareSweepOf(t, n, fs, 8*mib, profile)
+}
+
+// prepareSweepOf is prepareSweep for any size of the device and any load.
+func prepareSweepOf(t testing.TB, n *Node, fs fileSystem, size int64, profile oracle.Profile) *sweep {
+	t.Helper()
 	seed := testutil.Seed(t)
 	s := &sweep{rnd: rand.New(rand.NewPCG(seed, 7))}
 	s.world = &world{t: t, c: n.c, size: size, disks: map[*Node]string{n: n.Path("disk")}, gate: &pacer{rate: 2e6}}
@@ -41,8 +50,6 @@ func prepareSweep(t testing.TB, n *Node, fs fileSystem) *sweep {
 	if err != nil {
 		t.Fatal(err)
 	}
-	profile := scenarioLoad
-	profile.FUA, profile.FlushEvery = 0.05, 16
 	s.load = oracle.NewLoad(s.journal, profile, seed)
 	s.base = make([]byte, size)
 	if err := oracle.StampInitial(bytesAt(s.base), seed, size/oracle.SectorSize); err != nil {
@@ -112,6 +119,7 @@ func (s *sweep) judgeCut(state *crashdisk.State, index int, dur oracle.Durabilit
 	if s.p.logIsFilled() {
 		s.filled++
 	}
+	s.longestZone = max(s.longestZone, dirtyZone(s.p.n.Res("replay-"+s.p.n.Name)))
 	img, err := s.p.boot(s.size)
 	if err != nil {
 		return nil, err
