@@ -196,7 +196,7 @@ func testResyncWithoutLogs(t *testing.T) {
 	written := b.node.worker("r0").File("written")
 	for _, c := range [][3]string{
 		{written, written + ".away", "no record"},
-		{b.disk + ".none", filepath.Join(b.cfg.Root, d0, "given-up-"+log(1, "a").String()), "given up"},
+		{b.disk + ".none", filepath.Join(b.cfg.Root, d0, "given-up-"+log(1, "a").String()), "was discarded"},
 	} {
 		if err := os.WriteFile(b.disk+".none", nil, 0o600); err != nil {
 			t.Fatal(err)

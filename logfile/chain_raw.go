@@ -304,7 +304,7 @@ func ParseSetAside(file string) (Name, bool) {
 // file with the name that SetAside uses, unless that file exists.
 func (c *Chain) NoteGivenUp(name Name) error {
 	if err := c.createEmpty(setAsidePrefix + name.String()); err != nil {
-		return fmt.Errorf("note that a part of %s is given up: %w", name, err)
+		return fmt.Errorf("note that a part of %s is discarded: %w", name, err)
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func (s *syncer) prepareMap(ctx context.Context, since string) (answer schema.Re
 	case !in.Consistent():
 		return answer, fmt.Errorf("the disk of %s on %s is no old version of the device: its sync has not finished", s.res, node)
 	case s.cfg.GivenUp():
-		return answer, fmt.Errorf("a part of a log was given up on %s", node)
+		return answer, fmt.Errorf("a part of a log was discarded on %s", node)
 	}
 	if err := s.cfg.CheckDisk(&in); err != nil {
 		return answer, err
@@ -251,7 +251,7 @@ func (s *syncer) Changes(ctx context.Context, size int64, base logfile.Position)
 	}
 	m := device.NewDirtyBitmap(size, s.cfg.Sizes.Fine)
 	err := device.ErrChangesUnknown
-	if !s.cfg.GivenUp() { // writes that were given up can be on the disk, but are in no log
+	if !s.cfg.GivenUp() { // discarded writes can be on the disk, but are in no log
 		var parts []device.LogPart
 		if parts, err = changedSince(s.r.History(), s.node, eng.Status().Current, base); err == nil {
 			err = eng.Changes(ctx, m, parts)

@@ -37,7 +37,7 @@ type Config struct {
 	Next  func()                            // starts the next waiting sync of this node
 
 	CheckDisk    func(*plan.Intent) error // checks that the closed disk is the one that this node has written
-	GivenUp      func() bool              // a part of a log was given up: the disk may have writes of it that are in no log
+	GivenUp      func() bool              // a part of a log was discarded: the disk may have writes of it that are in no log
 	ForgetDoubts func() error             // forgets what was given up or declared about the old content of the disk, because all of it will be compared
 }
 

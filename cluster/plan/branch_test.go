@@ -34,8 +34,8 @@ func TestFollowsTheSideItWasCopiedFrom(t *testing.T) {
 		{"next log", with(rotated...), func(f *Facts) { stands(f); f.Fetch = nil; f.Logs = append(f.Logs, LogFact{log(2, "a"), 40}) },
 			"fetch log-000000002-a from a; next log-000000002-a"},
 		{"the sync end is also the end of the log", with(append(rotated, "syncpos-b", "log-000000001-a,200,0")...), stopped, "fetch log-000000002-a from a"},
-		{"without a sync it stops in front of the fork", with("syncpos-b", ""), stands, "stop-fetch; say:err-splitbrain-detected"},
-		{"with a sync end in front of the fork as well", with("syncpos-b", "log-000000001-a,100,0"), stands, "stop-fetch; say:err-splitbrain-detected"},
+		{"without a sync it stops before the fork", with("syncpos-b", ""), stands, "stop-fetch; say:err-splitbrain-detected"},
+		{"with a sync end before the fork as well", with("syncpos-b", "log-000000001-a,100,0"), stands, "stop-fetch; say:err-splitbrain-detected"},
 		{"it cannot become primary without a decision", with("primary", "b", "actual-a/is-primary", "0", "version-000000001-a", version(1, "a", 300, "")), stands, "say:err-splitbrain-detected"},
 	} {
 		t.Run(r.name, r.run)

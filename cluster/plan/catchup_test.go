@@ -7,8 +7,8 @@ import (
 	"mars/logfile"
 )
 
-// behind returns links and facts of b in the first of n logs of a, with copies of all of them.
-func behind(t testing.TB, n int) (links map[string]string, f Facts) {
+// lagging returns links and facts of b in the first of n logs of a, with copies of all of them.
+func lagging(t testing.TB, n int) (links map[string]string, f Facts) {
 	links = make(map[string]string)
 	for k, v := range base {
 		links[k] = v
@@ -25,9 +25,9 @@ func behind(t testing.TB, n int) (links map[string]string, f Facts) {
 	return links, f
 }
 
-func BenchmarkDecideBehind(b *testing.B) {
+func BenchmarkDecideLagging(b *testing.B) {
 	for _, n := range []int{30, 300} {
-		links, f := behind(b, n)
+		links, f := lagging(b, n)
 		s := snapshot(b, links)
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			for b.Loop() {

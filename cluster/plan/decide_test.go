@@ -444,7 +444,7 @@ func TestDecide(t *testing.T) {
 		{"damaged: never primary", with("todo-b/connect", "0"), damaged, "say:err-replay-stop; recover up to log-000000002-b,50 force=false"},
 		{"discarded: another member has the discarded part", with("version-000000002-b", version(2, "b", 20, v1), "version-000000003-c", version(3, "b", 70, version(2, "b", 50, v1))),
 			func(f *Facts) { own(f); f.Recovered, f.Ingested, f.Logs[1].Size = true, 20, 20 }, "say:inf-primary; replay true"},
-		{"discarded: continue behind all used numbers", with("todo-b/give-up", "log-000000002-b,20", "version-000000002-b", version(2, "b", 20, v1), "version-000000003-c", version(3, "b", 70, version(2, "b", 50, v1))),
+		{"discarded: continue after all used numbers", with("todo-b/give-up", "log-000000002-b,20", "version-000000002-b", version(2, "b", 20, v1), "version-000000003-c", version(3, "b", 70, version(2, "b", 50, v1))),
 			func(f *Facts) { own(f); f.Recovered, f.Ingested, f.Logs[1].Size = true, 20, 20 }, "start logging log-000000004-b"},
 		{"discarded: the disk can have some of it, so no replica can follow", with("version-000000002-b", version(2, "b", 20, v1)),
 			func(f *Facts) { own(f); f.Recovered, f.Tainted, f.Ingested, f.Logs[1].Size = true, true, 20, 20 }, "skip gap, next log-000000013-b"},
@@ -454,7 +454,7 @@ func TestDecide(t *testing.T) {
 				f.Mode, f.Recovered, f.Tainted, f.Ingested, f.Logs[1].Size = ModeReplaying, true, true, 20, 20
 				f.Logs = append(f.Logs, LogFact{log(3, "a"), 0})
 			}, "fetch log-000000003-a from a; say:err-replay-stop"},
-		{"all own logs are known, also behind a gap", map[string]string{"primary": "b", "actual-a/is-primary": "0", "replay-b": "log-000000002-b,0,50",
+		{"all own logs are known, also after a gap", map[string]string{"primary": "b", "actual-a/is-primary": "0", "replay-b": "log-000000002-b,0,50",
 			"version-000000002-b": version(2, "b", 50, v1), "version-000000005-b": version(5, "b", 7, version(2, "b", 50, v1))}, own,
 			"recover up to log-000000005-b,7 force=false"},
 		{"the writer discarded a damaged part", map[string]string{"version-000000004-a": version(4, "a", 0, version(1, "a", 90, ""))},
@@ -487,7 +487,7 @@ func TestDecide(t *testing.T) {
 		{"... a failed log is still replaced by a new one", with("primary", "a"), func(f *Facts) { leading(f); f.OpenCount, f.LogState = 2, logstate.Failed },
 			"say:inf-primary; start logging log-000000003-b"},
 		{"... its log is still rotated", with("primary", "a"), func(f *Facts) { leading(f); f.OpenCount, f.RotateSize = 2, 50 }, "say:inf-primary; rotate log-000000003-b"},
-		{"... also if it shall detach", with("todo-b/attach", "0"), func(f *Facts) { leading(f); f.OpenCount, f.LogState = 2, logstate.Failed }, "say:inf-primary; start logging log-000000003-b"},
+		{"... also if it is told to detach", with("todo-b/attach", "0"), func(f *Facts) { leading(f); f.OpenCount, f.LogState = 2, logstate.Failed }, "say:inf-primary; start logging log-000000003-b"},
 		{"... but not if it is no member", with("data-b", ""), func(f *Facts) { leading(f); f.OpenCount, f.LogState = 2, logstate.Failed }, "say:inf-primary"},
 		{"demote with a failed log that may be durable", with("primary", "a"), func(f *Facts) { leading(f); f.LogState = logstate.Failed }, "demote"},
 		{"... that is not durable: log its writes again first", with("primary", "a"), func(f *Facts) { leading(f); f.Exported, f.LogState, f.Logs[1].Size = false, logstate.Failed, 20 }, "start logging log-000000003-b"},

@@ -60,14 +60,14 @@ func TestDecideSpace(t *testing.T) {
 	limit := func(s *space.State) { s.Emergency = true }
 	near := func(s *space.State) { s.Near = true }
 	forbidden := func(s *space.State) { s.Level, s.Emergency, s.Allowed = 4, true, false }
-	behind := map[string]string{"version-000000001-a": version(1, "a", 300, "")}
+	lagging := map[string]string{"version-000000001-a": version(1, "a", 300, "")}
 	rows := []row{
 		{"primary, level 1: logs that no member needs are deleted", primaryTree(nil), withSpace(level(1)), "say:wrn-space-low; purge 1 logs up to log-000000001-a everywhere=true"},
 		{"primary, level 0: no log is deleted", primaryTree(nil), withSpace(level(0)), ""},
 		{"primary near the limit of the resource: the same", primaryTree(nil), withSpace(near), "purge 1 logs up to log-000000001-a everywhere=true"},
 		{"a member still needs the log", primaryTree(map[string]string{"replay-c": "log-000000001-a,50,0"}), withSpace(level(1)), "say:wrn-space-low"},
-		{"... but it is in front of a gap, where no log helps it", beforeGap("100"), withSpace(level(1), behindGap), "say:wrn-space-low; purge 1 logs up to log-000000001-a everywhere=true"},
-		{"... and has not replayed everything in front of the gap", beforeGap("50"), withSpace(level(1), behindGap), "say:wrn-space-low"},
+		{"... but it is before a gap, where no log helps it", beforeGap("100"), withSpace(level(1), afterGap), "say:wrn-space-low; purge 1 logs up to log-000000001-a everywhere=true"},
+		{"... and has not replayed everything before the gap", beforeGap("50"), withSpace(level(1), afterGap), "say:wrn-space-low"},
 		{"a member is joining", primaryTree(map[string]string{"replay-c": ""}), withSpace(level(1)), "say:wrn-space-low"},
 		{"a large log that all members are in is rotated", primaryTree(nil),
 			withSpace(level(1), func(f *Facts) { f.LogSize, f.Logs = 2<<20, f.Logs[1:] }), "say:wrn-space-low; rotate log-000000003-b"},
@@ -75,8 +75,8 @@ func TestDecideSpace(t *testing.T) {
 			withSpace(level(1), func(f *Facts) { f.LogSize = 2 << 20 }), "say:wrn-space-low"},
 		{"primary, level 4: emergency mode", primaryTree(nil), withSpace(level(4)), "say:err-space-low; say:err-emergency; bypass log, next log-000000013-b"},
 		{"primary, limit of the resource: the same", primaryTree(nil), withSpace(limit), "say:err-emergency; bypass log, next log-000000013-b"},
-		{"the next number is behind all used ones", primaryTree(map[string]string{"maxnr": "7"}), withSpace(limit), "say:err-emergency; bypass log, next log-000000018-b"},
-		{"... and behind those of other members", primaryTree(map[string]string{"version-000000009-c": version(9, "c", 1, "")}), withSpace(limit), "say:err-emergency; bypass log, next log-000000020-b"},
+		{"the next number is after all used ones", primaryTree(map[string]string{"maxnr": "7"}), withSpace(limit), "say:err-emergency; bypass log, next log-000000018-b"},
+		{"... and after those of other members", primaryTree(map[string]string{"version-000000009-c": version(9, "c", 1, "")}), withSpace(limit), "say:err-emergency; bypass log, next log-000000020-b"},
 		{"emergency mode is not allowed", primaryTree(nil), withSpace(forbidden), "say:err-space-low; purge 1 logs up to log-000000001-a everywhere=true"},
 		{"busy: later", primaryTree(nil), withSpace(limit, func(f *Facts) { f.Busy = "rotate" }), "say:err-emergency"},
 		{"no longer designated, and in use: the same", primaryTree(map[string]string{"primary": "a"}), withSpace(limit, func(f *Facts) { f.OpenCount = 1 }),
@@ -88,7 +88,7 @@ func TestDecideSpace(t *testing.T) {
 			"say:err-emergency; export"},
 		{"in emergency mode: no rotation, but logs are deleted", primaryTree(nil), withSpace(limit, func(f *Facts) { f.LogState, f.RotateSize = logstate.Bypassed, 1 }),
 			"say:err-emergency; purge 1 logs up to log-000000001-a everywhere=true"},
-		{"emergency mode is over: the log behind the gap", primaryTree(nil), withSpace(level(0), func(f *Facts) { f.LogState, f.Current = logstate.Bypassed, log(13, "b") }),
+		{"emergency mode is over: the log after the gap", primaryTree(nil), withSpace(level(0), func(f *Facts) { f.LogState, f.Current = logstate.Bypassed, log(13, "b") }),
 			"say:err-emergency; start logging log-000000013-b"},
 		{"the log had no space, and the file system has none", primaryTree(nil), withSpace(level(2), full), "say:err-space-low; say:err-emergency; bypass log, next log-000000013-b"},
 		{"the log had no space, but now there is some: another log", primaryTree(nil), withSpace(level(0), full), "start logging log-000000003-b"},
@@ -103,28 +103,28 @@ func TestDecideSpace(t *testing.T) {
 		{"... but none that another member has not replayed, although its writer is alive", thirdLog("replay-a", "log-000000003-a,0,0", "replay-c", "log-000000002-a,5,0"), inThirdLog,
 			"say:err-space-low; purge 1 logs up to log-000000001-a everywhere=false"},
 		{"... and none while a member is joining", thirdLog("replay-a", "log-000000003-a,0,0"), inThirdLog, "say:err-space-low"},
-		{"secondary, level 3: fetching stops, with a message", behind, secondary(level(3)), "say:err-space-low; say:inf-fetch; stop-fetch"},
-		{"secondary, level 2: fetching continues", behind, secondary(level(2)), "say:err-space-low"},
-		{"secondary, limit of the resource: fetch stops", behind, secondary(limit), "say:inf-fetch; stop-fetch"},
-		{"designated, level 3: it has to catch up", with(behind, "primary", "b", "actual-a/is-primary", "0"), secondary(level(3)), "say:err-space-low"},
-		{"designated, level 4: fetching stops", with(behind, "primary", "b", "actual-a/is-primary", "0"), secondary(level(4)), "say:err-space-low; say:inf-fetch; stop-fetch"},
-		{"in front of a gap", map[string]string{"replay-a": "log-000000015-a,0,0", "version-000000014-a": hole14}, nil, "stop-fetch; say:err-log-not-contiguous"},
+		{"secondary, level 3: fetching stops, with a message", lagging, secondary(level(3)), "say:err-space-low; say:inf-fetch; stop-fetch"},
+		{"secondary, level 2: fetching continues", lagging, secondary(level(2)), "say:err-space-low"},
+		{"secondary, limit of the resource: fetch stops", lagging, secondary(limit), "say:inf-fetch; stop-fetch"},
+		{"designated, level 3: it has to catch up", with(lagging, "primary", "b", "actual-a/is-primary", "0"), secondary(level(3)), "say:err-space-low"},
+		{"designated, level 4: fetching stops", with(lagging, "primary", "b", "actual-a/is-primary", "0"), secondary(level(4)), "say:err-space-low; say:inf-fetch; stop-fetch"},
+		{"before a gap", map[string]string{"replay-a": "log-000000015-a,0,0", "version-000000014-a": hole14}, nil, "stop-fetch; say:err-log-not-contiguous"},
 		{"a gap in another history does not matter", map[string]string{"version-000000014-c": hole14}, nil, ""},
-		{"a sync starts over if its source is behind a gap, but not during emergency mode", map[string]string{"replay-a": "log-000000015-a,0,0", "version-000000014-a": hole14, "syncstatus-b": "1024", "actual-a/is-emergency": "1"}, nil,
+		{"a sync starts over if its source is after a gap, but not during emergency mode", map[string]string{"replay-a": "log-000000015-a,0,0", "version-000000014-a": hole14, "syncstatus-b": "1024", "actual-a/is-emergency": "1"}, nil,
 			"stop-fetch; restart sync; say:inf-sync-start"},
 		{"... and is stopped first if it runs", map[string]string{"replay-a": "log-000000015-a,0,0", "version-000000014-a": hole14, "syncstatus-b": "1024", "actual-a/is-emergency": "1"}, func(f *Facts) { f.Syncing = "a" },
 			"stop-fetch; stop-sync; say:inf-sync-start"},
 		{"no sync from a primary in emergency mode", map[string]string{"syncstatus-b": "0", "actual-a/is-emergency": "1"}, nil, "say:inf-sync-start"},
 		{"no sync before its turn", map[string]string{"syncstatus-b": "0"}, func(f *Facts) { f.SyncQueued = true }, "say:inf-sync-start"},
 		{"a sync that has lost its turn stops", map[string]string{"syncstatus-b": "0"}, func(f *Facts) { f.SyncQueued, f.Syncing = true, "a" }, "stop-sync; say:inf-sync-start"},
-		{"behind its own gap, and others continued from before it", map[string]string{"primary": "c", "actual-a/is-primary": "", "actual-c/is-primary": "1",
+		{"after its own gap, and others continued from before it", map[string]string{"primary": "c", "actual-a/is-primary": "", "actual-c/is-primary": "1",
 			"replay-c": "log-000000002-c,0,9", "version-000000002-c": version(2, "c", 9, v1), "replay-b": "log-000000015-b,0,0",
 			"version-000000014-b": holeOf("b"), "version-000000015-b": version(15, "b", 0, holeOf("b"))},
 			func(f *Facts) {
 				f.Current, f.Ingested, f.Recovered, f.Fetch = log(15, "b"), 0, true, nil
 				f.Logs = []LogFact{{log(15, "b"), 0}}
 			}, "say:err-splitbrain-detected"},
-		{"restarted in emergency mode: the log behind the gap", map[string]string{"primary": "b", "actual-a/is-primary": "", "replay-b": "log-000000015-b,0,0",
+		{"restarted in emergency mode: the log after the gap", map[string]string{"primary": "b", "actual-a/is-primary": "", "replay-b": "log-000000015-b,0,0",
 			"version-000000014-b": holeOf("b")},
 			func(f *Facts) {
 				f.Mode, f.Current, f.Ingested, f.Fetch, f.Logs = ModeIdle, log(15, "b"), 0, nil, nil
@@ -142,7 +142,7 @@ func beforeGap(at string) map[string]string {
 		"version-000000014-b": holeOf("b"), "version-000000015-b": version(15, "b", 500, holeOf("b"))})
 }
 
-func behindGap(f *Facts) { f.Current, f.Logs[1].Name = log(15, "b"), log(15, "b") }
+func afterGap(f *Facts) { f.Current, f.Logs[1].Name = log(15, "b"), log(15, "b") }
 
 // primaryFacts makes b the primary, which writes its log 2.
 func primaryFacts(f *Facts) {

@@ -142,10 +142,10 @@ func TestMarsdAgreesWithMarsadm(t *testing.T) {
 			}
 		}
 		parted := report.Split != nil && slices.Contains(report.Split.Hosts[:], f.Node) && slices.Contains(report.Split.Hosts[:], c.Primary())
-		atGap := report.BehindHole != nil && rest == 0 && (next.IsZero() || f.SizeOf(next) > 0) // otherwise there is an empty log in front of the gap
+		atGap := report.BehindHole != nil && rest == 0 && (next.IsZero() || f.SizeOf(next) > 0) // otherwise there is an empty log before the gap
 		switch ahead := d.ahead(); {
 		case !next.IsZero() && (parted || atGap):
-			return fmt.Errorf("marsd continues with %s, marsadm shows %+v, behind a gap %v", next, report.Split, report.BehindHole)
+			return fmt.Errorf("marsd continues with %s, marsadm shows %+v, after a gap %v", next, report.Split, report.BehindHole)
 		case said[ReasonSplitBrain] && report.Split == nil:
 			return errors.New("marsd reports a split brain, marsadm does not")
 		case said[ReasonHole] != atGap:

@@ -29,7 +29,7 @@ func TestDecideFollowsTheHead(t *testing.T) {
 		{row{"a late replica replays the old log only as far as the new primary", forced(), stands(20), "fetch log-000000002-c from c"}, 60, true},
 		{row{"and continues in its log", forced("version-000000001-b", fork), with2c(60), "fetch log-000000002-c from c; next log-000000002-c"}, 60, true},
 		{row{"not before its own version link is up to date", forced(), with2c(60), "fetch log-000000002-c from c"}, 60, true},
-		{row{"behind the fork it has diverged", forced(), with2c(61), "say:err-splitbrain-detected"}, 61, false},
+		{row{"after the fork it has diverged", forced(), with2c(61), "say:err-splitbrain-detected"}, 61, false},
 		{row{"the new primary has no log of its own yet", forced("replay-c", "log-000000001-a,60,0", "version-000000002-c", ""), stands(20), "fetch log-000000001-a from a"}, 60, false},
 		{row{"a is designated again, the writes of c are discarded", forced("primary", "a", "actual-a/is-primary", "1", "actual-c/is-primary", ""), stands(60), "fetch log-000000001-a from a"}, -1, false},
 		{row{"no member is designated: the last primary counts", forced("primary", symlinktree.NoHost, "userspace/last-primary", "c"), stands(20), "fetch log-000000002-c from c"}, 60, true},

@@ -19,7 +19,7 @@ func TestDecideAfterMemberHasLeft(t *testing.T) {
 	}
 	same := []string{"version-000000001-c", v1, "version-000000002-c", two, "version-000000003-c", version(3, "c", 7, two)}
 	lastPrimary := append(same, "primary", "c", "actual-a/is-primary", "0")
-	// A cleanup job has deleted the version links below 7: those of the fork, and of the first log of c behind it.
+	// A cleanup job has deleted the version links below 7: those of the fork, and of the first log of c after it.
 	seven, sevenC := version(7, "b", 10, version(6, "b", 10, "")), version(7, "c", 10, version(6, "c", 10, ""))
 	eight, eightC := version(8, "b", 50, seven), version(8, "c", 10, sevenC)
 	trimmed := with(base, "data-c", symlinktree.Deleted, "primary", "b", "actual-a/is-primary", "0", "replay-a", "log-000000008-b,50,0", "replay-b", "log-000000008-b,0,50",
@@ -41,7 +41,7 @@ func TestDecideAfterMemberHasLeft(t *testing.T) {
 		{"... and change to the next log", left("version-000000002-a", version(2, "a", 0, v1)), func(f *Facts) { f.Logs, f.Fetch = append(f.Logs, LogFact{log(2, "a"), 0}), nil },
 			"fetch log-000000002-a from a; next log-000000002-a"},
 		{"... also after a restart, when the fork is not known any more", trimmed, inEight, "start logging log-000000009-b"},
-		{"... the last primary has left, and its oldest version link is the one behind the last common log", with(trimmed, "version-000000007-c", seven, "version-000000008-c", eight,
+		{"... the last primary has left, and its oldest version link is the one after the last common log", with(trimmed, "version-000000007-c", seven, "version-000000008-c", eight,
 			"version-000000009-c", version(9, "c", 7, eight), "version-000000010-c", version(10, "c", 7, version(9, "c", 7, eight))), inEight,
 			"say:inf-primary; fetch log-000000009-c from c; replay true"},
 		{"a gap in its history does not matter", left("version-000000014-c", strings.Replace(hole14, "-a", "-c", 1)), nil, ""},

@@ -35,7 +35,7 @@ func TestDecideDeviceFromBeforeRestart(t *testing.T) {
 		{"free: remove", with(), held(free, detached, func(f *Facts) { f.Held = true }), "remove leftover device"},
 		{"free, but designated", with("primary", "b"), held(free), "start logging log-000000003-b"},
 		{"in use: attach", with(), held(detached, func(f *Facts) { f.Held, f.HeldInUse = true, true }), "attach"},
-		{"in use: attach, although it shall be detached", with("todo-b/attach", "0"), held(detached, func(f *Facts) { f.Held, f.HeldInUse = true, true }), "attach"},
+		{"in use: attach, although detach is requested", with("todo-b/attach", "0"), held(detached, func(f *Facts) { f.Held, f.HeldInUse = true, true }), "attach"},
 		{"in use: marsd stops", with(), held(func(f *Facts) { f.Closing = true }), "detach"},
 		{"in use: removed from the resource", with("data-b", ""), held(detached, func(f *Facts) { f.Held, f.HeldInUse = true, true }), ""},
 		{"in use: recover", with(), held(func(f *Facts) { f.Recovered = false }), "recover up to log-000000002-b,50 force=false"},

@@ -34,7 +34,7 @@ func paramVerbs() []verb {
 	}{
 		{schema.LogCompressions, compressionFlags, "compressions of log records that the original may use"},
 		{schema.NetCompressions, compressionFlags, "compressions of the network traffic of log and sync: COMPRESS_LZ4 or none set allows it, 0 forbids it"},
-		{schema.DisabledLogDigests, digestFlags, "digests of log records that the original shall not use"},
+		{schema.DisabledLogDigests, digestFlags, "digests of log records that the original must not use"},
 		{schema.DisabledNetDigests, digestFlags, "digests of its network traffic"},
 	} {
 		path := p.link.Path

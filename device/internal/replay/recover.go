@@ -13,13 +13,13 @@ import (
 	"mars/logfile"
 )
 
-// DamageError: an own log has a defect, and records behind it may have been acknowledged. Nothing has been changed.
+// DamageError: a log of this node has a defect, and records after it may have been acknowledged. Nothing has been changed.
 // Recovery with force ends the log at At.
 type DamageError struct {
 	Resource string
 	At       logfile.Position // the last sound record ends here
-	Lost     int64            // bytes of own logs behind At that force gives up, as far as known
-	Later    int              // own logs behind At.Log that have data
+	Lost     int64            // bytes of this node's logs after At that force discards, as far as known
+	Later    int              // this node's logs after At.Log that have data
 	Err      error            // what is wrong: a *logfile.CorruptError, a *logfile.TornError, another log, or something missing
 }
 
@@ -28,8 +28,8 @@ func (e *DamageError) Error() string {
 	if e.Later > 0 {
 		later = fmt.Sprintf(", %d later logs included", e.Later)
 	}
-	return fmt.Sprintf("own log of %s is damaged at %v: %v; %d bytes behind it may have been acknowledged (%d bytes of log%s): "+
-		"if another member has them, make it primary; to give them up, force this one", e.Resource, e.At, e.Err, e.Lost, e.Lost, later)
+	return fmt.Sprintf("own log of %s is damaged at %v: %v; %d bytes after it may have been acknowledged (%d bytes of log%s): "+
+		"if another member has them, make it primary; to discard them, force this one", e.Resource, e.At, e.Err, e.Lost, e.Lost, later)
 }
 
 func (e *DamageError) Unwrap() error { return e.Err }
@@ -134,23 +134,23 @@ func (r *recovery) nextLog(name logfile.Name) (logfile.Name, error) {
 	return next, err
 }
 
-// damageError describes a defect at pos, and what is behind it.
+// damageError describes a defect at pos, and what follows it.
 func (r *recovery) damageError(pos logfile.Position, cause error) error {
 	d := &DamageError{Resource: r.rep.Resource, At: pos, Err: cause}
-	behind := map[logfile.Name]int64{pos.Log: 0}
+	lengths := map[logfile.Name]int64{pos.Log: 0}
 	for _, k := range r.known {
 		if k.Log.Seq >= pos.Log.Seq {
-			behind[k.Log] = k.Offset
+			lengths[k.Log] = k.Offset
 		}
 	}
 	if list, err := r.chain.List(); err == nil {
 		for _, f := range list {
 			if f.Name == pos.Log || f.Name.Host == r.cfg.Host && f.Name.Seq > pos.Log.Seq {
-				behind[f.Name] = max(behind[f.Name], f.Size)
+				lengths[f.Name] = max(lengths[f.Name], f.Size)
 			}
 		}
 	}
-	for log, n := range behind {
+	for log, n := range lengths {
 		if log == pos.Log {
 			n -= pos.Offset
 		} else if n > 0 {
@@ -161,7 +161,7 @@ func (r *recovery) damageError(pos logfile.Position, cause error) error {
 	return d
 }
 
-// setAside renames the own logs behind name: they continue a part that has been given up. An administrator can still
+// setAside renames this node's logs after name: they continue a part that has been discarded. An administrator can still
 // read them.
 func (r *recovery) setAside(name logfile.Name) error {
 	list, err := r.chain.List()
@@ -176,7 +176,7 @@ func (r *recovery) setAside(name logfile.Name) error {
 		if err != nil {
 			return err
 		}
-		r.rep.Log.Warn("a log behind the discarded part was renamed; remove it when it is not needed any more, unless it is empty",
+		r.rep.Log.Warn("a log after the discarded part was renamed; remove it when it is not needed any more, unless it is empty",
 			"log", f.Name.String(), "path", path, "bytes", f.Size)
 	}
 	return nil
@@ -216,7 +216,7 @@ func (r *recovery) rewriteEnd(log logfile.Name) error {
 	return err
 }
 
-// readLog indexes the current log up to its end, and cuts a torn tail off. ended: the log was ended in front of its
+// readLog indexes the current log up to its end, and cuts a torn tail off. ended: the log was ended before its
 // damage, and no log may follow.
 func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err error) {
 	start := r.idx.End()
@@ -275,7 +275,7 @@ func (r *recovery) readLog(ctx context.Context) (cut int64, ended bool, err erro
 	return r.cutLog(pos, size, err, ended)
 }
 
-// cutLog cuts the log behind its last sound record. damaged: records behind that may have been acknowledged, so it
+// cutLog cuts the log after its last sound record. damaged: records after that may have been acknowledged, so it
 // needs force.
 func (r *recovery) cutLog(pos logfile.Position, size int64, cause error, damaged bool) (cut int64, ended bool, err error) {
 	if damaged && !r.force {
@@ -299,9 +299,9 @@ func (r *recovery) cutLog(pos logfile.Position, size int64, cause error, damaged
 		}
 	}
 	if damaged {
-		r.rep.Log.Error("forced: the log was ended in front of its damage, what is behind it is given up", "position", pos.String(), "reason", lost)
+		r.rep.Log.Error("forced: the log was ended before its damage; the rest is discarded", "position", pos.String(), "reason", lost)
 	} else {
-		r.rep.Log.Warn("the log was cut behind its last sound record", "position", pos.String(), "bytes", size-pos.Offset, "reason", cause)
+		r.rep.Log.Warn("the log was cut after its last sound record", "position", pos.String(), "bytes", size-pos.Offset, "reason", cause)
 	}
 	r.rep.Event(report.EventTornTail, pos, cause)
 	return size - pos.Offset, damaged, nil
@@ -321,7 +321,7 @@ func (r *recovery) restoreLength(start logfile.Position, size int64) error {
 			return err
 		}
 	}
-	r.rep.Log.Error("forced: the rest of the log is given up", "position", start.String(), "reason", cause)
+	r.rep.Log.Error("forced: the rest of the log is discarded", "position", start.String(), "reason", cause)
 	if err := r.setAside(start.Log); err != nil { // before the rest, as in cutLog
 		return err
 	}

@@ -89,7 +89,7 @@ func (w *Writeback) AwaitExact(ctx context.Context, failFast bool) error {
 		defer w.mu.Unlock()
 		cause = errors.Join(w.diskErr, w.journalErr)
 		if failFast && cause != nil {
-			return false, errors.New("given up")
+			return false, errors.New("stopped after a failed cycle")
 		}
 		return w.applied == end, nil
 	})

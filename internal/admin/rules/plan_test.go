@@ -108,7 +108,7 @@ func TestNeverOverridable(t *testing.T) {
 		"unfinished sync":                   off.With("syncstatus-b", "0"),
 		"no sync status":                    off.With("syncstatus-b", ""),
 		"position before the sync end":      off.With("syncpos-b", "log-000000001-a,101,0"),
-		"dirty zone behind the sync end":    off.With("syncpos-b", "log-000000001-a,90,11"),
+		"dirty zone after the sync end":     off.With("syncpos-b", "log-000000001-a,90,11"),
 		"unreadable sync end":               off.With("syncpos-b", "x"),
 		"no position but sync end":          off.With("syncpos-b", "log-000000001-a,90,0", "replay-b", ""),
 		"detached":                          off.With("todo-b/attach", "0"),
@@ -208,9 +208,9 @@ func TestDeleteNeverNeeded(t *testing.T) {
 	}
 }
 
-// TestDeleteBehindGap: a replica in front of a gap in the history of the primary keeps no logs on other hosts. On its
+// TestDeleteAfterGap: a replica before a gap in the history of the primary keeps no logs on other hosts. On its
 // own host it keeps the log of its position, and all version links since then.
-func TestDeleteBehindGap(t *testing.T) {
+func TestDeleteAfterGap(t *testing.T) {
 	const r = symlinktree.Resource("r")
 	one := symlinktree.NewVersion(1, "a", 100, "").String()
 	gap := symlinktree.Version{Digest: symlinktree.ZeroDigest, Seq: 11, Origin: "a"}.String()
@@ -238,11 +238,11 @@ func TestDeleteBehindGap(t *testing.T) {
 	}
 }
 
-// TestPurgeAtFork: a member in front of a fork needs the logs of the other members, but not the branch of a node that
+// TestPurgeAtFork: a member before a fork needs the logs of the other members, but not the branch of a node that
 // has left, unless that is its only source.
 func TestPurgeAtFork(t *testing.T) {
 	const v2a = "33333333333333333333333333333333,log-000000002-a,7:11111111111111111111111111111111,log-000000001-a,100"
-	// a continued in log 2, b in its own log 2; c is in front of both.
+	// a continued in log 2, b in its own log 2; c is before both.
 	fork := twoMembers.With("replay-a", "log-000000002-a,7,0", "version-000000002-a", v2a, "replay-b", "log-000000002-b,9,0", "version-000000002-b", v2b,
 		"data-c", "/d", "replay-c", "log-000000001-a,100,0", "version-000000001-c", v1)
 	var logs []logfile.Info
@@ -324,7 +324,7 @@ func TestFirstLog(t *testing.T) {
 		t.Errorf("only %d resources, want 50,000", lives)
 	}
 	if got := firstLog(7); got != 7+numberGap {
-		t.Errorf("the second resource begins at log %d, want numberGap behind the last one", got)
+		t.Errorf("the second resource begins at log %d, want numberGap after the last one", got)
 	}
 }
 
