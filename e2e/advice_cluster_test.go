@@ -24,6 +24,15 @@ func TestAdvice(t *testing.T) {
 		{"sync paused, seen by the primary", b.invalidatePaused, a, []string{"sync-paused"}},
 		{"no primary", func() { a.Adm("secondary", "r0") }, a, []string{"no-primary"}},
 		{"primary link broken by hand", func() { a.spoilLink("resource-r0/primary", "nobody") }, a, []string{"no-such-primary"}},
+		{"sync mode broken by hand", func() { a.spoilLink("resource-r0/sync-mode", "fast") }, a, []string{"broken-link"}},
+		{"size removed by hand", func() {
+			b.Stop()
+			a.Stop()
+			a.hand("rm resource-r0/size")
+			b.hand("rm resource-r0/size")
+			a.Start()
+			b.Start()
+		}, a, []string{"size-missing"}},
 		{"switch broken by hand", func() { b.spoilLink("resource-r0/todo-hostb/connect", "maybe") }, b, []string{"broken-link"}},
 		{"wrong address", func() { b.Adm("lowlevel-set-host-ip", "hostb", loopbackAddrs(t, 1)[0]) }, a, []string{"not-connected", "replica-silent"}},
 		{"other secret", func() {

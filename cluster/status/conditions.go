@@ -122,6 +122,7 @@ var Conditions = []Condition{
 
 	// Roles
 	{"no-primary", Warning, "replication", "no host is designated to be primary", "nothing is written or replicated", "marsadm primary {res}", "{host}"},
+	{"size-missing", Critical, "", "the link with the size of {res} is missing", "no member can open its disk after a restart of marsd", "{command}", "{at}"},
 	{"no-such-primary", Critical, "replication", "the designated primary {primary} is no member. Members: {members}", "no node is primary", "marsadm primary {res}", "{last}"},
 	{"several-primaries", Critical, "", "several hosts are primary: {primaries}", "their data diverge", "{command}", "{other}"},
 	{"old-primary-silent", Warning, "", "no news of the old primary {member} ({addr}) for {age}{reason}", "what {member} has written since is only on its own disk. When it is back, it follows {host}, or a split brain is reported", "{command}", "{at}"},

@@ -18,3 +18,18 @@ func (x *finder) growth() {
 		x.add("resize-zeroing", x.source().Link("inf-resize"), "size", HumanNumber(float64(wanted)), "progress", quote(x.message("inf-resize")))
 	}
 }
+
+// sizeMissing reports that the link size was removed. The largest replica tells its value, because a device never shrinks.
+func (x *finder) sizeMissing() bool {
+	link := schema.Size.Of(x.res())
+	var size int64
+	for _, m := range x.r.Members {
+		size = max(size, schema.ReplicaSize.Of(x.res(), m).Get(x.c.Tree))
+	}
+	if link.Read(x.c.Tree).State != schema.Missing || size == 0 {
+		return false
+	}
+	command, at := x.repairCommand(link.Path, strconv.FormatInt(size, 10))
+	x.add("size-missing", link.Path, "command", command, "at", at)
+	return true
+}

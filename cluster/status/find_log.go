@@ -199,6 +199,9 @@ func (x *finder) repairCommand(path, value string) (command, at string) {
 		}
 		return "marsadm " + verb + " " + x.r.Resource, at
 	}
+	if path == schema.SyncMode.Of(res).Path && value == "" { // no earlier mode is in force
+		return "marsadm set-sync-mode " + x.r.Resource + " async", x.c.Node
+	}
 	if x.c.Root != "" {
 		path = x.c.Root + "/" + path
 	}
