@@ -329,10 +329,12 @@ func TestSystemdReal(t *testing.T) {
 
 	// The machine of the primary reboots: systemd stops the services first. /run with the units is lost, and `marsadm
 	// systemd-trigger`, which the unit of marsd runs, creates them again.
-	if out, err := on[a].run("systemctl", "stop", "run-srv-r0.mount"); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
 	testutil.WaitFor(t, serviceLimit, "the service of the device has stopped", func() bool {
+		// marsd repeats its trigger after a handover, which can start the units once more.
+		if out, err := on[a].run("systemctl", "stop", "run-srv-r0.mount"); err != nil {
+			t.Logf("%v: %s", err, out)
+			return false
+		}
 		return on[a].active("nbd-r0.service") != "active" && on[a].active("nbd-r0.service") != "deactivating"
 	})
 	on[a].off()
