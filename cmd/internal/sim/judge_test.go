@@ -467,6 +467,7 @@ func (w *world) check(when string) {
 			w.checkShown(n, s, when)
 			if !n.files().Frozen() {
 				w.checkDisk(n, n.files(), s, when)
+				w.checkSnapshots(n, s, when)
 			}
 			w.checkOtherUse(n, when)
 		}
@@ -494,7 +495,7 @@ func (w *world) checkImage(n *node, fs *crashfs.FS) {
 }
 
 func (w *world) count() stats {
-	st := stats{took: w.now(), dials: w.net.Dials()}
+	st := stats{took: w.now(), dials: w.net.Dials(), snapshots: w.tally.snapshots}
 	for _, s := range w.sessions {
 		st.writes += s.ops
 		st.acked += s.acked

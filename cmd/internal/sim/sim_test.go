@@ -227,6 +227,7 @@ func play(t *testing.T, seeds []uint64, until time.Time) {
 }
 
 func (s *stats) add(o stats) {
+	s.snapshots += o.snapshots
 	s.writes += o.writes
 	s.acked += o.acked
 	s.checks += o.checks

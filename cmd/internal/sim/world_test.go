@@ -54,6 +54,8 @@ type world struct {
 	hasty     bool                    // nodes do not wait for others before they become primary
 	spoil     func(w *world)          // changes the nodes before both sides of a split brain are checked
 	misadvise func(s step) step       // changes each command that marsadm why recommends
+	// snapshots has the content of each snapshot that a check has seen, by node and token.
+	snapshots map[string][]byte
 	// misfailover replaces marsadm failover.
 	misfailover func(f *failoverRun) bool
 
@@ -92,6 +94,7 @@ type result struct {
 }
 
 type stats struct {
+	snapshots                                                int
 	writes, acked, checks, crashes, commands, refused, dials int
 	confirmed, shown, forced, splits, grown, emergency       int
 	rounds, reversed, judged                                 int
@@ -136,7 +139,7 @@ func run(t *testing.T, s *schedule, opt options) (r *result) {
 }
 
 func (w *world) play(script func(w *world)) *result {
-	w.links = newLinks(w)
+	w.links, w.snapshots = newLinks(w), make(map[string][]byte)
 	w.build()
 	w.round = round{hurry: make(chan struct{})}
 	for _, n := range w.nodes {
