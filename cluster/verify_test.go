@@ -350,7 +350,7 @@ func TestVerifyRestartAndHandover(t *testing.T) {
 		defer stop()
 		token := a.orderVerify(schema.VerifyRepair)
 		c.awaitReading(size / 2)
-		mark := verifystate.Read(c.node.tree, "r0").Run.Mark
+		began := verifystate.Read(c.node.tree, "r0").Run.Began
 		stop()
 		c.stop()
 		a.stop()
@@ -361,8 +361,8 @@ func TestVerifyRestartAndHandover(t *testing.T) {
 		stop = v.load(b)
 		defer stop()
 		b.awaitOutcomes(token, "a equal, b equal, c repaired")
-		if run := verifystate.Read(b.node.tree, "r0").Run; run.Began != mark || time.Since(restarted) > 14*time.Second {
-			t.Errorf("the run has started over: %+v after %v, the first mark was %v", run, time.Since(restarted), mark)
+		if run := verifystate.Read(b.node.tree, "r0").Run; run.Began != began || time.Since(restarted) > 14*time.Second {
+			t.Errorf("the run has started over: %+v after %v, it first began at %v", run, time.Since(restarted), began)
 		}
 		stop()
 		v.awaitSameDisks(b)
@@ -412,13 +412,14 @@ func TestVerifyEnds(t *testing.T) {
 	})
 }
 
-// The primary orders a verify at once, and then after each interval. In between the resource is idle.
+// The primary orders a verify after each interval, also if a clock that was ahead has made the last token. In between
+// the resource is idle.
 func TestVerifySchedule(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
 		v := newVerified(t, nil, "a", "b")
 		a := v.nodes[0]
-		v.nodes[1].put("resource-r0/verify-interval", "20")
+		v.nodes[1].put("resource-r0/verify", fmt.Sprint(time.Now().AddDate(1, 0, 0).UnixNano(), ",stop,"), "resource-r0/verify-interval", "20")
 		var proofs []schema.VerifyToken
 		for last := schema.VerifyToken(0); len(proofs) < 2; proofs = append(proofs, last) {
 			a.await("proves b equal", func() bool { return a.verdicts()["b"].Equal > last })
@@ -427,6 +428,9 @@ func TestVerifySchedule(t *testing.T) {
 		}
 		if d := time.Duration(proofs[1] - proofs[0]); d < 19*time.Second || d > 22*time.Second {
 			t.Errorf("%v between two verifies, want 20s", d)
+		}
+		if at := proofs[1].Stamp().Time(); time.Since(at).Abs() > time.Minute {
+			t.Errorf("the last proof is dated %v", at)
 		}
 	})
 }

@@ -183,7 +183,7 @@ var Conditions = []Condition{
 	{"copy-unreadable", Critical, "", "the copy of {member} {defect}",
 		"applications get I/O errors there while {member} is primary. The action writes these ranges again from another copy. If they stay unreadable, replace the disk", "marsadm verify --repair {res}", "{host}"},
 	{"verify-overdue", Warning, "", "verify is scheduled every {interval}, but has not proven {members} equal for two intervals{hint}",
-		"a difference or a bad sector would stay unnoticed", "marsadm verify {res}", "{host}"},
+		"a difference or a bad sector would stay unnoticed. If a verify takes longer than the interval, raise the setting verify-rate", "marsadm verify {res}", "{host}"},
 
 	// Sync modes
 	{"flush-waits", Critical, "", "applications on {primary} wait for FLUSH: sync mode {mode} needs {needed}, but {cause}", "they stand still until enough members have the log{hint}", "{command}", "{at}"},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	"mars/internal/schema"
 	"mars/internal/verifystate"
@@ -28,6 +29,9 @@ func (c *Context) Verify() *verifystate.Report {
 	var scans []string
 	for _, m := range members {
 		v := verdicts[m]
+		if v.Equal.Stamp().Time().Sub(c.Now.Time()) > time.Hour {
+			v.Equal = 0 // a clock was far ahead, so the age of the proof is unknown
+		}
 		one := verifystate.Copy{Host: m, Outcome: v.Outcome, Reason: v.Reason, Text: verdictText(v), Repaired: v.Repaired, Defect: defectReport(v.Defect), Order: int64(v.Order)}
 		if v.Equal != 0 {
 			one.EqualAge = secondsOf(c.Age(v.Equal.Stamp()))

@@ -9,7 +9,7 @@ import (
 	"mars/logfile"
 )
 
-// VerifyToken identifies an order or a mark. It is a Lamport time, so a later one is higher. 0 is none.
+// VerifyToken identifies an order or a mark. It is a Lamport time, or higher if an earlier token was; 0 is none.
 type VerifyToken int64
 
 func (t VerifyToken) String() string { return strconv.FormatInt(int64(t), 10) }
@@ -60,7 +60,7 @@ const (
 type VerifyRun struct {
 	Order VerifyOrder
 	Phase VerifyPhase
-	Began VerifyToken // the mark at which the whole disks are compared
+	Began VerifyToken // the Lamport time of the mark at which the whole disks are compared
 	Mark  VerifyToken // the mark of this phase
 	Tries int64       // marks that were written for this phase
 	At    logfile.Position
@@ -175,7 +175,7 @@ type Defect struct {
 type VerifyVerdict struct {
 	Order    VerifyToken
 	Outcome  VerifyOutcome
-	Equal    VerifyToken // the last mark at which the copy was proven equal
+	Equal    VerifyToken // VerifyRun.Began of the last verify that has proven the copy equal
 	Repaired int64       // bytes
 	Defect   Defect
 	Reason   VerifyReason

@@ -99,7 +99,7 @@ func (l *leader) collect() {
 func (l *leader) facts(s *symlinktree.Snapshot, state verifystate.State) leadFacts {
 	f := leadFacts{State: state, limits: l.limits(), node: l.r.Node}
 	if !state.Active() {
-		f.due = l.due(s, state)
+		f.due = l.due(s)
 		return f
 	}
 	if subject := [2]schema.VerifyToken{state.Latest().Token, state.Run.Mark}; subject != l.subject {
@@ -129,17 +129,18 @@ func (e *env) survey(s *symlinktree.Snapshot) survey {
 	return survey{links: s, res: e.r.Res, primary: e.r.Node, alive: e.cfg.Alive(), maxDelay: e.cfg.Patience / 2}
 }
 
-// due reports whether the interval has passed since the last order. If it has not, the resource is woken then.
-func (l *leader) due(s *symlinktree.Snapshot, state verifystate.State) bool {
-	seconds, last := schema.VerifyInterval.Of(l.r.Res).Get(s), state.Latest().Token
+// due reports whether the interval has passed since the last order. If it has not, the resource is woken then. The
+// stamp of the link counts: its token stays in the future after a clock was ahead.
+func (l *leader) due(s *symlinktree.Snapshot) bool {
+	seconds, last := schema.VerifyInterval.Of(l.r.Res).Get(s), schema.Verify.Of(l.r.Res).Read(s)
 	if seconds <= 0 || schema.IsEmergency.Of(l.r.Res, l.r.Node).Get(s) {
 		l.setAlarm(0)
 		return false
 	}
-	if last == 0 {
+	if last.State != schema.Present {
 		return true
 	}
-	left := time.Duration(min(seconds, math.MaxInt32))*time.Second - l.cfg.Age(last.Stamp())
+	left := time.Duration(min(seconds, math.MaxInt32))*time.Second - l.cfg.Age(last.Stamp)
 	l.setAlarm(left)
 	return left <= 0
 }

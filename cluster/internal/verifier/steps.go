@@ -75,9 +75,10 @@ func (e *env) mark(ctx context.Context, run schema.VerifyRun) (_ schema.VerifyRu
 	}
 	ctx, cancel := context.WithTimeout(ctx, e.cfg.Patience)
 	defer cancel()
-	run.Mark = verifystate.Read(e.r.Tree, e.r.Res).NextToken(e.r.Tree.Clock().Now())
+	now := e.r.Tree.Clock().Now()
+	run.Mark = verifystate.Read(e.r.Tree, e.r.Res).NextToken(now)
 	if run.Tries++; run.Phase == schema.PhaseCompare {
-		run.Began = run.Mark
+		run.Began = schema.VerifyToken(now)
 	}
 	if run.At, err = eng.Mark(ctx, run.Mark.String()); err != nil {
 		return run, fmt.Errorf("write a mark to the log: %w", err)

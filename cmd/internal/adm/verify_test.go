@@ -107,3 +107,32 @@ func TestVerifyOrders(t *testing.T) {
 		}
 	}
 }
+
+// A command warns before it serves or copies a disk that verify has found wrong.
+func TestDefectWarnings(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ odd, args, warning string }{
+		{"hostb", "primary r0", "applications will read"},
+		{"hosta", "primary r0", ""},
+		{"hosta", "invalidate r0", "a full sync copies wrong content"},
+		{"hostb", "invalidate r0", ""},
+	} {
+		r := verifyRig(t, nil)
+		r.put("resource-r0/verified-" + c.odd + " -> 5,different,0,0,odd,5,65536,0,1,0+65536,,")
+		res := r.run(strings.Fields(c.args + " --dry-run")...)
+		if res.code != ExitDone || !strings.Contains(res.err, c.warning) || strings.Contains(res.err, "verify has found") != (c.warning != "") {
+			t.Errorf("%s while %s is odd: want the warning %q, got %+v", c.args, c.odd, c.warning, res)
+		}
+	}
+}
+
+func TestVerifyInterval(t *testing.T) {
+	t.Parallel()
+	r := verifyRig(t, nil)
+	for word, want := range map[string]string{"7d": "604800", "12h": "43200", "90": "90", "0": "0", "d": "", "1.5d": "", "4000d": "", "1ms": "", "weekly": ""} {
+		set, get := r.run("set-verify-interval", "r0", word), r.run("get-verify-interval", "r0")
+		if want == "" && set.code != ExitUsage || want != "" && get.out != want+"\n" {
+			t.Errorf("%s: want %q, got %+v and %+v", word, want, set, get)
+		}
+	}
+}

@@ -190,6 +190,7 @@ func (f *failover) state(_ context.Context, x *Outcome) error {
 		s.Inform("%s: %s takes over without a handover", s.Res, s.Host)
 	}
 	if x.Method == rules.Takeover {
+		warnServesDefect(s)
 		for _, line := range x.Statement() {
 			s.Inform("%s: %s", s.Res, line)
 		}

@@ -38,6 +38,7 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 	}
 	warnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
 	tellSnapshots(s, s.Warn, "end with the replica")
+	warnCopiesDefect(s)
 	warnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})
 	until := []schema.Flag{schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached}
 	if s.Force {

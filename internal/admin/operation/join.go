@@ -60,6 +60,7 @@ func joinWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	if err := rules.CheckJoin(s.Tree, in); err != nil {
 		return err
 	}
+	warnCopiesDefect(s)
 	member := schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) // with --force
 	err = activateForJoin(ctx, s, in)
 	if err == nil {

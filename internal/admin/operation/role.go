@@ -39,6 +39,7 @@ func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
 	if err := rules.CheckPrimary(s.Tree, in); err != nil {
 		return err
 	}
+	warnServesDefect(s)
 	if in.FetchPaused {
 		s.Plan("type first: marsadm pause-fetch %s", s.Res)
 	}

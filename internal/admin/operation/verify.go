@@ -40,7 +40,7 @@ func Verify(ctx context.Context, s *control.Session, repair bool) ([]verifystate
 	}
 	if rules.CanJoinVerify(state, order) {
 		order = state.Latest()
-		s.Inform("a verify of %s has been running for %s; this command follows it", s.Res, status.SpanText(c.Age(order.Token.Stamp()).Seconds()))
+		s.Inform("a verify of %s has been running for %s; this command follows it", s.Res, status.SpanText(c.Age(schema.Verify.Of(s.Res).Read(c.Tree).Stamp).Seconds()))
 	} else if err := s.Apply([]change.Op{change.Set(schema.Verify.Of(s.Res).To(order))}); err != nil {
 		return nil, err
 	}
@@ -163,4 +163,20 @@ func SetVerifyInterval(s *control.Session, interval time.Duration) error {
 		s.Warn("marsd on the primary %s has not published that it can verify: the schedule counts when it runs this release", p)
 	}
 	return s.Apply([]change.Op{change.Set(schema.VerifyInterval.Of(s.Res).To(int64(interval / time.Second)))})
+}
+
+// warnDefect warns if verify has found the copy of a host wrong. effect tells what the command makes of that.
+func warnDefect(s *control.Session, host, effect string) {
+	d := verifystate.Verdicts(s.Tree, s.Res, symlinktree.Members(s.Tree, s.Res))[host].Defect
+	if d.Kind == schema.DefectOdd || d.Kind == schema.DefectUnreadable {
+		s.Warn("verify has found %s of the copy of %s on %s wrong or unreadable: %s. marsadm verify --repair %s corrects the copy", status.SizeText(d.Bytes), s.Res, host, effect, s.Res)
+	}
+}
+
+// warnServesDefect is warnDefect for a host that becomes primary.
+func warnServesDefect(s *control.Session) { warnDefect(s, s.Host, "applications will read that part") }
+
+// warnCopiesDefect is warnDefect for the source of a full sync.
+func warnCopiesDefect(s *control.Session) {
+	warnDefect(s, schema.Primary.Of(s.Res).Get(s.Tree), "a full sync copies wrong content, which can then become the majority")
 }
