@@ -221,6 +221,30 @@ func TestVerifyForce(t *testing.T) {
 	})
 }
 
+// A forced repair keeps the content of the old primary when a handover interrupts it.
+func TestVerifyHandoverInRepair(t *testing.T) {
+	testutil.Long(t)
+	fakeTime(t, func(t *testing.T) {
+		v := newVerified(t, slowly, "a", "b", "c")
+		a, b := v.nodes[0], v.nodes[1]
+		for off := int64(0); off < size/2; off += 64 << 10 { // the repair pauses for two seconds after this range
+			a.flip(off)
+		}
+		a.flip(size - 1)
+		token := a.orderVerify(schema.VerifyForce)
+		b.await("sees the repair", func() bool { return verifystate.Read(b.node.tree, "r0").Run.Phase == schema.PhaseRepair })
+		b.handOver().Close()
+		if b.byteAt(size-1) != 'A' {
+			t.Fatal("the repair has ended before the handover")
+		}
+		b.awaitOutcomes(token, "a repaired, b equal, c equal")
+		v.awaitSameDisks(b)
+		if b.byteAt(0) == 'A' || b.byteAt(size-1) == 'A' {
+			t.Error("the content of a has not won everywhere")
+		}
+	})
+}
+
 // Two copies have no majority. A repair keeps the content of the primary; a full sync ends the difference, too.
 func TestVerifyTie(t *testing.T) {
 	testutil.Long(t)
