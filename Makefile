@@ -62,7 +62,7 @@ test: ## answers in twelve minutes, the same each time: linters, race detector, 
 	@$(MAKE) --no-print-directory tests TIER='-short -timeout 1h'
 
 test-all: ## the complete suite, with new seeds each time; before a release, and before a large change counts as done
-	@$(MAKE) --no-print-directory tests MORE="chromium btrfs-progs"
+	@$(MAKE) --no-print-directory tests MORE="chromium btrfs-progs postgresql"
 
 .PHONY: tests
 tests: deps lint

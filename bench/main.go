@@ -99,6 +99,7 @@ func run(ctx context.Context, o options) error {
 		func() error { return spindleTable(ctx, o, rep) },
 		func() error { return replicationTable(ctx, o, bin, rep) },
 		func() error { return syncTable(ctx, o, bin, rep) },
+		func() error { return snapshotTable(ctx, o, bin, rep) },
 		func() error { return idleTable(ctx, o, bin, rep) },
 		func() error { return commandTable(ctx, o, bin, rep) },
 		func() error { return convergeTable(ctx, o, rep) },

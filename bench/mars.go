@@ -174,11 +174,19 @@ func (n *marsNode) follow(ctx context.Context, primary *marsNode) (err error) {
 
 // startPair is startMars with a replica, connected over TLS.
 func startPair(ctx context.Context, o options, bin, dir string) (*server, error) {
-	a, err := startNode(ctx, o, bin, dir)
+	a, _, err := startPairNodes(ctx, o, bin, dir)
 	if err != nil {
 		return nil, err
 	}
-	b, err := newMarsNode(bin, filepath.Dir(replicaDisk(dir)), "nodeb", "127.0.0.62", a.secret)
+	return &a.server, nil
+}
+
+// startPairNodes returns a primary and its replica. stop and settle of the primary cover both.
+func startPairNodes(ctx context.Context, o options, bin, dir string) (a, b *marsNode, err error) {
+	if a, err = startNode(ctx, o, bin, dir); err != nil {
+		return nil, nil, err
+	}
+	b, err = newMarsNode(bin, filepath.Dir(replicaDisk(dir)), "nodeb", "127.0.0.62", a.secret)
 	if err == nil {
 		err = makeDisk(b.disk, o.size)
 	}
@@ -187,7 +195,7 @@ func startPair(ctx context.Context, o options, bin, dir string) (*server, error)
 	}
 	if err != nil {
 		a.stop()
-		return nil, err
+		return nil, nil, err
 	}
 	a.settle = func(ctx context.Context) error {
 		if err := a.writeBack(ctx); err != nil {
@@ -198,5 +206,5 @@ func startPair(ctx context.Context, o options, bin, dir string) (*server, error)
 	a.replicaLogs = b.logs
 	alone := a.stop
 	a.stop = func() { alone(); b.stop() }
-	return &a.server, nil
+	return a, b, nil
 }

@@ -21,7 +21,7 @@ head -c $half "$MARS_DISK" >copy; echo "$MARS_POSITION" >half
 until [ -e go ]; do sleep 0.01; done
 tail -c +$((half + 1)) "$MARS_DISK" >>copy`
 
-// holding is a running `marsadm consistent`. Its script has a directory of its own.
+// holding is a running `marsadm consistent` or `marsadm rehearse`. Its script has a directory of its own.
 type holding struct {
 	t   testing.TB
 	cmd *exec.Cmd
@@ -32,8 +32,14 @@ type holding struct {
 // hold runs a script under `marsadm consistent` and returns after the script has written the file begun.
 func (n *Node) hold(script, begun string) *holding {
 	n.t.Helper()
+	return n.runScript("consistent", script, begun)
+}
+
+// runScript is hold for any verb that runs a command.
+func (n *Node) runScript(verb, script, begun string) *holding {
+	n.t.Helper()
 	h := &holding{t: n.t, dir: n.t.TempDir()}
-	h.cmd = exec.Command(filepath.Join(n.Bin, "marsadm"), "consistent", "r0", "--", "sh", "-c", script)
+	h.cmd = exec.Command(filepath.Join(n.Bin, "marsadm"), verb, "r0", "--", "sh", "-c", script)
 	h.cmd.Env, h.cmd.Dir, h.cmd.Stderr = n.env(), h.dir, &h.err
 	if err := start(h.cmd); err != nil {
 		n.t.Fatal(err)

@@ -112,9 +112,7 @@ func (n *Node) movesBothWays(t *testing.T, d diskContent, res string, size int64
 // withDevices starts a node that creates its block devices in a directory of its own.
 func withDevices(t *testing.T) *Node {
 	a := NewCluster(t, 1).Nodes[0]
-	a.Stop()
-	a.Args = append(a.Args, "--dev-dir", a.Path("dev"))
-	a.Start()
+	a.restartWithDevices()
 	return a
 }
 

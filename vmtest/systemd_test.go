@@ -157,6 +157,7 @@ func TestInstalled(t *testing.T) {
 		t.Errorf("systemd-analyze verify: exit code %d\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
 	n.tryRule()
+	n.trySnapshotRule()
 	w := n.tryRestarts()
 	n.shutdown(false)
 
