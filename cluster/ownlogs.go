@@ -147,7 +147,7 @@ func (w *worker) hasDiscardedTail(log logfile.Name) bool {
 }
 
 // forgetOldContent is called before a sync that compares all of the disk. It removes the notes about logs that were
-// given up, about fake-sync and of verify, which apply to the old content only.
+// discarded and about fake-sync, and the verdict of verify, which apply to the old content only.
 func (w *worker) forgetOldContent() error {
 	sync := func() error { return w.Sync() }
 	if err := sync(); err != nil { // first make durable that the disk is not consistent

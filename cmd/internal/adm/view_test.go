@@ -211,7 +211,7 @@ func TestJSONDocument(t *testing.T) {
 			if f.Anonymous || f.IsExported() {
 				keys(f.Type)
 			}
-			if tag := f.Tag.Get("json"); tag != "" && !strings.Contains(string(doc), "`"+tag+"`") {
+			if tag, _, _ := strings.Cut(f.Tag.Get("json"), ","); tag != "" && tag != "-" && !strings.Contains(string(doc), "`"+tag+"`") {
 				t.Errorf("%s: key %q is not explained", typ, tag)
 			}
 		}

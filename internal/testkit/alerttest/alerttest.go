@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -44,6 +45,15 @@ type Case struct {
 
 // Check runs "promtool test rules" with the alert rules of packaging. root is the root directory of the repository.
 func Check(t testing.TB, root string, cases ...Case) {
+	t.Helper()
+	const most = 100 // promtool limits the samples of a query
+	for part := range slices.Chunk(cases, most) {
+		checkTogether(t, root, part)
+	}
+}
+
+// checkTogether is Check with one run of promtool.
+func checkTogether(t testing.TB, root string, cases []Case) {
 	t.Helper()
 	series, want := []dict{}, []dict{} // all cases are instances in one test, because promtool creates a database for each test
 	for _, c := range cases {
