@@ -25,11 +25,8 @@ import (
 func (w *worker) openSnapshots() {
 	n, changed := w.n, make(chan struct{}, 1)
 	cfg := snapshot.Config{
-		FS: w.FS, StateDir: w.file(schema.MemberLocalDir), Room: n.snapshotRoom.Check, Now: n.cfg.Now, Log: w.Log,
+		FS: w.FS, StateDir: w.file(schema.MemberLocalDir), DataDir: w.snapshotDir(), Room: n.snapshotRoom.Check, Now: n.cfg.Now, Log: w.Log,
 		Changed: func() { w.Wake(); local.Notify(changed) },
-	}
-	if dir := n.cfg.SnapshotDir; dir != "" {
-		cfg.DataDir = filepath.Join(dir, string(w.Res)+"."+w.Node) // no name has a dot
 	}
 	w.snapshots = snapshot.Open(cfg)
 	w.keeper = snapshots.Start(w.Replica, snapshots.Config{
@@ -38,6 +35,14 @@ func (w *worker) openSnapshots() {
 		Ends: w.closing, HandOver: n.handsOver.Load, Give: func(name string, parts []nbd.Handed) { n.keepHanded(symlinktree.Resource(name), parts) },
 		Poll: n.cfg.Scan, Lease: symlinktree.HoldLease,
 	})
+}
+
+// snapshotDir returns the directory of the resource below Config.SnapshotDir; "" if that is not set.
+func (w *worker) snapshotDir() string {
+	if w.n.cfg.SnapshotDir == "" {
+		return ""
+	}
+	return filepath.Join(w.n.cfg.SnapshotDir, string(w.Res)+"."+w.Node) // no name has a dot
 }
 
 // takeSnapshotLeftovers returns what an earlier marsd has left of the devices of the resource's snapshots.
@@ -119,6 +124,9 @@ func (w *worker) endForeignSnapshots(s *symlinktree.Snapshot, in plan.Intent, ad
 func (w *worker) deleteSnapshots() (err error) {
 	for _, info := range w.snapshots.List() {
 		err = errors.Join(err, w.snapshots.Delete(info.Name))
+	}
+	if dir := w.snapshotDir(); dir != "" {
+		_ = w.FS.Remove(dir) // it may be missing, or have files of another program
 	}
 	return err
 }

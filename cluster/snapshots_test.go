@@ -39,6 +39,11 @@ func (o snapshotOrder) answer() string {
 func (o snapshotOrder) await(text, want string) {
 	o.n.t.Helper()
 	var touched time.Time
+	defer func() {
+		if o.n.t.Failed() {
+			o.n.t.Logf("the answer to %q is %q", text, o.answer())
+		}
+	}()
 	o.n.await(fmt.Sprintf("answers %q with %q", text, want), func() bool {
 		if time.Since(touched) > 300*time.Millisecond {
 			touched = time.Now()
@@ -81,8 +86,8 @@ func (n *testNode) snapshotFiles() []string {
 	return mustGlob(n.t, filepath.Join(n.cfg.Root, d0, "local-"+n.name, "snapshot*"))
 }
 
-// restartKeeping reloads marsd.
-func (n *testNode) restartKeeping() {
+// reloadMarsd stops the node, and starts it with the connections that it has handed over.
+func (n *testNode) reloadMarsd() {
 	old := n.node
 	old.HandOver()
 	n.stop()
@@ -123,7 +128,7 @@ func TestSnapshotLife(t *testing.T) {
 	a.put(schema.Snapshot.Of("r0", "b", "s").Path, symlinktree.Deleted)
 	a.await("gets the link again", func() bool { return a.snapshotOf("b", "s").Socket != "" })
 	b.order("delete,s,ro", "in-use,1 NBD connection")
-	b.restartKeeping()
+	b.reloadMarsd()
 	wantBlock(t, s, 8192, 'w') // it was never flushed
 
 	b.put(d0+"primary", "a", d0+"todo-b/attach", "0")
@@ -298,6 +303,27 @@ func TestSnapshotsOfOtherDisk(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A disk that differs ends no snapshot while it stays closed, because the right one can return. Its adoption does.
+func TestSnapshotsOfAdoptedDisk(t *testing.T) { fakeTime(t, testSnapshotsOfAdoptedDisk) }
+
+func testSnapshotsOfAdoptedDisk(t *testing.T) {
+	a := newSnapshotNode(t)
+	c := a.device("r0")
+	write(t, c, 0, pattern('1'))
+	c.Close()
+	a.order("take,s,ro", "taken,")
+	a.stop()
+	a.makeDisk('X')
+	a.start()
+	link := schema.DiskDiffers.Of("r0", "a")
+	a.await("notices the other disk", func() bool { return link.Parse(a.get(link.Path)).V.Differ > 0 })
+	if s := a.snapshotOf("a", "s"); s.Ended != "" || !s.Detached {
+		t.Fatalf("while the other disk is closed: %+v", s)
+	}
+	a.put(d0+"todo-a/give-up", link.Parse(a.get(link.Path)).V.At.String())
+	a.await("ends the snapshot", func() bool { return strings.Contains(a.snapshotOf("a", "s").Why, "adopted another disk") })
 }
 
 // A node that leaves a resource removes its snapshots, also if marsd does not run at that time.

@@ -34,6 +34,9 @@ func TestParseHandover(t *testing.T) {
 		{`{"Listeners":{"tcp :1":-1}}`, false},
 		{`{"Listeners":{"tcp :1":5},"Devices":{"r0":[{"FD":5}]}}`, false},
 		{`{"Devices":{"r0":[{"FD":8},{"FD":8}]}}`, false},
+		{`{"Snapshots":{"r0@s.1":[{"FD":8,"Kind":"client"}]}}`, true},
+		{`{"Snapshots":{"r0@../s":[{"FD":8}]}}`, false},
+		{`{"Exports":{"r0":[{"FD":8}]},"Snapshots":{"r0@s":[{"FD":8}]}}`, false},
 		{`{"Devices":{"../r0":[{"FD":8}]}}`, false},
 		{`{"Devices":{"r0":[{"FD":8,"Received":"?"}]}}`, false},
 	} {

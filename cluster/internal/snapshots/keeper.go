@@ -70,10 +70,10 @@ type attempt struct {
 
 // Intervals of a Keeper.
 const (
-	busyPoll    = 100 * time.Millisecond // between two rounds while marsadm waits, and between two attempts
-	usersGrace  = time.Second            // see request.Patient
-	bytesPolls  = 5                      // the space of a snapshot is published after so many times Config.Poll
-	keySnapshot = "snapshot"
+	busyPoll     = 100 * time.Millisecond // between two rounds while marsadm waits, and between two attempts
+	requestGrace = time.Second            // see request.Patient
+	bytesPolls   = 5                      // the space of a snapshot is published after so many times Config.Poll
+	keySnapshot  = "snapshot"
 )
 
 // Start starts the Keeper of a resource. Close has to follow.
@@ -154,7 +154,7 @@ func (k *Keeper) round() {
 	if k.ctx.Err() != nil {
 		return
 	}
-	eng, in := k.engine.Load(), k.r.Intent()
+	eng, in := k.engine.Load(), sync.OnceValue(k.r.Intent) // a resource without snapshots does not read it
 	k.finishTake()
 	list := k.list()
 	k.steerExports(list, eng, in)
@@ -175,9 +175,10 @@ func (k *Keeper) list() (list []snapshot.Info) {
 	return list
 }
 
-func (k *Keeper) facts(list []snapshot.Info, eng *device.Engine, in plan.Intent) facts {
-	f := facts{Refusal: refusal(in)}
-	f.Requests, f.Orphans = k.readRequests()
+func (k *Keeper) facts(list []snapshot.Info, eng *device.Engine, in func() plan.Intent) (f facts) {
+	if f.Requests, f.Orphans = k.readRequests(); len(f.Requests) > 0 {
+		f.Refusal = refusal(in())
+	}
 	if k.taking != nil {
 		f.Taking = k.taking.spec.Token
 	}
@@ -268,7 +269,7 @@ func (k *Keeper) remove(a remove) {
 		var closed bool
 		if lost, closed = x.close(a.Force); !closed {
 			verdict := schema.SnapshotInUse
-			if time.Since(k.leases[a.Token].since) < usersGrace {
+			if time.Since(k.leases[a.Token].since) < requestGrace {
 				verdict = schema.SnapshotWaits
 			}
 			k.answer(a.Token, verdict, lost)

@@ -53,7 +53,7 @@ func (k *Keeper) readRequests() (list []request, orphans []string) {
 		}
 		r := request{
 			SnapshotRequest: schema.SnapshotAsk.Of(at.Host, string(at.Res), at.Key).Parse(e.Value).V, Token: at.Key, Answer: l.answer,
-			Doubtful: l.doubtful, Expired: now.Sub(l.renewed) >= k.cfg.Lease, Patient: now.Sub(l.since) < usersGrace,
+			Doubtful: l.doubtful, Expired: now.Sub(l.renewed) >= k.cfg.Lease, Patient: now.Sub(l.since) < requestGrace,
 		}
 		if now.Before(l.pauseEnd) {
 			r.Pause = l.pause

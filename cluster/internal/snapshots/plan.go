@@ -27,7 +27,7 @@ type request struct {
 
 	Doubtful bool   // it is older than this marsd and has not been renewed yet, so its marsadm may be gone
 	Expired  bool   // its lease has ended
-	Patient  bool   // it is so new that clients which have just ended can still count as users
+	Patient  bool   // it is so new that marsd may not have noticed an earlier link, or the end of a client
 	Pause    string // why the engine could not take the snapshot a moment ago
 }
 
@@ -151,6 +151,8 @@ func (d *decision) take(r request) {
 		say(schema.SnapshotTaken, "")
 	case badName != nil:
 		say(schema.SnapshotRefused, badName.Error())
+	case d.Refusal != "" && r.Patient:
+		say(schema.SnapshotWaits, d.Refusal)
 	case d.Refusal != "":
 		say(schema.SnapshotRefused, d.Refusal)
 	case d.Closed != "":

@@ -66,6 +66,7 @@ func TestDecide(t *testing.T) {
 		{"a request from before the start waits for its renewal", facts{Requests: ask(schema.OrderTake, doubtful)}, nil},
 		{"an expired request takes nothing", facts{Requests: ask(schema.OrderTake, expired), Taking: "T"}, []action{cancelTake{}, forget{"T"}}},
 		{"inconsistent", facts{Requests: ask(schema.OrderTake), Refusal: "syncing"}, say(schema.SnapshotRefused, "syncing")},
+		{"the request has overtaken the switch", facts{Requests: ask(schema.OrderTake, patient), Refusal: "detached"}, say(schema.SnapshotWaits, "detached")},
 		{"not open yet", facts{Requests: ask(schema.OrderTake), Closed: "detached"}, say(schema.SnapshotWaits, "the disk is not open yet")},
 		{"the engine is not ready", facts{Requests: ask(schema.OrderTake, func(r *request) { r.Pause = "recovers" })}, say(schema.SnapshotWaits, "recovers")},
 		{"a name of marsd", facts{Requests: ask(schema.OrderTake, func(r *request) { r.Name = ".v" })}, say(schema.SnapshotRefused, snapshot.CheckName(".v").Error())},

@@ -34,7 +34,7 @@ type Leftover struct {
 const leftoverPatience = 2 * time.Minute
 
 // steerExports exports each snapshot that can be read, and ends the other exports.
-func (k *Keeper) steerExports(list []snapshot.Info, eng *device.Engine, in plan.Intent) {
+func (k *Keeper) steerExports(list []snapshot.Info, eng *device.Engine, in func() plan.Intent) {
 	live := make(map[string]snapshot.Info, len(list))
 	for _, s := range list {
 		if s.Ended == "" && (k.taking == nil || k.taking.spec.Token != s.Token) {
@@ -52,7 +52,7 @@ func (k *Keeper) steerExports(list []snapshot.Info, eng *device.Engine, in plan.
 	}
 	for _, info := range list {
 		x := k.exports[info.Name]
-		if _, ok := live[info.Name]; x == nil && ok && in.Synced > 0 { // without progress of a sync the disk is not checked
+		if _, ok := live[info.Name]; x == nil && ok && in().Synced > 0 { // else marsd has not compared the disk with its samples
 			if s := k.cfg.Store.Get(info.Name); s != nil {
 				x = &served{k: k, info: info, snap: s, name: DeviceName(k.r.Res, info.Name)}
 				k.exports[info.Name] = x
@@ -83,7 +83,7 @@ func (k *Keeper) closeExports(live map[string]snapshot.Info, eng *device.Engine)
 }
 
 // checkLeftovers drops the leftovers that this marsd will not serve.
-func (k *Keeper) checkLeftovers(live map[string]snapshot.Info, in plan.Intent) {
+func (k *Keeper) checkLeftovers(live map[string]snapshot.Info, in func() plan.Intent) {
 	if !k.looked {
 		for name := range SavedDevices(k.r.Tree.Snapshot(), k.r.Res, k.r.Node) {
 			if left, ok := k.cfg.Leftovers[name]; !ok || left.Index < 0 {
@@ -95,7 +95,7 @@ func (k *Keeper) checkLeftovers(live map[string]snapshot.Info, in plan.Intent) {
 		s, alive := live[name]
 		saved, known := k.deviceLink(name).Lookup(k.r.Tree)
 		same := left.Index < 0 || known && saved.Index == left.Index && (saved.Flushed || !s.Writable)
-		if !alive || !same || !in.Member || !in.Attach || time.Since(k.started) >= leftoverPatience {
+		if !alive || !same || !in().Member || !in().Attach || time.Since(k.started) >= leftoverPatience {
 			k.dropLeftover(name)
 		}
 	}

@@ -25,8 +25,13 @@ func TestComplete(t *testing.T) {
 	r := newRig(t, "hosta")
 	r.use("pair")
 	r.put("resource-r10/size -> 4096\nresource-r10/data-hostb -> /dev/x\nresource-r2/size -> 4096\nresource-r2/data-hosta -> /dev/y\nresource-r2/device-hosta -> r2")
+	for _, link := range []string{"hosta/snapshot-a", "hosta/snapshot-b", "hostb/snapshot-c"} {
+		r.put("resource-r0/actual-" + link + ` -> {"at":"log-000000001-hosta,0"}`)
+	}
 	for _, c := range []struct{ words, want string }{
 		{"primary |", "r0 r2 all :4"},
+		{"snapshot-delete r0 |", "a b :4"},
+		{"snapshot-delete r0 a |", "b :4"},
 		{"primary r0,|", "r0,r2 :4"},
 		{"primary r0 |", ":4"},
 		{"-f primary r|", "r0 r2 :4"},

@@ -38,6 +38,9 @@ func attachFuse(ctx context.Context, j *job) error {
 	if j.DryRun {
 		return nil
 	}
+	if err := operation.AwaitSnapshotDevices(ctx, j.Session); err != nil {
+		return err
+	}
 	runs := false
 	if schema.Primary.Of(j.Res).Get(j.snap()) == j.Host {
 		var err error

@@ -398,3 +398,17 @@ func TestPageNamesDelay(t *testing.T) {
 		t.Errorf("the state is %q, want its lag and its delay", got)
 	}
 }
+
+// The pages of the cluster and of a resource show its last rehearsal and its snapshots.
+func TestPageRehearsal(t *testing.T) {
+	r := resource("r0", member("hosta", isPrimary), member("hostb"))
+	r.Rehearsals = []status.RehearsalReport{{Host: "hostb", Passed: true, Age: 100000, Duration: 14}}
+	r.Snapshots = []status.SnapshotReport{{Host: "hostb", UsedBytes: 4096}, {Host: "hostb", EndCause: "space"}}
+	s := pageOf(t, clusterOf(r))
+	for _, path := range []string{"/", "/?resource=r0"} {
+		const want = "r0 last rehearsed: yesterday on hostb, passed, 14 s r0 snapshots: 1 on hostb, 4.0 KiB"
+		if got := words(s.get(path).Body.String()); !strings.Contains(got, want) {
+			t.Errorf("%s lacks %q: %s", path, want, got)
+		}
+	}
+}

@@ -182,6 +182,32 @@ func DeleteSnapshot(ctx context.Context, s *control.Session, name string) error 
 	return nil
 }
 
+// AwaitSnapshotDevices waits until the exported snapshots of this node have the block devices that attach-fuse has
+// asked for. It warns of those that marsd cannot make.
+func AwaitSnapshotDevices(ctx context.Context, s *control.Session) error {
+	if names, _ := rules.LiveSnapshots(s.Tree, s.Res, s.Host); len(names) == 0 || s.NoWait || !s.DaemonRuns() {
+		return nil
+	}
+	var list []status.SnapshotReport
+	err := s.Await(ctx, s.Where(), "the snapshots have their block devices", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(*symlinktree.Snapshot) (bool, string) {
+		list = s.Status().Snapshots(s.Host)
+		for _, x := range list {
+			if x.Socket != "" && x.Device == "" && x.Problem == "" {
+				return false, "snapshot " + x.Name + " has none"
+			}
+		}
+		return true, ""
+	})
+	for _, x := range list {
+		if x.Device != "" {
+			s.Done("%s is the block device of snapshot %s", x.Device, x.Name)
+		} else if x.Socket != "" && err == nil {
+			s.Warn("snapshot %s has no block device: %s", x.Name, x.Problem)
+		}
+	}
+	return err
+}
+
 // usersPatience is how long a command waits until marsd has noticed that the last user of a snapshot has ended.
 const usersPatience = 3 * time.Second
 
