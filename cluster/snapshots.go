@@ -20,7 +20,7 @@ import (
 	"mars/symlinktree"
 )
 
-// openSnapshots opens the store of the resource's snapshots, and starts their Keeper. Both stay while the disk is
+// openSnapshots opens the store of the resource's snapshots, and creates their Keeper. Both stay while the disk is
 // detached. The caller holds Node.mu.
 func (w *worker) openSnapshots() {
 	n, changed := w.n, make(chan struct{}, 1)
@@ -29,7 +29,7 @@ func (w *worker) openSnapshots() {
 		Changed: func() { w.Wake(); local.Notify(changed) },
 	}
 	w.snapshots = snapshot.Open(cfg)
-	w.keeper = snapshots.Start(w.Replica, snapshots.Config{
+	w.keeper = snapshots.New(w.Replica, snapshots.Config{
 		Store: w.snapshots, Changed: changed, Open: n.exports.snapshotOpener(), Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,
 		Leftovers: w.takeSnapshotLeftovers(), Down: n.lastAlive,
 		Ends: w.closing, HandOver: n.handsOver.Load, Give: func(name string, parts []nbd.Handed) { n.keepHanded(symlinktree.Resource(name), parts) },

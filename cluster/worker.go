@@ -164,6 +164,7 @@ func (w *worker) closing() bool {
 // run decides, acts and publishes in rounds, until the resource is detached after close.
 func (w *worker) run() {
 	defer close(w.done)
+	w.keeper.Start()
 	defer w.closeSnapshots()
 	defer w.verify.Close()
 	defer w.cancel()

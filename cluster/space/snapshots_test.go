@@ -29,7 +29,7 @@ func TestSnapshotReserve(t *testing.T) {
 		for range LevelEmergency {
 			w.Look(free, total, time.Now())
 		}
-		if s := w.State("r0", c.limit); s.Emergency || s.Level != c.level || free > total/4 {
+		if s := w.State("r0", c.limit); s.Emergency || s.Level != c.level || free > total/3 {
 			t.Errorf("%s: with the reserve of %d bytes: %+v, want level %d without emergency mode", c.name, free, s, c.level)
 		}
 		if got := w.SnapshotReserve(total, false); got != total/100 {

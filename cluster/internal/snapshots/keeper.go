@@ -76,13 +76,15 @@ const (
 	keySnapshot  = "snapshot"
 )
 
-// Start starts the Keeper of a resource. Close has to follow.
-func Start(r *local.Replica, cfg Config) *Keeper {
+// New returns the Keeper of a resource.
+func New(r *local.Replica, cfg Config) *Keeper {
 	k := &Keeper{r: r, cfg: cfg, started: time.Now(), exports: make(map[string]*served)}
 	k.ctx, k.stop = context.WithCancel(context.Background())
-	k.wg.Go(k.run)
 	return k
 }
+
+// Start starts the goroutine of the Keeper. Close has to follow.
+func (k *Keeper) Start() { k.wg.Go(k.run) }
 
 // Wake starts a round soon. It does not block.
 func (k *Keeper) Wake() { local.Notify(k.cfg.Changed) }
