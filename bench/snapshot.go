@@ -14,8 +14,8 @@ func snapshotTable(ctx context.Context, o options, bin string, rep *report) erro
 	if !o.rows.MatchString("snapshot") {
 		return nil
 	}
-	o.size, o.rounds, o.runtime = o.syncSize, min(o.rounds, 3), max(o.runtime, time.Second)
-	t := &table{Title: "Snapshots", Head: []string{"what", "with a snapshot", "without", "ratio", "goal"}}
+	o.size, o.rounds, o.runtime = o.syncSize/2, min(o.rounds, 3), max(o.runtime, time.Second)
+	t := &table{Title: fmt.Sprintf("Snapshots: reads and writes on %d MiB, with a replica", o.size>>20), Head: []string{"what", "with a snapshot", "without", "ratio", "goal"}}
 	for _, measure := range []func(context.Context, options, string, string) ([][]string, error){hugeSnapshotRows, pairSnapshotRows} {
 		dir, err := tempIn(o, "snapshot")
 		if err != nil {
@@ -73,7 +73,7 @@ func hugeSnapshotRows(ctx context.Context, o options, bin, dir string) (rows [][
 		what := map[bool]string{false: "idle", true: "during 4 KiB random writes with a FLUSH after every 16"}[busy]
 		rows = append(rows, []string{"`marsadm snapshot` of 1 TiB, " + what + ", s", ratioCell(took), "-", "-", "0.2"})
 	}
-	const writes = 1 << 16
+	const writes = 1 << 15
 	var resident [2]float64 // MiB, without and with a snapshot
 	scatter := func(i int) error {
 		if _, err := drive(ctx, &n.server, load{block: 4096, depth: 32, conns: 1, count: writes}, o); err != nil {
@@ -123,8 +123,8 @@ func pairSnapshotRows(ctx context.Context, o options, bin, dir string) (rows [][
 	defer os.Remove(a.server.disk)
 	defer a.stop()
 	for _, l := range []load{
-		{name: "4 KiB random writes", block: 4 << 10, depth: 32, conns: 1},
-		{name: "1 MiB writes in order", block: 1 << 20, seq: true, depth: 8, conns: 1},
+		{name: "4 KiB random writes", block: 4 << 10, depth: 32, conns: 1, count: o.size / 4096 / 2},
+		{name: "1 MiB writes in order", block: 1 << 20, seq: true, depth: 8, conns: 1, count: o.size >> 20},
 	} {
 		more, err := snapshotWriteRows(ctx, o, l, a, b)
 		if err != nil {
@@ -145,7 +145,7 @@ func pairSnapshotRows(ctx context.Context, o options, bin, dir string) (rows [][
 	return rows, err
 }
 
-// snapshotWriteRows compares a load on the primary a without a snapshot, with one on b and with one on a. Each
+// snapshotWriteRows compares a load with a count on the primary a without a snapshot, with one on b and with one on a. Each
 // measurement has a new snapshot, so that old data has to be saved. Writeback can follow after the load, so a second
 // rate includes the time until both disks have all writes.
 func snapshotWriteRows(ctx context.Context, o options, l load, a, b *marsNode) (rows [][]string, err error) {
@@ -155,15 +155,16 @@ func snapshotWriteRows(ctx context.Context, o options, l load, a, b *marsNode) (
 		for k := range holders {
 			i := (k + round) % len(holders)
 			measure := func(*server) error {
-				r, err := drive(ctx, &a.server, l, o)
-				if err != nil {
+				begin, megabytes := time.Now(), float64(l.count*l.block)/1e6
+				if _, err := drive(ctx, &a.server, l, o); err != nil {
 					return err
 				}
-				end, rate := time.Now(), r.iops*float64(l.block)/1e6
-				err = a.settle(ctx)
-				client[i] = append(client[i], rate)
-				settled[i] = append(settled[i], rate*o.runtime.Seconds()/(o.runtime+time.Since(end)).Seconds())
-				return err
+				client[i] = append(client[i], megabytes/time.Since(begin).Seconds())
+				if err := a.settle(ctx); err != nil {
+					return err
+				}
+				settled[i] = append(settled[i], megabytes/time.Since(begin).Seconds())
+				return a.deleteLogs(ctx)
 			}
 			if holders[i] == nil {
 				err = measure(nil)
