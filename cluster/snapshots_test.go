@@ -13,6 +13,8 @@ import (
 	"mars/internal/nbdclient"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
+	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
 
@@ -154,20 +156,20 @@ func TestSnapshotKernelDevices(t *testing.T) {
 	const ro, rw, temporary = 1, 2, 3
 	a.order("take,ro,ro", "taken,")
 	a.order("take,rw,rw", "taken,")
-	borrowed := a.newOrder()
-	borrowed.await("borrow,tmp,rw", "taken,")
 	if got := a.snapshotOf("a", "rw").Device; got != k.dir+"/r0@rw" || k.name("r0@rw") != "/dev/nbd2" {
 		t.Fatalf("the device is %q, and leads to %q", got, k.name("r0@rw"))
 	}
 	device := func(index int) *fakeDevice { k.mu.Lock(); defer k.mu.Unlock(); return k.devices[index] }
-	for index := ro; index <= temporary; index++ {
-		k.mount(index)
-	}
-	first := [...]*fakeDevice{ro: device(ro), rw: device(rw), temporary: device(temporary)}
+	k.mount(ro)
+	k.mount(rw)
+	first := [...]*fakeDevice{ro: device(ro), rw: device(rw)}
 	if err := k.write(rw, 0, pattern('1')); err != nil {
 		t.Fatal(err)
 	}
 	a.order("delete,rw,ro", "in-use,mounted on /srv")
+	borrowed := a.newOrder()
+	borrowed.await("borrow,tmp,rw", "taken,")
+	k.mount(temporary)
 
 	a.stop()
 	if device(ro) != first[ro] || device(rw) != first[rw] || device(temporary) != nil || !strings.HasPrefix(borrowed.answer(), "ended,marsd was stopped") {
@@ -186,7 +188,11 @@ func TestSnapshotKernelDevices(t *testing.T) {
 	a.kill()
 	a.start()
 	a.dialSnapshot("ro").Close()
-	a.await("makes another device", func() bool { return device(rw) != first[rw] && k.name("r0@rw") != "" })
+	a.dialSnapshot("rw").Close()
+	if device(rw) == first[rw] {
+		t.Error("the device of the writable snapshot has survived a kill")
+	}
+	a.await("makes another device", func() bool { return k.name("r0@rw") != "" })
 	if device(ro) != first[ro] {
 		t.Error("the device of the read-only snapshot has not survived a kill")
 	}
@@ -359,5 +365,18 @@ func TestSnapshotDirIsChecked(t *testing.T) {
 		if err := (&Config{Root: "/mars", SnapshotDir: dir}).checkSnapshotDir(); (err == nil) != ok {
 			t.Errorf("%q: %v", dir, err)
 		}
+	}
+}
+
+// TestKeeperMutants: the tests notice a device that hides lost writes, and snapshots that cause emergency mode.
+func TestKeeperMutants(t *testing.T) {
+	testutil.Long(t)
+	for _, m := range []struct{ name, file, old, new, test string }{
+		{"a writable device survives a kill", "cluster/internal/snapshots/steer.go", "(saved.Flushed || !s.Writable)", `s.Name != ""`, "TestSnapshotKernelDevices"},
+		{"snapshots end after the level has risen", "cluster/space.go", "n.snapshotRoom.Make(", "defer n.snapshotRoom.Make(", "TestSnapshotYieldsSpace"},
+	} {
+		t.Run(m.name, func(t *testing.T) {
+			testutil.Detects(t, overlay.Patch{File: m.file, Old: m.old, New: m.new}, "-run="+m.test)
+		})
 	}
 }
