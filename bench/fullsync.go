@@ -46,7 +46,8 @@ type pair struct {
 	a, b *marsNode
 }
 
-func newPair(ctx context.Context, o options, bin string) (p *pair, err error) {
+// newPair starts both nodes with further arguments of marsd, and waits until b is consistent.
+func newPair(ctx context.Context, o options, bin string, args ...string) (p *pair, err error) {
 	p = &pair{}
 	if p.dir, err = tempIn(o, "pair"); err != nil {
 		return nil, err
@@ -64,6 +65,7 @@ func newPair(ctx context.Context, o options, bin string) (p *pair, err error) {
 	if err != nil {
 		return nil, err
 	}
+	p.a.args, b.args = args, args
 	if err := noise(p.a.disk, o.syncSize, 1); err != nil {
 		return nil, err
 	}

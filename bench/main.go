@@ -18,7 +18,7 @@ func main() {
 	flag.IntVar(&o.rounds, "rounds", 5, "interleaved rounds; the median counts")
 	flag.DurationVar(&o.runtime, "time", 500*time.Millisecond, "time of one measurement")
 	flag.Int64Var(&o.size, "size", 256<<20, "device size in bytes")
-	flag.Int64Var(&o.syncSize, "sync-size", 1<<30, "device size of the sync, lag and handover rows, in bytes; the snapshot rows use half of it")
+	flag.Int64Var(&o.syncSize, "sync-size", 1<<30, "device size of the sync, lag, handover and verify rows, in bytes; the snapshot rows use half of it")
 	flag.Int64Var(&o.sustainedSize, "sustained-size", 2<<30, "device size of the sustained rows, in bytes; a multiple of 1 MiB")
 	flag.DurationVar(&o.sustainedTime, "sustained-time", 6*time.Second, "time of one sustained load; half of it on tmpfs")
 	flag.StringVar(&o.tmpfs, "tmpfs", "/dev/shm", "directory on a tmpfs, in which the sustained loads are measured again")
@@ -54,7 +54,7 @@ type options struct {
 	runtime time.Duration
 	budget  time.Duration
 	size    int64
-	// syncSize is the device size for the sync, lag and handover tables.
+	// syncSize is the device size for the sync, lag, handover and verify tables.
 	syncSize int64
 	// Device size and time of a load in the table of sustained loads.
 	sustainedSize int64
@@ -100,6 +100,7 @@ func run(ctx context.Context, o options) error {
 		func() error { return replicationTable(ctx, o, bin, rep) },
 		func() error { return syncTable(ctx, o, bin, rep) },
 		func() error { return snapshotTable(ctx, o, bin, rep) },
+		func() error { return verifyTable(ctx, o, bin, rep) },
 		func() error { return idleTable(ctx, o, bin, rep) },
 		func() error { return commandTable(ctx, o, bin, rep) },
 		func() error { return convergeTable(ctx, o, rep) },

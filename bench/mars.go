@@ -35,6 +35,7 @@ func build(ctx context.Context, o options) (string, error) {
 type marsNode struct {
 	server
 	bin, root, node, addr, secret, disk string
+	args                                []string // further ones of marsd
 }
 
 // freeAddress returns an address with an unused port.
@@ -80,7 +81,8 @@ func (n *marsNode) adm(ctx context.Context, args ...string) (string, error) {
 }
 
 func (n *marsNode) daemon(ctx context.Context) error {
-	return n.run(ctx, n.env(), filepath.Join(n.bin, "marsd"), "--bind", n.addr, "--nbd-dir", filepath.Dir(n.socket), "--kernel-nbd", "off")
+	line := []string{filepath.Join(n.bin, "marsd"), "--bind", n.addr, "--nbd-dir", filepath.Dir(n.socket), "--kernel-nbd", "off"}
+	return n.run(ctx, n.env(), append(line, n.args...)...)
 }
 
 // writeBack waits until the disk has all writes, and deletes old logs.

@@ -30,16 +30,25 @@ type sickDisk struct {
 
 func newSickDisk(n *Node, size int64) *sickDisk {
 	n.t.Helper()
-	d := &sickDisk{t: n.t, backing: n.Disk("backing", size), fuse: n.Path("sick"), trigger: map[string]string{}, done: make(chan struct{})}
-	d.path = filepath.Join(d.fuse, "disk")
-	if err := os.MkdirAll(d.fuse, 0o700); err != nil {
-		n.t.Fatal(err)
-	}
-	args := []string{d.path, "--command", "nbdkit", "-s", "--exit-with-parent", "--filter=error", "file", d.backing, "error=EIO"}
+	d := &sickDisk{backing: n.Disk("backing", size), trigger: map[string]string{}}
+	args := []string{"--filter=error", "file", d.backing, "error=EIO"}
 	for _, op := range []string{"pread", "pwrite", "zero", "trim"} {
 		d.trigger[op] = n.Path("fail-" + op)
 		args = append(args, "error-"+op+"-rate=100%", "error-"+op+"-file="+d.trigger[op])
 	}
+	d.mount(n, size, args...)
+	return d
+}
+
+// mount shows the disk that nbdkit serves with these arguments.
+func (d *sickDisk) mount(n *Node, size int64, args ...string) {
+	n.t.Helper()
+	d.t, d.fuse, d.done = n.t, n.Path("sick"), make(chan struct{})
+	d.path = filepath.Join(d.fuse, "disk")
+	if err := os.MkdirAll(d.fuse, 0o700); err != nil {
+		n.t.Fatal(err)
+	}
+	args = append([]string{d.path, "--command", "nbdkit", "-s", "--exit-with-parent"}, args...)
 	d.cmd = exec.Command("nbdfuse", args...)
 	out, err := os.Create(n.Path("sick.log"))
 	if err != nil {
@@ -62,7 +71,6 @@ func newSickDisk(n *Node, size int64) *sickDisk {
 		st, err := os.Stat(d.path)
 		return err == nil && st.Size() == size
 	})
-	return d
 }
 
 func (d *sickDisk) fail(ops ...string) {

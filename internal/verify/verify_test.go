@@ -166,7 +166,7 @@ func TestScanAndCompare(t *testing.T) {
 	}{
 		{"equal", 3, nil, func([]*replica) {}, nil},
 		{"written zeroes equal a hole", 2, nil, func(r []*replica) { r[0].page(1<<20 + 5*chunk) }, nil},
-		{"one bit on each member", 3, nil, func(r []*replica) { r[0].flip(0); r[1].flip(1<<20 + chunk + 7); r[2].flip(testSize - 1) },
+		{"one bit on each member", 3, nil, func(r []*replica) { r[0].flip(0); r[1].flip(1<<20 + chunk + 3*page); r[2].flip(testSize - 1) },
 			[]Difference{difference(0, chunk, "a", "bc", ""), difference(1<<20+chunk, chunk, "b", "ac", ""), difference(last, testSize-last, "c", "ab", "")}},
 		{"neighbours", 3, nil, func(r []*replica) { r[1].flip(chunk - 1); r[1].flip(chunk); r[2].flip(2 * chunk) },
 			[]Difference{difference(0, 2*chunk, "b", "ac", ""), difference(2*chunk, chunk, "c", "ab", "")}},

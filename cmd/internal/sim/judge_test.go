@@ -464,6 +464,7 @@ func (w *world) check(when string) {
 			w.links.look(n, s, when)
 			w.checkFalseSplit(n, s, when)
 			w.checkRefusal(n, s, when)
+			w.checkFalseAlarm(n, s, when)
 			w.checkShown(n, s, when)
 			if !n.files().Frozen() {
 				w.checkDisk(n, n.files(), s, when)
@@ -505,6 +506,7 @@ func (w *world) count() stats {
 	st.checks, st.crashes, st.commands, st.refused = w.tally.checks, w.tally.crashes, w.tally.commands, w.tally.refused
 	st.shown, st.rounds, st.reversed, st.judged = w.tally.shown, w.tally.rounds, w.tally.reversed, w.tally.judged
 	st.failovers, st.takeovers, st.compared, st.followed = w.tally.failovers, w.tally.takeovers, w.tally.compared, w.tally.followed
+	st.verified, st.repaired = w.tally.verified, w.tally.repaired
 	st.confirmed, st.forced, st.splits, st.grown, st.emergency = w.confirmed, w.tally.forced, w.tally.splits, w.tally.grown, w.tally.emergency
 	return st
 }

@@ -20,6 +20,7 @@ const checkEvery = 700 * time.Millisecond
 
 // perform triggers the events of the round, and runs all checks before each of them.
 func (w *world) perform() {
+	w.verifyDuringFaults()
 	next := w.began + checkEvery
 	w.snapshotDuringFaults()
 	for _, e := range w.events {

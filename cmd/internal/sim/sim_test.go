@@ -244,6 +244,8 @@ func (s *stats) add(o stats) {
 	s.rounds += o.rounds
 	s.reversed += o.reversed
 	s.judged += o.judged
+	s.verified += o.verified
+	s.repaired += o.repaired
 	s.failovers += o.failovers
 	s.takeovers += o.takeovers
 	s.compared += o.compared

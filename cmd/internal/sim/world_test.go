@@ -97,6 +97,7 @@ type stats struct {
 	snapshots                                                int
 	writes, acked, checks, crashes, commands, refused, dials int
 	confirmed, shown, forced, splits, grown, emergency       int
+	verified, repaired                                       int // by the last check
 	rounds, reversed, judged                                 int
 	failovers, takeovers, compared, followed                 int           // of marsadm failover
 	took                                                     time.Duration // in fake time
@@ -150,6 +151,7 @@ func (w *world) play(script func(w *world)) *result {
 		w.finish()
 	} else {
 		w.playRounds()
+		w.verifyAtEnd()
 	}
 	close(w.ended)
 	for _, n := range slices.Concat(w.nodes, w.twins) {
