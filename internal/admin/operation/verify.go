@@ -162,7 +162,11 @@ func SetVerifyInterval(s *control.Session, interval time.Duration) error {
 	if p := s.Status().Designated(); interval > 0 && p != "" && !verifystate.CanVerify(s.Tree, p) {
 		s.Warn("marsd on the primary %s has not published that it can verify: the schedule counts when it runs this release", p)
 	}
-	return s.Apply([]change.Op{change.Set(schema.VerifyInterval.Of(s.Res).To(int64(interval / time.Second)))})
+	link, seconds := schema.VerifyInterval.Of(s.Res), int64(interval/time.Second)
+	if link.Is(s.Tree, seconds) {
+		return nil // a new stamp would postpone the warning about overdue copies
+	}
+	return s.Apply([]change.Op{change.Set(link.To(seconds))})
 }
 
 // warnDefect warns if verify has found the copy of a host wrong. effect tells what the command makes of that.
