@@ -39,7 +39,7 @@ type Placed struct {
 	// DataOffset is the file offset of the payload; -1 for the compressed zeros of
 	// ZeroEntries, which need not be read.
 	DataOffset int64
-	End        int64  // log position behind the record
+	End        int64  // log position after the record
 	Mark       string // the payload of CodeMark
 }
 

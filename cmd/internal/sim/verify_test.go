@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"slices"
+	"testing"
 	"time"
 
 	"mars/cmd/internal/adm"
@@ -94,4 +95,20 @@ func (w *world) repairFlippedBit(members []*node) {
 		w.violation("verify", "a flipped bit on %s: verify --repair ends with %d, the disk is right: %v: %s", odd.name, code, bytes.Equal(got, want), text)
 	}
 	w.stat(func(s *stats) { s.repaired++ })
+}
+
+// TestFalseAlarmIsNoticed is the negative control of checkFalseAlarm: a disk changes, and verify reports it.
+func TestFalseAlarmIsNoticed(t *testing.T) {
+	once(t)
+	r := run(t, newSchedule(1), options{script: func(w *world) {
+		w.until(5 * time.Second)
+		other := make([]byte, w.s.disk)
+		fill(other, 1)
+		writeDisk(w.nodes[1].files(), other)
+		w.nodes[0].marsadm(patience, "verify", string(res))
+		w.checkFalseAlarm(w.nodes[0], w.nodes[0].snapshot(), "after the verify")
+	}})
+	if len(r.found) == 0 || r.found[0].rule != "verify" {
+		t.Errorf("findings %.600v, want a false alarm first", r.found)
+	}
 }
