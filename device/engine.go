@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"mars/internal/snapshot"
+
 	"mars/device/internal/confirm"
 	"mars/device/internal/disk"
 	"mars/device/internal/extent"
@@ -82,7 +84,7 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 	disk.LimitCache(cfg.Disk, cfg.PageCache)
 	// The engine keeps the values of ctx, but ends with Close only.
 	e.ctx, e.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	beforeOverwrite, err := attachSnapshots(e, logfile.Position{Log: from.Log, Offset: max(from.Offset, dirtyEnd)}, beforeOverwrite)
+	beforeOverwrite, err := attachSnapshots(e, snapshot.Zone{Log: from.Log, Min: from.Offset, End: max(from.Offset, dirtyEnd)}, beforeOverwrite)
 	if err != nil {
 		e.cancel(err)
 		return nil, fmt.Errorf("open engine: resource %s: %w", cfg.Resource, err)

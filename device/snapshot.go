@@ -33,14 +33,14 @@ func (e *Engine) TakeSnapshot(ctx context.Context, spec snapshot.Spec) (snap *sn
 	return snap, err
 }
 
-// attachSnapshots connects the store of snapshots with the disk, whose dirty zone ends at end. It returns the hook that
+// attachSnapshots connects the store of snapshots with the disk, which is at a position. It returns the hook that
 // keeps the snapshots and then calls next, which may be nil.
-func attachSnapshots(e *Engine, end logfile.Position, next disk.Hook) (disk.Hook, error) {
+func attachSnapshots(e *Engine, at snapshot.Zone, next disk.Hook) (disk.Hook, error) {
 	store := e.cfg.Snapshots
 	if store == nil {
 		return next, nil
 	}
-	if err := store.Attach(disk.ForSnapshots(e.disk), end); err != nil {
+	if err := store.Attach(disk.ForSnapshots(e.disk), at); err != nil {
 		return nil, err
 	}
 	e.cfg.Journal = snapshotJournal{e.cfg.Journal, store}
@@ -77,9 +77,9 @@ type snapshotJournal struct {
 }
 
 func (j snapshotJournal) Dirty(log logfile.Name, min, end int64) error {
-	return j.store.Move(logfile.Position{Log: log, Offset: end}, func() error { return j.Journal.Dirty(log, min, end) })
+	return j.store.Move(snapshot.Zone{Log: log, Min: min, End: end}, func() error { return j.Journal.Dirty(log, min, end) })
 }
 
 func (j snapshotJournal) Checkpoint(log logfile.Name, min, end int64) error {
-	return j.store.Move(logfile.Position{Log: log, Offset: end}, func() error { return j.Journal.Checkpoint(log, min, end) })
+	return j.store.Move(snapshot.Zone{Log: log, Min: min, End: end}, func() error { return j.Journal.Checkpoint(log, min, end) })
 }

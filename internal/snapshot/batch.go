@@ -52,7 +52,7 @@ func (b *batch) add(blocks span, read func(p []byte) error) error {
 	for block := blocks.first; len(p) > 0; block, p = block+1, p[blockSize:] {
 		u := update{block: block}
 		if bytes.Equal(p[:blockSize], zeroBlock[:]) {
-			u.entry = b.to.file.zeroEntry(block)
+			u.entry = b.to.file.emptyEntry(block, slotZero)
 		} else {
 			b.buf = append(b.buf, p[:blockSize]...) // moves the block only if zeroes came before it
 		}
@@ -62,6 +62,13 @@ func (b *batch) add(blocks span, read func(p []byte) error) error {
 		return b.commit()
 	}
 	return nil
+}
+
+// addUnreadable adds blocks whose reads are to fail.
+func (b *batch) addUnreadable(blocks span) {
+	for block := blocks.first; block < blocks.first+blocks.n; block++ {
+		b.updates = append(b.updates, update{block, b.to.file.emptyEntry(block, slotUnreadable)})
+	}
 }
 
 // addZeroRegion adds the whole region that begins with a block as zeroes.

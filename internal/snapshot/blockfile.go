@@ -34,15 +34,16 @@ const (
 
 // entry says where a file has a block.
 type entry struct {
-	slot uint32 // slotNone, slotZero, or the place of the data
+	slot uint32 // one of the constants below, or from slotFirst on the place of the data
 	sum  uint32 // see blockFile.checksum
 }
 
 // Values of entry.slot.
 const (
-	slotNone  = 0
-	slotZero  = 1
-	slotFirst = 2
+	slotNone       = 0
+	slotZero       = 1
+	slotUnreadable = 2 // the disk could not read the block
+	slotFirst      = 3
 )
 
 // update is an entry that is not in the map yet.
@@ -172,9 +173,9 @@ func (f *blockFile) checksum(block int64, slot uint32, data []byte) uint32 {
 	return crc32.Update(sum, castagnoli, data)
 }
 
-// zeroEntry returns the entry of a block of zeroes.
-func (f *blockFile) zeroEntry(block int64) entry {
-	return entry{slotZero, f.checksum(block, slotZero, nil)}
+// emptyEntry returns the entry of a block without data: slotZero or slotUnreadable.
+func (f *blockFile) emptyEntry(block int64, slot uint32) entry {
+	return entry{slot, f.checksum(block, slot, nil)}
 }
 
 // flags returns the flags of the region of a block.
@@ -231,12 +232,12 @@ func (f *blockFile) locate(first int64, places []place) error {
 		e := entry{binary.LittleEndian.Uint32(raw[i*entrySize:]), binary.LittleEndian.Uint32(raw[i*entrySize+4:])}
 		switch {
 		case places[i].file != nil:
-		case e.slot == slotNone && e.sum != 0, e.slot == slotZero && e != f.zeroEntry(block):
+		case e.slot == slotNone && e.sum != 0, e.slot != slotNone && e.slot < slotFirst && e != f.emptyEntry(block, e.slot):
 			return f.damaged(block)
 		case e.slot != slotNone:
 			places[i] = place{f, e}
 		case flags&regionZero != 0:
-			places[i] = place{f, f.zeroEntry(block)}
+			places[i] = place{f, f.emptyEntry(block, slotZero)}
 		}
 	}
 	return nil

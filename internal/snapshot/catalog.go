@@ -165,8 +165,8 @@ func (c *catalog) check() (err error) {
 func (s *Store) load() error {
 	c, err := s.readCatalog()
 	if err != nil { // the disk is going to change without these snapshots, so they must never be opened again
-		failed := s.removeStateFile(positionName)
-		s.stale = failed != nil
+		failed := s.store()
+		s.removeOrphans()
 		return errors.Join(err, failed)
 	}
 	broken := make(map[*Snapshot]error)

@@ -1,6 +1,9 @@
 package snapshot
 
-import "iter"
+import (
+	"fmt"
+	"iter"
+)
 
 // chain is a list of files in which the first one that has a block counts.
 type chain []*blockFile
@@ -57,9 +60,12 @@ func (p place) follows(before place) bool {
 
 // readSaved fills p with a run of blocks that a file has.
 func readSaved(p []byte, first int64, run []place) error {
-	if run[0].slot == slotZero {
+	switch run[0].slot {
+	case slotZero:
 		clear(p)
 		return nil
+	case slotUnreadable:
+		return fmt.Errorf("%w: the block at %d was unreadable when it was overwritten", ErrUnreadable, first*blockSize)
 	}
 	return run[0].file.readSlots(p, first, run)
 }

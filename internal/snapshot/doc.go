@@ -12,6 +12,7 @@
 // # Non-guarantees
 //
 //   - Writes to a writable snapshot survive a crash only after Flush.
-//   - Writeback waits while old data is saved. For a large TRIM that takes as long as copying its range.
+//   - Writeback waits while old data is saved. For a large TRIM that takes as long as copying its range, and a file
+//     system that hangs stops it.
 //   - A program that changes the disk without moving the replay position is not detected.
 package snapshot

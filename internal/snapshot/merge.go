@@ -92,6 +92,8 @@ func (s *Store) copyStep(from, to *period) error {
 			case run[0].file == nil:
 			case run[0].slot == slotZero && part.n == regionBlocks:
 				err = b.addZeroRegion(part.first)
+			case run[0].slot == slotUnreadable:
+				b.addUnreadable(part)
 			default:
 				err = b.add(part, func(p []byte) error { return readSaved(p, part.first, run) })
 				copied += len(run)

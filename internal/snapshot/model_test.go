@@ -82,7 +82,7 @@ func (m *model) step() {
 			writes, from = append(writes, write{off, data}), off+length
 		}
 		next := logfile.Position{Log: m.at.Log, Offset: m.at.Offset + 1}
-		must(m.t, m.Move(next, func() error {
+		must(m.t, m.Move(exactly(next), func() error {
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			m.end = next

@@ -24,11 +24,19 @@ type Disk interface {
 	Prefetch(off, length int64)
 }
 
-// positions are the two ends of the dirty zone that the replay link can show after a crash.
-type positions struct{ published, next logfile.Position }
+// Zone is the position of a disk: it has everything before Min of Log, and any part of the records from there to End.
+type Zone struct {
+	Log      logfile.Name
+	Min, End int64
+}
+
+func (z Zone) String() string { return fmt.Sprintf("%v,%d,%d", z.Log, z.Min, z.End) }
+
+// positions are the two zones that the replay link can show after a crash.
+type positions struct{ published, next Zone }
 
 // positionSum is the stored form of a position. Its length is fixed, so that the file is overwritten within one sector.
-func positionSum(p logfile.Position) []byte {
+func positionSum(p Zone) []byte {
 	sum := sha256.Sum256([]byte(p.String()))
 	return sum[:]
 }
@@ -56,23 +64,23 @@ func (s *Store) writePosition() error {
 	return errors.Join(err, f.Close())
 }
 
-// Attach gives the Store its disk, whose dirty zone ends at end. If the Store has not followed the disk to there, all
+// Attach gives the Store its disk, which is at a position. If the Store has not followed the disk to there, all
 // snapshots end. After an error the disk must not be written.
-func (s *Store) Attach(d Disk, end logfile.Position) error {
+func (s *Store) Attach(d Disk, at Zone) error {
 	s.change.Lock()
 	defer s.change.Unlock()
 	if s.closed {
 		return os.ErrClosed
 	}
-	s.position = positions{end, end}
+	s.position = positions{at, at}
 	var unknown []*Snapshot
-	detail := fmt.Sprintf("the disk is at %v, and has got there without saving old data", end)
+	detail := fmt.Sprintf("the disk is at %v, and has got there without saving old data", at)
 	if len(s.periods) > 0 {
 		stored, err := vfs.ReadFile(s.cfg.FS, s.positionPath(), 2*sha256.Size)
 		if err != nil {
 			detail = err.Error()
 		}
-		if !bytes.HasPrefix(stored, positionSum(end)) && !bytes.HasSuffix(stored, positionSum(end)) {
+		if !bytes.HasPrefix(stored, positionSum(at)) && !bytes.HasSuffix(stored, positionSum(at)) {
 			unknown = s.live()
 		}
 	}
@@ -97,12 +105,12 @@ func (s *Store) Detach() {
 	s.disk = nil
 }
 
-// Move records that the dirty zone is going to end at end, and then calls publish, which makes that known.
-func (s *Store) Move(end logfile.Position, publish func() error) error {
+// Move records the next position of the disk, and then calls publish, which makes that known.
+func (s *Store) Move(at Zone, publish func() error) error {
 	s.change.Lock()
 	var err error
-	if end != s.position.next {
-		s.position.next = end
+	if at != s.position.next {
+		s.position.next = at
 		err = s.recordPosition()
 	}
 	s.change.Unlock()
@@ -111,7 +119,7 @@ func (s *Store) Move(end logfile.Position, publish func() error) error {
 	}
 	if err == nil {
 		s.change.Lock()
-		s.position.published = end
+		s.position.published = at
 		s.change.Unlock()
 	}
 	return err

@@ -15,6 +15,9 @@ const largeRange = 1 << 30
 // prefetchBlocks is how many blocks Save requests from the disk before it reads the first one.
 const prefetchBlocks = 2048
 
+// maxUnreadable is how many unreadable blocks one Save accepts. With more, the disk has failed as a whole.
+const maxUnreadable = 64
+
 // Save keeps the present content of ranges of the disk (offset and length in bytes, in order) for the snapshots. They
 // may be overwritten after it has returned nil. If it cannot keep the content, it ends all snapshots. It fails only if
 // ctx ends, or if that end cannot be stored.
@@ -61,6 +64,8 @@ type saver struct {
 	places  [regionBlocks]place
 	missing []span // to be copied
 	pending int64  // blocks in missing
+
+	unreadable int // blocks so far
 }
 
 // save adds the blocks of ranges to the batch. It stops early if ctx ends.
@@ -159,11 +164,29 @@ func (w *saver) finishRegion() error {
 // copyMissing adds the noted blocks to the batch.
 func (w *saver) copyMissing() error {
 	for _, blocks := range w.missing {
-		err := w.add(blocks, func(p []byte) error { return readDisk(w.disk.ReadAt, p, blocks.first*blockSize, w.to.Size) })
-		if err != nil {
+		if err := w.copy(blocks); err != nil {
 			return err
 		}
 	}
 	w.missing, w.pending = w.missing[:0], 0
+	return nil
+}
+
+// copy adds blocks to the batch. A block that the disk cannot read gives errors in the snapshots, which stay: the write
+// that follows often repairs the disk.
+func (w *saver) copy(blocks span) error {
+	err := w.add(blocks, func(p []byte) error { return readDisk(w.disk.ReadAt, p, blocks.first*blockSize, w.to.Size) })
+	switch half := blocks.n / 2; {
+	case !errors.Is(err, ErrUnreadable) || w.unreadable == maxUnreadable:
+		return err
+	case half > 0:
+		if err := w.copy(span{blocks.first, half}); err != nil {
+			return err
+		}
+		return w.copy(span{blocks.first + half, blocks.n - half})
+	}
+	w.store.cfg.Log.Warn("a block of the snapshots is lost", "offset", blocks.first*blockSize, "error", err)
+	w.unreadable++
+	w.addUnreadable(blocks)
 	return nil
 }

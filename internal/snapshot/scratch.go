@@ -203,7 +203,7 @@ func (snap *Snapshot) zeroBlocks(blocks span) error {
 			err = c.file.setFlag(first, regionZero)
 		default:
 			for block := first; block < first+int64(len(run)); block++ {
-				c.pending[block] = c.file.zeroEntry(block)
+				c.pending[block] = c.file.emptyEntry(block, slotZero)
 			}
 		}
 		if err != nil {

@@ -188,12 +188,27 @@ func TestEndThatCannotBeStored(t *testing.T) {
 
 func TestUnreadableDisk(t *testing.T) {
 	w := newWorld(t, testutil.Seed(t))
-	a, _ := w.take(Spec{Name: "a"})
-	w.disk.readErr = syscall.EIO
-	if err := a.ReadDirect(AlignedBuffer(blockSize), 0); !errors.Is(err, ErrUnreadable) {
-		t.Errorf("got %v, want ErrUnreadable", err)
+	a, want := w.take(Spec{Name: "a"})
+	w.take(Spec{Name: "merged"})
+	check := func(when string) {
+		for block, p := int64(0), AlignedBuffer(blockSize); block < 10; block++ {
+			err := a.ReadDirect(p, block*blockSize)
+			if block == 3 && !errors.Is(err, ErrUnreadable) || block != 3 && (err != nil || string(p) != string(want[block*blockSize:][:blockSize])) {
+				t.Errorf("%s: block %d gives %v or wrong data; only block 3 is unreadable", when, block, err)
+			}
+		}
 	}
-	w.overwrite(0, 1)
+	w.disk.bad = span{3, 1}
+	check("on the disk")
+	w.overwrite(0, 10)
+	w.disk.bad = span{}
+	check("after the repair")
+	must(t, w.Delete("merged"))
+	w.awaitMerge()
+	check("after a merge")
+
+	w.disk.bad = span{100, maxUnreadable + 1}
+	w.overwrite(100, maxUnreadable+1)
 	w.wantEnded("a", ByFileError)
 }
 
@@ -218,6 +233,13 @@ func TestDiskWrittenWithoutStore(t *testing.T) {
 	w.at.Offset++
 	w.reopen()
 	w.wantEnded("a", ByOtherDisk)
+
+	// The other program only completes a cycle that was announced, and for which nothing was saved yet.
+	w.take(Spec{Name: "b"})
+	must(t, w.Move(Zone{w.at.Log, w.at.Offset, w.at.Offset + 1}, func() error { return nil }))
+	w.at.Offset++
+	w.reopen()
+	w.wantEnded("b", ByOtherDisk)
 }
 
 func TestDamagedFiles(t *testing.T) {
@@ -279,9 +301,12 @@ func TestUnreadableCatalog(t *testing.T) {
 			t.Errorf("catalog %q gives %v", bad, w.List())
 		}
 	}
+	if left := w.files(); len(left) > 0 {
+		t.Errorf("files are left: %v", left)
+	}
 	must(t, vfs.WriteFile(w.fs, path, good, true))
 	w.reopen()
-	w.wantEnded("a", ByOtherDisk)
+	w.wantEnded("a", ByFileError)
 }
 
 func TestRelease(t *testing.T) {
@@ -348,7 +373,7 @@ func TestLargeDisk(t *testing.T) {
 	}})
 	defer s.Close()
 	w := newWorld(t, 1)
-	must(t, s.Attach(patternDisk{}, w.at))
+	must(t, s.Attach(patternDisk{}, Zone{}))
 	heap := func() uint64 {
 		var m runtime.MemStats
 		runtime.GC()

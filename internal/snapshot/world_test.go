@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -25,10 +26,10 @@ const stateDir = "/mars/local"
 
 // memDisk is a disk on which each write is durable at once. Blocks of zeroes are holes.
 type memDisk struct {
-	mu      sync.Mutex
-	data    []byte // replaced by each write, so that tests can keep it
-	readErr error
-	read    int64 // bytes
+	mu   sync.Mutex
+	data []byte // replaced by each write, so that tests can keep it
+	bad  span   // blocks that cannot be read
+	read int64  // bytes
 }
 
 func (d *memDisk) content() []byte {
@@ -47,7 +48,10 @@ func (d *memDisk) ReadAt(p []byte, off int64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.read += int64(copy(p, d.data[off:off+int64(len(p))]))
-	return d.readErr
+	if off < (d.bad.first+d.bad.n)*blockSize && off+int64(len(p)) > d.bad.first*blockSize {
+		return syscall.EIO
+	}
+	return nil
 }
 
 func (d *memDisk) ReadDirect(p []byte, off int64) error { return d.ReadAt(p, off) }
@@ -102,8 +106,10 @@ func (w *world) open() {
 		}
 		return w.room(dir, bytes)
 	})
-	must(w.t, w.Attach(w.disk, w.at))
+	must(w.t, w.Attach(w.disk, exactly(w.at)))
 }
+
+func exactly(at logfile.Position) Zone { return Zone{at.Log, at.Offset, at.Offset} }
 
 func (w *world) reopen() {
 	must(w.t, w.Close())
@@ -131,7 +137,7 @@ type write struct {
 // cycle overwrites ranges, which are in order, as writeback does.
 func (w *world) cycle(writes ...write) error {
 	next := logfile.Position{Log: w.at.Log, Offset: w.at.Offset + 1}
-	if err := w.Move(next, func() error { w.at = next; return nil }); err != nil {
+	if err := w.Move(exactly(next), func() error { w.at = next; return nil }); err != nil {
 		return err
 	}
 	err := w.Save(context.Background(), func(yield func(int64, int64) bool) {

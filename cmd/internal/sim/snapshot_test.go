@@ -62,7 +62,7 @@ func (w *world) checkSnapshots(n *node, t *symlinktree.Snapshot, when string) {
 	}
 	store := snapshot.Open(snapshot.Config{FS: fs, StateDir: root + "/" + schema.MemberLocalDir.Of(res, n.name).Path, Log: slog.New(slog.DiscardHandler)})
 	defer store.Close()
-	if err := store.Attach(diskImage(disk), logfile.Position{Log: logfile.Name{Seq: rep.Seq, Host: rep.Origin}, Offset: rep.End()}); err != nil {
+	if err := store.Attach(diskImage(disk), snapshot.Zone{Log: logfile.Name{Seq: rep.Seq, Host: rep.Origin}, Min: rep.Min, End: rep.End()}); err != nil {
 		panic(err)
 	}
 	for _, info := range store.List() {
