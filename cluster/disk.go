@@ -46,7 +46,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	if err != nil {
 		return func() { w.disk.other = other }, errors.Join(err, chain.Close(), disk.Close(), w.publishClosedEnd(ctx))
 	}
-	if err := w.endForeignSnapshots(s, in, adopted); err != nil {
+	if err := errors.Join(w.endForeignSnapshots(s, in, adopted), w.doubtProof(s, adopted)); err != nil {
 		return nil, errors.Join(err, chain.Close(), disk.Close())
 	}
 	if in.Size <= disk.Size() { // otherwise OpenEngine reports the cause

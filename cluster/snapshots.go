@@ -120,6 +120,17 @@ func (w *worker) endForeignSnapshots(s *symlinktree.Snapshot, in plan.Intent, ad
 	return nil
 }
 
+// doubtProof withdraws what verify has proven about the former content, after a disk was accepted without a comparison.
+func (w *worker) doubtProof(s *symlinktree.Snapshot, adopted bool) error {
+	if adopted {
+		return w.verify.Doubt(w.Tree.Clock().Now())
+	}
+	if faked := schema.Faked.Of(w.Res, w.Node).Read(s); faked.V.All {
+		return w.verify.Doubt(faked.Stamp)
+	}
+	return nil
+}
+
 // deleteSnapshots deletes all snapshots after this node has left the resource.
 func (w *worker) deleteSnapshots() (err error) {
 	for _, info := range w.snapshots.List() {

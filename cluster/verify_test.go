@@ -269,6 +269,40 @@ func TestVerifyTie(t *testing.T) {
 	})
 }
 
+// A primary that is wrong must not win a tie because a member of the majority is absent.
+func TestVerifyTieWithAbsentMember(t *testing.T) {
+	testutil.Long(t)
+	fakeTime(t, func(t *testing.T) {
+		v := newVerified(t, nil, "a", "b", "c")
+		a, b, c := v.nodes[0], v.nodes[1], v.nodes[2]
+		a.flip(5 << 20)
+		a.verify(schema.VerifyCompare, "a different odd, b equal, c equal")
+		c.stop()
+		a.verify(schema.VerifyRepair, "a different odd not-repaired, b different tie not-repaired, c skipped unreachable")
+		if b.byteAt(5<<20) != 'A' {
+			t.Fatal("the primary has overwritten a right copy")
+		}
+		c.start()
+		a.verify(schema.VerifyRepair, "a repaired, b equal, c equal")
+		v.awaitSameDisks(a)
+	})
+}
+
+func TestFakeSyncWithdrawsProof(t *testing.T) {
+	testutil.Long(t)
+	fakeTime(t, func(t *testing.T) {
+		v := newVerified(t, nil, "a", "b")
+		a, b := v.nodes[0], v.nodes[1]
+		a.verify(schema.VerifyCompare, "a equal, b equal")
+		b.await("knows its proof", func() bool { return b.verdicts()["b"].Equal != 0 })
+		b.put("resource-r0/todo-b/attach", "0")
+		b.awaitLink("resource-r0/actual-b/is-attached", "0")
+		b.put(schema.Faked.Of("r0", "b").Path, "1", "resource-r0/todo-b/attach", "1")
+		a.await("the proof is withdrawn", func() bool { v := a.verdicts()["b"]; return v.Equal == 0 && v.Reason == schema.ReasonReplaced })
+		a.verify(schema.VerifyCompare, "a equal, b equal")
+	})
+}
+
 // weakSector is a file layer whose disk has a sector that cannot be read until it is written.
 type weakSector struct {
 	eventless

@@ -171,6 +171,7 @@ var verifyReasons = map[schema.VerifyReason]string{
 	schema.ReasonOtherSize:    "its size differed during a resize",
 	schema.ReasonStalled:      "it made no progress",
 	schema.ReasonFailed:       "an error occurred",
+	schema.ReasonReplaced:     "its disk was accepted without a comparison",
 	schema.ReasonAlone:        "no other sound copy took part",
 	schema.ReasonNotRepaired:  "the repair has failed",
 }

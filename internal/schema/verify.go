@@ -98,6 +98,7 @@ const (
 	ReasonOtherSize    VerifyReason = "other-size"
 	ReasonStalled      VerifyReason = "stalled"
 	ReasonFailed       VerifyReason = "failed"
+	ReasonReplaced     VerifyReason = "replaced"
 	ReasonAlone        VerifyReason = "alone"
 	ReasonNotRepaired  VerifyReason = "not-repaired"
 )

@@ -24,7 +24,7 @@ func judge(run schema.VerifyRun, c census, diffs []verify.Difference, before ver
 		v := schema.VerifyVerdict{Order: run.Order.Token, Equal: before[m].Equal}
 		switch defect, compared := defectOf(m, names, diffs, run.Mark); {
 		case defect.Kind != "":
-			v.Outcome, v.Defect = schema.CopyDifferent, defect
+			v.Outcome, v.Defect = schema.CopyDifferent, keepOdd(defect, before[m].Defect, c)
 		case !compared || allOdd:
 			v.Outcome, v.Defect, v.Reason = schema.CopyUnproven, before[m].Defect, schema.ReasonAlone
 		default:
@@ -53,7 +53,7 @@ func judgeRecheck(run schema.VerifyRun, c census, diffs []verify.Difference, bef
 		}
 		switch defect, compared := defectOf(m, names, diffs, run.Mark); {
 		case defect.Kind != "":
-			v.Outcome, v.Defect, v.Reason = schema.CopyDifferent, defect, schema.ReasonNotRepaired
+			v.Outcome, v.Defect, v.Reason = schema.CopyDifferent, keepOdd(defect, v.Defect, c), schema.ReasonNotRepaired
 		case !compared:
 			continue
 		case v.Outcome == schema.CopyDifferent:
@@ -70,6 +70,15 @@ func judgeRecheck(run schema.VerifyRun, c census, diffs []verify.Difference, bef
 		}
 	}
 	return after
+}
+
+// keepOdd returns the defect now. A copy that has differed from the majority stays odd while a part of that majority is
+// absent.
+func keepOdd(now, before schema.Defect, c census) schema.Defect {
+	if now.Kind == schema.DefectTie && before.Kind == schema.DefectOdd && len(c.absent) > 0 {
+		now.Kind = schema.DefectOdd
+	}
+	return now
 }
 
 // defectOf sums up where the copy of m is wrong. compared is false if a part of it was compared with no other copy.
@@ -107,8 +116,9 @@ func defectOf(m string, participants []string, diffs []verify.Difference, mark s
 
 // sources returns the members whose content repairs a range, in the order in which node, the primary, asks them. They
 // all have the same content. The list is empty if the order does not tell which content is right. joined: the range can
-// consist of several differences, each with a majority of its own.
-func sources(order schema.VerifyOrder, node string, participants []string, d verify.Difference, joined bool) []string {
+// consist of several differences, each with a majority of its own. absent: a member was not compared, and could make a
+// majority against the primary.
+func sources(order schema.VerifyOrder, node string, participants []string, d verify.Difference, joined, absent bool) []string {
 	preferred := slices.Contains(participants, order.Host) && !slices.Contains(d.Unreadable, order.Host)
 	switch {
 	case preferred && order.Mode == schema.VerifyForce && !slices.Contains(d.Good, order.Host):
@@ -117,7 +127,7 @@ func sources(order schema.VerifyOrder, node string, participants []string, d ver
 		return append([]string{node}, slices.DeleteFunc(slices.Clone(d.Good), func(m string) bool { return m == node })...)
 	case len(d.Good) > 0:
 		return d.Good
-	case joined && len(participants) > 2:
+	case joined && len(participants) > 2, absent:
 		return nil
 	case preferred:
 		return []string{order.Host}

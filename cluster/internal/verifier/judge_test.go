@@ -118,6 +118,9 @@ func TestSources(t *testing.T) {
 		"odd primary, forced":      {force, "a", "abc", "bc", "", false, "a"},
 		"unreadable, forced":       {force, "a", "abc", "bc", "a", false, "bc"},
 		"tie":                      {repair, "a", "ab", "", "", false, "a"},
+		"tie, a member is absent":  {repair, "a", "ab", "", "", false, ""},
+		"forced, one is absent":    {force, "a", "ab", "", "", false, "a"},
+		"majority, one is absent":  {repair, "a", "abc", "bc", "", false, "bc"},
 		"tie after a handover":     {repair, "b", "ab", "", "", false, "a"},
 		"forced after a handover":  {force, "b", "abc", "bc", "", false, "a"},
 		"majority, new primary":    {repair, "c", "abc", "bc", "", false, "cb"},
@@ -128,7 +131,7 @@ func TestSources(t *testing.T) {
 		"joined ties of a pair":    {repair, "a", "ab", "", "", true, "a"},
 		"only the secondary reads": {repair, "a", "ab", "b", "a", false, "b"},
 	} {
-		got := sources(schema.VerifyOrder{Mode: c.mode, Host: "a"}, c.primary, letters(c.members), chunk(0, c.good, c.unreadable), c.joined)
+		got := sources(schema.VerifyOrder{Mode: c.mode, Host: "a"}, c.primary, letters(c.members), chunk(0, c.good, c.unreadable), c.joined, strings.Contains(name, "absent"))
 		if strings.Join(got, "") != c.want {
 			t.Errorf("%s: got %v, want %q", name, got, c.want)
 		}

@@ -20,14 +20,14 @@ const repairPiece = 16 << 20
 
 // repair logs the right content of the ranges that differ. It goes on after a range without a source, and returns the
 // first error.
-func (e *env) repair(ctx context.Context, run schema.VerifyRun, participants []string, diffs []verify.Difference) (first error) {
+func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs []verify.Difference) (first error) {
 	eng := e.r.Engine()
 	if eng == nil {
 		return errDetached
 	}
 	failed := make(map[string]error) // members that are not asked again
 	for _, d := range diffs {
-		from := sources(run.Order, e.r.Node, participants, d, len(diffs) >= verify.MaxDifferences)
+		from := sources(run.Order, e.r.Node, c.names(), d, len(diffs) >= verify.MaxDifferences, len(c.absent) > 0)
 		for off, end := d.Off, d.Off+d.Len; off < end; off += repairPiece {
 			if err := cmp.Or(context.Cause(ctx), e.cfg.Room()); err != nil {
 				return err
@@ -49,7 +49,7 @@ func (e *env) repair(ctx context.Context, run schema.VerifyRun, participants []s
 
 // rewrite logs a piece with the content of the first source that can deliver it.
 func (e *env) rewrite(ctx context.Context, eng *device.Engine, mark schema.VerifyToken, piece verify.Range, from []string, failed map[string]error) error {
-	err := errors.New("no member is known to have the right content")
+	err := errors.New("no majority tells the right content; if a member was not compared, bring it back, or add --force to keep the content of the primary")
 	for _, m := range from {
 		switch {
 		case m == e.r.Node:

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -33,9 +34,10 @@ type scanner struct {
 	failure  string
 	retry    local.Backoff
 
-	reading *reading
-	seen    map[schema.VerifyToken]time.Time // when this marsd saw each snapshot first
-	noFile  bool                             // the digest file is known to be removed
+	reading  *reading
+	removing *job                             // the last one that deletes snapshots
+	seen     map[schema.VerifyToken]time.Time // when this marsd saw each snapshot first
+	noFile   bool                             // the digest file is known to be removed
 }
 
 // reading is a running scan.
@@ -92,7 +94,7 @@ func (c *scanner) leave() {
 	}
 	c.removeSnapshots(marks)
 	c.removeDigests()
-	c.busy = c.reading != nil
+	c.busy = c.reading != nil || len(marks) > 0
 }
 
 func (c *scanner) facts(s *symlinktree.Snapshot, state verifystate.State) scanFacts {
@@ -203,19 +205,27 @@ func (c *scanner) collect() {
 	}
 }
 
+// removeSnapshots deletes snapshots in the background, because the store waits while writeback saves old data.
 func (c *scanner) removeSnapshots(marks []schema.VerifyToken) {
-	for _, mark := range marks {
-		if c.reading != nil && c.reading.mark == mark {
-			continue // it is cancelled, and wakes the resource when it has ended
-		}
+	// A reading is cancelled, and wakes the resource when it has ended.
+	marks = slices.DeleteFunc(marks, func(mark schema.VerifyToken) bool { return c.reading != nil && c.reading.mark == mark })
+	if len(marks) == 0 || c.removing != nil && !c.removing.ended() {
+		return
+	}
+	c.removing = c.start(func(ctx context.Context) error {
 		err := c.r.Tree.SyncDir(schema.StatusDir.Of(c.r.Res, c.r.Node).Path) // the result has to outlast the snapshot
-		if err == nil || errors.Is(err, fs.ErrNotExist) {
-			err = c.cfg.Snapshots.Delete(snapshotName(mark))
+		if errors.Is(err, fs.ErrNotExist) {
+			err = nil
+		}
+		for i := 0; i < len(marks) && err == nil; i++ {
+			err = c.cfg.Snapshots.Delete(snapshotName(marks[i]))
 		}
 		if err != nil {
 			c.r.Log.Error("verify: cannot delete a snapshot", logkey.Err, err)
+			return pause(ctx, c.cfg.Grace) // the end of the job starts the next attempt
 		}
-	}
+		return nil
+	})
 }
 
 func (c *scanner) removeDigests() {

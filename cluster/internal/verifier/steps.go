@@ -47,7 +47,7 @@ func (e *env) execute(ctx context.Context, p leadPlan) error {
 	if err := e.publish(ctx, run, found); err != nil {
 		return err
 	}
-	if err := e.repair(ctx, run, p.names(), diffs); err != nil {
+	if err := e.repair(ctx, run, p.census, diffs); err != nil {
 		if ctx.Err() != nil {
 			return err
 		}

@@ -146,6 +146,22 @@ func (v *Verifier) Forget() error {
 	return nil
 }
 
+// Doubt withdraws the proof and the scan of this copy if they are older than a stamp, at which its disk was accepted
+// without a comparison. A known difference stays. It can be called from any goroutine.
+func (v *Verifier) Doubt(accepted symlinktree.Stamp) (err error) {
+	link := schema.Verified.Of(v.r.Res, v.r.Node)
+	if old := link.Read(v.r.Tree); old.Stamp < accepted && old.V.Equal != 0 {
+		if old.V.Equal = 0; old.V.Outcome == schema.CopyEqual || old.V.Outcome == schema.CopyRepaired {
+			old.V.Outcome, old.V.Reason, old.V.Repaired = schema.CopyUnproven, schema.ReasonReplaced, 0
+		}
+		err = v.r.Tree.Set(link.To(old.V))
+	}
+	if scan := v.scanner.link.Read(); scan.Stamp < accepted && scan.V.State == schema.ScanDone {
+		v.scanner.link.Put(schema.VerifyScan{Mark: scan.V.Mark, State: schema.ScanFailed, Reason: schema.ReasonReplaced})
+	}
+	return err
+}
+
 func (e *env) limits() limits { return limits{e.cfg.Grace, e.cfg.Patience} }
 
 // digestFile returns the path of the digests of this node.

@@ -127,7 +127,9 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifystate.C
 	switch {
 	case len(different) > 0:
 		hint := fmt.Sprintf("marsadm verify --repair %s writes the content of the majority to these ranges", s.Res)
-		if order.Mode.Repairs() {
+		if tie && len(open) > 0 {
+			hint = fmt.Sprintf("there is no majority without %s; repeat the verify when all members take part", strings.Join(open, ", "))
+		} else if order.Mode.Repairs() {
 			hint = "look for errors of the disk with dmesg on that host; a disk that fails again needs to be replaced"
 		} else if tie {
 			hint = fmt.Sprintf("there is no majority; marsadm verify --repair %s keeps the content of the primary %s", s.Res, c.Designated())
