@@ -187,6 +187,9 @@ func (c *Cluster) do(n *Node, command string) {
 					size, _ := strconv.ParseInt(n.Res("size"), 10, 64)
 					w[i] = n.Disk("disk", size)
 				}
+				if arg == "COMMAND" {
+					w[i] = "true"
+				}
 				if arg == "ADDR" {
 					for _, m := range c.Nodes {
 						if m.Name == w[i-1] {
