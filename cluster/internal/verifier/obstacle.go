@@ -51,6 +51,17 @@ func (v survey) obstacle(m string) schema.VerifyReason {
 	return ""
 }
 
+// rival returns a member that has diverged from the primary, or is last known as another primary; "" if there is none.
+func (v survey) rival() string {
+	h := history.Read(v.links, v.res)
+	for _, m := range symlinktree.Members(v.links, v.res) {
+		if m != v.primary && (schema.IsPrimary.Of(v.res, m).Get(v.links) || h.Relate(m, v.primary).Kind == history.Diverged) {
+			return m
+		}
+	}
+	return ""
+}
+
 // scan returns what a member has published about a mark; zero if nothing.
 func (v survey) scan(m string, mark schema.VerifyToken) schema.VerifyScan {
 	if scan := schema.VerifyScanning.Of(v.res, m).Get(v.links); scan.Mark == mark {

@@ -73,6 +73,10 @@ func (e *env) mark(ctx context.Context, run schema.VerifyRun) (_ schema.VerifyRu
 	if eng == nil {
 		return run, errDetached
 	}
+	// A mark counts as a write. marsadm why could no longer recommend to discard this branch, which has no data.
+	if rival := e.survey(e.r.Links()).rival(); rival != "" && eng.Status().IngestEnd.Offset == 0 {
+		return run, fmt.Errorf("%s may have writes that %s lacks, and nothing was written since; resolve that first, see marsadm why", rival, e.r.Node)
+	}
 	ctx, cancel := context.WithTimeout(ctx, e.cfg.Patience)
 	defer cancel()
 	now := e.r.Tree.Clock().Now()

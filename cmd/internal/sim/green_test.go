@@ -37,10 +37,11 @@ func (w *world) checkGreen(when string) {
 	}
 }
 
-// green reports whether the screen shows a current disk and no problem. A wrong clock says nothing about data.
+// green reports whether the screen shows a current disk and no problem. A wrong clock or an ended snapshot says
+// nothing about the replicas.
 func (s screen) green() bool {
 	for _, r := range s.Reasons {
-		if !slices.Contains([]string{"primary-fine", "secondary-fine", "clock-off"}, r.Condition) {
+		if !slices.Contains([]string{"primary-fine", "secondary-fine", "clock-off", "snapshot-ended"}, r.Condition) {
 			return false
 		}
 	}
