@@ -86,7 +86,7 @@ func parseMeta(data []byte) (name string, queries []string, err error) {
 		queries = append(queries, q)
 	}
 	if len(data) > 0 {
-		return "", nil, fmt.Errorf("%d bytes behind the last of %d queries", len(data), count)
+		return "", nil, fmt.Errorf("%d bytes after the last of %d queries", len(data), count)
 	}
 	return name, queries, nil
 }

@@ -112,7 +112,7 @@ func TestMetrics(t *testing.T) {
 				Device: status.DeviceReport{Present: true, OpenCount: 1, InFlight: 2}, Log: status.LogReport{LocalBytes: 4096, FreeableSize: 512},
 				Host: "hosta", Rehearsals: []status.RehearsalReport{{Host: "hostb", Passed: true, Age: 90000, Duration: 14}},
 				Snapshots: []status.SnapshotReport{{Host: "hosta", EndCause: "space"}, {Host: "hosta", Age: 70, UsedBytes: 4096}, {Host: "hosta", Age: 10, UsedBytes: 8192}, {Host: "hostb", Age: 5, UsedBytes: 1}},
-				Replicas: []status.ReplicaReport{{Host: "hostb", Lag: number(1.5), RestBytes: bytes(2048)}, {Host: "hostc"}}}, Findings: find("replica-silent")},
+				Replicas:  []status.ReplicaReport{{Host: "hostb", Lag: number(1.5), RestBytes: bytes(2048)}, {Host: "hostc"}}}, Findings: find("replica-silent")},
 			{Report: &status.Report{Resource: "r1", Kind: "member", SizeBytes: 1 << 20, Role: "Secondary", DiskState: "Inconsistent", ReplicationState: "Syncing",
 				Sync: status.ProgressReport{Rest: 1 << 19}, Fetch: status.ProgressReport{Rest: 100, Lag: number(2)}, Replay: status.ProgressReport{Rest: 200, Lag: number(3)}},
 				Findings: find("sync-running", "split-brain")},
