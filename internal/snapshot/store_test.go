@@ -219,7 +219,7 @@ func TestFailedFlushEndsOnlyThatSnapshot(t *testing.T) {
 	w.overwrite(0, 3)
 	must(t, b.WriteAt(w.random(512), 512))
 	w.fs.Inject(crashfs.Fault{Ops: crashfs.OpDatasync, Path: "*.new", Count: 1, Err: syscall.EIO})
-	if b.Flush() == nil || b.Flush() == nil {
+	if first, second := b.Flush(), b.Flush(); first == nil || second == nil {
 		t.Error("a flush has succeeded after the loss of a write")
 	}
 	w.wantEnded("b", ByFileError)

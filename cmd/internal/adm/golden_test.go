@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -245,6 +246,9 @@ func (r *rig) step(args []string, long string) string {
 			b.WriteString(o.mark + strings.ReplaceAll(strings.TrimSuffix(o.text, "\n"), "\n", "\n"+o.mark) + "\n")
 		}
 	}
-	b.WriteString(r.shrink(changes(before, after)))
+	b.WriteString(verifyToken.ReplaceAllString(r.shrink(changes(before, after)), "${1}TOKEN"))
 	return strings.ReplaceAll(strings.Trim(b.String(), "\n"), "Version: "+rules.Version+" "+build.Version(), "Version: "+rules.Version+" $BUILD")
 }
+
+// verifyToken matches the token of an order, which depends on how often the Lamport clock was read.
+var verifyToken = regexp.MustCompile(`(/verify -> )\d+`)

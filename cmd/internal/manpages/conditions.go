@@ -46,7 +46,7 @@ func placeholders(s string) string {
 		switch {
 		case name == "at":
 			b.WriteString("depends on the reason")
-		case slices.Contains([]string{"reason", "hint", "remaining", "value", "fill", "use", "log"}, name):
+		case slices.Contains([]string{"reason", "hint", "remaining", "value", "fill", "use", "log", "others"}, name):
 			b.WriteString("…")
 		default:
 			b.WriteString(strings.ToUpper(name))
