@@ -184,9 +184,9 @@ func (c crash) check(t *testing.T, rng *rand.Rand) {
 
 // TestModel takes, writes, deletes and merges snapshots at random, and cuts the power or kills the process meanwhile.
 func TestModel(t *testing.T) {
-	seed, rounds := testutil.Seed(t), uint64(12)
+	seed, rounds, steps := testutil.Seed(t), uint64(12), 80
 	if testing.Short() {
-		rounds = 1
+		rounds, steps = 1, 20
 	}
 	for round := range rounds {
 		m := &model{world: newWorld(t, seed+round), snaps: map[string]expected{}}
@@ -205,7 +205,7 @@ func TestModel(t *testing.T) {
 			}
 			crashes = append(crashes, state)
 		})
-		for range 80 {
+		for range steps {
 			m.step()
 			m.check()
 			m.mu.Lock()
@@ -241,6 +241,6 @@ func TestModelFindsMistakes(t *testing.T) {
 		"a merge overwrites older content": {File: dir + "merge.go", Old: "chain{to.file, from.file}", New: "chain{from.file, to.file}"},
 		"scratch space is not a change":    {File: dir + "extents.go", Old: "err == nil && older.scratch != nil", New: "false"},
 	} {
-		t.Run(name, func(t *testing.T) { testutil.Detects(t, mistake, "-run", "^TestModel$") })
+		t.Run(name, func(t *testing.T) { testutil.Detects(t, mistake, "-run", "^TestModel$", "-short=false", "-failfast") })
 	}
 }

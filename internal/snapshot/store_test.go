@@ -134,6 +134,7 @@ func TestOldestYieldsSpace(t *testing.T) {
 
 // Whatever fails, writeback may go on, and a snapshot is exact or gives errors, also after a power cut.
 func TestFailingFiles(t *testing.T) {
+	testutil.Long(t)
 	seed := testutil.Seed(t)
 	for _, count := range []int{1, 0} { // one call fails, or all from there on
 		for after, hit := 0, true; hit; after++ {

@@ -132,7 +132,12 @@ func snapshotSeeds(n int) (seeds []uint64) {
 }
 
 // TestSnapshots plays some seeds with snapshots. In the complete suite TestSim and TestRounds play many more.
-func TestSnapshots(t *testing.T) { play(t, snapshotSeeds(6), time.Time{}) }
+func TestSnapshots(t *testing.T) {
+	if raceEnabled {
+		testutil.Long(t)
+	}
+	play(t, snapshotSeeds(6), time.Time{})
+}
 
 // Negative control: the check finds old data that a node does not store.
 func TestSnapshotMutant(t *testing.T) {

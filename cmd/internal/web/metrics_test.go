@@ -154,7 +154,14 @@ func TestWorkOfScrape(t *testing.T) {
 	s := testServer(t, func(c *Config) {
 		c.Counts, c.Report = counted{}, func() (*status.Overview, error) { return o, nil }
 	})
-	if got := testing.AllocsPerRun(5, func() { r.Overview() }); got > 5*n {
+	for i, again := range r.Overview().Resources {
+		if again.Report != o.Resources[i].Report {
+			t.Errorf("idle resource %s was evaluated again", again.Resource)
+		}
+	}
+	// If the disk of this machine is nearly full, each overview lists all logs for its advice.
+	full := slices.ContainsFunc(o.Findings, func(f status.Finding) bool { return strings.HasPrefix(f.Name, "space-") })
+	if got := testing.AllocsPerRun(5, func() { r.Overview() }); got > 5*n && !full {
 		t.Errorf("a second report of %d idle resources takes %.0f allocations, want at most 5 for each", n, got)
 	}
 	if got := testing.AllocsPerRun(5, func() { scrape(t, s) }); got > 600*n {
