@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -138,13 +139,11 @@ func TestV21SwitchesSurvive(t *testing.T) {
 			}
 			return true
 		})
-		for res, s := range macros(b, "is-attach", "is-fetch", "is-replay", "is-sync", "is-primary") {
-			for _, k := range list {
-				if k.res == res && k.role != "none" && s != k.states(peer) {
-					t.Errorf("%s: states of %s are %s, want %s", what, res, s, k.states(peer))
-				}
-			}
-		}
+		// A fetch pauses for a moment when a primary that has just started begins its next log.
+		b.WaitFor(what+": the views show these states", func() bool {
+			shown := macros(b, "is-attach", "is-fetch", "is-replay", "is-sync", "is-primary")
+			return !slices.ContainsFunc(list, func(k *combination) bool { return k.role != "none" && shown[k.res] != k.states(peer) })
+		})
 		if diff := changed(before, orders(b)); len(diff) > 0 {
 			t.Errorf("%s: switches or primaries have changed: %v", what, diff)
 		}
