@@ -157,11 +157,15 @@ func (w *world) syncingBystander(from, to, n *Node) {
 	t := w.t
 	t.Helper()
 	w.unsynced(n)
-	for _, x := range w.c.Nodes {
-		x.Adm("set-traffic-limit", "sync", "100") // the sync must last during all following steps
+	limitSync := func(kib string) {
+		for _, x := range w.c.Nodes {
+			x.Adm("set-traffic-limit", "sync", kib)
+		}
 	}
+	limitSync("100")
 	n.Adm("resume-sync", "r0")
 	n.WaitFor("the sync advances", func() bool { return n.Res("syncstatus-"+n.Name) != "0" })
+	limitSync("5") // the sync must last during all following steps, also on a busy machine
 	to.WaitFor("knows that a sync runs", func() bool { return to.Res("actual-"+n.Name+"/is-syncing") == "1" })
 	w.unfinished(n)
 	w.more(from, 20)
@@ -185,9 +189,7 @@ func (w *world) syncingBystander(from, to, n *Node) {
 	n.WaitFor("the sync starts again from the new primary", func() bool {
 		return strings.Contains(n.Log(), `"full sync starts" node=`+n.Name+" resource=r0 peer="+to.Name+" from=0")
 	})
-	for _, x := range w.c.Nodes {
-		x.Adm("set-traffic-limit", "sync", "0")
-	}
+	limitSync("0")
 	n.WaitView("is-consistent", "1")
 	w.follows("bystander in a sync", to, n)
 }

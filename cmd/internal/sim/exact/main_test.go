@@ -61,12 +61,13 @@ func TestRepeatable(t *testing.T) {
 
 // TestProductMutants builds the product with one mistake at a time. The simulation must detect each of them.
 func TestProductMutants(t *testing.T) {
-	short := []string{"older-stamp-wins", "tombstones-lost", "sync-source-by-name", "peers-tell-membership", "peers-tell-position", "lost-log-ignored", "any-disk", "names-identify-logs", "engine-admits-all"}
-	for _, m := range append(short, "new-part-not-zeroed", "successor-lacks-writes", "old-disk-first", "clone-stays", "old-membership-counts", "wall-clock-stamps", "lag-by-stamps", "delay-by-stamps") {
+	testutil.Long(t)
+	for _, m := range []string{
+		"older-stamp-wins", "tombstones-lost", "sync-source-by-name", "peers-tell-membership", "peers-tell-position", "lost-log-ignored",
+		"any-disk", "names-identify-logs", "engine-admits-all", "new-part-not-zeroed", "successor-lacks-writes", "old-disk-first",
+		"clone-stays", "old-membership-counts", "wall-clock-stamps", "lag-by-stamps", "delay-by-stamps",
+	} {
 		t.Run(m, func(t *testing.T) {
-			if !slices.Contains(short, m) {
-				testutil.Long(t)
-			}
 			binary, err := build(t.TempDir(), m)
 			if err != nil {
 				t.Fatal(err)
