@@ -15,6 +15,7 @@ import (
 	"mars/internal/snapshot"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
 	"mars/logfile"
 	"mars/symlinktree"
