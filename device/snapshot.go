@@ -52,7 +52,7 @@ func attachSnapshots(e *Engine, at snapshot.Zone, next disk.Hook) (disk.Hook, er
 			err = store.EndAll(snapshot.ByEmergency, "emergency mode writes to the disk directly")
 		case disk.ByFullSync: // saving each chunk durably would make the sync many times slower
 			for off := range ranges {
-				err = errors.Join(err, store.EndBeyond(off, snapshot.ByFullSync, "a full sync has overwritten the disk"))
+				err = errors.Join(err, store.EndIfCovered(off, snapshot.ByFullSync, "a full sync has overwritten the disk"))
 			}
 		case disk.ByGrowth: // no snapshot reaches beyond the end of the device
 		}

@@ -13,9 +13,9 @@ func (s *Store) EndAll(why Cause, detail string) error {
 	return s.end(s.live(), why, detail)
 }
 
-// EndBeyond is EndAll before a write from an offset on. It ends nothing if the device had not reached that size at any
-// snapshot.
-func (s *Store) EndBeyond(off int64, why Cause, detail string) error {
+// EndIfCovered is EndAll before a write from an offset on. It ends nothing if the offset lies after the end of all
+// snapshots.
+func (s *Store) EndIfCovered(off int64, why Cause, detail string) error {
 	s.change.Lock()
 	defer s.change.Unlock()
 	if n := len(s.periods); n > 0 && off >= s.periods[n-1].Size {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strings"
 	"syscall"
 	"time"
 
@@ -41,7 +42,7 @@ const (
 
 // Spec describes a snapshot that is to be taken.
 type Spec struct {
-	Name      string `json:"name"`            // a name that begins with "." is marsd's own
+	Name      string `json:"name"`            // see CheckName and IsInternal
 	Token     string `json:"token,omitempty"` // identifies the request; the Store only keeps it
 	Writable  bool   `json:"writable,omitempty"`
 	Temporary bool   `json:"temporary,omitempty"` // Open deletes it
@@ -57,6 +58,9 @@ type Info struct {
 	Ended  Cause            `json:"ended,omitempty"` // "": it can be read
 	Detail string           `json:"detail,omitempty"`
 }
+
+// IsInternal reports whether a snapshot with this name is marsd's own. Users neither see it nor can take one.
+func IsInternal(name string) bool { return strings.HasPrefix(name, ".") }
 
 var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,39}$`)
 

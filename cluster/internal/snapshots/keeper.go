@@ -3,7 +3,6 @@ package snapshots
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -170,7 +169,7 @@ func (k *Keeper) round() {
 // list returns the snapshots of users.
 func (k *Keeper) list() (list []snapshot.Info) {
 	for _, s := range k.cfg.Store.List() {
-		if !strings.HasPrefix(s.Name, ".") {
+		if !snapshot.IsInternal(s.Name) {
 			list = append(list, s)
 		}
 	}

@@ -67,7 +67,7 @@ func (w *world) checkSnapshots(n *node, t *symlinktree.Snapshot, when string) {
 		panic(err)
 	}
 	for _, info := range store.List() {
-		if strings.HasPrefix(info.Name, ".") {
+		if snapshot.IsInternal(info.Name) {
 			continue // of verify
 		}
 		if info.Ended != "" {

@@ -77,7 +77,7 @@ func (w *Writer) stableEnd() int64 {
 	switch {
 	case w.cfg.Unlogged(), LostFrom(w.dev) < w.cfg.Size():
 		return 0
-	case w.fullSyncs.Load() > 0:
+	case w.Syncing():
 		return w.syncCursor.Load()
 	}
 	return w.cfg.Size()

@@ -15,7 +15,6 @@ package snapdev
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 
@@ -114,7 +113,7 @@ func (b *Backend) Prefetch(off, length int64) error { return nil }
 // Bitmaps returns the names of the older live snapshots, except those of marsd itself.
 func (b *Backend) Bitmaps() (names []string) {
 	for _, s := range b.snap.Older() {
-		if name := s.Info().Name; !strings.HasPrefix(name, ".") {
+		if name := s.Info().Name; !snapshot.IsInternal(name) {
 			names = append(names, name)
 		}
 	}
