@@ -2,9 +2,10 @@ package status
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
+
+	"mars/internal/input"
 )
 
 // maxSimilar is how many findings of one condition are listed separately because their numbers differ.
@@ -114,7 +115,7 @@ func resourceWord(list []string, total int) string {
 }
 
 // marsadmCommand matches a command up to its RES word. The groups are the verb and that word.
-var marsadmCommand = regexp.MustCompile(`\bmarsadm ([a-z-]+)(?: --[a-z-]+)* ([^ ;,]*[^ ;,.])`)
+var marsadmCommand = input.Pattern(`\bmarsadm ([a-z-]+)(?: --[a-z-]+)* ([^ ;,]*[^ ;,.])`)
 
 // singleVerbs are the advised verbs of marsadm that refuse a list of resources.
 var singleVerbs = []string{"join-resource", "create-resource", "rehearse"}
@@ -123,8 +124,8 @@ var singleVerbs = []string{"join-resource", "create-resource", "rehearse"}
 // accepts no list, and has kept res.
 func replaceResource(text, res, word string) (out string, complete bool) {
 	complete = true
-	out = marsadmCommand.ReplaceAllStringFunc(text, func(command string) string {
-		m := marsadmCommand.FindStringSubmatch(command)
+	out = marsadmCommand().ReplaceAllStringFunc(text, func(command string) string {
+		m := marsadmCommand().FindStringSubmatch(command)
 		switch {
 		case m[2] != res:
 			return command

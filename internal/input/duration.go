@@ -8,13 +8,14 @@ import (
 	"time"
 )
 
-// Patterns are compiled on first use, because that takes a third of a millisecond and most commands need none.
 var (
-	durationForm = lazyRegexp(`^(?:[0-9]+(?:\.[0-9]*)?[\s\p{Zs}]*\p{L}+[\s\p{Zs}]*)+$`)
-	durationPart = lazyRegexp(`([0-9]+(?:\.[0-9]*)?)[\s\p{Zs}]*(\p{L}+)`)
+	durationForm = Pattern(`^(?:[0-9]+(?:\.[0-9]*)?[\s\p{Zs}]*\p{L}+[\s\p{Zs}]*)+$`)
+	durationPart = Pattern(`([0-9]+(?:\.[0-9]*)?)[\s\p{Zs}]*(\p{L}+)`)
 )
 
-func lazyRegexp(pattern string) func() *regexp.Regexp {
+// Pattern compiles a regular expression on first use, because that takes up to a third of a millisecond and most
+// commands need none.
+func Pattern(pattern string) func() *regexp.Regexp {
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(pattern) })
 }
 

@@ -20,7 +20,7 @@ const (
 	BinaryAndDecimal
 )
 
-var sizeForm = lazyRegexp(`^([0-9]+(?:\.[0-9]+)?)[\s\p{Zs}]*([KMGTPkmgtp]?)(iB|ib|B|b|i)?$`)
+var sizeForm = Pattern(`^([0-9]+(?:\.[0-9]+)?)[\s\p{Zs}]*([KMGTPkmgtp]?)(iB|ib|B|b|i)?$`)
 
 // Size parses a number of bytes: 4096, 64M, "64 MiB", 1.5G. It rounds down to whole bytes.
 func Size(s string, units Units) (int64, error) {

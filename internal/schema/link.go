@@ -198,7 +198,8 @@ func ofLog[T any](pattern string, t *valueType[T], by Writer, traits Traits, mea
 
 // other adds a row that no code builds a path from.
 func other[T any](pattern string, t *valueType[T], by Writer, traits Traits, meaning string) *Row {
-	return addRow(len(capitals.FindAllString(pattern, -1)), pattern, t.Format, by, traits, meaning)
+	_, words := splitPattern(pattern)
+	return addRow(len(words), pattern, t.Format, by, traits, meaning)
 }
 
 // The writers of the table.

@@ -3,7 +3,6 @@ package schema
 import (
 	"cmp"
 	"iter"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -98,14 +97,27 @@ var rows []*Row
 // Rows returns all rows. The caller must not change them.
 func Rows() []*Row { return rows }
 
-var capitals = regexp.MustCompile(`[A-Z]+`)
+// splitPattern returns the words in capitals of a pattern, and the texts before, between and after them. Each command
+// splits all patterns at its start, where a regular expression would cost a tenth of its time.
+func splitPattern(pattern string) (texts, words []string) {
+	isCapital := func(r rune) bool { return 'A' <= r && r <= 'Z' }
+	for {
+		start := strings.IndexFunc(pattern, isCapital)
+		if start < 0 {
+			return append(texts, pattern), words
+		}
+		rest := strings.TrimLeftFunc(pattern[start:], isCapital)
+		texts, words, pattern = append(texts, pattern[:start]), append(words, pattern[start:len(pattern)-len(rest)]), rest
+	}
+}
 
 // addRow adds a row to the table. Its pattern has to have count words.
 func addRow(count int, pattern string, f *Format, by Writer, traits Traits, meaning string) *Row {
 	r := &Row{Pattern: pattern, Format: f, Writer: by, Traits: traits, Meaning: meaning}
 	path := strings.TrimSuffix(pattern, "/")
-	r.texts, r.words = capitals.Split(path, -1), capitals.FindAllString(path, -1)
-	r.leaf = capitals.Split(leafOf(path), 2)[0]
+	r.texts, r.words = splitPattern(path)
+	leaf, _ := splitPattern(leafOf(path))
+	r.leaf = leaf[0]
 	if len(r.words) != count {
 		panic("schema: wrong number of names in " + pattern)
 	}

@@ -7,8 +7,9 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"regexp"
 	"slices"
+
+	"mars/internal/input"
 
 	"mars/internal/vfs"
 	"mars/logfile"
@@ -22,7 +23,7 @@ const (
 	newSuffix    = "new" // of scratch space
 )
 
-var blockFileName = regexp.MustCompile(`^snapshot-[0-9]+\.(old|new)$`)
+var blockFileName = input.Pattern(`^snapshot-[0-9]+\.(old|new)$`)
 
 // maxCatalog is the most bytes that are read of a catalog.
 const maxCatalog = 4 << 20
@@ -225,7 +226,7 @@ func (s *Store) removeOrphans() {
 	for _, dir := range slices.Compact([]string{s.cfg.StateDir, cmp.Or(s.cfg.DataDir, s.cfg.StateDir)}) {
 		entries, _ := s.cfg.FS.ReadDir(dir) // the directory is missing before the first snapshot
 		for _, e := range entries {
-			if path := filepath.Join(dir, e.Name()); blockFileName.MatchString(e.Name()) && !used[path] {
+			if path := filepath.Join(dir, e.Name()); blockFileName().MatchString(e.Name()) && !used[path] {
 				if err := s.cfg.FS.Remove(path); err != nil {
 					s.cfg.Log.Warn("cannot remove the file of a snapshot", "path", path, "error", err)
 				}

@@ -3,10 +3,11 @@ package snapshot
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"syscall"
 	"time"
+
+	"mars/internal/input"
 
 	"mars/logfile"
 )
@@ -62,11 +63,11 @@ type Info struct {
 // IsInternal reports whether a snapshot with this name is marsd's own. Users neither see it nor can take one.
 func IsInternal(name string) bool { return strings.HasPrefix(name, ".") }
 
-var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,39}$`)
+var validName = input.Pattern(`^[A-Za-z0-9][A-Za-z0-9._-]{0,39}$`)
 
 // CheckName returns an error unless users may give a snapshot this name. The name becomes a part of paths and links.
 func CheckName(name string) error {
-	if !validName.MatchString(name) {
+	if !validName().MatchString(name) {
 		return fmt.Errorf("snapshot name %q: use 1 to 40 letters, digits, '.', '_' or '-', and begin with a letter or digit", name)
 	}
 	return nil

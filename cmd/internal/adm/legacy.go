@@ -7,9 +7,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
+
+	"mars/internal/input"
 
 	"mars/cluster/status"
 	"mars/cmd/internal/macro"
@@ -140,17 +141,17 @@ func showState(_ context.Context, j *job) error {
 }
 
 var (
-	stampText = regexp.MustCompile(`\b[0-9]{9,}\.[0-9]{9}\b`)
-	errorText = regexp.MustCompile(`\b(error|status)( = | =|= |=| )-([0-9]+)\b`)
+	stampText = input.Pattern(`\b[0-9]{9,}\.[0-9]{9}\b`)
+	errorText = input.Pattern(`\b(error|status)( = | =|= |=| )-([0-9]+)\b`)
 )
 
 // pretty replaces stamps by local times and error numbers by their names.
 func pretty(text string) string {
-	text = stampText.ReplaceAllStringFunc(text, func(w string) string {
+	text = stampText().ReplaceAllStringFunc(text, func(w string) string {
 		sec, frac, _ := strings.Cut(w, ".")
 		return time.Unix(macro.Number(sec), 0).Format("2006-01-02 15:04:05") + "." + frac
 	})
-	return errorText.ReplaceAllStringFunc(text, func(w string) string {
+	return errorText().ReplaceAllStringFunc(text, func(w string) string {
 		i := strings.LastIndexByte(w, '-')
 		return w[:i] + "-" + strings.ReplaceAll(status.ErrnoText(w[i:]), "_", " ")
 	})

@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"mars/internal/input"
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
@@ -156,13 +157,13 @@ func (p *page) headline(sum *status.Summary) {
 }
 
 // hasSpan matches texts that contain a duration.
-var hasSpan = regexp.MustCompile(`\b[0-9]+:[0-9]{2}:[0-9]{2}\b`)
+var hasSpan = input.Pattern(`\b[0-9]+:[0-9]{2}:[0-9]{2}\b`)
 
 // problem writes a problem, and with full its effect and action, too.
 func (p *page) problem(x status.Problem, full bool) {
 	head := x.Level + " "
 	text := x.Text
-	if x.Since != nil && !hasSpan.MatchString(text) {
+	if x.Since != nil && !hasSpan().MatchString(text) {
 		text += ", for " + span(*x.Since)
 	}
 	if len(x.Resources) > 0 {
@@ -218,12 +219,12 @@ func (p *page) nodes(list []status.NodeSummary) {
 }
 
 // pseudoVersion matches what Go names a build without a tag. The group is its commit.
-var pseudoVersion = regexp.MustCompile(`^v[0-9.]+-(?:.*\.)?[0-9]{14}-([0-9a-f]{8})[0-9a-f]{4}`)
+var pseudoVersion = input.Pattern(`^v[0-9.]+-(?:.*\.)?[0-9]{14}-([0-9a-f]{8})[0-9a-f]{4}`)
 
 // shortVersion shortens a version for a table.
 func shortVersion(version string) string {
 	const most = 24
-	r := []rune(pseudoVersion.ReplaceAllString(version, "$1"))
+	r := []rune(pseudoVersion().ReplaceAllString(version, "$1"))
 	if len(r) > most {
 		return string(r[:most-3]) + "..."
 	}

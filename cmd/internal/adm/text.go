@@ -2,10 +2,11 @@ package adm
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"mars/internal/input"
 
 	"mars/cluster/status"
 )
@@ -140,15 +141,15 @@ func (t *table) write() {
 }
 
 // controls matches characters in the values of links that would control a terminal.
-var controls = regexp.MustCompile(`[\x00-\x08\x0b-\x1f\x7f-\x{9f}\x{202a}-\x{202e}\x{2066}-\x{2069}]`)
+var controls = input.Pattern(`[\x00-\x08\x0b-\x1f\x7f-\x{9f}\x{202a}-\x{202e}\x{2066}-\x{2069}]`)
 
 // escapes matches the colour codes in a text.
-var escapes = regexp.MustCompile("\x1b\\[[0-9;]*m")
+var escapes = input.Pattern("\x1b\\[[0-9;]*m")
 
 // widest returns the width of the longest line.
 func widest(lines []string) (n int) {
 	for _, l := range lines {
-		n = max(n, utf8.RuneCountInString(escapes.ReplaceAllString(l, "")))
+		n = max(n, utf8.RuneCountInString(escapes().ReplaceAllString(l, "")))
 	}
 	return n
 }

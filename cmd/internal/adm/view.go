@@ -153,7 +153,7 @@ func (v *viewer) once(ctx context.Context) error {
 	err := render(ctx)
 	text := v.buf.String()
 	if v.s.env.OutTerminal && v.program == nil && len(v.lib.Files()) == 0 { // macros of an administrator may print control characters on purpose
-		text = controls.ReplaceAllStringFunc(text, printable)
+		text = controls().ReplaceAllStringFunc(text, printable)
 	}
 	if v.s.colour() && !v.s.opt.json {
 		text = colourise(text)

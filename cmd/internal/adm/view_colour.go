@@ -1,8 +1,9 @@
 package adm
 
 import (
-	"regexp"
 	"strings"
+
+	"mars/internal/input"
 )
 
 // Colours of the terminal.
@@ -33,9 +34,9 @@ var stateColours = map[string]string{
 
 var (
 	// statusLine is "  RES [n/m] STATES...": the first letters of a state word decide.
-	statusLine = regexp.MustCompile(`^  \S+ \[[0-9]+/[0-9]+\] `)
-	stateWord  = regexp.MustCompile(`[A-Za-z_]+`)
-	barLine    = regexp.MustCompile(`^     (syncing|replaying): (\[[=>:.]*\])`)
+	statusLine = input.Pattern(`^  \S+ \[[0-9]+/[0-9]+\] `)
+	stateWord  = input.Pattern(`[A-Za-z_]+`)
+	barLine    = input.Pattern(`^     (syncing|replaying): (\[[=>:.]*\])`)
 )
 
 // colourise adds colours to the lines of a status view. Other texts stay as they are.
@@ -51,11 +52,11 @@ func colourise(text string) string {
 			lines[i] = red + body + plain + end
 		case strings.HasPrefix(body, "WARNINGS "), strings.HasPrefix(body, "++++"), strings.HasPrefix(body, "     Hint:"):
 			lines[i] = yellow + body + plain + end
-		case statusLine.MatchString(body):
-			head := statusLine.FindString(body)
+		case statusLine().MatchString(body):
+			head := statusLine().FindString(body)
 			lines[i] = head + colourWords(body[len(head):]) + end
-		case barLine.MatchString(body):
-			m := barLine.FindStringSubmatchIndex(body)
+		case barLine().MatchString(body):
+			m := barLine().FindStringSubmatchIndex(body)
 			lines[i] = body[:m[4]] + cyan + body[m[4]:m[5]] + plain + body[m[5]:] + end
 		}
 	}
@@ -66,7 +67,7 @@ func colourise(text string) string {
 func colourWords(s string) string {
 	words := strings.Split(s, " ")
 	for i, w := range words {
-		head := stateWord.FindString(w)
+		head := stateWord().FindString(w)
 		if c := stateColours[head]; c != "" && strings.HasPrefix(w, head) && (len(w) == len(head) || strings.ContainsRune("[=", rune(w[len(head)]))) {
 			words[i] = c + w + plain
 		}
