@@ -31,7 +31,7 @@ func completionVerb(_ context.Context, s *session, args []string) error {
 
 // CompletionScript returns the script that completes command lines in a shell.
 func CompletionScript(shell string) (string, error) {
-	root, _ := newRoot(nil)
+	root, _ := newRoot("", nil)
 	var b bytes.Buffer
 	var err error
 	switch shell {
@@ -62,7 +62,7 @@ func runCompletion(ctx context.Context, args []string, out io.Writer, env Env) i
 		}
 		list = append(list, w)
 	}
-	root, opt := newRoot(nil)
+	root, opt := newRoot("", nil)
 	c := &completer{env: env, opt: opt}
 	c.attach(root)
 	// Each host has an option --ip-PEER. Its name depends on the tree, and --root in list names that.

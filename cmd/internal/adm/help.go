@@ -35,7 +35,7 @@ func help(_ context.Context, s *session, args []string) error {
 	}
 	v := findVerb(name)
 	if v == nil {
-		root, _ := newRoot(nil)
+		root, _ := newRoot("", nil)
 		var e *refusal.UsageError
 		errors.As(unknownCommand(root, name), &e)
 		return &refusal.UsageError{Reason: fmt.Sprintf("no help for %q: no such command", name), Hint: e.Hint}

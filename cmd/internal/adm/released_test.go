@@ -36,7 +36,7 @@ type macroDocument struct {
 // value, and the typed keys of the JSON documents.
 func interfaceOfScripts() map[string]bool {
 	items := map[string]bool{}
-	root, _ := newRoot(nil)
+	root, _ := newRoot("", nil)
 	for _, c := range root.Commands() {
 		items["command "+c.Name()] = true
 	}

@@ -138,7 +138,7 @@ func report(w *lineWriter, err error) {
 
 // execute parses a normalised command line and runs its command.
 func execute(ctx context.Context, n normalised, out, errOut *lineWriter, env Env) error {
-	root, opt := newRoot(func(cmd *cobra.Command, opt *options, v *verb, name string, args []string) error {
+	root, opt := newRoot(n.command, func(cmd *cobra.Command, opt *options, v *verb, name string, args []string) error {
 		s := newSession(name, env, opt, out, errOut)
 		ctx, stop := context.WithCancel(cmd.Context())
 		defer stop()
@@ -164,8 +164,25 @@ func execute(ctx context.Context, n normalised, out, errOut *lineWriter, env Env
 	return root.ExecuteContext(ctx)
 }
 
-// newRoot defines all commands and options. run is called for the command in the command line.
-func newRoot(run func(cmd *cobra.Command, opt *options, v *verb, name string, args []string) error) (*cobra.Command, *options) {
+// verbsFor returns the commands that the parser has to know for a command word. Only a word that is no command needs all
+// of them, for suggestions.
+func verbsFor(word string) (all []*verb) {
+	for _, g := range groups() {
+		for i := range g.verbs {
+			if g.verbs[i].name == word {
+				return []*verb{&g.verbs[i]}
+			}
+			all = append(all, &g.verbs[i])
+		}
+	}
+	if isMacroCommand(word) {
+		return nil
+	}
+	return all
+}
+
+// newRoot defines the options, and the commands for a command word. run is called for the command in the command line.
+func newRoot(word string, run func(cmd *cobra.Command, opt *options, v *verb, name string, args []string) error) (*cobra.Command, *options) {
 	root := &cobra.Command{
 		Use:           "marsadm [options] COMMAND [RESOURCE] [ARGS]",
 		Args:          cobra.ArbitraryArgs,
@@ -175,12 +192,9 @@ func newRoot(run func(cmd *cobra.Command, opt *options, v *verb, name string, ar
 	opt := bind(root.PersistentFlags())
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return refusal.Usage("%v", err) })
 	root.SetHelpCommand(&cobra.Command{Use: "no-help", Hidden: true})
-	for _, g := range groups() {
-		for i := range g.verbs {
-			v := &g.verbs[i]
-			root.AddCommand(&cobra.Command{Use: v.name, Short: v.help, Hidden: v.hidden, Args: cobra.ArbitraryArgs,
-				RunE: func(cmd *cobra.Command, args []string) error { return run(cmd, opt, v, v.name, args) }})
-		}
+	for _, v := range verbsFor(word) {
+		root.AddCommand(&cobra.Command{Use: v.name, Short: v.help, Hidden: v.hidden, Args: cobra.ArbitraryArgs,
+			RunE: func(cmd *cobra.Command, args []string) error { return run(cmd, opt, v, v.name, args) }})
 	}
 	root.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
