@@ -170,6 +170,12 @@ func (s *Store) load() error {
 		s.removeOrphans()
 		return errors.Join(err, failed)
 	}
+	if _, err := s.cfg.FS.Lstat(s.positionPath()); err == nil && c.Version == 0 {
+		// A killed process has removed the catalog, perhaps not durably. A power cut must not bring it back.
+		if err := s.store(); err != nil {
+			return err
+		}
+	}
 	broken := make(map[*Snapshot]error)
 	var list, temporary []*Snapshot
 	for _, r := range c.Snapshots {

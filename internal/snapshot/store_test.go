@@ -399,3 +399,25 @@ func TestLargeDisk(t *testing.T) {
 		t.Errorf("after a large TRIM: %+v", snap.Info())
 	}
 }
+
+// A snapshot stays deleted if marsd is killed in the middle of the deletion, and the power fails after the restart.
+func TestDeletionSurvivesKillAndPowerCut(t *testing.T) {
+	w := newWorld(t, 1)
+	w.take(Spec{Name: "s"})
+	var killed *crashfs.FS
+	w.fs.OnOp(func(c *crashfs.Cut) {
+		if killed == nil && fmt.Sprint(c.Op.Kind) == "syncdir" {
+			killed = c.KillState()
+		}
+	})
+	must(t, errors.Join(w.Delete("s"), w.Close()))
+	w.fs = killed
+	w.open()
+	w.overwrite(0, 1)
+	cut := w.fs.Crash(crashfs.LoseAll, w.rng)
+	must(t, w.Close())
+	w.fs = cut
+	if w.open(); len(w.List()) > 0 {
+		t.Errorf("it is back: %+v", w.List())
+	}
+}
