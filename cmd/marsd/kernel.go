@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -22,9 +23,9 @@ func openKernel(s *settings.Settings) error {
 	}
 	c.FuseDevices = cluster.FuseDevices(fuse)
 	unprotected := becomeFlusher() // nbdfuse inherits it
-	warn := func() {
+	warn := sync.OnceFunc(func() {
 		c.Log.Warn("no protection against deadlocks when memory is short: avoid heavy writes to block devices of this node", "err", unprotected)
-	}
+	})
 	if unprotected != nil {
 		c.FuseDevices = warningFuse{fuse, warn}
 	}
