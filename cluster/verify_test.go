@@ -440,7 +440,9 @@ func TestVerifyFailover(t *testing.T) {
 		b.await("knows the mark", func() bool { return verifystate.Read(b.node.tree, "r0").Running() })
 		a.stop()
 		b.force()
-		b.device("r0").Close()
+		c := b.device("r0")
+		write(t, c, 0, pattern('b')) // a mark must not be the only record of a branch
+		c.Close()
 		b.put("resource-r0/todo-c/connect", "1")
 		b.awaitOutcomes(token, "a skipped unreachable, b equal, c equal")
 	})

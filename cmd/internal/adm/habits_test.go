@@ -88,7 +88,9 @@ func TestHabitsOfScripts(t *testing.T) {
 			defer c.end()
 			cut := 0
 			for _, row := range matrixRows(t) {
-				if row.verdicts[x] == 'D' && !strings.HasPrefix(row.command, "lowlevel-delete-host") { // without --force an unknown host can be a typing error
+				// These refuse a repetition: an unknown host can be a typing error, and a snapshot that exists has an older content.
+				once := strings.HasPrefix(row.command, "lowlevel-delete-host") || strings.HasPrefix(row.command, "snapshot r0 s")
+				if row.verdicts[x] == 'D' && !once {
 					cut += c.habits(t, row.commands()[0])
 				}
 			}
