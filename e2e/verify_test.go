@@ -320,7 +320,7 @@ func TestVerifyWithReleasedMember(t *testing.T) {
 			b.verify(verifyIncomplete, "equal, equal, skipped old-release")
 			flipBit(t, disks[b], 2*mib)
 			flipBit(t, disks[old], 2*mib+1)
-			b.verify(verifyIncomplete, "repaired, repaired, skipped old-release", "--repair")
+			b.verify(verifyIncomplete, "repaired, repaired, skipped old-release", "--repair", "--force") // without hostc there is no majority
 			l.finish()
 			Settle(a, old)
 			log := filepath.Join(old.Root(), "resource-r0", strings.Split(old.Res("replay-"+old.Name), ",")[0])
