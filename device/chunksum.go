@@ -7,7 +7,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 
-	"mars/device/internal/extent"
+	"mars/internal/extent"
 )
 
 // ChunkKeyLen is the length of the key of ChunkSum, in bytes.

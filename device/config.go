@@ -9,9 +9,9 @@ import (
 
 	"mars/internal/snapshot"
 
-	"mars/device/internal/extent"
 	"mars/device/internal/report"
 	"mars/internal/defaults"
+	"mars/internal/extent"
 	"mars/internal/lineage"
 	"mars/internal/pagecache"
 	"mars/logfile"

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/device/internal/extent"
 	"mars/device/nbd"
+	"mars/internal/extent"
 	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
 	"mars/logfile"

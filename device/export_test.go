@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/device/internal/extent"
 	"mars/device/nbd"
+	"mars/internal/extent"
 	"mars/internal/nbdclient"
 	"mars/internal/nbdproto"
 	"mars/internal/testkit/testutil"

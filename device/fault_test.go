@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/device/internal/extent"
 	"mars/device/nbd"
+	"mars/internal/extent"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"

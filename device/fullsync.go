@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"mars/device/internal/disk"
-	"mars/device/internal/extent"
-	"mars/device/internal/wait"
 	"mars/internal/defaults"
+	"mars/internal/extent"
+	"mars/internal/wait"
 	"mars/logfile"
 )
 

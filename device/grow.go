@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mars/device/internal/disk"
-	"mars/device/internal/wait"
+	"mars/internal/wait"
 )
 
 // GrowthStatus tells how far an Engine has prepared its disk for a larger device; see Engine.PrepareGrowth.

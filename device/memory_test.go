@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"mars/bench/spindle"
-	"mars/device/internal/extent"
 	"mars/device/nbd"
+	"mars/internal/extent"
 	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
 	"mars/logfile"

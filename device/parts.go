@@ -6,11 +6,11 @@ import (
 
 	"mars/device/internal/confirm"
 	"mars/device/internal/disk"
-	"mars/device/internal/extent"
 	"mars/device/internal/logging"
 	"mars/device/internal/replay"
 	"mars/device/internal/report"
 	"mars/device/internal/writeback"
+	"mars/internal/extent"
 	"mars/internal/pagecache"
 	"mars/logfile"
 )

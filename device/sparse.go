@@ -2,8 +2,8 @@ package device
 
 import (
 	"mars/device/internal/disk"
-	"mars/device/internal/extent"
 	"mars/device/internal/request"
+	"mars/internal/extent"
 )
 
 // Extents reports which parts of [off, end) have data, which read as zeroes, and which of those take no space. The

@@ -51,7 +51,7 @@ func TestPowerCutInPartsMutant(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	needBlockLayer(t)
-	mutant := patchedBin(t, overlay.Patch{File: "device/internal/extent/part.go", Old: "start := l.Start; start < l.End;", New: "start := l.Start + window; start < l.End;"})
+	mutant := patchedBin(t, overlay.Patch{File: "internal/extent/part.go", Old: "start := l.Start; start < l.End;", New: "start := l.Start + window; start < l.End;"})
 	s, _ := sweepParts(t, ext4, mutant, pagecache.MinLimit)
 	s.p.n.Bin = mutant
 	var found error

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"mars/device/internal/extent"
 	"mars/device/internal/report"
+	"mars/internal/extent"
 	"mars/logfile"
 )
 

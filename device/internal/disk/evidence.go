@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"mars/device/internal/extent"
+	"mars/internal/extent"
 	"mars/internal/vfs"
 	"mars/logfile"
 )

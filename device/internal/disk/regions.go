@@ -16,8 +16,8 @@ import (
 	"strings"
 	"syscall"
 
-	"mars/device/internal/wait"
 	"mars/internal/vfs"
+	"mars/internal/wait"
 	"mars/logfile"
 )
 

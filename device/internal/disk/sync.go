@@ -4,7 +4,7 @@ import (
 	"errors"
 	"math"
 
-	"mars/device/internal/extent"
+	"mars/internal/extent"
 )
 
 // BeginSync prepares a full sync that writes nothing before offset first. It ends a hold, and drops the region marks and

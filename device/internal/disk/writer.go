@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"mars/device/internal/request"
-	"mars/device/internal/wait"
+	"mars/internal/wait"
 )
 
 // Cause says why the disk is overwritten.

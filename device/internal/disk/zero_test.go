@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/device/internal/extent"
+	"mars/internal/extent"
 	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
 )

@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"time"
 
-	"mars/device/internal/extent"
 	"mars/device/internal/request"
+	"mars/internal/extent"
 	"mars/logfile"
 )
 

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"mars/device/internal/extent"
 	"mars/device/internal/report"
 	"mars/device/internal/request"
+	"mars/internal/extent"
 	"mars/logfile"
 )
 

@@ -14,9 +14,9 @@ import (
 
 	"mars/device/internal/confirm"
 	"mars/device/internal/disk"
-	"mars/device/internal/extent"
 	"mars/device/internal/report"
 	"mars/device/internal/writeback"
+	"mars/internal/extent"
 	"mars/internal/lineage"
 	"mars/logfile"
 )

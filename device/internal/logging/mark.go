@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"mars/device/internal/extent"
 	"mars/device/internal/report"
+	"mars/internal/extent"
 	"mars/logfile"
 )
 

@@ -3,7 +3,7 @@ package logging
 import (
 	"fmt"
 
-	"mars/device/internal/extent"
+	"mars/internal/extent"
 	"mars/logfile"
 )
 

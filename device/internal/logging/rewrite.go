@@ -6,7 +6,7 @@ import (
 	"slices"
 	"syscall"
 
-	"mars/device/internal/extent"
+	"mars/internal/extent"
 	"mars/logfile"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"mars/device/internal/extent"
 	"mars/device/internal/report"
+	"mars/internal/extent"
 )
 
 // maxFinalBacklog is how much log may be left to write back when writers are stopped, in bytes.

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/device/internal/wait"
+	"mars/internal/wait"
 	"mars/logfile"
 )
 

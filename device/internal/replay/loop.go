@@ -8,9 +8,9 @@ import (
 	"math"
 	"time"
 
-	"mars/device/internal/extent"
 	"mars/device/internal/report"
-	"mars/device/internal/wait"
+	"mars/internal/extent"
+	"mars/internal/wait"
 	"mars/logfile"
 )
 

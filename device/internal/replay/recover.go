@@ -7,8 +7,8 @@ import (
 	"io"
 	"io/fs"
 
-	"mars/device/internal/extent"
 	"mars/device/internal/report"
+	"mars/internal/extent"
 	"mars/internal/lineage"
 	"mars/logfile"
 )

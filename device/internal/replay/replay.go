@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"mars/device/internal/disk"
-	"mars/device/internal/extent"
 	"mars/device/internal/report"
-	"mars/device/internal/wait"
 	"mars/device/internal/writeback"
+	"mars/internal/extent"
 	"mars/internal/lineage"
+	"mars/internal/wait"
 	"mars/logfile"
 )
 

@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"sync/atomic"
 
-	"mars/device/internal/wait"
+	"mars/internal/wait"
 	"mars/logfile"
 )
 

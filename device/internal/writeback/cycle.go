@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"mars/device/internal/disk"
-	"mars/device/internal/extent"
 	"mars/device/internal/report"
+	"mars/internal/extent"
 	"mars/logfile"
 )
 

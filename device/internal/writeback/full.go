@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"mars/device/internal/disk"
-	"mars/device/internal/extent"
 	"mars/device/internal/report"
+	"mars/internal/extent"
 )
 
 // A full disk (the file system below an image file, or the pool of a thin volume) cannot take the oldest layer, while the

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"mars/device/internal/extent"
-	"mars/device/internal/wait"
+	"mars/internal/extent"
+	"mars/internal/wait"
 )
 
 // pacer spreads the disk writes of a writeback cycle over the time in which the next

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"mars/device/internal/extent"
+	"mars/internal/extent"
 	"mars/logfile"
 )
 

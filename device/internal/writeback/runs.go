@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"mars/device/internal/disk"
-	"mars/device/internal/extent"
+	"mars/internal/extent"
 	"mars/logfile"
 )
 

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"mars/device/internal/disk"
-	"mars/device/internal/extent"
 	"mars/device/internal/report"
-	"mars/device/internal/wait"
+	"mars/internal/extent"
 	"mars/internal/lineage"
+	"mars/internal/wait"
 	"mars/logfile"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/device/internal/extent"
 	"mars/device/internal/report"
+	"mars/internal/extent"
 	"mars/logfile"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/device/internal/wait"
+	"mars/internal/wait"
 	"mars/logfile"
 )
 
