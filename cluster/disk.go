@@ -42,11 +42,12 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	if err := errors.Join(chain.CutFill(w.Node), w.fetch.DropOtherLog(s, in, chain)); err != nil {
 		return nil, errors.Join(err, chain.Close(), disk.Close())
 	}
+	changed := w.changedBeforeSync(in, disk) // before checkDisk discards the evidence
 	evidence, other, adopted, err := w.checkDisk(s, in, disk)
 	if err != nil {
 		return func() { w.disk.other = other }, errors.Join(err, chain.Close(), disk.Close(), w.publishClosedEnd(ctx))
 	}
-	if err := errors.Join(w.endForeignSnapshots(s, in, adopted), w.doubtProof(s, adopted)); err != nil {
+	if err := errors.Join(w.endForeignSnapshots(s, in, adopted, changed), w.doubtProof(s, adopted)); err != nil {
 		return nil, errors.Join(err, chain.Close(), disk.Close())
 	}
 	if in.Size <= disk.Size() { // otherwise OpenEngine reports the cause
@@ -81,7 +82,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		Durability: w.n.cfg.Durability, SyncInterval: w.n.cfg.SyncInterval, WritebackAge: w.n.cfg.WritebackAge, WritebackBytes: w.n.writebackBytes(),
 		IndexLimit: max(minIndex, int(w.n.cfg.IndexMemory/device.ExtentBytes)),
 		FullSync:   w.n.cfg.SyncSizes,
-		AtMark:     w.verify.AtMark,
+		AtMark:     w.atMark,
 		Events:     w.onEngineEvent,
 	}, from, end.Offset)
 	if err != nil {

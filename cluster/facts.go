@@ -31,6 +31,7 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 		return f
 	}
 	st := eng.Status()
+	f.Withheld = st.RewindMark || w.past.Withholds() // in this order: the store learns of a mark before the index drops it
 	w.engineFacts(&f, chain, st)
 	w.staleFacts(&f, st)
 	f.Unheard, f.Refused = n.peers.PendingMember(members, f.Current.Host), n.peers.RefusedMember(members)

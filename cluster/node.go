@@ -119,6 +119,9 @@ func (n *Node) Run(ctx context.Context) error {
 	if err := n.openTree(); err != nil {
 		return err
 	}
+	if err := n.cfg.disownSnapshots(n.tree.Snapshot()); err != nil {
+		return err
+	}
 	n.inherit()
 	defer n.releaseInherited()
 	stop := ctx.Done()

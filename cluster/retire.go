@@ -3,6 +3,7 @@ package cluster
 import (
 	"mars/cluster/plan"
 	"mars/internal/schema"
+	"mars/internal/snapshot"
 )
 
 // removable reports whether the worker is not needed any more: this node has left the resource, has deleted its status
@@ -12,7 +13,7 @@ func (w *worker) removable() bool {
 		return false
 	}
 	s := w.Tree.Snapshot()
-	if schema.Disk.Of(w.Res, w.Node).Exists(s) || len(plan.Leftovers(s, w.Res, w.Node)) > 0 || len(w.snapshots.List()) > 0 {
+	if schema.Disk.Of(w.Res, w.Node).Exists(s) || len(plan.Leftovers(s, w.Res, w.Node)) > 0 || len(w.snapshots.List()) > 0 || snapshot.PastOf(w.snapshots).On() {
 		return false
 	}
 	chain, _ := w.Storage()

@@ -29,7 +29,9 @@ func (w *worker) openSnapshots() {
 		Changed: func() { w.Wake(); local.Notify(changed) },
 	}
 	w.snapshots = snapshot.Open(cfg)
+	w.past = w.newPast()
 	w.keeper = snapshots.New(w.Replica, snapshots.Config{
+		OpenPast: w.past.Open, Job: w.past.Job,
 		Store: w.snapshots, Changed: changed, Open: n.exports.snapshotOpener(), Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,
 		Leftovers: w.takeSnapshotLeftovers(), Down: n.lastAlive,
 		Ends: w.closing, HandOver: n.handsOver.Load, Give: func(name string, parts []nbd.Handed) { n.keepHanded(symlinktree.Resource(name), parts) },
@@ -88,6 +90,7 @@ func (x *exports) snapshotSockets() (names []symlinktree.Resource) {
 }
 
 func (w *worker) closeSnapshots() {
+	w.past.Close()
 	w.keeper.Close()
 	if err := w.snapshots.Close(); err != nil {
 		w.Log.Error("cannot close the snapshots", keyErr, err)
@@ -97,7 +100,7 @@ func (w *worker) closeSnapshots() {
 // snapshotStores returns the stores that have snapshots.
 func snapshotStores(workers []*worker) (list []*snapshot.Store) {
 	for _, w := range workers {
-		if len(w.snapshots.List()) > 0 {
+		if _, has := snapshot.Oldest(w.snapshots); has {
 			list = append(list, w.snapshots)
 		}
 	}
@@ -106,15 +109,16 @@ func snapshotStores(workers []*worker) (list []*snapshot.Store) {
 
 // endForeignSnapshots ends the snapshots before a disk is used that need not have its former content: they read the
 // unchanged blocks from the disk. A disk that differs and stays closed ends nothing, because the right one can return.
-func (w *worker) endForeignSnapshots(s *symlinktree.Snapshot, in plan.Intent, adopted bool) error {
+// changed: the disk is known not to be as this node has left it.
+func (w *worker) endForeignSnapshots(s *symlinktree.Snapshot, in plan.Intent, adopted, changed bool) error {
 	faked := schema.Faked.Of(w.Res, w.Node).Read(s)
-	beforeFake := func(info snapshot.Info) bool { return info.Ended == "" && !info.Time.After(faked.Stamp.Time()) }
+	oldest, has := snapshot.Oldest(w.snapshots)
 	switch {
 	case adopted:
 		return w.snapshots.EndAll(snapshot.ByOtherDisk, "primary --force has adopted another disk")
 	case schema.SyncStatus.Of(w.Res, w.Node).Is(s, 0): // a missing or broken link is no order
-		return w.snapshots.EndAll(snapshot.ByFullSync, "the replica was invalidated")
-	case faked.V.All && w.contentReplaced(s, in) && slices.ContainsFunc(w.snapshots.List(), beforeFake):
+		return snapshot.PastOf(w.snapshots).ExpectSync(in.DiskPosition(), changed)
+	case faked.V.All && w.contentReplaced(s, in) && has && !oldest.After(faked.Stamp.Time()):
 		return w.snapshots.EndAll(snapshot.ByOtherDisk, "fake-sync has accepted the disk without a comparison")
 	}
 	return nil
@@ -131,7 +135,7 @@ func (w *worker) doubtProof(s *symlinktree.Snapshot, adopted bool) error {
 	return nil
 }
 
-// deleteSnapshots deletes all snapshots after this node has left the resource.
+// deleteSnapshots deletes the snapshots of users after this node has left the resource.
 func (w *worker) deleteSnapshots() (err error) {
 	for _, info := range w.snapshots.List() {
 		err = errors.Join(err, w.snapshots.Delete(info.Name))

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/export"
 	"mars/cluster/fetch"
 	"mars/cluster/fullsync"
+	"mars/cluster/internal/past"
 	"mars/cluster/internal/snapshots"
 	"mars/cluster/internal/verifier"
 	"mars/cluster/local"
@@ -60,6 +61,7 @@ type worker struct {
 
 	snapshots *snapshot.Store   // can be used from any goroutine
 	keeper    *snapshots.Keeper // of the snapshots of users
+	past      *past.Past
 
 	branchedAt atomic.Pointer[logfile.Position] // where the history that is followed leaves the log that replay is in; zero: it does not
 	holding    atomic.Bool                      // holdDisk runs
@@ -108,6 +110,7 @@ type openDisk struct {
 	lostFrom     int64            // the published value of Engine.LostFrom
 	size         atomic.Int64     // in bytes, as it was published last
 	fault        diskFault
+	position     atomic.Pointer[symlinktree.Replay] // the last one at which a part of it was synced
 }
 
 // publishedState is what status links have shown and nothing else stores.
@@ -267,6 +270,7 @@ func (w *worker) round() {
 			w.begin("detach-fuse", detach)
 		}
 	}
+	w.closeDeviceForRewind(&f)
 	w.noteLogEnd(s, f)
 	w.configureEngine(s) // before a device can appear
 	actions := w.decide(s, f)
@@ -288,6 +292,7 @@ func (w *worker) round() {
 	w.publish(s, f, msgs)
 	w.keeper.Wake()
 	w.verifyRound(s, f)
+	w.pastRound(s, f)
 	w.fetch.Looked()
 	w.noteIdle(before, &f, actions, msgs)
 	w.schedule.lastRound = time.Now()

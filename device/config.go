@@ -101,7 +101,8 @@ type EngineConfig struct {
 
 	// AtMark is called when the disk is exactly at a mark of the log (Engine.Mark). It returns the snapshot to take there,
 	// or false for none. It must not block or call the engine. It is not called inside a dirty zone or during a full sync,
-	// and can be called twice for a mark after a crash. nil: marks are ignored.
+	// and can be called twice for a mark after a crash. nil: marks are ignored. For a mark of a rewind, only the second
+	// result counts: whether the disk is consistent.
 	AtMark func(token string) (snapshot.Spec, bool)
 
 	Throttle       Throttle // zero: none

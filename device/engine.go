@@ -90,6 +90,7 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 		return nil, fmt.Errorf("open engine: resource %s: %w", cfg.Resource, err)
 	}
 	e.assemble(from, dirtyEnd, beforeOverwrite)
+	follower{e}.limitLayers()
 	for _, loop := range []func(){e.writes.Run, e.replay.Run, e.wb.Run} {
 		e.wg.Go(loop)
 	}

@@ -40,7 +40,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 		LogFull:   func() bool { full, _ := e.logging.Failure(); return full },
 		Primary:   func() bool { return !e.inMode(Idle, Replaying) },
 		Yield:     func(ctx context.Context) { e.logging.YieldToClientSync(ctx) },
-		AtMark:    snapshotAtMark(e),
+		Snapshots: follower{e},
 	}, from, dirtyEnd)
 	e.replay = replay.New(e.ctx, replay.Config{
 		Report: e.rep, Index: e.idx, Logs: logs, Writeback: e.wb, Writer: e.diskWriter, Lineage: cfg.Lineage,

@@ -23,11 +23,17 @@ func (e *Engine) TakeSnapshot(ctx context.Context, spec snapshot.Spec) (snap *sn
 		if e.diskWriter.Syncing() {
 			return e.rep.StateErr(op, "a full sync writes to the disk")
 		}
+		if snapshot.PastOf(e.cfg.Snapshots).Rewinding() != nil {
+			return e.rep.StateErr(op, "a rewind is unfinished")
+		}
 		// A full sync, or a marsd that was killed, can have left writes in the page cache.
 		if err := errors.Join(disk.Truncated(e.disk), e.disk.Flush()); err != nil {
 			return err
 		}
-		snap, err = e.cfg.Snapshots.Take(spec, at, e.Size())
+		if snap, err = e.cfg.Snapshots.Take(spec, at, e.Size()); errors.Is(err, snapshot.ErrRepeating) {
+			return e.rep.StateErr(op, err.Error())
+		}
+		follower{e}.limitLayers()
 		return err
 	})
 	return snap, err
@@ -50,10 +56,8 @@ func attachSnapshots(e *Engine, at snapshot.Zone, next disk.Hook) (disk.Hook, er
 			err = store.Save(e.ctx, ranges)
 		case disk.ByEmergency: // saving would make clients wait, and there is no space for it
 			err = store.EndAll(snapshot.ByEmergency, "emergency mode writes to the disk directly")
-		case disk.ByFullSync: // saving each chunk durably would make the sync many times slower
-			for off := range ranges {
-				err = errors.Join(err, store.EndIfCovered(off, snapshot.ByFullSync, "a full sync has overwritten the disk"))
-			}
+		case disk.ByFullSync:
+			err = beforeSync(e.ctx, store, ranges)
 		case disk.ByGrowth: // no snapshot reaches beyond the end of the device
 		}
 		if err != nil || next == nil {
@@ -61,6 +65,21 @@ func attachSnapshots(e *Engine, at snapshot.Zone, next disk.Hook) (disk.Hook, er
 		}
 		return next(why, ranges)
 	}, nil
+}
+
+// beforeSync handles ranges that a full sync overwrites. Saving each chunk durably makes the sync many times slower, so
+// only a member with retention keeps its snapshots.
+func beforeSync(ctx context.Context, store *snapshot.Store, ranges iter.Seq2[int64, int64]) (err error) {
+	if past := snapshot.PastOf(store); past.On() {
+		if err := past.BeforeSync(); err != nil {
+			return err
+		}
+		return store.Save(ctx, ranges)
+	}
+	for off := range ranges {
+		err = errors.Join(err, store.EndIfCovered(off, snapshot.ByFullSync, "a full sync has overwritten the disk"))
+	}
+	return err
 }
 
 // detachSnapshots returns when no snapshot reads the disk.

@@ -5,6 +5,7 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/internal/report"
+	"mars/internal/snapshot"
 	"mars/logfile"
 )
 
@@ -71,6 +72,8 @@ type Status struct {
 	JournalErr error
 	Throttled  bool // large writes are delayed, because space for logs runs out
 
+	RewindMark bool // the index has a mark of a rewind, so the store of snapshots does not know its state yet
+
 	Confirm ConfirmStatus
 	Growth  GrowthStatus
 
@@ -88,7 +91,7 @@ func (e *Engine) Status() Status {
 	torn := e.replay.Torn()
 	s.Confirm, s.Growth = e.confirm.Status(), e.grow.snapshot()
 	s.Growth.ReplayWaits = e.replay.WaitsForGrowth()
-	s.Throttled = e.throttled()
+	s.Throttled, s.RewindMark = e.throttled(), e.idx.HasMark(snapshot.IsRewindMark)
 	s.LogFull, s.LogErr = e.logging.Failure()
 	w := e.logging.Writer()
 	x := e.idx.Stats()

@@ -2,12 +2,9 @@ package device
 
 import (
 	"context"
-	"errors"
 
-	"mars/device/internal/disk"
 	"mars/device/internal/logging"
 	"mars/device/internal/request"
-	"mars/internal/snapshot"
 	"mars/logfile"
 )
 
@@ -37,25 +34,4 @@ func (e *Engine) Rewrite(ctx context.Context, off, length int64, read func(ctx c
 		first, err := e.Extents(nil, off, off+length, 1)
 		return err == nil && first[0].Len == length && first[0].State&request.StateHole != 0
 	}})
-}
-
-// snapshotAtMark returns the function by which writeback takes the snapshot of a mark. It only logs a failure, because
-// writeback must go on. The caller of Mark finds that the disk has passed the mark without a snapshot.
-func snapshotAtMark(e *Engine) func(token string, at logfile.Position) {
-	return func(token string, at logfile.Position) {
-		if e.cfg.AtMark == nil || e.cfg.Snapshots == nil || e.diskWriter.Syncing() {
-			return
-		}
-		spec, wanted := e.cfg.AtMark(token)
-		if !wanted {
-			return
-		}
-		err := disk.Truncated(e.disk)
-		if err == nil {
-			_, err = e.cfg.Snapshots.Take(spec, at, e.Size())
-		}
-		if err != nil && !errors.Is(err, snapshot.ErrExists) { // it exists if a crash came before the checkpoint
-			e.rep.Log.Warn("cannot take the snapshot at a mark, so this copy is not verified", "position", at.String(), "error", err)
-		}
-	}
 }

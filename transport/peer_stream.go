@@ -319,15 +319,30 @@ func (p *Peer) bulk(ctx context.Context, e Error, path string, q url.Values, b [
 	return pos, nil
 }
 
-func readBulk(fr *frameReader, off int64, b []byte) (pos Position, err error) {
+// readBulk reads a reply that has to fill b.
+func readBulk(fr *frameReader, off int64, b []byte) (Position, error) {
+	done := 0
+	pos, err := readReply(fr, off, func(data []byte) error {
+		if len(data) > len(b)-done {
+			return fmt.Errorf("%w: more than the %d bytes asked for", ErrCorrupt, len(b))
+		}
+		done += copy(b[done:], data)
+		return nil
+	})
+	if err == nil && done != len(b) {
+		return Position{}, fmt.Errorf("%w: %d bytes, want %d", ErrCorrupt, done, len(b))
+	}
+	return pos, err
+}
+
+// readReply passes the data of a reply that begins at an offset to take, and returns its position.
+func readReply(fr *frameReader, off int64, take func([]byte) error) (pos Position, err error) {
 	defer fr.release()
-	start := off
 	for {
 		f, err := fr.next()
 		if err != nil {
 			return pos, truncated(err, "before the end of a reply")
 		}
-		done := off - start
 		switch {
 		case f.flags&flagError != 0:
 			return pos, decodeError(f.payload)
@@ -336,17 +351,14 @@ func readBulk(fr *frameReader, off int64, b []byte) (pos Position, err error) {
 		case f.offset != off:
 			return pos, fmt.Errorf("%w: frame for offset %d, want %d", ErrCorrupt, f.offset, off)
 		case f.flags&flagSealed != 0:
-			if done != int64(len(b)) {
-				return pos, fmt.Errorf("%w: %d bytes, want %d", ErrCorrupt, done, len(b))
-			}
 			if err := json.Unmarshal(f.payload, &pos); err != nil {
 				return pos, fmt.Errorf("%w: position: %v", ErrCorrupt, err)
 			}
 			return pos, nil
-		case done+int64(len(f.payload)) > int64(len(b)):
-			return pos, fmt.Errorf("%w: more than the %d bytes asked for", ErrCorrupt, len(b))
 		}
-		copy(b[done:], f.payload)
+		if err := take(f.payload); err != nil {
+			return pos, err
+		}
 		off += int64(len(f.payload))
 	}
 }

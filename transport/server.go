@@ -212,6 +212,7 @@ func (s *Server) routes() http.Handler {
 	handle("GET /v1/zeros/{resource}", ClassSync, true, (*call).zeros)
 	handle("GET /v1/changes/{resource}", ClassSync, true, (*call).changes)
 	handle("GET /v1/verify/{resource}", ClassSync, true, (*call).digestFile)
+	handle("GET /v1/past/{resource}", ClassSync, true, (*call).past)
 	return mux
 }
 

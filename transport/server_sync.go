@@ -212,7 +212,8 @@ func (c *call) bulk(off int64, work func(context.Context) error, result func() (
 	return nil
 }
 
-func (fw *frameWriter) reply(off int64, data []byte, pos Position) error {
+// sendAll sends data that begins at an offset of the reply.
+func (fw *frameWriter) sendAll(off int64, data []byte) error {
 	for len(data) > 0 {
 		n := fw.nextSize(int64(len(data)))
 		b := getBuffer(frameHeader + n)
@@ -226,6 +227,15 @@ func (fw *frameWriter) reply(off int64, data []byte, pos Position) error {
 		data = data[n:]
 		off += int64(n)
 	}
+	return nil
+}
+
+// reply sends the last data of a reply, and its position.
+func (fw *frameWriter) reply(off int64, data []byte, pos Position) error {
+	if err := fw.sendAll(off, data); err != nil {
+		return err
+	}
+	off += int64(len(data))
 	text, err := json.Marshal(pos)
 	if err != nil {
 		return err

@@ -37,7 +37,7 @@ func snapshotOf(r status.SnapshotReport) Snapshot {
 		Writable: r.Writable, Temporary: r.Temporary, Device: r.Device, Socket: r.Socket, URI: r.URI, Users: r.Users, Problem: r.Problem,
 	}
 	if r.Time > 0 {
-		s.Time = time.UnixMilli(int64(r.Time*1000 + 0.5))
+		s.Time = r.Exact
 	}
 	return s
 }
@@ -46,13 +46,20 @@ func snapshotOf(r status.SnapshotReport) Snapshot {
 type SnapshotOptions struct {
 	Options
 	Writable bool // writes go to scratch space, and never reach the resource
+	// At is a moment of the past that this node keeps, as marsadm takes it: a time, a span of time before now, a mark, or a
+	// log position. Empty: the present.
+	At string
+}
+
+func (o SnapshotOptions) spec() operation.SnapshotOptions {
+	return operation.SnapshotOptions{Writable: o.Writable, At: o.At}
 }
 
 // TakeSnapshot takes a snapshot on this node, which has to have a consistent disk. It returns when the snapshot can be
 // used. A name that exists is refused with CodeExists, because that snapshot has an older content.
 func (c *Client) TakeSnapshot(ctx context.Context, res, name string, o SnapshotOptions) (snap Snapshot, result Result, err error) {
 	result, err = c.onResource(ctx, "snapshot", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
-		taken, err := operation.TakeSnapshot(ctx, s, name, o.Writable)
+		taken, err := operation.TakeSnapshot(ctx, s, name, o.spec())
 		snap = snapshotOf(taken)
 		return err
 	})
@@ -65,7 +72,7 @@ func (c *Client) TakeSnapshot(ctx context.Context, res, name string, o SnapshotO
 func (c *Client) WithSnapshot(ctx context.Context, res string, o SnapshotOptions, use func(context.Context, Snapshot) error) (Result, error) {
 	return c.onResource(ctx, "snapshot", res, rules.Access{}, o.Options, func(limited context.Context, s *control.Session) error {
 		var failed error
-		err := operation.WithSnapshot(limited, s, o.Writable, func(r status.SnapshotReport) { failed = use(ctx, snapshotOf(r)) })
+		err := operation.WithSnapshot(limited, s, o.spec(), func(r status.SnapshotReport) { failed = use(ctx, snapshotOf(r)) })
 		return cmp.Or(err, failed)
 	})
 }

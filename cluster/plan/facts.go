@@ -96,6 +96,7 @@ type Facts struct {
 	Unsynced   logfile.Name   // a copy for which fsync has failed; zero: none
 
 	Exported  bool
+	Withheld  bool // a rewind is unfinished, so a primary must not export its device
 	Held      bool // an earlier marsd has left a block device in the kernel
 	HeldInUse bool // ... and clients have had it open since then
 	OpenCount int

@@ -279,7 +279,7 @@ func (d *decision) serve() {
 		return
 	}
 	d.purge()
-	if !d.f.Exported {
+	if !d.f.Exported && !d.f.Withheld {
 		d.transition(Export{})
 		return
 	}
@@ -294,6 +294,9 @@ func (d *decision) serve() {
 	case logstate.Removed, logstate.Truncated:
 		d.transition(ReplaceRemoved{next})
 		return
+	}
+	if d.f.Withheld && !d.f.Exported {
+		return // the writes of a rewind stay in the log that has its mark
 	}
 	if d.f.Dirty && d.f.OpenCount == 0 {
 		d.emit(StartWriteback{}) // a handover waits for the disk of this node

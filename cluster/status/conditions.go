@@ -195,6 +195,16 @@ var Conditions = []Condition{
 	{"rehearsal-failed", Warning, "", "the last rehearsal on {member} has failed with exit code {code} after {took}",
 		"the application may not start after a failover to {member}. Repair the cause. The warning ends when a rehearsal passes there", "marsadm rehearse {res} -- COMMAND", "{member}"},
 
+	// The past
+	{"retention-short", Warning, "", "{member} keeps less of the past than {wanted}: {cause}", "{range}. Replication is not affected. Give it more space, or ask for less; set-retention also ends this warning",
+		"marsadm timeline {res}", "{member}"},
+	{"retention-damaged", Warning, "", "{member} has lost a part of the past: {cause}", "{range}. Replication is not affected. The warning ends when that part would have expired, or with set-retention",
+		"marsadm timeline {res}", "{member}"},
+	{"rewind-running", Warning, "", "{member} {does}: {progress}", "the device appears when that is complete", "marsadm wait-resource {res} is-device", "{member}"},
+	{"rewind-stuck", Critical, "", "{member} is inside an interrupted rewind, and cannot undo it: {cause}",
+		"its disk can be a mixture of two moments, so it exports no device as a primary. Rewind again, or accept the content with marsadm rewind {res} --keep-content",
+		"marsadm rewind {res} --to MOMENT", "{primary}"},
+
 	// Nothing is wrong.
 	{"primary-fine", Info, "", "no problem: {host} is primary, its device {device} is ready and {use}", "", "", ""},
 	{"secondary-fine", Info, "", "no problem: everything that {primary} is known to have written is on the disk", "", "", ""},

@@ -51,6 +51,7 @@ func (c *Context) Findings(r *Report) []Finding {
 	x.messages()
 	x.amounts()
 	x.snapshots()
+	x.past()
 	x.verify()
 	if len(x.findings) == 0 {
 		x.noProblem()

@@ -56,9 +56,10 @@ type Report struct {
 	Hints    map[string]int64 `json:"hints"`
 	Replicas []ReplicaReport  `json:"replicas"` // the other members
 
-	Snapshots  []SnapshotReport    `json:"snapshots"`        // of all members
-	Rehearsals []RehearsalReport   `json:"rehearsals"`       // the last one of each member, the newest first
-	Verify     *verifystate.Report `json:"verify,omitempty"` // missing before the first verify
+	Snapshots  []SnapshotReport    `json:"snapshots"`           // of all members
+	Rehearsals []RehearsalReport   `json:"rehearsals"`          // the last one of each member, the newest first
+	Timelines  []TimelineReport    `json:"timelines,omitempty"` // of the members with retention
+	Verify     *verifystate.Report `json:"verify,omitempty"`    // missing before the first verify
 }
 
 // DiskReport describes the backing disk.
@@ -203,6 +204,7 @@ func (c *Context) Report(host string) *Report {
 	}
 	c.reportSplit(r)
 	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), c.rehearsals(r.Members)
+	r.Timelines = c.Timelines(r.Members...)
 	r.Messages = c.reportMessages(message.Of(c.Resource(), host))
 	r.Broken = c.broken(schema.ResourceDir.Of(c.Resource()).Path, schema.ResourceDefaultsDir.Of(c.Resource()).Path,
 		schema.StatusDir.Of(c.Resource(), host).Path, schema.TodoDir.Of(c.Resource(), host).Path)

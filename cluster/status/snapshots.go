@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"mars/internal/schema"
 )
@@ -30,6 +31,8 @@ type SnapshotReport struct {
 	Users     string  `json:"users"`
 	EndCause  string  `json:"end_cause"`
 	Problem   string  `json:"problem"` // why it has ended, or lacks its socket or its block device
+
+	Exact time.Time `json:"-"` // Time without rounding
 }
 
 // Snapshots returns the snapshots of the resource on these hosts, those of each host by age.
@@ -51,7 +54,7 @@ func (c *Context) Snapshots(hosts ...string) []SnapshotReport {
 func (c *Context) snapshotReport(host, name, link string, s schema.SnapshotState) SnapshotReport {
 	r := SnapshotReport{
 		Resource: c.Res, Host: host, Name: name, State: "ready", Position: s.At, Time: float64(s.Time/1e6) / 1000, Age: *secondsOf(c.Since(s.Time, link)),
-		SizeBytes: s.Size, UsedBytes: s.Bytes, Writable: s.Writable, Temporary: s.Temporary,
+		SizeBytes: s.Size, UsedBytes: s.Bytes, Writable: s.Writable, Temporary: s.Temporary, Exact: s.Time.Time(),
 	}
 	switch {
 	case s.Ended != "":
@@ -121,7 +124,7 @@ func (c *Context) rehearsals(members []string) []RehearsalReport {
 	return list
 }
 
-// SnapshotLines returns the last rehearsal of the resource and the snapshots of each member in words.
+// SnapshotLines returns the last rehearsal of the resource, and the snapshots and the past of each member in words.
 func (r ResourceSummary) SnapshotLines() (lines []string) {
 	if len(r.Rehearsals) > 0 {
 		lines = append(lines, "last rehearsed: "+r.Rehearsals[0].String())
@@ -136,6 +139,9 @@ func (r ResourceSummary) SnapshotLines() (lines []string) {
 		if count > 0 {
 			lines = append(lines, fmt.Sprintf("snapshots: %d on %s, %s", count, m.Host, SizeText(used)))
 		}
+	}
+	for _, t := range r.Timelines {
+		lines = append(lines, "past: "+t.String())
 	}
 	return lines
 }

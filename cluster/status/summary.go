@@ -57,8 +57,9 @@ type ResourceSummary struct {
 	Split     []string        `json:"split_brain"` // the writer of the primary's side, and all members of other sides
 
 	Snapshots  []SnapshotReport    `json:"snapshots"`
-	Rehearsals []RehearsalReport   `json:"rehearsals"`       // the last one of each member, the newest first
-	Verify     *verifystate.Report `json:"verify,omitempty"` // missing before the first verify
+	Rehearsals []RehearsalReport   `json:"rehearsals"`          // the last one of each member, the newest first
+	Timelines  []TimelineReport    `json:"timelines,omitempty"` // of the members with retention
+	Verify     *verifystate.Report `json:"verify,omitempty"`    // missing before the first verify
 }
 
 // Severity returns the severity of the worst problem of the resource.
@@ -138,7 +139,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		r := one.Report(one.Host)
 		list := slices.DeleteFunc(Problems(Causes(one.Findings(r))), func(f Finding) bool { return f.AboutDaemon() })
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary, Members: one.MemberSummaries(r), Split: []string{}}
-		sum.Snapshots, sum.Rehearsals, sum.Verify = r.Snapshots, r.Rehearsals, r.Verify
+		sum.Snapshots, sum.Rehearsals, sum.Timelines, sum.Verify = r.Snapshots, r.Rehearsals, r.Timelines, r.Verify
 		for i, members := range one.SplitSides() {
 			if i == 0 {
 				members = members[:1] // the others follow the primary, and have no problem

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"slices"
 
 	"mars/cluster"
@@ -11,6 +12,10 @@ import (
 	"mars/cmd/internal/settings"
 	"mars/cmd/internal/web"
 	"mars/internal/machine"
+	"mars/internal/schema"
+	"mars/internal/snapshot"
+	"mars/internal/timeline"
+	"mars/symlinktree"
 )
 
 // startWeb starts the server of --http; nil if it is off.
@@ -27,7 +32,10 @@ func startWeb(ctx context.Context, s *settings.Settings, node *cluster.Node, up 
 		Counts: node, LostMessages: lostMessages,
 		Page: web.PageSource{Node: s.Node.Node,
 			Summary: func(resources ...string) (*status.Summary, error) { return summary(node, s.Node.Node, resources) },
-			Trend:   history.Read},
+			Trend:   history.Read,
+			Timeline: func(resource string) (timeline.Timeline, error) {
+				return snapshot.ReadTimeline(s.Node.FS, filepath.Join(s.Node.Root, schema.MemberLocalDir.Of(symlinktree.Resource(resource), s.Node.Node).Path))
+			}},
 	})
 }
 

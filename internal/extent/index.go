@@ -66,6 +66,8 @@ type Index struct {
 	wakeBytes   int64 // log bytes in the newest layer at which writeback starts
 	wakeBulk    int64 // see Limits
 	wakeExtents int   // extents in it at which writeback starts
+
+	layerBytes atomic.Int64 // see LimitLayers
 }
 
 // Limits bound an Index. An index that is only built and read needs none.
@@ -166,14 +168,17 @@ func (x *Index) Replace(other *Index) {
 
 // JoinTrims joins newer layers to the oldest one, l, up to the last one that has discarded ranges. Layers of a later
 // log stay, because a dirty zone lies in one log. Marks inside the joined layer are dropped: the disk never is at their
-// positions.
-func (x *Index) JoinTrims(l *Layer) {
+// positions. So the joined layer ends at the first mark that must stay.
+func (x *Index) JoinTrims(l *Layer, stays func(mark string) bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	n := 1 // length of the joined part of the list
 	for i, y := range x.list {
 		if i > 0 && y.Log == l.Log && y.Extents.hasDiscard() {
 			n = i + 1
+		}
+		if stays(y.Mark) {
+			break
 		}
 	}
 	if n == 1 {
@@ -212,8 +217,26 @@ func (x *Index) Add(e Extent, mark string, end int64) (wake bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	wake = x.add(e, end)
-	return x.endAtMark(mark) || wake
+	return x.endAtMark(mark) || x.endIfLong() || wake
 }
+
+// LimitLayers makes a layer end when it has so many bytes of log; 0: it does not. The disk is at a log position only
+// between two layers.
+func (x *Index) LimitLayers(bytes int64) { x.layerBytes.Store(bytes) }
+
+// endIfLong ends the newest layer at the limit of LimitLayers, and reports that. mu is held.
+func (x *Index) endIfLong() bool {
+	l, limit := x.newest(), x.layerBytes.Load()
+	if limit == 0 || l.End-l.Start < limit {
+		return false
+	}
+	x.freeze(l.Log, l.End)
+	return true
+}
+
+// servedLayers is the number of layers from which on AddPlaced ignores LimitLayers: each one makes the reads of clients
+// slower.
+const servedLayers = 16
 
 // AddPlaced is Add for records that a logfile.Writer has appended. It also returns their length in the log.
 func (x *Index) AddPlaced(placed []logfile.Placed) (logged int64, wake bool) {
@@ -226,6 +249,7 @@ func (x *Index) AddPlaced(placed []logfile.Placed) (logged int64, wake bool) {
 		}
 	}
 	to := x.newest().End
+	wake = len(x.list) < servedLayers && x.endIfLong() || wake
 	x.mu.Unlock()
 	x.NoteAdd()
 	return to - from, wake

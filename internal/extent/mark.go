@@ -2,6 +2,7 @@ package extent
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -48,4 +49,11 @@ func (x *Index) endAtMark(token string) bool {
 	l.Mark = token
 	x.freeze(l.Log, l.End)
 	return true
+}
+
+// HasMark reports whether a layer ends at a mark that match accepts.
+func (x *Index) HasMark(match func(token string) bool) bool {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return slices.ContainsFunc(x.list, func(l *Layer) bool { return match(l.Mark) })
 }

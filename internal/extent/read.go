@@ -81,15 +81,21 @@ func (s Logs) Read(ctx context.Context, p []byte, log logfile.Name, view *logfil
 			return fmt.Errorf("read %s at %d: %w", log, x.Pos, err)
 		}
 		defer r.Close()
-		rec, err := r.Next(ctx)
-		if err != nil {
-			return err
-		}
-		if copy(p, rec.Data[min(int(x.skip), len(rec.Data)):]) < len(p) {
-			return fmt.Errorf("read %s at %d: the compressed record has changed", log, x.Pos)
-		}
+		return x.Unpack(ctx, p, log, r)
 	default:
 		clear(p)
+	}
+	return nil
+}
+
+// Unpack fills p with the content of a Packed extent of log. Its record is the next one of r.
+func (x *Extent) Unpack(ctx context.Context, p []byte, log logfile.Name, r *logfile.Reader) error {
+	rec, err := r.Next(ctx)
+	if err != nil {
+		return err
+	}
+	if copy(p, rec.Data[min(int(x.skip), len(rec.Data)):]) < len(p) {
+		return fmt.Errorf("read %s at %d: the compressed record has changed", log, x.Pos)
 	}
 	return nil
 }

@@ -26,25 +26,45 @@ const (
 	OrderForceDelete SnapshotOrder = "force-delete" // also while the snapshot is in use
 )
 
+// The orders about the past. Their answer is SnapshotDone with a result.
+const (
+	OrderMark        SnapshotOrder = "mark"    // the result is the present position
+	OrderUnmark      SnapshotOrder = "unmark"  // delete what this member keeps for the mark Name
+	OrderMeasure     SnapshotOrder = "measure" // the result is the RewindResult that a rewind would have
+	OrderRewind      SnapshotOrder = "rewind"
+	OrderForceRewind SnapshotOrder = "force-rewind" // also if the space may not suffice
+	OrderKeepContent SnapshotOrder = "keep-content" // end an unfinished rewind as it is
+)
+
+// IsJob reports whether the order is one about the past.
+func (o SnapshotOrder) IsJob() bool {
+	return slices.Contains([]SnapshotOrder{OrderMark, OrderUnmark, OrderMeasure, OrderRewind, OrderForceRewind, OrderKeepContent}, o)
+}
+
 // SnapshotRequest is a request of marsadm about the snapshot Name.
 type SnapshotRequest struct {
 	Order    SnapshotOrder
 	Name     string
 	Writable bool
+	Moment   string // of the past, as timeline.Moment prints it; "": the present
 }
 
 func (r SnapshotRequest) String() string {
+	mode := ",ro"
 	if r.Writable {
-		return string(r.Order) + "," + r.Name + ",rw"
+		mode = ",rw"
 	}
-	return string(r.Order) + "," + r.Name + ",ro"
+	if r.Moment != "" {
+		mode += ",at=" + r.Moment
+	}
+	return string(r.Order) + "," + r.Name + mode
 }
 
 func parseSnapshotRequest(v string) (SnapshotRequest, error) {
-	f := append(strings.Split(v, ","), "", "")
-	r := SnapshotRequest{SnapshotOrder(f[0]), f[1], f[2] == "rw"}
+	f := append(strings.SplitN(v, ",", 4), "", "", "")
+	r := SnapshotRequest{SnapshotOrder(f[0]), f[1], f[2] == "rw", strings.TrimPrefix(f[3], "at=")}
 	orders := []SnapshotOrder{OrderTake, OrderBorrow, OrderKeep, OrderRelease, OrderDelete, OrderForceDelete}
-	if r.String() != v || r.Name == "" || !slices.Contains(orders, r.Order) {
+	if r.String() != v || r.Name == "" || !slices.Contains(orders, r.Order) && !r.Order.IsJob() {
 		return SnapshotRequest{}, want(false, "%.80q is not ORDER,NAME,MODE", v)
 	}
 	return r, nil
@@ -58,6 +78,7 @@ const (
 	SnapshotWaits   SnapshotVerdict = "wait"
 	SnapshotTaken   SnapshotVerdict = "taken"
 	SnapshotDeleted SnapshotVerdict = "deleted" // after OrderRelease: it had its content until then
+	SnapshotDone    SnapshotVerdict = "done"
 	SnapshotExists  SnapshotVerdict = "exists"
 	SnapshotInUse   SnapshotVerdict = "in-use"
 	SnapshotRefused SnapshotVerdict = "no"
@@ -104,7 +125,7 @@ func parseSnapshotIndex(v string) (SnapshotIndex, error) {
 // SnapshotState is what a member publishes about one of its snapshots.
 type SnapshotState struct {
 	At        string      `json:"at"`   // the log position
-	Time      value.Stamp `json:"time"` // when it was taken, by the wall clock
+	Time      value.Stamp `json:"time"` // when it was taken, by the wall clock; of the past: of its last write
 	Size      int64       `json:"size"`
 	Bytes     int64       `json:"bytes"` // space that it takes
 	Writable  bool        `json:"writable,omitempty"`
@@ -118,10 +139,12 @@ type SnapshotState struct {
 	Why       string      `json:"why,omitempty"`     // ... and the cause in words
 }
 
-// String shortens the texts for people until the state fits into a link.
-func (s SnapshotState) String() string {
+func (s SnapshotState) String() string { return shortJSON(&s, &s.Users, &s.Problem, &s.Why) }
+
+// shortJSON encodes a state. It shortens its texts for people until the state fits into a link.
+func shortJSON(s any, texts ...*string) string {
 	for limit := maxReason; ; limit /= 2 {
-		for _, text := range []*string{&s.Users, &s.Problem, &s.Why} {
+		for _, text := range texts {
 			*text = oneLine((*text)[:min(len(*text), limit)])
 		}
 		b, _ := json.Marshal(s) // it has only strings, numbers and switches

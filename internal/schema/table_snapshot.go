@@ -8,14 +8,15 @@ var (
 	_ = other("resource-R/local-H/snapshot-KEY.old", file, marsd, 0,
 		"the blocks that were overwritten after a snapshot, unless `--snapshot-dir` names another place")
 	_ = other("resource-R/local-H/snapshot-KEY.new", file, marsd, 0, "the writes to a writable snapshot, likewise")
+	_ = other("resource-R/local-H/snapshot-KEY.log", file, marsd, 0, "a part of a log that retention keeps, likewise")
 )
 
 // Snapshots and rehearsals. Requests are not replicated, so no peer can take or delete a snapshot.
 var (
 	SnapshotSupport = ofHost("local-H/can-snapshot", text, marsd, 0,
 		"the `buildtag` of the last marsd that could take snapshots here")
-	SnapshotAsk = ofHostKeys("local-H/snapshot-R.TOKEN", snapshotRequest, by("snapshot, snapshot-delete, rehearse"), Request,
-		"take or delete a snapshot of R. It counts while it is touched every 10 seconds; a temporary snapshot ends with it")
+	SnapshotAsk = ofHostKeys("local-H/snapshot-R.TOKEN", snapshotRequest, by("snapshot, snapshot-delete, rehearse, bisect, mark, rewind"), Request,
+		"take or delete a snapshot of R, or use its past. It counts while it is touched every 10 seconds; a temporary snapshot ends with it")
 	SnapshotReply = ofHostKeys("local-H/snapshotted-R.TOKEN", snapshotAnswer, marsd, 0,
 		"the answer. It stays as long as the request, which is carried out only once")
 	SnapshotDevice = ofMemberKey("resource-R/local-H/nbd-device-NAME", snapshotIndex, marsd, 0,
@@ -29,8 +30,8 @@ var (
 
 // The types of these rows.
 var (
-	snapshotRequest = record(Format{Syntax: "`take`, `borrow`, `keep`, `release`, `delete` or `force-delete`, then `,NAME,ro` or `,NAME,rw`"}, parseSnapshotRequest)
-	snapshotAnswer  = record(Format{Syntax: "`wait`, `taken`, `deleted`, `exists`, `in-use`, `no` or `ended`, then `,WHY`", tolerant: true}, parseSnapshotAnswer)
+	snapshotRequest = record(Format{Syntax: "ORDER,NAME, then `,ro` or `,rw`, and for the past `,at=MOMENT`"}, parseSnapshotRequest)
+	snapshotAnswer  = record(Format{Syntax: "`wait`, `taken`, `deleted`, `done`, `exists`, `in-use`, `no` or `ended`, then `,WHY`", tolerant: true}, parseSnapshotAnswer)
 	snapshotIndex   = record(Format{Syntax: "INDEX,BOOT or `flushed,INDEX,BOOT`", tolerant: true}, parseSnapshotIndex)
 	snapshotState   = record(Format{Syntax: "JSON object", tolerant: true}, parseSnapshotState)
 	rehearsal       = record(Format{Syntax: "TS,SECONDS,CODE,POSITION", tolerant: true}, parseRehearsal)

@@ -203,8 +203,13 @@ func (f *blockFile) setFlag(block int64, flag byte) error {
 }
 
 func (f *blockFile) damaged(block int64) error {
-	return fmt.Errorf("%w: %s is damaged at device offset %d", syscall.EIO, f.path, block*blockSize)
+	return damagedError{fmt.Errorf("%w: %s is damaged at device offset %d", syscall.EIO, f.path, block*blockSize)}
 }
+
+// damagedError: a checksum of a file is wrong.
+type damagedError struct{ error }
+
+func (e damagedError) Unwrap() error { return e.error }
 
 // place says which file has a block. The zero value means that only the disk has it.
 type place struct {

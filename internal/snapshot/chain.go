@@ -3,6 +3,7 @@ package snapshot
 import (
 	"fmt"
 	"iter"
+	"slices"
 )
 
 // chain is a list of files in which the first one that has a block counts.
@@ -13,6 +14,9 @@ func (c chain) locate(first int64, places []place) error {
 	for _, f := range c {
 		if err := f.locate(first, places); err != nil {
 			return err
+		}
+		if !slices.ContainsFunc(places, func(at place) bool { return at.file == nil }) {
+			break
 		}
 	}
 	return nil
@@ -53,7 +57,7 @@ func runs(places []place) iter.Seq2[int, []place] {
 // follows reports whether one read can get the block of p together with that of before.
 func (p place) follows(before place) bool {
 	if before.slot < slotFirst {
-		return p.slot == before.slot
+		return p.file == before.file && p.slot == before.slot
 	}
 	return p.file == before.file && p.slot == before.slot+1
 }

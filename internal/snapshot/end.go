@@ -53,7 +53,7 @@ func (s *Store) makeRoomFor(p *period, bytes int64) error {
 	return errPeriodEnded
 }
 
-// end ends snapshots durably. They stay on the list. change is held.
+// end ends snapshots durably. They stay on the list, except points and marks. change is held.
 func (s *Store) end(snaps []*Snapshot, why Cause, detail string) error {
 	if len(snaps) == 0 {
 		return s.storeIfStale()
@@ -63,12 +63,15 @@ func (s *Store) end(snaps []*Snapshot, why Cause, detail string) error {
 
 // markEnded ends snapshots in memory, and returns the files that have no use any more. change is held.
 func (s *Store) markEnded(snaps []*Snapshot, why Cause, detail string) []*blockFile {
+	s.past.noteLoss(snaps, why, detail)
 	for _, snap := range snaps {
 		info := *snap.info.Load()
 		info.Ended, info.Detail = why, detail
-		snap.info.Store(&info)
-		s.cfg.Log.Warn("snapshot has ended", "snapshot", info.Name, "cause", string(why), "reason", detail)
+		if snap.info.Store(&info); !snap.retained() {
+			s.cfg.Log.Warn("snapshot has ended", "snapshot", info.Name, "cause", string(why), "reason", detail)
+		}
 	}
+	defer s.unlist(func(snap *Snapshot) bool { return snap.retained() && snap.period == nil })
 	return s.release(snaps)
 }
 
@@ -83,7 +86,8 @@ func (s *Store) release(snaps []*Snapshot) (unused []*blockFile) {
 	s.view.Lock()
 	defer s.view.Unlock()
 	for _, snap := range snaps {
-		snap.period = nil
+		snap.period, snap.Log = nil, nil
+		snap.overlay.close()
 	}
 	live := s.live()
 	for len(s.periods) > 0 && (len(live) == 0 || s.periods[0] != live[0].period) {

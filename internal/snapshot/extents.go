@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"syscall"
@@ -12,13 +13,22 @@ const maxExtent = 1 << 30
 // Extent returns whether the snapshot is known to have zeroes at off, and for how many bytes up to end that stays so. The
 // length may be shorter than that; it is at least 1.
 func (snap *Snapshot) Extent(off, end int64) (length int64, zero bool, err error) {
+	if err := snap.loadOverlay(context.Background()); err != nil {
+		return 0, false, err
+	}
 	defer lockForReading(snap)()
 	if err := snap.check(off, end-off); err != nil {
 		return 0, false, err
 	}
+	if snap.overlaid() {
+		first := snap.overlay.index.First(off, end)
+		if end = first.End(); first.Log != nil {
+			return first.Len, !first.HasData() && snap.scratch == nil, nil
+		}
+	}
 	s := snap.store
 	periods := s.chainFrom(snap.period)
-	x := extent{off: off, at: off, end: min(end, off+maxExtent)}
+	x := stateRun{off: off, at: off, end: min(end, off+maxExtent)}
 	var buf [regionBlocks]place
 	var diskEnd int64 // the disk has one state up to here
 	var hole bool
@@ -60,7 +70,7 @@ func (snap *Snapshot) ChangedSince(older *Snapshot, off, end int64) (length int6
 	if off >= older.Size() {
 		return end - off, true, older.check(older.Size(), 0)
 	}
-	x := extent{off: off, at: off, end: min(end, off+maxExtent, older.Size())}
+	x := stateRun{off: off, at: off, end: min(end, off+maxExtent, older.Size())}
 	if err := older.check(off, x.end-off); err != nil {
 		return 0, false, err
 	}
@@ -85,14 +95,14 @@ func (snap *Snapshot) ChangedSince(older *Snapshot, off, end int64) (length int6
 	return x.at - off, x.state, nil
 }
 
-// extent is a range [off, at) in one state, which grows up to end.
-type extent struct {
+// stateRun is a range [off, at) in one state, which grows up to end.
+type stateRun struct {
 	off, at, end int64
 	state        bool
 }
 
 // extend adds the range up to an offset, unless it has another state.
-func (x *extent) extend(to int64, state bool) bool {
+func (x *stateRun) extend(to int64, state bool) bool {
 	if x.at > x.off && state != x.state {
 		return false
 	}

@@ -20,10 +20,11 @@ func (s *Store) startMerging() {
 // unowned returns the index of the oldest period without a snapshot, -1 if there is none. It is not 0, because the
 // oldest period is removed with its snapshot.
 func (s *Store) unowned() int {
-	live := s.live()
-	return slices.IndexFunc(s.periods, func(p *period) bool {
-		return !slices.ContainsFunc(live, func(snap *Snapshot) bool { return snap.period == p })
-	})
+	owned := make(map[*period]bool, len(s.periods))
+	for _, snap := range s.all() {
+		owned[snap.period] = true
+	}
+	return slices.IndexFunc(s.periods, func(p *period) bool { return !owned[p] })
 }
 
 // mergeStep copies some blocks of a period without a snapshot to its predecessor, and removes the period after the last

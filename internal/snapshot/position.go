@@ -2,9 +2,11 @@ package snapshot
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -31,6 +33,8 @@ type Zone struct {
 }
 
 func (z Zone) String() string { return fmt.Sprintf("%v,%d,%d", z.Log, z.Min, z.End) }
+
+func (z Zone) start() logfile.Position { return logfile.Position{Log: z.Log, Offset: z.Min} }
 
 // positions are the two zones that the replay link can show after a crash.
 type positions struct{ published, next Zone }
@@ -64,8 +68,8 @@ func (s *Store) writePosition() error {
 	return errors.Join(err, f.Close())
 }
 
-// Attach gives the Store its disk, which is at a position. If the Store has not followed the disk to there, all
-// snapshots end. After an error the disk must not be written.
+// Attach gives the Store its disk, which is at a position. If the Store has not followed the disk to there, and
+// Past.ExpectSync has not announced that, all snapshots end. After an error the disk must not be written.
 func (s *Store) Attach(d Disk, at Zone) error {
 	s.change.Lock()
 	defer s.change.Unlock()
@@ -76,15 +80,18 @@ func (s *Store) Attach(d Disk, at Zone) error {
 	var unknown []*Snapshot
 	detail := fmt.Sprintf("the disk is at %v, and has got there without saving old data", at)
 	if len(s.periods) > 0 {
-		stored, err := vfs.ReadFile(s.cfg.FS, s.positionPath(), 2*sha256.Size)
-		if err != nil {
-			detail = err.Error()
-		}
-		if !bytes.HasPrefix(stored, positionSum(at)) && !bytes.HasSuffix(stored, positionSum(at)) {
+		switch stored, err := vfs.ReadFile(s.cfg.FS, s.positionPath(), 2*sha256.Size); {
+		case errors.Is(err, fs.ErrNotExist):
+			unknown, detail = s.live(), "an older release has used the disk, or "+err.Error()
+		case err != nil:
+			unknown, detail = s.live(), err.Error()
+		case s.past.syncs && !s.past.recognises(d):
+			unknown, detail = s.live(), otherDisk
+		case !s.past.syncs && !bytes.HasPrefix(stored, positionSum(at)) && !bytes.HasSuffix(stored, positionSum(at)):
 			unknown = s.live()
 		}
 	}
-	if err := s.end(unknown, ByOtherDisk, detail); err != nil {
+	if err := cmp.Or(s.end(unknown, ByOtherDisk, detail), s.past.attached(at)); err != nil {
 		return err
 	}
 	if err := s.recordPosition(); err != nil { // a killed process may not have synced the file
@@ -100,6 +107,7 @@ func (s *Store) Attach(d Disk, at Zone) error {
 func (s *Store) Detach() {
 	s.change.Lock()
 	defer s.change.Unlock()
+	s.past.sampleDisk()
 	s.view.Lock()
 	defer s.view.Unlock()
 	s.disk = nil
@@ -112,6 +120,9 @@ func (s *Store) Move(at Zone, publish func() error) error {
 	if at != s.position.next {
 		s.position.next = at
 		err = s.recordPosition()
+	}
+	if err == nil {
+		err = s.past.enterLog(at.Log)
 	}
 	s.change.Unlock()
 	if err == nil {
@@ -134,4 +145,14 @@ func (s *Store) recordPosition() error {
 		return s.end(s.live(), causeOf(err), err.Error())
 	}
 	return nil
+}
+
+// Disown makes the next Attach of the Store in a directory end all snapshots, because a program without a Store may
+// have written the disk.
+func Disown(fsys vfs.FS, stateDir string) error {
+	err := fsys.Remove(filepath.Join(stateDir, positionName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return cmp.Or(err, fsys.SyncDir(stateDir))
 }

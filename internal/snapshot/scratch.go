@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -80,6 +81,9 @@ func (snap *Snapshot) Flush() error {
 func (snap *Snapshot) modify(off, length int64, write func() error) error {
 	if snap.scratch == nil {
 		return fmt.Errorf("%w: snapshot %s is not writable", syscall.EROFS, snap.Info().Name)
+	}
+	if err := snap.loadOverlay(context.Background()); err != nil {
+		return err
 	}
 	return snap.withScratch(func() error {
 		snap.store.view.RLock()

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -11,10 +12,13 @@ import (
 // Snapshot is the content of a device at one log position. It is safe for concurrent use. The errors of its reads and
 // writes wrap an errno.
 type Snapshot struct {
-	store   *Store
-	info    atomic.Pointer[Info]
-	own     *blockFile // of its period; for its size only
-	scratch *scratch   // nil: read-only
+	store      *Store
+	info       atomic.Pointer[Info]
+	id         uint64     // of its files
+	own        *blockFile // of its period, unless it shares that; for its size only
+	scratch    *scratch   // nil: read-only
+	overlay    *overlay   // nil: it is the start of its period
+	pastFields            // changed under Store.change
 
 	// Changed under Store.change and Store.view.
 	period   *period // nil: it has ended or was deleted
@@ -25,9 +29,10 @@ type Snapshot struct {
 func (snap *Snapshot) Info() Info {
 	info := *snap.info.Load()
 	if info.Ended == "" && snap.own != nil {
-		if info.Bytes = snap.own.bytes(); snap.scratch != nil {
-			info.Bytes += snap.scratch.file.bytes()
-		}
+		info.Bytes = snap.own.bytes()
+	}
+	if info.Ended == "" && snap.scratch != nil && snap.scratch.file != nil {
+		info.Bytes += snap.scratch.file.bytes()
 	}
 	return info
 }
@@ -35,11 +40,12 @@ func (snap *Snapshot) Info() Info {
 // Size is the size of the device at the snapshot, in bytes.
 func (snap *Snapshot) Size() int64 { return snap.info.Load().Size }
 
-// Older returns the snapshots that were taken before this one and have not ended, oldest first.
+// Older returns the snapshots that were taken before this one and have not ended, oldest first. Snapshots of the past
+// do not count, and have none.
 func (snap *Snapshot) Older() []*Snapshot {
 	all := snap.store.all()
 	older := slices.Clone(all[:max(slices.Index(all, snap), 0)])
-	return slices.DeleteFunc(older, func(o *Snapshot) bool { return o.info.Load().Ended != "" })
+	return slices.DeleteFunc(older, func(o *Snapshot) bool { return o.info.Load().Ended != "" || o.overlaid() || snap.overlaid() })
 }
 
 // Release says that nothing before an offset is read any more, also after a restart. Old data that no snapshot needs is
@@ -77,6 +83,9 @@ func (snap *Snapshot) ReadDirect(p []byte, off int64) error {
 type diskReader func(d Disk, p []byte, off int64) error
 
 func (snap *Snapshot) lockAndRead(p []byte, off int64, read diskReader) error {
+	if err := snap.loadOverlay(context.Background()); err != nil {
+		return err
+	}
 	if snap.scratch != nil {
 		snap.scratch.mu.RLock()
 		defer snap.scratch.mu.RUnlock()
@@ -129,6 +138,7 @@ func (snap *Snapshot) read(p []byte, off int64, read diskReader) error {
 	for blocks := range regionSpans(start, start+int64(len(whole))) {
 		places, err := snap.locate(periods, blocks, &buf)
 		if err != nil {
+			s.past.noteDamage(err)
 			return err
 		}
 		for i, run := range runs(places) {
@@ -139,7 +149,11 @@ func (snap *Snapshot) read(p []byte, off int64, read diskReader) error {
 			} else {
 				err = readSaved(part, first, run)
 			}
+			if err == nil && snap.overlaid() && (snap.scratch == nil || run[0].file != snap.scratch.file) {
+				err = snap.overlay.apply(part, first*blockSize, snap.period.Size)
+			}
 			if err != nil {
+				s.past.noteDamage(err)
 				return err
 			}
 		}
@@ -149,8 +163,10 @@ func (snap *Snapshot) read(p []byte, off int64, read diskReader) error {
 
 // readDisk fills p with whole blocks of a device of size bytes. What lies beyond its end reads as zeroes.
 func readDisk(read func(p []byte, off int64) error, p []byte, off, size int64) error {
-	n := min(int64(len(p)), size-off)
-	clear(p[n:])
+	n := min(int64(len(p)), max(0, size-off))
+	if clear(p[n:]); n == 0 {
+		return nil
+	}
 	if err := read(p[:n], off); err != nil {
 		return fmt.Errorf("%w: %v", ErrUnreadable, err)
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -46,6 +45,7 @@ type Store struct {
 	merging  bool
 	closed   bool
 	merges   sync.WaitGroup
+	past     Past
 
 	// view is held for reading from a lookup to the end of its read. It is held for writing, together with change, to
 	// write map entries and to change the fields below.
@@ -80,6 +80,7 @@ func Open(cfg Config) *Store {
 	}
 	s := &Store{cfg: cfg}
 	s.list.Store(new([]*Snapshot))
+	s.past.init(s)
 	s.change.Lock()
 	defer s.change.Unlock()
 	if err := s.load(); err != nil {
@@ -106,6 +107,7 @@ func (s *Store) Close() error {
 	for _, f := range s.release(s.live()) {
 		errs = append(errs, f.file.Close())
 	}
+	s.past.closeSegment()
 	return errors.Join(errs...)
 }
 
@@ -126,10 +128,12 @@ func (s *Store) chainFrom(p *period) (c chain) {
 	return c
 }
 
-// List describes all snapshots, oldest first.
+// List describes all snapshots, oldest first, except the points and marks of the past.
 func (s *Store) List() (list []Info) {
 	for _, snap := range s.all() {
-		list = append(list, snap.Info())
+		if !snap.retained() {
+			list = append(list, snap.Info())
+		}
 	}
 	return list
 }
@@ -144,62 +148,84 @@ func (s *Store) Get(name string) *Snapshot {
 	return nil
 }
 
-// Take makes the present content of the disk a snapshot. Only the engine calls it: the disk is flushed and equals the
-// log up to at, and nothing writes to it during the call.
+// Take makes the present content of the disk a snapshot; with NextPoint, a point of the past. Only the engine calls it:
+// the disk is flushed and equals the log up to at, and nothing writes to it during the call.
 func (s *Store) Take(spec Spec, at logfile.Position, size int64) (*Snapshot, error) {
 	s.change.Lock()
 	defer s.change.Unlock()
-	snap, err := s.take(spec, at, size)
-	if err != nil {
+	if spec == NextPoint {
+		return nil, s.past.takePoint(at, size)
+	}
+	snap := s.newSnapshot(Info{Spec: spec, At: at, Time: s.cfg.Now(), Size: size})
+	if err := s.take(snap); err != nil {
 		return nil, fmt.Errorf("take snapshot %s: %w", spec.Name, err)
 	}
 	s.cfg.Log.Info("snapshot taken", "snapshot", spec.Name, "position", at.String())
 	return snap, nil
 }
 
-func (s *Store) take(spec Spec, at logfile.Position, size int64) (*Snapshot, error) {
-	switch {
-	case s.disk == nil || s.closed:
-		return nil, ErrDetached
-	case s.Get(spec.Name) != nil:
-		return nil, ErrExists
-	case len(s.all()) >= MaxSnapshots:
-		return nil, ErrLimit
-	}
-	// An ID is never used again, also after the catalog was removed: a file that was left must not fit a later catalog.
+// newID returns the number for a new file. It is never used again, also after the catalog was removed: a file that was
+// left must not fit a later catalog.
+func (s *Store) newID() uint64 {
 	s.lastID = max(s.lastID+1, uint64(s.cfg.Now().Unix()))
-	p := &period{ID: s.lastID, Dir: s.cfg.DataDir, Size: size}
+	return s.lastID
+}
+
+func (s *Store) newSnapshot(info Info) *Snapshot {
+	snap := &Snapshot{store: s, id: s.newID()}
+	snap.info.Store(&info)
+	return snap
+}
+
+// admit returns why a new snapshot cannot join the list.
+func (s *Store) admit(snap *Snapshot) error {
+	switch name := snap.Info().Name; {
+	case s.disk == nil || s.closed:
+		return ErrDetached
+	case s.Get(name) != nil:
+		return ErrExists
+	case !snap.retained() && name != rewindName && len(s.List()) >= MaxSnapshots:
+		return ErrLimit
+	}
+	return nil
+}
+
+// take begins a period for a new snapshot.
+func (s *Store) take(snap *Snapshot) error {
+	if err := s.admit(snap); err != nil {
+		return err
+	}
+	p := &period{ID: snap.id, Dir: s.cfg.DataDir, Size: snap.Size()}
 	if p.Dir == s.cfg.StateDir {
 		p.Dir = ""
 	}
-	snap := &Snapshot{store: s, period: p}
-	snap.info.Store(&Info{Spec: spec, At: at, Time: s.cfg.Now(), Size: size})
+	snap.period = p
 	if err := s.createFiles(snap); err != nil {
-		return nil, err
+		return err
 	}
 	snap.own = p.file
 	s.view.Lock()
 	s.periods = append(slices.Clone(s.periods), p)
 	s.view.Unlock()
-	list := append(slices.Clone(s.all()), snap)
+	return s.insert(snap, len(s.all()))
+}
+
+// insert puts a new snapshot on the list, durably.
+func (s *Store) insert(snap *Snapshot, index int) error {
+	list := slices.Insert(slices.Clone(s.all()), index, snap)
 	s.list.Store(&list)
 	err := s.store()
 	if snap.period == nil { // the catalog could not be written
-		return nil, errors.Join(errors.New(snap.Info().Detail), err, s.remove(snap))
+		return errors.Join(errors.New(snap.Info().Detail), err, s.remove(snap))
 	}
-	return snap, nil
+	return nil
 }
 
 // createFiles creates the files of a new snapshot and records the position of the disk, durably.
 func (s *Store) createFiles(snap *Snapshot) (err error) {
 	p, dir := snap.period, s.dir(snap.period)
-	for _, d := range []string{s.cfg.StateDir, dir} {
-		if err := s.cfg.FS.Mkdir(d, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-			return err
-		}
-		if err := s.cfg.FS.SyncDir(filepath.Dir(d)); err != nil {
-			return err
-		}
+	if err := cmp.Or(s.makeDir(s.cfg.StateDir), s.makeDir(dir)); err != nil {
+		return err
 	}
 	if err := s.cfg.Room(dir, batchBuffer); err != nil {
 		return fmt.Errorf("%w: %w", syscall.ENOSPC, err)
@@ -209,24 +235,31 @@ func (s *Store) createFiles(snap *Snapshot) (err error) {
 			return err
 		}
 	}
-	var files []*blockFile
-	defer func() {
-		if err != nil {
-			s.removeFiles(files)
-		}
-	}()
-	if p.file, err = createBlockFile(s.cfg.FS, s.path(p, oldSuffix), p.ID, p.Size, false); err != nil {
+	if p.file, err = createBlockFile(s.cfg.FS, s.path(p, p.ID, oldSuffix), p.ID, p.Size, false); err != nil {
 		return err
 	}
-	files = append(files, p.file)
+	if err := s.createScratch(snap); err != nil {
+		s.removeFiles([]*blockFile{p.file})
+		return err
+	}
+	return nil
+}
+
+// createScratch creates the scratch file of a new snapshot if it is writable, and syncs the directory of its period.
+func (s *Store) createScratch(snap *Snapshot) error {
+	var files []*blockFile
 	if snap.Info().Writable {
-		f, err := createBlockFile(s.cfg.FS, s.path(p, newSuffix), p.ID, p.Size, true)
+		f, err := createBlockFile(s.cfg.FS, s.path(snap.period, snap.id, newSuffix), snap.id, snap.Size(), true)
 		if err != nil {
 			return err
 		}
 		files, snap.scratch = append(files, f), newScratch(f)
 	}
-	return s.cfg.FS.SyncDir(dir)
+	err := s.cfg.FS.SyncDir(s.dir(snap.period))
+	if err != nil {
+		s.removeFiles(files)
+	}
+	return err
 }
 
 // Delete deletes a snapshot. Its readers get errors from then on. Space that older snapshots do not need is freed, in
@@ -248,7 +281,11 @@ func (s *Store) remove(snaps ...*Snapshot) error {
 		return fs.ErrClosed
 	}
 	unused := s.release(snaps)
-	list := slices.DeleteFunc(slices.Clone(s.all()), func(snap *Snapshot) bool { return slices.Contains(snaps, snap) })
-	s.list.Store(&list)
+	s.unlist(func(snap *Snapshot) bool { return snap.period == nil && slices.Contains(snaps, snap) })
 	return s.store(unused...)
+}
+
+func (s *Store) unlist(gone func(*Snapshot) bool) {
+	list := slices.DeleteFunc(slices.Clone(s.all()), gone)
+	s.list.Store(&list)
 }

@@ -3,6 +3,8 @@ package snapshots
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -29,6 +31,11 @@ type Config struct {
 	Block export.BlockDevices // nil: none
 	Fuse  export.FuseMaker    // nil: none; used if Block is nil
 
+	// OpenPast takes the snapshot of a past moment. Job carries out an order about the past, and returns its result; it
+	// can call progress from any goroutine.
+	OpenPast func(ctx context.Context, spec snapshot.Spec, moment string) (*snapshot.Snapshot, error)
+	Job      func(ctx context.Context, r schema.SnapshotRequest, progress func(string)) (string, error)
+
 	Leftovers map[string]Leftover // by the name of the snapshot; the Keeper owns them
 	Down      time.Time           // last heartbeat of the marsd that has left them
 
@@ -54,7 +61,8 @@ type Keeper struct {
 	started   time.Time
 	looked    bool // the requests have been read once
 	leases    map[string]*lease
-	taking    *attempt // nil: none
+	taking    *attempt        // nil: none
+	jobs      map[string]*job // by token
 	exports   map[string]*served
 	lastPoll  time.Time
 	lastBytes time.Time
@@ -77,7 +85,7 @@ const (
 
 // New returns the Keeper of a resource.
 func New(r *local.Replica, cfg Config) *Keeper {
-	k := &Keeper{r: r, cfg: cfg, started: time.Now(), exports: make(map[string]*served)}
+	k := &Keeper{r: r, cfg: cfg, started: time.Now(), jobs: make(map[string]*job), exports: make(map[string]*served)}
 	k.ctx, k.stop = context.WithCancel(context.Background())
 	return k
 }
@@ -157,6 +165,7 @@ func (k *Keeper) round() {
 	}
 	eng, in := k.engine.Load(), sync.OnceValue(k.r.Intent) // a resource without snapshots does not read it
 	k.finishTake()
+	k.watchJobs()
 	list := k.list()
 	k.steerExports(list, eng, in)
 	for _, a := range decide(k.facts(list, eng, in)) {
@@ -178,8 +187,9 @@ func (k *Keeper) list() (list []snapshot.Info) {
 
 func (k *Keeper) facts(list []snapshot.Info, eng *device.Engine, in func() plan.Intent) (f facts) {
 	if f.Requests, f.Orphans = k.readRequests(); len(f.Requests) > 0 {
-		f.Refusal = refusal(in())
+		f.Refusal = Refusal(in())
 	}
+	f.Jobs = slices.Sorted(maps.Keys(k.jobs))
 	if k.taking != nil {
 		f.Taking = k.taking.spec.Token
 	}
@@ -200,8 +210,8 @@ func (k *Keeper) facts(list []snapshot.Info, eng *device.Engine, in func() plan.
 	return f
 }
 
-// refusal returns why this node cannot take a snapshot; "" if it can.
-func refusal(in plan.Intent) string {
+// Refusal returns why this node cannot take a snapshot; "" if it can.
+func Refusal(in plan.Intent) string {
 	switch {
 	case !in.Member || !in.Attach:
 		return "the disk is detached"
@@ -218,7 +228,11 @@ func (k *Keeper) act(a action, eng *device.Engine) {
 	case answer:
 		k.answer(a.Token, a.Verdict, a.Text)
 	case take:
-		k.beginTake(snapshot.Spec(a), eng)
+		k.beginTake(a, eng)
+	case startJob:
+		k.startJob(request(a))
+	case cancelJob:
+		k.jobs[a.Token].cancel()
 	case cancelTake:
 		k.taking.cancel()
 	case remove:
@@ -229,17 +243,22 @@ func (k *Keeper) act(a action, eng *device.Engine) {
 }
 
 // beginTake takes a snapshot in the background, because it waits for writeback.
-func (k *Keeper) beginTake(spec snapshot.Spec, eng *device.Engine) {
+func (k *Keeper) beginTake(a take, eng *device.Engine) {
 	ctx, cancel := context.WithCancel(k.ctx)
-	t := &attempt{spec, cancel, make(chan error, 1)}
+	t := &attempt{a.Spec, cancel, make(chan error, 1)}
 	k.taking = t
 	k.wg.Go(func() {
 		defer k.Wake()
 		defer cancel()
-		_, err := eng.TakeSnapshot(ctx, spec)
+		if a.Moment != "" {
+			_, err := k.cfg.OpenPast(ctx, a.Spec, a.Moment)
+			t.result <- err
+			return
+		}
+		_, err := eng.TakeSnapshot(ctx, a.Spec)
 		if err == nil && ctx.Err() == nil {
-			if why := refusal(k.r.Intent()); why != "" { // a full sync can have begun meanwhile
-				err = errors.Join(errors.New(why), k.cfg.Store.Delete(spec.Name))
+			if why := Refusal(k.r.Intent()); why != "" { // a full sync can have begun meanwhile
+				err = errors.Join(errors.New(why), k.cfg.Store.Delete(a.Name))
 			}
 		}
 		t.result <- err

@@ -14,6 +14,7 @@ type facts struct {
 	Orphans   []string  // tokens of answers without a request
 	Snapshots []kept    // without those that marsd keeps for itself
 	Taking    string    // token of the request whose snapshot is being taken
+	Jobs      []string  // tokens of the requests whose jobs run
 
 	Closed  string // why snapshots cannot be read; "": the disk is open
 	Refusal string // why no snapshot can be taken; "": one can, as soon as the disk is open
@@ -49,9 +50,15 @@ type (
 		Text    string
 	}
 	// take begins to take a snapshot.
-	take snapshot.Spec
+	take struct {
+		snapshot.Spec
+		Moment string // "": the present
+	}
 	// cancelTake ends the attempt to take one.
 	cancelTake struct{}
+	// startJob and cancelJob begin and end the job of a request.
+	startJob  request
+	cancelJob struct{ Token string }
 	// remove deletes a snapshot, and answers the request with Token, if that is not "".
 	remove struct {
 		Name, Token string
@@ -71,6 +78,11 @@ func decide(f facts) []action {
 	if f.Taking != "" && d.request(f.Taking) == nil {
 		d.emit(cancelTake{})
 	}
+	for _, token := range f.Jobs {
+		if d.request(token) == nil {
+			d.emit(cancelJob{token})
+		}
+	}
 	for _, s := range f.Snapshots {
 		if s.Temporary && s.Token != f.Taking {
 			d.checkTemporary(s)
@@ -88,6 +100,8 @@ func decide(f facts) []action {
 			d.take(r)
 		case r.Order == schema.OrderDelete || r.Order == schema.OrderForceDelete:
 			d.delete(r)
+		case r.Order.IsJob() && !slices.Contains(f.Jobs, r.Token):
+			d.emit(startJob(r))
 		}
 	}
 	return d.actions
@@ -138,7 +152,10 @@ func (d *decision) checkTemporary(s kept) {
 
 func (d *decision) take(r request) {
 	say := func(v schema.SnapshotVerdict, text string) { d.emit(answer{r.Token, v, text}) }
+	refused := d.Refusal != "" && (r.Moment == "" || d.Closed != "") // the past is exact, whatever the disk has now
 	switch s, badName := d.snapshot(r.Name), snapshot.CheckName(r.Name); {
+	case d.Taking == r.Token && r.Moment != "":
+		say(schema.SnapshotWaits, "marsd reads the kept log")
 	case d.Taking == r.Token:
 		say(schema.SnapshotWaits, "marsd brings the disk to a log position")
 	case s != nil && s.Token != r.Token:
@@ -151,9 +168,9 @@ func (d *decision) take(r request) {
 		say(schema.SnapshotTaken, "")
 	case badName != nil:
 		say(schema.SnapshotRefused, badName.Error())
-	case d.Refusal != "" && r.Patient:
+	case refused && r.Patient:
 		say(schema.SnapshotWaits, d.Refusal)
-	case d.Refusal != "":
+	case refused:
 		say(schema.SnapshotRefused, d.Refusal)
 	case d.Closed != "":
 		say(schema.SnapshotWaits, "the disk is not open yet")
@@ -162,7 +179,7 @@ func (d *decision) take(r request) {
 	case d.Taking != "":
 		say(schema.SnapshotWaits, "marsd takes another snapshot first")
 	default:
-		d.emit(take{Name: r.Name, Token: r.Token, Writable: r.Writable, Temporary: r.Order == schema.OrderBorrow})
+		d.emit(take{snapshot.Spec{Name: r.Name, Token: r.Token, Writable: r.Writable, Temporary: r.Order == schema.OrderBorrow}, r.Moment})
 	}
 }
 

@@ -52,9 +52,9 @@ func TestDecide(t *testing.T) {
 		want []action
 	}{
 		{"a named snapshot needs no request", facts{Snapshots: has("T"), Closed: "detached"}, nil},
-		{"take", facts{Requests: ask(schema.OrderTake)}, []action{take{Name: "s", Token: "T"}}},
-		{"borrow", facts{Requests: ask(schema.OrderBorrow, func(r *request) { r.Writable = true })}, []action{take{Name: "s", Token: "T", Writable: true, Temporary: true}}},
-		{"one at a time", facts{Requests: append(ask(schema.OrderTake), ask(schema.OrderTake, second)...)}, []action{take{Name: "s", Token: "T"}}},
+		{"take", facts{Requests: ask(schema.OrderTake)}, []action{take{Spec: snapshot.Spec{Name: "s", Token: "T"}}}},
+		{"borrow", facts{Requests: ask(schema.OrderBorrow, func(r *request) { r.Writable = true })}, []action{take{Spec: snapshot.Spec{Name: "s", Token: "T", Writable: true, Temporary: true}}}},
+		{"one at a time", facts{Requests: append(ask(schema.OrderTake), ask(schema.OrderTake, second)...)}, []action{take{Spec: snapshot.Spec{Name: "s", Token: "T"}}}},
 		{"another one is being taken", facts{Requests: append(ask(schema.OrderTake), ask(schema.OrderTake, second, doubtful)...), Taking: "U"}, say(schema.SnapshotWaits, "marsd takes another snapshot first")},
 		{"it is being taken", facts{Requests: ask(schema.OrderTake), Taking: "T", Snapshots: has("T")}, say(schema.SnapshotWaits, "marsd brings the disk to a log position")},
 		{"its device is being made", facts{Requests: ask(schema.OrderTake), Snapshots: has("T", func(s *kept) { s.Preparing = true })}, say(schema.SnapshotWaits, "marsd makes the device")},

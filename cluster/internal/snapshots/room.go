@@ -88,11 +88,7 @@ func (r *Room) Make(stores []*snapshot.Store) {
 func (r *Room) make(stores []*snapshot.Store) {
 	oldest := make(map[*snapshot.Store]time.Time, len(stores))
 	for _, s := range stores {
-		for _, info := range s.List() {
-			if t, known := oldest[s]; info.Ended == "" && (!known || info.Time.Before(t)) {
-				oldest[s] = info.Time
-			}
-		}
+		oldest[s], _ = snapshot.Oldest(s)
 	}
 	slices.SortStableFunc(stores, func(a, b *snapshot.Store) int { return oldest[a].Compare(oldest[b]) })
 	for _, s := range stores {

@@ -28,6 +28,8 @@ type option struct {
 	samples []string
 	// ignored options are accepted for scripts of the original, and have no effect.
 	ignored bool
+	// only lists the commands that accept the option; nil: all do.
+	only []string
 }
 
 var globalOptions = []option{
@@ -49,10 +51,16 @@ var globalOptions = []option{
 	{name: "no-wait", arity: noValue, help: "do not wait for marsd to carry the request out"},
 	{name: "ignore-sync", arity: noValue, help: "primary: other members need not have finished their sync"},
 	{name: "max-loss", arity: oneValue, value: "SECONDS", samples: []string{"0", "10s", "1m"}, help: "failover: refuse if the known loss spans a longer time (no limit)"},
-	{name: "keep-content", arity: noValue, help: "resize: the new part keeps what the disk of the primary has there, and the other members copy it"},
+	{name: "keep-content", arity: noValue, help: "resize: the new part keeps what the disk of the primary has there, and the other members copy it; rewind: end an interrupted one as it is"},
 	{name: "full", arity: noValue, help: "invalidate: compare everything, also what cannot differ"},
-	{name: "writable", arity: noValue, help: "snapshot: it takes writes, which never reach the resource"},
-	{name: "repair", arity: noValue, help: "verify: write the content of the majority to the ranges that differ"},
+	{name: "writable", arity: noValue, help: "snapshot: it takes writes, which never reach the resource", only: []string{"snapshot", "rehearse", "bisect"}},
+	{name: "repair", arity: noValue, help: "verify: write the content of the majority to the ranges that differ", only: []string{"verify"}},
+	{name: "at", arity: oneValue, value: "MOMENT", samples: moments, help: "snapshot: of this moment of the past: 10:42, 15m, a mark, a log position", only: []string{"snapshot"}},
+	{name: "from", arity: oneValue, value: "MOMENT", samples: moments, help: "bisect: a moment at which the command succeeds (the oldest one)", only: []string{"bisect"}},
+	{name: "to", arity: oneValue, value: "MOMENT", samples: moments, help: "rewind: the moment that becomes the present; bisect: one at which the command fails (now)", only: []string{"rewind", "bisect"}},
+	{name: "daily", arity: oneValue, value: "DAYS", samples: []string{"7", "30"}, help: "set-retention: also keep one point of each of so many days (0)", only: []string{"set-retention"}},
+	{name: "max-size", arity: oneValue, value: "SIZE", samples: []string{"10G", "200G"}, help: "set-retention: the most space that the past may take (no limit)", only: []string{"set-retention"}},
+	{name: "delete", arity: noValue, help: "mark: delete it", only: []string{"mark"}},
 	{name: "parallel", arity: optionalValue, value: "N", samples: []string{"0", "2", "4"}, help: "work on several resources at once"},
 	{name: "singlestep", arity: noValue, help: "show each batch of links and wait for Enter before it is written"},
 	{name: "backup-dir", arity: oneValue, value: "DIR", help: "merge-cluster: write all links of before into a file there"},
@@ -76,6 +84,23 @@ var globalOptions = []option{
 	{name: "ignore-deleted-peers", arity: oneValue, ignored: true},
 	{name: "max-deletions", arity: oneValue, ignored: true},
 	{name: "delete-method", arity: oneValue, ignored: true},
+}
+
+var moments = []string{"15m", "1h", "10:42"}
+
+// checkOptions refuses an option that the command does not accept, and a moment that is empty.
+func (s *session) checkOptions(v *verb) error {
+	for _, o := range globalOptions {
+		if o.only != nil && s.opt.given(o.name) && !slices.Contains(o.only, v.name) {
+			return refusal.Usage("%s: --%s is for %s only", s.Command, o.name, o.only[0])
+		}
+	}
+	for name, value := range map[string]string{"at": s.opt.at, "from": s.opt.from, "to": s.opt.to} {
+		if value == "" && s.opt.given(name) {
+			return &refusal.UsageError{Reason: fmt.Sprintf("%s: --%s is empty", s.Command, name), Hint: "an unset variable in a script, perhaps"}
+		}
+	}
+	return nil
 }
 
 var shortOptions = map[string]string{"f": "force", "d": "dry-run", "v": "verbose", "h": "help"}

@@ -32,9 +32,13 @@ type options struct {
 	ignoreSync         bool
 	full               bool
 	repair             bool
-	timeoutGiven       func() bool
 	keepContent        bool
 	writable           bool
+	at, from, to       string // moments
+	daily              int
+	maxSize            string
+	delete             bool
+	given              func(name string) bool
 	afterDashes        int // see normalised
 	parallel           int // 0: one after the other; < 0: all at once
 	json               bool
@@ -67,7 +71,7 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.StringVar(&o.host, "host", "", "")
 	fs.StringVar(&o.ip, "ip", "", "")
 	fs.Var(&seconds{&o.timeout, time.Second}, "timeout", "")
-	o.timeoutGiven = func() bool { return fs.Changed("timeout") }
+	o.given = fs.Changed
 	fs.Var(&seconds{&o.window, time.Second}, "window", "")
 	fs.Var(&seconds{&o.stuck, time.Second}, "stuck-seconds", "")
 	fs.Var(&seconds{&o.keepBackups, time.Hour}, "keep-backup-hours", "")
@@ -85,6 +89,12 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.BoolVar(&o.repair, "repair", false, "")
 	fs.BoolVar(&o.keepContent, "keep-content", false, "")
 	fs.BoolVar(&o.writable, "writable", false, "")
+	fs.StringVar(&o.at, "at", "", "")
+	fs.StringVar(&o.from, "from", "", "")
+	fs.StringVar(&o.to, "to", "", "")
+	fs.IntVar(&o.daily, "daily", 0, "")
+	fs.StringVar(&o.maxSize, "max-size", "", "")
+	fs.BoolVar(&o.delete, "delete", false, "")
 	fs.Var((*parallel)(&o.parallel), "parallel", "")
 	fs.Lookup("parallel").NoOptDefVal = "0"
 	fs.BoolVar(&o.json, "json", false, "")

@@ -8,13 +8,14 @@ import (
 	"mars/internal/admin/refusal"
 )
 
-// resultDocument is the output with --json of a command that fails, and of failover, snapshot and verify.
+// resultDocument is the output with --json of a command that fails, and of failover, snapshot, rewind and verify.
 type resultDocument struct {
 	jsonHead
 	Errors   []errorReport          `json:"errors"`
 	Messages []string               `json:"messages"` // the lines of the standard output without --json
 	Failover []failoverReport       `json:"failover,omitempty"`
 	Snapshot *status.SnapshotReport `json:"snapshot,omitempty"`
+	Rewind   *rewindReport          `json:"rewind,omitempty"`
 	Verify   []verifyReport         `json:"verify,omitempty"`
 }
 

@@ -13,6 +13,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/timeline"
 )
 
 func snapshotVerbs() []verb {
@@ -29,7 +30,8 @@ func snapshotVerbs() []verb {
 
 func init() {
 	details["snapshot"] = detail{"Works on the primary and on each consistent secondary. The snapshot is /dev/mars/RES@NAME and an NBD socket, read-only unless --writable. " +
-		"Without an NBD driver the block device needs attach-fuse. It stays until snapshot-delete, but ends if space gets short, in emergency mode and at a full sync. " +
+		"Without an NBD driver the block device needs attach-fuse. It stays until snapshot-delete, but ends if space gets short, in emergency mode, and at a full sync of a host without retention. " +
+		"With --at it shows a moment of the past that this host keeps (set-retention): 10:42, 'yesterday 18:00', '2026-12-24 10:42:07', 15m, a mark, or a log position. " +
 		"With COMMAND the snapshot is temporary. COMMAND gets MARS_DEVICE, MARS_URI, MARS_SOCKET, MARS_SNAPSHOT, MARS_RESOURCE and MARS_POSITION in its environment, and --timeout does not limit it. " +
 		"The exit code is that of COMMAND, or 1 with an error if the snapshot has ended meanwhile.",
 		"marsadm snapshot r0 before-upgrade"}
@@ -43,14 +45,14 @@ func init() {
 }
 
 func snapshotVerb(ctx context.Context, j *job) error {
-	o := admin.SnapshotOptions{Options: j.options(), Writable: j.opt.writable}
+	o := admin.SnapshotOptions{Options: j.options(), Writable: j.opt.writable, At: j.opt.at}
 	switch {
 	case j.opt.afterDashes == len(j.args):
 		return j.onSnapshot(func(use func(context.Context, admin.Snapshot) error) error {
 			return errorOf(j.client().WithSnapshot(ctx, string(j.Res), o, use))
 		})
 	case len(j.args) > 1:
-		return refusal.Usage("snapshot takes either one name, or -- and a command")
+		return refusal.Usage("snapshot takes either one name, or -- and a command; a moment with a blank needs quotes")
 	}
 	snap, _, err := j.client().TakeSnapshot(ctx, string(j.Res), j.args[0], o)
 	if err != nil || j.DryRun {
@@ -83,6 +85,11 @@ func rehearse(ctx context.Context, j *job) error {
 	return err
 }
 
+// snapshotEnv returns the variables that tell a command its snapshot.
+func snapshotEnv(s admin.Snapshot) []string {
+	return []string{"MARS_SNAPSHOT=" + s.Name, "MARS_POSITION=" + s.Position, "MARS_DEVICE=" + s.Device, "MARS_SOCKET=" + s.Socket, "MARS_URI=" + s.URI}
+}
+
 // onSnapshot runs the command of the job on the temporary snapshot that an operation provides.
 func (j *job) onSnapshot(operation func(use func(context.Context, admin.Snapshot) error) error) error {
 	name, err := exec.LookPath(j.args[0])
@@ -91,7 +98,10 @@ func (j *job) onSnapshot(operation func(use func(context.Context, admin.Snapshot
 	}
 	code := 0
 	err = operation(func(ctx context.Context, s admin.Snapshot) (err error) {
-		code, err = j.runCommand(ctx, name, "MARS_SNAPSHOT="+s.Name, "MARS_POSITION="+s.Position, "MARS_DEVICE="+s.Device, "MARS_SOCKET="+s.Socket, "MARS_URI="+s.URI)
+		if j.opt.at != "" { // the standard output belongs to the command
+			j.err.write(fmt.Sprintf("the snapshot is at %s, with the writes up to %s\n", s.Position, timeline.ExactText(j.local(s.Time))))
+		}
+		code, err = j.runCommand(ctx, name, snapshotEnv(s)...)
 		if code == 0 {
 			return err
 		}

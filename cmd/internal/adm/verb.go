@@ -78,6 +78,7 @@ func groups() []group {
 		{"Roles", append(failoverVerbs(), roleVerbs()...)},
 		{"Consistency and size", slices.Concat(dataVerbs(), verifyVerbs(), consistentVerbs(), diskErrorVerbs())},
 		{"Snapshots", snapshotVerbs()},
+		{"The past", pastVerbs()},
 		{"Waiting", waitVerbs()},
 		{"Logs and housekeeping", maintenanceVerbs()},
 		{"Services", systemdVerbs()},
@@ -265,10 +266,8 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 		return refusal.Usage("%s prints no JSON; views, status, history, check, why, tree and log-dump do", s.Command)
 	case s.opt.maxLoss.limit != nil && v.name != "failover":
 		return refusal.Usage("%s: --max-loss is for failover only", s.Command)
-	case s.opt.writable && v.name != "snapshot" && v.name != "rehearse":
-		return refusal.Usage("%s: --writable is for snapshot only", s.Command)
-	case s.opt.repair && v.name != "verify":
-		return refusal.Usage("%s: --repair is for verify only", s.Command)
+	case s.checkOptions(v) != nil:
+		return s.checkOptions(v)
 	case len(rest) > 0 && v.name == "failover":
 		return &refusal.UsageError{Reason: fmt.Sprintf("%s: surplus word %q", s.Command, rest[0]), Hint: "several resources are a comma list: " + strings.Join(args, ",")}
 	case v.max >= 0 && len(rest) > v.max:

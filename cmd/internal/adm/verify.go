@@ -40,7 +40,7 @@ func init() {
 }
 
 func verify(ctx context.Context, j *job) error {
-	if !j.opt.timeoutGiven() {
+	if !j.opt.given("timeout") {
 		j.Timeout = operation.MaxVerifyInterval // a large disk takes hours
 	}
 	result, err := j.client().Verify(ctx, string(j.Res), admin.VerifyOptions{Options: j.options(), Repair: j.opt.repair})

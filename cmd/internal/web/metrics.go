@@ -190,6 +190,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 			o.resource(r.Report)
 			o.conditions(r.Resource, r.Findings)
 			o.snapshots(r.Report)
+			o.timeline(r.Report)
 			o.verify(r.Resource, r.Verify)
 			o.load(r.Resource, c.counts)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
+	"mars/internal/timeline"
 )
 
 // PageSource has the data of the page.
@@ -20,6 +21,8 @@ type PageSource struct {
 	Summary func(resources ...string) (*status.Summary, error)
 	// Trend returns the recorded history. It is called at most once a second.
 	Trend func() (*trend.Trend, error)
+	// Timeline returns the past that this node keeps of a resource; nil: it is not shown.
+	Timeline func(resource string) (timeline.Timeline, error)
 }
 
 //go:embed page
@@ -92,6 +95,10 @@ func (p *page) makeView(ctx context.Context, resource string) (*view, error) {
 	until := now.Truncate(trend.Step)
 	if resource != "" {
 		v.Charts = newCharts(t, only, until)
+		if v.known() && p.src.Timeline != nil {
+			line, _ := p.src.Timeline(resource) // marsd reports a damage as a problem
+			v.Past = newPast(resource, line, now)
+		}
 		return v, nil
 	}
 	if c := &p.charts; !c.until.Equal(until) {
@@ -141,7 +148,7 @@ func (v *view) render() ([]part, error) {
 		out = append(out, part{id, b.String()})
 		return err
 	}
-	for _, name := range []string{"title", "head", "problems", "picture", "charts", "events", "replicas", "snapshots"} {
+	for _, name := range []string{"title", "head", "problems", "picture", "charts", "events", "replicas", "snapshots", "past"} {
 		if err := add(name, name, v); err != nil {
 			return nil, err
 		}

@@ -64,6 +64,7 @@ type view struct {
 	Rows     []row     // of resources, problems first
 	Replicas []replica // of the only resource
 	Verified *verified // likewise
+	Past     *past     // likewise
 	Notes    []note    // about snapshots and rehearsals
 
 	id    string                 // tells this view from all others, also from those of an earlier marsd

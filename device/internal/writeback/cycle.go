@@ -40,7 +40,7 @@ func (w *Writeback) RunCycle() (did, ok bool, due time.Duration) {
 	}
 	full := w.DiskFull()
 	if full {
-		w.idx.JoinTrims(l)
+		w.idx.JoinTrims(l, w.cfg.Snapshots.Needs)
 	}
 	journal, err := w.writeLayer(l, full)
 	if !journal {
@@ -98,6 +98,9 @@ func (w *Writeback) writeLayer(l *extent.Layer, full bool) (journal bool, err er
 		if err := w.makeDurable(l); err != nil {
 			return false, err
 		}
+		if err := w.cfg.Snapshots.BeforeLayer(l); err != nil {
+			return true, err
+		}
 		if l.End > w.announced {
 			if err := w.cfg.Journal.Dirty(l.Log.Name, applied.Offset, l.End); err != nil {
 				return true, fmt.Errorf("announce dirty zone %v..%d: %w", applied, l.End, err)
@@ -122,14 +125,20 @@ func (w *Writeback) writeLayer(l *extent.Layer, full bool) (journal bool, err er
 			return false, err
 		}
 		w.idx.FreeOldest(l)
-		if l.Mark != "" && l.End == w.announced { // otherwise a crash has left later writes on the disk
-			w.cfg.AtMark(l.Mark, l.EndPos())
+	}
+	// After an error only the rest is repeated: the layer is empty.
+	if l.Mark != "" {
+		if err := w.cfg.Snapshots.AtMark(l.Mark, l.EndPos(), l.End == w.announced); err != nil {
+			return true, err
 		}
 	}
-	if err := w.checkpoint(); err != nil { // after an error only this is repeated: the layer is empty
+	if err := w.checkpoint(); err != nil {
 		return true, err
 	}
 	w.idx.DropOldest()
+	if at, dirtyEnd := w.Position(); dirtyEnd == at.Offset {
+		w.cfg.Snapshots.AtPosition(at)
+	}
 	return false, nil
 }
 

@@ -46,10 +46,22 @@ type Config struct {
 	// Primary reports whether those that wait for room in the index are clients or recovery, and not replay.
 	Primary func() bool
 	// Yield waits for a short time while clients wait for a sync of the log.
-	Yield func(context.Context)
-	// AtMark is called when the disk is flushed and exactly at a mark, before that position is published. Writer.Turn is
-	// held. After a crash it can be called again for the same mark.
-	AtMark func(token string, at logfile.Position)
+	Yield     func(context.Context)
+	Snapshots Snapshots
+}
+
+// Snapshots follow the cycles of writeback. Writer.Turn is held during each call, and after an error the cycle is
+// repeated. After a crash a call can be repeated, too.
+type Snapshots interface {
+	// BeforeLayer is called when the records of a layer are durable, before the disk is changed.
+	BeforeLayer(l *extent.Layer) error
+	// AtMark is called when the disk is flushed at a mark, before that position is published. Unless exact, a crash has
+	// left later writes on the disk.
+	AtMark(token string, at logfile.Position, exact bool) error
+	// Needs reports whether AtMark has to be called for a mark even if the disk is full.
+	Needs(token string) bool
+	// AtPosition is called when a position without a dirty zone has been published.
+	AtPosition(at logfile.Position)
 }
 
 // Writeback writes the layers of the index to the disk, oldest first, and keeps the position of the disk. It is safe

@@ -37,7 +37,11 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 		return err
 	}
 	warnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
-	tellSnapshots(s, s.Warn, "end with the replica")
+	if schema.Retained.Of(s.Res, s.Host).Exists(s.Tree) {
+		s.Inform("%s keeps its past and its snapshots, unless its disk was exchanged or changed; marsadm timeline %s shows the present content before a gap", s.Host, s.Res)
+	} else {
+		tellSnapshots(s, s.Warn, "end with the replica")
+	}
 	warnCopiesDefect(s)
 	warnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})
 	until := []schema.Flag{schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached}

@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/device"
+	"mars/internal/admin/change"
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
@@ -218,6 +219,12 @@ func removeMember(ctx context.Context, s *control.Session) error {
 	warnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), disk)
 	tellSnapshots(s, s.Warn, "are deleted")
 	batch := rules.PlanLeave(s.Tree.Snapshot(), s.Res, s.Host)
+	if retention := schema.Retention.Of(s.Res, s.Host); s.Host == s.Node && retention.Exists(s.Tree) {
+		batch = append(batch, change.Unlink(retention.Path))
+		if retention.Get(s.Tree).Keep > 0 {
+			s.Warn("the past of %s on %s is deleted", s.Res, s.Host)
+		}
+	}
 	warnStopsConfirming(s, batch)
 	if err := s.Apply(batch); err != nil {
 		return err

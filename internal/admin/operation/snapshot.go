@@ -17,13 +17,20 @@ import (
 	"mars/internal/admin/rules"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
+	"mars/internal/timeline"
 	"mars/logfile"
 	"mars/symlinktree"
 )
 
+// SnapshotOptions describe a snapshot.
+type SnapshotOptions struct {
+	Writable bool
+	At       string // a moment of the past as people type it; "": the present
+}
+
 // TakeSnapshot takes a named snapshot on this node, and waits until it can be used. In a dry run the report is zero.
-func TakeSnapshot(ctx context.Context, s *control.Session, name string, writable bool) (status.SnapshotReport, error) {
-	r, taken, err := takeSnapshot(ctx, s, schema.SnapshotRequest{Order: schema.OrderTake, Name: name, Writable: writable})
+func TakeSnapshot(ctx context.Context, s *control.Session, name string, o SnapshotOptions) (status.SnapshotReport, error) {
+	r, taken, err := takeSnapshot(ctx, s, schema.SnapshotRequest{Order: schema.OrderTake, Name: name, Writable: o.Writable, Moment: o.At})
 	if r == nil {
 		return taken, err
 	}
@@ -31,7 +38,9 @@ func TakeSnapshot(ctx context.Context, s *control.Session, name string, writable
 	if taken.Problem != "" {
 		s.Warn("snapshot %s lacks its socket or its block device: %s", name, taken.Problem)
 	}
-	s.Done("took snapshot %s of %s on %s at %s", name, s.Res, s.Host, taken.Position)
+	if s.Done("took snapshot %s of %s on %s at %s", name, s.Res, s.Host, taken.Position); o.At != "" {
+		s.Inform("it has the writes up to %s", timeline.ExactText(taken.Exact.In(s.Env.Now().Location())))
+	}
 	return taken, nil
 }
 
@@ -44,8 +53,16 @@ func takeSnapshot(ctx context.Context, s *control.Session, order schema.Snapshot
 	if err := checkSnapshotHost(ctx, s); err != nil {
 		return nil, taken, err
 	}
-	if err := rules.CheckSnapshot(s.Tree, s.Res, s.Host, order.Name); err != nil {
+	if err := rules.CheckSnapshot(s.Tree, s.Res, s.Host, order.Name, order.Moment != ""); err != nil {
 		return nil, taken, err
+	}
+	hint := fmt.Sprintf("marsadm why %s", s.Res)
+	if order.Moment != "" {
+		m, err := LocalMoment(s, order.Moment)
+		if err != nil {
+			return nil, taken, err
+		}
+		order.Moment, hint = m.String(), fmt.Sprintf("marsadm timeline %s", s.Res)
 	}
 	what := "take snapshot " + order.Name
 	if order.Order == schema.OrderBorrow {
@@ -55,15 +72,15 @@ func takeSnapshot(ctx context.Context, s *control.Session, order schema.Snapshot
 		return nil, taken, err
 	}
 	a, err := r.await(ctx, "the snapshot is ready", "")
-	list, why := s.Status().Snapshots(s.Host), fmt.Sprintf("marsadm why %s", s.Res)
+	list := s.Status().Snapshots(s.Host)
 	switch i := slices.IndexFunc(list, func(x status.SnapshotReport) bool { return x.Name == order.Name }); {
 	case err != nil:
 	case a.Verdict == schema.SnapshotExists:
 		err = rules.SnapshotExists(s.Res, order.Name, a.Text)
 	case a.Verdict != schema.SnapshotTaken:
-		err = refusal.New(why, "marsd cannot take the snapshot: %s", a.Text)
+		err = refusal.New(hint, "marsd cannot take the snapshot: %s", a.Text)
 	case i < 0 || list[i].EndCause != "":
-		err = refusal.New(why, "the snapshot has ended at once")
+		err = refusal.New(hint, "the snapshot has ended at once")
 	default:
 		return r, list[i], nil
 	}
@@ -76,9 +93,9 @@ const releasePatience = time.Minute
 
 // WithSnapshot takes a temporary snapshot, calls use, and deletes the snapshot. ctx limits only the wait for it. If the
 // snapshot has ended meanwhile, the error says so, and the result of use is worthless. A dry run does not call use.
-func WithSnapshot(ctx context.Context, s *control.Session, writable bool, use func(status.SnapshotReport)) error {
+func WithSnapshot(ctx context.Context, s *control.Session, o SnapshotOptions, use func(status.SnapshotReport)) error {
 	name := "tmp-" + strings.ToLower(rand.Text()[:8])
-	r, taken, err := takeSnapshot(ctx, s, schema.SnapshotRequest{Order: schema.OrderBorrow, Name: name, Writable: writable})
+	r, taken, err := takeSnapshot(ctx, s, schema.SnapshotRequest{Order: schema.OrderBorrow, Name: name, Writable: o.Writable, Moment: o.At})
 	if r == nil {
 		return err
 	}
@@ -114,7 +131,7 @@ func Rehearse(ctx context.Context, s *control.Session, test func(status.Snapshot
 	var result schema.Rehearsal
 	var position string
 	valid := false
-	err := WithSnapshot(ctx, s, true, func(snap status.SnapshotReport) {
+	err := WithSnapshot(ctx, s, SnapshotOptions{Writable: true}, func(snap status.SnapshotReport) {
 		begin := s.Env.Clock()
 		result.Code, valid = test(snap)
 		result.Took, position = s.Env.Clock().Sub(begin), snap.Position

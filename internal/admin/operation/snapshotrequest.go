@@ -47,6 +47,11 @@ func requestSnapshot(s *control.Session, change string, value schema.SnapshotReq
 	if s.Observer.Notify(s, control.Changing, change); s.DryRun {
 		return nil, nil
 	}
+	return writeRequest(s, value)
+}
+
+// writeRequest writes a request, and renews it until withdraw.
+func writeRequest(s *control.Session, value schema.SnapshotRequest) (*snapshotRequest, error) {
 	r := &snapshotRequest{s: s, token: rand.Text(), value: value}
 	if err := r.write(value.Order); err != nil {
 		return nil, errors.Join(err, rules.CheckWritable(s.Status(), s.Node))

@@ -17,12 +17,20 @@ func CheckSnapshotSupport(t status.Tree, node string) error {
 	return nil
 }
 
-// CheckSnapshot refuses unless host can take a snapshot with this name. marsd checks the same with its own state.
-func CheckSnapshot(t status.Tree, r symlinktree.Resource, host, name string) error {
-	why := fmt.Sprintf("marsadm why %s", r)
-	switch old, exists := schema.Snapshot.Of(r, host, name).Lookup(t); {
-	case exists:
+// CheckSnapshot refuses unless host can take a snapshot with this name, of the past or of the present. marsd checks the same with its own state.
+func CheckSnapshot(t status.Tree, r symlinktree.Resource, host, name string, past bool) error {
+	if old, exists := schema.Snapshot.Of(r, host, name).Lookup(t); exists {
 		return SnapshotExists(r, name, old.Why)
+	}
+	if past && schema.Attach.Of(r, host).Get(t) {
+		return nil
+	}
+	return CheckPosition(t, r, host)
+}
+
+// CheckPosition refuses unless the disk of host is open and has the content of a log position.
+func CheckPosition(t status.Tree, r symlinktree.Resource, host string) error {
+	switch why := fmt.Sprintf("marsadm why %s", r); {
 	case !schema.Attach.Of(r, host).Get(t):
 		return refusal.New(fmt.Sprintf("marsadm up %s", r), "the disk is detached")
 	case status.Unconfirmed(t, string(r), host):

@@ -1,0 +1,61 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"mars/internal/admin/control"
+	"mars/internal/admin/operation"
+	"mars/internal/admin/rules"
+	"mars/internal/schema"
+)
+
+// Retention says how much of the past a member keeps. The zero value keeps none.
+type Retention struct {
+	Keep    time.Duration // every position of so long; whole seconds
+	Daily   int           // one point of each of so many days
+	MaxSize int64         // in bytes; 0: only the free space limits it
+}
+
+// SetRetention sets how much of the past this node keeps. Without Force it refuses, with CodeWouldLoseData, a retention
+// that deletes a part of the past.
+func (c *Client) SetRetention(ctx context.Context, res string, r Retention, o Options) (Result, error) {
+	return c.onResource(ctx, "set-retention", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
+		return operation.SetRetention(ctx, s, schema.RetentionPolicy(r))
+	})
+}
+
+// Mark gives the present position of this node a name that all members know. It always waits for marsd.
+func (c *Client) Mark(ctx context.Context, res, name string, o Options) (Result, error) {
+	return c.onResource(ctx, "mark", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
+		return operation.Mark(ctx, s, name)
+	})
+}
+
+// DeleteMark deletes the name of a mark on all members, and its content on this node.
+func (c *Client) DeleteMark(ctx context.Context, res, name string, o Options) (Result, error) {
+	return c.onResource(ctx, "mark", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
+		return operation.DeleteMark(ctx, s, name)
+	})
+}
+
+// Rewound is the result of Rewind.
+type Rewound struct {
+	Position string    // of the moment
+	Time     time.Time // of its last write
+	Changed  int64     // bytes that were written since the moment
+	Written  int64     // ... and have differed; 0 in a dry run
+	Before   string    // the position with the former content; a rewind to it undoes this one
+	Result
+}
+
+// Rewind makes a moment of the past the present; see SnapshotOptions.At. This node has to be the primary, and its device
+// closed. Any member can have the past. If ctx or the timeout ends first, marsd undoes the rewind.
+func (c *Client) Rewind(ctx context.Context, res, to string, o Options) (r Rewound, err error) {
+	r.Result, err = c.onResource(ctx, "rewind", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
+		done, err := operation.Rewind(ctx, s, to)
+		r = Rewound{Position: done.At, Time: done.Time, Changed: done.Data + done.Zeroes, Written: done.Written, Before: done.Before}
+		return err
+	})
+	return r, err
+}

@@ -1,0 +1,156 @@
+package past
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"mars/cluster/internal/snapshots"
+	"mars/cluster/local"
+	"mars/device"
+	"mars/internal/logkey"
+	"mars/internal/schema"
+	"mars/internal/snapshot"
+	"mars/internal/timeline"
+	"mars/transport"
+)
+
+// Config connects a Past with its node.
+type Config struct {
+	Store *snapshot.Store
+	Now   func() time.Time
+	Peer  func(name string) *transport.Peer // nil: it is not known
+	Alive func() map[string]bool
+	// Room returns why the snapshots of the resource must not grow by so many bytes, and its logs by so many.
+	Room func(snapshots, logs int64) error
+
+	Poll     time.Duration // between two attempts, and between two updates of a status link
+	Patience time.Duration // how long a rewind waits for a member that makes no progress
+}
+
+// Past controls the past of one resource. Its methods can be called from any goroutine.
+type Past struct {
+	r     *local.Replica
+	cfg   Config
+	store *snapshot.Past
+	ctx   context.Context
+	stop  context.CancelFunc
+	wg    sync.WaitGroup
+
+	retainer retainer
+	rewinder rewinder
+}
+
+// New returns the Past of a resource. Close has to follow.
+func New(r *local.Replica, cfg Config) *Past {
+	p := &Past{r: r, cfg: cfg, store: snapshot.PastOf(cfg.Store)}
+	p.ctx, p.stop = context.WithCancel(context.Background())
+	p.retainer = retainer{Past: p, wake: make(chan struct{}, 1)}
+	p.rewinder = rewinder{Past: p, turn: make(chan struct{}, 1)}
+	return p
+}
+
+// Close ends all work. It can be repeated.
+func (p *Past) Close() {
+	p.stop()
+	p.wg.Wait()
+}
+
+// Round starts the work that is due. The worker of the resource calls it at the end of each round. It does not block.
+func (p *Past) Round(d Device) {
+	p.retainer.round()
+	p.rewinder.round(d)
+}
+
+// engine returns the engine, or an error if the disk is closed.
+func (p *Past) engine() (*device.Engine, error) {
+	if eng := p.r.Engine(); eng != nil {
+		return eng, nil
+	}
+	return nil, snapshot.ErrDetached
+}
+
+// consistentEngine is engine for a disk that has to be consistent.
+func (p *Past) consistentEngine() (*device.Engine, error) {
+	if why := snapshots.Refusal(p.r.Intent()); why != "" {
+		return nil, errors.New(why)
+	}
+	return p.engine()
+}
+
+// Open takes the snapshot of a past moment.
+func (p *Past) Open(ctx context.Context, spec snapshot.Spec, moment string) (*snapshot.Snapshot, error) {
+	m, err := timeline.ParseMoment(moment, p.cfg.Now())
+	if err != nil {
+		return nil, err
+	}
+	eng, err := p.engine()
+	if err != nil {
+		return nil, err
+	}
+	// Records reach the timeline together with the disk.
+	if t := p.store.Timeline(); t.Growing() && m.Mark == "" {
+		_, known := t.Cut(m.At)
+		if !known && (m.Time.IsZero() || m.Time.After(t.Points[len(t.Points)-1].End().Time)) {
+			if err := eng.WriteBack(ctx); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return p.store.Open(ctx, spec, m)
+}
+
+// Job carries out an order about the past; see snapshots.Config.Job.
+func (p *Past) Job(ctx context.Context, r schema.SnapshotRequest, progress func(string)) (string, error) {
+	switch r.Order {
+	case schema.OrderMark:
+		return p.position(ctx)
+	case schema.OrderUnmark:
+		return "", p.store.Unpin(r.Name)
+	case schema.OrderKeepContent:
+		return "", p.rewinder.keepContent(ctx, progress)
+	}
+	result, err := p.rewinder.run(ctx, r, progress)
+	if err != nil {
+		return "", err
+	}
+	text, err := json.Marshal(result)
+	return string(text), err
+}
+
+// position returns a position that covers everything acknowledged or replayed before the call, and that no crash can
+// take back.
+func (p *Past) position(ctx context.Context) (string, error) {
+	eng, err := p.consistentEngine()
+	if err == nil {
+		err = eng.WriteBack(ctx)
+	}
+	if err != nil {
+		return "", err
+	}
+	switch st := eng.Status(); {
+	case st.Mode == device.Bypassing || st.Mode == device.Draining:
+		return "", device.ErrDirect
+	case p.store.Rewinding() != nil:
+		return "", fmt.Errorf("a rewind of %s is unfinished", p.r.Res)
+	default:
+		return st.Applied.String(), nil
+	}
+}
+
+// publish sets a status link, or deletes it if the value is zero. A former member publishes nothing.
+func publish[T comparable](r *local.Replica, link schema.Link[T], v T) {
+	var zero T
+	switch {
+	case !r.Member():
+	case v != zero:
+		r.Put(link.To(v))
+	case link.Exists(r.Tree):
+		if err := r.Tree.Delete(link.Path); err != nil {
+			r.Log.Error("cannot delete link", logkey.Path, link.Path, logkey.Err, err)
+		}
+	}
+}

@@ -1,0 +1,193 @@
+package past
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"mars/cluster/internal/snapshots"
+	"mars/cluster/local"
+	"mars/cluster/plan"
+	"mars/device"
+	"mars/internal/logkey"
+	"mars/internal/schema"
+	"mars/internal/snapshot"
+	"mars/internal/timeline"
+	"mars/internal/wait"
+	"mars/symlinktree"
+)
+
+// retainer applies the retention: it takes points, keeps marks, lets the past expire, and publishes its state. Its
+// goroutine runs only while retention is on.
+type retainer struct {
+	*Past
+	running atomic.Bool
+	wake    chan struct{}
+
+	// These belong to the goroutine.
+	problem   error // why the last point could not be taken
+	tried     time.Time
+	published time.Time
+}
+
+func (t *retainer) link() schema.Link[schema.RetentionPolicy] {
+	return schema.Retention.Of(t.r.Res, t.r.Node)
+}
+
+func (t *retainer) stateLink() schema.Link[schema.TimelineState] {
+	return schema.Retained.Of(t.r.Res, t.r.Node)
+}
+
+// needed reports whether the goroutine has work.
+func (t *retainer) needed() bool {
+	return t.ctx.Err() == nil && (t.store.On() || t.r.Member() && (t.link().Get(t.r.Tree).Keep > 0 || t.stateLink().Exists(t.r.Tree)))
+}
+
+func (t *retainer) round() {
+	if local.Notify(t.wake); t.needed() && !t.running.Swap(true) {
+		t.wg.Go(t.run)
+	}
+}
+
+// minPause is the shortest time between two steps, as a part of Config.Poll.
+const minPause = 10
+
+func (t *retainer) run() {
+	defer t.r.Wake() // the next round sees a link that was set after the last check
+	defer t.running.Store(false)
+	for pause := t.step(); t.needed(); pause = t.step() {
+		wait.Sleep(t.ctx, t.cfg.Poll/minPause)
+		timer := time.NewTimer(pause)
+		select {
+		case <-t.ctx.Done():
+		case <-t.wake:
+		case <-timer.C:
+		}
+		if timer.Stop(); t.ctx.Err() != nil {
+			return
+		}
+	}
+}
+
+// step does what is due, and returns the time until the next step if nothing wakes the retainer.
+func (t *retainer) step() time.Duration {
+	err := errors.Join(t.applyPolicy(), t.pinMarks())
+	if t.store.On() {
+		t.takePoint()
+		err = errors.Join(err, t.store.Expire())
+	}
+	if err != nil && t.ctx.Err() == nil {
+		t.r.Log.Error("cannot apply the retention", logkey.Err, err)
+	}
+	line := t.store.Timeline()
+	if current := t.publish(line); !current || !line.Growing() && t.r.Engine() != nil {
+		return t.cfg.Poll
+	}
+	return snapshot.Interval(line.Policy) / 2
+}
+
+// applyPolicy passes the link to the store. A member that has left keeps its past if another node has removed it, until
+// all of it has expired.
+func (t *retainer) applyPolicy() error {
+	policy, set := t.link().Lookup(t.r.Tree)
+	if plan.HasLeft(t.r.Links(), t.r.Res, t.r.Node) {
+		points := t.store.Timeline().Points
+		if len(points) == 0 || t.cfg.Now().AddDate(0, 0, -policy.Daily).After(points[len(points)-1].Taken.Add(policy.Keep+snapshot.Interval(timeline.Policy(policy)))) {
+			set = false
+		}
+		if !set {
+			return errors.Join(t.store.SetPolicy(timeline.Policy{}), t.r.Tree.Unlink(t.link().Path))
+		}
+	}
+	if !set {
+		return nil
+	}
+	return t.store.SetPolicy(timeline.Policy(policy))
+}
+
+// pinMarks keeps the positions of the marks that the timeline has.
+func (t *retainer) pinMarks() (err error) {
+	line := t.store.Timeline()
+	if len(line.Points) == 0 || t.r.Engine() == nil {
+		return nil
+	}
+	for at := range schema.Mark.In(t.r.Tree.List(t.r.Res.Dir())) {
+		m, ok := schema.Mark.Of(t.r.Res, at.Key).Lookup(t.r.Tree)
+		kept := func(k timeline.Mark) bool { return k.Name == at.Key && k.At == m.At }
+		if _, reachable := line.Cut(m.At); ok && reachable && timeline.CheckMarkName(at.Key) == nil && !slices.ContainsFunc(line.Marks, kept) {
+			err = errors.Join(err, t.store.Pin(timeline.Mark{Name: at.Key, Place: timeline.Place{At: m.At, Time: m.Time.Time()}}))
+		}
+	}
+	return err
+}
+
+// takePoint takes a point if one is due and the disk is consistent.
+func (t *retainer) takePoint() {
+	if !snapshot.WantsPoint(t.store.Timeline(), t.cfg.Now()) {
+		t.problem = nil
+		return
+	}
+	eng, err := t.consistentEngine()
+	if err != nil || t.store.Rewinding() != nil || t.problem != nil && time.Since(t.tried) < t.cfg.Poll {
+		return
+	}
+	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.Patience)
+	defer cancel()
+	_, err = eng.TakeSnapshot(ctx, snapshot.NextPoint)
+	if err == nil && snapshots.Refusal(t.r.Intent()) != "" { // the device has grown meanwhile
+		err = t.store.Retract()
+	}
+	if errors.Is(err, device.ErrState) || errors.Is(err, syscall.ESHUTDOWN) || errors.Is(err, snapshot.ErrDetached) || ctx.Err() != nil {
+		err = nil
+	}
+	if err != nil && t.problem == nil {
+		t.r.Log.Warn("cannot take a point of the past", logkey.Err, err)
+	}
+	t.problem, t.tried = err, time.Now()
+}
+
+// publishPolls is after how many times Config.Poll the end and the size of a growing timeline are published again.
+const publishPolls = 5
+
+// publish writes the status link, and reports whether that is up to date.
+func (t *retainer) publish(line timeline.Timeline) bool {
+	state, was := stateOf(line, t.problem, t.cfg.Now()), t.stateLink().Get(t.r.Tree)
+	grown := was
+	grown.To, grown.Bytes, grown.Why = state.To, state.Bytes, state.Why
+	if state != was && state == grown && time.Since(t.published) < publishPolls*t.cfg.Poll {
+		return false
+	}
+	if _, text := t.stateLink().To(state); text != t.stateLink().Text(t.r.Tree) {
+		t.published = time.Now()
+	}
+	publish(t.r, t.stateLink(), state)
+	return true
+}
+
+// stateOf describes a timeline. problem is why its next point cannot be taken.
+func stateOf(line timeline.Timeline, problem error, now time.Time) (s schema.TimelineState) {
+	if line.Policy.Keep == 0 {
+		return s
+	}
+	stamp := func(t time.Time) symlinktree.Stamp { return symlinktree.Stamp(t.UnixNano()) }
+	s = schema.TimelineState{Keep: int64(line.Policy.Keep / time.Second), Daily: line.Policy.Daily, MaxSize: line.Policy.MaxSize, Growing: line.Growing(), Bytes: line.Bytes}
+	if ranges := line.Ranges(); len(ranges) > 0 {
+		last := ranges[len(ranges)-1]
+		s.Oldest, s.From, s.To = stamp(ranges[0].From.Time), stamp(last.From.Time), stamp(last.To.Time)
+		for _, m := range line.Marks {
+			s.Oldest = min(s.Oldest, stamp(m.Time))
+		}
+	}
+	switch {
+	case problem != nil && !s.Growing && errors.Is(problem, syscall.ENOSPC):
+		s.Short, s.Why = string(snapshot.BySpace), problem.Error()
+	case line.Loss.Until.After(now):
+		s.Short, s.Why = line.Loss.Cause, line.Loss.Detail
+	case problem != nil && !s.Growing:
+		s.Short, s.Why = string(snapshot.ByFileError), problem.Error()
+	}
+	return s
+}

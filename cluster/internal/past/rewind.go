@@ -1,0 +1,342 @@
+package past
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"mars/cluster/status"
+	"mars/device"
+	"mars/internal/logkey"
+	"mars/internal/schema"
+	"mars/internal/snapshot"
+	"mars/internal/wait"
+	"mars/logfile"
+	"mars/symlinktree"
+	"mars/transport"
+)
+
+// Device is what a round of the worker has found.
+type Device struct {
+	Primary bool // this node logs, and is the designated primary
+	Hidden  bool // ... and has no device, and has planned the round with Withholds
+}
+
+// rewinder rewinds the device of a primary, and undoes interrupted rewinds.
+type rewinder struct {
+	*Past
+	turn chan struct{} // has a value while a rewind or an undo runs
+
+	mu       sync.Mutex
+	device   Device
+	closing  bool               // a rewind needs the device closed
+	inUse    bool               // ... and the device has users
+	state    schema.RewindState // of the running rewind or undo
+	failed   error              // of the last undo
+	failedAt time.Time
+}
+
+// Withholds reports whether a primary must not export its device.
+func (p *Past) Withholds() bool { return p.WantsClosed() || p.store.Rewinding() != nil }
+
+// WantsClosed reports whether a rewind waits for the worker to remove the device, or runs.
+func (p *Past) WantsClosed() bool {
+	p.rewinder.mu.Lock()
+	defer p.rewinder.mu.Unlock()
+	return p.rewinder.closing
+}
+
+// DeviceInUse tells a waiting rewind that the device cannot be removed.
+func (p *Past) DeviceInUse() {
+	p.rewinder.update(func(w *rewinder) { w.closing, w.inUse = false, true })
+}
+
+// update changes the state, and wakes the worker.
+func (w *rewinder) update(change func(*rewinder)) {
+	w.mu.Lock()
+	change(w)
+	w.mu.Unlock()
+	w.r.Wake()
+}
+
+// round publishes the state, and undoes a rewind that nothing continues.
+func (w *rewinder) round(d Device) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.device = d
+	state, open := w.state, w.store.Rewinding()
+	switch {
+	case state.Phase != "" || open == nil:
+	case open.Info().Ended != "":
+		state = schema.RewindState{Phase: schema.RewindStuck, Text: open.Info().Detail}
+	case w.failed != nil && d.Primary:
+		state = schema.RewindState{Phase: schema.RewindStuck, Text: "the undo has failed, and is repeated: " + w.failed.Error()}
+	default:
+		state = schema.RewindState{Phase: schema.RewindOpen}
+	}
+	publish(w.r, schema.Rewinding.Of(w.r.Res, w.r.Node), state)
+	if open == nil {
+		w.failed = nil
+	} else if open.Info().Ended == "" && d.Hidden && time.Since(w.failedAt) >= w.cfg.Poll && w.ctx.Err() == nil {
+		select {
+		case w.turn <- struct{}{}:
+			w.wg.Go(w.undo)
+		default:
+		}
+	}
+}
+
+// finish ends a turn.
+func (w *rewinder) finish() {
+	w.mu.Lock()
+	w.closing, w.state, w.device.Hidden = false, schema.RewindState{}, false
+	w.mu.Unlock()
+	<-w.turn
+	w.r.Wake()
+}
+
+// await returns when ready is true or fails. It is called with mu held.
+func (w *rewinder) await(ctx context.Context, ready func() (bool, error)) error {
+	for ; ctx.Err() == nil; wait.Sleep(ctx, w.cfg.Poll/minPause/5) {
+		if schema.Primary.Of(w.r.Res).Get(w.r.Tree) != w.r.Node {
+			return fmt.Errorf("%s is not the primary", w.r.Node)
+		}
+		w.mu.Lock()
+		ok, err := ready()
+		w.mu.Unlock()
+		if ok || err != nil {
+			return err
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// begin takes the turn, and returns the engine when this node is primary. finish has to follow unless it fails.
+func (w *rewinder) begin(ctx context.Context, progress func(string)) (*device.Engine, error) {
+	progress("marsd waits until it is primary, and for an earlier rewind")
+	err := w.await(ctx, func() (bool, error) {
+		if !w.device.Primary {
+			return false, nil
+		}
+		select {
+		case w.turn <- struct{}{}:
+			return true, nil
+		default:
+			return false, nil
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	eng, err := w.engine()
+	if err != nil {
+		w.finish()
+	}
+	return eng, err
+}
+
+// mark appends a mark of a rewind, and waits until the disk has it.
+func mark(ctx context.Context, eng *device.Engine, prefix string) (token string, at logfile.Position, err error) {
+	token = prefix + rand.Text()
+	if at, err = eng.Mark(ctx, token); err == nil {
+		err = eng.WriteBack(ctx)
+	}
+	return token, at, err
+}
+
+// run carries out OrderMeasure, OrderRewind or OrderForceRewind.
+func (w *rewinder) run(ctx context.Context, r schema.SnapshotRequest, progress func(string)) (result schema.RewindResult, err error) {
+	eng, err := w.begin(ctx, progress)
+	if err != nil {
+		return result, err
+	}
+	defer w.finish()
+	if r.Order != schema.OrderMeasure {
+		progress("marsd removes the device")
+		if err := w.closeDevice(ctx); err != nil {
+			return result, err
+		}
+	}
+	progress("marsd looks for the moment")
+	if result, err = w.measure(ctx, eng, r.Moment, r.Order != schema.OrderRewind); err != nil || r.Order == schema.OrderMeasure {
+		return result, err
+	}
+	wasOpen := w.store.Rewinding() != nil
+	token, at, err := mark(ctx, eng, snapshot.BeginRewind)
+	if err != nil {
+		return result, err
+	}
+	if open := w.store.Rewinding(); open != nil && open.Info().Ended != "" && !wasOpen {
+		_, _, err := mark(w.ctx, eng, snapshot.EndRewind)
+		return result, errors.Join(fmt.Errorf("nothing was changed, because the rewind could not be undone: %s", open.Info().Detail), err)
+	}
+	w.r.Log.Warn("rewind begins", "to", result.At, "source", result.Source, logkey.Pos, at.String())
+	a := applier{eng: eng, progress: w.reporter(schema.RewindRunning, result.Data+result.Zeroes, progress)}
+	q := query{Moment: result.At, Since: at, Token: token}
+	if err := a.apply(ctx, func(ctx context.Context, out io.Writer) error { return w.ask(ctx, result.Source, q, out) }); err != nil {
+		w.r.Log.Error("rewind has failed", logkey.Err, err)
+		return result, fmt.Errorf("the rewind has failed, and is being undone: %w", err)
+	}
+	if _, _, err := mark(w.ctx, eng, snapshot.EndRewind); err != nil {
+		return result, fmt.Errorf("the end of the rewind is not confirmed, so it may be undone: %w", err)
+	}
+	w.r.Log.Warn("rewind is complete", "to", result.At, "bytes", a.written)
+	result.Written = a.written
+	return result, nil
+}
+
+// closeDevice returns when the worker has removed the device.
+func (w *rewinder) closeDevice(ctx context.Context) error {
+	w.update(func(w *rewinder) {
+		w.closing, w.inUse, w.device.Hidden, w.state = true, false, false, schema.RewindState{Phase: schema.RewindRunning, Text: "it begins"}
+	})
+	return w.await(ctx, func() (bool, error) {
+		if w.inUse {
+			return false, errors.New("the device is in use")
+		}
+		return w.device.Hidden, nil
+	})
+}
+
+// reporter returns the function that reports the progress of a rewind or an undo of total bytes; 0: it is not known.
+func (w *rewinder) reporter(phase schema.RewindPhase, total int64, progress func(string)) func(compared int64) {
+	var last time.Time
+	return func(compared int64) {
+		if time.Since(last) < w.cfg.Poll {
+			return
+		}
+		text := status.SizeText(compared)
+		if last = time.Now(); total > 0 {
+			text += " of " + status.SizeText(total)
+		}
+		progress(text + " are done")
+		w.update(func(w *rewinder) { w.state = schema.RewindState{Phase: phase, Text: text + " are done"} })
+	}
+}
+
+// measure finds a member that has a moment, and returns the amount of the rewind.
+func (w *rewinder) measure(ctx context.Context, eng *device.Engine, moment string, force bool) (result schema.RewindResult, err error) {
+	if err := eng.WriteBack(ctx); err != nil {
+		return result, err
+	}
+	st := eng.Status()
+	if st.Mode == device.Bypassing || st.Mode == device.Draining {
+		return result, device.ErrDirect
+	}
+	var reasons []error
+	for _, m := range w.sources() {
+		var answer bytes.Buffer
+		err := w.ask(ctx, m, query{Moment: moment, Since: st.Applied, Force: force}, limitedWriter{&answer})
+		if err == nil {
+			err = json.Unmarshal(answer.Bytes(), &result)
+		}
+		if err != nil {
+			reasons = append(reasons, fmt.Errorf("(%s) %w", m, err))
+			continue
+		}
+		if result.Source, result.Before = m, st.Applied.String(); force {
+			return result, nil
+		}
+		return result, w.checkRoom(result)
+	}
+	if len(reasons) == 0 {
+		return result, errors.New("no member keeps the past")
+	}
+	return result, errors.Join(reasons...)
+}
+
+// limitedWriter refuses an answer that is too long for a schema.RewindResult.
+type limitedWriter struct{ *bytes.Buffer }
+
+func (w limitedWriter) Write(p []byte) (int, error) {
+	if w.Len()+len(p) > blockSize {
+		return 0, errors.New("the answer is too long")
+	}
+	return w.Buffer.Write(p)
+}
+
+// sources returns the members that keep the past, this node first.
+func (w *rewinder) sources() []string {
+	s := w.r.Links()
+	list := slices.DeleteFunc(slices.Clone(symlinktree.Members(s, w.r.Res)), func(m string) bool {
+		return m == w.r.Node || !schema.Retained.Of(w.r.Res, m).Exists(s)
+	})
+	if w.store.On() {
+		return append([]string{w.r.Node}, list...)
+	}
+	return list
+}
+
+// ask writes the answer of a member to out.
+func (w *rewinder) ask(ctx context.Context, member string, q query, out io.Writer) error {
+	if member == w.r.Node {
+		return w.serve(ctx, q, out)
+	}
+	peer := w.cfg.Peer(member)
+	if peer == nil || !w.cfg.Alive()[member] {
+		return errors.New("it does not answer")
+	}
+	err := peer.Past(ctx, string(w.r.Res), q.values(), out)
+	if remote, ok := errors.AsType[*transport.RemoteError](err); ok {
+		return errors.New(remote.Message)
+	}
+	return err
+}
+
+// undo writes the content from before an unfinished rewind. The caller has taken the turn.
+func (w *rewinder) undo() {
+	defer w.finish()
+	w.r.Log.Warn("undoing a rewind that was interrupted")
+	w.update(func(w *rewinder) { w.state = schema.RewindState{Phase: schema.RewindUndoing, Text: "it begins"} })
+	err := w.writeUndo()
+	if err != nil && w.ctx.Err() == nil {
+		w.r.Log.Error("cannot undo the rewind", logkey.Err, err)
+	}
+	w.update(func(w *rewinder) {
+		if w.failed = err; err != nil {
+			w.failedAt = time.Now()
+			time.AfterFunc(w.cfg.Poll, w.r.Wake)
+		}
+	})
+}
+
+func (w *rewinder) writeUndo() error {
+	eng, err := w.engine()
+	if err == nil {
+		err = eng.WriteBack(w.ctx)
+	}
+	if err != nil || w.store.Rewinding() == nil { // the log had its end
+		return err
+	}
+	if _, _, err := mark(w.ctx, eng, snapshot.BeginRewind); err != nil {
+		return err
+	}
+	before := w.store.Rewinding()
+	if before == nil {
+		return errors.New("the snapshot from before the rewind is missing")
+	}
+	a := applier{eng: eng, progress: w.reporter(schema.RewindUndoing, 0, func(string) {})}
+	if err := a.apply(w.ctx, func(ctx context.Context, out io.Writer) error { return send(ctx, before, out) }); err != nil {
+		return err
+	}
+	_, _, err = mark(w.ctx, eng, snapshot.EndRewind)
+	return err
+}
+
+// keepContent ends an unfinished rewind as it is.
+func (w *rewinder) keepContent(ctx context.Context, progress func(string)) error {
+	eng, err := w.begin(ctx, progress)
+	if err != nil {
+		return err
+	}
+	defer w.finish()
+	_, _, err = mark(ctx, eng, snapshot.EndRewind)
+	return err
+}

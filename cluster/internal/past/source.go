@@ -1,0 +1,108 @@
+package past
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"time"
+
+	"mars/internal/extent"
+	"mars/internal/schema"
+	"mars/internal/snapshot"
+	"mars/internal/wait"
+	"mars/logfile"
+)
+
+// query is what a primary asks a member that keeps the past.
+type query struct {
+	Moment string
+	Since  logfile.Position // of the primary; the member has to reach it first
+	Token  string           // of the mark at Since that has begun a rewind; "": only the amount is wanted
+	Force  bool             // the space of the member does not matter
+}
+
+func (q query) values() url.Values {
+	return url.Values{"moment": {q.Moment}, "since": {q.Since.String()}, "token": {q.Token}, "force": {fmt.Sprint(q.Force)}}
+}
+
+// Serve answers the query of a primary: with a schema.RewindResult, or during a rewind with the stream of the moment.
+func (p *Past) Serve(ctx context.Context, values url.Values, w io.Writer) error {
+	since, err := logfile.ParsePosition(values.Get("since"))
+	if err != nil {
+		return err
+	}
+	return p.serve(ctx, query{values.Get("moment"), since, values.Get("token"), values.Get("force") == "true"}, w)
+}
+
+func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
+	if !p.store.On() {
+		return errors.New("retention is off")
+	}
+	spec := snapshot.Spec{Name: ".source-" + rand.Text(), Temporary: true}
+	if err := p.reach(ctx, q); err != nil {
+		return err
+	}
+	snap, err := p.Open(ctx, spec, q.Moment)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, p.cfg.Store.Delete(spec.Name)) }()
+	if q.Token != "" {
+		return send(ctx, snap, w)
+	}
+	info := snap.Info()
+	result := schema.RewindResult{Source: p.r.Node, At: info.At.String(), Time: info.Time, Size: info.Size}
+	err = changes(ctx, snap, func(f frame) error {
+		if f.Kind == kindData {
+			result.Data += f.Len
+		} else {
+			result.Zeroes += f.Len
+		}
+		return nil
+	})
+	if err == nil && !q.Force {
+		err = p.checkRoom(result)
+	}
+	if err != nil {
+		return err
+	}
+	return json.NewEncoder(w).Encode(result)
+}
+
+// checkRoom returns an error if this member may lose snapshots during a rewind. It saves what the rewind overwrites, and
+// needs the log of the rewind and that of an undo.
+func (p *Past) checkRoom(r schema.RewindResult) error {
+	if err := p.cfg.Room(r.Data, 2*r.Data); err != nil {
+		return fmt.Errorf("the space on %s may not suffice for the rewind (--force tries it): %w", p.r.Node, err)
+	}
+	return nil
+}
+
+// reach waits until the disk has everything that the primary has written. Only then the blocks that were overwritten
+// here since a moment are all that differ.
+func (p *Past) reach(ctx context.Context, q query) error {
+	var last logfile.Position
+	for moved := time.Now(); ; wait.Sleep(ctx, p.cfg.Poll/minPause/5) {
+		eng, err := p.consistentEngine()
+		if err == nil {
+			err = cmp.Or(eng.WriteBack(ctx), context.Cause(ctx))
+		}
+		if err != nil {
+			return err
+		}
+		at, open := eng.Status().Applied, p.store.Rewinding()
+		switch {
+		case q.Token == "" && !extent.After(q.Since, at), q.Token != "" && open != nil && open.Info().Token == q.Token:
+			return nil
+		case at != last:
+			last, moved = at, time.Now()
+		case time.Since(moved) > p.cfg.Patience:
+			return fmt.Errorf("its replay stands at %v, and does not reach %v", at, q.Since)
+		}
+	}
+}

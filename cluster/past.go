@@ -1,0 +1,107 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"net/url"
+	"path/filepath"
+
+	"mars/cluster/internal/past"
+	"mars/cluster/internal/snapshots"
+	"mars/cluster/plan"
+	"mars/device"
+	"mars/internal/growth"
+	"mars/internal/schema"
+	"mars/internal/snapshot"
+	"mars/logfile"
+	"mars/symlinktree"
+	"mars/transport"
+)
+
+// pastPatienceScans is past.Config.Patience in multiples of Config.Scan.
+const pastPatienceScans = 30
+
+// newPast connects the past of a resource with this node.
+func (w *worker) newPast() *past.Past {
+	n := w.n
+	return past.New(w.Replica, past.Config{
+		Store: w.snapshots, Now: n.cfg.Now, Peer: n.peers.Client, Alive: n.peers.Alive,
+		Poll: n.cfg.Scan, Patience: pastPatienceScans * n.cfg.Scan,
+		Room: func(saved, logs int64) error {
+			if dir := w.snapshotDir(); dir != "" {
+				return cmp.Or(n.snapshotRoom.Check(dir, saved), n.snapshotRoom.Check(w.Dir(), logs))
+			}
+			return n.snapshotRoom.Check(w.Dir(), saved+logs)
+		},
+	})
+}
+
+// pastRound lets the past work, and notes the position of the disk for changedBeforeSync.
+func (w *worker) pastRound(s *symlinktree.Snapshot, f plan.Facts) {
+	primary := f.Mode == plan.ModeLogging && !f.Closing && schema.Primary.Of(w.Res).Get(s) == w.Node
+	w.past.Round(past.Device{Primary: primary, Hidden: primary && f.Withheld && w.step.name == "" && !w.device.Exists()})
+	if at, ok := schema.Replay.Of(w.Res, w.Node).Lookup(s); ok && schema.SyncStatus.Of(w.Res, w.Node).Get(s) > 0 {
+		w.disk.position.Store(&at)
+	}
+}
+
+// closeDeviceForRewind removes the device unless it is in use.
+func (w *worker) closeDeviceForRewind(f *plan.Facts) {
+	if w.step.name != "" || !f.Withheld || !w.past.WantsClosed() || !w.device.Exported() {
+		return
+	}
+	f.Busy = "close-device"
+	w.begin(f.Busy, func(context.Context) (func(), error) {
+		used, err := w.device.Close()
+		if used || err != nil {
+			w.past.DeviceInUse()
+			return nil, err
+		}
+		return w.device.Closed, nil
+	})
+}
+
+// atMark is device.EngineConfig.AtMark.
+func (w *worker) atMark(token string) (snapshot.Spec, bool) {
+	if snapshot.IsRewindMark(token) {
+		in := w.Intent()
+		in.Attach = true // a detach also writes back
+		return snapshot.Spec{}, snapshots.Refusal(in) == ""
+	}
+	return w.verify.AtMark(token)
+}
+
+// changedBeforeSync reports whether a disk that a full sync will overwrite is known to differ from what this node has
+// written. marsadm invalidate has replaced the position to which the evidence belongs.
+func (w *worker) changedBeforeSync(in plan.Intent, disk *device.Disk) bool {
+	at := w.disk.position.Load()
+	if at == nil || in.Synced > 0 || !snapshot.PastOf(w.snapshots).On() {
+		return false
+	}
+	return device.OpenEvidence(w.FS, w.file(schema.SamplesFile), logfile.Position{Log: logfile.Name{Seq: at.Seq, Host: at.Origin}, Offset: at.Min}, at.End()).Check(disk).Differ > 0
+}
+
+// disownSnapshots makes all snapshots end if an older release has run here. That can have written a disk without
+// moving its position, by a full sync.
+func (c *Config) disownSnapshots(s *symlinktree.Snapshot) error {
+	if !growth.RunsOlderRelease(s, c.Node) {
+		return nil
+	}
+	for _, r := range symlinktree.Resources(s) {
+		if err := snapshot.Disown(c.FS, filepath.Join(c.Root, schema.MemberLocalDir.Of(r, c.Node).Path)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+var _ transport.PastSender = (*handler)(nil)
+
+func (h *handler) SendPast(ctx context.Context, _, resource string, query url.Values, out io.Writer) error {
+	w, err := h.resource(resource)
+	if err != nil {
+		return err
+	}
+	return w.past.Serve(ctx, query, out)
+}

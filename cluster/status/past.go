@@ -1,0 +1,105 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"mars/internal/schema"
+	"mars/internal/snapshot"
+	"mars/internal/timeline"
+)
+
+// TimelineReport is the past that one member keeps, as it has published it. Ages are null while the timeline is empty.
+type TimelineReport struct {
+	Host      string   `json:"host"`
+	Keep      int64    `json:"keep_seconds"`
+	Daily     int      `json:"daily_days"`
+	MaxSize   int64    `json:"max_size_bytes"`     // 0: no limit
+	OldestAge *float64 `json:"oldest_age_seconds"` // of the oldest point or mark
+	ExactAge  *float64 `json:"exact_age_seconds"`  // since then it has every position
+	Growing   bool     `json:"growing"`            // new writes extend it
+	UsedBytes int64    `json:"used_bytes"`
+	Short     string   `json:"short_cause"` // why it is shorter than wanted; empty if it is not
+	Problem   string   `json:"problem"`     // ... in words
+}
+
+// Timelines returns the past of those of the hosts that have retention.
+func (c *Context) Timelines(hosts ...string) (list []TimelineReport) {
+	for _, host := range hosts {
+		link := schema.Retained.Of(c.Resource(), host)
+		s, ok := link.Lookup(c.Tree)
+		if !ok {
+			continue
+		}
+		r := TimelineReport{Host: host, Keep: s.Keep, Daily: s.Daily, MaxSize: s.MaxSize, Growing: s.Growing, UsedBytes: s.Bytes, Short: s.Short, Problem: s.Why}
+		if s.From != 0 {
+			r.OldestAge, r.ExactAge = secondsOf(c.Since(s.Oldest, link.Path)), secondsOf(c.Since(s.From, link.Path))
+		}
+		list = append(list, r)
+	}
+	return list
+}
+
+// String returns the timeline in words: "on hostb, every moment of the last 3:00:00, 1.2 GiB".
+func (r TimelineReport) String() string {
+	return fmt.Sprintf("on %s, %s, %s", r.Host, r.reach(), SizeText(r.UsedBytes))
+}
+
+// reach returns in words how far the timeline reaches.
+func (r TimelineReport) reach() string {
+	switch {
+	case r.ExactAge == nil:
+		return "nothing yet"
+	case !r.Growing:
+		return "interrupted, the oldest moment is from " + agoText(*r.OldestAge)
+	case *r.OldestAge > *r.ExactAge:
+		return fmt.Sprintf("every moment of the last %s, the oldest one is from %s", SpanText(*r.ExactAge), agoText(*r.OldestAge))
+	}
+	return "every moment of the last " + SpanText(*r.ExactAge)
+}
+
+// RetentionText returns a policy in words.
+func RetentionText(p schema.RetentionPolicy) string {
+	text := "every moment of " + timeline.SpanText(p.Keep)
+	if p.Daily > 0 {
+		text += fmt.Sprintf(", %d daily points", p.Daily)
+	}
+	if p.MaxSize > 0 {
+		text += ", in at most " + SizeText(p.MaxSize)
+	}
+	return text
+}
+
+// past reports timelines that are too short, and rewinds. It leaves out silent members, on which no command helps.
+func (x *finder) past() {
+	for _, t := range x.r.Timelines {
+		if t.Short == "" || x.c.Silent(t.Host) {
+			continue
+		}
+		name := "retention-damaged"
+		if cause := snapshot.Cause(t.Short); cause == snapshot.BySpace || cause == snapshot.ByMaxSize || cause == snapshot.ByLimit {
+			name = "retention-short"
+		}
+		x.add(name, schema.Retained.Of(x.res(), t.Host).Path, "member", t.Host, "cause", t.Problem, "wanted", timeline.SpanText(time.Duration(t.Keep)*time.Second), "range", "it has "+t.reach())
+	}
+	for _, host := range x.r.Members {
+		link := schema.Rewinding.Of(x.res(), host)
+		switch s := link.Get(x.c.Tree); {
+		case s.Phase == "" || x.c.Silent(host):
+		case s.Phase == schema.RewindRunning:
+			x.add("rewind-running", link.Path, "member", host, "does", "rewinds the device", "progress", s.Text)
+		case s.Phase == schema.RewindUndoing:
+			x.add("rewind-running", link.Path, "member", host, "does", "undoes an interrupted rewind", "progress", s.Text)
+		case s.Phase == schema.RewindStuck && !x.rewindGoesOn():
+			x.add("rewind-stuck", link.Path, "member", host, "cause", s.Text, "primary", cmp.Or(x.c.Designated(), host))
+		}
+	}
+}
+
+// rewindGoesOn reports whether the primary completes or undoes a rewind.
+func (x *finder) rewindGoesOn() bool {
+	p := x.c.Designated()
+	phase := schema.Rewinding.Of(x.res(), p).Get(x.c.Tree).Phase
+	return p != "" && !x.c.Silent(p) && (phase == schema.RewindRunning || phase == schema.RewindUndoing)
+}

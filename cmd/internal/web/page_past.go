@@ -1,0 +1,73 @@
+package web
+
+import (
+	"fmt"
+	"time"
+
+	"mars/cluster/status"
+	"mars/internal/timeline"
+)
+
+// past is the timeline that this node keeps of a resource.
+type past struct {
+	Most    string
+	From    string
+	Columns []column
+	Gaps    []string
+	Marks   []moment
+	Daily   []moment
+}
+
+// column is a span of the timeline. Choosing it shows the command for its start.
+type column struct {
+	Height int // in percent of the highest one
+	Kept   bool
+	Marked bool
+	moment
+}
+
+// moment is a moment with the command that opens it.
+type moment struct{ Label, Command string }
+
+// newPast draws a timeline; nil if it is empty.
+func newPast(resource string, line timeline.Timeline, now time.Time) *past {
+	buckets := line.Buckets(chartSteps, now)
+	if len(buckets) == 0 {
+		return nil
+	}
+	open := func(label, at string) moment {
+		return moment{status.Printable(label), status.Printable(fmt.Sprintf("marsadm snapshot %s rescue --at %s", resource, at))}
+	}
+	text := func(t time.Time) string { return timeline.TimeText(t.In(now.Location())) }
+	most, ranges := int64(1), line.Ranges()
+	for _, b := range buckets {
+		most = max(most, b.Written)
+	}
+	perSecond := func(n int64) string {
+		return status.SizeText(int64(float64(n)/buckets[0].To.Sub(buckets[0].From).Seconds())) + "/s"
+	}
+	p := &past{Most: "up to " + perSecond(most), From: text(buckets[0].From)}
+	for _, b := range buckets {
+		c := column{Height: int(b.Written * 100 / most), Kept: b.Kept}
+		for _, r := range ranges { // the first moment of the span that can be opened
+			if at := timeline.Later(b.From, r.From.Time); c.Command == "" && !at.After(b.To) && (r.Gap == "" || !at.After(r.To.Time)) {
+				c.moment = open(text(at)+", "+perSecond(b.Written), "'"+text(at)+"'")
+			}
+		}
+		for _, m := range line.Marks {
+			c.Marked = c.Marked || !m.Time.Before(b.From) && m.Time.Before(b.To)
+		}
+		p.Columns = append(p.Columns, c)
+	}
+	for _, r := range ranges {
+		if r.Gap == timeline.GapDaily {
+			p.Daily = append(p.Daily, open(text(r.From.Time), r.From.At.String()))
+		} else if r.Gap != "" {
+			p.Gaps = append(p.Gaps, status.Printable(fmt.Sprintf("after %s: %v", text(r.To.Time), r.Gap)))
+		}
+	}
+	for _, m := range line.Marks {
+		p.Marks = append(p.Marks, open(m.Name+", "+text(m.Time), m.Name))
+	}
+	return p
+}

@@ -1,0 +1,105 @@
+package device
+
+import (
+	"errors"
+
+	"mars/device/internal/disk"
+	"mars/internal/extent"
+	"mars/internal/snapshot"
+	"mars/logfile"
+)
+
+// follower tells the store of snapshots what writeback does. It is a writeback.Snapshots, and does nothing for an engine
+// without a store.
+type follower struct{ e *Engine }
+
+// past returns the past of the store; nil if the engine has none.
+func (f follower) past() *snapshot.Past {
+	if f.e.cfg.Snapshots == nil {
+		return nil
+	}
+	return snapshot.PastOf(f.e.cfg.Snapshots)
+}
+
+// limitLayers makes writeback reach a position as often as retention needs one.
+func (f follower) limitLayers() {
+	if past := f.past(); past != nil {
+		f.e.idx.LimitLayers(past.CycleBytes())
+	}
+}
+
+func (f follower) BeforeLayer(l *extent.Layer) error {
+	if f.past() == nil {
+		return nil
+	}
+	f.limitLayers()
+	return f.past().Keep(snapshot.Records{
+		Log: l.Log.Name, Start: l.Start, End: l.End, Writes: l.Extents.Count > 0, Size: f.e.Size(), File: chainFile{f.e.cfg.Chain, l.Log.Name},
+	})
+}
+
+// chainFile reads one log of a chain.
+type chainFile struct {
+	chain *logfile.Chain
+	log   logfile.Name
+}
+
+func (c chainFile) ReadAt(p []byte, off int64) (int, error) { return c.chain.ReadAt(c.log, p, off) }
+
+func (f follower) AtPosition(at logfile.Position) {
+	if past := f.past(); past != nil && past.On() && f.unusable(true) == nil {
+		past.AtPosition(at, f.e.Size())
+	}
+}
+
+func (f follower) Needs(token string) bool { return snapshot.IsRewindMark(token) }
+
+// unusable returns why the disk does not have the content of its position; nil if the engine knows no reason.
+func (f follower) unusable(exact bool) error {
+	switch {
+	case !exact:
+		return errors.New("the disk has later writes")
+	case f.e.diskWriter.Syncing():
+		return errors.New("a full sync writes to the disk")
+	}
+	return disk.Truncated(f.e.disk)
+}
+
+// AtMark takes the snapshot of a mark. For verify it only logs a failure, because writeback must go on: the caller of
+// Engine.Mark finds that the disk has passed the mark without a snapshot.
+func (f follower) AtMark(token string, at logfile.Position, exact bool) error {
+	e := f.e
+	if f.past() == nil || e.cfg.AtMark == nil {
+		return nil
+	}
+	if snapshot.IsRewindMark(token) {
+		err := f.unusable(exact)
+		if _, consistent := e.cfg.AtMark(token); !consistent {
+			err = errors.New("the disk was not consistent")
+		}
+		return f.past().AtRewindMark(token, at, e.Size(), err)
+	}
+	if !exact || e.diskWriter.Syncing() {
+		return nil
+	}
+	spec, wanted := e.cfg.AtMark(token)
+	if !wanted {
+		return nil
+	}
+	err := disk.Truncated(e.disk)
+	if err == nil {
+		_, err = e.cfg.Snapshots.Take(spec, at, e.Size())
+	}
+	if err != nil && !errors.Is(err, snapshot.ErrExists) { // it exists if a crash came before the checkpoint
+		e.rep.Log.Warn("cannot take the snapshot at a mark, so this copy is not verified", "position", at.String(), "error", err)
+	}
+	return nil
+}
+
+// grow announces a new size of the device.
+func (f follower) grow(size int64) error {
+	if f.past() == nil || size == f.e.Size() {
+		return nil
+	}
+	return f.past().Grow(size, f.e.grow.snapshot().Ready >= size)
+}

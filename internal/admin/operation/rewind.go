@@ -1,0 +1,137 @@
+package operation
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"mars/cluster/status"
+	"mars/internal/admin/control"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
+	"mars/internal/schema"
+	"mars/internal/timeline"
+	"mars/internal/verifystate"
+	"mars/symlinktree"
+)
+
+// Rewind makes a moment of the past the present. It tells the amount first; a dry run ends there.
+func Rewind(ctx context.Context, s *control.Session, to string) (result schema.RewindResult, err error) {
+	m, err := parseMoment(s, to)
+	if err != nil {
+		return result, err
+	}
+	if err := checkRewind(ctx, s); err != nil {
+		return result, err
+	}
+	if result, err = measureRewind(ctx, s, m); err != nil {
+		return result, err
+	}
+	s.Inform("%s has %s at %s, with the writes up to %s", result.Source, s.Res, result.At, timeline.ExactText(result.Time.In(s.Env.Now().Location())))
+	s.Inform("the rewind compares %s that have changed since, and writes what differs", status.SizeText(result.Data+result.Zeroes))
+	if size := schema.Size.Of(s.Res).Get(s.Tree); result.Size < size {
+		s.Warn("the device had %s then; it keeps its size of %s, and the content of the rest", status.SizeText(result.Size), status.SizeText(size))
+	}
+	if s.DryRun {
+		s.Plan("would rewind %s to %s", s.Res, result.At)
+		return result, nil
+	}
+	order := schema.SnapshotRequest{Order: schema.OrderRewind, Name: "-", Moment: result.At}
+	if s.Force {
+		order.Order = schema.OrderForceRewind
+	}
+	if err := s.Observer.Confirm([]string{fmt.Sprintf("rewind %s to %s", s.Res, result.At)}); err != nil {
+		return result, err
+	}
+	if result, err = rewindJob(ctx, s, "the rewind is complete", order); err != nil {
+		return result, err
+	}
+	s.Done("%s has the content of %s again; %s have differed", s.Res, result.At, status.SizeText(result.Written))
+	s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, result.Before)
+	return result, awaitRewound(ctx, s)
+}
+
+func rewindJob(ctx context.Context, s *control.Session, what string, order schema.SnapshotRequest) (result schema.RewindResult, err error) {
+	text, err := runJob(ctx, s, what, order)
+	if err == nil {
+		err = json.Unmarshal([]byte(text), &result)
+	}
+	return result, err
+}
+
+// measureRewind asks marsd for the amount of a rewind. That changes nothing, so a dry run asks, too.
+func measureRewind(ctx context.Context, s *control.Session, m timeline.Moment) (schema.RewindResult, error) {
+	if s.DryRun {
+		asker := s.For(string(s.Res))
+		asker.DryRun = false
+		if err := asker.Open(rules.Access{}); err != nil {
+			return schema.RewindResult{}, err
+		}
+		s = asker
+	}
+	return rewindJob(ctx, s, "the amount is known", schema.SnapshotRequest{Order: schema.OrderMeasure, Name: "-", Moment: m.String()})
+}
+
+// checkRewindHost refuses unless this node is the primary, and its marsd can rewind.
+func checkRewindHost(ctx context.Context, s *control.Session) error {
+	switch p := schema.Primary.Of(s.Res).Get(s.Tree); {
+	case p == "":
+		return refusal.New(fmt.Sprintf("marsadm primary %s", s.Res), "only a primary can rewind, and %s has none", s.Res)
+	case p != s.Node || s.Host != s.Node:
+		return refusal.New("run it on "+p, "only the primary can rewind")
+	}
+	return checkSnapshotHost(ctx, s)
+}
+
+// checkRewind refuses a rewind that cannot work, or that a failover could expose half done.
+func checkRewind(ctx context.Context, s *control.Session) error {
+	if len(keepers(s)) == 0 {
+		return noRetention(s)
+	}
+	if err := cmp.Or(checkRewindHost(ctx, s), rules.CheckPosition(s.Tree, s.Res, s.Host)); err != nil {
+		return err
+	}
+	older := slices.DeleteFunc(status.Members(s.Tree, string(s.Res)), func(m string) bool { return verifystate.CanVerify(s.Tree, m) })
+	if len(older) > 0 && !s.Force {
+		return refusal.New("upgrade marsd there; --force accepts the risk", "after a failover in the middle of the rewind, the older release on %s would export a mixture", rules.Words(older))
+	}
+	if s.DryRun {
+		if err := rules.CheckUnused(s.Tree, s.Res, s.Host, false); err != nil {
+			s.Warn("the rewind itself will be refused: %v", err)
+		}
+		return nil
+	}
+	return awaitFree(ctx, s, s.Host, false)
+}
+
+// KeepMixture ends an interrupted rewind that cannot be undone, so that the device appears as it is.
+func KeepMixture(ctx context.Context, s *control.Session) error {
+	if err := checkRewindHost(ctx, s); err != nil {
+		return err
+	}
+	stuck := func(m string) bool { return schema.Rewinding.Of(s.Res, m).Get(s.Tree).Phase == schema.RewindStuck }
+	switch {
+	case !slices.ContainsFunc(status.Members(s.Tree, string(s.Res)), stuck):
+		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "no member waits inside a rewind")
+	case stuck(s.Host) && !s.Force:
+		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm rewind %s --to MOMENT gives an exact state; --force keeps the mixture", s.Res), "the device is a mixture of two moments")
+	case s.DryRun:
+		s.Plan("would end the rewind of %s as it is", s.Res)
+		return nil
+	}
+	if _, err := runJob(ctx, s, "the rewind has ended", schema.SnapshotRequest{Order: schema.OrderKeepContent, Name: "-"}); err != nil {
+		return err
+	}
+	s.Done("the rewind of %s has ended, and the content is unchanged", s.Res)
+	return awaitRewound(ctx, s)
+}
+
+// awaitRewound waits until the device is back.
+func awaitRewound(ctx context.Context, s *control.Session) error {
+	return s.Await(ctx, s.Where(), "the device is ready", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
+		on := schema.DeviceOn.Of(s.Res, s.Host)
+		return on.Get(t) && !schema.Rewinding.Of(s.Res, s.Host).Exists(t) || schema.Primary.Of(s.Res).Get(t) != s.Host, rules.Describe(t, on)
+	})
+}

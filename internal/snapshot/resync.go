@@ -1,0 +1,119 @@
+package snapshot
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"maps"
+
+	"mars/internal/timeline"
+	"mars/logfile"
+)
+
+// A member with retention keeps its snapshots through a full sync: the sync saves what it overwrites. That is right only
+// for the disk that the snapshots belong to, and a full sync often follows the exchange of a disk.
+
+// samples are digests of blocks that the disk had when it was detached last.
+type samples struct {
+	Sums  map[int64]string `json:"sums"`  // by offset; blocks of zeroes are left out
+	Exact bool             `json:"exact"` // the disk has not been attached since
+}
+
+// sampleCount is how many places of the disk are sampled.
+const sampleCount = 64
+
+// digestAt returns the digest of a block; "" if it has only zeroes, or cannot be read.
+func digestAt(d Disk, off, size int64) string {
+	var block [blockSize]byte
+	if readDisk(d.ReadAt, block[:], off, size) != nil || bytes.Equal(block[:], zeroBlock[:]) {
+		return ""
+	}
+	sum := sha256.Sum256(block[:])
+	return hex.EncodeToString(sum[:12])
+}
+
+// sample returns the digests of the first block with data in each part of a disk.
+func sample(d Disk, size int64) map[int64]string {
+	sums, step := make(map[int64]string), roundUp(size/sampleCount+1)
+	for off := int64(0); off < size; off += step {
+		at, end := off, min(off+step, size)
+		if length, hole := d.Extent(at, end); hole {
+			at += length - length%blockSize
+		}
+		if at >= end {
+			continue
+		}
+		if sum := digestAt(d, at, size); sum != "" {
+			sums[at] = sum
+		}
+	}
+	return sums
+}
+
+// sampleDisk stores the samples of the disk before it is detached. change is held.
+func (p *Past) sampleDisk() {
+	if s := p.s; s.disk != nil && p.policy.Keep > 0 && len(s.periods) > 0 {
+		p.samples = &samples{sample(s.disk, s.periods[len(s.periods)-1].Size), true}
+		_ = s.store() // after an error the catalog is stale, and Attach stores it again
+	}
+}
+
+// recognises reports whether a disk is the one that was sampled. After a crash, replay can have changed some samples.
+func (p *Past) recognises(d Disk) bool {
+	if p.samples == nil {
+		return false
+	}
+	size, same := p.s.periods[len(p.s.periods)-1].Size, 0
+	if p.samples.Exact {
+		return maps.Equal(p.samples.Sums, sample(d, size))
+	}
+	for off, sum := range p.samples.Sums {
+		if digestAt(d, off, size) == sum {
+			same++
+		}
+	}
+	return 2*same > len(p.samples.Sums)
+}
+
+// attached notes that the disk is going to change. change is held.
+func (p *Past) attached(at Zone) error {
+	was, syncs := p.samples, p.syncs
+	p.samples, p.syncs, p.followed = nil, false, at.start()
+	if was == nil {
+		return nil
+	}
+	if syncs { // marsd can be killed before the sync has made progress
+		p.samples = &samples{Sums: was.Sums}
+	}
+	return p.s.store()
+}
+
+// ExpectSync announces that a full sync will replace the content of the disk, which Attach finds at a position.
+// changed: the caller knows that the disk is not as it was left. Without retention all snapshots end.
+func (p *Past) ExpectSync(at logfile.Position, changed bool) error {
+	s := p.s
+	s.change.Lock()
+	defer s.change.Unlock()
+	if open := s.Get(rewindName); open != nil && at.Offset == 0 { // each log of a rewind begins with its mark
+		if err := s.remove(open); err != nil {
+			return err
+		}
+	}
+	switch p.syncs = p.policy.Keep > 0 && !changed; {
+	case p.syncs:
+		return p.interrupt(timeline.GapFullSync)
+	case p.policy.Keep > 0:
+		return s.end(s.live(), ByOtherDisk, otherDisk)
+	}
+	return s.end(s.live(), ByFullSync, "the replica was invalidated")
+}
+
+const otherDisk = "the disk was exchanged or changed before its full sync"
+
+// BeforeSync is called before a full sync writes to the disk of a member with retention. Save follows.
+func (p *Past) BeforeSync() error {
+	p.s.change.Lock()
+	defer p.s.change.Unlock()
+	return cmp.Or(p.loseUndo(ByFullSync, "a full sync has overwritten the disk"), p.interrupt(timeline.GapFullSync))
+}

@@ -1,0 +1,135 @@
+package timeline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"mars/logfile"
+)
+
+// ErrOutside is wrapped by the errors for a moment that a timeline does not have.
+var ErrOutside = errors.New("is outside the timeline")
+
+// Find returns the place of a moment. A time gives the place after the last write up to then; if the timeline still
+// grows, that also holds for a time after its end.
+func (t Timeline) Find(ctx context.Context, m Moment) (Place, error) {
+	if i := slices.IndexFunc(t.Marks, func(mark Mark) bool { return mark.At == m.At }); i >= 0 {
+		return t.Marks[i].Place, nil
+	}
+	switch {
+	case !m.At.Log.IsZero():
+		return t.findPosition(ctx, m)
+	case !m.Time.IsZero():
+		return t.findTime(ctx, m)
+	}
+	if mark, ok := t.Mark(m.Mark); ok {
+		return mark.Place, nil
+	}
+	return Place{}, fmt.Errorf("mark %s %w", m.Mark, ErrOutside)
+}
+
+func (t Timeline) findPosition(ctx context.Context, m Moment) (Place, error) {
+	cut, ok := t.Cut(m.At)
+	if !ok {
+		return Place{}, t.outside(m)
+	}
+	p := t.Points[slices.IndexFunc(t.Points, func(p Point) bool { return p.ID == cut.Point })]
+	length := Point{Log: cut.Log}.Length()
+	place, next, err := t.walk(ctx, p, func(w Write) bool { return w.distance <= length })
+	if err == nil && (Point{Log: place.Log}).Length() != length {
+		return Place{}, fmt.Errorf("%v lies inside a write: the positions before and after it are %v and %v", m.At, place.At, next.End)
+	}
+	cut.Time = place.Time
+	return cut, err
+}
+
+func (t Timeline) findTime(ctx context.Context, m Moment) (Place, error) {
+	// A time that was copied from an answer lacks its nanoseconds, or the whole fraction of its second.
+	reached := func(at time.Time) bool { return !at.Truncate(time.Microsecond).After(m.Time) }
+	listed := func(at time.Time) bool { return at.Truncate(time.Second).Equal(m.Time) }
+	for _, p := range slices.Backward(t.Points) {
+		if !reached(p.Time) {
+			continue
+		}
+		if end := p.End().Time; p.Gap != "" && m.Time.After(end) {
+			break
+		}
+		place, _, err := t.walk(ctx, p, func(w Write) bool { return reached(w.Time) })
+		return place, err
+	}
+	for _, r := range t.Ranges() {
+		if listed(r.From.Time) {
+			return r.From, nil
+		}
+	}
+	return Place{}, t.outside(m)
+}
+
+// outside returns the error for a moment that the timeline lacks, with the nearest moments that it has.
+func (t Timeline) outside(m Moment) error {
+	ranges := t.Ranges()
+	if len(ranges) == 0 {
+		return fmt.Errorf("%s %w, which is empty", m.Text(), ErrOutside)
+	}
+	text := func(at time.Time) string { return TimeText(at.Local()) }
+	for i, r := range ranges[:len(ranges)-1] {
+		if next := ranges[i+1].From.Time; m.Time.After(r.To.Time) && m.Time.Before(next) {
+			return fmt.Errorf("%s %w, which has a gap from %s to %s (%v)", m.Text(), ErrOutside, text(r.To.Time), text(next), r.Gap)
+		}
+	}
+	from, to := ranges[0].From, ranges[len(ranges)-1].To
+	if m.Time.IsZero() {
+		return fmt.Errorf("%s %w, which reaches from %v to %v", m.Text(), ErrOutside, from.At, to.At)
+	}
+	return fmt.Errorf("%s %w, which reaches from %s to %s", m.Text(), ErrOutside, text(from.Time), text(to.Time))
+}
+
+// Write describes one record of a kept log.
+type Write struct {
+	Code     logfile.Code
+	Off, Len int64 // the range of the device
+	Time     time.Time
+	End      logfile.Position // after the record
+
+	distance int64 // bytes of log from the point up to End
+}
+
+// walk returns the place of a point after all records that pass accepts, and the first other record. That is zero if
+// there is none.
+func (t Timeline) walk(ctx context.Context, p Point, pass func(Write) bool) (place Place, next Write, err error) {
+	place = p.Start()
+	last, before := -1, int64(0) // the segment of place, and the bytes before the present one
+	for i, s := range p.Log {
+		if s.ID == 0 {
+			continue
+		}
+		f, err := t.Files.Open(s, os.O_RDONLY)
+		if err != nil {
+			return Place{}, Write{}, err
+		}
+		err = f.Scan(ctx, s.End, func(rec *logfile.Record) bool {
+			length, _ := rec.Length() // the reader has checked it
+			w := Write{rec.Code, rec.Pos, length, rec.Stamp, logfile.Position{Log: s.Log, Offset: rec.End()}, before + rec.End() - s.Start}
+			if !pass(w) {
+				next = w
+				return false
+			}
+			last, place.At, place.Size, place.Time = i, w.End, s.Size, Later(place.Time, w.Time)
+			return true
+		})
+		if err = errors.Join(err, f.Close()); err != nil {
+			return Place{}, Write{}, err
+		}
+		if before += s.Length(); next.distance > 0 {
+			break
+		}
+	}
+	if last >= 0 {
+		place.Log = cutLog(p.Log, last, place.At.Offset)
+	}
+	return place, next, nil
+}
