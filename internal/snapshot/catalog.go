@@ -250,7 +250,7 @@ func (s *Store) openFiles(c catalog) (broken map[*Snapshot]error) {
 		if snap.period = byID[r.Period]; r.ID == 0 {
 			snap.own = snap.period.file
 		} else {
-			snap.overlay = new(overlay)
+			snap.overlay = new(logIndex)
 		}
 		if r.Writable {
 			f, err := openBlockFile(s.cfg.FS, s.path(snap.period, snap.id, newSuffix), snap.id, r.Size, true)

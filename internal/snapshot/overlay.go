@@ -15,9 +15,9 @@ import (
 	"mars/logfile"
 )
 
-// overlay is the index of the log between the start of a period and a later position. It is built when the snapshot is
+// logIndex is the overlay of a snapshot: the index of the log between the start of a period and a later position. It is built when the snapshot is
 // read first.
-type overlay struct {
+type logIndex struct {
 	loading sync.Mutex
 	loaded  atomic.Bool
 
@@ -52,7 +52,7 @@ func (p *Past) Open(ctx context.Context, spec Spec, m timeline.Moment) (*Snapsho
 func (p *Past) insert(spec Spec, place timeline.Place) (*Snapshot, error) {
 	s := p.s
 	snap := s.newSnapshot(Info{Spec: spec, At: place.At, Time: place.Time, Size: place.Size})
-	snap.overlay, snap.Log = new(overlay), place.Log
+	snap.overlay, snap.Log = new(logIndex), place.Log
 	if err := s.admit(snap); err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func (snap *Snapshot) loadOverlay(ctx context.Context) error {
 	s.view.RLock()
 	log := snap.Log // only the log of a point is changed without this lock
 	s.view.RUnlock()
-	built := overlay{index: extent.NewIndex(snap.info.Load().At, extent.Limits{}), files: make(map[*extent.Log]*timeline.SegmentFile)}
+	built := logIndex{index: extent.NewIndex(snap.info.Load().At, extent.Limits{}), files: make(map[*extent.Log]*timeline.SegmentFile)}
 	for _, seg := range log {
 		if err := built.add(ctx, s.past.files(), seg); err != nil {
 			built.close()
@@ -105,7 +105,7 @@ func (snap *Snapshot) loadOverlay(ctx context.Context) error {
 }
 
 // add indexes the records of a segment.
-func (o *overlay) add(ctx context.Context, files timeline.Files, seg timeline.Segment) error {
+func (o *logIndex) add(ctx context.Context, files timeline.Files, seg timeline.Segment) error {
 	if seg.Length() == 0 {
 		return nil
 	}
@@ -128,7 +128,7 @@ func (o *overlay) add(ctx context.Context, files timeline.Files, seg timeline.Se
 }
 
 // close frees the index and closes the files. Store.view is held for writing.
-func (o *overlay) close() {
+func (o *logIndex) close() {
 	if o == nil {
 		return
 	}
@@ -140,7 +140,7 @@ func (o *overlay) close() {
 
 // apply puts the logged writes over p, which has the content of the start of the period at off. The device had base
 // bytes then, and has grown by zeroes. Store.view is held.
-func (o *overlay) apply(p []byte, off, base int64) error {
+func (o *logIndex) apply(p []byte, off, base int64) error {
 	clear(p[min(max(0, base-off), int64(len(p))):])
 	var buf [8]extent.Piece
 	for _, piece := range o.index.Lookup(buf[:0], off, off+int64(len(p))) {

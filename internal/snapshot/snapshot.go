@@ -17,7 +17,7 @@ type Snapshot struct {
 	id         uint64     // of its files
 	own        *blockFile // of its period, unless it shares that; for its size only
 	scratch    *scratch   // nil: read-only
-	overlay    *overlay   // nil: it is the start of its period
+	overlay    *logIndex   // nil: it is the start of its period
 	pastFields            // changed under Store.change
 
 	// Changed under Store.change and Store.view.

@@ -1,0 +1,335 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"mars/internal/nbdclient"
+	"mars/internal/schema"
+	"mars/internal/snapshot"
+	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/testutil"
+	"mars/internal/timeline"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+func (n *testNode) past() *snapshot.Past { return snapshot.PastOf(n.node.worker("r0").snapshots) }
+
+func (n *testNode) retain() {
+	n.t.Helper()
+	n.put(schema.Retention.Of("r0", n.name).To(schema.RetentionPolicy{Keep: time.Hour}))
+	n.await("has a timeline", func() bool { return n.past().Timeline().Growing() })
+}
+
+// logEnd returns the position after the last write of a primary.
+func (n *testNode) logEnd() logfile.Position { return n.node.worker("r0").Engine().Status().IngestEnd }
+
+func (n *testNode) awaitPast(at logfile.Position) {
+	n.t.Helper()
+	n.await(fmt.Sprint("keeps ", at), func() bool { _, ok := n.past().Timeline().Cut(at); return ok })
+}
+
+// pastSum returns the digest of the first length bytes of a moment. The rest has to be zeroes.
+func (n *testNode) pastSum(at logfile.Position, length int) [32]byte {
+	n.t.Helper()
+	snap, err := n.past().Open(n.t.Context(), snapshot.Spec{Name: ".test", Temporary: true}, timeline.Moment{At: at})
+	if err != nil {
+		n.t.Fatalf("%s: %v", n.name, err)
+	}
+	defer n.node.worker("r0").snapshots.Delete(".test")
+	p := make([]byte, max(int64(length), snap.Size()))
+	if err := snap.ReadAt(p[:snap.Size()], 0); err != nil || len(bytes.Trim(p[length:], "\x00")) > 0 {
+		n.t.Fatalf("%s: %v has data after its end, or: %v", n.name, at, err)
+	}
+	return sha256.Sum256(p[:length])
+}
+
+// moment is a position with the content that the client has given the device there.
+type moment struct {
+	at     logfile.Position
+	length int
+	sum    [32]byte
+}
+
+// Primary and secondary have the exact content at positions drawn by lot, over rotations, TRIM, growth, kills, a handover
+// and a failover.
+func TestPastIsExact(t *testing.T) {
+	writes, draws := 60, 200
+	if testing.Short() {
+		writes, draws = 4, 5
+	}
+	seed := testutil.Seed(t)
+	fakeTime(t, func(t *testing.T) {
+		v, rng := newVerified(t, nil, "a", "b", "c"), rand.New(rand.NewPCG(seed, 3))
+		a, b, c := v.nodes[0], v.nodes[1], v.nodes[2]
+		a.retain()
+		b.retain()
+		image, moments := bytes.Repeat([]byte{'A'}, size), []moment(nil)
+		work := func(n *testNode) {
+			client := n.device("r0")
+			defer client.Close()
+			for range writes {
+				length := 512 * (1 + rng.IntN(63))
+				off := 512 * rng.IntN((len(image)-length)/512)
+				if rng.IntN(2) == 0 {
+					off = len(image) - length - 512*rng.IntN(200) // blocks that are overwritten often, also in a new part
+				}
+				part, err := image[off:off+length], error(nil)
+				if clear(part); rng.IntN(5) == 0 {
+					err = client.Trim(t.Context(), int64(off), int64(length))
+				} else {
+					copy(part, bytes.Repeat([]byte(fmt.Sprint(len(moments), " ")), length))
+					err = client.Write(t.Context(), part, int64(off))
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				moments = append(moments, moment{n.logEnd(), len(image), sha256.Sum256(image)})
+				time.Sleep(time.Duration(rng.IntN(20)) * time.Millisecond) // fake time: writeback makes other layers
+			}
+			flush(t, client)
+		}
+		work(a)
+		a.rotateLog(2)
+		work(a)
+		b.kill()
+		work(a)
+		b.start()
+		a.kill()
+		a.start()
+		work(a)
+		b.awaitPast(a.logEnd())
+		image = append(image, make([]byte, 1<<20)...)
+		v.growByZeroes(int64(len(image)))
+		work(a)
+		b.put(d0+"primary", "b")
+		work(b)
+		a.awaitPast(b.logEnd())
+		c.await("has everything", func() bool { return c.logEnd() == b.logEnd() })
+		b.kill()
+		c.force()
+		work(c)
+		b.start()
+		for _, n := range []*testNode{a, b} {
+			n.awaitPast(moments[len(moments)-1].at)
+			for range draws {
+				if m := moments[rng.IntN(len(moments))]; n.pastSum(m.at, m.length) != m.sum {
+					t.Fatalf("%s has other content at %v than the client has written", n.name, m.at)
+				}
+			}
+			if ranges := n.past().Timeline().Ranges(); len(ranges) != 1 {
+				t.Errorf("%s has gaps: %+v", n.name, ranges)
+			}
+		}
+	})
+}
+
+// growByZeroes does what marsadm resize does.
+func (v verified) growByZeroes(to int64) {
+	for _, n := range v.nodes {
+		if err := os.Truncate(n.disk, to); err != nil {
+			v.t.Fatal(err)
+		}
+	}
+	v.nodes[0].put(schema.GrowTo.Of("r0").To(to))
+	for _, n := range v.nodes {
+		n.awaitLink(d0+"syncstatus-"+n.name, fmt.Sprint(to))
+		n.await("has grown", func() bool { return n.node.worker("r0").Engine().Size() == to })
+	}
+}
+
+// fillWithNoise overwrites the device of a primary, and returns the position and the digest of the new content.
+func (n *testNode) fillWithNoise(seed byte) (logfile.Position, [32]byte) {
+	n.t.Helper()
+	c, p := n.device("r0"), make([]byte, size)
+	defer c.Close()
+	rand.NewChaCha8([32]byte{seed}).Read(p)
+	write(n.t, c, 0, p)
+	flush(n.t, c)
+	return n.logEnd(), sha256.Sum256(p)
+}
+
+// rewound is a cluster in which c keeps two contents of the device of a.
+type rewound struct {
+	verified
+	a, b, c      *testNode
+	old, present logfile.Position
+	oldSum, sum  [32]byte
+}
+
+func newRewound(t *testing.T) *rewound {
+	r := &rewound{verified: newVerified(t, nil, "a", "b", "c")}
+	r.a, r.b, r.c = r.nodes[0], r.nodes[1], r.nodes[2]
+	r.c.retain()
+	r.old, r.oldSum = r.a.fillWithNoise(1)
+	r.present, r.sum = r.a.fillWithNoise(2)
+	r.a.awaitLink(d0+"actual-a/open-count", "0")
+	r.a.await("knows the timeline", func() bool { return r.a.get(schema.Retained.Of("r0", "c").Path) != "" })
+	return r
+}
+
+func rewindTo(at logfile.Position) string { return "rewind,-,ro,at=" + at.String() }
+
+// beginSlowly starts a rewind, and returns when all members have a part of its writes on their disks.
+func (r *rewound) beginSlowly() snapshotOrder {
+	r.c.put(schema.TrafficLimit.Of("c", "sync").To(1024))
+	r.c.await("has the last write", func() bool { return r.c.diskSum() == r.sum })
+	o := r.a.newOrder()
+	o.touch(rewindTo(r.old))
+	for _, n := range r.nodes {
+		n.await("has a mixture", func() bool { o.touch(rewindTo(r.old)); time.Sleep(200 * time.Millisecond); return n.diskSum() != r.sum })
+	}
+	if r.a.diskSum() == r.oldSum || r.a.get(d0+"actual-a/if-on") != "0" {
+		r.t.Fatal("the rewind is complete already, or the device exists during it")
+	}
+	return o
+}
+
+// firstContent returns the digest of what the first client gets that can connect to n.
+func (n *testNode) firstContent() [32]byte {
+	n.t.Helper()
+	var c *nbdclient.Client
+	n.await("exports the device", func() bool { c, _ = n.dial(context.Background(), "r0"); return c != nil })
+	defer c.Close()
+	return contentSum(n.t, c)
+}
+
+func (r *rewound) allHave(sum [32]byte, nodes ...*testNode) {
+	r.t.Helper()
+	for _, n := range nodes {
+		n.await("has the content, and is not inside a rewind", func() bool { return n.diskSum() == sum && n.past().Rewinding() == nil })
+	}
+}
+
+// A rewind takes its data from another member, reaches all of them without a sync, and is undone by another one.
+func TestRewind(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		r := newRewound(t)
+		client := r.a.device("r0")
+		r.a.order(rewindTo(r.old), "no,the device is in use")
+		client.Close()
+		r.a.awaitLink(d0+"actual-a/open-count", "0")
+		r.b.order(rewindTo(r.old), "no,b is not the primary")
+		r.a.order("measure,-,ro,at=missing", "no,(c) mark missing is outside the timeline")
+		r.a.order(rewindTo(r.old), "done,")
+		if r.a.firstContent() != r.oldSum {
+			t.Fatal("the device lacks the old content")
+		}
+		r.allHave(r.oldSum, r.nodes...)
+		r.a.awaitLink(d0+"actual-a/open-count", "0")
+		r.a.order(rewindTo(r.present), "done,")
+		r.allHave(r.sum, r.nodes...)
+		if syncs := strings.Count(r.b.logs.String(), "from=0 size="); syncs != 1 {
+			t.Errorf("b has begun %d syncs, want only that of its join", syncs)
+		}
+	})
+}
+
+// An interrupted rewind is completed or undone before a client can connect.
+func TestRewindIsInterrupted(t *testing.T) {
+	withdraw := func(o snapshotOrder) { o.n.edit(func(tr *symlinktree.Tree) error { return tr.Unlink(o.path()) }) }
+	for name, interrupt := range map[string]func(r *rewound, o snapshotOrder) (primary *testNode, others []*testNode){
+		"marsadm ends": func(r *rewound, o snapshotOrder) (*testNode, []*testNode) { withdraw(o); return r.a, r.nodes },
+		"marsd is killed": func(r *rewound, o snapshotOrder) (*testNode, []*testNode) {
+			r.a.kill()
+			withdraw(o)
+			r.a.start()
+			return r.a, r.nodes
+		},
+		"the source dies": func(r *rewound, _ snapshotOrder) (*testNode, []*testNode) { r.c.kill(); return r.a, r.nodes[:2] },
+		"handover":        func(r *rewound, _ snapshotOrder) (*testNode, []*testNode) { r.b.put(d0+"primary", "b"); return r.b, r.nodes },
+		"failover to a member without the past": func(r *rewound, _ snapshotOrder) (*testNode, []*testNode) {
+			r.a.kill()
+			r.c.kill()
+			r.b.force()
+			return r.b, r.nodes[1:2]
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if !strings.HasPrefix(name, "failover") {
+				testutil.Long(t)
+			}
+			fakeTime(t, func(t *testing.T) {
+				r := newRewound(t)
+				primary, others := interrupt(r, r.beginSlowly())
+				if primary.firstContent() != r.sum {
+					t.Fatal("the first client does not get the content from before the rewind")
+				}
+				r.allHave(r.sum, others...)
+			})
+		})
+	}
+}
+
+// A primary that cannot undo a rewind exports no device until another rewind gives it an exact state.
+func TestRewindIsStuck(t *testing.T) {
+	testutil.Long(t)
+	fakeTime(t, func(t *testing.T) {
+		r := newRewound(t)
+		r.beginSlowly()
+		if err := r.b.node.worker("r0").snapshots.EndAll(snapshot.BySpace, "no space"); err != nil {
+			t.Fatal(err)
+		}
+		r.b.put(d0+"primary", "b")
+		r.b.awaitLink(d0+"actual-b/is-primary", "1")
+		r.b.awaitLink(schema.Rewinding.Of("r0", "b").Path, "stuck,no space")
+		time.Sleep(5 * time.Second) // fake time
+		if c, _ := r.b.dial(t.Context(), "r0"); c != nil {
+			t.Fatal("b exports a mixture")
+		}
+		r.c.put(schema.TrafficLimit.Of("c", "sync").To(0))
+		r.b.order(rewindTo(r.old), "done,")
+		r.allHave(r.oldSum, r.nodes...)
+	})
+}
+
+// The branch of a primary that a failover has passed over stays readable after invalidate. No link of a peer deletes it.
+func TestPastKeepsDiscardedBranch(t *testing.T) {
+	testutil.Long(t)
+	fakeTime(t, func(t *testing.T) {
+		v := newVerified(t, nil, "a", "b")
+		a, b := v.nodes[0], v.nodes[1]
+		a.retain()
+		b.stop()
+		lost, lostSum := a.fillWithNoise(1)
+		a.kill()
+		b.start()
+		b.force()
+		_, sum := b.fillWithNoise(2)
+		b.put(schema.Retention.Of("r0", "a").Path, "0,0,0")
+		a.start()
+		a.awaitPast(lost)
+		a.awaitLink(d0+"primary", "b")
+		a.invalidate("r0", "b")
+		a.await("is a replica again", func() bool { return a.diskSum() == sum && a.past().Timeline().Growing() })
+		if ranges := a.past().Timeline().Ranges(); a.pastSum(lost, size) != lostSum || ranges[0].Gap != timeline.GapFullSync {
+			t.Errorf("the discarded branch has other content, or no gap after it: %+v", ranges)
+		}
+		b.awaitLink(d0+"actual-b/open-count", "0")
+		b.await("knows the timeline", func() bool { return b.get(schema.Retained.Of("r0", "a").Path) != "" })
+		b.order(rewindTo(lost), "done,")
+		a.await("has the branch again", func() bool { return a.diskSum() == lostSum && b.diskSum() == lostSum })
+	})
+}
+
+// TestPastMutants is the negative control of the tests above.
+func TestPastMutants(t *testing.T) {
+	testutil.Long(t)
+	for name, c := range map[string]struct {
+		overlay.Patch
+		test string
+	}{
+		"the device appears inside a rewind": {overlay.Patch{File: "cluster/plan/primary.go", Old: "!d.f.Exported && !d.f.Withheld", New: "!d.f.Exported && (!d.f.Withheld || d.f.Node == \"b\")"}, "TestRewindIsInterrupted"},
+		"a moment lacks its last write":      {overlay.Patch{File: "internal/snapshot/overlay.go", Old: "refused == nil {", New: "refused == nil && rec.End() < seg.End {"}, "TestPastIsExact"},
+	} {
+		t.Run(name, func(t *testing.T) { testutil.Detects(t, c.Patch, "-run=^"+c.test+"$") })
+	}
+}
