@@ -19,6 +19,7 @@ func main() {
 	flag.DurationVar(&o.runtime, "time", 500*time.Millisecond, "time of one measurement")
 	flag.Int64Var(&o.size, "size", 256<<20, "device size in bytes")
 	flag.Int64Var(&o.syncSize, "sync-size", 1<<30, "device size of the sync, lag, handover and verify rows, in bytes; the snapshot rows use half of it")
+	flag.Int64Var(&o.pastSize, "past-size", 1<<30, "bytes of 4 KiB writes after which a moment is opened, and again after ten times as many")
 	flag.Int64Var(&o.sustainedSize, "sustained-size", 2<<30, "device size of the sustained rows, in bytes; a multiple of 1 MiB")
 	flag.DurationVar(&o.sustainedTime, "sustained-time", 6*time.Second, "time of one sustained load; half of it on tmpfs")
 	flag.StringVar(&o.tmpfs, "tmpfs", "/dev/shm", "directory on a tmpfs, in which the sustained loads are measured again")
@@ -56,6 +57,7 @@ type options struct {
 	size    int64
 	// syncSize is the device size for the sync, lag, handover and verify tables.
 	syncSize int64
+	pastSize int64
 	// Device size and time of a load in the table of sustained loads.
 	sustainedSize int64
 	sustainedTime time.Duration
@@ -100,6 +102,7 @@ func run(ctx context.Context, o options) error {
 		func() error { return replicationTable(ctx, o, bin, rep) },
 		func() error { return syncTable(ctx, o, bin, rep) },
 		func() error { return snapshotTable(ctx, o, bin, rep) },
+		func() error { return pastTable(ctx, o, bin, rep) },
 		func() error { return verifyTable(ctx, o, bin, rep) },
 		func() error { return idleTable(ctx, o, bin, rep) },
 		func() error { return commandTable(ctx, o, bin, rep) },

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"net"
+	"os"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -78,7 +79,10 @@ func (n *testNode) inMemory(network *faultnet.Network, ip string) {
 		return x, nil
 	}
 	n.dial = func(ctx context.Context, r string) (*nbdclient.Client, error) {
-		addr, _ := exports.Load(r)
+		addr, ok := exports.Load(r)
+		if !ok {
+			return nil, os.ErrNotExist
+		}
 		return nbdclient.Dial(ctx, nbdclient.Options{Address: addr.(string), Export: r, Dialer: host})
 	}
 }

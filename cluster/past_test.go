@@ -21,7 +21,10 @@ import (
 	"mars/symlinktree"
 )
 
-func (n *testNode) past() *snapshot.Past { return snapshot.PastOf(n.node.worker("r0").snapshots) }
+func (n *testNode) past() *snapshot.Past {
+	n.await("has a worker", func() bool { return n.node.worker("r0") != nil })
+	return snapshot.PastOf(n.node.worker("r0").snapshots)
+}
 
 func (n *testNode) retain() {
 	n.t.Helper()

@@ -23,9 +23,6 @@ func (e *Engine) TakeSnapshot(ctx context.Context, spec snapshot.Spec) (snap *sn
 		if e.diskWriter.Syncing() {
 			return e.rep.StateErr(op, "a full sync writes to the disk")
 		}
-		if snapshot.PastOf(e.cfg.Snapshots).Rewinding() != nil {
-			return e.rep.StateErr(op, "a rewind is unfinished")
-		}
 		// A full sync, or a marsd that was killed, can have left writes in the page cache.
 		if err := errors.Join(disk.Truncated(e.disk), e.disk.Flush()); err != nil {
 			return err

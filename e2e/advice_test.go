@@ -170,7 +170,7 @@ func (c *Cluster) do(n *Node, command string) {
 			}
 		case w[0] == "ln":
 			tool(n.t, w[0], w[1:]...)
-		case w[0] == "marsadm" && w[1] == "view", slices.Contains([]string{"ping", "df", "du", "ip", "journalctl", "ls", "dmesg", "findmnt", "iostat", "ss", "swapon", "timedatectl"}, w[0]): // commands that only look or wait
+		case w[0] == "marsadm" && (w[1] == "view" || w[1] == "timeline"), slices.Contains([]string{"ping", "df", "du", "ip", "journalctl", "ls", "dmesg", "findmnt", "iostat", "ss", "swapon", "timedatectl"}, w[0]): // commands that only look or wait
 			c.mendCause()
 		case w[0] == "marsadm":
 			if strings.HasPrefix(w[1], "wait-") {
@@ -186,6 +186,9 @@ func (c *Cluster) do(n *Node, command string) {
 				if arg == "DISK" {
 					size, _ := strconv.ParseInt(n.Res("size"), 10, 64)
 					w[i] = n.Disk("disk", size)
+				}
+				if arg == "MOMENT" {
+					w[i] = "good"
 				}
 				if arg == "COMMAND" {
 					w[i] = "true"

@@ -34,9 +34,14 @@ func startPostgres(n *Node) *postgres {
 	t.Cleanup(func() { testutil.Unmount(t, dir) })
 	tool(t, "install", "-d", "-o", "postgres", p.data, p.sockets)
 	p.run("initdb", "--data-checksums", "--wal-segsize=1", "--no-locale")
-	p.run("pg_ctl", "-l", p.data+"/server.log", "-t", "600", "-o", "-k "+p.sockets+" -c listen_addresses= -c shared_buffers=4MB -c max_wal_size=16MB", "start")
+	p.start()
 	t.Cleanup(func() { p.run("pg_ctl", "-m", "immediate", "stop") })
 	return p
+}
+
+func (p *postgres) start() {
+	p.t.Helper()
+	p.run("pg_ctl", "-l", p.data+"/server.log", "-t", "600", "-o", "-k "+p.sockets+" -c listen_addresses= -c shared_buffers=4MB -c max_wal_size=16MB", "start")
 }
 
 // command returns the arguments of runuser for a program of PostgreSQL.

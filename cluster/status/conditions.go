@@ -196,9 +196,9 @@ var Conditions = []Condition{
 		"the application may not start after a failover to {member}. Repair the cause. The warning ends when a rehearsal passes there", "marsadm rehearse {res} -- COMMAND", "{member}"},
 
 	// The past
-	{"retention-short", Warning, "", "{member} keeps less of the past than {wanted}: {cause}", "{range}. Replication is not affected. Give it more space, or ask for less; set-retention also ends this warning",
+	{"retention-short", Warning, "", "{member} keeps less of the past than {wanted}: {cause}", "{range}. Replication is not affected. Give it more space, or set another retention, which also ends this warning",
 		"marsadm timeline {res}", "{member}"},
-	{"retention-damaged", Warning, "", "{member} has lost a part of the past: {cause}", "{range}. Replication is not affected. The warning ends when that part would have expired, or with set-retention",
+	{"retention-damaged", Warning, "", "{member} has lost a part of the past: {cause}", "{range}. Replication is not affected. The warning ends when that part would have expired, or with another retention",
 		"marsadm timeline {res}", "{member}"},
 	{"rewind-running", Warning, "", "{member} {does}: {progress}", "the device appears when that is complete", "marsadm wait-resource {res} is-device", "{member}"},
 	{"rewind-stuck", Critical, "", "{member} is inside an interrupted rewind, and cannot undo it: {cause}",

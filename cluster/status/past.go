@@ -52,21 +52,21 @@ func (r TimelineReport) reach() string {
 	case r.ExactAge == nil:
 		return "nothing yet"
 	case !r.Growing:
-		return "interrupted, the oldest moment is from " + agoText(*r.OldestAge)
+		return "interrupted, with moments up to " + SpanText(*r.OldestAge) + " ago"
 	case *r.OldestAge > *r.ExactAge:
-		return fmt.Sprintf("every moment of the last %s, the oldest one is from %s", SpanText(*r.ExactAge), agoText(*r.OldestAge))
+		return fmt.Sprintf("every moment of the last %s, and older ones up to %s ago", SpanText(*r.ExactAge), SpanText(*r.OldestAge))
 	}
 	return "every moment of the last " + SpanText(*r.ExactAge)
 }
 
-// RetentionText returns a policy in words.
-func RetentionText(p schema.RetentionPolicy) string {
-	text := "every moment of " + timeline.SpanText(p.Keep)
-	if p.Daily > 0 {
-		text += fmt.Sprintf(", %d daily points", p.Daily)
+// Wanted returns the retention in words.
+func (r TimelineReport) Wanted() string {
+	text := "every moment of " + timeline.SpanText(time.Duration(r.Keep)*time.Second)
+	if r.Daily > 0 {
+		text += fmt.Sprintf(", %d daily points", r.Daily)
 	}
-	if p.MaxSize > 0 {
-		text += ", in at most " + SizeText(p.MaxSize)
+	if r.MaxSize > 0 {
+		text += ", in at most " + SizeText(r.MaxSize)
 	}
 	return text
 }

@@ -1,15 +1,23 @@
 package sweep
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"path"
+	"slices"
 	"testing"
+	"time"
 
 	"mars/device"
 	"mars/internal/snapshot"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
+	"mars/internal/timeline"
+	"mars/logfile"
 )
 
 // newSnapshotRun returns a run that takes snapshots.
@@ -31,6 +39,7 @@ func (r *run) drawSnapshot() []func() bool {
 		_, err := r.n.e.TakeSnapshot(r.ctx, snapshot.Spec{Name: name})
 		if err == nil {
 			r.taken.Add(1)
+			_, err = r.n.e.TakeSnapshot(r.ctx, snapshot.NextPoint) // it does nothing without retention
 		}
 		return err
 	})}
@@ -51,6 +60,45 @@ func (c *checker) checkSnapshots(s *state, n *node) error {
 			return fmt.Errorf("P19: snapshot %s is not the log up to %v", info.Name, info.At)
 		}
 	}
+	return c.checkPast(s, n)
+}
+
+// retains reports whether the run keeps the past. The other half of the runs with snapshots does not.
+func (r *run) retains() bool { return r.snapshots && r.meta == crashfs.Unordered && r.mutant == nil }
+
+// beginPast switches retention on before the first write.
+func (r *run) beginPast() error {
+	if err := snapshot.PastOf(r.n.snapshots).SetPolicy(timeline.Policy{Keep: 1000 * time.Hour}); err != nil {
+		return err
+	}
+	_, err := r.n.snapshots.Take(snapshot.NextPoint, r.n.told.pos, r.w.size)
+	return err
+}
+
+// checkPast checks that the timeline reaches the disk without a gap, and opens one position of it.
+func (c *checker) checkPast(s *state, n *node) error {
+	if !c.retains() {
+		return nil
+	}
+	past := snapshot.PastOf(n.snapshots)
+	told, _ := n.promises()
+	line := past.Timeline()
+	if _, ok := line.Cut(told.pos); !ok || !line.Growing() || len(line.Ranges()) != 1 {
+		return fmt.Errorf("the timeline does not lead to the disk at %v: %+v", told.pos, line)
+	}
+	kept := slices.DeleteFunc(slices.Collect(maps.Keys(c.images)), func(at logfile.Position) bool { _, ok := line.Cut(at); return !ok })
+	if len(kept) == 0 {
+		return nil
+	}
+	slices.SortFunc(kept, func(a, b logfile.Position) int { return cmp.Or(a.Log.Compare(b.Log), cmp.Compare(a.Offset, b.Offset)) })
+	at, p := kept[(s.cut+s.variant)%len(kept)], make([]byte, c.w.size)
+	snap, err := past.Open(context.Background(), snapshot.Spec{Name: "past"}, timeline.Moment{At: at})
+	if err == nil {
+		err = errors.Join(snap.ReadAt(p, 0), n.snapshots.Delete("past"))
+	}
+	if err != nil || hashOf(p) != c.images[at] {
+		return fmt.Errorf("P19: the past at %v is not the log up to there: %v", at, err)
+	}
 	return nil
 }
 
@@ -68,7 +116,8 @@ func TestSnapshotMutants(t *testing.T) {
 	for name, mistake := range map[string]overlay.Patch{
 		"old data is saved too late": {File: "device/internal/disk/cycle.go", Old: "	if hook := w.cfg.BeforeOverwrite; hook != nil {",
 			New: "	if hook := w.cfg.BeforeOverwrite; hook != nil {\nfor off := range ranges { w.dev.WriteAt(make([]byte, 512), off); break }"},
-		"old data is saved twice": {File: "internal/snapshot/save.go", Old: " && w.places[i].file == nil }", New: " }"},
+		"old data is saved twice":  {File: "internal/snapshot/save.go", Old: " && w.places[i].file == nil }", New: " }"},
+		"the log is kept too late": {File: "device/follower.go", Old: "End: l.End, Writes", New: "End: l.Start, Writes"},
 		"the position is published before it is recorded": {File: "internal/snapshot/position.go", Old: "	s.change.Lock()\n	var err error\n",
 			New: "	err := publish()\n	s.change.Lock()\n"},
 	} {

@@ -166,6 +166,9 @@ func (r *run) execute(t testing.TB) {
 	if r.mutant != nil {
 		r.n.onDirty = r.mutant.dirty
 	}
+	if r.retains() {
+		must(t, r.beginPast())
+	}
 	r.s = newSched(r.fs)
 	var cancel context.CancelFunc
 	r.ctx, cancel = context.WithCancel(context.Background())

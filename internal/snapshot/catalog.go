@@ -104,7 +104,7 @@ func (s *Store) writeCatalog() error {
 		c.Periods = append(c.Periods, *p)
 	}
 	for _, snap := range s.all() {
-		r := record{Info: *snap.info.Load(), Released: snap.released, pastFields: snap.pastFields}
+		r := record{Info: *snap.info.Load(), Released: snap.released, pastFields: snap.past}
 		if r.Position = r.At.String(); snap.period != nil {
 			r.Period = snap.period.ID
 		}
@@ -241,7 +241,7 @@ func (s *Store) openFiles(c catalog) (broken map[*Snapshot]error) {
 	}
 	var list []*Snapshot
 	for _, r := range c.Snapshots {
-		snap := &Snapshot{store: s, id: cmp.Or(r.ID, r.Period), released: r.Released, pastFields: r.pastFields}
+		snap := &Snapshot{store: s, id: cmp.Or(r.ID, r.Period), released: r.Released, past: r.pastFields}
 		snap.info.Store(&r.Info)
 		list, s.lastID = append(list, snap), max(s.lastID, snap.id)
 		if r.Ended != "" {

@@ -25,12 +25,12 @@ func (p *Past) noteDamage(err error) {
 func (p *Past) openSegments() (changed bool) {
 	growing, checked := p.growing(), make(map[uint64]int64)
 	for _, snap := range p.s.live() {
-		for i := 0; i < len(snap.Log); i++ {
-			seg := &snap.Log[i]
+		for i := 0; i < len(snap.past.Log); i++ {
+			seg := &snap.past.Log[i]
 			if p.s.lastID = max(p.s.lastID, seg.ID); seg.ID == 0 || checked[seg.ID] >= seg.End {
 				continue
 			}
-			grows := snap == growing && i == len(snap.Log)-1
+			grows := snap == growing && i == len(snap.past.Log)-1
 			if damage := p.checkSegment(seg, grows); damage != nil {
 				p.cutAt(damage, snap)
 				changed = true
@@ -68,13 +68,13 @@ func (p *Past) checkSegment(seg *timeline.Segment, grows bool) *timeline.DamageE
 // cutAt shortens the log of a point to what lies before a damage. Another snapshot that needs the damaged part ends.
 // change is held, and store has to follow.
 func (p *Past) cutAt(damage *timeline.DamageError, snap *Snapshot) {
-	i := slices.IndexFunc(snap.Log, func(seg timeline.Segment) bool { return seg.ID == damage.ID && seg.End > damage.Offset })
+	i := slices.IndexFunc(snap.past.Log, func(seg timeline.Segment) bool { return seg.ID == damage.ID && seg.End > damage.Offset })
 	switch {
 	case i < 0:
 	case snap.isPoint():
 		p.noteLoss([]*Snapshot{snap}, ByFileError, damage.Error())
-		snap.Log, snap.Gap = slices.Clone(snap.Log[:i+1]), timeline.GapFile
-		seg := &snap.Log[i]
+		snap.past.Log, snap.past.Gap = slices.Clone(snap.past.Log[:i+1]), timeline.GapFile
+		seg := &snap.past.Log[i]
 		if seg.End, seg.Last = damage.Offset, damage.Before; seg.End == seg.Start {
 			seg.ID = 0
 		}

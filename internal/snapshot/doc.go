@@ -1,6 +1,6 @@
 // Package snapshot keeps the content of a disk as it was at log positions, while the disk is overwritten. A Store
 // belongs to one resource. The engine tells it what it is going to overwrite, and the Store saves the old data first.
-// DESIGN.md describes the mechanism.
+// Past keeps every position of a span of time on top of that. DESIGN.md describes the mechanism.
 //
 // # Guarantees
 //

@@ -86,7 +86,7 @@ func (s *Store) release(snaps []*Snapshot) (unused []*blockFile) {
 	s.view.Lock()
 	defer s.view.Unlock()
 	for _, snap := range snaps {
-		snap.period, snap.Log = nil, nil
+		snap.period, snap.past.Log = nil, nil
 		snap.overlay.close()
 	}
 	live := s.live()

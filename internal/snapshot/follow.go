@@ -41,10 +41,10 @@ func (p *Past) Keep(r Records) error {
 	if point == nil {
 		return nil
 	}
-	last := point.Log[len(point.Log)-1]
+	last := point.past.Log[len(point.past.Log)-1]
 	has := func(seg timeline.Segment) bool { return seg.Log == r.Log && r.End <= seg.End }
 	switch {
-	case slices.ContainsFunc(point.Log, has):
+	case slices.ContainsFunc(point.past.Log, has):
 		return nil
 	case last.Log != r.Log || r.Start > last.End:
 		return p.interrupt(timeline.GapLostLog)
@@ -63,12 +63,12 @@ func (p *Past) Keep(r Records) error {
 
 // knowsSize reports whether the log of a point explains the content of a device of that size.
 func (p *Past) knowsSize(point *Snapshot, size int64) bool {
-	return size <= max(point.Log[len(point.Log)-1].Size, p.zeroedTo)
+	return size <= max(point.past.Log[len(point.past.Log)-1].Size, p.zeroedTo)
 }
 
 // append adds records to the log of the newest point.
 func (p *Past) append(point *Snapshot, r Records) error {
-	s, log := p.s, slices.Clone(point.Log) // timelines share the old list
+	s, log := p.s, slices.Clone(point.past.Log) // timelines share the old list
 	last := log[len(log)-1]
 	if err := s.makeRoomFor(point.period, r.End-last.End); err != nil || point.period == nil {
 		return err
@@ -88,7 +88,7 @@ func (p *Past) append(point *Snapshot, r Records) error {
 		return err
 	}
 	if !isNew {
-		log[len(log)-1], point.Log = p.open.Segment, log
+		log[len(log)-1], point.past.Log = p.open.Segment, log
 		return nil
 	}
 	if err := s.cfg.FS.SyncDir(s.dir(point.period)); err != nil {
@@ -100,14 +100,14 @@ func (p *Past) append(point *Snapshot, r Records) error {
 		info.Time = first.Add(-time.Microsecond)
 		point.info.Store(&info)
 	}
-	log[len(log)-1], point.Log = p.open.Segment, log
+	log[len(log)-1], point.past.Log = p.open.Segment, log
 	return s.store()
 }
 
 // beginsRange reports whether no log leads to the newest point, and none follows it yet.
 func (p *Past) beginsRange(point *Snapshot) bool {
 	points := p.points()
-	return timeline.Point{Log: point.Log}.Length() == 0 && (len(points) < 2 || points[len(points)-2].Gap != "")
+	return timeline.Point{Log: point.past.Log}.Length() == 0 && (len(points) < 2 || points[len(points)-2].past.Gap != "")
 }
 
 // openSegment makes seg the open segment. An empty one gets a file beside a period, for a device of size bytes.
@@ -135,7 +135,7 @@ func (p *Past) closeSegment() {
 
 // endsAt reports whether the log of a point ends at a position, apart from empty logs that follow.
 func endsAt(point *Snapshot, at logfile.Position) bool {
-	for _, seg := range slices.Backward(point.Log) {
+	for _, seg := range slices.Backward(point.past.Log) {
 		if seg.Log == at.Log || seg.Length() > 0 {
 			return seg.Log == at.Log && seg.End == at.Offset
 		}
@@ -152,13 +152,13 @@ func (p *Past) enterLog(log logfile.Name) error {
 	if p.followed = (logfile.Position{Log: log}); point == nil {
 		return nil
 	}
-	switch last := point.Log[len(point.Log)-1]; {
+	switch last := point.past.Log[len(point.past.Log)-1]; {
 	case last.Log == log: // a crash came before the position was published
 		return nil
 	case !endsAt(point, left):
 		return p.interrupt(timeline.GapLostLog)
 	default:
-		point.Log = append(slices.Clone(point.Log), timeline.Segment{Log: log, Size: last.Size})
+		point.past.Log = append(slices.Clone(point.past.Log), timeline.Segment{Log: log, Size: last.Size})
 		return p.s.store()
 	}
 }
@@ -170,7 +170,7 @@ func (p *Past) interrupt(why timeline.Gap) error {
 		return p.s.storeIfStale()
 	}
 	p.s.cfg.Log.Warn("the timeline gets a gap", "cause", string(why))
-	point.Gap = why
+	point.past.Gap = why
 	return p.s.store()
 }
 
@@ -214,19 +214,19 @@ func (p *Past) takePoint(at logfile.Position, size int64) error {
 	now := s.cfg.Now()
 	info := Info{At: at, Time: now, Size: size}
 	if before := p.growing(); before != nil {
-		end := timeline.Point{Time: before.Info().Time, Log: before.Log}.End()
+		end := timeline.Point{Time: before.Info().Time, Log: before.past.Log}.End()
 		switch {
 		case end.At == at && p.knowsSize(before, size):
 			info.Time = end.Time
 		case end.At == at:
-			before.Gap = timeline.GapResize
+			before.past.Gap = timeline.GapResize
 		default: // Keep or enterLog continues the point, or ends it
 			return ErrRepeating
 		}
 	}
 	info.Name = fmt.Sprint(pointPrefix, s.newID())
 	point := s.newSnapshot(info)
-	point.pastFields = pastFields{Taken: now, Log: []timeline.Segment{{Log: at.Log, Start: at.Offset, End: at.Offset, Size: size}}}
+	point.past = pastFields{Taken: now, Log: []timeline.Segment{{Log: at.Log, Start: at.Offset, End: at.Offset, Size: size}}}
 	if err := s.take(point); err != nil {
 		return fmt.Errorf("take a point of the past: %w", err)
 	}
@@ -237,7 +237,7 @@ func (p *Past) takePoint(at logfile.Position, size int64) error {
 func (p *Past) Retract() error {
 	p.s.change.Lock()
 	defer p.s.change.Unlock()
-	if points := p.points(); p.growing() != nil && (len(points) < 2 || points[len(points)-2].Gap != "") {
+	if points := p.points(); p.growing() != nil && (len(points) < 2 || points[len(points)-2].past.Gap != "") {
 		return p.s.remove(p.growing())
 	}
 	return nil

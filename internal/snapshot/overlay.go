@@ -52,14 +52,14 @@ func (p *Past) Open(ctx context.Context, spec Spec, m timeline.Moment) (*Snapsho
 func (p *Past) insert(spec Spec, place timeline.Place) (*Snapshot, error) {
 	s := p.s
 	snap := s.newSnapshot(Info{Spec: spec, At: place.At, Time: place.Time, Size: place.Size})
-	snap.overlay, snap.Log = new(logIndex), place.Log
+	snap.overlay, snap.past.Log = new(logIndex), place.Log
 	if err := s.admit(snap); err != nil {
 		return nil, err
 	}
 	after := 0
 	for i, other := range s.all() {
 		if other.period != nil && other.period.ID == place.Point {
-			if after = i + 1; other.retained() && (timeline.Point{Log: other.Log}).Length() >= (timeline.Point{Log: place.Log}).Length() {
+			if after = i + 1; other.retained() && (timeline.Point{Log: other.past.Log}).Length() >= (timeline.Point{Log: place.Log}).Length() {
 				snap.period = other.period
 			}
 		}
@@ -85,7 +85,7 @@ func (snap *Snapshot) loadOverlay(ctx context.Context) error {
 		return nil
 	}
 	s.view.RLock()
-	log := snap.Log // only the log of a point is changed without this lock
+	log := snap.past.Log // only the log of a point is changed without this lock
 	s.view.RUnlock()
 	built := logIndex{index: extent.NewIndex(snap.info.Load().At, extent.Limits{}), files: make(map[*extent.Log]*timeline.SegmentFile)}
 	for _, seg := range log {

@@ -66,7 +66,7 @@ func (p *Past) points() []*Snapshot {
 // growing returns the newest point if new writes extend its log; else nil. change is held.
 func (p *Past) growing() *Snapshot {
 	for _, snap := range slices.Backward(p.s.all()) {
-		if snap.isPoint() && snap.period != nil && snap.Gap == "" {
+		if snap.isPoint() && snap.period != nil && snap.past.Gap == "" {
 			return snap
 		} else if snap.isPoint() {
 			break
@@ -93,7 +93,7 @@ func (p *Past) On() bool { return p.timeline.Load().Policy.Keep > 0 }
 func (p *Past) publish() {
 	t := timeline.Timeline{Files: p.files(), Policy: p.policy, Loss: p.loss}
 	for _, snap := range p.s.live() {
-		addToTimeline(&t, snap.period.ID, *snap.info.Load(), snap.pastFields)
+		addToTimeline(&t, snap.period.ID, *snap.info.Load(), snap.past)
 	}
 	t.Bytes = p.bytes()
 	p.timeline.Store(&t)
@@ -118,7 +118,7 @@ func (p *Past) bytes() (n int64) {
 		if snap.period != last && (last != nil || snap.retained()) {
 			n, last = n+snap.period.file.bytes(), snap.period
 		}
-		for _, seg := range snap.Log {
+		for _, seg := range snap.past.Log {
 			if more := seg.Length() - logs[seg.ID]; more > 0 && snap.retained() {
 				n, logs[seg.ID] = n+more, seg.Length()
 			}
@@ -131,7 +131,7 @@ func (p *Past) bytes() (n int64) {
 func (p *Past) stored() {
 	used := make(map[string]bool)
 	for _, snap := range p.s.live() {
-		for _, seg := range snap.Log {
+		for _, seg := range snap.past.Log {
 			if seg.ID != 0 {
 				used[p.files().Path(seg)] = true
 			}

@@ -153,8 +153,8 @@ func (p *Past) expire() error {
 		switch {
 		case point.Before(now):
 			expired, changed = append(expired, snap), true
-		case log.Before(now) && snap.Log != nil:
-			snap.Log, snap.Gap, changed = nil, timeline.GapDaily, true
+		case log.Before(now) && snap.past.Log != nil:
+			snap.past.Log, snap.past.Gap, changed = nil, timeline.GapDaily, true
 		case !log.Before(now): // a log must lead to the point after it, so no later one may expire first
 			return p.applyLimits(changed, expired)
 		}
@@ -190,7 +190,7 @@ func (p *Past) noteLoss(snaps []*Snapshot, why Cause, detail string) {
 	now := p.s.cfg.Now()
 	var t timeline.Timeline
 	for _, snap := range p.points() {
-		addToTimeline(&t, snap.id, *snap.info.Load(), snap.pastFields)
+		addToTimeline(&t, snap.id, *snap.info.Load(), snap.past)
 	}
 	var until time.Time
 	for _, snap := range snaps {

@@ -12,13 +12,13 @@ import (
 // Snapshot is the content of a device at one log position. It is safe for concurrent use. The errors of its reads and
 // writes wrap an errno.
 type Snapshot struct {
-	store      *Store
-	info       atomic.Pointer[Info]
-	id         uint64     // of its files
-	own        *blockFile // of its period, unless it shares that; for its size only
-	scratch    *scratch   // nil: read-only
-	overlay    *logIndex   // nil: it is the start of its period
-	pastFields            // changed under Store.change
+	store   *Store
+	info    atomic.Pointer[Info]
+	id      uint64     // of its files
+	own     *blockFile // of its period, unless it shares that; for its size only
+	scratch *scratch   // nil: read-only
+	overlay *logIndex  // nil: it is the start of its period
+	past    pastFields // changed under Store.change
 
 	// Changed under Store.change and Store.view.
 	period   *period // nil: it has ended or was deleted

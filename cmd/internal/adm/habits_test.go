@@ -88,8 +88,8 @@ func TestHabitsOfScripts(t *testing.T) {
 			defer c.end()
 			cut := 0
 			for _, row := range matrixRows(t) {
-				// These refuse a repetition: an unknown host can be a typing error, and a snapshot that exists has an older content.
-				once := strings.HasPrefix(row.command, "lowlevel-delete-host") || strings.HasPrefix(row.command, "snapshot r0 s")
+				// These refuse a repetition: an unknown host can be a typing error, and a snapshot or mark that exists has an older content.
+				once := strings.HasPrefix(row.command, "lowlevel-delete-host") || strings.HasPrefix(row.command, "snapshot r0 s") || row.command == "mark r0 m"
 				if row.verdicts[x] == 'D' && !once {
 					cut += c.habits(t, row.commands()[0])
 				}

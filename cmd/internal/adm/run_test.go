@@ -33,7 +33,9 @@ func TestDryRunChangesNothing(t *testing.T) {
 	words := map[string][]string{
 		"join-cluster": {"hostz", "10.9.0.9"}, "lowlevel-set-host-ip": {"hostb", "10.9.0.5"},
 		"merge-cluster": {"hostz", "10.9.0.9"}, "merge-cluster-check": {"hostz", "10.9.0.9"}, "lowlevel-delete-host": {"hostb"},
-		"set-replay": {"r0", "1"}, "consistent": {"r0", "true"}, "snapshot": {"r0", "s"}, "snapshot-delete": {"r0", "s"}, "rehearse": {"r0", "true"}, "set-sync-limit-value": {"1"}, "set-disabled-digests": {"r0", "CHKSUM_MD5"}, "set-connect-pref-list": {"r0", "hostb"},
+		"set-replay": {"r0", "1"}, "consistent": {"r0", "true"}, "snapshot": {"r0", "s"}, "snapshot-delete": {"r0", "s"}, "rehearse": {"r0", "true"},
+		"set-retention": {"r0", "1h"}, "mark": {"r0", "m"}, "bisect": {"r0", "true"}, "rewind": {"r0", "--to=15m"},
+		"set-sync-limit-value": {"1"}, "set-disabled-digests": {"r0", "CHKSUM_MD5"}, "set-connect-pref-list": {"r0", "hostb"},
 		"set-global-disabled-log-digests": {"CHKSUM_SHA1"}, "set-systemd-unit": {"r0", "x.service"}, "set-systemd-want": {"r0", "hosta"},
 		"create-resource": {"r1", "$DIR/new"}, "join-resource": {"r0", "$DIR/new"}, "set-disk": {"r0", "$DIR/new"},
 		"wait-resource": {"r0", "is-attach"}, "set-emergency-limit": {"r0", "80"}, "set-sync-mode": {"r0", "near"}, "set-traffic-limit": {"sync", "100"}, "set-resource-traffic-limit": {"r0", "log", "100"}, "set-replay-delay": {"r0", "60"}, "set-check-limits": {"r0", "lag=60:600"}, "set-block-size": {"r0", "4096"}, "emergency-limit": {"r0", "80"},

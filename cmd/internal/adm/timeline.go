@@ -64,8 +64,7 @@ func showTimeline(_ context.Context, j *job) error {
 	}
 	p := j.newPage(true)
 	for _, m := range members {
-		policy := schema.Retained.Of(j.Res, m.Host).Get(j.Tree).Policy()
-		p.b.WriteString(wrapAt("", printable(fmt.Sprintf("%s %v (wanted: %s)", j.Res, m, status.RetentionText(policy))), "  ", p.columns()))
+		p.b.WriteString(printable(fmt.Sprintf("%s %v", j.Res, m)) + "\n  retention: " + m.Wanted() + "\n")
 		if m.Problem != "" {
 			p.b.WriteString(wrapAt("  ", printable("shorter than wanted: "+m.Problem), "  ", p.columns()))
 		}

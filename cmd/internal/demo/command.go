@@ -40,8 +40,8 @@ func Command() *cobra.Command {
 		Short: "a cluster of three nodes on this machine, driven and explained step by step",
 		Long: `Starts three nodes on 127.0.0.11 to 127.0.0.13 in a temporary directory, replicates
 a block device with an ext4 filesystem on it from one to the two others, kills one
-node, hands over to another one, and compares what is read there with what was
-written. Exit code 0: everything was as it should be.`,
+node, hands over to another one, compares what is read there with what was
+written, destroys the filesystem and brings it back. Exit code 0: everything was as it should be.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o.Terminal = isTerminal(os.Stdout) && os.Getenv("TERM") != "dumb"
@@ -59,7 +59,7 @@ written. Exit code 0: everything was as it should be.`,
 	cmd.Flags().BoolVar(&o.Keep, "keep", false, "leave the cluster running, and tell how to play with it")
 	cmd.Flags().StringVar(&o.Dir, "dir", "", "directory to create for the nodes (a temporary one)")
 	cmd.Flags().Int64Var(&mib, "size", defaultSize>>20, "size of the replicated device in MiB")
-	cmd.AddCommand(marsadmCommand())
+	cmd.AddCommand(marsadmCommand(), checkCommand())
 	return cmd
 }
 

@@ -93,6 +93,7 @@ func (s *scenario) play(ctx context.Context) error {
 		{"gamma is killed, the application does not notice, gamma comes back", s.killAndRecover},
 		{"Planned handover: beta becomes primary, alpha is its secondary", s.handover},
 		{"Everything is read back on beta and compared", s.readBack},
+		{"The filesystem is destroyed; gamma finds the write that did it, and beta rewinds", s.destroyAndRewind},
 		{"The three disks are compared, byte by byte", s.compareDisks},
 	} {
 		if err := ctx.Err(); err != nil {

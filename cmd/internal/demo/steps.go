@@ -333,11 +333,7 @@ func (s *scenario) fsck(ctx context.Context, img []byte) error {
 
 // compareDisks waits until all nodes have replayed everything, detaches the disks and compares them.
 func (s *scenario) compareDisks(ctx context.Context) error {
-	err := s.until(ctx, "alpha and gamma have replayed everything", func() (bool, string) {
-		want := s.beta().get(res("version-000000002-beta"))
-		return s.reached(s.alpha(), want) && s.reached(s.gamma(), want), want
-	})
-	if err != nil {
+	if err := s.awaitReplay(ctx, s.alpha(), s.gamma()); err != nil {
 		return err
 	}
 	for _, n := range s.nodes {

@@ -261,7 +261,7 @@ func TestLive(t *testing.T) {
 			time.Sleep(maxAge)
 			return strings.Join(slices.Sorted(maps.Keys(parts)), " ")
 		}
-		if got := ids(); got != "charts events head picture problems replicas resources snapshots title" {
+		if got := ids(); got != "charts events head past picture problems replicas resources snapshots title" {
 			t.Errorf("the first message has %s", got)
 		}
 		if got := ids(); got != "head" { // the time

@@ -54,7 +54,7 @@ func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPol
 	if p.Keep == 0 {
 		s.Done("%s keeps no past of %s", s.Host, s.Res)
 	} else {
-		s.Done("%s keeps of %s: %s", s.Host, s.Res, status.RetentionText(p))
+		s.Done("%s keeps of %s: %s", s.Host, s.Res, status.TimelineReport{Keep: int64(p.Keep / time.Second), Daily: p.Daily, MaxSize: p.MaxSize}.Wanted())
 	}
 	return nil
 }

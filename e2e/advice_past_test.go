@@ -1,0 +1,86 @@
+package e2e
+
+import (
+	"bytes"
+	"crypto/rand"
+	"strings"
+	"testing"
+)
+
+// writeNoise overwrites the start of r0 on a primary.
+func (n *Node) writeNoise(length int) {
+	n.t.Helper()
+	c, p := n.Client(), make([]byte, length)
+	defer c.Close()
+	rand.Read(p)
+	if _, err := c.WriteAt(p, 0); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+// beginSlowRewind starts a rewind to the mark good, which its source delays. It returns a function that waits for its end.
+func beginSlowRewind(primary, source *Node) (wait func()) {
+	source.Adm("set-traffic-limit", "sync", "20")
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		primary.Try("rewind", "r0", "--to=good")
+	}()
+	primary.WaitFor("is inside the rewind", func() bool {
+		return strings.Contains(string(readFile(source.t, source.Root()+"/resource-r0/local-"+source.Name+"/snapshots")), ".rewind")
+	})
+	return func() { <-done }
+}
+
+// TestAdvicePast follows the advice for a timeline that is too short or damaged, and for rewinds.
+func TestAdvicePast(t *testing.T) {
+	c, a, b := advisedPair(t, 4*mib)
+	retain := func(span string) func() { return func() { b.Adm("set-retention", "r0", span, "--force") } }
+	var good []byte
+	damage := func() {
+		a.Adm("mark", "r0", "good", "--delete")
+		a.Adm("mark", "r0", "good")
+		good = a.content("r0")
+		a.writeNoise(4 * mib)
+		a.Adm("wait-umount", "r0")
+		c.verify = func() {
+			if !bytes.Equal(a.content("r0"), good) {
+				t.Error("the device lacks the content of the mark")
+			}
+		}
+	}
+	c.mend(t, []trouble{
+		{"too small", func() {
+			b.Adm("set-retention", "r0", "1h", "--max-size=1M")
+			a.writeNoise(4 * mib)
+			c.cure = retain("2h")
+		}, a, []string{"retention-short"}},
+		{"file removed", func() {
+			a.writeNoise(mib)
+			a.Adm("consistent", "r0", "--", "true")
+			replicates(a, b, "r0")
+			b.Stop()
+			b.hand("rm resource-r0/local-hostb/snapshot-*.log")
+			b.Start()
+			c.cure = retain("3h")
+		}, a, []string{"retention-damaged"}},
+		{"slow rewind", func() {
+			damage()
+			wait := beginSlowRewind(a, b)
+			c.cure = func() { b.Adm("set-traffic-limit", "sync", "0"); wait() }
+		}, a, []string{"rewind-running"}},
+		{"interrupted rewind without its snapshot", func() {
+			damage()
+			wait := beginSlowRewind(a, b)
+			a.Kill()
+			a.hand("rm resource-r0/local-hosta/snapshot-*.old")
+			b.Stop() // the rewind that marsadm still asks for fails
+			a.Start()
+			wait()
+			b.Start()
+			b.Adm("set-traffic-limit", "sync", "0")
+			b.WaitFor("knows that the rewind has failed", func() bool { return strings.HasPrefix(b.Res("actual-hosta/rewinding"), "stuck") })
+			a.Adm("wait-cluster")
+		}, a, []string{"rewind-stuck"}},
+	})
+}
