@@ -55,6 +55,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 			return nil, errors.Join(err, chain.Close(), disk.Close())
 		}
 	}
+	w.announceGrowth(s, in.Size)
 	from := in.DiskPosition()
 	end := logfile.Position{Log: from.Log, Offset: in.Pos.End()} // end of the dirty zone
 	maxRecord := logfile.MaxPayload

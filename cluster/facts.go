@@ -30,8 +30,9 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	if eng == nil {
 		return f
 	}
+	rewinds := w.past.WantsClosed()
 	st := eng.Status()
-	f.Withheld = st.RewindMark || w.past.Withholds() // in this order: the store learns of a mark before the index drops it
+	f.Withheld = rewinds || st.RewindMark || w.past.Unfinished() // in the order in which a rewind, the index and the store have its mark
 	w.engineFacts(&f, chain, st)
 	w.staleFacts(&f, st)
 	f.Unheard, f.Refused = n.peers.PendingMember(members, f.Current.Host), n.peers.RefusedMember(members)

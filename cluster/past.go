@@ -37,18 +37,23 @@ func (w *worker) newPast() *past.Past {
 	})
 }
 
-// pastRound lets the past work, and notes the position of the disk for changedBeforeSync.
+// pastRound lets the past work.
 func (w *worker) pastRound(s *symlinktree.Snapshot, f plan.Facts) {
 	primary := f.Mode == plan.ModeLogging && !f.Closing && schema.Primary.Of(w.Res).Get(s) == w.Node
-	w.past.Round(past.Device{Primary: primary, Hidden: primary && f.Withheld && w.step.name == "" && !w.device.Exists()})
-	if at, ok := schema.Replay.Of(w.Res, w.Node).Lookup(s); ok && schema.SyncStatus.Of(w.Res, w.Node).Get(s) > 0 {
-		w.disk.position.Store(&at)
-	}
+	w.past.Round(past.Device{Primary: primary, Log: f.Current, Hidden: primary && f.Withheld && w.step.name == "" && !w.device.Exists()})
 }
+
+// rewindReason is why new clients are refused.
+const rewindReason = "the device is being rewound"
 
 // closeDeviceForRewind removes the device unless it is in use.
 func (w *worker) closeDeviceForRewind(f *plan.Facts) {
 	if w.step.name != "" || !f.Withheld || !w.past.WantsClosed() || !w.device.Exported() {
+		return
+	}
+	w.device.Reserve(rewindReason)
+	if w.device.Facts(f); f.OpenCount > 0 { // counted again, now that no client can connect
+		w.past.DeviceInUse()
 		return
 	}
 	f.Busy = "close-device"
@@ -60,6 +65,13 @@ func (w *worker) closeDeviceForRewind(f *plan.Facts) {
 		}
 		return w.device.Closed, nil
 	})
+}
+
+// announceGrowth tells the past that the disk is going to be used with a size, if its new part has been zeroed.
+func (w *worker) announceGrowth(s *symlinktree.Snapshot, size int64) {
+	if zeroed := schema.GrownByZeroes.Of(w.Res).Get(s); size <= min(zeroed.To, schema.SyncStatus.Of(w.Res, w.Node).Get(s)) {
+		snapshot.PastOf(w.snapshots).GrewByZeroes(zeroed.From, size)
+	}
 }
 
 // atMark is device.EngineConfig.AtMark.
@@ -75,11 +87,14 @@ func (w *worker) atMark(token string) (snapshot.Spec, bool) {
 // changedBeforeSync reports whether a disk that a full sync will overwrite is known to differ from what this node has
 // written. marsadm invalidate has replaced the position to which the evidence belongs.
 func (w *worker) changedBeforeSync(in plan.Intent, disk *device.Disk) bool {
-	at := w.disk.position.Load()
-	if at == nil || in.Synced > 0 || !snapshot.PastOf(w.snapshots).On() {
+	if in.Synced > 0 {
 		return false
 	}
-	return device.OpenEvidence(w.FS, w.file(schema.SamplesFile), logfile.Position{Log: logfile.Name{Seq: at.Seq, Host: at.Origin}, Offset: at.Min}, at.End()).Check(disk).Differ > 0
+	at, known := snapshot.PastOf(w.snapshots).DetachedAt()
+	if !known {
+		return false
+	}
+	return device.OpenEvidence(w.FS, w.file(schema.SamplesFile), logfile.Position{Log: at.Log, Offset: at.Min}, at.End).Check(disk).Differ > 0
 }
 
 // disownSnapshots makes all snapshots end if an older release has run here. That can have written a disk without

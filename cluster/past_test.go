@@ -221,7 +221,7 @@ func TestRewind(t *testing.T) {
 		client.Close()
 		r.a.awaitLink(d0+"actual-a/open-count", "0")
 		r.b.order(rewindTo(r.old), "no,b is not the primary")
-		r.a.order("measure,-,ro,at=missing", "no,(c) mark missing is outside the timeline")
+		r.a.order("measure,-,ro,at=missing", "no,(c) missing is outside the timeline")
 		r.a.order(rewindTo(r.old), "done,")
 		if r.a.firstContent() != r.oldSum {
 			t.Fatal("the device lacks the old content")
@@ -248,7 +248,10 @@ func TestRewindIsInterrupted(t *testing.T) {
 			return r.a, r.nodes
 		},
 		"the source dies": func(r *rewound, _ snapshotOrder) (*testNode, []*testNode) { r.c.kill(); return r.a, r.nodes[:2] },
-		"handover":        func(r *rewound, _ snapshotOrder) (*testNode, []*testNode) { r.b.put(d0+"primary", "b"); return r.b, r.nodes },
+		"handover": func(r *rewound, _ snapshotOrder) (*testNode, []*testNode) {
+			r.b.put(d0+"primary", "b")
+			return r.b, r.nodes
+		},
 		"failover to a member without the past": func(r *rewound, _ snapshotOrder) (*testNode, []*testNode) {
 			r.a.kill()
 			r.c.kill()
@@ -288,6 +291,13 @@ func TestRewindIsStuck(t *testing.T) {
 		if c, _ := r.b.dial(t.Context(), "r0"); c != nil {
 			t.Fatal("b exports a mixture")
 		}
+		r.b.kill()
+		r.b.start()
+		r.b.await("is in a new log", func() bool { return strings.HasPrefix(r.a.get(d0+"replay-b"), "log-000000003-b") })
+		r.a.invalidate("r0", "b")
+		r.a.await("knows that it has copied a mixture", func() bool {
+			return r.a.get(d0+"syncstatus-a") == fmt.Sprint(size) && strings.HasPrefix(r.a.get(schema.Rewinding.Of("r0", "a").Path), "stuck")
+		})
 		r.c.put(schema.TrafficLimit.Of("c", "sync").To(0))
 		r.b.order(rewindTo(r.old), "done,")
 		r.allHave(r.oldSum, r.nodes...)

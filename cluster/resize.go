@@ -77,6 +77,7 @@ func (w *worker) resize(size int64) (apply func()) {
 	if have := eng.DiskSize(); have < size {
 		err = fmt.Errorf("resize resource %s to %d: disk %s has %d bytes: %w; grow it first", w.Res, size, w.Intent().Disk, have, device.ErrTooSmall)
 	} else if err = w.recordReplicaSize(size); err == nil {
+		w.announceGrowth(w.Links(), size)
 		err = eng.Resize(size)
 	}
 	return func() {

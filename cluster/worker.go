@@ -110,7 +110,6 @@ type openDisk struct {
 	lostFrom     int64            // the published value of Engine.LostFrom
 	size         atomic.Int64     // in bytes, as it was published last
 	fault        diskFault
-	position     atomic.Pointer[symlinktree.Replay] // the last one at which a part of it was synced
 }
 
 // publishedState is what status links have shown and nothing else stores.
@@ -303,6 +302,8 @@ func (w *worker) reserveDevice(s *symlinktree.Snapshot) {
 	reason := ""
 	if p, ok := schema.Primary.Of(w.Res).Lookup(s); ok && p != w.Node && !plan.HasLeft(s, w.Res, p) {
 		reason = "the primary is " + p
+	} else if w.past.WantsClosed() {
+		reason = rewindReason
 	}
 	w.device.Reserve(reason)
 }

@@ -95,11 +95,3 @@ func (f follower) AtMark(token string, at logfile.Position, exact bool) error {
 	}
 	return nil
 }
-
-// grow announces a new size of the device.
-func (f follower) grow(size int64) error {
-	if f.past() == nil || size == f.e.Size() {
-		return nil
-	}
-	return f.past().Grow(size, f.e.grow.snapshot().Ready >= size)
-}

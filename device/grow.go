@@ -154,9 +154,6 @@ func (e *Engine) Resize(size int64) error {
 	if err := e.checkDiskHolds(size); err != nil {
 		return err
 	}
-	if err := (follower{e}).grow(size); err != nil {
-		return err
-	}
 	e.diskWriter.Resize(size, func() { e.grow.stopAnd(func() { e.size.Store(size) }) })
 	e.replay.Retry() // a record beyond the old end may have stopped it
 	e.rep.Notify()

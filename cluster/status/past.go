@@ -36,6 +36,9 @@ func (c *Context) Timelines(hosts ...string) (list []TimelineReport) {
 		if s.From != 0 {
 			r.OldestAge, r.ExactAge = secondsOf(c.Since(s.Oldest, link.Path)), secondsOf(c.Since(s.From, link.Path))
 		}
+		if s.From == s.Oldest {
+			r.OldestAge = r.ExactAge
+		}
 		list = append(list, r)
 	}
 	return list
@@ -52,9 +55,9 @@ func (r TimelineReport) reach() string {
 	case r.ExactAge == nil:
 		return "nothing yet"
 	case !r.Growing:
-		return "interrupted, with moments up to " + SpanText(*r.OldestAge) + " ago"
+		return "moments of the last " + SpanText(*r.OldestAge) + ", now interrupted"
 	case *r.OldestAge > *r.ExactAge:
-		return fmt.Sprintf("every moment of the last %s, and older ones up to %s ago", SpanText(*r.ExactAge), SpanText(*r.OldestAge))
+		return fmt.Sprintf("moments of the last %s, without a gap for %s", SpanText(*r.OldestAge), SpanText(*r.ExactAge))
 	}
 	return "every moment of the last " + SpanText(*r.ExactAge)
 }

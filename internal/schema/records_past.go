@@ -119,8 +119,8 @@ type RewindResult struct {
 	Time   time.Time `json:"time"`   // of the last write before it
 	Size   int64     `json:"size"`   // of the device then
 	Data   int64     `json:"data"`   // bytes that may differ, and had data then
-	Zeroes int64     `json:"zeroes"` // ... and were holes then
+	Zeroes int64     `json:"zeroes"` // ... and were holes then, and have data now
 
 	Written int64  `json:"written"` // bytes that have differed
-	Before  string `json:"before"`  // the position before the rewind
+	Before  string `json:"before"`  // the position before the rewind; "": it lies inside another one
 }

@@ -33,12 +33,13 @@ const (
 	OrderMeasure     SnapshotOrder = "measure" // the result is the RewindResult that a rewind would have
 	OrderRewind      SnapshotOrder = "rewind"
 	OrderForceRewind SnapshotOrder = "force-rewind" // also if the space may not suffice
-	OrderKeepContent SnapshotOrder = "keep-content" // end an unfinished rewind as it is
+	OrderKeepContent SnapshotOrder = "keep-content" // end the unfinished rewind of other members
+	OrderKeepMixture SnapshotOrder = "keep-mixture" // ... and that of this primary
 )
 
 // IsJob reports whether the order is one about the past.
 func (o SnapshotOrder) IsJob() bool {
-	return slices.Contains([]SnapshotOrder{OrderMark, OrderUnmark, OrderMeasure, OrderRewind, OrderForceRewind, OrderKeepContent}, o)
+	return slices.Contains([]SnapshotOrder{OrderMark, OrderUnmark, OrderMeasure, OrderRewind, OrderForceRewind, OrderKeepContent, OrderKeepMixture}, o)
 }
 
 // SnapshotRequest is a request of marsadm about the snapshot Name.

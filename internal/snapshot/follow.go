@@ -63,7 +63,8 @@ func (p *Past) Keep(r Records) error {
 
 // knowsSize reports whether the log of a point explains the content of a device of that size.
 func (p *Past) knowsSize(point *Snapshot, size int64) bool {
-	return size <= max(point.past.Log[len(point.past.Log)-1].Size, p.zeroedTo)
+	known, zeroed := point.past.Log[len(point.past.Log)-1].Size, p.zeroed.Load()
+	return size <= known || zeroed != nil && zeroed[0] <= known && size <= zeroed[1]
 }
 
 // append adds records to the log of the newest point.
@@ -174,16 +175,9 @@ func (p *Past) interrupt(why timeline.Gap) error {
 	return p.s.store()
 }
 
-// Grow announces a larger size of the device. zeroed: the new part of the disk has only zeroes.
-func (p *Past) Grow(size int64, zeroed bool) error {
-	p.s.change.Lock()
-	defer p.s.change.Unlock()
-	if !zeroed {
-		return p.interrupt(timeline.GapResize)
-	}
-	p.zeroedTo = size
-	return nil
-}
+// GrewByZeroes announces that the part [from, to) of the device has begun as zeroes, also on this disk. Other growth
+// makes a gap.
+func (p *Past) GrewByZeroes(from, to int64) { p.zeroed.Store(&[2]int64{from, to}) }
 
 // AtPosition takes a point if one is due, and applies the limits. Only the engine calls it, as it calls Store.Take.
 func (p *Past) AtPosition(at logfile.Position, size int64) {

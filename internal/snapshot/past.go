@@ -20,6 +20,7 @@ type Past struct {
 	s        *Store
 	timeline atomic.Pointer[timeline.Timeline]
 	damage   atomic.Pointer[timeline.Loss] // that a read has found; it is not stored
+	zeroed   atomic.Pointer[[2]int64]      // see GrewByZeroes
 
 	// Guarded by Store.change.
 	policy       timeline.Policy
@@ -27,7 +28,6 @@ type Past struct {
 	followed     logfile.Position      // up to here writeback has announced the log
 	open         *timeline.SegmentFile // the last segment that was written; nil: none
 	segmentFiles map[string]bool       // the paths that the stored catalog names
-	zeroedTo     int64                 // the device has grown by zeroes up to this size
 	syncs        bool                  // see ExpectSync
 	samples      *samples              // nil: none
 }

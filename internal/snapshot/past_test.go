@@ -65,6 +65,7 @@ func (w *pastWorld) openDetached() {
 		}
 		return w.room(dir, bytes)
 	}})
+	w.past.GrewByZeroes(pastSize, 2*pastSize+1<<20)
 }
 
 func (w *pastWorld) open() {
@@ -283,12 +284,13 @@ func (w *pastWorld) step(n int) {
 		w.open()
 	case k == 7:
 		at := w.order[len(w.order)-1-w.rng.IntN(min(5, len(w.order)))]
-		must(w.t, w.past.Pin(timeline.Mark{Name: fmt.Sprint("m", n), Place: timeline.Place{At: at, Time: w.now()}}))
+		if err := w.past.Pin(context.Background(), timeline.Mark{Name: fmt.Sprint("m", n), Place: timeline.Place{At: at, Time: w.now()}}); !errors.Is(err, timeline.ErrOutside) {
+			must(w.t, err)
+		}
 	case k == 8 && len(w.past.Timeline().Marks) > 0:
 		must(w.t, w.past.Unpin(w.past.Timeline().Marks[0].Name))
 	case k == 9:
 		more := 512 * (1 + w.rng.Int64N(20))
-		must(w.t, w.past.Grow(w.size()+more, true))
 		w.disk.set(append(bytes.Clone(w.disk.content()), make([]byte, more)...))
 		fallthrough
 	default:
@@ -305,7 +307,9 @@ func TestPastModelFindsMistakes(t *testing.T) {
 		"TRIM is not applied":                  {File: "internal/snapshot/overlay.go", Old: "clear(part)", New: ""},
 		"the log of a mark is removed":         {File: "internal/snapshot/past.go", Old: "if seg.ID != 0 {\n				used", New: "if seg.ID != 0 && snap.isPoint() {\n				used"},
 	} {
-		t.Run(name, func(t *testing.T) { testutil.Detects(t, mistake, "-run", "^TestPastModel$", "-short=false", "-failfast") })
+		t.Run(name, func(t *testing.T) {
+			testutil.Detects(t, mistake, "-run", "^TestPastModel$", "-short=false", "-failfast")
+		})
 	}
 }
 
@@ -314,7 +318,11 @@ func TestDailyPointsAndMarks(t *testing.T) {
 	w := newPastWorld(t, 1, timeline.Policy{Keep: 12 * time.Hour, Daily: 3})
 	w.writeSome(3)
 	marked := w.order[2]
-	must(t, w.past.Pin(timeline.Mark{Name: "m", Place: timeline.Place{At: marked, Time: w.now()}}))
+	must(t, w.past.Pin(context.Background(), timeline.Mark{Name: "m", Place: timeline.Place{At: marked, Time: w.now()}}))
+	inside := logfile.Position{Log: marked.Log, Offset: marked.Offset - 8}
+	if err := w.past.Pin(t.Context(), timeline.Mark{Name: "wrong", Place: timeline.Place{At: inside}}); err == nil {
+		t.Error("a mark inside a record is kept")
+	}
 	for range 6 * 4 {
 		w.writeSome(2)
 		w.pass(6 * time.Hour)
@@ -508,7 +516,7 @@ func TestRewindMarks(t *testing.T) {
 	w.writeSome(3)
 	inside := w.at
 	w.nextLog()
-	mark(BeginRewind + "2")
+	mark(ContinueRewind + "2")
 	w.writeSome(3)
 	must(t, w.Close())
 	w.open()
@@ -526,6 +534,8 @@ func TestRewindMarks(t *testing.T) {
 		t.Errorf("after the rewind: %v\n%+v", err, w.past.Timeline())
 	}
 	must(t, w.checkTimeline(3))
+	mark(ContinueRewind + "3")
+	w.wantEnded(rewindName, ByFileError)
 }
 
 // The log of a point is a bounded part of the timeline, and the number of points is bounded, too.

@@ -18,6 +18,7 @@ import (
 type samples struct {
 	Sums  map[int64]string `json:"sums"`  // by offset; blocks of zeroes are left out
 	Exact bool             `json:"exact"` // the disk has not been attached since
+	At    Zone             `json:"at"`    // its position then
 }
 
 // sampleCount is how many places of the disk are sampled.
@@ -54,7 +55,7 @@ func sample(d Disk, size int64) map[int64]string {
 // sampleDisk stores the samples of the disk before it is detached. change is held.
 func (p *Past) sampleDisk() {
 	if s := p.s; s.disk != nil && p.policy.Keep > 0 && len(s.periods) > 0 {
-		p.samples = &samples{sample(s.disk, s.periods[len(s.periods)-1].Size), true}
+		p.samples = &samples{sample(s.disk, s.periods[len(s.periods)-1].Size), true, s.position.published}
 		_ = s.store() // after an error the catalog is stale, and Attach stores it again
 	}
 }
@@ -74,6 +75,16 @@ func (p *Past) recognises(d Disk) bool {
 		}
 	}
 	return 2*same > len(p.samples.Sums)
+}
+
+// DetachedAt returns the position at which a disk with a past was detached, unless it has been attached since.
+func (p *Past) DetachedAt() (at Zone, known bool) {
+	p.s.change.Lock()
+	defer p.s.change.Unlock()
+	if p.samples == nil || !p.samples.Exact {
+		return Zone{}, false
+	}
+	return p.samples.At, true
 }
 
 // attached notes that the disk is going to change. change is held.

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -215,22 +216,25 @@ func (p *Past) lose(why Cause, detail string, until time.Time) {
 }
 
 // Pin keeps a position of the timeline under the name of a mark, also after its point has expired. It does nothing if
-// the timeline lacks the position, or keeps the mark already.
-func (p *Past) Pin(mark timeline.Mark) error {
-	s := p.s
-	s.change.Lock()
-	defer s.change.Unlock()
-	t := p.timeline.Load()
-	place, ok := t.Cut(mark.At)
-	if !ok || len(t.Marks) >= maxMarks {
-		return nil
+// the timeline keeps the mark already.
+func (p *Past) Pin(ctx context.Context, mark timeline.Mark) error {
+	t := p.Timeline()
+	if len(t.Marks) >= maxMarks {
+		return fmt.Errorf("a timeline keeps at most %d marks", maxMarks)
+	}
+	// Any node can write a mark. A position inside a record would later look like a damage of the kept log.
+	place, err := t.Find(ctx, timeline.Moment{At: mark.At})
+	if err != nil {
+		p.handleDamage(err)
+		return err
 	}
 	place.Time = mark.Time
-	_, err := p.insert(Spec{Name: fmt.Sprintf("%s%s@%v", markPrefix, mark.Name, mark.At)}, place)
-	if errors.Is(err, ErrExists) {
-		return nil
+	p.s.change.Lock()
+	defer p.s.change.Unlock()
+	if _, err := p.insert(Spec{Name: fmt.Sprintf("%s%s@%v", markPrefix, mark.Name, mark.At)}, place); !errors.Is(err, ErrExists) {
+		return err
 	}
-	return err
+	return nil
 }
 
 // Unpin deletes the marks with a name.

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -13,17 +14,18 @@ import (
 
 // Prefixes of the tokens of these marks.
 const (
-	BeginRewind = "rewind-begin-"
-	EndRewind   = "rewind-end-"
+	BeginRewind    = "rewind-begin-"
+	ContinueRewind = "rewind-continue-" // a member that has missed the first mark cannot undo the rewind
+	EndRewind      = "rewind-end-"
 )
 
 // rewindName is the name of the snapshot. Its token is that of the last mark that has begun or continued the rewind, and
 // its position is in the log of that mark.
 const rewindName = ".rewind"
 
-// IsRewindMark reports whether a mark begins or ends a rewind.
+// IsRewindMark reports whether a mark begins, continues or ends a rewind.
 func IsRewindMark(token string) bool {
-	return strings.HasPrefix(token, BeginRewind) || strings.HasPrefix(token, EndRewind)
+	return strings.HasPrefix(token, BeginRewind) || strings.HasPrefix(token, ContinueRewind) || strings.HasPrefix(token, EndRewind)
 }
 
 // Rewinding returns the snapshot from before an unfinished rewind; nil if there is none. If it has ended, this member
@@ -57,6 +59,9 @@ func (p *Past) AtRewindMark(token string, at logfile.Position, size int64, unusa
 		info.Token, info.At = token, at
 		open.info.Store(&info)
 		return p.storeRewind()
+	}
+	if unusable == nil && strings.HasPrefix(token, ContinueRewind) {
+		unusable = errors.New("the disk was copied after the rewind had begun")
 	}
 	if unusable == nil {
 		if unusable = s.take(s.newSnapshot(info)); unusable == nil {

@@ -29,7 +29,7 @@ func (t Timeline) Find(ctx context.Context, m Moment) (Place, error) {
 	if mark, ok := t.Mark(m.Mark); ok {
 		return mark.Place, nil
 	}
-	return Place{}, fmt.Errorf("mark %s %w", m.Mark, ErrOutside)
+	return Place{}, fmt.Errorf("%s %w: no mark has this name", m.Mark, ErrOutside)
 }
 
 func (t Timeline) findPosition(ctx context.Context, m Moment) (Place, error) {
@@ -83,7 +83,7 @@ func (t Timeline) outside(m Moment) error {
 	}
 	from, to := ranges[0].From, ranges[len(ranges)-1].To
 	if m.Time.IsZero() {
-		return fmt.Errorf("%s %w, which reaches from %v to %v", m.Text(), ErrOutside, from.At, to.At)
+		return fmt.Errorf("%s %w, which reaches from %v to %v; it can also lie in a gap, or on another branch", m.Text(), ErrOutside, from.At, to.At)
 	}
 	return fmt.Errorf("%s %w, which reaches from %s to %s", m.Text(), ErrOutside, text(from.Time), text(to.Time))
 }

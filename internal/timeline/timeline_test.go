@@ -40,7 +40,9 @@ func newSample(t *testing.T, writes int, gaps ...Gap) *sample {
 	must(t, err)
 	defer chain.Close()
 	s := &sample{Timeline: Timeline{Files: Files{vfs.OS, dir}}, index: map[logfile.Position]int{}}
-	add := func(at logfile.Position) { s.index[at], s.states = len(s.states), append(s.states, Place{At: at, Time: now}) }
+	add := func(at logfile.Position) {
+		s.index[at], s.states = len(s.states), append(s.states, Place{At: at, Time: now})
+	}
 	seq, gap := 1, GapDaily
 	s.Points = []Point{{ID: 1, At: logfile.Position{Log: logfile.Name{Seq: 1, Host: "a"}}, Time: now, Gap: gap}}
 	add(s.Points[0].At)
@@ -116,7 +118,7 @@ func TestFind(t *testing.T) {
 		"which reaches from 2026-12-24": {Time: begin.Add(-time.Minute)},
 		"which reaches from log-":       {At: logfile.Position{Log: logfile.Name{Seq: 2, Host: "b"}}},
 		"lies inside a write":           {At: inside},
-		"mark x is outside":             {Mark: "x"},
+		"no mark has this name":         {Mark: "x"},
 	} {
 		if _, err := s.Find(t.Context(), m); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: %v, want %q", m, err, want)

@@ -110,8 +110,8 @@ func (p *Past) Job(ctx context.Context, r schema.SnapshotRequest, progress func(
 		return p.position(ctx)
 	case schema.OrderUnmark:
 		return "", p.store.Unpin(r.Name)
-	case schema.OrderKeepContent:
-		return "", p.rewinder.keepContent(ctx, progress)
+	case schema.OrderKeepContent, schema.OrderKeepMixture:
+		return "", p.rewinder.keepContent(ctx, r.Order == schema.OrderKeepMixture, progress)
 	}
 	result, err := p.rewinder.run(ctx, r, progress)
 	if err != nil {

@@ -3,6 +3,7 @@ package past
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -31,6 +32,7 @@ type retainer struct {
 	problem   error // why the last point could not be taken
 	tried     time.Time
 	published time.Time
+	refused   map[schema.MarkedPosition]time.Time // marks that could not be kept, and when: each attempt reads a log
 }
 
 func (t *retainer) link() schema.Link[schema.RetentionPolicy] {
@@ -114,13 +116,21 @@ func (t *retainer) pinMarks() (err error) {
 	if len(line.Points) == 0 || t.r.Engine() == nil {
 		return nil
 	}
+	refused := make(map[schema.MarkedPosition]time.Time)
 	for at := range schema.Mark.In(t.r.Tree.List(t.r.Res.Dir())) {
-		m, ok := schema.Mark.Of(t.r.Res, at.Key).Lookup(t.r.Tree)
-		kept := func(k timeline.Mark) bool { return k.Name == at.Key && k.At == m.At }
-		if _, reachable := line.Cut(m.At); ok && reachable && timeline.CheckMarkName(at.Key) == nil && !slices.ContainsFunc(line.Marks, kept) {
-			err = errors.Join(err, t.store.Pin(timeline.Mark{Name: at.Key, Place: timeline.Place{At: m.At, Time: m.Time.Time()}}))
+		name := at.Key
+		m, ok := schema.Mark.Of(t.r.Res, name).Lookup(t.r.Tree)
+		kept := func(k timeline.Mark) bool { return k.Name == name && k.At == m.At }
+		if _, reachable := line.Cut(m.At); !ok || !reachable || timeline.CheckMarkName(name) != nil || slices.ContainsFunc(line.Marks, kept) {
+			continue
+		}
+		if since, failed := t.refused[m]; failed && time.Since(since) < t.cfg.Patience {
+			refused[m] = since
+		} else if failure := t.store.Pin(t.ctx, timeline.Mark{Name: name, Place: timeline.Place{At: m.At, Time: m.Time.Time()}}); failure != nil {
+			refused[m], err = time.Now(), errors.Join(err, fmt.Errorf("keep mark %s: %w", name, failure))
 		}
 	}
+	t.refused = refused
 	return err
 }
 

@@ -1,14 +1,11 @@
 package past
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"sync"
 	"time"
 
@@ -19,14 +16,13 @@ import (
 	"mars/internal/snapshot"
 	"mars/internal/wait"
 	"mars/logfile"
-	"mars/symlinktree"
-	"mars/transport"
 )
 
 // Device is what a round of the worker has found.
 type Device struct {
-	Primary bool // this node logs, and is the designated primary
-	Hidden  bool // ... and has no device, and has planned the round with Withholds
+	Primary bool         // this node logs, and is the designated primary
+	Hidden  bool         // ... and has no device, and has planned the round with plan.Facts.Withheld
+	Log     logfile.Name // that it writes
 }
 
 // rewinder rewinds the device of a primary, and undoes interrupted rewinds.
@@ -43,8 +39,8 @@ type rewinder struct {
 	failedAt time.Time
 }
 
-// Withholds reports whether a primary must not export its device.
-func (p *Past) Withholds() bool { return p.WantsClosed() || p.store.Rewinding() != nil }
+// Unfinished reports whether the disk is inside a rewind.
+func (p *Past) Unfinished() bool { return p.store.Rewinding() != nil }
 
 // WantsClosed reports whether a rewind waits for the worker to remove the device, or runs.
 func (p *Past) WantsClosed() bool {
@@ -84,7 +80,7 @@ func (w *rewinder) round(d Device) {
 	publish(w.r, schema.Rewinding.Of(w.r.Res, w.r.Node), state)
 	if open == nil {
 		w.failed = nil
-	} else if open.Info().Ended == "" && d.Hidden && time.Since(w.failedAt) >= w.cfg.Poll && w.ctx.Err() == nil {
+	} else if (open.Info().Ended == "" || open.Info().At.Log != d.Log) && d.Hidden && time.Since(w.failedAt) >= w.cfg.Poll && w.ctx.Err() == nil {
 		select {
 		case w.turn <- struct{}{}:
 			w.wg.Go(w.undo)
@@ -168,8 +164,11 @@ func (w *rewinder) run(ctx context.Context, r schema.SnapshotRequest, progress f
 	if result, err = w.measure(ctx, eng, r.Moment, r.Order != schema.OrderRewind); err != nil || r.Order == schema.OrderMeasure {
 		return result, err
 	}
-	wasOpen := w.store.Rewinding() != nil
-	token, at, err := mark(ctx, eng, snapshot.BeginRewind)
+	wasOpen, prefix := w.Unfinished(), snapshot.BeginRewind
+	if wasOpen {
+		result.Before, prefix = "", snapshot.ContinueRewind // the present content is a mixture
+	}
+	token, at, err := mark(ctx, eng, prefix)
 	if err != nil {
 		return result, err
 	}
@@ -192,14 +191,21 @@ func (w *rewinder) run(ctx context.Context, r schema.SnapshotRequest, progress f
 	return result, nil
 }
 
+// usersPatience is how long a rewind waits until marsd has noticed that the last client has gone.
+const usersPatience = time.Second
+
 // closeDevice returns when the worker has removed the device.
 func (w *rewinder) closeDevice(ctx context.Context) error {
 	w.update(func(w *rewinder) {
 		w.closing, w.inUse, w.device.Hidden, w.state = true, false, false, schema.RewindState{Phase: schema.RewindRunning, Text: "it begins"}
 	})
+	begin := time.Now()
 	return w.await(ctx, func() (bool, error) {
-		if w.inUse {
+		if w.inUse && time.Since(begin) >= usersPatience {
 			return false, errors.New("the device is in use")
+		} else if w.inUse {
+			w.closing, w.inUse = true, false
+			w.r.Wake()
 		}
 		return w.device.Hidden, nil
 	})
@@ -219,124 +225,4 @@ func (w *rewinder) reporter(phase schema.RewindPhase, total int64, progress func
 		progress(text + " are done")
 		w.update(func(w *rewinder) { w.state = schema.RewindState{Phase: phase, Text: text + " are done"} })
 	}
-}
-
-// measure finds a member that has a moment, and returns the amount of the rewind.
-func (w *rewinder) measure(ctx context.Context, eng *device.Engine, moment string, force bool) (result schema.RewindResult, err error) {
-	if err := eng.WriteBack(ctx); err != nil {
-		return result, err
-	}
-	st := eng.Status()
-	if st.Mode == device.Bypassing || st.Mode == device.Draining {
-		return result, device.ErrDirect
-	}
-	var reasons []error
-	for _, m := range w.sources() {
-		var answer bytes.Buffer
-		err := w.ask(ctx, m, query{Moment: moment, Since: st.Applied, Force: force}, limitedWriter{&answer})
-		if err == nil {
-			err = json.Unmarshal(answer.Bytes(), &result)
-		}
-		if err != nil {
-			reasons = append(reasons, fmt.Errorf("(%s) %w", m, err))
-			continue
-		}
-		if result.Source, result.Before = m, st.Applied.String(); force {
-			return result, nil
-		}
-		return result, w.checkRoom(result)
-	}
-	if len(reasons) == 0 {
-		return result, errors.New("no member keeps the past")
-	}
-	return result, errors.Join(reasons...)
-}
-
-// limitedWriter refuses an answer that is too long for a schema.RewindResult.
-type limitedWriter struct{ *bytes.Buffer }
-
-func (w limitedWriter) Write(p []byte) (int, error) {
-	if w.Len()+len(p) > blockSize {
-		return 0, errors.New("the answer is too long")
-	}
-	return w.Buffer.Write(p)
-}
-
-// sources returns the members that keep the past, this node first.
-func (w *rewinder) sources() []string {
-	s := w.r.Links()
-	list := slices.DeleteFunc(slices.Clone(symlinktree.Members(s, w.r.Res)), func(m string) bool {
-		return m == w.r.Node || !schema.Retained.Of(w.r.Res, m).Exists(s)
-	})
-	if w.store.On() {
-		return append([]string{w.r.Node}, list...)
-	}
-	return list
-}
-
-// ask writes the answer of a member to out.
-func (w *rewinder) ask(ctx context.Context, member string, q query, out io.Writer) error {
-	if member == w.r.Node {
-		return w.serve(ctx, q, out)
-	}
-	peer := w.cfg.Peer(member)
-	if peer == nil || !w.cfg.Alive()[member] {
-		return errors.New("it does not answer")
-	}
-	err := peer.Past(ctx, string(w.r.Res), q.values(), out)
-	if remote, ok := errors.AsType[*transport.RemoteError](err); ok {
-		return errors.New(remote.Message)
-	}
-	return err
-}
-
-// undo writes the content from before an unfinished rewind. The caller has taken the turn.
-func (w *rewinder) undo() {
-	defer w.finish()
-	w.r.Log.Warn("undoing a rewind that was interrupted")
-	w.update(func(w *rewinder) { w.state = schema.RewindState{Phase: schema.RewindUndoing, Text: "it begins"} })
-	err := w.writeUndo()
-	if err != nil && w.ctx.Err() == nil {
-		w.r.Log.Error("cannot undo the rewind", logkey.Err, err)
-	}
-	w.update(func(w *rewinder) {
-		if w.failed = err; err != nil {
-			w.failedAt = time.Now()
-			time.AfterFunc(w.cfg.Poll, w.r.Wake)
-		}
-	})
-}
-
-func (w *rewinder) writeUndo() error {
-	eng, err := w.engine()
-	if err == nil {
-		err = eng.WriteBack(w.ctx)
-	}
-	if err != nil || w.store.Rewinding() == nil { // the log had its end
-		return err
-	}
-	if _, _, err := mark(w.ctx, eng, snapshot.BeginRewind); err != nil {
-		return err
-	}
-	before := w.store.Rewinding()
-	if before == nil {
-		return errors.New("the snapshot from before the rewind is missing")
-	}
-	a := applier{eng: eng, progress: w.reporter(schema.RewindUndoing, 0, func(string) {})}
-	if err := a.apply(w.ctx, func(ctx context.Context, out io.Writer) error { return send(ctx, before, out) }); err != nil {
-		return err
-	}
-	_, _, err = mark(w.ctx, eng, snapshot.EndRewind)
-	return err
-}
-
-// keepContent ends an unfinished rewind as it is.
-func (w *rewinder) keepContent(ctx context.Context, progress func(string)) error {
-	eng, err := w.begin(ctx, progress)
-	if err != nil {
-		return err
-	}
-	defer w.finish()
-	_, _, err = mark(ctx, eng, snapshot.EndRewind)
-	return err
 }

@@ -55,15 +55,18 @@ func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
 	if q.Token != "" {
 		return send(ctx, snap, w)
 	}
+	eng, err := p.engine()
+	if err != nil {
+		return err
+	}
 	info := snap.Info()
 	result := schema.RewindResult{Source: p.r.Node, At: info.At.String(), Time: info.Time, Size: info.Size}
 	err = changes(ctx, snap, func(f frame) error {
 		if f.Kind == kindData {
 			result.Data += f.Len
-		} else {
-			result.Zeroes += f.Len
+			return nil
 		}
-		return nil
+		return eachWithData(ctx, eng, f.Off, f.Off+f.Len, func(_, length int64) error { result.Zeroes += length; return nil })
 	})
 	if err == nil && !q.Force {
 		err = p.checkRoom(result)
@@ -77,7 +80,7 @@ func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
 // checkRoom returns an error if this member may lose snapshots during a rewind. It saves what the rewind overwrites, and
 // needs the log of the rewind and that of an undo.
 func (p *Past) checkRoom(r schema.RewindResult) error {
-	if err := p.cfg.Room(r.Data, 2*r.Data); err != nil {
+	if err := p.cfg.Room(r.Data+r.Zeroes, 2*r.Data+r.Zeroes); err != nil {
 		return fmt.Errorf("the space on %s may not suffice for the rewind (--force tries it): %w", p.r.Node, err)
 	}
 	return nil

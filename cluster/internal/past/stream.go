@@ -145,14 +145,13 @@ func (a *applier) read(ctx context.Context, r io.Reader) error {
 			return fmt.Errorf("%w: frame %q of %d bytes", syscall.EPROTO, f.Kind, f.Len)
 		default:
 			if _, err = io.ReadFull(r, a.want[:f.Len]); err == nil {
+				a.count(f.Len)
 				err = a.write(a.want[:f.Len], f.Off)
 			}
 		}
 		if err != nil {
 			return err
 		}
-		a.compared += f.Len
-		a.progress(a.compared)
 	}
 	return context.Cause(ctx)
 }
@@ -188,19 +187,32 @@ func (a *applier) write(want []byte, off int64) error {
 // zero makes a range read as zeroes.
 func (a *applier) zero(ctx context.Context, off, end int64) error {
 	clear(a.want)
+	return eachWithData(ctx, a.eng, off, end, func(off, length int64) error {
+		a.count(length)
+		return a.write(a.want[:length], off)
+	})
+}
+
+func (a *applier) count(compared int64) {
+	a.compared += compared
+	a.progress(a.compared)
+}
+
+// eachWithData calls visit for the parts of a range of the device that are not known to be zero, each of at most window
+// bytes.
+func eachWithData(ctx context.Context, eng *device.Engine, off, end int64, visit func(off, length int64) error) error {
 	for off < end && ctx.Err() == nil {
-		first, err := a.eng.Extents(nil, off, end, 1)
+		first, err := eng.Extents(nil, off, end, 1)
 		if err != nil {
 			return err
 		}
-		n := first[0].Len
-		if first[0].State&nbd.StateZero == 0 {
-			n = min(n, window)
-			if err := a.write(a.want[:n], off); err != nil {
+		stop := off + first[0].Len
+		for ; first[0].State&nbd.StateZero == 0 && off < stop && ctx.Err() == nil; off += window {
+			if err := visit(off, min(window, stop-off)); err != nil {
 				return err
 			}
 		}
-		off += n
+		off = stop
 	}
 	return context.Cause(ctx)
 }

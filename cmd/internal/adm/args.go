@@ -53,7 +53,7 @@ var globalOptions = []option{
 	{name: "max-loss", arity: oneValue, value: "SECONDS", samples: []string{"0", "10s", "1m"}, help: "failover: refuse if the known loss spans a longer time (no limit)"},
 	{name: "keep-content", arity: noValue, help: "resize: the new part keeps what the disk of the primary has there, and the other members copy it; rewind: end an interrupted one as it is"},
 	{name: "full", arity: noValue, help: "invalidate: compare everything, also what cannot differ"},
-	{name: "writable", arity: noValue, help: "snapshot: it takes writes, which never reach the resource", only: []string{"snapshot", "rehearse", "bisect"}},
+	{name: "writable", arity: noValue, help: "snapshot: it takes writes, which never reach the resource", only: []string{"snapshot", "rehearse"}},
 	{name: "repair", arity: noValue, help: "verify: write the content of the majority to the ranges that differ", only: []string{"verify"}},
 	{name: "at", arity: oneValue, value: "MOMENT", samples: moments, help: "snapshot: of this moment of the past: 10:42, 15m, a mark, a log position", only: []string{"snapshot"}},
 	{name: "from", arity: oneValue, value: "MOMENT", samples: moments, help: "bisect: a moment at which the command succeeds (the oldest one)", only: []string{"bisect"}},
@@ -92,7 +92,7 @@ var moments = []string{"15m", "1h", "10:42"}
 func (s *session) checkOptions(v *verb) error {
 	for _, o := range globalOptions {
 		if o.only != nil && s.opt.given(o.name) && !slices.Contains(o.only, v.name) {
-			return refusal.Usage("%s: --%s is for %s only", s.Command, o.name, o.only[0])
+			return refusal.Usage("%s: --%s is for %s only", s.Command, o.name, strings.Join(o.only, " and "))
 		}
 	}
 	for name, value := range map[string]string{"at": s.opt.at, "from": s.opt.from, "to": s.opt.to} {

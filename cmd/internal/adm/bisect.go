@@ -123,6 +123,6 @@ func (j *job) printBoundary(b timeline.Boundary) {
 	default:
 		j.print("between them: no write, so the command does not always give the same result\n")
 	}
-	j.print("to open it:   marsadm snapshot %s rescue --at %v\n", j.Res, b.Good.At)
+	j.print("to open it:   marsadm snapshot %s rescue --writable --at %v\n", j.Res, b.Good.At)
 	j.print("to return to it, on the primary: marsadm rewind %s --to %v\n", j.Res, b.Good.At)
 }

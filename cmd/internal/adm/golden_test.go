@@ -30,6 +30,7 @@ var update = flag.Bool("update", false, "rewrite the expected parts of testdata/
 //	peers           hosts of other clusters that marsd can ask: "HOST NAME=VALUE...",
 //	                see rig.probed
 //	log FILE N      an intact logfile of N records
+//	past            the files of a timeline, see rig.makePast
 //	damage FILE AT  changes one byte of a file
 //	run ARGS        a command ("" is an empty word), followed by the expected result:
 //	                "exit N", the standard output behind "| ", the error output behind
@@ -107,6 +108,8 @@ func golden(t *testing.T, file string) {
 			records, err := strconv.Atoi(n)
 			must(t, err)
 			writeLog(t, path, records)
+		case "past":
+			r.makePast()
 		case "damage":
 			path, at, _ := strings.Cut(r.expand(args), " ")
 			off, err := strconv.Atoi(at)

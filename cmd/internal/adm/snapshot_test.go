@@ -22,8 +22,11 @@ func answerSnapshots(tree *symlinktree.Tree, e symlinktree.Entry) (acted bool) {
 		return false
 	case r.Order == schema.OrderTake || r.Order == schema.OrderBorrow:
 		name := string(to.Res) + "@" + r.Name
-		answer.Verdict = schema.SnapshotTaken
-		_ = tree.Set(link.To(schema.SnapshotState{At: "log-000000001-hosta,4096", Time: at(""), Size: 64 << 20, Writable: r.Writable,
+		position := "log-000000001-hosta,4096"
+		if answer.Verdict = schema.SnapshotTaken; strings.HasPrefix(r.Moment, "log-") {
+			position = r.Moment
+		}
+		_ = tree.Set(link.To(schema.SnapshotState{At: position, Time: at(""), Size: 64 << 20, Writable: r.Writable,
 			Temporary: r.Order == schema.OrderBorrow, Socket: "/run/mars/" + name + ".sock", Device: "/dev/mars/" + name}))
 	case r.Order == schema.OrderMark:
 		answer = schema.SnapshotAnswer{Verdict: schema.SnapshotDone, Text: "log-000000001-hosta,4096"}

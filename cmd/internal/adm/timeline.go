@@ -119,7 +119,7 @@ func (j *job) timelineDocument(line timeline.Timeline, members []status.Timeline
 
 // rangeTable writes the ends of each range, and the gaps.
 func (j *job) rangeTable(p *page, ranges []timeline.Range) {
-	t := table{page: p, head: []string{"MOMENT", "TIME", "POSITION"}}
+	t := table{page: p, head: []string{"HERE", "TIME", "POSITION"}}
 	add := func(what string, at timeline.Place) {
 		t.add(cell{what, ""}, cell{timeline.TimeText(j.local(at.Time)), ""}, cell{at.At.String(), ""})
 	}

@@ -36,7 +36,7 @@ func newPast(resource string, line timeline.Timeline, now time.Time) *past {
 		return nil
 	}
 	open := func(label, at string) moment {
-		return moment{status.Printable(label), status.Printable(fmt.Sprintf("marsadm snapshot %s rescue --at %s", resource, at))}
+		return moment{status.Printable(label), status.Printable(fmt.Sprintf("marsadm snapshot %s rescue --writable --at %s", resource, at))}
 	}
 	text := func(t time.Time) string { return timeline.TimeText(t.In(now.Location())) }
 	most, ranges := int64(1), line.Ranges()

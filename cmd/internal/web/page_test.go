@@ -17,6 +17,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
+	"mars/internal/timeline"
 	"mars/internal/vfs"
 )
 
@@ -409,6 +410,29 @@ func TestPageRehearsal(t *testing.T) {
 		const want = "r0 last rehearsed: yesterday on hostb, passed, 14 s r0 snapshots: 1 on hostb, 4.0 KiB"
 		if got := words(s.get(path).Body.String()); !strings.Contains(got, want) {
 			t.Errorf("%s lacks %q: %s", path, want, got)
+		}
+	}
+}
+
+// The timeline shows gaps and marks, and offers only moments that can be opened.
+func TestPastOnPage(t *testing.T) {
+	begin := time.Date(2026, 12, 24, 10, 0, 0, 0, time.UTC)
+	point := func(minute int, gap timeline.Gap) timeline.Point {
+		at := begin.Add(time.Duration(minute) * time.Minute)
+		return timeline.Point{Time: at, Gap: gap, Log: []timeline.Segment{{End: 60 << 20, Last: at.Add(30 * time.Second)}}}
+	}
+	line := timeline.Timeline{Points: []timeline.Point{point(0, timeline.GapFullSync), point(30, "")},
+		Marks: []timeline.Mark{{Name: "<m>", Place: timeline.Place{Time: begin.Add(40 * time.Minute)}}}}
+	var b strings.Builder
+	if err := pageTemplates.ExecuteTemplate(&b, "past", &view{Past: newPast("r0", line, begin.Add(time.Hour))}); err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]int{
+		`class="gap"`: 28, `class="marked"`: 1, "up to 1.0 MiB/s": 1, "after 2026-12-24 10:00:30 &#43;0000: full sync": 1, "--at &lt;m&gt;": 1,
+		"--at &#39;2026-12-24 10:45:00 &#43;0000&#39;": 1, "--at &#39;2026-12-24 10:15": 0,
+	} {
+		if got := strings.Count(b.String(), text); got != want {
+			t.Errorf("%q stands %d times, want %d:\n%s", text, got, want, &b)
 		}
 	}
 }

@@ -89,6 +89,10 @@ func keepers(s *control.Session) []string {
 	return slices.DeleteFunc(status.Members(s.Tree, string(s.Res)), func(m string) bool { return !schema.Retained.Of(s.Res, m).Exists(s.Tree) })
 }
 
+func otherKeepers(s *control.Session) []string {
+	return slices.DeleteFunc(keepers(s), func(m string) bool { return m == s.Host })
+}
+
 // NeedRetention refuses unless this node keeps the past.
 func NeedRetention(s *control.Session) error {
 	switch others := keepers(s); {
@@ -189,8 +193,13 @@ func DeleteMark(ctx context.Context, s *control.Session, name string) error {
 	if err := timeline.CheckMarkName(name); err != nil {
 		return refusal.Usage("%v", err)
 	}
-	others := keepers(s)
-	keeps := slices.Contains(others, s.Host)
+	line, _ := ReadTimeline(s) // a timeline that cannot be read has no marks
+	_, keeps := line.Mark(name)
+	if !keeps && !schema.Mark.Of(s.Res, name).Exists(s.Tree) {
+		s.Done("%s has no mark %s on %s", s.Res, name, s.Host)
+		return nil
+	}
+	keeps = slices.Contains(keepers(s), s.Host) // marsd may be about to keep it
 	if keeps {
 		if err := checkSnapshotHost(ctx, s); err != nil {
 			return err
@@ -204,8 +213,8 @@ func DeleteMark(ctx context.Context, s *control.Session, name string) error {
 			return err
 		}
 	}
-	s.Done("%s has no mark %s on %s", s.Res, name, s.Host)
-	if others = slices.DeleteFunc(others, func(m string) bool { return m == s.Host }); len(others) > 0 {
+	s.Done("deleted mark %s of %s", name, s.Res)
+	if others := otherKeepers(s); len(others) > 0 {
 		s.Inform("a member with retention keeps its content until the same command is run there: %s", rules.Words(others))
 	}
 	return nil

@@ -30,7 +30,7 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 		return result, err
 	}
 	s.Inform("%s has %s at %s, with the writes up to %s", result.Source, s.Res, result.At, timeline.ExactText(result.Time.In(s.Env.Now().Location())))
-	s.Inform("the rewind compares %s that have changed since, and writes what differs", status.SizeText(result.Data+result.Zeroes))
+	s.Inform("the rewind compares %s that may have changed since, and writes what differs", status.SizeText(result.Data+result.Zeroes))
 	if size := schema.Size.Of(s.Res).Get(s.Tree); result.Size < size {
 		s.Warn("the device had %s then; it keeps its size of %s, and the content of the rest", status.SizeText(result.Size), status.SizeText(size))
 	}
@@ -49,7 +49,9 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 		return result, err
 	}
 	s.Done("%s has the content of %s again; %s have differed", s.Res, result.At, status.SizeText(result.Written))
-	s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, result.Before)
+	if result.Before != "" {
+		s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, result.Before)
+	}
 	return result, awaitRewound(ctx, s)
 }
 
@@ -121,7 +123,11 @@ func KeepMixture(ctx context.Context, s *control.Session) error {
 		s.Plan("would end the rewind of %s as it is", s.Res)
 		return nil
 	}
-	if _, err := runJob(ctx, s, "the rewind has ended", schema.SnapshotRequest{Order: schema.OrderKeepContent, Name: "-"}); err != nil {
+	order := schema.SnapshotRequest{Order: schema.OrderKeepContent, Name: "-"}
+	if s.Force {
+		order.Order = schema.OrderKeepMixture
+	}
+	if _, err := runJob(ctx, s, "the rewind has ended", order); err != nil {
 		return err
 	}
 	s.Done("the rewind of %s has ended, and the content is unchanged", s.Res)
@@ -130,8 +136,12 @@ func KeepMixture(ctx context.Context, s *control.Session) error {
 
 // awaitRewound waits until the device is back.
 func awaitRewound(ctx context.Context, s *control.Session) error {
-	return s.Await(ctx, s.Where(), "the device is ready", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
+	err := s.Await(ctx, s.Where(), "the device is ready", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
 		on := schema.DeviceOn.Of(s.Res, s.Host)
 		return on.Get(t) && !schema.Rewinding.Of(s.Res, s.Host).Exists(t) || schema.Primary.Of(s.Res).Get(t) != s.Host, rules.Describe(t, on)
 	})
+	if err != nil {
+		return err
+	}
+	return awaitFuse(ctx, s)
 }

@@ -62,7 +62,10 @@ func takeSnapshot(ctx context.Context, s *control.Session, order schema.Snapshot
 		if err != nil {
 			return nil, taken, err
 		}
-		order.Moment, hint = m.String(), fmt.Sprintf("marsadm timeline %s", s.Res)
+		order.Moment, hint = m.String(), fmt.Sprintf("marsadm timeline %s shows the moments and marks", s.Res)
+		if others := otherKeepers(s); len(others) > 0 {
+			hint += "; other members with a past: " + rules.Words(others)
+		}
 	}
 	what := "take snapshot " + order.Name
 	if order.Order == schema.OrderBorrow {
@@ -195,6 +198,11 @@ func DeleteSnapshot(ctx context.Context, s *control.Session, name string) error 
 		s.Done("deleted snapshot %s of %s on %s", name, s.Res, s.Host)
 	} else {
 		s.Done("%s has no snapshot %s on %s", s.Res, name, s.Host)
+		for _, other := range s.Status().Snapshots(status.Members(s.Tree, string(s.Res))...) {
+			if other.Name == name && other.Host != s.Host {
+				s.Inform("%s has one of that name: delete it there", other.Host)
+			}
+		}
 	}
 	return nil
 }

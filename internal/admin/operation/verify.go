@@ -168,6 +168,9 @@ func SetVerifyInterval(s *control.Session, interval time.Duration) error {
 	if link.Is(s.Tree, seconds) {
 		return nil // a new stamp would postpone the warning about overdue copies
 	}
+	if interval > 0 && interval < time.Hour {
+		s.Warn("all disks of %s are read every %v; days are written as 7d", s.Res, interval)
+	}
 	return s.Apply([]change.Op{change.Set(link.To(seconds))})
 }
 

@@ -1,0 +1,67 @@
+package past
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"mars/internal/logkey"
+	"mars/internal/schema"
+	"mars/internal/snapshot"
+)
+
+// undo writes the content from before an unfinished rewind, if this node has that. The caller has taken the turn.
+func (w *rewinder) undo() {
+	defer w.finish()
+	err := w.writeUndo()
+	if err != nil && w.ctx.Err() == nil {
+		w.r.Log.Error("cannot undo the rewind", logkey.Err, err)
+	}
+	w.update(func(w *rewinder) {
+		if w.failed = err; err != nil {
+			w.failedAt = time.Now()
+			time.AfterFunc(w.cfg.Poll, w.r.Wake)
+		}
+	})
+}
+
+func (w *rewinder) writeUndo() error {
+	eng, err := w.engine()
+	if err == nil {
+		err = eng.WriteBack(w.ctx)
+	}
+	if err != nil || w.store.Rewinding() == nil { // the log had its end
+		return err
+	}
+	// Each log gets a mark, also without an undo: a member that joins learns of the rewind from the log that it starts in.
+	if _, _, err := mark(w.ctx, eng, snapshot.ContinueRewind); err != nil {
+		return err
+	}
+	before := w.store.Rewinding()
+	if before == nil || before.Info().Ended != "" {
+		return nil
+	}
+	w.r.Log.Warn("undoing a rewind that was interrupted")
+	w.update(func(w *rewinder) { w.state = schema.RewindState{Phase: schema.RewindUndoing, Text: "it begins"} })
+	a := applier{eng: eng, progress: w.reporter(schema.RewindUndoing, 0, func(string) {})}
+	if err := a.apply(w.ctx, func(ctx context.Context, out io.Writer) error { return send(ctx, before, out) }); err != nil {
+		return err
+	}
+	_, _, err = mark(w.ctx, eng, snapshot.EndRewind)
+	return err
+}
+
+// keepContent ends an unfinished rewind as it is. Without force it only ends that of other members.
+func (w *rewinder) keepContent(ctx context.Context, force bool, progress func(string)) error {
+	eng, err := w.begin(ctx, progress)
+	if err != nil {
+		return err
+	}
+	defer w.finish()
+	if !force && w.Unfinished() {
+		return errors.New("the device is a mixture of two moments; --force keeps that")
+	}
+	_, _, err = mark(ctx, eng, snapshot.EndRewind)
+	return err
+}
