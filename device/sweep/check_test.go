@@ -241,7 +241,8 @@ func (c *checker) checkPrefix(s *state) error {
 			return err
 		}
 	}
-	return c.checkSnapshots(s, n)
+	told, _ = n.promises()
+	return errors.Join(c.checkSnapshots(s, n), c.checkPast(s, n, told.pos))
 }
 
 // catchUp lets a secondary fetch and replay the rest of the logs.
@@ -358,7 +359,7 @@ func (c *checker) checkPrimary(s *state) (image []byte, err error) {
 	if err := n.e.Submit([]nbd.Op{extra}); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(n.e.StopLogging(context.Background()), c.checkSnapshots(s, n), n.close()); err != nil {
+	if err := errors.Join(n.e.StopLogging(context.Background()), c.checkSnapshots(s, n), c.checkPast(s, n, end), n.close()); err != nil {
 		return nil, err
 	}
 	disk, err := fsys.ReadFile(diskPath)

@@ -60,7 +60,7 @@ func (c *checker) checkSnapshots(s *state, n *node) error {
 			return fmt.Errorf("P19: snapshot %s is not the log up to %v", info.Name, info.At)
 		}
 	}
-	return c.checkPast(s, n)
+	return nil
 }
 
 // retains reports whether the run keeps the past. The other half of the runs with snapshots does not.
@@ -75,8 +75,9 @@ func (r *run) beginPast() error {
 	return err
 }
 
-// checkPast checks that the timeline reaches the disk without a gap, and opens one position of it.
-func (c *checker) checkPast(s *state, n *node) error {
+// checkPast checks that the timeline reaches the disk without a gap, and opens one position up to end. Later ones
+// are those of the check, not of the run.
+func (c *checker) checkPast(s *state, n *node, end logfile.Position) error {
 	if !c.retains() {
 		return nil
 	}
@@ -86,7 +87,10 @@ func (c *checker) checkPast(s *state, n *node) error {
 	if _, ok := line.Cut(told.pos); !ok || !line.Growing() || len(line.Ranges()) != 1 {
 		return fmt.Errorf("the timeline does not lead to the disk at %v: %+v", told.pos, line)
 	}
-	kept := slices.DeleteFunc(slices.Collect(maps.Keys(c.images)), func(at logfile.Position) bool { _, ok := line.Cut(at); return !ok })
+	kept := slices.DeleteFunc(slices.Collect(maps.Keys(c.images)), func(at logfile.Position) bool {
+		_, ok := line.Cut(at)
+		return !ok || before(end, at) || at.Offset == 0 // a power cut in a rotation can shorten the log before it
+	})
 	if len(kept) == 0 {
 		return nil
 	}
