@@ -96,7 +96,7 @@ func (w *worker) publishSyncMode(s *symlinktree.Snapshot, msgs message.Set, st d
 		msgs.Say(msgWaiting, w.unansweredFlush(symlinktree.Members(s, w.Res), c))
 	}
 	switch {
-	case st.Current.IsZero() || !w.ownEndKnown(s):
+	case st.Current.IsZero() || st.Mode != device.Logging && !w.ownEndKnown(s):
 		// The state is unknown, so an earlier warning stays.
 		if m := w.messages().Current(msgDegraded); m.Text != "" {
 			msgs[msgDegraded] = m.Message

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/export"
+
 	"mars/internal/nbdclient"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
@@ -100,6 +102,34 @@ func testSyncModes(t *testing.T) {
 	a.put(mode, "async")
 	shows("async")
 	b.await("all is replayed", func() bool { return settled(a, b, r) })
+}
+
+// TestStopWhileFlushWaits: a FLUSH that waits for a member does not hold up the stop of marsd. It fails, and the node
+// gives up the primary role in order.
+func TestStopWhileFlushWaits(t *testing.T) { fakeTime(t, testStopWhileFlushWaits) }
+
+func testStopWhileFlushWaits(t *testing.T) {
+	const r = "r0"
+	a, b := members(t, r)
+	c := a.device(r)
+	defer c.Close()
+	a.put(symlinktree.Resource(r).SyncModePath(), "sync,1")
+	a.awaitLink("resource-r0/actual-a/sync-mode", "sync,1")
+	b.stop()
+	write(t, c, 0, []byte{1: 1, 4095: 0})
+	f := flushAsync(c)
+	a.awaitLink("resource-r0/actual-a/sync-waiting", "1")
+	began := time.Now()
+	a.stop()
+	if took := time.Since(began); took > 2*export.LeavePatience {
+		t.Errorf("the stop took %v", took)
+	}
+	if err := <-f; err == nil {
+		t.Error("FLUSH succeeds although b lacks its data")
+	}
+	if got := a.get("resource-r0/actual-a/is-primary"); got != "0" {
+		t.Errorf("is-primary of the stopped node is %q", got)
+	}
 }
 
 // TestReplayDelayByLinks: a member with a replay delay fetches the log, and replays it when the delay is removed.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"mars/cluster/export"
 	"mars/cluster/plan"
@@ -144,7 +145,7 @@ func (w *worker) demote(ctx context.Context) (apply func(), err error) {
 		w.Log.Warn("giving the device up although the disk does not have everything yet", keyErr, behind)
 	}
 	if w.device.Exported() {
-		used, err := w.device.Close()
+		used, err := w.closeDevice(eng)
 		if used && w.closing() {
 			return w.detachKeepingDevice(ctx) // it is open without a known user, like a file system after umount -l
 		}
@@ -157,6 +158,15 @@ func (w *worker) demote(ctx context.Context) (apply func(), err error) {
 		return apply, err
 	}
 	return apply, errors.Join(w.publishLength(eng.Status().Current), w.Sync())
+}
+
+// closeDevice closes the device, which waits for the answers to its requests. A FLUSH in sync mode can wait for members
+// without a limit, so it fails if marsd is stopping.
+func (w *worker) closeDevice(eng *device.Engine) (used bool, err error) {
+	if w.closing() {
+		defer time.AfterFunc(export.LeavePatience, eng.AbandonConfirm).Stop()
+	}
+	return w.device.Close()
 }
 
 // detachKeepingDevice ends this marsd's part of a primary whose device stays; its users wait until the next marsd

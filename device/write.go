@@ -1,6 +1,9 @@
 package device
 
 import (
+	"fmt"
+	"syscall"
+
 	"mars/device/internal/confirm"
 	"mars/device/internal/logging"
 	"mars/device/internal/request"
@@ -49,6 +52,12 @@ type ConfirmStatus = confirm.Status
 // SetConfirm changes for how many members FLUSH and FUA wait. It also applies to requests that are already waiting. It
 // reports whether c differs from the present setting.
 func (e *Engine) SetConfirm(c Confirm) bool { return e.confirm.Set(c) }
+
+// AbandonConfirm answers with ESHUTDOWN all FLUSH and FUA requests that wait for members, and all later ones that would.
+// It is for a program that is about to close the engine.
+func (e *Engine) AbandonConfirm() {
+	e.confirm.Close(fmt.Errorf("resource %s: marsd stops, and too few members have the log: %w", e.cfg.Resource, syscall.ESHUTDOWN))
+}
 
 // Received reports that a member has received the own logs up to pos. Reports may come late, twice and in any order.
 func (e *Engine) Received(member string, pos logfile.Position) error {
