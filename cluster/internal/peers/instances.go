@@ -49,7 +49,8 @@ const (
 type contact struct {
 	follows bool      // it follows the change feed of this node
 	since   time.Time // when it began to do so
-	copied  bool      // logs are copied from it
+	copied  bool      // logs are copied from the node
+	reached uint64    // epoch of the instance that answers this node, and so sends those logs; 0: unknown
 }
 
 // greet answers a greeting. A waiting instance is admitted if the other one does not greet within patience.
@@ -74,7 +75,7 @@ func (l *instances) greet(in instance, c contact, now time.Time, patience time.D
 		l.waiting, l.since = in.epoch, now
 		return instanceWaits
 	case in.epoch == l.waiting && c.follows && c.since.After(l.since):
-		return l.choose(in.epoch, c.copied)
+		return l.choose(in.epoch, c)
 	case in.epoch == l.waiting && now.Sub(l.since) < patience:
 		return instanceWaits
 	}
@@ -84,12 +85,10 @@ func (l *instances) greet(in instance, c contact, now time.Time, patience time.D
 
 // choose refuses one of two instances that both run. The one whose logs are copied stays; else the one that has joined
 // the cluster later, as a replacement does; else the admitted one.
-func (l *instances) choose(waiting uint64, copied bool) admission {
+func (l *instances) choose(waiting uint64, c contact) admission {
 	stays := l.admitted
-	for _, k := range l.known {
-		if k.epoch == waiting && !copied && k.joined > l.joined(l.admitted) {
-			stays = waiting
-		}
+	if c.copied && c.reached == waiting || !c.copied && l.joined(waiting) > l.joined(l.admitted) {
+		stays = waiting
 	}
 	goes := l.admitted + waiting - stays
 	if l.refused == nil || len(l.refused) > maxInstances {
@@ -152,6 +151,11 @@ func (s *Set) admit(peer string, in transport.Hello) error {
 	var c contact
 	c.since, c.follows = s.followers.followingSince(peer)
 	c.copied = s.cfg.CopiesFrom(peer)
+	if p := s.get(peer); p != nil {
+		p.mu.Lock()
+		c.reached = p.seen.epoch
+		p.mu.Unlock()
+	}
 	// If the admitted instance still runs, it greets again within 3/2 RetryMax, on a busy machine later. Until then the
 	// waiting one does not become primary: see FirstContactDone.
 	patience := max(2*s.cfg.RetryMax, s.cfg.FirstContact)
