@@ -223,6 +223,13 @@ func (w *world) loses(s step) string {
 	if h.forced && h.parent != nil && !h.parent.closed.Load() && h.acked() <= h.fork-h.missed { // it has no own writes, so nothing is lost if the old primary gets its role back
 		h = h.parent
 	}
+	for _, f := range w.histories() { // the old primary was forced back, and has written nothing that this branch lacks
+		if f.forced && f.parent == h && h.acked() <= f.fork-f.missed && !discards {
+			if lacks, ok := s.on.copyOf(f); ok && lacks == 0 {
+				return ""
+			}
+		}
+	}
 	lacks, ok := s.on.copyOf(h)
 	for _, x := range w.nodes {
 		if x == s.on {
