@@ -145,7 +145,7 @@ func (s *Set) Silences() map[string]status.Silence {
 	silent := make(map[string]status.Silence)
 	for _, p := range s.all() {
 		p.mu.Lock()
-		calls := callsWhileSilent(time.Since(p.lastAsked), time.Since(p.lastNews)) && s.server.IsThere(p.name, status.FreshAge)
+		calls := callsWhileSilent(time.Since(p.lastAsked), time.Since(p.lastNews), time.Since(p.failing)) && s.server.IsThere(p.name, status.FreshAge)
 		if p.lastNews.IsZero() {
 			silent[p.name] = status.Silence{For: time.Since(p.since), AtLeast: true, Calls: calls}
 		} else if age := time.Since(p.lastNews); age > status.FreshAge {
@@ -157,10 +157,10 @@ func (s *Set) Silences() map[string]status.Silence {
 }
 
 // callsWhileSilent reports whether a peer still sends requests although its heartbeats do not arrive. The arguments are
-// the ages of its last request and of its last heartbeat. The request must be much younger: a peer that loses power
-// between two heartbeats may also have sent a request after the last one.
-func callsWhileSilent(request, heartbeat time.Duration) bool {
-	return request < status.FreshAge && heartbeat > status.FreshAge && heartbeat-request > status.FreshAge/2
+// the ages of its last request, of its last heartbeat, and of the failure of the connection to it. The request must have
+// followed the failure: a peer that loses power may have sent requests long after its last heartbeat.
+func callsWhileSilent(request, heartbeat, failure time.Duration) bool {
+	return request < status.FreshAge && heartbeat > status.FreshAge && request < failure
 }
 
 // newsDelay is how long it may take until a connected node learns of a write.

@@ -10,18 +10,19 @@ func TestCallsWhileSilent(t *testing.T) {
 	t.Parallel()
 	const ms = time.Millisecond
 	for _, c := range []struct {
-		name               string
-		request, heartbeat time.Duration
-		want               bool
+		name                        string
+		request, heartbeat, failure time.Duration
+		want                        bool
 	}{
-		{"connected", 100 * ms, 300 * ms, false},
-		{"reaches this node, but is unreachable", 900 * ms, 5100 * ms, true},
-		{"was never heard, but sends requests", 900 * ms, time.Since(time.Time{}), true},
-		{"lost power after a request between two heartbeats", 4300 * ms, 5200 * ms, false},
-		{"lost power long ago", time.Minute, time.Hour, false},
+		{"connected", 100 * ms, 300 * ms, time.Hour, false},
+		{"reaches this node, but is unreachable", 900 * ms, 5100 * ms, 2000 * ms, true},
+		{"was never heard, but sends requests", 900 * ms, time.Since(time.Time{}), time.Minute, true},
+		{"lost power after a request between two heartbeats", 4300 * ms, 5200 * ms, 1300 * ms, false},
+		{"lost power while its heartbeat was late", 4800 * ms, 8000 * ms, 1800 * ms, false},
+		{"lost power long ago", time.Minute, time.Hour, time.Hour, false},
 	} {
-		if got := callsWhileSilent(c.request, c.heartbeat); got != c.want {
-			t.Errorf("%s: callsWhileSilent(%v, %v) = %v, want %v", c.name, c.request, c.heartbeat, got, c.want)
+		if got := callsWhileSilent(c.request, c.heartbeat, c.failure); got != c.want {
+			t.Errorf("%s: callsWhileSilent(%v, %v, %v) = %v, want %v", c.name, c.request, c.heartbeat, c.failure, got, c.want)
 		}
 	}
 }
