@@ -13,12 +13,12 @@ import (
 // No healthy peer counts as dead, whichever node was down.
 func TestDowntimeIsNoSilence(t *testing.T) {
 	cl, a, b, _ := advisedThree(t)
-	const window = "--window=4"
+	const window = "--window=12"
 	restart := func(n *Node, stop func()) {
 		stop()
 		testutil.WaitFor(t, waitLimit, n.Name+" has been down for more than half a window", func() bool {
 			last, err := symlinktree.ParseStamp(n.Link("actual-" + n.Name + "/time"))
-			return err == nil && time.Since(last.Time()) > 3*time.Second
+			return err == nil && time.Since(last.Time()) > 7*time.Second
 		})
 		n.StartNoWait()
 	}

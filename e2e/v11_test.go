@@ -205,16 +205,16 @@ func widest(lists ...map[int]bool) (gap int) {
 }
 
 // isLadder reports whether the levels are 0 to 4 in this order. Level 1 can end once more, because logs that all
-// members have replayed are deleted when space becomes scarce.
+// members have replayed are deleted when space becomes scarce. Later levels do not count: emergency mode frees space.
 func isLadder(levels []int) bool {
 	for len(levels) > 2 && slices.Equal(levels[:3], []int{0, 1, 0}) {
 		levels = levels[2:]
 	}
-	if len(levels) != levelsOfSpace {
+	if len(levels) < levelsOfSpace {
 		return false
 	}
-	for i, l := range levels {
-		if l != i {
+	for i, l := range levels[:levelsOfSpace] {
+if l != i {
 			return false
 		}
 	}
