@@ -2,18 +2,18 @@
 // Without a limit each byte stays in memory twice, and pushes out the data of applications. The kernel also has to take
 // fresh pages for each write, which costs several times as much as reusing pages that were just freed.
 //
-// Files report the ranges that they bring into the cache. When the sum exceeds the limit, the Budget asks the kernel to
+// Files report the ranges that they bring into the cache. When the sum comes near the limit, the Budget asks the kernel to
 // drop the oldest ones.
 //
 // # Guarantees
 //
 //   - The content of a file never changes: the kernel keeps dirty and mapped pages, and reads dropped ones again.
 //   - Add never waits for I/O.
-//   - Logs can always use half of the limit, and disks the other half. Each can use what the other leaves.
+//   - Logs can always use half of the limit, and disks the other half without the reserve. Each can use what the other leaves.
 //
 // # Non-guarantees
 //
-//   - The limit is exceeded for the moment that the kernel needs to drop pages, and by pages that are still dirty then.
+//   - The limit is exceeded if more than the reserve is written while the kernel drops pages, or is still dirty then.
 //   - Each resource that is being written back maps up to one Window, whatever the others do.
 //   - Chunks of a disk in which clients read are not dropped (Keep). The kernel caches and frees them like the data of any file.
 //   - One goroutine drops the pages of all files. While it waits for a device that hangs, the limit does not hold.
@@ -48,7 +48,8 @@ const MinLimit = 64 << 20
 // Budget is the share of the page cache that all files of a node may fill. A nil Budget has no limit. Public
 // configurations name the type, so it has no exported methods.
 type Budget struct {
-	limit int64
+	limit   int64
+	reserve int64 // part of the limit for pages that are reported late, or that the kernel has not dropped yet
 
 	mu       sync.Mutex
 	queues   [2]queue // by Kind
@@ -75,7 +76,7 @@ func New(limit int64) *Budget {
 	if limit <= 0 {
 		return nil
 	}
-	return &Budget{limit: limit}
+	return &Budget{limit: limit, reserve: min(limit/8, max(0, limit-MinLimit))}
 }
 
 // Window returns how many bytes of a log a resource should collect, or map, at a time: half of what logs can always use.
@@ -179,9 +180,9 @@ func (f *File) Keep(off int64) {
 func (b *Budget) overLimit() *queue {
 	logs, disks := &b.queues[Log], &b.queues[Disk]
 	switch {
-	case logs.bytes+disks.bytes+min(b.pinned, Window(b)) <= b.limit:
+	case logs.bytes+disks.bytes+min(b.pinned, Window(b)) <= b.limit-b.reserve:
 		return nil
-	case disks.bytes > b.limit/2:
+	case disks.bytes > b.limit/2-b.reserve:
 		return disks
 	}
 	return logs

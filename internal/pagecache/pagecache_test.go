@@ -63,6 +63,20 @@ func TestDrops(t *testing.T) {
 	}
 }
 
+// Dropping begins an eighth below the limit. The disks give up that reserve, and the logs keep their half.
+func TestReserve(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r recorder
+		b := New(512 * mib)
+		r.open(b, Disk, "disk").Add(0, 512*mib)
+		r.open(b, Log, "log").Add(0, 512*mib)
+		synctest.Wait()
+		if logs, disks := b.queues[Log].bytes, b.queues[Disk].bytes; logs != 256*mib || disks != 192*mib {
+			t.Errorf("logs keep %d MiB and disks %d MiB, want 256 and 192", logs/mib, disks/mib)
+		}
+	})
+}
+
 // The accounts do not grow with the amount that is written.
 func TestAccountsStayBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
