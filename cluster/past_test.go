@@ -304,6 +304,37 @@ func TestRewindIsStuck(t *testing.T) {
 	})
 }
 
+// Any node can order fake-sync. The past of a member survives it, unless the disk was exchanged.
+func TestPastSurvivesFakeSync(t *testing.T) {
+	for _, exchanged := range []bool{false, true} {
+		runInFakeTime(t, fmt.Sprint("exchanged=", exchanged), func(t *testing.T) {
+			v := newVerified(t, nil, "a", "b")
+			a, b := v.nodes[0], v.nodes[1]
+			b.retain()
+			old, oldSum := a.fillWithNoise(1)
+			present, _ := a.fillWithNoise(2)
+			b.awaitPast(present)
+			b.stop()
+			if exchanged {
+				b.makeDisk('X')
+			}
+			b.edit(func(tr *symlinktree.Tree) error {
+				return tr.SetAt(schema.Faked.Of("r0", "b").Path, "1", symlinktree.Stamp(time.Now().Add(deadline).UnixNano())) // files have the real time
+			})
+			b.start()
+			b.await("has opened the disk", func() bool { return b.node.worker("r0") != nil && b.node.worker("r0").Engine() != nil })
+			later, laterSum := a.fillWithNoise(3)
+			if _, kept := b.past().Timeline().Cut(old); kept == exchanged {
+				t.Fatalf("the old moment is kept: %v", kept)
+			}
+			b.await("has a timeline again", func() bool { return b.past().Timeline().Growing() && b.diskSum() == laterSum })
+			if !exchanged && b.pastSum(old, size) != oldSum {
+				t.Errorf("%v has other content after the writes up to %v", old, later)
+			}
+		})
+	}
+}
+
 // The branch of a primary that a failover has passed over stays readable after invalidate. No link of a peer deletes it.
 func TestPastKeepsDiscardedBranch(t *testing.T) {
 	testutil.Long(t)

@@ -119,7 +119,7 @@ func (w *worker) endForeignSnapshots(s *symlinktree.Snapshot, in plan.Intent, ad
 	case schema.SyncStatus.Of(w.Res, w.Node).Is(s, 0): // a missing or broken link is no order
 		return snapshot.PastOf(w.snapshots).ExpectSync(in.DiskPosition(), changed)
 	case faked.V.All && w.contentReplaced(s, in) && has && !oldest.After(faked.Stamp.Time()):
-		return w.snapshots.EndAll(snapshot.ByOtherDisk, "fake-sync has accepted the disk without a comparison")
+		return snapshot.PastOf(w.snapshots).ExpectFakeSync()
 	}
 	return nil
 }

@@ -69,7 +69,8 @@ func (s *Store) writePosition() error {
 }
 
 // Attach gives the Store its disk, which is at a position. If the Store has not followed the disk to there, and
-// Past.ExpectSync has not announced that, all snapshots end. After an error the disk must not be written.
+// neither Past.ExpectSync nor ExpectFakeSync has announced that, all snapshots end. After an error the disk must not be
+// written.
 func (s *Store) Attach(d Disk, at Zone) error {
 	s.change.Lock()
 	defer s.change.Unlock()

@@ -120,7 +120,19 @@ func (p *Past) ExpectSync(at logfile.Position, changed bool) error {
 	return s.end(s.live(), ByFullSync, "the replica was invalidated")
 }
 
-const otherDisk = "the disk was exchanged or changed before its full sync"
+// ExpectFakeSync announces that an order has declared the disk equal to a position. Any node can give that order, so a
+// member with retention keeps its snapshots if Attach recognises the disk. Without retention all snapshots end.
+func (p *Past) ExpectFakeSync() error {
+	s := p.s
+	s.change.Lock()
+	defer s.change.Unlock()
+	if p.syncs = p.policy.Keep > 0; p.syncs {
+		return p.interrupt(timeline.GapFullSync)
+	}
+	return s.end(s.live(), ByOtherDisk, "fake-sync has accepted the disk without a comparison")
+}
+
+const otherDisk = "the disk was exchanged or changed before its sync"
 
 // BeforeSync is called before a full sync writes to the disk of a member with retention. Save follows.
 func (p *Past) BeforeSync() error {
