@@ -214,7 +214,7 @@ func isLadder(levels []int) bool {
 		return false
 	}
 	for i, l := range levels[:levelsOfSpace] {
-if l != i {
+		if l != i {
 			return false
 		}
 	}
