@@ -68,11 +68,12 @@ func (e *Engine) SetUsed(percent float64) {
 	}
 }
 
-func (e *Engine) logSpaceUsed() float64 { return math.Float64frombits(e.throttle.used.Load()) }
+// percentUsed returns how much of the file system of the logs is in use.
+func (t *throttler) percentUsed() float64 { return math.Float64frombits(t.used.Load()) }
 
 // throttled reports whether large writes are delayed.
 func (e *Engine) throttled() bool {
-	return e.cfg.Throttle.StartPercent > 0 && e.logSpaceUsed() > float64(e.cfg.Throttle.StartPercent) && !e.bypass.On()
+	return e.cfg.Throttle.StartPercent > 0 && e.throttle.percentUsed() > float64(e.cfg.Throttle.StartPercent) && !e.bypass.On()
 }
 
 // HoldBack implements request.PacedBackend: a write is logged at once, and its answer is delayed.
@@ -84,7 +85,7 @@ func (e *Engine) HoldBack(op *request.Op) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
-	d := e.cfg.Throttle.delay(e.logSpaceUsed(), op.Len, t.until.Sub(now))
+	d := e.cfg.Throttle.delay(e.throttle.percentUsed(), op.Len, t.until.Sub(now))
 	if d > 0 {
 		t.until = now.Add(d)
 	}
