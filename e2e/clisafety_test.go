@@ -60,9 +60,9 @@ func mustFail(n *Node, timeout time.Duration, args ...string) (stderr string) {
 	return stderr
 }
 
-// TestV25Timeouts: while a peer, the own marsd or both do not answer, every command ends within its timeout, and a
+// TestCommandTimeouts: while a peer, the own marsd or both do not answer, every command ends within its timeout, and a
 // command that fails changes nothing.
-func TestV25Timeouts(t *testing.T) {
+func TestCommandTimeouts(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithNetwork(), WithArgs(fastArgs...))
@@ -135,8 +135,8 @@ func TestV25Timeouts(t *testing.T) {
 	b.Primary()
 }
 
-// TestV25Twice: repeating a command succeeds and changes no setting.
-func TestV25Twice(t *testing.T) {
+// TestCommandTwice: repeating a command succeeds and changes no setting.
+func TestCommandTwice(t *testing.T) {
 	t.Parallel()
 	c := NewCluster(t, 2, WithArgs(fastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]
@@ -196,8 +196,8 @@ func both(n1 *Node, args1 []string, n2 *Node, args2 []string) (code1, code2 int,
 	return code1, code2, errs1 + errs2
 }
 
-// TestV25TwoAtOnce: of two contradicting commands that run at the same time, one takes effect completely.
-func TestV25TwoAtOnce(t *testing.T) {
+// TestCommandsAtOnce: of two contradicting commands that run at the same time, one takes effect completely.
+func TestCommandsAtOnce(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithArgs(fastArgs...))
@@ -264,9 +264,9 @@ func contiguous(t testing.TB, n *Node) {
 	}
 }
 
-// TestV25PartialFailure: a command for several resources completes those that it can. Its exit code reports a failure,
+// TestCommandFailsInPart: a command for several resources completes those that it can. Its exit code reports a failure,
 // and its errors name the resources that failed. The same holds for the parts of `up`.
-func TestV25PartialFailure(t *testing.T) {
+func TestCommandFailsInPart(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithArgs(fastArgs...))

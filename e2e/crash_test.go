@@ -93,9 +93,9 @@ func TestWatchRolesControl(t *testing.T) {
 	}
 }
 
-// TestV04PrimaryKilled: kill -9 of the primary loses no acknowledged write, and after a restart it is primary again.
+// TestPrimaryKilled: kill -9 of the primary loses no acknowledged write, and after a restart it is primary again.
 // Every fifth kill is during a log rotation.
-func TestV04PrimaryKilled(t *testing.T) {
+func TestPrimaryKilled(t *testing.T) {
 	t.Parallel()
 	c := NewCluster(t, 2, WithArgs(fastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]
@@ -247,9 +247,9 @@ func fioVerify(n *Node, written []int64) error {
 	return nil
 }
 
-// TestV04FioKilled kills the primary during writes of fio. After a restart fio verifies every block whose write was
+// TestPrimaryKilledUnderFio kills the primary during writes of fio. After a restart fio verifies every block whose write was
 // acknowledged.
-func TestV04FioKilled(t *testing.T) {
+func TestPrimaryKilledUnderFio(t *testing.T) {
 	testutil.Long(t)
 	if _, err := exec.LookPath("fio"); err != nil {
 		skip(t, "fio is not installed")

@@ -6,7 +6,7 @@
 // throttles connections (netns_test.go).
 //
 // For networks that delay, drop or corrupt data, package faultnet is a proxy between the addresses that two nodes know of
-// each other (v15_test.go).
+// each other (network_hostile_test.go).
 //
 // Power cuts (power*_test.go) are simulated: /mars and the disk of a node are disks of package crashdisk. The node starts
 // again with contents that these disks could have had at any moment of the run.

@@ -90,10 +90,10 @@ func newestLog(n *Node) (name string, size int64) {
 	return "", 0
 }
 
-// TestV22Independence: fetch, replay and full sync can be switched independently. It visits all combinations of the
+// TestSwitchesAreIndependent: fetch, replay and full sync can be switched independently. It visits all combinations of the
 // four pairs of commands, changing one at a time. disconnect and pause-fetch set the same switch, so the later command
 // decides.
-func TestV22Independence(t *testing.T) {
+func TestSwitchesAreIndependent(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithNetwork(), WithArgs(fastArgs...))

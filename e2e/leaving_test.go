@@ -117,9 +117,9 @@ func leave(w *world, n *Node, args ...string) []byte {
 	return img
 }
 
-// TestV24LeaveDuringSync: a member leaves during its full sync, and again while it is isolated. Both times its links
+// TestLeaveDuringSync: a member leaves during its full sync, and again while it is isolated. Both times its links
 // disappear everywhere, and it can join again.
-func TestV24LeaveDuringSync(t *testing.T) {
+func TestLeaveDuringSync(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithNetwork(), WithArgs(fastArgs...))
@@ -179,9 +179,9 @@ func countLogs(n *Node) int {
 	return count
 }
 
-// TestV24LaggingMemberLeaves: logs that a lagging member needs are kept until it has left. A dead member can be removed by
+// TestLeaveWhileLagging: logs that a lagging member needs are kept until it has left. A dead member can be removed by
 // force from another node.
-func TestV24LaggingMemberLeaves(t *testing.T) {
+func TestLeaveWhileLagging(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 3, WithArgs(fastArgs...))
@@ -241,9 +241,9 @@ func TestV24LaggingMemberLeaves(t *testing.T) {
 	w.equal(a)
 }
 
-// TestV24Island: an isolated primary leaves, creates the resource again and continues alone. Then the other member
+// TestLeaveWhileIsolated: an isolated primary leaves, creates the resource again and continues alone. Then the other member
 // joins the new resource.
-func TestV24Island(t *testing.T) {
+func TestLeaveWhileIsolated(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithNetwork(), WithArgs(fastArgs...))
@@ -284,9 +284,9 @@ func TestV24Island(t *testing.T) {
 	w.equal(a)
 }
 
-// TestV24DeleteWhileSplit: a resource in a split brain is deleted completely. The disk of one primary continues as a
+// TestDeleteInSplitBrain: a resource in a split brain is deleted completely. The disk of one primary continues as a
 // resource with another name.
-func TestV24DeleteWhileSplit(t *testing.T) {
+func TestDeleteInSplitBrain(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithNetwork(), WithArgs(fastArgs...))
@@ -403,9 +403,9 @@ func writeAt(t testing.TB, n *Node, off int64, b byte) {
 	}
 }
 
-// TestV24SeesRemains is the negative control of remains: it returns the links of the former member, and neither those
+// TestRemainsAreSeen is the negative control of remains: it returns the links of the former member, and neither those
 // of other members nor tombstones.
-func TestV24SeesRemains(t *testing.T) {
+func TestRemainsAreSeen(t *testing.T) {
 	t.Parallel()
 	c := NewCluster(t, 1, Apart())
 	n := c.Nodes[0]

@@ -108,9 +108,9 @@ for base in (0, 5 * G, 1 << 40, size - 8 * K):
 h.shutdown()
 `
 
-// TestV18NBD uses the device with libnbd, qemu and fio: all sizes and alignments, TLS, block status, and clients that
+// TestNBDClients uses the device with libnbd, qemu and fio: all sizes and alignments, TLS, block status, and clients that
 // are killed. The secondary follows and does not serve the device.
-func TestV18NBD(t *testing.T) {
+func TestNBDClients(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2)
@@ -237,9 +237,9 @@ func killedClients(t *testing.T, a *Node) {
 	tool(t, "nbdinfo", a.URI("r0"))
 }
 
-// TestV18Sparse: offsets beyond 32 bits and the block status are correct on a device of 15 TiB, the largest file that
+// TestNBDSparseDevice: offsets beyond 32 bits and the block status are correct on a device of 15 TiB, the largest file that
 // ext4 can hold. That holds for data in the log and on the disk.
-func TestV18Sparse(t *testing.T) {
+func TestNBDSparseDevice(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 1)

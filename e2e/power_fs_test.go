@@ -42,9 +42,9 @@ func checkCopy(t testing.TB, img, dir string, c *crew, asOf uint64) (map[string]
 	return there, nil
 }
 
-// TestV19V20PowerCut: after a power cut at any moment, a filesystem on the device has everything that fsync or the
+// TestPowerCutOfFileSystem: after a power cut at any moment, a filesystem on the device has everything that fsync or the
 // commit of a database has confirmed.
-func TestV19V20PowerCut(t *testing.T) {
+func TestPowerCutOfFileSystem(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	needBlockLayer(t, "python3", "e2fsck")
@@ -114,9 +114,9 @@ func sweepFilesystem(t *testing.T, list map[string]workload, tick func() uint64,
 	}
 }
 
-// TestV19V20Freeze: the disk of a lagging secondary always holds a mountable, clean filesystem with an older state of
+// TestFileSystemOfSecondary: the disk of a lagging secondary always holds a mountable, clean filesystem with an older state of
 // all files.
-func TestV19V20Freeze(t *testing.T) {
+func TestFileSystemOfSecondary(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	needBlockLayer(t, "python3", "e2fsck")

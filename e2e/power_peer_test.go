@@ -64,9 +64,9 @@ func neverAhead(a, b *Node) error {
 	return nil
 }
 
-// TestV03PowerCutWithPeer: after a power cut of the primary, the secondary has nothing that the primary lacks. No node
+// TestPowerCutWithPeer: after a power cut of the primary, the secondary has nothing that the primary lacks. No node
 // reports a split brain, and both disks become equal without an operator.
-func TestV03PowerCutWithPeer(t *testing.T) {
+func TestPowerCutWithPeer(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	needBlockLayer(t)

@@ -48,10 +48,10 @@ func (s *sweep) notBack(n *Node, index int) error {
 	return nil
 }
 
-// TestV05SecondaryPowerCut: the power of the secondary fails during replay, while replay is paused, with a backlog, and
+// TestPowerCutOfSecondary: the power of the secondary fails during replay, while replay is paused, with a backlog, and
 // during a full sync. Replay continues at its old position, the disk matches the log, and both disks become equal
 // without an operator.
-func TestV05SecondaryPowerCut(t *testing.T) {
+func TestPowerCutOfSecondary(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	needBlockLayer(t)

@@ -162,9 +162,9 @@ var modes = []struct {
 	{"always", oracle.Always, ext4, true}, {"none", oracle.OrderOnly, ext4, false},
 }
 
-// TestV03PowerCut: after a power cut at any moment the primary restarts without an operator. Its device is a prefix of
+// TestPowerCutOfPrimary: after a power cut at any moment the primary restarts without an operator. Its device is a prefix of
 // the history of writes that includes all guaranteed ones.
-func TestV03PowerCut(t *testing.T) {
+func TestPowerCutOfPrimary(t *testing.T) {
 	t.Parallel()
 	needBlockLayer(t)
 	for i, mode := range modes {
@@ -205,8 +205,8 @@ func TestV03PowerCut(t *testing.T) {
 	}
 }
 
-// TestV03Mutants: the power cuts detect a marsd that does not sync its logs, and one that does not sync directories.
-func TestV03Mutants(t *testing.T) {
+// TestPowerCutMutants: the power cuts detect a marsd that does not sync its logs, and one that does not sync directories.
+func TestPowerCutMutants(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	needBlockLayer(t)

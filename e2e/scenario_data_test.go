@@ -9,9 +9,9 @@ import (
 	"mars/internal/testkit/oracle/logoracle"
 )
 
-// TestV02AnytimeConsistency: a lagging secondary is paused repeatedly. Each time its disk must be an older state of the
+// TestAnytimeConsistency: a lagging secondary is paused repeatedly. Each time its disk must be an older state of the
 // device, exactly that of its replay link.
-func TestV02AnytimeConsistency(t *testing.T) {
+func TestAnytimeConsistency(t *testing.T) {
 	c := NewCluster(t, 2, WithNetwork(), WithArgs(fastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]
 	w := newWorld(t, c, 16*mib)

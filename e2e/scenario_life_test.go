@@ -11,9 +11,9 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestV01LifeCycle: a resource is created from a disk with data. A second member joins with a larger disk full of other
+// TestLifeCycle: a resource is created from a disk with data. A second member joins with a larger disk full of other
 // data. The resource is deleted, and created again from the disk of the second member.
-func TestV01LifeCycle(t *testing.T) {
+func TestLifeCycle(t *testing.T) {
 	c := NewCluster(t, 2, WithArgs(fastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]
 	const size = 16 * mib

@@ -26,9 +26,9 @@ func alive(n *Node, want string) {
 	})
 }
 
-// TestV06CutAndHeal: while the secondary is isolated, writes of the application are not slower. Afterwards the
+// TestCutAndHeal: while the secondary is isolated, writes of the application are not slower. Afterwards the
 // secondary continues by itself.
-func TestV06CutAndHeal(t *testing.T) {
+func TestCutAndHeal(t *testing.T) {
 	c := NewCluster(t, 2, WithNetwork(), WithArgs(fastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]
 	w := newWorld(t, c, 16*mib)
@@ -263,10 +263,10 @@ func (w *world) whenGone(n *Node) <-chan []byte {
 	return img
 }
 
-// TestV07HandoverPingPong: the role moves back and forth under load and many rotations. A connected client blocks a
+// TestHandoverPingPong: the role moves back and forth under load and many rotations. A connected client blocks a
 // handover. The old device disappears only after its disk has everything, and never exists together with the new one.
 // The long form adds a slow network and one with high latency.
-func TestV07HandoverPingPong(t *testing.T) {
+func TestHandoverPingPong(t *testing.T) {
 	// A handover that waits for this writeback age times out.
 	c := NewCluster(t, 2, Apart(), WithArgs(append(slices.Clone(fastArgs), "--writeback-age", "10h")...))
 	h := newHostile(t, c)

@@ -102,9 +102,9 @@ func replicates(a, b *Node, res string) {
 	b.WaitFor(fmt.Sprintf("%s replicates up to %s", res, want), func() bool { return symlinktree.CompareReplay(pos(b), want) >= 0 })
 }
 
-// TestV26EmergencyLimits: three resources share one /mars, and another program fills it. Each resource enters emergency
+// TestEmergencyLimits: three resources share one /mars, and another program fills it. Each resource enters emergency
 // mode at its own limit, while the others continue to log. They leave it in reverse order when space becomes free.
-func TestV26EmergencyLimits(t *testing.T) {
+func TestEmergencyLimits(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	const reserve, size = 1 * mib, 4 * mib

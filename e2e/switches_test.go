@@ -113,8 +113,8 @@ func (c *combination) actual(n *Node) string {
 	return strings.Join(f, " ")
 }
 
-// TestV21SwitchesSurvive: after every kind of restart all switches are unchanged, and the states follow them.
-func TestV21SwitchesSurvive(t *testing.T) {
+// TestSwitchesSurvive: after every kind of restart all switches are unchanged, and the states follow them.
+func TestSwitchesSurvive(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithArgs(fastArgs...))

@@ -32,9 +32,9 @@ func syncsOn(n *Node, names []string) (s syncs) {
 	return s
 }
 
-// TestV29SyncLimit: four resources are synced again with a limit of 1, 2, 3 and none. The number of parallel syncs
+// TestSyncLimit: four resources are synced again with a limit of 1, 2, 3 and none. The number of parallel syncs
 // follows the limit, their order follows the preference list, and a paused sync does not count.
-func TestV29SyncLimit(t *testing.T) {
+func TestSyncLimit(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	const size = 12 * mib
@@ -98,9 +98,9 @@ func TestV29SyncLimit(t *testing.T) {
 	}
 }
 
-// TestV29DeadSource: only one sync may run, and its source dies. The next sync starts at once, and the first one
+// TestSyncLimitWithDeadSource: only one sync may run, and its source dies. The next sync starts at once, and the first one
 // continues when its source is back.
-func TestV29DeadSource(t *testing.T) {
+func TestSyncLimitWithDeadSource(t *testing.T) {
 	t.Parallel()
 	const size = 12 * mib
 	c := NewCluster(t, 3, WithArgs(fastArgs...))

@@ -396,10 +396,10 @@ func copyTree(t testing.TB, from, to string) {
 	}
 }
 
-// TestV17TreeConverges: commands run on all nodes while the network and the nodes fail. No tree may lose a link or
+// TestTreeConverges: commands run on all nodes while the network and the nodes fail. No tree may lose a link or
 // return to an older value, and at the end all are equal. A node that starts with an old copy of its tree receives the
 // newer values and changes none on other nodes.
-func TestV17TreeConverges(t *testing.T) {
+func TestTreeConverges(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	if soak(t) == 0 {
@@ -470,8 +470,8 @@ func (d *driver) runFor(t testing.TB, orders int) {
 	}
 }
 
-// TestV17OracleSeesFaults is the negative control of the tree oracle.
-func TestV17OracleSeesFaults(t *testing.T) {
+// TestTreeOracleSeesFaults is the negative control of the tree oracle.
+func TestTreeOracleSeesFaults(t *testing.T) {
 	t.Parallel()
 	const a, b = "hosta", "hostb"
 	good := map[string]sighting{"resource-r0/todo-hosta/attach": {10, "1"}, "resource-r0/primary": {20, "hosta"}, "ips/ip-hostb": {5, tombstone}}
@@ -526,8 +526,8 @@ func TestV17OracleSeesFaults(t *testing.T) {
 	}
 }
 
-// TestV17DryRun: no command changes anything with --dry-run, with and without --force.
-func TestV17DryRun(t *testing.T) {
+// TestDryRunChangesNothing: no command changes anything with --dry-run, with and without --force.
+func TestDryRunChangesNothing(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithArgs(fastArgs...))

@@ -111,10 +111,10 @@ type grab struct {
 	from logoracle.Position
 }
 
-// TestV31DelayedByPause: replay is paused while many logs are written. Fetch continues, and the disk does not change.
+// TestReplayDelayedByPause: replay is paused while many logs are written. Fetch continues, and the disk does not change.
 // After replay is resumed, it catches up without long interruptions and with little memory, and the disk always matches
 // the published position and dirty zone.
-func TestV31DelayedByPause(t *testing.T) {
+func TestReplayDelayedByPause(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithArgs(fastArgs...))
@@ -238,8 +238,8 @@ func TestV31DelayedByPause(t *testing.T) {
 	w.equal(a)
 }
 
-// TestV31ManyLogs: while replay is paused, fetch keeps up over more than a hundred logs.
-func TestV31ManyLogs(t *testing.T) {
+// TestFetchOfManyLogs: while replay is paused, fetch keeps up over more than a hundred logs.
+func TestFetchOfManyLogs(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	const many = 120
@@ -278,9 +278,9 @@ func (w *world) youngest(v *oracle.Verdict, at time.Time) time.Duration {
 	return 0
 }
 
-// TestV31ReplayDelay: with a replay delay a secondary fetches the log at once, and its disk is an older state by that
+// TestReplayDelay: with a replay delay a secondary fetches the log at once, and its disk is an older state by that
 // delay. Without the delay it catches up immediately.
-func TestV31ReplayDelay(t *testing.T) {
+func TestReplayDelay(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithArgs(fastArgs...))

@@ -218,10 +218,10 @@ func noLeak(primary, secondary *Node, base map[*Node]usage) {
 	}
 }
 
-// TestV15Hostile: the network between two nodes delays, throttles, interrupts, truncates, corrupts and discards data,
+// TestHostileNetwork: the network between two nodes delays, throttles, interrupts, truncates, corrupts and discards data,
 // in one direction or both. No corrupted data reaches a disk, replication continues by itself, and writes of the
 // application are not slower.
-func TestV15Hostile(t *testing.T) {
+func TestHostileNetwork(t *testing.T) {
 	testutil.Long(t)
 	// Not in parallel, because it measures latencies.
 	c := NewCluster(t, 2, Apart(), WithArgs(fastArgs...))

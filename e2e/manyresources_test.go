@@ -131,10 +131,10 @@ func (f *fleet) became(ctx context.Context, n *Node) (end func() map[string]time
 	return func() map[string]time.Duration { cancel(); wg.Wait(); look(); return seen }
 }
 
-// TestV28Fleet: all resources are handed over at once, and a slow one does not delay the others. Then one node is
+// TestManyResources: all resources are handed over at once, and a slow one does not delay the others. Then one node is
 // isolated, and all resources are taken over by force. The isolated node is set up again, and the other node never
 // reports a split brain.
-func TestV28Fleet(t *testing.T) {
+func TestManyResources(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	count, size, args := 6, int64(2*mib), fastArgs

@@ -70,9 +70,9 @@ func (w *world) neededLogs(what string, primary, n *Node) {
 	w.t.Errorf("%s: %s needs %s, which %s has deleted; it has %v", what, n.Name, at, primary.Name, copies(primary, ""))
 }
 
-// TestV16Bystander: the role moves between three members. Meanwhile the one that takes no part is stopped, isolated, or
+// TestHandoverWithBystander: the role moves between three members. Meanwhile the one that takes no part is stopped, isolated, or
 // in a full sync. It follows the new primary by itself and never reports a split brain.
-func TestV16Bystander(t *testing.T) {
+func TestHandoverWithBystander(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 3, WithNetwork(), WithArgs(fastArgs...))

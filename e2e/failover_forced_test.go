@@ -134,10 +134,10 @@ func (w *world) noSplit() {
 	w.noSplitBrain()
 }
 
-// TestV08ForcedFailover: the primary is isolated, and the other node becomes primary by force. Both write, rotate and
+// TestForcedFailover: the primary is isolated, and the other node becomes primary by force. Both write, rotate and
 // delete logs. When they are connected again, both report the split brain and its size. The chosen side keeps all its
 // data. The other side is synced and can then become primary by a normal handover.
-func TestV08ForcedFailover(t *testing.T) {
+func TestForcedFailover(t *testing.T) {
 	t.Parallel()
 	for _, winner := range []string{"new", "old"} {
 		t.Run(winner, func(t *testing.T) { t.Parallel(); forcedFailover(t, winner == "old") })

@@ -164,8 +164,8 @@ func coveringCells(rnd *rand.Rand) (cells []splitCell) {
 	return cells
 }
 
-// TestV14Covering: the generated cells cover all pairs, and without one of them they do not.
-func TestV14Covering(t *testing.T) {
+// TestSplitBrainCellsCoverPairs: the generated cells cover all pairs, and without one of them they do not.
+func TestSplitBrainCellsCoverPairs(t *testing.T) {
 	t.Parallel()
 	cells := coveringCells(rand.New(rand.NewPCG(1, 14)))
 	t.Logf("%d cells", len(cells))
@@ -204,10 +204,10 @@ var shortCells = []string{
 	"cut closed gap rot0 quiet-old rot-new moves0 old heal-last once recreate plain single k2",
 }
 
-// TestV14SplitBrainMatrix: forced takeovers in all kinds of situations, followed by all kinds of repair. A split brain
+// TestSplitBrainMatrix: forced takeovers in all kinds of situations, followed by all kinds of repair. A split brain
 // is reported if and only if there is a fork. A node writes only logs with its own name. At the end all nodes have the
 // same single branch.
-func TestV14SplitBrainMatrix(t *testing.T) {
+func TestSplitBrainMatrix(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	if soak(t) == 0 {
@@ -582,9 +582,9 @@ func (r *splitRun) aftermath(kept *world, win, lose *Node) {
 	next.equal(lose)
 }
 
-// TestV14LongSplitBrain: two primaries write and delete logs for a long time. A third member has its replay paused
+// TestLongSplitBrain: two primaries write and delete logs for a long time. A third member has its replay paused
 // before the fork, so the logs that it needs must be kept. Later it follows the designated primary by itself.
-func TestV14LongSplitBrain(t *testing.T) {
+func TestLongSplitBrain(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 3, WithNetwork(), WithArgs(fastArgs...))

@@ -107,9 +107,9 @@ func (n *Node) storm(every time.Duration, args ...string) (end func()) {
 	return once
 }
 
-// TestV12RotationStorm: logs are rotated and deleted as fast as possible while replay on the secondary is paused
+// TestRotationStorm: logs are rotated and deleted as fast as possible while replay on the secondary is paused
 // repeatedly. No needed log is deleted, the numbers have no gap, and at the end at most two logs are left.
-func TestV12RotationStorm(t *testing.T) {
+func TestRotationStorm(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithArgs(fastArgs...))

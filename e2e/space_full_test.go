@@ -54,10 +54,10 @@ func (w *world) slowest(what string) {
 
 const ladderReserves = "3M,3M,3M,3M"
 
-// TestV11Full: the secondary is isolated, so that the primary cannot delete logs. The primary writes until its /mars is
+// TestFullLogSpace: the secondary is isolated, so that the primary cannot delete logs. The primary writes until its /mars is
 // full and beyond. The application notices nothing, and the disk of the secondary stays an older state. When there is
 // space again, one invalidate repairs the secondary.
-func TestV11Full(t *testing.T) {
+func TestFullLogSpace(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	const mars = 28 * mib
@@ -149,9 +149,9 @@ func TestV11Full(t *testing.T) {
 	w.mustDiffer(a, b)
 }
 
-// TestV11ForeignFile: another program uses all space of /mars at once. The application notices nothing. When the space
+// TestForeignFileInLogSpace: another program uses all space of /mars at once. The application notices nothing. When the space
 // is free again, one invalidate repairs the secondary.
-func TestV11ForeignFile(t *testing.T) {
+func TestForeignFileInLogSpace(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	const mars = 28 * mib
@@ -224,9 +224,9 @@ func isLadder(levels []int) bool {
 // levelsOfSpace counts level 0, which is no shortage, and four levels of shortage.
 const levelsOfSpace = 5
 
-// TestV11SmallSecondary: the /mars of the secondary is too small. The secondary stops fetching before it is full and
+// TestSmallLogSpaceOfSecondary: the /mars of the secondary is too small. The secondary stops fetching before it is full and
 // deletes only logs that it has replayed. The primary is not affected.
-func TestV11SmallSecondary(t *testing.T) {
+func TestSmallLogSpaceOfSecondary(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	args := append([]string{"--space-reserve", ladderReserves, "--emergency-hold", "300ms", "--log-rotate-size", "2M"}, fastArgs...)

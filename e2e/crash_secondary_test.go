@@ -9,11 +9,11 @@ import (
 	"mars/internal/testkit/oracle/logoracle"
 )
 
-// TestV05SecondaryKilled: marsd on the secondary is killed while it fetches, while it replays a backlog, and while it
+// TestSecondaryKilled: marsd on the secondary is killed while it fetches, while it replays a backlog, and while it
 // does both. After a restart replay continues at its old position, the disk is exactly the state that its replay link
-// names, and no log is fetched twice. Writes on the primary are not slower. TestV05SecondaryPowerCut covers power cuts,
-// TestV13SyncUnderFire kills during a full sync.
-func TestV05SecondaryKilled(t *testing.T) {
+// names, and no log is fetched twice. Writes on the primary are not slower. TestPowerCutOfSecondary covers power cuts,
+// TestFullSyncWithFaults kills during a full sync.
+func TestSecondaryKilled(t *testing.T) {
 	t.Parallel()
 	c := NewCluster(t, 2, WithNetwork(), WithArgs(fastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]

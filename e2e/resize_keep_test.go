@@ -84,10 +84,10 @@ func (f *floor) end() {
 	}
 }
 
-// TestV23OnlineResize: a resource with three members is extended under load with --keep-content, first to a given size, then as far as the
+// TestResizeKeepingContent: a resource with three members is extended under load with --keep-content, first to a given size, then as far as the
 // disks allow. Only the new part is synced, although one member is killed and another one isolated meanwhile. Writes to
 // the new part before the end of the sync are not lost. Invalid sizes are rejected.
-func TestV23OnlineResize(t *testing.T) {
+func TestResizeKeepingContent(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 3, WithNetwork(), WithArgs(fastArgs...))
@@ -275,8 +275,8 @@ func (w *world) equalTo(upper *world, primary *Node, size int64) {
 	}
 }
 
-// TestV23FloorSees is the negative control of floor.
-func TestV23FloorSees(t *testing.T) {
+// TestResizeFloorSeesFaults is the negative control of floor.
+func TestResizeFloorSeesFaults(t *testing.T) {
 	t.Parallel()
 	for status, bad := range map[string]bool{"8192": false, "9000": false, "8191": true, "0": true, "": true} {
 		f := &floor{mark: 8192}

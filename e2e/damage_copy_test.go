@@ -143,9 +143,9 @@ func (w *world) damage(b *Node, d copyDamage) (log string, at int64) {
 	return filepath.Base(path), at
 }
 
-// TestV09DamagedCopy: a fetched log on the secondary is damaged while replay is paused. Replay stops before the damage,
+// TestDamagedLogCopy: a fetched log on the secondary is damaged while replay is paused. Replay stops before the damage,
 // fetches that part again when a peer is reachable, and continues by itself.
-func TestV09DamagedCopy(t *testing.T) {
+func TestDamagedLogCopy(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithNetwork(), WithArgs(fastArgs...))

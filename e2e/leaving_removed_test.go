@@ -65,10 +65,10 @@ func (s *survivors) moved() (list []string) {
 	return list
 }
 
-// TestV27DeadNodeAndZombie: a member dies. The others keep all logs for it until they remove it from the cluster. It
+// TestRemovedNodeReturns: a member dies. The others keep all logs for it until they remove it from the cluster. It
 // returns with its old /mars as a zombie: it is not a member, changes nothing on other nodes, and they report it. After
 // its /mars was cleared it can join again.
-func TestV27DeadNodeAndZombie(t *testing.T) {
+func TestRemovedNodeReturns(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 3, WithArgs(fastArgs...))
@@ -240,10 +240,10 @@ func (w *world) checkRemovedMember(watch *survivors, z *Node) {
 	}
 }
 
-// TestV27IsolatedWriter: an isolated member is made primary by force and written to, and the others remove it from the
+// TestRemovedNodeHasWritten: an isolated member is made primary by force and written to, and the others remove it from the
 // resource. When the network is back, they keep their role and history, also after a restart. The removed member can
 // join again.
-func TestV27IsolatedWriter(t *testing.T) {
+func TestRemovedNodeHasWritten(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 3, WithNetwork(), WithArgs(fastArgs...))

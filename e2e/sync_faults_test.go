@@ -111,11 +111,11 @@ func (w *world) unsynced(n *Node) (changed int64) {
 	return changed
 }
 
-// TestV13SyncUnderFire: a third of a secondary's disk differs and is synced while the primary is busy. Both nodes are
+// TestFullSyncWithFaults: a third of a secondary's disk differs and is synced while the primary is busy. Both nodes are
 // killed, the network is interrupted, and logs are rotated and deleted. The sync continues at its position and
 // transfers little more than what differs. The disk counts as consistent only after replay has passed the sync end. At
 // the end both disks are equal.
-func TestV13SyncUnderFire(t *testing.T) {
+func TestFullSyncWithFaults(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithNetwork(), WithArgs(fastArgs...))
@@ -245,8 +245,8 @@ func behindSync(n *Node) bool {
 	return syncing(n) || symlinktree.CompareReplay(at, end) < 0
 }
 
-// TestV13SeesEarly is the negative control of notBefore.
-func TestV13SeesEarly(t *testing.T) {
+// TestEarlySyncEndIsSeen is the negative control of notBefore.
+func TestEarlySyncEndIsSeen(t *testing.T) {
 	for consistent, bad := range map[string]bool{"0": false, "1": true} {
 		probe := &errorProbe{TB: t}
 		s := &sampler{t: probe}
