@@ -8,6 +8,7 @@ all: build
 
 BIN     ?= bin
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+RELEASE := $(shell sed -n 's/^const release = "\(.*\)"/\1/p' cmd/internal/build/version.go)
 
 build: ## bin/marsd and bin/marsadm, linked statically
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-s -w -X mars/cmd/internal/build.version=$(VERSION)' -o $(BIN)/ ./cmd/marsd ./cmd/marsadm
@@ -26,6 +27,8 @@ install: build ## programs, manuals, completion, units, settings, alerts, dashbo
 	$(INSTALL) packaging/completion/marsadm.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/marsadm
 	$(INSTALL) packaging/completion/_marsadm $(DESTDIR)$(PREFIX)/share/zsh/site-functions/_marsadm
 	$(INSTALL) packaging/completion/marsadm.fish $(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d/marsadm.fish
+	$(INSTALL) -t $(DESTDIR)$(PREFIX)/share/doc/mars README.md CHANGELOG.md
+	$(INSTALL) -t $(DESTDIR)$(PREFIX)/share/doc/mars/docs docs/*.md docs/page.png
 	$(INSTALL) LICENSE $(DESTDIR)$(PREFIX)/share/doc/mars/copyright
 	for unit in packaging/systemd/*; do \
 	  sed -E 's,/usr/(sbin|lib)/mars,$(PREFIX)/\1/mars,g' $$unit | $(INSTALL) /dev/stdin $(DESTDIR)$(PREFIX)/lib/systemd/system/$${unit##*/}; done
@@ -45,7 +48,7 @@ NFPM := $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
 packages: ## dist/*.deb, *.rpm and *.tar.gz for amd64 and arm64; the same sources give the same files
 	@set -e; rm -rf dist; mkdir dist; export SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct); \
-	version=$(VERSION); case $$version in [0-9]*.*) ;; v[0-9]*.*) version=$${version#v};; *) version=0.1~git$$(date -u -d @$$SOURCE_DATE_EPOCH +%Y%m%d%H%M).$$version;; esac; \
+	version=$(VERSION); case $$version in [0-9]*.*) ;; v[0-9]*.*) version=$${version#v};; *) version=$(RELEASE)~git$$(date -u -d @$$SOURCE_DATE_EPOCH +%Y%m%d%H%M).$$version;; esac; \
 	for arch in $(ARCHES); do \
 	  stage=dist/$$arch; GOARCH=$$arch $(MAKE) --no-print-directory install BIN=dist/bin DESTDIR=$$stage PREFIX=/usr VERSION=$(VERSION); \
 	  find $$stage -path '*/man/*' -type f -exec gzip -9n {} +; \
@@ -119,7 +122,7 @@ soak: deps ## long forms: MARS_SOAK is the time per scenario
 	$(MAKE) vmtest
 
 BENCHFLAGS ?= -json bench.json
-bench: deps ## the tables of docs/BENCHMARKS.md, side by side with the peers, in about 30 minutes; BENCHFLAGS='-rows fua -rounds 2' for a part
+bench: deps ## the tables of docs/BENCHMARKS.md, side by side with the peers, in more than half an hour; BENCHFLAGS='-rows fua -rounds 2' for a part
 	$(GO) run ./bench $(BENCHFLAGS)
 
 demo:

@@ -7,7 +7,7 @@ import (
 	"mars/symlinktree"
 )
 
-// A heartbeat can be newer than links that marsadm has just written on its node. The answer to a request for news
+// A heartbeat can be newer than links that marsadm has just written on its node. The answer to a request for changes
 // cannot: it has those links.
 func TestAnswerHasWhatWasWritten(t *testing.T) { fakeTime(t, testAnswerHasWhatWasWritten) }
 

@@ -496,7 +496,7 @@ func mustGlob(t *testing.T, pattern string) []string {
 	return list
 }
 
-// A secondary with a damaged copy of a log stops in front of the damage, fetches that part again and continues.
+// A secondary with a damaged copy of a log stops before the damage, fetches that part again and continues.
 func TestDamagedCopyHeals(t *testing.T) { fakeTime(t, testDamagedCopyHeals) }
 
 func testDamagedCopyHeals(t *testing.T) {

@@ -51,11 +51,11 @@ type Config struct {
 	LogRotateSize int64           // bytes at which a primary starts its next log, 0 = only on demand
 	SnapshotDir   string          // directory for the data of new snapshots; "" = inside Root
 
-	Gossip bool // membership and hints by gossip; without it news arrives later, and everything else works
+	Gossip bool // membership and hints by gossip; without it changes arrive later, and everything else works
 
 	// Intervals. Each can be set down to milliseconds.
 	Heartbeat     time.Duration // a node renews its link actual-NODE/time this often
-	AliveWindow   time.Duration // a peer without news for longer counts as silent
+	AliveWindow   time.Duration // a peer without contact for longer counts as silent
 	Publish       time.Duration // progress links change at most this often
 	Scan          time.Duration // a worker checks its resource this often when nothing wakes it; an idle one less often
 	AntiEntropy   time.Duration // tree digests are compared this often, also while the change feeds work
@@ -93,7 +93,7 @@ type Config struct {
 	TreePoll     time.Duration // poll interval of a tree whose file layer has no change events
 }
 
-// Formats of the own logs. marsd and marsadm read both.
+// Formats of this node's logs. marsd and marsadm read both.
 const (
 	LogNative = "native" // records up to 31.5 KiB; TRIM and WRITE_ZEROES are one record each, which the original skips
 	LogKernel = "kernel" // only writes of whole sectors, in records of at most 4 KiB; TRIM and WRITE_ZEROES become writes of compressed zeros
@@ -308,7 +308,7 @@ func (c *Config) secretAdvice(err error) string {
 }
 
 // WriteNBDClient writes the certificate files that an NBD client of another program needs for the NBD ports of this
-// cluster, under the names that such clients expect. See docs/DEVICES.md.
+// cluster, under the names that such clients expect. See docs/NBD.md.
 func (c *Config) WriteNBDClient(dir, name string) error {
 	list, err := c.secrets()
 	if err != nil {

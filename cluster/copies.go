@@ -7,7 +7,7 @@ import (
 	"mars/logfile"
 )
 
-// refetchTail truncates a damaged copy behind its last sound record. Fetching continues there.
+// refetchTail truncates a damaged copy after its last sound record. Fetching continues there.
 func (w *worker) refetchTail(a plan.RefetchTail) {
 	source := w.fetch.Source(a.Log)
 	w.begin(a.String(), func(ctx context.Context) (func(), error) {

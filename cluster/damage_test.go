@@ -152,7 +152,7 @@ func TestDamagedOwnLog(t *testing.T) {
 	}
 }
 
-// After a full sync from another member, damage in the own log is irrelevant and no longer reported.
+// After a full sync from another member, damage in this node's log is irrelevant and no longer reported.
 func TestDamagedOwnLogReplaced(t *testing.T) { fakeTime(t, testDamagedOwnLogReplaced) }
 
 func testDamagedOwnLogReplaced(t *testing.T) {

@@ -169,7 +169,7 @@ func (w *worker) detach(ctx context.Context) (func(), error) {
 	if cerr := w.disk.Close(); cerr != nil {
 		err = errors.Join(err, cerr)
 	}
-	// A close that fails has closed, too. Writes that the disk lacks are in the log, behind the position in the replay
+	// A close that fails has closed, too. Writes that the disk lacks are in the log, after the position in the replay
 	// link.
 	return func() {
 		chain, _ := w.Storage()
@@ -228,7 +228,7 @@ func (w *worker) reportLostTail() {
 }
 
 // journal stores the engine's position in the replay link. Dirty has to be durable before the disk is written,
-// Checkpoint before a member deletes the logs in front of it.
+// Checkpoint before a member deletes the logs before it.
 type journal struct{ w *worker }
 
 func (j *journal) Dirty(log logfile.Name, min, end int64) error {

@@ -30,7 +30,7 @@
 // P8: a peer that does not know this node's replay position cannot make this node
 // delete a logfile at or after that position.
 //
-// P9: a fork in the history stops replay and fetch in front of it. Every node that
+// P9: a fork in the history stops replay and fetch before it. Every node that
 // sees the fork reports it, and only an administrator resolves it.
 //
 // P10: nothing in the write path of a primary waits for a peer, unless a sync mode
@@ -47,7 +47,7 @@
 // links that only this node writes are set again.
 //
 // P15: a disk is opened only if its membership was made on this node, and replay
-// continues at the position in the own root. Links that peers keep from an earlier
+// continues at the position in this node's root. Links that peers keep from an earlier
 // machine of this name do not change that.
 //
 // # Non-guarantees

@@ -105,6 +105,6 @@ func (w *worker) logState(chain *logfile.Chain, st device.Status) logstate.State
 	return logstate.Sound
 }
 
-// takeoverBeats is after how many heartbeats without news a takeover does not wait for a member. marsadm failover has
+// takeoverBeats is after how many heartbeats without contact a takeover does not wait for a member. marsadm failover has
 // waited as long.
 const takeoverBeats = 10

@@ -25,7 +25,7 @@ var features = symlinktree.Features{Version: 4, Strategy: 5, Mask: featureMask}
 // treeEventTimeout is how long the kernel may take to report a changed directory.
 const treeEventTimeout = 10 * time.Second
 
-// answerNudge publishes the present state of this node for a peer that has asked for news. The tree is read and the
+// answerNudge publishes the present state of this node for a peer that has asked for changes. The tree is read and the
 // users of the devices are counted after the question.
 func (n *Node) answerNudge() {
 	n.answerMu.Lock()
@@ -57,8 +57,8 @@ func (n *Node) publishAnswerSupport() {
 // heardStep is the smallest change that publishHeard publishes.
 const heardStep = time.Minute
 
-// publishHeard publishes up to which time this node has news of all others. The removal of tombstones depends on it,
-// and the heartbeat does not tell it. It is published only at the start and when a peer asks for news, so that it
+// publishHeard publishes up to which time this node has contact with all others. The removal of tombstones depends on it,
+// and the heartbeat does not tell it. It is published only at the start and when a peer asks for changes, so that it
 // causes no traffic in an idle cluster.
 func (n *Node) publishHeard() {
 	s := n.tree.Snapshot()

@@ -32,5 +32,5 @@ func (n *Node) Load(r symlinktree.Resource) (l Load, ok bool) {
 	return l, true
 }
 
-// ClockOffsets returns how far the clock of each reachable node was ahead of the own one when they last connected.
+// ClockOffsets returns how far the clock of each reachable node was ahead of this node's when they last connected.
 func (n *Node) ClockOffsets() map[string]time.Duration { return n.peers.ClockOffsets() }

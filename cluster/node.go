@@ -187,7 +187,7 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 // resetStaleStatus resets the status links that a killed marsd has left, before the first heartbeat makes them
-// credible: there is no device, and no disk is open. is-primary stays until the real end of the own log is known.
+// credible: there is no device, and no disk is open. is-primary stays until the real end of this node's log is known.
 func (n *Node) resetStaleStatus() {
 	node := n.cfg.Node
 	for _, r := range symlinktree.Resources(n.tree.Snapshot()) {

@@ -16,7 +16,7 @@ import (
 	"mars/symlinktree"
 )
 
-// recoverLog finds the real end of the own logs after a restart. publishOwnEnds
+// recoverLog finds the real end of this node's logs after a restart. publishOwnEnds
 // publishes it.
 func (w *worker) recoverLog(ctx context.Context, a plan.Recover) (func(), error) {
 	_, eng := w.Storage()
@@ -39,7 +39,7 @@ func (w *worker) recoverLog(ctx context.Context, a plan.Recover) (func(), error)
 	return w.setRecovered, w.Sync()
 }
 
-// publishOwnEnds publishes the lengths of the own logs after a recovery, once all members have sent their links.
+// publishOwnEnds publishes the lengths of this node's logs after a recovery, once all members have sent their links.
 // Earlier it would replace links of peers that show that this machine had longer logs before it was restored
 // (noticeLostLog).
 func (w *worker) publishOwnEnds() {
@@ -61,7 +61,7 @@ func (w *worker) publishOwnEnds() {
 }
 
 // publishClosedEnd finds and publishes the end of the newest own log while the disk cannot be opened. Another member
-// can then fetch everything that was written, and take over without a loss. Damage in front of the published length is
+// can then fetch everything that was written, and take over without a loss. Damage before the published length is
 // left to recoverLog, which needs the disk.
 func (w *worker) publishClosedEnd(ctx context.Context) error {
 	s := w.Links()
@@ -98,7 +98,7 @@ func (w *worker) publishClosedEnd(ctx context.Context) error {
 	return errors.Join(w.publishVersion(newest.Log, r.Offset()), w.Sync())
 }
 
-// setDamage stores why the own logs cannot be recovered.
+// setDamage stores why this node's logs cannot be recovered.
 func (w *worker) setDamage(err error, forced bool) {
 	var d *device.DamageError
 	w.own.damage, w.own.damageErr = nil, nil
@@ -109,7 +109,7 @@ func (w *worker) setDamage(err error, forced bool) {
 	}
 }
 
-// deleteVersionsAfter deletes this node's version links of the logs behind last, which were given up.
+// deleteVersionsAfter deletes this node's version links of the logs after last, which were discarded.
 func (w *worker) deleteVersionsAfter(last logfile.Name) error {
 	for _, e := range w.Tree.Snapshot().List(w.Res.Dir()) {
 		if at, ok := schema.Version.Match(e.Path); !ok || at.Host != w.Node || at.Seq <= last.Seq {
@@ -122,7 +122,7 @@ func (w *worker) deleteVersionsAfter(last logfile.Name) error {
 	return nil
 }
 
-// maxDiscardedSeq returns the highest number of a log that a recovery has set aside, or of which it has given up a part
+// maxDiscardedSeq returns the highest number of a log that a recovery has set aside, or of which it has discarded a part
 // that the disk can have; 0: none.
 func (w *worker) maxDiscardedSeq() (seq int) {
 	list, err := w.FS.ReadDir(w.Dir())
@@ -137,7 +137,7 @@ func (w *worker) maxDiscardedSeq() (seq int) {
 	return seq
 }
 
-// hasDiscardedTail reports whether the disk can have writes that the log lost when its damage was given up.
+// hasDiscardedTail reports whether the disk can have writes that the log lost when its damage was discarded.
 func (w *worker) hasDiscardedTail(log logfile.Name) bool {
 	list, _ := w.FS.ReadDir(w.Dir()) // maxDiscardedSeq reports the error
 	return slices.ContainsFunc(list, func(e fs.DirEntry) bool {

@@ -181,7 +181,7 @@ func (w *worker) ownEndKnown(s *symlinktree.Snapshot) bool {
 	return w.own.recovered.Load() && w.own.endsPublished || in.Pos.Origin != w.Node && history.Read(s, w.Res).Newest(w.Node).Log.Seq <= in.Pos.Seq
 }
 
-// allPublished reports whether the own logs end where the version links say. That is all that a node without its disk
+// allPublished reports whether this node's logs end where the version links say. That is all that a node without its disk
 // can tell, because it cannot recover them.
 func (w *worker) allPublished(s *symlinktree.Snapshot, f plan.Facts) bool {
 	newest := history.Read(s, w.Res).Newest(w.Node)

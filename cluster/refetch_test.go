@@ -13,7 +13,7 @@ import (
 	"mars/symlinktree"
 )
 
-// A log is damaged on the primary itself. The secondary stops in front of the damage with the same advice as marsadm
+// A log is damaged on the primary itself. The secondary stops before the damage with the same advice as marsadm
 // why, and continues without a restart as soon as the log is repaired.
 func TestRefetchAfterRepair(t *testing.T) { fakeTime(t, testRefetchAfterRepair) }
 

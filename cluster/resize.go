@@ -15,7 +15,7 @@ import (
 // zeroingPatience is how long a designated member waits for the zeroing of its disk, in multiples of Config.Scan.
 const zeroingPatience = 10
 
-// prepareGrowth tells the engine the coming size. Zeroing waits for news of the other members: if the tree was restored
+// prepareGrowth tells the engine the coming size. Zeroing waits for the links of the other members: if the tree was restored
 // from a backup, the disk can have data of a larger device.
 func (w *worker) prepareGrowth(s *symlinktree.Snapshot) {
 	eng := w.Engine()

@@ -51,7 +51,7 @@ func (w *worker) finishLog(log logfile.Name) error {
 	return w.publishLength(log)
 }
 
-// skipGap moves the position behind a gap, which no replica can cross. Once the gap and the position are durable, a
+// skipGap moves the position after a gap, which no replica can cross. Once the gap and the position are durable, a
 // restart continues there, too.
 func (w *worker) skipGap(ctx context.Context, next logfile.Name) error {
 	if err := w.setReplay(ctx, false); err != nil { // no record of the old log is left to be replayed
@@ -84,7 +84,7 @@ func (w *worker) startLogging(next logfile.Name) (apply func(), err error) {
 			return nil, err
 		}
 	}
-	// Delete links behind next: a gap may have been announced without any write in it.
+	// Delete links after next: a gap may have been announced without any write in it.
 	if err := w.deleteVersionsAfter(next); err != nil {
 		return nil, err
 	}

@@ -74,7 +74,7 @@ func (w *worker) emergencyLimit() int64 {
 	return 0
 }
 
-// allocatedAhead returns how many bytes logs have allocated behind their ends. Emergency mode frees them. If they
+// allocatedAhead returns how many bytes logs have allocated after their ends. Emergency mode frees them. If they
 // counted as used, emergency mode would thereby end itself.
 func (n *Node) allocatedAhead(workers []*worker) (sum int64) {
 	for _, w := range workers {

@@ -11,14 +11,14 @@ import (
 	"mars/symlinktree"
 )
 
-// startOver closes the disk and moves the position behind a gap. The next round opens the disk again. A crash in
-// between leaves a replica with nothing copied, in front of the gap or behind it.
+// startOver closes the disk and moves the position after a gap. The next round opens the disk again. A crash in
+// between leaves a replica with nothing copied, before the gap or after it.
 func (w *worker) startOver(ctx context.Context, a plan.StartOver) (func(), error) {
 	closed, err := w.detach(ctx)
 	if err != nil {
 		return closed, err
 	}
-	w.Log.Warn("the sync begins behind a gap in the log of its source", keyPeer, a.Source, keyLog, a.At.String())
+	w.Log.Warn("the sync begins after a gap in the log of its source", keyPeer, a.Source, keyLog, a.At.String())
 	t, r, node := w.Tree, w.Res, w.Node
 	remove := func(path string) error {
 		if _, ok := t.Get(path); !ok {

@@ -8,7 +8,7 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestNudgeUpdatesOpenCount: when a node answers a request for news, its open-count is current, also if nothing else
+// TestNudgeUpdatesOpenCount: when a node answers a request for changes, its open-count is current, also if nothing else
 // has woken the worker since the last user closed the device.
 func TestNudgeUpdatesOpenCount(t *testing.T) {
 	t.Parallel()
@@ -35,7 +35,7 @@ func TestNudgeUpdatesOpenCount(t *testing.T) {
 	open(0)
 }
 
-// The same for a block device: marsd checks its mounts periodically, and again on a request for news.
+// The same for a block device: marsd checks its mounts periodically, and again on a request for changes.
 func TestNudgeUpdatesMounts(t *testing.T) {
 	t.Parallel()
 	a, k := newTestNodes(t, "a")["a"], newFakeKernel(t)

@@ -55,7 +55,7 @@ func (w *worker) setLink(path, value string) error {
 	return w.Tree.Set(path, value)
 }
 
-// publishableLength returns how much of a log the version link may show: nothing behind the point where the history
+// publishableLength returns how much of a log the version link may show: nothing after the point where the history
 // that is followed leaves the log, because that belongs to another branch.
 func (w *worker) publishableLength(log logfile.Name, size int64) int64 {
 	size = w.fetch.Vouched(log, size)
@@ -73,7 +73,7 @@ func (w *worker) publishVersions(f plan.Facts, st device.Status) {
 	}
 	cur := st.Current
 	if cur.Host == w.Node && f.Mode != plan.ModeLogging && !w.own.endsPublished {
-		return // the real end of the own log is not known yet
+		return // the real end of this node's log is not known yet
 	}
 	size, ok := f.FindLog(cur)
 	if f.Mode == plan.ModeLogging {

@@ -96,8 +96,8 @@ type ownLogs struct {
 	recovered       atomic.Bool // their real end is known; before, peers get only what was published
 	endsPublished   bool        // their lengths are in the tree
 	damage          *plan.Damage
-	damageErr       error        // behind damage
-	maxDiscardedSeq int          // highest number of a log that was set aside, or of which a part was given up
+	damageErr       error        // after damage
+	maxDiscardedSeq int          // highest number of a log that was set aside, or of which a part was discarded
 	diskAheadOf     logfile.Name // log that has lost writes that the disk can have: see plan.Facts.Tainted
 }
 
@@ -346,7 +346,7 @@ func (w *worker) designationSettled(s *symlinktree.Snapshot) bool {
 // callLater runs f in the run goroutine, unless that has ended.
 func (w *worker) callLater(f func()) { w.inRun(context.Background(), f) }
 
-// inRun passes f to the run goroutine. It gives up if that ends, or ctx does.
+// inRun passes f to the run goroutine. It stops waiting if that ends, or ctx does.
 func (w *worker) inRun(ctx context.Context, f func()) {
 	select {
 	case w.calls <- f:

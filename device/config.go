@@ -55,7 +55,7 @@ func ParseDurability(s string) (Durability, error) {
 // Journal publishes how far the disk is. All methods are idempotent and may block. If one fails, the engine repeats the
 // step later. It never has two calls in flight.
 type Journal interface {
-	// Dirty is called before log data behind the last announced end is written to the disk. From then on the disk can
+	// Dirty is called before log data after the last announced end is written to the disk. From then on the disk can
 	// have any part of the records [min, end) of log: the dirty zone.
 	Dirty(log logfile.Name, min, end int64) error
 	// Checkpoint is called after the disk was flushed: it has everything before min of log. end is the end of the dirty
@@ -123,7 +123,7 @@ type EngineConfig struct {
 	FullPatience   time.Duration // how long the disk must be full before writers that wait for it get ENOSPC. Default 10 s
 	FullFails      bool          // writers get ENOSPC at once when the log has no space, because StartBypass will not be called
 	ZeroesAsWrites bool          // TRIM and WRITE_ZEROES are logged as zero payloads, and only whole sectors are written, for the original's readers
-	LogFill        logfile.Fill  // when zeroes are written behind the end of the log; not used with ZeroesAsWrites. Default logfile.DefaultFill
+	LogFill        logfile.Fill  // when zeroes are written after the end of the log; not used with ZeroesAsWrites. Default logfile.DefaultFill
 	FullSync       SyncSizes     // sizes of the parts of a full sync
 	ReaderMode     logfile.Mode  // how strict replay reads; default logfile.Compat
 

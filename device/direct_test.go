@@ -109,7 +109,7 @@ func TestDirect(t *testing.T) {
 	must(t, diff(w.diskContent(), model))
 }
 
-// The role can be given up, and the engine closed, in emergency mode.
+// The role can be discarded, and the engine closed, in emergency mode.
 func TestDirectEnds(t *testing.T) {
 	for _, how := range []string{"stop", "close", "abandon"} {
 		t.Run(how, func(t *testing.T) {

@@ -19,7 +19,7 @@
 //     their acknowledgements. Reads see every acknowledged write.
 //   - Durability (P2): a write is acknowledged after write(2) to the log. FLUSH and
 //     FUA are answered after an fdatasync that covers everything acknowledged before,
-//     on any connection and in any earlier log. Nothing is acknowledged behind a
+//     on any connection and in any earlier log. Nothing is acknowledged after a
 //     record that failed.
 //   - Recovery (P3): after a crash Recover brings the device to a prefix of the log that has
 //     everything P2 promised, without writing to the disk. Running it again changes
@@ -33,10 +33,10 @@
 //     ReadStable and the log hand out durable data only.
 //   - A failed write or flush of the disk never moves the position. All that was
 //     written since the last good flush is written again, until it works.
-//   - A torn or damaged record is never applied. Replay stops in front of it, reports
+//   - A torn or damaged record is never applied. Replay stops before it, reports
 //     an error, and continues when the log has been repaired. If an own log is damaged or
 //     ends before a length that is known to be durable, Recover changes nothing. It returns
-//     where, why and how much is behind that (DamageError), and gives it up only by force.
+//     where, why and how much is after that (DamageError), and discards it only by force.
 //   - TRIM and WRITE_ZEROES read as zeros afterwards, here and on every secondary.
 //   - Memory is bounded by EngineConfig.IndexLimit, about 64 bytes an extent; writers
 //     wait beyond it and are not failed.

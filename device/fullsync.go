@@ -197,7 +197,7 @@ func (s *syncRun) step(ctx context.Context, off, length int64) error {
 	return s.e.diskWriter.StepSynced(off, length)
 }
 
-// noteDiskError puts an error of the own disk into the Status: writeback would not report it.
+// noteDiskError puts an error of this node's disk into the Status: writeback would not report it.
 func (s *syncRun) noteDiskError(err error) error {
 	if err == nil {
 		return nil

@@ -47,7 +47,7 @@ func (e *Engine) SetReplay(ctx context.Context, on bool) error {
 	return e.waitWrittenBack(ctx, false)
 }
 
-// SetReplayLimit makes replay of one log stop at an offset. It takes no record that ends behind it, and for NextLog the
+// SetReplayLimit makes replay of one log stop at an offset. It takes no record that ends after it, and for NextLog the
 // log ends there, even if more of it has been fetched. Zero: no limit. The repair of a dirty zone ignores the limit.
 func (e *Engine) SetReplayLimit(limit logfile.Position) { e.replay.SetLimit(limit) }
 

@@ -16,7 +16,7 @@ type Mode int
 const (
 	Idle       Mode = iota // neither replays nor logs
 	Replaying              // secondary: records of the fetched log are applied as they become durable
-	Recovering             // primary: the own log is being scanned
+	Recovering             // primary: this node's log is being scanned
 	Logging                // primary: writes are accepted
 	LogFailed              // primary: the log failed, writes wait for another one, or get EIO
 	Closed
@@ -40,7 +40,7 @@ type Counters struct {
 	WritebackBytes          int64 // bytes written to the disk, zeroed ranges excluded
 	Cycles, FailedCycles    int64 // writeback cycles
 	SyncSame, SyncDifferent int64 // bytes compared by full sync
-	SyncRepeated, LogSyncs  int64 // chunks that full sync copied again; fdatasyncs of the own log by the engine
+	SyncRepeated, LogSyncs  int64 // chunks that full sync copied again; fdatasyncs of this node's log by the engine
 	WriterWaits             int64 // writers that waited for room in the index
 	WriterWaited            time.Duration
 }
@@ -65,7 +65,7 @@ type Status struct {
 	TornAt    int64 // Current is durable up to here, inside a record; replay waits for the rest of that. 0: it does not
 	ReplayErr error // *logfile.TornError or *logfile.CorruptError: replay stopped there
 	DiskErr   error // writeback or a full sync is failing and being retried, or the last read of a client failed
-	LogErr    error // the own log failed
+	LogErr    error // this node's log failed
 	// LastFault is the last error of the disk since OpenEngine, even if the disk has worked since; nil: none.
 	LastFault  *DiskFault
 	LogFull    bool // LogErr is a lack of space

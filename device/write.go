@@ -59,7 +59,7 @@ func (e *Engine) AbandonConfirm() {
 	e.confirm.Close(fmt.Errorf("resource %s: marsd stops, and too few members have the log: %w", e.cfg.Resource, syscall.ESHUTDOWN))
 }
 
-// Received reports that a member has received the own logs up to pos. Reports may come late, twice and in any order.
+// Received reports that a member has received this node's logs up to pos. Reports may come late, twice and in any order.
 func (e *Engine) Received(member string, pos logfile.Position) error {
 	return e.confirm.Received(member, pos)
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,27 +13,23 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// emergencyRows returns the commands in the first table of docs/EMERGENCY.md, by situation.
-func emergencyRows(t testing.TB) map[string][]string {
+// emergencySteps returns the commands of docs/EMERGENCY.md by heading, and by the number of their step.
+func emergencySteps(t testing.TB) map[string]map[int]string {
 	t.Helper()
-	page, err := os.ReadFile("../docs/EMERGENCY.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	rows := map[string][]string{}
-	code := regexp.MustCompile("`([^`]+)`")
-	for line := range strings.SplitSeq(string(page), "\n") {
-		cells := strings.Split(line, " | ")
-		if len(cells) != 4 || !strings.HasPrefix(line, "| **") {
-			continue
-		}
-		situation := strings.ReplaceAll(strings.Split(cells[0], "**")[1], "`", "")
-		rows[situation] = []string{}
-		for _, m := range code.FindAllStringSubmatch(cells[2], -1) {
-			rows[situation] = append(rows[situation], m[1])
+	step, command := regexp.MustCompile(`(?m)^(\d+)\. (.*(?:\n   .*)*)`), regexp.MustCompile("`(marsadm [^`]+)`")
+	steps := map[string]map[int]string{}
+	for section := range strings.SplitSeq(string(readFile(t, "../docs/EMERGENCY.md")), "\n## ") {
+		heading, text, _ := strings.Cut(section, "\n")
+		steps[heading] = map[int]string{}
+		for i, s := range step.FindAllStringSubmatch(text, -1) {
+			var list []string
+			for _, m := range command.FindAllStringSubmatch(s[2], -1) {
+				list = append(list, m[1])
+			}
+			steps[heading][i+1] = strings.Join(list, "; ")
 		}
 	}
-	return rows
+	return steps
 }
 
 // TestEmergencyPage causes each situation in docs/EMERGENCY.md and runs the commands of the page. Afterwards no node
@@ -47,7 +44,7 @@ func TestEmergencyPage(t *testing.T) {
 	diskB := b.Disk("disk", size)
 	a.CreateResource(sick.path)
 	b.JoinResource(diskB)
-	rows := emergencyRows(t)
+	steps := emergencySteps(t)
 	// both makes b primary by force while a client has the device of a open. Each side has a write that the other one
 	// lacks.
 	both := func() (client *nbdclient.Client) {
@@ -65,7 +62,7 @@ func TestEmergencyPage(t *testing.T) {
 	var client *nbdclient.Client
 	type typed struct {
 		on   *Node
-		span int    // index of the command in the row
+		step int    // its number on the page
 		disk string // replaces DISK in the command
 	}
 	for _, s := range []struct {
@@ -76,50 +73,50 @@ func TestEmergencyPage(t *testing.T) {
 		primary   *Node  // at the end
 		kept      byte   // the first byte of the device at the end
 	}{
-		{"The primary is dead", a.Kill, []typed{{on: b}}, a.Start, b, '0'},
-		{"The primary is dead for a moment", a.Kill, nil, a.Start, a, '0'},
-		{"Split brain", func() { both().Close() }, []typed{{on: a}}, nil, b, 'B'},
+		{"The primary is dead", a.Kill, []typed{{on: b, step: 2}, {on: b, step: 3}}, a.Start, b, '0'},
+		{"The primary has crashed or rebooted", a.Kill, nil, a.Start, a, '0'},
+		{"Split brain", func() { both().Close() }, []typed{{on: a, step: 4}}, nil, b, 'B'},
 		{"The log space is full", func() {
 			a.Adm("set-emergency-limit", "r0", "99")
 			writeAt(t, a, 0, 'E')
 			a.WaitView("is-emergency", "1")
 			a.Adm("set-emergency-limit", "r0", "0")
 			a.WaitView("is-emergency", "0")
-		}, []typed{{on: a}, {on: b, span: 1}}, nil, a, 'E'},
-		{"A disk of the primary is gone", func() {
+		}, []typed{{on: a, step: 2}, {on: b, step: 3}}, nil, a, 'E'},
+		{"A disk of the primary has failed", func() {
 			sick.fail("pread", "pwrite", "zero", "trim")
 			writeAt(t, a, 0, 'D')
 			a.WaitView("disk-error", "-5")
 		},
-			[]typed{{on: b}, {on: a, span: 1, disk: a.Disk("new", size)}}, nil, b, 'D'},
-		{"A disk of a secondary is gone", func() {
+			[]typed{{on: b, step: 3}, {on: a, step: 5, disk: a.Disk("new", size)}}, nil, b, 'D'},
+		{"A disk of a secondary has failed", func() {
 			b.Stop()
 			if err := os.Remove(diskB); err != nil {
 				t.Fatal(err)
 			}
 			b.Disk(filepath.Base(diskB), size)
 			b.Start()
-		}, []typed{{on: b}}, nil, a, '0'},
-		{"A disk of a secondary is gone", func() {
+		}, []typed{{on: b, step: 2}}, nil, a, '0'},
+		{"A disk of a secondary has failed", func() {
 			b.Stop()
 			if err := os.Remove(diskB); err != nil {
 				t.Fatal(err)
 			}
 			b.Start()
-		}, []typed{{on: b, span: 1, disk: b.Disk("new", size)}}, nil, a, '0'},
+		}, []typed{{on: b, step: 3, disk: b.Disk("new", size)}}, nil, a, '0'},
 		{"All nodes were off", func() { a.Kill(); b.Kill() }, nil, func() { b.Start(); a.Start() }, a, '0'},
-		{"--force on the wrong node", func() { client = both() }, []typed{{on: a}, {on: b, span: 1}}, func() { client.Close() }, a, 'A'},
+		{"A takeover on the wrong node", func() { client = both() }, []typed{{on: a, step: 2}, {on: b, step: 4}}, func() { client.Close() }, a, 'A'},
 	} {
 		if !t.Run(s.situation, func(t *testing.T) {
 			writeAt(t, a, 0, '0')
 			Settle(a, b)
-			commands, found := rows[s.situation]
-			if !found || len(commands) == 0 && len(s.typed) > 0 {
-				t.Fatalf("docs/EMERGENCY.md has no commands for this situation; it has %v", rows)
+			commands := steps[s.situation]
+			if len(commands) == 0 || slices.ContainsFunc(s.typed, func(x typed) bool { return commands[x.step] == "" }) {
+				t.Fatalf("docs/EMERGENCY.md lacks commands for this situation; it has %v", commands)
 			}
 			s.happens()
 			for _, x := range s.typed {
-				c.do(x.on, strings.NewReplacer("RES", "r0", "DISK", x.disk).Replace(commands[x.span]))
+				c.do(x.on, strings.NewReplacer("RES", "r0", "DISK", x.disk).Replace(commands[x.step]))
 			}
 			if s.then != nil {
 				s.then()

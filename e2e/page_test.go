@@ -172,7 +172,7 @@ func TestPageWithoutScripts(t *testing.T) {
 	replicate(a, d, mib)
 	b.Shows("No problems", "hosta → hostb", "hosta is primary")
 	d.Kill()
-	b.Shows("no connection", "on hostb: systemctl start marsd", "no news of hostb")
+	b.Shows("no connection", "on hostb: systemctl start marsd", "no contact with hostb")
 	if live := b.Eval(`document.querySelector("#stale").hidden`); live != true {
 		t.Error("without JavaScript the page shows that marsd does not answer")
 	}

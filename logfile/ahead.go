@@ -2,13 +2,13 @@ package logfile
 
 import "mars/internal/vfs"
 
-// Bounds of the space that is allocated behind the end of a growing logfile, in bytes.
+// Bounds of the space that is allocated after the end of a growing logfile, in bytes.
 const (
 	minPrealloc = 1 << 20
 	maxPrealloc = 16 << 20
 )
 
-// preallocator allocates space behind the end of a growing file without changing its size, so that a sync need not
+// preallocator allocates space after the end of a growing file without changing its size, so that a sync need not
 // write the file system's allocation maps each time. It only saves time: where it does not work, the file just grows.
 type preallocator struct {
 	file      vfs.Allocator // nil: not supported, or it has failed once
@@ -34,7 +34,7 @@ func (a *preallocator) reserve(f vfs.File, size, end int64) {
 	a.allocated = end + n
 }
 
-// trim frees the space behind size.
+// trim frees the space after size.
 func (a *preallocator) trim(f vfs.File, size int64) {
 	if a.allocated > size {
 		f.Truncate(size)

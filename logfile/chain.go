@@ -283,7 +283,7 @@ func (c *Chain) notify(f *chainFile) {
 	c.mu.Unlock()
 }
 
-// ReadAt reads from a logfile like io.ReaderAt, also behind the durable length. A call that runs during Remove still
+// ReadAt reads from a logfile like io.ReaderAt, also after the durable length. A call that runs during Remove still
 // succeeds.
 func (c *Chain) ReadAt(name Name, p []byte, off int64) (int, error) {
 	f, err := c.acquire(name)
@@ -386,7 +386,7 @@ func (c *Chain) writerClosed(f *chainFile, w *Writer) {
 	defer f.appendMu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// Remains of a failed batch behind End do not count. Truncate cuts them off.
+	// Remains of a failed batch after End do not count. Truncate cuts them off.
 	f.size.Store(w.End())
 	f.durable.Store(w.Durable())
 	if w.Durable() != w.End() {

@@ -150,7 +150,7 @@ func (c *Chain) Unsynced(name Name) bool {
 }
 
 // Rewrite repairs the effect of a failed sync, also of one before a restart. After that the kernel may have dropped
-// pages that it could not write, and treat them as clean. So everything behind durable, the length that is certainly on
+// pages that it could not write, and treat them as clean. So everything after durable, the length that is certainly on
 // the disk, is read and written again. If the kernel returns other data than was written, the checksums of the records
 // reveal that. Rewrite returns the size of the file, all of which is durable then.
 func (c *Chain) Rewrite(name Name, durable int64) (size int64, err error) {
@@ -300,7 +300,7 @@ func ParseSetAside(file string) (Name, bool) {
 	return name, err == nil
 }
 
-// NoteGivenUp stores durably that a part of a logfile was given up although a disk may have it. The note is an empty
+// NoteGivenUp stores durably that a part of a logfile was discarded although a disk may have it. The note is an empty
 // file with the name that SetAside uses, unless that file exists.
 func (c *Chain) NoteGivenUp(name Name) error {
 	if err := c.createEmpty(setAsidePrefix + name.String()); err != nil {
@@ -341,7 +341,7 @@ func (c *Chain) ForgetGivenUp() error {
 
 const excessPrefix = "excess-"
 
-// NoteExcess stores durably that the records of a log behind pos are also the first records of the next log of its
+// NoteExcess stores durably that the records of a log after pos are also the first records of the next log of its
 // host. As soon as that has data, the old log has to be cut at pos. The note is an empty file.
 func (c *Chain) NoteExcess(pos Position) error {
 	if err := c.createEmpty(excessPrefix + pos.String()); err != nil {

@@ -20,7 +20,7 @@
 //     death of the process. When Sync returns nil, everything appended before the
 //     call is on the disk (P2).
 //   - The first failed or short write, and the first failed fdatasync, are final.
-//     Nothing is acknowledged behind them; bytes of a failed fdatasync never count
+//     Nothing is acknowledged after them; bytes of a failed fdatasync never count
 //     as durable, not even by a later fdatasync that succeeds.
 //   - A file with content is never appended to by a new Writer.
 //

@@ -16,7 +16,7 @@ type VerifyResult struct {
 	Records int   // good records before End
 	End     int64 // end of the last of them
 	Err     error // nil, *TornError or *CorruptError: why reading ended at End
-	// Reserved is the length of the zeroes behind the end of a log that is being written, or whose writer was killed.
+	// Reserved is the length of the zeroes after the end of a log that is being written, or whose writer was killed.
 	Reserved int64
 }
 
@@ -220,7 +220,7 @@ func (d *dumper) encode(v any) error {
 	return err
 }
 
-// findRecord returns the offset of the next start magic at or behind from, d.size if there is none.
+// findRecord returns the offset of the next start magic at or after from, d.size if there is none.
 func (d *dumper) findRecord(from int64) (int64, error) {
 	var magic [8]byte
 	binary.LittleEndian.PutUint64(magic[:], startMagic)

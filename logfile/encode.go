@@ -109,13 +109,13 @@ func ZeroEntries(pos, length int64) iter.Seq[Entry] {
 	}
 }
 
-// inlinePayload is the size below which a payload is copied behind its header: that takes less time than one more
+// inlinePayload is the size below which a payload is copied after its header: that takes less time than one more
 // vector for the kernel.
 const inlinePayload = 1024
 
 // batch has the encoded entries of one write call. Its buffers are used again for the next batch.
 type batch struct {
-	end     int64 // file offset behind the last record
+	end     int64 // file offset after the last record
 	seq     uint32
 	arena   []byte // headers, trailers, small payloads
 	flushed int    // arena bytes before this offset are in bufs already

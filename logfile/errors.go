@@ -46,7 +46,7 @@ const (
 )
 
 // Defect describes where and why a log cannot be read further. Offset is the
-// border behind the last good record.
+// border after the last good record.
 type Defect struct {
 	Log    Name
 	Offset int64
@@ -74,7 +74,7 @@ func (d *Defect) text(kind string) string {
 }
 
 // TornError: the log ends inside a record that was never written completely, or has not arrived completely. Everything
-// before Offset is sound, and nothing behind it was ever confirmed.
+// before Offset is sound, and nothing after it was ever confirmed.
 type TornError struct{ Defect }
 
 func (e *TornError) Error() string { return e.text("torn tail") }
@@ -85,7 +85,7 @@ type CorruptError struct{ Defect }
 func (e *CorruptError) Error() string { return e.text("damaged log record") }
 
 // SyncError: an fdatasync has failed. The kernel may have dropped data that it could not write, so it is not known what
-// the disk has behind the durable length of the logfile.
+// the disk has after the durable length of the logfile.
 type SyncError struct {
 	At  Position // the length that was to be made durable
 	Err error

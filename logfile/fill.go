@@ -16,13 +16,13 @@ import (
 	"mars/internal/vfs"
 )
 
-// Fill says when a Writer writes zeroes behind the end of its log. New records then overwrite space that the file
+// Fill says when a Writer writes zeroes after the end of its log. New records then overwrite space that the file
 // already has, so a sync writes no metadata, which would take half of its time or more. The zero value never fills.
 type Fill struct {
 	Syncs   int           // filling starts after so many syncs ...
 	Window  time.Duration // ... within this time ...
 	PerSync int64         // ... with at most so many bytes each, on average
-	Ahead   int64         // bytes of zeroes behind the end of the log
+	Ahead   int64         // bytes of zeroes after the end of the log
 	// Anywhere fills on every file layer and file system, for tests. Otherwise the Writer fills only where it saves time.
 	Anywhere bool
 }
@@ -56,7 +56,7 @@ func (m chanMutex) TryLock() bool {
 	}
 }
 
-// filler writes zeroes behind the end of one log. Its mutex is held while the size of the file changes.
+// filler writes zeroes after the end of one log. Its mutex is held while the size of the file changes.
 type filler struct {
 	opt   Fill
 	space func() (free int64) // of the file system of the log, in bytes
@@ -74,7 +74,7 @@ type filler struct {
 	windowOffset int64 // end of the log at windowStart
 }
 
-// noteSync counts a sync that has covered the log up to end. If syncs are frequent, it starts to write zeroes behind
+// noteSync counts a sync that has covered the log up to end. If syncs are frequent, it starts to write zeroes after
 // the log.
 func (w *Writer) noteSync(end int64) {
 	f := &w.fill
@@ -187,7 +187,7 @@ func reopen(f vfs.File, anywhere bool) (file vfs.File, own bool, err error) {
 	return file, err == nil, err
 }
 
-// stopFill removes the zeroes behind the log, and ends filling for good.
+// stopFill removes the zeroes after the log, and ends filling for good.
 func (w *Writer) stopFill() (cut bool, err error) {
 	f := &w.fill
 	f.mu.Lock()
@@ -205,7 +205,7 @@ func (w *Writer) stopFill() (cut bool, err error) {
 	return cut, err
 }
 
-// Finish is Sync for a log that another one is going to follow. It also removes the zeroes behind the last record, and
+// Finish is Sync for a log that another one is going to follow. It also removes the zeroes after the last record, and
 // no more are written. Records can still be appended. Release 9cf02c3 takes such zeroes for damage if a later log has
 // data.
 func (w *Writer) Finish() (durable int64, err error) {
@@ -221,7 +221,7 @@ func (w *Writer) Finish() (durable int64, err error) {
 	return w.Sync()
 }
 
-// Length is the length of the log in a file of size bytes, without the zeroes that a Writer has written behind its end.
+// Length is the length of the log in a file of size bytes, without the zeroes that a Writer has written after its end.
 func Length(f io.ReaderAt, size int64) (int64, error) {
 	if size%fillAlign != 0 {
 		return size, nil
@@ -237,7 +237,7 @@ func Length(f io.ReaderAt, size int64) (int64, error) {
 			return recordEnd(f, end+int64(len(bytes.TrimRight(buf, "\x00"))), size)
 		}
 	}
-	return size, nil // not from a Writer, which fills only behind a record
+	return size, nil // not from a Writer, which fills only after a record
 }
 
 // recordEnd is the end of the last record, in a file whose last byte other than zero is before last. A digest may end
@@ -259,7 +259,7 @@ func recordEnd(f io.ReaderAt, last, size int64) (int64, error) {
 	return last, nil
 }
 
-// CutFill removes the zeroes behind the last log of host durably, which a killed process has left.
+// CutFill removes the zeroes after the last log of host durably, which a killed process has left.
 func (c *Chain) CutFill(host string) error {
 	list, err := List(c.fs, c.dir)
 	if err != nil {
@@ -290,7 +290,7 @@ func (c *Chain) CutFill(host string) error {
 }
 
 // ListWritten is List for other processes than the one that writes the logs of host: sizes are without the zeroes
-// behind the end of a log.
+// after the end of a log.
 func ListWritten(fsys vfs.FS, dir, host string) ([]Info, error) {
 	list, err := List(fsys, dir)
 	for i := len(list) - 1; i >= 0; i-- {

@@ -189,7 +189,7 @@ type Record struct {
 	Sealed      bool // has our CRC-32C of the whole record, which is right
 }
 
-// End is the log position of the record: the offset behind its last byte.
+// End is the log position of the record: the offset after its last byte.
 func (r *Record) End() int64 { return r.Offset + int64(r.Total) }
 
 // Length is the number of device bytes that the record covers, 0 for codes that

@@ -32,7 +32,7 @@ type Name struct {
 }
 
 // ParseName reads log-NNNNNNNNN-HOST. The serial is exactly nine digits and not
-// zero; everything behind the second dash is the host, dashes included.
+// zero; everything after the second dash is the host, dashes included.
 // ParseName(n.String()) == n for every name it returns.
 func ParseName(s string) (Name, error) {
 	rest, ok := strings.CutPrefix(s, Prefix)

@@ -48,7 +48,7 @@ type ReaderOptions struct {
 	// MaxPos is the device size; records beyond it are refused. 0: unchecked.
 	MaxPos int64
 	// Durable is the length of the log that was ever confirmed, if DurableKnown. A defect before it is corruption, and
-	// a defect at or behind it is a torn tail of unsynced blocks, however long. If it is not known, only two kinds of
+	// a defect at or after it is a torn tail of unsynced blocks, however long. If it is not known, only two kinds of
 	// records are a torn tail: one that is cut by the end of the log, and one that is cut by zeros up to the end of the
 	// log.
 	Durable      int64
@@ -100,7 +100,7 @@ func NewReader(f io.ReaderAt, size int64, name Name, opt ReaderOptions) *Reader 
 	return r
 }
 
-// Offset is the log position behind the last record that Next returned.
+// Offset is the log position after the last record that Next returned.
 func (r *Reader) Offset() int64 { return r.off }
 
 // LastSeq is the sequence number of the last record, 0 before the first.

@@ -34,7 +34,7 @@ type WriterOptions struct {
 	// default). With 4096 or less records never cross a 64 KiB border of the
 	// device either, as the original writes them.
 	MaxRecord int
-	// Fill says when to write zeroes behind the end of the log; the zero value never does.
+	// Fill says when to write zeroes after the end of the log; the zero value never does.
 	Fill Fill
 }
 
@@ -164,7 +164,7 @@ func (w *Writer) writeBegin(dir string) error {
 // Name is the name of the logfile.
 func (w *Writer) Name() Name { return w.name }
 
-// End is the log position behind the last appended record.
+// End is the log position after the last appended record.
 func (w *Writer) End() int64 { return w.end.Load() }
 
 // Durable is the log position up to which the file has been synced.
@@ -178,7 +178,7 @@ func (w *Writer) Err() error {
 }
 
 // Append logs the entries, in order and without those of other callers between
-// them, and returns the log position behind them once they are in the file (page
+// them, and returns the log position after them once they are in the file (page
 // cache, not yet durable). The entries of all callers that wait go out in one
 // vectored write. Refusing a bad entry (ErrEntry) leaves everything as it was.
 func (w *Writer) Append(entries []Entry) (end int64, err error) {
@@ -337,7 +337,7 @@ func (w *Writer) writeBatch(start int64) error {
 	}
 	if err != nil {
 		// Cut the remains off, so that the file ends with the log again. If that fails
-		// as well, readers find a torn tail behind End.
+		// as well, readers find a torn tail after End.
 		f.stopped = true
 		if w.file.Truncate(start) == nil {
 			f.fileSize = start

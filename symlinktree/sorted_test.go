@@ -68,7 +68,7 @@ func TestCostOfOneChange(t *testing.T) {
 		runtime.ReadMemStats(&b)
 		return (b.TotalAlloc - a.TotalAlloc) / changes
 	}
-	if few, many := cost(2000, 100), cost(200_000, 10_000); many > 16<<10 {
+	if few, many := cost(2000, 100), cost(200_000, 10_000); many > 16<<10 || many > 8*few {
 		t.Errorf("a change of one link copies %d bytes with 200,000 links, %d with 2,000", many, few)
 	}
 }

@@ -104,7 +104,7 @@ func (t *Tree) setLocked(path, value string, opt setOptions) error {
 }
 
 // SetAt writes a value with an explicit stamp, so that it loses against a newer value on another node (while joining,
-// or giving up a role). If the link here is newer, SetAt writes nothing and returns ErrStale.
+// or a demotion). If the link here is newer, SetAt writes nothing and returns ErrStale.
 func (t *Tree) SetAt(path, value string, s Stamp) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 // range reply. Servers without compression ignore it, and clients without compression do not send it.
 const acceptLZ4 = "lz4"
 
-// The payload of a compressed frame is an LZ4 block behind
+// The payload of a compressed frame is an LZ4 block after
 //
 //	0  u32  length of the content, 1 to MaxFrame
 //	4  u32  CRC-32C of the content

@@ -17,7 +17,7 @@ type Config struct {
 	Root       string        // root of the tree; default: MARS_ROOT, else /mars
 	Node       string        // name of this node; default: MARS_NODE, else the host name
 	SecretFile string        // default: MARS_SECRET, else /etc/mars/secret
-	Window     time.Duration // news of a host that are older count as none; default: one minute
+	Window     time.Duration // a host that was silent for longer counts as unreachable; default: one minute
 	// Observer gets progress and warnings, in the goroutine of the operation. It may be nil.
 	Observer func(Event)
 }

@@ -14,10 +14,10 @@ import (
 	"mars/logfile"
 )
 
-// Replay has checked all records of the copies behind its position, but other members may still need these copies. If
+// Replay has checked all records of the copies before its position, but other members may still need these copies. If
 // another program changes such a file, this node reads it again and reports damage before a member requests it.
 
-// replayedCopies holds the complete copies behind the replay position.
+// replayedCopies holds the complete copies before the replay position.
 type replayedCopies struct {
 	modTimes map[logfile.Name]time.Time // when the file was last written
 	damaged  map[logfile.Name]int64     // offset of the first damaged record

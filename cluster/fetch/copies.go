@@ -30,7 +30,7 @@ type Copies struct {
 	verified  map[logfile.Name]int64 // how much of that was read and checked since, apart from replay
 }
 
-// earlierVerified reports whether everything in front of log is valid here. A report about log implies that.
+// earlierVerified reports whether everything before log is valid here. A report about log implies that.
 func (c *Copies) earlierVerified(log logfile.Name) bool {
 	_, eng := c.r.Storage()
 	if eng == nil {
@@ -146,7 +146,7 @@ type copyState struct {
 }
 
 // verifiedLength returns how much of the copy is valid. Of the part that existed when this marsd started, only what
-// replay has read counts, and what the version link says: it was durable before that was published. Behind damage
+// replay has read counts, and what the version link says: it was durable before that was published. After damage
 // nothing counts.
 func (c copyState) verifiedLength() int64 {
 	passed := c.replayed.Log.Seq > c.log.Seq

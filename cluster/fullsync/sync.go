@@ -38,7 +38,7 @@ type Config struct {
 
 	CheckDisk    func(*plan.Intent) error // checks that the closed disk is the one that this node has written
 	GivenUp      func() bool              // a part of a log was discarded: the disk may have writes of it that are in no log
-	ForgetDoubts func() error             // forgets what was given up or declared about the old content of the disk, because all of it will be compared
+	ForgetDoubts func() error             // forgets what was discarded or declared about the old content of the disk, because all of it will be compared
 }
 
 // syncer runs the full syncs of one resource. Its methods are for the run goroutine of the resource, unless they say

@@ -140,7 +140,7 @@ func (h *History) tip(host string) (section, bool) {
 	return s, true
 }
 
-// nextOwnLog returns the log that host itself started behind s.
+// nextOwnLog returns the log that host itself started after s.
 func (h *History) nextOwnLog(host string, s section) (next section, ok bool) {
 	for by, v := range h.links.from(s.log.Seq + 1) {
 		if by != host || v.Origin != host {

@@ -58,7 +58,7 @@ func (h *History) Created(host string) bool {
 	return ok && v.IsHole() && v.Origin == host
 }
 
-// SameBefore reports whether host and the writer of a log can have the same history in front of it, by the digests of
+// SameBefore reports whether host and the writer of a log can have the same history before it, by the digests of
 // their version links. It is true if a link is missing.
 func (h *History) SameBefore(host string, log logfile.Name) bool {
 	mine, _ := h.rawLinks.get(log.Seq, host)

@@ -42,7 +42,7 @@ func (h *History) Logs() map[logfile.Name]bool {
 	return logs
 }
 
-// Begun returns the log that a host has started behind a position; of several, the one with the lowest number.
+// Begun returns the log that a host has started after a position; of several, the one with the lowest number.
 func (h *History) Begun(at logfile.Position) (next logfile.Name, ok bool) {
 	for _, v := range h.links.from(at.Log.Seq + 1) {
 		if ok && v.Seq > next.Seq {

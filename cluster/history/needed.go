@@ -33,8 +33,8 @@ func (n Needs) Oldest() (seq int) {
 	return seq
 }
 
-// Needs returns which logs each member still has to replay. A member in front of a gap needs the logs up to the gap
-// only: behind it, only a full sync helps.
+// Needs returns which logs each member still has to replay. A member before a gap needs the logs up to the gap
+// only: after it, only a full sync helps.
 func (h *History) Needs() Needs {
 	head, _ := h.leader()
 	n := Needs{Known: true}

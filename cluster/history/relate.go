@@ -34,9 +34,9 @@ type Relation struct {
 	Kind Kind
 	// Common is the end of their common history. Zero: no common log is known.
 	Common logfile.Position
-	// ExtraA and ExtraB are the bytes of log that each has behind Common.
+	// ExtraA and ExtraB are the bytes of log that each has after Common.
 	ExtraA, ExtraB int64
-	// Gap is the end of the logs in front of the gap between them. Its offset is 0 if only the number of the gap is
+	// Gap is the end of the logs before the gap between them. Its offset is 0 if only the number of the gap is
 	// known.
 	Gap logfile.Position
 	// Reason tells why they have diverged, or why the relation is unknown.
@@ -152,7 +152,7 @@ func (r *Relation) setMissing(link string) {
 }
 
 // ahead relates a history that has left a log, its section i, to a host that is at offset at of that log. If there is a
-// gap behind, the host can replay up to gap.
+// gap after that log, the host can replay up to gap.
 func ahead(l ancestry, i int, at int64) (k Kind, gap logfile.Position) {
 	switch s := l.sections[i]; {
 	case at > s.end && s.atLeast:

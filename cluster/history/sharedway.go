@@ -25,7 +25,7 @@ func (h *History) sharedWay(r Replica, w *Way) {
 		l := h.ancestry(host)
 		switch rel := h.relate(mine, l); rel.Kind {
 		case Behind, BeforeGap:
-			if i := l.find(r.At.Log); i >= 0 { // else that history is known only behind its gap
+			if i := l.find(r.At.Log); i >= 0 { // else that history is known only after its gap
 				ahead = append(ahead, walk{l, i})
 			}
 		case Diverged:
@@ -149,7 +149,7 @@ func (h *History) newestCommon(l ancestry, host string) int {
 	return len(l.sections)
 }
 
-// Beside reports whether a former member wrote a log of its own behind this one after it had left.
+// Beside reports whether a former member wrote a log of its own after this one after it had left.
 func (h *History) Beside(log logfile.Name) bool {
 	for _, host := range h.knownHosts() {
 		if !slices.Contains(h.members, host) && h.ancestry(host).find(log) > 0 && h.forkedAfterLeaving(host, nil) {

@@ -13,7 +13,7 @@ type State int
 const (
 	NoHead  State = iota // there is no head: the replica continues only while all histories agree
 	Follow               // the replica follows the head
-	Stop                 // the replica is in front of a gap, or diverged: see Way.Relation
+	Stop                 // the replica is before a gap, or diverged: see Way.Relation
 	Wait                 // a version link is missing: see Way.Relation
 	OwnHead              // the replica itself is the head
 )
@@ -71,7 +71,7 @@ func (h *History) head() (host string, tip section, ok bool) {
 	return host, tip, ok && (designated || tip.log.Host == host)
 }
 
-// GapBehind returns a host whose history has a gap behind the position of the given host; empty if there is none. If
+// GapBehind returns a host whose history has a gap after the position of the given host; empty if there is none. If
 // there is a head, only the history of the head counts for the others.
 func (h *History) GapBehind(host string) string {
 	others := h.Hosts()

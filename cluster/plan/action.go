@@ -18,8 +18,8 @@ type (
 	// Detach stops all work on the resource and closes engine and disk.
 	Detach struct{}
 	// Recover scans the node's own logs from the replay position to their end. Known lists these logs in order with the
-	// lengths that were published as durable: that much must be there. Behind it, a power failure may have left
-	// anything. Force gives up damaged data.
+	// lengths that were published as durable: that much must be there. After it, a power failure may have left
+	// anything. Force discards damaged data.
 	Recover struct {
 		Known []logfile.Position
 		Force bool
@@ -51,7 +51,7 @@ type (
 		Log logfile.Name
 		At  int64
 	}
-	// GiveUpTail truncates a copy in front of the part that cannot be read.
+	// GiveUpTail truncates a copy before the part that cannot be read.
 	GiveUpTail struct {
 		Log logfile.Name
 		At  int64
@@ -66,10 +66,10 @@ type (
 		Restart bool
 	}
 	StopSync struct{}
-	// RestartSync sets the progress of a full sync back to 0, because its source was in emergency mode or has given up
+	// RestartSync sets the progress of a full sync back to 0, because its source was in emergency mode or has discarded
 	// writes that were copied.
 	RestartSync struct{}
-	// StartOver moves an incomplete replica in front of a gap to the start of the log that the source is in, and sets
+	// StartOver moves an incomplete replica before a gap to the start of the log that the source is in, and sets
 	// the progress of its full sync back to 0: replay cannot cross the gap.
 	StartOver struct {
 		Source string
@@ -93,7 +93,7 @@ type (
 	ReplaceRemoved struct{ Log logfile.Name }
 	// BypassLog begins emergency mode: writes go to the disk alone. Log is the first log after it.
 	BypassLog struct{ Log logfile.Name }
-	// SkipGap publishes a gap and moves to the start of Log behind it. StartLogging opens that log later.
+	// SkipGap publishes a gap and moves to the start of Log after it. StartLogging opens that log later.
 	SkipGap struct{ Log logfile.Name }
 	// Redesignate makes this node, the actual primary, the designated one. The primary link names a former member.
 	Redesignate struct{}

@@ -430,7 +430,7 @@ func TestDecide(t *testing.T) {
 			func(f *Facts) { own(f); f.Logs[1] = LogFact{log(3, "b"), 9}; f.Ingested = 0 }, "recover up to log-000000002-b,0 force=false"},
 		{"pause-fetch is not consent", with("todo-b/connect", "0"), own, "recover up to log-000000002-b,50 force=false"},
 
-		// the own log is damaged
+		// this node's log is damaged
 		{"damaged: reported, and tried again", ownTree, damaged, "say:err-replay-stop; recover up to log-000000002-b,50 force=false"},
 		{"damaged: reported before the next try", ownTree, func(f *Facts) { damaged(f); f.Holdoff = "recover of r0" }, "say:err-replay-stop"},
 		{"damaged: consent to discard the rest, at once", with("todo-b/give-up", "log-000000002-b,20"), func(f *Facts) { damaged(f); f.Holdoff = "recover of r0" },

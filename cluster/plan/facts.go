@@ -30,9 +30,9 @@ type LogFact struct {
 // Damage tells why the recovery of this node's own logs cannot reach their end.
 type Damage struct {
 	At     logfile.Position // end of the last valid record
-	Lost   int64            // bytes behind At that would be given up
+	Lost   int64            // bytes after At that would be discarded
 	Reason string
-	Forced bool // the attempt to give them up has failed, too
+	Forced bool // the attempt to discard them has failed, too
 }
 
 // FetchFact describes a subscription to a log of a peer.
@@ -82,11 +82,11 @@ type Facts struct {
 	TailCutAt logfile.Position
 	Refetches int // how often Current was fetched again since replay last made progress
 
-	Damage    *Damage    // why the own logs cannot be recovered; nil: they can
-	GivenUp   int        // highest number of a log of which a part or everything was given up
+	Damage    *Damage    // why this node's logs cannot be recovered; nil: they can
+	GivenUp   int        // highest number of a log of which a part or everything was discarded
 	OtherDisk *OtherDisk // the disk lacks writes that this node has made, so it stays closed; nil: it does not
 
-	Tainted bool // the disk may have writes of Current that were lost from the log when its damage was given up
+	Tainted bool // the disk may have writes of Current that were lost from the log when its damage was discarded
 
 	Logs       []LogFact
 	Listed     bool           // the directory was listed for these facts, which happens about once a second

@@ -119,7 +119,7 @@ func (d *decision) remainPrimary() {
 	}
 	cur := d.f.Current
 	if cur.Host != d.f.Node {
-		// It was primary, but its position still names an older log: continue with the own log that follows.
+		// It was primary, but its position still names an older log: continue with this node's log that follows.
 		next, begun := d.ownLogAfter(cur)
 		more := d.f.Ingested < d.f.SizeOf(cur) && d.tornAt == 0 && d.damaged == ""
 		switch {
@@ -161,7 +161,7 @@ func (d *decision) catchUp() {
 }
 
 // awaitEndOfHistory replays the logs that follow the current one. It returns true when there are none. By force a node
-// gives up logs that it does not have.
+// discards logs that it does not have.
 func (d *decision) awaitEndOfHistory() (reached bool) {
 	cur := d.f.Current
 	r := d.replica

@@ -123,7 +123,7 @@ func (d *decision) repair() {
 	}
 	if final := d.finalEnd(cur); final >= 0 && final <= d.damagedAt && d.f.SizeOf(cur) > final {
 		d.stopFetch()
-		d.transition(RefetchTail{cur, final}) // its writer has given up that part
+		d.transition(RefetchTail{cur, final}) // its writer has discarded that part
 		return
 	}
 	if !d.mayFetch() {
@@ -152,7 +152,7 @@ func (d *decision) damageAdvice() string {
 	case d.damagedAt >= 0 && cur.Host != d.f.Node && d.mayFetch() && d.f.Refetches < MaxRefetches:
 		return "it is fetched again"
 	case d.primary == d.f.Node:
-		return fmt.Sprintf("marsadm pause-fetch %s; marsadm primary --force %s gives up what is behind it", d.r, d.r)
+		return fmt.Sprintf("marsadm pause-fetch %s; marsadm primary --force %s gives up what is after it", d.r, d.r)
 	}
 	return fmt.Sprintf("marsadm invalidate %s copies everything from the disk of the primary", d.r)
 }

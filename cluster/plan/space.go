@@ -25,7 +25,7 @@ func (d *decision) spaceMessages() {
 	}
 }
 
-// HoleDistance is the difference between the number of the last log before a gap and that of the first one behind it.
+// HoleDistance is the difference between the number of the last log before a gap and that of the first one after it.
 // The original uses the same.
 const HoleDistance = 11
 
@@ -55,7 +55,7 @@ func (d *decision) handleEmergency() (done bool) {
 	case bypassed && must:
 		return false
 	case bypassed:
-		d.transition(StartLogging{d.f.Current}) // the log behind the gap
+		d.transition(StartLogging{d.f.Current}) // the log after the gap
 		return true
 	case must:
 		d.transition(BypassLog{d.logBehindGap()})
@@ -135,7 +135,7 @@ func (d *decision) makeRoom() bool {
 
 const minRotate = 1 << 20 // bytes; see makeRoom
 
-// gapBehind returns a host whose history has a gap behind the position of this node. If there is a head, only that
+// gapBehind returns a host whose history has a gap after the position of this node. If there is a head, only that
 // counts.
 func (d *decision) gapBehind() (host string, found bool) {
 	if d.way.State != history.NoHead {

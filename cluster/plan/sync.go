@@ -64,7 +64,7 @@ func (d *decision) sync() {
 	}
 }
 
-// startOver restarts the full sync of an incomplete replica that is in front of a gap, as soon as its source is
+// startOver restarts the full sync of an incomplete replica that is before a gap, as soon as its source is
 // available. A consistent replica stays as it is: it is an old state of the device that an operator may need.
 func (d *decision) startOver() (done bool) {
 	src := d.primary
@@ -82,7 +82,7 @@ func (d *decision) startOver() (done bool) {
 	return true
 }
 
-// copyOrigin returns a position in the history from which this disk was copied. At a fork in front of it, replay
+// copyOrigin returns a position in the history from which this disk was copied. At a fork before it, replay
 // follows that history. diverged: the history of the primary does not contain all that was copied.
 func (d *decision) copyOrigin() (place logfile.Position, diverged bool) {
 	consistent, end, p := d.in.Consistent(), d.in.syncEnd(), d.in.Primary

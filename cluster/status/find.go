@@ -116,7 +116,7 @@ func (x *finder) daemon() bool {
 func (c *Context) daemon(host string) *Finding {
 	link := schema.Time.Of(host).Path
 	own := host == c.Node
-	for _, h := range []string{c.Node, host} { // a node that cannot store news knows nothing of the others
+	for _, h := range []string{c.Node, host} { // a node that cannot store changes knows nothing of the others
 		if f := c.treeFinding(h, "tree-unwritable", h); f != nil && !c.Contact(h).Ended {
 			return f
 		}

@@ -20,7 +20,7 @@ func (x *finder) historyUnknown() {
 	}
 }
 
-// beforeGap reports a replica in front of a gap: its disk is consistent, but the next writes are in no log.
+// beforeGap reports a replica before a gap: its disk is consistent, but the next writes are in no log.
 func (x *finder) beforeGap() bool {
 	if x.r.BehindHole == nil {
 		return false
@@ -142,7 +142,7 @@ func (x *finder) copyDamage() {
 		}
 		l = x.c.checkConnection(r.Host, at.Origin)
 		if l.hint = ", as soon as " + at.Origin + " is back"; p == r.Host {
-			l.hint += ". If it stays away, give up what is behind the damage: marsadm pause-fetch " + r.Resource + "; marsadm primary --force " + r.Resource + "; marsadm resume-fetch " + r.Resource
+			l.hint += ". If it stays away, discard what is after the damage: marsadm pause-fetch " + r.Resource + "; marsadm primary --force " + r.Resource + "; marsadm resume-fetch " + r.Resource
 		}
 	}
 	switch {
@@ -157,7 +157,7 @@ func (x *finder) copyDamage() {
 	x.add(name, schema.ReplayCode.Of(x.res(), x.r.Host).Path, "position", r.Log.Position, "error", ErrnoText(r.Log.ReplayText), "where", where, "best", best, "hint", l.hint, "command", l.command, "at", l.commandHost)
 }
 
-// OwnDamage returns the position at which host's own log is damaged, and the number of bytes of log behind it; empty if
+// OwnDamage returns the position at which host's own log is damaged, and the number of bytes of log after it; empty if
 // it is not damaged.
 func OwnDamage(t Tree, r symlinktree.Resource, host string) (at string, lost int64) {
 	switch d := schema.LogDamage.Of(r, host).Read(t); d.State {

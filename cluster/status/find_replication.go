@@ -53,7 +53,7 @@ func (x *finder) syncWaiting(left string) {
 		return
 	}
 	if k := x.c.Contact(p); l.reason == "" && p != "" && !k.Within(x.c.silenceLimit()) {
-		l.reason = ": no news of the primary " + p
+		l.reason = ": no contact with the primary " + p
 		if k.Heard {
 			l.reason += " for " + HumanSeconds(k.Silence.Seconds())
 		}

@@ -5,7 +5,7 @@ type Overview struct {
 	Node      *NodeReport
 	Findings  []Finding // conditions of marsd, and those that concern all resources
 	Resources []ResourceOverview
-	Peers     []PeerOverview // the other nodes of the cluster; none while their news cannot be stored
+	Peers     []PeerOverview // the other nodes of the cluster; none while their changes cannot be stored
 }
 
 // PeerOverview is the state of marsd on another node.

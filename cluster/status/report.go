@@ -35,7 +35,7 @@ type Report struct {
 	WantedRole       string `json:"wanted_role"`
 	Consistent       bool   `json:"consistent"`
 	Orphan           bool   `json:"orphan"`
-	// BehindHole is the member in whose history there is a gap behind the position of this disk.
+	// BehindHole is the member in whose history there is a gap after the position of this disk.
 	BehindHole *string `json:"behind_hole"`
 	Emergency  bool    `json:"emergency"`
 

@@ -18,7 +18,7 @@ type Split struct {
 	// Context.SplitSides has all sides. After is their last common position ("log-N-ORIGIN,POS"), empty if none is
 	// known.
 	Host1, Host2, After string
-	// Amount1 and Amount2 are the bytes of log that each side has behind After. They are lost if the other side is
+	// Amount1 and Amount2 are the bytes of log that each side has after After. They are lost if the other side is
 	// kept.
 	Amount1, Amount2 int64
 	// Reason tells how the histories differ.
@@ -75,14 +75,14 @@ func (c *Context) SplitSides() (list [][]string) {
 	return list
 }
 
-// BehindHole returns the member in whose history there is a gap behind the position of host, so that host needs a full
+// BehindHole returns the member in whose history there is a gap after the position of host, so that host needs a full
 // sync (invalidate). Empty if there is none.
 func BehindHole(t Tree, res, host string) string {
 	return history.Read(t, symlinktree.Resource(res)).GapBehind(host)
 }
 
 // CommonPast returns the last common position ("log-N-ORIGIN,POS") of host and other, if they have diverged or host is
-// in front of a gap. Empty otherwise, or if it is unknown.
+// before a gap. Empty otherwise, or if it is unknown.
 func CommonPast(t Tree, res, host, other string) string {
 	r := symlinktree.Resource(res)
 	h := history.Read(t, r)
@@ -92,7 +92,7 @@ func CommonPast(t Tree, res, host, other string) string {
 	case rel.Kind == history.BeforeGap:
 		at, _ := h.Stands(host)
 		rep := schema.Replay.Of(r, host).Get(t) // valid, because Stands has parsed it
-		at.Offset = rep.Min                     // behind this offset the disk can have a part of the writes
+		at.Offset = rep.Min                     // after this offset the disk can have a part of the writes
 		return at.String()
 	}
 	return ""

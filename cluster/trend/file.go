@@ -150,7 +150,7 @@ func open(fsys vfs.FS, name string, limit int64) (*Writer, *Trend, error) {
 	return w, t, nil
 }
 
-// begin continues behind the valid part of the file, or creates a new one.
+// begin continues after the valid part of the file, or creates a new one.
 func (w *Writer) begin(sound int, order []Series) error {
 	w.enc = encoder{numbers: make(map[Series]uint64, len(order))}
 	for i, s := range order {

@@ -118,7 +118,7 @@ func TestDamagedFile(t *testing.T) {
 	w, _ := openFile(t, name, Limit)
 	for i := range 4 {
 		appendStep(t, w, start.Add(time.Duration(i)*Step), map[Series]Sample{r0b: {Known: true, Write: int64(i) + 1}, {"r1", "a"}: {Known: true, Lag: float64(i)}},
-			Event{Time: start, Resource: "r0", Host: "b", Kind: PeerLost, Condition: "replica-silent", Text: "no news of b"})
+			Event{Time: start, Resource: "r0", Host: "b", Kind: PeerLost, Condition: "replica-silent", Text: "no contact with b"})
 	}
 	whole, err := os.ReadFile(name)
 	if err != nil {

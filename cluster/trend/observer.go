@@ -35,8 +35,8 @@ var conditionKinds = map[string]struct {
 }{
 	"behind": {FellBehind, "%s fell behind"}, "not-replayed": {FellBehind, "%s fell behind"}, "backlog": {FellBehind, "%s fell behind"},
 	"replica-behind": {FellBehind, "%s fell behind"}, "replica-not-replayed": {FellBehind, "%s fell behind"},
-	"primary-silent": {PeerLost, "no news of %s"}, "primary-silent-last": {PeerLost, "no news of %s"}, "primary-unheard": {PeerLost, "no news of %s"}, "old-primary-silent": {PeerLost, "no news of %s"},
-	"replica-silent": {PeerLost, "no news of %s"}, "replica-unheard": {PeerLost, "no news of %s"}, "replica-stopped": {PeerLost, "marsd on %s stopped"},
+	"primary-silent": {PeerLost, "no contact with %s"}, "primary-silent-last": {PeerLost, "no contact with %s"}, "primary-unheard": {PeerLost, "no contact with %s"}, "old-primary-silent": {PeerLost, "no contact with %s"},
+	"replica-silent": {PeerLost, "no contact with %s"}, "replica-unheard": {PeerLost, "no contact with %s"}, "replica-stopped": {PeerLost, "marsd on %s stopped"},
 	"not-connected": {PeerLost, "no connection with %s"}, "secret-differs": {PeerLost, "no connection with %s"},
 	"emergency": {EmergencyBegun, "emergency mode on %s"},
 }

@@ -130,7 +130,7 @@ func ContentOf(head []byte, size int64) Content {
 
 const partitionTable = "partition table"
 
-// probe is the start of a device. Its methods return zero for fields behind its end.
+// probe is the start of a device. Its methods return zero for fields after its end.
 type probe []byte
 
 func (h probe) at(off, n int) []byte {

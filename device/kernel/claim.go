@@ -13,7 +13,7 @@ type claims struct {
 	files Files
 
 	mu          sync.Mutex
-	pending     map[string]bool      // claims in progress; true: their callers have given up
+	pending     map[string]bool      // claims in progress; true: their callers have stopped waiting
 	hiddenSince map[string]time.Time // when a claim met a user that the kernel does not list
 }
 
@@ -131,7 +131,7 @@ func (c *claims) unwritten(device string) bool {
 	return yes
 }
 
-// users is Files.Users with two additions: a claim whose callers have given up, because the kernel still writes, and a
+// users is Files.Users with two additions: a claim whose callers have stopped waiting, because the kernel still writes, and a
 // user that only a claim has met.
 func (c *claims) users(devices []string) map[string]Users {
 	out := c.files.Users(devices)

@@ -120,7 +120,7 @@ func (l limits) check(r command) *refusal {
 	if r.cmd == nbdproto.CmdRead && r.length > nbdproto.MaxPayload {
 		return &refusal{nbdproto.EINVAL, fmt.Sprintf("READ of %d bytes, the limit is %d", r.length, nbdproto.MaxPayload)}
 	}
-	// No overflow: size is not negative, and length is compared with the bytes behind off.
+	// No overflow: size is not negative, and length is compared with the bytes after off.
 	if r.off > uint64(l.size) || uint64(r.length) > uint64(l.size)-r.off {
 		errno := nbdproto.EINVAL
 		if r.cmd == nbdproto.CmdWrite || r.cmd == nbdproto.CmdWriteZeroes {

@@ -255,7 +255,7 @@ const firstReceive = 4096
 func (x *receiver) pending() []byte { return x.buf[x.r:x.n] }
 
 // fill receives once more. want is the size that the first pending request needs; fill moves it to the start of buf if
-// it would not fit behind r.
+// it would not fit after r.
 func (x *receiver) fill(want int) error {
 	if x.r == x.n {
 		x.r, x.n = 0, 0

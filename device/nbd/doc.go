@@ -11,7 +11,7 @@
 //   - A reply starts only when its data is complete: a failed read is an error reply, never a broken stream. Errors reach the
 //     client as one of the values that NBD allows.
 //   - A read that arrives after the acknowledgement of a write returns its data, on every connection. Within the requests of
-//     one receive, a write in front of a read is submitted before the read is executed.
+//     one receive, a write before a read is submitted before the read is executed.
 //   - A refused request (beyond the end, read-only, unknown command or flag) changes nothing. The server discards its payload,
 //     so it can decode the next request. A wrong magic number or a write of more than 32 MiB ends the connection with a log
 //     line that names the reason.

@@ -180,11 +180,10 @@ func TestTLSRequiresClientCertificate(t *testing.T) {
 			cfg := p.clientTLS()
 			edit(cfg)
 			r := dialTCP(t, addr)
-			if err := secure(t, r, cfg); err != nil {
-				return // with TLS 1.3 the client gets the refusal only when it reads
+			check(t, secure(t, r, cfg)) // with TLS 1.3 the client gets the refusal only when it reads
+			if _, err := r.Conn.Read(make([]byte, 1)); err == nil || !strings.Contains(err.Error(), "remote error") || !strings.Contains(err.Error(), "certificate") {
+				t.Errorf("got %v, want an alert of the server about the certificate", err)
 			}
-			r.Option(nbdproto.OptGo, nbdclient.InfoData("disk"))
-			closed(t, r)
 			if ts.OpenCount("disk") != 0 {
 				t.Error("the export was opened without a valid certificate")
 			}

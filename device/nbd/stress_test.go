@@ -172,7 +172,7 @@ func connectOnce(sock string, how int) error {
 // or a worker. The memory that the server holds for it is limited.
 func TestSlowClient(t *testing.T) {
 	h := &hookBackend{Memory: NewMemory(4 << 20)}
-	var reading, maxReading atomic.Int64
+	var reading atomic.Int64
 	h.try = func(p []byte, off int64) (bool, error) {
 		if off != 0 {
 			return h.Memory.TryReadAt(p, off)
@@ -180,7 +180,9 @@ func TestSlowClient(t *testing.T) {
 		return false, nil
 	}
 	h.read = func(p []byte, off int64) error {
-		maxReading.Store(max(maxReading.Load(), reading.Add(1)))
+		if n := reading.Add(1); n > 2 {
+			t.Errorf("%d concurrent reads, the limit is 2 workers", n)
+		}
 		defer reading.Add(-1)
 		return h.Memory.ReadAt(p, off)
 	}
@@ -211,16 +213,9 @@ func TestSlowClient(t *testing.T) {
 	}
 	ts.mu.Unlock()
 	c := ts.dial(nbdclient.Options{Export: "disk"})
-	start := time.Now()
-	for i := range 50 {
+	for i := range 50 { // the slow clients never read, so a client that had to wait for them would fail
 		check(t, c.Write(ctx, make([]byte, 4096), 4096, nbdclient.FUA))
 		check(t, c.Read(ctx, make([]byte, 4096), int64(i%2)*4096)) // read by a worker or inline
-	}
-	if d := time.Since(start); d > patience/2 {
-		t.Errorf("another client needed %v", d)
-	}
-	if n := maxReading.Load(); n > 2 {
-		t.Errorf("%d concurrent reads, the limit is 2 workers", n)
 	}
 	// When one of the slow clients begins to read, it gets all its replies.
 	r := slow[0]

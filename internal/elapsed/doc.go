@@ -13,7 +13,7 @@
 //
 // # Non-guarantees
 //
-//   - Of what was written while this node had no news of the writer, only the beginning and the end of that time are known.
+//   - Of what was written while this node had no contact with the writer, only the beginning and the end of that time are known.
 //   - If a file is missing or damaged, the stamps date what was written before.
 //   - Only the wall clock tells how long a machine was switched off.
 package elapsed

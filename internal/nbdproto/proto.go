@@ -142,8 +142,8 @@ const (
 	RequestSize      = 28 // protocol.TransmissionRequestHeader
 	SimpleReplySize  = 16 // protocol.TransmissionReplyHeader
 	ChunkHeaderSize  = 20
-	ChunkOffsetSize  = 8   // the offset in front of the data of ChunkOffsetData
-	ContextIDSize    = 4   // in front of the descriptors of ChunkBlockStatus
+	ChunkOffsetSize  = 8   // the offset before the data of ChunkOffsetData
+	ContextIDSize    = 4   // before the descriptors of ChunkBlockStatus
 	DescriptorSize   = 8   // length and state of one extent in ChunkBlockStatus
 	OldExportPadding = 124 // zeroes after the reply to EXPORT_NAME unless NO_ZEROES
 

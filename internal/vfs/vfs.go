@@ -51,7 +51,7 @@ type Fd interface{ Fd() uintptr }
 
 // Allocator is implemented by files for which space can be reserved.
 type Allocator interface {
-	// Allocate reserves space for [off, off+n) without changing the size of the file. Truncate frees what is behind
+	// Allocate reserves space for [off, off+n) without changing the size of the file. Truncate frees what is after
 	// that size. After an error a part may be reserved.
 	Allocate(off, n int64) error
 }

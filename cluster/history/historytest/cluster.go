@@ -25,8 +25,8 @@ const Resource = symlinktree.Resource("r0")
 type write struct {
 	before *write
 	log    logfile.Name
-	end    int64 // offset in log behind the write; 0: the start of the log
-	gap    bool  // there is a gap in front of this log
+	end    int64 // offset in log after the write; 0: the start of the log
+	gap    bool  // there is a gap before this log
 }
 
 // ancestors returns w and all writes before it, newest first.
@@ -176,7 +176,7 @@ func (c *Cluster) write(m *member) {
 	c.note("%s writes %s,%d", m.name, m.at.log, m.at.end)
 }
 
-// begin starts a log of m behind its position.
+// begin starts a log of m after its position.
 func (c *Cluster) begin(m *member, seq int, gap bool) {
 	for _, o := range c.members { // a node never uses a log number twice
 		for n, v := range o.version {
@@ -392,7 +392,7 @@ func (c *Cluster) restore(m *member) {
 		return
 	}
 	c.restored = true
-	c.lost = c.lost || c.gapped[m.name] // its links for the logs in front of its gap are deleted
+	c.lost = c.lost || c.gapped[m.name] // its links for the logs before its gap are deleted
 	for n := range m.version {
 		if n >= p.at.log.Seq {
 			c.forget(m, n)
@@ -534,7 +534,7 @@ func (c *Cluster) Disk(name string) logfile.Position {
 type Step struct {
 	End  int64 // offset at which the history of the head leaves the current log; -1: the head writes it
 	Next logfile.Name
-	Gap  bool // there is a gap behind End
+	Gap  bool // there is a gap after End
 }
 
 // Way returns how the replica of a member gets to the position of another one; false: it has diverged or is ahead.
@@ -560,7 +560,7 @@ func (c *Cluster) Way(name, head string) (s Step, on bool) {
 	return s, true
 }
 
-// CanReplay reports whether a member in front of a gap in the history of head still needs log seq.
+// CanReplay reports whether a member before a gap in the history of head still needs log seq.
 func (c *Cluster) CanReplay(name, head string, seq int) bool {
 	m, gap := c.members[name], (*write)(nil)
 	for w := c.members[head].at; w != m.at; w = w.before {

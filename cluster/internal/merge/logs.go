@@ -83,12 +83,12 @@ func (m *Merger) mayHaveDeletedLogs(s *symlinktree.Snapshot, r symlinktree.Resou
 
 // keepNeededLog refuses the deletion of a log that this node still needs. The peer has decided it without knowing the
 // position of this node (P8).
-func (m *Merger) keepNeededLog(news *incoming) bool {
-	if !news.IsDeleted() || !m.stillNeeded(news.at.Res, news.at.Log()) {
+func (m *Merger) keepNeededLog(link *incoming) bool {
+	if !link.IsDeleted() || !m.stillNeeded(link.at.Res, link.at.Log()) {
 		return true
 	}
-	m.log.Warn("not deleting a logfile that this node still needs", logkey.Peer, news.from.Name(), logkey.Path, news.Path)
-	m.Recheck(news.from.Name(), news.at.Res.Dir())
+	m.log.Warn("not deleting a logfile that this node still needs", logkey.Peer, link.from.Name(), logkey.Path, link.Path)
+	m.Recheck(link.from.Name(), link.at.Res.Dir())
 	return false
 }
 

@@ -42,12 +42,12 @@ func (note memberNote) afterLocal(data symlinktree.Entry) memberNote {
 }
 
 // afterPeer returns the note for a peer's link that is about to replace this node's.
-func (note memberNote) afterPeer(own, news symlinktree.Entry) memberNote {
+func (note memberNote) afterPeer(own, link symlinktree.Entry) memberNote {
 	if own.IsDeleted() {
 		note.Disk = "" // the disk may be in other use since
 	}
-	if news.Value != note.Disk && !news.IsDeleted() {
-		note.Peers = max(note.Peers, news.Stamp)
+	if link.Value != note.Disk && !link.IsDeleted() {
+		note.Peers = max(note.Peers, link.Stamp)
 	}
 	return note
 }
@@ -135,18 +135,18 @@ func (m *Merger) NoteMemberships() {
 
 // noteMembershipFromPeer notes a peer's link about a disk of this node before it is merged. If that fails the link must
 // not be merged: after a restart it would count as made here.
-func (m *Merger) noteMembershipFromPeer(news *incoming) bool {
-	own, known := m.tree.Entry(news.Path)
-	if known && (news.Entry == own || news.Stamp < own.Stamp) || news.Stamp > m.tree.Clock().Limit() {
+func (m *Merger) noteMembershipFromPeer(link *incoming) bool {
+	own, known := m.tree.Entry(link.Path)
+	if known && (link.Entry == own || link.Stamp < own.Stamp) || link.Stamp > m.tree.Clock().Limit() {
 		return true // merging will ignore it
 	}
-	r := news.at.Res
-	if err := m.changeMemberNote(r, func(note memberNote) memberNote { return note.afterPeer(own, news.Entry) }); err != nil {
-		m.log.Error("cannot take a membership of this node over", logkey.Peer, news.from.Name(), logkey.Path, news.Path, logkey.Err, err)
-		news.from.NoteUnstored(err)
+	r := link.at.Res
+	if err := m.changeMemberNote(r, func(note memberNote) memberNote { return note.afterPeer(own, link.Entry) }); err != nil {
+		m.log.Error("cannot take a membership of this node over", logkey.Peer, link.from.Name(), logkey.Path, link.Path, logkey.Err, err)
+		link.from.NoteUnstored(err)
 		return false
 	}
-	if !news.IsDeleted() && !m.confirms(r, news.Entry) { // published first, because the other links of the membership call the disk a replica
+	if !link.IsDeleted() && !m.confirms(r, link.Entry) { // published first, because the other links of the membership call the disk a replica
 		m.put(schema.Unconfirmed.Of(r, m.cfg.Node).To(true))
 	}
 	return true

@@ -88,12 +88,12 @@ func (m *Merger) Merge(from Sender, list []symlinktree.Entry) (ahead symlinktree
 	limit := m.tree.Clock().Limit()
 	entries := make([]symlinktree.Entry, 0, len(list))
 	for i := range received {
-		news := &received[i]
-		if news.Stamp > limit && news.designates() {
-			ahead = max(ahead, news.Stamp)
+		link := &received[i]
+		if link.Stamp > limit && link.designates() {
+			ahead = max(ahead, link.Stamp)
 		}
-		if m.applyRules(news) {
-			entries = append(entries, news.Entry)
+		if m.applyRules(link) {
+			entries = append(entries, link.Entry)
 		}
 	}
 	_, err = m.tree.Merge(from.Name(), entries)
@@ -108,17 +108,17 @@ type incoming struct {
 }
 
 // replaceWith gives the entry the value of this node, and a stamp with which that wins on all nodes.
-func (news *incoming) replaceWith(own symlinktree.Entry) {
-	news.Value = own.Value
-	news.Stamp++
+func (link *incoming) replaceWith(own symlinktree.Entry) {
+	link.Value = own.Value
+	link.Stamp++
 }
 
 // designates reports whether the entry tells which node is or becomes primary. A flag does so only if it is set.
-func (news *incoming) designates() bool {
-	if !news.at.Traits.Has(schema.Designates) {
+func (link *incoming) designates() bool {
+	if !link.at.Traits.Has(schema.Designates) {
 		return false
 	}
-	v, _ := news.at.Decode(news.Value)
+	v, _ := link.at.Decode(link.Value)
 	set, isFlag := v.(bool)
 	return set || !isFlag
 }
@@ -143,10 +143,10 @@ var rules = []rule{
 }
 
 // applyRules applies the rules that the row of the entry names, and reports whether the entry is to be merged.
-func (m *Merger) applyRules(news *incoming) bool {
-	ofOther := news.at.Host != "" && news.at.Host != m.cfg.Node
+func (m *Merger) applyRules(link *incoming) bool {
+	ofOther := link.at.Host != "" && link.at.Host != m.cfg.Node
 	for _, r := range rules {
-		if news.at.Traits.Has(r.traits) && (r.anyHost || !ofOther) && !r.apply(m, news) {
+		if link.at.Traits.Has(r.traits) && (r.anyHost || !ofOther) && !r.apply(m, link) {
 			return false
 		}
 	}

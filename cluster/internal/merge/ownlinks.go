@@ -70,34 +70,34 @@ func (m *Merger) deleteResource(order *incoming) {
 }
 
 // keepName gives a peer whose root was emptied under its marsd the present uuid back.
-func (m *Merger) keepName(news *incoming) bool {
+func (m *Merger) keepName(link *incoming) bool {
 	named := func(e symlinktree.Entry) bool {
 		return e.Value != "" && e.Value != symlinktree.AnyUUID && !e.IsDeleted()
 	}
-	if own, _ := m.tree.Entry(news.Path); named(own) && !named(news.Entry) && news.Stamp > own.Stamp {
-		news.replaceWith(own)
+	if own, _ := m.tree.Entry(link.Path); named(own) && !named(link.Entry) && link.Stamp > own.Stamp {
+		link.replaceWith(own)
 	}
 	return true
 }
 
 // keepUsedLink refuses a tombstone for a link that this node uses.
-func (m *Merger) keepUsedLink(news *incoming) bool {
-	if !news.IsDeleted() {
+func (m *Merger) keepUsedLink(link *incoming) bool {
+	if !link.IsDeleted() {
 		return true
 	}
-	own, _ := m.tree.Entry(news.Path)
-	if own.Value == "" || own.IsDeleted() || news.Stamp < own.Stamp || !m.dependsOn(news.at) {
+	own, _ := m.tree.Entry(link.Path)
+	if own.Value == "" || own.IsDeleted() || link.Stamp < own.Stamp || !m.dependsOn(link.at) {
 		return true
 	}
 	// A tombstone that is older than AliveWindow was delayed: its writer could not reach the peer, either.
-	if !news.from.ConnectedAt(news.Stamp) || m.cfg.Ages.Age(news.Stamp, m.tree.Clock().Now()) > m.cfg.AliveWindow {
+	if !link.from.ConnectedAt(link.Stamp) || m.cfg.Ages.Age(link.Stamp, m.tree.Clock().Now()) > m.cfg.AliveWindow {
 		return true
 	}
-	m.log.Warn("link was deleted elsewhere while this node uses it, set again", logkey.Peer, news.from.Name(), logkey.Path, own.Path, logkey.Value, own.Value)
-	if r := news.at.Res; r != "" {
+	m.log.Warn("link was deleted elsewhere while this node uses it, set again", logkey.Peer, link.from.Name(), logkey.Path, own.Path, logkey.Value, own.Value)
+	if r := link.at.Res; r != "" {
 		m.keptLinks.add(r, schema.Disk.Of(r, m.cfg.Node).Read(m.tree).Stamp, own.Path)
 	}
-	news.replaceWith(own)
+	link.replaceWith(own)
 	return true
 }
 
@@ -124,17 +124,17 @@ func (m *Merger) dependsOn(at schema.Place) bool {
 // writes the link then, so the peer has an old value with a wrong stamp: after a power cut on a file system without a
 // journal, a link can have its creation time instead of its stamp. Links from before the start are left to keepPosition
 // and noticeLostLog, because this node may have been restored.
-func (m *Merger) overruleWhileOpen(news *incoming) bool {
-	own, known := m.tree.Entry(news.Path)
-	if news.IsDeleted() || !known || own.IsDeleted() || news.Stamp < own.Stamp || news.Value == own.Value || m.predatesStart(news) {
+func (m *Merger) overruleWhileOpen(link *incoming) bool {
+	own, known := m.tree.Entry(link.Path)
+	if link.IsDeleted() || !known || own.IsDeleted() || link.Stamp < own.Stamp || link.Value == own.Value || m.predatesStart(link) {
 		return true
 	}
-	if w := m.cfg.Replica(news.at.Res); w == nil || !w.Open() {
+	if w := m.cfg.Replica(link.at.Res); w == nil || !w.Open() {
 		return true
 	}
-	m.log.Warn("peer sent an outdated position of this node; keeping the local value", logkey.Peer, news.from.Name(), logkey.Path, news.Path, "outdated", news.Value)
-	if err := m.tree.Overrule(news.Entry); err != nil {
-		m.log.Error("cannot write link", logkey.Path, news.Path, logkey.Err, err)
+	m.log.Warn("peer sent an outdated position of this node; keeping the local value", logkey.Peer, link.from.Name(), logkey.Path, link.Path, "outdated", link.Value)
+	if err := m.tree.Overrule(link.Entry); err != nil {
+		m.log.Error("cannot write link", logkey.Path, link.Path, logkey.Err, err)
 	}
 	return false
 }

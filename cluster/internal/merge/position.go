@@ -28,27 +28,27 @@ type restored struct {
 
 // predatesStart reports whether a peer's link about this node was written before this marsd started. That holds for all
 // links of the first exchange, whatever the clocks say, and later for those with an older stamp.
-func (m *Merger) predatesStart(news *incoming) bool {
-	return news.Stamp <= m.startStamp || news.from.InFirstExchange()
+func (m *Merger) predatesStart(link *incoming) bool {
+	return link.Stamp <= m.startStamp || link.from.InFirstExchange()
 }
 
 // keepPosition refuses a position of this node that was written before this marsd started.
-func (m *Merger) keepPosition(news *incoming) bool {
-	if news.IsDeleted() || !m.predatesStart(news) {
+func (m *Merger) keepPosition(link *incoming) bool {
+	if link.IsDeleted() || !m.predatesStart(link) {
 		return true // written since the start: marsadm has changed it
 	}
-	r := news.at.Res
-	own, known := m.tree.Entry(news.Path)
+	r := link.at.Res
+	own, known := m.tree.Entry(link.Path)
 	member := schema.Disk.Of(r, m.cfg.Node).Exists(m.tree)
-	if !known || own.IsDeleted() || !member || news.Stamp <= own.Stamp || m.Unconfirmed(m.tree.Snapshot(), r) {
+	if !known || own.IsDeleted() || !member || link.Stamp <= own.Stamp || m.Unconfirmed(m.tree.Snapshot(), r) {
 		return true
 	}
-	if news.at.Row == schema.Replay.Row && news.Value != own.Value {
-		if err := m.noteRestored(r, news.Value); err != nil {
+	if link.at.Row == schema.Replay.Row && link.Value != own.Value {
+		if err := m.noteRestored(r, link.Value); err != nil {
 			m.log.Error("cannot note that this node was restored", logkey.Resource, string(r), logkey.Err, err)
 		}
 	}
-	news.replaceWith(own)
+	link.replaceWith(own)
 	return true
 }
 
@@ -85,11 +85,11 @@ func (m *Merger) noteRestored(r symlinktree.Resource, remembered string) error {
 // noticeLostLog detects that machine and disk of a primary were restored from an older state: a peer has the version
 // link of an own log that is missing or shorter here. A log is published only when it is durable, so a power cut does
 // not cause that. The disk is not used then: the member with the newer logs goes on.
-func (m *Merger) noticeLostLog(news *incoming) bool {
-	r := news.at.Res
-	v := schema.Version.Of(r, news.at.Seq, m.cfg.Node).Parse(news.Value).V
-	own, known := m.tree.Entry(news.Path)
-	if v.Origin != m.cfg.Node || v.Pos == 0 || known && news.Stamp <= own.Stamp || !m.predatesStart(news) {
+func (m *Merger) noticeLostLog(link *incoming) bool {
+	r := link.at.Res
+	v := schema.Version.Of(r, link.at.Seq, m.cfg.Node).Parse(link.Value).V
+	own, known := m.tree.Entry(link.Path)
+	if v.Origin != m.cfg.Node || v.Pos == 0 || known && link.Stamp <= own.Stamp || !m.predatesStart(link) {
 		return true
 	}
 	w := m.cfg.Replica(r)

@@ -7,7 +7,7 @@ import (
 	"mars/internal/logkey"
 )
 
-// NudgeTimeout is how long a peer has to answer a nudge. Its news arrives in its change feed.
+// NudgeTimeout is how long a peer has to answer a nudge. Its answer arrives in its change feed.
 const NudgeTimeout = 2 * time.Second
 
 // NudgeAll asks every peer to publish its present state and to look for changes here. It does not wait for the

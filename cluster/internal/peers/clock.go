@@ -69,7 +69,7 @@ func wrongClock(node string, clocks []peerClock) string {
 	return fmt.Sprintf("the clock of %s is %v %s that of %s", node, differ[0].ahead.Abs().Round(time.Second), word, differ[0].peer)
 }
 
-// reportClock publishes a warning if the own clock is wrong. In a cluster of two, both nodes publish it.
+// reportClock publishes a warning if this node's clock is wrong. In a cluster of two, both nodes publish it.
 func (s *Set) reportClock() {
 	var clocks []peerClock
 	for _, p := range s.all() {

@@ -9,7 +9,7 @@ import (
 )
 
 // DrainTimeout is how long a stopping node waits until its last changes are sent. Without them other nodes would
-// notice only its silence, and a command that asks all peers for news would wait half of AliveWindow for it.
+// notice only its silence, and a command that asks all peers for changes would wait half of AliveWindow for it.
 const DrainTimeout = 300 * time.Millisecond
 
 // followers are the peers that follow the change feed of this node. The zero value is ready.

@@ -32,7 +32,7 @@ func (s *nodeState) noteNews() {
 	s.lastNews = now
 }
 
-// HeardWithin reports for each peer whether there was news of it within age.
+// HeardWithin reports for each peer whether there was contact with it within age.
 func (s *Set) HeardWithin(age time.Duration) map[string]bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -45,7 +45,7 @@ func (s *Set) HeardWithin(age time.Duration) map[string]bool {
 	return out
 }
 
-// Alive returns which peers have fresh news. Only the monotonic clock of this node counts, so wrong clocks do not
+// Alive returns which peers have fresh contact. Only the monotonic clock of this node counts, so wrong clocks do not
 // matter.
 func (s *Set) Alive() map[string]bool { return s.HeardWithin(s.cfg.AliveWindow) }
 
@@ -62,7 +62,7 @@ func (s *Set) Awaited(alive map[string]bool, settled bool) map[string]bool {
 	return out
 }
 
-// silentBeats is after how many heartbeats without news a peer counts as silent.
+// silentBeats is after how many heartbeats without contact a peer counts as silent.
 const silentBeats = 3
 
 // FirstContactDone reports whether this node has exchanged trees with every member since it started, or need not wait
@@ -140,7 +140,7 @@ func (s *Set) ReconnectedSince(name string, since time.Time) bool {
 	return p.connectedSince.After(since)
 }
 
-// Silences returns the peers of which this node has no fresh news.
+// Silences returns the peers with which this node has no fresh contact.
 func (s *Set) Silences() map[string]status.Silence {
 	silent := make(map[string]status.Silence)
 	for _, p := range s.all() {

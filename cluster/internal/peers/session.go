@@ -48,7 +48,7 @@ type nodeState struct {
 	silentFrom, silentUntil time.Time // its last silence that has ended
 	clockRead, clockReadAt  time.Time // what its clock showed when they were last compared, and when that was
 
-	lastAsked  time.Time     // when it last asked this node for news
+	lastAsked  time.Time     // when it last asked this node for changes
 	clockAhead time.Duration // how far its clock was ahead of this node's when they were last compared
 	compared   bool          // clockAhead is known
 

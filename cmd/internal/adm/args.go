@@ -39,7 +39,7 @@ var globalOptions = []option{
 	{name: "host", arity: oneValue, value: "NAME", help: "act on behalf of that host"},
 	{name: "ip", arity: oneValue, value: "ADDR[:PORT]", help: "address of this node (--ip-PEER=ADDR: of a peer)"},
 	{name: "timeout", arity: oneValue, value: "SECONDS", samples: []string{"10", "60", "600"}, help: "how long a command may wait (600)"},
-	{name: "window", arity: oneValue, value: "SECONDS", samples: []string{"10", "60"}, help: "news older than this count as none (60)"},
+	{name: "window", arity: oneValue, value: "SECONDS", samples: []string{"10", "60"}, help: "a node that was silent for longer counts as unreachable (60)"},
 	{name: "threshold", arity: oneValue, value: "SIZE", samples: []string{"4096", "1M", "10M"}, help: "amounts below this are not worth a hint (10M)"},
 	{name: "stuck-seconds", arity: oneValue, value: "SECONDS", samples: []string{"3600"}, help: "without progress for this long is stuck (3600)"},
 	{name: "keep-backup-hours", arity: oneValue, value: "HOURS", samples: []string{"24", "168"}, help: "age of leftovers that cron removes (168)"},
@@ -70,7 +70,7 @@ var globalOptions = []option{
 	{name: "macro", arity: oneValue, value: "TEXT", help: "view: evaluate this text of the macro language"},
 	{name: "check-lag", arity: oneValue, value: "WARN:CRIT", help: "check: seconds that a secondary may be behind (300:3600)"},
 	{name: "check-rest", arity: oneValue, value: "WARN:CRIT", help: "check: bytes of log that may wait for replay (1G:10G)"},
-	{name: "check-silent", arity: oneValue, value: "WARN:CRIT", help: "check: seconds without news of a host (60:300)"},
+	{name: "check-silent", arity: oneValue, value: "WARN:CRIT", help: "check: seconds without contact with a host (60:300)"},
 	{name: "check-used", arity: oneValue, value: "WARN:CRIT", help: "check: fill level of the tree's filesystem in percent (70:85)"},
 	{name: "check-free", arity: oneValue, value: "WARN:CRIT", help: "check: bytes left there (8G:4G, at most 10%:5% of it)"},
 	{name: "watch", arity: optionalValue, value: "SECONDS", help: "view, status, history: show it again and again (2); join-resource, invalidate: show the copy to its end; verify: show the progress"},
@@ -241,7 +241,7 @@ func unknownOption(name string) error {
 			best, least = o.name, d
 		}
 	}
-	e := &refusal.UsageError{Reason: fmt.Sprintf("unknown option %s", name), Hint: "see marsadm help"}
+	e := &refusal.UsageError{Reason: fmt.Sprintf("unknown option %s", name), Hint: "see marsadm help --verbose"}
 	if best != "" {
 		e.Hint = "did you mean --" + best + "?"
 	}

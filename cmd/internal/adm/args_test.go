@@ -162,7 +162,7 @@ func FuzzParseSize(f *testing.F) {
 
 // TestSuggestOption: a misspelled option gets a suggestion, and an unrelated word does not.
 func TestSuggestOption(t *testing.T) {
-	for name, want := range map[string]string{"--forse": "did you mean --force?", "--tiemout": "did you mean --timeout?", "--foo": "see marsadm help", "-x": "see marsadm help"} {
+	for name, want := range map[string]string{"--forse": "did you mean --force?", "--tiemout": "did you mean --timeout?", "--foo": "see marsadm help --verbose", "-x": "see marsadm help --verbose"} {
 		if got := refusal.Hint(unknownOption(name)); got != want {
 			t.Errorf("%s: %q, want %q", name, got, want)
 		}

@@ -21,7 +21,11 @@ func hasAnyPrefix(s string, prefixes ...string) bool {
 
 func help(_ context.Context, s *session, args []string) error {
 	if len(args) == 0 {
-		s.out.write(helpText(s.opt.verbose > 0))
+		text := overview
+		if s.opt.verbose > 0 {
+			text = allCommands()
+		}
+		s.out.write(text)
 		return nil
 	}
 	name := args[0]
@@ -128,15 +132,39 @@ func helpLine(b *strings.Builder, usage, help string) {
 	fmt.Fprintf(b, "  %-34s %s\n", usage, help)
 }
 
-func helpText(all bool) string {
+// overview is the help for the everyday commands. It fits a screen of 24 lines.
+const overview = `marsadm [options] COMMAND [RESOURCE | RESOURCE,RESOURCE | all] [ARGS]
+
+  status, top                    show the whole cluster, with its problems
+  why RES                        explain a state, and name the next command
+  primary RES                    move the primary to this node, without a loss
+  failover RES                   take over, also if the old primary is dead
+  invalidate RES                 discard this replica, and copy what differs
+  verify RES [--repair]          compare the disks of all members
+  snapshot RES NAME [--at TIME]  open the present or a past state as a device
+  snapshot-list, snapshot-delete
+  set-retention RES SPAN         keep every moment of the past on this node
+  timeline, mark, bisect, rewind
+  resize RES                     grow a resource whose disks have grown
+  up RES, down RES               start or stop replication on this node
+
+  create-cluster, join-cluster PEER, leave-cluster
+  create-resource RES DISK, join-resource RES DISK, leave-resource RES
+
+Options: --dry-run, --json, --timeout=SECONDS, --force
+Exit codes: 0 done, 1 refused or failed, 2 usage, 3 timed out
+marsadm help COMMAND explains a command, with an example.
+marsadm help --verbose lists all commands and options.
+`
+
+// allCommands returns the help that lists all commands and options.
+func allCommands() string {
 	var b strings.Builder
 	b.WriteString("marsadm [options] COMMAND [RESOURCE | RESOURCE,RESOURCE | all] [ARGS]\n")
 	for _, g := range groups() {
 		fmt.Fprintf(&b, "\n%s\n", g.title)
 		for _, v := range g.verbs {
-			if !v.hidden || all {
-				helpLine(&b, strings.TrimSpace(v.name+" "+v.args), v.help)
-			}
+			helpLine(&b, strings.TrimSpace(v.name+" "+v.args), summary(&v))
 		}
 	}
 	b.WriteString("\nOptions, before or after the command\n")
@@ -145,7 +173,7 @@ func helpText(all bool) string {
 			helpLine(&b, optionText(o), o.help)
 		}
 	}
-	b.WriteString("\nExit codes: 0 done, 1 refused or failed, 2 usage, 3 timed out\nmarsadm help COMMAND says more; --verbose lists the rare commands, too\n")
+	b.WriteString("\nExit codes: 0 done, 1 refused or failed, 2 usage, 3 timed out\nmarsadm help COMMAND explains a command, with an example.\n")
 	return b.String()
 }
 

@@ -5,7 +5,7 @@ type detail struct{ about, example string }
 
 // details has the text for each command, under its name or, for families of commands, under their common name.
 var details = map[string]detail{
-	"create-cluster": {"Needs an empty, mounted root. Makes the cluster secret if there is none; copy that to every node that shall join. marsd is started afterwards.",
+	"create-cluster": {"Needs an empty, mounted root. Makes the cluster secret if there is none; copy that to every node that is to join. marsd is started afterwards.",
 		"marsadm create-cluster --ip=10.0.0.1"},
 	"join-cluster": {"Needs the secret of PEER's cluster, an empty root and a running marsd, which fetches the tree of PEER. With --no-wait the request is only written, and carried out when marsd starts. While it is pending (wrong address, wrong peer) it can be repeated with the right words, or cancelled: leave-cluster.",
 		"marsadm join-cluster hosta 10.0.0.1 --ip=10.0.0.2"},
@@ -26,7 +26,7 @@ var details = map[string]detail{
 	"join-resource":    {"DISK must be at least as big as the resource, and loses its content. The copy begins at once and goes on by itself; --watch shows it until it is complete.", "marsadm join-resource r0 /dev/vg/r0"},
 	"leave-resource":   {"Only for a secondary that is down; its logs are deleted, its disk is not touched. --force leaves all the same and says what that loses; with --host=NAME it takes out a host that does not answer any more.", "marsadm down r0 && marsadm leave-resource r0"},
 	"delete-resource":  {"Refused while a node stores the resource. --force deletes it under its members, and says what each of them loses; given twice, also while a device is open.", "marsadm delete-resource r0"},
-	"activate-guest":   {"The node gets the news of the resource as fast as its members, without a disk.", "marsadm activate-guest r0"},
+	"activate-guest":   {"The node gets the changes of the resource as fast as its members, without a disk.", "marsadm activate-guest r0"},
 	"deactivate-guest": {"Refused for members.", "marsadm deactivate-guest r0"},
 
 	"up":         {"The usual way to start a resource: attach, connect, resume-sync, resume-replay. Parts that cannot start do not keep the others from starting.", "marsadm up all"},
@@ -35,7 +35,7 @@ var details = map[string]detail{
 	"attach":     {"Waits until marsd has opened the disk.", "marsadm attach r0"},
 	"detach":     {"Like down, but the other switches stay as they are. Waits until the disk is closed and can be opened by others.", "marsadm detach r0"},
 	"connect":    {"", "marsadm connect r0"},
-	"disconnect": {"News of the tree still travel.", "marsadm disconnect r0"},
+	"disconnect": {"Changes of the tree still travel.", "marsadm disconnect r0"},
 	"switch":     {"The switch stays as it is over restarts. A name with -global turns it on all hosts, one with -local only here, as the plain name does. pause-replay returns when the disk here equals one log position (--no-wait: at once).", "marsadm pause-replay r0"},
 
 	"primary": {"Planned handover: refused while the device is in use, while this replica is not consistent, and in split brain. Waits until the old primary has let go and everything is replayed here; on failure the old primary is designated again. Services with systemd units move along. --force takes the role without the old primary's consent: pause-fetch first; prints what is lost. After the death of a primary, failover loses less. --ignore-sync: a sync of a third host may start over.",
@@ -65,7 +65,7 @@ var details = map[string]detail{
 	"systemd-trigger":        {"To be used after templates have changed.", "marsadm systemd-trigger all"},
 	"systemd-trigger-extern": {"Starts the start unit if the services are wanted here, this host is primary and the device is there; else stops the stop unit.", "marsadm systemd-trigger-extern r0"},
 
-	"set-emergency-limit":         {"When less than PERCENT of the space behind the reserves of marsd is left on this host, the resource goes on without a log: the higher, the earlier. 0 takes the limit away.", "marsadm set-emergency-limit r0 20"},
+	"set-emergency-limit":         {"When less than PERCENT of the space beyond the reserves of marsd is left on this host, the resource goes on without a log: the higher, the earlier. 0 takes the limit away.", "marsadm set-emergency-limit r0 20"},
 	"set-traffic-limit":           {"The tightest of the limits that apply counts. Log goes before sync on its own; a limit of sync keeps a line free that others use, too.", "marsadm set-traffic-limit sync 12800"},
 	"set-resource-traffic-limit":  {"", "marsadm set-resource-traffic-limit r0 log 5000"},
 	"get-traffic-limit":           {"", "marsadm get-traffic-limit"},
@@ -75,7 +75,7 @@ var details = map[string]detail{
 	"detach-fuse":                 {"Refused while it is in use.", "umount /mnt && marsadm detach-fuse r0"},
 	"set-block-size":              {"create-resource takes that of the disk, 512 for a file. A partition table, and most file systems, can only be used with the block size that they were made for. A device that exists keeps its own: the new one counts when the resource becomes primary again. --nbd-block-size of marsd overrides it.", "marsadm set-block-size r0 4096"},
 	"get-block-size":              {"Nothing if it was never stored: marsd chooses when it makes the next block device.", "marsadm get-block-size r0"},
-	"set-check-limits":            {"NAME is lag (seconds behind the primary), rest (bytes of log not replayed) or silent (seconds without news of a member). Options of check come first.", "marsadm set-check-limits r0 lag=60:600 silent=30:120"},
+	"set-check-limits":            {"NAME is lag (seconds behind the primary), rest (bytes of log not replayed) or silent (seconds without contact with a member). Options of check come first.", "marsadm set-check-limits r0 lag=60:600 silent=30:120"},
 	"get-check-limits":            {"", "marsadm get-check-limits r0"},
 	"set-replay-delay":            {"The log is fetched at once, and replayed when it is SECONDS old: what was deleted by mistake is still here. pause-replay keeps it, 0 catches up.", "marsadm set-replay-delay r0 3600"},
 	"get-replay-delay":            {"", "marsadm get-replay-delay r0"},

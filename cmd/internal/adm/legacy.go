@@ -55,7 +55,7 @@ var retired = []retiredCommand{
 	{"outdate", true, "", ""}, {"adjust", true, "", ""}, {"hidden-commands", true, "", ""},
 	{"create-md", true, "there are no metadata on the disk", ""}, {"dump-md", true, "there are no metadata on the disk", ""},
 	{"dump", true, "there is nothing to dump", ""}, {"new-current-uuid", true, "a resource has no uuid", ""},
-	{"invalidate-remote", false, "a host can only give up its own replica", "marsadm invalidate RES on the other host"},
+	{"invalidate-remote", false, "a host can only discard its own replica", "marsadm invalidate RES on the other host"},
 	{"cstate", false, "it is a word of DRBD", "marsadm view-replstate RES"},
 	{"dstate", false, "it is a word of DRBD", "marsadm view-diskstate RES"},
 	{"split-cluster", false, "it is not needed: a node gets the progress of its own resources only, so a big cluster costs no more than small ones",

@@ -15,7 +15,7 @@ import (
 
 func linkVerbs() []verb {
 	return []verb{
-		{name: "set-emergency-limit", args: "RES PERCENT", help: "how much space must be left, or the resource gives up logging", res: oneRes, min: 1, max: 1, each: setEmergencyLimit},
+		{name: "set-emergency-limit", args: "RES PERCENT", help: "how much space must be left, or the resource enters emergency mode", res: oneRes, min: 1, max: 1, each: setEmergencyLimit},
 		{name: "get-emergency-limit", args: "RES", help: "print it (nothing if unset)", res: oneRes, readOnly: true, each: getEmergencyLimit},
 		{name: "emergency-limit", args: "RES PERCENT", hidden: true, res: oneRes, min: 1, max: 1, each: setEmergencyLimit},
 		{name: "set-sync-mode", args: "RES {async|sync|near} [MEMBERS [MILLISECONDS]]", help: "what a FLUSH of the primary waits for beyond its own log", res: oneRes, guests: true, min: 1, max: 3, each: setSyncMode},

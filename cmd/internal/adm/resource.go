@@ -18,7 +18,7 @@ func resourceVerbs() []verb {
 		{name: "join-resource", args: "RES DISK [DEVICE [SIZE]]", help: "make a disk of this node a replica; its content is lost",
 			res: oneRes, min: 1, max: 3, single: true, newResource: true, mounted: true, watch: true, each: withDisk((*admin.Client).JoinResource)},
 		{name: "set-disk", args: "RES DISK", help: "use another path for the disk of this node, with the same content", res: oneRes, min: 1, max: 1, single: true, each: setDisk},
-		{name: "leave-resource", args: "RES", help: "give up the replica of this node; its disk stays as it is", res: oneRes, ends: true, each: call((*admin.Client).LeaveResource)},
+		{name: "leave-resource", args: "RES", help: "end the membership of this node; its disk stays as it is", res: oneRes, ends: true, each: call((*admin.Client).LeaveResource)},
 		{name: "delete-resource", args: "RES", help: "remove what is left of a resource without members", res: oneRes,
 			anyResource: true, ends: true, deletes: true, each: deleteResource},
 	}

@@ -34,7 +34,7 @@ func TestStatusFitsScreen(t *testing.T) {
 	syncing := fine
 	syncing.Sync = status.ProgressReport{Size: 100, Rest: 25, Remaining: &lag}
 	sum := &status.Summary{Nodes: []status.NodeSummary{{Host: "hosta", State: "alive"}, {Host: "hostb", State: "alive"}, {Host: "hostc", State: "silent", NewsAge: &age}},
-		Problems: []status.Problem{{Level: "CRITICAL", Text: "no news of the replica on hostc", Effect: "it gets no new data", Command: "marsadm why all"}}}
+		Problems: []status.Problem{{Level: "CRITICAL", Text: "no contact with the replica on hostc", Effect: "it gets no new data", Command: "marsadm why all"}}}
 	for i := range 60 {
 		r := status.ResourceSummary{Resource: fmt.Sprintf("r%d", i), Level: "CRITICAL", SizeBytes: 64 << 20, Members: []status.MemberSummary{{Host: "hosta", Primary: true, State: &fine},
 			{Host: "hostb", Lag: &lag, Rest: &rest, State: &fine}, {Host: "hostc", Silent: true, NewsAge: &age}}}
@@ -46,7 +46,7 @@ func TestStatusFitsScreen(t *testing.T) {
 	p := page{node: "hosta"}
 	const want = `3 nodes, 60 resources: 1 critical problem
 
-CRITICAL r0, r1, r2 and 57 more: no news of the replica on hostc
+CRITICAL r0, r1, r2 and 57 more: no contact with the replica on hostc
   effect: it gets no new data
   action: marsadm why all
 
@@ -124,7 +124,7 @@ func TestStatusOfManual(t *testing.T) {
 			{Host: "hosta", Primary: true, State: &status.ReplicaState{WriteRate: writes}}, {Host: "hostb", Lag: &lag, Rest: &rest, State: &status.ReplicaState{Sync: sync}}}}
 	}
 	left := 200.0
-	sum := &status.Summary{Level: "WARNING", Nodes: []status.NodeSummary{node("hosta", 3, 76, "v0.4.0"), node("hostb", 0, 71, "older")},
+	sum := &status.Summary{Level: "WARNING", Nodes: []status.NodeSummary{node("hosta", 3, 76, "0.3.0"), node("hostb", 0, 71, "older")},
 		Problems: []status.Problem{{Level: "WARNING", Resources: []string{"r2"}, Text: "the full sync of hostb is running, 12.500 GiB left, about 00:03:20 at 64.000 MiB/s",
 			Effect: "hostb cannot take over until then", Command: "marsadm view --watch r2", On: "hostb"}},
 		Resources: []status.ResourceSummary{

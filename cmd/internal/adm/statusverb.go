@@ -96,7 +96,7 @@ type page struct {
 	all    bool // list all resources and events
 	ascii  bool // draw curves in ASCII
 	node   string
-	noNews bool // this node cannot store news of the others
+	noNews bool // this node cannot store changes of the others
 	width  int  // 0: pageWidth
 	b      strings.Builder
 }
@@ -218,13 +218,10 @@ func (p *page) nodes(list []status.NodeSummary) {
 	p.b.WriteString("\n")
 }
 
-// pseudoVersion matches what Go names a build without a tag. The group is its commit.
-var pseudoVersion = input.Pattern(`^v[0-9.]+-(?:.*\.)?[0-9]{14}-([0-9a-f]{8})[0-9a-f]{4}`)
-
 // shortVersion shortens a version for a table.
 func shortVersion(version string) string {
 	const most = 24
-	r := []rune(pseudoVersion().ReplaceAllString(version, "$1"))
+	r := []rune(version)
 	if len(r) > most {
 		return string(r[:most-3]) + "..."
 	}

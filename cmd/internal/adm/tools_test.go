@@ -65,18 +65,39 @@ func TestLogTools(t *testing.T) {
 	}
 }
 
-// TestHelp: every command that is not hidden is in the help, and has a help text.
+// TestOverview: the help fits a screen, and names only commands that exist.
+func TestOverview(t *testing.T) {
+	lines := strings.Split(newRig(t, "hosta").ok("help").out, "\n")
+	if len(lines) > 24 {
+		t.Errorf("%d lines, want at most 24", len(lines))
+	}
+	named := 0
+	for _, line := range lines {
+		if len(line) > helpWidth {
+			t.Errorf("wider than %d columns: %s", helpWidth, line)
+		}
+		if usages, ok := strings.CutPrefix(line, "  "); ok {
+			usages, _, _ = strings.Cut(usages, "  ")
+			for usage := range strings.SplitSeq(usages, ", ") {
+				if named++; findVerb(strings.Fields(usage)[0]) == nil {
+					t.Errorf("no such command: %s", usage)
+				}
+			}
+		}
+	}
+	if named < 20 {
+		t.Errorf("only %d commands were found", named)
+	}
+}
+
+// TestHelp: every command is in the verbose help, and has a help text.
 func TestHelp(t *testing.T) {
 	r := newRig(t, "hosta")
-	text := r.run("help").out
 	all := r.run("help", "--verbose").out
 	for _, g := range groups() {
 		for _, v := range g.verbs {
-			lists := func(help string) bool {
-				return strings.Contains(strings.ReplaceAll(help, "\n", " \n"), "\n  "+v.name+" ")
-			}
-			if lists(text) == v.hidden || !lists(all) {
-				t.Errorf("%s: hidden is %v, but the help says otherwise", v.name, v.hidden)
+			if !strings.Contains(strings.ReplaceAll(all, "\n", " \n"), "\n  "+v.name+" ") {
+				t.Errorf("help --verbose lacks %s", v.name)
 			}
 			if v.help == "" && !v.hidden {
 				t.Errorf("%s has no help", v.name)

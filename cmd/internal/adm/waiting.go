@@ -8,7 +8,7 @@ import (
 
 func waitVerbs() []verb {
 	return []verb{
-		{name: "wait-cluster", args: "[RES]", help: "wait until all reachable peers have exchanged their news with this node", res: optRes,
+		{name: "wait-cluster", args: "[RES]", help: "wait until all reachable peers have exchanged their changes with this node", res: optRes,
 			anyResource: true, joining: true, run: waitCluster(false)},
 		{name: "wait-connect", args: "[RES]", hidden: true, res: optRes, anyResource: true, joining: true, run: waitCluster(false)},
 		{name: "update-cluster", args: "[RES]", hidden: true, help: "likewise, fetching everything", res: optRes, anyResource: true, joining: true, run: waitCluster(true)},

@@ -191,7 +191,7 @@ func (s *scenario) fillDisk() error {
 	if _, err := s.app.rnd.Read(s.app.image); err != nil {
 		return err
 	}
-	// Every disk has free space: three quarters of each MiB behind the filesystem
+	// Every disk has free space: three quarters of each MiB after the filesystem
 	// are left empty here. Full sync sees that and does not send it.
 	const mib = 1 << 20
 	for off := imageSize + mib/4; off < len(s.app.image); off += mib {

@@ -18,7 +18,7 @@ const (
 	writeRate  = 1000 // writes per second
 )
 
-// application writes like a small database: random blocks behind the filesystem image, and a FLUSH after every 16th. It remembers what
+// application writes like a small database: random blocks after the filesystem image, and a FLUSH after every 16th. It remembers what
 // the device must contain.
 type application struct {
 	image []byte // the expected content of the whole device

@@ -78,7 +78,7 @@ func stateMacros() []Macro {
 		prim("is-history-unknown", "", "version links are missing, so a split brain cannot be excluded", func(c *Context, _ Args) string {
 			return flag(c.Split().Unknown)
 		}),
-		perHost("is-behind-hole", "the disk ends in front of what a primary has written without a log (emergency mode)", func(c *Context, h string) string {
+		perHost("is-behind-hole", "the disk ends before what a primary has written without a log (emergency mode)", func(c *Context, h string) string {
 			return flag(c.BehindHole(h) != "")
 		}),
 		perHost("is-orphan", "the log to replay is missing", func(c *Context, h string) string { return flag(status.IsMember(c.Tree, c.Res, h) && c.Orphan(h)) }),
@@ -125,7 +125,7 @@ func stateMacros() []Macro {
 		}),
 		perHost("present-disk", "deprecated: = disk-present", func(c *Context, h string) string { return flag(c.HasDisk(h) == "1") }),
 		perHost("present-device", "deprecated: = device-present", func(c *Context, h string) string { return flag(c.DevicePresent(h)) }),
-		perHost("log-damage", "where the own log of host is damaged, and the bytes behind it", func(c *Context, h string) string {
+		perHost("log-damage", "where the log of host is damaged, and the bytes after it", func(c *Context, h string) string {
 			return schema.LogDamage.Of(c.Resource(), h).Text(c.Tree)
 		}),
 		perHost("replay-code", "how replay ended", func(c *Context, h string) string { return schema.ReplayCode.Of(c.Resource(), h).Text(c.Tree) }),
@@ -292,7 +292,7 @@ func infoMacros() []Macro {
 		prim("uuid", "", "identity of the cluster", func(c *Context, _ Args) string { return schema.UUID.Get(c.Tree) }),
 		prim("time", "", "Lamport seconds", func(c *Context, _ Args) string { return c.Now.String() }),
 		prim("real-time", "", "seconds of this machine's clock", func(c *Context, _ Args) string { return symlinktree.Stamp(c.Real.UnixNano()).String() }),
-		prim("get-emergency-limit", "{host}", "percentage of the space that must be left, or the resource gives up logging", func(c *Context, a Args) string {
+		prim("get-emergency-limit", "{host}", "percentage of the space that must be left, or the resource enters emergency mode", func(c *Context, a Args) string {
 			return schema.EmergencyLimit.Of(c.Resource(), a.At(0, c.Host)).Text(c.Tree)
 		}),
 		prim("global-sync-limit-value", "", "syncs that may run at once on the host, 0 = any number", func(c *Context, _ Args) string {

@@ -11,7 +11,7 @@ import (
 // replicaLines returns a line for each other member that gets no data, with the reason, and for each delayed replica.
 func (c *Context) replicaLines(host string) string {
 	if c.TreeFault(c.Node) != "" {
-		return "" // it stores no news of the others
+		return "" // it stores no changes of the others
 	}
 	var b strings.Builder
 	for _, m := range status.Members(c.Tree, c.Res) {

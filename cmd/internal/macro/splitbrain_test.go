@@ -104,7 +104,7 @@ func TestDetectSplit(t *testing.T) {
 	}
 }
 
-// TestBehindHole: a replica in front of a gap is not part of a split brain, unless it has diverged. In the shorthand,
+// TestBehindHole: a replica before a gap is not part of a split brain, unless it has diverged. In the shorthand,
 // #0 marks the version link of a gap.
 func TestBehindHole(t *testing.T) {
 	const holed = "a 12a5: 12a5<11a0#0 11a0#0 1a100"
@@ -144,7 +144,7 @@ func TestBehindHole(t *testing.T) {
 	}
 }
 
-// TestBehindHoleWords: the views show a replica in front of a gap as consistent, but out of date.
+// TestBehindHoleWords: the views show a replica before a gap as consistent, but out of date.
 func TestBehindHoleWords(t *testing.T) {
 	tree := chain(t, "a 12a5: 12a5<11a0#0 11a0#0 1a100", "b 1a100: 1a100")
 	for path, v := range parseTree(t, `resource-r/primary -> a

@@ -25,7 +25,7 @@ func wordMacros() []Macro {
 		perHost("replstate", "state of the replication in one word", (*Context).Replstate),
 		perHost("flags", "six letters: device consistent attached synced fetched replayed", (*Context).Flags),
 		perHost("flags-1and1", "the switches sync, fetch, replay as letters", (*Context).flagsShort),
-		perHost("outdated-flags", "F, R, FR: what is behind, with H in front of a hole in the log (emergency mode); or nothing", func(c *Context, h string) string {
+		perHost("outdated-flags", "F, R, FR: what is behind, with H before a hole in the log (emergency mode); or nothing", func(c *Context, h string) string {
 			return strings.Trim(c.Outdated(h), "[]")
 		}),
 		perHost("role", "what the host is", (*Context).Role),

@@ -15,8 +15,11 @@ func conditions() string {
 
 <!-- made by "make man" from cluster/status/conditions.go -->
 
-What ` + "`marsadm why RES`" + ` and ` + "`marsadm check`" + ` can find, the first to mend at the top of their output. Words in capitals stand for names and numbers. JSON output has the name in ` + "`condition`" + `.
-OK explains a state. The severity is the lowest one: silence, lag and space become critical at the limits of ` + "`marsadm check`" + `.
+` + "`marsadm why RES`" + ` and ` + "`marsadm check`" + ` can report these conditions. They print the most urgent one first.
+Words in capitals stand for names and numbers. JSON output has the name in ` + "`condition`" + `.
+
+The severity OK explains a state. The table has the lowest severity of each condition: silence, lag and space become
+critical at the limits of ` + "`marsadm check`" + `.
 
 | name | severity | problem | effect | action | on |
 |---|---|---|---|---|---|

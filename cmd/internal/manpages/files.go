@@ -115,8 +115,8 @@ func settingsPage(flags *pflag.FlagSet) string {
 	b.WriteString(`<!-- made by make man from cmd/internal/settings -->
 # All settings of marsd
 
-A setting is a line ` + "`SETTING = VALUE` in `/etc/mars/marsd.conf`, followed by `systemctl reload marsd`, or a flag `--SETTING VALUE`" + `. Sizes count in units of 1024.
-` + "`marsd --config FILE --print` shows the effective values and checks them. `marsadm` takes `root`, `node` and `secret` from the same file." + `
+A setting is a line ` + "`SETTING = VALUE` in `/etc/mars/marsd.conf`, followed by `systemctl reload marsd`, or a flag\n`--SETTING VALUE`" + `. Sizes count in units of 1024.
+` + "`marsd --config FILE --print` shows the effective values and checks them.\n`marsadm` takes `root`, `node` and `secret` from the same file." + `
 
 | setting | unit | default | what it is | change it when |
 |---|---|---|---|---|

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 
@@ -112,9 +114,10 @@ func TestSettingsFile(t *testing.T) {
 	}
 }
 
-// README links to every page of the documentation, directly or through other pages, and every link leads to a file.
+// README links to every page of the documentation, directly or through other pages, and every link leads to a file
+// and to a heading in it.
 func TestLinks(t *testing.T) {
-	link := regexp.MustCompile(`\]\(([^)#:]+)(?:#[^)]*)?\)`)
+	link := regexp.MustCompile(`\]\(([^)#:]*)(?:#([^)]*))?\)`)
 	pages, err := filepath.Glob(filepath.Join(root, "docs/*.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -131,11 +134,14 @@ func TestLinks(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, m := range link.FindAllStringSubmatch(string(text), -1) {
-			to := filepath.Join(filepath.Dir(page), m[1])
+			to := filepath.Join(filepath.Dir(page), cmp.Or(m[1], filepath.Base(page)))
 			if _, err := os.Stat(to); err != nil {
 				t.Errorf("%s has a broken link: %v", page, err)
 			} else if filepath.Ext(to) == ".md" {
 				queue = append(queue, to)
+				if m[2] != "" && !slices.Contains(anchors(t, to), m[2]) {
+					t.Errorf("%s links to %s#%s, which has no such heading", page, m[1], m[2])
+				}
 			}
 		}
 	}
@@ -179,5 +185,35 @@ func TestSettingsPage(t *testing.T) {
 	})
 	if known != len(settings.When) {
 		t.Errorf("%d settings, %d reasons", known, len(settings.When))
+	}
+}
+
+// anchors returns the names by which links refer to the headings of a page.
+func anchors(t *testing.T, page string) (names []string) {
+	text, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	punctuation := regexp.MustCompile(`[^\w -]`)
+	for _, m := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(string(text), -1) {
+		names = append(names, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
+	}
+	return names
+}
+
+// The prose of the manual wraps at 120 columns. Tables, examples and comments may be wider.
+func TestProseWraps(t *testing.T) {
+	pages, _ := filepath.Glob(filepath.Join(root, "docs/*.md")) // the pattern is valid
+	notProse := regexp.MustCompile("(?ms)^ *```.*?^ *```$|^<!--.*?-->$|^( *\\||    )[^\n]*|^`[^`]*`.?$")
+	for _, page := range append(pages, filepath.Join(root, "README.md"), filepath.Join(root, "CHANGELOG.md")) {
+		text, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.SplitSeq(notProse.ReplaceAllString(string(text), ""), "\n") {
+			if utf8.RuneCountInString(line) > 120 {
+				t.Errorf("%s has a long line: %s", page, line)
+			}
+		}
 	}
 }

@@ -28,7 +28,7 @@ func tree() string {
 		{"data-H, device-H", "The backing disk at H, and the name of the device; who has a disk is a member, who has only a device link a guest."},
 		{"actsize-H", "Bytes of the disk at H."},
 		{"syncstatus-H, syncpos-H", "Bytes that have been synced; the position that replay must reach until the copy is consistent."},
-		{"replay-H", "log-N-ORIGIN,MIN,LEN: what the disk of H holds for certain, and how far behind it may be dirty."},
+		{"replay-H", "log-N-ORIGIN,MIN,LEN: what the disk of H holds for certain, and how far after it may be dirty."},
 		{"version-N-H", "DIGEST,log-N-ORIGIN,POS:PREDECESSOR: how long log N is as H knows it, and what came before it. From these links split brain is seen."},
 		{"maxnr", "The highest number of a log so far."},
 		{"todo-H/attach, connect, allow-replay, sync", "Switches: 1 or 0."},

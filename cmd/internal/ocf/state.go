@@ -67,7 +67,7 @@ type State struct {
 	Fence string
 	// Resume: this node had the role last, so it takes it back without a loss, but a split brain forbids a handover.
 	Resume bool
-	// Sending: this node has given the role up, no replica has all of its log yet, and one is fetching it.
+	// Sending: this node has demoted itself, no replica has all of its log yet, and one is fetching it.
 	Sending bool
 	Reason  string // for the code if that is a failure, else for the score
 }
@@ -107,7 +107,7 @@ func Decide(f Facts, order Order, maxLoss string) State {
 	return s
 }
 
-// leftInOrder reports whether the primary has given the role up, or its marsd was stopped, for example for a restart. That
+// leftInOrder reports whether the primary has demoted itself, or its marsd was stopped, for example for a restart. That
 // is no failure: it still has its writes, and none may be lost. For a stopped marsd, max_loss can allow a loss.
 func leftInOrder(p Primary, maxLoss string) bool { return p.Released || p.Stopped && maxLoss == "" }
 

@@ -60,6 +60,7 @@ func (p *Page) Example(text string) {
 
 // Markdown takes headings (###), points (-) and paragraphs, nothing else.
 func (p *Page) Markdown(text string) {
+	text = strings.ReplaceAll(text, "\n  ", " ") // an indented line continues a bullet
 	for _, line := range strings.Split(text, "\n") {
 		switch {
 		case strings.TrimSpace(line) == "":

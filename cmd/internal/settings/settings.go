@@ -81,7 +81,7 @@ func (s *Settings) nodeFlags(f *pflag.FlagSet) {
 	f.Var((*nameValue)(&c.Node), "node", "name of this node (MARS_NODE, or the name of the machine)")
 	f.StringVar(&c.Bind, "bind", c.Bind, "ADDR[:PORT] for gossip; data uses PORT+1")
 	f.Var(secretValue{c}, "secret", "file with the cluster secret, mode 0600 (MARS_SECRET: the file, or the secret itself)")
-	onOff(f, &c.Gossip, "gossip", "spread news by gossip; everything works, slower, without")
+	onOff(f, &c.Gossip, "gossip", "spread changes by gossip; everything works, slower, without")
 	f.Var(number(&c.Transport.LogConnections, 16), "log-connections", "connections that a log which is far behind may take over a line with a long round trip; 1 to 16")
 }
 
@@ -109,7 +109,7 @@ func (s *Settings) logFlags(f *pflag.FlagSet) {
 	f.Var(durabilityValue{&c.Durability}, "durability", "when a write is acknowledged: flush, always or none")
 	f.Var(sizeValue{to: &c.LogRotateSize}, "log-rotate-size", "size at which a primary starts its next logfile; 0 = only on demand")
 	f.Var(choice(&c.LogFormat, cluster.LogNative, cluster.LogKernel), "log-format", "native, or kernel: logs that a kernel MARS can replay (larger with TRIM; whole sectors only)")
-	f.Var((*reservesValue)(&c.Reserves), "space-reserve", "what shall stay free in the file system of --root for the levels warn, purge, fetch and emergency: 4 amounts, each SIZE, PERCENT% or SIZE:PERCENT% (the smaller)")
+	f.Var((*reservesValue)(&c.Reserves), "space-reserve", "what has to stay free in the file system of --root for the levels warn, purge, fetch and emergency: 4 amounts, each SIZE, PERCENT% or SIZE:PERCENT% (the smaller)")
 	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "existing directory for the data of new snapshots (the file system of --root)")
 	onOff(f, &c.Emergency, "emergency", "a primary without space for its log goes on without one; else its clients get errors")
 	f.Var((*durationValue)(&c.EmergencyHold), "emergency-hold", "shortest time that a primary goes on without a log")

@@ -302,14 +302,14 @@ func TestPageEvents(t *testing.T) {
 	var list []trend.Event
 	list = append(list, trend.Event{Time: now.Add(-24 * time.Hour), Resource: "r10", Kind: trend.RoleChanged, Text: "a is primary"})
 	for _, r := range []string{"r10", "r2", "r9"} {
-		list = append(list, trend.Event{Time: now.Add(-time.Minute), Resource: r, Kind: trend.PeerLost, Text: "no news of b"})
+		list = append(list, trend.Event{Time: now.Add(-time.Minute), Resource: r, Kind: trend.PeerLost, Text: "no contact with b"})
 	}
 	list = append(list, trend.Event{Time: now, Kind: trend.ProblemGone, Text: "solved: full"})
 	got := ""
 	for _, e := range newEvents(list, now) {
 		got += fmt.Sprintln(e.Mark, e.Time, e.Resources, e.Text)
 	}
-	if want := "fine 15:00:00  solved: full\nwarning 14:59:00 r2, r9, r10 no news of b\nbusy May 3, 15:00 r10 a is primary\n"; got != want {
+	if want := "fine 15:00:00  solved: full\nwarning 14:59:00 r2, r9, r10 no contact with b\nbusy May 3, 15:00 r10 a is primary\n"; got != want {
 		t.Errorf("%swant\n%s", got, want)
 	}
 }

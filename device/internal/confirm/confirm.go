@@ -15,11 +15,11 @@ import (
 	"mars/logfile"
 )
 
-// Confirm says for how many members a FLUSH or FUA waits, beyond the own log: they must have received the log up to
+// Confirm says for how many members a FLUSH or FUA waits, beyond this node's log: they must have received the log up to
 // there. The zero value waits for no member.
 type Confirm struct {
 	Members int
-	// Patience is the longest wait of a request. After it, requests are answered as soon as the own log has them, until
+	// Patience is the longest wait of a request. After it, requests are answered as soon as this node's log has them, until
 	// the members have caught up (degraded). 0: no limit.
 	Patience time.Duration
 }

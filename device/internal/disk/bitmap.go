@@ -97,7 +97,7 @@ func (m *DirtyBitmap) Bytes() (n int64) {
 }
 
 // NextMarked returns the first marked byte of [off, end), or end. A nil bitmap marks everything, and each bitmap marks what
-// lies behind its size: the device has grown since.
+// lies after its size: the device has grown since.
 func NextMarked(m *DirtyBitmap, off, end int64) int64 {
 	if m == nil {
 		return off

@@ -25,7 +25,7 @@ import (
 // without the logs. Half of the samples come from the last records that reached the disk: they reveal an older state of
 // the same disk, too. The others come from the whole device: they stay when clients write to the same places all the
 // time. Emergency mode drops all samples before it writes to the disk; afterwards new ones are collected. A full sync
-// drops those behind its cursor and samples each step, so that it is not resumed on another disk.
+// drops those after its cursor and samples each step, so that it is not resumed on another disk.
 //
 // The samples are valid only at the log position for which they were saved. Another release, the kernel module or
 // marsadm may have changed the disk since, without updating them.
@@ -195,7 +195,7 @@ func (v *Evidence) Discard() error {
 	return v.dropAll()
 }
 
-// dropFrom durably removes the samples that end behind an offset, in bytes.
+// dropFrom durably removes the samples that end after an offset, in bytes.
 func (v *Evidence) dropFrom(off int64) error {
 	if v == nil {
 		return nil

@@ -61,11 +61,11 @@ type writtenHead struct {
 	Region      int64     `json:"region"` // bytes
 	Logs        [2]string `json:"logs"`   // the disk is in the second one, or still in the first
 	From        int       `json:"from"`   // number of the first log whose writes are all marked
-	UnmarkedGap int       `json:"around"` // number of the log behind the last gap that is not marked; 0: all are
+	UnmarkedGap int       `json:"around"` // number of the log after the last gap that is not marked; 0: all are
 	Why         string    `json:"why"`    // why nothing is known about older logs
 }
 
-// mark has two log numbers of a region: that of the last log with a record for it, and that of the log behind the last
+// mark has two log numbers of a region: that of the last log with a record for it, and that of the log after the last
 // gap in which it was written. 0: none.
 type mark [2]uint32
 

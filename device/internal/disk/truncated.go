@@ -6,7 +6,7 @@ import (
 	"syscall"
 )
 
-// If a disk is truncated below the size of its device while marsd uses it, the data behind its new end is lost. If it grows
+// If a disk is truncated below the size of its device while marsd uses it, the data after its new end is lost. If it grows
 // again, it reads as zeroes there. This stays an error until a full sync has copied the lost part.
 
 // noteSize stores the present size of the disk, and whether a part was lost.
@@ -26,7 +26,7 @@ func Truncated(d *Disk) error {
 	if at == math.MaxInt64 {
 		return nil
 	}
-	return fmt.Errorf("%w: disk %s was truncated to %d bytes while in use, the device has %d; what was behind that is lost", syscall.EIO, d.path, at, d.deviceSize.Load())
+	return fmt.Errorf("%w: disk %s was truncated to %d bytes while in use, the device has %d; what was after that is lost", syscall.EIO, d.path, at, d.deviceSize.Load())
 }
 
 // LostFrom is the start of the part of d that was lost by truncation; math.MaxInt64: none.

@@ -24,7 +24,7 @@ func (d *Disk) probeZeroing() {
 	case d.block:
 		d.probeBlockDevice()
 	default:
-		// Tried behind the end, where there is no data.
+		// Tried after the end, where there is no data.
 		err := unix.Fallocate(d.fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, (d.Size()+zeroAlign-1)/zeroAlign*zeroAlign, zeroAlign)
 		d.zeroing.punches = err == nil
 	}

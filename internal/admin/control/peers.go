@@ -24,7 +24,7 @@ func (s *Session) FetchNews(ctx context.Context, resources []string) {
 	ctx, cancel := s.Within(ctx, min(firstNewsTimeout, s.Timeout))
 	defer cancel()
 	if err := s.FindResources(ctx, resources); err != nil {
-		s.Detail("latest news of the cluster: %v", err)
+		s.Detail("latest changes of the cluster: %v", err)
 	}
 }
 
@@ -59,7 +59,7 @@ const (
 // on its way.
 const firstNewsTimeout = 10 * time.Second
 
-// peerNews has the time of the last heartbeat of a peer, and that of its last answer to a request for news. Released versions answer by a
+// peerNews has the time of the last heartbeat of a peer, and that of its last answer to a request for changes. Released versions answer by a
 // heartbeat alone.
 type peerNews struct {
 	beat                  symlinktree.Stamp
@@ -75,7 +75,7 @@ func newsOf(t status.Tree, host string) peerNews {
 	return s
 }
 
-// stateOfPeer compares the news of a peer before and after the wait began, at Lamport time start. A peer whose marsd was stopped in order
+// stateOfPeer compares the links of a peer before and after the wait began, at Lamport time start. A peer whose marsd was stopped in order
 // is dead without a time of silence. See also mayStillAnswer.
 func stateOfPeer(before, after peerNews, k status.Contact, start, now symlinktree.Stamp, window time.Duration) peerState {
 	beats := after.beat > before.beat && after.beat > start
@@ -120,7 +120,7 @@ func (s *Session) mayStillAnswer(peer string, unreachable bool) bool {
 	return waited < min(answerGrace(silence, unreachable, waited), s.Timeout/2)
 }
 
-// WaitCluster asks all peers of a resource, or of the cluster, for news, and waits until each has answered or is known to be dead. It
+// WaitCluster asks all peers of a resource, or of the cluster, for changes, and waits until each has answered or is known to be dead. It
 // returns the dead ones. With ExchangeTrees it asks for their whole trees.
 func (s *Session) WaitCluster(ctx context.Context, res string, code int) (dead []string, err error) {
 	return s.askAll(ctx, func(t status.Tree) []string { return rules.PeersOf(t, res, s.Node) }, res, code)
@@ -170,7 +170,7 @@ func (s *Session) askAll(ctx context.Context, peersIn func(status.Tree) []string
 			// After a failure the trigger is repeated a second later.
 			_ = s.Trigger(code)
 		}
-		return len(unknown) == 0, "no news from " + strings.Join(unknown, " ")
+		return len(unknown) == 0, "no answer from " + strings.Join(unknown, " ")
 	})
 	if err == nil && !s.DryRun {
 		// The answers can have changed other directories, too.

@@ -45,7 +45,7 @@ func (s *Session) unknownHint() string {
 	if uuid, ok := s.Tree.Get(schema.UUID.Path); !ok || uuid == symlinktree.AnyUUID {
 		return fmt.Sprintf("%s is in no cluster yet: marsadm join-cluster PEER", s.Node)
 	}
-	return "resources known here: " + rules.Words(rules.Known(s.Tree)) + "; marsadm wait-cluster fetches the latest news"
+	return "resources known here: " + rules.Words(rules.Known(s.Tree)) + "; marsadm wait-cluster fetches the latest changes"
 }
 
 // Admit makes the checks that all operations on a resource have in common. proceed is false after an error, and if the

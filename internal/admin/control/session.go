@@ -26,7 +26,7 @@ type Options struct {
 	NoServices bool // services do not follow the primary
 
 	Timeout     time.Duration // of one operation on one resource
-	Window      time.Duration // news older than this count as none
+	Window      time.Duration // a node that was silent for longer counts as unreachable
 	Stuck       time.Duration // without progress for this long is stuck
 	KeepBackups time.Duration // age of leftovers that cron removes
 	ManyLogs    int           // from this many logs on, only big ones are rotated

@@ -131,7 +131,7 @@ func finishJoin(ctx context.Context, s *control.Session, in rules.JoinInput) err
 	}
 	var late *refusal.TimeoutError
 	if errors.As(err, &late) {
-		late.Hint = fmt.Sprintf("with the right address: marsadm join-cluster %s ADDR; to give up: marsadm leave-cluster", in.Peer)
+		late.Hint = fmt.Sprintf("with the right address: marsadm join-cluster %s ADDR; to cancel: marsadm leave-cluster", in.Peer)
 	}
 	if err != nil {
 		return err
@@ -168,7 +168,7 @@ const refusalGrace = 4 * time.Second
 
 // joinRefused returns an error if the join cannot work before the operator changes something.
 func joinRefused(s *control.Session, t status.Tree, in rules.JoinInput, connection message.Code) error {
-	const again = ", and run the same command again; to give up: marsadm leave-cluster"
+	const again = ", and run the same command again; to cancel: marsadm leave-cluster"
 	addr := schema.Address.Of(in.Peer).Get(t)
 	switch {
 	case connection == message.WrongSecret:

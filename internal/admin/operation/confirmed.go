@@ -71,7 +71,7 @@ func adoptReinstalled(ctx context.Context, s *control.Session) error {
 		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "the disk %s is empty, so it is not the one that %s was primary with", disk, s.Host)
 	}
 	if best, _, _ := status.FullestCopy(s.Tree, s.Res, s.Host); best != "" && status.RestoredBehind(s.Tree, s.Res, s.Host, best) {
-		s.Warn("%s was restored from an older state: %s has newer data, which is given up. To keep it, on %s: marsadm pause-fetch %s; marsadm primary --force %s", s.Host, best, best, s.Res, s.Res)
+		s.Warn("%s was restored from an older state: %s has newer data, which is discarded. To keep it, on %s: marsadm pause-fetch %s; marsadm primary --force %s", s.Host, best, best, s.Res, s.Res)
 	}
 	s.Warn("the disk %s is accepted as the one with which %s was primary; what was only in its logs is lost", disk, s.Host)
 	size := schema.Size.Of(s.Res).Get(s.Tree)

@@ -35,7 +35,7 @@ func warnOnlyHere(s *control.Session, others, disk string) {
 	case l.Bytes > 0:
 		s.Warn("%s that only %s has will be lost: %s", l, s.Host, strings.Join(l.Logs, " "))
 	case others == "":
-		s.Warn("%s is the last member: all %d bytes of the resource are given up (its disk stays as it is)", s.Host, schema.Size.Of(s.Res).Get(s.Tree))
+		s.Warn("%s is the last member: all %d bytes of the resource are discarded (its disk stays as it is)", s.Host, schema.Size.Of(s.Res).Get(s.Tree))
 	case !unlogged:
 		s.Detail("nothing is lost: all that is known of the log of %s is at %s, too", s.Host, others)
 	}

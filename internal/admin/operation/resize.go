@@ -19,7 +19,7 @@ import (
 )
 
 // publishDiskSize publishes the size of the disk of this node, which may have grown a moment ago. The other members do so when they are
-// asked for news.
+// asked for changes.
 func publishDiskSize(s *control.Session) error {
 	disk, member := schema.Disk.Of(s.Res, s.Host).Lookup(s.Tree)
 	if !member || s.Host != s.Node {

@@ -153,7 +153,7 @@ func giveUpDamage(s *control.Session) error {
 	if at == "" {
 		return nil
 	}
-	s.Warn("the own log of %s ends at %s from now on: %d bytes of log behind that (%s) are given up; logs behind it are kept as given-up-log-* in the resource directory (leave the empty ones there, marsd needs them)",
+	s.Warn("the log of %s ends at %s from now on: %d bytes of log after that (%s) are discarded; logs after it are kept as given-up-log-* in the resource directory (leave the empty ones there, marsd needs them)",
 		s.Host, at, lost, status.HumanNumber(float64(lost)))
 	return s.Apply([]change.Op{change.Set(schema.GiveUp.Of(s.Res, s.Host).Path, at)})
 }

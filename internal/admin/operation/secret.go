@@ -49,7 +49,7 @@ func ensureSecret(s *control.Session) error {
 	if err := transport.WriteSecret(file, transport.NewSecret()); err != nil {
 		return err
 	}
-	s.Inform("made the cluster secret %s: copy it to every node that shall join", file)
+	s.Inform("made the cluster secret %s: copy it to every node that is to join", file)
 	return nil
 }
 

@@ -78,7 +78,7 @@ func listen(ctx context.Context, s *control.Session, hosts []string, limit time.
 				undecided = append(undecided, h)
 			}
 		}
-		return len(undecided) == 0, "no news from " + strings.Join(undecided, " ")
+		return len(undecided) == 0, "no answer from " + strings.Join(undecided, " ")
 	})
 	return silent, err
 }

@@ -75,7 +75,7 @@ type JoinInput struct {
 func CheckJoinCluster(t status.Tree, in JoinInput) error {
 	switch uuid, ok := t.Get(schema.UUID.Path); {
 	case in.Peer == in.Host:
-		return refusal.New("name a node of the cluster that this one shall join", "a node cannot join itself")
+		return refusal.New("name a node of the cluster that this one is to join", "a node cannot join itself")
 	case ok && uuid != symlinktree.AnyUUID:
 		return refusal.Exists.New("leave it first (marsadm leave-cluster), stop marsd, empty its root and start it", "%s is a member of a cluster already: uuid %s", in.Host, uuid)
 	}

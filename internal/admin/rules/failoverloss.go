@@ -61,9 +61,9 @@ func checkLoss(r symlinktree.Resource, f Failover, limit *time.Duration) error {
 	switch {
 	case limit == nil:
 	case f.neverHeard:
-		return refusal.WouldLoseData.New(hint, "the loss cannot be measured: this node has no news of %s at all", f.Old)
+		return refusal.WouldLoseData.New(hint, "the loss cannot be measured: this node has never had contact with %s", f.Old)
 	case f.unwitnessed && f.Silence > *limit:
-		return refusal.WouldLoseData.New(hint, "the loss cannot be measured: the last news of %s are %s old, and marsd did not run here all that time",
+		return refusal.WouldLoseData.New(hint, "the loss cannot be measured: the last contact with %s was %s ago, and marsd did not run here all that time",
 			f.Old, f.Silence.Round(time.Second))
 	case f.LostTime < 0 || f.LostTime > *limit && (*limit == 0 || !f.timePending()):
 		return refusal.WouldLoseData.New(hint, "it would lose %s, and the limit is %s", f.lossText(), *limit)

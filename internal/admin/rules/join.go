@@ -41,7 +41,7 @@ func FindSource(t status.Tree, r symlinktree.Resource, host string) (Source, err
 	at := schema.Replay.Of(r, p).Read(t)
 	rep := at.V
 	if at.State != schema.Present {
-		return Source{}, refusal.New("marsadm wait-cluster fetches the latest news", "the position of its primary %s is not known: %v", p, cmp.Or(at.Err, errors.New("its replay link is missing")))
+		return Source{}, refusal.New("marsadm wait-cluster fetches the latest changes", "the position of its primary %s is not known: %v", p, cmp.Or(at.Err, errors.New("its replay link is missing")))
 	}
 	return Source{p, rep}, nil
 }
@@ -56,7 +56,7 @@ func PlanStartOver(t status.Tree, r symlinktree.Resource, host string, src Sourc
 		batch = append(batch, change.Set(schema.Version.Of(r, l.Seq, host).To(l)))
 	}
 	if len(links) == 0 {
-		return nil, refusal.New("marsadm wait-cluster fetches the latest news", "the version links of its primary %s for log %d are not known", src.Host, log.Seq)
+		return nil, refusal.New("marsadm wait-cluster fetches the latest changes", "the version links of its primary %s for log %d are not known", src.Host, log.Seq)
 	}
 	return append(batch, change.Set(schema.SkipCheck.Of(r, host).To(schema.FirstLog{Seq: log.Seq}))), nil
 }

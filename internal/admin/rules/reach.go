@@ -128,7 +128,7 @@ func LostTime(c *status.Context, x Reach) time.Duration {
 	}
 	least, most := measuredAge(c, x.Has)
 	end := c.Age(until)
-	limit := most - end + status.FreshAge // marsd does not notice a shorter delay of news
+	limit := most - end + status.FreshAge // marsd does not notice a shorter delay of changes
 	// The first is too low if the clock of the writer was set back, the second if that of this node is behind.
 	byStamps := max(until.Time().Sub(since), c.Real.Add(-end).Sub(since))
 	switch {

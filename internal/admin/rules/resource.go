@@ -288,7 +288,7 @@ func checkNotLast(t status.Tree, r symlinktree.Resource, host string) error {
 	if len(others) == 0 || NeedsSync(t, r, host) || slices.ContainsFunc(others, complete) {
 		return nil
 	}
-	return refusal.WouldLoseData.New(fmt.Sprintf("marsadm up %s, and wait until view-is-consistent is 1 elsewhere; --force gives the data up", r),
+	return refusal.WouldLoseData.New(fmt.Sprintf("marsadm up %s, and wait until view-is-consistent is 1 elsewhere; --force discards the data", r),
 		"it has the only complete replica: the full sync of %s is not finished, or not replayed to its end", strings.Join(others, " and "))
 }
 

@@ -71,8 +71,8 @@ func CheckPrimary(t status.Tree, in PrimaryInput) error {
 			"a forced handover may lose data and is refused while fetch is on")
 	}
 	if !in.Force && at != "" {
-		return refusal.WouldLoseData.New(fmt.Sprintf("see marsadm view %s for what would be lost; then make a member primary that has it, or give it up: marsadm primary --force %s", r, r),
-			"the own log of %s is damaged at %s", h, at)
+		return refusal.WouldLoseData.New(fmt.Sprintf("see marsadm view %s for what would be lost; then make a member primary that has it, or discard it: marsadm primary --force %s", r, r),
+			"the log of %s is damaged at %s", h, at)
 	}
 	if old != h {
 		if err := checkSynced(t, r, h); err != nil {

@@ -82,7 +82,7 @@ type Version struct {
 }
 
 // NewVersion returns the version link for position pos of logfile seq written by origin. prevFull is the whole value of
-// the own version link of seq-1. It counts as "" if that link is missing or a tombstone, or if seq <= 1.
+// this node's version link of seq-1. It counts as "" if that link is missing or a tombstone, or if seq <= 1.
 func NewVersion(seq int, origin string, pos int64, prevFull string) Version {
 	if seq <= 1 || prevFull == Deleted {
 		prevFull = ""

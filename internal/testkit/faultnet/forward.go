@@ -213,7 +213,7 @@ func (f *Forwarder) connect() (*net.TCPConn, error) {
 	}
 }
 
-// maxBacklog is what waits for a limited line in front of it. Routers that keep
+// maxBacklog is what waits for a limited line before it. Routers that keep
 // much more are not what is tested.
 const maxBacklog = 200 * time.Millisecond
 

@@ -110,7 +110,7 @@ type variant struct {
 	class    Class
 	repeated int
 	make     func(h *hit) []byte // nil: this record cannot be damaged like that
-	shift    bool                // the first bad record is the one behind
+	shift    bool                // the first bad record is the one after
 }
 
 // bare is a variant without a repeated byte.

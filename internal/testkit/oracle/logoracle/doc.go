@@ -13,7 +13,7 @@
 //     before anything of it is applied; the first that is not sound is an *Error
 //     that names log, offset and reason. Nothing at or after it is applied.
 //   - The position must be a record border, otherwise Reduce fails.
-//   - Bytes behind the position are never looked at.
+//   - Bytes after the position are never looked at.
 //
 // # Non-guarantees
 //

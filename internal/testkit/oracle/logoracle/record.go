@@ -90,7 +90,7 @@ type Options struct {
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Parse calls f for each record of the file up to the byte `to`, which must be a
-// record border. What lies behind is not looked at.
+// record border. What lies after is not looked at.
 func Parse(file io.ReaderAt, name string, to int64, opt Options, f func(*Record) error) error {
 	bad := func(off int64, format string, args ...any) error {
 		return &Error{Log: name, Offset: off, Reason: fmt.Sprintf(format, args...)}
