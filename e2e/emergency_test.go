@@ -88,7 +88,7 @@ func TestEmergencyPage(t *testing.T) {
 			writeAt(t, a, 0, 'D')
 			a.WaitView("disk-error", "-5")
 		},
-			[]typed{{on: b, step: 3}, {on: a, step: 5, disk: a.Disk("new", size)}}, nil, b, 'D'},
+			[]typed{{on: b, step: 3}, {on: a, step: 4}, {on: a, step: 6, disk: a.Disk("new", size)}}, nil, b, 'D'},
 		{"A disk of a secondary has failed", func() {
 			b.Stop()
 			if err := os.Remove(diskB); err != nil {
@@ -96,14 +96,14 @@ func TestEmergencyPage(t *testing.T) {
 			}
 			b.Disk(filepath.Base(diskB), size)
 			b.Start()
-		}, []typed{{on: b, step: 2}}, nil, a, '0'},
+		}, []typed{{on: b, step: 1}}, nil, a, '0'},
 		{"A disk of a secondary has failed", func() {
 			b.Stop()
 			if err := os.Remove(diskB); err != nil {
 				t.Fatal(err)
 			}
 			b.Start()
-		}, []typed{{on: b, step: 3, disk: b.Disk("new", size)}}, nil, a, '0'},
+		}, []typed{{on: b, step: 2}, {on: b, step: 4, disk: b.Disk("new", size)}}, nil, a, '0'},
 		{"All nodes were off", func() { a.Kill(); b.Kill() }, nil, func() { b.Start(); a.Start() }, a, '0'},
 		{"A takeover on the wrong node", func() { client = both() }, []typed{{on: a, step: 2}, {on: b, step: 4}}, func() { client.Close() }, a, 'A'},
 	} {
