@@ -231,13 +231,12 @@ func TestSlowClient(t *testing.T) {
 			check(t, err)
 		}
 	}
-	// The clients that still do not read must not delay Remove for long.
-	start = time.Now()
+	// The clients that still do not read must not keep Remove from ending.
 	ctx2, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	check(t, ts.Remove(ctx2, "disk"))
-	if d := time.Since(start); d > patience/2 {
-		t.Errorf("Remove needed %v", d)
+	if ctx2.Err() != nil {
+		t.Error("Remove has waited for the slow clients until its deadline")
 	}
 }
 

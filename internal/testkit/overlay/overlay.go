@@ -110,7 +110,7 @@ func MutantPatches() []Patch {
 		{File: "cluster/internal/merge/membership.go", Old: "return data.Value == note.Disk ||", New: "return peersTellMembership || data.Value == note.Disk ||"},
 		{File: "cluster/internal/merge/position.go", Old: "keepPosition(link *incoming) bool {", New: "keepPosition(link *incoming) bool { if peersTellPosition { return true }"},
 		{File: "cluster/internal/merge/position.go", Old: "noticeLostLog(link *incoming) bool {", New: "noticeLostLog(link *incoming) bool { if lostLogIgnored { return true }"},
-		{File: "cluster/internal/peers/instances.go", Old: "return l.choose(in.epoch, c.copied)", New: "if cloneStays { return instanceAdmitted }; return l.choose(in.epoch, c.copied)"},
+		{File: "cluster/internal/peers/instances.go", Old: "return l.choose(in.epoch, c)", New: "if cloneStays { return instanceAdmitted }; return l.choose(in.epoch, c)"},
 		{File: "cluster/diskcheck.go", Old: "if c.Differ == 0 {", New: "if anyDisk || c.Differ == 0 {"},
 		{File: "cluster/internal/merge/membership.go", Old: "		return memberNote{}\n", New: "		if oldMembershipCounts { return note }; return memberNote{}\n"},
 		{File: "cluster/resize.go", Old: "	if g.Err != nil {", New: "	if newPartNotZeroed { z.Ready = 1 << 62 }\n	if g.Err != nil {"},
