@@ -70,8 +70,9 @@ func TestCommandTimeouts(t *testing.T) {
 	a.CreateResource(a.Disk("disk", mib))
 	b.JoinResource(b.Disk("disk", mib))
 	a.Adm("create-resource", "r1", a.Disk("other", mib))
-	b.WaitFor("knows r1", func() bool {
-		return b.Link("resource-r1/primary") == a.Name && b.Link("resource-r1/replay-hosta") != ""
+	b.WaitFor("has all links of r1", func() bool {
+		return b.Link("resource-r1/primary") == a.Name && b.Link("resource-r1/replay-hosta") != "" &&
+			b.Link("resource-r1/todo-hosta/attach") == "1" && b.Link("resource-r1/actsize-hosta") != ""
 	})
 	spare := b.Disk("spare", mib)
 	c.Isolate(a)
