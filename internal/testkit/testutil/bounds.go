@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// DocumentedBounds returns section 7 of docs/WIRE-PROTOCOL.md, and the values in its table by name.
+// DocumentedBounds returns section 7 of docs/WIRE-PROTOCOL.md as one line, and the values in its table by name.
 func DocumentedBounds(t testing.TB) (told map[string]string, section string) {
 	t.Helper()
 	_, self, _, _ := runtime.Caller(0)
@@ -27,7 +27,7 @@ func DocumentedBounds(t testing.TB) (told map[string]string, section string) {
 	for _, m := range regexp.MustCompile("(?m)^\\| `(\\w+)`[^|]*\\| ([^ |]+) \\|").FindAllStringSubmatch(section, -1) {
 		told[m[1]] = m[2]
 	}
-	return told, section
+	return told, strings.Join(strings.Fields(section), " ")
 }
 
 // Durations returns the fields of a struct that are durations.
