@@ -61,7 +61,7 @@ packages: ## dist/*.deb, *.rpm and *.tar.gz for amd64 and arm64; the same source
 # Both targets below print one line a package, everything about a test that fails, and their slowest tests. TIER chooses the tests, and limits the time of a package.
 TIER ?= -timeout 5h
 
-test: ## answers in twelve minutes, the same each time: linters, race detector, fixed seeds and crash points, real binaries with real clients
+test: ## the same answer each time: linters, race detector, fixed seeds and crash points, real binaries with real clients
 	@$(MAKE) --no-print-directory tests TIER='-short -timeout 1h'
 
 test-all: ## the complete suite, with new seeds each time; before a release, and before a large change counts as done
