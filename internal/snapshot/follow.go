@@ -107,8 +107,13 @@ func (p *Past) append(point *Snapshot, r Records) error {
 
 // beginsRange reports whether no log leads to the newest point, and none follows it yet.
 func (p *Past) beginsRange(point *Snapshot) bool {
+	return timeline.Point{Log: point.past.Log}.Length() == 0 && p.newestFollowsGap()
+}
+
+// newestFollowsGap reports whether no log leads to the newest point. change is held.
+func (p *Past) newestFollowsGap() bool {
 	points := p.points()
-	return timeline.Point{Log: point.past.Log}.Length() == 0 && (len(points) < 2 || points[len(points)-2].past.Gap != "")
+	return len(points) < 2 || points[len(points)-2].past.Gap != ""
 }
 
 // openSegment makes seg the open segment. An empty one gets a file beside a period, for a device of size bytes.
@@ -231,8 +236,8 @@ func (p *Past) takePoint(at logfile.Position, size int64) error {
 func (p *Past) Retract() error {
 	p.s.change.Lock()
 	defer p.s.change.Unlock()
-	if points := p.points(); p.growing() != nil && (len(points) < 2 || points[len(points)-2].past.Gap != "") {
-		return p.s.remove(p.growing())
+	if point := p.growing(); point != nil && p.newestFollowsGap() {
+		return p.s.remove(point)
 	}
 	return nil
 }

@@ -17,17 +17,14 @@ import (
 
 // measure finds a member that has a moment, and returns the amount of the rewind.
 func (w *rewinder) measure(ctx context.Context, eng *device.Engine, moment string, force bool) (result schema.RewindResult, err error) {
-	if err := eng.WriteBack(ctx); err != nil {
+	at, err := writeBack(ctx, eng)
+	if err != nil {
 		return result, err
-	}
-	st := eng.Status()
-	if st.Mode == device.Bypassing || st.Mode == device.Draining {
-		return result, device.ErrDirect
 	}
 	var reasons []error
 	for _, m := range w.sources() {
 		var answer bytes.Buffer
-		err := w.ask(ctx, m, query{Moment: moment, Since: st.Applied, Force: force}, limitedWriter{&answer})
+		err := w.ask(ctx, m, query{Moment: moment, Since: at, Force: force}, limitedWriter{&answer})
 		if err == nil {
 			err = json.Unmarshal(answer.Bytes(), &result)
 		}
@@ -35,7 +32,7 @@ func (w *rewinder) measure(ctx context.Context, eng *device.Engine, moment strin
 			reasons = append(reasons, fmt.Errorf("(%s) %w", m, err))
 			continue
 		}
-		if result.Source, result.Before = m, st.Applied.String(); force {
+		if result.Source, result.Before = m, at.String(); force {
 			return result, nil
 		}
 		return result, w.checkRoom(result)

@@ -15,6 +15,7 @@ import (
 	"mars/internal/schema"
 	"mars/internal/snapshot"
 	"mars/internal/timeline"
+	"mars/logfile"
 	"mars/transport"
 )
 
@@ -125,20 +126,30 @@ func (p *Past) Job(ctx context.Context, r schema.SnapshotRequest, progress func(
 // take back.
 func (p *Past) position(ctx context.Context) (string, error) {
 	eng, err := p.consistentEngine()
-	if err == nil {
-		err = eng.WriteBack(ctx)
-	}
 	if err != nil {
 		return "", err
 	}
-	switch st := eng.Status(); {
-	case st.Mode == device.Bypassing || st.Mode == device.Draining:
-		return "", device.ErrDirect
-	case p.store.Rewinding() != nil:
-		return "", fmt.Errorf("a rewind of %s is unfinished", p.r.Res)
-	default:
-		return st.Applied.String(), nil
+	at, err := writeBack(ctx, eng)
+	if err != nil {
+		return "", err
 	}
+	if p.store.Rewinding() != nil {
+		return "", fmt.Errorf("a rewind of %s is unfinished", p.r.Res)
+	}
+	return at.String(), nil
+}
+
+// writeBack writes the log to the disk, and returns the position of the disk. It fails in emergency mode, where the disk
+// has no position.
+func writeBack(ctx context.Context, eng *device.Engine) (logfile.Position, error) {
+	if err := eng.WriteBack(ctx); err != nil {
+		return logfile.Position{}, err
+	}
+	st := eng.Status()
+	if st.Mode == device.Bypassing || st.Mode == device.Draining {
+		return logfile.Position{}, device.ErrDirect
+	}
+	return st.Applied, nil
 }
 
 // publish sets a status link, or deletes it if the value is zero. A former member publishes nothing.
