@@ -105,7 +105,7 @@ func testSyncModes(t *testing.T) {
 }
 
 // TestStopWhileFlushWaits: a FLUSH that waits for a member does not hold up the stop of marsd. It fails, and the node
-// gives up the primary role in order.
+// demotes itself in order.
 func TestStopWhileFlushWaits(t *testing.T) { fakeTime(t, testStopWhileFlushWaits) }
 
 func testStopWhileFlushWaits(t *testing.T) {

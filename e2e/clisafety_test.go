@@ -60,7 +60,7 @@ func mustFail(n *Node, timeout time.Duration, args ...string) (stderr string) {
 	return stderr
 }
 
-// TestCommandTimeouts: while a peer, the own marsd or both do not answer, every command ends within its timeout, and a
+// TestCommandTimeouts: while a peer, the local marsd or both do not answer, every command ends within its timeout, and a
 // command that fails changes nothing.
 func TestCommandTimeouts(t *testing.T) {
 	testutil.Long(t)

@@ -32,7 +32,7 @@
 //	a former member wrote more after it had left         replicas ignore its logs, except those of the last primary
 //
 //	a member can still replay a log                      the log is needed
-//	a member is in front of a gap                        it needs the logs up to the gap, and none after it
+//	a member is before a gap                             it needs the logs up to the gap, and none after it
 //	members have a common log                            links are needed from the log before it on
 //	a log is in the history of no member                 it is discarded, once the designated primary writes without it
 //

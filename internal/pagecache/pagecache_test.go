@@ -63,7 +63,7 @@ func TestDrops(t *testing.T) {
 	}
 }
 
-// Dropping begins an eighth below the limit. The disks give up that reserve, and the logs keep their half.
+// Dropping begins an eighth below the limit. The reserve comes from the half of the disks, not from that of the logs.
 func TestReserve(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r recorder

@@ -76,7 +76,7 @@ resource-r0/systemd-want=hostb => resource-r0/actual-hosta/open-count=0
 resource-r0/systemd-want=hostb => resource-r0/actual-hostb/open-count=1
 `
 
-// givenUp makes marsd discard this node's log behind the damage on request.
+// givenUp makes marsd discard this node's log after the damage on request.
 const givenUp = `resource-r0/todo-hosta/give-up=log-000000001-hosta,4096 => resource-r0/actual-hosta/if-on=1
 resource-r0/todo-hosta/give-up=log-000000001-hosta,4096 => resource-r0/actual-hosta/is-primary=1
 `

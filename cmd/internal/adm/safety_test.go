@@ -14,7 +14,7 @@ import (
 	"mars/internal/admin/operation"
 )
 
-// TestBadWords: errors in the words of a command line, before the command and behind it, are found before anything
+// TestBadWords: errors in the words of a command line, before the command and after it, are found before anything
 // is changed.
 func TestBadWords(t *testing.T) {
 	r := newRig(t, "hosta")
