@@ -14,10 +14,10 @@ var (
 
 // The resource as a whole.
 var (
-	Size = ofResource("resource-R/size", bytes, by("create-resource, resize"), KeptWhilePrimary,
+	Size = ofResource("resource-R/size", layoutSize, by("create-resource, resize"), KeptWhilePrimary,
 		"the size of the device, a multiple of 4096. marsd sets it when the device grows, and raises it again if it is smaller than a "+
 			"complete replica")
-	GrowTo = ofResource("resource-R/grow-to", bytes, by("resize"), Ours,
+	GrowTo = ofResource("resource-R/grow-to", layoutSize, by("resize"), Ours,
 		"members with a complete replica zero their disks up to here; then the primary sets `grown-by-zeroes` and `size`. It counts while "+
 			"it is newer than `size`")
 	GrownByZeroes = ofResource("resource-R/grown-by-zeroes", byteRange, marsd, Ours,

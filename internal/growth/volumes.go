@@ -1,0 +1,72 @@
+package growth
+
+import (
+	"mars/internal/schema"
+	"mars/internal/schema/value"
+	"mars/internal/volume"
+	"mars/symlinktree"
+)
+
+// Layout returns the layout with which host has opened its disks; that of the resource if host has published none.
+func Layout(t Tree, r symlinktree.Resource, host string) volume.Layout {
+	if ReplicaSize(t, r, host) > 0 {
+		return schema.ReplicaLayout.Of(r, host).Get(t)
+	}
+	return schema.Layout.Of(r).Get(t)
+}
+
+// HasVolumes reports whether the resource, or the replica of host, has or had further volumes.
+func HasVolumes(t Tree, r symlinktree.Resource, host string) bool {
+	return !schema.Layout.Of(r).Get(t).IsPlain() || !Layout(t, r, host).IsPlain()
+}
+
+// Disk returns the disk of host for a volume. Its path is "" if host has none.
+func Disk(t schema.Getter, r symlinktree.Resource, host string, v volume.Volume) schema.DiskOfVolume {
+	if v.Name == volume.First {
+		return schema.DiskOfVolume{Path: schema.Disk.Of(r, host).Get(t)}
+	}
+	if d := schema.VolumeDisk.Of(r, host, v.Name).Get(t); d.Start == v.Start {
+		return d
+	}
+	return schema.DiskOfVolume{}
+}
+
+// ConsistentSize returns the address before which host has whole and consistent volumes, whatever it lacks of later
+// ones. It is 0 if there is none, and for a resource that has never had a further volume.
+func ConsistentSize(t Tree, r symlinktree.Resource, host string) int64 {
+	if !HasVolumes(t, r, host) {
+		return 0
+	}
+	synced := schema.SyncStatus.Of(r, host).Get(t)
+	size := synced
+	if syncUnfinished(t, r, host) {
+		before := schema.ConsistentSize.Of(r, host).Read(t)
+		if size = before.V; size > synced || schema.SkipCheck.Of(r, host).Read(t).Stamp > before.Stamp {
+			return 0
+		}
+	}
+	if !Layout(t, r, host).Whole(size) {
+		return 0
+	}
+	return size
+}
+
+// syncUnfinished reports whether host copies, or its replay has not reached the end of its last sync.
+func syncUnfinished(t Tree, r symlinktree.Resource, host string) bool {
+	at, known := schema.Replay.Of(r, host).Lookup(t)
+	end, ends := schema.SyncPos.Of(r, host).Lookup(t)
+	end.Min, end.Len = end.End(), 0
+	return !known || schema.SyncSource.Of(r, host).Exists(t) || ends && value.CompareReplay(at, end) < 0
+}
+
+// Lacks returns the volumes of the resource that host has no consistent copy of, although it has the earlier ones. It
+// returns nil if host has all, and if it has none.
+func Lacks(t Tree, r symlinktree.Resource, host string) (list []volume.Volume) {
+	size := ConsistentSize(t, r, host)
+	for _, v := range schema.Layout.Of(r).Get(t).Volumes() {
+		if size > 0 && v.Start >= size {
+			list = append(list, v)
+		}
+	}
+	return list
+}

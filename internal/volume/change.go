@@ -1,0 +1,120 @@
+package volume
+
+import (
+	"slices"
+
+	"mars/logfile"
+)
+
+// with returns l with one more segment, which it joins with the last one if they are alike.
+func (l Layout) with(s Segment) Layout {
+	if s.Len <= 0 {
+		return l
+	}
+	l = slices.Clone(l)
+	if n := len(l) - 1; n >= 0 && l[n].Volume == s.Volume && l[n].Hole == s.Hole && l[n].Removed == s.Removed {
+		l[n].Len += s.Len
+		return l
+	}
+	return append(l, s)
+}
+
+// Grow returns the layout in which a volume has this size. It adds the volume if that is new, and never shrinks one.
+func (l Layout) Grow(name string, size int64) Layout {
+	return l.with(Segment{Volume: name, Len: size - l.SizeOf(name)})
+}
+
+// Pad returns the layout with a hole at its end, so that it has at least this size.
+func (l Layout) Pad(size int64) Layout { return l.with(Segment{Hole: true, Len: size - l.Size()}) }
+
+// Cut returns the part of the layout before an address.
+func (l Layout) Cut(size int64) (cut Layout) {
+	for _, s := range l {
+		s.Len = min(s.Len, size)
+		cut, size = cut.with(s), size-s.Len
+	}
+	return cut
+}
+
+// Remove returns the layout in which the segments of a volume are holes.
+func (l Layout) Remove(name string) (rest Layout) {
+	for _, s := range l {
+		if s.Volume == name && !s.Hole {
+			s = Segment{Hole: true, Len: s.Len}
+		}
+		rest = rest.with(s)
+	}
+	return rest
+}
+
+// Overlap is a range in which each of two layouts has one segment. Both segments have the length of the range.
+type Overlap struct {
+	Addr int64
+	A, B Segment
+}
+
+// Overlaps returns the ranges of the address space that both layouts have.
+func Overlaps(a, b Layout) (list []Overlap) {
+	a, b = slices.Clone(a), slices.Clone(b)
+	for addr := int64(0); len(a) > 0 && len(b) > 0; {
+		o, n := Overlap{addr, a[0], b[0]}, min(a[0].Len, b[0].Len)
+		o.A.Len, o.B.Len = n, n
+		list, addr = append(list, o), addr+n
+		if a[0].Len -= n; a[0].Len == 0 {
+			a = a[1:]
+		}
+		if b[0].Len -= n; b[0].Len == 0 {
+			b = b[1:]
+		}
+	}
+	return list
+}
+
+// LeadsTo reports whether adding, growing and removing volumes can turn l into next.
+func (l Layout) LeadsTo(next Layout) bool {
+	return l.Size() <= next.Size() && !slices.ContainsFunc(Overlaps(l, next), func(o Overlap) bool {
+		return !o.B.Hole && (o.A.Hole || o.A.Volume != o.B.Volume)
+	})
+}
+
+// Same reports whether each address has the same meaning in both layouts.
+func (l Layout) Same(other Layout) bool { return l.LeadsTo(other) && other.LeadsTo(l) }
+
+// Dated returns l, the layout of a primary, as the successor of the published one. Its new holes begin with the log
+// now. An older hole keeps its log as long as needed reports that a member has a volume there.
+func (l Layout) Dated(published Layout, now logfile.Name, needed func(addr, length int64) bool) (dated Layout) {
+	for _, o := range Overlaps(l, published.Grow(First, published.SizeOf(First)+l.Size()-published.Size())) {
+		switch {
+		case !o.A.Hole:
+		case !o.B.Hole:
+			o.A.Removed = now
+		case needed(o.Addr, o.A.Len):
+			o.A.Removed = o.B.Removed
+		}
+		dated = dated.with(o.A)
+	}
+	return dated
+}
+
+// Follow returns the layout that a replica uses next. It has l, which leads to next. It takes all additions. It takes
+// the removal of a volume if reached returns true for that volume and for the log of the removal.
+func (l Layout) Follow(next Layout, reached func(v Volume, removed logfile.Name) bool) (now Layout) {
+	stays := make(map[string]bool)
+	for _, o := range Overlaps(l, next) {
+		if v, _ := l.Find(o.A.Volume); !o.A.Hole && o.B.Hole && !reached(v, o.B.Removed) {
+			stays[v.Name] = true
+		}
+	}
+	for _, o := range Overlaps(l.Pad(next.Size()), next) {
+		s := o.B
+		switch {
+		case o.Addr < l.Size() && !o.A.Hole && stays[o.A.Volume]:
+			s = o.A
+		case o.Addr >= l.Size() && len(stays) > 0 && (s.Hole || stays[s.Volume]):
+			return now // the hole may belong to a volume that stays, and the name is in use until then
+		}
+		s.Removed = logfile.Name{}
+		now = now.with(s)
+	}
+	return now
+}
