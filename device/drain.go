@@ -15,10 +15,10 @@ func (e *Engine) WriteBack(ctx context.Context) error { return e.wb.Drain(ctx) }
 // broken one.
 func (e *Engine) Progress() int64 { return e.wb.Progress() }
 
-// DiskSize is the present size of the disk in bytes, or the last known one if it cannot be read.
+// DiskSize is the present size of the first disk in bytes, or the last known one if it cannot be read.
 func (e *Engine) DiskSize() int64 {
 	disk.Refresh(e.disk)
-	return e.disk.Size()
+	return disk.FirstSize(e.disk)
 }
 
 // StartWritebackIfIdle begins to write dirty data to the disk, whatever its age, and returns at once. It does nothing

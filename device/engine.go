@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"mars/internal/snapshot"
+	"mars/internal/volume"
 
 	"mars/device/internal/confirm"
 	"mars/device/internal/disk"
@@ -26,9 +27,10 @@ var ErrState = report.ErrState
 // Engine is the facade of the parts of one resource, and decides which of them run; see the package comment. All methods
 // are safe for concurrent use. Control operations, which change the mode, run one at a time.
 type Engine struct {
-	cfg  EngineConfig
-	disk *Disk
-	size atomic.Int64
+	cfg    EngineConfig
+	disk   *Disk
+	size   atomic.Int64
+	layout atomic.Pointer[volume.Layout] // of size bytes
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelCauseFunc
@@ -80,7 +82,7 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 		return nil, context.Cause(ctx)
 	}
 	e := &Engine{cfg: cfg, disk: cfg.Disk}
-	e.size.Store(cfg.Size)
+	storeSize(e, cfg.Size)
 	disk.LimitCache(cfg.Disk, cfg.PageCache)
 	// The engine keeps the values of ctx, but ends with Close only.
 	e.ctx, e.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
@@ -97,7 +99,7 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 	return e, nil
 }
 
-// Size is the logical size of the device in bytes.
+// Size is the logical size of the device in bytes; with further volumes, that of their address space.
 func (e *Engine) Size() int64 { return e.size.Load() }
 
 // Changed delivers a wake-up after the Status has changed. Wake-ups are coalesced, and only one goroutine may receive

@@ -15,10 +15,12 @@ import (
 
 	"mars/device/internal/request"
 	"mars/device/internal/snapdev"
+	"mars/device/internal/voldev"
 	"mars/device/kernel"
 	"mars/device/nbd"
 	"mars/internal/handover"
 	"mars/internal/snapshot"
+	"mars/internal/volume"
 )
 
 // ExportConfig are the parts and settings of an Export.
@@ -28,6 +30,8 @@ type ExportConfig struct {
 	Dir      string // of the socket; made with mode 0700 if it is missing
 	// Snapshot, if set, is served in place of the device of Engine, which may then be nil. Resource is RESOURCE@NAME.
 	Snapshot *snapshot.Snapshot
+	// Volume is the volume to serve; "": the first one. Further ones are never the default export of a shared server.
+	Volume string
 	// Server, if set, is shared with other exports and outlives this one: it can serve
 	// all of them on one TCP address. Otherwise the export has a server of its own,
 	// made from Config.
@@ -95,20 +99,37 @@ func (cfg *ExportConfig) served() (nbd.Export, error) {
 	if cfg.Engine == nil && cfg.Snapshot == nil || name == "" || name != filepath.Base(name) || name[0] == '.' {
 		return nbd.Export{}, fmt.Errorf("%w: an engine and a plain resource name are needed", syscall.EINVAL)
 	}
-	e := nbd.Export{Name: name}
+	e := nbd.Export{Name: name, NoDefault: cfg.Volume != volume.First}
 	if cfg.Engine != nil {
 		e.MinBlock = cfg.Engine.minBlock()
 	}
+	layout := cfg.layout()
+	if layout().SizeOf(cfg.Volume) == 0 {
+		return nbd.Export{}, fmt.Errorf("%w: there is no volume %q", syscall.ENXIO, cfg.Volume)
+	}
 	if cfg.Snapshot == nil {
-		e.Description, e.Backend, e.NoTrim = "MARS resource "+name, cfg.Engine.Backend(), !cfg.Engine.CanTrim()
+		e.Description, e.NoTrim = "MARS resource "+name, !CanTrimVolume(cfg.Engine, cfg.Volume)
+		e.Backend = voldev.Paced{Backend: voldev.New(backend{cfg.Engine}, cfg.Volume, layout), Pace: cfg.Engine.HoldBack}
 		return e, nil
 	}
 	if !strings.Contains(name, "@") { // clients must not take a snapshot for a resource
 		return nbd.Export{}, fmt.Errorf("%w: the export of a snapshot needs a name RESOURCE@NAME", syscall.EINVAL)
 	}
 	b := snapdev.New(cfg.Snapshot)
-	e.Description, e.Backend, e.ReadOnly, e.NoDefault = "MARS snapshot "+name, b, !b.Writable(), true
+	e.Description, e.Backend, e.ReadOnly, e.NoDefault = "MARS snapshot "+name, voldev.WithBitmaps(b, cfg.Volume, layout), !b.Writable(), true
 	return e, nil
+}
+
+// layout returns a function for the present layout of what is served. A snapshot loses a volume when the engine does.
+func (cfg *ExportConfig) layout() func() volume.Layout {
+	eng, snap := cfg.Engine, cfg.Snapshot
+	switch {
+	case snap == nil:
+		return func() volume.Layout { return LayoutOf(eng) }
+	case eng == nil:
+		return func() volume.Layout { return volume.Plain(snap.Size()) }
+	}
+	return func() volume.Layout { return LayoutOf(eng).Cut(snap.Size()) }
 }
 
 // serve accepts clients on s.

@@ -110,10 +110,8 @@ func (e *Engine) FullSync(ctx context.Context, src SyncSource, only *DirtyBitmap
 			step = max(step/2, s.Step)
 		}
 	}
-	if size == e.Size() {
-		if err := e.diskWriter.SyncedFrom(from); err != nil {
-			return s.end, err
-		}
+	if err := e.diskWriter.Synced(from, size); err != nil {
+		return s.end, err
 	}
 	if s.end.Log.IsZero() { // nothing was compared: a read gives the position
 		var p [512]byte

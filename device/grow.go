@@ -134,11 +134,8 @@ func (e *Engine) zeroNewPart(ctx context.Context, size int64) error {
 
 // checkDiskHolds reads the size of the disk again, and fails if that is less than size.
 func (e *Engine) checkDiskHolds(size int64) error {
-	if err := disk.Refresh(e.disk); err != nil {
-		return err
-	}
-	if size > e.disk.Size() {
-		return fmt.Errorf("resize resource %s to %d: disk %s has %d bytes: %w; grow it first", e.cfg.Resource, size, e.disk.Path(), e.disk.Size(), ErrTooSmall)
+	if err := disk.CheckHolds(e.disk, size); err != nil {
+		return fmt.Errorf("resize resource %s to %d: %w", e.cfg.Resource, size, err)
 	}
 	return nil
 }
@@ -154,8 +151,20 @@ func (e *Engine) Resize(size int64) error {
 	if err := e.checkDiskHolds(size); err != nil {
 		return err
 	}
-	e.diskWriter.Resize(size, func() { e.grow.stopAnd(func() { e.size.Store(size) }) })
+	e.grow.stopAnd(func() { setSize(e, size) })
+	return nil
+}
+
+// setSize makes the device use size bytes of the disk. Nothing zeroes the disk meanwhile.
+func setSize(e *Engine, size int64) {
+	e.diskWriter.Resize(size, func() { storeSize(e, size) })
 	e.replay.Retry() // a record beyond the old end may have stopped it
 	e.rep.Notify()
-	return nil
+}
+
+// storeSize stores the size before the layout, so that the engine accepts each range of a volume.
+func storeSize(e *Engine, size int64) {
+	l := disk.Layout(e.disk, size)
+	e.size.Store(size)
+	e.layout.Store(&l)
 }

@@ -6,11 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"mars/internal/snapshot"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"mars/internal/snapshot"
 
 	"mars/device"
 	"mars/internal/lineage"

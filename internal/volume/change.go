@@ -96,25 +96,31 @@ func (l Layout) Dated(published Layout, now logfile.Name, needed func(addr, leng
 	return dated
 }
 
-// Follow returns the layout that a replica uses next. It has l, which leads to next. It takes all additions. It takes
-// the removal of a volume if reached returns true for that volume and for the log of the removal.
-func (l Layout) Follow(next Layout, reached func(v Volume, removed logfile.Name) bool) (now Layout) {
-	stays := make(map[string]bool)
-	for _, o := range Overlaps(l, next) {
-		if v, _ := l.Find(o.A.Volume); !o.A.Hole && o.B.Hole && !reached(v, o.B.Removed) {
-			stays[v.Name] = true
+// Follow returns the layout that a replica uses next. It has l, which leads to next. It takes all additions. It keeps a
+// removed volume while needed returns true for it and for the log of its removal. It cannot do so if the additions have a
+// hole, which may be a part of that volume, or use its name again: then awaited is the last of these logs.
+func (l Layout) Follow(next Layout, needed func(v Volume, removed logfile.Name) bool) (now Layout, awaited logfile.Name) {
+	overlaps, stays, possible := Overlaps(l.Pad(next.Size()), next), make(map[string]bool), true
+	for _, o := range overlaps {
+		switch v, _ := l.Find(o.A.Volume); {
+		case o.Addr >= l.Size():
+			possible = possible && !o.B.Hole && !stays[o.B.Volume]
+		case !o.A.Hole && o.B.Hole && needed(v, o.B.Removed):
+			if stays[v.Name] = true; o.B.Removed.Seq > awaited.Seq {
+				awaited = o.B.Removed
+			}
 		}
 	}
-	for _, o := range Overlaps(l.Pad(next.Size()), next) {
+	for _, o := range overlaps {
 		s := o.B
-		switch {
-		case o.Addr < l.Size() && !o.A.Hole && stays[o.A.Volume]:
+		if possible && !o.A.Hole && stays[o.A.Volume] {
 			s = o.A
-		case o.Addr >= l.Size() && len(stays) > 0 && (s.Hole || stays[s.Volume]):
-			return now // the hole may belong to a volume that stays, and the name is in use until then
 		}
 		s.Removed = logfile.Name{}
 		now = now.with(s)
 	}
-	return now
+	if possible {
+		return now, logfile.Name{}
+	}
+	return now, awaited
 }

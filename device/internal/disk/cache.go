@@ -17,6 +17,13 @@ type cache struct {
 
 // LimitCache makes the writes to d count against a budget of the page cache. It has to be called before d is used.
 func LimitCache(d *Disk, b *pagecache.Budget) {
+	d.budget = b
+	for _, disk := range d.disks() {
+		disk.limitCache(b)
+	}
+}
+
+func (d *backing) limitCache(b *pagecache.Budget) {
 	if d.fd < 0 {
 		return
 	}
@@ -41,6 +48,8 @@ func ForClients(d *Disk) io.ReaderAt { return clientReader{d} }
 type clientReader struct{ d *Disk }
 
 func (r clientReader) ReadAt(p []byte, off int64) (int, error) {
-	r.d.cache.account.Keep(off)
-	return r.d.ReadAt(p, off)
+	return r.d.read(p, off, func(b *backing, p []byte, off int64) (int, error) {
+		b.cache.account.Keep(off)
+		return b.ReadAt(p, off)
+	})
 }

@@ -16,7 +16,7 @@ type Cycle struct{ w *Writer }
 // the dirty zone ends at dirtyEnd. It marks their regions, drops their samples and calls the hook. Turn is held.
 func (w *Writer) BeginCycle(ranges iter.Seq2[int64, int64], dirtyEnd logfile.Position) (Cycle, error) {
 	if w.hold != nil {
-		return Cycle{}, fmt.Errorf("disk %s is held at %v", w.dev.path, w.hold.At)
+		return Cycle{}, fmt.Errorf("disk %s is held at %v", w.dev.Path(), w.hold.At)
 	}
 	if err := w.cfg.Regions.mark(InLog, dirtyEnd.Log.Seq, ranges); err != nil {
 		return Cycle{}, err

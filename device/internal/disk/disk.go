@@ -6,249 +6,115 @@
 package disk
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"math"
-	"os"
 	"sync"
 	"sync/atomic"
 	"syscall"
 
-	"golang.org/x/sys/unix"
-
-	"mars/internal/imagelock"
+	"mars/internal/pagecache"
 	"mars/internal/vfs"
+	"mars/internal/volume"
 )
 
-// Sentinels of Open.
-var (
-	// ErrInUse: another process or another resource uses the disk or socket.
-	ErrInUse = errors.New("in use")
-	// ErrNotDisk: neither a block device nor a regular file.
-	ErrNotDisk = errors.New("neither a block device nor a regular file")
-	// ErrTooSmall: the disk cannot hold the device.
-	ErrTooSmall = errors.New("too small")
-)
-
-// MinSize is the smallest disk that Open accepts, in bytes.
-const MinSize = 4096
-
-// Disk is the backing store of a resource: a block device or a regular file, which no other process uses. It is safe
-// for concurrent use, but writes in flight must not overlap.
+// Disk is the backing store of a resource: a block device or a regular file, which no other process uses, and one more
+// for each further volume. Its offsets are addresses of the resource. It is safe for concurrent use, but writes in
+// flight must not overlap.
 type Disk struct {
-	path  string
-	file  vfs.File
-	fd    int // -1 if the file layer has none: then there are no locks and no punched holes
-	block bool
-	size  atomic.Int64
-
-	deviceSize atomic.Int64 // size of the resource's device, in bytes
-	lostFrom   atomic.Int64 // start of the part that was lost by truncation; math.MaxInt64: none
-
-	noWait      atomic.Bool // the kernel does not support RWF_NOWAIT here
-	noSyncRange bool        // nor sync_file_range; Open finds out
-	zeroing     zeroing
-	cache       cache
-	direct      directFile
-	pool        uint64 // device number of the pool of a thin volume, else 0
-
-	// flushMu is held for reading during sync_file_range, which may get the only report of a lost write.
-	// So no flush succeeds before that is counted as failed.
-	flushMu       sync.RWMutex
-	failedFlushes atomic.Uint64 // flushes that failed so far
+	first  *backing
+	table  atomic.Pointer[table]
+	budget *pagecache.Budget // may be nil
 }
 
 // Open opens path exclusively. It never creates a disk.
 func Open(fsys vfs.FS, path string) (*Disk, error) {
-	st, err := fsys.Lstat(path)
-	for hops := 0; err == nil && st.Mode()&fs.ModeSymlink != 0; hops++ { // /dev/VG/LV is a link
-		var real string
-		if real, err = resolve(fsys, path, hops); err == nil {
-			path = real
-			st, err = fsys.Lstat(path)
-		}
-	}
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("open disk %s: %w; create the volume or file first, it is never created here", path, err)
-	case err != nil:
-		return nil, fmt.Errorf("open disk %s: %w", path, err)
-	}
-	flags := os.O_RDWR
-	block := st.Mode()&fs.ModeDevice != 0 && st.Mode()&fs.ModeCharDevice == 0
-	switch {
-	case block:
-		flags |= os.O_EXCL // without O_CREATE: refused if mounted or claimed
-	case !st.Mode().IsRegular():
-		return nil, fmt.Errorf("open disk %s: %w (%v)", path, ErrNotDisk, st.Mode().Type())
-	}
-	f, err := fsys.OpenFile(path, flags, 0)
-	if errors.Is(err, syscall.EBUSY) {
-		return nil, fmt.Errorf("open disk %s: %w by another process (mounted, or part of a volume group, RAID or mapping): %w", path, ErrInUse, err)
-	}
+	b, err := openBacking(fsys, path)
 	if err != nil {
-		return nil, fmt.Errorf("open disk: %w", err)
-	}
-	d := &Disk{path: path, file: f, fd: -1, block: block}
-	d.lostFrom.Store(math.MaxInt64)
-	if h, ok := f.(vfs.Fd); ok {
-		d.fd = int(h.Fd())
-		// O_EXCL does not protect regular files, a lock does. Block devices get none: udev locks them while it probes them.
-		if !block {
-			err = unix.Flock(d.fd, unix.LOCK_EX|unix.LOCK_NB)
-		}
-		if errors.Is(err, unix.EWOULDBLOCK) {
-			f.Close()
-			return nil, fmt.Errorf("open disk %s: %w by another process, which holds a lock on it", path, ErrInUse)
-		}
-		if err != nil {
-			f.Close()
-			return nil, fmt.Errorf("lock disk %s: %w", path, err)
-		}
-		if err := imagelock.Take(d.fd); err != nil {
-			f.Close()
-			return nil, fmt.Errorf("open disk %s: %w: %w", path, ErrInUse, err)
-		}
-		if err := checkDiskUse(d.fd, block); err != nil {
-			f.Close()
-			return nil, fmt.Errorf("open disk %s: %w", path, err)
-		}
-		// Tried before the first write: later the same error could report a lost one.
-		err = unix.SyncFileRange(d.fd, 0, 1, unix.SYNC_FILE_RANGE_WRITE)
-		d.noSyncRange = err != nil && !errors.Is(err, unix.EINTR)
-	}
-	if err := Refresh(d); err != nil {
-		f.Close()
 		return nil, err
 	}
-	d.probeZeroing()
-	if n := d.Size(); n < MinSize {
-		f.Close()
-		return nil, fmt.Errorf("open disk %s: %w: %d bytes, need at least %d", path, ErrTooSmall, n, MinSize)
-	}
+	d := &Disk{first: b}
+	d.table.Store(&table{disks: []*backing{b}})
 	return d, nil
 }
 
-// resolve follows one symlink.
-func resolve(fsys vfs.FS, path string, hops int) (string, error) {
-	if hops > 40 {
-		return "", &fs.PathError{Op: "open", Path: path, Err: syscall.ELOOP}
-	}
-	to, err := fsys.Readlink(path)
-	if err != nil {
-		return "", err
-	}
-	if to != "" && to[0] != '/' {
-		i := len(path) - 1
-		for i > 0 && path[i] != '/' {
-			i--
+// Refresh reads the sizes again: disks can grow while they are open.
+func Refresh(d *Disk) (err error) {
+	for _, b := range d.disks() {
+		if d.acquire(b) {
+			err = errors.Join(err, b.refresh())
+			d.release(b)
 		}
-		to = path[:i+1] + to
 	}
-	return to, nil
+	return err
 }
 
-// Refresh reads the size again: volumes can grow while they are open.
-func Refresh(d *Disk) error {
-	n, err := d.file.Size()
-	if err != nil {
-		return fmt.Errorf("size of disk %s: %w", d.path, err)
-	}
-	d.noteSize(n)
-	return nil
+// Size is the length in bytes when it was last read. With further volumes it is the first address for which the disk of
+// a volume is too small, or the end of the layout.
+func (d *Disk) Size() int64 {
+	size, _ := d.table.Load().backed()
+	return size
 }
 
-// Size is the length in bytes when it was last read.
-func (d *Disk) Size() int64 { return d.size.Load() }
-
-// Path is the path of the disk with symlinks resolved.
-func (d *Disk) Path() string { return d.path }
+// Path is the path of the first disk with symlinks resolved.
+func (d *Disk) Path() string { return d.first.path }
 
 // ReadAt fills p or fails.
-func (d *Disk) ReadAt(p []byte, off int64) (int, error) {
-	n, err := d.file.ReadAt(p, off)
-	if n == len(p) {
-		return n, nil
-	}
-	if err == nil || err == io.EOF {
-		err = io.ErrUnexpectedEOF
-	}
-	return n, fmt.Errorf("read disk %s at %d, length %d: %w", d.path, off, len(p), err)
+func (d *Disk) ReadAt(p []byte, off int64) (int, error) { return d.read(p, off, (*backing).ReadAt) }
+
+// read fills p with the results of readAt for each volume, and with zeroes for each hole.
+func (d *Disk) read(p []byte, off int64, readAt func(*backing, []byte, int64) (int, error)) (n int, err error) {
+	err = d.each(off, int64(len(p)), func(b *backing, pc volume.Piece) (err error) {
+		part := p[n:][:pc.Len]
+		got := len(part)
+		switch {
+		case pc.Hole:
+			clear(part)
+		case b == nil:
+			return fmt.Errorf("read volume %s: it has no disk here: %w", pc.Volume, syscall.ENXIO)
+		default:
+			got, err = readAt(b, part, pc.Off)
+		}
+		n += got
+		return err
+	})
+	return n, err
 }
 
 // TryReadAt fills p if all of it is in the page cache. Otherwise it returns false without waiting for the disk.
 func (d *Disk) TryReadAt(p []byte, off int64) bool {
-	if d.fd < 0 || d.noWait.Load() {
-		return false
-	}
-	d.cache.account.Keep(off)
-	for {
-		n, err := unix.Preadv2(d.fd, [][]byte{p}, off, unix.RWF_NOWAIT)
-		switch {
-		case errors.Is(err, unix.EINTR):
-			continue
-		case errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.ENOSYS), errors.Is(err, unix.EINVAL):
-			d.noWait.Store(true)
+	return d.each(off, int64(len(p)), func(b *backing, pc volume.Piece) error {
+		if b == nil || !b.TryReadAt(p[pc.Addr-off:][:pc.Len], pc.Off) {
+			return errEnough
 		}
-		return err == nil && n == len(p)
-	}
+		return nil
+	}) == nil
 }
 
 // WriteAt writes all of p or fails.
 func (d *Disk) WriteAt(p []byte, off int64) (int, error) {
-	if err := d.checkWrite(off, len(p)); err != nil {
-		return 0, err
-	}
-	n, err := d.file.WriteAt(p, off)
-	return d.writeResult(n, err, off, len(p))
+	done := len(p)
+	err := d.eachDisk(off, int64(len(p)), func(b *backing, pc volume.Piece) error {
+		n, err := b.WriteAt(p[pc.Addr-off:][:pc.Len], pc.Off)
+		if err != nil {
+			done = int(pc.Addr-off) + n
+		}
+		return err
+	})
+	return done, err
 }
 
 // WritevAt writes the concatenation of bufs or fails.
 func (d *Disk) WritevAt(bufs [][]byte, off int64) (int, error) {
-	want := 0
-	for _, b := range bufs {
-		want += len(b)
+	if d.table.Load().layout == nil {
+		return d.first.WritevAt(bufs, off)
 	}
-	if err := d.checkWrite(off, want); err != nil {
-		return 0, err
-	}
-	n, err := d.file.WritevAt(bufs, off)
-	return d.writeResult(n, err, off, want)
-}
-
-// checkWrite refuses a write beyond the end of the disk: it would grow a regular file, also one that has just been
-// truncated.
-func (d *Disk) checkWrite(off int64, n int) error {
-	if d.fd >= 0 && !d.block {
-		if err := Refresh(d); err != nil {
-			return err
-		}
-	}
-	if err := Truncated(d); err != nil && off+int64(n) > d.Size() {
-		return err
-	}
-	if off < 0 || off+int64(n) > d.Size() {
-		return fmt.Errorf("write disk %s at %d, length %d: beyond its end at %d: %w", d.path, off, n, d.Size(), syscall.ENOSPC)
-	}
-	return nil
-}
-
-// writeResult counts a write in the page cache, and makes a short write an error.
-func (d *Disk) writeResult(n int, err error, off int64, want int) (int, error) {
-	d.cache.account.Add(off, int64(n))
-	if err == nil && n != want {
-		err = io.ErrShortWrite
-	}
-	if err != nil {
-		return n, fmt.Errorf("write disk %s at %d, length %d: %w", d.path, off, want, err)
-	}
-	return n, nil
+	return d.WriteAt(bytes.Join(bufs, nil), off)
 }
 
 // Epoch is the number of failed flushes. Callers of FlushSince read it before their first write.
-func (d *Disk) Epoch() uint64 { return d.failedFlushes.Load() }
+func (d *Disk) Epoch() uint64 { return d.first.failedFlushes.Load() }
 
 // Flush makes completed writes durable. A caller that shares the disk with others must use FlushSince.
 func (d *Disk) Flush() error { return d.FlushSince(d.Epoch()) }
@@ -257,57 +123,92 @@ func (d *Disk) Flush() error { return d.FlushSince(d.Epoch()) }
 // page. So FlushSince also fails if a flush by another caller has failed since epoch. After an error the caller must
 // repeat all its writes since epoch.
 func (d *Disk) FlushSince(epoch uint64) error {
-	d.flushMu.Lock()
-	defer d.flushMu.Unlock()
-	if err := d.file.Datasync(); err != nil {
-		d.failedFlushes.Add(1)
-		return fmt.Errorf("flush disk %s: %w", d.path, err)
+	if err := d.flushAll(); err != nil {
+		return err
 	}
-	if n := d.failedFlushes.Load() - epoch; n != 0 {
-		return fmt.Errorf("flush disk %s: %d earlier flushes failed, data before them must be written again: %w", d.path, n, syscall.EIO)
+	if n := d.Epoch() - epoch; n != 0 {
+		return fmt.Errorf("flush disk %s: %d earlier flushes failed, data before them must be written again: %w", d.Path(), n, syscall.EIO)
 	}
 	return nil
+}
+
+// flushAll flushes the disks of all volumes at the same time.
+func (d *Disk) flushAll() error {
+	further := d.disks()[1:]
+	if len(further) == 0 {
+		return d.first.flush()
+	}
+	errs := make([]error, len(further))
+	var wg sync.WaitGroup
+	for i, b := range further {
+		if d.acquire(b) {
+			wg.Go(func() {
+				defer d.release(b)
+				errs[i] = b.flush()
+			})
+		}
+	}
+	err := d.first.flush()
+	wg.Wait()
+	return errors.Join(append(errs, err)...)
 }
 
 // StartWriteOut makes the kernel begin to write the dirty pages of a range. This keeps later flushes short, and makes
 // nothing durable.
 func (d *Disk) StartWriteOut(off, length int64) error {
-	return d.fileRange(off, length, unix.SYNC_FILE_RANGE_WRITE)
+	return d.eachDisk(off, length, func(b *backing, p volume.Piece) error { return b.fileRange(p.Off, p.Len, startWriteOut) })
 }
 
 // WaitWriteOut waits until the device has the dirty pages of a range. That does not make them durable. An error counts
 // as a failed flush; see FlushSince.
 func (d *Disk) WaitWriteOut(off, length int64) error {
-	return d.fileRange(off, length, unix.SYNC_FILE_RANGE_WAIT_BEFORE|unix.SYNC_FILE_RANGE_WRITE|unix.SYNC_FILE_RANGE_WAIT_AFTER)
+	return d.eachDisk(off, length, func(b *backing, p volume.Piece) error { return b.fileRange(p.Off, p.Len, waitWriteOut) })
 }
 
-func (d *Disk) fileRange(off, length int64, flags int) error {
-	if d.fd < 0 || d.noSyncRange {
-		return nil
-	}
-	d.flushMu.RLock()
-	defer d.flushMu.RUnlock()
-	for {
-		err := unix.SyncFileRange(d.fd, off, length, flags)
-		switch {
-		case err == nil:
-			return nil
-		case errors.Is(err, unix.EINTR):
-			continue
+// CanTrim reports whether the first disk gives the space of a range back and reads zeroes there. Clients of other disks
+// are not offered TRIM: it would cost as much as writing.
+func (d *Disk) CanTrim() bool { return d.first.canTrim() }
+
+// Discard makes the range read as zeros and gives its space back where the disk can; where it cannot, it overwrites
+// what is not zero.
+func (d *Disk) Discard(off, length int64) error {
+	return d.zero(context.Background(), off, length, true, nil)
+}
+
+// WriteZeroes makes the range read as zeros and keeps its space allocated.
+func (d *Disk) WriteZeroes(off, length int64) error {
+	return d.zero(context.Background(), off, length, false, nil)
+}
+
+// zero is backing.zero for addresses.
+func (d *Disk) zero(ctx context.Context, off, length int64, hole bool, between func(at int64) error) error {
+	return d.zeroIf(ctx, off, length, func(*backing) bool { return hole }, between)
+}
+
+// zeroIf is zero that asks for each disk whether the range may become a hole.
+func (d *Disk) zeroIf(ctx context.Context, off, length int64, hole func(*backing) bool, between func(at int64) error) error {
+	return d.eachDisk(off, length, func(b *backing, p volume.Piece) error {
+		if between == nil {
+			return b.zero(ctx, p.Off, p.Len, hole(b), nil)
 		}
-		d.failedFlushes.Add(1)
-		return fmt.Errorf("write disk %s at %d, length %d: %w", d.path, off, length, err)
-	}
+		return b.zero(ctx, p.Off, p.Len, hole(b), func(at int64) error { return between(p.Addr + at - p.Off) })
+	})
 }
 
-// Close closes the disk without a flush.
-func (d *Disk) Close() error {
-	d.cache.close()
-	d.direct.close()
-	if err := d.file.Close(); err != nil {
-		return fmt.Errorf("close disk %s: %w", d.path, err)
+// free is backing.free for addresses.
+func (d *Disk) free(ctx context.Context, off, length int64) {
+	_ = d.eachDisk(off, length, func(b *backing, p volume.Piece) error { // zero follows, and reports a wrong range
+		b.free(ctx, p.Off, p.Len)
+		return nil
+	})
+}
+
+// Close closes the disks without a flush.
+func (d *Disk) Close() (err error) {
+	for _, b := range d.disks() {
+		err = errors.Join(err, b.Close())
 	}
-	return nil
+	return err
 }
 
 // MaxRun is the length of the largest write to the disk, in bytes.

@@ -112,7 +112,7 @@ func TestDiskZeroes(t *testing.T) {
 			if d.TryReadAt(p, 777) && !bytes.Equal(p, want[777:5777]) {
 				t.Error("TryReadAt returned wrong data")
 			}
-			if st, err := d.file.Size(); err != nil || st != size {
+			if st, err := d.first.file.Size(); err != nil || st != size {
 				t.Errorf("the size of the disk has changed to %d (%v)", st, err)
 			}
 		})

@@ -270,7 +270,7 @@ func (v *Evidence) collect(d *Disk, offsets []int64, stableEnd func() int64) {
 	end := stableEnd()
 	for _, off := range offsets {
 		if s, _, ok := v.sample(d, end, off); ok {
-			v.add(s)
+			v.add(d, s)
 		}
 	}
 }
@@ -285,7 +285,7 @@ func (v *Evidence) collectSynced(d *Disk, step span, stableEnd func() int64) err
 	end, added := stableEnd(), false
 	for range stepSamples {
 		if s, zero, ok := v.sample(d, end, step.Off+rand.Int64N(step.Len)); ok && !zero {
-			v.add(s)
+			v.add(d, s)
 			added = true
 		}
 	}
@@ -295,11 +295,15 @@ func (v *Evidence) collectSynced(d *Disk, step span, stableEnd func() int64) err
 	return v.save(true)
 }
 
-// add adds a sample of a recent write. If there are too many, an older one is removed.
-func (v *Evidence) add(s sample) {
+// add adds a sample of a recent write. If there are too many, an older one is removed, but not the last
+// one of a volume.
+func (v *Evidence) add(d *Disk, s sample) {
 	v.samples = append(v.samples, s)
 	for len(v.samples)-v.wideCount > maxSamples-wideSamples {
 		i := v.wideCount + rand.IntN(len(v.samples)-v.wideCount-recentSamples)
+		if l := d.table.Load().layout; l != nil {
+			i = v.wideCount + surplusSample(l, v.samples[v.wideCount:], i-v.wideCount)
+		}
 		v.samples = slices.Delete(v.samples, i, i+1)
 	}
 }
@@ -317,6 +321,10 @@ func (v *Evidence) collectWide(d *Disk, size int64, quiet func() bool) {
 		offsets = append(offsets, rand.Int64N(size))
 	}
 	was := v.wideCount
+	if l := d.table.Load().layout; l != nil {
+		v.samples, v.wideCount, was = v.samples[was:], 0, -1 // the shares of the volumes may have changed
+		offsets = spreadOffsets(l.Cut(size))
+	}
 	for _, off := range offsets {
 		if s, zero, ok := v.sample(d, size, off); ok && !zero && v.wideCount < wideSamples {
 			v.samples = slices.Insert(v.samples, v.wideCount, s)
@@ -328,20 +336,20 @@ func (v *Evidence) collectWide(d *Disk, size int64, quiet func() bool) {
 	}
 }
 
-// needsWide reports whether too few samples of the whole device are left.
-func (v *Evidence) needsWide() bool {
+// needsWide reports whether too few samples of the whole device are left, or a volume has none.
+func (v *Evidence) needsWide(d *Disk) bool {
 	if v == nil {
 		return false
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.wideCount < wideSamples/4 && time.Since(v.wideTaken) > wideInterval
+	return time.Since(v.wideTaken) > wideInterval && (v.wideCount < wideSamples/4 || hasUnsampled(d, v.samples))
 }
 
 // sample reads the block around off, unless there is a sample of it.
 func (v *Evidence) sample(d *Disk, size, off int64) (s sample, zero, ok bool) {
 	off -= off % sampleSize
-	if off < 0 || off+sampleSize > size || slices.ContainsFunc(v.samples, func(s sample) bool { return s.Off == off }) {
+	if off < 0 || off+sampleSize > size || d.isHole(off) || slices.ContainsFunc(v.samples, func(s sample) bool { return s.Off == off }) {
 		return s, false, false
 	}
 	block := make([]byte, sampleSize)
@@ -381,9 +389,10 @@ func (v *Evidence) Check(disk *Disk) (c Comparison) {
 			block := make([]byte, sampleSize)
 			for _, s := range part {
 				_, err := disk.ReadAt(block, s.Off)
+				removed := disk.isHole(s.Off)
 				mu.Lock()
 				switch {
-				case err != nil:
+				case err != nil, removed:
 					c.Places-- // a read error does not prove that this is another disk
 				case sampleOf(s.Off, block) != s:
 					c.Differ++

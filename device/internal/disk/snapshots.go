@@ -45,28 +45,35 @@ func (s snapshotDisk) Prefetch(off, length int64) { Prefetch(s.d, off, length) }
 // directAlign is the alignment of direct reads, in bytes. It fits all sector sizes that a resource can have.
 const directAlign = 4096
 
-// ReadDirect reads with O_DIRECT. Where the file system does not support that, it drops the cached pages first.
+// ReadDirect reads past the page cache.
 func (s snapshotDisk) ReadDirect(p []byte, off int64) error {
-	if f := s.d.direct.open(s.d.fd); f != nil {
+	_, err := s.d.read(p, off, (*backing).readDirect)
+	return errors.Join(err, s.checkLost(off+int64(len(p))))
+}
+
+// readDirect reads with O_DIRECT. Where the file system does not support that, it drops the cached pages first.
+func (d *backing) readDirect(p []byte, off int64) (int, error) {
+	if f := d.direct.open(d.fd); f != nil {
 		whole := p
 		if len(p)%directAlign != 0 {
 			whole = snapshot.AlignedBuffer(len(p) + directAlign - len(p)%directAlign)
-			defer copy(p, whole)
 		}
 		n, err := f.ReadAt(whole, off)
 		switch {
+		case n >= len(p) && len(whole) > len(p):
+			return copy(p, whole), nil
 		case n >= len(p):
-			return s.checkLost(off + int64(len(p)))
+			return len(p), nil
 		case err == io.EOF:
-			return fmt.Errorf("read disk %s at %d, length %d: %w", s.d.path, off, len(p), io.ErrUnexpectedEOF)
+			return 0, fmt.Errorf("read disk %s at %d, length %d: %w", d.path, off, len(p), io.ErrUnexpectedEOF)
 		case !errors.Is(err, syscall.EINVAL):
-			return fmt.Errorf("read disk %s at %d, length %d: %w", s.d.path, off, len(p), err)
+			return 0, fmt.Errorf("read disk %s at %d, length %d: %w", d.path, off, len(p), err)
 		}
 	}
-	if s.d.fd >= 0 {
-		pagecache.Drop(s.d.fd, off, int64(len(p)))
+	if d.fd >= 0 {
+		pagecache.Drop(d.fd, off, int64(len(p)))
 	}
-	return s.ReadAt(p, off)
+	return d.ReadAt(p, off)
 }
 
 // directFile is a second descriptor of a disk, with O_DIRECT. It is opened at its first use.

@@ -6,11 +6,26 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/device/internal/request"
+	"mars/internal/volume"
 )
 
 // State returns the state at off, and how many bytes up to end have the same one. Block devices, and file systems
-// without holes, count as data.
+// without holes, count as data. So does a volume without a disk.
 func State(d *Disk, off, end int64) (length int64, state request.State) {
+	length = end - off
+	_ = d.each(off, length, func(b *backing, p volume.Piece) error { // it fails beyond the end, and so does a read
+		switch length = p.Len; {
+		case p.Hole:
+			state = request.StateHole | request.StateZero
+		case b != nil:
+			length, state = b.state(p.Off, p.Off+p.Len)
+		}
+		return errEnough
+	})
+	return length, state
+}
+
+func (d *backing) state(off, end int64) (length int64, state request.State) {
 	if d.fd < 0 || d.block {
 		return end - off, 0
 	}
@@ -42,8 +57,11 @@ func seek(fd int, off int64, whence int) (int64, error) {
 
 // Prefetch makes the kernel begin to read a range.
 func Prefetch(d *Disk, off, length int64) {
-	if d.fd >= 0 {
-		// Only a hint: the read reports errors.
-		unix.Fadvise(d.fd, off, length, unix.FADV_WILLNEED)
-	}
+	// Only a hint: the read reports errors.
+	_ = d.eachDisk(off, length, func(b *backing, p volume.Piece) error {
+		if b.fd >= 0 {
+			unix.Fadvise(b.fd, p.Off, p.Len, unix.FADV_WILLNEED)
+		}
+		return nil
+	})
 }

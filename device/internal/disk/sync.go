@@ -2,7 +2,6 @@ package disk
 
 import (
 	"errors"
-	"math"
 
 	"mars/internal/extent"
 )
@@ -39,15 +38,9 @@ func (w *Writer) StepSynced(off, length int64) error {
 	return w.cfg.Evidence.collectSynced(w.dev, span{off, length}, w.stableEnd)
 }
 
-// SyncedFrom is called when a full sync has copied everything from off to the end of the device. If that covers the
-// part that was lost by truncation, the loss is over.
-func (w *Writer) SyncedFrom(off int64) error {
-	if off > w.dev.lostFrom.Load() {
-		return nil
-	}
-	w.dev.lostFrom.Store(math.MaxInt64) // noteSize detects a new truncation
-	return Refresh(w.dev)
-}
+// Synced is called when a full sync has copied everything between two addresses. If that covers a part that was lost by
+// truncation, the loss is over.
+func (w *Writer) Synced(from, to int64) error { return w.dev.forgetLoss(from, to) }
 
 // Write replaces the content of the chunk by p; nil stands for zeros, which are discarded. If replay or writeback has
 // touched the chunk, it writes nothing and ok is false. End follows.

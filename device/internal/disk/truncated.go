@@ -10,7 +10,7 @@ import (
 // again, it reads as zeroes there. This stays an error until a full sync has copied the lost part.
 
 // noteSize stores the present size of the disk, and whether a part was lost.
-func (d *Disk) noteSize(n int64) {
+func (d *backing) noteSize(n int64) {
 	d.size.Store(n)
 	if n >= d.deviceSize.Load() {
 		return
@@ -20,8 +20,17 @@ func (d *Disk) noteSize(n int64) {
 	}
 }
 
-// Truncated returns an error if a part of the disk was lost.
+// Truncated returns an error if a part of a disk was lost.
 func Truncated(d *Disk) error {
+	for _, b := range d.disks() {
+		if err := b.truncated(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *backing) truncated() error {
 	at := d.lostFrom.Load()
 	if at == math.MaxInt64 {
 		return nil
@@ -29,5 +38,33 @@ func Truncated(d *Disk) error {
 	return fmt.Errorf("%w: disk %s was truncated to %d bytes while in use, the device has %d; what was after that is lost", syscall.EIO, d.path, at, d.deviceSize.Load())
 }
 
-// LostFrom is the start of the part of d that was lost by truncation; math.MaxInt64: none.
-func LostFrom(d *Disk) int64 { return d.lostFrom.Load() }
+// LostFrom is the first address of d that was lost by truncation; math.MaxInt64: none.
+func LostFrom(d *Disk) int64 {
+	t, first := d.table.Load(), int64(math.MaxInt64)
+	for _, b := range t.disks {
+		first = min(first, t.lostFrom(b))
+	}
+	return first
+}
+
+// lostFrom is LostFrom for one disk.
+func (t *table) lostFrom(b *backing) int64 {
+	off := b.lostFrom.Load()
+	if off != math.MaxInt64 {
+		for p := range t.layout.PiecesOf(b.volume, off, 1) {
+			return p.Addr
+		}
+	}
+	return off
+}
+
+// forgetLoss ends the loss of each disk whose lost part lies between two addresses.
+func (d *Disk) forgetLoss(from, to int64) error {
+	t := d.table.Load()
+	for _, b := range t.disks {
+		if from <= t.lostFrom(b) && b.deviceSize.Load() <= t.sizeOf(b, to) {
+			b.lostFrom.Store(math.MaxInt64) // noteSize detects a new truncation
+		}
+	}
+	return Refresh(d)
+}

@@ -59,7 +59,7 @@ type Writer struct {
 
 // NewWriter returns the Writer of a disk.
 func NewWriter(cfg WriterConfig) *Writer {
-	cfg.Disk.deviceSize.Store(cfg.Size())
+	cfg.Disk.setDeviceSize(cfg.Size())
 	return &Writer{cfg: cfg, dev: cfg.Disk}
 }
 
@@ -86,7 +86,7 @@ func (w *Writer) stableEnd() int64 {
 // SampleWide samples the whole device if too few samples are left and the disk has everything. Turn is held.
 func (w *Writer) SampleWide() {
 	v := w.cfg.Evidence
-	if !v.needsWide() {
+	if !v.needsWide(w.dev) {
 		return
 	}
 	size := w.cfg.Size()
@@ -108,7 +108,7 @@ func (w *Writer) ZeroNewPart(ctx context.Context, size int64, between func(at in
 			if err := w.announce(ByGrowth, off, n); err != nil {
 				return err
 			}
-			if err := w.dev.zero(ctx, off, n, w.dev.block, between); err != nil {
+			if err := w.dev.zeroIf(ctx, off, n, func(b *backing) bool { return b.block }, between); err != nil {
 				return err
 			}
 		}
@@ -123,5 +123,5 @@ func (w *Writer) Resize(size int64, change func()) {
 		w.cfg.Regions.discard(errors.New("the device has grown"))
 	}
 	change()
-	w.dev.deviceSize.Store(size)
+	w.dev.setDeviceSize(size)
 }

@@ -22,22 +22,10 @@ type zeroing struct {
 	noPunch, noRange, noDiscard atomic.Bool // the kernel does not support it
 }
 
-// CanTrim reports whether the disk gives the space of a range back and reads zeroes there. Clients of other disks are
-// not offered TRIM: it would cost as much as writing.
-func (d *Disk) CanTrim() bool {
+// canTrim is Disk.CanTrim.
+func (d *backing) canTrim() bool {
 	z := &d.zeroing
 	return z.punches && !z.noPunch.Load() || z.granule > 0 && !z.noDiscard.Load()
-}
-
-// Discard makes the range read as zeros and gives its space back where the disk
-// can; where it cannot, it overwrites what is not zero.
-func (d *Disk) Discard(off, length int64) error {
-	return d.zero(context.Background(), off, length, true, nil)
-}
-
-// WriteZeroes makes the range read as zeros and keeps its space allocated.
-func (d *Disk) WriteZeroes(off, length int64) error {
-	return d.zero(context.Background(), off, length, false, nil)
 }
 
 // zeroAlign is the alignment of punched holes on block devices, in bytes.
@@ -75,9 +63,9 @@ func (s *stepper) finished(n int64, took time.Duration) {
 
 // zero makes a range read as zeroes, in steps. If between is not nil, it is called between two steps with the start of
 // the next one, and its error ends zero. So does the end of ctx. hole: the space need not stay allocated.
-func (d *Disk) zero(ctx context.Context, off, length int64, hole bool, between func(at int64) error) error {
+func (d *backing) zero(ctx context.Context, off, length int64, hole bool, between func(at int64) error) error {
 	end := off + length
-	if err := Truncated(d); err != nil && end > d.Size() {
+	if err := d.truncated(); err != nil && end > d.Size() {
 		return err
 	}
 	if off < 0 || length < 0 || end > d.Size() {
@@ -87,11 +75,11 @@ func (d *Disk) zero(ctx context.Context, off, length int64, hole bool, between f
 	return d.inSteps(ctx, off, end, hole, func(off, to int64) error {
 		err := d.zeroStep(off, to, hole)
 		if err == nil {
-			err = d.StartWriteOut(off, to-off)
+			err = d.fileRange(off, to-off, startWriteOut)
 		}
 		// Wait until the device has the step before, so that reads and flushes never wait for many steps.
 		if err == nil && started < off {
-			err = d.WaitWriteOut(started, off-started)
+			err = d.fileRange(started, off-started, waitWriteOut)
 		}
 		started = off
 		return err
@@ -100,7 +88,7 @@ func (d *Disk) zero(ctx context.Context, off, length int64, hole bool, between f
 
 // free frees the space of the whole granules in a range, as far as the disk can. It writes no data, so it works on a
 // full disk. The caller uses zero for the rest.
-func (d *Disk) free(ctx context.Context, off, length int64) {
+func (d *backing) free(ctx context.Context, off, length int64) {
 	_ = d.inSteps(ctx, off, off+length, true, func(off, to int64) error { // fails only if ctx ends
 		z := &d.zeroing
 		switch {
@@ -119,7 +107,7 @@ func (d *Disk) free(ctx context.Context, off, length int64) {
 }
 
 // inSteps calls do for consecutive parts of a range, and between as zero does.
-func (d *Disk) inSteps(ctx context.Context, off, end int64, hole bool, do func(off, to int64) error, between func(at int64) error) error {
+func (d *backing) inSteps(ctx context.Context, off, end int64, hole bool, do func(off, to int64) error, between func(at int64) error) error {
 	for s := (stepper{length: minZeroStep}); off < end; {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -144,7 +132,7 @@ func (d *Disk) inSteps(ctx context.Context, off, end int64, hole bool, do func(o
 
 // stepEnd is the end of a step of about that length that begins at off. It is a border between granules, because a part
 // of one cannot be discarded.
-func (d *Disk) stepEnd(off, step int64, hole bool) int64 {
+func (d *backing) stepEnd(off, step int64, hole bool) int64 {
 	granule, first := int64(zeroAlign), int64(0)
 	if z := &d.zeroing; hole && z.granule > 0 {
 		granule, first = z.granule, z.granuleStart
@@ -157,7 +145,7 @@ func (d *Disk) stepEnd(off, step int64, hole bool) int64 {
 }
 
 // zeroStep zeroes a range by the cheapest way that works.
-func (d *Disk) zeroStep(off, end int64, hole bool) error {
+func (d *backing) zeroStep(off, end int64, hole bool) error {
 	z := &d.zeroing
 	if hole && z.punches {
 		if done, err := d.zeroGranules(off, end, zeroAlign, 0, hole, d.punch); done || err != nil {
@@ -180,7 +168,7 @@ func (d *Disk) zeroStep(off, end int64, hole bool) error {
 
 // zeroGranules calls do for the whole granules of a range, and overwrites the rest with zeros. It returns false if
 // there are no whole granules, or do is not supported.
-func (d *Disk) zeroGranules(off, end, granule, first int64, hole bool, do func(off, length int64) bool) (done bool, err error) {
+func (d *backing) zeroGranules(off, end, granule, first int64, hole bool, do func(off, length int64) bool) (done bool, err error) {
 	from, to := wholeGranules(off, end, granule, first)
 	if d.fd < 0 || from >= to || !do(from, to-from) {
 		return false, nil
@@ -196,20 +184,20 @@ func wholeGranules(off, end, granule, first int64) (from, to int64) {
 	return off + ((first-off)%granule+granule)%granule, end - ((end-first)%granule+granule)%granule
 }
 
-func (d *Disk) punch(off, length int64) bool {
+func (d *backing) punch(off, length int64) bool {
 	// On a block device this is the kernel's zero-out without a fallback, never a bare discard.
 	return attempt(&d.zeroing.noPunch, func() error {
 		return unix.Fallocate(d.fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, off, length)
 	})
 }
 
-func (d *Disk) zeroRange(off, length int64) bool {
+func (d *backing) zeroRange(off, length int64) bool {
 	return attempt(&d.zeroing.noRange, func() error {
 		return unix.Fallocate(d.fd, unix.FALLOC_FL_ZERO_RANGE|unix.FALLOC_FL_KEEP_SIZE, off, length)
 	})
 }
 
-func (d *Disk) discard(off, length int64) bool {
+func (d *backing) discard(off, length int64) bool {
 	done := attempt(&d.zeroing.noDiscard, func() error { return blkDiscard(d.fd, off, length) })
 	if done {
 		// Kernels before 5.15 let a read ahead bring the old content back into the page cache meanwhile.
@@ -240,9 +228,9 @@ var zeros [256 << 10]byte
 
 // overwrite writes zeros. With skipZeroes it reads first and writes only blocks that are not zero, so that a thin disk
 // allocates no space.
-func (d *Disk) overwrite(off, end int64, skipZeroes bool) error {
+func (d *backing) overwrite(off, end int64, skipZeroes bool) error {
 	// After a failed flush the page cache may show zeros that are not on the disk.
-	skipZeroes = skipZeroes && d.fd >= 0 && d.Epoch() == 0
+	skipZeroes = skipZeroes && d.fd >= 0 && d.failedFlushes.Load() == 0
 	if !skipZeroes {
 		return d.writeZeros(off, end)
 	}
@@ -264,7 +252,7 @@ func (d *Disk) overwrite(off, end int64, skipZeroes bool) error {
 }
 
 // clearBlocks overwrites the blocks that are not zero. p is the content of the disk at off.
-func (d *Disk) clearBlocks(p []byte, off int64) error {
+func (d *backing) clearBlocks(p []byte, off int64) error {
 	from := int64(-1) // start of the blocks to overwrite; -1: none
 	for at, end := off, off+int64(len(p)); at < end; {
 		next := min(end, at-at%zeroAlign+zeroAlign)
@@ -283,7 +271,7 @@ func (d *Disk) clearBlocks(p []byte, off int64) error {
 	return nil
 }
 
-func (d *Disk) writeZeros(off, end int64) error {
+func (d *backing) writeZeros(off, end int64) error {
 	var vec [4][]byte
 	for off < end {
 		bufs, n := vec[:0], int64(0)

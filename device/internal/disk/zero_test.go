@@ -75,7 +75,7 @@ func TestZeroesOfBlockDevices(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			d := openDisk(t, c.dev)
 			defer d.Close()
-			c.tune(&d.zeroing)
+			c.tune(&d.first.zeroing)
 			if d.CanTrim() != c.frees {
 				t.Errorf("CanTrim is %v, want %v", d.CanTrim(), c.frees)
 			}
@@ -137,7 +137,7 @@ func TestFreeWritesNothing(t *testing.T) {
 	const size, granule = 8 << 20, 64 << 10
 	loop, _ := testutil.LoopDevice(t, size)
 	d := openDisk(t, loop)
-	d.zeroing.punches, d.zeroing.writesZeroes, d.zeroing.granule = false, false, granule
+	d.first.zeroing.punches, d.first.zeroing.writesZeroes, d.first.zeroing.granule = false, false, granule
 	want := bytes.Repeat([]byte{7}, size)
 	_, err := d.WriteAt(want, 0)
 	must(t, err)

@@ -18,7 +18,7 @@ import (
 )
 
 // probeZeroing finds out how the disk can make ranges read as zeroes.
-func (d *Disk) probeZeroing() {
+func (d *backing) probeZeroing() {
 	switch {
 	case d.fd < 0:
 	case d.block:
@@ -30,7 +30,7 @@ func (d *Disk) probeZeroing() {
 	}
 }
 
-func (d *Disk) probeBlockDevice() {
+func (d *backing) probeBlockDevice() {
 	var st unix.Stat_t
 	if unix.Fstat(d.fd, &st) != nil {
 		return
@@ -41,13 +41,15 @@ func (d *Disk) probeBlockDevice() {
 	d.zeroing.punches = discards && d.zeroing.writesZeroes
 	pool, zeroes := thinPool(st.Rdev)
 	if d.pool = pool; zeroes {
-		d.TrustDiscard()
+		d.trustDiscard()
 	}
 }
 
 // TrustDiscard is called if discarded granules of the disk are known to read as zeroes. The kernel tells that only of
 // thin volumes of device-mapper, and of disks that have an efficient command for writing zeroes.
-func (d *Disk) TrustDiscard() {
+func (d *Disk) TrustDiscard() { d.first.trustDiscard() }
+
+func (d *backing) trustDiscard() {
 	var st unix.Stat_t
 	if !d.block || d.fd < 0 || unix.Fstat(d.fd, &st) != nil {
 		return
@@ -111,17 +113,22 @@ func thinPool(dev uint64) (pool uint64, zeroes bool) {
 // DetectFullPool turns an error of the disk into ENOSPC if the thin pool is full: the page cache reports only an I/O
 // error.
 func DetectFullPool(d *Disk, err error) error {
-	if err == nil || report.NoSpace(err) || d.pool == 0 {
-		return err
-	}
-	_, args, stErr := dmTarget(d.pool, 0) // ID USED/ALL of the metadata, USED/ALL of the data, ...
-	if stErr != nil || len(args) < 3 {
-		return err
-	}
-	if used, all, _ := strings.Cut(args[2], "/"); used != all && !slices.Contains(args, "out_of_data_space") {
+	if err == nil || report.NoSpace(err) || !slices.ContainsFunc(d.disks(), (*backing).poolIsFull) {
 		return err
 	}
 	return fmt.Errorf("%w: the thin pool is full: %v", syscall.ENOSPC, err)
+}
+
+func (d *backing) poolIsFull() bool {
+	if d.pool == 0 {
+		return false
+	}
+	_, args, err := dmTarget(d.pool, 0) // ID USED/ALL of the metadata, USED/ALL of the data, ...
+	if err != nil || len(args) < 3 {
+		return false
+	}
+	used, all, _ := strings.Cut(args[2], "/")
+	return used == all || slices.Contains(args, "out_of_data_space")
 }
 
 // dmTarget is the status of a device-mapper device that has one target; with DM_STATUS_TABLE_FLAG it is the table.

@@ -1,0 +1,289 @@
+package disk
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"sync"
+	"sync/atomic"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"mars/internal/imagelock"
+	"mars/internal/vfs"
+)
+
+// Sentinels of Open.
+var (
+	// ErrInUse: another process or another resource uses the disk or socket.
+	ErrInUse = errors.New("in use")
+	// ErrNotDisk: neither a block device nor a regular file.
+	ErrNotDisk = errors.New("neither a block device nor a regular file")
+	// ErrTooSmall: the disk cannot hold the device.
+	ErrTooSmall = errors.New("too small")
+)
+
+// MinSize is the smallest disk that Open accepts, in bytes.
+const MinSize = 4096
+
+// backing is the disk of one volume: a block device or a regular file, which no other process uses.
+type backing struct {
+	volume string
+	// inUse is held for reading during I/O on a further volume, and for writing once that is removed.
+	inUse sync.RWMutex
+
+	path  string
+	file  vfs.File
+	fd    int // -1 if the file layer has none: then there are no locks and no punched holes
+	block bool
+	size  atomic.Int64
+
+	deviceSize atomic.Int64 // size of the volume, in bytes
+	lostFrom   atomic.Int64 // start of the part that was lost by truncation; math.MaxInt64: none
+
+	noWait      atomic.Bool // the kernel does not support RWF_NOWAIT here
+	noSyncRange bool        // nor sync_file_range; openBacking finds out
+	zeroing     zeroing
+	cache       cache
+	direct      directFile
+	pool        uint64 // device number of the pool of a thin volume, else 0
+
+	// flushMu is held for reading during sync_file_range, which may get the only report of a lost write.
+	// So no flush succeeds before that is counted as failed.
+	flushMu       sync.RWMutex
+	failedFlushes *atomic.Uint64 // flushes that failed so far, on all disks of the resource
+}
+
+// openBacking opens path exclusively.
+func openBacking(fsys vfs.FS, path string) (*backing, error) {
+	st, err := fsys.Lstat(path)
+	for hops := 0; err == nil && st.Mode()&fs.ModeSymlink != 0; hops++ { // /dev/VG/LV is a link
+		var real string
+		if real, err = resolve(fsys, path, hops); err == nil {
+			path = real
+			st, err = fsys.Lstat(path)
+		}
+	}
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, fmt.Errorf("open disk %s: %w; create the volume or file first, it is never created here", path, err)
+	case err != nil:
+		return nil, fmt.Errorf("open disk %s: %w", path, err)
+	}
+	flags := os.O_RDWR
+	block := st.Mode()&fs.ModeDevice != 0 && st.Mode()&fs.ModeCharDevice == 0
+	switch {
+	case block:
+		flags |= os.O_EXCL // without O_CREATE: refused if mounted or claimed
+	case !st.Mode().IsRegular():
+		return nil, fmt.Errorf("open disk %s: %w (%v)", path, ErrNotDisk, st.Mode().Type())
+	}
+	f, err := fsys.OpenFile(path, flags, 0)
+	if errors.Is(err, syscall.EBUSY) {
+		return nil, fmt.Errorf("open disk %s: %w by another process (mounted, or part of a volume group, RAID or mapping): %w", path, ErrInUse, err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open disk: %w", err)
+	}
+	d := &backing{path: path, file: f, fd: -1, block: block, failedFlushes: new(atomic.Uint64)}
+	d.lostFrom.Store(math.MaxInt64)
+	if h, ok := f.(vfs.Fd); ok {
+		d.fd = int(h.Fd())
+		// O_EXCL does not protect regular files, a lock does. Block devices get none: udev locks them while it probes them.
+		if !block {
+			err = unix.Flock(d.fd, unix.LOCK_EX|unix.LOCK_NB)
+		}
+		if errors.Is(err, unix.EWOULDBLOCK) {
+			f.Close()
+			return nil, fmt.Errorf("open disk %s: %w by another process, which holds a lock on it", path, ErrInUse)
+		}
+		if err != nil {
+			f.Close()
+			return nil, fmt.Errorf("lock disk %s: %w", path, err)
+		}
+		if err := imagelock.Take(d.fd); err != nil {
+			f.Close()
+			return nil, fmt.Errorf("open disk %s: %w: %w", path, ErrInUse, err)
+		}
+		if err := checkDiskUse(d.fd, block); err != nil {
+			f.Close()
+			return nil, fmt.Errorf("open disk %s: %w", path, err)
+		}
+		// Tried before the first write: later the same error could report a lost one.
+		err = unix.SyncFileRange(d.fd, 0, 1, unix.SYNC_FILE_RANGE_WRITE)
+		d.noSyncRange = err != nil && !errors.Is(err, unix.EINTR)
+	}
+	if err := d.refresh(); err != nil {
+		f.Close()
+		return nil, err
+	}
+	d.probeZeroing()
+	if n := d.Size(); n < MinSize {
+		f.Close()
+		return nil, fmt.Errorf("open disk %s: %w: %d bytes, need at least %d", path, ErrTooSmall, n, MinSize)
+	}
+	return d, nil
+}
+
+// resolve follows one symlink.
+func resolve(fsys vfs.FS, path string, hops int) (string, error) {
+	if hops > 40 {
+		return "", &fs.PathError{Op: "open", Path: path, Err: syscall.ELOOP}
+	}
+	to, err := fsys.Readlink(path)
+	if err != nil {
+		return "", err
+	}
+	if to != "" && to[0] != '/' {
+		i := len(path) - 1
+		for i > 0 && path[i] != '/' {
+			i--
+		}
+		to = path[:i+1] + to
+	}
+	return to, nil
+}
+
+// refresh reads the size again: volumes can grow while they are open.
+func (d *backing) refresh() error {
+	n, err := d.file.Size()
+	if err != nil {
+		return fmt.Errorf("size of disk %s: %w", d.path, err)
+	}
+	d.noteSize(n)
+	return nil
+}
+
+// Size is the length in bytes when it was last read.
+func (d *backing) Size() int64 { return d.size.Load() }
+
+// ReadAt fills p or fails.
+func (d *backing) ReadAt(p []byte, off int64) (int, error) {
+	n, err := d.file.ReadAt(p, off)
+	if n == len(p) {
+		return n, nil
+	}
+	if err == nil || err == io.EOF {
+		err = io.ErrUnexpectedEOF
+	}
+	return n, fmt.Errorf("read disk %s at %d, length %d: %w", d.path, off, len(p), err)
+}
+
+// TryReadAt fills p if all of it is in the page cache. Otherwise it returns false without waiting for the disk.
+func (d *backing) TryReadAt(p []byte, off int64) bool {
+	if d.fd < 0 || d.noWait.Load() {
+		return false
+	}
+	d.cache.account.Keep(off)
+	for {
+		n, err := unix.Preadv2(d.fd, [][]byte{p}, off, unix.RWF_NOWAIT)
+		switch {
+		case errors.Is(err, unix.EINTR):
+			continue
+		case errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.ENOSYS), errors.Is(err, unix.EINVAL):
+			d.noWait.Store(true)
+		}
+		return err == nil && n == len(p)
+	}
+}
+
+// WriteAt writes all of p or fails.
+func (d *backing) WriteAt(p []byte, off int64) (int, error) {
+	if err := d.checkWrite(off, len(p)); err != nil {
+		return 0, err
+	}
+	n, err := d.file.WriteAt(p, off)
+	return d.writeResult(n, err, off, len(p))
+}
+
+// WritevAt writes the concatenation of bufs or fails.
+func (d *backing) WritevAt(bufs [][]byte, off int64) (int, error) {
+	want := 0
+	for _, b := range bufs {
+		want += len(b)
+	}
+	if err := d.checkWrite(off, want); err != nil {
+		return 0, err
+	}
+	n, err := d.file.WritevAt(bufs, off)
+	return d.writeResult(n, err, off, want)
+}
+
+// checkWrite refuses a write beyond the end of the disk: it would grow a regular file, also one that has just been
+// truncated.
+func (d *backing) checkWrite(off int64, n int) error {
+	if d.fd >= 0 && !d.block {
+		if err := d.refresh(); err != nil {
+			return err
+		}
+	}
+	if err := d.truncated(); err != nil && off+int64(n) > d.Size() {
+		return err
+	}
+	if off < 0 || off+int64(n) > d.Size() {
+		return fmt.Errorf("write disk %s at %d, length %d: beyond its end at %d: %w", d.path, off, n, d.Size(), syscall.ENOSPC)
+	}
+	return nil
+}
+
+// writeResult counts a write in the page cache, and makes a short write an error.
+func (d *backing) writeResult(n int, err error, off int64, want int) (int, error) {
+	d.cache.account.Add(off, int64(n))
+	if err == nil && n != want {
+		err = io.ErrShortWrite
+	}
+	if err != nil {
+		return n, fmt.Errorf("write disk %s at %d, length %d: %w", d.path, off, want, err)
+	}
+	return n, nil
+}
+
+// flush makes completed writes durable, and counts a failure.
+func (d *backing) flush() error {
+	d.flushMu.Lock()
+	defer d.flushMu.Unlock()
+	if err := d.file.Datasync(); err != nil {
+		d.failedFlushes.Add(1)
+		return fmt.Errorf("flush disk %s: %w", d.path, err)
+	}
+	return nil
+}
+
+// Flags of fileRange.
+const (
+	startWriteOut = unix.SYNC_FILE_RANGE_WRITE
+	waitWriteOut  = unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WRITE | unix.SYNC_FILE_RANGE_WAIT_AFTER
+)
+
+func (d *backing) fileRange(off, length int64, flags int) error {
+	if d.fd < 0 || d.noSyncRange {
+		return nil
+	}
+	d.flushMu.RLock()
+	defer d.flushMu.RUnlock()
+	for {
+		err := unix.SyncFileRange(d.fd, off, length, flags)
+		switch {
+		case err == nil:
+			return nil
+		case errors.Is(err, unix.EINTR):
+			continue
+		}
+		d.failedFlushes.Add(1)
+		return fmt.Errorf("write disk %s at %d, length %d: %w", d.path, off, length, err)
+	}
+}
+
+// Close closes the disk without a flush.
+func (d *backing) Close() error {
+	d.cache.close()
+	d.direct.close()
+	if err := d.file.Close(); err != nil {
+		return fmt.Errorf("close disk %s: %w", d.path, err)
+	}
+	return nil
+}

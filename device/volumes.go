@@ -1,0 +1,72 @@
+package device
+
+import (
+	"fmt"
+	"syscall"
+
+	"mars/device/internal/disk"
+	"mars/internal/volume"
+)
+
+// The offsets of an Engine and of its Disk are addresses of the resource. Only the disk below it and the exports above it
+// know volumes. A hole reads as zeroes, a volume without a disk cannot be read, and writes to both are dropped.
+
+// SetVolumes prepares the disk of the first volume for an engine with further volumes. disks has their disks, as far as
+// there are any. Unless it fails, d owns them from now on.
+func SetVolumes(d *Disk, l volume.Layout, disks map[string]*Disk) error {
+	_, err := disk.Map(d, l, l.Size(), disks) // d has no disk of another volume to close
+	return err
+}
+
+// Reshape gives a running engine another layout: volumes are added, grow, or are removed. disks has the disks of volumes
+// that have none yet. Unless it fails, the Disk of the engine owns them from now on. It closes those of removed volumes.
+func Reshape(e *Engine, l volume.Layout, disks map[string]*Disk) error {
+	e.ctl.Lock()
+	defer e.ctl.Unlock()
+	if old := LayoutOf(e); !old.LeadsTo(l) {
+		return fmt.Errorf("resource %s: %w: the layout %v cannot follow %v", e.cfg.Resource, syscall.EINVAL, l, old)
+	}
+	err := disk.Refresh(e.disk)
+	if err != nil {
+		return err
+	}
+	var closeUnused func() error
+	e.grow.stopAnd(func() {
+		if closeUnused, err = disk.Map(e.disk, l, l.Size(), disks); err == nil {
+			setSize(e, l.Size())
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("change the volumes of resource %s: %w", e.cfg.Resource, err)
+	}
+	if err := closeUnused(); err != nil {
+		e.rep.Log.Warn("cannot close the disk of a removed volume", "error", err)
+	}
+	return nil
+}
+
+// PrepareLayout tells the engine which volumes get the addresses after its end, for Engine.PrepareGrowth. It reports
+// whether l continues the present layout. If l differs from that of the last call, zeroing begins again.
+func PrepareLayout(e *Engine, l volume.Layout) (continues bool) {
+	fits := func() bool { return l.Cut(e.Size()).Same(LayoutOf(e)) }
+	if continues = fits(); !continues || disk.Layout(e.disk, l.Size()).Same(l) {
+		return continues
+	}
+	e.grow.stopAnd(func() {
+		if continues = fits(); continues { // Reshape may have run meanwhile
+			_, err := disk.Map(e.disk, l, e.Size(), nil)
+			continues = err == nil
+		}
+	})
+	return continues
+}
+
+// LayoutOf returns the layout of the volumes of an engine.
+func LayoutOf(e *Engine) volume.Layout { return *e.layout.Load() }
+
+// DiskSizes returns the sizes of the disks in bytes when they were last read, by volume. A volume without a disk is
+// missing.
+func DiskSizes(e *Engine) map[string]int64 { return disk.Sizes(e.disk) }
+
+// CanTrimVolume is Engine.CanTrim for a volume.
+func CanTrimVolume(e *Engine, name string) bool { return disk.CanTrim(e.disk, name) }
