@@ -18,9 +18,11 @@ import (
 // DeviceName returns the name of the export and of the block device of a snapshot.
 func DeviceName(r symlinktree.Resource, snapshot string) string { return string(r) + "@" + snapshot }
 
-// SplitDeviceName is the inverse of DeviceName. For the device of a resource, snapshot is "".
+// SplitDeviceName returns the resource and the snapshot of a device: db, db.wal, db@snap or db.wal@snap. For the device
+// of a volume, snapshot is "".
 func SplitDeviceName(name string) (r symlinktree.Resource, snapshot string) {
 	res, snapshot, _ := strings.Cut(name, "@")
+	res, _, _ = strings.Cut(res, ".")
 	return symlinktree.Resource(res), snapshot
 }
 
