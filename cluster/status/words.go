@@ -8,6 +8,7 @@ import (
 
 	"mars/internal/message"
 	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/symlinktree"
 )
 
@@ -257,20 +258,8 @@ func (c *Context) Mounted(host string) (Mount, bool) {
 	return Mount{}, false
 }
 
-// PossibleSize returns the largest size that the disks of all members can hold; 0 if unknown.
-func PossibleSize(t Tree, res string) int64 {
-	r := symlinktree.Resource(res)
-	least := int64(0)
-	for _, h := range Members(t, res) {
-		if n := schema.DiskSize.Of(r, h).Get(t); least == 0 || n < least {
-			least = n
-		}
-		if least == 0 {
-			return 0
-		}
-	}
-	return least
-}
+// PossibleSize returns the largest size of the first volume that the disks of all members can hold; 0 if unknown.
+func PossibleSize(t Tree, res string) int64 { return PossibleVolumeSize(t, res, volume.First) }
 
 // Messages returns the messages in a directory whose keys start with kind and that keep accepts.
 func (c *Context) Messages(dir, kind string, keep func(key, value string, stamp symlinktree.Stamp) bool) []string {
