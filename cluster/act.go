@@ -62,6 +62,10 @@ func (w *worker) transitionFor(a plan.Action) (name string, f transition) {
 		f = func(context.Context) (func(), error) { return w.rewriteCopy(a.Log), nil }
 	case plan.Resize:
 		f = func(context.Context) (func(), error) { return w.resize(a.Size), nil }
+	case plan.Reshape:
+		name, f = "reshape", w.reshape(a)
+	case plan.PublishLayout:
+		f = only(func() error { return w.publishLayout(a.Log) })
 	case plan.RemoveLeftoverDevice:
 		f = w.device.RemoveLeftover
 	}

@@ -2,14 +2,21 @@ package cluster
 
 import (
 	"context"
+	"maps"
+	"slices"
+	"strings"
 
 	"mars/cluster/export"
+	"mars/cluster/internal/devices"
+	"mars/cluster/internal/inherited"
 	"mars/cluster/internal/snapshots"
 	"mars/device"
 	"mars/device/kernel"
 	"mars/device/nbd"
+	"mars/internal/growth"
 	"mars/internal/message"
 	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/symlinktree"
 )
 
@@ -68,6 +75,11 @@ func (n *Node) savedDevices() map[string]kernel.SavedIndex {
 		if saved, ok := schema.KernelDevice.Of(r, n.cfg.Node).Lookup(n.tree); ok {
 			list[string(r)] = kernel.SavedIndex(saved)
 		}
+		for _, v := range growth.Layout(n.tree, r, n.cfg.Node).Volumes() {
+			if saved, ok := schema.VolumeKernelDevice.Of(r, n.cfg.Node, v.Name).Lookup(n.tree); ok {
+				list[volume.DeviceName(r, v.Name)] = kernel.SavedIndex(saved)
+			}
+		}
 		for name, saved := range snapshots.SavedDevices(n.tree.Snapshot(), r, n.cfg.Node) {
 			list[snapshots.DeviceName(r, name)] = kernel.SavedIndex(saved.KernelIndex)
 		}
@@ -75,17 +87,41 @@ func (n *Node) savedDevices() map[string]kernel.SavedIndex {
 	return list
 }
 
-// newDevice returns the device of a resource; it is not open yet.
-func (n *Node) newDevice(w *worker) *export.Device {
-	left, ok := n.leftover[w.Res]
-	if !ok {
-		left = -1
+// newDevices returns the devices of a resource; they are not open yet.
+func (n *Node) newDevices(w *worker) *devices.Set {
+	left := make(map[string]int)
+	for _, name := range n.leftVolumes(w.Res) {
+		index, held := n.leftover[symlinktree.Resource(volume.DeviceName(w.Res, name))]
+		if !held {
+			index = -1
+		}
+		left[name] = index
 	}
-	waiting := n.inherited[w.Res]
-	return export.New(w.Replica, export.Config{
-		Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices, Open: func(eng *device.Engine) (Exported, error) { return n.exports.open(string(w.Res), eng, waiting) },
-		Left: left, Down: n.lastAlive, Inherited: waiting.Take, Waiting: waiting,
-		Ends: w.closing, HandOver: n.handsOver.Load, Give: func(list []nbd.Handed) { n.keepHanded(w.Res, list) },
-		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax,
-	})
+	further := slices.DeleteFunc(slices.Sorted(maps.Keys(left)), func(name string) bool { return name == volume.First })
+	return devices.New(w.Replica, func(name string) export.Config {
+		dev := symlinktree.Resource(volume.DeviceName(w.Res, name))
+		index, waiting := -1, (*inherited.Device)(nil)
+		if i, ok := left[name]; ok {
+			index, waiting = i, n.inherited[dev]
+			delete(left, name) // a later volume of this name has nothing to take over
+		}
+		return export.Config{
+			Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,
+			Open: func(eng *device.Engine) (Exported, error) { return n.exports.open(string(dev), name, eng, waiting) },
+			Left: index, Down: n.lastAlive, Inherited: waiting.Take, Waiting: waiting,
+			Ends: w.closing, HandOver: n.handsOver.Load, Give: func(list []nbd.Handed) { n.keepHanded(dev, list) },
+			RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax,
+		}
+	}, further)
+}
+
+// leftVolumes returns the volumes of a resource of which an earlier marsd has left a device. One can be there twice.
+func (n *Node) leftVolumes(r symlinktree.Resource) (names []string) {
+	for _, dev := range slices.AppendSeq(slices.Collect(maps.Keys(n.leftover)), maps.Keys(n.inherited)) {
+		_, held := n.leftover[dev]
+		if res, name, _ := strings.Cut(string(dev), "."); res == string(r) && !strings.Contains(name, "@") && (held || n.inherited[dev].Exists()) {
+			names = append(names, name)
+		}
+	}
+	return names
 }

@@ -11,8 +11,10 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/kernel"
+	"mars/internal/growth"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
+	"mars/internal/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -35,6 +37,14 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	}
 	show(w, schema.DiskSize, disk.Size())
 	w.publishSocketPath()
+	layout := volume.Plain(in.Size)
+	var problems map[string]string
+	if growth.HasVolumes(s, w.Res, w.Node) {
+		layout = growth.Layout(s, w.Res, w.Node)
+		if problems, err = w.openVolumes(s, disk, layout); err != nil {
+			return nil, errors.Join(err, disk.Close(), w.publishClosedEnd(ctx))
+		}
+	}
 	chain, err := w.newChain()
 	if err != nil {
 		return nil, errors.Join(err, disk.Close())
@@ -47,22 +57,23 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	if err != nil {
 		return func() { w.disk.other = other }, errors.Join(err, chain.Close(), disk.Close(), w.publishClosedEnd(ctx))
 	}
-	if err := errors.Join(w.endForeignSnapshots(s, in, adopted, changed), w.doubtProof(s, adopted)); err != nil {
+	if err := errors.Join(w.endOtherLayout(s, layout), w.endForeignSnapshots(s, in, adopted, changed), w.doubtProof(s, adopted)); err != nil {
 		return nil, errors.Join(err, chain.Close(), disk.Close())
 	}
-	if in.Size <= disk.Size() { // otherwise OpenEngine reports the cause
-		if err := w.recordReplicaSize(in.Size); err != nil {
+	size := layout.Size()
+	if size <= disk.Size() { // otherwise OpenEngine reports the cause
+		if err := w.recordLayout(layout); err != nil {
 			return nil, errors.Join(err, chain.Close(), disk.Close())
 		}
 	}
-	w.announceGrowth(s, in.Size)
+	w.announceGrowth(s, size)
 	from := in.DiskPosition()
 	end := logfile.Position{Log: from.Log, Offset: in.Pos.End()} // end of the dirty zone
 	maxRecord := logfile.MaxPayload
 	if w.n.cfg.LogFormat == LogKernel {
 		maxRecord = 4096
 	}
-	written := device.OpenRegionTracker(w.FS, w.file(schema.WrittenFile), in.Size, w.n.cfg.SyncSizes.Region, end, w.writtenInvalidReason(s, in))
+	written := device.OpenRegionTracker(w.FS, w.file(schema.WrittenFile), size, w.n.cfg.SyncSizes.Region, end, w.writtenInvalidReason(s, in))
 	if adopted {
 		written = nil // the disk was changed without it
 		if err := w.Remove(w.file(schema.WrittenFile)); err != nil {
@@ -72,7 +83,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	tracker := w.openTracker(s, chain, end)
 	eng, err := device.OpenEngine(ctx, device.EngineConfig{
 		MaxRecord: maxRecord, ZeroesAsWrites: w.n.cfg.LogFormat == LogKernel,
-		Resource: string(w.Res), Host: w.Node, Disk: disk, Chain: chain, Size: in.Size,
+		Resource: string(w.Res), Host: w.Node, Disk: disk, Chain: chain, Size: size,
 		Journal: &journal{w}, Now: w.n.cfg.Now, RecordAge: w.recordAge, Log: w.Log,
 		Written:        written,
 		Evidence:       evidence,
@@ -93,6 +104,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		old, _ := w.Storage()
 		w.disk.Disk, w.disk.other, w.own.endsPublished = disk, nil, false
 		w.disk.lineage = tracker
+		w.noteVolumeProblems(problems)
 		w.disk.adopted.Store(adopted)
 		w.own.recovered.Store(false)
 		w.own.damage, w.own.damageErr = nil, nil // after a full sync the damaged logs are not needed

@@ -7,6 +7,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/plan"
 	"mars/device"
+	"mars/internal/growth"
 	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -58,6 +59,11 @@ func (w *worker) checkClosedDisk(in *plan.Intent) error {
 	disk, err := device.OpenDisk(w.FS, in.Disk)
 	if err != nil {
 		return err
+	}
+	if s := w.Links(); growth.HasVolumes(s, w.Res, w.Node) {
+		if _, err := w.openVolumes(s, disk, growth.Layout(s, w.Res, w.Node)); err != nil {
+			return errors.Join(err, disk.Close())
+		}
 	}
 	c := device.OpenEvidence(w.FS, w.file(schema.SamplesFile), in.DiskPosition(), in.Pos.End()).Check(disk)
 	if err := disk.Close(); err != nil {

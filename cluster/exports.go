@@ -10,7 +10,9 @@ import (
 	"mars/cluster/internal/inherited"
 	"mars/device"
 	"mars/device/nbd"
+	"mars/internal/growth"
 	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -63,7 +65,16 @@ func (n *Node) openExports() error {
 // removeStaleSockets removes the sockets that a killed marsd has left, so that no client takes them for devices. A
 // failure matters only when the device is to appear, and is reported again then.
 func (n *Node) removeStaleSockets() {
-	for _, r := range append(n.exports.snapshotSockets(), symlinktree.Resources(n.tree.Snapshot())...) {
+	names := n.exports.snapshotSockets()
+	for _, r := range symlinktree.Resources(n.tree.Snapshot()) {
+		names = append(names, r)
+		for _, v := range growth.Layout(n.tree, r, n.cfg.Node).Volumes() {
+			if v.Name != volume.First {
+				names = append(names, symlinktree.Resource(volume.DeviceName(r, v.Name)))
+			}
+		}
+	}
+	for _, r := range names {
 		if n.inherited[r].Listener(device.SocketPath(n.cfg.NBDDir, string(r))) != nil {
 			continue
 		}
@@ -105,11 +116,11 @@ func (c *Config) nbdTLS(secrets []transport.Secret) (*tls.Config, error) {
 
 func (x *exports) close() { x.server.Close() }
 
-func (x *exports) open(name string, eng *device.Engine, waiting *inherited.Device) (Exported, error) {
+func (x *exports) open(name, volumeName string, eng *device.Engine, waiting *inherited.Device) (Exported, error) {
 	if x.openExport != nil {
 		return x.openExport(name, eng)
 	}
-	e, err := device.OpenExport(device.ExportConfig{Engine: eng, Resource: name, Dir: x.dir, Server: x.server, Listener: waiting.Listener(device.SocketPath(x.dir, name))})
+	e, err := device.OpenExport(device.ExportConfig{Engine: eng, Resource: name, Volume: volumeName, Dir: x.dir, Server: x.server, Listener: waiting.Listener(device.SocketPath(x.dir, name))})
 	if err != nil {
 		return nil, err
 	}

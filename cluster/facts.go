@@ -49,6 +49,9 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 // engineFacts adds the state of the engine and its log.
 func (w *worker) engineFacts(f *plan.Facts, chain *logfile.Chain, st device.Status) {
 	f.Current, f.Size, f.Zeroing = st.Current, st.Size, w.zeroingFact(st.Growth)
+	if eng := w.Engine(); !device.LayoutOf(eng).IsPlain() {
+		f.Layout, f.Disks, f.DiskFailed = device.LayoutOf(eng), device.DiskSizes(eng), w.volumeRetry.Reason() != ""
+	}
 	f.Tainted = st.Current == w.own.diskAheadOf || w.disk.adopted.Load()
 	if st.IngestEnd.Log == st.Current {
 		f.Ingested = st.IngestEnd.Offset

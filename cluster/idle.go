@@ -72,9 +72,7 @@ func (w *worker) polledInputs() (now polledInputs) {
 	if eng := w.Engine(); eng != nil {
 		now.diskSize, now.counters = eng.DiskSize(), eng.Counters()
 	}
-	if x := w.device.Published(); x != nil {
-		now.inFlight = x.InFlight()
-	}
+	now.inFlight = w.device.InFlight()
 	now.fetchedBytes = w.fetch.Bytes()
 	now.fuse, now.noSocket = w.device.WantsFuse(), w.device.RepairSocket() != nil
 	return now

@@ -191,8 +191,7 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) resetStaleStatus() {
 	node := n.cfg.Node
 	for _, r := range symlinktree.Resources(n.tree.Snapshot()) {
-		_, held := n.leftover[r] // a process may have the device open, and wait for this marsd
-		held = held || n.inherited[r].Exists()
+		held := len(n.leftVolumes(r)) > 0 // a process may have a device open, and wait for this marsd
 		var stale []string
 		if !held {
 			stale = []string{schema.DeviceOn.Of(r, node).Path, schema.OpenCount.Of(r, node).Path}

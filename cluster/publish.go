@@ -13,6 +13,7 @@ import (
 	"mars/device"
 	"mars/internal/message"
 	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -58,10 +59,11 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 		show(w, schema.KnownOrder, order.Stamp) // after is-primary: a node that sees this link also sees what an older designation has led to
 	}
 	w.device.Report(msgs)
+	w.publishVolumes(s, msgs)
 	show(w, schema.DeviceOn, exported)
 	if w.device.Exported() {
 		inFlight := w.device.InFlight()
-		show(w, schema.DeviceSize, st.Size)
+		show(w, schema.DeviceSize, device.LayoutOf(eng).SizeOf(volume.First))
 		if inFlight == 0 || schema.InFlight.Of(r, node).Get(w.Links()) == 0 || time.Since(w.status.rates.at) >= time.Second {
 			show(w, schema.InFlight, int64(inFlight)) // the exact number changes all the time
 		}
@@ -161,16 +163,18 @@ func (w *worker) publishDiskSize() {
 		return
 	}
 	if eng := w.Engine(); eng != nil {
-		size := eng.DiskSize()
-		show(w, schema.DiskSize, size)
-		w.disk.size.Store(size)
+		show(w, schema.DiskSize, eng.DiskSize())
+		w.disk.size.Store(sizeOfDisks(eng))
 	}
 }
 
 // publishNewDiskSize is publishDiskSize if the size has changed. It is called for all resources at each heartbeat, and an unchanged size costs one system call.
 func (w *worker) publishNewDiskSize() {
-	if eng := w.Engine(); eng != nil && eng.DiskSize() != w.disk.size.Load() {
+	if eng := w.Engine(); eng != nil && sizeOfDisks(eng) != w.disk.size.Load() {
 		w.publishDiskSize()
+		if !device.LayoutOf(eng).IsPlain() {
+			w.Wake() // a round publishes the sizes of further volumes
+		}
 	}
 }
 

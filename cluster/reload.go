@@ -40,9 +40,11 @@ func (n *Node) keepHanded(r symlinktree.Resource, list []nbd.Handed) {
 func (n *Node) noteFlushFailed(r symlinktree.Resource) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for i, h := range n.handed[r] {
-		if h.Kind == handover.Client {
-			n.handed[r][i].State += " " + handover.FlushFailed
+	for dev, list := range n.handed {
+		for i, h := range list {
+			if res, snapshot := snapshots.SplitDeviceName(string(dev)); res == r && snapshot == "" && h.Kind == handover.Client {
+				list[i].State += " " + handover.FlushFailed
+			}
 		}
 	}
 }

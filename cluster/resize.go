@@ -9,6 +9,7 @@ import (
 	"mars/device"
 	"mars/internal/growth"
 	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/symlinktree"
 )
 
@@ -24,6 +25,9 @@ func (w *worker) prepareGrowth(s *symlinktree.Snapshot) {
 	}
 	sizes := growth.Read(s, w.Res, w.Node)
 	zero := sizes.ZeroTo > 0 && eng.Size() == sizes.Replica && w.n.peers.FirstContactDone(symlinktree.Members(s, w.Res)) && !w.n.merger.Unconfirmed(s, w.Res)
+	if zero && growth.HasVolumes(s, w.Res, w.Node) {
+		zero = w.prepareLayout(s, eng, sizes.ZeroTo)
+	}
 	eng.PrepareGrowth(sizes.ZeroTo, zero)
 }
 
@@ -36,11 +40,14 @@ func (w *worker) zeroingFact(g device.GrowthStatus) plan.ZeroingFact {
 	return z
 }
 
-// recordReplicaSize publishes that the disk is about to be used with this size.
-func (w *worker) recordReplicaSize(size int64) error {
-	path, value := schema.ReplicaSize.Of(w.Res, w.Node).To(size)
-	switch before := growth.ReplicaSize(w.Links(), w.Res, w.Node); {
-	case before >= size:
+// recordLayout publishes that the disks are about to be used with this layout.
+func (w *worker) recordLayout(l volume.Layout) error {
+	s := w.Links()
+	path, value := schema.ReplicaLayout.Of(w.Res, w.Node).To(l)
+	switch before := growth.ReplicaSize(s, w.Res, w.Node); {
+	case l.IsPlain() && before >= l.Size(), before > 0 && growth.Layout(s, w.Res, w.Node).Same(l):
+	case before == 0 && !l.IsPlain():
+		return errors.Join(w.Tree.Touch(path, value), w.Tree.SyncDir(schema.StatusDir.Of(w.Res, w.Node).Path))
 	case before > 0:
 		return w.Tree.SetDurable(path, value) // with the old value, marsd would zero data of the device after a restart
 	default:
@@ -76,7 +83,7 @@ func (w *worker) resize(size int64) (apply func()) {
 	var err error
 	if have := eng.DiskSize(); have < size {
 		err = fmt.Errorf("resize resource %s to %d: disk %s has %d bytes: %w; grow it first", w.Res, size, w.Intent().Disk, have, device.ErrTooSmall)
-	} else if err = w.recordReplicaSize(size); err == nil {
+	} else if err = w.recordLayout(volume.Plain(size)); err == nil {
 		w.announceGrowth(w.Links(), size)
 		err = eng.Resize(size)
 	}
@@ -87,7 +94,7 @@ func (w *worker) resize(size int64) (apply func()) {
 			return
 		}
 		w.resizeRetry.OK()
-		w.device.Resize(size)
+		w.device.Resize()
 		w.Log.Info("resized", "size", size)
 	}
 }
@@ -96,7 +103,11 @@ func (w *worker) resize(size int64) (apply func()) {
 func (w *worker) publishSize(a plan.PublishSize) error {
 	s := w.Links()
 	size := growth.Read(s, w.Res, w.Node).Device
-	if size >= a.Size {
+	next := volume.Plain(a.Size)
+	if growth.HasVolumes(s, w.Res, w.Node) {
+		next = w.disk.prepared
+	}
+	if size >= a.Size || next.Size() != a.Size || !schema.Layout.Of(w.Res).Get(s).LeadsTo(next) {
 		return nil
 	}
 	if a.Zeroed {
@@ -106,7 +117,7 @@ func (w *worker) publishSize(a plan.PublishSize) error {
 		}
 	}
 	w.Log.Info("the device grows", "from", size, "size", a.Size)
-	return w.Tree.SetDurable(schema.Size.Of(w.Res).To(a.Size))
+	return w.Tree.SetDurable(schema.Layout.Of(w.Res).To(next))
 }
 
 // markZeroed raises the sync progress to size. The link keeps its age, which tells when the disk was last compared

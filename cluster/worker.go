@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/cluster/export"
 	"mars/cluster/fetch"
 	"mars/cluster/fullsync"
+	"mars/cluster/internal/devices"
 	"mars/cluster/internal/past"
 	"mars/cluster/internal/snapshots"
 	"mars/cluster/internal/verifier"
@@ -24,6 +24,7 @@ import (
 	"mars/internal/message"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
+	"mars/internal/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -44,7 +45,7 @@ type worker struct {
 	ctx    context.Context // of the run goroutine
 	cancel context.CancelFunc
 
-	device      *export.Device
+	device      *devices.Set
 	fetch       *fetch.Fetcher
 	sync        *fullsync.Syncer
 	verify      *verifier.Verifier
@@ -67,6 +68,7 @@ type worker struct {
 	holding    atomic.Bool                      // holdDisk runs
 
 	resizeRetry  local.Backoff
+	volumeRetry  local.Backoff // of disks of further volumes that could not be opened
 	rewriteRetry local.Backoff // of copies that could not be synced; nothing waits for it
 }
 
@@ -103,12 +105,14 @@ type ownLogs struct {
 
 // openDisk is the disk while it is attached, and what is known of one that could not be attached.
 type openDisk struct {
-	*device.Disk                  // nil: closed
-	lineage      *lineage.Tracker // which logs the disk has; nil while it is closed
-	other        *plan.OtherDisk  // see plan.Facts.OtherDisk
-	adopted      atomic.Bool      // it differs, the administrator has accepted it, and other members do not know that yet
-	lostFrom     int64            // the published value of Engine.LostFrom
-	size         atomic.Int64     // in bytes, as it was published last
+	*device.Disk                   // nil: closed
+	lineage      *lineage.Tracker  // which logs the disk has; nil while it is closed
+	other        *plan.OtherDisk   // see plan.Facts.OtherDisk
+	adopted      atomic.Bool       // it differs, the administrator has accepted it, and other members do not know that yet
+	lostFrom     int64             // the published value of Engine.LostFrom
+	size         atomic.Int64      // in bytes, as it was published last; of all volumes
+	prepared     volume.Layout     // of the resource after the growth for which the engine zeroes its disks
+	problems     map[string]string // why disks of further volumes could not be opened, by volume
 	fault        diskFault
 }
 
@@ -128,10 +132,10 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 		n:       n, stop: make(chan struct{}), done: make(chan struct{}), calls: make(chan func(), 4), settled: make(chan struct{}),
 		step:        step{ready: make(chan completion, 1), backoff: local.Backoff{Min: n.cfg.RetryMin, Max: maxHoldoff}},
 		disk:        openDisk{lostFrom: math.MaxInt64},
-		resizeRetry: retry, rewriteRetry: retry,
+		resizeRetry: retry, volumeRetry: retry, rewriteRetry: retry,
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
-	w.device = n.newDevice(w)
+	w.device = n.newDevices(w)
 	w.openSnapshots()
 	w.fetch = fetch.New(w.ctx, w.Replica, fetch.Config{
 		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax, Scan: n.cfg.Scan,
@@ -261,6 +265,9 @@ func (w *worker) round() {
 	w.reportLostTail()
 	w.publishOwnEnds()
 	s := w.Links()
+	if w.step.name == "" {
+		w.device.Update()
+	}
 	w.retryDecidedDisk(s)
 	w.prepareGrowth(s) // before the facts: a record of the new part is no damage
 	f := w.facts(s)

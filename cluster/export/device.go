@@ -16,11 +16,13 @@ import (
 	"time"
 
 	"mars/cluster/internal/inherited"
+	"mars/cluster/internal/owned"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/kernel"
 	"mars/device/nbd"
+	"mars/internal/growth"
 	"mars/internal/handover"
 	"mars/internal/logkey"
 	"mars/internal/schema"
@@ -32,6 +34,8 @@ type Config struct {
 	Block BlockDevices // nil: none
 	Fuse  FuseMaker    // nil: none; used if Block is nil and marsadm attach-fuse has requested it
 	Open  func(*device.Engine) (Exported, error)
+
+	Volume *owned.Volume // nil: the first one, and the device writes its links itself
 
 	Left      int                 // index of the block device that an earlier marsd has left; -1: none
 	Down      time.Time           // last heartbeat of that marsd
@@ -54,6 +58,9 @@ type frontend struct {
 	node string
 	res  symlinktree.Resource
 	log  *slog.Logger
+
+	volume string
+	name   string // of the export and of the block device
 
 	cfg        Config
 	current    exported    // nil: there is none
@@ -141,11 +148,12 @@ func (d *frontend) attach(x *socketExport, parts []nbd.Handed) exported {
 		return x
 	}
 	eng := d.r.Engine()
-	disk := schema.Disk.Of(d.res, d.node).Get(d.tree)
+	v, _ := device.LayoutOf(eng).Find(d.volume)
+	disk := growth.Disk(d.tree, d.res, d.node, v).Path
 	adopted, blockSize := d.leftover.exists() || len(parts) > 0, d.blockSize()
 	dev := maker.Attach(kernel.Spec{
-		Socket: x.Path(), Resource: string(d.res), Size: eng.Size(), Index: d.leftover.index, Serve: x.conns.Join, Oldest: x.OldestRequest, Changed: d.r.Wake,
-		BlockSize: blockSize, NoTrim: !eng.CanTrim(), Head: func(p []byte) error { return eng.ReadAt(p, 0) }, Disk: disk,
+		Socket: x.Path(), Resource: d.name, Size: v.Size, Index: d.leftover.index, Serve: x.conns.Join, Oldest: x.OldestRequest, Changed: d.r.Wake,
+		BlockSize: blockSize, NoTrim: !device.CanTrimVolume(eng, d.volume), Head: func(p []byte) error { return eng.ReadAt(p, v.Start) }, Disk: disk,
 		Inherited: parts, Down: d.cfg.Down, Taken: d.saveDeviceIndex,
 	})
 	b := newBlockExport(x, dev, d.log)
@@ -200,7 +208,7 @@ func (d *frontend) SteerFuse() (detach func(context.Context) (apply func(), err 
 	return nil
 }
 
-// Resize enlarges the block device to the size of the resource.
+// Resize enlarges the block device to the size of its volume.
 func (d *frontend) Resize(size int64) {
 	if b := d.block(); b != nil {
 		b.dev.Resize(size)

@@ -54,7 +54,7 @@ func (d *frontend) RemoveLeftover(ctx context.Context) (apply func(), err error)
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
 	if d.leftover.exists() {
-		err = d.cfg.Block.Drop(ctx, string(d.res), d.leftover.index, false)
+		err = d.cfg.Block.Drop(ctx, d.name, d.leftover.index, false)
 	}
 	switch {
 	case errors.Is(err, kernel.ErrInUse):

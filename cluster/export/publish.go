@@ -39,7 +39,7 @@ func (d *frontend) Report(msgs message.Set) {
 	}
 	d.warnDeadDevice(msgs)
 	if err := d.RepairSocket(); err != nil {
-		msgs.Say(msgSocket, fmt.Sprintf("new clients cannot connect to %s on %s: its socket was removed or replaced, and cannot be created again: %v", d.res, d.node, err))
+		msgs.Say(msgSocket, fmt.Sprintf("new clients cannot connect to %s on %s: its socket was removed or replaced, and cannot be created again: %v", d.name, d.node, err))
 	}
 	b := d.block()
 	if b == nil {
@@ -52,7 +52,7 @@ func (d *frontend) Report(msgs message.Set) {
 	d.own.users.Put(usersText(s.Users))
 	d.own.pause.Put(s.LastPause)
 	if s.Err != nil {
-		msgs.Say(MsgBlock, fmt.Sprintf("block device of %s on %s: %v", d.res, d.node, s.Err))
+		msgs.Say(MsgBlock, fmt.Sprintf("block device of %s on %s: %v", d.name, d.node, s.Err))
 	}
 	if s.Paused() {
 		msgs.Say(MsgPaused, d.pausedSince(s.Since))
@@ -64,7 +64,7 @@ func (d *frontend) Report(msgs message.Set) {
 	limit, _ := d.cfg.Block.Timeouts()
 	if b.OldestRequest() > limit/2 {
 		msgs.Say(MsgSlow, fmt.Sprintf("block device of %s on %s: a request has been under way for more than %v; the kernel cuts its connection after %v and sends it again (disk or log too slow, log full, or other members not there in time)",
-			d.res, d.node, limit/2, limit))
+			d.name, d.node, limit/2, limit))
 	}
 }
 
@@ -135,7 +135,7 @@ func (d *frontend) warnDeadDevice(msgs message.Set) {
 	if d.dead == nil {
 		return
 	}
-	path, users := d.dead.Dead(string(d.res))
+	path, users := d.dead.Dead(d.name)
 	if path == "" {
 		return
 	}
@@ -149,7 +149,7 @@ func (d *frontend) warnDeadDevice(msgs message.Set) {
 		}
 	}
 	text := fmt.Sprintf("%s, an earlier block device of %s on %s, gives only I/O errors since its marsd has ended, and is still in use (%s): %s",
-		path, d.res, d.node, shorten(users.String()), do)
+		path, d.name, d.node, shorten(users.String()), do)
 	msgs[MsgDeadDevice] = message.Message{Text: text, Reason: message.DeadDevice.With(message.Path, path)} // the next marsd reads the path
 }
 
@@ -157,7 +157,7 @@ func (d *frontend) warnDeadDevice(msgs message.Set) {
 func (d *frontend) pausedSince(t time.Time) string {
 	_, dead := d.cfg.Block.Timeouts()
 	return fmt.Sprintf("block device of %s on %s: its users wait since %s; if that does not end they get I/O errors from %s on (--nbd-dead-timeout)",
-		d.res, d.node, t.Format(time.RFC3339), t.Add(dead).Format(time.RFC3339))
+		d.name, d.node, t.Format(time.RFC3339), t.Add(dead).Format(time.RFC3339))
 }
 
 // publishNoBlock clears the links about a block device, or publishes the users that wait for one.

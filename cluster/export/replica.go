@@ -7,6 +7,7 @@ import (
 	"mars/cluster/local"
 	"mars/device"
 	"mars/internal/schema"
+	"mars/internal/volume"
 )
 
 // replica is what a device may use of the resource on this node. Its methods do not block.
@@ -18,10 +19,11 @@ type replica interface {
 
 // ownLinks are the only links that a device writes.
 type ownLinks struct {
-	openCount, blockSize owned.Link[int64]
-	block, users         owned.Link[string]
-	pause                owned.Link[time.Duration]
-	index                owned.Link[schema.KernelIndex]
+	openCount    owned.Setter[int64]
+	block, users owned.Setter[string]
+	blockSize    owned.Link[int64]
+	pause        owned.Link[time.Duration]
+	index        owned.Link[schema.KernelIndex]
 }
 
 // Device is the device of one resource. Its methods belong to frontend, which cannot reach the rest of the replica.
@@ -40,7 +42,16 @@ func New(r *local.Replica, cfg Config) *Device {
 		pause:     owned.By(r, schema.DevicePause.Of(r.Res, r.Node)),
 		index:     owned.By(r, schema.KernelDevice.Of(r.Res, r.Node)),
 	}
+	name := volume.First
+	if v := cfg.Volume; v != nil {
+		name, own.openCount, own.block, own.users = v.Name, v.OpenCount, v.Block, v.Users
+	}
+	if name != volume.First {
+		own.blockSize = owned.By(r, schema.VolumeBlockSize.Of(r.Res, name))
+		own.index = owned.By(r, schema.VolumeKernelDevice.Of(r.Res, r.Node, name))
+	}
 	return &Device{r, frontend{
+		volume: name, name: volume.DeviceName(r.Res, name),
 		r: r, tree: r.Tree, own: own, node: r.Node, res: r.Res, log: r.Log,
 		cfg: cfg, dead: deadDevices(cfg.Fuse, r.Log), leftover: leftover{index: cfg.Left, since: time.Now()}, retry: local.Backoff{Min: cfg.RetryMin, Max: cfg.RetryMax},
 	}}

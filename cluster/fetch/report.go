@@ -60,7 +60,7 @@ func (f *fetcher) report(ctx context.Context, j *job, reported int64) int64 {
 		return reported
 	}
 	// An inconsistent replica could not become primary, so it does not count as a copy.
-	if in := f.r.Intent(); !in.Consistent() {
+	if in := f.r.Intent(); !in.Usable() {
 		return reported
 	}
 	p := f.cfg.Peer(j.fetch.Log.Host)

@@ -2,9 +2,11 @@ package fullsync
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"mars/internal/growth"
 	"mars/internal/logkey"
 	"mars/internal/schema"
 	"mars/logfile"
@@ -83,4 +85,15 @@ func (s *syncer) publishSyncEnd(ctx context.Context, end logfile.Position) error
 		case <-ctx.Done():
 		}
 	}
+}
+
+// publishConsistentSize records durably which volumes are consistent before a sync begins, and returns their end. The
+// sync leaves them alone, so the member can take over with them.
+func (s *syncer) publishConsistentSize() (int64, error) {
+	links := s.r.Links()
+	if !growth.HasVolumes(links, s.res, s.node) {
+		return 0, nil
+	}
+	size := growth.ConsistentSize(links, s.res, s.node)
+	return size, errors.Join(s.own.usable.Touch(size), s.r.Sync())
 }

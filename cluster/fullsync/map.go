@@ -15,6 +15,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/local"
 	"mars/device"
+	"mars/internal/growth"
 	"mars/internal/logkey"
 	"mars/internal/schema"
 	"mars/logfile"
@@ -80,6 +81,8 @@ func (s *syncer) prepareMap(ctx context.Context, since string) (answer schema.Re
 		return answer, fmt.Errorf("the disk of %s on %s is not closed", s.res, node)
 	case !in.Consistent():
 		return answer, fmt.Errorf("the disk of %s on %s is no old version of the device: its sync has not finished", s.res, node)
+	case !growth.Layout(s.r.Links(), s.res, node).Reads(schema.Layout.Of(s.res).Get(s.r.Links())):
+		return answer, fmt.Errorf("%s has other volumes of %s than the primary", node, s.res)
 	case s.cfg.GivenUp():
 		return answer, fmt.Errorf("a part of a log was discarded on %s", node)
 	}

@@ -28,6 +28,7 @@ type replica interface {
 type ownLinks struct {
 	running  owned.Link[bool]
 	cursor   owned.Link[int64]
+	usable   owned.Link[int64] // see schema.ConsistentSize
 	source   owned.Link[schema.Source]
 	end      owned.Link[symlinktree.Replay]
 	compared owned.Link[symlinktree.VerifyStatus]
@@ -46,6 +47,7 @@ func New(ctx context.Context, r *local.Replica, slots *Slots, cfg Config) *Synce
 	own := ownLinks{
 		running:  owned.By(r, schema.IsSyncing.Of(r.Res, r.Node)),
 		cursor:   owned.By(r, schema.SyncStatus.Of(r.Res, r.Node)),
+		usable:   owned.By(r, schema.ConsistentSize.Of(r.Res, r.Node)),
 		source:   owned.By(r, schema.SyncSource.Of(r.Res, r.Node)),
 		end:      owned.By(r, schema.SyncPos.Of(r.Res, r.Node)),
 		compared: owned.By(r, schema.VerifyStatus.Of(r.Res, r.Node)),

@@ -206,7 +206,10 @@ func (s *syncer) run(ctx context.Context, j *job, from *peer, restart bool) erro
 	if err != nil {
 		return err
 	}
-	in := s.r.Intent()
+	in, eng := s.r.Intent(), s.r.Engine()
+	if l := device.LayoutOf(eng); !l.IsPlain() {
+		in.Size = min(in.Size, l.FirstWithout(device.DiskSizes(eng)))
+	}
 	only, err := s.regionsToCompare(ctx, from)
 	if err != nil {
 		return err
@@ -223,7 +226,7 @@ func (s *syncer) run(ctx context.Context, j *job, from *peer, restart bool) erro
 	}
 	p.at.Done = in.Synced
 	last := time.Now()
-	end, err := s.r.Engine().FullSync(ctx, src, only, in.Synced, in.Size, func(done device.SyncProgress) {
+	end, err := eng.FullSync(ctx, src, only, in.Synced, in.Size, func(done device.SyncProgress) {
 		p.at = done
 		if time.Since(last) < s.cfg.Publish || done.Done >= in.Size {
 			return // complete publishes the last step together with the sync end
@@ -260,11 +263,15 @@ func (s *syncer) prepare(ctx context.Context, src *source, restart bool) (*progr
 			return nil, err
 		}
 	}
+	usable, err := s.publishConsistentSize()
+	if err != nil {
+		return nil, err
+	}
 	if restart {
 		// The map does not describe data that was copied from another history, so everything has to be compared. The
-		// cursor 0 must be durable before the new source is published. Otherwise data of the old source would count as
+		// cursor must be durable before the new source is published. Otherwise data of the old source would count as
 		// copied from the new one.
-		if err := errors.Join(s.ForgetMap(), s.own.cursor.Set(0), s.r.Sync()); err != nil {
+		if err := errors.Join(s.ForgetMap(), s.own.cursor.Set(usable), s.r.Sync()); err != nil {
 			return nil, err
 		}
 	}

@@ -31,6 +31,16 @@ type (
 		Size   int64
 		Zeroed bool
 	}
+	// Reshape opens and closes the disks of further volumes, and gives the engine another layout.
+	Reshape struct {
+		Layout string // see volume.Parse
+		// Leads: this node is or becomes primary, so it has to have all of Layout at once. Its unfinished sync ends.
+		Leads bool
+		// Awaited, if not zero, is the log before which the replica lacks a volume that it should have.
+		Awaited logfile.Name
+	}
+	// PublishLayout sets the link size to the layout of the primary. If that has new holes, Log begins first.
+	PublishLayout struct{ Log logfile.Name }
 	// MarkZeroed raises the sync progress of a complete replica to Size, up to which its disk is zeroed.
 	MarkZeroed struct{ Size int64 }
 	// StartWriteback writes dirty data to the disk without waiting for its age, unless records are still being added.
@@ -136,6 +146,8 @@ func (a Recover) String() string {
 func (a PublishSize) String() string {
 	return fmt.Sprintf("publish size %d zeroed=%t", a.Size, a.Zeroed)
 }
+func (a Reshape) String() string      { return fmt.Sprintf("reshape to %s leads=%t", a.Layout, a.Leads) }
+func (PublishLayout) String() string  { return "publish layout" }
 func (a MarkZeroed) String() string   { return fmt.Sprintf("mark zeroed to %d", a.Size) }
 func (a Resize) String() string       { return fmt.Sprintf("resize to %d", a.Size) }
 func (StartWriteback) String() string { return "start writeback" }

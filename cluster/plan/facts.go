@@ -3,6 +3,7 @@ package plan
 import (
 	"mars/cluster/internal/logstate"
 	"mars/cluster/space"
+	"mars/internal/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -66,6 +67,10 @@ type Facts struct {
 	// Zeroing tells how far the disk is prepared for a larger device.
 	Zeroing ZeroingFact
 
+	Layout     volume.Layout    // of the engine; nil stands for one volume
+	Disks      map[string]int64 // sizes of the open disks, by volume; only if Layout has further volumes
+	DiskFailed bool             // the disk of a further volume could not be opened a moment ago
+
 	Mode      Mode
 	Pausing   bool           // ModeIdle: replay is off, but the last records are still being written to the disk
 	Size      int64          // of the device, in bytes
@@ -95,11 +100,12 @@ type Facts struct {
 	OtherLog   logfile.Name   // the log of which the copy here differs from that of the writer; zero: none
 	Unsynced   logfile.Name   // a copy for which fsync has failed; zero: none
 
-	Exported  bool
-	Withheld  bool // a rewind is unfinished, so a primary must not export its device
-	Held      bool // an earlier marsd has left a block device in the kernel
-	HeldInUse bool // ... and clients have had it open since then
-	OpenCount int
+	Exported   bool
+	Unexported bool // a volume is not exported, although others are
+	Withheld   bool // a rewind is unfinished, so a primary must not export its device
+	Held       bool // an earlier marsd has left a block device in the kernel
+	HeldInUse  bool // ... and clients have had it open since then
+	OpenCount  int
 
 	Fetch         *FetchFact
 	FetchStalled  bool            // ... and no data has arrived for a long time, although another member has more

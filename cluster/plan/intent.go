@@ -14,6 +14,8 @@ type Intent struct {
 	Disk                          string
 	Size                          int64 // of this replica; less than that of the device while the new part is being zeroed
 	sizes                         growth.Sizes
+	hasVolumes                    bool  // see growth.HasVolumes
+	consistentSize                int64 // see growth.ConsistentSize
 	Primary                       string
 	Attach, fetchOn, replay, sync bool
 	Pos                           symlinktree.Replay
@@ -50,6 +52,9 @@ func ReadIntent(s *symlinktree.Snapshot, r symlinktree.Resource, node string) In
 		expelled:  schema.Address.Of(node).Read(s).Deleted, // a missing link is no proof
 	}
 	in.Member, in.Size = in.Disk != "", in.sizes.Replica
+	if in.hasVolumes = growth.HasVolumes(s, r, node); in.hasVolumes {
+		in.consistentSize = growth.ConsistentSize(s, r, node)
+	}
 	in.Pos, in.PosOK = schema.Replay.Of(r, node).Lookup(s)
 	in.SyncPos, in.SyncPosOK = schema.SyncPos.Of(r, node).Lookup(s)
 	return in
@@ -65,6 +70,9 @@ func (in *Intent) syncEnd() logfile.Position {
 func (in *Intent) Consistent() bool {
 	return in.Size > 0 && in.Synced >= in.Size && in.PosOK && !in.awaitingSyncEnd()
 }
+
+// Usable reports whether the member can take over: it is consistent, at least in the volumes that it has.
+func (in *Intent) Usable() bool { return in.Consistent() || in.consistentSize > 0 }
 
 // awaitingSyncEnd reports whether a full sync was completed and replay has not reached the sync end yet. The device may
 // have grown since.

@@ -55,7 +55,11 @@ func (d *decision) becomePrimary() {
 		d.emit(MarkTailSynced{d.in.Size})
 		return
 	}
-	if !d.in.Consistent() {
+	if d.volumesForbidPrimary() {
+		d.catchUp()
+		return
+	}
+	if !d.in.Usable() {
 		if d.in.Synced < d.in.Size {
 			d.say(ReasonInconsistent, "%s cannot become primary of %s: only %d of %d bytes of its disk are a copy of the device; %s",
 				d.f.Node, d.r, d.in.Synced, d.in.Size, d.incompleteAdvice())
@@ -100,7 +104,9 @@ func (d *decision) becomePrimary() {
 		return
 	}
 	d.stopFetch()
-	d.startOwnLog()
+	if !d.leadWithOwnVolumes() {
+		d.startOwnLog()
+	}
 }
 
 // remainPrimary handles a node that was primary when marsd ended, and whose block device has stayed open since. It
@@ -109,7 +115,7 @@ func (d *decision) becomePrimary() {
 func (d *decision) remainPrimary() {
 	d.stopFetch()
 	d.stopSync()
-	if !d.in.Consistent() {
+	if !d.in.Consistent() && (d.in.consistentSize == 0 || d.in.consistentSize < d.f.Size) {
 		d.say(ReasonInconsistent, "the block device of %s is in use on %s, but its disk is not consistent any more (synced %d of %d bytes): its users wait until the kernel gives up; umount it",
 			d.r, d.f.Node, d.in.Synced, d.in.Size)
 		return
@@ -282,6 +288,9 @@ func (d *decision) serve() {
 	if !d.f.Exported && !d.f.Withheld {
 		d.transition(Export{})
 		return
+	}
+	if d.f.Unexported && !d.f.Withheld {
+		d.transition(Export{}) // the other volumes are in use, so their log is looked after even if this fails
 	}
 	cur := d.f.Current
 	next := d.nextOwn()

@@ -20,6 +20,7 @@ const (
 	ReasonReplayLink   = "err-replaylink-not-readable"
 	ReasonOtherDisk    = "err-other-disk"
 	ReasonResize       = "err-resize"
+	reasonVolumes      = "err-volumes"
 	reasonZeroing      = "inf-resize"
 	ReasonTransition   = "err-transition"
 	ReasonPrimary      = "inf-primary"

@@ -28,6 +28,7 @@ func (d *decision) follow() {
 // replay starts or stops replay of the current log, and continues in the next one.
 func (d *decision) replay(on bool) {
 	cur := d.f.Current
+	on = on && !d.misreadsLog()
 	if !on && d.f.Mode == ModeReplaying { // even if replay has stopped by itself
 		d.transition(Replay{On: false})
 		return

@@ -2,8 +2,10 @@ package plan
 
 import (
 	"math"
+	"slices"
 
 	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/logfile"
 )
 
@@ -11,7 +13,11 @@ import (
 // else is decided now.
 func (d *decision) resize() (done bool) {
 	sizes, z := d.in.sizes, d.f.Zeroing
-	if d.in.Size > d.f.Size {
+	if d.in.hasVolumes {
+		if d.reshape() {
+			return true
+		}
+	} else if d.in.Size > d.f.Size {
 		if d.f.ResizeFailed == "" {
 			d.transition(Resize{d.in.Size})
 			return true
@@ -22,6 +28,7 @@ func (d *decision) resize() (done bool) {
 	// A record for the new part proves that the old primary had enlarged the device, even if its links have not arrived.
 	enlarges := d.primary == d.f.Node && (d.f.Mode == ModeLogging || z.ReplayWaits)
 	switch {
+	case sizes.Replica > sizes.Device && d.in.hasVolumes: // see reshape
 	case sizes.Replica > sizes.Device:
 		d.emit(PublishSize{Size: sizes.Replica}) // both sides of a split brain have grown, and the smaller size was set last
 	case sizes.ZeroTo == 0:
@@ -57,7 +64,8 @@ func (d *decision) awaitsSize() bool {
 // it began the log. A running full sync has a source in its link.
 func (d *decision) tailUnmarked() bool {
 	complete := d.f.Mode == ModeLogging || d.f.Recovered && d.f.Current.Host == d.f.Node
-	return complete && d.in.Synced > 0 && d.in.Synced < d.in.Size && d.in.copied.From == "" && d.f.Size >= d.in.Size
+	return complete && d.in.Synced > 0 && d.in.Synced < d.in.Size && d.in.copied.From == "" && d.f.Size >= d.in.Size &&
+		!slices.ContainsFunc(d.f.Layout.Volumes(), func(v volume.Volume) bool { return v.Start >= d.in.Synced }) // it lacks that volume
 }
 
 // invalidTailStart returns the offset up to which the sync progress of this replica is valid. The device can have grown

@@ -148,7 +148,7 @@ func (d *decision) gapBehind() (host string, found bool) {
 // reportGap reports that replay cannot cross a gap: only a full sync helps.
 func (d *decision) reportGap() (found bool) {
 	h, found := d.gapBehind()
-	if !found || d.in.Synced < d.in.Size && h == d.primary {
+	if !found || d.in.Synced < d.in.Size && d.in.consistentSize == 0 && h == d.primary {
 		return found // its full sync starts over: see startOver
 	}
 	next := fmt.Sprintf("marsadm invalidate %s copies everything again", d.r)

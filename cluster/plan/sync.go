@@ -19,7 +19,7 @@ func (d *decision) sync() {
 		d.emit(InvalidateTail{from})
 		return
 	}
-	if lost := d.sourceDiverged && d.in.awaitingSyncEnd() && d.in.Synced > 0; lost || d.in.Synced >= d.in.Size {
+	if lost := d.sourceDiverged && d.in.awaitingSyncEnd() && d.in.Synced > d.in.consistentSize; lost || d.in.Synced >= d.syncLimit() {
 		d.stopSync()
 		if lost {
 			d.emit(RestartSync{}) // replay cannot reach the sync end any more, only positions with higher numbers in another history
@@ -28,7 +28,9 @@ func (d *decision) sync() {
 	}
 	if d.h.Relate(d.f.Node, src).Kind == history.BeforeGap {
 		// Writes of emergency mode are in no log, so replay could not reach the sync end.
-		d.stopSync()
+		if d.stopSync(); d.in.consistentSize > 0 {
+			return // like a consistent replica, it stays as it is
+		}
 		if d.in.Synced > 0 && d.f.Syncing == "" {
 			d.emit(RestartSync{})
 		}
@@ -70,7 +72,7 @@ func (d *decision) startOver() (done bool) {
 	src := d.primary
 	rel := d.h.Relate(d.f.Node, src)
 	incomplete := d.in.Synced < d.in.Size || d.in.awaitingSyncEnd() && d.in.SyncPos.Seq > rel.Gap.Log.Seq
-	if rel.Kind != history.BeforeGap || !incomplete || d.syncObstacle() != "" {
+	if rel.Kind != history.BeforeGap || !incomplete || d.in.consistentSize > 0 || d.syncObstacle() != "" {
 		return false
 	}
 	at, _ := d.h.Stands(src)
@@ -120,7 +122,10 @@ func (d *decision) wouldMissSyncEnd(next logfile.Name) (missed bool) {
 func (d *decision) syncObstacle() string {
 	in := d.in
 	in.Primary = d.primary
-	return SyncObstacle(d.s, d.r, in, d.f.Node, d.f.Alive)
+	if why := SyncObstacle(d.s, d.r, in, d.f.Node, d.f.Alive); why != "" || !d.sourceHasOtherVolumes() {
+		return why
+	}
+	return d.primary + " has other volumes"
 }
 
 // SyncObstacle tells why a full sync cannot run; empty if it can.

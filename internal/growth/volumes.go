@@ -39,7 +39,7 @@ func ConsistentSize(t Tree, r symlinktree.Resource, host string) int64 {
 	}
 	synced := schema.SyncStatus.Of(r, host).Get(t)
 	size := synced
-	if syncUnfinished(t, r, host) {
+	if SyncUnfinished(t, r, host) {
 		before := schema.ConsistentSize.Of(r, host).Read(t)
 		if size = before.V; size > synced || schema.SkipCheck.Of(r, host).Read(t).Stamp > before.Stamp {
 			return 0
@@ -51,8 +51,8 @@ func ConsistentSize(t Tree, r symlinktree.Resource, host string) int64 {
 	return size
 }
 
-// syncUnfinished reports whether host copies, or its replay has not reached the end of its last sync.
-func syncUnfinished(t Tree, r symlinktree.Resource, host string) bool {
+// SyncUnfinished reports whether host copies, or its replay has not reached the end of its last sync.
+func SyncUnfinished(t Tree, r symlinktree.Resource, host string) bool {
 	at, known := schema.Replay.Of(r, host).Lookup(t)
 	end, ends := schema.SyncPos.Of(r, host).Lookup(t)
 	end.Min, end.Len = end.End(), 0

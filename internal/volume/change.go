@@ -72,9 +72,7 @@ func Overlaps(a, b Layout) (list []Overlap) {
 
 // LeadsTo reports whether adding, growing and removing volumes can turn l into next.
 func (l Layout) LeadsTo(next Layout) bool {
-	return l.Size() <= next.Size() && !slices.ContainsFunc(Overlaps(l, next), func(o Overlap) bool {
-		return !o.B.Hole && (o.A.Hole || o.A.Volume != o.B.Volume)
-	})
+	return l.Size() <= next.Size() && l.Reads(next)
 }
 
 // Same reports whether each address has the same meaning in both layouts.
@@ -123,4 +121,32 @@ func (l Layout) Follow(next Layout, needed func(v Volume, removed logfile.Name) 
 		return now, logfile.Name{}
 	}
 	return now, awaited
+}
+
+// Keep returns the layout of a primary that has only the volumes of l that begin before an address, and whose resource
+// has the layout published. It takes the growth of its volumes from there. All other additions become holes.
+func (l Layout) Keep(before int64, published Layout) Layout {
+	kept := l
+	for _, v := range l.Volumes() {
+		if v.Start >= before {
+			kept = kept.Remove(v.Name)
+		}
+	}
+	for p := range published.Pieces(l.Size(), published.Size()) {
+		own, has := kept.Find(p.Volume)
+		theirs, _ := published.Find(p.Volume)
+		if !p.Hole && has && own.Start == theirs.Start && own.Size == p.Off {
+			kept = kept.Grow(p.Volume, p.Off+p.Len)
+		}
+		kept = kept.Pad(p.Addr + p.Len)
+	}
+	return kept
+}
+
+// Reads reports whether a replica with the layout l puts each record of a writer with the other layout into the right
+// volume.
+func (l Layout) Reads(writer Layout) bool {
+	return !slices.ContainsFunc(Overlaps(l, writer), func(o Overlap) bool {
+		return !o.B.Hole && (o.A.Hole || o.A.Volume != o.B.Volume)
+	})
 }

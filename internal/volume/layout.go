@@ -167,3 +167,18 @@ func (l Layout) SizeOf(name string) (size int64) {
 func (l Layout) Whole(addr int64) bool {
 	return !slices.ContainsFunc(l.Volumes(), func(v Volume) bool { return v.Start < addr && addr < v.End })
 }
+
+// FirstWithout returns the first address of the first volume that is no key of disks; the size if there is none.
+func (l Layout) FirstWithout(disks map[string]int64) int64 {
+	for _, v := range l.Volumes() {
+		if _, has := disks[v.Name]; !has {
+			return v.Start
+		}
+	}
+	return l.Size()
+}
+
+// HasVolumeIn reports whether a part of a range belongs to a volume.
+func (l Layout) HasVolumeIn(addr, length int64) bool {
+	return slices.ContainsFunc(slices.Collect(l.Pieces(addr, length)), func(p Piece) bool { return !p.Hole })
+}
