@@ -13,7 +13,7 @@ import (
 // else is decided now.
 func (d *decision) resize() (done bool) {
 	sizes, z := d.in.sizes, d.f.Zeroing
-	if d.in.hasVolumes {
+	if d.in.hasVolumes || d.in.Size == d.f.Size && sizes.Replica == sizes.Device && d.orderedLayout() != nil {
 		if d.reshape() {
 			return true
 		}

@@ -64,11 +64,18 @@ func (d *decision) leadLayout() (done bool) {
 		d.transition(PublishLayout{d.nextOwn()})
 		return d.f.Holdoff == ""
 	}
-	order := schema.WantedLayout.Of(d.r, d.f.Node).Read(d.s)
-	if order.Stamp > schema.Size.Of(d.r).Read(d.s).Stamp && own.LeadsTo(order.V) && !own.Same(order.V) {
-		return d.beginReshape(Reshape{Layout: order.V.String(), Leads: true})
+	if order := d.orderedLayout(); own.LeadsTo(order) && !own.Same(order) {
+		return d.beginReshape(Reshape{Layout: order.String(), Leads: true})
 	}
 	return false
+}
+
+// orderedLayout returns the layout that marsadm has ordered from this node; nil if there is no such order.
+func (d *decision) orderedLayout() volume.Layout {
+	if order := schema.WantedLayout.Of(d.r, d.f.Node).Read(d.s); order.V != nil && order.Stamp > schema.Size.Of(d.r).Read(d.s).Stamp {
+		return order.V
+	}
+	return nil
 }
 
 // followLayout handles a member that is not primary.
