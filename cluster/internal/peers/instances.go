@@ -16,7 +16,8 @@ import (
 // Both would acknowledge writes, and write logs of the same names. Each start of marsd is an instance with an epoch of
 // its own, which is part of its greeting. If a new epoch greets while another instance follows this node, this node
 // ends that stream and lets the new instance wait. After a restart the old epoch never greets again. If it does, two
-// machines run, and one of them is refused.
+// machines run, and one of them is refused. A new epoch also waits while this node has a session with another instance:
+// after a start of this node, that instance may not follow it yet.
 
 // instance is one start of a node's marsd.
 type instance struct {
@@ -51,6 +52,7 @@ type contact struct {
 	since   time.Time // when it began to do so
 	copied  bool      // logs are copied from the node
 	reached uint64    // epoch of the instance that answers this node, and so sends those logs; 0: unknown
+	answers uint64    // epoch of the instance with which this node has a session now; 0: none
 }
 
 // greet answers a greeting. A waiting instance is admitted if the other one does not greet within patience.
@@ -73,6 +75,9 @@ func (l *instances) greet(in instance, c contact, now time.Time, patience time.D
 		return instanceAdmitted
 	case in.epoch != l.waiting && c.follows && l.admitted != 0:
 		l.waiting, l.since = in.epoch, now
+		return instanceWaits
+	case in.epoch != l.waiting && c.answers != 0 && c.answers != in.epoch && (l.admitted == 0 || l.admitted == c.answers):
+		l.admitted, l.waiting, l.since = c.answers, in.epoch, now
 		return instanceWaits
 	case in.epoch == l.waiting && c.follows && c.since.After(l.since):
 		return l.choose(in.epoch, c)
@@ -153,7 +158,7 @@ func (s *Set) admit(peer string, in transport.Hello) error {
 	c.copied = s.cfg.CopiesFrom(peer)
 	if p := s.get(peer); p != nil {
 		p.mu.Lock()
-		c.reached = p.seen.epoch
+		c.reached, c.answers = p.seen.epoch, p.sessionEpoch
 		p.mu.Unlock()
 	}
 	// If the admitted instance still runs, it greets again within 3/2 RetryMax, on a busy machine later. Until then the

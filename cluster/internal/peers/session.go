@@ -36,6 +36,7 @@ type peer struct {
 	answered       time.Time         // when it first answered a greeting, or last said that another machine may run as this node; zero = never
 	connectedSince time.Time         // when it was last connected after a failure
 	connectedStamp symlinktree.Stamp // stamp of that time, newer than all links that the peer had
+	sessionEpoch   uint64            // of the instance that has answered in the running session; 0 = none
 	problem        string            // why there is no connection
 	failing        time.Time         // since when
 	nodeState
@@ -160,6 +161,12 @@ func (p *peer) noteAnswer() {
 	}
 }
 
+func (p *peer) setSessionEpoch(epoch uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.sessionEpoch = epoch
+}
+
 // session is one connection: greeting, comparison of the trees, then the live stream of changes.
 func (p *peer) session(ctx context.Context) error {
 	s := p.set
@@ -181,6 +188,8 @@ func (p *peer) session(ctx context.Context) error {
 		return fmt.Errorf("%w as node %s answers at this address", errOtherInstance, p.name)
 	}
 	p.noteAnswer()
+	p.setSessionEpoch(hello.Epoch)
+	defer p.setSessionEpoch(0)
 	p.setListens(hello.Listens)
 	s.compareClock(p.name, hello.Clock, time.Since(asked))
 	if err := s.sameCluster(hello); err != nil {

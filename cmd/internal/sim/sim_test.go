@@ -127,7 +127,7 @@ func isFaultySeed(st story) bool {
 }
 
 // faulty has the seeds above fixedSeeds that have found a fault. TestSim always plays them. Each fault has one story.
-var faulty = slices.Concat(oldFaulty, []uint64{718, 797, 1798330828038674394, 1798330828038675361})
+var faulty = slices.Concat(oldFaulty, []uint64{718, 797, 1798330828038674394, 1798330828038675361, 1798330828038675952})
 
 // oldFaulty has those that found their fault without marsadm failover. They keep their schedules, as the fixed
 // seeds do, on which mutants depend.

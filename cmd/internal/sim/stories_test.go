@@ -582,4 +582,8 @@ var stories = []story{
 		{2785, 111, syncMode, 1, 2, 10043500596601377701},
 		{3596, 105, pauseReplay, 0, 2, 10336879883973481039},
 	}},
+	{"the only other member restarts while a clone of the primary waits", schedule{seed: 1798330828038675952, nodes: 2, members: 2, gossip: true, disk: size, syncRate: 16, metadata: crashfs.Journaled, clocks: []time.Duration{-32 * time.Millisecond, -2048 * time.Millisecond}, length: 3500 * time.Millisecond}, []happens{
+		{1825, 151, cloned, 0, 1, 0},
+		{1971, 142, reload, 1, 0, 0},
+	}},
 }
