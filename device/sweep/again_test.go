@@ -53,7 +53,7 @@ func (c *checker) again(s *state, image uint64) error {
 // which order the goroutines of the engine run.
 func (c *checker) cutRecovery(s *state, r *rand.Rand) (second *state, at string, err error) {
 	fsys := s.fs.KillState()
-	n, err := open(fsys, c.w.tune(c.mode))
+	n, err := open(fsys, s.layout, c.w.tune(c.mode))
 	if err != nil {
 		return nil, "", err
 	}
@@ -126,7 +126,7 @@ func (c *checker) damage(s *state) error {
 	if err != nil || how == "" {
 		return err
 	}
-	n, err := open(fsys, c.w.tune(c.mode))
+	n, err := open(fsys, s.layout, c.w.tune(c.mode))
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"mars/device/nbd"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"
+	"mars/internal/volume"
 	"mars/logfile"
 )
 
@@ -44,7 +45,8 @@ type state struct {
 	acks      int64
 	told      replayPos
 	published logfile.Position
-	taken     int64 // snapshots that TakeSnapshot has returned
+	layout    volume.Layout // of the engine
+	taken     int64         // snapshots that TakeSnapshot has returned
 }
 
 func (s *state) String() string {
@@ -70,7 +72,7 @@ func (r *run) cut(parked []*parkedOp) {
 	tick, acks := r.j.Tick(), r.acks.Load()
 	give := func(s state) {
 		s.cut, s.op, s.tick, s.acks, s.told, s.published = r.cuts, next, tick, acks, told, published
-		s.taken = r.taken.Load()
+		s.taken, s.layout = r.taken.Load(), device.LayoutOf(r.n.e)
 		s.hash = persisted(s.fs)
 		r.keep(&s)
 	}
@@ -208,7 +210,7 @@ func (c *checker) check(s *state) error {
 // that position must not have gone back.
 func (c *checker) checkPrefix(s *state) error {
 	fsys := s.fs.KillState()
-	n, err := open(fsys, c.w.tune(c.mode))
+	n, err := open(fsys, s.layout, c.w.tune(c.mode))
 	if err != nil {
 		return err
 	}
@@ -229,7 +231,7 @@ func (c *checker) checkPrefix(s *state) error {
 	if told.end != told.pos.Offset {
 		return fmt.Errorf("after replay of the dirty zone it is %v..%d, want it empty", told.pos, told.end)
 	}
-	disk, err := fsys.ReadFile(diskPath)
+	disk, err := c.w.readDisks(fsys)
 	if err != nil {
 		return err
 	}
@@ -286,7 +288,7 @@ func (c *checker) catchUp(fsys *crashfs.FS, n *node) error {
 	if err := n.e.SetReplay(ctx, false); err != nil {
 		return err
 	}
-	disk, err := fsys.ReadFile(diskPath)
+	disk, err := c.w.readDisks(fsys)
 	if err != nil {
 		return err
 	}
@@ -329,7 +331,7 @@ func (c *checker) mend(n *node, seq int, have int64) error {
 // checkPrimary does what marsd does on a designated primary: it recovers, starts the next log, writes, and writes back.
 func (c *checker) checkPrimary(s *state) (image []byte, err error) {
 	fsys := s.fs.KillState()
-	n, err := open(fsys, c.w.tune(c.mode))
+	n, err := open(fsys, s.layout, c.w.tune(c.mode))
 	if err != nil {
 		return nil, err
 	}
@@ -342,8 +344,7 @@ func (c *checker) checkPrimary(s *state) (image []byte, err error) {
 	if err != nil || again != end || torn != 0 {
 		return nil, fmt.Errorf("second recovery: %v after %v, %d bytes torn, %w", again, end, torn, err)
 	}
-	image = make([]byte, c.w.size)
-	if err := n.e.ReadAt(image, 0); err != nil {
+	if image, err = c.read(n.e, n.e.Size()); err != nil {
 		return nil, err
 	}
 	if err := c.matches(s, n, "the device", image, end, true); err != nil {
@@ -362,7 +363,7 @@ func (c *checker) checkPrimary(s *state) (image []byte, err error) {
 	if err := errors.Join(n.e.StopLogging(context.Background()), c.checkSnapshots(s, n), c.checkPast(s, n, end), n.close()); err != nil {
 		return nil, err
 	}
-	disk, err := fsys.ReadFile(diskPath)
+	disk, err := c.w.readDisks(fsys)
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,9 @@
 // Each workload also runs with snapshots. In each state, before and after recovery, they must have the log up to their
 // positions.
 //
+// Three workloads have three volumes on separate disks, one of them with two segments. All checks cover their common
+// address space. In one of them the volumes are added and grow while the engine runs.
+//
 // A finding prints the command that visits just that point:
 //
 //	MARS_SEED=... MARS_POINT=WORKLOAD/MODE/METADATA:CUT/POLICY/VARIANT go test -run TestSweep ./device/sweep

@@ -166,6 +166,9 @@ func mutants() []*mutant {
 		{name: "the log is not synced with durability always", workload: "overlap", mode: device.DurabilityAlways, datasync: skipLog},
 		{name: "the disk is not flushed", workload: "mixed", datasync: skipDisk},
 		{name: "the disk is not flushed by a secondary", workload: "replay", datasync: skipDisk},
+		{name: "only the first disk is flushed", workload: "volumes", datasync: skipDisksOf("wal", "index")},
+		{name: "a secondary does not flush the last disk", workload: "replay-volumes", datasync: skipDisksOf("index")},
+		{name: "the disk of an added volume is not flushed", workload: "reshape", datasync: skipDisksOf("wal")},
 		{name: "the position is published before the disk is flushed", workload: "mixed", datasync: flushLater,
 			syncDir: func(m *mutant, fs *crashfs.FS, dir string) error {
 				if err := fs.SyncDir(dir); err != nil || dir != resDir {

@@ -1,7 +1,6 @@
 package sweep
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/snapshot"
-
 	"mars/device"
 	"mars/internal/lineage"
+	"mars/internal/snapshot"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/vfs"
+	"mars/internal/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -58,13 +57,13 @@ type replayPos struct {
 func logName(seq int) logfile.Name { return logfile.Name{Seq: seq, Host: writer} }
 
 // newDisk returns a file system with a member of resource r that has no log yet.
-func newDisk(seed uint64, meta crashfs.Metadata, base []byte) (*crashfs.FS, error) {
+func newDisk(seed uint64, meta crashfs.Metadata, l volume.Layout, base []byte) (*crashfs.FS, error) {
 	fs := crashfs.New(seed)
 	fs.SetMetadata(meta)
 	if err := fs.MkdirAll("/base"); err != nil {
 		return nil, err
 	}
-	if err := fs.AddDisk(diskPath, int64(len(base)), bytes.NewReader(base)); err != nil {
+	if err := addDisks(fs, l, base); err != nil {
 		return nil, err
 	}
 	tree, err := symlinktree.Open(root, symlinktree.Options{FS: fs, Node: host, Create: true})
@@ -84,7 +83,7 @@ func newDisk(seed uint64, meta crashfs.Metadata, base []byte) (*crashfs.FS, erro
 }
 
 // open starts a node on the given file system, at the position of its replay link.
-func open(fs vfs.FS, tune func(*device.EngineConfig)) (*node, error) {
+func open(fs vfs.FS, l volume.Layout, tune func(*device.EngineConfig)) (*node, error) {
 	n := &node{fs: fs, turn: make(chan struct{}, 1), deleted: map[int]bool{}}
 	var err error
 	if n.tree, err = symlinktree.Open(root, symlinktree.Options{FS: fs, Node: host}); err != nil {
@@ -93,7 +92,7 @@ func open(fs vfs.FS, tune func(*device.EngineConfig)) (*node, error) {
 	if n.told, err = n.link(); err != nil {
 		return nil, err
 	}
-	if n.disk, err = device.OpenDisk(fs, diskPath); err != nil {
+	if n.disk, err = openDisks(fs, l); err != nil {
 		return nil, err
 	}
 	if n.chain, err = logfile.OpenChain(fs, resDir); err != nil {
@@ -102,9 +101,9 @@ func open(fs vfs.FS, tune func(*device.EngineConfig)) (*node, error) {
 	n.snapshots = snapshot.Open(snapshot.Config{FS: fs, StateDir: resDir + "/local-" + host, Log: slog.New(slog.DiscardHandler)})
 	cfg := device.EngineConfig{
 		Snapshots: n.snapshots,
-		Resource:  string(res), Host: host, Disk: n.disk, Chain: n.chain, Size: n.disk.Size(), Journal: n,
+		Resource:  string(res), Host: host, Disk: n.disk, Chain: n.chain, Size: l.Size(), Journal: n,
 		Now: func() time.Time { return n.tree.Clock().Now().Time() }, Log: slog.New(slog.DiscardHandler),
-		Written:      device.OpenRegionTracker(fs, resDir+"/local-"+host+"/written", n.disk.Size(), 4096, logfile.Position{Log: n.told.pos.Log, Offset: n.told.end}, nil),
+		Written:      device.OpenRegionTracker(fs, resDir+"/local-"+host+"/written", l.Size(), 4096, logfile.Position{Log: n.told.pos.Log, Offset: n.told.end}, nil),
 		Lineage:      lineage.Open(lineage.Store{FS: fs, Path: resDir + "/local-" + host + "/lineage"}, n.chain, n.told.pos.Log, n.told.end > 0),
 		WritebackAge: 1000 * time.Hour, SyncInterval: time.Hour, WritebackJobs: 1,
 	}

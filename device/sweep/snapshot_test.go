@@ -35,7 +35,7 @@ func (r *run) drawSnapshot() []func() bool {
 	}
 	name := fmt.Sprint(r.wanted)
 	r.wanted++
-	return []func() bool{r.thread("snapshot", nil, func() error {
+	return []func() bool{r.thread("snapshot", []string{"reshape"}, func() error {
 		_, err := r.n.e.TakeSnapshot(r.ctx, snapshot.Spec{Name: name})
 		if err == nil {
 			r.taken.Add(1)
@@ -51,9 +51,9 @@ func (c *checker) checkSnapshots(s *state, n *node) error {
 	if int64(len(list)) < s.taken {
 		return fmt.Errorf("P19: %d snapshots were taken, %d exist", s.taken, len(list))
 	}
-	p := make([]byte, c.w.size)
 	for _, info := range list {
-		if err := n.snapshots.Get(info.Name).ReadAt(p, 0); err != nil {
+		p, err := c.read(n.snapshots.Get(info.Name), info.Size)
+		if err != nil {
 			return fmt.Errorf("P19: %w: %s", err, info.Detail)
 		}
 		if want, ok := c.images[info.At]; !ok || hashOf(p) != want {
@@ -63,15 +63,18 @@ func (c *checker) checkSnapshots(s *state, n *node) error {
 	return nil
 }
 
-// retains reports whether the run keeps the past. The other half of the runs with snapshots does not.
-func (r *run) retains() bool { return r.snapshots && r.meta == crashfs.Unordered && r.mutant == nil }
+// retains reports whether the run keeps the past. The other half of the runs with snapshots does not, nor does one
+// that adds volumes: that leaves a gap in the timeline.
+func (r *run) retains() bool {
+	return r.snapshots && r.meta == crashfs.Unordered && r.mutant == nil && !r.w.reshapes
+}
 
 // beginPast switches retention on before the first write.
 func (r *run) beginPast() error {
 	if err := snapshot.PastOf(r.n.snapshots).SetPolicy(timeline.Policy{Keep: 1000 * time.Hour}); err != nil {
 		return err
 	}
-	_, err := r.n.snapshots.Take(snapshot.NextPoint, r.n.told.pos, r.w.size)
+	_, err := r.n.snapshots.Take(snapshot.NextPoint, r.n.told.pos, r.n.e.Size())
 	return err
 }
 
@@ -95,10 +98,12 @@ func (c *checker) checkPast(s *state, n *node, end logfile.Position) error {
 		return nil
 	}
 	slices.SortFunc(kept, func(a, b logfile.Position) int { return cmp.Or(a.Log.Compare(b.Log), cmp.Compare(a.Offset, b.Offset)) })
-	at, p := kept[(s.cut+s.variant)%len(kept)], make([]byte, c.w.size)
+	at := kept[(s.cut+s.variant)%len(kept)]
+	var p []byte
 	snap, err := past.Open(context.Background(), snapshot.Spec{Name: "past"}, timeline.Moment{At: at})
 	if err == nil {
-		err = errors.Join(snap.ReadAt(p, 0), n.snapshots.Delete("past"))
+		p, err = c.read(snap, snap.Size())
+		err = errors.Join(err, n.snapshots.Delete("past"))
 	}
 	if err != nil || hashOf(p) != c.images[at] {
 		return fmt.Errorf("P19: the past at %v is not the log up to there: %v", at, err)

@@ -22,6 +22,7 @@ import (
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/oracle/logoracle"
 	"mars/internal/vfs"
+	"mars/internal/volume"
 	"mars/logfile"
 )
 
@@ -45,6 +46,9 @@ type workload struct {
 	zeroesAsWrites    bool
 	recordSectorsZero bool // the log may split a zeroing into several records
 	fill              bool // zero-fill the log ahead of its end, from the second sync on
+
+	volumes  volume.Layout // of size bytes; nil: one volume
+	reshapes bool          // the engine begins with the first segment, and gets the others while it runs; primary only
 }
 
 func (w *workload) tune(mode device.Durability) func(*device.EngineConfig) {
@@ -72,6 +76,9 @@ var workloads = []*workload{
 	{name: "crowded", size: 48 * kib, longest: 3 * kib, batch: 3, zero: 10, trim: 10, fua: 10, rotate: 15, flush: 15, push: 5, publish: 15, batches: 30, indexLimit: 64, wbBytes: 8 * kib, zeroesAsWrites: true, recordSectorsZero: true},
 	{name: "replay", window: 4 * kib, size: 48 * kib, longest: 6 * kib, batch: 2, zero: 8, trim: 8, rotate: 15, push: 20, pause: 15, batches: 24, secondary: true},
 	{name: "replay-crowded", size: 48 * kib, longest: 3 * kib, batch: 3, zero: 10, trim: 10, rotate: 15, push: 5, pause: 10, batches: 26, secondary: true, indexLimit: 64, wbBytes: 8 * kib},
+	{name: "volumes", volumes: threeVolumes, size: 48 * kib, longest: 8 * kib, batch: 3, zero: 8, trim: 8, fua: 10, rotate: 12, flush: 25, push: 20, publish: 15, batches: 26},
+	{name: "reshape", volumes: threeVolumes, reshapes: true, size: 48 * kib, longest: 8 * kib, batch: 2, zero: 8, trim: 8, fua: 10, rotate: 10, flush: 20, push: 20, publish: 15, batches: 24},
+	{name: "replay-volumes", volumes: threeVolumes, window: 8 * kib, size: 48 * kib, longest: 8 * kib, batch: 2, zero: 8, trim: 8, rotate: 15, push: 20, pause: 15, batches: 20, secondary: true},
 }
 
 // run is one execution of a workload.
@@ -95,6 +102,8 @@ type run struct {
 	acks atomic.Int64
 	cur  atomic.Int64 // number of the current log
 	next int          // number of the last log for which a rotation was drawn
+
+	segments int // of the layout, as far as tasks have been drawn
 
 	logs   map[int][]byte // content of all logs, also of deleted ones
 	source [][]byte       // the logs that a secondary fetches
@@ -125,6 +134,7 @@ var metaNames = map[crashfs.Metadata]string{crashfs.Unordered: "unordered", cras
 
 func newRun(seed uint64, w *workload, mode device.Durability, meta crashfs.Metadata) *run {
 	r := &run{seed: seed, w: w, mode: mode, meta: meta, logs: map[int][]byte{}, images: map[logfile.Position]uint64{}}
+	r.segments = len(w.firstLayout())
 	r.rng = rand.New(rand.NewPCG(seed, label(r.String())))
 	return r
 }
@@ -152,7 +162,7 @@ func (r *run) execute(t testing.TB) {
 	must(t, err)
 	r.j, err = oracle.NewJournal(oracle.JournalConfig{Run: r.seed, Branch: 1, Size: r.w.size, Initial: r.w.size / oracle.SectorSize, TrimZeroes: true})
 	must(t, err)
-	r.fs, err = newDisk(r.seed, r.meta, r.base)
+	r.fs, err = newDisk(r.seed, r.meta, r.w.lastLayout(), r.base)
 	must(t, err)
 	if r.w.secondary {
 		r.makeSource(t)
@@ -161,7 +171,7 @@ func (r *run) execute(t testing.TB) {
 	if r.mutant != nil {
 		layer = r.mutant.wrap(r.fs)
 	}
-	r.n, err = open(layer, r.w.tune(r.mode))
+	r.n, err = open(layer, r.w.firstLayout(), r.w.tune(r.mode))
 	must(t, err)
 	if r.mutant != nil {
 		r.n.onDirty = r.mutant.dirty
@@ -275,7 +285,7 @@ func (r *run) drivePrimary(t testing.TB) {
 				todo = r.drawPrimary()
 			case !stopped:
 				stopped = true
-				todo = append(todo, r.thread("client", []string{"flush", "rotate"}, func() error { return e.StopLogging(r.ctx) }))
+				todo = append(todo, r.thread("client", []string{"flush", "rotate", "reshape"}, func() error { return e.StopLogging(r.ctx) }))
 			default:
 				return nil
 			}
@@ -306,7 +316,7 @@ func (r *run) chance(percent int) bool { return r.rng.IntN(100) < percent }
 func (r *run) drawPrimary() (todo []func() bool) {
 	reqs := r.draw()
 	todo = append(todo, func() bool {
-		return r.mayWrite() && r.thread("client", nil, func() error { return r.submit(reqs) })()
+		return r.mayWrite() && r.thread("client", []string{"reshape"}, func() error { return r.submit(reqs) })()
 	})
 	if r.chance(r.w.flush) {
 		// FLUSH through FlushNow or Backend.Sync.
@@ -316,7 +326,7 @@ func (r *run) drawPrimary() (todo []func() bool) {
 	if r.chance(r.w.rotate) {
 		r.next++
 		next := logName(r.next)
-		todo = append(todo, r.thread("rotate", []string{"flush", "client"}, func() error {
+		todo = append(todo, r.thread("rotate", []string{"flush", "client", "reshape"}, func() error {
 			err := r.n.e.Rotate(next)
 			r.cur.Store(int64(next.Seq))
 			return err
@@ -331,7 +341,7 @@ func (r *run) drawPrimary() (todo []func() bool) {
 			return nil
 		}))
 	}
-	return append(todo, r.drawBoth()...)
+	return slices.Concat(todo, r.drawReshape(), r.drawBoth())
 }
 
 // drawBoth draws tasks that a primary and a secondary have: writeback, snapshots and the deletion of old logs.
@@ -364,6 +374,13 @@ type request struct {
 	kind   oracle.Kind
 	op     nbd.Op
 	number uint64
+
+	in        volume.Piece // where it lies in its volume
+	continues bool         // the client sends it as one request with the one before
+}
+
+func (q request) overlaps(o request) bool {
+	return q.op.Off < o.op.Off+o.op.Len && o.op.Off < q.op.Off+q.op.Len
 }
 
 // draw returns a batch of random requests that do not overlap.
@@ -386,12 +403,12 @@ func (r *run) draw() (reqs []request) {
 		case k < w.zero+w.trim+w.fua:
 			q.kind, q.op.FUA = oracle.KindFUA, true
 		}
-		overlaps := false
-		for _, o := range reqs {
-			overlaps = overlaps || (q.op.Off < o.op.Off+o.op.Len && o.op.Off < q.op.Off+q.op.Len)
+		pieces := []request{q}
+		if w.volumes != nil {
+			pieces = r.place(q)
 		}
-		if !overlaps {
-			reqs = append(reqs, q)
+		if !slices.ContainsFunc(pieces, func(p request) bool { return slices.ContainsFunc(reqs, p.overlaps) }) {
+			reqs = append(reqs, pieces...)
 		}
 	}
 	return reqs
@@ -425,7 +442,12 @@ func (r *run) submit(reqs []request) error {
 	if err != nil {
 		return err
 	}
-	if err := r.n.e.Submit(ops); err != nil {
+	if r.w.volumes == nil {
+		err = r.n.e.Submit(ops)
+	} else {
+		err = r.submitToVolumes(reqs, ops)
+	}
+	if err != nil {
 		return err
 	}
 	for _, plain := range []bool{true, false} {
@@ -454,7 +476,7 @@ func (r *run) flush(now bool) error {
 		_, err = r.n.e.FlushNow()
 	} else {
 		done := make(chan error, 1)
-		r.n.e.Backend().Sync(func(err error) { done <- err })
+		r.flushedBackend(number).Sync(func(err error) { done <- err })
 		err = <-done
 	}
 	if err != nil {
@@ -512,7 +534,7 @@ func (r *run) driveSecondary(t testing.TB) {
 				return err
 			}
 			told, _ := r.n.promises()
-			disk, err := r.fs.ReadFile(diskPath)
+			disk, err := r.w.readDisks(r.fs)
 			r.paused = append(r.paused, pausedAt{told.pos, hashOf(disk)})
 			return err
 		}))
