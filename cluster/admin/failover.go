@@ -10,12 +10,12 @@ import (
 	"mars/internal/admin/rules"
 )
 
-// FailoverOptions are the options of Failover. Force passes over a primary that answers, and over writes that another
-// member has but cannot send. Timeout is for all resources together.
+// FailoverOptions are the options of Failover. Force passes over a primary that answers, and over writes or volumes that
+// another member has but cannot send. Timeout is for all resources together.
 type FailoverOptions struct {
 	Options
 	// MaxLoss refuses a takeover whose LostTime is longer, or unknown. Zero allows no known loss, and nil any. It also
-	// refuses if marsd did not run on this node during all of a Silence that is longer.
+	// refuses if marsd did not run on this node during all of a Silence that is longer, and if this node lacks a volume.
 	MaxLoss *time.Duration
 	// IgnoreSync allows a handover although the full sync of another member would start again.
 	IgnoreSync bool
@@ -50,6 +50,8 @@ type FailoverReport struct {
 	// LostTime is an upper limit for the time in which the lost writes were made. It is negative if that is not known,
 	// as for writes in emergency mode, which are in no log.
 	LostTime time.Duration
+	// LostVolumes names the volumes of which this node has no consistent copy. They leave the resource.
+	LostVolumes []string
 	// Silence is the time since the last contact with a silent old primary. What it has written since is not known.
 	Silence time.Duration
 	// Unknown describes, for people, the writes that may exist beside the known loss.
@@ -94,7 +96,8 @@ func (c *Client) Failover(ctx context.Context, resources []string, o FailoverOpt
 			}
 			result.Resources = append(result.Resources, FailoverReport{
 				Resource: string(x.Res), OldPrimary: x.Old, Method: Method(x.Method), Done: x.Done, FlushBlocks: x.FlushBlocks,
-				LostBytes: x.Lost, LostTime: x.LostTime, Silence: x.Silence, Unknown: x.Unknown, KeepsConfirmed: x.KeepsConfirmed,
+				LostBytes: x.Lost, LostTime: x.LostTime, LostVolumes: rules.VolumeNames(x.Lacks),
+				Silence: x.Silence, Unknown: x.Unknown, KeepsConfirmed: x.KeepsConfirmed,
 			})
 		}
 		return err

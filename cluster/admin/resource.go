@@ -20,6 +20,8 @@ type DiskOptions struct {
 	FileSize int64  // instead of Disk: create a sparse file of this size below the root of the tree
 	Device   string // name of the device in /dev/mars; default: that of the resource
 	Size     int64  // of the resource; default: the whole disk, or the size that the resource has
+	// Volumes has, for JoinResource, a disk for each further volume of the resource: see AddVolume.
+	Volumes []VolumeDisk
 }
 
 // withDisk runs an operation that gives a resource a disk on this node.
@@ -28,6 +30,13 @@ func (c *Client) withDisk(ctx context.Context, name, res string, o DiskOptions, 
 		disk := rules.Disk{Path: o.Disk, FileSize: o.FileSize, Device: cmp.Or(o.Device, res), Size: o.Size}
 		if o.Disk != "" && o.FileSize != 0 {
 			return refusal.Usage("%s: give either a disk or the size of a file", name)
+		}
+		for _, v := range o.Volumes {
+			further, err := v.disk(res, 0)
+			if err != nil {
+				return err
+			}
+			disk.Further = append(disk.Further, further)
 		}
 		if err := disk.Check(); err != nil {
 			return err
@@ -83,19 +92,20 @@ func (c *Client) Invalidate(ctx context.Context, res string, o InvalidateOptions
 // ResizeOptions are the options of Resize.
 type ResizeOptions struct {
 	Options
-	Size int64 // bytes, a multiple of 4096; default: the size of the smallest disk
+	Volume string // the further volume that grows; default: the first one
+	Size   int64  // bytes, a multiple of 4096; default: the size of the smallest disk
 	// KeepContent gives the new part the content of the primary's disk instead of zeroes. The other members copy it,
-	// and are inconsistent meanwhile.
+	// and are inconsistent meanwhile. It is refused for a resource that has or had further volumes.
 	KeepContent bool
 }
 
-// Resize enlarges a resource whose disks have grown. It runs on the primary.
+// Resize enlarges a resource, or one of its volumes, whose disks have grown. It runs on the primary.
 func (c *Client) Resize(ctx context.Context, res string, o ResizeOptions) (Result, error) {
 	return c.onResource(ctx, "resize", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
 		if err := rules.CheckSize(o.Size); err != nil {
 			return err
 		}
-		return operation.Resize(ctx, s, o.Size, o.KeepContent)
+		return operation.Resize(ctx, s, o.Volume, o.Size, o.KeepContent)
 	})
 }
 

@@ -52,6 +52,7 @@ var globalOptions = []option{
 	{name: "ignore-sync", arity: noValue, help: "primary: other members need not have finished their sync"},
 	{name: "max-loss", arity: oneValue, value: "SECONDS", samples: []string{"0", "10s", "1m"}, help: "failover: refuse if the known loss spans a longer time (no limit)"},
 	{name: "keep-content", arity: noValue, help: "resize: the new part keeps what the disk of the primary has there, and the other members copy it; rewind: end an interrupted one as it is"},
+	{name: "from-resource", arity: oneValue, value: "OTHER", help: "add-volume: this resource becomes the volume, without a copy", only: []string{"add-volume"}},
 	{name: "full", arity: noValue, help: "invalidate: compare everything, also what cannot differ"},
 	{name: "writable", arity: noValue, help: "snapshot: it takes writes, which never reach the resource", only: []string{"snapshot", "rehearse"}},
 	{name: "repair", arity: noValue, help: "verify: write the content of the majority to the ranges that differ", only: []string{"verify"}},
@@ -73,7 +74,7 @@ var globalOptions = []option{
 	{name: "check-silent", arity: oneValue, value: "WARN:CRIT", help: "check: seconds without contact with a host (60:300)"},
 	{name: "check-used", arity: oneValue, value: "WARN:CRIT", help: "check: fill level of the tree's filesystem in percent (70:85)"},
 	{name: "check-free", arity: oneValue, value: "WARN:CRIT", help: "check: bytes left there (8G:4G, at most 10%:5% of it)"},
-	{name: "watch", arity: optionalValue, value: "SECONDS", help: "view, status, history: show it again and again (2); join-resource, invalidate: show the copy to its end; verify: show the progress"},
+	{name: "watch", arity: optionalValue, value: "SECONDS", help: "view, status, history: show it again and again (2); join-resource, add-volume, invalidate: show the copy to its end; verify: show the progress"},
 	{name: "help", arity: noValue, help: "help for a command (-h)"},
 	{name: "version", arity: noValue, help: "version of this program"},
 

@@ -11,9 +11,12 @@ import (
 
 	"mars/device/kernel"
 	"mars/internal/admin/change"
+	"mars/internal/admin/operation"
 	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
+	"mars/internal/growth"
 	"mars/internal/input"
-	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/symlinktree"
 )
 
@@ -27,17 +30,22 @@ func setBlockSize(_ context.Context, j *job) error {
 	if err != nil {
 		return refusal.Usage("%v", err)
 	}
-	if size := schema.Size.Of(j.Res).Get(j.Tree); size%n != 0 {
-		return refusal.New("", "its size of %d bytes is no multiple of %d", size, n)
-	}
-	old := schema.BlockSize.Of(j.Res).Text(j.snap())
-	if err := j.Apply([]change.Op{change.Set(schema.BlockSize.Of(j.Res).To(n))}); err != nil {
+	v, err := rules.FindVolume(j.Tree, j.Res, j.volume)
+	if err != nil {
 		return err
 	}
-	j.warnUnusable(n, old)
+	if v.Size%n != 0 {
+		return refusal.New("", "its size of %d bytes is no multiple of %d", v.Size, n)
+	}
+	link := rules.BlockSizeLink(j.Res, v.Name)
+	old := link.Text(j.snap())
+	if err := j.Apply([]change.Op{change.Set(link.To(n))}); err != nil {
+		return err
+	}
+	j.warnUnusable(v, n, old)
 	t := j.snap()
 	for _, m := range symlinktree.Members(t, j.Res) {
-		if dev := schema.BlockDevice.Of(j.Res, m).Get(t); dev != "" && dev != symlinktree.NoHost {
+		if dev := operation.BlockDevice(t, j.Res, m, v.Name); dev != "" && dev != symlinktree.NoHost {
 			j.Warn("%s on %s keeps its block size until it is made again: umount it, then marsadm secondary %s, marsadm primary %s", dev, m, j.Res, j.Res)
 		}
 	}
@@ -48,13 +56,13 @@ func setBlockSize(_ context.Context, j *job) error {
 const contentTimeout = 3 * time.Second
 
 // warnUnusable warns if the data on the device cannot be used with blocks of this size, and names the command that changes it back.
-func (j *job) warnUnusable(block int64, old string) {
+func (j *job) warnUnusable(v volume.Volume, block int64, old string) {
 	t := j.snap()
-	path := schema.Disk.Of(j.Res, j.Node).Get(t)
+	path := growth.Disk(t, j.Res, j.Node, v).Path
 	if path == "" {
 		return // no replica here
 	}
-	if dev := schema.BlockDevice.Of(j.Res, j.Node).Get(t); dev != "" && dev != symlinktree.NoHost && j.DaemonRuns() {
+	if dev := operation.BlockDevice(t, j.Res, j.Node, v.Name); dev != "" && dev != symlinktree.NoHost && j.DaemonRuns() {
 		path = dev // the disk can lack the latest writes
 	}
 	found := make(chan kernel.Content, 1)
@@ -65,7 +73,8 @@ func (j *job) warnUnusable(block int64, old string) {
 			if old == "" || old == strconv.FormatInt(block, 10) {
 				old = strconv.FormatInt(min(c.Unit, kernel.LargeBlock), 10)
 			}
-			j.Warn("%s has a %s: it cannot be used with blocks of %d bytes. Its data stay; to go back: marsadm set-block-size %s %s", j.Res, c, block, j.Res, old)
+			name := volume.DeviceName(j.Res, v.Name)
+			j.Warn("%s has a %s: it cannot be used with blocks of %d bytes. Its data stay; to go back: marsadm set-block-size %s %s", name, c, block, name, old)
 		}
 	case <-time.After(contentTimeout):
 		j.Warn("%s does not answer, so it is not known whether its content can be used with blocks of %d bytes", path, block)
@@ -90,5 +99,8 @@ func contentOf(path string) kernel.Content {
 }
 
 func getBlockSize(_ context.Context, j *job) error {
-	return j.printLink(schema.BlockSize.Of(j.Res).Path)
+	if _, err := rules.FindVolume(j.Tree, j.Res, j.volume); err != nil {
+		return err
+	}
+	return j.printLink(rules.BlockSizeLink(j.Res, j.volume).Path)
 }

@@ -169,7 +169,7 @@ func (c *completer) values(v *verb, place int) ([]string, cobra.ShellCompDirecti
 		return out
 	}
 	switch name := v.name; {
-	case (name == "create-resource" || name == "join-resource" || name == "set-disk") && place == 0, hasAnyPrefix(name, "log-dump", "log-verify", "cat"):
+	case (name == "create-resource" || name == "join-resource" || name == "set-disk") && place == 0, name == "add-volume" && place == 1, hasAnyPrefix(name, "log-dump", "log-verify", "cat"):
 		return nil, files
 	case name == "wait-resource" && place == 0:
 		return conditions(), words
@@ -231,8 +231,15 @@ func (c *completer) words(v *verb, args []string, begun string) ([]string, cobra
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		list, directive := c.values(v, place)
-		if v.name == "snapshot-delete" {
+		switch {
+		case v.name == "snapshot-delete":
 			list = c.snapshots(args[0], args[1:])
+		case (v.name == "add-volume" || v.name == "remove-volume") && place == 0:
+			list = c.volumes(args[0], "", "")
+		case v.name == "join-resource" && place > 0 || v.name == "set-disk":
+			if named := matching(c.volumes(args[0], "", "="), begun); len(named) > 0 {
+				return named, cobra.ShellCompDirectiveNoSpace
+			}
 		}
 		return matching(list, begun), directive
 	}
@@ -251,6 +258,9 @@ func (c *completer) words(v *verb, args []string, begun string) ([]string, cobra
 	for _, r := range list {
 		if !slices.Contains(had, r) {
 			out = append(out, before+r)
+		}
+		if v.ofVolume && before == "" {
+			out = append(out, c.volumes(r, r+".", "")...)
 		}
 	}
 	if before == "" && len(list) > 0 {
@@ -299,6 +309,8 @@ func (c *completer) attach(root *cobra.Command) {
 			switch {
 			case name == "host" || name == "node":
 				return matching(c.hosts(), begun), cobra.ShellCompDirectiveNoFileComp
+			case name == "from-resource":
+				return matching(c.resources(&verb{}), begun), cobra.ShellCompDirectiveNoFileComp
 			case name == "root" || name == "backup-dir":
 				return nil, cobra.ShellCompDirectiveFilterDirs
 			case name == "secret":

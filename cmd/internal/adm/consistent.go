@@ -14,7 +14,10 @@ import (
 
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
+	"mars/internal/growth"
 	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/symlinktree"
 )
 
@@ -26,7 +29,8 @@ func consistentVerbs() []verb {
 func init() {
 	details["consistent"] = detail{"On a primary the disk then has everything written so far; clients go on, their writes wait in the log. --timeout is for getting there, the command may take longer. " +
 		"The exit code is that of the command. It is 1 with an error if the disk had to change meanwhile: after 5 seconds in which clients, a handover or the end of marsd waited for it. Then the copy is worthless. " +
-		"COMMAND gets MARS_RESOURCE, MARS_DISK and MARS_POSITION in its environment.",
+		"COMMAND gets MARS_RESOURCE, MARS_DISK and MARS_POSITION in its environment. The disks of all volumes stay at that position: " +
+		"MARS_VOLUMES has the names of the further ones, and MARS_DISK_NAME the disk of each, with _ for a - in NAME.",
 		"marsadm consistent r0 -- lvcreate -s -n r0-backup -L 10G vg/r0"}
 }
 
@@ -54,7 +58,7 @@ func consistent(ctx context.Context, j *job) error {
 	if err := h.acquire(ctx); err != nil {
 		return err
 	}
-	code, err := j.runCommand(ctx, name, "MARS_DISK="+schema.Disk.Of(j.Res, j.Host).Get(j.Tree), "MARS_POSITION="+h.position)
+	code, err := j.runCommand(ctx, name, append(diskVariables(j), "MARS_POSITION="+h.position)...)
 	if lost := h.check(); lost != nil {
 		if code != 0 {
 			j.Warn("the command has failed, too: exit code %d", code)
@@ -65,6 +69,18 @@ func consistent(ctx context.Context, j *job) error {
 		return commandExit(code)
 	}
 	return err
+}
+
+// diskVariables returns the variables that name the disks of all volumes to the command.
+func diskVariables(j *job) []string {
+	env := []string{"MARS_DISK=" + schema.Disk.Of(j.Res, j.Host).Get(j.Tree)}
+	var names []string
+	for _, v := range growth.Layout(j.Tree, j.Res, j.Host).Volumes() {
+		if disk := growth.Disk(j.Tree, j.Res, j.Host, v).Path; v.Name != volume.First && disk != "" {
+			names, env = append(names, v.Name), append(env, "MARS_DISK_"+rules.VariableName(v.Name)+"="+disk)
+		}
+	}
+	return append(env, "MARS_VOLUMES="+strings.Join(names, " "))
 }
 
 // diskHold is a request to marsd to keep the disk at one log position.

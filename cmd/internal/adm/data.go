@@ -14,7 +14,7 @@ func dataVerbs() []verb {
 		{name: "invalidate", args: "RES", help: "discard this replica and copy what differs", res: oneRes, watch: true, each: invalidate},
 		{name: "fake-sync", args: "RES", help: "declare the disk equal to the primary's without looking (only for fresh disks)", res: oneRes, each: expert(operation.FakeSync)},
 		{name: "set-replay", args: "RES NR", help: "let replay go on at the start of log NR (for experts)", hidden: true, res: oneRes, min: 1, max: 1, each: setReplay},
-		{name: "resize", args: "RES [SIZE]", help: "enlarge a resource whose disks have grown", res: oneRes, max: 1, each: resize},
+		{name: "resize", args: "RES[.NAME] [SIZE]", help: "enlarge a resource or a volume whose disks have grown", res: oneRes, ofVolume: true, max: 1, each: resize},
 	}
 }
 
@@ -31,7 +31,7 @@ func setReplay(ctx context.Context, j *job) error {
 }
 
 func resize(ctx context.Context, j *job) (err error) {
-	o := admin.ResizeOptions{Options: j.options(), KeepContent: j.opt.keepContent}
+	o := admin.ResizeOptions{Options: j.options(), Volume: j.volume, KeepContent: j.opt.keepContent}
 	if len(j.args) > 0 {
 		if o.Size, err = ParseSize(j.args[0]); err != nil {
 			return refusal.Usage("%v", err)

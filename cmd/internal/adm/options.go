@@ -33,6 +33,7 @@ type options struct {
 	full               bool
 	repair             bool
 	keepContent        bool
+	fromResource       string
 	writable           bool
 	at, from, to       string // moments
 	daily              int
@@ -88,6 +89,7 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.BoolVar(&o.full, "full", false, "")
 	fs.BoolVar(&o.repair, "repair", false, "")
 	fs.BoolVar(&o.keepContent, "keep-content", false, "")
+	fs.StringVar(&o.fromResource, "from-resource", "", "")
 	fs.BoolVar(&o.writable, "writable", false, "")
 	fs.StringVar(&o.at, "at", "", "")
 	fs.StringVar(&o.from, "from", "", "")

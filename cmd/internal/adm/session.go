@@ -23,6 +23,7 @@ type session struct {
 	opt            *options
 	out, err       *lineWriter
 	result         *resultDocument // with --json: what the command adds to its document
+	volume         string          // NAME of the word RES.NAME
 	followInterval time.Duration   // --watch of a command that starts a copy: how often to print its progress, until it is complete
 }
 
@@ -102,9 +103,18 @@ func (s *session) resources(ctx context.Context, v *verb, word string) ([]string
 	}
 	names := strings.Split(word, ",")
 	if v.single && len(names) > 1 {
-		return nil, refusal.Usage("%s works on one resource at a time", v.name)
+		return nil, s.refuseSeveral()
 	}
 	return s.Resources(ctx, v.access(), names)
+}
+
+// refuseSeveral returns the error of a command for one resource whose word RES is a list, or all.
+func (s *session) refuseSeveral() error {
+	err := &refusal.UsageError{Reason: s.Command + " works on one resource at a time"}
+	if s.Command == "consistent" {
+		err.Hint = "separate resources have no common write order; marsadm add-volume makes them volumes of one resource, whose disks are held together"
+	}
+	return err
 }
 
 // listOf returns the resources that the optional RES word names, nil for all.

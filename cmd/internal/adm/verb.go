@@ -38,6 +38,7 @@ type verb struct {
 	joining     bool // works while a join-cluster is pending
 	mounted     bool // the default root must be a mount point
 	single      bool // refuses lists of resources
+	ofVolume    bool // accepts RES.NAME for a further volume
 	unlimited   bool // --timeout does not end it
 	newResource bool // the resource need not exist
 	anyResource bool // the host need not be a member
@@ -73,7 +74,7 @@ type group struct {
 func groups() []group {
 	return []group{
 		{"Cluster", slices.Concat(clusterVerbs(), secretVerbs(), mergeVerbs())},
-		{"Resources", append(resourceVerbs(), guestVerbs()...)},
+		{"Resources", slices.Concat(resourceVerbs(), volumeVerbs(), guestVerbs())},
 		{"Switches", switchVerbs()},
 		{"Roles", append(failoverVerbs(), roleVerbs()...)},
 		{"Consistency and size", slices.Concat(dataVerbs(), verifyVerbs(), consistentVerbs(), diskErrorVerbs())},
@@ -281,7 +282,11 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 		return s.named(v.run(ctx, s, rest))
 	}
 	if (v.single || v.newResource) && res == "all" {
-		return refusal.Usage("%s works on one resource at a time", s.Command)
+		return s.refuseSeveral()
+	}
+	res, err := s.cutVolume(v, res)
+	if err != nil {
+		return err
 	}
 	if err := s.open(v); err != nil {
 		return refusal.Named(err, s.Command, res, s.Node)

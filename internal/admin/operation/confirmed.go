@@ -60,8 +60,13 @@ func designateIfNone(ctx context.Context, s *control.Session) error {
 // adoptReinstalled lets a lost primary that was installed again use its old disk. Writes that were only in its lost logs are lost.
 func adoptReinstalled(ctx context.Context, s *control.Session) error {
 	disk := schema.Disk.Of(s.Res, s.Host).Get(s.Tree)
-	if _, err := measureDisk(s, rules.Disk{Path: disk}); err != nil {
+	if err := rules.CheckAllDisks(s.Tree, s.Res, s.Host); err != nil {
 		return err
+	}
+	for _, u := range rules.DisksOf(s.Tree, s.Res, s.Host) {
+		if _, err := measureDisk(s, rules.Disk{Path: u.Path}); err != nil {
+			return err
+		}
 	}
 	empty, err := s.Env.DiskEmpty(disk)
 	if err != nil {

@@ -62,6 +62,7 @@ func Failover(ctx context.Context, s *control.Session, resources []string, o Fai
 		err = f.attempt(ctx)
 	}
 	if err == nil {
+		f.warnSeparate()
 		return f.list, nil
 	}
 	f.warnPartial()
@@ -194,6 +195,7 @@ func (f *failover) state(_ context.Context, x *Outcome) error {
 		for _, line := range x.Statement() {
 			s.Inform("%s: %s", s.Res, line)
 		}
+		warnLack(s, x.Lacks, f.silent)
 		now := s.Status()
 		for _, m := range status.Members(s.Tree, string(s.Res)) {
 			if now.TreeFault(m) != "" {
@@ -272,6 +274,17 @@ func (f *failover) checkDesignations() error {
 		}
 	}
 	return refusal.Join(errs)
+}
+
+// warnSeparate warns if several resources were taken over: each has lost its own span of time.
+func (f *failover) warnSeparate() {
+	var names []string
+	for _, x := range f.list {
+		names = append(names, string(x.Res))
+	}
+	if len(names) > 1 && slices.ContainsFunc(f.list, func(x Outcome) bool { return x.Method == rules.Takeover }) {
+		f.s.Warn("%s", rules.SeparateOrders(names))
+	}
 }
 
 // warnPartial warns after an error if the host is designated for some of the resources only.

@@ -1,14 +1,18 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/growth"
 	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/symlinktree"
 )
 
@@ -19,16 +23,32 @@ func HasFuse(s *control.Session, t *symlinktree.Snapshot) bool {
 	return block && !kernel
 }
 
-// AwaitBlockDevice waits until the block device of the resource can be opened on this node.
+// BlockDevice returns the path that host has published for the block device of a volume; "" if there is none.
+func BlockDevice(t schema.Getter, r symlinktree.Resource, host, name string) string {
+	if name == volume.First {
+		return schema.BlockDevice.Of(r, host).Get(t)
+	}
+	return schema.Volume.Of(r, host, name).Get(t).Device
+}
+
+// deviceKeys are the keys of the messages in which marsd tells why it cannot make or remove a block device.
+var deviceKeys = []string{"err-transition", "err-block-device"}
+
+// AwaitBlockDevice waits until the block devices of all volumes can be opened on this node.
 func AwaitBlockDevice(ctx context.Context, s *control.Session) error {
 	return s.Await(ctx, s.Where(), "the block device can be opened", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
-		v, ok := schema.BlockDevice.Of(s.Res, s.Host).Lookup(t)
-		if !ok {
-			return false, DeviceProblem(s, t)
-		}
-		// After a kill of marsd its link is still there, without the device.
-		if _, err := s.Env.DiskSize(v, false); err != nil {
-			return false, err.Error()
+		for _, name := range append([]string{volume.First}, rules.VolumeNames(growth.Layout(t, s.Res, s.Host).Volumes())...) {
+			dev := BlockDevice(t, s.Res, s.Host, name)
+			if dev == "" && name != volume.First {
+				return false, cmp.Or(strings.Join(s.Reasons(t, deviceKeys), "; "), volume.DeviceName(s.Res, name)+" has none yet")
+			}
+			if dev == "" {
+				return false, DeviceProblem(s, t)
+			}
+			// After a kill of marsd its link is still there, without the device.
+			if _, err := s.Env.DiskSize(dev, false); err != nil {
+				return false, err.Error()
+			}
 		}
 		return true, ""
 	})
@@ -43,11 +63,16 @@ func awaitFuse(ctx context.Context, s *control.Session) error {
 	if s.Host != s.Node || !schema.AttachFuse.Of(s.Res, s.Host).Get(s.Tree) {
 		return nil
 	}
+	return awaitBlockDeviceBriefly(ctx, s, "the block device of attach-fuse")
+}
+
+// awaitBlockDeviceBriefly is AwaitBlockDevice that only warns after fusePatience. what names the device.
+func awaitBlockDeviceBriefly(ctx context.Context, s *control.Session, what string) error {
 	ctx, cancel := s.Within(ctx, fusePatience)
 	defer cancel()
 	err := AwaitBlockDevice(ctx, s)
 	if late := (*refusal.TimeoutError)(nil); errors.As(err, &late) {
-		s.Warn("the block device of attach-fuse is not there: %s", late.Last)
+		s.Warn("%s is not there: %s", what, late.Last)
 		return nil
 	}
 	return err
@@ -55,19 +80,19 @@ func awaitFuse(ctx context.Context, s *control.Session) error {
 
 // DeviceProblem returns the reason that marsd reports for a missing or remaining block device.
 func DeviceProblem(s *control.Session, t *symlinktree.Snapshot) string {
-	if reasons := s.Reasons(t, []string{"err-transition", "err-block-device"}); len(reasons) > 0 {
+	if reasons := s.Reasons(t, deviceKeys); len(reasons) > 0 {
 		return reasons[0]
 	}
 	return rules.Describe(t, schema.BlockDevice.Of(s.Res, s.Host))
 }
 
-// warnOldSize warns if the block device has not grown with its resource: the file of nbdfuse keeps its first size.
-func warnOldSize(s *control.Session, size int64) {
+// warnOldSize warns if the block device has not grown with its volume: the file of nbdfuse keeps its first size.
+func warnOldSize(s *control.Session, name string, size int64) {
 	t := s.Tree.Snapshot()
 	if s.Host != s.Node || !HasFuse(s, t) {
 		return
 	}
-	dev := schema.BlockDevice.Of(s.Res, s.Host).Get(t)
+	dev := BlockDevice(t, s.Res, s.Host, name)
 	if now, err := s.Env.DiskSize(dev, false); err == nil && now < size {
 		s.Warn("%s has %d bytes as before until it is made again: umount it, then marsadm detach-fuse %s; marsadm attach-fuse %s", dev, now, s.Res, s.Res)
 	}

@@ -48,11 +48,11 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 	if s.Force {
 		until = []schema.Flag{schema.IsSyncing, schema.IsAttached} // a running sync would publish how much it has copied, and replay its position
 	}
-	before := rules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)
+	before, volumesDiffer := rules.PlanRestoreSwitches(s.Tree, s.Res, s.Host), rules.VolumesDiffer(s.Tree, s.Res, s.Host, src.Host)
 	if err := closeDisk(ctx, s, until...); err != nil {
 		return err
 	}
-	x, err := askResync(ctx, s, full, rules.LacksLog(now))
+	x, err := askResync(ctx, s, full || volumesDiffer, rules.LacksLog(now))
 	if err == nil && !s.Force && !s.DryRun {
 		err = confirmSameSource(ctx, s, src.Host)
 	}
@@ -167,5 +167,8 @@ func invalidateOnce(ctx context.Context, s *control.Session, x resync) (again bo
 		return false, pendingError(s, late, src.Host)
 	}
 	s.Done("%s copies what differs of resource %s from %s; marsadm view %s shows the progress", s.Host, s.Res, src.Host, s.Res)
+	if err := rules.CheckAllDisks(s.Tree, s.Res, s.Host); err != nil {
+		s.Warn("%v; %s", err, refusal.Hint(err))
+	}
 	return false, nil
 }

@@ -22,7 +22,7 @@ func JoinResource(ctx context.Context, s *control.Session, a rules.Disk) error {
 	if s.Host != s.Node {
 		return refusal.New("run it on "+s.Host, "only %s itself can check its disk and make it a replica", s.Host)
 	}
-	undo, err := makeDisk(s, &a)
+	undo, err := makeDisks(s, &a)
 	if err != nil {
 		return err
 	}
@@ -42,11 +42,11 @@ func JoinResource(ctx context.Context, s *control.Session, a rules.Disk) error {
 
 func joinWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	in := rules.JoinResourceInput{Res: s.Res, Host: s.Host, Disk: a, Logs: s.Logs().List(string(s.Res)), Force: s.Force}
-	err := rules.CheckDiskUse(s.Tree, s.Res, s.Host, a)
-	if err != nil {
+	var err error
+	if in.DiskSize, err = measureUnused(s, a); err != nil {
 		return err
 	}
-	if in.DiskSize, err = measureDisk(s, a); err != nil {
+	if in.FurtherSizes, err = measureFurther(s, a); err != nil {
 		return err
 	}
 	if !s.NoWait {

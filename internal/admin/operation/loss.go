@@ -11,7 +11,9 @@ import (
 	"mars/internal/admin/change"
 	"mars/internal/admin/control"
 	"mars/internal/admin/rules"
+	"mars/internal/growth"
 	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/logfile"
 )
 
@@ -29,13 +31,13 @@ func warnOnlyHere(s *control.Session, others, disk string) {
 	split := status.DetectSplit(s.Tree.Snapshot(), string(s.Res))
 	switch {
 	case split.CreatedTwice && (split.Host1 == s.Host || split.Host2 == s.Host):
-		s.Warn("%s has created %s from its own disk: no other member has a copy of its %s", s.Host, s.Res, status.HumanNumber(float64(schema.Size.Of(s.Res).Get(s.Tree))))
+		s.Warn("%s has created %s from its own disk: no other member has a copy of its %s", s.Host, s.Res, status.HumanNumber(float64(rules.DataSize(s.Tree, s.Res))))
 	case l.Bytes > 0 && disk != "" && s.Status().Amounts(s.Host).ReplayRest() == 0:
 		s.Warn("no other member has %s that %s has: %s. They stay on its disk %s", l, s.Host, strings.Join(l.Logs, " "), disk)
 	case l.Bytes > 0:
 		s.Warn("%s that only %s has will be lost: %s", l, s.Host, strings.Join(l.Logs, " "))
 	case others == "":
-		s.Warn("%s is the last member: all %d bytes of the resource are discarded (its disk stays as it is)", s.Host, schema.Size.Of(s.Res).Get(s.Tree))
+		s.Warn("%s is the last member: all %d bytes of the resource are discarded (its disk stays as it is)", s.Host, rules.DataSize(s.Tree, s.Res))
 	case !unlogged:
 		s.Detail("nothing is lost: all that is known of the log of %s is at %s, too", s.Host, others)
 	}
@@ -44,6 +46,7 @@ func warnOnlyHere(s *control.Session, others, disk string) {
 // warnForced warns of the writes that a forced handover discards, and tells how old that knowledge is.
 func warnForced(s *control.Session, old string) {
 	c := s.Status()
+	warnLack(s, growth.Lacks(c.Tree, s.Res, s.Host), slices.DeleteFunc(status.Members(c.Tree, c.Res), func(m string) bool { return !c.Silent(m) }))
 	if old == "" || old == s.Host {
 		return
 	}
@@ -70,6 +73,17 @@ func warnForced(s *control.Session, old string) {
 		s.Warn("%s lacks %s that were written on %s: the device goes on without them%s", s.Host, rules.Loss{Bytes: lost, Seconds: seconds}, old, age)
 	} else if !unlogged {
 		s.Warn("%s has everything that %s is known to have written; the device goes on without later writes of %s%s", s.Host, old, old, age)
+	}
+}
+
+// warnLack warns of the volumes that leave the resource when this host takes over, and names the members that have them.
+func warnLack(s *control.Session, lacks []volume.Volume, silent []string) {
+	if len(lacks) == 0 {
+		return
+	}
+	s.Warn("%s", rules.LackText(s.Res, s.Host, lacks))
+	if better := rules.WithAllVolumes(s.Tree, s.Res, silent...); len(better) > 0 {
+		s.Warn("%s has all volumes, and is the better choice as primary of %s", strings.Join(better, " or "), s.Res)
 	}
 }
 

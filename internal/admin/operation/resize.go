@@ -15,6 +15,7 @@ import (
 	"mars/internal/admin/rules"
 	"mars/internal/growth"
 	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/symlinktree"
 )
 
@@ -36,27 +37,35 @@ func publishDiskSize(s *control.Session) error {
 	return s.Apply([]change.Op{change.Set(link.To(size))})
 }
 
-// Resize enlarges the resource to wanted bytes; 0: to the size of the smallest disk. The new part consists of zeroes.
+// Resize enlarges a volume to wanted bytes; 0: to the size of the smallest disk. The new part consists of zeroes.
 // With keepContent it has the content of the primary's disk, which the other members copy.
-func Resize(ctx context.Context, s *control.Session, wanted int64, keepContent bool) error {
+func Resize(ctx context.Context, s *control.Session, name string, wanted int64, keepContent bool) error {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return err
 	}
 	if _, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges); err != nil {
 		return err
 	}
+	if name != volume.First { // only marsd publishes the size of that disk
+		if _, err := s.Ask(ctx, []string{s.Node}, string(s.Res), control.ExchangeChanges); err != nil {
+			return err
+		}
+	}
 	if err := publishDiskSize(s); err != nil {
 		return err
 	}
-	size, err := rules.CheckResize(s.Tree, s.Res, s.Host, wanted)
+	size, err := rules.CheckResize(s.Tree, s.Res, s.Host, name, wanted)
 	if err != nil {
 		return err
+	}
+	if !schema.Layout.Of(s.Res).Get(s.Tree).IsPlain() {
+		return resizeVolume(ctx, s, name, size, keepContent)
 	}
 	switch now := growth.Read(s.Tree, s.Res, s.Host); {
 	case now.Device == size && now.ZeroTo > size:
 		return cancelResize(s, now)
 	case now.Device == size && wanted == 0:
-		return awaitSize(ctx, s, size, "already; to let it grow, enlarge "+rules.DisksBelow(s.Tree, s.Res, size+rules.PageSize))
+		return awaitSize(ctx, s, size, "already; to let it grow, enlarge "+rules.DisksBelow(s.Tree, s.Res, name, size+rules.PageSize))
 	case now.Device == size:
 		return awaitSize(ctx, s, size, "already; to let it grow, enlarge the disks of all members first")
 	case keepContent:
@@ -125,7 +134,7 @@ func awaitSize(ctx context.Context, s *control.Session, size int64, when string)
 		return nil
 	}
 	s.Done("resource %s has %d bytes %s", s.Res, size, when)
-	warnOldSize(s, size)
+	warnOldSize(s, volume.First, size)
 	return nil
 }
 

@@ -15,6 +15,7 @@ import (
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/symlinktree"
 )
 
@@ -26,6 +27,9 @@ func makeDisk(s *control.Session, a *rules.Disk) (undo func(err error) error, er
 		return keep, nil
 	}
 	rel := schema.SparseDisk.Of(s.Host, s.Res).Path
+	if a.Volume != volume.First {
+		rel = schema.SparseVolume.Of(s.Host, string(s.Res), a.Volume).Path
+	}
 	a.Path = filepath.Join(s.Tree.Root(), rel)
 	switch {
 	case s.Host != s.Node:
@@ -82,6 +86,9 @@ func openErrorCode(err error) refusal.Code {
 
 // CreateResource makes a new resource of a disk. The host becomes its primary.
 func CreateResource(ctx context.Context, s *control.Session, a rules.Disk) error {
+	if len(a.Further) > 0 {
+		return &refusal.UsageError{Reason: "a new resource has one disk", Hint: fmt.Sprintf("afterwards: marsadm add-volume %s %s DISK", s.Res, a.Further[0].Volume)}
+	}
 	return s.Exclusively(ctx, "", func() error {
 		undo, err := makeDisk(s, &a)
 		if err != nil {
@@ -103,17 +110,12 @@ func createWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error
 			return err
 		}
 	}
-	err := rules.CheckDiskUse(s.Tree, s.Res, s.Host, a)
-	if err != nil {
+	var err error
+	if in.DiskSize, err = measureUnused(s, a); err != nil {
 		return err
 	}
-	if in.DiskSize, err = measureDisk(s, a); err != nil {
+	if in.Block, err = blockSizeOf(s, a); err != nil {
 		return err
-	}
-	if in.Block = symlinktree.DefaultBlockSize; a.FileSize == 0 {
-		if in.Block, err = s.Env.BlockSize(a.Path); err != nil {
-			return err
-		}
 	}
 	p, err := rules.PlanCreate(s.Tree.Snapshot(), in)
 	if err != nil {
@@ -127,9 +129,7 @@ func createWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error
 	if err := s.Trigger(control.ExchangeChanges); err != nil {
 		return err
 	}
-	if rest := in.DiskSize % rules.PageSize; a.Size == 0 && rest != 0 {
-		s.Done("the last %d bytes of %s are not used: sizes are multiples of %d", rest, a.Path, rules.PageSize)
-	}
+	tellUnusedRest(s, a, in.DiskSize)
 	s.Done("created resource %s: %d bytes on %s, primary %s", s.Res, p.Size, a.Path, s.Host)
 	if runs, err := s.FindDaemon(ctx); !runs && err == nil {
 		s.Warn("marsd does not run on %s: the device appears when it is started", s.Node)
@@ -215,7 +215,7 @@ func leaveResource(ctx context.Context, s *control.Session) error {
 
 // removeMember ends the membership of the session's host, and deletes its logs, links and units that are not needed any more.
 func removeMember(ctx context.Context, s *control.Session) error {
-	disk := schema.Disk.Of(s.Res, s.Host).Get(s.Tree)
+	disk := rules.DiskWords(s.Tree, s.Res, s.Host)
 	warnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), disk)
 	tellSnapshots(s, s.Warn, "are deleted")
 	batch := rules.PlanLeave(s.Tree.Snapshot(), s.Res, s.Host)

@@ -8,20 +8,21 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"mars/cluster/status"
 	"mars/device"
 	"mars/internal/admin/change"
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/growth"
 	"mars/internal/machine"
 	"mars/internal/procfd"
 	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )
 
-// SetDisk changes the path of the disk of this node without copying anything: the disk has another name now, or the new one is a complete
+// SetDisk changes the path of a disk of this node without copying anything: the disk has another name now, or the new one is a complete
 // copy of it.
 func SetDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	return s.Alone(ctx, func() error { return setDisk(ctx, s, a) })
@@ -29,24 +30,24 @@ func SetDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 
 func setDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	t := s.Tree.Snapshot()
-	old := schema.Disk.Of(s.Res, s.Host).Get(t)
+	v, err := rules.FindVolume(t, s.Res, a.Volume)
+	old, name := growth.Disk(t, s.Res, s.Host, v).Path, volume.DeviceName(s.Res, a.Volume)
 	switch {
+	case err != nil:
+		return err
+	case v.Name != volume.First && schema.SyncStatus.Of(s.Res, s.Host).Get(t) <= v.Start && old == "":
+		return refusal.New(fmt.Sprintf("marsadm add-volume %s %s %s", s.Res, v.Name, a.Path), "%s has no disk for the volume %s", s.Host, v.Name)
 	case a.FileSize > 0:
 		return refusal.Usage("disk %q is no absolute path", a.Path)
 	case s.Host != s.Node:
 		return refusal.New("run it on "+s.Host, "only %s itself can look at its disks", s.Host)
 	case old == a.Path:
-		s.Done("%s is the disk of %s on %s already", a.Path, s.Res, s.Host)
+		s.Done("%s is the disk of %s on %s already", a.Path, name, s.Host)
 		return nil
 	}
 	a.Device = schema.Device.Of(s.Res, s.Host).Get(t)
-	if err := rules.CheckDiskUse(t, s.Res, s.Host, a); err != nil {
+	if err := checkDiskUse(s, a); err != nil {
 		return err
-	}
-	for _, name := range status.Resources(t) {
-		if o := symlinktree.Resource(name); o != s.Res && sameFile(schema.Disk.Of(o, s.Host).Get(t), a.Path) {
-			return refusal.InUse.New("name another disk", "disk %s is used by resource %s", a.Path, o)
-		}
 	}
 	if err := s.AwaitDaemonIfLocked(ctx); err != nil {
 		return err
@@ -61,10 +62,10 @@ func setDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	if err := checkContent(s, a, old, renamed); err != nil && !s.DryRun { // in a dry run the disk is still open, so its content cannot be checked
 		return errors.Join(err, s.Apply(back))
 	}
-	if err := s.Apply(append([]change.Op{change.Set(schema.Disk.Of(s.Res, s.Host).To(a.Path))}, back...)); err != nil {
+	if err := s.Apply(append([]change.Op{rules.PlanDisk(s.Res, s.Host, v, a.Path)}, back...)); err != nil {
 		return err
 	}
-	s.Done("%s is the disk of %s on %s now", a.Path, s.Res, s.Host)
+	s.Done("%s is the disk of %s on %s now", a.Path, name, s.Host)
 	if !s.HostRuns() || !schema.Attach.Of(s.Res, s.Host).Get(t) {
 		return nil
 	}
@@ -86,14 +87,12 @@ func checkContent(s *control.Session, a rules.Disk, old string, renamed bool) er
 		return err
 	}
 	t := s.Tree.Snapshot()
-	if size := schema.Size.Of(s.Res).Get(t); have < size {
-		return refusal.New("use a bigger disk", "%s has %d bytes, but the resource has %d", a.Path, have, size)
+	if err := rules.CheckDiskSize(t, s.Res, a, have); err != nil || renamed {
+		return err
 	}
-	if renamed {
-		return nil
-	}
-	c, err := compareSamples(s, t, a.Path)
-	copyAll := fmt.Sprintf("to copy everything to it: marsadm join-resource --force %s %s", s.Res, a.Path)
+	v, _ := rules.FindVolume(t, s.Res, a.Volume)
+	c, err := compareSamples(s, t, a)
+	copyAll := fmt.Sprintf("to copy everything to it: marsadm join-resource --force %s %s", s.Res, rules.DiskWords(change.After(t, rules.PlanDisk(s.Res, s.Host, v, a.Path)), s.Res, s.Host))
 	switch {
 	case err != nil:
 		return err
@@ -106,18 +105,40 @@ func checkContent(s *control.Session, a rules.Disk, old string, renamed bool) er
 }
 
 // compareSamples compares a disk with the samples that marsd has stored of the disk of this node.
-func compareSamples(s *control.Session, t *symlinktree.Snapshot, path string) (c device.Comparison, err error) {
+func compareSamples(s *control.Session, t *symlinktree.Snapshot, a rules.Disk) (c device.Comparison, err error) {
 	at, ok := schema.Replay.Of(s.Res, s.Host).Lookup(t)
 	if !ok {
 		return c, errors.New(rules.Describe(t, schema.Replay.Of(s.Res, s.Host)))
 	}
-	disk, err := device.OpenDisk(s.Env.FS, path)
+	file := filepath.Join(s.Tree.Root(), schema.SamplesFile.Of(s.Res, s.Host).Path)
+	pos := logfile.Position{Log: logfile.Name{Seq: at.Seq, Host: at.Origin}, Offset: at.Min}
+	samples, layout, path := device.OpenEvidence(s.Env.FS, file, pos, at.End()), growth.Layout(t, s.Res, s.Host), a.Path
+	if a.Volume != volume.First {
+		path = schema.Disk.Of(s.Res, s.Host).Get(t)
+	}
+	first, err := device.OpenDisk(s.Env.FS, path)
 	if err != nil {
 		return c, err
 	}
-	file := filepath.Join(s.Tree.Root(), schema.SamplesFile.Of(s.Res, s.Host).Path)
-	pos := logfile.Position{Log: logfile.Name{Seq: at.Seq, Host: at.Origin}, Offset: at.Min}
-	return device.OpenEvidence(s.Env.FS, file, pos, at.End()).Check(disk), disk.Close()
+	defer func() { err = errors.Join(err, first.Close()) }()
+	if !layout.IsPlain() {
+		if err := device.SetVolumes(first, layout, nil); err != nil {
+			return c, err
+		}
+	}
+	if c = samples.Check(first); a.Volume == volume.First {
+		return c, nil
+	}
+	// A further disk can only be read together with the first one, whose samples do not count.
+	further, err := device.OpenDisk(s.Env.FS, a.Path)
+	if err != nil {
+		return c, err
+	}
+	if err := device.SetVolumes(first, layout, map[string]*device.Disk{a.Volume: further}); err != nil {
+		return c, errors.Join(err, further.Close())
+	}
+	both := samples.Check(first)
+	return device.Comparison{Places: both.Places - c.Places, Differ: both.Differ - c.Differ}, nil
 }
 
 // sameFile reports whether two paths name the same file or block device.

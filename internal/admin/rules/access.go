@@ -9,7 +9,6 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
-	"mars/internal/growth"
 	"mars/internal/schema"
 	"mars/symlinktree"
 )
@@ -62,7 +61,7 @@ func CheckMember(t status.Tree, r symlinktree.Resource, host string, a Access, f
 		return refusal.NotFound.New("members: "+Words(status.Members(t, string(r)))+fmt.Sprintf("; marsadm join-resource %s DISK makes this host one", r),
 			"%s is not a member of it", host)
 	}
-	if have, want := schema.DiskSize.Of(r, host).Read(t), growth.Read(t, r, host).Replica; have.State != schema.Missing && have.V < want {
+	if have, want := schema.DiskSize.Of(r, host).Read(t), firstDiskNeeds(t, r, host); have.State != schema.Missing && have.V < want {
 		return refusal.New("enlarge the disk", "its disk %s has %d bytes, fewer than the resource's %d", schema.Disk.Of(r, host).Get(t), have.V, want)
 	}
 	return nil

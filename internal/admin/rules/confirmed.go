@@ -5,7 +5,6 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
-	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
@@ -14,8 +13,7 @@ import (
 
 // joinCommand returns the command that makes the disk of an unconfirmed secondary a replica again.
 func joinCommand(t status.Tree, r symlinktree.Resource, host string) string {
-	disk := schema.Disk.Of(r, host).Get(t)
-	return fmt.Sprintf("marsadm join-resource %s %s", r, disk)
+	return fmt.Sprintf("marsadm join-resource %s %s", r, DiskWords(t, r, host))
 }
 
 // checkConfirmed refuses to use the disk of an unconfirmed member.

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -9,7 +10,9 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
+	"mars/internal/growth"
 	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -43,6 +46,8 @@ type Failover struct {
 	Silence    time.Duration // of the old primary; 0 if it answers, or was never heard
 	// Unknown has one sentence for each member that may have writes of which the tree does not tell.
 	Unknown []string
+	// Lacks has the volumes of which the host has no consistent copy. They leave the resource.
+	Lacks []volume.Volume
 	// WithSilent is the part of Lost, in bytes, that silent members other than the old primary have.
 	WithSilent int64
 	// SyncMode is set if the old primary was in mode sync. KeepsConfirmed is set if that guarantees that no write is lost
@@ -94,8 +99,9 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 		return f, refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0, then again", r), "%s has to replay past the fork of a split brain first, but replays only what is %d s old", host, delay)
 	}
 	f.Method, f.Reach, f.FetchFirst, f.LostTime = Takeover, reach, written, LostTime(c, reach)
+	f.Lacks = growth.Lacks(t, r, host)
 	f.describeUnknown(c, in.Silent)
-	if err := checkLeastLoss(t, r, host, f, in); err != nil {
+	if err := cmp.Or(checkLack(t, r, host, f, in), checkLeastLoss(t, r, host, f, in)); err != nil {
 		return f, err
 	}
 	return f, checkLoss(r, f, in.MaxLoss)
@@ -134,10 +140,10 @@ func checkBranch(t status.Tree, r symlinktree.Resource, host, old string) error 
 // checkTakeover refuses a host that cannot serve the history of the resource. Paused fetch and replay are resumed.
 func checkTakeover(t status.Tree, r symlinktree.Resource, host string) error {
 	resumed := change.After(t, PlanResume(t, r, host)...)
-	if err := CheckPrimary(resumed, PrimaryInput{Res: r, Host: host, IgnoreSync: true}); err != nil {
+	if err := CheckPrimary(resumed, PrimaryInput{Res: r, Host: host, IgnoreSync: true, AcceptLack: true}); err != nil {
 		return err
 	}
-	if err := checkSynced(t, r, host); err != nil {
+	if err := checkUsable(t, r, host, true); err != nil {
 		return err
 	}
 	if why := ReplayError(t, r, host); why != "" {

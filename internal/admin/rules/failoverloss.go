@@ -26,7 +26,7 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	mode, ok := schema.SyncModeInForce.Of(r, f.Old).Lookup(t)
 	degraded := schema.SyncDegraded.Of(r, f.Old).Get(t)
 	f.SyncMode = ok && mode.Members > 0 && mode.Patience == 0
-	f.KeepsConfirmed = f.SyncMode && degraded == 0 && f.Fuller == "" && !f.Unlogged && missingConfirmers(t, r, c.Host, f.Old, silent) < mode.Members
+	f.KeepsConfirmed = f.SyncMode && degraded == 0 && f.Fuller == "" && !f.Unlogged && len(f.Lacks) == 0 && missingConfirmers(t, r, c.Host, f.Old, silent) < mode.Members
 	if f.KeepsConfirmed || SteppedDown(t, r, f.Old) {
 		return
 	}
@@ -140,6 +140,9 @@ func (f Failover) lossText() string {
 	}
 	if f.Unlogged {
 		parts = append(parts, "writes of unknown size that are in no log (emergency mode)")
+	}
+	if len(f.Lacks) > 0 {
+		parts = append(parts, "all of the volume "+strings.Join(VolumeNames(f.Lacks), ", "))
 	}
 	return strings.Join(parts, ", and ")
 }

@@ -11,6 +11,7 @@ import (
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
 	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -66,16 +67,18 @@ type JoinResourceInput struct {
 	Res  symlinktree.Resource
 	Host string
 	Disk
-	DiskSize int64
-	Logs     []logfile.Info
-	Force    bool
+	DiskSize     int64
+	FurtherSizes map[string]int64 // of the disks of the further volumes, by name
+	Logs         []logfile.Info
+	Force        bool
 }
 
 // CheckJoin refuses a join that cannot work. It runs twice: with the links that are known here, and after the latest ones have arrived.
 func CheckJoin(t status.Tree, in JoinResourceInput) error {
 	r, h := in.Res, in.Host
 	if schema.Disk.Of(r, h).Exists(t) && !in.Force && !status.Unconfirmed(t, string(r), h) {
-		return refusal.Exists.New(fmt.Sprintf("marsadm invalidate %s copies everything again", r), "%s is a member already", h)
+		hint := cmp.Or(refusal.Hint(CheckAllDisks(t, r, h)), fmt.Sprintf("marsadm invalidate %s copies everything again", r))
+		return refusal.Exists.New(hint, "%s is a member already", h)
 	}
 	if !schema.Address.Of(h).Exists(t) {
 		return refusal.New("", "%s has no address link in the cluster", h)
@@ -86,12 +89,14 @@ func CheckJoin(t status.Tree, in JoinResourceInput) error {
 	if !schema.Size.Of(r).Exists(t) {
 		return refusal.NotFound.New("resources known here: "+Words(status.Resources(t)), "no such resource in the cluster")
 	}
-	size := schema.Size.Of(r).Get(t)
-	switch {
-	case in.Size != 0 && in.Size != size:
+	if size := schema.Layout.Of(r).Get(t).SizeOf(volume.First); in.Size != 0 && in.Size != size {
 		return refusal.New("leave the size out", "its size is %d, not %d", size, in.Size)
-	case in.DiskSize < size && !in.Force:
-		return refusal.New("use a bigger disk", "%s has %d bytes, but the resource has %d", in.Path, in.DiskSize, size)
+	}
+	if err := CheckDiskSize(t, r, in.Disk, in.DiskSize); err != nil && !in.Force {
+		return err
+	}
+	if err := checkJoinVolumes(t, in); err != nil {
+		return err
 	}
 	src, err := FindSource(t, r, h)
 	if err != nil || in.Force {
@@ -123,6 +128,7 @@ func PlanJoin(t status.Tree, in JoinResourceInput) ([]change.Op, error) {
 	batch := append(memberDirs(r, h), change.Set(schema.SyncStatus.Of(r, h).To(0)))
 	// With --force: links about the old disk go before the new one is named.
 	batch = append(batch, DeleteAll(t, schema.Resync.Of(r, h).Path, schema.SyncPos.Of(r, h).Path, schema.SyncSource.Of(r, h).Path)...)
+	batch = append(batch, planJoinVolumes(t, in)...)
 	batch = append(batch, memberLinks(r, h, in.Path, in.Device)...)
 	if status.Unconfirmed(t, string(r), h) {
 		for at, e := range schema.Version.In(t.List(r.Dir())) {

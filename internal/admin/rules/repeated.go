@@ -2,6 +2,7 @@ package rules
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"mars/cluster/status"
@@ -11,11 +12,11 @@ import (
 
 // A command that has been carried out already succeeds when it is repeated: scripts run more than once.
 
-// SameMember reports whether host is a member with the disk, device and size in a. An unconfirmed member does not count.
+// SameMember reports whether host is a member with the disks, device and size in a. An unconfirmed member does not count.
 func SameMember(t status.Tree, r symlinktree.Resource, host string, a Disk) bool {
-	disk, member := schema.Disk.Of(r, host).Lookup(t)
+	differs := func(d Disk) bool { return !HasDisk(t, r, host, d) }
 	device := schema.Device.Of(r, host).Get(t)
-	return member && !status.Unconfirmed(t, string(r), host) && disk == a.Path && device == a.Device && (a.Size == 0 || a.Size == schema.Size.Of(r).Get(t))
+	return !status.Unconfirmed(t, string(r), host) && device == a.Device && !differs(a) && !slices.ContainsFunc(a.Further, differs)
 }
 
 // ResourceCreated reports whether create-resource with these words has been carried out on host.

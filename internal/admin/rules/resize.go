@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,8 +14,8 @@ import (
 	"mars/symlinktree"
 )
 
-// CheckResize returns the new size, or refuses. wanted is 0 for the largest possible size.
-func CheckResize(t status.Tree, r symlinktree.Resource, host string, wanted int64) (int64, error) {
+// CheckResize returns the new size of a volume, or refuses. wanted is 0 for the largest possible size.
+func CheckResize(t status.Tree, r symlinktree.Resource, host, name string, wanted int64) (int64, error) {
 	if !schema.IsPrimary.Of(r, host).Get(t) {
 		p := schema.Primary.Of(r).Get(t)
 		return 0, refusal.New("run it there", "only the actual primary can enlarge it; designated primary: %s", OrMissing(p))
@@ -22,29 +23,38 @@ func CheckResize(t status.Tree, r symlinktree.Resource, host string, wanted int6
 	if s := status.DetectSplit(t, string(r)); s.Found {
 		return 0, refusal.New("resolve it first", "split brain between %s and %s", s.Host1, s.Host2)
 	}
-	now, possible := schema.Size.Of(r).Get(t), status.PossibleSize(t, string(r))/PageSize*PageSize
+	v, err := FindVolume(t, r, name)
+	if err := cmp.Or(err, checkGrowable(t, r, host, name)); err != nil {
+		return 0, err
+	}
+	now, possible := v.Size, DiskSizeOf(t, r, host, name)
+	for _, m := range status.Members(t, string(r)) {
+		possible = min(possible, DiskSizeOf(t, r, m, name))
+	}
+	possible = possible / PageSize * PageSize
 	if wanted == 0 {
 		wanted = possible
 	}
 	switch {
 	case possible == 0:
-		return 0, refusal.New("marsadm up on every member, then marsadm wait-cluster", "the disk size of a member is not known (no actsize link): %s", DisksBelow(t, r, PageSize))
+		return 0, refusal.New("marsadm up on every member, then marsadm wait-cluster", "the disk size of a member is not known (no actsize link): %s", DisksBelow(t, r, name, PageSize))
 	case wanted > possible:
-		return 0, refusal.New("enlarge the disks of all members first", "size %d is more than the smallest disk holds (%d): %s", wanted, possible, DisksBelow(t, r, wanted))
+		return 0, refusal.New("enlarge the disks of all members first", "size %d is more than the smallest disk holds (%d): %s", wanted, possible, DisksBelow(t, r, name, wanted))
 	case wanted < now && wanted == possible:
-		return 0, refusal.New("enlarge the disks of all members first", "size %d is less than the present %d: %s", wanted, now, DisksBelow(t, r, now))
+		return 0, refusal.New("enlarge the disks of all members first", "size %d is less than the present %d: %s", wanted, now, DisksBelow(t, r, name, now))
 	case wanted < now:
 		return 0, refusal.New("a resource can only grow", "size %d is less than the present %d", wanted, now)
 	}
-	return wanted, nil
+	return wanted, checkLayoutText(schema.Layout.Of(r).Get(t).Grow(name, wanted))
 }
 
-// DisksBelow names the disks that hold less than size bytes, or whose size is not known.
-func DisksBelow(t status.Tree, r symlinktree.Resource, size int64) string {
+// DisksBelow names the disks of a volume that hold less than size bytes, or whose size is not known.
+func DisksBelow(t status.Tree, r symlinktree.Resource, name string, size int64) string {
+	v, _ := schema.Layout.Of(r).Get(t).Find(name)
 	var list []string
 	for _, m := range status.Members(t, string(r)) {
-		if schema.DiskSize.Of(r, m).Get(t) < size {
-			text := schema.Disk.Of(r, m).Get(t) + " on " + m
+		if DiskSizeOf(t, r, m, name) < size {
+			text := growth.Disk(t, r, m, v).Path + " on " + m
 			if !schema.IsAttached.Of(r, m).Get(t) {
 				text += " (by its last known size: marsd there has to run and attach it first)"
 			}

@@ -11,6 +11,7 @@ import (
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
 	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -38,11 +39,13 @@ func firstLog(old int64) int {
 	}
 }
 
-// Disk are the arguments of create-resource and join-resource.
+// Disk are the arguments of create-resource, join-resource and add-volume.
 type Disk struct {
 	Path, Device string
-	Size         int64 // wanted, 0 = not given
-	FileSize     int64 // size of the sparse file to make as the disk, 0 = the disk is there
+	Size         int64  // wanted, 0 = not given
+	FileSize     int64  // size of the sparse file to make as the disk, 0 = the disk is there
+	Volume       string // the volume that gets the disk
+	Further      []Disk // join-resource: the disks of the further volumes
 }
 
 // CreateInput has what a plan for a new resource depends on beside the tree.
@@ -147,15 +150,17 @@ func CheckNew(t status.Tree, r symlinktree.Resource) error {
 	return nil
 }
 
-// CheckDiskUse refuses a disk or a device name that another resource on the host uses.
+// CheckDiskUse refuses a disk that another resource or volume on the host uses, and a device name of another resource.
 func CheckDiskUse(t status.Tree, r symlinktree.Resource, host string, a Disk) error {
+	for _, u := range OtherDisks(t, r, host, a.Volume) {
+		if u.Path == a.Path {
+			return u.Refusal(a.Path)
+		}
+	}
 	for _, name := range status.Resources(t) {
 		o := symlinktree.Resource(name)
-		if o == r {
+		if o == r || a.Volume != volume.First {
 			continue
-		}
-		if d, ok := schema.Disk.Of(o, host).Lookup(t); ok && d == a.Path {
-			return refusal.InUse.New("name another disk", "disk %s is used by resource %s", a.Path, o)
 		}
 		if schema.Device.Of(o, host).Exists(t) && schema.Device.Of(o, host).Is(t, a.Device) {
 			return refusal.InUse.New("name another device", "device name %s is used by resource %s", a.Device, o)
@@ -200,14 +205,13 @@ func CheckDelete(t status.Tree, r symlinktree.Resource, force bool) error {
 func DeletionLoss(t status.Tree, r symlinktree.Resource) string {
 	var members []string
 	for _, m := range symlinktree.Members(t, r) {
-		disk := schema.Disk.Of(r, m).Get(t)
-		text := m + ": disk " + disk
+		text := m + ": disk " + DiskWords(t, r, m)
 		if schema.IsPrimary.Of(r, m).Get(t) {
 			text += fmt.Sprintf(", primary, open clients: %d", schema.OpenCount.Of(r, m).Get(t))
 		}
 		members = append(members, text)
 	}
-	bytes := schema.Size.Of(r).Get(t)
+	bytes := DataSize(t, r)
 	return fmt.Sprintf("%s with %d bytes (%s) is taken from its members; their disks stay as they are. %s", r, bytes, status.HumanNumber(float64(bytes)), strings.Join(members, "; "))
 }
 
@@ -331,7 +335,7 @@ func (d Disk) Check() error {
 	if err := symlinktree.ValidName(d.Device); err != nil {
 		return refusal.Usage("device name %q: %v", d.Device, err)
 	}
-	return errors.Join(CheckSize(d.Size), CheckSize(d.FileSize))
+	return errors.Join(CheckSize(d.Size), CheckSize(d.FileSize), d.checkFurther())
 }
 
 // CheckSize returns an error unless n is a multiple of PageSize, 0 or more.

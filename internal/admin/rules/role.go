@@ -18,6 +18,7 @@ type PrimaryInput struct {
 	Host              string
 	Force, IgnoreSync bool
 	LongAgo           symlinktree.Stamp // a host whose last heartbeat is older does not sync
+	AcceptLack        bool              // the host may lack volumes, as with Force
 	FetchPaused       bool              // check as if fetch were paused
 }
 
@@ -75,7 +76,7 @@ func CheckPrimary(t status.Tree, in PrimaryInput) error {
 			"the log of %s is damaged at %s", h, at)
 	}
 	if old != h {
-		if err := checkSynced(t, r, h); err != nil {
+		if err := checkUsable(t, r, h, in.Force || in.AcceptLack); err != nil {
 			return err
 		}
 		if err := checkOthersSynced(t, in, old); err != nil {
@@ -125,7 +126,7 @@ func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
 		return nil
 	}
 	for _, m := range status.Members(t, string(in.Res)) {
-		if m == in.Host || m == old || !NeedsSync(t, in.Res, m) {
+		if m == in.Host || m == old || !NeedsSync(t, in.Res, m) || waitsForDisk(t, in.Res, m) {
 			continue
 		}
 		if s, ok := schema.Time.Of(m).Lookup(t); !ok || s < in.LongAgo {

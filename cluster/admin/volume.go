@@ -1,0 +1,77 @@
+package admin
+
+import (
+	"context"
+
+	"mars/internal/admin/control"
+	"mars/internal/admin/operation"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
+	"mars/symlinktree"
+)
+
+// VolumeDisk is the disk of this node for a further volume.
+type VolumeDisk struct {
+	Name     string // of the volume: at most 24 letters, digits, '_' and '-'
+	Disk     string // absolute path of a block device or a regular file
+	FileSize int64  // instead of Disk: create a sparse file of this size below the root of the tree
+}
+
+// disk checks v, and returns it in the form of the rules.
+func (v VolumeDisk) disk(res string, size int64) (rules.Disk, error) {
+	d := rules.Disk{Volume: v.Name, Path: v.Disk, FileSize: v.FileSize, Device: res, Size: size}
+	if err := rules.CheckVolumeName(v.Name); err != nil {
+		return d, err
+	}
+	if v.Disk != "" && v.FileSize != 0 {
+		return d, refusal.Usage("volume %s: give either a disk or the size of a file", v.Name)
+	}
+	return d, d.Check()
+}
+
+// VolumeOptions are the options of AddVolume. Force goes on although a member does not answer.
+type VolumeOptions struct {
+	Options
+	VolumeDisk
+	Size int64 // of the volume in bytes, a multiple of 4096; default: the whole disk, or the size that the volume has
+	// FromResource, instead of a disk, is a resource that becomes the volume without a copy, and is deleted. Both must have
+	// the same members and primary, and be closed and consistent. After an error, repeat the call.
+	FromResource string
+}
+
+// AddVolume adds a volume that shares the log, the write order and the role of a resource.
+//
+// On the primary the volume begins with the content of the disk, and the call returns when its device is there. On each
+// other member a second call then makes a disk a replica of the volume. The content of that disk is lost, and the call
+// returns when the copy has been ordered: see Wait.
+func (c *Client) AddVolume(ctx context.Context, res string, o VolumeOptions) (Result, error) {
+	return c.onResource(ctx, "add-volume", res, rules.Access{Mounted: true}, o.Options, func(ctx context.Context, s *control.Session) error {
+		if o.FromResource == "" {
+			disk, err := o.disk(res, o.Size)
+			if err != nil {
+				return err
+			}
+			return operation.AddVolume(ctx, s, disk)
+		}
+		if o.Disk != "" || o.FileSize != 0 || o.Size != 0 {
+			return refusal.Usage("add-volume: give either a disk or a resource")
+		}
+		if err := symlinktree.ValidName(o.FromResource); err != nil {
+			return refusal.Usage("resource %q: %v", o.FromResource, err)
+		}
+		if err := rules.CheckVolumeName(o.Name); err != nil {
+			return err
+		}
+		return operation.AbsorbResource(ctx, s, o.Name, symlinktree.Resource(o.FromResource))
+	})
+}
+
+// RemoveVolume removes a further volume whose device is closed. It runs on the primary. The disks stay as they are.
+func (c *Client) RemoveVolume(ctx context.Context, res, name string, o Options) (Result, error) {
+	return c.onResource(ctx, "remove-volume", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
+		if err := rules.CheckVolumeName(name); err != nil {
+			return err
+		}
+		return operation.RemoveVolume(ctx, s, name)
+	})
+}

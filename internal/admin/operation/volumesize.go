@@ -1,0 +1,61 @@
+package operation
+
+import (
+	"context"
+	"fmt"
+
+	"mars/cluster/plan"
+	"mars/internal/admin/change"
+	"mars/internal/admin/control"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
+	"mars/internal/schema"
+	"mars/internal/volume"
+	"mars/symlinktree"
+)
+
+// resizeVolume is Resize for a resource that has or had further volumes. size has passed rules.CheckResize.
+func resizeVolume(ctx context.Context, s *control.Session, name string, size int64, keepContent bool) error {
+	l, device := schema.Layout.Of(s.Res).Get(s.Tree), volume.DeviceName(s.Res, name)
+	now, growing := l.SizeOf(name), rules.GrowingLayout(s.Tree, s.Res).SizeOf(name)
+	switch {
+	case keepContent:
+		return refusal.New("leave --keep-content out", "the new part can only be zeroed in a resource that has or had further volumes")
+	case size == now && growing > now:
+		if err := s.Apply([]change.Op{change.Delete(schema.GrowTo.Of(s.Res).Path)}); err != nil {
+			return err
+		}
+		s.Done("the resize of %s to %d bytes is cancelled; it has %d bytes", device, growing, now)
+		return nil
+	case size == now:
+		s.Done("volume %s has %d bytes already; to let it grow, enlarge %s", device, now, rules.DisksBelow(s.Tree, s.Res, name, now+rules.PageSize))
+		return nil
+	}
+	request := schema.GrowToLayout.Of(s.Res)
+	if err := s.Apply([]change.Op{change.Set(request.To(l.Grow(name, size)))}); err != nil {
+		return err
+	}
+	if s.NoWait {
+		s.Done("volume %s grows to %d bytes when %s has zeroed the new part of its disk", device, size, s.Host)
+		return nil
+	}
+	ordered := request.Read(s.Tree).Stamp
+	err := s.AwaitChecked(ctx, "the device has grown", func(t *symlinktree.Snapshot) (bool, string, error) {
+		published, open := schema.Layout.Of(s.Res).Read(t), schema.DeviceSize.Of(s.Res, s.Host)
+		switch said := schema.Message.Of(s.Res, s.Host, plan.ReasonResize).Read(t); {
+		case published.V.SizeOf(name) >= size:
+			return name != volume.First || !open.Exists(t) || open.Get(t) >= size, rules.Describe(t, open), nil
+		case said.V.Text != "" && said.Stamp > ordered:
+			return false, "", fmt.Errorf("%s; marsd tries again, and marsadm resize %s %d cancels that", said.V.Text, device, now)
+		case published.Stamp > ordered:
+			return false, "", refusal.New("repeat the command", "the volumes have changed meanwhile")
+		}
+		return false, fmt.Sprintf("%s zeroes the new part of its disk, also after this command has ended; marsadm why %s shows the progress", s.Host, s.Res), nil
+	})
+	if err != nil {
+		return err
+	}
+	s.Done("volume %s has %d bytes now", device, size)
+	warnOldSize(s, name, size)
+	return nil
+}
