@@ -133,8 +133,14 @@ func CheckDiskSize(t status.Tree, r symlinktree.Resource, a Disk, have int64) er
 // CheckGiveDisk refuses a disk of a secondary for an existing volume. A disk that marsd could never open can be replaced.
 func CheckGiveDisk(t status.Tree, r symlinktree.Resource, host string, v volume.Volume, a Disk) error {
 	old := growth.Disk(t, r, host, v).Path
-	hasContent := schema.SyncStatus.Of(r, host).Get(t) > v.Start && growth.Layout(t, r, host).LeadsTo(schema.Layout.Of(r).Get(t))
+	own := growth.Layout(t, r, host)
+	earlier, keeps := own.Find(v.Name)
+	hasContent := schema.SyncStatus.Of(r, host).Get(t) > v.Start
 	switch {
+	case !own.LeadsTo(schema.Layout.Of(r).Get(t)):
+		return refusal.New(fmt.Sprintf("first: marsadm invalidate %s", r), "the volumes of %s are not those of the resource", host)
+	case keeps && earlier.Start != v.Start:
+		return refusal.New(fmt.Sprintf("wait until it has: marsadm view %s", r), "%s has not replayed up to the removal of an earlier volume %s", host, v.Name)
 	case a.Size != 0 && a.Size != v.Size:
 		return refusal.New("leave the size out", "the size of %s is %d, not %d", volume.DeviceName(r, v.Name), v.Size, a.Size)
 	case old != "" && (hasContent || schema.Volume.Of(r, host, v.Name).Get(t).Problem == ""):

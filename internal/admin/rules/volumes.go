@@ -36,7 +36,7 @@ func checkKnowVolumes(t status.Tree, hosts ...string) error {
 	})
 	if len(older) > 0 {
 		return refusal.New("install the present release there, then: systemctl reload marsd",
-			"%s runs an older release or the original, which knows no volumes", Words(older))
+			"an older release or the original, which knows no volumes, runs on %s", Words(older))
 	}
 	return nil
 }
