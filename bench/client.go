@@ -66,6 +66,8 @@ func dialGenerator(ctx context.Context, s *server, l load, seed uint64) (*genera
 	}
 	if l.count == 0 {
 		g.next = g.rnd.Int64N(g.size/l.block) * l.block
+	} else {
+		g.next = int64(seed) * l.count % (g.size / l.block) * l.block // each connection has a part of its own
 	}
 	return g, nil
 }

@@ -336,6 +336,15 @@ func (v *Evidence) collectWide(d *Disk, size int64, quiet func() bool) {
 	}
 }
 
+// allowWide lets the whole device be sampled at once, if that is needed: a new volume has no samples.
+func (v *Evidence) allowWide() {
+	if v != nil {
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		v.wideTaken = time.Time{}
+	}
+}
+
 // needsWide reports whether too few samples of the whole device are left, or a volume has none.
 func (v *Evidence) needsWide(d *Disk) bool {
 	if v == nil {

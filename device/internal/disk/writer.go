@@ -123,5 +123,6 @@ func (w *Writer) Resize(size int64, change func()) {
 		w.cfg.Regions.discard(errors.New("the device has grown"))
 	}
 	change()
+	w.cfg.Evidence.allowWide()
 	w.dev.setDeviceSize(size)
 }
