@@ -204,7 +204,8 @@ func (d *Disk) free(ctx context.Context, off, length int64) {
 }
 
 // Close closes the disks without a flush.
-func (d *Disk) Close() (err error) {
+func (d *Disk) Close() error {
+	var err error
 	for _, b := range d.disks() {
 		err = errors.Join(err, b.Close())
 	}
