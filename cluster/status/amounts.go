@@ -103,16 +103,21 @@ func (c *Context) countLogs(host string) Amounts {
 	return a
 }
 
-// Size returns the size of the resource in bytes; 0 while its link is broken.
+// Size returns the size of all volumes of the resource in bytes; 0 while its link is broken.
 func (c *Context) Size() int64 {
-	if size, ok := schema.Size.Of(c.Resource()).Lookup(c.Tree); ok {
-		return size
-	}
-	return 0
+	l := c.layout()
+	return withoutHoles(l, l.Size())
 }
 
-// SyncAmounts returns how many bytes of the disk are synced, and how many have to be.
+// SyncAmounts returns how many bytes of the disks are synced, and how many have to be.
 func (c *Context) SyncAmounts(host string) (pos, size int64) {
+	l := c.layout()
+	pos, size = c.syncAddresses(host)
+	return withoutHoles(l, pos), withoutHoles(l, size)
+}
+
+// syncAddresses returns the address up to which host is synced, and the one that it has to reach.
+func (c *Context) syncAddresses(host string) (pos, size int64) {
 	if size = c.Size(); size > 0 {
 		size = growth.Read(c.Tree, c.Resource(), host).Replica
 	}
@@ -129,7 +134,7 @@ func (c *Context) SyncRest(host string) int64 {
 // inconsistent if it is detached or nothing is replayed. With strict, that also applies to a primary.
 func (c *Context) Consistent(host string, strict bool) bool {
 	rep, ok := schema.Replay.Of(c.Resource(), host).Lookup(c.Tree)
-	if !ok || c.SyncRest(host) > 0 || Unconfirmed(c.Tree, c.Res, host) || OtherDisk(c.Tree, c.Res, host) {
+	if synced, wanted := c.syncAddresses(host); !ok || synced < wanted || Unconfirmed(c.Tree, c.Res, host) || OtherDisk(c.Tree, c.Res, host) {
 		return false
 	}
 	if rep.Len > 0 {

@@ -30,7 +30,7 @@ func (c *Context) Findings(r *Report) []Finding {
 	if x.membership() || x.daemon() {
 		return x.findings
 	}
-	causes := []func() bool{x.replacedMachine, x.sizeMissing, x.primaryDisk, x.disk, x.otherDisk, x.split, x.beforeGap, x.noSuchPrimary, x.logDamage, x.emergency}
+	causes := []func() bool{x.replacedMachine, x.sizeMissing, x.olderRelease, x.primaryDisk, x.disk, x.otherDisk, x.split, x.otherVolumes, x.beforeGap, x.noSuchPrimary, x.logDamage, x.emergency}
 	if Unconfirmed(c.Tree, r.Resource, r.Host) { // its links describe an earlier installation
 		causes = []func() bool{x.replacedMachine, x.split, x.noSuchPrimary}
 	}
@@ -41,12 +41,14 @@ func (c *Context) Findings(r *Report) []Finding {
 	}
 	x.role()
 	x.growth()
+	x.volumeDisks(r.Host)
 	if !x.explained {
 		x.replication()
 	}
 	x.device()
 	x.replicas()
 	x.syncMode()
+	x.offerPartialCopy()
 	x.historyUnknown() // after the silence of a member that could explain it
 	x.messages()
 	x.amounts()
@@ -81,9 +83,9 @@ func (x *finder) membership() bool {
 	}
 	switch r.Kind {
 	case "guest":
-		x.add("guest", schema.Device.Of(x.res(), x.r.Host).Path)
+		x.add("guest", schema.Device.Of(x.res(), x.r.Host).Path, "disks", x.c.joinWords(r.Host))
 	case "none":
-		x.add("outsider", "", "members", words(r.Members))
+		x.add("outsider", "", "members", words(r.Members), "disks", x.c.joinWords(r.Host))
 	default:
 		return false
 	}
@@ -173,7 +175,7 @@ func (x *finder) otherPrimary(other string) {
 		x.addUnreachable("old-primary-silent", other, "age", HumanSeconds(k.Silence.Seconds())).worse(x.c.limits().Silent.Rising(k.Silence.Seconds()))
 		return
 	}
-	x.add("several-primaries", schema.Primary.Of(x.res()).Path, "primaries", words(x.r.ActualPrimaries), "other", other, "command", x.releaseCommand(x.c.Report(other).Device))
+	x.add("several-primaries", schema.Primary.Of(x.res()).Path, "primaries", words(x.r.ActualPrimaries), "other", other, "command", x.releaseCommand(x.c.Report(other)))
 }
 
 // remainsPrimary reports that another host, or none, is designated now.
@@ -182,14 +184,14 @@ func (x *finder) remainsPrimary() {
 	switch {
 	case slices.Contains(r.ActualPrimaries, designated):
 		if r.Device.OpenCount > 0 || !x.explained {
-			x.add("several-primaries", schema.Primary.Of(x.res()).Path, "primaries", words(r.ActualPrimaries), "other", r.Host, "command", x.releaseCommand(r.Device))
+			x.add("several-primaries", schema.Primary.Of(x.res()).Path, "primaries", words(r.ActualPrimaries), "other", r.Host, "command", x.releaseCommand(r))
 		}
 	case r.Device.OpenCount == 0 && designated != "":
 		x.add("primary-retires", schema.IsPrimary.Of(x.res(), x.r.Host).Path, "host", designated, "other", r.Host)
 	case r.Device.OpenCount == 0:
 		x.add("no-primary", schema.Primary.Of(x.res()).Path)
 	default:
-		x.add("remains-primary", schema.OpenCount.Of(x.res(), x.r.Host).Path, "opens", fmt.Sprint(r.Device.OpenCount), "command", closeCommand(r.Device))
+		x.add("remains-primary", schema.OpenCount.Of(x.res(), x.r.Host).Path, "opens", fmt.Sprint(r.Device.OpenCount), "command", closeCommand(r))
 	}
 }
 
@@ -197,8 +199,8 @@ func (x *finder) remainsPrimary() {
 // primary is closed.
 func (x *finder) lastPrimaryInUse() bool {
 	for _, other := range x.r.ActualPrimaries {
-		if d := x.c.Report(other).Device; d.OpenCount > 0 && x.c.Alive(other) {
-			x.add("remains-primary", schema.OpenCount.Of(x.res(), other).Path, "host", other, "member", other, "opens", fmt.Sprint(d.OpenCount), "command", closeCommand(d))
+		if r := x.c.Report(other); r.Device.OpenCount > 0 && x.c.Alive(other) {
+			x.add("remains-primary", schema.OpenCount.Of(x.res(), other).Path, "host", other, "member", other, "opens", fmt.Sprint(r.Device.OpenCount), "command", closeCommand(r))
 			return true
 		}
 	}
@@ -213,10 +215,14 @@ func (x *finder) notYetPrimary() {
 			continue
 		}
 		if opened := schema.OpenCount.Of(x.res(), other); opened.Get(x.c.Tree) != 0 {
-			x.add("primary-in-use", opened.Path, "other", other, "command", closeCommand(x.c.Report(other).Device))
+			x.add("primary-in-use", opened.Path, "other", other, "command", closeCommand(x.c.Report(other)))
 			return
 		}
 		x.add("primary-retires", schema.IsPrimary.Of(x.res(), other).Path, "other", other)
+		return
+	}
+	if x.primaryLacksVolume() {
+		x.explained = true
 		return
 	}
 	if r.Sync.Rest > 0 {
@@ -331,15 +337,25 @@ func quote(m message.Message) string {
 }
 
 // releaseCommand returns the command after which a device that should not exist is gone.
-func (x *finder) releaseCommand(d DeviceReport) string {
-	if d.OpenCount == 0 {
+func (x *finder) releaseCommand(r *Report) string {
+	if r.Device.OpenCount == 0 {
 		return "marsadm wait-resource " + x.r.Resource + " is-primary-off"
 	}
-	return closeCommand(d)
+	return closeCommand(r)
 }
 
-// closeCommand returns the command that ends the use of a device, or shows its users.
-func closeCommand(d DeviceReport) string {
+// closeCommand returns the command that ends the use of the devices of a report, or shows their users.
+func closeCommand(r *Report) string {
+	var commands []string
+	for _, v := range slices.Backward(r.Volumes) { // a later volume is often mounted inside an earlier one
+		if v.OpenCount > 0 {
+			commands = append(commands, closeDevice(DeviceReport{Path: v.Device, Socket: v.Socket, MountPoint: v.MountPoint}))
+		}
+	}
+	return cmp.Or(strings.Join(commands, "; "), closeDevice(r.Device))
+}
+
+func closeDevice(d DeviceReport) string {
 	switch {
 	case d.MountPoint != "":
 		return "umount " + d.MountPoint

@@ -16,16 +16,16 @@ import (
 func (x *finder) disk() bool {
 	r := x.r
 	attach := schema.Attach.Of(x.res(), x.r.Host).Path
-	missing := r.Disk.Present != nil && !*r.Disk.Present
+	missing, link := x.missingDisk()
 	switch {
 	case x.c.Designated() == r.Host && x.withoutDisk(r.Host):
-	case missing && slices.Contains(r.ActualPrimaries, r.Host) && x.c.soundCopy(r.Host) != "":
-		x.add("disk-lost-primary", schema.Disk.Of(x.res(), x.r.Host).Path, "sound", x.c.soundCopy(r.Host))
-	case missing:
-		x.add("disk-missing", schema.Disk.Of(x.res(), x.r.Host).Path)
+	case missing != "" && slices.Contains(r.ActualPrimaries, r.Host) && x.c.soundCopy(r.Host) != "":
+		x.add("disk-lost-primary", link, "disk", missing, "sound", x.c.soundCopy(r.Host))
+	case missing != "":
+		x.add("disk-missing", link, "disk", missing)
 	case Unconfirmed(x.c.Tree, r.Resource, r.Host): // replacedMachine reports it
 	case r.Disk.Error == -int64(syscall.ENOSPC):
-		x.add("disk-full", schema.DiskError.Of(x.res(), x.r.Host).Path)
+		x.add("disk-full", schema.DiskError.Of(x.res(), x.r.Host).Path, "disk", x.c.anyDisk(r.Host), "disks", words(x.c.disks(r.Host)))
 	case r.Disk.Error != 0:
 		x.diskFailed(schema.DiskError.Of(x.res(), x.r.Host).Path, ErrnoText(fmt.Sprint(r.Disk.Error)))
 	case !r.Wanted.Attach && r.Active.Attach:
@@ -33,7 +33,7 @@ func (x *finder) disk() bool {
 	case !r.Wanted.Attach:
 		x.add("detached", attach)
 	case !r.Active.Attach && r.Log.Damage == "" && (r.Log.ReplayCode == nil || *r.Log.ReplayCode >= 0) && !OtherDisk(x.c.Tree, r.Resource, r.Host):
-		x.add("not-attached", schema.IsAttached.Of(x.res(), x.r.Host).Path, "reason", AttachError(x.c.Tree, x.res(), r.Host))
+		x.add("not-attached", schema.IsAttached.Of(x.res(), x.r.Host).Path, "disk", x.c.anyDisk(r.Host), "reason", AttachError(x.c.Tree, x.res(), r.Host))
 	default:
 		if fault := x.diskFault(r.Host); fault != "" {
 			x.diskFailed(x.source().Link(message.KeyDisk), fault) // the disk still works, except for some sectors
@@ -41,6 +41,20 @@ func (x *finder) disk() bool {
 		return false
 	}
 	return true
+}
+
+// missingDisk returns a disk with content that is not there, and the link that names it; "" if there is none.
+func (x *finder) missingDisk() (path, link string) {
+	r := x.r
+	if r.Disk.Present != nil && !*r.Disk.Present {
+		return r.Disk.Path, schema.Disk.Of(x.res(), r.Host).Path
+	}
+	for _, v := range r.Volumes {
+		if v.Disk != "" && v.SyncRest < v.SizeBytes && x.c.diskAbsent(r.Host, v.Disk) {
+			return v.Disk, schema.VolumeDisk.Of(x.res(), r.Host, v.Name).Path
+		}
+	}
+	return "", ""
 }
 
 func (x *finder) diskFault(host string) string { return DiskFault(x.c.Tree, x.res(), host) }
@@ -54,7 +68,7 @@ func (x *finder) diskFailed(link, fault string) {
 	case slices.Contains(x.r.ActualPrimaries, x.r.Host):
 		name = "disk-failed-primary"
 	}
-	x.add(name, link, "error", fault, "sound", sound)
+	x.add(name, link, "disk", x.c.anyDisk(x.r.Host), "error", fault, "sound", sound)
 }
 
 // otherDisk reports that the disk is not the one that its host has written.
@@ -74,7 +88,7 @@ func (x *finder) otherDisk() bool {
 	case x.c.designatedOrLast() == r.Host:
 		name = "disk-exchanged-last"
 	}
-	x.add(name, schema.DiskDiffers.Of(x.res(), x.r.Host).Path, "differ", fmt.Sprint(differ), "places", fmt.Sprint(places), "sound", sound)
+	x.add(name, schema.DiskDiffers.Of(x.res(), x.r.Host).Path, "disk", x.c.anyDisk(r.Host), "differ", fmt.Sprint(differ), "places", fmt.Sprint(places), "sound", sound)
 	return true
 }
 
@@ -85,7 +99,7 @@ func (x *finder) replacedMachine() bool {
 	lost := LostPrimary(t, r)
 	if lost == "" {
 		if own {
-			x.add("unconfirmed", schema.Unconfirmed.Of(x.res(), x.r.Host).Path, "member", x.r.Host, "memberdisk", x.r.Disk.Path)
+			x.add("unconfirmed", schema.Unconfirmed.Of(x.res(), x.r.Host).Path, "member", x.r.Host, "memberdisk", x.c.joinWords(x.r.Host))
 		}
 		return own
 	}
@@ -99,9 +113,9 @@ func (x *finder) replacedMachine() bool {
 	case RestoredBehind(t, r, lost, best):
 		name = "primary-replaced-behind"
 	}
-	x.add(name, schema.Unconfirmed.Of(r, lost).Path, "lost", lost, "lostdisk", schema.Disk.Of(r, lost).Get(x.c.Tree), "best", best, "missing", MissingText(bytes, why))
+	x.add(name, schema.Unconfirmed.Of(r, lost).Path, "lost", lost, "lostdisk", x.c.joinWords(lost), "best", best, "missing", MissingText(bytes, why))
 	if own && lost != x.r.Host {
-		x.add("unconfirmed", schema.Unconfirmed.Of(x.res(), x.r.Host).Path, "member", x.r.Host, "memberdisk", x.r.Disk.Path)
+		x.add("unconfirmed", schema.Unconfirmed.Of(x.res(), x.r.Host).Path, "member", x.r.Host, "memberdisk", x.c.joinWords(x.r.Host))
 	}
 	return true
 }
@@ -115,7 +129,7 @@ func (x *finder) sourceDiskFaulty() bool {
 		return false
 	}
 	link := message.Of(x.res(), p).Link(message.KeyDisk)
-	disk := schema.Disk.Of(x.res(), p).Get(x.c.Tree)
+	disk := x.c.anyDisk(p)
 	if sound := x.c.soundCopy(p); sound != "" && sound != x.r.Host {
 		x.add("source-failing", link, "sourcedisk", disk, "error", fault, "sound", sound)
 		return false

@@ -91,7 +91,7 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 	repair := slices.IndexFunc(obstacles, func(o obstacle) bool { return o.command != "" })
 	switch others := len(x.r.Members) - 1; {
 	case primary != x.c.Designated() && x.c.Designated() != "": // it must not confirm writes that the new primary never gets
-		hint, command = ". "+x.c.Designated()+" is designated instead: end the applications on "+primary, closeCommand(x.c.Report(primary).Device)
+		hint, command = ". "+x.c.Designated()+" is designated instead: end the applications on "+primary, closeCommand(x.c.Report(primary))
 	case others < mode.Members:
 		count := "no other member"
 		if others > 0 {
@@ -133,6 +133,9 @@ func (x *finder) obstacle(primary, m string) obstacle {
 		return obstacle{text: "fetching is paused on " + m, command: "marsadm resume-fetch " + res, at: m}
 	case !c.is(schema.IsAttached, m):
 		return obstacle{text: "marsd on " + m + " has not opened its disk", passes: AttachError(c.Tree, x.res(), m) == ""}
+	case c.withoutVolumeDisk(m) != "":
+		name := c.withoutVolumeDisk(m)
+		return obstacle{text: m + " has no disk for the volume " + name, command: "marsadm add-volume " + res + " " + name + " DISK", at: m}
 	case c.SyncRest(m) > 0 && c.isOff(schema.AllowSync, m):
 		return obstacle{text: "the full sync of " + m + " is paused", command: "marsadm resume-sync " + res, at: m}
 	case Unsynced(c.Tree, x.res(), m) != nil:

@@ -17,7 +17,7 @@ func (x *finder) replicas() {
 		}
 		if m.Unconfirmed {
 			if m.Host != x.c.Designated() { // primary-replaced covers that one
-				x.add("unconfirmed", schema.Unconfirmed.Of(x.res(), m.Host).Path, "member", m.Host, "memberdisk", schema.Disk.Of(x.res(), m.Host).Get(x.c.Tree))
+				x.add("unconfirmed", schema.Unconfirmed.Of(x.res(), m.Host).Path, "member", m.Host, "memberdisk", x.c.joinWords(m.Host))
 			}
 			continue
 		}
@@ -29,6 +29,9 @@ func (x *finder) replicas() {
 		}
 		if m.Host == x.c.Designated() {
 			x.oneWayConnection(m)
+			if m.State != nil && !x.olderReleaseOn(m.Host) {
+				x.otherVolumesOn(m.Host)
+			}
 			continue
 		}
 		if m.Stopped {
@@ -39,9 +42,13 @@ func (x *finder) replicas() {
 			continue
 		}
 		x.oneWayConnection(m)
+		if x.olderReleaseOn(m.Host) || x.otherVolumesOn(m.Host) {
+			continue
+		}
 		x.unusable(m.Host)
+		x.volumeDisks(m.Host)
 		x.spaceLow(m)
-		if x.syncing(m.Host) {
+		if x.syncing(m.Host) && x.c.lacking(m.Host) == nil { // otherwise it can take over, so its lag counts
 			continue
 		}
 		late := Info

@@ -91,7 +91,7 @@ func (x *finder) withoutDisk(p string) bool {
 	case !other && !complete:
 		name, lacks = "primary-without-disk-ahead", sound+" has everything that "+p+" had published, but can lack its last writes"
 	}
-	f := x.add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", schema.Disk.Of(r, p).Get(x.c.Tree), "sound", sound, "lacks", lacks, "reason", reason)
+	f := x.add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", words(x.c.disks(p)), "sound", sound, "lacks", lacks, "reason", reason)
 	f.About = p
 	if x.c.isOff(schema.Connect, sound) && name == "primary-without-disk" {
 		f.Action = "marsadm resume-fetch " + x.r.Resource + "; " + f.Action

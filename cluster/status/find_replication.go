@@ -18,6 +18,10 @@ func (x *finder) replication() {
 	if r.Sync.Rest > 0 || r.Consistent || x.isDesignated() {
 		return
 	}
+	if x.c.lacking(r.Host) != nil {
+		x.addSync("sync-running", schema.SyncPos.Of(x.res(), r.Host).Path, "progress", ": replay has to pass the end of the sync")
+		return
+	}
 	for i := range x.findings[first:] { // what delays replay is also the cause of the inconsistency
 		if f := &x.findings[first+i]; f.Severity > Info {
 			f.worse(Critical)
@@ -31,15 +35,15 @@ func (x *finder) replication() {
 
 func (x *finder) sync() {
 	r := x.r
-	if r.Sync.Rest == 0 || r.Role == "Primary" || x.sourceDiskFaulty() {
+	if r.Sync.Rest == 0 || r.Role == "Primary" || x.awaitsVolumeDisk() || x.sourceDiskFaulty() {
 		return
 	}
 	left := HumanNumber(float64(r.Sync.Rest))
 	switch {
 	case !r.Wanted.Sync:
-		x.add("sync-paused", schema.AllowSync.Of(x.res(), x.r.Host).Path, "left", left, "done", fmt.Sprintf("%.0f %%", math.Floor(100*r.Sync.Progress())))
+		x.addSync("sync-paused", schema.AllowSync.Of(x.res(), x.r.Host).Path, "left", left, "done", fmt.Sprintf("%.0f %%", math.Floor(100*r.Sync.Progress())))
 	case r.Active.Sync:
-		x.add("sync-running", schema.SyncStatus.Of(x.res(), x.r.Host).Path, "left", left, "remaining", remaining(r.Sync))
+		x.addSync("sync-running", schema.SyncStatus.Of(x.res(), x.r.Host).Path, "left", left, "remaining", remaining(r.Sync), "progress", ", "+left+" left"+remaining(r.Sync))
 	default:
 		x.syncWaiting(left)
 	}
@@ -65,20 +69,20 @@ func (x *finder) syncWaiting(left string) {
 	if l.reason != "" {
 		x.reported[p] = true
 	} else if x.c.Age(begun) <= FreshAge {
-		x.add("sync-starting", schema.SyncStatus.Of(x.res(), x.r.Host).Path, "left", left)
+		x.addSync("sync-starting", schema.SyncStatus.Of(x.res(), x.r.Host).Path, "left", left, "progress", ", "+left+" left")
 		return
 	} else {
 		m := x.message(message.KeySyncStart, "wrn-sync-stalled")
 		l.command, l.commandHost, l.hint, l.reason = "journalctl -u marsd -n 20", x.r.Host, "", quote(m)
 		switch {
 		case m.Reason.Code == message.Queued:
-			x.add("sync-queued", x.source().Link(message.KeySyncStart), "left", left)
+			x.addSync("sync-queued", x.source().Link(message.KeySyncStart), "left", left, "progress", " when its turn has come, "+left+" left")
 			return
 		case l.reason == "":
 			l.command, l.reason = "marsadm get-global-sync-limit-value", ": for its turn (sync-limit), or for "+words([]string{p})
 		}
 	}
-	x.add("sync-waiting", schema.IsSyncing.Of(x.res(), x.r.Host).Path, "left", left, "reason", l.reason, "hint", l.hint, "command", l.command, "at", l.commandHost)
+	x.addSync("sync-waiting", schema.IsSyncing.Of(x.res(), x.r.Host).Path, "left", left, "reason", l.reason, "hint", l.hint, "command", l.command, "at", l.commandHost)
 }
 
 func (x *finder) fetch() {

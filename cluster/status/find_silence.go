@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"time"
 
 	"mars/cluster/history"
@@ -29,15 +30,25 @@ func (x *finder) primarySilent() bool {
 	if taker == "" {
 		return x.silentMember(p, "primary-unheard", "primary-silent-last")
 	}
+	if names := x.c.lacking(taker); names != nil {
+		return x.silentMember(p, "primary-unheard", "primary-silent-partial", "taker", taker, "volumes", volumeWords(names))
+	}
 	return x.silentMember(p, "primary-unheard", "primary-silent", "taker", taker)
 }
 
 // successor returns the host that can take over from a dead primary: the host of the report, unless another member has
-// more, or only the other one is on the side of the primary. It is empty if no reachable member has a complete replica.
-func (x *finder) successor(dead string) (best string) {
+// more, or only the other one is on the side of the primary. A member that lacks volumes is the last choice. It is
+// empty if no reachable member has a consistent replica.
+func (x *finder) successor(dead string) string {
+	complete := func(m string) bool { return Unsynced(x.c.Tree, x.res(), m) == nil }
+	return cmp.Or(x.successorAmong(dead, complete), x.successorAmong(dead, func(m string) bool { return x.c.lacking(m) != nil }))
+}
+
+// successorAmong returns the successor among the members for which consistent is true.
+func (x *finder) successorAmong(dead string, consistent func(member string) bool) (best string) {
 	h := x.c.history()
 	for _, m := range append([]string{x.r.Host}, x.r.Members...) {
-		if m == dead || m != x.r.Host && !x.c.Contact(m).Within(x.c.silenceLimit()) || Unconfirmed(x.c.Tree, x.r.Resource, m) || Unsynced(x.c.Tree, x.res(), m) != nil || x.c.refusedLog(m) != "" ||
+		if m == dead || m != x.r.Host && !x.c.Contact(m).Within(x.c.silenceLimit()) || Unconfirmed(x.c.Tree, x.r.Resource, m) || !consistent(m) || x.c.refusedLog(m) != "" ||
 			x.c.TreeFault(m) != "" {
 			continue
 		}

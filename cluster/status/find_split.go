@@ -86,7 +86,8 @@ func (x *finder) resolve(sides []side) resolution {
 	return resolution{keep: sides[0], lose: sides[1:], taker: taker}
 }
 
-// takerOn returns the reachable member of a side with the most writes on a usable disk; empty if there is none.
+// takerOn returns the reachable member of a side with the most writes on a usable disk; empty if there is none. A member
+// that lacks volumes is the last choice.
 func (x *finder) takerOn(s side) string {
 	h, list := x.c.history(), s.members
 	if lastWriter(h, s.writer) == s.writer && lastWriter(h, s.tip()) == s.writer {
@@ -94,6 +95,11 @@ func (x *finder) takerOn(s side) string {
 	}
 	for _, m := range list {
 		if x.reachable(m) && x.c.canTakeOver(m) {
+			return m
+		}
+	}
+	for _, m := range list {
+		if x.reachable(m) && x.c.lacking(m) != nil && x.c.refusedLog(m) == "" {
 			return m
 		}
 	}

@@ -16,6 +16,8 @@ var (
 	sourceConditions = []string{"source-unreadable", "source-failing"}                                 // the disk of the primary has errors; each member that copies it finds them
 	lagConditions    = []string{"behind", "not-replayed", "backlog", "primary-fine", "secondary-fine"} // effects of other conditions, if there are any
 	daemonConditions = []string{"daemon-awaited", "daemon-never", "daemon-stopped", "daemon-silent", "tree-unwritable"}
+	// The primary cannot serve, and no other member has a complete replica.
+	lastCopyConditions = []string{"primary-replaced-alone", "primary-without-disk-alone", "disk-failed-last", "disk-exchanged-last", "log-refused-last"}
 )
 
 func (f *Finding) in(group []string) bool { return slices.Contains(group, f.Name) }

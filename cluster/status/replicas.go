@@ -1,6 +1,10 @@
 package status
 
-import "mars/internal/schema"
+import (
+	"strings"
+
+	"mars/internal/schema"
+)
 
 // ReplicaReport is the state of another member's replica. While that member is silent, only its silence is reported,
 // because its last state can be outdated.
@@ -32,13 +36,22 @@ type ReplicaState struct {
 	FetchRate        int64          `json:"fetch_rate_bytes_per_second"`
 	ReplayRate       int64          `json:"replay_rate_bytes_per_second"`
 	ReplayDelay      float64        `json:"replay_delay_seconds"` // by which it stays behind on purpose while it is a secondary
+	// Lacks names the volumes without which it would take over, as "wal,tmp"; empty if it has all, or is not consistent
+	// at all.
+	Lacks string `json:"lacks_volumes,omitempty"`
+}
+
+// Syncs reports whether the member is in a full sync. One that waits with the copy of further volumes is not.
+func (s *ReplicaState) Syncs() bool {
+	return s.Sync.Rest > 0 && (s.Lacks == "" || s.ReplicationState == "Syncing")
 }
 
 func (c *Context) replicaState(host string) *ReplicaState {
 	pos, size := c.SyncAmounts(host)
 	return &ReplicaState{Role: c.Role(host), DiskState: c.Diskstate(host), ReplicationState: c.Replstate(host), Consistent: c.Consistent(host, true),
 		Emergency: c.is(schema.HasEmergency, host), Sync: c.progress(host, "sync", "sync", pos, size, c.SyncRest(host)),
-		WriteRate: c.WriteRate(host), FetchRate: c.Rate(host, "file"), ReplayRate: c.Rate(host, "replay"), ReplayDelay: c.replayDelay(host)}
+		WriteRate: c.WriteRate(host), FetchRate: c.Rate(host, "file"), ReplayRate: c.Rate(host, "replay"), ReplayDelay: c.replayDelay(host),
+		Lacks: strings.Join(c.lacking(host), ",")}
 }
 
 // Silent reports whether the member is stopped, or had no heartbeat within the window.

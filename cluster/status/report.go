@@ -20,7 +20,7 @@ type Report struct {
 	Host     string `json:"host"`
 	Kind     string `json:"kind"` // member, guest or none
 
-	SizeBytes         int64    `json:"size_bytes"`
+	SizeBytes         int64    `json:"size_bytes"` // of all volumes
 	BlockSize         *int64   `json:"block_size_bytes"`
 	Members           []string `json:"members"`
 	Guests            []string `json:"guests"`
@@ -56,6 +56,7 @@ type Report struct {
 	Hints    map[string]int64 `json:"hints"`
 	Replicas []ReplicaReport  `json:"replicas"` // the other members
 
+	Volumes    []VolumeReport      `json:"volumes,omitempty"`   // missing if there is only one
 	Snapshots  []SnapshotReport    `json:"snapshots"`           // of all members
 	Rehearsals []RehearsalReport   `json:"rehearsals"`          // the last one of each member, the newest first
 	Timelines  []TimelineReport    `json:"timelines,omitempty"` // of the members with retention
@@ -208,13 +209,25 @@ func (c *Context) Report(host string) *Report {
 	r.Messages = c.reportMessages(message.Of(c.Resource(), host))
 	r.Broken = c.broken(schema.ResourceDir.Of(c.Resource()).Path, schema.ResourceDefaultsDir.Of(c.Resource()).Path,
 		schema.StatusDir.Of(c.Resource(), host).Path, schema.TodoDir.Of(c.Resource(), host).Path)
-	if waste := schema.DiskSize.Of(c.Resource(), host).Get(c.Tree) - r.SizeBytes; r.SizeBytes > 0 && waste > c.Threshold {
-		r.Hints["unused_disk_bytes"] = waste
-	}
-	if more := PossibleSize(c.Tree, c.Res) - r.SizeBytes; r.SizeBytes > 0 && more > c.Threshold {
-		r.Hints["resize_possible_bytes"] = more
-	}
+	c.reportVolumes(r)
 	return r
+}
+
+// reportVolumes adds the volumes, and the hints about their disks.
+func (c *Context) reportVolumes(r *Report) {
+	list := c.Volumes(r.Host)
+	if len(list) > 1 {
+		r.Volumes = list
+	}
+	for _, v := range list {
+		unused, possible := c.SpareSpace(v)
+		if unused > 0 {
+			r.Hints["unused_disk_bytes"] += unused
+		}
+		if possible > 0 {
+			r.Hints["resize_possible_bytes"] += possible
+		}
+	}
 }
 
 // broken lists the links with invalid values in directories.

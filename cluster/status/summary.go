@@ -56,6 +56,7 @@ type ResourceSummary struct {
 	Members   []MemberSummary `json:"members"`     // primaries first
 	Split     []string        `json:"split_brain"` // the writer of the primary's side, and all members of other sides
 
+	Volumes    []VolumeReport      `json:"volumes,omitempty"` // on all members that are not silent; missing if there is only one
 	Snapshots  []SnapshotReport    `json:"snapshots"`
 	Rehearsals []RehearsalReport   `json:"rehearsals"`          // the last one of each member, the newest first
 	Timelines  []TimelineReport    `json:"timelines,omitempty"` // of the members with retention
@@ -140,6 +141,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		list := slices.DeleteFunc(Problems(Causes(one.Findings(r))), func(f Finding) bool { return f.AboutDaemon() })
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary, Members: one.MemberSummaries(r), Split: []string{}}
 		sum.Snapshots, sum.Rehearsals, sum.Timelines, sum.Verify = r.Snapshots, r.Rehearsals, r.Timelines, r.Verify
+		sum.Volumes = one.volumesOf(sum.Members)
 		for i, members := range one.SplitSides() {
 			if i == 0 {
 				members = members[:1] // the others follow the primary, and have no problem

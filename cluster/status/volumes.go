@@ -1,11 +1,222 @@
 package status
 
 import (
+	"cmp"
+	"slices"
+	"strings"
+
 	"mars/internal/growth"
 	"mars/internal/schema"
 	"mars/internal/volume"
 	"mars/symlinktree"
 )
+
+// States of a volume on a member.
+const (
+	VolumeConsistent   = "consistent"    // the member can take over with it
+	VolumeCopying      = "copying"       // its full sync has not ended, or replay has not passed the sync end
+	VolumeWaiting      = "waiting"       // its full sync cannot begin, because an earlier volume has no usable disk
+	VolumeNoDisk       = "no disk"       // the member was given no disk for it
+	VolumeUnusableDisk = "unusable disk" // the disk is missing, cannot be opened, or is not known to be a replica
+)
+
+// VolumeReport is a volume of a resource on one member.
+type VolumeReport struct {
+	Name       string `json:"name"`        // empty: the first volume
+	DeviceName string `json:"device_name"` // db, or db.wal
+	Host       string `json:"host"`
+	State      string `json:"state"`
+	SizeBytes  int64  `json:"size_bytes"`
+	BlockSize  *int64 `json:"block_size_bytes"`
+	SyncRest   int64  `json:"sync_rest_bytes"`
+
+	Disk     string `json:"disk"`
+	DiskSize *int64 `json:"disk_size_bytes"`
+	Problem  string `json:"problem"` // why marsd cannot open the disk
+
+	Device     string  `json:"device"`  // as in DeviceReport
+	Present    bool    `json:"present"` // the device is there
+	Socket     *string `json:"nbd_socket"`
+	Block      *string `json:"block_device"`
+	Users      *string `json:"users"`
+	OpenCount  int64   `json:"open_count"`
+	MountPoint string  `json:"mount_point"`
+}
+
+// layout returns the layout of the resource; nil while its link is broken.
+func (c *Context) layout() volume.Layout {
+	if l, ok := schema.Layout.Of(c.Resource()).Lookup(c.Tree); ok {
+		return l
+	}
+	return nil
+}
+
+// withoutHoles returns how many bytes before an address do not belong to removed volumes.
+func withoutHoles(l volume.Layout, addr int64) int64 {
+	bytes := addr
+	for p := range l.Pieces(0, addr) {
+		if p.Hole {
+			bytes -= p.Len
+		}
+	}
+	return bytes
+}
+
+// Volumes returns all volumes of the resource as host has them, in the order in which they were added.
+func (c *Context) Volumes(host string) (list []VolumeReport) {
+	t, r, l := c.Tree, c.Resource(), c.layout()
+	synced, wanted := c.syncAddresses(host)
+	consistent, blocked := growth.ConsistentSize(t, r, host), false
+	complete := Unsynced(t, r, host) == nil
+	for _, v := range l.Volumes() {
+		report := c.volumeOn(host, v)
+		report.SyncRest = max(0, l.Cut(wanted).SizeOf(v.Name)-l.Cut(synced).SizeOf(v.Name))
+		switch {
+		case report.Disk == "":
+			report.State = VolumeNoDisk
+		case report.Problem != "", c.diskAbsent(host, report.Disk), Unconfirmed(t, c.Res, host), OtherDisk(t, c.Res, host):
+			report.State = VolumeUnusableDisk
+		case complete || v.Start < consistent:
+			report.State = VolumeConsistent
+		case blocked:
+			report.State = VolumeWaiting
+		default:
+			report.State = VolumeCopying
+		}
+		blocked = blocked || report.Disk == "" || report.Problem != ""
+		if list = append(list, report); v.Name != volume.First { // the link open-count has the sum
+			list[0].OpenCount = max(0, list[0].OpenCount-report.OpenCount)
+		}
+	}
+	if len(list) > 1 && list[0].OpenCount == 0 {
+		list[0].Users = nil // they use other volumes
+	}
+	return list
+}
+
+// volumeOn returns the disk and the device of a volume on host.
+func (c *Context) volumeOn(host string, v volume.Volume) VolumeReport {
+	t, r := c.Tree, c.Resource()
+	report := VolumeReport{Name: v.Name, DeviceName: volume.DeviceName(r, v.Name), Host: host, SizeBytes: v.Size, Disk: growth.Disk(t, r, host, v).Path}
+	s := schema.VolumeState{DiskSize: schema.DiskSize.Of(r, host).Get(t), Socket: schema.Socket.Of(r, host).Get(t), Device: c.blockDevice(host),
+		Users: c.DeviceUsers(host), OpenCount: schema.OpenCount.Of(r, host).Get(t)}
+	report.Device, report.Present, report.BlockSize = c.Device(host), c.DevicePresent(host), unlessZero(c.BlockSize())
+	if v.Name != volume.First {
+		s = schema.Volume.Of(r, host, v.Name).Get(t)
+		report.Device = cmp.Or(s.Device, s.Socket, "/dev/mars/"+report.DeviceName)
+		report.Present = cmp.Or(s.Device, s.Socket) != "" && c.is(schema.IsPrimary, host) && !c.killed(host)
+		report.BlockSize = unlessZero(schema.VolumeBlockSize.Of(r, v.Name).Get(t))
+	}
+	report.DiskSize, report.Problem, report.OpenCount = unlessZero(s.DiskSize), s.Problem, s.OpenCount
+	report.Socket, report.Block, report.Users = unlessZero(s.Socket), unlessZero(s.Device), unlessZero(s.Users)
+	if m, ok := c.mountOf(host, report.Device); ok {
+		report.MountPoint = m.Point
+	}
+	return report
+}
+
+// unlessZero returns a pointer to v; nil for the zero value, which JSON shows as null.
+func unlessZero[T comparable](v T) *T {
+	var zero T
+	if v == zero {
+		return nil
+	}
+	return &v
+}
+
+// severalVolumes returns the volumes on host; nil if the resource has only one.
+func (c *Context) severalVolumes(host string) []VolumeReport {
+	if len(c.layout().Volumes()) < 2 {
+		return nil
+	}
+	return c.Volumes(host)
+}
+
+// lacking returns the names of the volumes without which host would take over; nil if it has all, or cannot take over.
+func (c *Context) lacking(host string) (names []string) {
+	if Unconfirmed(c.Tree, c.Res, host) || OtherDisk(c.Tree, c.Res, host) {
+		return nil
+	}
+	for _, v := range growth.Lacks(c.Tree, c.Resource(), host) {
+		names = append(names, v.Name)
+	}
+	return names
+}
+
+// volumeWords names volumes in a sentence.
+func volumeWords(names []string) string {
+	if len(names) == 1 {
+		return "the volume " + names[0]
+	}
+	return "the volumes " + strings.Join(names, ", ")
+}
+
+// disks returns the paths of all disks of host for the resource.
+func (c *Context) disks(host string) []string {
+	list := []string{schema.Disk.Of(c.Resource(), host).Get(c.Tree)}
+	for _, v := range c.severalVolumes(host) {
+		if v.Name != volume.First && v.Disk != "" {
+			list = append(list, v.Disk)
+		}
+	}
+	return list
+}
+
+// anyDisk names the disks of host for a fault that can be on each of them.
+func (c *Context) anyDisk(host string) string { return strings.Join(c.disks(host), " or ") }
+
+// joinWords returns the disks of host as join-resource takes them. The word DISK stands for a disk that host lacks.
+func (c *Context) joinWords(host string) string {
+	words := cmp.Or(schema.Disk.Of(c.Resource(), host).Get(c.Tree), "DISK")
+	for _, v := range c.severalVolumes(host) {
+		if v.Name != volume.First {
+			words += " " + v.Name + "=" + cmp.Or(v.Disk, "DISK")
+		}
+	}
+	return words
+}
+
+// SpareSpace returns how many bytes of its disk the volume does not use, and by how many all members could grow it. Amounts
+// up to Threshold are 0.
+func (c *Context) SpareSpace(v VolumeReport) (unused, possible int64) {
+	above := func(size int64) int64 {
+		if size-v.SizeBytes <= c.Threshold {
+			return 0
+		}
+		return size - v.SizeBytes
+	}
+	_, disk := diskSize(c.Tree, c.Resource(), v.Host, v.Name)
+	return above(disk), above(PossibleVolumeSize(c.Tree, c.Res, v.Name))
+}
+
+// volumesOf returns the volumes on the members that are not silent, volume by volume; nil if the resource has only one.
+func (c *Context) volumesOf(members []MemberSummary) (list []VolumeReport) {
+	for _, m := range members {
+		if !m.Silent {
+			list = append(list, c.severalVolumes(m.Host)...)
+		}
+	}
+	l := c.layout()
+	slices.SortStableFunc(list, func(a, b VolumeReport) int {
+		x, _ := l.Find(a.Name)
+		y, _ := l.Find(b.Name)
+		return cmp.Compare(x.Start, y.Start)
+	})
+	return list
+}
+
+// StateText returns the state with the progress of a copy, and with the use of the device.
+func (v VolumeReport) StateText() string {
+	switch {
+	case v.State == VolumeCopying && v.SyncRest > 0:
+		return v.State + ", " + SizeText(v.SyncRest) + " left"
+	case v.MountPoint != "":
+		return v.State + ", mounted on " + v.MountPoint
+	case v.Present && v.OpenCount > 0:
+		return v.State + ", in use"
+	}
+	return v.State
+}
 
 // diskSize returns the link with the size of the disk of host for a volume, and that size in bytes; 0 if unknown.
 func diskSize(t Tree, r symlinktree.Resource, host, name string) (link string, size int64) {

@@ -24,10 +24,15 @@ func (c *Context) HasDisk(host string) string {
 	switch {
 	case !ok:
 		return ""
-	case host == c.Node && c.DiskPresent != nil && !c.DiskPresent(disk):
+	case c.diskAbsent(host, disk):
 		return "0"
 	}
 	return "1"
+}
+
+// diskAbsent reports whether a disk of host is known to be missing. Only this machine knows that.
+func (c *Context) diskAbsent(host, disk string) bool {
+	return host == c.Node && c.DiskPresent != nil && !c.DiskPresent(disk)
 }
 
 // Diskstate returns the state word of the disk: the first one that applies.
@@ -80,6 +85,9 @@ func (c *Context) diskWord(host string) string {
 	}
 	if !attached {
 		return "NoAttach"
+	}
+	if names := c.lacking(host); names != nil {
+		return "Partial[" + strings.Join(names, ",") + "]"
 	}
 	if !c.Consistent(host, true) {
 		if w := behind(); w != "" && c.SyncRest(host) == 0 {
@@ -242,11 +250,14 @@ func (c *Context) DeviceUsers(host string) string {
 	return ""
 }
 
-func (c *Context) Mounted(host string) (Mount, bool) {
+func (c *Context) Mounted(host string) (Mount, bool) { return c.mountOf(host, c.Device(host)) }
+
+// mountOf returns the mount of a device of host, if that is this machine.
+func (c *Context) mountOf(host, dev string) (Mount, bool) {
 	if host != c.Node || c.Mounts == nil {
 		return Mount{}, false
 	}
-	dev, real := c.Device(host), ""
+	real := ""
 	if c.Resolve != nil && dev != "" {
 		real = c.Resolve(dev) // the mount table has the target of the link
 	}

@@ -1,7 +1,7 @@
 # Alerts for the metrics of marsd --http. https://prometheus.io: name this file under rule_files.
 #
-# A condition is a row of docs/CONDITIONS.md, where its cause, effect and next command stand. sync-running and sync-queued raise no alert: a sync that stops is another
-# condition.
+# A condition is a row of docs/CONDITIONS.md, where its cause, effect and next command stand. sync-running, sync-queued and volume-copying raise no alert:
+# a sync that stops is another condition.
 groups:
   - name: mars
     rules:
@@ -15,7 +15,7 @@ groups:
           description: 'On {{ $labels.node }}, marsadm {{ with $labels.resource }}why {{ . }}{{ else }}status{{ end }} names the cause, the effect and the next command.'
 
       - alert: MarsWarning
-        expr: (mars_condition{condition!~"not-consistent|replay-refetch|sync-running|sync-queued|verify-overdue"} == 1) * on (job, instance) group_left (node) max by (job, instance, node) (mars_node_info)
+        expr: (mars_condition{condition!~"not-consistent|replay-refetch|sync-running|sync-queued|volume-copying|verify-overdue"} == 1) * on (job, instance) group_left (node) max by (job, instance, node) (mars_node_info)
         for: 5m
         labels:
           severity: warning

@@ -132,6 +132,7 @@ func (p *page) render(sum *status.Summary) string {
 	}
 	p.nodes(sum.Nodes)
 	p.resources(sum.Resources)
+	p.volumes(sum.Resources)
 	p.verified(sum.Resources)
 	p.snapshotLines(sum.Resources)
 	return p.b.String()
@@ -379,7 +380,9 @@ func memberState(m status.MemberSummary, worst status.Severity) (text, colour st
 		return "never heard", red
 	case m.Silent || st == nil:
 		return "silent for " + span(*m.NewsAge), red
-	case st.Sync.Rest > 0:
+	case st.Syncs() && st.Lacks != "":
+		return "copies " + st.Lacks + ", " + size(st.Sync.Rest) + " left", cyan
+	case st.Syncs():
 		text = fmt.Sprintf("sync %.0f %%", 100*st.Sync.Progress())
 		if st.Sync.Remaining == nil {
 			return text + ", no progress", yellow
@@ -398,8 +401,11 @@ func memberState(m status.MemberSummary, worst status.Severity) (text, colour st
 		colour = cmp.Or(stateColours[text], yellow)
 	}
 	var words []string
-	if text != "" {
+	if text != "" && text != "Partial" {
 		words = append(words, text)
+	}
+	if st.Lacks != "" {
+		words = append(words, "lacks "+st.Lacks)
 	}
 	if m.Rest != nil && *m.Rest > 0 {
 		if m.Lag != nil {

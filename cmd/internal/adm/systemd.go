@@ -75,11 +75,27 @@ func (j *job) templateVars() systemd.Vars {
 	if !published {
 		socket = filepath.Join("/run/mars", string(j.Res)+".sock")
 	}
-	return systemd.Vars{
+	vars := systemd.Vars{
 		"res": string(j.Res), "resdir": filepath.Join(j.Tree.Root(), j.Res.Dir()), "mars": j.Tree.Root(), "host": j.Host, "node": j.Node,
 		"cmd": j.Command, "dev": value("get-device"), "disk": disk, "start_unit": start, "stop_unit": stop,
 		"socket": socket, "marsadm": marsadmPath(),
 	}
+	addVolumeVars(vars, c.Volumes(j.Host))
+	return vars
+}
+
+// addVolumeVars adds the lists of volumes and devices, and dev.NAME, disk.NAME and socket.NAME of each further volume.
+func addVolumeVars(vars systemd.Vars, list []status.VolumeReport) {
+	names, devices := []string{}, []string{vars["dev"]}
+	for _, v := range list[min(1, len(list)):] {
+		socket := filepath.Join(filepath.Dir(vars["socket"]), v.DeviceName+".sock")
+		if v.Socket != nil {
+			socket = *v.Socket
+		}
+		vars["dev."+v.Name], vars["disk."+v.Name], vars["socket."+v.Name] = v.Device, v.Disk, socket
+		names, devices = append(names, v.Name), append(devices, v.Device)
+	}
+	vars["volumes"], vars["devs"] = strings.Join(names, " "), strings.Join(devices, " ")
 }
 
 // marsadmPath returns the path of this program, for units that call it.

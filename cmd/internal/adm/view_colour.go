@@ -26,7 +26,7 @@ var stateColours = map[string]string{
 	"UpToDate": green, "Uptodate": green, "Replicating": green, "Replaying": green, "Primary": green, "Secondary": green,
 	"OutDated": yellow, "Outdated": yellow, "WriteBack": yellow, "Recovery": yellow, "Syncing": yellow, "NotYetPrimary": yellow,
 	"RemainsPrimary": yellow, "PausedSync": yellow, "PausedFetch": yellow, "PausedReplay": yellow, "Detaching": yellow,
-	"Detached": yellow, "NotStarted": yellow, "NoPrimaryDesignated": yellow, "NotJoined": yellow, "NoAttach": yellow,
+	"Detached": yellow, "NotStarted": yellow, "NoPrimaryDesignated": yellow, "NotJoined": yellow, "NoAttach": yellow, "Partial": yellow,
 	"InConsistent": red, "Unconfirmed": red, "OtherDisk": red, "Inconsistent": red, "Orphan": red, "NotPresent": red, "EmergencyMode": red, "BehindHole": red, "NoSuchPrimary": red, "ForcedPrimary": red,
 	"UnResponsive": red, "ModuleNotLoaded": red, "PrimaryUnreachable": red, "DefectiveLog": red, "IncompleteLog": red,
 	"UnInitializedLogRecord": red, "MissingLog": red, "DISK_ERROR": red,

@@ -189,12 +189,12 @@ func logMacros() []Macro {
 		prim("deletable-size", "", "bytes of log that every member has on its disk", func(c *Context, _ Args) string { return itoa(c.LogBytes(true)) }),
 		prim("occupied-size", "", "bytes of log on this machine", func(c *Context, _ Args) string { return itoa(c.LogBytes(false)) }),
 		perHost("disk-size", "size of the backing disk", func(c *Context, h string) string { return schema.DiskSize.Of(c.Resource(), h).Text(c.Tree) }),
-		prim("resource-size", "", "size of the resource", func(c *Context, _ Args) string { return schema.Size.Of(c.Resource()).Text(c.Tree) }),
+		prim("resource-size", "", "size of the resource; of its first volume if it has several", func(c *Context, _ Args) string { return c.firstVolumeSize() }),
 		prim("device-size", "", "size of the device while it is there", func(c *Context, _ Args) string {
 			if !c.DevicePresent(c.Host) {
 				return "0"
 			}
-			return itoa(schema.Size.Of(c.Resource()).Get(c.Tree))
+			return itoa(Number(c.firstVolumeSize()))
 		}),
 		prim("resource-possible-size", "", "size that every disk could hold", func(c *Context, _ Args) string { return itoa(status.PossibleSize(c.Tree, c.Res)) }),
 	)

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/schema"
+	"mars/internal/volume"
 )
 
 // commstate returns how long the designated primary has been silent, "" if that is shorter than Window or unknown.
@@ -50,12 +51,17 @@ func (c *Context) deviceStats(host string) string {
 // hints returns lines about disk space that the resource does not use.
 func (c *Context) hints(host string) string {
 	var b strings.Builder
-	size := c.Size()
-	if waste := schema.DiskSize.Of(c.Resource(), host).Get(c.Tree) - size; size > 0 && waste > c.Threshold {
-		fmt.Fprintf(&b, "     Hint: you are wasting %s on disk %s\n", status.HumanNumber(float64(waste)), schema.Disk.Of(c.Resource(), host).Get(c.Tree))
-	}
-	if more := status.PossibleSize(c.Tree, c.Res) - size; size > 0 && more > c.Threshold {
-		fmt.Fprintf(&b, "     Hint: marsadm resize would increase resource %s by %s\n", c.Res, status.HumanNumber(float64(more)))
+	for _, v := range c.Volumes(host) {
+		unused, possible := c.SpareSpace(v)
+		if unused > 0 {
+			fmt.Fprintf(&b, "     Hint: you are wasting %s on disk %s\n", status.HumanNumber(float64(unused)), v.Disk)
+		}
+		if kind := "resource"; possible > 0 {
+			if v.Name != volume.First {
+				kind = "volume"
+			}
+			fmt.Fprintf(&b, "     Hint: marsadm resize would increase %s %s by %s\n", kind, v.DeviceName, status.HumanNumber(float64(possible)))
+		}
 	}
 	return b.String()
 }

@@ -49,7 +49,7 @@ func placeholders(s string) string {
 		switch {
 		case name == "at":
 			b.WriteString("depends on the reason")
-		case slices.Contains([]string{"reason", "hint", "remaining", "value", "fill", "use", "log", "others"}, name):
+		case slices.Contains([]string{"reason", "hint", "remaining", "value", "fill", "use", "log", "others", "takeover", "choice"}, name):
 			b.WriteString("…")
 		default:
 			b.WriteString(strings.ToUpper(name))

@@ -7,8 +7,8 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/status"
 	"mars/internal/admin/rules"
+	"mars/internal/growth"
 	"mars/internal/schema"
-	"mars/symlinktree"
 )
 
 // Facts describe one resource on this node.
@@ -20,9 +20,10 @@ type Facts struct {
 
 	Designated  bool
 	Device      bool          // marsd has published the role or the device
-	BlockDevice bool          // the published block device exists on this machine
+	BlockDevice bool          // a published block device exists on this machine
 	InUse       bool          // marsd has published that the device has clients
-	Waiting     time.Duration // since the designation or the device has changed
+	Waiting     time.Duration // since the designation, the device or the volumes have changed
+	Absent      string        // a volume without its device; empty if all have one, or there is only one
 
 	Unusable string // why the disk cannot serve; empty if it can
 	Impaired string // why the replica is only the last choice; empty if it is not
@@ -49,6 +50,9 @@ type Primary struct {
 // refusedLog is the key of the message of marsd about a log that does not continue what the disk has.
 const refusedLog = "err-log-refused"
 
+// otherVolumes is the key of the message of marsd about volumes that do not fit those of the resource.
+const otherVolumes = "err-volumes"
+
 // Read collects the facts about the resource of c on the node of c.
 func Read(c *status.Context) Facts {
 	r, node := c.Resource(), c.Node
@@ -71,6 +75,9 @@ func Read(c *status.Context) Facts {
 		Impaired:    impaired(c, h, p.Host),
 		SplitBrain:  c.Split().Found,
 		Primary:     p,
+	}
+	if f.Absent = absentVolume(c); f.Absent != "" { // a new volume gets its device after it was published
+		f.Waiting = min(f.Waiting, age(c, schema.Size.Of(r).Path))
 	}
 	if !p.Local {
 		if f.Lacks = c.Amounts(node).FetchRest(); f.Lacks > 0 { // the time is that which failover compares with --max-loss
@@ -118,12 +125,6 @@ func alone(c *status.Context) bool {
 	return true
 }
 
-// hasBlockDevice looks at the machine, because the link stays after a power cut.
-func hasBlockDevice(c *status.Context) bool {
-	path := schema.BlockDevice.Of(c.Resource(), c.Node).Get(c.Tree)
-	return path != "" && path != symlinktree.NoHost && (c.Resolve == nil || c.Resolve(path) != "")
-}
-
 // unusable returns why host cannot continue the history of primary; empty if it can. States that pass by themselves,
 // like a disk that is closed during a reload, are no reason.
 func unusable(c *status.Context, h *history.History, host, primary string) string {
@@ -138,6 +139,10 @@ func unusable(c *status.Context, h *history.History, host, primary string) strin
 		return "the disk cannot be opened"
 	case schema.DiskError.Of(c.Resource(), host).Get(c.Tree) < 0, status.DiskFault(c.Tree, r, host) != "":
 		return "the disk fails"
+	case growth.Lacks(c.Tree, r, host) != nil: // a takeover would remove the volume, so an operator decides
+		return "the volume " + growth.Lacks(c.Tree, r, host)[0].Name + " is not copied"
+	case schema.Message.Of(r, host, otherVolumes).Get(c.Tree).Text != "":
+		return "the volumes differ from those of the resource"
 	case status.Unsynced(c.Tree, r, host) != nil:
 		return "the full sync is not finished"
 	case damage != "", schema.ReplayCode.Of(r, host).Get(c.Tree).Code < 0, schema.Message.Of(r, host, refusedLog).Get(c.Tree).Text != "":

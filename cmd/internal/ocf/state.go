@@ -34,8 +34,8 @@ type Role string
 const (
 	roleNone       Role = "none"       // no member
 	roleSecondary  Role = "secondary"  // a demotion has nothing to do
-	roleDesignated Role = "designated" // the device has not appeared yet
-	rolePrimary    Role = "primary"    // the device exists
+	roleDesignated Role = "designated" // the device of a volume has not appeared yet
+	rolePrimary    Role = "primary"    // the devices exist
 	roleAbandoned  Role = "abandoned"  // designated, but marsd does not run: no device, whatever its links say
 )
 
@@ -113,6 +113,8 @@ func leftInOrder(p Primary, maxLoss string) bool { return p.Released || p.Stoppe
 
 func role(f Facts) Role {
 	switch {
+	case f.Running && f.Designated && f.Absent != "":
+		return roleDesignated
 	case f.Running && f.Device, f.BlockDevice && f.InUse: // a block device outlives marsd
 		return rolePrimary
 	case f.Running && f.Designated:
@@ -132,6 +134,8 @@ func failure(f Facts, r Role, order Order) string {
 		return "marsd does not answer"
 	case r == roleDesignated && f.Unusable != "":
 		return "the primary has no device: " + f.Unusable
+	case r == roleDesignated && order == Promoted && f.Waiting > reloadLimit && f.Absent != "":
+		return "the primary has no device " + f.Absent
 	case r == roleDesignated && order == Promoted && f.Waiting > reloadLimit:
 		return "the primary has no device"
 	}

@@ -93,7 +93,7 @@ var (
 	clockAhead     = gauge("peer_clock_offset_seconds", "How far the clock of another node was ahead when it was last connected.", "peer")
 
 	resourceInfo  = gauge("resource_info", "State of a resource on this node, in the words of marsadm view; always 1.", "resource", "role", "disk", "replication")
-	size          = gauge("resource_size_bytes", "Size of the device.", "resource")
+	size          = gauge("resource_size_bytes", "Size of the device; with several volumes, of all of them.", "resource")
 	primary       = gauge("resource_primary", "Whether this node is primary.", "resource")
 	consistent    = gauge("resource_consistent", "Whether the disk of this node alone is, or at any moment could be made, a consistent copy.", "resource")
 	emergencyMode = gauge("resource_emergency", "Whether this node is in emergency mode: it logs nothing, and the others get no new data.", "resource")
@@ -189,6 +189,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		if r.Kind == "member" {
 			o.resource(r.Report)
 			o.conditions(r.Resource, r.Findings)
+			o.volumes(r.Report)
 			o.snapshots(r.Report)
 			o.timeline(r.Report)
 			o.verify(r.Resource, r.Verify)

@@ -186,7 +186,7 @@ func addEdges(edges map[edge]*streams, r status.ResourceSummary, m marks) {
 		}
 		if st := member.State; st != nil && !member.Silent {
 			s.rate += st.FetchRate + st.Sync.Rate
-			if st.Sync.Rest > 0 && !split {
+			if st.Syncs() && !split {
 				s.synced, s.syncOf = s.synced+st.Sync.Size-st.Sync.Rest, s.syncOf+st.Sync.Size
 			}
 		}

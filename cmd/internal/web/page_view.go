@@ -61,11 +61,12 @@ type view struct {
 	Alone    []box // nodes without replicas
 	Charts   []chart
 	Events   []event
-	Rows     []row     // of resources, problems first
-	Replicas []replica // of the only resource
-	Verified *verified // likewise
-	Past     *past     // likewise
-	Notes    []note    // about snapshots and rehearsals
+	Rows     []row       // of resources, problems first
+	Replicas []replica   // of the only resource
+	Volumes  []volumeRow // likewise
+	Verified *verified   // likewise
+	Past     *past       // likewise
+	Notes    []note      // about snapshots and rehearsals
 
 	id    string                 // tells this view from all others, also from those of an earlier marsd
 	parts func() ([]part, error) // result of render, made once for all clients
@@ -134,6 +135,7 @@ func newView(node, resource string, sum *status.Summary, t *trend.Trend, now tim
 		}
 	}
 	if resource != "" && v.known() {
+		v.Volumes = newVolumeRows(sum.Resources[0].Volumes)
 		v.Verified = newVerified(sum.Resources[0].Verify)
 		for _, member := range sum.Resources[0].Members {
 			v.Replicas = append(v.Replicas, newReplica(sum.Resources[0], member, m))
@@ -267,7 +269,7 @@ func newReplica(r status.ResourceSummary, member status.MemberSummary, m marks) 
 	switch {
 	case slices.Contains(r.Split, member.Host):
 		out.State, out.Mark = splitBrain, critical
-	case st.Sync.Rest > 0:
+	case st.Syncs():
 		out.Percent, out.Mark = int(100*st.Sync.Progress()), worst(out.Mark, busy)
 	}
 	return out
@@ -283,7 +285,9 @@ func stateText(m status.MemberSummary) string {
 	st := m.State
 	var words []string
 	switch {
-	case st.Sync.Rest > 0:
+	case st.Syncs() && st.Lacks != "":
+		return "copies " + status.Printable(st.Lacks) + ", " + status.SizeText(st.Sync.Rest) + " left"
+	case st.Syncs():
 		words = append(words, fmt.Sprintf("full sync %.0f %%", 100*st.Sync.Progress()))
 		if st.Sync.Remaining != nil {
 			words = append(words, status.SpanText(*st.Sync.Remaining)+" left")
@@ -293,6 +297,9 @@ func stateText(m status.MemberSummary) string {
 		words = append(words, plainState(st.ReplicationState))
 	case plainState(st.DiskState) != "":
 		words = append(words, plainState(st.DiskState))
+	}
+	if st.Lacks != "" {
+		words = append(words, "lacks "+status.Printable(st.Lacks))
 	}
 	if m.Rest != nil && *m.Rest > 0 {
 		behind := status.SizeText(*m.Rest)
@@ -312,7 +319,7 @@ func stateText(m status.MemberSummary) string {
 
 // plainStates translates the words of `marsadm view` for newcomers. Usual states have no text.
 var plainStates = map[string]string{
-	"Replaying": "", "Replicating": "", "UpToDate": "", "OutDated": "", "WriteBack": "",
+	"Replaying": "", "Replicating": "", "UpToDate": "", "OutDated": "", "WriteBack": "", "Partial": "",
 	"Recovery": "replays its log", "InConsistent": "not consistent", "NoAttach": "not attached", "NotPresent": "no disk", "OtherDisk": "other disk",
 	"PausedSync": "sync paused", "PausedFetch": "fetch paused", "PausedReplay": "replay paused", "NotStarted": "detached", "Detached": "detached",
 	"NotYetPrimary": "not primary yet", "NoPrimaryDesignated": "no primary", "NoSuchPrimary": "no primary", "PrimaryUnreachable": "no connection to the primary",

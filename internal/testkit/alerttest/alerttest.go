@@ -25,7 +25,7 @@ type Alert struct {
 func For(node, resource, condition string, severity int) (a Alert, ok bool) {
 	a = Alert{Name: "MarsWarning", Severity: "warning", Node: node, Resource: resource, Condition: condition}
 	switch {
-	case severity < 1, condition == "sync-running", condition == "sync-queued":
+	case severity < 1, condition == "sync-running", condition == "sync-queued", condition == "volume-copying":
 		return a, false
 	case condition == "not-consistent", condition == "replay-refetch":
 		a.Name = "MarsUnfinished"

@@ -4,7 +4,7 @@
 	%device-info{}\
 	%status-line{}\n\
 	%replica-lines{}\
-	%block-size-line{}\
+	%if{%volume-lines{}}{%volume-lines{}}{%block-size-line{}}\
 	%sync-mode-line{}\
 	%resource-hints{}\
 	%unless{%or{%sync-reached{}}{%is-primary{}}{%not{%is-attach{}}}}{%syncinfo{}}\
