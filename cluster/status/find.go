@@ -41,10 +41,10 @@ func (c *Context) Findings(r *Report) []Finding {
 	}
 	x.role()
 	x.growth()
-	x.volumeDisks(r.Host)
 	if !x.explained {
 		x.replication()
 	}
+	x.volumeDisks(r.Host)
 	x.device()
 	x.replicas()
 	x.syncMode()

@@ -32,6 +32,7 @@ func (x *finder) disk() bool {
 		x.add("detaching", attach)
 	case !r.Wanted.Attach:
 		x.add("detached", attach)
+	case x.c.knowsNoVolumes(r.Host): // olderRelease reports it
 	case !r.Active.Attach && r.Log.Damage == "" && (r.Log.ReplayCode == nil || *r.Log.ReplayCode >= 0) && !OtherDisk(x.c.Tree, r.Resource, r.Host):
 		x.add("not-attached", schema.IsAttached.Of(x.res(), x.r.Host).Path, "disk", x.c.anyDisk(r.Host), "reason", AttachError(x.c.Tree, x.res(), r.Host))
 	default:

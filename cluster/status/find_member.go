@@ -48,7 +48,7 @@ func (x *finder) replicas() {
 		x.unusable(m.Host)
 		x.volumeDisks(m.Host)
 		x.spaceLow(m)
-		if x.syncing(m.Host) && x.c.lacking(m.Host) == nil { // otherwise it can take over, so its lag counts
+		if x.syncing(m.Host) && x.c.Lacking(m.Host) == nil { // otherwise it can take over, so its lag counts
 			continue
 		}
 		late := Info

@@ -18,7 +18,7 @@ func (x *finder) replication() {
 	if r.Sync.Rest > 0 || r.Consistent || x.isDesignated() {
 		return
 	}
-	if x.c.lacking(r.Host) != nil {
+	if x.c.Lacking(r.Host) != nil {
 		x.addSync("sync-running", schema.SyncPos.Of(x.res(), r.Host).Path, "progress", ": replay has to pass the end of the sync")
 		return
 	}

@@ -30,7 +30,7 @@ func (x *finder) primarySilent() bool {
 	if taker == "" {
 		return x.silentMember(p, "primary-unheard", "primary-silent-last")
 	}
-	if names := x.c.lacking(taker); names != nil {
+	if names := x.c.Lacking(taker); names != nil {
 		return x.silentMember(p, "primary-unheard", "primary-silent-partial", "taker", taker, "volumes", volumeWords(names))
 	}
 	return x.silentMember(p, "primary-unheard", "primary-silent", "taker", taker)
@@ -41,7 +41,7 @@ func (x *finder) primarySilent() bool {
 // empty if no reachable member has a consistent replica.
 func (x *finder) successor(dead string) string {
 	complete := func(m string) bool { return Unsynced(x.c.Tree, x.res(), m) == nil }
-	return cmp.Or(x.successorAmong(dead, complete), x.successorAmong(dead, func(m string) bool { return x.c.lacking(m) != nil }))
+	return cmp.Or(x.successorAmong(dead, complete), x.successorAmong(dead, func(m string) bool { return x.c.Lacking(m) != nil }))
 }
 
 // successorAmong returns the successor among the members for which consistent is true.

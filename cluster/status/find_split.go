@@ -99,7 +99,7 @@ func (x *finder) takerOn(s side) string {
 		}
 	}
 	for _, m := range list {
-		if x.reachable(m) && x.c.lacking(m) != nil && x.c.refusedLog(m) == "" {
+		if x.reachable(m) && x.c.Lacking(m) != nil && x.c.refusedLog(m) == "" {
 			return m
 		}
 	}

@@ -18,7 +18,7 @@ func (x *finder) volumeDisks(member string) {
 		return
 	}
 	takeover := member + " cannot take over"
-	if names := x.c.lacking(member); names != nil {
+	if names := x.c.Lacking(member); names != nil {
 		takeover = member + " can take over only without " + volumeWords(names)
 	}
 	for _, v := range x.c.severalVolumes(member) {
@@ -60,7 +60,7 @@ var volumeCopyConditions = map[string]string{
 
 // addSync adds a finding about the full sync.
 func (x *finder) addSync(name, link string, values ...string) {
-	if names := x.c.lacking(x.r.Host); names != nil {
+	if names := x.c.Lacking(x.r.Host); names != nil {
 		name, values = volumeCopyConditions[name], append(values, "volumes", volumeWords(names))
 	}
 	x.add(name, link, values...)
@@ -82,13 +82,18 @@ func (x *finder) olderReleaseOn(member string) bool {
 	return true
 }
 
+// hasOtherVolumes reports whether marsd on host says that its volumes do not fit those of the resource.
+func (c *Context) hasOtherVolumes(host string) bool {
+	return message.Of(c.Resource(), host).Get(c.Tree, volumesMessage).Text != ""
+}
+
 func (x *finder) otherVolumes() bool { return x.otherVolumesOn(x.r.Host) }
 
 // otherVolumesOn reports a member whose volumes do not fit those of the resource. In a split brain the advice for that
 // applies, which chooses the side to keep.
 func (x *finder) otherVolumesOn(member string) bool {
 	source := message.Of(x.res(), member)
-	if source.Get(x.c.Tree, volumesMessage).Text == "" || x.r.Split != nil {
+	if !x.c.hasOtherVolumes(member) || x.r.Split != nil {
 		return false
 	}
 	if member == x.c.Designated() {
@@ -101,7 +106,7 @@ func (x *finder) otherVolumesOn(member string) bool {
 
 // primaryLacksVolume reports a designated primary that does not become primary, because it lacks volumes.
 func (x *finder) primaryLacksVolume() bool {
-	names := x.c.lacking(x.r.Host)
+	names := x.c.Lacking(x.r.Host)
 	if names == nil {
 		return false
 	}
@@ -134,8 +139,8 @@ func (x *finder) offerPartialCopy() {
 		if !f.in(lastCopyConditions) || f.Name == "disk-failed-last" && x.r.Host != p && f.About != p {
 			continue
 		}
-		if taker := x.successorAmong(p, func(m string) bool { return x.c.lacking(m) != nil }); taker != "" {
-			f.Effect += ". " + taker + " has a consistent copy without " + volumeWords(x.c.lacking(taker)) +
+		if taker := x.successorAmong(p, func(m string) bool { return x.c.Lacking(m) != nil }); taker != "" {
+			f.Effect += ". " + taker + " has a consistent copy without " + volumeWords(x.c.Lacking(taker)) +
 				". To go on with that copy instead, run on " + taker + ": " + forcedTakeoverOf(x.r.Resource)
 		}
 	}

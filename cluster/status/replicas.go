@@ -51,7 +51,7 @@ func (c *Context) replicaState(host string) *ReplicaState {
 	return &ReplicaState{Role: c.Role(host), DiskState: c.Diskstate(host), ReplicationState: c.Replstate(host), Consistent: c.Consistent(host, true),
 		Emergency: c.is(schema.HasEmergency, host), Sync: c.progress(host, "sync", "sync", pos, size, c.SyncRest(host)),
 		WriteRate: c.WriteRate(host), FetchRate: c.Rate(host, "file"), ReplayRate: c.Rate(host, "replay"), ReplayDelay: c.replayDelay(host),
-		Lacks: strings.Join(c.lacking(host), ",")}
+		Lacks: strings.Join(c.Lacking(host), ",")}
 }
 
 // Silent reports whether the member is stopped, or had no heartbeat within the window.

@@ -16,6 +16,7 @@ const (
 	VolumeConsistent   = "consistent"    // the member can take over with it
 	VolumeCopying      = "copying"       // its full sync has not ended, or replay has not passed the sync end
 	VolumeWaiting      = "waiting"       // its full sync cannot begin, because an earlier volume has no usable disk
+	VolumeDiffers      = "differs"       // the volumes of the member do not fit those of the resource
 	VolumeNoDisk       = "no disk"       // the member was given no disk for it
 	VolumeUnusableDisk = "unusable disk" // the disk is missing, cannot be opened, or is not known to be a replica
 )
@@ -76,6 +77,8 @@ func (c *Context) Volumes(host string) (list []VolumeReport) {
 			report.State = VolumeNoDisk
 		case report.Problem != "", c.diskAbsent(host, report.Disk), Unconfirmed(t, c.Res, host), OtherDisk(t, c.Res, host):
 			report.State = VolumeUnusableDisk
+		case v.Name != volume.First && c.hasOtherVolumes(host):
+			report.State = VolumeDiffers
 		case complete || v.Start < consistent:
 			report.State = VolumeConsistent
 		case blocked:
@@ -84,14 +87,22 @@ func (c *Context) Volumes(host string) (list []VolumeReport) {
 			report.State = VolumeCopying
 		}
 		blocked = blocked || report.Disk == "" || report.Problem != ""
-		if list = append(list, report); v.Name != volume.First { // the link open-count has the sum
-			list[0].OpenCount = max(0, list[0].OpenCount-report.OpenCount)
-		}
+		list = append(list, report)
 	}
-	if len(list) > 1 && list[0].OpenCount == 0 {
-		list[0].Users = nil // they use other volumes
+	if len(list) > 1 {
+		list[0].leaveOutUsers(list[1:])
 	}
 	return list
+}
+
+// leaveOutUsers removes the users of further volumes from the first one, whose links describe all volumes.
+func (v *VolumeReport) leaveOutUsers(further []VolumeReport) {
+	for _, other := range slices.Backward(further) {
+		v.OpenCount = max(0, v.OpenCount-other.OpenCount)
+		if v.Users != nil && other.Users != nil {
+			v.Users = unlessZero(strings.TrimSuffix(strings.TrimSuffix(*v.Users, *other.Users), "; "))
+		}
+	}
 }
 
 // volumeOn returns the disk and the device of a volume on host.
@@ -132,8 +143,8 @@ func (c *Context) severalVolumes(host string) []VolumeReport {
 	return c.Volumes(host)
 }
 
-// lacking returns the names of the volumes without which host would take over; nil if it has all, or cannot take over.
-func (c *Context) lacking(host string) (names []string) {
+// Lacking returns the names of the volumes without which host would take over; nil if it has all, or cannot take over.
+func (c *Context) Lacking(host string) (names []string) {
 	if Unconfirmed(c.Tree, c.Res, host) || OtherDisk(c.Tree, c.Res, host) {
 		return nil
 	}

@@ -86,7 +86,7 @@ func (c *Context) diskWord(host string) string {
 	if !attached {
 		return "NoAttach"
 	}
-	if names := c.lacking(host); names != nil {
+	if names := c.Lacking(host); names != nil {
 		return "Partial[" + strings.Join(names, ",") + "]"
 	}
 	if !c.Consistent(host, true) {

@@ -29,5 +29,6 @@ func (p *page) volumes(list []status.ResourceSummary) {
 }
 
 var volumeColours = map[string]string{
-	status.VolumeConsistent: green, status.VolumeCopying: cyan, status.VolumeWaiting: yellow, status.VolumeNoDisk: yellow, status.VolumeUnusableDisk: red,
+	status.VolumeConsistent: green, status.VolumeCopying: cyan, status.VolumeWaiting: yellow, status.VolumeNoDisk: yellow,
+	status.VolumeUnusableDisk: red, status.VolumeDiffers: red,
 }

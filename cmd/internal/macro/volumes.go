@@ -31,7 +31,10 @@ func volumeMacros() []Macro {
 		}
 		return list
 	}
-	return append(list("volumes", "", "volumes by their device names, as db and db.wal", names),
+	lacking := func(c *Context, a Args) []string { return c.Lacking(a.At(0, c.Host)) }
+	lists := append(list("volumes", "", "volumes by their device names, as db and db.wal", names),
+		list("lacking-volumes", "{host}", "volumes without which host would take over", lacking)...)
+	return append(lists,
 		perVolume("volume-device", "the device of a volume, as get-device", func(_ *Context, v status.VolumeReport) string { return v.Device }),
 		perVolume("volume-socket", "its NBD socket while it is exported", func(_ *Context, v status.VolumeReport) string { return orZero(v.Socket) }),
 		perVolume("volume-present", "its device is there", func(_ *Context, v status.VolumeReport) string { return flag(v.Present) }),
@@ -43,7 +46,7 @@ func volumeMacros() []Macro {
 			return itoa(status.PossibleVolumeSize(c.Tree, c.Res, v.Name))
 		}),
 		perVolume("volume-block-size", "its logical block size, 0 if none is stored", func(_ *Context, v status.VolumeReport) string { return itoa(orZero(v.BlockSize)) }),
-		perVolume("volume-state", "consistent, copying, waiting, no disk or unusable disk", func(_ *Context, v status.VolumeReport) string { return v.State }),
+		perVolume("volume-state", "consistent, copying, waiting, differs, no disk or unusable disk", func(_ *Context, v status.VolumeReport) string { return v.State }),
 		perHost("volume-lines", "a line about each volume, nothing if there is only one", (*Context).volumeLines),
 	)
 }

@@ -43,7 +43,9 @@ func tree() string {
 	p.Section("SYSTEMD TEMPLATES")
 	p.Para("In systemd-templates below the directories of MARS_PATH. Of a template NAME.service (mount, path, target, ...) a unit is made in /run/systemd/system, of NAME.script an executable in /etc/marsadm/systemd-generated-scripts, which is run with start or stop. In names and texts:")
 	items(p, [][2]string{
-		{"@{VAR}", "A variable: res, resdir, mars, host, node, dev, disk, socket, start_unit, stop_unit, marsadm, cmd."},
+		{"@{VAR}", "A variable: res, resdir, mars, host, node, dev, disk, socket, start_unit, stop_unit, marsadm, cmd. " +
+			"volumes has the names of the further volumes, and devs the devices of all volumes, separated by spaces. " +
+			"dev.NAME, disk.NAME and socket.NAME describe the volume NAME."},
 		{"@escvar{VAR}", "Its value, escaped like a path in the name of a unit."},
 		{"@esc{TEXT}", "TEXT, escaped likewise."},
 		{"@verbatim{TEXT}", "TEXT as it is."},

@@ -22,6 +22,7 @@ func inUse(f *Facts)          { f.InUse = true }
 func blockDevice(f *Facts)    { f.BlockDevice = true }
 func notRunning(f *Facts)     { f.Running = false }
 func reloading(f *Facts)      { f.Device, f.Waiting = false, time.Second }
+func noVolume(f *Facts)       { f.Absent = "db.wal" }
 func noDevice(f *Facts)       { f.Device = false }
 func isAlone(f *Facts)        { f.Alone = true }
 func broken(f *Facts)         { f.Unusable = "broken" }
@@ -51,6 +52,9 @@ func TestCode(t *testing.T) {
 		{"primary in use after another was designated", primary.with(inUse, replaced), rolePrimary, [3]int{8, 8, 8}},
 		{"primary in a reload or start", primary.with(reloading), roleDesignated, [3]int{7, 0, 8}},
 		{"primary whose device stays away", primary.with(noDevice), roleDesignated, [3]int{7, 0, 9}},
+		{"primary that has just got a volume", primary.with(noVolume, func(f *Facts) { f.Waiting = time.Second }), roleDesignated, [3]int{7, 0, 8}},
+		{"primary whose volume stays away", primary.with(noVolume), roleDesignated, [3]int{7, 0, 9}},
+		{"primary without a volume after another was designated", primary.with(noVolume, inUse, replaced), rolePrimary, [3]int{8, 8, 8}},
 		{"primary that cannot open its disk", primary.with(reloading, broken), roleDesignated, [3]int{9, 9, 9}},
 		{"primary whose marsd hangs", primary.with(func(f *Facts) { f.Silence = time.Hour }), rolePrimary, [3]int{9, 9, 9}},
 		{"designated without marsd", primary.with(notRunning, noDevice), roleAbandoned, [3]int{9, 9, 9}},

@@ -121,6 +121,7 @@ func TestMetrics(t *testing.T) {
 		},
 	}
 	o.Resources[0].Verify = someVerify()
+	o.Resources[0].Volumes, o.Resources[1].Volumes = someVolumes("hosta"), someVolumes("hostb")
 	s := testServer(t, func(c *Config) {
 		c.Counts, c.Report = counted{}, func() (*status.Overview, error) { return o, nil }
 		c.LostMessages = func() int64 { return 3 }

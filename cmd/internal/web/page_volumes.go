@@ -9,7 +9,8 @@ type volumeRow struct {
 }
 
 var volumeMarks = map[string]mark{
-	status.VolumeConsistent: fine, status.VolumeCopying: busy, status.VolumeWaiting: warning, status.VolumeNoDisk: warning, status.VolumeUnusableDisk: critical,
+	status.VolumeConsistent: fine, status.VolumeCopying: busy, status.VolumeWaiting: warning, status.VolumeNoDisk: warning,
+	status.VolumeUnusableDisk: critical, status.VolumeDiffers: critical,
 }
 
 func newVolumeRows(list []status.VolumeReport) (rows []volumeRow) {

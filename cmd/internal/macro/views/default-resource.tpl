@@ -7,7 +7,7 @@
 	%if{%volume-lines{}}{%volume-lines{}}{%block-size-line{}}\
 	%sync-mode-line{}\
 	%resource-hints{}\
-	%unless{%or{%sync-reached{}}{%is-primary{}}{%not{%is-attach{}}}}{%syncinfo{}}\
+	%unless{%or{%sync-reached{}}{%is-primary{}}{%not{%is-attach{}}}{%and{%count-lacking-volumes{}}{%not{%is-sync{}}}}}{%syncinfo{}}\
 	%unless{%or{%work-reached{}}{%is-primary{}}{%not{%is-attach{}}}}{%replinfo{}}\
 	%resource-errors{}\
 }
