@@ -82,7 +82,7 @@ func TestConditionsAreFound(t *testing.T) {
 // a condition advises for a resource is checked.
 func TestMergedCommandsAreAccepted(t *testing.T) {
 	advised := regexp.MustCompile(`marsadm ([a-z-]+)(?: --[a-z-]+)* \{res\}`)
-	withoutLists := []string{"join-resource", "create-resource", "rehearse", "timeline", "rewind"} // as in cluster/status/group.go
+	withoutLists := []string{"join-resource", "create-resource", "rehearse", "timeline", "rewind", "add-volume"} // as in cluster/status/group.go
 	for _, c := range status.Conditions {
 		for _, m := range advised.FindAllStringSubmatch(c.Action+" "+c.Effect, -1) {
 			v := findVerb(m[1])
