@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"mars/internal/input"
 )
@@ -190,6 +191,9 @@ func readPrivate(path, what string) ([]byte, error) {
 	}
 	if m := st.Mode().Perm(); m&0o077 != 0 {
 		return nil, fmt.Errorf("%s %s has mode %04o: others could read it; run chmod 0600 on it, and replace it if others may have read it already", what, path, m)
+	}
+	if owner, ok := st.Sys().(*syscall.Stat_t); ok && owner.Uid != 0 && int(owner.Uid) != os.Geteuid() {
+		return nil, fmt.Errorf("%s %s belongs to user %d, who can read and change it; run chown %d on it, and replace it if that user is not trusted", what, path, owner.Uid, os.Geteuid())
 	}
 	const limit = 4096
 	b, err := io.ReadAll(io.LimitReader(f, limit+1))
