@@ -77,7 +77,7 @@ func historyVerb(ctx context.Context, s *session, args []string) error {
 			t.Date(sum.Problems, s.env.Now())
 			p.history(t, r, sum, s.env.Now())
 		}
-		s.print("%s", p.b.String())
+		s.out.writeColoured(p.b.String())
 		return nil
 	}
 	if s.opt.watch > 0 {

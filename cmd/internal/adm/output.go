@@ -34,17 +34,45 @@ func (s *sink) Write(p []byte) (int, error) {
 // lineWriter writes to a stream that several workers share.
 type lineWriter struct {
 	*sink
-	prefix string // of each line
+	prefix   string // of each line
+	terminal bool   // the text goes to a terminal, which text from other nodes must not control
 }
 
 func newLineWriter(w io.Writer) *lineWriter { return &lineWriter{sink: &sink{w: w}} }
 
-// prefixed returns a writer to the same stream that adds prefix to each line.
-func (l *lineWriter) prefixed(prefix string) *lineWriter {
-	return &lineWriter{l.sink, l.prefix + prefix}
+// onTerminal returns a writer to the same stream that escapes control characters if terminal is set.
+func (l *lineWriter) onTerminal(terminal bool) *lineWriter {
+	return &lineWriter{l.sink, l.prefix, terminal}
 }
 
-func (l *lineWriter) write(s string) {
+// prefixed returns a writer to the same stream that adds prefix to each line.
+func (l *lineWriter) prefixed(prefix string) *lineWriter {
+	return &lineWriter{l.sink, l.prefix + prefix, l.terminal}
+}
+
+// write writes text. A terminal shows its control characters as escape sequences; a pipe gets the values as they are.
+func (l *lineWriter) write(s string) { l.writeRaw(l.escaped(s)) }
+
+func (l *lineWriter) escaped(s string) string {
+	if !l.terminal {
+		return s
+	}
+	return controls().ReplaceAllStringFunc(s, printable)
+}
+
+// writeColoured is write for a page, whose colours stay.
+func (l *lineWriter) writeColoured(s string) {
+	var b strings.Builder
+	end := 0
+	for _, at := range ownColours().FindAllStringIndex(s, -1) {
+		b.WriteString(l.escaped(s[end:at[0]]) + s[at[0]:at[1]])
+		end = at[1]
+	}
+	l.writeRaw(b.String() + l.escaped(s[end:]))
+}
+
+// writeRaw is write for text that controls the terminal on purpose. The caller has escaped all values in it.
+func (l *lineWriter) writeRaw(s string) {
 	if l.prefix != "" {
 		s = l.prefix + strings.ReplaceAll(strings.TrimSuffix(s, "\n"), "\n", "\n"+l.prefix) + "\n"
 	}

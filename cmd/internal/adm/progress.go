@@ -60,14 +60,14 @@ func (p *progress) update(missing string) {
 		text = string(r[:width-1])
 	}
 	if text != p.shown {
-		p.s.err.write("\r\033[K" + text)
+		p.s.err.writeRaw("\r\033[K" + p.s.err.escaped(text))
 		p.shown = text
 	}
 }
 
 func (p *progress) done() {
 	if p.shown != "" && p.s.env.Terminal && p.s.err.prefix == "" {
-		p.s.err.write("\r\033[K")
+		p.s.err.writeRaw("\r\033[K")
 	}
 }
 

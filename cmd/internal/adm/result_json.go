@@ -35,13 +35,13 @@ func (s *session) startJSON(v *verb, start func() error) error {
 	}
 	var text strings.Builder
 	out := s.out
-	s.out, s.result = newLineWriter(&text), &resultDocument{Errors: []errorReport{}, Messages: []string{}}
+	s.out, s.result = newLineWriter(&text).onTerminal(out.terminal), &resultDocument{Errors: []errorReport{}, Messages: []string{}}
 	err := start()
 	s.out = out
 	var exit commandExit
 	ownDocument := !v.changes() && text.Len() > 0
 	if ownDocument || errors.As(err, &exit) || err == nil && !(v.changes() && v.json) {
-		out.write(text.String())
+		out.writeRaw(text.String())
 		return err
 	}
 	s.result.jsonHead = s.jsonHead()

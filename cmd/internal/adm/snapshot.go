@@ -154,7 +154,7 @@ func snapshotList(ctx context.Context, s *session, args []string) (err error) {
 	}
 	p := s.newPage(true)
 	p.snapshotTable(list)
-	s.print("%s", p.b.String())
+	s.out.writeColoured(p.b.String())
 	return nil
 }
 

@@ -45,7 +45,7 @@ func statusVerb(ctx context.Context, s *session, args []string) error {
 		if s.opt.json {
 			return s.printJSON(s.out.write, statusDocument{s.jsonHead(), s.Node, sum})
 		}
-		s.print("%s", s.newPage(s.opt.verbose > 0 || word != "all").render(sum))
+		s.out.writeColoured(s.newPage(s.opt.verbose > 0 || word != "all").render(sum))
 		return nil
 	}
 	if s.opt.watch > 0 {

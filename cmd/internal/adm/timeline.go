@@ -79,7 +79,7 @@ func showTimeline(_ context.Context, j *job) error {
 		fmt.Fprintf(&p.b, "%s keeps none of it: run marsadm timeline %s on %s\n", j.Node, j.Res, printable(members[0].Host))
 	}
 	j.markTable(p, marks, line)
-	j.print("%s", p.b.String())
+	j.out.writeColoured(p.b.String())
 	return nil
 }
 

@@ -103,13 +103,13 @@ func findVerb(name string) *verb {
 // Run runs marsadm with one command line (without the name of the program) and returns the exit code.
 func Run(ctx context.Context, args []string, stdout, stderr io.Writer, env Env) int {
 	env = env.withDefaults()
-	errOut := newLineWriter(stderr)
+	errOut := newLineWriter(stderr).onTerminal(true) // messages are for people, wherever they go
 	if isCompletion(args) {
 		return runCompletion(ctx, args, stdout, env)
 	}
 	n, err := normalise(args)
 	if err == nil {
-		err = execute(ctx, n, newLineWriter(stdout), errOut, env)
+		err = execute(ctx, n, newLineWriter(stdout).onTerminal(env.OutTerminal), errOut, env)
 	}
 	var v checkExit
 	var exit commandExit

@@ -152,14 +152,14 @@ func (v *viewer) once(ctx context.Context) error {
 	}
 	err := render(ctx)
 	text := v.buf.String()
-	if v.s.env.OutTerminal && v.program == nil && len(v.lib.Files()) == 0 { // macros of an administrator may print control characters on purpose
-		text = controls().ReplaceAllStringFunc(text, printable)
+	if v.program == nil && len(v.lib.Files()) == 0 { // macros of an administrator may print control characters on purpose
+		text = v.s.out.escaped(text)
 	}
 	if v.s.colour() && !v.s.opt.json {
 		text = colourise(text)
 	}
 	if text != "" {
-		v.s.out.write(text)
+		v.s.out.writeRaw(text)
 	}
 	return err
 }

@@ -16,6 +16,9 @@ const (
 	cyan   = "\x1b[36m"
 )
 
+// ownColours matches these colours.
+var ownColours = input.Pattern("\x1b\\[(0|1|31|32|33|36)m")
+
 // colour reports whether output has colours: on a terminal that supports them, unless NO_COLOR is set (https://no-color.org).
 func (s *session) colour() bool {
 	return s.env.OutTerminal && s.env.Getenv("NO_COLOR") == "" && s.env.Getenv("TERM") != "dumb"

@@ -33,7 +33,7 @@ func (s *session) frame(ctx context.Context, show func(context.Context) error, o
 	screen := s.env.OutTerminal && !s.opt.json
 	var b strings.Builder
 	saved := s.err
-	s.out = newLineWriter(&b)
+	s.out = newLineWriter(&b).onTerminal(out.terminal)
 	if screen {
 		s.err = s.out
 	}
@@ -54,5 +54,5 @@ func (s *session) frame(ctx context.Context, show func(context.Context) error, o
 	case !s.opt.json:
 		text = "---- " + stamp + "\n" + text
 	}
-	out.write(text)
+	out.writeRaw(text)
 }
