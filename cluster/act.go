@@ -94,7 +94,7 @@ func (w *worker) executeNow(a plan.Action) error {
 	case plan.MarkTailSynced:
 		return w.markTailSynced(a.Size)
 	case plan.InvalidateTail:
-		w.Log.Warn("another member marked the new part of the device as synced: comparing it", "from", a.From)
+		w.Log.Warn("a part of the replica is not known to have the content of the primary: comparing it", "from", a.From)
 		show(w, schema.SyncStatus, a.From)
 	case plan.Relink:
 		w.relink(a)

@@ -25,6 +25,9 @@ const minIndex = 1024
 // attach opens disk and engine at the position of the replay link. It opens the logs again, because an administrator
 // may have changed them while the resource was detached.
 func (w *worker) attach(ctx context.Context) (func(), error) {
+	if err := w.undoUnfinishedOrder(); err != nil {
+		return nil, err
+	}
 	s := w.Links()
 	in := plan.ReadIntent(s, w.Res, w.Node)
 	w.endStaleHold()

@@ -79,7 +79,7 @@ func (w *worker) changeLayout(next volume.Layout, a plan.Reshape) (problems map[
 		err = device.Reshape(eng, next, disks.open)
 	}
 	if err != nil {
-		return nil, errors.Join(err, disks.close())
+		return nil, errors.Join(err, disks.close(), w.undoUnfinishedOrder())
 	}
 	return disks.problems, nil
 }
@@ -140,6 +140,18 @@ func (w *worker) recordReshape(next volume.Layout, synced int64, a plan.Reshape)
 		return w.endSyncOfRemoved(next)
 	}
 	return nil
+}
+
+// undoUnfinishedOrder lowers the sync progress that an interrupted add-volume has raised beyond the recorded layout.
+// Otherwise it would cover whatever gets these addresses later.
+func (w *worker) undoUnfinishedOrder() error {
+	s, cursor := w.Links(), schema.SyncStatus.Of(w.Res, w.Node)
+	size := growth.ReplicaSize(s, w.Res, w.Node)
+	ordered := schema.WantedLayout.Of(w.Res, w.Node).Read(s).Stamp > schema.ReplicaSize.Of(w.Res, w.Node).Read(s).Stamp
+	if !ordered || size == 0 || cursor.Get(s) <= size {
+		return nil
+	}
+	return w.Tree.SetDurable(cursor.To(size))
 }
 
 // endSyncOfRemoved ends the unfinished sync of volumes that have become holes.

@@ -13,6 +13,7 @@ import (
 	"mars/internal/nbdclient"
 	"mars/internal/schema"
 	"mars/internal/volume"
+	"mars/symlinktree"
 )
 
 // These tests run in real time, because they use the sockets of the volumes.
@@ -241,6 +242,38 @@ func TestRemovalWaitsForClientsAndReplay(t *testing.T) {
 	a.addVolume("wal") // its disk is free, and the old link of b does not apply
 	b.await("lacks the new wal", func() bool { return len(growth.Lacks(b.node.tree.Snapshot(), "r0", "b")) == 1 })
 	b.awaitLink(schema.Volume.Of("r0", "b", "wal").Path, "{}")
+}
+
+// a has a volume that b never hears of. b adds one of the same name and size, and withdraws the disk of a, as marsadm does.
+func TestVolumeIsAddedOnTwoPrimaries(t *testing.T) {
+	t.Parallel()
+	a, b := members(t, "r0")
+	b.stop()
+	a.addVolume("wal")
+	a.stop()
+	b.force()
+	b.start()
+	b.device("r0").Close()
+	b.edit(func(tr *symlinktree.Tree) error { return tr.Delete(schema.VolumeDisk.Of("r0", "a", "wal").Path) })
+	b.giveDisk("wal", size, 'V', true)
+	b.orderLayout(b.layout().Grow("wal", walSize))
+	a.start()
+	a.awaitLink(d0+"syncstatus-a", fmt.Sprint(size))
+	a.awaitLink(schema.Volume.Of("r0", "a", "wal").Path, "{}")
+	a.giveDisk("wal", size, 'a', false)
+	a.awaitComplete(b.layout())
+	a.awaitOnDisk(".wal", 0, filled('V', walSize))
+}
+
+// A crash has interrupted add-volume after its first link. The part that the device gets later still has to be zeroed.
+func TestInterruptedAdditionIsUndone(t *testing.T) {
+	t.Parallel()
+	a, _ := members(t, "r0")
+	a.stop()
+	a.put(d0+"syncstatus-a", fmt.Sprint(size+walSize))
+	a.edit(func(tr *symlinktree.Tree) error { return tr.Delete(schema.WantedLayout.Of("r0", "a").Path) })
+	a.start()
+	a.awaitLink(d0+"syncstatus-a", fmt.Sprint(size))
 }
 
 // Each volume has an identity: a member does not use another disk in its place.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mars/device"
+	"mars/internal/schema"
 	"mars/logfile"
 	"mars/transport"
 )
@@ -29,6 +30,10 @@ func (s *syncer) queryPrimary(query func(*device.Engine) (logfile.Position, erro
 	}
 	if eng.Status().Mode != device.Logging { // its disk may be in any state
 		return transport.Position{}, fmt.Errorf("%s does not write %s now", s.node, s.res)
+	}
+	// The zeroes of a new hole are valid only from the log with which the removal is published.
+	if l := device.LayoutOf(eng); !l.IsPlain() && !l.Reads(schema.Layout.Of(s.res).Get(s.r.Links())) {
+		return transport.Position{}, fmt.Errorf("%s is changing the volumes of %s", s.node, s.res)
 	}
 	return transport.Position{Log: end.Log.String(), Offset: end.Offset}, nil
 }

@@ -124,7 +124,7 @@ type (
 	// MarkTailSynced marks the part by which the device has grown as synced on this node, up to Size.
 	MarkTailSynced struct{ Size int64 }
 	// InvalidateTail marks the part from From on as not synced. The device has grown, and another member has later
-	// declared the new part of its own disk to be right. No log has that part.
+	// declared the new part of its own disk to be right. No log has that part. Or a volume has lost its disk.
 	InvalidateTail struct{ From int64 }
 	// Say publishes a message in the link msg-KEY. Key is one of the reasons. The message is cleared as soon as a plan
 	// does not contain it.

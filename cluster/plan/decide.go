@@ -123,7 +123,7 @@ func (d *decision) run() {
 		d.stopFetch()
 		d.stopSync()
 	}
-	if wanted && d.f.Mode != ModeDetached && d.resize() {
+	if wanted && (d.releaseWithdrawnDisk() || d.f.Mode != ModeDetached && d.resize()) {
 		return
 	}
 	if d.f.Held && !d.f.HeldInUse && !shouldBePrimary && d.f.Mode != ModeLogging && !d.f.Closing && d.f.Busy == "" && d.f.Holdoff == "" {

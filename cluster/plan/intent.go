@@ -15,6 +15,7 @@ type Intent struct {
 	Size                          int64 // of this replica; less than that of the device while the new part is being zeroed
 	sizes                         growth.Sizes
 	hasVolumes                    bool  // see growth.HasVolumes
+	otherVolumes                  bool  // the volumes of the replica do not fit those of the resource
 	consistentSize                int64 // see growth.ConsistentSize
 	Primary                       string
 	Attach, fetchOn, replay, sync bool
@@ -54,6 +55,7 @@ func ReadIntent(s *symlinktree.Snapshot, r symlinktree.Resource, node string) In
 	in.Member, in.Size = in.Disk != "", in.sizes.Replica
 	if in.hasVolumes = growth.HasVolumes(s, r, node); in.hasVolumes {
 		in.consistentSize = growth.ConsistentSize(s, r, node)
+		in.otherVolumes = !growth.Layout(s, r, node).Reads(schema.Layout.Of(r).Get(s))
 	}
 	in.Pos, in.PosOK = schema.Replay.Of(r, node).Lookup(s)
 	in.SyncPos, in.SyncPosOK = schema.SyncPos.Of(r, node).Lookup(s)
@@ -71,8 +73,10 @@ func (in *Intent) Consistent() bool {
 	return in.Size > 0 && in.Synced >= in.Size && in.PosOK && !in.awaitingSyncEnd()
 }
 
-// Usable reports whether the member can take over: it is consistent, at least in the volumes that it has.
-func (in *Intent) Usable() bool { return in.Consistent() || in.consistentSize > 0 }
+// Usable reports whether the member is a consistent replica of the resource, at least of the volumes that it has.
+func (in *Intent) Usable() bool {
+	return !in.otherVolumes && (in.Consistent() || in.consistentSize > 0)
+}
 
 // awaitingSyncEnd reports whether a full sync was completed and replay has not reached the sync end yet. The device may
 // have grown since.

@@ -59,7 +59,7 @@ func (d *decision) becomePrimary() {
 		d.catchUp()
 		return
 	}
-	if !d.in.Usable() {
+	if !d.in.Consistent() && d.in.consistentSize == 0 {
 		if d.in.Synced < d.in.Size {
 			d.say(ReasonInconsistent, "%s cannot become primary of %s: only %d of %d bytes of its disk are a copy of the device; %s",
 				d.f.Node, d.r, d.in.Synced, d.in.Size, d.incompleteAdvice())

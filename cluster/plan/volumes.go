@@ -102,7 +102,9 @@ func (d *decision) followLayout() (done bool) {
 func (d *decision) needsRemoved(v volume.Volume, removed logfile.Name) bool {
 	cur := d.f.Current
 	switch {
-	case v.Start >= d.in.consistentSize || removed.IsZero() || cur == removed:
+	case v.End > d.in.Synced && d.in.consistentSize == 0: // it becomes consistent only after the removal
+		return false
+	case removed.IsZero() || cur == removed:
 		return false
 	case cur.Seq <= removed.Seq || d.h.Follows(removed, cur):
 		return cur.Seq <= removed.Seq
@@ -117,6 +119,32 @@ func (d *decision) hasUnopenedDisk(own volume.Layout) bool {
 		_, open := d.f.Disks[v.Name]
 		return !open && growth.Disk(d.s, d.r, d.f.Node, v).Path != ""
 	})
+}
+
+// releaseWithdrawnDisk handles a secondary whose disk link for a volume was deleted. add-volume does that, because the
+// member can have a volume of the same name and place that an earlier primary has added. done: as for resize.
+func (d *decision) releaseWithdrawnDisk() (done bool) {
+	if !d.in.hasVolumes || d.primary == d.f.Node || d.f.Mode == ModeLogging || d.f.HeldInUse {
+		return false
+	}
+	published := schema.Layout.Of(d.r).Get(d.s)
+	for _, v := range growth.Layout(d.s, d.r, d.f.Node).Volumes() {
+		now, _ := published.Find(v.Name)
+		_, open := d.f.Disks[v.Name]
+		switch {
+		case v.Name == volume.First || now.Start != v.Start || !schema.VolumeDisk.Of(d.r, d.f.Node, v.Name).Read(d.s).Deleted:
+		case d.in.Synced > v.Start:
+			d.stopSync()
+			d.emit(InvalidateTail{v.Start})
+			return true
+		case open:
+			d.stopSync()
+			d.stopFetch()
+			d.transition(Detach{}) // the next attach does without that disk
+			return true
+		}
+	}
+	return false
 }
 
 // leadsAlone reports whether this designated node may become primary whatever volumes others have: it takes over, or it
@@ -160,9 +188,14 @@ func (d *decision) misreadsLog() bool {
 	if !d.in.hasVolumes || growth.ReplicaSize(d.s, d.r, writer) == 0 {
 		return false
 	}
-	own, _ := d.layouts()
+	own, published := d.layouts()
 	theirs := growth.Layout(d.s, d.r, writer)
-	if writer == d.f.Node || own.Reads(theirs) {
+	if writer == d.f.Node || !slices.ContainsFunc(volume.Overlaps(own, theirs), func(o volume.Overlap) bool {
+		if o.A.Hole { // replay drops these records
+			return !o.B.Hole && published.HasVolumeIn(o.Addr, o.A.Len) && !d.leadsAlone()
+		}
+		return !o.B.Hole && o.A.Volume != o.B.Volume
+	}) {
 		return false
 	}
 	d.say(reasonVolumes, "%s does not replay %s: its volumes of %s (%v) do not fit those of %s (%v); marsadm invalidate %s compares everything again",

@@ -65,7 +65,7 @@ func Read(t Tree, r symlinktree.Resource, host string) Sizes {
 		return s // the member copies the new part with the rest
 	}
 	has = max(opened, min(has, device)) // a device never shrinks, even if the link size does
-	if zeroed := schema.GrownByZeroes.Of(r).Get(t); has < device && (has < zeroed.From || zeroed.To < device) {
+	if zeroed := schema.GrownByZeroes.Of(r).Get(t); has < device && (has < zeroed.From || zeroed.To < device || !growsOnly(t, r, has)) {
 		return s // the member copies the new part
 	}
 	s.Replica = has

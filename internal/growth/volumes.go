@@ -1,6 +1,8 @@
 package growth
 
 import (
+	"slices"
+
 	"mars/internal/schema"
 	"mars/internal/schema/value"
 	"mars/internal/volume"
@@ -56,17 +58,35 @@ func SyncUnfinished(t Tree, r symlinktree.Resource, host string) bool {
 	at, known := schema.Replay.Of(r, host).Lookup(t)
 	end, ends := schema.SyncPos.Of(r, host).Lookup(t)
 	end.Min, end.Len = end.End(), 0
-	return !known || schema.SyncSource.Of(r, host).Exists(t) || ends && value.CompareReplay(at, end) < 0
+	// A crash after the last step of a sync can leave its source behind, and so does fake-sync.
+	copies := schema.SyncSource.Of(r, host).Exists(t) && schema.SyncStatus.Of(r, host).Get(t) < Layout(t, r, host).Size()
+	return !known || copies || ends && value.CompareReplay(at, end) < 0
 }
 
-// Lacks returns the volumes of the resource that host has no consistent copy of, although it has the earlier ones. It
-// returns nil if host has all, and if it has none.
+// Lacks returns the volumes that host has no consistent copy of, although it has the earlier ones. These include a
+// removed volume until the replay of host has reached its removal. It returns nil if host has all, and if it has none.
 func Lacks(t Tree, r symlinktree.Resource, host string) (list []volume.Volume) {
-	size := ConsistentSize(t, r, host)
-	for _, v := range schema.Layout.Of(r).Get(t).Volumes() {
-		if size > 0 && v.Start >= size {
+	size, own := ConsistentSize(t, r, host), Layout(t, r, host)
+	if size == 0 {
+		return nil
+	}
+	for _, v := range append(schema.Layout.Of(r).Get(t).Volumes(), own.Volumes()...) {
+		has, ok := own.Find(v.Name)
+		listed := slices.ContainsFunc(list, func(o volume.Volume) bool { return o.Name == v.Name })
+		if !listed && (!ok || has.Start != v.Start || v.Start >= size) {
 			list = append(list, v)
 		}
 	}
 	return list
+}
+
+// growsOnly reports whether all addresses of the resource from has on continue volumes that begin before.
+func growsOnly(t Tree, r symlinktree.Resource, has int64) bool {
+	l := schema.Layout.Of(r).Get(t)
+	for p := range l.Pieces(has, l.Size()) {
+		if v, _ := l.Find(p.Volume); p.Hole || v.Start >= has {
+			return false
+		}
+	}
+	return true
 }
