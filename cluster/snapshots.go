@@ -48,31 +48,32 @@ func (w *worker) snapshotDir() string {
 }
 
 // takeSnapshotLeftovers returns what an earlier marsd has left of the devices of the resource's snapshots.
-func (w *worker) takeSnapshotLeftovers() map[string]snapshots.Leftover {
-	n, found := w.n, make(map[string]snapshots.Leftover)
+func (w *worker) takeSnapshotLeftovers() map[schema.SnapshotPart]snapshots.Leftover {
+	n, found := w.n, make(map[schema.SnapshotPart]snapshots.Leftover)
 	for _, dev := range slices.AppendSeq(slices.Collect(maps.Keys(n.leftover)), maps.Keys(n.inherited)) {
-		r, name := snapshots.SplitDeviceName(string(dev))
-		if _, seen := found[name]; r != w.Res || name == "" || seen {
+		r, part := snapshots.PartOf(string(dev))
+		if _, seen := found[part]; r != w.Res || part.Snapshot == "" || seen {
 			continue
 		}
 		index, held := n.leftover[dev]
 		if !held {
 			index = -1
 		}
-		found[name] = snapshots.Leftover{Index: index, Waiting: n.inherited[dev]}
+		found[part] = snapshots.Leftover{Index: index, Waiting: n.inherited[dev]}
 		delete(n.leftover, dev)
 	}
 	return found
 }
 
 // snapshotOpener returns snapshots.Config.Open.
-func (x *exports) snapshotOpener() func(*device.Engine, *snapshot.Snapshot, string, *inherited.Device) (*device.Export, error) {
+func (x *exports) snapshotOpener() func(*device.Engine, *snapshot.Snapshot, string, string, *inherited.Device) (*device.Export, error) {
 	if x == nil || x.openExport != nil {
 		return nil
 	}
-	return func(eng *device.Engine, s *snapshot.Snapshot, name string, waiting *inherited.Device) (*device.Export, error) {
+	return func(eng *device.Engine, s *snapshot.Snapshot, name, volume string, waiting *inherited.Device) (*device.Export, error) {
 		return device.OpenExport(device.ExportConfig{
-			Engine: eng, Snapshot: s, Resource: name, Dir: x.dir, Server: x.server, Listener: waiting.Listener(device.SocketPath(x.dir, name)),
+			Engine: eng, Snapshot: s, Resource: name, Volume: volume, Dir: x.dir, Server: x.server,
+			Listener: waiting.Listener(device.SocketPath(x.dir, name)),
 		})
 	}
 }

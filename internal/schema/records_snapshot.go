@@ -123,7 +123,8 @@ func parseSnapshotIndex(v string) (SnapshotIndex, error) {
 	return SnapshotIndex{index, flushed}, err
 }
 
-// SnapshotState is what a member publishes about one of its snapshots.
+// SnapshotState is what a member publishes about one of its snapshots. Size, Socket and Device are those of the first
+// volume; Users and Problem cover all volumes.
 type SnapshotState struct {
 	At        string      `json:"at"`   // the log position
 	Time      value.Stamp `json:"time"` // when it was taken, by the wall clock; of the past: of its last write

@@ -8,6 +8,8 @@
 //
 //   - A request takes at most one snapshot, and only while marsadm renews it. An existing name is refused.
 //   - Only a valid request on this node deletes a named snapshot. A temporary one ends with the lease of its request.
+//   - A snapshot has an export for each volume that existed then, and is in use if one of them is. The export of a volume
+//     that is removed ends.
 //   - Users of snapshots never delay a detach or the end of marsd. A handover does not concern them.
 //   - Clients of a named snapshot survive a reload, and users of its kernel device a restart. After a kill the device
 //     of a writable snapshot is removed, because writes that were answered can be lost.

@@ -25,9 +25,9 @@ import (
 type Config struct {
 	Store   *snapshot.Store
 	Changed chan struct{} // gets a value when Store has changed; its capacity is 1
-	// Open exports a snapshot under a name, on a copy of the listener that an earlier marsd has left for it, if there is
-	// one. nil: snapshots are not exported.
-	Open  func(eng *device.Engine, s *snapshot.Snapshot, name string, waiting *inherited.Device) (*device.Export, error)
+	// Open exports a volume of a snapshot under a name, on a copy of the listener that an earlier marsd has left for it,
+	// if there is one. nil: snapshots are not exported.
+	Open  func(eng *device.Engine, s *snapshot.Snapshot, name, volume string, waiting *inherited.Device) (*device.Export, error)
 	Block export.BlockDevices // nil: none
 	Fuse  export.FuseMaker    // nil: none; used if Block is nil
 
@@ -36,8 +36,8 @@ type Config struct {
 	OpenPast func(ctx context.Context, spec snapshot.Spec, moment string) (*snapshot.Snapshot, error)
 	Job      func(ctx context.Context, r schema.SnapshotRequest, progress func(string)) (string, error)
 
-	Leftovers map[string]Leftover // by the name of the snapshot; the Keeper owns them
-	Down      time.Time           // last heartbeat of the marsd that has left them
+	Leftovers map[schema.SnapshotPart]Leftover // the Keeper owns them
+	Down      time.Time                        // last heartbeat of the marsd that has left them
 
 	Ends     func() bool // marsd is stopping
 	HandOver func() bool // ... and hands its connections to the next one
@@ -63,7 +63,7 @@ type Keeper struct {
 	leases    map[string]*lease
 	taking    *attempt        // nil: none
 	jobs      map[string]*job // by token
-	exports   map[string]*served
+	exports   map[string]*exported
 	lastPoll  time.Time
 	lastBytes time.Time
 }
@@ -85,7 +85,7 @@ const (
 
 // New returns the Keeper of a resource.
 func New(r *local.Replica, cfg Config) *Keeper {
-	k := &Keeper{r: r, cfg: cfg, started: time.Now(), jobs: make(map[string]*job), exports: make(map[string]*served)}
+	k := &Keeper{r: r, cfg: cfg, started: time.Now(), jobs: make(map[string]*job), exports: make(map[string]*exported)}
 	k.ctx, k.stop = context.WithCancel(context.Background())
 	return k
 }
@@ -119,7 +119,7 @@ func (k *Keeper) Close() {
 	k.stop()
 	k.mu.Lock()
 	for name, x := range k.exports {
-		x.abandon()
+		x.atOnce(func(_ int, one *served) { one.abandon() })
 		delete(k.exports, name)
 	}
 	k.mu.Unlock()
@@ -297,7 +297,11 @@ func (k *Keeper) remove(a remove) {
 		}
 		delete(k.exports, a.Name)
 	}
-	k.dropLeftover(a.Name)
+	for part := range k.cfg.Leftovers {
+		if part.Snapshot == a.Name {
+			k.dropLeftover(part)
+		}
+	}
 	why := ""
 	if s := k.cfg.Store.Get(a.Name); s != nil && s.Info().Temporary {
 		why = whyEnded(s.Info()) // since the decision

@@ -100,7 +100,8 @@ func (k *Keeper) forget(token string) {
 	}
 }
 
-// publishStates writes a status link for each snapshot, and deletes the others. A former member publishes nothing.
+// publishStates writes a status link for each snapshot and each further volume, and deletes the others. A former member
+// publishes nothing.
 func (k *Keeper) publishStates(eng *device.Engine) {
 	if !k.r.Member() {
 		return
@@ -117,8 +118,9 @@ func (k *Keeper) publishStates(eng *device.Engine) {
 			At: info.At.String(), Time: symlinktree.Stamp(info.Time.UnixNano()), Size: info.Size, Bytes: info.Bytes,
 			Writable: info.Writable, Temporary: info.Temporary, Detached: eng == nil, Ended: string(info.Ended), Why: whyEnded(info),
 		}
-		if x := k.exports[info.Name]; x != nil {
-			x.describe(&s)
+		for key, state := range k.exports[info.Name].describe(&s, info, k.layout(eng)) {
+			exists[key] = true
+			k.r.Put(schema.SnapshotVolume.Of(k.r.Res, k.r.Node, key).To(state))
 		}
 		if was := link.Get(k.r.Tree); !newBytes && s.Socket != "" && was.Time == s.Time {
 			s.Bytes = was.Bytes
@@ -126,9 +128,12 @@ func (k *Keeper) publishStates(eng *device.Engine) {
 		k.r.Put(link.To(s))
 	}
 	var err error
-	for at, e := range schema.Snapshot.In(k.r.Tree.List(schema.StatusDir.Of(k.r.Res, k.r.Node).Path)) {
-		if !exists[at.Key] {
-			err = errors.Join(err, k.r.Tree.Delete(e.Path))
+	entries := k.r.Tree.List(schema.StatusDir.Of(k.r.Res, k.r.Node).Path)
+	for _, row := range []*schema.Row{schema.SnapshotVolume.Row, schema.Snapshot.Row} {
+		for at, e := range row.In(entries) {
+			if !exists[at.Key] {
+				err = errors.Join(err, k.r.Tree.Delete(e.Path))
+			}
 		}
 	}
 	if err != nil {
@@ -136,12 +141,12 @@ func (k *Keeper) publishStates(eng *device.Engine) {
 	}
 }
 
-// SavedDevices returns the kernel devices of the snapshots of a resource as marsd has stored them, by their names.
-func SavedDevices(t *symlinktree.Snapshot, r symlinktree.Resource, node string) map[string]schema.SnapshotIndex {
-	saved := make(map[string]schema.SnapshotIndex)
+// SavedDevices returns the kernel devices of the snapshots of a resource as marsd has stored them.
+func SavedDevices(t *symlinktree.Snapshot, r symlinktree.Resource, node string) map[schema.SnapshotPart]schema.SnapshotIndex {
+	saved := make(map[schema.SnapshotPart]schema.SnapshotIndex)
 	for at := range schema.SnapshotDevice.In(t.List(schema.MemberLocalDir.Of(r, node).Path)) {
 		if index, ok := schema.SnapshotDevice.Of(r, node, at.Key).Lookup(t); ok {
-			saved[at.Key] = index
+			saved[schema.SnapshotPartOf(at.Key)] = index
 		}
 	}
 	return saved

@@ -12,18 +12,23 @@ import (
 	"mars/device"
 	"mars/device/kernel"
 	"mars/device/nbd"
+	"mars/internal/growth"
 	"mars/internal/handover"
 	"mars/internal/logkey"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
+	"mars/internal/volume"
 )
 
-// served is the export of one snapshot with its block device.
+// served is the export of one volume of a snapshot, with its block device.
 type served struct {
-	k    *Keeper
-	info snapshot.Info
-	snap *snapshot.Snapshot
-	name string // RESOURCE@NAME
+	k      *Keeper
+	info   snapshot.Info
+	snap   *snapshot.Snapshot
+	layout volume.Layout // of the snapshot
+	volume volume.Volume
+	part   schema.SnapshotPart
+	name   string // see DeviceName
 
 	export    *device.Export     // nil: it could not be opened
 	dev       export.BlockDevice // nil: none
@@ -61,24 +66,24 @@ func (x *served) steer(eng *device.Engine, poll bool) {
 // open opens the export, and takes over the clients and the device that an earlier marsd has left.
 func (x *served) open(eng *device.Engine) {
 	k := x.k
-	left, inherited := k.cfg.Leftovers[x.info.Name]
+	left, inherited := k.cfg.Leftovers[x.part]
 	failed := x.socketErr != nil
-	if x.export, x.socketErr = k.cfg.Open(eng, x.snap, x.name, left.Waiting); x.socketErr != nil {
+	if x.export, x.socketErr = k.cfg.Open(eng, x.snap, x.name, x.volume.Name, left.Waiting); x.socketErr != nil {
 		if !failed {
-			k.r.Log.Error("cannot export a snapshot", keySnapshot, x.info.Name, logkey.Err, x.socketErr)
+			k.r.Log.Error("cannot export a snapshot", keySnapshot, x.name, logkey.Err, x.socketErr)
 		}
 		return
 	}
 	if !inherited {
 		return
 	}
-	if left.Index >= 0 && x.info.Writable && k.saveDevice(x.info.Name, left.Index, false) != nil {
-		k.forgetDevice(x.info.Name) // before the first write, so that a kill is noticed
+	if left.Index >= 0 && x.info.Writable && k.saveDevice(x.part, left.Index, false) != nil {
+		k.forgetDevice(x.part) // before the first write, so that a kill is noticed
 	}
-	delete(k.cfg.Leftovers, x.info.Name)
+	delete(k.cfg.Leftovers, x.part)
 	parts := left.Waiting.Take()
 	if err := x.export.Resume(parts); err != nil {
-		k.r.Log.Warn("cannot take over a client of a snapshot", keySnapshot, x.info.Name, logkey.Err, err)
+		k.r.Log.Warn("cannot take over a client of a snapshot", keySnapshot, x.name, logkey.Err, err)
 	}
 	maker := x.maker()
 	parts = slices.DeleteFunc(parts, func(h nbd.Handed) bool {
@@ -112,18 +117,28 @@ func (x *served) attach(maker export.BlockMaker, index int, parts []nbd.Handed) 
 		export.CloseInherited(parts)
 		return
 	}
-	k := x.k
+	k, blockSize := x.k, schema.BlockSize.Of(x.k.r.Res)
+	if x.volume.Name != volume.First {
+		blockSize = schema.VolumeBlockSize.Of(k.r.Res, x.volume.Name)
+	}
 	x.dev = maker.Attach(kernel.Spec{
-		Resource: x.name, Size: x.info.Size, ReadOnly: !x.info.Writable, Socket: x.export.Path(), Serve: x.export.Join, Oldest: x.export.OldestRequest,
-		BlockSize: schema.BlockSize.Of(k.r.Res).Get(k.r.Tree), Disk: schema.Disk.Of(k.r.Res, k.r.Node).Get(k.r.Tree),
-		Head:  func(p []byte) error { return x.snap.ReadAt(p, 0) },
+		Resource: x.name, Size: x.volume.Size, ReadOnly: !x.info.Writable, Socket: x.export.Path(), Serve: x.export.Join, Oldest: x.export.OldestRequest,
+		BlockSize: blockSize.Get(k.r.Tree), Disk: growth.Disk(k.r.Tree, k.r.Res, k.r.Node, x.volume).Path, Head: x.readHead,
 		Index: index, Inherited: parts, Down: k.cfg.Down, Changed: k.Wake,
 		Taken: func(index int) {
-			if err := k.saveDevice(x.info.Name, index, false); err != nil {
-				k.r.Log.Warn("the block device of a snapshot will not survive a restart", keySnapshot, x.info.Name, logkey.Err, err)
+			if err := k.saveDevice(x.part, index, false); err != nil {
+				k.r.Log.Warn("the block device of a snapshot will not survive a restart", keySnapshot, x.name, logkey.Err, err)
 			}
 		},
 	})
+}
+
+// readHead fills p from the start of the volume.
+func (x *served) readHead(p []byte) (err error) {
+	for piece := range x.layout.PiecesOf(x.volume.Name, 0, int64(len(p))) {
+		err = errors.Join(err, x.snap.ReadAt(p[piece.Off:][:piece.Len], piece.Addr))
+	}
+	return err
 }
 
 // preparing reports whether the block device is being made.
@@ -157,8 +172,9 @@ func (x *served) users() string {
 	return strings.Join(list, "; ")
 }
 
-// describe adds the export to the state of its snapshot.
-func (x *served) describe(s *schema.SnapshotState) {
+// state describes the export.
+func (x *served) state() schema.SnapshotVolumeState {
+	s := schema.SnapshotVolumeState{Start: x.volume.Start, Size: x.volume.Size}
 	problem := errors.Join(x.socketErr, x.fuseErr)
 	if x.export != nil {
 		s.Socket, s.Users = x.export.Path(), x.users()
@@ -170,6 +186,7 @@ func (x *served) describe(s *schema.SnapshotState) {
 	if problem != nil {
 		s.Problem = problem.Error()
 	}
+	return s
 }
 
 // detach removes the block device unless it is in use.
@@ -179,23 +196,33 @@ func (x *served) detach() error {
 	err := x.dev.Detach(ctx)
 	if err == nil {
 		x.dev = nil
-		x.k.forgetDevice(x.info.Name)
+		x.k.forgetDevice(x.part)
 	}
 	return err
 }
 
-// close removes the block device and ends the export. If the device is in use, it returns the users, and without force
-// it changes nothing. With force it returns only users that stay: mounts and other devices.
-func (x *served) close(force bool) (users string, closed bool) {
+// detachUnused removes the block device unless it is in use. Then it returns the users.
+func (x *served) detachUnused() (users string) {
+	if x.dev == nil {
+		return ""
+	}
+	err := x.detach()
+	if !errors.Is(err, kernel.ErrInUse) {
+		return "" // close handles other errors
+	}
+	if u := x.dev.Refresh(); u.Count() > 0 {
+		return u.String()
+	}
+	return err.Error()
+}
+
+// close removes the block device, even if it is in use, and ends the export. It returns the users that stay: mounts and
+// other devices.
+func (x *served) close() (users string) {
 	if x.dev != nil {
-		if err := x.detach(); errors.Is(err, kernel.ErrInUse) && !force {
-			if u := x.dev.Refresh(); u.Count() > 0 {
-				return u.String(), false
-			}
-			return err.Error(), false
-		} else if err != nil {
+		if err := x.detach(); err != nil {
 			u := x.dev.Refresh()
-			x.k.r.Log.Warn("removing the block device of a snapshot by force", keySnapshot, x.info.Name, "users", u.String(), logkey.Err, err)
+			x.k.r.Log.Warn("removing the block device of a snapshot by force", keySnapshot, x.name, "users", u.String(), logkey.Err, err)
 			if len(u.Mounts)+len(u.Holders) > 0 {
 				users = u.String()
 			}
@@ -203,14 +230,14 @@ func (x *served) close(force bool) (users string, closed bool) {
 		}
 	}
 	x.stop()
-	return users, true
+	return users
 }
 
 // drop removes the block device, even if it is in use.
 func (x *served) drop() {
 	x.dev.Leave()
 	if index := x.dev.State().Index; x.dev.Outlives() && index >= 0 {
-		x.k.dropDevice(x.info.Name, index)
+		x.k.dropDevice(x.part, index)
 	}
 	x.dev = nil
 }
@@ -231,7 +258,7 @@ func (x *served) stop() (flushed bool) {
 		err = errors.Join(err, x.snap.Flush())
 	}
 	if err != nil {
-		x.k.r.Log.Warn("the export of a snapshot has not ended in order", keySnapshot, x.info.Name, logkey.Err, err)
+		x.k.r.Log.Warn("the export of a snapshot has not ended in order", keySnapshot, x.name, logkey.Err, err)
 	}
 	return err == nil
 }
@@ -241,7 +268,7 @@ func (x *served) stop() (flushed bool) {
 func (x *served) leave() {
 	k, reload := x.k, x.k.cfg.HandOver()
 	if x.export == nil || !reload && (x.dev == nil || !x.dev.Outlives() || x.dev.Refresh().Count() == 0) {
-		x.close(true)
+		x.close()
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -262,13 +289,13 @@ func (x *served) leave() {
 	if flushed := x.stop(); !flushed && x.info.Writable { // clients must not continue as if their writes were stored
 		export.CloseInherited(parts)
 		if index >= 0 {
-			k.dropDevice(x.info.Name, index)
+			k.dropDevice(x.part, index)
 		}
 		return
 	}
 	if index >= 0 {
-		if err := k.saveDevice(x.info.Name, index, true); err != nil {
-			k.r.Log.Error("cannot leave the block device of a snapshot to the next marsd", keySnapshot, x.info.Name, logkey.Err, err)
+		if err := k.saveDevice(x.part, index, true); err != nil {
+			k.r.Log.Error("cannot leave the block device of a snapshot to the next marsd", keySnapshot, x.name, logkey.Err, err)
 		}
 	}
 	k.cfg.Give(x.name, parts)
