@@ -81,6 +81,9 @@ func (w *worker) atMark(token string) (snapshot.Spec, bool) {
 		in.Attach = true // a detach also writes back
 		return snapshot.Spec{}, snapshots.Refusal(in) == ""
 	}
+	if len(growth.Lacks(w.Links(), w.Res, w.Node)) > 0 {
+		return snapshot.Spec{}, false // old data of a volume without a disk cannot be saved, which would end all snapshots
+	}
 	return w.verify.AtMark(token)
 }
 

@@ -27,6 +27,7 @@ type Job struct {
 	Token    string // the same on all members, and not predictable: the key of the digests is derived from it
 	Snapshot *snapshot.Snapshot
 	Only     []Range          // what to scan, the same on all members; it is extended to whole chunks. nil: everything
+	Holes    []Range          // of removed volumes, in order, the same on all members; they count as zeroes
 	Rate     func() int64     // bytes to read in a second; nil or 0: no limit. It may change at any time
 	Progress func(done int64) // called often with the offset before which everything is scanned; may be nil
 }
@@ -56,6 +57,9 @@ func scan(ctx context.Context, job Job, src source, at logfile.Position, size in
 	h := header{size: size, chunk: chunkSize(size), at: at, token: derive("token", job.Token)}
 	scope := h.wholeChunks(job.Only)
 	h.scope = derive("ranges", fmt.Sprint(scope))
+	if len(job.Holes) > 0 {
+		h.scope, src = derive("ranges", fmt.Sprint(scope, job.Holes)), masked{src, job.Holes}
+	}
 	if f, err := openComplete(job.FS, job.File, job.Token); err == nil {
 		if f.Close(); f.header == h {
 			return summarize(h, f.trailer), nil

@@ -6,6 +6,7 @@
 //   - Only a link that is not replicated shortens the retention, and only a request on this node deletes a mark here.
 //   - A primary exports no device while its disk is inside a rewind. It undoes a rewind that was interrupted, also one
 //     of another primary, and needs no other member for that.
+//   - A rewind covers all volumes that existed at its moment. It writes neither to later volumes nor to removed ones.
 //   - A resource without retention and without a rewind costs no goroutine and no timer.
 //
 // # Non-guarantees

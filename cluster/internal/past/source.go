@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"time"
 
+	"mars/device"
 	"mars/internal/extent"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
@@ -52,16 +53,16 @@ func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.cfg.Store.Delete(spec.Name)) }()
-	if q.Token != "" {
-		return send(ctx, snap, w)
-	}
 	eng, err := p.engine()
 	if err != nil {
 		return err
 	}
+	if q.Token != "" {
+		return send(ctx, snap, device.LayoutOf(eng), w)
+	}
 	info := snap.Info()
 	result := schema.RewindResult{Source: p.r.Node, At: info.At.String(), Time: info.Time, Size: info.Size}
-	err = changes(ctx, snap, func(f frame) error {
+	err = changes(ctx, snap, device.LayoutOf(eng), func(f frame) error {
 		if f.Kind == kindData {
 			result.Data += f.Len
 			return nil

@@ -13,6 +13,7 @@ import (
 	"mars/device/nbd"
 	"mars/internal/extent"
 	"mars/internal/snapshot"
+	"mars/internal/volume"
 )
 
 // A stream has the ranges in which a snapshot can differ from the present: for each one a frame, and then its data.
@@ -36,9 +37,26 @@ const (
 	blockSize = 4096    // the unit in which content is compared
 )
 
-// changes yields the frames of a snapshot in order. No frame with data crosses a multiple of window.
-func changes(ctx context.Context, snap *snapshot.Snapshot, yield func(frame) error) error {
-	return snapshot.Changes(ctx, snap, func(off, length int64) (err error) {
+// inVolumes returns a function that calls visit for the parts of a range that belong to volumes. A rewind must not write
+// to a removed volume: a replica can still have its disk.
+func inVolumes(l volume.Layout, visit func(off, length int64) error) func(off, length int64) error {
+	return func(off, length int64) error {
+		for p := range l.Pieces(off, length) {
+			if p.Hole {
+				continue
+			}
+			if err := visit(p.Addr, p.Len); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// changes yields the frames of a snapshot in order, for the volumes of a layout. No frame with data crosses a multiple of
+// window.
+func changes(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, yield func(frame) error) error {
+	return snapshot.Changes(ctx, snap, inVolumes(l, func(off, length int64) (err error) {
 		for end := off + length; off < end && err == nil; {
 			n, zero := end-off, false
 			if n >= window { // for a short range the question costs as much as the read
@@ -56,11 +74,11 @@ func changes(ctx context.Context, snap *snapshot.Snapshot, yield func(frame) err
 			}
 		}
 		return err
-	})
+	}))
 }
 
 // send writes the stream of a snapshot.
-func send(ctx context.Context, snap *snapshot.Snapshot, w io.Writer) error {
+func send(ctx context.Context, snap *snapshot.Snapshot, l volume.Layout, w io.Writer) error {
 	out, buf := bufio.NewWriterSize(w, window), make([]byte, window)
 	var near []frame // with data, in one window: each read of an old snapshot looks into all newer periods
 	flush := func() error {
@@ -92,7 +110,7 @@ func send(ctx context.Context, snap *snapshot.Snapshot, w io.Writer) error {
 		}
 		return binary.Write(out, binary.BigEndian, f)
 	}
-	if err := changes(ctx, snap, add); err != nil {
+	if err := changes(ctx, snap, l, add); err != nil {
 		return err
 	}
 	if err := add(frame{Kind: kindEnd}); err != nil {
@@ -156,8 +174,15 @@ func (a *applier) read(ctx context.Context, r io.Reader) error {
 	return context.Cause(ctx)
 }
 
-// write logs the blocks of want that the device lacks at off.
-func (a *applier) write(want []byte, off int64) error {
+// write logs the blocks of want that the volumes lack at an address.
+func (a *applier) write(want []byte, addr int64) error {
+	return inVolumes(device.LayoutOf(a.eng), func(off, length int64) error {
+		return a.writePiece(want[off-addr:][:length], off)
+	})(addr, int64(len(want)))
+}
+
+// writePiece is write within one volume.
+func (a *applier) writePiece(want []byte, off int64) error {
 	have := a.have[:len(want)]
 	readable := a.eng.ReadAt(have, off) == nil // the write repairs a bad sector
 	var ops []nbd.Op

@@ -6,6 +6,7 @@ import (
 	"io"
 	"time"
 
+	"mars/device"
 	"mars/internal/logkey"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
@@ -45,7 +46,7 @@ func (w *rewinder) writeUndo() error {
 	w.r.Log.Warn("undoing a rewind that was interrupted")
 	w.update(func(w *rewinder) { w.state = schema.RewindState{Phase: schema.RewindUndoing, Text: "it begins"} })
 	a := applier{eng: eng, progress: w.reporter(schema.RewindUndoing, 0, func(string) {})}
-	if err := a.apply(w.ctx, func(ctx context.Context, out io.Writer) error { return send(ctx, before, out) }); err != nil {
+	if err := a.apply(w.ctx, func(ctx context.Context, out io.Writer) error { return send(ctx, before, device.LayoutOf(eng), out) }); err != nil {
 		return err
 	}
 	_, _, err = mark(w.ctx, eng, snapshot.EndRewind)

@@ -14,6 +14,7 @@
 //     primary continues the run, with another mark if the first one is not in its history.
 //   - No member holds a run up for longer than Config.Patience without making progress.
 //   - A repair writes the content of the majority where there is one, unless the order forces another.
+//   - A removed volume is never a difference. If it is removed while members read it, they read again at another mark.
 //   - Without a run there is no snapshot, file or goroutine.
 //
 // # Non-guarantees

@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/internal/owned"
 	"mars/cluster/local"
+	"mars/device"
 	"mars/internal/logkey"
 	"mars/internal/schema"
 	"mars/internal/verifystate"
@@ -108,6 +109,9 @@ func (l *leader) facts(s *symlinktree.Snapshot, state verifystate.State) leadFac
 	if l.failure != nil {
 		f.failure, f.failing = l.failure.Error(), l.failing.while(true)
 	}
+	if eng := l.r.Engine(); eng != nil {
+		f.layout = device.LayoutOf(eng)
+	}
 	view := l.survey(s)
 	for _, name := range symlinktree.Members(s, l.r.Res) {
 		w := l.watches[name]
@@ -115,7 +119,7 @@ func (l *leader) facts(s *symlinktree.Snapshot, state verifystate.State) leadFac
 			w = new(watch)
 			l.watches[name] = w
 		}
-		m := member{name: name, scan: view.scan(name, state.Run.Mark), obstacle: view.obstacle(name), lost: w.lost}
+		m := member{name: name, scan: view.scan(name, state.Run.Mark), obstacle: view.obstacle(name), lost: w.lost, lacks: view.lacks(name)}
 		if now := view.progress(name, state.Run); now != w.progress {
 			w.progress, w.stalled = now, stopwatch{}
 		}

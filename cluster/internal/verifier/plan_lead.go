@@ -7,6 +7,7 @@ import (
 
 	"mars/internal/schema"
 	"mars/internal/verifystate"
+	"mars/internal/volume"
 )
 
 // member is what the primary knows about one member of a run, itself included.
@@ -17,6 +18,7 @@ type member struct {
 	blocked  time.Duration       // for how long it has had an obstacle
 	stalled  time.Duration       // for how long it has made no progress
 	lost     string              // why its digests cannot be fetched for good
+	lacks    string              // see survey.lacks
 }
 
 // leadFacts is what the primary knows when it decides about a run.
@@ -24,6 +26,7 @@ type leadFacts struct {
 	verifystate.State
 	limits
 	node    string
+	layout  volume.Layout // of this node
 	members []member
 	due     bool          // the interval has passed since the last order
 	failure string        // why the last step has failed; "": it has not
@@ -82,10 +85,7 @@ func planLead(f leadFacts) leadPlan {
 	case !f.Running():
 		return leadPlan{}
 	case run.Tries < maxTries && slices.ContainsFunc(f.members, func(m member) bool { return m.name == f.node && m.scan.Reason == schema.ReasonMissedMark }):
-		if run.Phase == schema.PhaseRepair { // the mark was lost in a failover
-			run.Phase = schema.PhaseCompare
-		}
-		return f.markOrAbort(run)
+		return f.markAgain(run) // the mark was lost in a failover
 	case f.failure != "" && f.failing >= f.patience:
 		return f.abort(run)
 	}
@@ -93,7 +93,18 @@ func planLead(f leadFacts) leadPlan {
 	if !settled {
 		return leadPlan{}
 	}
+	if run.Tries < maxTries && slices.ContainsFunc(f.members, f.readOtherVolumes) {
+		return f.markAgain(run)
+	}
 	return leadPlan{stepConclude, run, c}
+}
+
+// markAgain lets the members read at another mark.
+func (f leadFacts) markAgain(run schema.VerifyRun) leadPlan {
+	if run.Phase == schema.PhaseRepair {
+		run.Phase = schema.PhaseCompare
+	}
+	return f.markOrAbort(run)
 }
 
 func (f leadFacts) markOrAbort(run schema.VerifyRun) leadPlan {
@@ -116,6 +127,8 @@ func (f leadFacts) takeCensus() (c census, settled bool) {
 	var done []member
 	for _, m := range f.members {
 		switch reason, detail := f.exclusion(m); {
+		case reason == schema.ReasonInconsistent:
+			c.absent = append(c.absent, absentee{m.name, reason, cmp.Or(detail, m.lacks)})
 		case reason != "":
 			c.absent = append(c.absent, absentee{m.name, reason, detail})
 		case m.scan.State != schema.ScanDone:
@@ -153,6 +166,8 @@ func (f leadFacts) exclusion(m member) (reason schema.VerifyReason, detail strin
 	switch state := m.scan.State; {
 	case state == schema.ScanFailed:
 		return cmp.Or(m.scan.Reason, schema.ReasonFailed), m.scan.Detail
+	case f.readOtherVolumes(m):
+		return schema.ReasonOtherSize, "a volume was removed while it read"
 	case state == schema.ScanDone:
 		return "", ""
 	case m.obstacle == schema.ReasonOldRelease, state != schema.ScanReads && m.obstacle != "" && m.blocked >= f.grace:

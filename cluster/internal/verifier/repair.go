@@ -28,18 +28,21 @@ func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs 
 	failed := make(map[string]error) // members that are not asked again
 	for _, d := range diffs {
 		from := sources(run.Order, e.r.Node, c.names(), d, len(diffs) >= verify.MaxDifferences, len(c.absent) > 0)
-		for off, end := d.Off, d.Off+d.Len; off < end; off += repairPiece {
-			if err := cmp.Or(context.Cause(ctx), e.cfg.Room()); err != nil {
-				return err
-			}
-			piece := verify.Range{Off: off, Len: min(repairPiece, end-off)}
-			if err := e.rewrite(ctx, eng, run.Mark, piece, from, failed); err != nil {
-				first = cmp.Or(first, fmt.Errorf("repair offset %d: %w", off, err))
-				break
-			}
-			if rate := e.cfg.Shared.share(); rate > 0 {
-				if err := pause(ctx, time.Duration(piece.Len)*time.Second/time.Duration(rate)); err != nil {
+	difference:
+		for _, s := range withoutHoles(device.LayoutOf(eng), schema.Span(d.Range)) { // a member can still have a disk there
+			for off, end := s.Off, s.Off+s.Len; off < end; off += repairPiece {
+				if err := cmp.Or(context.Cause(ctx), e.cfg.Room()); err != nil {
 					return err
+				}
+				piece := verify.Range{Off: off, Len: min(repairPiece, end-off)}
+				if err := e.rewrite(ctx, eng, run.Mark, piece, from, failed); err != nil {
+					first = cmp.Or(first, fmt.Errorf("repair offset %d: %w", off, err))
+					break difference
+				}
+				if rate := e.cfg.Shared.share(); rate > 0 {
+					if err := pause(ctx, time.Duration(piece.Len)*time.Second/time.Duration(rate)); err != nil {
+						return err
+					}
 				}
 			}
 		}

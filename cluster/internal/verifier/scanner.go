@@ -137,20 +137,20 @@ func (c *scanner) snapshots() (list []markSnapshot) {
 }
 
 func (c *scanner) startReading(run schema.VerifyRun, own schema.VerifyScan) {
-	snap := c.cfg.Snapshots.Get(snapshotName(run.Mark))
-	if snap == nil {
+	snap, eng := c.cfg.Snapshots.Get(snapshotName(run.Mark)), c.r.Engine()
+	if snap == nil || eng == nil {
 		return
 	}
-	r := &reading{mark: run.Mark}
+	l := knownLayout(device.LayoutOf(eng), schema.Layout.Of(c.r.Res).Get(c.r.Tree)).Cut(snap.Size())
+	r := &reading{mark: run.Mark, total: amountBefore(l, run.Only, snap.Size())}
 	if own.Mark == run.Mark {
 		r.read.Store(own.Read)
 	}
 	scan := verify.Job{FS: c.r.FS, File: c.digestFile(), Token: run.Mark.String(), Snapshot: snap, Rate: c.cfg.Shared.share,
-		Progress: func(off int64) { r.read.Store(amountBefore(run.Only, off)) }}
+		Holes: holes(l), Progress: func(off int64) { r.read.Store(amountBefore(l, run.Only, off)) }}
 	for _, span := range run.Only {
-		scan.Only, r.total = append(scan.Only, verify.Range(span)), r.total+span.Len
+		scan.Only = append(scan.Only, verify.Range(span))
 	}
-	r.total = cmp.Or(r.total, snap.Size())
 	c.r.Log.Info("verify: reading the disk", logkey.Pos, run.At.String(), "bytes", r.total)
 	c.reading, c.noFile = r, false
 	r.job = c.start(func(ctx context.Context) error {
@@ -162,17 +162,6 @@ func (c *scanner) startReading(run schema.VerifyRun, own schema.VerifyScan) {
 		}
 		return err
 	})
-}
-
-// amountBefore returns how many bytes of the parts, or of everything if there are none, lie before an offset.
-func amountBefore(parts schema.Spans, off int64) (n int64) {
-	if len(parts) == 0 {
-		return off
-	}
-	for _, p := range parts {
-		n += min(max(0, off-p.Off), p.Len)
-	}
-	return n
 }
 
 // collect publishes the result of a scan that has ended.

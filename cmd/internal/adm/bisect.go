@@ -11,7 +11,9 @@ import (
 	"mars/cluster/admin"
 	"mars/internal/admin/operation"
 	"mars/internal/admin/refusal"
+	"mars/internal/schema"
 	"mars/internal/timeline"
+	"mars/internal/volume"
 	"mars/logfile"
 )
 
@@ -109,6 +111,19 @@ func (j *job) placeText(p timeline.Place) string {
 	return fmt.Sprintf("%v (%s)", p.At, timeline.ExactText(j.local(p.Time)))
 }
 
+// addressText names an address of the resource by its volume and its offset there.
+func (j *job) addressText(addr int64) string {
+	if l := schema.Layout.Of(j.Res).Get(j.Tree); !l.IsPlain() {
+		for p := range l.Pieces(addr, 1) {
+			if p.Hole {
+				return "an offset of a removed volume"
+			}
+			return fmt.Sprintf("offset %d of %s", p.Off, volume.DeviceName(j.Res, p.Volume))
+		}
+	}
+	return fmt.Sprint("offset ", addr)
+}
+
 func (j *job) printBoundary(b timeline.Boundary) {
 	j.print("\nlast good: %s\nfirst bad: %s\n", j.placeText(b.Good), j.placeText(b.Bad))
 	switch w := b.Write; {
@@ -117,9 +132,9 @@ func (j *job) printBoundary(b timeline.Boundary) {
 	case b.Gap != "":
 		j.print("between them: a gap of the timeline (%s)\n", printable(b.Gap.String()))
 	case w.Code == logfile.CodeWrite:
-		j.print("between them: a write of %d bytes at offset %d\n", w.Len, w.Off)
+		j.print("between them: a write of %d bytes at %s\n", w.Len, j.addressText(w.Off))
 	case w.Len > 0:
-		j.print("between them: a TRIM or zeroing of %d bytes at offset %d\n", w.Len, w.Off)
+		j.print("between them: a TRIM or zeroing of %d bytes at %s\n", w.Len, j.addressText(w.Off))
 	default:
 		j.print("between them: no write, so the command does not always give the same result\n")
 	}

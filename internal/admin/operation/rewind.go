@@ -14,7 +14,7 @@ import (
 	"mars/internal/schema"
 	"mars/internal/timeline"
 	"mars/internal/verifystate"
-	"mars/internal/volume"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -32,10 +32,12 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	}
 	s.Inform("%s has %s at %s, with the writes up to %s", result.Source, s.Res, result.At, timeline.ExactText(result.Time.In(s.Env.Now().Location())))
 	s.Inform("the rewind compares %s that may have changed since, and writes what differs", status.SizeText(result.Data+result.Zeroes))
-	if l := schema.Layout.Of(s.Res).Get(s.Tree); !l.IsPlain() {
-		warnLaterVolumes(s, l, l.Cut(result.Size))
-	} else if size := l.Size(); result.Size < size {
-		s.Warn("the device had %s then; it keeps its size of %s, and the content of the rest", status.SizeText(result.Size), status.SizeText(size))
+	at, err := logfile.ParsePosition(result.At)
+	if err != nil {
+		return result, err
+	}
+	for _, text := range rewindWarnings(s.Res, schema.Layout.Of(s.Res).Get(s.Tree), result.Size, at) {
+		s.Warn("%s", text)
 	}
 	if s.DryRun {
 		s.Plan("would rewind %s to %s", s.Res, result.At)
@@ -56,18 +58,6 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 		s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, result.Before)
 	}
 	return result, awaitRewound(ctx, s)
-}
-
-// warnLaterVolumes warns of the volumes that were added or enlarged after the moment of a rewind.
-func warnLaterVolumes(s *control.Session, now, then volume.Layout) {
-	for _, v := range now.Volumes() {
-		switch device, size := volume.DeviceName(s.Res, v.Name), then.SizeOf(v.Name); {
-		case size == 0:
-			s.Warn("%s did not exist then; it keeps its content", device)
-		case size < v.Size:
-			s.Warn("%s had %s then; it keeps its size of %s, and the content of the rest", device, status.SizeText(size), status.SizeText(v.Size))
-		}
-	}
 }
 
 func rewindJob(ctx context.Context, s *control.Session, what string, order schema.SnapshotRequest) (result schema.RewindResult, err error) {
