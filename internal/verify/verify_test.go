@@ -209,6 +209,25 @@ func TestScanAndCompare(t *testing.T) {
 }
 
 // A huge device has large chunks, and its holes cost neither reads nor space in the file.
+// A removed volume does not count, also where it shares a chunk with another one. The bytes beside it do.
+func TestHolesAreNoDifference(t *testing.T) {
+	hole := Range{chunk + 512, 4 * chunk}
+	job := Job{Holes: []Range{hole}}
+	_, sound := newReplica().digests(t, job)
+	for off, counts := range map[int64]bool{hole.Off - 1: true, hole.Off: false, 3 * chunk: false, hole.End() - 1: false, hole.End(): true} {
+		r := newReplica()
+		r.flip(off)
+		_, file := r.digests(t, job)
+		if diffs, err := compareFiles(sound, file); err != nil || len(diffs) > 0 != counts {
+			t.Errorf("a flipped bit at %d: %v, %v", off, diffs, err)
+		}
+	}
+	_, whole := newReplica().digests(t, Job{})
+	if _, err := compareFiles(sound, whole); !errors.Is(err, ErrIncomparable) {
+		t.Errorf("scans with different holes: %v", err)
+	}
+}
+
 func TestHugeSparseDevice(t *testing.T) {
 	const size, far = 20 << 40, 17<<40 + 5
 	var files [2][]byte

@@ -94,7 +94,7 @@ func TestManyRanges(t *testing.T) {
 	if len(parts) != schema.MaxSpans || parts[:1].String() != "0+640100" || parts[1:2].String() != "656100+100" {
 		t.Errorf("the parts are %v", parts)
 	}
-	if got := amountBefore(parts, 656150); got != 640150 {
+	if got := amountBefore(nil, parts, 656150); got != 640150 {
 		t.Errorf("%d bytes before an offset in the second part", got)
 	}
 	for _, d := range diffs {
