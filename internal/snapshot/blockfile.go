@@ -83,9 +83,8 @@ func (f *blockFile) bytes() int64 { return (1 + f.mapped.Load() + f.slots.Load()
 
 // header returns the first bytes of the file of a period.
 func (f *blockFile) header(id uint64) []byte {
-	const volume = 0
 	b := binary.LittleEndian.AppendUint32([]byte(fileMagic), formatVersion)
-	b = binary.LittleEndian.AppendUint32(b, volume)
+	b = binary.LittleEndian.AppendUint32(b, 0) // reserved
 	b = binary.LittleEndian.AppendUint64(b, uint64(f.size))
 	return binary.LittleEndian.AppendUint64(b, id)
 }
