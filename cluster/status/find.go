@@ -312,7 +312,10 @@ func (x *finder) noProblem() {
 			use = "mounted on " + r.Device.MountPoint
 		}
 	}
-	x.add("primary-fine", schema.IsPrimary.Of(x.res(), x.r.Host).Path, "device", r.Device.Path, "use", use)
+	f := x.add("primary-fine", schema.IsPrimary.Of(x.res(), x.r.Host).Path, "device", r.Device.Path, "use", use)
+	if r.Volumes != nil {
+		f.Problem = "no problem: " + r.Host + " is primary, and the devices of its volumes are ready. In use: " + words(volumesInUse(r))
+	}
 }
 
 // source returns the source of the messages about the resource and the host of the report.

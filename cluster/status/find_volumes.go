@@ -3,6 +3,7 @@ package status
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"mars/internal/growth"
 	"mars/internal/message"
@@ -14,8 +15,8 @@ const volumesMessage = "err-volumes"
 
 // volumeDisks reports the further volumes for which a member has no usable disk.
 func (x *finder) volumeDisks(member string) {
-	if Unconfirmed(x.c.Tree, x.r.Resource, member) || x.c.knowsNoVolumes(member) {
-		return
+	if Unconfirmed(x.c.Tree, x.r.Resource, member) || x.c.knowsNoVolumes(member) || x.c.hasOtherVolumes(member) {
+		return // it can take no disk before that is repaired
 	}
 	takeover := member + " cannot take over"
 	if names := x.c.Lacking(member); names != nil {
@@ -93,7 +94,11 @@ func (x *finder) otherVolumes() bool { return x.otherVolumesOn(x.r.Host) }
 // applies, which chooses the side to keep.
 func (x *finder) otherVolumesOn(member string) bool {
 	source := message.Of(x.res(), member)
-	if !x.c.hasOtherVolumes(member) || x.r.Split != nil {
+	if !x.c.hasOtherVolumes(member) {
+		return false
+	}
+	if x.r.Split != nil {
+		x.addOwnVolumes(member)
 		return false
 	}
 	if member == x.c.Designated() {
@@ -102,6 +107,20 @@ func (x *finder) otherVolumesOn(member string) bool {
 		x.add("volumes-differ", source.Link(volumesMessage), "member", member)
 	}
 	return true
+}
+
+// addOwnVolumes adds to the effect of a split brain which volumes only the side of a member has.
+func (x *finder) addOwnVolumes(member string) {
+	var names []string
+	for _, v := range growth.Layout(x.c.Tree, x.res(), member).Volumes() {
+		if theirs, ok := x.c.layout().Find(v.Name); !ok || theirs.Start != v.Start {
+			names = append(names, v.Name)
+		}
+	}
+	i := slices.IndexFunc(x.findings, func(f Finding) bool { return strings.HasPrefix(f.Name, "split-brain") })
+	if i >= 0 && names != nil {
+		x.findings[i].Effect += ". If the side of " + member + " is discarded, " + x.r.Resource + " loses " + volumeWords(names) + " of " + member
+	}
 }
 
 // primaryLacksVolume reports a designated primary that does not become primary, because it lacks volumes.
@@ -144,4 +163,14 @@ func (x *finder) offerPartialCopy() {
 				". To go on with that copy instead, run on " + taker + ": " + forcedTakeoverOf(x.r.Resource)
 		}
 	}
+}
+
+// volumesInUse returns the device names of the volumes that have clients.
+func volumesInUse(r *Report) (names []string) {
+	for _, v := range r.Volumes {
+		if v.OpenCount > 0 {
+			names = append(names, v.DeviceName)
+		}
+	}
+	return names
 }

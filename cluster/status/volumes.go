@@ -16,7 +16,7 @@ const (
 	VolumeConsistent   = "consistent"    // the member can take over with it
 	VolumeCopying      = "copying"       // its full sync has not ended, or replay has not passed the sync end
 	VolumeWaiting      = "waiting"       // its full sync cannot begin, because an earlier volume has no usable disk
-	VolumeDiffers      = "differs"       // the volumes of the member do not fit those of the resource
+	VolumeDiffers      = "differs"       // the member has another volume at these addresses
 	VolumeNoDisk       = "no disk"       // the member was given no disk for it
 	VolumeUnusableDisk = "unusable disk" // the disk is missing, cannot be opened, or is not known to be a replica
 )
@@ -77,7 +77,7 @@ func (c *Context) Volumes(host string) (list []VolumeReport) {
 			report.State = VolumeNoDisk
 		case report.Problem != "", c.diskAbsent(host, report.Disk), Unconfirmed(t, c.Res, host), OtherDisk(t, c.Res, host):
 			report.State = VolumeUnusableDisk
-		case v.Name != volume.First && c.hasOtherVolumes(host):
+		case c.hasOtherVolumes(host) && !hasVolume(growth.Layout(t, r, host), v):
 			report.State = VolumeDiffers
 		case complete || v.Start < consistent:
 			report.State = VolumeConsistent
@@ -104,6 +104,9 @@ func (v *VolumeReport) leaveOutUsers(further []VolumeReport) {
 		}
 	}
 }
+
+// hasVolume reports whether a layout has a volume with the same name, size and addresses.
+func hasVolume(l volume.Layout, v volume.Volume) bool { return slices.Contains(l.Volumes(), v) }
 
 // volumeOn returns the disk and the device of a volume on host.
 func (c *Context) volumeOn(host string, v volume.Volume) VolumeReport {
