@@ -24,7 +24,7 @@ const (
 	// visits a sample, always the same, and a build with the race detector a smaller one.
 	promised, promisedShort, promisedRace = 20000, 2500, 800
 	// roundPoints is the approximate number of distinct points in one round over all workloads.
-	roundPoints = 27000
+	roundPoints = 43000
 	// recoveryCutEvery: in one of so many states the power is cut again during recovery.
 	recoveryCutEvery = 4
 	// damageEvery: in one of so many states the log is damaged before recovery.
