@@ -65,7 +65,7 @@ func (n *node) marsadmWatched(timeout time.Duration, watch func(link, output str
 		Lookup: func(_ context.Context, h string) ([]string, error) {
 			return nil, errors.New("no name service for " + h)
 		},
-		DiskSize:    func(string, bool) (int64, error) { return w.s.disk, nil },
+		DiskSize:    func(path string, _ bool) (int64, error) { return w.s.diskSize(path), nil },
 		DiskPresent: func(string) bool { return true },
 		SyncAll:     func() {},
 		Poll:        100 * time.Millisecond,

@@ -165,7 +165,7 @@ func (n *node) replica() ([]byte, bool) {
 	if !ok {
 		return nil, false
 	}
-	img, err := n.files().ReadFile(diskPath)
+	img, err := n.w.readDisks(n.files())
 	if err != nil {
 		return nil, false
 	}
@@ -277,6 +277,8 @@ func (n *node) obey() bool {
 			ok = m.failOver(s.args[1:]...).ok
 		case "join-resource":
 			ok = m.joinAgain(10 * time.Second)
+		case "add-volume":
+			ok = m.giveDisks()
 		case "invalidate":
 			m.giveUp()
 			ok = m.succeeds(10*time.Second, s.args)

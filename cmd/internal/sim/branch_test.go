@@ -265,7 +265,7 @@ func (w *world) checkBranch(n *node, fs *crashfs.FS, rep symlinktree.Replay, t r
 
 // branch returns the disk after replaying all own logs from its position.
 func branch(n *node, fs *crashfs.FS, rep symlinktree.Replay, t reader) ([]byte, error) {
-	img, err := fs.ReadFile(diskPath)
+	img, err := n.w.readDisks(fs)
 	if err != nil {
 		return nil, err
 	}

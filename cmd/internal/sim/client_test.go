@@ -32,8 +32,9 @@ type session struct {
 	inUse   bool
 	dropped bool // it was closed while it was in use, and not for a reload
 	flying  int
-	idle    chan struct{} // closed when flying is 0 and the device is closed
-	blocked []span        // areas of requests without an answer
+	idle    chan struct{}   // closed when flying is 0 and the device is closed
+	blocked []span          // areas of requests without an answer
+	volumes map[string]bool // the further volumes that have a device
 
 	ops, acked int
 	waited     time.Duration // time that the current request has waited for members
@@ -44,14 +45,17 @@ type session struct {
 type span struct{ off, len int64 }
 
 // openExport is Config.OpenExport: it makes the device.
-func (inc *incarnation) openExport(_ string, eng *device.Engine) (cluster.Exported, error) {
+func (inc *incarnation) openExport(name string, eng *device.Engine) (cluster.Exported, error) {
 	if inc.isDead() {
 		return nil, errors.New("the machine is dead")
 	}
+	if name != string(res) {
+		return inc.openVolume(name, eng)
+	}
 	w := inc.n.w
-	s := &session{w: w, n: inc.n, inc: inc, eng: eng, dev: eng.Backend(), log: eng.Status().Current, idle: make(chan struct{}), active: w.now()}
-	img := make([]byte, eng.Size())
-	if err := s.dev.ReadAt(img, 0); err != nil {
+	s := &session{w: w, n: inc.n, inc: inc, eng: eng, dev: eng.Backend(), log: eng.Status().Current, idle: make(chan struct{}), active: w.now(), volumes: map[string]bool{}}
+	img, err := s.content()
+	if err != nil {
 		return nil, err // like a client
 	}
 	if inc.isDead() {
@@ -248,7 +252,8 @@ func (s *session) write() {
 	for range 1 + s.rng.IntN(3) {
 		sp := span{len: int64(1+s.rng.IntN(1<<s.rng.IntN(6))) * oracle.SectorSize}
 		sp.off = s.rng.Int64N((s.eng.Size()-sp.len)/oracle.SectorSize+1) * oracle.SectorSize
-		if overlaps(taken, sp) || overlaps(s.blocked, sp) {
+		sp, used := s.withinVolume(sp)
+		if !used || overlaps(taken, sp) || overlaps(s.blocked, sp) {
 			continue
 		}
 		taken = append(taken, sp)

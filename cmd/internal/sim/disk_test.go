@@ -2,7 +2,6 @@ package sim
 
 import (
 	"bytes"
-	"os"
 	"slices"
 	"time"
 
@@ -13,7 +12,7 @@ import (
 // changeDisk stops marsd on a node, replaces its disk by another one or by an older state, or overwrites most of it,
 // and starts marsd again.
 func (w *world) changeDisk(n *node, e event) {
-	disk, err := n.files().ReadFile(diskPath)
+	disk, err := w.readDisks(n.files())
 	if err != nil {
 		return
 	}
@@ -37,7 +36,7 @@ func (w *world) changeDisk(n *node, e event) {
 		return
 	}
 	w.restart(n, e.lasts, func() {
-		now, err := n.files().ReadFile(diskPath)
+		now, err := w.readDisks(n.files())
 		w.mu.Lock()
 		forced := w.forced // a forced failover must go on with the disk as it is
 		w.mu.Unlock()
@@ -56,7 +55,7 @@ func (w *world) changeDisk(n *node, e event) {
 		n.halfDone(false)
 		n.unseen.Store(true)
 		n.foreign.Store(true)
-		writeDisk(n.files(), disk)
+		w.writeDisks(n.files(), disk)
 		w.note("%s has %s", n.name, what)
 	})
 }
@@ -89,13 +88,8 @@ func (w *world) diskFails(n *node) bool {
 	})
 }
 
-func writeDisk(fs *crashfs.FS, disk []byte) {
-	f, err := fs.OpenFile(diskPath, os.O_RDWR, 0)
-	if err != nil {
-		panic(err)
-	}
-	defer f.Close()
-	if _, err := f.WriteAt(disk, 0); err != nil {
+func (w *world) writeDisks(fs *crashfs.FS, img []byte) {
+	if err := w.writeDisksAt(fs, img, 0, false); err != nil {
 		panic(err)
 	}
 	fs.SyncAll()
@@ -141,7 +135,7 @@ func (w *world) returnOldTree(n, away *node, e event) {
 	if n.life() == nil || n.life().isDead() || w.diskFails(n) {
 		return
 	}
-	writeDisk(n.files(), disk)
+	w.writeDisks(n.files(), disk)
 	w.mu.Lock()
 	n.otherUse = disk
 	w.mu.Unlock()
@@ -168,7 +162,7 @@ func (w *world) checkOtherUse(n *node, when string) {
 	if want == nil {
 		return
 	}
-	disk, err := n.files().ReadFile(diskPath)
+	disk, err := w.readDisks(n.files())
 	if err != nil {
 		return
 	}

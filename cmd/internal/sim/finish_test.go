@@ -128,8 +128,8 @@ func (w *world) missing() string {
 	if pri == nil {
 		return "no device"
 	}
-	img := make([]byte, pri.eng.Size())
-	if err := pri.dev.ReadAt(img, 0); err != nil {
+	img, err := pri.content()
+	if err != nil {
 		return fmt.Sprintf("the device on %s cannot be read: %v", pri.n.name, err)
 	}
 	if v := pri.hist.judge(w.padded(img), oracle.Always); !v.OK() {
@@ -140,8 +140,8 @@ func (w *world) missing() string {
 		if n.get(symlinktree.UUIDPath) == "" {
 			return n.name + " does not run"
 		}
-		if v := n.get(res.SizePath()); v != fmt.Sprint(pri.eng.Size()) {
-			return fmt.Sprintf("the device on %s has %d bytes, but on %s the size is %s", pri.n.name, pri.eng.Size(), n.name, v)
+		if other := n.otherVolumes(pri); other != "" {
+			return other
 		}
 		if n.get(res.DataPath(n.name)) == "" {
 			continue
@@ -150,11 +150,11 @@ func (w *world) missing() string {
 		if !ok || rep.Len != 0 || rep.String() != want {
 			return fmt.Sprintf("%s is at %v (consistent: %v), %s at %s", n.name, rep, ok, pri.n.name, want)
 		}
-		disk, err := n.files().ReadFile(diskPath)
+		disk, err := w.readDisks(n.files())
 		if err != nil {
 			return err.Error()
 		}
-		if k := differ(disk, img); k >= 0 {
+		if k := differWherePresent(disk, img); k >= 0 {
 			if n != pri.n || n.get(res.ActualPath(n.name, "is-attached")) == "1" {
 				return fmt.Sprintf("the disk of %s differs from the device at %d", n.name, k)
 			}
@@ -178,6 +178,7 @@ func (w *world) operate(since time.Duration) {
 		if n.get(res.DataPath(n.name)) != "" && !allOn(n) {
 			n.marsadm(2*time.Second, "up", string(res))
 		}
+		n.giveDisks()
 		if v := n.get(res.TodoPath(n.name, symlinktree.ReplayDelay)); v != "" && v != "0" {
 			n.marsadm(2*time.Second, "set-replay-delay", string(res), "0")
 		}

@@ -77,8 +77,8 @@ func (w *world) wrongDisk(device *session, members []*node) string {
 	var content []byte // of the device, if the disks must equal it
 	end := res.ReplayPath(device.n.name)
 	if device.quiet() && !slices.ContainsFunc(members, func(n *node) bool { return n.get(end) != device.n.get(end) }) {
-		content = make([]byte, device.eng.Size())
-		if device.dev.ReadAt(content, 0) != nil {
+		var err error
+		if content, err = device.content(); err != nil {
 			return ""
 		}
 	}
@@ -89,11 +89,11 @@ func (w *world) wrongDisk(device *session, members []*node) string {
 		if !ok {
 			return ""
 		}
-		disk, err := repaired(n.files(), rep)
+		disk, err := w.repaired(n.files(), rep)
 		if err != nil {
 			return "" // checkDisk reports it
 		}
-		if k := differ(disk, content); k >= 0 {
+		if k := differWherePresent(disk, content); k >= 0 {
 			wrong = fmt.Sprintf("the disk of %s at %v differs at %d from the quiet device on %s", n.name, rep, k, device.n.name)
 		} else if err := device.hist.prefixError(w.devicePart(disk, s, n.name)); err != nil {
 			wrong = fmt.Sprintf("the disk of %s at %v is no prefix of history %d of the device on %s: %v", n.name, rep, device.hist.id, device.n.name, err)

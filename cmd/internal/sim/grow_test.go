@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"testing"
 	"time"
 
@@ -24,9 +23,13 @@ func (s *schedule) initialBytes() int64 {
 	return s.disk
 }
 
-// firstDisk returns the disk with which a node begins. The part that marsd has to zero has other data on each node.
+// firstDisk returns the disk with which a node begins. The part that marsd has to zero or to copy has
+// other data on each node.
 func (w *world) firstDisk(n *node) []byte {
 	initial := w.s.initialBytes()
+	if w.s.volumes != nil {
+		initial = w.s.firstLayout().Size()
+	}
 	return append(bytes.Clone(w.base[:initial]), bytes.Repeat([]byte{byte(0xa0 + n.i)}, int(w.s.disk-initial))...)
 }
 
@@ -49,7 +52,11 @@ func (w *world) grow(n *node, bytes int64) {
 // resize runs marsadm resize on n, and reports success.
 func (w *world) resize(n *node, bytes int64) bool {
 	s := n.serving()
-	args := []string{"resize", string(res), fmt.Sprint(bytes)}
+	args := n.resizeArgs(bytes)
+	if args == nil {
+		w.note("the volume that can grow is missing on %s: no resize", n.name)
+		return false
+	}
 	if !w.s.zeroes {
 		if args = append(args, "--keep-content"); s != nil {
 			w.resetTail(s)
@@ -70,19 +77,11 @@ func (w *world) resize(n *node, bytes int64) bool {
 }
 
 // resetTail gives the disk of a primary the initial content after the end of its device, if it has other data there. The
-// journals expect that content when the device grows.
-func (w *world) resetTail(s *session) {
+// journals expect that content when the device grows. It reports success.
+func (w *world) resetTail(s *session) bool {
 	end := s.eng.Size()
-	if disk, err := s.inc.fs.ReadFile(diskPath); err != nil || bytes.Equal(disk[end:], w.base[end:]) {
-		return
-	}
-	f, err := s.inc.fs.OpenFile(diskPath, os.O_RDWR, 0)
-	if err != nil {
-		return // the machine is dead
-	}
-	defer f.Close()
-	_, _ = f.WriteAt(w.base[end:], end)
-	_ = f.Datasync()
+	disk, err := w.readDisks(s.inc.fs)
+	return err == nil && (bytes.Equal(disk[end:], w.base[end:]) || w.writeDisksAt(s.inc.fs, w.base[end:], end, true) == nil)
 }
 
 // TestGrowthStories plays scripts in which the device grows by zeroes.

@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	growlinks "mars/internal/growth"
+	"mars/internal/schema"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/oracle/logoracle"
@@ -225,7 +227,7 @@ func (w *world) padded(img []byte) []byte {
 // devicePart returns the part of a disk that is in the device by the links t, padded: the disk can be larger than the
 // device, and the node may not know a new size yet.
 func (w *world) devicePart(disk []byte, t reader, node string) []byte {
-	return w.padded(disk[:min(replicaSize(t, node), w.s.disk)])
+	return w.padded(ownVolumes(disk[:min(replicaSize(t, node), w.s.disk)], t, node))
 }
 
 // reader reads links of a tree.
@@ -237,7 +239,7 @@ type reader interface {
 // position returns the position of a node's disk; false if the disk is not consistent by the links.
 func position(t reader, node string) (rep symlinktree.Replay, ok bool) {
 	get := func(p string) string { v, _ := t.Get(p); return v }
-	if get(res.DataPath(node)) == "" || isOn(get(res.ActualPath(node, symlinktree.Unconfirmed))) || isOn(get(res.ActualPath(node, symlinktree.DiskDiffers))) || symlinktree.LeadingInt(get(res.SyncStatusPath(node))) < replicaSize(t, node) {
+	if !hasOwnDisk(t, node) || symlinktree.LeadingInt(get(res.SyncStatusPath(node))) < replicaSize(t, node) {
 		return rep, false
 	}
 	rep, err := symlinktree.ParseReplay(get(res.ReplayPath(node)))
@@ -254,9 +256,23 @@ func position(t reader, node string) (rep symlinktree.Replay, ok bool) {
 	return rep, true
 }
 
+// hasOwnDisk reports whether a node is a member, and has the disk of that membership.
+func hasOwnDisk(t reader, node string) bool {
+	get := func(p string) string { v, _ := t.Get(p); return v }
+	return get(res.DataPath(node)) != "" && !isOn(get(res.ActualPath(node, symlinktree.Unconfirmed))) && !isOn(get(res.ActualPath(node, symlinktree.DiskDiffers)))
+}
+
+// partialPosition is position, also for a node that has only the earlier volumes.
+func partialPosition(t reader, node string) (symlinktree.Replay, bool) {
+	if hasOwnDisk(t, node) && growlinks.ConsistentSize(t, res, node) > 0 {
+		return schema.Replay.Of(res, node).Lookup(t)
+	}
+	return position(t, node)
+}
+
 // checkDisk is P4: after replaying the dirty zone, the disk is a prefix of a history.
 func (w *world) checkDisk(n *node, fs *crashfs.FS, t reader, when string) {
-	rep, ok := position(t, n.name)
+	rep, ok := partialPosition(t, n.name)
 	if !ok || n.diskNotOpened(t) {
 		return
 	}
@@ -264,7 +280,7 @@ func (w *world) checkDisk(n *node, fs *crashfs.FS, t reader, when string) {
 	if !emergency {
 		w.checkBranch(n, fs, rep, t, when)
 	}
-	img, err := repaired(fs, rep)
+	img, err := w.repaired(fs, rep)
 	if err != nil {
 		w.violation("P4", "%s, %s: the dirty zone of %v cannot be replayed: %v", n.name, when, rep, err)
 		return
@@ -301,8 +317,8 @@ func (n *node) diskNotOpened(t reader) bool {
 }
 
 // repaired returns the disk after replaying the dirty zone, as after a restart.
-func repaired(fs *crashfs.FS, rep symlinktree.Replay) ([]byte, error) {
-	disk, err := fs.ReadFile(diskPath)
+func (w *world) repaired(fs *crashfs.FS, rep symlinktree.Replay) ([]byte, error) {
+	disk, err := w.readDisks(fs)
 	if err != nil || rep.Len == 0 {
 		return disk, err
 	}
@@ -506,7 +522,7 @@ func (w *world) count() stats {
 	st.checks, st.crashes, st.commands, st.refused = w.tally.checks, w.tally.crashes, w.tally.commands, w.tally.refused
 	st.shown, st.rounds, st.reversed, st.judged = w.tally.shown, w.tally.rounds, w.tally.reversed, w.tally.judged
 	st.failovers, st.takeovers, st.compared, st.followed = w.tally.failovers, w.tally.takeovers, w.tally.compared, w.tally.followed
-	st.verified, st.repaired = w.tally.verified, w.tally.repaired
+	st.verified, st.repaired, st.added, st.removed = w.tally.verified, w.tally.repaired, w.tally.added, w.tally.removed
 	st.confirmed, st.forced, st.splits, st.grown, st.emergency = w.confirmed, w.tally.forced, w.tally.splits, w.tally.grown, w.tally.emergency
 	return st
 }

@@ -195,7 +195,7 @@ func (w *world) rebuildPrimary(e event) {
 // joinAgain renews a membership that only the other nodes know.
 func (n *node) joinAgain(timeout time.Duration) bool {
 	n.giveUp()
-	code, _ := n.marsadm(timeout, "join-resource", string(res), diskPath)
+	code, _ := n.marsadm(timeout, n.joinArgs()...)
 	n.halfDone(code == 0)
 	return code == 0
 }

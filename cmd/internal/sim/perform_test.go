@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"syscall"
 	"testing/synctest"
@@ -365,7 +364,8 @@ func (w *world) crowded(n *node) bool {
 }
 
 func (w *world) breakDisk(n *node, e event) {
-	w.inject(n, e, crashfs.Fault{Ops: crashfs.OpWrite, Path: diskPath, Prob: 0.3 + float64(e.arg%70)/100, Err: syscall.EIO, Short: e.arg>>32&1 == 0, Unit: 512}) // a disk keeps its sectors whole
+	volumes := w.s.plan().Volumes()
+	w.inject(n, e, crashfs.Fault{Ops: crashfs.OpWrite, Path: diskOf(volumes[e.arg>>40%uint64(len(volumes))].Name), Prob: 0.3 + float64(e.arg%70)/100, Err: syscall.EIO, Short: e.arg>>32&1 == 0, Unit: 512}) // a disk keeps its sectors whole
 }
 
 // inject makes operations on the files of n fail for the duration of the event.
@@ -427,7 +427,7 @@ func (w *world) order(n, to *node, e event) {
 		}
 		n.scramble(e.arg)
 		for range 3 {
-			code, _ := n.marsadm(commandTime, "join-resource", string(res), diskPath)
+			code, _ := n.marsadm(commandTime, n.joinArgs()...)
 			if n.halfDone(code == 0); code == 0 || w.stopped() {
 				break
 			}
@@ -441,6 +441,12 @@ func (w *world) order(n, to *node, e event) {
 		n.marsadm(commandTime, append([]string{"--force", "set-sync-mode", string(res)}, w.s.syncMode(e.arg)...)...)
 	case grow:
 		w.grow(n, w.s.grown(e.arg))
+	case addVolume:
+		w.addVolume()
+	case giveDisks:
+		n.giveDisks()
+	case removeVolume:
+		w.removeVolume([]string{"wal", "index"}[e.arg%2])
 	case replayDelay:
 		n.marsadm(commandTime, "set-replay-delay", string(res), fmt.Sprint(1+e.arg%4))
 		w.wait(e.lasts)
@@ -461,11 +467,6 @@ func (n *node) scramble(arg uint64) {
 		return // the node is down, so the command had no effect
 	}
 	fs.SyncAll() // make the end of the membership durable
-	f, err := fs.OpenFile(diskPath, os.O_RDWR, 0)
-	if err != nil {
-		return // the machine is dead
-	}
-	defer f.Close()
 	rng := rand.New(rand.NewPCG(arg, 0x6469736b))
 	for off := int64(0); off < size; off += granule {
 		p := make([]byte, granule)
@@ -478,7 +479,7 @@ func (n *node) scramble(arg uint64) {
 				p[i] = byte(rng.Uint32())
 			}
 		}
-		_, _ = f.WriteAt(p, off)
+		_ = n.w.writeDisksAt(fs, p, off, false) // the machine may be dead
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/internal/testkit/crashfs"
+	"mars/internal/volume"
 )
 
 // schedule has everything that a seed determines: the cluster, and the events with their times. It is complete before
@@ -26,6 +27,9 @@ type schedule struct {
 	length   time.Duration   // of each round, without its repair
 	rounds   bool            // the events belong to several rounds
 	events   []event
+
+	volumes  volume.Layout // all segments that the disks can hold, of disk bytes; nil: one volume
+	segments int           // the resource begins with so many of them
 }
 
 // kind is the kind of an event.
@@ -79,6 +83,9 @@ const (
 	outage          // the primary fails for long, and a member runs marsadm failover
 	reload          // marsd is replaced by its successor, which takes the application over
 	clockSlip       // the clock is wrong for a while
+	addVolume       // the next one of the plan, on the primary
+	giveDisks       // a member gets the disks that it lacks
+	removeVolume
 	kinds
 )
 
@@ -86,7 +93,7 @@ var kindNames = [kinds]string{"cut", "isolate", "one-way", "half-open", "slow", 
 	"clock-jump", "clock-rate", "full", "disk-error", "handover", "failover", "secondary", "pause-fetch", "pause-replay", "pause-sync", "down",
 	"invalidate", "leave-join", "log-rotate", "log-delete", "burst", "sync-mode", "replay-delay", "resize", "sync-error", "rebuilt", "restored",
 	"primary-rebuilt", "primary-restored", "cloned", "exchanged", "overwritten", "old-tree", "boot-clock", "takeover", "lagging-handover",
-	"failover-command", "outage", "reload", "clock-slip"}
+	"failover-command", "outage", "reload", "clock-slip", "add-volume", "give-disks", "remove-volume"}
 
 func (k kind) String() string { return kindNames[k] }
 
@@ -114,6 +121,9 @@ func (e event) String() string {
 func (s *schedule) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %d nodes, %d members, gossip %v, rotation at %d, disks of %d, growth by zeroes %v, syncs at %d KiB/s, metadata %v, clocks %v\n", s.seed, s.nodes, s.members, s.gossip, s.rotate, s.disk, s.zeroes, s.syncRate, s.metadata, s.clocks)
+	if s.volumes != nil {
+		fmt.Fprintf(&b, "  %v, at first %d segments\n", s.volumes, s.segments)
+	}
 	for i, e := range s.events {
 		if s.rounds && (i == 0 || e.round != s.events[i-1].round) {
 			fmt.Fprintf(&b, "  round %d\n", e.round+1)
@@ -145,6 +155,9 @@ func newSchedule(seed uint64) *schedule {
 	r := rand.New(rand.NewPCG(seed, 0x73636865))
 	s := &schedule{seed: seed, length: time.Duration(2000+r.IntN(3500)) * time.Millisecond}
 	s.nodes = []int{2, 2, 2, 2, 3, 3, 3, 3, 4}[r.IntN(9)]
+	if hasVolumes(seed) {
+		s.nodes = 3
+	}
 	s.members = s.nodes
 	if s.nodes > 2 && r.IntN(4) == 0 {
 		s.members--
@@ -217,6 +230,9 @@ func newSchedule(seed uint64) *schedule {
 		s.addFailovers(0)
 		s.addReloads()
 		s.addClockSlip()
+	}
+	if hasVolumes(seed) {
+		s.addVolumes()
 	}
 	slices.SortStableFunc(s.events, func(a, b event) int { return int(a.at - b.at) })
 	return s

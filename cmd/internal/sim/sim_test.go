@@ -240,6 +240,8 @@ func (s *stats) add(o stats) {
 	s.forced += o.forced
 	s.splits += o.splits
 	s.grown += o.grown
+	s.added += o.added
+	s.removed += o.removed
 	s.emergency += o.emergency
 	s.rounds += o.rounds
 	s.reversed += o.reversed

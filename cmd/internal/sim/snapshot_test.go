@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"bytes"
 	"fmt"
 	"io/fs"
 	"log/slog"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"mars/cmd/internal/adm"
+	growlinks "mars/internal/growth"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
 	"mars/internal/testkit/crashfs"
@@ -57,7 +57,7 @@ func (w *world) checkSnapshots(n *node, t *symlinktree.Snapshot, when string) {
 		return
 	}
 	fs := n.files().KillState()
-	disk, err := fs.ReadFile(diskPath)
+	disk, err := w.readDisks(fs)
 	if err != nil {
 		return
 	}
@@ -81,11 +81,12 @@ func (w *world) checkSnapshots(n *node, t *symlinktree.Snapshot, when string) {
 			w.violation("P19", "%s, %s: snapshot %s cannot be read: %v", n.name, when, info.Name, err)
 			continue
 		}
+		img = withoutHoles(img, growlinks.Layout(t, res, n.name))
 		key := n.name + "/" + info.Token
 		first, seen := w.snapshots[key]
 		switch {
-		case seen && !bytes.Equal(img, first):
-			w.violation("P19", "%s, %s: snapshot %s at %v has changed at %d", n.name, when, info.Name, info.At, differ(img, first))
+		case seen && (len(img) != len(first) || differWherePresent(img, first) >= 0):
+			w.violation("P19", "%s, %s: snapshot %s at %v has changed at %d", n.name, when, info.Name, info.At, differWherePresent(img, first))
 		case !seen && !w.isPrefix(img):
 			w.violation("P19", "%s, %s: snapshot %s at %v is no prefix of any history", n.name, when, info.Name, info.At)
 		}
@@ -107,7 +108,7 @@ func (w *world) mayEnd(why snapshot.Cause) bool {
 	kinds := []kind{full, diskError}
 	switch why {
 	case snapshot.ByOtherDisk:
-		kinds = append(kinds, exchanged, overwritten, restored, primaryRestored, oldTree)
+		kinds = append(kinds, exchanged, overwritten, restored, primaryRestored, oldTree, addVolume, removeVolume)
 	case snapshot.ByFullSync, snapshot.ByEmergency:
 		return true // the engine names these causes only when it writes past the log
 	}

@@ -81,16 +81,16 @@ func (w *world) repairFlippedBit(members []*node) {
 		members = slices.DeleteFunc(members, func(n *node) bool { return n == primary })
 	}
 	odd := members[r.IntN(len(members))]
-	want, err := odd.files().ReadFile(diskPath)
+	want, err := w.readDisks(odd.files())
 	if err != nil {
 		panic(err)
 	}
 	flipped := bytes.Clone(want)
-	flipped[r.IntN(size)] ^= 1 << r.IntN(8)
-	writeDisk(odd.files(), flipped)
+	flipped[r.IntN(int(w.s.firstLayout().Size()))] ^= 1 << r.IntN(8)
+	w.writeDisks(odd.files(), flipped)
 	w.note("a bit of the disk of %s flips", odd.name)
 	code, text := primary.marsadm(patience, "verify", "--repair", string(res))
-	got, _ := odd.files().ReadFile(diskPath)
+	got, _ := w.readDisks(odd.files())
 	if v := schema.Verified.Of(res, odd.name).Get(primary.snapshot()); code != adm.ExitDone || v.Outcome != schema.CopyRepaired || !bytes.Equal(got, want) {
 		w.violation("verify", "a flipped bit on %s: verify --repair ends with %d, the disk is right: %v: %s", odd.name, code, bytes.Equal(got, want), text)
 	}
@@ -104,7 +104,7 @@ func TestFalseAlarmIsNoticed(t *testing.T) {
 		w.until(5 * time.Second)
 		other := make([]byte, w.s.disk)
 		fill(other, 1)
-		writeDisk(w.nodes[1].files(), other)
+		w.writeDisks(w.nodes[1].files(), other)
 		w.nodes[0].marsadm(patience, "verify", string(res))
 		w.checkFalseAlarm(w.nodes[0], w.nodes[0].snapshot(), "after the verify")
 	}})

@@ -68,8 +68,9 @@ type world struct {
 	allFaults []*fault // of the network and of disks, also past ones
 	round              // the current one
 	burst     bool
-	confirmed int     // FLUSHes that have waited for all members
-	twins     []*node // clones of nodes
+	released  map[string]bool // volumes that the application does not use any more
+	confirmed int             // FLUSHes that have waited for all members
+	twins     []*node         // clones of nodes
 	links     *links
 	tally     stats
 	work      sync.WaitGroup
@@ -98,6 +99,7 @@ type stats struct {
 	writes, acked, checks, crashes, commands, refused, dials int
 	confirmed, shown, forced, splits, grown, emergency       int
 	verified, repaired                                       int // by the last check
+	added, removed                                           int // volumes
 	rounds, reversed, judged                                 int
 	failovers, takeovers, compared, followed                 int           // of marsadm failover
 	took                                                     time.Duration // in fake time
@@ -141,6 +143,7 @@ func run(t *testing.T, s *schedule, opt options) (r *result) {
 
 func (w *world) play(script func(w *world)) *result {
 	w.links, w.snapshots = newLinks(w), make(map[string][]byte)
+	w.released = make(map[string]bool)
 	w.build()
 	w.round = round{hurry: make(chan struct{})}
 	for _, n := range w.nodes {
@@ -305,9 +308,7 @@ func (w *world) machine(n *node, disk []byte) *crashfs.FS {
 	if err := f.Mkdir(root, 0o700); err != nil {
 		panic(err)
 	}
-	if err := f.AddDisk(diskPath, w.s.disk, strings.NewReader(string(disk))); err != nil {
-		panic(err)
-	}
+	w.addDisks(f, disk)
 	return f
 }
 
@@ -328,7 +329,7 @@ func (w *world) plant(n *node) {
 	v0 := symlinktree.Version{Digest: symlinktree.ZeroDigest, Origin: first}
 	v1 := symlinktree.Version{Digest: symlinktree.ZeroDigest, Seq: 1, Origin: first, Prev: v0.Head()}
 	set(symlinktree.UUIDPath, uuid)
-	set(res.SizePath(), fmt.Sprint(size))
+	set(res.SizePath(), w.s.firstLayout().String())
 	set(res.PrimaryPath(), first)
 	set(res.LastPrimaryPath(), first)
 	set(res.MaxNrPath(), "1")
@@ -345,7 +346,8 @@ func (w *world) plant(n *node) {
 		for _, sw := range []string{symlinktree.SwitchAttach, symlinktree.SwitchConnect, symlinktree.SwitchSync, symlinktree.SwitchAllowReplay} {
 			set(res.TodoPath(m.name, sw), "1")
 		}
-		set(res.SyncStatusPath(m.name), fmt.Sprint(size))
+		w.plantVolumes(m, set)
+		set(res.SyncStatusPath(m.name), fmt.Sprint(w.s.firstLayout().Size()))
 		set(res.ReplayPath(m.name), symlinktree.Replay{Seq: 1, Origin: first}.String())
 		if m.i == 0 {
 			set(res.VersionPath(0, m.name), v0.String())

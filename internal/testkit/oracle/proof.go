@@ -8,7 +8,7 @@ import (
 
 const (
 	never        = math.MaxInt32 // no candidate
-	inexplicable = -2            // choice of a sector with a finding of its own
+	inexplicable = -2            // choice of a sector with a finding of its own, and of an absent one
 )
 
 // proof searches the smallest set of requests that explains an image, closed
@@ -56,7 +56,9 @@ func (p *proof) run() {
 	p.findings()
 	p.demands()
 	for s := range p.choice {
-		if p.choice[s] != inexplicable {
+		if p.seen.cls[s] == clsAbsent {
+			p.choice[s] = inexplicable
+		} else if p.choice[s] != inexplicable {
 			p.choice[s] = none
 			p.choose(int64(s), none)
 		}

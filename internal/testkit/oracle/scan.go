@@ -17,6 +17,7 @@ const (
 	clsZero                  // zeros
 	clsBase                  // the content before the test
 	clsZeroBase              // both
+	clsAbsent                // see MarkAbsent
 	clsOther                 // none of these: finding says what
 )
 
@@ -114,6 +115,10 @@ func (sc *scanner) chunk(img io.ReaderAt, k int64) error {
 // sector classifies one sector, or returns the finding about it.
 func (sc *scanner) sector(sector int64, p []byte, first, n int64) (*finding, error) {
 	c := sc.c
+	if IsAbsent(p) {
+		sc.s.cls[sector] = clsAbsent
+		return nil, nil
+	}
 	if bytes.Equal(p, zeroSector[:]) {
 		base, err := sc.isBase(sector, p, first, n)
 		sc.s.cls[sector] = clsZero

@@ -1,0 +1,215 @@
+package sim
+
+import (
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"mars/device"
+	growlinks "mars/internal/growth"
+	"mars/internal/schema"
+	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/testutil"
+	"mars/internal/vfs"
+	"mars/internal/volume"
+)
+
+// Seeds from volumeSeeds to the seeds with rounds have three members and three volumes. With an odd one the volumes are
+// added and removed during the faults.
+const volumeSeeds = 400_000_000
+
+// The plans of resources with volumes. The last segment is for growth.
+var (
+	// splitWAL has a volume with two segments from the beginning.
+	splitWAL = volume.Layout{{Len: 24 << 10}, {Volume: "wal", Len: 8 << 10}, {Volume: "index", Len: 16 << 10}, {Volume: "wal", Len: 16 << 10}, {Len: growth}}
+	// oneByOne has volumes that can be added one by one.
+	oneByOne = volume.Layout{{Len: 32 << 10}, {Volume: "wal", Len: 16 << 10}, {Volume: "index", Len: 16 << 10}, {Volume: "wal", Len: growth}}
+)
+
+func hasVolumes(seed uint64) bool { return seed >= volumeSeeds && seed < roundSeeds }
+
+// addVolumes gives the resource of a schedule further volumes.
+func (s *schedule) addVolumes() {
+	s.disk, s.zeroes = size+growth, true
+	if s.seed%2 == 0 {
+		s.volumes, s.segments = splitWAL, 4
+		return
+	}
+	r := rand.New(rand.NewPCG(s.seed, 0x766f6c75))
+	s.volumes, s.segments = oneByOne, 1+r.IntN(3)
+	for range 3 - s.segments {
+		e, given := s.draw(r), s.draw(r)
+		e.kind, e.at, given.kind = addVolume, e.at/2, giveDisks
+		s.events = append(s.events, e, given)
+	}
+	if s.segments == 3 || r.IntN(3) == 0 {
+		e := s.draw(r)
+		e.kind = removeVolume
+		s.events = append(s.events, e)
+	}
+}
+
+// layout returns the layout of the resource as n knows it; nil if n is down.
+func (n *node) layout() volume.Layout {
+	l, _ := volume.Parse(n.get(res.SizePath()))
+	return l
+}
+
+// addVolume adds the next volume of the plan on the primary, and reports success.
+func (w *world) addVolume() bool {
+	p := w.primary()
+	if p == nil || p.serving() == nil {
+		w.note("no primary: no volume is added")
+		return false
+	}
+	s := p.serving()
+	end := s.eng.Size()
+	i := slices.IndexFunc(w.s.plan().Volumes(), func(v volume.Volume) bool { return v.Start == end })
+	if i < 0 || len(p.admin) > 0 {
+		w.note("the plan has no volume at %d, or a command runs: none is added", end)
+		return false
+	}
+	name := w.s.plan().Volumes()[i].Name
+	if !w.resetTail(s) {
+		return false
+	}
+	code, _ := p.marsadm(commandTime, "add-volume", string(res), name, diskOf(name), fmt.Sprint(w.s.plan().Cut(size).SizeOf(name)))
+	if code == 0 {
+		w.stat(func(s *stats) { s.added++ })
+	}
+	return code == 0
+}
+
+// giveDisks gives n a disk for each volume that has none there.
+func (n *node) giveDisks() bool {
+	t, ok := n.snapshot(), true
+	if t == nil || !n.isMember() || n.w.s.volumes == nil {
+		return false
+	}
+	for _, v := range n.layout().Volumes() {
+		if growlinks.Disk(t, res, n.name, v).Path == "" {
+			code, _ := n.marsadm(commandTime, "add-volume", string(res), v.Name, diskOf(v.Name))
+			ok = ok && code == 0
+		}
+	}
+	return ok
+}
+
+// removeVolume lets the application release a volume, removes that on the primary, and reports success.
+func (w *world) removeVolume(name string) bool {
+	p := w.primary()
+	if p == nil {
+		w.note("no primary: no volume is removed")
+		return false
+	}
+	w.mu.Lock()
+	w.released[name] = true
+	w.mu.Unlock()
+	w.await("the application has released "+name, func() bool { s := p.serving(); return s == nil || s.InFlight() == 0 || w.stopped() })
+	time.Sleep(300 * time.Millisecond) // marsd publishes that
+	code, _ := p.marsadm(commandTime, "remove-volume", string(res), name)
+	if code == 0 {
+		w.stat(func(s *stats) { s.removed++ })
+	}
+	return code == 0
+}
+
+// resizeArgs returns the arguments of marsadm resize that let the address space grow to a size; nil if the plan does not
+// allow that on n.
+func (n *node) resizeArgs(bytes int64) []string {
+	plan, l := n.w.s.plan(), n.layout()
+	name := plan[len(plan)-1].Volume
+	if !plan.IsPlain() && (l.Size() < size || l.SizeOf(name) == 0) {
+		return nil
+	}
+	return []string{"resize", volume.DeviceName(res, name), fmt.Sprint(plan.Cut(bytes).SizeOf(name))}
+}
+
+// joinArgs returns the arguments of marsadm join-resource, with a disk for each volume that n knows.
+func (n *node) joinArgs() []string {
+	args := []string{"join-resource", string(res), diskPath}
+	for _, v := range n.layout().Volumes() {
+		if v.Name != volume.First {
+			args = append(args, v.Name+"="+diskOf(v.Name))
+		}
+	}
+	return args
+}
+
+// plantVolumes sets the links that name the disks of a member for the further volumes.
+func (w *world) plantVolumes(m *node, set func(path, value string)) {
+	for _, v := range w.s.firstLayout().Volumes()[1:] {
+		set(schema.VolumeDisk.Of(res, m.name, v.Name).To(schema.DiskOfVolume{Start: v.Start, Path: diskOf(v.Name)}))
+	}
+}
+
+// otherVolumes describes how the layout on n differs from that of the device; "" if it does not.
+func (n *node) otherVolumes(pri *session) string {
+	want := device.LayoutOf(pri.eng)
+	if l := n.layout(); !l.Same(want) {
+		return fmt.Sprintf("the device on %s has the size %v, but on %s it is %v", pri.n.name, want, n.name, l)
+	}
+	if t := n.snapshot(); !want.IsPlain() && t != nil && n.isMember() && !growlinks.Layout(t, res, n.name).Same(want) {
+		return fmt.Sprintf("the device on %s has the volumes %v, but the replica on %s has %v", pri.n.name, want, n.name, growlinks.Layout(t, res, n.name))
+	}
+	return ""
+}
+
+// TestVolumes plays seeds with volumes: fixed ones in the short tier, and new ones as well in the complete suite.
+func TestVolumes(t *testing.T) {
+	const fixed, more = 24, 400
+	if raceEnabled {
+		testutil.Long(t)
+	}
+	var seeds []uint64
+	count := func(first, n uint64) {
+		for i := range n {
+			seeds = append(seeds, volumeSeeds+(first+i)%(roundSeeds-volumeSeeds))
+		}
+	}
+	switch {
+	case *seedsFlag > 0:
+		count(*firstFlag, uint64(*seedsFlag))
+	case raceEnabled:
+		count(1, 2)
+	case testing.Short():
+		count(1, fixed)
+	default:
+		count(1, fixed)
+		count(testutil.Seed(t), more)
+	}
+	play(t, seeds, time.Time{})
+}
+
+// Negative control: the checks find a node that flushes only the disk of the first volume.
+func TestVolumeMutant(t *testing.T) {
+	once(t)
+	firstOnly := func(_ *node, fs *crashfs.FS) vfs.FS { return firstDiskFS{fs} }
+	r := playVolumes(t, 1, 3, func(w *world) {
+		w.until(w.now() + 2*time.Second) // the replicas write back
+		w.fail(w.nodes[1], powerCut, uint64(crashfs.LoseAll)<<20)()
+		w.until(w.now() + time.Second)
+	}, options{wrap: firstOnly})
+	if !r.has("P4") {
+		t.Errorf("findings %.600v, want P4", r.found)
+	}
+}
+
+// firstDiskFS does not flush the disks of further volumes.
+type firstDiskFS struct{ *crashfs.FS }
+
+func (f firstDiskFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	h, err := f.FS.OpenFile(name, flag, perm)
+	if err != nil || !strings.HasPrefix(name, diskPath+".") {
+		return h, err
+	}
+	return unflushedFile{h}, nil
+}
+
+type unflushedFile struct{ vfs.File }
+
+func (unflushedFile) Datasync() error { return nil }
