@@ -18,7 +18,7 @@ func growsByZeroes(seed uint64) bool { return rand.New(rand.NewPCG(seed, 0x7a657
 // after that.
 func (s *schedule) initialBytes() int64 {
 	if s.zeroes {
-		return size
+		return s.ungrown()
 	}
 	return s.disk
 }
@@ -37,7 +37,7 @@ func (w *world) firstDisk(n *node) []byte {
 func replicaSize(t reader, node string) int64 { return growlinks.Read(t, res, node).Replica }
 
 // grown returns a new size of the device.
-func (s *schedule) grown(arg uint64) int64 { return size + 4096*int64(1+arg%(growth/4096)) }
+func (s *schedule) grown(arg uint64) int64 { return s.ungrown() + 4096*int64(1+arg%(growth/4096)) }
 
 // grow enlarges the device by a command on the node that uses it; on n if there is none.
 func (w *world) grow(n *node, bytes int64) {
@@ -120,9 +120,9 @@ func playGrowth(t *testing.T, seed uint64, script func(*world), opt options) *re
 	return run(t, s, opt)
 }
 
-// mustGrow enlarges the device on n, which is primary, to size+by.
+// mustGrow enlarges the device on n, which is primary, by so many bytes.
 func (n *node) mustGrow(by int64) {
-	n.w.expect(n.w.resize(n, size+by), "marsadm resize has failed on %s", n.name)
+	n.w.expect(n.w.resize(n, n.w.s.ungrown()+by), "marsadm resize has failed on %s", n.name)
 }
 
 // missesResize: a member that was down during a resize takes over with the new size.

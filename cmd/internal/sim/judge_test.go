@@ -356,7 +356,7 @@ func replayed(disk []byte, name string, log []byte, from, to int64) ([]byte, err
 
 // records returns the number of records in a log.
 func records(name string, log []byte) (n int) {
-	_ = logoracle.Parse(bytes.NewReader(log), name, int64(len(log)), logoracle.Options{Size: size + growth}, func(*logoracle.Record) error { n++; return nil })
+	_ = logoracle.Parse(bytes.NewReader(log), name, int64(len(log)), logoracle.Options{Size: oneByOne.Size()}, func(*logoracle.Record) error { n++; return nil })
 	return n // up to the first incomplete one
 }
 

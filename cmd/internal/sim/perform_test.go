@@ -468,7 +468,7 @@ func (n *node) scramble(arg uint64) {
 	}
 	fs.SyncAll() // make the end of the membership durable
 	rng := rand.New(rand.NewPCG(arg, 0x6469736b))
-	for off := int64(0); off < size; off += granule {
+	for off := int64(0); off < n.w.s.ungrown(); off += granule {
 		p := make([]byte, granule)
 		switch rng.IntN(4) {
 		case 0: // as it was

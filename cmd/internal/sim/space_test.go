@@ -31,6 +31,14 @@ func (s *schedule) firstLayout() volume.Layout {
 	return s.volumes[:s.segments]
 }
 
+// ungrown returns the size of the address space before marsadm resize, with all volumes.
+func (s *schedule) ungrown() int64 {
+	if s.volumes == nil {
+		return size
+	}
+	return s.disk - growth
+}
+
 // diskOf returns the path of the disk of a volume, on each node.
 func diskOf(name string) string { return diskset.Path(diskPath, name) }
 

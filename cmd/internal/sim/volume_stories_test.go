@@ -63,7 +63,7 @@ func TestVolumeStories(t *testing.T) {
 }
 
 func playVolumes(t *testing.T, seed uint64, segments int, script func(*world), opt options) *result {
-	s := &schedule{seed: seed, nodes: 3, members: 3, disk: size + growth, zeroes: true, volumes: oneByOne, segments: segments, clocks: make([]time.Duration, 3),
+	s := &schedule{seed: seed, nodes: 3, members: 3, disk: oneByOne.Size(), zeroes: true, volumes: oneByOne, segments: segments, clocks: make([]time.Duration, 3),
 		rotate: []int64{0, 16 << 10}[seed%2], syncRate: []int{0, 16, 64}[seed%3], metadata: []crashfs.Metadata{crashfs.Unordered, crashfs.Journaled}[seed/2%2]}
 	opt.script = func(w *world) {
 		w.awaitWrites(w.nodes[0])
@@ -211,7 +211,7 @@ func addEverywhere(w *world) {
 
 func removeIndex(w *world) { w.removeVolume("index") }
 
-func growWAL(w *world) { w.resize(w.nodes[0], size+growth) }
+func growWAL(w *world) { w.resize(w.nodes[0], w.s.disk) }
 
 // cutPowerWhen cuts the power of n some file operations after a condition holds. Their number depends on the seed.
 func (w *world) cutPowerWhen(n *node, what string, cond func() bool) {

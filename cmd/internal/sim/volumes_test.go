@@ -26,21 +26,21 @@ const volumeSeeds = 400_000_000
 var (
 	// splitWAL has a volume with two segments from the beginning.
 	splitWAL = volume.Layout{{Len: 24 << 10}, {Volume: "wal", Len: 8 << 10}, {Volume: "index", Len: 16 << 10}, {Volume: "wal", Len: 16 << 10}, {Len: growth}}
-	// oneByOne has volumes that can be added one by one.
-	oneByOne = volume.Layout{{Len: 32 << 10}, {Volume: "wal", Len: 16 << 10}, {Volume: "index", Len: 16 << 10}, {Volume: "wal", Len: growth}}
+	// oneByOne has volumes that can be added one by one. marsadm refuses smaller ones.
+	oneByOne = volume.Layout{{Len: 32 << 10}, {Volume: "wal", Len: 68 << 10}, {Volume: "index", Len: 68 << 10}, {Volume: "wal", Len: growth}}
 )
 
 func hasVolumes(seed uint64) bool { return seed >= volumeSeeds && seed < roundSeeds }
 
 // addVolumes gives the resource of a schedule further volumes.
 func (s *schedule) addVolumes() {
-	s.disk, s.zeroes = size+growth, true
+	s.zeroes = true
 	if s.seed%2 == 0 {
-		s.volumes, s.segments = splitWAL, 4
+		s.volumes, s.disk, s.segments = splitWAL, splitWAL.Size(), 4
 		return
 	}
 	r := rand.New(rand.NewPCG(s.seed, 0x766f6c75))
-	s.volumes, s.segments = oneByOne, 1+r.IntN(3)
+	s.volumes, s.disk, s.segments = oneByOne, oneByOne.Size(), 1+r.IntN(3)
 	for range 3 - s.segments {
 		e, given := s.draw(r), s.draw(r)
 		e.kind, e.at, given.kind = addVolume, e.at/2, giveDisks
@@ -77,7 +77,7 @@ func (w *world) addVolume() bool {
 	if !w.resetTail(s) {
 		return false
 	}
-	code, _ := p.marsadm(commandTime, "add-volume", string(res), name, diskOf(name), fmt.Sprint(w.s.plan().Cut(size).SizeOf(name)))
+	code, _ := p.marsadm(commandTime, "add-volume", string(res), name, diskOf(name), fmt.Sprint(w.s.plan().Cut(w.s.ungrown()).SizeOf(name)))
 	if code == 0 {
 		w.stat(func(s *stats) { s.added++ })
 	}
@@ -123,7 +123,7 @@ func (w *world) removeVolume(name string) bool {
 func (n *node) resizeArgs(bytes int64) []string {
 	plan, l := n.w.s.plan(), n.layout()
 	name := plan[len(plan)-1].Volume
-	if !plan.IsPlain() && (l.Size() < size || l.SizeOf(name) == 0) {
+	if !plan.IsPlain() && (l.Size() < n.w.s.ungrown() || l.SizeOf(name) == 0) {
 		return nil
 	}
 	return []string{"resize", volume.DeviceName(res, name), fmt.Sprint(plan.Cut(bytes).SizeOf(name))}
