@@ -79,10 +79,10 @@ func TestReadsOneResource(t *testing.T) {
 			t.Errorf("%s has listed %d directories and read %d links of other resources", command, fs.dirs, fs.links)
 		}
 	}
-	// create-resource compares its disk and device name with those of all resources.
+	// create-resource compares its disk and device name with those of all resources, and their sizes show further volumes.
 	fs := &countingFS{FS: r.fs, Exchanger: r.fs, prefix: filepath.Join(r.root, "resource-x")}
 	r.env.FS = fs
-	if got := r.run("create-resource", "new", "$DIR/disk"); got.code != 0 || fs.dirs > 0 || fs.links > 2*others {
+	if got := r.run("create-resource", "new", "$DIR/disk"); got.code != 0 || fs.dirs > 0 || fs.links > 3*others {
 		t.Errorf("create-resource: exit %d, %s; it has listed %d directories and read %d links of %d other resources", got.code, got.err, fs.dirs, fs.links, others)
 	}
 }

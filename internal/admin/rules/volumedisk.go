@@ -32,10 +32,14 @@ func (u DiskUse) Refusal(path string) error {
 }
 
 // DisksOf returns the disks of host for a resource, in the order of the volumes. It includes those of a volume that has
-// been ordered, and of one that host keeps until its replay has reached the removal.
+// been ordered, and of one that host keeps until its replay has reached the removal. Of a resource with one volume it
+// reads no subdirectory, because create-resource calls it for all resources.
 func DisksOf(t status.Tree, r symlinktree.Resource, host string) (list []DiskUse) {
-	own := schema.ReplicaLayout.Of(r, host).Get(t)
-	for _, v := range slices.Concat([]volume.Volume{{}}, schema.Layout.Of(r).Get(t).Volumes(), own.Volumes(), OrderedLayout(t, r, host).Volumes()) {
+	volumes := []volume.Volume{{Name: volume.First}}
+	if l := schema.Layout.Of(r).Get(t); !l.IsPlain() {
+		volumes = slices.Concat(l.Volumes(), schema.ReplicaLayout.Of(r, host).Get(t).Volumes(), OrderedLayout(t, r, host).Volumes())
+	}
+	for _, v := range volumes {
 		if u := (DiskUse{r, v.Name, growth.Disk(t, r, host, v).Path}); u.Path != "" && !slices.Contains(list, u) {
 			list = append(list, u)
 		}
