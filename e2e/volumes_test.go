@@ -165,7 +165,7 @@ func TestTakeoverWithoutVolume(t *testing.T) {
 }
 
 // TestVolumesWithReleasedMember: add-volume is refused while a released version is a member. Such a node that joins later
-// never writes to its disk.
+// never replays a write to a further volume, nor anything after it. After a restart it does not open its disk.
 func TestVolumesWithReleasedMember(t *testing.T) {
 	testutil.Long(t)
 	for _, version := range released {
@@ -184,16 +184,27 @@ func TestVolumesWithReleasedMember(t *testing.T) {
 			fillDevice(a, "r0", image, 0, 1)
 			fillDevice(a, "r0.wal", make([]byte, mib), 0, 2)
 
+			// A marsd that has run since the resource had one volume keeps the size of that time.
 			disk := b.RandomDisk("second", 4*mib)
 			before := readFile(t, disk)
-			out, errs, code := b.Try("--timeout=20", "join-resource", "r0", disk)
-			t.Logf("join-resource: exit code %d\n%s%s", code, out, errs)
-			fillDevice(a, "r0", image, 1, 3)
-			if out, errs, code := b.Try("--timeout=5", "wait-resource", "r0", "is-attach"); code == 0 {
-				t.Errorf("the released version has opened its disk: %s%s", out, errs)
+			b.Adm("join-resource", "r0", disk)
+			b.WaitFor("stops at the first write to the volume", func() bool {
+				return strings.Contains(b.Res("actual-hostb/msg-err-replay-stop"), "beyond the device")
+			})
+			if out, errs, code := b.Try("--timeout=5", "primary", "r0"); code == 0 {
+				t.Fatalf("the released version has become primary: %s%s", out, errs)
 			}
-			out, errs, _ = b.Try("view", "r0")
-			t.Logf("view:\n%s%s%s", out, errs, b.logTail(5))
+			b.Adm("down", "r0")
+			if !bytes.Equal(readFile(t, disk)[2*mib:], before[2*mib:]) {
+				t.Error("the released version has written after the end of the first volume")
+			}
+			b.Adm("leave-resource", "r0")
+
+			b.Stop()
+			b.Start()
+			before = readFile(t, disk)
+			b.Adm("join-resource", "r0", disk)
+			b.WaitFor("refuses to open its disk", func() bool { return strings.Contains(b.Res("actual-hostb/msg-err-attach"), "has no size link") })
 			if !bytes.Equal(readFile(t, disk), before) {
 				t.Error("the released version has written to its disk")
 			}

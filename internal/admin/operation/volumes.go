@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"mars/cluster/history"
 	"mars/cluster/plan"
 	"mars/cluster/status"
 	"mars/internal/admin/change"
@@ -256,7 +257,7 @@ func RemoveVolume(ctx context.Context, s *control.Session, name string) error {
 		}
 		next := now.Remove(name)
 		if !next.Same(ordered) {
-			if err := rules.CheckRemoveVolume(s.Tree, in); err != nil {
+			if err := awaitRemovable(ctx, s, in); err != nil {
 				return err
 			}
 		}
@@ -273,6 +274,22 @@ func RemoveVolume(ctx context.Context, s *control.Session, name string) error {
 		}
 		s.Done("removed volume %s; its disks stay as they are, on %s: %s", device, s.Host, path)
 		return nil
+	})
+}
+
+// awaitRemovable refuses unless a volume can be removed, and waits until its disk on the primary has all writes: marsd drops
+// those that are only in the log.
+func awaitRemovable(ctx context.Context, s *control.Session, in rules.LayoutInput) error {
+	if _, err := s.Ask(ctx, []string{s.Node}, string(s.Res), control.ExchangeChanges); err != nil {
+		return err
+	}
+	if err := rules.CheckRemoveVolume(s.Tree, in); err != nil {
+		return err
+	}
+	end, _ := history.Read(s.Tree.Snapshot(), s.Res).Stands(s.Host)
+	return s.AwaitChecked(ctx, "the disk has all writes to the volume", func(t *symlinktree.Snapshot) (bool, string, error) {
+		err := rules.CheckRemoveVolume(t, in)
+		return err == nil && rules.WrittenBack(t, s.Res, s.Host, end), rules.Describe(t, schema.Replay.Of(s.Res, s.Host)), err
 	})
 }
 
