@@ -1,6 +1,7 @@
 package adm
 
 import (
+	"io"
 	"strings"
 	"testing"
 )
@@ -9,6 +10,7 @@ import (
 func TestCompleteVolumes(t *testing.T) {
 	r := newRig(t, "hostb")
 	r.use("pair", "lacks-wal")
+	r.vars["MARS_ROOT"], r.vars["MARS_NODE"] = r.root, r.node
 	for line, want := range map[string]string{
 		"add-volume r0 ":                     "wal",
 		"remove-volume r0 w":                 "wal",
@@ -18,8 +20,9 @@ func TestCompleteVolumes(t *testing.T) {
 		"add-volume r0 wal --from-resource ": "r0",
 		"primary r0.":                        "",
 	} {
-		out := r.run(append([]string{"__completeNoDesc"}, strings.Split(line, " ")...)...).out
-		if got, _, _ := strings.Cut(out, ":"); strings.TrimSpace(got) != want {
+		var out strings.Builder
+		Run(t.Context(), append([]string{"__completeNoDesc"}, strings.Split(line, " ")...), &out, io.Discard, r.env)
+		if got, _, _ := strings.Cut(out.String(), ":"); strings.TrimSpace(got) != want {
 			t.Errorf("%q: offers %q, want %q", line, got, want)
 		}
 	}

@@ -27,6 +27,7 @@ func AbsorbResource(ctx context.Context, s *control.Session, name string, other 
 	}
 	return changeVolumes(ctx, s, name, func(in rules.LayoutInput) error {
 		x := &absorption{s: s, other: s.For(string(other)), in: in}
+		x.other.Command += " --from-resource"
 		v, exists := schema.Layout.Of(s.Res).Get(s.Tree).Find(name)
 		switch handedOver := rules.HandedOver(s.Tree, in, other); {
 		case exists && handedOver:
