@@ -60,7 +60,7 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	}
 	w.device.Report(msgs)
 	w.publishVolumes(s, msgs)
-	show(w, schema.DeviceOn, exported)
+	show(w, schema.DeviceOn, exported && (!w.device.Incomplete() || schema.DeviceOn.Of(r, node).Get(s))) // a new volume does not switch it off
 	if w.device.Exported() {
 		inFlight := w.device.InFlight()
 		show(w, schema.DeviceSize, device.LayoutOf(eng).SizeOf(volume.First))

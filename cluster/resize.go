@@ -46,14 +46,15 @@ func (w *worker) recordLayout(l volume.Layout) error {
 	path, value := schema.ReplicaLayout.Of(w.Res, w.Node).To(l)
 	switch before := growth.ReplicaSize(s, w.Res, w.Node); {
 	case l.IsPlain() && before >= l.Size(), before > 0 && growth.Layout(s, w.Res, w.Node).Same(l):
-	case before == 0 && !l.IsPlain():
-		return errors.Join(w.Tree.Touch(path, value), w.Tree.SyncDir(schema.StatusDir.Of(w.Res, w.Node).Path))
 	case before > 0:
 		return w.Tree.SetDurable(path, value) // with the old value, marsd would zero data of the device after a restart
 	default:
-		if err := w.Tree.Touch(path, value); err != nil { // without the link, the member only has to copy a new part
-			w.Log.Error("cannot write link", keyPath, path, keyErr, err)
+		// Durable, because a growth relies on it.
+		err := errors.Join(w.Tree.Touch(path, value), w.Tree.SyncDir(schema.StatusDir.Of(w.Res, w.Node).Path), w.Sync())
+		if err == nil || !l.IsPlain() {
+			return err
 		}
+		w.Log.Error("cannot write link", keyPath, path, keyErr, err) // without the link, the member only has to copy a new part
 	}
 	return nil
 }

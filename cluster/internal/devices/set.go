@@ -127,8 +127,11 @@ func (s *Set) Facts(to *plan.Facts) {
 		to.Held, to.HeldInUse, to.Exported = to.Held || f.Held, to.HeldInUse || f.HeldInUse, to.Exported || f.Exported
 		to.OpenCount += f.OpenCount
 	})
-	to.Unexported = to.Exported && len(s.unexported()) > 0
+	to.Unexported = s.Incomplete()
 }
+
+// Incomplete reports whether this marsd serves some volumes, but not all.
+func (s *Set) Incomplete() bool { return s.Exported() && len(s.unexported()) > 0 }
 
 // Exists reports whether there is a device.
 func (s *Set) Exists() bool { return s.any((*member).Exists) }
