@@ -19,12 +19,13 @@ import (
 func (w *worker) reshape(a plan.Reshape) transition {
 	next, err := volume.Parse(a.Layout)
 	closeRemoved := w.device.CloseRemoved(next)
-	return func(context.Context) (func(), error) {
+	return func(ctx context.Context) (func(), error) {
 		var problems map[string]string
 		if err == nil {
 			err = closeRemoved()
 		}
 		if err == nil {
+			w.writeBackRemoved(ctx, next)
 			problems, err = w.changeLayout(next, a)
 		}
 		return func() {
@@ -38,6 +39,18 @@ func (w *worker) reshape(a plan.Reshape) transition {
 			w.device.Resize()
 			w.Log.Info("volumes changed", "layout", a.Layout)
 		}, nil
+	}
+}
+
+// writeBackRemoved gives the disks of the volumes that the next layout lacks all their writes. A failure does not stop the
+// removal, because it can come from such a disk.
+func (w *worker) writeBackRemoved(ctx context.Context, next volume.Layout) {
+	eng := w.Engine()
+	if next.Reads(device.LayoutOf(eng)) {
+		return
+	}
+	if err := w.retryWhileProgress(ctx, eng.Progress, eng.WriteBack); err != nil {
+		w.Log.Warn("the disk of a removed volume may lack its last writes", keyErr, err)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/fullsync"
 	"mars/cluster/internal/peers"
+	"mars/internal/growth"
 	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -34,7 +35,7 @@ func (h *handler) Nudge(_ context.Context, peer string) error {
 }
 
 func (h *handler) OpenLog(_ context.Context, peer, resource, log string) (transport.LogSource, error) {
-	w, err := h.resource(resource)
+	w, err := h.content(peer, resource)
 	if err != nil {
 		return nil, err
 	}
@@ -43,6 +44,16 @@ func (h *handler) OpenLog(_ context.Context, peer, resource, log string) (transp
 		return nil, err
 	}
 	return w.openLog(name)
+}
+
+// content is resource for a peer that asks for logs or data. An older release gets none of a resource with further
+// volumes: it would take the address space for one device.
+func (h *handler) content(peer, name string) (*worker, error) {
+	w, err := h.resource(name)
+	if err == nil && growth.RunsOlderRelease(h.n.tree, peer) && growth.HasVolumes(h.n.tree, w.Res, w.Node) {
+		return nil, fmt.Errorf("resource %s has further volumes, which the release of %s does not know: upgrade it", name, peer)
+	}
+	return w, err
 }
 
 // resource returns the worker of a resource. A starting node may not have it yet: then the peer has to ask again.
@@ -60,16 +71,16 @@ func (h *handler) resource(name string) (*worker, error) {
 	return w, nil
 }
 
-func (h *handler) ReadRange(ctx context.Context, _, resource string, off int64, p []byte) (transport.Position, error) {
-	w, err := h.resource(resource)
+func (h *handler) ReadRange(ctx context.Context, peer, resource string, off int64, p []byte) (transport.Position, error) {
+	w, err := h.content(peer, resource)
 	if err != nil {
 		return transport.Position{}, err
 	}
 	return w.sync.ReadRange(ctx, p, off)
 }
 
-func (h *handler) ReadReplica(ctx context.Context, _, resource string, off int64, p []byte, since transport.Position) (transport.Position, error) {
-	w, err := h.resource(resource)
+func (h *handler) ReadReplica(ctx context.Context, peer, resource string, off int64, p []byte, since transport.Position) (transport.Position, error) {
+	w, err := h.content(peer, resource)
 	if err != nil {
 		return transport.Position{}, err
 	}
@@ -80,24 +91,24 @@ func (h *handler) ReadReplica(ctx context.Context, _, resource string, off int64
 	return w.sync.ReadReplica(ctx, p, off, at)
 }
 
-func (h *handler) Digests(ctx context.Context, _, resource string, key []byte, off, length, chunk int64) ([][32]byte, transport.Position, error) {
-	w, err := h.resource(resource)
+func (h *handler) Digests(ctx context.Context, peer, resource string, key []byte, off, length, chunk int64) ([][32]byte, transport.Position, error) {
+	w, err := h.content(peer, resource)
 	if err != nil {
 		return nil, transport.Position{}, err
 	}
 	return w.sync.Digests(ctx, key, off, length, chunk)
 }
 
-func (h *handler) Zeros(ctx context.Context, _, resource string, off, length int64) (int64, transport.Position, error) {
-	w, err := h.resource(resource)
+func (h *handler) Zeros(ctx context.Context, peer, resource string, off, length int64) (int64, transport.Position, error) {
+	w, err := h.content(peer, resource)
 	if err != nil {
 		return 0, transport.Position{}, err
 	}
 	return w.sync.Zeros(ctx, off, length)
 }
 
-func (h *handler) Changes(ctx context.Context, _, resource string, size int64, since transport.Position) ([]byte, error) {
-	w, err := h.resource(resource)
+func (h *handler) Changes(ctx context.Context, peer, resource string, size int64, since transport.Position) ([]byte, error) {
+	w, err := h.content(peer, resource)
 	if err != nil {
 		return nil, err
 	}

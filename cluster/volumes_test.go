@@ -238,6 +238,7 @@ func TestRemovalWaitsForClientsAndReplay(t *testing.T) {
 	b.awaitComplete(without)
 	for _, n := range []*testNode{a, b} {
 		n.awaitLink(schema.Volume.Of("r0", n.name, "wal").Path, "")
+		n.awaitOnDisk(".wal", 0, filled('1', 4096)) // the last write before the removal
 	}
 	a.addVolume("wal") // its disk is free, and the old link of b does not apply
 	b.await("lacks the new wal", func() bool { return len(growth.Lacks(b.node.tree.Snapshot(), "r0", "b")) == 1 })

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/message"
 	"mars/internal/testkit/testutil"
 )
 
@@ -188,15 +189,15 @@ func TestVolumesWithReleasedMember(t *testing.T) {
 			disk := b.RandomDisk("second", 4*mib)
 			before := readFile(t, disk)
 			b.Adm("join-resource", "r0", disk)
-			b.WaitFor("stops at the first write to the volume", func() bool {
-				return strings.Contains(b.Res("actual-hostb/msg-err-replay-stop"), "beyond the device")
+			b.WaitFor("gets no log", func() bool {
+				return strings.Contains(b.Res("actual-hostb/msg-"+message.KeyFetch), "has further volumes")
 			})
 			if out, errs, code := b.Try("--timeout=5", "primary", "r0"); code == 0 {
 				t.Fatalf("the released version has become primary: %s%s", out, errs)
 			}
 			b.Adm("down", "r0")
-			if !bytes.Equal(readFile(t, disk)[2*mib:], before[2*mib:]) {
-				t.Error("the released version has written after the end of the first volume")
+			if !bytes.Equal(readFile(t, disk), before) {
+				t.Error("the released version has copied or replayed data")
 			}
 			b.Adm("leave-resource", "r0")
 

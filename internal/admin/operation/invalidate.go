@@ -59,7 +59,10 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 	if err != nil {
 		return errors.Join(err, s.Apply(before)) // the replica is still intact
 	}
-	x.printAmounts(s, schema.Size.Of(s.Res).Get(s.Tree))
+	if volumesDiffer && !full {
+		x.Why = "its volumes may differ from those of the primary"
+	}
+	x.printAmounts(s, rules.DataSize(s.Tree, s.Res))
 	for range joinRounds {
 		again, err := invalidateOnce(ctx, s, x)
 		if err != nil || !again {
