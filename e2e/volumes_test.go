@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/message"
 	"mars/internal/testkit/testutil"
 )
 
@@ -190,7 +189,7 @@ func TestVolumesWithReleasedMember(t *testing.T) {
 			before := readFile(t, disk)
 			b.Adm("join-resource", "r0", disk)
 			b.WaitFor("gets no log", func() bool {
-				return strings.Contains(b.Res("actual-hostb/msg-"+message.KeyFetch), "has further volumes")
+				return strings.Contains(b.Res("actual-hostb/msg-inf-fetch"), "has further volumes")
 			})
 			if out, errs, code := b.Try("--timeout=5", "primary", "r0"); code == 0 {
 				t.Fatalf("the released version has become primary: %s%s", out, errs)
