@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"mars/cluster/history"
 	"mars/cluster/plan"
 	"mars/cluster/status"
 	"mars/internal/admin/change"
@@ -257,7 +256,7 @@ func RemoveVolume(ctx context.Context, s *control.Session, name string) error {
 		}
 		next := now.Remove(name)
 		if !next.Same(ordered) {
-			if err := awaitRemovable(ctx, s, in); err != nil {
+			if err := checkRemovable(ctx, s, in); err != nil {
 				return err
 			}
 		}
@@ -277,20 +276,12 @@ func RemoveVolume(ctx context.Context, s *control.Session, name string) error {
 	})
 }
 
-// awaitRemovable refuses unless a volume can be removed, and waits until its disk on the primary has all writes: marsd drops
-// those that are only in the log.
-func awaitRemovable(ctx context.Context, s *control.Session, in rules.LayoutInput) error {
+// checkRemovable refuses unless a volume can be removed. It asks marsd for the present users first.
+func checkRemovable(ctx context.Context, s *control.Session, in rules.LayoutInput) error {
 	if _, err := s.Ask(ctx, []string{s.Node}, string(s.Res), control.ExchangeChanges); err != nil {
 		return err
 	}
-	if err := rules.CheckRemoveVolume(s.Tree, in); err != nil {
-		return err
-	}
-	end, _ := history.Read(s.Tree.Snapshot(), s.Res).Stands(s.Host)
-	return s.AwaitChecked(ctx, "the disk has all writes to the volume", func(t *symlinktree.Snapshot) (bool, string, error) {
-		err := rules.CheckRemoveVolume(t, in)
-		return err == nil && rules.WrittenBack(t, s.Res, s.Host, end), rules.Describe(t, schema.Replay.Of(s.Res, s.Host)), err
-	})
+	return rules.CheckRemoveVolume(s.Tree, in)
 }
 
 // removeAbsent is RemoveVolume for a volume that the resource does not have. It cancels an order to add it, and succeeds

@@ -14,7 +14,6 @@ import (
 	"mars/internal/schema"
 	"mars/internal/verifystate"
 	"mars/internal/volume"
-	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -192,12 +191,6 @@ func CheckRemoveVolume(t status.Tree, in LayoutInput) error {
 		return refusal.InUse.New("umount it, disconnect its clients", "device %s is in use on %s (open-count %d)%s", volume.DeviceName(in.Res, in.Name), in.Host, state.OpenCount, users)
 	}
 	return nil
-}
-
-// WrittenBack reports whether the disks of host have the log up to a position, or fail so that they will not get it.
-func WrittenBack(t status.Tree, r symlinktree.Resource, host string, end logfile.Position) bool {
-	at := schema.Replay.Of(r, host).Get(t)
-	return at.Seq > end.Log.Seq || at.Seq == end.Log.Seq && at.Min >= end.Offset || diskFails(t, r, host)
 }
 
 // PlanForgetVolume deletes the links that are not needed after the removal of a volume. A secondary needs its link until
