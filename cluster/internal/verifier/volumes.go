@@ -24,10 +24,14 @@ func knownLayout(own, published volume.Layout) volume.Layout {
 	return known
 }
 
-// holes returns the holes of a layout.
+// holes returns the holes of a layout. It joins adjacent ones, because members differ in where they divide them.
 func holes(l volume.Layout) (list []verify.Range) {
 	for p := range l.Pieces(0, l.Size()) {
-		if p.Hole {
+		switch last := len(list) - 1; {
+		case !p.Hole:
+		case last >= 0 && list[last].Off+list[last].Len == p.Addr:
+			list[last].Len += p.Len
+		default:
 			list = append(list, verify.Range{Off: p.Addr, Len: p.Len})
 		}
 	}

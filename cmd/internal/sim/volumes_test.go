@@ -159,6 +159,11 @@ func (n *node) otherVolumes(pri *session) string {
 	return ""
 }
 
+// faultyWithVolumes has the seeds with volumes that have found a fault.
+var faultyWithVolumes = []uint64{
+	volumeSeeds + 61, // members divide adjacent holes differently, so verify cannot compare their scans
+}
+
 // TestVolumes plays seeds with volumes: fixed ones in the short tier, and new ones as well in the complete suite.
 func TestVolumes(t *testing.T) {
 	const fixed, more = 24, 400
@@ -176,11 +181,11 @@ func TestVolumes(t *testing.T) {
 		count(*firstFlag, uint64(*seedsFlag))
 	case raceEnabled:
 		count(1, 2)
-	case testing.Short():
-		count(1, fixed)
 	default:
-		count(1, fixed)
-		count(testutil.Seed(t), more)
+		seeds = slices.Clone(faultyWithVolumes)
+		if count(1, fixed); !testing.Short() {
+			count(testutil.Seed(t), more)
+		}
 	}
 	play(t, seeds, time.Time{})
 }
