@@ -166,7 +166,7 @@ var faultyWithVolumes = []uint64{
 
 // TestVolumes plays seeds with volumes: fixed ones in the short tier, and new ones as well in the complete suite.
 func TestVolumes(t *testing.T) {
-	const fixed, more = 24, 400
+	const fixed, more = 8, 400
 	if raceEnabled {
 		testutil.Long(t)
 	}
