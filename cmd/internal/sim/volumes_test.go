@@ -109,7 +109,11 @@ func (w *world) removeVolume(name string) bool {
 	w.mu.Lock()
 	w.released[name] = true
 	w.mu.Unlock()
-	w.await("the application has released "+name, func() bool { s := p.serving(); return s == nil || s.InFlight() == 0 || w.stopped() })
+	for s := p.serving(); s != nil && s.serves() && s.InFlight() > 0; {
+		if !w.wait(10 * time.Millisecond) {
+			return false
+		}
+	}
 	time.Sleep(300 * time.Millisecond) // marsd publishes that
 	code, _ := p.marsadm(commandTime, "remove-volume", string(res), name)
 	if code == 0 {
