@@ -89,7 +89,7 @@ func (w *worker) changeLayout(next volume.Layout, a plan.Reshape) (problems map[
 	}
 	if err == nil {
 		w.announceGrowth(w.Links(), next.Size())
-		err = device.Reshape(eng, next, disks.open)
+		err = w.keeper.Reshape(next, func() error { return device.Reshape(eng, next, disks.open) })
 	}
 	if err != nil {
 		return nil, errors.Join(err, disks.close(), w.undoUnfinishedOrder())

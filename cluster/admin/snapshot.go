@@ -29,12 +29,25 @@ type Snapshot struct {
 	URI     string // ... in the form that qemu-img and libnbd take
 	Users   string // in words; empty if there are none
 	Problem string // why it has ended, or lacks its socket or its block device
+
+	// Volumes are the further volumes. Size, Device, Socket and URI above are those of the first one.
+	Volumes []SnapshotVolume
+}
+
+// SnapshotVolume is a further volume of a Snapshot. The fields are as there.
+type SnapshotVolume struct {
+	Name                string // of the volume
+	Size                int64
+	Device, Socket, URI string
 }
 
 func snapshotOf(r status.SnapshotReport) Snapshot {
 	s := Snapshot{
 		Resource: r.Resource, Host: r.Host, Name: r.Name, State: r.State, Position: r.Position, Size: r.SizeBytes, Used: r.UsedBytes,
 		Writable: r.Writable, Temporary: r.Temporary, Device: r.Device, Socket: r.Socket, URI: r.URI, Users: r.Users, Problem: r.Problem,
+	}
+	for _, v := range r.Volumes {
+		s.Volumes = append(s.Volumes, SnapshotVolume{v.Name, v.SizeBytes, v.Device, v.Socket, v.URI})
 	}
 	if r.Time > 0 {
 		s.Time = r.Exact

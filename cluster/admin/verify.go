@@ -37,8 +37,12 @@ type Copy struct {
 	Repaired  int64 // bytes
 }
 
-// Range is a part of a device, in bytes.
-type Range struct{ Offset, Length int64 }
+// Range is a part of a device.
+type Range struct {
+	Offset, Length int64 // bytes
+	// Device names the volume: db, or db.wal. It is empty if the resource has never had a further volume.
+	Device string
+}
 
 // Verify compares the disks of all members at one log position while the device is in use. If a verify is running, it
 // waits for that one. The error has CodeDifferent if a copy differs or cannot be read, else CodeIncomplete if a member
@@ -59,7 +63,7 @@ func copyOf(c verifystate.Copy) Copy {
 	if c.Defect != nil {
 		out.Different = c.Defect.Bytes
 		for _, r := range c.Defect.Ranges {
-			out.Ranges = append(out.Ranges, Range{r.Off, r.Len})
+			out.Ranges = append(out.Ranges, Range{r.Off, r.Len, r.Device})
 		}
 	}
 	return out

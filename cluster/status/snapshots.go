@@ -3,7 +3,6 @@ package status
 import (
 	"cmp"
 	"fmt"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,6 +30,9 @@ type SnapshotReport struct {
 	Users     string  `json:"users"`
 	EndCause  string  `json:"end_cause"`
 	Problem   string  `json:"problem"` // why it has ended, or lacks its socket or its block device
+
+	// Volumes are the further volumes. Size, device, socket and URI above are those of the first one.
+	Volumes []SnapshotVolumeReport `json:"volumes,omitempty"`
 
 	Exact time.Time `json:"-"` // Time without rounding
 }
@@ -66,10 +68,7 @@ func (c *Context) snapshotReport(host, name, link string, s schema.SnapshotState
 	default:
 		r.Device, r.Socket, r.Users, r.Problem = s.Device, s.Socket, s.Users, s.Problem
 	}
-	if r.Socket != "" {
-		path := strings.NewReplacer("%2F", "/", "%40", "@", "+", "%20").Replace(url.QueryEscape(r.Socket))
-		r.URI = "nbd+unix:///" + c.Res + "@" + name + "?socket=" + path
-	}
+	r.URI, r.Volumes = c.snapshotURI(schema.SnapshotPart{Snapshot: name}, r.Socket), c.snapshotVolumes(r)
 	return r
 }
 

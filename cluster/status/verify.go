@@ -8,6 +8,7 @@ import (
 
 	"mars/internal/schema"
 	"mars/internal/verifystate"
+	"mars/internal/volume"
 )
 
 // overdueIntervals is after how many intervals without a proof a copy is overdue.
@@ -32,7 +33,8 @@ func (c *Context) Verify() *verifystate.Report {
 		if v.Equal.Stamp().Time().Sub(c.Now.Time()) > time.Hour {
 			v.Equal = 0 // a clock was far ahead, so the age of the proof is unknown
 		}
-		one := verifystate.Copy{Host: m, Outcome: v.Outcome, Reason: v.Reason, Text: verdictText(v), Repaired: v.Repaired, Defect: defectReport(v.Defect), Order: int64(v.Order)}
+		defect := c.defectReport(v.Defect)
+		one := verifystate.Copy{Host: m, Outcome: v.Outcome, Reason: v.Reason, Text: verdictText(v, defect), Repaired: v.Repaired, Defect: defect, Order: int64(v.Order)}
 		if v.Equal != 0 {
 			one.EqualAge = secondsOf(c.Age(v.Equal.Stamp()))
 		}
@@ -73,13 +75,30 @@ func (c *Context) unprovenFor(member string, v schema.VerifyVerdict) float64 {
 	return c.Age(since).Seconds()
 }
 
-func defectReport(d schema.Defect) *verifystate.Defect {
+// defectReport describes a defect by volumes. It leaves out ranges in removed volumes, and returns nil if no other one is
+// known.
+func (c *Context) defectReport(d schema.Defect) *verifystate.Defect {
 	if d.Kind == "" {
 		return nil
 	}
 	r := &verifystate.Defect{Kind: d.Kind, Bytes: d.Bytes, Unreadable: d.Unreadable, Count: d.Count, Ranges: []verifystate.Range{}}
+	l := schema.Layout.Of(c.Resource()).Get(c.Tree)
 	for _, s := range d.Spans {
-		r.Ranges = append(r.Ranges, verifystate.Range(s))
+		if l.IsPlain() || s.Off >= l.Size() { // the link with the layout can arrive later
+			r.Ranges = append(r.Ranges, verifystate.Range{Off: s.Off, Len: s.Len})
+			continue
+		}
+		for p := range l.Pieces(s.Off, s.Len) {
+			if p.Hole {
+				r.Bytes = max(0, r.Bytes-p.Len)
+			} else {
+				r.Ranges = append(r.Ranges, verifystate.Range{Off: p.Off, Len: p.Len, Device: volume.DeviceName(c.Resource(), p.Volume)})
+			}
+		}
+	}
+	r.Count, r.Unreadable = r.Count+int64(len(r.Ranges)-len(d.Spans)), min(r.Unreadable, r.Bytes)
+	if r.Count == 0 && len(d.Spans) > 0 {
+		return nil
 	}
 	return r
 }
@@ -100,12 +119,12 @@ func scanText(s schema.VerifyScan) string {
 }
 
 // verdictText describes the outcome of the last verify of a copy, and the defect that it is known to have.
-func verdictText(v schema.VerifyVerdict) string {
+func verdictText(v schema.VerifyVerdict, d *verifystate.Defect) string {
 	why := cmp.Or(verifyReasons[v.Reason], string(v.Reason))
 	if v.Detail != "" {
 		why += ": " + v.Detail
 	}
-	defect := defectText(defectReport(v.Defect))
+	defect := defectText(d)
 	switch {
 	case v.Outcome == "":
 		return "not verified"
@@ -113,6 +132,8 @@ func verdictText(v schema.VerifyVerdict) string {
 		return "equal"
 	case v.Outcome == schema.CopyRepaired:
 		return "equal after the repair of " + SizeText(v.Repaired)
+	case v.Outcome == schema.CopyDifferent && defect == "" && v.Defect.Kind != "":
+		return "differed only in a volume that has been removed"
 	case v.Outcome == schema.CopyDifferent && defect == "":
 		return "differed from a copy that has been replaced"
 	case v.Outcome == schema.CopyDifferent && v.Reason == "":
@@ -147,7 +168,14 @@ func rangesText(d *verifystate.Defect) string {
 	const most = 4
 	var offsets []string
 	for _, r := range d.Ranges[:min(len(d.Ranges), most)] {
-		offsets = append(offsets, fmt.Sprint(r.Off))
+		offset := fmt.Sprint(r.Off)
+		if r.Device != "" {
+			offset += " of " + r.Device
+		}
+		offsets = append(offsets, offset)
+	}
+	if len(offsets) == 0 { // the listed ranges were in removed volumes
+		return SizeText(d.Bytes)
 	}
 	text := SizeText(d.Bytes) + " at offset " + strings.Join(offsets, ", ")
 	if more := d.Count - int64(len(offsets)); more > 0 {

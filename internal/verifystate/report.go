@@ -46,10 +46,12 @@ type Defect struct {
 	Ranges     []Range           `json:"ranges"` // the first ones
 }
 
-// Range is a part of the device.
+// Range is a part of a volume.
 type Range struct {
 	Off int64 `json:"offset_bytes"`
 	Len int64 `json:"length_bytes"`
+	// Device names the volume: db, or db.wal. It is empty if the resource has never had a further volume.
+	Device string `json:"device_name,omitempty"`
 }
 
 // Days returns a span of two days or more in whole days. For a shorter one it returns short(seconds).

@@ -19,6 +19,7 @@ import (
 	"mars/internal/logkey"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
+	"mars/internal/volume"
 )
 
 // Config connects a Keeper with its node.
@@ -112,6 +113,18 @@ func (k *Keeper) Detach() {
 		k.taking.cancel()
 	}
 	k.round()
+}
+
+// Reshape ends the exports of the volumes that a layout lacks, and then calls apply, which gives the engine that layout.
+// So no read that has begun gets the zeroes of a hole.
+func (k *Keeper) Reshape(next volume.Layout, apply func() error) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	defer k.Wake()
+	for _, x := range k.exports {
+		x.closeRemoved(next)
+	}
+	return apply()
 }
 
 // Close stops the Keeper. It ends remaining exports as a kill of marsd would, and publishes nothing. It can be repeated.

@@ -14,6 +14,8 @@ import (
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/internal/timeline"
+	"mars/internal/volume"
+	"mars/symlinktree"
 )
 
 func snapshotVerbs() []verb {
@@ -33,6 +35,7 @@ func init() {
 		"Without an NBD driver the block device needs attach-fuse. It stays until snapshot-delete, but ends if space gets short, in emergency mode, and at a full sync of a host without retention. " +
 		"With --at it shows a moment of the past that this host keeps (set-retention): 10:42, 'yesterday 18:00', '2026-12-24 10:42:07', 15m, a mark, or a log position. " +
 		"With COMMAND the snapshot is temporary. COMMAND gets MARS_DEVICE, MARS_URI, MARS_SOCKET, MARS_SNAPSHOT, MARS_RESOURCE and MARS_POSITION in its environment, and --timeout does not limit it. " +
+		"A further volume such as wal is /dev/mars/RES.wal@NAME; COMMAND gets MARS_DEVICE_wal, MARS_URI_wal and MARS_SOCKET_wal, and the names of these volumes in MARS_VOLUMES. " +
 		"The exit code is that of COMMAND, or 1 with an error if the snapshot has ended meanwhile.",
 		"marsadm snapshot r0 before-upgrade"}
 	details["snapshot-list"] = detail{"With --host=NAME only those of that member. A snapshot that has ended stays in the list, with the reason, until it is deleted. --json is for programs.",
@@ -58,11 +61,13 @@ func snapshotVerb(ctx context.Context, j *job) error {
 	if err != nil || j.DryRun {
 		return err
 	}
-	if snap.Device != "" {
-		j.print("device: %s\n", printable(snap.Device))
-	}
-	if snap.URI != "" {
-		j.print("NBD:    %s\n", printable(snap.URI))
+	for _, v := range append([]admin.SnapshotVolume{{Device: snap.Device, URI: snap.URI}}, snap.Volumes...) {
+		if v.Device != "" {
+			j.print("device: %s\n", printable(v.Device))
+		}
+		if v.URI != "" {
+			j.print("NBD:    %s\n", printable(v.URI))
+		}
 	}
 	if snap.Device == "" && snap.Problem == "" {
 		j.print("marsd has no NBD driver on %s; for a block device: marsadm attach-fuse %s\n", j.Host, j.Res)
@@ -87,7 +92,13 @@ func rehearse(ctx context.Context, j *job) error {
 
 // snapshotEnv returns the variables that tell a command its snapshot.
 func snapshotEnv(s admin.Snapshot) []string {
-	return []string{"MARS_SNAPSHOT=" + s.Name, "MARS_POSITION=" + s.Position, "MARS_DEVICE=" + s.Device, "MARS_SOCKET=" + s.Socket, "MARS_URI=" + s.URI}
+	env := []string{"MARS_SNAPSHOT=" + s.Name, "MARS_POSITION=" + s.Position, "MARS_DEVICE=" + s.Device, "MARS_SOCKET=" + s.Socket, "MARS_URI=" + s.URI}
+	var names []string
+	for _, v := range s.Volumes {
+		suffix := "_" + strings.ReplaceAll(v.Name, "-", "__") + "=" // a shell has no variable with a dash
+		names, env = append(names, v.Name), append(env, "MARS_DEVICE"+suffix+v.Device, "MARS_SOCKET"+suffix+v.Socket, "MARS_URI"+suffix+v.URI)
+	}
+	return append(env, "MARS_VOLUMES="+strings.Join(names, " "))
 }
 
 // onSnapshot runs the command of the job on the temporary snapshot that an operation provides.
@@ -158,7 +169,7 @@ func snapshotList(ctx context.Context, s *session, args []string) (err error) {
 	return nil
 }
 
-// snapshotTable writes a line for each snapshot, and then their users and problems.
+// snapshotTable writes a line for each volume of each snapshot, and then their users and problems.
 func (p *page) snapshotTable(list []status.SnapshotReport) {
 	if len(list) == 0 {
 		p.b.WriteString("no snapshots: marsadm snapshot RES NAME\n")
@@ -182,6 +193,10 @@ func (p *page) snapshotTable(list []status.SnapshotReport) {
 			state.colour = green
 		}
 		t.add(cell{s.Resource, ""}, cell{s.Name, ""}, cell{s.Host, ""}, cell{span(s.Age), ""}, cell{size(s.UsedBytes), ""}, cell{mode, ""}, state, cell{cmp.Or(s.Device, s.Socket, "-"), ""})
+		for _, v := range s.Volumes {
+			device := volume.DeviceName(symlinktree.Resource(s.Resource), v.Name)
+			t.add(cell{device, ""}, cell{s.Name, ""}, cell{s.Host, ""}, cell{}, cell{}, cell{}, cell{}, cell{cmp.Or(v.Device, v.Socket, "-"), ""})
+		}
 		if note != "" {
 			notes += wrapAt("", printable(fmt.Sprintf("%s@%s on %s %s", s.Resource, s.Name, s.Host, note)), "  ", p.columns())
 		}

@@ -26,6 +26,12 @@ func answerSnapshots(tree *symlinktree.Tree, e symlinktree.Entry) (acted bool) {
 		if answer.Verdict = schema.SnapshotTaken; strings.HasPrefix(r.Moment, "log-") {
 			position = r.Moment
 		}
+		for _, v := range schema.Layout.Of(to.Res).Get(tree).Volumes() {
+			if device := string(to.Res) + "." + v.Name + "@" + r.Name; v.Name != "" {
+				_ = tree.Set(schema.SnapshotVolume.Of(to.Res, to.Host, r.Name+"@"+v.Name).To(schema.SnapshotVolumeState{
+					Start: v.Start, Size: v.Size, Socket: "/run/mars/" + device + ".sock", Device: "/dev/mars/" + device}))
+			}
+		}
 		_ = tree.Set(link.To(schema.SnapshotState{At: position, Time: at(""), Size: 64 << 20, Writable: r.Writable,
 			Temporary: r.Order == schema.OrderBorrow, Socket: "/run/mars/" + name + ".sock", Device: "/dev/mars/" + name}))
 	case r.Order == schema.OrderMark:
@@ -80,5 +86,21 @@ func TestSnapshotCommand(t *testing.T) {
 		for _, e := range schema.SnapshotAsk.In(tree.List("local-hostb")) {
 			t.Errorf("%s: the request %s is still there", c.line, e.Path)
 		}
+	}
+}
+
+// The command of a temporary snapshot gets the devices of all volumes.
+func TestSnapshotCommandWithVolumes(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "hostb")
+	r.use("pair")
+	if err := r.tree().Set(schema.Layout.Of("r0").Path, "volumes=:50331648+wal:12582912+old-index:4194304"); err != nil {
+		t.Fatal(err)
+	}
+	r.startDaemon("")
+	r.script("env", `test "$MARS_VOLUMES" = "wal old-index" && test "$MARS_DEVICE_wal" = "/dev/mars/r0.wal@$MARS_SNAPSHOT" &&
+		test "$MARS_URI_old__index" = "nbd+unix:///r0.old-index@$MARS_SNAPSHOT?socket=$MARS_SOCKET_old__index"`)
+	if res := r.run("rehearse", "r0", "--", "$DIR/env"); res.code != 0 {
+		t.Errorf("exit %d: %s", res.code, res.err)
 	}
 }

@@ -78,7 +78,7 @@ func verifyJSON(res string, copies []admin.Copy) verifyReport {
 	for _, c := range copies {
 		ranges := []verifystate.Range{}
 		for _, g := range c.Ranges {
-			ranges = append(ranges, verifystate.Range{Off: g.Offset, Len: g.Length})
+			ranges = append(ranges, verifystate.Range{Off: g.Offset, Len: g.Length, Device: g.Device})
 		}
 		r.Copies = append(r.Copies, copyReport{c.Host, c.Outcome, c.Reason, c.Text, c.Different, ranges, c.Repaired})
 	}

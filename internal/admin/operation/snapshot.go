@@ -106,7 +106,8 @@ func WithSnapshot(ctx context.Context, s *control.Session, o SnapshotOptions, us
 	if err := r.write(schema.OrderKeep); err != nil {
 		return err
 	}
-	if taken.Socket == "" && taken.Problem != "" {
+	unexported := slices.ContainsFunc(taken.Volumes, func(v status.SnapshotVolumeReport) bool { return v.Socket == "" })
+	if (taken.Socket == "" || unexported) && taken.Problem != "" {
 		return refusal.New("", "marsd cannot export the snapshot: %s", taken.Problem)
 	}
 	use(taken)
@@ -217,7 +218,8 @@ func AwaitSnapshotDevices(ctx context.Context, s *control.Session) error {
 	err := s.Await(ctx, s.Where(), "the snapshots have their block devices", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(*symlinktree.Snapshot) (bool, string) {
 		list = s.Status().Snapshots(s.Host)
 		for _, x := range list {
-			if x.Socket != "" && x.Device == "" && x.Problem == "" {
+			lacking := slices.ContainsFunc(x.Volumes, func(v status.SnapshotVolumeReport) bool { return v.Device == "" })
+			if x.Socket != "" && (x.Device == "" || lacking) && x.Problem == "" {
 				return false, "snapshot " + x.Name + " has none"
 			}
 		}
@@ -228,6 +230,13 @@ func AwaitSnapshotDevices(ctx context.Context, s *control.Session) error {
 			s.Done("%s is the block device of snapshot %s", x.Device, x.Name)
 		} else if x.Socket != "" && err == nil {
 			s.Warn("snapshot %s has no block device: %s", x.Name, x.Problem)
+		}
+		for _, v := range x.Volumes {
+			if v.Device != "" {
+				s.Done("%s is the block device of the volume %s of snapshot %s", v.Device, v.Name, x.Name)
+			} else if x.Device != "" && err == nil {
+				s.Warn("the volume %s of snapshot %s has no block device: %s", v.Name, x.Name, v.Problem)
+			}
 		}
 	}
 	return err
