@@ -95,7 +95,7 @@ func snapshotEnv(s admin.Snapshot) []string {
 	env := []string{"MARS_SNAPSHOT=" + s.Name, "MARS_POSITION=" + s.Position, "MARS_DEVICE=" + s.Device, "MARS_SOCKET=" + s.Socket, "MARS_URI=" + s.URI}
 	var names []string
 	for _, v := range s.Volumes {
-		suffix := "_" + strings.ReplaceAll(v.Name, "-", "__") + "=" // a shell has no variable with a dash
+		suffix := "_" + rules.VariableName(v.Name) + "="
 		names, env = append(names, v.Name), append(env, "MARS_DEVICE"+suffix+v.Device, "MARS_SOCKET"+suffix+v.Socket, "MARS_URI"+suffix+v.URI)
 	}
 	return append(env, "MARS_VOLUMES="+strings.Join(names, " "))

@@ -99,7 +99,7 @@ func TestSnapshotCommandWithVolumes(t *testing.T) {
 	}
 	r.startDaemon("")
 	r.script("env", `test "$MARS_VOLUMES" = "wal old-index" && test "$MARS_DEVICE_wal" = "/dev/mars/r0.wal@$MARS_SNAPSHOT" &&
-		test "$MARS_URI_old__index" = "nbd+unix:///r0.old-index@$MARS_SNAPSHOT?socket=$MARS_SOCKET_old__index"`)
+		test "$MARS_URI_old_index" = "nbd+unix:///r0.old-index@$MARS_SNAPSHOT?socket=$MARS_SOCKET_old_index"`)
 	if res := r.run("rehearse", "r0", "--", "$DIR/env"); res.code != 0 {
 		t.Errorf("exit %d: %s", res.code, res.err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"mars/cluster/plan"
 	"mars/cluster/status"
@@ -24,6 +25,9 @@ func changeVolumes(ctx context.Context, s *control.Session, name string, run fun
 		return refusal.New("run it on "+s.Host, "only %s itself can look at its disks", s.Host)
 	}
 	return s.Alone(ctx, func() error {
+		if err := awaitOwnRole(ctx, s); err != nil {
+			return err
+		}
 		silent, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
 		if err != nil {
 			return err
@@ -34,6 +38,25 @@ func changeVolumes(ctx context.Context, s *control.Session, name string, run fun
 		}
 		return run(rules.LayoutInput{Res: s.Res, Host: s.Host, Name: name, Silent: silent, Force: s.Force})
 	})
+}
+
+// rolePatience is how long a command about a volume waits for a designated primary that is not primary yet.
+const rolePatience = 10 * time.Second
+
+// awaitOwnRole gives marsd the time to become primary, as it does right after create-resource. The rules refuse the command
+// if that is not enough.
+func awaitOwnRole(ctx context.Context, s *control.Session) error {
+	starts := schema.Primary.Of(s.Res).Get(s.Tree) == s.Host && schema.Attach.Of(s.Res, s.Host).Get(s.Tree)
+	if !starts || rules.Serves(s.Tree, s.Res, s.Host) || s.DryRun || !s.HostRuns() {
+		return nil
+	}
+	short, cancel := s.Within(ctx, rolePatience)
+	defer cancel()
+	err := s.AwaitLinks(short, "this node is primary", control.Reads(schema.IsPrimary.Of(s.Res, s.Host), true))
+	if late := (*refusal.TimeoutError)(nil); errors.As(err, &late) {
+		return nil
+	}
+	return err
 }
 
 // AddVolume adds a volume with the content of a disk of the primary. On another member it makes the disk a replica of an
