@@ -84,14 +84,19 @@ func (w *world) addVolume() bool {
 	return code == 0
 }
 
-// giveDisks gives n a disk for each volume that has none there.
+// giveDisks gives n a disk for each volume that has none there. It reads the links just before each command: if a
+// takeover has removed the volume meanwhile, the command would add another one.
 func (n *node) giveDisks() bool {
-	t, ok := n.snapshot(), true
-	if t == nil || !n.isMember() || n.w.s.volumes == nil {
-		return false
-	}
-	for _, v := range n.layout().Volumes() {
-		if growlinks.Disk(t, res, n.name, v).Path == "" {
+	ok := true
+	for _, v := range n.w.s.plan().Volumes()[1:] {
+		for len(n.admin) > 0 {
+			time.Sleep(10 * time.Millisecond)
+		}
+		t := n.snapshot()
+		if t == nil || !n.isMember() {
+			return false
+		}
+		if n.layout().SizeOf(v.Name) > 0 && growlinks.Disk(t, res, n.name, v).Path == "" {
 			code, _ := n.marsadm(commandTime, "add-volume", string(res), v.Name, diskOf(v.Name))
 			ok = ok && code == 0
 		}
