@@ -220,7 +220,7 @@ func (w *world) loses(s step) string {
 		return ""
 	}
 	h := w.designated()
-	if h.forced && h.parent != nil && !h.parent.closed.Load() && h.acked() <= h.fork-h.missed { // it has no own writes, so nothing is lost if the old primary gets its role back
+	if h.forced && h.parent != nil && !h.parent.closed.Load() && !h.hasOwnWrites() { // it has no own writes, so nothing is lost if the old primary gets its role back
 		h = h.parent
 	}
 	for _, f := range w.histories() { // the old primary was forced back, and has written nothing that this branch lacks
@@ -247,6 +247,11 @@ func (w *world) loses(s step) string {
 		return "no other member has a copy as complete"
 	}
 	return ""
+}
+
+// hasOwnWrites reports whether a device has acknowledged a change on this branch, after its fork.
+func (h *history) hasOwnWrites() bool {
+	return slices.ContainsFunc(h.j.Requests(), func(r oracle.Request) bool { return isAckedChange(r) && r.Branch == uint32(h.id) })
 }
 
 // obey runs the commands of the first reason of marsadm why that has any; false if there is none.

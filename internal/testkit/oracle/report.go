@@ -75,7 +75,7 @@ func (p *proof) summary() {
 			v.Youngest = max(v.Youngest, c.reqs[p.seen.vis[s]].number)
 		case cls == clsBase:
 			v.Initial++
-		case cls == clsOther:
+		case cls == clsOther, cls == clsAbsent:
 			v.Other++
 		default:
 			v.Zero++
