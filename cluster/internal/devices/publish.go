@@ -50,8 +50,8 @@ func (s *Set) Report(msgs message.Set) {
 	s.publishMu.Lock()
 	defer s.publishMu.Unlock()
 	s.each(func(m *member) { m.Report(msgs) })
-	s.publishOpenCount()
-	s.members()[0].block.write(owned.By(s.r, schema.BlockDevice.Of(s.r.Res, s.r.Node)))
+	s.publishOpenCount(true)
+	s.members()[0].block.write(s.block)
 	s.publishUsers()
 }
 
@@ -62,14 +62,18 @@ func (s *Set) PublishUse() {
 	if s.Published() != nil {
 		s.each((*member).PublishUse)
 		s.publishUsers()
-		s.publishOpenCount()
+		s.publishOpenCount(false)
 	}
 }
 
-func (s *Set) publishOpenCount() {
+// publishOpenCount writes the link if the count has changed, or if anyway is set.
+func (s *Set) publishOpenCount(anyway bool) {
 	var sum int64
 	s.each(func(m *member) { sum += m.openCount.get() })
-	s.r.Put(schema.OpenCount.Of(s.r.Res, s.r.Node).To(sum))
+	if anyway || sum != s.counted {
+		s.openCount.Put(sum)
+		s.counted = sum
+	}
 }
 
 // maxUsers is the length at which the text of the link device-users is cut, in bytes.
@@ -77,7 +81,7 @@ const maxUsers = 200
 
 // publishUsers writes the link device-users. With further volumes it lists the users of all of them.
 func (s *Set) publishUsers() {
-	link, list := owned.By(s.r, schema.DeviceUsers.Of(s.r.Res, s.r.Node)), s.members()
+	link, list := s.users, s.members()
 	var texts []string
 	for _, m := range list {
 		if text := orEmpty(m.users.get()); text != "" {

@@ -17,6 +17,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/kernel"
+	"mars/internal/schema"
 	"mars/internal/volume"
 )
 
@@ -26,8 +27,11 @@ type Set struct {
 	config func(name string) export.Config
 	list   atomic.Pointer[[]*member] // that of the first volume first
 
-	reserved  string     // see Reserve
-	publishMu sync.Mutex // held from counting the users to writing their links, so that the latest count wins
+	reserved     string     // see Reserve
+	publishMu    sync.Mutex // held from counting the users to writing their links, so that the latest count wins
+	openCount    owned.Link[int64]
+	counted      int64 // the value of openCount; guarded by publishMu
+	block, users owned.Link[string]
 }
 
 // member is the device of one volume.
@@ -42,7 +46,10 @@ type member struct {
 // New returns the devices of a resource; none is open yet. config returns the settings for a volume. left are the further
 // volumes of which an earlier marsd has left a device.
 func New(r *local.Replica, config func(name string) export.Config, left []string) *Set {
-	s := &Set{r: r, config: config}
+	s := &Set{
+		r: r, config: config, openCount: owned.By(r, schema.OpenCount.Of(r.Res, r.Node)),
+		block: owned.By(r, schema.BlockDevice.Of(r.Res, r.Node)), users: owned.By(r, schema.DeviceUsers.Of(r.Res, r.Node)),
+	}
 	list := []*member{s.newMember(volume.First)}
 	for _, name := range left {
 		list = append(list, s.newMember(name))
