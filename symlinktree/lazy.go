@@ -24,7 +24,7 @@ type lazyDir struct {
 
 // maxSingle is the number of links of a resource or host that are read one by one before the whole directory is read.
 // Directories inside resources are always read whole.
-const maxSingle = 2
+const maxSingle = 3
 
 // newDir returns a directory that has not been read.
 func (t *Tree) newDir(path string) *node {
