@@ -183,7 +183,9 @@ func (c *Cluster) do(n *Node, command string) {
 				w = append(w, "--ip="+n.Addr)
 			}
 			for i, arg := range w {
-				if arg == "DISK" {
+				if arg == "DISK" && w[1] == "add-volume" {
+					w[i] = n.Disk("disk."+w[3], 4*mib)
+				} else if arg == "DISK" {
 					size, _ := strconv.ParseInt(n.Res("size"), 10, 64)
 					w[i] = n.Disk("disk", size)
 				}
