@@ -143,7 +143,6 @@ func (c *Context) daemon(host string) *Finding {
 // role reports a designated primary that is not primary yet, and a primary that is not designated.
 func (x *finder) role() {
 	r := x.r
-	primary := schema.Primary.Of(x.res()).Path
 	switch r.Role {
 	case "ForcedPrimary":
 		for _, other := range r.ActualPrimaries {
@@ -159,9 +158,18 @@ func (x *finder) role() {
 		}
 	default:
 		if r.DesignatedPrimary == nil && !x.explained && !x.lastPrimaryInUse() {
-			x.add("no-primary", primary)
+			x.noPrimary()
 		}
 	}
+}
+
+// noPrimary reports that no host is designated. A member that lacks a volume cannot become primary, so it names another.
+func (x *finder) noPrimary() {
+	host := x.r.Host
+	if x.c.Lacking(host) != nil {
+		host = cmp.Or(x.c.soundCopy(host), host)
+	}
+	x.add("no-primary", schema.Primary.Of(x.res()).Path, "host", host)
 }
 
 // otherPrimary reports, to the designated primary, another actual primary. If that is silent, its last state may be
@@ -189,7 +197,7 @@ func (x *finder) remainsPrimary() {
 	case r.Device.OpenCount == 0 && designated != "":
 		x.add("primary-retires", schema.IsPrimary.Of(x.res(), x.r.Host).Path, "host", designated, "other", r.Host)
 	case r.Device.OpenCount == 0:
-		x.add("no-primary", schema.Primary.Of(x.res()).Path)
+		x.noPrimary()
 	default:
 		x.add("remains-primary", schema.OpenCount.Of(x.res(), x.r.Host).Path, "opens", fmt.Sprint(r.Device.OpenCount), "command", closeCommand(r))
 	}
