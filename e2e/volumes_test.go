@@ -165,7 +165,7 @@ func TestTakeoverWithoutVolume(t *testing.T) {
 }
 
 // TestVolumesWithReleasedMember: add-volume is refused while a released version is a member. Such a node that joins later
-// never replays a write to a further volume, nor anything after it. After a restart it does not open its disk.
+// gets no data. After a restart it does not open its disk.
 func TestVolumesWithReleasedMember(t *testing.T) {
 	testutil.Long(t)
 	for _, version := range released {
@@ -188,9 +188,7 @@ func TestVolumesWithReleasedMember(t *testing.T) {
 			disk := b.RandomDisk("second", 4*mib)
 			before := readFile(t, disk)
 			b.Adm("join-resource", "r0", disk)
-			b.WaitFor("gets no log", func() bool {
-				return strings.Contains(b.Res("actual-hostb/msg-inf-fetch"), "has further volumes")
-			})
+			b.WaitFor("gets no log", func() bool { return strings.Contains(b.Log(), "has further volumes") })
 			if out, errs, code := b.Try("--timeout=5", "primary", "r0"); code == 0 {
 				t.Fatalf("the released version has become primary: %s%s", out, errs)
 			}
