@@ -27,7 +27,7 @@ func volumeTable(ctx context.Context, o options, bin string, rep *report) error 
 	}
 	var resources [2]*volumeResource
 	for i, count := range []int{benchVolumes, 1} {
-		dir, err := tempIn(o, "volumes")
+		dir, err := tempIn(o, fmt.Sprint("volumes", count))
 		if err != nil {
 			return err
 		}
