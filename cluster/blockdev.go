@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
 	"mars/cluster/export"
 	"mars/cluster/internal/devices"
@@ -119,8 +118,8 @@ func (n *Node) newDevices(w *worker) *devices.Set {
 func (n *Node) leftVolumes(r symlinktree.Resource) (names []string) {
 	for _, dev := range slices.AppendSeq(slices.Collect(maps.Keys(n.leftover)), maps.Keys(n.inherited)) {
 		_, held := n.leftover[dev]
-		if res, name, _ := strings.Cut(string(dev), "."); res == string(r) && !strings.Contains(name, "@") && (held || n.inherited[dev].Exists()) {
-			names = append(names, name)
+		if res, part := snapshots.PartOf(string(dev)); res == r && part.Snapshot == "" && (held || n.inherited[dev].Exists()) {
+			names = append(names, part.Volume)
 		}
 	}
 	return names

@@ -200,15 +200,21 @@ func TestTakeoverWithoutVolume(t *testing.T) {
 	noSplit(t, a, b)
 }
 
-// b takes over without knowing that a has added a volume.
-func TestPrimaryOverrulesUnknownVolume(t *testing.T) {
-	t.Parallel()
-	a, b := members(t, "r0")
+// takeOverUnaware returns a stopped member that has added wal, and a member that takes over without knowing of wal.
+func takeOverUnaware(t *testing.T) (a, b *testNode) {
+	a, b = members(t, "r0")
 	b.stop()
 	a.addVolume("wal")
 	a.stop()
 	b.force()
 	b.start()
+	return a, b
+}
+
+// b takes over without knowing that a has added a volume.
+func TestPrimaryOverrulesUnknownVolume(t *testing.T) {
+	t.Parallel()
+	a, b := takeOverUnaware(t)
 	data := b.device("r0")
 	defer data.Close()
 	a.start()
@@ -248,12 +254,7 @@ func TestRemovalWaitsForClientsAndReplay(t *testing.T) {
 // a has a volume that b never hears of. b adds one of the same name and size, and withdraws the disk of a, as marsadm does.
 func TestVolumeIsAddedOnTwoPrimaries(t *testing.T) {
 	t.Parallel()
-	a, b := members(t, "r0")
-	b.stop()
-	a.addVolume("wal")
-	a.stop()
-	b.force()
-	b.start()
+	a, b := takeOverUnaware(t)
 	b.device("r0").Close()
 	b.edit(func(tr *symlinktree.Tree) error { return tr.Delete(schema.VolumeDisk.Of("r0", "a", "wal").Path) })
 	b.giveDisk("wal", size, 'V', true)
