@@ -93,6 +93,14 @@ func membersWithWAL(t *testing.T) (a, b *testNode) {
 	return a, b
 }
 
+// startAfterTakeover starts a former primary, which waits for the links of its successor however busy the machine is.
+// With the usual short wait it can become primary again, and the history splits.
+func (n *testNode) startAfterTakeover() {
+	n.t.Helper()
+	n.cfg.FirstContact, n.cfg.AliveWindow = deadline/2, 2*deadline
+	n.start()
+}
+
 func expectRead(t *testing.T, c *nbdclient.Client, off int64, want []byte) {
 	t.Helper()
 	got := make([]byte, len(want))
@@ -192,7 +200,7 @@ func TestTakeoverWithoutVolume(t *testing.T) {
 	without := volume.Plain(size).Pad(size + walSize)
 	b.await("has removed wal", func() bool { return b.layout().Same(without) })
 
-	a.start()
+	a.startAfterTakeover()
 	write(t, data, 0, filled('3', 4096))
 	a.awaitOnDisk("", 0, filled('3', 4096))
 	a.awaitComplete(without)
@@ -217,7 +225,7 @@ func TestPrimaryOverrulesUnknownVolume(t *testing.T) {
 	a, b := takeOverUnaware(t)
 	data := b.device("r0")
 	defer data.Close()
-	a.start()
+	a.startAfterTakeover()
 	b.awaitComplete(volume.Plain(size).Pad(size + walSize))
 	a.await("knows that wal is gone", func() bool { return a.layout().SizeOf("wal") == 0 })
 	write(t, data, 0, filled('1', 4096))
@@ -259,7 +267,7 @@ func TestVolumeIsAddedOnTwoPrimaries(t *testing.T) {
 	b.edit(func(tr *symlinktree.Tree) error { return tr.Delete(schema.VolumeDisk.Of("r0", "a", "wal").Path) })
 	b.giveDisk("wal", size, 'V', true)
 	b.orderLayout(b.layout().Grow("wal", walSize))
-	a.start()
+	a.startAfterTakeover()
 	a.awaitLink(d0+"syncstatus-a", fmt.Sprint(size))
 	a.awaitLink(schema.Volume.Of("r0", "a", "wal").Path, "{}")
 	a.giveDisk("wal", size, 'a', false)

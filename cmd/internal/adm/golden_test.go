@@ -88,6 +88,7 @@ func golden(t *testing.T, file string) {
 				d.stop()
 			}
 			d = r.startDaemon(p.body)
+			r.settle() // otherwise the first round of the daemon can count as a change of the next command
 		case "stop":
 			d.stop()
 		case "secret":
