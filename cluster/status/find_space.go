@@ -71,7 +71,7 @@ func (c *Context) spaceUse(host string) (use, command, at string) {
 		return fmt.Sprintf(". The action deletes %s of logs that no member needs", HumanNumber(float64(unused))), "marsadm log-delete-all --force all", host // force: includes recent logs, which cron keeps
 	case logs < filled/2:
 		return fmt.Sprintf(". Only %s of it are logs. The action shows what else fills it", HumanNumber(float64(logs))), "du -xahd1 " + c.mountOfRoot() + " | sort -h | tail", host
-	case kept.bytes >= logs/2:
+	case kept.bytes > 0 && kept.bytes >= logs/2:
 		use = fmt.Sprintf(". %s of it are logs, kept for %s, which has not replayed them", HumanNumber(float64(logs)), kept.member)
 		if !kept.c.Contact(kept.member).Within(c.silenceLimit()) {
 			use += fmt.Sprintf(". If %s is gone for good: marsadm --host=%s --force leave-resource %s", kept.member, kept.member, kept.c.Res)

@@ -83,3 +83,11 @@ var (
 	noInodes = message.Message{Text: "/mars has no free inodes", Reason: message.NoInodes.With(message.Path, "/mars")}
 	readOnly = treefault.Describe(nil, "/mars", syscall.EROFS)
 )
+
+// A node without logs whose file system counts as full gets advice, too.
+func TestFullWithoutLogs(t *testing.T) {
+	s := twoNodes(nil, links{"actual-a/emergency": "2", "actual-a/rest-space": "0", "actual-a/total-space": "0"}).Summary(nil)
+	if got := conditionsOf(s); !slices.Contains(got, "emergency-level") {
+		t.Errorf("problems %v", got)
+	}
+}
