@@ -103,6 +103,11 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	if err != nil {
 		return nil, errors.Join(err, chain.Close(), disk.Close())
 	}
+	// Until now the disk counts as closed, so marsadm may have switched it off and changed its position meanwhile.
+	if link := schema.Attach.Of(w.Res, w.Node); link.Read(w.Links()).Stamp != link.Read(s).Stamp {
+		eng.Abandon()
+		return func() {}, errors.Join(chain.Close(), disk.Close())
+	}
 	return func() {
 		old, _ := w.Storage()
 		w.disk.Disk, w.disk.other, w.own.endsPublished = disk, nil, false
