@@ -152,6 +152,9 @@ func (s *Session) askAll(ctx context.Context, peersIn func(status.Tree) []string
 		var unknown []string
 		dead = dead[:0]
 		for _, p := range peersIn(t) {
+			if _, known := before[p]; !known { // its address has arrived during the wait
+				s.rescan(schema.HostStatusDir.Of(p).Path)
+			}
 			after := newsOf(t, p)
 			unreachable := message.OfNode(s.Node).Get(t, message.KeyConnection+p).Text != ""
 			if unreachable || message.OfNode(p).Get(t, message.KeyTree).Text != "" {
