@@ -138,7 +138,10 @@ func (h *hostileNet) endure(w netFault, during func(), moved func() func() bool)
 		h.net.SetLink(h.a.Addr, h.b.Addr, w.down)
 		h.net.SetLink(h.b.Addr, h.a.Addr, w.up)
 	}
-	time.Sleep(time.Until(end)) // the fault lasts its full duration
+	time.Sleep(time.Until(end))  // the fault lasts its full duration
+	if w.breaks && w.reachable { // it needs traffic, of which a busy machine makes less
+		h.b.WaitFor(w.name+" have broken a connection", func() bool { return h.net.Dials() > dials })
+	}
 	h.net.Heal()
 	begin := time.Now()
 	goesOn := moved()

@@ -70,8 +70,11 @@ func TestCleanupJobOnReleased(t *testing.T) {
 		})
 		l.more(a, 100)
 		l.finish()
-		if a.View("is-primary", "r0") != "1" || a.Link("ips/ip-hosta") == "" || a.Res("data-hosta") == "" {
-			t.Errorf("%s: hosta is no longer primary or lacks some of its links", version)
+		a.WaitFor("is primary, and has its links", func() bool { // more tombstones can still arrive
+			return a.View("is-primary", "r0") == "1" && a.Link("ips/ip-hosta") != "" && a.Res("data-hosta") != ""
+		})
+		if strings.Contains(a.Log(), "action=demote") {
+			t.Errorf("%s: hosta has stepped down meanwhile", version)
 		}
 		a.Stop()
 		a.Start()
