@@ -50,6 +50,7 @@ type Config struct {
 	Throttle      device.Throttle // slows large writes down while that file system fills
 	LogRotateSize int64           // bytes at which a primary starts its next log, 0 = only on demand
 	SnapshotDir   string          // directory for the data of new snapshots; "" = inside Root
+	MaxLinks      int             // number of links from which on the tree takes no new ones from peers; 0 = a million
 
 	Gossip bool // membership and hints by gossip; without it changes arrive later, and everything else works
 
@@ -146,6 +147,7 @@ func DefaultConfig(root, node string) Config {
 		NBDDir:        "/run/mars",
 		LogFormat:     LogNative,
 		LogRotateSize: 32 << 30, // the original's logrot_auto_gb
+		MaxLinks:      defaultMaxLinks,
 		Gossip:        true,
 		Reserves:      space.DefaultReserves(),
 		Emergency:     true,

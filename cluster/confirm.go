@@ -10,6 +10,7 @@ import (
 	"mars/device"
 	"mars/internal/message"
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
@@ -38,7 +39,7 @@ func (h *handler) Received(_ context.Context, peer, resource, log string, length
 		return err
 	}
 	_, eng := w.Storage()
-	if !schema.Disk.Of(w.Res, peer).Exists(w.Links()) || eng == nil {
+	if !trust.MayRead(w.Links(), w.Res, peer) || eng == nil {
 		// The membership or the engine may appear in a moment: ErrBusy makes the member repeat its report.
 		return fmt.Errorf("resource %s: %s does not wait for reports of %s: %w", resource, h.n.cfg.Node, peer, transport.ErrBusy)
 	}

@@ -61,7 +61,9 @@ func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry, sy
 	if slices.ContainsFunc(places, peers.AffectsTraffic) {
 		n.peers.ApplyTraffic()
 	}
-	refollow := slices.ContainsFunc(places, func(at schema.Place) bool { return at.Dir == schema.AddressDir.Row || at.Row == schema.UUID.Row })
+	refollow := slices.ContainsFunc(places, func(at schema.Place) bool {
+		return at.Dir == schema.AddressDir.Row || at.Row == schema.UUID.Row || at.Row == schema.Key.Row
+	})
 	if refollow {
 		n.peers.Refresh(ctx)
 		n.wakeAll() // this node may have been taken out of the cluster

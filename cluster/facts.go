@@ -22,6 +22,9 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 		OtherLog: w.fetch.OtherLog(s), RotateSize: n.rotateSize.Load(), Space: n.space.State(string(w.Res), w.emergencyLimit()),
 	}
 	f.SyncQueued = !w.syncTurn(s, f.Alive)
+	if f.Protected = w.protected(); f.Protected {
+		f.PastLacksRoom = w.snapshotsLackRoom()
+	}
 	chain, eng := w.Storage()
 	w.logFacts(&f, chain)
 	w.device.Facts(&f)

@@ -128,6 +128,8 @@ func (n *Node) runHeartbeats(ctx context.Context) {
 // publishNodeStatus writes those status links of the node that seldom change; unchanged values cost nothing.
 func (n *Node) publishNodeStatus() {
 	node := n.cfg.Node
+	n.pinOwnKey()
+	n.warnOfManyLinks()
 	n.put(schema.Alive.Of(node).To(true))
 	n.put(schema.TreeVersion.Of(node).To("0.1"))
 	n.put(schema.Features.Of(node).To(features))

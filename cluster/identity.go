@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 
 	"mars/cluster/internal/secrets"
+	"mars/internal/schema"
+	"mars/symlinktree"
 	"mars/transport"
 )
 
@@ -30,12 +32,8 @@ func (n *Node) openIdentity() error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(n.cfg.SecretFile), 0o700); err != nil {
-		return err // for the key below; it can be missing if MARS_SECRET holds the secret
-	}
-	n.id, err = transport.NewIdentity(secret, n.cfg.Node, n.cfg.SecretFile+"."+n.cfg.Node+".key")
-	if err != nil {
-		return fmt.Errorf("identity of node %s: %w", n.cfg.Node, err)
+	if n.id, err = n.cfg.newIdentity(secret); err != nil {
+		return err
 	}
 	if n.cfg.Secret != "" {
 		return nil
@@ -59,4 +57,31 @@ func (n *Node) useSecrets(oldestFirst []transport.Secret) error {
 		n.server.Disconnect()
 	}
 	return nil
+}
+
+// newIdentity returns the identity of the node with a secret. It creates the key of the node at its first use.
+func (c *Config) newIdentity(secret transport.Secret) (*transport.Identity, error) {
+	file := c.SecretFile + "." + c.Node + ".key"
+	if _, err := os.Lstat(file); err != nil && c.Secret != "" {
+		// A container that gets its secret from the environment may keep only its root.
+		file = filepath.Join(c.Root, schema.KeyFile.Of(c.Node).Path)
+	}
+	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
+		return nil, err
+	}
+	id, err := transport.NewIdentity(secret, c.Node, file)
+	if err != nil {
+		return nil, fmt.Errorf("identity of node %s: %w", c.Node, err)
+	}
+	return id, nil
+}
+
+// pinOwnKey publishes the key of this node if the cluster has none for it.
+func (n *Node) pinOwnKey() {
+	if schema.UUID.Is(n.tree, symlinktree.AnyUUID) {
+		return // the cluster may have another one
+	}
+	if err := n.gate.PinFirst(n.cfg.Node, n.id.Key()); err != nil {
+		n.log.Error("cannot write link", keyPath, schema.Key.Of(n.cfg.Node).Path, keyErr, err)
+	}
 }

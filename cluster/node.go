@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"mars/cluster/fullsync"
+	"mars/cluster/internal/gate"
 	"mars/cluster/internal/inherited"
 	"mars/cluster/internal/merge"
 	"mars/cluster/internal/peers"
+	"mars/cluster/internal/proof"
 	"mars/cluster/internal/secrets"
 	"mars/cluster/internal/snapshots"
 	"mars/cluster/internal/verifier"
@@ -56,6 +58,8 @@ type Node struct {
 	peers      *peers.Set
 	secrets    *secrets.Keeper // nil: there is no file that can change
 	merger     *merge.Merger
+	proofs     *proof.Keeper
+	gate       *gate.Gate
 	space      *space.Watch
 	pageCache  *pagecache.Budget
 	verifiers  verifier.Shared
@@ -128,6 +132,8 @@ func (n *Node) Run(ctx context.Context) error {
 	ctx, n.cancel = context.WithCancelCause(ctx)
 	defer n.cancel(nil)
 	if err := n.awaitCluster(ctx); err != nil || ctx.Err() != nil {
+		n.cancel(err)
+		n.wg.Wait()
 		return err
 	}
 	if err := n.openIdentity(); err != nil {
@@ -145,6 +151,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.server = n.peers.NewServer(n.id, &handler{n.peers, n})
 	n.merger.Start()
 	n.resetStaleStatus()
+	n.allowPresentUnits()
 	n.inheritLevel()
 	n.lookAtSpace()
 	n.publishInodes()
@@ -160,6 +167,7 @@ func (n *Node) Run(ctx context.Context) error {
 		}
 	})
 	n.spawn(func() { n.runHeartbeats(ctx) })
+	n.spawn(func() { n.proofs.Run(ctx) })
 	if n.secrets != nil {
 		n.spawn(func() { n.secrets.Watch(ctx, n.useSecrets) })
 	}
@@ -244,6 +252,11 @@ func (n *Node) shutdown() {
 	n.exports.close()
 	n.server.Close()
 	n.wg.Wait()
+	if !n.abandoned.Load() {
+		if err := n.proofs.Close(); err != nil {
+			n.log.Warn("cannot store the proofs of links", keyErr, err)
+		}
+	}
 }
 
 // publishEnd publishes that marsd has stopped, unless a successor follows: peers and cluster managers take the role
@@ -304,8 +317,10 @@ func (n *Node) openTree() error {
 		return fmt.Errorf("open tree %s: %w", n.cfg.Root, err)
 	}
 	n.tree = tree
+	n.proofs = proof.Open(proof.Config{Node: n.cfg.Node, FS: n.cfg.FS, Log: n.log, Tree: tree})
+	n.gate = &gate.Gate{Node: n.cfg.Node, Tree: tree, Now: n.cfg.Now, Log: n.log, Secrets: n.cfg.secrets}
 	n.merger = merge.New(n.mergeConfig())
-	n.peers.Attach(tree, n.merger)
+	n.peers.Attach(tree, n.merger, n.proofs, n.gate)
 	n.openedTree.Store(tree)
 	return nil
 }
@@ -342,8 +357,12 @@ func (n *Node) awaitCluster(ctx context.Context) error {
 			return nil
 		case <-time.After(n.cfg.Scan):
 		}
-		if _, err := n.tree.Rescan("", schema.AddressDir.Path); err != nil {
+		if _, err := n.tree.Rescan("", schema.AddressDir.Path, schema.LocalDir.Of(n.cfg.Node).Path); err != nil {
 			return fmt.Errorf("read tree %s: %w", n.cfg.Root, err)
+		}
+		if request, ok := schema.RedeemRequest.Of(n.cfg.Node).Lookup(n.tree); ok {
+			n.removeRequest(schema.RedeemRequest.Of(n.cfg.Node).Path)
+			n.spawn(func() { n.redeem(ctx, request) })
 		}
 	}
 }

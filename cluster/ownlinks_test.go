@@ -90,16 +90,10 @@ func testOwnPositionStays(t *testing.T) {
 		b.edit(func(tr *symlinktree.Tree) error { return tr.SetAt(path, old[i], stamp) })
 	}
 	b.start()
-	for _, path := range paths {
-		a.await("has received "+path, func() bool {
-			e, _ := a.node.tree.Entry(path)
-			return e.Stamp >= stamp
-		})
-	}
+	b.await("has the links of a", func() bool { return slices.Equal(values(b), want) })
 	if got := values(a); !slices.Equal(got, want) {
 		t.Fatalf("a has the links %q, want %q", got, want)
 	}
-	b.await("has the links of a", func() bool { return slices.Equal(values(b), want) })
 }
 
 // A resource that is deleted on request disappears even while its members use it.

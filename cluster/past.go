@@ -116,8 +116,8 @@ func (c *Config) disownSnapshots(s *symlinktree.Snapshot) error {
 
 var _ transport.PastSender = (*handler)(nil)
 
-func (h *handler) SendPast(ctx context.Context, _, resource string, query url.Values, out io.Writer) error {
-	w, err := h.resource(resource)
+func (h *handler) SendPast(ctx context.Context, peer, resource string, query url.Values, out io.Writer) error {
+	w, err := h.content(peer, resource)
 	if err != nil {
 		return err
 	}

@@ -40,6 +40,9 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	if f.Unconfirmed || schema.Unconfirmed.Of(r, node).Exists(s) {
 		show(w, schema.Unconfirmed, f.Unconfirmed)
 	}
+	if f.Protected || schema.Protected.Of(r, node).Exists(s) {
+		show(w, schema.Protected, f.Protected)
+	}
 	if !f.Unconfirmed && schema.RestoredAt.Of(r, node).Exists(s) {
 		show(w, schema.RestoredAt, logfile.Position{})
 	}

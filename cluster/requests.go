@@ -22,6 +22,8 @@ func (n *Node) handleRequests(ctx context.Context) {
 			}
 		case schema.ProbeRequest.Row:
 			n.spawn(func() { n.peers.Probe(ctx, schema.ProbeRequest.Of(at.Host).Parse(e.Value).V) })
+		case schema.RedeemRequest.Row:
+			n.spawn(func() { n.redeem(ctx, schema.RedeemRequest.Of(at.Host).Parse(e.Value).V) })
 		case schema.Merge.Row:
 			// The request is valid as long as its link exists.
 			n.peers.Visit(ctx, e.Value)
@@ -43,8 +45,12 @@ func (n *Node) handleRequests(ctx context.Context) {
 		default:
 			continue
 		}
-		if err := n.tree.Unlink(e.Path); err != nil {
-			n.log.Warn("cannot remove request link", keyPath, e.Path, keyErr, err)
-		}
+		n.removeRequest(e.Path)
+	}
+}
+
+func (n *Node) removeRequest(path string) {
+	if err := n.tree.Unlink(path); err != nil {
+		n.log.Warn("cannot remove request link", keyPath, path, keyErr, err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/peers"
 	"mars/internal/growth"
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
@@ -43,17 +44,48 @@ func (h *handler) OpenLog(_ context.Context, peer, resource, log string) (transp
 	if err != nil {
 		return nil, err
 	}
-	return w.openLog(name)
+	source, err := w.openLog(name)
+	if err != nil {
+		return nil, err
+	}
+	return memberLog{source, func() error { return h.checkReader(peer, w.Res) }}, nil
 }
 
-// content is resource for a peer that asks for logs or data. An older release gets none of a resource with further
-// volumes: it would take the address space for one device.
+// memberLog ends a subscription as soon as its reader is no member any more.
+type memberLog struct {
+	transport.LogSource
+	check func() error
+}
+
+func (l memberLog) ReadAt(p []byte, off int64) (int, error) {
+	if err := l.check(); err != nil {
+		return 0, err
+	}
+	return l.LogSource.ReadAt(p, off)
+}
+
+// checkReader returns an error unless a peer may get logs and data of a resource.
+func (h *handler) checkReader(peer string, r symlinktree.Resource) error {
+	if trust.MayRead(h.n.tree, r, peer) {
+		return nil
+	}
+	return fmt.Errorf("%s does not know %s as a member of %s: %w", h.n.cfg.Node, peer, r, fs.ErrPermission)
+}
+
+// content is resource for a peer that asks for logs or data. Only members get them. An older release gets none of a
+// resource with further volumes: it would take the address space for one device.
 func (h *handler) content(peer, name string) (*worker, error) {
 	w, err := h.resource(name)
-	if err == nil && growth.RunsOlderRelease(h.n.tree, peer) && growth.HasVolumes(h.n.tree, w.Res, w.Node) {
+	if err != nil {
+		return nil, err
+	}
+	if err := h.checkReader(peer, w.Res); err != nil {
+		return nil, err
+	}
+	if growth.RunsOlderRelease(h.n.tree, peer) && growth.HasVolumes(h.n.tree, w.Res, w.Node) {
 		return nil, fmt.Errorf("resource %s has further volumes, which the release of %s does not know: upgrade it", name, peer)
 	}
-	return w, err
+	return w, nil
 }
 
 // resource returns the worker of a resource. A starting node may not have it yet: then the peer has to ask again.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"maps"
@@ -26,7 +27,8 @@ func (w *worker) openSnapshots() {
 	n, changed := w.n, make(chan struct{}, 1)
 	cfg := snapshot.Config{
 		FS: w.FS, StateDir: w.file(schema.MemberLocalDir), DataDir: w.snapshotDir(), Room: n.snapshotRoom.Check, Now: n.cfg.Now, Log: w.Log,
-		Changed: func() { w.Wake(); local.Notify(changed) },
+		Protected: w.protected,
+		Changed:   func() { w.Wake(); local.Notify(changed) },
 	}
 	w.snapshots = snapshot.Open(cfg)
 	w.past = w.newPast()
@@ -168,4 +170,15 @@ func (c *Config) checkSnapshotDir() error {
 		return errors.New("it is inside the root, where snapshots are without this setting")
 	}
 	return nil
+}
+
+// protected reports whether no order of another node may end the past of the resource here.
+func (w *worker) protected() bool { return schema.Protect.Of(w.Res, w.Node).Get(w.Tree) }
+
+// snapshotsLackRoom returns why the snapshots of the resource must not grow; "" if they may.
+func (w *worker) snapshotsLackRoom() string {
+	if err := cmp.Or(w.n.snapshotRoom.Check(w.Dir(), 0), w.n.snapshotRoom.Check(cmp.Or(w.snapshotDir(), w.Dir()), 0)); err != nil {
+		return err.Error()
+	}
+	return ""
 }

@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"cmp"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"mars/internal/schema"
@@ -68,4 +70,23 @@ func wakesServices(at schema.Place, value, node string) bool {
 		return true
 	}
 	return at.Row == schema.Disk.Row // a joining node may receive its own membership after the units
+}
+
+// allowPresentUnits allows the units that an older release has started here, with or without a template. Only the first
+// start of a release that checks units does so.
+func (n *Node) allowPresentUnits() {
+	s, node := n.tree.Snapshot(), n.cfg.Node
+	if schema.UnitsChecked.Of(node).Get(s) {
+		return
+	}
+	for _, r := range symlinktree.Resources(s) {
+		if start, ok := schema.StartUnit.Of(r).Lookup(s); ok && schema.Disk.Of(r, node).Exists(s) {
+			units := slices.Compact([]string{start, cmp.Or(schema.StopUnit.Of(r).Get(s), start)})
+			if err := n.tree.SetDurable(schema.AllowedUnits.Of(r, node).To(units)); err != nil {
+				n.log.Error("cannot allow the units of a resource", keyResource, string(r), keyErr, err)
+				return
+			}
+		}
+	}
+	n.put(schema.UnitsChecked.Of(node).To(true))
 }

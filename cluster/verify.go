@@ -46,8 +46,8 @@ func (w *worker) roomForRepair() error {
 
 var _ transport.DigestFileReader = (*handler)(nil)
 
-func (h *handler) ReadDigestFile(_ context.Context, _, resource, token string, off int64, p []byte) (int64, error) {
-	w, err := h.resource(resource)
+func (h *handler) ReadDigestFile(_ context.Context, peer, resource, token string, off int64, p []byte) (int64, error) {
+	w, err := h.content(peer, resource)
 	if err != nil {
 		return 0, err
 	}

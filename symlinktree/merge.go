@@ -121,3 +121,20 @@ func (t *Tree) mergeOne(e Entry) (changed []Entry, err error) {
 		return changed, nil
 	}
 }
+
+// Correct replaces the entry wrong by an older one of the same path. It does nothing if the link has changed since.
+func (t *Tree) Correct(wrong, right Entry) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	err := t.checkMerge(right)
+	if known, _ := t.top.Load().entry(right.Path); err == nil && known == wrong {
+		err = t.storeAndPublish(right.Path, known, setOptions{}, func(d diskEntry) (writeDecision, error) {
+			unchanged := d == diskEntry{kind: link, value: wrong.Value, stamp: wrong.Stamp}
+			return writeDecision{write: unchanged, value: right.Value, stamp: right.Stamp}, nil
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("correct %.200q: %w", right.Path, err)
+	}
+	return nil
+}

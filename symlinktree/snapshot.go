@@ -356,3 +356,17 @@ func (n *node) walk(f func(*node)) {
 		s.walk(f)
 	}
 }
+
+// Len returns the number of entries in a directory, tombstones included.
+func (s *Snapshot) Len(dir string) int {
+	if d := s.top.find(dir); d != nil {
+		return d.links.count
+	}
+	return 0
+}
+
+// Total returns the number of entries in the tree, tombstones included.
+func (s *Snapshot) Total() (count int) {
+	s.top.walk(func(n *node) { count += n.links.count })
+	return count
+}

@@ -128,7 +128,9 @@ func (a *authListener) handshake(conn *timeoutConn) error {
 	s := a.s
 	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.HandshakeTimeout)
 	defer cancel()
-	tc := tls.Server(conn, s.tls)
+	config := s.id.serverTLS(&conn.credential)
+	config.GetConfigForClient = s.recordHello
+	tc := tls.Server(conn, config)
 	err := tc.HandshakeContext(ctx)
 	s.mu.Lock()
 	s.pending.Remove(conn)
@@ -136,8 +138,7 @@ func (a *authListener) handshake(conn *timeoutConn) error {
 	if err != nil {
 		return err
 	}
-	cs := tc.ConnectionState()
-	if err := s.register(conn, PeerName(&cs)); err != nil {
+	if err := s.register(conn, conn.credential.Node); err != nil {
 		return err
 	}
 	select {

@@ -18,6 +18,8 @@ var codes = []struct {
 }{
 	{"not-found", http.StatusNotFound, fs.ErrNotExist},
 	{"forbidden", http.StatusForbidden, fs.ErrPermission},
+	{"other-key", http.StatusForbidden, ErrKey},
+	{"other-secret", http.StatusForbidden, ErrSecret},
 	{"beyond", http.StatusRequestedRangeNotSatisfiable, ErrBeyond},
 	{"busy", http.StatusServiceUnavailable, ErrBusy},
 	{"superseded", http.StatusConflict, ErrSuperseded},

@@ -22,6 +22,8 @@ type timeoutConn struct {
 	// its own.
 	wantedNode, claimedNode string
 
+	credential Credential // of the client, after the handshake; on the server only
+
 	class Class // class of the latest request; on the server only
 
 	in  inBuffer

@@ -7,8 +7,9 @@
 //
 // # Guarantees
 //
-//   - Admission: without the cluster secret no connection reaches a Handler, and no gossip message is accepted. The name of the
-//     peer is that in its certificate. A client talks only to the node that it has asked for. A wrong clock excludes no node.
+//   - Admission: without the cluster secret no gossip message is accepted, and no connection reaches a Handler unless the Gate
+//     knows its key. The name of the peer is that in its certificate.
+//     A client talks only to the node that it has asked for. A wrong clock excludes no node.
 //   - Log subscriptions (Peer.Log) deliver the bytes of the file in order, without gap, overlap or change, and never beyond the
 //     durable length that the LogSource has reported. They return nil only after the sealed end of the file. After any other end
 //     the error names the peer, the resource, the log and the byte at which to resume.
@@ -28,8 +29,8 @@
 //
 //   - No call is retried, and nothing is queued for a peer that is down: the caller decides when to try again.
 //   - Gossip can report late or wrongly which nodes are alive. It proves nothing.
-//   - Every holder of the secret is trusted as a member and can use any node name. The keys of nodes are not pinned.
+//   - Without a Gate, every holder of the secret is admitted and can use any node name.
 //   - A peer has at most one stream of a kind (tree, or one log of one resource) at a server. A newer one ends the older with
 //     ErrSuperseded, so a connection that the peer has already lost does not stay.
-//   - The form of tree entries is checked, not their meaning.
+//   - The form of tree entries is checked, not their meaning or their Proof.
 package transport

@@ -9,6 +9,8 @@ import (
 var (
 	// ErrSecret: the other node does not have the same cluster secret.
 	ErrSecret = errors.New("does not hold the same cluster secret")
+	// ErrKey: the node has another key than the one that the cluster has pinned for its name.
+	ErrKey = errors.New("has another key than the pinned one")
 	// ErrWrongNode: another node answers at this address.
 	ErrWrongNode = errors.New("another node answers at this address")
 	// ErrTimeout: the peer has sent nothing for too long. The connection may be half open; open a new one.

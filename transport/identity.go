@@ -33,7 +33,7 @@ const (
 const alpnNode = "mars-node/"
 
 // Certificates are valid from 1970 to 9999 and checked for a fixed date, because a node with a wrong clock must still
-// reach its peers. To exclude a node, change the secret.
+// reach its peers. A Gate excludes nodes.
 var (
 	notBefore  = time.Unix(0, 0).UTC()
 	notAfter   = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
@@ -45,7 +45,8 @@ var (
 type Identity struct {
 	node    string
 	key     ed25519.PrivateKey
-	current atomic.Pointer[credentials]
+	current *atomic.Pointer[credentials]
+	gate    Gate
 }
 
 // credentials are derived from the secrets of a cluster. This node presents a certificate of the first secret and
@@ -70,7 +71,7 @@ func NewIdentity(secret Secret, node, keyFile string) (*Identity, error) {
 	if err != nil {
 		return nil, fmt.Errorf("identity of %s: %w", node, err)
 	}
-	id := &Identity{node: node, key: key}
+	id := &Identity{node: node, key: key, current: new(atomic.Pointer[credentials]), gate: secretGate{}}
 	if err := id.Use(secret); err != nil {
 		return nil, err
 	}
@@ -190,15 +191,21 @@ func (id *Identity) WritePEM(dir string) error {
 	return nil
 }
 
-// ServerTLS returns the configuration of a server that accepts every node with the cluster secret. PeerName returns the
-// name of the client.
-func (id *Identity) ServerTLS() *tls.Config {
+// ServerTLS returns the configuration of a server that accepts every node with the cluster secret, and those that the
+// Gate knows. PeerName returns the name of the client.
+func (id *Identity) ServerTLS() *tls.Config { return id.serverTLS(nil) }
+
+// serverTLS is ServerTLS for one connection. It stores the credential of the client, unless that pointer is nil.
+func (id *Identity) serverTLS(client *Credential) *tls.Config {
 	c := id.baseTLS()
 	// VerifyConnection checks the certificate, as for clients.
 	c.ClientAuth = tls.RequireAnyClientCert
 	c.NextProtos = []string{"http/1.1"}
 	c.VerifyConnection = func(cs tls.ConnectionState) error {
-		_, err := id.verify(cs)
+		proven, err := id.verify(cs)
+		if client != nil {
+			*client = proven
+		}
 		return err
 	}
 	return c
@@ -213,14 +220,14 @@ func (id *Identity) ClientTLS(peer string) *tls.Config {
 	c.NextProtos = []string{"http/1.1", alpnNode + id.node}
 	c.InsecureSkipVerify = true
 	c.VerifyConnection = func(cs tls.ConnectionState) error {
-		name, err := id.verify(cs)
+		server, err := id.verify(cs)
 		if err != nil {
 			return fmt.Errorf("node %s %w", peer, err)
 		}
-		if name != peer {
-			return fmt.Errorf("%w: want %s, found %s; check the ips/ip-%s link", ErrWrongNode, peer, name, peer)
+		if server.Node != peer {
+			return fmt.Errorf("%w: want %s, found %s; check the ips/ip-%s link", ErrWrongNode, peer, server.Node, peer)
 		}
-		return nil
+		return id.gate.Admit(server)
 	}
 	return c
 }
@@ -237,10 +244,10 @@ func (id *Identity) baseTLS() *tls.Config {
 	}
 }
 
-// verify checks the other side's certificate and returns its node name.
-func (id *Identity) verify(cs tls.ConnectionState) (string, error) {
+// verify checks the other side's certificate.
+func (id *Identity) verify(cs tls.ConnectionState) (Credential, error) {
 	if len(cs.PeerCertificates) == 0 {
-		return "", fmt.Errorf("%w (it sent no certificate)", ErrSecret)
+		return Credential{}, fmt.Errorf("%w (it sent no certificate)", ErrSecret)
 	}
 	leaf := cs.PeerCertificates[0]
 	_, err := leaf.Verify(x509.VerifyOptions{
@@ -248,16 +255,20 @@ func (id *Identity) verify(cs tls.ConnectionState) (string, error) {
 		CurrentTime: verifyTime,
 		KeyUsages:   []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	})
-	if unknown := (x509.UnknownAuthorityError{}); errors.As(err, &unknown) {
-		return "", ErrSecret // the text of err would mislead: there is only one authority
-	} else if err != nil {
-		return "", fmt.Errorf("%w (%v)", ErrSecret, err)
+	c := Credential{Node: leaf.Subject.CommonName, Certified: err == nil}
+	if key, ok := leaf.PublicKey.(ed25519.PublicKey); ok {
+		c.Key = keyText.EncodeToString(key)
 	}
-	name := leaf.Subject.CommonName
-	if err := checkName("node name in the certificate", name); err != nil {
-		return "", err
+	badName := checkName("node name in the certificate", c.Node)
+	switch {
+	case c.Certified:
+		return c, badName
+	case badName == nil && c.Key != "" && id.gate.Knows(c):
+		return c, nil
+	case errors.As(err, &x509.UnknownAuthorityError{}):
+		return c, ErrSecret // the text of err would mislead: there is only one authority
 	}
-	return name, nil
+	return c, fmt.Errorf("%w (%v)", ErrSecret, err)
 }
 
 // PeerName returns the node name of the other side of a verified connection.

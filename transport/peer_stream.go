@@ -23,28 +23,38 @@ func (p *Peer) logRefusedEntry(err error) {
 // logged.
 func (p *Peer) TreeSince(ctx context.Context, epoch, seq uint64) (entries []TreeEntry, newEpoch, newSeq uint64, ok bool, err error) {
 	ok = true
-	err = p.treeReply(ctx, request{method: "GET", path: "/v1/tree/since", query: seqQuery(epoch, seq)}, func(line treeLine, list []TreeEntry) {
+	err = p.treeReply(ctx, request{method: "GET", path: "/v1/tree/since", query: seqQuery(epoch, seq)}, func(line treeLine, list []TreeEntry) error {
 		newEpoch, newSeq = line.Epoch, line.Seq
 		ok = ok && line.Type != lineResync
 		entries = append(entries, list...)
+		return nil
 	})
 	return entries, newEpoch, newSeq, ok && err == nil, p.wrapError(ctx, Error{Op: "fetch tree changes"}, err)
 }
 
 // TreeDirs fetches whole directories, tombstones included.
 func (p *Peer) TreeDirs(ctx context.Context, dirs []string) (entries []TreeEntry, err error) {
-	for len(dirs) > 0 && err == nil {
-		n := min(len(dirs), maxDirs/8) // the request stays below the size limit for paths of any length
-		err = p.treeReply(ctx, request{method: "POST", path: "/v1/tree/dirs", body: dirs[:n]}, func(_ treeLine, list []TreeEntry) {
-			entries = append(entries, list...)
-		})
-		dirs = dirs[n:]
+	err = p.WalkDirs(ctx, dirs, func(list []TreeEntry) error {
+		entries = append(entries, list...)
+		return nil
+	})
+	return entries, err
+}
+
+// WalkDirs is TreeDirs with the memory for one line of the reply: it calls f with the entries of each. An error of f
+// ends it.
+func (p *Peer) WalkDirs(ctx context.Context, dirs []string, f func([]TreeEntry) error) error {
+	for some := range slices.Chunk(dirs, maxDirs/8) { // the request stays below the size limit for paths of any length
+		q := request{method: "POST", path: "/v1/tree/dirs", body: some}
+		if err := p.treeReply(ctx, q, func(_ treeLine, list []TreeEntry) error { return f(list) }); err != nil {
+			return p.wrapError(ctx, Error{Op: "fetch tree directories"}, err)
+		}
 	}
-	return entries, p.wrapError(ctx, Error{Op: "fetch tree directories"}, err)
+	return nil
 }
 
 // treeReply sends a request and calls f for each line of the reply up to the end line.
-func (p *Peer) treeReply(ctx context.Context, q request, f func(treeLine, []TreeEntry)) error {
+func (p *Peer) treeReply(ctx context.Context, q request, f func(treeLine, []TreeEntry) error) error {
 	x, err := p.start(ctx, q)
 	if err != nil {
 		return err
@@ -65,7 +75,9 @@ func (p *Peer) treeReply(ctx context.Context, q request, f func(treeLine, []Tree
 			return line.err()
 		case lineHeartbeat:
 		default:
-			f(line, entries)
+			if err := f(line, entries); err != nil {
+				return err
+			}
 		}
 	}
 }
@@ -81,7 +93,7 @@ func (p *Peer) TreeStream(ctx context.Context, epoch, seq uint64, f func(entries
 		return p.wrapError(ctx, e, err)
 	}
 	x.setReadTimeout(silentHeartbeats * p.cfg.HeartbeatInterval)
-	feed := make(chan *treeUpdate, 1024)
+	feed := make(chan *treeUpdate, maxQueuedLines)
 	go func() {
 		defer close(feed)
 		for lr := newLineReader(x.Body, p.logRefusedEntry); ; {
@@ -119,6 +131,9 @@ func (p *Peer) TreeStream(ctx context.Context, epoch, seq uint64, f func(entries
 		}
 	}
 }
+
+// maxQueuedLines is how many lines of a tree stream are read ahead. With maxLine it limits the memory of a stream.
+const maxQueuedLines = 128
 
 // treeUpdate is a line of a tree stream, or its error.
 type treeUpdate struct {

@@ -23,7 +23,7 @@ import (
 	"mars/internal/quietlog"
 )
 
-// Server serves a Handler to the peers that hold the cluster secret.
+// Server serves a Handler to the peers that hold the cluster secret, or that the Gate of its Identity admits.
 type Server struct {
 	id      *Identity
 	h       Handler
@@ -32,7 +32,6 @@ type Server struct {
 	log     *slog.Logger
 	quiet   *quietlog.Logger
 	started time.Time
-	tls     *tls.Config
 	http    *http.Server
 
 	ctx    context.Context
@@ -79,8 +78,6 @@ func NewServer(id *Identity, h Handler, cfg Config) *Server {
 		s.requests[class] = make(chan struct{}, s.cfg.MaxRequests)
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
-	s.tls = id.ServerTLS()
-	s.tls.GetConfigForClient = s.recordHello
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
 	s.http = &http.Server{
@@ -92,7 +89,8 @@ func NewServer(id *Identity, h Handler, cfg Config) *Server {
 		ErrorLog:          log.New(debugWriter{s.log}, "", 0),
 		BaseContext:       func(net.Listener) context.Context { return s.ctx },
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			return context.WithValue(ctx, connKey{}, timeoutConnOf(c))
+			conn := timeoutConnOf(c)
+			return context.WithValue(context.WithValue(ctx, connKey{}, conn), credentialKey{}, &conn.credential)
 		},
 		ConnState: func(c net.Conn, state http.ConnState) {
 			if state == http.StateClosed || state == http.StateHijacked {
@@ -194,11 +192,15 @@ type call struct {
 
 func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
-	handle := func(pattern string, class Class, bounded bool, f func(*call) error) {
+	route := func(pattern string, class Class, bounded bool, f func(*call) error) {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { s.serve(w, r, class, bounded, f) })
 	}
+	route("POST /v1/hello", ClassTree, true, (*call).hello)
+	route("POST /v1/redeem", ClassTree, true, (*call).redeem)
+	handle := func(pattern string, class Class, bounded bool, f func(*call) error) {
+		route(pattern, class, bounded, admitted(f))
+	}
 	handle("GET /v1/{$}", ClassTree, true, (*call).index)
-	handle("POST /v1/hello", ClassTree, true, (*call).hello)
 	handle("POST /v1/nudge", ClassTree, true, (*call).nudge)
 	handle("GET /v1/tree/since", ClassTree, true, (*call).treeSince)
 	handle("GET /v1/tree/stream", ClassTree, false, (*call).treeStream)

@@ -200,7 +200,7 @@ func TestTreeStreamSpuriousWakeups(t *testing.T) {
 func TestTreeLeft(t *testing.T) {
 	w := newRealWorld(t, testConfig())
 	left := func() int { w.h.mu.Lock(); defer w.h.mu.Unlock(); return len(w.h.left) }
-	w.h.add(TreeEntry{"a", "1", 1})
+	w.h.add(TreeEntry{"a", "1", 1, nil})
 	begun, ended := make(chan struct{}, 8), make(chan error, 2)
 	follow := func(ctx context.Context) {
 		ended <- w.peer.TreeStream(ctx, w.h.epoch, 0, func([]TreeEntry, uint64, uint64, bool) error {
@@ -237,10 +237,10 @@ func TestTreeRequests(t *testing.T) {
 	w := newRealWorld(t, testConfig())
 	ctx := t.Context()
 	odd := []TreeEntry{
-		{"primary", "hosta", 1},
-		{"a/b/c", "\xff\xfe not utf-8 \x01", 1<<62 + 1},
-		{"dir/\xc3(", "<&>\"\\\u2028", 3},
-		{"x", strings.Repeat("\x01", MaxValue), 4},
+		{"primary", "hosta", 1, nil},
+		{"a/b/c", "\xff\xfe not utf-8 \x01", 1<<62 + 1, nil},
+		{"dir/\xc3(", "<&>\"\\\u2028", 3, nil},
+		{"x", strings.Repeat("\x01", MaxValue), 4, nil},
 	}
 	w.h.add(odd...)
 	entries, epoch, seq, ok, err := w.peer.TreeSince(ctx, w.h.epoch, 0)
@@ -301,11 +301,11 @@ func TestHello(t *testing.T) {
 // P13: invalid entries are refused one by one, and the others are applied.
 func TestBadEntriesAreRefusedOneByOne(t *testing.T) {
 	bad := []TreeEntry{
-		{"", "v", 1}, {"/abs", "v", 1}, {"a/../b", "v", 1}, {"a//b", "v", 1}, {"a/", "v", 1}, {".", "v", 1},
-		{"a\nb", "v", 1}, {"a\x00b", "v", 1}, {"v", "", 1}, {"v", "a\x00b", 1}, {"v", strings.Repeat("x", MaxValue+1), 1},
-		{strings.Repeat("x", MaxPath+1), "v", 1}, {"v", "v", -1}, {strings.Repeat("d/", maxDepth) + "x", "v", 1}, {strings.Repeat("n", 256), "v", 1},
+		{"", "v", 1, nil}, {"/abs", "v", 1, nil}, {"a/../b", "v", 1, nil}, {"a//b", "v", 1, nil}, {"a/", "v", 1, nil}, {".", "v", 1, nil},
+		{"a\nb", "v", 1, nil}, {"a\x00b", "v", 1, nil}, {"v", "", 1, nil}, {"v", "a\x00b", 1, nil}, {"v", strings.Repeat("x", MaxValue+1), 1, nil},
+		{strings.Repeat("x", MaxPath+1), "v", 1, nil}, {"v", "v", -1, nil}, {strings.Repeat("d/", maxDepth) + "x", "v", 1, nil}, {strings.Repeat("n", 256), "v", 1, nil},
 	}
-	good := TreeEntry{"resource-r/primary", "hosta", 1}
+	good := TreeEntry{"resource-r/primary", "hosta", 1, nil}
 	list := append([]TreeEntry{good}, append(bad, good)...)
 	var buf bytes.Buffer
 	for _, line := range treeLines(list, 0, 0, 1, 2) {
@@ -330,7 +330,7 @@ func TestBadEntriesAreRefusedOneByOne(t *testing.T) {
 func TestTreeLinesAreBounded(t *testing.T) {
 	var list []TreeEntry
 	for i := range 100 {
-		list = append(list, TreeEntry{fmt.Sprintf("d/%d", i), strings.Repeat("\x02", MaxValue), 5})
+		list = append(list, TreeEntry{fmt.Sprintf("d/%d", i), strings.Repeat("\x02", MaxValue), 5, nil})
 	}
 	lines := treeLines(list, 1, 10, 2, 20)
 	total := 0
@@ -384,7 +384,7 @@ func TestTreeLineDamage(t *testing.T) {
 
 func FuzzTreeLine(f *testing.F) {
 	var buf bytes.Buffer
-	encodeLine(&buf, treeLines(append(numbered(0, 3), TreeEntry{"a/\xff", "\xfe", 3}), 0, 0, 1, 2)[0])
+	encodeLine(&buf, treeLines(append(numbered(0, 3), TreeEntry{"a/\xff", "\xfe", 3, nil}), 0, 0, 1, 2)[0])
 	f.Add(buf.Bytes())
 	f.Add([]byte(`{"type":"error","code":"busy","error":"x"}` + "\n"))
 	f.Add([]byte(`{"type":"entries","entries":[{"path":"../x","value":"","stamp":"-1"}]}` + "\n"))

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -31,6 +32,7 @@ type treeLine struct {
 	Epoch   uint64      `json:"epoch,omitempty,string"`
 	Seq     uint64      `json:"seq,omitempty,string"`
 	Entries []wireEntry `json:"entries,omitempty"`
+	Proofs  []*Proof    `json:"proofs,omitempty"`
 	wireError
 }
 
@@ -49,6 +51,7 @@ type wireEntry struct {
 	Value   string `json:"value,omitempty"`
 	Value64 []byte `json:"value64,omitempty"`
 	Stamp   int64  `json:"stamp,string"`
+	Proof   int    `json:"proof,omitempty"` // its number in the proofs of the line, from 1 on
 }
 
 func toWire(e TreeEntry) wireEntry {
@@ -128,23 +131,30 @@ func checkDir(dir string) error {
 func treeLines(entries []TreeEntry, oldEpoch, oldSeq, epoch, seq uint64) []treeLine {
 	var out []treeLine
 	for {
-		n, size := 0, 0
-		for n < len(entries) && size < targetLine {
-			// The worst case of JSON escaping, so that no line exceeds maxLine.
-			size += 96 + 6*min(len(entries[n].Path), MaxPath) + 6*min(len(entries[n].Value), MaxValue)
-			n++
+		line := treeLine{Type: lineEntries, Epoch: oldEpoch, Seq: oldSeq}
+		for size := 0; len(entries) > 0 && size < targetLine; entries = entries[1:] {
+			size += line.add(entries[0])
 		}
-		line := treeLine{Type: lineEntries, Epoch: oldEpoch, Seq: oldSeq, Entries: make([]wireEntry, n)}
-		for i, e := range entries[:n] {
-			line.Entries[i] = toWire(e)
-		}
-		entries = entries[n:]
 		if len(entries) == 0 {
 			line.Epoch, line.Seq = epoch, seq
 			return append(out, line)
 		}
 		out = append(out, line)
 	}
+}
+
+// add adds an entry and its proof. It returns their size in the worst case of JSON escaping, so that no line exceeds
+// maxLine.
+func (line *treeLine) add(e TreeEntry) (size int) {
+	w := toWire(e)
+	if e.Proof != nil {
+		if w.Proof = slices.Index(line.Proofs, e.Proof) + 1; w.Proof == 0 {
+			line.Proofs = append(line.Proofs, e.Proof)
+			w.Proof, size = len(line.Proofs), e.Proof.wireSize()
+		}
+	}
+	line.Entries = append(line.Entries, w)
+	return size + 112 + 6*min(len(e.Path), MaxPath) + 6*min(len(e.Value), MaxValue)
 }
 
 // lineReader reads lines of a tree reply. It calls refused for each entry that can never be a link; the other entries
@@ -179,6 +189,9 @@ func (lr *lineReader) next() (treeLine, []TreeEntry, error) {
 		if err != nil {
 			lr.refused(err)
 			continue
+		}
+		if w.Proof > 0 && w.Proof <= len(line.Proofs) && line.Proofs[w.Proof-1].wellFormed() {
+			e.Proof = line.Proofs[w.Proof-1]
 		}
 		entries = append(entries, e)
 	}

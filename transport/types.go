@@ -20,6 +20,10 @@ type Hello struct {
 	Seq   uint64 `json:"seq,string"`
 	// Clock is the time of the sender in nanoseconds since 1970; 0 from nodes that do not send it.
 	Clock int64 `json:"clock,string,omitempty"`
+	// Proves tells that the sender proves its links, and wants its key to be pinned. KeyStamp is the stamp of the link
+	// in its tree that pins its present key; 0 if there is none.
+	Proves   bool  `json:"proves,omitempty"`
+	KeyStamp int64 `json:"key-stamp,string,omitempty"`
 	// Version is the software version, for display. Protocol is the version of the wire protocol, which this package
 	// sets.
 	Version  string `json:"version"`
@@ -32,6 +36,7 @@ type TreeEntry struct {
 	Path  string
 	Value string
 	Stamp int64
+	Proof *Proof // that the node which the path names has written it; nil: there is none
 }
 
 // Position is a place in the log: the name of a logfile and a byte offset in it.

@@ -14,6 +14,7 @@ type ClusterOptions struct {
 	Options
 	Address     string // of this node; default: the first address of this machine
 	PeerAddress string // JoinCluster: of the peer; default: its name is looked up
+	Token       string // JoinCluster: from marsadm invite on the peer; default: the node has a copy of the cluster secret
 }
 
 // CreateCluster makes a new cluster of this one node, and its secret if there is none. marsd need not run.
@@ -23,10 +24,10 @@ func (c *Client) CreateCluster(ctx context.Context, o ClusterOptions) (Result, e
 	})
 }
 
-// JoinCluster makes this node a member of the cluster of peer. The node needs a copy of the cluster secret.
+// JoinCluster makes this node a member of the cluster of peer. The node needs a token, or a copy of the cluster secret.
 func (c *Client) JoinCluster(ctx context.Context, peer string, o ClusterOptions) (Result, error) {
 	return c.onCluster(ctx, "join-cluster", rules.Access{NoCluster: true, Mounted: true}, o.Options, func(ctx context.Context, s *control.Session) error {
-		return operation.JoinCluster(ctx, s, peer, o.PeerAddress, o.Address)
+		return operation.JoinCluster(ctx, s, peer, o.PeerAddress, o.Address, o.Token)
 	})
 }
 

@@ -21,6 +21,7 @@ import (
 	"mars/cluster/space"
 	"mars/internal/logkey"
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/logfile"
 	"mars/transport"
 )
@@ -275,7 +276,8 @@ func (f *fetcher) checkProgress(j *job, limit time.Duration) (again bool) {
 	}
 	h := f.r.History()
 	for host, v := range h.Links(j.fetch.Log) {
-		if v.Pos > pos && host != j.fetch.Peer && alive[host] && h.SameBefore(host, j.fetch.Log) {
+		if v.Pos > pos && host != j.fetch.Peer && alive[host] && h.SameBefore(host, j.fetch.Log) &&
+			trust.MaySupply(f.r.Links(), f.res, host) {
 			j.cancel(fmt.Errorf("%w for %v", ErrStalled, limit))
 			return false
 		}

@@ -13,6 +13,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/logkey"
+	"mars/internal/trust"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
@@ -140,7 +141,7 @@ func (s *source) readFromReplica(ctx context.Context, off int64, p []byte) (logf
 	failed := fmt.Errorf("the disk of %s cannot be read at %d, and no other member has a sound replica", s.primary.name, off)
 	for _, m := range soundMembers(s.s.r.Links(), s.s.res, s.s.node, s.primary.name, s.s.cfg.Alive()) {
 		p2 := s.s.cfg.Peer(m)
-		if p2 == nil {
+		if p2 == nil || !trust.MaySupply(s.s.r.Links(), s.s.res, m) {
 			continue
 		}
 		pos, err := p2.ReadReplica(ctx, string(s.s.res), off, p, since)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -18,6 +19,7 @@ type Tree interface {
 // History holds the lineage links, version links and replay links of one resource. It never changes after Read, but it caches results:
 // use it from one goroutine at a time.
 type History struct {
+	noSources []string // backup nodes from which no member copies
 	r         symlinktree.Resource
 	links     links // with the names of uniqueName
 	rawLinks  links // as published
@@ -51,6 +53,9 @@ func Read(t Tree, r symlinktree.Resource) *History {
 			h.otherLog[m] = log
 		}
 		h.isPrimary[m] = schema.IsPrimary.Of(r, m).Get(t)
+		if !trust.MaySupply(t, r, m) {
+			h.noSources = append(h.noSources, m)
+		}
 	}
 	for _, at := range replays {
 		at.Origin = h.uniqueName(at.host, logfile.Name{Seq: at.Seq, Host: at.Origin}).Host

@@ -33,11 +33,13 @@ func (h *History) Holds(host string, log logfile.Name) (size int64, ok bool) {
 	return v.Pos, true
 }
 
-// Length returns the greatest length of a log that any host has published.
+// Length returns the greatest length of a log that any host has published. That of a backup node counts only if
+// members may copy from it.
 func (h *History) Length(log logfile.Name) (size int64) {
 	for host := range h.rawLinks.numbered(log.Seq) {
-		n, _ := h.Holds(host, log)
-		size = max(size, n)
+		if n, _ := h.Holds(host, log); !slices.Contains(h.noSources, host) {
+			size = max(size, n)
+		}
 	}
 	return size
 }

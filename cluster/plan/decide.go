@@ -117,6 +117,10 @@ func (d *decision) run() {
 		d.say(ReasonExpelled, "%s has left the cluster, or was taken out of it while it was away: it gives %s up; to come back, stop marsd, empty the root of its tree, start marsd and run marsadm join-cluster",
 			d.f.Node, d.r)
 	}
+	if threat := d.threat(); wanted && threat != "" {
+		d.standStill(threat)
+		return
+	}
 	shouldBePrimary := wanted && d.primary == d.f.Node
 
 	if !wanted || d.f.Mode == ModeLogging {

@@ -119,9 +119,12 @@ type Facts struct {
 	Restored    symlinktree.Replay // position of this node before it was restored from an older state; zero: it was not
 	Unconfirmed bool               // only links from peers say that this node is a member
 
-	Heard   bool            // since the start, each member has answered once, or was found unreachable
-	Unheard string          // a member that has connected and whose changes have not arrived yet
-	Refused string          // a member whose changes are refused, because the clocks differ too much
+	Heard         bool   // since the start, each member has answered once, or was found unreachable
+	Unheard       string // a member that has connected and whose changes have not arrived yet
+	Refused       string // a member whose changes are refused, because the clocks differ too much
+	Protected     bool   // no order of another node may end the past; see protect.go
+	PastLacksRoom string // why a protected past must not grow
+
 	Alive   map[string]bool // reachable peers
 	Awaited map[string]bool // peers that have to confirm the designation of this node
 	Closing bool            // marsd is stopping

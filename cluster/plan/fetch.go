@@ -7,6 +7,7 @@ import (
 	"mars/cluster/space"
 	"mars/internal/message"
 	"mars/internal/takeover"
+	"mars/internal/trust"
 	"mars/logfile"
 )
 
@@ -128,7 +129,8 @@ func (d *decision) holds(m string, log logfile.Name) (int64, bool) {
 }
 
 func (d *decision) usable(p string, log logfile.Name, distrusted bool) bool {
-	return p != d.f.Node && d.f.Alive[p] && !d.f.Avoid[p] && d.f.Distrust[p] == distrusted && d.h.SameBefore(p, log)
+	return p != d.f.Node && d.f.Alive[p] && !d.f.Avoid[p] && d.f.Distrust[p] == distrusted && d.h.SameBefore(p, log) &&
+		trust.MaySupply(d.s, d.r, p)
 }
 
 func (d *decision) sourceOf(log logfile.Name, have int64, distrusted bool) string {

@@ -6,6 +6,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/logstate"
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -269,7 +270,8 @@ func (d *decision) otherPrimary() string {
 func (d *decision) memberWithOldDesignation() string {
 	order := schema.Primary.Of(d.r).Read(d.s)
 	for _, m := range d.in.members {
-		if known, ok := schema.KnownOrder.Of(d.r, m).Lookup(d.s); ok && d.f.Awaited[m] && known < order.Stamp && !d.passesOver(m) {
+		if known, ok := schema.KnownOrder.Of(d.r, m).Lookup(d.s); ok && d.f.Awaited[m] && known < order.Stamp && !d.passesOver(m) &&
+			!trust.IsBackup(d.s, m) {
 			return m
 		}
 	}

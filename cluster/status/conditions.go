@@ -52,6 +52,20 @@ var Conditions = []Condition{
 	{"inodes-used", Warning, "", "the filesystem of the tree on {host} uses {percent} % of its inodes", "when none is left, {host} cannot write its tree. The action shows what uses them", "{command}", "{host}"},
 	{"message", Warning, "", "{key}: {text}", "", "journalctl -u marsd -n 20", "{host}"},
 
+	// Keys and rights
+	{"old-trust", Info, "", "no key is pinned for {members}", "until all nodes run this release, each member can write the links of all others", "", ""},
+	{"backup-node", Info, "", "{host} is a backup node for {resources}", "other nodes take no orders from it", "", ""},
+	{"key-differs", Warning, "", "{member} has another key than the one that the cluster has pinned",
+		"{member} is refused. Run the action only if you know why: its machine was installed again, or has lost its key", "marsadm set-key {member} {key}", "{at}"},
+	{"key-revoked", Warning, "", "the key of {member} is revoked, but {member} is still in the cluster", "{member} gets no data, and its resources keep their logs for it", "marsadm leave-cluster --host={member} --force", "{host}"},
+	{"own-key-revoked", Warning, "", "the cluster has revoked the key of {host}",
+		"{host} gets no data, and other nodes ignore its changes. If it is still in the cluster, a member can accept it again: marsadm set-key {host} {key}", "ls -l {root}/todo-global", "{host}"},
+	{"links-refused", Warning, "", "{member} sends links that it may not write, such as {link}",
+		"{host} ignores them. If the link was set on {member} by mistake, the action removes it. If {member} is not under your control: marsadm set-key {member} none", "marsadm delete-file {link} --force", "{member}"},
+	{"many-links", Warning, "", "{text}", "commands and the start of marsd get slower. At the limit max-links, new links of other nodes are refused. Delete those that are not needed; marsadm cron removes their tombstones", "du --inodes -d 2 {root}", "{host}"},
+	{"protection-holds", Warning, "", "{host} protects its past of {res}, and stands still: {cause}",
+		"{host} gets no new data, and the members keep their logs for it. Make room or change the order; the action lets {host} follow, which can end moments", "marsadm set-protection {res} off", "{host}"},
+
 	// Membership
 	{"not-in-cluster", Critical, "", "{host} is not in the cluster: it has left, or was taken out while it was away", "{host} gets no new data, and what it serves is replicated nowhere. To come back: stop marsd, empty {root}, start marsd, then the action", "marsadm join-cluster {peer} {addr}", "{host}"},
 	{"guest", Info, "", "{host} is a guest of {res}: it has no disk for it", "{host} cannot take over", "marsadm join-resource {res} {disks}", "{host}"},
@@ -242,6 +256,7 @@ var coveredBy = map[string][]string{
 	"wrn-volume-disk":             {"volume-disk-unusable"},
 	"err-other-disk":              {"disk-exchanged"},
 	"err-unconfirmed-member":      {"unconfirmed", "primary-replaced"},
+	message.KeyProtected:          {"protection-holds"},
 	"err-left-cluster":            {"not-in-cluster"},
 	"err-splitbrain-detected":     {"split-brain", "created-twice"},
 	"err-log-not-contiguous":      {"before-gap", "emergency", "split-brain"},

@@ -30,7 +30,7 @@ func (c *Context) Findings(r *Report) []Finding {
 	if x.membership() || x.daemon() {
 		return x.findings
 	}
-	causes := []func() bool{x.replacedMachine, x.sizeMissing, x.olderRelease, x.primaryDisk, x.disk, x.otherDisk, x.split, x.otherVolumes, x.beforeGap, x.noSuchPrimary, x.logDamage, x.emergency}
+	causes := []func() bool{x.replacedMachine, x.sizeMissing, x.olderRelease, x.primaryDisk, x.disk, x.otherDisk, x.split, x.otherVolumes, x.beforeGap, x.noSuchPrimary, x.logDamage, x.emergency, x.protectionHolds}
 	if Unconfirmed(c.Tree, r.Resource, r.Host) { // its links describe an earlier installation
 		causes = []func() bool{x.replacedMachine, x.split, x.noSuchPrimary}
 	}

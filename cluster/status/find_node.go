@@ -26,12 +26,13 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 			x.add("clock-off", source.Link(message.KeyClock), "text", text, "member", h)
 		}
 	}
+	x.trust(n.Hosts)
 	x.broken(n.Broken)
 	for _, m := range n.Messages {
 		if m.Level == "info" || m.Key == message.KeyBroken && len(n.Broken) > 0 {
 			continue
 		}
-		if m.Key == message.KeyClock || m.Key == message.KeyTree || m.Key == message.KeyOldSecret {
+		if m.Key == message.KeyClock || m.Key == message.KeyTree || m.Key == message.KeyOldSecret || isTrustMessage(m.Key) {
 			continue
 		}
 		f := x.add("message", x.source().Link(m.Key), "key", m.Key, "text", m.Text)

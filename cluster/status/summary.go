@@ -16,6 +16,7 @@ type Summary struct {
 	Problems  []Problem         `json:"problems"`
 	Nodes     []NodeSummary     `json:"nodes"`
 	Resources []ResourceSummary `json:"resources"`
+	Notes     []string          `json:"notes,omitempty"` // about the rights of nodes; they are no problems
 }
 
 // Problem is a finding that needs attention. A problem that several resources have in common is listed once.
@@ -213,6 +214,9 @@ func (c *Context) nodes(s *Summary, found []Finding) []Finding {
 			}
 		}
 		s.Nodes = append(s.Nodes, n)
+		for _, f := range node.rightsFindings(h) {
+			s.Notes = append(s.Notes, f.Problem+"; "+f.Effect)
+		}
 		told := h != c.Node && slices.ContainsFunc(found, func(f Finding) bool { return f.About == h })
 		if n.State == "alive" || h == c.Node { // the last messages of marsd on this machine tell why it has stopped
 			out = append(out, Problems(node.NodeFindings(r))...)

@@ -11,6 +11,9 @@ import (
 const (
 	KeyConnection   = "needed-connection-with-" // followed by the name of the peer
 	KeyDuplicate    = "err-duplicate-node-"     // followed by the name that two machines use
+	KeyLinksRefused = "wrn-links-refused-"      // followed by the name of the peer
+	KeyManyLinks    = "wrn-many-links"
+	KeyProtected    = "wrn-protected"
 	KeyTree         = "err-tree"
 	KeySecret       = "err-secret"
 	KeyOldSecret    = "wrn-old-secret"

@@ -19,6 +19,11 @@ const (
 	OtherAddress Code = "other-address" // the peer answers at Addr
 	OtherNode    Code = "other-node"    // another node or machine answers (transport.ErrWrongNode, ErrContested, a refused instance)
 	Refused      Code = "refused"       // nothing listens at the address (ECONNREFUSED)
+	OtherKey     Code = "other-key"     // the peer has NodeKey, which is not the pinned one
+	KeyRejected  Code = "key-rejected"  // this node has NodeKey, and the peer has pinned another one
+	NotInvited   Code = "not-invited"   // the cluster admits only nodes with a token
+
+	LinksRefused Code = "links-refused" // the peer sends links that it may not write, such as Path
 
 	NoInodes  Code = "no-inodes"  // the file system of the tree in Path has no free inodes
 	TreeFull  Code = "tree-full"  // it has no free blocks
@@ -37,9 +42,10 @@ const (
 
 // Names of arguments.
 const (
-	Cause = "cause" // an error or a clause that reports quote; add it last, because it takes the room that is left
-	Path  = "path"
-	Addr  = "addr"
+	Cause   = "cause" // an error or a clause that reports quote; add it last, because it takes the room that is left
+	Path    = "path"
+	Addr    = "addr"
+	NodeKey = "key"
 )
 
 // maxReason is the room for a reason in a link, after the two stamps.

@@ -40,6 +40,9 @@ const (
 	Local                      // peers do not exchange it
 	Request                    // marsd carries it out and removes it
 	Expires                    // cron --autoclean deletes it when H has been out of the cluster for long
+
+	Authored  // a value counts only if H has written it; see package trust
+	Orderable // an Authored link that H sets when a member orders it (LinkOrder)
 )
 
 // Rules for merging the entry of a peer. Without any, the greater (stamp, value) wins. H is this node.

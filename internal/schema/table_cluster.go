@@ -5,7 +5,7 @@ var (
 	AddressDir      = single("ips/", directory, marsadm, 0, "the nodes and their addresses")
 	DefaultsDir     = single("defaults/", directory, marsadm, 0, "settings of all nodes")
 	HostDefaultsDir = ofHost("defaults-H/", directory, marsadm, 0, "settings of H")
-	HostStatusDir   = ofHost("actual-H/", directory, marsd, 0, "the status of H")
+	HostStatusDir   = ofHost("actual-H/", directory, marsd, Authored, "the status of H")
 	OrdersDir       = single("todo-global/", directory, marsadm, 0, "orders to all nodes")
 	UserspaceDir    = single("userspace/", directory, by("set-link"), 0, "free for administrators")
 	_               = other("lost+found/", directory, original, Local, "belongs to the file system")

@@ -3,7 +3,7 @@ package schema
 // The directories of a resource.
 var (
 	ResourceDir          = ofResource("resource-R/", directory, marsadm, 0, "a resource")
-	StatusDir            = ofMember("resource-R/actual-H/", directory, marsd, 0, "the status of R on H")
+	StatusDir            = ofMember("resource-R/actual-H/", directory, marsd, Authored, "the status of R on H")
 	TodoDir              = ofMember("resource-R/todo-H/", directory, marsadm, KeptWhilePrimary, "the intent for R on H")
 	ResourceDefaultsDir  = ofResource("resource-R/defaults/", directory, marsadm, 0, "settings of R")
 	MemberDefaultsDir    = ofMember("resource-R/defaults-H/", directory, marsadm, 0, "settings of R on H")
@@ -47,7 +47,7 @@ var (
 	SystemdTrigger = ofResource("resource-R/systemd-trigger", file, marsd, Local, "wakes systemd of this host")
 	LastPrimary    = ofResource("resource-R/userspace/last-primary", name, by("primary"), 0, "the host that was designated last")
 	PrevPrimary    = ofResource("resource-R/userspace/prev-primary", name, by("primary"), 0, "the host that was designated before")
-	UnitStatus     = ofMemberKey("resource-R/userspace/systemd-status-CLASS-H", exitCode, by("marsadm on H"), 0,
+	UnitStatus     = ofMemberKey("resource-R/userspace/systemd-status-CLASS-H", exitCode, by("marsadm on H"), Authored,
 		"the result of the last start or stop of the unit on H")
 	ResourceUserspace = ofResourceKey("resource-R/userspace/NAME", text, by("set-link"), 0, "free for administrators")
 )
@@ -56,10 +56,10 @@ var (
 var (
 	Log = ofLog("resource-R/log-N-ORIGIN", file, marsdAnd("create-resource, log-rotate"), KeptWhileNeeded,
 		"a logfile. Members fetch its content; the tree replicates only its tombstone")
-	Lineage = ofLog("resource-R/lineage-N-ORIGIN", logLineage, marsd, Ours,
+	Lineage = ofLog("resource-R/lineage-N-ORIGIN", logLineage, marsd, Ours|Authored,
 		"the identity of the log, and what it continues. It does not change, and stays until `cron` deletes the version links of that "+
 			"number")
-	Version = ofLog("resource-R/version-N-H", version, marsdAnd("create-resource, join-resource, invalidate"), OwnWhileOpen|ProvesLog|Expires,
+	Version = ofLog("resource-R/version-N-H", version, marsdAnd("create-resource, join-resource, invalidate"), OwnWhileOpen|ProvesLog|Expires|Authored|Orderable,
 		"how much H has of log N. The rest of the value follows from `lineage-N-ORIGIN`, for the original and for older releases")
 	_ = other("resource-R/given-up-log-N-ORIGIN", file, marsd, Ours|Local,
 		"a damaged log of this node that was discarded; you may remove it. An empty one marks the end of a log of which the disk can have "+
@@ -73,29 +73,29 @@ var (
 
 // The replica of a member.
 var (
-	Disk = ofMember("resource-R/data-H", text, by("create-resource, join-resource, set-disk"), KeptWhileOpen|Membership|Expires,
+	Disk = ofMember("resource-R/data-H", text, by("create-resource, join-resource, set-disk"), KeptWhileOpen|Membership|Expires|Authored,
 		"the path of the backing disk; the link makes H a member")
 	Device = ofMember("resource-R/device-H", bareName, by("create-resource, join-resource, activate-guest"), KeptWhileOpen|Expires,
 		"the name of the device; H is a member or a guest")
-	DiskSize = ofMember("resource-R/actsize-H", bytes, marsd, Expires, "the real size of the backing disk")
-	Replay   = ofMember("resource-R/replay-H", replay, marsdAnd("create-resource, join-resource, invalidate, set-replay"), KeptWhileOpen|OwnWhileOpen|OwnPosition|Expires,
+	DiskSize = ofMember("resource-R/actsize-H", bytes, marsd, Expires|Authored, "the real size of the backing disk")
+	Replay   = ofMember("resource-R/replay-H", replay, marsdAnd("create-resource, join-resource, invalidate, set-replay"), KeptWhileOpen|OwnWhileOpen|OwnPosition|Expires|Authored|Orderable,
 		"the position of the disk of H")
-	SkipCheck = ofMember("resource-R/skip-check-H", firstLog, by("join-resource, invalidate, set-replay"), Expires,
+	SkipCheck = ofMember("resource-R/skip-check-H", firstLog, by("join-resource, invalidate, set-replay"), Expires|Authored|Orderable,
 		"the replica of H began with this log, at the stamp of the link; `,set-replay` follows if the disk was not copied. For nodes of "+
 			"the original: the chain of H may jump to it once")
-	SyncStatus = ofMember("resource-R/syncstatus-H", bytes, marsdAnd("create-resource, join-resource, invalidate, resize, fake-sync"), KeptWhileOpen|OwnPosition|Expires,
+	SyncStatus = ofMember("resource-R/syncstatus-H", bytes, marsdAnd("create-resource, join-resource, invalidate, resize, fake-sync"), KeptWhileOpen|OwnPosition|Expires|Authored|Orderable,
 		"the disk is synced up to here. It needs no sync if this has reached `size`, or `replica-size` while `grown-by-zeroes` covers the "+
 			"rest")
-	SyncPos    = ofMember("resource-R/syncpos-H", replay, marsd, KeptWhileOpen|Expires, "H is consistent once `replay-H` has passed it")
-	SyncSource = ofMember("resource-R/syncsource-H", source, marsd, Ours|Expires,
+	SyncPos    = ofMember("resource-R/syncpos-H", replay, marsd, KeptWhileOpen|Expires|Authored, "H is consistent once `replay-H` has passed it")
+	SyncSource = ofMember("resource-R/syncsource-H", source, marsd, Ours|Expires|Authored,
 		"the host that the unfinished sync of H copies, and the end of its log when it was read last. The sync goes on only while HOST "+
 			"has that in its history. H itself: its disk was truncated, and the next sync compares everything")
-	Resync = ofMember("resource-R/resync-H", text, marsdAnd("invalidate"), Ours|Expires,
+	Resync = ofMember("resource-R/resync-H", text, marsdAnd("invalidate"), Ours|Expires|Authored,
 		"the unfinished sync of H compares only what can differ; the token names the map in `local-H/resync`")
-	Faked = ofMember("resource-R/faked-H", faked, marsdAnd("fake-sync, set-replay, resize --keep-content"), Ours,
+	Faked = ofMember("resource-R/faked-H", faked, marsdAnd("fake-sync, set-replay, resize --keep-content"), Ours|Authored|Orderable,
 		"1: the disk of H was declared right without a comparison. `grown`: so was its part from OFFSET on, when H was primary and the "+
 			"device grew with the content of its disk. Until a sync has compared all of it, invalidate compares everything")
-	VerifyStatus     = ofMember("resource-R/verifystatus-H", verifyStatus, marsd, Expires, "the chunks of the last sync")
+	VerifyStatus     = ofMember("resource-R/verifystatus-H", verifyStatus, marsd, Expires|Authored, "the chunks of the last sync")
 	PreferredSources = ofMember("resource-R/connect-H", list, by("set-connect-pref-list"), Expires,
 		"H fetches logs from the first of these hosts that has as much as H")
 	SyncFrom             = ofMember("resource-R/syncfrom-H", name, original, Expires, "where the original syncs from; marsd asks the primary")

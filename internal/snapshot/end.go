@@ -45,7 +45,7 @@ func (s *Store) MakeRoom() {
 func (s *Store) makeRoomFor(p *period, bytes int64) error {
 	for slices.Contains(s.periods, p) {
 		short := s.cfg.Room(s.dir(p), bytes)
-		if short == nil {
+		if short == nil || s.cfg.Protected != nil && s.cfg.Protected() {
 			return nil
 		}
 		_ = s.end(s.live()[:1], BySpace, short.Error()) // after an error the catalog is stale, and Save stores it again

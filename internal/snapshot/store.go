@@ -25,10 +25,12 @@ type Config struct {
 	DataDir string
 	// Room returns why snapshots must not take so many more bytes in dir, nil if they may. With 0 bytes it says whether
 	// they may stay. A nil Room allows everything.
-	Room    func(dir string, bytes int64) error
-	Changed func() // called when a snapshot was taken, has ended or was deleted; must not block; may be nil
-	Now     func() time.Time
-	Log     *slog.Logger
+	Room func(dir string, bytes int64) error
+	// Protected reports whether snapshots stay although Room objects to them; nil: never.
+	Protected func() bool
+	Changed   func() // called when a snapshot was taken, has ended or was deleted; must not block; may be nil
+	Now       func() time.Time
+	Log       *slog.Logger
 }
 
 // Store has the snapshots of one resource on one node. It is safe for concurrent use. Locks are taken in the order

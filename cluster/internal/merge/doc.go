@@ -1,14 +1,16 @@
-// Package merge merges the links of peers into the tree of a node. The newer stamp wins, except for the links with which
-// a peer could damage what this node has: its position, its memberships, its logs, and the links that it uses. The
-// row of a link in package schema names its rules; merge.go has the table of their functions.
+// Package merge merges the links of peers into the tree of a node. It takes only those that the peer may send, and that
+// their author has written (authority.go). Of these the newer stamp wins, except for the links with which a peer could
+// damage what this node has: its position, its memberships, its logs, and the links that it uses. The row of a link in
+// package schema names its rules; merge.go has the table of their functions.
 //
 // # Guarantees
 //
-// A peer cannot make this node delete a logfile at or after its replay position (logs.go). A membership that has come
+// A peer cannot make this node delete a logfile that a member still has to replay (logs.go). A membership that has come
 // from peers only is unconfirmed (membership.go), and the position of a disk is that in the root of its node
-// (position.go). A link that an open disk needs survives a tombstone from a connected peer (ownlinks.go).
+// (position.go). A link that an open disk needs survives a tombstone from a connected peer (ownlinks.go), and every
+// tombstone if the replica is protected (protect.go). Peers cannot make the tree grow without a limit (limit.go).
 //
 // # Non-guarantees
 //
-// The rules protect against outdated peers and mistakes. They do not check the writer of a link.
+// A member can give every order, and delete the links of other nodes.
 package merge

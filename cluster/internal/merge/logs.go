@@ -111,7 +111,41 @@ func (m *Merger) stillNeeded(r symlinktree.Resource, log logfile.Name) bool {
 	}
 	// A later log of another node is needed if it is here, or if it follows the present one. The deletion of a log of a
 	// discarded branch must not be refused for ever: the trees would never become equal.
+	return m.hasLog(r, log) || history.Read(m.tree.Snapshot(), r).Follows(logfile.Name{Seq: pos.Seq, Host: pos.Origin}, log)
+}
+
+// withoutLogsOfOthers refuses the deletion of logs that are here, and that another member still needs by the links that
+// it has written itself.
+func (m *Merger) withoutLogsOfOthers(from Sender, logs []symlinktree.Entry) []symlinktree.Entry {
+	s := m.tree.Snapshot()
+	needed := make(map[symlinktree.Resource]map[logfile.Name]bool)
+	return slices.DeleteFunc(logs, func(e symlinktree.Entry) bool {
+		at := schema.Find(e.Path)
+		if known, _ := s.Entry(e.Path); known.IsDeleted() || !m.hasLog(at.Res, at.Log()) {
+			return false
+		}
+		if needed[at.Res] == nil {
+			needed[at.Res] = neededLogs(history.Read(s, at.Res))
+		}
+		if !needed[at.Res][at.Log()] {
+			return false
+		}
+		m.log.Warn("not deleting a logfile that a member still needs", logkey.Peer, from.Name(), logkey.Path, e.Path)
+		m.Recheck(from.Name(), at.Res.Dir())
+		return true
+	})
+}
+
+// neededLogs returns the logs in the histories of the members that one of them still has to replay.
+func neededLogs(h *history.History) map[logfile.Name]bool {
+	list, needs := make(map[logfile.Name]bool), h.Needs()
+	for log := range h.Logs() {
+		list[log] = needs.Has(log.Seq)
+	}
+	return list
+}
+
+func (m *Merger) hasLog(r symlinktree.Resource, log logfile.Name) bool {
 	st, err := m.cfg.FS.Lstat(path.Join(m.cfg.Root, r.Dir(), log.String()))
-	return err == nil && st.Mode().IsRegular() ||
-		history.Read(m.tree.Snapshot(), r).Follows(logfile.Name{Seq: pos.Seq, Host: pos.Origin}, log)
+	return err == nil && st.Mode().IsRegular()
 }

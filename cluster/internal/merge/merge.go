@@ -1,15 +1,20 @@
 package merge
 
 import (
+	"context"
+	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
+	"mars/cluster/internal/proof"
 	"mars/cluster/local"
 	"mars/device"
 	"mars/internal/elapsed"
 	"mars/internal/schema"
 	"mars/internal/vfs"
 	"mars/symlinktree"
+	"mars/transport"
 )
 
 // Config is what a Merger needs of its node.
@@ -20,7 +25,9 @@ type Config struct {
 	Log         *slog.Logger
 	Tree        *symlinktree.Tree
 	Ages        *elapsed.Links
+	Proofs      *proof.Keeper
 	AliveWindow time.Duration // a tombstone that is older was delayed
+	MaxLinks    int           // see limit.go
 
 	// Replica returns the replica of a resource; nil if the node has no worker for it.
 	Replica func(symlinktree.Resource) Replica
@@ -72,32 +79,82 @@ func (m *Merger) Start() {
 
 func (m *Merger) put(path, value string) { local.Put(m.tree, m.log, path, value) }
 
-// Merge merges a peer's entries into the tree. Malformed ones are left out, and err names them. ahead is the newest
-// stamp of a link about the primary that is too far in the future for the clock of this node; 0: there is none.
-func (m *Merger) Merge(from Sender, list []symlinktree.Entry) (ahead symlinktree.Stamp, err error) {
-	if len(list) == 0 {
-		return 0, nil
+// Batch is a list of entries from a peer.
+type Batch struct {
+	From    Sender
+	Entries []transport.TreeEntry
+	// Joining is set for the first tree of a node that joins. It needs no proofs, because the keys come with it.
+	Joining bool
+}
+
+// Result tells what Merge has left out.
+type Result struct {
+	// Ahead is the newest stamp of a link about the primary that is too far in the future for the clock of this node;
+	// 0: there is none.
+	Ahead symlinktree.Stamp
+	// Refused are the new entries that the sender may not write, or has not proven.
+	Refused []symlinktree.Entry
+}
+
+// Merge merges a peer's entries into the tree. Malformed ones and those beyond the limit of the tree are left out, and
+// err names them. When ctx ends, a long list is merged only in part.
+func (m *Merger) Merge(ctx context.Context, b Batch) (result Result, err error) {
+	if len(b.Entries) == 0 {
+		return result, nil
 	}
-	received := make([]incoming, len(list))
-	for i, e := range list {
-		received[i] = incoming{e, schema.Find(e.Path), from}
-		if received[i].at.Traits.Has(schema.MergedFirst) {
-			m.deleteResource(&received[i])
+	auth, limit := m.newAuthority(b), m.newLimit(b.From.Name())
+	received := make([]incoming, len(b.Entries))
+	for i, e := range b.Entries {
+		link := &received[i]
+		*link = incoming{proof.EntryOf(e), schema.Find(e.Path), b.From}
+		if link.at.Traits.Has(schema.MergedFirst) && auth.maySend(link) && m.keepProtected(link) && limit.allows(link) {
+			m.mergeFirst(link)
 		}
 	}
-	limit := m.tree.Clock().Limit()
-	entries := make([]symlinktree.Entry, 0, len(list))
+	latest := m.tree.Clock().Limit()
+	var entries, logs, heartbeats []symlinktree.Entry
 	for i := range received {
 		link := &received[i]
-		if link.Stamp > limit && link.designates() {
-			ahead = max(ahead, link.Stamp)
+		if !limit.allows(link) || !auth.accepts(link, b.Entries[i]) { // in this order, so that no proof is kept in vain
+			continue
 		}
-		if m.applyRules(link) {
+		if link.Stamp > latest && link.designates() {
+			result.Ahead = max(result.Ahead, link.Stamp)
+		}
+		entries = append(entries, m.orderedLinks(link)...)
+		switch {
+		case !m.applyRules(link):
+		case link.at.Traits.Has(schema.KeptWhileNeeded):
+			logs = append(logs, link.Entry)
+		case symlinktree.IsBeacon(link.Path):
+			heartbeats = append(heartbeats, link.Entry)
+		default:
 			entries = append(entries, link.Entry)
 		}
 	}
-	_, err = m.tree.Merge(from.Name(), entries)
-	return ahead, err
+	if len(logs) > 0 { // the positions that allow a deletion can be in the same list
+		err = m.store(ctx, b.From, entries)
+		entries = m.withoutLogsOfOthers(b.From, logs)
+	}
+	err = errors.Join(err, m.store(ctx, b.From, append(entries, heartbeats...)), auth.correct(), limit.err())
+	result.Refused = auth.refused
+	return result, err
+}
+
+// storeChunk is the number of entries after which a merge can be stopped.
+const storeChunk = 2048
+
+// store merges entries that have passed all rules.
+func (m *Merger) store(ctx context.Context, from Sender, list []symlinktree.Entry) error {
+	var errs []error
+	for some := range slices.Chunk(list, storeChunk) {
+		if len(errs) > 0 && ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		_, err := m.tree.Merge(from.Name(), some)
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
 }
 
 // incoming is the entry of a peer on its way into the tree.
@@ -133,6 +190,7 @@ type rule struct {
 
 // rules are applied in this order.
 var rules = []rule{
+	{keptWhileProtected, false, (*Merger).keepProtected},
 	{schema.KeptWhileNeeded, true, (*Merger).keepNeededLog},
 	{schema.KeepsName, false, (*Merger).keepName},
 	{schema.KeptWhileOpen | schema.KeptWhilePrimary, false, (*Merger).keepUsedLink},

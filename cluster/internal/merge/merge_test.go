@@ -10,17 +10,20 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/internal/proof"
 	"mars/device"
 	"mars/internal/elapsed"
 	"mars/internal/schema"
 	"mars/internal/vfs"
 	"mars/symlinktree"
+	"mars/transport"
 )
 
 // situation is the state of node a and of its peer b. The zero value is a connected secondary with an open disk.
 type situation struct {
 	closed, primary  bool
 	starting, cutOff bool // the first exchange with b; b was unreachable when it wrote the link
+	protected        bool
 
 	tree *symlinktree.Tree
 }
@@ -48,7 +51,7 @@ const (
 )
 
 // newMerger returns the Merger of a member of r0 that replays log 2 of b.
-func newMerger(t *testing.T, s *situation) *Merger {
+func newMerger(t testing.TB, s *situation) *Merger {
 	t.Helper()
 	root, log := t.TempDir(), slog.New(slog.DiscardHandler)
 	var err error
@@ -63,13 +66,19 @@ func newMerger(t *testing.T, s *situation) *Merger {
 			t.Fatal(err)
 		}
 	}
-	for _, name := range []string{"log-000000001-b", "log-000000002-b"} {
+	if s.protected {
+		if err := s.tree.Set(schema.Protect.Of("r0", "a").To(true)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, name := range []string{"log-000000001-b", "log-000000002-b", "log-000000004-a"} {
 		if err := os.WriteFile(filepath.Join(root, r0, name), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	m := New(Config{
-		Node: "a", Root: root, FS: vfs.OS, Log: log, Tree: s.tree, AliveWindow: time.Hour,
+		Node: "a", Root: root, FS: vfs.OS, Log: log, Tree: s.tree, AliveWindow: time.Hour, MaxLinks: 1000,
+		Proofs:  proof.Open(proof.Config{Node: "a", FS: vfs.OS, Log: log, Tree: s.tree}),
 		Ages:    elapsed.OpenLinks(elapsed.File{FS: vfs.OS, Path: filepath.Join(t.TempDir(), "ages"), Now: time.Now}),
 		Replica: func(symlinktree.Resource) Replica { return s }, HasOpenDisk: s.Open,
 	})
@@ -87,6 +96,7 @@ var policy = []struct {
 
 	{situation{}, []string{r0 + "log-000000001-b", gone}, "", ""},
 	{situation{}, []string{r0 + "log-000000002-b", gone}, "", "file"},
+	{situation{}, []string{r0 + "log-000000004-a", gone}, "", "file"},
 
 	{situation{}, []string{"uuid", symlinktree.AnyUUID}, "", "a_1"},
 	{situation{}, []string{"uuid", gone}, "", "a_1"},
@@ -124,6 +134,26 @@ var policy = []struct {
 	{situation{}, []string{r0 + "data-a", "/old"}, r0 + "actual-a/unconfirmed", "1"},
 	{situation{}, []string{r0 + "data-a", "/a"}, r0 + "actual-a/unconfirmed", ""},
 	{situation{}, []string{r0 + "data-b", "/old"}, r0 + "actual-a/unconfirmed", ""},
+
+	{situation{protected: true, cutOff: true}, []string{r0 + "data-a", gone}, "", "/a"},
+	{situation{protected: true, cutOff: true}, []string{r0 + "size", gone}, "", "4096"},
+	{situation{protected: true, cutOff: true}, []string{"ips/ip-a", gone}, "", "10.0.0.1"},
+	{situation{protected: true, cutOff: true}, []string{r0 + "defaults/deleted", "1"}, "", ""},
+	{situation{protected: true, cutOff: true}, []string{r0 + "data-b", gone}, "", ""},
+
+	{situation{}, []string{r0 + "todo-a/links", order(r0+"syncstatus-a", "0")}, r0 + "syncstatus-a", "0"},
+	{situation{protected: true}, []string{r0 + "todo-a/links", order(r0+"syncstatus-a", "0")}, r0 + "syncstatus-a", "4096"},
+	{situation{}, []string{r0 + "todo-a/links", order(r0+"data-a", "/etc/passwd")}, r0 + "data-a", "/a"},
+	{situation{}, []string{r0 + "todo-a/links", order(r0+"replay-b", later)}, r0 + "replay-b", position},
+	{situation{}, []string{r0 + "todo-a/links", order(r0+"todo-a/volume-disk-v", "4096,equal,/a")}, r0 + "todo-a/volume-disk-v", "4096,equal,/a"},
+	{situation{}, []string{r0 + "todo-a/links", order(r0+"todo-a/volume-disk-v", "4096,copy,/etc/passwd")}, r0 + "todo-a/volume-disk-v", ""},
+	{situation{}, []string{r0 + "todo-b/links", order(r0+"syncstatus-a", "0")}, r0 + "syncstatus-a", "4096"},
+}
+
+// order returns the value of a link that orders another one.
+func order(path, value string) string {
+	_, text := schema.LinkOrder.Of("r0", "a").To([]schema.LinkValue{{Path: path, Value: value}})
+	return text
 }
 
 // version returns a version link for 500 bytes of log 3 of origin.
@@ -133,11 +163,11 @@ func version(origin string) string { return symlinktree.NewVersion(3, origin, 50
 func violations(t *testing.T) (list []string) {
 	for _, c := range policy {
 		m := newMerger(t, &c.situation)
-		var entries []symlinktree.Entry
+		var entries []transport.TreeEntry
 		for link := range slices.Chunk(c.links, 2) {
-			entries = append(entries, symlinktree.Entry{Path: link[0], Value: link[1], Stamp: c.tree.Clock().Now()})
+			entries = append(entries, transport.TreeEntry{Path: link[0], Value: link[1], Stamp: int64(c.tree.Clock().Now())})
 		}
-		if _, err := m.Merge(c.situation, entries); err != nil {
+		if _, err := m.Merge(t.Context(), Batch{From: c.situation, Entries: entries}); err != nil {
 			t.Fatal(err)
 		}
 		path := cmp.Or(c.path, c.links[0])
@@ -187,9 +217,9 @@ func TestClockInTheFuture(t *testing.T) {
 		{"actual-c/time", "1", false}, {r0 + "actual-c/is-primary", "0", false}, {r0 + "actual-c/is-primary", gone, false},
 		{r0 + "actual-c/is-primary", "1", true}, {r0 + "primary", "c", true}, {r0 + "primary", gone, true},
 	} {
-		ahead, err := m.Merge(s, []symlinktree.Entry{{Path: c.path, Value: c.value, Stamp: future}})
-		if err == nil || ahead > 0 != c.matters {
-			t.Errorf("%s=%s from the future matters: %v, want %v; refused: %v", c.path, c.value, ahead > 0, c.matters, err)
+		got, err := m.Merge(t.Context(), Batch{From: s, Entries: []transport.TreeEntry{{Path: c.path, Value: c.value, Stamp: int64(future)}}})
+		if err == nil || got.Ahead > 0 != c.matters {
+			t.Errorf("%s=%s from the future matters: %v, want %v; refused: %v", c.path, c.value, got.Ahead > 0, c.matters, err)
 		}
 	}
 }

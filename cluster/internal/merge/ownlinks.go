@@ -55,8 +55,9 @@ func (k *keptLinks) take(r symlinktree.Resource, order symlinktree.Stamp) []stri
 	return m.paths
 }
 
-// deleteResource merges the order to delete a whole resource, before the tombstones of its links are checked.
-func (m *Merger) deleteResource(order *incoming) {
+// mergeFirst merges the key of a node before its proofs are checked, and the order to delete a whole resource before the
+// tombstones of its links.
+func (m *Merger) mergeFirst(order *incoming) {
 	if order.IsDeleted() {
 		return
 	}
@@ -64,7 +65,7 @@ func (m *Merger) deleteResource(order *incoming) {
 	for _, path := range m.keptLinks.take(order.at.Res, order.Stamp) {
 		err = errors.Join(err, m.tree.Delete(path))
 	}
-	if err != nil {
+	if err != nil && order.at.Res != "" {
 		m.log.Error("cannot delete a resource", logkey.Resource, string(order.at.Res), logkey.Peer, order.from.Name(), logkey.Err, err)
 	}
 }
@@ -103,6 +104,9 @@ func (m *Merger) keepUsedLink(link *incoming) bool {
 
 // dependsOn reports whether this node needs a link for a disk that it has open.
 func (m *Merger) dependsOn(at schema.Place) bool {
+	if schema.Key.Of(m.cfg.Node).Get(m.tree).Revoked {
+		return false // no peer would take the link
+	}
 	if at.Res == "" {
 		return m.cfg.HasOpenDisk()
 	}

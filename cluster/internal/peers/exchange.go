@@ -2,11 +2,14 @@ package peers
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"mars/cluster/internal/merge"
 	"mars/internal/logkey"
+	"mars/internal/schema"
 	"mars/internal/treefault"
 	"mars/symlinktree"
 	"mars/transport"
@@ -33,6 +36,8 @@ func (p *peer) antiEntropy(ctx context.Context, cancel context.CancelCauseFunc) 
 			}
 		case <-p.compare:
 			err = p.fetchUnstored(ctx)
+		case <-p.recheck:
+			err = p.recheckRefused(ctx)
 		}
 		if err != nil {
 			cancel(fmt.Errorf("compare trees with %s: %w", p.name, err))
@@ -48,28 +53,89 @@ func (p *peer) exchange(ctx context.Context, gap bool) (epoch, seq uint64, err e
 	p.mu.Lock()
 	refusals := p.refusals
 	p.mu.Unlock()
-	before := s.tree.Clock().Now()
+	in := intake{peer: p, digests: s.tree.Clock().Now(), joining: schema.UUID.Is(s.tree, symlinktree.AnyUUID)}
 	root, dirs, epoch, seq, err := p.client.TreeDigests(ctx)
 	if err != nil {
 		return 0, 0, err
 	}
-	differ, refused := s.merger.DirsToRecheck(p.name, gap)
-	if root != s.tree.RootDigest() {
-		differ = append(differ, differing(s.tree.DirDigests(), dirs)...)
+	wanted, again := s.merger.DirsToRecheck(p.name, gap)
+	before := s.tree.Snapshot()
+	fetch := p.differences.dirsToFetch(s, gap, root, dirs)
+	if wanted = append(wanted, fetch...); len(wanted) > 0 {
+		if err := in.fetch(ctx, wanted); err != nil {
+			s.merger.Recheck(p.name, again...)
+			p.differences.forget()
+			return 0, 0, err
+		}
 	}
-	if len(differ) == 0 {
-		p.noteRefused(0, refusals)
-		return epoch, seq, nil
+	if !in.failed && !in.joining {
+		if err := s.merger.DropUnproven(p.name, before, wanted); err != nil {
+			s.log.Error("cannot remove a link", logkey.Peer, p.name, logkey.Err, err)
+		}
 	}
-	slices.Sort(differ)
-	differ = slices.Compact(differ)
-	entries, err := p.client.TreeDirs(ctx, differ)
-	if err != nil {
-		s.merger.Recheck(p.name, refused...)
-		return 0, 0, err
-	}
-	p.noteRefused(s.merge(p.name, withoutLaterHeartbeats(entries, before)), refusals)
+	p.noteRefused(in.result.Ahead, refusals)
+	p.differences.note(s, wanted, dirs, &in)
+	p.reportRefused()
 	return epoch, seq, nil
+}
+
+// batchSize is the number of entries of an exchange that are collected before they are merged. It limits the memory.
+const batchSize = 16 << 10
+
+// intake merges the directories of one exchange.
+type intake struct {
+	peer    *peer
+	digests symlinktree.Stamp // when the digests were requested
+	joining bool              // see merge.Batch
+
+	entries, heartbeats []transport.TreeEntry
+	result              merge.Result
+	failed              bool // entries were left out because of an error that can pass
+}
+
+// fetch fetches and merges directories. Those come first whose links decide about others.
+func (in *intake) fetch(ctx context.Context, dirs []string) error {
+	rank := func(dir string) int {
+		if dir == schema.OrdersDir.Path || schema.ResourceDefaultsDir.Matches(dir) {
+			return 0
+		}
+		return 1
+	}
+	dirs = slices.Compact(slices.Sorted(slices.Values(dirs)))
+	slices.SortStableFunc(dirs, func(a, b string) int { return rank(a) - rank(b) })
+	err := in.peer.client.WalkDirs(ctx, dirs, func(list []transport.TreeEntry) error {
+		for _, e := range withoutLaterHeartbeats(list, in.digests) {
+			if symlinktree.IsBeacon(e.Path) && len(in.heartbeats) < batchSize {
+				in.heartbeats = append(in.heartbeats, e) // they promise that all other links have arrived
+			} else {
+				in.entries = append(in.entries, e)
+			}
+		}
+		if len(in.entries) < batchSize {
+			return nil
+		}
+		return in.merge(ctx)
+	})
+	if err != nil {
+		return err
+	}
+	in.entries = append(in.entries, in.heartbeats...)
+	return in.merge(ctx)
+}
+
+// merge merges the collected entries. It fails only if ctx has interrupted that.
+func (in *intake) merge(ctx context.Context) error {
+	s := in.peer.set
+	got, err := s.merge(ctx, merge.Batch{From: sender{s, in.peer.name}, Entries: in.entries, Joining: in.joining})
+	if err != nil && ctx.Err() != nil {
+		return err
+	}
+	in.entries, in.failed = in.entries[:0], in.failed || err != nil && !errors.Is(err, merge.ErrLimit)
+	in.result.Ahead = max(in.result.Ahead, got.Ahead)
+	if len(in.result.Refused) < batchSize {
+		in.result.Refused = append(in.result.Refused, got.Refused...)
+	}
+	return nil
 }
 
 // withoutLaterHeartbeats removes heartbeats that are newer than the digests by which the directories were chosen. A heartbeat
@@ -96,20 +162,24 @@ func differing(mine, theirs map[string][16]byte) (list []string) {
 	return list
 }
 
-// merge merges links of a peer into the tree. ahead: see merge.Merger.Merge.
-func (s *Set) merge(from string, list []transport.TreeEntry) (ahead symlinktree.Stamp) {
-	entries := make([]symlinktree.Entry, len(list))
-	for i, e := range list {
-		entries[i] = symlinktree.Entry{Path: e.Path, Value: e.Value, Stamp: symlinktree.Stamp(e.Stamp)}
+// merge merges links of a peer into the tree. It logs what is left out.
+func (s *Set) merge(ctx context.Context, b merge.Batch) (merge.Result, error) {
+	from := b.From.Name()
+	got, err := s.merger.Merge(ctx, b)
+	if i := slices.IndexFunc(got.Refused, func(e symlinktree.Entry) bool { return !schema.Time.Matches(e.Path) }); i >= 0 {
+		s.quiet.Warn("authority "+from, "ignoring links that the peer may not write, or has not proven",
+			logkey.Peer, from, "count", len(got.Refused), logkey.Path, got.Refused[i].Path)
 	}
-	ahead, err := s.merger.Merge(sender{s, from}, entries)
-	if err != nil {
-		sender{s, from}.NoteUnstored(err)
-		if s.TreeFault().Text == "" { // else the cause is in the log already
-			s.log.Error("links of peer refused", logkey.Peer, from, logkey.Err, err)
-		}
+	if err == nil || ctx.Err() != nil {
+		return got, err
 	}
-	return ahead
+	b.From.NoteUnstored(err)
+	if errors.Is(err, merge.ErrLimit) {
+		s.quiet.Warn("limit "+from, "links of peer refused", logkey.Peer, from, logkey.Err, err)
+	} else if s.TreeFault().Text == "" { // else the cause is in the log already
+		s.log.Error("links of peer refused", logkey.Peer, from, logkey.Err, err)
+	}
+	return got, err
 }
 
 // sender is a merge.Sender. It looks the peer up for each question, because merged links can change its address.

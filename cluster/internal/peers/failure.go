@@ -3,6 +3,7 @@ package peers
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"slices"
 	"strings"
@@ -31,7 +32,7 @@ func (p *peer) noteFailure(err error, other string) {
 	if changed && p.wanted.Load() {
 		p.set.log.Warn("no connection to peer", logkey.Peer, p.name, logkey.Addr, p.addr, logkey.Err, err)
 		text := fmt.Sprintf("connection to '%s' (%s) could not be established: %v", p.name, p.addr, err)
-		p.set.messages.SetSince(since, message.KeyConnection+p.name, message.Message{Text: text, Reason: failureReason(err, other)})
+		p.set.messages.SetSince(since, message.KeyConnection+p.name, message.Message{Text: text, Reason: failureReason(err, other, p.set.id.Key())})
 	}
 }
 
@@ -39,13 +40,20 @@ func (p *peer) noteFailure(err error, other string) {
 var errOtherInstance = errors.New("another machine than the one that stays")
 
 // failureReason classifies why there is no connection. other is as for noteFailure.
-func failureReason(err error, other string) message.Reason {
+func failureReason(err error, other, ownKey string) message.Reason {
 	is := func(targets ...error) bool {
 		return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 	}
 	var op *net.OpError
 	r := message.Reason{Code: message.Other}
+	var otherKey *transport.KeyError
 	switch {
+	case errors.As(err, &otherKey):
+		r = message.OtherKey.With(message.NodeKey, otherKey.Key)
+	case is(transport.ErrKey):
+		r = message.KeyRejected.With(message.NodeKey, ownKey)
+	case is(fs.ErrPermission) && errors.As(err, new(*transport.RemoteError)):
+		r.Code = message.NotInvited
 	case is(transport.ErrSecret):
 		r.Code = message.WrongSecret
 	case is(transport.ErrHandshake), is(syscall.ETIMEDOUT) && errors.As(err, &op) && op.Op == "read":

@@ -50,7 +50,7 @@ func TestFailureReason(t *testing.T) {
 			t.Errorf("%s: reason %v (published: %v), want code %s and %v", p.problem, got, published, c.want, old)
 		}
 	}
-	if got := failureReason(errors.New("connection refused"), ""); got.Code != message.Other {
+	if got := failureReason(errors.New("connection refused"), "", ""); got.Code != message.Other {
 		t.Errorf("a text is classified as %s", got.Code)
 	}
 }

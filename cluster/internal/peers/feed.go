@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -29,7 +30,7 @@ func (s *Set) TreeSince(_ context.Context, peer string, epoch, seq uint64) ([]tr
 		heartbeat := list[i]
 		list = append(slices.Delete(list, i, i+1), heartbeat)
 	}
-	return append(toWire(list), s.unwritten.entries()...), epoch, next, ok, nil
+	return s.toWire(peer, append(list, s.unwritten.entries()...)), epoch, next, ok, nil
 }
 
 func (s *Set) TreeWait(ctx context.Context, peer string, epoch, seq uint64) error {
@@ -82,18 +83,25 @@ func (s *Set) TreeDigests(context.Context, string) (root [16]byte, dirs map[stri
 	return t.RootDigest(), t.DirDigests(), t.Epoch(), seq, nil
 }
 
-func (s *Set) TreeDirs(_ context.Context, _ string, dirs []string) ([]transport.TreeEntry, error) {
-	var out []transport.TreeEntry
+func (s *Set) TreeDirs(_ context.Context, peer string, dirs []string) ([]transport.TreeEntry, error) {
+	var list []symlinktree.Entry
+	sent := make(map[string]bool) // so that the reply is not larger than the tree
 	for _, d := range dirs {
-		out = append(out, toWire(s.tree.Dir(d))...)
+		if !sent[d] {
+			list, sent[d] = append(list, s.tree.Dir(d)...), true
+		}
 	}
-	return out, nil
+	return s.toWire(peer, list), nil
 }
 
-func toWire(list []symlinktree.Entry) []transport.TreeEntry {
-	out := make([]transport.TreeEntry, len(list))
-	for i, e := range list {
-		out[i] = transport.TreeEntry{Path: e.Path, Value: e.Value, Stamp: int64(e.Stamp)}
+// toWire returns the entries that a peer may see and would take from this node, with their proofs.
+func (s *Set) toWire(peer string, list []symlinktree.Entry) []transport.TreeEntry {
+	links, node := s.tree.Snapshot(), s.cfg.Node
+	if backup, revoked := trust.IsBackup(links, node), schema.Key.Of(peer).Get(links).Revoked; backup || revoked {
+		list = slices.DeleteFunc(list, func(e symlinktree.Entry) bool {
+			at := schema.Find(e.Path)
+			return backup && !trust.MaySend(links, node, trust.Backup, e, at) || revoked && !trust.RevokedMaySee(node, peer, e, at)
+		})
 	}
-	return out
+	return s.proofs.Attach(s.id, list)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/trust"
 	"mars/symlinktree"
 )
 
@@ -25,7 +26,7 @@ type candidate struct {
 	name           string
 	randomRank     uint64
 	sharesResource bool // stores a resource of this node
-	down           bool // has not answered for a while
+	down           bool // passes nothing on: it has not answered for a while, or is a backup node
 }
 
 // chooseFollowed returns the peers to follow; peers are sorted by name. A peer that is down stays chosen, and the next
@@ -80,6 +81,7 @@ func (s *Set) follow(ctx context.Context, resourcePeers map[string]bool) (left [
 		p.mu.Lock()
 		candidates[i] = candidate{name: p.name, randomRank: p.randomRank, sharesResource: resourcePeers[p.name], down: p.problem != "" && time.Since(p.failing) > s.cfg.RetryMax}
 		p.mu.Unlock()
+		candidates[i].down = candidates[i].down || len(list) > FullMesh && trust.IsBackup(s.tree, p.name)
 	}
 	chosen := chooseFollowed(s.cfg.Node, candidates)
 	for _, p := range list {

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/local"
 	"mars/internal/logkey"
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/transport"
 )
 
@@ -34,7 +35,7 @@ func (s *Set) RestartGossip() { local.Notify(s.secretsChanged) }
 // (two clusters were merged), the cluster secret, or the address of this node has changed.
 func (s *Set) gossip(ctx context.Context) (again bool) {
 	label, err := s.awaitUUID(ctx)
-	if err != nil {
+	if err != nil || trust.IsBackup(s.tree, s.cfg.Node) { // gossip needs the cluster secret
 		return false
 	}
 	host, port, err := SplitAddr(s.cfg.Bind)
@@ -117,7 +118,7 @@ func GossipPreset(host string) transport.Preset {
 func (s *Set) gossipPeers() (out []string) {
 	addresses := s.addresses()
 	for _, name := range slices.Sorted(maps.Keys(addresses)) {
-		if ip, port, err := SplitAddr(addresses[name]); err == nil {
+		if ip, port, err := SplitAddr(addresses[name]); err == nil && !trust.IsBackup(s.tree, name) {
 			ip, _, _ = strings.Cut(ip, "%") // memberlist does not accept the zone of an address
 			out = append(out, net.JoinHostPort(ip, strconv.Itoa(port)))
 		}

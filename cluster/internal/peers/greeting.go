@@ -18,6 +18,10 @@ func (s *Set) hello() transport.Hello {
 	if addr := schema.Address.Of(s.cfg.Node).Read(links); addr.State != schema.Missing {
 		h.Addr, h.AddrStamp = addr.V, int64(addr.Stamp)
 	}
+	if key := schema.Key.Of(s.cfg.Node).Read(links); key.V.Key == s.id.Key() {
+		h.KeyStamp = int64(key.Stamp)
+	}
+	h.Proves = true
 	return h
 }
 
@@ -57,7 +61,15 @@ func (s *Set) merging(peer string) bool {
 func (s *Set) merged(uuid string) bool { return schema.MergedUUID.Of(uuid).Exists(s.tree) }
 
 // Hello answers the greeting of a peer.
-func (s *Set) Hello(_ context.Context, peer string, in transport.Hello) (transport.Hello, error) {
+func (s *Set) Hello(ctx context.Context, peer string, in transport.Hello) (transport.Hello, error) {
+	caller := transport.CredentialOf(ctx)
+	_, follows := s.followers.followingSince(peer)
+	if err := s.gate.AdmitGreeting(caller, in, follows && s.HeardWithin(silentBeats * s.cfg.Heartbeat)[peer]); err != nil {
+		if errors.Is(err, transport.ErrDuplicate) {
+			s.reportDuplicate(peer, in.Addr)
+		}
+		return transport.Hello{}, err
+	}
 	if in.Node != peer {
 		return transport.Hello{}, fmt.Errorf("the certificate says %s, the greeting says %s", peer, in.Node)
 	}
@@ -70,8 +82,13 @@ func (s *Set) Hello(_ context.Context, peer string, in transport.Hello) (transpo
 	if err := s.admit(peer, in); err != nil {
 		return transport.Hello{}, err
 	}
-	if err := s.learnAddress(in); err != nil {
+	if err := s.learnAddress(caller, in); err != nil {
 		return transport.Hello{}, err
+	}
+	if in.Proves {
+		if err := s.gate.PinFirst(peer, caller.Key); err != nil {
+			s.log.Error("cannot pin the key of a node", logkey.Peer, peer, logkey.Err, err)
+		}
 	}
 	s.noteGreeting(peer, feedPos{in.Epoch, in.Seq}, in.Listens)
 	s.compareClock(peer, in.Clock, greetingLimit)
@@ -80,7 +97,7 @@ func (s *Set) Hello(_ context.Context, peer string, in transport.Hello) (transpo
 
 // learnAddress stores the address in the greeting of a node, because a node that has moved cannot be followed at its
 // old one. The address of a joining node is only preliminary: its own link arrives as soon as its tree is followed.
-func (s *Set) learnAddress(in transport.Hello) error {
+func (s *Set) learnAddress(caller transport.Credential, in transport.Hello) error {
 	path := schema.Address.Of(in.Node).Path
 	e, known := s.tree.Entry(path)
 	switch {
@@ -88,14 +105,19 @@ func (s *Set) learnAddress(in transport.Hello) error {
 		if _, err := DataAddr(in.Addr); err != nil {
 			return fmt.Errorf("address of node %s: %w", in.Node, err)
 		}
+		if err := s.gate.Join(caller, in.Proves); err != nil {
+			return err
+		}
 		err := s.tree.SetAt(path, in.Addr, max(PreliminaryStamp, e.Stamp+1))
 		if !errors.Is(err, symlinktree.ErrStale) { // stale: the link has just arrived from another peer
 			return err
 		}
-	case known && e.IsDeleted() && in.AddrStamp != int64(e.Stamp)+1: // else the node has refused the deletion, see package merge
-		s.log.Warn("a node that has left the cluster still runs: it can read the tree, and its changes are ignored; stop it, or let it join again with an empty root", logkey.Peer, in.Node, logkey.Addr, in.Addr)
+	case !s.gate.HasValidKey(caller), e.IsDeleted() && in.AddrStamp != int64(e.Stamp)+1: // +1: it has refused the deletion, see package merge
+		s.quiet.Warn("left "+in.Node, "a node that has left the cluster still runs: it gets no data, and its changes are ignored; stop it, or let it join again with an empty root", logkey.Peer, in.Node, logkey.Addr, in.Addr)
 	case in.Addr != "" && in.AddrStamp > int64(e.Stamp):
-		s.merge(in.Node, []transport.TreeEntry{{Path: path, Value: in.Addr, Stamp: in.AddrStamp}})
+		if _, err := s.tree.Merge(in.Node, []symlinktree.Entry{{Path: path, Value: in.Addr, Stamp: symlinktree.Stamp(in.AddrStamp)}}); err != nil {
+			s.log.Error("links of peer refused", logkey.Peer, in.Node, logkey.Err, err)
+		}
 	}
 	return nil
 }

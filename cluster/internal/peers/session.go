@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/cluster/internal/merge"
 	"mars/cluster/local"
 	"mars/internal/logkey"
 	"mars/internal/message"
@@ -23,22 +24,25 @@ type peer struct {
 	client     *transport.Peer
 	retry      chan struct{} // nudge: try now
 	compare    chan struct{} // fetch the links that could not be stored
+	recheck    chan struct{} // find out whether it still has links that were refused
 	randomRank uint64        // decides which peers are followed in a large cluster
 	since      time.Time     // when it became known here
 
 	wanted  atomic.Bool // to be followed; written with Set.mu held
+	key     string      // the last pinned one; guarded by Set.mu
 	running bool        // it has a session or retries; guarded by Set.mu, like cancel
 	visited bool        // ... although it was not chosen, until the session breaks; likewise
 	cancel  context.CancelFunc
 
 	mu             sync.Mutex
 	exchanged      bool              // its tree was received since the start
-	answered       time.Time         // when it first answered a greeting, or last said that another machine may run as this node; zero = never
+	answered       time.Time         // when it first answered a greeting, or last doubted that this machine is the node; zero = never
 	connectedSince time.Time         // when it was last connected after a failure
 	connectedStamp symlinktree.Stamp // stamp of that time, newer than all links that the peer had
 	sessionEpoch   uint64            // of the instance that has answered in the running session; 0 = none
 	problem        string            // why there is no connection
 	failing        time.Time         // since when
+	differences    differences
 	nodeState
 }
 
@@ -176,9 +180,9 @@ func (p *peer) session(ctx context.Context) error {
 	case errors.Is(err, transport.ErrDuplicate):
 		s.cfg.Duplicate(err)
 		return err
-	case errors.Is(err, transport.ErrContested):
+	case errors.Is(err, transport.ErrContested), errors.Is(err, transport.ErrKey) && errors.As(err, new(*transport.RemoteError)):
 		p.mu.Lock()
-		p.answered = time.Now() // FirstContactDone waits until it is clear whether another machine runs as this node
+		p.answered = time.Now() // FirstContactDone waits until it is clear whether this machine is the node
 		p.mu.Unlock()
 	}
 	if err != nil {
@@ -214,8 +218,15 @@ func (p *peer) session(ctx context.Context) error {
 	defer cancel(nil)
 	s.cfg.Spawn(func() { p.antiEntropy(ctx, cancel) })
 	err = p.client.TreeStream(ctx, epoch, seq, func(entries []transport.TreeEntry, epoch, seq uint64, resync bool) error {
-		if ahead := s.merge(p.name, entries); ahead > 0 {
-			p.noteRefused(ahead, 0)
+		got, err := s.merge(ctx, merge.Batch{From: sender{s, p.name}, Entries: entries})
+		if err != nil && ctx.Err() != nil {
+			return err
+		}
+		if got.Ahead > 0 {
+			p.noteRefused(got.Ahead, 0)
+		}
+		if len(got.Refused) > 0 {
+			local.Notify(p.recheck)
 		}
 		if resync {
 			if epoch, seq, err = p.exchange(ctx, true); err != nil {

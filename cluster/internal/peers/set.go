@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -10,9 +11,12 @@ import (
 	"sync"
 	"time"
 
+	"mars/cluster/internal/gate"
 	"mars/cluster/internal/merge"
+	"mars/cluster/internal/proof"
 	"mars/internal/logkey"
 	"mars/internal/message"
+	"mars/internal/quietlog"
 	"mars/internal/schema"
 	"mars/internal/vfs"
 	"mars/symlinktree"
@@ -48,8 +52,11 @@ type Config struct {
 type Set struct {
 	cfg      Config
 	log      *slog.Logger
+	quiet    *quietlog.Logger
 	tree     *symlinktree.Tree
 	merger   *merge.Merger
+	proofs   *proof.Keeper
+	gate     *gate.Gate
 	messages message.Board // about the node
 	id       *transport.Identity
 	server   *transport.Server
@@ -70,18 +77,21 @@ type Set struct {
 
 // New returns a Set without peers.
 func New(cfg Config) *Set {
-	return &Set{cfg: cfg, log: cfg.Log, known: make(map[string]*peer), heartbeatPhase: rand.IntN(1 << 16), secretsChanged: make(chan struct{}, 1)}
+	return &Set{cfg: cfg, log: cfg.Log, quiet: quietlog.New(cfg.Log, time.Minute), known: make(map[string]*peer),
+		heartbeatPhase: rand.IntN(1 << 16), secretsChanged: make(chan struct{}, 1)}
 }
 
-// Attach sets the tree of the node, and the merger through which the links of peers get into it.
-func (s *Set) Attach(tree *symlinktree.Tree, merger *merge.Merger) {
-	s.tree, s.merger = tree, merger
+// Attach sets the tree of the node, the merger through which the links of peers get into it, their proofs, and the gate
+// that admits peers.
+func (s *Set) Attach(tree *symlinktree.Tree, merger *merge.Merger, proofs *proof.Keeper, g *gate.Gate) {
+	s.tree, s.merger, s.proofs, s.gate = tree, merger, proofs, g
 	s.messages = message.Board{Source: message.OfNode(s.cfg.Node), Tree: tree, Log: s.log, Now: s.cfg.Now}
 }
 
 // NewServer sets the identity of the node, and returns the server for its peers. h passes Hello and the requests for
 // the tree on to s.
 func (s *Set) NewServer(id *transport.Identity, h transport.Handler) *transport.Server {
+	id = id.WithGate(s.gate)
 	s.id, s.server = id, transport.NewServer(id, h, s.cfg.Transport)
 	return s.server
 }
@@ -150,14 +160,19 @@ func (s *Set) Client(name string) *transport.Peer {
 }
 
 // Refresh updates the peers after the ips links: every other node with a usable address is a peer. What is known of a
-// node stays when its address changes.
+// node stays when its address or its key changes.
 func (s *Set) Refresh(ctx context.Context) {
 	want := s.addresses()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := make(map[string]nodeState)
 	for _, p := range s.byName() {
-		if want[p.name] != p.addr {
+		key := schema.Key.Of(p.name).Get(s.tree).Key
+		replaced := key != "" && p.key != "" && key != p.key
+		if p.key = cmp.Or(key, p.key); replaced {
+			s.cfg.Spawn(s.server.Disconnect) // ends the streams to the machine with the old key
+		}
+		if want[p.name] != p.addr || replaced {
 			s.close(p)
 			delete(s.known, p.name)
 			p.mu.Lock()
@@ -176,8 +191,9 @@ func (s *Set) Refresh(ctx context.Context) {
 		if err != nil || ctx.Err() != nil {
 			continue
 		}
-		p := &peer{set: s, name: name, addr: want[name], retry: make(chan struct{}, 1), compare: make(chan struct{}, 1), randomRank: rand.Uint64(),
-			since: time.Now(), cancel: func() {}, client: transport.NewPeer(s.id, name, data, s.cfg.Transport), nodeState: before[name]}
+		p := &peer{set: s, name: name, addr: want[name], retry: make(chan struct{}, 1), compare: make(chan struct{}, 1), recheck: make(chan struct{}, 1),
+			randomRank: rand.Uint64(), since: time.Now(), cancel: func() {}, client: transport.NewPeer(s.id, name, data, s.cfg.Transport), nodeState: before[name]}
+		p.key = schema.Key.Of(name).Get(s.tree).Key
 		p.client.SetCompression(!s.uncompressed)
 		s.known[name] = p
 	}

@@ -6,7 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/internal/gate"
 	"mars/cluster/internal/merge"
+	"mars/cluster/internal/proof"
+	"mars/internal/vfs"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -34,7 +37,9 @@ func newSet(t *testing.T, peers ...string) *Set {
 		Node: "a", AliveWindow: time.Hour, RetryMax: time.Hour, Now: time.Now, Log: log, Transport: transport.Config{Log: log},
 		Links: tree.Snapshot, CopiesFrom: func(string) bool { return false }, Wake: func() {}, Spawn: func(f func()) { f() },
 	})
-	s.Attach(tree, merge.New(merge.Config{Node: "a", Tree: tree, Log: log}))
+	proofs := proof.Open(proof.Config{Node: "a", FS: vfs.OS, Log: log, Tree: tree})
+	merger := merge.New(merge.Config{Node: "a", Tree: tree, Log: log, Proofs: proofs, MaxLinks: 1000})
+	s.Attach(tree, merger, proofs, &gate.Gate{Node: "a", Tree: tree, Now: time.Now, Log: log})
 	s.id = identity(t, "a")
 	t.Cleanup(s.Stop)
 	for _, name := range peers {

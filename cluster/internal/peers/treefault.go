@@ -12,7 +12,6 @@ import (
 	"mars/internal/schema"
 	"mars/internal/treefault"
 	"mars/symlinktree"
-	"mars/transport"
 )
 
 // A node that cannot write its tree still runs, and can serve devices. If it were silent, its peers would take it for
@@ -22,9 +21,9 @@ import (
 // unwritten has the links that this node sends to its peers although it cannot write them. The zero value is ready.
 type unwritten struct {
 	mu        sync.Mutex
-	cause     message.Message       // none: the tree can be written
-	message   []transport.TreeEntry // its reason and its text
-	heartbeat transport.TreeEntry
+	cause     message.Message     // none: the tree can be written
+	message   []symlinktree.Entry // its reason and its text
+	heartbeat symlinktree.Entry
 	sent      chan struct{} // closed at the next heartbeat
 }
 
@@ -36,7 +35,7 @@ func (s *Set) TreeFault() message.Message {
 }
 
 // entries returns the links, with the heartbeat last.
-func (u *unwritten) entries() []transport.TreeEntry {
+func (u *unwritten) entries() []symlinktree.Entry {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.cause.Text == "" {
@@ -65,12 +64,12 @@ func (s *Set) NoteTreeFault(err error) {
 		u.cause = cause
 		b := s.messages
 		text, reason := b.Stamped(b.Now(), cause).Values()
-		stamp := int64(s.tree.Clock().Now())
-		u.message = []transport.TreeEntry{{Path: b.ReasonLink(message.KeyTree), Value: reason, Stamp: stamp}, {Path: b.Link(message.KeyTree), Value: text, Stamp: stamp}}
+		stamp := s.tree.Clock().Now()
+		u.message = []symlinktree.Entry{{Path: b.ReasonLink(message.KeyTree), Value: reason, Stamp: stamp}, {Path: b.Link(message.KeyTree), Value: text, Stamp: stamp}}
 	}
 	now := s.tree.Clock().Now()
 	u.heartbeat.Path, u.heartbeat.Value = schema.Time.Of(s.cfg.Node).To(now)
-	u.heartbeat.Stamp = int64(now)
+	u.heartbeat.Stamp = now
 	if u.sent != nil {
 		close(u.sent)
 		u.sent = nil

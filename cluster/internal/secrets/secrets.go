@@ -18,6 +18,7 @@ import (
 	"mars/internal/message"
 	"mars/internal/oldsecret"
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -135,7 +136,7 @@ func (k *Keeper) choose() error {
 func (k *Keeper) publishedMarks() (marks [][]string) {
 	links := k.cfg.Links()
 	for _, host := range symlinktree.Hosts(links) {
-		if host != k.cfg.Node {
+		if host != k.cfg.Node && trust.StandingOf(links, host) == trust.Member {
 			marks = append(marks, schema.Secrets.Of(host).Get(links))
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/history"
 	"mars/device"
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/internal/verify"
 	"mars/logfile"
 	"mars/transport"
@@ -96,6 +97,9 @@ func (e *env) checkSource(m string, mark schema.VerifyToken) error {
 	view := e.survey(e.r.Links())
 	if reason := view.obstacle(m); reason != "" {
 		return fmt.Errorf("it is not available: %s", reason)
+	}
+	if !trust.MaySupply(view.links, e.r.Res, m) {
+		return errors.New("it is a backup node, and no member has it among its preferred sources")
 	}
 	if view.scan(m, mark).State != schema.ScanDone {
 		return errors.New("its copy was replaced after the comparison")

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/admin"
 	"mars/internal/admin/operation"
+	"mars/internal/admin/refusal"
 	"mars/internal/schema"
 	"mars/symlinktree"
 )
@@ -48,7 +49,10 @@ func createCluster(ctx context.Context, s *session, _ []string) error {
 
 func joinCluster(ctx context.Context, s *session, args []string) error {
 	o := s.clusterOptions()
-	o.PeerAddress = s.addressOf(args)
+	o.PeerAddress, o.Token = s.addressOf(args), s.opt.token
+	if s.opt.given("token") && o.Token == "" {
+		return refusal.Usage("--token is empty")
+	}
 	return errorOf(s.client().JoinCluster(ctx, args[0], o))
 }
 

@@ -19,6 +19,9 @@ var elsewhere = map[string]string{
 	"primary-replaced": "TestLostPrimary", "primary-replaced-ahead": "TestLostPrimary", "primary-replaced-behind": "TestLostPrimary", "primary-replaced-alone": "TestLostPrimary",
 	"tree-unwritable": "TestOwnTreeFault", "daemon-awaited": "TestNewPeer", // they need the lock file of marsd
 	"disk-exchanged-primary": "e2e TestAdvicePrimaryDisk", "disk-exchanged-last": "e2e TestAdvicePrimaryDisk",
+	"key-differs": "e2e TestAdviceTrust", "key-revoked": "e2e TestAdviceTrust", "own-key-revoked": "e2e TestAdviceTrust",
+	"links-refused": "e2e TestAdviceTrust", "many-links": "e2e TestAdviceTrust", "protection-holds": "e2e TestAdviceTrust",
+	"old-trust": "e2e TestTrustAfterUpgrade", "backup-node": "e2e TestBackupNode", // only status shows them
 }
 
 // TestConditionsAreFound runs marsadm why on all trees of testdata: each condition of the table is found, and has a

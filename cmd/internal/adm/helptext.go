@@ -7,7 +7,7 @@ type detail struct{ about, example string }
 var details = map[string]detail{
 	"create-cluster": {"Needs an empty, mounted root. Makes the cluster secret if there is none; copy that to every node that is to join. marsd is started afterwards.",
 		"marsadm create-cluster --ip=10.0.0.1"},
-	"join-cluster": {"Needs the secret of PEER's cluster, an empty root and a running marsd, which fetches the tree of PEER. With --no-wait the request is only written, and carried out when marsd starts. While it is pending (wrong address, wrong peer) it can be repeated with the right words, or cancelled: leave-cluster.",
+	"join-cluster": {"Needs a token of marsadm invite on PEER or the secret of PEER's cluster, an empty root and a running marsd, which fetches the tree of PEER. With --no-wait the request is only written, and carried out when marsd starts. While it is pending (wrong address, wrong peer) it can be repeated with the right words, or cancelled: leave-cluster.",
 		"marsadm join-cluster hosta 10.0.0.1 --ip=10.0.0.2"},
 	"leave-cluster": {"Refused as long as this node stores resources. A pending join-cluster is cancelled. --host=NAME --force takes out a node that is gone for good and does not answer, also out of its resources. marsd may be stopped afterwards.",
 		"marsadm leave-cluster"},

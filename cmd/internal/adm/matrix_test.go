@@ -156,6 +156,11 @@ snapshot-list r0                                                   | R n n n n n
 consistent r0 -- true                                              | R R n n n n n n n n R n n n
 wait-umount r0                                                     | R n n n n T n n n n n n T n
 rotate-secret                                                      | R R R R R R R R R R R R R R
+invite hostx --backup r0                                           | R R R R R R R R R R R R R R
+set-key hostb none                                                 | R R R R R R R R R R R R R R
+set-backup hostb r0                                                | R R R R R R R R R R R R R R
+set-admission token                                                | R R R R R R R R R R R R R R
+set-protection r0 on                                               | R R R R R R R R R R R R R R
 cron                                                               | R D D D D D D D D D D D D D
 log-rotate r0                                                      | R R n n D D n n n n n n D n
 log-delete-all,log-delete,log-delete-all-replayed,log-delete-one r0 | R R n n n n n D n n n n n n

@@ -16,40 +16,41 @@ import (
 
 // options are the values of the global options.
 type options struct {
-	root, node, secret string
-	host, ip           string
-	peerIPs            map[string]string
-	timeout, window    time.Duration
-	stuck, keepBackups time.Duration
-	threshold          int64
-	threshLogfiles     int
-	threshLogsize      float64 // GB
-	force              int
-	dryRun             bool
-	verbose            int
-	noWait             bool
-	maxLoss            optionalSeconds
-	ignoreSync         bool
-	full               bool
-	repair             bool
-	keepContent        bool
-	fromResource       string
-	writable           bool
-	at, from, to       string // moments
-	daily              int
-	maxSize            string
-	delete             bool
-	given              func(name string) bool
-	afterDashes        int // see normalised
-	parallel           int // 0: one after the other; < 0: all at once
-	json               bool
-	macro              string
-	watch              time.Duration // 0: no
-	check              status.Limits
-	backupDir          string
-	autoclean          time.Duration // 0: off
-	singlestep         bool
-	systemd            int // 0: off, 1: where it is set up
+	root, node, secret   string
+	token, backup, valid string
+	host, ip             string
+	peerIPs              map[string]string
+	timeout, window      time.Duration
+	stuck, keepBackups   time.Duration
+	threshold            int64
+	threshLogfiles       int
+	threshLogsize        float64 // GB
+	force                int
+	dryRun               bool
+	verbose              int
+	noWait               bool
+	maxLoss              optionalSeconds
+	ignoreSync           bool
+	full                 bool
+	repair               bool
+	keepContent          bool
+	fromResource         string
+	writable             bool
+	at, from, to         string // moments
+	daily                int
+	maxSize              string
+	delete               bool
+	given                func(name string) bool
+	afterDashes          int // see normalised
+	parallel             int // 0: one after the other; < 0: all at once
+	json                 bool
+	macro                string
+	watch                time.Duration // 0: no
+	check                status.Limits
+	backupDir            string
+	autoclean            time.Duration // 0: off
+	singlestep           bool
+	systemd              int // 0: off, 1: where it is set up
 }
 
 // bind defines the options on a flag set and returns the struct that gets their values.
@@ -96,6 +97,9 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.StringVar(&o.to, "to", "", "")
 	fs.IntVar(&o.daily, "daily", 0, "")
 	fs.StringVar(&o.maxSize, "max-size", "", "")
+	fs.StringVar(&o.token, "token", "", "")
+	fs.StringVar(&o.backup, "backup", "", "")
+	fs.StringVar(&o.valid, "valid", "", "")
 	fs.BoolVar(&o.delete, "delete", false, "")
 	fs.Var((*parallel)(&o.parallel), "parallel", "")
 	fs.Lookup("parallel").NoOptDefVal = "0"

@@ -16,6 +16,7 @@ import (
 func pastVerbs() []verb {
 	return []verb{
 		{name: "set-retention", args: "RES SPAN", help: "keep every moment of a span like 24h on this host; 0 = off", res: oneRes, min: 1, max: 1, each: setRetention},
+		{name: "set-protection", args: "RES on|off", help: "let no order of another node end the past or a snapshot on this host", res: oneRes, min: 1, max: 1, each: setProtection},
 		{name: "timeline", args: "RES", help: "the moments that can be opened, the write rate, and the marks", res: oneRes, single: true, readOnly: true, anyResource: true, json: true, each: showTimeline},
 		{name: "mark", args: "RES NAME", help: "give the present position a name that all members know", res: oneRes, min: 1, max: 1, each: mark},
 		{name: "bisect", args: "RES -- COMMAND [ARGS]", help: "find the last moment at which a command succeeds on a snapshot",
@@ -28,6 +29,8 @@ func init() {
 	details["set-retention"] = detail{"The past begins now, and belongs to this host alone: choose a secondary, so that the primary pays nothing. It takes up to twice the bytes that are written, " +
 		"in /mars or below the snapshot-dir of marsd. Of older days --daily keeps one point each, and marks stay. When --max-size or the free space is reached, the oldest moments are dropped, " +
 		"and status warns. A retention that deletes moments needs --force.", "marsadm set-retention r0 24h --daily 30 --max-size 200G"}
+	details["set-protection"] = detail{"It needs a retention without --max-size, on a secondary. The host keeps its replica when other nodes delete the resource or remove it. " +
+		"It stands still instead of becoming primary, removing a volume, or dropping moments for lack of space.", "marsadm set-protection r0 on"}
 	details["timeline"] = detail{"Ranges, gaps and the write rate are shown on a host with retention; other hosts name it. Each time and position that it prints can be given to snapshot --at and to rewind --to.",
 		"marsadm timeline r0"}
 	details["mark"] = detail{"On the primary the mark covers all writes so far; on a secondary, those that it has replayed. Members with retention keep a mark beyond their span. " +
@@ -42,6 +45,13 @@ func init() {
 
 // local returns a time in the zone of the user.
 func (s *session) local(t time.Time) time.Time { return t.In(s.env.Now().Location()) }
+
+func setProtection(ctx context.Context, j *job) error {
+	if j.args[0] != "on" && j.args[0] != "off" {
+		return refusal.Usage("unknown word %q", j.args[0])
+	}
+	return operation.SetProtection(ctx, j.Session, j.args[0] == "on")
+}
 
 func setRetention(ctx context.Context, j *job) (err error) {
 	r := admin.Retention{Daily: j.opt.daily}

@@ -9,6 +9,7 @@ import (
 	"mars/internal/admin/rules"
 	"mars/internal/oldsecret"
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -38,6 +39,9 @@ func rotateSecret(_ context.Context, s *session, args []string) error {
 	newest := list[len(list)-1]
 	var without []string // nodes that do not have the newest secret
 	for _, host := range symlinktree.Hosts(s.Tree) {
+		if trust.StandingOf(s.Tree, host) != trust.Member { // it must not get the secret
+			continue
+		}
 		known := schema.Secrets.Of(host).Get(s.Tree)
 		if host != s.Node && len(known) > 1 && slices.ContainsFunc(known, func(mark string) bool {
 			return !slices.ContainsFunc(list, func(x transport.Secret) bool { return x.Mark() == mark })

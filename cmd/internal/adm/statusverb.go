@@ -131,6 +131,9 @@ func (p *page) render(sum *status.Summary) string {
 		p.b.WriteString("marsadm why RES tells effects and actions.\n\n")
 	}
 	p.nodes(sum.Nodes)
+	for _, note := range sum.Notes {
+		p.b.WriteString(wrapAt("", "Note: "+printable(note)+".", "  ", p.columns()) + "\n")
+	}
 	p.resources(sum.Resources)
 	p.volumes(sum.Resources)
 	p.verified(sum.Resources)

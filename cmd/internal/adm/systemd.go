@@ -156,7 +156,11 @@ func setSystemdUnit(ctx context.Context, j *job) error {
 	if want == "" {
 		want = symlinktree.NoHost
 	}
-	batch := []change.Op{change.Set(schema.StartUnit.Of(j.Res).To(start))}
+	batch, err := j.allowUnits(start, stop)
+	if err != nil {
+		return err
+	}
+	batch = append(batch, change.Set(schema.StartUnit.Of(j.Res).To(start)))
 	if stop != "" {
 		batch = append(batch, change.Set(schema.StopUnit.Of(j.Res).To(stop)))
 	} else if schema.StopUnit.Of(j.Res).Exists(j.Tree) {
@@ -313,9 +317,12 @@ func (j *job) updateServices(ctx context.Context) error {
 	if unit == "" {
 		return nil // another command has removed the units
 	}
-	_, err = j.generate(ctx)
+	var refused error
+	if _, err = j.generate(ctx); err == nil && verb != "" {
+		refused = j.checkAllowed(unit)
+	}
 	switch {
-	case err != nil:
+	case err != nil, refused != nil:
 	case verb == "start":
 		err = j.engine().Start(ctx, unit)
 	case verb == "stop":
@@ -328,14 +335,14 @@ func (j *job) updateServices(ctx context.Context) error {
 	var exit *systemd.ExitError
 	if errors.As(err, &exit) {
 		code = exit.Code
-	} else if err != nil {
+	} else if err != nil || refused != nil {
 		code = -1
 	}
 	report := j.Apply([]change.Op{change.Set(schema.UnitStatus.Of(j.Res, verb, j.Host).To(int64(code)))})
 	if err != nil {
 		err = refusal.New(fmt.Sprintf("systemctl status %s; journalctl -u %s; then marsadm systemd-trigger %s", unit, unit, j.Res), "%v", err)
 	}
-	return errors.Join(err, report)
+	return errors.Join(err, refused, report)
 }
 
 // systemdTrigger generates the units and touches the file that path units watch.

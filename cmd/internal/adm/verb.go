@@ -73,7 +73,7 @@ type group struct {
 
 func groups() []group {
 	return []group{
-		{"Cluster", slices.Concat(clusterVerbs(), secretVerbs(), mergeVerbs())},
+		{"Cluster", slices.Concat(clusterVerbs(), admissionVerbs(), secretVerbs(), mergeVerbs())},
 		{"Resources", slices.Concat(resourceVerbs(), volumeVerbs(), guestVerbs())},
 		{"Switches", switchVerbs()},
 		{"Roles", append(failoverVerbs(), roleVerbs()...)},

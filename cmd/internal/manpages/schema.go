@@ -19,9 +19,11 @@ var mergeRules = []struct {
 	trait      schema.Traits
 	word, text string
 }{
+	{schema.Authored, "authored", "A value counts only if H, or ORIGIN, has written it ([SECURITY](SECURITY.md)). In a directory this holds for all links."},
+	{schema.Orderable, "orderable", "H sets the link when a member orders that with `todo-H/links`."},
 	{schema.MergedFirst, "first", "The link is merged before the other entries that arrive with it."},
 	{schema.Designates, "designates", "If H has to refuse the stamp of such a link, H does not become primary without `--force`."},
-	{schema.KeptWhileNeeded, "needed", "H refuses the tombstone of a log that it still needs."},
+	{schema.KeptWhileNeeded, "needed", "H refuses the tombstone of a log that it has, and that a member still needs."},
 	{schema.KeepsName, "named", "A tombstone or `(any)` does not replace a real name."},
 	{schema.KeptWhileOpen, "open", "While H has its disk open, H refuses a tombstone that was written while it was connected, and sets the link again."},
 	{schema.KeptWhilePrimary, "primary", "The primary does the same."},

@@ -111,6 +111,7 @@ func (s *Settings) logFlags(f *pflag.FlagSet) {
 	f.Var(choice(&c.LogFormat, cluster.LogNative, cluster.LogKernel), "log-format", "native, or kernel: logs that a kernel MARS can replay (larger with TRIM; whole sectors only)")
 	f.Var((*reservesValue)(&c.Reserves), "space-reserve", "what has to stay free in the file system of --root for the levels warn, purge, fetch and emergency: 4 amounts, each SIZE, PERCENT% or SIZE:PERCENT% (the smaller)")
 	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "existing directory for the data of new snapshots (the file system of --root)")
+	f.Var(number(&c.MaxLinks, math.MaxInt32), "max-links", "number of links from which on the tree takes no new ones from other nodes; status warns from a fifth of it on")
 	onOff(f, &c.Emergency, "emergency", "a primary without space for its log goes on without one; else its clients get errors")
 	f.Var((*durationValue)(&c.EmergencyHold), "emergency-hold", "shortest time that a primary goes on without a log")
 	f.Var(percent(&c.Throttle.StartPercent), "write-throttle-start-percent", "from this use of the file system of --root on, large writes are slowed down; 0 = never")

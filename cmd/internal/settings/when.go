@@ -27,6 +27,7 @@ var When = map[string]string{
 	"log-rotate-size":              "`/mars` is small: logs are deleted as a whole",
 	"log-format":                   "you will go back to the kernel module",
 	"space-reserve":                "`/mars` has other users, or is very small or large",
+	"max-links":                    "`status` reports `many-links`, and the cluster needs that many",
 	"snapshot-dir":                 "snapshots need more space than `/mars` has, or their writes slow the log down",
 	"emergency":                    "a replica matters more than the application",
 	"emergency-hold":               "the space is short again and again",

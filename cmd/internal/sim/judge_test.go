@@ -476,7 +476,7 @@ func (w *world) check(when string) {
 	}
 	w.upToDate(serving)
 	for _, n := range w.nodes {
-		if s := n.snapshot(); s != nil {
+		if s := n.snapshot(); s != nil && n != w.links.rogue {
 			w.links.look(n, s, when)
 			w.checkFalseSplit(n, s, when)
 			w.checkRefusal(n, s, when)

@@ -3,10 +3,14 @@ package sim
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 
+	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -18,8 +22,21 @@ type links struct {
 	mu   sync.Mutex // two nodes can lose their power at the same moment
 	seen map[*node]map[string]symlinktree.Entry
 	last map[*node]*symlinktree.Snapshot
+	life map[*node]*incarnation // in which it was last looked at
+	// inherited are the links of other nodes that a node had at its start. A crash can have taken their proofs, and then
+	// the value of their author replaces them.
+	inherited map[*node]map[symlinktree.Entry]bool
 	// purged: tombstones were deleted on all nodes, so that older links can return.
 	purged bool
+	rogue  *node // its tree is not checked
+}
+
+// ignore ends the checks of the tree of a node.
+func (l *links) ignore(n *node) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.rogue = n
+	delete(l.seen, n)
 }
 
 // forget allows tombstones to disappear from now on.
@@ -30,7 +47,8 @@ func (l *links) forget() {
 }
 
 func newLinks(w *world) *links {
-	return &links{w: w, seen: map[*node]map[string]symlinktree.Entry{}, last: map[*node]*symlinktree.Snapshot{}}
+	return &links{w: w, seen: map[*node]map[string]symlinktree.Entry{}, last: map[*node]*symlinktree.Snapshot{},
+		life: map[*node]*incarnation{}, inherited: map[*node]map[symlinktree.Entry]bool{}}
 }
 
 // newer repeats the order of the merge: by stamp, then by value.
@@ -46,6 +64,10 @@ func (l *links) look(n *node, s *symlinktree.Snapshot, when string) {
 		l.seen[n] = map[string]symlinktree.Entry{}
 	}
 	seen, last := l.seen[n], l.last[n]
+	if inc := n.life(); inc != l.life[n] {
+		l.inherit(n, s)
+		l.life[n] = inc
+	}
 	for _, dir := range s.AllDirs() {
 		if last != nil && s.Same(last, dir) {
 			continue
@@ -56,7 +78,7 @@ func (l *links) look(n *node, s *symlinktree.Snapshot, when string) {
 				continue
 			}
 			here[e.Path] = true
-			if old, ok := seen[e.Path]; ok && newer(old, e) && !(l.purged && old.IsDeleted()) {
+			if old, ok := seen[e.Path]; ok && newer(old, e) && !(l.purged && old.IsDeleted()) && !l.inherited[n][old] {
 				l.w.violation("link-lost", "%s, %s: %s returned from %q @%v to %q @%v", n.name, when, e.Path, old.Value, old.Stamp, e.Value, e.Stamp)
 			}
 			seen[e.Path] = e
@@ -65,7 +87,7 @@ func (l *links) look(n *node, s *symlinktree.Snapshot, when string) {
 			continue
 		}
 		for _, e := range last.Dir(dir) {
-			if symlinktree.Replicated(e.Path) && !here[e.Path] && l.purged && e.IsDeleted() {
+			if symlinktree.Replicated(e.Path) && !here[e.Path] && (l.purged && e.IsDeleted() || l.inherited[n][e]) {
 				delete(seen, e.Path)
 			} else if symlinktree.Replicated(e.Path) && !here[e.Path] {
 				l.w.violation("link-lost", "%s, %s: %s -> %q @%v has disappeared", n.name, when, e.Path, e.Value, e.Stamp)
@@ -73,6 +95,20 @@ func (l *links) look(n *node, s *symlinktree.Snapshot, when string) {
 		}
 	}
 	l.last[n] = s
+}
+
+// inherit notes the links of other nodes that n has after a start.
+func (l *links) inherit(n *node, s *symlinktree.Snapshot) {
+	list := slices.Collect(maps.Values(l.seen[n]))
+	for _, dir := range s.AllDirs() {
+		list = append(list, s.Dir(dir)...)
+	}
+	l.inherited[n] = map[symlinktree.Entry]bool{}
+	for _, e := range list {
+		if author := trust.Author(e, schema.Find(e.Path)); author != "" && author != n.name {
+			l.inherited[n][e] = true
+		}
+	}
 }
 
 // reset replaces the earlier links of a node by those that a power cut has left.
@@ -87,6 +123,7 @@ func (l *links) reset(n *node, s *symlinktree.Snapshot) {
 			}
 		}
 	}
+	l.inherit(n, s) // it can be corrected before the first look
 }
 
 // volatile reports whether a link changes permanently.
@@ -122,6 +159,9 @@ func (l *links) difference() string {
 		s := n.snapshot()
 		if s == nil {
 			return n.name + " does not run"
+		}
+		if n == l.rogue {
+			continue
 		}
 		for p, e := range best {
 			if have, ok := s.Entry(p); (!ok || newer(e, have)) && !mayLack(n, e, !ok || have.IsDeleted()) {

@@ -80,6 +80,12 @@ func (e *Engine) Check(units []string, vars Vars) error {
 	return err
 }
 
+// HasTemplate reports whether a template makes the unit.
+func (e *Engine) HasTemplate(unit string, vars Vars) (bool, error) {
+	list, err := e.expandAll([]string{unit}, vars)
+	return len(list) > 0, err
+}
+
 // expanded is the text of a unit or script.
 type expanded struct {
 	template   Template
@@ -152,6 +158,10 @@ func (e *Engine) instance(templates []Template, unit string, vars Vars) (*Templa
 			continue
 		}
 		maps.Copy(x.vars, found)
+		x.quote = quoteInUnit
+		if !isUnit(unit) {
+			x.quote = quoteInScript
+		}
 		text, err := x.expand(t.Body)
 		if err != nil {
 			return nil, "", nil, fmt.Errorf("template %s for unit %s: %w", t.Path, unit, err)

@@ -17,6 +17,8 @@ type expander struct {
 	escape, incape string
 	eval           func(text string, vars Vars) (string, error)
 	depth          int
+	// quote returns the value of a variable as text at the end of what is expanded so far; nil: as it is.
+	quote func(before, value string) (string, error)
 }
 
 // expand replaces all placeholders. An escape character without a placeholder stays as it is: names of instances (getty@tty1.service)
@@ -47,6 +49,11 @@ func (x *expander) expand(text string) (string, error) {
 		value, err := x.value(word, arg)
 		if err != nil {
 			return "", err
+		}
+		if word == "" && x.depth == 1 && x.quote != nil {
+			if value, err = quoteVariable(x.quote, b.String(), arg, value); err != nil {
+				return "", fmt.Errorf("%s{%s}: %w", x.escape, arg, err)
+			}
 		}
 		b.WriteString(value)
 		if b.Len() > maxExpanded {

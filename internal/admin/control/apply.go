@@ -2,14 +2,17 @@ package control
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 
 	"mars/internal/admin/change"
+	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/internal/schema"
 	"mars/internal/treefault"
@@ -21,6 +24,12 @@ func (s *Session) Apply(batch []change.Op) error {
 	if len(batch) == 0 {
 		return nil
 	}
+	if err := rules.CheckAuthority(s.Tree, s.Node, batch); err != nil && s.Command != "cron" { // it cleans up each tree
+		if !s.Force {
+			return err
+		}
+		s.Warn("%v: the change stays on this node", err)
+	}
 	var changes []string
 	for _, o := range batch {
 		changes = append(changes, o.Describe(s.Tree.Root()))
@@ -30,16 +39,22 @@ func (s *Session) Apply(batch []change.Op) error {
 			return err
 		}
 	}
-	code := 1
+	code, ordered := 1, 0
 	for i, o := range batch {
 		if p := schema.Find(o.Path); p.Row == schema.Primary.Row || p.Dir == schema.OrdersDir.Row || p.Dir == schema.AddressDir.Row {
 			code = 2
 		}
 		s.Observer.Notify(s, Changing, changes[i])
-		if s.DryRun {
+		if s.DryRun || i < ordered {
 			continue
 		}
-		if err := s.perform(o); err != nil {
+		var err error
+		if order := rules.OrderFor(s.Tree, s.Node, batch[i:]); order.Links != nil {
+			ordered, err = i+len(order.Links), s.order(order)
+		} else {
+			err = s.perform(o)
+		}
+		if err != nil {
 			return s.explainWrite(err)
 		}
 	}
@@ -47,6 +62,33 @@ func (s *Session) Apply(batch []change.Op) error {
 		return err
 	}
 	return s.Trigger(code)
+}
+
+// order makes another node set links of its own, and waits until they have come back from there. A batch must not
+// stop half way, so only the time limit ends the wait.
+func (s *Session) order(o rules.Order) error {
+	if err := rules.CheckUnprotected(s.Tree, o.Res, o.Host, "let other nodes change its replica"); err != nil {
+		return err
+	}
+	link := schema.LinkOrder.Of(o.Res, o.Host)
+	if err := cmp.Or(s.Tree.Touch(link.To(o.Links)), s.Trigger(1)); err != nil {
+		return err
+	}
+	given := link.Read(s.Tree).Stamp
+	err := s.Await(context.Background(), s.Where(), o.Host+" has set its links", []string{o.Res.Dir(), path.Dir(link.Path)}, func(t *symlinktree.Snapshot) (bool, string) {
+		for _, l := range o.Links {
+			if e, _ := t.Entry(l.Path); e.Stamp < given {
+				return false, l.Path + " is unchanged"
+			}
+		}
+		return true, ""
+	})
+	for _, l := range o.Links {
+		if now, _ := s.Tree.Get(l.Path); err == nil && now != l.Value { // a marsd that has just started keeps its position
+			err = refusal.New("repeat the command, or run it on "+o.Host, "%s has kept its value of %s", o.Host, l.Path)
+		}
+	}
+	return errors.Join(err, s.Tree.Delete(link.Path))
 }
 
 // explainWrite replaces the error of a write by the fault of the tree, if one is known: "no space left on device" also

@@ -13,6 +13,7 @@ import (
 	"mars/internal/admin/rules"
 	"mars/internal/message"
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -47,8 +48,9 @@ func CreateCluster(ctx context.Context, s *control.Session, address string) erro
 	return nil
 }
 
-// JoinCluster makes this node a member of the cluster of peer. Both addresses may be empty.
-func JoinCluster(ctx context.Context, s *control.Session, peer, peerAddress, address string) error {
+// JoinCluster makes this node a member of the cluster of peer. Both addresses may be empty. Without a token the node
+// needs the cluster secret.
+func JoinCluster(ctx context.Context, s *control.Session, peer, peerAddress, address, token string) error {
 	in := rules.JoinInput{Host: s.Host, Peer: peer, PeerIP: peerAddress, Force: s.Force}
 	if err := symlinktree.ValidName(in.Peer); err != nil {
 		return refusal.Usage("PEER %q: %v", in.Peer, err)
@@ -74,7 +76,12 @@ func JoinCluster(ctx context.Context, s *control.Session, peer, peerAddress, add
 	if in.IP, err = ownAddress(ctx, s, address); err != nil {
 		return err
 	}
-	if err := checkSecret(s); err != nil {
+	if token != "" {
+		err = redeemToken(ctx, s, in, token)
+	} else {
+		err = checkSecret(s)
+	}
+	if err != nil {
 		return err
 	}
 	if !s.NoWait {
@@ -145,6 +152,9 @@ func finishJoin(ctx context.Context, s *control.Session, in rules.JoinInput) err
 	}
 	uuid := schema.UUID.Get(s.Tree)
 	s.Done("joined the cluster %s", uuid)
+	if trust.IsBackup(s.Tree, in.Host) {
+		s.Inform("%s is a backup node, and may store: %s", in.Host, rules.Words(schema.Backup.Of(in.Host).Get(s.Tree)))
+	}
 	if known := schema.Address.Of(in.Peer).Get(s.Tree); in.PeerIP != "" && !sameAddress(known, in.PeerIP) {
 		s.Warn("%s was reached at %s, but its address in the cluster is %s. If other nodes cannot reach that, as behind NAT: marsadm lowlevel-set-host-ip %s %s",
 			in.Peer, in.PeerIP, known, in.Peer, in.PeerIP)
@@ -167,10 +177,16 @@ func sameAddress(a, b string) bool {
 const refusalGrace = 4 * time.Second
 
 // joinRefused returns an error if the join cannot work before the operator changes something.
-func joinRefused(s *control.Session, t status.Tree, in rules.JoinInput, connection message.Code) error {
+func joinRefused(s *control.Session, t status.Tree, in rules.JoinInput, reason message.Reason) error {
 	const again = ", and run the same command again; to cancel: marsadm leave-cluster"
 	addr := schema.Address.Of(in.Peer).Get(t)
-	switch {
+	switch connection := reason.Code; {
+	case connection == message.KeyRejected:
+		return refusal.New(fmt.Sprintf("if this machine replaces it, on %s: marsadm set-key %s %s", in.Peer, in.Host, reason.Arg(message.NodeKey))+again,
+			"%s refuses %s: the cluster has a node of that name with another key", in.Peer, in.Host)
+	case connection == message.NotInvited:
+		return refusal.New(fmt.Sprintf("on %s: marsadm invite %s prints the command to run here", in.Peer, in.Host),
+			"%s refuses %s: its cluster admits only invited nodes", in.Peer, in.Host)
 	case connection == message.WrongSecret:
 		hint := "give the secret of the cluster in MARS_SECRET"
 		if file, inline := SecretSource(s); !inline {
@@ -184,25 +200,25 @@ func joinRefused(s *control.Session, t status.Tree, in rules.JoinInput, connecti
 	return nil
 }
 
-// joinProblem returns what marsd reports about a join that has not worked yet, and the code if the connection fails.
-func joinProblem(s *control.Session, t *symlinktree.Snapshot, in rules.JoinInput) (text string, connection message.Code) {
+// joinProblem returns what marsd reports about a join that has not worked yet, and the reason if the connection fails.
+func joinProblem(s *control.Session, t *symlinktree.Snapshot, in rules.JoinInput) (text string, connection message.Reason) {
 	own := message.OfNode(in.Host)
 	addr := schema.Address.Of(in.Peer).Get(t)
 	switch why, secret := own.Get(t, message.KeyConnection+in.Peer), own.Get(t, message.KeySecret).Text; {
 	case secret != "":
-		return "marsd says: " + secret, ""
+		return "marsd says: " + secret, connection
 	case !s.Contact(t, s.Node).Within(status.FreshAge):
-		return "marsd has stopped: its last log lines tell why", ""
+		return "marsd has stopped: its last log lines tell why", connection
 	case why.Text != "":
-		return "marsd says: " + why.Text, why.Reason.Code
+		return "marsd says: " + why.Text, why.Reason
 	}
-	return fmt.Sprintf("marsd has not reached %s at %s yet; check address, secret and firewall", in.Peer, addr), ""
+	return fmt.Sprintf("marsd has not reached %s at %s yet; check address, secret and firewall", in.Peer, addr), connection
 }
 
 // LeaveCluster takes the host out of the cluster, or cancels a pending JoinCluster.
 func LeaveCluster(ctx context.Context, s *control.Session) error {
 	if rules.JoinPending(s.Tree) {
-		if err := s.Apply(rules.PlanCancelJoin(s.Tree.Snapshot(), append(rules.AddressPaths(s.Tree), schema.UUID.Path))); err != nil {
+		if err := s.Apply(rules.PlanCancelJoin(s.Tree.Snapshot(), append(rules.AddressPaths(s.Tree), schema.UUID.Path, schema.Backup.Of(s.Node).Path))); err != nil {
 			return err
 		}
 		s.Done("the request to join a cluster is taken back")
@@ -210,7 +226,7 @@ func LeaveCluster(ctx context.Context, s *control.Session) error {
 	}
 	if rules.LeftCluster(s.Tree, s.Host, s.Node) {
 		s.Done("%s is not a member of the cluster any more", s.Host)
-		return nil
+		return s.Apply(rules.PlanRevoke(s.Tree, s.Host)) // it can have deleted only its address
 	}
 	if err := rules.CheckLeaveCluster(s.Tree, s.Host, s.Force); err != nil {
 		return err
@@ -229,10 +245,16 @@ func LeaveCluster(ctx context.Context, s *control.Session) error {
 			return err
 		}
 	}
+	if s.Host != s.Node { // first, so that the host cannot set its links again
+		if err := s.Apply(rules.PlanRevoke(s.Tree, s.Host)); err != nil {
+			return err
+		}
+	}
 	for _, r := range resources {
 		if err := removeMember(ctx, s.For(r)); err != nil {
 			return err
 		}
+		s.Units.Remove(ctx, s.For(r))
 		s.Done("%s has left %s", s.Host, r)
 	}
 	// First the note that the host leaves in order: once its address is gone, the other nodes accept no links from it.

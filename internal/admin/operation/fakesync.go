@@ -26,7 +26,7 @@ func fakeSync(ctx context.Context, s *control.Session) error {
 		s.Done("%s is primary of %s: fake-sync is for secondaries", s.Host, s.Res)
 		return nil
 	}
-	if err := errors.Join(s.AwaitDaemonIfLocked(ctx), s.NeedHost(), rules.CheckAllDisks(s.Tree, s.Res, s.Host)); err != nil {
+	if err := errors.Join(s.AwaitDaemonIfLocked(ctx), s.NeedHost(), checkOrderable(s), rules.CheckAllDisks(s.Tree, s.Res, s.Host)); err != nil {
 		return err
 	}
 	tellSnapshots(s, s.Warn, "can end when the disk is attached the next time")

@@ -25,11 +25,11 @@ func ActivateGuest(ctx context.Context, s *control.Session) error {
 	if !schema.Size.Of(s.Res).Exists(s.Tree) && !s.DryRun {
 		return refusal.NotFound.New("resources known here: "+rules.Words(rules.Known(s.Tree))+"; marsadm update-cluster fetches the latest changes", "no such resource")
 	}
-	return s.Apply([]change.Op{
-		change.Mkdir(schema.StatusDir.Of(s.Res, s.Host).Path),
-		change.Set(schema.Device.Of(s.Res, s.Host).To(string(s.Res))),
-		change.Set(schema.DeviceOn.Of(s.Res, s.Host).To(false)),
-	})
+	batch := []change.Op{change.Mkdir(schema.StatusDir.Of(s.Res, s.Host).Path), change.Set(schema.Device.Of(s.Res, s.Host).To(string(s.Res)))}
+	if s.Host == s.Node { // the status of another node does not count
+		batch = append(batch, change.Set(schema.DeviceOn.Of(s.Res, s.Host).To(false)))
+	}
+	return s.Apply(batch)
 }
 
 // DeactivateGuest stops following the resource.

@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,7 +23,7 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 	if err := errors.Join(s.NeedDaemon(ctx), s.NeedHost()); err != nil {
 		return err
 	}
-	if err := rules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force); err != nil {
+	if err := cmp.Or(checkOrderable(s), rules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force)); err != nil {
 		return err
 	}
 	if err := confirmSource(ctx, s); err != nil {

@@ -38,6 +38,11 @@ func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPol
 	if err := rules.CheckSnapshotSupport(s.Tree, s.Node); err != nil {
 		return err
 	}
+	if p.Keep == 0 || p.MaxSize != 0 {
+		if err := rules.CheckUnprotected(s.Tree, s.Res, s.Host, "end or limit its retention"); err != nil {
+			return err
+		}
+	}
 	if line, err := ReadTimeline(s); err == nil && !s.Force {
 		if lost := snapshot.Deletes(timeline.Policy(p), line, schema.Retained.Of(s.Res, s.Host).Get(s.Tree).Bytes, s.Env.Now()); lost != "" {
 			return refusal.WouldLoseData.New("--force sets it anyway; --daily and --max-size that are left out are reset", "this retention deletes %s", lost)

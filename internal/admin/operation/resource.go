@@ -181,7 +181,11 @@ func checkSilent(s *control.Session, since symlinktree.Stamp) error {
 
 // LeaveResource ends the membership of the host.
 func LeaveResource(ctx context.Context, s *control.Session) error {
-	return s.Alone(ctx, func() error { return leaveResource(ctx, s) })
+	err := s.Alone(ctx, func() error { return leaveResource(ctx, s) })
+	if !schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) {
+		s.Units.Remove(ctx, s) // it takes the same lock
+	}
+	return err
 }
 
 func leaveResource(ctx context.Context, s *control.Session) error {
@@ -213,8 +217,11 @@ func leaveResource(ctx context.Context, s *control.Session) error {
 	return purgeLogs(s, false)
 }
 
-// removeMember ends the membership of the session's host, and deletes its logs, links and units that are not needed any more.
+// removeMember ends the membership of the session's host, and deletes its logs and links that are not needed any more.
 func removeMember(ctx context.Context, s *control.Session) error {
+	if err := rules.CheckUnprotected(s.Tree, s.Res, s.Host, "leave it"); err != nil && s.Host == s.Node {
+		return err
+	}
 	disk := rules.DiskWords(s.Tree, s.Res, s.Host)
 	warnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), disk)
 	tellSnapshots(s, s.Warn, "are deleted")
@@ -229,11 +236,7 @@ func removeMember(ctx context.Context, s *control.Session) error {
 	if err := s.Apply(batch); err != nil {
 		return err
 	}
-	if err := purgeLogs(s, false); err != nil {
-		return err
-	}
-	s.Units.Remove(ctx, s)
-	return nil
+	return purgeLogs(s, false)
 }
 
 // errRace is the error of a join whose first log was deleted meanwhile.

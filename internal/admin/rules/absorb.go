@@ -136,7 +136,9 @@ func PlanResumeAbsorb(t status.Tree, in LayoutInput, other symlinktree.Resource)
 				return nil, u.Refusal(disk.Path + " of " + m)
 			}
 		}
-		batch = append(batch, PlanEqualDisk(t, in.Res, m, in.Name, disk.Path))
+		if m == in.Host || disk.Start != schema.Size.Of(in.Res).Get(t) { // another member has to run for a change
+			batch = append(batch, PlanEqualDisk(t, in.Res, m, in.Name, disk.Path))
+		}
 	}
 	return batch, nil
 }

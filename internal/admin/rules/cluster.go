@@ -79,7 +79,7 @@ func CheckJoinCluster(t status.Tree, in JoinInput) error {
 	case ok && uuid != symlinktree.AnyUUID:
 		return refusal.Exists.New("leave it first (marsadm leave-cluster), stop marsd, empty its root and start it", "%s is a member of a cluster already: uuid %s", in.Host, uuid)
 	}
-	if list := status.Resources(t); len(list) > 0 && !in.Force {
+	if list := status.Resources(t); len(list) > 0 && !in.Force && !JoinPending(t) { // else they are arriving
 		return refusal.New("stop marsd, empty its root and start it; or --force to keep them", "there are resources here: %s", Words(list))
 	}
 	known, ok := t.Get(schema.Address.Of(in.Peer).Path)
@@ -161,14 +161,14 @@ func CheckLeaveCluster(t status.Tree, host string, force bool) error {
 	return nil
 }
 
-// PlanLeaveCluster deletes the address of host, and the messages about it. node is the machine on which the operation runs.
+// PlanLeaveCluster revokes the key of host, and deletes its address and the messages about it. node is the machine on which the operation runs.
 func PlanLeaveCluster(t status.Tree, host, node string) []change.Op {
 	var batch []change.Op
 	for _, h := range status.Hosts(t) {
-		from, key := message.OfNode(h), message.KeyConnection+host
-		for _, p := range []string{from.Link(key), from.ReasonLink(key)} {
-			if h != host && Has(t, p) {
-				batch = append(batch, change.Delete(p))
+		from := message.OfNode(h)
+		for _, key := range []string{message.KeyConnection + host, message.KeyLinksRefused + host} {
+			if h != host {
+				batch = append(batch, DeleteAll(t, from.Link(key), from.ReasonLink(key))...)
 			}
 		}
 	}
@@ -178,5 +178,5 @@ func PlanLeaveCluster(t status.Tree, host, node string) []change.Op {
 			batch = append(batch, change.Delete(e.Path))
 		}
 	}
-	return append(batch, change.Delete(schema.Address.Of(host).Path))
+	return append(append(batch, PlanRevoke(t, host)...), change.Delete(schema.Address.Of(host).Path))
 }

@@ -10,6 +10,7 @@ import (
 	"mars/internal/elapsed"
 	"mars/internal/schema"
 	"mars/internal/takeover"
+	"mars/internal/trust"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -36,7 +37,7 @@ func ReachOf(t status.Tree, r symlinktree.Resource, host string, silent []string
 	h := history.Read(t, r)
 	var answering []string
 	for _, m := range replayMembers(t, r) {
-		if m != host && !slices.Contains(silent, m) && !status.Unconfirmed(t, string(r), m) {
+		if m != host && !slices.Contains(silent, m) && !status.Unconfirmed(t, string(r), m) && trust.MaySupply(t, r, m) {
 			answering = append(answering, m)
 		}
 	}

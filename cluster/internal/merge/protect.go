@@ -1,0 +1,42 @@
+package merge
+
+import (
+	"path"
+	"slices"
+
+	"mars/internal/schema"
+	"mars/symlinktree"
+)
+
+// A member that protects its past stays a node and a member in its own tree, whatever other nodes delete: without its disk it
+// could not open its snapshots. It does not set the links again, so the other nodes go on without it.
+
+// keptWhileProtected are the traits of the links that a replica needs, and of the order to delete its resource.
+const keptWhileProtected = schema.KeptWhileOpen | schema.KeptWhilePrimary | schema.Authored | schema.MergedFirst
+
+func (m *Merger) protects(r symlinktree.Resource) bool {
+	return schema.Protect.Of(r, m.cfg.Node).Get(m.tree)
+}
+
+// isProtected reports whether a protected replica depends on a link.
+func (m *Merger) isProtected(at schema.Place) bool {
+	switch at.Row {
+	case schema.Address.Row:
+		return slices.ContainsFunc(symlinktree.Resources(m.tree), m.protects)
+	case schema.Version.Row, schema.Lineage.Row, schema.LinkOrder.Row: // cron and marsadm delete them
+		return false
+	}
+	return at.Res != "" && m.protects(at.Res)
+}
+
+// keepProtected refuses an entry that would take a protected replica away. The entry is fetched again, so it takes
+// effect when the protection has ended.
+func (m *Merger) keepProtected(link *incoming) bool {
+	_, live := m.tree.Get(link.Path)
+	harms := link.IsDeleted() && live || !link.IsDeleted() && link.at.Row == schema.Deleted.Row
+	if !harms || !m.isProtected(link.at) {
+		return true
+	}
+	m.Recheck(link.from.Name(), path.Dir(link.Path))
+	return false
+}

@@ -1,0 +1,67 @@
+package status
+
+import (
+	"cmp"
+	"strings"
+
+	"mars/internal/message"
+	"mars/internal/schema"
+	"mars/internal/trust"
+)
+
+// rightsFindings explains the rights of a host. Only that of this node tells of the old trust, which concerns all.
+func (c *Context) rightsFindings(host string) (list []Finding) {
+	t := c.Tree
+	if host == c.Node && schema.Key.Of(host).Exists(t) {
+		if old := trust.Unpinned(t); len(old) > 0 {
+			list = append(list, c.newFinding(host, "old-trust", schema.Key.Of(old[0]).Path, "members", words(old)))
+		}
+	}
+	if link := schema.Backup.Of(host); trust.StandingOf(t, host) == trust.Backup {
+		list = append(list, c.newFinding(host, "backup-node", link.Path, "resources", words(link.Get(t))))
+	}
+	return list
+}
+
+// trust reports the nodes whose keys or links the host refuses, and its own key if that is refused.
+func (x *finder) trust(hosts []string) {
+	t, host, source, root := x.c.Tree, x.r.Host, x.source(), cmp.Or(x.c.Root, "/mars")
+	for _, h := range hosts {
+		key := schema.Key.Of(h)
+		if k := key.Get(t); k.Revoked {
+			if h != host {
+				x.add("key-revoked", key.Path, "member", h)
+			} else if h == x.c.Node {
+				x.add("own-key-revoked", key.Path, "key", k.Key, "root", root)
+			}
+			continue
+		}
+		link := source.Link(message.KeyConnection + h)
+		switch r := source.Get(t, message.KeyConnection+h).Reason; r.Code {
+		case message.OtherKey:
+			x.add("key-differs", link, "member", h, "key", r.Arg(message.NodeKey), "at", host)
+		case message.KeyRejected:
+			x.add("key-differs", link, "member", host, "key", r.Arg(message.NodeKey), "at", h)
+		}
+		if m := source.Get(t, message.KeyLinksRefused+h); m.Text != "" {
+			x.add("links-refused", source.Link(message.KeyLinksRefused+h), "member", h, "link", m.Reason.Arg(message.Path))
+		}
+	}
+	if m := source.Get(t, message.KeyManyLinks); m.Text != "" {
+		x.add("many-links", source.Link(message.KeyManyLinks), "text", m.Text, "root", root)
+	}
+}
+
+// isTrustMessage reports whether finder.trust has a condition for the message with that key.
+func isTrustMessage(key string) bool {
+	return key == message.KeyManyLinks || strings.HasPrefix(key, message.KeyLinksRefused)
+}
+
+// protectionHolds reports that the replica stands still to protect its past.
+func (x *finder) protectionHolds() bool {
+	m := x.source().Get(x.c.Tree, message.KeyProtected)
+	if m.Text != "" {
+		x.add("protection-holds", x.source().Link(message.KeyProtected), "cause", m.Reason.Arg(message.Cause))
+	}
+	return m.Text != ""
+}

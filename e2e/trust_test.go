@@ -1,0 +1,396 @@
+package e2e
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"mars/internal/testkit/testutil"
+)
+
+// firstNodes returns a cluster of the first count machines. The others have no secret, and no marsd runs there.
+func firstNodes(t *testing.T, count, machines int, args ...string) *Cluster {
+	t.Parallel()
+	c := NewCluster(t, machines, Apart(), WithArgs(slices.Concat(fastArgs, args)...))
+	all := c.Nodes
+	c.Nodes = all[:count]
+	c.form()
+	c.Nodes = all
+	return c
+}
+
+// invite returns the words of the command that marsadm invite prints for a node.
+func (n *Node) invite(guest *Node, options ...string) []string {
+	n.t.Helper()
+	_, command, _ := strings.Cut(n.Adm(append([]string{"invite", guest.Name}, options...)...), "\nmarsadm ")
+	return append(strings.Fields(command), "--ip="+guest.Addr)
+}
+
+func (n *Node) keyFile() string { return n.secret() + "." + n.Name + ".key" }
+
+// stores reports whether the disk or a log of the node has a block that is filled with a byte.
+func (n *Node) stores(fill byte) bool {
+	files, _ := filepath.Glob(n.Root() + "/resource-r0/log-*")
+	return slices.ContainsFunc(append(files, n.Path("disk")), func(file string) bool {
+		content, _ := os.ReadFile(file)
+		return bytes.Contains(content, bytes.Repeat([]byte{fill}, 512))
+	})
+}
+
+// logs waits until the log of marsd has a text.
+func (n *Node) logs(text string) {
+	n.t.Helper()
+	n.WaitFor("logs "+text, func() bool { return strings.Contains(n.Log(), text) })
+}
+
+func TestJoinWithToken(t *testing.T) {
+	c := firstNodes(t, 1, 3)
+	a, b, other := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	b.Start()
+	other.Start()
+	join := a.invite(b)
+	wantSaid(other, 1, "refuses the token", join...)
+	wrong := slices.Clone(join)
+	wrong[4] = "x" + join[4]
+	wantSaid(b, 1, "refuses the token", wrong...)
+	wrong[4] = join[4][:27] + strings.Repeat("a", 52)
+	wantSaid(b, 1, "has not made this token", wrong...)
+	wrong[4] = join[4][:60]
+	wantSaid(b, 2, "the token is incomplete", wrong...)
+	if _, err := os.Stat(b.secret()); err == nil {
+		t.Fatal("a wrong token has brought the secret")
+	}
+	a.Adm("set-admission", "token")
+	b.Adm(join...)
+	replicate(a, b, mib)
+	writeAt(t, a, 0, 'T')
+	b.serves("T")
+
+	other.Stop()
+	other.Name = b.Name // another machine with the token that is used
+	other.Start()
+	wantSaid(other, 1, "refuses the token", join...)
+	other.Stop()
+	other.Name = "hostc"
+	other.copySecret(a)
+	other.Start()
+	wantSaid(other, 1, "admits only invited nodes", "join-cluster", a.Name, a.Addr, "--ip="+other.Addr)
+	other.Adm(a.invite(other)...)
+	b.WaitFor("knows hostc", func() bool { return b.Link("actual-hostc/time") != "" })
+}
+
+// A machine with the secret cannot take the name of a node, until an administrator on a member accepts its key.
+func TestKeyIsPinned(t *testing.T) {
+	c := firstNodes(t, 2, 2)
+	a, b := c.Nodes[0], c.Nodes[1]
+	_, disks := replicate(a, b, mib)
+	b.Stop()
+	b.hand("rm -r * %s", b.keyFile())
+	b.Start()
+	join := []string{"join-cluster", a.Name, a.Addr, "--ip=" + b.Addr}
+	_, errs, code := b.Try(join...)
+	_, advice, _ := strings.Cut(errs, "on hosta: marsadm ")
+	if advice, _, _ = strings.Cut(advice, ","); code != 1 || !strings.HasPrefix(advice, "set-key hostb ") || b.Res("size") != "" {
+		t.Fatalf("join-cluster with another key: exit code %d: %s", code, errs)
+	}
+	a.Adm(strings.Fields(advice)...)
+	b.Adm(join...)
+	b.JoinResource(disks[b])
+	writeAt(t, a, 0, 'K')
+	b.serves("K")
+}
+
+// A primary that has lost its key cannot learn of a failover, so it does not serve until its new key is accepted.
+func TestPrimaryWithLostKey(t *testing.T) {
+	c := firstNodes(t, 2, 2)
+	a, b := c.Nodes[0], c.Nodes[1]
+	replicate(a, b, mib)
+	writeAt(t, a, 0, 'L')
+	a.Stop()
+	a.hand("rm %s", a.keyFile())
+	a.Start()
+	a.finds("key-differs", nil)
+	wantSaid(a, 3, "", "--timeout=7", "wait-resource", "r0", "is-device")
+	a.finds("key-differs", func(p advice) bool { c.do(a, p.Next); return true })
+	a.serves("L")
+}
+
+// hostc forges the position of hostb, which is down, and deletes the log that hostb needs.
+func TestForgedLinksAreIgnored(t *testing.T) {
+	c := firstNodes(t, 3, 3)
+	a, b, rogue := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	replicate(a, b, mib)
+	Settle(a, b)
+	b.Stop()
+	position := b.Res("replay-hostb")
+	a.WaitFor("has the last links of hostb", func() bool { return a.Res("replay-hostb") == position })
+	writeAt(t, a, 0, 'F')
+	a.Adm("log-rotate", "r0")
+	a.WaitFor("has left the first log", func() bool { return strings.HasPrefix(a.Res("replay-hosta"), "log-000000002") })
+	rogue.spoilLink("resource-r0/replay-hostb", "log-000000002-hosta,0,0")
+	rogue.spoilLink("resource-r0/data-hosta", "/etc/passwd")
+	rogue.spoilLink("resource-r0/log-000000001-hosta", ".deleted")
+	a.logs("not deleting a logfile that a member still needs")
+	a.logs("ignoring links that the peer may not write")
+	a.Adm("log-delete-all", "r0", "--force")
+	if a.Res("replay-hostb") != position || a.Res("data-hosta") != a.Path("disk") || !a.stores('F') {
+		t.Fatalf("hosta has replay-hostb=%s, data-hosta=%s", a.Res("replay-hostb"), a.Res("data-hosta"))
+	}
+	wantSaid(rogue, 1, "only hostb itself can write", "set-link", "1", "resource-r0/userspace/systemd-status-start-hostb")
+	b.Start()
+	b.serves("F")
+}
+
+// The links of a dead node reach a member that was down, through one that has restarted since.
+func TestRelayedLinksCount(t *testing.T) {
+	c := firstNodes(t, 3, 3)
+	a, b, late := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	replicate(a, b, mib)
+	late.JoinResource(late.Disk("disk", mib))
+	writeAt(t, a, 0, 'Q')
+	late.Stop()
+	a.Adm("log-rotate", "r0")
+	a.WaitFor("has left the first log", func() bool { return strings.HasPrefix(a.Res("replay-hosta"), "log-000000002") })
+	writeAt(t, a, 0, 'R')
+	Settle(a, b)
+	b.WaitFor("has the write", func() bool { return b.stores('R') })
+	a.Kill()
+	b.Stop()
+	b.Start()
+	late.Start()
+	late.WaitFor("has the write", func() bool { return late.stores('R') && late.Res("lineage-000000002-hosta") != "" })
+}
+
+// A node whose key is revoked gets nothing while it runs, and nothing after it has set its links again.
+func TestRemovedNodeGetsNothing(t *testing.T) {
+	c := firstNodes(t, 3, 3)
+	a, b, witness := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	replicate(a, b, mib)
+	witness.JoinResource(witness.Disk("disk", mib))
+	key := b.Link("todo-global/key-hostb")
+	a.Adm("set-key", "hostb", "none")
+	a.Adm("set-link", "1", "userspace/after")
+	witness.WaitFor("knows that", func() bool { return witness.Link("userspace/after") != "" })
+	writeAt(t, a, 0, 'X')
+	b.logs("does not know hostb as a member of r0")
+	b.Stop()
+	a.Adm("--host=hostb", "--force", "--window=3", "leave-cluster")
+	b.spoilLink("todo-global/key-hostb", key)
+	b.hand(`for f in $(find ips resource-r0 -type l -name '*-hostb'); do ln -sfn "$(readlink $f)" $f; done`)
+	b.Start()
+	a.logs("a node that has left the cluster still runs")
+	writeAt(t, a, 4096, 'Y')
+	Settle(a, witness)
+	if b.stores('X') || b.stores('Y') || b.Link("userspace/after") != "" || a.Res("data-hostb") != "" || a.Link("ips/ip-hostb") != "" {
+		t.Error("hostb has got data or links, or is a member again")
+	}
+}
+
+func TestBackupNode(t *testing.T) {
+	c := firstNodes(t, 2, 3)
+	a, b, backup := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	replicate(a, b, mib)
+	a.Adm("create-resource", "r1", a.Disk("disk1", mib))
+	backup.Start()
+	wantSaid(backup, 0, "hostc is a backup node, and may store: r0", a.invite(backup, "--backup", "r0")...)
+	if bytes.Equal(readFile(t, a.secret()), readFile(t, backup.secret())) {
+		t.Error("the backup node has the cluster secret")
+	}
+	backup.JoinResource(backup.Disk("disk", mib))
+	b.Primary()
+	writeAt(t, b, 0, 'B')
+	backup.WaitFor("has the write", func() bool { return backup.stores('B') })
+	backup.Adm("cron")
+	wantSaid(backup, 0, "is a backup node", "status")
+	wantSaid(backup, 1, "was not given r1", "join-resource", "r1", backup.Disk("disk1", mib))
+	wantSaid(backup, 1, "is a backup node", "primary", "r0")
+	wantSaid(backup, 1, "only a member", "invite", "hostd")
+	a.Adm("set-backup", "hostc", "r0,r1")
+	backup.WaitFor("is given r1", func() bool { return backup.Link("todo-global/backup-hostc") == "r0,r1" })
+	backup.Adm("join-resource", "r1", backup.Path("disk1"))
+
+	a.Adm("rotate-secret") // it does not wait for the backup node
+	b.copySecret(a)
+	a.WaitFor("has changed the secret", func() bool { return len(readFile(t, a.secret())) == 65 })
+
+	// With these links its marsd takes itself for a member, and still talks to the others.
+	backup.hand("cd todo-global; ln -s r0 backup-hosta; ln -s r0 backup-hostb; ln -sfn .deleted backup-hostc")
+	backup.hand("cd resource-r0; ln -sfn hosta primary; ln -sfn .deleted data-hosta")
+	b.logs("ignoring links that the peer may not write")
+	b.finds("links-refused", nil)
+	if b.Res("primary") != "hostb" || b.Res("data-hosta") == "" || b.Link("todo-global/backup-hostc") == "" {
+		t.Error("hostb has taken an order of the backup node")
+	}
+}
+
+// No order of another node ends a protected snapshot.
+func TestProtectedPast(t *testing.T) {
+	c := firstNodes(t, 2, 2)
+	a, b := c.Nodes[0], c.Nodes[1]
+	replicate(a, b, mib)
+	a.Adm("add-volume", "r0", "wal", a.Disk("wal", mib))
+	b.Adm("wait-cluster")
+	b.Adm("add-volume", "r0", "wal", b.Disk("wal", mib))
+	writeAt(t, a, 0, 'P')
+	b.WaitFor("has both volumes", func() bool {
+		return b.Res("syncstatus-hostb") == fmt.Sprint(2*mib) && b.View("is-consistent", "r0") == "1"
+	})
+	Settle(a, b)
+	wantSaid(b, 1, "needs a retention", "set-protection", "r0", "on")
+	b.Adm("set-retention", "r0", "1h")
+	b.Adm("set-protection", "r0", "on")
+	want := b.takeSnapshot("kept")
+	writeAt(t, a, 0, 'Q')
+	a.Adm("wait-cluster")
+	wantSaid(a, 1, "protects its past", "--host=hostb", "invalidate", "r0")
+	wantSaid(b, 1, "protects its past", "set-retention", "r0", "0", "--force")
+	a.Try("--no-wait", "--force", "remove-volume", "r0", "wal")
+	b.finds("protection-holds", nil)
+
+	b.Stop()
+	a.Adm("down", "r0", "--force")
+	a.Adm("--force", "--window=3", "delete-resource", "r0")
+	b.Start()
+	b.WaitFor("knows of the deletion", func() bool { return b.Res("data-hosta") == "" })
+	b.Stop()
+	a.Adm("--host=hostb", "--force", "--window=3", "leave-cluster")
+	b.Start()
+	b.WaitFor("knows that it is out", func() bool { return strings.HasPrefix(b.Link("todo-global/key-hostb"), "revoked") })
+	b.Stop()
+	b.Start()
+	b.WaitFor("exports the snapshot", func() bool { _, err := os.Stat(b.Socket("r0.wal@kept")); return err == nil })
+	b.hasSnapshot("after all orders", "kept", want)
+}
+
+// The commands that change the position of another host still work: that host sets the links.
+func TestOrdersForOtherHost(t *testing.T) {
+	c := firstNodes(t, 2, 2)
+	a, b := c.Nodes[0], c.Nodes[1]
+	replicate(a, b, mib)
+	writeAt(t, a, 0, 'O')
+	began := b.Res("skip-check-hostb")
+	a.Adm("log-rotate", "r0")
+	Settle(a, b)
+	a.Adm("--host=hostb", "invalidate", "r0")
+	if now := b.Res("skip-check-hostb"); now == began {
+		t.Errorf("the replica still begins with log %s", now)
+	}
+	b.WaitView("is-consistent", "1")
+	a.Adm("--host=hostb", "fake-sync", "r0")
+	if b.Res("faked-hostb") == "" {
+		t.Error("fake-sync has not reached hostb")
+	}
+	b.serves("O")
+}
+
+// A node starts no unit that only another node has named.
+func TestOnlyLocalUnitsStart(t *testing.T) {
+	c := firstNodes(t, 2, 2)
+	a, b := c.Nodes[0], c.Nodes[1]
+	replicate(a, b, mib)
+	for _, dir := range []string{"units", "etc/systemd-templates"} {
+		if err := os.MkdirAll(a.Path(dir), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	writeFile(t, a.Path("systemctl"), 0o755, "#!/bin/sh\necho \"$@\" >>"+a.Path("calls")+"\n")
+	writeFile(t, a.Path("calls"), 0o644, "")
+	a.Env = []string{"SYSTEMCTL=" + a.Path("systemctl"), "SYSTEMD_TARGET_DIR=" + a.Path("units"), "ETC_MARSADM=" + a.Path("etc"), "MARS_PATH=" + a.Path("etc")}
+	b.hand("ln -sfn rescue.target resource-r0/systemd-start-unit; ln -sfn hosta resource-r0/systemd-want")
+	a.WaitFor("has the order", func() bool { return a.Res("systemd-want") != "" && a.Res("systemd-start-unit") != "" })
+	wantSaid(a, 1, "has no template here", "systemd-trigger-extern", "r0")
+	if calls := readFile(t, a.Path("calls")); bytes.Contains(calls, []byte("rescue")) {
+		t.Errorf("systemctl %s", calls)
+	}
+	wantSaid(a, 0, "run the same command on hostb", "set-systemd-unit", "r0", "app.service")
+	a.Adm("systemd-trigger-extern", "r0")
+	if calls := readFile(t, a.Path("calls")); !bytes.Contains(calls, []byte("start --job-mode=fail app.service")) {
+		t.Errorf("a unit that was named here is not started: %s", calls)
+	}
+	b.Adm("set-systemd-unit", "r0", "")
+	a.WaitFor("has no units", func() bool { return a.Res("systemd-start-unit") == "" })
+	a.Adm("secondary", "r0")
+	a.Adm("down", "r0")
+	if _, errs, code := a.Try("--timeout=30", "leave-resource", "r0"); code != 0 || strings.Contains(errs, "another marsadm") {
+		t.Errorf("leave-resource on a machine with systemd: exit code %d: %s", code, errs)
+	}
+}
+
+// While an older release runs on a node, status says so. After its upgrade its key is pinned, and its units still start.
+func TestTrustAfterUpgrade(t *testing.T) {
+	testutil.Long(t)
+	for _, version := range released {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			c := NewCluster(t, 3, Apart(), WithArgs(fastArgs...))
+			a, b, old := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+			old.Bin = releasedBin(t, version)
+			c.form()
+			replicate(a, old, mib)
+			old.hand("ln -sfn app.service resource-r0/systemd-start-unit")
+			wantSaid(a, 0, "no key is pinned for hostc", "status")
+			wantSaid(a, 1, "an older release runs on hostc", "invite", "hostd", "--backup", "r0")
+			if log := old.Log(); strings.Contains(log, "broken") {
+				t.Errorf("the older release objects to a link: %s", log)
+			}
+			old.Stop()
+			old.Bin = bin
+			old.Start()
+			a.WaitFor("has pinned all keys", func() bool { out, _, _ := a.Try("status"); return !strings.Contains(out, "no key is pinned") })
+			if got := old.Res("local-hostc/units"); got != "app.service" {
+				t.Errorf("the allowed units are %q", got)
+			}
+			b.spoilLink("resource-r0/data-hostc", "/etc/passwd")
+			a.logs("ignoring links that the peer may not write")
+			writeAt(t, a, 0, 'U')
+			old.WaitFor("has the write", func() bool { return old.stores('U') })
+		})
+	}
+}
+
+// A node stops at once while it merges a large tree, and takes no more links than its limit.
+func TestFloodOfLinks(t *testing.T) {
+	testutil.Long(t)
+	const links, limit = 60_000, 50_000
+	c := firstNodes(t, 2, 2, fmt.Sprint("--max-links=", limit))
+	a, b := c.Nodes[0], c.Nodes[1]
+	a.Stop()
+	for i := range links {
+		if err := os.Symlink("1", fmt.Sprintf("%s/userspace/n%06d", a.Root(), i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	a.Start()
+	b.WaitFor("merges", func() bool { return b.Link("userspace/n000100") != "" })
+	b.Stop()
+	if b.Link("userspace/n040000") != "" {
+		t.Error("marsd has stopped only after the merge")
+	}
+	b.Start()
+	b.logs("too many links")
+	b.WaitFor("says so", func() bool { return strings.Contains(b.Link("actual-hostb/msg-wrn-many-links"), "takes no more") })
+	if b.Link(fmt.Sprintf("userspace/n%06d", limit)) != "" {
+		t.Error("the tree has more links than its limit")
+	}
+	replicate(a, b, mib)
+}
+
+func TestSecretOfOtherUser(t *testing.T) {
+	if os.Getuid() != 0 {
+		skip(t, "needs root: chown")
+	}
+	a := firstNodes(t, 1, 1).Nodes[0]
+	a.Stop()
+	if err := os.Chown(a.secret(), 12345, 12345); err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range [][]string{{"--check"}, nil} {
+		if out, err := a.daemon(args...).CombinedOutput(); err == nil || !bytes.Contains(out, []byte("12345")) {
+			t.Errorf("marsd %v: %v: %s", args, err, out)
+		}
+	}
+}

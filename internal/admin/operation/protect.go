@@ -1,0 +1,55 @@
+package operation
+
+import (
+	"context"
+	"fmt"
+
+	"mars/internal/admin/change"
+	"mars/internal/admin/control"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
+	"mars/internal/schema"
+	"mars/symlinktree"
+)
+
+// SetProtection sets whether this node protects its past and its snapshots against all orders of other nodes.
+func SetProtection(ctx context.Context, s *control.Session, on bool) error {
+	if s.Host != s.Node {
+		return refusal.New("run it on "+s.Host, "only %s itself can set its protection", s.Host)
+	}
+	switch retention := schema.Retention.Of(s.Res, s.Host).Get(s.Tree); {
+	case !on:
+	case rules.CheckNotPrimary(s.Tree, s.Res, s.Host, false) != nil:
+		return refusal.New("protect the past on a secondary", "%s is primary, and a primary gives up its past when its log needs the space", s.Host)
+	case retention.Keep == 0 || retention.MaxSize != 0:
+		return refusal.New(fmt.Sprintf("marsadm set-retention %s 7d", s.Res),
+			"it needs a retention without --max-size: otherwise a full sync or many writes end the past")
+	}
+	batch := append(change.Mkdirs(schema.MemberLocalDir.Of(s.Res, s.Host)), change.Set(schema.Protect.Of(s.Res, s.Host).To(on)))
+	if err := s.Apply(batch); err != nil {
+		return err
+	}
+	if !s.NoWait && s.DaemonRuns() {
+		shown := schema.Protected.Of(s.Res, s.Host)
+		err := s.Await(ctx, s.Where(), "marsd knows it", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
+			return shown.Get(t) == on, "marsd has not read it yet"
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if on {
+		s.Done("%s protects its past and its snapshots of %s against other nodes", s.Host, s.Res)
+	} else {
+		s.Done("%s follows all orders for %s", s.Host, s.Res)
+	}
+	return nil
+}
+
+// checkOrderable refuses to change the replica of another host that protects its past.
+func checkOrderable(s *control.Session) error {
+	if s.Host == s.Node {
+		return nil
+	}
+	return rules.CheckUnprotected(s.Tree, s.Res, s.Host, "let other nodes change its replica")
+}
