@@ -73,6 +73,9 @@ func (k *Keeper) load() {
 			continue
 		}
 		for _, e := range r.Entries {
+			if known, _ := k.cfg.Tree.Entry(e.Path); e.Stamp > int64(known.Stamp) {
+				continue // a power cut has taken the link, so the proof of the value before counts
+			}
 			k.proven[e.Path] = provenEntry{TreeEntry: transport.TreeEntry{Path: e.Path, Value: e.Value, Stamp: e.Stamp, Proof: r.Proof}, key: r.Key}
 		}
 	}
