@@ -62,12 +62,12 @@ func TestAdmit(t *testing.T) {
 		{"new", right, false, false, transport.ErrSecret}, // the backup node under another name
 	} {
 		set(schema.TokenRequired.To(c.tokenNeeded))
-		who := transport.Credential{Node: c.node, Key: c.key, Certified: c.secret}
-		if err := g.Admit(who); !errors.Is(err, c.want) {
+		caller := transport.Credential{Node: c.node, Key: c.key, Certified: c.secret}
+		if err := g.Admit(caller); !errors.Is(err, c.want) {
 			t.Errorf("%+v: %v", c, err)
 		}
-		if !c.secret && g.Knows(who) != (c.want == nil) {
-			t.Errorf("%+v completes the handshake: %v", c, g.Knows(who))
+		if !c.secret && g.Knows(caller) != (c.want == nil) {
+			t.Errorf("%+v completes the handshake: %v", c, g.Knows(caller))
 		}
 	}
 }
