@@ -20,6 +20,7 @@ const (
 	CodeWouldLoseData Code = "would-lose-data" // the operation could discard writes that the caller has not agreed to lose
 	CodeDifferent     Code = "different"       // Verify has found a copy that differs or cannot be read
 	CodeIncomplete    Code = "incomplete"      // Verify has not compared all copies
+	CodeNoSpace       Code = "no-space"        // too few pools have room for the disks
 	CodeInvalid       Code = "invalid"         // an argument is wrong
 	CodeFailed        Code = "failed"          // any other error, for example of I/O, or a cancelled context
 )

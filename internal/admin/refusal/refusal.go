@@ -21,6 +21,7 @@ const (
 	WouldLoseData Code = "would-lose-data"
 	Different     Code = "different"
 	Incomplete    Code = "incomplete"
+	NoSpace       Code = "no-space"
 	Invalid       Code = "invalid"
 	Failed        Code = "failed"
 )
