@@ -1,8 +1,16 @@
 package admin
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"slices"
+
+	"mars/internal/admin/control"
+	"mars/internal/admin/operation"
+	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
+	"mars/internal/pool"
+	"mars/internal/schema"
 )
 
 // Pool is the space that one node offers for the disks of resources. Sizes are bytes.
@@ -17,7 +25,14 @@ type Pool struct {
 
 // Pools returns the pools of all nodes, sorted by node and name. It changes nothing, and marsd need not run.
 func (c *Client) Pools(ctx context.Context) (pools []Pool, err error) {
-	return nil, publicError(errors.ErrUnsupported)
+	read := func(_ context.Context, s *control.Session) error {
+		for _, o := range rules.Offers(s.Status()) {
+			pools = append(pools, Pool{o.Host, o.Name, o.Kind, o.Labels, o.Limit, o.Free, o.Problem})
+		}
+		return nil
+	}
+	_, err = c.onCluster(ctx, "status", rules.Access{ReadOnly: true}, Options{}, read)
+	return pools, err
 }
 
 // ProvisionOptions are the options of Provision.
@@ -33,20 +48,67 @@ type ProvisionOptions struct {
 }
 
 // Provision makes a new resource of new disks in pools. It runs on any member of the cluster, and returns when all
-// replicas are consistent and the first node is the primary.
+// replicas are consistent and the first node is the primary. After Nodes and Preferred it prefers this node, and then
+// the pools with most space. After CodeTimeout the nodes go on; DeleteResource cancels that.
 func (c *Client) Provision(ctx context.Context, res string, o ProvisionOptions) (Result, error) {
-	return Result{}, publicError(errors.ErrUnsupported)
+	q := pool.Request{
+		Size: o.Size, Copies: cmp.Or(o.Copies, len(o.Nodes), 2), Pool: o.Pool, Spread: o.Spread,
+		Nodes: o.Nodes, Preferred: o.Preferred, Allowed: o.Allowed,
+	}
+	run := func(ctx context.Context, s *control.Session) error { return operation.Provision(ctx, s, q) }
+	return c.onResource(ctx, "create-resource", res, rules.Access{NewResource: true, Mounted: true}, o.Options, run)
 }
 
 // Placement tells where a resource has its disks in pools.
 type Placement struct {
-	Size   int64    // of the first volume in bytes, as last ordered
+	Size   int64    // of the first volume in bytes
 	Nodes  []string // sorted
 	Pool   string   // as in ProvisionOptions
 	Spread string   // as in ProvisionOptions
 }
 
-// Placement returns the placement of a resource that Provision has ordered, and CodeNotFound for any other name.
+// Placement returns the placement of a resource with replicas in pools, and CodeNotFound for any other name.
 func (c *Client) Placement(ctx context.Context, res string) (p Placement, err error) {
-	return p, publicError(errors.ErrUnsupported)
+	read := func(_ context.Context, s *control.Session) error {
+		placed, ok := schema.Placed.Of(s.Res).Lookup(s.Tree)
+		if !ok {
+			return refusal.NotFound.New("", "it has no replica in a pool")
+		}
+		nodes := slices.Sorted(slices.Values(rules.HostsOf(pool.Replicas(s.Tree, s.Res))))
+		p = Placement{rules.PlacedSize(s.Tree, s.Res), nodes, placed.Pool, placed.Spread}
+		return nil
+	}
+	_, err = c.onResource(ctx, "status", res, rules.Access{ReadOnly: true, AnyResource: true}, Options{NoWait: true}, read)
+	return p, err
+}
+
+// MoveOptions are the options of Move. Force removes a replica whose node does not answer; its disks stay there.
+type MoveOptions struct {
+	Options
+	From string
+	To   string // default: the node with most space
+	Pool string // default: as in Provision
+}
+
+// Move adds a replica in a pool, waits until it has caught up, and then removes the replica of From with its pool
+// disks. If From is the primary, To takes the role over, for which the device must be closed. It runs on any member of
+// the cluster. The opposite of an unfinished move cancels it.
+func (c *Client) Move(ctx context.Context, res string, o MoveOptions) (Result, error) {
+	run := func(ctx context.Context, s *control.Session) error {
+		return operation.Move(ctx, s, rules.Move{From: o.From, To: o.To, Pool: o.Pool})
+	}
+	return c.onResource(ctx, "move", res, rules.Access{AnyResource: true}, o.Options, run)
+}
+
+// EvacuateOptions are the options of Evacuate. The timeout applies to all moves together.
+type EvacuateOptions struct {
+	Options
+	Pool string // as in MoveOptions
+}
+
+// Evacuate is Move for each resource with a replica on a node. After a failure it goes on with the other resources.
+func (c *Client) Evacuate(ctx context.Context, node string, o EvacuateOptions) (Result, error) {
+	return c.onCluster(ctx, "evacuate", rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
+		return operation.Evacuate(ctx, s, node, o.Pool)
+	})
 }

@@ -69,6 +69,8 @@ type DeleteOptions struct {
 }
 
 // DeleteResource deletes the links and logs of a resource without members. With Force it may have members.
+//
+// Members with replicas in pools need no Force, and their disks are deleted. A silent one deletes them when it returns.
 func (c *Client) DeleteResource(ctx context.Context, res string, o DeleteOptions) (Result, error) {
 	return c.onResource(ctx, "delete-resource", res, rules.Access{AnyResource: true, Ends: true, Deletes: true}, o.Options, func(ctx context.Context, s *control.Session) error {
 		return operation.DeleteResource(ctx, s, o.EvenIfOpen)
@@ -100,8 +102,10 @@ type ResizeOptions struct {
 }
 
 // Resize enlarges a resource, or one of its volumes, whose disks have grown. It runs on the primary.
+//
+// With replicas in pools it runs on any member of the cluster, and enlarges their disks first. It needs a primary.
 func (c *Client) Resize(ctx context.Context, res string, o ResizeOptions) (Result, error) {
-	return c.onResource(ctx, "resize", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
+	return c.onResource(ctx, "resize", res, rules.Access{Placed: true}, o.Options, func(ctx context.Context, s *control.Session) error {
 		if err := rules.CheckSize(o.Size); err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 
 	"mars/internal/admin/control"
@@ -44,8 +45,18 @@ type VolumeOptions struct {
 // On the primary the volume begins with the content of the disk, and the call returns when its device is there. On each
 // other member a second call then makes a disk a replica of the volume. The content of that disk is lost, and the call
 // returns when the copy has been ordered: see Wait.
+//
+// With a Size and no disk, one call on any member of the cluster adds a volume of zeroes to all replicas in pools.
 func (c *Client) AddVolume(ctx context.Context, res string, o VolumeOptions) (Result, error) {
-	return c.onResource(ctx, "add-volume", res, rules.Access{Mounted: true}, o.Options, func(ctx context.Context, s *control.Session) error {
+	inPools := o.Disk == "" && o.FileSize == 0 && o.FromResource == "" && o.Size != 0
+	access := rules.Access{Mounted: true, Placed: inPools}
+	return c.onResource(ctx, "add-volume", res, access, o.Options, func(ctx context.Context, s *control.Session) error {
+		if inPools {
+			if err := cmp.Or(rules.CheckVolumeName(o.Name), rules.CheckSize(o.Size)); err != nil {
+				return err
+			}
+			return operation.AddPoolVolume(ctx, s, o.Name, o.Size)
+		}
 		if o.FromResource == "" {
 			disk, err := o.disk(res, o.Size)
 			if err != nil {
@@ -67,8 +78,10 @@ func (c *Client) AddVolume(ctx context.Context, res string, o VolumeOptions) (Re
 }
 
 // RemoveVolume removes a further volume whose device is closed. It runs on the primary. The disks stay as they are.
+//
+// With replicas in pools it runs on any member of the cluster, and the pool disks of the volume are deleted.
 func (c *Client) RemoveVolume(ctx context.Context, res, name string, o Options) (Result, error) {
-	return c.onResource(ctx, "remove-volume", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
+	return c.onResource(ctx, "remove-volume", res, rules.Access{Placed: true}, o, func(ctx context.Context, s *control.Session) error {
 		if err := rules.CheckVolumeName(name); err != nil {
 			return err
 		}

@@ -66,6 +66,23 @@ var Conditions = []Condition{
 	{"protection-holds", Warning, "", "{host} protects its past of {res}, and stands still: {cause}",
 		"{host} gets no new data, and the members keep their logs for it. Make room or change the order; the action lets {host} follow, which can end moments", "marsadm set-protection {res} off", "{host}"},
 
+	// Pools
+	{"pool-broken", Warning, "", "{host} cannot use its pool {pool}: {cause}",
+		"no disk is made, enlarged or deleted there", "{command}", "{host}"},
+	{"pool-low", Warning, "", "the space below the pool {pool} on {host} runs out: {free} free for data",
+		"the pool gets no new disks. When its data or metadata is full, writes to its disks fail. Enlarge it, or move replicas",
+		"{command}", "{host}"},
+	{"pool-disk-unused", Warning, "", "the pool {pool} on {host} has disks without a replica ({count}), such as {path}",
+		"they take space. If you do not need their data, delete them with rm or lvremove", "ls -lL {path}", "{host}"},
+	{"pool-disk-awaited", Info, "", "{member} has not joined {res} with a disk of its pool {pool} yet",
+		"marsd goes on by itself. A new resource begins when all its nodes have made their disks", "", ""},
+	{"pool-disk-failed", Warning, "", "{member} cannot provide a disk for {res} in its pool {pool}: {cause}",
+		"marsd tries again. Repair the pool, or repeat the command that has ordered the disk", "journalctl -u marsd -n 20", "{member}"},
+	{"pool-order-unfinished", Warning, "", "the pools have disks of {size} for {device}, but the command has not finished",
+		"the new space is not used", "{command}", "{host}"},
+	{"move-unfinished", Warning, "", "the move of {res} from {from} to {to} has not finished",
+		"both nodes keep a replica", "marsadm move {res} {from} {to}", "{host}"},
+
 	// Membership
 	{"not-in-cluster", Critical, "", "{host} is not in the cluster: it has left, or was taken out while it was away", "{host} gets no new data, and what it serves is replicated nowhere. To come back: stop marsd, empty {root}, start marsd, then the action", "marsadm join-cluster {peer} {addr}", "{host}"},
 	{"guest", Info, "", "{host} is a guest of {res}: it has no disk for it", "{host} cannot take over", "marsadm join-resource {res} {disks}", "{host}"},

@@ -52,6 +52,7 @@ func (c *Context) Findings(r *Report) []Finding {
 	x.historyUnknown() // after the silence of a member that could explain it
 	x.messages()
 	x.amounts()
+	x.placement()
 	x.snapshots()
 	x.past()
 	x.verify()
@@ -85,6 +86,9 @@ func (x *finder) membership() bool {
 	case "guest":
 		x.add("guest", schema.Device.Of(x.res(), x.r.Host).Path, "disks", x.c.joinWords(r.Host))
 	case "none":
+		if x.placement() {
+			break
+		}
 		x.add("outsider", "", "members", words(r.Members), "disks", x.c.joinWords(r.Host))
 	default:
 		return false

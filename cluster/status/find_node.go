@@ -18,6 +18,7 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 	if c.TreeFault(n.Host) == "" { // else the links about space are out of date
 		x.space(n)
 		x.inodes(n)
+		x.pools()
 	}
 	for _, h := range n.Hosts { // a wrong clock and an old secret concern all nodes
 		x.oldSecret(h)

@@ -345,6 +345,7 @@ type NodeReport struct {
 	LamportSlip float64         `json:"lamport_slip_seconds"`
 	Messages    []MessageReport `json:"messages"`
 	Broken      []BrokenReport  `json:"broken_links"`
+	Pools       []PoolReport    `json:"pools,omitempty"`
 
 	exactSpace bool // RestSpace was measured and is not rounded to GiB
 }
@@ -363,7 +364,7 @@ func (c *Context) NodeReport() *NodeReport {
 			}
 		}
 	}
-	r.NewsAge, r.UsedInodes = c.Contact(c.Host).seconds(), c.usedInodes()
+	r.NewsAge, r.UsedInodes, r.Pools = c.Contact(c.Host).seconds(), c.usedInodes(), c.pools()
 	if c.Host == c.Node && c.FreeSpace != nil {
 		if free, total, err := c.FreeSpace(); err == nil {
 			r.RestSpace, r.TotalSpace, r.exactSpace = &free, &total, true

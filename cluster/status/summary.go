@@ -46,6 +46,8 @@ type NodeSummary struct {
 	TotalSpace *int64   `json:"total_space_bytes"`
 	Emergency  int64    `json:"emergency_level"`
 	Version    *string  `json:"version"` // of marsd; "older" for releases that do not publish it
+
+	Pools []PoolReport `json:"pools,omitempty"`
 }
 
 // ResourceSummary is one resource with all its members.
@@ -189,7 +191,7 @@ func (c *Context) nodes(s *Summary, found []Finding) []Finding {
 		node := *c
 		node.Res, node.Host = "", h
 		r, k := node.NodeReport(), c.Contact(h)
-		n := NodeSummary{Host: h, Address: schema.Address.Of(h).Get(c.Tree), State: "alive", NewsAge: r.NewsAge, Emergency: r.Emergency}
+		n := NodeSummary{Host: h, Address: schema.Address.Of(h).Get(c.Tree), State: "alive", NewsAge: r.NewsAge, Emergency: r.Emergency, Pools: r.Pools}
 		if tag, ok := schema.Buildtag.Of(h).Lookup(c.Tree); ok {
 			version := buildtag.Version(tag)
 			n.Version = &version

@@ -49,6 +49,8 @@ func run(ctx context.Context, s *settings.Settings) error {
 	go announce(ctx, node, up)
 	go up.watch(ctx, usr2, node, end, log)
 	go recordTrend(ctx, s, node)
+	go servePools(ctx, s, node)
+	go runCron(ctx, s, node)
 	web := startWeb(ctx, s, node, up, lostMessages)
 	err = node.Run(ctx)
 	web.Close() // its shutdown has begun with the end of ctx, so users of devices do not wait for it
@@ -60,6 +62,16 @@ func run(ctx context.Context, s *settings.Settings) error {
 		return nil
 	}
 	return up.exec(node.Handed())
+}
+
+// awaitReady waits until the node serves its resources. It returns false if ctx ends before.
+func awaitReady(ctx context.Context, node *cluster.Node) bool {
+	select {
+	case <-node.Ready():
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // caught returns a channel that receives sig. From now on the signal does not end marsd.

@@ -12,9 +12,7 @@ import (
 
 // recordTrend records lag, rates and events for marsadm history, from when the node serves its resources until ctx ends.
 func recordTrend(ctx context.Context, s *settings.Settings, node *cluster.Node) {
-	select {
-	case <-node.Ready():
-	case <-ctx.Done():
+	if !awaitReady(ctx, node) {
 		return
 	}
 	failed := func(err error) { s.Node.Log.Warn("history of lag and rates is not recorded", "err", err) }

@@ -307,7 +307,7 @@ func (c *completer) attach(root *cobra.Command) {
 		name := f.Name
 		complete := func(_ *cobra.Command, _ []string, begun string) ([]string, cobra.ShellCompDirective) {
 			switch {
-			case name == "host" || name == "node":
+			case name == "host" || name == "node" || name == "on":
 				return matching(c.hosts(), begun), cobra.ShellCompDirectiveNoFileComp
 			case name == "from-resource":
 				return matching(c.resources(&verb{}), begun), cobra.ShellCompDirectiveNoFileComp

@@ -21,6 +21,9 @@ var elsewhere = map[string]string{
 	"disk-exchanged-primary": "e2e TestAdvicePrimaryDisk", "disk-exchanged-last": "e2e TestAdvicePrimaryDisk",
 	"key-differs": "e2e TestAdviceTrust", "key-revoked": "e2e TestAdviceTrust", "own-key-revoked": "e2e TestAdviceTrust",
 	"links-refused": "e2e TestAdviceTrust", "many-links": "e2e TestAdviceTrust", "protection-holds": "e2e TestAdviceTrust",
+	"pool-broken": "e2e TestAdvicePools", "pool-low": "e2e TestAdvicePools", "pool-disk-unused": "e2e TestAdvicePools",
+	"pool-disk-failed": "e2e TestAdvicePools", "pool-order-unfinished": "e2e TestAdvicePools",
+	"move-unfinished": "e2e TestAdvicePools", "pool-disk-awaited": "e2e TestPoolInterrupted",
 	"old-trust": "e2e TestTrustAfterUpgrade", "backup-node": "e2e TestBackupNode", // only status shows them
 }
 

@@ -21,11 +21,14 @@ var details = map[string]detail{
 	"lowlevel-set-host-ip": {"Run it on the host itself after its address has changed: the other nodes hear of it from there. Without an address the name is looked up.", "marsadm lowlevel-set-host-ip hostb 10.0.0.7"},
 	"lowlevel-delete-host": {"The other nodes stop talking to HOST. Refused while it stores resources; leave-cluster is the orderly way.", "marsadm lowlevel-delete-host hostz"},
 
-	"create-resource": {"What is on DISK stays; a size instead makes a sparse file below /mars, for tests. The size is that of the disk unless given (suffixes k m g t for thousands, K M G T for 1024s; a multiple of 4096). DEVICE is the name of the device, RES if left out. Does not wait: see wait-resource.",
+	"create-resource": {"What is on DISK stays; a size instead makes a sparse file below /mars, for tests. The size is that of the disk unless given (suffixes k m g t for thousands, K M G T for 1024s; a multiple of 4096). DEVICE is the name of the device, RES if left out. Does not wait: see wait-resource. " +
+		"With --size instead of DISK, --copies nodes make disks of zeroes in their pools, and the command waits for all replicas: " +
+		"marsadm create-resource r0 --size 20G --copies 2. --pool, --on and --spread choose the pools.",
 		"marsadm create-resource r0 /dev/vg/r0 && marsadm wait-resource r0 is-device"},
-	"join-resource":    {"DISK must be at least as big as the resource, and loses its content. Each further volume needs a word NAME=DISK. The copy begins at once and goes on by itself; --watch shows it until it is complete.", "marsadm join-resource r0 /dev/vg/r0"},
-	"leave-resource":   {"Only for a secondary that is down; its logs are deleted, its disk is not touched. --force leaves all the same and says what that loses; with --host=NAME it takes out a host that does not answer any more.", "marsadm down r0 && marsadm leave-resource r0"},
-	"delete-resource":  {"Refused while a node stores the resource. --force deletes it under its members, and says what each of them loses; given twice, also while a device is open.", "marsadm delete-resource r0"},
+	"join-resource":  {"DISK must be at least as big as the resource, and loses its content. Each further volume needs a word NAME=DISK. The copy begins at once and goes on by itself; --watch shows it until it is complete.", "marsadm join-resource r0 /dev/vg/r0"},
+	"leave-resource": {"Only for a secondary that is down; its logs are deleted, its disk is not touched. --force leaves all the same and says what that loses; with --host=NAME it takes out a host that does not answer any more.", "marsadm down r0 && marsadm leave-resource r0"},
+	"delete-resource": {"Deletes all replicas in pools with their disks and data, unless the device is open. " +
+		"Refused while a node stores the resource on another disk. --force deletes it under its members, and says what each of them loses; given twice, also while a device is open.", "marsadm delete-resource r0"},
 	"activate-guest":   {"The node gets the changes of the resource as fast as its members, without a disk.", "marsadm activate-guest r0"},
 	"deactivate-guest": {"Refused for members.", "marsadm deactivate-guest r0"},
 
@@ -45,7 +48,8 @@ var details = map[string]detail{
 	"invalidate": {"For the loser of a split brain, or a replica that is broken. Refused on the primary. Prints what only this host has and will be lost, and how much will be compared: after a split brain, an emergency or the loss of a log only what either side has written since, else (or with --full) everything. After an exchange of the disk use --full. The copy goes on by itself; --watch shows it until it is complete.", "marsadm invalidate r0"},
 	"fake-sync":  {"A lie, unless the disks are equal: invalidate --full repairs it. For a file system that is made only after all members have joined.", "marsadm fake-sync r0"},
 	"set-replay": {"For experts. The resource must be down. Going forward leaves logs out and needs --force: no member has such a disk.", "marsadm down r0 && marsadm set-replay r0 12 && marsadm up r0"},
-	"resize":     {"On the primary, after the disks of all members have grown; without SIZE as much as the smallest holds. Never shrinks. RES.NAME enlarges a further volume, RES the first one; both are refused while a member lacks a volume. Each member zeroes the new part of its disk, and its replica stays consistent. With --keep-content the members copy the new part from the primary instead, and cannot take over meanwhile. A device of attach-fuse keeps its size until it is detached and attached again.", "lvextend -L +10G /dev/vg/r0 && marsadm resize r0"},
+	"resize": {"On the primary, after the disks of all members have grown; without SIZE as much as the smallest holds. Never shrinks. RES.NAME enlarges a further volume, RES the first one; both are refused while a member lacks a volume. Each member zeroes the new part of its disk, and its replica stays consistent. With --keep-content the members copy the new part from the primary instead, and cannot take over meanwhile. A device of attach-fuse keeps its size until it is detached and attached again. " +
+		"With replicas in pools it runs on any node, and enlarges their disks to SIZE first.", "lvextend -L +10G /dev/vg/r0 && marsadm resize r0"},
 
 	"wait-cluster":  {"Peers that are known to be dead are not waited for, but named.", "marsadm wait-cluster"},
 	"wait-resource": {"CONDITION is [is-]{attach|fetch|replay|sync|primary|secondary}[-on|-off], or is-{device|consistent}[-on|-off]. With is- it is what marsd reports, without what is ordered.", "marsadm wait-resource r0 is-device --timeout=60"},

@@ -35,6 +35,7 @@ type options struct {
 	repair               bool
 	keepContent          bool
 	fromResource         string
+	pool                 poolOptions
 	writable             bool
 	at, from, to         string // moments
 	daily                int
@@ -91,6 +92,7 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.BoolVar(&o.repair, "repair", false, "")
 	fs.BoolVar(&o.keepContent, "keep-content", false, "")
 	fs.StringVar(&o.fromResource, "from-resource", "", "")
+	o.pool.bind(fs)
 	fs.BoolVar(&o.writable, "writable", false, "")
 	fs.StringVar(&o.at, "at", "", "")
 	fs.StringVar(&o.from, "from", "", "")

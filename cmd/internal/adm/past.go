@@ -9,7 +9,6 @@ import (
 	"mars/internal/admin/operation"
 	"mars/internal/admin/refusal"
 	"mars/internal/input"
-	"mars/internal/schema"
 	"mars/internal/timeline"
 )
 
@@ -87,9 +86,7 @@ type rewindReport struct {
 func unixSeconds(t time.Time) float64 { return float64(t.UnixMicro()) / 1e6 }
 
 func rewind(ctx context.Context, j *job) error {
-	if !j.opt.given("timeout") {
-		j.Timeout = schema.MaxKeep // a large rewind takes hours
-	}
+	j.liftTimeout()
 	switch {
 	case j.opt.keepContent == (j.opt.to != ""):
 		return refusal.Usage("rewind needs either --to MOMENT, or --keep-content")

@@ -234,3 +234,10 @@ func (s *session) deadline(ctx context.Context) (context.Context, context.Cancel
 	}
 	return s.Within(ctx, s.Timeout)
 }
+
+// liftTimeout removes the default time limit, for a command whose time depends on the size of a disk.
+func (s *session) liftTimeout() {
+	if !s.opt.given("timeout") {
+		s.Timeout = 10000 * time.Hour
+	}
+}

@@ -42,6 +42,7 @@ type verb struct {
 	unlimited   bool // --timeout does not end it
 	newResource bool // the resource need not exist
 	anyResource bool // the host need not be a member
+	placed      bool // the host need not be a member if the resource has replicas in pools
 	guests      bool // the host may be a guest
 	ends        bool // ends a membership or resource; succeeds if that has ended before
 	deletes     bool // with ends: it ends the resource
@@ -60,7 +61,7 @@ func (v *verb) changes() bool { return !v.readOnly && !v.noTree }
 // access returns what the command needs of the tree and of its resource.
 func (v *verb) access() rules.Access {
 	return rules.Access{
-		ReadOnly: v.readOnly, NoCluster: v.noCluster, Joining: v.joining, Mounted: v.mounted,
+		ReadOnly: v.readOnly, NoCluster: v.noCluster, Joining: v.joining, Mounted: v.mounted, Placed: v.placed,
 		NewResource: v.newResource, AnyResource: v.anyResource, Guests: v.guests, Ends: v.ends, Deletes: v.deletes,
 	}
 }
@@ -74,7 +75,7 @@ type group struct {
 func groups() []group {
 	return []group{
 		{"Cluster", slices.Concat(clusterVerbs(), admissionVerbs(), secretVerbs(), mergeVerbs())},
-		{"Resources", slices.Concat(resourceVerbs(), volumeVerbs(), guestVerbs())},
+		{"Resources", slices.Concat(resourceVerbs(), volumeVerbs(), poolVerbs(), guestVerbs())},
 		{"Switches", switchVerbs()},
 		{"Roles", append(failoverVerbs(), roleVerbs()...)},
 		{"Consistency and size", slices.Concat(dataVerbs(), verifyVerbs(), consistentVerbs(), diskErrorVerbs())},
@@ -259,7 +260,7 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 		}
 	}
 	switch {
-	case len(rest) < v.min:
+	case len(rest) < v.min && !(v.newResource && s.opt.given("size")):
 		return refusal.Usage("%s: too few words; usage: marsadm %s", s.Command, strings.TrimSpace(s.Command+" "+v.args))
 	case (s.opt.watch > 0 && !v.watch || s.opt.macro != "") && !v.view:
 		return refusal.Usage("%s: --watch and --macro are for views only", s.Command)

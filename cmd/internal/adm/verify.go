@@ -40,9 +40,7 @@ func init() {
 }
 
 func verify(ctx context.Context, j *job) error {
-	if !j.opt.given("timeout") {
-		j.Timeout = operation.MaxVerifyInterval // a large disk takes hours
-	}
+	j.liftTimeout()
 	result, err := j.client().Verify(ctx, string(j.Res), admin.VerifyOptions{Options: j.options(), Repair: j.opt.repair})
 	j.followInterval = 0 // there is no copy to follow
 	if j.result != nil && result.Copies != nil {

@@ -17,6 +17,7 @@ import (
 	"mars/device/nbd"
 	"mars/internal/nbdproto"
 	"mars/internal/pagecache"
+	"mars/internal/pool"
 	"mars/transport"
 )
 
@@ -26,6 +27,8 @@ type Settings struct {
 	Kernel   kernel.Config
 	NBD      string // one of KernelAuto, KernelOn and KernelOff
 	HTTP     HTTP
+	Pools    []pool.Spec
+	Cron     time.Duration // between two runs of cron in marsd; 0: off
 	LogLevel slog.Level
 	File     string // with further settings; "" for none
 
@@ -68,6 +71,9 @@ func (s *Settings) Flags(f *pflag.FlagSet) {
 	s.nodeFlags(f)
 	s.nbdFlags(f)
 	s.logFlags(f)
+	f.Var((*poolsValue)(&s.Pools), "pools", "space in which the cluster may make disks, separated by commas: NAME, "+
+		"then dir=DIRECTORY, lvm=GROUP or thin=GROUP/POOL, then optionally limit=SIZE and labels like site=east")
+	f.Var((*durationValue)(&s.Cron), "cron", "how often marsd does the work of marsadm cron by itself; 0 = never")
 	s.intervalFlags(f)
 	f.Var((*portValue)(&s.HTTP.Addr), "http", "ADDR:PORT of a page with the state of the cluster, and of metrics for Prometheus. Every program that reaches it can read them (off)")
 	f.Var(listValue{&s.HTTP.Names, checkHostName}, "http-names", "further host names in requests to --http; addresses, localhost and the name of the machine are always accepted")
@@ -189,6 +195,9 @@ func (s *Settings) CheckStart() error { return errors.Join(s.Node.CheckStart(), 
 // validateRest checks what cluster.Config does not.
 func (s *Settings) validateRest() error {
 	err := s.KernelConfig().Validate()
+	if s.Cron != 0 && s.Cron < time.Second {
+		err = errors.Join(err, fmt.Errorf("cron = %v is neither 0 nor at least 1s", s.Cron))
+	}
 	if c := &s.Node; c.Heartbeat >= c.AliveWindow {
 		err = errors.Join(err, fmt.Errorf("heartbeat = %v is not shorter than alive-window = %v: running peers would count as unreachable", c.Heartbeat, c.AliveWindow))
 	}

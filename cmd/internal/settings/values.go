@@ -16,6 +16,7 @@ import (
 	"mars/cluster"
 	"mars/device"
 	"mars/internal/input"
+	"mars/internal/pool"
 	"mars/symlinktree"
 )
 
@@ -188,6 +189,25 @@ func (v listValue) String() string {
 	return "[" + strings.Join(*v.to, ",") + "]"
 }
 func (v listValue) Type() string { return "stringSlice" }
+
+// poolsValue is the flag for pools. Each use of the flag adds to the list.
+type poolsValue []pool.Spec
+
+func (v *poolsValue) Set(s string) error {
+	list, err := pool.AppendSpecs(*v, s)
+	if err == nil {
+		*v = list
+	}
+	return err
+}
+func (v *poolsValue) String() string {
+	var texts []string
+	for _, spec := range *v {
+		texts = append(texts, spec.String())
+	}
+	return strings.Join(texts, ", ")
+}
+func (v *poolsValue) Type() string { return "string" }
 
 // checkHostName refuses a word that the Host header of no request can have.
 func checkHostName(name string) error {

@@ -39,6 +39,8 @@ var When = map[string]string{
 	"page-cache":                   "clients without a cache read what they have just written, many resources are busy at once, or the disks are spindles",
 	"verify-rate":                  "a verify takes too long, or slows applications down",
 	"index-memory":                 "writers are slowed down while the disk is slow, or memory is short",
+	"pools":                        "marsd should make the disks of resources",
+	"cron":                         "no timer runs `marsadm cron`, as in a container",
 	"heartbeat":                    "tests only",
 	"alive-window":                 "short interruptions are reported, or long ones too late",
 	"publish-interval":             "there are thousands of resources",

@@ -172,6 +172,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	o, n := out(to), c.Node
 	o.put(nodeInfo, 1, n.Host, build.Version())
 	o.conditions("", c.Findings)
+	o.pools(n.Pools)
 	o.put(emergencyLevel, float64(n.Emergency))
 	putIfKnown(o, spaceFree, n.RestSpace)
 	putIfKnown(o, spaceSize, n.TotalSpace)

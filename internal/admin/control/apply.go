@@ -58,7 +58,7 @@ func (s *Session) Apply(batch []change.Op) error {
 			return s.explainWrite(err)
 		}
 	}
-	if err := s.syncDirs(batch); err != nil {
+	if err := s.syncDirs(batch); err != nil || s.quiet {
 		return err
 	}
 	return s.Trigger(code)

@@ -58,6 +58,7 @@ type Session struct {
 
 	begin   time.Time
 	undoing bool
+	quiet   bool
 }
 
 // New returns a session without a tree. env must have its defaults.
@@ -77,6 +78,21 @@ func (s *Session) For(res string) *Session {
 func (s *Session) Undoing() *Session {
 	sub := *s
 	sub.undoing = true
+	return &sub
+}
+
+// On returns a copy of the session that acts on behalf of a host.
+func (s *Session) On(host string) *Session {
+	sub := *s
+	sub.Host, sub.HostNamed = host, true
+	return &sub
+}
+
+// Quietly returns a copy of the session whose batches do not trigger marsd, which notices them by itself. A trigger
+// makes all nodes look at all resources.
+func (s *Session) Quietly() *Session {
+	sub := *s
+	sub.quiet = true
 	return &sub
 }
 

@@ -26,6 +26,12 @@ func AbsorbResource(ctx context.Context, s *control.Session, name string, other 
 		return refusal.Usage("%s cannot become a volume of itself", other)
 	}
 	return changeVolumes(ctx, s, name, func(in rules.LayoutInput) error {
+		if schema.Placed.Of(other).Exists(s.Tree) {
+			return refusal.New("add a volume with --size, and copy the data", "the pool disks of %s cannot go to another resource", other)
+		}
+		if err := rules.CheckNoNewVolume(s.Tree, s.Res); err != nil {
+			return err
+		}
 		x := &absorption{s: s, other: s.For(string(other)), in: in}
 		x.other.Command += " --from-resource"
 		v, exists := schema.Layout.Of(s.Res).Get(s.Tree).Find(name)

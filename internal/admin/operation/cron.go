@@ -44,6 +44,7 @@ func Cron(ctx context.Context, s *control.Session, list []string, autoclean time
 	for _, res := range rules.Purgeable(s.Tree, list, !all) {
 		s := s.For(res)
 		note(s.Apply(rules.PlanLeftoverLogs(s.Tree.Snapshot(), s.Res, s.Logs().List(string(s.Res)), s.TimeBefore(2*s.Window))), res)
+		note(s.Apply(rules.PlanForgetReleases(s.Tree, s.Res)), res)
 		note(linkPurge(s), res)
 	}
 	s.Units.RemoveStale(ctx, s)

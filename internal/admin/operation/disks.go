@@ -6,6 +6,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/machine"
 	"mars/symlinktree"
 )
 
@@ -17,7 +18,7 @@ func checkDiskUse(s *control.Session, a rules.Disk) error {
 		return err
 	}
 	for _, u := range rules.OtherDisks(s.Tree, s.Res, s.Host, a.Volume) {
-		if sameFile(u.Path, a.Path) {
+		if machine.SameFile(u.Path, a.Path) {
 			return u.Refusal(a.Path)
 		}
 	}
@@ -36,7 +37,7 @@ func measureUnused(s *control.Session, a rules.Disk) (int64, error) {
 func measureFurther(s *control.Session, a rules.Disk) (sizes map[string]int64, err error) {
 	sizes = make(map[string]int64)
 	for i, v := range a.Further {
-		same := func(o rules.Disk) bool { return o.Path == v.Path || sameFile(o.Path, v.Path) }
+		same := func(o rules.Disk) bool { return o.Path == v.Path || machine.SameFile(o.Path, v.Path) }
 		if same(a) || slices.ContainsFunc(a.Further[:i], same) {
 			return nil, refusal.Usage("disk %s is named for two volumes", v.Path)
 		}

@@ -179,12 +179,8 @@ func repeatedJoin(s *control.Session) error {
 
 // checkRace returns errRace if the first log of the new replica was deleted before the other members knew that this host needs it.
 func checkRace(s *control.Session) error {
-	rep, ok := schema.Replay.Of(s.Res, s.Host).Lookup(s.Tree)
-	if !ok || s.DryRun || !schema.Log.Of(s.Res, rep.Seq, rep.Origin).Read(s.Tree).Deleted {
-		return nil
+	if !s.DryRun && rules.FirstLogDeleted(s.Tree, s.Res, s.Host) {
+		return errRace
 	}
-	if src, err := rules.FindSource(s.Tree, s.Res, s.Host); err == nil && src.Replay.Seq == rep.Seq && src.Replay.Origin == rep.Origin {
-		return nil // the primary writes a log of that name again; the deleted one belonged to an abandoned history
-	}
-	return errRace
+	return nil
 }

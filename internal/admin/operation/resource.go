@@ -157,6 +157,9 @@ func askPrimaries(ctx context.Context, s *control.Session) {
 
 // DeleteResource deletes the links and logs of the resource. With inUse it does so even while the device is open.
 func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
+	if schema.Placed.Of(s.Res).Exists(s.Tree) {
+		return deletePlaced(ctx, s, inUse)
+	}
 	if err := rules.CheckDelete(s.Tree, s.Res, s.Force); err != nil {
 		return err
 	}
@@ -225,7 +228,7 @@ func removeMember(ctx context.Context, s *control.Session) error {
 	disk := rules.DiskWords(s.Tree, s.Res, s.Host)
 	warnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), disk)
 	tellSnapshots(s, s.Warn, "are deleted")
-	batch := rules.PlanLeave(s.Tree.Snapshot(), s.Res, s.Host)
+	batch := append(rules.PlanLeft(s.Tree, s.Res, s.Host), rules.PlanLeave(s.Tree.Snapshot(), s.Res, s.Host)...)
 	if retention := schema.Retention.Of(s.Res, s.Host); s.Host == s.Node && retention.Exists(s.Tree) {
 		batch = append(batch, change.Unlink(retention.Path))
 		if retention.Get(s.Tree).Keep > 0 {

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
-	"syscall"
 
 	"mars/device"
 	"mars/internal/admin/change"
@@ -53,7 +51,7 @@ func setDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 		return err
 	}
 	back := rules.PlanRestoreSwitches(s.Tree.Snapshot(), s.Res, s.Host)
-	renamed := sameFile(old, a.Path) || marsdHasOpen(s, a.Path)
+	renamed := machine.SameFile(old, a.Path) || marsdHasOpen(s, a.Path)
 	if s.HostRuns() {
 		if err := closeDisk(ctx, s, schema.IsSyncing, schema.IsAttached); err != nil {
 			return err
@@ -139,16 +137,4 @@ func compareSamples(s *control.Session, t *symlinktree.Snapshot, a rules.Disk) (
 	}
 	both := samples.Check(first)
 	return device.Comparison{Places: both.Places - c.Places, Differ: both.Differ - c.Differ}, nil
-}
-
-// sameFile reports whether two paths name the same file or block device.
-func sameFile(a, b string) bool {
-	x, err := os.Stat(a)
-	y, yerr := os.Stat(b)
-	if err != nil || yerr != nil {
-		return false
-	}
-	s, ok := x.Sys().(*syscall.Stat_t)
-	u, uok := y.Sys().(*syscall.Stat_t)
-	return os.SameFile(x, y) || ok && uok && x.Mode()&y.Mode()&os.ModeDevice != 0 && s.Rdev == u.Rdev
 }

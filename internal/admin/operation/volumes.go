@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/internal/growth"
+	"mars/internal/pool"
 	"mars/internal/schema"
 	"mars/internal/volume"
 	"mars/symlinktree"
@@ -85,7 +87,7 @@ func AddVolume(ctx context.Context, s *control.Session, a rules.Disk) error {
 
 // prepareVolume checks the disk of a new volume and sets its links. It returns the layout to order.
 func prepareVolume(ctx context.Context, s *control.Session, in rules.LayoutInput, a rules.Disk) (volume.Layout, error) {
-	if err := rules.CheckLayoutChange(s.Tree, in); err != nil {
+	if err := cmp.Or(rules.CheckLayoutChange(s.Tree, in), rules.CheckNoNewVolume(s.Tree, s.Res)); err != nil {
 		return nil, err
 	}
 	if err := checkDiskUse(s, a); err != nil {
@@ -109,15 +111,20 @@ func prepareVolume(ctx context.Context, s *control.Session, in rules.LayoutInput
 	if err != nil {
 		return nil, err
 	}
-	forget, err := rules.PlanForgetDisks(s.Tree, in)
-	if err == nil && len(forget) > 0 {
-		err = deliver(ctx, s, forget, in.Silent)
-	}
-	if err != nil {
+	if err := forgetDisks(ctx, s, in); err != nil {
 		return nil, err
 	}
 	tellUnusedRest(s, a, have)
 	return next, s.Apply([]change.Op{rules.PlanEqualDisk(s.Tree, s.Res, s.Host, a.Volume, a.Path), change.Set(schema.VolumeBlockSize.Of(s.Res, a.Volume).To(block))})
+}
+
+// forgetDisks deletes the old links of other members that could apply to a new volume.
+func forgetDisks(ctx context.Context, s *control.Session, in rules.LayoutInput) error {
+	forget, err := rules.PlanForgetDisks(s.Tree, in)
+	if err != nil || len(forget) == 0 {
+		return err
+	}
+	return deliver(ctx, s, forget, in.Silent)
 }
 
 // deliver applies a batch, and waits until all members have it, except those that are known to be silent.
@@ -189,7 +196,7 @@ func reportAdded(ctx context.Context, s *control.Session, l volume.Layout, name 
 // tellMissingDisks tells what to type on the members that have no disk for a volume.
 func tellMissingDisks(s *control.Session, v volume.Volume) {
 	for _, m := range status.Members(s.Tree, string(s.Res)) {
-		if m != s.Host && growth.Disk(s.Tree, s.Res, m, v).Path == "" {
+		if m != s.Host && growth.Disk(s.Tree, s.Res, m, v).Path == "" && !pool.IsMember(s.Tree, s.Res, m) {
 			s.Done("%s has no replica of %s yet; on %s: marsadm add-volume %s %s DISK", m, volume.DeviceName(s.Res, v.Name), m, s.Res, v.Name)
 		}
 	}
@@ -269,34 +276,48 @@ func deleteDoneOrder(s *control.Session) error {
 	return s.Apply(rules.DeleteAll(s.Tree, schema.WantedLayout.Of(s.Res, s.Host).Path))
 }
 
-// RemoveVolume removes a volume from the resource. Its disks stay as they are.
+// RemoveVolume removes a volume from the resource. Its pool disks are deleted, and other disks stay as they are.
 func RemoveVolume(ctx context.Context, s *control.Session, name string) error {
-	return changeVolumes(ctx, s, name, func(in rules.LayoutInput) error {
-		now, ordered := schema.Layout.Of(s.Res).Get(s.Tree), rules.OrderedLayout(s.Tree, s.Res, s.Host)
-		v, exists := now.Find(name)
-		if !exists {
-			return removeAbsent(s, name)
-		}
-		next := now.Remove(name)
-		if !next.Same(ordered) {
-			if err := checkRemovable(ctx, s, in); err != nil {
-				return err
-			}
-		}
-		device, path := volume.DeviceName(s.Res, name), growth.Disk(s.Tree, s.Res, s.Host, v).Path
-		if err := orderLayout(ctx, s, next); err != nil {
+	if schema.Placed.Of(s.Res).Exists(s.Tree) {
+		return onPrimary(ctx, s, name, func(s *control.Session, in rules.LayoutInput) error {
+			s.NoWait = false // the disks are released after the removal
+			return removeVolume(ctx, s, in)
+		})
+	}
+	return changeVolumes(ctx, s, name, func(in rules.LayoutInput) error { return removeVolume(ctx, s, in) })
+}
+
+func removeVolume(ctx context.Context, s *control.Session, in rules.LayoutInput) error {
+	name := in.Name
+	now, ordered := schema.Layout.Of(s.Res).Get(s.Tree), rules.OrderedLayout(s.Tree, s.Res, s.Host)
+	v, exists := now.Find(name)
+	if !exists {
+		return removeAbsent(s, name)
+	}
+	next := now.Remove(name)
+	if !next.Same(ordered) {
+		if err := checkRemovable(ctx, s, in); err != nil {
 			return err
 		}
-		if s.NoWait {
-			s.Done("the removal of volume %s is ordered", device)
-			return nil
-		}
-		if err := s.Apply(rules.PlanForgetVolume(s.Tree, s.Res, s.Host, name)); err != nil {
-			return err
-		}
-		s.Done("removed volume %s; its disks stay as they are, on %s: %s", device, s.Host, path)
+	}
+	device, path := volume.DeviceName(s.Res, name), growth.Disk(s.Tree, s.Res, s.Host, v).Path
+	if err := orderLayout(ctx, s, next); err != nil {
+		return err
+	}
+	if s.NoWait {
+		s.Done("the removal of volume %s is ordered", device)
 		return nil
-	})
+	}
+	release := rules.PlanReleaseVolume(s.Tree, s.Res, name)
+	if err := s.Apply(append(release, rules.PlanForgetVolume(s.Tree, s.Res, s.Host, name)...)); err != nil {
+		return err
+	}
+	if len(release) > 0 {
+		s.Done("removed volume %s; each member deletes its pool disk when it has replayed all writes to it", device)
+		return nil
+	}
+	s.Done("removed volume %s; its disks stay as they are, on %s: %s", device, s.Host, path)
+	return nil
 }
 
 // checkRemovable refuses unless a volume can be removed. It asks marsd for the present users first.
@@ -317,12 +338,16 @@ func removeAbsent(s *control.Session, name string) error {
 		s.Done("the order to add %s is withdrawn", volume.DeviceName(s.Res, name))
 		return nil
 	}
+	if order, open := pool.NewVolume(s.Tree, s.Res); open && order.Volume == name {
+		s.Done("the order for the pool disks of %s is withdrawn", volume.DeviceName(s.Res, name))
+		return s.Apply(rules.PlanWithdrawOrder(s.Tree, s.Res))
+	}
 	block := schema.VolumeBlockSize.Of(s.Res, name).Read(s.Tree)
 	if block.State == schema.Missing && !block.Deleted {
 		_, err := rules.FindVolume(s.Tree, s.Res, name)
 		return err
 	}
-	if err := deleteDoneOrder(s); err != nil {
+	if err := cmp.Or(deleteDoneOrder(s), s.Apply(rules.PlanReleaseVolume(s.Tree, s.Res, name))); err != nil {
 		return err
 	}
 	s.Done("%s has no volume %s any more", s.Res, name)

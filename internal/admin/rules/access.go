@@ -21,6 +21,7 @@ type Access struct {
 	Mounted     bool // the default root must be a mount point
 	NewResource bool // the resource need not exist
 	AnyResource bool // the host need not be a member
+	Placed      bool // the host need not be a member if the resource has replicas in pools
 	Guests      bool // the host may be a guest
 	Ends        bool // ends a membership or a resource; succeeds if that has ended before
 	Deletes     bool // with Ends: it ends the resource
@@ -51,6 +52,7 @@ func CheckCluster(t status.Tree, node string, a Access) error {
 
 // CheckMember refuses an operation on a resource if host is no member, or if its disk has become too small.
 func CheckMember(t status.Tree, r symlinktree.Resource, host string, a Access, force bool) error {
+	a.AnyResource = a.AnyResource || a.Placed && schema.Placed.Of(r).Exists(t)
 	if OnlyGuest(t, r, host, a) && !(force && a.Ends) {
 		return refusal.New(fmt.Sprintf("marsadm join-resource %s DISK makes it a member, marsadm deactivate-guest %s ends this", r, r), "%s is only a guest of it", host)
 	}

@@ -139,3 +139,14 @@ func PlanJoin(t status.Tree, in JoinResourceInput) ([]change.Op, error) {
 	}
 	return append(batch, start...), nil
 }
+
+// FirstLogDeleted reports whether the log with which the new replica of host begins has been deleted.
+func FirstLogDeleted(t status.Tree, r symlinktree.Resource, host string) bool {
+	rep, ok := schema.Replay.Of(r, host).Lookup(t)
+	if !ok || !schema.Log.Of(r, rep.Seq, rep.Origin).Read(t).Deleted {
+		return false
+	}
+	// If the primary writes a log of that name again, the deleted one belonged to an abandoned history.
+	src, err := FindSource(t, r, host)
+	return err != nil || src.Replay.Seq != rep.Seq || src.Replay.Origin != rep.Origin
+}

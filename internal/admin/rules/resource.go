@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -57,6 +58,7 @@ type CreateInput struct {
 	Block    int64          // logical block size of the disk
 	Logs     []logfile.Info // in the resource's directory on this node
 	Force    bool
+	First    int // number of the first log; 0: the next free one
 }
 
 // CreatePlan is the result of PlanCreate.
@@ -77,7 +79,7 @@ func PlanCreate(t status.Tree, in CreateInput) (CreatePlan, error) {
 		return p, err
 	}
 	old := schema.MaxNr.Of(r).Get(t)
-	if p.First = firstLog(old); p.First == 0 {
+	if p.First = cmp.Or(in.First, firstLog(old)); p.First <= 0 {
 		return p, refusal.New("use another name", "its log numbers are used up (maxnr %d)", old)
 	}
 	n := p.First
@@ -139,8 +141,11 @@ func checkCreate(t status.Tree, in CreateInput, size int64) error {
 	return checkLeftovers(t, r, h, in.Logs, 0)
 }
 
-// CheckNew refuses to create a resource that has members.
+// CheckNew refuses to create a resource that has members, or is being created in pools.
 func CheckNew(t status.Tree, r symlinktree.Resource) error {
+	if schema.Placed.Of(r).Exists(t) && !schema.Size.Of(r).Exists(t) {
+		return refusal.Exists.New(fmt.Sprintf("marsadm delete-resource %s cancels that", r), "it is being created in pools")
+	}
 	for _, m := range status.Peers(t, string(r)) {
 		if schema.Replay.Of(r, m).Exists(t) {
 			return refusal.Exists.New(fmt.Sprintf("marsadm join-resource %s DISK makes this node a further member", r), "it exists already: members %s",
@@ -235,7 +240,7 @@ func PlanDelete(t status.Tree, r symlinktree.Resource, logs []logfile.Info) []ch
 	}
 	for _, dir := range t.Dirs(r.Dir()) {
 		for _, e := range t.List(filepath.Join(r.Dir(), dir)) {
-			if symlinktree.Replicated(e.Path) && e.Path != schema.Deleted.Of(r).Path {
+			if symlinktree.Replicated(e.Path) && e.Path != schema.Deleted.Of(r).Path && !schema.Release.Matches(e.Path) {
 				batch = append(batch, change.Delete(e.Path))
 			}
 		}

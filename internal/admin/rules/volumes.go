@@ -50,7 +50,7 @@ func checkNoOrder(t status.Tree, r symlinktree.Resource, host string) error {
 	before, after := VolumeNames(now.Volumes()), VolumeNames(order.Volumes())
 	for _, name := range after {
 		if !slices.Contains(before, name) {
-			return refusal.New(fmt.Sprintf("repeat that command; marsadm remove-volume %s %s cancels it", r, name), "an earlier add-volume of %s has not finished", name)
+			return unfinishedAdd(r, name)
 		}
 	}
 	for _, name := range before {
@@ -59,6 +59,11 @@ func checkNoOrder(t status.Tree, r symlinktree.Resource, host string) error {
 		}
 	}
 	return nil
+}
+
+func unfinishedAdd(r symlinktree.Resource, name string) error {
+	hint := fmt.Sprintf("repeat that command; marsadm remove-volume %s %s cancels it", r, name)
+	return refusal.New(hint, "an earlier add-volume of %s has not finished", name)
 }
 
 // checkNoResize refuses until each complete replica has zeroed the part by which the resource grows.

@@ -1,0 +1,99 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+
+	"mars/internal/input"
+	"mars/internal/pool"
+	"mars/internal/schema"
+	"mars/internal/volume"
+)
+
+// PoolReport is a pool of a node.
+type PoolReport struct {
+	Name         string            `json:"name"`
+	Kind         string            `json:"kind"`
+	Labels       map[string]string `json:"labels,omitempty"`
+	LimitBytes   int64             `json:"limit_bytes"`
+	UsedBytes    int64             `json:"used_bytes"`         // sum of the sizes of the disks
+	FreeBytes    int64             `json:"free_bytes"`         // for further disks
+	BackingBytes int64             `json:"backing_free_bytes"` // free in the file system, volume group or thin pool
+	Disks        int               `json:"disks"`
+	Problem      string            `json:"problem,omitempty"`
+}
+
+func (c *Context) pools() (list []PoolReport) {
+	for _, o := range pool.OffersOf(c.Tree, c.Host) {
+		list = append(list, PoolReport{o.Name, o.Kind, o.Labels, o.Limit, o.Used, o.Free, o.Backing, o.Disks, o.Problem})
+	}
+	return list
+}
+
+// pools reports the problems of the pools of the host.
+func (x *finder) pools() {
+	for _, o := range pool.OffersOf(x.c.Tree, x.r.Host) {
+		link, show := schema.Pool.Of(o.Host, o.Name).Path, "lvs"
+		if o.Kind == pool.Dir {
+			show = "df -h"
+		}
+		if o.Problem != "" {
+			x.add("pool-broken", link, "pool", o.Name, "cause", o.Problem, "command", show)
+		}
+		if o.Low {
+			x.add("pool-low", link, "pool", o.Name, "free", HumanNumber(float64(o.Backing)), "command", show)
+		}
+		if o.Unused > 0 {
+			x.add("pool-disk-unused", link, "pool", o.Name, "count", fmt.Sprint(o.Unused), "path", o.Example)
+		}
+	}
+}
+
+// placement reports the orders about pool disks that are not finished.
+func (x *finder) placement() (found bool) {
+	t, r := x.c.Tree, x.res()
+	link, before := schema.Placed.Of(r).Path, len(x.findings)
+	for _, replica := range pool.Replicas(t, r) {
+		host, joined := replica.Host, pool.Joined(t, r, replica)
+		report, _ := pool.Report(t, r, replica)
+		if _, offered := pool.OfferOf(t, host, replica.Pool); !offered && !joined {
+			report.Problem = cmp.Or(report.Problem, "it does not offer that pool")
+		}
+		switch {
+		case report.Problem != "":
+			x.add("pool-disk-failed", schema.PoolReport.Of(r, host).Path, "member", host, "pool", replica.Pool, "cause", report.Problem)
+		case !joined:
+			x.add("pool-disk-awaited", link, "member", host, "pool", replica.Pool)
+		case replica.Replaces != "" && x.c.Consistent(host, false):
+			x.add("move-unfinished", link, "from", replica.Replaces, "to", host)
+		}
+	}
+	if len(x.findings) == before {
+		x.diskOrder()
+	}
+	sortFindings(x.findings[before:])
+	return len(x.findings) > before
+}
+
+// diskOrder reports a resize or add-volume that has ended after the pools had made its disks.
+func (x *finder) diskOrder() {
+	t, r := x.c.Tree, x.res()
+	link := schema.DiskOrder.Of(r)
+	order, isNew := pool.NewVolume(t, r)
+	if order.Size <= max(schema.Layout.Of(r).Get(t).SizeOf(order.Volume), schema.GrowToLayout.Of(r).Get(t).SizeOf(order.Volume)) {
+		return
+	}
+	for _, replica := range pool.Replicas(t, r) {
+		if report, _ := pool.Report(t, r, replica); report.Token != order.Token {
+			return
+		}
+	}
+	device, size := volume.DeviceName(r, order.Volume), input.FormatSize(order.Size)
+	command := fmt.Sprintf("marsadm resize %s %s", device, size)
+	if isNew {
+		command = fmt.Sprintf("marsadm add-volume %s %s --size %s", r, order.Volume, size)
+	}
+	if isNew || order.Start == 0 {
+		x.add("pool-order-unfinished", link.Path, "device", device, "size", size, "command", command)
+	}
+}

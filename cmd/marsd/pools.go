@@ -1,0 +1,16 @@
+package main
+
+import (
+	"context"
+
+	"mars/cluster"
+	"mars/cmd/internal/settings"
+	"mars/internal/pool/agent"
+)
+
+// servePools carries out the orders for the pools of the node until ctx ends.
+func servePools(ctx context.Context, s *settings.Settings, node *cluster.Node) {
+	if awaitReady(ctx, node) {
+		agent.Run(ctx, node.Tree(), s.Pools, s.Node.Log)
+	}
+}

@@ -1,0 +1,137 @@
+package rules
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"mars/cluster/status"
+	"mars/internal/admin/change"
+	"mars/internal/admin/refusal"
+	"mars/internal/pool"
+	"mars/internal/schema"
+	"mars/symlinktree"
+)
+
+// Move is the request to replace the replica of a host by a new one in a pool.
+type Move struct {
+	From string
+	To   string // "": the node with most space
+	Pool string // "": as at the creation of the resource
+}
+
+// HasReplica reports whether host is a member, is placed, or is being replaced.
+func HasReplica(t status.Tree, r symlinktree.Resource, host string) bool {
+	concerns := func(x schema.PlacedReplica) bool { return x.Host == host || x.Replaces == host }
+	return schema.Disk.Of(r, host).Exists(t) || slices.ContainsFunc(schema.Placed.Of(r).Get(t).Replicas, concerns)
+}
+
+// MoveTarget returns the host that replaces m.From by an unfinished move; "" if there is no such move. The opposite of
+// an unfinished move cancels it.
+func MoveTarget(t status.Tree, r symlinktree.Resource, m Move) (string, error) {
+	for _, x := range schema.Placed.Of(r).Get(t).Replicas {
+		switch {
+		case x.Replaces == "":
+		case x.Replaces == m.From && cmp.Or(m.To, x.Host) == x.Host:
+			return x.Host, nil
+		case x.Host == m.From && cmp.Or(m.To, x.Replaces) == x.Replaces && schema.Disk.Of(r, x.Replaces).Exists(t):
+			return x.Replaces, nil
+		default:
+			hint := fmt.Sprintf("marsadm move %s %s %s finishes it; marsadm move %[1]s %[3]s %[2]s cancels it", r, x.Replaces, x.Host)
+			return "", refusal.New(hint, "the move from %s to %s has not finished", x.Replaces, x.Host)
+		}
+	}
+	return "", nil
+}
+
+// CheckMovable refuses to take the replica from a host if that could lose data.
+func CheckMovable(t status.Tree, r symlinktree.Resource, host string, silent, force bool) error {
+	switch split := status.DetectSplit(t, string(r)); {
+	case !schema.Size.Of(r).Exists(t):
+		return refusal.New(fmt.Sprintf("marsadm delete-resource %s, and create it again", r), "its creation has not finished")
+	case !schema.Disk.Of(r, host).Exists(t):
+		return nil
+	case silent && schema.Primary.Of(r).Is(t, host):
+		return refusal.New(fmt.Sprintf("first, on another member: marsadm failover %s", r), "its primary %s does not answer", host)
+	case silent && !force:
+		return refusal.New("bring it back; or --force, which leaves its disk there", "%s does not answer", host)
+	case !silent && split.Found:
+		return refusal.WouldLoseData.New("resolve it first", "split brain between %s and %s", split.Host1, split.Host2)
+	}
+	return CheckUnprotected(t, r, host, "leave it")
+}
+
+// PlanMove returns the placement with a new replica, which is the last one, or refuses.
+func PlanMove(t status.Tree, r symlinktree.Resource, offers []pool.Offer, m Move, newID func() string) (schema.Placement, error) {
+	p := schema.Placed.Of(r).Get(t)
+	q := pool.Request{Size: DataSize(t, r), Copies: 1, Pool: cmp.Or(m.Pool, p.Pool), Spread: p.Spread}
+	taken := append(status.Peers(t, string(r)), m.From)
+	for _, x := range pool.Replicas(t, r) {
+		if taken = append(taken, x.Host); x.Host != m.From {
+			q.Taken = append(q.Taken, schema.Pool.Of(x.Host, x.Pool).Get(t).Labels[p.Spread])
+		}
+	}
+	if m.To != "" {
+		q.Nodes = []string{m.To}
+	}
+	if slices.Contains(taken, m.To) {
+		return p, refusal.Exists.New("name another node", "%s is a member or a guest already", m.To)
+	}
+	_, err := FindSource(t, r, m.To)
+	if err := cmp.Or(err, CheckRequest(t, q), CheckNoNewVolume(t, r)); err != nil {
+		return p, err
+	}
+	for i, o := range offers {
+		if slices.Contains(taken, o.Host) {
+			offers[i].Problem = "the node has a replica"
+		}
+	}
+	chosen, err := ChooseReplicas(offers, q, newID)
+	if err != nil {
+		return p, err
+	}
+	chosen[0].Replaces = m.From
+	p.Replicas = append(withoutHost(p.Replicas, chosen[0].Host), chosen[0])
+	return p, CheckPlacementText(r, p)
+}
+
+func withoutHost(list []schema.PlacedReplica, host string) []schema.PlacedReplica {
+	return slices.DeleteFunc(list, func(x schema.PlacedReplica) bool { return x.Host == host })
+}
+
+// PlanEndMove takes host out of the placement. With release its node deletes its pool disks.
+func PlanEndMove(t status.Tree, r symlinktree.Resource, host string, release bool) (batch []change.Op) {
+	link := schema.Placed.Of(r)
+	p := link.Get(t)
+	if old, placed := p.On(host); placed && release {
+		batch = append(batch, planReleaseDisks(r, old, old.ID))
+	}
+	p.Replicas = withoutHost(p.Replicas, host)
+	for i := range p.Replicas {
+		p.Replicas[i].Replaces = ""
+	}
+	batch = append(batch, DeleteAll(t, schema.PoolReport.Of(r, host).Path)...)
+	if len(p.Replicas) == 0 {
+		return append(batch, change.Delete(link.Path))
+	}
+	return append(batch, change.Set(link.To(p)))
+}
+
+// PlanReleaseMoved releases the pool disks of a member that is about to leave. That counts from PlanEndMove on.
+func PlanReleaseMoved(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+	if old, placed := schema.Placed.Of(r).Get(t).On(host); placed && pool.Joined(t, r, old) {
+		return []change.Op{planReleaseDisks(r, old, old.ID)}
+	}
+	return nil
+}
+
+// CheckReplacement refuses to remove a replica unless the one on host can take its place.
+func CheckReplacement(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
+	primary := schema.Primary.Of(r).Get(t)
+	for _, h := range []string{host, primary} {
+		if slices.Contains(silent, h) {
+			return refusal.New("bring it back, and repeat the command", "%s does not answer", h)
+		}
+	}
+	return cmp.Or(CheckAllDisks(t, r, host), checkSynced(t, r, host))
+}

@@ -1,0 +1,95 @@
+package rules
+
+import (
+	"slices"
+
+	"mars/cluster/status"
+	"mars/internal/admin/change"
+	"mars/internal/admin/refusal"
+	"mars/internal/pool"
+	"mars/internal/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// This file has the rules by which marsd begins and ends a membership with pool disks.
+
+// AwaitsJoin reports whether the host of a replica still has to create or join the resource, or to finish that.
+func AwaitsJoin(t status.Tree, r symlinktree.Resource, replica schema.PlacedReplica) bool {
+	h := replica.Host
+	switch disk := schema.Disk.Of(r, h).Read(t); {
+	case replica.Left:
+		return false
+	case disk.State == schema.Missing:
+		return disk.Stamp < schema.Placed.Of(r).Read(t).Stamp // else it was taken out since
+	}
+	opened := schema.Attach.Of(r, h).Get(t) || schema.DiskSize.Of(r, h).Exists(t)
+	return pool.Joined(t, r, replica) && !opened && !status.Unconfirmed(t, string(r), h)
+}
+
+// PlanCreatePlaced is PlanCreate for the first replica of a placement. It can follow a part of its own batches.
+func PlanCreatePlaced(t status.Tree, in CreateInput, p schema.Placement) ([][]change.Op, error) {
+	if others := PeersOf(t, string(in.Res), in.Host); len(others) > 0 {
+		return nil, refusal.Exists.New("", "a resource of that name exists on %s", Words(others))
+	}
+	if err := CheckSize(p.Size); err != nil {
+		return nil, err
+	}
+	in.Size, in.DiskSize, in.First, in.Force = p.Size, p.Size, p.FirstLog, true
+	plan, err := PlanCreate(t, in)
+	if err != nil {
+		return nil, err
+	}
+	first := logfile.Name{Seq: plan.First, Host: in.Host}
+	if slices.ContainsFunc(in.Logs, func(l logfile.Info) bool { return l.Name == first && l.Size == 0 }) {
+		plan.Batches[0] = slices.DeleteFunc(plan.Batches[0], func(o change.Op) bool { return o.Kind == change.KindLog })
+	}
+	return plan.Batches, nil
+}
+
+// PlanJoinPlaced is PlanJoin for new disks of zeroes. copies is false if they need no full sync.
+func PlanJoinPlaced(t status.Tree, in JoinResourceInput) (batch []change.Op, copies bool, err error) {
+	if err := CheckDiskUse(t, in.Res, in.Host, in.Disk); err != nil {
+		return nil, false, err
+	}
+	if batch, err = PlanJoin(t, in); err != nil || !beginsWithZeroes(t, in.Res, in.Host) {
+		return batch, true, err
+	}
+	return append(batch, change.Set(schema.SyncStatus.Of(in.Res, in.Host).To(schema.Size.Of(in.Res).Get(t)))), false, nil
+}
+
+// beginsWithZeroes reports whether host is one of the first replicas, and the primary still writes the log that began
+// on a disk of zeroes.
+func beginsWithZeroes(t status.Tree, r symlinktree.Resource, host string) bool {
+	p := schema.Placed.Of(r).Get(t)
+	src, err := FindSource(t, r, host)
+	own, _ := p.On(host)
+	creator, _ := p.On(src.Host)
+	return err == nil && own.Replaces == "" && creator.ID == p.Creator && pool.Joined(t, r, creator) &&
+		src.Replay.Seq == p.FirstLog && src.Replay.Origin == src.Host && schema.Size.Of(r).Is(t, p.Size)
+}
+
+// PlanLeaveReleased ends a membership with the released replica id. Its node has joined while the order was withdrawn.
+func PlanLeaveReleased(t status.Tree, r symlinktree.Resource, host, id string) []change.Op {
+	switch {
+	case !pool.Joined(t, r, schema.PlacedReplica{Host: host, ID: id}):
+		return nil
+	case len(symlinktree.Members(t, r)) == 1 && !schema.Placed.Of(r).Exists(t):
+		return PlanDelete(t, r, nil)
+	}
+	return PlanLeave(t, r, host)
+}
+
+// PlanDeletedLogs deletes the logs of a deleted resource. Those of a new resource of that name have higher numbers.
+func PlanDeletedLogs(t status.Tree, r symlinktree.Resource, logs []logfile.Info) (batch []change.Op) {
+	below := int64(schema.Placed.Of(r).Get(t).FirstLog)
+	if below == 0 && schema.Size.Of(r).Read(t).Deleted && len(symlinktree.Members(t, r)) == 0 {
+		below = schema.MaxNr.Of(r).Get(t) + 1
+	}
+	for _, l := range logs {
+		if int64(l.Name.Seq) < below {
+			batch = append(batch, change.Delete(schema.Log.For(r, l.Name).Path))
+		}
+	}
+	return batch
+}

@@ -1,0 +1,86 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"mars/device"
+	"mars/internal/imagelock"
+	"mars/internal/pool"
+	"mars/internal/vfs"
+)
+
+// directory has the sparse files of one node. It is made with the first disk; its parent has to exist.
+type directory string
+
+func (d directory) path(n pool.Name) string { return filepath.Join(string(d), n.String()) }
+
+func (d directory) parent() string { return filepath.Dir(string(d)) }
+
+func (d directory) scan(context.Context) (c content, err error) {
+	if c.free, c.total, err = vfs.OS.FreeSpace(d.parent()); err != nil {
+		return content{}, err
+	}
+	entries, err := os.ReadDir(string(d))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return content{}, err
+	}
+	c.disks = make(map[pool.Name]disk)
+	for _, e := range entries {
+		n, ok := pool.NameOf(e.Name())
+		if !ok || !e.Type().IsRegular() {
+			continue
+		}
+		switch info, err := e.Info(); {
+		case err == nil:
+			c.disks[n] = disk{size: info.Size(), allocated: info.Sys().(*syscall.Stat_t).Blocks * 512}
+		case !errors.Is(err, fs.ErrNotExist):
+			return content{}, err
+		}
+	}
+	return c, nil
+}
+
+func (d directory) create(_ context.Context, n pool.Name, size int64) error {
+	if err := os.Mkdir(string(d), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	if err := vfs.OS.SyncDir(d.parent()); err != nil {
+		return err
+	}
+	return d.setSize(n, size, os.O_CREATE|os.O_EXCL)
+}
+
+func (d directory) grow(_ context.Context, n pool.Name, size int64) error {
+	return d.setSize(n, size, syscall.O_NOFOLLOW)
+}
+
+func (d directory) setSize(n pool.Name, size int64, flags int) error {
+	f, err := os.OpenFile(d.path(n), os.O_WRONLY|flags, 0o600)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Truncate(size), f.Sync(), f.Close(), vfs.OS.SyncDir(string(d)))
+}
+
+// zero has nothing to do, because no file is raw.
+func (directory) zero(context.Context, pool.Name) error { return nil }
+
+func (d directory) remove(_ context.Context, n pool.Name) error {
+	open, err := device.OpenDisk(vfs.OS, d.path(n))
+	if err == nil {
+		defer open.Close()
+	}
+	if errors.Is(err, device.ErrInUse) || imagelock.CheckUnused(d.path(n)) != nil {
+		return fmt.Errorf("%s: %w", d.path(n), device.ErrInUse)
+	}
+	if err := os.Remove(d.path(n)); err != nil {
+		return err
+	}
+	return vfs.OS.SyncDir(string(d))
+}
