@@ -53,14 +53,6 @@ func (c *Cluster) hasPoolDisks(want ...int) {
 	}
 }
 
-// turnsDown runs a command line that must fail with a text.
-func (n *Node) turnsDown(command, text string) {
-	n.t.Helper()
-	if out, errs, code := n.Try(strings.Fields(command)...); code == 0 || !strings.Contains(errs, text) {
-		n.t.Fatalf("%s: exit code %d, want an error with %q:\n%s%s", command, code, text, out, errs)
-	}
-}
-
 // fillDevice writes one byte value to a whole device, which must have that size, and returns its content.
 func (n *Node) fillDevice(device string, size int, value byte) []byte {
 	n.t.Helper()
@@ -98,15 +90,15 @@ func TestPoolLife(t *testing.T) {
 		"create-resource r1 --size=1M --copies=3 --spread=site": "a different site",
 		"create-resource r1 --size=1M --pool=slow":              "no node has a pool slow",
 		"create-resource r1 --size=1M --on=hostx":               "no host",
-		"create-resource r1 --size=1M --on=hosta,hosta":         "named twice",
-		"create-resource r1 --size=1M --copies=0":               "1 or more",
-		"create-resource r1 /dev/null --size=1M":                "either a disk",
-		"resize r0 17M":                                         "bytes free",
-		"add-volume r0 wal --size=16M":                          "bytes free",
-		"move r0 hostb hostc":                                   "another replica has site=east",
-		"move r0 hosta hostb":                                   "already",
+		"resize r0 17M":                "bytes free",
+		"add-volume r0 wal --size=16M": "bytes free",
+		"move r0 hostb hostc":          "another replica has site=east",
+		"move r0 hosta hostb":          "already",
 	} {
-		c.turnsDown(command, text)
+		wantSaid(c, 1, text, strings.Fields(command)...)
+	}
+	for _, wrong := range []string{"--on=hosta,hosta", "--copies=0", "/dev/null", "--size=4K", "--size=1000001", "--pool="} {
+		wantSaid(c, 2, "ERROR", "create-resource", "r1", "--size=1M", wrong)
 	}
 	for range 2 {
 		c.Adm("resize", "r0", "2M")
@@ -122,8 +114,8 @@ func TestPoolLife(t *testing.T) {
 	}
 
 	open := a.Client()
-	c.turnsDown("delete-resource r0", "is open")
-	b.turnsDown("evacuate hosta", "in use")
+	wantSaid(c, 1, "is open", "delete-resource", "r0")
+	wantSaid(b, 1, "in use", "evacuate", "hosta")
 	cl.hasPoolDisks(2, 2, 2)
 	open.Close()
 	for range 2 {

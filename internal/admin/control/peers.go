@@ -112,10 +112,7 @@ func answerGrace(silence status.Silence, unreachable bool, waited time.Duration)
 // mayStillAnswer reports whether it is too early to believe the links that say that a peer is dead. It leaves half of the timeout to the
 // command.
 func (s *Session) mayStillAnswer(peer string, unreachable bool) bool {
-	var silence status.Silence
-	if d := machine.Daemon(s.Tree.Root()); d != nil && d.Measured != nil {
-		silence = d.Measured.Silent[peer]
-	}
+	silence, _ := silenceOf(machine.Daemon(s.Tree.Root()), peer)
 	waited := s.Env.Clock().Sub(s.begin)
 	return waited < min(answerGrace(silence, unreachable, waited), s.Timeout/2)
 }

@@ -3,6 +3,7 @@ package operation
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"time"
@@ -113,12 +114,35 @@ func linkPurge(s *control.Session) error {
 	batch = append(batch, rules.PlanPurgeNumbered(s.Tree.Snapshot(), s.Res, s.Node, now, limit, s.Window)...)
 	batch = append(batch, rules.PlanClearDeletion(s.Tree, s.Res, limit)...)
 	if len(status.Peers(s.Tree, string(s.Res))) == 0 {
+		last := rules.PlanRemoveResourceDir(s.Tree.Snapshot(), s.Res, s.Logs().List(string(s.Res)), limit)
+		if len(last) > 0 {
+			batch = append(batch, planRemoveLocal(s)...)
+		}
 		for _, dir := range dirs[1:] {
 			batch = append(batch, change.Rmdir(dir))
 		}
-		batch = append(batch, rules.PlanRemoveResourceDir(s.Tree.Snapshot(), s.Res, s.Logs().List(string(s.Res)), limit)...)
+		batch = append(batch, last...)
 	}
 	return s.Apply(batch)
+}
+
+// planRemoveLocal removes what this node has kept for itself about a deleted resource. Unknown files stay.
+func planRemoveLocal(s *control.Session) (batch []change.Op) {
+	for _, dir := range []string{s.Res.Dir(), schema.MemberLocalDir.Of(s.Res, s.Node).Path} {
+		entries, _ := s.Env.FS.ReadDir(filepath.Join(s.Tree.Root(), dir)) // the next run tries again
+		for _, e := range entries {
+			switch path := filepath.Join(dir, e.Name()); schema.Find(path).Row {
+			case schema.MemberFile.Row, schema.ResyncFile.Row, schema.WrittenFile.Row, schema.SamplesFile.Row,
+				schema.LineageFile.Row, schema.LogAgesFile.Row:
+				batch = append(batch, change.RemoveFile(path))
+			default:
+				if dir != s.Res.Dir() && e.Type() == fs.ModeSymlink {
+					batch = append(batch, change.Unlink(path))
+				}
+			}
+		}
+	}
+	return batch
 }
 
 // PurgeLinks removes old tombstones of the resource.

@@ -26,7 +26,7 @@ func Move(ctx context.Context, s *control.Session, m rules.Move) error {
 	if m.From == m.To {
 		return refusal.Usage("a replica cannot move from %s to the same node", m.From)
 	}
-	askRunning(ctx, s)
+	s.AskRunning(ctx)
 	if _, err := askMovable(ctx, s, m.From); err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func removeMoved(ctx context.Context, s *control.Session, m rules.Move, silent b
 
 // Evacuate moves all replicas of a host to other nodes. After a failure it goes on with the other resources.
 func Evacuate(ctx context.Context, s *control.Session, host, poolName string) error {
-	askRunning(ctx, s)
+	s.AskRunning(ctx)
 	var errs []error
 	for _, res := range rules.Known(s.Tree) {
 		if s := s.For(res); rules.HasReplica(s.Tree, s.Res, host) {

@@ -128,7 +128,10 @@ func awaitReleased(ctx context.Context, s *control.Session) error {
 	}
 	var open []pool.Release
 	err := s.Await(ctx, s.Where(), "the pool disks are deleted", dirs, func(t *symlinktree.Snapshot) (bool, string) {
-		open = pool.Releases(t, s.Res)
+		// The disk of a removed volume stays until replay has reached the removal.
+		open = slices.DeleteFunc(pool.Releases(t, s.Res), func(order pool.Release) bool {
+			return pool.IsMember(t, s.Res, order.Host)
+		})
 		if i := slices.IndexFunc(open, func(order pool.Release) bool { return obstacle(order) == "" }); i >= 0 {
 			return false, open[i].Host + " still has its disk"
 		}

@@ -7,15 +7,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"mars/internal/admin/change"
 	"mars/internal/admin/control"
-	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/internal/pool"
 	"mars/internal/schema"
-	"mars/symlinktree"
 )
 
 // Provision makes a new resource of new disks in pools. If a node cannot make its disk, Provision deletes the other
@@ -25,7 +22,11 @@ func Provision(ctx context.Context, s *control.Session, q pool.Request) error {
 		return err
 	}
 	s = s.Quietly()
-	askRunning(ctx, s)
+	// Asking makes each node look at all its resources, so it is left out if the known links are current and suffice.
+	_, err := pool.Choose(rules.Offers(s.Status()), q)
+	if err != nil || !s.Follows(s.RunningPeers()) || rules.Exists(s.Tree, string(s.Res)) {
+		s.AskRunning(ctx)
+	}
 	if err := rules.CheckRequest(s.Tree, q); err != nil {
 		return err
 	}
@@ -58,23 +59,6 @@ func Provision(ctx context.Context, s *control.Session, q pool.Request) error {
 
 func wasCreated(s *control.Session, replicas []schema.PlacedReplica) bool {
 	return slices.ContainsFunc(replicas, func(r schema.PlacedReplica) bool { return pool.Joined(s.Tree, s.Res, r) })
-}
-
-// askPatience is how long askRunning waits. A node that has just failed must not delay the others for longer.
-const askPatience = 3 * time.Second
-
-// askRunning fetches the latest links of the nodes that are not silent, or of all nodes if all are: then this one may
-// have just started.
-func askRunning(ctx context.Context, s *control.Session) {
-	ctx, cancel := s.Within(ctx, askPatience)
-	defer cancel()
-	hosts := rules.PeersOf(s.Tree, "", s.Node)
-	if running := slices.DeleteFunc(slices.Clone(hosts), s.Status().Silent); len(running) > 0 {
-		hosts = running
-	}
-	if _, err := s.Ask(ctx, hosts, string(s.Res), control.ExchangeChanges); err != nil {
-		s.Detail("going on with the links that are known: %v", err)
-	}
 }
 
 // orderPlacement writes the placement unless it exists.
@@ -126,56 +110,4 @@ func describeReplicas(replicas []schema.PlacedReplica) string {
 		words = append(words, fmt.Sprintf("%s (pool %s)", r.Host, r.Pool))
 	}
 	return strings.Join(words, ", ")
-}
-
-// deletePlaced is DeleteResource for a resource with replicas in pools. Their nodes delete the disks.
-func deletePlaced(ctx context.Context, s *control.Session, inUse bool) error {
-	s = s.Quietly()
-	if err := askPrimary(ctx, s); err != nil && !s.Force {
-		return err
-	}
-	if err := rules.CheckDeletePlaced(s.Tree, s.Res); err != nil && !s.Force {
-		return err
-	}
-	if err := rules.CheckDeviceClosed(s.Tree, s.Res, inUse); err != nil {
-		return err
-	}
-	links := func() []change.Op { return rules.PlanDelete(s.Tree.Snapshot(), s.Res, s.Logs().List(string(s.Res))) }
-	if err := s.Apply(rules.PlanUnplace(s.Tree, s.Res, links())); err != nil {
-		return err
-	}
-	if s.NoWait || s.DryRun || !s.DaemonRuns() {
-		s.Done("deleted resource %s; marsd deletes its pool disks", s.Res)
-		return nil
-	}
-	if err := awaitReleased(ctx, s); err != nil {
-		return err
-	}
-	if _, err := s.Tree.Rescan(rules.ResourceDirs(s.Tree, s.Res)...); err != nil {
-		return err
-	}
-	if !schema.Placed.Of(s.Res).Exists(s.Tree) && len(symlinktree.Members(s.Tree, s.Res)) == 0 {
-		if err := s.Apply(links()); err != nil { // those that members have published meanwhile
-			return err
-		}
-	}
-	if len(pool.Releases(s.Tree, s.Res)) > 0 {
-		s.Done("deleted resource %s", s.Res)
-	} else {
-		s.Done("deleted resource %s and its pool disks", s.Res)
-	}
-	return nil
-}
-
-// askPrimary makes the designated primary count the users of its device. It refuses if the primary does not answer.
-func askPrimary(ctx context.Context, s *control.Session) error {
-	primary := schema.Primary.Of(s.Res).Get(s.Tree)
-	if !schema.Disk.Of(s.Res, primary).Exists(s.Tree) {
-		return nil
-	}
-	silent, err := s.Ask(ctx, []string{primary}, string(s.Res), control.ExchangeChanges)
-	if err == nil && len(silent) > 0 {
-		return refusal.New("bring it back, or --force", "its primary %s does not answer, and its device may be in use", primary)
-	}
-	return err
 }

@@ -30,11 +30,14 @@ func HasReplica(t status.Tree, r symlinktree.Resource, host string) bool {
 // an unfinished move cancels it.
 func MoveTarget(t status.Tree, r symlinktree.Resource, m Move) (string, error) {
 	for _, x := range schema.Placed.Of(r).Get(t).Replicas {
-		switch {
-		case x.Replaces == "":
+		switch oldStays := schema.Disk.Of(r, x.Replaces).Exists(t); {
+		case x.Replaces == "", !oldStays && (x.Host == m.From || x.Left): // the new replica needs a replacement itself
+		case x.Left && x.Host != m.From:
+			return "", refusal.New(fmt.Sprintf("marsadm move %s %s %s cancels it", r, x.Host, x.Replaces),
+				"%s has left before the move from %s had finished", x.Host, x.Replaces)
 		case x.Replaces == m.From && cmp.Or(m.To, x.Host) == x.Host:
 			return x.Host, nil
-		case x.Host == m.From && cmp.Or(m.To, x.Replaces) == x.Replaces && schema.Disk.Of(r, x.Replaces).Exists(t):
+		case x.Host == m.From && cmp.Or(m.To, x.Replaces) == x.Replaces:
 			return x.Replaces, nil
 		default:
 			hint := fmt.Sprintf("marsadm move %s %s %s finishes it; marsadm move %[1]s %[3]s %[2]s cancels it", r, x.Replaces, x.Host)
@@ -107,7 +110,8 @@ func PlanEndMove(t status.Tree, r symlinktree.Resource, host string, release boo
 		batch = append(batch, planReleaseDisks(r, old, old.ID))
 	}
 	p.Replicas = withoutHost(p.Replicas, host)
-	for i := range p.Replicas {
+	for i, stays := range p.Replicas {
+		batch = append(batch, DeleteAll(t, schema.Release.Of(r, stays.ID).Path)...) // of a move that is cancelled
 		p.Replicas[i].Replaces = ""
 	}
 	batch = append(batch, DeleteAll(t, schema.PoolReport.Of(r, host).Path)...)

@@ -162,7 +162,7 @@ func PlanLeft(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	p := schema.Placed.Of(r).Get(t)
 	for i, replica := range p.Replicas {
 		if replica.Host == host && !replica.Left {
-			p.Replicas[i].Left, p.Replicas[i].Replaces = true, ""
+			p.Replicas[i].Left = true
 			return []change.Op{change.Set(schema.Placed.Of(r).To(p))}
 		}
 	}

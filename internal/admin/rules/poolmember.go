@@ -93,3 +93,13 @@ func PlanDeletedLogs(t status.Tree, r symlinktree.Resource, logs []logfile.Info)
 	}
 	return batch
 }
+
+// PlanForgetSettings removes the local settings of a former member, so that a later replica does not inherit them.
+func PlanForgetSettings(t status.Tree, r symlinktree.Resource, host string) (batch []change.Op) {
+	for _, path := range []string{schema.Retention.Of(r, host).Path, schema.AttachFuse.Of(r, host).Path} {
+		if Has(t, path) && !schema.Disk.Of(r, host).Exists(t) {
+			batch = append(batch, change.Unlink(path))
+		}
+	}
+	return batch
+}

@@ -65,5 +65,6 @@ func (a *agent) deleteDisks(ctx context.Context, s *control.Session, order pool.
 		}
 		a.log.Info("pool disk deleted", logkey.Resource, string(s.Res), logkey.Path, st.Path(n))
 	}
-	return s.Apply(rules.PlanDeletedLogs(a.tree.Snapshot(), s.Res, s.Logs().List(string(s.Res))))
+	t, logs := a.tree.Snapshot(), s.Logs().List(string(s.Res))
+	return s.Apply(append(rules.PlanDeletedLogs(t, s.Res, logs), rules.PlanForgetSettings(t, s.Res, a.node)...))
 }
