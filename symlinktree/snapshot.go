@@ -3,7 +3,6 @@ package symlinktree
 import (
 	"crypto/sha256"
 	"encoding/binary"
-	"hash"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -150,14 +149,13 @@ func (n *node) digest() digest {
 		return *d
 	}
 	var d digest
-	h := sha256.New()
+	h, buf := sha256.New(), make([]byte, 0, 256)
 	if c := dirClass(n.path); c == classRoot || c == classResource || c == classShared {
 		for e := range n.links.all() {
 			if !e.IsDeleted() && Replicated(e.Path) {
 				d.live = true
-				hashString(h, e.Path)
-				hashString(h, e.Value)
-				hashInt(h, uint64(e.Stamp))
+				buf = appendString(appendString(buf[:0], e.Path), e.Value)
+				h.Write(binary.LittleEndian.AppendUint64(buf, uint64(e.Stamp)))
 			}
 		}
 	}
@@ -174,13 +172,12 @@ func (n *node) total() digest {
 		return *d
 	}
 	d := n.digest()
-	h := sha256.New()
+	h, buf := sha256.New(), make([]byte, 0, 256)
 	h.Write(d.sum[:])
 	for s := range n.subs.all() {
 		if sd := s.read().total(); sd.live {
 			d.live = true
-			hashString(h, s.path)
-			h.Write(sd.sum[:])
+			h.Write(append(appendString(buf, s.path), sd.sum[:]...))
 		}
 	}
 	if d.live {
@@ -190,15 +187,9 @@ func (n *node) total() digest {
 	return d
 }
 
-func hashInt(h hash.Hash, n uint64) {
-	var b [8]byte
-	binary.LittleEndian.PutUint64(b[:], n)
-	h.Write(b[:])
-}
-
-func hashString(h hash.Hash, s string) {
-	hashInt(h, uint64(len(s)))
-	h.Write([]byte(s))
+// appendString appends the length of s, and s.
+func appendString(b []byte, s string) []byte {
+	return append(binary.LittleEndian.AppendUint64(b, uint64(len(s))), s...)
 }
 
 // Snapshot is the tree at one moment. It never changes and may be read by any

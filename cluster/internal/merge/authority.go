@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sync"
 
-	"mars/cluster/internal/proof"
 	"mars/internal/logkey"
 	"mars/internal/schema"
 	"mars/internal/trust"
@@ -21,7 +20,6 @@ type authority struct {
 	before   *symlinktree.Snapshot // the tree before the Batch
 	standing trust.Standing        // of the sender
 	strict   func() bool           // reports whether links need proofs
-	proofs   *proof.Checker
 
 	refused  []symlinktree.Entry
 	outdated []symlinktree.Entry // entries of the sender about itself, of which this node has newer ones
@@ -30,7 +28,7 @@ type authority struct {
 func (m *Merger) newAuthority(b Batch) *authority {
 	s, sender := m.tree.Snapshot(), b.From.Name()
 	return &authority{
-		m: m, sender: sender, before: s, standing: trust.StandingOf(s, sender), proofs: m.cfg.Proofs.NewChecker(sender, m.tree),
+		m: m, sender: sender, before: s, standing: trust.StandingOf(s, sender),
 		strict: sync.OnceValue(func() bool { return !b.Joining && len(trust.Unpinned(s)) == 0 }),
 	}
 }
@@ -56,11 +54,11 @@ func (a *authority) accepts(link *incoming, wire transport.TreeEntry) bool {
 		return true
 	case link.Stamp < known.Stamp && author != a.sender && (author != a.m.cfg.Node || !link.at.Traits.Has(hasRules)):
 		return false // it would lose, so its signature is not worth the time
-	case a.proofs.Check(author, wire):
+	case a.m.cfg.Proofs.Check(a.sender, author, wire):
 		if link.Stamp < known.Stamp && author == a.sender && !known.IsDeleted() {
 			a.outdated = append(a.outdated, link.Entry)
 		}
-		return true
+		return link.Entry != known // most entries are copies from further relays
 	case link.Entry == known:
 		return true
 	case author == a.m.cfg.Node && link.at.Res != "" && a.m.protects(link.at.Res): // whatever the other nodes run
@@ -124,7 +122,7 @@ func (m *Merger) mayBeOrdered(link *incoming) bool {
 // DropUnproven removes the status links of a peer that have no proof although the peer has just sent these directories:
 // it does not have them. before is the tree from before that request.
 func (m *Merger) DropUnproven(peer string, before *symlinktree.Snapshot, dirs []string) (err error) {
-	if trust.StandingOf(before, peer) < trust.Backup || len(trust.Unpinned(before)) > 0 {
+	if len(dirs) == 0 || trust.StandingOf(before, peer) < trust.Backup || len(trust.Unpinned(before)) > 0 {
 		return nil
 	}
 	for _, dir := range dirs {

@@ -149,6 +149,45 @@ func TestChangedEntryIsRefused(t *testing.T) {
 	}
 }
 
+// A signature that was verified before does not count for other digests, or for another node.
+func TestKnownSignatureIsNotReused(t *testing.T) {
+	p := newPinned(t)
+	own, forged := p.entry("", r0+"syncstatus-c", "4096"), p.entry("", r0+"syncstatus-d", "4096")
+	own.Proof = p.ids["c"].Prove([]transport.TreeEntry{own, forged})
+	forged.Proof = own.Proof
+	if !p.takes("b", own) || p.takes("b", forged) {
+		t.Error("the signature of c has to count for its link, and not for that of d")
+	}
+	right := p.entry("c", r0+"actsize-c", "4096")
+	forged = p.entry("b", r0+"actsize-c", "8192")
+	forged.Proof.Signature = right.Proof.Signature
+	if p.takes("b", forged) || !p.takes("b", right) || p.takes("b", forged) {
+		t.Error("the signature has to count for its digests, and for no others")
+	}
+}
+
+// An order of a member changes the position of this node, but neither its disk nor a protected replica.
+func TestOrderedLinks(t *testing.T) {
+	for _, c := range []struct {
+		path, value     string
+		protected, want bool
+	}{
+		{r0 + "syncstatus-a", "512", false, true},
+		{r0 + "syncstatus-a", "512", true, false},
+		{r0 + "syncstatus-c", "512", false, false},
+		{"resource-r1/syncstatus-a", "512", false, false},
+		{r0 + "data-a", "/other", false, false},
+		{r0 + "todo-a/volume-disk-wal", "4096,copy,/other", false, false},
+	} {
+		p := newPinned(t)
+		p.set(schema.Protect.Of("r0", "a").To(c.protected))
+		path, value := schema.LinkOrder.Of("r0", "a").To([]schema.LinkValue{{Path: c.path, Value: c.value}})
+		if p.takes("b", p.entry("", path, value)); (p.get(c.path) == c.value) != c.want {
+			t.Errorf("%+v: the link is %q", c, p.get(c.path))
+		}
+	}
+}
+
 func TestRevokedNodeIsIgnored(t *testing.T) {
 	p := newPinned(t)
 	p.set(schema.Key.Of("b").To(schema.NodeKey{Key: p.ids["b"].Key(), Revoked: true}))
@@ -256,7 +295,11 @@ func TestLimits(t *testing.T) {
 
 	p = newPinned(t)
 	p.cfg.MaxLinks = 100 * maxBackupLinks
-	_, err := p.Merge(t.Context(), p.batch("d", p.many("actual-d/msg-%d", maxBackupLinks+1)...))
+	surplus := p.entry("d", "actual-d/msg-surplus", "1")
+	_, err := p.Merge(t.Context(), p.batch("d", append(p.many("actual-d/msg-%d", maxBackupLinks), surplus)...))
+	if p.cfg.Proofs.Newest(surplus.Path).Stamp != 0 {
+		t.Error("the proof of a link beyond the limit is kept")
+	}
 	if got := p.tree.Snapshot().Len("actual-d"); got != maxBackupLinks || !errors.Is(err, ErrLimit) {
 		t.Errorf("a backup node has added %d links: %v", got, err)
 	}
@@ -280,7 +323,7 @@ func TestEntryBeforeIsStillProven(t *testing.T) {
 	p := newPinned(t)
 	first := p.entry("c", r0+"replay-c", position)
 	p.takes("c", first)
-	p.cfg.Proofs.NewChecker("c", p.tree).Check("c", p.entry("c", r0+"replay-c", later))
+	p.cfg.Proofs.Check("c", "c", p.entry("c", r0+"replay-c", later))
 	if sent := p.cfg.Proofs.Attach(p.ids["a"], []symlinktree.Entry{proof.EntryOf(first)}); !slices.Equal(sent, []transport.TreeEntry{first}) {
 		t.Errorf("it sends %+v", sent)
 	}

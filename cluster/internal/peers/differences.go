@@ -86,7 +86,7 @@ func with[V any](m map[string]V, key string, value V) map[string]V {
 // get it again while the author is down.
 func (s *Set) isSuspect(e symlinktree.Entry) bool {
 	author := trust.Author(e, schema.Find(e.Path))
-	return author == "" || author == s.cfg.Node || s.HeardWithin(silentBeats * s.cfg.Heartbeat)[author]
+	return author == "" || author == s.cfg.Node || s.sendsHeartbeats(author)
 }
 
 // recheckRefused compares the trees after a pause, in which the peer can replace a wrong link by that of its author,

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/merge"
+	"mars/cluster/local"
 	"mars/internal/logkey"
 	"mars/internal/schema"
 	"mars/internal/treefault"
@@ -16,7 +17,8 @@ import (
 )
 
 func (p *peer) antiEntropy(ctx context.Context, cancel context.CancelCauseFunc) {
-	tick := time.NewTicker(p.set.cfg.AntiEntropy)
+	// The sessions of nodes that start together must not all compare at the same moment.
+	tick := time.NewTicker(local.Scatter(p.set.cfg.AntiEntropy * 2 / 3))
 	defer tick.Stop()
 	for {
 		var retry <-chan time.Time
@@ -29,6 +31,7 @@ func (p *peer) antiEntropy(ctx context.Context, cancel context.CancelCauseFunc) 
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+			tick.Reset(p.set.cfg.AntiEntropy)
 			_, _, err = p.exchange(ctx, false)
 		case <-retry:
 			if ahead <= p.set.tree.Clock().Limit() { // else the clock still refuses the links

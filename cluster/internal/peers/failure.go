@@ -17,19 +17,23 @@ import (
 )
 
 // noteFailure notes why there is no connection, and the other address at which the peer answers, if there is one.
+//
+// The failure of a mere relay is published only if it lasts. Each node has to verify and store the message, so in a
+// large and busy cluster the messages about timeouts would cause more timeouts.
 func (p *peer) noteFailure(err error, other string) {
 	p.mu.Lock()
 	if other != "" {
 		err = fmt.Errorf("%w%s%s", err, status.AnswersAt, other)
 	}
-	changed := p.problem != err.Error()
 	if p.problem == "" {
-		p.failing = time.Now()
+		p.failing, p.reported = time.Now(), false
 	}
-	p.problem = err.Error()
+	lasts := !p.relayOnly.Load() || time.Since(p.failing) >= ContactRetries*p.set.cfg.RetryMax
+	report := p.wanted.Load() && lasts && (!p.reported || p.problem != err.Error())
+	p.problem, p.reported = err.Error(), p.reported || report
 	since := p.set.cfg.Now().Add(-time.Since(p.failing))
 	p.mu.Unlock()
-	if changed && p.wanted.Load() {
+	if report {
 		p.set.log.Warn("no connection to peer", logkey.Peer, p.name, logkey.Addr, p.addr, logkey.Err, err)
 		text := fmt.Sprintf("connection to '%s' (%s) could not be established: %v", p.name, p.addr, err)
 		p.set.messages.SetSince(since, message.KeyConnection+p.name, message.Message{Text: text, Reason: failureReason(err, other, p.set.id.Key())})

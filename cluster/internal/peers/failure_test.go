@@ -13,6 +13,28 @@ import (
 	"mars/transport"
 )
 
+// The failure of a relay is published only when it has lasted; that of another peer at once.
+func TestShortFailureOfRelayIsNotPublished(t *testing.T) {
+	s := newSet(t, "member", "relay")
+	published := func(p *peer) bool {
+		p.wanted.Store(true)
+		p.noteFailure(syscall.ETIMEDOUT, "")
+		return s.messages.Get(s.tree, message.KeyConnection+p.name).Text != ""
+	}
+	relay := s.get("relay")
+	relay.relayOnly.Store(true)
+	if !published(s.get("member")) || published(relay) {
+		t.Error("only the first failure of the member has to be published")
+	}
+	relay.failing = relay.failing.Add(-ContactRetries * s.cfg.RetryMax)
+	if !published(relay) {
+		t.Error("a lasting failure of the relay is not published")
+	}
+	if relay.noteConnected(); published(relay) {
+		t.Error("the next failure of the relay is published at once")
+	}
+}
+
 // The reason of a failed connection follows from the type of its error. It is the one that reports derive from the
 // same text of an older release.
 func TestFailureReason(t *testing.T) {

@@ -86,6 +86,7 @@ func (s *Set) follow(ctx context.Context, resourcePeers map[string]bool) (left [
 	chosen := chooseFollowed(s.cfg.Node, candidates)
 	for _, p := range list {
 		p.wanted.Store(chosen[p.name])
+		p.relayOnly.Store(resourcePeers != nil && !resourcePeers[p.name])
 		if chosen[p.name] {
 			p.start(ctx)
 		} else if p.running && !p.visited {

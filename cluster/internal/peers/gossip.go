@@ -74,7 +74,9 @@ func (s *Set) gossip(ctx context.Context) (again bool) {
 				g.Leave(LeaveTimeout)
 				return true
 			}
-			g.Broadcast()
+			if s.count() <= FullMesh { // else each change would make all nodes pass on the hints of all nodes
+				g.Broadcast()
+			}
 		}
 	}
 }

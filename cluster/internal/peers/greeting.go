@@ -64,7 +64,7 @@ func (s *Set) merged(uuid string) bool { return schema.MergedUUID.Of(uuid).Exist
 func (s *Set) Hello(ctx context.Context, peer string, in transport.Hello) (transport.Hello, error) {
 	caller := transport.CredentialOf(ctx)
 	_, follows := s.followers.followingSince(peer)
-	if err := s.gate.AdmitGreeting(caller, in, follows && s.HeardWithin(silentBeats * s.cfg.Heartbeat)[peer]); err != nil {
+	if err := s.gate.AdmitGreeting(caller, in, follows && s.sendsHeartbeats(peer)); err != nil {
 		if errors.Is(err, transport.ErrDuplicate) {
 			s.reportDuplicate(peer, in.Addr)
 		}

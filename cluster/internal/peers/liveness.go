@@ -38,11 +38,21 @@ func (s *Set) HeardWithin(age time.Duration) map[string]bool {
 	defer s.mu.Unlock()
 	out := make(map[string]bool, len(s.known))
 	for name, p := range s.known {
-		p.mu.Lock()
-		out[name] = !p.lastNews.IsZero() && time.Since(p.lastNews) <= age
-		p.mu.Unlock()
+		out[name] = p.heardWithin(age)
 	}
 	return out
+}
+
+func (p *peer) heardWithin(age time.Duration) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.lastNews.IsZero() && time.Since(p.lastNews) <= age
+}
+
+// sendsHeartbeats reports whether a node is a peer that is not silent.
+func (s *Set) sendsHeartbeats(name string) bool {
+	p := s.get(name)
+	return p != nil && p.heardWithin(silentBeats*s.cfg.Heartbeat)
 }
 
 // Alive returns which peers have fresh contact. Only the monotonic clock of this node counts, so wrong clocks do not
@@ -54,10 +64,9 @@ func (s *Set) Alive() map[string]bool { return s.HeardWithin(s.cfg.AliveWindow) 
 // received it.
 func (s *Set) Awaited(alive map[string]bool, settled bool) map[string]bool {
 	out := make(map[string]bool, len(alive))
-	beating := s.HeardWithin(silentBeats * s.cfg.Heartbeat)
 	for m := range alive {
 		runs, known := schema.Alive.Of(m).Lookup(s.tree)
-		out[m] = alive[m] && (runs || !known) && !(settled && beating[m])
+		out[m] = alive[m] && (runs || !known) && !(settled && s.sendsHeartbeats(m))
 	}
 	return out
 }

@@ -28,11 +28,12 @@ type peer struct {
 	randomRank uint64        // decides which peers are followed in a large cluster
 	since      time.Time     // when it became known here
 
-	wanted  atomic.Bool // to be followed; written with Set.mu held
-	key     string      // the last pinned one; guarded by Set.mu
-	running bool        // it has a session or retries; guarded by Set.mu, like cancel
-	visited bool        // ... although it was not chosen, until the session breaks; likewise
-	cancel  context.CancelFunc
+	wanted    atomic.Bool // to be followed; written with Set.mu held
+	relayOnly atomic.Bool // followed only for the links that it passes on; likewise
+	key       string      // the last pinned one; guarded by Set.mu
+	running   bool        // it has a session or retries; guarded by Set.mu, like cancel
+	visited   bool        // ... although it was not chosen, until the session breaks; likewise
+	cancel    context.CancelFunc
 
 	mu             sync.Mutex
 	exchanged      bool              // its tree was received since the start
@@ -42,6 +43,7 @@ type peer struct {
 	sessionEpoch   uint64            // of the instance that has answered in the running session; 0 = none
 	problem        string            // why there is no connection
 	failing        time.Time         // since when
+	reported       bool              // the problem is published
 	differences    differences
 	nodeState
 }

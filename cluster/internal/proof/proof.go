@@ -33,8 +33,9 @@ type Config struct {
 
 // Keeper has the newest proven entry of each link. Its methods may be called concurrently.
 type Keeper struct {
-	cfg  Config
-	file file
+	cfg        Config
+	file       file
+	signatures signatures
 
 	mu     sync.Mutex
 	proven map[string]provenEntry // by path
@@ -99,53 +100,24 @@ func (k *Keeper) Attach(id *transport.Identity, list []symlinktree.Entry) []tran
 	return out
 }
 
-// Checker checks the entries of one list from a peer. It verifies each signature once.
-type Checker struct {
-	k       *Keeper
-	sender  string
-	links   schema.Getter
-	checked map[signature]bool
-}
-
-type signature struct {
-	proof *transport.Proof
-	key   string
-}
-
-// NewChecker returns a Checker that uses the keys in links.
-func (k *Keeper) NewChecker(sender string, links schema.Getter) *Checker {
-	return &Checker{k: k, sender: sender, links: links}
-}
-
-// Check reports whether author has written an entry, and keeps its proof. The connection proves that for the sender.
-func (c *Checker) Check(author string, e transport.TreeEntry) bool {
-	key, direct := schema.Key.Of(author).Get(c.links).Key, author == c.sender
-	c.k.mu.Lock()
-	was := c.k.proven[e.Path]
-	c.k.mu.Unlock()
+// Check reports whether author has written an entry that sender has sent, and keeps its proof. If both are the same
+// node, the connection proves that.
+func (k *Keeper) Check(sender, author string, e transport.TreeEntry) bool {
+	key, direct := schema.Key.Of(author).Get(k.cfg.Tree).Key, author == sender
+	k.mu.Lock()
+	was := k.proven[e.Path]
+	k.mu.Unlock()
 	switch {
 	case key != "" && was.key == key && EntryOf(was.TreeEntry) == EntryOf(e):
 		return true
 	case !e.Proof.Covers(e):
 		return direct
-	case !direct && key != "" && !c.signedBy(e.Proof, key):
+	case !direct && key != "" && !k.signatures.valid(e.Proof, key):
 		return false
-	case author != c.k.cfg.Node:
-		c.k.keep(provenEntry{TreeEntry: e, key: key})
+	case author != k.cfg.Node:
+		k.keep(provenEntry{TreeEntry: e, key: key})
 	}
 	return direct || key != ""
-}
-
-func (c *Checker) signedBy(p *transport.Proof, key string) bool {
-	valid, known := c.checked[signature{p, key}]
-	if !known {
-		if c.checked == nil {
-			c.checked = make(map[signature]bool)
-		}
-		valid = p.SignedBy(key)
-		c.checked[signature{p, key}] = valid
-	}
-	return valid
 }
 
 // keep notes a proof, unless a newer entry has one by the same key.
