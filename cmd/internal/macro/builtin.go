@@ -382,7 +382,7 @@ var contextBuiltins = map[string]builtin{
 		if !ok {
 			return "", &expectedError{fmt.Sprintf("path %.80q", a[0]), "a path below " + m.c.root()}
 		}
-		return m.c.Value(rel), nil
+		return m.observed(m.c.Value(rel)), nil
 	}),
 	"setlink": eager("{value}{path}", 2, func(m *machine, a Args) (string, error) {
 		rel, ok := m.c.relative(a[1])

@@ -22,6 +22,8 @@ type Context struct {
 	Vars map[string]string // further variables
 	// Sleep pauses, and may put a newer Tree and clock into the Context. nil: no pause.
 	Sleep func(ctx context.Context, d time.Duration) error
+	// Observe is called with each value that a primitive or %readlink returns; it can be nil.
+	Observe func(value string)
 	// SetLink writes a link for %setlink; nil: that is an error.
 	SetLink func(path, value string) error
 	// Wait blocks until a condition of `marsadm wait-resource` holds.

@@ -242,7 +242,15 @@ func (m *machine) invoke(name string, args []string, shared *scope, o *out) erro
 		}
 		return m.call(d.text, args, shared, o)
 	}
-	return o.add(d.eval(m.context(), args))
+	return o.add(m.observed(d.eval(m.context(), args)))
+}
+
+// observed passes a value from outside the text to Context.Observe, and returns it.
+func (m *machine) observed(value string) string {
+	if m.c.Observe != nil {
+		m.c.Observe(value)
+	}
+	return value
 }
 
 // context returns the Context for primitives: variables of the text can replace the resource, the host and some limits.
@@ -408,7 +416,7 @@ func (m *machine) variable(name string) string {
 	case "real_host", "real-host":
 		return c.Node
 	case "ip":
-		return schema.Address.Of(m.variable("host")).Get(c.Tree)
+		return m.observed(schema.Address.Of(m.variable("host")).Get(c.Tree))
 	case "timeout":
 		return seconds(m.timeout)
 	case "window":

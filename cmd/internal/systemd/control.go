@@ -22,8 +22,8 @@ type Config struct {
 	Escape       string   // character that begins a placeholder: @
 	Incape       string   // character that begins a pattern in the name of a template: ^
 	Dependencies []string // directives whose values are names of units; empty: the usual ones
-	// Eval evaluates a text of the macro language; it may change vars.
-	Eval func(text string, vars Vars) (string, error)
+	// Eval evaluates a text of the macro language; it may change vars. It passes each value from the tree to observe.
+	Eval func(text string, vars Vars, observe func(value string)) (string, error)
 	// Retry is the pause before a refused start or stop is tried again; it doubles.
 	Retry time.Duration
 	Tries int

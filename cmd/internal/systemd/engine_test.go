@@ -38,7 +38,7 @@ fi
 		TemplateDirs: []string{filepath.Join(dir, "first"), filepath.Join(dir, "second"), filepath.Join(dir, "missing")},
 		UnitDir:      filepath.Join(dir, "units"), ScriptDir: filepath.Join(dir, "scripts"), Systemctl: filepath.Join(dir, "systemctl"),
 		Retry: time.Millisecond, Tries: 3,
-		Eval: func(text string, vars Vars) (string, error) {
+		Eval: func(text string, vars Vars, _ func(string)) (string, error) {
 			vars["set"] = "by-eval"
 			return strings.ToUpper(text), nil
 		},

@@ -2,6 +2,8 @@ package systemd
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 )
 
@@ -15,8 +17,9 @@ const maxDepth = 20
 type expander struct {
 	vars           Vars
 	escape, incape string
-	eval           func(text string, vars Vars) (string, error)
+	eval           func(text string, vars Vars, observe func(string)) (string, error)
 	depth          int
+	inputs         []string // the variables and the values from the tree that the last eval could print
 	// quote returns the value of a variable as text at the end of what is expanded so far; nil: as it is.
 	quote func(before, value string) (string, error)
 }
@@ -50,10 +53,15 @@ func (x *expander) expand(text string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if word == "" && x.depth == 1 && x.quote != nil {
-			if value, err = quoteVariable(x.quote, b.String(), arg, value); err != nil {
-				return "", fmt.Errorf("%s{%s}: %w", x.escape, arg, err)
-			}
+		switch {
+		case x.depth > 1 || x.quote == nil:
+		case word == "":
+			value, err = quoteVariable(x.quote, b.String(), arg, value)
+		case word == "eval":
+			value, err = quoteInputs(x.quote, b.String(), value, x.inputs)
+		}
+		if err != nil {
+			return "", fmt.Errorf("%s%s{%.60s}: %w", x.escape, word, arg, err)
 		}
 		b.WriteString(value)
 		if b.Len() > maxExpanded {
@@ -96,7 +104,8 @@ func (x *expander) value(word, arg string) (string, error) {
 		if x.eval == nil {
 			return "", fmt.Errorf("%seval{%.60s}: there is no macro language here", x.escape, arg)
 		}
-		return x.eval(arg, x.vars)
+		x.inputs = slices.Collect(maps.Values(x.vars))
+		return x.eval(arg, x.vars, func(value string) { x.inputs = append(x.inputs, value) })
 	case "esc":
 		text, err := x.expand(arg)
 		return EscapePath(text), err

@@ -3,6 +3,7 @@ package systemd
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 )
@@ -36,6 +37,32 @@ func quoteVariable(quote func(before, value string) (string, error), before, nam
 		}
 	}
 	return strings.Join(words, " "), nil
+}
+
+// quoteInputs returns the result of a macro text in which each input is quoted like a variable. The rest is text of the
+// template, and stays. An input of several lines is a list, because a link has only one line.
+func quoteInputs(quote func(before, value string) (string, error), before, result string, inputs []string) (string, error) {
+	special := slices.DeleteFunc(strings.Split(strings.Join(inputs, "\n"), "\n"), func(v string) bool {
+		return onlySpaces(v) || !strings.Contains(result, v)
+	})
+	slices.SortFunc(special, func(a, b string) int { return len(b) - len(a) })
+	var out strings.Builder
+	out.WriteString(before)
+	for result != "" {
+		i := slices.IndexFunc(special, func(v string) bool { return strings.HasPrefix(result, v) })
+		if i < 0 {
+			out.WriteByte(result[0])
+			result = result[1:]
+			continue
+		}
+		quoted, err := quoteVariable(quote, out.String(), "", special[i])
+		if err != nil {
+			return "", err
+		}
+		out.WriteString(quoted)
+		result = result[len(special[i]):]
+	}
+	return out.String()[len(before):], nil
 }
 
 // lastLine returns the unfinished line of a text, together with the lines that it continues.

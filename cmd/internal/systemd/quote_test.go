@@ -2,11 +2,16 @@ package systemd
 
 import (
 	"os/exec"
+	"strings"
 	"testing"
 )
 
 func expandWith(quote func(string, string) (string, error), text, value string) (string, error) {
 	x := &expander{vars: Vars{"v": value, "devs": value}, escape: "@", quote: quote}
+	x.eval = func(text string, vars Vars, observe func(string)) (string, error) {
+		observe("/link" + value)
+		return strings.NewReplacer("LINK", "/link"+value, "VAR", vars["v"]).Replace(text), nil
+	}
 	return x.expand(text)
 }
 
@@ -26,6 +31,10 @@ func TestValuesInUnits(t *testing.T) {
 		{"What=@{v}", "/my disk %i", "What=/my disk %%i"},
 		{"Description=@{v}", `a\`, refused},
 		{"Description=@{v}", "a\rExecStart=/bin/y", refused},
+		{"@eval{ExecStart=/bin/x LINK ; /bin/z}", " ; /bin/y", `ExecStart=/bin/x "/link ; /bin/y" ; /bin/z`},
+		{"ExecStart=/bin/x @eval{VAR %n}", "$A", `ExecStart=/bin/x "$$A" %n`},
+		{"ExecStart=/bin/x @eval{VAR}", "a b", "ExecStart=/bin/x a b"},
+		{"ExecStart=/bin/sh -c 'x @eval{LINK}'", ";y", refused},
 		{"Requires=@escvar{v}.mount", "/a b", `Requires=a\x20b.mount`},
 	} {
 		got, err := expandWith(quoteInUnit, c.text, c.value)
