@@ -25,6 +25,14 @@ func (c *Client) SetRetention(ctx context.Context, res string, r Retention, o Op
 	})
 }
 
+// SetProtection sets whether this node protects its past and its snapshots against all orders of other nodes. It needs a
+// retention without MaxSize, on a secondary.
+func (c *Client) SetProtection(ctx context.Context, res string, on bool, o Options) (Result, error) {
+	return c.onResource(ctx, "set-protection", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
+		return operation.SetProtection(ctx, s, on)
+	})
+}
+
 // Mark gives the present position of this node a name that all members know. It always waits for marsd.
 func (c *Client) Mark(ctx context.Context, res, name string, o Options) (Result, error) {
 	return c.onResource(ctx, "mark", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {

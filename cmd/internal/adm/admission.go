@@ -43,10 +43,10 @@ func invite(ctx context.Context, s *session, args []string) (err error) {
 			return refusal.Usage("--valid: %v", err)
 		}
 	}
-	command, err := operation.Invite(ctx, s.Session, args[0], o)
+	token, err := operation.Invite(ctx, s.Session, args[0], o)
 	if err == nil && !s.DryRun {
 		s.print("# Run this on %s before %s, while marsd runs there:\n", args[0], s.env.Now().Add(o.Valid).Format("15:04:05 MST"))
-		s.print("%s\n", command)
+		s.print("%s\n", operation.JoinCommand(s.Session, token))
 	}
 	return err
 }

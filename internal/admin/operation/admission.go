@@ -31,8 +31,8 @@ type InviteOptions struct {
 	Resources []string // of a backup node
 }
 
-// Invite lets a node join once, without a copy of the cluster secret. It returns the command for that node.
-func Invite(ctx context.Context, s *control.Session, host string, o InviteOptions) (command string, err error) {
+// Invite lets a node join once, without a copy of the cluster secret. It returns the token for that node.
+func Invite(ctx context.Context, s *control.Session, host string, o InviteOptions) (_ string, err error) {
 	if err := symlinktree.ValidName(host); err != nil {
 		return "", refusal.Usage("NODE %q: %v", host, err)
 	}
@@ -41,6 +41,8 @@ func Invite(ctx context.Context, s *control.Session, host string, o InviteOption
 		return "", refusal.Usage("--valid takes a time from 1s to 24h")
 	case trust.StandingOf(s.Tree, s.Node) != trust.Member || s.Host != s.Node:
 		return "", refusal.New("run it on a member", "only a member can invite a node, and only in its own name")
+	case len(strings.Join(o.Resources, `","`)) > maxBackupList:
+		return "", refusal.Usage("too many resources for an invitation: name some now, and all with marsadm set-backup")
 	case host == s.Node:
 		return "", refusal.Usage("a node cannot invite itself")
 	case standing >= trust.Backup && !s.Force:
@@ -80,7 +82,13 @@ func Invite(ctx context.Context, s *control.Session, host string, o InviteOption
 	if err := s.Apply(append(batch, change.Set(schema.Invited.Of(s.Node, host).To(in)))); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("marsadm join-cluster %s %s --token %s", s.Node, shellAddress(schema.Address.Of(s.Node).Get(s.Tree)), token), nil
+	return token.String(), nil
+}
+
+// JoinCommand returns the command with which an invited node joins.
+func JoinCommand(s *control.Session, token string) string {
+	address := shellAddress(schema.Address.Of(s.Node).Get(s.Tree))
+	return fmt.Sprintf("marsadm join-cluster %s %s --token %s", s.Node, address, token)
 }
 
 // shellAddress quotes the brackets of an IPv6 address.
@@ -96,9 +104,6 @@ const maxBackupList = 600
 
 // checkResources refuses a list of resources for a backup node that cannot be stored. They need not exist yet.
 func checkResources(s *control.Session, list []string) error {
-	if len(strings.Join(list, `","`)) > maxBackupList && s.Command == "invite" {
-		return refusal.Usage("too many resources for an invitation: name some now, and all with marsadm set-backup")
-	}
 	for _, r := range list {
 		if err := symlinktree.ValidName(r); err != nil {
 			return refusal.Usage("resource %q: %v", r, err)
