@@ -227,6 +227,83 @@ func TestBackupNode(t *testing.T) {
 	}
 }
 
+// A member takes a moment, and the last writes of a dead primary, from a backup node.
+func TestRestoreFromBackupNode(t *testing.T) {
+	testutil.Long(t)
+	c := firstNodes(t, 2, 3)
+	a, b, backup := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	replicate(a, b, mib)
+	backup.Start()
+	backup.Adm(a.invite(backup, "--backup", "r0")...)
+	backup.JoinResource(backup.Disk("disk", mib))
+	backup.Adm("set-retention", "r0", "1h")
+	backup.Adm("set-protection", "r0", "on")
+	writeAt(t, a, 0, 'G')
+	a.Adm("mark", "r0", "good")
+	writeAt(t, a, 0, 'X')
+	Settle(a, backup)
+	a.Adm("rewind", "r0", "--to", "good")
+	a.serves("G")
+
+	Settle(a, b)
+	b.Stop()
+	writeAt(t, a, 4096, 'L')
+	Settle(a, backup)
+	a.Kill()
+	b.Start()
+	b.Adm("set-connect-pref-list", "r0", "hostc")
+	b.Adm("failover", "r0")
+	b.serves("GL")
+	writeAt(t, b, 0, 'N')
+	backup.WaitFor("follows the new primary", func() bool { return backup.stores('N') })
+}
+
+// A primary cannot push a protected past out of its space. The member stands still, and continues when it has space.
+func TestProtectedPastWithoutSpace(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	const size = 4 * mib
+	c := NewCluster(t, 2, WithArgs(append([]string{"--space-reserve", "4M,4M,4M,4M"}, fastArgs...)...), WithMars(0, 256*mib))
+	a, b := c.Nodes[0], c.Nodes[1]
+	_, disks := replicate(a, b, size)
+	b.Adm("set-retention", "r0", "1h")
+	b.Adm("set-protection", "r0", "on")
+	good := a.overwriteAll(size, 'G')
+	a.Adm("mark", "r0", "good")
+	Settle(a, b)
+	b.takeSnapshot("kept")
+	foreign := &fill{n: b}
+	foreign.set(200 * mib)
+	var last []byte
+	for i := range byte(14) {
+		last = a.overwriteAll(size, 'a'+i)
+	}
+	b.finds("protection-holds", nil)
+	b.hasSnapshot("without space", "kept", good)
+	foreign.remove()
+	Settle(a, b)
+	if !bytes.Equal(b.takeSnapshot("moment", "--at", "good"), good) {
+		t.Error("the moment has another content")
+	}
+	equalDisks(t, last, a, disks)
+}
+
+// A container that gets the secret from its environment keeps its key, although only its root survives a restart.
+func TestKeyInRoot(t *testing.T) {
+	testutil.Long(t)
+	c := firstNodes(t, 1, 2)
+	a, b := c.Nodes[0], c.Nodes[1]
+	b.Env = []string{"MARS_SECRET=" + strings.TrimSpace(string(readFile(t, a.secret())))}
+	b.Start()
+	b.Adm("join-cluster", a.Name, a.Addr, "--ip="+b.Addr)
+	replicate(a, b, mib)
+	b.Stop()
+	b.hand("test -s local-hostb/key")
+	b.Start()
+	writeAt(t, a, 0, 'E')
+	b.serves("E")
+}
+
 // No order of another node ends a protected snapshot.
 func TestProtectedPast(t *testing.T) {
 	c := firstNodes(t, 2, 2)
