@@ -459,7 +459,7 @@ func TestBlockDeviceIsStuck(t *testing.T) {
 	}
 }
 
-// A role change retries as long as the disk makes progress. It gives up on a disk that completes no writes, and after
+// A role change retries as long as the disk makes progress. It stops with a disk that completes no writes, and after
 // one try when marsd stops.
 func TestRetryWhileProgress(t *testing.T) {
 	const turns = 4

@@ -251,7 +251,7 @@ func TestForceOverDamagedCopy(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !bytes.Equal(got, want) {
-				t.Error("the device does not have exactly the writes in front of the damage")
+				t.Error("the device does not have exactly the writes before the damage")
 			}
 			if cur := n.node.worker("r0").Engine().Status().Current; cur != log(2, "b") {
 				t.Errorf("continues in %v, want log 2 of b", cur)

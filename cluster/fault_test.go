@@ -227,7 +227,7 @@ func testFailedLogWhileDeviceInUse(t *testing.T) {
 	flush(t, c)
 }
 
-// The log fails during a handover: the old primary still gives up the role, and the new one has all writes.
+// The log fails during a handover: the old primary still releases the role, and the new one has all writes.
 func TestHandoverWithFailedLog(t *testing.T) { fakeTime(t, testHandoverWithFailedLog) }
 
 func testHandoverWithFailedLog(t *testing.T) {
@@ -320,7 +320,7 @@ func testPauseOnBrokenDisk(t *testing.T) {
 	}
 	b.await("reports the disk error", func() bool { return b.get("resource-r0/actual-b/disk-error") == "-5" })
 	b.put("resource-r0/todo-b/allow-replay", "0")
-	b.await("gives up waiting for the disk", func() bool { return strings.Contains(b.logs.String(), `msg=failed`) })
+	b.await("stops waiting for the disk", func() bool { return strings.Contains(b.logs.String(), `msg=failed`) })
 	if v := b.get("resource-r0/actual-b/is-replaying"); v != "1" {
 		t.Errorf("is-replaying is %q, want 1: the disk is between two positions", v)
 	}

@@ -75,7 +75,7 @@ func (n *Node) publishHeard() {
 }
 
 // publishHeartbeat publishes the Lamport time of the node: the sign of life, and the answer to nodes that wait for
-// news. The users of the devices and the sizes of the disks are published before.
+// changes. The users of the devices and the sizes of the disks are published before.
 func (n *Node) publishHeartbeat() { n.writeHeartbeat(true) }
 
 // writeHeartbeat is publishHeartbeat, but sends the heartbeat to peers only if shared is set.

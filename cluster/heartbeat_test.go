@@ -31,7 +31,7 @@ func TestHeartbeatOfIdleResource(t *testing.T) {
 	}
 }
 
-// A heartbeat says that all earlier changes have arrived. So it is sent behind them, and none is left out.
+// A heartbeat says that all earlier changes have arrived. So it is sent after them, and none is left out.
 func TestHeartbeatIsSentLast(t *testing.T) {
 	a := newTestNodes(t, "a")["a"]
 	a.start()

@@ -30,7 +30,7 @@ func (w *worker) recoverLog(ctx context.Context, a plan.Recover) (func(), error)
 		}
 	}
 	if torn > 0 && !a.Force {
-		w.Log.Warn("cut the unfinished end off the own log; no FLUSH or FUA had confirmed it", keyPos, end.String(), "bytes", torn)
+		w.Log.Warn("cut the unfinished end off the log of this node; no FLUSH or FUA had confirmed it", keyPos, end.String(), "bytes", torn)
 	}
 	chain, _ := w.Storage()
 	for _, l := range w.ownLogs() {
@@ -54,7 +54,7 @@ func (w *worker) publishOwnEnds() {
 		err = errors.Join(err, w.publishLength(l))
 	}
 	if err = errors.Join(err, w.Sync()); err != nil {
-		w.Log.Error("cannot publish the lengths of the own logs", keyErr, err)
+		w.Log.Error("cannot publish the lengths of the logs of this node", keyErr, err)
 		return
 	}
 	w.own.endsPublished = true
@@ -94,7 +94,7 @@ func (w *worker) publishClosedEnd(ctx context.Context) error {
 	case !errors.Is(err, io.EOF):
 		return err
 	}
-	w.Log.Info("the disk cannot be opened: other members can fetch the end of the own log", keyPos, logfile.Position{Log: newest.Log, Offset: r.Offset()}.String())
+	w.Log.Info("the disk cannot be opened: other members can fetch the end of the log of this node", keyPos, logfile.Position{Log: newest.Log, Offset: r.Offset()}.String())
 	return errors.Join(w.publishVersion(newest.Log, r.Offset()), w.Sync())
 }
 

@@ -74,7 +74,7 @@ func testEmergencyByFullLog(t *testing.T) {
 		t.Error("the secondary has changed although it lacks writes")
 	}
 	if pos, err := symlinktree.ParseReplay(a.get(d0 + "replay-a")); err != nil || pos.Seq < 12 || a.get(fmt.Sprintf("%sversion-%09d-a", d0, pos.Seq)) != "" {
-		t.Errorf("position %v, %v: want the start of a log behind the gap, which has no version link yet", pos, err)
+		t.Errorf("position %v, %v: want the start of a log after the gap, which has no version link yet", pos, err)
 	}
 	want := contentSum(t, c)
 
@@ -147,7 +147,7 @@ func testEmergencyRestart(t *testing.T) {
 		return err == nil && pos.Seq > 12 && b.get(fmt.Sprintf("%sversion-%09d-a", d0, pos.Seq)) != ""
 	})
 	if b.diskSum() != old {
-		t.Fatal("the secondary has continued behind the gap")
+		t.Fatal("the secondary has continued after the gap")
 	}
 	b.invalidate("r0", "a")
 	b.await("is equal again", func() bool { return settled(a, b, "r0") && b.diskSum() == want })

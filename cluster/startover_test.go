@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A sync meets emergency mode on its source. It waits, and starts over behind the gap.
+// A sync meets emergency mode on its source. It waits, and starts over after the gap.
 func TestSyncStartsOverBehindAGap(t *testing.T) {
 	t.Parallel()
 	for name, sync := range map[string]string{"waiting": "1", "paused": "0"} {

@@ -136,7 +136,7 @@ func TestChangesUnknown(t *testing.T) {
 }
 
 // A torn record in the log that is being written means damage, not an unfinished write. Taking it for the end of the
-// log would leave out the changes behind it.
+// log would leave out the changes after it.
 func TestDamageInCurrentLog(t *testing.T) {
 	p, _, _ := forkedPair(t)
 	present := name(2, "a")
@@ -178,6 +178,6 @@ func TestSyncRaceIncremental(t *testing.T) {
 	}))
 	must(t, diff(model, p.content()))
 	if end.Log != name(3, "a") || end.Offset == 0 {
-		t.Errorf("the sync ends at %v, want a position in log 3 behind its start", end)
+		t.Errorf("the sync ends at %v, want a position in log 3 after its start", end)
 	}
 }

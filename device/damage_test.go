@@ -152,7 +152,7 @@ func known(lengths []int64) (k []logfile.Position) {
 
 // A crashed primary whose log is damaged before the end of what it may have acknowledged does not start, changes no
 // log, and reports place, reason and remedy. A forced recovery discards the damaged part and continues in a new log.
-// Damage behind all acknowledged data counts as a torn tail.
+// Damage after all acknowledged data counts as a torn tail.
 func TestDamagedRecovery(t *testing.T) {
 	t.Parallel()
 	for _, c := range damageCases(t) {
@@ -178,12 +178,12 @@ func recoverDamaged(t testing.TB, c *logdamage.Case, rec recoverFunc) error {
 		end, err := rec(w, known(lengths), false)
 		switch {
 		case err != nil:
-			return fmt.Errorf("damage behind the durable data: %w", err)
+			return fmt.Errorf("damage after the durable data: %w", err)
 		case end != bad && (end != logfile.Position{Log: bad.Log}):
-			return fmt.Errorf("damage behind the durable data: the log ends at %v, want %v", end, bad)
+			return fmt.Errorf("damage after the durable data: the log ends at %v, want %v", end, bad)
 		}
 		if err := diff(w.content(), prefix(t, c, bad)); err != nil {
-			return fmt.Errorf("damage behind the durable data: %w", err)
+			return fmt.Errorf("damage after the durable data: %w", err)
 		}
 		w.e.abandon()
 		if c.Behind {

@@ -18,7 +18,7 @@ import (
 	"mars/logfile"
 )
 
-const gapSeq = 11 // sequence number of the log behind the gap, in these tests
+const gapSeq = 11 // sequence number of the log after the gap, in these tests
 
 // emergency returns a world with a running primary and a copy of its disk content.
 func emergency(t testing.TB, seed uint64, tune func(*EngineConfig)) (*world, []byte) {
@@ -50,7 +50,7 @@ func (w *world) put(model []byte, off int64, b byte, n int) {
 }
 
 // Emergency mode from start to end: the log is written back before the gap is announced, writes go to the disk alone,
-// peers cannot read the disk, and logging resumes in the log behind the gap.
+// peers cannot read the disk, and logging resumes in the log after the gap.
 func TestDirect(t *testing.T) {
 	w, model := emergency(t, 1, nil)
 	w.put(model, 0, 1, 8192)
@@ -67,7 +67,7 @@ func TestDirect(t *testing.T) {
 		t.Fatal("the gap was not announced")
 	}
 	if pos, end := w.jour.get(); pos != (logfile.Position{Log: name(gapSeq, "a")}) || end != 0 {
-		t.Fatalf("position %v..%d, want the start of the log behind the gap", pos, end)
+		t.Fatalf("position %v..%d, want the start of the log after the gap", pos, end)
 	}
 	size, err := w.chain.Size(name(1, "a"))
 	must(t, err)
@@ -561,7 +561,7 @@ func (h *directHistory) n() int64 {
 }
 
 // check recovers after a power cut. Each block must have its content of some state since the last FLUSH. Data of
-// emergency mode may be on the disk only after the gap was announced. If the log behind the gap has records, all writes
+// emergency mode may be on the disk only after the gap was announced. If the log after the gap has records, all writes
 // of emergency mode must be on the disk.
 func (h *directHistory) check(t testing.TB, s directCut) error {
 	w := &world{t: t, fs: s.fs, jour: s.jour, size: crashSize, host: "a"}

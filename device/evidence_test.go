@@ -167,7 +167,7 @@ func TestEvidenceOfUnfinishedSync(t *testing.T) {
 	for _, from := range []int64{0, step, 0} {
 		killed := firstStep(from)
 		if c := compare(killed, slices.Concat(base[:from+step], other[from+step:])); c.Places == 0 || c.Differ > 0 {
-			t.Errorf("sync from %d, other data behind the cursor: %+v, want samples that all match", from, c)
+			t.Errorf("sync from %d, other data after the cursor: %+v, want samples that all match", from, c)
 		}
 		if c := compare(killed, other[:step]); c.Differ == 0 {
 			t.Errorf("sync from %d, other data in the first step: %+v, want a difference", from, c)

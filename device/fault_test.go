@@ -200,7 +200,7 @@ func TestLogSyncError(t *testing.T) {
 }
 
 // When the file system of the logs is full, the write fails and all earlier writes are kept. After that the primary can
-// start the next log, or give up its role.
+// start the next log, or release its role.
 func TestLogFull(t *testing.T) {
 	w := newWorld(t, 3, 64<<10, nil, nil)
 	w.primary()
@@ -223,7 +223,7 @@ func TestLogFull(t *testing.T) {
 	w.recover()
 	must(t, diff(w.content(), want))
 
-	// The log is full again, and this time the node gives up the primary role.
+	// The log is full again, and this time the node releases the primary role.
 	must(t, w.e.StartLogging(name(log.Seq+2, "a")))
 	w.fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Path: "log-*", Err: syscall.ENOSPC})
 	wantErr(t, w.e.Submit([]nbd.Op{write(0, 2, 4096)}), syscall.ENOSPC, "no space left")

@@ -247,7 +247,7 @@ func TestReplayRefusals(t *testing.T) {
 	must(t, w.e.StopLogging(context.Background()))
 }
 
-// The dirty zone ends behind the fetched part of the log. Until the rest is fetched, the disk cannot be made
+// The dirty zone ends after the fetched part of the log. Until the rest is fetched, the disk cannot be made
 // consistent, and no operation may treat it as such.
 func TestZoneBeyondTheLog(t *testing.T) {
 	const size = 128 << 10

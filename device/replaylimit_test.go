@@ -47,7 +47,7 @@ func TestReplayLimit(t *testing.T) {
 	reached(ends[20])
 	w.e.SetReplayLimit(at(ends[40] + 1)) // in the middle of a record: replay stops before it
 	reached(ends[40])
-	w.e.SetReplayLimit(at(ends[30])) // the disk is already behind this limit
+	w.e.SetReplayLimit(at(ends[30])) // the disk is already after this limit
 	reached(ends[40])
 
 	next := logfile.Name{Seq: log.Seq + 1, Host: "c"}

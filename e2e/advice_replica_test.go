@@ -58,7 +58,7 @@ func TestAdviceReplicas(t *testing.T) {
 		{"long copy of the disk, seen by the primary", func() { held("lag=2:3600") }, a, []string{"replica-not-replayed"}},
 		{"much is not replayed", func() { held("lag=3000:3600", "rest=1000000:1000000000") }, b, []string{"backlog"}},
 		{"synced, but the log is not here yet", func() { b.invalidatePaused(); slow(); b.Adm("resume-sync", "r0") }, b, []string{"not-consistent"}},
-		{"sync behind another one", func() {
+		{"sync after another one", func() {
 			a.Adm("set-check-limits", "r0", "default")
 			a.Adm("create-resource", "r1", a.Disk("r1", size))
 			scramble(t, a.Path("r1"), size)

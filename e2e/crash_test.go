@@ -283,7 +283,7 @@ func TestPrimaryKilledUnderFio(t *testing.T) {
 		if slices.Min(written) == 0 {
 			t.Errorf("round %d: a part has no acknowledged data: %v; nothing was verified there", i, written)
 		}
-		if i == 0 { // negative control: fio must reject the blocks behind the written ones
+		if i == 0 { // negative control: fio must reject the blocks after the written ones
 			beyond := append([]int64(nil), written...)
 			beyond[0] += 16 << 10
 			if err := fioVerify(a, beyond); err == nil {

@@ -215,7 +215,7 @@ func (w *world) cutDamage(a, b *Node, d copyDamage) {
 	}
 	b.Adm("detach", "r0")
 	b.WaitView("is-attach", "0")
-	v := w.judge("disk in front of the damage", readFile(w.t, w.disks[b])[:w.size], oracle.Options{AsOf: w.journal.Tick()})
+	v := w.judge("disk before the damage", readFile(w.t, w.disks[b])[:w.size], oracle.Options{AsOf: w.journal.Tick()})
 	if v.Lag == 0 {
 		w.t.Error("the disk has all writes, so replay did not stop")
 	}

@@ -44,7 +44,7 @@ func TestDamagedOwnLog(t *testing.T) {
 		put(n)
 	}
 	name := strings.Split(highestVersion(a, a.Name), ",")[1]
-	a.WaitFor("has published the length of its log; damage behind it would count as an unfinished write", func() bool {
+	a.WaitFor("has published the length of its log; damage after it would count as an unfinished write", func() bool {
 		st, err := os.Stat(filepath.Join(a.Root(), "resource-r0", name))
 		return err == nil && strings.Contains(highestVersion(a, a.Name), fmt.Sprintf(",%s,%d:", name, st.Size()))
 	})

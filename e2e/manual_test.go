@@ -125,7 +125,7 @@ func TestManualIsMarked(t *testing.T) {
 			}
 		}
 		if _, unmarked := manualPage(t, file, ""); len(unmarked) > 0 {
-			t.Errorf("no comment <!-- run --> or <!-- not run: REASON --> in front of %s", strings.Join(unmarked, ", "))
+			t.Errorf("no comment <!-- run --> or <!-- not run: REASON --> before %s", strings.Join(unmarked, ", "))
 		}
 	}
 }

@@ -402,7 +402,7 @@ func (h *hostileNet) syncThrough(w *world, list []netFault) {
 		t.Errorf("only %d faults happened during the sync, want at least 2", within)
 	}
 	img, _ := w.freeze(b)
-	w.judge("image behind the sync", img, oracle.Options{AsOf: w.journal.Tick()})
+	w.judge("image after the sync", img, oracle.Options{AsOf: w.journal.Tick()})
 	w.thaw(b)
 }
 

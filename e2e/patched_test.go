@@ -21,5 +21,5 @@ func patchedBin(t testing.TB, patches ...overlay.Patch) string {
 	return dir + "/bin"
 }
 
-// alwaysFill lets marsd write zeroes behind the end of a log from its second sync on.
+// alwaysFill lets marsd write zeroes after the end of a log from its second sync on.
 var alwaysFill = overlay.Patch{File: "logfile/fill.go", Old: "Fill{Syncs: 16, Window: time.Second, PerSync: 128 << 10, Ahead: 2 << 20}", New: "Fill{Syncs: 1, Window: time.Hour, PerSync: 1 << 30, Ahead: 256 << 10}"}

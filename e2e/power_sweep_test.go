@@ -23,7 +23,7 @@ type sweep struct {
 	h      *crashdisk.History
 	lo, hi int // the part of the history during which the load ran
 	rnd    *rand.Rand
-	filled int // number of cuts with zeroes behind the end of the log
+	filled int // number of cuts with zeroes after the end of the log
 
 	longestZone int64 // longest dirty zone that a cut has left, in bytes
 }
@@ -151,7 +151,7 @@ func (s *sweep) each(n int, dur oracle.Durability, f func(what string, v *oracle
 }
 
 // modes lists the combinations to test: the guarantee of --durability, the file system for /mars, and whether marsd
-// always writes zeroes behind the end of the log.
+// always writes zeroes after the end of the log.
 var modes = []struct {
 	name string
 	dur  oracle.Durability
@@ -197,9 +197,9 @@ func TestPowerCutOfPrimary(t *testing.T) {
 					return true
 				})
 			})
-			t.Logf("%d cuts, %d of them lost acknowledged writes that were not flushed, %d had zeroes behind the end of the log", count, lost, s.filled)
+			t.Logf("%d cuts, %d of them lost acknowledged writes that were not flushed, %d had zeroes after the end of the log", count, lost, s.filled)
 			if mode.fill && s.filled == 0 {
-				t.Error("after no cut there were zeroes behind the end of the log")
+				t.Error("after no cut there were zeroes after the end of the log")
 			}
 		})
 	}

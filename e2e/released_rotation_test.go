@@ -15,7 +15,7 @@ import (
 // rotationSteps lists, in order, the steps of a rotation at which the variable KILL_AT can kill marsd.
 var rotationSteps = []string{"zeroes ahead", "truncated", "finished", "created", "switched", "written"}
 
-// rotationPatches adds the kills, and zeroes behind the end of each log from its second sync on.
+// rotationPatches adds the kills, and zeroes after the end of each log from its second sync on.
 func rotationPatches() []overlay.Patch {
 	return []overlay.Patch{
 		{File: "logfile/killat.go", New: `package logfile
@@ -48,7 +48,7 @@ func KillAt(step string) {
 	}
 }
 
-// TestReleasedAfterKilledRotation: a log has zeroes behind its end while it is written. A released version accepts them
+// TestReleasedAfterKilledRotation: a log has zeroes after its end while it is written. A released version accepts them
 // only in the last log and takes them for damage in others. It must be able to open the logs after marsd was killed at
 // any step of a rotation.
 func TestReleasedAfterKilledRotation(t *testing.T) {
@@ -81,7 +81,7 @@ func TestReleasedAfterKilledRotation(t *testing.T) {
 						}
 					}
 				})
-				a.WaitFor("has zeroes behind the end of the log", func() bool {
+				a.WaitFor("has zeroes after the end of the log", func() bool {
 					name, log := newestLog(a)
 					st, err := os.Stat(filepath.Join(a.Root(), "resource-r0", name))
 					return err == nil && log > 0 && st.Size() > log

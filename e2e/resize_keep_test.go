@@ -219,7 +219,7 @@ func TestResizeKeepingContent(t *testing.T) {
 		t.Errorf("write to the last sector: %v", err)
 	}
 	if err := cl.Write(t.Context(), make([]byte, 512), now+more); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("write behind the last sector: %v, want ENOSPC", err)
+		t.Errorf("write after the last sector: %v, want ENOSPC", err)
 	}
 	cl.Close()
 	w.equalTo(upper, a, now+more)

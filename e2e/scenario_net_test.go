@@ -200,7 +200,7 @@ func recordRoles(a, b *Node) *roleHistory {
 	return r
 }
 
-// judge checks the number of handovers, and that no node became primary before the other one had given up the role.
+// judge checks the number of handovers, and that no node became primary before the other one had released the role.
 func (r *roleHistory) judge(t testing.TB, handovers int) {
 	t.Helper()
 	r.end()

@@ -65,7 +65,7 @@ func (f *fill) set(bytes int64) {
 }
 
 // restPercent returns the free part of a node's /mars after subtracting the reserves, as marsd calculates it: space
-// that logs have allocated behind their end counts as free.
+// that logs have allocated after their end counts as free.
 func restPercent(n *Node, reserves int64) float64 {
 	n.t.Helper()
 	var st syscall.Statfs_t

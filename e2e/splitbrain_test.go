@@ -643,7 +643,7 @@ func TestLongSplitBrain(t *testing.T) {
 	if pos != at {
 		t.Errorf("replay on %s advanced from %v to %v, although the next log is ambiguous", d.Name, at, pos)
 	}
-	w.judge("disk in front of the fork", img, oracle.Options{AsOf: w.journal.Tick()})
+	w.judge("disk before the fork", img, oracle.Options{AsOf: w.journal.Tick()})
 	w.thaw(d)
 
 	w.finish()

@@ -191,7 +191,7 @@ func TestFullSyncWithFaults(t *testing.T) {
 		samples.notBefore(phase)
 	}
 	img, _ := w.freeze(b)
-	w.judge("first image behind the sync", img, oracle.Options{AsOf: w.journal.Tick()})
+	w.judge("first image after the sync", img, oracle.Options{AsOf: w.journal.Tick()})
 	w.thaw(b)
 	w.finish()
 	w.equal(a)

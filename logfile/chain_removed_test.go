@@ -105,7 +105,7 @@ func TestLost(t *testing.T) {
 	path := filepath.Join(dir, testName.String())
 	must(t, os.Truncate(path, block))
 	if !c.Lost(testName, block) {
-		t.Error("data behind the end of the file do not count as lost")
+		t.Error("data after the end of the file do not count as lost")
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	must(t, err)
@@ -113,6 +113,6 @@ func TestLost(t *testing.T) {
 	_, err = f.WriteAt(make([]byte, block), 2*block) // the writer continues at its old offset
 	must(t, err)
 	if !c.Lost(testName, block) || c.Lost(testName, 2*block) {
-		t.Errorf("in the hole of the file lost: %v, want true; behind it: %v, want false", c.Lost(testName, block), c.Lost(testName, 2*block))
+		t.Errorf("in the hole of the file lost: %v, want true; after it: %v, want false", c.Lost(testName, block), c.Lost(testName, 2*block))
 	}
 }

@@ -159,7 +159,7 @@ func TestChainWriterSyncFailure(t *testing.T) {
 	wantInt(t, "durable after repair", durable, err, first)
 }
 
-// After a failed sync a fetched log is durable only when everything behind the last successful sync has been written
+// After a failed sync a fetched log is durable only when everything after the last successful sync has been written
 // again (Rewrite).
 func TestChainRewrite(t *testing.T) {
 	c, fsys, _ := newChain(t)

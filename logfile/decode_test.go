@@ -487,7 +487,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// A Reader that starts behind a sealed record knows which number must come next, and a sealed log starts with number 1.
+// A Reader that starts after a sealed record knows which number must come next, and a sealed log starts with number 1.
 // So a wrong number stops every Reader, wherever it starts.
 func TestSealedNumbers(t *testing.T) {
 	rng := newRand(77)

@@ -46,7 +46,7 @@ func fileSize(t *testing.T, fsys vfs.FS, name Name) int64 {
 	return st.Size()
 }
 
-// filled returns a log with two records and zeros behind them.
+// filled returns a log with two records and zeros after them.
 func filled(t *testing.T, fsys vfs.FS, name Name) *Writer {
 	t.Helper()
 	w, err := Create(fillDir, name, WriterOptions{FS: fsys, Fill: eager})
@@ -196,7 +196,7 @@ func TestLength(t *testing.T) {
 	}
 }
 
-// A Reader of a chain does not see the zeros behind a log that is being written.
+// A Reader of a chain does not see the zeros after a log that is being written.
 func TestReaderOfFilledLog(t *testing.T) {
 	fsys, name := fillFS(t), Name{Seq: 1, Host: "a"}
 	c, err := OpenChain(fsys, fillDir)
@@ -216,7 +216,7 @@ func TestReaderOfFilledLog(t *testing.T) {
 		must(t, err)
 	}
 	if _, err := r.Next(context.Background()); !errors.Is(err, io.EOF) {
-		t.Errorf("Next behind the last record: %v, want io.EOF", err)
+		t.Errorf("Next after the last record: %v, want io.EOF", err)
 	}
 	list, err := c.List()
 	must(t, err)

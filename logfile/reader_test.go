@@ -130,7 +130,7 @@ func TestReaderEnd(t *testing.T) {
 	checkDefect(t, err, wantDefect{true, 0, 0, -1, int64(len(log))})
 	_, err = readAll(t, log[:one+100], ReaderOptions{End: 5000})
 	checkDefect(t, err, wantDefect{true, 11, 10006, -1, one})
-	// The start is behind the end.
+	// The start is after the end.
 	_, err = readAll(t, log, ReaderOptions{Start: 5000, End: -1})
 	checkDefect(t, err, wantDefect{false, 0, 0, -1, 5000})
 	// The start is not at a record.
@@ -159,7 +159,7 @@ func TestReaderRetries(t *testing.T) {
 	}
 }
 
-// Damage before the confirmed durable length is never taken for a torn tail, and damage behind it never for damage.
+// Damage before the confirmed durable length is never taken for a torn tail, and damage after it never for damage.
 func TestReaderDurable(t *testing.T) {
 	rng := newRand(24)
 	var log []byte

@@ -94,9 +94,9 @@ func (t *Tree) restampFuture(future []string) error {
 // followClock sets the Lamport clock back after the real clock was far ahead and has been corrected. The new time of
 // the real clock is right if a peer has about the same: a new heartbeat shows that. No peer has accepted the stamps
 // that were given out meanwhile.
-func (t *Tree) followClock(news []Entry) {
+func (t *Tree) followClock(received []Entry) {
 	window, ahead := t.clock.ahead()
-	if !ahead || !slices.ContainsFunc(news, func(e Entry) bool {
+	if !ahead || !slices.ContainsFunc(received, func(e Entry) bool {
 		known, _ := t.top.Load().entry(e.Path)
 		return IsBeacon(e.Path) && e.Stamp > known.Stamp && e.Stamp <= window
 	}) {

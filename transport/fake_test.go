@@ -184,9 +184,9 @@ func (h *fakeHandler) TreeSince(_ context.Context, _ string, epoch, seq uint64) 
 func (h *fakeHandler) TreeWait(ctx context.Context, _ string, epoch, seq uint64) error {
 	for {
 		h.mu.Lock()
-		news, wake := epoch != h.epoch || seq != uint64(len(h.changes)), h.wake
+		changed, wake := epoch != h.epoch || seq != uint64(len(h.changes)), h.wake
 		h.mu.Unlock()
-		if news {
+		if changed {
 			return nil
 		}
 		select {
@@ -291,7 +291,7 @@ func (h *fakeHandler) log(content []byte) *fakeLog {
 	return l
 }
 
-// fakeLog is a log. As in a real file, bytes behind the durable length can be read.
+// fakeLog is a log. As in a real file, bytes after the durable length can be read.
 type fakeLog struct {
 	mu      sync.Mutex
 	wake    chan struct{}

@@ -218,11 +218,11 @@ func (lw *lineWriter) follow(epoch, seq uint64) error {
 		if err != nil {
 			return err
 		}
-		news := newEpoch != epoch || newSeq != seq || len(entries) > 0
+		changed := newEpoch != epoch || newSeq != seq || len(entries) > 0
 		switch {
 		case !ok:
 			err = lw.send(treeLine{Type: lineResync, Epoch: newEpoch, Seq: newSeq})
-		case first || news:
+		case first || changed:
 			// The first line is sent at once, even without entries. It confirms the stream.
 			err = lw.entries(entries, epoch, seq, newEpoch, newSeq)
 		default:

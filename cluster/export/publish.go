@@ -118,15 +118,15 @@ func (d *frontend) PublishUse() {
 
 // publishUsers publishes the result of count if it has changed, or if anyway is set. It holds the lock while it counts,
 // so that the latest count wins.
-func (d *frontend) publishUsers(count func() int, anyway bool) (news bool) {
+func (d *frontend) publishUsers(count func() int, anyway bool) (changed bool) {
 	d.users.mu.Lock()
 	defer d.users.mu.Unlock()
 	now := count()
-	if news = now != d.users.said; news || anyway {
+	if changed = now != d.users.said; changed || anyway {
 		d.own.openCount.Put(int64(now))
 		d.users.said = now
 	}
-	return news
+	return changed
 }
 
 // warnDeadDevice warns of a block device that has failed together with an earlier marsd and is still mounted. The

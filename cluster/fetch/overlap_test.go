@@ -38,7 +38,7 @@ func TestOverlap(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(rest) > 0 && at != j.have+int64(len(got)) {
-			t.Errorf("%d new bytes at %d, want them right behind the copy", len(rest), at)
+			t.Errorf("%d new bytes at %d, want them right after the copy", len(rest), at)
 		}
 		got = append(got, rest...)
 	}

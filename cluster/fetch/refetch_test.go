@@ -30,7 +30,7 @@ func TestRefetches(t *testing.T) {
 		after time.Duration
 		want  int
 	}{
-		{"given up", 3, 40, state, 59 * time.Second, plan.MaxRefetches},
+		{"no more tries", 3, 40, state, 59 * time.Second, plan.MaxRefetches},
 		{"slowly again", 3, 40, state, time.Minute, plan.MaxRefetches - 1},
 		{"the source has grown, soon after", 3, 40, sourceState{110, -1}, time.Second, plan.MaxRefetches},
 		{"the source has grown", 3, 40, sourceState{110, -1}, 20 * time.Second, plan.MaxRefetches - 1},

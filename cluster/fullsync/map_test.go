@@ -36,6 +36,6 @@ func TestLimitToDisk(t *testing.T) {
 	}
 	h := history.Read(tree.Snapshot(), "r0")
 	if _, err := changedSince(h, "a", one, limitToDisk(logfile.Position{Log: two, Offset: 7}, symlinktree.Replay{Seq: 1, Origin: "a", Min: 5})); !errors.Is(err, device.ErrChangesUnknown) {
-		t.Errorf("a disk behind the common logs: %v, want ErrChangesUnknown", err)
+		t.Errorf("a disk after the common logs: %v, want ErrChangesUnknown", err)
 	}
 }

@@ -28,12 +28,12 @@ func TestMissingVersionLinks(t *testing.T) {
 		{"one", []int{3}, false, []int{1, 2, 3, 4, 5}, 0, 0, "[3]"},
 		{"two side by side", []int{2, 3}, false, []int{1, 2, 3, 4, 5}, 0, 0, "[3 2]"},
 		{"in two places", []int{2, 4}, false, []int{1, 2, 3, 4, 5}, 0, 0, "[4 2]"},
-		{"all in front of it", []int{1, 2, 3, 4}, false, []int{1, 2, 3, 4, 5}, 0, 0, "[4 3 2 1]"},
+		{"all before it", []int{1, 2, 3, 4}, false, []int{1, 2, 3, 4, 5}, 0, 0, "[4 3 2 1]"},
 		{"the current one as well", []int{3, 4, 5}, true, []int{4, 5}, 0, 0, "[4 3]"},
 		{"gone with their logs", []int{1, 2}, true, []int{4, 5}, 0, 0, "[]"},
 		{"a log is missing here, but another member has its link", []int{3, 4}, true, []int{4, 5}, 0, 0, "[4 3]"},
 		{"a log is missing here", []int{2, 3}, false, []int{1, 3, 4, 5}, 0, 0, "[]"},
-		{"in front of the first log", []int{1, 2, 3, 4}, true, []int{1, 2, 3, 4, 5}, 0, 4, "[4 3]"},
+		{"before the first log", []int{1, 2, 3, 4}, true, []int{1, 2, 3, 4, 5}, 0, 4, "[4 3]"},
 		{"a log is shorter than its link says", []int{2, 3}, false, []int{1, 2, 3, 4, 5}, 2, 0, "[]"},
 	} {
 		tree := map[int]map[string]symlinktree.Version{}

@@ -35,7 +35,7 @@ func TestOtherLog(t *testing.T) {
 	h := Read(tree, r)
 	rel := h.Relate("b", "a")
 	if want := (logfile.Position{Log: logfile.Name{Seq: 1, Host: "a"}, Offset: 100}); rel.Kind != Diverged || rel.Common != want || rel.ExtraA != 60 || rel.ExtraB != 90 {
-		t.Errorf("after the comparison: %+v, want diverged behind log 1", rel)
+		t.Errorf("after the comparison: %+v, want diverged after log 1", rel)
 	}
 	if w := h.Way(Replica{Node: "b", At: logfile.Position{Log: log, Offset: 60}}); w.State != Stop || w.Relation.Kind != Diverged {
 		t.Errorf("Way of b is %+v, want stopped by the divergence", w)

@@ -104,7 +104,7 @@ func TestHistoryHas(t *testing.T) {
 		at(4, "a", 0): at(2, "b", 30), at(4, "a", 3): at(4, "a", 3), at(5, "a", 0): at(5, "a", 0), at(15, "a", 0): at(15, "a", 0), at(1, "a", 0): at(1, "a", 0),
 	} {
 		if got := h.Written("a", p); got != want {
-			t.Errorf("the last write in front of %v is at %v, want %v", p, got, want)
+			t.Errorf("the last write before %v is at %v, want %v", p, got, want)
 		}
 	}
 }
@@ -121,7 +121,7 @@ func TestSince(t *testing.T) {
 		v[seq][host] = l
 		return l.String()
 	}
-	// a wrote log 1 up to 100 and continued in 2 and, behind a gap, in 14; b left log 1 at 60.
+	// a wrote log 1 up to 100 and continued in 2 and, after a gap, in 14; b left log 1 at 60.
 	one := add("a", 1, "a", 100, "")
 	two := add("a", 2, "a", 50, one)
 	hole := symlinktree.Version{Digest: symlinktree.ZeroDigest, Seq: 13, Origin: "a"}

@@ -78,7 +78,7 @@ func checkLateWay(t *testing.T, seed uint64) {
 	})
 }
 
-// TestWayBeforeUnknownGap: a history that begins behind a gap has no log in common with a replica before the gap,
+// TestWayBeforeUnknownGap: a history that begins after a gap has no log in common with a replica before the gap,
 // and so does not tell how that replica continues.
 func TestWayBeforeUnknownGap(t *testing.T) {
 	gap := symlinktree.Version{Digest: symlinktree.ZeroDigest, Seq: 10, Origin: "a"}
@@ -98,7 +98,7 @@ func TestWayBeforeUnknownGap(t *testing.T) {
 }
 
 // TestNeeded: no log is deleted that a member can replay, and no version link that shows how members are related. No
-// log behind a gap is kept for a replica before it.
+// log after a gap is kept for a replica before it.
 func TestNeeded(t *testing.T) { seeds(t, 0, checkNeeded) }
 
 func TestNeededLong(t *testing.T) {

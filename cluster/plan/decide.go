@@ -238,7 +238,7 @@ func (d *decision) recover() {
 	if d.primary != d.f.Node {
 		next = fmt.Sprintf("marsadm invalidate %s copies everything from the primary", d.r)
 	}
-	d.say(ReasonReplayStop, "own log of %s is damaged at %s: %s; %d bytes of log behind it may have been acknowledged; "+
+	d.say(ReasonReplayStop, "own log of %s is damaged at %s: %s; %d bytes of log after it may have been acknowledged; "+
 		"make a member primary that has them, or: %s", d.r, dm.At, dm.Reason, dm.Lost, next)
 	d.transition(Recover{known, accepted}) // try again: the file may have been repaired
 }

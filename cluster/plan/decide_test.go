@@ -286,7 +286,7 @@ func TestDecide(t *testing.T) {
 				f.Logs = append(f.Logs, LogFact{log(2, "c"), 10})
 				f.Fetch = &FetchFact{log(2, "c"), "c", -1}
 			}, "next log-000000002-c"},
-		{"next log, but the own version link is not final yet", map[string]string{"version-000000001-b": version(1, "a", 50, ""), "version-000000002-a": version(2, "a", 0, v1)},
+		{"next log, but its own version link is not final yet", map[string]string{"version-000000001-b": version(1, "a", 50, ""), "version-000000002-a": version(2, "a", 0, v1)},
 			func(f *Facts) {
 				f.Logs = append(f.Logs, LogFact{log(2, "a"), 0})
 				f.Fetch = &FetchFact{log(2, "a"), "a", -1}

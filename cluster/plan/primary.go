@@ -30,7 +30,7 @@ func (d *decision) replaceFormerMember() {
 	case d.primary != "":
 		d.emit(Redesignate{})
 	case d.in.Member:
-		d.say(ReasonPrimary, "%s is the designated primary of %s and no member any more: marsadm primary %s on the node that shall have the role", d.in.Primary, d.r, d.r)
+		d.say(ReasonPrimary, "%s is the designated primary of %s and no member any more: marsadm primary %s on the node that you want as primary", d.in.Primary, d.r, d.r)
 	}
 }
 
@@ -40,7 +40,7 @@ func (d *decision) becomePrimary() {
 	own := cur.Host == d.f.Node
 	careful := d.in.fetchOn || !d.forced // primary --force, with fetch paused, does not wait for any other member
 	if d.f.Refused != "" && careful {
-		d.say(ReasonPrimary, "%s waits before it becomes primary of %s: it cannot take the news of %s, because their clocks are more than %d days apart; set the wrong one; if both were ahead, restart marsd on both",
+		d.say(ReasonPrimary, "%s waits before it becomes primary of %s: it cannot take the changes of %s, because their clocks are more than %d days apart; set the wrong one; if both were ahead, restart marsd on both",
 			d.f.Node, d.r, d.f.Refused, symlinktree.MaxFuture/(24*time.Hour))
 		return
 	}
@@ -117,7 +117,7 @@ func (d *decision) remainPrimary() {
 	d.stopFetch()
 	d.stopSync()
 	if !d.in.Consistent() && (d.in.consistentSize == 0 || d.in.consistentSize < d.f.Size) {
-		d.say(ReasonInconsistent, "the block device of %s is in use on %s, but its disk is not consistent any more (synced %d of %d bytes): its users wait until the kernel gives up; umount it",
+		d.say(ReasonInconsistent, "the block device of %s is in use on %s, but its disk is not consistent any more (synced %d of %d bytes): its users wait until --nbd-dead-timeout ends; umount it",
 			d.r, d.f.Node, d.in.Synced, d.in.Size)
 		return
 	}
@@ -140,7 +140,7 @@ func (d *decision) remainPrimary() {
 			return
 		}
 		if last := d.h.Newest(d.f.Node); last.Log.Seq > cur.Seq && last.Offset > 0 {
-			d.say(ReasonReplayStop, "%s has written %s, and that log is missing: applications that use %s are blocked until the kernel gives up", d.f.Node, last.Log, d.r)
+			d.say(ReasonReplayStop, "%s has written %s, and that log is missing: applications that use %s are blocked until --nbd-dead-timeout ends", d.f.Node, last.Log, d.r)
 			return
 		}
 	}

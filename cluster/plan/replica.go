@@ -62,7 +62,7 @@ func (d *decision) replay(on bool) {
 	switch state {
 	case nextFound:
 		if d.f.Tainted {
-			d.say(ReasonReplayStop, "%s on %s cannot follow %s: its disk can have parts of writes that %s lost when its damage was given up; marsadm invalidate %s copies everything again",
+			d.say(ReasonReplayStop, "%s on %s cannot follow %s: its disk can have parts of writes that %s lost when its damaged log was discarded; marsadm invalidate %s copies everything again",
 				d.r, d.f.Node, next, cur, d.r)
 			return
 		}
@@ -153,7 +153,7 @@ func (d *decision) damageAdvice() string {
 	case d.damagedAt >= 0 && cur.Host != d.f.Node && d.mayFetch() && d.f.Refetches < MaxRefetches:
 		return "it is fetched again"
 	case d.primary == d.f.Node:
-		return fmt.Sprintf("marsadm pause-fetch %s; marsadm primary --force %s gives up what is after it", d.r, d.r)
+		return fmt.Sprintf("marsadm pause-fetch %s; marsadm primary --force %s discards the writes after it", d.r, d.r)
 	}
 	return fmt.Sprintf("marsadm invalidate %s copies everything from the disk of the primary", d.r)
 }

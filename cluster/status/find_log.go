@@ -126,7 +126,7 @@ func (x *finder) copyDamage() {
 	case x.message("wrn-log-refetch").Text != "":
 		where = "The log is damaged at its source, too"
 		if disk, ok := schema.Replay.Of(x.res(), p).Lookup(x.c.Tree); ok && disk.Log() == at.Log() {
-			name = "replay-damaged-source" // a new copy of that disk would also start in front of the damage
+			name = "replay-damaged-source" // a new copy of that disk would also start before the damage
 		}
 	case number == -int64(syscall.ENOENT) && p != r.Host:
 		name = "log-missing"

@@ -29,7 +29,7 @@ func TestContact(t *testing.T) {
 		time    string // of the host
 		alive   string
 		daemon  *Daemon
-		host    string // b is a peer, a the own node
+		host    string // b is a peer, a this node
 		ended   bool
 		silence time.Duration
 	}{

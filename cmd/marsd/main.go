@@ -26,8 +26,8 @@ func newCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "marsd",
 		Short: "replicate block devices asynchronously over any distance",
-		Long: `marsd is the daemon of one node. It reads what shall be from the symlink tree
-(--root), makes it so, and writes what is into the same tree. marsadm and ln -s
+		Long: `marsd is the daemon of one node. It reads the intent from the symlink tree
+(--root), carries it out, and writes its status into that tree. marsadm and ln -s
 are its user interface. "marsd demo" shows everything on this machine.`,
 		Version:      build.Version(),
 		Args:         cobra.NoArgs,

@@ -44,7 +44,7 @@ func (s *stuckServer) count() int {
 
 // When requests take longer than the kernel's timeout, it closes all connections and the device is paused. New
 // connections would only get the same requests again, so the package makes just one from time to time, so that the
-// kernel does not give up, and all of them when the requests are done.
+// kernel does not time out, and all of them when the requests are done.
 func TestSlowRequests(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

@@ -69,7 +69,7 @@ func TestSizesAndAlignments(t *testing.T) {
 		got := buf[:min(int64(len(buf)), size-off)]
 		check(t, clients[0].Read(ctx, got, off))
 		if !bytes.Equal(got, model[off:off+int64(len(got))]) {
-			t.Fatalf("device differs from the model behind %d", off)
+			t.Fatalf("device differs from the model after %d", off)
 		}
 	}
 	// A request that the protocol cannot carry is split by the client.

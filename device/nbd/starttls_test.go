@@ -190,7 +190,7 @@ func TestTLSRequiresClientCertificate(t *testing.T) {
 		})
 	}
 	t.Run("option sent before the TLS handshake", func(t *testing.T) {
-		// An option that was sent behind STARTTLS, but before the TLS handshake, must not be treated as protected.
+		// An option that was sent after STARTTLS, but before the TLS handshake, must not be treated as protected.
 		r := dialTCP(t, addr)
 		check(t, r.Send(nbdproto.AppendOption(nil, nbdproto.OptStartTLS, nil), nbdproto.AppendOption(nil, nbdproto.OptGo, nbdclient.InfoData("disk"))))
 		rep, err := r.OptionReply()

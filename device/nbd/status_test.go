@@ -172,7 +172,7 @@ func TestBlockStatus(t *testing.T) {
 			inStep(t, r)
 		})
 	}
-	t.Run("many", func(t *testing.T) { // more extents than one reply has: the client continues behind it
+	t.Run("many", func(t *testing.T) { // more extents than one reply has: the client continues after it
 		for i := range 2000 {
 			check(t, m.Submit([]Op{{Off: int64(2*i) * memoryPage, Len: 1, Data: []byte{1}}}))
 		}

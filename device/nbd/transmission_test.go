@@ -51,7 +51,7 @@ func TestRefusals(t *testing.T) {
 		{"zeroes of 4 GiB", false, req{zeroes, 0, 0, 0xffffffff}, nbdproto.ENOSPC},
 		{"trim beyond the end", false, req{trim, 0, size - 4096, 8192}, nbdproto.EINVAL},
 		{"trim of 4 GiB", false, req{trim, 0, 4096, 0xffffffff}, nbdproto.EINVAL},
-		{"empty read behind the end", false, req{read, 0, size + 1, 0}, nbdproto.EINVAL},
+		{"empty read after the end", false, req{read, 0, size + 1, 0}, nbdproto.EINVAL},
 		{"flush with length", false, req{flush, 0, 0, 4096}, nbdproto.EINVAL},
 		{"flush with offset", false, req{flush, 0, 1, 0}, nbdproto.EINVAL},
 		{"block status", false, req{nbdproto.CmdBlockStatus, 0, 0, 4096}, nbdproto.EINVAL},

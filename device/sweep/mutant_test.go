@@ -179,7 +179,7 @@ func mutants() []*mutant {
 		{name: "acknowledged before the write", workload: "mixed", late: true},
 		{name: "acknowledged before the write, without flushes", workload: "overlap", mode: device.DurabilityNone, late: true},
 		{name: "at a rotation the new log is acknowledged before the old one is durable", workload: "rotate", datasync: rotateFirst},
-		{name: "zeros are left behind a log when the next one begins", workload: "rotate", mode: device.DurabilityAlways, keepSize: true},
+		{name: "zeros are left after a log when the next one begins", workload: "rotate", mode: device.DurabilityAlways, keepSize: true},
 		{name: "the dirty zone is not announced", workload: "overlap", dirty: func(logfile.Name, int64, int64) bool { return true }},
 		{name: "the dirty zone is not announced by a secondary", workload: "replay", dirty: func(logfile.Name, int64, int64) bool { return true }},
 		{name: "links are not synced", workload: "rotate", syncDir: func(_ *mutant, fs *crashfs.FS, dir string) error {

@@ -109,12 +109,12 @@ func (a *Arrival) More(rng *rand.Rand) bool {
 	if len(open) == 0 {
 		return false
 	}
-	news := open[rng.IntN(len(open))]
-	a.upTo(news.Path, news.Stamp)
+	received := open[rng.IntN(len(open))]
+	a.upTo(received.Path, received.Stamp)
 	if a.inOrder {
 		for p := range a.full.links {
-			if writer(p) == writer(news.Path) {
-				a.upTo(p, news.Stamp)
+			if writer(p) == writer(received.Path) {
+				a.upTo(p, received.Stamp)
 			}
 		}
 	}

@@ -14,7 +14,7 @@ func TestMemberNote(t *testing.T) {
 	}
 	const gone = symlinktree.Deleted
 	type step struct {
-		peer bool // the link comes from a peer; else it is in the own tree
+		peer bool // the link comes from a peer; else it is in its own tree
 		link symlinktree.Entry
 		want bool // confirmed afterwards
 	}

@@ -331,7 +331,7 @@ func (r *rig) runContext(ctx context.Context, args ...string) result {
 	return result{code, r.shrink(out.String()), r.shrink(errs.String())}
 }
 
-// daemon simulates marsd. It answers requests for news for all hosts that are not dead, sends heartbeats, and follows
+// daemon simulates marsd. It answers requests for changes for all hosts that are not dead, sends heartbeats, and follows
 // rules: when a link has a certain value, another link gets a value.
 type daemon struct {
 	stop   func()

@@ -91,7 +91,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 func TestHandoverInterrupted(t *testing.T) {
 	r := newRig(t, "hostb")
 	r.use("pair")
-	r.startDaemon("") // the old primary never gives up the role
+	r.startDaemon("") // the old primary never releases the role
 	ctx, cancel := context.WithCancelCause(context.Background())
 	done := make(chan result)
 	go func() { done <- r.runContext(ctx, "primary", "r0") }()

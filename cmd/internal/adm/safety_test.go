@@ -19,7 +19,7 @@ import (
 func TestBadWords(t *testing.T) {
 	r := newRig(t, "hosta")
 	r.use("pair")
-	r.put("actual-hosta/alive -> 0") // without marsd commands do not wait for news of an unknown resource
+	r.put("actual-hosta/alive -> 0") // without marsd commands do not wait for changes of an unknown resource
 	before := r.state()
 	commands := []string{"down", "detach", "secondary", "primary", "invalidate", "leave-resource", "delete-resource", "log-purge-all", "pause-fetch", "fake-sync"}
 	for _, c := range commands {

@@ -414,7 +414,7 @@ func (m *machine) wait(cond string, o *out) error {
 	}
 	res := m.variable("res")
 	if res == "" {
-		return &expectedError{"there is no resource to wait for", "a resource behind the view's name"}
+		return &expectedError{"there is no resource to wait for", "a resource after the view's name"}
 	}
 	limit := m.timeout
 	if limit <= 0 {

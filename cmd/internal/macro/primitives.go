@@ -86,7 +86,7 @@ func stateMacros() []Macro {
 		perHost("is-almost-consistent", "likewise, but a primary may have unwritten data", func(c *Context, h string) string {
 			return flag(c.Consistent(h, false))
 		}),
-		prim("is-alive", "{host}", "news of host (default: the designated primary) are fresh", func(c *Context, a Args) string {
+		prim("is-alive", "{host}", "host (default: the designated primary) sends heartbeats", func(c *Context, a Args) string {
 			def := c.Host
 			if p := c.Designated(); c.Res != "" && p != "" {
 				def = p

@@ -34,7 +34,7 @@ func TestDetectSplit(t *testing.T) {
 			found: true, after: "log-000000001-a,100", amounts: [2]int64{40, 20},
 		},
 		{
-			name: "forced from behind: the old primary is behind the fork", chain: []string{"a 1a150: 1a150", "b 2b20: 2b20<1a100 1a100"},
+			name: "forced from behind: the old primary is after the fork", chain: []string{"a 1a150: 1a150", "b 2b20: 2b20<1a100 1a100"},
 			found: true, after: "log-000000001-a,100", amounts: [2]int64{50, 20},
 		},
 		{
@@ -42,10 +42,10 @@ func TestDetectSplit(t *testing.T) {
 			found: true, after: "log-000000001-a,100", amounts: [2]int64{50, 20},
 		},
 		{
-			name: "a third member stops in front of the fork", chain: []string{"b 2b20: 2b20<1a100 1a100", "c 1a80: 1a150"},
+			name: "a third member stops before the fork", chain: []string{"b 2b20: 2b20<1a100 1a100", "c 1a80: 1a150"},
 		},
 		{
-			name:  "a third member is behind the fork",
+			name:  "a third member is after the fork",
 			chain: []string{"b 2b20: 2b20<1a100 1a100", "c 1a120: 1a150"}, found: true, after: "log-000000001-a,100", amounts: [2]int64{20, 20},
 		},
 		{
@@ -54,7 +54,7 @@ func TestDetectSplit(t *testing.T) {
 			found: true, after: "log-000000001-a,60", amounts: [2]int64{40 + 20 + 30 + 5, 9 + 7},
 		},
 		{
-			name: "different histories in front of equal positions", chain: []string{"a 1a100: 1a100#4", "b 1a100: 1a100#5"},
+			name: "different histories before equal positions", chain: []string{"a 1a100: 1a100#4", "b 1a100: 1a100#5"},
 			found: true, amounts: [2]int64{100, 100},
 		},
 		{
@@ -84,10 +84,10 @@ func TestDetectSplit(t *testing.T) {
 			name: "both wrote a second log, and earlier links are missing", chain: []string{"a 2a40: 2a40", "b 2b20: 2b20"}, found: true, amounts: [2]int64{40, 20},
 		},
 		{
-			name: "joined behind an unused log number: the copied link has no predecessor", chain: []string{"a 16a0: 16a0<2b8 2b8<1a5 1a5", "d 16a0: 16a0#5", "b 1a3: 1a3"},
+			name: "joined after an unused log number: the copied link has no predecessor", chain: []string{"a 16a0: 16a0<2b8 2b8<1a5 1a5", "d 16a0: 16a0#5", "b 1a3: 1a3"},
 		},
 		{
-			name: "both continued behind a gap in the numbers", chain: []string{"a 5a10: 5a10<3a30 3a30", "b 4b10: 4b10<3a30 3a30"},
+			name: "both continued after a gap in the numbers", chain: []string{"a 5a10: 5a10<3a30 3a30", "b 4b10: 4b10<3a30 3a30"},
 			found: true, after: "log-000000003-a,30", amounts: [2]int64{10, 10},
 		},
 	} {
@@ -115,17 +115,17 @@ func TestBehindHole(t *testing.T) {
 		unknown bool
 		behind  map[string]string
 	}{
-		{name: "at the end of the log in front of the gap", chain: []string{holed, "b 1a100: 1a100"}, behind: map[string]string{"b": "a"}},
-		{name: "in the log in front of the gap", chain: []string{holed, "b 1a50: 1a50"}, behind: map[string]string{"b": "a"}},
+		{name: "at the end of the log before the gap", chain: []string{holed, "b 1a100: 1a100"}, behind: map[string]string{"b": "a"}},
+		{name: "in the log before the gap", chain: []string{holed, "b 1a50: 1a50"}, behind: map[string]string{"b": "a"}},
 		{name: "during emergency mode: the next log has no link yet", chain: []string{"a 12a0: 11a0#0 1a100", "b 1a100: 1a100"}, behind: map[string]string{"b": "a"}},
-		{name: "the links in front of the gap were deleted", chain: []string{"a 12a5: 12a5<11a0#0 11a0#0", "b 1a50: 1a50"}, behind: map[string]string{"b": "a"}},
+		{name: "the links before the gap were deleted", chain: []string{"a 12a5: 12a5<11a0#0 11a0#0", "b 1a50: 1a50"}, behind: map[string]string{"b": "a"}},
 		{name: "two gaps", chain: []string{"a 23a5: 23a5<22a0#0 22a0#0 12a9<11a0#0 11a0#0 1a100", "b 1a100: 1a100"}, behind: map[string]string{"b": "a"}},
 		{name: "synced again", chain: []string{holed, "b 12a3: 12a5<11a0#0 11a0#0"}, behind: map[string]string{"b": "", "a": ""}},
 		{name: "synced again, a third member was not", chain: []string{holed, "b 12a3: 12a5<11a0#0 11a0#0", "c 1a100: 1a100"}, behind: map[string]string{"b": "", "c": "a"}},
-		{name: "joined afterwards, a third member is in front of the gap", chain: []string{holed, "b 12a3: 12a5<11a0#0", "c 1a100: 1a100"}, behind: map[string]string{"b": "", "c": "a"}},
+		{name: "joined afterwards, a third member is before the gap", chain: []string{holed, "b 12a3: 12a5<11a0#0", "c 1a100: 1a100"}, behind: map[string]string{"b": "", "c": "a"}},
 		{name: "links of an abandoned branch do not matter", chain: []string{holed, "b 12a3: 12a5<11a0#0 11a0#0 2b9<1a90", "c 1a100: 1a100"}, behind: map[string]string{"c": "a"}},
-		{name: "forced primary in front of the gap", chain: []string{holed, "b 2b7: 2b7<1a100 1a100"}, split: true, behind: map[string]string{"b": ""}},
-		{name: "behind the fork in the last log before the gap", chain: []string{"a 12a5: 12a5<11a0#0 11a0#0 2a60<1a100 1a100", "b 2b7: 2b7<1a90 1a90"}, split: true},
+		{name: "forced primary before the gap", chain: []string{holed, "b 2b7: 2b7<1a100 1a100"}, split: true, behind: map[string]string{"b": ""}},
+		{name: "after the fork in the last log before the gap", chain: []string{"a 12a5: 12a5<11a0#0 11a0#0 2a60<1a100 1a100", "b 2b7: 2b7<1a90 1a90"}, split: true},
 		{name: "the writer of the gap was synced from another member since", chain: []string{"a 4a11: 4a11<3a5 3a5<1a9 1a9", "d 4a11: 4a11<3a5 3a5", "e 36d5: 36d5<35d0#0"}, unknown: true, behind: map[string]string{"a": "", "e": ""}},
 		{name: "no gap", chain: []string{"a 2a10: 2a10<1a100 1a100", "b 1a50: 1a50"}, behind: map[string]string{"b": "", "a": ""}},
 		{name: "a missing link is not a gap", chain: []string{"a 3a10:", "b 1a50: 1a50"}, unknown: true, behind: map[string]string{"b": ""}},
@@ -172,7 +172,7 @@ func TestBehindHoleWords(t *testing.T) {
 		return strings.Join(out, " ")
 	}
 	if got, want := look(), "OutDated[H] BehindHole 1 0 1 0 0 1 dCASfR Outdated[H]"; got != want {
-		t.Errorf("in front of the gap: %q, want %q", got, want)
+		t.Errorf("before the gap: %q, want %q", got, want)
 	}
 	if r := c.Report("b"); r.BehindHole == nil || *r.BehindHole != "a" || !r.Consistent || r.Split != nil {
 		t.Errorf("the report must have the gap and no split brain: %+v", r)

@@ -115,7 +115,7 @@ func TestScore(t *testing.T) {
 
 		{"planned move waits, so max_loss does not count", replica.with(behind(-1), released), Started, "0", 10},
 		{"planned shutdown with writes left behind", replica.with(behind(0), released, primaryStopped), Started, "60", 0},
-		{"the same without news of the stop", replica.with(behind(0), released, primarySilent(time.Minute)), Started, "", 0},
+		{"the same without a report of the stop", replica.with(behind(0), released, primarySilent(time.Minute)), Started, "", 0},
 		{"marsd of the primary restarts with writes left behind", replica.with(behind(0), primaryStopped), Started, "", 0},
 		{"the same within max_loss", replica.with(behind(0), primaryStopped), Started, "60", 100},
 		{"planned shutdown, another replica has all", replica.with(behind(0), released, primaryStopped, replicated), Started, "", 100},

@@ -131,7 +131,7 @@ func (w *world) reclaim(h *history) {
 	w.reclaimed = h
 }
 
-// designated returns the history with which the cluster shall continue.
+// designated returns the history with which the cluster has to continue.
 func (w *world) designated() *history {
 	w.mu.Lock()
 	list, reclaimed := slices.Clone(w.sessions), w.reclaimed

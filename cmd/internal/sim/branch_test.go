@@ -124,7 +124,7 @@ func (n *node) inEmergency() bool {
 }
 
 // unordered reports whether the disk of n may have writes of emergency mode, with no record that this mode has ended.
-// That is so while n is at the beginning of the log behind its own gap, and that log is empty.
+// That is so while n is at the beginning of the log after its own gap, and that log is empty.
 func (n *node) unordered(fs *crashfs.FS, t reader, rep symlinktree.Replay) bool {
 	if n.life() != nil && n.serving() != nil {
 		return n.inEmergency()
@@ -153,7 +153,7 @@ func (w *world) appeared(h *history, seq int) {
 	h.log, h.before, h.until = seq, now, now
 }
 
-// reached notes an answer while seq was the current log, or the one behind the gap.
+// reached notes an answer while seq was the current log, or the one after the gap.
 func (w *world) reached(h *history, seq int) {
 	now := h.j.Tick()
 	w.mu.Lock()
@@ -183,7 +183,7 @@ func (w *world) died(h *history, next int) {
 	h.until = at
 }
 
-// checkEmergencyDisk checks a disk with writes of emergency mode, which log next shall follow. These writes have no order. But
+// checkEmergencyDisk checks a disk with writes of emergency mode, which log next will follow. These writes have no order. But
 // the disk must have everything that was acknowledged before that mode, and since then what a FLUSH has covered, or all
 // of it if only marsd was killed.
 func (w *world) checkEmergencyDisk(n *node, h *history, img []byte, next int, when string) {
@@ -284,7 +284,7 @@ func branch(n *node, fs *crashfs.FS, rep symlinktree.Replay, t reader) ([]byte, 
 		} else if !ok && rep.End() > 0 {
 			return nil, fmt.Errorf("%s is missing", name)
 		}
-		// A power cut may leave anything behind the last record. The caller checks whether writes are missing.
+		// A power cut may leave anything after the last record. The caller checks whether writes are missing.
 		img, _ = replayed(img, name.String(), p, from, int64(len(p)))
 		from = 0
 	}
@@ -397,7 +397,7 @@ func (w *world) seen(n *node, s *symlinktree.Snapshot, old, now *node) {
 	}
 }
 
-// beyond returns how many bytes of log a node has behind a position, by the length of its files; false if that is
+// beyond returns how many bytes of log a node has after a position, by the length of its files; false if that is
 // unknown. The copy of another node's log counts only up to the offset at which the node has left that log.
 func beyond(m *node, s *symlinktree.Snapshot, after string) (n int64, ok bool) {
 	name, pos, _ := strings.Cut(after, ",")

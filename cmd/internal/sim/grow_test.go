@@ -129,7 +129,7 @@ func (n *node) mustGrow(by int64) {
 func missesResize(w *world) {
 	a, b := w.nodes[0], w.nodes[1]
 	repair := w.fail(b, kill, 0)
-	w.until(w.now() + settling) // resize would wait for news of b
+	w.until(w.now() + settling) // resize would wait for changes of b
 	a.mustGrow(growth)
 	w.awaitWrites(a)
 	w.fail(a, kill, 0)

@@ -38,7 +38,7 @@ type history struct {
 	rebased  bool                      // its journal begins with an image, and has no requests of the parent
 	lost     atomic.Pointer[published] // set if the machine of its primary was installed again or restored
 
-	// log is the number of the log at the last answer, or of the one behind the gap. until is the tick of that answer,
+	// log is the number of the log at the last answer, or of the one after the gap. until is the tick of that answer,
 	// and before the tick of the last answer in an earlier log. Guarded by mu of the world.
 	log           int
 	before, until uint64

@@ -74,7 +74,7 @@ type mutantFile struct {
 	noSync    bool
 	emergency bool // not synced in emergency mode
 	late      bool // a write happens after the next one
-	small     bool // writes behind the first end of the device are dropped
+	small     bool // writes after the first end of the device are dropped
 	slow      bool // some syncs are slow
 	frozen    bool // all writes are dropped
 	keeps     bool // writes are dropped after the replica was discarded
@@ -158,7 +158,7 @@ func mutants() []*mutant {
 			_ = t.Set(res.PrimaryPath(), n.name)
 			time.Sleep(100 * time.Millisecond)
 		}},
-		{name: "a device that has grown loses writes behind its first end", first: 3, rules: []string{"P3", "P4", "liveness"}, file: func(f *mutantFile) *mutantFile {
+		{name: "a device that has grown loses writes after its first end", first: 3, rules: []string{"P3", "P4", "liveness"}, file: func(f *mutantFile) *mutantFile {
 			f.small = f.name == diskPath
 			return f
 		}},

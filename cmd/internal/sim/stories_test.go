@@ -158,7 +158,7 @@ var stories = []story{
 		{2512, 100, powerCut, 0, 1, 6301498468971213046},
 		{2912, 226, syncMode, 1, 0, 10521029810033054318},
 	}},
-	{"a member joins behind an emergency gap", schedule{seed: 1306, nodes: 3, members: 3, rotate: 16 << 10, disk: size, syncRate: 16, metadata: crashfs.Journaled, clocks: []time.Duration{0, 0, 0}, length: 4155 * time.Millisecond}, []happens{
+	{"a member joins after an emergency gap", schedule{seed: 1306, nodes: 3, members: 3, rotate: 16 << 10, disk: size, syncRate: 16, metadata: crashfs.Journaled, clocks: []time.Duration{0, 0, 0}, length: 4155 * time.Millisecond}, []happens{
 		{372, 101, clockJump, 1, 2, 8858938292609629841},
 		{517, 1520, full, 0, 1, 6087},
 		{724, 551, handover, 2, 0, 15570413591051340174},
@@ -244,13 +244,13 @@ var stories = []story{
 		{at: 900, kind: failover, node: 2},
 		{at: 3500, kind: failover, node: 0},
 	}},
-	{"a second gap while a replica is in front of the first one", schedule{seed: 16, nodes: 2, members: 2, rotate: 16 << 10, disk: size, clocks: make([]time.Duration, 2), length: 6 * time.Second}, []happens{
+	{"a second gap while a replica is before the first one", schedule{seed: 16, nodes: 2, members: 2, rotate: 16 << 10, disk: size, clocks: make([]time.Duration, 2), length: 6 * time.Second}, []happens{
 		{at: 500, lasts: 900, kind: full, node: 0, arg: 2313},
 		{at: 2600, kind: deleteLogs, node: 0},
 		{at: 3000, lasts: 900, kind: full, node: 0, arg: 2313},
 		{at: 5000, kind: deleteLogs, node: 0},
 	}},
-	{"a replica in front of a gap has refused the deletion of its log, and forgets that in a power cut", schedule{seed: 18, nodes: 2, members: 2, disk: size, syncRate: 16, clocks: make([]time.Duration, 2), length: 6 * time.Second}, []happens{
+	{"a replica before a gap has refused the deletion of its log, and forgets that in a power cut", schedule{seed: 18, nodes: 2, members: 2, disk: size, syncRate: 16, clocks: make([]time.Duration, 2), length: 6 * time.Second}, []happens{
 		{at: 400, kind: invalidate, node: 1},
 		{at: 900, lasts: 900, kind: full, node: 0, arg: 2313},
 		{at: 2400, lasts: 400, kind: powerCut, node: 1},
@@ -357,7 +357,7 @@ var stories = []story{
 		{3538, 246, powerCut, 0, 0, 12537921425762874338},
 		{4001, 478, powerCut, 0, 0, 11025441444068950256},
 	}},
-	{"a forced primary gives up its role without a write", schedule{seed: 500924, nodes: 2, members: 2, rotate: 64 << 10, disk: size + growth, syncRate: 64, clocks: []time.Duration{1 * time.Millisecond, 0}, length: 2794 * time.Millisecond}, []happens{
+	{"a forced primary releases its role without a write", schedule{seed: 500924, nodes: 2, members: 2, rotate: 64 << 10, disk: size + growth, syncRate: 64, clocks: []time.Duration{1 * time.Millisecond, 0}, length: 2794 * time.Millisecond}, []happens{
 		{252, 828, rotate, 1, 0, 630199308708097306},
 		{265, 244, replayDelay, 1, 0, 18052346025779664365},
 		{397, 621, syncError, 0, 1, 3390180221711411373},
@@ -458,7 +458,7 @@ var stories = []story{
 		{3158, 554, full, 0, 1, 13236550813271606378},
 		{3718, 132, invalidate, 1, 0, 9364274054057380310},
 	}},
-	{"the primary is installed again, and gives up its role", schedule{seed: 7000782, nodes: 3, members: 2, disk: size, syncRate: 64, clocks: []time.Duration{0, 1 * time.Millisecond, 1 * time.Millisecond}, length: 3525 * time.Millisecond}, []happens{
+	{"the primary is installed again, and releases its role", schedule{seed: 7000782, nodes: 3, members: 2, disk: size, syncRate: 64, clocks: []time.Duration{0, 1 * time.Millisecond, 1 * time.Millisecond}, length: 3525 * time.Millisecond}, []happens{
 		{1087, 103, diskError, 0, 1, 18342454797909902433},
 		{1514, 169, primaryRebuilt, 0, 2, 7175806270622417199},
 		{1903, 168, giveUpRole, 0, 1, 8994139054224213906},

@@ -70,7 +70,7 @@ func (w *world) takeOver(n *node, e event) {
 		return
 	}
 	w.set(&p.silent, false)
-	time.Sleep(time.Second) // the wrong node gives up its device
+	time.Sleep(time.Second) // the wrong node releases its device
 	for i := range w.nodes {
 		if x := w.nodes[(wrong.i+i)%len(w.nodes)]; x != p && x.isMember() && w.primary() == p {
 			x.giveUp()

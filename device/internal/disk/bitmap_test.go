@@ -58,7 +58,7 @@ func TestDirtyBitmap(t *testing.T) {
 		t.Errorf("the bitmap of 1 PiB has %d bytes, want at most 4 MiB", n)
 	}
 	if m := NewDirtyBitmap(1<<20, 0); NextMarked(m, 1<<20, 3<<20) != 1<<20 || LastMarked(m, 1<<20, 3<<20) != 3<<20 {
-		t.Error("the range behind the size of the bitmap does not count as changed")
+		t.Error("the range after the size of the bitmap does not count as changed")
 	}
 	if err := NewDirtyBitmap(1<<20, 0).Union(NewDirtyBitmap(2<<20, 0)); err == nil {
 		t.Error("bitmaps of different device sizes were united without an error")

@@ -30,7 +30,7 @@ func TestLostTime(t *testing.T) {
 		{"cut off, with a clock that is behind", hour, -day, s, hour, hour},
 		{"cut off, with a stamp of tomorrow", -day, 0, s, hour, hour + slack},
 		{"cut off, while the clock of the writer was set back", s, hour - s, s, hour, hour},
-		{"the news came late", 4 * s, 0, s / 10, s, 4 * s},
+		{"the report came late", 4 * s, 0, s / 10, s, 4 * s},
 		{"not noted yet", hour, 0, 0, 2 * hour, hour},
 		{"older than the notes, with a stamp of tomorrow", -day, 0, s, elapsed.Unknown, none},
 		{"older than the notes, without a record", none, 0, s, elapsed.Unknown, none},

@@ -32,7 +32,7 @@ func CheckNewLog(r *status.Report, src Source) error {
 		return nil
 	}
 	return refusal.New(fmt.Sprintf("on %s: marsadm log-rotate %s; then again when its disk has that log", src.Host, r.Resource),
-		"replay stands in front of damage in %s, and %s is still in that log: a new copy would stop there, too", log, src.Host)
+		"replay stands before damage in %s, and %s is still in that log: a new copy would stop there, too", log, src.Host)
 }
 
 // PlanResync returns the position from which on the replica of host and the primary can differ, or the reason why everything has to be

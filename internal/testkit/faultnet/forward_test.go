@@ -238,7 +238,7 @@ func TestForwardPackets(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer src.Close()
-	// exchange sends 100 packets and waits until want of them have arrived, and those behind them.
+	// exchange sends 100 packets and waits until want of them have arrived, and those after them.
 	exchange := func(l Link, want int) (count map[byte]int, disorder int) {
 		n.SetLink(hostA, hostB, l)
 		for i := range 100 {

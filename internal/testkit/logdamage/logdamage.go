@@ -39,7 +39,7 @@ type Case struct {
 	Class  Class
 	// Repeated is the byte that a verdict must name, -1 if none.
 	Repeated int
-	// Behind: the damage comes behind everything that the healthy log had.
+	// Behind: the damage comes after everything that the healthy log had.
 	Behind bool
 }
 
@@ -272,8 +272,8 @@ func whole(place string, series [][]byte, file int, rng *rand.Rand) []Case {
 	return []Case{
 		add("empty file", Log{Data: []byte{}}, 0, Missing, false),
 		add("missing file", Log{Absent: true}, 0, Missing, false),
-		add("zeros behind the end", behind(make([]byte, 4096)), n, "", true),
-		add("random bytes behind the end", behind(garbage), n, Defective, true),
+		add("zeros after the end", behind(make([]byte, 4096)), n, "", true),
+		add("random bytes after the end", behind(garbage), n, Defective, true),
 	}
 }
 
