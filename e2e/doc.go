@@ -1,9 +1,9 @@
 // Package e2e runs the real marsd and marsadm with real clients. It mocks nothing, and most of its clients come from other
 // projects.
 //
-// The harness (harness_test.go, node_test.go) builds marsd and marsadm once per run, in the long tier with the race
+// The harness (harness*_test.go) builds marsd and marsadm once per run, in the long tier with the race
 // detector. A cluster is a set of processes on loopback addresses of its own, or in network namespaces if the test cuts or
-// throttles connections (netns_test.go).
+// throttles connections (harness_netns_test.go).
 //
 // For networks that delay, drop or corrupt data, package faultnet is a proxy between the addresses that two nodes know of
 // each other (network_hostile_test.go).
@@ -13,6 +13,33 @@
 //
 // This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
 // written for a released version compile.
+//
+// # Subjects
+//
+// The name of each file begins with its subject. All subjects are one package, so that they share one build of the
+// programs, and tests that mostly wait run beside each other.
+//
+//	advice     the commands that status and why advise
+//	cli        marsadm, scripts, links that are set by hand, the Go library
+//	cluster    nodes that join, leave, or are cloned, rebuilt or restored; the tree
+//	device     NBD clients, FUSE and file systems
+//	disk       disks that fail, grow or are exchanged
+//	failover   handovers, takeovers, split brains, sync modes
+//	harness    clusters, containers, loads and observers for the other subjects
+//	log        rotation, damage and delayed replay
+//	manual     the examples of the manual
+//	network    slow, cut and faulty lines
+//	power      power cuts and killed daemons
+//	released   trees, logs and nodes of the released versions
+//	scenario   the life of a resource from end to end
+//	service    packages, systemd, Pacemaker, reloads
+//	snapshot   snapshots and the past
+//	space      a full /mars, and emergency mode
+//	status     status, the page and metrics
+//	sync       full syncs
+//	trust      keys, tokens, backup nodes and the secret
+//	verify     comparisons of the copies
+//	volumes    several volumes in one resource
 //
 // # Guarantees
 //
