@@ -382,7 +382,7 @@ var contextBuiltins = map[string]builtin{
 		if !ok {
 			return "", &expectedError{fmt.Sprintf("path %.80q", a[0]), "a path below " + m.c.root()}
 		}
-		return m.c.Value(rel), nil
+		return m.observed(m.c.Value(rel)), nil
 	}),
 	"setlink": eager("{value}{path}", 2, func(m *machine, a Args) (string, error) {
 		rel, ok := m.c.relative(a[1])
@@ -414,7 +414,7 @@ func (m *machine) wait(cond string, o *out) error {
 	}
 	res := m.variable("res")
 	if res == "" {
-		return &expectedError{"there is no resource to wait for", "a resource behind the view's name"}
+		return &expectedError{"there is no resource to wait for", "a resource after the view's name"}
 	}
 	limit := m.timeout
 	if limit <= 0 {
