@@ -17,7 +17,8 @@ func TestAdvicePools(t *testing.T) {
 	defer syscall.Unmount(a.Path("pool"), syscall.MNT_DETACH)
 	cl.serveWeb()
 	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
-	a.WaitFor("has the metrics of its pool", func() bool { return strings.Contains(a.scrape(), `mars_pool_disks{pool="fast"} 1`) })
+	a.WaitFor("has the metrics of its pool",
+		func() bool { return strings.Contains(a.scrape(), `mars_pool_disks{pool="fast"} 1`) })
 	cl.mend(t, []trouble{
 		{"missing directory", func() {
 			tool(t, "mv", b.Path("pool"), b.Path("away"))

@@ -97,7 +97,8 @@ func TestPoolKilledWhileJoining(t *testing.T) {
 		killed := make(chan struct{})
 		go func() {
 			defer close(killed)
-			for end := time.Now().Add(waitLimit); at.node.Link("resource-"+res+"/"+at.link) == "" && time.Now().Before(end); {
+			for end := time.Now().Add(waitLimit); at.node.Link("resource-"+res+"/"+at.link) == "" &&
+				time.Now().Before(end); {
 				time.Sleep(50 * time.Microsecond) // WaitFor would miss the moment
 			}
 			at.node.Kill()
@@ -175,7 +176,8 @@ func TestPoolSparesProtected(t *testing.T) {
 		n.Start()
 	}
 	backup.Adm(a.invite(backup, "--backup", "r0,r1")...)
-	a.WaitFor("knows the pools", func() bool { return a.Link("actual-hostb/pool-fast") != "" && a.Link("actual-hostc/pool-fast") != "" })
+	a.WaitFor("knows the pools",
+		func() bool { return a.Link("actual-hostb/pool-fast") != "" && a.Link("actual-hostc/pool-fast") != "" })
 	wantSaid(a, 1, "hostc has no pool", "create-resource", "r0", "--size=1M", "--on=hostc")
 	wantSaid(backup, 1, "is a backup node", "create-resource", "r0", "--size=1M")
 	a.hand(`mkdir resource-r1; ln -s '{"size":1048576,"log":1,"replicas":[{"host":"hostc","pool":"fast","id":"aaaaaaaa"}]}' resource-r1/placement`)

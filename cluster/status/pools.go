@@ -25,7 +25,8 @@ type PoolReport struct {
 
 func (c *Context) pools() (list []PoolReport) {
 	for _, o := range pool.OffersOf(c.Tree, c.Host) {
-		list = append(list, PoolReport{o.Name, o.Kind, o.Labels, o.Limit, o.Used, o.Free, o.Backing, o.Disks, o.Problem})
+		list = append(list, PoolReport{o.Name, o.Kind, o.Labels, o.Limit, o.Used, o.Free, o.Backing, o.Disks,
+			o.Problem})
 	}
 	return list
 }
@@ -61,7 +62,8 @@ func (x *finder) placement() (found bool) {
 		}
 		switch {
 		case report.Problem != "":
-			x.add("pool-disk-failed", schema.PoolReport.Of(r, host).Path, "member", host, "pool", replica.Pool, "cause", report.Problem)
+			x.add("pool-disk-failed", schema.PoolReport.Of(r, host).Path, "member", host, "pool", replica.Pool, "cause",
+				report.Problem)
 		case !joined:
 			x.add("pool-disk-awaited", link, "member", host, "pool", replica.Pool)
 		case replica.Replaces != "" && x.c.Consistent(host, false):
@@ -80,7 +82,8 @@ func (x *finder) diskOrder() {
 	t, r := x.c.Tree, x.res()
 	link := schema.DiskOrder.Of(r)
 	order, isNew := pool.NewVolume(t, r)
-	if order.Size <= max(schema.Layout.Of(r).Get(t).SizeOf(order.Volume), schema.GrowToLayout.Of(r).Get(t).SizeOf(order.Volume)) {
+	if order.Size <= max(schema.Layout.Of(r).Get(t).SizeOf(order.Volume),
+		schema.GrowToLayout.Of(r).Get(t).SizeOf(order.Volume)) {
 		return
 	}
 	for _, replica := range pool.Replicas(t, r) {

@@ -191,7 +191,8 @@ func (c *Context) nodes(s *Summary, found []Finding) []Finding {
 		node := *c
 		node.Res, node.Host = "", h
 		r, k := node.NodeReport(), c.Contact(h)
-		n := NodeSummary{Host: h, Address: schema.Address.Of(h).Get(c.Tree), State: "alive", NewsAge: r.NewsAge, Emergency: r.Emergency, Pools: r.Pools}
+		n := NodeSummary{Host: h, Address: schema.Address.Of(h).Get(c.Tree), State: "alive", NewsAge: r.NewsAge,
+			Emergency: r.Emergency, Pools: r.Pools}
 		if tag, ok := schema.Buildtag.Of(h).Lookup(c.Tree); ok {
 			version := buildtag.Version(tag)
 			n.Version = &version

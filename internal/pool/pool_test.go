@@ -44,7 +44,8 @@ func TestChoose(t *testing.T) {
 	}
 	offers := []Offer{
 		offer("a", "ssd", 9, "east"), offer("a", "san", 2, "north"), offer("b", "ssd", 8, "east"),
-		offer("c", "ssd", 5, "west"), offer("d", "ssd", 6, ""), {"e", "ssd", schema.PoolState{Free: 1 << 40, Problem: "broken"}},
+		offer("c", "ssd", 5, "west"), offer("d", "ssd", 6, ""), {"e", "ssd",
+			schema.PoolState{Free: 1 << 40, Problem: "broken"}},
 	}
 	hosts := strings.Fields
 	for _, tt := range []struct {

@@ -54,13 +54,16 @@ var globalOptions = []option{
 	{name: "keep-content", arity: noValue, help: "resize: the new part keeps what the disk of the primary has there, and the other members copy it; rewind: end an interrupted one as it is"},
 	{name: "from-resource", arity: oneValue, value: "OTHER", help: "add-volume: this resource becomes the volume, without a copy", only: []string{"add-volume"}},
 	{name: "size", arity: oneValue, value: "SIZE", samples: []string{"1G", "20G"},
-		help: "create-resource, add-volume: make disks of this size in pools", only: []string{"create-resource", "add-volume"}},
+		help: "create-resource, add-volume: make disks of this size in pools",
+		only: []string{"create-resource", "add-volume"}},
 	{name: "copies", arity: oneValue, value: "N", samples: []string{"2", "3"},
 		help: "create-resource: number of replicas (as many as --on names, else 2)", only: []string{"create-resource"}},
 	{name: "pool", arity: oneValue, value: "POOL",
-		help: "create-resource, move, evacuate: use only pools of this name", only: []string{"create-resource", "move", "evacuate"}},
+		help: "create-resource, move, evacuate: use only pools of this name",
+		only: []string{"create-resource", "move", "evacuate"}},
 	{name: "on", arity: oneValue, value: "HOST,HOST...",
-		help: "create-resource: these nodes get a replica; the first one becomes primary", only: []string{"create-resource"}},
+		help: "create-resource: these nodes get a replica; the first one becomes primary",
+		only: []string{"create-resource"}},
 	{name: "spread", arity: oneValue, value: "LABEL", samples: []string{"site"},
 		help: "create-resource: the pools of the replicas differ in this label", only: []string{"create-resource"}},
 	{name: "full", arity: noValue, help: "invalidate: compare everything, also what cannot differ"},
@@ -109,7 +112,8 @@ func (s *session) checkOptions(v *verb) error {
 			return refusal.Usage("%s: --%s is for %s only", s.Command, o.name, strings.Join(o.only, " and "))
 		}
 	}
-	for name, value := range map[string]string{"at": s.opt.at, "from": s.opt.from, "to": s.opt.to, "pool": s.opt.pool.name, "spread": s.opt.pool.spread} {
+	for name, value := range map[string]string{"at": s.opt.at, "from": s.opt.from, "to": s.opt.to,
+		"pool": s.opt.pool.name, "spread": s.opt.pool.spread} {
 		if value == "" && s.opt.given(name) {
 			return &refusal.UsageError{Reason: fmt.Sprintf("%s: --%s is empty", s.Command, name), Hint: "an unset variable in a script, perhaps"}
 		}

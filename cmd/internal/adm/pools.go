@@ -81,5 +81,6 @@ func move(ctx context.Context, j *job) error {
 
 func evacuate(ctx context.Context, s *session, args []string) error {
 	s.liftTimeout()
-	return errorOf(s.client().Evacuate(ctx, args[0], admin.EvacuateOptions{Options: s.options(), Pool: s.opt.pool.name}))
+	return errorOf(s.client().Evacuate(ctx, args[0],
+		admin.EvacuateOptions{Options: s.options(), Pool: s.opt.pool.name}))
 }

@@ -20,7 +20,8 @@ func resourceVerbs() []verb {
 			res: oneRes, min: 1, max: -1, single: true, newResource: true, mounted: true, watch: true, each: withDisk((*admin.Client).JoinResource)},
 		{name: "set-disk", args: "RES [NAME=]DISK", help: "use another path for a disk of this node, with the same content", res: oneRes, min: 1, max: 1, single: true, each: setDisk},
 		{name: "leave-resource", args: "RES", help: "end the membership of this node; its disk stays as it is", res: oneRes, ends: true, each: call((*admin.Client).LeaveResource)},
-		{name: "delete-resource", args: "RES", help: "delete a resource in pools, or what is left of one without members", res: oneRes,
+		{name: "delete-resource", args: "RES",
+			help: "delete a resource in pools, or what is left of one without members", res: oneRes,
 			anyResource: true, ends: true, deletes: true, each: deleteResource},
 	}
 }

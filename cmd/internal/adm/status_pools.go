@@ -13,7 +13,8 @@ func (p *page) pools(nodes []status.NodeSummary) {
 	if !slices.ContainsFunc(nodes, func(n status.NodeSummary) bool { return len(n.Pools) > 0 }) {
 		return
 	}
-	t := table{page: p, head: []string{"POOL", "NODE", "KIND", ">DISKS", "SPACE FOR DISKS", "LABELS"}, optional: []int{2, 3}}
+	t := table{page: p, head: []string{"POOL", "NODE", "KIND", ">DISKS", "SPACE FOR DISKS", "LABELS"},
+		optional: []int{2, 3}}
 	for _, n := range nodes {
 		for _, x := range n.Pools {
 			space := cell{size(x.FreeBytes) + " of " + size(x.LimitBytes) + " free", ""}

@@ -16,8 +16,9 @@ func volumeVerbs() []verb {
 	return []verb{
 		{name: "add-volume", args: "RES NAME DISK [SIZE]", help: "add a disk that shares the write order and the role of a resource",
 			res: oneRes, min: 1, max: 3, single: true, mounted: true, watch: true, placed: true, each: addVolume},
-		{name: "remove-volume", args: "RES NAME", help: "remove a volume from a resource; disks outside of pools stay as they are",
-			res: oneRes, min: 1, max: 1, single: true, placed: true, each: removeVolume},
+		{name: "remove-volume", args: "RES NAME",
+			help: "remove a volume from a resource; disks outside of pools stay as they are",
+			res:  oneRes, min: 1, max: 1, single: true, placed: true, each: removeVolume},
 	}
 }
 

@@ -27,7 +27,8 @@ func AbsorbResource(ctx context.Context, s *control.Session, name string, other 
 	}
 	return changeVolumes(ctx, s, name, func(in rules.LayoutInput) error {
 		if schema.Placed.Of(other).Exists(s.Tree) {
-			return refusal.New("add a volume with --size, and copy the data", "the pool disks of %s cannot go to another resource", other)
+			return refusal.New("add a volume with --size, and copy the data",
+				"the pool disks of %s cannot go to another resource", other)
 		}
 		if err := rules.CheckNoNewVolume(s.Tree, s.Res); err != nil {
 			return err

@@ -133,7 +133,7 @@ func planRemoveLocal(s *control.Session) (batch []change.Op) {
 		for _, e := range entries {
 			switch path := filepath.Join(dir, e.Name()); schema.Find(path).Row {
 			case schema.MemberFile.Row, schema.ResyncFile.Row, schema.WrittenFile.Row, schema.SamplesFile.Row,
-				schema.LineageFile.Row, schema.LogAgesFile.Row:
+				schema.LineageFile.Row, schema.LogAgesFile.Row, schema.SystemdTrigger.Row:
 				batch = append(batch, change.RemoveFile(path))
 			default:
 				if dir != s.Res.Dir() && e.Type() == fs.ModeSymlink {

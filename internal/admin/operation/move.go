@@ -44,7 +44,8 @@ func Move(ctx context.Context, s *control.Session, m rules.Move) error {
 		s.Plan("would wait until %s has a replica, and then remove that of %s", m.To, m.From)
 		return nil
 	case s.NoWait:
-		s.Done("%s gets a replica of %s; repeat the command without --no-wait to remove that of %s", m.To, s.Res, m.From)
+		s.Done("%s gets a replica of %s; repeat the command without --no-wait to remove that of %s", m.To, s.Res,
+			m.From)
 		return nil
 	}
 	if err = awaitTarget(ctx, s, m.To); err == nil {
@@ -67,7 +68,8 @@ func repeatedMove(s *control.Session, m rules.Move) error {
 		return err
 	}
 	if m.To != "" && !pool.IsMember(s.Tree, s.Res, m.To) {
-		return refusal.NotFound.New("members: "+rules.Words(symlinktree.Members(s.Tree, s.Res)), "%s has no replica", m.From)
+		return refusal.NotFound.New("members: "+rules.Words(symlinktree.Members(s.Tree, s.Res)), "%s has no replica",
+			m.From)
 	}
 	s.Done("%s has no replica of %s", m.From, s.Res)
 	return nil
@@ -155,7 +157,8 @@ func removeMoved(ctx context.Context, s *control.Session, m rules.Move, silent b
 			return err
 		}
 	}
-	if err := closeDisk(ctx, from, schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached); err != nil {
+	if err := closeDisk(ctx, from, schema.IsSyncing, schema.IsCopying, schema.IsReplaying,
+		schema.IsAttached); err != nil {
 		return err
 	}
 	if _, err := askMovable(ctx, from, m.From); err != nil { // it has published the end of its log now

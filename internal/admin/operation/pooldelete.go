@@ -101,7 +101,8 @@ func askDeviceClosed(ctx context.Context, s *control.Session, inUse bool) error 
 		case err != nil:
 			return err
 		case slices.Contains(silent, primary):
-			return refusal.New("bring it back, or --force", "its primary %s does not answer, and its device may be in use", primary)
+			return refusal.New("bring it back, or --force",
+				"its primary %s does not answer, and its device may be in use", primary)
 		}
 	}
 	return rules.CheckDeviceClosed(s.Tree, s.Res, inUse)

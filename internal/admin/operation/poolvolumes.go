@@ -18,7 +18,8 @@ import (
 )
 
 // onPrimary runs a command about the volumes of a placed resource on behalf of its primary, with the latest links.
-func onPrimary(ctx context.Context, s *control.Session, name string, run func(*control.Session, rules.LayoutInput) error) error {
+func onPrimary(ctx context.Context, s *control.Session, name string,
+	run func(*control.Session, rules.LayoutInput) error) error {
 	return s.Alone(ctx, func() error {
 		silent, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
 		if err != nil {
@@ -32,8 +33,31 @@ func onPrimary(ctx context.Context, s *control.Session, name string, run func(*c
 		if err := awaitOwnRole(ctx, s); err != nil {
 			return err
 		}
+		awaitSameVolumes(ctx, s, silent)
 		return run(s, rules.LayoutInput{Res: s.Res, Host: primary, Name: name, Silent: silent, Force: s.Force})
 	})
+}
+
+// awaitSameVolumes gives the replicas a moment to follow the previous change of the volumes. The rules refuse the
+// command if that is not enough.
+func awaitSameVolumes(ctx context.Context, s *control.Session, silent []string) {
+	ctx, cancel := s.Within(ctx, rolePatience)
+	defer cancel()
+	missing := func(r schema.PlacedReplica) string {
+		if slices.Contains(silent, r.Host) || !schema.IsAttached.Of(s.Res, r.Host).Get(s.Tree) {
+			return ""
+		}
+		for _, v := range schema.Layout.Of(s.Res).Get(s.Tree).Volumes() {
+			if rules.DiskSizeOf(s.Tree, s.Res, r.Host, v.Name) == 0 {
+				return r.Host + " has not opened all disks"
+			}
+		}
+		return rules.MissingSize(s.Tree, s.Res, r.Host)
+	}
+	if err := awaitReplicas(ctx, s, "all replicas have all volumes", pool.Replicas(s.Tree, s.Res),
+		missing); err != nil {
+		s.Detail("%v", err)
+	}
 }
 
 // orderDisks gives an order to all replicas in pools, and waits for their disks. It withdraws the order if one fails.
@@ -60,7 +84,8 @@ func resizePlaced(ctx context.Context, s *control.Session, name string, size int
 		}
 		if size > v.Size {
 			_, err := rules.CheckResize(s.Tree, s.Res, s.Host, name, v.Size)
-			err = cmp.Or(rules.CheckRoom(s.Tree, s.Res, in.Silent, name, size), err, rules.CheckOtherDisks(s.Tree, s.Res, v, size))
+			err = cmp.Or(rules.CheckRoom(s.Tree, s.Res, in.Silent, name, size), err,
+				rules.CheckOtherDisks(s.Tree, s.Res, v, size))
 			if err == nil {
 				err = orderDisks(ctx, s, schema.OrderedDisk{Token: pool.NewID(), Volume: name, Size: size})
 			}
@@ -121,7 +146,8 @@ func AddPoolVolume(ctx context.Context, s *control.Session, name string, size in
 }
 
 // preparePoolVolume has the disks of a new volume made. It returns the layout to order.
-func preparePoolVolume(ctx context.Context, s *control.Session, in rules.LayoutInput, size int64) (volume.Layout, error) {
+func preparePoolVolume(ctx context.Context, s *control.Session, in rules.LayoutInput, size int64) (volume.Layout,
+	error) {
 	next, err := rules.NewLayout(s.Tree, s.Res, in.Name, size)
 	if err == nil && !next.Same(rules.OrderedLayout(s.Tree, s.Res, s.Host)) {
 		err = rules.CheckLayoutChange(s.Tree, in)
@@ -138,7 +164,8 @@ func preparePoolVolume(ctx context.Context, s *control.Session, in rules.LayoutI
 		if err != nil {
 			return nil, err
 		}
-		order = schema.OrderedDisk{Token: pool.NewID(), Volume: in.Name, Size: size, Start: schema.Size.Of(s.Res).Get(s.Tree)}
+		order = schema.OrderedDisk{Token: pool.NewID(), Volume: in.Name, Size: size,
+			Start: schema.Size.Of(s.Res).Get(s.Tree)}
 	}
 	if err := orderDisks(ctx, s, order); err != nil {
 		return nil, err

@@ -43,7 +43,8 @@ func awaitReplicas(ctx context.Context, s *control.Session, what string, replica
 	s = s.Watching(func() error {
 		for _, r := range replicas {
 			if now, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(r.Host); now.ID != r.ID {
-				return refusal.New("marsadm status", "another command has withdrawn the replica on %s meanwhile", r.Host)
+				return refusal.New("marsadm status", "another command has withdrawn the replica on %s meanwhile",
+					r.Host)
 			}
 		}
 		return nil

@@ -34,7 +34,8 @@ func SetProtection(ctx context.Context, s *control.Session, on bool) error {
 		err := s.Await(ctx, s.Where(), "marsd knows it", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
 			return shown.Get(t) == on, "marsd has not read it yet"
 		})
-		if err != nil && (on || schema.Disk.Of(s.Res, s.Host).Exists(s.Tree)) { // else it has followed an order to leave
+		if err != nil && (on ||
+			schema.Disk.Of(s.Res, s.Host).Exists(s.Tree)) { // else it has followed an order to leave
 			return err
 		}
 	}

@@ -97,7 +97,8 @@ func finishProvision(ctx context.Context, s *control.Session, replicas []schema.
 		})
 	}
 	if err != nil {
-		return withHint(err, fmt.Sprintf("marsd goes on: repeat the command to wait, or: marsadm delete-resource %s", s.Res))
+		return withHint(err, fmt.Sprintf("marsd goes on: repeat the command to wait, or: marsadm delete-resource %s",
+			s.Res))
 	}
 	s.Done("resource %s has %d bytes on %s; primary %s", s.Res, rules.PlacedSize(s.Tree, s.Res),
 		describeReplicas(replicas), schema.Primary.Of(s.Res).Text(s.Tree))

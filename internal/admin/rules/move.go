@@ -40,7 +40,8 @@ func MoveTarget(t status.Tree, r symlinktree.Resource, m Move) (string, error) {
 		case x.Host == m.From && cmp.Or(m.To, x.Replaces) == x.Replaces:
 			return x.Replaces, nil
 		default:
-			hint := fmt.Sprintf("marsadm move %s %s %s finishes it; marsadm move %[1]s %[3]s %[2]s cancels it", r, x.Replaces, x.Host)
+			hint := fmt.Sprintf("marsadm move %s %s %s finishes it; marsadm move %[1]s %[3]s %[2]s cancels it", r,
+				x.Replaces, x.Host)
 			return "", refusal.New(hint, "the move from %s to %s has not finished", x.Replaces, x.Host)
 		}
 	}
@@ -51,11 +52,13 @@ func MoveTarget(t status.Tree, r symlinktree.Resource, m Move) (string, error) {
 func CheckMovable(t status.Tree, r symlinktree.Resource, host string, silent, force bool) error {
 	switch split := status.DetectSplit(t, string(r)); {
 	case !schema.Size.Of(r).Exists(t):
-		return refusal.New(fmt.Sprintf("marsadm delete-resource %s, and create it again", r), "its creation has not finished")
+		return refusal.New(fmt.Sprintf("marsadm delete-resource %s, and create it again", r),
+			"its creation has not finished")
 	case !schema.Disk.Of(r, host).Exists(t):
 		return nil
 	case silent && schema.Primary.Of(r).Is(t, host):
-		return refusal.New(fmt.Sprintf("first, on another member: marsadm failover %s", r), "its primary %s does not answer", host)
+		return refusal.New(fmt.Sprintf("first, on another member: marsadm failover %s", r),
+			"its primary %s does not answer", host)
 	case silent && !force:
 		return refusal.New("bring it back; or --force, which leaves its disk there", "%s does not answer", host)
 	case !silent && split.Found:
@@ -65,7 +68,8 @@ func CheckMovable(t status.Tree, r symlinktree.Resource, host string, silent, fo
 }
 
 // PlanMove returns the placement with a new replica, which is the last one, or refuses.
-func PlanMove(t status.Tree, r symlinktree.Resource, offers []pool.Offer, m Move, newID func() string) (schema.Placement, error) {
+func PlanMove(t status.Tree, r symlinktree.Resource, offers []pool.Offer, m Move,
+	newID func() string) (schema.Placement, error) {
 	p := schema.Placed.Of(r).Get(t)
 	q := pool.Request{Size: DataSize(t, r), Copies: 1, Pool: cmp.Or(m.Pool, p.Pool), Spread: p.Spread}
 	taken := append(status.Peers(t, string(r)), m.From)

@@ -71,7 +71,8 @@ func ChooseReplicas(offers []pool.Offer, q pool.Request, newID func() string) (l
 }
 
 // NewPlacement returns the placement of a new resource, or refuses.
-func NewPlacement(t status.Tree, r symlinktree.Resource, q pool.Request, replicas []schema.PlacedReplica) (schema.Placement, error) {
+func NewPlacement(t status.Tree, r symlinktree.Resource, q pool.Request,
+	replicas []schema.PlacedReplica) (schema.Placement, error) {
 	p := schema.Placement{Size: q.Size, Creator: replicas[0].ID, Pool: q.Pool, Spread: q.Spread, Replicas: replicas}
 	if p.FirstLog = firstLog(schema.MaxNr.Of(r).Get(t)); p.FirstLog == 0 {
 		return p, refusal.New("use another name", "its log numbers are used up")
@@ -113,9 +114,11 @@ func CheckSameRequest(t status.Tree, r symlinktree.Resource, q pool.Request) err
 	if slices.ContainsFunc(p.Replicas, func(x schema.PlacedReplica) bool { return schema.Release.Of(r, x.ID).Exists(t) }) {
 		return refusal.New(hint, "a command that deletes its disks has not finished")
 	}
-	hosts := HostsOf(slices.DeleteFunc(pool.Replicas(t, r), func(x schema.PlacedReplica) bool { return x.Replaces != "" }))
+	hosts := HostsOf(slices.DeleteFunc(pool.Replicas(t, r),
+		func(x schema.PlacedReplica) bool { return x.Replaces != "" }))
 	elsewhere := slices.ContainsFunc(q.Nodes, func(h string) bool { return !slices.Contains(hosts, h) })
-	if size := PlacedSize(t, r); size != q.Size || len(hosts) != q.Copies || elsewhere || p.Pool != q.Pool || p.Spread != q.Spread {
+	if size := PlacedSize(t, r); size != q.Size || len(hosts) != q.Copies || elsewhere || p.Pool != q.Pool ||
+		p.Spread != q.Spread {
 		return refusal.Exists.New(hint, "it exists already with other options: %d bytes on %s", size, Words(hosts))
 	}
 	return nil

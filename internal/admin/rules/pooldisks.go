@@ -31,7 +31,8 @@ func CheckRoom(t status.Tree, r symlinktree.Resource, silent []string, name stri
 		offer, offered := pool.OfferOf(t, host, replica.Pool)
 		switch needed := size - max(DiskSizeOf(t, r, host, name), schema.Layout.Of(r).Get(t).SizeOf(name)); {
 		case slices.Contains(silent, host):
-			return refusal.New(fmt.Sprintf("bring it back, or: marsadm move %s %s --force", r, host), "%s does not answer", host)
+			return refusal.New(fmt.Sprintf("bring it back, or: marsadm move %s %s --force", r, host),
+				"%s does not answer", host)
 		case !pool.Joined(t, r, replica) || status.Unconfirmed(t, string(r), host):
 			return refusal.New(fmt.Sprintf("marsadm why %s", r), "%s has no replica yet", host)
 		case !offered:
@@ -39,7 +40,8 @@ func CheckRoom(t status.Tree, r symlinktree.Resource, silent []string, name stri
 		case offer.Problem != "":
 			return refusal.New(PoolHint, "pool %s on %s: %s", offer.Name, host, offer.Problem)
 		case needed > offer.Free:
-			return refusal.NoSpace.New(PoolHint, "pool %s on %s has %d bytes free, and %d are needed", offer.Name, host, offer.Free, needed)
+			return refusal.NoSpace.New(PoolHint, "pool %s on %s has %d bytes free, and %d are needed", offer.Name, host,
+				offer.Free, needed)
 		}
 	}
 	return nil
@@ -50,7 +52,8 @@ func CheckOtherDisks(t status.Tree, r symlinktree.Resource, v volume.Volume, siz
 	for _, m := range symlinktree.Members(t, r) {
 		path := growth.Disk(t, r, m, v).Path
 		if _, pooled := pool.NameOf(path); !(pooled && pool.IsMember(t, r, m)) && DiskSizeOf(t, r, m, v.Name) < size {
-			return refusal.New("enlarge it first", "the disk %s on %s is in no pool, and has fewer than %d bytes", path, m, size)
+			return refusal.New("enlarge it first", "the disk %s on %s is in no pool, and has fewer than %d bytes", path,
+				m, size)
 		}
 	}
 	return nil

@@ -55,7 +55,8 @@ func PlanJoinPlaced(t status.Tree, in JoinResourceInput) (batch []change.Op, cop
 	if batch, err = PlanJoin(t, in); err != nil || !beginsWithZeroes(t, in.Res, in.Host) {
 		return batch, true, err
 	}
-	return append(batch, change.Set(schema.SyncStatus.Of(in.Res, in.Host).To(schema.Size.Of(in.Res).Get(t)))), false, nil
+	return append(batch, change.Set(schema.SyncStatus.Of(in.Res,
+		in.Host).To(schema.Size.Of(in.Res).Get(t)))), false, nil
 }
 
 // beginsWithZeroes reports whether host is one of the first replicas, and the primary still writes the log that began

@@ -144,7 +144,8 @@ func checkCreate(t status.Tree, in CreateInput, size int64) error {
 // CheckNew refuses to create a resource that has members, or is being created in pools.
 func CheckNew(t status.Tree, r symlinktree.Resource) error {
 	if schema.Placed.Of(r).Exists(t) && !schema.Size.Of(r).Exists(t) {
-		return refusal.Exists.New(fmt.Sprintf("marsadm delete-resource %s cancels that", r), "it is being created in pools")
+		return refusal.Exists.New(fmt.Sprintf("marsadm delete-resource %s cancels that", r),
+			"it is being created in pools")
 	}
 	for _, m := range status.Peers(t, string(r)) {
 		if schema.Replay.Of(r, m).Exists(t) {
@@ -240,7 +241,8 @@ func PlanDelete(t status.Tree, r symlinktree.Resource, logs []logfile.Info) []ch
 	}
 	for _, dir := range t.Dirs(r.Dir()) {
 		for _, e := range t.List(filepath.Join(r.Dir(), dir)) {
-			if symlinktree.Replicated(e.Path) && e.Path != schema.Deleted.Of(r).Path && !schema.Release.Matches(e.Path) {
+			if symlinktree.Replicated(e.Path) && e.Path != schema.Deleted.Of(r).Path &&
+				!schema.Release.Matches(e.Path) {
 				batch = append(batch, change.Delete(e.Path))
 			}
 		}

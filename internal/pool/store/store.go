@@ -69,7 +69,8 @@ func New(spec pool.Spec, node string) *Store {
 		return &Store{spec: spec, backend: directory(filepath.Join(spec.Place, "mars."+node))}
 	}
 	group, thin, _ := strings.Cut(spec.Place, "/")
-	return &Store{spec: spec, backend: &volumeGroup{group: group, thin: thin, tag: "mars.node=" + node, devices: "/dev"}}
+	return &Store{spec: spec, backend: &volumeGroup{group: group, thin: thin, tag: "mars.node=" + node,
+		devices: "/dev"}}
 }
 
 // Path returns the path of a disk.

@@ -124,7 +124,8 @@ devices { global_filter=["a|^%s$|", "r|.*|"] obtain_device_list_from_udev=0 hint
 
 func TestThinPoolState(t *testing.T) {
 	g := &volumeGroup{group: "vg", thin: "t", tag: "own"}
-	disk := row{"lv_name": newName().String(), "lv_size": "2000", "lv_tags": "x,own", "pool_lv": "t", "data_percent": "10.00"}
+	disk := row{"lv_name": newName().String(), "lv_size": "2000", "lv_tags": "x,own", "pool_lv": "t",
+		"data_percent": "10.00"}
 	for _, tt := range []struct {
 		zero, data, metadata string
 		free                 int64
