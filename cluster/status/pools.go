@@ -12,6 +12,7 @@ import (
 
 // PoolReport is a pool of a node.
 type PoolReport struct {
+	Host         string            `json:"host"`
 	Name         string            `json:"name"`
 	Kind         string            `json:"kind"`
 	Labels       map[string]string `json:"labels,omitempty"`
@@ -25,8 +26,9 @@ type PoolReport struct {
 
 func (c *Context) pools() (list []PoolReport) {
 	for _, o := range pool.OffersOf(c.Tree, c.Host) {
-		list = append(list, PoolReport{o.Name, o.Kind, o.Labels, o.Limit, o.Used, o.Free, o.Backing, o.Disks,
-			o.Problem})
+		list = append(list,
+			PoolReport{o.Host, o.Name, o.Kind, o.Labels, o.Limit, o.Used, o.Free, o.Backing, o.Disks,
+				o.Problem})
 	}
 	return list
 }

@@ -15,6 +15,7 @@ type Summary struct {
 	Level     string            `json:"level"` // level of the worst problem; OK if there is none
 	Problems  []Problem         `json:"problems"`
 	Nodes     []NodeSummary     `json:"nodes"`
+	Pools     []PoolReport      `json:"pools,omitempty"`
 	Resources []ResourceSummary `json:"resources"`
 	Notes     []string          `json:"notes,omitempty"` // about the rights of nodes; they are no problems
 }
@@ -46,8 +47,6 @@ type NodeSummary struct {
 	TotalSpace *int64   `json:"total_space_bytes"`
 	Emergency  int64    `json:"emergency_level"`
 	Version    *string  `json:"version"` // of marsd; "older" for releases that do not publish it
-
-	Pools []PoolReport `json:"pools,omitempty"`
 }
 
 // ResourceSummary is one resource with all its members.
@@ -192,7 +191,8 @@ func (c *Context) nodes(s *Summary, found []Finding) []Finding {
 		node.Res, node.Host = "", h
 		r, k := node.NodeReport(), c.Contact(h)
 		n := NodeSummary{Host: h, Address: schema.Address.Of(h).Get(c.Tree), State: "alive", NewsAge: r.NewsAge,
-			Emergency: r.Emergency, Pools: r.Pools}
+			Emergency: r.Emergency}
+		s.Pools = append(s.Pools, r.Pools...)
 		if tag, ok := schema.Buildtag.Of(h).Lookup(c.Tree); ok {
 			version := buildtag.Version(tag)
 			n.Version = &version

@@ -131,7 +131,7 @@ func (p *page) render(sum *status.Summary) string {
 		p.b.WriteString("marsadm why RES tells effects and actions.\n\n")
 	}
 	p.nodes(sum.Nodes)
-	p.pools(sum.Nodes)
+	p.pools(sum.Pools)
 	for _, note := range sum.Notes {
 		p.b.WriteString(wrapAt("", "Note: "+printable(note)+".", "  ", p.columns()) + "\n")
 	}
