@@ -103,6 +103,8 @@ join-resource r0 $DIR/new --force                                  | R D D D R R
 set-disk r0 $DIR/new --force                                       | R R D D D R D D D D D D R D
 add-volume r0 wal $DIR/new                                         | R R R R R R R R R R R R R R
 remove-volume r0 wal                                               | R R R R R R R R R R R R R R
+move r0 hosta hostx                                                | R R R R R R R R R R R R R R
+evacuate hostx                                                     | R R R R R R R R R R R R R R
 leave-resource r0                                                  | R n R R R R D R R R R R R R
 leave-resource r0 --force                                          | R n D D D D D D D D D D D D
 delete-resource r0                                                 | R R R R R R R R R R R R R R

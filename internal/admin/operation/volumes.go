@@ -169,6 +169,9 @@ func orderLayout(ctx context.Context, s *control.Session, next volume.Layout) er
 		}
 		return false, "marsd has not carried the order out", rules.CheckDesignated(t, s.Res, s.Host)
 	})
+	if s.Host != s.Node { // a primary refuses that other nodes delete its orders; this one ends with the next layout
+		return withHint(s.Explain(err, plan.ReasonResize), "the order stays; repeat the command")
+	}
 	err = withHint(s.Explain(err, plan.ReasonResize), "the order is withdrawn; repeat the command if it is still wanted")
 	if withdrawn := s.Undoing().Apply([]change.Op{change.Delete(link.Path)}); err == nil {
 		return withdrawn
@@ -270,7 +273,7 @@ func repeatedAdd(ctx context.Context, s *control.Session, v volume.Volume) error
 
 // deleteDoneOrder deletes an order that marsd has carried out after its command had ended.
 func deleteDoneOrder(s *control.Session) error {
-	if rules.OrderedLayout(s.Tree, s.Res, s.Host) != nil {
+	if rules.OrderedLayout(s.Tree, s.Res, s.Host) != nil || s.Host != s.Node {
 		return nil
 	}
 	return s.Apply(rules.DeleteAll(s.Tree, schema.WantedLayout.Of(s.Res, s.Host).Path))
@@ -332,6 +335,9 @@ func checkRemovable(ctx context.Context, s *control.Session, in rules.LayoutInpu
 // if a volume of that name has been removed.
 func removeAbsent(s *control.Session, name string) error {
 	if _, ok := rules.OrderedLayout(s.Tree, s.Res, s.Host).Find(name); ok {
+		if s.Host != s.Node {
+			return refusal.New("run it on "+s.Host, "only the primary can withdraw the order to add %s", name)
+		}
 		if err := s.Apply([]change.Op{change.Delete(schema.WantedLayout.Of(s.Res, s.Host).Path)}); err != nil {
 			return err
 		}
