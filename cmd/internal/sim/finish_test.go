@@ -140,7 +140,7 @@ func (w *world) missing() string {
 		if n.get(symlinktree.UUIDPath) == "" {
 			return n.name + " does not run"
 		}
-		if other := n.otherVolumes(pri); other != "" {
+		if other := n.otherVolumes(pri); other != "" && n != w.links.rogue {
 			return other
 		}
 		if n.get(res.DataPath(n.name)) == "" {

@@ -68,6 +68,12 @@ func (l *links) look(n *node, s *symlinktree.Snapshot, when string) {
 		l.inherit(n, s)
 		l.life[n] = inc
 	}
+	if last == nil { // an inherited link can disappear before the first look, too
+		maps.DeleteFunc(seen, func(path string, e symlinktree.Entry) bool {
+			_, here := s.Entry(path)
+			return !here && l.inherited[n][e]
+		})
+	}
 	for _, dir := range s.AllDirs() {
 		if last != nil && s.Same(last, dir) {
 			continue
