@@ -97,3 +97,16 @@ func TestReloadsAtOnce(t *testing.T) {
 		t.Errorf("FLUSH after the reloads: %v", err)
 	}
 }
+
+// A reload without flags keeps those of the running marsd.
+func TestReloadWithoutFlags(t *testing.T) {
+	a := firstNodes(t, 1, 1).Nodes[0]
+	a.CreateResource(a.Disk("disk", mib))
+	writeAt(t, a, 0, 'F')
+	cmd := a.daemon()
+	cmd.Args = []string{cmd.Args[0], "reload"}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	a.serves("F") // at the socket in its --nbd-dir
+}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -42,16 +43,41 @@ func reloadCommand() *cobra.Command {
 		Short: "make the running marsd execute the installed program, with these flags and the current settings",
 		Long: `reload checks the settings first. If they are wrong it names the cause, and the running marsd goes on with
 the old ones. Block devices and clients of the unix sockets pause for a moment; clients of --nbd-tcp are disconnected.
-FLAGS are all flags of marsd, as for a start. systemctl reload marsd calls it.`,
+Without FLAGS, marsd keeps those with which it runs. Otherwise give all flags, as for a start.
+systemctl reload marsd calls it.`,
 		DisableFlagParsing: true, // they are those of marsd
 		SilenceUsage:       true, SilenceErrors: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if slices.Contains(args, "--help") || slices.Contains(args, "-h") {
 				return cmd.Help()
 			}
+			if len(args) == 0 {
+				var err error
+				if args, err = adoptRunningFlags(); err != nil {
+					return fmt.Errorf("nothing has changed: read the flags of the running marsd: %w", err)
+				}
+			}
 			return reload(args, cmd.OutOrStdout())
 		},
 	}
+}
+
+// adoptRunningFlags returns the flags of the running marsd, and enters its working directory, to which they can refer.
+func adoptRunningFlags() ([]string, error) {
+	s, err := settings.Read(nil)
+	if err != nil {
+		return nil, err
+	}
+	running, ok := procfd.LockHolder(filepath.Join(s.Node.Root, symlinktree.DaemonLock))
+	if !ok {
+		return nil, fmt.Errorf("no marsd runs on %s", s.Node.Root)
+	}
+	proc := fmt.Sprintf("/proc/%d/", running.PID)
+	line, err := os.ReadFile(proc + "cmdline")
+	if err != nil {
+		return nil, err
+	}
+	return strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")[1:], os.Chdir(proc + "cwd")
 }
 
 func reload(args []string, out io.Writer) error {
