@@ -49,12 +49,8 @@ func TestPastPostgreSQL(t *testing.T) {
 	a.Adm("consistent", "r0", "--", "true")
 	replicates(a, b, "r0")
 
-	page := regexp.MustCompile("(?s)TestPastPostgreSQL runs it -->\n```sh\n(.*?)```").FindSubmatch(readFile(t, "../docs/PAST.md"))
-	if page == nil {
-		t.Fatal("docs/PAST.md has no script")
-	}
 	script := b.Path("has-orders")
-	writeFile(t, script, 0o700, string(page[1]))
+	writeFile(t, script, 0o700, scriptOf(t, "PAST.md", t.Name()))
 	out := b.Adm("bisect", "r0", "--", script)
 	found := regexp.MustCompile(`last good: (\S+) .*\nfirst bad: (\S+) `).FindStringSubmatch(out)
 	if found == nil || !strings.Contains(out, "between them: a write of") {

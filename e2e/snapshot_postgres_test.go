@@ -71,6 +71,16 @@ func transactions(t testing.TB, output string) int {
 	return n
 }
 
+// scriptOf returns the script that a page of the manual leaves to a test.
+func scriptOf(t *testing.T, page, test string) string {
+	t.Helper()
+	found := regexp.MustCompile("(?s)" + test + " runs it -->\n```sh\n(.*?)```").FindSubmatch(readFile(t, "../docs/"+page))
+	if found == nil {
+		t.Fatalf("%s has no script for %s", page, test)
+	}
+	return string(found[1])
+}
+
 // TestSnapshotPostgreSQL: while pgbench runs on the primary, the script of docs/SNAPSHOTS.md starts PostgreSQL from a
 // snapshot of the secondary. The database passes pg_amcheck and has the transactions that were replicated. As a negative
 // control the script fails with a damaged index, and that damage stays in its snapshot.
@@ -96,12 +106,8 @@ func TestSnapshotPostgreSQL(t *testing.T) {
 		return nil
 	})
 
-	page := regexp.MustCompile("(?s)TestSnapshotPostgreSQL runs it -->\n```sh\n(.*?)```").FindSubmatch(readFile(t, "../docs/SNAPSHOTS.md"))
-	if page == nil {
-		t.Fatal("docs/SNAPSHOTS.md has no script")
-	}
 	script := b.Path("rehearsal")
-	writeFile(t, script, 0o700, string(page[1])+`pg psql -h "$dir/data" -XAt -c "`+countTransactions+`"`)
+	writeFile(t, script, 0o700, scriptOf(t, "SNAPSHOTS.md", t.Name())+`pg psql -h "$dir/data" -XAt -c "`+countTransactions+`"`)
 	repeat(t, 2, func(int) {
 		more()
 		committed := transactions(t, p.query(countTransactions))

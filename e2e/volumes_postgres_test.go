@@ -257,6 +257,29 @@ func TestVolumesPostgreSQL(t *testing.T) {
 	}
 }
 
+// TestRehearsalOfVolumes: the script of docs/DATABASES.md starts a copy of a database beside the real one, and leaves
+// the real WAL alone. The script for one volume refuses that database.
+func TestRehearsalOfVolumes(t *testing.T) {
+	c, p := newPostgresPair(t, "db", "db.wal")
+	a := c.Nodes[0]
+	a.Adm("create-resource", "db", a.Disk("data", pgDataSize))
+	a.Adm("add-volume", "db", "wal", a.Disk("wal", pgWALSize))
+	a.Adm("attach-fuse", "db")
+	p.create(a)
+	const onlyInCopy = "only_in_the_copy"
+	paths := strings.NewReplacer("/srv/db/data", p.data, "/srv/db", p.dir+"/data", "/srv/wal", p.dir+"/wal", "$dir/data", "$dir/pg")
+	script := a.Path("rehearsal")
+	writeFile(t, script, 0o700, paths.Replace(scriptOf(t, "DATABASES.md", t.Name()))+
+		`pg psql -h $data -Xc "create table `+onlyInCopy+` (n int)"; grep -rl `+onlyInCopy+" $data/pg_wal/")
+	a.Adm("rehearse", "db", "--", "unshare", "-m", "-i", script)
+	if files, _ := try(t, "grep", "-rl", onlyInCopy, p.dir+"/wal"); files != "" {
+		t.Errorf("the copy has written to %s", files)
+	}
+	writeFile(t, script, 0o700, paths.Replace(scriptOf(t, "SNAPSHOTS.md", "TestSnapshotPostgreSQL")))
+	wantSaid(a, 1, "these links can lead to the real database", "rehearse", "db", "--", script)
+	p.query("checkpoint")
+}
+
 // TestSeparateResourcesPostgreSQL is the negative control of TestVolumesPostgreSQL: data and WAL are two resources, and
 // that of the WAL lags. The database does not survive the first failover.
 func TestSeparateResourcesPostgreSQL(t *testing.T) {
