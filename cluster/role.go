@@ -10,6 +10,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -210,7 +211,7 @@ func (w *worker) detachKeepingDevice(ctx context.Context) (apply func(), err err
 func (w *worker) redesignate() error {
 	s, link := w.Tree.Snapshot(), schema.Primary.Of(w.Res)
 	former := link.Read(s)
-	if former.State != schema.Present || !plan.HasLeft(s, w.Res, former.V) {
+	if former.State != schema.Present || !plan.HasLeft(s, w.Res, former.V) && !trust.IsBackup(s, former.V) {
 		return nil // the link has changed since the decision
 	}
 	w.Log.Warn("the designated primary is no member any more: this node, which is actual primary, is designated again", keyPath, link.Path, keyValue, former.V)

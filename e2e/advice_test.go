@@ -20,6 +20,7 @@ type advice struct {
 	Condition string `json:"condition"`
 	Level     string `json:"level"`
 	Text      string `json:"text"`
+	Effect    string `json:"effect"`
 	Next      string `json:"next_command"`
 }
 

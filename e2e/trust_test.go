@@ -213,7 +213,12 @@ func TestBackupNode(t *testing.T) {
 	backup.WaitFor("is given r1", func() bool { return backup.Link("todo-global/backup-hostc") == "r0,r1" })
 	backup.Adm("join-resource", "r1", backup.Path("disk1"))
 
-	a.Adm("rotate-secret") // it does not wait for the backup node
+	wantSaid(a, 1, "cannot be primary", "primary", "r0", "--host=hostc")
+	b.spoilLink("resource-r0/primary", "hostc")
+	b.WaitFor("keeps the role", func() bool { return b.Res("primary") == "hostb" })
+	wantSaid(a, 1, "add --backup r0,r1", "invite", "hostc", "--force")
+	wantSaid(backup, 1, "does not have the cluster secret", "rotate-secret", "status")
+	wantSaid(a, 0, "to hostb. ", "rotate-secret") // it does not wait for the backup node
 	b.copySecret(a)
 	a.WaitFor("has changed the secret", func() bool { return len(readFile(t, a.secret())) == 65 })
 
@@ -225,6 +230,43 @@ func TestBackupNode(t *testing.T) {
 	if b.Res("primary") != "hostb" || b.Res("data-hosta") == "" || b.Link("todo-global/backup-hostc") == "" {
 		t.Error("hostb has taken an order of the backup node")
 	}
+}
+
+// A member and a backup node come back with new keys, by set-key and by a token. No advice is about the secret.
+func TestNewKeysBesideBackupNode(t *testing.T) {
+	testutil.Long(t)
+	c := firstNodes(t, 2, 3)
+	a, b, backup := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	_, disks := replicate(a, b, mib)
+	backup.Start()
+	backup.Adm(a.invite(backup, "--backup", "r0")...)
+	backup.JoinResource(backup.Disk("disk", mib))
+	for i, n := range []*Node{b, backup} {
+		n.Stop()
+		n.hand("rm %s", n.keyFile())
+		n.Start()
+		for _, m := range c.Nodes {
+			m.finds("key-differs", func(p advice) bool { return strings.Contains(p.Next, "set-key "+n.Name) })
+			if out, _, _ := m.Try("status"); strings.Contains(out, "scp ") || strings.Contains(out, "on hostc: marsadm set-key") {
+				t.Errorf("%s has a new key, and %s advises:\n%s", n.Name, m.Name, out)
+			}
+		}
+		a.finds("key-differs", func(p advice) bool {
+			if !strings.Contains(p.Next, "set-key "+n.Name) {
+				return false
+			}
+			c.do(a, p.Next)
+			return true
+		})
+		writeAt(t, a, 0, byte('1'+i))
+		Settle(a, n)
+	}
+	b.Stop()
+	b.hand("rm -r * %s %s", b.keyFile(), b.secret())
+	b.Start()
+	b.Adm(a.invite(b, "--force")...)
+	b.JoinResource(disks[b])
+	b.serves("2")
 }
 
 // A member takes a moment, and the last writes of a dead primary, from a backup node.
@@ -251,6 +293,8 @@ func TestRestoreFromBackupNode(t *testing.T) {
 	Settle(a, backup)
 	a.Kill()
 	b.Start()
+	b.finds("primary-silent", func(p advice) bool { return strings.Contains(p.Effect, "take over on hostb") })
+	wantSaid(b, 0, "marsadm set-connect-pref-list r0 hostc", "failover", "r0", "--dry-run")
 	b.Adm("set-connect-pref-list", "r0", "hostc")
 	b.Adm("failover", "r0")
 	b.serves("GL")
@@ -324,6 +368,7 @@ func TestProtectedPast(t *testing.T) {
 	writeAt(t, a, 0, 'Q')
 	a.Adm("wait-cluster")
 	wantSaid(a, 1, "protects its past", "--host=hostb", "invalidate", "r0")
+	wantSaid(b, 1, "protects its past", "primary", "r0")
 	wantSaid(b, 1, "protects its past", "set-retention", "r0", "0", "--force")
 	a.Try("--no-wait", "--force", "remove-volume", "r0", "wal")
 	b.finds("protection-holds", nil)

@@ -260,11 +260,14 @@ func (id *Identity) verify(cs tls.ConnectionState) (Credential, error) {
 		c.Key = keyText.EncodeToString(key)
 	}
 	badName := checkName("node name in the certificate", c.Node)
+	var otherKey *KeyError
 	switch {
 	case c.Certified:
 		return c, badName
 	case badName == nil && c.Key != "" && id.gate.Knows(c):
 		return c, nil
+	case badName == nil && c.Key != "" && errors.As(id.gate.Admit(c), &otherKey):
+		return c, otherKey // that node needs no secret
 	case errors.As(err, &x509.UnknownAuthorityError{}):
 		return c, ErrSecret // the text of err would mislead: there is only one authority
 	}

@@ -158,6 +158,17 @@ func (s *Server) Disconnect() {
 	}
 }
 
+// DisconnectKey closes the connections of the machine with that key.
+func (s *Server) DisconnectKey(key string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c, peer := range s.conns {
+		if peer != "" && c.credential.Key == key {
+			c.Conn.Close()
+		}
+	}
+}
+
 // Close closes all connections and returns when no handler runs any more.
 func (s *Server) Close() error {
 	s.mu.Lock()

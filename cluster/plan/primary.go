@@ -11,11 +11,11 @@ import (
 	"mars/symlinktree"
 )
 
-// designated returns the member that has to be primary. If that has left the resource, it is this node if it is the
-// only actual primary, else no member.
+// designated returns the member that has to be primary. If that has left the resource or is a backup node, it is this
+// node if it is the only actual primary, else no member.
 func (d *decision) designated() string {
 	switch p := d.in.Primary; {
-	case p == "" || !HasLeft(d.s, d.r, p):
+	case p == "" || !HasLeft(d.s, d.r, p) && !trust.IsBackup(d.s, p):
 		return p
 	case d.f.Mode == ModeLogging && d.in.Member && !d.in.expelled && !d.f.Closing && d.otherPrimary() == "":
 		return d.f.Node
@@ -29,6 +29,8 @@ func (d *decision) replaceFormerMember() {
 	case d.primary == d.in.Primary:
 	case d.primary != "":
 		d.emit(Redesignate{})
+	case d.in.Member && trust.IsBackup(d.s, d.in.Primary):
+		d.say(ReasonPrimary, "the backup node %s cannot be primary: marsadm primary %s on a member", d.in.Primary, d.r)
 	case d.in.Member:
 		d.say(ReasonPrimary, "%s is the designated primary of %s and no member any more: marsadm primary %s on the node that you want as primary", d.in.Primary, d.r, d.r)
 	}

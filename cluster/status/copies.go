@@ -6,6 +6,7 @@ import (
 	"mars/cluster/history"
 	"mars/internal/growth"
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/symlinktree"
 )
 
@@ -46,7 +47,7 @@ func hasUsableDisk(t Tree, r symlinktree.Resource, host string) bool {
 // count; empty if there is none.
 func FullestCopy(t Tree, r symlinktree.Resource, lost string) (best string, bytes int64, why string) {
 	for _, m := range Members(t, string(r)) {
-		if m == lost || !schema.Replay.Of(r, m).Exists(t) || !hasUsableDisk(t, r, m) {
+		if m == lost || trust.IsBackup(t, m) || !schema.Replay.Of(r, m).Exists(t) || !hasUsableDisk(t, r, m) {
 			continue
 		}
 		b, w := Lacks(t, r, m, lost)

@@ -9,6 +9,7 @@ import (
 
 	"mars/internal/message"
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/symlinktree"
 )
 
@@ -166,7 +167,7 @@ func (x *finder) role() {
 // noPrimary reports that no host is designated. A member that lacks a volume cannot become primary, so it names another.
 func (x *finder) noPrimary() {
 	host := x.r.Host
-	if x.c.Lacking(host) != nil {
+	if x.c.Lacking(host) != nil || trust.IsBackup(x.c.Tree, host) {
 		host = cmp.Or(x.c.soundCopy(host), host)
 	}
 	x.add("no-primary", schema.Primary.Of(x.res()).Path, "host", host)
@@ -255,14 +256,15 @@ func (x *finder) notYetPrimary() {
 
 func (x *finder) noSuchPrimary() bool {
 	r := x.r
-	if r.DesignatedPrimary == nil || slices.Contains(r.Members, *r.DesignatedPrimary) {
+	members := slices.DeleteFunc(slices.Clone(r.Members), func(m string) bool { return trust.IsBackup(x.c.Tree, m) })
+	if r.DesignatedPrimary == nil || slices.Contains(members, *r.DesignatedPrimary) {
 		return false
 	}
 	last := schema.LastPrimary.Of(x.res()).Get(x.c.Tree)
-	if !slices.Contains(r.Members, last) {
-		last = r.Host
+	if !slices.Contains(members, last) {
+		last = x.c.orderingHost(r.Host, members)
 	}
-	x.add("no-such-primary", schema.Primary.Of(x.res()).Path, "members", words(r.Members), "last", last)
+	x.add("no-such-primary", schema.Primary.Of(x.res()).Path, "members", words(members), "last", last)
 	return true
 }
 

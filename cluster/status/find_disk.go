@@ -8,6 +8,7 @@ import (
 
 	"mars/internal/message"
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/symlinktree"
 )
 
@@ -144,7 +145,7 @@ func (x *finder) sourceDiskFaulty() bool {
 func (c *Context) soundCopy(host string) (best string) {
 	var rest int64
 	for _, m := range Members(c.Tree, c.Res) {
-		if m == host || !c.Alive(m) || DiskFault(c.Tree, c.Resource(), m) != "" || schema.DiskError.Of(c.Resource(), m).Get(c.Tree) != 0 ||
+		if m == host || trust.IsBackup(c.Tree, m) || !c.Alive(m) || DiskFault(c.Tree, c.Resource(), m) != "" || schema.DiskError.Of(c.Resource(), m).Get(c.Tree) != 0 ||
 			!c.Consistent(m, true) || c.BehindHole(m) != "" || c.refusedLog(m) != "" || c.Split().Found {
 			continue
 		}

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/internal/schema"
+	"mars/internal/trust"
 )
 
 // nodesPerExtraSecond is the number of nodes in the cluster for which the interval between heartbeats to other nodes
@@ -49,7 +50,7 @@ func (x *finder) successorAmong(dead string, consistent func(member string) bool
 	h := x.c.history()
 	for _, m := range append([]string{x.r.Host}, x.r.Members...) {
 		if m == dead || m != x.r.Host && !x.c.Contact(m).Within(x.c.silenceLimit()) || Unconfirmed(x.c.Tree, x.r.Resource, m) || !consistent(m) || x.c.refusedLog(m) != "" ||
-			x.c.TreeFault(m) != "" {
+			x.c.TreeFault(m) != "" || trust.IsBackup(x.c.Tree, m) {
 			continue
 		}
 		if best == "" || h.Relate(m, best).Kind == history.Ahead || diverged(h, m, best) && diverged(h, best, dead) && !diverged(h, m, dead) {

@@ -2,6 +2,7 @@ package status
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"mars/internal/message"
@@ -26,12 +27,15 @@ func (c *Context) rightsFindings(host string) (list []Finding) {
 // trust reports the nodes whose keys or links the host refuses, and its own key if that is refused.
 func (x *finder) trust(hosts []string) {
 	t, host, source, root := x.c.Tree, x.r.Host, x.source(), cmp.Or(x.c.Root, "/mars")
+	others := func(but string) []string {
+		return slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return h == but })
+	}
 	for _, h := range hosts {
 		key := schema.Key.Of(h)
 		if k := key.Get(t); k.Revoked {
-			if h != host {
-				x.add("key-revoked", key.Path, "member", h)
-			} else if h == x.c.Node {
+			if h != host && host == x.c.Node { // all nodes have that link, and one report is enough
+				x.add("key-revoked", key.Path, "member", h, "host", x.c.orderingHost(host, hosts))
+			} else if h == host && h == x.c.Node {
 				x.add("own-key-revoked", key.Path, "key", k.Key, "root", root)
 			}
 			continue
@@ -39,9 +43,9 @@ func (x *finder) trust(hosts []string) {
 		link := source.Link(message.KeyConnection + h)
 		switch r := source.Get(t, message.KeyConnection+h).Reason; r.Code {
 		case message.OtherKey:
-			x.add("key-differs", link, "member", h, "key", r.Arg(message.NodeKey), "at", host)
+			x.add("key-differs", link, "member", h, "key", r.Arg(message.NodeKey), "at", x.c.orderingHost(host, others(h)))
 		case message.KeyRejected:
-			x.add("key-differs", link, "member", host, "key", r.Arg(message.NodeKey), "at", h)
+			x.add("key-differs", link, "member", host, "key", r.Arg(message.NodeKey), "at", x.c.orderingHost(h, others(host)))
 		}
 		if m := source.Get(t, message.KeyLinksRefused+h); m.Text != "" {
 			x.add("links-refused", source.Link(message.KeyLinksRefused+h), "member", h, "link", m.Reason.Arg(message.Path))
@@ -50,6 +54,16 @@ func (x *finder) trust(hosts []string) {
 	if m := source.Get(t, message.KeyManyLinks); m.Text != "" {
 		x.add("many-links", source.Link(message.KeyManyLinks), "text", m.Text, "root", root)
 	}
+}
+
+// orderingHost returns the host on which an order has to be typed: host, or one of others if host is a backup node.
+func (c *Context) orderingHost(host string, others []string) string {
+	if trust.IsBackup(c.Tree, host) {
+		if i := slices.IndexFunc(others, func(h string) bool { return trust.StandingOf(c.Tree, h) == trust.Member }); i >= 0 {
+			return others[i]
+		}
+	}
+	return host
 }
 
 // isTrustMessage reports whether finder.trust has a condition for the message with that key.

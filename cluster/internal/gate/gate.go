@@ -51,7 +51,7 @@ func (g *Gate) Admit(c transport.Credential) error {
 	switch {
 	case pinned != "" && pinned == c.Key && (c.Certified || g.needsNoSecret(c.Node)):
 		return nil
-	case !c.Certified:
+	case !c.Certified && !(inCluster && pinned != "" && g.needsNoSecret(c.Node)):
 		return fmt.Errorf("node %s %w", c.Node, transport.ErrSecret)
 	case inCluster && pinned != "":
 		return &transport.KeyError{Credential: c}

@@ -13,6 +13,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/logkey"
 	"mars/internal/message"
+	"mars/internal/trust"
 	"mars/transport"
 )
 
@@ -36,6 +37,9 @@ func (p *peer) noteFailure(err error, other string) {
 	if report {
 		p.set.log.Warn("no connection to peer", logkey.Peer, p.name, logkey.Addr, p.addr, logkey.Err, err)
 		text := fmt.Sprintf("connection to '%s' (%s) could not be established: %v", p.name, p.addr, err)
+		if t := p.set.tree; errors.Is(err, transport.ErrSecret) && (trust.IsBackup(t, p.name) || trust.IsBackup(t, p.set.cfg.Node)) {
+			err = transport.ErrKey // these two know each other only by their keys
+		}
 		p.set.messages.SetSince(since, message.KeyConnection+p.name, message.Message{Text: text, Reason: failureReason(err, other, p.set.id.Key())})
 	}
 }

@@ -169,9 +169,10 @@ func (s *Set) Refresh(ctx context.Context) {
 	for _, p := range s.byName() {
 		key := schema.Key.Of(p.name).Get(s.tree).Key
 		replaced := key != "" && p.key != "" && key != p.key
-		if p.key = cmp.Or(key, p.key); replaced {
-			s.cfg.Spawn(s.server.Disconnect) // ends the streams to the machine with the old key
+		if old := p.key; replaced {
+			s.cfg.Spawn(func() { s.server.DisconnectKey(old) })
 		}
+		p.key = cmp.Or(key, p.key)
 		if want[p.name] != p.addr || replaced {
 			s.close(p)
 			delete(s.known, p.name)

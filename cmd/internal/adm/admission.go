@@ -19,7 +19,7 @@ func admissionVerbs() []verb {
 }
 
 func init() {
-	details["invite"] = detail{"The token is valid for one node of that name, and only at this member. With --backup the node does not get the cluster secret, " +
+	details["invite"] = detail{"The token is valid for one node of that name, only at this member, and for 15 minutes or for --valid, up to 24h. With --backup the node does not get the cluster secret, " +
 		"stores only these resources, and can give no orders. --force invites a machine that replaces a node of the cluster.", "marsadm invite hostc --backup r0,r1"}
 	details["set-key"] = detail{"The key of a node is pinned when it joins. A machine that was installed again has a new key, which join-cluster and why show. " +
 		"none revokes the key: the node gets no more data, and its changes are ignored, also while it runs.", "marsadm set-key hostb none"}
@@ -45,7 +45,7 @@ func invite(ctx context.Context, s *session, args []string) (err error) {
 	}
 	token, err := operation.Invite(ctx, s.Session, args[0], o)
 	if err == nil && !s.DryRun {
-		s.print("# Run this on %s before %s, while marsd runs there:\n", args[0], s.env.Now().Add(o.Valid).Format("15:04:05 MST"))
+		s.print("# Run this on %s before %s, while marsd runs there:\n", args[0], s.env.Now().Add(o.Valid).Format("2006-01-02 15:04:05 MST"))
 		s.print("%s\n", operation.JoinCommand(s.Session, token))
 	}
 	return err

@@ -28,6 +28,9 @@ func rotateSecret(_ context.Context, s *session, args []string) error {
 	if len(args) > 0 && args[0] != "status" {
 		return refusal.Usage("unknown word %q", args[0])
 	}
+	if trust.IsBackup(s.Tree, s.Node) {
+		return refusal.New("run it on a member", "%s is a backup node, and does not have the cluster secret", s.Node)
+	}
 	file, inline := operation.SecretSource(s.Session)
 	if inline {
 		return refusal.New("write the secret to a file, mode 0600, and name that in MARS_SECRET", "the cluster secret is in MARS_SECRET itself: marsd cannot follow a change")
@@ -38,12 +41,9 @@ func rotateSecret(_ context.Context, s *session, args []string) error {
 	}
 	newest := list[len(list)-1]
 	var without []string // nodes that do not have the newest secret
-	for _, host := range symlinktree.Hosts(s.Tree) {
-		if trust.StandingOf(s.Tree, host) != trust.Member { // it must not get the secret
-			continue
-		}
+	for _, host := range otherMembers(s) {
 		known := schema.Secrets.Of(host).Get(s.Tree)
-		if host != s.Node && len(known) > 1 && slices.ContainsFunc(known, func(mark string) bool {
+		if len(known) > 1 && slices.ContainsFunc(known, func(mark string) bool {
 			return !slices.ContainsFunc(list, func(x transport.Secret) bool { return x.Mark() == mark })
 		}) {
 			hint := "copy " + file + " from " + host + " to this node and to all others"
@@ -56,7 +56,7 @@ func rotateSecret(_ context.Context, s *session, args []string) error {
 			}
 			return refusal.New("wait some seconds. If that lasts, a change was begun there: "+hint+". "+unlessUnwritable, "%s still has two secrets", host)
 		}
-		if host != s.Node && !slices.Contains(known, newest.Mark()) {
+		if !slices.Contains(known, newest.Mark()) {
 			without = append(without, host)
 		}
 	}
@@ -77,7 +77,7 @@ func rotateSecret(_ context.Context, s *session, args []string) error {
 			return refusal.Failed.New("make "+file+" and its directory writable, or run the command on another node", "%v", err)
 		}
 		s.Done("%s has a new secret beside the old one; both are valid. Next: copy that file, mode 0600, to %s. The old secret ends when all nodes have the new one",
-			file, rules.Words(otherHosts(s)))
+			file, rules.Words(otherMembers(s)))
 	case s.Force:
 		if s.DryRun {
 			s.print("DRY_RUN: would remove the old secret from '%s'\n", file)
@@ -106,6 +106,9 @@ func warnOldSecrets(s *session) (hosts []string) {
 	return hosts
 }
 
-func otherHosts(s *session) []string {
-	return slices.DeleteFunc(symlinktree.Hosts(s.Tree), func(h string) bool { return h == s.Node })
+// otherMembers returns the other nodes that may have the cluster secret.
+func otherMembers(s *session) []string {
+	return slices.DeleteFunc(symlinktree.Hosts(s.Tree), func(h string) bool {
+		return h == s.Node || trust.StandingOf(s.Tree, h) != trust.Member
+	})
 }

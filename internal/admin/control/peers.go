@@ -162,6 +162,8 @@ func (s *Session) askAll(ctx context.Context, peersIn func(status.Tree) []string
 			}
 			switch state := stateOfPeer(before[p], after, s.Contact(t, p), start, s.Tree.Clock().Now(), s.Window); {
 			case state == peerAlive:
+			case p != s.Node && schema.Key.Of(p).Get(t).Revoked: // marsd ignores its answer
+				dead = append(dead, p)
 			case state == peerDead && !s.mayStillAnswer(p, unreachable), state == peerUnknown && after.beat == 0 && unreachable:
 				dead = append(dead, p)
 			default:

@@ -47,6 +47,10 @@ func Invite(ctx context.Context, s *control.Session, host string, o InviteOption
 		return "", refusal.Usage("a node cannot invite itself")
 	case standing >= trust.Backup && !s.Force:
 		return "", refusal.Exists.New("--force invites a machine that replaces it", "%s is in the cluster already", host)
+	case standing == trust.Backup && !o.Backup:
+		given := cmp.Or(strings.Join(schema.Backup.Of(host).Get(s.Tree), ","), "none")
+		return "", refusal.New(fmt.Sprintf("add --backup %s; to make it a member, remove it from the cluster first", given),
+			"%s is a backup node, and this token would give it the cluster secret", host)
 	}
 	if o.Backup {
 		if err := cmp.Or(checkResources(s, o.Resources), rules.CheckPinned(s.Tree)); err != nil {

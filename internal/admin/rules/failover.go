@@ -58,6 +58,7 @@ type Failover struct {
 	unwitnessed bool
 	// neverHeard is set if the tree has no heartbeat of the old primary, so that the age of its links is unknown.
 	neverHeard bool
+	backupHint string // see backupHint
 }
 
 // PlanFailover decides how the host of c becomes primary, or refuses. For a handover the checks of CheckPrimary and

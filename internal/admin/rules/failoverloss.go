@@ -1,14 +1,17 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"mars/cluster/status"
+	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/symlinktree"
 )
 
@@ -18,6 +21,7 @@ import (
 func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	t, r := c.Tree, c.Resource()
 	f.Unknown = unknownWrites(c, f.Old, silent)
+	f.backupHint = backupHint(t, r, c.Host, f.Fetch, silent)
 	if !slices.Contains(silent, f.Old) {
 		return
 	}
@@ -34,6 +38,22 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	if d := c.Daemon; d != nil && d.Measured != nil {
 		f.unwitnessed = d.Measured.Silent[f.Old].AtLeast
 	}
+}
+
+// backupHint tells how host gets more than fetch bytes, from a backup node; "" if it cannot. That is no reason to refuse a
+// takeover, because a backup node can claim any position.
+func backupHint(t status.Tree, r symlinktree.Resource, host string, fetch int64, silent []string) string {
+	for _, m := range status.Members(t, string(r)) {
+		if trust.MaySupply(t, r, m) {
+			continue
+		}
+		trusting := change.After(t, change.Set(schema.PreferredSources.Of(r, host).To([]string{m})))
+		if more := ReachOf(trusting, r, host, silent).Fetch - fetch; more > 0 {
+			return fmt.Sprintf("the backup node %s reports %s that no member has; if you trust it, run before the failover: "+
+				"marsadm set-connect-pref-list %s %s", m, status.SizeText(more), r, m)
+		}
+	}
+	return ""
 }
 
 // timePending reports whether LostTime still includes the time of logs that will be fetched before it is checked.
@@ -58,6 +78,7 @@ func checkLeastLoss(t status.Tree, r symlinktree.Resource, host string, f Failov
 // checkLoss refuses a takeover whose known loss is above the limit, or cannot be measured in time. nil is no limit.
 func checkLoss(r symlinktree.Resource, f Failover, limit *time.Duration) error {
 	hint := fmt.Sprintf("bring %s back, or accept the loss: marsadm failover %s", OrMissing(f.Old), r)
+	hint = cmp.Or(f.backupHint, hint)
 	switch {
 	case limit == nil:
 	case f.neverHeard:
@@ -155,6 +176,9 @@ func (f Failover) Statement() []string {
 	}
 	if f.WithSilent > 0 {
 		lines = append(lines, status.SizeText(f.WithSilent)+" of them are on a replica that does not answer")
+	}
+	if f.backupHint != "" {
+		lines = append(lines, f.backupHint)
 	}
 	for _, text := range f.Unknown {
 		lines = append(lines, "unknown: "+text)

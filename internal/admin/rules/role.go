@@ -54,7 +54,9 @@ func OldPrimary(t status.Tree, r symlinktree.Resource) string {
 // CheckPrimary checks everything that can be checked before a handover begins.
 func CheckPrimary(t status.Tree, in PrimaryInput) error {
 	r, h := in.Res, in.Host
-
+	if err := checkMayServe(t, r, h); err != nil {
+		return err
+	}
 	old := OldPrimary(t, r)
 	if size := schema.Size.Of(r).Read(t); size.State != schema.Present {
 		return refusal.New(fmt.Sprintf("marsadm why %s tells what it was; then ln -sfn BYTES %s in the root of the tree", r, schema.Size.Of(r).Path), "its size link is broken: %q", size.Text)

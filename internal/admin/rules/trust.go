@@ -82,6 +82,14 @@ func CheckUnprotected(t status.Tree, r symlinktree.Resource, host, what string) 
 	return refusal.New(fmt.Sprintf("on %s: marsadm set-protection %s off", host, r), "%s protects its past of %s, so it does not %s", host, r, what)
 }
 
+// checkMayServe refuses a host that marsd would not make primary, before the old primary releases the role.
+func checkMayServe(t status.Tree, r symlinktree.Resource, host string) error {
+	if trust.IsBackup(t, host) {
+		return refusal.New("make a member primary", "%s is a backup node, which cannot be primary", host)
+	}
+	return CheckUnprotected(t, r, host, "become primary")
+}
+
 // PlanRevoke revokes the key of a host, if it has one.
 func PlanRevoke(t status.Tree, host string) []change.Op {
 	link := schema.Key.Of(host)
