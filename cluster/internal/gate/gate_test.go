@@ -50,7 +50,7 @@ func TestAdmit(t *testing.T) {
 		{"member", wrong, true, false, transport.ErrKey},
 		{"member", right, false, false, transport.ErrSecret},
 		{"backup", right, false, true, nil},
-		{"backup", wrong, false, false, transport.ErrSecret},
+		{"backup", wrong, false, false, transport.ErrKey},
 		{"backup", wrong, true, false, transport.ErrKey},
 		{"old", wrong, true, false, nil},
 		{"old", wrong, false, false, transport.ErrSecret},
