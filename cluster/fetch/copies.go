@@ -64,9 +64,9 @@ func (c *Copies) unverified(log logfile.Name, with bool) (list []logfile.Name) {
 	return list
 }
 
-// verifyAll reads these copies, independently of replay, which may be paused or delayed. Otherwise the primary could
-// not count this replica until replay has passed them. A damaged copy remains unverified: replay finds the damage and
-// has it fetched again.
+// verifyAll reads these copies, independently of replay, which may be paused or delayed. Otherwise neither a sync mode
+// nor a failover could count this replica until replay has passed them. A damaged copy remains unverified: replay finds
+// the damage and has it fetched again.
 func (c *Copies) verifyAll(ctx context.Context, list []logfile.Name) {
 	chain, eng := c.r.Storage()
 	if eng == nil {
@@ -91,6 +91,8 @@ func (c *Copies) verifyAll(ctx context.Context, list []logfile.Name) {
 			c.Refetched(l, 0) // deleted meanwhile
 		} else if err != nil {
 			c.log.Debug("a copy from before the start of marsd does not count", logkey.Log, l.String(), logkey.Err, err)
+		} else {
+			c.r.Wake() // to publish the new length
 		}
 	}
 }
@@ -150,7 +152,7 @@ type copyState struct {
 // nothing counts.
 func (c copyState) verifiedLength() int64 {
 	passed := c.replayed.Log.Seq > c.log.Seq
-	if passed || !c.damaged && (c.inherited == 0 || c.replayed.Log == c.log && c.replayed.Offset >= c.inherited) {
+	if passed || !c.damaged && (c.published >= c.inherited || c.replayed.Log == c.log && c.replayed.Offset >= c.inherited) {
 		return c.size
 	}
 	var n int64

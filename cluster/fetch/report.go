@@ -17,27 +17,30 @@ func (f *fetcher) Report(on bool) {
 	}
 }
 
-// reportProgress reports the length of the copy to the writer of the log while reports are on.
+// reportProgress reports the length of the copy to the writer of the log while reports are on. In any case it
+// verifies the copies from before the start of marsd.
 func (f *fetcher) reportProgress(ctx context.Context, j *job) {
 	reported := int64(-1)
 	var reader sync.WaitGroup
 	var reading atomic.Bool
 	var next time.Time // next search for unverified copies
+	pending := false   // the last search has found some
 	defer reader.Wait()
 	for {
-		var again <-chan time.Time
-		if f.reportsOn.Load() {
-			again = time.After(f.cfg.Scan) // the last report may have failed, or this replica may have become consistent
-			if now := time.Now(); now.After(next) && !reading.Load() {
-				next = now.Add(f.cfg.Scan)
-				if list := f.unverified(j.fetch.Log, true); len(list) > 0 {
-					reading.Store(true)
-					reader.Go(func() {
-						defer reading.Store(false)
-						f.verifyAll(ctx, list)
-					})
-				}
+		if now := time.Now(); !now.Before(next) && !reading.Load() {
+			next = now.Add(f.cfg.Scan)
+			list := f.unverified(j.fetch.Log, true)
+			if pending = len(list) > 0; pending {
+				reading.Store(true)
+				reader.Go(func() {
+					defer reading.Store(false)
+					f.verifyAll(ctx, list)
+				})
 			}
+		}
+		var again <-chan time.Time
+		if pending || f.reportsOn.Load() {
+			again = time.After(f.cfg.Scan) // the last report may have failed, or this replica may have become consistent
 		}
 		select {
 		case <-ctx.Done():

@@ -45,6 +45,8 @@ var failoverStories = []failoverStory{
 	{"the taker delays its replay", 3, false, takerDelays},
 	{"the fuller member has paused replay, and the log was rotated", 3, true, sourceHasNotReplayed(false)},
 	{"the fuller member has paused replay, and starts again", 3, false, sourceHasNotReplayed(true)},
+	{"the fuller member has restarted with paused replay, and fetches more", 3, true, fetchesAfterRestart(restart)},
+	{"the fuller member was killed with paused replay, and fetches more", 3, true, fetchesAfterRestart(kill)},
 	{"the loser of a failover is back, and c lags before the fork", 3, false, loserIsBack(true)},
 	{"the loser of a failover is back, c lags before the fork, and d follows the winner", 4, false, loserIsBack(true)},
 	{"the primary dies in the middle of a record, and b takes over", 3, false, tornRecord("b")},
@@ -328,6 +330,25 @@ func sourceHasNotReplayed(restarts bool) func(w *world) {
 			w.restart(c, 0, func() {})
 			w.await("c has a tree", c.isMember)
 		}
+		b.mustFailOver()
+		c.must("resume-replay")
+		w.awaitFollower(c, b)
+	}
+}
+
+// fetchesAfterRestart: a log counts also if it continues a copy from an earlier run of marsd that replay has not read.
+func fetchesAfterRestart(how kind) func(w *world) {
+	return func(w *world) {
+		a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
+		c.must("pause-replay")
+		b.must("pause-fetch")
+		w.awaitWrites(a)
+		w.fail(c, how, 0)()
+		w.await("c has a tree", c.isMember)
+		w.awaitWrites(a)
+		a.must("log-rotate")
+		w.awaitWrites(a)
+		w.fail(a, kill, 0)
 		b.mustFailOver()
 		c.must("resume-replay")
 		w.awaitFollower(c, b)

@@ -171,6 +171,7 @@ func (n *node) otherVolumes(pri *session) string {
 // faultyWithVolumes has the seeds with volumes that have found a fault.
 var faultyWithVolumes = []uint64{
 	volumeSeeds + 61, // members divide adjacent holes differently, so verify cannot compare their scans
+	434207923,        // a member with paused replay does not publish what it fetches after a power cut
 }
 
 // TestVolumes plays seeds with volumes: fixed ones in the short tier, and new ones as well in the complete suite.
