@@ -1,0 +1,80 @@
+package ublk
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// The kernel stores only 64 bits for the owner of a device: the label, which has checksums of the node and of the name.
+// The mark NODE/NAME is in a file beside the device, where udev can read it and where it lasts until the next boot.
+
+const charPrefix = "/dev/ublkc"
+
+func markPath(id int) string { return fmt.Sprintf("/dev/.mars-ublkb%d", id) }
+
+func (d *Driver) writeMark(id int, name string) error {
+	return os.WriteFile(markPath(id), []byte(d.node+"/"+name), 0o644)
+}
+
+func (d *Driver) label(name string) uint64 {
+	return uint64(crc32.ChecksumIEEE([]byte("mars/"+d.node)))<<32 | uint64(crc32.ChecksumIEEE([]byte(name)))
+}
+
+// Has reports whether the block device with this ID exists and is the one that this node has created with that name.
+func (d *Driver) Has(id int, name string) (bool, error) {
+	info, err := readInfo(id)
+	if errors.Is(err, unix.ENODEV) {
+		return false, nil
+	}
+	return info.state != stateDead && info.label == d.label(name), err
+}
+
+// Marks returns the marks of the block devices of all nodes on this machine, by ID.
+func (d *Driver) Marks() (map[int]string, error) {
+	marks := make(map[int]string)
+	return marks, eachDevice(func(info deviceInfo) error {
+		mark, err := os.ReadFile(markPath(int(info.id)))
+		node, name, _ := strings.Cut(string(mark), "/")
+		if owner := (Driver{node: node}); err == nil && info.state != stateDead && info.label == owner.label(name) {
+			marks[int(info.id)] = string(mark)
+		}
+		return nil
+	})
+}
+
+// Sweep removes the devices of this node that a killed process has half created or half removed. It must not run
+// beside Create.
+func (d *Driver) Sweep() error {
+	return eachDevice(func(info deviceInfo) error {
+		if info.state == stateDead && info.label>>32 == d.label("")>>32 {
+			return d.Remove(int(info.id))
+		}
+		return nil
+	})
+}
+
+func eachDevice(f func(deviceInfo) error) error {
+	paths, _ := filepath.Glob(charPrefix + "*") // the pattern is valid
+	for _, path := range paths {
+		id, err := strconv.Atoi(strings.TrimPrefix(path, charPrefix))
+		if err != nil {
+			continue
+		}
+		info, err := readInfo(id)
+		if err == nil {
+			err = f(info)
+		}
+		// The other errors mean that the device is gone, or belongs to a user without privileges.
+		if err != nil && !errors.Is(err, unix.ENODEV) && !errors.Is(err, unix.EINVAL) {
+			return err
+		}
+	}
+	return nil
+}
