@@ -184,6 +184,9 @@ func (x *Export) Join(nc net.Conn, received []byte) (kernel.Conn, error) {
 	return j, nil
 }
 
+// Requests returns the request layer, for a front end beside NBD: kernel.Spec.Requests.
+func (x *Export) Requests() nbd.Backend { return x.requests.Shared() }
+
 // HandOver returns the listening socket and the connections, for another process to serve; see nbd.Server.HandOver.
 // New clients wait for that process. Stop has to follow.
 func (x *Export) HandOver(ctx context.Context) (list []nbd.Handed) {

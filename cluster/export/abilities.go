@@ -26,6 +26,8 @@ type (
 	handable interface {
 		HandOver(ctx context.Context) []nbd.Handed
 	}
+	// shareable can take requests from another front end than NBD.
+	shareable interface{ Requests() nbd.Backend }
 	// connServer can serve the connections of a block device, which need no handshake.
 	connServer interface {
 		timed
@@ -42,6 +44,7 @@ var (
 		resumable
 		handable
 		connServer
+		shareable
 	} = (*device.Export)(nil)
 	_ reservable  = kernelDevice{}
 	_ reservable  = fuseDevice{}
@@ -64,6 +67,7 @@ type socketExport struct {
 	timed
 	repairable
 	resumable
+	shareable
 	handOver handable   // nil: a reload disconnects its clients
 	conns    connServer // nil: it cannot have a block device
 }
@@ -75,6 +79,7 @@ func newSocketExport(x Exported, log *slog.Logger) *socketExport {
 		timed:      ability[timed](x, unable{}, log, "report its oldest request"),
 		repairable: ability[repairable](x, unable{}, log, "repair its socket"),
 		resumable:  ability[resumable](x, unable{}, log, "take clients over"),
+		shareable:  ability[shareable](x, unable{}, log, "serve a device of ublk"),
 		handOver:   ability[handable](x, nil, log, "hand its clients over"),
 		conns:      ability[connServer](x, nil, log, "serve a block device"),
 	}
@@ -115,5 +120,6 @@ type unable struct{}
 
 func (unable) Reserve(string)               {}
 func (unable) OldestRequest() time.Duration { return 0 }
+func (unable) Requests() nbd.Backend        { return nil }
 func (unable) Repair() (bool, error)        { return false, nil }
 func (unable) Resume([]nbd.Handed) error    { return nil }

@@ -25,7 +25,7 @@ func TestMissingAbilitiesAreLogged(t *testing.T) {
 	}
 	partial := &onlyReserves{}
 	newSocketExport(partial, log).Reserve("hostb is primary")
-	if got := out.String(); partial.reason == "" || strings.Count(got, "cannot") != 5 || strings.Contains(got, "refuse") {
+	if got := out.String(); partial.reason == "" || strings.Count(got, "cannot") != 6 || strings.Contains(got, "refuse") {
 		t.Errorf("reason %q, log:\n%s", partial.reason, got)
 	}
 }

@@ -154,7 +154,7 @@ func (d *frontend) attach(x *socketExport, parts []nbd.Handed) exported {
 	dev := maker.Attach(kernel.Spec{
 		Socket: x.Path(), Resource: d.name, Size: v.Size, Index: d.leftover.index, Serve: x.conns.Join, Oldest: x.OldestRequest, Changed: d.r.Wake,
 		BlockSize: blockSize, NoTrim: !device.CanTrimVolume(eng, d.volume), Head: func(p []byte) error { return eng.ReadAt(p, v.Start) }, Disk: disk,
-		Inherited: parts, Down: d.cfg.Down, Taken: d.saveDeviceIndex,
+		Inherited: parts, Down: d.cfg.Down, Taken: d.saveDeviceIndex, Requests: x.Requests(),
 	})
 	b := newBlockExport(x, dev, d.log)
 	b.adopted, b.wantedBlockSize = adopted, blockSize

@@ -55,7 +55,7 @@ func (d *frontend) Report(msgs message.Set) {
 		msgs.Say(MsgBlock, fmt.Sprintf("block device of %s on %s: %v", d.name, d.node, s.Err))
 	}
 	if s.Paused() {
-		msgs.Say(MsgPaused, d.pausedSince(s.Since))
+		msgs.Say(MsgPaused, d.pausedSince(s.Index, s.Since))
 	}
 	if d.cfg.Block == nil {
 		return
@@ -63,8 +63,11 @@ func (d *frontend) Report(msgs message.Set) {
 	d.saveDeviceIndex(s.Index)
 	limit, _ := d.cfg.Block.Timeouts()
 	if b.OldestRequest() > limit/2 {
-		msgs.Say(MsgSlow, fmt.Sprintf("block device of %s on %s: a request has been under way for more than %v; the kernel cuts its connection after %v and sends it again (disk or log too slow, log full, or other members not there in time)",
-			d.name, d.node, limit/2, limit))
+		text := fmt.Sprintf("block device of %s on %s: a request has been under way for more than %v", d.name, d.node, limit/2)
+		if !kernel.WaitsWithoutLimit(s.Index) {
+			text += fmt.Sprintf("; the kernel cuts its connection after %v and sends it again", limit)
+		}
+		msgs.Say(MsgSlow, text+" (disk or log too slow, log full, or other members not there in time)")
 	}
 }
 
@@ -93,7 +96,7 @@ func (d *frontend) Published() Exported {
 	return nil
 }
 
-// Look counts the users of the block device now. Otherwise the number can be a second old. It can be called from any
+// Look counts the users of the block device now. Otherwise the number can be seconds old. It can be called from any
 // goroutine.
 func (d *frontend) Look() {
 	if b, ok := d.Published().(*blockExport); ok {
@@ -154,10 +157,14 @@ func (d *frontend) warnDeadDevice(msgs message.Set) {
 }
 
 // pausedSince returns the message that users of a block device wait, and for how long at most.
-func (d *frontend) pausedSince(t time.Time) string {
+func (d *frontend) pausedSince(index int, t time.Time) string {
+	text := fmt.Sprintf("block device of %s on %s: its users wait since %s", d.name, d.node, t.Format(time.RFC3339))
+	if kernel.WaitsWithoutLimit(index) {
+		return text
+	}
 	_, dead := d.cfg.Block.Timeouts()
-	return fmt.Sprintf("block device of %s on %s: its users wait since %s; if that does not end they get I/O errors from %s on (--nbd-dead-timeout)",
-		d.name, d.node, t.Format(time.RFC3339), t.Add(dead).Format(time.RFC3339))
+	return fmt.Sprintf("%s; if that does not end they get I/O errors from %s on (--nbd-dead-timeout)",
+		text, t.Add(dead).Format(time.RFC3339))
 }
 
 // publishNoBlock clears the links about a block device, or publishes the users that wait for one.
@@ -168,7 +175,7 @@ func (d *frontend) publishNoBlock(msgs message.Set) {
 		}
 		switch {
 		case l.inUse && l.exists():
-			msgs.Say(MsgPaused, d.pausedSince(d.cfg.Down))
+			msgs.Say(MsgPaused, d.pausedSince(l.index, d.cfg.Down))
 		case l.inUse && time.Since(l.since) >= checkInterval: // the usual pause of a reload is no problem
 			msgs.Say(MsgPaused, d.clientsWait())
 		}

@@ -19,7 +19,7 @@ func (tenMinutes) Timeouts() (request, dead time.Duration) { return 0, 10 * time
 
 func TestPausedSince(t *testing.T) {
 	d := New(&local.Replica{Node: "a", Res: "r0"}, Config{Block: tenMinutes{}, Left: -1})
-	got := d.pausedSince(time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))
+	got := d.pausedSince(0, time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))
 	if !strings.Contains(got, "since 2026-01-02T03:04:05Z") || !strings.Contains(got, "errors from 2026-01-02T03:14:05Z") {
 		t.Errorf("the start of the pause or the time of the first errors is missing: %s", got)
 	}

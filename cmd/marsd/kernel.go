@@ -3,7 +3,9 @@ package main
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 
 	"github.com/spf13/cobra"
@@ -13,8 +15,8 @@ import (
 	"mars/device/kernel"
 )
 
-// openKernel sets the makers of block devices: FUSE always, the NBD driver of the kernel unless --kernel-nbd is off or auto does not find
-// it.
+// openKernel sets the makers of block devices: FUSE always, a driver of the kernel unless --block-device is off or
+// auto finds none.
 func openKernel(s *settings.Settings) error {
 	c, k := &s.Node, s.KernelConfig()
 	fuse, err := kernel.OpenFuse(k, filepath.Join(c.NBDDir, "fuse"))
@@ -29,16 +31,16 @@ func openKernel(s *settings.Settings) error {
 	if unprotected != nil {
 		c.FuseDevices = warningFuse{fuse, warn}
 	}
-	if s.NBD == settings.KernelOff {
+	if s.BlockDevice() == settings.KernelOff {
 		return nil
 	}
 	found, err := kernel.Open(k)
 	switch {
-	case errors.Is(err, kernel.ErrNoNBD) && s.NBD == settings.KernelAuto:
+	case errors.Is(err, kernel.ErrNoNBD) && s.BlockDevice() == settings.KernelAuto:
 		c.Log.Info("no block devices, only sockets", "err", err, "hint", "as root: modprobe nbd, then start marsd again; or marsadm attach-fuse")
 		return nil
 	case err != nil:
-		return fmt.Errorf("--kernel-nbd: %w", err)
+		return fmt.Errorf("--block-device or --kernel-nbd: %w", err)
 	}
 	if unprotected != nil {
 		warn()
@@ -59,6 +61,29 @@ func (f warningFuse) Attach(spec kernel.Spec) cluster.BlockDevice {
 		f.warn()
 	}
 	return cluster.FuseDevices(f.Fuse).Attach(spec)
+}
+
+// ublkDevice returns the name of a link in dir that leads to a device of ublk; "" if there is none.
+func ublkDevice(dir string) string {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if target, _ := os.Readlink(filepath.Join(dir, e.Name())); strings.HasPrefix(target, "/dev/ublkb") {
+			return e.Name()
+		}
+	}
+	return ""
+}
+
+// dropCommand returns the command that runs kernel.DropUnserved.
+func dropCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "drop-device DEVICE", Args: cobra.ExactArgs(1), SilenceUsage: true, SilenceErrors: true,
+		Short: "Remove a ublk device that waits for marsd; its users get I/O errors",
+		Long: "Requests to a ublk device wait for the next marsd without a time limit. If marsd cannot start,\n" +
+			"this command removes the device. Its users get I/O errors, and lose what they have not synced.",
+		Example: "  marsd drop-device /dev/mars/r0",
+		RunE:    func(_ *cobra.Command, args []string) error { return kernel.DropUnserved(args[0]) },
+	}
 }
 
 // claimCommand returns the hidden command that runs kernel.Claim: marsd starts it to take a device away from its users.

@@ -82,6 +82,7 @@ type deviceSocket struct {
 // upgrade replaces the running marsd by another program without an interruption for users of devices: at SIGUSR2 the process
 // executes the file that is at the path of its program now.
 type upgrade struct {
+	devDir    string   // has the links to the block devices
 	root      string   // where "marsd reload" leaves its request
 	program   string   // absolute; "" if it is not known
 	args      []string // of the next marsd
@@ -262,7 +263,11 @@ func (u *upgrade) watch(ctx context.Context, usr2 <-chan os.Signal, node *cluste
 		if r, ok := openRequest(u.root); ok {
 			args = r.Args
 		}
-		if err := u.checkProgram(ctx, args); err != nil {
+		err := u.checkProgram(ctx, args)
+		if name := ublkDevice(u.devDir); err == nil && !u.exports && name != "" {
+			err = fmt.Errorf("an older release cannot take over the ublk device of %s: close it and restart marsd", name)
+		}
+		if err != nil {
 			log.Error("no upgrade: the new program does not start", "err", err, "hint", "this one goes on; nothing has changed")
 			answerRequest(u.root, err.Error())
 			continue

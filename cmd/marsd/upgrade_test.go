@@ -177,7 +177,7 @@ func TestUpgradeTriesFirst(t *testing.T) {
 	}
 	said := &testutil.Log{}
 	u := newUpgrade(t.TempDir())
-	u.program = filepath.Join(dir, "marsd")
+	u.program, u.devDir = filepath.Join(dir, "marsd"), t.TempDir()
 	install := func(script string) {
 		t.Helper()
 		tmp := u.program + ".new"
@@ -217,6 +217,17 @@ func TestUpgradeTriesFirst(t *testing.T) {
 		}
 	}
 	install("#!/bin/sh\nfor last; do :; done\n[ $last = --check ] && echo unknown flag: --check && exit 1\necho usage: marsd\n") // an older release without --check
+	link := filepath.Join(u.devDir, "r0")
+	if err := os.Symlink("/dev/ublkb0", link); err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Kill(os.Getpid(), syscall.SIGUSR2); err != nil {
+		t.Fatal(err)
+	}
+	testutil.WaitFor(t, testutil.Patience, "the refusal to leave a ublk device to an older release", func() bool {
+		return strings.Contains(said.String(), "ublk device of r0")
+	})
+	os.Remove(link)
 	if err := syscall.Kill(os.Getpid(), syscall.SIGUSR2); err != nil {
 		t.Fatal(err)
 	}

@@ -1,73 +1,42 @@
 package kernel
 
-import (
-	"errors"
-	"fmt"
-	"net"
-	"os"
-	"time"
+import "time"
 
-	"golang.org/x/sys/unix"
-
-	"mars/internal/nbdproto"
-)
-
-// sendBuffer is the size of the send buffers of the sockets, in bytes.
-const sendBuffer = 2 << 20
-
-// isOurs reports whether the device with this index is connected and marked for this resource.
-func (d *Device) isOurs(index int) (bool, error) {
-	connected, err := d.k.cfg.Netlink.Status(index)
-	if err != nil || !connected || !d.k.cfg.Files.Marks() {
-		return connected, err // without marks the saved index is the only evidence
+// connect makes the device, with its former index if that is free.
+func (d *Device) connect(index int, size int64) error {
+	block := d.State().BlockSize // a device that was disconnected keeps its block size
+	if block == 0 {
+		var err error
+		if block, err = d.k.cfg.blockSize(&d.spec, size, d.log); err != nil {
+			return err
+		}
 	}
-	marks, err := d.k.cfg.Files.Backends()
+	got, err := d.driver.create(index, size, block)
 	if err != nil {
-		return false, err
-	}
-	return marks[index] == d.k.backend(d.spec.Resource), nil
-}
-
-// socketPairs makes n socket pairs, serves one end of each, and returns the other ends for the kernel.
-func (d *Device) socketPairs(n int) (fds []int, free func(), err error) {
-	free = func() {
-		for _, fd := range fds {
-			unix.Close(fd)
-		}
-	}
-	for range n {
-		p, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-		if err != nil {
-			free()
-			return nil, nil, fmt.Errorf("socket pair: %w", err)
-		}
-		fds = append(fds, p[1])
-		for _, fd := range p {
-			// The largest request fits, so no sender waits for the other end to read.
-			unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, sendBuffer)
-		}
-		f := os.NewFile(uintptr(p[0]), "nbd")
-		nc, err := net.FileConn(f)
-		f.Close()
-		if err == nil {
-			err = d.serve(nc, nil)
-		}
-		if err != nil {
-			free()
-			return nil, nil, err
-		}
-	}
-	return fds, free, nil
-}
-
-// serve passes a connection to the server (Spec.Serve) and watches it.
-func (d *Device) serve(nc net.Conn, received []byte) error {
-	w := watchConn(nc)
-	c, err := d.spec.Serve(nc, received)
-	if err != nil {
-		w.close()
 		return err
 	}
+	d.sizeErr = nil
+	d.mu.Lock()
+	d.kernelSize = size
+	d.mu.Unlock()
+	d.update(func(s *State) { s.BlockSize = block })
+	err = d.publish(got)
+	// A second event for the rules of udev: now the device has its mark and its name, for which systemd may wait.
+	if err := d.k.cfg.Files.Set(deviceName(got), "uevent", "change"); err != nil {
+		d.log.Debug("event of the block device", keyErr, err)
+	}
+	return err
+}
+
+// taken reports a new device to Spec.Taken.
+func (d *Device) taken(index int) {
+	if d.spec.Taken != nil {
+		d.spec.Taken(index)
+	}
+}
+
+// track counts a connection until it ends.
+func (d *Device) track(c Conn, w *connWatch) {
 	d.mu.Lock()
 	d.conns[c] = w
 	d.lastConnected = time.Now()
@@ -86,7 +55,6 @@ func (d *Device) serve(nc net.Conn, received []byte) error {
 		}
 		d.kick()
 	}()
-	return nil
 }
 
 // updateConnections sets the number of connections in State, and the times of pauses.
@@ -108,106 +76,12 @@ func (d *Device) updateConnections() {
 	})
 }
 
-// errDisconnected means that the kernel accepts no connections for a device until its last user has closed it.
-var errDisconnected = errors.New("it was disconnected while it was open (nbd-client -d) and gives only I/O errors; umount or close it, then marsd attaches it again")
-
-// reconnect gives new connections to a device that lacks some. The kernel takes them only in place of connections that
-// it knows to be dead. It drops the others, and run tries again.
-func (d *Device) reconnect(index, missing int) error {
-	fds, free, err := d.socketPairs(missing)
-	if err != nil {
-		return err
-	}
-	s := d.setup(index, fds)
-	err = d.k.cfg.Netlink.Reconfigure(s)
-	free()
-	if errors.Is(err, unix.EINVAL) { // the driver still reports it as connected, with its mark
-		return fmt.Errorf("%w: %w", errDisconnected, err)
-	}
-	if err != nil {
-		return err
-	}
-	time.Sleep(settleTime)
-	return d.publish(index)
-}
-
-// connect makes the device, with its former index if that is free.
-func (d *Device) connect(index int, size int64) error {
-	block := d.State().BlockSize // a device that was disconnected keeps its block size
-	if block == 0 {
-		var err error
-		if block, err = d.k.cfg.blockSize(&d.spec, size, d.log); err != nil {
-			return err
-		}
-	}
-	// The kernel has no connections of this device left.
-	fds, free, err := d.socketPairs(d.k.cfg.Connections)
-	if err != nil {
-		return err
-	}
-	defer free()
-	s := d.setup(index, fds)
-	s.Size, s.BlockSize, s.ServerFlags = size, block, d.spec.serverFlags()
-	got, err := d.k.cfg.Netlink.Connect(s)
-	if index >= 0 && errors.Is(err, unix.EBUSY) {
-		s.Index = -1 // the index now belongs to another program, or its old device is still open
-		got, err = d.k.cfg.Netlink.Connect(s)
-	}
-	if err != nil {
-		return err
-	}
-	if d.spec.Taken != nil {
-		d.spec.Taken(got)
-	}
-	d.mu.Lock()
-	d.kernelSize = size
-	d.mu.Unlock()
-	d.update(func(s *State) { s.BlockSize = block })
-	d.tune(got)
-	err = d.publish(got)
-	// A second event for the rules of udev: now the device has its mark and its name, for which systemd may wait.
-	if err := d.k.cfg.Files.Set(deviceName(got), "uevent", "change"); err != nil {
-		d.log.Debug("event of the block device", keyErr, err)
-	}
-	return err
-}
-
-// serverFlags returns the transmission flags of the device.
-func (s *Spec) serverFlags() uint16 {
-	switch {
-	case s.ReadOnly:
-		return TransmissionFlags&^(nbdproto.TransTrim|nbdproto.TransWriteZeroes) | nbdproto.TransReadOnly
-	case s.NoTrim:
-		return TransmissionFlags &^ nbdproto.TransTrim
-	}
-	return TransmissionFlags
-}
-
-func (d *Device) setup(index int, fds []int) *Setup {
-	return &Setup{Index: index, Timeout: d.k.cfg.Timeout, DeadConn: d.k.cfg.DeadConn, Backend: d.k.backend(d.spec.Resource), Sockets: fds}
-}
-
-func (d *Device) resize(index int, size int64) error {
-	if err := d.k.cfg.Netlink.Resize(index, d.k.backend(d.spec.Resource), size); err != nil {
+func (d *Device) setKernelSize(index int, size int64) error {
+	if err := d.driver.resize(index, size); err != nil {
 		return err
 	}
 	d.mu.Lock()
 	d.kernelSize = size
 	d.mu.Unlock()
 	return nil
-}
-
-// Settings of the queue. A scheduler would only reorder requests that the log puts in their order anyway.
-var tuning = []struct{ attr, value string }{
-	{"queue/scheduler", "none"},
-	{"queue/rotational", "0"},
-	{"queue/add_random", "0"},
-}
-
-func (d *Device) tune(index int) {
-	for _, t := range tuning {
-		if err := d.k.cfg.Files.Set(deviceName(index), t.attr, t.value); err != nil {
-			d.log.Debug("setting of the block device", keyPath, t.attr, keyErr, err)
-		}
-	}
 }

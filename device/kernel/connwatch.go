@@ -70,7 +70,7 @@ func (d *Device) missingConns() int {
 		return 0
 	}
 	if stuck := len(d.conns) - living; stuck == 0 {
-		return max(0, d.k.cfg.Connections-living)
+		return max(0, d.driver.connections()-living)
 	}
 	if living == 0 && d.k.since(d.lastConnected) >= d.k.cfg.DeadConn/3 {
 		return 1

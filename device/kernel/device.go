@@ -12,7 +12,7 @@ import (
 	"mars/device/nbd"
 )
 
-// Conn is one connection of a device, as the server shows it: *nbd.KernelConn.
+// Conn is one connection of a device, as the server shows it: *nbd.KernelConn, or a whole server of ublk.
 type Conn interface {
 	Done() <-chan struct{} // closed when the connection has ended
 	Err() error            // why it ended; valid after Done
@@ -36,6 +36,8 @@ type Spec struct {
 	// Serve serves one end of a socket pair whose other end belongs to the kernel. It does not block. received is what
 	// another process has already read from the connection.
 	Serve func(nc net.Conn, received []byte) (Conn, error)
+	// Requests executes the requests of a ublk device: the result of device.Export.Requests.
+	Requests nbd.Backend
 	// Inherited are the parts of the device that an earlier marsd has handed over: connections, which are unchanged for
 	// the kernel, or a device of Fuse.
 	Inherited []nbd.Handed
@@ -53,7 +55,7 @@ type Spec struct {
 // State is the state of a device.
 type State struct {
 	Index int    // -1: the device does not exist yet
-	Path  string // /dev/nbdN; "" if the device does not exist
+	Path  string // /dev/nbdN or /dev/ublkbN; "" if the device does not exist
 	Link  string // the link to the device for users, or Path while Reserve has removed the link
 	// BlockSize is the logical block size in bytes; 0: not known yet.
 	BlockSize int64
@@ -76,6 +78,9 @@ type Device struct {
 	k    *Kernel
 	spec Spec
 	log  *slog.Logger
+
+	driver  driver
+	sizeErr error // why the device keeps its old size; belongs to run
 
 	stop context.CancelCauseFunc
 	done chan struct{}
@@ -102,6 +107,7 @@ func (k *Kernel) Attach(spec Spec) *Device {
 		done: make(chan struct{}), wake: make(chan struct{}, 1),
 		state: State{Index: spec.Index, Since: time.Now()}, size: spec.Size, conns: make(map[Conn]*connWatch),
 	}
+	d.driver = k.driverFor(d)
 	if spec.Index < 0 {
 		d.state.Index = -1
 	} else {
@@ -259,7 +265,7 @@ func (d *Device) attach() error {
 	connected := false
 	if index >= 0 {
 		var err error
-		if connected, err = d.isOurs(index); err != nil {
+		if connected, err = d.driver.isOurs(index); err != nil {
 			return err
 		}
 	}
@@ -269,7 +275,7 @@ func (d *Device) attach() error {
 			return err
 		}
 	case missing > 0:
-		if err := d.reconnect(index, missing); err != nil {
+		if err := d.driver.reconnect(index, missing); err != nil {
 			return err
 		}
 	default:
@@ -278,7 +284,7 @@ func (d *Device) attach() error {
 		}
 	}
 	if d.currentKernelSize() != size && d.canResize() { // an earlier marsd may have been killed before it told the kernel
-		return d.resize(index, size)
+		return d.setKernelSize(d.State().Index, size)
 	}
 	return nil
 }
@@ -308,10 +314,12 @@ func (d *Device) Detach(ctx context.Context) error {
 	s := d.State()
 	if s.Index < 0 {
 		d.end(errDetached)
-		return nil
+		if s = d.State(); s.Index < 0 { // otherwise the last step has created it
+			return nil
+		}
 	}
 	name := deviceName(s.Index)
-	if ours, err := d.isOurs(s.Index); err != nil {
+	if ours, err := d.driver.isOurs(s.Index); err != nil {
 		return err
 	} else if !ours {
 		d.end(errDetached)
@@ -327,16 +335,19 @@ func (d *Device) Detach(ctx context.Context) error {
 	if err := d.k.unlink(d.spec.Resource, s.Index); err != nil {
 		return err
 	}
-	if err := d.k.cfg.Netlink.Disconnect(s.Index); err != nil {
+	if err := d.k.remove(s.Index); err != nil {
 		return err
 	}
 	d.log.Info("block device detached", keyPath, d.k.Link(d.spec.Resource), keyDevice, name)
 	return d.waitServed(ctx)
 }
 
-// Leave stops managing the device and leaves it to the next marsd. Its users wait. Its connections end with their
-// server.
-func (d *Device) Leave() { d.end(errLeft) }
+// Leave stops managing the device and leaves it to the next marsd. Its users wait. Connections of NBD end with
+// their server.
+func (d *Device) Leave() {
+	d.end(errLeft)
+	d.driver.leave()
+}
 
 func (d *Device) end(cause error) {
 	d.stop(cause)

@@ -8,11 +8,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"mars/device/internal/ublk"
 	"mars/internal/defaults"
 	"mars/internal/nbdproto"
 )
@@ -25,6 +27,9 @@ type Config struct {
 	Node string // part of the mark in /sys/block/nbdN/backend: NODE/RESOURCE
 	Dir  string // directory of the links to the devices, one for each resource; default /dev/mars
 	Log  *slog.Logger
+	// Driver makes new devices: "nbd", "ublk", or "auto" for ublk where its devices can grow and have partitions. The
+	// default is NBD without a search for ublk devices of an earlier marsd.
+	Driver string
 
 	// Timeout is how long the kernel waits for the reply to a request before it cuts the connection and sends the
 	// request again on another one. It is the longest pause after a killed marsd has been started again. Default 10 s,
@@ -32,11 +37,11 @@ type Config struct {
 	Timeout time.Duration
 	// DeadConn is how long requests wait without any connection before they fail. Default 300 s, whole seconds.
 	DeadConn time.Duration
-	// Connections is the number of sockets of one device. Default 4.
+	// Connections is the number of sockets of one device, or the most queues of ublk. Default 4.
 	Connections int
 	// BlockSize is the block size of all devices in bytes: 512, 1024, 2048 or 4096; 0: Spec.BlockSize decides.
 	BlockSize int64
-	// Look is the interval at which the users of the devices are checked. Default 1 s.
+	// Look is the interval at which the users of the devices are checked, unless that takes long. Default 1 s.
 	Look time.Duration
 
 	Netlink Netlink // default: the kernel
@@ -62,6 +67,9 @@ func (c Config) Validate() error {
 	var errs []error
 	if c.Node == "" {
 		errs = append(errs, errors.New("kernel devices: no node name"))
+	}
+	if !slices.Contains([]string{"", "nbd", driverUblk, driverAuto}, c.Driver) {
+		errs = append(errs, fmt.Errorf("kernel devices: driver %q, want auto, ublk or nbd", c.Driver))
 	}
 	if !filepath.IsAbs(c.Dir) {
 		errs = append(errs, fmt.Errorf("kernel devices: directory %q is not an absolute path", c.Dir))
@@ -125,23 +133,31 @@ type Files interface {
 	Node(device string) string
 }
 
-// blockSizeOf returns the logical block size of an existing device; 0 if it cannot be read.
-func (k *Kernel) blockSizeOf(index int) int64 {
+// attribute returns an attribute of an existing device; "" if it cannot be read.
+func (k *Kernel) attribute(device, attr string) string {
 	f, ok := k.cfg.Files.(interface {
 		Get(device, attr string) string
 	})
 	if !ok {
-		return 0
+		return ""
 	}
-	n, _ := strconv.ParseInt(f.Get(deviceName(index), "queue/logical_block_size"), 10, 64)
+	return f.Get(device, attr)
+}
+
+// number is attribute for a number; 0 if it cannot be read.
+func (k *Kernel) number(index int, attr string) int64 {
+	n, _ := strconv.ParseInt(k.attribute(deviceName(index), attr), 10, 64)
 	return n
 }
 
-// Kernel makes block devices with the kernel's NBD driver.
+// Kernel makes block devices with the kernel's NBD or ublk driver.
 type Kernel struct {
 	cfg    Config
 	log    *slog.Logger
 	claims *claims
+
+	ublk        *ublk.Driver // nil: there is none
+	prefersUblk bool         // for new devices; cfg.Netlink can be nil then
 
 	since func(time.Time) time.Duration
 
@@ -150,22 +166,12 @@ type Kernel struct {
 	stopPolling chan struct{} // closed to stop pollUsers; nil while there are no devices
 }
 
-// Open finds the NBD driver, and loads it if possible. If there is none, the error wraps ErrNoNBD.
+// Open finds the driver, and loads it if possible. If it needs that of NBD and there is none, the error wraps ErrNoNBD.
 func Open(cfg Config) (*Kernel, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
-	if cfg.Netlink == nil {
-		nl, err := findNetlink()
-		if errors.Is(err, ErrNoNBD) && loadModule(cfg.Log) {
-			nl, err = findNetlink()
-		}
-		if err != nil {
-			return nil, err
-		}
-		cfg.Netlink = nl
-	}
 	if cfg.Files == nil {
 		cfg.Files = kernelFiles()
 	}
@@ -174,19 +180,23 @@ func Open(cfg Config) (*Kernel, error) {
 		cfg.Connections = 2
 		cfg.Log.Info("block devices have 2 connections: with one, this kernel answers a slow request with an I/O error")
 	}
-	return &Kernel{cfg: cfg, log: cfg.Log, claims: newClaims(cfg.Files), since: time.Since, devices: make(map[*Device]struct{})}, nil
+	k := &Kernel{cfg: cfg, log: cfg.Log, claims: newClaims(cfg.Files), since: time.Since, devices: make(map[*Device]struct{})}
+	if err := k.findDrivers(); err != nil {
+		return nil, err
+	}
+	return k, nil
 }
 
-// loadModule loads the driver.
-func loadModule(log *slog.Logger) bool {
+// loadModule loads a driver.
+func loadModule(name string, log *slog.Logger) bool {
 	if os.Geteuid() != 0 {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, "modprobe", "-q", "nbd").CombinedOutput()
+	out, err := exec.CommandContext(ctx, "modprobe", "-q", name).CombinedOutput()
 	if err != nil {
-		log.Debug("module nbd cannot be loaded", keyErr, err, "output", strings.TrimSpace(string(out)))
+		log.Debug("module cannot be loaded", "module", name, keyErr, err, "output", strings.TrimSpace(string(out)))
 	}
 	return err == nil
 }
@@ -224,7 +234,7 @@ func (k *Kernel) Held(remembered map[string]SavedIndex) (map[string]int, error) 
 		}
 		return held, nil
 	}
-	marks, err := k.cfg.Files.Backends()
+	marks, err := k.marks()
 	if err != nil {
 		return nil, err
 	}
@@ -262,7 +272,7 @@ func (k *Kernel) Drop(ctx context.Context, resource string, index int, force boo
 	if err := k.unlink(resource, index); err != nil {
 		return err
 	}
-	if err := k.cfg.Netlink.Disconnect(index); err != nil {
+	if err := k.remove(index); err != nil {
 		return fmt.Errorf("device of %s: %w", resource, err)
 	}
 	return nil
@@ -271,9 +281,14 @@ func (k *Kernel) Drop(ctx context.Context, resource string, index int, force boo
 // Sweep removes links that a killed marsd has left and whose device does not belong to their resource. Links to devices
 // of another node on this machine stay.
 func (k *Kernel) Sweep(held map[string]int) {
+	if k.ublk != nil {
+		if err := k.ublk.Sweep(); err != nil {
+			k.log.Warn("cannot remove an unfinished block device", keyErr, err)
+		}
+	}
 	var marks map[int]string
 	if k.cfg.Files.Marks() {
-		marks, _ = k.cfg.Files.Backends() // without marks a link of another node may be removed; marsd reports the error when it looks for its devices
+		marks, _ = k.marks() // without marks a link of another node may be removed; marsd reports the error when it looks for its devices
 	}
 	entries, err := os.ReadDir(k.cfg.Dir)
 	if err != nil {
@@ -284,7 +299,7 @@ func (k *Kernel) Sweep(held map[string]int) {
 		if err != nil {
 			continue
 		}
-		index, ok := nbdIndex(filepath.Base(target))
+		index, ok := deviceIndex(filepath.Base(target))
 		if have, mine := held[e.Name()]; !ok || mine && have == index {
 			continue
 		}
@@ -339,69 +354,10 @@ func (k *Kernel) linksTo(resource string, index int) bool {
 	return err == nil && have == k.cfg.Files.Node(deviceName(index))
 }
 
-func deviceName(index int) string { return fmt.Sprintf("nbd%d", index) }
-
 // TransmissionFlags are the NBD transmission flags of a writable device. With FLUSH and FUA the kernel can order writes.
 // TRIM and WRITE_ZEROES save it from sending zeroes.
 const TransmissionFlags = nbdproto.TransHasFlags | nbdproto.TransFlush | nbdproto.TransFUA |
 	nbdproto.TransTrim | nbdproto.TransWriteZeroes | nbdproto.TransCanMultiConn
-
-// register adds a device to those whose users are checked.
-func (k *Kernel) register(d *Device) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.devices[d] = struct{}{}
-	if k.stopPolling == nil {
-		k.stopPolling = make(chan struct{})
-		go k.pollUsers(k.stopPolling)
-	}
-}
-
-func (k *Kernel) unregister(d *Device) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	delete(k.devices, d)
-	if len(k.devices) == 0 && k.stopPolling != nil {
-		close(k.stopPolling)
-		k.stopPolling = nil
-	}
-}
-
-// pollUsers checks the users of all devices every Config.Look until stop is closed.
-func (k *Kernel) pollUsers(stop chan struct{}) {
-	tick := time.NewTicker(k.cfg.Look)
-	defer tick.Stop()
-	for {
-		select {
-		case <-stop:
-			return
-		case <-tick.C:
-		}
-		k.Look()
-	}
-}
-
-// Look checks the connections, the links and the users of all devices now.
-func (k *Kernel) Look() {
-	k.mu.Lock()
-	byName := make(map[string]*Device, len(k.devices))
-	var names []string
-	for d := range k.devices {
-		d.findCutConns()
-		d.findLostLink()
-		if index := d.State().Index; index >= 0 {
-			names = append(names, deviceName(index))
-			byName[deviceName(index)] = d
-		}
-	}
-	k.mu.Unlock()
-	if len(names) == 0 {
-		return
-	}
-	for name, u := range k.claims.users(names) {
-		byName[name].setUsers(name, u)
-	}
-}
 
 const (
 	keyErr      = "err"

@@ -7,7 +7,7 @@ func (d *Device) publish(index int) error {
 	d.update(func(s *State) {
 		s.Index, s.Path = index, d.k.cfg.Files.Node(deviceName(index))
 		if s.BlockSize == 0 { // the device was made by an earlier marsd
-			s.BlockSize = d.k.blockSizeOf(index)
+			s.BlockSize = d.k.number(index, "queue/logical_block_size")
 		}
 	})
 	if err := d.setLink(index); err != nil {
@@ -16,7 +16,7 @@ func (d *Device) publish(index int) error {
 	d.mu.Lock()
 	wasPaused := d.state.Connections == 0
 	d.mu.Unlock()
-	d.update(func(s *State) { s.Err = nil })
+	d.update(func(s *State) { s.Err = d.sizeErr })
 	d.updateConnections()
 	if wasPaused && d.State().Connections > 0 {
 		d.log.Info("block device attached", keyPath, d.k.Link(d.spec.Resource), keyDevice, deviceName(index))

@@ -432,9 +432,11 @@ func (f *files) Backends() (map[int]string, error) {
 }
 
 // Marks is true from Linux 5.14 on, which shows the backend attribute.
-func (f *files) Marks() bool {
+func (f *files) Marks() bool { return !f.olderThan(5, 14) }
+
+func (f *files) olderThan(major, minor int) bool {
 	b, err := os.ReadFile(filepath.Join(f.proc, "sys", "kernel", "osrelease"))
-	return err != nil || !olderThan(string(b), 5, 14)
+	return err == nil && olderThan(string(b), major, minor)
 }
 
 // olderThan compares a kernel release. An unreadable one counts as new.

@@ -124,7 +124,7 @@ func (x *served) attach(maker export.BlockMaker, index int, parts []nbd.Handed) 
 	x.dev = maker.Attach(kernel.Spec{
 		Resource: x.name, Size: x.volume.Size, ReadOnly: !x.info.Writable, Socket: x.export.Path(), Serve: x.export.Join, Oldest: x.export.OldestRequest,
 		BlockSize: blockSize.Get(k.r.Tree), Disk: growth.Disk(k.r.Tree, k.r.Res, k.r.Node, x.volume).Path, Head: x.readHead,
-		Index: index, Inherited: parts, Down: k.cfg.Down, Changed: k.Wake,
+		Index: index, Inherited: parts, Down: k.cfg.Down, Changed: k.Wake, Requests: x.export.Requests(),
 		Taken: func(index int) {
 			if err := k.saveDevice(x.part, index, false); err != nil {
 				k.r.Log.Warn("the block device of a snapshot will not survive a restart", keySnapshot, x.name, logkey.Err, err)

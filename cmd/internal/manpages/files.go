@@ -164,6 +164,7 @@ func daemon(flags *pflag.FlagSet) string {
 	p.Item("--check", "name everything that would keep marsd from starting, and end")
 	p.Section("COMMANDS")
 	p.Item("marsd reload [options]", "Check the settings, make the running marsd execute the installed program with them, and wait for the result. Block devices and clients of the unix sockets pause for a moment; clients of --nbd-tcp are disconnected. If the settings are wrong, the running marsd goes on with the old ones.")
+	p.Item("marsd drop-device DEVICE", "Remove a ublk device that waits for marsd. Its users get I/O errors.")
 	p.Item("marsd nbd-client DIR", "Write the TLS files of a foreign NBD client into DIR.")
 	p.Item("marsd demo", "Show a cluster of three nodes on this machine.")
 	p.Section("SIGNALS")

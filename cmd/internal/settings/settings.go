@@ -26,6 +26,7 @@ type Settings struct {
 	Node     cluster.Config
 	Kernel   kernel.Config
 	NBD      string // one of KernelAuto, KernelOn and KernelOff
+	Block    string // KernelAuto, KernelOff, or the name of a driver
 	HTTP     HTTP
 	Pools    []pool.Spec
 	Cron     time.Duration // between two runs of cron in marsd; 0: off
@@ -53,7 +54,7 @@ const (
 
 // New returns the default settings, with the changes that the environment makes.
 func New() *Settings {
-	s := &Settings{Node: cluster.DefaultConfig(env("MARS_ROOT", "/mars"), env("MARS_NODE", hostname())), Kernel: kernel.DefaultConfig(), NBD: KernelAuto}
+	s := &Settings{Node: cluster.DefaultConfig(env("MARS_ROOT", "/mars"), env("MARS_NODE", hostname())), Kernel: kernel.DefaultConfig(), NBD: KernelAuto, Block: KernelAuto}
 	if file, inline := transport.SecretFromEnv(os.Getenv("MARS_SECRET")); file != "" {
 		s.Node.SecretFile = file
 	} else {
@@ -102,12 +103,14 @@ func (s *Settings) nbdFlags(f *pflag.FlagSet) {
 	f.StringVar(&c.NBDTLS.CA, "nbd-tls-ca", "", "authority in PEM form that vouches for the clients of --nbd-tcp")
 	f.Var(number(&c.NBDMaxClients, math.MaxInt32), "nbd-max-clients", "most connections of each socket in --nbd-dir, and of --nbd-tcp")
 	f.Var(sizeValue{&c.NBDClientMemory, 4 * nbdproto.MaxPayload}, "nbd-client-memory", "memory for the data of all clients of the sockets together, and as much for those of --nbd-tcp; clients that need more wait")
-	f.Var(choice(&s.NBD, KernelAuto, KernelOn, KernelOff), "kernel-nbd", "block devices by the NBD driver of the kernel: auto (if there is one), on or off")
+	f.Var(choice(&s.Block, KernelAuto, "ublk", "nbd", KernelOff), "block-device",
+		"driver of new block devices: auto (ublk from Linux 7.0 on, else NBD, else none), ublk, nbd or off")
+	f.Var(choice(&s.NBD, KernelAuto, KernelOn, KernelOff), "kernel-nbd", "older form of --block-device, which counts while that is auto: auto, on (nbd) or off")
 	f.StringVar(&k.Dir, "dev-dir", k.Dir, "directory of the links to the block devices, one per resource")
 	f.Var((*durationValue)(&k.Timeout), "nbd-timeout", "time that the kernel gives one request before it sends it again on another connection; the stall after a marsd that was killed has come back")
-	f.Var((*durationValue)(&k.DeadConn), "nbd-dead-timeout", "time that requests wait for a marsd that is gone, before they fail")
+	f.Var((*durationValue)(&k.DeadConn), "nbd-dead-timeout", "time that requests wait for a marsd that is gone, before they fail; ublk has no such limit")
 	f.Var((*blockSizeValue)(&k.BlockSize), "nbd-block-size", "logical block size of the block devices in bytes; 0: that of the resource (marsadm set-block-size)")
-	f.Var(number(&k.Connections, 64), "nbd-connections", "connections of each block device")
+	f.Var(number(&k.Connections, 64), "nbd-connections", "connections of each block device; with ublk its queues, at most one for each processor")
 }
 
 func (s *Settings) logFlags(f *pflag.FlagSet) {
@@ -219,9 +222,23 @@ func (s *Settings) Print(w io.Writer) {
 	})
 }
 
+// BlockDevice returns the value of --block-device, or what --kernel-nbd stands for.
+func (s *Settings) BlockDevice() string {
+	switch {
+	case s.Block != KernelAuto:
+		return s.Block
+	case s.NBD == KernelOn:
+		return "nbd"
+	}
+	return s.NBD
+}
+
 // KernelConfig is the configuration of the kernel's devices on this node.
 func (s *Settings) KernelConfig() kernel.Config {
 	k := s.Kernel
 	k.Node, k.Log = s.Node.Node, s.Node.Log
+	if driver := s.BlockDevice(); driver != KernelOff {
+		k.Driver = driver
+	}
 	return k
 }
