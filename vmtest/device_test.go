@@ -24,6 +24,19 @@ func TestResize(t *testing.T) {
 			w := n.StartWriter()
 			w.More(20)
 			n.Adm("resize", "r0")
+			if n.limitedUblk() {
+				n.WaitFor(patience, "marsd reports the old size", func() bool {
+					return size() == fmt.Sprint(after) || strings.Contains(n.TryAdm("why", "r0").Stdout, "cannot enlarge")
+				})
+				w.More(20)
+				w.Stop()
+				n.Umount()
+				n.StopMarsd()
+				n.StartMarsd()
+				n.WaitDevice()
+				n.Mount(fs)
+				w.start()
+			}
 			n.WaitFor(patience, "the kernel knows the new size", func() bool { return size() == fmt.Sprint(after) })
 			if fs == "xfs" {
 				n.Run("/bin/xfs_growfs", "-d", "/mnt")
@@ -89,7 +102,7 @@ func TestSecondaryInUse(t *testing.T) {
 	n.Adm("wait-umount", "r0")
 	n.Adm("secondary", "r0")
 	n.WaitNoDevice()
-	if size := n.Sh("cat /sys/block/nbd*/size | sort -n | tail -n 1"); strings.TrimSpace(size) != "0" {
+	if size := n.Sh("cat /sys/block/[nu]b*/size | sort -n | tail -n 1"); strings.TrimSpace(size) != "0" {
 		t.Errorf("the kernel still has a device of %s sectors", size)
 	}
 	n.Adm("primary", "r0")

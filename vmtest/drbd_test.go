@@ -75,19 +75,31 @@ awk -F, '{print $2}' /tmp/l_iops.1.log; echo max; grep -A 3 '"clat_ns"' /tmp/fio
 	return perSecond, time.Duration(v)
 }
 
+// attachDRBD creates the resource dMINOR of DRBD on an empty disk.
+func (n *Node) attachDRBD(minor int, disk string) {
+	n.t.Helper()
+	n.Sh(fmt.Sprintf(`modprobe drbd; drbdmeta --force %[3]d v08 %[1]s internal create-md
+%[2]s new-resource d%[3]d; %[2]s new-minor d%[3]d %[3]d 0; %[2]s attach %[3]d %[1]s %[1]s internal`,
+		n.DiskPath(disk), drbdsetup, minor))
+}
+
+// promoteDRBD makes the node primary of /dev/drbd0, whose disks are both empty.
+func (n *Node) promoteDRBD() {
+	n.t.Helper()
+	n.WaitFor(patience, "DRBD is connected", func() bool {
+		return strings.HasPrefix(n.Sh(drbdsetup+" cstate 0"), "Connected")
+	})
+	n.Sh(drbdsetup + " new-current-uuid 0 --clear-bitmap; " + drbdsetup + " primary 0")
+}
+
 // drbd creates a pair of DRBD 8.4, protocol A, on the disks "drbd" of both machines. They are empty and need no first
 // sync.
 func drbd(a, b *Node) *replicator {
 	for i, n := range []*Node{a, b} {
-		disk := n.DiskPath("drbd")
-		n.Sh(fmt.Sprintf(`modprobe drbd; drbdmeta --force 0 v08 %[1]s internal create-md > /tmp/md 2>&1 || { cat /tmp/md; exit 1; }
-%[2]s new-resource d; %[2]s new-minor d 0 0; %[2]s attach 0 %[1]s %[1]s internal
-%[2]s connect d ipv4:10.77.0.%[3]d:7788 ipv4:10.77.0.%[4]d:7788 --protocol=A`, disk, drbdsetup, 1+i, 2-i))
+		n.attachDRBD(0, "drbd")
+		n.Sh(fmt.Sprintf("%s connect d0 ipv4:10.77.0.%d:7788 ipv4:10.77.0.%d:7788 --protocol=A", drbdsetup, 1+i, 2-i))
 	}
-	a.WaitFor(patience, "DRBD is connected", func() bool {
-		return strings.HasPrefix(a.Sh(drbdsetup+" cstate 0"), "Connected")
-	})
-	a.Sh(drbdsetup + " new-current-uuid 0 --clear-bitmap; " + drbdsetup + " primary 0")
+	a.promoteDRBD()
 	return &replicator{"DRBD A", "/dev/drbd0", a, b, func() (consistent, upToDate bool) {
 		state := strings.TrimSpace(b.Sh(drbdsetup + " dstate 0; " + drbdsetup + " cstate 0"))
 		mine, _, _ := strings.Cut(state, "/")

@@ -51,6 +51,11 @@ func driverBlockSize(t *testing.T, n *Node) {
 		t.Helper()
 		n.Sh("dd if=" + device + " of=/dev/null bs=4096 count=1 iflag=direct") // the kernel looks for partitions at the first open
 		name := n.node()
+		if n.limitedUblk() {
+			n.Sh("test $(blockdev --getss " + device + ") = " + block)
+			return
+		}
+		n.WaitFor(patience, "the partition exists", func() bool { return n.Exists("/dev/" + name + "p1") })
 		got := strings.Fields(n.Sh("cat /sys/block/" + name + "/queue/logical_block_size /sys/block/" + name + "/" + name + "p1/start"))
 		if !slices.Equal(got, []string{block, start}) {
 			t.Errorf("%s: block size and start of the partition in units of 512 bytes are %q, want %s and %s", when, got, block, start)
@@ -102,7 +107,7 @@ func driverFlusher(t *testing.T, n *Node) {
 // it.
 func driverUnwritten(t *testing.T, n *Node) {
 	name := n.node()
-	users := func() string { return strings.TrimSpace(n.Run("/bin/guest", "users", name)) }
+	users := func() string { return strings.TrimSpace(n.Run("/bin/guest", "users", "r0")) }
 	n.Sh("echo 90 > /proc/sys/vm/dirty_ratio; echo 80 > /proc/sys/vm/dirty_background_ratio")
 	writer := n.Start(nil, "/bin/bash", "-c", "exec 3> "+device+"; dd if=/dev/urandom bs=1M count=7 >&3; touch /tmp/written; while [ ! -e /tmp/close ]; do sleep 0.1; done; exec 3>&-")
 	n.WaitFor(patience, "all is in the cache", func() bool { return n.Exists("/tmp/written") })

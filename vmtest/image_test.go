@@ -22,14 +22,17 @@ const imageVersion = 2
 // modules are drivers of the kernel, without those that they depend on.
 var modules = []string{
 	"virtio_pci", "virtio_blk", "virtio_net", "virtio_rng", "virtio_console", "nbd", "xfs", "drbd", "loop",
-	"sch_netem", "sch_tbf", "sch_htb", "dm-mod", "dm-flakey", "dm-thin-pool", "libcrc32c",
+	"sch_netem", "sch_tbf", "sch_htb", "dm-mod", "dm-flakey", "dm-thin-pool", "libcrc32c", "ublk_drv",
 }
 
 // programs of the guest beside those of busybox; a name with a slash is installed there.
 var programs = []string{
 	"busybox", "bash", "fio", "mkfs.ext4", "e2fsck", "resize2fs", "mkfs.xfs", "xfs_repair", "xfs_growfs",
 	"dmsetup", "blkdiscard", "ip", "tc", "ss", "drbdsetup", "drbdadm", "drbdmeta", "lib/drbd/drbdsetup-84", "lib/drbd/drbdadm-84",
+	"nbdkit", "nbd-client", filePlugin,
 }
+
+const filePlugin = "lib/x86_64-linux-gnu/nbdkit/plugins/nbdkit-file-plugin.so"
 
 //go:embed init.sh
 var initScript []byte
@@ -96,14 +99,21 @@ func (m *image) close() error {
 	return errors.Join(m.err, m.w.Flush())
 }
 
-// makeImage builds the part of the initramfs that the packages determine.
-func (l *lab) makeImage() (err error) {
-	found, err := filepath.Glob(filepath.Join(l.root(), "boot", "vmlinuz-*"))
-	if err != nil || len(found) != 1 {
-		return fmt.Errorf("%d kernels in %s", len(found), l.root())
+// makeImage builds the part of the initramfs that the packages determine, with the kernel below root.
+func (l *lab) makeImage(root string) (err error) {
+	found, _ := filepath.Glob(filepath.Join(root, "lib/modules/*/kernel"))
+	if len(found) == 0 {
+		found, _ = filepath.Glob(filepath.Join(root, "usr/lib/modules/*/kernel"))
 	}
-	version := strings.TrimPrefix(filepath.Base(found[0]), "vmlinuz-")
-	if data, err := os.ReadFile(found[0]); err != nil {
+	if len(found) != 1 {
+		return fmt.Errorf("%d kernels in %s", len(found), root)
+	}
+	top := filepath.Dir(found[0])
+	data, err := os.ReadFile(filepath.Join(top, "vmlinuz"))
+	if err != nil {
+		data, err = os.ReadFile(filepath.Join(root, "boot", "vmlinuz-"+filepath.Base(top)))
+	}
+	if err != nil {
 		return err
 	} else if err := os.WriteFile(l.kernel, data, 0o644); err != nil {
 		return err
@@ -124,7 +134,7 @@ func (l *lab) makeImage() (err error) {
 			return err
 		}
 	}
-	if err := l.addModules(m, version); err != nil {
+	if err := l.addModules(m, top); err != nil {
 		return err
 	}
 	if err := errors.Join(m.close(), f.Sync()); err != nil {
@@ -200,9 +210,9 @@ func (l *lab) addProgram(m *image, name string) error {
 }
 
 // addModules adds drivers and what they depend on, and the list by which modprobe finds them.
-func (l *lab) addModules(m *image, version string) error {
+func (l *lab) addModules(m *image, top string) error {
 	files := map[string]string{}
-	top := filepath.Join(l.root(), "lib", "modules", version)
+	version := filepath.Base(top)
 	err := filepath.WalkDir(top, func(path string, _ os.DirEntry, err error) error {
 		if name, _, ok := strings.Cut(filepath.Base(path), ".ko"); ok {
 			files[strings.ReplaceAll(name, "-", "_")] = path
@@ -316,24 +326,47 @@ func (l *lab) addOwn() error {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %w: %s", errBuild, err, out)
 	}
-	f, err := os.Create(l.initrd)
+	return extendImage(l.base, l.initrd, func(m *image) error {
+		m.has["bin"] = true // is in the base
+		m.file("init", 0o755, initScript)
+		for _, p := range []string{"marsd", "marsadm", "guest"} {
+			m.copyFile("bin/"+p, filepath.Join(bin, p))
+		}
+		return nil
+	})
+}
+
+// WithProgram adds a program that the other machines do not need.
+func WithProgram(name string) VMOption {
+	return withImage(func(l *lab, m *image) error { return l.addProgram(m, name) })
+}
+
+// withImage gives a machine an initramfs with more files.
+func withImage(add func(*lab, *image) error) VMOption {
+	return func(v *VM) {
+		v.t.Helper()
+		v.initrd = filepath.Join(v.dir, "initrd")
+		if err := extendImage(v.lab.initrd, v.initrd, func(m *image) error { return add(v.lab, m) }); err != nil {
+			v.t.Fatal(err)
+		}
+	}
+}
+
+// extendImage copies the initramfs base to path, with the files of add.
+func extendImage(base, path string, add func(*image) error) error {
+	f, err := os.Create(path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	base, err := os.Open(l.base)
+	rest, err := os.Open(base)
 	if err != nil {
 		return err
 	}
-	defer base.Close()
-	if _, err := io.Copy(f, base); err != nil {
+	defer rest.Close()
+	if _, err := io.Copy(f, rest); err != nil {
 		return err
 	}
 	m := newImage(f)
-	m.has["bin"] = true // is in the base
-	m.file("init", 0o755, initScript)
-	for _, p := range []string{"marsd", "marsadm", "guest"} {
-		m.copyFile("bin/"+p, filepath.Join(bin, p))
-	}
-	return m.close()
+	return errors.Join(add(m), m.close())
 }

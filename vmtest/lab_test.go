@@ -20,15 +20,23 @@ import (
 
 // kernels are meta packages; the first one that apt knows is used.
 func kernels() []string {
-	if name := os.Getenv("VMTEST_KERNEL"); name != "" {
+	if name := os.Getenv("VMTEST_KERNEL"); name != "" && ownKernel() == "" {
 		return []string{name}
 	}
 	return []string{"linux-image-6.12-cloud-amd64", "linux-image-cloud-amd64"}
 }
 
+// ownKernel returns the directory with the unpacked packages of a kernel that apt does not offer; "" if there is none.
+func ownKernel() string {
+	if dir := os.Getenv("VMTEST_KERNEL"); filepath.IsAbs(dir) {
+		return dir
+	}
+	return ""
+}
+
 // packages are what the lab takes programs from, with everything that they depend on.
 var packages = []string{"qemu-system-x86", "busybox-static", "bash", "drbd-utils", "fio", "e2fsprogs", "xfsprogs", "iproute2", "dmsetup", "systemd", "udev", "mount",
-	"corosync", "pacemaker", "pacemaker-cli-utils"}
+	"corosync", "pacemaker", "pacemaker-cli-utils", "nbdkit", "nbd-client", "sqlite3"}
 
 const (
 	fetchLimit = 15 * time.Minute
@@ -155,7 +163,13 @@ func prepare() (*lab, error) {
 		if err := a.unpack(list, l.root()); err != nil {
 			return nil, err
 		}
-		if err := l.makeImage(); err != nil {
+		if err := l.makeImage(l.root()); err != nil {
+			return nil, err
+		}
+	}
+	if dir := ownKernel(); dir != "" {
+		l.kernel, l.base = filepath.Join(tmp, "vmlinuz"), filepath.Join(tmp, "base.img")
+		if err := l.makeImage(dir); err != nil {
 			return nil, err
 		}
 	}

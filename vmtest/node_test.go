@@ -24,6 +24,14 @@ const (
 	patience = 60 * time.Second
 )
 
+// driver returns the driver of the block devices.
+func driver() string {
+	if mode("ublk") {
+		return "ublk"
+	}
+	return "nbd"
+}
+
 // Node is a machine with marsd. /mars is an ext4 on the disk "mars".
 type Node struct {
 	*VM
@@ -103,7 +111,7 @@ func (n *Node) StartMarsd() {
 	if n.marsd != nil {
 		n.old = append(n.old, n.marsd)
 	}
-	args := slices.Concat([]string{"/bin/marsd", "--nbd-timeout", nbdTimeout.String()}, n.Args)
+	args := slices.Concat([]string{"/bin/marsd", "--block-device", driver(), "--nbd-timeout", nbdTimeout.String()}, n.Args)
 	n.marsd = n.VM.Start(nil, args...)
 	n.VM.WaitFor(patience, "marsd runs", func() bool {
 		if !n.marsd.Running() {

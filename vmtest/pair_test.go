@@ -10,17 +10,24 @@ import (
 // NewPair is a cluster of two machines on a cable. The first is primary of r0, the second has just joined and syncs.
 func NewPair(t testing.TB, dataSize int64, opts ...VMOption) (a, b *Node) {
 	t.Helper()
+	a, b = NewCluster(t, dataSize, opts...)
+	a.Adm("create-resource", "r0", a.DiskPath("data"))
+	a.WaitDevice()
+	b.Adm("join-resource", "r0", b.DiskPath("data"))
+	return a, b
+}
+
+// NewCluster is NewPair without a resource.
+func NewCluster(t testing.TB, dataSize int64, opts ...VMOption) (a, b *Node) {
+	t.Helper()
 	c := NewCable(t)
 	a = NewNode(t, "hosta", dataSize, append(opts, WithCable(c, 1))...)
 	b = NewNode(t, "hostb", dataSize, append(opts, WithCable(c, 2))...)
 	a.Create("10.77.0.1")
 	a.StartMarsd()
-	a.Adm("create-resource", "r0", a.DiskPath("data"))
-	a.WaitDevice()
 	b.PutSecret(a.Secret())
 	b.StartMarsd()
 	b.Adm("join-cluster", "hosta", "10.77.0.1", "--ip=10.77.0.2")
-	b.Adm("join-resource", "r0", b.DiskPath("data"))
 	return a, b
 }
 

@@ -19,7 +19,7 @@ import (
 const passedFile = "passed"
 
 // checkedHere are the directories that only a machine with a kernel of its own can test.
-var checkedHere = []string{"../device/kernel", "../packaging", "."}
+var checkedHere = []string{"../device/kernel", "../device/internal/ublk", "../packaging", "."}
 
 // notChecked are directories and files below them that no machine needs. The devices of attach-fuse work on any kernel
 // with loop devices; package e2e tests them.

@@ -125,6 +125,9 @@ func TestUpgrade(t *testing.T) {
 // with all acknowledged data.
 func TestExpiry(t *testing.T) {
 	longOnly(t)
+	if driver() == "ublk" {
+		t.Skip("ublk has no such limit; see TestUblkChoice")
+	}
 	n := NewPrimary(t, dataSize)
 	n.StopMarsd()
 	n.Args = []string{"--nbd-dead-timeout", "8s"}

@@ -1,7 +1,6 @@
 package vmtest
 
 import (
-	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -39,32 +38,10 @@ var systemdTexts = map[string]string{
 }
 
 // WithSystemd makes a machine on which Systemd can be called.
-func WithSystemd() VMOption {
-	return func(v *VM) {
-		v.t.Helper()
-		v.initrd = filepath.Join(v.dir, "initrd")
-		if err := v.lab.addSystemd(v.initrd); err != nil {
-			v.t.Fatal(err)
-		}
-	}
-}
+func WithSystemd() VMOption { return withImage((*lab).addSystemd) }
 
-// addSystemd makes an initramfs with systemd and udev beside everything else.
-func (l *lab) addSystemd(path string) error {
-	f, err := os.Create(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	rest, err := os.Open(l.initrd)
-	if err != nil {
-		return err
-	}
-	defer rest.Close()
-	if _, err := io.Copy(f, rest); err != nil {
-		return err
-	}
-	m := newImage(f)
+// addSystemd adds systemd and udev.
+func (l *lab) addSystemd(m *image) error {
 	list := systemdPrograms
 	if _, err := l.find("lib/systemd/systemd-executor", "", "usr"); err == nil { // systemd 255 and newer
 		list = append(list[:len(list):len(list)], "lib/systemd/systemd-executor")
@@ -94,7 +71,7 @@ func (l *lab) addSystemd(path string) error {
 		m.dir(filepath.Dir(name))
 		m.entry(name, 0o120777, []byte(target))
 	}
-	return m.close()
+	return nil
 }
 
 // Systemd lets systemd take over as the first process, and waits until it has started everything.
@@ -139,7 +116,8 @@ func (n *Node) install() {
 	n.Write("/usr/lib/mars/umount-devices", []byte(packaged(n.t, "packaging/scripts/umount-devices")), 0o755)
 	n.Write("/etc/mars/marsd.conf", []byte(packaged(n.t, "packaging/marsd.conf")), 0o644)
 	n.Write("/etc/systemd/system/marsd.service", []byte(packaged(n.t, "packaging/systemd/marsd.service")), 0o644)
-	n.Write("/etc/default/marsd", []byte("MARSD_OPTIONS=\"--nbd-timeout "+nbdTimeout.String()+"\"\n"), 0o644)
+	options := "MARSD_OPTIONS=\"--block-device " + driver() + " --nbd-timeout " + nbdTimeout.String() + "\"\n"
+	n.Write("/etc/default/marsd", []byte(options), 0o644)
 	n.Write(ruleFile, []byte(packaged(n.t, "packaging/udev/61-mars.rules")), 0o644)
 	n.Run("/bin/systemctl", "enable", "marsd.service", "remote-fs.target")
 }
@@ -215,6 +193,9 @@ func (n *Node) tryRule() {
 	}
 	n.roleWithRule(example.ReplaceAllString(rule, `$1"*/r0"`), "660 root kvm")
 
+	if n.limitedUblk() {
+		return
+	}
 	// A partition: one entry of type 83 from sector 2048 on.
 	n.Sh(`dd if=/dev/zero of=/tmp/mbr bs=512 count=1
 printf '\0\0\0\0\203\0\0\0\0\010\0\0\0\020\0\0' | dd of=/tmp/mbr bs=1 seek=446 conv=notrunc

@@ -1,6 +1,7 @@
 package vmtest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,17 +30,18 @@ const (
 
 // VM is a virtual machine. Its disks outlive it: Boot, PowerCut, Boot.
 type VM struct {
-	t      testing.TB
-	lab    *lab
-	name   string
-	dir    string
-	initrd string
-	memory int // MiB
-	id     int // on the cable, 0: none
-	cable  *Cable
-	disks  []string          // names
-	drive  map[string]string // more options of QEMU for some of them
-	device map[string]string
+	t       testing.TB
+	lab     *lab
+	name    string
+	dir     string
+	initrd  string
+	memory  int // MiB
+	id      int // on the cable, 0: none
+	cable   *Cable
+	options []string          // more of QEMU
+	disks   []string          // names
+	drive   map[string]string // more options of QEMU for some of them
+	device  map[string]string
 
 	agent *agent.Client
 	qemu  *exec.Cmd
@@ -164,7 +166,7 @@ func (v *VM) boot() error {
 	defer cancel()
 	v.boots++
 	v.qemu = exec.Command(v.find("qemu-system-x86_64"), v.arguments(sock)...)
-	v.qemu.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	v.qemu.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setsid: mode("speed")} // see setNice
 	if strings.HasPrefix(v.qemu.Path, v.lab.root()) {
 		var dirs []string
 		for _, d := range libDirs[:2] {
@@ -230,17 +232,23 @@ func (v *VM) find(program string) string {
 
 func (v *VM) console() string { return filepath.Join(v.dir, fmt.Sprintf("console.%d", v.boots)) }
 
+// processor returns the model that QEMU emulates. It executes the instructions for AES and CRC-32C of newer models
+// much more slowly than the plain code that programs use without them.
+func processor() string { return cmp.Or(os.Getenv("VMTEST_CPU"), "qemu64") }
+
+// arguments returns those of QEMU. With norandmaps it need not translate a program again each time that it starts.
 func (v *VM) arguments(sock string) []string {
 	args := []string{"-nodefaults", "-no-user-config", "-display", "none", "-no-reboot", "-monitor", "none"}
 	for _, d := range []string{"qemu", "seabios", "ipxe/qemu"} {
 		args = append(args, "-L", filepath.Join(v.lab.root(), "usr/share", d), "-L", filepath.Join("/usr/share", d))
 	}
-	args = append(args, "-M", "pc", "-cpu", "max", "-m", fmt.Sprint(v.memory), "-smp", "1", "-accel", "tcg,thread=multi",
+	args = append(args, "-M", "pc", "-cpu", processor(), "-m", fmt.Sprint(v.memory), "-smp", cmp.Or(os.Getenv("VMTEST_CORES"), "1"), "-accel", "tcg",
 		"-kernel", v.lab.kernel, "-initrd", v.initrd,
-		"-append", fmt.Sprintf("console=ttyS0 quiet no_timer_check panic=-1 oops=panic vm_name=%s vm_id=%d", v.name, v.id),
+		"-append", fmt.Sprintf("console=ttyS0 quiet norandmaps no_timer_check panic=-1 oops=panic vm_name=%s vm_id=%d", v.name, v.id),
 		"-serial", "file:"+v.console(),
 		"-device", "virtio-rng-pci", "-device", "virtio-serial-pci",
 		"-chardev", "socket,id=agent,path="+sock, "-device", "virtserialport,chardev=agent,name=mars.agent")
+	args = append(args, v.options...)
 	for _, d := range v.disks {
 		args = append(args, "-drive", "if=none,id="+d+",format=raw,cache=writeback,discard=unmap,file="+v.image(d)+v.drive[d],
 			"-device", "virtio-blk-pci,drive="+d+",serial="+d+v.device[d])

@@ -4,7 +4,10 @@
 //	guest agent DEVICE
 //	guest write FILE RUN SLOTS FROM       prints "NUMBER NANOSECONDS" for each record
 //	guest verify FILE RUN SLOTS ACKED WRITTEN
-//	guest users NAME                      prints the users of an NBD device
+//	guest users RESOURCE                  prints the users of its block device
+//	guest costs /dev/zero                 prints the time for a checksum, for TLS and for other steps of a request
+//	guest load DEVICE BYTES DEPTH READ FLUSH_AFTER   sends requests until SIGTERM, and prints their number
+//	guest kill-at-open PREFIX MICROSECONDS           runs marsd, and kills it so long after it has opened /dev/PREFIX*
 package main
 
 import (
@@ -13,7 +16,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -31,7 +33,7 @@ func main() {
 
 func run(args []string) error {
 	if len(args) < 2 {
-		return errors.New("usage: guest agent|write|verify|users FILE [NUMBER]")
+		return errors.New("usage: guest agent|write|verify|users|costs|load|kill-at-open FILE [NUMBER]")
 	}
 	n := make([]uint64, 0, 4)
 	for _, a := range args[2:] {
@@ -44,6 +46,12 @@ func run(args []string) error {
 	switch {
 	case args[0] == "agent":
 		return serve(args[1])
+	case args[0] == "costs":
+		return costs(args[1])
+	case args[0] == "load" && len(n) == 4:
+		return load(args[1], n[0], n[1], n[2] != 0, n[3])
+	case args[0] == "kill-at-open" && len(n) == 1:
+		return killAtOpen(args[1], time.Duration(n[0])*time.Microsecond)
 	case args[0] == "users":
 		return users(args[1])
 	case args[0] == kernel.ClaimCommand: // of users
@@ -56,15 +64,16 @@ func run(args []string) error {
 	return fmt.Errorf("arguments %q", args)
 }
 
-// users prints the users of an NBD device.
-func users(name string) error {
-	index, err := strconv.Atoi(strings.TrimPrefix(name, "nbd"))
+// users prints the users of a resource's device on hosta.
+func users(resource string) error {
+	k, err := kernel.Open(kernel.Config{Node: "hosta", Driver: "nbd"})
 	if err != nil {
 		return err
 	}
-	k, err := kernel.Open(kernel.Config{Node: "guest"})
-	if err != nil {
-		return err
+	held, err := k.Held(nil)
+	index, ok := held[resource]
+	if !ok {
+		return errors.Join(errors.New("no such device"), err)
 	}
 	fmt.Println(k.Users(index))
 	return nil

@@ -1,0 +1,137 @@
+package vmtest
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+func ublkOnly(t *testing.T) {
+	t.Helper()
+	if driver() != "ublk" {
+		t.Skip("only with VMTEST=ublk")
+	}
+}
+
+// limitedUblk reports whether the devices are those of ublk before Linux 7.0, which have no partitions.
+func (n *Node) limitedUblk() bool {
+	return driver() == "ublk" && strings.HasPrefix(n.Sh("uname -r"), "6.")
+}
+
+// mixedLoad commits transactions and trims the file system until /tmp/stop exists. It prints their number.
+const mixedLoad = `sqlite3 /mnt/db 'create table t(v)'
+for ((i = 1; ; i++)); do
+	sqlite3 /mnt/db 'insert into t values (randomblob(50000))'
+	fstrim /mnt
+	[ ! -e /tmp/stop ] || break
+done
+echo $i`
+
+// TestUblkKills: marsd is killed while it creates a device, and several times in a row while it takes a mounted one
+// over, under writes, FLUSH, TRIM and a database.
+func TestUblkKills(t *testing.T) {
+	ublkOnly(t)
+	n := NewPrimary(t, pairSize("ext4"), WithProgram("sqlite3"))
+	killDuringStart := func() {
+		for _, microseconds := range []string{"0", "3000", "20000", "100000"} {
+			n.RunFor(2*patience, "/bin/guest", "kill-at-open", "ublkc", microseconds)
+		}
+	}
+	n.StopMarsd()
+	killDuringStart()
+	n.StartMarsd()
+	n.WaitDevice()
+	n.MakeFS("ext4")
+	w, database := n.StartWriter(), n.Start(nil, "/bin/bash", "-euc", mixedLoad)
+	w.More(20)
+	n.KillMarsd()
+	killDuringStart()
+	n.StartMarsd()
+	w.More(20)
+	n.Sh("touch /tmp/stop")
+	r := database.Wait(2 * patience)
+	w.Stop()
+	n.Umount()
+	n.CheckFS("ext4")
+	n.Mount("ext4")
+	w.Verify()
+	if got := n.Sh("sqlite3 /mnt/db 'pragma integrity_check; select count(*) from t'"); got != "ok\n"+r.Stdout {
+		t.Errorf("the database has %q after %q transactions: %s", got, r.Stdout, r.Stderr)
+	}
+	n.Umount()
+
+	// The kernel sends a TRIM and a FLUSH to a marsd that never answers them. Zeroes follow.
+	n.Sh("dd if=/bin/marsd bs=1M count=3 oflag=direct of=" + device)
+	n.marsd.Signal(syscall.SIGSTOP)
+	waiting := n.Start(nil, "/bin/bash", "-euc", fmt.Sprintf(`busybox blkdiscard -l 1048576 %[1]s & a=$!
+sync %[1]s & b=$!; wait $a; wait $b; blkdiscard -f -z -o 1M -l 1M %[1]s`, device))
+	n.WaitFor(patience, "a request waits", func() bool {
+		return strings.Trim(n.Sh("cat /sys/block/"+n.node()+"/inflight"), " 0\n") != ""
+	})
+	n.KillMarsd()
+	n.StartMarsd()
+	if r := waiting.Wait(patience); r.Code != 0 {
+		t.Errorf("TRIM, FLUSH or zeroes: %s", r.Stderr)
+	}
+	n.Sh("cmp <(head -c 3145728 " + device + ") <(head -c 2097152 /dev/zero; dd if=/bin/marsd bs=1M skip=2 count=1)")
+	n.NoKernelErrors()
+	n.StopMarsd()
+	if left := n.Sh("ls -A /dev | grep 'ublk[bc]' || true"); left != "" {
+		t.Errorf("left in /dev: %s", left)
+	}
+}
+
+// TestUblkChoice: a device in use keeps its driver when the setting changes. `marsd drop-device` ends the wait for a
+// marsd, and auto takes ublk only where it has no limits.
+func TestUblkChoice(t *testing.T) {
+	ublkOnly(t)
+	n := NewNode(t, "hosta", pairSize("ext4"))
+	n.Args = []string{"--block-device=auto", "--kernel-nbd=on"}
+	n.MakePrimary()
+	restart := func(setting, want string) {
+		t.Helper()
+		if n.marsd.Running() {
+			n.StopMarsd()
+		}
+		n.Args = []string{"--block-device=" + setting}
+		n.StartMarsd()
+		n.WaitDevice()
+		if got := n.node(); !strings.HasPrefix(got, want) {
+			t.Fatalf("with %s the device is %s, want %s", setting, got, want)
+		}
+	}
+	n.MakeFS("ext4")
+	restart("ublk", "nbd")
+	n.Umount()
+	restart("ublk", "ublk")
+	n.WaitFor(patience, "an idle device causes no iowait", func() bool {
+		return strings.Contains(n.Sh("cat /proc/stat"), "procs_blocked 0")
+	})
+	n.Mount("ext4")
+	w := n.StartWriter()
+	restart("nbd", "ublk")
+	w.More(20)
+	for path, want := range map[string]string{device: "marsd serves", "/dev/disk/data": "no device of ublk"} {
+		if r := n.Try(stepLimit, "/bin/marsd", "drop-device", path); r.Code == 0 || !strings.Contains(r.Stderr, want) {
+			t.Errorf("drop-device %s: exit code %d: %s", path, r.Code, r.Stderr)
+		}
+	}
+	n.NoKernelErrors()
+
+	n.KillMarsd()
+	n.WaitFor(patience, "the device is dropped", func() bool {
+		return n.Try(stepLimit, "/bin/marsd", "drop-device", device).Code == 0
+	})
+	if r := w.proc.Wait(patience); r.Code == 0 {
+		t.Error("the writer has got no error")
+	}
+	n.Umount()
+	if n.limitedUblk() {
+		restart("auto", "nbd")
+	} else {
+		restart("auto", "ublk")
+	}
+	n.Mount("ext4")
+	w.Verify()
+}
