@@ -65,12 +65,12 @@ func (k *Kernel) findDrivers() error {
 	choice := k.cfg.Driver
 	var err error
 	if choice != "" {
-		k.ublk, err = k.openUblk(choice == driverUblk || choice == driverAuto && !kernelFiles().olderThan(7, 0))
+		k.ublk, err = k.openUblk(choice == driverUblk)
 	}
 	if err != nil && choice == driverUblk {
 		return err
 	}
-	k.prefersUblk = k.ublk != nil && (choice == driverUblk || choice == driverAuto && k.ublk.Complete())
+	k.prefersUblk = choice == driverUblk
 	if k.cfg.Netlink != nil {
 		return nil
 	}
