@@ -18,6 +18,7 @@ contents:
   - {src: "${STAGE}/etc/mars/marsd.conf", dst: /etc/mars/marsd.conf, type: "config|noreplace", expand: true}
   - {src: "${STAGE}/etc/prometheus/mars/mars_alerts.yml", dst: /etc/prometheus/mars/mars_alerts.yml, type: "config|noreplace", expand: true}
   - {src: "${STAGE}/etc/grafana/dashboards/mars/mars.json", dst: /etc/grafana/dashboards/mars/mars.json, type: "config|noreplace", expand: true}
+  - {src: "${STAGE}/etc/libvirt/hooks/qemu.d/mars", dst: /etc/libvirt/hooks/qemu.d/mars, expand: true}
   - {dst: /etc/mars, type: dir, file_info: {mode: 0700}}
   - {dst: /mars, type: dir, file_info: {mode: 0700}}
 scripts:
