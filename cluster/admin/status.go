@@ -22,6 +22,7 @@ type Status struct {
 	Consistent       bool   // the disk is a version of the data
 	// Device is the block device for applications, else the NBD socket. It is empty while the host has no device.
 	Device string
+	Socket string // for NBD clients; empty while the host has no device
 	// Behind is the number of bytes of log that the host is known to lack on its disk.
 	Behind int64
 
@@ -55,6 +56,9 @@ func statusOf(c *status.Context) Status {
 	}
 	if r.Device.Present {
 		st.Device = r.Device.Path
+		if r.Device.Socket != nil {
+			st.Socket = *r.Device.Socket
+		}
 	}
 	for _, f := range status.Causes(status.Explain(c.NodeFindings(c.NodeReport()), c.Findings(r))) {
 		st.Conditions = append(st.Conditions, Condition{f.Name, strings.ToLower(f.Severity.String()), f.Problem, f.Command(c.Node)})

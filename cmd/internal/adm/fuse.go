@@ -3,13 +3,11 @@ package adm
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"mars/internal/admin/change"
 	"mars/internal/admin/operation"
 	"mars/internal/admin/refusal"
 	"mars/internal/schema"
-	"mars/symlinktree"
 )
 
 func fuseVerbs() []verb {
@@ -63,42 +61,5 @@ func detachFuse(ctx context.Context, j *job) error {
 	if err := checkHere(j); err != nil {
 		return err
 	}
-	wanted := schema.AttachFuse.Of(j.Res, j.Host)
-	if !wanted.Get(j.Tree) && !operation.HasFuse(j.Session, j.snap()) {
-		j.Detail("%s has no block device by way of FUSE on %s", j.Res, j.Host)
-		return nil
-	}
-	if err := j.AwaitDaemonIfLocked(ctx); err != nil {
-		return err
-	}
-	if err := j.Apply([]change.Op{change.Set(wanted.To(false))}); err != nil {
-		return err
-	}
-	if j.DryRun || !j.DaemonRuns() || !operation.HasFuse(j.Session, j.snap()) {
-		return nil
-	}
-	// marsd publishes the users periodically: wait until that is current.
-	users, begin := "", j.env.Clock()
-	err := j.Await(ctx, j.Where(), "the block device is gone", []string{schema.StatusDir.Of(j.Res, j.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
-		users = j.blockUsers(t)
-		return !operation.HasFuse(j.Session, t) || users != "" && j.env.Clock().Sub(begin) > maxUsersAge, operation.DeviceProblem(j.Session, t)
-	})
-	if err != nil || !operation.HasFuse(j.Session, j.snap()) {
-		return err
-	}
-	if err := j.Apply([]change.Op{change.Set(wanted.To(true))}); err != nil {
-		return err
-	}
-	return refusal.InUse.New("umount it", "the block device is in use on %s: %s", j.Host, users)
-}
-
-// maxUsersAge is an upper limit for the age of the published users of a device.
-const maxUsersAge = 2 * time.Second
-
-// blockUsers returns the users of the block device, "" if there are none.
-func (j *job) blockUsers(t *symlinktree.Snapshot) string {
-	if u := schema.DeviceUsers.Of(j.Res, j.Host).Get(t); u != symlinktree.NoHost {
-		return u
-	}
-	return ""
+	return operation.DetachFuse(ctx, j.Session)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/admin/change"
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
@@ -96,4 +97,46 @@ func warnOldSize(s *control.Session, name string, size int64) {
 	if now, err := s.Env.DiskSize(dev, false); err == nil && now < size {
 		s.Warn("%s has %d bytes as before until it is made again: umount it, then marsadm detach-fuse %s; marsadm attach-fuse %s", dev, now, s.Res, s.Res)
 	}
+}
+
+// DetachFuse asks marsd to remove the block device of attach-fuse.
+func DetachFuse(ctx context.Context, s *control.Session) error {
+	wanted := schema.AttachFuse.Of(s.Res, s.Host)
+	if !wanted.Get(s.Tree) && !HasFuse(s, s.Tree.Snapshot()) {
+		s.Detail("%s has no block device by way of FUSE on %s", s.Res, s.Host)
+		return nil
+	}
+	if err := s.AwaitDaemonIfLocked(ctx); err != nil {
+		return err
+	}
+	if err := s.Apply([]change.Op{change.Set(wanted.To(false))}); err != nil {
+		return err
+	}
+	if s.DryRun || !s.DaemonRuns() || !HasFuse(s, s.Tree.Snapshot()) {
+		return nil
+	}
+	// marsd publishes the users periodically: wait until that is current.
+	users, begin := "", s.Env.Clock()
+	err := s.Await(ctx, s.Where(), "the block device is gone", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
+		users = blockUsers(s, t)
+		return !HasFuse(s, t) || users != "" && s.Env.Clock().Sub(begin) > maxUsersAge, DeviceProblem(s, t)
+	})
+	if err != nil || !HasFuse(s, s.Tree.Snapshot()) {
+		return err
+	}
+	if err := s.Apply([]change.Op{change.Set(wanted.To(true))}); err != nil {
+		return err
+	}
+	return refusal.InUse.New("umount it", "the block device is in use on %s: %s", s.Host, users)
+}
+
+// maxUsersAge is an upper limit for the age of the published users of a device.
+const maxUsersAge = 2 * time.Second
+
+// blockUsers returns the users of the block device, "" if there are none.
+func blockUsers(s *control.Session, t *symlinktree.Snapshot) string {
+	if u := schema.DeviceUsers.Of(s.Res, s.Host).Get(t); u != symlinktree.NoHost {
+		return u
+	}
+	return ""
 }

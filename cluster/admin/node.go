@@ -1,0 +1,24 @@
+package admin
+
+import (
+	"context"
+
+	"mars/internal/admin/control"
+	"mars/internal/admin/rules"
+	"mars/internal/schema"
+)
+
+// NodeStatus is the state of this node.
+type NodeStatus struct {
+	Joined  bool // it has created a cluster, or has finished joining one
+	Running bool // its marsd runs
+}
+
+// NodeStatus returns the state of this node. It changes nothing, and needs neither a cluster nor marsd.
+func (c *Client) NodeStatus(ctx context.Context) (st NodeStatus, err error) {
+	_, err = c.onCluster(ctx, "status", rules.Access{ReadOnly: true}, Options{}, func(_ context.Context, s *control.Session) error {
+		st = NodeStatus{Joined: schema.UUID.Exists(s.Tree) && !rules.JoinPending(s.Tree), Running: s.DaemonRuns()}
+		return nil
+	})
+	return st, err
+}
