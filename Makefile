@@ -2,16 +2,17 @@
 SHELL := /bin/bash
 GO    ?= go
 
-.PHONY: all build install packages test test-all test-unit test-real test-vm lint vmtest soak bench demo deps fuzz man clean
+.PHONY: all build install packages image test test-all test-unit test-real test-vm lint vmtest soak bench demo deps fuzz man clean
 
 all: build
 
 BIN     ?= bin
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 RELEASE := $(shell sed -n 's/^const release = "\(.*\)"/\1/p' cmd/internal/build/version.go)
+BUILD    = CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-s -w -X mars/cmd/internal/build.version=$(VERSION)' -o $(BIN)/
 
 build: ## bin/marsd and bin/marsadm, linked statically
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-s -w -X mars/cmd/internal/build.version=$(VERSION)' -o $(BIN)/ ./cmd/marsd ./cmd/marsadm
+	$(BUILD) ./cmd/marsd ./cmd/marsadm
 
 # DESTDIR is put before all paths, for packages.
 PREFIX  ?= /usr/local
@@ -35,6 +36,7 @@ install: build ## programs, manuals, completion, units, settings, alerts, dashbo
 	sed 's|/usr/lib/|$(PREFIX)/lib/|g' packaging/generator/mars | install -D /dev/stdin $(DESTDIR)$(PREFIX)/lib/systemd/system-generators/mars
 	install -D -t $(DESTDIR)$(PREFIX)/lib/mars packaging/scripts/umount-devices
 	install -D -t $(DESTDIR)$(OCFDIR)/resource.d/mars packaging/ocf/device
+	sed 's|/usr/sbin/|$(PREFIX)/sbin/|g' packaging/libvirt/mars | install -D /dev/stdin $(DESTDIR)/etc/libvirt/hooks/qemu.d/mars
 	$(INSTALL) -t $(DESTDIR)$(PREFIX)/lib/udev/rules.d packaging/udev/61-mars.rules
 	$(INSTALL) -t $(DESTDIR)$(PREFIX)/lib/tmpfiles.d packaging/tmpfiles/mars.conf
 	$(INSTALL) -t $(DESTDIR)$(PREFIX)/lib/modules-load.d packaging/modules/mars.conf
@@ -58,6 +60,18 @@ packages: ## dist/*.deb, *.rpm and *.tar.gz for amd64 and arm64; the same source
 	    *) ARCH=$$arch VERSION=$$version STAGE=$$stage $(NFPM) package -f packaging/nfpm.yaml -p $$format -t dist;; esac; done; \
 	  rm -rf $$stage dist/bin; done; ls -l dist
 
+IMAGE      ?= localhost/mars:latest
+IMAGE_FILE ?= dist/mars-image.tar
+# The Debian system below the programs. Delete this file to get newer packages.
+IMAGE_BASE ?= dist/image-base.tar
+
+image: build $(IMAGE_BASE) ## an OCI archive with marsd, marsadm and marscsi; it needs mmdebstrap, and no container engine
+	$(BUILD) ./cmd/marscsi
+	packaging/image/assemble $(IMAGE_BASE) $(BIN) $(IMAGE) $$($(GO) env GOARCH) $(IMAGE_FILE)
+
+$(IMAGE_BASE): packaging/image/base
+	packaging/image/base $@
+
 # Both targets below print one line a package, everything about a test that fails, and their slowest tests. TIER chooses the tests, and limits the time of a package.
 TIER ?= -timeout 5h
 
@@ -65,7 +79,7 @@ test: ## the same answer each time: linters, race detector, fixed seeds and cras
 	@$(MAKE) --no-print-directory tests TIER='-short -timeout 1h'
 
 test-all: ## the complete suite, with new seeds each time; before a release, and before a large change counts as done
-	@$(MAKE) --no-print-directory tests MORE="chromium btrfs-progs postgresql"
+	@$(MAKE) --no-print-directory tests MORE="chromium btrfs-progs postgresql libvirt-daemon libvirt-clients qemu-system-x86"
 
 .PHONY: tests
 tests: deps lint
@@ -76,7 +90,9 @@ tests: deps lint
 
 GOTEST = $(GO) tool gotestsum --hide-summary=skipped --jsonfile-timing-events=$${RESULTS:-/tmp}/$@.json -- -count=1 -vet=off
 # These drive real programs or the whole engine: the race detector would cost most of their time.
-REAL   = ./cmd/internal/sim/exact ./device/sweep ./e2e ./bench/spindle
+REAL   = ./cmd/internal/sim/exact ./device/sweep ./e2e ./e2e/csi ./e2e/kubernetes ./bench/spindle
+# These link gRPC, whose build with the race detector would take longer than their tests.
+REAL  += ./cmd/marscsi ./cmd/internal/csi/driver
 # The longest first, so that both processors have work to the end.
 LONGEST = ./cluster ./cmd/internal/adm ./device ./transport
 

@@ -24,6 +24,7 @@ var checkedHere = []string{"../device/kernel", "../packaging", "."}
 // notChecked are directories and files below them that no machine needs. The devices of attach-fuse work on any kernel
 // with loop devices; package e2e tests them.
 var notChecked = []string{"../packaging/completion", "../packaging/grafana", "../packaging/prometheus",
+	"../packaging/image", "../packaging/kubernetes", "../packaging/libvirt",
 	"../device/kernel/fuse.go", "../device/kernel/loop.go", "../device/kernel/dead.go"}
 
 // checkedDigest covers names and contents below checkedHere, without comments and unit tests.

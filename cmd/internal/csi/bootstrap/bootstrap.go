@@ -1,0 +1,166 @@
+// Package bootstrap lets the nodes of Kubernetes form one MARS cluster.
+//
+// The manifests have an empty Secret. The first node that fills it is the founder, and creates the cluster. Each other
+// node takes the cluster secret from there, and joins a node whose marsd is ready.
+//
+// # Guarantees
+//
+//   - Only one node creates a cluster. A founder that has lost its disk joins like any other node.
+//   - A node that was killed at any step continues when it starts again.
+//   - A member starts although the Kubernetes API does not answer.
+package bootstrap
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"mars/cluster/admin"
+	"mars/cmd/internal/csi/kube"
+	"mars/internal/logkey"
+	"mars/internal/wait"
+	"mars/transport"
+)
+
+// Names in the manifests.
+const (
+	secretName  = "mars-cluster"
+	keySecret   = "secret"
+	keyFounder  = "founder"
+	podSelector = "app.kubernetes.io/name=marsd"
+)
+
+// API is the part of kube.Client that a node needs.
+type API interface {
+	Secret(ctx context.Context, name string) (kube.Secret, error)
+	UpdateSecret(ctx context.Context, s kube.Secret) error
+	ReadyHosts(ctx context.Context, selector string) ([]kube.Host, error)
+}
+
+// Node is a node whose marsd does not run yet.
+type Node struct {
+	kube.Host
+	SecretFile string
+	Admin      *admin.Client
+	API        API
+	Log        *slog.Logger
+}
+
+// WriteSettings writes the settings of marsd to a file: the name of the node, followed by NODE.conf of dir or else by
+// marsd.conf. marsadm reads the name from that file, too.
+func (n *Node) WriteSettings(dir, file string) error {
+	text, err := os.ReadFile(filepath.Join(dir, n.Name+".conf"))
+	if errors.Is(err, fs.ErrNotExist) {
+		text, err = os.ReadFile(filepath.Join(dir, "marsd.conf"))
+	}
+	if err != nil {
+		return err
+	}
+	const format = "# Written from the ConfigMap at each start.\nnode = %s\n%s"
+	return os.WriteFile(file, fmt.Appendf(nil, format, kube.MarsName(n.Name), text), 0o644)
+}
+
+// Enter returns when the node is in the cluster, or has the request to join that marsd carries out.
+func (n *Node) Enter(ctx context.Context) error {
+	st, err := n.Admin.NodeStatus(ctx)
+	if err != nil {
+		return err
+	}
+	if st.Joined {
+		if err := n.restoreSecret(ctx); err != nil {
+			n.Log.Warn("cannot check the Secret that new nodes need", logkey.Err, err)
+		}
+		return nil
+	}
+	for ; ctx.Err() == nil; wait.Sleep(ctx, 2*time.Second) {
+		if err = n.createOrJoin(ctx); err == nil {
+			return nil
+		}
+		n.Log.Info("this node is not in the cluster yet", logkey.Err, err)
+	}
+	return context.Cause(ctx)
+}
+
+// restoreSecret fills the Secret if it is empty, as after the manifests were deleted and applied again.
+func (n *Node) restoreSecret(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // applications wait for marsd meanwhile
+	defer cancel()
+	shared, err := n.API.Secret(ctx, secretName)
+	if err != nil || len(shared.Data) > 0 {
+		return err
+	}
+	own, err := transport.LoadSecret(n.SecretFile)
+	if err != nil {
+		return err
+	}
+	shared.Data = map[string][]byte{keySecret: []byte(own.Hex())}
+	return n.API.UpdateSecret(ctx, shared)
+}
+
+// createOrJoin makes one attempt.
+func (n *Node) createOrJoin(ctx context.Context) error {
+	shared, err := n.API.Secret(ctx, secretName)
+	if err != nil {
+		return err
+	}
+	peers, err := n.API.ReadyHosts(ctx, podSelector)
+	if err != nil {
+		return err
+	}
+	if peers = slices.DeleteFunc(peers, func(h kube.Host) bool { return h.Name == n.Name }); len(peers) > 0 {
+		return n.join(ctx, shared, peers[rand.N(len(peers))])
+	}
+	own, err := n.ownSecret()
+	if err != nil {
+		return err
+	}
+	if len(shared.Data) == 0 {
+		shared.Data = map[string][]byte{keySecret: []byte(own.Hex()), keyFounder: []byte(n.Name)}
+		if err := n.API.UpdateSecret(ctx, shared); err != nil {
+			return err
+		}
+	}
+	// The name alone proves nothing: a founder that was installed again has it, too.
+	if string(shared.Data[keyFounder]) != n.Name || string(shared.Data[keySecret]) != own.Hex() {
+		return errors.New("no member has a marsd that is ready")
+	}
+	_, err = n.Admin.CreateCluster(ctx, admin.ClusterOptions{Address: n.Address})
+	return err
+}
+
+// ownSecret returns the secret in the file of this node, which it creates if it is missing.
+func (n *Node) ownSecret() (transport.Secret, error) {
+	secret, err := transport.LoadSecret(n.SecretFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		secret = transport.NewSecret()
+		err = transport.ReplaceSecrets(n.SecretFile, secret)
+	}
+	return secret, err
+}
+
+func (n *Node) join(ctx context.Context, shared kube.Secret, peer kube.Host) error {
+	secret, err := transport.ParseSecret(string(shared.Data[keySecret]))
+	if err != nil {
+		return fmt.Errorf("read the Secret %s, which a member fills when its marsd starts: %w", secretName, err)
+	}
+	if string(shared.Data[keyFounder]) == n.Name { // with the secret in its file, this node would pass for the founder
+		shared.Data[keyFounder] = nil
+		if err := n.API.UpdateSecret(ctx, shared); err != nil {
+			return err
+		}
+	}
+	if err := transport.ReplaceSecrets(n.SecretFile, secret); err != nil {
+		return err
+	}
+	_, err = n.Admin.JoinCluster(ctx, kube.MarsName(peer.Name), admin.ClusterOptions{
+		Options: admin.Options{NoWait: true}, Address: n.Address, PeerAddress: peer.Address,
+	})
+	return err
+}

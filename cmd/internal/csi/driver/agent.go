@@ -1,0 +1,211 @@
+package driver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os/exec"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"mars/cluster/admin"
+	"mars/cmd/internal/csi/mounts"
+	"mars/internal/logkey"
+	"mars/internal/wait"
+)
+
+// agent carries out the tasks of this node, and deletes its records that are out of date.
+type agent struct {
+	*Driver
+	workers   sync.WaitGroup
+	withdrawn sync.Map  // for the token of each task with a worker, the function that tells it of a withdrawal
+	swept     time.Time // when the stages were last compared with the mounts
+}
+
+const (
+	retryPause    = time.Second
+	sweepInterval = 30 * time.Second
+)
+
+// run works until ctx ends.
+func (a *agent) run(ctx context.Context) {
+	defer a.workers.Wait()
+	a.retry(ctx, func() (err error) {
+		if st, err := a.Admin.NodeStatus(ctx); !st.Joined {
+			return cmp.Or(err, fmt.Errorf("%s has not joined its cluster yet", a.Host))
+		}
+		ended := a.Admin.WatchAnnotations(ctx, func(annotations map[string]string) bool {
+			err = cmp.Or(a.dispatch(ctx, annotations), a.sweep(ctx))
+			return err != nil
+		})
+		return cmp.Or(ended, err)
+	})
+}
+
+// retry repeats a step until it succeeds or ctx ends.
+func (a *agent) retry(ctx context.Context, step func() error) {
+	for last := ""; ctx.Err() == nil; wait.Sleep(ctx, retryPause) {
+		err := step()
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		if err.Error() != last {
+			last = err.Error()
+			a.Log.Warn("a step has failed, and is repeated", logkey.Err, err)
+		}
+	}
+}
+
+// dispatch gives each task of this node a worker, and tells the workers of withdrawn tasks.
+func (a *agent) dispatch(ctx context.Context, annotations map[string]string) error {
+	ordered, tasksErr := tasks.decode(annotations)
+	begun, err := results.decode(annotations)
+	if err := cmp.Or(tasksErr, err); err != nil {
+		return err
+	}
+	wanted := make(map[string]bool)
+	for _, t := range ordered {
+		wanted[t.Token] = true
+		a.start(ctx, t, !begun[t.Token].Done)
+	}
+	for _, r := range begun {
+		a.start(ctx, r.Task, false)
+	}
+	for token, withdraw := range a.withdrawn.Range {
+		if !wanted[token.(string)] {
+			withdraw.(context.CancelFunc)()
+		}
+	}
+	return nil
+}
+
+// start starts the worker of a task of this node, unless it runs. The worker carries the task out if that is due,
+// waits for its withdrawal, and cleans up.
+func (a *agent) start(ctx context.Context, t task, due bool) {
+	if _, runs := a.withdrawn.Load(t.Token); runs || t.Host != a.Host {
+		return
+	}
+	wanted, withdraw := context.WithCancel(ctx)
+	a.withdrawn.Store(t.Token, withdraw)
+	a.workers.Go(func() {
+		defer a.withdrawn.Delete(t.Token)
+		if due {
+			a.retry(wanted, func() error { return a.carryOut(wanted, t) })
+		}
+		<-wanted.Done()
+		a.retry(ctx, func() error { return a.cleanUp(ctx, t) })
+	})
+}
+
+// carryOut does a task and records its result. It returns only errors that it has not recorded.
+func (a *agent) carryOut(ctx context.Context, t task) (err error) {
+	r := result{Task: t}
+	if err := results.put(ctx, a.Admin, t.Token, r); err != nil {
+		return err
+	}
+	switch t.Action {
+	case keepSnapshot:
+		var s admin.Snapshot
+		s, err = a.takeSnapshot(ctx, t)
+		r.Size, r.Time = s.Size, time.Now()
+	case copySnapshot:
+		err = a.copySnapshot(ctx, t)
+	case setRetention:
+		_, err = a.Admin.SetRetention(ctx, t.Volume, t.Retention, admin.Options{})
+	default:
+		err = refused("the driver on %s does not know the task %q: upgrade it", a.Host, t.Action)
+	}
+	s := statusOf(err)
+	r.Done, r.Code, r.Error = true, s.Code(), fmt.Sprintf("%.500s", s.Message())
+	return results.put(ctx, a.Admin, t.Token, r)
+}
+
+func (a *agent) cleanUp(ctx context.Context, t task) error {
+	if t.Action == keepSnapshot {
+		if _, err := a.Admin.DeleteSnapshot(ctx, t.Volume, t.Snapshot, admin.Options{}); ignoreMissing(err) != nil {
+			return err
+		}
+	}
+	return results.delete(ctx, a.Admin, t.Token)
+}
+
+func (a *agent) takeSnapshot(ctx context.Context, t task) (s admin.Snapshot, err error) {
+	if s, err := a.usableSnapshot(ctx, t); err == nil { // taken before a kill
+		return s, nil
+	}
+	if t.At == "" {
+		if err := a.flushVolume(ctx, t.Volume); err != nil {
+			return s, err
+		}
+	}
+	s, _, err = a.Admin.TakeSnapshot(ctx, t.Volume, t.Snapshot, admin.SnapshotOptions{At: t.At})
+	if admin.CodeOf(err) == admin.CodeExists {
+		return a.usableSnapshot(ctx, t)
+	}
+	return s, err
+}
+
+// flushVolume makes sure that marsd on this node has all that applications have written. It does not freeze the file
+// system, because a killed driver would leave it frozen.
+func (a *agent) flushVolume(ctx context.Context, volume string) error {
+	st, err := a.Admin.Status(ctx, volume, admin.Options{})
+	if err != nil {
+		return err
+	}
+	if st.Primary != a.Host {
+		return refused("%s is no longer the primary of %s", a.Host, volume)
+	}
+	m, err := a.stagedMount(ctx, volume)
+	if m == nil {
+		return err
+	}
+	return m.Sync()
+}
+
+// copySnapshot fills a new volume. A repeated copy writes the same ranges, so the rest still reads as zeroes.
+func (a *agent) copySnapshot(ctx context.Context, t task) error {
+	from, err := a.usableSnapshot(ctx, t)
+	if err != nil {
+		return err
+	}
+	if v, found, err := volumes.find(ctx, a.Admin, t.For); !found || v.Ready {
+		return cmp.Or(err, refused("%s is not being created, so it is not overwritten", t.For))
+	}
+	if err := a.Admin.Wait(ctx, t.For, "is-device", admin.Options{Timeout: time.Minute}); err != nil {
+		return err
+	}
+	to, err := a.Admin.Status(ctx, t.For, admin.Options{})
+	if err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, "nbdcopy", "--destination-is-zero", "--flush", from.URI, "nbd+unix:///?socket="+to.Socket)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // it must not write once the volume is in use
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("copy %s@%s to %s: %w: %s", t.Volume, t.Snapshot, t.For, err, strings.TrimSpace(string(out)))
+	}
+	return nil
+}
+
+// sweep deletes the stages of this node that have no mount, as after a reboot. They would keep the volume here.
+func (a *agent) sweep(ctx context.Context) error {
+	if time.Since(a.swept) < sweepInterval {
+		return nil
+	}
+	a.swept = time.Now()
+	all, err := stages.all(ctx, a.Admin)
+	for _, s := range all {
+		if s.Host != a.Host {
+			continue
+		}
+		if m, _ := mounts.At(s.Path); m != nil { // without the lock, which would make a call fail
+			continue
+		}
+		if unlock, busy := a.lock(s.Volume); busy == nil {
+			err = cmp.Or(err, a.releaseUnmounted(ctx, s.Volume))
+			unlock()
+		}
+	}
+	return err
+}

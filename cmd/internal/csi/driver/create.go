@@ -1,0 +1,208 @@
+package driver
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/container-storage-interface/spec/lib/go/csi"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"mars/cluster/admin"
+)
+
+func (c *controller) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error) {
+	if err := cmp.Or(required("name", req.Name), checkCapabilities(req.VolumeCapabilities...)); err != nil {
+		return nil, err
+	}
+	id := volumeID(req.Name)
+	unlock, err := c.lock(id)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	v, err := c.record(ctx, id, req)
+	if err != nil {
+		return nil, err
+	}
+	if !v.Ready {
+		if err := c.create(ctx, id, v, req.AccessibilityRequirements); err != nil {
+			return nil, c.abandon(ctx, id, err)
+		}
+	}
+	if err := c.withdraw(ctx, func(t task) bool { return t.For == id }); err != nil {
+		return nil, unfinished(err)
+	}
+	placement, err := c.Admin.Placement(ctx, id)
+	if err != nil {
+		return nil, unfinished(err)
+	}
+	volume := &csi.Volume{
+		VolumeId: id, CapacityBytes: placement.Size, ContentSource: req.VolumeContentSource,
+		VolumeContext: map[string]string{keyMaxLoss: v.Parameters.MaxLoss},
+	}
+	for _, host := range placement.Nodes {
+		volume.AccessibleTopology = append(volume.AccessibleTopology, topologyOf(host))
+	}
+	return &csi.CreateVolumeResponse{Volume: volume}, nil
+}
+
+// unfinished gives an error a code after which the sidecars repeat the call, even if the claim is deleted meanwhile.
+// After most other codes they assume that nothing exists.
+func unfinished(err error) error { return status.Error(codes.Unavailable, statusOf(err).Message()) }
+
+// abandon removes a volume whose creation has failed, unless it only needs more time. It returns the error of the call.
+func (c *controller) abandon(ctx context.Context, id string, cause error) error {
+	if ctx.Err() != nil || admin.CodeOf(cause) == admin.CodeTimeout {
+		return unfinished(cause)
+	}
+	remove := c.remove
+	if admin.CodeOf(cause) == admin.CodeExists { // the resource is not ours
+		remove = func(ctx context.Context, id string) error { return volumes.delete(ctx, c.Admin, id) }
+	}
+	if remove(ctx, id) != nil {
+		return unfinished(cause)
+	}
+	return cause
+}
+
+// record returns the record of a volume, which it writes unless an earlier call has done so.
+func (c *controller) record(ctx context.Context, id string, req *csi.CreateVolumeRequest) (volumeRecord, error) {
+	params, err := parseParameters(req.Parameters)
+	if err != nil {
+		return volumeRecord{}, err
+	}
+	from := source{
+		Snapshot: req.VolumeContentSource.GetSnapshot().GetSnapshotId(),
+		Volume:   req.VolumeContentSource.GetVolume().GetVolumeId(),
+	}
+	v, found, err := volumes.get(ctx, c.Admin, id)
+	if err != nil {
+		return v, unfinished(err)
+	}
+	if found {
+		from.At = v.Source.At
+		r := req.CapacityRange
+		if v.Parameters != params || v.Source != from || v.Size < r.GetRequiredBytes() || v.Size > cmp.Or(r.GetLimitBytes(), v.Size) {
+			return v, status.Errorf(codes.AlreadyExists, "%s exists with another size, another source or other parameters", id)
+		}
+		return v, nil
+	}
+	if _, err := c.status(ctx, id); admin.CodeOf(err) != admin.CodeNotFound {
+		return v, cmp.Or(err, status.Errorf(codes.AlreadyExists, "there is a resource %s that the driver has not made", id))
+	}
+	if from.At, err = c.moment(ctx, req); err != nil {
+		return v, err
+	}
+	least, err := c.sourceSize(ctx, from)
+	if err != nil {
+		return v, err
+	}
+	for _, capability := range req.VolumeCapabilities {
+		least = max(least, minSizes[fsType(capability)])
+	}
+	v = volumeRecord{Parameters: params, Source: from}
+	if v.Size, err = sizeIn(req.CapacityRange, least); err != nil {
+		return v, err
+	}
+	return v, volumes.put(ctx, c.Admin, id, v)
+}
+
+// moment returns the moment of the past that the claim of a request asks for; "" for none.
+func (c *controller) moment(ctx context.Context, req *csi.CreateVolumeRequest) (string, error) {
+	claim := req.Parameters[sidecarPrefix+"pvc/name"]
+	if claim == "" {
+		return "", nil
+	}
+	annotations, err := c.Platform.ClaimAnnotations(ctx, req.Parameters[sidecarPrefix+"pvc/namespace"], claim)
+	at := annotations[MomentKey]
+	switch {
+	case at != "" && req.VolumeContentSource.GetVolume() == nil:
+		return "", invalid("the annotation %s needs another claim as the dataSource", MomentKey)
+	case len(at) > maxMoment:
+		return "", invalid("the annotation %s has more than %d bytes", MomentKey, maxMoment)
+	}
+	return at, err
+}
+
+// maxMoment keeps the records with a moment within the size of an annotation.
+const maxMoment = 100
+
+func (c *controller) sourceSize(ctx context.Context, from source) (int64, error) {
+	switch {
+	case from.Snapshot != "":
+		r, err := c.snapshot(ctx, from.Snapshot)
+		return r.Size, err
+	case from.Volume != "":
+		st, err := c.status(ctx, from.Volume)
+		return st.Size, err
+	}
+	return 0, nil
+}
+
+// create takes the steps that make a volume ready. Each of them can be repeated.
+func (c *controller) create(ctx context.Context, id string, v volumeRecord, where *csi.TopologyRequirement) (err error) {
+	var content result
+	switch from := v.Source; {
+	case from.Snapshot != "":
+		content, err = c.snapshot(ctx, from.Snapshot)
+	case from.Volume != "":
+		content, err = c.takeSnapshot(ctx, "source-"+id, task{Volume: from.Volume, At: from.At, For: id})
+	}
+	if err != nil {
+		return err
+	}
+	if err := c.provision(ctx, id, v, content.Task.Host, where); err != nil {
+		return err
+	}
+	if t := content.Task; content.Done {
+		t.Action, t.For = copySnapshot, id
+		if _, err := c.perform(ctx, "copy-"+id, t); err != nil {
+			return err
+		}
+	}
+	if err := c.configure(ctx, id, v.Parameters); err != nil {
+		return err
+	}
+	v.Ready = true
+	return volumes.put(ctx, c.Admin, id, v)
+}
+
+// provision makes the resource. If a node has its content, that node becomes the primary.
+func (c *controller) provision(ctx context.Context, id string, v volumeRecord, holder string, where *csi.TopologyRequirement) error {
+	o := admin.ProvisionOptions{
+		Size: v.Size, Copies: v.Parameters.Copies, Pool: v.Parameters.Pool, Spread: v.Parameters.Spread,
+		Preferred: hostsOf(where.GetPreferred()), Allowed: hostsOf(where.GetRequisite()),
+	}
+	// Only the first one is the node of the pod. The others follow by name, and would fill the nodes unevenly.
+	o.Preferred = o.Preferred[:min(1, len(o.Preferred))]
+	if len(o.Allowed) < o.Copies { // CSI then asks for all of them, and for any further nodes
+		o.Nodes, o.Allowed = o.Allowed, nil
+	}
+	if holder != "" {
+		if len(o.Allowed) > 0 && !slices.Contains(o.Allowed, holder) {
+			return status.Errorf(codes.ResourceExhausted, "the source is on %s, which the StorageClass does not allow", holder)
+		}
+		o.Nodes = append([]string{holder}, slices.DeleteFunc(o.Nodes, func(n string) bool { return n == holder })...)
+	}
+	_, err := c.Admin.Provision(ctx, id, o)
+	return err
+}
+
+// configure sets the sync mode and the retention. Each member keeps the past, because the role moves.
+func (c *controller) configure(ctx context.Context, id string, p parameters) error {
+	placement, err := c.Admin.Placement(ctx, id)
+	if err == nil && p.SyncMode.Members > 0 {
+		_, err = c.Admin.SetSyncMode(ctx, id, admin.SyncModeOptions{
+			Options: admin.Options{Host: placement.Nodes[0]}, Members: p.SyncMode.Members, Patience: p.SyncMode.Patience,
+		})
+	}
+	for _, host := range placement.Nodes {
+		if err == nil && p.Retention.Keep > 0 {
+			t := task{Action: setRetention, Host: host, Volume: id, For: id, Retention: p.Retention}
+			_, err = c.perform(ctx, "retention-"+id+"."+host, t)
+		}
+	}
+	return err
+}

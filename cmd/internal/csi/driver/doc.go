@@ -1,0 +1,21 @@
+// Package driver has the CSI services of MARS. A volume is a resource with disks in pools.
+//
+// The controller and the node services have no connection to each other, and no state in memory. Each works on the tree
+// of its own node, and keeps its records there as annotations (records.go). Only a member itself can take a snapshot or
+// set its retention, so the controller records a task, and the agent of that node records the result (agent.go).
+//
+// # Guarantees
+//
+//   - Each call can be repeated after a kill at any point.
+//   - A volume is staged on one node at a time (role.go). A node takes over only from a node that is silent and that
+//     Kubernetes has marked out of service, and only within the loss that the parameters allow.
+//   - A volume with a source cannot be staged before its content is complete.
+//   - The driver deletes only the resources and snapshots that it has made.
+//   - No I/O of applications passes through the driver.
+//
+// # Non-guarantees
+//
+//   - A node that was marked out of service although it runs goes on serving its pods. That is a split brain.
+//   - A snapshot is on one node, and is lost with it.
+//   - Only one controller may get calls at a time. The sidecars elect it.
+package driver

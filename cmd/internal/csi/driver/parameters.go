@@ -1,0 +1,169 @@
+package driver
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/container-storage-interface/spec/lib/go/csi"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"mars/cluster/admin"
+	"mars/internal/input"
+	"mars/internal/schema/value"
+	"mars/internal/timeline"
+)
+
+// parameters are those of a StorageClass.
+type parameters struct {
+	Copies    int
+	Pool      string          `json:",omitzero"`
+	Spread    string          `json:",omitzero"`
+	SyncMode  value.SyncMode  `json:",omitzero"`
+	Retention admin.Retention `json:",omitzero"`
+	MaxLoss   string          // see parseMaxLoss
+}
+
+const (
+	keyMaxLoss = "maxLoss" // also in the context of a volume
+	// sidecarPrefix begins the parameters that the sidecars add or read.
+	sidecarPrefix = "csi.storage.k8s.io/"
+)
+
+// syncModes has the short forms, with the defaults of marsadm set-sync-mode.
+var syncModes = map[string]string{"sync": "sync,1", "near": "near,1,100"}
+
+func parseParameters(given map[string]string) (parameters, error) {
+	p := parameters{Copies: 2, MaxLoss: "0s"}
+	for key, text := range given {
+		if err := p.set(key, text); err != nil {
+			return p, invalid("parameter %s: %v", key, err)
+		}
+	}
+	switch {
+	case p.SyncMode.Members >= p.Copies:
+		return p, invalid("syncMode %s needs at least %d copies", p.SyncMode, p.SyncMode.Members+1)
+	case p.Retention.Keep == 0 && p.Retention.MaxSize != 0:
+		return p, invalid("the parameter retentionSize needs a retention")
+	}
+	return p, nil
+}
+
+func (p *parameters) set(key, text string) (err error) {
+	switch key {
+	case "copies":
+		if p.Copies, err = strconv.Atoi(text); err != nil || p.Copies < 1 {
+			return fmt.Errorf("%q is not a positive number", text)
+		}
+	case "pool":
+		p.Pool = text
+	case "spread":
+		p.Spread = text
+	case "syncMode":
+		p.SyncMode, err = value.ParseSyncMode(cmp.Or(syncModes[text], text))
+	case "retention":
+		p.Retention.Keep, err = timeline.ParseSpan(text)
+	case "retentionSize":
+		p.Retention.MaxSize, err = input.Size(text, input.Binary)
+	case keyMaxLoss:
+		p.MaxLoss = text
+		_, err = parseMaxLoss(text)
+	default:
+		if !strings.HasPrefix(key, sidecarPrefix) {
+			return errors.New("unknown; there are copies, pool, spread, syncMode, retention, retentionSize and maxLoss")
+		}
+	}
+	return err
+}
+
+// lossLimit tells which takeovers a volume allows.
+type lossLimit struct {
+	manual bool           // none
+	limit  *time.Duration // as admin.FailoverOptions.MaxLoss
+}
+
+// parseMaxLoss reads a span of time, "any" or "manual". An empty text allows no known loss.
+func parseMaxLoss(text string) (lossLimit, error) {
+	if text == "any" || text == "manual" {
+		return lossLimit{manual: text == "manual"}, nil
+	}
+	limit, err := time.ParseDuration(cmp.Or(text, "0"))
+	if err != nil || limit < 0 {
+		return lossLimit{}, fmt.Errorf("%q is not a span of time like 10s, any, or manual", text)
+	}
+	return lossLimit{limit: &limit}, nil
+}
+
+// Sizes of volumes, in bytes.
+const (
+	sizeUnit    = 4096
+	defaultSize = 1 << 30
+)
+
+// minSizes has the supported file systems, with the smallest device that they take.
+var minSizes = map[string]int64{"ext4": 8 << 20, "xfs": 300 << 20}
+
+// fsType returns the file system of a capability, "" for a raw block volume.
+func fsType(c *csi.VolumeCapability) string {
+	if c.GetMount() == nil {
+		return ""
+	}
+	return cmp.Or(c.GetMount().FsType, "ext4")
+}
+
+func readerOnly(c *csi.VolumeCapability) bool {
+	return c.GetAccessMode().GetMode() == csi.VolumeCapability_AccessMode_SINGLE_NODE_READER_ONLY
+}
+
+// checkCapabilities refuses uses that no volume supports.
+func checkCapabilities(list ...*csi.VolumeCapability) error {
+	if len(list) == 0 || slices.Contains(list, nil) {
+		return required("volume capability", "")
+	}
+	for _, c := range list {
+		switch mode := c.GetAccessMode().GetMode(); {
+		case mode != csi.VolumeCapability_AccessMode_SINGLE_NODE_WRITER && !readerOnly(c):
+			return invalid("the access mode %s is not supported: use ReadWriteOnce or ReadWriteOncePod", mode)
+		case c.GetBlock() == nil && minSizes[fsType(c)] == 0:
+			return invalid("the file system %q is not supported: use ext4 or xfs", fsType(c))
+		}
+	}
+	return nil
+}
+
+// sizeIn returns the smallest size in a range that has at least the given bytes.
+func sizeIn(r *csi.CapacityRange, least int64) (int64, error) {
+	want, limit := r.GetRequiredBytes(), cmp.Or(r.GetLimitBytes(), input.MaxSize)
+	if want < 0 || limit < 0 || want > input.MaxSize {
+		return 0, invalid("the size is negative or too large")
+	}
+	want = cmp.Or(want, min(defaultSize, limit/sizeUnit*sizeUnit))
+	size := (max(want, least, 1) + sizeUnit - 1) / sizeUnit * sizeUnit
+	if size > limit {
+		return 0, status.Errorf(codes.OutOfRange, "the volume needs %d bytes, and the limit is %d", size, limit)
+	}
+	return size, nil
+}
+
+// maxPlainName leaves room for the name of a snapshot in the path of a unix socket.
+const maxPlainName = 48
+
+// volumeID returns the name of the resource for a volume. A PersistentVolume and its resource have the same name.
+func volumeID(name string) string {
+	if len(name) <= maxPlainName && value.ValidName(name) == nil {
+		return name
+	}
+	return hashedID(name)
+}
+
+// hashedID returns a name that is valid for resources, snapshots and records.
+func hashedID(parts ...string) string {
+	sum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
+	return fmt.Sprintf("csi-%x", sum[:10])
+}

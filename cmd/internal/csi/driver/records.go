@@ -1,0 +1,150 @@
+package driver
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"mars/cluster/admin"
+)
+
+// table is one kind of record, and the prefix of its annotations. Records are stored as JSON, so fields keep their names.
+type table[T any] string
+
+const (
+	volumes table[volumeRecord] = "csi-volume-" // by volume; the controller writes them
+	tasks   table[task]         = "csi-task-"   // by the name of the task; the controller writes them
+	results table[result]       = "csi-result-" // by the token of the task; its node writes them
+	stages  table[stage]        = "csi-stage-"  // by volume and node; that node writes them
+)
+
+// volumeRecord exists from before the driver makes a resource until it has deleted that.
+type volumeRecord struct {
+	Size       int64 // at the creation
+	Parameters parameters
+	Source     source `json:",omitzero"`
+	Ready      bool   // the creation has finished
+}
+
+// source is the first content of a volume: a snapshot, or another volume at a moment.
+type source struct {
+	Snapshot string `json:",omitzero"`
+	Volume   string `json:",omitzero"`
+	At       string `json:",omitzero"` // empty: the present
+}
+
+// action is the kind of a task.
+type action string
+
+const (
+	keepSnapshot action = "snapshot"  // take the snapshot, and keep it as long as the task exists
+	copySnapshot action = "copy"      // copy the snapshot to the volume For
+	setRetention action = "retention" // set the retention of the volume
+)
+
+// task is work that only one node can do.
+type task struct {
+	Token     string // random, so that a later task of the same name has another result
+	Action    action
+	Host      string
+	Volume    string
+	For       string          `json:",omitzero"` // the volume whose creation needs it; empty for a CSI snapshot
+	Snapshot  string          `json:",omitzero"`
+	At        string          `json:",omitzero"`
+	Retention admin.Retention `json:",omitzero"`
+}
+
+// result exists from before a node begins a task until it has cleaned up after the task.
+type result struct {
+	Task  task
+	Done  bool
+	Code  codes.Code `json:",omitzero"`
+	Error string     `json:",omitzero"`
+	Size  int64      `json:",omitzero"` // of a snapshot
+	Time  time.Time  `json:",omitzero"` // likewise
+}
+
+// stage says that a node has mounted a volume at a path, or is about to.
+type stage struct{ Volume, Host, Path string }
+
+func stageKey(volume, host string) string { return volume + "." + host }
+
+// decode returns the records among the annotations.
+func (t table[T]) decode(annotations map[string]string) (map[string]T, error) {
+	records := make(map[string]T)
+	for key, text := range annotations {
+		if id, ok := strings.CutPrefix(key, string(t)); ok {
+			var record T
+			if err := json.Unmarshal([]byte(text), &record); err != nil {
+				return nil, fmt.Errorf("read the annotation %s: %w", key, err)
+			}
+			records[id] = record
+		}
+	}
+	return records, nil
+}
+
+func (t table[T]) all(ctx context.Context, c *admin.Client) (map[string]T, error) {
+	annotations, err := c.Annotations(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return t.decode(annotations)
+}
+
+func (t table[T]) get(ctx context.Context, c *admin.Client, id string) (record T, found bool, err error) {
+	records, err := t.all(ctx, c)
+	record, found = records[id]
+	return record, found, err
+}
+
+// find is get that asks the other nodes before it reports a record as missing. The controller can have moved to a node
+// whose tree is not current.
+func (t table[T]) find(ctx context.Context, c *admin.Client, id string) (record T, found bool, err error) {
+	if record, found, err = t.get(ctx, c, id); found || err != nil {
+		return record, found, err
+	}
+	if _, err := c.WaitCluster(ctx, admin.WaitClusterOptions{}); err != nil {
+		return record, false, err
+	}
+	return t.get(ctx, c, id)
+}
+
+// await waits until the records fulfil a condition.
+func (t table[T]) await(ctx context.Context, c *admin.Client, done func(map[string]T) bool) (err error) {
+	if ended := c.WatchAnnotations(ctx, func(annotations map[string]string) bool {
+		var records map[string]T
+		records, err = t.decode(annotations)
+		return err != nil || done(records)
+	}); ended != nil {
+		return ended
+	}
+	return err
+}
+
+func (t table[T]) put(ctx context.Context, c *admin.Client, id string, record T) error {
+	text, err := json.Marshal(record)
+	if err != nil {
+		return err
+	}
+	return c.Annotate(ctx, string(t)+id, string(text))
+}
+
+func (t table[T]) delete(ctx context.Context, c *admin.Client, id string) error {
+	return c.Annotate(ctx, string(t)+id, "")
+}
+
+// deleteFunc deletes the records that match.
+func (t table[T]) deleteFunc(ctx context.Context, c *admin.Client, match func(T) bool) error {
+	records, err := t.all(ctx, c)
+	for id, record := range records {
+		if err == nil && match(record) {
+			err = t.delete(ctx, c, id)
+		}
+	}
+	return err
+}

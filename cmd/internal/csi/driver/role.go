@@ -1,0 +1,150 @@
+package driver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"mars/cluster/admin"
+	"mars/cmd/internal/csi/kube"
+	"mars/cmd/internal/csi/mounts"
+	"mars/internal/logkey"
+)
+
+// acquire makes this node the primary of a volume, and the only node that stages it. It returns the block device.
+//
+// marsd refuses a handover only while the device is open, and a staged device can be closed. So a node records its stage
+// first, and then asks for the records of the other members. Of two nodes that do so at once, at least one is refused.
+func (d *Driver) acquire(ctx context.Context, s stage, loss lossLimit) (device string, err error) {
+	if err := stages.put(ctx, d.Admin, stageKey(s.Volume, d.Host), s); err != nil {
+		return "", err
+	}
+	silent, err := d.Admin.WaitCluster(ctx, admin.WaitClusterOptions{Resources: []string{s.Volume}})
+	if err != nil {
+		return "", err
+	}
+	st, err := d.Admin.Status(ctx, s.Volume, admin.Options{})
+	if err != nil {
+		return "", err
+	}
+	if !slices.Contains(st.Members, d.Host) {
+		return "", refused("%s has no replica of %s: run the pod on %s, or bring one here: marsadm move %s FROM %s",
+			d.Host, s.Volume, strings.Join(st.Members, " or "), s.Volume, d.Host)
+	}
+	if v, found, err := volumes.get(ctx, d.Admin, s.Volume); err != nil || found && !v.Ready && v.Source != (source{}) {
+		return "", cmp.Or(err, refused("the content of %s is still being copied", s.Volume))
+	}
+	answering := slices.DeleteFunc(st.Members, func(m string) bool { return slices.Contains(silent, m) })
+	if err := d.checkNotStaged(ctx, s.Volume, answering...); err != nil {
+		return "", err
+	}
+	switch {
+	case st.Primary == d.Host:
+	case len(silent) == 0:
+		_, err = d.Admin.Primary(ctx, s.Volume, admin.PrimaryOptions{IgnoreSync: true})
+	default:
+		err = d.failOver(ctx, s.Volume, loss)
+	}
+	if err == nil && len(silent) > 0 {
+		err = d.checkFlushes(ctx, s.Volume)
+	}
+	if err != nil {
+		return "", err
+	}
+	return d.Admin.BlockDevice(ctx, s.Volume)
+}
+
+// checkFlushes refuses a volume that has too few replicas left for its sync mode. Its mount would hang without an event.
+func (d *Driver) checkFlushes(ctx context.Context, volume string) error {
+	st, err := d.Admin.Status(ctx, volume, admin.Options{})
+	for _, c := range st.Conditions {
+		if c.Name == "flush-will-wait" || c.Name == "flush-waits" {
+			return refused("%s. To go on without the missing replicas: marsadm set-sync-mode %s async", c.Problem, volume)
+		}
+	}
+	return err
+}
+
+// checkNotStaged refuses a volume that one of the hosts other than this node has staged.
+func (d *Driver) checkNotStaged(ctx context.Context, volume string, hosts ...string) error {
+	all, err := stages.all(ctx, d.Admin)
+	for _, host := range hosts {
+		if _, staged := all[stageKey(volume, host)]; staged && host != d.Host {
+			return refused("%s is in use on %s, and serves one node at a time: stop its pods there", volume, kube.NodeName(host))
+		}
+	}
+	return err
+}
+
+// failOver moves the role to this node while a member is silent.
+func (d *Driver) failOver(ctx context.Context, volume string, loss lossLimit) error {
+	plan, err := d.Admin.Failover(ctx, []string{volume}, admin.FailoverOptions{Options: admin.Options{DryRun: true}, IgnoreSync: true})
+	if err != nil {
+		return err
+	}
+	old := plan.Resources[0].OldPrimary
+	if plan.Resources[0].Method != admin.MethodTakeover {
+		if err := d.checkNotStaged(ctx, volume, old); err != nil {
+			return err
+		}
+		// Not Failover: that would take over if the old primary became silent meanwhile.
+		_, err = d.Admin.Primary(ctx, volume, admin.PrimaryOptions{IgnoreSync: true})
+		return err
+	}
+	if err := d.checkTakeover(ctx, volume, kube.NodeName(old), loss); err != nil {
+		return err
+	}
+	if plan.Resources[0].KeepsConfirmed { // the loss is that of a power cut
+		loss.limit = nil
+	}
+	done, err := d.Admin.Failover(ctx, []string{volume}, admin.FailoverOptions{MaxLoss: loss.limit, IgnoreSync: true})
+	if admin.CodeOf(err) == admin.CodeWouldLoseData {
+		return refused("%v. Bring %s back, or accept the loss: %s", err, kube.NodeName(old), d.manualFailover(volume))
+	}
+	if err != nil {
+		return err
+	}
+	d.Log.Warn("took over from a node that is out of service", logkey.Resource, volume, logkey.Peer, old,
+		"lost_bytes", done.Resources[0].LostBytes)
+	return nil
+}
+
+// checkTakeover refuses unless the volume allows takeovers, and Kubernetes states that the old primary is switched off.
+func (d *Driver) checkTakeover(ctx context.Context, volume, old string, loss lossLimit) error {
+	if old == "" {
+		return refused("the last primary of %s is not known. To go on with this replica: %s", volume, d.manualFailover(volume))
+	}
+	problem := fmt.Sprintf("%s, the primary of %s, does not answer", old, volume)
+	if loss.manual {
+		return refused("%s, and maxLoss is manual. If it is switched off: %s", problem, d.manualFailover(volume))
+	}
+	switch off, err := d.Platform.OutOfService(ctx, old); {
+	case err != nil:
+		return refused("%s, and its taints are not known (%v). If it is switched off: %s", problem, err, d.manualFailover(volume))
+	case !off:
+		return refused("%s. If it is switched off: kubectl taint node %s %s=nodeshutdown:NoExecute", problem, old, kube.OutOfServiceTaint)
+	}
+	return nil
+}
+
+func (d *Driver) manualFailover(volume string) string {
+	return fmt.Sprintf("in the marsd pod of %s, run marsadm failover %s", kube.NodeName(d.Host), volume)
+}
+
+// releaseUnmounted lets other nodes stage a volume, unless it is mounted here. This node stays the primary, because
+// snapshots and growth need one.
+func (d *Driver) releaseUnmounted(ctx context.Context, volume string) error {
+	s, found, err := stages.get(ctx, d.Admin, stageKey(volume, d.Host))
+	if !found {
+		return err
+	}
+	if m, err := mounts.At(s.Path); m != nil || err != nil {
+		return err
+	}
+	if err := ignoreMissing(d.Admin.ReleaseBlockDevice(ctx, volume)); err != nil {
+		return err
+	}
+	return stages.delete(ctx, d.Admin, stageKey(volume, d.Host))
+}

@@ -1,0 +1,155 @@
+// Package mounts formats, mounts, measures and enlarges the file systems of volumes. Each function can be repeated
+// after a kill.
+package mounts
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"golang.org/x/sys/unix"
+	mount "k8s.io/mount-utils"
+	"k8s.io/utils/exec"
+)
+
+var mounter = sync.OnceValue(func() *mount.SafeFormatAndMount {
+	return mount.NewSafeFormatAndMount(mount.NewWithoutSystemd(""), exec.New())
+})
+
+// Mount is a mounted file system, or a device node that is bound to a file.
+type Mount struct {
+	Path     string
+	Type     string
+	ReadOnly bool
+
+	source string
+}
+
+// At returns the mount at a path, or nil. It does not touch the mounted file system, which can have failed.
+func At(path string) (*Mount, error) {
+	dir, err := filepath.EvalSymlinks(filepath.Dir(filepath.Clean(path)))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	path = filepath.Join(dir, filepath.Base(path))
+	list, err := mounter().List()
+	for _, m := range slices.Backward(list) {
+		if m.Path == path {
+			return &Mount{Path: path, Type: m.Type, ReadOnly: slices.Contains(m.Opts, "ro"), source: m.Device}, nil
+		}
+	}
+	return nil, err
+}
+
+// FileSystem mounts a device. It formats the device if that is empty.
+func FileSystem(device, dir, fsType string, flags []string) error {
+	if err := os.MkdirAll(dir, 0o750); err != nil {
+		return err
+	}
+	device, err := filepath.EvalSymlinks(device)
+	if err != nil {
+		return err
+	}
+	format := []string{"-E", "nodiscard"} // a new volume has nothing to discard
+	if fsType == "xfs" {
+		format = []string{"-K"}
+		flags = append(slices.Clip(flags), "nouuid") // a copy has the UUID of its source
+		if err := wipeUnfinishedXFS(device); err != nil {
+			return err
+		}
+	}
+	return mounter().FormatAndMountSensitiveWithFormatOptions(device, dir, fsType, flags, nil, format)
+}
+
+// Bind makes a directory or a device node appear at target, which it creates.
+func Bind(source, target string, readOnly bool) error {
+	info, err := os.Stat(source)
+	if err != nil {
+		return err
+	}
+	if info.IsDir() {
+		err = os.MkdirAll(target, 0o750)
+	} else if err = os.MkdirAll(filepath.Dir(target), 0o750); err == nil {
+		err = os.WriteFile(target, nil, 0o600)
+	}
+	if err != nil {
+		return err
+	}
+	flags := []string{"bind"}
+	if readOnly {
+		flags = append(flags, "ro")
+	}
+	return mounter().Mount(source, target, "", flags)
+}
+
+// Unmount unmounts a path if it is mounted.
+func Unmount(path string) error {
+	m, err := At(path)
+	if m == nil {
+		return err
+	}
+	return mounter().Unmount(path)
+}
+
+// Unbind undoes Bind.
+func Unbind(target string) error {
+	if err := Unmount(target); err != nil {
+		return err
+	}
+	if err := os.Remove(target); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// IsDevice reports whether the mount is a device node.
+func (m *Mount) IsDevice() bool {
+	info, err := os.Stat(m.Path)
+	return err == nil && info.Mode()&fs.ModeDevice != 0
+}
+
+// DeviceSize returns the size of the device, or of the device below the file system, in bytes.
+func (m *Mount) DeviceSize() (int64, error) {
+	device := m.source
+	if m.IsDevice() {
+		device = m.Path
+	}
+	f, err := os.Open(device)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	return f.Seek(0, io.SeekEnd)
+}
+
+// Grow enlarges a writable file system to the size of its device.
+func (m *Mount) Grow() error {
+	if m.ReadOnly || m.IsDevice() {
+		return nil
+	}
+	_, err := mount.NewResizeFs(exec.New()).Resize(m.source, m.Path)
+	return err
+}
+
+// Sync writes the cached data to the device.
+func (m *Mount) Sync() error {
+	f, err := os.Open(m.Path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if m.IsDevice() {
+		return f.Sync()
+	}
+	if err := unix.Syncfs(int(f.Fd())); err != nil {
+		return fmt.Errorf("sync %s: %w", m.Path, err)
+	}
+	return nil
+}

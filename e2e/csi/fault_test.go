@@ -1,0 +1,197 @@
+package csi_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"mars/cluster/admin"
+	"mars/internal/testkit/testutil"
+)
+
+// TestTakeover: a node takes over only from a silent node that is out of service, within the loss that a volume allows.
+func TestTakeover(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	c, ctx := newCluster(t), t.Context()
+	const tainted = `{"spec": {"taints": [{"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}]}}`
+	use := func(name string, parameters ...string) *volume {
+		v := c.a.use(newVolume(name, "block", mib, parameters...))
+		c.a.write(v, "replicated")
+		return v
+	}
+	awaitLag := func(v *volume, lags bool) {
+		testutil.WaitFor(t, patience, "b knows how much it lacks", func() bool {
+			must(t, errorOf(c.b.admin.WaitCluster(ctx, admin.WaitClusterOptions{})))
+			st, err := c.b.admin.Status(ctx, v.Name, admin.Options{})
+			return err == nil && st.Behind > 0 == lags
+		})
+	}
+	current, manual, strict := use("current"), use("manual", "maxLoss=manual"), use("strict", "syncMode=sync")
+	lagging, tolerant := use("lagging"), use("tolerant", "maxLoss=1h")
+	for _, v := range []*volume{lagging, tolerant} {
+		awaitLag(v, false)
+		must(t, errorOf(c.b.admin.Pause(ctx, v.Name, admin.ActivityFetch, admin.SwitchOptions{})))
+		c.a.write(v, "lost")
+		awaitLag(v, true)
+	}
+	c.objects.Store(c.a.name, tainted)
+	wantRefusal(t, c.b.mount(current), codes.FailedPrecondition, "in use on a.test")
+
+	c.a.marsd.kill()
+	c.a.driver.kill()
+	c.objects.Delete(c.a.name)
+	wantRefusal(t, c.b.mount(current), codes.FailedPrecondition, "taints are not known")
+	c.objects.Store(c.a.name, `{"spec": {"taints": [{"key": "node.kubernetes.io/unreachable"}]}}`)
+	wantRefusal(t, c.b.mount(current), codes.FailedPrecondition, "kubectl taint node a.test")
+	c.objects.Store(c.a.name, tainted)
+	wantRefusal(t, c.b.mount(manual), codes.FailedPrecondition, "marsadm failover manual")
+	wantRefusal(t, c.b.mount(lagging), codes.FailedPrecondition, "it would lose")
+	wantRefusal(t, c.b.mount(strict), codes.FailedPrecondition, "set-sync-mode strict async")
+	wantRefusal(t, c.b.mount(strict), codes.FailedPrecondition, "set-sync-mode strict async")
+	must(t, errorOf(c.b.admin.Failover(ctx, []string{"manual", "lagging"}, admin.FailoverOptions{})))
+	must(t, errorOf(c.b.admin.SetSyncMode(ctx, "strict", admin.SyncModeOptions{})))
+	all := []*volume{current, manual, strict, lagging, tolerant}
+	for _, v := range all {
+		must(t, c.b.mount(v))
+		c.b.wantContent(v, "replicated")
+		c.b.write(v, "after the takeover")
+		must(t, syscall.Unmount(c.a.target(v), 0)) // a boots
+		must(t, syscall.Unmount(c.a.staging(v)+"/device", 0))
+	}
+
+	c.a.marsd.start()
+	c.a.driver.start()
+	must(t, c.b.unmount(lagging))
+	testutil.WaitFor(t, patience, "a knows the new primary", func() bool {
+		st, _ := c.a.admin.Status(ctx, lagging.Name, admin.Options{})
+		return st.Primary == c.b.host
+	})
+	c.repeat(func() error { return c.b.mount(lagging) }) // the old stage of a does not keep the volume
+	must(t, c.b.unmount(lagging))
+	wantRefusal(t, c.a.mount(lagging), codes.FailedPrecondition, "split brain")
+	must(t, errorOf(c.a.admin.Invalidate(ctx, lagging.Name, admin.InvalidateOptions{})))
+	must(t, c.a.admin.Wait(ctx, lagging.Name, "is-consistent", admin.Options{}))
+	c.repeat(func() error { return c.a.mount(lagging) })
+	c.a.wantContent(lagging, "after the takeover")
+	must(t, c.a.unmount(lagging))
+	for _, v := range all {
+		c.b.discard(v)
+	}
+	c.awaitEmpty()
+}
+
+// repeat repeats a call until it succeeds, as Kubernetes does.
+func (c *cluster) repeat(call func() error) {
+	c.t.Helper()
+	var err error
+	defer func() {
+		if err != nil {
+			c.t.Log(err)
+		}
+	}()
+	testutil.WaitFor(c.t, patience, "a repeated call succeeds", func() bool { err = call(); return err == nil })
+}
+
+// TestKills kills the drivers during each call, later each time, until the call succeeds.
+func TestKills(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	c, random, kills := newCluster(t), rand.New(rand.NewPCG(testutil.Seed(t), 0)), 0
+	disturb := func(call func() error) {
+		t.Helper()
+		delay := 10 * time.Millisecond
+		c.repeat(func() error {
+			result := make(chan error)
+			go func() { result <- call() }()
+			select {
+			case err := <-result:
+				return err
+			case <-time.After(delay):
+			}
+			for _, p := range []*process{c.controller, c.a.driver, c.b.driver} {
+				p.restart()
+			}
+			kills++
+			delay += time.Duration(random.Int64N(int64(delay)))
+			err := <-result
+			c.awaitDrivers()
+			return err
+		})
+	}
+	for _, kind := range []string{"ext4", "xfs", "block"} {
+		v, snapshot := newVolume(kind, kind, 16*mib, "retention=1h", "syncMode=near"), ""
+		disturb(func() error { return c.create(v) })
+		disturb(func() error { return c.expand(v, v.made.CapacityBytes+8*mib) })
+		disturb(func() error { return c.b.mount(v) })
+		c.b.write(v, "first")
+		disturb(func() (err error) { snapshot, err = c.snapshot(v); return err })
+		c.b.write(v, "later")
+		restored := newVolume(kind+"-restored", kind, mib).fromSnapshot(snapshot)
+		disturb(func() error { return c.create(restored) })
+		disturb(func() error { return c.deleteSnapshot(snapshot) })
+		disturb(func() error { return c.b.unmount(v) })
+		for want, v := range map[string]*volume{"first": restored, "later": v} {
+			disturb(func() error { return c.a.mount(v) })
+			c.a.wantContent(v, want)
+			disturb(func() error { return c.a.unmount(v) })
+			disturb(func() error { return c.delete(v) })
+		}
+	}
+	t.Logf("%d kills", kills)
+	c.awaitEmpty()
+}
+
+// TestSimultaneousMounts: of two nodes that stage a volume at once, at most one succeeds.
+func TestSimultaneousMounts(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	c, v := newCluster(t), newVolume("wanted", "block", mib)
+	must(t, c.create(v))
+	for round := range 20 {
+		onB := make(chan error)
+		time.AfterFunc(time.Duration(round)*5*time.Millisecond, func() { onB <- c.b.mount(v) })
+		if errA, errB := c.a.mount(v), <-onB; errA == nil && errB == nil {
+			t.Fatal("both nodes have mounted the volume")
+		}
+		c.repeat(func() error { return c.a.unmount(v) })
+		c.repeat(func() error { return c.b.unmount(v) })
+	}
+	must(t, c.b.mount(v))
+	c.b.discard(v)
+}
+
+// TestManyVolumes creates 200 volumes and deletes them. It prints the times.
+func TestManyVolumes(t *testing.T) {
+	testutil.Long(t)
+	c := newCluster(t)
+	each := func(what string, call func(*volume) error) {
+		var times []time.Duration
+		for i := range 200 {
+			begin := time.Now()
+			must(t, call(newVolume(fmt.Sprint("v", i), "ext4", 8*mib)))
+			times = append(times, time.Since(begin).Round(time.Millisecond))
+		}
+		median := func(part []time.Duration) time.Duration { return slices.Sorted(slices.Values(part))[len(part)/2] }
+		t.Logf("%s, medians: %v for the first 20, %v for the last 20", what, median(times[:20]), median(times[180:]))
+	}
+	mount := func(name string) {
+		begin := time.Now()
+		v := c.a.use(newVolume(name, "ext4", 1024*mib))
+		t.Logf("create, format and mount the %s volume: %v", name, time.Since(begin).Round(time.Millisecond))
+		c.a.discard(v)
+	}
+	mount("first")
+	each("create", c.create)
+	mount("last")
+	if len(c.leftovers()) < 200 {
+		t.Fatal("the search for leftovers does not find the volumes")
+	}
+	each("delete", c.delete)
+	c.awaitEmpty()
+}

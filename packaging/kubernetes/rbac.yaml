@@ -1,0 +1,71 @@
+# A new node finds the cluster secret, and a member to join.
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: marsd}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: marsd}
+rules:
+  - {apiGroups: [""], resources: [secrets], resourceNames: [mars-cluster], verbs: [get, patch]}
+  - {apiGroups: [""], resources: [pods], verbs: [list]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: marsd}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: marsd}
+subjects: [{kind: ServiceAccount, name: marsd, namespace: mars}]
+---
+# The node service reads whether another node is out of service.
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: mars-node}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: mars-node}
+rules:
+  - {apiGroups: [""], resources: [nodes], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: mars-node}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: mars-node}
+subjects: [{kind: ServiceAccount, name: mars-node, namespace: mars}]
+---
+# The controller reads the annotations of claims. The other rights are for the provisioner and the resizer.
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: mars-controller}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: mars-controller}
+rules:
+  - {apiGroups: [""], resources: [persistentvolumes], verbs: [get, list, watch, create, patch, delete]}
+  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get, list, watch, update]}
+  - {apiGroups: [""], resources: [persistentvolumeclaims/status], verbs: [patch]}
+  - {apiGroups: [""], resources: [nodes], verbs: [get, list, watch]}
+  - {apiGroups: [""], resources: [events], verbs: [create, patch]}
+  - {apiGroups: [storage.k8s.io], resources: [storageclasses, csinodes, volumeattributesclasses], verbs: [get, list, watch]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: mars-controller}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: mars-controller}
+subjects: [{kind: ServiceAccount, name: mars-controller, namespace: mars}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: mars-controller}
+rules:
+  - {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get, create, update]}
+  - {apiGroups: [storage.k8s.io], resources: [csistoragecapacities], verbs: [get, list, watch, create, update, delete]}
+  - {apiGroups: [""], resources: [pods], verbs: [get]}
+  - {apiGroups: [apps], resources: [replicasets], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: mars-controller}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: mars-controller}
+subjects: [{kind: ServiceAccount, name: mars-controller, namespace: mars}]
