@@ -46,7 +46,7 @@ func TestCSI(t *testing.T) {
 	v := NewVM(t, "csi", WithMemory(2048), withCSI)
 	v.Boot()
 	out := v.RunFor(20*time.Minute, "/bin/env", "MARS_CSI_BIN=/bin", "MARS_CSI_NBD=1", "/bin/csi.test",
-		"-test.v", "-test.parallel=1", "-test.run=^(TestGrow|TestSanity)$", "-ginkgo.focus=node-expand is called after node-publish")
+		"-test.v", "-test.run=^(TestGrow|TestSanity)$", "-ginkgo.focus=node-expand is called after node-publish")
 	for _, want := range []string{"--- PASS: TestGrow", " 2 Passed"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the output lacks %q:\n%s", want, out)

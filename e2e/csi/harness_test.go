@@ -44,7 +44,6 @@ func TestMain(m *testing.M) {
 	if bin == "" && os.Geteuid() == 0 {
 		panic(syscall.Exec("/bin/sh", append([]string{"sh", "-ec", isolated, "sh"}, os.Args...), os.Environ()))
 	}
-	testutil.ParallelTests(4)
 	m.Run()
 }
 
