@@ -218,7 +218,7 @@ func (c *cluster) leftovers() (list []string) {
 		for key := range records {
 			list = append(list, key)
 		}
-		for _, pattern := range []string{"pool/[^.]*", "dev/*", "run/*.sock", "run/fuse/*"} {
+		for _, pattern := range []string{"pool/*/*", "dev/*", "run/*.sock", "run/fuse/*"} {
 			files, _ := filepath.Glob(n.path(pattern))
 			list = append(list, files...)
 		}
