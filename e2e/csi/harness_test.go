@@ -223,7 +223,8 @@ func (c *cluster) leftovers() (list []string) {
 			list = append(list, files...)
 		}
 		_ = filepath.WalkDir(n.path("tree"), func(path string, d fs.DirEntry, err error) error {
-			if err == nil && d.Type().IsRegular() && strings.Contains(path, "/resource-") {
+			// The file with the samples of the disk stays until cron removes the directory of the resource.
+			if err == nil && d.Type().IsRegular() && strings.Contains(path, "/resource-") && d.Name() != "disk" {
 				list = append(list, path)
 			}
 			return nil // files are being deleted

@@ -184,7 +184,7 @@ func (l *lab) bringBack() {
 }
 
 func (l *lab) deleteAll() {
-	const files = `echo "<$(find */lib/mars/pool */lib/mars/tree/resource-* -type f ! -name '.*' 2>/dev/null
+	const files = `echo "<$(find */lib/mars/pool */lib/mars/tree/resource-* -type f ! -name disk 2>/dev/null
 		find */lib/mars/tree/userspace -lname '{*')>"`
 	l.await(files, "pvc-")
 	l.run("kubectl delete --timeout=4m statefulset/db pvc/db")
