@@ -61,9 +61,10 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	if order, ok := s.Entry(schema.Primary.Of(r).Path); ok && !w.step.becomingPrimary {
 		show(w, schema.KnownOrder, order.Stamp) // after is-primary: a node that sees this link also sees what an older designation has led to
 	}
+	ready := !w.device.Incomplete() && !w.device.Attaching() // read first, so that Report publishes all paths
 	w.device.Report(msgs)
 	w.publishVolumes(s, msgs)
-	show(w, schema.DeviceOn, exported && (!w.device.Incomplete() || schema.DeviceOn.Of(r, node).Get(s))) // a new volume does not switch it off
+	show(w, schema.DeviceOn, exported && (ready || schema.DeviceOn.Of(r, node).Get(s))) // a new volume does not switch it off
 	if w.device.Exported() {
 		inFlight := w.device.InFlight()
 		show(w, schema.DeviceSize, device.LayoutOf(eng).SizeOf(volume.First))

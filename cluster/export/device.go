@@ -131,6 +131,16 @@ func (d *frontend) Facts(to *plan.Facts) {
 	}
 }
 
+// Attaching reports whether the first attempt to create a block device with a driver of the kernel still runs.
+func (d *frontend) Attaching() bool {
+	b := d.block()
+	if b == nil || b.adopted || d.cfg.Block == nil {
+		return false
+	}
+	s := b.dev.State()
+	return s.Link == "" && s.Err == nil
+}
+
 // block returns the export with its block device; nil if there is none.
 func (d *frontend) block() *blockExport {
 	b, _ := d.current.(*blockExport)

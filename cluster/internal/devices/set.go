@@ -140,6 +140,9 @@ func (s *Set) Facts(to *plan.Facts) {
 // Incomplete reports whether this marsd serves some volumes, but not all.
 func (s *Set) Incomplete() bool { return s.Exported() && len(s.unexported()) > 0 }
 
+// Attaching reports whether the block device of a volume is about to appear.
+func (s *Set) Attaching() bool { return s.any((*member).Attaching) }
+
 // Exists reports whether there is a device.
 func (s *Set) Exists() bool { return s.any((*member).Exists) }
 
