@@ -130,15 +130,16 @@ func TestManualIsMarked(t *testing.T) {
 	}
 }
 
-// testNames returns the source of all tests in this package.
+// testNames returns the source of all tests in this package and those below it.
 func testNames(t testing.TB) string {
 	t.Helper()
 	files, err := filepath.Glob("*_test.go")
 	if err != nil {
 		t.Fatal(err)
 	}
+	below, _ := filepath.Glob("*/*_test.go") // the pattern is valid
 	var b strings.Builder
-	for _, f := range files {
+	for _, f := range append(files, below...) {
 		b.Write(readFile(t, f))
 	}
 	return b.String()

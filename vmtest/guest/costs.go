@@ -32,7 +32,7 @@ func costs(zeroes string) error {
 		name string
 		do   func()
 	}{
-		{"clock", func() { time.Now() }},
+		{"clock", func() { _ = time.Now() }},
 		{"system call", func() { syscall.Getppid() }},
 		{"4 KiB from the kernel", func() { _, err = f.Read(block) }},
 		{"CRC-32C of 4 KiB", func() { crc32.Checksum(block, table) }},

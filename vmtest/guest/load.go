@@ -13,7 +13,7 @@ import (
 
 // aioRequest is struct iocb of Linux.
 type aioRequest struct {
-	data, _                      uint64
+	_, _                         uint64
 	opcode, _                    uint16
 	fd                           uint32
 	buffer, length, offset, _, _ uint64
