@@ -216,7 +216,7 @@ func TestForceOverDamagedCopy(t *testing.T) {
 	for _, c := range logdamage.Cases(1, [][]byte{good}, healthyLog(t, 3), size) {
 		chosen := false
 		for _, name := range []string{"payload bit flip, first", "end tag full of 0x5a, middle", "end tag zero, last", "cut inside the payload, middle",
-			"sequence jump forward, last", "zeros from here on, middle", "random bytes behind", "empty file", "missing file"} {
+			"sequence jump forward, last", "zeros from here on, middle", "random bytes after", "empty file", "missing file"} {
 			chosen = chosen || strings.HasPrefix(c.Name, name)
 		}
 		if !chosen {
