@@ -83,7 +83,7 @@ sync %[1]s & b=$!; wait $a; wait $b; blkdiscard -f -z -o 1M -l 1M %[1]s`, device
 }
 
 // TestUblkChoice: a device in use keeps its driver when the setting changes. `marsd drop-device` ends the wait for a
-// marsd, and auto takes NBD.
+// marsd, and auto takes ublk only where it has no limits.
 func TestUblkChoice(t *testing.T) {
 	ublkOnly(t)
 	n := NewNode(t, "hosta", pairSize("ext4"))
@@ -127,7 +127,11 @@ func TestUblkChoice(t *testing.T) {
 		t.Error("the writer has got no error")
 	}
 	n.Umount()
-	restart("auto", "nbd")
+	if n.limitedUblk() {
+		restart("auto", "nbd")
+	} else {
+		restart("auto", "ublk")
+	}
 	n.Mount("ext4")
 	w.Verify()
 }

@@ -65,12 +65,12 @@ func (k *Kernel) findDrivers() error {
 	choice := k.cfg.Driver
 	var err error
 	if choice != "" {
-		k.ublk, err = k.openUblk(choice == driverUblk)
+		k.ublk, err = k.openUblk(choice == driverUblk || choice == driverAuto && !kernelFiles().olderThan(7, 0))
 	}
 	if err != nil && choice == driverUblk {
 		return err
 	}
-	k.prefersUblk = choice == driverUblk
+	k.prefersUblk = k.ublk != nil && (choice == driverUblk || choice == driverAuto && k.ublk.Complete())
 	if k.cfg.Netlink != nil {
 		return nil
 	}

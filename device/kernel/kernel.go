@@ -27,8 +27,8 @@ type Config struct {
 	Node string // part of the mark in /sys/block/nbdN/backend: NODE/RESOURCE
 	Dir  string // directory of the links to the devices, one for each resource; default /dev/mars
 	Log  *slog.Logger
-	// Driver makes new devices: "nbd", "ublk", or "auto", which is NBD. The default is NBD without a search for
-	// ublk devices of an earlier marsd.
+	// Driver makes new devices: "nbd", "ublk", or "auto" for ublk where its devices can grow and have partitions. The
+	// default is NBD without a search for ublk devices of an earlier marsd.
 	Driver string
 
 	// Timeout is how long the kernel waits for the reply to a request before it cuts the connection and sends the

@@ -104,7 +104,7 @@ func (s *Settings) nbdFlags(f *pflag.FlagSet) {
 	f.Var(number(&c.NBDMaxClients, math.MaxInt32), "nbd-max-clients", "most connections of each socket in --nbd-dir, and of --nbd-tcp")
 	f.Var(sizeValue{&c.NBDClientMemory, 4 * nbdproto.MaxPayload}, "nbd-client-memory", "memory for the data of all clients of the sockets together, and as much for those of --nbd-tcp; clients that need more wait")
 	f.Var(choice(&s.Block, KernelAuto, "ublk", "nbd", KernelOff), "block-device",
-		"driver of new block devices: auto (NBD if the kernel has it), ublk (experimental), nbd or off")
+		"driver of new block devices: auto (ublk from Linux 7.0 on, else NBD, else none), ublk, nbd or off")
 	f.Var(choice(&s.NBD, KernelAuto, KernelOn, KernelOff), "kernel-nbd", "older form of --block-device, which counts while that is auto: auto, on (nbd) or off")
 	f.StringVar(&k.Dir, "dev-dir", k.Dir, "directory of the links to the block devices, one per resource")
 	f.Var((*durationValue)(&k.Timeout), "nbd-timeout", "time that the kernel gives one request before it sends it again on another connection; the stall after a marsd that was killed has come back")
