@@ -79,8 +79,16 @@ func (l Layout) LeadsTo(next Layout) bool {
 func (l Layout) Same(other Layout) bool { return l.LeadsTo(other) && other.LeadsTo(l) }
 
 // Dated returns l, the layout of a primary, as the successor of the published one. Its new holes begin with the log
-// now. An older hole keeps its log as long as needed reports that a member has a volume there.
-func (l Layout) Dated(published Layout, now logfile.Name, needed func(addr, length int64) bool) (dated Layout) {
+// now. An older hole keeps its log as long as needed reports that a member has a volume there, and the link has
+// room. Without its log, a replica drops the removed volume early.
+func (l Layout) Dated(published Layout, now logfile.Name, needed func(addr, length int64) bool) Layout {
+	if dated := l.dated(published, now, needed); len(dated.String()) <= maxLink {
+		return dated
+	}
+	return l.dated(published, now, func(int64, int64) bool { return false })
+}
+
+func (l Layout) dated(published Layout, now logfile.Name, needed func(addr, length int64) bool) (dated Layout) {
 	for _, o := range Overlaps(l, published.Grow(First, published.SizeOf(First)+l.Size()-published.Size())) {
 		switch {
 		case !o.A.Hole:

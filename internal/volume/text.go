@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strconv"
@@ -14,9 +15,19 @@ import (
 // never open the disk.
 const prefix = "volumes="
 
-// MaxText is the length of the longest text of a layout that marsadm orders, in bytes. A link holds 4095; the rest is
-// for the names of logs in holes.
-const MaxText = 3000
+// Lengths of the text of a layout, in bytes.
+const (
+	// maxLink is the longest link that every file system stores.
+	maxLink = 1023
+	// MaxText is the limit for orders that add or enlarge a volume. A removal, which a failover can need, always fits,
+	// because it adds the name of one log.
+	MaxText = 900
+)
+
+const (
+	sameLog = "=" // names a hole with the log that the text has named last
+	gib     = 1 << 30
+)
 
 // String returns the size of a plain layout, else the segments: volumes=:4096+wal:8192+-log-000000007-hosta:4096.
 func (l Layout) String() string {
@@ -24,15 +35,18 @@ func (l Layout) String() string {
 		return strconv.FormatInt(l.Size(), 10)
 	}
 	parts := make([]string, len(l))
+	var last logfile.Name
 	for i, s := range l {
 		name := s.Volume
 		switch {
 		case s.Hole && s.Removed.IsZero():
 			name = "-"
+		case s.Hole && s.Removed == last:
+			name = sameLog
 		case s.Hole:
-			name = "-" + s.Removed.String()
+			name, last = "-"+s.Removed.String(), s.Removed
 		}
-		parts[i] = name + ":" + strconv.FormatInt(s.Len, 10)
+		parts[i] = name + ":" + formatLength(s.Len)
 	}
 	return prefix + strings.Join(parts, "+")
 }
@@ -45,22 +59,41 @@ func Parse(text string) (Layout, error) {
 		return Plain(value.LeadingInt(text)), err
 	}
 	var l Layout
+	var last logfile.Name
 	for part := range strings.SplitSeq(segments, "+") {
-		s, err := parseSegment(part)
+		s, err := parseSegment(part, last)
 		if err != nil || s.Len > math.MaxInt64/2-l.Size() || len(l) == 0 && (s.Hole || s.Volume != First) {
 			return nil, fmt.Errorf("%w: %.80q is no segment of a volume here", value.ErrValue, part)
 		}
-		l = l.with(s)
+		l, last = l.with(s), cmp.Or(s.Removed, last)
 	}
 	return l, nil
 }
 
-func parseSegment(text string) (s Segment, err error) {
+func formatLength(n int64) string {
+	if n%gib == 0 {
+		return strconv.FormatInt(n/gib, 10) + "G"
+	}
+	return strconv.FormatInt(n, 10)
+}
+
+func parseLength(text string) (int64, error) {
+	digits, inGiB := strings.CutSuffix(text, "G")
+	n, err := value.ParseInt(digits)
+	if inGiB {
+		n = min(n, math.MaxInt64/gib) * gib // Parse refuses that maximum
+	}
+	return n, err
+}
+
+func parseSegment(text string, last logfile.Name) (s Segment, err error) {
 	name, length, _ := strings.Cut(text, ":")
-	if s.Len, err = value.ParseInt(length); err != nil || s.Len == 0 {
+	if s.Len, err = parseLength(length); err != nil || s.Len == 0 {
 		return s, value.ErrValue
 	}
 	switch log, hole := strings.CutPrefix(name, "-"); {
+	case name == sameLog && !last.IsZero():
+		s.Hole, s.Removed = true, last
 	case hole && log != "":
 		s.Hole = true
 		s.Removed, err = logfile.ParseName(log)
