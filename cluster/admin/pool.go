@@ -59,6 +59,12 @@ func (c *Client) Provision(ctx context.Context, res string, o ProvisionOptions) 
 	return c.onResource(ctx, "create-resource", res, rules.Access{NewResource: true, Mounted: true}, o.Options, run)
 }
 
+// JoinInPool is JoinResource with new disks in a pool of the host. Without a name it chooses the pool as Provision did.
+func (c *Client) JoinInPool(ctx context.Context, res, name string, o Options) (Result, error) {
+	run := func(ctx context.Context, s *control.Session) error { return operation.JoinInPool(ctx, s, name) }
+	return c.onResource(ctx, "join-resource", res, rules.Access{NewResource: true, Mounted: true}, o, run)
+}
+
 // Placement tells where a resource has its disks in pools.
 type Placement struct {
 	Size   int64    // of the first volume in bytes

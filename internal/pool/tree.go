@@ -51,10 +51,17 @@ func IsMember(t schema.Getter, r symlinktree.Resource, host string) bool {
 	return placed && Joined(t, r, replica)
 }
 
+// WasUsed reports whether the disks of a replica can have data. Left alone does not tell: an older marsadm does not
+// set it, and of two simultaneous changes of the placement one is lost.
+func WasUsed(t schema.Getter, r symlinktree.Resource, replica schema.PlacedReplica) bool {
+	report, _ := Report(t, r, replica)
+	return replica.Left || report.Used
+}
+
 // Replicas returns the replicas whose hosts have joined, or still have to.
 func Replicas(t schema.Getter, r symlinktree.Resource) []schema.PlacedReplica {
 	return slices.DeleteFunc(schema.Placed.Of(r).Get(t).Replicas, func(replica schema.PlacedReplica) bool {
-		return !Joined(t, r, replica) && (replica.Left || schema.Disk.Of(r, replica.Host).Exists(t))
+		return !Joined(t, r, replica) && (WasUsed(t, r, replica) || schema.Disk.Of(r, replica.Host).Exists(t))
 	})
 }
 

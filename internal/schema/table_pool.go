@@ -76,6 +76,7 @@ type DiskReport struct {
 	Token   string `json:"token,omitempty"` // of the OrderedDisk that the report includes
 	Problem string `json:"problem,omitempty"`
 	NoSpace bool   `json:"no_space,omitempty"`
+	Used    bool   `json:"used,omitempty"` // the node has been a member with these disks, so they can have data
 }
 
 // ReleasedDisks is the order to delete pool disks.

@@ -70,6 +70,17 @@ func createResource(ctx context.Context, j *job) (err error) {
 	return errorOf(j.client().Provision(ctx, string(j.Res), o))
 }
 
+// joinResource makes a disk a replica, or with --pool new disks in a pool.
+func joinResource(ctx context.Context, j *job) error {
+	switch {
+	case !j.opt.given("pool"):
+		return withDisk((*admin.Client).JoinResource)(ctx, j)
+	case len(j.args) > 0:
+		return refusal.Usage("join-resource: give either disks or --pool")
+	}
+	return errorOf(j.client().JoinInPool(ctx, string(j.Res), j.opt.pool.name, j.options()))
+}
+
 func move(ctx context.Context, j *job) error {
 	o := admin.MoveOptions{Options: j.options(), From: j.args[0], Pool: j.opt.pool.name}
 	if len(j.args) > 1 {

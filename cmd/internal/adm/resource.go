@@ -17,7 +17,7 @@ func resourceVerbs() []verb {
 		{name: "create-resource", args: "RES DISK [DEVICE [SIZE]]", help: "make a new resource of a disk; this node becomes its primary",
 			res: oneRes, min: 1, max: 3, single: true, newResource: true, mounted: true, each: createResource},
 		{name: "join-resource", args: "RES DISK [DEVICE [SIZE]] [NAME=DISK...]", help: "make a disk of this node a replica; its content is lost",
-			res: oneRes, min: 1, max: -1, single: true, newResource: true, mounted: true, watch: true, each: withDisk((*admin.Client).JoinResource)},
+			res: oneRes, min: 1, max: -1, single: true, newResource: true, mounted: true, watch: true, each: joinResource},
 		{name: "set-disk", args: "RES [NAME=]DISK", help: "use another path for a disk of this node, with the same content", res: oneRes, min: 1, max: 1, single: true, each: setDisk},
 		{name: "leave-resource", args: "RES", help: "end the membership of this node; its disk stays as it is", res: oneRes, ends: true, each: call((*admin.Client).LeaveResource)},
 		{name: "delete-resource", args: "RES",

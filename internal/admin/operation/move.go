@@ -24,7 +24,8 @@ func Move(ctx context.Context, s *control.Session, m rules.Move) error {
 		return refusal.Usage("host %q: %v", m.From, err)
 	}
 	if m.From == m.To {
-		return refusal.Usage("a replica cannot move from %s to the same node", m.From)
+		return &refusal.UsageError{Reason: fmt.Sprintf("a replica cannot move from %s to the same node", m.From),
+			Hint: fmt.Sprintf("for new disks, leave the resource there, and run: marsadm join-resource %s --pool POOL", s.Res)}
 	}
 	s.AskRunning(ctx)
 	if _, err := askMovable(ctx, s, m.From); err != nil {
@@ -48,8 +49,9 @@ func Move(ctx context.Context, s *control.Session, m rules.Move) error {
 			m.From)
 		return nil
 	}
-	if err = awaitTarget(ctx, s, m.To); err == nil {
-		err = finishMove(ctx, s, m)
+	keeper := rules.Keeper(s.Tree, s.Res, m, s.Force)
+	if err = awaitTarget(ctx, s, keeper); err == nil {
+		err = finishMove(ctx, s, m, keeper)
 	}
 	return withHint(err, fmt.Sprintf("repeat the command; marsadm move %s %s %s cancels the move", s.Res, m.To, m.From))
 }
@@ -84,21 +86,31 @@ func beginMove(s *control.Session, m rules.Move) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if schema.Disk.Of(s.Res, m.From).Exists(s.Tree) {
+	if m.From != "" && schema.Disk.Of(s.Res, m.From).Exists(s.Tree) {
 		tellSnapshots(s.On(m.From), s.Warn, "do not move, and are deleted at the end")
 	}
-	return p.Replicas[len(p.Replicas)-1].Host, s.Apply([]change.Op{change.Set(schema.Placed.Of(s.Res).To(p))})
+	to := p.Replicas[len(p.Replicas)-1].Host
+	if earlier, placed := schema.Placed.Of(s.Res).Get(s.Tree).On(to); placed {
+		tellUnused(s, earlier)
+	}
+	return to, s.Apply([]change.Op{change.Set(schema.Placed.Of(s.Res).To(p))})
 }
 
-// awaitTarget waits until host is consistent, and has replayed as much as the primary had when the wait began. It
-// withdraws a replica whose disks cannot be made.
+// awaitJoined waits until the host of a new replica is a member. It withdraws a replica whose disks cannot be made.
+func awaitJoined(ctx context.Context, s *control.Session, r schema.PlacedReplica) error {
+	err := awaitDisks(ctx, s, []schema.PlacedReplica{r}, "")
+	if failed := (*diskError)(nil); errors.As(err, &failed) {
+		withdraw := rules.PlanEndMove(s.Tree, s.Res, r.Host, !pool.WasUsed(s.Tree, s.Res, r))
+		return cmp.Or(s.Undoing().Apply(withdraw), err)
+	}
+	return err
+}
+
+// awaitTarget waits until host is consistent, and has replayed as much as the primary had when the wait began.
 func awaitTarget(ctx context.Context, s *control.Session, host string) error {
 	target, placed := schema.Placed.Of(s.Res).Get(s.Tree).On(host)
-	if placed && target.Replaces != "" {
-		err := awaitDisks(ctx, s, []schema.PlacedReplica{target}, "")
-		if failed := (*diskError)(nil); errors.As(err, &failed) {
-			return cmp.Or(s.Undoing().Apply(rules.PlanEndMove(s.Tree, s.Res, host, true)), err)
-		} else if err != nil {
+	if placed && !schema.Disk.Of(s.Res, host).Exists(s.Tree) {
+		if err := awaitJoined(ctx, s, target); err != nil {
 			return err
 		}
 	}
@@ -114,12 +126,12 @@ func awaitTarget(ctx context.Context, s *control.Session, host string) error {
 }
 
 // finishMove removes the old replica. Its pool disks are deleted only if they are known to have no writes of their own.
-func finishMove(ctx context.Context, s *control.Session, m rules.Move) error {
+func finishMove(ctx context.Context, s *control.Session, m rules.Move, keeper string) error {
 	silent, err := askMovable(ctx, s, m.From)
 	if err != nil {
 		return err
 	}
-	if err := rules.CheckReplacement(s.Tree, s.Res, m.To, silent); err != nil {
+	if err := rules.CheckReplacement(s.Tree, s.Res, keeper, silent); err != nil {
 		return err
 	}
 	disks := schema.Disk.Of(s.Res, m.From).Get(s.Tree)
@@ -129,7 +141,7 @@ func finishMove(ctx context.Context, s *control.Session, m rules.Move) error {
 			return err
 		}
 	}
-	neverUsed := disks == "" && !old.Left
+	neverUsed := disks == "" && !pool.WasUsed(s.Tree, s.Res, old)
 	released := neverUsed || schema.Release.Of(s.Res, old.ID).Exists(s.Tree)
 	if err := s.Alone(ctx, func() error { return s.Apply(rules.PlanEndMove(s.Tree, s.Res, m.From, released)) }); err != nil {
 		return err
@@ -140,8 +152,15 @@ func finishMove(ctx context.Context, s *control.Session, m rules.Move) error {
 	s.Done("moved %s from %s to %s", s.Res, m.From, m.To)
 	if !released && disks != "" {
 		s.Done("the disk %s on %s stays as it is", disks, m.From)
+	} else if !released {
+		tellUnused(s, old)
 	}
 	return nil
+}
+
+// tellUnused names the disks of a replica that has left the placement without a release.
+func tellUnused(s *control.Session, r schema.PlacedReplica) {
+	s.Done("marsd does not delete the earlier disk %s in the pool %s on %s", pool.Name{Res: s.Res, ID: r.ID}, r.Pool, r.Host)
 }
 
 // removeMoved takes the role and the membership from m.From. Force applies only to a silent host.
@@ -149,6 +168,9 @@ func removeMoved(ctx context.Context, s *control.Session, m rules.Move, silent b
 	from, to := s.On(m.From), s.On(m.To)
 	from.Force, to.Force = silent, false
 	if silent || status.Unconfirmed(s.Tree, string(s.Res), m.From) {
+		if err := s.Apply(rules.PlanKeepMoved(s.Tree, s.Res, m.From)); err != nil {
+			return err
+		}
 		return LeaveResource(ctx, from)
 	}
 	// An interrupted handover leaves no primary.

@@ -15,7 +15,7 @@ import (
 
 // Move is the request to replace the replica of a host by a new one in a pool.
 type Move struct {
-	From string
+	From string // "": the new replica is a further one
 	To   string // "": the node with most space
 	Pool string // "": as at the creation of the resource
 }
@@ -72,6 +72,9 @@ func PlanMove(t status.Tree, r symlinktree.Resource, offers []pool.Offer, m Move
 	newID func() string) (schema.Placement, error) {
 	p := schema.Placed.Of(r).Get(t)
 	q := pool.Request{Size: DataSize(t, r), Copies: 1, Pool: cmp.Or(m.Pool, p.Pool), Spread: p.Spread}
+	if m.From == "" {
+		q.Spread = "" // a further replica cannot make the spread worse
+	}
 	taken := append(status.Peers(t, string(r)), m.From)
 	for _, x := range pool.Replicas(t, r) {
 		if taken = append(taken, x.Host); x.Host != m.From {
@@ -131,6 +134,25 @@ func PlanReleaseMoved(t status.Tree, r symlinktree.Resource, host string) []chan
 		return []change.Op{planReleaseDisks(r, old, old.ID)}
 	}
 	return nil
+}
+
+// PlanKeepMoved takes back the PlanReleaseMoved of an interrupted move. The member can have written since.
+func PlanKeepMoved(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+	if old, placed := schema.Placed.Of(r).Get(t).On(host); placed {
+		return DeleteAll(t, schema.Release.Of(r, old.ID).Path)
+	}
+	return nil
+}
+
+// Keeper returns the member that has to be up to date before the replica of m.From is removed. That is m.To. For a
+// forced cancellation it is the primary, because the node that the move has tried to replace can be dead.
+func Keeper(t status.Tree, r symlinktree.Resource, m Move, force bool) string {
+	from, _ := schema.Placed.Of(r).Get(t).On(m.From)
+	primary := schema.Primary.Of(r).Get(t)
+	if force && from.Replaces == m.To && primary != m.From && schema.Disk.Of(r, primary).Exists(t) {
+		return primary
+	}
+	return m.To
 }
 
 // CheckReplacement refuses to remove a replica unless the one on host can take its place.

@@ -18,7 +18,7 @@ import (
 func AwaitsJoin(t status.Tree, r symlinktree.Resource, replica schema.PlacedReplica) bool {
 	h := replica.Host
 	switch disk := schema.Disk.Of(r, h).Read(t); {
-	case replica.Left:
+	case pool.WasUsed(t, r, replica):
 		return false
 	case disk.State == schema.Missing:
 		return disk.Stamp < schema.Placed.Of(r).Read(t).Stamp // else it was taken out since

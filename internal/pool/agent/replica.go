@@ -56,7 +56,7 @@ func (r *replica) report(err error) error {
 	link := schema.PoolReport.Of(r.s.Res, r.node)
 	report := schema.DiskReport{ID: r.placed.ID}
 	if !rules.AwaitsJoin(r.t, r.s.Res, r.placed) {
-		report.Token = schema.DiskOrder.Of(r.s.Res).Get(r.t).Token
+		report.Used, report.Token = true, schema.DiskOrder.Of(r.s.Res).Get(r.t).Token
 	}
 	if err != nil && !errors.Is(err, errWaiting) {
 		report.Problem, report.NoSpace = shorten(err.Error()), errors.Is(err, store.ErrNoSpace)

@@ -1,0 +1,77 @@
+package e2e
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestPoolLostDisks: a node gets new disks in place of lost ones, and another node a further replica.
+func TestPoolLostDisks(t *testing.T) {
+	cl, a, b, c := threePools(t)
+	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
+	data := a.fillDevice("r0", mib, 'A')
+	wantSaid(c, 1, "no such resource", "join-resource", "r1", "--pool=fast")
+	wantSaid(c, 1, "slow", "join-resource", "r0", "--pool=slow")
+	wantSaid(c, 2, "either", "join-resource", "r0", "1M", "--pool=fast")
+	for range 2 {
+		c.Adm("join-resource", "r0", "--pool=fast")
+	}
+	c.storesInPool(data)
+	a.Adm("add-volume", "r0", "wal", "--size=1M")
+	wal := a.fillDevice("r0.wal", mib, 'W')
+
+	b.Stop()
+	tool(t, "rm", "-r", b.poolDir())
+	b.Start()
+	b.Adm("down", "r0")
+	wantSaid(b, 1, "leave-resource", "join-resource", "r0", "--pool=fast")
+	b.Adm("leave-resource", "r0")
+	b.Adm("join-resource", "r0", "--pool=fast")
+	b.storesInPool(data)
+	b.storesInPool(wal)
+	cl.isFine()
+	b.Adm("primary", "r0")
+	c.storesInPool(b.fillDevice("r0", mib, 'B'))
+	a.Adm("delete-resource", "r0")
+	cl.hasPoolDisks(0, 0, 0)
+}
+
+// TestPoolMoveFromDead: a move from a dead node can be cancelled. It keeps the disk of that node, also if an earlier
+// move was killed after it had released that disk.
+func TestPoolMoveFromDead(t *testing.T) {
+	cl, a, b, c := threePools(t)
+	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
+	data := a.fillDevice("r0", mib, 'A')
+	b.storesInPool(data)
+	b.Stop()
+	a.Adm("move", "r0", "hostb", "hostc", "--force", "--no-wait")
+	c.storesInPool(data)
+	a.Adm("move", "r0", "hostc", "hostb", "--force")
+	cl.hasPoolDisks(1, 1, 0)
+
+	id := filepath.Ext(b.poolDisks()[0])[1:]
+	a.hand(`ln -s '{"host":"hostb","pool":"fast"}' resource-r0/defaults/release-` + id)
+	wantSaid(a, 0, "stays as it is", "move", "r0", "hostb", "hostc", "--force")
+	b.Start()
+	b.finds("pool-disk-unused", nil)
+	b.storesInPool(data)
+}
+
+// TestPoolLeftUnnoted: the placement does not say that a member has left, as after the command of an older release.
+// Its disk still counts as used.
+func TestPoolLeftUnnoted(t *testing.T) {
+	_, a, b, c := threePools(t)
+	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
+	data, placement := a.fillDevice("r0", mib, 'A'), a.Res("placement")
+	b.Adm("primary", "r0")
+	a.Adm("down", "r0")
+	a.Adm("leave-resource", "r0")
+	a.hand(fmt.Sprintf("ln -sfn '%s' resource-r0/placement", placement))
+	b.WaitFor("has that placement", func() bool { return !strings.Contains(b.Res("placement"), "left") })
+	wantSaid(b, 0, "does not delete the earlier disk", "move", "r0", "hosta", "hostc")
+	c.storesInPool(data)
+	a.finds("pool-disk-unused", nil)
+	a.storesInPool(data)
+}
