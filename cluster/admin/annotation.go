@@ -18,12 +18,12 @@ import (
 
 var annotationKey = input.Pattern(`^[A-Za-z0-9][A-Za-z0-9._-]{0,159}$`)
 
-// Annotate stores a text of less than 4096 bytes for programs on all nodes; marsd only replicates it. An empty text
+// Annotate stores a text of up to 1023 bytes for programs on all nodes; marsd only replicates it. An empty text
 // deletes the annotation. The key has up to 160 letters, digits, '.', '_' and '-', and should begin with the name of
 // the program. Of two changes at the same time on two nodes, one wins.
 func (c *Client) Annotate(ctx context.Context, key, text string) error {
 	_, err := c.onCluster(ctx, "set-link", rules.Access{}, Options{}, func(_ context.Context, s *control.Session) error {
-		if !annotationKey().MatchString(key) || len(text) >= symlinktree.MaxValue {
+		if !annotationKey().MatchString(key) || len(text) > symlinktree.MaxNewValue {
 			return refusal.Usage("annotation %.200q: the key is not valid, or the text is too long", key)
 		}
 		link := schema.Userspace.Of(key)

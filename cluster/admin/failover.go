@@ -33,7 +33,7 @@ type Method string
 // The methods of a failover.
 const (
 	MethodNone     Method = "none"     // this node is primary already
-	MethodHandover Method = "handover" // the old primary gives the role up, and no write is lost
+	MethodHandover Method = "handover" // the old primary is demoted, and no write is lost
 	MethodTakeover Method = "takeover" // the old primary takes no part
 )
 

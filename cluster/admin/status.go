@@ -15,6 +15,7 @@ type Status struct {
 	Size           int64    // bytes
 	Members        []string // all hosts with a replica
 	Primary        string   // the designated one; empty if there is none
+	Unheard        []string // the members that marsd of this node has not heard since its start
 
 	Role             string // like "Primary" or "Secondary"
 	DiskState        string // like "UpToDate"
@@ -42,6 +43,7 @@ func (c *Client) Status(ctx context.Context, res string, o Options) (st Status, 
 	o.NoWait = true
 	_, err = c.onResource(ctx, "status", res, rules.Access{ReadOnly: true, AnyResource: true}, o, func(_ context.Context, s *control.Session) error {
 		st = statusOf(s.Status())
+		st.Unheard = s.Unheard(st.Members)
 		return nil
 	})
 	return st, err

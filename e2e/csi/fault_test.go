@@ -1,8 +1,11 @@
 package csi_test
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"syscall"
 	"testing"
@@ -14,12 +17,14 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
+// tainted is a Node that is out of service.
+const tainted = `{"spec": {"taints": [{"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}]}}`
+
 // TestTakeover: a node takes over only from a silent node that is out of service, within the loss that a volume allows.
 func TestTakeover(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c, ctx := newCluster(t), t.Context()
-	const tainted = `{"spec": {"taints": [{"key": "node.kubernetes.io/out-of-service", "effect": "NoExecute"}]}}`
 	use := func(name string, parameters ...string) *volume {
 		v := c.a.use(newVolume(name, "block", mib, parameters...))
 		c.a.write(v, "replicated")
@@ -65,8 +70,14 @@ func TestTakeover(t *testing.T) {
 		must(t, syscall.Unmount(c.a.staging(v)+"/device", 0))
 	}
 
+	c.b.marsd.signal(syscall.SIGSTOP)
+	c.c.marsd.kill()
 	c.a.marsd.start()
 	c.a.driver.start()
+	c.repeat(func() error { return c.a.admin.Wait(ctx, current.Name, "is-primary", admin.Options{}) })
+	wantRefusal(t, c.a.mount(current), codes.FailedPrecondition, "b.test may have newer data")
+	c.b.marsd.signal(syscall.SIGCONT)
+	c.c.marsd.start()
 	must(t, c.b.unmount(lagging))
 	testutil.WaitFor(t, patience, "a knows the new primary", func() bool {
 		st, _ := c.a.admin.Status(ctx, lagging.Name, admin.Options{})
@@ -84,6 +95,95 @@ func TestTakeover(t *testing.T) {
 		c.b.discard(v)
 	}
 	c.awaitEmpty()
+}
+
+// TestDeadNode: a node that is out of service blocks neither a creation nor a deletion.
+func TestDeadNode(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	c := newCluster(t)
+	used, begun := c.a.use(newVolume("used", "block", mib)), newVolume("begun", "block", mib, "copies=1")
+	c.a.driver.kill()
+	c.a.marsd.kill()
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() { _, _ = c.CreateVolume(ctx, begun.CreateVolumeRequest) }()
+	c.repeat(func() error { return errorOf(c.c.admin.Placement(ctx, begun.Name)) })
+	cancel()
+	wantRefusal(t, c.delete(used), codes.FailedPrecondition, "in use")
+
+	c.objects.Store(c.a.name, tainted)
+	must(t, c.delete(used))
+	c.repeat(func() error { return c.create(begun) })
+	must(t, c.b.mount(begun))
+	c.b.discard(begun)
+	must(t, syscall.Unmount(c.a.target(used), 0)) // a boots
+	must(t, syscall.Unmount(c.a.staging(used)+"/device", 0))
+	c.a.marsd.start()
+	c.a.driver.start()
+	c.awaitEmpty()
+}
+
+// TestCopyIsRedundant: a copy is not ready while a replica lacks a part of it.
+func TestCopyIsRedundant(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	c, ctx := newCluster(t), t.Context()
+	source := c.a.use(newVolume("source", "block", mib))
+	c.a.write(source, "content")
+	snapshot, err := c.snapshot(source)
+	must(t, err)
+	must(t, c.a.unmount(source))
+	c.a.driver.kill() // delays the copy
+	v, created := newVolume("copy", "block", mib).fromSnapshot(snapshot), make(chan error, 1)
+	go func() { created <- c.create(v) }()
+	testutil.WaitFor(t, patience, "the copy is ordered", func() bool {
+		records, _ := c.b.admin.Annotations(ctx)
+		return records["csi-task-copy-copy"] != ""
+	})
+	must(t, errorOf(c.b.admin.Pause(ctx, v.Name, admin.ActivityFetch, admin.SwitchOptions{})))
+	c.a.driver.start()
+	testutil.WaitFor(t, patience, "the copy waits for b", func() bool {
+		if len(created) > 0 {
+			t.Fatalf("the creation has ended: %v", <-created)
+		}
+		st, _ := c.a.admin.Status(ctx, v.Name, admin.Options{})
+		return slices.ContainsFunc(st.Conditions, func(c admin.Condition) bool { return c.Name == "flush-waits" })
+	})
+	must(t, errorOf(c.b.admin.Resume(ctx, v.Name, admin.ActivityFetch, admin.SwitchOptions{})))
+	must(t, <-created)
+	must(t, errorOf(c.b.admin.Pause(ctx, v.Name, admin.ActivityFetch, admin.SwitchOptions{})))
+	must(t, c.a.mount(v))
+	c.a.wantContent(v, "content")
+	c.a.write(v, "asynchronous again")
+	c.a.discard(v)
+}
+
+// TestDamagedSuperblock: a volume that no longer looks formatted keeps its data, and so does its copy.
+func TestDamagedSuperblock(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	c := newCluster(t)
+	for _, kind := range []string{"ext4", "xfs"} {
+		v, raw := c.a.use(newVolume(kind, kind, 16*mib)), newVolume(kind, "block", 0)
+		c.a.write(v, "precious")
+		must(t, c.a.unmount(v))
+		replaceSuperblock := func(block []byte) []byte {
+			must(t, c.a.mount(raw))
+			f, err := os.OpenFile(c.a.file(raw), os.O_RDWR|os.O_SYNC, 0)
+			old := make([]byte, len(block))
+			must(t, cmp.Or(err, errorOf(f.ReadAt(old, 0)), errorOf(f.WriteAt(block, 0)), f.Close(), c.a.unmount(raw)))
+			return old
+		}
+		superblock := replaceSuperblock(make([]byte, 4096))
+		copied := newVolume(kind+"-copy", kind, mib).fromVolume(v)
+		must(t, c.create(copied))
+		wantRefusal(t, c.b.mount(v), codes.Internal, "not formatted again")
+		wantRefusal(t, c.b.mount(copied), codes.Internal, "not formatted again")
+		replaceSuperblock(superblock)
+		must(t, c.b.mount(v))
+		c.b.wantContent(v, "precious")
+		c.b.discard(v)
+	}
 }
 
 // repeat repeats a call until it succeeds, as Kubernetes does.

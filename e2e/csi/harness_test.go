@@ -80,6 +80,8 @@ func (p *process) end(signal syscall.Signal) {
 	}
 }
 
+func (p *process) signal(s syscall.Signal) { must(p.t, p.cmd.Process.Signal(s)) }
+
 func (p *process) kill()    { p.end(syscall.SIGKILL) }
 func (p *process) restart() { p.kill(); p.start() }
 

@@ -93,10 +93,15 @@ func (h Hook) prepare(ctx context.Context, disks []disk) error {
 	return nil
 }
 
-// promote returns when the devices of a resource are here. On the primary it does not wait for other members.
+// promote returns when the devices of a resource are here.
 func (h Hook) promote(ctx context.Context, resource string) error {
 	o := admin.Options{Timeout: timeout}
 	st, err := h.Admin.Status(ctx, resource, o)
+	if err == nil && len(st.Unheard) > 0 { // one of them can have taken over while this host was down
+		if _, err = h.Admin.WaitCluster(ctx, admin.WaitClusterOptions{Options: o, Resources: []string{resource}}); err == nil {
+			st, err = h.Admin.Status(ctx, resource, o)
+		}
+	}
 	if err == nil && st.Primary != st.Host {
 		_, err = h.Admin.Primary(ctx, resource, admin.PrimaryOptions{Options: o})
 	}

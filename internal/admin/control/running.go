@@ -42,3 +42,14 @@ func (s *Session) AskRunning(ctx context.Context) {
 		s.Detail("going on with the links that are known: %v", err)
 	}
 }
+
+// Unheard returns those of the hosts that marsd of this node has not heard since its start.
+func (s *Session) Unheard(hosts []string) (list []string) {
+	daemon := s.Status().Daemon
+	for _, host := range hosts {
+		if silence, _ := silenceOf(daemon, host); silence.AtLeast {
+			list = append(list, host)
+		}
+	}
+	return list
+}

@@ -23,7 +23,7 @@ type Method string
 // The methods of a failover.
 const (
 	Unchanged Method = "none"     // the host is primary already
-	Handover  Method = "handover" // the old primary gives the role up, and no write is lost
+	Handover  Method = "handover" // the old primary is demoted, and no write is lost
 	Takeover  Method = "takeover" // without the old primary, with all that the other members have
 )
 

@@ -74,7 +74,7 @@ func (n *Node) Enter(ctx context.Context) error {
 		return err
 	}
 	if st.Joined {
-		if err := n.restoreSecret(ctx); err != nil {
+		if err := n.updateSecret(ctx); err != nil {
 			n.Log.Warn("cannot check the Secret that new nodes need", logkey.Err, err)
 		}
 		return nil
@@ -88,11 +88,16 @@ func (n *Node) Enter(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// restoreSecret fills the Secret if it is empty, as after the manifests were deleted and applied again.
-func (n *Node) restoreSecret(ctx context.Context) error {
+// updateSecret is the step of a member. It removes the founder, which would create a second cluster after the loss of
+// its tree. It fills an empty Secret, as after the manifests were deleted and applied again.
+func (n *Node) updateSecret(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // applications wait for marsd meanwhile
 	defer cancel()
 	shared, err := n.API.Secret(ctx, secretName)
+	if err == nil && len(shared.Data[keyFounder]) > 0 {
+		shared.Data[keyFounder] = nil
+		return n.API.UpdateSecret(ctx, shared)
+	}
 	if err != nil || len(shared.Data) > 0 {
 		return err
 	}
@@ -150,7 +155,7 @@ func (n *Node) join(ctx context.Context, shared kube.Secret, peer kube.Host) err
 	if err != nil {
 		return fmt.Errorf("read the Secret %s, which a member fills when its marsd starts: %w", secretName, err)
 	}
-	if string(shared.Data[keyFounder]) == n.Name { // with the secret in its file, this node would pass for the founder
+	if len(shared.Data[keyFounder]) > 0 { // the cluster exists, so no node may create one any more
 		shared.Data[keyFounder] = nil
 		if err := n.API.UpdateSecret(ctx, shared); err != nil {
 			return err

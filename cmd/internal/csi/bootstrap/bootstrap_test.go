@@ -83,6 +83,10 @@ func TestOneFounder(t *testing.T) {
 		t.Errorf("b lacks the secret of the cluster: %v", err)
 	}
 
+	withoutTree := newNode(t, api, a.Name)
+	withoutTree.SecretFile = a.SecretFile
+	attempt(t, withoutTree, "waits")
+
 	reinstalled := newNode(t, api, a.Name)
 	attempt(t, reinstalled, "waits")
 	api.ready = []kube.Host{b.Host}

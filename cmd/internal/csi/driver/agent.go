@@ -118,7 +118,7 @@ func (a *agent) carryOut(ctx context.Context, t task) (err error) {
 		err = refused("the driver on %s does not know the task %q: upgrade it", a.Host, t.Action)
 	}
 	s := statusOf(err)
-	r.Done, r.Code, r.Error = true, s.Code(), fmt.Sprintf("%.500s", s.Message())
+	r.Done, r.Code, r.Error = true, s.Code(), fmt.Sprintf("%.350s", s.Message())
 	return results.put(ctx, a.Admin, t.Token, r)
 }
 

@@ -129,7 +129,37 @@ func (c *controller) checkUnused(ctx context.Context, volume string) error {
 	if _, staged, err := stages.get(ctx, c.Admin, key); !staged {
 		return err
 	}
+	if slices.Contains(c.deadNodes(ctx, volume), st.Primary) {
+		return nil
+	}
 	return refused("%s is in use on %s", volume, st.Primary)
+}
+
+// deadNodes returns the nodes with a pool disk of a volume that are known to be out of service and silent.
+func (c *controller) deadNodes(ctx context.Context, volume string) []string {
+	placement, _ := c.Admin.Placement(ctx, volume)
+	marked := slices.DeleteFunc(placement.Nodes, func(host string) bool { return !c.outOfService(ctx, host) })
+	if len(marked) == 0 {
+		return nil
+	}
+	silent, _ := c.Admin.WaitCluster(ctx, admin.WaitClusterOptions{})
+	return slices.DeleteFunc(marked, func(host string) bool { return !slices.Contains(silent, host) })
+}
+
+// deleteResource deletes the resource of a volume, also if its primary is dead. Other members have to leave first.
+func (c *controller) deleteResource(ctx context.Context, volume string) error {
+	_, err := c.Admin.DeleteResource(ctx, volume, admin.DeleteOptions{})
+	if ignoreMissing(err) == nil {
+		return nil
+	}
+	st, _ := c.status(ctx, volume)
+	placement, _ := c.Admin.Placement(ctx, volume)
+	foreign := slices.ContainsFunc(st.Members, func(host string) bool { return !slices.Contains(placement.Nodes, host) })
+	if !foreign && slices.Contains(c.deadNodes(ctx, volume), st.Primary) {
+		o := admin.DeleteOptions{Options: admin.Options{Force: true}, EvenIfOpen: true}
+		_, err = c.Admin.DeleteResource(ctx, volume, o)
+	}
+	return err
 }
 
 // remove deletes a volume with all its records. Its own record is the last one, so that a repeated call finds it.
@@ -137,11 +167,12 @@ func (c *controller) remove(ctx context.Context, volume string) error {
 	if err := c.withdraw(ctx, func(t task) bool { return t.For == volume }); err != nil {
 		return err
 	}
-	if _, err := c.Admin.DeleteResource(ctx, volume, admin.DeleteOptions{}); ignoreMissing(err) != nil {
+	if err := c.deleteResource(ctx, volume); err != nil {
 		return err
 	}
 	// Nodes that are down cannot delete their records.
 	err := cmp.Or(
+		formats.delete(ctx, c.Admin, volume),
 		results.deleteFunc(ctx, c.Admin, func(r result) bool { return r.Task.Volume == volume }),
 		stages.deleteFunc(ctx, c.Admin, func(s stage) bool { return s.Volume == volume }))
 	if err != nil {

@@ -143,6 +143,9 @@ func (c *controller) sourceSize(ctx context.Context, from source) (int64, error)
 
 // create takes the steps that make a volume ready. Each of them can be repeated.
 func (c *controller) create(ctx context.Context, id string, v volumeRecord, where *csi.TopologyRequirement) (err error) {
+	if dead := c.deadNodes(ctx, id); len(dead) > 0 { // the next call starts over
+		return status.Errorf(codes.Unavailable, "%s has died during the creation of %s", dead[0], id)
+	}
 	var content result
 	switch from := v.Source; {
 	case from.Snapshot != "":
@@ -156,9 +159,8 @@ func (c *controller) create(ctx context.Context, id string, v volumeRecord, wher
 	if err := c.provision(ctx, id, v, content.Task.Host, where); err != nil {
 		return err
 	}
-	if t := content.Task; content.Done {
-		t.Action, t.For = copySnapshot, id
-		if _, err := c.perform(ctx, "copy-"+id, t); err != nil {
+	if content.Done {
+		if err := c.fill(ctx, id, v.Parameters.Copies, content.Task); err != nil {
 			return err
 		}
 	}
@@ -167,6 +169,27 @@ func (c *controller) create(ctx context.Context, id string, v volumeRecord, wher
 	}
 	v.Ready = true
 	return volumes.put(ctx, c.Admin, id, v)
+}
+
+// fill copies the snapshot of a task to a new volume. A part of a copy is no version of its source, so the copy runs in
+// sync mode, in which its last FLUSH waits for all replicas.
+func (c *controller) fill(ctx context.Context, id string, copies int, t task) error {
+	onHolder := admin.Options{Host: t.Host}
+	if _, err := c.Admin.SetSyncMode(ctx, id, admin.SyncModeOptions{Options: onHolder, Members: copies - 1}); err != nil {
+		return err
+	}
+	t.Action, t.For = copySnapshot, id
+	if _, err := c.perform(ctx, "copy-"+id, t); err != nil {
+		return err
+	}
+	if _, err := c.Admin.SetSyncMode(ctx, id, admin.SyncModeOptions{Options: onHolder}); err != nil {
+		return err
+	}
+	format, formatted, err := formats.get(ctx, c.Admin, t.Volume)
+	if !formatted {
+		return err
+	}
+	return formats.put(ctx, c.Admin, id, format)
 }
 
 // provision makes the resource. If a node has its content, that node becomes the primary.

@@ -9,7 +9,8 @@
 //   - Each call can be repeated after a kill at any point.
 //   - A volume is staged on one node at a time (role.go). A node takes over only from a node that is silent and that
 //     Kubernetes has marked out of service, and only within the loss that the parameters allow.
-//   - A volume with a source cannot be staged before its content is complete.
+//   - A volume with a source cannot be staged before all replicas have its content.
+//   - A volume that has been mounted is never formatted again.
 //   - The driver deletes only the resources and snapshots that it has made.
 //   - No I/O of applications passes through the driver.
 //

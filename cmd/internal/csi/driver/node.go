@@ -80,8 +80,13 @@ func (n *node) NodeStageVolume(ctx context.Context, req *csi.NodeStageVolumeRequ
 		}
 		return nil, cmp.Or(err, refused("%s is not in the mount table after it was mounted", path))
 	}
-	if want := fsType(req.VolumeCapability); want != "" && want != m.Type {
-		return nil, status.Errorf(codes.AlreadyExists, "%s is mounted as %s, not as %s", path, m.Type, want)
+	if want := fsType(req.VolumeCapability); want != "" {
+		if want != m.Type {
+			return nil, status.Errorf(codes.AlreadyExists, "%s is mounted as %s, not as %s", path, m.Type, want)
+		}
+		if err := formats.put(ctx, n.Admin, req.VolumeId, want); err != nil {
+			return nil, err
+		}
 	}
 	return &csi.NodeStageVolumeResponse{}, m.Grow() // a copy can be larger than its source
 }
@@ -95,10 +100,14 @@ func (n *node) mount(ctx context.Context, req *csi.NodeStageVolumeRequest, path 
 	if err != nil {
 		return nil, err
 	}
+	_, formatted, err := formats.get(ctx, n.Admin, req.VolumeId)
+	if err != nil {
+		return nil, err
+	}
 	if c := req.VolumeCapability; c.GetBlock() != nil {
 		err = mounts.Bind(device, path, false)
 	} else {
-		err = mounts.FileSystem(device, path, fsType(c), c.GetMount().MountFlags)
+		err = mounts.FileSystem(device, path, fsType(c), c.GetMount().MountFlags, !formatted)
 	}
 	if err != nil {
 		return nil, err

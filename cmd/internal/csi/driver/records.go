@@ -20,6 +20,7 @@ const (
 	tasks   table[task]         = "csi-task-"   // by the name of the task; the controller writes them
 	results table[result]       = "csi-result-" // by the token of the task; its node writes them
 	stages  table[stage]        = "csi-stage-"  // by volume and node; that node writes them
+	formats table[string]       = "csi-format-" // by volume: its file system, from the first mount or from its source
 )
 
 // volumeRecord exists from before the driver makes a resource until it has deleted that.

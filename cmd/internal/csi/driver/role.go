@@ -36,14 +36,16 @@ func (d *Driver) acquire(ctx context.Context, s stage, loss lossLimit) (device s
 	if v, found, err := volumes.get(ctx, d.Admin, s.Volume); err != nil || found && !v.Ready && v.Source != (source{}) {
 		return "", cmp.Or(err, refused("the content of %s is still being copied", s.Volume))
 	}
-	answering := slices.DeleteFunc(st.Members, func(m string) bool { return slices.Contains(silent, m) })
+	answering := slices.DeleteFunc(slices.Clone(st.Members), func(m string) bool { return slices.Contains(silent, m) })
 	if err := d.checkNotStaged(ctx, s.Volume, answering...); err != nil {
 		return "", err
 	}
 	switch {
+	case st.Primary == d.Host && len(answering) == 1:
+		err = d.checkStillPrimary(ctx, st)
 	case st.Primary == d.Host:
 	case len(silent) == 0:
-		_, err = d.Admin.Primary(ctx, s.Volume, admin.PrimaryOptions{IgnoreSync: true})
+		err = d.handOver(ctx, s.Volume)
 	default:
 		err = d.failOver(ctx, s.Volume, loss)
 	}
@@ -54,6 +56,40 @@ func (d *Driver) acquire(ctx context.Context, s stage, loss lossLimit) (device s
 		return "", err
 	}
 	return d.Admin.BlockDevice(ctx, s.Volume)
+}
+
+// checkStillPrimary refuses a primary that has heard no other member since it started, because one of them can have
+// taken over meanwhile. The administrator accepts that by marking them out of service.
+func (d *Driver) checkStillPrimary(ctx context.Context, st admin.Status) error {
+	if len(st.Unheard) < len(st.Members)-1 {
+		return nil
+	}
+	for _, host := range st.Unheard {
+		if name := kube.NodeName(host); !d.outOfService(ctx, host) {
+			return refused("%s may have newer data of %s, and has not answered since this node started. "+
+				"If it is switched off, to go on with this replica: %s", name, st.Resource, taintCommand(name))
+		}
+	}
+	return nil
+}
+
+// outOfService reports whether Kubernetes states that a host is switched off.
+func (d *Driver) outOfService(ctx context.Context, host string) bool {
+	off, err := d.Platform.OutOfService(ctx, kube.NodeName(host))
+	return off && err == nil
+}
+
+func taintCommand(node string) string {
+	return fmt.Sprintf("kubectl taint node %s %s=nodeshutdown:NoExecute", node, kube.OutOfServiceTaint)
+}
+
+// handOver moves the role to this node without a loss.
+func (d *Driver) handOver(ctx context.Context, volume string) error {
+	_, err := d.Admin.Primary(ctx, volume, admin.PrimaryOptions{IgnoreSync: true})
+	if admin.CodeOf(err) == admin.CodeWouldLoseData { // its hint is a takeover, which a pod does not need
+		return refused("%v. In a marsd pod, marsadm why %s shows the repair", err, volume)
+	}
+	return err
 }
 
 // checkFlushes refuses a volume that has too few replicas left for its sync mode. Its mount would hang without an event.
@@ -90,8 +126,7 @@ func (d *Driver) failOver(ctx context.Context, volume string, loss lossLimit) er
 			return err
 		}
 		// Not Failover: that would take over if the old primary became silent meanwhile.
-		_, err = d.Admin.Primary(ctx, volume, admin.PrimaryOptions{IgnoreSync: true})
-		return err
+		return d.handOver(ctx, volume)
 	}
 	if err := d.checkTakeover(ctx, volume, kube.NodeName(old), loss); err != nil {
 		return err
@@ -124,7 +159,7 @@ func (d *Driver) checkTakeover(ctx context.Context, volume, old string, loss los
 	case err != nil:
 		return refused("%s, and its taints are not known (%v). If it is switched off: %s", problem, err, d.manualFailover(volume))
 	case !off:
-		return refused("%s. If it is switched off: kubectl taint node %s %s=nodeshutdown:NoExecute", problem, old, kube.OutOfServiceTaint)
+		return refused("%s. If it is switched off: %s", problem, taintCommand(old))
 	}
 	return nil
 }

@@ -48,8 +48,8 @@ func At(path string) (*Mount, error) {
 	return nil, err
 }
 
-// FileSystem mounts a device. It formats the device if that is empty.
-func FileSystem(device, dir, fsType string, flags []string) error {
+// FileSystem mounts a device. With mayFormat it formats a device on which it finds no file system.
+func FileSystem(device, dir, fsType string, flags []string, mayFormat bool) error {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
@@ -57,15 +57,21 @@ func FileSystem(device, dir, fsType string, flags []string) error {
 	if err != nil {
 		return err
 	}
-	format := []string{"-E", "nodiscard"} // a new volume has nothing to discard
+	format, dryRun := []string{"-E", "nodiscard"}, "-n" // a new volume has nothing to discard
 	if fsType == "xfs" {
-		format = []string{"-K"}
+		format, dryRun = []string{"-K"}, "-N"
 		flags = append(slices.Clip(flags), "nouuid") // a copy has the UUID of its source
-		if err := wipeUnfinishedXFS(device); err != nil {
-			return err
-		}
 	}
-	return mounter().FormatAndMountSensitiveWithFormatOptions(device, dir, fsType, flags, nil, format)
+	if !mayFormat { // mount-utils runs mkfs also for a damaged superblock, or after a read error
+		format = append(format, dryRun)
+	} else if err := wipeUnfinishedXFS(device); err != nil {
+		return err
+	}
+	err = mounter().FormatAndMountSensitiveWithFormatOptions(device, dir, fsType, flags, nil, format)
+	if err != nil && !mayFormat {
+		return fmt.Errorf("the volume has had a file system, and is not formatted again: %w", err)
+	}
+	return err
 }
 
 // Bind makes a directory or a device node appear at target, which it creates.
