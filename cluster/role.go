@@ -143,7 +143,7 @@ func (w *worker) demote(ctx context.Context) (apply func(), err error) {
 	_, eng := w.Storage()
 	behind := w.retryWhileProgress(ctx, eng.Progress, eng.WriteBack)
 	if behind != nil {
-		w.Log.Warn("giving the device up although the disk does not have everything yet", keyErr, behind)
+		w.Log.Warn("removing the device although the disk does not have everything yet", keyErr, behind)
 	}
 	if w.device.Exported() {
 		used, err := w.closeDevice(eng)

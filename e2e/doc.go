@@ -26,9 +26,11 @@
 //	disk       disks that fail, grow or are exchanged
 //	failover   handovers, takeovers, split brains, sync modes
 //	harness    clusters, containers, loads and observers for the other subjects
+//	libvirt    the hook, with a real guest
 //	log        rotation, damage and delayed replay
 //	manual     the examples of the manual
 //	network    slow, cut and faulty lines
+//	pools      disks that marsd makes, moves and deletes
 //	power      power cuts and killed daemons
 //	released   trees, logs and nodes of the released versions
 //	scenario   the life of a resource from end to end

@@ -68,7 +68,7 @@ func headlineTable(t *testing.T, path string) {
 		{name: "qd32, 64 GiB", span: 64 << 30, depth: 32, warm: 300 * time.Second},
 		{name: "qd1, 64 GiB", span: 64 << 30, depth: 1, warm: 300 * time.Second},
 		{name: "qd128, 64 GiB", span: 64 << 30, depth: 128, warm: 300 * time.Second},
-		{name: "qd32, 64 GiB, index limit 4M (192 MiB)", span: 64 << 30, depth: 32, limit: 4 << 20, warm: 900 * time.Second},
+		{name: "qd32, 64 GiB, index of 4M extents", span: 64 << 30, depth: 32, limit: 4 << 20, warm: 900 * time.Second},
 		{name: "qd32, 16 GiB, FLUSH after 16", span: 16 << 30, depth: 32, flush: 16, warm: 300 * time.Second},
 		{name: "qd32, 16 GiB, FLUSH after each", span: 16 << 30, depth: 32, flush: 1, warm: 300 * time.Second},
 	} {

@@ -234,7 +234,7 @@ func (d *decision) recover() {
 		d.emit(Recover{known, true}) // the administrator waits for it: ignore Holdoff
 		return
 	}
-	next := fmt.Sprintf("marsadm primary --force %s gives them up", d.r)
+	next := fmt.Sprintf("marsadm primary --force %s discards them", d.r)
 	if d.primary != d.f.Node {
 		next = fmt.Sprintf("marsadm invalidate %s copies everything from the primary", d.r)
 	}

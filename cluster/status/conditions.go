@@ -46,9 +46,9 @@ var Conditions = []Condition{
 	{"broken-link", Warning, "", "broken link {error}", "marsd ignores the link. The value before it stays in force{value}", "{command}", "{at}"},
 	{"clock-off", Warning, "", "{text}", "logs and messages show wrong times. Set the clock, and keep it right by NTP", "timedatectl set-ntp true", "{member}"},
 	{"old-secret-stays", Warning, "", "{member} cannot remove the old cluster secret from {file}: {cause}", "{member} uses only the new secret, but still stores the old one. {repair}", "findmnt -T {file}", "{member}"},
-	{"emergency-level", Warning, "", "the filesystem of the tree is {fill} (emergency level {level})", "at level 3 secondaries stop fetching, at level 4 primaries stop logging{use}", "{command}", "{at}"},
-	{"space-used", Warning, "", "the filesystem of the tree is {fill}", "when it is full, primaries stop logging, and secondaries get no new data{use}", "{command}", "{at}"},
-	{"space-free", Warning, "", "the filesystem of the tree is {fill}", "when it is full, primaries stop logging, and secondaries get no new data{use}", "{command}", "{at}"},
+	{"emergency-level", Warning, "", "the filesystem of the tree is {fill} (emergency level {level})", "at level 3 secondaries stop fetching, at level 4 primaries enter emergency mode{use}", "{command}", "{at}"},
+	{"space-used", Warning, "", "the filesystem of the tree is {fill}", "when it is full, primaries enter emergency mode, and secondaries get no new data{use}", "{command}", "{at}"},
+	{"space-free", Warning, "", "the filesystem of the tree is {fill}", "when it is full, primaries enter emergency mode, and secondaries get no new data{use}", "{command}", "{at}"},
 	{"inodes-used", Warning, "", "the filesystem of the tree on {host} uses {percent} % of its inodes", "when none is left, {host} cannot write its tree. The action shows what uses them", "{command}", "{host}"},
 	{"message", Warning, "", "{key}: {text}", "", "journalctl -u marsd -n 20", "{host}"},
 
@@ -252,7 +252,7 @@ var Conditions = []Condition{
 		"marsadm timeline {res}", "{member}"},
 	{"rewind-running", Warning, "", "{member} {does}: {progress}", "the device appears when that is complete", "marsadm wait-resource {res} is-device", "{member}"},
 	{"rewind-stuck", Critical, "", "{member} is inside an interrupted rewind, and cannot undo it: {cause}",
-		"its disk can be a mixture of two moments, so it exports no device as a primary. Rewind again, or accept the content with marsadm rewind {res} --keep-content",
+		"its disk can be a mixture of two moments, so it exports no device as a primary. Rewind again, or accept the content with marsadm rewind {res} --keep-content --force",
 		"marsadm rewind {res} --to MOMENT", "{primary}"},
 
 	// Nothing is wrong.

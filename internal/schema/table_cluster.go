@@ -67,11 +67,11 @@ var (
 	Secrets = ofHost("actual-H/secrets", list, marsd, Ours,
 		"marks of the cluster secrets that H uses, the presented one first; two during `marsadm rotate-secret`")
 	Buildtag = ofHost("actual-H/buildtag", text, marsd, 0,
-		"the software of H: `marsd-userspace[v0.4.0]`, with no digit directly before `(` or at the end. Older releases all write "+
+		"the software of H: `marsd-userspace[v0.3.0]`, with no digit directly before `(` or at the end. Older releases all write "+
 			"`marsd-userspace-v0.1.x`")
 	CompatAlivelinks = ofHost("actual-H/compat-alivelinks", onOff, marsd, 0,
 		"0: the links of old versions in the root may be removed")
-	SpaceLevel = ofHost("actual-H/emergency", count, marsd, 0, "how full the file system of the tree is, 0 to 4; 4 stops logging")
+	SpaceLevel = ofHost("actual-H/emergency", count, marsd, 0, "how full the file system of the tree is, 0 to 4; 4 begins emergency mode")
 	RestSpace  = ofHost("actual-H/rest-space", count, marsd, 0, "GiB of free space without the reserves")
 	TotalSpace = ofHost("actual-H/total-space", count, marsd, 0, "GiB of total space without the reserves")
 	UsedInodes = ofHost("actual-H/used-inodes", count, marsd, Ours,

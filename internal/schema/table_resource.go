@@ -111,7 +111,7 @@ var (
 	AllowReplay    = ofMember("resource-R/todo-H/allow-replay", onOff, by("pause-replay, resume-replay"), 0, "H replays logs")
 	AllowSync      = ofMember("resource-R/todo-H/sync", onOff, by("pause-sync, resume-sync"), 0, "H runs a full sync if it needs one")
 	EmergencyLimit = ofMember("resource-R/todo-H/emergency-limit", percent, by("set-emergency-limit"), 0,
-		"R stops logging on H when less than this percentage of the space is left")
+		"R enters emergency mode on H when less than this percentage of the space is left")
 	ReplayDelay = ofMember("resource-R/todo-H/replay-delay", setting, by("set-replay-delay"), Ours,
 		"H replays what is at least so many seconds old; it fetches the log at once")
 	DiskErrorSeen = ofMember("resource-R/todo-H/disk-error-seen", onOff, by("clear-disk-error"), Ours,

@@ -25,7 +25,7 @@ var details = map[string]detail{
 		"With --size instead of DISK, --copies nodes make disks of zeroes in their pools, and the command waits for all replicas: " +
 		"marsadm create-resource r0 --size 20G --copies 2. --pool, --on and --spread choose the pools.",
 		"marsadm create-resource r0 /dev/vg/r0 && marsadm wait-resource r0 is-device"},
-	"join-resource":  {"DISK must be at least as big as the resource, and loses its content. Each further volume needs a word NAME=DISK. The copy begins at once and goes on by itself; --watch shows it until it is complete.", "marsadm join-resource r0 /dev/vg/r0"},
+	"join-resource":  {"DISK must be at least as big as the resource, and loses its content. Each further volume needs a word NAME=DISK. With --pool instead of disks, marsd makes them in that pool. The copy begins at once and goes on by itself; --watch shows it until it is complete.", "marsadm join-resource r0 /dev/vg/r0"},
 	"leave-resource": {"Only for a secondary that is down; its logs are deleted, its disk is not touched. --force leaves all the same and says what that loses; with --host=NAME it takes out a host that does not answer any more.", "marsadm down r0 && marsadm leave-resource r0"},
 	"delete-resource": {"Deletes all replicas in pools with their disks and data, unless the device is open. " +
 		"Refused while a node stores the resource on another disk. --force deletes it under its members, and says what each of them loses; given twice, also while a device is open.", "marsadm delete-resource r0"},
@@ -73,7 +73,7 @@ var details = map[string]detail{
 	"set-traffic-limit":           {"The tightest of the limits that apply counts. Log goes before sync on its own; a limit of sync keeps a line free that others use, too.", "marsadm set-traffic-limit sync 12800"},
 	"set-resource-traffic-limit":  {"", "marsadm set-resource-traffic-limit r0 log 5000"},
 	"get-traffic-limit":           {"", "marsadm get-traffic-limit"},
-	"set-sync-mode":               {"async: for nothing, the way of MARS. near: until MEMBERS (1) others have received the log, at most MILLISECONDS (100); after that for none until they have caught up, which view shows. sync: for ever. After a forced failover to a member that was near, nothing is lost that a FLUSH had confirmed.", "marsadm set-sync-mode r0 near 1 50"},
+	"set-sync-mode":               {"With async, a FLUSH waits for no other member. With sync, it waits until MEMBERS (1) others have received the log, so a failover loses no confirmed write. With near, it waits at most MILLISECONDS (100). After a timeout the resource is degraded: it works as with async until the members have caught up.", "marsadm set-sync-mode r0 near 1 50"},
 	"get-sync-mode":               {"", "marsadm get-sync-mode r0"},
 	"attach-fuse":                 {"The device exists whenever this host is primary, until detach-fuse. Each snapshot on this host gets one, too. It needs nbdfuse and loop devices, and is slower than a device of the NBD driver. It survives a reload; umount it before you stop marsd.", "marsadm attach-fuse r0 && mount /dev/mars/r0 /mnt"},
 	"detach-fuse":                 {"Refused while it is in use.", "umount /mnt && marsadm detach-fuse r0"},

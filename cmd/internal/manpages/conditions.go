@@ -2,7 +2,7 @@ package main
 
 import (
 	"fmt"
-	"slices"
+	"regexp"
 	"strings"
 
 	"mars/cluster/status"
@@ -17,6 +17,7 @@ func conditions() string {
 
 ` + "`marsadm why RES`" + ` and ` + "`marsadm check`" + ` can report these conditions. They print the most urgent one first.
 Words in capitals stand for names and numbers. JSON output has the name in ` + "`condition`" + `.
+Where the table says "varies", the command chooses the action or the host by the cause, and prints both.
 
 The severity OK explains a state. The table has the lowest severity of each condition: silence, lag and space become
 critical at the limits of ` + "`marsadm check`" + `.
@@ -29,32 +30,28 @@ critical at the limits of ` + "`marsadm check`" + `.
 		if action != "" && action != "{command}" {
 			action = "`" + placeholders(strings.ReplaceAll(action, "|", `\|`)) + "`"
 		} else if action != "" {
-			action = "depends on the reason"
+			action = varies
 		}
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s |\n", c.Name, c.Severity, placeholders(c.Problem), placeholders(c.Effect), action, placeholders(c.On))
 	}
 	return b.String()
 }
 
-// placeholders writes {host} as HOST.
+// varies stands for an action or a host that marsadm chooses by the cause.
+const varies = "varies"
+
+var (
+	placeholder = regexp.MustCompile(`\{\w+\}`)
+	// addition matches a word with the placeholders for optional details after it.
+	addition = regexp.MustCompile(`(\S)(\{(reason|hint|remaining|others|takeover|choice|use|log|value)\})+`)
+)
+
+// placeholders writes {host} as HOST, and omits optional details.
 func placeholders(s string) string {
-	var b strings.Builder
-	for s != "" {
-		before, rest, found := strings.Cut(s, "{")
-		b.WriteString(before)
-		if !found {
-			break
-		}
-		name, after, _ := strings.Cut(rest, "}")
-		switch {
-		case name == "at":
-			b.WriteString("depends on the reason")
-		case slices.Contains([]string{"reason", "hint", "remaining", "value", "fill", "use", "log", "others", "takeover", "choice"}, name):
-			b.WriteString("…")
-		default:
-			b.WriteString(strings.ToUpper(name))
-		}
-		s = after
+	if s == "{at}" {
+		return varies
 	}
-	return b.String()
+	return placeholder.ReplaceAllStringFunc(addition.ReplaceAllString(s, "$1"), func(name string) string {
+		return strings.ToUpper(strings.Trim(name, "{}"))
+	})
 }

@@ -84,7 +84,7 @@ func counter(name, help string, labels ...string) metric {
 var (
 	nodeInfo       = gauge("node_info", "Name of the node and version of marsd; always 1.", "node", "version")
 	condition      = gauge("condition", "A condition of docs/CONDITIONS.md that is true now: 0 is a state, 1 a warning, 2 critical. Without resource it concerns the node.", "resource", "condition")
-	emergencyLevel = gauge("emergency_level", "How short the space for logs is, from 0 to 4. From 3 on secondaries stop fetching, at 4 primaries stop logging.")
+	emergencyLevel = gauge("emergency_level", "How short the space for logs is, from 0 to 4. From 3 on secondaries stop fetching, at 4 primaries enter emergency mode.")
 	spaceFree      = gauge("space_free_bytes", "Free space in the file system of the tree and the logs.")
 	spaceSize      = gauge("space_size_bytes", "Size of the file system of the tree and the logs.")
 	inodesUsed     = gauge("space_inodes_used_ratio", "Part of the inodes that is in use in the file system of the tree, from 0 to 1.")

@@ -188,7 +188,7 @@ func (c Cluster) fencedNodeReturns() {
 	c.unpromoted(c.A)
 	c.RunsOn(c.B)
 	c.standby(c.B, "on")
-	c.waitFor(c.B, "it has given the role up", "[ $(marsadm view-is-primary r0) = 0 ]")
+	c.waitFor(c.B, "it is demoted", "[ $(marsadm view-is-primary r0) = 0 ]")
 	c.Run(c.B, "crm_resource --wait")
 	if score, status := c.A.Shell(queryScore); status == 0 || c.Run(c.A, "marsadm view-is-primary r0") != "0" {
 		c.T.Fatalf("the diverged hosta was promoted, or has a score: %s", score)
