@@ -125,7 +125,7 @@ lint:
 
 vmtest: ## virtual machines with a stock kernel and real block devices: all of it, up to two hours
 	VMTEST=$${VMTEST:-require} $(GO) test -timeout 2h -count=1 -v ./vmtest
-	VMTEST=$${VMTEST:-require},ublk $(GO) test -timeout 2h -count=1 -v -skip 'TestMachine|TestCable|TestPacemaker|TestFromDRBD' ./vmtest
+	VMTEST=$${VMTEST:-require},ublk $(GO) test -timeout 2h -count=1 -v -skip 'TestMachine|TestCable|TestPacemaker|TestFromDRBD|TestCSI' ./vmtest
 	VMTEST=$${VMTEST:-require} VMTEST_KERNEL=linux-image-cloud-amd64 $(GO) test -timeout 30m -count=1 -v -run 'TestMachine$$|TestDriver$$' ./vmtest # the kernel of this Debian
 
 soak: deps ## long forms: MARS_SOAK is the time per scenario

@@ -498,6 +498,8 @@ func TestFloodOfLinks(t *testing.T) {
 	if b.Link(fmt.Sprintf("userspace/n%06d", limit)) != "" {
 		t.Error("the tree has more links than its limit")
 	}
+	beat := a.Link("actual-hosta/time")
+	b.WaitFor("follows hosta again", func() bool { return b.Link("actual-hosta/time") > beat })
 	replicate(a, b, mib)
 }
 

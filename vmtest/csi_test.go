@@ -43,7 +43,7 @@ func withCSI(v *VM) {
 // TestCSI runs the tests of the CSI driver that need the NBD driver: mounted volumes grow, and outlast a kill of marsd.
 func TestCSI(t *testing.T) {
 	longOnly(t)
-	v := NewVM(t, "csi", WithMemory(2048), withCSI)
+	v := NewVM(t, "csi", WithMemory(2048), withCSI, countInstructions)
 	v.Boot()
 	out := v.RunFor(20*time.Minute, "/bin/env", "MARS_CSI_BIN=/bin", "MARS_CSI_NBD=1", "/bin/csi.test",
 		"-test.v", "-test.run=^(TestGrow|TestSanity)$", "-ginkgo.focus=node-expand is called after node-publish")

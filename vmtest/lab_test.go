@@ -34,6 +34,14 @@ func ownKernel() string {
 	return ""
 }
 
+// kernelMemory returns the MiB that a newer kernel needs in addition, for itself and its larger modules.
+func kernelMemory() int {
+	if ownKernel() != "" {
+		return 160
+	}
+	return 0
+}
+
 // packages are what the lab takes programs from, with everything that they depend on.
 var packages = []string{"qemu-system-x86", "busybox-static", "bash", "drbd-utils", "fio", "e2fsprogs", "xfsprogs", "iproute2", "dmsetup", "systemd", "udev", "mount",
 	"corosync", "pacemaker", "pacemaker-cli-utils", "nbdkit", "nbd-client", "sqlite3"}

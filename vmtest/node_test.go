@@ -21,7 +21,7 @@ const (
 	// nbdTimeout is --nbd-timeout of the nodes: the stall after a kill -9.
 	nbdTimeout = 5 * time.Second
 	// patience is for what takes less than a second on a machine that is not emulated.
-	patience = 60 * time.Second
+	patience = 3 * time.Minute
 )
 
 // driver returns the driver of the block devices.

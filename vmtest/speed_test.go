@@ -58,10 +58,10 @@ type sample struct {
 // testbedSize is the size of each device.
 const testbedSize = 32 * mib
 
-// forSpeed gives a machine the disks of the candidates, and a clock that counts one nanosecond for each instruction.
-// With the clock of the host, periodic work would take a much larger share of the slow processor than of a real one.
+// forSpeed gives a machine the disks of the candidates.
 func forSpeed(v *VM) {
-	v.memory, v.options = 1536, []string{"-icount", "shift=0"}
+	v.memory = 1536
+	countInstructions(v)
 	for _, name := range []string{"drbd", "drbd1", "raw", "nbdkit", "r1", "r2", "r3"} {
 		v.Disk(name, testbedSize)
 	}

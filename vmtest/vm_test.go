@@ -24,7 +24,7 @@ import (
 
 const (
 	// stepLimit is the time that a command in the guest may take if nothing else is said.
-	stepLimit = 60 * time.Second
+	stepLimit = 3 * time.Minute
 	tailLines = 40
 )
 
@@ -242,7 +242,7 @@ func (v *VM) arguments(sock string) []string {
 	for _, d := range []string{"qemu", "seabios", "ipxe/qemu"} {
 		args = append(args, "-L", filepath.Join(v.lab.root(), "usr/share", d), "-L", filepath.Join("/usr/share", d))
 	}
-	args = append(args, "-M", "pc", "-cpu", processor(), "-m", fmt.Sprint(v.memory), "-smp", cmp.Or(os.Getenv("VMTEST_CORES"), "1"), "-accel", "tcg",
+	args = append(args, "-M", "pc", "-cpu", processor(), "-m", fmt.Sprint(v.memory+kernelMemory()), "-smp", cmp.Or(os.Getenv("VMTEST_CORES"), "1"), "-accel", "tcg",
 		"-kernel", v.lab.kernel, "-initrd", v.initrd,
 		"-append", fmt.Sprintf("console=ttyS0 quiet norandmaps no_timer_check panic=-1 oops=panic vm_name=%s vm_id=%d", v.name, v.id),
 		"-serial", "file:"+v.console(),
@@ -471,3 +471,7 @@ func (v *VM) kernelErrors() []string {
 }
 
 var ioError = regexp.MustCompile(`(?i)I/O error|EXT4-fs (error|warning)|XFS.*(error|shut|corrupt)|Buffer I/O|aborting journal|remounting`)
+
+// countInstructions gives a machine a clock that counts one nanosecond for each instruction. With the clock of the
+// host, periodic work takes a much larger share of the slow processor than of a real one.
+func countInstructions(v *VM) { v.options = []string{"-icount", "shift=0"} }

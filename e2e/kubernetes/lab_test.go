@@ -96,7 +96,7 @@ func (l *lab) startControlPlane() {
 	l.enter = []string{"nsenter", "-n", "-m", "-p", "-w", "-t", l.run(fmt.Sprint("pgrep -P ", cmd.Process.Pid))}
 	l.t.Cleanup(func() {
 		if l.t.Failed() {
-			out, _ := l.try(`kubectl get -A pods,pvc,pv,volumesnapshots; kubectl events -A --types=Warning | tail -n 20
+			out, _ := l.try(`kubectl get -A pods,pvc,pv,volumesnapshots; kubectl events -A --types=Warning | grep -v ClusterDNS | tail -n 20
 				tail -n 8 */log/pods/mars_*/*/*.log`)
 			l.t.Log(out)
 		}

@@ -11,6 +11,6 @@ patches:
         value:
           name: snapshotter
           image: registry.k8s.io/sig-storage/csi-snapshotter:v8.7.1
-          args: [--leader-election]
+          args: [--leader-election, --feature-gates=CSIVolumeGroupSnapshot=false]
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts: [{name: socket, mountPath: /run/csi}]
