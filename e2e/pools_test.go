@@ -22,8 +22,9 @@ func poolCluster(t testing.TB, pools []string, args ...string) *Cluster {
 	c.form()
 	for _, n := range c.Nodes {
 		n.WaitFor("knows all pools", func() bool {
-			return !slices.ContainsFunc(c.Nodes,
-				func(o *Node) bool { return n.Link("actual-"+o.Name+"/pool-fast") == "" })
+			return !slices.ContainsFunc(c.Nodes, func(o *Node) bool {
+				return n.Link("actual-"+o.Name+"/pool-fast") == "" || n.Link("actual-"+o.Name+"/time") == ""
+			})
 		})
 	}
 	return c

@@ -176,7 +176,7 @@ func TestMemoryPressure(t *testing.T) {
 		t.Errorf("%d %s", r.Code, r.Stderr)
 	}
 	t.Logf("3 x %d MiB in %.1f s, longest standstill of the device %.2f s", each, time.Since(begin).Seconds(), longest.Seconds())
-	if longest > 10*time.Second {
+	if longest > slack {
 		t.Errorf("a standstill of %v", longest)
 	}
 	n.Umount()

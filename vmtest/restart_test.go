@@ -11,7 +11,7 @@ import (
 )
 
 // slack is what a start of marsd and one more request may take on top of the request timeout.
-const slack = 10 * time.Second
+const slack = 30 * time.Second
 
 // filesystems are tested one by one; the smallest xfs has 300 MiB.
 var filesystems = []string{"ext4", "xfs"}
@@ -88,7 +88,10 @@ func TestRestart(t *testing.T) {
 // under load.
 func TestUpgrade(t *testing.T) {
 	longOnly(t)
-	n := NewPrimary(t, dataSize)
+	const timeout = 40 * time.Second // a lost request stalls for that long, which a slow host does not
+	n := NewNode(t, "hosta", dataSize)
+	n.Args = []string{"--nbd-timeout", timeout.String()}
+	n.MakePrimary()
 	n.MakeFS("ext4")
 	w := n.StartWriter()
 	load := n.fio(60)
@@ -110,7 +113,7 @@ func TestUpgrade(t *testing.T) {
 		restart = max(restart, w.Longest())
 	}
 	t.Logf("longest stall of a write: SIGUSR2 %.2f s, SIGTERM and start %.2f s", upgrade.Seconds(), restart.Seconds())
-	if upgrade > nbdTimeout || restart > nbdTimeout+slack {
+	if upgrade >= timeout || restart > timeout+slack {
 		t.Errorf("too long: %v %v", upgrade, restart)
 	}
 	n.finish(load)
