@@ -19,12 +19,16 @@ func TestPoolLostDisks(t *testing.T) {
 		c.Adm("join-resource", "r0", "--pool=fast")
 	}
 	c.storesInPool(data)
+	wantSaid(a, 1, "--size", "add-volume", "r0", "wal", "1M")
 	a.Adm("add-volume", "r0", "wal", "--size=1M")
-	wal := a.fillDevice("r0.wal", mib, 'W')
+	var wal []byte
+	for size := mib + 4096; size < mib+8*4096; size += 4096 { // the device has each size when resize returns
+		a.Adm("resize", "r0.wal", fmt.Sprint(size))
+		wal = a.fillDevice("r0.wal", size, 'W')
+	}
 
-	b.Stop()
 	tool(t, "rm", "-r", b.poolDir())
-	b.Start()
+	a.finds("pool-disk-failed", func(p advice) bool { return strings.Contains(p.Effect, "--pool fast") })
 	b.Adm("down", "r0")
 	wantSaid(b, 1, "leave-resource", "join-resource", "r0", "--pool=fast")
 	b.Adm("leave-resource", "r0")
@@ -48,7 +52,7 @@ func TestPoolMoveFromDead(t *testing.T) {
 	b.Stop()
 	a.Adm("move", "r0", "hostb", "hostc", "--force", "--no-wait")
 	c.storesInPool(data)
-	a.Adm("move", "r0", "hostc", "hostb", "--force")
+	wantSaid(a, 0, "cancelled", "move", "r0", "hostc", "hostb", "--force")
 	cl.hasPoolDisks(1, 1, 0)
 
 	id := filepath.Ext(b.poolDisks()[0])[1:]

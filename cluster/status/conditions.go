@@ -77,7 +77,8 @@ var Conditions = []Condition{
 	{"pool-disk-awaited", Info, "", "{member} has not joined {res} with a disk of its pool {pool} yet",
 		"marsd goes on by itself. A new resource begins when all its nodes have made their disks", "", ""},
 	{"pool-disk-failed", Warning, "", "{member} cannot provide a disk for {res} in its pool {pool}: {cause}",
-		"marsd tries again. Repair the pool, or repeat the command that has ordered the disk",
+		"marsd tries again. Repair the pool, or repeat the command that has ordered the disk. If a disk is lost, " +
+			"run on {member}: marsadm down {res}; marsadm leave-resource {res}; marsadm join-resource {res} --pool {pool}",
 		"journalctl -u marsd -n 20", "{member}"},
 	{"pool-order-unfinished", Warning, "",
 		"the pools have disks of {size} for {device}, but the command has not finished",

@@ -76,12 +76,13 @@ func parseVolumeDisk(v string) (DiskOfVolume, error) {
 
 // VolumeState is the status of a further volume on a member.
 type VolumeState struct {
-	DiskSize  int64  `json:"disk_size,omitempty"` // in bytes; 0: the disk is not open
-	Problem   string `json:"problem,omitempty"`   // why the disk cannot be opened
-	Socket    string `json:"socket,omitempty"`    // "": the volume is not exported
-	Device    string `json:"device,omitempty"`    // path of the block device
-	Users     string `json:"users,omitempty"`     // as in the link device-users
-	OpenCount int64  `json:"open_count,omitempty"`
+	DiskSize   int64  `json:"disk_size,omitempty"`   // in bytes; 0: the disk is not open
+	Problem    string `json:"problem,omitempty"`     // why the disk cannot be opened
+	Socket     string `json:"socket,omitempty"`      // "": the volume is not exported
+	Device     string `json:"device,omitempty"`      // path of the block device
+	DeviceSize int64  `json:"device_size,omitempty"` // in bytes, while the volume is exported
+	Users      string `json:"users,omitempty"`       // as in the link device-users
+	OpenCount  int64  `json:"open_count,omitempty"`
 }
 
 func (s VolumeState) String() string {

@@ -106,7 +106,7 @@ func (s *Set) Describe(name string, state *schema.VolumeState) {
 		}
 		state.Device, state.Users, state.OpenCount = orEmpty(m.block.get()), orEmpty(m.users.get()), m.openCount.get()
 		if x := m.Published(); x != nil {
-			state.Socket = x.Path()
+			state.Socket, state.DeviceSize = x.Path(), s.layout().SizeOf(name)
 		}
 	})
 }

@@ -260,7 +260,7 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 		}
 	}
 	switch {
-	case len(rest) < v.min && !(v.newResource && (s.opt.given("size") || s.opt.given("pool"))):
+	case len(rest) < v.min && !(v.newResource && s.opt.pool != (poolOptions{})):
 		return refusal.Usage("%s: too few words; usage: marsadm %s", s.Command, strings.TrimSpace(s.Command+" "+v.args))
 	case (s.opt.watch > 0 && !v.watch || s.opt.macro != "") && !v.view:
 		return refusal.Usage("%s: --watch and --macro are for views only", s.Command)

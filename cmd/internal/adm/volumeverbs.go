@@ -82,7 +82,7 @@ func addVolume(ctx context.Context, j *job) (err error) {
 			return err
 		}
 	case o.FromResource == "" && len(j.args) == 1:
-		return refusal.Usage("add-volume needs a disk, or --from-resource")
+		return refusal.Usage("add-volume needs a disk, --size or --from-resource")
 	case len(j.args) > 1:
 		if o.VolumeDisk, err = parseVolumeDisk(string(j.Res), o.Name, j.args[1]); err != nil {
 			return err

@@ -149,7 +149,11 @@ func finishMove(ctx context.Context, s *control.Session, m rules.Move, keeper st
 	if err := awaitReleased(ctx, s); err != nil {
 		return err
 	}
-	s.Done("moved %s from %s to %s", s.Res, m.From, m.To)
+	if old.Replaces == m.To {
+		s.Done("cancelled the move of %s from %s to %s", s.Res, m.To, m.From)
+	} else {
+		s.Done("moved %s from %s to %s", s.Res, m.From, m.To)
+	}
 	if !released && disks != "" {
 		s.Done("the disk %s on %s stays as it is", disks, m.From)
 	} else if !released {
@@ -160,7 +164,8 @@ func finishMove(ctx context.Context, s *control.Session, m rules.Move, keeper st
 
 // tellUnused names the disks of a replica that has left the placement without a release.
 func tellUnused(s *control.Session, r schema.PlacedReplica) {
-	s.Done("marsd does not delete the earlier disk %s in the pool %s on %s", pool.Name{Res: s.Res, ID: r.ID}, r.Pool, r.Host)
+	s.Done("marsd does not delete the earlier disk %s in the pool %s on %s, if it still exists",
+		pool.Name{Res: s.Res, ID: r.ID}, r.Pool, r.Host)
 }
 
 // removeMoved takes the role and the membership from m.From. Force applies only to a silent host.

@@ -20,7 +20,11 @@ func JoinInPool(ctx context.Context, s *control.Session, poolName string) error 
 	if !schema.Size.Of(s.Res).Exists(s.Tree) {
 		return refusal.NotFound.New("resources: "+rules.Words(rules.Known(s.Tree)), "there is no such resource")
 	}
-	if schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) && !hasOpenDisk(s, poolName) {
+	if hasOpenDisk(s, poolName) {
+		s.Done("%s is a member of %s already", s.Host, s.Res)
+		return nil
+	}
+	if schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) {
 		return refusal.Exists.New("for new disks, first: marsadm down "+string(s.Res)+"; marsadm leave-resource "+string(s.Res),
 			"%s is a member already", s.Host)
 	}

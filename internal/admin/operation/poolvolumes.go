@@ -85,7 +85,8 @@ func resizePlaced(ctx context.Context, s *control.Session, name string, size int
 		if size > v.Size {
 			_, err := rules.CheckResize(s.Tree, s.Res, s.Host, name, v.Size)
 			err = cmp.Or(rules.CheckRoom(s.Tree, s.Res, in.Silent, name, size), err,
-				rules.CheckOtherDisks(s.Tree, s.Res, v, size))
+				rules.CheckOtherDisks(s.Tree, s.Res, v, size),
+				rules.CheckLayoutText(schema.Layout.Of(s.Res).Get(s.Tree).Grow(name, size)))
 			if err == nil {
 				err = orderDisks(ctx, s, schema.OrderedDisk{Token: pool.NewID(), Volume: name, Size: size})
 			}

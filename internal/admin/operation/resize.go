@@ -14,6 +14,7 @@ import (
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/internal/growth"
+	"mars/internal/pool"
 	"mars/internal/schema"
 	"mars/internal/volume"
 	"mars/symlinktree"
@@ -73,9 +74,9 @@ func resize(ctx context.Context, s *control.Session, name string, wanted int64, 
 	case now.Device == size && now.ZeroTo > size:
 		return cancelResize(s, now)
 	case now.Device == size && wanted == 0:
-		return awaitSize(ctx, s, size, "already; to let it grow, enlarge "+rules.DisksBelow(s.Tree, s.Res, name, size+rules.PageSize))
+		return awaitSize(ctx, s, size, howToGrow(s, name, rules.DisksBelow(s.Tree, s.Res, name, size+rules.PageSize)))
 	case now.Device == size:
-		return awaitSize(ctx, s, size, "already; to let it grow, enlarge the disks of all members first")
+		return awaitSize(ctx, s, size, howToGrow(s, name, "the disks of all members first"))
 	case keepContent:
 		err = resizeKeeping(s, size, "the new part keeps the content of the disk of "+s.Host)
 	case growth.ReplicaSize(s.Tree, s.Res, s.Host) == 0:
@@ -87,6 +88,14 @@ func resize(ctx context.Context, s *control.Session, name string, wanted int64, 
 		return err
 	}
 	return awaitSize(ctx, s, size, "now")
+}
+
+// howToGrow ends the message for a volume that has the requested size. disks describes those that are too small.
+func howToGrow(s *control.Session, name, disks string) string {
+	if pool.IsMember(s.Tree, s.Res, s.Host) {
+		return fmt.Sprintf("already; to let it grow: marsadm resize %s SIZE", volume.DeviceName(s.Res, name))
+	}
+	return "already; to let it grow, enlarge " + disks
 }
 
 // requestSize asks the members to zero their disks up to size. The request gets a new stamp even if it is repeated.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -64,6 +65,10 @@ func awaitOwnRole(ctx context.Context, s *control.Session) error {
 // AddVolume adds a volume with the content of a disk of the primary. On another member it makes the disk a replica of an
 // existing volume.
 func AddVolume(ctx context.Context, s *control.Session, a rules.Disk) error {
+	if a.FileSize > 0 && pool.IsMember(s.Tree, s.Res, s.Host) {
+		return refusal.New(fmt.Sprintf("marsadm add-volume %s %s --size %d", s.Res, a.Volume, a.FileSize),
+			"its disks are in a pool, but a size without --size would make a file in the tree")
+	}
 	return changeVolumes(ctx, s, a.Volume, func(in rules.LayoutInput) error {
 		undo, err := makeDisk(s, &a)
 		if err != nil {

@@ -28,7 +28,7 @@ func resizeVolume(ctx context.Context, s *control.Session, name string, size int
 		s.Done("the resize of %s to %d bytes is cancelled; it has %d bytes", device, growing, now)
 		return nil
 	case size == now:
-		s.Done("volume %s has %d bytes already; to let it grow, enlarge %s", device, now, rules.DisksBelow(s.Tree, s.Res, name, now+rules.PageSize))
+		s.Done("volume %s has %d bytes %s", device, now, howToGrow(s, name, rules.DisksBelow(s.Tree, s.Res, name, now+rules.PageSize)))
 		return nil
 	}
 	request := schema.GrowToLayout.Of(s.Res)
@@ -41,10 +41,13 @@ func resizeVolume(ctx context.Context, s *control.Session, name string, size int
 	}
 	ordered := request.Read(s.Tree).Stamp
 	err := s.AwaitChecked(ctx, "the device has grown", func(t *symlinktree.Snapshot) (bool, string, error) {
-		published, open := schema.Layout.Of(s.Res).Read(t), schema.DeviceSize.Of(s.Res, s.Host)
+		published, open := schema.Layout.Of(s.Res).Read(t), schema.DeviceSize.Of(s.Res, s.Host).Get(t)
+		if name != volume.First {
+			open = schema.Volume.Of(s.Res, s.Host, name).Get(t).DeviceSize
+		}
 		switch said := schema.Message.Of(s.Res, s.Host, plan.ReasonResize).Read(t); {
 		case published.V.SizeOf(name) >= size:
-			return name != volume.First || !open.Exists(t) || open.Get(t) >= size, rules.Describe(t, open), nil
+			return open == 0 || open >= size, fmt.Sprintf("the device still has %d bytes", open), nil
 		case said.V.Text != "" && said.Stamp > ordered:
 			return false, "", fmt.Errorf("%s; marsd tries again, and marsadm resize %s %d cancels that", said.V.Text, device, now)
 		case published.Stamp > ordered:

@@ -45,7 +45,7 @@ func CheckResize(t status.Tree, r symlinktree.Resource, host, name string, wante
 	case wanted < now:
 		return 0, refusal.New("a resource can only grow", "size %d is less than the present %d", wanted, now)
 	}
-	return wanted, checkLayoutText(schema.Layout.Of(r).Get(t).Grow(name, wanted))
+	return wanted, CheckLayoutText(schema.Layout.Of(r).Get(t).Grow(name, wanted))
 }
 
 // DisksBelow names the disks of a volume that hold less than size bytes, or whose size is not known.

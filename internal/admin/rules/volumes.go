@@ -132,14 +132,14 @@ func NewLayout(t status.Tree, r symlinktree.Resource, name string, size int64) (
 		}
 	}
 	next := now.Grow(name, size)
-	return next, checkLayoutText(next)
+	return next, CheckLayoutText(next)
 }
 
 // VariableName returns the name of a volume as a part of the name of an environment variable.
 func VariableName(name string) string { return strings.ReplaceAll(name, "-", "_") }
 
-// checkLayoutText refuses a layout that the link size cannot hold.
-func checkLayoutText(l volume.Layout) error {
+// CheckLayoutText refuses a layout that the link size cannot hold.
+func CheckLayoutText(l volume.Layout) error {
 	text := l.String()
 	if _, err := volume.Parse(text); err != nil {
 		return refusal.New("ask for less", "its volumes would be too large together")

@@ -30,6 +30,18 @@ func (a *agent) scan(ctx context.Context) {
 	for name, st := range a.stores {
 		st.Scan(ctx)
 		a.publish(ctx, name, true)
+		a.wakeLost(ctx, name)
+	}
+}
+
+// wakeLost wakes the resources with a disk that has vanished from a pool.
+func (a *agent) wakeLost(ctx context.Context, name string) {
+	for _, r := range symlinktree.Resources(a.tree) {
+		for _, use := range rules.DisksOf(a.tree, r, a.node) {
+			if a.stores[name].Lacks(use.Path) {
+				a.wake(ctx, r)
+			}
+		}
 	}
 }
 

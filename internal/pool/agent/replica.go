@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strconv"
 
 	"mars/cluster/status"
@@ -92,6 +93,8 @@ func (r *replica) adjustDisks(ctx context.Context) error {
 		switch n, _ := pool.NameOf(path); {
 		case path == "":
 			err = r.copyVolume(ctx, v)
+		case r.store.Lacks(path):
+			err = fmt.Errorf("the disk %s is missing", path)
 		case n.ID == r.placed.ID && order.Start == 0 && order.Volume == v.Name && order.Size > 0:
 			err = r.store.Grow(ctx, n, order.Size)
 		}

@@ -95,6 +95,18 @@ func (s *Store) Disks() (names []pool.Name, err error) {
 	return names, s.err
 }
 
+// Lacks reports whether a path names a disk of this pool that the last scan has not found.
+func (s *Store) Lacks(path string) bool {
+	n, ok := pool.NameOf(path)
+	if !ok || path != s.Path(n) {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, found := s.content.disks[n]
+	return !found && s.err == nil
+}
+
 // State returns the status as of the last scan or change.
 func (s *Store) State() schema.PoolState {
 	s.mu.Lock()
