@@ -121,7 +121,7 @@ func mars(a, b *Node) *replicator {
 // on a fast network. DRBD is the control: it must be affected, otherwise the network is not slow.
 func TestSlowLine(t *testing.T) {
 	longOnly(t)
-	a, b := NewPair(t, pairSize(""), func(v *VM) { v.Disk("drbd", pairSize("")) })
+	a, b := NewPair(t, smallSize, func(v *VM) { v.Disk("drbd", smallSize) })
 	b.WaitSynced()
 	for _, r := range []*replicator{drbd(a, b), mars(a, b)} {
 		fast, _ := r.fio(9, "")

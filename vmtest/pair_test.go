@@ -37,13 +37,14 @@ func pairSize(fs string) int64 {
 	if fs == "xfs" {
 		return 320 * mib
 	}
-	return 128 * mib
+	return 32 * mib
 }
 
 // WaitSynced waits until the first full sync is over.
 func (n *Node) WaitSynced() {
 	n.t.Helper()
-	n.WaitFor(5*patience, "r0 is consistent", func() bool { return n.View("is-consistent") == "1" })
+	polls := time.Tick(5 * time.Second) // each marsadm takes the emulated processor from the sync
+	n.WaitFor(3*patience, "r0 is consistent", func() bool { <-polls; return n.View("is-consistent") == "1" })
 }
 
 // WaitEqual waits until everything that was written on the primary is on the disk of n.

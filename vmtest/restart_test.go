@@ -16,7 +16,8 @@ const slack = 30 * time.Second
 // filesystems are tested one by one; the smallest xfs has 300 MiB.
 var filesystems = []string{"ext4", "xfs"}
 
-const dataSize = 400 * mib
+// Sizes of devices. The small one cannot hold xfs.
+const dataSize, smallSize = 400 * mib, 128 * mib
 
 // fio starts a load with a checksum in each block, which is verified at its end.
 func (n *Node) fio(seconds int) *Proc {

@@ -11,7 +11,7 @@ import (
 func TestSnapshot(t *testing.T) {
 	longOnly(t)
 	const old, scratch = device + "@old", device + "@scratch"
-	n := NewPrimary(t, pairSize("ext4"))
+	n := NewPrimary(t, smallSize)
 	n.MakeFS("ext4")
 	w := n.StartWriter()
 	w.More(20)

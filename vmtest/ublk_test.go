@@ -32,7 +32,7 @@ echo $i`
 // over, under writes, FLUSH, TRIM and a database.
 func TestUblkKills(t *testing.T) {
 	ublkOnly(t)
-	n := NewPrimary(t, pairSize("ext4"), WithProgram("sqlite3"))
+	n := NewPrimary(t, smallSize, WithProgram("sqlite3"))
 	killDuringStart := func() {
 		for _, microseconds := range []string{"0", "3000", "20000", "100000"} {
 			n.RunFor(2*patience, "/bin/guest", "kill-at-open", "ublkc", microseconds)
@@ -86,7 +86,7 @@ sync %[1]s & b=$!; wait $a; wait $b; blkdiscard -f -z -o 1M -l 1M %[1]s`, device
 // marsd, and auto takes ublk only where it has no limits.
 func TestUblkChoice(t *testing.T) {
 	ublkOnly(t)
-	n := NewNode(t, "hosta", pairSize("ext4"))
+	n := NewNode(t, "hosta", smallSize)
 	n.Args = []string{"--block-device=auto", "--kernel-nbd=on"}
 	n.MakePrimary()
 	restart := func(setting, want string) {

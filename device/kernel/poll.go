@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // register adds a device to those whose users are checked.
@@ -44,8 +46,11 @@ type activity struct {
 func (a *activity) needsSearch(counters string, known Users) bool {
 	was := a.busy
 	a.counters, a.busy = counters, counters != a.counters
-	return a.busy != was || a.busy && known.Count() == 0 || known.Writing || known.Hidden
+	return a.busy != was || a.busy && known.Count() == 0 || known.Writing || known.Hidden ||
+		slices.ContainsFunc(known.Openers, hasEnded)
 }
+
+func hasEnded(o Opener) bool { return unix.Kill(o.PID, 0) == unix.ESRCH }
 
 // pollUsers checks all devices every Config.Look until stop is closed.
 func (k *Kernel) pollUsers(stop chan struct{}) {

@@ -25,3 +25,14 @@ func TestActivity(t *testing.T) {
 		}
 	}
 }
+
+// TestSearchAfterOpenerEnds: the next user can keep the device as busy as the one that has ended.
+func TestSearchAfterOpenerEnds(t *testing.T) {
+	const noProcess = 1 << 30
+	for pid, want := range map[int]bool{1: false, noProcess: true} {
+		a := activity{counters: "1", busy: true}
+		if got := a.needsSearch("2", Users{Openers: []Opener{{PID: pid}}}); got != want {
+			t.Errorf("process %d: %v, want %v", pid, got, want)
+		}
+	}
+}
