@@ -56,7 +56,7 @@ func TestPoolMoveFromDead(t *testing.T) {
 	cl.hasPoolDisks(1, 1, 0)
 
 	id := filepath.Ext(b.poolDisks()[0])[1:]
-	a.hand(`ln -s '{"host":"hostb","pool":"fast"}' resource-r0/defaults/release-` + id)
+	a.hand(`ln -s '{"host":"hostb","pool":"fast"}' resource-r0/defaults/release-%s`, id)
 	wantSaid(a, 0, "stays as it is", "move", "r0", "hostb", "hostc", "--force")
 	b.Start()
 	b.finds("pool-disk-unused", nil)
@@ -72,7 +72,7 @@ func TestPoolLeftUnnoted(t *testing.T) {
 	b.Adm("primary", "r0")
 	a.Adm("down", "r0")
 	a.Adm("leave-resource", "r0")
-	a.hand(fmt.Sprintf("ln -sfn '%s' resource-r0/placement", placement))
+	a.hand("ln -sfn '%s' resource-r0/placement", placement)
 	b.WaitFor("has that placement", func() bool { return !strings.Contains(b.Res("placement"), "left") })
 	wantSaid(b, 0, "does not delete the earlier disk", "move", "r0", "hosta", "hostc")
 	c.storesInPool(data)
