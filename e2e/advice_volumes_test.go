@@ -56,7 +56,11 @@ func TestAdviceVolumes(t *testing.T) {
 		"primary killed": func(c *Cluster, a, b *Node) {
 			b.finds("volume-no-disk", nil)
 			a.Kill()
-			c.cure = a.Start
+			c.cure = func() {
+				if !a.Running() { // the advice can have started it
+					a.Start()
+				}
+			}
 			b.follow("primary-silent-partial")
 		},
 		"downgraded": func(_ *Cluster, a, b *Node) {

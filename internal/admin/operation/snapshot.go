@@ -180,6 +180,9 @@ func DeleteSnapshot(ctx context.Context, s *control.Session, name string) error 
 	case s.DryRun && (state.Users != "" || state.Temporary):
 		return inUse(cmp.Or(state.Users, "its command runs"))
 	}
+	if state.Users != "" && !s.Force {
+		recountUsers(s)
+	}
 	r, err := requestSnapshot(s, fmt.Sprintf("delete snapshot %s of %s on %s", name, s.Res, s.Host), order)
 	if r == nil {
 		return err
@@ -242,6 +245,13 @@ func AwaitSnapshotDevices(ctx context.Context, s *control.Session) error {
 	return err
 }
 
+// recountUsers lets marsd search for the users of its devices now. By itself it can take longer than usersPatience.
+func recountUsers(s *control.Session) {
+	if err := s.Trigger(control.ExchangeChanges); err != nil {
+		s.Detail("%v", err)
+	}
+}
+
 // usersPatience is how long a command waits until marsd has noticed that the last user of a snapshot has ended.
 const usersPatience = 3 * time.Second
 
@@ -256,6 +266,7 @@ func checkSnapshotsUnused(ctx context.Context, s *control.Session) error {
 		return nil
 	}
 	if !s.DryRun {
+		recountUsers(s)
 		ctx, cancel := s.Within(ctx, usersPatience)
 		defer cancel()
 		err := s.Await(ctx, s.Where(), "no snapshot is in use", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
