@@ -74,6 +74,7 @@ func (n *Node) trySnapshotRule() {
 	if n.Exists(byUUID) { // older versions of udev do not look into NBD devices
 		n.Sh("test $(readlink -f " + byUUID + ") = $(readlink -f " + device + ")")
 	}
-	n.Adm("snapshot-delete", "r0", "old")
+	// marsd refuses while udev reads the device, or if its check for users takes more than some seconds.
+	n.WaitFor(patience, "the snapshot is deleted", func() bool { return n.TryAdm("snapshot-delete", "r0", "old").Code == 0 })
 	n.WaitFor(patience, "the name of the snapshot is gone", func() bool { return !n.Exists(byMars + "@old") })
 }

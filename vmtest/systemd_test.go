@@ -12,7 +12,7 @@ import (
 // systemdPrograms are added for machines with systemd.
 var systemdPrograms = []string{
 	"lib/systemd/systemd", "lib/systemd/systemd-shutdown", "lib/systemd/system-generators/systemd-fstab-generator",
-	"systemctl", "systemd-analyze", "udevadm", "mount", "umount",
+	"systemctl", "systemd-analyze", "udevadm", "mount", "umount", "lsblk",
 }
 
 // systemdFiles are the units and rules of a host that matter to block devices.
