@@ -40,12 +40,19 @@ func (s *Session) Resources(ctx context.Context, a rules.Access, names []string)
 	return slices.SortedFunc(slices.Values(names), status.NaturalCompare), nil
 }
 
+// maxNamed is the most resources that a hint names. Each name costs reading the links of its resource.
+const maxNamed = 20
+
 // unknownHint returns the hint for a resource that is not known here.
 func (s *Session) unknownHint() string {
 	if uuid, ok := s.Tree.Get(schema.UUID.Path); !ok || uuid == symlinktree.AnyUUID {
 		return fmt.Sprintf("%s is in no cluster yet: marsadm join-cluster PEER", s.Node)
 	}
-	return "resources known here: " + rules.Words(rules.Known(s.Tree)) + "; marsadm wait-cluster fetches the latest changes"
+	known := "marsadm status lists the resources"
+	if len(status.Resources(s.Tree)) <= maxNamed {
+		known = "resources known here: " + rules.Words(rules.Known(s.Tree))
+	}
+	return known + "; marsadm wait-cluster fetches the latest changes"
 }
 
 // Admit makes the checks that all operations on a resource have in common. proceed is false after an error, and if the
