@@ -43,7 +43,7 @@ const varies = "varies"
 var (
 	placeholder = regexp.MustCompile(`\{\w+\}`)
 	// addition matches a word with the placeholders for optional details after it.
-	addition = regexp.MustCompile(`(\S)(\{(reason|hint|remaining|others|takeover|choice|use|log|value)\})+`)
+	addition = regexp.MustCompile(`(\S)(\{(reason|hint|remaining|others|takeover|choice|use|value)\})+`)
 )
 
 // placeholders writes {host} as HOST, and omits optional details.
@@ -51,6 +51,7 @@ func placeholders(s string) string {
 	if s == "{at}" {
 		return varies
 	}
+	s = strings.ReplaceAll(s, "is {log}", "is newer than its disk") // LOG would read as the name of a log
 	return placeholder.ReplaceAllStringFunc(addition.ReplaceAllString(s, "$1"), func(name string) string {
 		return strings.ToUpper(strings.Trim(name, "{}"))
 	})
