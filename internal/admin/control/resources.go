@@ -33,7 +33,7 @@ func (s *Session) Resources(ctx context.Context, a rules.Access, names []string)
 		}
 		for _, name := range names {
 			if !rules.Exists(s.Tree, name) && !(a.Ends && rules.Deleted(s.Tree, name)) {
-				return nil, s.For(name).Named(refusal.NotFound.New(s.unknownHint(), "no such resource"))
+				return nil, s.For(name).Named(refusal.NotFound.New(s.UnknownHint(), "no such resource"))
 			}
 		}
 	}
@@ -43,8 +43,8 @@ func (s *Session) Resources(ctx context.Context, a rules.Access, names []string)
 // maxNamed is the most resources that a hint names. Each name costs reading the links of its resource.
 const maxNamed = 20
 
-// unknownHint returns the hint for a resource that is not known here.
-func (s *Session) unknownHint() string {
+// UnknownHint returns the hint for a resource that is not known here.
+func (s *Session) UnknownHint() string {
 	if uuid, ok := s.Tree.Get(schema.UUID.Path); !ok || uuid == symlinktree.AnyUUID {
 		return fmt.Sprintf("%s is in no cluster yet: marsadm join-cluster PEER", s.Node)
 	}

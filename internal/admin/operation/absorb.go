@@ -45,7 +45,7 @@ func AbsorbResource(ctx context.Context, s *control.Session, name string, other 
 		case exists:
 			return refusal.Exists.New("choose another name", "volume %s exists already", name)
 		case !schema.Size.Of(other).Exists(s.Tree):
-			return refusal.NotFound.New("resources known here: "+rules.Words(rules.Known(s.Tree)), "there is no resource %s", other)
+			return refusal.NotFound.New(s.UnknownHint(), "there is no resource %s", other)
 		case handedOver:
 			return x.resume(ctx)
 		}

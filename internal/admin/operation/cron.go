@@ -148,7 +148,7 @@ func planRemoveLocal(s *control.Session) (batch []change.Op) {
 // PurgeLinks removes old tombstones of the resource.
 func PurgeLinks(_ context.Context, s *control.Session) error { return linkPurge(s) }
 
-// removeTemps removes temporary links that a crash has left behind.
+// removeTemps removes temporary links that a crash has left.
 func removeTemps(s *control.Session) error {
 	if s.DryRun {
 		return nil

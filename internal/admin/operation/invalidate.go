@@ -23,8 +23,8 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 	if err := errors.Join(s.NeedDaemon(ctx), s.NeedHost()); err != nil {
 		return err
 	}
-	if primary := schema.Primary.Of(s.Res).Get(s.Tree); schema.HasEmergency.Of(s.Res, primary).Get(s.Tree) {
-		s.AskRunning(ctx) // this command follows the end of emergency mode, which may not be known here yet
+	if rules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force) != nil {
+		s.AskRunning(ctx) // a failover or the end of emergency mode may not be known here yet
 	}
 	if err := cmp.Or(checkOrderable(s), rules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force)); err != nil {
 		return err

@@ -18,7 +18,7 @@ func JoinInPool(ctx context.Context, s *control.Session, poolName string) error 
 	}
 	s.AskRunning(ctx)
 	if !schema.Size.Of(s.Res).Exists(s.Tree) {
-		return refusal.NotFound.New("resources: "+rules.Words(rules.Known(s.Tree)), "there is no such resource")
+		return refusal.NotFound.New(s.UnknownHint(), "there is no such resource")
 	}
 	if hasOpenDisk(s, poolName) {
 		s.Done("%s is a member of %s already", s.Host, s.Res)
