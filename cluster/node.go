@@ -293,7 +293,7 @@ func (n *Node) stopWorkers(workers []*worker) {
 		if n.abandoned.Load() {
 			grace = context.Background()
 		}
-		awaitStopped(grace, workers) // a worker whose disk does not answer is left behind
+		awaitStopped(grace, workers) // a worker whose disk does not answer is abandoned
 	}
 }
 

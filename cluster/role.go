@@ -141,9 +141,9 @@ func (w *worker) openExport() {
 // them.
 func (w *worker) demote(ctx context.Context) (apply func(), err error) {
 	_, eng := w.Storage()
-	behind := w.retryWhileProgress(ctx, eng.Progress, eng.WriteBack)
-	if behind != nil {
-		w.Log.Warn("removing the device although the disk does not have everything yet", keyErr, behind)
+	writebackErr := w.retryWhileProgress(ctx, eng.Progress, eng.WriteBack)
+	if writebackErr != nil {
+		w.Log.Warn("removing the device although the disk does not have everything yet", keyErr, writebackErr)
 	}
 	if w.device.Exported() {
 		used, err := w.closeDevice(eng)
@@ -155,7 +155,7 @@ func (w *worker) demote(ctx context.Context) (apply func(), err error) {
 		}
 		apply = w.device.Closed
 	}
-	if err := w.retryWhileProgress(ctx, eng.Progress, eng.StopLogging); err != nil && behind == nil {
+	if err := w.retryWhileProgress(ctx, eng.Progress, eng.StopLogging); err != nil && writebackErr == nil {
 		return apply, err
 	}
 	return apply, errors.Join(w.publishLength(eng.Status().Current), w.Sync())

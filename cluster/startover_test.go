@@ -7,7 +7,7 @@ import (
 )
 
 // A sync meets emergency mode on its source. It waits, and starts over after the gap.
-func TestSyncStartsOverBehindAGap(t *testing.T) {
+func TestSyncStartsOverAfterAGap(t *testing.T) {
 	t.Parallel()
 	for name, sync := range map[string]string{"waiting": "1", "paused": "0"} {
 		runInFakeTime(t, name, func(t *testing.T) { syncMeetsGap(t, sync) })

@@ -186,7 +186,7 @@ func recoverDamaged(t testing.TB, c *logdamage.Case, rec recoverFunc) error {
 			return fmt.Errorf("damage after the durable data: %w", err)
 		}
 		w.e.abandon()
-		if c.Behind {
+		if c.AfterEnd {
 			return nil
 		}
 	}

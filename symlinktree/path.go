@@ -20,7 +20,7 @@ const (
 
 // MaxNewValue is the longest value that this package writes, in bytes. xfs stores no longer link, and a value must be
 // the same on all nodes.
-const MaxNewValue = 1023
+const MaxNewValue = value.MaxLink
 
 // Causes of a refused path, value or name. They are wrapped with the text in question.
 var (

@@ -215,7 +215,7 @@ func (d *decision) startOwnLog() {
 		d.transition(Replay{On: false})
 	case d.discardOwn(nil):
 	case d.f.Tainted:
-		d.transition(SkipGap{d.logBehindGap()})
+		d.transition(SkipGap{d.logAfterGap()})
 	case cur.Host == d.f.Node && !begun && d.f.SizeOf(cur) == 0 && d.h.Length(cur) == 0:
 		d.transition(StartLogging{cur}) // created, but it has neither data nor an identity yet
 	default:

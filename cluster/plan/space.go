@@ -58,7 +58,7 @@ func (d *decision) handleEmergency() (done bool) {
 		d.transition(StartLogging{d.f.Current}) // the log after the gap
 		return true
 	case must:
-		d.transition(BypassLog{d.logBehindGap()})
+		d.transition(BypassLog{d.logAfterGap()})
 		return true
 	}
 	return false
@@ -82,8 +82,8 @@ func (d *decision) emergencyCause(must bool) (message.Code, string) {
 	return message.Other, "its log got no space although the file system seems to have some (a quota?)"
 }
 
-// logBehindGap returns the log with which logging starts again after emergency mode.
-func (d *decision) logBehindGap() logfile.Name {
+// logAfterGap returns the log with which logging starts again after emergency mode.
+func (d *decision) logAfterGap() logfile.Name {
 	n := max(d.unusedLog().Seq-1, d.in.maxNr, d.h.Highest(""))
 	for _, l := range d.f.Logs {
 		n = max(n, l.Name.Seq)
@@ -135,9 +135,9 @@ func (d *decision) makeRoom() bool {
 
 const minRotate = 1 << 20 // bytes; see makeRoom
 
-// gapBehind returns a host whose history has a gap after the position of this node. If there is a head, only that
+// laterGap returns a host whose history has a gap after the position of this node. If there is a head, only that
 // counts.
-func (d *decision) gapBehind() (host string, found bool) {
+func (d *decision) laterGap() (host string, found bool) {
 	if d.way.State != history.NoHead {
 		return d.way.Head, d.way.Relation.Kind == history.BeforeGap
 	}
@@ -147,7 +147,7 @@ func (d *decision) gapBehind() (host string, found bool) {
 
 // reportGap reports that replay cannot cross a gap: only a full sync helps.
 func (d *decision) reportGap() (found bool) {
-	h, found := d.gapBehind()
+	h, found := d.laterGap()
 	if !found || d.in.Synced < d.in.Size && d.in.consistentSize == 0 && h == d.primary {
 		return found // its full sync starts over: see startOver
 	}

@@ -3,6 +3,7 @@ package volume
 import (
 	"slices"
 
+	"mars/internal/schema/value"
 	"mars/logfile"
 )
 
@@ -82,7 +83,7 @@ func (l Layout) Same(other Layout) bool { return l.LeadsTo(other) && other.Leads
 // now. An older hole keeps its log as long as needed reports that a member has a volume there, and the link has
 // room. Without its log, a replica drops the removed volume early.
 func (l Layout) Dated(published Layout, now logfile.Name, needed func(addr, length int64) bool) Layout {
-	if dated := l.dated(published, now, needed); len(dated.String()) <= maxLink {
+	if dated := l.dated(published, now, needed); len(dated.String()) <= value.MaxLink {
 		return dated
 	}
 	return l.dated(published, now, func(int64, int64) bool { return false })

@@ -15,14 +15,9 @@ import (
 // never open the disk.
 const prefix = "volumes="
 
-// Lengths of the text of a layout, in bytes.
-const (
-	// maxLink is the longest link that every file system stores.
-	maxLink = 1023
-	// MaxText is the limit for orders that add or enlarge a volume. A removal, which a failover can need, always fits,
-	// because it adds the name of one log.
-	MaxText = 900
-)
+// MaxText limits the text of a layout, in bytes, for orders that add or enlarge a volume. A removal, which a failover
+// can need, always fits into value.MaxLink, because it adds the name of one log.
+const MaxText = 900
 
 const (
 	sameLog = "=" // names a hole with the log that the text has named last

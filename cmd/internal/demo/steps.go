@@ -187,7 +187,7 @@ func (s *scenario) killAndRecover(ctx context.Context) error {
 	if err := s.startDaemon(ctx, g); err != nil {
 		return err
 	}
-	behind := s.alpha().get(res("version-000000001-alpha"))
+	target := s.alpha().get(res("version-000000001-alpha"))
 	begin := time.Now()
 	err = s.until(ctx, "gamma has caught up", func() (bool, string) {
 		if g.get(symlinktree.ActualPath(g.name, "alive")) != "1" {
@@ -199,7 +199,7 @@ func (s *scenario) killAndRecover(ctx context.Context) error {
 		}
 		s.ui.progress([]bar{{"gamma", size - rest, size, fmt.Sprintf("%s behind", bytesText(rest))}})
 		// The application keeps writing: gamma has to reach the position at which it came back.
-		return s.reached(g, behind), fmt.Sprintf("%d bytes behind", rest)
+		return s.reached(g, target), fmt.Sprintf("%d bytes behind", rest)
 	})
 	s.ui.progressDone()
 	if err != nil {

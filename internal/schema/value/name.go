@@ -10,6 +10,9 @@ import (
 // MaxName is the longest name of a host or resource, in bytes.
 const MaxName = 63
 
+// MaxLink is the longest text of a link that every file system stores, in bytes. The limit is that of xfs.
+const MaxLink = 1023
+
 // ErrName is the cause of a refused name.
 var ErrName = errors.New("bad name")
 

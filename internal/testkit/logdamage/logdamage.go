@@ -39,8 +39,8 @@ type Case struct {
 	Class  Class
 	// Repeated is the byte that a verdict must name, -1 if none.
 	Repeated int
-	// Behind: the damage comes after everything that the healthy log had.
-	Behind bool
+	// AfterEnd: the damage comes after everything that the healthy log had.
+	AfterEnd bool
 }
 
 // Layout of a record.
@@ -249,7 +249,7 @@ func Cases(seed uint64, logs [][]byte, foreign []byte, size int64) []Case {
 				c := newCase(fmt.Sprintf("%s, %s record, %s", v.name, which, p.name), series, p.file, Log{Data: data})
 				c.Offset, c.Class, c.Repeated = at[i], v.class, v.repeated
 				if v.shift {
-					c.Offset, c.Behind = at[i+1], h.last
+					c.Offset, c.AfterEnd = at[i+1], h.last
 				}
 				out = append(out, c)
 			}
@@ -261,19 +261,19 @@ func Cases(seed uint64, logs [][]byte, foreign []byte, size int64) []Case {
 // whole are the variants that are not about one record.
 func whole(place string, series [][]byte, file int, rng *rand.Rand) []Case {
 	n := int64(len(series[file]))
-	add := func(name string, log Log, at int64, class Class, behind bool) Case {
+	add := func(name string, log Log, at int64, class Class, afterEnd bool) Case {
 		c := newCase(name+", "+place, series, file, log)
-		c.Offset, c.Class, c.Behind = at, class, behind
+		c.Offset, c.Class, c.AfterEnd = at, class, afterEnd
 		return c
 	}
-	behind := func(tail []byte) Log { return Log{Data: append(append([]byte(nil), series[file]...), tail...)} }
+	withTail := func(tail []byte) Log { return Log{Data: append(append([]byte(nil), series[file]...), tail...)} }
 	garbage := make([]byte, 5000)
 	noise(rng, garbage)
 	return []Case{
 		add("empty file", Log{Data: []byte{}}, 0, Missing, false),
 		add("missing file", Log{Absent: true}, 0, Missing, false),
-		add("zeros after the end", behind(make([]byte, 4096)), n, "", true),
-		add("random bytes after the end", behind(garbage), n, Defective, true),
+		add("zeros after the end", withTail(make([]byte, 4096)), n, "", true),
+		add("random bytes after the end", withTail(garbage), n, Defective, true),
 	}
 }
 
