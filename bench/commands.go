@@ -21,7 +21,8 @@ func commandTable(ctx context.Context, o options, bin string, rep *report) error
 		return nil
 	}
 	commands := []string{"view-replay-rest r0", "view r0", "why r0", "view all", "create-resource NEW DISK"}
-	t := &table{Title: "Processor time of a command, ms", Head: []string{"command", "1 resource", fmt.Sprint(commandResources, " resources")}}
+	t := &table{Title: "Processor time of a command, ms",
+		Head: []string{"command", "1 resource", fmt.Sprint(commandResources, " resources")}}
 	for _, c := range commands {
 		t.Rows = append(t.Rows, []string{"marsadm " + c})
 	}
@@ -38,7 +39,8 @@ func commandTable(ctx context.Context, o options, bin string, rep *report) error
 				if err := os.WriteFile(disk, make([]byte, 1<<20), 0o600); err != nil {
 					return err
 				}
-				took, err := n.commandTime(ctx, strings.Fields(strings.NewReplacer("NEW", fmt.Sprint("new", round), "DISK", disk).Replace(c)))
+				took, err := n.commandTime(ctx,
+					strings.Fields(strings.NewReplacer("NEW", fmt.Sprint("new", round), "DISK", disk).Replace(c)))
 				if err != nil {
 					return err
 				}

@@ -25,13 +25,15 @@ func convergeTable(ctx context.Context, o options, rep *report) error {
 	if !o.rows.MatchString("converge") {
 		return nil
 	}
-	t := &table{Title: "Convergence", Head: []string{"nodes", "all connected after s", "for CPU s", "then idle: CPU of one core", "known to all after ms: p50", "p99", "max"}}
+	t := &table{Title: "Convergence", Head: []string{"nodes", "all connected after s", "for CPU s",
+		"then idle: CPU of one core", "known to all after ms: p50", "p99", "max"}}
 	for _, n := range o.nodes {
 		c, err := convergeOnce(ctx, o, n)
 		if err != nil {
 			return fmt.Errorf("%d nodes: %w", n, err)
 		}
-		t.Rows = append(t.Rows, []string{fmt.Sprint(n), fmt.Sprintf("%.1f", c.joined.Seconds()), fmt.Sprintf("%.1f", c.joinedCPU.Seconds()), fmt.Sprintf("%.0f %%", 100*c.idle),
+		t.Rows = append(t.Rows, []string{fmt.Sprint(n), fmt.Sprintf("%.1f", c.joined.Seconds()),
+			fmt.Sprintf("%.1f", c.joinedCPU.Seconds()), fmt.Sprintf("%.0f %%", 100*c.idle),
 			fmt.Sprintf("%.0f", quantile(c.ms, 0.5)), fmt.Sprintf("%.0f", quantile(c.ms, 0.99)), fmt.Sprintf("%.0f", quantile(c.ms, 1))})
 	}
 	t.print()

@@ -144,7 +144,8 @@ func loopback() (n int64) {
 
 func (p *pair) syncs(ctx context.Context, o options, rep *report) error {
 	t := &table{Title: fmt.Sprintf("Full sync of %d MiB of noise, until the target is consistent and synced", o.syncSize>>20),
-		Head: []string{"target before", "marsd s", "marsd MiB sent", "rsync s", "rsync MiB sent", "rsync / marsd", "nbdcopy s", "nbdcopy / marsd"}}
+		Head: []string{"target before", "marsd s", "marsd MiB sent", "rsync s", "rsync MiB sent", "rsync / marsd",
+			"nbdcopy s", "nbdcopy / marsd"}}
 	for _, c := range []struct {
 		name string
 		make func(path string) error
@@ -238,7 +239,8 @@ var rsyncTotal = regexp.MustCompile(`Total bytes (?:sent|received): ([0-9,]+)`)
 func rsync(ctx context.Context, from, to string) (seconds, mib float64, err error) {
 	begin := time.Now()
 	// The time stamps differ, so rsync must compare contents. --fsync makes the target as durable as a replica.
-	out, err := exec.CommandContext(ctx, "rsync", "--inplace", "--no-whole-file", "--ignore-times", "--fsync", "--stats", from, to).CombinedOutput()
+	out, err := exec.CommandContext(ctx, "rsync", "--inplace", "--no-whole-file", "--ignore-times", "--fsync",
+		"--stats", from, to).CombinedOutput()
 	if err != nil {
 		return 0, 0, fmt.Errorf("rsync: %w\n%s", err, out)
 	}
@@ -253,7 +255,8 @@ func rsync(ctx context.Context, from, to string) (seconds, mib float64, err erro
 // nbdcopy copies everything, which it reports as -1 MiB.
 func nbdcopy(ctx context.Context, dir, from, to string) (seconds, mib float64, err error) {
 	begin := time.Now()
-	out, err := exec.CommandContext(ctx, "nbdcopy", "--flush", "--", "[", "nbdkit", "--exit-with-parent", "-r", "file", from, "]", to).CombinedOutput()
+	out, err := exec.CommandContext(ctx, "nbdcopy", "--flush", "--", "[", "nbdkit", "--exit-with-parent", "-r", "file",
+		from, "]", to).CombinedOutput()
 	if err != nil {
 		return 0, 0, fmt.Errorf("nbdcopy: %w\n%s", err, out)
 	}
@@ -322,8 +325,10 @@ func (p *pair) lag(ctx context.Context, o options, rep *report) error {
 	for _, d := range done {
 		n += d
 	}
-	t := &table{Title: "Lag of the replica's log behind the primary's", Head: []string{"4k writes/s", "p50 ms", "p99 ms", "max ms", "samples"},
-		Rows: [][]string{{fmt.Sprintf("%.0f", float64(n)/length.Seconds()), fmt.Sprintf("%.1f", quantile(lags, 0.5)), fmt.Sprintf("%.1f", quantile(lags, 0.99)),
+	t := &table{Title: "Lag of the replica's log behind the primary's",
+		Head: []string{"4k writes/s", "p50 ms", "p99 ms", "max ms", "samples"},
+		Rows: [][]string{{fmt.Sprintf("%.0f", float64(n)/length.Seconds()), fmt.Sprintf("%.1f", quantile(lags, 0.5)),
+			fmt.Sprintf("%.1f", quantile(lags, 0.99)),
 			fmt.Sprintf("%.1f", quantile(lags, 1)), fmt.Sprint(len(lags))}}}
 	t.print()
 	rep.Tables = append(rep.Tables, t)
@@ -363,7 +368,8 @@ func (p *pair) handovers(ctx context.Context, o options, rep *report) error {
 		to, from = from, to
 	}
 	lo, hi := bounds(took)
-	t := &table{Title: "Planned handover, nothing left to replay", Head: []string{"command to first read on the other node, s", "smallest", "largest", "times"},
+	t := &table{Title: "Planned handover, nothing left to replay",
+		Head: []string{"command to first read on the other node, s", "smallest", "largest", "times"},
 		Rows: [][]string{{fmt.Sprintf("%.2f", median(took)), fmt.Sprintf("%.2f", lo), fmt.Sprintf("%.2f", hi), fmt.Sprint(len(took))}}}
 	t.print()
 	rep.Tables = append(rep.Tables, t)

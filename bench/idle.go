@@ -18,7 +18,8 @@ var idleResources = []int{1, 100, 500}
 // idleTable measures what marsd uses on two idle nodes, with one resource and with hundreds. Node a is the primary of
 // all.
 func idleTable(ctx context.Context, o options, bin string, rep *report) error {
-	t := &table{Title: fmt.Sprintf("Idle, %v", idleTime), Head: []string{"resources", "node", "CPU % of a core", "RSS MiB", "threads", "file descriptors"}}
+	t := &table{Title: fmt.Sprintf("Idle, %v", idleTime),
+		Head: []string{"resources", "node", "CPU % of a core", "RSS MiB", "threads", "file descriptors"}}
 	for _, n := range idleResources {
 		if !o.rows.MatchString(fmt.Sprint("idle-", n)) {
 			continue
@@ -155,7 +156,8 @@ func plant(n *marsNode, nodes []*marsNode, resources int) error {
 		for _, m := range nodes {
 			set(r.DataPath(m.node), filepath.Join(filepath.Dir(m.root), "disk-"+string(r)))
 			set(r.DevicePath(m.node), string(r))
-			for _, sw := range []string{symlinktree.SwitchAttach, symlinktree.SwitchConnect, symlinktree.SwitchSync, symlinktree.SwitchAllowReplay} {
+			for _, sw := range []string{symlinktree.SwitchAttach, symlinktree.SwitchConnect, symlinktree.SwitchSync,
+				symlinktree.SwitchAllowReplay} {
 				set(r.TodoPath(m.node, sw), "1")
 			}
 			set(r.SyncStatusPath(m.node), "1048576")

@@ -100,7 +100,8 @@ func (l load) fioArgs(o options) []string {
 	if !l.seq {
 		rw = "rand" + rw
 	}
-	args := []string{"--name=bench", "--rw=" + rw, fmt.Sprint("--bs=", l.block), fmt.Sprint("--iodepth=", l.depth), fmt.Sprint("--numjobs=", l.conns),
+	args := []string{"--name=bench", "--rw=" + rw, fmt.Sprint("--bs=", l.block), fmt.Sprint("--iodepth=", l.depth),
+		fmt.Sprint("--numjobs=", l.conns),
 		"--time_based", "--randrepeat=0", "--thread", "--group_reporting", "--output-format=json",
 		fmt.Sprintf("--ramp_time=%dms", warmUp.Milliseconds()), fmt.Sprintf("--runtime=%dms", o.runtime.Milliseconds())}
 	if rw == "rw" || rw == "randrw" {

@@ -18,8 +18,10 @@ func main() {
 	flag.IntVar(&o.rounds, "rounds", 5, "interleaved rounds; the median counts")
 	flag.DurationVar(&o.runtime, "time", 500*time.Millisecond, "time of one measurement")
 	flag.Int64Var(&o.size, "size", 256<<20, "device size in bytes")
-	flag.Int64Var(&o.syncSize, "sync-size", 1<<30, "device size of the sync, lag, handover and verify rows, in bytes; the snapshot rows use half of it")
-	flag.Int64Var(&o.pastSize, "past-size", 1<<30, "bytes of 4 KiB writes after which a moment is opened, and again after ten times as many")
+	flag.Int64Var(&o.syncSize, "sync-size", 1<<30,
+		"device size of the sync, lag, handover and verify rows, in bytes; the snapshot rows use half of it")
+	flag.Int64Var(&o.pastSize, "past-size", 1<<30,
+		"bytes of 4 KiB writes after which a moment is opened, and again after ten times as many")
 	flag.Int64Var(&o.sustainedSize, "sustained-size", 2<<30, "device size of the sustained rows, in bytes; a multiple of 1 MiB")
 	flag.DurationVar(&o.sustainedTime, "sustained-time", 6*time.Second, "time of one sustained load; half of it on tmpfs")
 	flag.StringVar(&o.tmpfs, "tmpfs", "/dev/shm", "directory on a tmpfs, in which the sustained loads are measured again")

@@ -34,7 +34,8 @@ func pastTable(ctx context.Context, o options, bin string, rep *report) (err err
 	}
 	defer os.Remove(a.server.disk)
 	defer a.stop()
-	t := &table{Title: fmt.Sprintf("The past: 4 KiB random writes on %d MiB, retention on the secondary", o.size>>20), Head: []string{"what", "with retention", "without", "ratio", "goal"}}
+	t := &table{Title: fmt.Sprintf("The past: 4 KiB random writes on %d MiB, retention on the secondary", o.size>>20),
+		Head: []string{"what", "with retention", "without", "ratio", "goal"}}
 	for _, measure := range []func(context.Context, options, *marsNode, *marsNode) ([][]string, error){retentionRows, openingRows} {
 		rows, err := measure(ctx, o, a, b)
 		if err != nil {
@@ -74,7 +75,8 @@ func retentionRows(ctx context.Context, o options, a, b *marsNode) ([][]string, 
 		}
 		replay[i] = append(replay[i], rate)
 	}
-	return [][]string{comparedRow("writes on the primary, MB/s", writes[1], writes[0], "1.0"), comparedRow("replay of a fetched log, MB/s", replay[1], replay[0], "0.6")}, nil
+	return [][]string{comparedRow("writes on the primary, MB/s", writes[1], writes[0], "1.0"),
+		comparedRow("replay of a fetched log, MB/s", replay[1], replay[0], "0.6")}, nil
 }
 
 // replayRate returns the MB/s at which b replays a log that it has fetched before.
@@ -117,7 +119,8 @@ func openingRows(ctx context.Context, o options, a, b *marsNode) (rows [][]strin
 		}
 		_, peak := rss(b.proc.Process.Pid)
 		after := fmt.Sprintf(" after %.1f GiB", float64(written)/(1<<30))
-		rows = append(rows, []string{"opening the slowest moment" + after + ", s", fmt.Sprintf("%.2f", seconds), "-", "-", []string{"2", "4"}[i]},
+		rows = append(rows, []string{"opening the slowest moment" + after + ", s", fmt.Sprintf("%.2f", seconds),
+			"-", "-", []string{"2", "4"}[i]},
 			[]string{"space" + after + ", of the bytes written", fmt.Sprintf("%.2f", float64(used)/float64(written)), "-", "-", "2"},
 			[]string{"peak memory of marsd" + after + ", MiB", strconv.FormatInt(peak>>20, 10), "-", "-", "bounded"})
 	}

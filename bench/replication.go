@@ -46,7 +46,8 @@ func replicationTable(ctx context.Context, o options, bin string, rep *report) e
 		Rows: [][]string{
 			row("log shipping, loopback, TLS", ship, "plain TCP copy of the log to a synced file", tcp),
 			row("replay of a 4k random-write log", replay, "plain sequential copy of the log, synced", cp),
-			row(fmt.Sprintf("replay of such a log of a device of %d MiB, where most is overwritten", overwritten>>20), again, "writing that log", written),
+			row(fmt.Sprintf("replay of such a log of a device of %d MiB, where most is overwritten", overwritten>>20),
+				again, "writing that log", written),
 		}}
 	t.print()
 	rep.Tables = append(rep.Tables, t)

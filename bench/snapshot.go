@@ -15,7 +15,8 @@ func snapshotTable(ctx context.Context, o options, bin string, rep *report) erro
 		return nil
 	}
 	o.size, o.rounds, o.runtime = o.syncSize/2, min(o.rounds, 3), max(o.runtime, time.Second)
-	t := &table{Title: fmt.Sprintf("Snapshots: reads and writes on %d MiB, with a replica", o.size>>20), Head: []string{"what", "with a snapshot", "without", "ratio", "goal"}}
+	t := &table{Title: fmt.Sprintf("Snapshots: reads and writes on %d MiB, with a replica", o.size>>20),
+		Head: []string{"what", "with a snapshot", "without", "ratio", "goal"}}
 	for _, measure := range []func(context.Context, options, string, string) ([][]string, error){hugeSnapshotRows, pairSnapshotRows} {
 		dir, err := tempIn(o, "snapshot")
 		if err != nil {
@@ -198,12 +199,14 @@ func snapshotReadRow(ctx context.Context, o options, n *marsNode, s *server, per
 	for round := range 2 * o.rounds {
 		i := (round + round/2) % 2 // the first reader of a round changes
 		begin := time.Now()
-		if _, err := drive(ctx, []*server{s, &n.server}[i], load{block: 1 << 20, reads: 100, seq: true, depth: 8, conns: 1, count: o.size >> 20}, o); err != nil {
+		if _, err := drive(ctx, []*server{s, &n.server}[i],
+			load{block: 1 << 20, reads: 100, seq: true, depth: 8, conns: 1, count: o.size >> 20}, o); err != nil {
 			return nil, err
 		}
 		rates[i] = append(rates[i], float64(o.size)/1e6/time.Since(begin).Seconds())
 	}
-	return comparedRow(fmt.Sprintf("reading in order, %d %% overwritten since, against the device, MB/s", percent), rates[0], rates[1], "0.8"), nil
+	return comparedRow(fmt.Sprintf("reading in order, %d %% overwritten since, against the device, MB/s", percent),
+		rates[0], rates[1], "0.8"), nil
 }
 
 // comparedRow returns a row of snapshotTable from one value for each round.

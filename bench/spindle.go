@@ -28,7 +28,8 @@ func spindleTable(ctx context.Context, o options, rep *report) error {
 	}
 	defer f.Close()
 	t := &table{Title: "Random 4 KiB writes on a modelled 7200 rpm disk, log and data on the same spindle",
-		Head: []string{"load", "raw IOPS", "engine IOPS, sustained", "ratio", "burst IOPS (CPU bound)", "engine p50 / p99 / p99.9 / max ms", "raw p50 / p99 / p99.9 / max ms"}}
+		Head: []string{"load", "raw IOPS", "engine IOPS, sustained", "ratio", "burst IOPS (CPU bound)",
+			"engine p50 / p99 / p99.9 / max ms", "raw p50 / p99 / p99.9 / max ms"}}
 	for sc := bufio.NewScanner(f); sc.Scan(); {
 		var row []string
 		if err := json.Unmarshal(sc.Bytes(), &row); err != nil {

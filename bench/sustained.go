@@ -121,7 +121,9 @@ func (p *place) measure(ctx context.Context, o options, bin string) (err error) 
 	}
 	var results [][]sustained
 	for _, st := range []starter{
-		{name: "marsd with a replica", start: func(ctx context.Context, o options, dir string) (*server, error) { return startPair(ctx, o, bin, dir) }},
+		{name: "marsd with a replica", start: func(ctx context.Context, o options, dir string) (*server, error) {
+			return startPair(ctx, o, bin, dir)
+		}},
 		starters(bin)[0],
 		starters(bin)[1],
 		{name: "bare", start: func(ctx context.Context, _ options, dir string) (*server, error) {
@@ -138,7 +140,8 @@ func (p *place) measure(ctx context.Context, o options, bin string) (err error) 
 		results = append(results, list)
 	}
 	for i := range sustainedLoads() {
-		p.results = append(p.results, comparison{mars: contender{results[1][i], results[0][i]}, nbdkit: results[2][i], bare: contender{results[3][i], results[4][i]}})
+		p.results = append(p.results, comparison{mars: contender{results[1][i], results[0][i]}, nbdkit: results[2][i],
+			bare: contender{results[3][i], results[4][i]}})
 	}
 	return nil
 }

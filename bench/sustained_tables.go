@@ -55,7 +55,9 @@ func sustainedGoals() []goal {
 	ofBare := measure{"MB/s, of bare", 2, false, func(s contender, c comparison) float64 { return s.alone.rate / c.bare.alone.rate }}
 	cpu := measure{"CPU s/GB", 2, true, func(s contender, _ comparison) float64 { return s.alone.cpu }}
 	cache := measure{"page cache MiB", 0, true, func(s contender, _ comparison) float64 { return s.alone.cacheMiB }}
-	primary := measure{"CPU with a replica, of alone", 2, true, func(s contender, _ comparison) float64 { return s.replicated.cpu / s.alone.cpu }}
+	primary := measure{"CPU with a replica, of alone", 2, true, func(s contender, _ comparison) float64 {
+		return s.replicated.cpu / s.alone.cpu
+	}}
 	return []goal{
 		{largeWrites, ofNbdkit, 0.5, false, true},
 		{largeWrites, ofBare, 0.9, true, false},

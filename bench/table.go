@@ -200,13 +200,15 @@ func printRow(l load, cells []*cell) {
 }
 
 func printDetail(cells []*cell) {
-	fmt.Printf("\n| load | server | IOPS | p50 µs | p99 µs | p99.9 µs | CPU s/GB | peak RSS MiB | marsd / server | of the rounds |\n|---|---|---|---|---|---|---|---|---|---|\n")
+	fmt.Printf("\n| load | server | IOPS | p50 µs | p99 µs | p99.9 µs | CPU s/GB | peak RSS MiB | marsd / server " +
+		"| of the rounds |\n|---|---|---|---|---|---|---|---|---|---|\n")
 	for _, c := range cells {
 		if len(c.IOPS) == 0 {
 			continue
 		}
 		lo, hi := bounds(c.Ratio)
-		fmt.Printf("| %s | %s | %.0f | %.0f | %.0f | %.0f | %s | %s | %.2f | %.2f..%.2f |\n", c.Row, c.Server, median(c.IOPS), median(c.P50us),
+		fmt.Printf("| %s | %s | %.0f | %.0f | %.0f | %.0f | %s | %s | %.2f | %.2f..%.2f |\n",
+			c.Row, c.Server, median(c.IOPS), median(c.P50us),
 			median(c.P99us), median(c.P999us), optional("%.2f", c.CPUPerGB), optional("%.0f", c.RSSMiB), median(c.Ratio), lo, hi)
 	}
 }

@@ -37,10 +37,12 @@ func userTable(ctx context.Context, o options, bin string, rep *report) error {
 			servers = append(servers, st)
 		}
 	}
-	servers = append(servers, starter{name: "marsd with a replica", foreign: true, start: func(ctx context.Context, o options, dir string) (*server, error) {
-		return startPair(ctx, o, bin, dir)
-	}})
-	t := &table{Title: "fio, beside nbdkit", Head: []string{"4 KiB random", "marsd IOPS", "nbdkit IOPS", "ratio", "reference IOPS", "marsd / reference", "with a replica, of that alone"}}
+	servers = append(servers, starter{name: "marsd with a replica", foreign: true,
+		start: func(ctx context.Context, o options, dir string) (*server, error) {
+			return startPair(ctx, o, bin, dir)
+		}})
+	t := &table{Title: "fio, beside nbdkit", Head: []string{"4 KiB random", "marsd IOPS", "nbdkit IOPS", "ratio",
+		"reference IOPS", "marsd / reference", "with a replica, of that alone"}}
 	for _, l := range userLoads() {
 		l.block, l.conns = 4096, 1
 		cells, err := l.compare(ctx, o, servers, o.rounds)
@@ -56,7 +58,8 @@ func userTable(ctx context.Context, o options, bin string, rep *report) error {
 		for i, v := range cells[0].IOPS {
 			ofReference[i] = v / reference[i]
 		}
-		t.Rows = append(t.Rows, []string{l.name, fmt.Sprintf("%.0f", median(cells[0].IOPS)), fmt.Sprintf("%.0f", median(cells[1].IOPS)), ratioCell(cells[1].Ratio),
+		t.Rows = append(t.Rows, []string{l.name, fmt.Sprintf("%.0f", median(cells[0].IOPS)),
+			fmt.Sprintf("%.0f", median(cells[1].IOPS)), ratioCell(cells[1].Ratio),
 			fmt.Sprintf("%.0f", median(reference)), ratioCell(ofReference), fmt.Sprintf("%.2f", 1/median(cells[3].Ratio))})
 	}
 	t.print()
@@ -108,7 +111,8 @@ func besideLog(st starter, l load, iops float64) starter {
 			return nil, err
 		}
 		bytes := int64(l.depth) * l.block
-		log := exec.CommandContext(ctx, "fio", "--name=log", "--ioengine=psync", "--rw=write", "--size=4G", "--filename="+filepath.Join(dir, "log"), fmt.Sprint("--bs=", bytes),
+		log := exec.CommandContext(ctx, "fio", "--name=log", "--ioengine=psync", "--rw=write", "--size=4G",
+			"--filename="+filepath.Join(dir, "log"), fmt.Sprint("--bs=", bytes),
 			fmt.Sprintf("--rate=%.0f", iops*float64(l.block)), fmt.Sprint("--fdatasync=", max(1, int(iops)/l.depth/syncs)))
 		if err := log.Start(); err != nil {
 			s.stop()
@@ -143,8 +147,10 @@ func bareLog(ctx context.Context, o options, l load) (result, error) {
 	if l.depth > 1 {
 		writes = l.depth * l.flush / (l.flush + 1) // the others in flight are FLUSH requests
 	}
-	r, err := fio(ctx, []string{"--name=bench", "--ioengine=psync", "--rw=write", "--filename=" + disk, fmt.Sprint("--size=", o.size), fmt.Sprint("--bs=", l.block*int64(writes)),
-		fmt.Sprint("--fdatasync=", l.flush), "--time_based", "--thread", "--output-format=json", fmt.Sprintf("--runtime=%dms", o.runtime.Milliseconds())})
+	r, err := fio(ctx, []string{"--name=bench", "--ioengine=psync", "--rw=write", "--filename=" + disk,
+		fmt.Sprint("--size=", o.size), fmt.Sprint("--bs=", l.block*int64(writes)),
+		fmt.Sprint("--fdatasync=", l.flush), "--time_based", "--thread", "--output-format=json",
+		fmt.Sprintf("--runtime=%dms", o.runtime.Milliseconds())})
 	r.iops *= float64(writes)
 	return r, err
 }

@@ -85,7 +85,8 @@ func startVolumes(ctx context.Context, o options, bin, dir, ip string, count int
 		if err = os.WriteFile(n.disk+name, content, 0o600); err == nil {
 			_, err = n.adm(ctx, "add-volume", "r0", name, n.disk+name)
 		}
-		r.volumes = append(r.volumes, &server{export: "r0." + name, socket: filepath.Join(filepath.Dir(n.socket), "r0."+name+".sock"), proc: n.proc})
+		r.volumes = append(r.volumes, &server{export: "r0." + name,
+			socket: filepath.Join(filepath.Dir(n.socket), "r0."+name+".sock"), proc: n.proc})
 	}
 	if err != nil {
 		n.stop()

@@ -17,7 +17,8 @@ import (
 
 // openLinkAges continues the notes of the previous marsd.
 func (n *Node) openLinkAges() {
-	n.linkAges = elapsed.OpenLinks(elapsed.File{FS: n.cfg.FS, Path: filepath.Join(n.cfg.Root, schema.LinkAgesFile.Of(n.cfg.Node).Path), Now: n.cfg.Now})
+	n.linkAges = elapsed.OpenLinks(elapsed.File{FS: n.cfg.FS,
+		Path: filepath.Join(n.cfg.Root, schema.LinkAgesFile.Of(n.cfg.Node).Path), Now: n.cfg.Now})
 }
 
 // noteLamportTime notes how far the Lamport clock has come, so that links have an age in real time.

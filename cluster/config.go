@@ -55,14 +55,16 @@ type Config struct {
 	Gossip bool // membership and hints by gossip; without it changes arrive later, and everything else works
 
 	// Intervals. Each can be set down to milliseconds.
-	Heartbeat     time.Duration // a node renews its link actual-NODE/time this often
-	AliveWindow   time.Duration // a peer without contact for longer counts as silent
-	Publish       time.Duration // progress links change at most this often
-	Scan          time.Duration // a worker checks its resource this often when nothing wakes it; an idle one less often
-	AntiEntropy   time.Duration // tree digests are compared this often, also while the change feeds work
-	RetryMin      time.Duration // first pause before a retry; it doubles, with jitter ...
-	RetryMax      time.Duration // ... up to this
-	FirstContact  time.Duration // a starting node waits this long for silent members before it becomes primary, and at least 2 x RetryMax; 0 = not at all
+	Heartbeat   time.Duration // a node renews its link actual-NODE/time this often
+	AliveWindow time.Duration // a peer without contact for longer counts as silent
+	Publish     time.Duration // progress links change at most this often
+	Scan        time.Duration // a worker checks its resource this often when nothing wakes it; an idle one less often
+	AntiEntropy time.Duration // tree digests are compared this often, also while the change feeds work
+	RetryMin    time.Duration // first pause before a retry; it doubles, with jitter ...
+	RetryMax    time.Duration // ... up to this
+	// a starting node waits this long for silent members before it becomes primary, and at least 2 x RetryMax; 0 = not
+	// at all
+	FirstContact  time.Duration
 	SyncInterval  time.Duration // the log is synced this often in the background; peers can fetch only what is synced
 	SpaceInterval time.Duration // free space is checked this often
 	// EmergencyHold is the shortest duration of emergency mode. With a quota, a file system can report free space that
@@ -82,11 +84,13 @@ type Config struct {
 	Log *slog.Logger
 
 	// Replaced by the cluster simulation (cmd/internal/sim). Zero values mean the real ones.
-	Network    transport.Network                                           // sockets of data and gossip
-	Transport  transport.Config                                            // deadlines and limits of connections; zero fields mean their defaults
+	Network transport.Network // sockets of data and gossip
+	// deadlines and limits of connections; zero fields mean their defaults
+	Transport  transport.Config
 	Identity   *transport.Identity                                         // instead of one made from the secret
 	OpenExport func(resource string, eng *device.Engine) (Exported, error) // instead of an NBD export
-	SyncSizes  device.SyncSizes                                            // sizes of the parts that full syncs compare and copy; equal on all nodes
+	// sizes of the parts that full syncs compare and copy; equal on all nodes
+	SyncSizes device.SyncSizes
 	// BlockDevices are the devices of the kernel; nil: none, clients use the sockets.
 	BlockDevices BlockDevices
 	FuseDevices  FuseMaker     // makes devices for marsadm attach-fuse where there are no BlockDevices; nil: none
@@ -97,7 +101,9 @@ type Config struct {
 // Formats of this node's logs. marsd and marsadm read both.
 const (
 	LogNative = "native" // records up to 31.5 KiB; TRIM and WRITE_ZEROES are one record each, which the original skips
-	LogKernel = "kernel" // only writes of whole sectors, in records of at most 4 KiB; TRIM and WRITE_ZEROES become writes of compressed zeros
+	// only writes of whole sectors, in records of at most 4 KiB; TRIM and WRITE_ZEROES become writes of compressed
+	// zeros
+	LogKernel = "kernel"
 )
 
 // Modes of NBDTLS.
@@ -302,7 +308,8 @@ func (c *Config) secretAdvice(err error) string {
 	case c.Secret != "":
 		return "MARS_SECRET has to be the file of the secret, or its 64 digits"
 	case errors.Is(err, fs.ErrNotExist):
-		return "marsadm create-cluster makes it; to join a cluster copy it from a node of that (mode 0600), or name another file with --secret"
+		return "marsadm create-cluster makes it; to join a cluster copy it from a node of that (mode 0600), " +
+			"or name another file with --secret"
 	case errors.Is(err, fs.ErrPermission):
 		return "run as its owner, or name another file with --secret"
 	}

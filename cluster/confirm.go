@@ -81,7 +81,8 @@ func (w *worker) unansweredFlush(members []string, c device.ConfirmStatus) strin
 	if len(missing) == 0 {
 		who = "there are too few"
 	}
-	return fmt.Sprintf("FLUSH of %s on %s is not answered until %d of the other members have the log (marsadm set-sync-mode %s async ends that); %s",
+	return fmt.Sprintf("FLUSH of %s on %s is not answered until %d of the other members have the log (marsadm "+
+		"set-sync-mode %s async ends that); %s",
 		w.Res, w.Node, c.Members, w.Res, who)
 }
 

@@ -26,7 +26,8 @@ func (w *worker) discard(logs plan.Discard) error {
 			if err := w.FS.Rename(filepath.Join(w.Dir(), log.String()), to); err != nil {
 				return err
 			}
-			w.Log.Warn("moved a log of a discarded branch aside; marsadm cron deletes it after --keep-backup-hours", keyLog, log.String(), keyPath, to, "bytes", i.Size)
+			w.Log.Warn("moved a log of a discarded branch aside; marsadm cron deletes it after --keep-backup-hours",
+				keyLog, log.String(), keyPath, to, "bytes", i.Size)
 		}
 		if err := chain.Remove(log); err != nil {
 			return err
@@ -65,8 +66,10 @@ func (w *worker) watchDiscarded(sp space.State, msgs message.Set) {
 		}
 	}
 	if w.discarded.stale != "" {
-		msgs.Say(msgStaleCopy, fmt.Sprintf("%s had fetched writes that their writer has lost, for example because it was restored. They are not in %s, only in the file %s: move it away or delete it",
-			w.Node, w.Res, filepath.Join(w.Dir(), w.discarded.stale)))
+		msgs.Say(msgStaleCopy,
+			fmt.Sprintf("%s had fetched writes that their writer has lost, for example because it was restored. "+
+				"They are not in %s, only in the file %s: move it away or delete it",
+				w.Node, w.Res, filepath.Join(w.Dir(), w.discarded.stale)))
 	}
 }
 

@@ -76,7 +76,8 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	if w.n.cfg.LogFormat == LogKernel {
 		maxRecord = 4096
 	}
-	written := device.OpenRegionTracker(w.FS, w.file(schema.WrittenFile), size, w.n.cfg.SyncSizes.Region, end, w.writtenInvalidReason(s, in))
+	written := device.OpenRegionTracker(w.FS, w.file(schema.WrittenFile), size, w.n.cfg.SyncSizes.Region, end,
+		w.writtenInvalidReason(s, in))
 	if adopted {
 		written = nil // the disk was changed without it
 		if err := w.Remove(w.file(schema.WrittenFile)); err != nil {
@@ -94,11 +95,12 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		PageCache:      w.n.pageCache,
 		Snapshots:      w.snapshots,
 		DirectPatience: w.n.bypassPatience(), FullFails: !w.n.cfg.Emergency, Throttle: w.n.cfg.Throttle,
-		Durability: w.n.cfg.Durability, SyncInterval: w.n.cfg.SyncInterval, WritebackAge: w.n.cfg.WritebackAge, WritebackBytes: w.n.writebackBytes(),
-		IndexLimit: max(minIndex, int(w.n.cfg.IndexMemory/device.ExtentBytes)),
-		FullSync:   w.n.cfg.SyncSizes,
-		AtMark:     w.atMark,
-		Events:     w.onEngineEvent,
+		Durability: w.n.cfg.Durability, SyncInterval: w.n.cfg.SyncInterval, WritebackAge: w.n.cfg.WritebackAge,
+		WritebackBytes: w.n.writebackBytes(),
+		IndexLimit:     max(minIndex, int(w.n.cfg.IndexMemory/device.ExtentBytes)),
+		FullSync:       w.n.cfg.SyncSizes,
+		AtMark:         w.atMark,
+		Events:         w.onEngineEvent,
 	}, from, end.Offset)
 	if err != nil {
 		return nil, errors.Join(err, chain.Close(), disk.Close())

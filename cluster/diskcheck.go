@@ -23,7 +23,9 @@ var errOtherDisk = errors.New("not the disk that this node has written")
 
 // checkDisk compares a disk that is being attached with the evidence. adopted: it differs, and the administrator has
 // decided to use it.
-func (w *worker) checkDisk(s *symlinktree.Snapshot, in plan.Intent, disk *device.Disk) (e *device.Evidence, other *plan.OtherDisk, adopted bool, err error) {
+func (w *worker) checkDisk(
+	s *symlinktree.Snapshot, in plan.Intent, disk *device.Disk,
+) (e *device.Evidence, other *plan.OtherDisk, adopted bool, err error) {
 	at := in.DiskPosition()
 	e = device.OpenEvidence(w.FS, w.file(schema.SamplesFile), at, in.Pos.End())
 	if w.contentReplaced(s, in) {

@@ -39,7 +39,8 @@ func (w *worker) reportDiskFault(s *symlinktree.Snapshot, msgs message.Set, st d
 		}
 		f.at = w.Tree.Clock().Now()
 	}
-	for _, changed := range []symlinktree.Stamp{schema.DiskErrorSeen.Of(w.Res, node).Read(s).Stamp, schema.Disk.Of(w.Res, node).Read(s).Stamp} {
+	for _, changed := range []symlinktree.Stamp{schema.DiskErrorSeen.Of(w.Res, node).Read(s).Stamp,
+		schema.Disk.Of(w.Res, node).Read(s).Stamp} {
 		if changed > f.at && f.msg.Text != "" {
 			f.msg = message.Message{}
 			if eng := w.Engine(); eng != nil {

@@ -107,7 +107,8 @@ func (n *Node) refreshWorkers(touched map[symlinktree.Resource]bool) {
 		}
 		w := n.workers[r]
 		if w == nil {
-			if !schema.Disk.Of(r, n.cfg.Node).Exists(s) && len(plan.Leftovers(s, r, n.cfg.Node)) == 0 && !n.cfg.hasLeftSnapshots(s, r) || n.stopping {
+			if !schema.Disk.Of(r, n.cfg.Node).Exists(s) && len(plan.Leftovers(s, r, n.cfg.Node)) == 0 &&
+				!n.cfg.hasLeftSnapshots(s, r) || n.stopping {
 				continue
 			}
 			w = newWorker(n, r)

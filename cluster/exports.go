@@ -120,7 +120,8 @@ func (x *exports) open(name, volumeName string, eng *device.Engine, waiting *inh
 	if x.openExport != nil {
 		return x.openExport(name, eng)
 	}
-	e, err := device.OpenExport(device.ExportConfig{Engine: eng, Resource: name, Volume: volumeName, Dir: x.dir, Server: x.server, Listener: waiting.Listener(device.SocketPath(x.dir, name))})
+	e, err := device.OpenExport(device.ExportConfig{Engine: eng, Resource: name, Volume: volumeName, Dir: x.dir,
+		Server: x.server, Listener: waiting.Listener(device.SocketPath(x.dir, name))})
 	if err != nil {
 		return nil, err
 	}

@@ -18,7 +18,8 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	f := plan.Facts{
 		Node: w.Node, Busy: w.step.name, Holdoff: w.step.backoff.Reason(), ResizeFailed: w.resizeRetry.Reason(), Closing: w.closing(),
 		Recovered: w.own.recovered.Load(), Damage: w.own.damage, GivenUp: w.own.maxDiscardedSeq, OtherDisk: w.disk.other,
-		Alive: n.peers.Alive(), Heard: n.peers.FirstContactDone(members), Unconfirmed: n.merger.Unconfirmed(s, w.Res), Restored: n.merger.RestoredTo(w.Res),
+		Alive: n.peers.Alive(), Heard: n.peers.FirstContactDone(members), Unconfirmed: n.merger.Unconfirmed(s, w.Res),
+		Restored: n.merger.RestoredTo(w.Res),
 		OtherLog: w.fetch.OtherLog(s), RotateSize: n.rotateSize.Load(), Space: n.space.State(string(w.Res), w.emergencyLimit()),
 	}
 	f.SyncQueued = !w.syncTurn(s, f.Alive)

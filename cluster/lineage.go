@@ -14,7 +14,8 @@ import (
 // openTracker returns what this node knows about the logs of its disk, whose dirty zone ends at end.
 func (w *worker) openTracker(s *symlinktree.Snapshot, chain *logfile.Chain, end logfile.Position) *lineage.Tracker {
 	start := schema.SkipCheck.Of(w.Res, w.Node).Read(s) // written whenever marsadm or a new sync sets the position
-	t := lineage.Open(lineage.Store{FS: w.FS, Path: w.file(schema.LineageFile), Start: start.Stamp.String()}, chain, end.Log, end.Offset > 0)
+	t := lineage.Open(lineage.Store{FS: w.FS, Path: w.file(schema.LineageFile), Start: start.Stamp.String()}, chain,
+		end.Log, end.Offset > 0)
 	if link, ok := history.Read(s, w.Res).Lineage(end.Log); ok {
 		t.Expect(end.Log, link)
 	}

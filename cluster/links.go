@@ -41,7 +41,8 @@ func (n *Node) warnOfManyLinks() {
 	s, limit, text := n.tree.Snapshot(), n.cfg.maxLinks(), ""
 	if count, step := s.Total(), max(1, limit/100); count > limit/5 {
 		fullest := slices.MaxFunc(s.AllDirs(), func(a, b string) int { return s.Len(a) - s.Len(b) })
-		text = fmt.Sprintf("the tree of %s has about %d links, most of them in %s", n.cfg.Node, count/step*step, filepath.Join(n.cfg.Root, fullest))
+		text = fmt.Sprintf("the tree of %s has about %d links, most of them in %s",
+			n.cfg.Node, count/step*step, filepath.Join(n.cfg.Root, fullest))
 		if count > limit-step {
 			text += ", and takes no more from other nodes"
 		}

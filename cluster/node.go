@@ -312,7 +312,8 @@ func awaitStopped(ctx context.Context, workers []*worker) bool {
 func (n *Node) openTree() error {
 	n.openLinkAges()
 	clock := symlinktree.NewClock(n.cfg.Now)
-	tree, err := symlinktree.Open(n.cfg.Root, symlinktree.Options{FS: n.cfg.FS, Node: n.cfg.Node, Clock: clock, Log: n.log, PollInterval: n.cfg.TreePoll})
+	tree, err := symlinktree.Open(n.cfg.Root,
+		symlinktree.Options{FS: n.cfg.FS, Node: n.cfg.Node, Clock: clock, Log: n.log, PollInterval: n.cfg.TreePoll})
 	if err != nil {
 		return fmt.Errorf("open tree %s: %w", n.cfg.Root, err)
 	}
@@ -336,7 +337,8 @@ func (n *Node) awaitCluster(ctx context.Context) error {
 				return nil
 			}
 			if hosts := symlinktree.Hosts(n.tree.Snapshot()); len(hosts) > 0 {
-				return fmt.Errorf("%s belongs to a cluster of %s, which does not know a node %q: is --node right? (marsadm join-cluster adds a node)",
+				return fmt.Errorf("%s belongs to a cluster of %s, which does not know a node %q: "+
+					"is --node right? (marsadm join-cluster adds a node)",
 					n.cfg.Root, strings.Join(hosts, ", "), n.cfg.Node)
 			}
 		}

@@ -67,7 +67,8 @@ func (w *worker) publishClosedEnd(ctx context.Context) error {
 	s := w.Links()
 	chain, _ := w.Storage()
 	newest := history.Read(s, w.Res).Newest(w.Node)
-	if chain == nil || newest.Log.IsZero() || !w.n.peers.FirstContactDone(symlinktree.Members(s, w.Res)) || w.n.merger.Unconfirmed(s, w.Res) {
+	if chain == nil || newest.Log.IsZero() || !w.n.peers.FirstContactDone(symlinktree.Members(s, w.Res)) ||
+		w.n.merger.Unconfirmed(s, w.Res) {
 		return nil
 	}
 	if size, err := chain.Size(newest.Log); err != nil || size <= newest.Offset {
@@ -77,7 +78,8 @@ func (w *worker) publishClosedEnd(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("sync %s: %w", newest.Log, err)
 	}
-	r, err := chain.NewReader(newest.Log, logfile.ReaderOptions{Start: newest.Offset, End: size, Durable: newest.Offset, DurableKnown: true})
+	r, err := chain.NewReader(newest.Log, logfile.ReaderOptions{Start: newest.Offset, End: size, Durable: newest.Offset,
+		DurableKnown: true})
 	if err != nil {
 		return err
 	}
@@ -94,7 +96,8 @@ func (w *worker) publishClosedEnd(ctx context.Context) error {
 	case !errors.Is(err, io.EOF):
 		return err
 	}
-	w.Log.Info("the disk cannot be opened: other members can fetch the end of the log of this node", keyPos, logfile.Position{Log: newest.Log, Offset: r.Offset()}.String())
+	w.Log.Info("the disk cannot be opened: other members can fetch the end of the log of this node",
+		keyPos, logfile.Position{Log: newest.Log, Offset: r.Offset()}.String())
 	return errors.Join(w.publishVersion(newest.Log, r.Offset()), w.Sync())
 }
 

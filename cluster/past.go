@@ -97,7 +97,8 @@ func (w *worker) changedBeforeSync(in plan.Intent, disk *device.Disk) bool {
 	if !known {
 		return false
 	}
-	return device.OpenEvidence(w.FS, w.file(schema.SamplesFile), logfile.Position{Log: at.Log, Offset: at.Min}, at.End).Check(disk).Differ > 0
+	return device.OpenEvidence(w.FS, w.file(schema.SamplesFile), logfile.Position{Log: at.Log, Offset: at.Min},
+		at.End).Check(disk).Differ > 0
 }
 
 // disownSnapshots makes all snapshots end if an older release has run here. That can have written a disk without

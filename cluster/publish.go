@@ -52,14 +52,16 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	show(w, schema.LogRecovered, w.ownEndKnown(s) || w.allPublished(s, f))
 	show(w, schema.IsAttached, eng != nil)
 	show(w, schema.IsPrimary, exported || f.Mode == plan.ModeLogging || w.step.becomingPrimary)
-	show(w, schema.IsReplaying, f.Replaying() || w.step.name == plan.Replay{On: false}.String()) // a pause has begun only when the disk is at a log position
+	// a pause has begun only when the disk is at a log position
+	show(w, schema.IsReplaying, f.Replaying() || w.step.name == plan.Replay{On: false}.String())
 	show(w, schema.ReplayPaused, w.replayPausedStamp(s, f, st))
 	show(w, schema.IsCopying, w.fetch.Works())
 	show(w, schema.IsSyncing, w.sync.Running())
 	show(w, schema.HasEmergency, f.Space.Emergency)
 	show(w, schema.IsEmergency, st.Mode == device.Bypassing || st.Mode == device.Draining)
 	if order, ok := s.Entry(schema.Primary.Of(r).Path); ok && !w.step.becomingPrimary {
-		show(w, schema.KnownOrder, order.Stamp) // after is-primary: a node that sees this link also sees what an older designation has led to
+		// after is-primary: a node that sees this link also sees what an older designation has led to
+		show(w, schema.KnownOrder, order.Stamp)
 	}
 	ready := !w.device.Incomplete() && !w.device.Attaching() // read first, so that Report publishes all paths
 	w.device.Report(msgs)
@@ -135,7 +137,8 @@ func (w *worker) cleanUp(s *symlinktree.Snapshot) {
 		if err := w.deleteSnapshots(); err != nil {
 			w.Log.Error("cannot delete the snapshots", keyErr, err)
 		}
-		if err := errors.Join(w.Remove(w.file(schema.ResyncFile)), w.Remove(w.file(schema.WrittenFile)), w.Remove(w.file(schema.LineageFile)), w.Remove(w.file(schema.LogAgesFile))); err != nil {
+		if err := errors.Join(w.Remove(w.file(schema.ResyncFile)), w.Remove(w.file(schema.WrittenFile)),
+			w.Remove(w.file(schema.LineageFile)), w.Remove(w.file(schema.LogAgesFile))); err != nil {
 			w.Log.Error("cannot remove a file", keyPath, w.Dir(), keyErr, err)
 		}
 	}
@@ -186,7 +189,8 @@ func (w *worker) publishNewDiskSize() {
 // its version links can be too short.
 func (w *worker) ownEndKnown(s *symlinktree.Snapshot) bool {
 	in := plan.ReadIntent(s, w.Res, w.Node)
-	return w.own.recovered.Load() && w.own.endsPublished || in.Pos.Origin != w.Node && history.Read(s, w.Res).Newest(w.Node).Log.Seq <= in.Pos.Seq
+	return w.own.recovered.Load() && w.own.endsPublished ||
+		in.Pos.Origin != w.Node && history.Read(s, w.Res).Newest(w.Node).Log.Seq <= in.Pos.Seq
 }
 
 // allPublished reports whether this node's logs end where the version links say. That is all that a node without its disk
@@ -209,7 +213,8 @@ func (w *worker) replayStopErr(st device.Status, f plan.Facts) error {
 		return st.ReplayErr
 	case w.refusedLog(st) != nil:
 		return w.refusedLog(st)
-	case !m.Log.IsZero() && f.SizeOf(m.Log) <= m.Offset && f.Ingested == f.SizeOf(f.Current) && (f.Current == m.Log || w.comesNext(f.Current, m.Log)):
+	case !m.Log.IsZero() && f.SizeOf(m.Log) <= m.Offset && f.Ingested == f.SizeOf(f.Current) &&
+		(f.Current == m.Log || w.comesNext(f.Current, m.Log)):
 		return fs.ErrNotExist // no member has sent the rest of it
 	}
 	return w.sourceDamage(f)

@@ -58,10 +58,13 @@ func (w *worker) replaceRemoved(ctx context.Context, next logfile.Name) (apply f
 	}
 	if removed.lost != nil {
 		if err := w.retryWhileProgress(ctx, eng.Progress, eng.WriteBack); err != nil {
-			return nil, fmt.Errorf("%s was removed and cannot be written again (%w), and the disk does not take the rest: %w", removed.name, removed.lost, err)
+			return nil, fmt.Errorf(
+				"%s was removed and cannot be written again (%w), and the disk does not take the rest: %w",
+				removed.name, removed.lost, err)
 		}
 	}
-	w.Log.Warn("another program removed or truncated the log while it was written", keyLog, removed.name.String(), "bytes", size, "next", next.String(), keyErr, removed.lost)
+	w.Log.Warn("another program removed or truncated the log while it was written",
+		keyLog, removed.name.String(), "bytes", size, "next", next.String(), keyErr, removed.lost)
 	if err := errors.Join(w.publishVersion(removed.name, size), w.announce(next)); err != nil {
 		return nil, err
 	}
@@ -84,9 +87,14 @@ func (w *worker) reportRemovedLog(s *symlinktree.Snapshot, msgs message.Set) {
 	switch {
 	case r.name.IsZero():
 	case r.lost == nil && time.Since(r.at) < removedReportTime:
-		msgs.Say(msgLogRemoved, fmt.Sprintf("another program has removed %s from %s while marsd wrote it; nothing is lost, it was written again; to make room use: marsadm log-delete-all %s", r.name, w.Dir(), w.Res))
+		msgs.Say(msgLogRemoved,
+			fmt.Sprintf("another program has removed %s from %s while marsd wrote it; nothing is lost, "+
+				"it was written again; to make room use: marsadm log-delete-all %s", r.name, w.Dir(), w.Res))
 	case r.lost != nil && history.Read(s, w.Res).Needs().Has(r.name.Seq):
-		msgs.Say(plan.ReasonLogLost, fmt.Sprintf("another program has removed or truncated %s in %s while marsd wrote it, and it could not be written again: %v. The disk here has everything; on members that have not replayed it: marsadm invalidate %s", r.name, w.Dir(), r.lost, w.Res))
+		msgs.Say(plan.ReasonLogLost,
+			fmt.Sprintf("another program has removed or truncated %s in %s while marsd wrote it, "+
+				"and it could not be written again: %v. The disk here has everything; "+
+				"on members that have not replayed it: marsadm invalidate %s", r.name, w.Dir(), r.lost, w.Res))
 	default:
 		w.status.removed = removedLog{}
 	}

@@ -136,7 +136,8 @@ func (w *worker) recordReshape(next volume.Layout, synced int64, a plan.Reshape)
 	s, cursor := w.Links(), schema.SyncStatus.Of(w.Res, w.Node)
 	if in := plan.ReadIntent(s, w.Res, w.Node); !a.Awaited.IsZero() && (!in.SyncPosOK || in.SyncPos.Seq < a.Awaited.Seq) {
 		end := symlinktree.Replay{Seq: a.Awaited.Seq, Origin: a.Awaited.Host}
-		if err := errors.Join(w.Tree.SetDurable(schema.ConsistentSize.Of(w.Res, w.Node).To(0)), w.Tree.SetDurable(schema.SyncPos.Of(w.Res, w.Node).To(end))); err != nil {
+		if err := errors.Join(w.Tree.SetDurable(schema.ConsistentSize.Of(w.Res, w.Node).To(0)),
+			w.Tree.SetDurable(schema.SyncPos.Of(w.Res, w.Node).To(end))); err != nil {
 			return err
 		}
 	}
@@ -172,7 +173,8 @@ func (w *worker) endSyncOfRemoved(l volume.Layout) error {
 	if err := errors.Join(w.sync.ForgetMap(), w.Tree.SetDurable(schema.SyncStatus.Of(w.Res, w.Node).To(l.Size()))); err != nil {
 		return err
 	}
-	return errors.Join(w.Tree.Delete(schema.SyncPos.Of(w.Res, w.Node).Path), w.Tree.Delete(schema.SyncSource.Of(w.Res, w.Node).Path), w.Sync())
+	return errors.Join(w.Tree.Delete(schema.SyncPos.Of(w.Res, w.Node).Path),
+		w.Tree.Delete(schema.SyncSource.Of(w.Res, w.Node).Path), w.Sync())
 }
 
 // publishLayout makes the layout of this primary that of the resource. If a volume is removed by that, the log next begins

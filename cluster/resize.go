@@ -24,7 +24,8 @@ func (w *worker) prepareGrowth(s *symlinktree.Snapshot) {
 		return
 	}
 	sizes := growth.Read(s, w.Res, w.Node)
-	zero := sizes.ZeroTo > 0 && eng.Size() == sizes.Replica && w.n.peers.FirstContactDone(symlinktree.Members(s, w.Res)) && !w.n.merger.Unconfirmed(s, w.Res)
+	zero := sizes.ZeroTo > 0 && eng.Size() == sizes.Replica && w.n.peers.FirstContactDone(symlinktree.Members(s, w.Res)) &&
+		!w.n.merger.Unconfirmed(s, w.Res)
 	if zero && growth.HasVolumes(s, w.Res, w.Node) {
 		zero = w.prepareLayout(s, eng, sizes.ZeroTo)
 	}
@@ -83,7 +84,8 @@ func (w *worker) resize(size int64) (apply func()) {
 	eng := w.Engine()
 	var err error
 	if have := eng.DiskSize(); have < size {
-		err = fmt.Errorf("resize resource %s to %d: disk %s has %d bytes: %w; grow it first", w.Res, size, w.Intent().Disk, have, device.ErrTooSmall)
+		err = fmt.Errorf("resize resource %s to %d: disk %s has %d bytes: %w; grow it first",
+			w.Res, size, w.Intent().Disk, have, device.ErrTooSmall)
 	} else if err = w.recordLayout(volume.Plain(size)); err == nil {
 		w.announceGrowth(w.Links(), size)
 		err = eng.Resize(size)

@@ -13,7 +13,8 @@ func (w *worker) removable() bool {
 		return false
 	}
 	s := w.Tree.Snapshot()
-	if schema.Disk.Of(w.Res, w.Node).Exists(s) || len(plan.Leftovers(s, w.Res, w.Node)) > 0 || len(w.snapshots.List()) > 0 || snapshot.PastOf(w.snapshots).On() {
+	if schema.Disk.Of(w.Res, w.Node).Exists(s) || len(plan.Leftovers(s, w.Res, w.Node)) > 0 ||
+		len(w.snapshots.List()) > 0 || snapshot.PastOf(w.snapshots).On() {
 		return false
 	}
 	chain, _ := w.Storage()

@@ -214,7 +214,8 @@ func (w *worker) redesignate() error {
 	if former.State != schema.Present || !plan.HasLeft(s, w.Res, former.V) && !trust.IsBackup(s, former.V) {
 		return nil // the link has changed since the decision
 	}
-	w.Log.Warn("the designated primary is no member any more: this node, which is actual primary, is designated again", keyPath, link.Path, keyValue, former.V)
+	w.Log.Warn("the designated primary is no member any more: this node, which is actual primary, is designated again",
+		keyPath, link.Path, keyValue, former.V)
 	err := w.Tree.SetAt(link.Path, w.Node, former.Stamp+1)
 	if errors.Is(err, symlinktree.ErrStale) {
 		return nil // a newer designation has just arrived

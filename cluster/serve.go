@@ -111,7 +111,9 @@ func (h *handler) ReadRange(ctx context.Context, peer, resource string, off int6
 	return w.sync.ReadRange(ctx, p, off)
 }
 
-func (h *handler) ReadReplica(ctx context.Context, peer, resource string, off int64, p []byte, since transport.Position) (transport.Position, error) {
+func (h *handler) ReadReplica(
+	ctx context.Context, peer, resource string, off int64, p []byte, since transport.Position,
+) (transport.Position, error) {
 	w, err := h.content(peer, resource)
 	if err != nil {
 		return transport.Position{}, err
@@ -123,7 +125,9 @@ func (h *handler) ReadReplica(ctx context.Context, peer, resource string, off in
 	return w.sync.ReadReplica(ctx, p, off, at)
 }
 
-func (h *handler) Digests(ctx context.Context, peer, resource string, key []byte, off, length, chunk int64) ([][32]byte, transport.Position, error) {
+func (h *handler) Digests(
+	ctx context.Context, peer, resource string, key []byte, off, length, chunk int64,
+) ([][32]byte, transport.Position, error) {
 	w, err := h.content(peer, resource)
 	if err != nil {
 		return nil, transport.Position{}, err

@@ -36,7 +36,9 @@ func (w *worker) openSnapshots() {
 		OpenPast: w.past.Open, Job: w.past.Job,
 		Store: w.snapshots, Changed: changed, Open: n.exports.snapshotOpener(), Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,
 		Leftovers: w.takeSnapshotLeftovers(), Down: n.lastAlive,
-		Ends: w.closing, HandOver: n.handsOver.Load, Give: func(name string, parts []nbd.Handed) { n.keepHanded(symlinktree.Resource(name), parts) },
+		Ends: w.closing, HandOver: n.handsOver.Load, Give: func(name string, parts []nbd.Handed) {
+			n.keepHanded(symlinktree.Resource(name), parts)
+		},
 		Poll: n.cfg.Scan, Lease: symlinktree.HoldLease,
 	})
 }

@@ -40,12 +40,14 @@ func (w *worker) startOver(ctx context.Context, a plan.StartOver) (func(), error
 		}
 	}
 	at := symlinktree.Replay{Seq: a.At.Seq, Origin: a.At.Host}
-	return closed, errors.Join(t.Set(schema.SkipCheck.Of(r, node).To(schema.FirstLog{Seq: at.Seq})), t.Set(schema.Replay.Of(r, node).To(at)), w.Sync())
+	return closed, errors.Join(t.Set(schema.SkipCheck.Of(r, node).To(schema.FirstLog{Seq: at.Seq})),
+		t.Set(schema.Replay.Of(r, node).To(at)), w.Sync())
 }
 
 // restartSync sets the progress of a sync back to the end of the consistent volumes, which is usually 0.
 func (w *worker) restartSync() error {
 	w.Log.Warn("the sync starts from 0: its source was in emergency mode, or has discarded what was copied")
 	// The map of regions that can differ does not have the writes of emergency mode.
-	return errors.Join(w.sync.ForgetMap(), w.Tree.Set(schema.SyncStatus.Of(w.Res, w.Node).To(growth.ConsistentSize(w.Links(), w.Res, w.Node))))
+	return errors.Join(w.sync.ForgetMap(),
+		w.Tree.Set(schema.SyncStatus.Of(w.Res, w.Node).To(growth.ConsistentSize(w.Links(), w.Res, w.Node))))
 }

@@ -23,7 +23,8 @@ type triggers struct {
 // noteChange touches the trigger if a changed link concerns the services of a resource that is stored here and has
 // systemd units.
 func (t *triggers) noteChange(at schema.Place, value string) {
-	if wakesServices(at, value, t.cfg.Node) && schema.StartUnit.Of(at.Res).Exists(t.tree) && schema.Disk.Of(at.Res, t.cfg.Node).Exists(t.tree) {
+	if wakesServices(at, value, t.cfg.Node) && schema.StartUnit.Of(at.Res).Exists(t.tree) &&
+		schema.Disk.Of(at.Res, t.cfg.Node).Exists(t.tree) {
 		t.touch(at.Res)
 	}
 }

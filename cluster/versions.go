@@ -68,7 +68,8 @@ func (w *worker) publishableLength(log logfile.Name, size int64) int64 {
 // publishVersions renews the version link of the log that the engine is in. A transition publishes its links itself, in
 // its own order.
 func (w *worker) publishVersions(f plan.Facts, st device.Status) {
-	if w.step.name != "" || f.Mode == plan.ModeDetached || w.n.merger.Unconfirmed(w.Links(), w.Res) || st.Current.IsZero() || st.Mode == device.Bypassing || st.Mode == device.Draining {
+	if w.step.name != "" || f.Mode == plan.ModeDetached || w.n.merger.Unconfirmed(w.Links(), w.Res) ||
+		st.Current.IsZero() || st.Mode == device.Bypassing || st.Mode == device.Draining {
 		return
 	}
 	cur := st.Current

@@ -61,7 +61,8 @@ func (w *worker) openVolumeDisk(v volume.Volume, path string) (*device.Disk, err
 		return nil, err
 	}
 	if disk.Size() < v.Size {
-		return nil, errors.Join(fmt.Errorf("disk %s has %d bytes, the volume has %d: %w", path, disk.Size(), v.Size, device.ErrTooSmall), disk.Close())
+		return nil, errors.Join(fmt.Errorf("disk %s has %d bytes, the volume has %d: %w",
+			path, disk.Size(), v.Size, device.ErrTooSmall), disk.Close())
 	}
 	if w.n.cfg.discardZeroes(path) {
 		disk.TrustDiscard()

@@ -128,8 +128,9 @@ type publishedState struct {
 func newWorker(n *Node, r symlinktree.Resource) *worker {
 	retry := local.Backoff{Min: n.cfg.RetryMin, Max: n.cfg.RetryMax}
 	w := &worker{
-		Replica: (&local.Replica{Node: n.cfg.Node, Res: r, Root: n.cfg.Root, Tree: n.tree, FS: n.cfg.FS, Log: n.log.With(keyResource, string(r))}).Init(),
-		n:       n, stop: make(chan struct{}), done: make(chan struct{}), calls: make(chan func(), 4), settled: make(chan struct{}),
+		Replica: (&local.Replica{Node: n.cfg.Node, Res: r, Root: n.cfg.Root, Tree: n.tree, FS: n.cfg.FS,
+			Log: n.log.With(keyResource, string(r))}).Init(),
+		n: n, stop: make(chan struct{}), done: make(chan struct{}), calls: make(chan func(), 4), settled: make(chan struct{}),
 		step:        step{ready: make(chan completion, 1), backoff: local.Backoff{Min: n.cfg.RetryMin, Max: maxHoldoff}},
 		disk:        openDisk{lostFrom: math.MaxInt64},
 		resizeRetry: retry, volumeRetry: retry, rewriteRetry: retry,
@@ -143,7 +144,9 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 	})
 	w.sync = fullsync.New(w.ctx, w.Replica, &n.slots, fullsync.Config{
 		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax, Publish: n.cfg.Publish, Sizes: n.cfg.SyncSizes,
-		Peer: n.peers.Client, Alive: n.peers.Alive, Later: w.callLater, Run: w.inRun, Idle: func() bool { return w.step.name == "" }, Next: n.wakeAll,
+		Peer: n.peers.Client, Alive: n.peers.Alive, Later: w.callLater, Run: w.inRun, Idle: func() bool {
+			return w.step.name == ""
+		}, Next: n.wakeAll,
 		CheckDisk: w.checkClosedDisk, GivenUp: func() bool { return w.maxDiscardedSeq() > 0 }, ForgetDoubts: w.forgetOldContent,
 	})
 	w.verify = w.newVerifier()

@@ -41,7 +41,9 @@ func ScanChanges(ctx context.Context, chain *logfile.Chain, written *RegionTrack
 
 // scanParts is ScanChanges for an engine as well. written covers only logs before number end, which are completely on
 // the disk. For gaps, bypassed is more exact than written.
-func scanParts(ctx context.Context, chain *logfile.Chain, written *RegionTracker, end int, bypassed func(m *DirtyBitmap, after int) bool, m *DirtyBitmap, parts []LogPart) error {
+func scanParts(ctx context.Context, chain *logfile.Chain, written *RegionTracker, end int,
+	bypassed func(m *DirtyBitmap, after int) bool, m *DirtyBitmap, parts []LogPart,
+) error {
 	for _, p := range parts {
 		if p.Hole > 0 && !bypassed(m, p.Hole) {
 			if err := disk.AddSince(written, disk.InGap, p.Hole+1, m); err != nil {

@@ -105,11 +105,15 @@ type EngineConfig struct {
 	// result counts: whether the disk is consistent.
 	AtMark func(token string) (snapshot.Spec, bool)
 
-	Throttle       Throttle // zero: none
-	Durability     Durability
-	MaxRecord      int           // payload bytes of one record; default logfile.MaxPayload
-	IndexLimit     int           // most extents in the index, about ExtentBytes each; writers are slowed down from a quarter of it on, and wait at the limit. Default 2<<20
-	WritebackAge   time.Duration // age of the oldest dirty data at which writeback starts; a primary under load waits up to ten times as long. Default 2 s
+	Throttle   Throttle // zero: none
+	Durability Durability
+	MaxRecord  int // payload bytes of one record; default logfile.MaxPayload
+	// most extents in the index, about ExtentBytes each; writers are slowed down from a quarter of it on, and wait at
+	// the limit. Default 2<<20
+	IndexLimit int
+	// age of the oldest dirty data at which writeback starts; a primary under load waits up to ten times as long.
+	// Default 2 s
+	WritebackAge   time.Duration
 	WritebackBytes int64         // logged bytes that start writeback at once. Default 256 MiB
 	WritebackJobs  int           // disk writes in flight. Default 4
 	SyncInterval   time.Duration // the log is synced at latest this long after a write. Default 10 ms
@@ -119,13 +123,17 @@ type EngineConfig struct {
 	RotateTimeout  time.Duration // longest wait of Rotate for a free layer. Default 30 s
 	CloseTimeout   time.Duration // longest writeback of Close. Default 60 s
 	HoldPatience   time.Duration // how long clients and control operations wait for the disk before a Hold ends. Default 5 s
-	DirectPatience time.Duration // how long writers wait for StartBypass or StartLogging after a failure of the log, while writeback makes no progress; 0: they get EIO at once
+	// how long writers wait for StartBypass or StartLogging after a failure of the log, while writeback makes no
+	// progress; 0: they get EIO at once
+	DirectPatience time.Duration
 	FullPatience   time.Duration // how long the disk must be full before writers that wait for it get ENOSPC. Default 10 s
 	FullFails      bool          // writers get ENOSPC at once when the log has no space, because StartBypass will not be called
-	ZeroesAsWrites bool          // TRIM and WRITE_ZEROES are logged as zero payloads, and only whole sectors are written, for the original's readers
-	LogFill        logfile.Fill  // when zeroes are written after the end of the log; not used with ZeroesAsWrites. Default logfile.DefaultFill
-	FullSync       SyncSizes     // sizes of the parts of a full sync
-	ReaderMode     logfile.Mode  // how strict replay reads; default logfile.Compat
+	// TRIM and WRITE_ZEROES are logged as zero payloads, and only whole sectors are written, for the original's readers
+	ZeroesAsWrites bool
+	// when zeroes are written after the end of the log; not used with ZeroesAsWrites. Default logfile.DefaultFill
+	LogFill    logfile.Fill
+	FullSync   SyncSizes    // sizes of the parts of a full sync
+	ReaderMode logfile.Mode // how strict replay reads; default logfile.Compat
 
 	// Events, if set, is called for each Event. It must not block or call the engine.
 	Events func(Event)
@@ -186,7 +194,8 @@ func (c EngineConfig) Validate() error {
 	bad(c.IndexLimit < 64, "IndexLimit %d is less than 64", c.IndexLimit)
 	bad(c.Durability < DurabilityFlush || c.Durability > DurabilityNone, "unknown %v", c.Durability)
 	bad(c.WritebackAge < 0 || c.WritebackBytes < 0 || c.WritebackJobs < 0 || c.SyncInterval < 0 || c.RetryMin < 0 ||
-		c.RetryMax < c.RetryMin || c.RotateTimeout < 0 || c.CloseTimeout < 0 || c.HoldPatience < 0 || c.DirectPatience < 0 || c.RepairInterval < 0,
+		c.RetryMax < c.RetryMin || c.RotateTimeout < 0 || c.CloseTimeout < 0 || c.HoldPatience < 0 ||
+		c.DirectPatience < 0 || c.RepairInterval < 0,
 		"negative interval, or RetryMax below RetryMin")
 	return errors.Join(errors.Join(errs...), c.Throttle.Validate())
 }

@@ -64,14 +64,16 @@ func (e *Engine) waitWrittenBack(ctx context.Context, failFast bool) error {
 		_, err := e.replay.State()
 		return err != nil, nil
 	}); err != nil {
-		return fmt.Errorf("resource %s: repair of the dirty zone, which needs the log up to %d: %w", e.cfg.Resource, e.wb.DirtyZoneEnd(), err)
+		return fmt.Errorf("resource %s: repair of the dirty zone, which needs the log up to %d: %w",
+			e.cfg.Resource, e.wb.DirtyZoneEnd(), err)
 	}
 	if err := e.wb.AwaitExact(ctx, failFast); err != nil {
 		return err
 	}
 	if !e.wb.Repaired() {
 		_, err := e.replay.State()
-		return fmt.Errorf("resource %s: the disk is inconsistent, it has parts of the log up to %d: %w", e.cfg.Resource, e.wb.DirtyZoneEnd(), err)
+		return fmt.Errorf("resource %s: the disk is inconsistent, it has parts of the log up to %d: %w",
+			e.cfg.Resource, e.wb.DirtyZoneEnd(), err)
 	}
 	return nil
 }

@@ -86,7 +86,8 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 	disk.LimitCache(cfg.Disk, cfg.PageCache)
 	// The engine keeps the values of ctx, but ends with Close only.
 	e.ctx, e.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	beforeOverwrite, err := attachSnapshots(e, snapshot.Zone{Log: from.Log, Min: from.Offset, End: max(from.Offset, dirtyEnd)}, beforeOverwrite)
+	beforeOverwrite, err := attachSnapshots(e,
+		snapshot.Zone{Log: from.Log, Min: from.Offset, End: max(from.Offset, dirtyEnd)}, beforeOverwrite)
 	if err != nil {
 		e.cancel(err)
 		return nil, fmt.Errorf("open engine: resource %s: %w", cfg.Resource, err)
@@ -155,7 +156,8 @@ func (e *Engine) Close() error {
 	case diskErr != nil:
 		err = fmt.Errorf("close resource %s: not written back, the rest is in the log: %w", e.cfg.Resource, diskErr)
 	case !e.wb.Repaired():
-		err = fmt.Errorf("close resource %s: the disk is inconsistent, it has parts of the log up to %d that is not here", e.cfg.Resource, e.wb.DirtyZoneEnd())
+		err = fmt.Errorf("close resource %s: the disk is inconsistent, it has parts of the log up to %d that is not here",
+			e.cfg.Resource, e.wb.DirtyZoneEnd())
 	default:
 		err = e.waitWrittenBack(ctx, true)
 	}

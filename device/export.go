@@ -69,7 +69,9 @@ func OpenExport(cfg ExportConfig) (*Export, error) {
 		server:   cfg.Server,
 	}
 	if len(x.path) > maxSocketPath {
-		return nil, fmt.Errorf("export %s: socket path %s has %d bytes, the kernel allows %d; use a shorter --nbd-dir or name", x.name, x.path, len(x.path), maxSocketPath)
+		return nil, fmt.Errorf(
+			"export %s: socket path %s has %d bytes, the kernel allows %d; use a shorter --nbd-dir or name",
+			x.name, x.path, len(x.path), maxSocketPath)
 	}
 	s, err := openSocket(x.path, cfg.Listener)
 	if err != nil {
@@ -116,7 +118,8 @@ func (cfg *ExportConfig) served() (nbd.Export, error) {
 		return nbd.Export{}, fmt.Errorf("%w: the export of a snapshot needs a name RESOURCE@NAME", syscall.EINVAL)
 	}
 	b := snapdev.New(cfg.Snapshot)
-	e.Description, e.Backend, e.ReadOnly, e.NoDefault = "MARS snapshot "+name, voldev.WithBitmaps(b, cfg.Volume, layout), !b.Writable(), true
+	e.Description, e.Backend, e.ReadOnly, e.NoDefault = "MARS snapshot "+name, voldev.WithBitmaps(b, cfg.Volume,
+		layout), !b.Writable(), true
 	return e, nil
 }
 

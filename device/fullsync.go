@@ -58,9 +58,12 @@ type SyncProgress struct {
 //
 // In an incremental sync, only marks everything that can differ. The rest is not compared, except short ranges between
 // two marked ones. Nil compares everything.
-func (e *Engine) FullSync(ctx context.Context, src SyncSource, only *DirtyBitmap, from, size int64, progress func(SyncProgress)) (end logfile.Position, err error) {
+func (e *Engine) FullSync(
+	ctx context.Context, src SyncSource, only *DirtyBitmap, from, size int64, progress func(SyncProgress),
+) (end logfile.Position, err error) {
 	if from < 0 || from > size || size > e.Size() {
-		return end, fmt.Errorf("sync resource %s: %w: range %d..%d, the device ends at %d", e.cfg.Resource, syscall.EINVAL, from, size, e.Size())
+		return end, fmt.Errorf("sync resource %s: %w: range %d..%d, the device ends at %d",
+			e.cfg.Resource, syscall.EINVAL, from, size, e.Size())
 	}
 	first := from // the first byte that this sync can write
 	if e.unflushed.len > 0 {

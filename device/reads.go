@@ -72,7 +72,8 @@ func (e *Engine) TryReadAt(p []byte, off int64) (done bool, err error) {
 
 func (e *Engine) checkRange(off, length int64) error {
 	if off < 0 || length < 0 || off+length > e.Size() || off+length < off {
-		return fmt.Errorf("%w: resource %s: range %d+%d is beyond the device end at %d", syscall.EINVAL, e.cfg.Resource, off, length, e.Size())
+		return fmt.Errorf("%w: resource %s: range %d+%d is beyond the device end at %d",
+			syscall.EINVAL, e.cfg.Resource, off, length, e.Size())
 	}
 	return nil
 }

@@ -44,7 +44,9 @@ const (
 )
 
 // Deprecated: use FullSync.
-func (e *Engine) Sync(ctx context.Context, src SyncSource, only *DirtyBitmap, from, size int64, progress func(SyncProgress)) (end logfile.Position, err error) {
+func (e *Engine) Sync(
+	ctx context.Context, src SyncSource, only *DirtyBitmap, from, size int64, progress func(SyncProgress),
+) (end logfile.Position, err error) {
 	return e.FullSync(ctx, src, only, from, size, progress)
 }
 

@@ -15,7 +15,8 @@ func (e *Engine) SetReplayDelay(d time.Duration) { e.replay.SetDelay(d) }
 // another.
 func (e *Engine) Follow(log logfile.Name) error {
 	if cur := e.idx.End().Log; cur != log {
-		return e.rep.StateErr("follow "+log.String(), "the current log is "+cur.String()+"; NextLog goes on to the next one when that is complete")
+		return e.rep.StateErr("follow "+log.String(),
+			"the current log is "+cur.String()+"; NextLog goes on to the next one when that is complete")
 	}
 	e.replay.Restart() // the file may have been replaced
 	e.rep.Notify()

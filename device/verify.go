@@ -26,7 +26,9 @@ func (e *Engine) Mark(ctx context.Context, token string) (logfile.Position, erro
 //
 // Rewrite returns ErrState unless the engine logs all the time, and ErrDirect in emergency mode. After an error a part
 // of the range can be logged; another call does no harm. Calls can be concurrent.
-func (e *Engine) Rewrite(ctx context.Context, off, length int64, read func(ctx context.Context, p []byte, off int64, since logfile.Position) error) error {
+func (e *Engine) Rewrite(ctx context.Context, off, length int64,
+	read func(ctx context.Context, p []byte, off int64, since logfile.Position) error,
+) error {
 	if read == nil {
 		read = func(_ context.Context, p []byte, off int64, _ logfile.Position) error { return e.ReadAt(p, off) }
 	}

@@ -221,7 +221,8 @@ func (c *Chain) Truncate(name Name, size int64) error {
 		return fmt.Errorf("truncate %s to %d bytes: it has %d", name, size, have)
 	}
 	if f.syncErr != nil && size > max(f.durable.Load(), 0) {
-		return fmt.Errorf("truncate %s to %d bytes: only %d are known to be on the disk: %w", name, size, max(f.durable.Load(), 0), f.syncErr)
+		return fmt.Errorf("truncate %s to %d bytes: only %d are known to be on the disk: %w",
+			name, size, max(f.durable.Load(), 0), f.syncErr)
 	}
 	// Callers of Wait must not take the old length for durable any more.
 	f.size.Store(size)

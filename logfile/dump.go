@@ -189,7 +189,8 @@ func (d *dumper) record(rec *Record) error {
 	if d.json {
 		return d.encode(DumpRecord{
 			Offset: rec.Offset, Seq: rec.Seq, Stamp: stamp, Pos: rec.Pos, Len: length, Stored: rec.Stored, Total: rec.Total,
-			Code: rec.Code.String(), Digest: rec.Digest.String(), Compression: rec.Compression.String(), Verdict: verdict, Lineage: lineage, Mark: mark,
+			Code: rec.Code.String(), Digest: rec.Digest.String(), Compression: rec.Compression.String(),
+			Verdict: verdict, Lineage: lineage, Mark: mark,
 		})
 	}
 	if text := lineage + mark; text != "" {

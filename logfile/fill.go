@@ -145,7 +145,8 @@ func (w *Writer) fillTo(end int64, done chan struct{}) {
 func (f *filler) writeNext(file vfs.File, end int64) int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	n := min(end-f.fileSize, fillStep-f.fileSize%fillAlign) // after each step the size is aligned: other processes recognise the zeroes by that (Length)
+	// after each step the size is aligned: other processes recognise the zeroes by that (Length)
+	n := min(end-f.fileSize, fillStep-f.fileSize%fillAlign)
 	if f.stopped || n <= 0 {
 		return 0
 	}
@@ -252,7 +253,8 @@ func recordEnd(f io.ReaderAt, last, size int64) (int64, error) {
 	var magic [8]byte
 	binary.LittleEndian.PutUint64(magic[:], endMagic)
 	if i := bytes.LastIndex(b, magic[:]); i >= 0 {
-		if end := from + int64(i) + trailerSize; end-last <= digestBytes+3 && end <= size { // three bytes of the sequence number before it may also be zero
+		// three bytes of the sequence number before it may also be zero
+		if end := from + int64(i) + trailerSize; end-last <= digestBytes+3 && end <= size {
 			return end, nil
 		}
 	}

@@ -50,7 +50,8 @@ func (c *Clock) Observe(s Stamp) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if limit := c.limit(); s > limit {
-		return fmt.Errorf("%w: %v is more than %d days ahead of the clock of this node; check the clocks", ErrFuture, s, int(MaxFuture/(24*time.Hour)))
+		return fmt.Errorf("%w: %v is more than %d days ahead of the clock of this node; check the clocks",
+			ErrFuture, s, int(MaxFuture/(24*time.Hour)))
 	}
 	c.last = max(c.last, s)
 	return nil

@@ -55,7 +55,8 @@ func (t *Tree) restoreTimes(top *node) (changed bool, err error) {
 	}
 	e, _ := top.entry(beat)
 	set(e) // last, so that after a crash the next start repeats this
-	t.log.Warn("this tree was copied without the times of its links; they are set back to the last heartbeat, so that newer decisions of other nodes count",
+	t.log.Warn("this tree was copied without the times of its links; they are set back to the last heartbeat, "+
+		"so that newer decisions of other nodes count",
 		keyCount, count, keyStamp, last.String())
 	return true, errs.join()
 }

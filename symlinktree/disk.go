@@ -364,7 +364,8 @@ func (t *Tree) makeDir(dir string) (made bool, err error) {
 		case err == nil && st.Mode()&fs.ModeSymlink != 0:
 			// MARS as a kernel module replaces empty directories by tombstones. They count as absent.
 			if v, err := t.fs.Readlink(name); err == nil && v != Deleted {
-				return false, &fs.PathError{Op: "mkdir", Path: name, Err: fmt.Errorf("%w: it is a symlink to %.80q; remove it", ErrNotDirectory, v)}
+				return false, &fs.PathError{Op: "mkdir", Path: name,
+					Err: fmt.Errorf("%w: it is a symlink to %.80q; remove it", ErrNotDirectory, v)}
 			}
 			if err := t.fs.Remove(name); err != nil && !notThere(err) {
 				return false, err

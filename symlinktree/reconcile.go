@@ -32,7 +32,8 @@ func (t *Tree) reconcile(path string, deferDeletes bool) (out outcome, err error
 		case d.kind == link && !isKnown && deferDeletes && isTransient(path):
 			out.transient = append(out.transient, path)
 			return out, nil
-		case d.kind == absent && !isKnown, d.kind == link && isKnown && d == (diskEntry{kind: link, value: known.Value, stamp: known.Stamp}) && (t.passive || !t.inFarFuture(d.stamp)):
+		case d.kind == absent && !isKnown, d.kind == link && isKnown &&
+			d == (diskEntry{kind: link, value: known.Value, stamp: known.Stamp}) && (t.passive || !t.inFarFuture(d.stamp)):
 			return out, nil
 		case d.kind == absent:
 			more, err := t.handleMissing(known)
@@ -54,7 +55,8 @@ func (t *Tree) reconcile(path string, deferDeletes bool) (out outcome, err error
 			return out, nil
 		case !t.passive && t.isRestored(path, d, known):
 			return t.revertRestored(path, d, known)
-		case t.passive, !t.inFarFuture(d.stamp) && (!isKnown || t.inFarFuture(known.Stamp) || d.stamp > known.Stamp || t.restore.hasCreated(known, d.value)):
+		case t.passive, !t.inFarFuture(d.stamp) && (!isKnown || t.inFarFuture(known.Stamp) || d.stamp > known.Stamp ||
+			t.restore.hasCreated(known, d.value)):
 			return t.accept(known, Entry{Path: path, Value: d.value, Stamp: d.stamp}), nil
 		default:
 			done, more, err := t.restamp(path, d, known)

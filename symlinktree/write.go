@@ -290,7 +290,8 @@ func (t *Tree) checkNanoseconds() error {
 		return err
 	}
 	if got := stampOf(st.ModTime()); got != odd {
-		return fmt.Errorf("the file system of %s rounds time stamps (%v became %v); use one that keeps nanoseconds: ext4 with 256-byte inodes, xfs, btrfs", t.root, odd, got)
+		return fmt.Errorf("the file system of %s rounds time stamps (%v became %v); use one that keeps nanoseconds: "+
+			"ext4 with 256-byte inodes, xfs, btrfs", t.root, odd, got)
 	}
 	t.keepsNanoseconds = true
 	return nil

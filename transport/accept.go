@@ -101,7 +101,8 @@ func (a *authListener) startHandshake(raw net.Conn) {
 	s.work.Add(1)
 	s.mu.Unlock()
 	if victim != nil {
-		s.quiet.Warn("pending", "too many connections that do not authenticate, dropping the oldest", "remote", victim.RemoteAddr().String(), "limit", s.cfg.MaxHandshakes)
+		s.quiet.Warn("pending", "too many connections that do not authenticate, dropping the oldest",
+			"remote", victim.RemoteAddr().String(), "limit", s.cfg.MaxHandshakes)
 		victim.Conn.Close()
 	}
 	go func() {
@@ -179,7 +180,8 @@ func (s *Server) logRefusal(conn *timeoutConn, err error) {
 	case errors.Is(err, ErrBusy):
 		s.quiet.Warn("busy", "connection refused: too many connections", append(args, "err", err)...)
 	case conn.wantedNode != "" && !strings.EqualFold(conn.wantedNode, s.id.node):
-		s.quiet.Warn("wrong-node", client+" looks for node "+conn.wantedNode+" here; check its ips/ip-"+conn.wantedNode+" link", append(args, "wanted", conn.wantedNode, "here", s.id.node)...)
+		s.quiet.Warn("wrong-node", client+" looks for node "+conn.wantedNode+" here; check its ips/ip-"+conn.wantedNode+
+			" link", append(args, "wanted", conn.wantedNode, "here", s.id.node)...)
 	case errors.Is(err, ErrSecret), strings.Contains(text, "bad certificate"), strings.Contains(text, "unknown certificate authority"):
 		s.quiet.Warn("secret", "connection refused: "+client+" "+ErrSecret.Error(), append(args, "err", err)...)
 	default:

@@ -147,7 +147,8 @@ func decompress(payload []byte) (buf *[]byte, raw []byte, err error) {
 	}
 	size := binary.LittleEndian.Uint32(payload)
 	if size > MaxFrame || int(size) <= len(payload) {
-		return nil, nil, fmt.Errorf("%w: %d bytes of compressed frame claim to be %d, at most %d are allowed", ErrCorrupt, len(payload), size, MaxFrame)
+		return nil, nil, fmt.Errorf("%w: %d bytes of compressed frame claim to be %d, at most %d are allowed",
+			ErrCorrupt, len(payload), size, MaxFrame)
 	}
 	buf = getBuffer(int(size))
 	raw = (*buf)[:size:size]

@@ -140,12 +140,14 @@ func (c Config) Validate() error {
 		}
 	}
 	if d := c.withDefaults(); d.RequestTimeout < 2*d.HeartbeatInterval {
-		return fmt.Errorf("transport config: RequestTimeout %v is below two heartbeats of %v, the first of which comes late in a slow reply", d.RequestTimeout, d.HeartbeatInterval)
+		return fmt.Errorf("transport config: RequestTimeout %v is below two heartbeats of %v, "+
+			"the first of which comes late in a slow reply", d.RequestTimeout, d.HeartbeatInterval)
 	}
 	for _, n := range []struct {
 		name string
 		v    int
-	}{{"MaxConns", c.MaxConns}, {"MaxPeerConns", c.MaxPeerConns}, {"MaxHandshakes", c.MaxHandshakes}, {"MaxRequests", c.MaxRequests}, {"LogConnections", c.LogConnections}} {
+	}{{"MaxConns", c.MaxConns}, {"MaxPeerConns", c.MaxPeerConns}, {"MaxHandshakes", c.MaxHandshakes},
+		{"MaxRequests", c.MaxRequests}, {"LogConnections", c.LogConnections}} {
 		if n.v < 0 {
 			return fmt.Errorf("transport config: %s is %d, want at least 1", n.name, n.v)
 		}

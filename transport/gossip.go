@@ -104,7 +104,8 @@ func (c *GossipConfig) validate() error {
 	case c.BindPort < 0 || c.BindPort > 65535 || c.AdvertisePort < 0 || c.AdvertisePort > 65535:
 		return fmt.Errorf("bad port %d or %d", c.BindPort, c.AdvertisePort)
 	}
-	for _, d := range []time.Duration{c.RejoinInterval, c.HintInterval, c.ProbeInterval, c.ProbeTimeout, c.GossipInterval, c.PushPullInterval, c.DeadTime, c.StreamTimeout} {
+	for _, d := range []time.Duration{c.RejoinInterval, c.HintInterval, c.ProbeInterval, c.ProbeTimeout,
+		c.GossipInterval, c.PushPullInterval, c.DeadTime, c.StreamTimeout} {
 		if d != 0 && d < time.Millisecond {
 			return fmt.Errorf("interval %v is below 1ms", d)
 		}

@@ -132,7 +132,8 @@ func (g *gossipNet) accept() {
 		pause = 0
 		s := g.track(c, true)
 		if s == nil {
-			g.quiet.Warn("streams", "too many gossip connections, dropping one", "remote", c.RemoteAddr().String(), "limit", maxGossipStreams)
+			g.quiet.Warn("streams", "too many gossip connections, dropping one",
+				"remote", c.RemoteAddr().String(), "limit", maxGossipStreams)
 			continue
 		}
 		select {

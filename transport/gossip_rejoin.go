@@ -27,7 +27,8 @@ func SplitAddr(value string) (gossip, data string, err error) {
 		}
 		port = int(n)
 	}
-	if host == "" || strings.ContainsAny(host, " /[]") || strings.Contains(host, ":") && !strings.Contains(host, "::") && strings.Count(host, ":") < 7 {
+	if host == "" || strings.ContainsAny(host, " /[]") ||
+		strings.Contains(host, ":") && !strings.Contains(host, "::") && strings.Count(host, ":") < 7 {
 		return "", "", &net.AddrError{Err: "want ADDR or ADDR:PORT", Addr: value}
 	}
 	return net.JoinHostPort(host, strconv.Itoa(port)), net.JoinHostPort(host, strconv.Itoa(port+1)), nil

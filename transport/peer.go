@@ -54,7 +54,8 @@ type Peer struct {
 
 // NewPeer returns a client for the node name at addr (host:port of its data port). The first call checks cfg.
 func NewPeer(id *Identity, name, addr string, cfg Config) *Peer {
-	p := &Peer{id: id, name: name, addr: addr, cfgErr: cfg.Validate(), cfg: cfg.withDefaults(), minStripeBacklog: stripeBacklog, idle: make(map[*timeoutConn]bool)}
+	p := &Peer{id: id, name: name, addr: addr, cfgErr: cfg.Validate(), cfg: cfg.withDefaults(),
+		minStripeBacklog: stripeBacklog, idle: make(map[*timeoutConn]bool)}
 	if err := checkName("node name", name); err != nil && p.cfgErr == nil {
 		p.cfgErr = err
 	}
@@ -94,8 +95,9 @@ func (p *Peer) pool(class Class) *http.Transport {
 		DialTLSContext:      func(ctx context.Context, _, _ string) (net.Conn, error) { return p.dial(ctx, class) },
 		DisableCompression:  true,
 		MaxIdleConnsPerHost: 4,
-		IdleConnTimeout:     p.cfg.IdleTimeout / 2, // shorter than the server's, so that the server does not close a connection during a request
-		TLSNextProto:        map[string]func(string, *tls.Conn) http.RoundTripper{},
+		// shorter than the server's, so that the server does not close a connection during a request
+		IdleConnTimeout: p.cfg.IdleTimeout / 2,
+		TLSNextProto:    map[string]func(string, *tls.Conn) http.RoundTripper{},
 		// Limits the memory for a reply before it is checked.
 		MaxResponseHeaderBytes: 16 << 10,
 	}

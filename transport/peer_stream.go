@@ -23,12 +23,13 @@ func (p *Peer) logRefusedEntry(err error) {
 // logged.
 func (p *Peer) TreeSince(ctx context.Context, epoch, seq uint64) (entries []TreeEntry, newEpoch, newSeq uint64, ok bool, err error) {
 	ok = true
-	err = p.treeReply(ctx, request{method: "GET", path: "/v1/tree/since", query: seqQuery(epoch, seq)}, func(line treeLine, list []TreeEntry) error {
-		newEpoch, newSeq = line.Epoch, line.Seq
-		ok = ok && line.Type != lineResync
-		entries = append(entries, list...)
-		return nil
-	})
+	err = p.treeReply(ctx, request{method: "GET", path: "/v1/tree/since", query: seqQuery(epoch, seq)},
+		func(line treeLine, list []TreeEntry) error {
+			newEpoch, newSeq = line.Epoch, line.Seq
+			ok = ok && line.Type != lineResync
+			entries = append(entries, list...)
+			return nil
+		})
 	return entries, newEpoch, newSeq, ok && err == nil, p.wrapError(ctx, Error{Op: "fetch tree changes"}, err)
 }
 
@@ -188,7 +189,9 @@ func lastPerLink(list []TreeEntry) []TreeEntry {
 //
 // Every other end is an error: an *Error, whose Offset is where to resume, the cause of ctx, or the error of deliver.
 // Log does not retry.
-func (p *Peer) Log(ctx context.Context, resource, log string, off int64, deliver func(off int64, data []byte, durable int64, sealed bool) error) error {
+func (p *Peer) Log(ctx context.Context, resource, log string, off int64,
+	deliver func(off int64, data []byte, durable int64, sealed bool) error,
+) error {
 	e := Error{Op: "fetch log", Resource: resource, Log: log, Offset: off}
 	if err := errors.Join(checkName("resource", resource), checkLogName(log)); err != nil {
 		return p.wrapError(ctx, e, fmt.Errorf("%w: %v", ErrRefused, err))

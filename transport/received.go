@@ -34,6 +34,7 @@ func (p *Peer) Received(ctx context.Context, resource, log string, length int64)
 		return p.wrapError(ctx, e, fmt.Errorf("%w: %v", ErrRefused, err))
 	}
 	q := url.Values{"length": {strconv.FormatInt(length, 10)}}
-	err := p.json(ctx, request{method: "POST", path: "/v1/received/" + resource + "/" + log, query: q, body: struct{}{}}, maxSmallBody, &struct{}{})
+	err := p.json(ctx, request{method: "POST", path: "/v1/received/" + resource + "/" + log, query: q, body: struct{}{}},
+		maxSmallBody, &struct{}{})
 	return p.wrapError(ctx, e, err)
 }

@@ -190,10 +190,12 @@ func readPrivate(path, what string) ([]byte, error) {
 		return nil, fmt.Errorf("%s %s is not a regular file", what, path)
 	}
 	if m := st.Mode().Perm(); m&0o077 != 0 {
-		return nil, fmt.Errorf("%s %s has mode %04o: others could read it; run chmod 0600 on it, and replace it if others may have read it already", what, path, m)
+		return nil, fmt.Errorf("%s %s has mode %04o: others could read it; "+
+			"run chmod 0600 on it, and replace it if others may have read it already", what, path, m)
 	}
 	if owner, ok := st.Sys().(*syscall.Stat_t); ok && owner.Uid != 0 && int(owner.Uid) != os.Geteuid() {
-		return nil, fmt.Errorf("%s %s belongs to user %d: that user can read and change the file; run chown %d on the file, and replace its content if you do not trust that user", what, path, owner.Uid, os.Geteuid())
+		return nil, fmt.Errorf("%s %s belongs to user %d: that user can read and change the file; run chown %d on "+
+			"the file, and replace its content if you do not trust that user", what, path, owner.Uid, os.Geteuid())
 	}
 	const limit = 4096
 	b, err := io.ReadAll(io.LimitReader(f, limit+1))

@@ -71,10 +71,12 @@ func (c *call) log() error {
 		return err
 	}
 	if off > durable {
-		return fmt.Errorf("%w: %s of %s has %d durable bytes on node %s, asked for offset %d", ErrBeyond, name, resource, durable, c.s.id.node, off)
+		return fmt.Errorf("%w: %s of %s has %d durable bytes on node %s, asked for offset %d",
+			ErrBeyond, name, resource, durable, c.s.id.node, off)
 	}
 	fw := c.newFrameWriter(ctx)
-	ls := &logStream{frameWriter: fw, src: src, part: part, off: part.next(off), durable: durable, sealed: sealed, idle: idleState{intervals: idle}}
+	ls := &logStream{frameWriter: fw, src: src, part: part, off: part.next(off), durable: durable, sealed: sealed,
+		idle: idleState{intervals: idle}}
 	err = ls.run()
 	if err == nil {
 		return nil

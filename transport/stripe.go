@@ -63,7 +63,8 @@ func parseStripe(text string) (s stripe, err error) {
 		s.n, err = strconv.ParseInt(n, 10, 64)
 	}
 	if err != nil || s.n < 2 || s.n > maxStripes || s.i < 0 || s.i >= s.n || s.String() != text {
-		return stripe{}, fmt.Errorf("%w: query parameter stripe is %.40q, want I/N with 0 <= I < N, N from 2 to %d", ErrRefused, text, maxStripes)
+		return stripe{}, fmt.Errorf("%w: query parameter stripe is %.40q, want I/N with 0 <= I < N, N from 2 to %d",
+			ErrRefused, text, maxStripes)
 	}
 	return s, nil
 }

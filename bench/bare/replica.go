@@ -112,7 +112,8 @@ func listenTLS(address string) net.Listener {
 	check(err)
 	var template x509.Certificate
 	cert := must(x509.CreateCertificate(rand.Reader, &template, &template, public, private))
-	return must(tls.Listen("tcp", address, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{cert}, PrivateKey: private}}}))
+	return must(tls.Listen("tcp", address,
+		&tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{cert}, PrivateKey: private}}}))
 }
 
 // receiveLog appends the frames of one primary to the log of s, until the primary disconnects.

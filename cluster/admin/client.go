@@ -69,7 +69,9 @@ func (c *Client) open(name string, a rules.Access, o Options) (*control.Session,
 }
 
 // onCluster runs an operation within its timeout, and converts its error.
-func (c *Client) onCluster(ctx context.Context, name string, a rules.Access, o Options, run func(context.Context, *control.Session) error) (Result, error) {
+func (c *Client) onCluster(
+	ctx context.Context, name string, a rules.Access, o Options, run func(context.Context, *control.Session) error,
+) (Result, error) {
 	s, err := c.open(name, a, o)
 	changes := &recorder{Observer: s.Observer}
 	if err == nil {
@@ -86,7 +88,9 @@ func (c *Client) onCluster(ctx context.Context, name string, a rules.Access, o O
 }
 
 // onResource is onCluster for an operation on one resource.
-func (c *Client) onResource(ctx context.Context, name, res string, a rules.Access, o Options, run func(context.Context, *control.Session) error) (Result, error) {
+func (c *Client) onResource(ctx context.Context, name, res string, a rules.Access, o Options,
+	run func(context.Context, *control.Session) error,
+) (Result, error) {
 	return c.onCluster(ctx, name, a, o, func(ctx context.Context, s *control.Session) error {
 		if _, err := s.Resources(ctx, a, []string{res}); err != nil {
 			return err

@@ -19,16 +19,18 @@ type ClusterOptions struct {
 
 // CreateCluster makes a new cluster of this one node, and its secret if there is none. marsd need not run.
 func (c *Client) CreateCluster(ctx context.Context, o ClusterOptions) (Result, error) {
-	return c.onCluster(ctx, "create-cluster", rules.Access{NoCluster: true, Mounted: true}, o.Options, func(ctx context.Context, s *control.Session) error {
-		return operation.CreateCluster(ctx, s, o.Address)
-	})
+	return c.onCluster(ctx, "create-cluster", rules.Access{NoCluster: true, Mounted: true}, o.Options,
+		func(ctx context.Context, s *control.Session) error {
+			return operation.CreateCluster(ctx, s, o.Address)
+		})
 }
 
 // JoinCluster makes this node a member of the cluster of peer. The node needs a token, or a copy of the cluster secret.
 func (c *Client) JoinCluster(ctx context.Context, peer string, o ClusterOptions) (Result, error) {
-	return c.onCluster(ctx, "join-cluster", rules.Access{NoCluster: true, Mounted: true}, o.Options, func(ctx context.Context, s *control.Session) error {
-		return operation.JoinCluster(ctx, s, peer, o.PeerAddress, o.Address, o.Token)
-	})
+	return c.onCluster(ctx, "join-cluster", rules.Access{NoCluster: true, Mounted: true}, o.Options,
+		func(ctx context.Context, s *control.Session) error {
+			return operation.JoinCluster(ctx, s, peer, o.PeerAddress, o.Address, o.Token)
+		})
 }
 
 // LeaveCluster takes a host without resources out of the cluster, or cancels a JoinCluster that has not finished. With

@@ -25,24 +25,27 @@ type DiskOptions struct {
 }
 
 // withDisk runs an operation that gives a resource a disk on this node.
-func (c *Client) withDisk(ctx context.Context, name, res string, o DiskOptions, run func(context.Context, *control.Session, rules.Disk) error) (Result, error) {
-	return c.onResource(ctx, name, res, rules.Access{NewResource: true, Mounted: true}, o.Options, func(ctx context.Context, s *control.Session) error {
-		disk := rules.Disk{Path: o.Disk, FileSize: o.FileSize, Device: cmp.Or(o.Device, res), Size: o.Size}
-		if o.Disk != "" && o.FileSize != 0 {
-			return refusal.Usage("%s: give either a disk or the size of a file", name)
-		}
-		for _, v := range o.Volumes {
-			further, err := v.disk(res, 0)
-			if err != nil {
+func (c *Client) withDisk(ctx context.Context, name, res string, o DiskOptions,
+	run func(context.Context, *control.Session, rules.Disk) error,
+) (Result, error) {
+	return c.onResource(ctx, name, res, rules.Access{NewResource: true, Mounted: true}, o.Options,
+		func(ctx context.Context, s *control.Session) error {
+			disk := rules.Disk{Path: o.Disk, FileSize: o.FileSize, Device: cmp.Or(o.Device, res), Size: o.Size}
+			if o.Disk != "" && o.FileSize != 0 {
+				return refusal.Usage("%s: give either a disk or the size of a file", name)
+			}
+			for _, v := range o.Volumes {
+				further, err := v.disk(res, 0)
+				if err != nil {
+					return err
+				}
+				disk.Further = append(disk.Further, further)
+			}
+			if err := disk.Check(); err != nil {
 				return err
 			}
-			disk.Further = append(disk.Further, further)
-		}
-		if err := disk.Check(); err != nil {
-			return err
-		}
-		return run(ctx, s, disk)
-	})
+			return run(ctx, s, disk)
+		})
 }
 
 // CreateResource makes a new resource of a disk, with its present content. This node becomes the primary. The device
@@ -72,9 +75,10 @@ type DeleteOptions struct {
 //
 // Members with replicas in pools need no Force, and their disks are deleted. A silent one deletes them when it returns.
 func (c *Client) DeleteResource(ctx context.Context, res string, o DeleteOptions) (Result, error) {
-	return c.onResource(ctx, "delete-resource", res, rules.Access{AnyResource: true, Ends: true, Deletes: true}, o.Options, func(ctx context.Context, s *control.Session) error {
-		return operation.DeleteResource(ctx, s, o.EvenIfOpen)
-	})
+	return c.onResource(ctx, "delete-resource", res, rules.Access{AnyResource: true, Ends: true, Deletes: true},
+		o.Options, func(ctx context.Context, s *control.Session) error {
+			return operation.DeleteResource(ctx, s, o.EvenIfOpen)
+		})
 }
 
 // InvalidateOptions are the options of Invalidate.
@@ -122,11 +126,12 @@ type SyncModeOptions struct {
 
 // SetSyncMode sets what a FLUSH on the primary waits for. Without Force the resource must have enough members.
 func (c *Client) SetSyncMode(ctx context.Context, res string, o SyncModeOptions) (Result, error) {
-	return c.onResource(ctx, "set-sync-mode", res, rules.Access{Guests: true}, o.Options, func(_ context.Context, s *control.Session) error {
-		want := symlinktree.SyncMode{Members: o.Members, Patience: o.Patience}
-		if schema.SyncMode.Of(s.Res).Parse(want.String()).V != want {
-			return refusal.Usage("there is no sync mode with %d members and a patience of %v", o.Members, o.Patience)
-		}
-		return operation.SetSyncMode(s, want)
-	})
+	return c.onResource(ctx, "set-sync-mode", res, rules.Access{Guests: true}, o.Options,
+		func(_ context.Context, s *control.Session) error {
+			want := symlinktree.SyncMode{Members: o.Members, Patience: o.Patience}
+			if schema.SyncMode.Of(s.Res).Parse(want.String()).V != want {
+				return refusal.Usage("there is no sync mode with %d members and a patience of %v", o.Members, o.Patience)
+			}
+			return operation.SetSyncMode(s, want)
+		})
 }

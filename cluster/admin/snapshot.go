@@ -82,7 +82,9 @@ func (c *Client) TakeSnapshot(ctx context.Context, res, name string, o SnapshotO
 // WithSnapshot calls use with a temporary snapshot, and deletes that afterwards. marsd deletes it if this process ends.
 // The timeout does not limit use. The error wraps that of use, unless the snapshot has ended meanwhile: then what use
 // has read is worthless, and the error says why.
-func (c *Client) WithSnapshot(ctx context.Context, res string, o SnapshotOptions, use func(context.Context, Snapshot) error) (Result, error) {
+func (c *Client) WithSnapshot(
+	ctx context.Context, res string, o SnapshotOptions, use func(context.Context, Snapshot) error,
+) (Result, error) {
 	return c.onResource(ctx, "snapshot", res, rules.Access{}, o.Options, func(limited context.Context, s *control.Session) error {
 		var failed error
 		err := operation.WithSnapshot(limited, s, o.spec(), func(r status.SnapshotReport) { failed = use(ctx, snapshotOf(r)) })
@@ -125,11 +127,12 @@ func (c *Client) DeleteSnapshot(ctx context.Context, res, name string, o Options
 // Snapshots returns the snapshots of a resource on all members, by host and age. It changes nothing, and marsd need not
 // run.
 func (c *Client) Snapshots(ctx context.Context, res string) (list []Snapshot, err error) {
-	_, err = c.onResource(ctx, "snapshot-list", res, rules.Access{ReadOnly: true, AnyResource: true}, Options{NoWait: true}, func(_ context.Context, s *control.Session) error {
-		for _, r := range s.Status().Snapshots(status.Members(s.Tree, res)...) {
-			list = append(list, snapshotOf(r))
-		}
-		return nil
-	})
+	_, err = c.onResource(ctx, "snapshot-list", res, rules.Access{ReadOnly: true, AnyResource: true},
+		Options{NoWait: true}, func(_ context.Context, s *control.Session) error {
+			for _, r := range s.Status().Snapshots(status.Members(s.Tree, res)...) {
+				list = append(list, snapshotOf(r))
+			}
+			return nil
+		})
 	return list, err
 }

@@ -41,11 +41,12 @@ type Condition struct {
 // Status returns the state of a resource. It changes nothing, and marsd need not run.
 func (c *Client) Status(ctx context.Context, res string, o Options) (st Status, err error) {
 	o.NoWait = true
-	_, err = c.onResource(ctx, "status", res, rules.Access{ReadOnly: true, AnyResource: true}, o, func(_ context.Context, s *control.Session) error {
-		st = statusOf(s.Status())
-		st.Unheard = s.Unheard(st.Members)
-		return nil
-	})
+	_, err = c.onResource(ctx, "status", res, rules.Access{ReadOnly: true, AnyResource: true}, o,
+		func(_ context.Context, s *control.Session) error {
+			st = statusOf(s.Status())
+			st.Unheard = s.Unheard(st.Members)
+			return nil
+		})
 	return st, err
 }
 

@@ -60,11 +60,12 @@ func (c *Client) Resume(ctx context.Context, res string, what Activity, o Switch
 }
 
 func (c *Client) setSwitch(ctx context.Context, prefix, res string, what Activity, on bool, o SwitchOptions) (Result, error) {
-	return c.onResource(ctx, prefix+string(what), res, rules.Access{Guests: o.AllMembers}, o.Options, func(ctx context.Context, s *control.Session) error {
-		link, known := switches[what]
-		if !known {
-			return refusal.Usage("unknown activity %q", what)
-		}
-		return operation.SetSwitch(ctx, s, link, on, o.AllMembers)
-	})
+	return c.onResource(ctx, prefix+string(what), res, rules.Access{Guests: o.AllMembers}, o.Options,
+		func(ctx context.Context, s *control.Session) error {
+			link, known := switches[what]
+			if !known {
+				return refusal.Usage("unknown activity %q", what)
+			}
+			return operation.SetSwitch(ctx, s, link, on, o.AllMembers)
+		})
 }

@@ -33,9 +33,10 @@ type WaitClusterOptions struct {
 
 // WaitCluster waits until each peer has sent its latest links or is known not to answer. It returns the silent peers.
 func (c *Client) WaitCluster(ctx context.Context, o WaitClusterOptions) (silent []string, err error) {
-	_, err = c.onCluster(ctx, "wait-cluster", rules.Access{AnyResource: true, Joining: true}, o.Options, func(ctx context.Context, s *control.Session) (err error) {
-		silent, err = operation.WaitCluster(ctx, s, o.Resources, o.WholeTrees)
-		return err
-	})
+	_, err = c.onCluster(ctx, "wait-cluster", rules.Access{AnyResource: true, Joining: true}, o.Options,
+		func(ctx context.Context, s *control.Session) (err error) {
+			silent, err = operation.WaitCluster(ctx, s, o.Resources, o.WholeTrees)
+			return err
+		})
 	return silent, err
 }

@@ -162,8 +162,11 @@ func (d *frontend) attach(x *socketExport, parts []nbd.Handed) exported {
 	disk := growth.Disk(d.tree, d.res, d.node, v).Path
 	adopted, blockSize := d.leftover.exists() || len(parts) > 0, d.blockSize()
 	dev := maker.Attach(kernel.Spec{
-		Socket: x.Path(), Resource: d.name, Size: v.Size, Index: d.leftover.index, Serve: x.conns.Join, Oldest: x.OldestRequest, Changed: d.r.Wake,
-		BlockSize: blockSize, NoTrim: !device.CanTrimVolume(eng, d.volume), Head: func(p []byte) error { return eng.ReadAt(p, v.Start) }, Disk: disk,
+		Socket: x.Path(), Resource: d.name, Size: v.Size, Index: d.leftover.index, Serve: x.conns.Join,
+		Oldest: x.OldestRequest, Changed: d.r.Wake,
+		BlockSize: blockSize, NoTrim: !device.CanTrimVolume(eng, d.volume), Head: func(p []byte) error {
+			return eng.ReadAt(p, v.Start)
+		}, Disk: disk,
 		Inherited: parts, Down: d.cfg.Down, Taken: d.saveDeviceIndex, Requests: x.Requests(),
 	})
 	b := newBlockExport(x, dev, d.log)

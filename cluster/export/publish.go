@@ -39,7 +39,9 @@ func (d *frontend) Report(msgs message.Set) {
 	}
 	d.warnDeadDevice(msgs)
 	if err := d.RepairSocket(); err != nil {
-		msgs.Say(msgSocket, fmt.Sprintf("new clients cannot connect to %s on %s: its socket was removed or replaced, and cannot be created again: %v", d.name, d.node, err))
+		msgs.Say(msgSocket,
+			fmt.Sprintf("new clients cannot connect to %s on %s: its socket was removed or replaced, "+
+				"and cannot be created again: %v", d.name, d.node, err))
 	}
 	b := d.block()
 	if b == nil {
@@ -151,7 +153,8 @@ func (d *frontend) warnDeadDevice(msgs message.Set) {
 			do += "; mount " + b.dev.State().Link + " " + point
 		}
 	}
-	text := fmt.Sprintf("%s, an earlier block device of %s on %s, gives only I/O errors since its marsd has ended, and is still in use (%s): %s",
+	text := fmt.Sprintf("%s, an earlier block device of %s on %s, gives only I/O errors since its marsd has ended, "+
+		"and is still in use (%s): %s",
 		path, d.name, d.node, shorten(users.String()), do)
 	msgs[MsgDeadDevice] = message.Message{Text: text, Reason: message.DeadDevice.With(message.Path, path)} // the next marsd reads the path
 }

@@ -17,7 +17,8 @@ func (d *Device) Publish(put func(name, value string), messages map[string]strin
 	for key, m := range msgs {
 		messages[key] = m.Text
 	}
-	for _, link := range []string{schema.BlockDevice.Of(d.res, d.node).Path, schema.DeviceUsers.Of(d.res, d.node).Path, schema.DevicePause.Of(d.res, d.node).Path} {
+	for _, link := range []string{schema.BlockDevice.Of(d.res, d.node).Path, schema.DeviceUsers.Of(d.res, d.node).Path,
+		schema.DevicePause.Of(d.res, d.node).Path} {
 		if text, ok := d.tree.Get(link); ok {
 			put(path.Base(link), text)
 		}

@@ -72,6 +72,7 @@ func (d *frontend) closeWaiting() {
 
 // clientsWait returns the message that inherited clients wait.
 func (d *frontend) clientsWait() string {
-	return fmt.Sprintf("device of %s on %s: its clients wait since the reload of marsd at %s; if that does not end they are disconnected at %s",
+	return fmt.Sprintf("device of %s on %s: its clients wait since the reload of marsd at %s; "+
+		"if that does not end they are disconnected at %s",
 		d.name, d.node, d.leftover.since.Format(time.RFC3339), d.leftover.since.Add(maxClientWait).Format(time.RFC3339))
 }

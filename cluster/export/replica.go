@@ -53,6 +53,7 @@ func New(r *local.Replica, cfg Config) *Device {
 	return &Device{r, frontend{
 		volume: name, name: volume.DeviceName(r.Res, name),
 		r: r, tree: r.Tree, own: own, node: r.Node, res: r.Res, log: r.Log,
-		cfg: cfg, dead: deadDevices(cfg.Fuse, r.Log), leftover: leftover{index: cfg.Left, since: time.Now()}, retry: local.Backoff{Min: cfg.RetryMin, Max: cfg.RetryMax},
+		cfg: cfg, dead: deadDevices(cfg.Fuse, r.Log), leftover: leftover{index: cfg.Left, since: time.Now()},
+		retry: local.Backoff{Min: cfg.RetryMin, Max: cfg.RetryMax},
 	}}
 }

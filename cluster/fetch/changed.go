@@ -90,6 +90,8 @@ func (f *fetcher) Damaged() string {
 	if len(list) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("another program has damaged copies of logs in %s, from these places on: %s. The disk here has their data. Members that need them have to get them from another node; when all have replayed them, marsadm log-delete-all %s removes them",
+	return fmt.Sprintf("another program has damaged copies of logs in %s, from these places on: %s. "+
+		"The disk here has their data. Members that need them have to get them from another node; "+
+		"when all have replayed them, marsadm log-delete-all %s removes them",
 		f.dir, strings.Join(list, " "), f.res)
 }

@@ -25,8 +25,9 @@ type Copies struct {
 	res  symlinktree.Resource
 	log  *slog.Logger
 
-	mu        sync.Mutex
-	inherited map[logfile.Name]int64 // length up to which a copy has to be read before it counts: an earlier marsd has left it, or it was doubted
+	mu sync.Mutex
+	// length up to which a copy has to be read before it counts: an earlier marsd has left it, or it was doubted
+	inherited map[logfile.Name]int64
 	verified  map[logfile.Name]int64 // how much of that was read and checked since, apart from replay
 }
 

@@ -96,7 +96,8 @@ func (f *fetcher) Start(what plan.FetchFact) {
 		return
 	}
 	ctx, cancel := context.WithCancelCause(f.ctx)
-	j := &job{fetch: what, cancel: cancel, done: make(chan struct{}), progress: make(chan struct{}, 1), recheck: make(chan struct{}, 1), started: time.Now()}
+	j := &job{fetch: what, cancel: cancel, done: make(chan struct{}), progress: make(chan struct{}, 1),
+		recheck: make(chan struct{}, 1), started: time.Now()}
 	j.delivers.Store(f.sources.of(what.Peer).backoff == nil)
 	f.job = j
 	f.peer.Store(&what.Peer)

@@ -101,7 +101,8 @@ func (s *syncer) prepareMap(ctx context.Context, since string) (answer schema.Re
 		return answer, err
 	}
 	defer chain.Close()
-	written := device.ReadRegionTracker(s.fs, filepath.Join(s.root, schema.WrittenFile.Of(s.res, s.node).Path), in.Size, in.DiskPosition().Log)
+	written := device.ReadRegionTracker(s.fs, filepath.Join(s.root, schema.WrittenFile.Of(s.res, s.node).Path), in.Size,
+		in.DiskPosition().Log)
 	if err := device.ScanChanges(ctx, chain, written, m.changes, parts); err != nil {
 		return answer, err
 	}
@@ -137,7 +138,8 @@ func limitToDisk(base logfile.Position, disk symlinktree.Replay) logfile.Positio
 func (s *syncer) addChanges(ctx context.Context, p *transport.Peer, m *changeMap) error {
 	ctx, cancel := context.WithTimeout(ctx, ChangesTimeout)
 	defer cancel()
-	b, err := p.Changes(ctx, string(s.res), m.Size, device.DirtyBitmapLen(m.Size, s.cfg.Sizes.Fine), transport.Position{Log: m.Base.Log.String(), Offset: m.Base.Offset})
+	b, err := p.Changes(ctx, string(s.res), m.Size, device.DirtyBitmapLen(m.Size, s.cfg.Sizes.Fine),
+		transport.Position{Log: m.Base.Log.String(), Offset: m.Base.Offset})
 	if err != nil {
 		return err
 	}

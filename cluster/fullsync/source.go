@@ -51,7 +51,8 @@ func (s *source) markUnreadable(off, length int64, err error) {
 	defer s.mu.Unlock()
 	for at := off / unreadableUnit; at*unreadableUnit < off+length; at++ {
 		if !s.unreadable[at] {
-			s.s.log.Warn("the primary cannot read a part of its disk, another member is asked", logkey.Peer, s.primary.name, "offset", at*unreadableUnit, logkey.Err, err)
+			s.s.log.Warn("the primary cannot read a part of its disk, another member is asked",
+				logkey.Peer, s.primary.name, "offset", at*unreadableUnit, logkey.Err, err)
 		}
 		s.unreadable[at] = true
 	}

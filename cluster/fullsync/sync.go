@@ -36,9 +36,10 @@ type Config struct {
 	Idle  func() bool                       // no transition is running; for the run goroutine
 	Next  func()                            // starts the next waiting sync of this node
 
-	CheckDisk    func(*plan.Intent) error // checks that the closed disk is the one that this node has written
-	GivenUp      func() bool              // a part of a log was discarded: the disk may have writes of it that are in no log
-	ForgetDoubts func() error             // forgets what was discarded or declared about the old content of the disk, because all of it will be compared
+	CheckDisk func(*plan.Intent) error // checks that the closed disk is the one that this node has written
+	GivenUp   func() bool              // a part of a log was discarded: the disk may have writes of it that are in no log
+	// forgets what was discarded or declared about the old content of the disk, because all of it will be compared
+	ForgetDoubts func() error
 }
 
 // syncer runs the full syncs of one resource. Its methods are for the run goroutine of the resource, unless they say
@@ -215,7 +216,8 @@ func (s *syncer) run(ctx context.Context, j *job, from *peer, restart bool) erro
 		return err
 	}
 	if only != nil {
-		s.log.Info("incremental sync starts: only what can differ is compared", logkey.Peer, from.name, "from", in.Synced, "size", in.Size, "bytes", only.Bytes())
+		s.log.Info("incremental sync starts: only what can differ is compared",
+			logkey.Peer, from.name, "from", in.Synced, "size", in.Size, "bytes", only.Bytes())
 	} else {
 		s.log.Info("full sync starts", logkey.Peer, from.name, "from", in.Synced, "size", in.Size)
 	}

@@ -31,7 +31,8 @@ func (h *History) Lineage(log logfile.Name) (l lineage.Link, ok bool) {
 	if found == nil {
 		return l, false
 	}
-	if v := h.rawLinks.find(log.Seq, log.Host); v != nil && nameOf(v.Version) == log && v.Prev != "" && v.Prev != lineage.VersionHead(*found.lineage) {
+	if v := h.rawLinks.find(log.Seq, log.Host); v != nil && nameOf(v.Version) == log && v.Prev != "" &&
+		v.Prev != lineage.VersionHead(*found.lineage) {
 		return l, false
 	}
 	return *found.lineage, true

@@ -38,7 +38,8 @@ type History struct {
 func newHistory(r symlinktree.Resource, versions links) *History {
 	return &History{
 		r: r, links: versions, rawLinks: versions,
-		positions: make(map[string]symlinktree.Replay), otherLog: make(map[string]logfile.Name), ancestries: make(map[string]ancestry), isPrimary: make(map[string]bool),
+		positions: make(map[string]symlinktree.Replay), otherLog: make(map[string]logfile.Name),
+		ancestries: make(map[string]ancestry), isPrimary: make(map[string]bool),
 	}
 }
 

@@ -62,7 +62,8 @@ func readLinks(t Tree, dir string) (versions, lineages links, replays []replayLi
 		}
 	}
 	if !slices.IsSortedFunc(versions, func(a, b []link) int { return compare(a[len(a)-1], b[0]) }) {
-		versions = links{slices.SortedFunc(slices.Values(slices.Concat(versions...)), compare)} // numbers with more than 9 digits do not sort by name
+		// numbers with more than 9 digits do not sort by name
+		versions = links{slices.SortedFunc(slices.Values(slices.Concat(versions...)), compare)}
 	}
 	return versions, lineages, replays
 }
@@ -77,7 +78,8 @@ func parseLinks(list []symlinktree.Entry) (p part) {
 			if v := schema.Lineage.Of(at.Res, at.Seq, at.Host).Parse(e.Value); v.State == schema.Present {
 				l := v.V
 				l.Stamp = e.Stamp.Time()
-				p.lineages = append(p.lineages, link{host: at.Host, Version: symlinktree.Version{Seq: at.Seq, Origin: at.Host}, lineage: &l})
+				p.lineages = append(p.lineages,
+					link{host: at.Host, Version: symlinktree.Version{Seq: at.Seq, Origin: at.Host}, lineage: &l})
 			}
 		} else if at, ok := schema.Replay.Match(e.Path); ok {
 			if v := schema.Replay.Of(at.Res, at.Host).Parse(e.Value); v.State == schema.Present {

@@ -67,7 +67,8 @@ type decision struct {
 // newDecision computes what follows from the inputs. It chooses no action.
 func newDecision(s *symlinktree.Snapshot, r symlinktree.Resource, f Facts) *decision {
 	f.LogState = f.logState()
-	d := &decision{s: s, r: r, f: f, in: ReadIntent(s, r, f.Node), h: history.Read(s, r), tornAt: f.TornAt, damaged: f.Damaged, damagedAt: f.DamagedAt}
+	d := &decision{s: s, r: r, f: f, in: ReadIntent(s, r, f.Node), h: history.Read(s, r), tornAt: f.TornAt,
+		damaged: f.Damaged, damagedAt: f.DamagedAt}
 	d.replica, d.sourceDiverged = d.describeReplica()
 	if !f.Current.IsZero() && f.Mode != ModeLogging { // a primary follows no other history
 		d.way = d.h.Way(d.replica)
@@ -110,11 +111,14 @@ func (d *decision) run() {
 	}
 	wanted := d.in.Member && d.in.Attach && !d.f.Closing && !d.in.expelled && !d.f.Unconfirmed
 	if d.in.Member && d.f.Unconfirmed && !d.in.expelled {
-		d.say(ReasonUnconfirmed, "%s does not use the disk %s for %s: it is not confirmed as the replica that other nodes know. marsadm why %s tells what to do", d.f.Node, d.in.Disk, d.r, d.r)
+		d.say(ReasonUnconfirmed,
+			"%s does not use the disk %s for %s: it is not confirmed as the replica that other nodes know. "+
+				"marsadm why %s tells what to do", d.f.Node, d.in.Disk, d.r, d.r)
 	}
 	if d.in.Member && d.in.expelled {
 		// This node may lack the changes that the cluster has made since, so its tree cannot be trusted.
-		d.say(ReasonExpelled, "%s has left the cluster, or was taken out of it while it was away: it gives %s up; to come back, stop marsd, empty the root of its tree, start marsd and run marsadm join-cluster",
+		d.say(ReasonExpelled, "%s has left the cluster, or was taken out of it while it was away: it gives %s up; "+
+			"to come back, stop marsd, empty the root of its tree, start marsd and run marsadm join-cluster",
 			d.f.Node, d.r)
 	}
 	if threat := d.threat(); wanted && threat != "" {
@@ -248,7 +252,9 @@ func (d *decision) lostLog() {
 	d.stopFetch()
 	d.stopSync()
 	if d.f.OpenCount > 0 {
-		d.say(ReasonLogLost, "another program has truncated %s of %s on %s, with data that the disk does not have yet: reads of it fail. Close the device; then marsadm why %s tells which member has everything", d.f.Current, d.r, d.f.Node, d.r)
+		d.say(ReasonLogLost,
+			"another program has truncated %s of %s on %s, with data that the disk does not have yet: reads of it fail. "+
+				"Close the device; then marsadm why %s tells which member has everything", d.f.Current, d.r, d.f.Node, d.r)
 	}
 	d.transition(Detach{})
 }

@@ -30,7 +30,8 @@ func (d *decision) fetch() {
 			if d.f.Space.Level < space.LevelFetch {
 				reason.Code = message.EmergencyLimit
 			}
-			d.explain(ReasonFetch, reason, "%s does not fetch %s: %s in its file system of the logs; free space there%s", d.f.Node, want.Log, why, d.keptFor())
+			d.explain(ReasonFetch, reason, "%s does not fetch %s: %s in its file system of the logs; free space there%s",
+				d.f.Node, want.Log, why, d.keptFor())
 		}
 		d.stopFetch()
 		return
@@ -41,11 +42,14 @@ func (d *decision) fetch() {
 	case d.f.Fetch == nil:
 		// Only as a transition: a refetch may be about to truncate the copy, and a subscription starts at its length.
 		d.transition(Fetch(*want))
-	case d.f.Fetch.Log != want.Log, d.f.Fetch.Limit != want.Limit, d.f.Fetch.Peer != want.Peer && (!d.f.Alive[d.f.Fetch.Peer] || d.morePreferred(want.Peer)):
+	case d.f.Fetch.Log != want.Log, d.f.Fetch.Limit != want.Limit, d.f.Fetch.Peer != want.Peer &&
+		(!d.f.Alive[d.f.Fetch.Peer] || d.morePreferred(want.Peer)):
 		// A running subscription keeps its source while that is reachable.
 		d.emit(StopFetch{})
 	case d.f.FetchStalled:
-		d.explain(ReasonFetchStalled, otherReason, "fetch of %s from %s stands at %d, although %d bytes of it are known to exist", want.Log, d.f.Fetch.Peer, d.f.SizeOf(want.Log), d.h.Length(want.Log))
+		d.explain(ReasonFetchStalled, otherReason,
+			"fetch of %s from %s stands at %d, although %d bytes of it are known to exist",
+			want.Log, d.f.Fetch.Peer, d.f.SizeOf(want.Log), d.h.Length(want.Log))
 	}
 }
 

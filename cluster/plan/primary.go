@@ -32,7 +32,8 @@ func (d *decision) replaceFormerMember() {
 	case d.in.Member && trust.IsBackup(d.s, d.in.Primary):
 		d.say(ReasonPrimary, "the backup node %s cannot be primary: marsadm primary %s on a member", d.in.Primary, d.r)
 	case d.in.Member:
-		d.say(ReasonPrimary, "%s is the designated primary of %s and no member any more: marsadm primary %s on the node that you want as primary", d.in.Primary, d.r, d.r)
+		d.say(ReasonPrimary, "%s is the designated primary of %s and no member any more: "+
+			"marsadm primary %s on the node that you want as primary", d.in.Primary, d.r, d.r)
 	}
 }
 
@@ -42,7 +43,9 @@ func (d *decision) becomePrimary() {
 	own := cur.Host == d.f.Node
 	careful := d.in.fetchOn || !d.forced // primary --force, with fetch paused, does not wait for any other member
 	if d.f.Refused != "" && careful {
-		d.say(ReasonPrimary, "%s waits before it becomes primary of %s: it cannot take the changes of %s, because their clocks are more than %d days apart; set the wrong one; if both were ahead, restart marsd on both",
+		d.say(ReasonPrimary,
+			"%s waits before it becomes primary of %s: it cannot take the changes of %s, because their clocks are "+
+				"more than %d days apart; set the wrong one; if both were ahead, restart marsd on both",
 			d.f.Node, d.r, d.f.Refused, symlinktree.MaxFuture/(24*time.Hour))
 		return
 	}
@@ -51,7 +54,8 @@ func (d *decision) becomePrimary() {
 		return
 	}
 	if d.f.Unheard != "" && careful {
-		d.say(ReasonPrimary, "%s has just started and may have become primary of %s again: %s waits for its state", d.f.Unheard, d.r, d.f.Node)
+		d.say(ReasonPrimary, "%s has just started and may have become primary of %s again: %s waits for its state",
+			d.f.Unheard, d.r, d.f.Node)
 		return
 	}
 	if d.stopSync(); d.tailUnmarked() {
@@ -90,14 +94,17 @@ func (d *decision) becomePrimary() {
 		d.catchUp()
 		return
 	}
-	if !own && d.forced && d.f.SizeOf(cur) > d.f.Ingested && (d.tornAt > 0 || d.damaged != "" && d.damagedAt >= 0 || d.f.RefusedLog == cur) {
+	if !own && d.forced && d.f.SizeOf(cur) > d.f.Ingested && (d.tornAt > 0 || d.damaged != "" && d.damagedAt >= 0 ||
+		d.f.RefusedLog == cur) {
 		d.stopFetch()
 		d.transition(GiveUpTail{cur, d.f.Ingested}) // the administrator accepts the loss of the rest
 		return
 	}
 	if !d.caughtUp() {
 		if !d.in.fetchOn && !d.forced && d.f.SizeOf(cur) < d.h.Length(cur) {
-			d.say(ReasonPrimary, "%s lacks a part of %s, and fetching is paused; marsadm resume-fetch %s lets it become primary without a loss, marsadm failover %s also without the old primary",
+			d.say(ReasonPrimary,
+				"%s lacks a part of %s, and fetching is paused; marsadm resume-fetch %s lets it become primary "+
+					"without a loss, marsadm failover %s also without the old primary",
 				d.f.Node, cur, d.r, d.r)
 		}
 		d.catchUp()
@@ -119,7 +126,9 @@ func (d *decision) remainPrimary() {
 	d.stopFetch()
 	d.stopSync()
 	if !d.in.Consistent() && (d.in.consistentSize == 0 || d.in.consistentSize < d.f.Size) {
-		d.say(ReasonInconsistent, "the block device of %s is in use on %s, but its disk is not consistent any more (synced %d of %d bytes): its users wait until --nbd-dead-timeout ends; umount it",
+		d.say(ReasonInconsistent,
+			"the block device of %s is in use on %s, but its disk is not consistent any more (synced %d of %d bytes): "+
+				"its users wait until --nbd-dead-timeout ends; umount it",
 			d.r, d.f.Node, d.in.Synced, d.in.Size)
 		return
 	}
@@ -142,7 +151,8 @@ func (d *decision) remainPrimary() {
 			return
 		}
 		if last := d.h.Newest(d.f.Node); last.Log.Seq > cur.Seq && last.Offset > 0 {
-			d.say(ReasonReplayStop, "%s has written %s, and that log is missing: applications that use %s are blocked until --nbd-dead-timeout ends", d.f.Node, last.Log, d.r)
+			d.say(ReasonReplayStop, "%s has written %s, and that log is missing: "+
+				"applications that use %s are blocked until --nbd-dead-timeout ends", d.f.Node, last.Log, d.r)
 			return
 		}
 	}
@@ -196,7 +206,8 @@ func (d *decision) awaitEndOfHistory() (reached bool) {
 			return false
 		}
 		if state == nextBehind {
-			d.say(ReasonPrimary, "%s has %s up to %d and waits for the rest, up to %d, before it becomes primary of %s", d.f.Node, cur, d.f.Ingested, way.End, d.r)
+			d.say(ReasonPrimary, "%s has %s up to %d and waits for the rest, up to %d, before it becomes primary of %s",
+				d.f.Node, cur, d.f.Ingested, way.End, d.r)
 		} else {
 			d.say(ReasonPrimary, "%s follows %s, which comes after %s, before it becomes primary of %s", d.f.Node, next, cur, d.r)
 		}
@@ -347,7 +358,8 @@ func (d *decision) hidesFork() bool {
 // rotate starts the next log. The last log numbers are reserved for restarts and handovers.
 func (d *decision) rotate(next logfile.Name) {
 	if next.Seq > logfile.MaxRotated {
-		d.say(ReasonLogNumbers, "%s is not rotated any more: its log numbers are used up; let its disk become a resource of another name", d.r)
+		d.say(ReasonLogNumbers,
+			"%s is not rotated any more: its log numbers are used up; let its disk become a resource of another name", d.r)
 		return
 	}
 	d.transition(Rotate{next})
@@ -374,7 +386,8 @@ func (d *decision) stepDown() {
 		return
 	}
 	if d.f.Current.Seq >= logfile.MaxSeq && d.in.Attach && !d.f.Closing {
-		d.say(ReasonPrimary, "%s remains primary of %s: no other member can begin a log, because the log numbers are used up; let its disk become a resource of another name", d.f.Node, d.r)
+		d.say(ReasonPrimary, "%s remains primary of %s: no other member can begin a log, "+
+			"because the log numbers are used up; let its disk become a resource of another name", d.f.Node, d.r)
 		d.serve()
 		return
 	}
@@ -382,7 +395,8 @@ func (d *decision) stepDown() {
 	switch d.f.LogState {
 	case logstate.Failed, logstate.Full:
 		if !d.f.Closing && !d.f.Exported && d.f.SizeOf(d.f.Current) < d.f.Ingested {
-			step = StartLogging{d.nextOwn()} // the device is closed, but its log could not be made durable: log the rest again for the others
+			// the device is closed, but its log could not be made durable: log the rest again for the others
+			step = StartLogging{d.nextOwn()}
 		}
 	case logstate.Removed, logstate.Truncated:
 		if !d.f.Closing {

@@ -24,7 +24,8 @@ func (d *decision) threat() string {
 
 // standStill keeps the disk open, so that snapshots can be read, and stops everything that writes.
 func (d *decision) standStill(threat string) {
-	d.explain(message.KeyProtected, otherReason.With(message.Cause, threat), "%s protects its past of %s and stands still: %s", d.f.Node, d.r, threat)
+	d.explain(message.KeyProtected, otherReason.With(message.Cause, threat),
+		"%s protects its past of %s and stands still: %s", d.f.Node, d.r, threat)
 	d.stopFetch()
 	d.stopSync()
 	switch d.f.Mode {

@@ -62,7 +62,9 @@ func (d *decision) replay(on bool) {
 	switch state {
 	case nextFound:
 		if d.f.Tainted {
-			d.say(ReasonReplayStop, "%s on %s cannot follow %s: its disk can have parts of writes that %s lost when its damaged log was discarded; marsadm invalidate %s copies everything again",
+			d.say(ReasonReplayStop,
+				"%s on %s cannot follow %s: its disk can have parts of writes that %s lost when its damaged log was "+
+					"discarded; marsadm invalidate %s copies everything again",
 				d.r, d.f.Node, next, cur, d.r)
 			return
 		}
@@ -104,10 +106,12 @@ func (d *decision) stopAtEnd() (stopped bool) {
 	case d.way.State == history.NoHead && end >= 0 && !left && d.f.Ingested >= end:
 		d.reportSplitBrain(&d.way)
 	case d.way.State == history.Wait:
-		d.say(ReasonNotEqual, "replay of %s waits after %s on %s: it is not known whether %s, the primary, has the same history, because the version link %s is missing",
+		d.say(ReasonNotEqual, "replay of %s waits after %s on %s: it is not known whether %s, the primary, "+
+			"has the same history, because the version link %s is missing",
 			d.r, d.f.Current, d.f.Node, d.way.Head, rel.Missing)
 	case d.way.State == history.Stop && rel.Kind == history.Diverged:
-		d.say(ReasonSplitBrain, "%s and %s, the primary of %s, have diverged: %s; decide for one side, then marsadm invalidate %s on the other",
+		d.say(ReasonSplitBrain, "%s and %s, the primary of %s, have diverged: %s; "+
+			"decide for one side, then marsadm invalidate %s on the other",
 			d.f.Node, d.way.Head, d.r, rel.Reason, d.r)
 	default:
 		return d.reportGap()
@@ -134,7 +138,8 @@ func (d *decision) repair() {
 		return // the log could not be read, which is no proof of damage
 	}
 	if d.f.Refetches >= MaxRefetches {
-		d.say(ReasonRefetch, "%s was fetched again %d times and is still damaged at %d: the source is damaged, too; it is fetched again periodically, and when the source has changed",
+		d.say(ReasonRefetch, "%s was fetched again %d times and is still damaged at %d: the source is damaged, too; "+
+			"it is fetched again periodically, and when the source has changed",
 			cur, d.f.Refetches, d.damagedAt)
 		return
 	}

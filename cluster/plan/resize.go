@@ -41,7 +41,8 @@ func (d *decision) resize() (done bool) {
 	case z.Failed != "":
 		d.say(ReasonResize, "%s", z.Failed)
 	case z.Progress > sizes.Replica:
-		d.say(reasonZeroing, "%.0f %% of the new part of %s are zeroed", math.Floor(100*float64(z.Progress-sizes.Replica)/float64(sizes.ZeroTo-sizes.Replica)), d.r)
+		d.say(reasonZeroing, "%.0f %% of the new part of %s are zeroed",
+			math.Floor(100*float64(z.Progress-sizes.Replica)/float64(sizes.ZeroTo-sizes.Replica)), d.r)
 	}
 	return false
 }

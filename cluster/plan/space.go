@@ -18,7 +18,8 @@ func (d *decision) spaceMessages() {
 	sp := d.f.Space
 	switch {
 	case sp.Level >= space.LevelPurge:
-		d.say(ReasonSpaceErr, "the space for the logs of %s on %s is nearly used up (level %d of %d): less than %d bytes are free; free space or enlarge the file system",
+		d.say(ReasonSpaceErr, "the space for the logs of %s on %s is nearly used up (level %d of %d): "+
+			"less than %d bytes are free; free space or enlarge the file system",
 			d.r, d.f.Node, sp.Level, space.LevelEmergency, sp.Below)
 	case sp.Level >= space.LevelWarn:
 		d.say(ReasonSpaceLow, "the space for the logs of %s on %s is low: less than %d bytes are free", d.r, d.f.Node, sp.Below)
@@ -73,9 +74,11 @@ func (d *decision) emergencyCause(must bool) (message.Code, string) {
 	case sp.Held:
 		return message.Other, "its log got no space, and is tried again after --emergency-hold (a quota, if that does not help)"
 	case sp.Level >= space.LevelEmergency:
-		return message.Other, fmt.Sprintf("the space for logs is used up (level %d of %d: less than %d bytes are free)", sp.Level, space.LevelEmergency, sp.Below)
+		return message.Other, fmt.Sprintf("the space for logs is used up (level %d of %d: less than %d bytes are free)",
+			sp.Level, space.LevelEmergency, sp.Below)
 	case sp.Emergency && sp.Limit > 0:
-		return message.EmergencyLimit, fmt.Sprintf("less than %d%% of the space for logs is free, its emergency limit (marsadm set-emergency-limit)", sp.Limit)
+		return message.EmergencyLimit, fmt.Sprintf(
+			"less than %d%% of the space for logs is free, its emergency limit (marsadm set-emergency-limit)", sp.Limit)
 	case sp.Emergency && sp.Level > 0:
 		return message.Other, fmt.Sprintf("the space for logs was used up, and not enough is free yet (level %d, 0 ends it)", sp.Level)
 	}
@@ -115,8 +118,11 @@ func (d *decision) purge() {
 // none.
 func (d *decision) keptFor() string {
 	for _, m := range d.h.Needs().List {
-		if slices.ContainsFunc(d.f.Logs, func(l LogFact) bool { return l.Name.Seq >= m.From && l.Name.Seq <= m.To && l.Name.Seq < d.in.Pos.Seq }) {
-			return fmt.Sprintf("; logs from %d on are kept for %s, which is behind (if it is gone for good: marsadm leave-resource %s --host=%s --force)", m.From, m.Member, d.r, m.Member)
+		if slices.ContainsFunc(d.f.Logs, func(l LogFact) bool {
+			return l.Name.Seq >= m.From && l.Name.Seq <= m.To && l.Name.Seq < d.in.Pos.Seq
+		}) {
+			return fmt.Sprintf("; logs from %d on are kept for %s, which is behind (if it is gone for good: "+
+				"marsadm leave-resource %s --host=%s --force)", m.From, m.Member, d.r, m.Member)
 		}
 	}
 	return ""
@@ -155,6 +161,8 @@ func (d *decision) reportGap() (found bool) {
 	if schema.HasEmergency.Of(d.r, h).Get(d.s) {
 		next = "when that is over, " + next
 	}
-	d.say(ReasonHole, "%s on %s is out of date since %s: %s has later writes that are in no log (because of emergency mode, or because the end of a damaged log was discarded); %s", d.r, d.f.Node, d.f.Current, h, next)
+	d.say(ReasonHole,
+		"%s on %s is out of date since %s: %s has later writes that are in no log (because of emergency mode, "+
+			"or because the end of a damaged log was discarded); %s", d.r, d.f.Node, d.f.Current, h, next)
 	return true
 }

@@ -35,7 +35,8 @@ func (d *decision) sync() {
 			d.emit(RestartSync{})
 		}
 		if d.in.sync {
-			d.explain(ReasonSyncStart, otherReason, "full sync of %s waits: %s has data that is in no log; it starts again when %s logs again", d.r, src, src)
+			d.explain(ReasonSyncStart, otherReason,
+				"full sync of %s waits: %s has data that is in no log; it starts again when %s logs again", d.r, src, src)
 		}
 		return
 	}
@@ -44,7 +45,9 @@ func (d *decision) sync() {
 	switch {
 	case why == "" && errors.Is(d.h.InLine(d.f.Node, at, d.h.Newest(src)), history.ErrOther):
 		d.stopSync()
-		d.say(ReasonSplitBrain, "%s has replayed %s, which is not in the history of %s, the primary of %s: marsadm invalidate %s", d.f.Node, d.f.Current, src, d.r, d.r)
+		d.say(ReasonSplitBrain,
+			"%s has replayed %s, which is not in the history of %s, the primary of %s: marsadm invalidate %s",
+			d.f.Node, d.f.Current, src, d.r, d.r)
 	case why != "":
 		d.stopSync()
 		if d.in.sync {
@@ -52,7 +55,8 @@ func (d *decision) sync() {
 		}
 	case d.f.SyncQueued:
 		d.stopSync()
-		d.explain(ReasonSyncStart, message.Reason{Code: message.Queued}, "full sync of %s waits for its turn: as many run on %s as its sync-limit allows", d.r, d.f.Node)
+		d.explain(ReasonSyncStart, message.Reason{Code: message.Queued},
+			"full sync of %s waits for its turn: as many run on %s as its sync-limit allows", d.r, d.f.Node)
 	case d.f.Syncing == "":
 		if d.f.Busy == "" {
 			// Data that was copied from another member, or at an unknown position, does not count.
@@ -114,7 +118,8 @@ func (d *decision) wouldMissSyncEnd(next logfile.Name) (missed bool) {
 	if next == end.Log || d.f.Current.Seq >= end.Log.Seq || d.h.Follows(next, end.Log) {
 		return false
 	}
-	d.say(ReasonReplayStop, "replay of %s waits after %s: the copy on %s is consistent at %s, and %s is not known to lead there; if that does not change, marsadm invalidate %s copies everything again",
+	d.say(ReasonReplayStop, "replay of %s waits after %s: the copy on %s is consistent at %s, "+
+		"and %s is not known to lead there; if that does not change, marsadm invalidate %s copies everything again",
 		d.r, d.f.Current, d.f.Node, end, next, d.r)
 	return true
 }

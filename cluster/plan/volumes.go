@@ -86,7 +86,8 @@ func (d *decision) followLayout() (done bool) {
 		return false // it remains primary, and its devices stay as they are
 	case !own.LeadsTo(published):
 		if !d.leadsAlone() {
-			d.say(reasonVolumes, "the volumes of %s on %s (%v) do not fit those of the resource (%v): marsadm invalidate %s compares everything again",
+			d.say(reasonVolumes, "the volumes of %s on %s (%v) do not fit those of the resource (%v): "+
+				"marsadm invalidate %s compares everything again",
 				d.r, d.f.Node, own, published, d.r)
 		}
 		return false
@@ -198,7 +199,8 @@ func (d *decision) misreadsLog() bool {
 	}) {
 		return false
 	}
-	d.say(reasonVolumes, "%s does not replay %s: its volumes of %s (%v) do not fit those of %s (%v); marsadm invalidate %s compares everything again",
+	d.say(reasonVolumes, "%s does not replay %s: its volumes of %s (%v) do not fit those of %s (%v); "+
+		"marsadm invalidate %s compares everything again",
 		d.f.Node, d.f.Current, d.r, own, writer, theirs, d.r)
 	return true
 }
@@ -217,7 +219,8 @@ func (d *decision) sourceHasOtherVolumes() bool {
 		return false
 	}
 	own, published := d.layouts()
-	return !own.LeadsTo(published) || slices.ContainsFunc(volume.Overlaps(own, growth.Layout(d.s, d.r, d.primary)), func(o volume.Overlap) bool {
-		return o.Addr+o.A.Len > d.in.Synced && (o.A.Hole != o.B.Hole || o.A.Volume != o.B.Volume)
-	})
+	return !own.LeadsTo(published) ||
+		slices.ContainsFunc(volume.Overlaps(own, growth.Layout(d.s, d.r, d.primary)), func(o volume.Overlap) bool {
+			return o.Addr+o.A.Len > d.in.Synced && (o.A.Hole != o.B.Hole || o.A.Volume != o.B.Volume)
+		})
 }

@@ -134,7 +134,8 @@ func (c *Context) SyncRest(host string) int64 {
 // inconsistent if it is detached or nothing is replayed. With strict, that also applies to a primary.
 func (c *Context) Consistent(host string, strict bool) bool {
 	rep, ok := schema.Replay.Of(c.Resource(), host).Lookup(c.Tree)
-	if synced, wanted := c.syncAddresses(host); !ok || synced < wanted || Unconfirmed(c.Tree, c.Res, host) || OtherDisk(c.Tree, c.Res, host) {
+	if synced, wanted := c.syncAddresses(host); !ok || synced < wanted || Unconfirmed(c.Tree, c.Res, host) ||
+		OtherDisk(c.Tree, c.Res, host) {
 		return false
 	}
 	if rep.Len > 0 {

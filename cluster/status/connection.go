@@ -61,7 +61,9 @@ func (c *Context) checkConnection(from, to string) connection {
 		l.command, l.commandHost = "marsadm lowlevel-set-host-ip "+to+" "+m.Reason.Arg(message.Addr), from
 	case heardSince, c.contactsUs(to), code == message.OtherNode:
 		l.running = true
-		l.hint = ". " + to + " runs: it has another address, or a firewall closes the port. The action lists its addresses. Set one that " + from + " can reach: marsadm lowlevel-set-host-ip " + to + " ADDR"
+		l.hint = ". " + to + " runs: it has another address, or a firewall closes the port. " +
+			"The action lists its addresses. Set one that " + from + " can reach: marsadm lowlevel-set-host-ip " + to +
+			" ADDR"
 		l.command, l.commandHost = "ip -brief address", to
 	case code == message.Refused:
 		l.hint = ". The machine at this address is on, but marsd does not run there, or a firewall refuses the port"
@@ -73,7 +75,8 @@ func (c *Context) checkConnection(from, to string) connection {
 }
 
 // mtuHint explains why a peer answers although larger messages do not arrive.
-const mtuHint = ". Small packets get through: the MTU of a line between them is smaller than that of their interfaces, or a firewall drops packets"
+const mtuHint = ". Small packets get through: the MTU of a line between them is smaller than that of their interfaces, " +
+	"or a firewall drops packets"
 
 // fullSizePing changes a ping command so that it sends the largest packets of an Ethernet.
 func fullSizePing(ping string) string {

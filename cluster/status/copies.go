@@ -91,7 +91,8 @@ func Unsynced(t Tree, r symlinktree.Resource, host string) error {
 	case end.State == schema.Broken:
 		return fmt.Errorf("the end position of the sync of %s cannot be read: %w", host, end.Err)
 	case end.State == schema.Present && (at.State != schema.Present || symlinktree.CompareReplay(at.V, syncEnd(end.V)) < 0):
-		return fmt.Errorf("the disk of %s is not consistent yet: replay stands at %s, but the full sync needs %s", host, at.Text, syncEnd(end.V))
+		return fmt.Errorf("the disk of %s is not consistent yet: replay stands at %s, but the full sync needs %s",
+			host, at.Text, syncEnd(end.V))
 	}
 	return nil
 }

@@ -31,7 +31,8 @@ func (c *Context) Findings(r *Report) []Finding {
 	if x.membership() || x.daemon() {
 		return x.findings
 	}
-	causes := []func() bool{x.replacedMachine, x.sizeMissing, x.olderRelease, x.primaryDisk, x.disk, x.otherDisk, x.split, x.otherVolumes, x.beforeGap, x.noSuchPrimary, x.logDamage, x.emergency, x.protectionHolds}
+	causes := []func() bool{x.replacedMachine, x.sizeMissing, x.olderRelease, x.primaryDisk, x.disk, x.otherDisk,
+		x.split, x.otherVolumes, x.beforeGap, x.noSuchPrimary, x.logDamage, x.emergency, x.protectionHolds}
 	if Unconfirmed(c.Tree, r.Resource, r.Host) { // its links describe an earlier installation
 		causes = []func() bool{x.replacedMachine, x.split, x.noSuchPrimary}
 	}
@@ -185,10 +186,12 @@ func (x *finder) otherPrimary(other string) {
 	}
 	if k := x.c.Contact(other); !k.Within(FreshAge+time.Second) || x.c.checkConnection(x.c.Node, other).reason != "" {
 		x.reported[other] = true
-		x.addUnreachable("old-primary-silent", other, "age", HumanSeconds(k.Silence.Seconds())).worse(x.c.limits().Silent.Rising(k.Silence.Seconds()))
+		x.addUnreachable("old-primary-silent", other, "age", HumanSeconds(k.Silence.Seconds())).worse(
+			x.c.limits().Silent.Rising(k.Silence.Seconds()))
 		return
 	}
-	x.add("several-primaries", schema.Primary.Of(x.res()).Path, "primaries", words(x.r.ActualPrimaries), "other", other, "command", x.releaseCommand(x.c.Report(other)))
+	x.add("several-primaries", schema.Primary.Of(x.res()).Path, "primaries", words(x.r.ActualPrimaries), "other", other,
+		"command", x.releaseCommand(x.c.Report(other)))
 }
 
 // remainsPrimary reports that another host, or none, is designated now.
@@ -197,14 +200,16 @@ func (x *finder) remainsPrimary() {
 	switch {
 	case slices.Contains(r.ActualPrimaries, designated):
 		if r.Device.OpenCount > 0 || !x.explained {
-			x.add("several-primaries", schema.Primary.Of(x.res()).Path, "primaries", words(r.ActualPrimaries), "other", r.Host, "command", x.releaseCommand(r))
+			x.add("several-primaries", schema.Primary.Of(x.res()).Path, "primaries", words(r.ActualPrimaries),
+				"other", r.Host, "command", x.releaseCommand(r))
 		}
 	case r.Device.OpenCount == 0 && designated != "":
 		x.add("primary-retires", schema.IsPrimary.Of(x.res(), x.r.Host).Path, "host", designated, "other", r.Host)
 	case r.Device.OpenCount == 0:
 		x.noPrimary()
 	default:
-		x.add("remains-primary", schema.OpenCount.Of(x.res(), x.r.Host).Path, "opens", fmt.Sprint(r.Device.OpenCount), "command", closeCommand(r))
+		x.add("remains-primary", schema.OpenCount.Of(x.res(), x.r.Host).Path, "opens", fmt.Sprint(r.Device.OpenCount),
+			"command", closeCommand(r))
 	}
 }
 
@@ -213,7 +218,8 @@ func (x *finder) remainsPrimary() {
 func (x *finder) lastPrimaryInUse() bool {
 	for _, other := range x.r.ActualPrimaries {
 		if r := x.c.Report(other); r.Device.OpenCount > 0 && x.c.Alive(other) {
-			x.add("remains-primary", schema.OpenCount.Of(x.res(), other).Path, "host", other, "member", other, "opens", fmt.Sprint(r.Device.OpenCount), "command", closeCommand(r))
+			x.add("remains-primary", schema.OpenCount.Of(x.res(), other).Path, "host", other, "member", other,
+				"opens", fmt.Sprint(r.Device.OpenCount), "command", closeCommand(r))
 			return true
 		}
 	}
@@ -244,10 +250,12 @@ func (x *finder) notYetPrimary() {
 			at, _, _ = FullestCopy(x.c.Tree, x.res(), r.Host)
 		}
 		if at == "" {
-			hint = ". No member has a complete copy. If none will come back, marsadm fake-sync " + r.Resource + " accepts this one without what it lacks"
+			hint = ". No member has a complete copy. If none will come back, marsadm fake-sync " + r.Resource +
+				" accepts this one without what it lacks"
 			command, at = "marsadm view "+r.Resource, r.Host
 		}
-		x.add("primary-syncing", schema.SyncStatus.Of(x.res(), x.r.Host).Path, "left", HumanNumber(float64(r.Sync.Rest)), "hint", hint, "command", command, "at", at)
+		x.add("primary-syncing", schema.SyncStatus.Of(x.res(), x.r.Host).Path, "left", HumanNumber(float64(r.Sync.Rest)),
+			"hint", hint, "command", command, "at", at)
 		x.explained = true
 		return
 	}
@@ -284,7 +292,8 @@ func (x *finder) device() {
 		x.add("swap-on-device", schema.DeviceUsers.Of(x.res(), x.r.Host).Path, "device", d.Path)
 	}
 	if d.InFlight > 0 && d.CompletionAge != nil && *d.CompletionAge >= min(x.c.Window, longRequest).Seconds() {
-		x.add("device-hangs", schema.SlowRequest.Of(x.res(), x.r.Host).Path, "device", d.Path, "count", fmt.Sprint(d.InFlight), "age", HumanSeconds(*d.CompletionAge)).
+		x.add("device-hangs", schema.SlowRequest.Of(x.res(), x.r.Host).Path, "device", d.Path,
+			"count", fmt.Sprint(d.InFlight), "age", HumanSeconds(*d.CompletionAge)).
 			worse(x.c.limits().Silent.Rising(*d.CompletionAge))
 	}
 }

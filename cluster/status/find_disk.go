@@ -34,8 +34,10 @@ func (x *finder) disk() bool {
 	case !r.Wanted.Attach:
 		x.add("detached", attach)
 	case x.c.knowsNoVolumes(r.Host): // olderRelease reports it
-	case !r.Active.Attach && r.Log.Damage == "" && (r.Log.ReplayCode == nil || *r.Log.ReplayCode >= 0) && !OtherDisk(x.c.Tree, r.Resource, r.Host):
-		x.add("not-attached", schema.IsAttached.Of(x.res(), x.r.Host).Path, "disk", x.c.anyDisk(r.Host), "reason", AttachError(x.c.Tree, x.res(), r.Host))
+	case !r.Active.Attach && r.Log.Damage == "" && (r.Log.ReplayCode == nil || *r.Log.ReplayCode >= 0) &&
+		!OtherDisk(x.c.Tree, r.Resource, r.Host):
+		x.add("not-attached", schema.IsAttached.Of(x.res(), x.r.Host).Path, "disk", x.c.anyDisk(r.Host),
+			"reason", AttachError(x.c.Tree, x.res(), r.Host))
 	default:
 		if fault := x.diskFault(r.Host); fault != "" {
 			x.diskFailed(x.source().Link(message.KeyDisk), fault) // the disk still works, except for some sectors
@@ -90,7 +92,8 @@ func (x *finder) otherDisk() bool {
 	case x.c.designatedOrLast() == r.Host:
 		name = "disk-exchanged-last"
 	}
-	x.add(name, schema.DiskDiffers.Of(x.res(), x.r.Host).Path, "disk", x.c.anyDisk(r.Host), "differ", fmt.Sprint(differ), "places", fmt.Sprint(places), "sound", sound)
+	x.add(name, schema.DiskDiffers.Of(x.res(), x.r.Host).Path, "disk", x.c.anyDisk(r.Host),
+		"differ", fmt.Sprint(differ), "places", fmt.Sprint(places), "sound", sound)
 	return true
 }
 
@@ -115,7 +118,8 @@ func (x *finder) replacedMachine() bool {
 	case RestoredBehind(t, r, lost, best):
 		name = "primary-replaced-behind"
 	}
-	x.add(name, schema.Unconfirmed.Of(r, lost).Path, "lost", lost, "lostdisk", x.c.joinWords(lost), "best", best, "missing", MissingText(bytes, why))
+	x.add(name, schema.Unconfirmed.Of(r, lost).Path, "lost", lost, "lostdisk", x.c.joinWords(lost), "best", best,
+		"missing", MissingText(bytes, why))
 	if own && lost != x.r.Host {
 		x.add("unconfirmed", schema.Unconfirmed.Of(x.res(), x.r.Host).Path, "member", x.r.Host, "memberdisk", x.c.joinWords(x.r.Host))
 	}
@@ -145,7 +149,8 @@ func (x *finder) sourceDiskFaulty() bool {
 func (c *Context) soundCopy(host string) (best string) {
 	var rest int64
 	for _, m := range Members(c.Tree, c.Res) {
-		if m == host || trust.IsBackup(c.Tree, m) || !c.Alive(m) || DiskFault(c.Tree, c.Resource(), m) != "" || schema.DiskError.Of(c.Resource(), m).Get(c.Tree) != 0 ||
+		if m == host || trust.IsBackup(c.Tree, m) || !c.Alive(m) || DiskFault(c.Tree, c.Resource(), m) != "" ||
+			schema.DiskError.Of(c.Resource(), m).Get(c.Tree) != 0 ||
 			!c.Consistent(m, true) || c.BehindHole(m) != "" || c.refusedLog(m) != "" || c.Split().Found {
 			continue
 		}

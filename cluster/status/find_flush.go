@@ -56,7 +56,9 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 	}
 	unmet := mode.Patience == 0 && len(able) < mode.Members
 	certain := primary == x.c.Node || !slices.ContainsFunc(obstacles, func(o obstacle) bool { return o.silent })
-	long := slices.ContainsFunc(x.c.reportMessages(message.Of(x.res(), primary)), func(m MessageReport) bool { return m.Key == waitingMessage })
+	long := slices.ContainsFunc(x.c.reportMessages(message.Of(x.res(), primary)), func(m MessageReport) bool {
+		return m.Key == waitingMessage
+	})
 	name, link := "flush-waits", schema.SyncWaiting.Of(x.c.Resource(), primary).Path
 	switch {
 	case long, unmet && certain && schema.SyncWaiting.Of(x.res(), primary).Get(x.c.Tree) != 0:
@@ -75,7 +77,8 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 	if mode.Members == 1 {
 		needed = "1 other member"
 	}
-	x.add(name, link, append(x.flushAdvice(primary, mode, obstacles), "member", primary, "primary", primary, "mode", mode.String(), "needed", needed)...)
+	x.add(name, link, append(x.flushAdvice(primary, mode, obstacles), "member", primary, "primary", primary,
+		"mode", mode.String(), "needed", needed)...)
 }
 
 // flushAdvice returns the cause and the advice as values of a finding. The action brings a member back if one command

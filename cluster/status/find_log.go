@@ -71,7 +71,8 @@ func (x *finder) emergencyOn(host string) bool {
 			use, command, at = x.c.spaceUse(host)
 		}
 	}
-	x.add("emergency", schema.HasEmergency.Of(x.res(), host).Path, "writer", host, "reason", cause, "use", use, "command", command, "at", at).logSpaceFull = full
+	x.add("emergency", schema.HasEmergency.Of(x.res(), host).Path, "writer", host, "reason", cause, "use", use,
+		"command", command, "at", at).logSpaceFull = full
 	return true
 }
 
@@ -79,7 +80,8 @@ func (x *finder) emergencyOn(host string) bool {
 func (x *finder) logDamage() bool {
 	r := x.r
 	p, lost := x.c.Designated(), LostPrimary(x.c.Tree, x.res())
-	if lost != "" && lost != r.Host || p != r.Host && r.DesignatedPrimary != nil && (!slices.Contains(r.Members, p) || OtherDisk(x.c.Tree, r.Resource, p)) {
+	if lost != "" && lost != r.Host || p != r.Host && r.DesignatedPrimary != nil && (!slices.Contains(r.Members, p) ||
+		OtherDisk(x.c.Tree, r.Resource, p)) {
 		return false // there is no disk to copy: another finding has the advice about the primary
 	}
 	switch refused := x.c.refusedLog(r.Host); {
@@ -142,7 +144,8 @@ func (x *finder) copyDamage() {
 		}
 		l = x.c.checkConnection(r.Host, at.Origin)
 		if l.hint = ", as soon as " + at.Origin + " is back"; p == r.Host {
-			l.hint += ". If it stays away, discard what is after the damage: marsadm pause-fetch " + r.Resource + "; marsadm primary --force " + r.Resource + "; marsadm resume-fetch " + r.Resource
+			l.hint += ". If it stays away, discard what is after the damage: marsadm pause-fetch " + r.Resource +
+				"; marsadm primary --force " + r.Resource + "; marsadm resume-fetch " + r.Resource
 		}
 	}
 	switch {
@@ -154,7 +157,9 @@ func (x *finder) copyDamage() {
 			name = "replay-damaged-elsewhere"
 		}
 	}
-	x.add(name, schema.ReplayCode.Of(x.res(), x.r.Host).Path, "position", r.Log.Position, "error", ErrnoText(r.Log.ReplayText), "where", where, "best", best, "hint", l.hint, "command", l.command, "at", l.commandHost)
+	x.add(name, schema.ReplayCode.Of(x.res(), x.r.Host).Path, "position", r.Log.Position,
+		"error", ErrnoText(r.Log.ReplayText), "where", where, "best", best, "hint", l.hint, "command", l.command,
+		"at", l.commandHost)
 }
 
 // OwnDamage returns the position at which host's own log is damaged, and the number of bytes of log after it; empty if

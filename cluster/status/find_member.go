@@ -134,10 +134,12 @@ func (x *finder) unusable(member string) {
 	case disk.Get(x.c.Tree) != 0:
 		x.add("replica-unusable", disk.Path, "member", member, "state", x.c.Diskstate(member))
 	case x.c.refusedLog(member) != "":
-		x.add("replica-unusable", message.Of(r, member).Link(message.KeyRefused), "member", member, "state", "replay has refused a log: "+x.c.refusedLog(member))
+		x.add("replica-unusable", message.Of(r, member).Link(message.KeyRefused), "member", member,
+			"state", "replay has refused a log: "+x.c.refusedLog(member))
 	case schema.ReplayCode.Of(x.c.Resource(), member).Get(x.c.Tree).Code < 0:
 		x.add("replica-unusable", schema.ReplayCode.Of(r, member).Path, "member", member, "state", x.c.Diskstate(member))
 	case x.c.is(schema.Attach, member) && !x.c.is(schema.IsAttached, member) && x.longUnattached(member):
-		x.add("replica-unusable", schema.IsAttached.Of(r, member).Path, "member", member, "state", x.c.Diskstate(member)+AttachError(x.c.Tree, r, member))
+		x.add("replica-unusable", schema.IsAttached.Of(r, member).Path, "member", member,
+			"state", x.c.Diskstate(member)+AttachError(x.c.Tree, r, member))
 	}
 }

@@ -30,7 +30,8 @@ func (x *finder) adopt(found []Finding, least Severity) {
 // returns false, because that explains nothing about their own state.
 func (x *finder) primaryDisk() bool {
 	p := x.c.Designated()
-	if p == x.r.Host || !slices.Contains(x.r.Members, p) || Unconfirmed(x.c.Tree, x.r.Resource, p) || !x.c.Contact(p).Within(x.c.silenceLimit()) || x.withoutDisk(p) {
+	if p == x.r.Host || !slices.Contains(x.r.Members, p) || Unconfirmed(x.c.Tree, x.r.Resource, p) ||
+		!x.c.Contact(p).Within(x.c.silenceLimit()) || x.withoutDisk(p) {
 		return false
 	}
 	switch disk := schema.DiskError.Of(x.res(), p).Get(x.c.Tree) != 0 || x.diskFault(p) != ""; {
@@ -58,7 +59,8 @@ func (x *finder) servesNothing(p string) bool {
 // longUnattached reports whether a member has had enough time to open its disk, since marsd started, or the disk was
 // opened or closed.
 func (x *finder) longUnattached(member string) bool {
-	since := max(x.c.stamp(schema.Alive.Of(member).Path), x.c.stamp(schema.IsAttached.Of(x.res(), member).Path), x.c.stamp(schema.Attach.Of(x.res(), member).Path))
+	since := max(x.c.stamp(schema.Alive.Of(member).Path), x.c.stamp(schema.IsAttached.Of(x.res(), member).Path),
+		x.c.stamp(schema.Attach.Of(x.res(), member).Path))
 	return x.c.Age(since) > FreshAge
 }
 
@@ -91,7 +93,8 @@ func (x *finder) withoutDisk(p string) bool {
 	case !other && !complete:
 		name, lacks = "primary-without-disk-ahead", sound+" has everything that "+p+" had published, but can lack its last writes"
 	}
-	f := x.add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", words(x.c.disks(p)), "sound", sound, "lacks", lacks, "reason", reason)
+	f := x.add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", words(x.c.disks(p)), "sound", sound,
+		"lacks", lacks, "reason", reason)
 	f.About = p
 	if x.c.isOff(schema.Connect, sound) && name == "primary-without-disk" {
 		f.Action = "marsadm resume-fetch " + x.r.Resource + "; " + f.Action

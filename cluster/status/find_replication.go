@@ -41,9 +41,11 @@ func (x *finder) sync() {
 	left := HumanNumber(float64(r.Sync.Rest))
 	switch {
 	case !r.Wanted.Sync:
-		x.addSync("sync-paused", schema.AllowSync.Of(x.res(), x.r.Host).Path, "left", left, "done", fmt.Sprintf("%.0f %%", math.Floor(100*r.Sync.Progress())))
+		x.addSync("sync-paused", schema.AllowSync.Of(x.res(), x.r.Host).Path, "left", left,
+			"done", fmt.Sprintf("%.0f %%", math.Floor(100*r.Sync.Progress())))
 	case r.Active.Sync:
-		x.addSync("sync-running", schema.SyncStatus.Of(x.res(), x.r.Host).Path, "left", left, "remaining", remaining(r.Sync), "progress", ", "+left+" left"+remaining(r.Sync))
+		x.addSync("sync-running", schema.SyncStatus.Of(x.res(), x.r.Host).Path, "left", left,
+			"remaining", remaining(r.Sync), "progress", ", "+left+" left"+remaining(r.Sync))
 	default:
 		x.syncWaiting(left)
 	}
@@ -76,13 +78,15 @@ func (x *finder) syncWaiting(left string) {
 		l.command, l.commandHost, l.hint, l.reason = "journalctl -u marsd -n 20", x.r.Host, "", quote(m)
 		switch {
 		case m.Reason.Code == message.Queued:
-			x.addSync("sync-queued", x.source().Link(message.KeySyncStart), "left", left, "progress", " when its turn has come, "+left+" left")
+			x.addSync("sync-queued", x.source().Link(message.KeySyncStart), "left", left,
+				"progress", " when its turn has come, "+left+" left")
 			return
 		case l.reason == "":
 			l.command, l.reason = "marsadm get-global-sync-limit-value", ": for its turn (sync-limit), or for "+words([]string{p})
 		}
 	}
-	x.addSync("sync-waiting", schema.IsSyncing.Of(x.res(), x.r.Host).Path, "left", left, "reason", l.reason, "hint", l.hint, "command", l.command, "at", l.commandHost)
+	x.addSync("sync-waiting", schema.IsSyncing.Of(x.res(), x.r.Host).Path, "left", left, "reason", l.reason,
+		"hint", l.hint, "command", l.command, "at", l.commandHost)
 }
 
 func (x *finder) fetch() {
@@ -116,7 +120,8 @@ func (x *finder) fetchPaused(host, left string) *Finding {
 	}
 	l := x.c.checkConnection(x.c.Node, p)
 	x.reported[p] = true
-	return x.add("fetch-paused-silent", link, "host", host, "member", host, "left", left, "age", HumanSeconds(k.Silence.Seconds()), "hint", l.hint, "command", l.command, "at", l.commandHost).
+	return x.add("fetch-paused-silent", link, "host", host, "member", host, "left", left,
+		"age", HumanSeconds(k.Silence.Seconds()), "hint", l.hint, "command", l.command, "at", l.commandHost).
 		worse(x.c.limits().Silent.Rising(k.Silence.Seconds()))
 }
 
@@ -141,7 +146,8 @@ func (x *finder) fetchStalled(left string) {
 	if l.reason == "" {
 		l.reason = quote(m)
 	}
-	x.add("fetch-stalled", schema.IsCopying.Of(x.res(), x.r.Host).Path, "left", left, "reason", l.reason, "hint", l.hint, "command", l.command, "at", l.commandHost).logSpaceFull = full
+	x.add("fetch-stalled", schema.IsCopying.Of(x.res(), x.r.Host).Path, "left", left, "reason", l.reason,
+		"hint", l.hint, "command", l.command, "at", l.commandHost).logSpaceFull = full
 }
 
 func (x *finder) replay() {
@@ -160,7 +166,8 @@ func (x *finder) replay() {
 		if delay := x.c.replayDelay(r.Host); delay > 0 {
 			progress = ", and stays " + SpanText(delay) + " behind on purpose (marsadm set-replay-delay)"
 		}
-		x.add("replay-running", schema.Replay.Of(x.res(), x.r.Host).Path, "left", left, "remaining", cmp.Or(quote(x.message("inf-disk-held")), progress))
+		x.add("replay-running", schema.Replay.Of(x.res(), x.r.Host).Path, "left", left,
+			"remaining", cmp.Or(quote(x.message("inf-disk-held")), progress))
 	}
 }
 

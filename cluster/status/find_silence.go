@@ -49,11 +49,13 @@ func (x *finder) successor(dead string) string {
 func (x *finder) successorAmong(dead string, consistent func(member string) bool) (best string) {
 	h := x.c.history()
 	for _, m := range append([]string{x.r.Host}, x.r.Members...) {
-		if m == dead || m != x.r.Host && !x.c.Contact(m).Within(x.c.silenceLimit()) || Unconfirmed(x.c.Tree, x.r.Resource, m) || !consistent(m) || x.c.refusedLog(m) != "" ||
+		if m == dead || m != x.r.Host && !x.c.Contact(m).Within(x.c.silenceLimit()) ||
+			Unconfirmed(x.c.Tree, x.r.Resource, m) || !consistent(m) || x.c.refusedLog(m) != "" ||
 			x.c.TreeFault(m) != "" || trust.IsBackup(x.c.Tree, m) {
 			continue
 		}
-		if best == "" || h.Relate(m, best).Kind == history.Ahead || diverged(h, m, best) && diverged(h, best, dead) && !diverged(h, m, dead) {
+		if best == "" || h.Relate(m, best).Kind == history.Ahead || diverged(h, m, best) && diverged(h, best, dead) &&
+			!diverged(h, m, dead) {
 			best = m
 		}
 	}
@@ -89,7 +91,8 @@ func (x *finder) silentMember(member, never, silent string, values ...string) bo
 // suggests.
 func (x *finder) addUnreachable(name, host string, values ...string) *Finding {
 	l := x.c.checkConnection(x.c.Node, host)
-	return x.add(name, schema.Time.Of(host).Path, append(values, "member", host, "addr", l.addr, "reason", l.reason, "hint", l.hint, "command", l.command, "at", l.commandHost)...)
+	return x.add(name, schema.Time.Of(host).Path, append(values, "member", host, "addr", l.addr, "reason", l.reason,
+		"hint", l.hint, "command", l.command, "at", l.commandHost)...)
 }
 
 // addNotConnected adds a finding about a running host to which another one cannot connect.
@@ -98,7 +101,8 @@ func (x *finder) addNotConnected(from, to string, l connection) *Finding {
 	if to == x.r.Host {
 		member = from
 	}
-	return x.add("not-connected", l.source, "member", member, "from", from, "to", to, "addr", l.addr, "reason", l.reason, "hint", l.hint, "command", l.command, "at", l.commandHost)
+	return x.add("not-connected", l.source, "member", member, "from", from, "to", to, "addr", l.addr,
+		"reason", l.reason, "hint", l.hint, "command", l.command, "at", l.commandHost)
 }
 
 // secretDiffers reports that this node and a member have different cluster secrets, so that they refuse each other.

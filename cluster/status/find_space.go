@@ -68,18 +68,23 @@ func (c *Context) spaceUse(host string) (use, command, at string) {
 	}
 	switch {
 	case unused > 0 && unused >= filled/10:
-		return fmt.Sprintf(". The action deletes %s of logs that no member needs", HumanNumber(float64(unused))), "marsadm log-delete-all --force all", host // force: includes recent logs, which cron keeps
+		// force: includes recent logs, which cron keeps
+		return fmt.Sprintf(". The action deletes %s of logs that no member needs", HumanNumber(float64(unused))),
+			"marsadm log-delete-all --force all", host
 	case logs < filled/2:
-		return fmt.Sprintf(". Only %s of it are logs. The action shows what else fills it", HumanNumber(float64(logs))), "du -xahd1 " + c.mountOfRoot() + " | sort -h | tail", host
+		return fmt.Sprintf(". Only %s of it are logs. The action shows what else fills it", HumanNumber(float64(logs))),
+			"du -xahd1 " + c.mountOfRoot() + " | sort -h | tail", host
 	case kept.bytes > 0 && kept.bytes >= logs/2:
 		use = fmt.Sprintf(". %s of it are logs, kept for %s, which has not replayed them", HumanNumber(float64(logs)), kept.member)
 		if !kept.c.Contact(kept.member).Within(c.silenceLimit()) {
-			use += fmt.Sprintf(". If %s is gone for good: marsadm --host=%s --force leave-resource %s", kept.member, kept.member, kept.c.Res)
+			use += fmt.Sprintf(". If %s is gone for good: marsadm --host=%s --force leave-resource %s",
+				kept.member, kept.member, kept.c.Res)
 		}
 		command, at = kept.catchUpCommand()
 		return use, command, at
 	}
-	return fmt.Sprintf(". %s of it are logs. The action begins new ones. Then the old ones can be deleted as soon as all members have replayed them", HumanNumber(float64(logs))), "marsadm cron", host
+	return fmt.Sprintf(". %s of it are logs. The action begins new ones. Then the old ones can be deleted as soon as "+
+		"all members have replayed them", HumanNumber(float64(logs))), "marsadm cron", host
 }
 
 // laggingMember is a member for which logs are kept.
@@ -121,7 +126,8 @@ func (c *Context) mountOfRoot() string {
 	best := ""
 	if c.Mounts != nil {
 		for _, m := range c.Mounts() {
-			if rel, err := filepath.Rel(m.Point, c.Root); err == nil && rel != ".." && !strings.HasPrefix(rel, "../") && len(m.Point) > len(best) {
+			if rel, err := filepath.Rel(m.Point, c.Root); err == nil && rel != ".." && !strings.HasPrefix(rel, "../") &&
+				len(m.Point) > len(best) {
 				best = m.Point
 			}
 		}

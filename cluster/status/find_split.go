@@ -153,14 +153,17 @@ func (x *finder) addSplit(name string, r resolution, reachable, silent []string)
 	}
 	x.add(name, link, "reason", x.r.Split.Reason, "sides", text, "keep", r.keep.String(), "lose", first.String(), "taker", r.taker,
 		"loses", x.discarded(r), "losers", hostList(losers), "hint", hint, "others", hostList(x.opponents()),
-		"creator", first.writer, "losedisk", schema.Disk.Of(x.res(), first.writer).Get(x.c.Tree), "size", HumanNumber(float64(x.r.SizeBytes)))
+		"creator", first.writer, "losedisk", schema.Disk.Of(x.res(), first.writer).Get(x.c.Tree),
+		"size", HumanNumber(float64(x.r.SizeBytes)))
 }
 
 // otherChoice tells how to keep a losing side on which an application still runs; empty if there is none.
 func (x *finder) otherChoice(r resolution) string {
 	for _, s := range r.lose {
-		if m, res := s.writer, x.r.Resource; x.reachable(m) && x.c.is(schema.IsPrimary, m) && schema.OpenCount.Of(x.res(), m).Get(x.c.Tree) != 0 {
-			return ". The device is still in use on " + m + ", and has to be closed for the action. If " + x.c.Designated() + " was made primary by mistake, run instead on " + m +
+		if m, res := s.writer, x.r.Resource; x.reachable(m) && x.c.is(schema.IsPrimary, m) &&
+			schema.OpenCount.Of(x.res(), m).Get(x.c.Tree) != 0 {
+			return ". The device is still in use on " + m + ", and has to be closed for the action. If " +
+				x.c.Designated() + " was made primary by mistake, run instead on " + m +
 				": " + forcedTakeoverOf(res)
 		}
 	}
@@ -235,7 +238,8 @@ func (x *finder) silentSides(r resolution) {
 	for _, s := range r.lose {
 		silence := x.c.Contact(s.writer).Silence.Seconds()
 		x.add("split-brain-silent", schema.Replay.Of(x.res(), s.writer).Path, "member", s.writer, "keep", r.keep.writer, "lose", s.String(),
-			"loses", writesBeyond(x.c.history(), s.tip(), r.keep.tip()).String(), "age", HumanSeconds(silence)).worse(x.c.limits().Silent.Rising(silence))
+			"loses", writesBeyond(x.c.history(), s.tip(), r.keep.tip()).String(), "age", HumanSeconds(silence)).worse(
+			x.c.limits().Silent.Rising(silence))
 		x.reported[s.writer] = true
 	}
 }

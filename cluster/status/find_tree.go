@@ -67,6 +67,7 @@ func (x *finder) inodes(n *NodeReport) {
 		if n.Host == x.c.Node {
 			dir = cmp.Or(x.c.mountOfRoot(), dir)
 		}
-		x.add("inodes-used", schema.UsedInodes.Of(n.Host).Path, "percent", fmt.Sprint(*n.UsedInodes), "command", treefault.InodeCommand(dir)).worse(s)
+		x.add("inodes-used", schema.UsedInodes.Of(n.Host).Path, "percent", fmt.Sprint(*n.UsedInodes),
+			"command", treefault.InodeCommand(dir)).worse(s)
 	}
 }

@@ -31,7 +31,8 @@ func (x *finder) verify() {
 		}
 	}
 	if len(tied) > 0 {
-		x.add("copies-differ", schema.Verified.Of(x.res(), tied[0].Host).Path, "members", hostsOf(tied), "ranges", rangesText(tied[0].Defect))
+		x.add("copies-differ", schema.Verified.Of(x.res(), tied[0].Host).Path, "members", hostsOf(tied),
+			"ranges", rangesText(tied[0].Defect))
 	}
 	if len(overdue) > 0 {
 		hint := ""
@@ -41,7 +42,8 @@ func (x *finder) verify() {
 				break
 			}
 		}
-		x.add("verify-overdue", schema.VerifyInterval.Of(x.res()).Path, "members", hostsOf(overdue), "interval", verifystate.Days(*x.r.Verify.Interval, SpanText), "hint", hint)
+		x.add("verify-overdue", schema.VerifyInterval.Of(x.res()).Path, "members", hostsOf(overdue),
+			"interval", verifystate.Days(*x.r.Verify.Interval, SpanText), "hint", hint)
 	}
 }
 

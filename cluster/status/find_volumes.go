@@ -26,7 +26,8 @@ func (x *finder) volumeDisks(member string) {
 		values := []string{"member", member, "volume", v.Name, "takeover", takeover}
 		switch {
 		case v.Disk == "":
-			x.add("volume-no-disk", schema.VolumeDisk.Of(x.res(), member, v.Name).Path, append(values, "size", HumanNumber(float64(v.SizeBytes)))...)
+			x.add("volume-no-disk", schema.VolumeDisk.Of(x.res(), member, v.Name).Path,
+				append(values, "size", HumanNumber(float64(v.SizeBytes)))...)
 		case v.Problem != "":
 			x.add("volume-disk-unusable", schema.VolumeDisk.Of(x.res(), member, v.Name).Path,
 				append(values, "volumedisk", v.Disk, "error", v.Problem, "bytes", strconv.FormatInt(v.SizeBytes, 10))...)
@@ -102,7 +103,8 @@ func (x *finder) otherVolumesOn(member string) bool {
 		return false
 	}
 	if member == x.c.Designated() {
-		x.add("volumes-differ-primary", source.Link(volumesMessage), append(x.choosePrimary(member, "with the volumes of "+member), "member", member)...)
+		x.add("volumes-differ-primary", source.Link(volumesMessage),
+			append(x.choosePrimary(member, "with the volumes of "+member), "member", member)...)
 	} else {
 		x.add("volumes-differ", source.Link(volumesMessage), "member", member)
 	}
@@ -119,7 +121,8 @@ func (x *finder) addOwnVolumes(member string) {
 	}
 	i := slices.IndexFunc(x.findings, func(f Finding) bool { return strings.HasPrefix(f.Name, "split-brain") })
 	if i >= 0 && names != nil {
-		x.findings[i].Effect += ". If the side of " + member + " is discarded, " + x.r.Resource + " loses " + volumeWords(names) + " of " + member
+		x.findings[i].Effect += ". If the side of " + member + " is discarded, " + x.r.Resource + " loses " +
+			volumeWords(names) + " of " + member
 	}
 }
 
@@ -146,7 +149,8 @@ func (x *finder) choosePrimary(member, how string) (values []string) {
 	if best == "" {
 		return []string{"choice", "No other member has a complete copy. The action goes on " + how, "command", forced, "at", member}
 	}
-	return []string{"choice", "The action makes " + best + " primary, which has all volumes. To go on " + how + ", run on " + member + ": " + forced,
+	return []string{"choice", "The action makes " + best + " primary, which has all volumes. To go on " + how +
+		", run on " + member + ": " + forced,
 		"command", "marsadm primary " + x.r.Resource, "at", best}
 }
 

@@ -34,7 +34,8 @@ func group(found []Finding, total int) []Problem {
 		k := keyOf(f)
 		i := slices.IndexFunc(byKey[k], func(g int) bool {
 			first := groups[g][0]
-			return count[k] > maxSimilar && f.Resource != "" && first.Resource != "" || sameText(first.Problem, first.Resource, f.Problem, f.Resource)
+			return count[k] > maxSimilar && f.Resource != "" && first.Resource != "" ||
+				sameText(first.Problem, first.Resource, f.Problem, f.Resource)
 		})
 		if i < 0 {
 			byKey[k], groups = append(byKey[k], len(groups)), append(groups, []Finding{f})
@@ -61,7 +62,8 @@ func sameText(a, resA, b, resB string) bool {
 // merge returns the problem of a group of findings.
 func merge(list []Finding, total int) Problem {
 	f := list[0]
-	p := Problem{Condition: f.Name, Host: f.About, Text: f.Problem, Effect: f.Effect, Action: f.Action, Command: f.Action, On: f.On, Link: f.Link, Resources: []string{}}
+	p := Problem{Condition: f.Name, Host: f.About, Text: f.Problem, Effect: f.Effect, Action: f.Action,
+		Command: f.Action, On: f.On, Link: f.Link, Resources: []string{}}
 	worst := Info
 	for _, f := range list {
 		if f.Resource != "" && !slices.Contains(p.Resources, f.Resource) {

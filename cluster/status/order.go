@@ -12,12 +12,16 @@ func sortFindings(list []Finding) {
 
 // Groups of conditions that are treated alike. Add each new condition to the group to which it belongs.
 var (
-	spaceConditions  = []string{"emergency-level", "space-used", "space-free"}                         // the file system of the tree is filling up
-	sourceConditions = []string{"source-unreadable", "source-failing"}                                 // the disk of the primary has errors; each member that copies it finds them
-	lagConditions    = []string{"behind", "not-replayed", "backlog", "primary-fine", "secondary-fine"} // effects of other conditions, if there are any
+	// the file system of the tree is filling up
+	spaceConditions = []string{"emergency-level", "space-used", "space-free"}
+	// the disk of the primary has errors; each member that copies it finds them
+	sourceConditions = []string{"source-unreadable", "source-failing"}
+	// effects of other conditions, if there are any
+	lagConditions    = []string{"behind", "not-replayed", "backlog", "primary-fine", "secondary-fine"}
 	daemonConditions = []string{"daemon-awaited", "daemon-never", "daemon-stopped", "daemon-silent", "tree-unwritable"}
 	// The primary cannot serve, and no other member has a complete replica.
-	lastCopyConditions = []string{"primary-replaced-alone", "primary-without-disk-alone", "disk-failed-last", "disk-exchanged-last", "log-refused-last"}
+	lastCopyConditions = []string{"primary-replaced-alone", "primary-without-disk-alone",
+		"disk-failed-last", "disk-exchanged-last", "log-refused-last"}
 )
 
 func (f *Finding) in(group []string) bool { return slices.Contains(group, f.Name) }
@@ -30,8 +34,12 @@ func (f *Finding) AboutDaemon() bool { return f.in(daemonConditions) }
 // has stopped because the file system of the tree is full.
 func Besides(node, list []Finding) []Finding {
 	return slices.DeleteFunc(slices.Clone(list), func(f Finding) bool {
-		left := f.Name == "not-in-cluster" && slices.ContainsFunc(node, func(n Finding) bool { return n.Name == f.Name && n.Host == f.Host })
-		return left || f.logSpaceFull && f.Name == "fetch-stalled" && slices.ContainsFunc(node, func(n Finding) bool { return n.in(spaceConditions) && n.Host == f.Host })
+		left := f.Name == "not-in-cluster" && slices.ContainsFunc(node, func(n Finding) bool {
+			return n.Name == f.Name && n.Host == f.Host
+		})
+		return left || f.logSpaceFull && f.Name == "fetch-stalled" && slices.ContainsFunc(node, func(n Finding) bool {
+			return n.in(spaceConditions) && n.Host == f.Host
+		})
 	})
 }
 

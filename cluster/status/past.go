@@ -32,7 +32,8 @@ func (c *Context) Timelines(hosts ...string) (list []TimelineReport) {
 		if !ok {
 			continue
 		}
-		r := TimelineReport{Host: host, Keep: s.Keep, Daily: s.Daily, MaxSize: s.MaxSize, Growing: s.Growing, UsedBytes: s.Bytes, Short: s.Short, Problem: s.Why}
+		r := TimelineReport{Host: host, Keep: s.Keep, Daily: s.Daily, MaxSize: s.MaxSize, Growing: s.Growing,
+			UsedBytes: s.Bytes, Short: s.Short, Problem: s.Why}
 		if s.From != 0 {
 			r.OldestAge, r.ExactAge = secondsOf(c.Since(s.Oldest, link.Path)), secondsOf(c.Since(s.From, link.Path))
 		}
@@ -84,7 +85,8 @@ func (x *finder) past() {
 		if cause := snapshot.Cause(t.Short); cause == snapshot.BySpace || cause == snapshot.ByMaxSize || cause == snapshot.ByLimit {
 			name = "retention-short"
 		}
-		x.add(name, schema.Retained.Of(x.res(), t.Host).Path, "member", t.Host, "cause", t.Problem, "wanted", timeline.SpanText(time.Duration(t.Keep)*time.Second), "range", "it has "+t.reach())
+		x.add(name, schema.Retained.Of(x.res(), t.Host).Path, "member", t.Host, "cause", t.Problem,
+			"wanted", timeline.SpanText(time.Duration(t.Keep)*time.Second), "range", "it has "+t.reach())
 	}
 	for _, host := range x.r.Members {
 		link := schema.Rewinding.Of(x.res(), host)

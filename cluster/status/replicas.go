@@ -48,8 +48,9 @@ func (s *ReplicaState) Syncs() bool {
 
 func (c *Context) replicaState(host string) *ReplicaState {
 	pos, size := c.SyncAmounts(host)
-	return &ReplicaState{Role: c.Role(host), DiskState: c.Diskstate(host), ReplicationState: c.Replstate(host), Consistent: c.Consistent(host, true),
-		Emergency: c.is(schema.HasEmergency, host), Sync: c.progress(host, "sync", "sync", pos, size, c.SyncRest(host)),
+	return &ReplicaState{Role: c.Role(host), DiskState: c.Diskstate(host), ReplicationState: c.Replstate(host),
+		Consistent: c.Consistent(host, true),
+		Emergency:  c.is(schema.HasEmergency, host), Sync: c.progress(host, "sync", "sync", pos, size, c.SyncRest(host)),
 		WriteRate: c.WriteRate(host), FetchRate: c.Rate(host, "file"), ReplayRate: c.Rate(host, "replay"), ReplayDelay: c.replayDelay(host),
 		Lacks: strings.Join(c.Lacking(host), ",")}
 }
@@ -69,7 +70,8 @@ func (c *Context) Replicas(host string) []ReplicaReport {
 		k := c.Contact(m)
 		l := c.checkConnection(c.Node, m)
 		other := l.wrongSecret != ""
-		r := ReplicaReport{Host: m, Stopped: k.Ended && !l.running, answers: l.running, OtherSecret: other, Unconfirmed: Unconfirmed(c.Tree, c.Res, m), NewsAge: k.seconds()}
+		r := ReplicaReport{Host: m, Stopped: k.Ended && !l.running, answers: l.running, OtherSecret: other,
+			Unconfirmed: Unconfirmed(c.Tree, c.Res, m), NewsAge: k.seconds()}
 		if k.Within(c.Window) && !other {
 			rest := c.Amounts(m).WorkRest()
 			r.RestBytes, r.State = &rest, c.replicaState(m)

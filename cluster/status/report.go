@@ -189,7 +189,8 @@ func (c *Context) Report(host string) *Report {
 	r.Sync = c.progress(host, "sync", "sync", pos, size, c.SyncRest(host))
 	r.Fetch = c.progress(host, "fetch", "file", a.FetchPos, a.WorkSize, a.FetchRest())
 	r.Replay = c.progress(host, "replay", "replay", a.ReplayPos, a.FetchPos, a.ReplayRest())
-	r.Log = LogReport{ReplayNumber: a.ReplayNr, FetchNumber: a.FetchNr, KnownNumber: a.WorkNr, ReplayText: schema.ReplayCode.Of(c.Resource(), host).Text(c.Tree)}
+	r.Log = LogReport{ReplayNumber: a.ReplayNr, FetchNumber: a.FetchNr, KnownNumber: a.WorkNr,
+		ReplayText: schema.ReplayCode.Of(c.Resource(), host).Text(c.Tree)}
 	if r.Log.ReplayText != "" {
 		code := int64(schema.ReplayCode.Of(c.Resource(), host).Get(c.Tree).Code)
 		r.Log.ReplayCode = &code
@@ -252,7 +253,8 @@ func (c *Context) reportIO(r *Report, host string) {
 	r.Disk.SizeBytes = c.optional(schema.DiskSize.Of(c.Resource(), host), 1)
 	r.Device = DeviceReport{Path: c.Device(host), Present: c.DevicePresent(host),
 		OpenCount: schema.OpenCount.Of(c.Resource(), host).Get(c.Tree), InFlight: schema.InFlight.Of(c.Resource(), host).Get(c.Tree),
-		Error: schema.LogError.Of(c.Resource(), host).Get(c.Tree), Ops: c.OpsRate(host, "if"), Rate: c.Rate(host, "if"), WriteRate: c.WriteRate(host)}
+		Error: schema.LogError.Of(c.Resource(), host).Get(c.Tree), Ops: c.OpsRate(host, "if"), Rate: c.Rate(host, "if"),
+		WriteRate: c.WriteRate(host)}
 	if s := schema.Socket.Of(c.Resource(), host).Get(c.Tree); s != "" {
 		r.Device.Socket = &s
 	}
@@ -298,7 +300,8 @@ func (c *Context) reportSplit(r *Report) {
 	if !s.Found {
 		return
 	}
-	r.Split = &SplitReport{Hosts: [2]string{s.Host1, s.Host2}, After: s.After, Lost: [2]int64{s.Amount1, s.Amount2}, Reason: s.Reason, CreatedTwice: s.CreatedTwice}
+	r.Split = &SplitReport{Hosts: [2]string{s.Host1, s.Host2}, After: s.After, Lost: [2]int64{s.Amount1, s.Amount2},
+		Reason: s.Reason, CreatedTwice: s.CreatedTwice}
 	r.Split.Unlogged = [2]bool{c.history().HasUnlogged(s.Host1, s.Host2), c.history().HasUnlogged(s.Host2, s.Host1)}
 	if at, err := logfile.ParsePosition(s.After); err == nil {
 		if st := c.ForkStamp(symlinktree.Replay{Seq: at.Log.Seq, Origin: at.Log.Host, Min: at.Offset}); st > 0 {

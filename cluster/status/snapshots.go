@@ -55,7 +55,8 @@ func (c *Context) Snapshots(hosts ...string) []SnapshotReport {
 
 func (c *Context) snapshotReport(host, name, link string, s schema.SnapshotState) SnapshotReport {
 	r := SnapshotReport{
-		Resource: c.Res, Host: host, Name: name, State: "ready", Position: s.At, Time: float64(s.Time/1e6) / 1000, Age: *secondsOf(c.Since(s.Time, link)),
+		Resource: c.Res, Host: host, Name: name, State: "ready", Position: s.At, Time: float64(s.Time/1e6) / 1000,
+		Age:       *secondsOf(c.Since(s.Time, link)),
 		SizeBytes: s.Size, UsedBytes: s.Bytes, Writable: s.Writable, Temporary: s.Temporary, Exact: s.Time.Time(),
 	}
 	switch {
@@ -115,7 +116,8 @@ func (c *Context) rehearsals(members []string) []RehearsalReport {
 		link := schema.Rehearsed.Of(c.Resource(), host)
 		if r, ok := link.Lookup(c.Tree); ok {
 			list = append(list, RehearsalReport{
-				Host: host, Passed: r.Code == 0, ExitCode: r.Code, Age: *secondsOf(c.Since(r.Time, link.Path)), Duration: *secondsOf(r.Took), Position: r.At.String(),
+				Host: host, Passed: r.Code == 0, ExitCode: r.Code, Age: *secondsOf(c.Since(r.Time, link.Path)),
+				Duration: *secondsOf(r.Took), Position: r.At.String(),
 			})
 		}
 	}
@@ -159,7 +161,8 @@ func (x *finder) snapshots() {
 				ended, names = append(ended, s), append(names, s.Name)
 			case s.Problem != "" && !lacking:
 				lacking = true
-				x.add("snapshot-not-exported", schema.Snapshot.Of(x.res(), host, s.Name).Path, "member", host, "name", s.Name, "cause", s.Problem)
+				x.add("snapshot-not-exported", schema.Snapshot.Of(x.res(), host, s.Name).Path, "member", host,
+					"name", s.Name, "cause", s.Problem)
 			}
 		}
 		if len(ended) > 0 {
@@ -173,7 +176,8 @@ func (x *finder) snapshots() {
 	}
 	for _, r := range x.r.Rehearsals {
 		if !r.Passed && !x.c.Silent(r.Host) {
-			x.add("rehearsal-failed", schema.Rehearsed.Of(x.res(), r.Host).Path, "member", r.Host, "code", strconv.Itoa(r.ExitCode), "took", SpanText(r.Duration))
+			x.add("rehearsal-failed", schema.Rehearsed.Of(x.res(), r.Host).Path, "member", r.Host,
+				"code", strconv.Itoa(r.ExitCode), "took", SpanText(r.Duration))
 		}
 	}
 }

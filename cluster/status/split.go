@@ -35,7 +35,8 @@ func DetectSplit(t Tree, res string) Split {
 
 // detectSplit also returns all sides, that of the designated or last primary first.
 func detectSplit(t Tree, h *history.History, res string) (Split, []side) {
-	hosts := slices.DeleteFunc(h.Hosts(), func(host string) bool { return Unconfirmed(t, res, host) }) // their links describe a disk that they do not have
+	// their links describe a disk that they do not have
+	hosts := slices.DeleteFunc(h.Hosts(), func(host string) bool { return Unconfirmed(t, res, host) })
 	sides := groupSides(h, hosts, (&Context{Tree: t, Res: res}).designatedOrLast())
 	if len(sides) == 0 {
 		return unknownHistory(h, hosts), nil

@@ -34,7 +34,8 @@ func (c *Context) Verify() *verifystate.Report {
 			v.Equal = 0 // a clock was far ahead, so the age of the proof is unknown
 		}
 		defect := c.defectReport(v.Defect)
-		one := verifystate.Copy{Host: m, Outcome: v.Outcome, Reason: v.Reason, Text: verdictText(v, defect), Repaired: v.Repaired, Defect: defect, Order: int64(v.Order)}
+		one := verifystate.Copy{Host: m, Outcome: v.Outcome, Reason: v.Reason, Text: verdictText(v, defect),
+			Repaired: v.Repaired, Defect: defect, Order: int64(v.Order)}
 		if v.Equal != 0 {
 			one.EqualAge = secondsOf(c.Age(v.Equal.Stamp()))
 		}
@@ -71,7 +72,8 @@ func (c *Context) Verify() *verifystate.Report {
 // unprovenFor returns for how many seconds a scheduled verify could have proven a copy equal, and has not.
 func (c *Context) unprovenFor(member string, v schema.VerifyVerdict) float64 {
 	r := c.Resource()
-	since := max(v.Equal.Stamp(), c.stamp(schema.VerifyInterval.Of(r).Path), c.stamp(schema.Disk.Of(r, member).Path), c.stamp(schema.SkipCheck.Of(r, member).Path))
+	since := max(v.Equal.Stamp(), c.stamp(schema.VerifyInterval.Of(r).Path), c.stamp(schema.Disk.Of(r, member).Path),
+		c.stamp(schema.SkipCheck.Of(r, member).Path))
 	return c.Age(since).Seconds()
 }
 

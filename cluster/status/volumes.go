@@ -111,9 +111,11 @@ func hasVolume(l volume.Layout, v volume.Volume) bool { return slices.Contains(l
 // volumeOn returns the disk and the device of a volume on host.
 func (c *Context) volumeOn(host string, v volume.Volume) VolumeReport {
 	t, r := c.Tree, c.Resource()
-	report := VolumeReport{Name: v.Name, DeviceName: volume.DeviceName(r, v.Name), Host: host, SizeBytes: v.Size, Disk: growth.Disk(t, r, host, v).Path}
-	s := schema.VolumeState{DiskSize: schema.DiskSize.Of(r, host).Get(t), Socket: schema.Socket.Of(r, host).Get(t), Device: c.blockDevice(host),
-		Users: c.DeviceUsers(host), OpenCount: schema.OpenCount.Of(r, host).Get(t)}
+	report := VolumeReport{Name: v.Name, DeviceName: volume.DeviceName(r, v.Name), Host: host, SizeBytes: v.Size,
+		Disk: growth.Disk(t, r, host, v).Path}
+	s := schema.VolumeState{DiskSize: schema.DiskSize.Of(r, host).Get(t), Socket: schema.Socket.Of(r, host).Get(t),
+		Device: c.blockDevice(host),
+		Users:  c.DeviceUsers(host), OpenCount: schema.OpenCount.Of(r, host).Get(t)}
 	report.Device, report.Present, report.BlockSize = c.Device(host), c.DevicePresent(host), unlessZero(c.BlockSize())
 	if v.Name != volume.First {
 		s = schema.Volume.Of(r, host, v.Name).Get(t)

@@ -161,7 +161,8 @@ func (r *reader) frame(series []Series) (frame, []Series) {
 		f.points[series[n]] = r.point(f.at)
 	}
 	for range r.count() {
-		f.events = append(f.events, Event{Time: time.Unix(int64(r.number()&^(1<<63)), 0), Resource: r.text(), Host: r.text(), Kind: Kind(r.text()), Condition: r.text(), Text: r.text()})
+		f.events = append(f.events, Event{Time: time.Unix(int64(r.number()&^(1<<63)), 0), Resource: r.text(),
+			Host: r.text(), Kind: Kind(r.text()), Condition: r.text(), Text: r.text()})
 	}
 	return f, series
 }

@@ -15,7 +15,8 @@ func samples(members []status.MemberSummary, resource string, now time.Time) map
 	for _, m := range members {
 		s := Sample{Time: now}
 		if st := m.State; st != nil && !m.Silent {
-			s = Sample{Time: now, Known: true, Write: st.WriteRate, Fetch: st.FetchRate, Replay: st.ReplayRate, Sync: st.Sync.Rate, SyncLeft: st.Sync.Rest}
+			s = Sample{Time: now, Known: true, Write: st.WriteRate, Fetch: st.FetchRate, Replay: st.ReplayRate,
+				Sync: st.Sync.Rate, SyncLeft: st.Sync.Rest}
 			if m.Rest != nil && *m.Rest > 0 {
 				s.Behind = *m.Rest
 				if m.Lag != nil {
@@ -35,14 +36,17 @@ var conditionKinds = map[string]struct {
 }{
 	"behind": {FellBehind, "%s fell behind"}, "not-replayed": {FellBehind, "%s fell behind"}, "backlog": {FellBehind, "%s fell behind"},
 	"replica-behind": {FellBehind, "%s fell behind"}, "replica-not-replayed": {FellBehind, "%s fell behind"},
-	"primary-silent": {PeerLost, "no contact with %s"}, "primary-silent-last": {PeerLost, "no contact with %s"}, "primary-unheard": {PeerLost, "no contact with %s"}, "old-primary-silent": {PeerLost, "no contact with %s"},
-	"replica-silent": {PeerLost, "no contact with %s"}, "replica-unheard": {PeerLost, "no contact with %s"}, "replica-stopped": {PeerLost, "marsd on %s stopped"},
-	"not-connected": {PeerLost, "no connection with %s"}, "secret-differs": {PeerLost, "no connection with %s"},
+	"primary-silent": {PeerLost, "no contact with %s"}, "primary-silent-last": {PeerLost, "no contact with %s"},
+	"primary-unheard": {PeerLost, "no contact with %s"}, "old-primary-silent": {PeerLost, "no contact with %s"},
+	"replica-silent": {PeerLost, "no contact with %s"}, "replica-unheard": {PeerLost, "no contact with %s"},
+	"replica-stopped": {PeerLost, "marsd on %s stopped"},
+	"not-connected":   {PeerLost, "no connection with %s"}, "secret-differs": {PeerLost, "no connection with %s"},
 	"emergency": {EmergencyBegun, "emergency mode on %s"},
 }
 
 // endTexts are the texts of events that end a condition; %s is the host.
-var endTexts = map[Kind]string{CaughtUp: "%s caught up", PeerReturned: "%s is back", EmergencyEnded: "emergency mode on %s ended", SyncBegun: "full sync of %s began", SyncEnded: "full sync of %s ended"}
+var endTexts = map[Kind]string{CaughtUp: "%s caught up", PeerReturned: "%s is back",
+	EmergencyEnded: "emergency mode on %s ended", SyncBegun: "full sync of %s began", SyncEnded: "full sync of %s ended"}
 
 // confirmAfter is how long a condition has to last before it becomes an event.
 const confirmAfter = 2 * pollInterval
@@ -61,7 +65,8 @@ type observer struct {
 
 // newObserver continues from the recorded state.
 func newObserver(t *Trend) *observer {
-	o := &observer{open: openProblems(t.events), pending: make(map[problem]time.Time), primary: make(map[string]string), withoutPrimary: make(map[string]time.Time), last: make(map[Series]Sample)}
+	o := &observer{open: openProblems(t.events), pending: make(map[problem]time.Time), primary: make(map[string]string),
+		withoutPrimary: make(map[string]time.Time), last: make(map[Series]Sample)}
 	for _, e := range t.events {
 		if e.Kind == RoleChanged {
 			o.primary[e.Resource] = e.Host
@@ -79,7 +84,9 @@ func newObserver(t *Trend) *observer {
 }
 
 // observe compares a report with the previous one and returns samples and events.
-func (o *observer) observe(r *status.Report, members []status.MemberSummary, findings []status.Finding, now time.Time) (map[Series]Sample, []Event) {
+func (o *observer) observe(
+	r *status.Report, members []status.MemberSummary, findings []status.Finding, now time.Time,
+) (map[Series]Sample, []Event) {
 	current := samples(members, r.Resource, now)
 	events := o.role(r, now)
 	for s, c := range current {
@@ -89,9 +96,11 @@ func (o *observer) observe(r *status.Report, members []status.MemberSummary, fin
 		was, seen := o.last[s]
 		switch {
 		case c.SyncLeft > 0 && (!seen || was.SyncLeft == 0):
-			events = append(events, Event{Time: now, Resource: s.Resource, Host: s.Host, Kind: SyncBegun, Text: fmt.Sprintf(endTexts[SyncBegun], s.Host)})
+			events = append(events, Event{Time: now, Resource: s.Resource, Host: s.Host, Kind: SyncBegun,
+				Text: fmt.Sprintf(endTexts[SyncBegun], s.Host)})
 		case c.SyncLeft == 0 && was.SyncLeft > 0:
-			events = append(events, Event{Time: now, Resource: s.Resource, Host: s.Host, Kind: SyncEnded, Text: fmt.Sprintf(endTexts[SyncEnded], s.Host)})
+			events = append(events, Event{Time: now, Resource: s.Resource, Host: s.Host, Kind: SyncEnded,
+				Text: fmt.Sprintf(endTexts[SyncEnded], s.Host)})
 		}
 		o.last[s] = c
 	}

@@ -109,7 +109,8 @@ func (t *Trend) thinEvents(now int64, coarser int) []Event {
 	var out []Event
 	for _, e := range slices.Backward(t.events) {
 		state := open[problemOf(e)].Time.Equal(e.Time) || e.Kind == RoleChanged && last[e.Resource].Equal(e.Time)
-		if each[e.Resource]++; e.Time.Unix() <= now && (state && coarser < 64 || each[e.Resource] <= eventsEach/coarser && len(out) < eventsAll/coarser) {
+		if each[e.Resource]++; e.Time.Unix() <= now &&
+			(state && coarser < 64 || each[e.Resource] <= eventsEach/coarser && len(out) < eventsAll/coarser) {
 			out = append(out, e)
 		}
 	}

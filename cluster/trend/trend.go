@@ -227,8 +227,9 @@ func newPoint(s Sample) point {
 	if !s.Known {
 		return point{at: s.Time.Unix()}
 	}
-	p := point{at: s.Time.Unix(), known: true, v: [fields]int64{lag: int64(math.Round(min(s.Lag, 1e9) * 1000)), behind: s.Behind, write: s.Write,
-		fetch: s.Fetch, replay: s.Replay, syncRate: s.Sync, syncLeft: s.SyncLeft}}
+	p := point{at: s.Time.Unix(), known: true,
+		v: [fields]int64{lag: int64(math.Round(min(s.Lag, 1e9) * 1000)), behind: s.Behind, write: s.Write,
+			fetch: s.Fetch, replay: s.Replay, syncRate: s.Sync, syncLeft: s.SyncLeft}}
 	for i := range p.v {
 		p.v[i] = max(0, p.v[i])
 	}

@@ -26,7 +26,8 @@ func openKernel(s *settings.Settings) error {
 	c.FuseDevices = cluster.FuseDevices(fuse)
 	unprotected := becomeFlusher() // nbdfuse inherits it
 	warn := sync.OnceFunc(func() {
-		c.Log.Warn("no protection against deadlocks when memory is short: avoid heavy writes to block devices of this node", "err", unprotected)
+		c.Log.Warn("no protection against deadlocks when memory is short: avoid heavy writes to block devices of this node",
+			"err", unprotected)
 	})
 	if unprotected != nil {
 		c.FuseDevices = warningFuse{fuse, warn}
@@ -37,7 +38,8 @@ func openKernel(s *settings.Settings) error {
 	found, err := kernel.Open(k)
 	switch {
 	case errors.Is(err, kernel.ErrNoNBD) && s.BlockDevice() == settings.KernelAuto:
-		c.Log.Info("no block devices, only sockets", "err", err, "hint", "as root: modprobe nbd, then start marsd again; or marsadm attach-fuse")
+		c.Log.Info("no block devices, only sockets",
+			"err", err, "hint", "as root: modprobe nbd, then start marsd again; or marsadm attach-fuse")
 		return nil
 	case err != nil:
 		return fmt.Errorf("--block-device or --kernel-nbd: %w", err)

@@ -70,7 +70,8 @@ func (w *messageWriter) run(to io.Writer) {
 
 func (w *messageWriter) reportLost(to io.Writer) {
 	if n := w.lost.Load() - w.reported; n > 0 {
-		if _, err := fmt.Fprintf(to, "level=WARN msg=\"messages were lost, because their reader did not take them\" count=%d\n", n); err == nil {
+		if _, err := fmt.Fprintf(to,
+			"level=WARN msg=\"messages were lost, because their reader did not take them\" count=%d\n", n); err == nil {
 			w.reported += n
 		}
 	}

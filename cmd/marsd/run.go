@@ -42,7 +42,8 @@ func run(ctx context.Context, s *settings.Settings) error {
 	if err != nil {
 		return err
 	}
-	signalled, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT) // done at SIGTERM and SIGINT, but not at the end for an upgrade
+	// done at SIGTERM and SIGINT, but not at the end for an upgrade
+	signalled, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	ctx, end := context.WithCancel(signalled)
 	defer end()

@@ -315,7 +315,8 @@ func (u *upgrade) checkProgram(ctx context.Context, args []string) error {
 // exec executes the new program in this process and leaves it the listeners and the connections of devices. It returns only if that
 // fails.
 func (u *upgrade) exec(devices cluster.Handed) error {
-	h := handover{Listeners: make(map[string]int), Devices: make(map[string][]deviceSocket), Exports: make(map[string][]exportPart), Snapshots: make(map[string][]exportPart)}
+	h := handover{Listeners: make(map[string]int), Devices: make(map[string][]deviceSocket),
+		Exports: make(map[string][]exportPart), Snapshots: make(map[string][]exportPart)}
 	pass := func(fd int) (int, error) { return unix.FcntlInt(uintptr(fd), unix.F_DUPFD, 3) } // without close-on-exec
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -34,7 +34,8 @@ func startWeb(ctx context.Context, s *settings.Settings, node *cluster.Node, up 
 			Summary: func(resources ...string) (*status.Summary, error) { return summary(node, s.Node.Node, resources) },
 			Trend:   history.Read,
 			Timeline: func(resource string) (timeline.Timeline, error) {
-				return snapshot.ReadTimeline(s.Node.FS, filepath.Join(s.Node.Root, schema.MemberLocalDir.Of(symlinktree.Resource(resource), s.Node.Node).Path))
+				return snapshot.ReadTimeline(s.Node.FS, filepath.Join(s.Node.Root,
+					schema.MemberLocalDir.Of(symlinktree.Resource(resource), s.Node.Node).Path))
 			}},
 	})
 }

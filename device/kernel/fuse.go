@@ -41,7 +41,8 @@ func OpenFuse(cfg Config, dir string) (*Fuse, error) {
 	if cfg.Files == nil {
 		cfg.Files = f
 	}
-	return &Fuse{cfg: cfg, dir: dir, files: f, claims: newClaims(cfg.Files), dead: &deadLoops{list: make(map[string][]deadLoop)}, made: new(sync.Map), adopted: new(sync.Map)}, nil
+	return &Fuse{cfg: cfg, dir: dir, files: f, claims: newClaims(cfg.Files),
+		dead: &deadLoops{list: make(map[string][]deadLoop)}, made: new(sync.Map), adopted: new(sync.Map)}, nil
 }
 
 func (f *Fuse) mountPoint(resource string) string { return filepath.Join(f.dir, resource) }
@@ -230,7 +231,8 @@ func (d *FuseDevice) InFlight() int {
 
 // Resize only logs a warning: nbdfuse keeps the size that the export had at its start.
 func (d *FuseDevice) Resize(size int64) {
-	d.log.Warn("the block device keeps its size until it is made again", "size", size, keyHint, "umount, marsadm detach-fuse, marsadm attach-fuse")
+	d.log.Warn("the block device keeps its size until it is made again",
+		"size", size, keyHint, "umount, marsadm detach-fuse, marsadm attach-fuse")
 }
 
 // run makes the device, checks it regularly, and makes it again when it is lost. If the device exists already, ended

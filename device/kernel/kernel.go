@@ -80,7 +80,8 @@ func (c Config) Validate() error {
 		}
 	}
 	if c.DeadConn < c.Timeout {
-		errs = append(errs, fmt.Errorf("kernel devices: dead connection timeout %v is less than the request timeout %v", c.DeadConn, c.Timeout))
+		errs = append(errs, fmt.Errorf("kernel devices: dead connection timeout %v is less than the request timeout %v",
+			c.DeadConn, c.Timeout))
 	}
 	if c.Connections < 1 || c.Connections > 64 {
 		errs = append(errs, fmt.Errorf("kernel devices: %d connections, want 1 to 64", c.Connections))

@@ -78,7 +78,8 @@ func (d *Device) serve(nc net.Conn, received []byte) error {
 }
 
 // errDisconnected means that the kernel accepts no connections for a device until its last user has closed it.
-var errDisconnected = errors.New("it was disconnected while it was open (nbd-client -d) and gives only I/O errors; umount or close it, then marsd attaches it again")
+var errDisconnected = errors.New("it was disconnected while it was open (nbd-client -d) and gives only I/O errors; " +
+	"umount or close it, then marsd attaches it again")
 
 // reconnect gives new connections to a device that lacks some. The kernel takes them only in place of connections that
 // it knows to be dead. It drops the others, and run tries again.

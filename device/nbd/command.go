@@ -38,12 +38,14 @@ func (e *streamError) Error() string { return e.reason }
 func decodeRequest(p []byte) (command, error) {
 	h := nbdproto.Request(p)
 	if h.RequestMagic != protocol.TRANSMISSION_MAGIC_REQUEST {
-		return command{}, &streamError{fmt.Sprintf("bad request magic %#08x, want %#08x: the peer does not speak NBD or the stream is out of step",
+		return command{}, &streamError{fmt.Sprintf(
+			"bad request magic %#08x, want %#08x: the peer does not speak NBD or the stream is out of step",
 			h.RequestMagic, protocol.TRANSMISSION_MAGIC_REQUEST)}
 	}
 	r := command{handle: h.Handle, off: h.Offset, length: h.Length, cmd: h.Type, flags: h.CommandFlags}
 	if r.payload() > nbdproto.MaxPayload {
-		return command{}, &streamError{fmt.Sprintf("impossible request: WRITE of %d bytes at %d, the limit is %d", h.Length, h.Offset, nbdproto.MaxPayload)}
+		return command{}, &streamError{fmt.Sprintf("impossible request: WRITE of %d bytes at %d, the limit is %d",
+			h.Length, h.Offset, nbdproto.MaxPayload)}
 	}
 	return r, nil
 }
@@ -96,7 +98,8 @@ func (l limits) check(r command) *refusal {
 		}
 	case nbdproto.CmdBlockStatus:
 		if !l.blockStatus {
-			return &refusal{nbdproto.EINVAL, "BLOCK_STATUS needs a meta context such as " + nbdproto.ContextAllocation + ", and none was negotiated"}
+			return &refusal{nbdproto.EINVAL, "BLOCK_STATUS needs a meta context such as " + nbdproto.ContextAllocation +
+				", and none was negotiated"}
 		}
 		if r.length == 0 {
 			return &refusal{nbdproto.EINVAL, "BLOCK_STATUS of 0 bytes"}
@@ -126,7 +129,8 @@ func (l limits) check(r command) *refusal {
 		if r.cmd == nbdproto.CmdWrite || r.cmd == nbdproto.CmdWriteZeroes {
 			errno = nbdproto.ENOSPC
 		}
-		return &refusal{errno, fmt.Sprintf("%s of %d bytes at %d reaches beyond the end of the device at %d", nbdproto.CommandName(r.cmd), r.length, r.off, l.size)}
+		return &refusal{errno, fmt.Sprintf("%s of %d bytes at %d reaches beyond the end of the device at %d",
+			nbdproto.CommandName(r.cmd), r.length, r.off, l.size)}
 	}
 	if r.flags&nbdproto.CmdFlagFastZero != 0 && l.slowZeroes {
 		return &refusal{nbdproto.ENOTSUP, "WRITE_ZEROES may not be faster than writing now: zeroes are logged as writes, or go to the disk"}

@@ -90,6 +90,7 @@ func (c Config) Validate() error {
 	bad(c.MaxInFlight < 0, "nbd: MaxInFlight %d is negative", c.MaxInFlight)
 	bad(c.MaxInFlightBytes < 0, "nbd: MaxInFlightBytes %d is negative", c.MaxInFlightBytes)
 	bad(c.ReadWorkers < 0, "nbd: ReadWorkers %d is negative", c.ReadWorkers)
-	bad(c.ReceiveBuffer < 4096 || c.ReceiveBuffer > nbdproto.MaxPayload, "nbd: ReceiveBuffer %d is not between 4096 and %d", c.ReceiveBuffer, nbdproto.MaxPayload)
+	bad(c.ReceiveBuffer < 4096 || c.ReceiveBuffer > nbdproto.MaxPayload, "nbd: ReceiveBuffer %d is not between 4096 and %d",
+		c.ReceiveBuffer, nbdproto.MaxPayload)
 	return errors.Join(errs...)
 }

@@ -78,7 +78,8 @@ func (c *conn) handOver(w *sockWire) error {
 	var requests []byte
 	for _, handle := range c.out.withdrawSyncs(c.srv.cfg.DrainTimeout) {
 		var p [nbdproto.RequestSize]byte
-		nbdproto.PutRequest(p[:], &protocol.TransmissionRequestHeader{RequestMagic: protocol.TRANSMISSION_MAGIC_REQUEST, Type: nbdproto.CmdFlush, Handle: handle})
+		nbdproto.PutRequest(p[:], &protocol.TransmissionRequestHeader{RequestMagic: protocol.TRANSMISSION_MAGIC_REQUEST,
+			Type: nbdproto.CmdFlush, Handle: handle})
 		requests = append(requests, p[:]...)
 	}
 	if err := c.out.waitSent(); err != nil {

@@ -119,7 +119,8 @@ func (s *Server) start(nc net.Conn, d *listener) {
 	victim, full := s.makeRoom(d)
 	if full && victim == nil {
 		s.mu.Unlock()
-		s.quiet.Warn("full", "nbd: client refused, too many connections", keyPeer, peerName(nc, peerCred(nc)), keyOpen, d.maxConns, keyHint, "raise --nbd-max-clients")
+		s.quiet.Warn("full", "nbd: client refused, too many connections",
+			keyPeer, peerName(nc, peerCred(nc)), keyOpen, d.maxConns, keyHint, "raise --nbd-max-clients")
 		nc.Close()
 		return
 	}
@@ -134,7 +135,8 @@ func (s *Server) start(nc net.Conn, d *listener) {
 	s.wg.Add(1)
 	s.mu.Unlock()
 	if victim != nil {
-		s.quiet.Warn("full", "nbd: too many connections, closing one that has not finished its handshake", keyPeer, victim.peer, keyOpen, d.maxConns, keyHint, "raise --nbd-max-clients")
+		s.quiet.Warn("full", "nbd: too many connections, closing one that has not finished its handshake",
+			keyPeer, victim.peer, keyOpen, d.maxConns, keyHint, "raise --nbd-max-clients")
 		victim.stop()
 	}
 	go func() {

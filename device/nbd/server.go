@@ -76,7 +76,8 @@ func (s *Server) Add(e Export) error {
 		return fmt.Errorf("add export %q: no backend", e.Name)
 	}
 	if len(e.Name) > nbdproto.MaxName || len(e.Description) > nbdproto.MaxName {
-		return fmt.Errorf("add export: name of %d and description of %d bytes, the limit of each is %d", len(e.Name), len(e.Description), nbdproto.MaxName)
+		return fmt.Errorf("add export: name of %d and description of %d bytes, the limit of each is %d",
+			len(e.Name), len(e.Description), nbdproto.MaxName)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -203,7 +204,8 @@ func (s *Server) choose(only *string, name string, found func(*export)) (*export
 	if byDefault {
 		var err error
 		if name, err = s.defaultExport(); err != nil {
-			return nil, fmt.Errorf("%w by the empty name: %v; ask for an export by its name, or set --nbd-default-export", ErrUnknownExport, err)
+			return nil, fmt.Errorf("%w by the empty name: %v; ask for an export by its name, or set --nbd-default-export",
+				ErrUnknownExport, err)
 		}
 	}
 	s.mu.Lock()

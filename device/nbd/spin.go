@@ -42,7 +42,8 @@ func (s *spinner) receive(fd int, p []byte, limit int32) (n int, ok bool) {
 	defer spinners.Add(-1)
 	for began := time.Now(); ; {
 		// unix.Recvfrom would allocate memory for the address of the sender in each call.
-		n, _, errno := unix.Syscall6(unix.SYS_RECVFROM, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)), unix.MSG_DONTWAIT, 0, 0)
+		n, _, errno := unix.Syscall6(unix.SYS_RECVFROM, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))),
+			uintptr(len(p)), unix.MSG_DONTWAIT, 0, 0)
 		if errno == 0 && n > 0 {
 			s.quick = spinAfter + spinMisses
 			return int(n), true

@@ -70,7 +70,8 @@ func decode(data []byte, now moment) (t timeline, downtime time.Duration) {
 	var h header
 	n, err := binary.Decode(data, binary.LittleEndian, &h)
 	end := int64(n) + int64(h.Spans)*int64(binary.Size(storedSpan{}))
-	if err != nil || h.Version != version || end+4 > int64(len(data)) || binary.LittleEndian.Uint32(data[end:]) != crc32.Checksum(data[:end], castagnoli) {
+	if err != nil || h.Version != version || end+4 > int64(len(data)) ||
+		binary.LittleEndian.Uint32(data[end:]) != crc32.Checksum(data[:end], castagnoli) {
 		return nil, 0
 	}
 	stored := make([]storedSpan, h.Spans)

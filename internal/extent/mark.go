@@ -15,7 +15,8 @@ const maxToken = 128
 // MarkEntry returns the log entry of a mark. The token has printable ASCII characters and no blank.
 func MarkEntry(token string) (logfile.Entry, error) {
 	if token == "" || len(token) > maxToken || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return logfile.Entry{}, fmt.Errorf("%w: token %q: want 1 to %d printable ASCII characters without blanks", syscall.EINVAL, token, maxToken)
+		return logfile.Entry{}, fmt.Errorf("%w: token %q: want 1 to %d printable ASCII characters without blanks",
+			syscall.EINVAL, token, maxToken)
 	}
 	text := "v1 token=" + token
 	return logfile.Entry{Code: logfile.CodeMark, Data: []byte(text + strings.Repeat(" ", -len(text)&7))}, nil

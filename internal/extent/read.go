@@ -133,7 +133,9 @@ func (s Logs) Scan(ctx context.Context, log logfile.Name, from, to, size int64, 
 
 // Fill adds the records from the end of x up to end, for a device of size bytes. successor returns the log that
 // follows another one, zero if there is none.
-func (s Logs) Fill(ctx context.Context, x *Index, end logfile.Position, size int64, successor func(logfile.Name) (logfile.Name, error)) error {
+func (s Logs) Fill(ctx context.Context, x *Index, end logfile.Position, size int64,
+	successor func(logfile.Name) (logfile.Name, error),
+) error {
 	for {
 		cur := x.End()
 		to := end.Offset
@@ -194,7 +196,9 @@ func (s Logs) Successor(x *Index, host string, name logfile.Name) (logfile.Name,
 	case len(next) == 1:
 		return next[0], nil
 	case len(next) == 0:
-		return logfile.Name{}, fmt.Errorf("a log is missing between %v and later own ones: fetch it, or remove the later ones if they are not needed", name)
+		return logfile.Name{}, fmt.Errorf(
+			"a log is missing between %v and later own ones: fetch it, or remove the later ones if they are not needed",
+			name)
 	}
 	return logfile.Name{}, fmt.Errorf("several logs follow %v (%v): split brain", name, next)
 }

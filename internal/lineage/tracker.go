@@ -221,7 +221,8 @@ func (t *Tracker) admit(log logfile.Name, got Record, started bool) error {
 	have := t.logs[i].Record
 	switch {
 	case started && have.ID != 0 && have.ID != got.ID:
-		return &RefusedError{log, fmt.Sprintf("has the identity %s, but the disk has writes of another log of this name (%s)", got.ID, have.ID)}
+		return &RefusedError{log,
+			fmt.Sprintf("has the identity %s, but the disk has writes of another log of this name (%s)", got.ID, have.ID)}
 	case got.ID == 0:
 		got = have
 		got.ID = 0
@@ -251,7 +252,9 @@ func checkBase(log logfile.Name, want, got Record) error {
 	case needs.Log == log || !needs.known():
 		return &RefusedError{log, fmt.Sprintf("continues no log, but the disk has %s up to %d", has.Log, has.Offset)}
 	case has.Position == needs.Position:
-		return &RefusedError{log, fmt.Sprintf("continues %s with the identity %s, but the disk has another log of that name (%s)", needs.Log, needs.ID, has.ID)}
+		return &RefusedError{log,
+			fmt.Sprintf("continues %s with the identity %s, but the disk has another log of that name (%s)",
+				needs.Log, needs.ID, has.ID)}
 	}
 	return &RefusedError{log, fmt.Sprintf("continues %s at %d, but the disk has %s up to %d", needs.Log, needs.Offset, has.Log, has.Offset)}
 }

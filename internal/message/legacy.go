@@ -57,7 +57,8 @@ func legacyReason(s Source, key, text string) Reason {
 		cause, _, _ = strings.Cut(cause, "; secondaries stay at an old state")
 		return codeOf(cause, phrase{"emergency limit", EmergencyLimit}).With(Cause, cause)
 	case KeyFetch:
-		return codeOf(text, phrase{"emergency limit", EmergencyLimit}, phrase{"free space there", NoSpace}, phrase{"no live member has", NoSource})
+		return codeOf(text, phrase{"emergency limit", EmergencyLimit}, phrase{"free space there", NoSpace},
+			phrase{"no live member has", NoSource})
 	case KeyFetchStalled:
 		return codeOf(text, phrase{"timed out", TimedOut})
 	case KeySyncStart:
@@ -71,8 +72,10 @@ func legacyReason(s Source, key, text string) Reason {
 func legacyConnection(text string) Reason {
 	const answersAt = "; it answers at "
 	_, cause, _ := strings.Cut(text, "could not be established: ")
-	r := codeOf(cause, phrase{"same cluster secret", WrongSecret}, phrase{"no TLS handshake", TimedOut}, phrase{"read: connection timed out", TimedOut},
-		phrase{answersAt, OtherAddress}, phrase{"another node", OtherNode}, phrase{"another machine", OtherNode}, phrase{"connection refused", Refused})
+	r := codeOf(cause, phrase{"same cluster secret", WrongSecret}, phrase{"no TLS handshake", TimedOut},
+		phrase{"read: connection timed out", TimedOut},
+		phrase{answersAt, OtherAddress}, phrase{"another node", OtherNode}, phrase{"another machine", OtherNode},
+		phrase{"connection refused", Refused})
 	if r.Code == OtherAddress {
 		r = r.With(Addr, cause[strings.LastIndex(cause, answersAt)+len(answersAt):])
 	}

@@ -14,8 +14,9 @@ type Code string
 const (
 	Other Code = "other" // none of the other codes of the key applies
 
-	WrongSecret  Code = "wrong-secret"  // the peer has another cluster secret (transport.ErrSecret)
-	TimedOut     Code = "timed-out"     // TCP has connected, but the TLS handshake (transport.ErrHandshake) or a read (ETIMEDOUT) has timed out
+	WrongSecret Code = "wrong-secret" // the peer has another cluster secret (transport.ErrSecret)
+	// TCP has connected, but the TLS handshake (transport.ErrHandshake) or a read (ETIMEDOUT) has timed out
+	TimedOut     Code = "timed-out"
 	OtherAddress Code = "other-address" // the peer answers at Addr
 	OtherNode    Code = "other-node"    // another node or machine answers (transport.ErrWrongNode, ErrContested, a refused instance)
 	Refused      Code = "refused"       // nothing listens at the address (ECONNREFUSED)

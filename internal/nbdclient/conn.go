@@ -64,7 +64,8 @@ func dialConn(ctx context.Context, o Options) (*conn, ExportInfo, error) {
 		r.Close()
 		return nil, info, err
 	}
-	c := &conn{nc: r.Conn, rd: bufio.NewReaderSize(r.Conn, 64<<10), readerDone: make(chan struct{}), sendLock: make(chan struct{}, 1), calls: make(map[uint64]*call)}
+	c := &conn{nc: r.Conn, rd: bufio.NewReaderSize(r.Conn, 64<<10), readerDone: make(chan struct{}),
+		sendLock: make(chan struct{}, 1), calls: make(map[uint64]*call)}
 	go c.readLoop()
 	return c, info, nil
 }

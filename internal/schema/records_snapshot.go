@@ -39,7 +39,8 @@ const (
 
 // IsJob reports whether the order is one about the past.
 func (o SnapshotOrder) IsJob() bool {
-	return slices.Contains([]SnapshotOrder{OrderMark, OrderUnmark, OrderMeasure, OrderRewind, OrderForceRewind, OrderKeepContent, OrderKeepMixture}, o)
+	return slices.Contains([]SnapshotOrder{OrderMark, OrderUnmark, OrderMeasure, OrderRewind, OrderForceRewind,
+		OrderKeepContent, OrderKeepMixture}, o)
 }
 
 // SnapshotRequest is a request of marsadm about the snapshot Name.

@@ -47,16 +47,17 @@ const (
 
 // Rules for merging the entry of a peer. Without any, the greater (stamp, value) wins. H is this node.
 const (
-	MergedFirst      Traits = 1 << (8 + iota) // an order that decides about the other entries of the same list
-	Designates                                // tells which node is primary: if its stamp is refused, no member becomes primary without force
-	KeptWhileNeeded                           // the tombstone of a log is refused while H needs the log
-	KeepsName                                 // a missing or preliminary name does not replace a real one
-	KeptWhileOpen                             // a tombstone is refused while H has the disk open
-	KeptWhilePrimary                          // a tombstone is refused while H logs
-	OwnWhileOpen                              // while H has the disk open, its value wins against that of a peer
-	OwnPosition                               // a value from before the start of H does not replace that of H, which may have been restored
-	ProvesLog                                 // a value from before the start of H can prove that H has lost a log
-	Membership                                // H notes that the link came from a peer, before it is merged
+	MergedFirst Traits = 1 << (8 + iota) // an order that decides about the other entries of the same list
+	// tells which node is primary: if its stamp is refused, no member becomes primary without force
+	Designates
+	KeptWhileNeeded  // the tombstone of a log is refused while H needs the log
+	KeepsName        // a missing or preliminary name does not replace a real one
+	KeptWhileOpen    // a tombstone is refused while H has the disk open
+	KeptWhilePrimary // a tombstone is refused while H logs
+	OwnWhileOpen     // while H has the disk open, its value wins against that of a peer
+	OwnPosition      // a value from before the start of H does not replace that of H, which may have been restored
+	ProvesLog        // a value from before the start of H can prove that H has lost a log
+	Membership       // H notes that the link came from a peer, before it is merged
 )
 
 // Has reports whether t includes one of the traits.

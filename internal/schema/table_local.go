@@ -10,9 +10,10 @@ var (
 
 // Requests of marsadm to the marsd of the same node, and the answers.
 var (
-	Trigger       = ofHost("local-H/trigger", text, marsadm, Request, "publish the time now, nudge every peer, and pull from them")
-	Pull          = ofHost("local-H/pull", text, by("update-cluster, join-resource"), Request, "exchange the whole tree with this host")
-	Merge         = ofHost("local-H/merge", text, by("merge-cluster"), Request, "admit this host and its cluster, as long as the link exists")
+	Trigger = ofHost("local-H/trigger", text, marsadm, Request, "publish the time now, nudge every peer, and pull from them")
+	Pull    = ofHost("local-H/pull", text, by("update-cluster, join-resource"), Request, "exchange the whole tree with this host")
+	Merge   = ofHost("local-H/merge", text, by("merge-cluster"), Request,
+		"admit this host and its cluster, as long as the link exists")
 	ResyncRequest = ofHostResource("local-H/resync-R", position, by("invalidate"), Request,
 		"find out which parts of the closed disk of R can differ from the primary's since this position")
 	ResyncAnswer = ofHostResource("local-H/resynced-R", resyncOffer, marsd, 0,

@@ -59,7 +59,8 @@ var (
 	Lineage = ofLog("resource-R/lineage-N-ORIGIN", logLineage, marsd, Ours|Authored,
 		"the identity of the log, and what it continues. It does not change, and stays until `cron` deletes the version links of that "+
 			"number")
-	Version = ofLog("resource-R/version-N-H", version, marsdAnd("create-resource, join-resource, invalidate"), OwnWhileOpen|ProvesLog|Expires|Authored|Orderable,
+	Version = ofLog("resource-R/version-N-H", version, marsdAnd("create-resource, join-resource, invalidate"),
+		OwnWhileOpen|ProvesLog|Expires|Authored|Orderable,
 		"how much H has of log N. The rest of the value follows from `lineage-N-ORIGIN`, for the original and for older releases")
 	_ = other("resource-R/given-up-log-N-ORIGIN", file, marsd, Ours|Local,
 		"a damaged log of this node that was discarded; you may remove it. An empty one marks the end of a log of which the disk can have "+
@@ -78,15 +79,19 @@ var (
 	Device = ofMember("resource-R/device-H", bareName, by("create-resource, join-resource, activate-guest"), KeptWhileOpen|Expires,
 		"the name of the device; H is a member or a guest")
 	DiskSize = ofMember("resource-R/actsize-H", bytes, marsd, Expires|Authored, "the real size of the backing disk")
-	Replay   = ofMember("resource-R/replay-H", replay, marsdAnd("create-resource, join-resource, invalidate, set-replay"), KeptWhileOpen|OwnWhileOpen|OwnPosition|Expires|Authored|Orderable,
+	Replay   = ofMember("resource-R/replay-H", replay, marsdAnd("create-resource, join-resource, invalidate, set-replay"),
+		KeptWhileOpen|OwnWhileOpen|OwnPosition|Expires|Authored|Orderable,
 		"the position of the disk of H")
 	SkipCheck = ofMember("resource-R/skip-check-H", firstLog, by("join-resource, invalidate, set-replay"), Expires|Authored|Orderable,
 		"the replica of H began with this log, at the stamp of the link; `,set-replay` follows if the disk was not copied. For nodes of "+
 			"the original: the chain of H may jump to it once")
-	SyncStatus = ofMember("resource-R/syncstatus-H", bytes, marsdAnd("create-resource, join-resource, invalidate, resize, fake-sync"), KeptWhileOpen|OwnPosition|Expires|Authored|Orderable,
+	SyncStatus = ofMember("resource-R/syncstatus-H", bytes,
+		marsdAnd("create-resource, join-resource, invalidate, resize, fake-sync"),
+		KeptWhileOpen|OwnPosition|Expires|Authored|Orderable,
 		"the disk is synced up to here. It needs no sync if this has reached `size`, or `replica-size` while `grown-by-zeroes` covers the "+
 			"rest")
-	SyncPos    = ofMember("resource-R/syncpos-H", replay, marsd, KeptWhileOpen|Expires|Authored, "H is consistent once `replay-H` has passed it")
+	SyncPos = ofMember("resource-R/syncpos-H", replay, marsd, KeptWhileOpen|Expires|Authored,
+		"H is consistent once `replay-H` has passed it")
 	SyncSource = ofMember("resource-R/syncsource-H", source, marsd, Ours|Expires|Authored,
 		"the host that the unfinished sync of H copies, and the end of its log when it was read last. The sync goes on only while HOST "+
 			"has that in its history. H itself: its disk was truncated, and the next sync compares everything")
@@ -98,7 +103,8 @@ var (
 	VerifyStatus     = ofMember("resource-R/verifystatus-H", verifyStatus, marsd, Expires|Authored, "the chunks of the last sync")
 	PreferredSources = ofMember("resource-R/connect-H", list, by("set-connect-pref-list"), Expires,
 		"H fetches logs from the first of these hosts that has as much as H")
-	SyncFrom             = ofMember("resource-R/syncfrom-H", name, original, Expires, "where the original syncs from; marsd asks the primary")
+	SyncFrom = ofMember("resource-R/syncfrom-H", name, original, Expires,
+		"where the original syncs from; marsd asks the primary")
 	ResourceTrafficLimit = ofMemberKey("resource-R/defaults-H/traffic-limit-CLASS", setting, by("set-resource-traffic-limit"), Ours,
 		"KiB/s that H sends of R in the class log or sync to all peers together; 0: no limit")
 	_ = other("resource-R/defaults-H/KEY", text, by("set-link --force"), 0, "settings of other programs")
@@ -118,7 +124,8 @@ var (
 		"errors of the disk of H from before the stamp of this link are not shown any more")
 	AcceptLoss = ofMember("resource-R/todo-H/accept-loss", position, by("failover, primary --force"), Ours,
 		"once H has replayed up to there, it becomes primary with the logs that it has, and the rest is lost. It counts if it is newer "+
-			"than the link `primary` that names H, until H has begun a log. The order of released versions counts, too: `connect` off, then "+
+			"than the link `primary` that names H, until H has begun a log. "+
+			"The order of released versions counts, too: `connect` off, then "+
 			"`primary`, then `last-primary`")
 	GiveUp = ofMember("resource-R/todo-H/give-up", position, by("primary --force"), Ours,
 		"H may end its damaged log exactly there and lose the rest, or go on with another disk that should have this position")

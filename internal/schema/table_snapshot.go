@@ -15,8 +15,10 @@ var (
 var (
 	SnapshotSupport = ofHost("local-H/can-snapshot", text, marsd, 0,
 		"the `buildtag` of the last marsd that could take snapshots here")
-	SnapshotAsk = ofHostKeys("local-H/snapshot-R.TOKEN", snapshotRequest, by("snapshot, snapshot-delete, rehearse, bisect, mark, rewind"), Request,
-		"take or delete a snapshot of R, or use its past. It counts while it is touched every 10 seconds; a temporary snapshot ends with it")
+	SnapshotAsk = ofHostKeys("local-H/snapshot-R.TOKEN",
+		snapshotRequest, by("snapshot, snapshot-delete, rehearse, bisect, mark, rewind"), Request,
+		"take or delete a snapshot of R, or use its past. It counts while it is touched every 10 seconds; "+
+			"a temporary snapshot ends with it")
 	SnapshotReply = ofHostKeys("local-H/snapshotted-R.TOKEN", snapshotAnswer, marsd, 0,
 		"the answer. It stays as long as the request, which is carried out only once")
 	SnapshotDevice = ofMemberKey("resource-R/local-H/nbd-device-NAME", snapshotIndex, marsd, 0,
@@ -31,8 +33,10 @@ var (
 // The types of these rows.
 var (
 	snapshotRequest = record(Format{Syntax: "ORDER,NAME, then `,ro` or `,rw`, and for the past `,at=MOMENT`"}, parseSnapshotRequest)
-	snapshotAnswer  = record(Format{Syntax: "`wait`, `taken`, `deleted`, `done`, `exists`, `in-use`, `no` or `ended`, then `,WHY`", tolerant: true}, parseSnapshotAnswer)
-	snapshotIndex   = record(Format{Syntax: "INDEX,BOOT or `flushed,INDEX,BOOT`", tolerant: true}, parseSnapshotIndex)
-	snapshotState   = record(Format{Syntax: "JSON object", tolerant: true}, parseSnapshotState)
-	rehearsal       = record(Format{Syntax: "TS,SECONDS,CODE,POSITION", tolerant: true}, parseRehearsal)
+	snapshotAnswer  = record(
+		Format{Syntax: "`wait`, `taken`, `deleted`, `done`, `exists`, `in-use`, `no` or `ended`, then `,WHY`",
+			tolerant: true}, parseSnapshotAnswer)
+	snapshotIndex = record(Format{Syntax: "INDEX,BOOT or `flushed,INDEX,BOOT`", tolerant: true}, parseSnapshotIndex)
+	snapshotState = record(Format{Syntax: "JSON object", tolerant: true}, parseSnapshotState)
+	rehearsal     = record(Format{Syntax: "TS,SECONDS,CODE,POSITION", tolerant: true}, parseRehearsal)
 )

@@ -15,7 +15,8 @@ var (
 		"H is a backup node, and may store replicas of these resources")
 	TokenRequired = single("todo-global/token-required", onOff, by("set-admission"), Ours,
 		"a node joins only with an invitation; the cluster secret alone admits no new node")
-	LinkOrder = ofMember("resource-R/todo-H/links", linkValues, by("invalidate, fake-sync and set-replay with --host, add-volume --from-resource"), Ours,
+	LinkOrder = ofMember("resource-R/todo-H/links", linkValues,
+		by("invalidate, fake-sync and set-replay with --host, add-volume --from-resource"), Ours,
 		"H sets these links of its own, with the stamp of this link. It takes only a disk that it has named itself")
 	KeyFile   = ofHost("local-H/key", file, marsd, 0, "the private key of H, if marsd gets the cluster secret from its environment")
 	ProofFile = ofHost("local-H/proofs", file, marsd, 0,

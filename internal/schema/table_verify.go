@@ -22,9 +22,11 @@ var (
 
 var (
 	verifyOrder = record(Format{Syntax: "TOKEN,MODE,HOST", tolerant: true}, parseVerifyOrder)
-	verifyRun   = newType(Format{Syntax: "TOKEN,MODE,HOST,PHASE,BEGAN,MARK,TRIES,POSITION,RANGES", tolerant: true}, parseVerifyRun, VerifyRun.String)
-	verifyScan  = record(Format{Syntax: "MARK,STATE,READ,TOTAL,SIZE,UNREADABLE,DIGEST,REASON,TEXT", tolerant: true}, parseVerifyScan)
+	verifyRun   = newType(Format{Syntax: "TOKEN,MODE,HOST,PHASE,BEGAN,MARK,TRIES,POSITION,RANGES", tolerant: true},
+		parseVerifyRun, VerifyRun.String)
+	verifyScan = record(Format{Syntax: "MARK,STATE,READ,TOTAL,SIZE,UNREADABLE,DIGEST,REASON,TEXT", tolerant: true}, parseVerifyScan)
 
-	verifyVerdict = newType(Format{Syntax: "TOKEN,OUTCOME,EQUAL,REPAIRED,KIND,FOUND,BYTES,UNREADABLE,COUNT,RANGES,REASON,TEXT", tolerant: true},
+	verifyVerdict = newType(
+		Format{Syntax: "TOKEN,OUTCOME,EQUAL,REPAIRED,KIND,FOUND,BYTES,UNREADABLE,COUNT,RANGES,REASON,TEXT", tolerant: true},
 		parseVerifyVerdict, VerifyVerdict.String)
 )

@@ -20,7 +20,8 @@ var (
 var (
 	WantedLayout = ofMember("resource-R/todo-H/volumes", layout, by("add-volume, remove-volume"), Ours,
 		"H, the primary, adds or removes volumes until `size` has this value. It counts while it is newer than `size`")
-	VolumeDisk = ofMemberKey("resource-R/todo-H/volume-disk-NAME", volumeDisk, by("add-volume, join-resource, set-disk"), Ours|Authored|Orderable,
+	VolumeDisk = ofMemberKey("resource-R/todo-H/volume-disk-NAME",
+		volumeDisk, by("add-volume, join-resource, set-disk"), Ours|Authored|Orderable,
 		"the disk of H for the volume NAME that begins at the address START. `equal`: it has the content with which the volume "+
 			"begins, so H does not copy it")
 	VolumeBlockSize = ofResourceKey("resource-R/defaults/block-size-NAME", blockSize, by("add-volume, set-block-size"), Ours,

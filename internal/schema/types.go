@@ -82,7 +82,8 @@ func words(f Format, check func(string) error) *valueType[string] {
 
 // number returns a type of decimal numbers that pass check.
 func number(f Format, check func(string) error) *valueType[int64] {
-	return newType(f, func(text string) (int64, error) { return value.LeadingInt(text), check(text) }, func(n int64) string { return strconv.FormatInt(n, 10) })
+	return newType(f, func(text string) (int64, error) { return value.LeadingInt(text), check(text) },
+		func(n int64) string { return strconv.FormatInt(n, 10) })
 }
 
 // Texts and names.
@@ -93,8 +94,11 @@ var (
 	textOrNone = words(Format{Syntax: "text, or `(none)`", empty: value.NoHost}, nil)
 	name       = words(Format{Syntax: "name, or `(none)`", empty: value.NoHost}, value.ValidName)
 	release    = words(Format{Syntax: "version number"}, checkLeadingInt)
-	address    = words(Format{Syntax: "`ADDR`, `ADDR:PORT` or `[V6]:PORT`"}, func(v string) error { _, err := value.ParseAddr(v, 1); return err })
-	uuid       = words(Format{Syntax: "HOST_TS, or `(any)`", empty: value.AnyUUID}, func(v string) error {
+	address    = words(Format{Syntax: "`ADDR`, `ADDR:PORT` or `[V6]:PORT`"}, func(v string) error {
+		_, err := value.ParseAddr(v, 1)
+		return err
+	})
+	uuid = words(Format{Syntax: "HOST_TS, or `(any)`", empty: value.AnyUUID}, func(v string) error {
 		return want(strings.Contains(v, "_"), "uuid %.80q: want HOST_STAMP", v)
 	})
 	bareName = words(Format{Syntax: "name without a slash"}, func(v string) error {
@@ -205,7 +209,9 @@ func parseVersion(v string, log logfile.Name) (value.Version, error) {
 func formatList(names []string) string { return cmp.Or(strings.Join(names, ","), value.NoHost) }
 
 func fakedType() *valueType[value.Faked] {
-	t := record(Format{Syntax: "`1`, `grown,OFFSET` or `1,grown,OFFSET`"}, func(v string) (value.Faked, error) { return value.ParseFaked(v), nil })
+	t := record(Format{Syntax: "`1`, `grown,OFFSET` or `1,grown,OFFSET`"}, func(v string) (value.Faked, error) {
+		return value.ParseFaked(v), nil
+	})
 	t.missing = value.ParseFaked("")
 	return t
 }

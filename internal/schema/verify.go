@@ -135,7 +135,8 @@ func (s VerifyScan) String() string {
 
 func parseVerifyScan(v string) (VerifyScan, error) {
 	f := fields{rest: v}
-	return whole(VerifyScan{f.token(), ScanState(f.word()), f.number(), f.number(), f.number(), f.number(), f.word(), VerifyReason(f.word()), f.tail()}, &f)
+	return whole(VerifyScan{f.token(), ScanState(f.word()), f.number(), f.number(), f.number(), f.number(), f.word(),
+		VerifyReason(f.word()), f.tail()}, &f)
 }
 
 // VerifyOutcome is what one verify has shown about a copy.
@@ -185,7 +186,8 @@ type VerifyVerdict struct {
 
 func (v VerifyVerdict) String() string {
 	d := v.Defect
-	return joinFields(v.Order, v.Outcome, v.Equal, v.Repaired, d.Kind, d.Found, d.Bytes, d.Unreadable, d.Count, d.Spans, v.Reason, shortLine(v.Detail))
+	return joinFields(v.Order, v.Outcome, v.Equal, v.Repaired, d.Kind, d.Found, d.Bytes, d.Unreadable, d.Count, d.Spans,
+		v.Reason, shortLine(v.Detail))
 }
 
 func parseVerifyVerdict(v string) (VerifyVerdict, error) {

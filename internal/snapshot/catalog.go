@@ -179,7 +179,8 @@ func (c *catalog) check() (err error) {
 			continue
 		}
 		k, found := slices.BinarySearchFunc(c.Periods, r.Period, func(p period, id uint64) int { return cmp.Compare(p.ID, id) })
-		if shares := r.ID != 0; !found || r.Period < last || r.Size < c.Periods[k].Size || !shares && (r.Period == last || r.Size != c.Periods[k].Size) {
+		if shares := r.ID != 0; !found || r.Period < last || r.Size < c.Periods[k].Size ||
+			!shares && (r.Period == last || r.Size != c.Periods[k].Size) {
 			return fmt.Errorf("snapshot %q has no period", r.Name)
 		}
 		last = r.Period

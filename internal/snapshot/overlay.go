@@ -59,7 +59,8 @@ func (p *Past) insert(spec Spec, place timeline.Place) (*Snapshot, error) {
 	after := 0
 	for i, other := range s.all() {
 		if other.period != nil && other.period.ID == place.Point {
-			if after = i + 1; other.retained() && (timeline.Point{Log: other.past.Log}).Length() >= (timeline.Point{Log: place.Log}).Length() {
+			if after = i + 1; other.retained() &&
+				(timeline.Point{Log: other.past.Log}).Length() >= (timeline.Point{Log: place.Log}).Length() {
 				snap.period = other.period
 			}
 		}

@@ -102,10 +102,12 @@ func (p *Past) publish() {
 // addToTimeline adds a snapshot to a timeline if it is a point or a mark.
 func addToTimeline(t *timeline.Timeline, period uint64, info Info, f pastFields) {
 	if strings.HasPrefix(info.Name, pointPrefix) {
-		t.Points = append(t.Points, timeline.Point{ID: period, At: info.At, Time: info.Time, Taken: f.Taken, Size: info.Size, Log: f.Log, Gap: f.Gap})
+		t.Points = append(t.Points, timeline.Point{ID: period, At: info.At, Time: info.Time, Taken: f.Taken,
+			Size: info.Size, Log: f.Log, Gap: f.Gap})
 	} else if rest, ok := strings.CutPrefix(info.Name, markPrefix); ok {
 		name, _, _ := strings.Cut(rest, "@")
-		t.Marks = append(t.Marks, timeline.Mark{Name: name, Place: timeline.Place{Point: period, Log: f.Log, At: info.At, Time: info.Time, Size: info.Size}})
+		t.Marks = append(t.Marks, timeline.Mark{Name: name,
+			Place: timeline.Place{Point: period, Log: f.Log, At: info.At, Time: info.Time, Size: info.Size}})
 	}
 }
 

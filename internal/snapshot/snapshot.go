@@ -102,7 +102,8 @@ func (snap *Snapshot) check(off, length int64) error {
 	case snap.store.disk == nil:
 		return fmt.Errorf("snapshot %s: %w", info.Name, ErrDetached)
 	case off < snap.released || length < 0 || length > info.Size-off:
-		return fmt.Errorf("%w: snapshot %s has the range %d..%d, not %d+%d", syscall.EINVAL, info.Name, snap.released, info.Size, off, length)
+		return fmt.Errorf("%w: snapshot %s has the range %d..%d, not %d+%d",
+			syscall.EINVAL, info.Name, snap.released, info.Size, off, length)
 	}
 	return nil
 }

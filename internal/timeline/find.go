@@ -83,7 +83,8 @@ func (t Timeline) outside(m Moment) error {
 	}
 	from, to := ranges[0].From, ranges[len(ranges)-1].To
 	if m.Time.IsZero() {
-		return fmt.Errorf("%s %w, which reaches from %v to %v; it can also lie in a gap, or on another branch", m.Text(), ErrOutside, from.At, to.At)
+		return fmt.Errorf("%s %w, which reaches from %v to %v; it can also lie in a gap, or on another branch",
+			m.Text(), ErrOutside, from.At, to.At)
 	}
 	return fmt.Errorf("%s %w, which reaches from %s to %s", m.Text(), ErrOutside, text(from.Time), text(to.Time))
 }

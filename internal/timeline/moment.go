@@ -49,7 +49,8 @@ var markName = input.Pattern(`^[A-Za-z][A-Za-z0-9._-]{0,39}$`)
 // CheckMarkName returns an error unless a mark may have this name. It must not look like another kind of moment.
 func CheckMarkName(name string) error {
 	if m, err := ParseMoment(name, time.Time{}); err != nil || m.Mark != name || name == "" {
-		return fmt.Errorf("mark name %q: use 1 to 40 letters, digits, '.', '_' or '-', begin with a letter, and avoid now, today and yesterday", name)
+		return fmt.Errorf("mark name %q: use 1 to 40 letters, digits, '.', '_' or '-', begin with a letter, "+
+			"and avoid now, today and yesterday", name)
 	}
 	return nil
 }
@@ -111,7 +112,8 @@ func parseDate(typed, text string, zone *time.Location) (Moment, error) {
 			}
 		}
 	}
-	return Moment{}, fmt.Errorf("%q is not a moment: write 10:42, 'yesterday 18:00', '2026-12-24 10:42:07', 15m, the name of a mark, or a log position", typed)
+	return Moment{}, fmt.Errorf("%q is not a moment: write 10:42, 'yesterday 18:00', '2026-12-24 10:42:07', 15m, "+
+		"the name of a mark, or a log position", typed)
 }
 
 // checkUnique refuses a time of day that the clocks of its zone have skipped or shown twice.

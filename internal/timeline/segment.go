@@ -173,7 +173,8 @@ func (f *SegmentFile) ReadAt(p []byte, off int64) (int, error) {
 
 // Records returns a reader of the records [from, to).
 func (f *SegmentFile) Records(from, to int64) *logfile.Reader {
-	return logfile.NewReader(f, to, f.Log, logfile.ReaderOptions{Mode: logfile.Compat, Start: from, End: to, MaxPos: f.Size, Durable: to, DurableKnown: true})
+	return logfile.NewReader(f, to, f.Log, logfile.ReaderOptions{Mode: logfile.Compat, Start: from, End: to,
+		MaxPos: f.Size, Durable: to, DurableKnown: true})
 }
 
 // Scan calls visit for the records before an offset, until it returns false.

@@ -12,7 +12,8 @@ import (
 
 // Is reports whether a write to the tree has failed because of its file system, and not because of the link.
 func Is(err error) bool {
-	for _, cause := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS, syscall.EIO, syscall.EUCLEAN, syscall.EPERM, syscall.EACCES} {
+	for _, cause := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EROFS, syscall.EIO, syscall.EUCLEAN,
+		syscall.EPERM, syscall.EACCES} {
 		if errors.Is(err, cause) {
 			return true
 		}

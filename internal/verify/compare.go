@@ -88,7 +88,8 @@ func openCursors(members []Member) (cursors []*cursor, err error) {
 		cursors = append(cursors, &cursor{frameReader: r, name: m.Name})
 		switch first := cursors[0]; {
 		case r.at != first.at || r.size != first.size:
-			return nil, fmt.Errorf("%w: %s has %d bytes at %v, %s has %d bytes at %v", ErrIncomparable, first.name, first.size, first.at, m.Name, r.size, r.at)
+			return nil, fmt.Errorf("%w: %s has %d bytes at %v, %s has %d bytes at %v",
+				ErrIncomparable, first.name, first.size, first.at, m.Name, r.size, r.at)
 		case r.header != first.header:
 			return nil, fmt.Errorf("%w: %s and %s have different tokens, ranges or chunks", ErrIncomparable, first.name, m.Name)
 		}

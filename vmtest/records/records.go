@@ -139,7 +139,8 @@ type Report struct {
 func (r Report) OK() bool { return r.Lost == 0 && r.Damaged == 0 && r.Foreign == 0 }
 
 func (r Report) String() string {
-	return fmt.Sprintf("%d checked, %d lost, %d damaged, %d foreign, newest %d %q", r.Checked, r.Lost, r.Damaged, r.Foreign, r.Newest, r.Details)
+	return fmt.Sprintf("%d checked, %d lost, %d damaged, %d foreign, newest %d %q",
+		r.Checked, r.Lost, r.Damaged, r.Foreign, r.Newest, r.Details)
 }
 
 const maxDetails = 8

@@ -68,10 +68,12 @@ type Cluster struct {
 // New creates a resource on host a, with one or two more members that are equal. Bit 32 of the seed makes host a record
 // the lineage of its logs, bit 33 host b, and so on; the other hosts behave like an older release.
 func New(seed uint64) *Cluster {
-	c := &Cluster{Tree: newTree(), rng: rand.New(rand.NewPCG(uint64(uint32(seed)), 1)), members: make(map[string]*member), gapped: make(map[string]bool)}
+	c := &Cluster{Tree: newTree(), rng: rand.New(rand.NewPCG(uint64(uint32(seed)), 1)),
+		members: make(map[string]*member), gapped: make(map[string]bool)}
 	c.records, c.ids = seed>>32, make(map[logfile.Name]lineage.ID)
 	c.Tree.set("size", "4096")
-	a := &member{name: "a", at: &write{log: logfile.Name{Seq: 1, Host: "a"}}, copies: make(map[logfile.Name]int64), version: make(map[int]string), writes: true}
+	a := &member{name: "a", at: &write{log: logfile.Name{Seq: 1, Host: "a"}}, copies: make(map[logfile.Name]int64),
+		version: make(map[int]string), writes: true}
 	c.members["a"] = a
 	c.Tree.set("data-a", "/a")
 	c.designate("a")

@@ -63,7 +63,9 @@ func (g *Gate) Redeem(c transport.Credential, password string) (out transport.Ad
 }
 
 // Present redeems a token at the member that has made it. addr is the data port of the member.
-func (g *Gate) Present(ctx context.Context, id *transport.Identity, cfg transport.Config, member, addr string, token trust.Token) (transport.Admission, error) {
+func (g *Gate) Present(
+	ctx context.Context, id *transport.Identity, cfg transport.Config, member, addr string, token trust.Token,
+) (transport.Admission, error) {
 	peer := transport.NewPeer(id.WithGate(inviter{token.Key}), member, addr, cfg)
 	defer peer.Close()
 	got, err := peer.Redeem(ctx, token.Password)

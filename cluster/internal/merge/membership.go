@@ -146,7 +146,8 @@ func (m *Merger) noteMembershipFromPeer(link *incoming) bool {
 		link.from.NoteUnstored(err)
 		return false
 	}
-	if !link.IsDeleted() && !m.confirms(r, link.Entry) { // published first, because the other links of the membership call the disk a replica
+	// published first, because the other links of the membership call the disk a replica
+	if !link.IsDeleted() && !m.confirms(r, link.Entry) {
 		m.put(schema.Unconfirmed.Of(r, m.cfg.Node).To(true))
 	}
 	return true

@@ -94,7 +94,8 @@ func (m *Merger) keepUsedLink(link *incoming) bool {
 	if !link.from.ConnectedAt(link.Stamp) || m.cfg.Ages.Age(link.Stamp, m.tree.Clock().Now()) > m.cfg.AliveWindow {
 		return true
 	}
-	m.log.Warn("link was deleted elsewhere while this node uses it, set again", logkey.Peer, link.from.Name(), logkey.Path, own.Path, logkey.Value, own.Value)
+	m.log.Warn("link was deleted elsewhere while this node uses it, set again",
+		logkey.Peer, link.from.Name(), logkey.Path, own.Path, logkey.Value, own.Value)
 	if r := link.at.Res; r != "" {
 		m.keptLinks.add(r, schema.Disk.Of(r, m.cfg.Node).Read(m.tree).Stamp, own.Path)
 	}
@@ -121,7 +122,8 @@ func (m *Merger) dependsOn(at schema.Place) bool {
 	if !schema.Attach.Of(at.Res, m.cfg.Node).Get(s) {
 		return false // the administrator detaches the disk
 	}
-	return at.Traits.Has(schema.KeptWhileOpen) || !slices.Contains([]device.Mode{device.Idle, device.Replaying, device.Recovering}, w.Mode())
+	return at.Traits.Has(schema.KeptWhileOpen) ||
+		!slices.Contains([]device.Mode{device.Idle, device.Replaying, device.Recovering}, w.Mode())
 }
 
 // overruleWhileOpen makes the value of this node win against that of a peer while the disk is open. Only this marsd
@@ -136,7 +138,8 @@ func (m *Merger) overruleWhileOpen(link *incoming) bool {
 	if w := m.cfg.Replica(link.at.Res); w == nil || !w.Open() {
 		return true
 	}
-	m.log.Warn("peer sent an outdated position of this node; keeping the local value", logkey.Peer, link.from.Name(), logkey.Path, link.Path, "outdated", link.Value)
+	m.log.Warn("peer sent an outdated position of this node; keeping the local value",
+		logkey.Peer, link.from.Name(), logkey.Path, link.Path, "outdated", link.Value)
 	if err := m.tree.Overrule(link.Entry); err != nil {
 		m.log.Error("cannot write link", logkey.Path, link.Path, logkey.Err, err)
 	}

@@ -68,7 +68,8 @@ func (m *Merger) noteRestored(r symlinktree.Resource, remembered string) error {
 	if size, err := m.logSize(r, logfile.Name{Seq: was.Seq, Host: was.Origin}); err != nil || size >= was.End() {
 		return err
 	}
-	m.log.Warn("other nodes remember a newer position of this replica: it was restored from an older state, and is consistent when it has got there again",
+	m.log.Warn("other nodes remember a newer position of this replica: it was restored from an older state, "+
+		"and is consistent when it has got there again",
 		logkey.Resource, string(r), logkey.Pos, in.Pos.String(), "remembered", remembered)
 	m.restored.mu.Lock()
 	if m.restored.at == nil {
@@ -103,7 +104,8 @@ func (m *Merger) noticeLostLog(link *incoming) bool {
 	if data.State == schema.Missing || m.Unconfirmed(m.tree.Snapshot(), r) {
 		return true
 	}
-	m.log.Error("other nodes remember a log of this node that is not here: its disk is of an older state, and is not used", logkey.Resource, string(r), logkey.Log, plan.NameOf(v).String(), logkey.Pos, v.Pos)
+	m.log.Error("other nodes remember a log of this node that is not here: its disk is of an older state, and is not used",
+		logkey.Resource, string(r), logkey.Log, plan.NameOf(v).String(), logkey.Pos, v.Pos)
 	if err := m.changeMemberNote(r, func(note memberNote) memberNote { return memberNote{Peers: max(note.Peers, data.Stamp)} }); err != nil {
 		m.log.Error("cannot note the membership", logkey.Path, m.memberFile(r), logkey.Err, err)
 	}

@@ -97,7 +97,9 @@ func (t *retainer) applyPolicy() error {
 	policy, set := t.link().Lookup(t.r.Tree)
 	if plan.HasLeft(t.r.Links(), t.r.Res, t.r.Node) {
 		points := t.store.Timeline().Points
-		if len(points) == 0 || t.cfg.Now().AddDate(0, 0, -policy.Daily).After(points[len(points)-1].Taken.Add(policy.Keep+snapshot.Interval(timeline.Policy(policy)))) {
+		if len(points) == 0 ||
+			t.cfg.Now().AddDate(0, 0, -policy.Daily).After(
+				points[len(points)-1].Taken.Add(policy.Keep+snapshot.Interval(timeline.Policy(policy)))) {
 			set = false
 		}
 		if !set {
@@ -121,12 +123,14 @@ func (t *retainer) pinMarks() (err error) {
 		name := at.Key
 		m, ok := schema.Mark.Of(t.r.Res, name).Lookup(t.r.Tree)
 		kept := func(k timeline.Mark) bool { return k.Name == name && k.At == m.At }
-		if _, reachable := line.Cut(m.At); !ok || !reachable || timeline.CheckMarkName(name) != nil || slices.ContainsFunc(line.Marks, kept) {
+		if _, reachable := line.Cut(m.At); !ok || !reachable || timeline.CheckMarkName(name) != nil ||
+			slices.ContainsFunc(line.Marks, kept) {
 			continue
 		}
 		if since, failed := t.refused[m]; failed && time.Since(since) < t.cfg.Patience {
 			refused[m] = since
-		} else if failure := t.store.Pin(t.ctx, timeline.Mark{Name: name, Place: timeline.Place{At: m.At, Time: m.Time.Time()}}); failure != nil {
+		} else if failure := t.store.Pin(t.ctx,
+			timeline.Mark{Name: name, Place: timeline.Place{At: m.At, Time: m.Time.Time()}}); failure != nil {
 			refused[m], err = time.Now(), errors.Join(err, fmt.Errorf("keep mark %s: %w", name, failure))
 		}
 	}
@@ -183,7 +187,8 @@ func stateOf(line timeline.Timeline, problem error, now time.Time) (s schema.Tim
 		return s
 	}
 	stamp := func(t time.Time) symlinktree.Stamp { return symlinktree.Stamp(t.UnixNano()) }
-	s = schema.TimelineState{Keep: int64(line.Policy.Keep / time.Second), Daily: line.Policy.Daily, MaxSize: line.Policy.MaxSize, Growing: line.Growing(), Bytes: line.Bytes}
+	s = schema.TimelineState{Keep: int64(line.Policy.Keep / time.Second), Daily: line.Policy.Daily,
+		MaxSize: line.Policy.MaxSize, Growing: line.Growing(), Bytes: line.Bytes}
 	if ranges := line.Ranges(); len(ranges) > 0 {
 		last := ranges[len(ranges)-1]
 		s.Oldest, s.From, s.To = stamp(ranges[0].From.Time), stamp(last.From.Time), stamp(last.To.Time)

@@ -80,7 +80,8 @@ func (w *rewinder) round(d Device) {
 	publish(w.r, schema.Rewinding.Of(w.r.Res, w.r.Node), state)
 	if open == nil {
 		w.failed = nil
-	} else if (open.Info().Ended == "" || open.Info().At.Log != d.Log) && d.Hidden && time.Since(w.failedAt) >= w.cfg.Poll && w.ctx.Err() == nil {
+	} else if (open.Info().Ended == "" || open.Info().At.Log != d.Log) && d.Hidden &&
+		time.Since(w.failedAt) >= w.cfg.Poll && w.ctx.Err() == nil {
 		select {
 		case w.turn <- struct{}{}:
 			w.wg.Go(w.undo)
@@ -197,7 +198,8 @@ const usersPatience = time.Second
 // closeDevice returns when the worker has removed the device.
 func (w *rewinder) closeDevice(ctx context.Context) error {
 	w.update(func(w *rewinder) {
-		w.closing, w.inUse, w.device.Hidden, w.state = true, false, false, schema.RewindState{Phase: schema.RewindRunning, Text: "it begins"}
+		w.closing, w.inUse, w.device.Hidden, w.state = true, false, false, schema.RewindState{Phase: schema.RewindRunning,
+			Text: "it begins"}
 	})
 	begin := time.Now()
 	return w.await(ctx, func() (bool, error) {

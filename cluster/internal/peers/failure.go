@@ -40,7 +40,8 @@ func (p *peer) noteFailure(err error, other string) {
 		if t := p.set.tree; errors.Is(err, transport.ErrSecret) && (trust.IsBackup(t, p.name) || trust.IsBackup(t, p.set.cfg.Node)) {
 			err = transport.ErrKey // these two know each other only by their keys
 		}
-		p.set.messages.SetSince(since, message.KeyConnection+p.name, message.Message{Text: text, Reason: failureReason(err, other, p.set.id.Key())})
+		p.set.messages.SetSince(since, message.KeyConnection+p.name,
+			message.Message{Text: text, Reason: failureReason(err, other, p.set.id.Key())})
 	}
 }
 

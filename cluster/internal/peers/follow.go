@@ -79,7 +79,8 @@ func (s *Set) follow(ctx context.Context, resourcePeers map[string]bool) (left [
 	candidates := make([]candidate, len(list))
 	for i, p := range list {
 		p.mu.Lock()
-		candidates[i] = candidate{name: p.name, randomRank: p.randomRank, sharesResource: resourcePeers[p.name], down: p.problem != "" && time.Since(p.failing) > s.cfg.RetryMax}
+		candidates[i] = candidate{name: p.name, randomRank: p.randomRank, sharesResource: resourcePeers[p.name],
+			down: p.problem != "" && time.Since(p.failing) > s.cfg.RetryMax}
 		p.mu.Unlock()
 		candidates[i].down = candidates[i].down || len(list) > FullMesh && trust.IsBackup(s.tree, p.name)
 	}

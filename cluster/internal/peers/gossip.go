@@ -50,7 +50,8 @@ func (s *Set) gossip(ctx context.Context) (again bool) {
 		RejoinInterval: RejoinRetries * s.cfg.RetryMax, Log: s.log, Network: s.cfg.Network,
 	})
 	if err != nil {
-		s.log.Warn("gossip is off: the cluster works on, and its nodes learn changes only from the peers to which they are connected", logkey.Addr, s.cfg.Bind, logkey.Err, err)
+		s.log.Warn("gossip is off: the cluster works on, and its nodes learn changes only from the peers to which "+
+			"they are connected", logkey.Addr, s.cfg.Bind, logkey.Err, err)
 		return false
 	}
 	defer g.Close()

@@ -14,7 +14,8 @@ import (
 
 func (s *Set) hello() transport.Hello {
 	links := s.cfg.Links()
-	h := transport.Hello{Node: s.cfg.Node, UUID: schema.UUID.Get(links), Epoch: s.tree.Epoch(), Seq: s.tree.Seq(), Clock: s.cfg.Now().UnixNano(), Version: s.cfg.Version, Listens: s.cfg.Bind}
+	h := transport.Hello{Node: s.cfg.Node, UUID: schema.UUID.Get(links), Epoch: s.tree.Epoch(), Seq: s.tree.Seq(),
+		Clock: s.cfg.Now().UnixNano(), Version: s.cfg.Version, Listens: s.cfg.Bind}
 	if addr := schema.Address.Of(s.cfg.Node).Read(links); addr.State != schema.Missing {
 		h.Addr, h.AddrStamp = addr.V, int64(addr.Stamp)
 	}
@@ -43,7 +44,8 @@ func (s *Set) sameCluster(h transport.Hello) error {
 	if mine == h.UUID || mine == symlinktree.AnyUUID || h.UUID == symlinktree.AnyUUID || s.merging(h.Node) || s.merged(h.UUID) {
 		return nil
 	}
-	return fmt.Errorf("node %s belongs to cluster %s, node %s to cluster %s: two clusters are never mixed by accident", h.Node, h.UUID, s.cfg.Node, mine)
+	return fmt.Errorf("node %s belongs to cluster %s, node %s to cluster %s: two clusters are never mixed by accident",
+		h.Node, h.UUID, s.cfg.Node, mine)
 }
 
 // Two clusters become one when an administrator asks for it (marsadm merge-cluster). A request link in local-H names
@@ -113,7 +115,9 @@ func (s *Set) learnAddress(caller transport.Credential, in transport.Hello) erro
 			return err
 		}
 	case !s.gate.HasValidKey(caller), e.IsDeleted() && in.AddrStamp != int64(e.Stamp)+1: // +1: it has refused the deletion, see package merge
-		s.quiet.Warn("left "+in.Node, "a node that has left the cluster still runs: it gets no data, and its changes are ignored; stop it, or let it join again with an empty root", logkey.Peer, in.Node, logkey.Addr, in.Addr)
+		s.quiet.Warn("left "+in.Node,
+			"a node that has left the cluster still runs: it gets no data, and its changes are ignored; "+
+				"stop it, or let it join again with an empty root", logkey.Peer, in.Node, logkey.Addr, in.Addr)
 	case in.Addr != "" && in.AddrStamp > int64(e.Stamp):
 		if _, err := s.tree.Merge(in.Node, []symlinktree.Entry{{Path: path, Value: in.Addr, Stamp: symlinktree.Stamp(in.AddrStamp)}}); err != nil {
 			s.log.Error("links of peer refused", logkey.Peer, in.Node, logkey.Err, err)

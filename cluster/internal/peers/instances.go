@@ -177,7 +177,9 @@ func (s *Set) admit(peer string, in transport.Hello) error {
 	}
 	switch got {
 	case instanceRefused:
-		return fmt.Errorf("%w: another machine runs as node %s, and that one stays. Switch this one off, or give it a name of its own", transport.ErrDuplicate, peer)
+		return fmt.Errorf(
+			"%w: another machine runs as node %s, and that one stays. Switch this one off, or give it a name of its own",
+			transport.ErrDuplicate, peer)
 	case instanceWaits:
 		return fmt.Errorf("%w: a marsd was connected as node %s a moment ago", transport.ErrContested, peer)
 	}
@@ -190,7 +192,8 @@ const duplicateReportWindows = 10
 func (s *Set) reportDuplicate(peer, addr string) {
 	s.log.Error("two machines run under one node name; the second one is sent away", logkey.Peer, peer, logkey.Addr, addr)
 	key := message.KeyDuplicate + peer
-	s.messages.Say(key, fmt.Sprintf("two machines run as node %s; one of them was told to stop. Switch it off, or give it a name of its own (--node); writes that it acknowledged are on its disk only", peer))
+	s.messages.Say(key, fmt.Sprintf("two machines run as node %s; one of them was told to stop. "+
+		"Switch it off, or give it a name of its own (--node); writes that it acknowledged are on its disk only", peer))
 	p := s.get(peer)
 	if p == nil {
 		return

@@ -154,7 +154,8 @@ func (s *Set) Silences() map[string]status.Silence {
 	silent := make(map[string]status.Silence)
 	for _, p := range s.all() {
 		p.mu.Lock()
-		calls := callsWhileSilent(time.Since(p.lastAsked), time.Since(p.lastNews), time.Since(p.failing)) && s.server.IsThere(p.name, status.FreshAge)
+		calls := callsWhileSilent(time.Since(p.lastAsked), time.Since(p.lastNews), time.Since(p.failing)) &&
+			s.server.IsThere(p.name, status.FreshAge)
 		if p.lastNews.IsZero() {
 			silent[p.name] = status.Silence{For: time.Since(p.since), AtLeast: true, Calls: calls}
 		} else if age := time.Since(p.lastNews); age > status.FreshAge {

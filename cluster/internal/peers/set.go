@@ -192,8 +192,10 @@ func (s *Set) Refresh(ctx context.Context) {
 		if err != nil || ctx.Err() != nil {
 			continue
 		}
-		p := &peer{set: s, name: name, addr: want[name], retry: make(chan struct{}, 1), compare: make(chan struct{}, 1), recheck: make(chan struct{}, 1),
-			randomRank: rand.Uint64(), since: time.Now(), cancel: func() {}, client: transport.NewPeer(s.id, name, data, s.cfg.Transport), nodeState: before[name]}
+		p := &peer{set: s, name: name, addr: want[name], retry: make(chan struct{}, 1), compare: make(chan struct{}, 1),
+			recheck:    make(chan struct{}, 1),
+			randomRank: rand.Uint64(), since: time.Now(), cancel: func() {},
+			client: transport.NewPeer(s.id, name, data, s.cfg.Transport), nodeState: before[name]}
 		p.key = schema.Key.Of(name).Get(s.tree).Key
 		p.client.SetCompression(!s.uncompressed)
 		s.known[name] = p

@@ -37,7 +37,9 @@ func readTraffic(s *symlinktree.Snapshot, node string) (t transport.Traffic, com
 		}
 	}
 	for _, r := range symlinktree.Resources(s) {
-		if l, any := limits(transport.Limits{}, func(class string) schema.Link[int64] { return schema.ResourceTrafficLimit.Of(r, node, class) }); any {
+		if l, any := limits(transport.Limits{}, func(class string) schema.Link[int64] {
+			return schema.ResourceTrafficLimit.Of(r, node, class)
+		}); any {
 			if t.Resources == nil {
 				t.Resources = make(map[string]transport.Limits)
 			}

@@ -65,7 +65,8 @@ func (s *Set) NoteTreeFault(err error) {
 		b := s.messages
 		text, reason := b.Stamped(b.Now(), cause).Values()
 		stamp := s.tree.Clock().Now()
-		u.message = []symlinktree.Entry{{Path: b.ReasonLink(message.KeyTree), Value: reason, Stamp: stamp}, {Path: b.Link(message.KeyTree), Value: text, Stamp: stamp}}
+		u.message = []symlinktree.Entry{{Path: b.ReasonLink(message.KeyTree), Value: reason, Stamp: stamp},
+			{Path: b.Link(message.KeyTree), Value: text, Stamp: stamp}}
 	}
 	now := s.tree.Clock().Now()
 	u.heartbeat.Path, u.heartbeat.Value = schema.Time.Of(s.cfg.Node).To(now)

@@ -76,7 +76,8 @@ func (k *Keeper) load() {
 			if known, _ := k.cfg.Tree.Entry(e.Path); e.Stamp > int64(known.Stamp) {
 				continue // a power cut has taken the link, so the proof of the value before counts
 			}
-			k.proven[e.Path] = provenEntry{TreeEntry: transport.TreeEntry{Path: e.Path, Value: e.Value, Stamp: e.Stamp, Proof: r.Proof}, key: r.Key}
+			k.proven[e.Path] = provenEntry{TreeEntry: transport.TreeEntry{Path: e.Path, Value: e.Value, Stamp: e.Stamp,
+				Proof: r.Proof}, key: r.Key}
 		}
 	}
 	k.file.size = int64(len(text))

@@ -37,7 +37,8 @@ func (r *Room) Check(dir string, bytes int64) error {
 		}
 	}
 	if reserve := r.Reserve(total, r.hasLogs(dir, total)); free-bytes < reserve {
-		return fmt.Errorf("the file system of %s has %s free, and snapshots have to leave %s", dir, status.SizeText(free), status.SizeText(reserve))
+		return fmt.Errorf("the file system of %s has %s free, and snapshots have to leave %s",
+			dir, status.SizeText(free), status.SizeText(reserve))
 	}
 	return nil
 }

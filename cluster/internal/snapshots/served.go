@@ -122,7 +122,8 @@ func (x *served) attach(maker export.BlockMaker, index int, parts []nbd.Handed) 
 		blockSize = schema.VolumeBlockSize.Of(k.r.Res, x.volume.Name)
 	}
 	x.dev = maker.Attach(kernel.Spec{
-		Resource: x.name, Size: x.volume.Size, ReadOnly: !x.info.Writable, Socket: x.export.Path(), Serve: x.export.Join, Oldest: x.export.OldestRequest,
+		Resource: x.name, Size: x.volume.Size, ReadOnly: !x.info.Writable, Socket: x.export.Path(),
+		Serve: x.export.Join, Oldest: x.export.OldestRequest,
 		BlockSize: blockSize.Get(k.r.Tree), Disk: growth.Disk(k.r.Tree, k.r.Res, k.r.Node, x.volume).Path, Head: x.readHead,
 		Index: index, Inherited: parts, Down: k.cfg.Down, Changed: k.Wake, Requests: x.export.Requests(),
 		Taken: func(index int) {

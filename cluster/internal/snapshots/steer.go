@@ -145,7 +145,8 @@ func (k *Keeper) deviceLink(part schema.SnapshotPart) schema.Link[schema.Snapsho
 
 // saveDevice stores the index of a kernel device for the next marsd.
 func (k *Keeper) saveDevice(part schema.SnapshotPart, index int, flushed bool) error {
-	return k.r.Tree.Set(k.deviceLink(part).To(schema.SnapshotIndex{KernelIndex: schema.KernelIndex(k.cfg.Block.Remember(index)), Flushed: flushed}))
+	return k.r.Tree.Set(k.deviceLink(part).To(
+		schema.SnapshotIndex{KernelIndex: schema.KernelIndex(k.cfg.Block.Remember(index)), Flushed: flushed}))
 }
 
 // forgetDevice removes the stored index, so that no marsd serves that device again.

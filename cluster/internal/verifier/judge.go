@@ -37,7 +37,8 @@ func judge(run schema.VerifyRun, c census, diffs []verify.Difference, before ver
 		if proven && old.Defect.Kind == schema.DefectTie {
 			old.Defect.Kind = schema.DefectOdd // the other side has a majority now
 		}
-		after[a.name] = schema.VerifyVerdict{Order: run.Order.Token, Outcome: schema.CopySkipped, Equal: old.Equal, Defect: old.Defect, Reason: a.reason, Detail: a.detail}
+		after[a.name] = schema.VerifyVerdict{Order: run.Order.Token, Outcome: schema.CopySkipped, Equal: old.Equal,
+			Defect: old.Defect, Reason: a.reason, Detail: a.detail}
 	}
 	return after
 }

@@ -64,7 +64,8 @@ func (l *leader) round(s *symlinktree.Snapshot, state verifystate.State, primary
 	case p.step == stepOrder:
 		if l.cfg.Shared.scheduled.CompareAndSwap(nil, l) {
 			l.r.Log.Info("verify: the interval has passed")
-			owned.By(l.r, schema.Verify.Of(l.r.Res)).Put(schema.VerifyOrder{Token: state.NextToken(l.r.Tree.Clock().Now()), Mode: schema.VerifyCompare, Host: l.r.Node})
+			owned.By(l.r, schema.Verify.Of(l.r.Res)).Put(schema.VerifyOrder{Token: state.NextToken(l.r.Tree.Clock().Now()),
+				Mode: schema.VerifyCompare, Host: l.r.Node})
 		}
 	default:
 		l.jobOrder, l.job = p.run.Order.Token, l.start(func(ctx context.Context) error { return l.execute(ctx, p) })

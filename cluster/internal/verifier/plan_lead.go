@@ -84,7 +84,9 @@ func planLead(f leadFacts) leadPlan {
 		return leadPlan{step: stepOrder}
 	case !f.Running():
 		return leadPlan{}
-	case run.Tries < maxTries && slices.ContainsFunc(f.members, func(m member) bool { return m.name == f.node && m.scan.Reason == schema.ReasonMissedMark }):
+	case run.Tries < maxTries && slices.ContainsFunc(f.members, func(m member) bool {
+		return m.name == f.node && m.scan.Reason == schema.ReasonMissedMark
+	}):
 		return f.markAgain(run) // the mark was lost in a failover
 	case f.failure != "" && f.failing >= f.patience:
 		return f.abort(run)
@@ -196,7 +198,8 @@ func (f leadFacts) commonSize(done []member) (size int64) {
 // sourceOf returns a reachable member that has the same digests as m, this node if possible; "" if there is none.
 func (f leadFacts) sourceOf(m member, done []member) (source string) {
 	for _, other := range done {
-		usable := other.obstacle != schema.ReasonUnreachable && other.lost == "" && (other.name == m.name || sameContent(other.scan, m.scan))
+		usable := other.obstacle != schema.ReasonUnreachable && other.lost == "" &&
+			(other.name == m.name || sameContent(other.scan, m.scan))
 		if usable && (source == "" || other.name == f.node) {
 			source = other.name
 		}

@@ -52,8 +52,11 @@ func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs 
 }
 
 // rewrite logs a piece with the content of the first source that can deliver it.
-func (e *env) rewrite(ctx context.Context, eng *device.Engine, mark schema.VerifyToken, piece verify.Range, from []string, failed map[string]error) error {
-	err := errors.New("no majority tells the right content; if a member was not compared, bring it back, or add --force to keep the content of the primary")
+func (e *env) rewrite(ctx context.Context, eng *device.Engine, mark schema.VerifyToken, piece verify.Range,
+	from []string, failed map[string]error,
+) error {
+	err := errors.New("no majority tells the right content; if a member was not compared, bring it back, " +
+		"or add --force to keep the content of the primary")
 	for _, m := range from {
 		switch {
 		case m == e.r.Node:

@@ -176,7 +176,8 @@ func (c *scanner) collect() {
 		return
 	}
 	if sum := r.result; sum != nil {
-		err = c.link.Set(schema.VerifyScan{Mark: r.mark, State: schema.ScanDone, Read: r.total, Total: r.total, Size: sum.Size, Unreadable: sum.Unreadable, Digest: sum.Digest})
+		err = c.link.Set(schema.VerifyScan{Mark: r.mark, State: schema.ScanDone, Read: r.total, Total: r.total,
+			Size: sum.Size, Unreadable: sum.Unreadable, Digest: sum.Digest})
 		if err == nil {
 			c.retry.OK()
 		}

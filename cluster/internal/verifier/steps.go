@@ -75,7 +75,9 @@ func (e *env) mark(ctx context.Context, run schema.VerifyRun) (_ schema.VerifyRu
 	}
 	// A mark counts as a write. marsadm why could no longer recommend to discard this branch, which has no data.
 	if rival := e.survey(e.r.Links()).rival(); rival != "" && eng.Status().IngestEnd.Offset == 0 {
-		return run, fmt.Errorf("%s may have writes that %s lacks, and nothing was written since; resolve that first, see marsadm why", rival, e.r.Node)
+		return run, fmt.Errorf(
+			"%s may have writes that %s lacks, and nothing was written since; resolve that first, see marsadm why",
+			rival, e.r.Node)
 	}
 	ctx, cancel := context.WithTimeout(ctx, e.cfg.Patience)
 	defer cancel()
@@ -126,7 +128,8 @@ func (e *env) publish(ctx context.Context, run schema.VerifyRun, found verdicts)
 func (e *env) logVerdict(m string, v schema.VerifyVerdict) {
 	switch v.Outcome {
 	case schema.CopyDifferent:
-		e.r.Log.Error("verify: a copy differs; marsadm verify --repair corrects it", logkey.Peer, m, "kind", v.Defect.Kind, "bytes", v.Defect.Bytes, "ranges", v.Defect.Spans.String())
+		e.r.Log.Error("verify: a copy differs; marsadm verify --repair corrects it",
+			logkey.Peer, m, "kind", v.Defect.Kind, "bytes", v.Defect.Bytes, "ranges", v.Defect.Spans.String())
 	case schema.CopyEqual, schema.CopyRepaired:
 		e.r.Log.Info("verify: a copy is equal", logkey.Peer, m, "repaired", v.Repaired)
 	default:

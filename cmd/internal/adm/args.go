@@ -39,20 +39,28 @@ var globalOptions = []option{
 	{name: "host", arity: oneValue, value: "NAME", help: "act on behalf of that host"},
 	{name: "ip", arity: oneValue, value: "ADDR[:PORT]", help: "address of this node (--ip-PEER=ADDR: of a peer)"},
 	{name: "timeout", arity: oneValue, value: "SECONDS", samples: []string{"10", "60", "600"}, help: "how long a command may wait (600)"},
-	{name: "window", arity: oneValue, value: "SECONDS", samples: []string{"10", "60"}, help: "a node that was silent for longer counts as unreachable (60)"},
-	{name: "threshold", arity: oneValue, value: "SIZE", samples: []string{"4096", "1M", "10M"}, help: "amounts below this are not worth a hint (10M)"},
-	{name: "stuck-seconds", arity: oneValue, value: "SECONDS", samples: []string{"3600"}, help: "without progress for this long is stuck (3600)"},
-	{name: "keep-backup-hours", arity: oneValue, value: "HOURS", samples: []string{"24", "168"}, help: "age of leftovers that cron removes (168)"},
-	{name: "thresh-logfiles", arity: oneValue, value: "N", samples: []string{"10"}, help: "from this many logs on only big ones are rotated (10)"},
+	{name: "window", arity: oneValue, value: "SECONDS", samples: []string{"10", "60"},
+		help: "a node that was silent for longer counts as unreachable (60)"},
+	{name: "threshold", arity: oneValue, value: "SIZE", samples: []string{"4096", "1M", "10M"},
+		help: "amounts below this are not worth a hint (10M)"},
+	{name: "stuck-seconds", arity: oneValue, value: "SECONDS", samples: []string{"3600"},
+		help: "without progress for this long is stuck (3600)"},
+	{name: "keep-backup-hours", arity: oneValue, value: "HOURS", samples: []string{"24", "168"},
+		help: "age of leftovers that cron removes (168)"},
+	{name: "thresh-logfiles", arity: oneValue, value: "N", samples: []string{"10"},
+		help: "from this many logs on only big ones are rotated (10)"},
 	{name: "thresh-logsize", arity: oneValue, value: "GB", samples: []string{"5"}, help: "what is a big log (5)"},
 	{name: "force", arity: noValue, help: "skip the checks that may be skipped (-f)"},
 	{name: "dry-run", arity: noValue, help: "print what would be written, change nothing (-d)"},
 	{name: "verbose", arity: optionalValue, value: "N", samples: []string{"0", "1", "2"}, help: "say more (-v)"},
 	{name: "no-wait", arity: noValue, help: "do not wait for marsd to carry the request out"},
 	{name: "ignore-sync", arity: noValue, help: "primary: other members need not have finished their sync"},
-	{name: "max-loss", arity: oneValue, value: "SECONDS", samples: []string{"0", "10s", "1m"}, help: "failover: refuse if the known loss spans a longer time (no limit)"},
-	{name: "keep-content", arity: noValue, help: "resize: the new part keeps what the disk of the primary has there, and the other members copy it; rewind: end an interrupted one as it is"},
-	{name: "from-resource", arity: oneValue, value: "OTHER", help: "add-volume: this resource becomes the volume, without a copy", only: []string{"add-volume"}},
+	{name: "max-loss", arity: oneValue, value: "SECONDS", samples: []string{"0", "10s", "1m"},
+		help: "failover: refuse if the known loss spans a longer time (no limit)"},
+	{name: "keep-content", arity: noValue, help: "resize: the new part keeps what the disk of the primary has there, " +
+		"and the other members copy it; rewind: end an interrupted one as it is"},
+	{name: "from-resource", arity: oneValue, value: "OTHER",
+		help: "add-volume: this resource becomes the volume, without a copy", only: []string{"add-volume"}},
 	{name: "size", arity: oneValue, value: "SIZE", samples: []string{"1G", "20G"},
 		help: "create-resource, add-volume: make disks of this size in pools",
 		only: []string{"create-resource", "add-volume"}},
@@ -67,22 +75,34 @@ var globalOptions = []option{
 	{name: "spread", arity: oneValue, value: "LABEL", samples: []string{"site"},
 		help: "create-resource: the pools of the replicas differ in this label", only: []string{"create-resource"}},
 	{name: "full", arity: noValue, help: "invalidate: compare everything, also what cannot differ"},
-	{name: "writable", arity: noValue, help: "snapshot: it takes writes, which never reach the resource", only: []string{"snapshot", "rehearse"}},
+	{name: "writable", arity: noValue, help: "snapshot: it takes writes, which never reach the resource",
+		only: []string{"snapshot", "rehearse"}},
 	{name: "repair", arity: noValue, help: "verify: write the content of the majority to the ranges that differ", only: []string{"verify"}},
-	{name: "at", arity: oneValue, value: "MOMENT", samples: moments, help: "snapshot: of this moment of the past: 10:42, 15m, a mark, a log position", only: []string{"snapshot"}},
-	{name: "from", arity: oneValue, value: "MOMENT", samples: moments, help: "bisect: a moment at which the command succeeds (the oldest one)", only: []string{"bisect"}},
-	{name: "to", arity: oneValue, value: "MOMENT", samples: moments, help: "rewind: the moment that becomes the present; bisect: one at which the command fails (now)", only: []string{"rewind", "bisect"}},
-	{name: "daily", arity: oneValue, value: "DAYS", samples: []string{"7", "30"}, help: "set-retention: also keep one point of each of so many days (0)", only: []string{"set-retention"}},
-	{name: "max-size", arity: oneValue, value: "SIZE", samples: []string{"10G", "200G"}, help: "set-retention: the most space that the past may take (no limit)", only: []string{"set-retention"}},
-	{name: "token", arity: oneValue, value: "TOKEN", help: "join-cluster: as marsadm invite has printed it; the node then needs no copy of the secret", only: []string{"join-cluster"}},
-	{name: "backup", arity: oneValue, value: "RES,...", help: "invite: as a backup node that may store these resources", only: []string{"invite"}},
-	{name: "valid", arity: oneValue, value: "SPAN", samples: []string{"15m", "2h"}, help: "invite: how long the token is valid (15m)", only: []string{"invite"}},
+	{name: "at", arity: oneValue, value: "MOMENT", samples: moments,
+		help: "snapshot: of this moment of the past: 10:42, 15m, a mark, a log position", only: []string{"snapshot"}},
+	{name: "from", arity: oneValue, value: "MOMENT", samples: moments,
+		help: "bisect: a moment at which the command succeeds (the oldest one)", only: []string{"bisect"}},
+	{name: "to", arity: oneValue, value: "MOMENT", samples: moments,
+		help: "rewind: the moment that becomes the present; bisect: one at which the command fails (now)",
+		only: []string{"rewind", "bisect"}},
+	{name: "daily", arity: oneValue, value: "DAYS", samples: []string{"7", "30"},
+		help: "set-retention: also keep one point of each of so many days (0)", only: []string{"set-retention"}},
+	{name: "max-size", arity: oneValue, value: "SIZE", samples: []string{"10G", "200G"},
+		help: "set-retention: the most space that the past may take (no limit)", only: []string{"set-retention"}},
+	{name: "token", arity: oneValue, value: "TOKEN",
+		help: "join-cluster: as marsadm invite has printed it; the node then needs no copy of the secret",
+		only: []string{"join-cluster"}},
+	{name: "backup", arity: oneValue, value: "RES,...", help: "invite: as a backup node that may store these resources",
+		only: []string{"invite"}},
+	{name: "valid", arity: oneValue, value: "SPAN", samples: []string{"15m", "2h"},
+		help: "invite: how long the token is valid (15m)", only: []string{"invite"}},
 	{name: "delete", arity: noValue, help: "mark: delete it", only: []string{"mark"}},
 	{name: "parallel", arity: optionalValue, value: "N", samples: []string{"0", "2", "4"}, help: "work on several resources at once"},
 	{name: "singlestep", arity: noValue, help: "show each batch of links and wait for Enter before it is written"},
 	{name: "backup-dir", arity: oneValue, value: "DIR", help: "merge-cluster: write all links of before into a file there"},
 	{name: "autoclean", arity: oneValue, value: "DAYS", help: "cron: delete links of hosts that are unknown for so long (0 = never)"},
-	{name: "systemd-enable", arity: oneValue, value: "0|1", samples: []string{"0", "1"}, help: "whether services follow the primary, where they are set up (1)"},
+	{name: "systemd-enable", arity: oneValue, value: "0|1", samples: []string{"0", "1"},
+		help: "whether services follow the primary, where they are set up (1)"},
 	{name: "json", arity: noValue, help: "JSON for programs (docs/CLI-JSON.md)"},
 	{name: "macro", arity: oneValue, value: "TEXT", help: "view: evaluate this text of the macro language"},
 	{name: "check-lag", arity: oneValue, value: "WARN:CRIT", help: "check: seconds that a secondary may be behind (300:3600)"},
@@ -90,7 +110,8 @@ var globalOptions = []option{
 	{name: "check-silent", arity: oneValue, value: "WARN:CRIT", help: "check: seconds without contact with a host (60:300)"},
 	{name: "check-used", arity: oneValue, value: "WARN:CRIT", help: "check: fill level of the tree's filesystem in percent (70:85)"},
 	{name: "check-free", arity: oneValue, value: "WARN:CRIT", help: "check: bytes left there (8G:4G, at most 10%:5% of it)"},
-	{name: "watch", arity: optionalValue, value: "SECONDS", help: "view, status, history: show it again and again (2); join-resource, add-volume, invalidate: show the copy to its end; verify: show the progress"},
+	{name: "watch", arity: optionalValue, value: "SECONDS", help: "view, status, history: show it again and again (2); " +
+		"join-resource, add-volume, invalidate: show the copy to its end; verify: show the progress"},
 	{name: "help", arity: noValue, help: "help for a command (-h)"},
 	{name: "version", arity: noValue, help: "version of this program"},
 
@@ -115,7 +136,8 @@ func (s *session) checkOptions(v *verb) error {
 	for name, value := range map[string]string{"at": s.opt.at, "from": s.opt.from, "to": s.opt.to,
 		"pool": s.opt.pool.name, "spread": s.opt.pool.spread} {
 		if value == "" && s.opt.given(name) {
-			return &refusal.UsageError{Reason: fmt.Sprintf("%s: --%s is empty", s.Command, name), Hint: "an unset variable in a script, perhaps"}
+			return &refusal.UsageError{Reason: fmt.Sprintf("%s: --%s is empty", s.Command, name),
+				Hint: "an unset variable in a script, perhaps"}
 		}
 	}
 	return nil
@@ -188,7 +210,8 @@ func normalise(argv []string) (normalised, error) {
 		}
 	}
 	if len(n.words) > 0 && strings.TrimSpace(n.words[0]) == "" {
-		return normalised{}, &refusal.UsageError{Reason: "the command word is empty", Hint: "an unset variable in a script, perhaps; marsadm help lists the commands"}
+		return normalised{}, &refusal.UsageError{Reason: "the command word is empty",
+			Hint: "an unset variable in a script, perhaps; marsadm help lists the commands"}
 	}
 	n = n.finish(opts)
 	if strings.HasPrefix(n.command, "-") {

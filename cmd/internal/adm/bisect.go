@@ -45,7 +45,8 @@ func bisect(ctx context.Context, j *job) error {
 	case errors.Is(err, timeline.ErrEndsGood):
 		return refusal.New("--to names a moment at which it fails", "the command succeeds at the last moment, %s", j.placeText(found.Good))
 	case errors.Is(err, timeline.ErrNeverGood):
-		return refusal.NotFound.New("--from names a moment at which it succeeds; try it with marsadm snapshot --at", "the command has failed at all %d moments that were tried", runs)
+		return refusal.NotFound.New("--from names a moment at which it succeeds; try it with marsadm snapshot --at",
+			"the command has failed at all %d moments that were tried", runs)
 	case err != nil && !found.Good.At.Log.IsZero():
 		j.print("to continue: --from %v --to %v\n", found.Good.At, found.Bad.At)
 	}

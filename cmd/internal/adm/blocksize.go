@@ -46,7 +46,8 @@ func setBlockSize(_ context.Context, j *job) error {
 	t := j.snap()
 	for _, m := range symlinktree.Members(t, j.Res) {
 		if dev := operation.BlockDevice(t, j.Res, m, v.Name); dev != "" && dev != symlinktree.NoHost {
-			j.Warn("%s on %s keeps its block size until it is made again: umount it, then marsadm secondary %s, marsadm primary %s", dev, m, j.Res, j.Res)
+			j.Warn("%s on %s keeps its block size until it is made again: umount it, then marsadm secondary %s, "+
+				"marsadm primary %s", dev, m, j.Res, j.Res)
 		}
 	}
 	return nil
@@ -74,7 +75,8 @@ func (j *job) warnUnusable(v volume.Volume, block int64, old string) {
 				old = strconv.FormatInt(min(c.Unit, kernel.LargeBlock), 10)
 			}
 			name := volume.DeviceName(j.Res, v.Name)
-			j.Warn("%s has a %s: it cannot be used with blocks of %d bytes. Its data stay; to go back: marsadm set-block-size %s %s", name, c, block, name, old)
+			j.Warn("%s has a %s: it cannot be used with blocks of %d bytes. Its data stay; to go back: "+
+				"marsadm set-block-size %s %s", name, c, block, name, old)
 		}
 	case <-time.After(contentTimeout):
 		j.Warn("%s does not answer, so it is not known whether its content can be used with blocks of %d bytes", path, block)

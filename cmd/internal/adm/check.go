@@ -18,7 +18,8 @@ type checkExit status.Severity
 func (v checkExit) Error() string { return status.Severity(v).String() }
 
 func checkVerbs() []verb {
-	return []verb{{name: "check", args: "[RES...]", help: "monitoring plugin: exit 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN, with performance data",
+	return []verb{{name: "check", args: "[RES...]",
+		help:     "monitoring plugin: exit 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN, with performance data",
 		readOnly: true, anyResource: true, max: -1, json: true, run: checkVerb}}
 }
 
@@ -149,7 +150,9 @@ func (k *checker) resource(c *status.Context) {
 		return
 	}
 	limits := c.ResourceLimits()
-	k.addFindings(slices.DeleteFunc(status.Besides(k.nodeFindings, c.Findings(r)), func(f status.Finding) bool { return f.AboutDaemon() }), r)
+	k.addFindings(slices.DeleteFunc(status.Besides(k.nodeFindings, c.Findings(r)), func(f status.Finding) bool {
+		return f.AboutDaemon()
+	}), r)
 	if p := r.DesignatedPrimary; p != nil && *p != r.Host && r.PrimaryNewsAge != nil {
 		k.addResourceMeasure(r.Resource, "", "primary_age", *r.PrimaryNewsAge, "s", &limits.Silent)
 	}

@@ -18,7 +18,8 @@ func clusterVerbs() []verb {
 			noCluster: true, mounted: true, run: joinCluster},
 		{name: "leave-cluster", help: "leave the cluster, or cancel a pending join-cluster", joining: true, run: leaveCluster},
 		{name: "lowlevel-ls-host-ips", help: "list hosts and addresses", readOnly: true, hidden: true, run: listHostIPs},
-		{name: "lowlevel-set-host-ip", args: "HOST [IP[:PORT]]", help: "change the address of a host", min: 1, max: 2, hidden: true, run: setHostIP},
+		{name: "lowlevel-set-host-ip", args: "HOST [IP[:PORT]]", help: "change the address of a host", min: 1, max: 2,
+			hidden: true, run: setHostIP},
 	}
 }
 

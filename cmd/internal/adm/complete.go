@@ -169,11 +169,13 @@ func (c *completer) values(v *verb, place int) ([]string, cobra.ShellCompDirecti
 		return out
 	}
 	switch name := v.name; {
-	case (name == "create-resource" || name == "join-resource" || name == "set-disk") && place == 0, name == "add-volume" && place == 1, hasAnyPrefix(name, "log-dump", "log-verify", "cat"):
+	case (name == "create-resource" || name == "join-resource" || name == "set-disk") && place == 0,
+		name == "add-volume" && place == 1, hasAnyPrefix(name, "log-dump", "log-verify", "cat"):
 		return nil, files
 	case name == "wait-resource" && place == 0:
 		return conditions(), words
-	case place == 0 && (hasAnyPrefix(name, "lowlevel-", "join-cluster", "merge-cluster") || name == "set-connect-pref-list" || name == "role" || name == "state"):
+	case place == 0 && (hasAnyPrefix(name, "lowlevel-", "join-cluster", "merge-cluster") ||
+		name == "set-connect-pref-list" || name == "role" || name == "state"):
 		return c.hosts(), words
 	case name == "set-global-nbd-default-export" && place == 0:
 		return append(c.resources(v), symlinktree.NoHost), words

@@ -22,13 +22,16 @@ import (
 )
 
 func consistentVerbs() []verb {
-	return []verb{{name: "consistent", args: "RES -- COMMAND [ARGS]", help: "run a command while the disk here stays at one log position: for snapshots and copies of it",
-		res: oneRes, min: 1, max: -1, single: true, unlimited: true, each: consistent}}
+	return []verb{{name: "consistent", args: "RES -- COMMAND [ARGS]",
+		help: "run a command while the disk here stays at one log position: for snapshots and copies of it",
+		res:  oneRes, min: 1, max: -1, single: true, unlimited: true, each: consistent}}
 }
 
 func init() {
-	details["consistent"] = detail{"On a primary the disk then has everything written so far; clients go on, their writes wait in the log. --timeout is for getting there, the command may take longer. " +
-		"The exit code is that of the command. It is 1 with an error if the disk had to change meanwhile: after 5 seconds in which clients, a handover or the end of marsd waited for it. Then the copy is worthless. " +
+	details["consistent"] = detail{"On a primary the disk then has everything written so far; " +
+		"clients go on, their writes wait in the log. --timeout is for getting there, the command may take longer. " +
+		"The exit code is that of the command. It is 1 with an error if the disk had to change meanwhile: " +
+		"after 5 seconds in which clients, a handover or the end of marsd waited for it. Then the copy is worthless. " +
 		"COMMAND gets MARS_RESOURCE, MARS_DISK and MARS_POSITION in its environment. The disks of all volumes stay at that position: " +
 		"MARS_VOLUMES has the names of the further ones, and MARS_DISK_NAME the disk of each, with _ for a - in NAME.",
 		"marsadm consistent r0 -- lvcreate -s -n r0-backup -L 10G vg/r0"}
@@ -111,19 +114,20 @@ func (h *diskHold) acquire(ctx context.Context) error {
 	ctx, cancel := j.Within(ctx, j.Timeout)
 	defer cancel()
 	why := ""
-	err := j.Await(ctx, j.Where(), "the disk is at one log position", []string{schema.LocalDir.Of(j.Node).Path}, func(t *symlinktree.Snapshot) (bool, string) {
-		switch answer := h.answerLink().Read(t); {
-		case answer.V.Token != h.token:
-			return false, "marsd has not answered yet"
-		case answer.V.Verdict == schema.HoldWaits:
-			return false, answer.V.Text
-		case answer.V.Verdict == schema.HoldStands:
-			h.answer, h.position = answer.Text, answer.V.Text
-		default:
-			why = answer.V.Text
-		}
-		return true, ""
-	})
+	err := j.Await(ctx, j.Where(), "the disk is at one log position",
+		[]string{schema.LocalDir.Of(j.Node).Path}, func(t *symlinktree.Snapshot) (bool, string) {
+			switch answer := h.answerLink().Read(t); {
+			case answer.V.Token != h.token:
+				return false, "marsd has not answered yet"
+			case answer.V.Verdict == schema.HoldWaits:
+				return false, answer.V.Text
+			case answer.V.Verdict == schema.HoldStands:
+				h.answer, h.position = answer.Text, answer.V.Text
+			default:
+				why = answer.V.Text
+			}
+			return true, ""
+		})
 	if err == nil && why != "" {
 		err = refusal.New("", "the disk cannot be held: %s", why)
 	}
@@ -150,7 +154,8 @@ func (h *diskHold) check() error {
 		return nil
 	}
 	why := cmp.Or(h.answerLink().Parse(now).V.Text, "marsd no longer holds the disk")
-	return refusal.New("throw the copy away and try again", "the disk has changed while the command ran, the copy is not consistent: %s", why)
+	return refusal.New("throw the copy away and try again",
+		"the disk has changed while the command ran, the copy is not consistent: %s", why)
 }
 
 // release lets marsd write to the disk again.
@@ -179,7 +184,8 @@ func (j *job) runCommand(ctx context.Context, name string, env ...string) (code 
 	cmd := exec.CommandContext(ctx, name, j.args[1:]...)
 	cmd.Args[0] = j.args[0]
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.Env = slices.Concat(os.Environ(), []string{"MARS_ROOT=" + j.Tree.Root(), "MARS_NODE=" + j.Node, "MARS_RESOURCE=" + string(j.Res)}, env)
+	cmd.Env = slices.Concat(os.Environ(),
+		[]string{"MARS_ROOT=" + j.Tree.Root(), "MARS_NODE=" + j.Node, "MARS_RESOURCE=" + string(j.Res)}, env)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = j.env.Stdin, j.out.w, j.err.w
 	err = cmd.Run()
 	var exit *exec.ExitError

@@ -12,8 +12,11 @@ import (
 func dataVerbs() []verb {
 	return []verb{
 		{name: "invalidate", args: "RES", help: "discard this replica and copy what differs", res: oneRes, watch: true, each: invalidate},
-		{name: "fake-sync", args: "RES", help: "declare the disk equal to the primary's without looking (only for fresh disks)", res: oneRes, each: expert(operation.FakeSync)},
-		{name: "set-replay", args: "RES NR", help: "let replay go on at the start of log NR (for experts)", hidden: true, res: oneRes, min: 1, max: 1, each: setReplay},
+		{name: "fake-sync", args: "RES",
+			help: "declare the disk equal to the primary's without looking (only for fresh disks)", res: oneRes,
+			each: expert(operation.FakeSync)},
+		{name: "set-replay", args: "RES NR", help: "let replay go on at the start of log NR (for experts)",
+			hidden: true, res: oneRes, min: 1, max: 1, each: setReplay},
 		{name: "resize", args: "RES[.NAME] [SIZE]", help: "enlarge a resource or a volume whose disks have grown",
 			res: oneRes, ofVolume: true, placed: true, max: 1, each: resize},
 	}

@@ -11,7 +11,9 @@ import (
 
 func defaultExportVerbs() []verb {
 	return []verb{
-		{name: "set-global-nbd-default-export", args: "[RES|(none)]", help: "resource that clients of the NBD port get when they name none; nothing = unset", max: 1, run: setDefaultExport},
+		{name: "set-global-nbd-default-export", args: "[RES|(none)]",
+			help: "resource that clients of the NBD port get when they name none; nothing = unset", max: 1,
+			run: setDefaultExport},
 		{name: "get-global-nbd-default-export", help: "print it (nothing if unset)", readOnly: true,
 			run: func(_ context.Context, s *session, _ []string) error { return s.printLink(defaultExportPath) }},
 	}

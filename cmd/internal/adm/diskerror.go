@@ -9,11 +9,14 @@ import (
 )
 
 func diskErrorVerbs() []verb {
-	return []verb{{name: "clear-disk-error", args: "RES", help: "acknowledge the last error of the disk here, so that it is not shown any more", res: oneRes, each: clearDiskError}}
+	return []verb{{name: "clear-disk-error", args: "RES",
+		help: "acknowledge the last error of the disk here, so that it is not shown any more", res: oneRes,
+		each: clearDiskError}}
 }
 
 func init() {
-	details["clear-disk-error"] = detail{"An error of the disk is shown until then, also if the disk works again: a sector that could not be read is still bad. A later error is shown again.",
+	details["clear-disk-error"] = detail{"An error of the disk is shown until then, also if the disk works again: " +
+		"a sector that could not be read is still bad. A later error is shown again.",
 		"marsadm clear-disk-error r0"}
 }
 

@@ -9,15 +9,19 @@ import (
 )
 
 func failoverVerbs() []verb {
-	return []verb{{name: "failover", args: "RES", help: "make this node primary with the least loss, whether the old primary answers or not",
-		res: oneRes, json: true, run: failover}}
+	return []verb{{name: "failover", args: "RES",
+		help: "make this node primary with the least loss, whether the old primary answers or not",
+		res:  oneRes, json: true, run: failover}}
 }
 
 func init() {
 	details["failover"] = detail{"If the old primary answers, directly or through another member, this is a planned handover, or a refusal. " +
-		"If it has been silent for 10 seconds, this node first fetches all that the other members have, states the loss, and takes over; the others follow. " +
-		"Make sure that a silent primary serves no clients any more. Of several resources (a comma list, or all) all are checked before one changes. " +
-		"--max-loss=10s refuses if the known loss spans more than 10 seconds; --dry-run only tells. --force passes over a primary that answers. " +
+		"If it has been silent for 10 seconds, this node first fetches all that the other members have, " +
+		"states the loss, and takes over; the others follow. " +
+		"Make sure that a silent primary serves no clients any more. " +
+		"Of several resources (a comma list, or all) all are checked before one changes. " +
+		"--max-loss=10s refuses if the known loss spans more than 10 seconds; --dry-run only tells. " +
+		"--force passes over a primary that answers. " +
 		"Separate resources have no common write order: see add-volume. Volumes that this node lacks leave the resource; " +
 		"that is refused with --max-loss, and needs --force if a member that answers has them.",
 		"marsadm failover r0 --max-loss=10s"}
@@ -46,7 +50,8 @@ func failover(ctx context.Context, s *session, args []string) error {
 	if err := hooks("pre", list...); err != nil {
 		return err
 	}
-	result, err := s.client().Failover(ctx, list, admin.FailoverOptions{Options: s.options(), MaxLoss: s.opt.maxLoss.limit, IgnoreSync: s.opt.ignoreSync})
+	result, err := s.client().Failover(ctx, list,
+		admin.FailoverOptions{Options: s.options(), MaxLoss: s.opt.maxLoss.limit, IgnoreSync: s.opt.ignoreSync})
 	if s.result != nil {
 		s.result.Failover = failoverJSON(result.Resources)
 	}
@@ -76,7 +81,8 @@ type failoverReport struct {
 
 func failoverJSON(reports []admin.FailoverReport) (list []failoverReport) {
 	for _, r := range reports {
-		e := failoverReport{r.Resource, r.OldPrimary, r.Method, r.Done, r.FlushBlocks, r.LostBytes, nil, r.Silence.Seconds(), append([]string{}, r.Unknown...), r.KeepsConfirmed, r.LostVolumes}
+		e := failoverReport{r.Resource, r.OldPrimary, r.Method, r.Done, r.FlushBlocks, r.LostBytes, nil,
+			r.Silence.Seconds(), append([]string{}, r.Unknown...), r.KeepsConfirmed, r.LostVolumes}
 		if seconds := r.LostTime.Seconds(); seconds >= 0 {
 			e.LostSeconds = &seconds
 		}

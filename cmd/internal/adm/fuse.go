@@ -12,7 +12,8 @@ import (
 
 func fuseVerbs() []verb {
 	return []verb{
-		{name: "attach-fuse", args: "RES", help: "have a block device by way of FUSE where the kernel has no NBD driver", res: oneRes, each: attachFuse},
+		{name: "attach-fuse", args: "RES", help: "have a block device by way of FUSE where the kernel has no NBD driver",
+			res: oneRes, each: attachFuse},
 		{name: "detach-fuse", args: "RES", help: "do without it again", res: oneRes, each: detachFuse},
 	}
 }

@@ -6,7 +6,9 @@ import (
 
 func guestVerbs() []verb {
 	return []verb{
-		{name: "activate-guest", args: "RES", help: "follow a resource closely without storing it", res: oneRes, newResource: true, each: expert(operation.ActivateGuest)},
-		{name: "deactivate-guest", args: "RES", help: "stop following the resource", res: oneRes, anyResource: true, ends: true, each: expert(operation.DeactivateGuest)},
+		{name: "activate-guest", args: "RES", help: "follow a resource closely without storing it", res: oneRes,
+			newResource: true, each: expert(operation.ActivateGuest)},
+		{name: "deactivate-guest", args: "RES", help: "stop following the resource", res: oneRes, anyResource: true,
+			ends: true, each: expert(operation.DeactivateGuest)},
 	}
 }

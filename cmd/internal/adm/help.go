@@ -173,7 +173,8 @@ func allCommands() string {
 			helpLine(&b, optionText(o), o.help)
 		}
 	}
-	b.WriteString("\nExit codes: 0 done, 1 refused or failed, 2 usage, 3 timed out\nmarsadm help COMMAND explains a command, with an example.\n")
+	b.WriteString("\nExit codes: 0 done, 1 refused or failed, 2 usage, 3 timed out\nmarsadm help COMMAND explains a " +
+		"command, with an example.\n")
 	return b.String()
 }
 

@@ -19,7 +19,8 @@ func historyVerbs() []verb {
 }
 
 func init() {
-	details["history"] = detail{"marsd records it on each member. What is usual is the median of the time in which anything was written or copied. --verbose lists all events, else the last 20.",
+	details["history"] = detail{"marsd records it on each member. What is usual is the median of the time in which " +
+		"anything was written or copied. --verbose lists all events, else the last 20.",
 		"marsadm history r0"}
 }
 
@@ -93,7 +94,8 @@ func historyOf(t *trend.Trend, res string, now time.Time) resourceHistory {
 	}
 	for _, host := range t.Hosts(res) {
 		s := trend.Series{Resource: res, Host: host}
-		h.Members = append(h.Members, memberHistory{host, t.Usual(s, time.Time{}), t.Curve(s, now, time.Minute, 60), t.Curve(s, now, dayStep, dayMarks)})
+		h.Members = append(h.Members, memberHistory{host, t.Usual(s, time.Time{}), t.Curve(s, now, time.Minute, 60),
+			t.Curve(s, now, dayStep, dayMarks)})
 	}
 	return h
 }
@@ -128,7 +130,8 @@ func (p *page) history(t *trend.Trend, res string, sum *status.Summary, now time
 		hour, day, u := t.Curve(s, now, hourStep, hourMarks), t.Curve(s, now, dayStep, dayMarks), t.Usual(s, time.Time{})
 		row := func(what, usual, most string, value func(trend.Sample) float64) {
 			top := highest(value, hour, day)
-			tab.add(cell{host, ""}, cell{what, ""}, cell{p.curve(hour, value, top), cyan}, cell{p.curve(day, value, top), cyan}, cell{usual, ""}, cell{most, ""})
+			tab.add(cell{host, ""}, cell{what, ""}, cell{p.curve(hour, value, top), cyan},
+				cell{p.curve(day, value, top), cyan}, cell{usual, ""}, cell{most, ""})
 		}
 		primary := slices.ContainsFunc(sum.Resources, func(r status.ResourceSummary) bool {
 			return slices.ContainsFunc(r.Members, func(m status.MemberSummary) bool { return m.Host == host && m.Primary })
@@ -160,14 +163,17 @@ func (p *page) events(list []trend.Event, now time.Time) {
 		list = list[more:]
 	}
 	for _, e := range list {
-		text := strings.TrimSuffix(wrapAt("", e.Time.In(now.Location()).Format(timeFormat)+"  "+printable(e.Text), strings.Repeat(" ", len(timeFormat)+2), p.columns()), "\n")
+		text := strings.TrimSuffix(wrapAt("", e.Time.In(now.Location()).Format(timeFormat)+"  "+printable(e.Text),
+			strings.Repeat(" ", len(timeFormat)+2), p.columns()), "\n")
 		stamp := text[:len(timeFormat)]
 		p.b.WriteString(stamp + " " + p.paint(eventColours[e.Kind], text[len(timeFormat):]) + "\n")
 	}
 }
 
-var eventColours = map[trend.Kind]string{trend.FellBehind: yellow, trend.PeerLost: red, trend.EmergencyBegun: red, trend.ProblemFound: yellow,
-	trend.CaughtUp: green, trend.PeerReturned: green, trend.EmergencyEnded: green, trend.ProblemGone: green, trend.SyncEnded: green, trend.RoleChanged: cyan}
+var eventColours = map[trend.Kind]string{trend.FellBehind: yellow, trend.PeerLost: red, trend.EmergencyBegun: red,
+	trend.ProblemFound: yellow,
+	trend.CaughtUp:     green, trend.PeerReturned: green, trend.EmergencyEnded: green, trend.ProblemGone: green,
+	trend.SyncEnded: green, trend.RoleChanged: cyan}
 
 // highest returns the largest value of curves that have one scale.
 func highest(value func(trend.Sample) float64, curves ...[]trend.Sample) (top float64) {

@@ -24,15 +24,20 @@ import (
 // legacyVerbs are commands that the original has for users of DRBD and of its own old versions.
 func legacyVerbs() []verb {
 	out := []verb{
-		{name: "show", args: "[RES]", help: "links of a resource as PATH=VALUE lines", res: optRes, readOnly: true, anyResource: true, each: showVerb},
-		{name: "show-errors", args: "RES", help: "its error messages; exit 1 if there are any", res: oneRes, readOnly: true, anyResource: true, each: showErrors},
-		{name: "cat", args: "PATH...", help: "print files or links of the tree with readable times and errors", min: 1, max: -1, noTree: true, run: catVerb},
+		{name: "show", args: "[RES]", help: "links of a resource as PATH=VALUE lines", res: optRes, readOnly: true,
+			anyResource: true, each: showVerb},
+		{name: "show-errors", args: "RES", help: "its error messages; exit 1 if there are any", res: oneRes,
+			readOnly: true, anyResource: true, each: showErrors},
+		{name: "cat", args: "PATH...", help: "print files or links of the tree with readable times and errors", min: 1,
+			max: -1, noTree: true, run: catVerb},
 	}
 	for _, n := range []string{"show-state", "mars-state"} {
-		out = append(out, verb{name: n, args: "RES", help: "the state of a resource in words", hidden: true, res: oneRes, readOnly: true, anyResource: true, each: showState})
+		out = append(out, verb{name: n, args: "RES", help: "the state of a resource in words", hidden: true,
+			res: oneRes, readOnly: true, anyResource: true, each: showState})
 	}
 	for _, n := range []string{"show-info", "mars-info"} {
-		out = append(out, verb{name: n, args: "[RES]", help: "= view", hidden: true, res: optRes, readOnly: true, anyResource: true, run: viewVerb("default")})
+		out = append(out, verb{name: n, args: "[RES]", help: "= view", hidden: true, res: optRes, readOnly: true,
+			anyResource: true, run: viewVerb("default")})
 	}
 	for _, r := range retired {
 		out = append(out, r.verb())
@@ -58,7 +63,8 @@ var retired = []retiredCommand{
 	{"invalidate-remote", false, "a host can only discard its own replica", "marsadm invalidate RES on the other host"},
 	{"cstate", false, "it is a word of DRBD", "marsadm view-replstate RES"},
 	{"dstate", false, "it is a word of DRBD", "marsadm view-diskstate RES"},
-	{"split-cluster", false, "it is not needed: a node gets the progress of its own resources only, so a big cluster costs no more than small ones",
+	{"split-cluster", false, "it is not needed: a node gets the progress of its own resources only, " +
+		"so a big cluster costs no more than small ones",
 		"to take a node out: marsadm leave-resource, marsadm leave-cluster, and join another cluster with an empty root"},
 }
 
@@ -88,7 +94,8 @@ func showVerb(_ context.Context, j *job) error {
 			j.print("%s=%s\n", path, v)
 		}
 	}
-	for _, p := range []string{schema.Address.Of(j.Host).Path, schema.Device.Of(j.Res, j.Host).Path, schema.Primary.Of(j.Res).Path, schema.Size.Of(j.Res).Path,
+	for _, p := range []string{schema.Address.Of(j.Host).Path, schema.Device.Of(j.Res, j.Host).Path,
+		schema.Primary.Of(j.Res).Path, schema.Size.Of(j.Res).Path,
 		schema.DiskSize.Of(j.Res, j.Host).Path, schema.SyncStatus.Of(j.Res, j.Host).Path, schema.Replay.Of(j.Res, j.Host).Path} {
 		line(p)
 	}

@@ -15,18 +15,30 @@ import (
 
 func linkVerbs() []verb {
 	return []verb{
-		{name: "set-emergency-limit", args: "RES PERCENT", help: "how much space must be left, or the resource enters emergency mode", res: oneRes, min: 1, max: 1, each: setEmergencyLimit},
-		{name: "get-emergency-limit", args: "RES", help: "print it (nothing if unset)", res: oneRes, readOnly: true, each: getEmergencyLimit},
+		{name: "set-emergency-limit", args: "RES PERCENT",
+			help: "how much space must be left, or the resource enters emergency mode", res: oneRes, min: 1, max: 1,
+			each: setEmergencyLimit},
+		{name: "get-emergency-limit", args: "RES", help: "print it (nothing if unset)", res: oneRes, readOnly: true,
+			each: getEmergencyLimit},
 		{name: "emergency-limit", args: "RES PERCENT", hidden: true, res: oneRes, min: 1, max: 1, each: setEmergencyLimit},
-		{name: "set-sync-mode", args: "RES {async|sync|near} [MEMBERS [MILLISECONDS]]", help: "what a FLUSH of the primary waits for beyond its own log", res: oneRes, guests: true, min: 1, max: 3, each: setSyncMode},
+		{name: "set-sync-mode", args: "RES {async|sync|near} [MEMBERS [MILLISECONDS]]",
+			help: "what a FLUSH of the primary waits for beyond its own log", res: oneRes, guests: true, min: 1, max: 3,
+			each: setSyncMode},
 		{name: "get-sync-mode", args: "RES", help: "print it", res: oneRes, readOnly: true, each: getSyncMode},
-		{name: "set-block-size", args: "RES[.NAME] {512|1024|2048|4096}", help: "logical block size of the block devices of a resource or volume, on every member", res: oneRes, ofVolume: true, min: 1, max: 1, each: setBlockSize},
-		{name: "get-block-size", args: "RES[.NAME]", help: "print the block size of a resource or volume", res: oneRes, ofVolume: true, readOnly: true, each: getBlockSize},
-		{name: "set-check-limits", args: "RES {NAME=WARN:CRIT...|default}", help: "from where on why and check report the resource", res: oneRes, min: 1, max: 3, each: setCheckLimits},
+		{name: "set-block-size", args: "RES[.NAME] {512|1024|2048|4096}",
+			help: "logical block size of the block devices of a resource or volume, on every member", res: oneRes,
+			ofVolume: true, min: 1, max: 1, each: setBlockSize},
+		{name: "get-block-size", args: "RES[.NAME]", help: "print the block size of a resource or volume", res: oneRes,
+			ofVolume: true, readOnly: true, each: getBlockSize},
+		{name: "set-check-limits", args: "RES {NAME=WARN:CRIT...|default}",
+			help: "from where on why and check report the resource", res: oneRes, min: 1, max: 3, each: setCheckLimits},
 		{name: "get-check-limits", args: "RES", help: "print them", res: oneRes, readOnly: true, each: getCheckLimits},
-		{name: "set-replay-delay", args: "RES SECONDS", help: "let this replica stay so far behind, as a way back; 0 = catch up", res: oneRes, min: 1, max: 1, each: setReplayDelay},
+		{name: "set-replay-delay", args: "RES SECONDS",
+			help: "let this replica stay so far behind, as a way back; 0 = catch up", res: oneRes, min: 1, max: 1,
+			each: setReplayDelay},
 		{name: "get-replay-delay", args: "RES", help: "print it", res: oneRes, readOnly: true, each: getReplayDelay},
-		{name: "set-global-sync-limit-value", args: "N", help: "how many syncs may run at once here, 0 = any number", min: 1, max: 1, run: setSyncLimit},
+		{name: "set-global-sync-limit-value", args: "N", help: "how many syncs may run at once here, 0 = any number",
+			min: 1, max: 1, run: setSyncLimit},
 		{name: "get-global-sync-limit-value", help: "print it", readOnly: true, run: getSyncLimit},
 		{name: "set-link", args: "VALUE PATH", help: "set a link below a userspace directory", min: 2, max: -1, run: setLink},
 		{name: "get-link", args: "PATH", help: "print the value of a link", min: 1, max: 1, readOnly: true, run: getLink},
@@ -96,7 +108,8 @@ func (s *session) relative(path string) (string, error) {
 // checkUserspace refuses links outside of userspace directories unless forced: marsd acts upon them.
 func checkUserspace(rel string, force bool) error {
 	if dir := schema.Find(rel).Dir; dir != schema.UserspaceDir.Row && dir != schema.ResourceUserspaceDir.Row && !force {
-		return refusal.New("choose a path below a userspace directory, or --force if you know what marsd makes of it", "%s is not below a userspace directory", rel)
+		return refusal.New("choose a path below a userspace directory, or --force if you know what marsd makes of it",
+			"%s is not below a userspace directory", rel)
 	}
 	return nil
 }

@@ -20,8 +20,12 @@ func Manual() string {
 	p.Section("SYNOPSIS")
 	p.Para("`marsadm` [options] COMMAND [RESOURCE | RESOURCE,RESOURCE | `all`] [ARGS]")
 	p.Section("DESCRIPTION")
-	p.Para("MARS replicates block devices asynchronously, over any distance. `marsadm` writes what an administrator wants into a tree of symlinks, usually /mars; marsd(8) on each node carries it out, exchanges the tree with the other nodes, and reports back through it. `marsadm` talks to no daemon directly, and needs none but for commands that wait for one.")
-	p.Para("Options may stand before or after the command. Unknown options and surplus words are refused before anything is looked at. A command that is refused has changed nothing.")
+	p.Para("MARS replicates block devices asynchronously, over any distance. " +
+		"`marsadm` writes what an administrator wants into a tree of symlinks, usually /mars; " +
+		"marsd(8) on each node carries it out, exchanges the tree with the other nodes, and reports back through it. " +
+		"`marsadm` talks to no daemon directly, and needs none but for commands that wait for one.")
+	p.Para("Options may stand before or after the command. Unknown options and surplus words are refused before " +
+		"anything is looked at. A command that is refused has changed nothing.")
 	p.Section("OPTIONS")
 	for _, o := range globalOptions {
 		if !o.ignored {
@@ -82,8 +86,10 @@ func manualEnd(p *roff.Page) {
 	for _, e := range [][2]string{
 		{"MARS_ROOT", "Root of the tree, /mars if unset."}, {"MARS_NODE", "Name of this node, the host name if unset."},
 		{"MARS_SECRET", "The file with the cluster secret, or the secret itself."},
-		{"MARS_CONFIG", "The settings of marsd, /etc/mars/marsd.conf if unset. Its root, node and secret count where no option and no variable gives them, unless another root is named."},
-		{"MARS_PATH", "Directories with hooks, macros and templates, separated by colons; else ~/.marsadm, /etc/marsadm, /usr/lib/marsadm and /usr/local/lib/marsadm."},
+		{"MARS_CONFIG", "The settings of marsd, /etc/mars/marsd.conf if unset. " +
+			"Its root, node and secret count where no option and no variable gives them, unless another root is named."},
+		{"MARS_PATH", "Directories with hooks, macros and templates, separated by colons; " +
+			"else ~/.marsadm, /etc/marsadm, /usr/lib/marsadm and /usr/local/lib/marsadm."},
 		{"ETC_MARSADM", "Instead of /etc/marsadm."},
 		{"SYSTEMCTL, SYSTEMD_SUBDIR, SYSTEMD_SCRIPTS_SUBDIR, SYSTEMD_TARGET_DIR, SYSTEMD_ESCAPE, SYSTEMD_INCAPE, SYSTEMD_DEPENDENCIES",
 			"Places and characters of the systemd templates, see mars(5)."},
@@ -92,7 +98,11 @@ func manualEnd(p *roff.Page) {
 		p.Item(e[0], e[1])
 	}
 	p.Section("HOOKS")
-	p.Para("In each directory of MARS_PATH the executables `hook-pre-COMMAND`, `hook-pre`, and those in `hook-pre-COMMAND.d` and `hook-pre.d`, run before a command that changes a resource, those with `post` after it, with the arguments COMMAND RESOURCE ARGS; `hook-all-pre` and `hook-all-post` run around a list of resources. MARS_ROOT, MARS_NODE and MARS_HOST are set. A hook that fails stops the command for that resource, unless it is forced.")
+	p.Para("In each directory of MARS_PATH the executables `hook-pre-COMMAND`, `hook-pre`, " +
+		"and those in `hook-pre-COMMAND.d` and `hook-pre.d`, run before a command that changes a resource, " +
+		"those with `post` after it, with the arguments COMMAND RESOURCE ARGS; " +
+		"`hook-all-pre` and `hook-all-post` run around a list of resources. MARS_ROOT, MARS_NODE and MARS_HOST are set. " +
+		"A hook that fails stops the command for that resource, unless it is forced.")
 	p.Section("DIFFERENCES FROM THE ORIGINAL")
 	p.Markdown(Differences)
 	p.Section("SEE ALSO")

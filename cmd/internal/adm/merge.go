@@ -12,8 +12,11 @@ import (
 
 func mergeVerbs() []verb {
 	return []verb{
-		{name: "merge-cluster", args: "PEER [IP[:PORT]]", help: "make one cluster of this one and PEER's; both have the same secret", min: 1, max: 2, run: mergeCluster(false)},
-		{name: "merge-cluster-check", args: "PEER [IP[:PORT]]", help: "check whether merge-cluster would work, and change nothing", min: 1, max: 2, run: mergeCluster(true)},
+		{name: "merge-cluster", args: "PEER [IP[:PORT]]",
+			help: "make one cluster of this one and PEER's; both have the same secret", min: 1, max: 2,
+			run: mergeCluster(false)},
+		{name: "merge-cluster-check", args: "PEER [IP[:PORT]]",
+			help: "check whether merge-cluster would work, and change nothing", min: 1, max: 2, run: mergeCluster(true)},
 		{name: "merge-cluster-list", help: "list uuid, addresses and resources of this cluster", readOnly: true, run: mergeList},
 		{name: "create-uuid", help: "give a tree without identity one", hidden: true, noCluster: true, mounted: true, run: createUUID},
 		{name: "lowlevel-delete-host", args: "HOST", help: "forget the address of a host", min: 1, max: 1, hidden: true, run: deleteHost},
@@ -38,7 +41,8 @@ func mergeList(_ context.Context, s *session, _ []string) error {
 
 func mergeCluster(onlyCheck bool) func(context.Context, *session, []string) error {
 	return func(ctx context.Context, s *session, args []string) error {
-		return operation.MergeCluster(ctx, s.Session, args[0], operation.MergeOptions{Address: s.addressOf(args), OnlyCheck: onlyCheck, BackupDir: s.opt.backupDir})
+		return operation.MergeCluster(ctx, s.Session, args[0],
+			operation.MergeOptions{Address: s.addressOf(args), OnlyCheck: onlyCheck, BackupDir: s.opt.backupDir})
 	}
 }
 

@@ -43,7 +43,8 @@ func (s *session) Confirm(changes []string) error {
 	for one := make([]byte, 1); one[0] != '\n'; {
 		if _, err := io.ReadFull(s.env.Stdin, one); err != nil {
 			s.print("\n")
-			return refusal.New("what was confirmed before has been done", "stopped by --singlestep: no consent for the next batch of %d", len(changes))
+			return refusal.New("what was confirmed before has been done",
+				"stopped by --singlestep: no consent for the next batch of %d", len(changes))
 		}
 	}
 	return nil

@@ -236,7 +236,8 @@ func ParseSize(s string) (int64, error) {
 		return 0, err
 	}
 	if n%rules.PageSize != 0 {
-		return 0, fmt.Errorf("size %s = %d bytes is not a multiple of %d; %d and %d are", s, n, rules.PageSize, n-n%rules.PageSize, n-n%rules.PageSize+rules.PageSize)
+		return 0, fmt.Errorf("size %s = %d bytes is not a multiple of %d; %d and %d are",
+			s, n, rules.PageSize, n-n%rules.PageSize, n-n%rules.PageSize+rules.PageSize)
 	}
 	return n, nil
 }

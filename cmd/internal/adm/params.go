@@ -17,10 +17,12 @@ func paramVerbs() []verb {
 	out := []verb{
 		{name: "set-sync-limit-value", args: "N", help: "= set-global-sync-limit-value", hidden: true, min: 1, max: 1, run: setSyncLimit},
 		{name: "get-sync-limit-value", help: "= get-global-sync-limit-value", hidden: true, readOnly: true, run: getSyncLimit},
-		{name: "set-connect-pref-list", args: "RES [HOST,HOST...]", help: "peers in the order in which logs are fetched from them; nothing = no order",
-			res: oneRes, max: -1, each: setPrefList},
+		{name: "set-connect-pref-list", args: "RES [HOST,HOST...]",
+			help: "peers in the order in which logs are fetched from them; nothing = no order",
+			res:  oneRes, max: -1, each: setPrefList},
 		{name: "get-connect-pref-list", args: "RES", help: "print it (nothing if unset)", res: oneRes, readOnly: true, each: getPrefList},
-		{name: "set-disabled-digests", args: "RES FLAGS", hidden: true, help: "digests that nodes of the original must not use for a resource", res: oneRes, guests: true, max: -1,
+		{name: "set-disabled-digests", args: "RES FLAGS", hidden: true,
+			help: "digests that nodes of the original must not use for a resource", res: oneRes, guests: true, max: -1,
 			each: func(_ context.Context, j *job) error {
 				return j.setFlags(schema.DisabledDigests.Of(j.Res).Path, digestFlags, j.args)
 			}},
@@ -33,7 +35,8 @@ func paramVerbs() []verb {
 		what  string
 	}{
 		{schema.LogCompressions, compressionFlags, "compressions of log records that the original may use"},
-		{schema.NetCompressions, compressionFlags, "compressions of the network traffic of log and sync: COMPRESS_LZ4 or none set allows it, 0 forbids it"},
+		{schema.NetCompressions, compressionFlags,
+			"compressions of the network traffic of log and sync: COMPRESS_LZ4 or none set allows it, 0 forbids it"},
 		{schema.DisabledLogDigests, digestFlags, "digests of log records that the original must not use"},
 		{schema.DisabledNetDigests, digestFlags, "digests of its network traffic"},
 	} {
@@ -71,7 +74,8 @@ type flagName struct {
 
 var (
 	digestFlags = []flagName{
-		{"CHKSUM_MD5_OLD", 0x10000}, {"CHKSUM_MD5", 0x20000}, {"CHKSUM_CRC32C", 0x40000}, {"CHKSUM_CRC32", 0x80000}, {"CHKSUM_SHA1", 0x100000},
+		{"CHKSUM_MD5_OLD", 0x10000}, {"CHKSUM_MD5", 0x20000}, {"CHKSUM_CRC32C", 0x40000}, {"CHKSUM_CRC32", 0x80000},
+		{"CHKSUM_SHA1", 0x100000},
 	}
 	compressionFlags = []flagName{{"COMPRESS_LZO", 0x1000000}, {"COMPRESS_LZ4", 0x2000000}, {"COMPRESS_ZLIB", 0x4000000}}
 )

@@ -89,7 +89,8 @@ func (s *session) activity() string {
 		return text
 	}
 	for _, f := range c.Findings(r) {
-		if hasAnyPrefix(f.Name, "primary-in-use", "primary-retires", "primary-syncing", "primary-recovering", "sync-", "not-consistent", "fetch-", "replay-running", "replay-stalled", "detaching") {
+		if hasAnyPrefix(f.Name, "primary-in-use", "primary-retires", "primary-syncing", "primary-recovering", "sync-",
+			"not-consistent", "fetch-", "replay-running", "replay-stalled", "detaching") {
 			return f.Problem
 		}
 	}
@@ -119,7 +120,9 @@ func (j *job) followCopy(ctx context.Context) error {
 	ctx = j.Unlimited(ctx)
 	begin := time.Now()
 	dirs := []string{j.Res.Dir(), schema.StatusDir.Of(j.Res, j.Host).Path, schema.TodoDir.Of(j.Res, j.Host).Path}
-	err := j.Await(ctx, j.Where(), "the copy is complete", dirs, func(*symlinktree.Snapshot) (bool, string) { return operation.IsConsistent(j.Session, true) })
+	err := j.Await(ctx, j.Where(), "the copy is complete", dirs, func(*symlinktree.Snapshot) (bool, string) {
+		return operation.IsConsistent(j.Session, true)
+	})
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return fmt.Errorf("not waiting any longer, the copy goes on: %w", context.Cause(ctx))

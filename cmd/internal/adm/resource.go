@@ -16,10 +16,13 @@ func resourceVerbs() []verb {
 	return []verb{
 		{name: "create-resource", args: "RES DISK [DEVICE [SIZE]]", help: "make a new resource of a disk; this node becomes its primary",
 			res: oneRes, min: 1, max: 3, single: true, newResource: true, mounted: true, each: createResource},
-		{name: "join-resource", args: "RES DISK [DEVICE [SIZE]] [NAME=DISK...]", help: "make a disk of this node a replica; its content is lost",
-			res: oneRes, min: 1, max: -1, single: true, newResource: true, mounted: true, watch: true, each: joinResource},
-		{name: "set-disk", args: "RES [NAME=]DISK", help: "use another path for a disk of this node, with the same content", res: oneRes, min: 1, max: 1, single: true, each: setDisk},
-		{name: "leave-resource", args: "RES", help: "end the membership of this node; its disk stays as it is", res: oneRes, ends: true, each: call((*admin.Client).LeaveResource)},
+		{name: "join-resource", args: "RES DISK [DEVICE [SIZE]] [NAME=DISK...]",
+			help: "make a disk of this node a replica; its content is lost",
+			res:  oneRes, min: 1, max: -1, single: true, newResource: true, mounted: true, watch: true, each: joinResource},
+		{name: "set-disk", args: "RES [NAME=]DISK", help: "use another path for a disk of this node, with the same content",
+			res: oneRes, min: 1, max: 1, single: true, each: setDisk},
+		{name: "leave-resource", args: "RES", help: "end the membership of this node; its disk stays as it is",
+			res: oneRes, ends: true, each: call((*admin.Client).LeaveResource)},
 		{name: "delete-resource", args: "RES",
 			help: "delete a resource in pools, or what is left of one without members", res: oneRes,
 			anyResource: true, ends: true, deletes: true, each: deleteResource},
@@ -82,7 +85,8 @@ func withDisk(op func(*admin.Client, context.Context, string, admin.DiskOptions)
 		if a.FileSize > 0 {
 			a.Path = ""
 		}
-		return errorOf(op(j.client(), ctx, string(j.Res), admin.DiskOptions{Options: j.options(), Disk: a.Path, FileSize: a.FileSize, Device: a.Device, Size: a.Size, Volumes: volumes}))
+		return errorOf(op(j.client(), ctx, string(j.Res), admin.DiskOptions{Options: j.options(), Disk: a.Path,
+			FileSize: a.FileSize, Device: a.Device, Size: a.Size, Volumes: volumes}))
 	}
 }
 

@@ -30,7 +30,8 @@ type errorReport struct {
 // startJSON is start with --json. It holds the output back until the result is known, so that a program gets one
 // document with the codes of the errors. Commands that print or ask while they run are left alone.
 func (s *session) startJSON(v *verb, start func() error) error {
-	if !s.opt.json || v.noTree || v.unlimited && v.changes() && (!v.json || s.opt.afterDashes > 0) || v.name == "check" || s.opt.watch > 0 || s.opt.singlestep {
+	if !s.opt.json || v.noTree || v.unlimited && v.changes() && (!v.json || s.opt.afterDashes > 0) ||
+		v.name == "check" || s.opt.watch > 0 || s.opt.singlestep {
 		return start()
 	}
 	var text strings.Builder

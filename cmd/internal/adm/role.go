@@ -8,8 +8,11 @@ import (
 
 func roleVerbs() []verb {
 	return []verb{
-		{name: "primary", args: "RES", help: "get the role by a handover; --force, after pause-fetch: at once, with the logs that are here", res: oneRes, each: primary},
-		{name: "secondary", args: "RES", help: "make sure that this node is not primary", res: oneRes, each: call((*admin.Client).Secondary)},
+		{name: "primary", args: "RES",
+			help: "get the role by a handover; --force, after pause-fetch: at once, with the logs that are here",
+			res:  oneRes, each: primary},
+		{name: "secondary", args: "RES", help: "make sure that this node is not primary", res: oneRes,
+			each: call((*admin.Client).Secondary)},
 	}
 }
 

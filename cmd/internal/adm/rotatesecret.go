@@ -16,7 +16,9 @@ import (
 
 func secretVerbs() []verb {
 	return []verb{
-		{name: "rotate-secret", args: "[status]", help: "change the cluster secret without an outage; status names the nodes that do not have the new one", max: 1, run: rotateSecret},
+		{name: "rotate-secret", args: "[status]",
+			help: "change the cluster secret without an outage; status names the nodes that do not have the new one",
+			max:  1, run: rotateSecret},
 	}
 }
 
@@ -33,7 +35,8 @@ func rotateSecret(_ context.Context, s *session, args []string) error {
 	}
 	file, inline := operation.SecretSource(s.Session)
 	if inline {
-		return refusal.New("write the secret to a file, mode 0600, and name that in MARS_SECRET", "the cluster secret is in MARS_SECRET itself: marsd cannot follow a change")
+		return refusal.New("write the secret to a file, mode 0600, and name that in MARS_SECRET",
+			"the cluster secret is in MARS_SECRET itself: marsd cannot follow a change")
 	}
 	list, err := transport.LoadSecrets(file)
 	if err != nil {
@@ -54,7 +57,8 @@ func rotateSecret(_ context.Context, s *session, args []string) error {
 				s.Done("%s still has two secrets. If that lasts for more than some seconds, a change was begun there: %s. %s", host, hint, unlessUnwritable)
 				return nil
 			}
-			return refusal.New("wait some seconds. If that lasts, a change was begun there: "+hint+". "+unlessUnwritable, "%s still has two secrets", host)
+			return refusal.New("wait some seconds. If that lasts, a change was begun there: "+hint+". "+unlessUnwritable,
+				"%s still has two secrets", host)
 		}
 		if !slices.Contains(known, newest.Mark()) {
 			without = append(without, host)
@@ -76,7 +80,8 @@ func rotateSecret(_ context.Context, s *session, args []string) error {
 		if err := transport.ReplaceSecrets(file, newest, transport.NewSecret()); err != nil {
 			return refusal.Failed.New("make "+file+" and its directory writable, or run the command on another node", "%v", err)
 		}
-		s.Done("%s has a new secret beside the old one; both are valid. Next: copy that file, mode 0600, to %s. The old secret ends when all nodes have the new one",
+		s.Done("%s has a new secret beside the old one; both are valid. Next: copy that file, mode 0600, to %s. "+
+			"The old secret ends when all nodes have the new one",
 			file, rules.Words(otherMembers(s)))
 	case s.Force:
 		if s.DryRun {
@@ -86,9 +91,11 @@ func rotateSecret(_ context.Context, s *session, args []string) error {
 		if err := transport.ReplaceSecrets(file, newest); err != nil {
 			return err
 		}
-		s.Done("the old secret is not valid any more on %s; do the same on the other nodes. Without the new one: %s", s.Node, rules.Words(without))
+		s.Done("the old secret is not valid any more on %s; do the same on the other nodes. Without the new one: %s",
+			s.Node, rules.Words(without))
 	case len(without) > 0:
-		s.Done("without the new secret: %s. Copy %s there, mode 0600. For a node that is gone for good: marsadm leave-cluster --host=HOST --force", rules.Words(without), file)
+		s.Done("without the new secret: %s. Copy %s there, mode 0600. For a node that is gone for good: "+
+			"marsadm leave-cluster --host=HOST --force", rules.Words(without), file)
 	default:
 		s.Done("all nodes have the new secret; marsd removes the old one within seconds")
 	}

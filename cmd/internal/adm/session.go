@@ -112,7 +112,8 @@ func (s *session) resources(ctx context.Context, v *verb, word string) ([]string
 func (s *session) refuseSeveral() error {
 	err := &refusal.UsageError{Reason: s.Command + " works on one resource at a time"}
 	if s.Command == "consistent" {
-		err.Hint = "separate resources have no common write order; marsadm add-volume makes them volumes of one resource, whose disks are held together"
+		err.Hint = "separate resources have no common write order; " +
+			"marsadm add-volume makes them volumes of one resource, whose disks are held together"
 	}
 	return err
 }

@@ -20,30 +20,42 @@ import (
 
 func snapshotVerbs() []verb {
 	return []verb{
-		{name: "snapshot", args: "RES NAME | RES -- COMMAND [ARGS]", help: "keep the present content as a device of its own, while replication goes on",
-			res: oneRes, min: 1, max: -1, single: true, unlimited: true, json: true, each: snapshotVerb},
+		{name: "snapshot", args: "RES NAME | RES -- COMMAND [ARGS]",
+			help: "keep the present content as a device of its own, while replication goes on",
+			res:  oneRes, min: 1, max: -1, single: true, unlimited: true, json: true, each: snapshotVerb},
 		{name: "snapshot-list", args: "[RES]", help: "the snapshots of all members, with their space and their devices",
 			res: optRes, readOnly: true, anyResource: true, json: true, run: snapshotList},
-		{name: "snapshot-delete", args: "RES NAME...", help: "delete snapshots of this host", res: oneRes, min: 1, max: -1, each: snapshotDelete},
-		{name: "rehearse", args: "RES -- COMMAND [ARGS]", help: "test a failover: run a command on a writable snapshot, and record its result",
-			res: oneRes, min: 1, max: -1, single: true, unlimited: true, each: rehearse},
+		{name: "snapshot-delete", args: "RES NAME...", help: "delete snapshots of this host", res: oneRes, min: 1,
+			max: -1, each: snapshotDelete},
+		{name: "rehearse", args: "RES -- COMMAND [ARGS]",
+			help: "test a failover: run a command on a writable snapshot, and record its result",
+			res:  oneRes, min: 1, max: -1, single: true, unlimited: true, each: rehearse},
 	}
 }
 
 func init() {
-	details["snapshot"] = detail{"Works on the primary and on each consistent secondary. The snapshot is /dev/mars/RES@NAME and an NBD socket, read-only unless --writable. " +
-		"Without an NBD driver the block device needs attach-fuse. It stays until snapshot-delete, but ends if space gets short, in emergency mode, and at a full sync of a host without retention. " +
-		"With --at it shows a moment of the past that this host keeps (set-retention): 10:42, 'yesterday 18:00', '2026-12-24 10:42:07', 15m, a mark, or a log position. " +
-		"With COMMAND the snapshot is temporary. COMMAND gets MARS_DEVICE, MARS_URI, MARS_SOCKET, MARS_SNAPSHOT, MARS_RESOURCE and MARS_POSITION in its environment, and --timeout does not limit it. " +
-		"A further volume such as wal is /dev/mars/RES.wal@NAME; COMMAND gets MARS_DEVICE_wal, MARS_URI_wal and MARS_SOCKET_wal, and the names of these volumes in MARS_VOLUMES. " +
+	details["snapshot"] = detail{"Works on the primary and on each consistent secondary. " +
+		"The snapshot is /dev/mars/RES@NAME and an NBD socket, read-only unless --writable. " +
+		"Without an NBD driver the block device needs attach-fuse. It stays until snapshot-delete, " +
+		"but ends if space gets short, in emergency mode, and at a full sync of a host without retention. " +
+		"With --at it shows a moment of the past that this host keeps (set-retention): 10:42, 'yesterday 18:00', " +
+		"'2026-12-24 10:42:07', 15m, a mark, or a log position. " +
+		"With COMMAND the snapshot is temporary. COMMAND gets MARS_DEVICE, MARS_URI, MARS_SOCKET, MARS_SNAPSHOT, " +
+		"MARS_RESOURCE and MARS_POSITION in its environment, and --timeout does not limit it. " +
+		"A further volume such as wal is /dev/mars/RES.wal@NAME; COMMAND gets MARS_DEVICE_wal, " +
+		"MARS_URI_wal and MARS_SOCKET_wal, and the names of these volumes in MARS_VOLUMES. " +
 		"The exit code is that of COMMAND, or 1 with an error if the snapshot has ended meanwhile.",
 		"marsadm snapshot r0 before-upgrade"}
-	details["snapshot-list"] = detail{"With --host=NAME only those of that member. A snapshot that has ended stays in the list, with the reason, until it is deleted. --json is for programs.",
+	details["snapshot-list"] = detail{"With --host=NAME only those of that member. " +
+		"A snapshot that has ended stays in the list, with the reason, until it is deleted. --json is for programs.",
 		"marsadm snapshot-list r0"}
-	details["snapshot-delete"] = detail{"Refused while the snapshot is mounted or has clients; with --force they get I/O errors. A name that does not exist is no error.",
+	details["snapshot-delete"] = detail{"Refused while the snapshot is mounted or has clients; " +
+		"with --force they get I/O errors. A name that does not exist is no error.",
 		"marsadm snapshot-delete r0 before-upgrade"}
-	details["rehearse"] = detail{"Like snapshot --writable with a command: start your application on MARS_DEVICE, check it, stop it, and exit with 0 if it has worked. Its writes never reach the resource. " +
-		"status, the metrics and the page show the last result. A failure is a warning until a rehearsal passes on that host. Nothing is recorded if marsadm is interrupted, or the snapshot ends.",
+	details["rehearse"] = detail{"Like snapshot --writable with a command: start your application on MARS_DEVICE, " +
+		"check it, stop it, and exit with 0 if it has worked. Its writes never reach the resource. " +
+		"status, the metrics and the page show the last result. A failure is a warning until a rehearsal passes on " +
+		"that host. Nothing is recorded if marsadm is interrupted, or the snapshot ends.",
 		"marsadm rehearse r0 -- /usr/local/sbin/check-database"}
 }
 
@@ -92,11 +104,13 @@ func rehearse(ctx context.Context, j *job) error {
 
 // snapshotEnv returns the variables that tell a command its snapshot.
 func snapshotEnv(s admin.Snapshot) []string {
-	env := []string{"MARS_SNAPSHOT=" + s.Name, "MARS_POSITION=" + s.Position, "MARS_DEVICE=" + s.Device, "MARS_SOCKET=" + s.Socket, "MARS_URI=" + s.URI}
+	env := []string{"MARS_SNAPSHOT=" + s.Name, "MARS_POSITION=" + s.Position, "MARS_DEVICE=" + s.Device,
+		"MARS_SOCKET=" + s.Socket, "MARS_URI=" + s.URI}
 	var names []string
 	for _, v := range s.Volumes {
 		suffix := "_" + rules.VariableName(v.Name) + "="
-		names, env = append(names, v.Name), append(env, "MARS_DEVICE"+suffix+v.Device, "MARS_SOCKET"+suffix+v.Socket, "MARS_URI"+suffix+v.URI)
+		names, env = append(names, v.Name), append(env, "MARS_DEVICE"+suffix+v.Device, "MARS_SOCKET"+suffix+v.Socket,
+			"MARS_URI"+suffix+v.URI)
 	}
 	return append(env, "MARS_VOLUMES="+strings.Join(names, " "))
 }
@@ -192,10 +206,12 @@ func (p *page) snapshotTable(list []status.SnapshotReport) {
 		case s.State == "ready":
 			state.colour = green
 		}
-		t.add(cell{s.Resource, ""}, cell{s.Name, ""}, cell{s.Host, ""}, cell{span(s.Age), ""}, cell{size(s.UsedBytes), ""}, cell{mode, ""}, state, cell{cmp.Or(s.Device, s.Socket, "-"), ""})
+		t.add(cell{s.Resource, ""}, cell{s.Name, ""}, cell{s.Host, ""}, cell{span(s.Age), ""},
+			cell{size(s.UsedBytes), ""}, cell{mode, ""}, state, cell{cmp.Or(s.Device, s.Socket, "-"), ""})
 		for _, v := range s.Volumes {
 			device := volume.DeviceName(symlinktree.Resource(s.Resource), v.Name)
-			t.add(cell{device, ""}, cell{s.Name, ""}, cell{s.Host, ""}, cell{}, cell{}, cell{}, cell{}, cell{cmp.Or(v.Device, v.Socket, "-"), ""})
+			t.add(cell{device, ""}, cell{s.Name, ""}, cell{s.Host, ""}, cell{}, cell{}, cell{}, cell{},
+				cell{cmp.Or(v.Device, v.Socket, "-"), ""})
 		}
 		if note != "" {
 			notes += wrapAt("", printable(fmt.Sprintf("%s@%s on %s %s", s.Resource, s.Name, s.Host, note)), "  ", p.columns())

@@ -21,7 +21,10 @@ func statusVerbs() []verb {
 }
 
 func init() {
-	details["status"] = detail{"Problems come first, each with its effect and the command that ends it. Lag is how old the oldest write is that is not on the disk of a replica. Resources without problems are summed up if there are many; --verbose lists all. --watch[=SECONDS] shows it again and again, --json is for programs.",
+	details["status"] = detail{"Problems come first, each with its effect and the command that ends it. " +
+		"Lag is how old the oldest write is that is not on the disk of a replica. " +
+		"Resources without problems are summed up if there are many; --verbose lists all. " +
+		"--watch[=SECONDS] shows it again and again, --json is for programs.",
 		"marsadm status --watch"}
 }
 
@@ -57,7 +60,9 @@ func statusVerb(ctx context.Context, s *session, args []string) error {
 // summary reports on the resources that word names. all means all resources of the cluster.
 func (s *session) summary(ctx context.Context, word string) (*status.Summary, error) {
 	if _, ok := s.Tree.Get("uuid"); !ok {
-		return nil, refusal.New("marsadm create-cluster or marsadm join-cluster; marsadm demo shows a cluster on this machine", "%s belongs to no cluster", s.Node)
+		return nil, refusal.New(
+			"marsadm create-cluster or marsadm join-cluster; marsadm demo shows a cluster on this machine",
+			"%s belongs to no cluster", s.Node)
 	}
 	var list []string
 	if word == "all" {
@@ -122,7 +127,9 @@ func (p *page) paint(colour, text string) string {
 }
 
 func (p *page) render(sum *status.Summary) string {
-	p.noNews = slices.ContainsFunc(sum.Problems, func(x status.Problem) bool { return x.Condition == "tree-unwritable" && x.Host == p.node })
+	p.noNews = slices.ContainsFunc(sum.Problems, func(x status.Problem) bool {
+		return x.Condition == "tree-unwritable" && x.Host == p.node
+	})
 	p.headline(sum)
 	for _, x := range sum.Problems {
 		p.problem(x, len(sum.Problems) <= manyProblems)
@@ -151,14 +158,16 @@ func (p *page) headline(sum *status.Summary) {
 	verdict := p.paint(green, "no problems")
 	if len(sum.Problems) > 0 {
 		var parts []string
-		for _, l := range []struct{ level, one, more string }{{"CRITICAL", "critical problem", "critical problems"}, {"WARNING", "warning", "warnings"}} {
+		for _, l := range []struct{ level, one, more string }{{"CRITICAL", "critical problem", "critical problems"},
+			{"WARNING", "warning", "warnings"}} {
 			if n := count[l.level]; n > 0 {
 				parts = append(parts, p.paint(levelColours[l.level], countOf(n, l.one, l.more)))
 			}
 		}
 		verdict = strings.Join(parts, ", ")
 	}
-	fmt.Fprintf(&p.b, "%s, %s: %s\n\n", countOf(len(sum.Nodes), "node", "nodes"), countOf(len(sum.Resources), "resource", "resources"), verdict)
+	fmt.Fprintf(&p.b, "%s, %s: %s\n\n", countOf(len(sum.Nodes), "node", "nodes"),
+		countOf(len(sum.Resources), "resource", "resources"), verdict)
 }
 
 // hasSpan matches texts that contain a duration.
@@ -217,7 +226,8 @@ func (p *page) nodes(list []status.NodeSummary) {
 		if n.Version != nil {
 			version = shortVersion(*n.Version)
 		}
-		t.add(cell{n.Host, ""}, cell{state, colour}, cell{fmt.Sprint(n.Primary), ""}, cell{fmt.Sprint(n.Resources), ""}, cell{space, full}, cell{version, ""})
+		t.add(cell{n.Host, ""}, cell{state, colour}, cell{fmt.Sprint(n.Primary), ""}, cell{fmt.Sprint(n.Resources), ""},
+			cell{space, full}, cell{version, ""})
 	}
 	t.write()
 	p.b.WriteString("\n")
@@ -324,7 +334,8 @@ func (sum *placement) add(r status.ResourceSummary) {
 // normal reports whether a member replicates and has nothing else to do.
 func normal(m status.MemberSummary) bool {
 	disk, _, _ := strings.Cut(m.State.DiskState, "[")
-	return !m.Silent && m.State.Sync.Rest == 0 && (m.Primary || m.State.ReplicationState == "Replaying" && (disk == "UpToDate" || disk == "OutDated"))
+	return !m.Silent && m.State.Sync.Rest == 0 &&
+		(m.Primary || m.State.ReplicationState == "Replaying" && (disk == "UpToDate" || disk == "OutDated"))
 }
 
 // delayOf returns by how many seconds a member stays behind on purpose.

@@ -27,7 +27,8 @@ func switchVerbs() []verb {
 		{name: "connect-local", args: "RES", hidden: true, res: oneRes, each: setSwitch(admin.ActivityFetch, true, false)},
 		{name: "disconnect-local", args: "RES", hidden: true, res: oneRes, each: setSwitch(admin.ActivityFetch, false, false)},
 		{name: "connect-global", args: "RES", hidden: true, res: oneRes, guests: true, each: setSwitch(admin.ActivityFetch, true, true)},
-		{name: "disconnect-global", args: "RES", hidden: true, res: oneRes, guests: true, each: setSwitch(admin.ActivityFetch, false, true)},
+		{name: "disconnect-global", args: "RES", hidden: true, res: oneRes, guests: true,
+			each: setSwitch(admin.ActivityFetch, false, true)},
 	}
 	for _, sw := range switchNames {
 		for _, on := range []bool{false, true} {
@@ -39,7 +40,8 @@ func switchVerbs() []verb {
 			out = append(out,
 				verb{name: name, args: "RES", help: does + sw.help + " here", res: oneRes, each: setSwitch(sw.activity, on, false)},
 				verb{name: name + "-local", args: "RES", hidden: true, res: oneRes, each: setSwitch(sw.activity, on, false)},
-				verb{name: name + "-global", args: "RES", help: does + sw.help + " on all hosts", res: oneRes, guests: true, each: setSwitch(sw.activity, on, true)})
+				verb{name: name + "-global", args: "RES", help: does + sw.help + " on all hosts", res: oneRes,
+					guests: true, each: setSwitch(sw.activity, on, true)})
 		}
 	}
 	return out

@@ -46,7 +46,8 @@ func setSyncMode(ctx context.Context, j *job) error {
 	if err != nil {
 		return err
 	}
-	return errorOf(j.client().SetSyncMode(ctx, string(j.Res), admin.SyncModeOptions{Options: j.options(), Members: m.Members, Patience: m.Patience}))
+	return errorOf(j.client().SetSyncMode(ctx, string(j.Res),
+		admin.SyncModeOptions{Options: j.options(), Members: m.Members, Patience: m.Patience}))
 }
 
 func getSyncMode(_ context.Context, j *job) error {

@@ -23,13 +23,19 @@ import (
 
 func systemdVerbs() []verb {
 	return []verb{
-		{name: "set-systemd-unit", args: "RES START [STOP]", help: "units that follow the primary; DEFAULT takes those that the templates name", res: oneRes, guests: true, min: 1, max: 2, each: setSystemdUnit},
+		{name: "set-systemd-unit", args: "RES START [STOP]",
+			help: "units that follow the primary; DEFAULT takes those that the templates name", res: oneRes,
+			guests: true, min: 1, max: 2, each: setSystemdUnit},
 		{name: "get-systemd-unit", args: "RES", help: "print them", res: oneRes, readOnly: true, anyResource: true, each: getSystemdUnit},
-		{name: "set-systemd-want", args: "RES HOST|(none)", help: "host on which the services are to run", res: oneRes, guests: true, min: 1, max: 1, each: setSystemdWant},
+		{name: "set-systemd-want", args: "RES HOST|(none)", help: "host on which the services are to run", res: oneRes,
+			guests: true, min: 1, max: 1, each: setSystemdWant},
 		{name: "get-systemd-want", args: "RES", help: "print it", res: oneRes, readOnly: true, anyResource: true,
 			each: func(_ context.Context, j *job) error { return j.printLink(schema.SystemdWant.Of(j.Res).Path) }},
-		{name: "systemd-trigger", args: "[RES]", help: "generate units again and let systemd look at the state", res: optRes, anyResource: true, each: systemdTrigger},
-		{name: "systemd-trigger-extern", args: "RES", help: "start or stop the services here, as the state demands (called by units)", hidden: true, res: optRes, anyResource: true, each: systemdExtern},
+		{name: "systemd-trigger", args: "[RES]", help: "generate units again and let systemd look at the state",
+			res: optRes, anyResource: true, each: systemdTrigger},
+		{name: "systemd-trigger-extern", args: "RES",
+			help: "start or stop the services here, as the state demands (called by units)", hidden: true, res: optRes,
+			anyResource: true, each: systemdExtern},
 	}
 }
 
@@ -110,7 +116,9 @@ func marsadmPath() string {
 func (j *job) unitNames() (start, stop string, err error) {
 	words := [2]string{j.args[0], j.args[len(j.args)-1]}
 	if words[0] == "" && words[1] != "" {
-		return "", "", refusal.New(fmt.Sprintf("marsadm set-systemd-unit %s START %s, or marsadm set-systemd-unit %s \"\" to take both away", j.Res, words[1], j.Res),
+		return "", "", refusal.New(
+			fmt.Sprintf("marsadm set-systemd-unit %s START %s, or marsadm set-systemd-unit %s \"\" to take both away",
+				j.Res, words[1], j.Res),
 			"a stop unit (%s) without a start unit would never be used", words[1])
 	}
 	e, vars := j.engine(), j.templateVars()
@@ -124,7 +132,8 @@ func (j *job) unitNames() (start, stop string, err error) {
 			err = symlinktree.ValidNewValue(name)
 		}
 		if err != nil {
-			return "", "", refusal.New(`name a unit, or DEFAULT for the one that a template has; "" takes them away`, "%s unit %q: %v", strings.ToLower(phase), words[i], err)
+			return "", "", refusal.New(`name a unit, or DEFAULT for the one that a template has; "" takes them away`,
+				"%s unit %q: %v", strings.ToLower(phase), words[i], err)
 		}
 		names[i] = name
 	}
@@ -166,7 +175,8 @@ func setSystemdUnit(ctx context.Context, j *job) error {
 	} else if schema.StopUnit.Of(j.Res).Exists(j.Tree) {
 		batch = append(batch, change.Delete(schema.StopUnit.Of(j.Res).Path))
 	}
-	if err := j.Apply(append(batch, change.Set(schema.SystemdWant.Of(j.Res).To(want)))); err != nil || j.Host != j.Node || !j.systemdOn() || j.DryRun {
+	if err := j.Apply(append(batch, change.Set(schema.SystemdWant.Of(j.Res).To(want)))); err != nil ||
+		j.Host != j.Node || !j.systemdOn() || j.DryRun {
 		return err
 	}
 	unlock, err := j.lockServices(ctx)
@@ -204,7 +214,8 @@ func checkWant(t status.Tree, r symlinktree.Resource, want string, force bool) e
 		return refusal.NotFound.New("hosts of this cluster: "+rules.Words(status.Hosts(t)), "no host %s in the cluster", want)
 	}
 	if p := schema.Primary.Of(r).Get(t); p != want && !force {
-		return refusal.New(fmt.Sprintf("marsadm primary %s on %s moves the services with the role", r, want), "designated primary is %s, not %s", rules.OrMissing(p), want)
+		return refusal.New(fmt.Sprintf("marsadm primary %s on %s moves the services with the role", r, want),
+			"designated primary is %s, not %s", rules.OrMissing(p), want)
 	}
 	return nil
 }
@@ -259,7 +270,8 @@ func (j *job) generate(ctx context.Context) (replaced bool, err error) {
 	made := slices.Concat(rep.Written, rep.Same)
 	for _, name := range e.Generated(j.Tree.Root(), string(j.Res)) {
 		if (name == start || name == stop) && !slices.Contains(made, name) { // removing the unit would stop the service
-			return false, refusal.New("put the template back, or set MARS_PATH as it was; marsadm set-systemd-unit "+string(j.Res)+" \"\" takes the units away",
+			return false, refusal.New("put the template back, or set MARS_PATH as it was; marsadm set-systemd-unit "+
+				string(j.Res)+" \"\" takes the units away",
 				"the template of %s is not found any more in %s", name, strings.Join(searchPath(j.env), ", "))
 		}
 	}
@@ -310,7 +322,8 @@ func (j *job) updateServices(ctx context.Context) error {
 		return err
 	}
 	defer unlock()
-	if _, err := j.Tree.Rescan(j.Res.Dir(), schema.StatusDir.Of(j.Res, j.Host).Path); err != nil && !errors.Is(err, symlinktree.ErrVanished) {
+	if _, err := j.Tree.Rescan(j.Res.Dir(), schema.StatusDir.Of(j.Res, j.Host).Path); err != nil &&
+		!errors.Is(err, symlinktree.ErrVanished) {
 		return err
 	}
 	verb, unit := serviceAction(j.Tree.Snapshot(), j.Res, j.Host)
@@ -340,7 +353,8 @@ func (j *job) updateServices(ctx context.Context) error {
 	}
 	report := j.Apply([]change.Op{change.Set(schema.UnitStatus.Of(j.Res, verb, j.Host).To(int64(code)))})
 	if err != nil {
-		err = refusal.New(fmt.Sprintf("systemctl status %s; journalctl -u %s; then marsadm systemd-trigger %s", unit, unit, j.Res), "%v", err)
+		err = refusal.New(fmt.Sprintf("systemctl status %s; journalctl -u %s; then marsadm systemd-trigger %s",
+			unit, unit, j.Res), "%v", err)
 	}
 	return errors.Join(err, refused, report)
 }
@@ -357,7 +371,8 @@ func systemdTrigger(ctx context.Context, j *job) error {
 		return nil
 	}
 	if j.DryRun {
-		j.print("DRY_RUN: would generate the units of %s and touch '%s'\n", j.Res, filepath.Join(j.Tree.Root(), schema.SystemdTrigger.Of(j.Res).Path))
+		j.print("DRY_RUN: would generate the units of %s and touch '%s'\n",
+			j.Res, filepath.Join(j.Tree.Root(), schema.SystemdTrigger.Of(j.Res).Path))
 		return nil
 	}
 	unlock, err := j.lockServices(ctx)
@@ -373,7 +388,8 @@ func systemdTrigger(ctx context.Context, j *job) error {
 
 // touchTrigger writes systemd-trigger, the file that a path unit watches.
 func (j *job) touchTrigger() error {
-	return os.WriteFile(filepath.Join(j.Tree.Root(), schema.SystemdTrigger.Of(j.Res).Path), []byte(j.Tree.Clock().Now().String()+"\n"), 0o600)
+	return os.WriteFile(filepath.Join(j.Tree.Root(), schema.SystemdTrigger.Of(j.Res).Path),
+		[]byte(j.Tree.Clock().Now().String()+"\n"), 0o600)
 }
 
 // revokeTimeout is how long systemdExtern waits after a failure for a command that is revoked because of it.
@@ -391,7 +407,8 @@ func systemdExtern(ctx context.Context, j *job) error {
 		}
 		changed := false
 		for done := j.env.Clock(); ; {
-			if _, scan := j.Tree.Rescan(j.Res.Dir(), schema.StatusDir.Of(j.Res, j.Host).Path); scan != nil && !errors.Is(scan, symlinktree.ErrVanished) {
+			if _, scan := j.Tree.Rescan(j.Res.Dir(), schema.StatusDir.Of(j.Res, j.Host).Path); scan != nil &&
+				!errors.Is(scan, symlinktree.ErrVanished) {
 				return errors.Join(err, scan)
 			}
 			v, u := serviceAction(j.Tree.Snapshot(), j.Res, j.Host)

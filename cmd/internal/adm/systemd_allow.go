@@ -37,7 +37,8 @@ func (j *job) allowUnits(units ...string) ([]change.Op, error) {
 		return nil, nil
 	}
 	if others := rules.PeersOf(j.Tree, string(j.Res), j.Node); len(others) > 0 {
-		j.Warn("there is no template for %s, so each member has to allow that: run the same command on %s", rules.Words(plain), rules.Words(others))
+		j.Warn("there is no template for %s, so each member has to allow that: run the same command on %s",
+			rules.Words(plain), rules.Words(others))
 	}
 	return []change.Op{change.Set(link.To(plain))}, nil
 }
@@ -49,6 +50,7 @@ func (j *job) checkAllowed(unit string) error {
 		return err
 	}
 	start, stop := rules.Units(j.Tree, j.Res)
-	hint := fmt.Sprintf("if it is the right one, on %s: marsadm set-systemd-unit %s %s %s", j.Node, j.Res, systemd.ShellWord(start), systemd.ShellWord(stop))
+	hint := fmt.Sprintf("if it is the right one, on %s: marsadm set-systemd-unit %s %s %s",
+		j.Node, j.Res, systemd.ShellWord(start), systemd.ShellWord(stop))
 	return refusal.New(hint, "the unit %s has no template here, and was not named on this node", unit)
 }

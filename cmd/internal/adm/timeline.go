@@ -102,8 +102,11 @@ func canOpen(line timeline.Timeline, m timeline.Mark) bool {
 	return ok || m.Point != 0
 }
 
-func (j *job) timelineDocument(line timeline.Timeline, members []status.TimelineReport, marks []timeline.Mark, buckets []timeline.Bucket) timelineDocument {
-	d := timelineDocument{j.jsonHead(), string(j.Res), append([]status.TimelineReport{}, members...), []rangeReport{}, []rateReport{}, []markReport{}}
+func (j *job) timelineDocument(
+	line timeline.Timeline, members []status.TimelineReport, marks []timeline.Mark, buckets []timeline.Bucket,
+) timelineDocument {
+	d := timelineDocument{j.jsonHead(), string(j.Res), append([]status.TimelineReport{}, members...), []rangeReport{},
+		[]rateReport{}, []markReport{}}
 	place := func(p timeline.Place) placeReport { return placeReport{p.At.String(), unixSeconds(p.Time)} }
 	for _, r := range line.Ranges() {
 		d.Ranges = append(d.Ranges, rangeReport{place(r.From), place(r.To), r.Written, string(r.Gap)})
@@ -160,7 +163,8 @@ func (j *job) rateChart(p *page, buckets []timeline.Bucket) {
 	}
 	first := buckets[0]
 	from := j.local(first.From).Format(time.DateTime)
-	fmt.Fprintf(&p.b, "\nwrites, up to %s/s:\n%s\n%s%*s\n", size(int64(float64(most)/first.To.Sub(first.From).Seconds())), &bars, from, len(buckets)-len(from), "now")
+	fmt.Fprintf(&p.b, "\nwrites, up to %s/s:\n%s\n%s%*s\n",
+		size(int64(float64(most)/first.To.Sub(first.From).Seconds())), &bars, from, len(buckets)-len(from), "now")
 }
 
 func (j *job) markTable(p *page, marks []timeline.Mark, line timeline.Timeline) {

@@ -19,7 +19,8 @@ func toolVerbs() []verb {
 		{name: "log-verify", args: "FILE", help: "check a logfile: exit 0 sound, 1 damaged", min: 1, max: 1, noTree: true, run: logVerify},
 		{name: "version", help: "version of this program", max: -1, noTree: true, run: version},
 		{name: "help", args: "[COMMAND]", help: "this text, or help for one command", max: 1, noTree: true, run: help},
-		{name: "completion", args: "bash|zsh|fish", help: "print a script that completes the words of command lines", min: 1, max: 1, noTree: true, run: completionVerb},
+		{name: "completion", args: "bash|zsh|fish", help: "print a script that completes the words of command lines",
+			min: 1, max: 1, noTree: true, run: completionVerb},
 	}
 }
 

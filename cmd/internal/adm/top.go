@@ -19,7 +19,9 @@ func topVerbs() []verb {
 }
 
 func init() {
-	details["top"] = detail{"Up and down choose a resource, Enter tells why it is in its state, s changes the order, / filters by name, q ends. The curves show the last minutes, as marsd has recorded them. --watch=SECONDS sets the pause between two looks.",
+	details["top"] = detail{"Up and down choose a resource, Enter tells why it is in its state, s changes the order, " +
+		"/ filters by name, q ends. The curves show the last minutes, as marsd has recorded them. " +
+		"--watch=SECONDS sets the pause between two looks.",
 		"marsadm top"}
 }
 

@@ -169,7 +169,8 @@ func (m *top) list() []status.ResourceSummary {
 		return nil
 	}
 	list := slices.DeleteFunc(slices.Clone(m.data.sum.Resources), func(r status.ResourceSummary) bool {
-		return !strings.Contains(r.Resource, m.filter) && !slices.ContainsFunc(r.Members, func(h status.MemberSummary) bool { return h.Host == m.filter })
+		return !strings.Contains(r.Resource, m.filter) &&
+			!slices.ContainsFunc(r.Members, func(h status.MemberSummary) bool { return h.Host == m.filter })
 	})
 	slices.SortStableFunc(list, orders[m.order].less)
 	return list

@@ -139,9 +139,11 @@ func (m *top) resource(t *table, r status.ResourceSummary, marks int, chosen boo
 		if marks == 0 {
 			return cell{}
 		}
-		list := m.data.trend.Curve(trend.Series{Resource: r.Resource, Host: host}, m.data.at, max(trend.Step, topCurve/time.Duration(marks)), marks)
+		list := m.data.trend.Curve(trend.Series{Resource: r.Resource, Host: host}, m.data.at,
+			max(trend.Step, topCurve/time.Duration(marks)), marks)
 		top := max(now, highest(value, list))
-		return cell{m.page.curve(list[:marks-1], value, top) + m.page.curve([]trend.Sample{{Known: true}}, func(trend.Sample) float64 { return now }, top), cyan}
+		return cell{m.page.curve(list[:marks-1], value, top) + m.page.curve([]trend.Sample{{Known: true}},
+			func(trend.Sample) float64 { return now }, top), cyan}
 	}
 	first := make([]cell, 4)
 	primaries, replicas := 0, 0

@@ -16,8 +16,11 @@ import (
 
 func trafficVerbs() []verb {
 	return []verb{
-		{name: "set-traffic-limit", args: "{log|sync|tree} KIB/S [PEER]", help: "limit what this host sends to each peer, or to one; 0 = no limit", min: 2, max: 3, run: setTrafficLimit},
-		{name: "set-resource-traffic-limit", args: "RES {log|sync} KIB/S", help: "limit what this host sends of a resource, to all peers together", res: oneRes, min: 2, max: 2, each: setResourceTrafficLimit},
+		{name: "set-traffic-limit", args: "{log|sync|tree} KIB/S [PEER]",
+			help: "limit what this host sends to each peer, or to one; 0 = no limit", min: 2, max: 3, run: setTrafficLimit},
+		{name: "set-resource-traffic-limit", args: "RES {log|sync} KIB/S",
+			help: "limit what this host sends of a resource, to all peers together", res: oneRes, min: 2, max: 2,
+			each: setResourceTrafficLimit},
 		{name: "get-traffic-limit", help: "print the limits of this host, those of resources, too", readOnly: true, run: getTrafficLimit},
 	}
 }
@@ -28,7 +31,9 @@ func trafficLimit(class, rate string, classes ...string) (int64, error) {
 		return 0, refusal.Usage("%q is not one of %s", class, strings.Join(classes, ", "))
 	}
 	n, err := strconv.ParseInt(rate, 10, 64)
-	if size := strings.TrimSuffix(rate, "/s"); err != nil && strings.ContainsAny(size, "KMG") && !strings.HasSuffix(size, "b") { // Mb would be bits
+	// Mb would be bits
+	if size := strings.TrimSuffix(rate, "/s"); err != nil && strings.ContainsAny(size, "KMG") &&
+		!strings.HasSuffix(size, "b") {
 		if n, err = input.Size(size, input.Binary); n >= 1024 {
 			n /= 1024
 		} else {
@@ -72,7 +77,8 @@ func getTrafficLimit(_ context.Context, s *session, _ []string) error {
 	}
 	for _, dir := range dirs {
 		for _, e := range s.Tree.List(dir) {
-			if schema.TrafficLimit.Matches(e.Path) || schema.PeerTrafficLimit.Matches(e.Path) || schema.ResourceTrafficLimit.Matches(e.Path) {
+			if schema.TrafficLimit.Matches(e.Path) || schema.PeerTrafficLimit.Matches(e.Path) ||
+				schema.ResourceTrafficLimit.Matches(e.Path) {
 				s.print("%s %s\n", e.Path, e.Value)
 			}
 		}

@@ -17,7 +17,8 @@ import (
 )
 
 func treeVerbs() []verb {
-	return []verb{{name: "tree", args: "[RES]", help: "the links with their ages, writers and what is pending", res: optRes, readOnly: true, anyResource: true, json: true, run: treeVerb}}
+	return []verb{{name: "tree", args: "[RES]", help: "the links with their ages, writers and what is pending",
+		res: optRes, readOnly: true, anyResource: true, json: true, run: treeVerb}}
 }
 
 // treeLink is a link as `marsadm tree` shows it.
@@ -99,7 +100,8 @@ type treeBuilder struct {
 func (b *treeBuilder) dir(dir string, list []symlinktree.Entry) {
 	for _, e := range list {
 		p := schema.Find(e.Path)
-		l := treeLink{Path: e.Path, Value: e.Value, Age: b.c.Real.Sub(e.Stamp.Time()).Round(time.Millisecond).Seconds(), Writer: writerOf(p), Deleted: e.IsDeleted()}
+		l := treeLink{Path: e.Path, Value: e.Value, Age: b.c.Real.Sub(e.Stamp.Time()).Round(time.Millisecond).Seconds(),
+			Writer: writerOf(p), Deleted: e.IsDeleted()}
 		if !l.Deleted {
 			if err := symlinktree.CheckValue(e.Path, e.Value); err != nil {
 				l.Broken = err.Error()

@@ -85,7 +85,8 @@ func groups() []group {
 		{"Logs and housekeeping", maintenanceVerbs()},
 		{"Services", systemdVerbs()},
 		{"Parameters and links", slices.Concat(paramVerbs(), trafficVerbs(), fuseVerbs(), defaultExportVerbs(), linkVerbs())},
-		{"Views", slices.Concat(statusVerbs(), topVerbs(), historyVerbs(), viewVerbs(), explainVerbs(), checkVerbs(), treeVerbs(), legacyVerbs())},
+		{"Views", slices.Concat(statusVerbs(), topVerbs(), historyVerbs(), viewVerbs(), explainVerbs(), checkVerbs(),
+			treeVerbs(), legacyVerbs())},
 		{"Tools", toolVerbs()},
 	}
 }
@@ -185,7 +186,9 @@ func verbsFor(word string) (all []*verb) {
 }
 
 // newRoot defines the options, and the commands for a command word. run is called for the command in the command line.
-func newRoot(word string, run func(cmd *cobra.Command, opt *options, v *verb, name string, args []string) error) (*cobra.Command, *options) {
+func newRoot(
+	word string, run func(cmd *cobra.Command, opt *options, v *verb, name string, args []string) error,
+) (*cobra.Command, *options) {
 	root := &cobra.Command{
 		Use:           "marsadm [options] COMMAND [RESOURCE] [ARGS]",
 		Args:          cobra.ArbitraryArgs,
@@ -254,7 +257,8 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 				return refusal.Usage("%s: the resource name is empty", s.Command)
 			}
 		case v.res == oneRes:
-			return &refusal.UsageError{Reason: fmt.Sprintf("%s needs a resource: marsadm %s %s", s.Command, s.Command, v.args), Hint: "a name, a comma list, or all"}
+			return &refusal.UsageError{Reason: fmt.Sprintf("%s needs a resource: marsadm %s %s",
+				s.Command, s.Command, v.args), Hint: "a name, a comma list, or all"}
 		default:
 			res = "all"
 		}
@@ -271,7 +275,8 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 	case s.checkOptions(v) != nil:
 		return s.checkOptions(v)
 	case len(rest) > 0 && v.name == "failover":
-		return &refusal.UsageError{Reason: fmt.Sprintf("%s: surplus word %q", s.Command, rest[0]), Hint: "several resources are a comma list: " + strings.Join(args, ",")}
+		return &refusal.UsageError{Reason: fmt.Sprintf("%s: surplus word %q", s.Command, rest[0]),
+			Hint: "several resources are a comma list: " + strings.Join(args, ",")}
 	case v.max >= 0 && len(rest) > v.max:
 		return refusal.Usage("%s: surplus word %q; usage: marsadm %s", s.Command, rest[v.max], strings.TrimSpace(s.Command+" "+v.args))
 	}

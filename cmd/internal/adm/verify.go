@@ -21,21 +21,28 @@ func verifyVerbs() []verb {
 		{name: "verify", args: "RES", help: "compare the disks of all members while the device is in use; --repair corrects them",
 			res: oneRes, watch: true, json: true, unlimited: true, each: verify},
 		{name: "verify-stop", args: "RES", help: "end the verify that is running", res: oneRes, each: call((*admin.Client).StopVerify)},
-		{name: "set-verify-interval", args: "RES INTERVAL", help: "verify regularly, for example every 7d; 0 = never", res: oneRes, min: 1, max: 1, each: setVerifyInterval},
+		{name: "set-verify-interval", args: "RES INTERVAL", help: "verify regularly, for example every 7d; 0 = never",
+			res: oneRes, min: 1, max: 1, each: setVerifyInterval},
 		{name: "get-verify-interval", args: "RES", help: "print the interval in seconds", res: oneRes, readOnly: true,
 			each: func(_ context.Context, j *job) error { return j.printLinkOr(schema.VerifyInterval.Of(j.Res).Path, "0") }},
 	}
 }
 
 func init() {
-	details["verify"] = detail{"Each member reads its disk at the same log position. The command waits for the result without a time limit unless --timeout is given; " +
-		"--watch shows the progress, --no-wait only starts it. Exit code 0: all copies are equal; 4: a copy differs or is unreadable; 5: a member was not compared. " +
-		"--repair writes the content of the majority to the ranges that differ, also on the primary. Without a majority, as with two members, the content of the primary wins. " +
+	details["verify"] = detail{"Each member reads its disk at the same log position. " +
+		"The command waits for the result without a time limit unless --timeout is given; " +
+		"--watch shows the progress, --no-wait only starts it. Exit code 0: all copies are equal; 4: " +
+		"a copy differs or is unreadable; 5: a member was not compared. " +
+		"--repair writes the content of the majority to the ranges that differ, also on the primary. " +
+		"Without a majority, as with two members, the content of the primary wins. " +
 		"With --repair --force it wins against a majority, too.",
 		"marsadm verify r0 --watch"}
-	details["verify-stop"] = detail{"The members remove their snapshots. Differences that were found stay reported.", "marsadm verify-stop r0"}
-	details["set-verify-interval"] = detail{"INTERVAL is a span of time like 12h or 7d, or a number of seconds. The primary starts a verify when the last one is so old, and at once if there was none. " +
-		"It repairs nothing. A copy that has not been proven equal for two intervals raises a warning.", "marsadm set-verify-interval r0 7d"}
+	details["verify-stop"] = detail{"The members remove their snapshots. Differences that were found stay reported.",
+		"marsadm verify-stop r0"}
+	details["set-verify-interval"] = detail{"INTERVAL is a span of time like 12h or 7d, or a number of seconds. " +
+		"The primary starts a verify when the last one is so old, and at once if there was none. " +
+		"It repairs nothing. A copy that has not been proven equal for two intervals raises a warning.",
+		"marsadm set-verify-interval r0 7d"}
 	details["get-verify-interval"] = detail{"0 means that verify is not scheduled.", "marsadm get-verify-interval r0"}
 }
 
@@ -126,7 +133,8 @@ func (p *page) verified(list []status.ResourceSummary) {
 		t.write()
 	}
 	if others > 0 {
-		fmt.Fprintf(&p.b, "All copies of %s were proven equal within %s.\n", countOf(others, "resource", "resources"), verifystate.Days(oldest, span))
+		fmt.Fprintf(&p.b, "All copies of %s were proven equal within %s.\n",
+			countOf(others, "resource", "resources"), verifystate.Days(oldest, span))
 	}
 	p.b.WriteString(strings.Join(running, ""))
 }

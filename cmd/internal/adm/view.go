@@ -25,14 +25,18 @@ import (
 
 func viewVerbs() []verb {
 	return []verb{
-		{name: "view", args: "[RES]", help: "status of resources", res: optRes, readOnly: true, anyResource: true, view: true, max: -1, run: viewVerb("default")},
-		{name: "view-NAME", args: "[RES] [ARGS]", help: "one value or line: marsadm help view lists the names", hidden: true, readOnly: true, max: -1,
+		{name: "view", args: "[RES]", help: "status of resources", res: optRes, readOnly: true, anyResource: true,
+			view: true, max: -1, run: viewVerb("default")},
+		{name: "view-NAME", args: "[RES] [ARGS]", help: "one value or line: marsadm help view lists the names",
+			hidden: true, readOnly: true, max: -1,
 			run: func(context.Context, *session, []string) error {
 				return refusal.Usage("view-NAME stands for many commands: marsadm help view")
 			}},
-		{name: "role", args: "RES [HOST]", help: "what this host is and should be", res: oneRes, max: 1, readOnly: true, anyResource: true, each: roleVerb},
+		{name: "role", args: "RES [HOST]", help: "what this host is and should be", res: oneRes, max: 1, readOnly: true,
+			anyResource: true, each: roleVerb},
 		{name: "state", args: "RES [HOST]", hidden: true, res: oneRes, max: 1, readOnly: true, anyResource: true, each: roleVerb},
-		{name: "dump-macros", help: "print the texts of the compiled-in views, to be copied to NAME.tpl files", hidden: true, noTree: true, run: dumpMacros(false)},
+		{name: "dump-macros", help: "print the texts of the compiled-in views, to be copied to NAME.tpl files",
+			hidden: true, noTree: true, run: dumpMacros(false)},
 		{name: "dump-all-macros", help: "likewise, and the names of all primitives", hidden: true, noTree: true, run: dumpMacros(true)},
 	}
 }
@@ -52,7 +56,8 @@ func isMacroCommand(command string) bool { _, ok := macroName(command); return o
 // macroVerb returns the verb for a command view-NAME.
 func macroVerb(command string) *verb {
 	name, _ := macroName(command)
-	return &verb{name: command, args: "[RES] [ARGS]", res: noRes, max: -1, readOnly: true, anyResource: true, view: true, run: viewVerb(name)}
+	return &verb{name: command, args: "[RES] [ARGS]", res: noRes, max: -1, readOnly: true, anyResource: true,
+		view: true, run: viewVerb(name)}
 }
 
 // viewVerb returns the function that evaluates a macro for no resource, for one, or for a list.
@@ -273,7 +278,8 @@ func (v *viewer) warnNode() {
 	case fault != "":
 		s.Warn("%s cannot write its tree: %s; the state shown is out of date", s.Node, fault)
 	case node.NewsAge != nil && *node.NewsAge > status.FreshAge.Seconds():
-		s.Warn("no sign of life from marsd on %s for %s: it does not run, or hangs; the state shown is that old", s.Node, status.HumanSeconds(*node.NewsAge))
+		s.Warn("no sign of life from marsd on %s for %s: it does not run, or hangs; the state shown is that old",
+			s.Node, status.HumanSeconds(*node.NewsAge))
 	}
 	for _, b := range node.Broken {
 		s.Warn("broken link is ignored: %s; set it again", b.Error)

@@ -30,7 +30,8 @@ var stateColours = map[string]string{
 	"OutDated": yellow, "Outdated": yellow, "WriteBack": yellow, "Recovery": yellow, "Syncing": yellow, "NotYetPrimary": yellow,
 	"RemainsPrimary": yellow, "PausedSync": yellow, "PausedFetch": yellow, "PausedReplay": yellow, "Detaching": yellow,
 	"Detached": yellow, "NotStarted": yellow, "NoPrimaryDesignated": yellow, "NotJoined": yellow, "NoAttach": yellow, "Partial": yellow,
-	"InConsistent": red, "Unconfirmed": red, "OtherDisk": red, "Inconsistent": red, "Orphan": red, "NotPresent": red, "EmergencyMode": red, "BehindHole": red, "NoSuchPrimary": red, "ForcedPrimary": red,
+	"InConsistent": red, "Unconfirmed": red, "OtherDisk": red, "Inconsistent": red, "Orphan": red, "NotPresent": red,
+	"EmergencyMode": red, "BehindHole": red, "NoSuchPrimary": red, "ForcedPrimary": red,
 	"UnResponsive": red, "ModuleNotLoaded": red, "PrimaryUnreachable": red, "DefectiveLog": red, "IncompleteLog": red,
 	"UnInitializedLogRecord": red, "MissingLog": red, "DISK_ERROR": red,
 }
@@ -71,7 +72,8 @@ func colourWords(s string) string {
 	words := strings.Split(s, " ")
 	for i, w := range words {
 		head := stateWord().FindString(w)
-		if c := stateColours[head]; c != "" && strings.HasPrefix(w, head) && (len(w) == len(head) || strings.ContainsRune("[=", rune(w[len(head)]))) {
+		if c := stateColours[head]; c != "" && strings.HasPrefix(w, head) &&
+			(len(w) == len(head) || strings.ContainsRune("[=", rune(w[len(head)]))) {
 			words[i] = c + w + plain
 		}
 	}

@@ -24,7 +24,8 @@ func volumeVerbs() []verb {
 
 func init() {
 	details["add-volume"] = detail{"First on the primary: what is on DISK stays, and the device RES.NAME appears while RES is in use. " +
-		"Then on each other member: its DISK loses its content, and only the new volume is copied. DISK and SIZE are as in create-resource. " +
+		"Then on each other member: its DISK loses its content, and only the new volume is copied. " +
+		"DISK and SIZE are as in create-resource. " +
 		"Refused while a member runs an older release; while one does not answer it needs --force. " +
 		"With --size instead of DISK, one command on any node adds a volume of zeroes to all replicas in pools. " +
 		"With --from-resource=OTHER instead of DISK, the resource OTHER becomes the volume without a copy, and is deleted. " +

@@ -17,7 +17,9 @@ const checkWord = "has-filesystem"
 
 // checkCommand is the test that the demo gives to bisect.
 func checkCommand() *cobra.Command {
-	return &cobra.Command{Use: checkWord, Hidden: true, RunE: func(cmd *cobra.Command, _ []string) error { return hasFilesystem(cmd.Context()) }}
+	return &cobra.Command{Use: checkWord, Hidden: true, RunE: func(cmd *cobra.Command, _ []string) error {
+		return hasFilesystem(cmd.Context())
+	}}
 }
 
 // hasFilesystem returns an error unless the snapshot in the environment has the magic number of ext4.

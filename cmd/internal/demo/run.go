@@ -343,7 +343,8 @@ func (s *scenario) explainCluster() {
 	u.say("To play with it:")
 	u.line("")
 	u.line("     export PATH=%s:$PATH", shellWord(filepath.Join(s.dir, "bin")))
-	u.line("     . %s      %s", shellWord(filepath.Join(s.beta().dir, "env")), u.paint(dim, "# be beta; alpha and gamma have such a file, too"))
+	u.line("     . %s      %s", shellWord(filepath.Join(s.beta().dir, "env")),
+		u.paint(dim, "# be beta; alpha and gamma have such a file, too"))
 	u.line("     marsadm view all")
 	u.line("     ls -l $MARS_ROOT/resource-%s", resource)
 	u.line("     tail -f %s", shellWord(s.beta().logFile()))

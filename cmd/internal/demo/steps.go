@@ -70,7 +70,8 @@ func (s *scenario) createResource(ctx context.Context) error {
 	if err := s.marsadm(ctx, a, "wait-resource", resource, "is-device"); err != nil {
 		return err
 	}
-	s.ui.links(a.links(res("data-alpha"), res("size"), res("primary"), res("replay-alpha"), res("todo-alpha/attach"), res("actual-alpha/is-primary")))
+	s.ui.links(a.links(res("data-alpha"), res("size"), res("primary"), res("replay-alpha"), res("todo-alpha/attach"),
+		res("actual-alpha/is-primary")))
 	s.ui.say("The device is served at %s", a.socket(resource))
 	return nil
 }
@@ -105,7 +106,8 @@ func (s *scenario) writeImage(ctx context.Context) error {
 	s.ui.check("%s written and flushed in %s: FLUSH means that it is durable in alpha's logfile", bytesText(imageSize), millis(took))
 	log := filepath.Join(a.root(), res("log-000000001-alpha"))
 	if st, err := os.Stat(log); err == nil {
-		s.ui.links([]link{{"alpha:/mars/" + res("log-000000001-alpha"), bytesText(st.Size()) + ", a file: everything that was written, in order"}})
+		s.ui.links([]link{{"alpha:/mars/" + res("log-000000001-alpha"),
+			bytesText(st.Size()) + ", a file: everything that was written, in order"}})
 	}
 	return nil
 }
@@ -242,7 +244,8 @@ func (s *scenario) handover(ctx context.Context) error {
 		return err
 	}
 	s.ui.check("beta is primary after %s", seconds(took))
-	s.ui.links(b.links(res("primary"), res("actual-alpha/is-primary"), res("actual-beta/is-primary"), res("actual-beta/if-on"), res("replay-beta")))
+	s.ui.links(b.links(res("primary"), res("actual-alpha/is-primary"), res("actual-beta/is-primary"),
+		res("actual-beta/if-on"), res("replay-beta")))
 	return nil
 }
 

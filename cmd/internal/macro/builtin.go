@@ -20,7 +20,8 @@ var builtins map[string]builtin
 
 func init() {
 	builtins = make(map[string]builtin)
-	for _, set := range []map[string]builtin{variableBuiltins, numberBuiltins, compareBuiltins, textBuiltins, flowBuiltins, callBuiltins, contextBuiltins} {
+	for _, set := range []map[string]builtin{variableBuiltins, numberBuiltins, compareBuiltins, textBuiltins,
+		flowBuiltins, callBuiltins, contextBuiltins} {
 		for name, b := range set {
 			key := name
 			if c := canonical(name); c != "" {

@@ -45,7 +45,9 @@ func compatMacros() []Macro {
 			}
 			return ""
 		}),
-		prim("nr-emergency", "", "number of members in emergency mode", func(c *Context, _ Args) string { return strconv.Itoa(c.Count("has-emergency")) }),
+		prim("nr-emergency", "", "number of members in emergency mode", func(c *Context, _ Args) string {
+			return strconv.Itoa(c.Count("has-emergency"))
+		}),
 		perHost("known-device-users", "who has the block device open", func(c *Context, h string) string { return c.DeviceUsers(h) }),
 		perHost("known-device-pause", "seconds that users of the block device last waited for marsd", func(c *Context, h string) string {
 			return schema.DevicePause.Of(c.Resource(), h).Text(c.Tree)
@@ -70,7 +72,8 @@ func compatMacros() []Macro {
 			}
 			return start + " " + schema.StopUnit.Of(c.Resource()).Get(c.Tree)
 		}),
-		perHost("syncpos-size", "log position that replay has to pass after the sync", func(c *Context, h string) string { return itoa(c.syncEnd(h).Min) }),
+		perHost("syncpos-size", "log position that replay has to pass after the sync",
+			func(c *Context, h string) string { return itoa(c.syncEnd(h).Min) }),
 		perHost("syncpos-pos", "log position of replay, if in the same log", func(c *Context, h string) string {
 			rep, ok := schema.Replay.Of(c.Resource(), h).Lookup(c.Tree)
 			end := c.syncEnd(h)
@@ -108,7 +111,9 @@ func compatMacros() []Macro {
 			return flagText(int64(k.link.Get(c.Tree)) & k.mask)
 		}))
 	}
-	out = append(out, list("guest-members", "{res}", "guests of the resource", func(c *Context, a Args) []string { return status.Guests(c.Tree, res(c, a)) })...)
+	out = append(out, list("guest-members", "{res}", "guests of the resource", func(c *Context, a Args) []string {
+		return status.Guests(c.Tree, res(c, a))
+	})...)
 	out = append(out, list("all-members", "", "resources that have members", func(c *Context, _ Args) []string {
 		return filter(status.Resources(c.Tree), func(r string) bool { return len(status.Members(c.Tree, r)) > 0 })
 	})...)

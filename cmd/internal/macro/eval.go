@@ -44,7 +44,8 @@ var table = sync.OnceValue(buildTable)
 
 func buildTable() map[string]*Macro {
 	out := make(map[string]*Macro)
-	for _, list := range [][]Macro{stateMacros(), logMacros(), rateMacros(), infoMacros(), wordMacros(), syncModeMacros(), blockSizeMacros(), volumeMacros(), ocfMacros(), compatMacros(), textMacros()} {
+	for _, list := range [][]Macro{stateMacros(), logMacros(), rateMacros(), infoMacros(), wordMacros(),
+		syncModeMacros(), blockSizeMacros(), volumeMacros(), ocfMacros(), compatMacros(), textMacros()} {
 		for i := range list {
 			m := &list[i]
 			if out[canonical(m.Name)] != nil {

@@ -236,7 +236,8 @@ func textMacros() []Macro {
 		if !ok {
 			panic("views/" + f.Name() + " has no help line")
 		}
-		out = append(out, Macro{Name: name, Args: strings.TrimSpace(args), Help: strings.TrimSpace(help), Text: newProgram(name, string(data), false)})
+		out = append(out, Macro{Name: name, Args: strings.TrimSpace(args), Help: strings.TrimSpace(help),
+			Text: newProgram(name, string(data), false)})
 	}
 	return out
 }

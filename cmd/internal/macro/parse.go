@@ -77,7 +77,9 @@ func ParseFile(name, text string) (*Program, error) { return checked(newProgram(
 
 // newProgram returns a program that is parsed when it is first evaluated: a command uses few of the compiled-in texts.
 func newProgram(name, text string, escaped bool) *Program {
-	return &Program{name: name, text: text, parsed: sync.OnceValues(func() (parsed, error) { return parse(newSource(name, text, escaped, true)) })}
+	return &Program{name: name, text: text, parsed: sync.OnceValues(func() (parsed, error) {
+		return parse(newSource(name, text, escaped, true))
+	})}
 }
 
 func checked(p *Program) (*Program, error) {

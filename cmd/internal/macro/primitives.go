@@ -65,12 +65,18 @@ func stateMacros() []Macro {
 		perHost("is-primary", "the device is there", func(c *Context, h string) string { return flag(isPrimary(c, h)) }),
 		perHost("is-secondary", "the contrary of is-primary", func(c *Context, h string) string { return flag(!isPrimary(c, h)) }),
 		perHost("todo-primary", "host is the designated primary", func(c *Context, h string) string { return flag(c.Designated() == h) }),
-		perHost("todo-secondary", "host is not the designated primary", func(c *Context, h string) string { return flag(c.Designated() != h) }),
-		prim("nr-primary", "", "number of actual primaries", func(c *Context, _ Args) string { return strconv.Itoa(c.Count("is-primary")) }),
+		perHost("todo-secondary", "host is not the designated primary", func(c *Context, h string) string {
+			return flag(c.Designated() != h)
+		}),
+		prim("nr-primary", "", "number of actual primaries", func(c *Context, _ Args) string {
+			return strconv.Itoa(c.Count("is-primary"))
+		}),
 		prim("nr-secondary", "", "number of members that are not primary", func(c *Context, _ Args) string {
 			return strconv.Itoa(len(status.Members(c.Tree, c.Res)) - c.Count("is-primary"))
 		}),
-		perHost("is-emergency", "the resource is in emergency mode", func(c *Context, h string) string { return flag(schema.HasEmergency.Of(c.Resource(), h).Get(c.Tree)) }),
+		perHost("is-emergency", "the resource is in emergency mode", func(c *Context, h string) string {
+			return flag(schema.HasEmergency.Of(c.Resource(), h).Get(c.Tree))
+		}),
 		prim("get-primary", "", "the designated primary", func(c *Context, _ Args) string { return c.Designated() }),
 		prim("is-split-brain", "", "the histories of two members have parted", func(c *Context, _ Args) string {
 			return flag(c.Split().Found)
@@ -78,11 +84,16 @@ func stateMacros() []Macro {
 		prim("is-history-unknown", "", "version links are missing, so a split brain cannot be excluded", func(c *Context, _ Args) string {
 			return flag(c.Split().Unknown)
 		}),
-		perHost("is-behind-hole", "the disk ends before what a primary has written without a log (emergency mode)", func(c *Context, h string) string {
-			return flag(c.BehindHole(h) != "")
+		perHost("is-behind-hole", "the disk ends before what a primary has written without a log (emergency mode)",
+			func(c *Context, h string) string {
+				return flag(c.BehindHole(h) != "")
+			}),
+		perHost("is-orphan", "the log to replay is missing", func(c *Context, h string) string {
+			return flag(status.IsMember(c.Tree, c.Res, h) && c.Orphan(h))
 		}),
-		perHost("is-orphan", "the log to replay is missing", func(c *Context, h string) string { return flag(status.IsMember(c.Tree, c.Res, h) && c.Orphan(h)) }),
-		perHost("is-consistent", "the disk is a version of the data", func(c *Context, h string) string { return flag(c.Consistent(h, true)) }),
+		perHost("is-consistent", "the disk is a version of the data", func(c *Context, h string) string {
+			return flag(c.Consistent(h, true))
+		}),
 		perHost("is-almost-consistent", "likewise, but a primary may have unwritten data", func(c *Context, h string) string {
 			return flag(c.Consistent(h, false))
 		}),
@@ -103,13 +114,21 @@ func stateMacros() []Macro {
 		perHost("get-disk", "the backing disk", func(c *Context, h string) string { return schema.Disk.Of(c.Resource(), h).Get(c.Tree) }),
 		perHost("get-device", "the device name", func(c *Context, h string) string { return c.Device(h) }),
 		perHost("disk-present", "the backing disk is there", func(c *Context, h string) string { return flag(c.HasDisk(h) == "1") }),
-		perHost("disk-error", "last error of the disk", func(c *Context, h string) string { return schema.DiskError.Of(c.Resource(), h).Text(c.Tree) }),
+		perHost("disk-error", "last error of the disk", func(c *Context, h string) string {
+			return schema.DiskError.Of(c.Resource(), h).Text(c.Tree)
+		}),
 		perHost("device-present", "the device is there", func(c *Context, h string) string {
 			return flag(c.DevicePresent(h))
 		}),
-		perHost("device-opened", "clients of the device", func(c *Context, h string) string { return itoa(schema.OpenCount.Of(c.Resource(), h).Get(c.Tree)) }),
-		perHost("device-nrflying", "requests in flight", func(c *Context, h string) string { return itoa(schema.InFlight.Of(c.Resource(), h).Get(c.Tree)) }),
-		perHost("device-error", "error state of the device", func(c *Context, h string) string { return itoa(schema.LogError.Of(c.Resource(), h).Get(c.Tree)) }),
+		perHost("device-opened", "clients of the device", func(c *Context, h string) string {
+			return itoa(schema.OpenCount.Of(c.Resource(), h).Get(c.Tree))
+		}),
+		perHost("device-nrflying", "requests in flight", func(c *Context, h string) string {
+			return itoa(schema.InFlight.Of(c.Resource(), h).Get(c.Tree))
+		}),
+		perHost("device-error", "error state of the device", func(c *Context, h string) string {
+			return itoa(schema.LogError.Of(c.Resource(), h).Get(c.Tree))
+		}),
 		perHost("device-completion-stamp", "when the last request was completed", func(c *Context, h string) string {
 			if v := schema.SlowRequest.Of(c.Resource(), h).Text(c.Tree); v != "" {
 				return v
@@ -128,7 +147,9 @@ func stateMacros() []Macro {
 		perHost("log-damage", "where the log of host is damaged, and the bytes after it", func(c *Context, h string) string {
 			return schema.LogDamage.Of(c.Resource(), h).Text(c.Tree)
 		}),
-		perHost("replay-code", "how replay ended", func(c *Context, h string) string { return schema.ReplayCode.Of(c.Resource(), h).Text(c.Tree) }),
+		perHost("replay-code", "how replay ended", func(c *Context, h string) string {
+			return schema.ReplayCode.Of(c.Resource(), h).Text(c.Tree)
+		}),
 	)
 }
 
@@ -150,7 +171,9 @@ func logMacros() []Macro {
 			perHost(name+"-pos", "bytes done", func(c *Context, h string) string { return itoa(f(c, h).pos) }),
 			perHost(name+"-size", "bytes in all", func(c *Context, h string) string { return itoa(f(c, h).size) }),
 			perHost(name+"-rest", "bytes left", func(c *Context, h string) string { return itoa(rest(c, h)) }),
-			perHost(name+"-reached", "nothing is left", func(c *Context, h string) string { return flag(rest(c, h) == 0 && !beforeGap(c, h)) }),
+			perHost(name+"-reached", "nothing is left", func(c *Context, h string) string {
+				return flag(rest(c, h) == 0 && !beforeGap(c, h))
+			}),
 			prim(name+"-threshold-reached", "{size}{host}", "at most size bytes are left", func(c *Context, a Args) string {
 				return flag(rest(c, a.At(1, c.Host)) <= Number(a.At(0, itoa(c.Threshold))))
 			}),
@@ -159,8 +182,14 @@ func logMacros() []Macro {
 				limit := max(1, Number(a.At(0, "990")))
 				return flag(s.pos/limit >= s.size/1000)
 			}),
-			perHost(name+"-percent", "part done", func(c *Context, h string) string { s := f(c, h); return ftoa(percent(s.pos, s.size, 100)) }),
-			perHost(name+"-permille", "part done", func(c *Context, h string) string { s := f(c, h); return ftoa(percent(s.pos, s.size, 1000)) }),
+			perHost(name+"-percent", "part done", func(c *Context, h string) string {
+				s := f(c, h)
+				return ftoa(percent(s.pos, s.size, 100))
+			}),
+			perHost(name+"-permille", "part done", func(c *Context, h string) string {
+				s := f(c, h)
+				return ftoa(percent(s.pos, s.size, 1000))
+			}),
 			prim(name+"-vector", "{delim}{host}", "pos and size", func(c *Context, a Args) string {
 				s := f(c, a.At(1, c.Host))
 				return itoa(s.pos) + a.At(0, ":") + itoa(s.size)
@@ -179,24 +208,33 @@ func logMacros() []Macro {
 			return itoa(m.ReplayPos) + d + itoa(m.FetchPos) + d + itoa(m.WorkSize)
 		}),
 		nr("replay-lognr", "log being replayed", func(a status.Amounts) int { return a.ReplayNr }),
-		perHost("replay-basenr", "oldest number without a gap that a log or a version link has", func(c *Context, h string) string { return strconv.Itoa(c.firstNumber(h)) }),
+		perHost("replay-basenr", "oldest number without a gap that a log or a version link has",
+			func(c *Context, h string) string { return strconv.Itoa(c.firstNumber(h)) }),
 		nr("fetch-lognr", "newest log that is here", func(a status.Amounts) int { return a.FetchNr }),
 		nr("work-lognr", "newest log that is known", func(a status.Amounts) int { return a.WorkNr }),
-		logcount("replay-logcount", "logs up to the one being replayed: replay-lognr less replay-basenr", func(a status.Amounts) int { return a.ReplayNr }),
+		logcount("replay-logcount", "logs up to the one being replayed: replay-lognr less replay-basenr",
+			func(a status.Amounts) int { return a.ReplayNr }),
 		logcount("fetch-logcount", "logs up to the newest that is here", func(a status.Amounts) int { return a.FetchNr }),
 		logcount("work-logcount", "logs up to the newest that is known", func(a status.Amounts) int { return a.WorkNr }),
 		perHost("writeback-rest", "bytes not yet on the disk", func(c *Context, h string) string { return itoa(c.Amounts(h).WorkRest()) }),
-		prim("deletable-size", "", "bytes of log that every member has on its disk", func(c *Context, _ Args) string { return itoa(c.LogBytes(true)) }),
+		prim("deletable-size", "", "bytes of log that every member has on its disk", func(c *Context, _ Args) string {
+			return itoa(c.LogBytes(true))
+		}),
 		prim("occupied-size", "", "bytes of log on this machine", func(c *Context, _ Args) string { return itoa(c.LogBytes(false)) }),
-		perHost("disk-size", "size of the backing disk", func(c *Context, h string) string { return schema.DiskSize.Of(c.Resource(), h).Text(c.Tree) }),
-		prim("resource-size", "", "size of the resource; of its first volume if it has several", func(c *Context, _ Args) string { return c.firstVolumeSize() }),
+		perHost("disk-size", "size of the backing disk", func(c *Context, h string) string {
+			return schema.DiskSize.Of(c.Resource(), h).Text(c.Tree)
+		}),
+		prim("resource-size", "", "size of the resource; of its first volume if it has several",
+			func(c *Context, _ Args) string { return c.firstVolumeSize() }),
 		prim("device-size", "", "size of the device while it is there", func(c *Context, _ Args) string {
 			if !c.DevicePresent(c.Host) {
 				return "0"
 			}
 			return itoa(Number(c.firstVolumeSize()))
 		}),
-		prim("resource-possible-size", "", "size that every disk could hold", func(c *Context, _ Args) string { return itoa(status.PossibleSize(c.Tree, c.Res)) }),
+		prim("resource-possible-size", "", "size that every disk could hold", func(c *Context, _ Args) string {
+			return itoa(status.PossibleSize(c.Tree, c.Res))
+		}),
 	)
 }
 
@@ -291,17 +329,23 @@ func infoMacros() []Macro {
 		global("tree-version", "tree", "version of the tree layout"),
 		prim("uuid", "", "identity of the cluster", func(c *Context, _ Args) string { return schema.UUID.Get(c.Tree) }),
 		prim("time", "", "Lamport seconds", func(c *Context, _ Args) string { return c.Now.String() }),
-		prim("real-time", "", "seconds of this machine's clock", func(c *Context, _ Args) string { return symlinktree.Stamp(c.Real.UnixNano()).String() }),
-		prim("get-emergency-limit", "{host}", "percentage of the space that must be left, or the resource enters emergency mode", func(c *Context, a Args) string {
-			return schema.EmergencyLimit.Of(c.Resource(), a.At(0, c.Host)).Text(c.Tree)
+		prim("real-time", "", "seconds of this machine's clock", func(c *Context, _ Args) string {
+			return symlinktree.Stamp(c.Real.UnixNano()).String()
 		}),
+		prim("get-emergency-limit", "{host}",
+			"percentage of the space that must be left, or the resource enters emergency mode",
+			func(c *Context, a Args) string {
+				return schema.EmergencyLimit.Of(c.Resource(), a.At(0, c.Host)).Text(c.Tree)
+			}),
 		prim("global-sync-limit-value", "", "syncs that may run at once on the host, 0 = any number", func(c *Context, _ Args) string {
 			return schema.SyncLimit.Of(c.Host).Text(c.Tree)
 		}),
 		prim("features-version", "{host}", "value of the features link", func(c *Context, a Args) string {
 			return schema.Features.Of(a.At(0, c.Host)).Text(c.Tree)
 		}),
-		prim("errno-text", "{numbers}", "names of error numbers", func(_ *Context, a Args) string { return status.ErrnoText(a.At(0, "0")) }),
+		prim("errno-text", "{numbers}", "names of error numbers", func(_ *Context, a Args) string {
+			return status.ErrnoText(a.At(0, "0"))
+		}),
 	}
 	for _, f := range []struct {
 		name, key string
@@ -322,14 +366,30 @@ func infoMacros() []Macro {
 		}
 	}
 	res := func(c *Context, a Args) string { return a.At(0, c.Res) }
-	out = append(out, list("cluster-peers", "", "hosts of the cluster", func(c *Context, _ Args) []string { return status.Hosts(c.Tree) })...)
-	out = append(out, list("cluster-members", "", "hosts of the cluster", func(c *Context, _ Args) []string { return status.Hosts(c.Tree) })...)
-	out = append(out, list("configured-peers", "", "hosts of the cluster", func(c *Context, _ Args) []string { return status.Hosts(c.Tree) })...)
-	out = append(out, list("resource-peers", "{res}", "members of the resource", func(c *Context, a Args) []string { return status.Members(c.Tree, res(c, a)) })...)
-	out = append(out, list("resource-members", "{res}", "members of the resource", func(c *Context, a Args) []string { return status.Members(c.Tree, res(c, a)) })...)
-	out = append(out, list("guest-peers", "{res}", "guests of the resource", func(c *Context, a Args) []string { return status.Guests(c.Tree, res(c, a)) })...)
-	out = append(out, list("all-resources", "", "resources of the cluster", func(c *Context, _ Args) []string { return status.Resources(c.Tree) })...)
-	out = append(out, list("my-resources", "{host}", "resources of host", func(c *Context, a Args) []string { return status.ResourcesOf(c.Tree, a.At(0, c.Host)) })...)
+	out = append(out, list("cluster-peers", "", "hosts of the cluster", func(c *Context, _ Args) []string {
+		return status.Hosts(c.Tree)
+	})...)
+	out = append(out, list("cluster-members", "", "hosts of the cluster", func(c *Context, _ Args) []string {
+		return status.Hosts(c.Tree)
+	})...)
+	out = append(out, list("configured-peers", "", "hosts of the cluster", func(c *Context, _ Args) []string {
+		return status.Hosts(c.Tree)
+	})...)
+	out = append(out, list("resource-peers", "{res}", "members of the resource", func(c *Context, a Args) []string {
+		return status.Members(c.Tree, res(c, a))
+	})...)
+	out = append(out, list("resource-members", "{res}", "members of the resource", func(c *Context, a Args) []string {
+		return status.Members(c.Tree, res(c, a))
+	})...)
+	out = append(out, list("guest-peers", "{res}", "guests of the resource", func(c *Context, a Args) []string {
+		return status.Guests(c.Tree, res(c, a))
+	})...)
+	out = append(out, list("all-resources", "", "resources of the cluster", func(c *Context, _ Args) []string {
+		return status.Resources(c.Tree)
+	})...)
+	out = append(out, list("my-resources", "{host}", "resources of host", func(c *Context, a Args) []string {
+		return status.ResourcesOf(c.Tree, a.At(0, c.Host))
+	})...)
 	out = append(out, list("my-members", "{host}", "resources that host stores", func(c *Context, a Args) []string {
 		return filter(status.Resources(c.Tree), func(r string) bool { return status.IsMember(c.Tree, r, a.At(0, c.Host)) })
 	})...)

@@ -38,7 +38,8 @@ func (c *Context) SplitLines(s status.Split) []string {
 	}
 	for i, h := range []string{s.Host1, s.Host2} {
 		amount := []int64{s.Amount1, s.Amount2}[i]
-		line := fmt.Sprintf("   host%d = '%s'%s logfile_amount='%d' (%s)", i+1, h, c.splitRole(h), amount, status.HumanNumber(float64(amount)))
+		line := fmt.Sprintf("   host%d = '%s'%s logfile_amount='%d' (%s)",
+			i+1, h, c.splitRole(h), amount, status.HumanNumber(float64(amount)))
 		if at := slices.IndexFunc(sides, func(side []string) bool { return slices.Contains(side, h) }); at >= 0 {
 			line += sameSide(sides[at], h)
 			sides = slices.Delete(sides, at, at+1)

@@ -60,7 +60,8 @@ func (c *Context) hints(host string) string {
 			if v.Name != volume.First {
 				kind = "volume"
 			}
-			fmt.Fprintf(&b, "     Hint: marsadm resize would increase %s %s by %s\n", kind, v.DeviceName, status.HumanNumber(float64(possible)))
+			fmt.Fprintf(&b, "     Hint: marsadm resize would increase %s %s by %s\n",
+				kind, v.DeviceName, status.HumanNumber(float64(possible)))
 		}
 	}
 	return b.String()

@@ -32,11 +32,15 @@ func (c *Context) syncModeLine() string {
 
 func syncModeMacros() []Macro {
 	return []Macro{
-		prim("sync-mode", "", "what a FLUSH of the primary waits for, as set-sync-mode has it", func(c *Context, _ Args) string { return c.SyncMode().Wanted }),
+		prim("sync-mode", "", "what a FLUSH of the primary waits for, as set-sync-mode has it",
+			func(c *Context, _ Args) string { return c.SyncMode().Wanted }),
 		prim("is-sync-degraded", "", "members lack something that a FLUSH of the primary has confirmed", func(c *Context, _ Args) string {
 			return flag(c.SyncMode().Degraded != nil)
 		}),
-		prim("nr-sync-waiting", "", "requests of the primary that wait for members", func(c *Context, _ Args) string { return itoa(c.SyncMode().Waiting) }),
-		prim("sync-mode-line", "", "line about the sync mode, nothing where it is async", func(c *Context, _ Args) string { return c.syncModeLine() }),
+		prim("nr-sync-waiting", "", "requests of the primary that wait for members", func(c *Context, _ Args) string {
+			return itoa(c.SyncMode().Waiting)
+		}),
+		prim("sync-mode-line", "", "line about the sync mode, nothing where it is async",
+			func(c *Context, _ Args) string { return c.syncModeLine() }),
 	}
 }

@@ -35,18 +35,27 @@ func volumeMacros() []Macro {
 	lists := append(list("volumes", "", "volumes by their device names, as db and db.wal", names),
 		list("lacking-volumes", "{host}", "volumes without which host would take over", lacking)...)
 	return append(lists,
-		perVolume("volume-device", "the device of a volume, as get-device", func(_ *Context, v status.VolumeReport) string { return v.Device }),
-		perVolume("volume-socket", "the NBD socket of a volume while it is exported", func(_ *Context, v status.VolumeReport) string { return orZero(v.Socket) }),
-		perVolume("volume-present", "the device of a volume is there", func(_ *Context, v status.VolumeReport) string { return flag(v.Present) }),
-		perVolume("volume-opened", "clients of the device of a volume", func(_ *Context, v status.VolumeReport) string { return itoa(v.OpenCount) }),
+		perVolume("volume-device", "the device of a volume, as get-device",
+			func(_ *Context, v status.VolumeReport) string { return v.Device }),
+		perVolume("volume-socket", "the NBD socket of a volume while it is exported",
+			func(_ *Context, v status.VolumeReport) string { return orZero(v.Socket) }),
+		perVolume("volume-present", "the device of a volume is there", func(_ *Context, v status.VolumeReport) string {
+			return flag(v.Present)
+		}),
+		perVolume("volume-opened", "clients of the device of a volume", func(_ *Context, v status.VolumeReport) string {
+			return itoa(v.OpenCount)
+		}),
 		perVolume("volume-disk", "the backing disk of a volume", func(_ *Context, v status.VolumeReport) string { return v.Disk }),
-		perVolume("volume-disk-size", "size of the disk of a volume, 0 unknown", func(_ *Context, v status.VolumeReport) string { return itoa(orZero(v.DiskSize)) }),
+		perVolume("volume-disk-size", "size of the disk of a volume, 0 unknown",
+			func(_ *Context, v status.VolumeReport) string { return itoa(orZero(v.DiskSize)) }),
 		perVolume("volume-size", "size of a volume", func(_ *Context, v status.VolumeReport) string { return itoa(v.SizeBytes) }),
 		perVolume("volume-possible-size", "size that every disk of a volume could hold", func(c *Context, v status.VolumeReport) string {
 			return itoa(status.PossibleVolumeSize(c.Tree, c.Res, v.Name))
 		}),
-		perVolume("volume-block-size", "logical block size of a volume, 0 if none is stored", func(_ *Context, v status.VolumeReport) string { return itoa(orZero(v.BlockSize)) }),
-		perVolume("volume-state", "state of a volume: consistent, copying, waiting, differs, no disk or unusable disk", func(_ *Context, v status.VolumeReport) string { return v.State }),
+		perVolume("volume-block-size", "logical block size of a volume, 0 if none is stored",
+			func(_ *Context, v status.VolumeReport) string { return itoa(orZero(v.BlockSize)) }),
+		perVolume("volume-state", "state of a volume: consistent, copying, waiting, differs, no disk or unusable disk",
+			func(_ *Context, v status.VolumeReport) string { return v.State }),
 		perHost("volume-lines", "a line about each volume, nothing if there is only one", (*Context).volumeLines),
 	)
 }

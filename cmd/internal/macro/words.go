@@ -25,9 +25,10 @@ func wordMacros() []Macro {
 		perHost("replstate", "state of the replication in one word", (*Context).Replstate),
 		perHost("flags", "six letters: device consistent attached synced fetched replayed", (*Context).Flags),
 		perHost("flags-1and1", "the switches sync, fetch, replay as letters", (*Context).flagsShort),
-		perHost("outdated-flags", "F, R, FR: what is behind, with H before a hole in the log (emergency mode); or nothing", func(c *Context, h string) string {
-			return strings.Trim(c.Outdated(h), "[]")
-		}),
+		perHost("outdated-flags", "F, R, FR: what is behind, with H before a hole in the log (emergency mode); or nothing",
+			func(c *Context, h string) string {
+				return strings.Trim(c.Outdated(h), "[]")
+			}),
 		perHost("role", "what the host is", (*Context).Role),
 		perHost("role-1and1", "Primary or Secondary", func(c *Context, h string) string {
 			if schema.IsPrimary.Of(c.Resource(), h).Get(c.Tree) {
@@ -37,7 +38,9 @@ func wordMacros() []Macro {
 		}),
 		perHost("todo-role", "what the host should be", (*Context).TodoRole),
 		{Name: "primarynode", Help: "the designated primary", Eval: func(c *Context, _ Args) string { return c.Designated() }},
-		{Name: "commstate", Help: "since when the designated primary is silent", Eval: func(c *Context, _ Args) string { return c.commstate() }},
+		{Name: "commstate", Help: "since when the designated primary is silent", Eval: func(c *Context, _ Args) string {
+			return c.commstate()
+		}},
 		{Name: "member-counts", Help: "[members/hosts of the cluster]", Eval: func(c *Context, _ Args) string { return c.counts() }},
 		{Name: "split-brain-warning", Help: "warns on the error output if there is one", Eval: func(c *Context, _ Args) string {
 			for _, line := range c.SplitLines(c.Split()) {
@@ -52,15 +55,20 @@ func wordMacros() []Macro {
 		perHost("resource-errors", "messages of a resource", (*Context).messageBlock),
 		perHost("sync-line", "what is left to sync", (*Context).syncLine),
 	}
-	out = append(out, line("fetch-line", "what is left to fetch", "fetch", func(c *Context, h string) int64 { return c.Amounts(h).FetchRest() }, "file")...)
-	return append(out, line("replay-line", "what is left to replay", "replay", func(c *Context, h string) int64 { return c.Amounts(h).ReplayRest() }, "replay")...)
+	out = append(out, line("fetch-line", "what is left to fetch", "fetch", func(c *Context, h string) int64 {
+		return c.Amounts(h).FetchRest()
+	}, "file")...)
+	return append(out, line("replay-line", "what is left to replay", "replay", func(c *Context, h string) int64 {
+		return c.Amounts(h).ReplayRest()
+	}, "replay")...)
 }
 
 func (c *Context) syncLine(host string) string {
 	pos, size := c.SyncAmounts(host)
 	rate := c.Rate(host, "sync")
 	return fmt.Sprintf("       > sync: %s rate: %s/sec  remaining: %s hrs\n",
-		status.HumanNumber(float64(pos), float64(size)), status.HumanNumber(float64(rate)), status.HumanSeconds(status.Remain(size-pos, rate)))
+		status.HumanNumber(float64(pos), float64(size)), status.HumanNumber(float64(rate)),
+		status.HumanSeconds(status.Remain(size-pos, rate)))
 }
 
 // restLine returns a line about what is left to fetch or to replay, with its age and lag if they are long.
@@ -78,7 +86,8 @@ func (c *Context) restLine(host, what string, rest, rate int64, per, hrs string)
 			c.Warn(fmt.Sprintf("replay of %s appears to be stuck for ~%s", c.Res, status.HumanSeconds(age.Seconds())))
 		}
 	}
-	return out + fmt.Sprintf(" rate: %s/%s remaining: %s%s\n", status.HumanNumber(float64(rate)), per, status.HumanSeconds(status.Remain(rest, rate)), hrs)
+	return out + fmt.Sprintf(" rate: %s/%s remaining: %s%s\n",
+		status.HumanNumber(float64(rate)), per, status.HumanSeconds(status.Remain(rest, rate)), hrs)
 }
 
 func (c *Context) diskstateShort(host string) string {

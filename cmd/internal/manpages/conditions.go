@@ -32,7 +32,8 @@ critical at the limits of ` + "`marsadm check`" + `.
 		} else if action != "" {
 			action = varies
 		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s |\n", c.Name, c.Severity, placeholders(c.Problem), placeholders(c.Effect), action, placeholders(c.On))
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s |\n",
+			c.Name, c.Severity, placeholders(c.Problem), placeholders(c.Effect), action, placeholders(c.On))
 	}
 	return b.String()
 }

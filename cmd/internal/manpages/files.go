@@ -45,7 +45,8 @@ func generate(root string) (map[string]string, error) {
 	files["docs/man/marsd.8"] = daemon(settingsFlags())
 	files["packaging/marsd.conf"] = settingsFile(settingsFlags())
 	files["docs/SETTINGS.md"] = settingsPage(settingsFlags())
-	for _, part := range []struct{ page, begin, text string }{{migrationPage, begin, adm.Differences}, {schemaPage, schemaBegin, schemaTables()}} {
+	for _, part := range []struct{ page, begin, text string }{{migrationPage, begin, adm.Differences},
+		{schemaPage, schemaBegin, schemaTables()}} {
 		doc, err := os.ReadFile(filepath.Join(root, part.page))
 		if err == nil {
 			files[part.page], err = splice(string(doc), part.begin, part.text)
@@ -91,7 +92,8 @@ func settingsFlags() *pflag.FlagSet {
 // settingsFile returns an example of the --config file: every setting as a comment, with its default.
 func settingsFile(flags *pflag.FlagSet) string {
 	var b strings.Builder
-	b.WriteString("# Settings of marsd(8). Remove the # of a line to change a setting, then: systemctl reload marsd\n# Sizes: 4096, 64M, 1.5G (units of 1024). Spans of time: 500ms, 5s, 2m.\n")
+	b.WriteString("# Settings of marsd(8). Remove the # of a line to change a setting, then: " +
+		"systemctl reload marsd\n# Sizes: 4096, 64M, 1.5G (units of 1024). Spans of time: 500ms, 5s, 2m.\n")
 	flags.VisitAll(func(f *pflag.Flag) {
 		if f.Name == "config" {
 			return
@@ -107,7 +109,8 @@ func settingsFile(flags *pflag.FlagSet) string {
 }
 
 // units of the values of settings, by their types.
-var units = map[string]string{"size": "bytes, K, M, G, T", "duration": "ms, s, m, h", "int": "number", "int64": "number", "bool": "true, false", "amounts": "4 amounts", "string": "text", "stringSlice": "list"}
+var units = map[string]string{"size": "bytes, K, M, G, T", "duration": "ms, s, m, h", "int": "number",
+	"int64": "number", "bool": "true, false", "amounts": "4 amounts", "string": "text", "stringSlice": "list"}
 
 // settingsPage returns docs/SETTINGS.md.
 func settingsPage(flags *pflag.FlagSet) string {
@@ -130,7 +133,8 @@ A setting is a line ` + "`SETTING = VALUE` in `/etc/mars/marsd.conf`, followed b
 		if value != "" {
 			value = "`" + value + "`"
 		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s |\n", f.Name, units[f.Value.Type()], value, cell.Replace(f.Usage), cell.Replace(settings.When[f.Name]))
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s |\n", f.Name, units[f.Value.Type()], value, cell.Replace(f.Usage),
+			cell.Replace(settings.When[f.Name]))
 	})
 	return b.String()
 }
@@ -156,20 +160,29 @@ func daemon(flags *pflag.FlagSet) string {
 	p.Para("`marsd` [options]")
 	p.Para("`marsd demo`")
 	p.Section("DESCRIPTION")
-	p.Para("`marsd` runs on every node of a MARS cluster. On the primary of a resource it serves the device, appends each write to a transaction logfile and later writes it back to the disk; on the secondaries it copies the logfile and replays it in the same order. A secondary always is a consistent, perhaps older, version of the device.")
-	p.Para("It is told what to do by links below its root, which marsadm(8) or a person writes, see mars(5), and reports in links as well. Nodes need the same cluster secret. They talk on two ports: gossip (UDP and TCP), and one above it data and tree (TLS 1.3).")
+	p.Para("`marsd` runs on every node of a MARS cluster. On the primary of a resource it serves the device, " +
+		"appends each write to a transaction logfile and later writes it back to the disk; " +
+		"on the secondaries it copies the logfile and replays it in the same order. " +
+		"A secondary always is a consistent, perhaps older, version of the device.")
+	p.Para("It is told what to do by links below its root, which marsadm(8) or a person writes, see mars(5), " +
+		"and reports in links as well. Nodes need the same cluster secret. They talk on two ports: " +
+		"gossip (UDP and TCP), and one above it data and tree (TLS 1.3).")
 	p.Para("It runs in the foreground, logs to standard error and tells systemd when it is ready.")
 	p.Section("OPTIONS")
 	flags.VisitAll(func(f *pflag.Flag) { p.Item("--"+f.Name, f.Usage) })
 	p.Item("--check", "name everything that would keep marsd from starting, and end")
 	p.Section("COMMANDS")
-	p.Item("marsd reload [options]", "Check the settings, make the running marsd execute the installed program with them, and wait for the result. Block devices and clients of the unix sockets pause for a moment; clients of --nbd-tcp are disconnected. If the settings are wrong, the running marsd goes on with the old ones.")
+	p.Item("marsd reload [options]",
+		"Check the settings, make the running marsd execute the installed program with them, and wait for the result. "+
+			"Block devices and clients of the unix sockets pause for a moment; clients of --nbd-tcp are disconnected. "+
+			"If the settings are wrong, the running marsd goes on with the old ones.")
 	p.Item("marsd drop-device DEVICE", "Remove a ublk device that waits for marsd. Its users get I/O errors.")
 	p.Item("marsd nbd-client DIR", "Write the TLS files of a foreign NBD client into DIR.")
 	p.Item("marsd demo", "Show a cluster of three nodes on this machine.")
 	p.Section("SIGNALS")
 	p.Item("SIGTERM, SIGINT", "Stop: devices are released, disks written back, positions published.")
-	p.Item("SIGHUP", "Read the file of --config again, for --log-rotate-size, --log-level and --verify-rate; other settings need a restart or marsd reload.")
+	p.Item("SIGHUP", "Read the file of --config again, for --log-rotate-size, --log-level and --verify-rate; "+
+		"other settings need a restart or marsd reload.")
 	p.Item("SIGUSR2", "Put the program that is at the path of this one now into its place, as marsd reload does, with the same options.")
 	p.Section("ENVIRONMENT")
 	p.Para("MARS_ROOT, MARS_NODE and MARS_SECRET are as --root, --node and --secret; MARS_SECRET may hold the secret itself.")

@@ -19,17 +19,24 @@ var mergeRules = []struct {
 	trait      schema.Traits
 	word, text string
 }{
-	{schema.Authored, "authored", "A value counts only if H, or ORIGIN, has written it ([SECURITY](SECURITY.md)). In a directory this holds for all links."},
+	{schema.Authored, "authored", "A value counts only if H, or ORIGIN, has written it ([SECURITY](SECURITY.md)). " +
+		"In a directory this holds for all links."},
 	{schema.Orderable, "orderable", "H sets the link when a member orders that with `todo-H/links`."},
 	{schema.MergedFirst, "first", "The link is merged before the other entries that arrive with it."},
 	{schema.Designates, "designates", "If H has to refuse the stamp of such a link, H does not become primary without `--force`."},
 	{schema.KeptWhileNeeded, "needed", "H refuses the tombstone of a log that it has, and that a member still needs."},
 	{schema.KeepsName, "named", "A tombstone or `(any)` does not replace a real name."},
-	{schema.KeptWhileOpen, "open", "While H has its disk open, H refuses a tombstone that was written while it was connected, and sets the link again."},
+	{schema.KeptWhileOpen, "open",
+		"While H has its disk open, H refuses a tombstone that was written while it was connected, " +
+			"and sets the link again."},
 	{schema.KeptWhilePrimary, "primary", "The primary does the same."},
-	{schema.OwnWhileOpen, "own", "While H has its disk open, H answers another value with its value and a newer stamp, except in its first exchange with a peer."},
-	{schema.OwnPosition, "position", "A value from before the start of H does not replace that of H, which may have been restored ([MACHINES](MACHINES.md))."},
-	{schema.ProvesLog, "proof", "If a value from before the start of H names a log of H that is missing or shorter, H does not use its disk."},
+	{schema.OwnWhileOpen, "own",
+		"While H has its disk open, H answers another value with its value and a newer stamp, " +
+			"except in its first exchange with a peer."},
+	{schema.OwnPosition, "position", "A value from before the start of H does not replace that of H, " +
+		"which may have been restored ([MACHINES](MACHINES.md))."},
+	{schema.ProvesLog, "proof",
+		"If a value from before the start of H names a log of H that is missing or shorter, H does not use its disk."},
 	{schema.Membership, "member", "H notes in `local-H/member` that the link came from a peer."},
 }
 
@@ -55,11 +62,14 @@ func schemaTables() string {
 		if table.prefix != "" {
 			path += " in `" + table.prefix + "`"
 		}
-		fmt.Fprintf(&b, "\n### %s\n\n| %s | value | meaning | written by | replicated; merge rules |\n|---|---|---|---|---|\n", table.title, path)
+		fmt.Fprintf(&b,
+			"\n### %s\n\n| %s | value | meaning | written by | replicated; merge rules |\n|---|---|---|---|---|\n",
+			table.title, path)
 		for _, r := range schema.Rows() {
 			if !done[r] && table.has(r) {
 				done[r] = true
-				fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s |\n", strings.TrimPrefix(r.Pattern, table.prefix), r.Format.Syntax, meaning(r), writers(r.Writer), exchange(r))
+				fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s |\n", strings.TrimPrefix(r.Pattern, table.prefix),
+					r.Format.Syntax, meaning(r), writers(r.Writer), exchange(r))
 			}
 		}
 	}

@@ -54,7 +54,8 @@ const (
 
 // New returns the default settings, with the changes that the environment makes.
 func New() *Settings {
-	s := &Settings{Node: cluster.DefaultConfig(env("MARS_ROOT", "/mars"), env("MARS_NODE", hostname())), Kernel: kernel.DefaultConfig(), NBD: KernelAuto, Block: KernelAuto}
+	s := &Settings{Node: cluster.DefaultConfig(env("MARS_ROOT", "/mars"), env("MARS_NODE", hostname())),
+		Kernel: kernel.DefaultConfig(), NBD: KernelAuto, Block: KernelAuto}
 	if file, inline := transport.SecretFromEnv(os.Getenv("MARS_SECRET")); file != "" {
 		s.Node.SecretFile = file
 	} else {
@@ -76,8 +77,11 @@ func (s *Settings) Flags(f *pflag.FlagSet) {
 		"then dir=DIRECTORY, lvm=GROUP or thin=GROUP/POOL, then optionally limit=SIZE and labels like site=east")
 	f.Var((*durationValue)(&s.Cron), "cron", "how often marsd does the work of marsadm cron by itself; 0 = never")
 	s.intervalFlags(f)
-	f.Var((*portValue)(&s.HTTP.Addr), "http", "ADDR:PORT of a page with the state of the cluster, and of metrics for Prometheus. Every program that reaches it can read them (off)")
-	f.Var(listValue{&s.HTTP.Names, checkHostName}, "http-names", "further host names in requests to --http; addresses, localhost and the name of the machine are always accepted")
+	f.Var((*portValue)(&s.HTTP.Addr), "http",
+		"ADDR:PORT of a page with the state of the cluster, and of metrics for Prometheus. "+
+			"Every program that reaches it can read them (off)")
+	f.Var(listValue{&s.HTTP.Names, checkHostName}, "http-names", "further host names in requests to --http; "+
+		"addresses, localhost and the name of the machine are always accepted")
 	f.Var((*levelValue)(&s.LogLevel), "log-level", "least important messages in the log: debug, info, warn or error")
 	f.StringVar(&s.File, fileFlag, "", "file with lines SETTING = VALUE; the command line wins; read again by SIGHUP and systemctl reload")
 }
@@ -89,48 +93,76 @@ func (s *Settings) nodeFlags(f *pflag.FlagSet) {
 	f.StringVar(&c.Bind, "bind", c.Bind, "ADDR[:PORT] for gossip; data uses PORT+1")
 	f.Var(secretValue{c}, "secret", "file with the cluster secret, mode 0600 (MARS_SECRET: the file, or the secret itself)")
 	onOff(f, &c.Gossip, "gossip", "spread changes by gossip; everything works, slower, without")
-	f.Var(number(&c.Transport.LogConnections, 16), "log-connections", "connections that a log which is far behind may take over a line with a long round trip; 1 to 16")
+	f.Var(number(&c.Transport.LogConnections, 16), "log-connections",
+		"connections that a log which is far behind may take over a line with a long round trip; 1 to 16")
 }
 
 func (s *Settings) nbdFlags(f *pflag.FlagSet) {
 	c, k := &s.Node, &s.Kernel
 	f.StringVar(&c.NBDDir, "nbd-dir", c.NBDDir, "directory for the unix socket of each device")
-	f.StringVar(&c.NBDTCP, "nbd-tcp", c.NBDTCP, "ADDR:PORT on which all devices are served as well, for NBD clients on other machines (off)")
-	f.StringVar(&c.NBDDefaultExport, "nbd-default-export", "", "resource that clients of --nbd-tcp get when they name none (the only resource of the cluster when the first of them came)")
-	f.Var(choice(&c.NBDTLS.Mode, cluster.TLSRequire, cluster.TLSOn, cluster.TLSOff), "nbd-tls", "TLS at --nbd-tcp: require, on (for clients that ask for it) or off; clients get their files from marsd nbd-client")
+	f.StringVar(&c.NBDTCP, "nbd-tcp", c.NBDTCP,
+		"ADDR:PORT on which all devices are served as well, for NBD clients on other machines (off)")
+	f.StringVar(&c.NBDDefaultExport, "nbd-default-export", "",
+		"resource that clients of --nbd-tcp get when they name none (the only resource of the cluster when the "+
+			"first of them came)")
+	f.Var(choice(&c.NBDTLS.Mode, cluster.TLSRequire, cluster.TLSOn, cluster.TLSOff), "nbd-tls",
+		"TLS at --nbd-tcp: require, on (for clients that ask for it) or off; clients get their files from marsd nbd-client")
 	f.StringVar(&c.NBDTLS.Cert, "nbd-tls-cert", "", "certificate of --nbd-tcp in PEM form (derived from the cluster secret)")
 	f.StringVar(&c.NBDTLS.Key, "nbd-tls-key", "", "key of --nbd-tls-cert in PEM form")
 	f.StringVar(&c.NBDTLS.CA, "nbd-tls-ca", "", "authority in PEM form that vouches for the clients of --nbd-tcp")
 	f.Var(number(&c.NBDMaxClients, math.MaxInt32), "nbd-max-clients", "most connections of each socket in --nbd-dir, and of --nbd-tcp")
-	f.Var(sizeValue{&c.NBDClientMemory, 4 * nbdproto.MaxPayload}, "nbd-client-memory", "memory for the data of all clients of the sockets together, and as much for those of --nbd-tcp; clients that need more wait")
+	f.Var(sizeValue{&c.NBDClientMemory, 4 * nbdproto.MaxPayload}, "nbd-client-memory",
+		"memory for the data of all clients of the sockets together, and as much for those of --nbd-tcp; "+
+			"clients that need more wait")
 	f.Var(choice(&s.Block, KernelAuto, "ublk", "nbd", KernelOff), "block-device",
 		"driver of new block devices: auto (ublk from Linux 7.0 on, else NBD, else none), ublk, nbd or off")
-	f.Var(choice(&s.NBD, KernelAuto, KernelOn, KernelOff), "kernel-nbd", "older form of --block-device, which counts while that is auto: auto, on (nbd) or off")
+	f.Var(choice(&s.NBD, KernelAuto, KernelOn, KernelOff), "kernel-nbd",
+		"older form of --block-device, which counts while that is auto: auto, on (nbd) or off")
 	f.StringVar(&k.Dir, "dev-dir", k.Dir, "directory of the links to the block devices, one per resource")
-	f.Var((*durationValue)(&k.Timeout), "nbd-timeout", "time that the kernel gives one request before it sends it again on another connection; the stall after a marsd that was killed has come back")
-	f.Var((*durationValue)(&k.DeadConn), "nbd-dead-timeout", "time that requests wait for a marsd that is gone, before they fail; ublk has no such limit")
-	f.Var((*blockSizeValue)(&k.BlockSize), "nbd-block-size", "logical block size of the block devices in bytes; 0: that of the resource (marsadm set-block-size)")
-	f.Var(number(&k.Connections, 64), "nbd-connections", "connections of each block device; with ublk its queues, at most one for each processor")
+	f.Var((*durationValue)(&k.Timeout), "nbd-timeout",
+		"time that the kernel gives one request before it sends it again on another connection; "+
+			"the stall after a marsd that was killed has come back")
+	f.Var((*durationValue)(&k.DeadConn), "nbd-dead-timeout",
+		"time that requests wait for a marsd that is gone, before they fail; ublk has no such limit")
+	f.Var((*blockSizeValue)(&k.BlockSize), "nbd-block-size",
+		"logical block size of the block devices in bytes; 0: that of the resource (marsadm set-block-size)")
+	f.Var(number(&k.Connections, 64), "nbd-connections",
+		"connections of each block device; with ublk its queues, at most one for each processor")
 }
 
 func (s *Settings) logFlags(f *pflag.FlagSet) {
 	c := &s.Node
 	f.Var(durabilityValue{&c.Durability}, "durability", "when a write is acknowledged: flush, always or none")
 	f.Var(sizeValue{to: &c.LogRotateSize}, "log-rotate-size", "size at which a primary starts its next logfile; 0 = only on demand")
-	f.Var(choice(&c.LogFormat, cluster.LogNative, cluster.LogKernel), "log-format", "native, or kernel: logs that a kernel MARS can replay (larger with TRIM; whole sectors only)")
-	f.Var((*reservesValue)(&c.Reserves), "space-reserve", "what has to stay free in the file system of --root for the levels warn, purge, fetch and emergency: 4 amounts, each SIZE, PERCENT% or SIZE:PERCENT% (the smaller)")
+	f.Var(choice(&c.LogFormat, cluster.LogNative, cluster.LogKernel), "log-format",
+		"native, or kernel: logs that a kernel MARS can replay (larger with TRIM; whole sectors only)")
+	f.Var((*reservesValue)(&c.Reserves), "space-reserve",
+		"what has to stay free in the file system of --root for the levels warn, purge, fetch and emergency: "+
+			"4 amounts, each SIZE, PERCENT% or SIZE:PERCENT% (the smaller)")
 	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "existing directory for the data of new snapshots (the file system of --root)")
-	f.Var(number(&c.MaxLinks, math.MaxInt32), "max-links", "number of links from which on the tree takes no new ones from other nodes; status warns from a fifth of it on")
+	f.Var(number(&c.MaxLinks, math.MaxInt32), "max-links",
+		"number of links from which on the tree takes no new ones from other nodes; status warns from a fifth of it on")
 	onOff(f, &c.Emergency, "emergency", "a primary without space for its log goes on without one; else its clients get errors")
 	f.Var((*durationValue)(&c.EmergencyHold), "emergency-hold", "shortest time that a primary goes on without a log")
-	f.Var(percent(&c.Throttle.StartPercent), "write-throttle-start-percent", "from this use of the file system of --root on, large writes are slowed down; 0 = never")
-	f.Var(percent(&c.Throttle.EndPercent), "write-throttle-end-percent", "use of the file system of --root at which large writes are slowed down most")
-	f.Var(number(&c.Throttle.RateKB, math.MaxInt32), "write-throttle-ratelimit-kb", "KiB a second that large writes of a resource keep when they are slowed down most")
-	f.Var((*durationValue)(&c.WritebackAge), "writeback-age", "dirty data older than this goes to the disk; under load a primary waits up to ten times as long")
-	f.Var(listValue{&c.DiscardZeroes, checkDiskPattern}, "discard-zeroes", "disks that read zeroes after a discard although the kernel does not say so, as patterns like /dev/ssd/*; TRIM frees their space. Thin volumes and disks with an efficient command for zeroes need none")
-	f.Var(sizeValue{&c.PageCache, pagecache.MinLimit}, "page-cache", "how much of the page cache writes to all logs and disks may fill, at least 64M; 0 = no limit")
-	f.Var(sizeValue{to: &c.VerifyRate}, "verify-rate", "how much marsadm verify reads in a second, of all disks of this node together, and how much it repairs; 0 = no limit")
-	f.Var(sizeValue{to: &c.IndexMemory}, "index-memory", "memory per resource for the index of data that is logged and not yet on the disk (64 bytes per extent); writers are slowed down from a quarter on and wait beyond")
+	f.Var(percent(&c.Throttle.StartPercent), "write-throttle-start-percent",
+		"from this use of the file system of --root on, large writes are slowed down; 0 = never")
+	f.Var(percent(&c.Throttle.EndPercent), "write-throttle-end-percent",
+		"use of the file system of --root at which large writes are slowed down most")
+	f.Var(number(&c.Throttle.RateKB, math.MaxInt32), "write-throttle-ratelimit-kb",
+		"KiB a second that large writes of a resource keep when they are slowed down most")
+	f.Var((*durationValue)(&c.WritebackAge), "writeback-age",
+		"dirty data older than this goes to the disk; under load a primary waits up to ten times as long")
+	f.Var(listValue{&c.DiscardZeroes, checkDiskPattern}, "discard-zeroes",
+		"disks that read zeroes after a discard although the kernel does not say so, as patterns like /dev/ssd/*; "+
+			"TRIM frees their space. Thin volumes and disks with an efficient command for zeroes need none")
+	f.Var(sizeValue{&c.PageCache, pagecache.MinLimit}, "page-cache",
+		"how much of the page cache writes to all logs and disks may fill, at least 64M; 0 = no limit")
+	f.Var(sizeValue{to: &c.VerifyRate}, "verify-rate",
+		"how much marsadm verify reads in a second, of all disks of this node together, "+
+			"and how much it repairs; 0 = no limit")
+	f.Var(sizeValue{to: &c.IndexMemory}, "index-memory",
+		"memory per resource for the index of data that is logged and not yet on the disk (64 bytes per extent); "+
+			"writers are slowed down from a quarter on and wait beyond")
 }
 
 func (s *Settings) intervalFlags(f *pflag.FlagSet) {
@@ -202,7 +234,9 @@ func (s *Settings) validateRest() error {
 		err = errors.Join(err, fmt.Errorf("cron = %v is neither 0 nor at least 1s", s.Cron))
 	}
 	if c := &s.Node; c.Heartbeat >= c.AliveWindow {
-		err = errors.Join(err, fmt.Errorf("heartbeat = %v is not shorter than alive-window = %v: running peers would count as unreachable", c.Heartbeat, c.AliveWindow))
+		err = errors.Join(err,
+			fmt.Errorf("heartbeat = %v is not shorter than alive-window = %v: running peers would count as unreachable",
+				c.Heartbeat, c.AliveWindow))
 	}
 	return err
 }

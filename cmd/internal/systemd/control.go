@@ -92,7 +92,9 @@ func Lock(ctx context.Context, dir string) (unlock func(), err error) {
 		select {
 		case <-t.C:
 		case <-ctx.Done():
-			return nil, errors.Join(fmt.Errorf("another marsadm drives these services and has not finished (lock on %s): %w", dir, context.Cause(ctx)), f.Close())
+			return nil, errors.Join(
+				fmt.Errorf("another marsadm drives these services and has not finished (lock on %s): %w",
+					dir, context.Cause(ctx)), f.Close())
 		}
 	}
 }
@@ -195,7 +197,8 @@ func run(ctx context.Context, name string, args ...string) error {
 		return nil
 	}
 	text := strings.Join(strings.Fields(string(out)), " ")
-	return &ExitError{Command: strings.Join(append([]string{name}, args...), " "), Code: exitCode(err), Output: text[:min(len(text), maxOutput)], Err: err}
+	return &ExitError{Command: strings.Join(append([]string{name}, args...), " "), Code: exitCode(err),
+		Output: text[:min(len(text), maxOutput)], Err: err}
 }
 
 func exitCode(err error) int {

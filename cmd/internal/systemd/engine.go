@@ -182,7 +182,8 @@ func checkMountName(unit, text string) error {
 	}
 	for _, line := range strings.Split(text, "\n") {
 		if where, ok := strings.CutPrefix(strings.TrimSpace(line), "Where="); ok && EscapePath(where)+ext != unit {
-			return fmt.Errorf("systemd refuses the unit %s: for Where=%s it has to be %s; in the name of the template write @escvar{VAR} instead of @{VAR}", unit, where, EscapePath(where)+ext)
+			return fmt.Errorf("systemd refuses the unit %s: for Where=%s it has to be %s; "+
+				"in the name of the template write @escvar{VAR} instead of @{VAR}", unit, where, EscapePath(where)+ext)
 		}
 	}
 	return nil
@@ -221,7 +222,8 @@ func isUnit(name string) bool { return filepath.Ext(name) != scriptSuffix }
 
 // validUnit returns an error unless name is the plain file name of a unit or script.
 func validUnit(name string) error {
-	if name == "" || len(name) > 255 || strings.ContainsAny(name, "/\n\x00 \t") || name[0] == '.' || name[0] == '-' && filepath.Ext(name) == "" {
+	if name == "" || len(name) > 255 || strings.ContainsAny(name, "/\n\x00 \t") || name[0] == '.' ||
+		name[0] == '-' && filepath.Ext(name) == "" {
 		return fmt.Errorf("%q is not the name of a unit", name)
 	}
 	if !slices.Contains(suffixes, filepath.Ext(name)) {
@@ -243,7 +245,8 @@ func (e *Engine) write(u expanded, vars Vars) (changed bool, err error) {
 	t, unit, text := u.template, u.name, u.text
 	path, mode := e.place(unit)
 	var head strings.Builder
-	fmt.Fprintf(&head, "%sFROM %s\n%sNAME %s\n%sTO %s\n%sROOT %s\n%sRESOURCE %s\n### TEMPLATE MTIME %s\n", generatedMark, t.Path, generatedMark, unit, generatedMark, path,
+	fmt.Fprintf(&head, "%sFROM %s\n%sNAME %s\n%sTO %s\n%sROOT %s\n%sRESOURCE %s\n### TEMPLATE MTIME %s\n",
+		generatedMark, t.Path, generatedMark, unit, generatedMark, path,
 		generatedMark, vars["mars"], generatedMark, vars["res"], t.ModTime.UTC().Format("2006-01-02T15:04:05.000000000Z"))
 	for _, r := range u.refs {
 		fmt.Fprintf(&head, "###   REF: %s\n", r)
@@ -261,7 +264,8 @@ func (e *Engine) write(u expanded, vars Vars) (changed bool, err error) {
 	case err == nil && string(old) == text:
 		return false, nil
 	case err == nil && !isGenerated(string(old)):
-		return false, fmt.Errorf("%s exists and has not been generated: remove it, or name the unit of template %s differently", path, t.Path)
+		return false, fmt.Errorf(
+			"%s exists and has not been generated: remove it, or name the unit of template %s differently", path, t.Path)
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return false, err
 	}

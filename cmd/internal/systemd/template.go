@@ -13,7 +13,8 @@ import (
 )
 
 // suffixes are the file name suffixes of templates.
-var suffixes = []string{".service", ".socket", ".device", ".mount", ".automount", ".swap", ".target", ".path", ".timer", ".slice", ".scope", ".script"}
+var suffixes = []string{".service", ".socket", ".device", ".mount", ".automount", ".swap", ".target", ".path", ".timer",
+	".slice", ".scope", ".script"}
 
 // scriptSuffix is the suffix of scripts, which systemd does not know.
 const scriptSuffix = ".script"

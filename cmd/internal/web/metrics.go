@@ -33,7 +33,8 @@ func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 		answer(w, http.StatusServiceUnavailable, err.Error())
 		return
 	}
-	promhttp.HandlerFor(disjoint{s.process, Metrics(o, s.cfg.Counts)}, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}).ServeHTTP(w, r)
+	promhttp.HandlerFor(disjoint{s.process, Metrics(o, s.cfg.Counts)},
+		promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}).ServeHTTP(w, r)
 }
 
 // disjoint gathers from several gatherers that have no metric in common. prometheus.Gatherers would sort and check all metrics again,
@@ -60,7 +61,8 @@ func newProcessMetrics(lostMessages func() int64) prometheus.Gatherer {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector())
 	if lostMessages != nil {
-		opts := prometheus.CounterOpts{Name: "mars_messages_lost_total", Help: "Messages that marsd could not write, because their reader was hanging or gone."}
+		opts := prometheus.CounterOpts{Name: "mars_messages_lost_total",
+			Help: "Messages that marsd could not write, because their reader was hanging or gone."}
 		r.MustRegister(prometheus.NewCounterFunc(opts, func() float64 { return float64(lostMessages()) }))
 	}
 	return r
@@ -82,32 +84,39 @@ func counter(name, help string, labels ...string) metric {
 
 // The metrics. docs/MONITORING.md explains them.
 var (
-	nodeInfo       = gauge("node_info", "Name of the node and version of marsd; always 1.", "node", "version")
-	condition      = gauge("condition", "A condition of docs/CONDITIONS.md that is true now: 0 is a state, 1 a warning, 2 critical. Without resource it concerns the node.", "resource", "condition")
-	emergencyLevel = gauge("emergency_level", "How short the space for logs is, from 0 to 4. From 3 on secondaries stop fetching, at 4 primaries enter emergency mode.")
-	spaceFree      = gauge("space_free_bytes", "Free space in the file system of the tree and the logs.")
-	spaceSize      = gauge("space_size_bytes", "Size of the file system of the tree and the logs.")
-	inodesUsed     = gauge("space_inodes_used_ratio", "Part of the inodes that is in use in the file system of the tree, from 0 to 1.")
-	peerUp         = gauge("peer_up", "Whether marsd on another node is heard.", "peer")
-	peerSilent     = gauge("peer_silence_seconds", "Time since the last sign of life of another node.", "peer")
-	clockAhead     = gauge("peer_clock_offset_seconds", "How far the clock of another node was ahead when it was last connected.", "peer")
+	nodeInfo  = gauge("node_info", "Name of the node and version of marsd; always 1.", "node", "version")
+	condition = gauge("condition", "A condition of docs/CONDITIONS.md that is true now: "+
+		"0 is a state, 1 a warning, 2 critical. Without resource it concerns the node.", "resource", "condition")
+	emergencyLevel = gauge("emergency_level", "How short the space for logs is, from 0 to 4. "+
+		"From 3 on secondaries stop fetching, at 4 primaries enter emergency mode.")
+	spaceFree  = gauge("space_free_bytes", "Free space in the file system of the tree and the logs.")
+	spaceSize  = gauge("space_size_bytes", "Size of the file system of the tree and the logs.")
+	inodesUsed = gauge("space_inodes_used_ratio", "Part of the inodes that is in use in the file system of the tree, from 0 to 1.")
+	peerUp     = gauge("peer_up", "Whether marsd on another node is heard.", "peer")
+	peerSilent = gauge("peer_silence_seconds", "Time since the last sign of life of another node.", "peer")
+	clockAhead = gauge("peer_clock_offset_seconds", "How far the clock of another node was ahead when it was last connected.", "peer")
 
-	resourceInfo  = gauge("resource_info", "State of a resource on this node, in the words of marsadm view; always 1.", "resource", "role", "disk", "replication")
-	size          = gauge("resource_size_bytes", "Size of the device; with several volumes, of all of them.", "resource")
-	primary       = gauge("resource_primary", "Whether this node is primary.", "resource")
-	consistent    = gauge("resource_consistent", "Whether the disk of this node alone is, or at any moment could be made, a consistent copy.", "resource")
-	emergencyMode = gauge("resource_emergency", "Whether this node is in emergency mode: it logs nothing, and the others get no new data.", "resource")
-	fetchLag      = gauge("fetch_lag_seconds", "Age of the oldest write of the primary that is not in the logs of this node.", "resource")
-	fetchRest     = gauge("fetch_lag_bytes", "Log that is not on this node yet.", "resource")
-	replayLag     = gauge("replay_lag_seconds", "Age of the oldest write of the primary that is not on the disk of this node.", "resource")
-	replayRest    = gauge("replay_lag_bytes", "Log that is not on the disk of this node yet.", "resource")
-	replicaLag    = gauge("replica_lag_seconds", "Like mars_replay_lag_seconds for another member, as the primary knows it.", "resource", "replica")
-	replicaRest   = gauge("replica_lag_bytes", "Like mars_replay_lag_bytes for another member, as the primary knows it.", "resource", "replica")
-	syncRest      = gauge("sync_remaining_bytes", "What a full sync still has to compare or copy.", "resource")
-	logSize       = gauge("log_bytes", "Logs on this node.", "resource")
-	logFreeable   = gauge("log_deletable_bytes", "Logs on this node that no member needs.", "resource")
-	clients       = gauge("device_users", "Users of the device: mounts, processes and connections.", "resource")
-	inFlight      = gauge("device_requests_in_flight", "Requests to the device without an answer.", "resource")
+	resourceInfo = gauge("resource_info", "State of a resource on this node, in the words of marsadm view; always 1.",
+		"resource", "role", "disk", "replication")
+	size       = gauge("resource_size_bytes", "Size of the device; with several volumes, of all of them.", "resource")
+	primary    = gauge("resource_primary", "Whether this node is primary.", "resource")
+	consistent = gauge("resource_consistent",
+		"Whether the disk of this node alone is, or at any moment could be made, a consistent copy.", "resource")
+	emergencyMode = gauge("resource_emergency",
+		"Whether this node is in emergency mode: it logs nothing, and the others get no new data.", "resource")
+	fetchLag   = gauge("fetch_lag_seconds", "Age of the oldest write of the primary that is not in the logs of this node.", "resource")
+	fetchRest  = gauge("fetch_lag_bytes", "Log that is not on this node yet.", "resource")
+	replayLag  = gauge("replay_lag_seconds", "Age of the oldest write of the primary that is not on the disk of this node.", "resource")
+	replayRest = gauge("replay_lag_bytes", "Log that is not on the disk of this node yet.", "resource")
+	replicaLag = gauge("replica_lag_seconds",
+		"Like mars_replay_lag_seconds for another member, as the primary knows it.", "resource", "replica")
+	replicaRest = gauge("replica_lag_bytes", "Like mars_replay_lag_bytes for another member, as the primary knows it.",
+		"resource", "replica")
+	syncRest    = gauge("sync_remaining_bytes", "What a full sync still has to compare or copy.", "resource")
+	logSize     = gauge("log_bytes", "Logs on this node.", "resource")
+	logFreeable = gauge("log_deletable_bytes", "Logs on this node that no member needs.", "resource")
+	clients     = gauge("device_users", "Users of the device: mounts, processes and connections.", "resource")
+	inFlight    = gauge("device_requests_in_flight", "Requests to the device without an answer.", "resource")
 
 	readBytes    = counter("device_read_bytes", "Bytes that clients have read.", "resource")
 	writtenBytes = counter("device_written_bytes", "Bytes that clients have written, TRIM and WRITE_ZEROES included.", "resource")
@@ -116,8 +125,10 @@ var (
 	diskBytes    = counter("disk_written_bytes", "Bytes written from the log to the disk.", "resource")
 	syncedBytes  = counter("sync_compared_bytes", "Bytes that full syncs have compared.", "resource")
 
-	writeTime = prometheus.NewDesc("mars_write_duration_seconds", "Time to answer a write, TRIM or WRITE_ZEROES.", []string{"resource"}, nil)
-	flushTime = prometheus.NewDesc("mars_flush_duration_seconds", "Time to answer a FLUSH, or a write with FUA: until the data is durable.", []string{"resource"}, nil)
+	writeTime = prometheus.NewDesc("mars_write_duration_seconds", "Time to answer a write, TRIM or WRITE_ZEROES.",
+		[]string{"resource"}, nil)
+	flushTime = prometheus.NewDesc("mars_flush_duration_seconds",
+		"Time to answer a FLUSH, or a write with FUA: until the data is durable.", []string{"resource"}, nil)
 )
 
 // collector sends the metrics of one report to Prometheus' client library.

@@ -5,9 +5,10 @@ import "mars/cluster/status"
 // The metrics of the past that this node keeps. A resource without retention has none.
 var (
 	retentionWanted = gauge("retention_wanted_seconds", "Span of which this node has to keep every position.", "resource")
-	timelineExact   = gauge("timeline_exact_seconds", "Span up to now of which this node keeps every position; 0 while the timeline is interrupted.", "resource")
-	timelineOldest  = gauge("timeline_oldest_age_seconds", "Age of the oldest moment that this node keeps.", "resource")
-	timelineSize    = gauge("timeline_used_bytes", "Space that the past takes on this node.", "resource")
+	timelineExact   = gauge("timeline_exact_seconds",
+		"Span up to now of which this node keeps every position; 0 while the timeline is interrupted.", "resource")
+	timelineOldest = gauge("timeline_oldest_age_seconds", "Age of the oldest moment that this node keeps.", "resource")
+	timelineSize   = gauge("timeline_used_bytes", "Space that the past takes on this node.", "resource")
 )
 
 // timeline puts the past of this node.

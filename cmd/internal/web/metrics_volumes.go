@@ -7,8 +7,9 @@ var (
 	volumeSize       = gauge("volume_size_bytes", "Size of a volume.", "resource", "volume")
 	volumeHasDisk    = gauge("volume_disk_present", "Whether this node has a usable disk for a volume.", "resource", "volume")
 	volumeConsistent = gauge("volume_consistent", "Whether this node can take over with a volume.", "resource", "volume")
-	volumeSyncRest   = gauge("volume_sync_remaining_bytes", "What a full sync still has to compare or copy of a volume.", "resource", "volume")
-	volumeUsers      = gauge("volume_users", "Users of the device of a volume: mounts, processes and connections.", "resource", "volume")
+	volumeSyncRest   = gauge("volume_sync_remaining_bytes", "What a full sync still has to compare or copy of a volume.",
+		"resource", "volume")
+	volumeUsers = gauge("volume_users", "Users of the device of a volume: mounts, processes and connections.", "resource", "volume")
 )
 
 // volumes puts the volumes on this node.

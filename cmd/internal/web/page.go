@@ -31,7 +31,8 @@ var pageFiles embed.FS
 var pageTemplates = template.Must(template.ParseFS(pageFiles, "page/*.html"))
 
 // pagePolicy lets the page load its own files and nothing else.
-const pagePolicy = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+const pagePolicy = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; " +
+	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
 // page serves the state of the cluster to people.
 type page struct {

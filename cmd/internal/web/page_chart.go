@@ -42,7 +42,9 @@ func newCharts(t *trend.Trend, resources []string, until time.Time) []chart {
 		}
 		from := until.Add(-time.Duration(len(writes)) * step)
 		return []chart{
-			newChart("Writes of applications", writes, from, until, 1<<20, func(v float64) string { return status.SizeText(int64(v)) + "/s" }),
+			newChart("Writes of applications", writes, from, until, 1<<20, func(v float64) string {
+				return status.SizeText(int64(v)) + "/s"
+			}),
 			newChart("Largest lag", lag, from, until, 1, status.SpanText),
 		}
 	}
@@ -110,5 +112,6 @@ func newChart(title string, curve []float64, from, until time.Time, least float6
 	if most > 0 {
 		highest = "up to " + text(most)
 	}
-	return chart{Title: title, Most: highest, From: from.Format("15:04"), Until: until.Format("15:04"), Width: len(curve) - 1, Line: line.String(), Area: area.String()}
+	return chart{Title: title, Most: highest, From: from.Format("15:04"), Until: until.Format("15:04"),
+		Width: len(curve) - 1, Line: line.String(), Area: area.String()}
 }

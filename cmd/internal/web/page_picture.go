@@ -78,7 +78,8 @@ func picture(sum *status.Summary, m marks, all bool) (flows []flow, alone []box)
 	}
 	for _, host := range slices.Sorted(maps.Keys(roles)) { // a member can have left the cluster
 		if _, ok := boxes[host]; !ok {
-			boxes[host] = box{Host: status.Printable(host), Role: roles[host].text(false), State: "not in the cluster", Away: true, Mark: warning}
+			boxes[host] = box{Host: status.Printable(host), Role: roles[host].text(false), State: "not in the cluster",
+				Away: true, Mark: warning}
 			order = append(order, host)
 		}
 	}
@@ -181,7 +182,8 @@ func addEdges(edges map[edge]*streams, r status.ResourceSummary, m marks) {
 		}
 		s.replicas = append(s.replicas, rep)
 		split := rep.State == splitBrain
-		if split || !source.Primary || source.Silent || inEmergency(source) || member.Silent || member.Primary || member.State != nil && slices.Contains(noFlow, member.State.ReplicationState) {
+		if split || !source.Primary || source.Silent || inEmergency(source) || member.Silent || member.Primary ||
+			member.State != nil && slices.Contains(noFlow, member.State.ReplicationState) {
 			s.broken++
 		}
 		if st := member.State; st != nil && !member.Silent {

@@ -115,7 +115,8 @@ const maxOpenProblems = 6
 
 func newView(node, resource string, sum *status.Summary, t *trend.Trend, now time.Time) *view {
 	t.Date(sum.Problems, now)
-	v := &view{Node: status.Printable(node), Resource: status.Printable(resource), Live: "live", Mark: markOf(sum.Level), Clock: now.Format("15:04:05")}
+	v := &view{Node: status.Printable(node), Resource: status.Printable(resource), Live: "live",
+		Mark: markOf(sum.Level), Clock: now.Format("15:04:05")}
 	if resource != "" {
 		v.Live += "?resource=" + url.QueryEscape(resource)
 	}
@@ -209,7 +210,8 @@ func names(list []string) string {
 }
 
 func newProblem(p status.Problem) problem {
-	out := problem{Mark: markOf(p.Level), Resources: names(p.Resources), Text: status.Printable(p.Text), Effect: status.Printable(p.Effect), On: status.Printable(p.On)}
+	out := problem{Mark: markOf(p.Level), Resources: names(p.Resources), Text: status.Printable(p.Text),
+		Effect: status.Printable(p.Effect), On: status.Printable(p.On)}
 	out.Action = status.Printable(p.Command)
 	if p.Since != nil {
 		out.Since = status.SpanText(*p.Since)
@@ -320,11 +322,15 @@ func stateText(m status.MemberSummary) string {
 // plainStates translates the words of `marsadm view` for newcomers. Usual states have no text.
 var plainStates = map[string]string{
 	"Replaying": "", "Replicating": "", "UpToDate": "", "OutDated": "", "WriteBack": "", "Partial": "",
-	"Recovery": "replays its log", "InConsistent": "not consistent", "NoAttach": "not attached", "NotPresent": "no disk", "OtherDisk": "other disk",
-	"PausedSync": "sync paused", "PausedFetch": "fetch paused", "PausedReplay": "replay paused", "NotStarted": "detached", "Detached": "detached",
-	"NotYetPrimary": "not primary yet", "NoPrimaryDesignated": "no primary", "NoSuchPrimary": "no primary", "PrimaryUnreachable": "no connection to the primary",
-	"BehindHole": "before a gap", "Orphan": "orphan", "EmergencyMode": "emergency mode", "Syncing": "syncing", "ModuleNotLoaded": "marsd stopped",
-	"UnResponsive": "silent", "DefectiveLog": "damaged log", "IncompleteLog": "incomplete log", "MissingLog": "missing log",
+	"Recovery": "replays its log", "InConsistent": "not consistent", "NoAttach": "not attached",
+	"NotPresent": "no disk", "OtherDisk": "other disk",
+	"PausedSync": "sync paused", "PausedFetch": "fetch paused", "PausedReplay": "replay paused",
+	"NotStarted": "detached", "Detached": "detached",
+	"NotYetPrimary": "not primary yet", "NoPrimaryDesignated": "no primary", "NoSuchPrimary": "no primary",
+	"PrimaryUnreachable": "no connection to the primary",
+	"BehindHole":         "before a gap", "Orphan": "orphan", "EmergencyMode": "emergency mode", "Syncing": "syncing",
+	"ModuleNotLoaded": "marsd stopped",
+	"UnResponsive":    "silent", "DefectiveLog": "damaged log", "IncompleteLog": "incomplete log", "MissingLog": "missing log",
 }
 
 func plainState(word string) string {
@@ -362,7 +368,8 @@ func newEvents(list []trend.Event, now time.Time) []event {
 			if g.Kind == e.Kind && g.Text == e.Text && g.Time.Sub(e.Time) < eventWindow {
 				i = j
 			}
-			if i >= 0 || g.Resource == e.Resource || slices.Contains(g.resources, e.Resource) { // e stays below later events of its resource
+			// e stays below later events of its resource
+			if i >= 0 || g.Resource == e.Resource || slices.Contains(g.resources, e.Resource) {
 				break
 			}
 		}
@@ -391,6 +398,7 @@ func newEvents(list []trend.Event, now time.Time) []event {
 }
 
 var eventMarks = map[trend.Kind]mark{
-	trend.RoleChanged: busy, trend.SyncBegun: busy, trend.SyncEnded: fine, trend.CaughtUp: fine, trend.PeerReturned: fine, trend.EmergencyEnded: fine, trend.ProblemGone: fine,
+	trend.RoleChanged: busy, trend.SyncBegun: busy, trend.SyncEnded: fine, trend.CaughtUp: fine,
+	trend.PeerReturned: fine, trend.EmergencyEnded: fine, trend.ProblemGone: fine,
 	trend.FellBehind: warning, trend.PeerLost: warning, trend.ProblemFound: warning, trend.EmergencyBegun: critical,
 }

@@ -15,7 +15,8 @@ var volumeMarks = map[string]mark{
 
 func newVolumeRows(list []status.VolumeReport) (rows []volumeRow) {
 	for _, v := range list {
-		rows = append(rows, volumeRow{Name: status.Printable(v.DeviceName), Size: status.SizeText(v.SizeBytes), Host: status.Printable(v.Host),
+		rows = append(rows, volumeRow{Name: status.Printable(v.DeviceName), Size: status.SizeText(v.SizeBytes),
+			Host: status.Printable(v.Host),
 			Disk: status.Printable(v.Disk), State: status.Printable(v.StateText()), Mark: volumeMarks[v.State]})
 	}
 	return rows

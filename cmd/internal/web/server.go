@@ -69,7 +69,8 @@ func Start(ctx context.Context, cfg Config) *Server {
 		defer close(s.done)
 		for reported := ""; err != nil; l, err = s.listen() {
 			if err.Error() != reported {
-				cfg.Log.Error("no HTTP server: metrics and page are missing until the address can be used", logkey.Addr, cfg.Addr, logkey.Err, err)
+				cfg.Log.Error("no HTTP server: metrics and page are missing until the address can be used",
+					logkey.Addr, cfg.Addr, logkey.Err, err)
 				reported = err.Error()
 			}
 			select {
@@ -87,7 +88,8 @@ func Start(ctx context.Context, cfg Config) *Server {
 func newServer(ctx context.Context, cfg Config) *Server {
 	machine, _ := os.Hostname()
 	named, _, _ := net.SplitHostPort(cfg.Addr)
-	s := &Server{cfg: cfg, hosts: newKnownHosts(append([]string{machine, named}, cfg.Names...)...), reports: reports{make: cfg.Report}, process: newProcessMetrics(cfg.LostMessages), done: make(chan struct{})}
+	s := &Server{cfg: cfg, hosts: newKnownHosts(append([]string{machine, named}, cfg.Names...)...),
+		reports: reports{make: cfg.Report}, process: newProcessMetrics(cfg.LostMessages), done: make(chan struct{})}
 	s.ending, s.end = context.WithCancel(ctx)
 	s.http = &http.Server{
 		Handler:           s.guard(s.routes()),
@@ -166,7 +168,8 @@ func (s *Server) guard(next http.Handler) http.Handler {
 			h.Set("Allow", "GET, HEAD")
 			refuse(http.StatusMethodNotAllowed, "only GET and HEAD: this server changes nothing")
 		case !s.hosts.accepts(r.Host):
-			refuse(http.StatusMisdirectedRequest, "unknown host name in the request. Use the address, localhost or the name of the machine, or add the name to the setting http-names of marsd")
+			refuse(http.StatusMisdirectedRequest, "unknown host name in the request. "+
+				"Use the address, localhost or the name of the machine, or add the name to the setting http-names of marsd")
 		case r.ContentLength != 0:
 			refuse(http.StatusRequestEntityTooLarge, "a request has no body here")
 		default:

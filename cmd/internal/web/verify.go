@@ -8,11 +8,14 @@ import (
 
 // The metrics of verify. Each member reports all copies, because the verdicts are in the tree.
 var (
-	verifyRunning   = gauge("verify_running", "Whether a verify is ordered or running.", "resource")
-	verifyInterval  = gauge("verify_interval_seconds", "Interval at which verify is scheduled.", "resource")
-	verifyEqualAge  = gauge("verify_equal_age_seconds", "Time since the copy of a member was last proven equal; missing if it never was.", "resource", "replica")
-	verifyDifferent = gauge("verify_different_bytes", "Bytes of the copy of a member that are known to differ or to be unreadable.", "resource", "replica")
-	verifyRest      = gauge("verify_remaining_bytes", "What a member still has to read for the verify that is running.", "resource", "replica")
+	verifyRunning  = gauge("verify_running", "Whether a verify is ordered or running.", "resource")
+	verifyInterval = gauge("verify_interval_seconds", "Interval at which verify is scheduled.", "resource")
+	verifyEqualAge = gauge("verify_equal_age_seconds",
+		"Time since the copy of a member was last proven equal; missing if it never was.", "resource", "replica")
+	verifyDifferent = gauge("verify_different_bytes",
+		"Bytes of the copy of a member that are known to differ or to be unreadable.", "resource", "replica")
+	verifyRest = gauge("verify_remaining_bytes", "What a member still has to read for the verify that is running.",
+		"resource", "replica")
 )
 
 // verify puts the metrics of a resource that was verified or has a schedule.

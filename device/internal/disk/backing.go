@@ -84,7 +84,9 @@ func openBacking(fsys vfs.FS, path string) (*backing, error) {
 	}
 	f, err := fsys.OpenFile(path, flags, 0)
 	if errors.Is(err, syscall.EBUSY) {
-		return nil, fmt.Errorf("open disk %s: %w by another process (mounted, or part of a volume group, RAID or mapping): %w", path, ErrInUse, err)
+		return nil, fmt.Errorf(
+			"open disk %s: %w by another process (mounted, or part of a volume group, RAID or mapping): %w",
+			path, ErrInUse, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open disk: %w", err)

@@ -107,7 +107,8 @@ func OpenEvidence(fsys vfs.FS, path string, at logfile.Position, dirtyEnd int64)
 	v.fileExists = true
 	for i := range 2 {
 		if s, ok := readSlot(f, i); ok && s.Number > v.number {
-			v.number, v.nextSlot, v.otherPosition = s.Number, 1-i, !slices.Contains(s.At[:], here) || dirtyEnd > at.Offset && s.Dirty != dirty
+			v.number, v.nextSlot, v.otherPosition = s.Number, 1-i, !slices.Contains(s.At[:], here) ||
+				dirtyEnd > at.Offset && s.Dirty != dirty
 			v.samples, v.wideCount = s.Samples[:s.Count], int(s.Wide)
 		}
 	}
@@ -140,7 +141,8 @@ func (v *Evidence) save(durable bool) error {
 		_ = v.fs.Mkdir(filepath.Dir(v.path), 0o700) // an error shows when the file is written
 	}
 	v.number++
-	s := evidenceSlot{Magic: evidenceMagic, Version: evidenceVersion, Number: v.number, Count: uint32(len(v.samples)), Wide: uint32(v.wideCount), At: v.positions, Dirty: v.dirtyEnd}
+	s := evidenceSlot{Magic: evidenceMagic, Version: evidenceVersion, Number: v.number, Count: uint32(len(v.samples)),
+		Wide: uint32(v.wideCount), At: v.positions, Dirty: v.dirtyEnd}
 	copy(s.Samples[:], v.samples)
 	p, err := binary.Append(nil, binary.LittleEndian, &s)
 	if err != nil {

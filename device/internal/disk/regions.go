@@ -367,7 +367,8 @@ func readWritten(fsys vfs.FS, path string) (*writtenTable, error) {
 	t := &writtenTable{}
 	for n := 0; len(b) >= sectorSize; n, b = n+1, b[sectorSize:] {
 		s := b[:sectorSize]
-		if binary.LittleEndian.Uint32(s[sectorBody:]) != uint32(n) || binary.LittleEndian.Uint32(s[sectorBody+4:]) != crc32.Checksum(s[:sectorBody+4], castagnoli) {
+		if binary.LittleEndian.Uint32(s[sectorBody:]) != uint32(n) ||
+			binary.LittleEndian.Uint32(s[sectorBody+4:]) != crc32.Checksum(s[:sectorBody+4], castagnoli) {
 			return nil, fmt.Errorf("%s is damaged in sector %d", path, n)
 		}
 		if n == 0 {

@@ -35,7 +35,8 @@ func (d *backing) truncated() error {
 	if at == math.MaxInt64 {
 		return nil
 	}
-	return fmt.Errorf("%w: disk %s was truncated to %d bytes while in use, the device has %d; what was after that is lost", syscall.EIO, d.path, at, d.deviceSize.Load())
+	return fmt.Errorf("%w: disk %s was truncated to %d bytes while in use, the device has %d; what was after that is lost",
+		syscall.EIO, d.path, at, d.deviceSize.Load())
 }
 
 // LostFrom is the first address of d that was lost by truncation; math.MaxInt64: none.

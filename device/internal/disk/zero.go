@@ -107,7 +107,9 @@ func (d *backing) free(ctx context.Context, off, length int64) {
 }
 
 // inSteps calls do for consecutive parts of a range, and between as zero does.
-func (d *backing) inSteps(ctx context.Context, off, end int64, hole bool, do func(off, to int64) error, between func(at int64) error) error {
+func (d *backing) inSteps(
+	ctx context.Context, off, end int64, hole bool, do func(off, to int64) error, between func(at int64) error,
+) error {
 	for s := (stepper{length: minZeroStep}); off < end; {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)

@@ -25,7 +25,8 @@ func (d *backing) probeZeroing() {
 		d.probeBlockDevice()
 	default:
 		// Tried after the end, where there is no data.
-		err := unix.Fallocate(d.fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, (d.Size()+zeroAlign-1)/zeroAlign*zeroAlign, zeroAlign)
+		err := unix.Fallocate(d.fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE,
+			(d.Size()+zeroAlign-1)/zeroAlign*zeroAlign, zeroAlign)
 		d.zeroing.punches = err == nil
 	}
 }
@@ -139,7 +140,8 @@ func dmTarget(dev uint64, flags uint32) (kind string, args []string, err error) 
 	}
 	defer ctl.Close()
 	var buf [4096]byte
-	head := unix.DmIoctl{Version: [3]uint32{unix.DM_VERSION_MAJOR}, Data_size: uint32(len(buf)), Data_start: unix.SizeofDmIoctl, Flags: flags, Dev: dev}
+	head := unix.DmIoctl{Version: [3]uint32{unix.DM_VERSION_MAJOR}, Data_size: uint32(len(buf)),
+		Data_start: unix.SizeofDmIoctl, Flags: flags, Dev: dev}
 	copy(buf[:], (*[unix.SizeofDmIoctl]byte)(unsafe.Pointer(&head))[:])
 	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, ctl.Fd(), unix.DM_TABLE_STATUS, uintptr(unsafe.Pointer(&buf))); errno != 0 {
 		return "", nil, errno

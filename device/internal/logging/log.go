@@ -199,7 +199,8 @@ func (l *Log) Fail(w *logfile.Writer, cause error) error {
 	if full {
 		errno = syscall.ENOSPC // a virtual machine pauses instead of passing an error on to its file system
 	}
-	f := &logFailure{report.LogError{Err: fmt.Errorf("%w: resource %s: log %s failed after %d, durable up to %d: %v; writes are refused until a new log is started",
+	f := &logFailure{report.LogError{Err: fmt.Errorf("%w: resource %s: log %s failed after %d, durable up to %d: %v; "+
+		"writes are refused until a new log is started",
 		errno, l.rep.Resource, w.Name(), w.End(), w.Durable(), cause), Full: full}}
 	if !l.failed.CompareAndSwap(nil, f) {
 		return l.failed.Load().err

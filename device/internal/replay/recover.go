@@ -337,12 +337,14 @@ func (r *recovery) restoreLength(start logfile.Position, size int64) error {
 func (r *Replayer) cutDirtyZone(pos logfile.Position, force bool) error {
 	dirtyEnd := r.wb.DirtyZoneEnd()
 	if !force {
-		return fmt.Errorf("log ends at %v, but the disk may have parts of it up to %d: fetch it from a peer, or force and check the data", pos, dirtyEnd)
+		return fmt.Errorf("log ends at %v, but the disk may have parts of it up to %d: "+
+			"fetch it from a peer, or force and check the data", pos, dirtyEnd)
 	}
 	if err := r.chain.NoteGivenUp(pos.Log); err != nil {
 		return err
 	}
-	r.rep.Log.Error("forced: the disk may have incomplete writes; check the data. An empty given-up-log file notes it until this disk has been synced in full: leave it there", "position", pos.String(), "dirty_end", dirtyEnd)
+	r.rep.Log.Error("forced: the disk may have incomplete writes; check the data. An empty given-up-log file notes "+
+		"it until this disk has been synced in full: leave it there", "position", pos.String(), "dirty_end", dirtyEnd)
 	r.wb.CutDirtyZone(pos.Offset)
 	return nil
 }

@@ -210,7 +210,8 @@ func (r *Replayer) NextLog(name logfile.Name) error {
 	case name.Seq <= cur.Log.Seq: // numbers may be left out: the caller knows what follows
 		return r.rep.StateErr("next log "+name.String(), "it does not follow "+cur.Log.String())
 	case !r.wb.Repaired():
-		return r.rep.StateErr("next log "+name.String(), fmt.Sprintf("the dirty zone up to %v,%d is not repaired", cur.Log, r.wb.DirtyZoneEnd()))
+		return r.rep.StateErr("next log "+name.String(), fmt.Sprintf("the dirty zone up to %v,%d is not repaired",
+			cur.Log, r.wb.DirtyZoneEnd()))
 	}
 	size, err := r.chain.Size(cur.Log)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

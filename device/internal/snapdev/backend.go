@@ -135,7 +135,9 @@ func (b *Backend) DirtyExtents(bitmap string, dst []request.Extent, off, end int
 
 // appendExtents appends at most limit extents of [off, end). next returns the length of the extent at an offset, and
 // whether it has the state.
-func appendExtents(dst []request.Extent, off, end int64, limit int, state request.State, next func(off, end int64) (int64, bool, error)) ([]request.Extent, error) {
+func appendExtents(dst []request.Extent, off, end int64, limit int, state request.State,
+	next func(off, end int64) (int64, bool, error),
+) ([]request.Extent, error) {
 	for ; off < end && limit > 0; limit-- {
 		length, has, err := next(off, end)
 		if err != nil {

@@ -94,7 +94,9 @@ func (b *Backend) Extents(dst []request.Extent, off, end int64, limit int) ([]re
 }
 
 // extents appends the results of get for the pieces of a range, as long as each is complete.
-func (b *Backend) extents(dst []request.Extent, off, end int64, limit int, get func([]request.Extent, int64, int64, int) ([]request.Extent, error)) ([]request.Extent, error) {
+func (b *Backend) extents(dst []request.Extent, off, end int64, limit int,
+	get func([]request.Extent, int64, int64, int) ([]request.Extent, error),
+) ([]request.Extent, error) {
 	most := len(dst) + limit
 	err := b.each(off, end-off, func(p volume.Piece) (more bool, err error) {
 		first := len(dst)

@@ -75,14 +75,15 @@ func (s *Session) order(o rules.Order) error {
 		return err
 	}
 	given := link.Read(s.Tree).Stamp
-	err := s.Await(context.Background(), s.Where(), o.Host+" has set its links", []string{o.Res.Dir(), path.Dir(link.Path)}, func(t *symlinktree.Snapshot) (bool, string) {
-		for _, l := range o.Links {
-			if e, _ := t.Entry(l.Path); e.Stamp < given {
-				return false, l.Path + " is unchanged"
+	err := s.Await(context.Background(), s.Where(), o.Host+" has set its links", []string{o.Res.Dir(), path.Dir(link.Path)},
+		func(t *symlinktree.Snapshot) (bool, string) {
+			for _, l := range o.Links {
+				if e, _ := t.Entry(l.Path); e.Stamp < given {
+					return false, l.Path + " is unchanged"
+				}
 			}
-		}
-		return true, ""
-	})
+			return true, ""
+		})
 	for _, l := range o.Links {
 		if now, _ := s.Tree.Get(l.Path); err == nil && now != l.Value { // a marsd that has just started keeps its position
 			err = refusal.New("repeat the command, or run it on "+o.Host, "%s has kept its value of %s", o.Host, l.Path)

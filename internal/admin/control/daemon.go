@@ -15,7 +15,8 @@ import (
 
 // Contact returns when marsd of a host was last heard here.
 func (s *Session) Contact(t status.Tree, host string) status.Contact {
-	c := status.Context{Tree: t, Node: s.Node, Now: s.Tree.Clock().Now(), Real: s.Env.Now(), LinkAge: s.ages().OfLink, Daemon: machine.Daemon(s.Tree.Root())}
+	c := status.Context{Tree: t, Node: s.Node, Now: s.Tree.Clock().Now(), Real: s.Env.Now(), LinkAge: s.ages().OfLink,
+		Daemon: machine.Daemon(s.Tree.Root())}
 	return c.Contact(host)
 }
 
@@ -56,9 +57,11 @@ func (s *Session) notRunning() error {
 		return refusal.New("mend that, then: systemctl start marsd", "marsd does not start on %s: %s", s.Node, why)
 	}
 	if s.daemonLocks() {
-		return refusal.New("marsd may still be reading its tree: try again, or see its log", "marsd runs on %s, but does not answer (%s)", s.Node, seen)
+		return refusal.New("marsd may still be reading its tree: try again, or see its log",
+			"marsd runs on %s, but does not answer (%s)", s.Node, seen)
 	}
-	return refusal.New(fmt.Sprintf("start it: marsd --root %s --node %s", s.Tree.Root(), s.Node), "marsd is not running on %s (%s)", s.Node, seen)
+	return refusal.New(fmt.Sprintf("start it: marsd --root %s --node %s", s.Tree.Root(), s.Node),
+		"marsd is not running on %s (%s)", s.Node, seen)
 }
 
 // NeedDaemon returns an error if marsd does not run on this node. It waits for a marsd that is starting. In a dry run no

@@ -187,7 +187,8 @@ func checkRoot(env Env, root string, isDefault, mustBeMounted bool) error {
 	st, err := stat(root)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return refusal.NotFound.New("make it and mount its filesystem, or name another root with --root or MARS_ROOT", "the root %s does not exist", root)
+		return refusal.NotFound.New("make it and mount its filesystem, or name another root with --root or MARS_ROOT",
+			"the root %s does not exist", root)
 	case err != nil:
 		return err
 	case !st.IsDir():

@@ -31,7 +31,8 @@ func (s *Session) Unless(link string, reversed func(value string) bool) *Session
 	return s.Watching(func() error {
 		s.rescan(path.Dir(link))
 		if v, ok := s.Tree.Get(link); ok && reversed(v) {
-			return refusal.New(fmt.Sprintf("marsadm why %s shows the state; repeat the command if it is still wanted", s.Res), "another command has set %s to %s meanwhile", link, v)
+			return refusal.New(fmt.Sprintf("marsadm why %s shows the state; repeat the command if it is still wanted",
+				s.Res), "another command has set %s to %s meanwhile", link, v)
 		}
 		return nil
 	})

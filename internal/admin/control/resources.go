@@ -14,7 +14,9 @@ import (
 
 // AllResources returns the resources of the session's host on which an operation with this access can work.
 func (s *Session) AllResources(a rules.Access) []string {
-	return slices.DeleteFunc(status.ResourcesOf(s.Tree, s.Host), func(r string) bool { return rules.OnlyGuest(s.Tree, symlinktree.Resource(r), s.Host, a) })
+	return slices.DeleteFunc(status.ResourcesOf(s.Tree, s.Host), func(r string) bool {
+		return rules.OnlyGuest(s.Tree, symlinktree.Resource(r), s.Host, a)
+	})
 }
 
 // Resources checks the names of resources, and returns them sorted. It asks the peers for a resource that is not known here.

@@ -154,7 +154,9 @@ func (s *Session) Status() *status.Context {
 
 // Logs reads the logfiles on this node.
 func (s *Session) Logs() machine.Logs {
-	return machine.Logs{FS: s.Env.FS, Root: s.Tree.Root(), Node: s.Node, Failed: func(res string, err error) { s.Detail("list logfiles of %s: %v", res, err) }}
+	return machine.Logs{FS: s.Env.FS, Root: s.Tree.Root(), Node: s.Node, Failed: func(res string, err error) {
+		s.Detail("list logfiles of %s: %v", res, err)
+	}}
 }
 
 // NewClient returns an *admin.Client that works in an open session. Package admin sets it, and marsadm calls it.

@@ -88,14 +88,17 @@ func (x *absorption) start(ctx context.Context) error {
 		err = x.checkClosed(ctx)
 	}
 	if err != nil {
-		s.Warn("%s has all its data, but may be closed. Repeat the command; or, to use it again: marsadm up %s on each member, then marsadm primary %s", other, other, other)
+		s.Warn("%s has all its data, but may be closed. Repeat the command; or, to use it again: "+
+			"marsadm up %s on each member, then marsadm primary %s", other, other, other)
 		return err
 	}
 	return x.finish(ctx, end)
 }
 
 // awaitMembers waits until cond misses nothing about the members of the resource and its primary, which is this host.
-func awaitMembers(ctx context.Context, s *control.Session, what string, cond func(status.Tree, symlinktree.Resource, string) (string, error)) error {
+func awaitMembers(ctx context.Context, s *control.Session, what string,
+	cond func(status.Tree, symlinktree.Resource, string) (string, error),
+) error {
 	return s.AwaitChecked(ctx, what, func(t *symlinktree.Snapshot) (bool, string, error) {
 		missing, err := cond(t, s.Res, s.Host)
 		return missing == "" && err == nil, missing, err
@@ -186,7 +189,8 @@ func (x *absorption) finish(ctx context.Context, end []change.Op) error {
 		return err
 	}
 	v, _ := next.Find(x.in.Name)
-	s.Done("resource %s is the volume %s now: %d bytes on %s", x.other.Res, volume.DeviceName(s.Res, v.Name), v.Size, growth.Disk(s.Tree, s.Res, s.Host, v).Path)
+	s.Done("resource %s is the volume %s now: %d bytes on %s", x.other.Res, volume.DeviceName(s.Res, v.Name), v.Size,
+		growth.Disk(s.Tree, s.Res, s.Host, v).Path)
 	tellMissingDisks(s, v)
 	return nil
 }

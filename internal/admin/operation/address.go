@@ -75,7 +75,8 @@ func DeleteHost(_ context.Context, s *control.Session, h string) error {
 		}
 	}
 	if len(stores) > 0 && !s.Force {
-		return refusal.InUse.New(fmt.Sprintf("marsadm leave-resource --host=%s --force for each, or --force", h), "%s is a member of resources: %s", h, rules.Words(stores))
+		return refusal.InUse.New(fmt.Sprintf("marsadm leave-resource --host=%s --force for each, or --force", h),
+			"%s is a member of resources: %s", h, rules.Words(stores))
 	}
 	return s.Apply(append(rules.PlanRevoke(s.Tree, h), change.Delete(schema.Address.Of(h).Path)))
 }

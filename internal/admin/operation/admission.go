@@ -65,9 +65,10 @@ func Invite(ctx context.Context, s *control.Session, host string, o InviteOption
 		return "", nil
 	}
 	own := schema.Key.Of(s.Node)
-	err = s.Await(ctx, s.Command+" on "+s.Node, "marsd has published its key", []string{schema.OrdersDir.Path}, func(t *symlinktree.Snapshot) (bool, string) {
-		return own.Exists(t), "an older marsd does not: systemctl reload marsd"
-	})
+	err = s.Await(ctx, s.Command+" on "+s.Node, "marsd has published its key",
+		[]string{schema.OrdersDir.Path}, func(t *symlinktree.Snapshot) (bool, string) {
+			return own.Exists(t), "an older marsd does not: systemctl reload marsd"
+		})
 	if err != nil {
 		return "", err
 	}
@@ -141,9 +142,10 @@ func redeemToken(ctx context.Context, s *control.Session, in rules.JoinInput, te
 		return err
 	}
 	dirs := []string{dir.Path, schema.OrdersDir.Path}
-	err = s.Await(ctx, s.Command+" "+in.Peer+" on "+s.Node, in.Peer+" has accepted the token", dirs, func(t *symlinktree.Snapshot) (bool, string) {
-		return answer.Exists(t), "marsd has no answer yet"
-	})
+	err = s.Await(ctx, s.Command+" "+in.Peer+" on "+s.Node, in.Peer+" has accepted the token", dirs,
+		func(t *symlinktree.Snapshot) (bool, string) {
+			return answer.Exists(t), "marsd has no answer yet"
+		})
 	if text := answer.Get(s.Tree); err == nil && text != symlinktree.MessageOK {
 		return refusal.New(fmt.Sprintf("a new token, on %s: marsadm invite %s", in.Peer, s.Node), "%s", text)
 	}
@@ -204,7 +206,8 @@ func SetBackup(s *control.Session, host string, list []string) error {
 	}
 	for _, r := range status.ResourcesOf(s.Tree, host) {
 		if !slices.Contains(list, r) {
-			return refusal.InUse.New(fmt.Sprintf("on %s: marsadm down %s; marsadm leave-resource %s", host, r, r), "%s has a replica of %s", host, r)
+			return refusal.InUse.New(fmt.Sprintf("on %s: marsadm down %s; marsadm leave-resource %s", host, r, r),
+				"%s has a replica of %s", host, r)
 		}
 	}
 	path, text := schema.Backup.Of(host).To(list)

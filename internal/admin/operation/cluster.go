@@ -25,10 +25,12 @@ func CreateCluster(ctx context.Context, s *control.Session, address string) erro
 		return nil
 	}
 	if hosts := symlinktree.Hosts(s.Tree); len(hosts) > 0 && !s.Force {
-		return refusal.Exists.New("this node is part of a cluster already; to start again use an empty root", "%s/ips has hosts: %s", s.Tree.Root(), rules.Words(hosts))
+		return refusal.Exists.New("this node is part of a cluster already; to start again use an empty root",
+			"%s/ips has hosts: %s", s.Tree.Root(), rules.Words(hosts))
 	}
 	if uuid, ok := s.Tree.Get(schema.UUID.Path); ok {
-		return refusal.Exists.New("a cluster keeps its identity for ever; to start again use an empty root", "there is a cluster already: uuid %s", uuid)
+		return refusal.Exists.New("a cluster keeps its identity for ever; to start again use an empty root",
+			"there is a cluster already: uuid %s", uuid)
 	}
 	if err := symlinktree.ValidName(s.Host); err != nil {
 		return refusal.Usage("host name: %v", err)
@@ -112,25 +114,26 @@ func JoinCluster(ctx context.Context, s *control.Session, peer, peerAddress, add
 func finishJoin(ctx context.Context, s *control.Session, in rules.JoinInput) error {
 	var again, refused time.Time
 	where := s.Command + " " + in.Peer + " on " + in.Host
-	err := s.Await(ctx, where, "the tree of "+in.Peer+" has arrived", []string{"", schema.AddressDir.Path}, func(t *symlinktree.Snapshot) (bool, string) {
-		if now := s.Env.Clock(); now.After(again) {
-			again = now.Add(time.Second)
-			// A request that fails is repeated a second later.
-			_, _ = s.Pull(in.Peer), s.Trigger(control.ExchangeChanges)
-		}
-		uuid, ok := t.Get(schema.UUID.Path)
-		arrived := ok && uuid != symlinktree.AnyUUID
-		trouble, reason := joinProblem(s, t, in)
-		switch now := s.Env.Clock(); {
-		case arrived || joinRefused(s, t, in, reason) == nil:
-			refused = time.Time{}
-		case refused.IsZero():
-			refused = now
-		case now.Sub(refused) > refusalGrace:
-			return true, trouble
-		}
-		return arrived, trouble
-	})
+	err := s.Await(ctx, where, "the tree of "+in.Peer+" has arrived", []string{"", schema.AddressDir.Path},
+		func(t *symlinktree.Snapshot) (bool, string) {
+			if now := s.Env.Clock(); now.After(again) {
+				again = now.Add(time.Second)
+				// A request that fails is repeated a second later.
+				_, _ = s.Pull(in.Peer), s.Trigger(control.ExchangeChanges)
+			}
+			uuid, ok := t.Get(schema.UUID.Path)
+			arrived := ok && uuid != symlinktree.AnyUUID
+			trouble, reason := joinProblem(s, t, in)
+			switch now := s.Env.Clock(); {
+			case arrived || joinRefused(s, t, in, reason) == nil:
+				refused = time.Time{}
+			case refused.IsZero():
+				refused = now
+			case now.Sub(refused) > refusalGrace:
+				return true, trouble
+			}
+			return arrived, trouble
+		})
 	if err == nil && !refused.IsZero() {
 		t := s.Tree.Snapshot()
 		_, reason := joinProblem(s, t, in)
@@ -156,7 +159,8 @@ func finishJoin(ctx context.Context, s *control.Session, in rules.JoinInput) err
 		s.Inform("%s is a backup node, and may store: %s", in.Host, rules.Words(schema.Backup.Of(in.Host).Get(s.Tree)))
 	}
 	if known := schema.Address.Of(in.Peer).Get(s.Tree); in.PeerIP != "" && !sameAddress(known, in.PeerIP) {
-		s.Warn("%s was reached at %s, but its address in the cluster is %s. If other nodes cannot reach that, as behind NAT: marsadm lowlevel-set-host-ip %s %s",
+		s.Warn("%s was reached at %s, but its address in the cluster is %s. "+
+			"If other nodes cannot reach that, as behind NAT: marsadm lowlevel-set-host-ip %s %s",
 			in.Peer, in.PeerIP, known, in.Peer, in.PeerIP)
 	}
 	for _, r := range status.ResourcesOf(s.Tree, in.Host) {
@@ -182,7 +186,8 @@ func joinRefused(s *control.Session, t status.Tree, in rules.JoinInput, reason m
 	addr := schema.Address.Of(in.Peer).Get(t)
 	switch connection := reason.Code; {
 	case connection == message.KeyRejected:
-		return refusal.New(fmt.Sprintf("if this machine replaces it, on %s: marsadm set-key %s %s", in.Peer, in.Host, reason.Arg(message.NodeKey))+again,
+		return refusal.New(fmt.Sprintf("if this machine replaces it, on %s: marsadm set-key %s %s",
+			in.Peer, in.Host, reason.Arg(message.NodeKey))+again,
 			"%s refuses %s: the cluster has a node of that name with another key", in.Peer, in.Host)
 	case connection == message.NotInvited:
 		return refusal.New(fmt.Sprintf("on %s: marsadm invite %s prints the command to run here", in.Peer, in.Host),
@@ -195,7 +200,8 @@ func joinRefused(s *control.Session, t status.Tree, in rules.JoinInput, reason m
 		return refusal.New(hint+again, "%s refuses %s: their cluster secrets differ", in.Peer, in.Host)
 	case in.PeerIP != "" && !sameAddress(addr, in.PeerIP) && connection != "":
 		return refusal.New(fmt.Sprintf("on %s: marsadm lowlevel-set-host-ip %s %s", in.Peer, in.Peer, in.PeerIP)+again,
-			"%s answers at %s, but its cluster has the address %s for it, and %s cannot connect to that one", in.Peer, in.PeerIP, addr, in.Host)
+			"%s answers at %s, but its cluster has the address %s for it, and %s cannot connect to that one",
+			in.Peer, in.PeerIP, addr, in.Host)
 	}
 	return nil
 }
@@ -218,7 +224,8 @@ func joinProblem(s *control.Session, t *symlinktree.Snapshot, in rules.JoinInput
 // LeaveCluster takes the host out of the cluster, or cancels a pending JoinCluster.
 func LeaveCluster(ctx context.Context, s *control.Session) error {
 	if rules.JoinPending(s.Tree) {
-		if err := s.Apply(rules.PlanCancelJoin(s.Tree.Snapshot(), append(rules.AddressPaths(s.Tree), schema.UUID.Path, schema.Backup.Of(s.Node).Path))); err != nil {
+		if err := s.Apply(rules.PlanCancelJoin(s.Tree.Snapshot(),
+			append(rules.AddressPaths(s.Tree), schema.UUID.Path, schema.Backup.Of(s.Node).Path))); err != nil {
 			return err
 		}
 		s.Done("the request to join a cluster is taken back")
@@ -258,7 +265,8 @@ func LeaveCluster(ctx context.Context, s *control.Session) error {
 		s.Done("%s has left %s", s.Host, r)
 	}
 	// First the note that the host leaves in order: once its address is gone, the other nodes accept no links from it.
-	batch := append([]change.Op{change.Delete(schema.OldDeleted.Of(s.Host).Path)}, rules.PlanLeaveCluster(s.Tree.Snapshot(), s.Host, s.Node)...)
+	batch := append([]change.Op{change.Delete(schema.OldDeleted.Of(s.Host).Path)},
+		rules.PlanLeaveCluster(s.Tree.Snapshot(), s.Host, s.Node)...)
 	if err := s.Apply(batch); err != nil {
 		return err
 	}

@@ -34,7 +34,8 @@ func Cron(ctx context.Context, s *control.Session, list []string, autoclean time
 			errs = append(errs, refusal.Named(err, s.Command, res, s.Host))
 		}
 	}
-	note(s.Apply(append([]change.Op{change.Set(schema.AdmVersion.Of(s.Node).To(rules.Version))}, planLinkPurge(s, rules.GlobalDirs(s.Tree))...)), "")
+	note(s.Apply(append([]change.Op{change.Set(schema.AdmVersion.Of(s.Node).To(rules.Version))},
+		planLinkPurge(s, rules.GlobalDirs(s.Tree))...)), "")
 	note(s.Apply(rules.PlanDeparted(s.Tree.Snapshot(), s.Node, s.StampBefore(2*s.Window))), "")
 	note(removeTemps(s), "")
 	for _, res := range status.Resources(s.Tree) { // also those that this node has left

@@ -95,7 +95,8 @@ func (f *failover) plan(ctx context.Context, x *Outcome) (err error) {
 	x.Failover, err = rules.PlanFailover(s.Status(), rules.FailoverInput{Silent: f.silent, Force: s.Force, MaxLoss: f.MaxLoss})
 	if err == nil && !s.Force && before.Method == rules.Takeover && x.WithSilent > before.WithSilent {
 		return refusal.WouldLoseData.New("bring it back; or repeat the command to go on without them",
-			"%s has become silent, with %s that %s still lacks", strings.Join(before.Sources, " or "), status.SizeText(x.WithSilent), s.Host)
+			"%s has become silent, with %s that %s still lacks",
+			strings.Join(before.Sources, " or "), status.SizeText(x.WithSilent), s.Host)
 	}
 	if err != nil || x.Method != rules.Handover {
 		return err
@@ -143,7 +144,8 @@ func (f *failover) fetch(ctx context.Context, x *Outcome) error {
 		return nil
 	}
 	if x.Fetch > 0 {
-		s.Inform("%s: %s has %s that %s lacks: fetching them first", s.Res, strings.Join(x.Sources, " or "), status.SizeText(x.Fetch), s.Host)
+		s.Inform("%s: %s has %s that %s lacks: fetching them first",
+			s.Res, strings.Join(x.Sources, " or "), status.SizeText(x.Fetch), s.Host)
 	}
 	batch := rules.PlanResume(s.Tree, s.Res, s.Host)
 	for _, o := range batch {
@@ -152,10 +154,12 @@ func (f *failover) fetch(ctx context.Context, x *Outcome) error {
 	if err := s.Apply(batch); err != nil {
 		return err
 	}
-	err := s.WhileSwitched(true, schema.Attach, schema.Connect).Await(ctx, s.Where(), "the logs of the other members are here", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path}, lacks)
+	err := s.WhileSwitched(true, schema.Attach, schema.Connect).Await(ctx, s.Where(),
+		"the logs of the other members are here", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path}, lacks)
 	if err != nil {
 		return withHint(s.Explain(err, "wrn-fetch-stalled", "inf-fetch", "err-replay-stop"),
-			fmt.Sprintf("no role has changed. Repeat it, or run it on %s; to go on without these logs: %s", rules.Words(x.Sources), rules.ForceHint(s.Res)))
+			fmt.Sprintf("no role has changed. Repeat it, or run it on %s; to go on without these logs: %s",
+				rules.Words(x.Sources), rules.ForceHint(s.Res)))
 	}
 	if s.DryRun || slices.Contains(x.Sources, x.Old) { // a primary that is passed over by force goes on writing
 		return nil
@@ -182,7 +186,9 @@ func (f *failover) state(_ context.Context, x *Outcome) error {
 		s.Inform("%s: %s is the last primary: no write is lost", s.Res, s.Host)
 	case x.Method == rules.Handover:
 		s.Inform("%s: %s answers: planned handover, no write is lost", s.Res, x.Old)
-		if silent := slices.DeleteFunc(slices.Clone(f.silent), func(m string) bool { return !status.IsMember(s.Tree, string(s.Res), m) }); len(silent) > 0 {
+		if silent := slices.DeleteFunc(slices.Clone(f.silent), func(m string) bool {
+			return !status.IsMember(s.Tree, string(s.Res), m)
+		}); len(silent) > 0 {
 			s.Inform("%s: %s does not answer, which can delay the handover by %s", s.Res, rules.Words(silent), s.Window/2)
 		}
 	case slices.Contains(f.silent, x.Old):
@@ -223,7 +229,8 @@ func (f *failover) finish(ctx context.Context, x *Outcome) (err error) {
 	switch x.Method {
 	case rules.Unchanged:
 		if !s.DryRun && !s.NoWait {
-			err = whileDesignated(s).WhileSwitched(true, schema.Attach).AwaitLinks(ctx, "the device is present", control.Reads(schema.DeviceOn.Of(s.Res, s.Host), true))
+			err = whileDesignated(s).WhileSwitched(true, schema.Attach).AwaitLinks(ctx, "the device is present",
+				control.Reads(schema.DeviceOn.Of(s.Res, s.Host), true))
 		}
 		if err == nil {
 			s.Inform("%s is primary of %s already", s.Host, s.Res)
@@ -242,7 +249,8 @@ func (f *failover) finish(ctx context.Context, x *Outcome) (err error) {
 const maxReplayStop = 20 * time.Second
 
 func finishTakeover(ctx context.Context, s *control.Session, x *Outcome) error {
-	hint := fmt.Sprintf("%s stays designated. Run marsadm failover %s on another member; or, to go on with the logs that are here: %s", s.Host, s.Res, rules.ForceHint(s.Res))
+	hint := fmt.Sprintf("%s stays designated. Run marsadm failover %s on another member; "+
+		"or, to go on with the logs that are here: %s", s.Host, s.Res, rules.ForceHint(s.Res))
 	running := s.Env.Clock()
 	waiting := s.Watching(func() error {
 		if why := rules.ReplayError(s.Tree, s.Res, s.Host); why == "" {
@@ -256,7 +264,8 @@ func finishTakeover(ctx context.Context, s *control.Session, x *Outcome) error {
 		return withHint(err, hint)
 	}
 	if !s.NoWait && x.Old != "" && x.Old != s.Host && (x.Lost > 0 || x.Unlogged || len(x.Unknown) > 0) {
-		s.Done("%s: if %s returns with writes that %s lacks, marsadm why %s reports a split brain and tells how to end it", s.Res, x.Old, s.Host, s.Res)
+		s.Done("%s: if %s returns with writes that %s lacks, marsadm why %s reports a split brain and tells how to end it",
+			s.Res, x.Old, s.Host, s.Res)
 	}
 	return startServices(ctx, s)
 }
@@ -298,6 +307,7 @@ func (f *failover) warnPartial() {
 		}
 	}
 	if len(here) > 0 && len(elsewhere) > 0 {
-		f.s.Warn("%s has the role of %s, but not of %s; repeating the command moves the rest", f.s.Host, rules.Words(here), rules.Words(elsewhere))
+		f.s.Warn("%s has the role of %s, but not of %s; repeating the command moves the rest",
+			f.s.Host, rules.Words(here), rules.Words(elsewhere))
 	}
 }

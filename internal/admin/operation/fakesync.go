@@ -36,7 +36,8 @@ func fakeSync(ctx context.Context, s *control.Session) error {
 		return err
 	}
 	if s.DaemonRuns() || s.DryRun {
-		if err := s.WhileSwitched(false, schema.AllowSync).AwaitLinks(ctx, "the sync has stopped", control.Reads(schema.IsSyncing.Of(s.Res, s.Host), false)); err != nil {
+		if err := s.WhileSwitched(false, schema.AllowSync).AwaitLinks(ctx, "the sync has stopped",
+			control.Reads(schema.IsSyncing.Of(s.Res, s.Host), false)); err != nil {
 			// fake-sync has not taken effect: the sync goes on.
 			if before.V {
 				s.Warn("fake-sync has no effect: the sync of %s goes on", s.Host)
@@ -46,6 +47,7 @@ func fakeSync(ctx context.Context, s *control.Session) error {
 		}
 	}
 	batch := []change.Op{change.Set(schema.Faked.Of(s.Res, s.Host).To(symlinktree.Faked{All: true, Grown: -1}))}
-	batch = append(batch, rules.DeleteAll(s.Tree, schema.Resync.Of(s.Res, s.Host).Path)...) // the map of an incremental sync does not include later differences
+	// the map of an incremental sync does not include later differences
+	batch = append(batch, rules.DeleteAll(s.Tree, schema.Resync.Of(s.Res, s.Host).Path)...)
 	return s.Apply(append(batch, change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(size))))
 }

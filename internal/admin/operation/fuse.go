@@ -37,22 +37,23 @@ var deviceKeys = []string{"err-transition", "err-block-device"}
 
 // AwaitBlockDevice waits until the block devices of all volumes can be opened on this node.
 func AwaitBlockDevice(ctx context.Context, s *control.Session) error {
-	return s.Await(ctx, s.Where(), "the block device can be opened", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
-		for _, name := range append([]string{volume.First}, rules.VolumeNames(growth.Layout(t, s.Res, s.Host).Volumes())...) {
-			dev := BlockDevice(t, s.Res, s.Host, name)
-			if dev == "" && name != volume.First {
-				return false, cmp.Or(strings.Join(s.Reasons(t, deviceKeys), "; "), volume.DeviceName(s.Res, name)+" has none yet")
+	return s.Await(ctx, s.Where(), "the block device can be opened", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
+		func(t *symlinktree.Snapshot) (bool, string) {
+			for _, name := range append([]string{volume.First}, rules.VolumeNames(growth.Layout(t, s.Res, s.Host).Volumes())...) {
+				dev := BlockDevice(t, s.Res, s.Host, name)
+				if dev == "" && name != volume.First {
+					return false, cmp.Or(strings.Join(s.Reasons(t, deviceKeys), "; "), volume.DeviceName(s.Res, name)+" has none yet")
+				}
+				if dev == "" {
+					return false, DeviceProblem(s, t)
+				}
+				// After a kill of marsd its link is still there, without the device.
+				if _, err := s.Env.DiskSize(dev, false); err != nil {
+					return false, err.Error()
+				}
 			}
-			if dev == "" {
-				return false, DeviceProblem(s, t)
-			}
-			// After a kill of marsd its link is still there, without the device.
-			if _, err := s.Env.DiskSize(dev, false); err != nil {
-				return false, err.Error()
-			}
-		}
-		return true, ""
-	})
+			return true, ""
+		})
 }
 
 // fusePatience limits how long a command waits for the device of attach-fuse after the socket is ready.
@@ -95,7 +96,8 @@ func warnOldSize(s *control.Session, name string, size int64) {
 	}
 	dev := BlockDevice(t, s.Res, s.Host, name)
 	if now, err := s.Env.DiskSize(dev, false); err == nil && now < size {
-		s.Warn("%s has %d bytes as before until it is made again: umount it, then marsadm detach-fuse %s; marsadm attach-fuse %s", dev, now, s.Res, s.Res)
+		s.Warn("%s has %d bytes as before until it is made again: umount it, then marsadm detach-fuse %s; "+
+			"marsadm attach-fuse %s", dev, now, s.Res, s.Res)
 	}
 }
 
@@ -117,10 +119,11 @@ func DetachFuse(ctx context.Context, s *control.Session) error {
 	}
 	// marsd publishes the users periodically: wait until that is current.
 	users, begin := "", s.Env.Clock()
-	err := s.Await(ctx, s.Where(), "the block device is gone", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
-		users = blockUsers(s, t)
-		return !HasFuse(s, t) || users != "" && s.Env.Clock().Sub(begin) > maxUsersAge, DeviceProblem(s, t)
-	})
+	err := s.Await(ctx, s.Where(), "the block device is gone", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
+		func(t *symlinktree.Snapshot) (bool, string) {
+			users = blockUsers(s, t)
+			return !HasFuse(s, t) || users != "" && s.Env.Clock().Sub(begin) > maxUsersAge, DeviceProblem(s, t)
+		})
 	if err != nil || !HasFuse(s, s.Tree.Snapshot()) {
 		return err
 	}

@@ -25,7 +25,8 @@ func ActivateGuest(ctx context.Context, s *control.Session) error {
 	if !schema.Size.Of(s.Res).Exists(s.Tree) && !s.DryRun {
 		return refusal.NotFound.New(s.UnknownHint(), "no such resource")
 	}
-	batch := []change.Op{change.Mkdir(schema.StatusDir.Of(s.Res, s.Host).Path), change.Set(schema.Device.Of(s.Res, s.Host).To(string(s.Res)))}
+	batch := []change.Op{change.Mkdir(schema.StatusDir.Of(s.Res, s.Host).Path),
+		change.Set(schema.Device.Of(s.Res, s.Host).To(string(s.Res)))}
 	if s.Host == s.Node { // the status of another node does not count
 		batch = append(batch, change.Set(schema.DeviceOn.Of(s.Res, s.Host).To(false)))
 	}

@@ -42,7 +42,8 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 	}
 	warnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
 	if schema.Retained.Of(s.Res, s.Host).Exists(s.Tree) {
-		s.Inform("%s keeps its past and its snapshots, unless its disk was exchanged or changed; marsadm timeline %s shows the present content before a gap", s.Host, s.Res)
+		s.Inform("%s keeps its past and its snapshots, unless its disk was exchanged or changed; "+
+			"marsadm timeline %s shows the present content before a gap", s.Host, s.Res)
 	} else {
 		tellSnapshots(s, s.Warn, "end with the replica")
 	}
@@ -50,7 +51,8 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 	warnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})
 	until := []schema.Flag{schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached}
 	if s.Force {
-		until = []schema.Flag{schema.IsSyncing, schema.IsAttached} // a running sync would publish how much it has copied, and replay its position
+		// a running sync would publish how much it has copied, and replay its position
+		until = []schema.Flag{schema.IsSyncing, schema.IsAttached}
 	}
 	before, volumesDiffer := rules.PlanRestoreSwitches(s.Tree, s.Res, s.Host), rules.VolumesDiffer(s.Tree, s.Res, s.Host, src.Host)
 	if err := closeDisk(ctx, s, until...); err != nil {
@@ -89,7 +91,8 @@ func confirmSource(ctx context.Context, s *control.Session) error {
 	if p := schema.Primary.Of(s.Res).Get(s.Tree); slices.Contains(dead, p) {
 		const silent = "%s, the primary to copy from, does not answer: "
 		if !s.Force {
-			return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s; --force discards the replica anyway", s.Res), silent+"the replica on %s is unchanged", p, s.Host)
+			return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s; --force discards the replica anyway", s.Res),
+				silent+"the replica on %s is unchanged", p, s.Host)
 		}
 		s.Warn(silent+"until it does there is no usable replica on %s", p, s.Host)
 	}
@@ -103,7 +106,8 @@ func confirmSameSource(ctx context.Context, s *control.Session, source string) e
 		return err
 	}
 	if p := schema.Primary.Of(s.Res).Get(s.Tree.Snapshot()); p != source {
-		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "the primary has changed from %s to %s; the replica on %s is unchanged", source, p, s.Host)
+		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res),
+			"the primary has changed from %s to %s; the replica on %s is unchanged", source, p, s.Host)
 	}
 	return nil
 }

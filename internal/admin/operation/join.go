@@ -98,7 +98,8 @@ func removeGuest(ctx context.Context, s *control.Session) error {
 		if schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) {
 			return nil
 		}
-		return s.Apply([]change.Op{change.Delete(schema.Device.Of(s.Res, s.Host).Path), change.Delete(schema.DeviceOn.Of(s.Res, s.Host).Path)})
+		return s.Apply([]change.Op{change.Delete(schema.Device.Of(s.Res, s.Host).Path),
+			change.Delete(schema.DeviceOn.Of(s.Res, s.Host).Path)})
 	})
 }
 
@@ -154,7 +155,9 @@ func joinOnce(ctx context.Context, s *control.Session, in rules.JoinResourceInpu
 		return err
 	}
 	if slices.Contains(dead, src) && !s.DryRun {
-		s.Warn("%s, the primary to copy from, does not answer: %s is a member from now on, but nothing is copied, and its replica is of no use, until %s does; marsadm why %s tells; to take it back: marsadm down %s; marsadm leave-resource %s",
+		s.Warn("%s, the primary to copy from, does not answer: %s is a member from now on, but nothing is copied, "+
+			"and its replica is of no use, until %s does; marsadm why %s tells; to take it back: marsadm down %s; "+
+			"marsadm leave-resource %s",
 			src, s.Host, src, s.Res, s.Res, s.Res)
 	}
 	s.Done("%s joins resource %s, copying from %s; marsadm view %s shows the progress", s.Host, s.Res, src, s.Res)

@@ -31,13 +31,15 @@ func warnOnlyHere(s *control.Session, others, disk string) {
 	split := status.DetectSplit(s.Tree.Snapshot(), string(s.Res))
 	switch {
 	case split.CreatedTwice && (split.Host1 == s.Host || split.Host2 == s.Host):
-		s.Warn("%s has created %s from its own disk: no other member has a copy of its %s", s.Host, s.Res, status.HumanNumber(float64(rules.DataSize(s.Tree, s.Res))))
+		s.Warn("%s has created %s from its own disk: no other member has a copy of its %s",
+			s.Host, s.Res, status.HumanNumber(float64(rules.DataSize(s.Tree, s.Res))))
 	case l.Bytes > 0 && disk != "" && s.Status().Amounts(s.Host).ReplayRest() == 0:
 		s.Warn("no other member has %s that %s has: %s. They stay on its disk %s", l, s.Host, strings.Join(l.Logs, " "), disk)
 	case l.Bytes > 0:
 		s.Warn("%s that only %s has will be lost: %s", l, s.Host, strings.Join(l.Logs, " "))
 	case others == "":
-		s.Warn("%s is the last member: all %d bytes of the resource are discarded (its disk stays as it is)", s.Host, rules.DataSize(s.Tree, s.Res))
+		s.Warn("%s is the last member: all %d bytes of the resource are discarded (its disk stays as it is)",
+			s.Host, rules.DataSize(s.Tree, s.Res))
 	case !unlogged:
 		s.Detail("nothing is lost: all that is known of the log of %s is at %s, too", s.Host, others)
 	}
@@ -46,7 +48,8 @@ func warnOnlyHere(s *control.Session, others, disk string) {
 // warnForced warns of the writes that a forced handover discards, and tells how old that knowledge is.
 func warnForced(s *control.Session, old string) {
 	c := s.Status()
-	warnLack(s, growth.Lacks(c.Tree, s.Res, s.Host), slices.DeleteFunc(status.Members(c.Tree, c.Res), func(m string) bool { return !c.Silent(m) }))
+	warnLack(s, growth.Lacks(c.Tree, s.Res, s.Host),
+		slices.DeleteFunc(status.Members(c.Tree, c.Res), func(m string) bool { return !c.Silent(m) }))
 	if old == "" || old == s.Host {
 		return
 	}
@@ -63,14 +66,17 @@ func warnForced(s *control.Session, old string) {
 	if rel := h.Relate(s.Host, old); rel.Kind == history.Diverged && rel.ExtraB > lost {
 		lost, seconds = rel.ExtraB, 0 // the other branch is never replayed here, even if it was fetched
 	}
-	silent := slices.DeleteFunc(status.Members(c.Tree, c.Res), func(m string) bool { return m != old && !c.Silent(m) }) // the loss against old follows below
+	// the loss against old follows below
+	silent := slices.DeleteFunc(status.Members(c.Tree, c.Res), func(m string) bool { return m != old && !c.Silent(m) })
 	if x := rules.ReachOf(c.Tree, s.Res, s.Host, silent); x.Fetch > 0 {
-		s.Warn("%s has %s that %s lacks, and will need marsadm invalidate; marsadm failover %s would fetch them first", strings.Join(x.Sources, " or "), status.SizeText(x.Fetch), s.Host, s.Res)
+		s.Warn("%s has %s that %s lacks, and will need marsadm invalidate; marsadm failover %s would fetch them first",
+			strings.Join(x.Sources, " or "), status.SizeText(x.Fetch), s.Host, s.Res)
 	} else if x.Fuller != "" {
 		s.Warn("%s has writes that %s lacks, and will need marsadm invalidate", x.Fuller, s.Host)
 	}
 	if lost > 0 {
-		s.Warn("%s lacks %s that were written on %s: the device goes on without them%s", s.Host, rules.Loss{Bytes: lost, Seconds: seconds}, old, age)
+		s.Warn("%s lacks %s that were written on %s: the device goes on without them%s",
+			s.Host, rules.Loss{Bytes: lost, Seconds: seconds}, old, age)
 	} else if !unlogged {
 		s.Warn("%s has everything that %s is known to have written; the device goes on without later writes of %s%s", s.Host, old, old, age)
 	}

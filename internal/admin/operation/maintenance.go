@@ -75,7 +75,9 @@ func purgeUnrecorded(s *control.Session) error {
 		return err
 	}
 	t := s.Tree.Snapshot()
-	logs := slices.DeleteFunc(s.Logs().List(string(s.Res)), func(l logfile.Info) bool { return schema.Lineage.For(s.Res, l.Name).Exists(t) })
+	logs := slices.DeleteFunc(s.Logs().List(string(s.Res)), func(l logfile.Info) bool {
+		return schema.Lineage.For(s.Res, l.Name).Exists(t)
+	})
 	return s.Apply(rules.PlanPurge(t, s.Res, s.Host, logs, false))
 }
 

@@ -60,7 +60,8 @@ func MergeCluster(ctx context.Context, s *control.Session, peer string, o MergeO
 	if err := rules.CheckMerge(s.Tree.Snapshot(), f); err != nil {
 		return err
 	}
-	s.Inform("cluster of %s: uuid %s, hosts %s, resources %s", peer, f.UUID, rules.Words(slices.Sorted(maps.Keys(f.IPs))), rules.Words(f.Resources))
+	s.Inform("cluster of %s: uuid %s, hosts %s, resources %s",
+		peer, f.UUID, rules.Words(slices.Sorted(maps.Keys(f.IPs))), rules.Words(f.Resources))
 	if o.OnlyCheck {
 		s.Inform("it can be merged with this one")
 		return nil
@@ -93,7 +94,9 @@ func probeCluster(ctx context.Context, s *control.Session, peer, addr string) (r
 		return rules.OtherCluster{}, err
 	}
 	if why, ok := failed.Lookup(s.Tree); ok {
-		return rules.OtherCluster{}, refusal.New("address, firewall, and the secret, which must be the same in both clusters", "%s at %s cannot be asked: %s", peer, addr, why)
+		return rules.OtherCluster{}, refusal.New(
+			"address, firewall, and the secret, which must be the same in both clusters",
+			"%s at %s cannot be asked: %s", peer, addr, why)
 	}
 	f := rules.ReadProbe(s.Tree.Snapshot(), s.Node)
 	if f.UUID == "" || f.UUID == symlinktree.AnyUUID {
@@ -127,14 +130,15 @@ func mergeWith(ctx context.Context, s *control.Session, peer, addr, uuid string,
 // awaitMerge waits until both clusters know the hosts of each other.
 func awaitMerge(ctx context.Context, s *control.Session, peer, addr string, f rules.OtherCluster) error {
 	where := s.Command + " " + peer + " on " + s.Node
-	err := s.Await(ctx, where, "the tree of "+peer+" has arrived", []string{"", schema.AddressDir.Path}, func(t *symlinktree.Snapshot) (bool, string) {
-		for _, h := range slices.Sorted(maps.Keys(f.IPs)) {
-			if !schema.Address.Of(h).Exists(t) {
-				return false, h + " is not known here yet"
+	err := s.Await(ctx, where, "the tree of "+peer+" has arrived", []string{"", schema.AddressDir.Path},
+		func(t *symlinktree.Snapshot) (bool, string) {
+			for _, h := range slices.Sorted(maps.Keys(f.IPs)) {
+				if !schema.Address.Of(h).Exists(t) {
+					return false, h + " is not known here yet"
+				}
 			}
-		}
-		return true, ""
-	})
+			return true, ""
+		})
 	if err != nil {
 		return err
 	}
@@ -161,7 +165,8 @@ func awaitMerge(ctx context.Context, s *control.Session, peer, addr string, f ru
 			if !errors.Is(err, control.ErrDeadline) {
 				return err
 			}
-			return &refusal.TimeoutError{Where: where, What: peer + " knows this cluster", Last: "it does not know " + rules.OrMissing(missing), After: s.Timeout}
+			return &refusal.TimeoutError{Where: where, What: peer + " knows this cluster",
+				Last: "it does not know " + rules.OrMissing(missing), After: s.Timeout}
 		}
 	}
 }

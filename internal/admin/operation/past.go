@@ -44,8 +44,10 @@ func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPol
 		}
 	}
 	if line, err := ReadTimeline(s); err == nil && !s.Force {
-		if lost := snapshot.Deletes(timeline.Policy(p), line, schema.Retained.Of(s.Res, s.Host).Get(s.Tree).Bytes, s.Env.Now()); lost != "" {
-			return refusal.WouldLoseData.New("--force sets it anyway; --daily and --max-size that are left out are reset", "this retention deletes %s", lost)
+		if lost := snapshot.Deletes(timeline.Policy(p), line, schema.Retained.Of(s.Res, s.Host).Get(s.Tree).Bytes,
+			s.Env.Now()); lost != "" {
+			return refusal.WouldLoseData.New("--force sets it anyway; --daily and --max-size that are left out are reset",
+				"this retention deletes %s", lost)
 		}
 	}
 	if err := s.Apply(append(change.Mkdirs(schema.MemberLocalDir.Of(s.Res, s.Host)), change.Set(schema.Retention.Of(s.Res, s.Host).To(p)))); err != nil {
@@ -59,7 +61,8 @@ func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPol
 	if p.Keep == 0 {
 		s.Done("%s keeps no past of %s", s.Host, s.Res)
 	} else {
-		s.Done("%s keeps of %s: %s", s.Host, s.Res, status.TimelineReport{Keep: int64(p.Keep / time.Second), Daily: p.Daily, MaxSize: p.MaxSize}.Wanted())
+		s.Done("%s keeps of %s: %s", s.Host, s.Res,
+			status.TimelineReport{Keep: int64(p.Keep / time.Second), Daily: p.Daily, MaxSize: p.MaxSize}.Wanted())
 	}
 	return nil
 }
@@ -68,12 +71,13 @@ func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPol
 func awaitRetention(ctx context.Context, s *control.Session, p schema.RetentionPolicy) error {
 	var state schema.TimelineState
 	var obstacle error
-	err := s.Await(ctx, s.Where(), "marsd applies the retention", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
-		if state, obstacle = schema.Retained.Of(s.Res, s.Host).Get(t), rules.CheckPosition(t, s.Res, s.Host); state.Policy() != p {
-			return false, "marsd has not answered yet"
-		}
-		return p.Keep == 0 || state.Growing || state.Short != "" || obstacle != nil, "marsd takes the first point"
-	})
+	err := s.Await(ctx, s.Where(), "marsd applies the retention", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
+		func(t *symlinktree.Snapshot) (bool, string) {
+			if state, obstacle = schema.Retained.Of(s.Res, s.Host).Get(t), rules.CheckPosition(t, s.Res, s.Host); state.Policy() != p {
+				return false, "marsd has not answered yet"
+			}
+			return p.Keep == 0 || state.Growing || state.Short != "" || obstacle != nil, "marsd takes the first point"
+		})
 	switch {
 	case err != nil || p.Keep == 0 || state.Growing:
 	case obstacle != nil:
@@ -91,7 +95,9 @@ func ReadTimeline(s *control.Session) (timeline.Timeline, error) {
 
 // keepers returns the members that keep the past.
 func keepers(s *control.Session) []string {
-	return slices.DeleteFunc(status.Members(s.Tree, string(s.Res)), func(m string) bool { return !schema.Retained.Of(s.Res, m).Exists(s.Tree) })
+	return slices.DeleteFunc(status.Members(s.Tree, string(s.Res)), func(m string) bool {
+		return !schema.Retained.Of(s.Res, m).Exists(s.Tree)
+	})
 }
 
 func otherKeepers(s *control.Session) []string {
@@ -110,7 +116,8 @@ func NeedRetention(s *control.Session) error {
 }
 
 func noRetention(s *control.Session) error {
-	return refusal.NotFound.New(fmt.Sprintf("marsadm set-retention %s 24h keeps it from now on", s.Res), "no member keeps the past of %s", s.Res)
+	return refusal.NotFound.New(fmt.Sprintf("marsadm set-retention %s 24h keeps it from now on", s.Res),
+		"no member keeps the past of %s", s.Res)
 }
 
 // parseMoment reads a moment that a user has typed. It adds the position of a mark if the tree has that.
@@ -121,7 +128,8 @@ func parseMoment(s *control.Session, text string) (timeline.Moment, error) {
 	case err != nil:
 		return m, refusal.Usage("%v", err)
 	case m.Time.After(now):
-		return m, refusal.NotFound.New(fmt.Sprintf("marsadm timeline %s", s.Res), "%s is in the future: it is %s now", m.Text(), timeline.TimeText(now))
+		return m, refusal.NotFound.New(fmt.Sprintf("marsadm timeline %s", s.Res), "%s is in the future: it is %s now",
+			m.Text(), timeline.TimeText(now))
 	case m.Mark != "":
 		m.At = schema.Mark.Of(s.Res, m.Mark).Get(s.Tree).At
 	}
@@ -139,7 +147,9 @@ func LocalMoment(s *control.Session, text string) (timeline.Moment, error) {
 	}
 	if lag := s.Status().Report(s.Node).Replay.Lag; err == nil && lag != nil {
 		if end := s.Env.Now().Add(-time.Duration(*lag * float64(time.Second))); m.Time.After(end.Add(lagTolerance)) {
-			err = refusal.NotFound.New(fmt.Sprintf("marsadm why %s", s.Res), "%s is outside the timeline: %s lags, and has the writes up to %s", m.Text(), s.Node, timeline.TimeText(end))
+			err = refusal.NotFound.New(fmt.Sprintf("marsadm why %s", s.Res),
+				"%s is outside the timeline: %s lags, and has the writes up to %s",
+				m.Text(), s.Node, timeline.TimeText(end))
 		}
 	}
 	return m, err
@@ -166,7 +176,8 @@ func Mark(ctx context.Context, s *control.Session, name string) error {
 	}
 	link := schema.Mark.Of(s.Res, name)
 	if link.Exists(s.Tree) {
-		return refusal.Exists.New(fmt.Sprintf("choose another name, or: marsadm mark %s %s --delete", s.Res, name), "mark %s exists already", name)
+		return refusal.Exists.New(fmt.Sprintf("choose another name, or: marsadm mark %s %s --delete", s.Res, name),
+			"mark %s exists already", name)
 	}
 	if err := cmp.Or(checkSnapshotHost(ctx, s), rules.CheckPosition(s.Tree, s.Res, s.Host)); err != nil {
 		return err

@@ -20,7 +20,8 @@ func SetProtection(ctx context.Context, s *control.Session, on bool) error {
 	switch retention := schema.Retention.Of(s.Res, s.Host).Get(s.Tree); {
 	case !on:
 	case rules.CheckNotPrimary(s.Tree, s.Res, s.Host, false) != nil:
-		return refusal.New("protect the past on a secondary", "%s is primary, and a primary deletes its past when its log needs the space", s.Host)
+		return refusal.New("protect the past on a secondary",
+			"%s is primary, and a primary deletes its past when its log needs the space", s.Host)
 	case retention.Keep == 0 || retention.MaxSize != 0:
 		return refusal.New(fmt.Sprintf("marsadm set-retention %s 7d", s.Res),
 			"it needs a retention without --max-size: otherwise a full sync or many writes end the past")
@@ -31,9 +32,10 @@ func SetProtection(ctx context.Context, s *control.Session, on bool) error {
 	}
 	if !s.NoWait && s.DaemonRuns() {
 		shown := schema.Protected.Of(s.Res, s.Host)
-		err := s.Await(ctx, s.Where(), "marsd knows it", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
-			return shown.Get(t) == on, "marsd has not read it yet"
-		})
+		err := s.Await(ctx, s.Where(), "marsd knows it", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path},
+			func(t *symlinktree.Snapshot) (bool, string) {
+				return shown.Get(t) == on, "marsd has not read it yet"
+			})
 		if err != nil && (on ||
 			schema.Disk.Of(s.Res, s.Host).Exists(s.Tree)) { // else it has followed an order to leave
 			return err

@@ -100,7 +100,9 @@ func howToGrow(s *control.Session, name, disks string) string {
 
 // requestSize asks the members to zero their disks up to size. The request gets a new stamp even if it is repeated.
 func requestSize(s *control.Session, size int64) error {
-	older := slices.DeleteFunc(rules.CompleteReplicas(s.Tree, s.Res, s.Host), func(m string) bool { return growth.ReplicaSize(s.Tree, s.Res, m) > 0 })
+	older := slices.DeleteFunc(rules.CompleteReplicas(s.Tree, s.Res, s.Host), func(m string) bool {
+		return growth.ReplicaSize(s.Tree, s.Res, m) > 0
+	})
 	warnCopying(s, older, "an older release of marsd cannot zero the new part")
 	return s.Apply([]change.Op{change.SetAt(schema.GrowTo.Of(s.Res).Path, strconv.FormatInt(size, 10), s.Tree.Clock().Now())})
 }
@@ -159,21 +161,27 @@ func awaitSize(ctx context.Context, s *control.Session, size int64, when string)
 // its disk.
 func awaitGrown(ctx context.Context, s *control.Session, size int64) error {
 	links := []control.LinkIs{control.Reads(schema.Size.Of(s.Res), size)}
-	if open := schema.DeviceSize.Of(s.Res, s.Host); open.Exists(s.Tree) { // marsd publishes it only where it can change the size of an open device
+	// marsd publishes it only where it can change the size of an open device
+	if open := schema.DeviceSize.Of(s.Res, s.Host); open.Exists(s.Tree) {
 		links = append(links, control.Reads(open, size))
 	}
 	var failed error
-	err := s.Await(ctx, s.Where(), "the device has grown", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
-		missing := control.Unmet(t, links)
-		if missing == "" || growth.Read(t, s.Res, s.Host).ZeroTo == 0 {
-			return missing == "", missing
-		}
-		request, _ := t.Entry(schema.GrowTo.Of(s.Res).Path)
-		if said := schema.Message.Of(s.Res, s.Host, plan.ReasonResize).Read(t); said.State == schema.Present && said.Stamp > request.Stamp {
-			failed = fmt.Errorf("%s; marsd tries again, and marsadm resize %s %d cancels that", said.V.Text, s.Res, growth.Read(t, s.Res, s.Host).Device)
-		}
-		return failed != nil, fmt.Sprintf("%s zeroes the new part of its disk, also after this command has ended; marsadm why %s shows the progress", s.Host, s.Res)
-	})
+	err := s.Await(ctx, s.Where(), "the device has grown", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path},
+		func(t *symlinktree.Snapshot) (bool, string) {
+			missing := control.Unmet(t, links)
+			if missing == "" || growth.Read(t, s.Res, s.Host).ZeroTo == 0 {
+				return missing == "", missing
+			}
+			request, _ := t.Entry(schema.GrowTo.Of(s.Res).Path)
+			if said := schema.Message.Of(s.Res, s.Host, plan.ReasonResize).Read(t); said.State == schema.Present &&
+				said.Stamp > request.Stamp {
+				failed = fmt.Errorf("%s; marsd tries again, and marsadm resize %s %d cancels that",
+					said.V.Text, s.Res, growth.Read(t, s.Res, s.Host).Device)
+			}
+			return failed != nil, fmt.Sprintf(
+				"%s zeroes the new part of its disk, also after this command has ended; marsadm why %s shows the progress",
+				s.Host, s.Res)
+		})
 	return errors.Join(err, failed)
 }
 

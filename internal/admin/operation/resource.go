@@ -68,7 +68,8 @@ func measureDisk(s *control.Session, a rules.Disk) (int64, error) {
 	}
 	size, err := s.Env.DiskSize(disk, !s.Force)
 	if err != nil {
-		return 0, openErrorCode(err).New("name a block device or a regular file that nothing else uses", "disk %s cannot be used: %v", disk, err)
+		return 0, openErrorCode(err).New("name a block device or a regular file that nothing else uses",
+			"disk %s cannot be used: %v", disk, err)
 	}
 	return size, nil
 }
@@ -87,7 +88,8 @@ func openErrorCode(err error) refusal.Code {
 // CreateResource makes a new resource of a disk. The host becomes its primary.
 func CreateResource(ctx context.Context, s *control.Session, a rules.Disk) error {
 	if len(a.Further) > 0 {
-		return &refusal.UsageError{Reason: "a new resource has one disk", Hint: fmt.Sprintf("afterwards: marsadm add-volume %s %s DISK", s.Res, a.Further[0].Volume)}
+		return &refusal.UsageError{Reason: "a new resource has one disk",
+			Hint: fmt.Sprintf("afterwards: marsadm add-volume %s %s DISK", s.Res, a.Further[0].Volume)}
 	}
 	return s.Exclusively(ctx, "", func() error {
 		undo, err := makeDisk(s, &a)
@@ -179,7 +181,8 @@ func checkSilent(s *control.Session, since symlinktree.Stamp) error {
 	if s.Host == s.Node || !schema.Attach.Of(s.Res, s.Host).Get(s.Tree) || !ok || last <= since {
 		return nil
 	}
-	return refusal.InUse.New(fmt.Sprintf("on %s: marsadm down %s; marsadm leave-resource %s", s.Host, s.Res, s.Res), "%s is alive and uses its disk; --force takes out only a silent host", s.Host)
+	return refusal.InUse.New(fmt.Sprintf("on %s: marsadm down %s; marsadm leave-resource %s", s.Host, s.Res, s.Res),
+		"%s is alive and uses its disk; --force takes out only a silent host", s.Host)
 }
 
 // LeaveResource ends the membership of the host.

@@ -54,10 +54,11 @@ func askResync(ctx context.Context, s *control.Session, full, lacks bool) (x res
 	short, cancel := s.Within(ctx, resyncTimeout)
 	defer cancel()
 	var offer schema.Value[schema.ResyncOffer]
-	err = s.Await(short, s.Where(), "marsd knows what can differ", []string{schema.LocalDir.Of(s.Node).Path}, func(t *symlinktree.Snapshot) (bool, string) {
-		offer = answer.Read(t)
-		return offer.State != schema.Missing, "no answer yet"
-	})
+	err = s.Await(short, s.Where(), "marsd knows what can differ",
+		[]string{schema.LocalDir.Of(s.Node).Path}, func(t *symlinktree.Snapshot) (bool, string) {
+			offer = answer.Read(t)
+			return offer.State != schema.Missing, "no answer yet"
+		})
 	var late *refusal.TimeoutError
 	switch {
 	case err == nil:
@@ -88,7 +89,8 @@ func (x *resync) printAmounts(s *control.Session, size int64) {
 		s.Inform("%s: all %d bytes (%s) are compared, what differs is copied: %s", s.Res, size, status.HumanNumber(float64(size)), x.Why)
 		return
 	}
-	s.Inform("%s: of %d bytes (%s) at most %d (%s) can differ: %d were written on %s since %s, the others by the primary; only these are compared (--full compares all)",
+	s.Inform("%s: of %d bytes (%s) at most %d (%s) can differ: %d were written on %s since %s, "+
+		"the others by the primary; only these are compared (--full compares all)",
 		s.Res, size, status.HumanNumber(float64(size)), x.All, status.HumanNumber(float64(x.All)), x.Local, s.Host, x.base)
 }
 

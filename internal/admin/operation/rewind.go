@@ -30,7 +30,8 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	if result, err = measureRewind(ctx, s, m); err != nil {
 		return result, err
 	}
-	s.Inform("%s has %s at %s, with the writes up to %s", result.Source, s.Res, result.At, timeline.ExactText(result.Time.In(s.Env.Now().Location())))
+	s.Inform("%s has %s at %s, with the writes up to %s",
+		result.Source, s.Res, result.At, timeline.ExactText(result.Time.In(s.Env.Now().Location())))
 	s.Inform("the rewind compares %s that may have changed since, and writes what differs", status.SizeText(result.Data+result.Zeroes))
 	at, err := logfile.ParsePosition(result.At)
 	if err != nil {
@@ -102,7 +103,9 @@ func checkRewind(ctx context.Context, s *control.Session) error {
 	}
 	older := slices.DeleteFunc(status.Members(s.Tree, string(s.Res)), func(m string) bool { return verifystate.CanVerify(s.Tree, m) })
 	if len(older) > 0 && !s.Force {
-		return refusal.New("upgrade marsd there; --force accepts the risk", "after a failover in the middle of the rewind, the older release on %s would export a mixture", rules.Words(older))
+		return refusal.New("upgrade marsd there; --force accepts the risk",
+			"after a failover in the middle of the rewind, the older release on %s would export a mixture",
+			rules.Words(older))
 	}
 	if s.DryRun {
 		if err := rules.CheckUnused(s.Tree, s.Res, s.Host, false); err != nil {
@@ -123,7 +126,9 @@ func KeepMixture(ctx context.Context, s *control.Session) error {
 	case !slices.ContainsFunc(status.Members(s.Tree, string(s.Res)), stuck):
 		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "no member waits inside a rewind")
 	case stuck(s.Host) && !s.Force:
-		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm rewind %s --to MOMENT gives an exact state; --force keeps the mixture", s.Res), "the device is a mixture of two moments")
+		return refusal.WouldLoseData.New(
+			fmt.Sprintf("marsadm rewind %s --to MOMENT gives an exact state; --force keeps the mixture", s.Res),
+			"the device is a mixture of two moments")
 	case s.DryRun:
 		s.Plan("would end the rewind of %s as it is", s.Res)
 		return nil
@@ -141,10 +146,12 @@ func KeepMixture(ctx context.Context, s *control.Session) error {
 
 // awaitRewound waits until the device is back.
 func awaitRewound(ctx context.Context, s *control.Session) error {
-	err := s.Await(ctx, s.Where(), "the device is ready", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
-		on := schema.DeviceOn.Of(s.Res, s.Host)
-		return on.Get(t) && !schema.Rewinding.Of(s.Res, s.Host).Exists(t) || schema.Primary.Of(s.Res).Get(t) != s.Host, rules.Describe(t, on)
-	})
+	err := s.Await(ctx, s.Where(), "the device is ready", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
+		func(t *symlinktree.Snapshot) (bool, string) {
+			on := schema.DeviceOn.Of(s.Res, s.Host)
+			return on.Get(t) && !schema.Rewinding.Of(s.Res, s.Host).Exists(t) || schema.Primary.Of(s.Res).Get(t) != s.Host,
+				rules.Describe(t, on)
+		})
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,8 @@ func rewindWarnings(r symlinktree.Resource, l volume.Layout, size int64, at logf
 		case had == 0:
 			list = append(list, name+" did not exist then; it keeps its content, which may not fit that of the other volumes")
 		case had < v.Size:
-			list = append(list, fmt.Sprintf("%s had %s then; it keeps its size of %s, and the content of the rest", name, status.SizeText(had), status.SizeText(v.Size)))
+			list = append(list, fmt.Sprintf("%s had %s then; it keeps its size of %s, and the content of the rest",
+				name, status.SizeText(had), status.SizeText(v.Size)))
 		}
 	}
 	switch {

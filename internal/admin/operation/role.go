@@ -153,7 +153,8 @@ func giveUpDamage(s *control.Session) error {
 	if at == "" {
 		return nil
 	}
-	s.Warn("the log of %s ends at %s from now on: %d bytes of log after that (%s) are discarded; logs after it are kept as given-up-log-* in the resource directory (leave the empty ones there, marsd needs them)",
+	s.Warn("the log of %s ends at %s from now on: %d bytes of log after that (%s) are discarded; "+
+		"logs after it are kept as given-up-log-* in the resource directory (leave the empty ones there, marsd needs them)",
 		s.Host, at, lost, status.HumanNumber(float64(lost)))
 	return s.Apply([]change.Op{change.Set(schema.GiveUp.Of(s.Res, s.Host).Path, at)})
 }
@@ -186,18 +187,19 @@ func releaseOldPrimary(ctx context.Context, s *control.Session, old, designated 
 			return err
 		}
 	}
-	err := s.AwaitChecked(ctx, old+" is no longer primary and everything is replayed here", func(t *symlinktree.Snapshot) (bool, string, error) {
-		if err := rules.CheckDesignated(t, s.Res, symlinktree.NoHost); err != nil {
-			return false, "", err
-		}
-		if old != "" && old != s.Host {
-			if !schema.IsPrimary.Of(s.Res, old).Is(t, false) {
-				opened := schema.OpenCount.Of(s.Res, old).Text(t)
-				return false, fmt.Sprintf("%s still is primary (open-count %s)", old, rules.OrMissing(opened)), nil
+	err := s.AwaitChecked(ctx, old+" is no longer primary and everything is replayed here",
+		func(t *symlinktree.Snapshot) (bool, string, error) {
+			if err := rules.CheckDesignated(t, s.Res, symlinktree.NoHost); err != nil {
+				return false, "", err
 			}
-		}
-		return passed(t)
-	})
+			if old != "" && old != s.Host {
+				if !schema.IsPrimary.Of(s.Res, old).Is(t, false) {
+					opened := schema.OpenCount.Of(s.Res, old).Text(t)
+					return false, fmt.Sprintf("%s still is primary (open-count %s)", old, rules.OrMissing(opened)), nil
+				}
+			}
+			return passed(t)
+		})
 	if err == nil {
 		_, err = s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
 	}
@@ -229,11 +231,13 @@ func awaitPrimary(ctx context.Context, s *control.Session) error {
 	if s.NoWait {
 		return nil
 	}
-	present := []control.LinkIs{control.Reads(schema.DeviceOn.Of(s.Res, s.Host), true), control.Reads(schema.IsPrimary.Of(s.Res, s.Host), true)}
-	err := s.WhileSwitched(true, schema.Attach).AwaitChecked(ctx, "the device is present", func(t *symlinktree.Snapshot) (bool, string, error) {
-		missing := control.Unmet(t, present)
-		return missing == "", missing, rules.CheckDesignated(t, s.Res, s.Host)
-	})
+	present := []control.LinkIs{control.Reads(schema.DeviceOn.Of(s.Res, s.Host), true),
+		control.Reads(schema.IsPrimary.Of(s.Res, s.Host), true)}
+	err := s.WhileSwitched(true, schema.Attach).AwaitChecked(ctx, "the device is present",
+		func(t *symlinktree.Snapshot) (bool, string, error) {
+			missing := control.Unmet(t, present)
+			return missing == "", missing, rules.CheckDesignated(t, s.Res, s.Host)
+		})
 	if err != nil {
 		return s.Explain(err, "err-resize", "inf-primary", "err-primary-inconsistent", "err-replay-stop", "err-transition")
 	}
@@ -244,7 +248,8 @@ func awaitPrimary(ctx context.Context, s *control.Session) error {
 		s.Warn("%s", missing)
 	}
 	if status.DetectSplit(s.Tree.Snapshot(), string(s.Res)).Found && s.Force {
-		s.Warn("%s is primary of %s, but there is a split brain with another member; resolve it: marsadm invalidate %s on the loser, then marsadm resume-fetch %s here",
+		s.Warn("%s is primary of %s, but there is a split brain with another member; resolve it: "+
+			"marsadm invalidate %s on the loser, then marsadm resume-fetch %s here",
 			s.Host, s.Res, s.Res, s.Res)
 		return nil
 	}
@@ -288,7 +293,8 @@ func Secondary(ctx context.Context, s *control.Session) error {
 	if old != "" && old != s.Host {
 		links = append(links, control.Reads(schema.IsPrimary.Of(s.Res, old), false))
 	}
-	return warnServicesStopped(s, untilDesignated(s, old).WhileWritable(old).AwaitLinks(ctx, "the device has disappeared", links...), before)
+	return warnServicesStopped(s, untilDesignated(s, old).WhileWritable(old).AwaitLinks(ctx, "the device has disappeared",
+		links...), before)
 }
 
 // untilDesignated returns a copy of the session whose waits end when host is designated.
@@ -304,7 +310,8 @@ func whileDesignated(s *control.Session) *control.Session {
 // staySecondary is `marsadm secondary` on a host that is not the designated primary. The designated one keeps its role.
 func staySecondary(ctx context.Context, s *control.Session, primary string) error {
 	if schema.IsPrimary.Of(s.Res, s.Host).Get(s.Tree) && !s.NoWait {
-		return untilDesignated(s, s.Host).AwaitLinks(ctx, "the device has disappeared", control.Reads(schema.DeviceOn.Of(s.Res, s.Host), false))
+		return untilDesignated(s, s.Host).AwaitLinks(ctx, "the device has disappeared",
+			control.Reads(schema.DeviceOn.Of(s.Res, s.Host), false))
 	}
 	s.Done("%s is secondary already; %s stays primary of %s (--host=%s takes the role from it)", s.Host, primary, s.Res, primary)
 	return nil

@@ -67,7 +67,8 @@ func checkSecret(s *control.Session) error {
 	}
 	_, err := transport.LoadSecret(file)
 	if errors.Is(err, fs.ErrNotExist) {
-		return refusal.NotFound.New("copy it from a node of the cluster (mode 0600), or give its content in MARS_SECRET", "there is no cluster secret %s", file)
+		return refusal.NotFound.New("copy it from a node of the cluster (mode 0600), or give its content in MARS_SECRET",
+			"there is no cluster secret %s", file)
 	}
 	if err != nil {
 		return refusal.New("copy it again from a node of the cluster (mode 0600)", "%v", err)

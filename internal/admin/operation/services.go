@@ -42,7 +42,8 @@ func awaitClosed(ctx context.Context, s *control.Session, holder string) error {
 	what := "the services on " + holder + " have closed the device"
 	var failed error
 	s = s.Unless(order.Path, func(want string) bool { return want == holder && want != order.Value }).WhileWritable(holder)
-	err := s.Await(ctx, s.Where(), what, []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, holder).Path, path.Dir(status.Path)}, func(t *symlinktree.Snapshot) (bool, string) {
+	err := s.Await(ctx, s.Where(), what, []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, holder).Path,
+		path.Dir(status.Path)}, func(t *symlinktree.Snapshot) (bool, string) {
 		if failed = nil; open.Get(t) == 0 {
 			return true, ""
 		}
@@ -76,7 +77,8 @@ func withServices(ctx context.Context, s *control.Session, want, holder string, 
 func warnServicesStopped(s *control.Session, err error, before string) error {
 	now := schema.SystemdWant.Of(s.Res).Get(s.Tree)
 	if err != nil && before != now && before != symlinktree.NoHost {
-		s.Warn("%s of %s stays in effect, and its services stay stopped; to start them again: marsadm set-systemd-want %s %s", s.Command, s.Res, s.Res, before)
+		s.Warn("%s of %s stays in effect, and its services stay stopped; to start them again: "+
+			"marsadm set-systemd-want %s %s", s.Command, s.Res, s.Res, before)
 	}
 	return err
 }
@@ -94,7 +96,8 @@ func restoreServices(ctx context.Context, s *control.Session, want, before strin
 		return
 	}
 	if err := s.Apply([]change.Op{change.Set(schema.SystemdWant.Of(s.Res).To(before))}); err != nil {
-		s.Warn("the services of %s are not wanted on %s any more: %v; then: marsadm set-systemd-want %s '%s'", s.Res, before, err, s.Res, before)
+		s.Warn("the services of %s are not wanted on %s any more: %v; then: marsadm set-systemd-want %s '%s'",
+			s.Res, before, err, s.Res, before)
 		return
 	}
 	if before == symlinktree.NoHost {

@@ -34,7 +34,8 @@ func setDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	case err != nil:
 		return err
 	case v.Name != volume.First && schema.SyncStatus.Of(s.Res, s.Host).Get(t) <= v.Start && old == "":
-		return refusal.New(fmt.Sprintf("marsadm add-volume %s %s %s", s.Res, v.Name, a.Path), "%s has no disk for the volume %s", s.Host, v.Name)
+		return refusal.New(fmt.Sprintf("marsadm add-volume %s %s %s", s.Res, v.Name, a.Path),
+			"%s has no disk for the volume %s", s.Host, v.Name)
 	case a.FileSize > 0:
 		return refusal.Usage("disk %q is no absolute path", a.Path)
 	case s.Host != s.Node:
@@ -57,7 +58,8 @@ func setDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 			return err
 		}
 	}
-	if err := checkContent(s, a, old, renamed); err != nil && !s.DryRun { // in a dry run the disk is still open, so its content cannot be checked
+	// in a dry run the disk is still open, so its content cannot be checked
+	if err := checkContent(s, a, old, renamed); err != nil && !s.DryRun {
 		return errors.Join(err, s.Apply(back))
 	}
 	if err := s.Apply(append([]change.Op{rules.PlanDisk(s.Res, s.Host, v, a.Path)}, back...)); err != nil {
@@ -90,14 +92,16 @@ func checkContent(s *control.Session, a rules.Disk, old string, renamed bool) er
 	}
 	v, _ := rules.FindVolume(t, s.Res, a.Volume)
 	c, err := compareSamples(s, t, a)
-	copyAll := fmt.Sprintf("to copy everything to it: marsadm join-resource --force %s %s", s.Res, rules.DiskWords(change.After(t, rules.PlanDisk(s.Res, s.Host, v, a.Path)), s.Res, s.Host))
+	copyAll := fmt.Sprintf("to copy everything to it: marsadm join-resource --force %s %s",
+		s.Res, rules.DiskWords(change.After(t, rules.PlanDisk(s.Res, s.Host, v, a.Path)), s.Res, s.Host))
 	switch {
 	case err != nil:
 		return err
 	case c.Differ > 0:
 		return refusal.New(copyAll, "%s does not have the content of %s: %d of %d sampled places differ", a.Path, old, c.Differ, c.Places)
 	case c.Places == 0 && !s.Force:
-		return refusal.New("if it has: --force; "+copyAll, "marsd has no samples of %s, so it is not known whether %s has its content", old, a.Path)
+		return refusal.New("if it has: --force; "+copyAll,
+			"marsd has no samples of %s, so it is not known whether %s has its content", old, a.Path)
 	}
 	return nil
 }

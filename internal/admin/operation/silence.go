@@ -67,19 +67,20 @@ func listen(ctx context.Context, s *control.Session, hosts []string, limit time.
 		dirs = append(dirs, schema.HostStatusDir.Of(h).Path)
 	}
 	begin := s.Env.Clock()
-	err = s.Await(ctx, s.Command+" on "+s.Node, "each member is heard, or has been silent for "+limit.String(), dirs, func(*symlinktree.Snapshot) (bool, string) {
-		var undecided []string
-		silent = silent[:0]
-		c := s.Status()
-		for _, h := range hosts {
-			if k := c.Contact(h); !k.Heard || k.Silence >= limit {
-				silent = append(silent, h)
-			} else if k.Ended || k.Silence > s.Env.Clock().Sub(begin) {
-				undecided = append(undecided, h)
+	err = s.Await(ctx, s.Command+" on "+s.Node, "each member is heard, or has been silent for "+limit.String(), dirs,
+		func(*symlinktree.Snapshot) (bool, string) {
+			var undecided []string
+			silent = silent[:0]
+			c := s.Status()
+			for _, h := range hosts {
+				if k := c.Contact(h); !k.Heard || k.Silence >= limit {
+					silent = append(silent, h)
+				} else if k.Ended || k.Silence > s.Env.Clock().Sub(begin) {
+					undecided = append(undecided, h)
+				}
 			}
-		}
-		return len(undecided) == 0, "no answer from " + strings.Join(undecided, " ")
-	})
+			return len(undecided) == 0, "no answer from " + strings.Join(undecided, " ")
+		})
 	return silent, err
 }
 

@@ -46,7 +46,9 @@ func TakeSnapshot(ctx context.Context, s *control.Session, name string, o Snapsh
 
 // takeSnapshot waits until marsd has taken a snapshot. It returns the request, which is nil after an error and in a dry
 // run.
-func takeSnapshot(ctx context.Context, s *control.Session, order schema.SnapshotRequest) (r *snapshotRequest, taken status.SnapshotReport, err error) {
+func takeSnapshot(
+	ctx context.Context, s *control.Session, order schema.SnapshotRequest,
+) (r *snapshotRequest, taken status.SnapshotReport, err error) {
 	if err := snapshot.CheckName(order.Name); err != nil {
 		return nil, taken, refusal.Usage("%v", err)
 	}
@@ -168,7 +170,8 @@ func DeleteSnapshot(ctx context.Context, s *control.Session, name string) error 
 	}
 	state, exists := schema.Snapshot.Of(s.Res, s.Host, name).Lookup(s.Tree)
 	inUse := func(users string) error {
-		return refusal.InUse.New("umount it and disconnect its clients; with --force they get I/O errors", "snapshot %s is in use: %s", name, users)
+		return refusal.InUse.New("umount it and disconnect its clients; with --force they get I/O errors",
+			"snapshot %s is in use: %s", name, users)
 	}
 	order := schema.SnapshotRequest{Order: schema.OrderDelete, Name: name}
 	switch {
@@ -218,16 +221,17 @@ func AwaitSnapshotDevices(ctx context.Context, s *control.Session) error {
 		return nil
 	}
 	var list []status.SnapshotReport
-	err := s.Await(ctx, s.Where(), "the snapshots have their block devices", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(*symlinktree.Snapshot) (bool, string) {
-		list = s.Status().Snapshots(s.Host)
-		for _, x := range list {
-			lacking := slices.ContainsFunc(x.Volumes, func(v status.SnapshotVolumeReport) bool { return v.Device == "" })
-			if x.Socket != "" && (x.Device == "" || lacking) && x.Problem == "" {
-				return false, "snapshot " + x.Name + " has none"
+	err := s.Await(ctx, s.Where(), "the snapshots have their block devices",
+		[]string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(*symlinktree.Snapshot) (bool, string) {
+			list = s.Status().Snapshots(s.Host)
+			for _, x := range list {
+				lacking := slices.ContainsFunc(x.Volumes, func(v status.SnapshotVolumeReport) bool { return v.Device == "" })
+				if x.Socket != "" && (x.Device == "" || lacking) && x.Problem == "" {
+					return false, "snapshot " + x.Name + " has none"
+				}
 			}
-		}
-		return true, ""
-	})
+			return true, ""
+		})
 	for _, x := range list {
 		if x.Device != "" {
 			s.Done("%s is the block device of snapshot %s", x.Device, x.Name)
@@ -269,10 +273,11 @@ func checkSnapshotsUnused(ctx context.Context, s *control.Session) error {
 		recountUsers(s)
 		ctx, cancel := s.Within(ctx, usersPatience)
 		defer cancel()
-		err := s.Await(ctx, s.Where(), "no snapshot is in use", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
-			_, used = rules.LiveSnapshots(t, s.Res, s.Host)
-			return used == "", used
-		})
+		err := s.Await(ctx, s.Where(), "no snapshot is in use", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
+			func(t *symlinktree.Snapshot) (bool, string) {
+				_, used = rules.LiveSnapshots(t, s.Res, s.Host)
+				return used == "", used
+			})
 		if late := (*refusal.TimeoutError)(nil); !errors.As(err, &late) {
 			return err
 		}

@@ -55,7 +55,8 @@ func awaitPaused(ctx context.Context, s *control.Session, global bool) error {
 	}
 	todo, paused := schema.AllowReplay.Of(s.Res, s.Host), schema.ReplayPaused.Of(s.Res, s.Host)
 	resumed, promoted := false, false
-	err = s.Await(ctx, s.Where(), "replay has stopped and the disk equals one log position", []string{s.Res.Dir(), schema.TodoDir.Of(s.Res, s.Host).Path, schema.StatusDir.Of(s.Res, s.Host).Path},
+	err = s.Await(ctx, s.Where(), "replay has stopped and the disk equals one log position",
+		[]string{s.Res.Dir(), schema.TodoDir.Of(s.Res, s.Host).Path, schema.StatusDir.Of(s.Res, s.Host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
 			position := schema.Replay.Of(s.Res, s.Host).Text(t)
 			promoted = schema.IsPrimary.Of(s.Res, s.Host).Get(t)
@@ -76,7 +77,8 @@ func awaitPaused(ctx context.Context, s *control.Session, global bool) error {
 		return s.Explain(err, "err-replay-stop", "err-transition", "err-disk")
 	}
 	if resumed {
-		return refusal.New(fmt.Sprintf("marsadm pause-replay %s pauses it again", s.Res), "another command has resumed replay on %s meanwhile", s.Host)
+		return refusal.New(fmt.Sprintf("marsadm pause-replay %s pauses it again", s.Res),
+			"another command has resumed replay on %s meanwhile", s.Host)
 	}
 	if promoted {
 		warnPausedPrimary(s)
@@ -88,7 +90,8 @@ func awaitPaused(ctx context.Context, s *control.Session, global bool) error {
 
 // warnPausedPrimary warns that a pause of replay has no effect on a primary.
 func warnPausedPrimary(s *control.Session) {
-	s.Warn("%s is primary of %s: its disk goes on changing. For a snapshot: marsadm consistent %s -- COMMAND. The switch stays off after a handover: %s cannot become primary again before marsadm resume-replay %s",
+	s.Warn("%s is primary of %s: its disk goes on changing. For a snapshot: marsadm consistent %s -- COMMAND. "+
+		"The switch stays off after a handover: %s cannot become primary again before marsadm resume-replay %s",
 		s.Host, s.Res, s.Res, s.Host, s.Res)
 }
 
@@ -124,7 +127,8 @@ func awaitFree(ctx context.Context, s *control.Session, host string, force bool)
 // awaitWritten waits while only the kernel of host uses the device, to write what its last user has left. That ends by itself.
 func awaitWritten(ctx context.Context, s *control.Session, host string) error {
 	users := schema.DeviceUsers.Of(s.Res, host)
-	return s.Await(ctx, s.Where(), "the kernel on "+host+" has written what the last user of the device left", []string{schema.StatusDir.Of(s.Res, host).Path},
+	return s.Await(ctx, s.Where(), "the kernel on "+host+" has written what the last user of the device left",
+		[]string{schema.StatusDir.Of(s.Res, host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
 			return !schema.OnlyKernelWrites(users.Get(t)), rules.Describe(t, users)
 		})
@@ -211,17 +215,18 @@ func awaitAttached(ctx context.Context, s *control.Session) error {
 	keys := []string{"err-attach", "err-transition", "err-disk"}
 	attached := []control.LinkIs{control.Reads(schema.IsAttached.Of(s.Res, s.Host), true)}
 	warnAt, warned := s.Env.Clock().Add(warnDelay), false
-	err := s.WhileSwitched(true, schema.Attach).Await(ctx, s.Where(), "the disk is attached", []string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
-		missing := control.Unmet(t, attached)
-		if missing == "" || warned {
-			return missing == "", missing
-		}
-		if reasons := s.Reasons(t, keys); len(reasons) > 0 && s.Env.Clock().After(warnAt) {
-			s.Warn("%s: waiting while marsd tries again: %s", s.Where(), strings.Join(reasons, "; "))
-			warned = true
-		}
-		return false, missing
-	})
+	err := s.WhileSwitched(true, schema.Attach).Await(ctx, s.Where(), "the disk is attached",
+		[]string{schema.StatusDir.Of(s.Res, s.Host).Path}, func(t *symlinktree.Snapshot) (bool, string) {
+			missing := control.Unmet(t, attached)
+			if missing == "" || warned {
+				return missing == "", missing
+			}
+			if reasons := s.Reasons(t, keys); len(reasons) > 0 && s.Env.Clock().After(warnAt) {
+				s.Warn("%s: waiting while marsd tries again: %s", s.Where(), strings.Join(reasons, "; "))
+				warned = true
+			}
+			return false, missing
+		})
 	return s.Explain(err, keys...)
 }
 

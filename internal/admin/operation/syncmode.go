@@ -18,7 +18,8 @@ func warnFlushWaits(s *control.Session, primary string, batch []change.Op) (warn
 	c.Tree, c.Host = change.After(c.Tree, batch...), primary
 	for _, f := range c.Findings(c.Report(primary)) {
 		if f.Name == "flush-will-wait" || f.Name == "flush-waits" {
-			s.Warn("%s: afterwards no FLUSH is answered, and applications block: %s. To let %s answer alone: marsadm set-sync-mode %s async", s.Res, f.Problem, primary, s.Res)
+			s.Warn("%s: afterwards no FLUSH is answered, and applications block: %s. To let %s answer alone: "+
+				"marsadm set-sync-mode %s async", s.Res, f.Problem, primary, s.Res)
 			return true
 		}
 	}
@@ -40,7 +41,8 @@ func SetSyncMode(s *control.Session, m symlinktree.SyncMode) error {
 			what = "no FLUSH will be answered"
 		}
 		if !s.Force {
-			return refusal.New("marsadm join-resource on another node first, or --force", "it has %d members beside the primary, %d are asked for: %s", others, m.Members, what)
+			return refusal.New("marsadm join-resource on another node first, or --force",
+				"it has %d members beside the primary, %d are asked for: %s", others, m.Members, what)
 		}
 		s.Warn("it has %d members beside the primary, %d are asked for: %s", others, m.Members, what)
 	}

@@ -40,7 +40,8 @@ func Verify(ctx context.Context, s *control.Session, repair bool) ([]verifystate
 	}
 	if rules.CanJoinVerify(state, order) {
 		order = state.Latest()
-		s.Inform("a verify of %s has been running for %s; this command follows it", s.Res, status.SpanText(c.Age(schema.Verify.Of(s.Res).Read(c.Tree).Stamp).Seconds()))
+		s.Inform("a verify of %s has been running for %s; this command follows it",
+			s.Res, status.SpanText(c.Age(schema.Verify.Of(s.Res).Read(c.Tree).Stamp).Seconds()))
 	} else if err := s.Apply([]change.Op{change.Set(schema.Verify.Of(s.Res).To(order))}); err != nil {
 		return nil, err
 	}
@@ -77,8 +78,10 @@ func awaitVerify(ctx context.Context, s *control.Session, token schema.VerifyTok
 		judged := func(c verifystate.Copy) bool { return c.Order >= int64(token) }
 		switch run := state.Run; {
 		case !finished.IsZero(): // links are read one by one, so the verdicts count only from the next look on
-			return !slices.ContainsFunc(report.Copies, func(c verifystate.Copy) bool { return !judged(c) }) || now.Sub(finished) >= verdictGrace, "the verdicts"
-		case run.Order.Token >= token && run.Phase == schema.PhaseDone, run.Order.Token > token && slices.ContainsFunc(report.Copies, judged):
+			return !slices.ContainsFunc(report.Copies, func(c verifystate.Copy) bool { return !judged(c) }) ||
+				now.Sub(finished) >= verdictGrace, "the verdicts"
+		case run.Order.Token >= token && run.Phase == schema.PhaseDone, run.Order.Token > token &&
+			slices.ContainsFunc(report.Copies, judged):
 			finished = now
 		case !state.Active():
 			failure = refusal.Incomplete.New(fmt.Sprintf("marsadm verify %s", s.Res), "the verify was stopped")
@@ -132,11 +135,13 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifystate.C
 		} else if order.Mode.Repairs() {
 			hint = "look for errors of the disk with dmesg on that host; a disk that fails again needs to be replaced"
 		} else if tie {
-			hint = fmt.Sprintf("there is no majority; marsadm verify --repair %s keeps the content of the primary %s", s.Res, c.Designated())
+			hint = fmt.Sprintf("there is no majority; marsadm verify --repair %s keeps the content of the primary %s",
+				s.Res, c.Designated())
 		}
 		return copies, refusal.Different.New(hint, "copies differ or are unreadable: %s", strings.Join(different, ", "))
 	case len(open) > 0:
-		return copies, refusal.Incomplete.New(fmt.Sprintf("marsadm status %s shows the state of the members", s.Res), "copies were not compared: %s", strings.Join(open, ", "))
+		return copies, refusal.Incomplete.New(fmt.Sprintf("marsadm status %s shows the state of the members", s.Res),
+			"copies were not compared: %s", strings.Join(open, ", "))
 	}
 	s.Inform("all %d copies of %s are equal", len(copies), s.Res)
 	return copies, nil
@@ -150,7 +155,9 @@ func StopVerify(ctx context.Context, s *control.Session) error {
 		s.Inform("no verify of %s is running", s.Res)
 		return nil
 	}
-	return s.Apply([]change.Op{change.Set(schema.Verify.Of(s.Res).To(schema.VerifyOrder{Token: state.NextToken(s.Tree.Clock().Now()), Mode: schema.VerifyStop}))})
+	return s.Apply(
+		[]change.Op{change.Set(schema.Verify.Of(s.Res).To(schema.VerifyOrder{Token: state.NextToken(s.Tree.Clock().Now()),
+			Mode: schema.VerifyStop}))})
 }
 
 // MaxVerifyInterval is the longest interval of a schedule.
@@ -178,7 +185,8 @@ func SetVerifyInterval(s *control.Session, interval time.Duration) error {
 func warnDefect(s *control.Session, host, effect string) {
 	d := verifystate.Verdicts(s.Tree, s.Res, symlinktree.Members(s.Tree, s.Res))[host].Defect
 	if d.Kind == schema.DefectOdd || d.Kind == schema.DefectUnreadable {
-		s.Warn("verify has found %s of the copy of %s on %s wrong or unreadable: %s. marsadm verify --repair %s corrects the copy", status.SizeText(d.Bytes), s.Res, host, effect, s.Res)
+		s.Warn("verify has found %s of the copy of %s on %s wrong or unreadable: %s. "+
+			"marsadm verify --repair %s corrects the copy", status.SizeText(d.Bytes), s.Res, host, effect, s.Res)
 	}
 }
 

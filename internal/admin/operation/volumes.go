@@ -120,7 +120,8 @@ func prepareVolume(ctx context.Context, s *control.Session, in rules.LayoutInput
 		return nil, err
 	}
 	tellUnusedRest(s, a, have)
-	return next, s.Apply([]change.Op{rules.PlanEqualDisk(s.Tree, s.Res, s.Host, a.Volume, a.Path), change.Set(schema.VolumeBlockSize.Of(s.Res, a.Volume).To(block))})
+	return next, s.Apply([]change.Op{rules.PlanEqualDisk(s.Tree, s.Res, s.Host, a.Volume, a.Path),
+		change.Set(schema.VolumeBlockSize.Of(s.Res, a.Volume).To(block))})
 }
 
 // forgetDisks deletes the old links of other members that could apply to a new volume.
@@ -137,7 +138,9 @@ func deliver(ctx context.Context, s *control.Session, batch []change.Op, silent 
 	if err := s.Apply(batch); err != nil {
 		return err
 	}
-	members := slices.DeleteFunc(status.Members(s.Tree, string(s.Res)), func(m string) bool { return m == s.Node || slices.Contains(silent, m) })
+	members := slices.DeleteFunc(status.Members(s.Tree, string(s.Res)), func(m string) bool {
+		return m == s.Node || slices.Contains(silent, m)
+	})
 	// The first answer can belong to an exchange that began before the batch.
 	for range 2 {
 		dead, err := s.Ask(ctx, members, string(s.Res), control.ExchangeChanges)
@@ -205,7 +208,8 @@ func reportAdded(ctx context.Context, s *control.Session, l volume.Layout, name 
 func tellMissingDisks(s *control.Session, v volume.Volume) {
 	for _, m := range status.Members(s.Tree, string(s.Res)) {
 		if m != s.Host && growth.Disk(s.Tree, s.Res, m, v).Path == "" && !pool.IsMember(s.Tree, s.Res, m) {
-			s.Done("%s has no replica of %s yet; on %s: marsadm add-volume %s %s DISK", m, volume.DeviceName(s.Res, v.Name), m, s.Res, v.Name)
+			s.Done("%s has no replica of %s yet; on %s: marsadm add-volume %s %s DISK",
+				m, volume.DeviceName(s.Res, v.Name), m, s.Res, v.Name)
 		}
 	}
 }
@@ -216,10 +220,11 @@ func awaitVolumeDevice(ctx context.Context, s *control.Session, name string) err
 		return nil
 	}
 	state := schema.Volume.Of(s.Res, s.Host, name)
-	err := s.WhileSwitched(true, schema.Attach).AwaitChecked(ctx, "the device is present", func(t *symlinktree.Snapshot) (bool, string, error) {
-		present := state.Get(t).Socket != "" && schema.DeviceOn.Of(s.Res, s.Host).Get(t)
-		return present, rules.Describe(t, state), rules.CheckDesignated(t, s.Res, s.Host)
-	})
+	err := s.WhileSwitched(true, schema.Attach).AwaitChecked(ctx, "the device is present",
+		func(t *symlinktree.Snapshot) (bool, string, error) {
+			present := state.Get(t).Socket != "" && schema.DeviceOn.Of(s.Res, s.Host).Get(t)
+			return present, rules.Describe(t, state), rules.CheckDesignated(t, s.Res, s.Host)
+		})
 	if err != nil {
 		return s.Explain(err, deviceKeys...)
 	}
@@ -239,7 +244,8 @@ func giveDisk(ctx context.Context, s *control.Session, v volume.Volume, a rules.
 		s.Done("%s is the disk of %s on %s already", a.Path, device, s.Host)
 		return nil
 	case primary:
-		return refusal.Exists.New("choose another name", "volume %s exists already: %d bytes on %s", v.Name, v.Size, growth.Disk(s.Tree, s.Res, s.Host, v).Path)
+		return refusal.Exists.New("choose another name", "volume %s exists already: %d bytes on %s",
+			v.Name, v.Size, growth.Disk(s.Tree, s.Res, s.Host, v).Path)
 	}
 	if err := rules.CheckGiveDisk(s.Tree, s.Res, s.Host, v, a); err != nil {
 		return err

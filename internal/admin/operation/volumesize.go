@@ -53,7 +53,9 @@ func resizeVolume(ctx context.Context, s *control.Session, name string, size int
 		case published.Stamp > ordered:
 			return false, "", refusal.New("repeat the command", "the volumes have changed meanwhile")
 		}
-		return false, fmt.Sprintf("%s zeroes the new part of its disk, also after this command has ended; marsadm why %s shows the progress", s.Host, s.Res), nil
+		return false, fmt.Sprintf(
+			"%s zeroes the new part of its disk, also after this command has ended; marsadm why %s shows the progress",
+			s.Host, s.Res), nil
 	})
 	if err != nil {
 		return err

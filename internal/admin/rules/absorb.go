@@ -21,9 +21,11 @@ func CheckAbsorb(t status.Tree, in LayoutInput, other symlinktree.Resource) erro
 	members := status.Members(t, string(in.Res))
 	switch theirs := status.Members(t, string(other)); {
 	case !slices.Equal(members, theirs):
-		return refusal.New("join or leave until both have the same", "its members are %s, but those of %s are %s", Words(members), other, Words(theirs))
+		return refusal.New("join or leave until both have the same", "its members are %s, but those of %s are %s",
+			Words(members), other, Words(theirs))
 	case !schema.Layout.Of(other).Get(t).IsPlain():
-		return refusal.New(fmt.Sprintf("make %s a volume of %s instead, or add the disks one by one", in.Res, other), "%s has or had further volumes itself", other)
+		return refusal.New(fmt.Sprintf("make %s a volume of %s instead, or add the disks one by one", in.Res, other),
+			"%s has or had further volumes itself", other)
 	case OldPrimary(t, other) != in.Host:
 		return refusal.New(fmt.Sprintf("marsadm primary %s", other), "%s is not the primary of %s", in.Host, other)
 	case verifystate.Read(t, other).Active():
@@ -59,7 +61,8 @@ func checkReady(t status.Tree, r symlinktree.Resource, primary, member string) e
 	behind := history.Read(t, r).Relate(member, primary).Kind != history.Equal
 	for _, sw := range []schema.Flag{schema.Attach, schema.Connect, schema.AllowReplay} {
 		if behind && !sw.Of(r, member).Get(t) {
-			return refusal.New(fmt.Sprintf("on %s: marsadm up %s", member, r), "%s has not caught up with %s, and its switch %s is off", member, r, sw.Name())
+			return refusal.New(fmt.Sprintf("on %s: marsadm up %s", member, r),
+				"%s has not caught up with %s, and its switch %s is off", member, r, sw.Name())
 		}
 	}
 	return nil
@@ -72,7 +75,8 @@ func checkNoPast(t status.Tree, r symlinktree.Resource, host string, force bool)
 	case used != "":
 		return refusal.InUse.New("close it", "%s: %s", r, used)
 	case !force && (len(names) > 0 || schema.Retained.Of(r, host).Exists(t)):
-		return refusal.WouldLoseData.New("--force deletes them", "%s has snapshots or a past of %s, which would end with that resource", host, r)
+		return refusal.WouldLoseData.New("--force deletes them",
+			"%s has snapshots or a past of %s, which would end with that resource", host, r)
 	}
 	return nil
 }

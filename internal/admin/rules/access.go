@@ -43,9 +43,11 @@ func CheckCluster(t status.Tree, node string, a Access) error {
 	switch uuid, ok := t.Get(schema.UUID.Path); {
 	case a.NoCluster || a.ReadOnly:
 	case !ok:
-		return refusal.New("marsadm create-cluster makes a new one, marsadm join-cluster PEER joins one", "%s belongs to no cluster yet", node)
+		return refusal.New("marsadm create-cluster makes a new one, marsadm join-cluster PEER joins one",
+			"%s belongs to no cluster yet", node)
 	case uuid == symlinktree.AnyUUID && !a.Joining:
-		return refusal.New("start marsd and let it reach the peer; marsadm wait-cluster tells when it has", "%s has not finished joining its cluster", node)
+		return refusal.New("start marsd and let it reach the peer; marsadm wait-cluster tells when it has",
+			"%s has not finished joining its cluster", node)
 	}
 	return nil
 }
@@ -54,24 +56,29 @@ func CheckCluster(t status.Tree, node string, a Access) error {
 func CheckMember(t status.Tree, r symlinktree.Resource, host string, a Access, force bool) error {
 	a.AnyResource = a.AnyResource || a.Placed && schema.Placed.Of(r).Exists(t)
 	if OnlyGuest(t, r, host, a) && !(force && a.Ends) {
-		return refusal.New(fmt.Sprintf("marsadm join-resource %s DISK makes it a member, marsadm deactivate-guest %s ends this", r, r), "%s is only a guest of it", host)
+		return refusal.New(
+			fmt.Sprintf("marsadm join-resource %s DISK makes it a member, marsadm deactivate-guest %s ends this", r, r),
+			"%s is only a guest of it", host)
 	}
 	if a.AnyResource || a.NewResource || force && (a.Ends || hasLinksOf(t, r, host)) {
 		return nil
 	}
 	if !schema.Disk.Of(r, host).Exists(t) && !schema.Device.Of(r, host).Exists(t) {
-		return refusal.NotFound.New("members: "+Words(status.Members(t, string(r)))+fmt.Sprintf("; marsadm join-resource %s DISK makes this host one", r),
+		return refusal.NotFound.New("members: "+Words(status.Members(t, string(r)))+
+			fmt.Sprintf("; marsadm join-resource %s DISK makes this host one", r),
 			"%s is not a member of it", host)
 	}
 	if have, want := schema.DiskSize.Of(r, host).Read(t), firstDiskNeeds(t, r, host); have.State != schema.Missing && have.V < want {
-		return refusal.New("enlarge the disk", "its disk %s has %d bytes, fewer than the resource's %d", schema.Disk.Of(r, host).Get(t), have.V, want)
+		return refusal.New("enlarge the disk", "its disk %s has %d bytes, fewer than the resource's %d",
+			schema.Disk.Of(r, host).Get(t), have.V, want)
 	}
 	return nil
 }
 
 // OnlyGuest reports whether the operation needs a member and host is only a guest.
 func OnlyGuest(t status.Tree, r symlinktree.Resource, host string, a Access) bool {
-	return !a.AnyResource && !a.NewResource && !a.ReadOnly && !a.Guests && schema.Device.Of(r, host).Exists(t) && !schema.Disk.Of(r, host).Exists(t)
+	return !a.AnyResource && !a.NewResource && !a.ReadOnly && !a.Guests && schema.Device.Of(r, host).Exists(t) &&
+		!schema.Disk.Of(r, host).Exists(t)
 }
 
 // Exists reports whether a resource has more links than the one of the highest log number.

@@ -26,7 +26,8 @@ const (
 
 // clusterDirs makes the directories of a node without resources.
 func clusterDirs(host string) []change.Op {
-	return change.Mkdirs(schema.AddressDir, schema.UserspaceDir, schema.DefaultsDir, schema.HostDefaultsDir.Of(host), schema.OrdersDir, schema.HostStatusDir.Of(host))
+	return change.Mkdirs(schema.AddressDir, schema.UserspaceDir, schema.DefaultsDir, schema.HostDefaultsDir.Of(host),
+		schema.OrdersDir, schema.HostStatusDir.Of(host))
 }
 
 // HostDefaults sets the defaults of a new host.
@@ -77,7 +78,8 @@ func CheckJoinCluster(t status.Tree, in JoinInput) error {
 	case in.Peer == in.Host:
 		return refusal.New("name a node of the cluster that this one is to join", "a node cannot join itself")
 	case ok && uuid != symlinktree.AnyUUID:
-		return refusal.Exists.New("leave it first (marsadm leave-cluster), stop marsd, empty its root and start it", "%s is a member of a cluster already: uuid %s", in.Host, uuid)
+		return refusal.Exists.New("leave it first (marsadm leave-cluster), stop marsd, empty its root and start it",
+			"%s is a member of a cluster already: uuid %s", in.Host, uuid)
 	}
 	if list := status.Resources(t); len(list) > 0 && !in.Force && !JoinPending(t) { // else they are arriving
 		return refusal.New("stop marsd, empty its root and start it; or --force to keep them", "there are resources here: %s", Words(list))

@@ -135,7 +135,9 @@ func PlanRemoveResourceDir(snap *symlinktree.Snapshot, r symlinktree.Resource, l
 
 // PlanLinkPurge removes old tombstones. Without force those of addresses stay: they are few, and without them a host that was taken out
 // would be in the cluster again when it comes back with its old tree. With force they stay if they are newer than expired.
-func PlanLinkPurge(snap *symlinktree.Snapshot, dirs []string, node string, now, expired symlinktree.Stamp, window time.Duration, force bool) []change.Op {
+func PlanLinkPurge(snap *symlinktree.Snapshot, dirs []string, node string, now, expired symlinktree.Stamp,
+	window time.Duration, force bool,
+) []change.Op {
 	limit := TombstoneLimit(snap, node, now, window, force)
 	var ipLimit symlinktree.Stamp
 	if force {

@@ -90,14 +90,17 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 	}
 	for _, m := range status.Members(t, string(r)) {
 		if m != host && answers(m) && schema.IsPrimary.Of(r, m).Get(t) && (!in.Force || m != reach.Writer) {
-			return f, refusal.InUse.New(fmt.Sprintf("close its device; or, to go on with its data, on %s: marsadm failover %s", m, r), "%s answers and is still primary", m)
+			return f, refusal.InUse.New(
+				fmt.Sprintf("close its device; or, to go on with its data, on %s: marsadm failover %s", m, r),
+				"%s answers and is still primary", m)
 		}
 	}
 	if err := checkTakeover(t, r, host); err != nil {
 		return f, err
 	}
 	if delay := schema.ReplayDelay.Of(r, host).Get(t); delay != 0 && beforeFork(t, r, host, reach.Writer, reach.End) {
-		return f, refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0, then again", r), "%s has to replay past the fork of a split brain first, but replays only what is %d s old", host, delay)
+		return f, refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0, then again", r),
+			"%s has to replay past the fork of a split brain first, but replays only what is %d s old", host, delay)
 	}
 	f.Method, f.Reach, f.FetchFirst, f.LostTime = Takeover, reach, written, LostTime(c, reach)
 	f.Lacks = growth.Lacks(t, r, host)
@@ -134,7 +137,8 @@ func checkBranch(t status.Tree, r symlinktree.Resource, host, old string) error 
 		return nil
 	}
 	return refusal.WouldLoseData.New(
-		fmt.Sprintf("run it on a member that follows %s; marsadm invalidate %s makes %s one. To go back to this branch instead: %s", old, r, host, ForceHint(r)),
+		fmt.Sprintf("run it on a member that follows %s; marsadm invalidate %s makes %s one. "+
+			"To go back to this branch instead: %s", old, r, host, ForceHint(r)),
 		"%s is on another branch than %s, and a failover would discard the branch of %s: %s", host, old, old, rel.Reason)
 }
 

@@ -30,7 +30,8 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	mode, ok := schema.SyncModeInForce.Of(r, f.Old).Lookup(t)
 	degraded := schema.SyncDegraded.Of(r, f.Old).Get(t)
 	f.SyncMode = ok && mode.Members > 0 && mode.Patience == 0
-	f.KeepsConfirmed = f.SyncMode && degraded == 0 && f.Fuller == "" && !f.Unlogged && len(f.Lacks) == 0 && missingConfirmers(t, r, c.Host, f.Old, silent) < mode.Members
+	f.KeepsConfirmed = f.SyncMode && degraded == 0 && f.Fuller == "" && !f.Unlogged && len(f.Lacks) == 0 &&
+		missingConfirmers(t, r, c.Host, f.Old, silent) < mode.Members
 	if f.KeepsConfirmed || SteppedDown(t, r, f.Old) {
 		return
 	}
@@ -65,7 +66,8 @@ func checkLeastLoss(t status.Tree, r symlinktree.Resource, host string, f Failov
 	switch m := f.Fuller; {
 	case in.Force:
 	case m != "" && !schema.IsAttached.Of(r, m).Get(t):
-		return refusal.WouldLoseData.New(fmt.Sprintf("on %s: marsadm up %s, then again", m, r)+force, "%s has writes that %s lacks, but its disk is detached", m, host)
+		return refusal.WouldLoseData.New(fmt.Sprintf("on %s: marsadm up %s, then again", m, r)+force,
+			"%s has writes that %s lacks, but its disk is detached", m, host)
 	case m != "":
 		return refusal.WouldLoseData.New("run it on "+m+force, "%s has writes that %s lacks and cannot fetch", m, host)
 	case (f.Lost > 0 || f.Unlogged) && status.LostPrimary(t, r) == f.Old && f.Old != "" && !slices.Contains(in.Silent, f.Old):
@@ -84,7 +86,8 @@ func checkLoss(r symlinktree.Resource, f Failover, limit *time.Duration) error {
 	case f.neverHeard:
 		return refusal.WouldLoseData.New(hint, "the loss cannot be measured: this node has never had contact with %s", f.Old)
 	case f.unwitnessed && f.Silence > *limit:
-		return refusal.WouldLoseData.New(hint, "the loss cannot be measured: the last contact with %s was %s ago, and marsd did not run here all that time",
+		return refusal.WouldLoseData.New(hint,
+			"the loss cannot be measured: the last contact with %s was %s ago, and marsd did not run here all that time",
 			f.Old, f.Silence.Round(time.Second))
 	case f.LostTime < 0 || f.LostTime > *limit && (*limit == 0 || !f.timePending()):
 		return refusal.WouldLoseData.New(hint, "it would lose %s, and the limit is %s", f.lossText(), *limit)
@@ -111,7 +114,8 @@ func unknownWrites(c *status.Context, old string, silent []string) (list []strin
 			}
 		case m == old && SteppedDown(t, r, old):
 		case m == old && k.Heard:
-			list = append(list, fmt.Sprintf("what %s has written since shortly before its last contact, %s ago", m, k.Silence.Round(time.Second)))
+			list = append(list, fmt.Sprintf("what %s has written since shortly before its last contact, %s ago",
+				m, k.Silence.Round(time.Second)))
 		case m == old:
 			list = append(list, fmt.Sprintf("all writes of %s: there was no contact so far", m))
 		default:
@@ -125,7 +129,8 @@ func unknownWrites(c *status.Context, old string, silent []string) (list []strin
 // member that has left, or that has begun a full sync, does not have these logs any more.
 func missingConfirmers(t status.Tree, r symlinktree.Resource, host, old string, silent []string) (n int) {
 	for _, m := range hostsWithDisk(t, r) {
-		if m != old && m != host && (schema.Disk.Of(r, m).Read(t).Deleted || slices.Contains(silent, m) || !schema.IsAttached.Of(r, m).Get(t) || checkSynced(t, r, m) != nil) {
+		if m != old && m != host && (schema.Disk.Of(r, m).Read(t).Deleted || slices.Contains(silent, m) ||
+			!schema.IsAttached.Of(r, m).Get(t) || checkSynced(t, r, m) != nil) {
 			n++
 		}
 	}

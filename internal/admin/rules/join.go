@@ -34,7 +34,8 @@ func FindSource(t status.Tree, r symlinktree.Resource, host string) (Source, err
 	case status.Unconfirmed(t, string(r), p):
 		return Source{}, refusal.New(hint, "its designated primary %s does not have the disk any more that it was primary with", p)
 	case status.OtherDisk(t, string(r), p) && !schema.IsAttached.Of(r, p).Get(t):
-		return Source{}, refusal.New(fmt.Sprintf("marsadm why %s", r), "its designated primary %s does not have its own disk, so there is nothing to copy from", p)
+		return Source{}, refusal.New(fmt.Sprintf("marsadm why %s", r),
+			"its designated primary %s does not have its own disk, so there is nothing to copy from", p)
 	}
 	if schema.HasEmergency.Of(r, p).Get(t) {
 		return Source{}, refusal.New("free space on "+p+" and wait until it is over", "its primary %s is in emergency mode", p)
@@ -42,7 +43,8 @@ func FindSource(t status.Tree, r symlinktree.Resource, host string) (Source, err
 	at := schema.Replay.Of(r, p).Read(t)
 	rep := at.V
 	if at.State != schema.Present {
-		return Source{}, refusal.New("marsadm wait-cluster fetches the latest changes", "the position of its primary %s is not known: %v", p, cmp.Or(at.Err, errors.New("its replay link is missing")))
+		return Source{}, refusal.New("marsadm wait-cluster fetches the latest changes",
+			"the position of its primary %s is not known: %v", p, cmp.Or(at.Err, errors.New("its replay link is missing")))
 	}
 	return Source{p, rep}, nil
 }
@@ -57,7 +59,8 @@ func PlanStartOver(t status.Tree, r symlinktree.Resource, host string, src Sourc
 		batch = append(batch, change.Set(schema.Version.Of(r, l.Seq, host).To(l)))
 	}
 	if len(links) == 0 {
-		return nil, refusal.New("marsadm wait-cluster fetches the latest changes", "the version links of its primary %s for log %d are not known", src.Host, log.Seq)
+		return nil, refusal.New("marsadm wait-cluster fetches the latest changes",
+			"the version links of its primary %s for log %d are not known", src.Host, log.Seq)
 	}
 	return append(batch, change.Set(schema.SkipCheck.Of(r, host).To(schema.FirstLog{Seq: log.Seq}))), nil
 }

@@ -27,7 +27,8 @@ func checkUsable(t status.Tree, r symlinktree.Resource, host string, acceptLack 
 	if err := CheckAllDisks(t, r, host); err != nil {
 		hint = refusal.Hint(err) + ", and wait until it is copied"
 	}
-	return refusal.WouldLoseData.New(fmt.Sprintf("%s; if the primary is lost, marsadm failover %s goes on without it", hint, r), "%s lacks the volume %s", host, DeviceNames(r, lacks))
+	return refusal.WouldLoseData.New(fmt.Sprintf("%s; if the primary is lost, marsadm failover %s goes on without it",
+		hint, r), "%s lacks the volume %s", host, DeviceNames(r, lacks))
 }
 
 // waitsForDisk reports whether the sync of host stands before a volume for which it has no disk.
@@ -38,12 +39,15 @@ func waitsForDisk(t status.Tree, r symlinktree.Resource, host string) bool {
 
 // WithAllVolumes returns the members that have a consistent copy of each volume, except those in leaveOut.
 func WithAllVolumes(t status.Tree, r symlinktree.Resource, leaveOut ...string) []string {
-	return slices.DeleteFunc(status.Members(t, string(r)), func(m string) bool { return slices.Contains(leaveOut, m) || checkSynced(t, r, m) != nil })
+	return slices.DeleteFunc(status.Members(t, string(r)), func(m string) bool {
+		return slices.Contains(leaveOut, m) || checkSynced(t, r, m) != nil
+	})
 }
 
 // LackText tells what becomes of the volumes that host lacks when it takes over.
 func LackText(r symlinktree.Resource, host string, lacks []volume.Volume) string {
-	return fmt.Sprintf("%s lacks the volume %s, which leaves the resource; its disks on the other members stay as they are", host, DeviceNames(r, lacks))
+	return fmt.Sprintf("%s lacks the volume %s, which leaves the resource; its disks on the other members stay as they are",
+		host, DeviceNames(r, lacks))
 }
 
 // checkLack refuses a takeover without some volumes if the loss has a limit. Unless forced, it also refuses if a member
@@ -81,5 +85,6 @@ func VolumesDiffer(t status.Tree, r symlinktree.Resource, host, primary string) 
 // SeparateOrders tells that resources have no common write order.
 func SeparateOrders(resources []string) string {
 	return fmt.Sprintf("%s are separate resources with no common write order, so they can be at different moments. "+
-		"If one application uses them, make them volumes of one resource: marsadm add-volume %s NAME --from-resource %s", Words(resources), resources[0], resources[1])
+		"If one application uses them, make them volumes of one resource: marsadm add-volume %s NAME --from-resource %s",
+		Words(resources), resources[0], resources[1])
 }

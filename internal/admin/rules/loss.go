@@ -68,7 +68,8 @@ func UnloggedOnlyAt(t status.Tree, r symlinktree.Resource, host string) (only bo
 // its published length is older.
 func OnlyUnpublished(c *status.Context, l Loss, host string) bool {
 	p := c.Designated()
-	if len(l.Logs) != 1 || p == host || !schema.IsPrimary.Of(c.Resource(), p).Get(c.Tree) || c.Silent(p) || status.LostPrimary(c.Tree, c.Resource()) == p {
+	if len(l.Logs) != 1 || p == host || !schema.IsPrimary.Of(c.Resource(), p).Get(c.Tree) || c.Silent(p) ||
+		status.LostPrimary(c.Tree, c.Resource()) == p {
 		return false
 	}
 	log, err := logfile.ParseName(l.Logs[0])

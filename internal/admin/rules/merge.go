@@ -47,7 +47,8 @@ func CheckMerge(t status.Tree, f OtherCluster) error {
 		}
 	}
 	if len(both) > 0 {
-		return refusal.Exists.New("leave and create one of each pair under another name", "both clusters have resources named: %s", Words(both))
+		return refusal.Exists.New("leave and create one of each pair under another name",
+			"both clusters have resources named: %s", Words(both))
 	}
 	return nil
 }
@@ -65,7 +66,8 @@ func PlanMerge(t status.Tree, node, peer, addr, uuid string, f OtherCluster) []c
 		}
 		batch = append(batch, change.SetAt(schema.Address.Of(peer).Path, addr, stamp))
 	}
-	return append(batch, change.Set(schema.Merge.Of(node).To(peer))) // after this marsd can fetch the address that the peer has in its cluster
+	// after this marsd can fetch the address that the peer has in its cluster
+	return append(batch, change.Set(schema.Merge.Of(node).To(peer)))
 }
 
 // PlanUnmerge cancels PlanMerge. It returns nil if links of the other cluster have arrived already. before is the tree from before the

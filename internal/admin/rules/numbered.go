@@ -46,7 +46,9 @@ func numberedTombstones(snap *symlinktree.Snapshot, r symlinktree.Resource) (lis
 
 // PlanPurgeNumbered removes the tombstones that all running hosts have received, except those that a host needs which is down. It leaves
 // out those older than limit, which are removed elsewhere.
-func PlanPurgeNumbered(snap *symlinktree.Snapshot, r symlinktree.Resource, node string, now, limit symlinktree.Stamp, window time.Duration) (batch []change.Op) {
+func PlanPurgeNumbered(snap *symlinktree.Snapshot, r symlinktree.Resource, node string, now, limit symlinktree.Stamp,
+	window time.Duration,
+) (batch []change.Op) {
 	list := numberedTombstones(snap, r)
 	received := now
 	needed := make(map[int]bool)

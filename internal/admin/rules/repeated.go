@@ -28,7 +28,8 @@ func ResourceCreated(t status.Tree, r symlinktree.Resource, host string, a Disk)
 // JoinUnfinished reports whether a join-resource of host has ended before its last step, which opens the disk.
 func JoinUnfinished(t status.Tree, r symlinktree.Resource, host string) bool {
 	on := func(sw schema.Flag) bool { return sw.Of(r, host).Get(t) }
-	return !on(schema.Attach) && on(schema.Connect) && on(schema.AllowSync) && on(schema.AllowReplay) && schema.SyncStatus.Of(r, host).Is(t, 0)
+	return !on(schema.Attach) && on(schema.Connect) && on(schema.AllowSync) && on(schema.AllowReplay) &&
+		schema.SyncStatus.Of(r, host).Is(t, 0)
 }
 
 // CreatedCluster reports whether create-cluster has been carried out on host, with this address if one is given.
@@ -42,7 +43,8 @@ func CreatedCluster(t status.Tree, host, ip string) bool {
 func JoinedCluster(t status.Tree, in JoinInput) bool {
 	uuid := schema.UUID.Get(t)
 	ip, known := t.Get(schema.Address.Of(in.Peer).Path)
-	return uuid != "" && uuid != symlinktree.AnyUUID && in.Peer != in.Host && known && (in.PeerIP == "" || in.PeerIP == ip) && schema.Address.Of(in.Host).Exists(t)
+	return uuid != "" && uuid != symlinktree.AnyUUID && in.Peer != in.Host && known &&
+		(in.PeerIP == "" || in.PeerIP == ip) && schema.Address.Of(in.Host).Exists(t)
 }
 
 // LeftCluster reports whether leave-cluster has been carried out for host.

@@ -37,11 +37,14 @@ func CheckResize(t status.Tree, r symlinktree.Resource, host, name string, wante
 	}
 	switch {
 	case possible == 0:
-		return 0, refusal.New("marsadm up on every member, then marsadm wait-cluster", "the disk size of a member is not known (no actsize link): %s", DisksBelow(t, r, name, PageSize))
+		return 0, refusal.New("marsadm up on every member, then marsadm wait-cluster",
+			"the disk size of a member is not known (no actsize link): %s", DisksBelow(t, r, name, PageSize))
 	case wanted > possible:
-		return 0, refusal.New("enlarge the disks of all members first", "size %d is more than the smallest disk holds (%d): %s", wanted, possible, DisksBelow(t, r, name, wanted))
+		return 0, refusal.New("enlarge the disks of all members first",
+			"size %d is more than the smallest disk holds (%d): %s", wanted, possible, DisksBelow(t, r, name, wanted))
 	case wanted < now && wanted == possible:
-		return 0, refusal.New("enlarge the disks of all members first", "size %d is less than the present %d: %s", wanted, now, DisksBelow(t, r, name, now))
+		return 0, refusal.New("enlarge the disks of all members first", "size %d is less than the present %d: %s",
+			wanted, now, DisksBelow(t, r, name, now))
 	case wanted < now:
 		return 0, refusal.New("a resource can only grow", "size %d is less than the present %d", wanted, now)
 	}
@@ -78,14 +81,16 @@ func PlanResizeKeeping(t status.Tree, r symlinktree.Resource, host string, size 
 	}
 	// Members that have got the new part in another way, on the other side of a split brain, compare it.
 	faked := growth.Declare(schema.Faked.Of(r, host).Get(t), now)
-	return append(batch, change.SetAt(schema.Faked.Of(r, host).Path, faked.String(), at), change.Set(schema.SyncStatus.Of(r, host).To(size)), change.Set(schema.Size.Of(r).To(size)))
+	return append(batch, change.SetAt(schema.Faked.Of(r, host).Path, faked.String(), at),
+		change.Set(schema.SyncStatus.Of(r, host).To(size)), change.Set(schema.Size.Of(r).To(size)))
 }
 
 // MissingSize describes why host does not have the size of the device yet, although its replica is complete; empty if it
 // has.
 func MissingSize(t status.Tree, r symlinktree.Resource, host string) string {
 	if s := growth.Read(t, r, host); s.Replica < s.Device {
-		return fmt.Sprintf("%s has %d of the %d bytes of the device until it has zeroed the new part of its disk", host, s.Replica, s.Device)
+		return fmt.Sprintf("%s has %d of the %d bytes of the device until it has zeroed the new part of its disk",
+			host, s.Replica, s.Device)
 	}
 	return ""
 }

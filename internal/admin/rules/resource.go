@@ -101,7 +101,8 @@ func PlanCreate(t status.Tree, in CreateInput) (CreatePlan, error) {
 	second = append(second, change.Set(schema.MaxNr.Of(r).To(int64(n))))
 	p.Batches = [][]change.Op{
 		// The log comes first: if two commands run at the same time, one fails there, before it has changed anything.
-		slices.Concat([]change.Op{change.CreateLog(schema.Log.Of(r, n, h).Path)}, DeleteAll(t, schema.GrowTo.Of(r).Path, schema.GrownByZeroes.Of(r).Path), []change.Op{change.Set(schema.Size.Of(r).To(p.Size))}),
+		slices.Concat([]change.Op{change.CreateLog(schema.Log.Of(r, n, h).Path)}, DeleteAll(t, schema.GrowTo.Of(r).Path,
+			schema.GrownByZeroes.Of(r).Path), []change.Op{change.Set(schema.Size.Of(r).To(p.Size))}),
 		second,
 		{change.Set(schema.Attach.Of(r, h).To(true))},
 	}
@@ -117,8 +118,10 @@ func memberDirs(r symlinktree.Resource, h string) []change.Op {
 // memberLinks sets the disk and the device of a new member, and turns all its switches on, except attach, which comes last.
 func memberLinks(r symlinktree.Resource, h, disk, device string) []change.Op {
 	return []change.Op{
-		change.Set(schema.Disk.Of(r, h).To(disk)), change.Set(schema.Device.Of(r, h).To(device)), change.Set(schema.DeviceOn.Of(r, h).To(false)), change.Set(schema.Attach.Of(r, h).To(false)),
-		change.Set(schema.Connect.Of(r, h).To(true)), change.Set(schema.AllowSync.Of(r, h).To(true)), change.Set(schema.AllowReplay.Of(r, h).To(true)),
+		change.Set(schema.Disk.Of(r, h).To(disk)), change.Set(schema.Device.Of(r, h).To(device)),
+		change.Set(schema.DeviceOn.Of(r, h).To(false)), change.Set(schema.Attach.Of(r, h).To(false)),
+		change.Set(schema.Connect.Of(r, h).To(true)), change.Set(schema.AllowSync.Of(r, h).To(true)),
+		change.Set(schema.AllowReplay.Of(r, h).To(true)),
 	}
 }
 
@@ -149,7 +152,8 @@ func CheckNew(t status.Tree, r symlinktree.Resource) error {
 	}
 	for _, m := range status.Peers(t, string(r)) {
 		if schema.Replay.Of(r, m).Exists(t) {
-			return refusal.Exists.New(fmt.Sprintf("marsadm join-resource %s DISK makes this node a further member", r), "it exists already: members %s",
+			return refusal.Exists.New(fmt.Sprintf("marsadm join-resource %s DISK makes this node a further member", r),
+				"it exists already: members %s",
 				Words(status.Members(t, string(r))))
 		}
 	}
@@ -196,13 +200,15 @@ func checkLeftovers(t status.Tree, r symlinktree.Resource, host string, logs []l
 	if len(found) > 3 {
 		found = append(found[:3], "...")
 	}
-	return refusal.Exists.New(fmt.Sprintf("marsadm log-purge-all %s, or --force", r), "there are leftovers of a former membership: %s", strings.Join(found, " "))
+	return refusal.Exists.New(fmt.Sprintf("marsadm log-purge-all %s, or --force", r),
+		"there are leftovers of a former membership: %s", strings.Join(found, " "))
 }
 
 // CheckDelete refuses to delete a resource with members, unless forced.
 func CheckDelete(t status.Tree, r symlinktree.Resource, force bool) error {
 	if peers := status.Peers(t, string(r)); len(peers) > 0 && !force {
-		return refusal.InUse.New(fmt.Sprintf("marsadm leave-resource %s on each of them (deactivate guests), or --force", r), "it is still in use by: %s", Words(peers))
+		return refusal.InUse.New(fmt.Sprintf("marsadm leave-resource %s on each of them (deactivate guests), or --force",
+			r), "it is still in use by: %s", Words(peers))
 	}
 	return nil
 }
@@ -218,14 +224,17 @@ func DeletionLoss(t status.Tree, r symlinktree.Resource) string {
 		members = append(members, text)
 	}
 	bytes := DataSize(t, r)
-	return fmt.Sprintf("%s with %d bytes (%s) is taken from its members; their disks stay as they are. %s", r, bytes, status.HumanNumber(float64(bytes)), strings.Join(members, "; "))
+	return fmt.Sprintf("%s with %d bytes (%s) is taken from its members; their disks stay as they are. %s",
+		r, bytes, status.HumanNumber(float64(bytes)), strings.Join(members, "; "))
 }
 
 // CheckDeviceClosed refuses to delete a resource while its device is open. explicit is set by --force --force and overrides that.
 func CheckDeviceClosed(t status.Tree, r symlinktree.Resource, explicit bool) error {
 	for _, m := range symlinktree.Members(t, r) {
 		if n := schema.OpenCount.Of(r, m).Get(t); n > 0 && !explicit {
-			return refusal.InUse.New(fmt.Sprintf("close the device, or --force --force: then it vanishes as soon as its clients have closed it, and nothing replicates what they write until then; marsadm why %s names them", r),
+			return refusal.InUse.New(
+				fmt.Sprintf("close the device, or --force --force: then it vanishes as soon as its clients have "+
+					"closed it, and nothing replicates what they write until then; marsadm why %s names them", r),
 				"its device on %s is open (%d)", m, n)
 		}
 	}
@@ -284,9 +293,11 @@ func CheckLeave(t status.Tree, r symlinktree.Resource, host string, elsewhere, f
 			return refusal.New(fmt.Sprintf("marsadm down %s", r)+gone, "switch %s is not off", link.Path)
 		}
 	}
-	for _, state := range []schema.Flag{schema.IsAttached, schema.IsCopying, schema.IsEmergency, schema.IsPrimary, schema.IsReplaying, schema.IsSyncing} {
+	for _, state := range []schema.Flag{schema.IsAttached, schema.IsCopying, schema.IsEmergency, schema.IsPrimary,
+		schema.IsReplaying, schema.IsSyncing} {
 		if link := state.Of(r, host); link.Get(t) {
-			return refusal.New(fmt.Sprintf("marsadm down %s, and wait until it is", r)+gone, "%s says that it is still at work (%s)", link.Path, link.Text(t))
+			return refusal.New(fmt.Sprintf("marsadm down %s, and wait until it is", r)+gone,
+				"%s says that it is still at work (%s)", link.Path, link.Text(t))
 		}
 	}
 	return checkNotLast(t, r, host)
@@ -299,7 +310,8 @@ func checkNotLast(t status.Tree, r symlinktree.Resource, host string) error {
 	if len(others) == 0 || NeedsSync(t, r, host) || slices.ContainsFunc(others, complete) {
 		return nil
 	}
-	return refusal.WouldLoseData.New(fmt.Sprintf("marsadm up %s, and wait until view-is-consistent is 1 elsewhere; --force discards the data", r),
+	return refusal.WouldLoseData.New(
+		fmt.Sprintf("marsadm up %s, and wait until view-is-consistent is 1 elsewhere; --force discards the data", r),
 		"it has the only complete replica: the full sync of %s is not finished, or not replayed to its end", strings.Join(others, " and "))
 }
 
@@ -309,21 +321,30 @@ func CheckNotPrimary(t status.Tree, r symlinktree.Resource, host string, force b
 	p := schema.Primary.Of(r).Get(t)
 	if schema.IsPrimary.Of(r, host).Get(t) && !force {
 		if p != host && p != "" && p != symlinktree.NoHost {
-			return refusal.InUse.New(fmt.Sprintf("close the device (marsadm why %s names its users): the role goes then by itself", r), "%s is still its actual primary, beside %s", host, p)
+			return refusal.InUse.New(
+				fmt.Sprintf("close the device (marsadm why %s names its users): the role goes then by itself", r),
+				"%s is still its actual primary, beside %s", host, p)
 		}
-		return refusal.InUse.New(fmt.Sprintf("close the device and run marsadm secondary %s, or hand over with marsadm primary %s elsewhere", r, r), "%s is its actual primary", host)
+		return refusal.InUse.New(
+			fmt.Sprintf("close the device and run marsadm secondary %s, or hand over with marsadm primary %s elsewhere",
+				r, r), "%s is its actual primary", host)
 	}
 	if p == host && !force {
-		return refusal.New(fmt.Sprintf("marsadm secondary %s, or hand over with marsadm primary %s elsewhere", r, r), "%s is its designated primary", host)
+		return refusal.New(fmt.Sprintf("marsadm secondary %s, or hand over with marsadm primary %s elsewhere", r, r),
+			"%s is its designated primary", host)
 	}
 	return nil
 }
 
 // PlanLeave removes a member. The original also removes the directories. Here they stay, for a later join.
 func PlanLeave(t status.Tree, r symlinktree.Resource, host string) []change.Op {
-	batch := DeleteAll(t, schema.Replay.Of(r, host).Path, schema.Disk.Of(r, host).Path, schema.SyncStatus.Of(r, host).Path, schema.SyncPos.Of(r, host).Path, schema.SkipCheck.Of(r, host).Path,
-		schema.VerifyStatus.Of(r, host).Path, schema.Verified.Of(r, host).Path, schema.SyncSource.Of(r, host).Path, schema.Resync.Of(r, host).Path, schema.Faked.Of(r, host).Path, schema.SyncFrom.Of(r, host).Path, schema.PreferredSources.Of(r, host).Path, schema.Device.Of(r, host).Path, schema.DiskSize.Of(r, host).Path)
-	for _, dir := range []string{schema.StatusDir.Of(r, host).Path, schema.MemberDefaultsDir.Of(r, host).Path, schema.TodoDir.Of(r, host).Path} {
+	batch := DeleteAll(t, schema.Replay.Of(r, host).Path, schema.Disk.Of(r, host).Path,
+		schema.SyncStatus.Of(r, host).Path, schema.SyncPos.Of(r, host).Path, schema.SkipCheck.Of(r, host).Path,
+		schema.VerifyStatus.Of(r, host).Path, schema.Verified.Of(r, host).Path, schema.SyncSource.Of(r, host).Path,
+		schema.Resync.Of(r, host).Path, schema.Faked.Of(r, host).Path, schema.SyncFrom.Of(r, host).Path,
+		schema.PreferredSources.Of(r, host).Path, schema.Device.Of(r, host).Path, schema.DiskSize.Of(r, host).Path)
+	for _, dir := range []string{schema.StatusDir.Of(r, host).Path, schema.MemberDefaultsDir.Of(r, host).Path,
+		schema.TodoDir.Of(r, host).Path} {
 		for _, e := range t.List(dir) {
 			batch = append(batch, change.Delete(e.Path))
 		}

@@ -59,10 +59,12 @@ func CheckPrimary(t status.Tree, in PrimaryInput) error {
 	}
 	old := OldPrimary(t, r)
 	if size := schema.Size.Of(r).Read(t); size.State != schema.Present {
-		return refusal.New(fmt.Sprintf("marsadm why %s tells what it was; then ln -sfn BYTES %s in the root of the tree", r, schema.Size.Of(r).Path), "its size link is broken: %q", size.Text)
+		return refusal.New(fmt.Sprintf("marsadm why %s tells what it was; then ln -sfn BYTES %s in the root of the tree",
+			r, schema.Size.Of(r).Path), "its size link is broken: %q", size.Text)
 	}
 	if n := history.Read(t, r).Highest(""); old != h && n >= logfile.MaxSeq {
-		return refusal.New("let its disk become a resource of another name", "the log numbers of %s are used up (%d), and a new primary needs one", r, n)
+		return refusal.New("let its disk become a resource of another name",
+			"the log numbers of %s are used up (%d), and a new primary needs one", r, n)
 	}
 	at, _ := status.OwnDamage(t, r, h)
 	other := status.OtherDisk(t, string(r), h)
@@ -70,11 +72,13 @@ func CheckPrimary(t status.Tree, in PrimaryInput) error {
 		return refusal.New(fmt.Sprintf("marsadm why %s", r), "%s does not have its own disk: what %s has written is not there", h, h)
 	}
 	if in.Force && at == "" && !other && !in.FetchPaused && schema.Connect.Of(r, h).Get(t) {
-		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm failover %s loses least; to go on with only the logs that are here: marsadm pause-fetch %s; marsadm primary --force %s", r, r, r),
+		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm failover %s loses least; "+
+			"to go on with only the logs that are here: marsadm pause-fetch %s; marsadm primary --force %s", r, r, r),
 			"a forced handover may lose data and is refused while fetch is on")
 	}
 	if !in.Force && at != "" {
-		return refusal.WouldLoseData.New(fmt.Sprintf("see marsadm view %s for what would be lost; then make a member primary that has it, or discard it: marsadm primary --force %s", r, r),
+		return refusal.WouldLoseData.New(fmt.Sprintf("see marsadm view %s for what would be lost; "+
+			"then make a member primary that has it, or discard it: marsadm primary --force %s", r, r),
 			"the log of %s is damaged at %s", h, at)
 	}
 	if old != h {
@@ -89,7 +93,8 @@ func CheckPrimary(t status.Tree, in PrimaryInput) error {
 		link     schema.Flag
 		cmd, off string
 	}{
-		{schema.Attach, "attach", "the disk is detached"}, {schema.Connect, "resume-fetch", "fetching is paused"}, {schema.AllowReplay, "resume-replay", "replay is paused"},
+		{schema.Attach, "attach", "the disk is detached"}, {schema.Connect, "resume-fetch", "fetching is paused"},
+		{schema.AllowReplay, "resume-replay", "replay is paused"},
 	} {
 		if !sw.link.Of(r, h).Get(t) && !(in.Force && sw.link == schema.Connect) {
 			return refusal.New(fmt.Sprintf("marsadm %s %s (or marsadm up %s)", sw.cmd, r, r), "%s on %s", sw.off, h)
@@ -150,11 +155,13 @@ func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (mi
 		return "", refusal.New("free space there, and wait until that is over", "the space for logs on %s is used up", host)
 	}
 	if s := status.DetectSplit(t, string(r)); s.Found {
-		return "", refusal.WouldLoseData.New(fmt.Sprintf("decide for one side: marsadm primary --force %s there, marsadm invalidate %s on the others", r, r),
+		return "", refusal.WouldLoseData.New(
+			fmt.Sprintf("decide for one side: marsadm primary --force %s there, marsadm invalidate %s on the others", r, r),
 			"split brain between %s and %s: %s", s.Host1, s.Host2, s.Reason)
 	}
 	if w := status.BehindHole(t, string(r), host); w != "" {
-		return "", refusal.WouldLoseData.New(fmt.Sprintf("when %s logs again: marsadm invalidate %s; to go on with the old version: marsadm pause-fetch %s; marsadm primary --force %s", w, r, r, r),
+		return "", refusal.WouldLoseData.New(fmt.Sprintf("when %s logs again: marsadm invalidate %s; "+
+			"to go on with the old version: marsadm pause-fetch %s; marsadm primary --force %s", w, r, r, r),
 			"the disk of %s is older than what %s has written without a log (emergency mode)", host, w)
 	}
 	members := replayMembers(t, r)
@@ -185,7 +192,8 @@ func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (mi
 	}
 	if schema.LogRecovered.Of(r, old).Is(t, false) {
 		if why := status.AttachError(t, r, old); why != "" {
-			return "", refusal.WouldLoseData.New(fmt.Sprintf("give %s its disk back; or, if its last writes may be lost: %s", old, ForceHint(r)),
+			return "", refusal.WouldLoseData.New(
+				fmt.Sprintf("give %s its disk back; or, if its last writes may be lost: %s", old, ForceHint(r)),
 				"%s cannot open its disk, so the end of its log is unknown%s", old, why)
 		}
 		return fmt.Sprintf("%s has not found the end of its own log yet", old), nil
@@ -241,7 +249,8 @@ func PlanRelease(t status.Tree, r symlinktree.Resource) []change.Op {
 func CheckReachable(t status.Tree, r symlinktree.Resource, old string, dead []string) error {
 	for _, h := range dead {
 		if h == old && !schema.IsPrimary.Of(r, old).Is(t, false) {
-			return refusal.WouldLoseData.New(fmt.Sprintf("restore it or its network; or, if its latest data may be lost: marsadm failover %s", r),
+			return refusal.WouldLoseData.New(
+				fmt.Sprintf("restore it or its network; or, if its latest data may be lost: marsadm failover %s", r),
 				"its primary %s is unreachable", old)
 		}
 	}
@@ -251,7 +260,8 @@ func CheckReachable(t status.Tree, r symlinktree.Resource, old string, dead []st
 // CheckDesignated returns an error if another command has designated a different host than expected. It ends waits for the role.
 func CheckDesignated(t status.Tree, r symlinktree.Resource, expected string) error {
 	if p := schema.Primary.Of(r).Get(t); p != expected {
-		return refusal.New(fmt.Sprintf("marsadm view %s; to move the role again, repeat the command when %s has it", r, p), "%s has been designated meanwhile", OrMissing(p))
+		return refusal.New(fmt.Sprintf("marsadm view %s; to move the role again, repeat the command when %s has it", r, p),
+			"%s has been designated meanwhile", OrMissing(p))
 	}
 	return nil
 }

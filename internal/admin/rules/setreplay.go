@@ -28,7 +28,8 @@ func CheckSetReplay(t status.Tree, r symlinktree.Resource, host string, n int, f
 	}
 	now, ok := schema.Replay.Of(r, host).Lookup(t)
 	if ok && n > now.Seq && !force {
-		return none, refusal.WouldLoseData.New("--force, if a disk that no member ever had is what you want; marsadm invalidate gives a true replica",
+		return none, refusal.WouldLoseData.New(
+			"--force, if a disk that no member ever had is what you want; marsadm invalidate gives a true replica",
 			"logs %d to %d would be left out: the disk of %s would be consistent no more", now.Seq, n-1, host)
 	}
 	if links := startLinks(t, r, host, n); len(links) > 0 {
@@ -69,7 +70,8 @@ func PlanSetReplay(t status.Tree, r symlinktree.Resource, host string, to symlin
 	if schema.Replay.Of(r, host).Exists(t) {
 		forget = append(forget, change.Delete(schema.Replay.Of(r, host).Path))
 	}
-	start = []change.Op{change.Set(schema.Faked.Of(r, host).To(symlinktree.Faked{All: true, Grown: -1})), change.Set(schema.Replay.Of(r, host).To(to))}
+	start = []change.Op{change.Set(schema.Faked.Of(r, host).To(symlinktree.Faked{All: true, Grown: -1})),
+		change.Set(schema.Replay.Of(r, host).To(to))}
 	for _, l := range slices.Backward(startLinks(t, r, host, to.Seq)) {
 		start = append(start, change.Set(schema.Version.Of(r, l.Seq, host).To(l)))
 	}

@@ -12,7 +12,8 @@ import (
 // CheckSnapshotSupport refuses if the marsd that has last run on node is of a release without snapshots.
 func CheckSnapshotSupport(t status.Tree, node string) error {
 	if tag, ok := schema.Buildtag.Of(node).Lookup(t); ok && !schema.SnapshotSupport.Of(node).Is(t, tag) {
-		return refusal.New("install the present release, then: systemctl reload marsd", "marsd on %s is of an older release, and cannot take or delete snapshots", node)
+		return refusal.New("install the present release, then: systemctl reload marsd",
+			"marsd on %s is of an older release, and cannot take or delete snapshots", node)
 	}
 	return nil
 }

@@ -47,7 +47,8 @@ func PlanSetSwitch(t status.Tree, r symlinktree.Resource, host string, sw schema
 func CheckResumeSync(t status.Tree, r symlinktree.Resource, host string) error {
 	p := schema.Primary.Of(r).Get(t)
 	if p == "" || p == symlinktree.NoHost {
-		return refusal.New(fmt.Sprintf("marsadm primary %s on the member with the right data", r), "it has no designated primary to sync from")
+		return refusal.New(fmt.Sprintf("marsadm primary %s on the member with the right data", r),
+			"it has no designated primary to sync from")
 	}
 	if p != host && schema.HasEmergency.Of(r, p).Get(t) {
 		return refusal.New("free space on "+p+" and wait until it is over", "its primary %s is in emergency mode", p)
@@ -62,7 +63,8 @@ func CheckUnused(t status.Tree, r symlinktree.Resource, host string, force bool)
 		if u, ok := schema.DeviceUsers.Of(r, host).Lookup(t); ok {
 			users = ": " + u
 		}
-		return refusal.InUse.New(fmt.Sprintf("umount it, disconnect its clients, wait with marsadm wait-umount %s", r), "device is in use on %s (open-count %d)%s", host, v, users)
+		return refusal.InUse.New(fmt.Sprintf("umount it, disconnect its clients, wait with marsadm wait-umount %s", r),
+			"device is in use on %s (open-count %d)%s", host, v, users)
 	}
 	return nil
 }

@@ -80,7 +80,8 @@ func Words(list []string) string {
 
 // hasLinksOf reports whether a resource has links of host. Only then --force can mean that host.
 func hasLinksOf(t status.Tree, r symlinktree.Resource, host string) bool {
-	return slices.Contains(status.Peers(t, string(r)), host) || len(t.List(schema.TodoDir.Of(r, host).Path)) > 0 || len(t.List(schema.StatusDir.Of(r, host).Path)) > 0
+	return slices.Contains(status.Peers(t, string(r)), host) || len(t.List(schema.TodoDir.Of(r, host).Path)) > 0 ||
+		len(t.List(schema.StatusDir.Of(r, host).Path)) > 0
 }
 
 // NeedsSync reports whether the disk of host has not been copied completely.

@@ -62,7 +62,8 @@ type Order struct {
 func OrderFor(t status.Tree, node string, batch []change.Op) (order Order) {
 	for _, o := range batch {
 		at := schema.Find(o.Path)
-		if otherAuthor(t, node, o) == "" || !at.Traits.Has(schema.Orderable) || order.Links != nil && (at.Res != order.Res || at.Host != order.Host) {
+		if otherAuthor(t, node, o) == "" || !at.Traits.Has(schema.Orderable) ||
+			order.Links != nil && (at.Res != order.Res || at.Host != order.Host) {
 			break
 		}
 		longer := Order{at.Res, at.Host, append(order.Links, schema.LinkValue{Path: o.Path, Value: o.Value})}
@@ -79,7 +80,8 @@ func CheckUnprotected(t status.Tree, r symlinktree.Resource, host, what string) 
 	if !schema.Protect.Of(r, host).Get(t) && !schema.Protected.Of(r, host).Get(t) {
 		return nil
 	}
-	return refusal.New(fmt.Sprintf("on %s: marsadm set-protection %s off", host, r), "%s protects its past of %s, so it does not %s", host, r, what)
+	return refusal.New(fmt.Sprintf("on %s: marsadm set-protection %s off", host, r),
+		"%s protects its past of %s, so it does not %s", host, r, what)
 }
 
 // checkMayServe refuses a host that marsd would not make primary, before the old primary releases the role.

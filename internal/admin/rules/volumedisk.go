@@ -110,13 +110,16 @@ func (d Disk) checkFurther() error {
 
 // withoutDisk returns the volumes for which host has no disk.
 func withoutDisk(t status.Tree, r symlinktree.Resource, host string) []volume.Volume {
-	return slices.DeleteFunc(schema.Layout.Of(r).Get(t).Volumes(), func(v volume.Volume) bool { return growth.Disk(t, r, host, v).Path != "" })
+	return slices.DeleteFunc(schema.Layout.Of(r).Get(t).Volumes(), func(v volume.Volume) bool {
+		return growth.Disk(t, r, host, v).Path != ""
+	})
 }
 
 // CheckAllDisks refuses unless host has a disk for each further volume.
 func CheckAllDisks(t status.Tree, r symlinktree.Resource, host string) error {
 	if names := VolumeNames(withoutDisk(t, r, host)); len(names) > 0 {
-		return refusal.New(fmt.Sprintf("on %s: marsadm add-volume %s %s DISK", host, r, names[0]), "%s has no disk for the volume %s", host, strings.Join(names, ", "))
+		return refusal.New(fmt.Sprintf("on %s: marsadm add-volume %s %s DISK", host, r, names[0]),
+			"%s has no disk for the volume %s", host, strings.Join(names, ", "))
 	}
 	return nil
 }
@@ -144,14 +147,18 @@ func CheckGiveDisk(t status.Tree, r symlinktree.Resource, host string, v volume.
 	case !own.LeadsTo(schema.Layout.Of(r).Get(t)):
 		return refusal.New(fmt.Sprintf("first: marsadm invalidate %s", r), "the volumes of %s are not those of the resource", host)
 	case keeps && earlier.Start != v.Start:
-		return refusal.New(fmt.Sprintf("wait until it has: marsadm view %s", r), "%s has not replayed up to the removal of an earlier volume %s", host, v.Name)
+		return refusal.New(fmt.Sprintf("wait until it has: marsadm view %s", r),
+			"%s has not replayed up to the removal of an earlier volume %s", host, v.Name)
 	case a.Size != 0 && a.Size != v.Size:
 		return refusal.New("leave the size out", "the size of %s is %d, not %d", volume.DeviceName(r, v.Name), v.Size, a.Size)
 	case old != "" && (hasContent || schema.Volume.Of(r, host, v.Name).Get(t).Problem == ""):
 		return refusal.Exists.New(fmt.Sprintf("marsadm set-disk %s %s=DISK names another path with the same content", r, v.Name),
 			"%s has the disk %s for the volume %s already", host, old, v.Name)
 	case hasContent:
-		return refusal.New(fmt.Sprintf("marsadm set-disk %s %s=DISK names the disk with that content; for a new disk first: marsadm invalidate %s", r, v.Name, r),
+		return refusal.New(
+			fmt.Sprintf(
+				"marsadm set-disk %s %s=DISK names the disk with that content; for a new disk first: marsadm invalidate %s",
+				r, v.Name, r),
 			"%s has content of the volume %s, but the link to its disk is missing", host, v.Name)
 	}
 	if err := checkConfirmed(t, r, host); err != nil {

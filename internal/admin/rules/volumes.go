@@ -55,7 +55,8 @@ func checkNoOrder(t status.Tree, r symlinktree.Resource, host string) error {
 	}
 	for _, name := range before {
 		if !slices.Contains(after, name) {
-			return refusal.New(fmt.Sprintf("repeat it: marsadm remove-volume %s %s", r, name), "an earlier remove-volume of %s has not finished", name)
+			return refusal.New(fmt.Sprintf("repeat it: marsadm remove-volume %s %s", r, name),
+				"an earlier remove-volume of %s has not finished", name)
 		}
 	}
 	return nil
@@ -70,7 +71,8 @@ func unfinishedAdd(r symlinktree.Resource, name string) error {
 func checkNoResize(t status.Tree, r symlinktree.Resource) error {
 	for _, m := range status.Members(t, string(r)) {
 		if growth.Read(t, r, m).ZeroTo > 0 {
-			return refusal.New(fmt.Sprintf("wait until it has; marsadm why %s shows the progress", r), "the resize of %s has not finished on %s", r, m)
+			return refusal.New(fmt.Sprintf("wait until it has; marsadm why %s shows the progress", r),
+				"the resize of %s has not finished on %s", r, m)
 		}
 	}
 	return nil
@@ -103,14 +105,17 @@ type LayoutInput struct {
 func CheckLayoutChange(t status.Tree, in LayoutInput) error {
 	r, members := in.Res, status.Members(t, string(in.Res))
 	if !Serves(t, r, in.Host) {
-		return refusal.New("run it there first", "only the actual primary can add or remove the volume %s; designated primary: %s", in.Name, OrMissing(schema.Primary.Of(r).Get(t)))
+		return refusal.New("run it there first",
+			"only the actual primary can add or remove the volume %s; designated primary: %s",
+			in.Name, OrMissing(schema.Primary.Of(r).Get(t)))
 	}
 	if err := cmp.Or(checkKnowVolumes(t, members...), checkSteady(t, r, in.Host), checkNoOrder(t, r, in.Host)); err != nil {
 		return err
 	}
 	silent := slices.DeleteFunc(members, func(m string) bool { return !slices.Contains(in.Silent, m) })
 	if len(silent) > 0 && !in.Force {
-		return refusal.New("bring it back; or --force, if it has not become primary and runs no older release", "%s does not answer", Words(silent))
+		return refusal.New("bring it back; or --force, if it has not become primary and runs no older release",
+			"%s does not answer", Words(silent))
 	}
 	return nil
 }
@@ -124,11 +129,13 @@ func NewLayout(t status.Tree, r symlinktree.Resource, name string, size int64) (
 	case size <= minDisk:
 		return nil, refusal.New("", "%d bytes are too few for a volume: more than %d are needed", size, minDisk)
 	case len(now.Volumes()) >= volume.Max:
-		return nil, refusal.New("remove a volume, or create another resource", "it has %d volumes, and no resource can have more", volume.Max)
+		return nil, refusal.New("remove a volume, or create another resource",
+			"it has %d volumes, and no resource can have more", volume.Max)
 	}
 	for _, v := range now.Volumes() {
 		if VariableName(v.Name) == VariableName(name) {
-			return nil, refusal.Exists.New("choose another name", "it has the volume %s, and scripts could not tell that from %s", v.Name, name)
+			return nil, refusal.Exists.New("choose another name",
+				"it has the volume %s, and scripts could not tell that from %s", v.Name, name)
 		}
 	}
 	next := now.Grow(name, size)
@@ -145,7 +152,9 @@ func CheckLayoutText(l volume.Layout) error {
 		return refusal.New("ask for less", "its volumes would be too large together")
 	}
 	if len(text) > volume.MaxText {
-		return refusal.New("move volumes to another resource", "its volumes have been added and enlarged too often: their description would have more than %d bytes", volume.MaxText)
+		return refusal.New("move volumes to another resource",
+			"its volumes have been added and enlarged too often: their description would have more than %d bytes",
+			volume.MaxText)
 	}
 	return nil
 }
@@ -159,7 +168,8 @@ func PlanForgetDisks(t status.Tree, in LayoutInput) (batch []change.Op, err erro
 		switch old, exists := link.Lookup(t); {
 		case m == in.Host, exists && old.Start < start:
 		case exists && silent:
-			return nil, refusal.New("bring it back, or choose another name", "%s does not answer, and has the disk %s from an unfinished add-volume of %s", m, old.Path, in.Name)
+			return nil, refusal.New("bring it back, or choose another name",
+				"%s does not answer, and has the disk %s from an unfinished add-volume of %s", m, old.Path, in.Name)
 		case exists, silent:
 			batch = append(batch, change.Delete(link.Path))
 		}
@@ -193,7 +203,8 @@ func CheckRemoveVolume(t status.Tree, in LayoutInput) error {
 		if state.Users != "" {
 			users = ": " + state.Users
 		}
-		return refusal.InUse.New("umount it, disconnect its clients", "device %s is in use on %s (open-count %d)%s", volume.DeviceName(in.Res, in.Name), in.Host, state.OpenCount, users)
+		return refusal.InUse.New("umount it, disconnect its clients", "device %s is in use on %s (open-count %d)%s",
+			volume.DeviceName(in.Res, in.Name), in.Host, state.OpenCount, users)
 	}
 	return nil
 }

@@ -38,7 +38,8 @@ func checkGrowable(t status.Tree, r symlinktree.Resource, host, name string) err
 	for _, v := range GrowingLayout(t, r).Volumes() {
 		if now := l.SizeOf(v.Name); v.Size > now && v.Name != name {
 			device := volume.DeviceName(r, v.Name)
-			return refusal.New(fmt.Sprintf("wait until it has; marsadm resize %s %d cancels it", device, now), "the resize of %s has not finished", device)
+			return refusal.New(fmt.Sprintf("wait until it has; marsadm resize %s %d cancels it", device, now),
+				"the resize of %s has not finished", device)
 		}
 	}
 	for _, m := range status.Members(t, string(r)) {
@@ -46,7 +47,8 @@ func checkGrowable(t status.Tree, r symlinktree.Resource, host, name string) err
 			return err
 		}
 		if lacks := growth.Lacks(t, r, m); len(lacks) > 0 || NeedsSync(t, r, m) {
-			return refusal.New(fmt.Sprintf("wait until it is copied: marsadm view %s", r), "%s lacks %s", m, cmp.Or(DeviceNames(r, lacks), "a part of the volumes"))
+			return refusal.New(fmt.Sprintf("wait until it is copied: marsadm view %s", r), "%s lacks %s", m,
+				cmp.Or(DeviceNames(r, lacks), "a part of the volumes"))
 		}
 	}
 	return nil

@@ -59,7 +59,8 @@ func (c condition) Met(t *symlinktree.Snapshot, r symlinktree.Resource, host str
 	}
 	rows := map[string]schema.Flag{"attach": schema.Attach, "fetch": schema.Connect, "replay": schema.AllowReplay, "sync": schema.AllowSync}
 	if c.State {
-		rows = map[string]schema.Flag{"attach": schema.IsAttached, "fetch": schema.IsCopying, "replay": schema.IsReplaying, "sync": schema.IsSyncing,
+		rows = map[string]schema.Flag{"attach": schema.IsAttached, "fetch": schema.IsCopying,
+			"replay": schema.IsReplaying, "sync": schema.IsSyncing,
 			"primary": schema.IsPrimary, "secondary": schema.IsPrimary, "device": schema.DeviceOn}
 	}
 	link := rows[c.What].Of(r, host)

@@ -63,10 +63,12 @@ func checkTogether(t testing.TB, root string, cases []Case) {
 				continue
 			}
 			i := strings.LastIndex(rest, "} ")
-			series = append(series, dict{"series": fmt.Sprintf("%s{job=%q,instance=%q,%s}", name, "mars", c.Name, rest[:i]), "values": strings.TrimSpace(rest[i+2:]) + "x12"})
+			series = append(series, dict{"series": fmt.Sprintf("%s{job=%q,instance=%q,%s}", name, "mars", c.Name, rest[:i]),
+				"values": strings.TrimSpace(rest[i+2:]) + "x12"})
 		}
 		for _, a := range c.Want {
-			labels := fmt.Sprintf("ALERTS{alertstate=%q,job=%q,instance=%q,alertname=%q,severity=%q,node=%q", "firing", "mars", c.Name, a.Name, a.Severity, a.Node)
+			labels := fmt.Sprintf("ALERTS{alertstate=%q,job=%q,instance=%q,alertname=%q,severity=%q,node=%q",
+				"firing", "mars", c.Name, a.Name, a.Severity, a.Node)
 			for name, value := range map[string]string{"resource": a.Resource, "condition": a.Condition} {
 				if value != "" {
 					labels += fmt.Sprintf(",%s=%q", name, value)
@@ -75,7 +77,8 @@ func checkTogether(t testing.TB, root string, cases []Case) {
 			want = append(want, dict{"labels": labels + "}", "value": 1})
 		}
 	}
-	test := dict{"interval": "5m", "input_series": series, "promql_expr_test": []dict{{"expr": `ALERTS{alertstate="firing"}`, "eval_time": "1h", "exp_samples": want}}}
+	test := dict{"interval": "5m", "input_series": series,
+		"promql_expr_test": []dict{{"expr": `ALERTS{alertstate="firing"}`, "eval_time": "1h", "exp_samples": want}}}
 	run(t, root, "5m", test)
 }
 
@@ -89,7 +92,8 @@ func run(t testing.TB, root, interval string, test dict) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	doc, err := json.Marshal(dict{"rule_files": []string{rules}, "evaluation_interval": interval, "tests": []dict{test}}) // JSON is also valid YAML
+	// JSON is also valid YAML
+	doc, err := json.Marshal(dict{"rule_files": []string{rules}, "evaluation_interval": interval, "tests": []dict{test}})
 	if err != nil {
 		t.Fatal(err)
 	}

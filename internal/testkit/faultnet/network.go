@@ -353,7 +353,8 @@ func (h *Host) ListenPacket(_, address string) (net.PacketConn, error) {
 	if n.packets[address] != nil {
 		return nil, &net.OpError{Op: "listen", Net: "faultnet", Err: syscall.EADDRINUSE}
 	}
-	p := &packetConn{h: h, addr: net.UDPAddrFromAddrPort(netip.MustParseAddrPort(address)), queue: make(chan packet, 1024), done: make(chan struct{})}
+	p := &packetConn{h: h, addr: net.UDPAddrFromAddrPort(netip.MustParseAddrPort(address)),
+		queue: make(chan packet, 1024), done: make(chan struct{})}
 	n.packets[address] = p
 	return p, nil
 }

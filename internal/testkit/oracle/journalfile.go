@@ -145,7 +145,8 @@ func (j *Journal) parseSubmit(rest string) error {
 		return fmt.Errorf("unknown kind")
 	case len(j.reqs) > 0 && j.reqs[len(j.reqs)-1].Number >= r.Number:
 		return fmt.Errorf("numbers do not ascend")
-	case r.Kind != KindFlush && (r.Off < 0 || r.Len <= 0 || r.Len > size || r.Off > size-r.Len || r.Off%SectorSize != 0 || r.Len%SectorSize != 0):
+	case r.Kind != KindFlush && (r.Off < 0 || r.Len <= 0 || r.Len > size || r.Off > size-r.Len ||
+		r.Off%SectorSize != 0 || r.Len%SectorSize != 0):
 		return fmt.Errorf("outside of the device")
 	}
 	j.reqs = append(j.reqs, r)

@@ -151,7 +151,9 @@ func (p *proof) choose(s int64, from int32) bool {
 		if from == none {
 			p.choice[s] = inexplicable
 			p.violate(Violation{Rule: RuleWiped, Sector: s, Sectors: 1,
-				Text: fmt.Sprintf("sector %d (byte %d) is all zeros, which neither a request nor the content before the test explains", s, s*SectorSize)})
+				Text: fmt.Sprintf(
+					"sector %d (byte %d) is all zeros, which neither a request nor the content before the test explains",
+					s, s*SectorSize)})
 		}
 		return false
 	}

@@ -158,9 +158,11 @@ func (p *proof) describe(f finding) string {
 	case RuleForeign:
 		return text + fmt.Sprintf("belongs to run %d (write %d, branch %d), not to run %d", st.Run, st.Write, st.Branch, p.c.cfg.Run)
 	case RuleBranch:
-		return text + fmt.Sprintf("shows write %d of branch %d, which does not belong to the history of branch %d", st.Write, st.Branch, p.c.cfg.Branch)
+		return text + fmt.Sprintf("shows write %d of branch %d, which does not belong to the history of branch %d",
+			st.Write, st.Branch, p.c.cfg.Branch)
 	case RuleUnknown:
-		return text + fmt.Sprintf("shows write %d of branch %d, which nobody had submitted as a write by %d", st.Write, st.Branch, p.opt.AsOf)
+		return text + fmt.Sprintf("shows write %d of branch %d, which nobody had submitted as a write by %d",
+			st.Write, st.Branch, p.opt.AsOf)
 	case RuleResurrected:
 		return text + fmt.Sprintf("shows write %d, which is known to have been lost before", st.Write)
 	}

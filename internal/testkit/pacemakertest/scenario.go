@@ -65,7 +65,8 @@ func (c Cluster) waitFor(m Machine, what, command string) {
 		}
 	}()
 	testutil.WaitFor(c.T, limit, c.name(m)+": "+what, func() bool {
-		_, status := m.Shell("timeout 60 bash -c 'until " + command + "; do sleep 1; done'") // faster polls would starve an emulated machine
+		// faster polls would starve an emulated machine
+		_, status := m.Shell("timeout 60 bash -c 'until " + command + "; do sleep 1; done'")
 		return status == 0
 	})
 	reached = true
@@ -82,7 +83,8 @@ func (c Cluster) Start() {
 // RunsOn waits until a machine has the device and the service srv, which depends on it.
 func (c Cluster) RunsOn(m Machine) {
 	c.T.Helper()
-	c.waitFor(m, "the device and its service run here", `crm_resource -W -r srv | grep "running on: `+c.name(m)+`" && [ $(marsadm view-is-primary r0) = 1 ]`)
+	c.waitFor(m, "the device and its service run here",
+		`crm_resource -W -r srv | grep "running on: `+c.name(m)+`" && [ $(marsadm view-is-primary r0) = 1 ]`)
 }
 
 // Undisturbed waits until hostb is ready to take over, and checks that no action has failed so far.

@@ -181,7 +181,8 @@ func Dump(w io.Writer, file io.ReaderAt, name string, to int64, opt Options) err
 			length = r.Range
 		}
 		_, err := fmt.Fprintf(w, "%d..%d seq=%d stamp=%d.%09d pos=%d len=%d code=%#x digest=%s compressed=%t sealed=%t\n",
-			r.Offset, r.End, r.Seq, r.Stamp.Unix(), r.Stamp.Nanosecond(), r.Pos, length, uint16(r.Code), cmp.Or(r.Digest, "none"), r.Compressed, r.Sealed)
+			r.Offset, r.End, r.Seq, r.Stamp.Unix(), r.Stamp.Nanosecond(), r.Pos, length, uint16(r.Code),
+			cmp.Or(r.Digest, "none"), r.Compressed, r.Sealed)
 		return err
 	})
 }
