@@ -186,6 +186,36 @@ func TestReloadKeepsFuse(t *testing.T) {
 	}
 }
 
+// TestReloadKeepsVolumes: the open block devices of a further volume and of its snapshot work after a reload.
+func TestReloadKeepsVolumes(t *testing.T) {
+	t.Parallel()
+	a := withDevices(t)
+	a.CreateResource(a.Disk("disk", mib))
+	a.Adm("add-volume", "r0", "wal", "1M")
+	a.Adm("attach-fuse", "r0")
+	a.Adm("snapshot", "r0", "s", "--writable")
+	devices := map[string]*os.File{}
+	for _, name := range []string{"r0", "r0.wal", "r0@s", "r0.wal@s"} {
+		f, err := os.OpenFile(a.Path("dev/"+name), os.O_RDWR|os.O_SYNC, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		devices[name] = f
+	}
+	for round := range 2 {
+		a.Reload()
+		for name, f := range devices {
+			image := make([]byte, mib)
+			copy(image, fmt.Sprint(name, round))
+			if _, err := f.WriteAt(image, 0); err != nil {
+				t.Fatal(err)
+			}
+			wantDevice(a, name, image)
+		}
+	}
+}
+
 // TestReloadAndRole: a FLUSH that waits for a member keeps waiting through a reload. Clients keep the role on their
 // node, as without a reload. When they are gone, the role moves, and socket and block device disappear.
 func TestReloadAndRole(t *testing.T) {

@@ -72,6 +72,30 @@ func TestReload(t *testing.T) {
 	}
 }
 
+// TestUnusableHandover: a marsd that cannot read the handover of its predecessor frees the inherited port, and serves.
+func TestUnusableHandover(t *testing.T) {
+	t.Parallel()
+	a := NewCluster(t, 1).Nodes[0]
+	a.CreateResource(a.Disk("disk", mib))
+	a.Stop()
+	const predecessor = `#!/usr/bin/python3
+import os, socket, sys
+port = socket.create_server((%q, 7778))
+port.set_inheritable(True)
+os.environ["MARSD_HANDOVER"] = str(os.memfd_create("empty", 0))
+os.execv(%q, sys.argv)
+`
+	bin := a.Bin
+	a.Bin = t.TempDir()
+	tool(t, "sh", "-c", `printf %s "$1" >"$0" && chmod +x "$0"`, a.Bin+"/marsd", fmt.Sprintf(predecessor, a.Addr, bin+"/marsd"))
+	a.Start()
+	a.Bin = bin
+	a.Adm("wait-resource", "r0", "is-device")
+	if !strings.Contains(a.Log(), "what the predecessor has left") {
+		t.Errorf("marsd does not report the handover:\n%s", a.logTail(20))
+	}
+}
+
 // TestReloadsAtOnce: reloads that begin at the same time run one after the other, and each gets its answer.
 func TestReloadsAtOnce(t *testing.T) {
 	t.Parallel()

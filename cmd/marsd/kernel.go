@@ -3,9 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 
 	"github.com/spf13/cobra"
@@ -63,17 +61,6 @@ func (f warningFuse) Attach(spec kernel.Spec) cluster.BlockDevice {
 		f.warn()
 	}
 	return cluster.FuseDevices(f.Fuse).Attach(spec)
-}
-
-// ublkDevice returns the name of a link in dir that leads to a device of ublk; "" if there is none.
-func ublkDevice(dir string) string {
-	entries, _ := os.ReadDir(dir)
-	for _, e := range entries {
-		if target, _ := os.Readlink(filepath.Join(dir, e.Name())); strings.HasPrefix(target, "/dev/ublkb") {
-			return e.Name()
-		}
-	}
-	return ""
 }
 
 // dropCommand returns the command that runs kernel.DropUnserved.

@@ -33,6 +33,7 @@ func run(ctx context.Context, s *settings.Settings) error {
 	inherited, err := up.inherit()
 	if err != nil {
 		log.Error("upgrade: the block devices pause until they are connected again", "err", err)
+		closeInherited()
 	}
 	s.Node.Inherited, s.Node.Network.Listen = inherited, up.listen
 	if err := openKernel(s); err != nil {

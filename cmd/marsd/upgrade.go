@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"maps"
 	"net"
 	"os"
 	"os/exec"
@@ -25,59 +24,8 @@ import (
 	"mars/cluster"
 	"mars/device/nbd"
 	parts "mars/internal/handover"
-	"mars/internal/snapshot"
 	"mars/symlinktree"
 )
-
-// handoverEnv has the number of the file descriptor from which marsd reads the handover of its predecessor. The predecessor was the same
-// process before exec.
-const handoverEnv = "MARSD_HANDOVER"
-
-// handover lists the open file descriptors that marsd leaves to its successor.
-type handover struct {
-	Listeners map[string]int // by network and address
-	Devices   map[string][]deviceSocket
-	Exports   map[string][]exportPart `json:",omitempty"` // only for a successor that has announced exportsFeature
-	// Snapshots has all parts of the devices of snapshots, by RESOURCE@NAME. It is only for a successor that has announced
-	// snapshotsFeature.
-	Snapshots map[string][]exportPart `json:",omitempty"`
-}
-
-// parts returns Exports and Snapshots together.
-func (h *handover) parts() map[string][]exportPart {
-	all := make(map[string][]exportPart)
-	maps.Copy(all, h.Exports)
-	maps.Copy(all, h.Snapshots)
-	return all
-}
-
-// exportPart is a part of a device that the first releases cannot take over; see nbd.Handed.
-type exportPart struct {
-	deviceSocket // FD is 0 if the part has no socket
-	Kind, State  string
-}
-
-// A marsd that runs with --check and featuresEnv prints exportsFeature if it takes over handover.Exports. An older one
-// would keep those sockets open and never serve them.
-const (
-	featuresEnv      = "MARSD_FEATURES"
-	exportsFeature   = "feature=handover-exports"
-	snapshotsFeature = "feature=handover-snapshots" // likewise for handover.Snapshots
-)
-
-// printFeatures answers the question of checkProgram.
-func printFeatures(out io.Writer) {
-	if os.Getenv(featuresEnv) != "" {
-		fmt.Fprintln(out, exportsFeature)
-		fmt.Fprintln(out, snapshotsFeature)
-	}
-}
-
-// deviceSocket is a connection to the NBD driver of the kernel.
-type deviceSocket struct {
-	FD       int
-	Received []byte `json:",omitempty"` // beginning of the next request
-}
 
 // upgrade replaces the running marsd by another program without an interruption for users of devices: at SIGUSR2 the process
 // executes the file that is at the path of its program now.
@@ -156,46 +104,6 @@ func (u *upgrade) inherit() (cluster.Handed, error) {
 	return devices, nil
 }
 
-// parseHandover decodes a handover. It refuses invalid or repeated descriptors and invalid names of resources.
-func parseHandover(b []byte) (h handover, err error) {
-	if err := json.Unmarshal(b, &h); err != nil {
-		return h, err
-	}
-	used := make(map[int]bool)
-	check := func(fd int) {
-		if fd < 3 || used[fd] {
-			err = errors.Join(err, fmt.Errorf("descriptor %d is impossible or there twice", fd))
-		}
-		used[fd] = true
-	}
-	for _, fd := range h.Listeners {
-		check(fd)
-	}
-	for name, list := range h.Devices {
-		if nerr := symlinktree.ValidName(name); nerr != nil {
-			err = errors.Join(err, nerr)
-		}
-		for _, s := range list {
-			check(s.FD)
-		}
-	}
-	for name := range h.Exports {
-		err = errors.Join(err, symlinktree.ValidName(name))
-	}
-	for name := range h.Snapshots {
-		res, snap, _ := strings.Cut(name, "@")
-		err = errors.Join(err, symlinktree.ValidName(res), snapshot.CheckName(snap))
-	}
-	for _, list := range h.parts() {
-		for _, p := range list {
-			if p.FD != 0 {
-				check(p.FD)
-			}
-		}
-	}
-	return h, err
-}
-
 // listen returns the listener of the predecessor for this address, or a new one.
 func (u *upgrade) listen(network, addr string) (net.Listener, error) {
 	key := network + " " + addr
@@ -264,8 +172,8 @@ func (u *upgrade) watch(ctx context.Context, usr2 <-chan os.Signal, node *cluste
 			args = r.Args
 		}
 		err := u.checkProgram(ctx, args)
-		if name := ublkDevice(u.devDir); err == nil && !u.exports && name != "" {
-			err = fmt.Errorf("an older release cannot take over the ublk device of %s: close it and restart marsd", name)
+		if err == nil && !u.exports {
+			err = checkOlderSuccessor(u.devDir)
 		}
 		if err != nil {
 			log.Error("no upgrade: the new program does not start", "err", err, "hint", "this one goes on; nothing has changed")

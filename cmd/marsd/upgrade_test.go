@@ -35,6 +35,7 @@ func TestParseHandover(t *testing.T) {
 		{`{"Listeners":{"tcp :1":5},"Devices":{"r0":[{"FD":5}]}}`, false},
 		{`{"Devices":{"r0":[{"FD":8},{"FD":8}]}}`, false},
 		{`{"Snapshots":{"r0@s.1":[{"FD":8,"Kind":"client"}]}}`, true},
+		{`{"Devices":{"db.wal":[{"FD":6}]},"Exports":{"db.wal":[{"FD":7}]},"Snapshots":{"db.wal@s":[{"FD":8}]}}`, true},
 		{`{"Snapshots":{"r0@../s":[{"FD":8}]}}`, false},
 		{`{"Exports":{"r0":[{"FD":8}]},"Snapshots":{"r0@s":[{"FD":8}]}}`, false},
 		{`{"Devices":{"../r0":[{"FD":8}]}}`, false},
@@ -48,6 +49,23 @@ func TestParseHandover(t *testing.T) {
 	h, err := parseHandover([]byte(`{"Devices":{"r0":[{"FD":7,"Received":"AAEC"}]}}`))
 	if err != nil || string(h.Devices["r0"][0].Received) != "\x00\x01\x02" || h.Devices["r0"][0].FD != 7 {
 		t.Errorf("the connection is %+v, %v", h, err)
+	}
+}
+
+func TestCheckOlderSuccessor(t *testing.T) {
+	for _, c := range []struct {
+		name, target string
+		ok           bool
+	}{
+		{"r0", "/dev/nbd0", true}, {"r0@s.1", "/dev/nbd0", true}, {"r0", "/dev/ublkb0", false}, {"r0.wal", "/dev/nbd0", false},
+	} {
+		dir := t.TempDir()
+		if err := os.Symlink(c.target, filepath.Join(dir, c.name)); err != nil {
+			t.Fatal(err)
+		}
+		if err := checkOlderSuccessor(dir); (err == nil) != c.ok {
+			t.Errorf("%s -> %s: %v, want accepted: %v", c.name, c.target, err, c.ok)
+		}
 	}
 }
 

@@ -1,0 +1,131 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// handoverEnv has the number of the file descriptor from which marsd reads the handover of its predecessor. The predecessor was the same
+// process before exec.
+const handoverEnv = "MARSD_HANDOVER"
+
+// handover lists the open file descriptors that marsd leaves to its successor. Devices have the names of their
+// exports: db, db.wal, db@snap or db.wal@snap.
+type handover struct {
+	Listeners map[string]int // by network and address
+	Devices   map[string][]deviceSocket
+	Exports   map[string][]exportPart `json:",omitempty"` // only for a successor that has announced exportsFeature
+	// Snapshots has all parts of the devices of snapshots. It is only for a successor that has announced
+	// snapshotsFeature.
+	Snapshots map[string][]exportPart `json:",omitempty"`
+}
+
+// parts returns Exports and Snapshots together.
+func (h *handover) parts() map[string][]exportPart {
+	all := make(map[string][]exportPart)
+	maps.Copy(all, h.Exports)
+	maps.Copy(all, h.Snapshots)
+	return all
+}
+
+// exportPart is a part of a device that the first releases cannot take over; see nbd.Handed.
+type exportPart struct {
+	deviceSocket // FD is 0 if the part has no socket
+	Kind, State  string
+}
+
+// A marsd that runs with --check and featuresEnv prints exportsFeature if it takes over handover.Exports. An older one
+// would keep those sockets open and never serve them.
+const (
+	featuresEnv      = "MARSD_FEATURES"
+	exportsFeature   = "feature=handover-exports"
+	snapshotsFeature = "feature=handover-snapshots" // likewise for handover.Snapshots
+)
+
+// printFeatures answers the question of checkProgram.
+func printFeatures(out io.Writer) {
+	if os.Getenv(featuresEnv) != "" {
+		fmt.Fprintln(out, exportsFeature)
+		fmt.Fprintln(out, snapshotsFeature)
+	}
+}
+
+// deviceSocket is a connection to the NBD driver of the kernel.
+type deviceSocket struct {
+	FD       int
+	Received []byte `json:",omitempty"` // beginning of the next request
+}
+
+// parseHandover decodes a handover. It refuses invalid or repeated descriptors, and names that are no file names. The
+// node closes the devices that it does not know.
+func parseHandover(b []byte) (h handover, err error) {
+	if err := json.Unmarshal(b, &h); err != nil {
+		return h, err
+	}
+	used := make(map[int]bool)
+	checkFD := func(fd int) {
+		if fd < 3 || used[fd] {
+			err = errors.Join(err, fmt.Errorf("descriptor %d is impossible or there twice", fd))
+		}
+		used[fd] = true
+	}
+	checkName := func(name string) {
+		if !filepath.IsLocal(name) || strings.Contains(name, "/") {
+			err = errors.Join(err, fmt.Errorf("%q is not the name of a device", name))
+		}
+	}
+	for _, fd := range h.Listeners {
+		checkFD(fd)
+	}
+	for name, list := range h.Devices {
+		checkName(name)
+		for _, s := range list {
+			checkFD(s.FD)
+		}
+	}
+	for name, list := range h.parts() {
+		checkName(name)
+		for _, p := range list {
+			if p.FD != 0 {
+				checkFD(p.FD)
+			}
+		}
+	}
+	return h, err
+}
+
+// closeInherited closes the descriptors of an unusable handover. Otherwise its ports would stay in use, and its clients
+// would wait for ever. Only inherited descriptors lack the flag close-on-exec.
+func closeInherited() {
+	entries, _ := os.ReadDir("/proc/self/fd")
+	for _, e := range entries {
+		fd, _ := strconv.Atoi(e.Name())
+		if flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0); fd > 2 && err == nil && flags&unix.FD_CLOEXEC == 0 {
+			unix.Close(fd)
+		}
+	}
+}
+
+// checkOlderSuccessor returns an error if dir has the link of a block device that releases 0.1 and 0.2 cannot take over.
+func checkOlderSuccessor(dir string) error {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		name := e.Name()
+		switch target, _ := os.Readlink(filepath.Join(dir, name)); {
+		case strings.HasPrefix(target, "/dev/ublkb"):
+			return fmt.Errorf("an older release cannot take over the ublk device of %s: close it and restart marsd", name)
+		case target != "" && strings.Index(name, ".") > 0 && !strings.Contains(name, "@"):
+			return fmt.Errorf("an older release cannot take over the volume %s: remove the volume first", name)
+		}
+	}
+	return nil
+}
