@@ -1,9 +1,8 @@
 package vmtest
 
 import (
+	"encoding/json"
 	"fmt"
-	"math"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -18,10 +17,13 @@ type replicator struct {
 	state func() (consistent, upToDate bool)
 }
 
-const (
-	slowLine  = "delay 25ms rate 8mbit limit 100000"
-	drbdsetup = "/lib/drbd/drbdsetup-84"
-)
+const drbdsetup = "/lib/drbd/drbdsetup-84"
+
+// slowLine returns the netem rule of a line that carries a fifth of so many writes of 4 KiB a second. A fixed rate
+// would not be slow for the machines of a slow host.
+func slowLine(writes float64) string {
+	return fmt.Sprintf("delay 25ms rate %.0fbit limit 100000", writes*4096*8/5)
+}
 
 // Line applies a netem rule to everything that the machine sends over the cable. "" removes it.
 func (n *Node) Line(netem string) {
@@ -54,25 +56,26 @@ func (r *replicator) waitUpToDate() (took, inconsistent time.Duration) {
 	return time.Since(begin), inconsistent
 }
 
-// fio writes 4 KiB blocks at random offsets and returns the number of writes in each second, and the longest write.
-func (r *replicator) fio(seconds int, more string) (perSecond []int, longest time.Duration) {
+// fio writes 4 KiB blocks at random offsets, and returns the writes per second and the longest write. The first seconds,
+// in which the buffers of the sockets fill, do not count.
+func (r *replicator) fio() (rate float64, longest time.Duration) {
 	r.a.t.Helper()
-	out := r.a.Sh(fmt.Sprintf(`rm -f /tmp/l_*; fio --name=x --filename=%s --rw=randwrite --bs=4k --size=64M --direct=1 --ioengine=libaio --iodepth=16 --refill_buffers \
-	--runtime=%d --time_based --norandommap --write_iops_log=/tmp/l --log_avg_msec=1000 --output-format=json %s > /tmp/fio.json
-awk -F, '{print $2}' /tmp/l_iops.1.log; echo max; grep -A 3 '"clat_ns"' /tmp/fio.json | grep '"max"' | tr -dc '0-9\n' | sort -n | tail -n 1`, r.device, seconds, more))
-	counts, ns, _ := strings.Cut(out, "max")
-	for _, f := range strings.Fields(counts) {
-		v, err := strconv.Atoi(f)
-		if err != nil {
-			r.a.t.Fatalf("fio: %q", out)
+	out := r.a.Sh("fio --name=x --rw=randwrite --bs=4k --size=30M --direct=1 --ioengine=libaio --iodepth=16 --refill_buffers " +
+		"--ramp_time=8 --runtime=15 --time_based --norandommap --output-format=json --filename=" + r.device)
+	var report struct {
+		Jobs [1]struct {
+			Write struct {
+				IOPS    float64
+				Latency struct{ Max time.Duration } `json:"lat_ns"`
+			}
 		}
-		perSecond = append(perSecond, v)
 	}
-	v, err := strconv.ParseInt(strings.TrimSpace(ns), 10, 64)
-	if err != nil || len(perSecond) < seconds/2 {
-		r.a.t.Fatalf("fio: %q", out)
+	err := json.Unmarshal([]byte(out), &report)
+	w := report.Jobs[0].Write
+	if err != nil || w.IOPS == 0 {
+		r.a.t.Fatalf("fio: %v: %q", err, out)
 	}
-	return perSecond, time.Duration(v)
+	return w.IOPS, w.Latency.Max
 }
 
 // attachDRBD creates the resource dMINOR of DRBD on an empty disk.
@@ -121,16 +124,16 @@ func mars(a, b *Node) *replicator {
 // on a fast network. DRBD is the control: it must be affected, otherwise the network is not slow.
 func TestSlowLine(t *testing.T) {
 	longOnly(t)
-	a, b := NewPair(t, smallSize, func(v *VM) { v.Disk("drbd", smallSize) })
+	a, b := NewPair(t, testbedSize, func(v *VM) { v.Disk("drbd", testbedSize) })
 	b.WaitSynced()
+	a.setNice(-20) // other work of the host must not slow the writer down
+	b.setNice(-20)
 	for _, r := range []*replicator{drbd(a, b), mars(a, b)} {
-		fast, _ := r.fio(9, "")
-		r.waitUpToDate()
-		flushed, _ := r.fio(9, "--fsync=16")
+		fast, _ := r.fio()
 		r.waitUpToDate()
 
-		r.line(slowLine)
-		slow, stall := r.fio(15, "")
+		r.line(slowLine(fast))
+		slow, stall := r.fio()
 		consistent, upToDate := r.state()
 		if !consistent {
 			t.Errorf("%s: the replica is inconsistent on a slow line", r.name)
@@ -139,8 +142,8 @@ func TestSlowLine(t *testing.T) {
 		caught, inconsistent := r.waitUpToDate()
 
 		// The network fails for 15 s under a load that it could carry. The load is stopped when the network is back.
-		load := r.a.Start(nil, "/bin/fio", "--name=y", "--filename="+r.device, "--rw=randwrite", "--bs=4k", "--size=64M", "--direct=1",
-			"--ioengine=libaio", "--iodepth=4", "--refill_buffers", "--rate_iops=300", "--time_based", "--runtime=120", "--minimal")
+		load := r.a.Start(nil, "/bin/fio", "--name=y", "--filename="+r.device, "--rw=randwrite", "--bs=4k", "--size=30M", "--direct=1",
+			"--ioengine=libaio", "--iodepth=4", "--refill_buffers", fmt.Sprintf("--rate_iops=%.0f", fast/3), "--time_based", "--runtime=120", "--minimal")
 		r.b.Sh("sleep 5; ip link set eth0 down; sleep 15; ip link set eth0 up")
 		if !load.Running() {
 			t.Errorf("%s: fio: %s", r.name, load.Output().Stderr)
@@ -148,13 +151,14 @@ func TestSlowLine(t *testing.T) {
 		load.Signal(syscall.SIGINT)
 		load.Wait(patience)
 		flap, flapInconsistent := r.waitUpToDate()
-		tail := slow[len(slow)/2:]
-		ratio := mean(tail) / mean(fast)
-		t.Logf("%s: %v writes/s, with a FLUSH per 16 %v; 50 ms and 8 Mbit/s: %v, ratio of the second half %.2f, longest write %.2f s, up to date %.1f s after the line is fast again (inconsistent for %.1f s); after a cut of 15 s up to date in %.1f s (inconsistent for %.1f s)",
-			r.name, fast, flushed, slow, ratio, stall.Seconds(), caught.Seconds(), inconsistent.Seconds(), flap.Seconds(), flapInconsistent.Seconds())
+		ratio := slow / fast
+		t.Logf("%s: %.0f writes/s; on the slow line %.0f, ratio %.2f, longest write %.2f s",
+			r.name, fast, slow, ratio, stall.Seconds())
+		t.Logf("%s: up to date %.1f s after the slow line (inconsistent for %.1f s), %.1f s after the cut (%.1f s)",
+			r.name, caught.Seconds(), inconsistent.Seconds(), flap.Seconds(), flapInconsistent.Seconds())
 		if r.device == device {
-			if ratio < 0.5 || math.IsNaN(ratio) {
-				t.Errorf("the writer feels the line: %v of %v", slow, fast)
+			if ratio < 0.5 {
+				t.Errorf("the line slows the writer down from %.0f to %.0f writes/s", fast, slow)
 			}
 			if upToDate {
 				t.Error("the replica was never behind: the line was not slow")
@@ -163,17 +167,9 @@ func TestSlowLine(t *testing.T) {
 				t.Error("the replica was inconsistent")
 			}
 		} else if ratio > 0.5 {
-			t.Errorf("%s does not feel the line: it is none", r.name)
+			t.Errorf("the line does not slow %s down, so it is too fast for this test", r.name)
 		}
 	}
 	a.NoKernelErrors()
 	b.NoKernelErrors()
-}
-
-func mean(list []int) float64 {
-	sum := 0
-	for _, v := range list {
-		sum += v
-	}
-	return float64(sum) / float64(len(list))
 }

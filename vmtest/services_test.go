@@ -1,0 +1,42 @@
+package vmtest
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// TestServiceTemplates: with the first templates of docs/SERVICES.md, a mount and its application follow the role.
+func TestServiceTemplates(t *testing.T) {
+	longOnly(t)
+	n := NewNode(t, "hosta", smallSize, WithSystemd())
+	n.Create("127.0.0.1")
+	n.install()
+	n.Sh("mkdir -p /etc/marsadm/systemd-templates")
+	template := regexp.MustCompile(`(?m)^# (/etc/marsadm/systemd-templates/\S+)\n((?:#   .*\n)+)`)
+	for _, m := range template.FindAllStringSubmatch(packaged(t, "docs/SERVICES.md"), -1) {
+		n.Write(m[1], []byte(strings.ReplaceAll(m[2], "#   ", "")), 0o644)
+	}
+	n.Write("/bin/app", []byte("#!/bin/sh\ncd $1 && echo started >>log && exec sleep infinity\n"), 0o755)
+	n.Systemd()
+	n.Adm("create-resource", "r0", n.DiskPath("data"))
+	n.WaitDevice()
+	n.Run("/bin/mkfs.ext4", "-q", "-F", device)
+	waitStarts := func(want int) {
+		t.Helper()
+		n.WaitFor(patience, "the application has started on the file system", func() bool {
+			return strings.Count(n.Try(stepLimit, "/bin/busybox", "cat", "/srv/r0/log").Stdout, "started") == want
+		})
+	}
+
+	n.Adm("set-systemd-unit", "r0", "DEFAULT")
+	waitStarts(1)
+	n.Adm("secondary", "r0")
+	n.WaitNoDevice()
+	if n.unitActive("app-r0.service") || n.Exists("/srv/r0/log") {
+		t.Error("a secondary runs the application, or has its files")
+	}
+	n.Adm("primary", "r0")
+	waitStarts(2)
+	n.NoKernelErrors()
+}
