@@ -247,7 +247,9 @@ func TestNewKeysBesideBackupNode(t *testing.T) {
 		n.Start()
 		for _, m := range c.Nodes {
 			m.finds("key-differs", func(p advice) bool { return strings.Contains(p.Next, "set-key "+n.Name) })
-			if out, _, _ := m.Try("status"); strings.Contains(out, "scp ") || strings.Contains(out, "on hostc: marsadm set-key") {
+			out, _, _ := m.Try("status")
+			repeated := strings.Count(out, n.Name+" has another key") > 1
+			if repeated || strings.Contains(out, "scp ") || strings.Contains(out, "on hostc: marsadm set-key") {
 				t.Errorf("%s has a new key, and %s advises:\n%s", n.Name, m.Name, out)
 			}
 		}

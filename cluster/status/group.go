@@ -19,7 +19,7 @@ const maxListed = 8
 func group(found []Finding, total int) []Problem {
 	type key struct{ name, about, on string }
 	keyOf := func(f Finding) key {
-		if f.Name == "broken-link" && f.Resource == "" { // each node reports it
+		if (f.Name == "broken-link" || f.Name == "key-differs") && f.Resource == "" { // each node reports it
 			return key{name: f.Name}
 		}
 		return key{f.Name, f.About, f.On}

@@ -141,7 +141,7 @@ func (s *Settings) logFlags(f *pflag.FlagSet) {
 			"4 amounts, each SIZE, PERCENT% or SIZE:PERCENT% (the smaller)")
 	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "existing directory for the data of new snapshots (the file system of --root)")
 	f.Var(number(&c.MaxLinks, math.MaxInt32), "max-links",
-		"number of links from which on the tree takes no new ones from other nodes; status warns from a fifth of it on")
+		"number of links at which the tree begins to refuse new links of other nodes; status warns at a fifth of it")
 	onOff(f, &c.Emergency, "emergency", "a primary without space for its log goes on without one; else its clients get errors")
 	f.Var((*durationValue)(&c.EmergencyHold), "emergency-hold", "shortest time that a primary goes on without a log")
 	f.Var(percent(&c.Throttle.StartPercent), "write-throttle-start-percent",

@@ -63,6 +63,9 @@ func JoinCluster(ctx context.Context, s *control.Session, peer, peerAddress, add
 		}
 	}
 	if rules.JoinedCluster(s.Tree, in) && !s.Force {
+		if known := schema.Address.Of(in.Host).Get(s.Tree); address != "" && !sameAddress(known, address) {
+			s.Warn("%s keeps its address %s; to change it: marsadm lowlevel-set-host-ip %[1]s %[3]s", in.Host, known, address)
+		}
 		s.Done("%s is in the cluster of %s already", in.Host, in.Peer)
 		return nil
 	}
@@ -106,7 +109,13 @@ func JoinCluster(ctx context.Context, s *control.Session, peer, peerAddress, add
 		s.Done("request written. Next: start marsd; it joins the cluster of %s", in.Peer)
 		return nil
 	}
-	return finishJoin(ctx, s, in)
+	if err := finishJoin(ctx, s, in); err != nil {
+		return err
+	}
+	if address == "" {
+		s.Inform("the other nodes call %s at %s; if that is wrong: marsadm lowlevel-set-host-ip %[1]s ADDRESS", in.Host, in.IP)
+	}
+	return nil
 }
 
 // finishJoin waits until marsd has fetched the tree of the peer. Then it writes the address of this node with a real stamp, which wins
