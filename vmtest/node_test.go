@@ -39,6 +39,7 @@ type Node struct {
 	marsd  *Proc
 	old    []*Proc // those that have ended
 	secret []byte
+	key    []byte // like the secret, it is in /etc, which a machine loses with its power
 }
 
 // NewNode boots a machine with an empty /mars and an empty disk /dev/disk/data.
@@ -80,7 +81,12 @@ func (n *Node) Boot() {
 	n.VM.Boot()
 	n.Sh("mount -t ext4 /dev/disk/mars /mars")
 	n.PutSecret(n.secret)
+	if n.key != nil {
+		n.Write(n.keyFile(), n.key, 0o600)
+	}
 }
+
+func (n *Node) keyFile() string { return secretFile + "." + n.name + ".key" }
 
 // DiskPath is the node of a disk; it may be another one at the next boot.
 func (n *Node) DiskPath(name string) string {

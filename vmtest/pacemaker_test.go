@@ -149,7 +149,7 @@ func TestPacemaker(t *testing.T) {
 	b.start()
 	a.Adm("create-resource", "r0", a.DiskPath("data"))
 	a.WaitDevice()
-	b.Adm("join-cluster", "hosta", "10.77.0.1", "--ip=10.77.0.2")
+	joinCluster(a.Node, b.Node)
 	b.Adm("join-resource", "r0", b.DiskPath("data"))
 	b.WaitSynced()
 	a.MakeFS("ext4")

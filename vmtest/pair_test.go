@@ -3,6 +3,7 @@ package vmtest
 import (
 	"regexp"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 )
@@ -27,8 +28,15 @@ func NewCluster(t testing.TB, dataSize int64, opts ...VMOption) (a, b *Node) {
 	a.StartMarsd()
 	b.PutSecret(a.Secret())
 	b.StartMarsd()
-	b.Adm("join-cluster", "hosta", "10.77.0.1", "--ip=10.77.0.2")
+	joinCluster(a, b)
 	return a, b
+}
+
+// joinCluster lets b join a, and saves the keys that they have pinned for their next boot.
+func joinCluster(a, b *Node) {
+	b.t.Helper()
+	b.Adm("join-cluster", "hosta", "10.77.0.1", "--ip=10.77.0.2")
+	a.key, b.key = a.Read(a.keyFile()), b.Read(b.keyFile())
 }
 
 // pairSize is the size of a device that is synced between emulated machines, which takes a second for some MiB. The
@@ -121,6 +129,9 @@ func TestHandover(t *testing.T) {
 			}
 			from.WaitDevice()
 			to.WaitView("is-replay", "1")
+			to.WaitFor(patience, "the nodes are connected again", func() bool {
+				return strings.Contains(to.marsd.Output().Stderr, "connected to peer")
+			})
 			if to.Exists(device) {
 				t.Errorf("%s, a secondary, has a device", to.name)
 			}
