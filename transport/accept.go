@@ -182,7 +182,10 @@ func (s *Server) logRefusal(conn *timeoutConn, err error) {
 	case conn.wantedNode != "" && !strings.EqualFold(conn.wantedNode, s.id.node):
 		s.quiet.Warn("wrong-node", client+" looks for node "+conn.wantedNode+" here; check its ips/ip-"+conn.wantedNode+
 			" link", append(args, "wanted", conn.wantedNode, "here", s.id.node)...)
-	case errors.Is(err, ErrSecret), strings.Contains(text, "bad certificate"), strings.Contains(text, "unknown certificate authority"):
+	case strings.Contains(text, "bad certificate"): // the alert of the client does not tell which
+		s.quiet.Warn("secret", "connection refused: "+client+" "+ErrSecret.Error()+", or has pinned another key for this node",
+			append(args, "err", err)...)
+	case errors.Is(err, ErrSecret), strings.Contains(text, "unknown certificate authority"):
 		s.quiet.Warn("secret", "connection refused: "+client+" "+ErrSecret.Error(), append(args, "err", err)...)
 	default:
 		s.quiet.Warn("garbage", "connection refused: not a node of this cluster", append(args, "err", err)...)
