@@ -154,9 +154,11 @@ func mayLack(n *node, e symlinktree.Entry, none bool) bool {
 // difference returns a link in which two trees differ, or which all have lost; "" if there is none.
 func (l *links) difference() string {
 	best := map[string]symlinktree.Entry{}
-	for _, seen := range l.seen {
+	for n, seen := range l.seen {
 		for p, e := range seen {
-			if b, ok := best[p]; !volatile(p) && (!ok || newer(e, b)) && !(l.purged && e.IsDeleted()) {
+			// After a purge, its author cannot prove or delete an inherited link again. Peers refuse it without a proof.
+			optional := l.purged && (e.IsDeleted() || l.inherited[n][e])
+			if b, ok := best[p]; !volatile(p) && (!ok || newer(e, b)) && !optional {
 				best[p] = e
 			}
 		}
