@@ -71,7 +71,7 @@ func (n *Node) trySnapshotRule() {
 	if links := n.Run("/bin/udevadm", "info", "--query=symlink", device+"@old"); strings.Contains(links, uuid) {
 		n.t.Errorf("the snapshot has the links %s", links)
 	}
-	if n.Exists(byUUID) { // older versions of udev do not look into NBD devices
+	if driver() == "ublk" || n.Exists(byUUID) { // older versions of udev do not look into NBD devices
 		n.Sh("test $(readlink -f " + byUUID + ") = $(readlink -f " + device + ")")
 	}
 	// marsd refuses while udev reads the device, or if its check for users takes more than some seconds.
