@@ -96,6 +96,9 @@ func (n *Node) newDevices(w *worker) *devices.Set {
 		}
 		left[name] = index
 	}
+	for name := range left { // a later worker must not get the index, which another device can have by then
+		delete(n.leftover, symlinktree.Resource(volume.DeviceName(w.Res, name)))
+	}
 	further := slices.DeleteFunc(slices.Sorted(maps.Keys(left)), func(name string) bool { return name == volume.First })
 	return devices.New(w.Replica, func(name string) export.Config {
 		dev := symlinktree.Resource(volume.DeviceName(w.Res, name))

@@ -35,6 +35,5 @@ func (n *Node) retire(w *worker) bool {
 	w.closeChain()
 	delete(n.workers, w.Res)
 	n.space.Close(string(w.Res))
-	delete(n.leftover, w.Res) // its block device is gone
 	return true
 }

@@ -112,6 +112,14 @@ func TestUblkChoice(t *testing.T) {
 	w := n.StartWriter()
 	restart("nbd", "ublk")
 	w.More(20)
+	// No reload may leave the mounted device without its driver.
+	for _, script := range []string{"marsd reload --block-device=off", "sysctl -w kernel.io_uring_disabled=2; marsd reload"} {
+		if r := n.Try(patience, "/bin/bash", "-c", script); r.Code == 0 || !strings.Contains(r.Stderr, "ublk device") {
+			t.Errorf("%s: exit code %d: %s", script, r.Code, r.Stderr)
+		}
+	}
+	n.Sh("sysctl -w kernel.io_uring_disabled=0")
+	w.More(20)
 	for path, want := range map[string]string{device: "marsd serves", "/dev/disk/data": "no device of ublk"} {
 		if r := n.Try(stepLimit, "/bin/marsd", "drop-device", path); r.Code == 0 || !strings.Contains(r.Stderr, want) {
 			t.Errorf("drop-device %s: exit code %d: %s", path, r.Code, r.Stderr)
@@ -134,4 +142,29 @@ func TestUblkChoice(t *testing.T) {
 	}
 	n.Mount("ext4")
 	w.Verify()
+}
+
+// TestUblkDropped: `marsd drop-device` removes a device that the running marsd cannot serve. marsd does not mistake the
+// next device with that number for it.
+func TestUblkDropped(t *testing.T) {
+	ublkOnly(t)
+	n := NewNode(t, "hosta", mib)
+	n.Create("127.0.0.1")
+	n.StartMarsd()
+	n.Sh("truncate -s 8M /tmp/disk; marsadm create-resource r0 /tmp/disk")
+	n.WaitDevice()
+	n.MakeFS("ext4")
+	former := n.node()
+	n.KillMarsd()
+	n.Sh("rm /tmp/disk")
+	n.StartMarsd()
+	n.WaitFor(patience, "the device is dropped", func() bool {
+		return n.Try(stepLimit, "/bin/marsd", "drop-device", device).Code == 0
+	})
+	n.Umount()
+	n.Sh("marsadm create-resource r1 1M; marsadm wait-resource r1 is-device; test /dev/mars/r1 -ef /dev/" + former)
+	n.Sh("marsadm secondary r0; marsadm down r0; dd if=/dev/zero of=/dev/mars/r1 count=1 conv=fsync")
+	if log := n.marsd.Output().Stderr; strings.Count(log, `msg="block device attached" resource=r1`) != 1 {
+		t.Error("marsd has removed the device of r1")
+	}
 }

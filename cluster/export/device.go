@@ -304,6 +304,9 @@ func (d *frontend) Cut() {
 	if x := d.export(); x != nil && x.conns != nil {
 		x.conns.Cut()
 	}
+	if b := d.block(); b != nil && b.dev.Outlives() {
+		b.dev.Leave() // ublk has no connections
+	}
 }
 
 // Abandon closes the device without publishing anything. Clients of a block device wait for the next marsd.

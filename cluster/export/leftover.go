@@ -37,7 +37,8 @@ func (d *frontend) leftoverInUse() bool {
 	}
 	first := l.lastCheck.IsZero()
 	l.clients, l.users = d.cfg.Waiting.Users()
-	if l.exists() {
+	k, isKernel := d.cfg.Block.(kernelDevices)
+	if dropped := isKernel && k.Dropped(d.name, l.index); l.exists() && !dropped {
 		l.users = d.cfg.Block.Users(l.index)
 	}
 	l.lastCheck = time.Now()

@@ -163,7 +163,7 @@ func (d *frontend) warnDeadDevice(msgs message.Set) {
 func (d *frontend) pausedSince(index int, t time.Time) string {
 	text := fmt.Sprintf("block device of %s on %s: its users wait since %s", d.name, d.node, t.Format(time.RFC3339))
 	if kernel.WaitsWithoutLimit(index) {
-		return text
+		return text + "; marsd drop-device ends that with I/O errors"
 	}
 	_, dead := d.cfg.Block.Timeouts()
 	return fmt.Sprintf("%s; if that does not end they get I/O errors from %s on (--nbd-dead-timeout)",

@@ -128,7 +128,7 @@ func (d *decision) remainPrimary() {
 	if !d.in.Consistent() && (d.in.consistentSize == 0 || d.in.consistentSize < d.f.Size) {
 		d.say(ReasonInconsistent,
 			"the block device of %s is in use on %s, but its disk is not consistent any more (synced %d of %d bytes): "+
-				"its users wait until --nbd-dead-timeout ends; umount it",
+				"its users wait until --nbd-dead-timeout ends, or with ublk until marsd drop-device; umount it",
 			d.r, d.f.Node, d.in.Synced, d.in.Size)
 		return
 	}
@@ -152,7 +152,8 @@ func (d *decision) remainPrimary() {
 		}
 		if last := d.h.Newest(d.f.Node); last.Log.Seq > cur.Seq && last.Offset > 0 {
 			d.say(ReasonReplayStop, "%s has written %s, and that log is missing: "+
-				"applications that use %s are blocked until --nbd-dead-timeout ends", d.f.Node, last.Log, d.r)
+				"applications that use %s are blocked until --nbd-dead-timeout ends, or with ublk until marsd drop-device",
+				d.f.Node, last.Log, d.r)
 			return
 		}
 	}

@@ -115,15 +115,15 @@ func closeInherited() {
 	}
 }
 
-// checkOlderSuccessor returns an error if dir has the link of a block device that releases 0.1 and 0.2 cannot take over.
-func checkOlderSuccessor(dir string) error {
+// checkOlderSuccessor returns an error if the node has a block device that releases 0.1 and 0.2 cannot take over. ublk
+// has the names of its ublk devices, and dir the links to all.
+func checkOlderSuccessor(ublk []string, dir string) error {
+	if len(ublk) > 0 {
+		return fmt.Errorf("an older release cannot take over the ublk device of %s: close it and restart marsd", ublk[0])
+	}
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
-		name := e.Name()
-		switch target, _ := os.Readlink(filepath.Join(dir, name)); {
-		case strings.HasPrefix(target, "/dev/ublkb"):
-			return fmt.Errorf("an older release cannot take over the ublk device of %s: close it and restart marsd", name)
-		case target != "" && strings.Index(name, ".") > 0 && !strings.Contains(name, "@"):
+		if name := e.Name(); e.Type() == os.ModeSymlink && strings.Index(name, ".") > 0 && !strings.Contains(name, "@") {
 			return fmt.Errorf("an older release cannot take over the volume %s: remove the volume first", name)
 		}
 	}

@@ -30,23 +30,36 @@ func openKernel(s *settings.Settings) error {
 	if unprotected != nil {
 		c.FuseDevices = warningFuse{fuse, warn}
 	}
-	if s.BlockDevice() == settings.KernelOff {
-		return nil
-	}
-	found, err := kernel.Open(k)
-	switch {
-	case errors.Is(err, kernel.ErrNoNBD) && s.BlockDevice() == settings.KernelAuto:
-		c.Log.Info("no block devices, only sockets",
-			"err", err, "hint", "as root: modprobe nbd, then start marsd again; or marsadm attach-fuse")
-		return nil
-	case err != nil:
-		return fmt.Errorf("--block-device or --kernel-nbd: %w", err)
+	found, err := findDriver(s)
+	if found == nil {
+		return err
 	}
 	if unprotected != nil {
 		warn()
 	}
 	c.BlockDevices = cluster.KernelDevices(found)
 	return nil
+}
+
+// findDriver opens the driver that --block-device asks for; nil if there is none. It creates no device.
+func findDriver(s *settings.Settings) (*kernel.Kernel, error) {
+	left := kernel.UblkDevices(s.Node.Node)
+	if s.BlockDevice() == settings.KernelOff {
+		if len(left) > 0 {
+			return nil, fmt.Errorf("--block-device is off, but %s still has a ublk device: "+
+				"close it, and stop marsd with the former setting", left[0])
+		}
+		return nil, nil
+	}
+	found, err := kernel.Open(s.KernelConfig())
+	switch {
+	case errors.Is(err, kernel.ErrNoNBD) && s.BlockDevice() == settings.KernelAuto && len(left) == 0:
+		s.Node.Log.Info("no block devices, only sockets",
+			"err", err, "hint", "as root: modprobe nbd, then start marsd again; or marsadm attach-fuse")
+	case err != nil:
+		return nil, fmt.Errorf("--block-device or --kernel-nbd: %w", err)
+	}
+	return found, nil
 }
 
 // warningFuse logs the missing protection against deadlocks when a FUSE device is attached. There is no warning at the start, because

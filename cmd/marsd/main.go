@@ -4,6 +4,7 @@ package main
 
 import (
 	"fmt"
+	"log/slog"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -41,6 +42,10 @@ are its user interface. "marsd demo" shows everything on this machine.`,
 			}
 			if check || show {
 				if err := s.CheckStart(); err != nil {
+					return err
+				}
+				s.Node.Log = slog.New(slog.DiscardHandler)
+				if _, err := findDriver(s); err != nil {
 					return err
 				}
 				fmt.Fprintln(cmd.OutOrStdout(), "marsd: the settings are in order")

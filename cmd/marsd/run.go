@@ -29,7 +29,7 @@ func run(ctx context.Context, s *settings.Settings) error {
 	log := slog.New(handler)
 	s.Node.Log, s.Node.Build = log, build.Version()
 	up := newUpgrade(s.Node.Root)
-	up.devDir = s.Kernel.Dir
+	up.node, up.devDir = s.Node.Node, s.Kernel.Dir
 	inherited, err := up.inherit()
 	if err != nil {
 		log.Error("upgrade: the block devices pause until they are connected again", "err", err)

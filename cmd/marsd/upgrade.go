@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/cluster"
+	"mars/device/kernel"
 	"mars/device/nbd"
 	parts "mars/internal/handover"
 	"mars/symlinktree"
@@ -30,6 +31,7 @@ import (
 // upgrade replaces the running marsd by another program without an interruption for users of devices: at SIGUSR2 the process
 // executes the file that is at the path of its program now.
 type upgrade struct {
+	node      string
 	devDir    string   // has the links to the block devices
 	root      string   // where "marsd reload" leaves its request
 	program   string   // absolute; "" if it is not known
@@ -173,7 +175,7 @@ func (u *upgrade) watch(ctx context.Context, usr2 <-chan os.Signal, node *cluste
 		}
 		err := u.checkProgram(ctx, args)
 		if err == nil && !u.exports {
-			err = checkOlderSuccessor(u.devDir)
+			err = checkOlderSuccessor(kernel.UblkDevices(u.node), u.devDir)
 		}
 		if err != nil {
 			log.Error("no upgrade: the new program does not start", "err", err, "hint", "this one goes on; nothing has changed")

@@ -53,19 +53,17 @@ func TestParseHandover(t *testing.T) {
 }
 
 func TestCheckOlderSuccessor(t *testing.T) {
-	for _, c := range []struct {
-		name, target string
-		ok           bool
-	}{
-		{"r0", "/dev/nbd0", true}, {"r0@s.1", "/dev/nbd0", true}, {"r0", "/dev/ublkb0", false}, {"r0.wal", "/dev/nbd0", false},
-	} {
+	for name, want := range map[string]bool{"r0": true, "r0@s.1": true, "r0.wal": false} {
 		dir := t.TempDir()
-		if err := os.Symlink(c.target, filepath.Join(dir, c.name)); err != nil {
+		if err := os.Symlink("/dev/nbd0", filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)
 		}
-		if err := checkOlderSuccessor(dir); (err == nil) != c.ok {
-			t.Errorf("%s -> %s: %v, want accepted: %v", c.name, c.target, err, c.ok)
+		if err := checkOlderSuccessor(nil, dir); (err == nil) != want {
+			t.Errorf("%s: %v, want accepted: %v", name, err, want)
 		}
+	}
+	if checkOlderSuccessor([]string{"r0"}, t.TempDir()) == nil {
+		t.Error("a ublk device without a link is accepted")
 	}
 }
 

@@ -335,6 +335,8 @@ func (d *Device) Detach(ctx context.Context) error {
 	if err := d.k.unlink(d.spec.Resource, s.Index); err != nil {
 		return err
 	}
+	// The removal waits in the kernel for the requests that a server has. If marsd were killed then, it could not end.
+	d.driver.leave()
 	if err := d.k.remove(s.Index); err != nil {
 		return err
 	}

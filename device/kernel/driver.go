@@ -70,6 +70,12 @@ func (k *Kernel) findDrivers() error {
 	if err != nil && choice == driverUblk {
 		return err
 	}
+	if err != nil {
+		if left := UblkDevices(k.cfg.Node); len(left) > 0 { // their users wait, and must not get a second device
+			return fmt.Errorf("cannot take over the ublk device of %s: %w", strings.Join(left, ", "), err)
+		}
+		k.log.Debug("no ublk driver", keyErr, err)
+	}
 	k.prefersUblk = k.ublk != nil && (choice == driverUblk || choice == driverAuto && k.ublk.Complete())
 	if k.cfg.Netlink != nil {
 		return nil

@@ -263,6 +263,9 @@ func (k *Kernel) Users(index int) Users {
 // get EIO. Without force it fails with ErrInUse if the device has users, or if the kernel still has data to write when
 // ctx ends, because no marsd serves the device.
 func (k *Kernel) Drop(ctx context.Context, resource string, index int, force bool) error {
+	if k.Dropped(resource, index) {
+		return k.unlink(resource, index)
+	}
 	if !force {
 		release, err := k.claims.claim(ctx, deviceName(index))
 		if err != nil {

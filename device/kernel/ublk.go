@@ -105,6 +105,18 @@ func (d *ublkDriver) leave() {
 	}
 }
 
+// UblkDevices returns the names of the ublk devices that a node has in the kernel. It needs no access to the driver.
+func UblkDevices(node string) []string { return ublk.Names(node) }
+
+// Dropped reports whether DropUnserved has removed a device that Held had found. Another device can have its index now.
+func (k *Kernel) Dropped(resource string, index int) bool {
+	if index < firstUblk {
+		return false
+	}
+	has, err := k.ublk.Has(index-firstUblk, resource)
+	return err == nil && !has
+}
+
 // DropUnserved removes the ublk device at path, so that its users get EIO instead of waiting for a marsd. It refuses a
 // device that a marsd serves, or that another program has created.
 func DropUnserved(path string) error {

@@ -2,7 +2,6 @@ package ublk
 
 import (
 	"errors"
-	"fmt"
 	"hash/crc32"
 	"os"
 	"path/filepath"
@@ -15,9 +14,26 @@ import (
 // The kernel stores only 64 bits for the owner of a device: the label, which has checksums of the node and of the name.
 // The mark NODE/NAME is in a file beside the device, where udev can read it and where it lasts until the next boot.
 
-const charPrefix = "/dev/ublkc"
+const (
+	charPrefix  = "/dev/ublkc"
+	blockPrefix = "/dev/ublkb"
+	markPrefix  = "/dev/.mars-ublkb"
+)
 
-func markPath(id int) string { return fmt.Sprintf("/dev/.mars-ublkb%d", id) }
+func markPath(id int) string { return markPrefix + strconv.Itoa(id) }
+
+// Names returns the names of the block devices of a node, by their marks alone.
+func Names(node string) (names []string) {
+	paths, _ := filepath.Glob(markPrefix + "*") // the pattern is valid
+	for _, path := range paths {
+		mark, _ := os.ReadFile(path)
+		name, ours := strings.CutPrefix(string(mark), node+"/")
+		if _, err := os.Stat(blockPrefix + strings.TrimPrefix(path, markPrefix)); ours && err == nil {
+			names = append(names, name)
+		}
+	}
+	return names
+}
 
 func (d *Driver) writeMark(id int, name string) error {
 	return os.WriteFile(markPath(id), []byte(d.node+"/"+name), 0o644)
