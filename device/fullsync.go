@@ -65,6 +65,9 @@ func (e *Engine) FullSync(
 		return end, fmt.Errorf("sync resource %s: %w: range %d..%d, the device ends at %d",
 			e.cfg.Resource, syscall.EINVAL, from, size, e.Size())
 	}
+	if only == nil {
+		from = min(from, e.LostFrom()) // the disk may have been too short, or truncated again, after an interrupted sync
+	}
 	first := from // the first byte that this sync can write
 	if e.unflushed.len > 0 {
 		first = min(from, e.unflushed.off)
