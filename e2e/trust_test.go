@@ -372,7 +372,8 @@ func TestProtectedPast(t *testing.T) {
 	wantSaid(a, 1, "protects its past", "--host=hostb", "invalidate", "r0")
 	wantSaid(b, 1, "protects its past", "primary", "r0")
 	wantSaid(b, 1, "protects its past", "set-retention", "r0", "0", "--force")
-	a.Try("--no-wait", "--force", "remove-volume", "r0", "wal")
+	wantSaid(a, 0, "hostb protects its past", "--no-wait", "--force", "remove-volume", "r0", "wal")
+	a.finds("protection-holds", nil)
 	b.finds("protection-holds", nil)
 
 	b.Stop()

@@ -86,10 +86,10 @@ var Conditions = []Condition{
 		"commands and the start of marsd get slower. At the limit max-links, new links of other nodes are refused. " +
 			"Delete those that are not needed; marsadm cron removes their tombstones",
 		"du --inodes -d 2 {root}", "{host}"},
-	{"protection-holds", Warning, "", "{host} protects its past of {res}, and stands still: {cause}",
-		"{host} gets no new data, and the members keep their logs for it. Make room or change the order; " +
-			"the action lets {host} follow, which can end moments",
-		"marsadm set-protection {res} off", "{host}"},
+	{"protection-holds", Warning, "", "{member} protects its past of {res}, and stands still: {cause}",
+		"{member} gets no new data, and the members keep their logs for it. Make room or change the order; " +
+			"the action lets {member} follow, which can end moments",
+		"marsadm set-protection {res} off", "{member}"},
 
 	// Pools
 	{"pool-broken", Warning, "", "{host} cannot use its pool {pool}: {cause}",

@@ -42,7 +42,7 @@ func (x *finder) replicas() {
 			continue
 		}
 		x.oneWayConnection(m)
-		if x.olderReleaseOn(m.Host) || x.otherVolumesOn(m.Host) {
+		if x.olderReleaseOn(m.Host) || x.otherVolumesOn(m.Host) || x.protectionHoldsOn(m.Host) {
 			continue
 		}
 		x.unusable(m.Host)

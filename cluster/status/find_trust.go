@@ -72,10 +72,14 @@ func isTrustMessage(key string) bool {
 }
 
 // protectionHolds reports that the replica stands still to protect its past.
-func (x *finder) protectionHolds() bool {
-	m := x.source().Get(x.c.Tree, message.KeyProtected)
+func (x *finder) protectionHolds() bool { return x.protectionHoldsOn(x.r.Host) }
+
+// protectionHoldsOn is protectionHolds for any member.
+func (x *finder) protectionHoldsOn(member string) bool {
+	source := message.Of(x.res(), member)
+	m := source.Get(x.c.Tree, message.KeyProtected)
 	if m.Text != "" {
-		x.add("protection-holds", x.source().Link(message.KeyProtected), "cause", m.Reason.Arg(message.Cause))
+		x.add("protection-holds", source.Link(message.KeyProtected), "member", member, "cause", m.Reason.Arg(message.Cause))
 	}
 	return m.Text != ""
 }

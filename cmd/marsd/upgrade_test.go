@@ -233,15 +233,15 @@ func TestUpgradeTriesFirst(t *testing.T) {
 		}
 	}
 	install("#!/bin/sh\nfor last; do :; done\n[ $last = --check ] && echo unknown flag: --check && exit 1\necho usage: marsd\n") // an older release without --check
-	link := filepath.Join(u.devDir, "r0")
-	if err := os.Symlink("/dev/ublkb0", link); err != nil {
+	link := filepath.Join(u.devDir, "r0.wal")
+	if err := os.Symlink("/dev/nbd0", link); err != nil {
 		t.Fatal(err)
 	}
 	if err := syscall.Kill(os.Getpid(), syscall.SIGUSR2); err != nil {
 		t.Fatal(err)
 	}
-	testutil.WaitFor(t, testutil.Patience, "the refusal to leave a ublk device to an older release", func() bool {
-		return strings.Contains(said.String(), "ublk device of r0")
+	testutil.WaitFor(t, testutil.Patience, "the refusal to leave a volume to an older release", func() bool {
+		return strings.Contains(said.String(), "the volume r0.wal")
 	})
 	os.Remove(link)
 	if err := syscall.Kill(os.Getpid(), syscall.SIGUSR2); err != nil {

@@ -314,6 +314,11 @@ func removeVolume(ctx context.Context, s *control.Session, in rules.LayoutInput)
 			return err
 		}
 	}
+	for _, m := range status.Members(s.Tree, string(s.Res)) {
+		if schema.Protected.Of(s.Res, m).Get(s.Tree) {
+			s.Warn("%s protects its past, and gets no new data until you run there: marsadm set-protection %s off", m, s.Res)
+		}
+	}
 	device, path := volume.DeviceName(s.Res, name), growth.Disk(s.Tree, s.Res, s.Host, v).Path
 	if err := orderLayout(ctx, s, next); err != nil {
 		return err

@@ -38,6 +38,10 @@ func CheckAbsorb(t status.Tree, in LayoutInput, other symlinktree.Resource) erro
 		if slices.Contains(in.Silent, m) {
 			return refusal.New("bring it back; no --force overrides this", "%s does not answer", m)
 		}
+		const move = "let other nodes move its disks"
+		if err := cmp.Or(CheckUnprotected(t, in.Res, m, move), CheckUnprotected(t, other, m, move)); err != nil {
+			return err
+		}
 		if err := cmp.Or(checkReady(t, in.Res, in.Host, m), checkReady(t, other, in.Host, m), checkNoPast(t, other, m, in.Force)); err != nil {
 			return err
 		}

@@ -128,6 +128,9 @@ func NewLayout(t status.Tree, r symlinktree.Resource, name string, size int64) (
 		return nil, refusal.New(fmt.Sprintf("marsadm why %s", r), "its size is not known")
 	case size <= minDisk:
 		return nil, refusal.New("", "%d bytes are too few for a volume: more than %d are needed", size, minDisk)
+	case len(volume.DeviceName(r, name)) > symlinktree.MaxName: // the paths of its sockets have a limit
+		return nil, refusal.New("choose a shorter name", "%s has more than %d characters",
+			volume.DeviceName(r, name), symlinktree.MaxName)
 	case len(now.Volumes()) >= volume.Max:
 		return nil, refusal.New("remove a volume, or create another resource",
 			"it has %d volumes, and no resource can have more", volume.Max)

@@ -69,6 +69,11 @@ func TestCheckLayoutChange(t *testing.T) {
 }
 
 func TestNewLayout(t *testing.T) {
+	for length, fits := range map[int]bool{61: true, 62: false} { // with the name of the resource
+		if _, err := NewLayout(present.With("size", "1048576"), "r", strings.Repeat("v", length), 1<<20); (err == nil) != fits {
+			t.Errorf("a name of %d characters: %v", length, err)
+		}
+	}
 	many, grown := volume.Plain(4096), volume.Plain(4096)
 	for i := 1; i < volume.Max; i++ {
 		many = many.Grow(fmt.Sprint("v", i), 4096)
