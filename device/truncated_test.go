@@ -47,6 +47,24 @@ func TestTruncatedDisk(t *testing.T) {
 	must(t, diff(got, data))
 }
 
+// A sync that resumes after the start of the lost part copies all of that part, and ends the error.
+func TestResumedSyncRepairsLostPart(t *testing.T) {
+	const size = 1 << 20
+	src, _ := fileEngine(t, size, nil)
+	data := bytes.Repeat([]byte{7}, size/2)
+	must(t, src.Submit(ops(nbd.Op{Off: size / 2, Data: data})))
+	e, path := fileEngine(t, size, nil)
+	must(t, os.Truncate(path, size/2))
+	e.DiskSize()
+	must(t, os.Truncate(path, size))
+	e.DiskSize()
+	_, err := e.FullSync(t.Context(), &engineSource{e: src}, nil, size*3/4, size, func(SyncProgress) {})
+	must(t, err)
+	got := make([]byte, len(data))
+	must(t, e.ReadAt(got, size/2))
+	must(t, diff(got, data))
+}
+
 // The lost part of a truncated disk does not count as a hole, which a full sync would skip.
 func TestLostPartIsNoHole(t *testing.T) {
 	const size, half = 8 << 20, 4 << 20

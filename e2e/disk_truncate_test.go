@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"os"
 	"strconv"
-	"strings"
 	"testing"
 
 	"mars/internal/testkit/testutil"
@@ -15,7 +14,7 @@ import (
 func TestTruncatedDisk(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	const size, half = 24 * mib, 12 * mib
+	const size, half = 8 * mib, 4 * mib
 	c := NewCluster(t, 2, WithArgs(fastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]
 	disk := map[*Node]string{a: a.Disk("disk", size), b: b.Disk("disk", size)}
@@ -27,9 +26,6 @@ func TestTruncatedDisk(t *testing.T) {
 	if err := client.Write(t.Context(), data, 0); err != nil {
 		t.Fatal(err)
 	}
-	// The sync passes these zeroes while the disk is still too short, and is interrupted after them.
-	clear(data[8*mib : 18*mib])
-	tool(t, "qemu-io", "-f", "raw", "-c", "write -z -u 8M 10M", a.URI("r0"))
 	if err := client.Flush(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +42,6 @@ func TestTruncatedDisk(t *testing.T) {
 	truncate(b, half)
 	b.WaitFor("reports the disk", func() bool { return b.Res("actual-"+b.Name+"/disk-error") == "-5" })
 	b.WaitView("is-consistent", "0")
-	b.WaitFor("has tried to sync", func() bool { return strings.Contains(b.Log(), "sync resource r0 at") })
 	truncate(b, size)
 	b.WaitView("is-consistent", "1")
 	if got, err := os.ReadFile(disk[b]); err != nil || !bytes.Equal(got, data) {
