@@ -2,6 +2,9 @@ package vmtest
 
 import (
 	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -166,5 +169,30 @@ func TestUblkDropped(t *testing.T) {
 	n.Sh("marsadm secondary r0; marsadm down r0; dd if=/dev/zero of=/dev/mars/r1 count=1 conv=fsync")
 	if log := n.marsd.Output().Stderr; strings.Count(log, `msg="block device attached" resource=r1`) != 1 {
 		t.Error("marsd has removed the device of r1")
+	}
+}
+
+// TestUblkStops replaces the server of a device under load far more often than reloads of marsd could.
+func TestUblkStops(t *testing.T) {
+	ublkOnly(t)
+	needLab(t)
+	program := filepath.Join(t.TempDir(), "ublk.test")
+	build := exec.Command("go", "test", "-c", "-trimpath", "-vet=off", "-o", program, "mars/device/internal/ublk")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	v := NewVM(t, "m", WithFile("program", program))
+	v.Boot()
+	v.Sh("modprobe ublk_drv; cp /dev/disk/program /tmp/test; chmod +x /tmp/test")
+	const stops = 100
+	p := v.Start(nil, "/tmp/test", "-test.v", fmt.Sprint("-ublk.stops=", stops))
+	for i := range stops { // a program that hangs in the kernel cannot report that
+		v.WaitFor(patience, fmt.Sprint("server ", i, " answers requests"), func() bool {
+			return !p.Running() || strings.Contains(p.Output().Stdout, fmt.Sprintf("stop %d.", i))
+		})
+	}
+	if r := p.Wait(patience); !strings.Contains(r.Stdout, "--- PASS") {
+		t.Error(r.Stdout, r.Stderr)
 	}
 }

@@ -87,19 +87,17 @@ func (q *queue) fetch() error {
 	return q.ring.firstError()
 }
 
-// close frees what open has made.
-func (q *queue) close() {
+// close frees what open has made, after the thread of the queue has ended. The kernel delivers requests to that thread
+// as long as it exists. Linux 6.12 never sends one again that it has delivered after the ring was closed.
+func (q *queue) close(thread int) {
+	awaitThreadEnd(thread)
 	q.readers.Wait()
 	q.mail.close()
 	unix.Munmap(q.shared)
 	if q.ring != nil {
 		q.ring.close()
 	}
-	// The kernel copies new writes into the buffers as long as this thread exists.
-	go func(thread int) {
-		awaitThreadEnd(thread)
-		unix.Munmap(q.buffers)
-	}(unix.Gettid())
+	unix.Munmap(q.buffers)
 }
 
 // busyTime is how long a queue uses the fast way to wait after a request has woken it. If an idle queue used it, the

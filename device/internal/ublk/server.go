@@ -33,14 +33,16 @@ func newServer(info deviceInfo, dev *request.Device, scan bool) (*Server, error)
 		started.Add(1)
 		ended.Add(1)
 		goOnThread(func() {
-			defer ended.Done()
-			q := newQueue(s.ctx, dev, info, fd, number)
-			defer q.close()
+			q, thread := newQueue(s.ctx, dev, info, fd, number), unix.Gettid()
 			if err := q.open(scan); err != nil {
 				s.stop(err)
 			}
 			started.Done()
 			s.stop(q.run())
+			go func() {
+				q.close(thread)
+				ended.Done()
+			}()
 		})
 	}
 	go func() {
