@@ -146,9 +146,12 @@ func (m *Merger) noteMembershipFromPeer(link *incoming) bool {
 		link.from.NoteUnstored(err)
 		return false
 	}
-	// published first, because the other links of the membership call the disk a replica
+	// durable first, because the other links of the membership call the disk a replica
 	if !link.IsDeleted() && !m.confirms(r, link.Entry) {
 		m.put(schema.Unconfirmed.Of(r, m.cfg.Node).To(true))
+		if err := m.tree.SyncDir(schema.StatusDir.Of(r, m.cfg.Node).Path); err != nil {
+			m.log.Error("cannot store that a membership is not confirmed", logkey.Resource, string(r), logkey.Err, err)
+		}
 	}
 	return true
 }

@@ -1,10 +1,41 @@
 package merge
 
 import (
+	"strings"
 	"testing"
 
+	"mars/internal/schema"
+	"mars/internal/vfs"
 	"mars/symlinktree"
+	"mars/transport"
 )
+
+// syncWatcher calls a function at each sync of a directory.
+type syncWatcher struct {
+	vfs.FS
+	synced func(dir string)
+}
+
+func (w syncWatcher) SyncDir(dir string) error {
+	w.synced(dir)
+	return w.FS.SyncDir(dir)
+}
+
+// No power cut may keep a membership from a peer, and lose the flag that its disk is no replica.
+func TestUnconfirmedIsDurableFirst(t *testing.T) {
+	s, disk, inTime := &situation{closed: true}, schema.Disk.Of("r0", "a"), false
+	s.fs = syncWatcher{vfs.OS, func(dir string) {
+		if strings.HasSuffix(dir, r0+"actual-a") {
+			inTime = inTime || schema.Unconfirmed.Of("r0", "a").Get(s.tree) && disk.Get(s.tree) == "/a"
+		}
+	}}
+	m := newMerger(t, s)
+	link := transport.TreeEntry{Path: disk.Path, Value: "/other", Stamp: int64(s.tree.Clock().Now())}
+	_, err := m.Merge(t.Context(), Batch{From: s, Entries: []transport.TreeEntry{link}})
+	if err != nil || disk.Get(s.tree) != link.Value || !inTime {
+		t.Errorf("the disk is %s (%v); the flag was durable before: %v", disk.Get(s.tree), err, inTime)
+	}
+}
 
 // TestMemberNote: a disk is accepted only if its link was made on this node. It does not matter in which order the
 // links of peers and own ones arrive.

@@ -25,6 +25,7 @@ type situation struct {
 	starting, cutOff bool // the first exchange with b; b was unreachable when it wrote the link
 	protected        bool
 
+	fs   vfs.FS // of the tree; nil: the real one
 	tree *symlinktree.Tree
 }
 
@@ -55,7 +56,7 @@ func newMerger(t testing.TB, s *situation) *Merger {
 	t.Helper()
 	root, log := t.TempDir(), slog.New(slog.DiscardHandler)
 	var err error
-	if s.tree, err = symlinktree.Open(root, symlinktree.Options{Node: "a", Log: log}); err != nil {
+	if s.tree, err = symlinktree.Open(root, symlinktree.Options{Node: "a", Log: log, FS: s.fs}); err != nil {
 		t.Fatal(err)
 	}
 	for path, value := range map[string]string{
