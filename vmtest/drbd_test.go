@@ -115,7 +115,9 @@ func drbd(a, b *Node) *replicator {
 func mars(a, b *Node) *replicator {
 	return &replicator{"marsd", device, a, b, func() (consistent, upToDate bool) {
 		consistent = b.View("is-consistent") == "1"
-		return consistent, consistent && b.View("work-rest") == "0"
+		// After a cut, b alone does not know yet what it lacks.
+		return consistent, consistent && b.View("work-rest") == "0" &&
+			b.Link("resource-r0/replay-hostb") == a.Link("resource-r0/replay-hosta")
 	}}
 }
 
