@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -171,12 +172,16 @@ func TestCostOfAChange(t *testing.T) {
 			b := newBubble(t, faultnet.New(1), nodes, 0, resources, quiet)
 			defer b.stop()
 			time.Sleep(6 * time.Minute) // the first heartbeats have reached all nodes
-			took, bytes := b.change(nodes/2, "userspace/x", "1")
-			perNode = bytes / int64(nodes)
-			t.Logf("%d nodes, %d resources: known to all after %v, %d bytes for each node", nodes, resources, took, perNode)
-			if took > 8*hop {
-				t.Errorf("a change took %v with %d nodes, want at most 8 hops", took, nodes)
+			var costs []int64           // other traffic can fall into a single measurement
+			for i := range 7 {
+				took, bytes := b.change(nodes/2, "userspace/x", fmt.Sprint(i))
+				costs = append(costs, bytes/int64(nodes))
+				if took > 8*hop {
+					t.Errorf("a change took %v with %d nodes, want at most 8 hops", took, nodes)
+				}
 			}
+			t.Logf("%d nodes, %d resources: %d bytes for each node", nodes, resources, costs)
+			perNode = slices.Min(costs)
 		})
 		return perNode
 	}
