@@ -199,6 +199,24 @@ func following(s *symlinktree.Snapshot, all map[logfile.Name][]byte, at logfile.
 	return logfile.Name{}, end
 }
 
+// deleteUnproven follows the advice for a link that peers refuse. That is needed only if a crash has taken the proof of
+// the link, and its author has purged the tombstone.
+func (w *world) deleteUnproven() {
+	w.links.mu.Lock()
+	purged := w.links.purged
+	w.links.mu.Unlock()
+	if !purged {
+		return
+	}
+	for _, n := range w.nodes {
+		for _, a := range n.advised() {
+			if s := a.steps[0]; s.verb() == "delete-file" {
+				s.on.marsadm(commandTime, s.args...)
+			}
+		}
+	}
+}
+
 // checkAdvice: no command that marsadm why recommends discards the most complete copy of the designated history.
 func (w *world) checkAdvice(n *node) {
 	for _, a := range n.advised() {

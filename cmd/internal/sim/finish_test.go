@@ -78,6 +78,9 @@ func (w *world) heal() {
 				w.checkAdvice(n)
 			}
 		}
+		if step == 5*seenAfter {
+			w.deleteUnproven()
+		}
 		if step%8 == 3 {
 			w.operate(w.now() - began)
 		}

@@ -154,11 +154,9 @@ func mayLack(n *node, e symlinktree.Entry, none bool) bool {
 // difference returns a link in which two trees differ, or which all have lost; "" if there is none.
 func (l *links) difference() string {
 	best := map[string]symlinktree.Entry{}
-	for n, seen := range l.seen {
+	for _, seen := range l.seen {
 		for p, e := range seen {
-			// After a purge, its author cannot prove or delete an inherited link again. Peers refuse it without a proof.
-			optional := l.purged && (e.IsDeleted() || l.inherited[n][e])
-			if b, ok := best[p]; !volatile(p) && (!ok || newer(e, b)) && !optional {
+			if b, ok := best[p]; !volatile(p) && (!ok || newer(e, b)) && !(l.purged && e.IsDeleted()) {
 				best[p] = e
 			}
 		}
