@@ -66,7 +66,7 @@ func resident(tb testing.TB) int64 {
 }
 
 // TestMemoryBound fills the index with 4 KiB extents while the disk blocks, and checks the memory per extent. By
-// default that is 1 GiB of dirty data, with MARS_SOAK 100 GiB. The file system below keeps no content, so only the
+// default writers slow down at 1 GiB, with MARS_SOAK at 100 GiB. The file system below keeps no content, so only the
 // engine's own memory counts. Writers are slowed down from extent.ThrottleStartPercent on, then wait without an error, and
 // continue when the disk does.
 func TestMemoryBound(t *testing.T) {

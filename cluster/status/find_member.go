@@ -42,7 +42,7 @@ func (x *finder) replicas() {
 			continue
 		}
 		x.oneWayConnection(m)
-		if x.olderReleaseOn(m.Host) || x.otherVolumesOn(m.Host) || x.protectionHoldsOn(m.Host) {
+		if x.olderReleaseOn(m.Host) || x.otherVolumesOn(m.Host) {
 			continue
 		}
 		x.unusable(m.Host)
@@ -55,7 +55,9 @@ func (x *finder) replicas() {
 		if m.Lag != nil {
 			late = limits.Lag.Rising(*m.Lag - x.c.replayDelay(m.Host))
 		}
-		if f := x.paused(m.Host); f != nil {
+		if f := x.protectionHoldsOn(m.Host); f != nil {
+			f.worse(late)
+		} else if f := x.paused(m.Host); f != nil {
 			f.worse(late)
 		} else if late > Info && !diverged(x.c.history(), m.Host, x.c.Designated()) { // the split brain is the cause
 			x.behind(m).worse(late)

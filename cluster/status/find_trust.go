@@ -72,14 +72,14 @@ func isTrustMessage(key string) bool {
 }
 
 // protectionHolds reports that the replica stands still to protect its past.
-func (x *finder) protectionHolds() bool { return x.protectionHoldsOn(x.r.Host) }
+func (x *finder) protectionHolds() bool { return x.protectionHoldsOn(x.r.Host) != nil }
 
-// protectionHoldsOn is protectionHolds for any member.
-func (x *finder) protectionHoldsOn(member string) bool {
+// protectionHoldsOn is protectionHolds for any member. It returns the finding, or nil.
+func (x *finder) protectionHoldsOn(member string) *Finding {
 	source := message.Of(x.res(), member)
 	m := source.Get(x.c.Tree, message.KeyProtected)
-	if m.Text != "" {
-		x.add("protection-holds", source.Link(message.KeyProtected), "member", member, "cause", m.Reason.Arg(message.Cause))
+	if m.Text == "" {
+		return nil
 	}
-	return m.Text != ""
+	return x.add("protection-holds", source.Link(message.KeyProtected), "member", member, "cause", m.Reason.Arg(message.Cause))
 }
