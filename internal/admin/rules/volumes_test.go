@@ -69,8 +69,9 @@ func TestCheckLayoutChange(t *testing.T) {
 }
 
 func TestNewLayout(t *testing.T) {
-	for length, fits := range map[int]bool{61: true, 62: false} { // with the name of the resource
-		if _, err := NewLayout(present.With("size", "1048576"), "r", strings.Repeat("v", length), 1<<20); (err == nil) != fits {
+	for length, tooLong := range map[int]bool{61: false, 62: true} { // with the name of the resource
+		_, err := NewLayout(present.With("size", "1048576"), "r", strings.Repeat("v", length), 1<<20)
+		if (err != nil && strings.Contains(err.Error(), "more than 63 characters")) != tooLong {
 			t.Errorf("a name of %d characters: %v", length, err)
 		}
 	}
