@@ -77,13 +77,13 @@ func replayDelay(s *symlinktree.Snapshot, r symlinktree.Resource, node string) t
 // unansweredFlush returns the message about a FLUSH that waits for members.
 func (w *worker) unansweredFlush(members []string, c device.ConfirmStatus) string {
 	missing := slices.DeleteFunc(members, func(m string) bool { return m == w.Node || slices.Contains(c.Have, m) })
-	who := "these do not have it: " + strings.Join(missing, ", ")
+	cause := "these do not have it: " + strings.Join(missing, ", ")
 	if len(missing) == 0 {
-		who = "there are too few"
+		cause = "there are too few"
 	}
 	return fmt.Sprintf("FLUSH of %s on %s is not answered until %d of the other members have the log (marsadm "+
 		"set-sync-mode %s async ends that); %s",
-		w.Res, w.Node, c.Members, w.Res, who)
+		w.Res, w.Node, c.Members, w.Res, cause)
 }
 
 // publishSyncMode publishes the sync mode in force, and since when members lack confirmed writes. A resource whose sync
@@ -102,6 +102,10 @@ func (w *worker) publishSyncMode(s *symlinktree.Snapshot, msgs message.Set, st d
 		// The state is unknown, so an earlier warning stays.
 		if m := w.messages().Current(msgDegraded); m.Text != "" {
 			msgs[msgDegraded] = m.Message
+		}
+		// In mode near the last run may have degraded, and a power cut may have lost the link that said so.
+		if schema.SyncMode.Of(w.Res).Get(s).Patience > 0 && !w.ownEndKnown(s) && schema.SyncDegraded.Of(w.Res, w.Node).Get(s) == 0 {
+			show(w, schema.SyncDegraded, symlinktree.Stamp(time.Now().UnixNano()))
 		}
 		return
 	case st.Current.Host != w.Node:
