@@ -40,6 +40,9 @@ func TestAttachFuse(t *testing.T) {
 			testutil.Unmount(t, mnt)
 		}
 	})
+	if _, errs, code := a.Try("secondary", "r0", "--timeout=20"); code != 1 || !strings.Contains(errs, mnt) || a.Res("primary") != a.Name {
+		t.Fatalf("secondary right after mount: exit code %d, want 1, the mount point and an unchanged role: %s", code, errs)
+	}
 	if err := os.WriteFile(filepath.Join(mnt, "file"), content, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -112,16 +113,26 @@ func awaitUnused(ctx context.Context, s *control.Session, host string) error {
 // awaitFree is awaitUnused with its own force, because in some commands --force does not remove a device that is in use.
 func awaitFree(ctx context.Context, s *control.Session, host string, force bool) error {
 	err := rules.CheckUnused(s.Tree, s.Res, host, force)
-	if err == nil || s.DryRun {
+	if s.DryRun || force || err == nil && !mayHaveNewUsers(s, host) {
 		return err
 	}
 	if _, silent := s.Ask(ctx, []string{host}, string(s.Res), control.ExchangeChanges); silent != nil {
+		if ctx.Err() != nil {
+			return cmp.Or(err, silent) // an interrupted command must not go on
+		}
 		return err
 	}
 	if err := awaitWritten(ctx, s, host); err != nil {
 		return err
 	}
 	return rules.CheckUnused(s.Tree, s.Res, host, force)
+}
+
+// mayHaveNewUsers reports whether host is this node, and has a block device. marsd looks for its mounts only periodically, so
+// the links lack a mount that a script has just made.
+func mayHaveNewUsers(s *control.Session, host string) bool {
+	_, exists := schema.BlockDevice.Of(s.Res, host).Lookup(s.Tree)
+	return exists && host == s.Node && !s.NoWait && s.DaemonRuns()
 }
 
 // awaitWritten waits while only the kernel of host uses the device, to write what its last user has left. That ends by itself.
