@@ -36,7 +36,7 @@ func (x *finder) disk() bool {
 	case x.c.knowsNoVolumes(r.Host): // olderRelease reports it
 	case !r.Active.Attach && r.Log.Damage == "" && (r.Log.ReplayCode == nil || *r.Log.ReplayCode >= 0) &&
 		!OtherDisk(x.c.Tree, r.Resource, r.Host):
-		x.add("not-attached", schema.IsAttached.Of(x.res(), x.r.Host).Path, "disk", x.c.anyDisk(r.Host),
+		x.add("not-attached", schema.IsAttached.Of(x.res(), x.r.Host).Path, "disk", x.c.failedDisk(r.Host),
 			"reason", AttachError(x.c.Tree, x.res(), r.Host))
 	default:
 		if fault := x.diskFault(r.Host); fault != "" {
@@ -72,7 +72,7 @@ func (x *finder) diskFailed(link, fault string) {
 	case slices.Contains(x.r.ActualPrimaries, x.r.Host):
 		name = "disk-failed-primary"
 	}
-	x.add(name, link, "disk", x.c.anyDisk(x.r.Host), "error", fault, "sound", sound)
+	x.add(name, link, "disk", x.c.failedDisk(x.r.Host), "error", fault, "sound", sound)
 }
 
 // otherDisk reports that the disk is not the one that its host has written.
@@ -135,7 +135,7 @@ func (x *finder) sourceDiskFaulty() bool {
 		return false
 	}
 	link := message.Of(x.res(), p).Link(message.KeyDisk)
-	disk := x.c.anyDisk(p)
+	disk := x.c.failedDisk(p)
 	if sound := x.c.soundCopy(p); sound != "" && sound != x.r.Host {
 		x.add("source-failing", link, "sourcedisk", disk, "error", fault, "sound", sound)
 		return false

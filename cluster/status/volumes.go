@@ -181,6 +181,18 @@ func (c *Context) disks(host string) []string {
 // anyDisk names the disks of host for a fault that can be on each of them.
 func (c *Context) anyDisk(host string) string { return strings.Join(c.disks(host), " or ") }
 
+// failedDisk returns the disk that the last disk error of host names; anyDisk if it names none, or several.
+func (c *Context) failedDisk(host string) string {
+	text := DiskFault(c.Tree, c.Resource(), host) + AttachError(c.Tree, c.Resource(), host)
+	named := slices.DeleteFunc(c.disks(host), func(path string) bool {
+		return !strings.Contains(text, " "+path+" ") && !strings.Contains(text, " "+path+": ")
+	})
+	if len(named) != 1 {
+		return c.anyDisk(host)
+	}
+	return named[0]
+}
+
 // joinWords returns the disks of host as join-resource takes them. The word DISK stands for a disk that host lacks.
 func (c *Context) joinWords(host string) string {
 	words := cmp.Or(schema.Disk.Of(c.Resource(), host).Get(c.Tree), "DISK")
