@@ -236,6 +236,48 @@ func TestRewind(t *testing.T) {
 	})
 }
 
+// A member saves what a repair overwrites. A rewind does not spread that content, also after further verifies.
+func TestRewindAfterRepair(t *testing.T) {
+	testutil.Long(t)
+	fakeTime(t, func(t *testing.T) {
+		const off = 5 << 20
+		v := newVerified(t, nil, "a", "b", "c")
+		a, b, c := v.nodes[0], v.nodes[1], v.nodes[2]
+		writeMoment := func() logfile.Position {
+			client := a.device("r0")
+			write(t, client, 0, make([]byte, 4096))
+			flush(t, client)
+			client.Close()
+			a.awaitLink(d0+"actual-a/open-count", "0")
+			b.awaitPast(a.logEnd())
+			return a.logEnd()
+		}
+		b.retain()
+		onlyOnB := writeMoment()
+		c.awaitLink(d0+"replay-c", writeMoment().String()+",0")
+		c.retain()
+		onBoth := writeMoment()
+		b.flip(off)
+		a.verify(schema.VerifyCompare, "a equal, b different odd, c equal")
+		const refused = "no,(b) verify has found the copy of b different"
+		a.order(rewindTo(onlyOnB), refused)
+		a.verify(schema.VerifyRepair, "a equal, b repaired, c equal")
+		repaired := writeMoment()
+		a.verify(schema.VerifyCompare, "a equal, b equal, c equal")
+		a.order(rewindTo(onlyOnB), refused)
+		if a.order(rewindTo(onBoth), "done,"); a.byteAt(off) != 'A' {
+			t.Fatal("the rewind has taken the wrong bit of b, although c has the moment")
+		}
+		c.stop()
+		if a.order(rewindTo(repaired), "done,"); a.byteAt(off) != 'A' {
+			t.Fatal("a moment of b after the repair has the wrong bit")
+		}
+		if a.order(string(schema.OrderForceRewind)+",-,ro,at="+onlyOnB.String(), "done,"); a.byteAt(off) == 'A' {
+			t.Fatal("the past of b lacks the wrong bit, so this test proves nothing")
+		}
+	})
+}
+
 // An interrupted rewind is completed or undone before a client can connect.
 func TestRewindIsInterrupted(t *testing.T) {
 	withdraw := func(o snapshotOrder) { o.n.edit(func(tr *symlinktree.Tree) error { return tr.Unlink(o.path()) }) }

@@ -213,7 +213,11 @@ func TestVerifyForce(t *testing.T) {
 		v := newVerified(t, nil, "a", "b", "c")
 		a := v.nodes[0]
 		a.flip(5 << 20)
+		before := a.logEnd()
 		a.verify(schema.VerifyForce, "a repaired, b equal, c equal")
+		if verifystate.CheckPast(a.node.tree.Snapshot(), "r0", "b", before) == nil {
+			t.Error("a rewind would take the rejected content from the past of b")
+		}
 		v.awaitSameDisks(a)
 		if v.nodes[2].byteAt(5<<20) == 'A' {
 			t.Error("the majority has won")

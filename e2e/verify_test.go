@@ -304,6 +304,50 @@ func TestVerifyTwoMembers(t *testing.T) {
 	equalDisks(t, image, a, disks)
 }
 
+// TestRewindAfterRepair: a repaired member still has the wrong content in its past. snapshot warns of that, and rewind
+// needs --force.
+func TestRewindAfterRepair(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	c := NewCluster(t, 2, WithArgs(fastArgs...))
+	a, b := c.Nodes[0], c.Nodes[1]
+	image, disks := replicate(a, b, 8*mib)
+	b.Adm("set-retention", "r0", "1h")
+	b.Adm("mark", "r0", "before")
+	flipBit(t, disks[b], 5*mib)
+	b.verify(verifyEqual, "repaired, repaired", "--repair")
+	for _, step := range []struct {
+		node *Node
+		args string
+		code int
+	}{
+		{b, "snapshot r0 old --at before", 0},
+		{a, "rewind r0 --to before --dry-run", 1},
+		{a, "rewind r0 --to before", 1},
+		{a, "rewind r0 --to before --dry-run --force", 0},
+	} {
+		if _, errs, code := step.node.Try(strings.Fields(step.args)...); code != step.code || !strings.Contains(errs, "can have wrong content") {
+			t.Errorf("%s: exit code %d, want %d and the cause: %s", step.args, code, step.code, errs)
+		}
+	}
+	a.Adm("mark", "r0", "after")
+	a.Adm("rewind", "r0", "--to", "after")
+
+	// A full sync also leaves the wrong content in the past, up to its start.
+	flipBit(t, disks[b], 6*mib)
+	b.verify(verifyDifferent, differentAt(6*mib)+", "+differentAt(6*mib))
+	fillDevice(a, "r0", image, 0, 1)
+	Settle(a, b)
+	b.Adm("mark", "r0", "found")
+	b.Adm("invalidate", "r0", "--full", "--watch")
+	a.Adm("wait-cluster")
+	wantSaid(a, 1, "its past before", "rewind", "r0", "--to", "found")
+	equalDisks(t, image, a, disks)
+	b.Adm("down", "r0")
+	b.Adm("leave-resource", "r0", "--force")
+	a.WaitFor("has no record of the former member", func() bool { return a.Res("differed-hostb") == "" })
+}
+
 // TestVerifyWithReleasedMember: a member of a released version is named and not waited for. It skips marks in replay, in
 // recovery and in its log tools, and gets the ranges of a repair.
 func TestVerifyWithReleasedMember(t *testing.T) {

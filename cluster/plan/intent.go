@@ -132,7 +132,7 @@ func Leftovers(s *symlinktree.Snapshot, r symlinktree.Resource, node string) (li
 	for _, path := range []string{
 		schema.Replay.Of(r, node).Path, schema.DiskSize.Of(r, node).Path, schema.SyncStatus.Of(r, node).Path,
 		schema.SyncPos.Of(r, node).Path, schema.VerifyStatus.Of(r, node).Path, schema.SyncSource.Of(r, node).Path,
-		schema.Verified.Of(r, node).Path,
+		schema.Verified.Of(r, node).Path, schema.Differed.Of(r, node).Path,
 	} {
 		if _, ok := s.Get(path); ok {
 			list = append(list, path)

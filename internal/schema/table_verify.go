@@ -12,6 +12,8 @@ var (
 	Verified = ofMember("resource-R/verified-H", verifyVerdict, marsd, Ours|Expires,
 		"what the primary has concluded about the copy of H, when that was last proven equal, and where it is known to differ. H deletes "+
 			"the link when a sync begins that compares the whole disk")
+	Differed = ofMember("resource-R/differed-H", position, marsd, Ours|Expires,
+		"the moments of H before this position can have wrong content, because a verify has found its copy different")
 	VerifyScanning = ofMember("resource-R/actual-H/verify-scan", verifyScan, marsd, Ours,
 		"how much of its disk H has read at the mark with the token MARK, and the digest of all of it")
 	Verifies = ofHost("actual-H/verifies", text, marsd, Ours,

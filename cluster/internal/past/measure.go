@@ -2,45 +2,65 @@ package past
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"mars/device"
 	"mars/internal/schema"
+	"mars/internal/trust"
+	"mars/internal/verifystate"
+	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
 )
 
-// measure finds a member that has a moment, and returns the amount of the rewind.
-func (w *rewinder) measure(ctx context.Context, eng *device.Engine, moment string, force bool) (result schema.RewindResult, err error) {
-	at, err := writeBack(ctx, eng)
+// measure finds a member that has a moment, and returns the amount of the rewind. It takes a member whose copy has differed
+// only with force, and if no other member has the moment.
+func (w *rewinder) measure(ctx context.Context, eng *device.Engine, moment string, force bool) (schema.RewindResult, error) {
+	present, err := writeBack(ctx, eng)
 	if err != nil {
-		return result, err
+		return schema.RewindResult{}, err
 	}
 	var reasons []error
+	var doubtful []schema.RewindResult
 	for _, m := range w.sources() {
-		var answer bytes.Buffer
-		err := w.ask(ctx, m, query{Moment: moment, Since: at, Force: force}, limitedWriter{&answer})
+		result, at, err := w.askAmount(ctx, m, query{Moment: moment, Since: present, Force: force})
 		if err == nil {
-			err = json.Unmarshal(answer.Bytes(), &result)
+			if err = verifystate.CheckPast(w.r.Links(), w.r.Res, m, at); err != nil {
+				doubtful = append(doubtful, result)
+			}
 		}
-		if err != nil {
+		switch {
+		case err != nil:
 			reasons = append(reasons, fmt.Errorf("(%s) %w", m, err))
-			continue
-		}
-		if result.Source, result.Before = m, at.String(); force {
+		case force:
 			return result, nil
+		default:
+			return result, w.checkRoom(result)
 		}
-		return result, w.checkRoom(result)
 	}
-	if len(reasons) == 0 {
-		return result, errors.New("no member keeps the past")
+	if force && len(doubtful) > 0 {
+		return doubtful[0], nil
 	}
-	return result, errors.Join(reasons...)
+	return schema.RewindResult{}, cmp.Or(errors.Join(reasons...), errors.New("no member keeps the past"))
+}
+
+// askAmount returns the amount of a rewind from a member, and the position of its moment.
+func (w *rewinder) askAmount(ctx context.Context, member string, q query) (result schema.RewindResult, at logfile.Position, err error) {
+	var answer bytes.Buffer
+	if err := w.ask(ctx, member, q, limitedWriter{&answer}); err != nil {
+		return result, at, err
+	}
+	if err := json.Unmarshal(answer.Bytes(), &result); err != nil {
+		return result, at, err
+	}
+	result.Source, result.Before = member, q.Since.String()
+	at, err = logfile.ParsePosition(result.At)
+	return result, at, err
 }
 
 // limitedWriter refuses an answer that is too long for a schema.RewindResult.
@@ -53,12 +73,20 @@ func (w limitedWriter) Write(p []byte) (int, error) {
 	return w.Buffer.Write(p)
 }
 
-// sources returns the members that keep the past, this node first.
+// sources returns the members that keep the past: this node first, and backup nodes last, because they are trusted least.
 func (w *rewinder) sources() []string {
 	s := w.r.Links()
-	list := slices.DeleteFunc(slices.Clone(symlinktree.Members(s, w.r.Res)), func(m string) bool {
-		return m == w.r.Node || !schema.Retained.Of(w.r.Res, m).Exists(s)
-	})
+	var list, backups []string
+	for _, m := range symlinktree.Members(s, w.r.Res) {
+		switch {
+		case m == w.r.Node || !schema.Retained.Of(w.r.Res, m).Exists(s):
+		case trust.MaySupply(s, w.r.Res, m):
+			list = append(list, m)
+		default:
+			backups = append(backups, m)
+		}
+	}
+	list = append(list, backups...)
 	if w.store.On() {
 		return append([]string{w.r.Node}, list...)
 	}

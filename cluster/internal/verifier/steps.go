@@ -104,6 +104,14 @@ func (e *env) publish(ctx context.Context, run schema.VerifyRun, found verdicts)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+	before := e.verdicts()
+	for _, m := range symlinktree.Members(e.r.Tree, e.r.Res) {
+		if found != nil && hasDiffered(m, run.Order, before, found) {
+			if err := e.recordDiffered(m, run.At); err != nil {
+				return err
+			}
+		}
+	}
 	for _, defective := range []bool{true, false} {
 		for _, m := range slices.Sorted(maps.Keys(found)) {
 			v := found[m]

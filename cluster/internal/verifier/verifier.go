@@ -140,6 +140,11 @@ func (v *Verifier) ReadDigests(token string, p []byte, off int64) (length int64,
 // Forget deletes the verdict about this copy, because a full sync compares all of it. It can be called from any
 // goroutine.
 func (v *Verifier) Forget() error {
+	if verifystate.HasWrongContent(v.verdicts()[v.r.Node]) {
+		if err := v.recordDiffered(v.r.Node, v.afterOwnPast()); err != nil {
+			return err
+		}
+	}
 	if link := owned.By(v.r, schema.Verified.Of(v.r.Res, v.r.Node)); link.Read().State != schema.Missing {
 		return link.Delete()
 	}

@@ -55,6 +55,7 @@ func init() {
 		"marsadm bisect r0 -- /usr/local/sbin/check-database"}
 	details["rewind"] = detail{"Run it on the primary while the device is closed. " +
 		"It writes the blocks that differ as new writes, with data from any member that has the moment. " +
+		"If verify has found that member's copy different, it needs --force. " +
 		"Replicas follow, and another rewind undoes it. --dry-run shows the amount. If marsadm, " +
 		"marsd or the primary ends meanwhile, the rewind is completed or undone before the device appears. " +
 		"There is no time limit unless --timeout is given.",

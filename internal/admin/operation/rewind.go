@@ -40,6 +40,9 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	for _, text := range rewindWarnings(s.Res, schema.Layout.Of(s.Res).Get(s.Tree), result.Size, at) {
 		s.Warn("%s", text)
 	}
+	if err := checkRewindSource(s, result.Source, at); err != nil {
+		return result, err
+	}
 	if s.DryRun {
 		s.Plan("would rewind %s to %s", s.Res, result.At)
 		return result, nil
@@ -51,8 +54,12 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	if err := s.Observer.Confirm([]string{fmt.Sprintf("rewind %s to %s", s.Res, result.At)}); err != nil {
 		return result, err
 	}
+	planned := result.Source
 	if result, err = rewindJob(ctx, s, "the rewind is complete", order); err != nil {
 		return result, err
+	}
+	if result.Source != planned {
+		warnWrongPast(s, result.Source, at)
 	}
 	s.Done("%s has the content of %s again; %s have differed", s.Res, result.At, status.SizeText(result.Written))
 	if result.Before != "" {
@@ -114,6 +121,21 @@ func checkRewind(ctx context.Context, s *control.Session) error {
 		return nil
 	}
 	return awaitFree(ctx, s, s.Host, false)
+}
+
+// checkRewindSource refuses, unless forced, to take a moment from a member whose copy has differed.
+func checkRewindSource(s *control.Session, source string, at logfile.Position) error {
+	err := verifystate.CheckPast(s.Tree.Snapshot(), s.Res, source, at)
+	if err == nil || s.Force {
+		warnWrongPast(s, source, at)
+		return nil
+	}
+	hint := fmt.Sprintf("check the moment on %s: marsadm snapshot %s check --writable --at %v; --force accepts it", source, s.Res, at)
+	sound := slices.DeleteFunc(keepers(s), func(m string) bool { return verifystate.CheckPast(s.Tree.Snapshot(), s.Res, m, at) != nil })
+	if len(sound) > 0 {
+		hint = fmt.Sprintf("%s cannot supply the moment now: see marsadm timeline and marsadm why there. Or %s", rules.Words(sound), hint)
+	}
+	return refusal.WouldLoseData.New(hint, "%v, and the rewind would write that content to all copies", err)
 }
 
 // KeepMixture ends an interrupted rewind that cannot be undone, so that the device appears as it is.

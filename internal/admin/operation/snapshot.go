@@ -38,6 +38,9 @@ func TakeSnapshot(ctx context.Context, s *control.Session, name string, o Snapsh
 	if taken.Problem != "" {
 		s.Warn("snapshot %s lacks its socket or its block device: %s", name, taken.Problem)
 	}
+	if at, err := logfile.ParsePosition(taken.Position); err == nil {
+		warnWrongPast(s, s.Host, at)
+	}
 	if s.Done("took snapshot %s of %s on %s at %s", name, s.Res, s.Host, taken.Position); o.At != "" {
 		s.Inform("it has the writes up to %s", timeline.ExactText(taken.Exact.In(s.Env.Now().Location())))
 	}

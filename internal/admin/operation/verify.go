@@ -15,6 +15,7 @@ import (
 	"mars/internal/admin/rules"
 	"mars/internal/schema"
 	"mars/internal/verifystate"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -187,6 +188,13 @@ func warnDefect(s *control.Session, host, effect string) {
 	if d.Kind == schema.DefectOdd || d.Kind == schema.DefectUnreadable {
 		s.Warn("verify has found %s of the copy of %s on %s wrong or unreadable: %s. "+
 			"marsadm verify --repair %s corrects the copy", status.SizeText(d.Bytes), s.Res, host, effect, s.Res)
+	}
+}
+
+// warnWrongPast warns if a moment can have wrong content on a host.
+func warnWrongPast(s *control.Session, host string, at logfile.Position) {
+	if err := verifystate.CheckPast(s.Tree.Snapshot(), s.Res, host, at); err != nil {
+		s.Warn("%v", err)
 	}
 }
 
