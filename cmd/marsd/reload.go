@@ -45,8 +45,9 @@ func reloadCommand() *cobra.Command {
 the old ones. Block devices and clients of the unix sockets pause for a moment; clients of --nbd-tcp are disconnected.
 Without FLAGS, marsd keeps those with which it runs. Otherwise give all flags, as for a start.
 systemctl reload marsd calls it.`,
-		DisableFlagParsing: true, // they are those of marsd
-		SilenceUsage:       true, SilenceErrors: true,
+		DisableFlagParsing:    true, // they are those of marsd
+		DisableFlagsInUseLine: true,
+		SilenceUsage:          true, SilenceErrors: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if slices.Contains(args, "--help") || slices.Contains(args, "-h") {
 				return cmd.Help()

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 
 	"mars/internal/schema/value"
 	"mars/logfile"
@@ -38,6 +39,9 @@ func DeviceName(r value.Resource, name string) string {
 	}
 	return string(r) + "." + name
 }
+
+// SplitDeviceName is the inverse of DeviceName. further is false for the first volume. It checks neither name.
+func SplitDeviceName(device string) (res, name string, further bool) { return strings.Cut(device, ".") }
 
 // Segment is a range of the address space. It continues its volume, or is a hole.
 type Segment struct {

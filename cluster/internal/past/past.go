@@ -11,10 +11,12 @@ import (
 	"mars/cluster/internal/snapshots"
 	"mars/cluster/local"
 	"mars/device"
+	"mars/internal/growth"
 	"mars/internal/logkey"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
 	"mars/internal/timeline"
+	"mars/internal/volume"
 	"mars/logfile"
 	"mars/transport"
 )
@@ -76,6 +78,9 @@ func (p *Past) engine() (*device.Engine, error) {
 
 // consistentEngine is engine for a disk that has to be consistent.
 func (p *Past) consistentEngine() (*device.Engine, error) {
+	if lacks := growth.Lacks(p.r.Links(), p.r.Res, p.r.Node); len(lacks) > 0 {
+		return nil, fmt.Errorf("it lacks the volume %s", volume.DeviceName(p.r.Res, lacks[0].Name))
+	}
 	if why := snapshots.Refusal(p.r.Intent()); why != "" {
 		return nil, errors.New(why)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"mars/device"
 	"mars/internal/extent"
+	"mars/internal/message"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
 	"mars/internal/wait"
@@ -100,13 +101,16 @@ func (p *Past) reach(ctx context.Context, q query) error {
 			return err
 		}
 		at, open := eng.Status().Applied, p.store.Rewinding()
+		protection := message.Of(p.r.Res, p.r.Node).Get(p.r.Tree, message.KeyProtected)
 		switch {
 		case q.Token == "" && !extent.After(q.Since, at), q.Token != "" && open != nil && open.Info().Token == q.Token:
 			return nil
+		case protection.Text != "":
+			return fmt.Errorf("it stands still to protect its past; copy from marsadm snapshot --at there, or see marsadm why %s", p.r.Res)
 		case at != last:
 			last, moved = at, time.Now()
 		case time.Since(moved) > p.cfg.Patience:
-			return fmt.Errorf("its replay stands at %v, and does not reach %v", at, q.Since)
+			return fmt.Errorf("its replay stands at %v, and does not reach %v; marsadm why %s there names the cause", at, q.Since, p.r.Res)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package adm
 
 import (
 	"encoding/json"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -27,11 +28,8 @@ var elsewhere = map[string]string{
 	"old-trust": "e2e TestTrustAfterUpgrade", "backup-node": "e2e TestBackupNode", // only status shows them
 }
 
-// TestConditionsAreFound runs marsadm why on all trees of testdata: each condition of the table is found, and has a
-// next step.
-func TestConditionsAreFound(t *testing.T) {
-	testutil.Long(t)
-	found := make(map[string]bool)
+// eachTree calls visit for each tree of the views, why and check in testdata.
+func eachTree(t *testing.T, visit func(file, node string, r *rig)) {
 	files, err := filepath.Glob("testdata/*/*.txt")
 	must(t, err)
 	for _, file := range files {
@@ -45,38 +43,73 @@ func TestConditionsAreFound(t *testing.T) {
 		}
 		r := newRig(t, node)
 		for i, p := range parts {
-			word, args, _ := strings.Cut(p.head, " ")
-			switch word {
+			switch word, args, _ := strings.Cut(p.head, " "); word {
 			case "use":
 				_, more := readParts(t, "testdata/base/"+args+".txt")
 				r.put(more[0].body)
 			case "put":
 				r.put(p.body)
 			case "run":
-				if strings.HasPrefix(parts[max(0, i-1)].head, "run") {
-					continue // the tree has not changed
-				}
-				var doc whyDocument
-				if res := r.run("why", "r0", "--json"); res.code != ExitDone || json.Unmarshal([]byte(res.out), &doc) != nil {
-					continue // the tree has no r0
-				}
-				var all statusDocument
-				if res := r.run("status", "r0", "--json"); res.code != ExitDone || json.Unmarshal([]byte(res.out), &all) != nil {
-					t.Errorf("%s: marsadm status fails: %s", file, res.err)
-					continue
-				}
-				for _, e := range doc.Reasons {
-					found[e.Condition] = true
-					if e.Level != status.Info.String() && !slices.ContainsFunc(all.Problems, func(p status.Problem) bool { return p.Condition == e.Condition }) {
-						t.Errorf("%s: status does not report %s: %s", file, e.Condition, e.Text)
-					}
-					if e.Level != status.Info.String() && e.Next == "" || strings.ContainsAny(e.Text+e.Effect+e.Next, "{}") {
-						t.Errorf("%s: the next step is missing, or a placeholder is left: %+v", file, e)
-					}
+				if !strings.HasPrefix(parts[max(0, i-1)].head, "run") { // else the tree has not changed
+					visit(file, node, r)
 				}
 			}
 		}
 	}
+}
+
+// A backup node never becomes primary, so no condition advises that, whichever secondary of a tree is one.
+func TestBackupNodeIsNoSuccessor(t *testing.T) {
+	testutil.Long(t)
+	eachTree(t, func(file, node string, r *rig) {
+		links := r.run("tree").out
+		designated, _ := os.Readlink(filepath.Join(r.root, "resource-r0/primary"))
+		for _, backup := range []string{"hosta", "hostb", "hostc"} {
+			if designated == backup || regexp.MustCompile(`log-\d+-`+backup).MatchString(links) {
+				continue // it is or was primary
+			}
+			r.put("todo-global/backup-" + backup + " -> r0")
+			var doc whyDocument
+			_ = json.Unmarshal([]byte(r.run("why", "r0", "--json").out), &doc) // the tree can lack r0
+			takeover := regexp.MustCompile(`on ` + backup + `\b[^.]*marsadm (primary|failover)`)
+			for _, e := range doc.Reasons {
+				if !strings.HasPrefix(e.Next, "on ") {
+					e.Next = "on " + node + ": " + e.Next
+				}
+				if takeover.MatchString(e.Effect + ". " + e.Next) {
+					t.Errorf("%s: %s advises that the backup node %s takes over: %s. %s", file, e.Condition, backup, e.Effect, e.Next)
+				}
+			}
+			r.put("todo-global/backup-" + backup + " -> .deleted")
+		}
+	})
+}
+
+// TestConditionsAreFound runs marsadm why on all trees of testdata: each condition of the table is found, and has a
+// next step.
+func TestConditionsAreFound(t *testing.T) {
+	testutil.Long(t)
+	found := make(map[string]bool)
+	eachTree(t, func(file, _ string, r *rig) {
+		var doc whyDocument
+		if res := r.run("why", "r0", "--json"); res.code != ExitDone || json.Unmarshal([]byte(res.out), &doc) != nil {
+			return // the tree has no r0
+		}
+		var all statusDocument
+		if res := r.run("status", "r0", "--json"); res.code != ExitDone || json.Unmarshal([]byte(res.out), &all) != nil {
+			t.Errorf("%s: marsadm status fails: %s", file, res.err)
+			return
+		}
+		for _, e := range doc.Reasons {
+			found[e.Condition] = true
+			if e.Level != status.Info.String() && !slices.ContainsFunc(all.Problems, func(p status.Problem) bool { return p.Condition == e.Condition }) {
+				t.Errorf("%s: status does not report %s: %s", file, e.Condition, e.Text)
+			}
+			if e.Level != status.Info.String() && e.Next == "" || strings.ContainsAny(e.Text+e.Effect+e.Next, "{}") {
+				t.Errorf("%s: the next step is missing, or a placeholder is left: %+v", file, e)
+			}
+		}
+	})
 	for _, c := range status.Conditions {
 		if found[c.Name] == (elsewhere[c.Name] != "") {
 			t.Errorf("%s: found here: %v, elsewhere: %q", c.Name, found[c.Name], elsewhere[c.Name])

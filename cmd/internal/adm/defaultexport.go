@@ -5,7 +5,9 @@ import (
 
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
 	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/symlinktree"
 )
 
@@ -24,6 +26,9 @@ var defaultExportPath = schema.DefaultExport.Path
 func setDefaultExport(_ context.Context, s *session, args []string) error {
 	if len(args) == 0 {
 		return s.unset(defaultExportPath)
+	}
+	if res, _, further := volume.SplitDeviceName(args[0]); further && rules.Exists(s.Tree, res) {
+		return refusal.New("let the client name the export "+args[0], "only the first volume of %s can be the default export", res)
 	}
 	if r := symlinktree.Resource(args[0]); args[0] != symlinktree.NoHost && !schema.Size.Of(r).Exists(s.Tree) {
 		return refusal.NotFound.New("marsadm view all", "resource %s does not exist", r)

@@ -86,7 +86,7 @@ var details = map[string]detail{
 		"--force takes the role without the old primary's consent: pause-fetch first; prints what is lost. " +
 		"After the death of a primary, failover loses less. --ignore-sync: a sync of a third host may start over.",
 		"marsadm primary r0"},
-	"secondary": {"Nobody is designated afterwards, and replication stops on all hosts. " +
+	"secondary": {"No host is designated afterwards, and replication stops on all hosts. " +
 		"For a handover use primary on the other host instead.",
 		"marsadm secondary r0"},
 
@@ -203,7 +203,7 @@ var details = map[string]detail{
 	"get-global-nbd-default-export": {"", "marsadm get-global-nbd-default-export"},
 
 	"view": {"The status of one, several or all resources; help view lists all names.", "marsadm view all"},
-	"role": {"\"I am actually primary\" or secondary, and who should be primary if that differs.",
+	"role": {"\"I am actually primary\" or secondary, and the designated primary if that differs.",
 		"marsadm role r0"},
 	"show":        {"Paths are relative to the root.", "marsadm show all | grep is-primary"},
 	"show-errors": {"", "marsadm show-errors r0"},

@@ -215,7 +215,11 @@ func (p *page) nodes(list []status.NodeSummary) {
 			}
 		}
 		space, full := "-", ""
-		if n.RestSpace != nil && n.TotalSpace != nil {
+		switch {
+		case n.RestSpace == nil || n.TotalSpace == nil:
+		case *n.TotalSpace == 0: // other nodes publish whole GiB
+			space = "less than 1 GiB"
+		default:
 			space = size(*n.RestSpace) + " of " + size(*n.TotalSpace) + " free"
 		}
 		if n.Emergency > 0 {

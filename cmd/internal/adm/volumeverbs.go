@@ -9,6 +9,7 @@ import (
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/symlinktree"
 )
 
@@ -103,7 +104,7 @@ func removeVolume(ctx context.Context, j *job) error {
 
 // cutVolume takes the name of a volume from the word RES.NAME of a verb that accepts one, and returns RES.
 func (s *session) cutVolume(v *verb, word string) (string, error) {
-	res, name, found := strings.Cut(word, ".")
+	res, name, found := volume.SplitDeviceName(word)
 	if !found || !v.ofVolume {
 		return word, nil
 	}

@@ -29,8 +29,8 @@ func tree() string {
 		{"size", "Bytes of the device."},
 		{"grow-to, grown-by-zeroes", "The size that resize has asked for; the part of the device that began as zeroes."},
 		{"primary", "The designated primary, or (none)."},
-		{"data-H, device-H", "The backing disk at H, and the name of the device; who has a disk is a member, " +
-			"who has only a device link a guest."},
+		{"data-H, device-H", "The backing disk at H, and the name of the device. A host with a disk is a member, " +
+			"and one with only a device link is a guest."},
 		{"actsize-H", "Bytes of the disk at H."},
 		{"syncstatus-H, syncpos-H", "Bytes that have been synced; the position that replay must reach until the copy is consistent."},
 		{"replay-H", "log-N-ORIGIN,MIN,LEN: what the disk of H holds for certain, and how far after it may be dirty."},

@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/internal/schema"
+	"mars/internal/volume"
 	"mars/symlinktree"
 )
 
@@ -24,7 +24,7 @@ func (s *Session) AllResources(a rules.Access) []string {
 func (s *Session) Resources(ctx context.Context, a rules.Access, names []string) ([]string, error) {
 	for i, name := range names {
 		if err := symlinktree.ValidName(name); err != nil {
-			if res, _, _ := strings.Cut(name, "."); !a.NewResource && symlinktree.ValidName(res) == nil && rules.Exists(s.Tree, res) {
+			if res, _, _ := volume.SplitDeviceName(name); !a.NewResource && symlinktree.ValidName(res) == nil && rules.Exists(s.Tree, res) {
 				return nil, refusal.Usage("%q names a volume, but this command takes the whole resource: %s", name, res)
 			}
 			return nil, refusal.Usage("resource %q: %v", name, err)

@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
+	"mars/internal/growth"
 	"mars/internal/schema"
 	"mars/symlinktree"
 )
@@ -31,11 +32,14 @@ func CheckSnapshot(t status.Tree, r symlinktree.Resource, host, name string, pas
 
 // CheckPosition refuses unless the disk of host is open and has the content of a log position.
 func CheckPosition(t status.Tree, r symlinktree.Resource, host string) error {
+	lacks := growth.Lacks(t, r, host)
 	switch why := fmt.Sprintf("marsadm why %s", r); {
 	case !schema.Attach.Of(r, host).Get(t):
 		return refusal.New(fmt.Sprintf("marsadm up %s", r), "the disk is detached")
 	case status.Unconfirmed(t, string(r), host):
 		return refusal.New(why, "the disk is not known to be a replica")
+	case len(lacks) > 0:
+		return refusal.New(why, "%s lacks the volume %s", host, DeviceNames(r, lacks))
 	case NeedsSync(t, r, host):
 		return refusal.New(why, "the disk is not consistent: its full sync has not finished")
 	case schema.IsEmergency.Of(r, host).Get(t):

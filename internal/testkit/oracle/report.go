@@ -161,7 +161,7 @@ func (p *proof) describe(f finding) string {
 		return text + fmt.Sprintf("shows write %d of branch %d, which does not belong to the history of branch %d",
 			st.Write, st.Branch, p.c.cfg.Branch)
 	case RuleUnknown:
-		return text + fmt.Sprintf("shows write %d of branch %d, which nobody had submitted as a write by %d",
+		return text + fmt.Sprintf("shows write %d of branch %d, which no client had submitted as a write by %d",
 			st.Write, st.Branch, p.opt.AsOf)
 	case RuleResurrected:
 		return text + fmt.Sprintf("shows write %d, which is known to have been lost before", st.Write)

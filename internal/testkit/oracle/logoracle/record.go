@@ -223,7 +223,7 @@ func (r *Record) original(p []byte) string {
 	case flags&^0x071f != 0:
 		return fmt.Sprintf("unknown flags %#04x", flags)
 	case flags&flagLZO != 0:
-		return "LZO, which nobody can check here"
+		return "LZO, which this oracle cannot check"
 	case n > limit:
 		return fmt.Sprintf("%d bytes in one record", n)
 	case r.Code == CodeWrite && (r.Pos%512 != 0 || n%512 != 0):
