@@ -325,6 +325,7 @@ func TestProtectedPastWithoutSpace(t *testing.T) {
 		last = a.overwriteAll(size, 'a'+i)
 	}
 	b.finds("protection-holds", nil)
+	wantSaid(a, 1, "stands still to protect its past", "rewind", "r0", "--to", "good", "--dry-run")
 	b.hasSnapshot("without space", "kept", good)
 	foreign.remove()
 	Settle(a, b)
@@ -417,14 +418,7 @@ func TestOnlyLocalUnitsStart(t *testing.T) {
 	c := firstNodes(t, 2, 2)
 	a, b := c.Nodes[0], c.Nodes[1]
 	replicate(a, b, mib)
-	for _, dir := range []string{"units", "etc/systemd-templates"} {
-		if err := os.MkdirAll(a.Path(dir), 0o755); err != nil {
-			t.Fatal(err)
-		}
-	}
-	writeFile(t, a.Path("systemctl"), 0o755, "#!/bin/sh\necho \"$@\" >>"+a.Path("calls")+"\n")
-	writeFile(t, a.Path("calls"), 0o644, "")
-	a.Env = []string{"SYSTEMCTL=" + a.Path("systemctl"), "SYSTEMD_TARGET_DIR=" + a.Path("units"), "ETC_MARSADM=" + a.Path("etc"), "MARS_PATH=" + a.Path("etc")}
+	a.useFakeSystemd()
 	b.hand("ln -sfn rescue.target resource-r0/systemd-start-unit; ln -sfn hosta resource-r0/systemd-want")
 	a.WaitFor("has the order", func() bool { return a.Res("systemd-want") != "" && a.Res("systemd-start-unit") != "" })
 	wantSaid(a, 1, "has no template here", "systemd-trigger-extern", "r0")

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -54,6 +55,7 @@ func TestVolumeLife(t *testing.T) {
 	wantSaid(a, 0, "exists already", "add-volume", "r0", "wal", wals[a])
 	fillDevice(a, "r0.wal", wal, 0, 1)
 	wantSaid(a, 1, "hostb has no disk for the volume wal", "resize", "r0.wal")
+	wantSaid(b, 1, "hostb lacks the volume r0.wal", "snapshot", "r0", "s")
 	wantSaid(b, 0, "r0 is complete on hostb", "add-volume", "--watch", "r0", "wal", wals[b])
 	disks[c] = c.Disk("disk", 4*mib)
 	wantSaid(c, 1, "no disk is named for its volume wal", "join-resource", "r0", disks[c])
@@ -101,6 +103,40 @@ func TestVolumeLife(t *testing.T) {
 			t.Errorf("the disk of the removed volume on %s does not have all that was written", n.Name)
 		}
 	}
+}
+
+// TestVolumesInEmergencyMode: writes that bypass the log reach the right disks, also across a crash. The secondary keeps
+// the earlier state of all volumes until a sync brings those writes.
+func TestVolumesInEmergencyMode(t *testing.T) {
+	testutil.Long(t)
+	x := firstNodes(t, 2, 2, "--emergency-hold", "500ms")
+	a, b := x.Nodes[0], x.Nodes[1]
+	image, disks := replicate(a, b, 4*mib)
+	wal, walOfB := make([]byte, 2*mib), b.Disk("wal", 2*mib)
+	a.Adm("add-volume", "r0", "wal", a.Disk("wal", 2*mib))
+	b.Adm("add-volume", "--watch", "r0", "wal", walOfB)
+	fillDevice(a, "r0.wal", wal, 0, 1)
+	Settle(a, b)
+	earlier := slices.Concat(image, wal)
+
+	a.Adm("set-emergency-limit", "r0", "99")
+	a.WaitView("is-emergency", "1")
+	fillDevice(a, "r0", image, 3, 2)
+	fillDevice(a, "r0.wal", wal, 1, 3)
+	a.Kill()
+	a.Start()
+	a.Adm("set-emergency-limit", "r0", "0")
+	a.WaitView("is-emergency", "0")
+	a.Primary()
+	fillDevice(a, "r0.wal", wal, 0, 4)
+	a.Adm("wait-cluster")
+	if !bytes.Equal(slices.Concat(readFile(t, disks[b]), readFile(t, walOfB)), earlier) {
+		t.Fatal("the secondary has writes from after the gap")
+	}
+	b.Adm("invalidate", "r0", "--watch")
+	b.Primary()
+	wantDevice(b, "r0", image)
+	wantDevice(b, "r0.wal", wal)
 }
 
 // TestVolumeFromResource: a resource becomes a volume without a copy. The command is interrupted before each of its
