@@ -120,6 +120,33 @@ func TestAttachFuse(t *testing.T) {
 	}
 }
 
+// TestDetachFuseWithMountedVolume: detach-fuse is refused while any volume is mounted, and all devices stay.
+func TestDetachFuseWithMountedVolume(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	a := withDevices(t)
+	t.Cleanup(func() { clearFuse(a) })
+	a.CreateResource(a.Disk("disk", mib))
+	a.Adm("add-volume", "r0", "wal", a.Disk("wal", 16*mib))
+	a.Adm("attach-fuse", "r0")
+	wantDevices := func(want int) {
+		t.Helper()
+		if list, _ := filepath.Glob(a.Path("dev/r0*")); len(list) != want {
+			t.Errorf("the devices are %q, want %d", list, want)
+		}
+	}
+	point := t.TempDir()
+	tool(t, "mkfs.ext4", "-q", "-F", a.Path("dev/r0.wal"))
+	tool(t, "mount", "-t", "ext4", a.Path("dev/r0.wal"), point)
+	if _, errs, code := a.Try("detach-fuse", "r0"); code != 1 || !strings.Contains(errs, point) {
+		t.Errorf("exit code %d, want 1 and the mount point: %s", code, errs)
+	}
+	wantDevices(2)
+	testutil.Unmount(t, point)
+	a.Adm("detach-fuse", "r0")
+	wantDevices(0)
+}
+
 // TestDeadFuse: marsd was killed or stopped while a file system on a device of attach-fuse was mounted, and the file
 // system gets only I/O errors. view and why report that, also after a reload, and name the commands that repair it.
 func TestDeadFuse(t *testing.T) {

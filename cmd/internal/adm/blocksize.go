@@ -45,7 +45,7 @@ func setBlockSize(_ context.Context, j *job) error {
 	j.warnUnusable(v, n, old)
 	t := j.snap()
 	for _, m := range symlinktree.Members(t, j.Res) {
-		if dev := operation.BlockDevice(t, j.Res, m, v.Name); dev != "" && dev != symlinktree.NoHost {
+		if dev := operation.BlockDevice(t, j.Res, m, v.Name); dev != "" {
 			j.Warn("%s on %s keeps its block size until it is made again: umount it, then marsadm secondary %s, "+
 				"marsadm primary %s", dev, m, j.Res, j.Res)
 		}
@@ -63,7 +63,7 @@ func (j *job) warnUnusable(v volume.Volume, block int64, old string) {
 	if path == "" {
 		return // no replica here
 	}
-	if dev := operation.BlockDevice(t, j.Res, j.Node, v.Name); dev != "" && dev != symlinktree.NoHost && j.DaemonRuns() {
+	if dev := operation.BlockDevice(t, j.Res, j.Node, v.Name); dev != "" && j.DaemonRuns() {
 		path = dev // the disk can lack the latest writes
 	}
 	found := make(chan kernel.Content, 1)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,19 +18,31 @@ import (
 	"mars/symlinktree"
 )
 
-// HasFuse reports whether the resource has a block device here that does not come from the kernel's NBD driver.
-func HasFuse(s *control.Session, t *symlinktree.Snapshot) bool {
-	_, block := schema.BlockDevice.Of(s.Res, s.Host).Lookup(t)
+// hasFuse reports whether a volume of the resource has a block device here that does not come from a driver of the kernel.
+func hasFuse(s *control.Session, t *symlinktree.Snapshot) bool {
 	_, kernel := schema.KernelDevice.Of(s.Res, s.Host).Lookup(t)
-	return block && !kernel
+	return !kernel && hasBlockDevice(t, s.Res, s.Host)
+}
+
+// hasBlockDevice reports whether host has published the block device of any volume.
+func hasBlockDevice(t *symlinktree.Snapshot, r symlinktree.Resource, host string) bool {
+	return slices.ContainsFunc(volumesOn(t, r, host), func(name string) bool { return BlockDevice(t, r, host, name) != "" })
+}
+
+// volumesOn returns the names of all volumes that host has, also that of the first one.
+func volumesOn(t *symlinktree.Snapshot, r symlinktree.Resource, host string) []string {
+	return append([]string{volume.First}, rules.VolumeNames(growth.Layout(t, r, host).Volumes())...)
 }
 
 // BlockDevice returns the path that host has published for the block device of a volume; "" if there is none.
 func BlockDevice(t schema.Getter, r symlinktree.Resource, host, name string) string {
-	if name == volume.First {
-		return schema.BlockDevice.Of(r, host).Get(t)
+	if name != volume.First {
+		return schema.Volume.Of(r, host, name).Get(t).Device
 	}
-	return schema.Volume.Of(r, host, name).Get(t).Device
+	if path, ok := schema.BlockDevice.Of(r, host).Lookup(t); ok {
+		return path
+	}
+	return ""
 }
 
 // deviceKeys are the keys of the messages in which marsd tells why it cannot make or remove a block device.
@@ -39,7 +52,7 @@ var deviceKeys = []string{"err-transition", "err-block-device"}
 func AwaitBlockDevice(ctx context.Context, s *control.Session) error {
 	return s.Await(ctx, s.Where(), "the block device can be opened", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
-			for _, name := range append([]string{volume.First}, rules.VolumeNames(growth.Layout(t, s.Res, s.Host).Volumes())...) {
+			for _, name := range volumesOn(t, s.Res, s.Host) {
 				dev := BlockDevice(t, s.Res, s.Host, name)
 				if dev == "" && name != volume.First {
 					return false, cmp.Or(strings.Join(s.Reasons(t, deviceKeys), "; "), volume.DeviceName(s.Res, name)+" has none yet")
@@ -91,7 +104,7 @@ func DeviceProblem(s *control.Session, t *symlinktree.Snapshot) string {
 // warnOldSize warns if the block device has not grown with its volume: the file of nbdfuse keeps its first size.
 func warnOldSize(s *control.Session, name string, size int64) {
 	t := s.Tree.Snapshot()
-	if s.Host != s.Node || !HasFuse(s, t) {
+	if s.Host != s.Node || !hasFuse(s, t) {
 		return
 	}
 	dev := BlockDevice(t, s.Res, s.Host, name)
@@ -104,7 +117,7 @@ func warnOldSize(s *control.Session, name string, size int64) {
 // DetachFuse asks marsd to remove the block device of attach-fuse.
 func DetachFuse(ctx context.Context, s *control.Session) error {
 	wanted := schema.AttachFuse.Of(s.Res, s.Host)
-	if !wanted.Get(s.Tree) && !HasFuse(s, s.Tree.Snapshot()) {
+	if !wanted.Get(s.Tree) && !hasFuse(s, s.Tree.Snapshot()) {
 		s.Detail("%s has no block device by way of FUSE on %s", s.Res, s.Host)
 		return nil
 	}
@@ -114,7 +127,7 @@ func DetachFuse(ctx context.Context, s *control.Session) error {
 	if err := s.Apply([]change.Op{change.Set(wanted.To(false))}); err != nil {
 		return err
 	}
-	if s.DryRun || !s.DaemonRuns() || !HasFuse(s, s.Tree.Snapshot()) {
+	if s.DryRun || !s.DaemonRuns() || !hasFuse(s, s.Tree.Snapshot()) {
 		return nil
 	}
 	// marsd publishes the users periodically: wait until that is current.
@@ -122,13 +135,18 @@ func DetachFuse(ctx context.Context, s *control.Session) error {
 	err := s.Await(ctx, s.Where(), "the block device is gone", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
 			users = blockUsers(s, t)
-			return !HasFuse(s, t) || users != "" && s.Env.Clock().Sub(begin) > maxUsersAge, DeviceProblem(s, t)
+			return !hasFuse(s, t) || users != "" && s.Env.Clock().Sub(begin) > maxUsersAge, DeviceProblem(s, t)
 		})
-	if err != nil || !HasFuse(s, s.Tree.Snapshot()) {
+	if err != nil || !hasFuse(s, s.Tree.Snapshot()) {
 		return err
 	}
 	if err := s.Apply([]change.Op{change.Set(wanted.To(true))}); err != nil {
 		return err
+	}
+	if len(growth.Layout(s.Tree, s.Res, s.Host).Volumes()) > 1 { // marsd has removed the devices of unused volumes
+		if err := awaitFuse(ctx, s); err != nil {
+			return err
+		}
 	}
 	return refusal.InUse.New("umount it", "the block device is in use on %s: %s", s.Host, users)
 }

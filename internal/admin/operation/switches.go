@@ -131,8 +131,7 @@ func awaitFree(ctx context.Context, s *control.Session, host string, force bool)
 // mayHaveNewUsers reports whether host is this node, and has a block device. marsd looks for its mounts only periodically, so
 // the links lack a mount that a script has just made.
 func mayHaveNewUsers(s *control.Session, host string) bool {
-	_, exists := schema.BlockDevice.Of(s.Res, host).Lookup(s.Tree)
-	return exists && host == s.Node && !s.NoWait && s.DaemonRuns()
+	return host == s.Node && !s.NoWait && hasBlockDevice(s.Tree.Snapshot(), s.Res, host) && s.DaemonRuns()
 }
 
 // awaitWritten waits while only the kernel of host uses the device, to write what its last user has left. That ends by itself.
