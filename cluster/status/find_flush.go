@@ -117,6 +117,8 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 func (x *finder) obstacle(primary, m string) obstacle {
 	c, res := x.c, x.r.Resource
 	switch {
+	case schema.Key.Of(m).Get(c.Tree).Revoked:
+		return obstacle{text: "the key of " + m + " is revoked"}
 	case c.Contact(m).Ended:
 		return obstacle{text: "marsd on " + m + " is stopped", command: "systemctl start marsd", at: m}
 	case c.Silent(m):

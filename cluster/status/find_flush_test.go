@@ -39,6 +39,7 @@ func TestFlushCauses(t *testing.T) {
 	for _, c := range []struct{ name, b, changes, cause, action string }{
 		{"left", "", "", "the resource has only 1", "on a: " + async},
 		{"stopped", "b 1a100", "/actual-b/alive=0", "marsd on b is stopped", "on b: systemctl start marsd"},
+		{"revoked", "b 1a100", "/todo-global/key-b=revoked," + strings.Repeat("a", 52), "the key of b is revoked", async},
 		{"dead", "b 1a100 dead", "", "b is silent", "ping 10.0.0.1"},
 		{"down", "b 1a100", "todo-b/attach=0 todo-b/connect=0 actual-b/is-attached=0", "the disk of b is detached", "on b: marsadm up r"},
 		{"paused", "b 1a100", "todo-b/connect=0", "fetching is paused on b", "on b: marsadm resume-fetch r"},

@@ -178,7 +178,13 @@ func RevokeKey(s *control.Session, host string) error {
 	case !schema.Key.Of(host).Exists(s.Tree):
 		return refusal.New("marsadm rotate-secret excludes it", "%s has no key: it runs an older release", host)
 	}
-	if err := s.Apply(rules.PlanRevoke(s.Tree, host)); err != nil {
+	batch := rules.PlanRevoke(s.Tree, host)
+	for _, res := range status.ResourcesOf(s.Tree, host) {
+		member := s.For(res)
+		member.Host = host
+		warnStopsConfirming(member, batch)
+	}
+	if err := s.Apply(batch); err != nil {
 		return err
 	}
 	s.Done("%s gets no more data, and its changes are ignored. Next: marsadm leave-cluster --host=%s --force", host, host)

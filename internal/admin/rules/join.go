@@ -86,6 +86,10 @@ func CheckJoin(t status.Tree, in JoinResourceInput) error {
 	if !schema.Address.Of(h).Exists(t) {
 		return refusal.New("", "%s has no address link in the cluster", h)
 	}
+	if key := schema.Key.Of(h).Get(t); key.Revoked {
+		return refusal.New(fmt.Sprintf("on a member: marsadm set-key %s %s", h, key.Key),
+			"the cluster has revoked the key of %s, so it gets no data", h)
+	}
 	if err := CheckDiskUse(t, r, h, in.Disk); err != nil {
 		return err
 	}
