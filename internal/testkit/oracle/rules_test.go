@@ -119,7 +119,7 @@ func TestRules(t *testing.T) {
 		{"garbage where a write after the trim must be", JournalConfig{}, Options{}, "t a 3 1; a a; w b 3 1; a b; w c 0 1; =c 0; =g 3", RuleHole, "instead of write"},
 		{"foreign run", promise, Options{}, "=r 3", RuleForeign, "belongs to run 8"},
 		{"other branch", promise, Options{}, "=branch 3", RuleBranch, "write 99 of branch 2"},
-		{"unknown write", promise, Options{}, "=future 3", RuleUnknown, "nobody had submitted"},
+		{"unknown write", promise, Options{}, "=future 3", RuleUnknown, "no client had submitted"},
 		{"write from after the copy", promise, Options{AsOf: 1}, "F a; w b 3 1; =b 3", RuleUnknown, ""},
 		{"initial stamp elsewhere", JournalConfig{Initial: 8}, Options{}, "=r 0; =i 0; w a 0 1; =a 0; =i 1", "", ""},
 		{"hole", promise, Options{}, "w a 0 1; a a; w b 1 1; =b 1", RuleHole, "sector 0 (byte 0) shows the content before the test instead of write 1 (sectors 0 to 0, submitted at 1, acknowledged at 2), which had been acknowledged before write 3"},
