@@ -15,6 +15,7 @@ import (
 // A sync starts over if its source has discarded history since the first part was copied. c copies from a, partly or
 // wholly; b becomes primary by force without the last writes of a; a is synced from b and becomes primary again.
 func TestSyncStartsOverAfterFork(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	for _, whole := range []bool{false, true} {
 		runInFakeTime(t, fmt.Sprintf("whole=%v", whole), func(t *testing.T) { testSyncStartsOverAfterFork(t, whole) })

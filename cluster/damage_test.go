@@ -13,6 +13,7 @@ import (
 	"mars/cluster/plan"
 	"mars/internal/nbdclient"
 	"mars/internal/testkit/logdamage"
+	"mars/internal/testkit/testutil"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -209,6 +210,7 @@ func healthyLog(t *testing.T, n int) []byte {
 // primary --force on a secondary with a damaged copy replays the log up to the damage and continues in a new log of its
 // own. These are samples; package device runs all kinds of damage.
 func TestForceOverDamagedCopy(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	good := healthyLog(t, 6)
 	borders := logdamage.Borders(good)

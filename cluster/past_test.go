@@ -348,6 +348,7 @@ func TestRewindIsStuck(t *testing.T) {
 
 // Any node can order fake-sync. The past of a member survives it, unless the disk was exchanged.
 func TestPastSurvivesFakeSync(t *testing.T) {
+	testutil.Long(t)
 	for _, exchanged := range []bool{false, true} {
 		runInFakeTime(t, fmt.Sprint("exchanged=", exchanged), func(t *testing.T) {
 			v := newVerified(t, nil, "a", "b")

@@ -222,6 +222,7 @@ func testResyncWithoutLogs(t *testing.T) {
 // After emergency mode and a restart of the primary, an incremental sync compares only what was written since. If the
 // record of writes is damaged, the changes are unknown.
 func TestResyncAfterEmergencyAndRestart(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	for _, damaged := range []bool{false, true} {
 		runInFakeTime(t, fmt.Sprintf("damaged=%v", damaged), func(t *testing.T) { emergencyAndRestart(t, damaged) })

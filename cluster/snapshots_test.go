@@ -281,6 +281,7 @@ func (f freedWithSnapshots) Remove(name string) error {
 
 // Snapshots end before marsd uses a disk that can have another content.
 func TestSnapshotsOfOtherDisk(t *testing.T) {
+	testutil.Long(t)
 	for name, c := range map[string]struct {
 		change func(b *testNode)
 		want   snapshot.Cause

@@ -8,6 +8,7 @@ import (
 
 	"mars/internal/nbdclient"
 	"mars/internal/schema"
+	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
 
@@ -155,6 +156,7 @@ func TestVerifyVolumes(t *testing.T) {
 
 // The primary removes a volume that the secondary has read already, and that it has not reached itself.
 func TestVerifyDuringRemoval(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	a, b := membersWithWAL(t)
 	a.node.verifiers.SetRate(1)
@@ -170,6 +172,7 @@ func TestVerifyDuringRemoval(t *testing.T) {
 
 // The past lasts over the addition, the growth and the removal of volumes. A rewind restores the volumes of its moment.
 func TestPastOfVolumes(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	a, b := members(t, "r0")
 	b.retain()

@@ -53,6 +53,7 @@ func fill(t *testing.T, dev *nbdclient.Client, b byte) {
 
 // A secondary leaves a source that has nothing new if another member has more of the log.
 func TestFetchLeavesASourceThatFallsBehind(t *testing.T) {
+	testutil.Long(t)
 	fakeTime(t, testFetchLeavesASourceThatFallsBehind)
 }
 

@@ -12,6 +12,7 @@ import (
 	"mars/internal/growth"
 	"mars/internal/nbdclient"
 	"mars/internal/schema"
+	"mars/internal/testkit/testutil"
 	"mars/internal/volume"
 	"mars/symlinktree"
 )
@@ -221,6 +222,7 @@ func takeOverUnaware(t *testing.T) (a, b *testNode) {
 
 // b takes over without knowing that a has added a volume.
 func TestPrimaryOverrulesUnknownVolume(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	a, b := takeOverUnaware(t)
 	data := b.device("r0")
@@ -261,6 +263,7 @@ func TestRemovalWaitsForClientsAndReplay(t *testing.T) {
 
 // a has a volume that b never hears of. b adds one of the same name and size, and withdraws the disk of a, as marsadm does.
 func TestVolumeIsAddedOnTwoPrimaries(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	a, b := takeOverUnaware(t)
 	b.device("r0").Close()
@@ -288,6 +291,7 @@ func TestInterruptedAdditionIsUndone(t *testing.T) {
 
 // Each volume has an identity: a member does not use another disk in its place.
 func TestExchangedVolumeDisk(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	a, b := membersWithWAL(t)
 	wal, data := a.openVolume("wal"), a.device("r0")

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"mars/internal/message"
+	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
 
@@ -68,6 +69,7 @@ func (w *rewording) findings(r *rig) string {
 // TestRewordedMessages rewords every message in the trees of testdata, and finds the same conditions and advice. The
 // negative control leaves out the reasons: then each code is missed in some tree.
 func TestRewordedMessages(t *testing.T) {
+	testutil.Long(t)
 	files, err := filepath.Glob("testdata/*/*.txt")
 	must(t, err)
 	var missed sync.Map

@@ -14,8 +14,8 @@ import (
 const roundSeeds = 500_000_000
 
 const (
-	// fixedRoundSeeds is the number of such seeds in the short tier. The complete suite plays newRoundSeeds more.
-	fixedRoundSeeds, newRoundSeeds = 14, 500
+	// The numbers of such seeds, as shortSeeds, fixedSeeds and newSeeds.
+	shortRoundSeeds, fixedRoundSeeds, newRoundSeeds = 5, 14, 500
 	// roundsPerSeed is the number of rounds that a seed draws.
 	roundsPerSeed = 3
 )
@@ -43,12 +43,13 @@ func TestRounds(t *testing.T) {
 		count(*firstFlag, *seedsFlag)
 	case raceEnabled:
 		count(1, 1)
+	case testing.Short():
+		seeds = slices.Clone(faultyRounds)
+		count(1, shortRoundSeeds)
 	default:
 		seeds = slices.Clone(faultyRounds)
 		count(1, fixedRoundSeeds)
-		if !testing.Short() {
-			count(testutil.Seed(t), newRoundSeeds)
-		}
+		count(testutil.Seed(t), newRoundSeeds)
 	}
 	play(t, seeds, time.Time{})
 }

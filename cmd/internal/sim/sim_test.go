@@ -141,8 +141,9 @@ var oldFaulty = []uint64{
 }
 
 const (
-	// fixedSeeds is the number of seeds in the short tier, beside the faulty ones. The complete suite plays newSeeds more.
-	fixedSeeds, newSeeds = 200, 1800
+	// Beside the faulty seeds, the short tier plays the first shortSeeds. The complete suite plays the first fixedSeeds,
+	// and newSeeds more.
+	shortSeeds, fixedSeeds, newSeeds = 50, 200, 1800
 	// raceSeeds is the number of seeds with the race detector.
 	raceSeeds = 6
 )
@@ -172,12 +173,13 @@ func budget(t *testing.T) (seeds []uint64, until time.Time) {
 		if testing.Short() {
 			seeds = seeds[:2]
 		}
+	case testing.Short():
+		seeds = slices.Clone(faulty)
+		count(1, shortSeeds)
 	default:
 		seeds = slices.Clone(faulty)
 		count(1, fixedSeeds)
-		if !testing.Short() {
-			count(testutil.Seed(t), newSeeds)
-		}
+		count(testutil.Seed(t), newSeeds)
 	}
 	return seeds, time.Time{}
 }
