@@ -48,7 +48,8 @@ func compatMacros() []Macro {
 		prim("nr-emergency", "", "number of members in emergency mode", func(c *Context, _ Args) string {
 			return strconv.Itoa(c.Count("has-emergency"))
 		}),
-		perHost("known-device-users", "the mounts and processes that use the block device", func(c *Context, h string) string { return c.DeviceUsers(h) }),
+		perHost("known-device-users", "the mounts and processes that use the block device",
+			func(c *Context, h string) string { return c.DeviceUsers(h) }),
 		perHost("known-device-pause", "seconds that users of the block device last waited for marsd", func(c *Context, h string) string {
 			return schema.DevicePause.Of(c.Resource(), h).Text(c.Tree)
 		}),

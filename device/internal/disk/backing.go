@@ -36,7 +36,8 @@ type backing struct {
 	// inUse is held for reading during I/O on a further volume, and for writing once that is removed.
 	inUse sync.RWMutex
 
-	path  string
+	path  string // with symlinks resolved
+	label string // for errors: the path that the tree has, and after it the resolved one if that differs
 	file  vfs.File
 	fd    int // -1 if the file layer has none: then there are no locks and no punched holes
 	block bool
@@ -60,6 +61,7 @@ type backing struct {
 
 // openBacking opens path exclusively.
 func openBacking(fsys vfs.FS, path string) (*backing, error) {
+	label := path
 	st, err := fsys.Lstat(path)
 	for hops := 0; err == nil && st.Mode()&fs.ModeSymlink != 0; hops++ { // /dev/VG/LV is a link
 		var real string
@@ -91,7 +93,10 @@ func openBacking(fsys vfs.FS, path string) (*backing, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open disk: %w", err)
 	}
-	d := &backing{path: path, file: f, fd: -1, block: block, failedFlushes: new(atomic.Uint64)}
+	if label != path {
+		label += " (" + path + ")"
+	}
+	d := &backing{path: path, label: label, file: f, fd: -1, block: block, failedFlushes: new(atomic.Uint64)}
 	d.lostFrom.Store(math.MaxInt64)
 	if h, ok := f.(vfs.Fd); ok {
 		d.fd = int(h.Fd())
@@ -154,7 +159,7 @@ func resolve(fsys vfs.FS, path string, hops int) (string, error) {
 func (d *backing) refresh() error {
 	n, err := d.file.Size()
 	if err != nil {
-		return fmt.Errorf("size of disk %s: %w", d.path, err)
+		return fmt.Errorf("size of disk %s: %w", d.label, err)
 	}
 	d.noteSize(n)
 	return nil
@@ -172,7 +177,7 @@ func (d *backing) ReadAt(p []byte, off int64) (int, error) {
 	if err == nil || err == io.EOF {
 		err = io.ErrUnexpectedEOF
 	}
-	return n, fmt.Errorf("read disk %s at %d, length %d: %w", d.path, off, len(p), err)
+	return n, fmt.Errorf("read disk %s at %d, length %d: %w", d.label, off, len(p), err)
 }
 
 // TryReadAt fills p if all of it is in the page cache. Otherwise it returns false without waiting for the disk.
@@ -227,7 +232,7 @@ func (d *backing) checkWrite(off int64, n int) error {
 		return err
 	}
 	if off < 0 || off+int64(n) > d.Size() {
-		return fmt.Errorf("write disk %s at %d, length %d: beyond its end at %d: %w", d.path, off, n, d.Size(), syscall.ENOSPC)
+		return fmt.Errorf("write disk %s at %d, length %d: beyond its end at %d: %w", d.label, off, n, d.Size(), syscall.ENOSPC)
 	}
 	return nil
 }
@@ -239,7 +244,7 @@ func (d *backing) writeResult(n int, err error, off int64, want int) (int, error
 		err = io.ErrShortWrite
 	}
 	if err != nil {
-		return n, fmt.Errorf("write disk %s at %d, length %d: %w", d.path, off, want, err)
+		return n, fmt.Errorf("write disk %s at %d, length %d: %w", d.label, off, want, err)
 	}
 	return n, nil
 }
@@ -250,7 +255,7 @@ func (d *backing) flush() error {
 	defer d.flushMu.Unlock()
 	if err := d.file.Datasync(); err != nil {
 		d.failedFlushes.Add(1)
-		return fmt.Errorf("flush disk %s: %w", d.path, err)
+		return fmt.Errorf("flush disk %s: %w", d.label, err)
 	}
 	return nil
 }
@@ -276,7 +281,7 @@ func (d *backing) fileRange(off, length int64, flags int) error {
 			continue
 		}
 		d.failedFlushes.Add(1)
-		return fmt.Errorf("write disk %s at %d, length %d: %w", d.path, off, length, err)
+		return fmt.Errorf("write disk %s at %d, length %d: %w", d.label, off, length, err)
 	}
 }
 
@@ -285,7 +290,7 @@ func (d *backing) Close() error {
 	d.cache.close()
 	d.direct.close()
 	if err := d.file.Close(); err != nil {
-		return fmt.Errorf("close disk %s: %w", d.path, err)
+		return fmt.Errorf("close disk %s: %w", d.label, err)
 	}
 	return nil
 }

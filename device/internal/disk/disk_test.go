@@ -2,11 +2,13 @@ package disk
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"io/fs"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"mars/internal/testkit/crashfs"
@@ -134,5 +136,22 @@ func TestDiscardFreesSpace(t *testing.T) {
 	must(t, d.Flush())
 	if n := blocks(t, path); n > 64 {
 		t.Errorf("%d blocks of 512 bytes are still allocated", n)
+	}
+}
+
+// An error names a logical volume as the administrator has, and as the kernel does.
+func TestErrorNamesLink(t *testing.T) {
+	dir := t.TempDir()
+	link, target := filepath.Join(dir, "wal"), filepath.Join(dir, "dm-3")
+	if err := errors.Join(os.WriteFile(target, make([]byte, MinSize), 0o600), os.Symlink(target, link)); err != nil {
+		t.Fatal(err)
+	}
+	d, err := Open(vfs.OS, link)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close()
+	if _, err := d.ReadAt(make([]byte, 512), MinSize); err == nil || !strings.Contains(err.Error(), " "+link+" ("+target+")") {
+		t.Errorf("a read after the end gives %v, want an error with both paths", err)
 	}
 }

@@ -65,9 +65,9 @@ func (d *backing) readDirect(p []byte, off int64) (int, error) {
 		case n >= len(p):
 			return len(p), nil
 		case err == io.EOF:
-			return 0, fmt.Errorf("read disk %s at %d, length %d: %w", d.path, off, len(p), io.ErrUnexpectedEOF)
+			return 0, fmt.Errorf("read disk %s at %d, length %d: %w", d.label, off, len(p), io.ErrUnexpectedEOF)
 		case !errors.Is(err, syscall.EINVAL):
-			return 0, fmt.Errorf("read disk %s at %d, length %d: %w", d.path, off, len(p), err)
+			return 0, fmt.Errorf("read disk %s at %d, length %d: %w", d.label, off, len(p), err)
 		}
 	}
 	if d.fd >= 0 {

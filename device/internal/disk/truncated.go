@@ -36,7 +36,7 @@ func (d *backing) truncated() error {
 		return nil
 	}
 	return fmt.Errorf("%w: disk %s was truncated to %d bytes while in use, the device has %d; what was after that is lost",
-		syscall.EIO, d.path, at, d.deviceSize.Load())
+		syscall.EIO, d.label, at, d.deviceSize.Load())
 }
 
 // LostFrom is the first address of d that was lost by truncation; math.MaxInt64: none.
