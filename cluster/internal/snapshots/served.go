@@ -39,6 +39,10 @@ type served struct {
 // patience limits how long the end of an export waits for its requests, and for the data that the kernel has cached.
 const patience = 5 * time.Second
 
+// unforcedPatience replaces patience for the cached data if the end is not forced. After it, the device counts as in use,
+// so it has to suffice for a busy disk.
+const unforcedPatience = 30 * time.Second
+
 // steer opens the export and creates or removes its block device. It repeats what has failed only if poll is set.
 func (x *served) steer(eng *device.Engine, poll bool) {
 	switch {
@@ -59,7 +63,7 @@ func (x *served) steer(eng *device.Engine, poll bool) {
 		}
 	case poll && (x.k.cfg.Block != nil || x.maker() == nil) && x.dev.State().Users.Count() == 0:
 		// After detach-fuse, or a reload that has found the NBD driver. A failure is repeated at the next poll.
-		_ = x.detach()
+		_ = x.detach(patience)
 	}
 }
 
@@ -190,9 +194,9 @@ func (x *served) state() schema.SnapshotVolumeState {
 	return s
 }
 
-// detach removes the block device unless it is in use.
-func (x *served) detach() error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+// detach removes the block device unless it is in use, or its cached data is not written within limit.
+func (x *served) detach(limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	err := x.dev.Detach(ctx)
 	if err == nil {
@@ -207,7 +211,7 @@ func (x *served) detachUnused() (users string) {
 	if x.dev == nil {
 		return ""
 	}
-	err := x.detach()
+	err := x.detach(unforcedPatience)
 	if !errors.Is(err, kernel.ErrInUse) {
 		return "" // close handles other errors
 	}
@@ -221,7 +225,7 @@ func (x *served) detachUnused() (users string) {
 // other devices.
 func (x *served) close() (users string) {
 	if x.dev != nil {
-		if err := x.detach(); err != nil {
+		if err := x.detach(patience); err != nil {
 			u := x.dev.Refresh()
 			x.k.r.Log.Warn("removing the block device of a snapshot by force", keySnapshot, x.name, "users", u.String(), logkey.Err, err)
 			if len(u.Mounts)+len(u.Holders) > 0 {
