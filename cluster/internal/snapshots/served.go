@@ -39,10 +39,6 @@ type served struct {
 // patience limits how long the end of an export waits for its requests, and for the data that the kernel has cached.
 const patience = 5 * time.Second
 
-// unforcedPatience replaces patience for the cached data if the end is not forced. After it, the device counts as in use,
-// so it has to suffice for a busy disk.
-const unforcedPatience = 30 * time.Second
-
 // steer opens the export and creates or removes its block device. It repeats what has failed only if poll is set.
 func (x *served) steer(eng *device.Engine, poll bool) {
 	switch {
@@ -211,7 +207,7 @@ func (x *served) detachUnused() (users string) {
 	if x.dev == nil {
 		return ""
 	}
-	err := x.detach(unforcedPatience)
+	err := x.detach(export.Patience) // a busy disk can need more than patience, and the device would count as in use
 	if !errors.Is(err, kernel.ErrInUse) {
 		return "" // close handles other errors
 	}

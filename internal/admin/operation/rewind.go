@@ -126,8 +126,11 @@ func checkRewind(ctx context.Context, s *control.Session) error {
 // checkRewindSource refuses, unless forced, to take a moment from a member whose copy has differed.
 func checkRewindSource(s *control.Session, source string, at logfile.Position) error {
 	err := verifystate.CheckPast(s.Tree.Snapshot(), s.Res, source, at)
-	if err == nil || s.Force {
-		warnWrongPast(s, source, at)
+	if err == nil {
+		return nil
+	}
+	if s.Force {
+		s.Warn("%v", err)
 		return nil
 	}
 	hint := fmt.Sprintf("check the moment on %s: marsadm snapshot %s check --writable --at %v; --force accepts it", source, s.Res, at)

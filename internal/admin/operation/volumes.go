@@ -228,7 +228,7 @@ func awaitVolumeDevice(ctx context.Context, s *control.Session, name string) err
 	if err != nil {
 		return s.Explain(err, deviceKeys...)
 	}
-	if dev := schema.BlockDevice.Of(s.Res, s.Host).Get(s.Tree); dev != "" && dev != symlinktree.NoHost {
+	if BlockDevice(s.Tree, s.Res, s.Host, volume.First) != "" {
 		return awaitBlockDeviceBriefly(ctx, s, "the block device")
 	}
 	return awaitFuse(ctx, s)
