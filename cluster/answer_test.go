@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/vfs"
 	"mars/symlinktree"
 )
 
@@ -14,7 +15,7 @@ func TestAnswerHasWhatWasWritten(t *testing.T) { fakeTime(t, testAnswerHasWhatWa
 func testAnswerHasWhatWasWritten(t *testing.T) {
 	nodes := newTestNodes(t, "a", "b")
 	a, b := nodes["a"], nodes["b"]
-	a.cfg.TreePoll = time.Hour // a does not notice links that others write
+	a.cfg.FS, a.cfg.TreePoll = struct{ vfs.FS }{a.files}, time.Hour // a does not notice links that others write
 	a.start()
 	b.start()
 	stamp := func(name string) symlinktree.Stamp {

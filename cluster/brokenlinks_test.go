@@ -22,7 +22,7 @@ func (n *testNode) ln(value, path string, stamp time.Time) {
 	tmp := filepath.Join(filepath.Dir(path), ".ln-"+filepath.Base(path))
 	err := vfs.OS.Symlink(value, tmp, stamp)
 	if err == nil {
-		err = os.Rename(tmp, path)
+		err = n.files.Rename(tmp, path)
 	}
 	if err != nil {
 		n.t.Fatal(err)
@@ -96,7 +96,7 @@ func testBrokenLinks(t *testing.T) {
 			}
 		}
 		if before == "" {
-			if err := os.Remove(filepath.Join(tt.at.cfg.Root, tt.path)); err != nil {
+			if err := tt.at.files.Remove(filepath.Join(tt.at.cfg.Root, tt.path)); err != nil {
 				t.Fatal(err)
 			}
 		} else {

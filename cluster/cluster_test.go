@@ -20,6 +20,7 @@ import (
 	"mars/internal/testkit/faultnet"
 	"mars/internal/testkit/schematest"
 	"mars/internal/testkit/testutil"
+	"mars/internal/vfs"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -35,6 +36,7 @@ type testNode struct {
 	t      *testing.T
 	name   string
 	cfg    Config
+	files  vfs.FS // the file layer without faults; the node notices changes of links only through it
 	disk   string
 	node   *Node
 	cancel context.CancelFunc
@@ -84,7 +86,7 @@ func newTestNodes(t *testing.T, names ...string) map[string]*testNode {
 		cfg.WritebackAge, cfg.FirstContact, cfg.DiskPatience = 100*time.Millisecond, 500*time.Millisecond, time.Second
 		logs := &testutil.Log{}
 		cfg.Log = slog.New(slog.NewTextHandler(logs, &slog.HandlerOptions{Level: slog.LevelDebug}))
-		n := &testNode{t: t, name: name, cfg: cfg, disk: filepath.Join(dir, "disk"), logs: logs}
+		n := &testNode{t: t, name: name, cfg: cfg, files: vfs.OS, disk: filepath.Join(dir, "disk"), logs: logs}
 		n.dial = func(ctx context.Context, r string) (*nbdclient.Client, error) {
 			return nbdclient.Dial(ctx, nbdclient.Options{Network: "unix", Address: filepath.Join(n.cfg.NBDDir, r+".sock"), Export: r})
 		}
@@ -137,7 +139,7 @@ func tail(s string, n int) string { return s[max(0, len(s)-n):] }
 
 func (n *testNode) edit(f func(tr *symlinktree.Tree) error) {
 	n.t.Helper()
-	tr, err := symlinktree.Open(n.cfg.Root, symlinktree.Options{Node: n.name})
+	tr, err := symlinktree.Open(n.cfg.Root, symlinktree.Options{FS: n.files, Node: n.name})
 	if err == nil {
 		err = f(tr)
 	}

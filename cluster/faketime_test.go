@@ -12,8 +12,8 @@ import (
 	"mars/device"
 	"mars/device/nbd"
 	"mars/internal/nbdclient"
+	"mars/internal/testkit/eventfs"
 	"mars/internal/testkit/faultnet"
-	"mars/internal/vfs"
 )
 
 // networks holds the in-memory network of each test that runs in fake time.
@@ -48,22 +48,13 @@ func runInFakeTime(t *testing.T, name string, test func(t *testing.T)) {
 	t.Run(name, func(t *testing.T) { fakeTime(t, test) })
 }
 
-// eventless is a file layer without change notification: events of the kernel do not arrive in fake time.
-type eventless struct {
-	vfs.FS
-	vfs.Exchanger
-	vfs.Toucher
-}
-
-// SyncDir does nothing: no test in fake time cuts the power below real files, and the wait for the disk is real time.
-func (eventless) SyncDir(string) error { return nil }
-
-// inMemory replaces the sockets of n by the in-memory network.
+// inMemory replaces the sockets of n by the in-memory network, and the events of the kernel by those of package eventfs.
 func (n *testNode) inMemory(network *faultnet.Network, ip string) {
 	host := network.Host(ip)
 	var exports sync.Map // resource -> address
 	n.cfg.Network.Listen, n.cfg.Network.ListenPacket, n.cfg.Network.Dial = host.Listen, host.ListenPacket, host.Dial
-	n.cfg.FS, n.cfg.TreePoll = eventless{vfs.OS, vfs.OS.(vfs.Exchanger), vfs.OS.(vfs.Toucher)}, 50*time.Millisecond
+	n.files = eventfs.New()
+	n.cfg.FS, n.cfg.TreePoll = n.files, 50*time.Millisecond // a test's own file layer may have no events
 	n.cfg.OpenExport = func(resource string, eng *device.Engine) (Exported, error) {
 		l, err := host.Listen("", ip+":0")
 		if err != nil {

@@ -16,7 +16,7 @@ func TestIdle(t *testing.T) { fakeTime(t, testIdle) }
 
 func testIdle(t *testing.T) {
 	// Reading the trees would take most of the time of this test.
-	a, b := newPair(t, func(a, b *testNode) { a.cfg.TreePoll, b.cfg.TreePoll = time.Second, time.Second })
+	a, b := newPair(t, nil)
 	a.create("r0")
 	c := a.device("r0")
 	defer c.Close()

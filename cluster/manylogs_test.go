@@ -9,26 +9,26 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/testkit/eventfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 	"mars/symlinktree"
 )
 
 // counting counts directory entries and file attributes that are read.
 type counting struct {
-	eventless
+	*eventfs.FS
 	reads *atomic.Int64
 }
 
 func (c counting) ReadDir(dir string) ([]fs.DirEntry, error) {
-	list, err := c.eventless.ReadDir(dir)
+	list, err := c.FS.ReadDir(dir)
 	c.reads.Add(int64(len(list)))
 	return list, err
 }
 
 func (c counting) Lstat(name string) (fs.FileInfo, error) {
 	c.reads.Add(1)
-	return c.eventless.Lstat(name)
+	return c.FS.Lstat(name)
 }
 
 // A replica catches up over many small logs. The work for each log must not depend on their number.
@@ -39,8 +39,8 @@ func TestCatchUpCost(t *testing.T) {
 		a, b := newPair(t, func(a, b *testNode) {
 			a.cfg.LogRotateSize = 1
 			for _, n := range []*testNode{a, b} {
-				n.cfg.TreePoll, n.cfg.Scan = time.Minute, time.Second
-				n.cfg.FS = counting{eventless{vfs.OS, vfs.OS.(vfs.Exchanger), vfs.OS.(vfs.Toucher)}, &read}
+				n.cfg.Scan = time.Second
+				n.cfg.FS = counting{n.files.(*eventfs.FS), &read}
 			}
 		})
 		a.create("r0")

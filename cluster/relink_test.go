@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"testing"
 
@@ -41,7 +40,7 @@ func TestRemovedVersionLinksComeBack(t *testing.T) {
 			}
 			for path := range want {
 				for _, n := range []*testNode{a, b} {
-					if err := os.Remove(filepath.Join(n.cfg.Root, path)); err != nil {
+					if err := n.files.Remove(filepath.Join(n.cfg.Root, path)); err != nil {
 						t.Fatal(err)
 					}
 				}

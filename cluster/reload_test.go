@@ -37,7 +37,7 @@ func testInheritedClientsNotServed(t *testing.T) {
 	a := newTestNodes(t, "a")["a"]
 	a.create("r0") // without its disk
 	a.cfg.Inherited = Handed{}
-	a.cfg.Scan, a.cfg.Heartbeat, a.cfg.AliveWindow, a.cfg.TreePoll = time.Second, 10*time.Second, time.Minute, time.Minute
+	a.cfg.Scan, a.cfg.Heartbeat, a.cfg.AliveWindow = time.Second, 10*time.Second, time.Minute
 	waiting, left := a.inheritClient("r0"), a.inheritClient("r1")
 	a.start()
 	if !left() {

@@ -63,7 +63,7 @@ func TestStatusLinksStayFresh(t *testing.T) { fakeTime(t, testStatusLinksStayFre
 
 func testStatusLinksStayFresh(t *testing.T) {
 	a := newTestNodes(t, "a")["a"]
-	a.cfg.Heartbeat, a.cfg.AliveWindow, a.cfg.TreePoll = 8*time.Second, time.Minute, time.Second
+	a.cfg.Heartbeat, a.cfg.AliveWindow = 8*time.Second, time.Minute
 	a.makeDisk('A')
 	a.start()
 	a.create("r0")

@@ -8,12 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/testkit/eventfs"
 	"mars/internal/vfs"
 )
 
 // absentDisk is a file layer in which one path fails slowly, like a disk on a network that is down.
 type absentDisk struct {
-	eventless
+	*eventfs.FS
 	path     string
 	back     atomic.Bool
 	attempts atomic.Int32
@@ -21,7 +22,7 @@ type absentDisk struct {
 
 func (d *absentDisk) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
 	if name != d.path || d.back.Load() {
-		return d.eventless.OpenFile(name, flag, perm)
+		return d.FS.OpenFile(name, flag, perm)
 	}
 	time.Sleep(time.Second)
 	d.attempts.Add(1)
@@ -35,7 +36,7 @@ func TestFailureStaysDuringRetry(t *testing.T) { fakeTime(t, testFailureStaysDur
 func testFailureStaysDuringRetry(t *testing.T) {
 	const message = actualA + "msg-err-transition"
 	a := newTestNodes(t, "a")["a"]
-	disk := &absentDisk{eventless: a.cfg.FS.(eventless), path: a.disk}
+	disk := &absentDisk{FS: a.cfg.FS.(*eventfs.FS), path: a.disk}
 	a.cfg.FS = disk
 	a.makeDisk('A')
 	a.start()

@@ -35,7 +35,7 @@ func testUUIDIsNotLost(t *testing.T) {
 	check("the request to join any cluster")
 
 	link := filepath.Join(b.cfg.Root, symlinktree.UUIDPath)
-	if err := os.Remove(link); err != nil {
+	if err := b.files.Remove(link); err != nil {
 		t.Fatal(err)
 	}
 	b.await("writes its removed link again", func() bool { v, _ := os.Readlink(link); return v == uuid })

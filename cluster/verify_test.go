@@ -16,6 +16,7 @@ import (
 
 	"mars/internal/nbdclient"
 	"mars/internal/schema"
+	"mars/internal/testkit/eventfs"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
 	"mars/internal/verifystate"
@@ -309,7 +310,7 @@ func TestFakeSyncWithdrawsProof(t *testing.T) {
 
 // weakSector is a file layer whose disk has a sector that cannot be read until it is written.
 type weakSector struct {
-	eventless
+	*eventfs.FS
 	bad atomic.Int64 // its offset; 0: none
 }
 
@@ -320,7 +321,7 @@ type weakFile struct {
 }
 
 func (w *weakSector) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
-	f, err := w.eventless.OpenFile(name, flag, perm)
+	f, err := w.FS.OpenFile(name, flag, perm)
 	if err != nil || filepath.Base(name) != "disk" {
 		return f, err
 	}
@@ -353,7 +354,7 @@ func TestVerifyUnreadable(t *testing.T) {
 		disk := new(weakSector)
 		v := newVerified(t, func(n *testNode) {
 			if n.name == "a" {
-				disk.eventless, n.cfg.FS = n.cfg.FS.(eventless), disk
+				disk.FS, n.cfg.FS = n.cfg.FS.(*eventfs.FS), disk
 			}
 		}, "a", "b")
 		a := v.nodes[0]

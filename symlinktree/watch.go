@@ -29,10 +29,13 @@ type notifier interface {
 	Close() error
 }
 
-// newNotifier returns an error if the kernel cannot send events.
+// newNotifier returns an error if neither the file layer nor the kernel can send events.
 func (t *Tree) newNotifier() (notifier, error) {
 	if t.testNotifier != nil {
 		return t.testNotifier, nil
+	}
+	if layer, ok := t.fs.(vfs.Notifier); ok {
+		return newLayerEvents(layer), nil
 	}
 	if t.fs != vfs.OS {
 		return nil, errors.New("this file layer has no notification")

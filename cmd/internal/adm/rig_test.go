@@ -22,6 +22,7 @@ import (
 	"mars/cluster/status"
 	"mars/device"
 	"mars/internal/admin/control"
+	"mars/internal/testkit/eventfs"
 	"mars/internal/testkit/schematest"
 	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
@@ -33,8 +34,7 @@ var base = time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 
 // lazyFS only counts how often directories are synced: in these tests no power fails.
 type lazyFS struct {
-	vfs.FS
-	vfs.Exchanger
+	*eventfs.FS
 	mu     sync.Mutex
 	synced map[string]int
 }
@@ -72,7 +72,7 @@ func newRig(t testing.TB, node string) *rig {
 	dir := t.TempDir()
 	r := &rig{t: t, root: filepath.Join(dir, "mars"), dir: dir, node: node, vars: map[string]string{}, looked: time.Now()}
 	must(t, os.Mkdir(r.root, 0o700))
-	r.fs = &lazyFS{FS: vfs.OS, Exchanger: vfs.OS.(vfs.Exchanger), synced: map[string]int{}}
+	r.fs = &lazyFS{FS: eventfs.New(), synced: map[string]int{}}
 	r.env = Env{Env: control.Env{
 		FS:        r.fs,
 		Getenv:    func(k string) string { return r.vars[k] },
@@ -379,6 +379,8 @@ func (r *rig) settle() {
 func (r *rig) startDaemon(text string) *daemon {
 	r.t.Helper()
 	rules, dead := parseRules(r.t, text)
+	var changed atomic.Bool
+	stopEvents := r.fs.Notify(func(string) { changed.Store(true) })
 	tree := r.tree()
 	beat := func() {
 		hosts := append(symlinktree.Hosts(tree), r.node)
@@ -393,10 +395,10 @@ func (r *rig) startDaemon(text string) *daemon {
 	d := new(daemon)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for quiet := r.quiet(); ; {
+		for {
 			serve := r.alsoServes.Load()
 			acted := serve != nil && (*serve)()
-			if !quiet() {
+			if changed.Swap(false) {
 				_, _ = tree.Rescan()
 			}
 			for _, u := range rules {
@@ -443,38 +445,10 @@ func (r *rig) startDaemon(text string) *daemon {
 		}
 	})
 	var once sync.Once
-	d.stop = func() { once.Do(func() { close(quit); wg.Wait(); r.daemon = nil }) }
+	d.stop = func() { once.Do(func() { close(quit); wg.Wait(); stopEvents(); r.daemon = nil }) }
 	r.daemon = d
 	r.t.Cleanup(d.stop)
 	return d
-}
-
-// quiet returns a function that reports whether no directory below the root has changed since its last call. Every
-// change of a link renames something, so it changes its directory. Because file times are coarse, a recent change does
-// not count as quiet.
-func (r *rig) quiet() func() bool {
-	const coarse = 25 * time.Millisecond
-	seen := map[string]time.Time{}
-	return func() bool {
-		quiet := len(seen) > 0
-		for dir, was := range seen {
-			st, err := os.Stat(dir)
-			quiet = quiet && err == nil && st.ModTime().Equal(was) && time.Since(was) > coarse
-		}
-		if quiet {
-			return true
-		}
-		clear(seen)
-		_ = filepath.WalkDir(r.root, func(path string, d os.DirEntry, err error) error {
-			if err == nil && d.IsDir() {
-				if st, err := os.Stat(path); err == nil {
-					seen[path] = st.ModTime()
-				}
-			}
-			return nil
-		})
-		return false
-	}
 }
 
 func hasLink(t *symlinktree.Tree, path string) bool { _, ok := t.Get(path); return ok }
