@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 GO    ?= go
 
-.PHONY: all build install packages image test test-all test-unit test-real test-vm lint vmtest soak bench demo deps fuzz man clean
+.PHONY: all build install packages image test test-all compile lint vmtest soak bench demo deps fuzz man clean
 
 all: build
 
@@ -72,41 +72,31 @@ image: build $(IMAGE_BASE) ## an OCI archive with marsd, marsadm and marscsi; it
 $(IMAGE_BASE): packaging/image/base
 	packaging/image/base $@
 
-# Both targets below print one line a package, everything about a test that fails, and their slowest tests. TIER chooses the tests, and limits the time of a package.
-TIER ?= -timeout 5h
+# docs/TESTING.md explains the tiers. PARTS=NAME,NAME runs only these parts; $(SUITE) -list all prints their names.
+PARTS ?=
+TIME  ?= 1h
+SUITE := $(GO) run ./internal/testkit/suite
 
-test: ## the same answer each time: linters, race detector, fixed seeds and crash points, real binaries with real clients
-	@$(MAKE) --no-print-directory tests TIER='-short -timeout 1h'
+test: deps compile ## for every change, in 8 minutes, with the same answer each time
+	@$(SUITE) -parts '$(PARTS)' short
 
-test-all: ## the complete suite, with new seeds each time; before a release, and before a large change counts as done
-	@$(MAKE) --no-print-directory tests MORE="chromium btrfs-progs postgresql libvirt-daemon libvirt-clients qemu-system-x86"
+test-all soak: MORE = chromium btrfs-progs postgresql libvirt-daemon libvirt-clients qemu-system-x86
 
-.PHONY: tests
-tests: deps lint
-	@export RESULTS=$$(mktemp -d) MARS_SKIPS=$$(mktemp); trap 'rm -rf $$RESULTS $$MARS_SKIPS' EXIT; \
-	$(MAKE) --no-print-directory -k test-unit test-real test-vm; code=$$?; \
-	if [ -s $$MARS_SKIPS ]; then echo "Skipped, because this machine lacks something:"; cat $$MARS_SKIPS; fi; \
-	echo "The slowest tests:"; cat $$RESULTS/*.json | $(GO) tool gotestsum tool slowest --num 10; exit $$code
+test-all: deps compile ## for a change of the data path or of roles, in 60 minutes; it skips the parts that have passed
+	@$(SUITE) -parts '$(PARTS)' all
 
-GOTEST = $(GO) tool gotestsum --hide-summary=skipped --jsonfile-timing-events=$${RESULTS:-/tmp}/$@.json -- -count=1 -vet=off
-# These drive real programs or the whole engine: the race detector would cost most of their time.
-REAL   = ./cmd/internal/sim/exact ./device/sweep ./e2e ./e2e/csi ./e2e/kubernetes ./bench/spindle
-# These link gRPC, whose build with the race detector would take longer than their tests.
-REAL  += ./cmd/marscsi ./cmd/internal/csi/driver
-# The longest first, so that both processors have work to the end.
-LONGEST = ./cluster ./cmd/internal/adm ./device ./transport
+soak: deps compile ## bulk seeds, long runs with the race detector, all virtual machines and Kubernetes, for TIME
+	@$(SUITE) -parts '$(PARTS)' -time $(TIME) soak
 
-test-unit:
-	$(GOTEST) -race $(TIER) $(LONGEST) $$($(GO) list ./... | grep -vxF "$$($(GO) list $(REAL) ./vmtest)")
+vmtest: ## all virtual machines, with a stock kernel and real block devices
+	@$(SUITE) -parts 'vm-*' -time 24h soak
 
-test-real:
-	$(GOTEST) $(TIER) $(REAL)
-
-test-vm: # alone: emulated machines need all processors
-	VMTEST=$${VMTEST:-short} $(GOTEST) $(TIER) ./vmtest
+# Parts that start together would each compile the same packages.
+compile:
+	@$(GO) list -export -deps -test ./... >/dev/null
 
 # What the end-to-end tests drive: clients that this project did not write.
-DEBS := rsync qemu-utils libnbd-bin python3-libnbd nbdkit fuse3 fio e2fsprogs python3 util-linux iproute2 fdisk xfsprogs lvm2 cryptsetup-bin mmdebstrap resource-agents libxml2-utils
+DEBS := rsync qemu-utils libnbd-bin python3-libnbd nbdkit fuse3 fio e2fsprogs python3 util-linux iproute2 fdisk xfsprogs lvm2 cryptsetup-bin mmdebstrap resource-agents libxml2-utils systemd
 
 deps:
 	@missing=; for p in $(DEBS) $(MORE); do dpkg-query -W -f='$${Status}' $$p 2>/dev/null | grep -q 'install ok installed' || missing="$$missing $$p"; done; \
@@ -122,21 +112,6 @@ lint:
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
 	$(GO) mod tidy -diff
-
-vmtest: ## virtual machines with a stock kernel and real block devices: all of it, up to two hours
-	VMTEST=$${VMTEST:-require} $(GO) test -timeout 2h -count=1 -v ./vmtest
-	VMTEST=$${VMTEST:-require},ublk $(GO) test -timeout 2h -count=1 -v -skip 'TestMachine|TestCable|TestPacemaker|TestFromDRBD|TestCSI' ./vmtest
-	VMTEST=$${VMTEST:-require} VMTEST_KERNEL=linux-image-cloud-amd64 $(GO) test -timeout 30m -count=1 -v -run 'TestMachine$$|TestDriver$$' ./vmtest # the kernel of this Debian
-
-soak: deps ## long forms: MARS_SOAK is the time per scenario
-	MARS_SOAK=$${MARS_SOAK:-10m} $(GO) test -race -timeout 24h -count=1 -v ./e2e
-	MARS_SOAK=$${MARS_SOAK:-10m} $(GO) test -timeout 24h -count=1 -v -run '^TestMemoryBound$$' ./device
-	MARS_SOAK=$${MARS_SOAK:-10m} $(GO) test -timeout 24h -count=1 -v -run '^TestOverload$$' ./bench/spindle
-	MARS_SWEEP=$${MARS_SWEEP:-$${MARS_SOAK:-10m}} $(GO) test -timeout 24h -count=1 -v -run TestSweep ./device/sweep
-	MARS_SIM=$${MARS_SIM:-$${MARS_SOAK:-10m}} $(GO) run ./cmd/internal/sim/exact -test.timeout 24h -test.v -test.run 'TestSim$$'
-	$(GO) run ./cmd/internal/sim/exact -test.timeout 24h -test.v -test.run 'TestRounds$$'
-	MARS_SIM=1 $(GO) test -timeout 24h -count=1 -v -run 'TestHandoverBreaksOff|TestClockSlips' ./cmd/internal/sim
-	$(MAKE) vmtest
 
 BENCHFLAGS ?= -json bench.json
 bench: deps ## the tables of docs/BENCHMARKS.md, side by side with the peers, in more than half an hour; BENCHFLAGS='-rows fua -rounds 2' for a part

@@ -18,7 +18,7 @@ func spindleTable(ctx context.Context, o options, rep *report) error {
 	}
 	file := filepath.Join(o.dir, "spindle.json")
 	cmd := exec.CommandContext(ctx, "go", "test", "-count=1", "-run", "^TestHeadline$", "./bench/spindle")
-	cmd.Env = append(os.Environ(), "MARS_SPINDLE_TABLE="+file)
+	cmd.Env = append(os.Environ(), "MARS_TESTS=all", "MARS_SPINDLE_TABLE="+file)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("modelled spindle: %w\n%s", err, out)
 	}

@@ -186,7 +186,7 @@ func TestCostOfAChange(t *testing.T) {
 		return perNode
 	}
 	nodes, resources := 48, 300
-	if testing.Short() {
+	if testutil.Short() {
 		nodes, resources = 24, 100 // enough to show a cost for each other node, or of two bytes for each resource
 	}
 	few, many, full := cost(12, 0), cost(nodes, 0), cost(12, resources)

@@ -66,7 +66,7 @@ type moment struct {
 // and a failover.
 func TestPastIsExact(t *testing.T) {
 	writes, draws := 60, 200
-	if testing.Short() {
+	if testutil.Short() {
 		writes, draws = 4, 5
 	}
 	seed := testutil.Seed(t)

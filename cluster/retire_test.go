@@ -8,8 +8,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
+	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
 
@@ -60,13 +60,12 @@ func TestDeletedResourcesCostNothing(t *testing.T) { fakeTimeAlone(t, testDelete
 
 func testDeletedResourcesCostNothing(t *testing.T) {
 	a := newTestNodes(t, "a")["a"]
-	a.cfg.TreePoll = 500 * time.Millisecond
 	a.start()
 	a.createAndDelete("r")
 	before := runtime.NumGoroutine()
 	var names []string
 	count := 50
-	if testing.Short() {
+	if testutil.Short() {
 		count = 10
 	}
 	for i := range count {

@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/message"
+	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
 	"mars/symlinktree"
 )
@@ -56,7 +57,7 @@ func testUnwritableTree(t *testing.T) {
 		errno syscall.Errno
 		cause string
 	}{{syscall.ENOSPC, " is full"}, {syscall.EROFS, " is read-only"}, {syscall.EDQUOT, " fails: disk quota exceeded"}} {
-		if i > 0 && testing.Short() {
+		if i > 0 && testutil.Short() {
 			break
 		}
 		files.errno.Store(uintptr(f.errno))

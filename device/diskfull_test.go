@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,7 +27,7 @@ func smallFS(t testing.TB, size string) string {
 	t.Helper()
 	dir := t.TempDir()
 	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size="+size, "tmpfs", dir).CombinedOutput(); err != nil {
-		t.Skipf("no tmpfs here: %v: %s", err, out)
+		testutil.Skip(t, fmt.Sprintf("no tmpfs here: %v: %s", err, out))
 	}
 	t.Cleanup(func() { testutil.Unmount(t, dir) })
 	return dir

@@ -186,7 +186,7 @@ func TestMarkCrash(t *testing.T) {
 	}
 	var crashes []crash
 	w.fs.OnOp(func(c *crashfs.Cut) {
-		if testing.Short() && cuts.IntN(3) > 0 {
+		if testutil.Short() && cuts.IntN(3) > 0 {
 			return
 		}
 		when, p := fmt.Sprintf("before %v of %s", c.Op.Kind, c.Op.Path), crashfs.Policies[cuts.IntN(len(crashfs.Policies))]

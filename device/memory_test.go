@@ -66,15 +66,14 @@ func resident(tb testing.TB) int64 {
 }
 
 // TestMemoryBound fills the index with 4 KiB extents while the disk blocks, and checks the memory per extent. By
-// default writers slow down at 1 GiB, with MARS_SOAK at 100 GiB. The file system below keeps no content, so only the
+// default writers slow down at 1 GiB, in the tier soak at 100 GiB. The file system below keeps no content, so only the
 // engine's own memory counts. Writers are slowed down from extent.ThrottleStartPercent on, then wait without an error, and
 // continue when the disk does.
 func TestMemoryBound(t *testing.T) {
+	testutil.Long(t)
 	limit := 1 << 20
-	if os.Getenv("MARS_SOAK") != "" {
+	if testutil.CurrentTier() == testutil.TierSoak {
 		limit = 100 / extent.ThrottleStartPercent * 100 << 30 / 4096
-	} else if testing.Short() {
-		t.Skip("fills 50 MiB")
 	}
 	const perExtent = 72 // bytes of live heap; the heap as a whole may take ExtentBytes for each extent of the limit
 	const size = 16 << 40

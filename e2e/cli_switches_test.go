@@ -119,7 +119,7 @@ func TestSwitchesSurvive(t *testing.T) {
 	t.Parallel()
 	c := NewCluster(t, 2, WithArgs(fastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]
-	list := combinations(soak(t) > 0)
+	list := combinations(testutil.SoakTime(t) > 0)
 	makeCombinations(a, b, list)
 	before := orders(b)
 	for _, k := range list {

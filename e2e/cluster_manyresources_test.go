@@ -138,7 +138,7 @@ func TestManyResources(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	count, size, args := 6, int64(2*mib), fastArgs
-	if soak(t) > 0 { // so many loads keep marsd from running for seconds
+	if testutil.SoakTime(t) > 0 { // so many loads keep marsd from running for seconds
 		count, size, args = 32, 16*mib, append(slices.Clone(fastArgs), "--alive-window", "20s")
 	}
 	c := NewCluster(t, 2, WithNetwork(), WithArgs(args...))

@@ -400,11 +400,8 @@ func copyTree(t testing.TB, from, to string) {
 // return to an older value, and at the end all are equal. A node that starts with an old copy of its tree receives the
 // newer values and changes none on other nodes.
 func TestTreeConverges(t *testing.T) {
-	testutil.Long(t)
+	testutil.Soak(t)
 	t.Parallel()
-	if soak(t) == 0 {
-		skip(t, "three nodes under a nemesis take minutes; make soak has it")
-	}
 	c := NewCluster(t, 3, WithNetwork(), WithArgs(fastArgs...))
 	a, b, d := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	for i := range 5 {
@@ -563,7 +560,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 	}
 	for _, line := range lines {
 		next <- append(line, "--force")
-		if soak(t) > 0 {
+		if testutil.SoakTime(t) > 0 {
 			next <- line
 		}
 	}

@@ -233,7 +233,7 @@ func TestExt4(t *testing.T) {
 
 // rounds returns how many times each side is killed.
 func rounds(t *testing.T) int {
-	if soak(t) > 0 {
+	if testutil.SoakTime(t) > 0 {
 		return 10
 	}
 	return 3
@@ -247,7 +247,7 @@ func TestExt4Kills(t *testing.T) {
 	a, b, f := ext4Cluster(t, 256*mib)
 	b.JoinResource(b.Path("disk"))
 	rnd := seeded(t)
-	n, until := rounds(t), time.Now().Add(soak(t))
+	n, until := rounds(t), time.Now().Add(testutil.SoakTime(t))
 	for round := 0; round < n || time.Now().Before(until); round++ {
 		m := mountOn(a)
 		f.check(m.dir)

@@ -29,7 +29,7 @@ func try(t testing.TB, name string, args ...string) (string, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Extended(2*time.Minute))
 	defer cancel()
-	cmd := exec.CommandContext(ctx, name, args...)
+	cmd := exec.CommandContext(ctx, testutil.Program(t, name), args...)
 	// Python programs of the distribution need the distribution's python.
 	cmd.Env = append(os.Environ(), "PATH=/usr/sbin:/usr/bin:/sbin:/bin:"+os.Getenv("PATH"))
 	out, err := cmd.CombinedOutput()

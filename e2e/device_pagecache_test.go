@@ -56,7 +56,7 @@ func TestPageCacheInFullSync(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := NewCluster(t, 2, Apart(), WithArgs("--page-cache", "64M"))
 			a, b := c.Nodes[0], c.Nodes[1]
-			if a.Bin, b.Bin = plain(t, ""), plain(t, ""); !limited {
+			if a.Bin, b.Bin = plainBin(t), plainBin(t); !limited {
 				b.Bin = patchedBin(t, overlay.Patch{File: "device/parts.go", Old: "Base: cfg.Disk}", New: "Base: disk.ForClients(cfg.Disk)}"})
 			}
 			c.form()

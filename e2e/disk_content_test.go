@@ -39,9 +39,7 @@ var diskContents = []diskContent{
 // put writes the content to a block device.
 func (d diskContent) put(t testing.TB, dev string) {
 	t.Helper()
-	if _, err := exec.LookPath(d.program); err != nil {
-		t.Skipf("%s is not installed", d.program)
-	}
+	testutil.Program(t, d.program)
 	dev, err := filepath.EvalSymlinks(dev) // LVM accepts no other names
 	if err != nil {
 		t.Fatal(err)

@@ -191,7 +191,7 @@ func TestLogFull(t *testing.T) {
 	c := NewCluster(t, 2, Apart())
 	a, b := c.Nodes[0], c.Nodes[1]
 	if err := syscall.Mount("tmpfs", a.Root(), "tmpfs", 0, "size=24m"); err != nil {
-		t.Skipf("tmpfs: %v", err)
+		skip(t, "tmpfs: "+err.Error())
 	}
 	gone := false
 	umount := func() {

@@ -54,7 +54,6 @@
 //
 //   - MARS_SOAK=DURATION: long forms; a scenario with rounds repeats them for about that time.
 //   - MARS_SEED=N repeats the random choices of a failed run.
-//   - MARS_SKIPS=FILE collects the skipped tests with their reasons.
 //   - MARS_E2E_KEEP=1 keeps the directories of failed tests.
 //   - MARS_PICTURES=DIR stores screenshots of the status page.
 package e2e

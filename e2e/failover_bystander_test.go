@@ -80,7 +80,7 @@ func TestHandoverWithBystander(t *testing.T) {
 	w := newWorld(t, c, 16*mib)
 	w.gate.rate = 1e6
 	w.start(a)
-	long := soak(t) > 0
+	long := testutil.SoakTime(t) > 0
 	repeat(t, 1, func(int) {
 		w.handover("plain", a, b)
 		if long {

@@ -12,6 +12,7 @@ import (
 
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/oracle/logoracle"
+	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
 
@@ -150,7 +151,7 @@ func forcedFailover(t *testing.T, oldWins bool) {
 	w := newWorld(t, c, 8*mib)
 	w.gate.rate = 1e6
 	writes := 150
-	if soak(t) > 0 {
+	if testutil.SoakTime(t) > 0 {
 		writes = 2000
 	}
 	w.start(a)

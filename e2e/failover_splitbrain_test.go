@@ -210,7 +210,7 @@ var shortCells = []string{
 func TestSplitBrainMatrix(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	if soak(t) == 0 {
+	if testutil.SoakTime(t) == 0 {
 		for i, text := range shortCells {
 			t.Run(fmt.Sprint(i), func(t *testing.T) { t.Parallel(); runCell(t, parseCell(t, text)) })
 		}
@@ -592,7 +592,7 @@ func TestLongSplitBrain(t *testing.T) {
 	w := newWorld(t, c, 2*mib)
 	w.gate.rate = 500e3
 	rounds := 4
-	if soak(t) > 0 {
+	if testutil.SoakTime(t) > 0 {
 		rounds = 40
 	}
 	w.start(a)

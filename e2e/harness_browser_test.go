@@ -44,7 +44,7 @@ func NewBrowser(t testing.TB) *Browser {
 	t.Helper()
 	program, err := exec.LookPath("chromium")
 	if err != nil {
-		skip(t, "needs chromium: the page in a browser")
+		testutil.Missing(t, "chromium")
 	}
 	args := []string{"--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync",
 		"--hide-scrollbars", "--remote-debugging-pipe", "--user-data-dir=" + filepath.Join(workDir(t), "profile")}

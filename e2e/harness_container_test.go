@@ -69,7 +69,7 @@ func newContainer(t testing.TB, name, netns, prepare string, files ...string) *c
 	t.Helper()
 	needBlockLayer(t, "unshare", "nsenter", "make")
 	if _, err := os.Stat(systemdPath); err != nil {
-		skip(t, "systemd is not installed")
+		testutil.Missing(t, "systemd")
 	}
 	dir := filepath.Join(workDir(t), name)
 	source, err := filepath.Abs("..")

@@ -1,25 +1,21 @@
 package e2e
 
 import (
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"mars/internal/testkit/schematest"
 	"mars/internal/testkit/testutil"
 )
 
-// bin is the directory of the binaries under test.
+// bin is the directory of the programs under test. They have the race detector if the tests have it.
 var bin string
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
@@ -32,23 +28,16 @@ func run(m *testing.M) (code int) {
 	}
 	defer os.RemoveAll(dir)
 	bin = filepath.Join(dir, "bin")
-	args, parallel := []string{"build", "-o", bin + "/"}, "5" // the scenarios mostly wait: more of them than processors
-	// The short tier starts hundreds of marsadm and runs a dozen marsd at once; the race detector would take most of
-	// its time.
-	if flag.Parse(); !testing.Short() {
-		args, parallel = append(args, "-race"), "3"
+	// The scenarios mostly wait, so more of them run than there are processors.
+	flags, parallel := []string(nil), 5
+	if testutil.Race() {
+		flags, parallel = []string{"-race"}, 3
 	}
-	build := exec.Command("go", append(args, "mars/cmd/marsd", "mars/cmd/marsadm")...)
-	if out, err := build.CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "build: %v\n%s", err, out)
+	if err := build(bin, flags...); err != nil {
+		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
-	if f := flag.Lookup("test.parallel"); f.Value.String() == strconv.Itoa(runtime.GOMAXPROCS(0)) {
-		if err := f.Value.Set(parallel); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			return 1
-		}
-	}
+	testutil.ParallelTests(parallel)
 	code = m.Run()
 	if left := leftovers(); len(left) > 0 {
 		fmt.Fprintf(os.Stderr, "FAIL: the tests have not removed:\n%s\n", strings.Join(left, "\n"))
@@ -93,19 +82,6 @@ func leftovers() []string {
 // workPrefix starts the name of every working directory; the pid follows. It is short because the paths of unix sockets
 // are limited.
 const workPrefix = "me2e-"
-
-// soak returns the duration in MARS_SOAK, or 0.
-func soak(t testing.TB) time.Duration {
-	v := os.Getenv("MARS_SOAK")
-	if v == "" {
-		return 0
-	}
-	d, err := time.ParseDuration(v)
-	if err != nil {
-		t.Fatalf("MARS_SOAK=%q: %v", v, err)
-	}
-	return d
-}
 
 // seeded returns a generator whose seed is printed.
 func seeded(t testing.TB) *rand.Rand {

@@ -152,7 +152,7 @@ func TestDamagedLogCopy(t *testing.T) {
 	a, b := c.Nodes[0], c.Nodes[1]
 	w := newWorld(t, c, 8*mib)
 	w.gate.rate = 6e6
-	long := soak(t) > 0
+	long := testutil.SoakTime(t) > 0
 	for _, d := range copyDamages {
 		if !d.short && !long {
 			continue

@@ -122,7 +122,7 @@ func TestReplayDelayedByPause(t *testing.T) {
 	w := newWorld(t, c, 16*mib)
 	w.gate.rate = 16e6
 	volume, logs := int64(64*mib), int64(16)
-	if soak(t) > 0 {
+	if testutil.SoakTime(t) > 0 {
 		volume, logs = 1<<30, 300
 	}
 	profile := scenarioLoad
@@ -159,7 +159,7 @@ func TestReplayDelayedByPause(t *testing.T) {
 	var grabs []grab
 	middle, stops := 0, 0 // samples taken while a part of the backlog was replayed
 	for try := 1; middle == 0 || stops == 0; try++ {
-		if try > 1 && soak(t) == 0 {
+		if try > 1 && testutil.SoakTime(t) == 0 {
 			break // short logs are replayed too quickly to guarantee such samples
 		}
 		if try > 5 {

@@ -236,11 +236,11 @@ func TestHostileNetwork(t *testing.T) {
 	w.more(a, 200)
 	base := map[*Node]usage{a: a.usage(), b: b.usage()}
 
-	list := netFaults(soak(t) > 0)
+	list := netFaults(testutil.SoakTime(t) > 0)
 	rnd := seeded(t)
 	rnd.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 	mark, frozen, images := marks(t), 0, 2
-	if soak(t) > 0 {
+	if testutil.SoakTime(t) > 0 {
 		images = 10
 	}
 	replays := func() func() bool { at := w.position(b); return func() bool { return w.position(b) != at } }
@@ -380,7 +380,7 @@ func (h *hostileNet) syncThrough(w *world, list []netFault) {
 		if done() {
 			break
 		}
-		if !x.breaks || x.last > time.Second && soak(t) == 0 {
+		if !x.breaks || x.last > time.Second && testutil.SoakTime(t) == 0 {
 			continue
 		}
 		within++

@@ -78,8 +78,7 @@ func TestSilentPeers(t *testing.T) {
 	testutil.Long(t)
 	a := NewCluster(t, 1).Nodes[0]
 	a.Stop()
-	a.Bin = t.TempDir()
-	tool(t, "go", "build", "-o", a.Bin+"/", "mars/cmd/marsd", "mars/cmd/marsadm") // without the race detector
+	a.Bin = plainBin(t)
 	a.Start()
 	a.CreateResource(a.Disk("disk", 64*mib))
 	c := a.Client()

@@ -51,7 +51,7 @@ func TestPowerCutOfFileSystem(t *testing.T) {
 	seed := testutil.Seed(t)
 	runs := map[string][]string{"all": {"files", "sqlite-WAL", "sqlite-DELETE"}}
 	cuts, dur := 8, 3*time.Second
-	if soak(t) > 0 { // each workload runs alone, so that no other one flushes its data
+	if testutil.SoakTime(t) > 0 { // each workload runs alone, so that no other one flushes its data
 		cuts, dur = 120, 15*time.Second
 		for _, name := range runs["all"] {
 			runs[name] = []string{name}
@@ -136,7 +136,7 @@ func TestFileSystemOfSecondary(t *testing.T) {
 	b.JoinResource(w.disks[b]) // its disk has a state after begun
 	c.Rate(b, "6mbit")
 	freezes := 3
-	if soak(t) > 0 {
+	if testutil.SoakTime(t) > 0 {
 		freezes = 30
 	}
 	last, lagging := map[string]int{}, 0
@@ -214,7 +214,7 @@ func TestPowerControls(t *testing.T) {
 			t.Parallel()
 			rnd := rand.New(rand.NewPCG(seed, 5))
 			cuts := 12
-			if soak(t) > 0 || !tt.sound {
+			if testutil.SoakTime(t) > 0 || !tt.sound {
 				cuts = 200
 			}
 			tried, err := bareSweep(t, tt.list, tick, rnd, cuts)

@@ -104,7 +104,7 @@ func TestPrimaryKilled(t *testing.T) {
 	rnd := seeded(t)
 	roles := watchRoles(a, c.Nodes)
 	kills := 5
-	if soak(t) > 0 {
+	if testutil.SoakTime(t) > 0 {
 		kills = 30
 	}
 	repeat(t, kills, func(i int) {
@@ -251,9 +251,7 @@ func fioVerify(n *Node, written []int64) error {
 // acknowledged.
 func TestPrimaryKilledUnderFio(t *testing.T) {
 	testutil.Long(t)
-	if _, err := exec.LookPath("fio"); err != nil {
-		skip(t, "fio is not installed")
-	}
+	testutil.Program(t, "fio")
 	t.Parallel()
 	c := NewCluster(t, 2, WithArgs(fastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]
@@ -265,7 +263,7 @@ func TestPrimaryKilledUnderFio(t *testing.T) {
 	b.JoinResource(disks[b])
 	rnd := seeded(t)
 	kills := 3
-	if soak(t) > 0 {
+	if testutil.SoakTime(t) > 0 {
 		kills = 30
 	}
 	repeat(t, kills, func(i int) {

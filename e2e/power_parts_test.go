@@ -27,7 +27,7 @@ func TestPowerCutInParts(t *testing.T) {
 			t.Run(fs.name+"/"+name, func(t *testing.T) {
 				needBlockLayer(t, fs.mkfs[0])
 				t.Parallel()
-				s, inCycle := sweepParts(t, fs, plain(t, ""), limit)
+				s, inCycle := sweepParts(t, fs, plainBin(t), limit)
 				judge := func(what string, v *oracle.Verdict, err error) bool {
 					if err != nil {
 						t.Fatalf("%s: %v", what, err)

@@ -73,7 +73,7 @@ func TestPowerCutWithPeer(t *testing.T) {
 	c := NewCluster(t, 2, Apart(), WithArgs(fastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]
 	cuts := 3
-	if soak(t) > 0 {
+	if testutil.SoakTime(t) > 0 {
 		cuts = 60
 	}
 	s := prepareSweep(t, a, ext4)

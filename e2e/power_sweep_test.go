@@ -175,7 +175,7 @@ func TestPowerCutOfPrimary(t *testing.T) {
 			}
 			t.Parallel()
 			dur := 3 * time.Second
-			if soak(t) > 0 {
+			if testutil.SoakTime(t) > 0 {
 				dur = 20 * time.Second
 			}
 			c := NewCluster(t, 1, Apart(), WithArgs(append([]string{"--durability", mode.name}, fastArgs...)...))
@@ -213,7 +213,9 @@ func TestPowerCutMutants(t *testing.T) {
 	t.Run("nosync", func(t *testing.T) {
 		t.Parallel()
 		c := NewCluster(t, 1, Apart(), WithArgs(fastArgs...))
-		s := runSweep(t, c.Nodes[0], ext4, plain(t, "logs-not-synced"), 2*time.Second)
+		n := c.Nodes[0]
+		n.useMutant("logs-not-synced")
+		s := runSweep(t, n, ext4, n.Bin, 2*time.Second)
 		tried := 0
 		var found error
 		s.each(60, oracle.Flushed, func(what string, _ *oracle.Verdict, err error) bool {
@@ -253,7 +255,7 @@ func rotateAndCut(t *testing.T, mutant string) error {
 	c := NewCluster(t, 1, Apart(), WithArgs(fastArgs...))
 	n := c.Nodes[0]
 	if mutant != "" {
-		n.Bin = plain(t, mutant)
+		n.useMutant(mutant)
 	}
 	var clock uint64
 	p := newPower(t, n, ext4, bytes.NewReader(make([]byte, 4*mib)), func() uint64 { clock++; return clock })

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -20,7 +19,6 @@ import (
 
 	"mars/internal/nbdclient"
 	"mars/internal/testkit/crashdisk"
-	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
 )
 
@@ -36,9 +34,7 @@ func needBlockLayer(t testing.TB, tools ...string) {
 		}
 	}
 	for _, name := range append([]string{"nbdfuse", "losetup", "mke2fs"}, tools...) {
-		if _, err := exec.LookPath(name); err != nil {
-			skip(t, name+" is not installed")
-		}
+		testutil.Program(t, name)
 	}
 }
 
@@ -170,8 +166,8 @@ func (p *power) end() *crashdisk.History {
 	close(p.unwatch)
 	p.watching.Wait()
 	p.n.Kill()
-	if p.n.Bin = bin; soak(p.t) == 0 {
-		p.n.Bin = plain(p.t, "")
+	if p.n.Bin = bin; testutil.SoakTime(p.t) == 0 {
+		p.n.Bin = plainBin(p.t)
 	}
 	p.mars.umount()
 	p.disk.release()
@@ -332,28 +328,3 @@ func indexes(h *crashdisk.History, rnd *rand.Rand, lo, hi, n int) []int {
 	slices.Sort(list)
 	return list
 }
-
-// plain builds marsd and marsadm without the race detector. Unless mutant is empty, it builds in that deliberate fault.
-func plain(t testing.TB, mutant string) string {
-	t.Helper()
-	plainMu.Lock()
-	defer plainMu.Unlock()
-	dir := filepath.Join(bin, "plain"+mutant)
-	if _, err := os.Stat(dir); err == nil {
-		return dir
-	}
-	args := []string{"build", "-o", dir + "/"}
-	if mutant != "" {
-		overlaid, err := overlay.Write(t.TempDir(), overlay.MutantPatches())
-		if err != nil {
-			t.Fatal(err)
-		}
-		args = append(args, overlaid, overlay.Select(mutant))
-	}
-	if out, err := exec.Command("go", append(args, "mars/cmd/marsd", "mars/cmd/marsadm")...).CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", mutant, err, out)
-	}
-	return dir
-}
-
-var plainMu sync.Mutex

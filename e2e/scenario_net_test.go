@@ -274,7 +274,7 @@ func TestHandoverPingPong(t *testing.T) {
 	w.gate.rate = 2e6
 	stopStorm := func() {}
 	links := []faultnet.Link{{}}
-	if soak(t) > 0 {
+	if testutil.SoakTime(t) > 0 {
 		links = append(links, faultnet.Link{Rate: 2e6 / 8}, faultnet.Link{Delay: 150 * time.Millisecond})
 	}
 	from, to := c.Nodes[0], c.Nodes[1]

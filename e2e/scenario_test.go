@@ -312,7 +312,7 @@ func (w *world) equal(primary *Node) {
 
 // repeat calls f n times, and longer if MARS_SOAK is set.
 func repeat(t testing.TB, n int, f func(i int)) int {
-	long := soak(t)
+	long := testutil.SoakTime(t)
 	end := time.Now().Add(long)
 	i := 0
 	for ; i < n || (long > 0 && time.Now().Before(end)); i++ {

@@ -149,7 +149,7 @@ func TestOCFWithoutResource(t *testing.T) {
 	a.want("validate-all", ocfNotInstalled, "OCF_RESKEY_max_loss=10s")
 	a.want("validate-all", ocfNotConfigured, "OCF_RESKEY_resource=")
 	a.want("start", ocfNotConfigured, "OCF_RESKEY_max_loss=ten")
-	if testing.Short() {
+	if testutil.Short() {
 		return
 	}
 	a.CreateResource(a.Disk("disk", mib))

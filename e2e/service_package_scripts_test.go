@@ -33,7 +33,7 @@ func newScratchRoot(t testing.TB) *cleanRoot {
 	t.Helper()
 	for _, program := range []string{"/usr/bin/dpkg", "/usr/bin/systemctl"} {
 		if _, err := os.Stat(program); err != nil {
-			skip(t, "needs "+program)
+			testutil.Missing(t, program)
 		}
 	}
 	layers := &cleanRoot{t, workDir(t)}

@@ -56,7 +56,7 @@ func (r *cleanRoot) mount(source, dir, kind string, flags uintptr) {
 		r.t.Fatal(err)
 	}
 	if err := syscall.Mount(source, dir, kind, flags, ""); err != nil {
-		r.t.Skip("mount in a clean root: ", err)
+		skip(r.t, "mount in a clean root: "+err.Error())
 	}
 	r.t.Cleanup(func() { syscall.Unmount(dir, syscall.MNT_DETACH) })
 }

@@ -68,7 +68,7 @@ func needSystemd(t testing.TB) {
 	t.Helper()
 	needBlockLayer(t, "unshare", "nsenter", "systemctl", "fusermount3", "mkfs.ext4")
 	if _, err := os.Stat(systemdPath); err != nil {
-		skip(t, "systemd is not installed")
+		testutil.Missing(t, "systemd")
 	}
 }
 

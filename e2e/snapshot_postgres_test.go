@@ -26,7 +26,7 @@ func startPostgres(n *Node) *postgres {
 	dir := workDir(t) // the user postgres cannot enter the directory of a node
 	p := &postgres{t: t, bin: strings.TrimSpace(string(bin)), data: dir + "/data", sockets: dir + "/sockets"}
 	if _, err := os.Stat(p.bin + "/pg_amcheck"); err != nil {
-		skip(t, "postgresql is not installed")
+		testutil.Missing(t, "postgresql")
 	}
 	n.Adm("attach-fuse", "r0")
 	tool(t, "mkfs.ext4", "-q", n.Path("dev/r0"))

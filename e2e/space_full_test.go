@@ -90,7 +90,7 @@ func TestFullLogSpace(t *testing.T) {
 	w.more(a, 50) // so that the log for the time after emergency mode exists
 	size, top := logBytes(a), numbers(a)
 	target := w.gate.writes.Load() + mars/2/(scenarioLoad.MaxLen/2)
-	if soak(t) > 0 {
+	if testutil.SoakTime(t) > 0 {
 		target += 3 * mars / (scenarioLoad.MaxLen / 2)
 	}
 	for w.gate.writes.Load() < target {

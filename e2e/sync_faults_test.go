@@ -121,7 +121,7 @@ func TestFullSyncWithFaults(t *testing.T) {
 	c := NewCluster(t, 2, WithNetwork(), WithArgs(fastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]
 	size, rate, rounds := int64(48*mib), "16mbit", 1
-	if soak(t) > 0 {
+	if testutil.SoakTime(t) > 0 {
 		size, rounds = 256*mib, 4
 	}
 	w := newWorld(t, c, size)

@@ -62,7 +62,7 @@ func TestSyncLimit(t *testing.T) {
 	done := func() bool { return syncsOn(b, names).needing == 0 }
 	b.WaitFor("all resources are synced", done)
 	limits := []int{1, 2, 3, 0}
-	if soak(t) == 0 {
+	if testutil.SoakTime(t) == 0 {
 		limits = []int{2, 1}
 	}
 	for _, limit := range limits {

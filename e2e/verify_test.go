@@ -161,7 +161,7 @@ func TestVerifyFlippedBit(t *testing.T) {
 	}
 	l := startLoadOn(a, "r0", image[:written], time.Millisecond)
 	for i, n := range c.Nodes {
-		if i > 0 && testing.Short() {
+		if i > 0 && testutil.Short() {
 			break
 		}
 		off, other := int64(written+4096*i+77), c.Nodes[(i+1)%3]

@@ -59,7 +59,7 @@ func newPostgresPair(t *testing.T, data, wal string) (c *Cluster, p *twoDiskPost
 	bin := strings.TrimSpace(tool(t, "pg_config", "--bindir"))
 	account, err := user.Lookup("postgres")
 	if _, missing := os.Stat(bin + "/pg_amcheck"); err != nil || missing != nil {
-		skip(t, "postgresql is not installed")
+		testutil.Missing(t, "postgresql")
 	}
 	uid, _ := strconv.Atoi(account.Uid)
 	gid, _ := strconv.Atoi(account.Gid)

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"mars/internal/testkit/testutil"
 )
 
 func TestSecretOfAnotherUser(t *testing.T) {
@@ -13,7 +15,7 @@ func TestSecretOfAnotherUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := os.Chown(path, 4711, -1); err != nil {
-		t.Skip("only root can give a file away:", err)
+		testutil.Skip(t, "only root can give a file away: "+err.Error())
 	}
 	if _, err := LoadSecrets(path); err == nil || !strings.Contains(err.Error(), "belongs to user 4711") {
 		t.Errorf("loading it: %v", err)

@@ -64,7 +64,7 @@ func TestReceiveBufferAboveLimit(t *testing.T) {
 	var limit int
 	text, _ := os.ReadFile("/proc/sys/net/core/rmem_max")
 	if _, err := fmt.Sscan(string(text), &limit); err != nil || limit > 1<<28 {
-		t.Skipf("net.core.rmem_max is %q", text)
+		testutil.Skip(t, fmt.Sprintf("net.core.rmem_max is %q", text))
 	}
 	c, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {

@@ -3,6 +3,8 @@ package vmtest
 import (
 	"strings"
 	"testing"
+
+	"mars/internal/testkit/testutil"
 )
 
 // TestMachine: a machine boots and runs commands. A power cut clears its memory and keeps its disks.
@@ -27,7 +29,7 @@ func TestMachine(t *testing.T) {
 
 // TestCable: two machines reach each other over a cable.
 func TestCable(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	c := NewCable(t)
 	a, b := NewVM(t, "a", WithCable(c, 1), WithMemory(512)), NewVM(t, "b", WithCable(c, 2), WithMemory(512))
 	a.Boot()

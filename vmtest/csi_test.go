@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"mars/internal/testkit/testutil"
 )
 
 // csiPrograms are those that marscsi runs, beside the programs of each guest.
@@ -42,7 +44,7 @@ func withCSI(v *VM) {
 
 // TestCSI runs the tests of the CSI driver that need the NBD driver: mounted volumes grow, and outlast a kill of marsd.
 func TestCSI(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	v := NewVM(t, "csi", WithMemory(2048), withCSI, countInstructions)
 	v.Boot()
 	out := v.RunFor(20*time.Minute, "/bin/env", "MARS_CSI_BIN=/bin", "MARS_CSI_NBD=1", "/bin/csi.test",

@@ -6,11 +6,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"mars/internal/testkit/testutil"
 )
 
 // TestResize: a resize changes the kernel's device and the mounted file system on it, under load.
 func TestResize(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	const before, after = 320 * mib, 512 * mib
 	for _, fs := range filesystems {
 		t.Run(fs, func(t *testing.T) {
@@ -75,7 +77,7 @@ func TestResize(t *testing.T) {
 // TestSecondaryInUse: `marsadm secondary` fails while the device is in use, and names the user. After the umount it
 // succeeds, and the device disappears.
 func TestSecondaryInUse(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	n := NewPrimary(t, dataSize)
 	n.MakeFS("ext4")
 	w := n.StartWriter()
@@ -117,7 +119,7 @@ func TestSecondaryInUse(t *testing.T) {
 // TestUnwritten: when a device is closed, the kernel writes data without fsync for seconds, although no process has the
 // device open. A handover must wait for that, also if marsd is killed meanwhile, and no block may be lost.
 func TestUnwritten(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	t.Run("marsd lives", func(t *testing.T) { unwritten(t, false) })
 	t.Run("marsd is killed", func(t *testing.T) { unwritten(t, true) })
 }
@@ -150,7 +152,7 @@ func unwritten(t *testing.T, kill bool) {
 // TestMemoryPressure: marsd is not throttled when memory is short, because the kernel needs it to write dirty pages and
 // free memory.
 func TestMemoryPressure(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	n := NewPrimary(t, gib, WithMemory(450))
 	const flusher = 0x180000 // PF_MEMALLOC_NOIO, PF_LOCAL_THROTTLE
 	for _, line := range strings.Fields(n.Sh("cat /proc/$(pidof marsd)/task/*/stat | awk '{print $9}'")) {

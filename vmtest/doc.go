@@ -30,13 +30,12 @@
 //
 // # Environment
 //
-//   - VMTEST is a comma separated list: "short" runs fewer rounds; "require" makes it an
-//     error that no machine can be booted, which otherwise skips all tests; "ublk" runs the
-//     tests with that driver instead of NBD; "speed" enables the measurements.
+//   - MARS_TESTS=all runs a few tests with few rounds, and MARS_TESTS=soak runs everything. Without it no machine boots.
+//   - VMTEST is a comma separated list: "require" makes it an error that no machine can be booted, which otherwise
+//     skips all tests; "ublk" runs the tests with that driver instead of NBD; "speed" enables the measurements.
 //   - VMTEST_CPU and VMTEST_CORES are the model and the number of the emulated processors.
 //   - VMTEST_KERNEL is the meta package of the kernel, as linux-image-cloud-amd64; else Linux 6.12
 //     where apt offers it, and the default kernel of this Debian where not. It can also be the
 //     absolute path of a directory into which the packages of a kernel were unpacked.
 //   - VMTEST_LAB is the cache directory, else mars-vmtest in the user's.
-//   - MARS_SKIPS=FILE collects the tests that were skipped, and why.
 package vmtest

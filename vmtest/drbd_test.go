@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"mars/internal/testkit/testutil"
 )
 
 // replicator is marsd or DRBD on a pair of machines.
@@ -125,7 +127,7 @@ func mars(a, b *Node) *replicator {
 // replica must stay consistent. Emulated machines have no meaningful speed, so each replicator is compared with itself
 // on a fast network. DRBD is the control: it must be affected, otherwise the network is not slow.
 func TestSlowLine(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	a, b := NewPair(t, testbedSize, func(v *VM) { v.Disk("drbd", testbedSize) })
 	b.WaitSynced()
 	a.setNice(-20) // other work of the host must not slow the writer down

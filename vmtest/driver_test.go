@@ -10,12 +10,13 @@ import (
 	"testing"
 
 	"mars/device/kernel"
+	"mars/internal/testkit/testutil"
 )
 
 // TestDriver: everything that marsd needs from the kernel, on one machine. Run it on the oldest and the newest kernel
 // that apt offers.
 func TestDriver(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	var opts []VMOption
 	program := cgoTest(t)
 	if program != "" {

@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"mars/internal/testkit/testutil"
 )
 
 const drbdResource = `resource r0 {
@@ -20,7 +22,7 @@ var typedCommand = regexp.MustCompile("(?m)^(host[ab])# (.*)\n((?:[^#`\n]+\n)*)"
 // TestFromDRBD types the commands of docs/FROM-DRBD.md on a pair of DRBD. The files must survive on both disks, and the
 // network must not carry them again.
 func TestFromDRBD(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	const content = 16 * mib
 	a, b := NewCluster(t, 64*mib)
 	for _, n := range []*Node{a, b} {

@@ -61,26 +61,11 @@ type lab struct {
 
 func (l *lab) root() string { return filepath.Join(l.dir, "root") }
 
-// mode tells whether VMTEST asks for something; go test -short asks for the short form, too.
-func mode(what string) bool {
-	return what == "short" && testing.Short() || slices.Contains(strings.Split(os.Getenv("VMTEST"), ","), what)
-}
+// mode tells whether VMTEST asks for something.
+func mode(what string) bool { return slices.Contains(strings.Split(os.Getenv("VMTEST"), ","), what) }
 
-// short is one of two numbers.
-func short(few, many int) int {
-	if mode("short") {
-		return few
-	}
-	return many
-}
-
-// longOnly keeps a test out of the short form.
-func longOnly(t *testing.T) {
-	t.Helper()
-	if mode("short") {
-		t.Skip("not in the short form: make vmtest")
-	}
-}
+// short returns many in the tier soak, and few otherwise.
+func short(few, many int) int { return testutil.ByTier(few, few, many) }
 
 // tmp holds what belongs to this run of the tests.
 var tmp string
@@ -92,12 +77,6 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 	code := m.Run()
-	if code == 0 {
-		if err := notePassed(); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			code = 1
-		}
-	}
 	if err := os.RemoveAll(tmp); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		code = max(code, 1)
@@ -114,7 +93,7 @@ var theLab struct {
 // needLab is the lab, or the end of the test: skipped if no machine can be booted here.
 func needLab(t testing.TB) *lab {
 	t.Helper()
-	skipUnchanged(t)
+	testutil.Long(t)
 	theLab.once.Do(func() {
 		begin := time.Now()
 		theLab.lab, theLab.err = prepare()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mars/internal/testkit/pacemakertest"
+	"mars/internal/testkit/testutil"
 )
 
 var pacemakerPrograms = []string{
@@ -139,7 +140,7 @@ func (h pacemakerHost) start() {
 // TestPacemaker: Pacemaker adopts a device that is mounted. Then the scenario of package pacemakertest runs on /dev/mars,
 // with a real power cut.
 func TestPacemaker(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	cable, options := NewCable(t), []VMOption{WithSystemd(), WithPacemaker(), WithMemory(1536)}
 	a := pacemakerHost{NewNode(t, "hosta", 16*mib, slices.Concat(options, []VMOption{WithCable(cable, 1)})...)}
 	b := pacemakerHost{NewNode(t, "hostb", 16*mib, slices.Concat(options, []VMOption{WithCable(cable, 2)})...)}

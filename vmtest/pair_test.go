@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"mars/internal/testkit/testutil"
 )
 
 // NewPair is a cluster of two machines on a cable. The first is primary of r0, the second has just joined and syncs.
@@ -148,7 +150,7 @@ func TestHandover(t *testing.T) {
 // must be clean and have a prefix of the records. The old primary discards its own writes with `marsadm invalidate`,
 // follows, and takes the role back.
 func TestFailover(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	for _, fs := range filesystems {
 		t.Run(fs, func(t *testing.T) {
 			a, b := NewPair(t, pairSize(fs))

@@ -12,7 +12,7 @@ import (
 
 // TestPools: resources in a volume group and in a thin pool read as zeroes, grow, and leave only the foreign volumes.
 func TestPools(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	n := NewNode(t, "hosta", 4*mib, WithDisk("pv", 64*mib, "", ""))
 	n.installLVM(t)
 	long(n, `modprobe dm-thin-pool; pv=$(readlink -f /dev/disk/pv)

@@ -3,6 +3,8 @@ package vmtest
 import (
 	"testing"
 	"time"
+
+	"mars/internal/testkit/testutil"
 )
 
 // TestPowerCut: the power of the primary is cut under load. After the reboot it is primary again, its file system is
@@ -39,7 +41,7 @@ func TestPowerCut(t *testing.T) {
 
 // TestPowerControl: a marsd that acknowledges a FLUSH without flushing loses records in the same test.
 func TestPowerControl(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	n := NewNode(t, "hosta", dataSize)
 	n.Args = []string{"--durability", "none", "--writeback-age", "1h"}
 	n.MakePrimary()
@@ -64,7 +66,7 @@ func TestPowerControl(t *testing.T) {
 
 // TestReboot: after an orderly reboot the machine is primary again and serves the same data.
 func TestReboot(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	for _, fs := range filesystems {
 		t.Run(fs, func(t *testing.T) {
 			n := NewPrimary(t, dataSize)

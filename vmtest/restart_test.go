@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"mars/internal/testkit/testutil"
 )
 
 // slack is what a start of marsd and one more request may take on top of the request timeout.
@@ -88,7 +90,7 @@ func TestRestart(t *testing.T) {
 // TestUpgrade: SIGUSR2 replaces the program of a running marsd, and SIGTERM with a new start does so with a stall, both
 // under load.
 func TestUpgrade(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	const timeout = 40 * time.Second // a lost request stalls for that long, which a slow host does not
 	n := NewNode(t, "hosta", dataSize)
 	n.Args = []string{"--nbd-timeout", timeout.String()}
@@ -128,7 +130,7 @@ func TestUpgrade(t *testing.T) {
 // TestExpiry: if no marsd starts in time, the kernel returns EIO, as documented. The next marsd serves a device again,
 // with all acknowledged data.
 func TestExpiry(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	if driver() == "ublk" {
 		t.Skip("ublk has no such limit; see TestUblkChoice")
 	}
@@ -165,7 +167,7 @@ func TestExpiry(t *testing.T) {
 // TestFrozen: the kernel disconnects a marsd that was frozen for longer than the request timeout. When marsd continues,
 // it serves the device again, without an I/O error.
 func TestFrozen(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	n := NewPrimary(t, dataSize)
 	n.MakeFS("ext4")
 	w := n.StartWriter()

@@ -4,11 +4,13 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"mars/internal/testkit/testutil"
 )
 
 // TestServiceTemplates: with the first templates of docs/SERVICES.md, a mount and its application follow the role.
 func TestServiceTemplates(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	n := NewNode(t, "hosta", smallSize, WithSystemd())
 	n.Create("127.0.0.1")
 	n.install()

@@ -3,13 +3,15 @@ package vmtest
 import (
 	"strings"
 	"testing"
+
+	"mars/internal/testkit/testutil"
 )
 
 // TestSnapshot: snapshots of a file system under load are devices of the kernel. A writable one has all records that
 // were acknowledged before it, and its writes do not reach the resource. A read-only one refuses writes, and has the
 // same content after a kill of marsd.
 func TestSnapshot(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	const old, scratch = device + "@old", device + "@scratch"
 	n := NewPrimary(t, smallSize)
 	n.MakeFS("ext4")

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"mars/internal/testkit/testutil"
 )
 
 // systemdPrograms are added for machines with systemd.
@@ -125,7 +127,7 @@ func (n *Node) install() {
 // TestInstalled: the packaged udev rule and unit, and the documented line for /etc/fstab, work with a real udevd and
 // systemd.
 func TestInstalled(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	n := NewNode(t, "hosta", dataSize, WithSystemd())
 	n.Create("127.0.0.1")
 	n.install()

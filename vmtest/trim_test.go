@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"mars/internal/testkit/testutil"
 )
 
 // TestTrim: TRIM from the kernel frees space on a thin volume. On a disk that does not guarantee zeroes after a
@@ -13,7 +15,7 @@ import (
 // It moves little data: the page cache writes to a thin volume in blocks of 4 KiB, which is about 1 MiB/s under
 // emulation.
 func TestTrim(t *testing.T) {
-	longOnly(t)
+	testutil.Soak(t)
 	// The disk "plain" supports discard without guaranteed zeroes, and is limited to 4 MiB/s.
 	n := NewNode(t, "hosta", 4*mib, WithDisk("pool", 80*mib, "", ""), WithDisk("meta", 4*mib, "", ""),
 		WithDisk("plain", 96*mib, ",throttling.bps-write=4194304", ",write-zeroes=off"))

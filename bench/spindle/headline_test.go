@@ -9,6 +9,7 @@ import (
 
 	"mars/bench/spindle"
 	"mars/device"
+	"mars/internal/testkit/testutil"
 )
 
 // headline is one row of the table that compares random writes through the log with those on the disk itself.
@@ -45,9 +46,7 @@ func TestHeadline(t *testing.T) {
 		headlineTable(t, path)
 		return
 	}
-	if testing.Short() {
-		t.Skip("a few seconds of simulation")
-	}
+	testutil.Long(t)
 	// The index has the same density as a full one over 64 GiB, at a 32nd of the size.
 	r, e := headline{name: "short form", span: 2 << 30, depth: 32, limit: 1 << 15, warm: 20 * time.Second}.run(t, 30*time.Second)
 	if ratio := e.iops / r.iops; ratio < shortFloor {

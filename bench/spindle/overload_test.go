@@ -1,25 +1,21 @@
 package spindle_test
 
 import (
-	"os"
 	"testing"
 	"time"
 
 	"mars/bench/spindle"
 	"mars/device"
+	"mars/internal/testkit/testutil"
 )
 
 // TestOverload writes more than the disk can take, for half a minute of virtual time or for MARS_SOAK. Writers must be
 // throttled evenly: no request and no interval without a completion may exceed one second, and the rate of acknowledged
 // writes must match that of the disk.
 func TestOverload(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a few seconds of simulation")
-	}
+	testutil.Long(t)
 	long, limit, span := 30*time.Second, 1<<15, int64(2<<30)
-	if s := os.Getenv("MARS_SOAK"); s != "" {
-		d, err := time.ParseDuration(s)
-		check(t, err)
+	if d := testutil.SoakTime(t); d > 0 {
 		long, limit, span = max(d, time.Minute), 0, 64<<30
 	}
 	for _, c := range []struct {

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 
+	"mars/internal/testkit/testutil"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -58,7 +60,7 @@ func TestFlusher(t *testing.T) {
 		if !strings.Contains(string(out), "CAP_SYS_RESOURCE") {
 			t.Errorf("without CAP_SYS_RESOURCE the error must name it: %s", out)
 		}
-		t.Skip("needs CAP_SYS_RESOURCE")
+		testutil.Skip(t, "needs CAP_SYS_RESOURCE")
 	}
 	if want := fmt.Sprintf("0 threads of %.15s are none; %s=%q\n", filepath.Base(os.Args[0]), flusherEnv, ""); err != nil || string(out) != want {
 		t.Errorf("%v, the output is %q, want %q", err, out, want)

@@ -51,7 +51,7 @@ func TestKernelMode(t *testing.T) {
 		t.Fatalf("auto: %v", err)
 	}
 	if c.BlockDevices != nil {
-		t.Skip("this machine has an NBD driver")
+		testutil.Skip(t, "needs a kernel without an NBD driver")
 	}
 	if c.FuseDevices == nil || !strings.Contains(said, "only sockets") || !strings.Contains(said, "modprobe nbd") || !strings.Contains(said, "attach-fuse") {
 		t.Errorf("auto must log the missing driver and the alternatives: %s", said)

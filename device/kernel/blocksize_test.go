@@ -100,7 +100,7 @@ func TestUsableWith(t *testing.T) {
 func TestBlockSizeOfExt4(t *testing.T) {
 	mkfs, err := exec.LookPath("mkfs.ext4")
 	if err != nil {
-		testutil.Skip(t, "no mkfs.ext4")
+		testutil.Missing(t, "mkfs.ext4")
 	}
 	for unit, want := range map[string]int64{"1024": 512, "4096": 4096} {
 		path := filepath.Join(t.TempDir(), "disk")

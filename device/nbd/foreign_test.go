@@ -16,16 +16,12 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// These tests run common NBD clients against an export in memory. A missing client is a failure: `make test` installs
-// them (qemu-utils, libnbd-bin, python3-libnbd, fio).
+// These tests run common NBD clients against an export in memory.
 
 // tool runs a client and returns its output and its error.
 func tool(t *testing.T, name string, args ...string) (string, error) {
 	t.Helper()
-	path, err := exec.LookPath(name)
-	if err != nil {
-		t.Fatalf("%s is needed for this test: %v", name, err)
-	}
+	path := testutil.Program(t, name)
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, path, args...)
@@ -244,10 +240,7 @@ func TestFio(t *testing.T) {
 // The server closes the connection of a killed client with requests in flight within openLimit.
 func TestKillForeignClient(t *testing.T) {
 	ts, _ := memServer(t, 64<<20)
-	path, err := exec.LookPath("fio")
-	if err != nil {
-		t.Fatalf("fio is needed for this test: %v", err)
-	}
+	path := testutil.Program(t, "fio")
 	cmd := exec.Command(path, "--name=load", "--ioengine=nbd", "--uri="+ts.uri("disk"), "--rw=randrw", "--bs=4k", "--size=64m", "--iodepth=32",
 		"--thread", "--time_based", "--runtime=60")
 	cmd.Dir = t.TempDir()

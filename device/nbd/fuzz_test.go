@@ -150,7 +150,7 @@ func FuzzTransmission(f *testing.F) {
 			total += a.data
 		}
 		if total > 16<<20 {
-			t.Skip("too much to read")
+			return // too much to read
 		}
 		m, out := play(t, append(bytes.Clone(hello), stream...), int(piece))
 		rd := bytes.NewReader(out[len(greeting):])

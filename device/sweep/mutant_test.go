@@ -202,9 +202,6 @@ func mutants() []*mutant {
 
 // Negative control: the sweep finds each of these faults, and logs at which point.
 func TestMutants(t *testing.T) {
-	if raceEnabled {
-		testutil.Long(t)
-	}
 	seed := testutil.Seed(t)
 	for _, m := range mutants() {
 		t.Run(m.name, func(t *testing.T) {

@@ -3,7 +3,6 @@ package sweep
 import (
 	"fmt"
 	"os"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -20,9 +19,9 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
-	// promised is the minimum number of distinct points that TestSweep visits in the complete suite. The short tier
-	// visits a sample, always the same, and a build with the race detector a smaller one.
-	promised, promisedShort, promisedRace = 20000, 2500, 800
+	// promised is the minimum number of distinct points that TestSweep visits in the tier all. The short tier visits a
+	// sample, always the same.
+	promised, promisedShort = 20000, 2500
 	// roundPoints is the approximate number of distinct points in one round over all workloads.
 	roundPoints = 43000
 	// recoveryCutEvery: in one of so many states the power is cut again during recovery.
@@ -137,28 +136,8 @@ func runs(seed uint64) (list []*run) {
 	return list
 }
 
-// budget reads MARS_SWEEP: a number of distinct points, or a duration.
-func budget(t *testing.T) (points int, until time.Time) {
-	s := os.Getenv("MARS_SWEEP")
-	switch n, err := strconv.Atoi(s); {
-	case s != "" && err == nil:
-		return n, time.Time{}
-	case s != "":
-		d, err := time.ParseDuration(s)
-		if err != nil {
-			t.Fatalf("MARS_SWEEP=%q: want a number of points or a duration", s)
-		}
-		return promised, time.Now().Add(d)
-	case raceEnabled:
-		return promisedRace, time.Time{}
-	case testing.Short():
-		return promisedShort, time.Time{}
-	}
-	return promised, time.Time{}
-}
-
 // TestSweep cuts the power at every operation that changes the file system, in every workload, and checks the recovery.
-// MARS_SWEEP makes it longer. MARS_SEED with MARS_POINT repeats one point.
+// MARS_SOAK makes it longer. MARS_SEED with MARS_POINT repeats one point.
 func TestSweep(t *testing.T) {
 	seed := testutil.Seed(t)
 	c := &tally{}
@@ -166,10 +145,7 @@ func TestSweep(t *testing.T) {
 		replayPoint(t, seed, p)
 		return
 	}
-	if raceEnabled {
-		testutil.Long(t)
-	}
-	points, until := budget(t)
+	points, until := testutil.ByTier(promisedShort, promised, promised), time.Now().Add(testutil.SoakTime(t))
 	began := time.Now()
 	for round := uint64(0); ; round++ {
 		before := c.distinct()
@@ -208,8 +184,8 @@ func TestSweep(t *testing.T) {
 // attempts. With the race detector the runtime also schedules goroutines at random.
 func TestDeterministic(t *testing.T) {
 	testutil.Long(t)
-	if raceEnabled {
-		t.Skip("the runtime schedules at random under the race detector")
+	if testutil.Race() {
+		testutil.Skip(t, "the runtime schedules at random under the race detector")
 	}
 	seed := testutil.Seed(t)
 	for i := range workloads {

@@ -3,6 +3,8 @@ package csi_test
 import (
 	"testing"
 
+	"mars/internal/testkit/testutil"
+
 	"github.com/kubernetes-csi/csi-test/v5/pkg/sanity"
 	"github.com/onsi/ginkgo/v2"
 	"github.com/onsi/gomega"
@@ -13,7 +15,7 @@ func TestSanity(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	kinds := []string{"mount", "block"}
-	if testing.Short() {
+	if testutil.Short() {
 		kinds = kinds[:1]
 	}
 	for _, kind := range kinds {

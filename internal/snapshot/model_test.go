@@ -185,7 +185,7 @@ func (c crash) check(t *testing.T, rng *rand.Rand) {
 // TestModel takes, writes, deletes and merges snapshots at random, and cuts the power or kills the process meanwhile.
 func TestModel(t *testing.T) {
 	seed, rounds, steps := testutil.Seed(t), uint64(12), 80
-	if testing.Short() {
+	if testutil.Short() {
 		rounds, steps = 1, 20
 	}
 	for round := range rounds {
@@ -241,6 +241,8 @@ func TestModelFindsMistakes(t *testing.T) {
 		"a merge overwrites older content": {File: dir + "merge.go", Old: "chain{to.file, from.file}", New: "chain{from.file, to.file}"},
 		"scratch space is not a change":    {File: dir + "extents.go", Old: "err == nil && older.scratch != nil", New: "false"},
 	} {
-		t.Run(name, func(t *testing.T) { testutil.Detects(t, mistake, "-run", "^TestModel$", "-short=false", "-failfast") })
+		t.Run(name, func(t *testing.T) {
+			testutil.DetectsIn(t, testutil.TierAll, mistake, "-run", "^TestModel$", "-failfast")
+		})
 	}
 }

@@ -225,7 +225,7 @@ func (w *pastWorld) checkTimeline(others int) error {
 // The timeline always reaches the position of the disk, has no other gap than that of a daily point, and is exact.
 func TestPastModel(t *testing.T) {
 	seed, rounds, steps := testutil.Seed(t), uint64(6), 80
-	if testing.Short() {
+	if testutil.Short() {
 		rounds, steps = 1, 40
 	}
 	for round := range rounds {
@@ -308,7 +308,7 @@ func TestPastModelFindsMistakes(t *testing.T) {
 		"the log of a mark is removed":         {File: "internal/snapshot/past.go", Old: "if seg.ID != 0 {\n				used", New: "if seg.ID != 0 && snap.isPoint() {\n				used"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testutil.Detects(t, mistake, "-run", "^TestPastModel$", "-short=false", "-failfast")
+			testutil.DetectsIn(t, testutil.TierAll, mistake, "-run", "^TestPastModel$", "-failfast")
 		})
 	}
 }

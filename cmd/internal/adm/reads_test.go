@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"mars/cmd/internal/macro"
+	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
 )
 
@@ -65,7 +66,7 @@ func TestReadsOneResource(t *testing.T) {
 		"resume-sync r0", "set-emergency-limit r0 10", "get-emergency-limit r0", "log-rotate r0", "log-delete-all r0", "wait-cluster r0", "set-link 1 $ROOT/resource-r0/defaults/x",
 		"secondary r0", "primary r0", "delete-resource r0"}
 	for i, m := range macro.All() {
-		if !listing[strings.TrimPrefix(m.Name, "count-")] && (i%8 == 0 || !testing.Short()) {
+		if !listing[strings.TrimPrefix(m.Name, "count-")] && (i%8 == 0 || !testutil.Short()) {
 			commands = append(commands, "view-"+m.Name+" r0")
 		}
 	}

@@ -123,9 +123,6 @@ func TestRefusalMatrix(t *testing.T) {
 	t.Run("cells", func(t *testing.T) {
 		for x, s := range situations {
 			t.Run(strings.ReplaceAll(s.name, " ", "-"), func(t *testing.T) {
-				if raceEnabled && x%3 != 2 {
-					t.Skip("every third situation is enough for the race detector")
-				}
 				t.Parallel()
 				c := newColumn(t, s)
 				defer c.end()
@@ -172,7 +169,7 @@ func TestRefusalMatrix(t *testing.T) {
 			}
 		}
 	}
-	if *update && !raceEnabled && !t.Failed() {
+	if *update && !t.Failed() {
 		writeDiffs(t, rows, diffs)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"mars/internal/testkit/testutil"
 )
 
 // evaluate evaluates a text like --macro.
@@ -279,7 +281,7 @@ func TestRunWith(t *testing.T) {
 // TestForeignMacros: macro files of another user are ignored, also for root.
 func TestForeignMacros(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("only root can make files of other users")
+		testutil.Skip(t, "only root can make files of other users")
 	}
 	dir := t.TempDir()
 	for name, owner := range map[string]int{"own": 0, "foreign": 65534} {

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strconv"
 	"testing"
 	"time"
 
 	"mars/internal/machine"
+	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )
 
@@ -197,11 +197,11 @@ func allSlipStories() (list []slipStory) {
 	return list
 }
 
-// TestClockSlips: lag and replay delay follow real time, whichever clock is set in whichever direction. With MARS_SIM, as in
-// `make soak`, all combinations are played.
+// TestClockSlips: lag and replay delay follow real time, whichever clock is set in whichever direction. The tier soak plays
+// all combinations.
 func TestClockSlips(t *testing.T) {
 	stories := slipStories
-	if os.Getenv("MARS_SIM") != "" {
+	if testutil.CurrentTier() == testutil.TierSoak {
 		stories = allSlipStories()
 	}
 	for _, st := range stories {

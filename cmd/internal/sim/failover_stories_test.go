@@ -65,12 +65,7 @@ func (st failoverStory) play(t *testing.T, seed uint64, opt options) *result {
 
 // TestFailoverStories plays each story with several seeds; -sim.seeds is their number.
 func TestFailoverStories(t *testing.T) {
-	seeds := 6
-	if *seedsFlag > 0 {
-		seeds = *seedsFlag
-	} else if testing.Short() || raceEnabled {
-		seeds = 1
-	}
+	seeds := variants(1, 2, 6)
 	for _, st := range failoverStories {
 		t.Run(st.about, func(t *testing.T) {
 			once(t)
@@ -78,7 +73,7 @@ func TestFailoverStories(t *testing.T) {
 				testutil.Long(t)
 			}
 			t.Parallel()
-			for seed := *firstFlag; seed < *firstFlag+uint64(seeds); seed++ {
+			for seed := *firstFlag; seed < *firstFlag+seeds; seed++ {
 				log := &record{}
 				if r := st.play(t, seed, options{log: log}); len(r.found) > 0 {
 					t.Fatalf("seed %d: %.1200v\nwhat happened: %s\nrepeat it with -sim.first=%d -sim.seeds=1", seed, r.found[0], log.save(fmt.Sprint(strings.ReplaceAll(st.about, " ", "-"), "-", seed)), seed)

@@ -96,11 +96,7 @@ func TestGrowthStories(t *testing.T) {
 		t.Run(about, func(t *testing.T) {
 			once(t)
 			t.Parallel()
-			seeds := uint64(6)
-			if testing.Short() || raceEnabled {
-				seeds = 1
-			}
-			for seed := *firstFlag; seed < *firstFlag+max(seeds, uint64(*seedsFlag)); seed++ {
+			for seed := *firstFlag; seed < *firstFlag+variants(1, 3, 6); seed++ {
 				log := &record{}
 				if r := playGrowth(t, seed, script, options{log: log}); len(r.found) > 0 {
 					t.Fatalf("seed %d: %.1200v\nwhat happened: %s", seed, r.found[0], log.save(fmt.Sprint("growth-", seed)))

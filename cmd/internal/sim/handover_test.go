@@ -3,7 +3,6 @@ package sim
 import (
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"path"
 	"strings"
 	"sync/atomic"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
 
@@ -130,18 +130,15 @@ func isProgressLink(link string) bool {
 }
 
 // TestHandoverBreaksOff: if a handover is interrupted at any step, marsadm primary completes it on either node, and no
-// acknowledged write is lost. With MARS_SIM, as in `make soak`, each step is tried on each node, with and without a
+// acknowledged write is lost. In the tier soak, each step is tried on each node, with and without a
 // power cut, and with a third node.
 func TestHandoverBreaksOff(t *testing.T) {
-	stride := 1
-	if raceEnabled || testing.Short() {
-		stride = 7
-	}
+	stride := testutil.ByTier(7, 1, 1)
 	for _, victim := range []string{"marsadm", "a", "b"} {
 		t.Run(victim, func(t *testing.T) {
 			once(t)
 			t.Parallel()
-			if os.Getenv("MARS_SIM") == "" {
+			if testutil.CurrentTier() < testutil.TierSoak {
 				interruption{victim: victim, nodes: 2}.steps(t, stride, false)
 				return
 			}

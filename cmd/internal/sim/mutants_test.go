@@ -15,6 +15,7 @@ import (
 
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
 	"mars/symlinktree"
 	"mars/transport"
@@ -318,7 +319,7 @@ var productMutant = flag.String("sim.mutant", "", "this build of the product has
 // TestProductMutant: the checks detect the mistake in this build.
 func TestProductMutant(t *testing.T) {
 	if *productMutant == "" {
-		t.Skip("the tests of package exact build the product with mistakes and call this one")
+		testutil.RunBy(t, "cmd/internal/sim/exact:TestProductMutants")
 	}
 	if strings.HasSuffix(*productMutant, "-by-stamps") {
 		noticeClockMutant(t)

@@ -125,12 +125,7 @@ func rogueStory(backup, oldTrust bool) func(*world) {
 
 // TestRogueNode: no member takes a forged link, or loses data or a log. With the old trust the checks have to fail.
 func TestRogueNode(t *testing.T) {
-	seeds := uint64(12)
-	if *seedsFlag > 0 {
-		seeds = uint64(*seedsFlag)
-	} else if testing.Short() || raceEnabled {
-		seeds = 1
-	}
+	seeds := variants(1, 4, 12)
 	for _, c := range []struct{ backup, oldTrust bool }{{false, false}, {true, false}, {false, true}} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			once(t)

@@ -4,8 +4,6 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
-
-	"mars/internal/testkit/testutil"
 )
 
 // roundStory is a story with several rounds.
@@ -39,23 +37,7 @@ func roundStoryOf(seed uint64) (*schedule, bool) {
 
 // TestRoundStories plays each story with rounds in several variants; -sim.seeds is their number.
 func TestRoundStories(t *testing.T) {
-	variants := 8
-	switch {
-	case *seedsFlag > 0:
-		variants = min(*seedsFlag, roundVariants)
-	case raceEnabled:
-		testutil.Long(t)
-		variants = 1
-	case testing.Short():
-		variants = 1
-	}
-	var seeds []uint64
-	for _, st := range roundStories {
-		for v := range uint64(variants) {
-			seeds = append(seeds, storySeed(st.about, v))
-		}
-	}
-	play(t, seeds, time.Time{})
+	playStories(t, roundStories, min(variants(1, 3, 8), roundVariants))
 }
 
 // Stories with rounds, which also detect mutants.

@@ -7,20 +7,19 @@ import (
 	"time"
 
 	"mars/internal/testkit/crashfs"
-	"mars/internal/testkit/testutil"
 )
 
 // Seeds from roundSeeds up to roundStorySeeds draw several rounds.
 const roundSeeds = 500_000_000
 
 const (
-	// The numbers of such seeds, as shortSeeds, fixedSeeds and newSeeds.
-	shortRoundSeeds, fixedRoundSeeds, newRoundSeeds = 5, 14, 500
+	// fixedRoundSeeds is the number of first seeds whose schedules stay as they are.
+	fixedRoundSeeds = 14
 	// roundsPerSeed is the number of rounds that a seed draws.
 	roundsPerSeed = 3
 )
 
-// faultyRounds has the other seeds with several rounds that have found a fault. TestRounds always plays them.
+// faultyRounds has the other seeds with several rounds that have found a fault.
 var faultyRounds = slices.Concat(oldFaultyRounds, []uint64{538674508, 683526844, 683527225})
 
 // oldFaultyRounds has those that found their fault without marsadm failover. They keep their schedules.
@@ -28,30 +27,8 @@ var oldFaultyRounds = []uint64{591371154}
 
 // TestRounds plays seeds with several rounds, which must have no finding. -sim.first counts from roundSeeds.
 func TestRounds(t *testing.T) {
-	if *seedFlag != 0 {
-		t.Run("seed", func(t *testing.T) { replay(t, *seedFlag) })
-		return
-	}
-	var seeds []uint64
-	count := func(first uint64, n int) {
-		for i := range uint64(n) {
-			seeds = append(seeds, roundSeeds+(first%roundSeeds+i)%(roundStorySeeds-roundSeeds))
-		}
-	}
-	switch {
-	case *seedsFlag > 0:
-		count(*firstFlag, *seedsFlag)
-	case raceEnabled:
-		count(1, 1)
-	case testing.Short():
-		seeds = slices.Clone(faultyRounds)
-		count(1, shortRoundSeeds)
-	default:
-		seeds = slices.Clone(faultyRounds)
-		count(1, fixedRoundSeeds)
-		count(testutil.Seed(t), newRoundSeeds)
-	}
-	play(t, seeds, time.Time{})
+	nth := func(n uint64) uint64 { return roundSeeds + n%roundSeeds%(roundStorySeeds-roundSeeds) }
+	family{seed: nth, short: 2, fixed: fixedRoundSeeds, faulty: faultyRounds}.test(t)
 }
 
 // roundsOf returns the schedule of a seed with several rounds.

@@ -13,23 +13,15 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
-	"strconv"
-	"sync"
 	"testing"
-	"time"
 
 	"mars/internal/testkit/testutil"
 	"mars/transport"
 )
 
 var (
-	seedFlag   = flag.Uint64("sim.seed", 0, "replay the run of this seed, and keep the logs of its nodes")
-	seedsFlag  = flag.Int("sim.seeds", 0, "number of seeds")
-	firstFlag  = flag.Uint64("sim.first", 1, "first seed")
-	kindFlag   = flag.String("sim.kind", "", "play only seeds with an event of this kind")
 	shareFlag  = flag.String("sim.share", "", "I/N: every N-th seed from the I-th on, on one processor; for package exact")
 	ignoreFlag = flag.String("sim.ignore", "", "go on after findings of these rules, separated by commas, to see what follows from them")
-	printFlag  = flag.Bool("sim.fingerprints", false, "print a fingerprint of the trace and the logs of each seed; for package exact")
 )
 
 // share and shares select the seeds that this process plays.
@@ -75,8 +67,7 @@ func createIdentities(dir string) {
 	}
 }
 
-// once runs a test in only one of the processes of package exact, and not with the race detector, for which TestSim has
-// a sample.
+// once runs a test in only one of the processes of package exact.
 func once(t *testing.T) {
 	t.Helper()
 	h := fnv.New64()
@@ -84,49 +75,29 @@ func once(t *testing.T) {
 	if h.Sum64()%shares != share {
 		t.Skip("another process runs this test")
 	}
-	if raceEnabled {
-		testutil.Long(t)
-	}
 }
 
-// TestSim plays seeds, which must have no finding: fixed ones in the short tier, and new ones as well in the complete
-// suite.
+// TestSim plays seeds with one round.
 func TestSim(t *testing.T) {
-	if *seedFlag != 0 {
-		t.Run("seed", func(t *testing.T) { replay(t, *seedFlag) })
-		return
-	}
-	seeds, until := budget(t)
-	play(t, seeds, until)
+	family{seed: func(n uint64) uint64 { return n }, short: 20, fixed: fixedSeeds, faulty: faulty}.test(t)
 }
 
 // TestStories plays each schedule that has led to a fault, in several variants.
-func TestStories(t *testing.T) {
-	variants := uint64(8)
-	if raceEnabled {
-		testutil.Long(t)
-		variants = 1
-	} else if testing.Short() {
-		variants = 2
-	}
+func TestStories(t *testing.T) { playStories(t, stories, testutil.ByTier[uint64](1, 3, 8)) }
+
+// playStories plays n variants of each story.
+func playStories(t *testing.T, list []story, n uint64) {
 	var seeds []uint64
-	for _, st := range stories {
-		for v := range variants {
-			if v == 0 && !raceEnabled && isFaultySeed(st) {
-				continue // TestSim plays the same run
-			}
+	for _, st := range list {
+		for v := range n {
 			seeds = append(seeds, storySeed(st.about, v))
 		}
 	}
-	play(t, seeds, time.Time{})
+	play(t, seeds)
 }
 
-// isFaultySeed reports whether the recorded schedule of a story is still that of a seed in faulty.
-func isFaultySeed(st story) bool {
-	return slices.Contains(faulty, st.in.seed) && newSchedule(st.in.seed).String() == newSchedule(storySeed(st.about, 0)).String()
-}
-
-// faulty has the seeds above fixedSeeds that have found a fault. TestSim always plays them. Each fault has one story.
+// faulty has the seeds above fixedSeeds that have found a fault. Each fault has one story, which the short tier
+// plays.
 var faulty = slices.Concat(oldFaulty, []uint64{718, 797, 1798330828038674394, 1798330828038675361, 1798330828038675952})
 
 // oldFaulty has those that found their fault without marsadm failover. They keep their schedules, as the fixed
@@ -140,93 +111,8 @@ var oldFaulty = []uint64{
 	1798239853616162069, 1798239853616162147, 1798239853616162386, 1798239853616163002,
 }
 
-const (
-	// Beside the faulty seeds, the short tier plays the first shortSeeds. The complete suite plays the first fixedSeeds,
-	// and newSeeds more.
-	shortSeeds, fixedSeeds, newSeeds = 50, 200, 1800
-	// raceSeeds is the number of seeds with the race detector.
-	raceSeeds = 6
-)
-
-// budget lists the seeds to play: the fixed ones, or those of -sim.seeds or MARS_SIM, which is a number of seeds or a
-// duration. After the last seed, play continues with the next numbers until that time is over.
-func budget(t *testing.T) (seeds []uint64, until time.Time) {
-	count := func(first uint64, n int) {
-		for i := range uint64(n) {
-			seeds = append(seeds, first+i)
-		}
-	}
-	v := os.Getenv("MARS_SIM")
-	switch n, err := strconv.Atoi(v); {
-	case *seedsFlag > 0:
-		count(*firstFlag, *seedsFlag)
-	case v != "" && err == nil:
-		count(*firstFlag, n)
-	case v != "":
-		d, err := time.ParseDuration(v)
-		if err != nil {
-			t.Fatalf("MARS_SIM=%q: want a number of seeds or a time", v)
-		}
-		return []uint64{testutil.Seed(t)}, time.Now().Add(d)
-	case raceEnabled:
-		count(1, raceSeeds)
-		if testing.Short() {
-			seeds = seeds[:2]
-		}
-	case testing.Short():
-		seeds = slices.Clone(faulty)
-		count(1, shortSeeds)
-	default:
-		seeds = slices.Clone(faulty)
-		count(1, fixedSeeds)
-		count(testutil.Seed(t), newSeeds)
-	}
-	return seeds, time.Time{}
-}
-
-// play runs seeds in parallel on all cores, and reports each one with a finding.
-func play(t *testing.T, seeds []uint64, until time.Time) {
-	began := time.Now()
-	var mu sync.Mutex
-	var sum stats
-	played := 0
-	next := int(share)
-	t.Run("seeds", func(t *testing.T) {
-		for i := range runtime.GOMAXPROCS(0) {
-			t.Run(fmt.Sprint("core", i), func(t *testing.T) {
-				t.Parallel()
-				for {
-					mu.Lock()
-					i := next
-					next += int(shares)
-					mu.Unlock()
-					over := max(0, i-len(seeds)+1)
-					if over > 0 && !time.Now().Before(until) {
-						return
-					}
-					seed := seeds[i-over] + uint64(over)
-					s := newSchedule(seed)
-					if *kindFlag != "" && !slices.ContainsFunc(s.events, func(e event) bool { return e.kind.String() == *kindFlag }) {
-						continue
-					}
-					log := &record{}
-					r := run(t, s, options{log: log})
-					mu.Lock()
-					sum.add(r.stats)
-					played++
-					mu.Unlock()
-					if *printFlag {
-						fmt.Printf("fingerprint %d %x\n", seed, log.fingerprint())
-					}
-					if len(r.found) > 0 {
-						t.Errorf("%vfound: %.1200v\nwhat happened, with the logs of the nodes: %s\nrepeat it with: %s, make it short with: go test -run TestShrink ./cmd/internal/sim -sim.seed=%d", s, r.found[0], log.save(seed), again(seed), seed)
-					}
-				}
-			})
-		}
-	})
-	t.Logf("%d seeds in %v: %+v", played, time.Since(began).Round(time.Second), sum)
-}
+// fixedSeeds is the number of first seeds whose schedules stay as they are.
+const fixedSeeds = 200
 
 func (s *stats) add(o stats) {
 	s.snapshots += o.snapshots

@@ -15,7 +15,6 @@ import (
 	"mars/internal/snapshot"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"
-	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -133,12 +132,9 @@ func snapshotSeeds(n int) (seeds []uint64) {
 	return seeds
 }
 
-// TestSnapshots plays some seeds with snapshots. In the complete suite TestSim and TestRounds play many more.
+// TestSnapshots plays some seeds with snapshots. In the other tiers TestSim and TestRounds play many more.
 func TestSnapshots(t *testing.T) {
-	if raceEnabled {
-		testutil.Long(t)
-	}
-	play(t, snapshotSeeds(6), time.Time{})
+	play(t, snapshotSeeds(6))
 }
 
 // Negative control: the check finds old data that a node does not store.

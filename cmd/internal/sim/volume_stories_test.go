@@ -13,7 +13,6 @@ import (
 	"mars/internal/schema"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"
-	"mars/internal/testkit/testutil"
 	"mars/internal/volume"
 )
 
@@ -39,18 +38,10 @@ var volumeStories = []struct {
 
 // TestVolumeStories plays each story with several seeds; -sim.seeds is their number.
 func TestVolumeStories(t *testing.T) {
-	seeds := uint64(12)
-	if *seedsFlag > 0 {
-		seeds = uint64(*seedsFlag)
-	} else if testing.Short() || raceEnabled {
-		seeds = 1
-	}
+	seeds := variants(1, 2, 12)
 	for _, st := range volumeStories {
 		t.Run(st.about, func(t *testing.T) {
 			once(t)
-			if raceEnabled {
-				testutil.Long(t)
-			}
 			t.Parallel()
 			for seed := *firstFlag; seed < *firstFlag+seeds; seed++ {
 				log := &record{}

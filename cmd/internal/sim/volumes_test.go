@@ -13,7 +13,6 @@ import (
 	growlinks "mars/internal/growth"
 	"mars/internal/schema"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/testkit/testutil"
 	"mars/internal/vfs"
 	"mars/internal/volume"
 )
@@ -174,30 +173,10 @@ var faultyWithVolumes = []uint64{
 	434207923,        // a member with paused replay does not publish what it fetches after a power cut
 }
 
-// TestVolumes plays seeds with volumes: fixed ones in the short tier, and new ones as well in the complete suite.
+// TestVolumes plays seeds with volumes.
 func TestVolumes(t *testing.T) {
-	const fixed, more = 8, 400
-	if raceEnabled {
-		testutil.Long(t)
-	}
-	var seeds []uint64
-	count := func(first, n uint64) {
-		for i := range n {
-			seeds = append(seeds, volumeSeeds+(first+i)%(roundSeeds-volumeSeeds))
-		}
-	}
-	switch {
-	case *seedsFlag > 0:
-		count(*firstFlag, uint64(*seedsFlag))
-	case raceEnabled:
-		count(1, 2)
-	default:
-		seeds = slices.Clone(faultyWithVolumes)
-		if count(1, fixed); !testing.Short() {
-			count(testutil.Seed(t), more)
-		}
-	}
-	play(t, seeds, time.Time{})
+	nth := func(n uint64) uint64 { return volumeSeeds + n%(roundSeeds-volumeSeeds) }
+	family{seed: nth, short: 3, fixed: 8, faulty: faultyWithVolumes}.test(t)
 }
 
 // Negative control: the checks find a node that flushes only the disk of the first volume.

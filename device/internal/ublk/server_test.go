@@ -25,7 +25,7 @@ var stops = flag.Int("ublk.stops", 0, "how often TestStopUnderLoad replaces the 
 // only TestUblkStops of package vmtest runs this test.
 func TestStopUnderLoad(t *testing.T) {
 	if *stops == 0 {
-		t.Skip("needs a virtual machine")
+		testutil.RunBy(t, "vmtest:TestUblkStops")
 	}
 	must := func(err error) {
 		t.Helper()

@@ -92,7 +92,7 @@ var Mutants = []Mutant{
 	{"dirs-not-synced", "directories are not synced, so created and renamed files may be lost after a power cut"},
 }
 
-// MutantPatches builds all Mutants into the product; Select chooses the active one when the program is linked.
+// MutantPatches builds all Mutants into the product; Select chooses the active one when the program starts.
 func MutantPatches() []Patch {
 	return []Patch{
 		{File: "internal/vfs/mutant.go", New: vfsMutants},
@@ -134,12 +134,12 @@ func MutantPatches() []Patch {
 	}
 }
 
-// Select is the flag for go build and go test that activates a mutant.
+// Select returns the entry of the environment that activates a mutant.
 func Select(name string) string {
 	if !slices.ContainsFunc(Mutants, func(m Mutant) bool { return m.Name == name }) {
 		panic("no mutant " + name)
 	}
-	return "-ldflags=-X mars/internal/vfs.Mutant=" + name
+	return "MARS_MUTANT=" + name
 }
 
 const clusterMutants = `package cluster
@@ -216,12 +216,13 @@ const vfsMutants = `package vfs
 
 import (
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 )
 
-// Mutant is set by the linker.
-var Mutant string
+// Mutant is the name of the active mistake.
+var Mutant = os.Getenv("MARS_MUTANT")
 
 func init() {
 	switch Mutant {

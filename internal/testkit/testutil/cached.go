@@ -31,7 +31,7 @@ func Cached(t testing.TB, name string) int64 {
 	t.Helper()
 	n, err := CachedBytes(name)
 	if errors.Is(err, errors.ErrUnsupported) {
-		t.Skip(err)
+		Skip(t, err.Error())
 	} else if err != nil {
 		t.Fatal(err)
 	}

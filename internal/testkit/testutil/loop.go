@@ -2,6 +2,7 @@ package testutil
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,7 +22,7 @@ func PlainLoopDevice(t testing.TB, size int64) (dev string) {
 	t.Helper()
 	dir := t.TempDir()
 	if out, err := exec.Command("mount", "-t", "ramfs", "ramfs", dir).CombinedOutput(); err != nil {
-		t.Skipf("no ramfs here: %v: %s", err, out)
+		Skip(t, fmt.Sprintf("no ramfs here: %v: %s", err, out))
 	}
 	t.Cleanup(func() { Unmount(t, dir) })
 	dev, _ = loopIn(t, dir, size)
@@ -36,7 +37,7 @@ func loopIn(t testing.TB, dir string, size int64) (dev, file string) {
 	}
 	out, err := exec.Command("losetup", "-f", "--show", file).CombinedOutput()
 	if err != nil {
-		t.Skipf("no loop devices here: %v: %s", err, out)
+		Skip(t, fmt.Sprintf("no loop devices here: %v: %s", err, out))
 	}
 	dev = strings.TrimSpace(string(out))
 	t.Cleanup(func() {

@@ -1,6 +1,7 @@
 package testutil
 
 import (
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -8,16 +9,23 @@ import (
 	"mars/internal/testkit/overlay"
 )
 
-// Detects checks that the tests of the current package fail when mistake is built into the product. args select the
-// tests.
+// Detects checks that the short tests of the current package fail when mistake is built into the product. args select
+// the tests.
 func Detects(t *testing.T, mistake overlay.Patch, args ...string) {
+	t.Helper()
+	DetectsIn(t, TierShort, mistake, args...)
+}
+
+// DetectsIn is Detects with the tests of the given tier.
+func DetectsIn(t *testing.T, tier Tier, mistake overlay.Patch, args ...string) {
 	t.Helper()
 	flag, err := overlay.Write(t.TempDir(), []overlay.Patch{mistake})
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.Command("go", append([]string{"test", "-short", "-vet=off", flag, "."}, args...)...).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "--- FAIL") {
+	cmd := exec.Command("go", append([]string{"test", "-vet=off", flag, "."}, args...)...)
+	cmd.Env = append(os.Environ(), "MARS_TESTS="+tier.String(), "MARS_SOAK=")
+	if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "--- FAIL") {
 		t.Errorf("no test fails with this mutant: %v\n%s", err, out)
 	}
 }

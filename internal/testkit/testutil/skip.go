@@ -1,37 +1,52 @@
 package testutil
 
 import (
-	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
 )
 
-// Skip skips the test, and adds it to the file MARS_SKIPS, whose lines make prints.
+// The beginnings of the messages of Skip and RunBy. The make targets fail on a skipped test unless its message begins
+// with one of these or is a Tier.SkipReason, because such a test may run nowhere.
+const (
+	SkipLacks = "not on this machine: "
+	SkipRunBy = "runs as a part of "
+)
+
+// RequireVariable names the variable that makes a missing program an error. The make targets set it, because they
+// install the programs.
+const RequireVariable = "MARS_REQUIRE"
+
+// Skip skips a test for which the machine lacks something, such as root or a feature of the kernel. The make targets
+// list such tests.
 func Skip(t testing.TB, why string) {
 	t.Helper()
-	why = strings.ReplaceAll(why, "\n", " ")
-	if name := os.Getenv("MARS_SKIPS"); name != "" {
-		f, err := os.OpenFile(name, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
-		if err == nil {
-			_, err = fmt.Fprintf(f, "%s: %s\n", t.Name(), why)
-			err = errors.Join(err, f.Close())
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	t.Skip(why)
+	t.Skip(SkipLacks + strings.ReplaceAll(why, "\n", " "))
 }
 
-// Program returns the path of a program that `make deps` installs. It skips the test if the program is missing.
+// RunBy skips a test that another test builds and starts in a special way. caller has the form DIRECTORY:TEST.
+func RunBy(t testing.TB, caller string) {
+	t.Helper()
+	t.Skip(SkipRunBy + caller)
+}
+
+// Missing ends a test that needs a program which `make deps` installs. The test fails in the make targets, and is
+// skipped otherwise.
+func Missing(t testing.TB, program string) {
+	t.Helper()
+	if os.Getenv(RequireVariable) != "" {
+		t.Fatalf("%s is not installed; make deps has to install it", program)
+	}
+	Skip(t, program+" is not installed")
+}
+
+// Program returns the path of a program that `make deps` installs, and calls Missing if there is none.
 func Program(t testing.TB, name string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
 	if err != nil {
-		Skip(t, name+" is not installed")
+		Missing(t, name)
 	}
 	return path
 }

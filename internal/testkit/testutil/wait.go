@@ -15,13 +15,22 @@ import (
 // for a busy machine.
 const Patience = 2 * time.Minute
 
-// WaitFor polls cond every few milliseconds until it is true, and fails the test with what after the deadline. Tests
+const (
+	// pollShare is how many times longer WaitFor pauses than the condition has taken. A condition that starts a program
+	// would otherwise use a third of a processor.
+	pollShare = 10
+	// maxPause limits that pause.
+	maxPause = 400 * time.Millisecond
+)
+
+// WaitFor polls cond, at first every millisecond, until it is true, and fails the test with what after the deadline. Tests
 // use it instead of sleeping. While the machine is overloaded, time counts in part only: everything takes longer then.
 func WaitFor(t testing.TB, deadline time.Duration, what string, cond func() bool) {
 	t.Helper()
 	begin := time.Now()
 	left, last := deadline, begin
 	for pause := time.Millisecond; ; pause = min(pause*2, 50*time.Millisecond) {
+		asked := time.Now()
 		if cond() {
 			return
 		}
@@ -30,7 +39,7 @@ func WaitFor(t testing.TB, deadline time.Duration, what string, cond func() bool
 		if left < 0 {
 			t.Fatalf("not reached within %v: %s", now.Sub(begin).Round(time.Millisecond), what)
 		}
-		time.Sleep(pause)
+		time.Sleep(max(pause, min(pollShare*now.Sub(asked), now.Sub(begin)/4, maxPause)))
 	}
 }
 
@@ -60,11 +69,11 @@ func overload() float64 {
 }
 
 // Seed returns the seed of a randomised test: MARS_SEED if set, otherwise always 1 in the short tier, which thus gives
-// the same result each time, and a new one in the complete suite. It logs the seed, so that a failure can be repeated.
+// the same result each time, and a new one in the other tiers. It logs the seed, so that a failure can be repeated.
 func Seed(t testing.TB) uint64 {
 	t.Helper()
 	seed := uint64(time.Now().UnixNano())
-	if testing.Short() {
+	if Short() {
 		seed = 1
 	}
 	if s := os.Getenv("MARS_SEED"); s != "" {
@@ -76,12 +85,4 @@ func Seed(t testing.TB) uint64 {
 	}
 	t.Logf("seed %d (repeat with MARS_SEED=%d)", seed, seed)
 	return seed
-}
-
-// Long skips the test in the short tier: `make test` passes -short, `make test-all` does not.
-func Long(t testing.TB) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("long test, part of make test-all")
-	}
 }

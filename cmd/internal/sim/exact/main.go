@@ -3,7 +3,7 @@
 //	go run ./cmd/internal/sim/exact -test.run TestSim$ -sim.seeds=2000
 //	go run ./cmd/internal/sim/exact -test.run TestSim$ -sim.seed=N     // replays one
 //
-// It builds the tests of package sim with a runtime that makes the same choices in each run (runtime.go), and runs one
+// It builds the tests of package sim with a runtime that makes the same choices in each run (overlay.WriteExact), and runs one
 // process on one processor for each core.
 package main
 
@@ -14,41 +14,23 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/testutil"
 )
 
-// build compiles the tests of package sim into dir, with a mutant of the product unless its name is empty.
-func build(dir, mutant string) (binary string, err error) {
-	goroot, err := exec.Command("go", "env", "GOROOT").Output()
-	if err != nil {
-		return "", fmt.Errorf("go env GOROOT: %w", err)
-	}
-	binary = filepath.Join(dir, "sim.test")
-	args := []string{"test", "-c", "-vet=off", "-o", binary}
-	exact := slices.Clone(runtimePatches)
-	for i := range exact {
-		exact[i].File = filepath.Join(strings.TrimSpace(string(goroot)), "src", exact[i].File)
-	}
-	product := productPatches
-	if mutant != "" {
-		product = slices.Concat(product, overlay.MutantPatches())
-		args = append(args, overlay.Select(mutant))
-	}
-	flag, err := overlay.Write(dir, slices.Concat(exact, product))
-	if errors.Is(err, overlay.ErrNoMatch) { // another release of Go
-		fmt.Fprintln(os.Stderr, "exact: without the patches of the runtime a seed can run differently each time:", err)
-		flag, err = overlay.Write(dir, product)
-	}
+// build compiles the tests of package sim into dir, with the given changes of the product.
+func build(dir string, patches []overlay.Patch) (binary string, err error) {
+	flag, err := overlay.WriteExact(dir, patches)
 	if err != nil {
 		return "", err
 	}
-	if err := command("go", append(args, flag, "mars/cmd/internal/sim")...).Run(); err != nil {
+	binary = filepath.Join(dir, "sim.test")
+	if err := command("go", "test", "-c", "-vet=off", "-o", binary, flag, "mars/cmd/internal/sim").Run(); err != nil {
 		return "", fmt.Errorf("build the simulation: %w", err)
 	}
 	return binary, nil
@@ -60,7 +42,7 @@ func run(args []string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	binary, err := build(dir, "")
+	binary, err := build(dir, nil)
 	if err != nil {
 		return err
 	}
@@ -69,7 +51,7 @@ func run(args []string) error {
 		shares = 1
 	}
 	// All processes draw the new seeds from one number.
-	if os.Getenv("MARS_SEED") == "" && !slices.Contains(args, "-test.short") {
+	if os.Getenv("MARS_SEED") == "" && !testutil.Short() {
 		os.Setenv("MARS_SEED", strconv.FormatInt(time.Now().UnixNano(), 10))
 	}
 	errs := make([]error, shares)

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"maps"
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -12,24 +13,11 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestSimulation runs the tests of package sim in a build that can repeat a run exactly.
-func TestSimulation(t *testing.T) {
-	args := []string{"-test.timeout=0"}
-	if testing.Short() {
-		args = append(args, "-test.short")
-	}
-	if err := run(args); err != nil {
-		t.Error(err)
-	}
-}
-
 // TestRepeatable: a seed gives the same trace and the same logs in another process, whichever seeds were played before it.
 func TestRepeatable(t *testing.T) {
-	seeds := 100
-	if testing.Short() {
-		seeds = 10
-	}
-	binary, err := build(t.TempDir(), "")
+	testutil.Long(t)
+	seeds := testutil.ByTier(0, 10, 100)
+	binary, err := build(t.TempDir(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,20 +47,22 @@ func TestRepeatable(t *testing.T) {
 	}
 }
 
-// TestProductMutants builds the product with one mistake at a time. The simulation must detect each of them.
+// TestProductMutants runs the product with one mistake at a time. The simulation must detect each of them.
 func TestProductMutants(t *testing.T) {
 	testutil.Long(t)
+	binary, err := build(t.TempDir(), overlay.MutantPatches())
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, m := range []string{
 		"older-stamp-wins", "tombstones-lost", "sync-source-by-name", "peers-tell-membership", "peers-tell-position", "lost-log-ignored",
 		"any-disk", "names-identify-logs", "engine-admits-all", "new-part-not-zeroed", "successor-lacks-writes", "old-disk-first",
 		"clone-stays", "old-membership-counts", "wall-clock-stamps", "lag-by-stamps", "delay-by-stamps",
 	} {
 		t.Run(m, func(t *testing.T) {
-			binary, err := build(t.TempDir(), m)
-			if err != nil {
-				t.Fatal(err)
-			}
-			out, err := exec.Command(binary, "-test.run=^TestProductMutant$", "-test.v", "-sim.share=0/1", "-sim.mutant="+m).CombinedOutput()
+			cmd := exec.Command(binary, "-test.run=^TestProductMutant$", "-test.v", "-sim.share=0/1", "-sim.mutant="+m)
+			cmd.Env = append(os.Environ(), overlay.Select(m))
+			out, err := cmd.CombinedOutput()
 			if err != nil {
 				t.Fatalf("%v\n%s", err, out)
 			}

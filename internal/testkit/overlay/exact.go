@@ -1,10 +1,38 @@
-package main
+package overlay
 
-import "mars/internal/testkit/overlay"
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// WriteExact is Write for a build in which a simulation runs the same way each time. If this release of Go does not fit
+// the patches of the runtime, it prints a warning and leaves them out.
+func WriteExact(dir string, more []Patch) (flag string, err error) {
+	goroot, err := exec.Command("go", "env", "GOROOT").Output()
+	if err != nil {
+		return "", fmt.Errorf("go env GOROOT: %w", err)
+	}
+	exact := slices.Clone(runtimePatches)
+	for i := range exact {
+		exact[i].File = filepath.Join(strings.TrimSpace(string(goroot)), "src", exact[i].File)
+	}
+	product := slices.Concat(productPatches, more)
+	flag, err = Write(dir, slices.Concat(exact, product))
+	if errors.Is(err, ErrNoMatch) {
+		fmt.Fprintln(os.Stderr, "without the patches of the runtime a seed can run differently each time:", err)
+		return Write(dir, product)
+	}
+	return flag, err
+}
 
 // runtimePatches change the standard library so that the run of a synctest bubble on one processor depends on nothing
 // outside it: not on the process, on earlier bubbles, or on the load of the machine. The names are relative to GOROOT/src.
-var runtimePatches = []overlay.Patch{
+var runtimePatches = []Patch{
 	// Each bubble begins with the same random numbers. They order ready cases of a select and timers of one instant, and feed math/rand.
 	{File: "runtime/rand.go", Old: "// randinit initializes", New: bubbleRand + "// randinit initializes"},
 	{File: "runtime/synctest.go", Old: "	active  int // other sources of activity\n", New: "	active  int // other sources of activity\n	draws   uint64\n"},
@@ -43,7 +71,7 @@ var runtimePatches = []overlay.Patch{
 }
 
 // productPatches make a server close its connections in the order of their addresses, not in that of a map of pointers.
-var productPatches = []overlay.Patch{
+var productPatches = []Patch{
 	{File: "transport/server.go", Old: "does not read.\n	for c := range s.conns {", New: "does not read.\n	for _, c := range s.sortedConns() {"},
 	{File: "transport/exact.go", New: `package transport
 

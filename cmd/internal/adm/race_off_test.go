@@ -1,5 +1,0 @@
-//go:build !race
-
-package adm
-
-const raceEnabled = false

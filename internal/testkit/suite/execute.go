@@ -1,0 +1,122 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/testutil"
+)
+
+// hangLimit ends a package that hangs, with the stacks of its goroutines. It is four times the length of a part.
+const hangLimit = 40 * time.Minute
+
+// report is the result of a part.
+type report struct {
+	results
+	part               *part
+	reused             bool // the results are those of an earlier run
+	processor, elapsed time.Duration
+	err                error
+}
+
+// execute runs a part. Each of its scenarios runs for the given time.
+func (s *suite) execute(p *part, scenario time.Duration) (r report) {
+	r.part = p
+	began := time.Now()
+	digest, err := s.digest(p)
+	if gone := os.Remove(s.file(p, ".passed")); !errors.Is(gone, fs.ErrNotExist) {
+		err = errors.Join(err, gone)
+	}
+	if err == nil {
+		r.processor, err = s.runCommands(p, scenario)
+	}
+	r.elapsed, r.err = time.Since(began), errors.Join(err, s.judge(&r))
+	if r.err == nil {
+		r.err = s.notePassed(p, digest)
+	}
+	return r
+}
+
+// runCommands runs all commands of a part, also after one has failed, and writes their output to the part's log. It
+// returns the processor time of the commands and of the processes that they have waited for.
+func (s *suite) runCommands(p *part, scenario time.Duration) (processor time.Duration, err error) {
+	log, err := os.Create(s.file(p, ".log"))
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, log.Close()) }()
+	scratch, err := os.MkdirTemp("", "suite")
+	if err != nil {
+		return 0, err
+	}
+	defer os.RemoveAll(scratch)
+	lines, err := s.commands(p, scratch)
+	env := slices.Concat(os.Environ(), p.env, []string{"MARS_TESTS=" + p.runsAs().String(), testutil.RequireVariable + "=1"})
+	if p.scenarios > 0 {
+		env = append(env, "MARS_SOAK="+scenario.Round(time.Second).String())
+	}
+	for _, line := range lines {
+		cmd := exec.Command(line[0], line[1:]...)
+		cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = s.root, env, log, log
+		if failed := cmd.Run(); failed != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", strings.Join(line[:min(2, len(line))], " "), failed))
+		}
+		if state := cmd.ProcessState; state != nil {
+			processor += state.UserTime() + state.SystemTime()
+		}
+	}
+	return processor, err
+}
+
+// commands returns the command lines of a part. They may need files in the directory scratch.
+func (s *suite) commands(p *part, scratch string) (lines [][]string, err error) {
+	if p.command != nil {
+		return [][]string{p.command}, nil
+	}
+	limit := hangLimit
+	if p.tier == testutil.TierSoak {
+		limit = 0
+	}
+	// The cache of go test does not know the programs that a test builds. The linters include go vet.
+	goTest := []string{"go", "test", "-json", "-count=1", "-vet=off", "-timeout=" + limit.String()}
+	var testFlags []string
+	if p.race {
+		goTest = append(goTest, "-race")
+	}
+	if p.exact {
+		flag, err := overlay.WriteExact(scratch, nil)
+		if err != nil {
+			return nil, err
+		}
+		goTest, testFlags = append(goTest, flag), []string{"-sim.share=0/1"}
+	}
+	for _, b := range p.batches(s.catalog) {
+		line := slices.Concat(goTest, b.packages, testFlags)
+		if b.names != nil {
+			line = append(line, "-run=^("+strings.Join(b.names, "|")+")$")
+		}
+		lines = append(lines, line)
+	}
+	return lines, nil
+}
+
+// judge reads the log of a part into r. It returns an error for each skipped test that runs nowhere else.
+func (s *suite) judge(r *report) error {
+	log, err := os.Open(s.file(r.part, ".log"))
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	r.results, err = readResults(log)
+	for _, o := range r.skipped {
+		err = errors.Join(err, checkSkip(s.parts, s.catalog, o))
+	}
+	return err
+}

@@ -1,0 +1,148 @@
+package main
+
+import (
+	"slices"
+	"time"
+
+	"mars/internal/testkit/testutil"
+)
+
+// parts is the table of all parts. Within a tier they start in this order, so long ones stand first.
+var parts = slices.Concat(inTier(testutil.TierShort, shortParts), inTier(testutil.TierAll, longParts), inTier(testutil.TierSoak, soakParts))
+
+func inTier(tier testutil.Tier, list []part) []part {
+	list = slices.Clone(list)
+	for i := range list {
+		list[i].tier = tier
+	}
+	return list
+}
+
+const (
+	sim    = "cmd/internal/sim"
+	minute = time.Minute
+	second = time.Second
+)
+
+var (
+	// special has the tests that only parts of their own run.
+	special = []string{"e2e/...", "vmtest", sim, "device/sweep"}
+
+	// concurrent has the tests in which many goroutines share state. make test runs them with the race detector.
+	concurrent = []string{
+		"device", "device/nbd", "device/internal/...", "transport", "logfile", "symlinktree", "internal/snapshot",
+		"cluster/internal/peers", "cluster:TestLifeByLinks", "cluster:TestSplitBrainByLinks", "cluster:TestResizeByLinks",
+		"cluster:TestBlockDeviceHandover", "cluster:TestAbandonUnderLoad", "cluster:TestSyncModes", "cluster:TestSlowStart",
+		"cluster:TestEmergencyByFullLog", "cluster:TestSnapshotLife", "cluster:TestRewind", "cluster:TestVerifyVolumes",
+		"cluster:TestVolumeIsAddedInUse", "cluster:TestMergeByLinks", "cluster:TestDamagedCopyHeals",
+	}
+
+	seeds   = []string{sim + ":TestSim", sim + ":TestRounds", sim + ":TestVolumes"}
+	stories = []string{sim + ":TestStories", sim + ":TestRoundStories"}
+
+	// everything is the value of part.reads for a part that reads all documents and tests.
+	everything = []string{""}
+	manual     = []string{"README.md", "CHANGELOG.md", "docs/"}
+)
+
+var shortParts = []part{
+	{name: "e2e", about: "real programs and foreign clients, one test for each feature", budget: 3 * minute,
+		tests: []string{"e2e", "e2e/csi"}, waits: true, reads: manual},
+	{name: "sim", about: "simulated clusters: each story once, 25 seeds, the mutants", budget: 2*minute + 30*second,
+		tests: []string{sim}, exact: true},
+	{name: "race", about: "the race detector where goroutines share state", budget: 3 * minute,
+		tests: concurrent, race: true, reads: manual},
+	{name: "unit", about: "all other short tests", budget: 4 * minute,
+		tests: []string{"cmd/internal/adm", "cluster", "..."}, except: slices.Concat(special, concurrent), reads: everything},
+	{name: "lint", about: "gofmt, go vet, staticcheck, go mod tidy", budget: minute,
+		command: []string{"make", "--no-print-directory", "lint"}, reads: everything},
+	{name: "sweep", about: "a sample of the crash points, and their mutants", budget: 30 * second,
+		tests: []string{"device/sweep"}},
+}
+
+// e2eGroups divides the tests with real programs by feature. The budgets are those of the tier all.
+var e2eGroups = []part{
+	{name: "advice", budget: 5 * minute, tests: []string{"e2e/advice_*"}},
+	{name: "cluster", budget: 5 * minute, tests: []string{"e2e/cli_*", "e2e/cluster_*", "e2e/trust_*", "e2e/status_*", "e2e/harness_*"}},
+	{name: "roles", budget: 5 * minute, tests: []string{"e2e/failover_*", "e2e/scenario_*", "e2e/network_*"}},
+	{name: "storage", budget: 5 * minute, tests: []string{"e2e/device_*", "e2e/disk_*", "e2e/log_*", "e2e/space_*", "e2e/sync_*"}},
+	{name: "power", budget: 5 * minute, tests: []string{"e2e/power_*", "e2e/released_*"}},
+	{name: "features", budget: 5 * minute, tests: []string{"e2e/pools_*", "e2e/snapshot_*", "e2e/verify_*", "e2e/volumes_*"}},
+	{name: "services", budget: 5 * minute, tests: []string{"e2e/manual_*", "e2e/service_*", "e2e/libvirt_*"}},
+	{name: "csi", budget: 5 * minute, tests: []string{"e2e/csi"}},
+}
+
+// e2eParts returns a part for each of e2eGroups. change adapts it to a tier.
+func e2eParts(change func(p *part)) []part {
+	list := slices.Clone(e2eGroups)
+	for i := range list {
+		p := &list[i]
+		p.name, p.about, p.waits, p.reads = "e2e-"+p.name, "real programs: "+p.name, true, manual
+		change(p)
+	}
+	return list
+}
+
+var longParts = slices.Concat(e2eParts(func(*part) {}), []part{
+	{name: "sim-seeds", about: "the fixed and faulty seeds, then new ones for a minute", budget: 4 * minute,
+		tests: seeds[:1], exact: true},
+	{name: "sim-rounds", about: "the same with several rounds, and with volumes", budget: 3 * minute,
+		tests: seeds[1:], exact: true},
+	{name: "sim-stories", about: "the schedules that have found a fault, in three variants", budget: 3 * minute,
+		tests: stories, exact: true},
+	{name: "sim-scripts", about: "scripted simulations with more seeds", budget: 3 * minute,
+		tests: []string{sim}, except: slices.Concat(seeds, stories), exact: true},
+	{name: "sim-mutants", about: "mistakes in the product that the simulation must find; exact repetition", budget: 3 * minute,
+		tests: []string{sim + "/exact"}, reads: []string{sim}},
+	{name: "unit-cluster", about: "long tests and mutants of nodes", budget: 6 * minute,
+		tests: []string{"cluster", "cluster/..."}, reads: manual},
+	{name: "unit-other", about: "long tests and mutants of all other packages", budget: 6 * minute,
+		tests: []string{"device", "..."}, except: slices.Concat(special, []string{"cluster/...", sim + "/exact"}), reads: everything},
+	{name: "race-cluster", about: "the short tests of nodes, with the race detector", budget: 4 * minute,
+		tests: []string{"cluster", "cluster/...", sim + ":TestSnapshots"}, except: concurrent, race: true, onlyShort: true, reads: manual},
+	{name: "race-other", about: "the other short tests, with the race detector", budget: 6 * minute,
+		tests:  []string{"cmd/internal/adm", "..."},
+		except: slices.Concat(special, concurrent, []string{"cluster/...", "cmd/internal/csi/driver"}),
+		race:   true, onlyShort: true, reads: everything},
+	{name: "sweep-all", about: "20,000 crash points or more", budget: 4 * minute, tests: []string{"device/sweep"}},
+	{name: "vm", about: "a stock kernel in virtual machines: restart, power cut, handover", budget: 9 * minute,
+		tests: []string{"vmtest"}, except: slices.Concat(ublkOnly, measurements), env: []string{"VMTEST=require"}, alone: true},
+})
+
+var (
+	ublkOnly     = []string{"vmtest/ublk_*"}
+	measurements = []string{"vmtest/speed_*"}
+	// withoutUblk has the tests of virtual machines that do not depend on the driver, or need that of NBD.
+	withoutUblk = []string{"vmtest/boot_*", "vmtest:TestPacemaker", "vmtest:TestFromDRBD", "vmtest:TestCSI", "vmtest:TestExpiry"}
+	vmReads     = []string{"docs/FROM-DRBD.md", "cmd/marsd/", "device/internal/ublk/", "e2e/csi/"}
+)
+
+var soakParts = slices.Concat([]part{
+	{name: "seeds", about: "new seeds of the simulation", tests: seeds[:1], exact: true, scenarios: 1},
+	{name: "seeds-rounds", about: "the same with several rounds, and with volumes", tests: seeds[1:], exact: true, scenarios: 2},
+	{name: "seeds-race", about: "new seeds with the race detector", tests: seeds[:1], race: true, scenarios: 1},
+	{name: "crash-points", about: "new crash points", tests: []string{"device/sweep:TestSweep"}, scenarios: 1},
+	{name: "kills", about: "real programs under load, which are killed and cut off again and again", scenarios: 1, waits: true,
+		tests: []string{"e2e:TestPrimaryKilled", "e2e:TestSecondaryKilled", "e2e:TestCutAndHeal"}},
+
+	{name: "sim-variants", about: "all variants of the stories and scripts", budget: 30 * minute,
+		tests: []string{sim}, except: seeds, exact: true},
+	{name: "kubernetes", about: "the image and the manifests on Kubernetes", budget: 20 * minute,
+		tests: []string{"e2e/kubernetes"}, alone: true, reads: manual},
+	{name: "vm-nbd", about: "all virtual machines with the NBD driver", budget: 60 * minute, reads: vmReads,
+		tests: []string{"vmtest"}, except: slices.Concat(ublkOnly, measurements), env: []string{"VMTEST=require"}, alone: true},
+	{name: "vm-ublk", about: "the same with ublk", budget: 50 * minute, reads: vmReads,
+		tests: []string{"vmtest"}, except: slices.Concat(withoutUblk, measurements), env: []string{"VMTEST=require,ublk"}, alone: true},
+	{name: "vm-debian", about: "the default kernel of this Debian", budget: 10 * minute, reads: vmReads, alone: true,
+		tests: []string{"vmtest:TestMachine", "vmtest:TestDriver"}, env: []string{"VMTEST=require", "VMTEST_KERNEL=linux-image-cloud-amd64"}},
+	{name: "speed-vm", about: "the measurements beside DRBD, which check no figure", budget: 40 * minute,
+		tests: measurements, env: []string{"VMTEST=require,speed"}, alone: true},
+	{name: "limits", about: "an index of 100 GiB, and ten minutes of overload", budget: 10 * minute, env: []string{"MARS_SOAK=10m"},
+		tests: []string{"device:TestMemoryBound", "bench/spindle:TestOverload"}},
+	{name: "race-long", about: "the long unit tests with the race detector", budget: 40 * minute, race: true, reads: everything,
+		tests: []string{"..."}, except: slices.Concat(special, []string{sim + "/exact", "device:TestMemoryBound", "bench/spindle"})},
+}, e2eParts(func(p *part) {
+	p.about += ", in their long forms and with the race detector"
+	p.budget, p.race, p.env = 6*p.budget, true, []string{"MARS_SOAK=1m"}
+	p.name += "-race"
+}))
