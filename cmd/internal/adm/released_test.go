@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -50,7 +51,11 @@ func interfaceOfScripts() map[string]bool {
 	for _, m := range macro.All() {
 		items["view "+m.Name+" "+macro.KindOf(m.Name).Key()] = true
 	}
-	for name, doc := range map[string]any{"view": viewDocument{}, "view-NAME": macroDocument{}, "check": checkDocument{}, "why": whyDocument{}, "tree": treeDocument{}, "log-dump": logfile.DumpRecord{}, "log-dump-defect": logfile.DumpDefect{}} {
+	for name, doc := range map[string]any{
+		"view": viewDocument{}, "view-NAME": macroDocument{}, "check": checkDocument{}, "why": whyDocument{}, "tree": treeDocument{},
+		"status": statusDocument{}, "history": historyDocument{}, "snapshot-list": snapshotDocument{}, "timeline": timelineDocument{},
+		"result": resultDocument{}, "log-dump": logfile.DumpRecord{}, "log-dump-defect": logfile.DumpDefect{},
+	} {
 		addKeys(items, "json "+name+" ", reflect.TypeOf(doc))
 	}
 	return items
@@ -58,11 +63,17 @@ func interfaceOfScripts() map[string]bool {
 
 // addKeys adds the keys of a JSON object, and of the objects in it.
 func addKeys(items map[string]bool, prefix string, t reflect.Type) {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
 	for i := range t.NumField() {
 		f := t.Field(i)
 		key, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if f.Anonymous && key == "" {
 			addKeys(items, prefix, f.Type)
+			continue
+		}
+		if !f.IsExported() || key == "-" {
 			continue
 		}
 		path, of := prefix+key, f.Type
@@ -71,6 +82,9 @@ func addKeys(items map[string]bool, prefix string, t reflect.Type) {
 				path += "[]"
 			}
 			of = of.Elem()
+		}
+		if of == reflect.TypeFor[time.Time]() {
+			of = reflect.TypeFor[string]()
 		}
 		switch of.Kind() {
 		case reflect.Struct:
