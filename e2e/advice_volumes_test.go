@@ -66,7 +66,7 @@ func TestAdviceVolumes(t *testing.T) {
 		"downgraded": func(_ *Cluster, a, b *Node) {
 			present := b.Bin
 			b.Stop()
-			b.Bin = releasedBin(b.t, released[len(released)-1])
+			b.Bin = releasedBin(b.t, olderReleases[len(olderReleases)-1])
 			b.Start()
 			b.Bin = present // the advice is to install it
 			a.follow("volumes-older-release")

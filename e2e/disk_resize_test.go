@@ -66,7 +66,7 @@ func TestResizeKeepsReplicas(t *testing.T) {
 // the primary, all others copy. A member that went back to that version meanwhile does not zero what it has replayed.
 func TestResizeWithReleasedMember(t *testing.T) {
 	testutil.Long(t)
-	for _, version := range released {
+	for _, version := range olderReleases {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			x := newTrio(t)

@@ -5,40 +5,13 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"mars/symlinktree"
 )
-
-// released lists the versions with which today's version must stay compatible: it opens their trees, logs and disks,
-// and works with them in one cluster.
-var released = []string{"9cf02c3", "a87efb3"}
-
-// releasedBin builds marsd and marsadm of a released version from the history of the repository.
-func releasedBin(t testing.TB, version string) string {
-	t.Helper()
-	releasedMu.Lock()
-	defer releasedMu.Unlock()
-	dir := filepath.Join(bin, version)
-	if _, err := os.Stat(dir); err == nil {
-		return dir
-	}
-	if exec.Command("git", "cat-file", "-e", version+"^{commit}").Run() != nil {
-		skip(t, "this clone does not have the released version "+version)
-	}
-	src := t.TempDir()
-	script := `git -C .. archive "$1" | tar -x -C "$2" && cd "$2" && go build -trimpath -o "$3/" ./cmd/marsd ./cmd/marsadm`
-	if out, err := exec.Command("bash", "-o", "pipefail", "-c", script, "-", version, src, dir).CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", version, err, out)
-	}
-	return dir
-}
-
-var releasedMu sync.Mutex
 
 // releasedCluster restores a recorded cluster of a released version with addresses for this test. sums has the SHA-256
 // of each device, by node and resource.
@@ -58,6 +31,11 @@ func releasedCluster(t *testing.T, version string) (c *Cluster, sums map[string]
 	for _, n := range c.Nodes {
 		if err := os.WriteFile(n.secret(), readFile(t, filepath.Join(c.dir, "secret")), 0o600); err != nil {
 			t.Fatal(err)
+		}
+		if key := filepath.Join(c.dir, filepath.Base(n.keyFile())); !slices.Contains(olderReleases, version) {
+			if err := os.Rename(key, n.keyFile()); err != nil {
+				t.Fatal(err)
+			}
 		}
 		for _, r := range []string{"r1", "r2", "r3"} {
 			for _, o := range c.Nodes {

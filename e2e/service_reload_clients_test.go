@@ -259,12 +259,12 @@ func TestReloadAndRole(t *testing.T) {
 	}
 }
 
-// TestReloadReleased: a reload from a released version and back to it works. Those versions do not keep the clients of
+// TestReloadReleased: a reload from an older release and back to it works. Those versions do not keep the clients of
 // the sockets: they get an error and do not hang. A device of attach-fuse that fails in this way is reported.
 func TestReloadReleased(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	for _, version := range released {
+	for _, version := range olderReleases {
 		t.Run(version, func(t *testing.T) {
 			a := NewCluster(t, 1).Nodes[0]
 			a.Stop()

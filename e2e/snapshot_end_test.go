@@ -192,7 +192,7 @@ func TestSnapshotEmergency(t *testing.T) {
 func TestSnapshotAndReleasedVersion(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	for _, version := range released {
+	for _, version := range olderReleases {
 		t.Run(version, func(t *testing.T) {
 			c := NewCluster(t, 2, WithArgs(fastArgs...))
 			a, b := c.Nodes[0], c.Nodes[1]

@@ -444,7 +444,7 @@ func TestOnlyLocalUnitsStart(t *testing.T) {
 // While an older release runs on a node, status says so. After its upgrade its key is pinned, and its units still start.
 func TestTrustAfterUpgrade(t *testing.T) {
 	testutil.Long(t)
-	for _, version := range released {
+	for _, version := range olderReleases {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			c := NewCluster(t, 3, Apart(), WithArgs(fastArgs...))

@@ -352,7 +352,7 @@ func TestRewindAfterRepair(t *testing.T) {
 // recovery and in its log tools, and gets the ranges of a repair.
 func TestVerifyWithReleasedMember(t *testing.T) {
 	testutil.Long(t)
-	for _, version := range released {
+	for _, version := range olderReleases {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			c := NewCluster(t, 3, Apart(), WithArgs(fastArgs...))

@@ -204,7 +204,7 @@ func TestTakeoverWithoutVolume(t *testing.T) {
 // gets no data. After a restart it does not open its disk.
 func TestVolumesWithReleasedMember(t *testing.T) {
 	testutil.Long(t)
-	for _, version := range released {
+	for _, version := range olderReleases {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			x := NewCluster(t, 2)

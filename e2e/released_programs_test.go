@@ -1,0 +1,106 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+)
+
+// released lists the versions with which today's version must stay compatible: it opens their trees, logs and disks,
+// and works with them in one cluster.
+var released = []string{"9cf02c3", "a87efb3", "f0946ea"}
+
+// olderReleases are the versions 0.1 and 0.2, which status calls "older". They have no node keys, volumes, pools,
+// snapshots or verify, and a reload disconnects their clients.
+var olderReleases = released[:2]
+
+var releasedMu sync.Mutex
+
+// releasedBin returns a directory with marsd and marsadm of a released version. It is below bin, so that leftovers
+// finds their processes.
+func releasedBin(t testing.TB, version string) string {
+	t.Helper()
+	releasedMu.Lock()
+	defer releasedMu.Unlock()
+	dir := filepath.Join(bin, version)
+	if _, err := os.Stat(dir); err == nil {
+		return dir
+	}
+	if exec.Command("git", "cat-file", "-e", version+"^{commit}").Run() != nil {
+		skip(t, "this clone does not have the released version "+version)
+	}
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		cache = bin
+	}
+	cached := filepath.Join(cache, "mars-released", strings.Join([]string{version, runtime.Version(), runtime.GOARCH}, "-"))
+	if err := buildOnce(cached, func(to string) error { return buildReleased(version, t.TempDir(), to) }); err != nil {
+		t.Fatalf("build %s: %v", version, err)
+	}
+	tool(t, "cp", "-r", cached, dir)
+	return dir
+}
+
+// buildReleased builds the programs of a version from the history of the repository. src is an empty directory.
+func buildReleased(version, src, to string) error {
+	script := `git -C .. archive "$1" | tar -x -C "$2" && cd "$2" && go build -trimpath -o "$3/" ./cmd/marsd ./cmd/marsadm && sync "$3"/*`
+	if out, err := exec.Command("bash", "-o", "pipefail", "-c", script, "-", version, src, to).CombinedOutput(); err != nil {
+		return fmt.Errorf("%w\n%s", err, out)
+	}
+	return nil
+}
+
+// buildOnce lets build create the directory dir, unless that exists. Other processes wait meanwhile. dir appears only
+// when it is complete.
+func buildOnce(dir string, build func(to string) error) error {
+	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
+		return err
+	}
+	lock, err := os.OpenFile(dir+".lock", os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		return err
+	}
+	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	partial := dir + ".partial"
+	if err := errors.Join(os.RemoveAll(partial), os.Mkdir(partial, 0o700)); err != nil {
+		return err
+	}
+	if err := build(partial); err != nil {
+		return err
+	}
+	return os.Rename(partial, dir)
+}
+
+// TestBuildOnce: the files of a failed build are not used, and only one of several concurrent callers builds.
+func TestBuildOnce(t *testing.T) {
+	dir, failure := filepath.Join(t.TempDir(), "cache", "programs"), errors.New("no compiler")
+	if err := buildOnce(dir, func(to string) error { return errors.Join(os.Mkdir(to+"/half", 0o700), failure) }); !errors.Is(err, failure) {
+		t.Fatalf("a failed build returns %v", err)
+	}
+	var wg sync.WaitGroup
+	builds := make(chan string, 8)
+	for range cap(builds) {
+		wg.Go(func() {
+			if err := buildOnce(dir, func(to string) error { builds <- to; return os.Mkdir(to+"/whole", 0o700) }); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	wg.Wait()
+	if files, _ := os.ReadDir(dir); len(builds) != 1 || len(files) != 1 || files[0].Name() != "whole" {
+		t.Errorf("%d builds have left %v, want one build and its file", len(builds), files)
+	}
+}
