@@ -14,8 +14,8 @@ const maxSimilar = 4
 // maxListed is how many resources a command names, if it could say "all" instead.
 const maxListed = 8
 
-// group merges the findings that several resources have in common, the worst first. total is the number of resources
-// in the cluster.
+// group merges the findings that several resources have in common, the worst first. An action for several nodes gives
+// one problem for each node. total is the number of resources in the cluster.
 func group(found []Finding, total int) []Problem {
 	type key struct{ name, about, on string }
 	keyOf := func(f Finding) key {
@@ -43,9 +43,13 @@ func group(found []Finding, total int) []Problem {
 			groups[byKey[k][i]] = append(groups[byKey[k][i]], f)
 		}
 	}
-	out := make([]Problem, len(groups))
-	for i, g := range groups {
-		out[i] = merge(g, total)
+	out := make([]Problem, 0, len(groups))
+	for _, g := range groups {
+		p := merge(g, total)
+		for node := range strings.SplitSeq(g[0].On, ", ") {
+			p.On, p.Resources = node, slices.Clone(p.Resources)
+			out = append(out, p)
+		}
 	}
 	slices.SortStableFunc(out, func(a, b Problem) int { return cmp.Compare(severityOf(b.Level), severityOf(a.Level)) })
 	return out
@@ -59,11 +63,11 @@ func sameText(a, resA, b, resB string) bool {
 	})
 }
 
-// merge returns the problem of a group of findings.
+// merge returns the problem of a group of findings, without its node.
 func merge(list []Finding, total int) Problem {
 	f := list[0]
 	p := Problem{Condition: f.Name, Host: f.About, Text: f.Problem, Effect: f.Effect, Action: f.Action,
-		Command: f.Action, On: f.On, Link: f.Link, Resources: []string{}}
+		Command: f.Action, Link: f.Link, Resources: []string{}}
 	worst := Info
 	for _, f := range list {
 		if f.Resource != "" && !slices.Contains(p.Resources, f.Resource) {

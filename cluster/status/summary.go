@@ -21,6 +21,7 @@ type Summary struct {
 }
 
 // Problem is a finding that needs attention. A problem that several resources have in common is listed once.
+// If several nodes have to act, it is listed for each of them.
 type Problem struct {
 	Level     string   `json:"level"`
 	Condition string   `json:"condition"` // name of the condition in docs/CONDITIONS.md
@@ -30,7 +31,7 @@ type Problem struct {
 	Effect    string   `json:"effect"`
 	Action    string   `json:"action"`      // a command, with the first resource
 	Command   string   `json:"command"`     // the action for all resources
-	On        string   `json:"action_host"` // one host, or several: "b, c"
+	On        string   `json:"action_host"` // the one node to type it on; empty without an action
 	Link      string   `json:"link"`
 	Since     *float64 `json:"since_seconds"` // null: unknown
 }

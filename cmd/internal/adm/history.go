@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
+	"mars/cmd/internal/problemlist"
 	"mars/internal/admin/rules"
 )
 
@@ -88,7 +89,7 @@ func historyVerb(ctx context.Context, s *session, args []string) error {
 }
 
 func historyOf(t *trend.Trend, res string, now time.Time) resourceHistory {
-	h := resourceHistory{Resource: res, Members: []memberHistory{}, Events: append([]trend.Event{}, t.Events(res)...)}
+	h := resourceHistory{Resource: res, Members: []memberHistory{}, Events: eventsByHost(t.Events(res))}
 	if at := t.Begin(res); !at.IsZero() {
 		h.Begin = &at
 	}
@@ -98,6 +99,18 @@ func historyOf(t *trend.Trend, res string, now time.Time) resourceHistory {
 			t.Curve(s, now, dayStep, dayMarks)})
 	}
 	return h
+}
+
+// eventsByHost returns events that name at most one host each. A recorded change of role lists all primaries.
+func eventsByHost(recorded []trend.Event) []trend.Event {
+	list := []trend.Event{}
+	for _, e := range recorded {
+		for host := range strings.SplitSeq(e.Host, " ") {
+			e.Host = host
+			list = append(list, e)
+		}
+	}
+	return list
 }
 
 // history shows one resource.
@@ -118,7 +131,7 @@ func (p *page) history(t *trend.Trend, res string, sum *status.Summary, now time
 		return
 	}
 	fmt.Fprintf(&p.b, "%s, recorded on %s since %s\n\n", res, p.node, begin.In(now.Location()).Format(timeFormat))
-	for _, x := range sum.Problems {
+	for _, x := range problemlist.Fold(sum.Problems) {
 		p.problem(x, false)
 	}
 	if len(sum.Problems) > 0 {

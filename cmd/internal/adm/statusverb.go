@@ -11,6 +11,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
+	"mars/cmd/internal/problemlist"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 )
@@ -130,11 +131,12 @@ func (p *page) render(sum *status.Summary) string {
 	p.noNews = slices.ContainsFunc(sum.Problems, func(x status.Problem) bool {
 		return x.Condition == "tree-unwritable" && x.Host == p.node
 	})
+	problems := problemlist.Fold(sum.Problems)
 	p.headline(sum)
-	for _, x := range sum.Problems {
-		p.problem(x, len(sum.Problems) <= manyProblems)
+	for _, x := range problems {
+		p.problem(x, len(problems) <= manyProblems)
 	}
-	if len(sum.Problems) > manyProblems {
+	if len(problems) > manyProblems {
 		p.b.WriteString("marsadm why RES tells effects and actions.\n\n")
 	}
 	p.nodes(sum.Nodes)
@@ -152,7 +154,7 @@ func (p *page) render(sum *status.Summary) string {
 // headline writes the numbers of nodes, resources and problems.
 func (p *page) headline(sum *status.Summary) {
 	count := make(map[string]int)
-	for _, x := range sum.Problems {
+	for _, x := range problemlist.Fold(sum.Problems) {
 		count[x.Level]++
 	}
 	verdict := p.paint(green, "no problems")

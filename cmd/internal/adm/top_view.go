@@ -11,6 +11,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
+	"mars/cmd/internal/problemlist"
 )
 
 // topCurve is the time that a curve covers. It is longer if the steps would be shorter than those of the recorded history.
@@ -85,7 +86,7 @@ func (m *top) nodes(p *page) string {
 
 // problems returns the worst problems, a line each.
 func (m *top) problems(width, most int) (lines []string) {
-	list := m.data.sum.Problems
+	list := problemlist.Fold(m.data.sum.Problems)
 	for i, x := range list {
 		if i == most && len(list) > most+1 {
 			return append(lines, fmt.Sprintf("and %d more", len(list)-most))

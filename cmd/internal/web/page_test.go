@@ -227,12 +227,14 @@ func TestPageProblems(t *testing.T) {
 	since := 75.0
 	sum.Level, sum.Problems = "CRITICAL", []status.Problem{{Level: "CRITICAL", Host: "b", Resources: []string{"vm41", "vm42", "vm43", "vm44", "vm45"}, Text: "replay stopped", Effect: "b gets no new data",
 		Command: "marsadm invalidate vm41,vm42,vm43,vm44,vm45", On: "b", Since: &since}}
+	sum.Problems = append(sum.Problems, sum.Problems[0])
+	sum.Problems[1].On = "c" // the same problem, for a second node that has to act
 	html := pageOf(t, sum).get("/").Body.String()
 	text := words(html)
 	if want := "1 problem 60 resources on 2 nodes"; !strings.Contains(text, want) {
 		t.Errorf("no %q in %s", want, text[:200])
 	}
-	if want := "vm41, vm42, vm43 and 2 more : replay stopped for 00:01:15 effect b gets no new data action on b : marsadm invalidate vm41,vm42,vm43,vm44,vm45 a primary"; !strings.Contains(text, want) {
+	if want := "vm41, vm42, vm43 and 2 more : replay stopped for 00:01:15 effect b gets no new data action on b, c : marsadm invalidate vm41,vm42,vm43,vm44,vm45 a primary"; !strings.Contains(text, want) {
 		t.Errorf("no %q in %s", want, text[:400])
 	}
 	if _, list, found := strings.Cut(html, `<li id="row-0">`); !found || !strings.HasPrefix(words(list), "vm41 a → b") {

@@ -13,6 +13,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
+	"mars/cmd/internal/problemlist"
 )
 
 // mark is a state, shown as a colour and a sign.
@@ -121,7 +122,7 @@ func newView(node, resource string, sum *status.Summary, t *trend.Trend, now tim
 		v.Live += "?resource=" + url.QueryEscape(resource)
 	}
 	m := newMarks(sum.Problems)
-	for _, p := range sum.Problems {
+	for _, p := range problemlist.Fold(sum.Problems) {
 		v.Problems = append(v.Problems, newProblem(p))
 	}
 	if n := len(v.Problems); n > maxOpenProblems+1 {
@@ -154,7 +155,7 @@ func newView(node, resource string, sum *status.Summary, t *trend.Trend, now tim
 }
 
 func (v *view) headline(sum *status.Summary) {
-	switch n := len(sum.Problems); {
+	switch n := len(v.Problems) + len(v.More); {
 	case len(sum.Nodes) == 0:
 		v.Headline, v.Mark = "No cluster yet", warning
 	case n == 0:
