@@ -65,7 +65,9 @@ func TestAdviceWrongNodeForced(t *testing.T) {
 		n.finds("split-brain-empty", func(p advice) bool { return p.Next == n.commandOn("hosta", forceCommand) })
 	}
 	cl.do(a, forceCommand)
-	a.finds("split-brain", func(p advice) bool { return p.Next == "on hostb, hostc: marsadm invalidate r0" })
+	for _, n := range []*Node{b, c} {
+		a.finds("split-brain", func(p advice) bool { return p.Next == "on "+n.Name+": marsadm invalidate r0" })
+	}
 	a.follow("split-brain")
 	cl.allHave(a, "AB")
 }

@@ -9,8 +9,8 @@ import (
 	"mars/cluster/trend"
 )
 
-// TestActionHostIsOneNode: if two nodes have to act, status --json has an entry for each of them. The text shows the
-// problem once.
+// TestActionHostIsOneNode: if two nodes have to act, status --json and why --json have an entry for each of them. The
+// texts show the problem once.
 func TestActionHostIsOneNode(t *testing.T) {
 	r := newRig(t, "hostb")
 	r.use("three")
@@ -29,8 +29,18 @@ func TestActionHostIsOneNode(t *testing.T) {
 	if want := []string{"hosta: marsadm invalidate r0", "hostc: marsadm invalidate r0"}; !slices.Equal(got, want) {
 		t.Errorf("actions %q, want %q", got, want)
 	}
-	text := r.run("status").out
-	for _, want := range []string{": 1 critical problem\n", "CRITICAL r0: split brain", "action: on hosta, hostc: marsadm invalidate r0\n"} {
+	var why whyDocument
+	must(t, json.Unmarshal([]byte(r.run("why", "r0", "--json").out), &why))
+	got = nil
+	for _, e := range why.Reasons {
+		got = append(got, e.WaitsFor+", "+e.Next)
+	}
+	if want := []string{"hosta, on hosta: marsadm invalidate r0", "hostc, on hostc: marsadm invalidate r0"}; !slices.Equal(got, want) {
+		t.Errorf("reasons %q, want %q", got, want)
+	}
+	text := r.run("status").out + r.run("why", "r0").out
+	for _, want := range []string{": 1 critical problem\n", "CRITICAL r0: split brain", "action: on hosta, hostc: marsadm invalidate r0\n",
+		"problem: split brain", "action:  on hosta, hostc: marsadm invalidate r0\n"} {
 		if strings.Count(text, want) != 1 {
 			t.Errorf("want %q once in:\n%s", want, text)
 		}

@@ -92,5 +92,5 @@ func (t *topSource) why(res string) string {
 		}
 	}
 	r := c.Report(c.Host)
-	return whyText(r, reasons(c, r))
+	return whyText(r, reasons(c, causes(c, r)))
 }

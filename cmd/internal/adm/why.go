@@ -36,7 +36,7 @@ type reason struct {
 	Link     string   `json:"link"` // the link that says so, or empty
 	Value    string   `json:"value"`
 	Since    *float64 `json:"since_seconds"` // age of that link
-	WaitsFor string   `json:"waits_for"`     // the first other host on which the command has to run, or empty
+	WaitsFor string   `json:"waits_for"`     // the other host on which the command has to run, or empty
 	Next     string   `json:"next_command"`
 
 	Condition string `json:"condition"` // its row in docs/CONDITIONS.md
@@ -44,17 +44,29 @@ type reason struct {
 	Effect    string `json:"effect"`
 }
 
-// reasons returns the reasons for the state of a resource. That it is behind is one only if there is no other.
-func reasons(c *status.Context, r *status.Report) []reason {
-	list := status.Causes(status.Explain(c.NodeFindings(c.NodeReport()), c.Findings(r)))
+// causes returns the findings that explain the state of a resource. That it is behind is one only if there is no other.
+func causes(c *status.Context, r *status.Report) []status.Finding {
+	return status.Causes(status.Explain(c.NodeFindings(c.NodeReport()), c.Findings(r)))
+}
+
+// findingsByNode returns one finding for each node that has to act.
+func findingsByNode(findings []status.Finding) (list []status.Finding) {
+	for _, f := range findings {
+		for node := range strings.SplitSeq(f.On, ", ") {
+			f.On = node
+			list = append(list, f)
+		}
+	}
+	return list
+}
+
+// reasons returns a reason for each finding.
+func reasons(c *status.Context, list []status.Finding) []reason {
 	out := make([]reason, len(list))
 	for i, f := range list {
 		e := reason{Text: f.Problem, Link: f.Link, Next: f.Command(c.Node), Condition: f.Name, Level: f.Severity.String(), Effect: f.Effect}
-		for host := range strings.SplitSeq(f.On, ", ") {
-			if host != c.Node {
-				e.WaitsFor = host
-				break
-			}
+		if f.On != c.Node {
+			e.WaitsFor = f.On
 		}
 		if v, ok := c.Tree.Get(f.Link); ok && f.Link != "" {
 			e.Value = v
@@ -83,11 +95,11 @@ func whyVerb(_ context.Context, j *job) error {
 	j.recheckSplit(string(j.Res))
 	c := &j.context(string(j.Res)).Context
 	r := c.Report(j.Host)
-	list := reasons(c, r)
 	if j.opt.json {
+		list := reasons(c, findingsByNode(causes(c, r)))
 		return j.printJSON(j.out.write, whyDocument{j.jsonHead(), r.Resource, r.Host, r.Role, r.DiskState, r.ReplicationState, list})
 	}
-	j.print("%s", whyText(r, list))
+	j.print("%s", whyText(r, reasons(c, causes(c, r))))
 	return nil
 }
 
