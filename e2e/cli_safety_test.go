@@ -138,6 +138,7 @@ func TestCommandTimeouts(t *testing.T) {
 
 // TestCommandTwice: repeating a command succeeds and changes no setting.
 func TestCommandTwice(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithArgs(fastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]

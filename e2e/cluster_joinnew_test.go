@@ -3,10 +3,13 @@ package e2e
 import (
 	"fmt"
 	"testing"
+
+	"mars/internal/testkit/testutil"
 )
 
 // TestJoinNewResource: a new resource on a node that has just started can be joined on another node immediately.
 func TestJoinNewResource(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2)
 	a, b := c.Nodes[0], c.Nodes[1]

@@ -150,6 +150,7 @@ func TestDetachFuseWithMountedVolume(t *testing.T) {
 // TestDeadFuse: marsd was killed or stopped while a file system on a device of attach-fuse was mounted, and the file
 // system gets only I/O errors. view and why report that, also after a reload, and name the commands that repair it.
 func TestDeadFuse(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	t.Run("killed", func(t *testing.T) { deadFuse(t, (*Node).Kill) })
 	t.Run("stopped", func(t *testing.T) { deadFuse(t, (*Node).Stop) })

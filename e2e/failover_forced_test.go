@@ -139,6 +139,7 @@ func (w *world) noSplit() {
 // delete logs. When they are connected again, both report the split brain and its size. The chosen side keeps all its
 // data. The other side is synced and can then become primary by a normal handover.
 func TestForcedFailover(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	for _, winner := range []string{"new", "old"} {
 		t.Run(winner, func(t *testing.T) { t.Parallel(); forcedFailover(t, winner == "old") })

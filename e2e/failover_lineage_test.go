@@ -95,6 +95,7 @@ func handOverPastLag(c *Cluster, image []byte) {
 // TestDiscardedBranch: after a takeover on the wrong node was repaired, that node becomes primary by a handover while
 // another member lags. No disk gets the discarded write. The discarded log is kept until cron deletes it.
 func TestDiscardedBranch(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 3, WithArgs(fastArgs...))
 	b, wrong := c.Nodes[1], c.Nodes[2]
@@ -154,6 +155,7 @@ func TestDiscardedBranchMixed(t *testing.T) {
 // TestWrongLineageLink: a wrong link makes a replica leave a log too early. Its engine refuses the next log, all members
 // report that, and the advised command repairs the replica.
 func TestWrongLineageLink(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithArgs(fastArgs...))
 	image, disks := replicateAll(c)
@@ -213,6 +215,7 @@ func refuseLog(c *Cluster, image []byte, disks map[*Node]string) (before []byte)
 // TestSetReplayKeepsOwnLogs: set-replay moves a former primary back. Its later log is no discarded one, and is replayed
 // again.
 func TestSetReplayKeepsOwnLogs(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithArgs(fastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]
@@ -274,6 +277,7 @@ func TestRestoredPrimaryReusesEmptyLog(t *testing.T) {
 // TestIdlePrimaryTakesRoleBack: the primary has written nothing since the takeover, so the other member seems to be
 // ahead. Its writes are not in the device, and both members report a split brain.
 func TestIdlePrimaryTakesRoleBack(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithArgs(fastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]

@@ -319,6 +319,7 @@ next:
 // TestTakeoverSingle: marsd takes over a single node of the original. A second node joins with an empty disk, and
 // handovers work.
 func TestTakeoverSingle(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		archive      string

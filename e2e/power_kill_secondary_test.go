@@ -7,6 +7,7 @@ import (
 
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/oracle/logoracle"
+	"mars/internal/testkit/testutil"
 )
 
 // TestSecondaryKilled: marsd on the secondary is killed while it fetches, while it replays a backlog, and while it
@@ -14,6 +15,7 @@ import (
 // names, and no log is fetched twice. Writes on the primary are not slower. TestPowerCutOfSecondary covers power cuts,
 // TestFullSyncWithFaults kills during a full sync.
 func TestSecondaryKilled(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	c := NewCluster(t, 2, WithNetwork(), WithArgs(fastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
 
@@ -97,7 +98,8 @@ func (c *Cluster) write(n *Node, res, text string, sums map[string]string) {
 }
 
 // TestReleasedTree: today's version opens the tree, logs and disks of a released version completely. After a downgrade
-// the released version opens them, too, whether marsd was stopped or killed.
+// the released version opens them, too, whether marsd was stopped or killed. The short tier leaves out the downgrade,
+// for which the released programs have to be built.
 func TestReleasedTree(t *testing.T) {
 	for _, version := range released {
 		for _, killed := range []bool{false, true} {
@@ -114,7 +116,11 @@ func TestReleasedTree(t *testing.T) {
 						}
 					}
 				}
-				for i, v := range []string{"", version, ""} {
+				steps := []string{"", version, ""}
+				if testutil.Short() {
+					steps = steps[:1]
+				}
+				for i, v := range steps {
 					c.run(v)
 					c.checkSums(fmt.Sprintf("in step %d, version %q", i, v), sums)
 					for _, n := range c.Nodes {
@@ -141,6 +147,7 @@ func TestReleasedTree(t *testing.T) {
 
 // TestMixedVersions: a released version and today's replicate to each other, and handovers work in both directions.
 func TestMixedVersions(t *testing.T) {
+	testutil.Long(t)
 	for _, version := range released {
 		for _, old := range []int{0, 1} {
 			t.Run(fmt.Sprintf("%s on host%c", version, 'a'+old), func(t *testing.T) {

@@ -29,6 +29,7 @@ func alive(n *Node, want string) {
 // TestCutAndHeal: while the secondary is isolated, writes of the application are not slower. Afterwards the
 // secondary continues by itself.
 func TestCutAndHeal(t *testing.T) {
+	testutil.Long(t)
 	c := NewCluster(t, 2, WithNetwork(), WithArgs(fastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]
 	w := newWorld(t, c, 16*mib)
@@ -267,6 +268,7 @@ func (w *world) whenGone(n *Node) <-chan []byte {
 // handover. The old device disappears only after its disk has everything, and never exists together with the new one.
 // The long form adds a slow network and one with high latency.
 func TestHandoverPingPong(t *testing.T) {
+	testutil.Long(t)
 	// A handover that waits for this writeback age times out.
 	c := NewCluster(t, 2, Apart(), WithArgs(append(slices.Clone(fastArgs), "--writeback-age", "10h")...))
 	h := newHostile(t, c)

@@ -151,6 +151,7 @@ func mountFuse(a *Node) (point string) {
 // TestReloadKeepsFuse: a file system on a device of attach-fuse is written during reloads and gets no error. The next
 // marsd knows its users, and can remove the device.
 func TestReloadKeepsFuse(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	a := withDevices(t)
 	a.CreateResource(a.Disk("disk", 32*mib))

@@ -101,6 +101,7 @@ func TestSyncLimit(t *testing.T) {
 // TestSyncLimitWithDeadSource: only one sync may run, and its source dies. The next sync starts at once, and the first one
 // continues when its source is back.
 func TestSyncLimitWithDeadSource(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	const size = 12 * mib
 	c := NewCluster(t, 3, WithArgs(fastArgs...))

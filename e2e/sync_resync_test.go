@@ -186,6 +186,7 @@ func cutShort(t *testing.T, size int64) (a, b *Node, image []byte, put func(off 
 // TestLostLog: a secondary needs a log that no member has. invalidate compares only what was written since its
 // position. A second invalidate without such a reason compares the whole disk, and finds a change by another program.
 func TestLostLog(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	const size = 48 * mib
 	a, b, image, put := cutShort(t, size)

@@ -85,6 +85,7 @@ func TestJoinWithToken(t *testing.T) {
 
 // A machine with the secret cannot take the name of a node, until an administrator on a member accepts its key.
 func TestKeyIsPinned(t *testing.T) {
+	testutil.Long(t)
 	c := firstNodes(t, 2, 2)
 	a, b := c.Nodes[0], c.Nodes[1]
 	_, disks := replicate(a, b, mib)
@@ -106,6 +107,7 @@ func TestKeyIsPinned(t *testing.T) {
 
 // A primary that has lost its key cannot learn of a failover, so it does not serve until its new key is accepted.
 func TestPrimaryWithLostKey(t *testing.T) {
+	testutil.Long(t)
 	c := firstNodes(t, 2, 2)
 	a, b := c.Nodes[0], c.Nodes[1]
 	replicate(a, b, mib)
@@ -147,6 +149,7 @@ func TestForgedLinksAreIgnored(t *testing.T) {
 
 // The links of a dead node reach a member that was down, through one that has restarted since.
 func TestRelayedLinksCount(t *testing.T) {
+	testutil.Long(t)
 	c := firstNodes(t, 3, 3)
 	a, b, late := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	replicate(a, b, mib)
@@ -167,6 +170,7 @@ func TestRelayedLinksCount(t *testing.T) {
 
 // A node whose key is revoked gets nothing while it runs, and nothing after it has set its links again.
 func TestRemovedNodeGetsNothing(t *testing.T) {
+	testutil.Long(t)
 	c := firstNodes(t, 3, 3)
 	a, b, witness := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	replicate(a, b, mib)
@@ -355,6 +359,7 @@ func TestKeyInRoot(t *testing.T) {
 
 // No order of another node ends a protected snapshot.
 func TestProtectedPast(t *testing.T) {
+	testutil.Long(t)
 	c := firstNodes(t, 2, 2)
 	a, b := c.Nodes[0], c.Nodes[1]
 	replicate(a, b, mib)
@@ -396,6 +401,7 @@ func TestProtectedPast(t *testing.T) {
 
 // The commands that change the position of another host still work: that host sets the links.
 func TestOrdersForOtherHost(t *testing.T) {
+	testutil.Long(t)
 	c := firstNodes(t, 2, 2)
 	a, b := c.Nodes[0], c.Nodes[1]
 	replicate(a, b, mib)

@@ -142,6 +142,7 @@ func TestVolumesInEmergencyMode(t *testing.T) {
 // TestVolumeFromResource: a resource becomes a volume without a copy. The command is interrupted before each of its
 // batches in turn, and repeated.
 func TestVolumeFromResource(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	x := NewCluster(t, 2)
 	a, b := x.Nodes[0], x.Nodes[1]
@@ -179,6 +180,7 @@ func TestVolumeFromResource(t *testing.T) {
 
 // TestTakeoverWithoutVolume: a member that lacks a volume takes over with the other ones, only with an accepted loss.
 func TestTakeoverWithoutVolume(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	x := newTrio(t)
 	x.a.Adm("add-volume", "r0", "wal", "1M")

@@ -56,6 +56,7 @@ func TestRefusals(t *testing.T) {
 
 // TestCopies: a new volume has the content of a snapshot, of another volume, or of a past moment.
 func TestCopies(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	c := newCluster(t)
 	v := c.b.use(newVolume("source", "ext4", 16*mib, "retention=1h"))
