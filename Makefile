@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 GO    ?= go
 
-.PHONY: all build install packages image test test-all compile lint vmtest soak bench demo deps fuzz man clean
+.PHONY: all build install packages image test test-all parts compile lint vmtest soak bench demo deps fuzz man clean
 
 all: build
 
@@ -72,7 +72,7 @@ image: build $(IMAGE_BASE) ## an OCI archive with marsd, marsadm and marscsi; it
 $(IMAGE_BASE): packaging/image/base
 	packaging/image/base $@
 
-# docs/TESTING.md explains the tiers. PARTS=NAME,NAME runs only these parts; $(SUITE) -list all prints their names.
+# docs/TESTING.md explains the tiers. PARTS=NAME,NAME runs only these parts.
 PARTS ?=
 TIME  ?= 1h
 SUITE := $(GO) run ./internal/testkit/suite
@@ -90,6 +90,9 @@ soak: deps compile ## bulk seeds, long runs with the race detector, all virtual 
 
 vmtest: ## all virtual machines, with a stock kernel and real block devices
 	@$(SUITE) -parts 'vm-*' -time 24h soak
+
+parts: ## the names of the parts of test, test-all and soak
+	@$(SUITE) -list
 
 # Parts that start together would each compile the same packages.
 compile:

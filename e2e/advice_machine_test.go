@@ -226,8 +226,7 @@ func TestAdviceClock(t *testing.T) {
 	t.Parallel()
 	c := NewCluster(t, 2, Apart())
 	a, b := c.Nodes[0], c.Nodes[1]
-	b.Bin = clockBin(t)
-	b.Env = append(b.Env, "MARS_CLOCK="+b.Path("clock"))
+	b.useVariant("MARS_CLOCK=" + b.Path("clock"))
 	b.setClock(0)
 	c.form()
 	c.serveWeb()

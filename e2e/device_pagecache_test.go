@@ -57,7 +57,7 @@ func TestPageCacheInFullSync(t *testing.T) {
 			c := NewCluster(t, 2, Apart(), WithArgs("--page-cache", "64M"))
 			a, b := c.Nodes[0], c.Nodes[1]
 			if a.Bin, b.Bin = plainBin(t), plainBin(t); !limited {
-				b.Bin = patchedBin(t, overlay.Patch{File: "device/parts.go", Old: "Base: cfg.Disk}", New: "Base: disk.ForClients(cfg.Disk)}"})
+				b.useVariant(overlay.Select("sync-reads-stay-cached"))
 			}
 			c.form()
 			source, target := a.RandomDisk("disk", size), b.RandomDisk("disk", size)

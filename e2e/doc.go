@@ -1,8 +1,8 @@
 // Package e2e runs the real marsd and marsadm with real clients. It mocks nothing, and most of its clients come from other
 // projects.
 //
-// The harness (harness*_test.go) builds marsd and marsadm once per run, in the long tier with the race
-// detector. A cluster is a set of processes on loopback addresses of its own, or in network namespaces if the test cuts or
+// The harness (harness*_test.go) builds marsd and marsadm once per run.
+// A cluster is a set of processes on loopback addresses of its own, or in network namespaces if the test cuts or
 // throttles connections (harness_netns_test.go).
 //
 // For networks that delay, drop or corrupt data, package faultnet is a proxy between the addresses that two nodes know of
@@ -52,6 +52,7 @@
 //
 // # Environment
 //
+//   - MARS_TESTS=all or soak adds the longer tests. With go test -race the programs have the race detector, too.
 //   - MARS_SOAK=DURATION: long forms; a scenario with rounds repeats them for about that time.
 //   - MARS_SEED=N repeats the random choices of a failed run.
 //   - MARS_E2E_KEEP=1 keeps the directories of failed tests.

@@ -123,12 +123,15 @@ func TestDiscardedBranch(t *testing.T) {
 // also if that leaves out the number of its discarded log.
 func TestDiscardedBranchMixed(t *testing.T) {
 	testutil.Long(t)
-	for _, version := range released {
-		for _, x := range []struct {
+	for v, version := range released {
+		for i, x := range []struct {
 			old int
 			lag bool
 		}{{0, true}, {1, true}, {0, false}, {1, false}} {
 			t.Run(fmt.Sprintf("%s on host%c, lag=%v", version, 'a'+x.old, x.lag), func(t *testing.T) {
+				if i%len(released) != v { // one version for each case
+					testutil.Soak(t)
+				}
 				t.Parallel()
 				c := NewCluster(t, 3, WithArgs(fastArgs...))
 				old, next := c.Nodes[x.old], c.Nodes[2]

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"os"
 	"os/exec"
@@ -23,47 +22,76 @@ func build(dir string, flags ...string) error {
 	return nil
 }
 
-// builds has a function for each directory of patchedBin, which builds its programs once.
-var builds sync.Map
-
-// patchedBin returns the directory of programs with changes to their source, and without the race detector. Tests with
-// the same patches share one build.
-func patchedBin(t testing.TB, patches ...overlay.Patch) string {
-	t.Helper()
-	dir := filepath.Join(bin, fmt.Sprintf("%.6x", sha256.Sum256(fmt.Append(nil, patches))))
-	once, _ := builds.LoadOrStore(dir, sync.OnceValue(func() error { return buildPatched(dir, patches) }))
-	if err := once.(func() error)(); err != nil {
-		t.Fatal(err)
+// buildOnDemand returns a function that builds programs without the race detector into a directory below bin, at its
+// first call, and returns that directory.
+func buildOnDemand(name string, patches func() ([]overlay.Patch, error)) func(t testing.TB) string {
+	once := sync.OnceValue(func() error {
+		list, err := patches()
+		if err != nil {
+			return err
+		}
+		sources, err := os.MkdirTemp(bin, "patches")
+		if err != nil {
+			return err
+		}
+		flag, err := overlay.Write(sources, list)
+		if err != nil {
+			return err
+		}
+		return build(filepath.Join(bin, name), flag)
+	})
+	return func(t testing.TB) string {
+		t.Helper()
+		if err := once(); err != nil {
+			t.Fatal(err)
+		}
+		return filepath.Join(bin, name)
 	}
-	return dir
 }
 
-func buildPatched(dir string, patches []overlay.Patch) error {
-	sources, err := os.MkdirTemp(bin, "patches")
-	if err != nil {
-		return err
-	}
-	flag, err := overlay.Write(sources, patches)
-	if err != nil {
-		return err
-	}
-	return build(dir, flag)
-}
+var (
+	unracedBin = buildOnDemand("plain", func() ([]overlay.Patch, error) { return nil, nil })
+	variantBin = buildOnDemand("variants", variantPatches)
+)
 
 // plainBin returns the directory of programs without the race detector.
 func plainBin(t testing.TB) string {
 	t.Helper()
-	if !testutil.Race() {
-		return bin
+	if testutil.Race() {
+		return unracedBin(t)
 	}
-	return patchedBin(t)
+	return bin
 }
 
-// useMutant lets the node run programs in which one of overlay.Mutants is active.
-func (n *Node) useMutant(name string) {
+// variantPatches returns all changes of the programs that tests need. A variable of the environment activates each of
+// them, because a build for each would take a minute.
+func variantPatches() ([]overlay.Patch, error) {
+	clock, err := clockPatches()
+	return slices.Concat(overlay.MutantPatches(), fillPatches, rotationPatches(), clock), err
+}
+
+// useVariant lets the node run the programs of variantPatches. env activates the changes.
+func (n *Node) useVariant(env ...string) {
 	n.t.Helper()
-	n.Bin, n.Env = patchedBin(n.t, overlay.MutantPatches()...), append(n.Env, overlay.Select(name))
+	n.Bin, n.Env = variantBin(n.t), append(n.Env, env...)
 }
 
-// alwaysFill lets marsd write zeroes after the end of a log from its second sync on.
-var alwaysFill = overlay.Patch{File: "logfile/fill.go", Old: "Fill{Syncs: 16, Window: time.Second, PerSync: 128 << 10, Ahead: 2 << 20}", New: "Fill{Syncs: 1, Window: time.Hour, PerSync: 1 << 30, Ahead: 256 << 10}"}
+// alwaysFill lets a variant write zeroes after the end of a log from its second sync on.
+const alwaysFill = "ALWAYS_FILL=1"
+
+var fillPatches = []overlay.Patch{
+	{File: "logfile/fill.go", Old: "func DefaultFill() Fill {\n",
+		New: "func DefaultFill() Fill {\n	if alwaysFill { return Fill{Syncs: 1, Window: time.Hour, PerSync: 1 << 30, Ahead: 256 << 10} }\n"},
+	{File: "logfile/alwaysfill.go", New: "package logfile\n\nimport \"os\"\n\nvar alwaysFill = os.Getenv(\"ALWAYS_FILL\") != \"\"\n"},
+}
+
+// TestVariantPatchesFit: the sources still have the lines that the long tests change.
+func TestVariantPatchesFit(t *testing.T) {
+	patches, err := variantPatches()
+	if err == nil {
+		_, err = overlay.Write(t.TempDir(), patches)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -150,6 +150,7 @@ func WithMars(bytes ...int64) Option {
 // removes it.
 func NewCluster(t testing.TB, n int, opts ...Option) *Cluster {
 	t.Helper()
+	testutil.DependOnSources()
 	c := &Cluster{t: t, dir: workDir(t)}
 	for _, o := range opts {
 		o(&c.opt)

@@ -75,7 +75,7 @@ func idleServer(t *testing.T) (addr string) {
 // writes; -v prints the result. Opening connections itself uses processor time, so the control opens as many to an idle
 // server. The cases alternate, because other load on the machine affects all of them.
 func TestSilentPeers(t *testing.T) {
-	testutil.Long(t)
+	testutil.Soak(t)
 	a := NewCluster(t, 1).Nodes[0]
 	a.Stop()
 	a.Bin = plainBin(t)

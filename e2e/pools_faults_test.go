@@ -223,7 +223,7 @@ func TestPoolMoveUnderLoad(t *testing.T) {
 // TestPoolManyResources: 200 resources are created and deleted, and the cron of marsd removes all that is left of them.
 // It prints the times of the first and last ones.
 func TestPoolManyResources(t *testing.T) {
-	testutil.Long(t)
+	testutil.Soak(t)
 	const count, sample = 200, 20
 	cl := poolCluster(t, []string{"limit=1G", "limit=1G"})
 	a := cl.Nodes[0]

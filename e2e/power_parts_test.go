@@ -27,7 +27,7 @@ func TestPowerCutInParts(t *testing.T) {
 			t.Run(fs.name+"/"+name, func(t *testing.T) {
 				needBlockLayer(t, fs.mkfs[0])
 				t.Parallel()
-				s, inCycle := sweepParts(t, fs, plainBin(t), limit)
+				s, inCycle := sweepParts(t, fs, "", limit)
 				judge := func(what string, v *oracle.Verdict, err error) bool {
 					if err != nil {
 						t.Fatalf("%s: %v", what, err)
@@ -51,9 +51,8 @@ func TestPowerCutInPartsMutant(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	needBlockLayer(t)
-	mutant := patchedBin(t, overlay.Patch{File: "internal/extent/part.go", Old: "start := l.Start; start < l.End;", New: "start := l.Start + window; start < l.End;"})
-	s, _ := sweepParts(t, ext4, mutant, pagecache.MinLimit)
-	s.p.n.Bin = mutant
+	s, _ := sweepParts(t, ext4, "first-part-left-out", pagecache.MinLimit)
+	s.p.n.Bin = variantBin(t) // the recovery, too, has the mistake
 	var found error
 	s.each(6, oracle.Flushed, func(_ string, _ *oracle.Verdict, err error) bool { found = err; return err == nil })
 	if found == nil {
@@ -66,8 +65,8 @@ func TestPowerCutInPartsMutant(t *testing.T) {
 func partSize(limit int64) int64 { return pagecache.Window(pagecache.New(limit)) }
 
 // sweepParts records a load of large writes, with a writeback cycle in several parts. The cuts begin with that cycle.
-// inCycle is the index of its middle in the history.
-func sweepParts(t *testing.T, fs fileSystem, bins string, limit int64) (s *sweep, inCycle int) {
+// inCycle is the index of its middle in the history. mutant is empty, or one of overlay.Mutants.
+func sweepParts(t *testing.T, fs fileSystem, mutant string, limit int64) (s *sweep, inCycle int) {
 	t.Helper()
 	const size = 32 * mib
 	args := fastArgs
@@ -76,7 +75,10 @@ func sweepParts(t *testing.T, fs fileSystem, bins string, limit int64) (s *sweep
 	}
 	n := NewCluster(t, 1, Apart(), WithArgs(args...)).Nodes[0]
 	afterCut := n.Args
-	n.Bin, n.Args = bins, append(slices.Clone(n.Args), "--writeback-age", "1h")
+	n.Bin, n.Args = plainBin(t), append(slices.Clone(n.Args), "--writeback-age", "1h")
+	if mutant != "" {
+		n.useVariant(overlay.Select(mutant))
+	}
 	fs.size = 1024 * mib
 	s = prepareSweepOf(t, n, fs, size, oracle.Profile{InFlight: 8, MinLen: 4096, MaxLen: 1 * mib, Align: 512, FlushEvery: 32})
 	s.p.begin()

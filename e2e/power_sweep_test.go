@@ -13,6 +13,7 @@ import (
 
 	"mars/internal/testkit/crashdisk"
 	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
 )
 
@@ -60,10 +61,9 @@ func prepareSweepOf(t testing.TB, n *Node, fs fileSystem, size int64, profile or
 }
 
 // runSweep records a load for the given time, with four rotations in the short form and one every 2 s in the long form.
-func runSweep(t testing.TB, n *Node, fs fileSystem, bins string, dur time.Duration) *sweep {
+func runSweep(t testing.TB, n *Node, fs fileSystem, dur time.Duration) *sweep {
 	t.Helper()
 	s := prepareSweep(t, n, fs)
-	n.Bin = bins
 	s.p.begin()
 	s.p.watch()
 	s.lo = s.p.rec.Len()
@@ -179,11 +179,11 @@ func TestPowerCutOfPrimary(t *testing.T) {
 				dur = 20 * time.Second
 			}
 			c := NewCluster(t, 1, Apart(), WithArgs(append([]string{"--durability", mode.name}, fastArgs...)...))
-			build := bin
+			n := c.Nodes[0]
 			if mode.fill {
-				build = patchedBin(t, alwaysFill)
+				n.useVariant(alwaysFill)
 			}
-			s := runSweep(t, c.Nodes[0], mode.fs, build, dur)
+			s := runSweep(t, n, mode.fs, dur)
 			count, lost := 0, 0
 			repeat(t, 1, func(int) {
 				s.each(10, mode.dur, func(what string, v *oracle.Verdict, err error) bool {
@@ -214,8 +214,8 @@ func TestPowerCutMutants(t *testing.T) {
 		t.Parallel()
 		c := NewCluster(t, 1, Apart(), WithArgs(fastArgs...))
 		n := c.Nodes[0]
-		n.useMutant("logs-not-synced")
-		s := runSweep(t, n, ext4, n.Bin, 2*time.Second)
+		n.useVariant(overlay.Select("logs-not-synced"))
+		s := runSweep(t, n, ext4, 2*time.Second)
 		tried := 0
 		var found error
 		s.each(60, oracle.Flushed, func(what string, _ *oracle.Verdict, err error) bool {
@@ -255,7 +255,7 @@ func rotateAndCut(t *testing.T, mutant string) error {
 	c := NewCluster(t, 1, Apart(), WithArgs(fastArgs...))
 	n := c.Nodes[0]
 	if mutant != "" {
-		n.useMutant(mutant)
+		n.useVariant(overlay.Select(mutant))
 	}
 	var clock uint64
 	p := newPower(t, n, ext4, bytes.NewReader(make([]byte, 4*mib)), func() uint64 { clock++; return clock })

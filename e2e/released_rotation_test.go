@@ -15,7 +15,7 @@ import (
 // rotationSteps lists, in order, the steps of a rotation at which the variable KILL_AT can kill marsd.
 var rotationSteps = []string{"zeroes ahead", "truncated", "finished", "created", "switched", "written"}
 
-// rotationPatches adds the kills, and zeroes after the end of each log from its second sync on.
+// rotationPatches adds the kills.
 func rotationPatches() []overlay.Patch {
 	return []overlay.Patch{
 		{File: "logfile/killat.go", New: `package logfile
@@ -32,7 +32,6 @@ func KillAt(step string) {
 	}
 }
 `},
-		alwaysFill,
 		{File: "logfile/fill.go", Old: "	running := f.running\n	f.mu.Unlock()\n", New: "	running := f.running\n	f.mu.Unlock()\n	if cut { KillAt(\"truncated\") }\n"},
 		{File: "device/internal/logging/rotate.go", Old: "	if _, err := old.Finish(); err", New: "	logfile.KillAt(\"zeroes ahead\")\n	if _, err := old.Finish(); err"},
 		{File: "device/internal/logging/rotate.go", Old: "	ref, err := l.create(name)\n	if err != nil {\n		return fmt.Errorf(\"%s: %w\", op, err)\n	}\n	l.mu.Lock()\n",
@@ -53,7 +52,6 @@ func KillAt(step string) {
 // any step of a rotation.
 func TestReleasedAfterKilledRotation(t *testing.T) {
 	testutil.Long(t)
-	killed := patchedBin(t, rotationPatches()...)
 	for _, version := range released {
 		old := releasedBin(t, version)
 		for _, step := range rotationSteps {
@@ -63,7 +61,7 @@ func TestReleasedAfterKilledRotation(t *testing.T) {
 				a := c.Nodes[0]
 				a.CreateResource(a.Disk("disk", 2*mib))
 				a.Stop()
-				a.Bin, a.Env = killed, []string{"KILL_AT=" + step}
+				a.useVariant(alwaysFill, "KILL_AT="+step)
 				a.Start()
 				a.Adm("--timeout=60", "wait-resource", "r0", "is-device")
 

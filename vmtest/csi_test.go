@@ -47,7 +47,7 @@ func TestCSI(t *testing.T) {
 	testutil.Soak(t)
 	v := NewVM(t, "csi", WithMemory(2048), withCSI, countInstructions)
 	v.Boot()
-	out := v.RunFor(20*time.Minute, "/bin/env", "MARS_CSI_BIN=/bin", "MARS_CSI_NBD=1", "/bin/csi.test",
+	out := v.RunFor(20*time.Minute, "/bin/env", "MARS_CSI_BIN=/bin", "MARS_CSI_NBD=1", "MARS_TESTS=all", "/bin/csi.test",
 		"-test.v", "-test.run=^(TestGrow|TestSanity)$", "-ginkgo.focus=node-expand is called after node-publish")
 	for _, want := range []string{"--- PASS: TestGrow", " 2 Passed"} {
 		if !strings.Contains(out, want) {

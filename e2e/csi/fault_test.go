@@ -268,7 +268,7 @@ func TestSimultaneousMounts(t *testing.T) {
 
 // TestManyVolumes creates 200 volumes and deletes them. It prints the times.
 func TestManyVolumes(t *testing.T) {
-	testutil.Long(t)
+	testutil.Soak(t)
 	c := newCluster(t)
 	each := func(what string, call func(*volume) error) {
 		var times []time.Duration

@@ -109,6 +109,7 @@ func newCluster(t testing.TB) *cluster {
 	if bin == "" {
 		testutil.Skip(t, "mounts need root")
 	}
+	testutil.DependOnSources()
 	if !kernelNBD() {
 		testutil.Program(t, "nbdfuse")
 	}

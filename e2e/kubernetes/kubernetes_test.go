@@ -72,7 +72,7 @@ func (l *lab) volumeOf(claim string) string {
 
 // TestKubernetes follows volumes from the installation to their deletion. Each step needs the ones before it.
 func TestKubernetes(t *testing.T) {
-	testutil.Long(t)
+	testutil.Soak(t)
 	l := newLab(t)
 	for _, step := range []struct {
 		name string

@@ -154,7 +154,7 @@ func (s *session) runEach(ctx context.Context, v *verb, list, args []string) []e
 	run := func(i int) {
 		j := s.job(list[i], args)
 		switch {
-		case s.opt.json && v.readOnly: // each document names its resource, and other text would break a parser
+		case s.opt.json && v.json: // each document names its resource, and other text would break a parser
 		case workers > 1:
 			prefix := "CHILD " + list[i] + ": "
 			j.out, j.err = s.out.prefixed(prefix), s.err.prefixed(prefix)

@@ -90,6 +90,8 @@ var Mutants = []Mutant{
 	{"engine-admits-all", "as names-identify-logs, and the engine does not check what a log continues"},
 	{"logs-not-synced", "logs are not synced, so writes are acknowledged before they are durable"},
 	{"dirs-not-synced", "directories are not synced, so created and renamed files may be lost after a power cut"},
+	{"sync-reads-stay-cached", "the reads of a full sync count as those of a client, whose pages stay in the page cache"},
+	{"first-part-left-out", "a writeback in several parts leaves out the first one"},
 }
 
 // MutantPatches builds all Mutants into the product; Select chooses the active one when the program starts.
@@ -131,6 +133,10 @@ func MutantPatches() []Patch {
 		{File: "internal/lineage/mutant.go", New: lineageMutants},
 		{File: "symlinktree/clock.go", Old: "c.last = max(stampOf(c.real()), c.last+1)", New: "c.last = max(stampOf(c.real()), c.last+1); if wallClockStamps { c.last = stampOf(c.real()) }"},
 		{File: "symlinktree/mutant.go", New: treeMutants},
+		{File: "device/parts.go", Old: "Base: cfg.Disk}\n", New: "Base: cfg.Disk}\n	if syncReadsStayCached { e.syncReader = e.reader }\n"},
+		{File: "device/mutant.go", New: deviceMutants},
+		{File: "internal/extent/part.go", Old: "start := l.Start; start < l.End;", New: "start := l.Start + leftOut(window); start < l.End;"},
+		{File: "internal/extent/mutant.go", New: extentMutants},
 	}
 }
 
@@ -210,6 +216,25 @@ const treeMutants = `package symlinktree
 import "mars/internal/vfs"
 
 var wallClockStamps = vfs.Mutant == "wall-clock-stamps"
+`
+
+const deviceMutants = `package device
+
+import "mars/internal/vfs"
+
+var syncReadsStayCached = vfs.Mutant == "sync-reads-stay-cached"
+`
+
+const extentMutants = `package extent
+
+import "mars/internal/vfs"
+
+func leftOut(window int64) int64 {
+	if vfs.Mutant == "first-part-left-out" {
+		return window
+	}
+	return 0
+}
 `
 
 const vfsMutants = `package vfs

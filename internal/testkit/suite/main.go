@@ -1,6 +1,7 @@
 // Command suite runs the tests of a tier in parts. The Makefile calls it from the root of the repository:
 //
-//	go run ./internal/testkit/suite [-parts 'e2e-*,race'] [-time 2h] [-list] short|all|soak
+//	go run ./internal/testkit/suite [-parts 'e2e-*,race'] [-time 2h] short|all|soak
+//	go run ./internal/testkit/suite -list
 //
 // parts.go has the table of parts. suite prints the processor time of each part beside its budget, and the output of
 // each failed test. It keeps the complete output in .cache/tests. Time never fails a test.
@@ -35,6 +36,12 @@ func run() error {
 	limit := flag.Duration("time", time.Hour, "the time budget of the tier soak")
 	list := flag.Bool("list", false, "list the parts, and run nothing")
 	flag.Parse()
+	if *list {
+		for _, p := range parts {
+			fmt.Printf("%-5s %-18s %s\n", p.tier, p.name, p.about)
+		}
+		return nil
+	}
 	tier, err := testutil.ParseTier(flag.Arg(0))
 	if err != nil || flag.NArg() != 1 {
 		return errors.New("name one tier: short, all or soak")
@@ -42,12 +49,6 @@ func run() error {
 	chosen, err := choose(parts, tier, *names)
 	if err != nil {
 		return err
-	}
-	if *list {
-		for _, p := range chosen {
-			fmt.Printf("%-18s %s\n", p.name, p.about)
-		}
-		return nil
 	}
 	s, err := newSuite(".", parts, os.Stdout)
 	if err != nil {
