@@ -33,8 +33,16 @@ func LockHolder(path string) (Process, bool) {
 	if err != nil {
 		return Process{}, false
 	}
+	file, err := os.Stat(path)
+	if err != nil {
+		return Process{}, false
+	}
 	return find(func(target, info string) bool {
 		if target != path {
+			return false
+		}
+		// A process in a container can have another file under the same path.
+		if open, err := os.Stat(strings.Replace(info, "/fdinfo/", "/fd/", 1)); err != nil || !os.SameFile(open, file) {
 			return false
 		}
 		b, err := os.ReadFile(info)

@@ -1,12 +1,15 @@
 package procfd
 
 import (
+	"errors"
 	"net"
 	"os"
 	"path/filepath"
 	"strconv"
 	"syscall"
 	"testing"
+
+	"mars/internal/testkit/testutil"
 )
 
 func TestLockHolder(t *testing.T) {
@@ -24,6 +27,27 @@ func TestLockHolder(t *testing.T) {
 	}
 	if p, ok := LockHolder(path); !ok || p.PID != os.Getpid() || !p.Has(path) || p.Has(path+"x") {
 		t.Errorf("LockHolder returns %v, %v; want this process, %d", p, ok, os.Getpid())
+	}
+}
+
+// The holder of another file with the same path does not count. A marsd in a container has such a lock.
+func TestLockHolderOfHiddenFile(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "lock")
+	hidden, err := os.Create(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer hidden.Close()
+	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, ""); err != nil {
+		testutil.Skip(t, "mount: "+err.Error())
+	}
+	defer testutil.Unmount(t, dir)
+	if err := errors.Join(syscall.Flock(int(hidden.Fd()), syscall.LOCK_EX), os.WriteFile(path, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if p, ok := LockHolder(path); ok {
+		t.Errorf("LockHolder returns %s, which holds another file", p)
 	}
 }
 
