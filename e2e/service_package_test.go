@@ -119,7 +119,7 @@ func buildPackages(t testing.TB, version string, formats ...string) []string {
 
 // TestPackagesAreReproducible: two builds in different directories produce identical packages.
 func TestPackagesAreReproducible(t *testing.T) {
-	testutil.Long(t)
+	testutil.Soak(t)
 	t.Parallel()
 	first, second := buildPackages(t, "1.0", "deb", "rpm"), buildPackages(t, "1.0", "deb", "rpm")
 	for i := range first {
@@ -134,7 +134,7 @@ func TestPackagesAreReproducible(t *testing.T) {
 // TestPackage: on a fresh Debian the packages install a working cluster of two nodes. An upgrade keeps the
 // administrator's settings, and a purge keeps the data.
 func TestPackage(t *testing.T) {
-	testutil.Long(t)
+	testutil.Soak(t)
 	t.Parallel()
 	for _, kind := range []struct{ format, tools, install, purge string }{
 		{"deb", "", "dpkg -i", "dpkg --purge mars"},

@@ -62,14 +62,15 @@ var shortParts = []part{
 
 // e2eGroups divides the tests with real programs by feature. The budgets are those of the tier all.
 var e2eGroups = []part{
-	{name: "advice", budget: 5 * minute, tests: []string{"e2e/advice_*"}},
-	{name: "cluster", budget: 5 * minute, tests: []string{"e2e/cli_*", "e2e/cluster_*", "e2e/trust_*", "e2e/status_*", "e2e/harness_*"}},
+	{name: "services", budget: 4 * minute, tests: []string{"e2e/manual_*", "e2e/service_*", "e2e/libvirt_*"}},
+	{name: "advice", budget: 6 * minute, tests: []string{"e2e/advice_*"}},
+	{name: "cluster", budget: 5 * minute, tests: []string{"e2e/cli_*", "e2e/cluster_*", "e2e/harness_*"}},
 	{name: "roles", budget: 5 * minute, tests: []string{"e2e/failover_*", "e2e/scenario_*", "e2e/network_*"}},
-	{name: "storage", budget: 5 * minute, tests: []string{"e2e/device_*", "e2e/disk_*", "e2e/log_*", "e2e/space_*", "e2e/sync_*"}},
-	{name: "power", budget: 5 * minute, tests: []string{"e2e/power_*", "e2e/released_*"}},
+	{name: "storage", budget: 4 * minute, tests: []string{"e2e/device_*", "e2e/disk_*", "e2e/log_*", "e2e/space_*", "e2e/sync_*"}},
 	{name: "features", budget: 5 * minute, tests: []string{"e2e/pools_*", "e2e/snapshot_*", "e2e/verify_*", "e2e/volumes_*"}},
-	{name: "services", budget: 5 * minute, tests: []string{"e2e/manual_*", "e2e/service_*", "e2e/libvirt_*"}},
-	{name: "csi", budget: 5 * minute, tests: []string{"e2e/csi"}},
+	{name: "power", budget: 3 * minute, tests: []string{"e2e/power_*"}},
+	{name: "trust", budget: 4 * minute, tests: []string{"e2e/trust_*", "e2e/status_*", "e2e/released_*"}},
+	{name: "csi", budget: 3 * minute, tests: []string{"e2e/csi"}},
 }
 
 // e2eParts returns a part for each of e2eGroups. change adapts it to a tier.
@@ -98,12 +99,9 @@ var longParts = slices.Concat(e2eParts(func(*part) {}), []part{
 		tests: []string{"cluster", "cluster/..."}, reads: manual},
 	{name: "unit-other", about: "long tests and mutants of all other packages", budget: 6 * minute,
 		tests: []string{"device", "..."}, except: slices.Concat(special, []string{"cluster/...", sim + "/exact"}), reads: everything},
-	{name: "race-cluster", about: "the short tests of nodes, with the race detector", budget: 4 * minute,
-		tests: []string{"cluster", "cluster/...", sim + ":TestSnapshots"}, except: concurrent, race: true, onlyShort: true, reads: manual},
-	{name: "race-other", about: "the other short tests, with the race detector", budget: 6 * minute,
-		tests:  []string{"cmd/internal/adm", "..."},
-		except: slices.Concat(special, concurrent, []string{"cluster/...", "cmd/internal/csi/driver"}),
-		race:   true, onlyShort: true, reads: everything},
+	{name: "race-all", about: "the other short tests of the daemon, with the race detector", budget: 6 * minute,
+		tests:  []string{"cluster", "cluster/...", "internal/...", "cmd/marsd", "cmd/internal/web", sim + ":TestSnapshots"},
+		except: slices.Concat(concurrent, []string{"internal/released", ownDir}), race: true, onlyShort: true, reads: manual},
 	{name: "sweep-all", about: "20,000 crash points or more", budget: 4 * minute, tests: []string{"device/sweep"}},
 	{name: "vm", about: "a stock kernel in virtual machines: restart, power cut, handover", budget: 9 * minute,
 		tests: []string{"vmtest"}, except: slices.Concat(ublkOnly, measurements), env: []string{"VMTEST=require"}, alone: true},
