@@ -37,7 +37,11 @@ func roundStoryOf(seed uint64) (*schedule, bool) {
 
 // TestRoundStories plays each story with rounds in several variants; -sim.seeds is their number.
 func TestRoundStories(t *testing.T) {
-	playStories(t, roundStories, min(variants(1, 3, 8), roundVariants))
+	var seeds []uint64
+	for _, st := range roundStories {
+		seeds = append(seeds, variantsOf(st.about, min(variants(1, 3, 8), roundVariants))...)
+	}
+	play(t, seeds)
 }
 
 // Stories with rounds, which also detect mutants.

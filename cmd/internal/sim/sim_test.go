@@ -83,17 +83,20 @@ func TestSim(t *testing.T) {
 }
 
 // TestStories plays each schedule that has led to a fault, in several variants.
-func TestStories(t *testing.T) { playStories(t, stories, testutil.ByTier[uint64](1, 3, 8)) }
-
-// playStories plays n variants of each story.
-func playStories(t *testing.T, list []story, n uint64) {
+func TestStories(t *testing.T) {
 	var seeds []uint64
-	for _, st := range list {
-		for v := range n {
-			seeds = append(seeds, storySeed(st.about, v))
-		}
+	for _, st := range stories {
+		seeds = append(seeds, variantsOf(st.about, testutil.ByTier[uint64](1, 3, 8))...)
 	}
 	play(t, seeds)
+}
+
+// variantsOf returns the seeds of the first n variants of a story.
+func variantsOf(about string, n uint64) (seeds []uint64) {
+	for v := range n {
+		seeds = append(seeds, storySeed(about, v))
+	}
+	return seeds
 }
 
 // faulty has the seeds above fixedSeeds that have found a fault. Each fault has one story, which the short tier
