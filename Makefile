@@ -96,7 +96,7 @@ parts: ## the names of the parts of test, test-all and soak
 
 # Parts that start together would each compile the same packages.
 compile:
-	@$(GO) list -export -deps -test ./... >/dev/null
+	@GOGC=400 $(GO) list -export -deps -test ./... >/dev/null
 
 # What the end-to-end tests drive: clients that this project did not write.
 DEBS := rsync qemu-utils libnbd-bin python3-libnbd nbdkit fuse3 fio e2fsprogs python3 util-linux iproute2 fdisk xfsprogs lvm2 cryptsetup-bin mmdebstrap resource-agents libxml2-utils systemd
@@ -112,8 +112,8 @@ deps:
 
 lint:
 	@test -z "$$(gofmt -s -l . | tee /dev/stderr)"
-	$(GO) vet ./...
-	$(GO) tool staticcheck ./...
+	GOGC=400 $(GO) vet ./...
+	GOGC=400 $(GO) tool staticcheck ./...
 	$(GO) mod tidy -diff
 
 BENCHFLAGS ?= -json bench.json

@@ -212,7 +212,7 @@ func (p *twoDiskPostgres) recoverOn(n *Node) (count int, damage string) {
 // pgbench writes more than the line carries. After each failover the database recovers, passes pg_amcheck, and has
 // consistent balances and all transactions that were replicated.
 func TestVolumesPostgreSQL(t *testing.T) {
-	const failovers = 20
+	failovers := testutil.ByTier(0, 4, 20)
 	c, p := newPostgresPair(t, "db", "db.wal")
 	a, b, rng := c.Nodes[0], c.Nodes[1], seeded(t)
 	a.Adm("create-resource", "db", a.Disk("data", pgDataSize))

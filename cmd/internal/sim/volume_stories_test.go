@@ -13,8 +13,12 @@ import (
 	"mars/internal/schema"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"
+	"mars/internal/testkit/testutil"
 	"mars/internal/volume"
 )
+
+// slowVolumeStory takes as long as 30 seeds, so the short tier leaves it out.
+const slowVolumeStory = "two volumes are added, and b gets its disks late"
 
 // volumeStories are scripts in which the volumes change under load. Node a is primary at first.
 var volumeStories = []struct {
@@ -22,7 +26,7 @@ var volumeStories = []struct {
 	segments int // of the plan oneByOne, at first
 	script   func(w *world)
 }{
-	{"two volumes are added, and b gets its disks late", 1, lateDisks},
+	{slowVolumeStory, 1, lateDisks},
 	{"b lacks a volume and takes over, and a returns", 2, takeOverWithout},
 	{"a volume is removed, and b lags and takes over", 3, takeOverBeforeRemoval},
 	{"a volume is removed, and b lags and catches up", 3, catchUpWithRemoval},
@@ -42,6 +46,9 @@ func TestVolumeStories(t *testing.T) {
 	for _, st := range volumeStories {
 		t.Run(st.about, func(t *testing.T) {
 			once(t)
+			if st.about == slowVolumeStory {
+				testutil.Long(t)
+			}
 			t.Parallel()
 			for seed := *firstFlag; seed < *firstFlag+seeds; seed++ {
 				log := &record{}

@@ -30,8 +30,13 @@ var (
 
 	// concurrent has the tests in which many goroutines share state. make test runs them with the race detector.
 	concurrent = []string{
-		"device", "device/nbd", "device/internal/...", "transport", "logfile", "symlinktree", "internal/snapshot",
-		"cluster/internal/peers", "cluster:TestLifeByLinks", "cluster:TestSplitBrainByLinks", "cluster:TestResizeByLinks",
+		"device/nbd", "logfile", "symlinktree", "cluster/internal/peers", "device/internal/request", "device/internal/writeback",
+		"transport:TestLog*", "transport:TestTree*", "transport:TestGossip*", "transport:TestLimits*", "transport:TestServer*",
+		"device:TestConcurrentUse", "device:TestModel", "device:TestHotSectorsAreLinearizable", "device:TestReplayAsRecordsArrive",
+		"device:TestSyncWhileReplaying", "device:TestFlushWhileLoggingStops", "device:TestSnapshotsUnderLoad", "device:TestConfirm*",
+		"device:TestDirect", "device:TestHoldPrimary", "device:TestRewriteHotRange", "device:TestReshape", "device:TestCloseReleasesWriters",
+		"internal/snapshot:TestReadersDuringSavesAndMerges",
+		"cluster:TestLifeByLinks", "cluster:TestSplitBrainByLinks", "cluster:TestResizeByLinks",
 		"cluster:TestBlockDeviceHandover", "cluster:TestAbandonUnderLoad", "cluster:TestSyncModes", "cluster:TestSlowStart",
 		"cluster:TestEmergencyByFullLog", "cluster:TestSnapshotLife", "cluster:TestRewind", "cluster:TestVerifyVolumes",
 		"cluster:TestVolumeIsAddedInUse", "cluster:TestMergeByLinks", "cluster:TestDamagedCopyHeals",
@@ -99,9 +104,9 @@ var longParts = slices.Concat(e2eParts(func(*part) {}), []part{
 		tests: []string{"cluster", "cluster/..."}, reads: manual},
 	{name: "unit-other", about: "long tests and mutants of all other packages", budget: 6 * minute,
 		tests: []string{"device", "..."}, except: slices.Concat(special, []string{"cluster/...", sim + "/exact"}), reads: everything},
-	{name: "race-all", about: "the other short tests of the daemon, with the race detector", budget: 6 * minute,
-		tests:  []string{"cluster", "cluster/...", "internal/...", "cmd/marsd", "cmd/internal/web", sim + ":TestSnapshots"},
-		except: slices.Concat(concurrent, []string{"internal/released", ownDir}), race: true, onlyShort: true, reads: manual},
+	{name: "race-all", about: "the other short tests of the daemon, with the race detector", budget: 8 * minute,
+		tests:  []string{"cluster", "device", "transport", "cluster/...", "device/...", "internal/...", "cmd/marsd", "cmd/internal/web", sim + ":TestSnapshots"},
+		except: slices.Concat(concurrent, []string{"device/sweep", "device:TestLineageMutants", "internal/released", ownDir}), race: true, onlyShort: true, reads: manual},
 	{name: "sweep-all", about: "20,000 crash points or more", budget: 4 * minute, tests: []string{"device/sweep"}},
 	{name: "vm", about: "a stock kernel in virtual machines: restart, power cut, handover", budget: 9 * minute,
 		tests: []string{"vmtest"}, except: slices.Concat(ublkOnly, measurements), env: []string{"VMTEST=require"}, alone: true},
