@@ -20,6 +20,7 @@ func inTier(tier testutil.Tier, list []part) []part {
 
 const (
 	sim    = "cmd/internal/sim"
+	adm    = "cmd/internal/adm"
 	minute = time.Minute
 	second = time.Second
 )
@@ -31,7 +32,7 @@ var (
 	// concurrent has the tests in which many goroutines share state. make test runs them with the race detector.
 	concurrent = []string{
 		"device/nbd", "logfile", "symlinktree", "cluster/internal/peers", "device/internal/request", "device/internal/writeback",
-		"transport:TestLog*", "transport:TestTree*", "transport:TestGossip*", "transport:TestLimits*", "transport:TestServer*",
+		"transport:TestLog*", "transport:TestTree*", "transport:TestGossip*", "transport:TestLimits*", "transport:TestServerRestart", "transport:TestClose",
 		"device:TestConcurrentUse", "device:TestModel", "device:TestHotSectorsAreLinearizable", "device:TestReplayAsRecordsArrive",
 		"device:TestSyncWhileReplaying", "device:TestFlushWhileLoggingStops", "device:TestSnapshotsUnderLoad", "device:TestConfirm*",
 		"device:TestDirect", "device:TestHoldPrimary", "device:TestRewriteHotRange", "device:TestReshape", "device:TestCloseReleasesWriters",
@@ -41,6 +42,9 @@ var (
 		"cluster:TestEmergencyByFullLog", "cluster:TestSnapshotLife", "cluster:TestRewind", "cluster:TestVerifyVolumes",
 		"cluster:TestVolumeIsAddedInUse", "cluster:TestMergeByLinks", "cluster:TestDamagedCopyHeals",
 	}
+
+	// buildMutants has the short tests that only start go test, for which the race detector does nothing.
+	buildMutants = []string{"device:TestLineageMutants", "cluster/history:TestMutants"}
 
 	seeds   = []string{sim + ":TestSim", sim + ":TestRounds", sim + ":TestVolumes"}
 	stories = []string{sim + ":TestStories", sim + ":TestRoundStories"}
@@ -55,10 +59,10 @@ var shortParts = []part{
 		tests: []string{"e2e", "e2e/csi"}, waits: true, reads: manual},
 	{name: "sim", about: "simulated clusters: each story once, 25 seeds, the mutants", budget: 2*minute + 30*second,
 		tests: []string{sim}, exact: true},
-	{name: "race", about: "the race detector where goroutines share state", budget: 3 * minute,
+	{name: "race", about: "the race detector where goroutines share state", budget: 2*minute + 30*second,
 		tests: concurrent, race: true, reads: manual},
 	{name: "unit", about: "all other short tests", budget: 4 * minute,
-		tests: []string{"cmd/internal/adm", "cluster", "..."}, except: slices.Concat(special, concurrent), reads: everything},
+		tests: []string{adm, "cluster", "..."}, except: slices.Concat(special, concurrent), reads: everything},
 	{name: "lint", about: "gofmt, go vet, staticcheck, go mod tidy", budget: minute,
 		command: []string{"make", "--no-print-directory", "lint"}, reads: everything},
 	{name: "sweep", about: "a sample of the crash points, and their mutants", budget: 30 * second,
@@ -73,7 +77,7 @@ var e2eGroups = []part{
 	{name: "roles", budget: 5 * minute, tests: []string{"e2e/failover_*", "e2e/scenario_*", "e2e/network_*"}},
 	{name: "storage", budget: 4 * minute, tests: []string{"e2e/device_*", "e2e/disk_*", "e2e/log_*", "e2e/space_*", "e2e/sync_*"}},
 	{name: "features", budget: 5 * minute, tests: []string{"e2e/pools_*", "e2e/snapshot_*", "e2e/verify_*", "e2e/volumes_*"}},
-	{name: "power", budget: 3 * minute, tests: []string{"e2e/power_*"}},
+	{name: "power", budget: 4 * minute, tests: []string{"e2e/power_*"}},
 	{name: "trust", budget: 4 * minute, tests: []string{"e2e/trust_*", "e2e/status_*", "e2e/released_*"}},
 	{name: "csi", budget: 3 * minute, tests: []string{"e2e/csi"}},
 }
@@ -92,23 +96,30 @@ func e2eParts(change func(p *part)) []part {
 var longParts = slices.Concat(e2eParts(func(*part) {}), []part{
 	{name: "sim-seeds", about: "the fixed and faulty seeds, then new ones for a minute", budget: 4 * minute,
 		tests: seeds[:1], exact: true},
-	{name: "sim-rounds", about: "the same with several rounds, and with volumes", budget: 3 * minute,
+	{name: "unit-nodes", about: "long tests and mutants of nodes", budget: 5 * minute,
+		tests: []string{"cluster"}, reads: manual},
+	{name: "sim-rounds", about: "as sim-seeds, with several rounds and with volumes", budget: 3 * minute,
 		tests: seeds[1:], exact: true},
+	{name: "race-nodes", about: "the other short tests of nodes, with the race detector", budget: 4 * minute,
+		tests: []string{"cluster", "cluster/...", sim + ":TestSnapshots"}, except: slices.Concat(concurrent, buildMutants),
+		race: true, onlyShort: true, reads: manual},
 	{name: "sim-stories", about: "the schedules that have found a fault, in three variants", budget: 3 * minute,
 		tests: stories, exact: true},
+	{name: "race-other", about: "the other short tests of marsd's packages, with the race detector", budget: 4 * minute,
+		tests:  []string{"device", "transport", "device/...", "internal/...", "cmd/marsd", "cmd/internal/web"},
+		except: slices.Concat(concurrent, buildMutants, special, []string{"internal/released", ownDir}),
+		race:   true, onlyShort: true, reads: manual},
 	{name: "sim-scripts", about: "scripted simulations with more seeds", budget: 3 * minute,
 		tests: []string{sim}, except: slices.Concat(seeds, stories), exact: true},
+	{name: "unit-other", about: "long tests and mutants of all other packages", budget: 5 * minute, reads: everything,
+		tests: []string{"device", "..."}, except: slices.Concat(special, []string{"cluster/...", adm, sim + "/exact"})},
 	{name: "sim-mutants", about: "mistakes in the product that the simulation must find; exact repetition", budget: 3 * minute,
 		tests: []string{sim + "/exact"}, reads: []string{sim}},
-	{name: "unit-cluster", about: "long tests and mutants of nodes", budget: 6 * minute,
-		tests: []string{"cluster", "cluster/..."}, reads: manual},
-	{name: "unit-other", about: "long tests and mutants of all other packages", budget: 6 * minute,
-		tests: []string{"device", "..."}, except: slices.Concat(special, []string{"cluster/...", sim + "/exact"}), reads: everything},
-	{name: "race-all", about: "the other short tests of the daemon, with the race detector", budget: 8 * minute,
-		tests:  []string{"cluster", "device", "transport", "cluster/...", "device/...", "internal/...", "cmd/marsd", "cmd/internal/web", sim + ":TestSnapshots"},
-		except: slices.Concat(concurrent, []string{"device/sweep", "device:TestLineageMutants", "internal/released", ownDir}), race: true, onlyShort: true, reads: manual},
+	{name: "unit-planners", about: "long tests and mutants of the packages below cluster", budget: 4 * minute,
+		tests: []string{"cluster/..."}, except: []string{"cluster"}, reads: manual},
+	{name: "unit-marsadm", about: "long tests of marsadm", budget: 3 * minute, tests: []string{adm}, reads: manual},
 	{name: "sweep-all", about: "20,000 crash points or more", budget: 4 * minute, tests: []string{"device/sweep"}},
-	{name: "vm", about: "a stock kernel in virtual machines: restart, power cut, handover", budget: 9 * minute,
+	{name: "vm", about: "a stock kernel in virtual machines: restart, power cut, handover", budget: 5 * minute,
 		tests: []string{"vmtest"}, except: slices.Concat(ublkOnly, measurements), env: []string{"VMTEST=require"}, alone: true},
 })
 
