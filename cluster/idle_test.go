@@ -15,7 +15,6 @@ import (
 func TestIdle(t *testing.T) { fakeTime(t, testIdle) }
 
 func testIdle(t *testing.T) {
-	// Reading the trees would take most of the time of this test.
 	a, b := newPair(t, nil)
 	a.create("r0")
 	c := a.device("r0")

@@ -57,7 +57,7 @@ func nothingLeft(t *testing.T, dir string) {
 // oneDemo waits until no other test runs a demo, also of another test run: two demos that start at the same moment
 // choose the same ports.
 func oneDemo(t *testing.T) {
-	f, err := os.OpenFile(filepath.Join(os.TempDir(), "mars-e2e-demo.lock"), os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := os.Open(os.TempDir()) // each user can lock it, unlike a file of another user
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 // on it can be mounted and blocks a handover while it is mounted. After a handover the device is on the new primary,
 // with the same data. After kill -9 a new marsd removes the old device.
 func TestAttachFuse(t *testing.T) {
+	needBlockLayer(t)
 	t.Parallel()
 	c := NewCluster(t, 2)
 	a, b := c.Nodes[0], c.Nodes[1]

@@ -67,6 +67,7 @@ func (n *Node) shows(dev string) {
 // TestFuseShowsSocket: after attach-fuse returns, the device can be opened, and it shows the same data as the socket.
 // detach-fuse removes its partitions.
 func TestFuseShowsSocket(t *testing.T) {
+	needBlockLayer(t)
 	t.Parallel()
 	c := NewCluster(t, 1)
 	a := c.Nodes[0]

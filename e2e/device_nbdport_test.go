@@ -53,6 +53,7 @@ func (q *qemuIO) do(n *Node, command string) string {
 // TestDefaultExportOfPort: a virtual machine is connected to the NBD port without an export name. marsd restarts
 // without that resource. After it reconnects, the virtual machine must not write to the only resource that is left.
 func TestDefaultExportOfPort(t *testing.T) {
+	testutil.Program(t, "qemu-io")
 	t.Parallel()
 	c := NewCluster(t, 1)
 	a := c.Nodes[0]
@@ -124,6 +125,7 @@ func (n *Node) queued() (bytes int) {
 // TestWriteOfKilledClient: a client is killed while marsd is frozen, and its last write is unanswered. marsd must not execute
 // that write later: it could overwrite data of the next client.
 func TestWriteOfKilledClient(t *testing.T) {
+	testutil.Program(t, "qemu-io")
 	t.Parallel()
 	c := NewCluster(t, 1)
 	a := c.Nodes[0]

@@ -109,6 +109,7 @@ func (n *Node) movesBothWays(t *testing.T, d diskContent, res string, size int64
 
 // withDevices starts a node that creates its block devices in a directory of its own.
 func withDevices(t *testing.T) *Node {
+	needBlockLayer(t)
 	a := NewCluster(t, 1).Nodes[0]
 	a.restartWithDevices()
 	return a

@@ -43,6 +43,7 @@ func newSickDisk(n *Node, size int64) *sickDisk {
 // mount shows the disk that nbdkit serves with these arguments.
 func (d *sickDisk) mount(n *Node, size int64, args ...string) {
 	n.t.Helper()
+	needBlockLayer(n.t, "nbdkit")
 	d.t, d.fuse, d.done = n.t, n.Path("sick"), make(chan struct{})
 	d.path = filepath.Join(d.fuse, "disk")
 	if err := os.MkdirAll(d.fuse, 0o700); err != nil {

@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"mars/internal/testkit/testutil"
 )
 
 // openInQEMU keeps an image open in qemu-io until the returned function is called.
@@ -30,6 +32,7 @@ func openInQEMU(t *testing.T, image, format string) (release func()) {
 // TestLocksOfQEMU: marsadm does not overwrite the image of a guest, and no guest can be started on an attached disk.
 // Copies of a disk that is held remain possible.
 func TestLocksOfQEMU(t *testing.T) {
+	testutil.Program(t, "qemu-io")
 	t.Parallel()
 	c := NewCluster(t, 1)
 	a := c.Nodes[0]

@@ -22,6 +22,7 @@ func (x *trio) growDisks(to int64, nodes ...*Node) {
 // TestResizeKeepsReplicas: hostb is down during the resize, and hostc delays its replay and may not copy anything. In mode
 // sync hostc confirms a write to the new part. The primary dies; hostb returns and takes over without a loss.
 func TestResizeKeepsReplicas(t *testing.T) {
+	testutil.Program(t, "qemu-io")
 	t.Parallel()
 	x := newTrio(t)
 	x.a.Adm("set-sync-mode", "r0", "sync", "1")

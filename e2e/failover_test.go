@@ -72,6 +72,7 @@ func (n *Node) failover(code string, args ...string) (r failoverResult) {
 // TestFailoverOnEachSurvivor: the primary dies while hostc lacks writes that hostb has. In each sync mode the command
 // gives the same data on either survivor, and the other one follows without a command.
 func TestFailoverOnEachSurvivor(t *testing.T) {
+	testutil.Program(t, "qemu-io")
 	t.Parallel()
 	for _, mode := range []string{"sync", "near", "async"} {
 		for _, survivor := range []string{"hostc", "hostb"} {

@@ -256,6 +256,8 @@ func (c *installedCluster) equal() {
 
 // TestUmountDevices: at shutdown the unit also unmounts file systems on partitions of a device.
 func TestUmountDevices(t *testing.T) {
+	needBlockLayer(t)
+	testutil.Program(t, "sfdisk")
 	t.Parallel()
 	dir := workDir(t)
 	disk, links, point := filepath.Join(dir, "disk"), filepath.Join(dir, "mars"), filepath.Join(dir, "point")

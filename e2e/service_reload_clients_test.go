@@ -99,6 +99,7 @@ for line in iter(sys.stdin.readline, ""):
 // TestReloadKeepsClients: fio writes and verifies with many requests in flight, and connects again and again, while
 // marsd is reloaded. An idle client keeps what it has negotiated, and still counts as a user.
 func TestReloadKeepsClients(t *testing.T) {
+	testutil.Program(t, "nbdsh")
 	t.Parallel()
 	a := NewCluster(t, 1).Nodes[0]
 	a.CreateResource(a.Disk("disk", 16*mib))

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"mars/internal/testkit/testutil"
 )
 
 // TestReload: `marsd reload` applies new settings to the running marsd and reports the result. Invalid settings change
@@ -74,6 +76,7 @@ func TestReload(t *testing.T) {
 
 // TestUnusableHandover: a marsd that cannot read the handover of its predecessor frees the inherited port, and serves.
 func TestUnusableHandover(t *testing.T) {
+	testutil.Program(t, "/usr/bin/python3")
 	t.Parallel()
 	a := NewCluster(t, 1).Nodes[0]
 	a.CreateResource(a.Disk("disk", mib))

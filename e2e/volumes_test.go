@@ -43,6 +43,7 @@ func wantSaid(n *Node, code int, text string, args ...string) {
 // TestVolumeLife: a volume is added under load, copied, joined, enlarged, moved to another path and removed. Each member
 // serves all that was written.
 func TestVolumeLife(t *testing.T) {
+	testutil.Program(t, "qemu-io")
 	t.Parallel()
 	x := NewCluster(t, 3)
 	a, b, c := x.Nodes[0], x.Nodes[1], x.Nodes[2]

@@ -31,7 +31,7 @@ type family struct {
 }
 
 // test plays seeds of the family, which must have no finding. The short tier plays a fixed sample. The other tiers play
-// the fixed and the faulty seeds, and then new ones. With MARS_SOAK it plays only new seeds, for that time.
+// the fixed seeds, those that have found a fault, and then new ones. With MARS_SOAK it plays only new seeds, for that time.
 func (f family) test(t *testing.T) {
 	switch soak := testutil.SoakTime(t); {
 	case *seedFlag != 0:

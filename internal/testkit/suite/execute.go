@@ -60,7 +60,7 @@ func (s *suite) runCommands(p *part, scenario time.Duration) (processor time.Dur
 	lines, err := s.commands(p, scratch)
 	env := slices.Concat(os.Environ(), p.env, []string{"MARS_TESTS=" + p.runsAs().String(), testutil.RequireVariable + "=1"})
 	if p.scenarios > 0 {
-		env = append(env, "MARS_SOAK="+scenario.Round(time.Second).String())
+		env = append(env, "MARS_SOAK="+max(scenario, time.Second).Round(time.Second).String())
 	}
 	for _, line := range lines {
 		cmd := exec.Command(line[0], line[1:]...)
@@ -82,7 +82,7 @@ func (s *suite) commands(p *part, scratch string) (lines [][]string, err error) 
 	}
 	limit := hangLimit
 	if p.tier == testutil.TierSoak {
-		limit = 0
+		limit = 24 * time.Hour
 	}
 	// The cache of go test does not know the programs that a test builds. The linters include go vet.
 	goTest := []string{"go", "test", "-json", "-count=1", "-vet=off", "-timeout=" + limit.String()}

@@ -40,7 +40,7 @@ type part struct {
 	// time budget, and draws new seeds each time, so it never counts as passed.
 	scenarios int
 
-	// reads lists the beginnings of the paths of documents and of other packages' tests that the part depends on. Each
+	// reads lists path prefixes of the documents and of other packages' tests that the part depends on. Each
 	// part depends on all other files.
 	reads []string
 }

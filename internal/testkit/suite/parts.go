@@ -7,7 +7,7 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// parts is the table of all parts. Within a tier they start in this order, so long ones stand first.
+// parts is the table of all parts. Within a tier they start in this order, so long ones come first.
 var parts = slices.Concat(inTier(testutil.TierShort, shortParts), inTier(testutil.TierAll, longParts), inTier(testutil.TierSoak, soakParts))
 
 func inTier(tier testutil.Tier, list []part) []part {
@@ -94,7 +94,7 @@ func e2eParts(change func(p *part)) []part {
 }
 
 var longParts = slices.Concat(e2eParts(func(*part) {}), []part{
-	{name: "sim-seeds", about: "the fixed and faulty seeds, then new ones for a minute", budget: 4 * minute,
+	{name: "sim-seeds", about: "the recorded seeds, then new ones for a minute", budget: 4 * minute,
 		tests: seeds[:1], exact: true},
 	{name: "unit-nodes", about: "long tests and mutants of nodes", budget: 5 * minute,
 		tests: []string{"cluster"}, reads: manual},
@@ -136,7 +136,7 @@ var soakParts = slices.Concat([]part{
 	{name: "seeds-rounds", about: "the same with several rounds, and with volumes", tests: seeds[1:], exact: true, scenarios: 2},
 	{name: "seeds-race", about: "new seeds with the race detector", tests: seeds[:1], race: true, scenarios: 1},
 	{name: "crash-points", about: "new crash points", tests: []string{"device/sweep:TestSweep"}, scenarios: 1},
-	{name: "kills", about: "real programs under load, which are killed and cut off again and again", scenarios: 1, waits: true,
+	{name: "kills", about: "real programs under load, which are killed and cut off again and again", scenarios: 2, waits: true,
 		tests: []string{"e2e:TestPrimaryKilled", "e2e:TestSecondaryKilled", "e2e:TestCutAndHeal"}},
 
 	{name: "sim-variants", about: "all variants of the stories and scripts", budget: 30 * minute,

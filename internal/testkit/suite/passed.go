@@ -2,6 +2,7 @@ package main
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"path"
@@ -12,16 +13,16 @@ import (
 )
 
 // settings are the variables of the environment that change what a test does.
-var settings = []string{"GOFLAGS", "MARS_SEED", "MARS_SOAK", "VMTEST_KERNEL", "VMTEST_CORES"}
+var settings = []string{"GOFLAGS", "MARS_SEED", "MARS_SOAK", "VMTEST_KERNEL", "VMTEST_CORES", "VMTEST_CPU"}
 
-// digest returns a digest of the part, the Go version, the settings, and the files that the part depends on.
+// digest returns a digest of the part, the Go version, the user, the settings, and the files that the part depends on.
 func (s *suite) digest(p *part) (string, error) {
 	files, err := sourceFiles(s.root)
 	if err != nil {
 		return "", err
 	}
 	sum := sha256.New()
-	fmt.Fprintln(sum, runtime.Version(), p.runsAs(), p.tests, p.except, p.command, p.race, p.exact, p.env)
+	fmt.Fprintln(sum, runtime.Version(), os.Geteuid(), p.runsAs(), p.tests, p.except, p.command, p.race, p.exact, p.env)
 	for _, name := range settings {
 		fmt.Fprintln(sum, name, os.Getenv(name))
 	}
@@ -35,10 +36,11 @@ func (s *suite) digest(p *part) (string, error) {
 			continue
 		}
 		content, err := os.ReadFile(filepath.Join(s.root, name))
-		if err != nil {
+		info, statErr := os.Stat(filepath.Join(s.root, name))
+		if err := errors.Join(err, statErr); err != nil {
 			return "", err
 		}
-		fmt.Fprintf(sum, "%q %x\n", name, sha256.Sum256(content))
+		fmt.Fprintf(sum, "%q %v %x\n", name, info.Mode(), sha256.Sum256(content))
 	}
 	return fmt.Sprintf("%x\n", sum.Sum(nil)), nil
 }

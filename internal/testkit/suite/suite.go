@@ -53,21 +53,21 @@ func (s *suite) file(p *part, extension string) string {
 // test runs the parts that have not passed, and prints the summary.
 func (s *suite) test(chosen []part) error {
 	s.printHeader("processor")
-	s.schedule(s.open(chosen), 0)
+	s.schedule(s.pending(chosen), 0)
 	return s.summarise()
 }
 
 // soak is test within a time budget. Parts of a fixed length run first; the others share the remaining time.
 func (s *suite) soak(chosen []part, limit time.Duration) error {
 	s.printHeader("elapsed")
-	fixed, timed, postponed := planSoak(s.open(chosen), limit)
+	fixed, timed, postponed := planSoak(s.pending(chosen), limit)
 	s.schedule(fixed, 0)
 	if len(timed) > 0 {
 		turns := (len(timed) + s.slots - 1) / s.slots
-		s.schedule(timed, max(0, limit-time.Since(s.began))/time.Duration(turns))
+		s.schedule(timed, (limit-time.Since(s.began))/time.Duration(turns))
 	}
 	for _, p := range postponed {
-		fmt.Fprintf(s.out, "%-18s not run: it needs about %s, for which the time budget has no room\n", p.name, minutes(p.budget))
+		fmt.Fprintf(s.out, "%-18s not run: make soak PARTS=%[1]s TIME=%.0fm has the time for it\n", p.name, p.budget.Minutes())
 	}
 	err := s.summarise()
 	if len(s.reports) == 0 {
@@ -78,11 +78,11 @@ func (s *suite) soak(chosen []part, limit time.Duration) error {
 
 // planSoak takes parts of a fixed length while their budgets fit into the limit. If there are parts with scenarios, it
 // leaves a third of the limit to them.
-func planSoak(open []*part, limit time.Duration) (fixed, timed, postponed []*part) {
-	if slices.ContainsFunc(open, func(p *part) bool { return p.scenarios > 0 }) {
+func planSoak(pending []*part, limit time.Duration) (fixed, timed, postponed []*part) {
+	if slices.ContainsFunc(pending, func(p *part) bool { return p.scenarios > 0 }) {
 		limit -= limit / 3
 	}
-	for _, p := range open {
+	for _, p := range pending {
 		switch {
 		case p.scenarios > 0:
 			timed = append(timed, p)
@@ -95,17 +95,17 @@ func planSoak(open []*part, limit time.Duration) (fixed, timed, postponed []*par
 	return fixed, timed, postponed
 }
 
-// open returns the parts that have to run. It reports the others with their earlier results.
-func (s *suite) open(chosen []part) (open []*part) {
+// pending returns the parts that have to run. It reports the others with their earlier results.
+func (s *suite) pending(chosen []part) (pending []*part) {
 	for i := range chosen {
 		r := report{part: &chosen[i], reused: true}
 		if !s.repeat && s.hasPassed(r.part) && s.judge(&r) == nil {
 			s.add(r)
 		} else {
-			open = append(open, r.part)
+			pending = append(pending, r.part)
 		}
 	}
-	return open
+	return pending
 }
 
 // schedule runs parts side by side. A part with scenarios runs for about share.

@@ -1,6 +1,7 @@
 package testutil
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"strings"
@@ -22,7 +23,19 @@ const RequireVariable = "MARS_REQUIRE"
 // list such tests.
 func Skip(t testing.TB, why string) {
 	t.Helper()
-	t.Skip(SkipLacks + strings.ReplaceAll(why, "\n", " "))
+	why = SkipLacks + strings.ReplaceAll(why, "\n", " ")
+	if !testing.Verbose() {
+		tellTerminal("skipped " + t.Name() + ", " + why)
+	}
+	t.Skip(why)
+}
+
+// tellTerminal prints a line on the terminal, if there is one. Without -v, go test drops the output of tests that pass.
+func tellTerminal(line string) {
+	if terminal, err := os.OpenFile("/dev/tty", os.O_WRONLY, 0); err == nil {
+		fmt.Fprintln(terminal, line)
+		terminal.Close()
+	}
 }
 
 // RunBy skips a test that another test builds and starts in a special way. caller has the form DIRECTORY:TEST.
@@ -36,7 +49,7 @@ func RunBy(t testing.TB, caller string) {
 func Missing(t testing.TB, program string) {
 	t.Helper()
 	if os.Getenv(RequireVariable) != "" {
-		t.Fatalf("%s is not installed; make deps has to install it", program)
+		t.Fatalf("%s is not installed", program)
 	}
 	Skip(t, program+" is not installed")
 }
