@@ -35,6 +35,21 @@ func TestShortFailureOfRelayIsNotPublished(t *testing.T) {
 	}
 }
 
+// A session with the former address of a peer can end its exchange after the new address has failed. That failure is
+// published only once, so the session must not clear it.
+func TestSessionAtFormerAddressKeepsFailure(t *testing.T) {
+	s := newSet(t, "b")
+	former := s.get("b")
+	setAddress(t, s, "b", "127.0.0.63:7777")
+	present := s.get("b")
+	present.wanted.Store(true)
+	present.noteFailure(syscall.ENETUNREACH, "127.0.0.62")
+	former.noteConnected()
+	if m := s.messages.Get(s.tree, message.KeyConnection+"b"); m.Reason.Code != message.OtherAddress {
+		t.Errorf("the message about the connection is %+v, want the address at which the peer answers", m)
+	}
+}
+
 // The reason of a failed connection follows from the type of its error. It is the one that reports derive from the
 // same text of an older release.
 func TestFailureReason(t *testing.T) {

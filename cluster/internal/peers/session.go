@@ -138,6 +138,9 @@ func (p *peer) endIfUnwanted() bool {
 
 // noteConnected notes a complete exchange: the tree has everything that the peer knew.
 func (p *peer) noteConnected() {
+	if p.set.get(p.name) != p {
+		return // the exchange has brought another address or key, and the message is about that connection now
+	}
 	p.mu.Lock()
 	first, had := !p.exchanged, p.problem
 	p.exchanged, p.problem = true, ""
