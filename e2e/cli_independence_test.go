@@ -238,6 +238,9 @@ func replayedAll(t testing.TB, n *Node, what string) {
 			return false
 		}
 		const record = 64 << 10 // no record is longer
-		return dirty == 0 && left < record && (f[0] == name && at+left == size || size == 0)
+		// size leaves out zeroes at the end of the file, which can be the last fetched bytes of an incomplete record.
+		file, err := os.Stat(filepath.Join(n.Root(), "resource-r0", name))
+		counted := err == nil && f[0] == name && size <= at+left && at+left <= file.Size()
+		return dirty == 0 && left < record && (counted || size == 0)
 	})
 }
