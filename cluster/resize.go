@@ -87,6 +87,7 @@ func (w *worker) resize(size int64) (apply func()) {
 		err = fmt.Errorf("resize resource %s to %d: disk %s has %d bytes: %w; grow it first",
 			w.Res, size, w.Intent().Disk, have, device.ErrTooSmall)
 	} else if err = w.recordLayout(volume.Plain(size)); err == nil {
+		w.publishDiskSize() // marsadm refuses commands while the disk seems smaller than the device
 		w.announceGrowth(w.Links(), size)
 		err = eng.Resize(size)
 	}
