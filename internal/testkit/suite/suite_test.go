@@ -11,7 +11,7 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestEachTestHasAPart checks the real table against the real tests, also for those who only run go test.
+// TestEachTestHasAPart checks the real table against the real tests, so that plain go test checks it, too.
 func TestEachTestHasAPart(t *testing.T) {
 	const root = "../../.."
 	files, err := sourceFiles(root)
