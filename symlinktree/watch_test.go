@@ -257,7 +257,9 @@ func TestWatchUnchanged(t *testing.T) {
 	dir := root + "/resource-r/todo-h"
 	for i, edit := range []func(){
 		func() { byHand(t, dir+"/sync", "0", tr.Clock().Now()) },
-		func() { run(t, dir, "ln -s 0 new; ln -sfn 0 sync") },
+		// Not "ln -sfn": its temporary name can outlive this VanishDelay. If that name and "new" then vanish together,
+		// Watch takes that for a cleanup job, and writes both back.
+		func() { run(t, dir, "ln -s 0 new"); byHand(t, dir+"/sync", "0", tr.Clock().Now()) },
 		func() { run(t, dir, "rm new") },
 	} {
 		if i < 2 { // the last edit follows at once
