@@ -81,11 +81,13 @@ func PlanLeaveReleased(t status.Tree, r symlinktree.Resource, host, id string) [
 	return PlanLeave(t, r, host)
 }
 
-// PlanDeletedLogs deletes the logs of a deleted resource. Those of a new resource of that name have higher numbers.
+// PlanDeletedLogs deletes the logs of a deleted resource. Those of a new resource of that name have higher numbers. A
+// highest number that is newer than the deletion can belong to such a resource, whose other links arrive later.
 func PlanDeletedLogs(t status.Tree, r symlinktree.Resource, logs []logfile.Info) (batch []change.Op) {
 	below := int64(schema.Placed.Of(r).Get(t).FirstLog)
-	if below == 0 && schema.Size.Of(r).Read(t).Deleted && len(symlinktree.Members(t, r)) == 0 {
-		below = schema.MaxNr.Of(r).Get(t) + 1
+	size, highest := schema.Size.Of(r).Read(t), schema.MaxNr.Of(r).Read(t)
+	if below == 0 && size.Deleted && highest.Stamp < size.Stamp && len(symlinktree.Members(t, r)) == 0 {
+		below = highest.V + 1
 	}
 	for _, l := range logs {
 		if int64(l.Name.Seq) < below {

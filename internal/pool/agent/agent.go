@@ -152,6 +152,10 @@ func (a *agent) reconcile(ctx context.Context, r symlinktree.Resource) error {
 		}
 	}
 	t := a.tree.Snapshot()
+	if schema.Placed.Of(r).Read(t).Deleted {
+		// The links of a deletion arrive in any order: the release can be done before the last one is here.
+		errs = append(errs, a.deleteLogs(s))
+	}
 	for _, placed := range pool.Replicas(t, r) {
 		if placed.Host == a.node {
 			errs = append(errs, (&replica{a, s, t, placed, a.stores[placed.Pool]}).reconcile(ctx))

@@ -65,6 +65,13 @@ func (a *agent) deleteDisks(ctx context.Context, s *control.Session, order pool.
 		}
 		a.log.Info("pool disk deleted", logkey.Resource, string(s.Res), logkey.Path, st.Path(n))
 	}
-	t, logs := a.tree.Snapshot(), s.Logs().List(string(s.Res))
-	return s.Apply(append(rules.PlanDeletedLogs(t, s.Res, logs), rules.PlanForgetSettings(t, s.Res, a.node)...))
+	return errors.Join(a.deleteLogs(s), s.Apply(rules.PlanForgetSettings(a.tree.Snapshot(), s.Res, a.node)))
+}
+
+// deleteLogs deletes the logs that a deleted resource has left on this node.
+func (a *agent) deleteLogs(s *control.Session) error {
+	if schema.Protect.Of(s.Res, a.node).Get(a.tree) {
+		return nil
+	}
+	return s.Apply(rules.PlanDeletedLogs(a.tree.Snapshot(), s.Res, s.Logs().List(string(s.Res))))
 }
