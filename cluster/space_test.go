@@ -34,10 +34,11 @@ func (n *testNode) invalidate(r, pri string) {
 	h := n.name
 	n.put(d+"todo-"+h+"/attach", "0", d+"todo-"+h+"/connect", "0", d+"todo-"+h+"/sync", "0", d+"todo-"+h+"/allow-replay", "0")
 	n.awaitLink(d+"actual-"+h+"/is-attached", "0")
-	pos, err := symlinktree.ParseReplay(n.get(d + "replay-" + pri))
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	var pos symlinktree.Replay
+	n.await("knows a position in a log of the primary", func() bool { // after a takeover the link can be late
+		pos, _ = symlinktree.ParseReplay(n.get(d + "replay-" + pri))
+		return pos.Origin == pri
+	})
 	cur, prev := fmt.Sprintf("%sversion-%09d-", d, pos.Seq), fmt.Sprintf("%sversion-%09d-", d, pos.Seq-1)
 	n.await("has the links of the primary", func() bool { return n.get(cur+pri) != "" && n.get(prev+pri) != "" })
 	n.edit(func(tr *symlinktree.Tree) error { return tr.Delete(d + "syncpos-" + h) })
