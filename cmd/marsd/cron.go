@@ -15,7 +15,7 @@ func runCron(ctx context.Context, s *settings.Settings, node *cluster.Node) {
 		return
 	}
 	for control.Pause(ctx, s.Cron) == nil {
-		session, err := control.InDaemon("cron", node.Tree(), s.Node.Log).Reopen()
+		session, err := control.InDaemon("cron", node.Tree(), control.Env{}, s.Node.Log).Reopen()
 		if err == nil {
 			session.Window = 2 * s.Node.AliveWindow // the defaults of marsadm and marsd have this ratio
 			err = operation.Cron(ctx, session, nil, 0)

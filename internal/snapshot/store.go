@@ -88,8 +88,14 @@ func Open(cfg Config) *Store {
 	if err := s.load(); err != nil {
 		cfg.Log.Error("cannot open the snapshots", "error", err)
 	}
+	if o, ok := cfg.FS.(Observer); ok {
+		o.StoreOpened(s)
+	}
 	return s
 }
+
+// Observer is a file layer that learns of each Store on it. A simulation has no exports, and reads snapshots that way.
+type Observer interface{ StoreOpened(*Store) }
 
 // Close flushes writable snapshots and closes all files.
 func (s *Store) Close() error {

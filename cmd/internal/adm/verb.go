@@ -91,6 +91,18 @@ func groups() []group {
 	}
 }
 
+// ChangingCommands returns the names of the commands that can change something.
+func ChangingCommands() (names []string) {
+	for _, g := range groups() {
+		for _, v := range g.verbs {
+			if v.changes() {
+				names = append(names, v.name)
+			}
+		}
+	}
+	return names
+}
+
 func findVerb(name string) *verb {
 	for _, g := range groups() {
 		for i := range g.verbs {

@@ -2,6 +2,7 @@ package control
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,8 +76,9 @@ func (e Env) WithDefaults() Env {
 		Getenv: getenv, Hostname: os.Hostname, Now: time.Now, Clock: time.Now, BlockGrace: time.Second, Poll: 20 * time.Millisecond,
 		FS: vfs.OS, IsMountPoint: isMountPoint, Mounts: machine.Mounts, Resolve: machine.Resolve, SyncAll: unix.Sync,
 		Addresses: interfaceAddresses, Lookup: net.DefaultResolver.LookupHost,
-		DiskSize: DiskSize, BlockSize: kernel.DiskBlockSize, DiskEmpty: diskEmpty, DiskPresent: machine.DiskPresent,
+		DiskSize: DiskSize, BlockSize: kernel.DiskBlockSize, DiskPresent: machine.DiskPresent,
 	}
+	real.DiskEmpty = func(path string) (bool, error) { return diskEmpty(cmp.Or(e.FS, vfs.OS), path) }
 	if e.Getenv == nil { // else the caller describes another machine
 		real.Settings = conffile.Default
 	}
@@ -152,9 +154,9 @@ func DiskSize(path string, exclusive bool) (int64, error) {
 }
 
 // diskEmpty reads the first MiB, where file systems, partition tables and volume managers have their labels, and samples of the rest.
-func diskEmpty(path string) (bool, error) {
+func diskEmpty(fsys vfs.FS, path string) (bool, error) {
 	const head, samples = 1 << 20, 64
-	f, err := vfs.OS.OpenFile(path, os.O_RDONLY, 0)
+	f, err := fsys.OpenFile(path, os.O_RDONLY, 0)
 	if err != nil {
 		return false, err
 	}

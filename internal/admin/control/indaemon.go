@@ -9,10 +9,11 @@ import (
 )
 
 // InDaemon returns a session in which marsd applies batches to its own tree. Its messages go to log.
-func InDaemon(command string, tree *symlinktree.Tree, log *slog.Logger) *Session {
+func InDaemon(command string, tree *symlinktree.Tree, env Env, log *slog.Logger) *Session {
 	opt := DefaultOptions()
 	opt.Root, opt.Node, opt.Host = tree.Root(), tree.Node(), tree.Node()
-	s := New(command, opt, Env{Getenv: func(string) string { return "" }}.WithDefaults(), logObserver{log})
+	env.Getenv = func(string) string { return "" }
+	s := New(command, opt, env.WithDefaults(), logObserver{log})
 	s.Tree = tree
 	return s.Quietly()
 }

@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
-
-	"golang.org/x/sys/unix"
 
 	"mars/internal/vfs"
 )
@@ -19,40 +16,22 @@ func (s *Session) Exclusively(ctx context.Context, dir string, run func() error)
 		return run()
 	}
 	path := filepath.Join(s.Tree.Root(), dir)
-	switch f, err := s.Env.FS.OpenFile(path, os.O_RDONLY, 0); {
-	case errors.Is(err, unix.EISDIR): // a file layer in memory: there is no other process
-	case err != nil:
-		return fmt.Errorf("lock %s: %w", path, err)
-	default:
-		defer f.Close()
-		if err := s.lock(ctx, path, f); err != nil {
-			return err
-		}
-	}
-	if _, err := s.Tree.Rescan(); err != nil {
-		return err
-	}
-	return run()
-}
-
-// lock waits for an exclusive lock of an open file. The lock ends when the file is closed.
-func (s *Session) lock(ctx context.Context, path string, f vfs.File) error {
-	fd, ok := f.(vfs.Fd)
-	if !ok {
-		return nil
-	}
 	for {
-		switch err := unix.Flock(int(fd.Fd()), unix.LOCK_EX|unix.LOCK_NB); err {
-		case nil:
-			return nil
-		case unix.EWOULDBLOCK, unix.EINTR:
-		default:
+		unlock, err := vfs.TryLock(s.Env.FS, path)
+		if err == nil {
+			defer unlock()
+			break
+		} else if !errors.Is(err, vfs.ErrLocked) {
 			return fmt.Errorf("lock %s: %w", path, err)
 		}
 		if err := Pause(ctx, s.Env.Poll); err != nil {
 			return fmt.Errorf("another marsadm is changing %s: %w", path, err)
 		}
 	}
+	if _, err := s.Tree.Rescan(); err != nil {
+		return err
+	}
+	return run()
 }
 
 // Alone runs an operation that stops a replica to change its links, while no other one does so on this resource.

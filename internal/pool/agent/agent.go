@@ -38,6 +38,7 @@ var errWaiting = errors.New("waiting for another node")
 
 type agent struct {
 	tree    *symlinktree.Tree
+	env     control.Env
 	node    string
 	log     *slog.Logger
 	stores  map[string]*store.Store
@@ -50,13 +51,14 @@ type agent struct {
 }
 
 // Run serves the pools of the node of a tree until ctx ends. Without pools it only withdraws those of an earlier marsd.
-func Run(ctx context.Context, tree *symlinktree.Tree, specs []pool.Spec, log *slog.Logger) {
+// env is the machine with the pools.
+func Run(ctx context.Context, tree *symlinktree.Tree, env control.Env, specs []pool.Spec, log *slog.Logger) {
 	a := &agent{
-		tree: tree, node: tree.Node(), log: log, started: tree.Clock().Now(),
+		tree: tree, env: env, node: tree.Node(), log: log, started: tree.Clock().Now(),
 		stores: make(map[string]*store.Store), running: make(map[symlinktree.Resource]chan struct{}),
 	}
 	for _, spec := range specs {
-		a.stores[spec.Name] = store.New(spec, a.node)
+		a.stores[spec.Name] = store.New(env.WithDefaults().FS, spec, a.node)
 	}
 	if a.scan(ctx); len(specs) == 0 {
 		return
@@ -141,7 +143,7 @@ func (a *agent) reconcile(ctx context.Context, r symlinktree.Resource) error {
 	if trust.StandingOf(a.tree, a.node) != trust.Member {
 		return nil
 	}
-	s := control.InDaemon("pool", a.tree, a.log).For(string(r))
+	s := control.InDaemon("pool", a.tree, a.env, a.log).For(string(r))
 	var errs []error
 	if _, placed := schema.Placed.Of(r).Get(a.tree).On(a.node); !placed {
 		errs = append(errs, a.withdraw(schema.PoolReport.Of(r, a.node).Path))

@@ -9,6 +9,7 @@ import (
 	"mars/internal/pool"
 	"mars/internal/pool/store"
 	"mars/internal/schema"
+	"mars/internal/vfs"
 	"mars/symlinktree"
 )
 
@@ -32,7 +33,7 @@ func TestDeleteLogs(t *testing.T) {
 			tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "a"})
 			must(err)
 			a := &agent{tree: tree, node: "a", log: slog.New(slog.DiscardHandler), stores: map[string]*store.Store{
-				"p": store.New(pool.Spec{Name: "p", Kind: pool.Dir, Place: t.TempDir()}, "a"),
+				"p": store.New(vfs.OS, pool.Spec{Name: "p", Kind: pool.Dir, Place: t.TempDir()}, "a"),
 			}}
 			replica := schema.PlacedReplica{Host: "a", Pool: "p", ID: "abcdefgh"}
 			must(tree.Set(schema.Address.Of("a").Path, "127.0.0.1"))

@@ -16,17 +16,20 @@ import (
 )
 
 // directory has the sparse files of one node. It is made with the first disk; its parent has to exist.
-type directory string
+type directory struct {
+	fs   vfs.FS
+	name string
+}
 
-func (d directory) path(n pool.Name) string { return filepath.Join(string(d), n.String()) }
+func (d directory) path(n pool.Name) string { return filepath.Join(d.name, n.String()) }
 
-func (d directory) parent() string { return filepath.Dir(string(d)) }
+func (d directory) parent() string { return filepath.Dir(d.name) }
 
 func (d directory) scan(context.Context) (c content, err error) {
-	if c.free, c.total, err = vfs.OS.FreeSpace(d.parent()); err != nil {
+	if c.free, c.total, err = d.fs.FreeSpace(d.parent()); err != nil {
 		return content{}, err
 	}
-	entries, err := os.ReadDir(string(d))
+	entries, err := d.fs.ReadDir(d.name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return content{}, err
 	}
@@ -38,7 +41,7 @@ func (d directory) scan(context.Context) (c content, err error) {
 		}
 		switch info, err := e.Info(); {
 		case err == nil:
-			c.disks[n] = disk{size: info.Size(), allocated: info.Sys().(*syscall.Stat_t).Blocks * 512}
+			c.disks[n] = disk{size: info.Size(), allocated: allocated(info)}
 		case !errors.Is(err, fs.ErrNotExist):
 			return content{}, err
 		}
@@ -46,11 +49,19 @@ func (d directory) scan(context.Context) (c content, err error) {
 	return c, nil
 }
 
+// allocated returns the bytes that a file takes. That is its size if the file layer does not know holes.
+func allocated(info fs.FileInfo) int64 {
+	if st, ok := info.Sys().(*syscall.Stat_t); ok {
+		return st.Blocks * 512
+	}
+	return info.Size()
+}
+
 func (d directory) create(_ context.Context, n pool.Name, size int64) error {
-	if err := os.Mkdir(string(d), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := d.fs.Mkdir(d.name, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	if err := vfs.OS.SyncDir(d.parent()); err != nil {
+	if err := d.fs.SyncDir(d.parent()); err != nil {
 		return err
 	}
 	return d.setSize(n, size, os.O_CREATE|os.O_EXCL)
@@ -61,26 +72,26 @@ func (d directory) grow(_ context.Context, n pool.Name, size int64) error {
 }
 
 func (d directory) setSize(n pool.Name, size int64, flags int) error {
-	f, err := os.OpenFile(d.path(n), os.O_WRONLY|flags, 0o600)
+	f, err := d.fs.OpenFile(d.path(n), os.O_WRONLY|flags, 0o600)
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.Truncate(size), f.Sync(), f.Close(), vfs.OS.SyncDir(string(d)))
+	return errors.Join(f.Truncate(size), f.Datasync(), f.Close(), d.fs.SyncDir(d.name))
 }
 
 // zero has nothing to do, because no file is raw.
 func (directory) zero(context.Context, pool.Name) error { return nil }
 
 func (d directory) remove(_ context.Context, n pool.Name) error {
-	open, err := device.OpenDisk(vfs.OS, d.path(n))
+	open, err := device.OpenDisk(d.fs, d.path(n))
 	if err == nil {
 		defer open.Close()
 	}
 	if errors.Is(err, device.ErrInUse) || imagelock.CheckUnused(d.path(n)) != nil {
 		return fmt.Errorf("%s: %w", d.path(n), device.ErrInUse)
 	}
-	if err := os.Remove(d.path(n)); err != nil {
+	if err := d.fs.Remove(d.path(n)); err != nil {
 		return err
 	}
-	return vfs.OS.SyncDir(string(d))
+	return d.fs.SyncDir(d.name)
 }

@@ -23,6 +23,7 @@ import (
 
 	"mars/internal/pool"
 	"mars/internal/schema"
+	"mars/internal/vfs"
 )
 
 // ErrNoSpace is the error for a disk that does not fit into its pool.
@@ -64,9 +65,9 @@ type Store struct {
 }
 
 // New returns the store of a node. Call Scan first.
-func New(spec pool.Spec, node string) *Store {
+func New(fsys vfs.FS, spec pool.Spec, node string) *Store {
 	if spec.Kind == pool.Dir {
-		return &Store{spec: spec, backend: directory(filepath.Join(spec.Place, "mars."+node))}
+		return &Store{spec: spec, backend: directory{fsys, filepath.Join(spec.Place, "mars."+node)}}
 	}
 	group, thin, _ := strings.Cut(spec.Place, "/")
 	return &Store{spec: spec, backend: &volumeGroup{group: group, thin: thin, tag: "mars.node=" + node,

@@ -28,7 +28,7 @@ func must(t *testing.T, err error) {
 func newName() pool.Name { return pool.Name{Res: "r0", ID: pool.NewID()} }
 
 func TestLimitHoldsForConcurrentOrders(t *testing.T) {
-	s := New(pool.Spec{Kind: pool.Dir, Place: t.TempDir(), Limit: 3 * mib}, "a")
+	s := New(vfs.OS, pool.Spec{Kind: pool.Dir, Place: t.TempDir(), Limit: 3 * mib}, "a")
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
@@ -46,10 +46,10 @@ func TestLimitHoldsForConcurrentOrders(t *testing.T) {
 
 func TestDirectory(t *testing.T) {
 	ctx, spec := t.Context(), pool.Spec{Kind: pool.Dir, Place: t.TempDir()}
-	s, own, link := New(spec, "a"), newName(), newName()
+	s, own, link := New(vfs.OS, spec, "a"), newName(), newName()
 	must(t, s.Make(ctx, own, 2*mib))
 	must(t, s.Grow(ctx, own, mib))
-	must(t, New(spec, "b").Remove(ctx, own))
+	must(t, New(vfs.OS, spec, "b").Remove(ctx, own))
 	must(t, os.Symlink(s.Path(own), s.Path(link)))
 	for what, err := range map[string]error{
 		"making a disk through a symlink": s.Make(ctx, link, 3*mib),
@@ -89,7 +89,7 @@ devices { global_filter=["a|^%s$|", "r|.*|"] obtain_device_list_from_udev=0 hint
 		_, err := lvm(ctx, strings.Fields(command)...)
 		must(t, err)
 	}
-	s, own, foreign := New(pool.Spec{Kind: pool.LVM, Place: "marstest"}, "a"), newName(), newName()
+	s, own, foreign := New(vfs.OS, pool.Spec{Kind: pool.LVM, Place: "marstest"}, "a"), newName(), newName()
 	s.backend.(*volumeGroup).devices = dir
 	if s.Scan(ctx); !strings.Contains(s.State().Problem, "not found") {
 		t.Errorf("without the group: %+v", s.State())
