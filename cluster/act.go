@@ -61,9 +61,11 @@ func (w *worker) transitionFor(a plan.Action) (name string, f transition) {
 	case plan.Rewrite:
 		f = func(context.Context) (func(), error) { return w.rewriteCopy(a.Log), nil }
 	case plan.Resize:
-		f = func(context.Context) (func(), error) { return w.resize(a.Size), nil }
+		f = func(ctx context.Context) (func(), error) { return w.resize(ctx, a.Size), nil }
 	case plan.Reshape:
 		name, f = "reshape", w.reshape(a)
+	case plan.LogLayout:
+		f = w.logLayout
 	case plan.PublishLayout:
 		f = only(func() error { return w.publishLayout(a.Log) })
 	case plan.RemoveLeftoverDevice:

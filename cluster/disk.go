@@ -60,7 +60,8 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	if err != nil {
 		return func() { w.disk.other = other }, errors.Join(err, chain.Close(), disk.Close(), w.publishClosedEnd(ctx))
 	}
-	if err := errors.Join(w.endOtherLayout(s, layout), w.endForeignSnapshots(s, in, adopted, changed), w.doubtProof(s, adopted)); err != nil {
+	if err := errors.Join(w.endOtherLayout(s, layout), w.endForeignSnapshots(ctx, s, in, adopted, changed),
+		w.doubtProof(s, adopted)); err != nil {
 		return nil, errors.Join(err, chain.Close(), disk.Close())
 	}
 	size := layout.Size()

@@ -8,6 +8,7 @@ import (
 	"mars/device"
 	"mars/internal/schema"
 	"mars/internal/takeover"
+	"mars/internal/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -55,6 +56,10 @@ func (w *worker) engineFacts(f *plan.Facts, chain *logfile.Chain, st device.Stat
 	f.Current, f.Size, f.Zeroing = st.Current, st.Size, w.zeroingFact(st.Growth)
 	if eng := w.Engine(); !device.LayoutOf(eng).IsPlain() {
 		f.Layout, f.Disks, f.DiskFailed = device.LayoutOf(eng), device.DiskSizes(eng), w.volumeRetry.Reason() != ""
+	}
+	f.LayoutRecord = volume.ParseRecord(st.Growth.Record)
+	if logged := w.disk.logged.Load(); logged != nil && logged.eng == w.Engine() && logged.layout.Same(device.LayoutOf(logged.eng)) {
+		f.LayoutLogged = logged.at
 	}
 	f.Tainted = st.Current == w.own.diskAheadOf || w.disk.adopted.Load()
 	if st.IngestEnd.Log == st.Current {

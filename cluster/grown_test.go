@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// a was enlarged while it was cut off, and b became primary without knowing that. No client has written to the new
-// part, so no log makes the disks equal there: it has to be synced.
+// a was enlarged while it was cut off, and b became primary without knowing that. a has stopped before it could log
+// anything, so no log makes the disks equal in the new part: it has to be synced.
 func TestGrownInTwoPlaces(t *testing.T) { fakeTime(t, testGrownInTwoPlaces) }
 
 func testGrownInTwoPlaces(t *testing.T) {
@@ -25,9 +25,8 @@ func testGrownInTwoPlaces(t *testing.T) {
 		}
 		f.Close()
 	}
-	a.put(d0+"syncstatus-a", fmt.Sprint(larger), d0+"size", fmt.Sprint(larger))
-	a.awaitLink(d0+"actual-a/device-size", fmt.Sprint(larger))
 	a.stop()
+	a.put(d0+"syncstatus-a", fmt.Sprint(larger), d0+"size", fmt.Sprint(larger))
 	b.put(d0+"primary", "b")
 	b.start()
 	b.device("r0").Close()

@@ -14,6 +14,7 @@ import (
 	"mars/internal/growth"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
+	"mars/internal/trust"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
@@ -81,7 +82,7 @@ func (w *worker) atMark(token string) (snapshot.Spec, bool) {
 		in.Attach = true // a detach also writes back
 		return snapshot.Spec{}, snapshots.Refusal(in) == ""
 	}
-	if len(growth.Lacks(w.Links(), w.Res, w.Node)) > 0 {
+	if len(growth.LacksAtPosition(w.Links(), w.Res, w.Node)) > 0 {
 		return snapshot.Spec{}, false // old data of a volume without a disk cannot be saved, which would end all snapshots
 	}
 	return w.verify.AtMark(token)
@@ -122,5 +123,5 @@ func (h *handler) SendPast(ctx context.Context, peer, resource string, query url
 	if err != nil {
 		return err
 	}
-	return w.past.Serve(ctx, query, out)
+	return w.past.Serve(ctx, query, !trust.IsBackup(h.n.tree, peer), out)
 }

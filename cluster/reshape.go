@@ -25,8 +25,10 @@ func (w *worker) reshape(a plan.Reshape) transition {
 			err = closeRemoved()
 		}
 		if err == nil {
-			w.writeBackRemoved(ctx, next)
-			problems, err = w.changeLayout(next, a)
+			err = w.atOnePosition(ctx, next, func() (err error) {
+				problems, err = w.changeLayout(next, a)
+				return err
+			})
 		}
 		return func() {
 			if err != nil {
@@ -39,18 +41,6 @@ func (w *worker) reshape(a plan.Reshape) transition {
 			w.device.Resize()
 			w.Log.Info("volumes changed", "layout", a.Layout)
 		}, nil
-	}
-}
-
-// writeBackRemoved gives the disks of the volumes that the next layout lacks all their writes. A failure does not stop the
-// removal, because it can come from such a disk.
-func (w *worker) writeBackRemoved(ctx context.Context, next volume.Layout) {
-	eng := w.Engine()
-	if next.Reads(device.LayoutOf(eng)) {
-		return
-	}
-	if err := w.retryWhileProgress(ctx, eng.Progress, eng.WriteBack); err != nil {
-		w.Log.Warn("the disk of a removed volume may lack its last writes", keyErr, err)
 	}
 }
 
@@ -201,6 +191,8 @@ func (w *worker) prepareLayout(s *symlinktree.Snapshot, eng *device.Engine, size
 	own, goal := device.LayoutOf(eng), schema.Layout.Of(w.Res).Get(s)
 	if order := schema.GrowToLayout.Of(w.Res).Get(s); goal.Size() < size && goal.LeadsTo(order) {
 		goal = order
+	} else if goal.Size() >= size { // the growth is announced, and other changes can follow it
+		goal = own.Keep(own.Size(), goal).Cut(size)
 	}
 	w.disk.prepared = nil
 	next := own.Keep(own.Size(), goal)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -23,6 +24,7 @@ func (w *worker) prepareGrowth(s *symlinktree.Snapshot) {
 	if eng == nil {
 		return
 	}
+	device.AnnounceLayout(eng, schema.Layout.Of(w.Res).Get(s))
 	sizes := growth.Read(s, w.Res, w.Node)
 	zero := sizes.ZeroTo > 0 && eng.Size() == sizes.Replica && w.n.peers.FirstContactDone(symlinktree.Members(s, w.Res)) &&
 		!w.n.merger.Unconfirmed(s, w.Res)
@@ -80,16 +82,21 @@ func (n *Node) forgetReplicaSizes() error {
 }
 
 // resize makes the device larger. It fails until the disk has grown.
-func (w *worker) resize(size int64) (apply func()) {
+func (w *worker) resize(ctx context.Context, size int64) (apply func()) {
 	eng := w.Engine()
 	var err error
 	if have := eng.DiskSize(); have < size {
 		err = fmt.Errorf("resize resource %s to %d: disk %s has %d bytes: %w; grow it first",
 			w.Res, size, w.Intent().Disk, have, device.ErrTooSmall)
-	} else if err = w.recordLayout(volume.Plain(size)); err == nil {
-		w.publishDiskSize() // marsadm refuses commands while the disk seems smaller than the device
-		w.announceGrowth(w.Links(), size)
-		err = eng.Resize(size)
+	} else {
+		err = w.atOnePosition(ctx, volume.Plain(size), func() error {
+			if err := w.recordLayout(volume.Plain(size)); err != nil {
+				return err
+			}
+			w.publishDiskSize() // marsadm refuses commands while the disk seems smaller than the device
+			w.announceGrowth(w.Links(), size)
+			return eng.Resize(size)
+		})
 	}
 	return func() {
 		if err != nil {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"io/fs"
 	"maps"
@@ -16,6 +17,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/nbd"
+	"mars/internal/branch"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
 	"mars/symlinktree"
@@ -115,14 +117,15 @@ func snapshotStores(workers []*worker) (list []*snapshot.Store) {
 // endForeignSnapshots ends the snapshots before a disk is used that need not have its former content: they read the
 // unchanged blocks from the disk. A disk that differs and stays closed ends nothing, because the right one can return.
 // changed: the disk is known not to be as this node has left it.
-func (w *worker) endForeignSnapshots(s *symlinktree.Snapshot, in plan.Intent, adopted, changed bool) error {
+func (w *worker) endForeignSnapshots(ctx context.Context, s *symlinktree.Snapshot, in plan.Intent, adopted, changed bool) error {
 	faked := schema.Faked.Of(w.Res, w.Node).Read(s)
 	oldest, has := snapshot.Oldest(w.snapshots)
 	switch {
 	case adopted:
 		return w.snapshots.EndAll(snapshot.ByOtherDisk, "primary --force has adopted another disk")
 	case schema.SyncStatus.Of(w.Res, w.Node).Is(s, 0): // a missing or broken link is no order
-		return snapshot.PastOf(w.snapshots).ExpectSync(in.DiskPosition(), changed)
+		past := snapshot.PastOf(w.snapshots)
+		return errors.Join(past.ExpectSync(in.DiskPosition(), changed), past.Discard(ctx, branch.Of(s, w.Res, in.DiskPosition().Log)))
 	case faked.V.All && w.contentReplaced(s, in) && has && !oldest.After(faked.Stamp.Time()):
 		return snapshot.PastOf(w.snapshots).ExpectFakeSync()
 	}

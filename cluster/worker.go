@@ -105,14 +105,15 @@ type ownLogs struct {
 
 // openDisk is the disk while it is attached, and what is known of one that could not be attached.
 type openDisk struct {
-	*device.Disk                   // nil: closed
-	lineage      *lineage.Tracker  // which logs the disk has; nil while it is closed
-	other        *plan.OtherDisk   // see plan.Facts.OtherDisk
-	adopted      atomic.Bool       // it differs, the administrator has accepted it, and other members do not know that yet
-	lostFrom     int64             // the published value of Engine.LostFrom
-	size         atomic.Int64      // in bytes, as it was published last; of all volumes
-	prepared     volume.Layout     // of the resource after the growth for which the engine zeroes its disks
-	problems     map[string]string // why disks of further volumes could not be opened, by volume
+	*device.Disk                              // nil: closed
+	lineage      *lineage.Tracker             // which logs the disk has; nil while it is closed
+	other        *plan.OtherDisk              // see plan.Facts.OtherDisk
+	adopted      atomic.Bool                  // it differs, the administrator has accepted it, and other members do not know that yet
+	lostFrom     int64                        // the published value of Engine.LostFrom
+	size         atomic.Int64                 // in bytes, as it was published last; of all volumes
+	prepared     volume.Layout                // of the resource after the growth for which the engine zeroes its disks
+	logged       atomic.Pointer[loggedLayout] // the last layout record that this marsd has written
+	problems     map[string]string            // why disks of further volumes could not be opened, by volume
 	fault        diskFault
 }
 

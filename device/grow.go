@@ -19,6 +19,7 @@ type GrowthStatus struct {
 	Since       time.Time // when zeroing began; zero if it does not run
 	Err         error     // why the last attempt has failed
 	ReplayWaits bool      // the next record lies after the end of the device
+	Record      string    // the layout record before which replay waits; see AnnounceLayout
 }
 
 // grower zeroes the disk after the end of the device. Nothing else reads or writes that part.

@@ -12,6 +12,7 @@ import (
 	"mars/device/internal/writeback"
 	"mars/internal/extent"
 	"mars/internal/pagecache"
+	"mars/internal/volume"
 	"mars/logfile"
 )
 
@@ -47,6 +48,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 		Report: e.rep, Index: e.idx, Logs: logs, Writeback: e.wb, Writer: e.diskWriter, Lineage: cfg.Lineage,
 		Host: cfg.Host, Now: cfg.Now, RecordAge: cfg.RecordAge, IndexLimit: cfg.IndexLimit, RepairInterval: cfg.RepairInterval,
 		Size:       e.Size,
+		Layout:     func() volume.Layout { return LayoutOf(e) },
 		Allowed:    func() bool { return e.inMode(Idle, Replaying) },
 		Recovering: func() bool { return e.inMode(Recovering) },
 	})

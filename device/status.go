@@ -90,7 +90,7 @@ func (e *Engine) Status() Status {
 	s.LastFault = e.rep.LastFault()
 	torn := e.replay.Torn()
 	s.Confirm, s.Growth = e.confirm.Status(), e.grow.snapshot()
-	s.Growth.ReplayWaits = e.replay.WaitsForGrowth()
+	s.Growth.ReplayWaits, s.Growth.Record = e.replay.WaitsForGrowth(), e.replay.AwaitedLayout()
 	s.Throttled, s.RewindMark = e.throttled(), e.idx.HasMark(snapshot.IsRewindMark)
 	s.LogFull, s.LogErr = e.logging.Failure()
 	w := e.logging.Writer()

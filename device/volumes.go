@@ -61,6 +61,14 @@ func PrepareLayout(e *Engine, l volume.Layout) (continues bool) {
 	return continues
 }
 
+// AnnounceLayout tells the engine the newest layout of its resource, as Engine.PrepareGrowth does with a size. From the
+// first call on, replay also waits before each layout record until Reshape or Engine.Resize has applied it.
+func AnnounceLayout(e *Engine, l volume.Layout) {
+	e.grow.mu.Lock()
+	defer e.grow.mu.Unlock()
+	e.replay.AnnounceLayout(l)
+}
+
 // LayoutOf returns the layout of the volumes of an engine.
 func LayoutOf(e *Engine) volume.Layout { return *e.layout.Load() }
 

@@ -17,7 +17,7 @@ type FailoverOptions struct {
 	// MaxLoss refuses a takeover whose LostTime is longer, or unknown. Zero allows no known loss, and nil any. It also
 	// refuses if marsd did not run on this node during all of a Silence that is longer, and if this node lacks a volume.
 	MaxLoss *time.Duration
-	// IgnoreSync allows a handover although the full sync of another member would start again.
+	// IgnoreSync has no effect: no full sync of another member blocks a failover.
 	IgnoreSync bool
 }
 
@@ -89,7 +89,7 @@ func (c *Client) Failover(ctx context.Context, resources []string, o FailoverOpt
 		if err := refusal.Join(errs); err != nil {
 			return err
 		}
-		outcomes, err := operation.Failover(ctx, s, list, operation.FailoverOptions{MaxLoss: o.MaxLoss, IgnoreSync: o.IgnoreSync})
+		outcomes, err := operation.Failover(ctx, s, list, operation.FailoverOptions{MaxLoss: o.MaxLoss})
 		for _, x := range outcomes {
 			if x.Method == "" {
 				x.LostTime = -1

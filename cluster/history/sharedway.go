@@ -112,8 +112,8 @@ func (h *History) knownHosts() []string {
 	return slices.Sorted(maps.Keys(hosts))
 }
 
-// forkedAfterLeaving reports whether host is a former member that wrote more logs after it had left: the history of the
-// members continues without them, or all members have passed the position where they begin. What the last primary wrote
+// forkedAfterLeaving reports whether host is a former member that wrote more than the members have: the history of the
+// members continues without that, or all members have passed the position where it begins. What the last primary wrote
 // before it left is not meant, nor logs of which this node has a copy (here): a log that is fetched and not replayed
 // yet is in no version link.
 func (h *History) forkedAfterLeaving(host string, here []logfile.Name) bool {
@@ -126,7 +126,10 @@ func (h *History) forkedAfterLeaving(host string, here []logfile.Name) bool {
 	for _, m := range members {
 		begun = begun[:min(len(begun), h.newestCommon(l, m))]
 	}
-	if len(begun) == 0 || slices.ContainsFunc(begun, func(s section) bool { return slices.Contains(here, s.log) }) {
+	if len(begun) == 0 { // it can have a longer copy of a log that the members have left
+		return slices.ContainsFunc(members, func(m string) bool { return h.relate(h.ancestry(m), l).Kind == Diverged })
+	}
+	if slices.ContainsFunc(begun, func(s section) bool { return slices.Contains(here, s.log) }) {
 		return false
 	}
 	for _, m := range members {

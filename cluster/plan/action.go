@@ -99,6 +99,8 @@ type (
 	RemoveLeftoverDevice struct{}
 	// Rotate continues in the next log of this node.
 	Rotate struct{ Log logfile.Name }
+	// LogLayout writes a layout record with the layout of this primary.
+	LogLayout struct{}
 	// ReplaceRemoved continues in the next log, because another program has removed or truncated the current one.
 	ReplaceRemoved struct{ Log logfile.Name }
 	// BypassLog begins emergency mode: writes go to the disk alone. Log is the first log after it.
@@ -147,6 +149,7 @@ func (a PublishSize) String() string {
 	return fmt.Sprintf("publish size %d zeroed=%t", a.Size, a.Zeroed)
 }
 func (a Reshape) String() string      { return fmt.Sprintf("reshape to %s leads=%t", a.Layout, a.Leads) }
+func (LogLayout) String() string      { return "log layout" }
 func (PublishLayout) String() string  { return "publish layout" }
 func (a MarkZeroed) String() string   { return fmt.Sprintf("mark zeroed to %d", a.Size) }
 func (a Resize) String() string       { return fmt.Sprintf("resize to %d", a.Size) }

@@ -218,11 +218,14 @@ func (d *decision) recover() {
 	last := !begun && (len(known) == 0 || known[len(known)-1].Log.Seq <= cur.Seq)
 	if l, ok := d.f.FindLog(cur); d.in.Pos.Min == 0 && (!ok || l.Size == 0) && d.h.Length(cur) == 0 && last {
 		// The log is empty: there is nothing to recover.
+		_, served := d.h.Lineage(cur)
 		switch {
 		case d.f.HeldInUse:
 			d.remainPrimary()
 		case d.primary == d.f.Node:
 			d.becomePrimary()
+		case served && d.f.Damage == nil:
+			d.transition(Recover{known, false}) // a handover waits until this node has confirmed the end of its log
 		default:
 			d.follow()
 		}

@@ -67,7 +67,12 @@ type Facts struct {
 	// Zeroing tells how far the disk is prepared for a larger device.
 	Zeroing ZeroingFact
 
-	Layout     volume.Layout    // of the engine; nil stands for one volume
+	Layout volume.Layout // of the engine; nil stands for one volume
+	// LayoutRecord is the layout of the record before which replay waits; nil: there is none.
+	LayoutRecord volume.Layout
+	// LayoutLogged is where this engine has written a record of its present layout; zero: it has not.
+	LayoutLogged logfile.Position
+
 	Disks      map[string]int64 // sizes of the open disks, by volume; only if Layout has further volumes
 	DiskFailed bool             // the disk of a further volume could not be opened a moment ago
 

@@ -90,6 +90,14 @@ func (d *decision) becomePrimary() {
 		d.catchUp()
 		return
 	}
+	if d.growthUnannounced() && d.forced {
+		d.stopFetch()
+		d.transition(GiveUpTail{cur, d.f.Ingested})
+		return
+	} else if d.growthUnannounced() {
+		d.say(ReasonPrimary, "%s has grown in %s, and the links about that have not reached %s; "+
+			"marsadm pause-fetch %s; marsadm primary --force %s discards the writes after it", d.r, cur, d.f.Node, d.r, d.r)
+	}
 	if d.awaitsSize() {
 		d.catchUp()
 		return
@@ -114,7 +122,7 @@ func (d *decision) becomePrimary() {
 		return
 	}
 	d.stopFetch()
-	if !d.leadWithOwnVolumes() {
+	if !d.takePrepared() && !d.leadWithOwnVolumes() {
 		d.startOwnLog()
 	}
 }
@@ -301,6 +309,9 @@ func (d *decision) serve() {
 		return
 	}
 	d.purge()
+	if d.logLayout() {
+		return
+	}
 	if !d.f.Exported && !d.f.Withheld {
 		d.transition(Export{})
 		return

@@ -22,7 +22,14 @@ func (d *decision) follow() {
 	if d.primary != "" && d.primary != symlinktree.NoHost || d.f.Syncing != "" {
 		d.sync()
 	}
-	d.replay(d.in.replay)
+	d.replay(d.in.replay || d.finishesRewind())
+}
+
+// finishesRewind reports whether replay goes on although it is paused: the disk is a mixture of two moments until it has
+// the end of a rewind, and that is on its way.
+func (d *decision) finishesRewind() bool {
+	return d.f.Withheld && d.in.fetchOn && d.f.Alive[d.primary] && d.f.Mode == ModeReplaying && d.damaged == "" &&
+		schema.Rewinding.Of(d.r, d.primary).Get(d.s).Phase != schema.RewindStuck
 }
 
 // replay starts or stops replay of the current log, and continues in the next one.

@@ -13,6 +13,9 @@ import (
 // else is decided now.
 func (d *decision) resize() (done bool) {
 	sizes, z := d.in.sizes, d.f.Zeroing
+	if d.passLayoutRecord() {
+		return true
+	}
 	if d.in.hasVolumes || d.in.Size == d.f.Size && sizes.Replica == sizes.Device && d.orderedLayout() != nil {
 		if d.reshape() {
 			return true
@@ -26,14 +29,16 @@ func (d *decision) resize() (done bool) {
 		return false
 	}
 	// A record for the new part proves that the old primary had enlarged the device, even if its links have not arrived.
-	enlarges := d.primary == d.f.Node && (d.f.Mode == ModeLogging || z.ReplayWaits)
-	switch {
+	enlarges := d.primary == d.f.Node && (d.f.Mode == ModeLogging && !d.f.Withheld || z.ReplayWaits || d.f.LayoutRecord.Size() > d.f.Size)
+	switch zeroed := d.announcedZeroes(); {
 	case sizes.Replica > sizes.Device && d.in.hasVolumes: // see reshape
 	case sizes.Replica > sizes.Device:
 		d.emit(PublishSize{Size: sizes.Replica}) // both sides of a split brain have grown, and the smaller size was set last
 	case sizes.ZeroTo == 0:
-	case sizes.Device > sizes.Replica && z.Ready >= sizes.Device:
-		d.emit(MarkZeroed{sizes.Device})
+	case zeroed > 0 && z.Ready >= zeroed:
+		if !sizes.ByLog || d.f.Mode == ModeLogging {
+			d.markZeroed(zeroed)
+		}
 	case z.Ready >= sizes.ZeroTo:
 		if enlarges {
 			d.emit(PublishSize{Size: sizes.ZeroTo, Zeroed: true})
@@ -52,7 +57,7 @@ func (d *decision) resize() (done bool) {
 // the old size and grows later.
 func (d *decision) awaitsSize() bool {
 	z := d.f.Zeroing
-	if soon := d.in.sizes.Device > d.in.Size && !z.Slow && z.Failed == ""; !soon && !z.ReplayWaits {
+	if soon := d.announcedZeroes() > z.Ready && !z.Slow && z.Failed == ""; !soon && !z.ReplayWaits {
 		return false
 	}
 	d.say(ReasonPrimary, "%s has to zero the new part of its disk before it becomes primary of %s", d.f.Node, d.r)

@@ -12,7 +12,8 @@ import (
 )
 
 // The designated primary decides which volumes a resource has: it changes its own layout first, and then publishes it.
-// Every other member follows the published layout, as far as its replay has come.
+// A consistent member follows the layout records in the log. Other members follow the published layout, and so do all if
+// the primary has a release without those records.
 
 // reshape takes the next step toward the layout that this node has to have. done: as for resize.
 func (d *decision) reshape() (done bool) {
@@ -51,8 +52,11 @@ func (d *decision) beginReshape(a Reshape) (due bool) {
 func (d *decision) leadLayout() (done bool) {
 	own, published := d.layouts()
 	next := own.Keep(own.Size(), published)
-	if next.Reads(published) {
-		next = next.Cut(max(own.Size(), d.in.Size)) // the rest is being zeroed
+	for p := range next.Pieces(max(own.Size(), d.in.Size), next.Size()) {
+		if !p.Hole && (p.Addr > own.Size() || d.announcedZeroes() > 0) {
+			next = next.Cut(p.Addr) // the rest has to be zeroed first
+			break
+		}
 	}
 	if !next.Same(own) {
 		return d.beginReshape(Reshape{Layout: next.String(), Leads: true})
@@ -92,7 +96,12 @@ func (d *decision) followLayout() (done bool) {
 		}
 		return false
 	}
-	next, awaited := own.Follow(published.Cut(max(own.Size(), d.in.Size)), d.needsRemoved)
+	next, awaited := own, logfile.Name{} // see passLayoutRecord
+	if !d.in.sizes.ByLog {
+		next, awaited = own.Follow(published.Cut(max(own.Size(), d.in.Size)), d.needsRemoved)
+	} else if d.in.Size > own.Size() {
+		next = own.Keep(own.Size(), published).Cut(d.in.Size) // the part that is marked as zeroed
+	}
 	if !next.Same(own) || d.hasUnopenedDisk(own) {
 		return d.beginReshape(Reshape{Layout: next.String(), Awaited: awaited})
 	}

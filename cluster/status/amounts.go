@@ -130,12 +130,12 @@ func (c *Context) SyncRest(host string) int64 {
 }
 
 // Consistent reports whether the disk of host is a state that the device has had, or could be paused in one at any
-// moment: the full sync is complete, and replay has passed the sync end. While a disk has a dirty zone, it is
-// inconsistent if it is detached or nothing is replayed. With strict, that also applies to a primary.
+// moment: the full sync is complete, replay has passed the sync end, and no rewind is unfinished.
+// While a disk has a dirty zone, it is inconsistent if it is detached or nothing is replayed. With strict, that also applies to a primary.
 func (c *Context) Consistent(host string, strict bool) bool {
 	rep, ok := schema.Replay.Of(c.Resource(), host).Lookup(c.Tree)
 	if synced, wanted := c.syncAddresses(host); !ok || synced < wanted || Unconfirmed(c.Tree, c.Res, host) ||
-		OtherDisk(c.Tree, c.Res, host) {
+		OtherDisk(c.Tree, c.Res, host) || schema.Rewinding.Of(c.Resource(), host).Exists(c.Tree) {
 		return false
 	}
 	if rep.Len > 0 {

@@ -172,8 +172,11 @@ func (x *finder) role() {
 // noPrimary reports that no host is designated. A member that lacks a volume cannot become primary, so it names another.
 func (x *finder) noPrimary() {
 	host := x.r.Host
-	if x.c.Lacking(host) != nil || trust.IsBackup(x.c.Tree, host) {
-		host = cmp.Or(x.c.soundCopy(host), host)
+	if Unsynced(x.c.Tree, x.res(), host) != nil || x.c.Lacking(host) != nil || trust.IsBackup(x.c.Tree, host) {
+		if last := schema.LastPrimary.Of(x.res()).Get(x.c.Tree); x.c.Split().Found && slices.Contains(x.r.Members, last) {
+			host = last // it can go on with its own branch
+		}
+		host = cmp.Or(x.c.soundCopy(x.r.Host), host)
 	}
 	x.add("no-primary", schema.Primary.Of(x.res()).Path, "host", host)
 }

@@ -15,7 +15,7 @@ func (x *finder) replication() {
 	x.sync()
 	x.fetch()
 	x.replay()
-	if r.Sync.Rest > 0 || r.Consistent || x.isDesignated() {
+	if r.Sync.Rest > 0 || r.Consistent || x.isDesignated() || schema.Rewinding.Of(x.res(), r.Host).Exists(x.c.Tree) {
 		return
 	}
 	if x.c.Lacking(r.Host) != nil {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/exclusion"
 	"mars/internal/message"
 	"mars/internal/schema"
 	"mars/internal/verifystate"
@@ -56,11 +57,12 @@ type Report struct {
 	Hints    map[string]int64 `json:"hints"`
 	Replicas []ReplicaReport  `json:"replicas"` // the other members
 
-	Volumes    []VolumeReport      `json:"volumes,omitempty"`   // missing if there is only one
-	Snapshots  []SnapshotReport    `json:"snapshots"`           // of all members
-	Rehearsals []RehearsalReport   `json:"rehearsals"`          // the last one of each member, the newest first
-	Timelines  []TimelineReport    `json:"timelines,omitempty"` // of the members with retention
-	Verify     *verifystate.Report `json:"verify,omitempty"`    // missing before the first verify
+	Volumes    []VolumeReport        `json:"volumes,omitempty"`    // missing if there is only one
+	Snapshots  []SnapshotReport      `json:"snapshots"`            // of all members
+	Rehearsals []RehearsalReport     `json:"rehearsals"`           // the last one of each member, the newest first
+	Timelines  []TimelineReport      `json:"timelines,omitempty"`  // of the members with retention
+	Verify     *verifystate.Report   `json:"verify,omitempty"`     // missing before the first verify
+	Operations []exclusion.Operation `json:"operations,omitempty"` // that have begun and not ended
 }
 
 // DiskReport describes the backing disk.
@@ -186,6 +188,7 @@ func (c *Context) Report(host string) *Report {
 	c.reportIO(r, host)
 	pos, size := c.SyncAmounts(host)
 	r.SyncMode, r.Verify = c.SyncMode(), c.Verify()
+	r.Operations = c.operations(r.Verify)
 	r.Sync = c.progress(host, "sync", "sync", pos, size, c.SyncRest(host))
 	r.Fetch = c.progress(host, "fetch", "file", a.FetchPos, a.WorkSize, a.FetchRest())
 	r.Replay = c.progress(host, "replay", "replay", a.ReplayPos, a.FetchPos, a.ReplayRest())

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"mars/internal/buildtag"
+	"mars/internal/exclusion"
 	"mars/internal/schema"
 	"mars/internal/verifystate"
 )
@@ -59,11 +60,12 @@ type ResourceSummary struct {
 	Members   []MemberSummary `json:"members"`     // primaries first
 	Split     []string        `json:"split_brain"` // the writer of the primary's side, and all members of other sides
 
-	Volumes    []VolumeReport      `json:"volumes,omitempty"` // on all members that are not silent; missing if there is only one
-	Snapshots  []SnapshotReport    `json:"snapshots"`
-	Rehearsals []RehearsalReport   `json:"rehearsals"`          // the last one of each member, the newest first
-	Timelines  []TimelineReport    `json:"timelines,omitempty"` // of the members with retention
-	Verify     *verifystate.Report `json:"verify,omitempty"`    // missing before the first verify
+	Volumes    []VolumeReport        `json:"volumes,omitempty"` // on all members that are not silent; missing if there is only one
+	Snapshots  []SnapshotReport      `json:"snapshots"`
+	Rehearsals []RehearsalReport     `json:"rehearsals"`           // the last one of each member, the newest first
+	Timelines  []TimelineReport      `json:"timelines,omitempty"`  // of the members with retention
+	Verify     *verifystate.Report   `json:"verify,omitempty"`     // missing before the first verify
+	Operations []exclusion.Operation `json:"operations,omitempty"` // that have begun and not ended
 }
 
 // Severity returns the severity of the worst problem of the resource.
@@ -145,7 +147,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary,
 			Members: one.MemberSummaries(r), Split: []string{}}
 		sum.Snapshots, sum.Rehearsals, sum.Timelines, sum.Verify = r.Snapshots, r.Rehearsals, r.Timelines, r.Verify
-		sum.Volumes = one.volumesOf(sum.Members)
+		sum.Volumes, sum.Operations = one.volumesOf(sum.Members), r.Operations
 		for i, members := range one.SplitSides() {
 			if i == 0 {
 				members = members[:1] // the others follow the primary, and have no problem

@@ -90,7 +90,7 @@ func (c *Context) diskWord(host string) string {
 		return "Partial[" + strings.Join(names, ",") + "]"
 	}
 	if !c.Consistent(host, true) {
-		if w := behind(); w != "" && c.SyncRest(host) == 0 {
+		if w := behind(); w != "" && c.SyncRest(host) == 0 && !schema.Rewinding.Of(c.Resource(), host).Exists(c.Tree) {
 			return w
 		}
 		return "InConsistent"

@@ -6,15 +6,17 @@ import (
 	"strings"
 	"syscall"
 
+	"mars/internal/volume"
 	"mars/logfile"
 )
 
-// maxToken is the length of the longest token of a mark, in bytes.
+// maxToken is the length of the longest token of a mark, in bytes. A layout record can be longer.
 const maxToken = 128
 
 // MarkEntry returns the log entry of a mark. The token has printable ASCII characters and no blank.
 func MarkEntry(token string) (logfile.Entry, error) {
-	if token == "" || len(token) > maxToken || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
+	if token == "" || len(token) > maxToken && volume.ParseRecord(token) == nil ||
+		strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return logfile.Entry{}, fmt.Errorf("%w: token %q: want 1 to %d printable ASCII characters without blanks",
 			syscall.EINVAL, token, maxToken)
 	}

@@ -3,9 +3,9 @@
 // The new part of the device begins as zeroes, and each member zeroes that part of its own disk:
 //
 //  1. marsadm resize sets the link grow-to. Members with a complete replica begin to zero their disks up to there.
-//  2. When its own disk is ready, the primary sets the links grown-by-zeroes and size.
-//  3. A member whose disk is ready raises its syncstatus to the new size. Until then it is a complete replica of the
-//     old size, and its replay waits before the first write to the new part.
+//  2. When its own disk is ready, the primary sets the links grown-by-zeroes and size, and writes a layout record.
+//  3. A member whose replay has reached that record, and whose disk is ready, raises its syncstatus to the new size. Until
+//     then it is a complete replica of the old size. If the primary writes no layout records, the link alone counts.
 //
 // A size that the link grown-by-zeroes does not cover comes from the original, from an older release or from resize
 // --keep-content. The new part then has the content of the primary's disk, and the other members copy it.
@@ -54,6 +54,22 @@ type Sizes struct {
 	Device  int64 // the link size
 	Replica int64 // what the disk of the member has to hold now: it is complete when its syncstatus has reached this
 	ZeroTo  int64 // the member zeroes its disk from Replica up to here; 0: it zeroes nothing
+	// ByLog: the link size only announces a layout. The member applies it when its replay has reached the layout record.
+	ByLog bool
+}
+
+// LogsLayouts reports whether the marsd of a host writes and obeys layout records.
+func LogsLayouts(t schema.Getter, host string) bool {
+	tag, ok := schema.LogsLayouts.Of(host).Lookup(t)
+	return ok && tag == schema.Buildtag.Of(host).Get(t)
+}
+
+// lastPrimary returns the designated primary, or the last one if there is none.
+func lastPrimary(t Tree, r symlinktree.Resource) string {
+	if p := schema.Primary.Of(r).Get(t); p != symlinktree.NoHost {
+		return p
+	}
+	return schema.LastPrimary.Of(r).Get(t)
 }
 
 // Read returns the sizes for host.
@@ -61,14 +77,31 @@ func Read(t Tree, r symlinktree.Resource, host string) Sizes {
 	size := schema.Size.Of(r).Read(t)
 	device, opened, has := size.V, ReplicaSize(t, r, host), schema.SyncStatus.Of(r, host).Get(t)
 	s := Sizes{Device: device, Replica: device}
-	if complete := opened > 0 && has >= opened; !complete || device <= 0 {
-		return s // the member copies the new part with the rest
+	if opened == 0 || device <= 0 {
+		return s
+	}
+	byLog := LogsLayouts(t, host) && LogsLayouts(t, lastPrimary(t, r))
+	if has < opened {
+		if byLog && ConsistentSize(t, r, host) > 0 { // it copies a volume, and the earlier ones follow the log
+			s.Replica, s.ByLog = opened, true
+		}
+		return s // else the member copies the new part with the rest
 	}
 	has = max(opened, min(has, device)) // a device never shrinks, even if the link size does
-	if zeroed := schema.GrownByZeroes.Of(r).Get(t); has < device && (has < zeroed.From || zeroed.To < device || !growsOnly(t, r, has)) {
-		return s // the member copies the new part
+	published, zeroed := schema.Layout.Of(r).Get(t), schema.GrownByZeroes.Of(r).Get(t)
+	grown := growthEnd(published, has)
+	byZeroes := has >= zeroed.From && zeroed.To >= grown
+	if has < device && (grown < device || !byZeroes) {
+		if !byLog || published.IsPlain() {
+			return s // the member copies the new part
+		}
+		s.Replica, s.ByLog = has, true
+		if grown > has && (byZeroes || !Layout(t, r, host).IsPlain()) { // further volumes allow no other growth
+			s.ZeroTo = grown
+		}
+		return s
 	}
-	s.Replica = has
+	s.Replica, s.ByLog = has, byLog
 	to := device
 	if request := schema.GrowTo.Of(r).Read(t); request.Stamp > size.Stamp { // an older one is done, or belongs to an earlier resource
 		to = max(to, request.V)

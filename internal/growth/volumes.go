@@ -64,7 +64,8 @@ func SyncUnfinished(t Tree, r symlinktree.Resource, host string) bool {
 }
 
 // Lacks returns the volumes that host has no consistent copy of, although it has the earlier ones. These include a
-// removed volume until the replay of host has reached its removal. It returns nil if host has all, and if it has none.
+// removed volume until the replay of host has reached its removal, and a new one that host will have to copy. It returns
+// nil if host has all, and if it has none.
 func Lacks(t Tree, r symlinktree.Resource, host string) (list []volume.Volume) {
 	size, own := ConsistentSize(t, r, host), Layout(t, r, host)
 	if size == 0 {
@@ -73,20 +74,30 @@ func Lacks(t Tree, r symlinktree.Resource, host string) (list []volume.Volume) {
 	for _, v := range append(schema.Layout.Of(r).Get(t).Volumes(), own.Volumes()...) {
 		has, ok := own.Find(v.Name)
 		listed := slices.ContainsFunc(list, func(o volume.Volume) bool { return o.Name == v.Name })
-		if !listed && (!ok || has.Start != v.Start || v.Start >= size) {
+		prepared := len(list) == 0 && !ok && size >= own.Size() && Disk(t, r, host, v).Equal && Read(t, r, host).ByLog
+		if !listed && !prepared && (!ok || has.Start != v.Start || v.Start >= size) {
 			list = append(list, v)
 		}
 	}
 	return list
 }
 
-// growsOnly reports whether all addresses of the resource from has on continue volumes that begin before.
-func growsOnly(t Tree, r symlinktree.Resource, has int64) bool {
-	l := schema.Layout.Of(r).Get(t)
+// LacksAtPosition is Lacks without the volumes that are added after the position of host.
+func LacksAtPosition(t Tree, r symlinktree.Resource, host string) []volume.Volume {
+	list := Lacks(t, r, host)
+	if len(list) == 0 {
+		return nil
+	}
+	end := Read(t, r, host).Replica
+	return slices.DeleteFunc(list, func(v volume.Volume) bool { return v.Start >= end })
+}
+
+// growthEnd returns the address up to which a layout, from has on, only continues volumes that begin before.
+func growthEnd(l volume.Layout, has int64) int64 {
 	for p := range l.Pieces(has, l.Size()) {
 		if v, _ := l.Find(p.Volume); p.Hole || v.Start >= has {
-			return false
+			return p.Addr
 		}
 	}
-	return true
+	return max(has, l.Size())
 }

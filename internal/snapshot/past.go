@@ -34,9 +34,10 @@ type Past struct {
 
 // pastFields are the fields of snapshots that belong to the past.
 type pastFields struct {
-	Log   []timeline.Segment `json:"log,omitempty"` // of a point: what follows it. Of others: from their period up to them
-	Taken time.Time          `json:"taken,omitzero"`
-	Gap   timeline.Gap       `json:"gap,omitempty"`
+	Log       []timeline.Segment `json:"log,omitempty"` // of a point: what follows it. Of others: from their period up to them
+	Taken     time.Time          `json:"taken,omitzero"`
+	Gap       timeline.Gap       `json:"gap,omitempty"`
+	Discarded time.Time          `json:"discarded,omitzero"` // see timeline.Point
 }
 
 // Prefixes of the names of the snapshots that retention keeps.
@@ -103,7 +104,7 @@ func (p *Past) publish() {
 func addToTimeline(t *timeline.Timeline, period uint64, info Info, f pastFields) {
 	if strings.HasPrefix(info.Name, pointPrefix) {
 		t.Points = append(t.Points, timeline.Point{ID: period, At: info.At, Time: info.Time, Taken: f.Taken,
-			Size: info.Size, Log: f.Log, Gap: f.Gap})
+			Size: info.Size, Log: f.Log, Gap: f.Gap, Discarded: f.Discarded})
 	} else if rest, ok := strings.CutPrefix(info.Name, markPrefix); ok {
 		name, _, _ := strings.Cut(rest, "@")
 		t.Marks = append(t.Marks, timeline.Mark{Name: name,

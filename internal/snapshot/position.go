@@ -26,6 +26,11 @@ type Disk interface {
 	Prefetch(off, length int64)
 }
 
+// VolumeDisk is a Disk with volumes that can be removed. Their addresses read as zeroes then.
+type VolumeDisk interface {
+	Removed(off int64) bool
+}
+
 // Zone is the position of a disk: it has everything before Min of Log, and any part of the records from there to End.
 type Zone struct {
 	Log      logfile.Name

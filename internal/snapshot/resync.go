@@ -1,12 +1,12 @@
 package snapshot
 
 import (
-	"bytes"
 	"cmp"
-	"crypto/sha256"
+	"context"
 	"encoding/hex"
-	"maps"
 
+	"mars/internal/blocksample"
+	"mars/internal/extent"
 	"mars/internal/timeline"
 	"mars/logfile"
 )
@@ -24,29 +24,26 @@ type samples struct {
 // sampleCount is how many places of the disk are sampled.
 const sampleCount = 64
 
-// digestAt returns the digest of a block; "" if it has only zeroes, or cannot be read.
-func digestAt(d Disk, off, size int64) string {
-	var block [blockSize]byte
-	if readDisk(d.ReadAt, block[:], off, size) != nil || bytes.Equal(block[:], zeroBlock[:]) {
-		return ""
-	}
-	sum := sha256.Sum256(block[:])
-	return hex.EncodeToString(sum[:12])
+// readSample reads a block of a disk with size bytes, and reports whether that is possible.
+func readSample(d Disk, block []byte, off, size int64) bool {
+	v, hasVolumes := d.(VolumeDisk)
+	return readDisk(d.ReadAt, block, off, size) == nil && !(hasVolumes && v.Removed(off))
 }
+
+// partSize returns the length of the parts of a disk that have one sample each.
+func partSize(size int64) int64 { return roundUp(size/sampleCount + 1) }
 
 // sample returns the digests of the first block with data in each part of a disk.
 func sample(d Disk, size int64) map[int64]string {
-	sums, step := make(map[int64]string), roundUp(size/sampleCount+1)
-	for off := int64(0); off < size; off += step {
-		at, end := off, min(off+step, size)
+	sums, block := make(map[int64]string), make([]byte, blocksample.Size)
+	for off := int64(0); off < size; off += partSize(size) {
+		at, end := off, min(off+partSize(size), size)
 		if length, hole := d.Extent(at, end); hole {
 			at += length - length%blockSize
 		}
-		if at >= end {
-			continue
-		}
-		if sum := digestAt(d, at, size); sum != "" {
-			sums[at] = sum
+		if at < end && readSample(d, block, at, size) && !extent.AllZero(block) {
+			s := blocksample.Of(at, block)
+			sums[at] = hex.EncodeToString(s.Sum[:blocksample.Compared])
 		}
 	}
 	return sums
@@ -65,16 +62,27 @@ func (p *Past) recognises(d Disk) bool {
 	if p.samples == nil {
 		return false
 	}
-	size, same := p.s.periods[len(p.s.periods)-1].Size, 0
-	if p.samples.Exact {
-		return maps.Equal(p.samples.Sums, sample(d, size))
+	size := p.s.periods[len(p.s.periods)-1].Size
+	read := func(block []byte, off int64) bool { return readSample(d, block, off, size) }
+	var list []blocksample.Sample
+	hadData := make(map[int64]bool) // by part
+	for off, text := range p.samples.Sums {
+		s := blocksample.Sample{Off: off}
+		sum, _ := hex.DecodeString(text) // a damaged digest differs
+		copy(s.Sum[:], sum)
+		list, hadData[off/partSize(size)] = append(list, s), true
 	}
-	for off, sum := range p.samples.Sums {
-		if digestAt(d, off, size) == sum {
-			same++
+	places, differ := blocksample.Compare(list, read)
+	if !p.samples.Exact {
+		return 2*differ < places
+	}
+	for off := range sample(d, size) {
+		// The sample of a part that begins with a removed volume has moved to the next volume.
+		if part := off / partSize(size); !hadData[part] && read(make([]byte, blocksample.Size), part*partSize(size)) {
+			return false
 		}
 	}
-	return 2*same > len(p.samples.Sums)
+	return differ == 0 && (places > 0 || len(list) == 0)
 }
 
 // DetachedAt returns the position at which a disk with a past was detached, unless it has been attached since.
@@ -118,6 +126,26 @@ func (p *Past) ExpectSync(at logfile.Position, changed bool) error {
 		return s.end(s.live(), ByOtherDisk, otherDisk)
 	}
 	return s.end(s.live(), ByFullSync, "the replica was invalidated")
+}
+
+// Discard notes durably which moments are not on the branch that the replica follows from now on. The links that show
+// the fork are deleted later.
+func (p *Past) Discard(ctx context.Context, surviving timeline.Branch) error {
+	line := p.Timeline().On(ctx, surviving)
+	p.s.change.Lock()
+	defer p.s.change.Unlock()
+	changed := false
+	for _, snap := range p.points() {
+		for _, point := range line.Points {
+			if point.ID == snap.period.ID && !point.Discarded.Equal(snap.past.Discarded) {
+				snap.past.Discarded, changed = point.Discarded, true
+			}
+		}
+	}
+	if !changed {
+		return nil
+	}
+	return p.s.store()
 }
 
 // ExpectFakeSync announces that an order has declared the disk equal to a position. Any node can give that order, so a

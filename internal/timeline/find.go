@@ -59,10 +59,14 @@ func (t Timeline) findTime(ctx context.Context, m Moment) (Place, error) {
 			break
 		}
 		place, _, err := t.walk(ctx, p, func(w Write) bool { return reached(w.Time) })
+		if err == nil && p.discardedAt(m.Time) {
+			return Place{}, fmt.Errorf("%s %w: after %s this member has a discarded branch. Another member can have the moment; "+
+				"the position %v opens the discarded branch", m.Text(), ErrOutside, TimeText(p.Discarded.Local()), place.At)
+		}
 		return place, err
 	}
 	for _, r := range t.Ranges() {
-		if listed(r.From.Time) {
+		if listed(r.From.Time) && (r.Discarded.IsZero() || !r.From.Time.After(r.Discarded)) {
 			return r.From, nil
 		}
 	}

@@ -7,6 +7,7 @@
 // # Guarantees
 //
 //   - A Place is the border of a record, and Find has checked all records before it.
+//   - A time means the surviving branch. A moment of a discarded branch opens only by its position or its mark.
 //   - Time and memory of Find depend on the log of one point, not on the length of the timeline.
 //
 // # Non-guarantees
@@ -86,6 +87,8 @@ type Point struct {
 	Size  int64     // of the device
 	Log   []Segment // in order; empty for a daily point
 	Gap   Gap       // "": the log leads to the next point, or still grows
+	// Discarded is the time after which its moments belong to a discarded branch; zero: none does.
+	Discarded time.Time
 }
 
 // Start returns the place of the point itself.
@@ -134,9 +137,10 @@ type Mark struct {
 
 // Range is a part of a timeline without a gap. Every position in it can be opened.
 type Range struct {
-	From, To Place
-	Written  int64 // bytes of log
-	Gap      Gap   // what follows it; "": it still grows
+	From, To  Place
+	Written   int64     // bytes of log
+	Gap       Gap       // what follows it; "": it still grows
+	Discarded time.Time // see Point.Discarded
 }
 
 // Ranges returns the parts of the timeline, oldest first.
@@ -147,12 +151,36 @@ func (t Timeline) Ranges() (list []Range) {
 		}
 		r := &list[len(list)-1]
 		r.To, r.Written, r.Gap = p.End(), r.Written+p.Length(), p.Gap
+		if r.Discarded.IsZero() {
+			r.Discarded = p.Discarded
+		}
 	}
 	return list
 }
 
 // Growing reports whether new writes extend the timeline.
 func (t Timeline) Growing() bool { return len(t.Points) > 0 && t.Points[len(t.Points)-1].Gap == "" }
+
+// LastWrite returns the time of the last record of the newest range; zero if it has none. The time of a point does not
+// count, because a member that lags has taken that later.
+func (t Timeline) LastWrite() (last time.Time) {
+	for i, p := range slices.Backward(t.Points) {
+		if i < len(t.Points)-1 && p.Gap != "" {
+			break
+		}
+		for _, s := range p.Log {
+			last = Later(last, s.Last)
+		}
+	}
+	return last
+}
+
+// HasWriteAfter reports whether the timeline has a record that is later than a time.
+func (t Timeline) HasWriteAfter(at time.Time) bool {
+	return slices.ContainsFunc(t.Points, func(p Point) bool {
+		return slices.ContainsFunc(p.Log, func(s Segment) bool { return s.Last.After(at) })
+	})
+}
 
 // Mark returns the newest kept mark with a name.
 func (t Timeline) Mark(name string) (Mark, bool) {

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/snapshots"
 	"mars/cluster/local"
 	"mars/device"
+	"mars/internal/branch"
 	"mars/internal/growth"
 	"mars/internal/logkey"
 	"mars/internal/schema"
@@ -78,7 +79,7 @@ func (p *Past) engine() (*device.Engine, error) {
 
 // consistentEngine is engine for a disk that has to be consistent.
 func (p *Past) consistentEngine() (*device.Engine, error) {
-	if lacks := growth.Lacks(p.r.Links(), p.r.Res, p.r.Node); len(lacks) > 0 {
+	if lacks := growth.LacksAtPosition(p.r.Links(), p.r.Res, p.r.Node); len(lacks) > 0 {
 		return nil, fmt.Errorf("it lacks the volume %s", volume.DeviceName(p.r.Res, lacks[0].Name))
 	}
 	if why := snapshots.Refusal(p.r.Intent()); why != "" {
@@ -93,6 +94,16 @@ func (p *Past) Open(ctx context.Context, spec snapshot.Spec, moment string) (*sn
 	if err != nil {
 		return nil, err
 	}
+	if eng := p.r.Engine(); eng != nil && !m.Time.IsZero() {
+		if err := p.checkComplete(ctx, eng, m.Time); err != nil {
+			return nil, err
+		}
+	}
+	return p.open(ctx, spec, m)
+}
+
+// open is Open for a moment up to which this member is known to have every write.
+func (p *Past) open(ctx context.Context, spec snapshot.Spec, m timeline.Moment) (*snapshot.Snapshot, error) {
 	eng, err := p.engine()
 	if err != nil {
 		return nil, err
@@ -106,6 +117,12 @@ func (p *Past) Open(ctx context.Context, spec snapshot.Spec, moment string) (*sn
 			}
 		}
 	}
+	if !m.Time.IsZero() {
+		line := branch.Current(ctx, p.store.Timeline(), p.r.Links(), p.r.Res, p.r.Node)
+		if _, err := line.Find(ctx, m); errors.Is(err, timeline.ErrOutside) {
+			return nil, err
+		}
+	}
 	return p.store.Open(ctx, spec, m)
 }
 
@@ -113,7 +130,7 @@ func (p *Past) Open(ctx context.Context, spec snapshot.Spec, moment string) (*sn
 func (p *Past) Job(ctx context.Context, r schema.SnapshotRequest, progress func(string)) (string, error) {
 	switch r.Order {
 	case schema.OrderMark:
-		return p.position(ctx)
+		return p.mark(ctx, r)
 	case schema.OrderUnmark:
 		return "", p.store.Unpin(r.Name)
 	case schema.OrderKeepContent, schema.OrderKeepMixture:
@@ -125,23 +142,6 @@ func (p *Past) Job(ctx context.Context, r schema.SnapshotRequest, progress func(
 	}
 	text, err := json.Marshal(result)
 	return string(text), err
-}
-
-// position returns a position that covers everything acknowledged or replayed before the call, and that no crash can
-// take back.
-func (p *Past) position(ctx context.Context) (string, error) {
-	eng, err := p.consistentEngine()
-	if err != nil {
-		return "", err
-	}
-	at, err := writeBack(ctx, eng)
-	if err != nil {
-		return "", err
-	}
-	if p.store.Rewinding() != nil {
-		return "", fmt.Errorf("a rewind of %s is unfinished", p.r.Res)
-	}
-	return at.String(), nil
 }
 
 // writeBack writes the log to the disk, and returns the position of the disk. It fails in emergency mode, where the disk

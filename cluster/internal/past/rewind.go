@@ -1,16 +1,19 @@
 package past
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
 	"mars/cluster/status"
 	"mars/device"
+	"mars/internal/exclusion"
 	"mars/internal/logkey"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
@@ -149,15 +152,52 @@ func mark(ctx context.Context, eng *device.Engine, prefix string) (token string,
 }
 
 // run carries out OrderMeasure, OrderRewind or OrderForceRewind.
-func (w *rewinder) run(ctx context.Context, r schema.SnapshotRequest, progress func(string)) (result schema.RewindResult, err error) {
+func (w *rewinder) run(ctx context.Context, r schema.SnapshotRequest, progress func(string)) (schema.RewindResult, error) {
 	eng, err := w.begin(ctx, progress)
 	if err != nil {
+		return schema.RewindResult{}, err
+	}
+	result, err := w.rewind(ctx, eng, r, progress)
+	if w.finish(); err != nil || r.Order == schema.OrderMeasure {
 		return result, err
 	}
-	defer w.finish()
+	progress("the rewind is complete here, and marsd waits until members confirm it, as for a FLUSH")
+	return result, awaitConfirmed(ctx, eng)
+}
+
+// awaitConfirmed waits until as many members have the log as the sync mode wants.
+func awaitConfirmed(ctx context.Context, eng *device.Engine) error {
+	done := make(chan error, 1)
+	eng.Backend().Sync(func(err error) { done <- err })
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case err := <-done:
+		if err != nil {
+			return fmt.Errorf("the rewind is complete on the primary, but a failover can lose it: %w", err)
+		}
+		return nil
+	}
+}
+
+// checkRunning refuses a rewind that another operation excludes. The device is closed, so none begins from now on.
+func (w *rewinder) checkRunning() error {
+	others := slices.DeleteFunc(exclusion.Running(w.r.Links(), w.r.Res), func(op exclusion.Operation) bool {
+		return op.Kind == exclusion.Rewind || op.Kind == exclusion.Handover // these links can lag behind this marsd
+	})
+	if c := exclusion.Find(exclusion.Rewind, others); c != nil && !w.Unfinished() {
+		return c
+	}
+	return nil
+}
+
+// rewind is run while the caller has the turn.
+func (w *rewinder) rewind(
+	ctx context.Context, eng *device.Engine, r schema.SnapshotRequest, progress func(string),
+) (result schema.RewindResult, err error) {
 	if r.Order != schema.OrderMeasure {
 		progress("marsd removes the device")
-		if err := w.closeDevice(ctx); err != nil {
+		if err := cmp.Or(w.closeDevice(ctx), w.checkRunning()); err != nil {
 			return result, err
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"mars/internal/message"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
+	"mars/internal/timeline"
 	"mars/internal/wait"
 	"mars/logfile"
 )
@@ -33,7 +34,11 @@ func (q query) values() url.Values {
 }
 
 // Serve answers the query of a primary: with a schema.RewindResult, or during a rewind with the stream of the moment.
-func (p *Past) Serve(ctx context.Context, values url.Values, w io.Writer) error {
+// On a primary it also answers a member that asks for the present; mayMark says whether that member may set a mark.
+func (p *Past) Serve(ctx context.Context, values url.Values, mayMark bool, w io.Writer) error {
+	if values.Has(presentKey) {
+		return p.servePresent(ctx, values.Get(presentKey), mayMark, w)
+	}
 	since, err := logfile.ParsePosition(values.Get("since"))
 	if err != nil {
 		return err
@@ -49,7 +54,11 @@ func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
 	if err := p.reach(ctx, q); err != nil {
 		return err
 	}
-	snap, err := p.Open(ctx, spec, q.Moment)
+	m, err := timeline.ParseMoment(q.Moment, p.cfg.Now())
+	if err != nil {
+		return err
+	}
+	snap, err := p.open(ctx, spec, m)
 	if err != nil {
 		return err
 	}

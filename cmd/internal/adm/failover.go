@@ -51,7 +51,7 @@ func failover(ctx context.Context, s *session, args []string) error {
 		return err
 	}
 	result, err := s.client().Failover(ctx, list,
-		admin.FailoverOptions{Options: s.options(), MaxLoss: s.opt.maxLoss.limit, IgnoreSync: s.opt.ignoreSync})
+		admin.FailoverOptions{Options: s.options(), MaxLoss: s.opt.maxLoss.limit})
 	if s.result != nil {
 		s.result.Failover = failoverJSON(result.Resources)
 	}

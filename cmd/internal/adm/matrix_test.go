@@ -149,7 +149,7 @@ snapshot r0 s                                                      | R R D R D D
 snapshot r0 -- true                                                | R R n R n n R n n n R n n n
 rehearse r0 -- no-such-command                                     | R R R R R R R R R R R R R R
 set-retention r0 1h --no-wait                                      | R R D D D D D D D D D D D D
-mark r0 m                                                          | R R D R D D R D D D R D D D
+mark r0 m                                                          | R R D D D D D D D D R D D D
 timeline r0                                                        | R n n n n n n n n n n n n n
 bisect r0 -- true                                                  | R R R R R R R R R R R R R R
 rewind r0 --to 15m                                                 | R R R R R R R R R R R R R R

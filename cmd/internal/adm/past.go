@@ -44,8 +44,8 @@ func init() {
 	details["timeline"] = detail{"Ranges, gaps and the write rate are shown on a host with retention; " +
 		"other hosts name it. Each time and position that it prints can be given to snapshot --at and to rewind --to.",
 		"marsadm timeline r0"}
-	details["mark"] = detail{"On the primary the mark covers all writes so far; " +
-		"on a secondary, those that it has replayed. Members with retention keep a mark beyond their span. " +
+	details["mark"] = detail{"The mark covers all writes so far, wherever it is typed. If no primary answers, " +
+		"it gets the position of this host, and a warning says how old that is. Members with retention keep a mark beyond their span. " +
 		"--delete deletes the name on all members, and the content on this host only.",
 		"marsadm mark r0 before-upgrade"}
 	details["bisect"] = detail{"Runs COMMAND on temporary writable snapshots of this host, " +

@@ -34,6 +34,8 @@ func answerSnapshots(tree *symlinktree.Tree, e symlinktree.Entry) (acted bool) {
 		}
 		_ = tree.Set(link.To(schema.SnapshotState{At: position, Time: at(""), Size: 64 << 20, Writable: r.Writable,
 			Temporary: r.Order == schema.OrderBorrow, Socket: "/run/mars/" + name + ".sock", Device: "/dev/mars/" + name}))
+	case r.Order == schema.OrderMark && r.Moment == schema.AtPrimary:
+		answer = schema.SnapshotAnswer{Verdict: schema.SnapshotDone, Text: "log-000000001-hosta,4096 " + schema.AtPrimary}
 	case r.Order == schema.OrderMark:
 		answer = schema.SnapshotAnswer{Verdict: schema.SnapshotDone, Text: "log-000000001-hosta,4096"}
 	case r.Order.IsJob():

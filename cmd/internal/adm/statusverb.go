@@ -145,6 +145,7 @@ func (p *page) render(sum *status.Summary) string {
 		p.b.WriteString(wrapAt("", "Note: "+printable(note)+".", "  ", p.columns()) + "\n")
 	}
 	p.resources(sum.Resources)
+	p.operations(sum.Resources)
 	p.volumes(sum.Resources)
 	p.verified(sum.Resources)
 	p.snapshotLines(sum.Resources)

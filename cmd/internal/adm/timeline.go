@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/admin/operation"
+	"mars/internal/branch"
 	"mars/internal/schema"
 	"mars/internal/timeline"
 )
@@ -29,6 +30,8 @@ type rangeReport struct {
 	To      placeReport `json:"to"`
 	Written int64       `json:"written_bytes"`
 	Gap     string      `json:"gap"` // the cause of the gap after it; empty if it grows
+	// Discarded is the time after which its moments belong to a discarded branch.
+	Discarded *float64 `json:"discarded_after_seconds,omitempty"`
 }
 
 type placeReport struct {
@@ -52,11 +55,12 @@ type markReport struct {
 // rateBuckets is the number of columns of the write rate.
 const rateBuckets = 60
 
-func showTimeline(_ context.Context, j *job) error {
+func showTimeline(ctx context.Context, j *job) error {
 	line, err := operation.ReadTimeline(j.Session)
 	if err != nil {
 		return err
 	}
+	line = branch.Current(ctx, line, j.Tree.Snapshot(), j.Res, j.Node)
 	members, marks := j.Status().Timelines(status.Members(j.Tree, string(j.Res))...), j.marks(line)
 	buckets := line.Buckets(rateBuckets, j.env.Now())
 	if j.opt.json {
@@ -72,6 +76,7 @@ func showTimeline(_ context.Context, j *job) error {
 	switch {
 	case len(line.Points) > 0:
 		j.rangeTable(p, line.Ranges())
+		j.completeness(p, line)
 		j.rateChart(p, buckets)
 	case len(members) == 0:
 		fmt.Fprintf(&p.b, "no member keeps the past of %s: marsadm set-retention %s 24h\n", j.Res, j.Res)
@@ -109,7 +114,11 @@ func (j *job) timelineDocument(
 		[]rateReport{}, []markReport{}}
 	place := func(p timeline.Place) placeReport { return placeReport{p.At.String(), unixSeconds(p.Time)} }
 	for _, r := range line.Ranges() {
-		d.Ranges = append(d.Ranges, rangeReport{place(r.From), place(r.To), r.Written, string(r.Gap)})
+		one := rangeReport{From: place(r.From), To: place(r.To), Written: r.Written, Gap: string(r.Gap)}
+		if !r.Discarded.IsZero() {
+			one.Discarded = new(unixSeconds(r.Discarded))
+		}
+		d.Ranges = append(d.Ranges, one)
 	}
 	for _, b := range buckets {
 		d.Rate = append(d.Rate, rateReport{unixSeconds(b.From), unixSeconds(b.To), b.Written, b.Kept})
@@ -132,12 +141,29 @@ func (j *job) rangeTable(p *page, ranges []timeline.Range) {
 			continue
 		}
 		add("from", r.From)
+		if !r.Discarded.IsZero() {
+			t.add(cell{"fork", yellow}, cell{timeline.TimeText(j.local(r.Discarded)), yellow}, cell{"then a discarded branch", yellow})
+		}
 		if add("to", r.To); r.Gap != "" {
 			t.add(cell{"gap", yellow}, cell{r.Gap.String(), yellow}, cell{"", ""})
 		}
 	}
 	p.b.WriteString("\n")
 	t.write()
+}
+
+// completeness says up to when this node has every write, unless it follows a primary that answers.
+func (j *job) completeness(p *page, line timeline.Timeline) {
+	c := j.Status()
+	if primary := c.Designated(); !line.Growing() || primary == j.Node || primary != "" && !c.Silent(primary) {
+		return
+	}
+	until := timeline.Later(line.LastWrite(), branch.CompleteUntil(j.Tree.Snapshot(), j.Res, j.Node))
+	if until.IsZero() {
+		fmt.Fprintf(&p.b, "no primary answers: %s cannot tell up to when it has every write\n", j.Node)
+		return
+	}
+	fmt.Fprintf(&p.b, "no primary answers: %s has every write up to %s\n", j.Node, timeline.TimeText(j.local(until)))
 }
 
 // rateChart writes one character for each bucket: its height shows the amount, and a blank shows a gap.

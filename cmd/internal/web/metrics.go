@@ -205,6 +205,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 			o.snapshots(r.Report)
 			o.timeline(r.Report)
 			o.verify(r.Resource, r.Verify)
+			o.operations(r.Report)
 			o.load(r.Resource, c.counts)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"mars/internal/blocksample"
 	"mars/internal/extent"
 	"mars/internal/vfs"
 	"mars/logfile"
@@ -61,11 +62,7 @@ func digestPosition(at logfile.Position) positionDigest {
 	return positionDigest(sum[:16])
 }
 
-// sample is the digest of a block of the disk.
-type sample struct {
-	Off int64 // in bytes
-	Sum [16]byte
-}
+type sample = blocksample.Sample
 
 // evidenceSlot is a slot of the file, little endian; a CRC-32C follows.
 type evidenceSlot struct {
@@ -80,7 +77,7 @@ type evidenceSlot struct {
 }
 
 const (
-	sampleSize    = 4096 // bytes
+	sampleSize    = blocksample.Size
 	maxSamples    = 64
 	wideSamples   = 32 // of the whole device
 	recentSamples = 16 // so many of the newest samples of writeback are always kept
@@ -367,12 +364,7 @@ func (v *Evidence) sample(d *Disk, size, off int64) (s sample, zero, ok bool) {
 	if _, err := d.ReadAt(block, off); err != nil {
 		return s, false, false
 	}
-	return sampleOf(off, block), extent.AllZero(block), true
-}
-
-func sampleOf(off int64, block []byte) sample {
-	sum := sha256.Sum256(block)
-	return sample{off, [16]byte(sum[:])}
+	return blocksample.Of(off, block), extent.AllZero(block), true
 }
 
 // Comparison is the result of Evidence.Check.
@@ -380,9 +372,6 @@ type Comparison struct {
 	Places int // sampled blocks that were compared
 	Differ int // those with other content
 }
-
-// checkJobs is how many blocks Check reads at once.
-const checkJobs = 16
 
 // Check compares the disk, which must not be written meanwhile, with the samples. It takes milliseconds, or on a
 // spindle as long as 4 random reads.
@@ -392,27 +381,10 @@ func (v *Evidence) Check(disk *Disk) (c Comparison) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	c.Places = len(v.samples)
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for part := range slices.Chunk(v.samples, len(v.samples)/checkJobs+1) {
-		wg.Go(func() {
-			block := make([]byte, sampleSize)
-			for _, s := range part {
-				_, err := disk.ReadAt(block, s.Off)
-				removed := disk.isHole(s.Off)
-				mu.Lock()
-				switch {
-				case err != nil, removed:
-					c.Places-- // a read error does not prove that this is another disk
-				case sampleOf(s.Off, block) != s:
-					c.Differ++
-				}
-				mu.Unlock()
-			}
-		})
-	}
-	wg.Wait()
+	c.Places, c.Differ = blocksample.Compare(v.samples, func(block []byte, off int64) bool {
+		_, err := disk.ReadAt(block, off)
+		return err == nil && !disk.isHole(off)
+	})
 	return c
 }
 

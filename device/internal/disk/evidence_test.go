@@ -6,6 +6,7 @@ import (
 	"os"
 	"testing"
 
+	"mars/internal/blocksample"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
@@ -37,7 +38,7 @@ func TestGoldenEvidence(t *testing.T) {
 	fsys := crashfs.New(1)
 	must(t, fsys.MkdirAll(logDir+"/local-a"))
 	v := OpenEvidence(fsys, evidencePath, logfile.Position{}, 0)
-	v.samples, v.wideCount = []sample{sampleOf(4096, []byte("whole device")), sampleOf(1<<40, []byte("last record"))}, 1
+	v.samples, v.wideCount = []sample{blocksample.Of(4096, []byte("whole device")), blocksample.Of(1<<40, []byte("last record"))}, 1
 	must(t, v.save(true))
 	must(t, v.dropWritten(ranges(4096, 512), logfile.Position{Log: name(1, "a"), Offset: 512}))
 	got, err := fsys.ReadFile(evidencePath)

@@ -40,6 +40,9 @@ func (s snapshotDisk) Extent(off, end int64) (length int64, hole bool) {
 	return length, hole
 }
 
+// Removed makes snapshotDisk a snapshot.VolumeDisk.
+func (s snapshotDisk) Removed(off int64) bool { return s.d.isHole(off) }
+
 func (s snapshotDisk) Prefetch(off, length int64) { Prefetch(s.d, off, length) }
 
 // directAlign is the alignment of direct reads, in bytes. It fits all sector sizes that a resource can have.

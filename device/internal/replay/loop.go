@@ -110,6 +110,13 @@ func (r *Replayer) UpTo(waitCtx context.Context, limit, durable int64, sealed bo
 			<-waitCtx.Done() // Resize wakes replay
 			r.growthAwaited.Store(false)
 			return 0
+		case errors.Is(err, errAwaitsLayout):
+			record := r.heldMark()
+			r.layoutAwaited.Store(&record)
+			r.clearError()
+			<-waitCtx.Done() // a change of the layout wakes replay
+			r.layoutAwaited.Store(nil)
+			return 0
 		case errors.As(err, &cut) && !sealed && limit == durable:
 			r.clearError()
 			return durable
@@ -150,11 +157,11 @@ func (r *Replayer) ingest(ctx context.Context, limit int64, opt logfile.ReaderOp
 	r.upTo = limit
 	r.idx.NoteAdd()
 	wake := false
-	if y := r.delayed; y != nil {
-		if r.delayLeft(&y.rec) > 0 {
-			return errReplayDelay
+	if y := r.held; y != nil {
+		if err := r.holdBack(&y.rec, y.mark); err != nil {
+			return err
 		}
-		r.delayed = nil
+		r.held = nil
 		wake = r.indexRecord(&y.rec, y.x, y.mark)
 	}
 	for range r.PortionSize() {
@@ -165,13 +172,13 @@ func (r *Replayer) ingest(ctx context.Context, limit int64, opt logfile.ReaderOp
 		if err == nil {
 			var x extent.Extent
 			if x, err = r.recordExtent(rec, pos.Log); err == nil {
-				if r.delayLeft(rec) <= 0 {
-					wake = r.indexRecord(rec, x, extent.MarkOf(rec)) || wake
+				mark := extent.MarkOf(rec)
+				if err = r.holdBack(rec, mark); err == nil {
+					wake = r.indexRecord(rec, x, mark) || wake
 					continue
 				}
-				r.delayed = &delayedRecord{*rec, x, extent.MarkOf(rec)}
-				r.delayed.rec.Data = nil
-				err = errReplayDelay
+				r.held = &heldRecord{*rec, x, mark}
+				r.held.rec.Data = nil
 			}
 		}
 		if wake {
@@ -186,6 +193,17 @@ func (r *Replayer) ingest(ctx context.Context, limit int64, opt logfile.ReaderOp
 	return nil
 }
 
+// holdBack returns why a record of the reader has to wait; nil if it need not. Turn is held.
+func (r *Replayer) holdBack(rec *logfile.Record, mark string) error {
+	switch {
+	case r.delayLeft(rec) > 0:
+		return errReplayDelay
+	case mark != "" && r.changesLayout(mark):
+		return errAwaitsLayout
+	}
+	return nil
+}
+
 // maxDelayWait bounds one wait for the delay of a record, because its age can be corrected.
 const maxDelayWait = 10 * time.Second
 
@@ -193,10 +211,10 @@ const maxDelayWait = 10 * time.Second
 func (r *Replayer) nextDelayLeft() time.Duration {
 	r.Turn.Lock()
 	defer r.Turn.Unlock()
-	if r.delayed == nil {
+	if r.held == nil {
 		return 0
 	}
-	return max(0, r.delayLeft(&r.delayed.rec))
+	return max(0, r.delayLeft(&r.held.rec))
 }
 
 // indexRecord adds a record to the index, and reports whether to wake writeback.

@@ -16,6 +16,7 @@ import (
 	"mars/device/internal/writeback"
 	"mars/internal/extent"
 	"mars/internal/lineage"
+	"mars/internal/volume"
 	"mars/internal/wait"
 	"mars/logfile"
 )
@@ -35,9 +36,10 @@ type Config struct {
 	IndexLimit     int
 	RepairInterval time.Duration
 
-	Size       func() int64 // of the device
-	Allowed    func() bool  // Run may add records to the index: the engine is no primary
-	Recovering func() bool  // Recover runs
+	Size       func() int64         // of the device
+	Layout     func() volume.Layout // of the device
+	Allowed    func() bool          // Run may add records to the index: the engine is no primary
+	Recovering func() bool          // Recover runs
 }
 
 // Replayer adds the records of a fetched log to the index as soon as they are durable
@@ -52,17 +54,19 @@ type Replayer struct {
 
 	announced     atomic.Int64 // the largest size that AnnounceGrowth was called with
 	growthAwaited atomic.Bool
+	obeysLayouts  atomic.Bool            // see AnnounceLayout
+	layoutAwaited atomic.Pointer[string] // the layout record before which replay waits; nil: none
 
 	// Turn is held while records are added to the index: by the loop for one portion, by Recover for its
 	// whole run. Full sync holds it to copy a chunk that replay keeps touching.
-	Turn    wait.Mutex
-	reader  *logfile.Reader // of the log at the end of the index; guarded by Turn
-	upTo    int64           // where reader ends; guarded by Turn
-	maxPos  int64           // the device size by which reader checks records; guarded by Turn
-	name    logfile.Name    // of the log of reader; guarded by Turn
-	delayed *delayedRecord  // the last record of reader, if its delay is not over; guarded by Turn
-	delay   atomic.Int64    // minimum age of records, in nanoseconds
-	torn    atomic.Int64    // the durable length of the log, if it ends inside a record, else 0
+	Turn   wait.Mutex
+	reader *logfile.Reader // of the log at the end of the index; guarded by Turn
+	upTo   int64           // where reader ends; guarded by Turn
+	maxPos int64           // the device size by which reader checks records; guarded by Turn
+	name   logfile.Name    // of the log of reader; guarded by Turn
+	held   *heldRecord     // the last record of reader, if it has to wait; guarded by Turn
+	delay  atomic.Int64    // minimum age of records, in nanoseconds
+	torn   atomic.Int64    // the durable length of the log, if it ends inside a record, else 0
 
 	mu     sync.Mutex
 	on     bool
@@ -77,8 +81,8 @@ func New(ctx context.Context, cfg Config) *Replayer {
 	return &Replayer{cfg: cfg, ctx: ctx, rep: cfg.Report, idx: cfg.Index, chain: cfg.Logs.Chain, wb: cfg.Writeback}
 }
 
-// delayedRecord is a record that was read before its delay was over.
-type delayedRecord struct {
+// heldRecord is a record that was read, and waits for its delay or for a layout.
+type heldRecord struct {
 	rec  logfile.Record // without its data
 	x    extent.Extent
 	mark string // its token, if it is a mark
@@ -159,14 +163,14 @@ func (r *Replayer) Close() {
 func (r *Replayer) closeReader() {
 	if r.reader != nil {
 		r.reader.Close()
-		r.reader, r.delayed = nil, nil
+		r.reader, r.held = nil, nil
 	}
 }
 
 // next is the offset of the first record that is not in the index. Turn is held, and there is a reader.
 func (r *Replayer) next() int64 {
-	if r.delayed != nil {
-		return r.delayed.rec.Offset
+	if r.held != nil {
+		return r.held.rec.Offset
 	}
 	return r.reader.Offset()
 }

@@ -9,6 +9,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/exclusion"
 	"mars/internal/growth"
 	"mars/internal/schema"
 	"mars/internal/volume"
@@ -62,7 +63,7 @@ type absorption struct {
 // check refuses unless both resources are ready.
 func (x *absorption) check() error {
 	t := x.s.Tree.Snapshot()
-	if err := rules.CheckLayoutChange(t, x.in); err != nil {
+	if err := rules.CheckAddVolume(t, x.in); err != nil {
 		return err
 	}
 	return rules.CheckAbsorb(t, x.in, x.other.Res)
@@ -154,8 +155,8 @@ func (x *absorption) checkClosed(ctx context.Context) error {
 // resume continues a command that was interrupted after it had given the disks to the volume.
 func (x *absorption) resume(ctx context.Context) error {
 	t := x.s.Tree.Snapshot()
-	if _, ordered := rules.OrderedLayout(t, x.in.Res, x.in.Host).Find(x.in.Name); !ordered {
-		if err := rules.CheckLayoutChange(t, x.in); err != nil {
+	if _, ordered := exclusion.OrderedLayout(t, x.in.Res, x.in.Host).Find(x.in.Name); !ordered {
+		if err := rules.CheckAddVolume(t, x.in); err != nil {
 			return err
 		}
 	}

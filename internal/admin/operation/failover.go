@@ -19,8 +19,7 @@ import (
 
 // FailoverOptions are the options of Failover.
 type FailoverOptions struct {
-	MaxLoss    *time.Duration // nil: no limit
-	IgnoreSync bool           // of a handover; see Primary
+	MaxLoss *time.Duration // nil: no limit
 }
 
 // Outcome is the failover of one resource.
@@ -102,7 +101,7 @@ func (f *failover) plan(ctx context.Context, x *Outcome) (err error) {
 		return err
 	}
 	s = unforced(s)
-	if err := rules.CheckPrimary(s.Tree, primaryInput(s, f.IgnoreSync)); err != nil || x.Old == s.Host {
+	if err := rules.CheckPrimary(s.Tree, primaryInput(s, true)); err != nil || x.Old == s.Host {
 		return err
 	}
 	if err := awaitOldUnused(ctx, s, x.Old); err != nil {
@@ -236,7 +235,7 @@ func (f *failover) finish(ctx context.Context, x *Outcome) (err error) {
 			s.Inform("%s is primary of %s already", s.Host, s.Res)
 		}
 	case rules.Handover:
-		err = Primary(ctx, watching(s, []string{x.Old}, ""), f.IgnoreSync)
+		err = takeRole(ctx, watching(s, []string{x.Old}, ""), true, true)
 	default:
 		err = finishTakeover(ctx, s, x)
 	}

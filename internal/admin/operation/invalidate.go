@@ -11,6 +11,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/exclusion"
 	"mars/internal/schema"
 )
 
@@ -31,6 +32,11 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 	}
 	if err := confirmSource(ctx, s); err != nil {
 		return err
+	}
+	if !s.Force {
+		if err := admit(ctx, s, exclusion.Sync); err != nil {
+			return err
+		}
 	}
 	now := s.Status().Report(s.Host) // first, because a closed disk has no current state
 	src, err := rules.FindSource(s.Tree, s.Res, s.Host)

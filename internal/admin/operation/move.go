@@ -50,7 +50,9 @@ func Move(ctx context.Context, s *control.Session, m rules.Move) error {
 		return nil
 	}
 	keeper := rules.Keeper(s.Tree, s.Res, m, s.Force)
-	if err = awaitTarget(ctx, s, keeper); err == nil {
+	if rules.CancelsUnusable(s.Tree, s.Res, m) {
+		err = finishMove(ctx, s, m, "")
+	} else if err = awaitTarget(ctx, s, keeper); err == nil {
 		err = finishMove(ctx, s, m, keeper)
 	}
 	return withHint(err, fmt.Sprintf("repeat the command; marsadm move %s %s %s cancels the move", s.Res, m.To, m.From))
@@ -126,13 +128,16 @@ func awaitTarget(ctx context.Context, s *control.Session, host string) error {
 }
 
 // finishMove removes the old replica. Its pool disks are deleted only if they are known to have no writes of their own.
+// keeper is the member that takes its place; "" if the replica is not usable.
 func finishMove(ctx context.Context, s *control.Session, m rules.Move, keeper string) error {
 	silent, err := askMovable(ctx, s, m.From)
 	if err != nil {
 		return err
 	}
-	if err := rules.CheckReplacement(s.Tree, s.Res, keeper, silent); err != nil {
-		return err
+	if keeper != "" {
+		if err := rules.CheckReplacement(s.Tree, s.Res, keeper, silent); err != nil {
+			return err
+		}
 	}
 	disks := schema.Disk.Of(s.Res, m.From).Get(s.Tree)
 	old, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(m.From)
@@ -179,8 +184,9 @@ func removeMoved(ctx context.Context, s *control.Session, m rules.Move, silent b
 		return LeaveResource(ctx, from)
 	}
 	// An interrupted handover leaves no primary.
-	if p := schema.Primary.Of(s.Res).Get(s.Tree); p == m.From || p == m.To || p == symlinktree.NoHost {
-		if err := Primary(ctx, to, false); err != nil {
+	if p := schema.Primary.Of(s.Res).Get(s.Tree); (p == m.From || p == m.To || p == symlinktree.NoHost) &&
+		!rules.CancelsUnusable(s.Tree, s.Res, m) {
+		if err := Primary(ctx, to, true); err != nil { // the sync of a third member must not keep the move from ending
 			return err
 		}
 	}

@@ -16,7 +16,6 @@ import (
 	"mars/internal/schema"
 	"mars/internal/snapshot"
 	"mars/internal/timeline"
-	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -169,7 +168,7 @@ func runJob(ctx context.Context, s *control.Session, what string, order schema.S
 	return a.Text, err
 }
 
-// Mark gives the present position of this node a name.
+// Mark gives the present position of the primary a name. If no primary answers, it takes that of this node.
 func Mark(ctx context.Context, s *control.Session, name string) error {
 	if err := timeline.CheckMarkName(name); err != nil {
 		return refusal.Usage("%v", err)
@@ -179,29 +178,53 @@ func Mark(ctx context.Context, s *control.Session, name string) error {
 		return refusal.Exists.New(fmt.Sprintf("choose another name, or: marsadm mark %s %s --delete", s.Res, name),
 			"mark %s exists already", name)
 	}
-	if err := cmp.Or(checkSnapshotHost(ctx, s), rules.CheckPosition(s.Tree, s.Res, s.Host)); err != nil {
+	if err := checkSnapshotHost(ctx, s); err != nil {
+		return err
+	}
+	primary := schema.Primary.Of(s.Res).Get(s.Tree)
+	if !rules.Serves(s.Tree, s.Res, primary) || s.Status().Silent(primary) {
+		primary = s.Host
+	}
+	if err := rules.CheckPosition(s.Tree, s.Res, primary); err != nil {
 		return err
 	}
 	if len(keepers(s)) == 0 {
 		s.Warn("no member keeps the past of %s, so the mark cannot be opened: marsadm set-retention %s 24h", s.Res, s.Res)
 	}
 	if s.DryRun {
-		s.Plan("would give the present position of %s on %s the name %s", s.Res, s.Host, name)
+		s.Plan("would give the present position of %s on %s the name %s", s.Res, primary, name)
 		return nil
 	}
-	var at logfile.Position
-	text, err := runJob(ctx, s, "the disk is at a log position", schema.SnapshotRequest{Order: schema.OrderMark, Name: name})
-	if err == nil {
-		at, err = logfile.ParsePosition(text)
+	order := schema.SnapshotRequest{Order: schema.OrderMark, Name: name, Moment: schema.AtPrimary}
+	text, err := runJob(ctx, s, "the log has the mark", order)
+	if err != nil {
+		return err
 	}
+	m, err := schema.ParseMarkResult(text)
+	if err != nil {
+		return err
+	}
+	at := markTime(s, m)
+	if err := s.Apply([]change.Op{change.Set(link.To(schema.MarkedPosition{Time: symlinktree.Stamp(at.UnixNano()), At: m.At}))}); err != nil {
+		return err
+	}
+	s.Done("mark %s of %s is at %v, %s", name, s.Res, m.At, timeline.TimeText(at))
+	return nil
+}
+
+// markTime returns the time whose content a new mark has. It warns if that is not the present.
+func markTime(s *control.Session, m schema.MarkResult) time.Time {
 	now := s.Env.Now()
-	if err == nil {
-		err = s.Apply([]change.Op{change.Set(link.To(schema.MarkedPosition{Time: symlinktree.Stamp(now.UnixNano()), At: at}))})
+	const local = "no primary has given its position, so the mark has the position of %s, "
+	switch {
+	case !m.Local || m.At.Log.Host == s.Host && rules.Serves(s.Tree, s.Res, s.Host): // an older marsd does not tell
+	case m.Until.IsZero():
+		s.Warn(local+"which can lag by an unknown time", s.Host)
+	default:
+		s.Warn(local+"which is up to %s old", s.Host, status.SpanText(max(0, now.Sub(m.Until).Seconds())))
+		return m.Until.In(now.Location())
 	}
-	if err == nil {
-		s.Done("mark %s of %s is at %v, %s", name, s.Res, at, timeline.TimeText(now))
-	}
-	return err
+	return now
 }
 
 // DeleteMark deletes the name of a mark on all members, and its content on this node.

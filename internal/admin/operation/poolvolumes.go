@@ -11,6 +11,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/exclusion"
 	"mars/internal/pool"
 	"mars/internal/schema"
 	"mars/internal/volume"
@@ -150,8 +151,8 @@ func AddPoolVolume(ctx context.Context, s *control.Session, name string, size in
 func preparePoolVolume(ctx context.Context, s *control.Session, in rules.LayoutInput, size int64) (volume.Layout,
 	error) {
 	next, err := rules.NewLayout(s.Tree, s.Res, in.Name, size)
-	if err == nil && !next.Same(rules.OrderedLayout(s.Tree, s.Res, s.Host)) {
-		err = rules.CheckLayoutChange(s.Tree, in)
+	if err == nil && !next.Same(exclusion.OrderedLayout(s.Tree, s.Res, s.Host)) {
+		err = rules.CheckAddVolume(s.Tree, in)
 	}
 	if err != nil {
 		return nil, err

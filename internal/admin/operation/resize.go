@@ -187,7 +187,10 @@ func awaitGrown(ctx context.Context, s *control.Session, size int64) error {
 
 // awaitFullSize waits until the replica of this host has the size of the device, so that a handover does not shrink it.
 func awaitFullSize(ctx context.Context, s *control.Session) error {
-	if rules.MissingSize(s.Tree, s.Res, s.Host) == "" {
+	// Without a primary no layout record may come, and rules.CheckPositions refuses a delay.
+	serves := rules.Serves(s.Tree, s.Res, rules.OldPrimary(s.Tree, s.Res))
+	inVain := growth.Read(s.Tree, s.Res, s.Host).ByLog && (!serves || schema.ReplayDelay.Of(s.Res, s.Host).Get(s.Tree) > 0)
+	if rules.MissingSize(s.Tree, s.Res, s.Host) == "" || inVain {
 		return nil
 	}
 	err := s.AwaitChecked(ctx, "the replica has the size of the device", func(t *symlinktree.Snapshot) (bool, string, error) {

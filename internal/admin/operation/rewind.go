@@ -11,6 +11,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/exclusion"
 	"mars/internal/schema"
 	"mars/internal/timeline"
 	"mars/internal/verifystate"
@@ -107,6 +108,11 @@ func checkRewind(ctx context.Context, s *control.Session) error {
 	}
 	if err := cmp.Or(checkRewindHost(ctx, s), rules.CheckPosition(s.Tree, s.Res, s.Host)); err != nil {
 		return err
+	}
+	if schema.Rewinding.Of(s.Res, s.Host).Get(s.Tree).Phase != schema.RewindStuck {
+		if err := admit(ctx, s, exclusion.Rewind); err != nil {
+			return err
+		}
 	}
 	older := slices.DeleteFunc(status.Members(s.Tree, string(s.Res)), func(m string) bool { return verifystate.CanVerify(s.Tree, m) })
 	if len(older) > 0 && !s.Force {

@@ -5,17 +5,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/control"
 	"mars/internal/admin/rules"
+	"mars/internal/exclusion"
+	"mars/internal/growth"
 	"mars/internal/schema"
 	"mars/symlinktree"
 )
 
 // Primary makes the host primary: by a handover, or by force.
 func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
+	return takeRole(ctx, s, ignoreSync, false)
+}
+
+// takeRole is Primary. With failover no running operation keeps the handover from starting.
+func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool) error {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return err
 	}
@@ -49,9 +57,16 @@ func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
 	if err := rules.CheckReachable(s.Tree, s.Res, old, dead); err != nil {
 		return err
 	}
+	if !s.Force && !failover && old != s.Host {
+		// rules.CheckPrimary has judged the syncs. The next primary takes over an order for pool disks.
+		if err := admit(ctx, s, exclusion.Handover, func(op exclusion.Operation) bool { return op.Kind == exclusion.Sync || op.Host == "" }); err != nil {
+			return err
+		}
+	}
 	if err := awaitOldUnused(ctx, s, old); err != nil {
 		return err
 	}
+	services := schema.SystemdWant.Of(s.Res).Get(s.Tree)
 	designated := schema.Primary.Of(s.Res).Get(s.Tree)
 	if old != "" && !status.IsMember(s.Tree, string(s.Res), designated) && designated != symlinktree.NoHost {
 		s.Warn("the designated primary %q is no member of %s: overwritten", designated, s.Res)
@@ -88,9 +103,30 @@ func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
 		return err
 	}
 	if err := awaitPrimary(ctx, s); err != nil {
-		return err
+		if failover || slices.Contains(dead, designated) || rules.DiskFails(s.Tree, s.Res, designated) {
+			return err // the old primary is of no use, and marsd goes on here
+		}
+		return errors.Join(err, giveRoleBack(ctx, s, designated, services))
 	}
 	return startServices(ctx, s)
+}
+
+// giveRoleBack designates the old primary again after this host was designated and has not become primary. services is
+// the host on which the services were wanted before.
+func giveRoleBack(ctx context.Context, s *control.Session, old, services string) error {
+	if _, err := s.Tree.Rescan(s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path); err != nil {
+		return err
+	}
+	waits := schema.Primary.Of(s.Res).Is(s.Tree, s.Host) && !schema.IsPrimary.Of(s.Res, s.Host).Get(s.Tree)
+	if !waits || old == s.Host || !status.IsMember(s.Tree, string(s.Res), old) {
+		return nil
+	}
+	s.Warn("the handover of %s has failed: %s is designated again", s.Res, old)
+	err := s.Undoing().Apply(rules.PlanDesignate(s.Tree.Snapshot(), s.Res, old))
+	if err == nil && services != s.Host && rules.ServicesMove(s.Tree, s.Res) {
+		restoreServices(ctx, s, s.Host, services)
+	}
+	return err
 }
 
 // awaitFetchStopped waits until nothing is fetched. If fetch is paused, a command that resumes it ends the wait.
@@ -164,7 +200,9 @@ func giveUpDamage(s *control.Session) error {
 func releaseOldPrimary(ctx context.Context, s *control.Session, old, designated string) error {
 	passed := func(t *symlinktree.Snapshot) (bool, string, error) {
 		missing, err := rules.CheckPositions(t, s.Res, old, s.Host)
-		missing = cmp.Or(rules.MissingSize(t, s.Res, s.Host), missing)
+		if !growth.Read(t, s.Res, s.Host).ByLog { // else the position tells the size
+			missing = cmp.Or(rules.MissingSize(t, s.Res, s.Host), missing)
+		}
 		return missing == "" && err == nil, missing, err
 	}
 	if err := applySwitch(s, schema.Connect, true, false); err != nil {

@@ -83,6 +83,8 @@ func awaitPaused(ctx context.Context, s *control.Session, global bool) error {
 	}
 	if promoted {
 		warnPausedPrimary(s)
+	} else if schema.Rewinding.Of(s.Res, s.Host).Exists(s.Tree) {
+		s.Warn("the disk of %s on %s is not consistent: it has only a part of a rewind", s.Res, s.Host)
 	} else if !s.Status().Report(s.Host).Consistent {
 		s.Warn("the disk of %s on %s is not consistent: its full sync and the replay after that have not finished", s.Res, s.Host)
 	}

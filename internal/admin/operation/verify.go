@@ -13,6 +13,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/exclusion"
 	"mars/internal/schema"
 	"mars/internal/verifystate"
 	"mars/logfile"
@@ -28,6 +29,13 @@ func Verify(ctx context.Context, s *control.Session, repair bool) ([]verifystate
 	s.FetchNews(ctx, []string{string(s.Res)})
 	c := s.Status()
 	if err := rules.CheckVerifier(c); err != nil {
+		return nil, err
+	}
+	kind := exclusion.Verify
+	if repair {
+		kind = exclusion.Repair
+	}
+	if err := admit(ctx, s, kind); err != nil {
 		return nil, err
 	}
 	state := verifystate.Read(c.Tree, s.Res)

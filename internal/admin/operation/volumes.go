@@ -14,6 +14,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/exclusion"
 	"mars/internal/growth"
 	"mars/internal/pool"
 	"mars/internal/schema"
@@ -77,7 +78,7 @@ func AddVolume(ctx context.Context, s *control.Session, a rules.Disk) error {
 		if v, exists := schema.Layout.Of(s.Res).Get(s.Tree).Find(a.Volume); exists {
 			return undo(giveDisk(ctx, s, v, a))
 		}
-		next := rules.OrderedLayout(s.Tree, s.Res, s.Host)
+		next := exclusion.OrderedLayout(s.Tree, s.Res, s.Host)
 		if v, ok := next.Find(a.Volume); !ok || growth.Disk(s.Tree, s.Res, s.Host, v).Path != a.Path || a.Size != 0 && a.Size != v.Size {
 			if next, err = prepareVolume(ctx, s, in, a); err != nil {
 				return undo(err)
@@ -92,7 +93,7 @@ func AddVolume(ctx context.Context, s *control.Session, a rules.Disk) error {
 
 // prepareVolume checks the disk of a new volume and sets its links. It returns the layout to order.
 func prepareVolume(ctx context.Context, s *control.Session, in rules.LayoutInput, a rules.Disk) (volume.Layout, error) {
-	if err := cmp.Or(rules.CheckLayoutChange(s.Tree, in), rules.CheckNoNewVolume(s.Tree, s.Res)); err != nil {
+	if err := cmp.Or(rules.CheckAddVolume(s.Tree, in), rules.CheckNoNewVolume(s.Tree, s.Res)); err != nil {
 		return nil, err
 	}
 	if err := checkDiskUse(s, a); err != nil {
@@ -284,7 +285,7 @@ func repeatedAdd(ctx context.Context, s *control.Session, v volume.Volume) error
 
 // deleteDoneOrder deletes an order that marsd has carried out after its command had ended.
 func deleteDoneOrder(s *control.Session) error {
-	if rules.OrderedLayout(s.Tree, s.Res, s.Host) != nil || s.Host != s.Node {
+	if exclusion.OrderedLayout(s.Tree, s.Res, s.Host) != nil || s.Host != s.Node {
 		return nil
 	}
 	return s.Apply(rules.DeleteAll(s.Tree, schema.WantedLayout.Of(s.Res, s.Host).Path))
@@ -303,7 +304,7 @@ func RemoveVolume(ctx context.Context, s *control.Session, name string) error {
 
 func removeVolume(ctx context.Context, s *control.Session, in rules.LayoutInput) error {
 	name := in.Name
-	now, ordered := schema.Layout.Of(s.Res).Get(s.Tree), rules.OrderedLayout(s.Tree, s.Res, s.Host)
+	now, ordered := schema.Layout.Of(s.Res).Get(s.Tree), exclusion.OrderedLayout(s.Tree, s.Res, s.Host)
 	v, exists := now.Find(name)
 	if !exists {
 		return removeAbsent(s, name)
@@ -350,7 +351,7 @@ func checkRemovable(ctx context.Context, s *control.Session, in rules.LayoutInpu
 // removeAbsent is RemoveVolume for a volume that the resource does not have. It cancels an order to add it, and succeeds
 // if a volume of that name has been removed.
 func removeAbsent(s *control.Session, name string) error {
-	if _, ok := rules.OrderedLayout(s.Tree, s.Res, s.Host).Find(name); ok {
+	if _, ok := exclusion.OrderedLayout(s.Tree, s.Res, s.Host).Find(name); ok {
 		if s.Host != s.Node {
 			return refusal.New("run it on "+s.Host, "only the primary can withdraw the order to add %s", name)
 		}

@@ -9,8 +9,8 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
+	"mars/internal/exclusion"
 	"mars/internal/schema"
-	"mars/internal/verifystate"
 	"mars/symlinktree"
 )
 
@@ -28,10 +28,8 @@ func CheckAbsorb(t status.Tree, in LayoutInput, other symlinktree.Resource) erro
 			"%s has or had further volumes itself", other)
 	case OldPrimary(t, other) != in.Host:
 		return refusal.New(fmt.Sprintf("marsadm primary %s", other), "%s is not the primary of %s", in.Host, other)
-	case verifystate.Read(t, other).Active():
-		return refusal.New(fmt.Sprintf("wait until it has ended, or: marsadm verify-stop %s", other), "a verify of %s runs", other)
 	}
-	if err := checkSteady(t, other, in.Host); err != nil {
+	if err := cmp.Or(checkSteady(t, other, in.Host), checkRunning(t, other, exclusion.RemoveVolume, nil)); err != nil {
 		return err
 	}
 	for _, m := range members {
@@ -56,7 +54,7 @@ func checkReady(t status.Tree, r symlinktree.Resource, primary, member string) e
 	if n := schema.OpenCount.Of(r, member).Get(t); n > 0 {
 		return refusal.InUse.New("umount it, disconnect its clients", "the device of %s is in use on %s (open-count %d)", r, member, n)
 	}
-	if checkSynced(t, r, member) != nil || status.OtherDisk(t, string(r), member) || diskFails(t, r, member) {
+	if checkSynced(t, r, member) != nil || status.OtherDisk(t, string(r), member) || DiskFails(t, r, member) {
 		return refusal.New(why, "the replica of %s on %s is not consistent", r, member)
 	}
 	if _, err := CheckPositions(t, r, primary, member); err != nil {

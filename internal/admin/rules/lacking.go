@@ -27,8 +27,8 @@ func checkUsable(t status.Tree, r symlinktree.Resource, host string, acceptLack 
 	if err := CheckAllDisks(t, r, host); err != nil {
 		hint = refusal.Hint(err) + ", and wait until it is copied"
 	}
-	return refusal.WouldLoseData.New(fmt.Sprintf("%s; if the primary is lost, marsadm failover %s goes on without it",
-		hint, r), "%s lacks the volume %s", host, DeviceNames(r, lacks))
+	return refusal.WouldLoseData.New(fmt.Sprintf("%s; if the primary is lost, marsadm failover %s goes on without it "+
+		"(with --force while the primary answers)", hint, r), "%s lacks the volume %s", host, DeviceNames(r, lacks))
 }
 
 // waitsForDisk reports whether the sync of host stands before a volume for which it has no disk.

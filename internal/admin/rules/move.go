@@ -8,6 +8,8 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
+	"mars/internal/exclusion"
+	"mars/internal/growth"
 	"mars/internal/pool"
 	"mars/internal/schema"
 	"mars/symlinktree"
@@ -88,7 +90,7 @@ func PlanMove(t status.Tree, r symlinktree.Resource, offers []pool.Offer, m Move
 		return p, refusal.Exists.New("name another node", "%s is a member or a guest already", m.To)
 	}
 	_, err := FindSource(t, r, m.To)
-	if err := cmp.Or(err, CheckRequest(t, q), CheckNoNewVolume(t, r)); err != nil {
+	if err := cmp.Or(err, CheckRequest(t, q), checkPrimaryHasDisk(t, r), checkRunning(t, r, exclusion.Move, nil)); err != nil {
 		return p, err
 	}
 	for i, o := range offers {
@@ -103,6 +105,15 @@ func PlanMove(t status.Tree, r symlinktree.Resource, offers []pool.Offer, m Move
 	chosen[0].Replaces = m.From
 	p.Replicas = append(withoutHost(p.Replicas, chosen[0].Host), chosen[0])
 	return p, CheckPlacementText(r, p)
+}
+
+// checkPrimaryHasDisk refuses a new replica that could not begin its copy.
+func checkPrimaryHasDisk(t status.Tree, r symlinktree.Resource) error {
+	p := schema.Primary.Of(r).Get(t)
+	if why := status.AttachError(t, r, p); why != "" {
+		return refusal.New(fmt.Sprintf("first, on another member: marsadm primary %s", r), "its primary %s cannot open its disk%s", p, why)
+	}
+	return nil
 }
 
 func withoutHost(list []schema.PlacedReplica, host string) []schema.PlacedReplica {
@@ -142,6 +153,15 @@ func PlanKeepMoved(t status.Tree, r symlinktree.Resource, host string) []change.
 		return DeleteAll(t, schema.Release.Of(r, old.ID).Path)
 	}
 	return nil
+}
+
+// CancelsUnusable reports whether a move cancels another one whose new replica is not usable yet. Then nothing can be lost,
+// whatever state the other members are in.
+func CancelsUnusable(t status.Tree, r symlinktree.Resource, m Move) bool {
+	from, _ := schema.Placed.Of(r).Get(t).On(m.From)
+	unusable := !schema.Disk.Of(r, m.From).Exists(t) && !pool.WasUsed(t, r, from) ||
+		schema.Disk.Of(r, m.From).Exists(t) && NeedsSync(t, r, m.From) && growth.ConsistentSize(t, r, m.From) == 0
+	return from.Replaces != "" && from.Replaces == m.To && unusable && OldPrimary(t, r) != m.From
 }
 
 // Keeper returns the member that has to be up to date before the replica of m.From is removed. That is m.To. For a

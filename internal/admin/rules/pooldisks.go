@@ -19,7 +19,8 @@ import (
 // CheckNoNewVolume refuses while pool disks are ordered for a volume that has not been added.
 func CheckNoNewVolume(t status.Tree, r symlinktree.Resource) error {
 	if order, open := pool.NewVolume(t, r); open {
-		return unfinishedAdd(r, order.Volume)
+		return refusal.New(fmt.Sprintf("repeat that command; marsadm remove-volume %s %s cancels it", r, order.Volume),
+			"an earlier add-volume of %s has not finished", order.Volume)
 	}
 	return nil
 }

@@ -88,7 +88,9 @@ func PlanResizeKeeping(t status.Tree, r symlinktree.Resource, host string, size 
 // MissingSize describes why host does not have the size of the device yet, although its replica is complete; empty if it
 // has.
 func MissingSize(t status.Tree, r symlinktree.Resource, host string) string {
-	if s := growth.Read(t, r, host); s.Replica < s.Device {
+	if s := growth.Read(t, r, host); s.Replica < s.Device && s.ZeroTo == 0 {
+		return host + " gets the new volumes when its replay has reached their addition"
+	} else if s.Replica < s.Device {
 		return fmt.Sprintf("%s has %d of the %d bytes of the device until it has zeroed the new part of its disk",
 			host, s.Replica, s.Device)
 	}

@@ -7,6 +7,8 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
+	"mars/internal/exclusion"
+	"mars/internal/growth"
 	"mars/internal/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -118,13 +120,16 @@ func checkSynced(t status.Tree, r symlinktree.Resource, host string) error {
 	if err := status.Unsynced(t, r, host); err != nil {
 		return refusal.New(fmt.Sprintf("wait until it is: marsadm view %s; no --force overrides this", r), "%v", err)
 	}
+	if lacks := growth.Lacks(t, r, host); len(lacks) > 0 { // its replay has not reached their addition
+		return refusal.New(fmt.Sprintf("wait until it is copied: marsadm view %s", r), "%s lacks the volume %s", host, DeviceNames(r, lacks))
+	}
 	return nil
 }
 
 // checkOthersSynced refuses a handover while another member has an unfinished sync, which would start over. It does not if the disk of
 // the old primary fails: then the handover is more important.
 func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
-	if in.Force || in.IgnoreSync || diskFails(t, in.Res, old) {
+	if in.Force || in.IgnoreSync || DiskFails(t, in.Res, old) {
 		return nil
 	}
 	// If the designated primary has to be copied itself, for example because the device has grown meanwhile, it is no source: no sync
@@ -132,20 +137,16 @@ func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
 	if old != "" && !schema.IsPrimary.Of(in.Res, old).Get(t) && NeedsSync(t, in.Res, old) {
 		return nil
 	}
-	for _, m := range status.Members(t, string(in.Res)) {
-		if m == in.Host || m == old || !NeedsSync(t, in.Res, m) || waitsForDisk(t, in.Res, m) {
-			continue
-		}
-		if s, ok := schema.Time.Of(m).Lookup(t); !ok || s < in.LongAgo {
-			continue // a host that has been silent for long does not sync
-		}
-		return refusal.New("wait until it has finished, or --ignore-sync", "%s is still syncing, and a handover would restart its sync", m)
-	}
-	return nil
+	return checkRunning(t, in.Res, exclusion.Handover, func(op exclusion.Operation) bool {
+		heard, known := schema.Time.Of(op.Host).Lookup(t)
+		silent := !known || heard < in.LongAgo // a host that has been silent for long does not sync
+		return op.Kind != exclusion.Sync || op.Host == in.Host || op.Host == old || silent || waitsForDisk(t, in.Res, op.Host)
+	})
 }
 
-func diskFails(t status.Tree, r symlinktree.Resource, host string) bool {
-	return schema.DiskError.Of(r, host).Get(t) < 0 || status.DiskFault(t, r, host) != ""
+// DiskFails reports whether a disk of host gives errors, or cannot be opened.
+func DiskFails(t status.Tree, r symlinktree.Resource, host string) bool {
+	return schema.DiskError.Of(r, host).Get(t) < 0 || status.DiskFault(t, r, host) != "" || status.AttachError(t, r, host) != ""
 }
 
 // CheckPositions returns nothing if a handover from old to host loses no write: both are at the same position of the same history.
@@ -218,13 +219,9 @@ func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (mi
 // is missing or refuses writes, its replay link stays behind, and the end of its log counts instead.
 func handoverPosition(t status.Tree, r symlinktree.Resource, old string, end logfile.Position) string {
 	at := schema.Replay.Of(r, old).Read(t)
-	switch p := at.V; {
-	case at.State != schema.Present:
-	case !schema.IsAttached.Of(r, old).Get(t) && status.AttachError(t, r, old) != "":
+	missing := !schema.IsAttached.Of(r, old).Get(t) && status.AttachError(t, r, old) != ""
+	if at.State == schema.Present && (missing || schema.DiskError.Of(r, old).Get(t) < 0) {
 		return symlinktree.Replay{Seq: end.Log.Seq, Origin: end.Log.Host, Min: end.Offset}.String()
-	case schema.DiskError.Of(r, old).Get(t) < 0:
-		p.Min, p.Len = p.End(), 0
-		return p.String()
 	}
 	return at.Text
 }

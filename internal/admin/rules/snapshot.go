@@ -32,7 +32,7 @@ func CheckSnapshot(t status.Tree, r symlinktree.Resource, host, name string, pas
 
 // CheckPosition refuses unless the disk of host is open and has the content of a log position.
 func CheckPosition(t status.Tree, r symlinktree.Resource, host string) error {
-	lacks := growth.Lacks(t, r, host)
+	lacks := growth.LacksAtPosition(t, r, host)
 	switch why := fmt.Sprintf("marsadm why %s", r); {
 	case !schema.Attach.Of(r, host).Get(t):
 		return refusal.New(fmt.Sprintf("marsadm up %s", r), "the disk is detached")

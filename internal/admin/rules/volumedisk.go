@@ -8,6 +8,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
+	"mars/internal/exclusion"
 	"mars/internal/growth"
 	"mars/internal/schema"
 	"mars/internal/volume"
@@ -37,7 +38,8 @@ func (u DiskUse) Refusal(path string) error {
 func DisksOf(t status.Tree, r symlinktree.Resource, host string) (list []DiskUse) {
 	volumes := []volume.Volume{{Name: volume.First}}
 	if l := schema.Layout.Of(r).Get(t); !l.IsPlain() {
-		volumes = slices.Concat(l.Volumes(), schema.ReplicaLayout.Of(r, host).Get(t).Volumes(), OrderedLayout(t, r, host).Volumes())
+		volumes = slices.Concat(l.Volumes(), schema.ReplicaLayout.Of(r, host).Get(t).Volumes(),
+			exclusion.OrderedLayout(t, r, host).Volumes())
 	}
 	for _, v := range volumes {
 		if u := (DiskUse{r, v.Name, growth.Disk(t, r, host, v).Path}); u.Path != "" && !slices.Contains(list, u) {

@@ -10,23 +10,13 @@ import (
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
 	"mars/internal/buildtag"
-	"mars/internal/growth"
+	"mars/internal/exclusion"
 	"mars/internal/schema"
-	"mars/internal/verifystate"
 	"mars/internal/volume"
 	"mars/symlinktree"
 )
 
 // This file has the rules by which the primary adds and removes volumes.
-
-// OrderedLayout returns the layout that marsd on host has been asked for and has not published yet; nil if there is none.
-func OrderedLayout(t status.Tree, r symlinktree.Resource, host string) volume.Layout {
-	order, now := schema.WantedLayout.Of(r, host).Read(t), schema.Layout.Of(r).Read(t)
-	if order.Stamp <= now.Stamp || order.V.Same(now.V) {
-		return nil
-	}
-	return order.V
-}
 
 // checkKnowVolumes refuses unless the last marsd of each host knows volumes.
 func checkKnowVolumes(t status.Tree, hosts ...string) error {
@@ -41,43 +31,6 @@ func checkKnowVolumes(t status.Tree, hosts ...string) error {
 	return nil
 }
 
-// checkNoOrder refuses while an order to add or remove a volume is open.
-func checkNoOrder(t status.Tree, r symlinktree.Resource, host string) error {
-	order, now := OrderedLayout(t, r, host), schema.Layout.Of(r).Get(t)
-	if order == nil {
-		return nil
-	}
-	before, after := VolumeNames(now.Volumes()), VolumeNames(order.Volumes())
-	for _, name := range after {
-		if !slices.Contains(before, name) {
-			return unfinishedAdd(r, name)
-		}
-	}
-	for _, name := range before {
-		if !slices.Contains(after, name) {
-			return refusal.New(fmt.Sprintf("repeat it: marsadm remove-volume %s %s", r, name),
-				"an earlier remove-volume of %s has not finished", name)
-		}
-	}
-	return nil
-}
-
-func unfinishedAdd(r symlinktree.Resource, name string) error {
-	hint := fmt.Sprintf("repeat that command; marsadm remove-volume %s %s cancels it", r, name)
-	return refusal.New(hint, "an earlier add-volume of %s has not finished", name)
-}
-
-// checkNoResize refuses until each complete replica has zeroed the part by which the resource grows.
-func checkNoResize(t status.Tree, r symlinktree.Resource) error {
-	for _, m := range status.Members(t, string(r)) {
-		if growth.Read(t, r, m).ZeroTo > 0 {
-			return refusal.New(fmt.Sprintf("wait until it has; marsadm why %s shows the progress", r),
-				"the resize of %s has not finished on %s", r, m)
-		}
-	}
-	return nil
-}
-
 // checkSteady refuses in the states in which the replicas do not follow one log of host.
 func checkSteady(t status.Tree, r symlinktree.Resource, host string) error {
 	if s := status.DetectSplit(t, string(r)); s.Found {
@@ -86,10 +39,10 @@ func checkSteady(t status.Tree, r symlinktree.Resource, host string) error {
 	if schema.IsEmergency.Of(r, host).Get(t) || schema.HasEmergency.Of(r, host).Get(t) {
 		return refusal.New("free space on "+host+" and wait until it is over", "%s is in emergency mode on %s", r, host)
 	}
-	if schema.Rewinding.Of(r, host).Exists(t) {
+	if phase := schema.Rewinding.Of(r, host).Get(t).Phase; phase == schema.RewindStuck || phase == schema.RewindOpen {
 		return refusal.New(fmt.Sprintf("marsadm why %s", r), "a rewind of %s has not finished", r)
 	}
-	return checkNoResize(t, r)
+	return nil
 }
 
 // LayoutInput has what a change of the volumes depends on beside the tree.
@@ -101,15 +54,21 @@ type LayoutInput struct {
 	Force  bool
 }
 
-// CheckLayoutChange refuses unless the host can add or remove a volume now.
-func CheckLayoutChange(t status.Tree, in LayoutInput) error {
+// CheckAddVolume refuses unless the host can add a volume now. The pools may have an order for its disks.
+func CheckAddVolume(t status.Tree, in LayoutInput) error {
+	return checkLayoutChange(t, in, exclusion.AddVolume)
+}
+
+// checkLayoutChange refuses unless the host can add or remove a volume now.
+func checkLayoutChange(t status.Tree, in LayoutInput, change exclusion.Kind) error {
+	ownDisks := func(op exclusion.Operation) bool { return op.Host == "" && op.Volume == in.Name }
 	r, members := in.Res, status.Members(t, string(in.Res))
 	if !Serves(t, r, in.Host) {
 		return refusal.New("run it there first",
 			"only the actual primary can add or remove the volume %s; designated primary: %s",
 			in.Name, OrMissing(schema.Primary.Of(r).Get(t)))
 	}
-	if err := cmp.Or(checkKnowVolumes(t, members...), checkSteady(t, r, in.Host), checkNoOrder(t, r, in.Host)); err != nil {
+	if err := cmp.Or(checkKnowVolumes(t, members...), checkSteady(t, r, in.Host), checkRunning(t, r, change, ownDisks)); err != nil {
 		return err
 	}
 	silent := slices.DeleteFunc(members, func(m string) bool { return !slices.Contains(in.Silent, m) })
@@ -195,11 +154,8 @@ func BlockSizeLink(r symlinktree.Resource, name string) schema.Link[int64] {
 
 // CheckRemoveVolume refuses to remove a volume that is being read or written. --force does not override this.
 func CheckRemoveVolume(t status.Tree, in LayoutInput) error {
-	if err := CheckLayoutChange(t, in); err != nil {
+	if err := checkLayoutChange(t, in, exclusion.RemoveVolume); err != nil {
 		return err
-	}
-	if verifystate.Read(t, in.Res).Active() {
-		return refusal.New(fmt.Sprintf("wait until it has ended, or: marsadm verify-stop %s", in.Res), "a verify runs")
 	}
 	if state := schema.Volume.Of(in.Res, in.Host, in.Name).Get(t); state.OpenCount > 0 {
 		users := ""

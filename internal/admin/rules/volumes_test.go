@@ -40,7 +40,7 @@ func wantRefusal(t *testing.T, name string, err error, want string) {
 	}
 }
 
-func TestCheckLayoutChange(t *testing.T) {
+func TestCheckAddVolume(t *testing.T) {
 	forked := present.With(standsAt("b", 2, "b", 50, holding("a", 1, "a", 600, "")[1])...)
 	for _, c := range []struct {
 		name   string
@@ -64,7 +64,7 @@ func TestCheckLayoutChange(t *testing.T) {
 		{"silent member, forced", present, []string{"c"}, true, ""},
 		{"silent guest", present, []string{"d"}, false, ""},
 	} {
-		wantRefusal(t, c.name, CheckLayoutChange(c.tree, LayoutInput{Res: "r", Host: "a", Name: "new", Silent: c.silent, Force: c.force}), c.want)
+		wantRefusal(t, c.name, CheckAddVolume(c.tree, LayoutInput{Res: "r", Host: "a", Name: "new", Silent: c.silent, Force: c.force}), c.want)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
+	"mars/internal/exclusion"
 	"mars/internal/growth"
 	"mars/internal/schema"
 	"mars/internal/volume"
@@ -32,7 +33,7 @@ func GrowingLayout(t status.Tree, r symlinktree.Resource) volume.Layout {
 // checkGrowable refuses a resize while the volumes change, while another volume grows, or while a member lacks a volume.
 func checkGrowable(t status.Tree, r symlinktree.Resource, host, name string) error {
 	l := schema.Layout.Of(r).Get(t)
-	if err := checkNoOrder(t, r, host); err != nil || l.IsPlain() {
+	if err := checkRunning(t, r, exclusion.Resize, nil); err != nil || l.IsPlain() {
 		return err
 	}
 	for _, v := range GrowingLayout(t, r).Volumes() {
@@ -45,6 +46,10 @@ func checkGrowable(t status.Tree, r symlinktree.Resource, host, name string) err
 	for _, m := range status.Members(t, string(r)) {
 		if err := CheckAllDisks(t, r, m); err != nil {
 			return err
+		}
+		// The link grown-by-zeroes has room for one range, and this member needs the present one.
+		if growth.Read(t, r, m).ZeroTo > 0 && growth.Layout(t, r, m).IsPlain() {
+			return refusal.New(fmt.Sprintf("wait until it has: marsadm view %s", r), "%s has not replayed an earlier resize", m)
 		}
 		if lacks := growth.Lacks(t, r, m); len(lacks) > 0 || NeedsSync(t, r, m) {
 			return refusal.New(fmt.Sprintf("wait until it is copied: marsadm view %s", r), "%s lacks %s", m,

@@ -96,7 +96,9 @@ func (r *replica) adjustDisks(ctx context.Context) error {
 		case r.store.Lacks(path):
 			err = fmt.Errorf("the disk %s is missing", path)
 		case n.ID == r.placed.ID && order.Start == 0 && order.Volume == v.Name && order.Size > 0:
-			err = r.store.Grow(ctx, n, order.Size)
+			err = r.store.Grow(ctx, n, max(order.Size, v.Size))
+		case n.ID == r.placed.ID: // the primary can have grown without knowing this replica
+			err = r.store.Grow(ctx, n, v.Size)
 		}
 		if err != nil {
 			return err
@@ -128,6 +130,9 @@ func (r *replica) prepareVolume(ctx context.Context, order schema.OrderedDisk) e
 	n := pool.Name{Res: r.s.Res, ID: r.placed.ID, Volume: order.Volume, Token: order.Token}
 	if schema.Release.Of(n.Res, n.Key()).Read(r.t).Stamp > 0 {
 		return errWaiting // the order is being withdrawn
+	}
+	if growth.Layout(r.t, n.Res, r.node).SizeOf(n.Volume) > 0 {
+		return nil // replay still needs the link for a removed volume of this name; copyVolume follows later
 	}
 	if err := r.store.Make(ctx, n, order.Size); err != nil {
 		return err

@@ -116,7 +116,7 @@ func (d *Driver) checkNotStaged(ctx context.Context, volume string, hosts ...str
 
 // failOver moves the role to this node while a member is silent.
 func (d *Driver) failOver(ctx context.Context, volume string, loss lossLimit) error {
-	plan, err := d.Admin.Failover(ctx, []string{volume}, admin.FailoverOptions{Options: admin.Options{DryRun: true}, IgnoreSync: true})
+	plan, err := d.Admin.Failover(ctx, []string{volume}, admin.FailoverOptions{Options: admin.Options{DryRun: true}})
 	if err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (d *Driver) failOver(ctx context.Context, volume string, loss lossLimit) er
 	if plan.Resources[0].KeepsConfirmed { // the loss is that of a power cut
 		loss.limit = nil
 	}
-	done, err := d.Admin.Failover(ctx, []string{volume}, admin.FailoverOptions{MaxLoss: loss.limit, IgnoreSync: true})
+	done, err := d.Admin.Failover(ctx, []string{volume}, admin.FailoverOptions{MaxLoss: loss.limit})
 	if admin.CodeOf(err) == admin.CodeWouldLoseData {
 		return refused("%v. Bring %s back, or accept the loss: %s", err, kube.NodeName(old), d.manualFailover(volume))
 	}

@@ -1,0 +1,65 @@
+package past
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"mars/device"
+	"mars/internal/logkey"
+	"mars/internal/schema"
+	"mars/logfile"
+)
+
+// markPrefix begins the token of the record for marsadm mark. The name follows.
+const markPrefix = "mark-"
+
+// mark carries out schema.OrderMark.
+func (p *Past) mark(ctx context.Context, r schema.SnapshotRequest) (string, error) {
+	if r.Moment != schema.AtPrimary {
+		at, err := p.position(ctx)
+		return at.String(), err
+	}
+	at, err := p.askPrimary(ctx, r.Name)
+	if eng := p.logging(); err == nil && eng != nil && p.store.On() {
+		err = eng.WriteBack(ctx) // the timeline has the mark when the command ends
+	}
+	if !errors.Is(err, errNoPrimary) {
+		return schema.MarkResult{At: at}.String(), err
+	}
+	p.r.Log.Info("the mark gets the position of this node", logkey.Err, err)
+	if at, err = p.position(ctx); err != nil {
+		return "", fmt.Errorf("no primary answers, and this node has no position: %w", err)
+	}
+	return schema.MarkResult{At: at, Local: true, Until: p.completeUntil(at)}.String(), nil
+}
+
+// markLog writes the record of a mark into the log of this primary, and returns the position after it. That position has
+// the present layout, also if no client has written since the layout has changed.
+func (p *Past) markLog(ctx context.Context, eng *device.Engine, name string) (logfile.Position, error) {
+	rewinds := func() bool { return p.WantsClosed() || eng.Status().RewindMark || p.Unfinished() }
+	if rewinds() {
+		return logfile.Position{}, p.errUnfinished()
+	}
+	at, err := eng.Mark(ctx, markPrefix+name)
+	if err == nil && rewinds() {
+		err = p.errUnfinished()
+	}
+	return at, err
+}
+
+func (p *Past) errUnfinished() error { return fmt.Errorf("a rewind of %s is unfinished", p.r.Res) }
+
+// position returns a position that covers everything acknowledged or replayed on this node before the call, and that no
+// crash can take back.
+func (p *Past) position(ctx context.Context) (logfile.Position, error) {
+	eng, err := p.consistentEngine()
+	if err != nil {
+		return logfile.Position{}, err
+	}
+	at, err := writeBack(ctx, eng)
+	if err == nil && p.Unfinished() {
+		err = p.errUnfinished()
+	}
+	return at, err
+}

@@ -1,0 +1,50 @@
+package cluster
+
+import (
+	"context"
+
+	"mars/device"
+	"mars/internal/snapshot"
+	"mars/internal/volume"
+	"mars/logfile"
+)
+
+// loggedLayout is a layout record that an engine has written.
+type loggedLayout struct {
+	eng    *device.Engine
+	layout volume.Layout
+	at     logfile.Position // after the record
+}
+
+// logLayout writes a layout record with the present layout of this primary.
+func (w *worker) logLayout(ctx context.Context) (func(), error) {
+	eng := w.Engine()
+	l := device.LayoutOf(eng)
+	at, err := eng.Mark(ctx, l.Record())
+	if err == nil {
+		w.disk.logged.Store(&loggedLayout{eng, l, at})
+	}
+	return nil, err
+}
+
+// atOnePosition calls change, which gives the engine the layout next, at one position of the log.
+//
+// Earlier writes reach the disk first if a volume is removed, or if the past has to keep them with the old layout. A
+// failure of that does not stop the change, because it can come from a disk that is removed. A primary writes a layout
+// record afterwards; plan.LogLayout repeats that if it fails.
+func (w *worker) atOnePosition(ctx context.Context, next volume.Layout, change func() error) error {
+	eng := w.Engine()
+	old := device.LayoutOf(eng)
+	if !next.Reads(old) || snapshot.PastOf(w.snapshots).On() && !next.Same(old) {
+		if err := w.retryWhileProgress(ctx, eng.Progress, eng.WriteBack); err != nil {
+			w.Log.Warn("the disks may lack the last writes before the change of the volumes", keyErr, err)
+		}
+	}
+	if err := change(); err != nil || eng.Status().Mode != device.Logging || next.Same(old) {
+		return err
+	}
+	if _, err := w.logLayout(ctx); err != nil {
+		w.Log.Warn("cannot write the layout record", keyErr, err)
+	}
+	return nil
+}

@@ -1,0 +1,17 @@
+package status
+
+import (
+	"mars/internal/exclusion"
+	"mars/internal/verifystate"
+)
+
+// operations returns the running operations of the resource. verify can be nil.
+func (c *Context) operations(verify *verifystate.Report) []exclusion.Operation {
+	list := exclusion.Running(c.Tree, c.Resource())
+	for i, op := range list {
+		if (op.Kind == exclusion.Verify || op.Kind == exclusion.Repair) && verify != nil {
+			list[i].Progress = verify.Progress
+		}
+	}
+	return list
+}

@@ -1,0 +1,42 @@
+package replay
+
+import (
+	"errors"
+
+	"mars/internal/volume"
+)
+
+// errAwaitsLayout: the next record is a layout record, and the engine does not have that layout yet.
+var errAwaitsLayout = errors.New("the next record needs another layout")
+
+// AnnounceLayout is AnnounceGrowth for the size of l. From the first call on, replay also waits before each layout record
+// until the engine has that layout.
+func (r *Replayer) AnnounceLayout(l volume.Layout) {
+	r.obeysLayouts.Store(true)
+	r.AnnounceGrowth(l.Size())
+}
+
+// AwaitedLayout returns the layout record before which replay waits; "" if there is none.
+func (r *Replayer) AwaitedLayout() string {
+	if record := r.layoutAwaited.Load(); record != nil && r.changesLayout(*record) {
+		return *record
+	}
+	return ""
+}
+
+// changesLayout reports whether replay has to wait before a mark. The disk has passed the records of a dirty zone, and
+// those of a recovery.
+func (r *Replayer) changesLayout(token string) bool {
+	record, own := volume.ParseRecord(token), r.cfg.Layout()
+	return record != nil && r.obeysLayouts.Load() && r.wb.Repaired() && !r.cfg.Recovering() && !own.After(record).Same(own)
+}
+
+// heldMark returns the token of the record that waits; "" if there is none.
+func (r *Replayer) heldMark() string {
+	r.Turn.Lock()
+	defer r.Turn.Unlock()
+	if r.held == nil {
+		return ""
+	}
+	return r.held.mark
+}

@@ -1,0 +1,28 @@
+package rules
+
+import (
+	"slices"
+
+	"mars/cluster/status"
+	"mars/internal/admin/refusal"
+	"mars/internal/exclusion"
+	"mars/symlinktree"
+)
+
+// RefuseConflict returns the refusal for a conflict; nil for none.
+func RefuseConflict(c *exclusion.Conflict) error {
+	if c == nil {
+		return nil
+	}
+	return refusal.New(c.Hint, "%v", c)
+}
+
+// checkRunning refuses an operation that must not start now. It leaves out the running ones that ignore accepts, which
+// can be nil.
+func checkRunning(t status.Tree, r symlinktree.Resource, starts exclusion.Kind, ignore func(exclusion.Operation) bool) error {
+	running := exclusion.Running(t, r)
+	if ignore != nil {
+		running = slices.DeleteFunc(running, ignore)
+	}
+	return RefuseConflict(exclusion.Find(starts, running))
+}

@@ -1,0 +1,56 @@
+// Package blocksample recognises a disk by digests of some of its blocks. A sample names an address of the resource, which
+// never changes its meaning, so samples stay valid when volumes are added, grow or are removed.
+package blocksample
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"slices"
+	"sync"
+)
+
+// Size is the length of a sampled block, in bytes.
+const Size = 4096
+
+// Compared is how many bytes of a digest count. A file need not store more.
+const Compared = 12
+
+// Sample is the digest of a block.
+type Sample struct {
+	Off int64 // in bytes
+	Sum [16]byte
+}
+
+// Of returns the sample of a block.
+func Of(off int64, block []byte) Sample {
+	sum := sha256.Sum256(block)
+	return Sample{off, [16]byte(sum[:])}
+}
+
+// jobs is how many blocks Compare reads at once.
+const jobs = 16
+
+// Compare returns how many samples it could compare with a disk, and how many of these differ. read fills a block. It
+// returns false if the block cannot be read or its volume is gone: neither proves that this is another disk.
+func Compare(samples []Sample, read func(block []byte, off int64) bool) (places, differ int) {
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for part := range slices.Chunk(samples, len(samples)/jobs+1) {
+		wg.Go(func() {
+			block := make([]byte, Size)
+			for _, s := range part {
+				if !read(block, s.Off) {
+					continue
+				}
+				now := Of(s.Off, block)
+				mu.Lock()
+				if places++; !bytes.Equal(now.Sum[:Compared], s.Sum[:Compared]) {
+					differ++
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	wg.Wait()
+	return places, differ
+}

@@ -1,0 +1,49 @@
+package volume
+
+import "strings"
+
+// The primary writes a mark into its log when its layout has changed. The token of that mark is the layout record. A
+// replica changes its layout when its replay has reached the record, so a position has one layout on all members.
+
+// recordPrefix begins the token of a layout record. The text of the layout follows.
+const recordPrefix = "layout:"
+
+// Record returns the token of the layout record for l.
+func (l Layout) Record() string { return recordPrefix + l.String() }
+
+// ParseRecord returns the layout of a layout record; nil for another token.
+func ParseRecord(token string) Layout {
+	text, ok := strings.CutPrefix(token, recordPrefix)
+	if l, err := Parse(text); ok && err == nil {
+		return l
+	}
+	return nil
+}
+
+// After returns the layout that a replica with l has after a record: it gets the additions and the holes of the record.
+// A record that l has passed changes nothing, and neither does one with other volumes.
+func (l Layout) After(record Layout) (next Layout) {
+	for _, o := range Overlaps(l, record) {
+		switch {
+		case o.A.Hole || o.B.Hole:
+			o.A = Segment{Hole: true, Len: o.A.Len}
+		case o.A.Volume != o.B.Volume:
+			return l
+		}
+		next = next.with(o.A)
+	}
+	longer := l
+	if record.Size() > l.Size() {
+		longer = record
+	}
+	for p := range longer.Pieces(next.Size(), longer.Size()) {
+		// A volume that is removed has no later part either.
+		own, _ := next.Find(p.Volume)
+		if v, _ := longer.Find(p.Volume); p.Hole || v.Start < p.Addr && (own.Size == 0 || own.Start != v.Start) {
+			next = next.Pad(p.Addr + p.Len)
+		} else {
+			next = next.with(Segment{Volume: p.Volume, Len: p.Len})
+		}
+	}
+	return next
+}
