@@ -53,23 +53,7 @@ func (n *node) marsadmWatched(timeout time.Duration, watch func(link, output str
 		w.mu.Unlock()
 	}
 	afs := &adminFS{FS: inc.fs, inc: inc, left: n.doomed.Swap(0), end: cancel}
-	env := adm.Env{Env: control.Env{
-		Getenv: func(k string) string {
-			return map[string]string{"MARS_ROOT": root, "MARS_NODE": n.name, "MARS_PATH": "/nowhere", "ETC_MARSADM": "/nowhere"}[k]
-		},
-		Hostname:     func() (string, error) { return n.name, nil },
-		Now:          n.clock.now,
-		FS:           afs,
-		IsMountPoint: func(string) (bool, error) { return true, nil },
-		Addresses:    func() ([]string, error) { return []string{n.ip}, nil },
-		Lookup: func(_ context.Context, h string) ([]string, error) {
-			return nil, errors.New("no name service for " + h)
-		},
-		DiskSize:    func(path string, _ bool) (int64, error) { return w.s.diskSize(path), nil },
-		DiskPresent: func(string) bool { return true },
-		SyncAll:     func() {},
-		Poll:        100 * time.Millisecond,
-	}}
+	env := adm.Env{Env: n.environment(afs)}
 	var out, errs bytes.Buffer
 	afs.watch = func(link string) { watch(link, out.String()+errs.String()) }
 	began := w.now()
@@ -84,6 +68,40 @@ func (n *node) marsadmWatched(timeout time.Duration, watch func(link, output str
 	first, _, _ := strings.Cut(text, "\n")
 	w.note("%s: marsadm %s -> %d after %v (%s)", n.name, line, code, w.now()-began, first)
 	return code, text
+}
+
+// environment returns the machine as marsadm and the agent of the pools see it.
+func (n *node) environment(fs vfs.FS) control.Env {
+	diskSize := func(path string, _ bool) (int64, error) { return n.w.s.diskSize(path), nil }
+	if n.w.model != nil {
+		diskSize = func(path string, _ bool) (int64, error) { return fileSize(fs, path) }
+	}
+	return control.Env{
+		Getenv: func(k string) string {
+			return map[string]string{"MARS_ROOT": root, "MARS_NODE": n.name, "MARS_PATH": "/nowhere", "ETC_MARSADM": "/nowhere"}[k]
+		},
+		Hostname:     func() (string, error) { return n.name, nil },
+		Now:          n.clock.now,
+		FS:           fs,
+		IsMountPoint: func(string) (bool, error) { return true, nil },
+		Addresses:    func() ([]string, error) { return []string{n.ip}, nil },
+		Lookup: func(_ context.Context, h string) ([]string, error) {
+			return nil, errors.New("no name service for " + h)
+		},
+		DiskSize:    diskSize,
+		DiskPresent: func(path string) bool { _, err := diskSize(path, false); return err == nil },
+		SyncAll:     func() {},
+		Poll:        100 * time.Millisecond,
+	}
+}
+
+func fileSize(fs vfs.FS, path string) (int64, error) {
+	f, err := fs.OpenFile(path, os.O_RDONLY, 0)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	return f.Size()
 }
 
 // takeForce reports whether a forced failover to this node was ordered. Only the first call returns true.
@@ -276,6 +294,14 @@ func (a *adminFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, e
 	}
 	f, err := a.FS.OpenFile(name, flag, perm)
 	return f, err
+}
+
+// TryLock makes adminFS a vfs.Locker.
+func (a *adminFS) TryLock(dir string) (unlock func(), err error) {
+	if _, held := a.inc.locks.LoadOrStore(dir, true); held {
+		return nil, vfs.ErrLocked
+	}
+	return func() { a.inc.locks.Delete(dir) }, nil
 }
 
 func isOn(v string) bool { return symlinktree.Switch(v) }

@@ -16,7 +16,7 @@ import (
 // step is a command that marsadm why recommends, and the node on which to run it.
 type step struct {
 	on   *node
-	args []string // without the name of the resource
+	args []string
 }
 
 func (s step) verb() string { return s.args[0] }
@@ -70,9 +70,18 @@ func (n *node) advised() (out []advice) {
 	return out
 }
 
-// steps parses the recommended commands; nil if they are not commands of marsadm. After "on b, c: " each of these
+// steps is parseSteps without the names of the resource and of its disk.
+func (n *node) steps(next string) []step {
+	list := n.parseSteps(next)
+	for i, s := range list {
+		list[i].args = slices.DeleteFunc(s.args, func(a string) bool { return a == string(res) || a == diskPath })
+	}
+	return list
+}
+
+// parseSteps parses the recommended commands; nil if they are not commands of marsadm. After "on b, c: " each of these
 // hosts runs all commands.
-func (n *node) steps(next string) (out []step) {
+func (n *node) parseSteps(next string) (out []step) {
 	hosts := n.name
 	if list, cmd, ok := strings.Cut(strings.TrimPrefix(next, "on "), ": "); ok && strings.HasPrefix(next, "on ") {
 		hosts, next = list, cmd
@@ -84,8 +93,7 @@ func (n *node) steps(next string) (out []step) {
 			if on == nil || len(f) < 3 || f[0] != "marsadm" {
 				return nil
 			}
-			args := slices.DeleteFunc(f[1:], func(a string) bool { return a == string(res) || a == diskPath })
-			out = append(out, step{on, args})
+			out = append(out, step{on, f[1:]})
 		}
 	}
 	return out

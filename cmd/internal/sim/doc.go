@@ -6,6 +6,8 @@
 //	go test ./cmd/internal/sim -run 'TestSim$' -sim.seeds=2000            // seeds with one round
 //	go test ./cmd/internal/sim -run 'TestRounds$' -sim.seeds=500          // seeds with several rounds
 //	go test ./cmd/internal/sim -run 'TestVolumes$' -sim.seeds=500         // seeds with several volumes
+//	go test ./cmd/internal/sim -run 'TestScenarios$' -sim.seeds=500       // all commands against a model of the bytes
+//	go test ./cmd/internal/sim -run TestScenarioFiles -sim.scenario=FILE  // plays a scenario, and shortens it
 //	go test ./cmd/internal/sim -run TestSim/seed -sim.seed=N              // replays any seed, and keeps the logs of its nodes
 //	go test ./cmd/internal/sim -run TestShrink -sim.seed=N                // finds a shorter schedule with the same finding
 //	go run ./cmd/internal/sim/exact -test.run 'TestSim$' -sim.seed=N      // replays a seed with the same order of goroutines

@@ -297,7 +297,9 @@ func (w *world) reboot(n *node, img *crashfs.FS, after time.Duration, power bool
 		n.noteCopyLengths(img)
 		n.lost()
 	}
-	w.checkImage(n, img)
+	if w.model == nil {
+		w.checkImage(n, img)
+	}
 	w.wait(after)
 	w.start(n)
 }

@@ -28,6 +28,7 @@ type family struct {
 	seed         func(n uint64) uint64 // returns the n-th seed
 	short, fixed int                   // number of first seeds that the short tier and the other tiers play
 	faulty       []uint64              // further seeds that have found a fault
+	onlyFixed    bool                  // only MARS_SOAK draws new seeds
 }
 
 // test plays seeds of the family, which must have no finding. The short tier plays a fixed sample. The other tiers play
@@ -44,7 +45,9 @@ func (f family) test(t *testing.T) {
 		play(t, f.count(1, f.short))
 	default:
 		play(t, slices.Concat(f.faulty, f.count(1, f.fixed)))
-		f.playNew(t, newSeedsTime)
+		if !f.onlyFixed {
+			f.playNew(t, newSeedsTime)
+		}
 	}
 }
 
@@ -98,11 +101,14 @@ func playEach(t *testing.T, nth func(i uint64) (seed uint64, ok bool)) {
 			t.Run(fmt.Sprint("core", i), func(t *testing.T) {
 				t.Parallel()
 				for seed, ok := next(); ok; seed, ok = next() {
-					s := newSchedule(seed)
-					if *kindFlag != "" && !slices.ContainsFunc(s.events, func(e event) bool { return e.kind.String() == *kindFlag }) {
+					var r *result
+					if isScenario(seed) {
+						r = playScenarioSeed(t, seed)
+					} else if s := newSchedule(seed); *kindFlag == "" || slices.ContainsFunc(s.events, func(e event) bool { return e.kind.String() == *kindFlag }) {
+						r = playSeed(t, seed, s)
+					} else {
 						continue
 					}
-					r := playSeed(t, seed, s)
 					mu.Lock()
 					sum.add(r.stats)
 					played++

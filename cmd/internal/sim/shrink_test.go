@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"flag"
 	"slices"
 	"testing"
 )
@@ -8,37 +9,41 @@ import (
 // shrinkRuns limits the search for a shorter schedule.
 const shrinkRuns = 120
 
-// shrink removes events while the run still violates the rule: first halves, then single events. Each schedule has two
-// tries, because some findings depend on the order of goroutines.
+var shrinkFlag = flag.Bool("sim.shrink", true, "shorten each scenario that has a finding")
+
+// minimize removes items from a list while fails is true for the rest: first halves, then single items.
+func minimize[T any](list []T, fails func([]T) bool) []T {
+	for size := max(1, len(list)/2); size > 0; size /= 2 {
+		for at := 0; at < len(list); {
+			if rest := slices.Delete(slices.Clone(list), at, min(at+size, len(list))); fails(rest) {
+				list = rest
+			} else {
+				at += size
+			}
+		}
+	}
+	return list
+}
+
+// shrink removes events while the run still violates the rule. Each schedule has two tries, because some findings
+// depend on the order of goroutines.
 func shrink(t *testing.T, s *schedule, opt options, rule string) (*schedule, *result) {
 	t.Helper()
 	var last *result
 	left := shrinkRuns
-	fails := func(c *schedule) bool {
+	events := minimize(s.events, func(events []event) bool {
 		for range 2 {
 			if left--; left < 0 {
 				return false
 			}
-			if r := run(t, c, opt); r.has(rule) {
+			if r := run(t, s.with(events), opt); r.has(rule) {
 				last = r
 				return true
 			}
 		}
 		return false
-	}
-	for size := max(1, len(s.events)/2); ; size /= 2 {
-		for at := 0; at < len(s.events); {
-			c := s.with(slices.Delete(slices.Clone(s.events), at, min(at+size, len(s.events))))
-			if fails(c) {
-				s = c
-			} else {
-				at += size
-			}
-		}
-		if size == 1 {
-			return s, last
-		}
-	}
+	})
+	return s.with(events), last
 }
 
 // TestShrink: with -sim.seed=N it prints a short schedule for a failing seed. Otherwise it shortens the schedule of a

@@ -144,6 +144,12 @@ func (s *stats) add(o stats) {
 	s.compared += o.compared
 	s.followed += o.followed
 	s.took += o.took
+	for name, count := range o.succeeded {
+		if s.succeeded == nil {
+			s.succeeded = map[string]int{}
+		}
+		s.succeeded[name] += count
+	}
 }
 
 // again returns the command that repeats a seed, exactly if this build can.
@@ -156,6 +162,10 @@ func again(seed uint64) string {
 
 func replay(t *testing.T, seed uint64) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	if isScenario(seed) {
+		playScenarioSeed(t, seed)
+		return
+	}
 	s, log := newSchedule(seed), &record{}
 	r := run(t, s, options{log: log})
 	t.Logf("%vwhat happened, with the logs of the nodes: %s", s, log.save(seed))

@@ -38,7 +38,7 @@ const (
 	uuid     = "sim_1.000000000"
 )
 
-var names = []string{"a", "b", "c", "d"}
+var names = []string{"a", "b", "c", "d", "e"}
 
 // world is one run: the cluster, its events, and the results of the checks.
 type world struct {
@@ -56,6 +56,8 @@ type world struct {
 	misadvise func(s step) step       // changes each command that marsadm why recommends
 	// snapshots has the content of each snapshot that a check has seen, by node and token.
 	snapshots map[string][]byte
+	// model replaces the applications and their journals in a scenario; nil in all other runs.
+	model *model
 	// misfailover replaces marsadm failover.
 	misfailover func(f *failoverRun) bool
 
@@ -101,8 +103,9 @@ type stats struct {
 	verified, repaired                                       int // by the last check
 	added, removed                                           int // volumes
 	rounds, reversed, judged                                 int
-	failovers, takeovers, compared, followed                 int           // of marsadm failover
-	took                                                     time.Duration // in fake time
+	failovers, takeovers, compared, followed                 int            // of marsadm failover
+	succeeded                                                map[string]int // commands of scenarios, by name
+	took                                                     time.Duration  // in fake time
 }
 
 // has reports whether the run has violated a rule.
@@ -123,6 +126,7 @@ type options struct {
 	misadvise func(s step) step         // of a mutant
 	failover  func(f *failoverRun) bool // of a mutant
 	script    func(w *world)            // replaces the events
+	model     *model                    // replaces the events and all checks
 	log       io.Writer
 	wrap      func(n *node, fs *crashfs.FS) vfs.FS
 }
@@ -136,6 +140,9 @@ func run(t *testing.T, s *schedule, opt options) (r *result) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{s: s, log: opt.log, wrap: opt.wrap, mutated: opt.handover, hasty: opt.hasty, spoil: opt.spoil, misadvise: opt.misadvise, misfailover: opt.failover, net: faultnet.New(s.seed), begin: time.Now(), ended: make(chan struct{})}
+		if w.model = opt.model; w.model != nil {
+			w.model.w, w.wrap = w, w.model.wrap
+		}
 		r = w.play(opt.script)
 	})
 	return r
@@ -149,10 +156,13 @@ func (w *world) play(script func(w *world)) *result {
 	for _, n := range w.nodes {
 		w.start(n)
 	}
-	if script != nil {
+	switch {
+	case w.model != nil:
+		w.model.play()
+	case script != nil:
 		script(w)
 		w.finish()
-	} else {
+	default:
 		w.playRounds()
 		w.verifyAtEnd()
 	}
@@ -225,7 +235,7 @@ type node struct {
 	stale    string        // why its replica may need a new sync; "" if it must not
 	gaveUp   bool          // its replica was discarded since its device last appeared
 	lostAt   time.Duration // when it last lost received data, by a power cut or with its replica
-	admin    chan struct{} // one command at a time
+	admin    chan struct{} // one command at a time, except in a scenario
 	doomed   atomic.Int64  // the next command is killed at this step; 0: it is not killed
 	// startedAt is the time of the last start of marsd, and commandAt that of the end of the last command.
 	startedAt, commandAt atomic.Int64
@@ -256,6 +266,7 @@ type incarnation struct {
 	ended  chan struct{}
 	dead   chan struct{} // closed when it crashes
 	once   sync.Once
+	locks  sync.Map // the directories that commands have locked
 	taken  atomic.Bool
 	// stopping is set when a clean stop begins.
 	stopping atomic.Bool
@@ -285,6 +296,9 @@ func (w *world) build() {
 	w.addHistory(nil, nil)
 	for i := range w.s.nodes {
 		n := &node{w: w, i: i, name: names[i], ip: fmt.Sprintf("10.0.0.%d", i+1), clock: newClock(w.s.clocks[i]), admin: make(chan struct{}, 1)}
+		if w.model != nil {
+			n.admin = make(chan struct{}, maxCommands)
+		}
 		n.fs = w.machine(n, w.firstDisk(n))
 		if err := n.fs.Mkdir(root+"/"+res.Dir(), 0o700); err != nil {
 			panic(err)
@@ -399,6 +413,9 @@ func (w *world) start(n *node) {
 		}
 		close(inc.ended)
 	})
+	if w.model != nil {
+		w.work.Go(func() { inc.servePool(ctx) })
+	}
 	w.note("%s starts", n.name)
 }
 
@@ -416,6 +433,9 @@ func (w *world) config(n *node, inc *incarnation, fs vfs.FS) cluster.Config {
 	c.FS, c.Now, c.Log = fs, n.clock.now, w.logger(n)
 	c.Network.Listen, c.Network.ListenPacket, c.Network.Dial = inc.host.Listen, inc.host.ListenPacket, inc.host.Dial
 	c.OpenExport, c.Inherited = inc.openExport, n.takeInherited()
+	if w.model != nil {
+		c.OpenExport = inc.openModelDevice
+	}
 	c.Gossip = w.s.gossip
 	c.TreePoll = 5 * time.Second
 	c.Heartbeat, c.AliveWindow, c.FirstContact = time.Second, 6*time.Second, 3*time.Second

@@ -46,7 +46,7 @@ var (
 	// buildMutants has the short tests that only start go test, for which the race detector does nothing.
 	buildMutants = []string{"device:TestLineageMutants", "cluster/history:TestMutants"}
 
-	seeds   = []string{sim + ":TestSim", sim + ":TestRounds", sim + ":TestVolumes"}
+	seeds   = []string{sim + ":TestSim", sim + ":TestRounds", sim + ":TestVolumes", sim + ":TestScenarios"}
 	stories = []string{sim + ":TestStories", sim + ":TestRoundStories"}
 
 	// everything is the value of part.reads for a part that reads all documents and tests.
@@ -98,7 +98,7 @@ var longParts = slices.Concat(e2eParts(func(*part) {}), []part{
 		tests: seeds[:1], exact: true},
 	{name: "unit-nodes", about: "long tests and mutants of nodes", budget: 5 * minute,
 		tests: []string{"cluster"}, reads: manual},
-	{name: "sim-rounds", about: "as sim-seeds, with several rounds and with volumes", budget: 3 * minute,
+	{name: "sim-rounds", about: "as sim-seeds, with several rounds, with volumes, and with all commands", budget: 4 * minute,
 		tests: seeds[1:], exact: true},
 	{name: "race-nodes", about: "the other short tests of nodes, with the race detector", budget: 5 * minute,
 		tests: []string{"cluster", "cluster/...", sim + ":TestSnapshots"}, except: slices.Concat(concurrent, buildMutants),
@@ -133,7 +133,8 @@ var (
 
 var soakParts = slices.Concat([]part{
 	{name: "seeds", about: "new seeds of the simulation", tests: seeds[:1], exact: true, scenarios: 1},
-	{name: "seeds-rounds", about: "the same with several rounds, and with volumes", tests: seeds[1:], exact: true, scenarios: 2},
+	{name: "seeds-rounds", about: "the same with several rounds, and with volumes", tests: seeds[1:3], exact: true, scenarios: 2},
+	{name: "scenarios", about: "a random administrator against a model of the bytes", tests: seeds[3:], exact: true, scenarios: 1},
 	{name: "seeds-race", about: "new seeds with the race detector", tests: seeds[:1], race: true, scenarios: 1},
 	{name: "crash-points", about: "new crash points", tests: []string{"device/sweep:TestSweep"}, scenarios: 1},
 	{name: "kills", about: "real programs under load, which are killed and cut off again and again", scenarios: 2, waits: true,
