@@ -41,7 +41,7 @@ func (x *finder) primarySilent() bool {
 // more, or only the other one is on the side of the primary. A member that lacks volumes is the last choice. It is
 // empty if no reachable member has a consistent replica.
 func (x *finder) successor(dead string) string {
-	complete := func(m string) bool { return Unsynced(x.c.Tree, x.res(), m) == nil }
+	complete := func(m string) bool { return Unsynced(x.c.Tree, x.res(), m) == nil && x.c.Lacking(m) == nil }
 	return cmp.Or(x.successorAmong(dead, complete), x.successorAmong(dead, func(m string) bool { return x.c.Lacking(m) != nil }))
 }
 

@@ -79,6 +79,8 @@ func (c *Context) Volumes(host string) (list []VolumeReport) {
 			report.State = VolumeUnusableDisk
 		case c.hasOtherVolumes(host) && !hasVolume(growth.Layout(t, r, host), v):
 			report.State = VolumeDiffers
+		case v.Start >= wanted && wanted > 0: // its replay has not reached the addition
+			report.State = VolumeWaiting
 		case complete || v.Start < consistent:
 			report.State = VolumeConsistent
 		case blocked:
