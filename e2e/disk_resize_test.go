@@ -47,10 +47,10 @@ func TestResizeKeepsReplicas(t *testing.T) {
 		t.Errorf("hostb counts as inconsistent after a resize that it has missed")
 	}
 	x.fill(x.a, 6, 3)
-	x.c.WaitFor("has the new size", func() bool { return x.c.Res("actual-hostc/replica-size") == fmt.Sprint(8*mib) })
 	past := append(bytes.Repeat([]byte{1}, mib), make([]byte, 7*mib)...)
-	if !bytes.Equal(readFile(t, x.disks[x.c]), past) {
-		t.Error("the delayed replica is not the device of its time, followed by zeroes")
+	x.c.WaitFor("has the device of its time, followed by zeroes", func() bool { return bytes.Equal(readFile(t, x.disks[x.c]), past) })
+	if x.c.Res("actual-hostc/replica-size") == fmt.Sprint(8*mib) {
+		t.Error("the delayed replica has grown before its replay has reached the resize")
 	}
 	x.a.Kill()
 	x.b.Start()
