@@ -23,6 +23,18 @@ func show[T any](w *worker, row schema.Row2[symlinktree.Resource, string, T], v 
 	w.Put(row.Of(w.Res, w.Node).To(v))
 }
 
+// publishUnconfirmed writes the links that the merger also sets when it finds that the disk is not the replica. It
+// clears only values that s has, because the merger may have set new values since the round has read its facts.
+func (w *worker) publishUnconfirmed(s *symlinktree.Snapshot, unconfirmed bool) {
+	link := schema.Unconfirmed.Of(w.Res, w.Node)
+	if unconfirmed || link.Exists(s) && !link.Is(s, false) {
+		show(w, schema.Unconfirmed, unconfirmed)
+	}
+	if _, restored := schema.RestoredAt.Of(w.Res, w.Node).Lookup(s); restored && !unconfirmed {
+		show(w, schema.RestoredAt, logfile.Position{})
+	}
+}
+
 // publish writes the status links that have changed. A node that is no member any more deletes them.
 func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set) {
 	r, node := w.Res, w.Node
@@ -37,14 +49,9 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 		st = eng.Status()
 	}
 	exported := w.device.Exists()
-	if f.Unconfirmed || schema.Unconfirmed.Of(r, node).Exists(s) {
-		show(w, schema.Unconfirmed, f.Unconfirmed)
-	}
+	w.publishUnconfirmed(s, f.Unconfirmed)
 	if f.Protected || schema.Protected.Of(r, node).Exists(s) {
 		show(w, schema.Protected, f.Protected)
-	}
-	if !f.Unconfirmed && schema.RestoredAt.Of(r, node).Exists(s) {
-		show(w, schema.RestoredAt, logfile.Position{})
 	}
 	if p := schema.Primary.Of(r).Get(s); f.Unconfirmed && p != "" && p != node {
 		show(w, schema.SyncStatus, 0) // releases that do not know the link above understand this
