@@ -154,8 +154,8 @@ func (s *Set) Silences() map[string]status.Silence {
 	silent := make(map[string]status.Silence)
 	for _, p := range s.all() {
 		p.mu.Lock()
-		calls := callsWhileSilent(time.Since(p.lastAsked), time.Since(p.lastNews), time.Since(p.failing)) &&
-			s.server.IsThere(p.name, status.FreshAge)
+		calls := callsWhileSilent(time.Since(p.lastAsked), time.Since(p.lastNews), time.Since(p.failing),
+			func(within time.Duration) bool { return s.server.IsThere(p.name, within) })
 		if p.lastNews.IsZero() {
 			silent[p.name] = status.Silence{For: time.Since(p.since), AtLeast: true, Calls: calls}
 		} else if age := time.Since(p.lastNews); age > status.FreshAge {
@@ -168,9 +168,11 @@ func (s *Set) Silences() map[string]status.Silence {
 
 // callsWhileSilent reports whether a peer still sends requests although its heartbeats do not arrive. The arguments are
 // the ages of its last request, of its last heartbeat, and of the failure of the connection to it. The request must have
-// followed the failure: a peer that loses power may have sent requests long after its last heartbeat.
-func callsWhileSilent(request, heartbeat, failure time.Duration) bool {
-	return request < status.FreshAge && heartbeat > status.FreshAge && request < failure
+// followed the failure: a peer that loses power may have sent requests long after its last heartbeat. So must an
+// acknowledgement of the peer: a tree stream counts as a request until it times out, also if the peer has lost power.
+func callsWhileSilent(request, heartbeat, failure time.Duration, acknowledged func(within time.Duration) bool) bool {
+	return request < status.FreshAge && heartbeat > status.FreshAge && request < failure &&
+		acknowledged(min(status.FreshAge, failure))
 }
 
 // newsDelay is how long it may take until a connected node learns of a write.

@@ -10,19 +10,21 @@ func TestCallsWhileSilent(t *testing.T) {
 	t.Parallel()
 	const ms = time.Millisecond
 	for _, c := range []struct {
-		name                        string
-		request, heartbeat, failure time.Duration
-		want                        bool
+		name                             string
+		request, heartbeat, failure, ack time.Duration
+		want                             bool
 	}{
-		{"connected", 100 * ms, 300 * ms, time.Hour, false},
-		{"reaches this node, but is unreachable", 900 * ms, 5100 * ms, 2000 * ms, true},
-		{"was never heard, but sends requests", 900 * ms, time.Since(time.Time{}), time.Minute, true},
-		{"lost power after a request between two heartbeats", 4300 * ms, 5200 * ms, 1300 * ms, false},
-		{"lost power while its heartbeat was late", 4800 * ms, 8000 * ms, 1800 * ms, false},
-		{"lost power long ago", time.Minute, time.Hour, time.Hour, false},
+		{"connected", 100 * ms, 300 * ms, time.Hour, 100 * ms, false},
+		{"reaches this node, but is unreachable", 900 * ms, 5100 * ms, 2000 * ms, 900 * ms, true},
+		{"was never heard, but sends requests", 900 * ms, time.Since(time.Time{}), time.Minute, 900 * ms, true},
+		{"lost power after a request between two heartbeats", 4300 * ms, 5200 * ms, 1300 * ms, 4300 * ms, false},
+		{"lost power while its heartbeat was late", 4800 * ms, 8000 * ms, 1800 * ms, 4800 * ms, false},
+		{"lost power long ago", time.Minute, time.Hour, time.Hour, time.Minute, false},
+		{"lost power, and its tree stream is still open", 100 * ms, 5200 * ms, 2200 * ms, 4600 * ms, false},
 	} {
-		if got := callsWhileSilent(c.request, c.heartbeat, c.failure); got != c.want {
-			t.Errorf("%s: callsWhileSilent(%v, %v, %v) = %v, want %v", c.name, c.request, c.heartbeat, c.failure, got, c.want)
+		acknowledged := func(within time.Duration) bool { return c.ack < within }
+		if got := callsWhileSilent(c.request, c.heartbeat, c.failure, acknowledged); got != c.want {
+			t.Errorf("%+v: callsWhileSilent = %v", c, got)
 		}
 	}
 }
