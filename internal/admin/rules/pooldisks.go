@@ -48,13 +48,19 @@ func CheckRoom(t status.Tree, r symlinktree.Resource, silent []string, name stri
 	return nil
 }
 
-// CheckOtherDisks refuses to enlarge pool disks while a member without one could not follow.
+// CheckOtherDisks refuses to enlarge pool disks while a member could not follow: its disk is in no pool, or is detached.
 func CheckOtherDisks(t status.Tree, r symlinktree.Resource, v volume.Volume, size int64) error {
 	for _, m := range symlinktree.Members(t, r) {
+		if DiskSizeOf(t, r, m, v.Name) >= size {
+			continue
+		}
 		path := growth.Disk(t, r, m, v).Path
-		if _, pooled := pool.NameOf(path); !(pooled && pool.IsMember(t, r, m)) && DiskSizeOf(t, r, m, v.Name) < size {
+		if _, pooled := pool.NameOf(path); !pooled || !pool.IsMember(t, r, m) {
 			return refusal.New("enlarge it first", "the disk %s on %s is in no pool, and has fewer than %d bytes", path,
 				m, size)
+		}
+		if schema.Attach.Of(r, m).Is(t, false) {
+			return refusal.New(fmt.Sprintf("on %s: marsadm up %s", m, r), "%s cannot grow while its disk on %s is detached", r, m)
 		}
 	}
 	return nil
