@@ -394,7 +394,7 @@ func TestPastKeepsDiscardedBranch(t *testing.T) {
 		b.put(schema.Retention.Of("r0", "a").Path, "0,0,0")
 		a.start()
 		a.awaitPast(lost)
-		a.awaitLink(d0+"primary", "b")
+		a.awaitSplitBrain()
 		a.invalidate("r0", "b")
 		a.await("is a replica again", func() bool { return a.diskSum() == sum && a.past().Timeline().Growing() })
 		if ranges := a.past().Timeline().Ranges(); a.pastSum(lost, size) != lostSum || ranges[0].Gap != timeline.GapFullSync {

@@ -102,6 +102,16 @@ func (n *testNode) startAfterTakeover() {
 	n.start()
 }
 
+// awaitSplitBrain waits until a former primary has attached its disk and reports a split brain. While the attach runs,
+// is-attached is still 0, which invalidate would take for the end of a detach.
+func (n *testNode) awaitSplitBrain() {
+	n.t.Helper()
+	n.await("reports the split brain", func() bool {
+		return n.get(d0+"actual-"+n.name+"/is-attached") == "1" &&
+			strings.Contains(n.get(d0+"actual-"+n.name+"/msg-err-splitbrain-detected"), "decide")
+	})
+}
+
 func expectRead(t *testing.T, c *nbdclient.Client, off int64, want []byte) {
 	t.Helper()
 	got := make([]byte, len(want))
@@ -262,6 +272,7 @@ func TestRemovalWaitsForClientsAndReplay(t *testing.T) {
 }
 
 // a has a volume that b never hears of. b adds one of the same name and size, and withdraws the disk of a, as marsadm does.
+// Each log has a layout record that the other lacks, so this is a split brain.
 func TestVolumeIsAddedOnTwoPrimaries(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -273,7 +284,9 @@ func TestVolumeIsAddedOnTwoPrimaries(t *testing.T) {
 	a.startAfterTakeover()
 	a.awaitLink(d0+"syncstatus-a", fmt.Sprint(size))
 	a.awaitLink(schema.Volume.Of("r0", "a", "wal").Path, "{}")
+	a.awaitSplitBrain()
 	a.giveDisk("wal", size, 'a', false)
+	a.invalidate("r0", "b")
 	a.awaitComplete(b.layout())
 	a.awaitOnDisk(".wal", 0, filled('V', walSize))
 }
