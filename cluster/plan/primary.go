@@ -90,11 +90,12 @@ func (d *decision) becomePrimary() {
 		d.catchUp()
 		return
 	}
-	if d.growthUnannounced() && d.forced {
-		d.stopFetch()
-		d.transition(GiveUpTail{cur, d.f.Ingested})
-		return
-	} else if d.growthUnannounced() {
+	if d.growthUnannounced() {
+		if d.forced {
+			d.stopFetch()
+			d.transition(GiveUpTail{cur, d.f.Ingested})
+			return
+		}
 		d.say(ReasonPrimary, "%s has grown in %s, and the links about that have not reached %s; "+
 			"marsadm pause-fetch %s; marsadm primary --force %s discards the writes after it", d.r, cur, d.f.Node, d.r, d.r)
 	}

@@ -13,11 +13,7 @@ import (
 // LostPrimary returns the designated primary if its machine was reinstalled or restored, so that its disk is not used;
 // else empty. After marsadm secondary, the last primary counts.
 func LostPrimary(t Tree, r symlinktree.Resource) string {
-	p := schema.Primary.Of(r).Get(t)
-	if p == symlinktree.NoHost {
-		p = schema.LastPrimary.Of(r).Get(t)
-	}
-	if Unconfirmed(t, string(r), p) {
+	if p := growth.LastPrimary(t, r); Unconfirmed(t, string(r), p) {
 		return p
 	}
 	return ""

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
+	"mars/internal/growth"
 	"mars/internal/schema"
 	"mars/internal/timeline"
 	"mars/logfile"
@@ -45,10 +46,7 @@ const publishTime = 2 * time.Second
 // CompleteUntil returns the last time at which, by the links, the disk of a secondary had every write of the last
 // primary; zero if the links show no such time.
 func CompleteUntil(t *symlinktree.Snapshot, r symlinktree.Resource, host string) time.Time {
-	p := schema.Primary.Of(r).Get(t)
-	if p == symlinktree.NoHost {
-		p = schema.LastPrimary.Of(r).Get(t)
-	}
+	p := growth.LastPrimary(t, r)
 	heard, known := schema.Time.Of(p).Lookup(t)
 	h := history.Read(t, r)
 	if end, _ := h.Stands(p); !known || end.Log.Host != p || p != host && h.Relate(host, p).Kind != history.Equal {

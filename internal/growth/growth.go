@@ -64,8 +64,8 @@ func LogsLayouts(t schema.Getter, host string) bool {
 	return ok && tag == schema.Buildtag.Of(host).Get(t)
 }
 
-// lastPrimary returns the designated primary, or the last one if there is none.
-func lastPrimary(t Tree, r symlinktree.Resource) string {
+// LastPrimary returns the designated primary, or the last one if there is none.
+func LastPrimary(t schema.Getter, r symlinktree.Resource) string {
 	if p := schema.Primary.Of(r).Get(t); p != symlinktree.NoHost {
 		return p
 	}
@@ -80,7 +80,7 @@ func Read(t Tree, r symlinktree.Resource, host string) Sizes {
 	if opened == 0 || device <= 0 {
 		return s
 	}
-	byLog := LogsLayouts(t, host) && LogsLayouts(t, lastPrimary(t, r))
+	byLog := LogsLayouts(t, host) && LogsLayouts(t, LastPrimary(t, r))
 	if has < opened {
 		if byLog && ConsistentSize(t, r, host) > 0 { // it copies a volume, and the earlier ones follow the log
 			s.Replica, s.ByLog = opened, true

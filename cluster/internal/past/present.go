@@ -29,8 +29,8 @@ const presentKey = "present"
 // refusalPrefix begins the answer of a primary that refuses a mark. Any error counts as errNoPrimary.
 const refusalPrefix = "refused: "
 
-// askPolls is how long a secondary waits for the primary, and then for its own replay, in multiples of Config.Poll.
-const askPolls = 3
+// patience returns how long a secondary waits for the primary, and then for its own replay.
+func (p *Past) patience() time.Duration { return 3 * max(p.cfg.Poll, time.Second) }
 
 var errNoPrimary = errors.New("no primary answers")
 
@@ -88,7 +88,7 @@ func (p *Past) askPrimary(ctx context.Context, name string) (logfile.Position, e
 	if peer == nil {
 		return logfile.Position{}, errNoPrimary
 	}
-	ctx, cancel := context.WithTimeout(ctx, askPolls*max(p.cfg.Poll, time.Second))
+	ctx, cancel := context.WithTimeout(ctx, p.patience())
 	defer cancel()
 	var answer bytes.Buffer
 	if err := peer.Past(ctx, string(p.r.Res), url.Values{presentKey: {name}}, limitedWriter{&answer}); err != nil {
@@ -110,7 +110,7 @@ func (p *Past) checkComplete(ctx context.Context, eng *device.Engine, at time.Ti
 		return nil
 	}
 	// Without an answer of the primary, its next heartbeat can still cover a recent time.
-	patience := askPolls * max(p.cfg.Poll, time.Second)
+	patience := p.patience()
 	if present, err := p.askPrimary(ctx, ""); err == nil || p.cfg.Now().Sub(at) < patience {
 		for end := time.Now().Add(patience); time.Now().Before(end) && ctx.Err() == nil; wait.Sleep(ctx, p.cfg.Poll/minPause) {
 			if complete() || err == nil && !extent.After(present, eng.Status().Applied) {
