@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bytes"
+	"cmp"
 	"strings"
 	"testing"
 	"time"
@@ -18,54 +19,26 @@ func TestReleasedVolumesAndPast(t *testing.T) {
 	for _, version := range released[len(olderReleases):] {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			c := NewCluster(t, 2, Apart(), WithArgs(fastArgs...))
-			a, b := c.Nodes[0], c.Nodes[1]
-			for _, n := range c.Nodes {
-				n.Bin = releasedBin(t, version)
-				n.offerPool("limit=1G")
-			}
-			c.form()
-			a.WaitFor("knows both pools", func() bool {
-				return a.Link("actual-hosta/pool-fast") != "" && a.Link("actual-hostb/pool-fast") != "" && a.Link("actual-hostb/time") != ""
-			})
-			put := func(device string, pattern byte) {
-				t.Helper()
-				client := a.dial(device)
-				defer client.Close()
-				if err := client.Write(t.Context(), bytes.Repeat([]byte{pattern}, mib), 0); err != nil {
-					t.Fatal(err)
-				}
-				if err := client.Flush(t.Context()); err != nil {
-					t.Fatal(err)
-				}
-			}
-			has := func(n *Node, patterns map[string]byte) {
-				t.Helper()
-				for device, pattern := range patterns {
-					n.WaitFor("serves "+device, func() bool { return n.servesDevice(device) })
-					same(t, device+" on "+n.Name, n.content(device), bytes.Repeat([]byte{pattern}, mib))
-				}
-			}
-
+			a, b := pairWithPools(t, releasedBin(t, version), releasedBin(t, version))
 			a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
 			a.Adm("add-volume", "r0", "wal", "--size=1M")
 			b.WaitFor("has both volumes", func() bool { return len(b.poolDisks()) == 2 && b.View("lacking-volumes", "r0") == "" })
 			b.WaitView("is-consistent", "1")
 			b.Adm("set-retention", "r0", "1h")
 			b.WaitFor("keeps its past", func() bool { return strings.Contains(b.Adm("timeline", "r0", "--json"), `"growing": true`) })
-			put("r0", 1)
-			put("r0.wal", 2)
+			a.putPattern("r0", 1)
+			a.putPattern("r0.wal", 2)
 			a.Adm("mark", "r0", "one")
 			a.Adm("snapshot", "r0", "kept")
 			a.Adm("snapshot", "r0", "changed", "--writable")
-			put("r0@changed", 7)
-			put("r0", 3)
-			put("r0.wal", 4)
+			a.putPattern("r0@changed", 7)
+			a.putPattern("r0", 3)
+			a.putPattern("r0.wal", 4)
 			Settle(a, b)
 			moment := time.Now().UTC().Format(time.RFC3339Nano)
 			a.rotate()
-			put("r0", 5)
-			put("r0.wal", 6)
+			a.putPattern("r0", 5)
+			a.putPattern("r0.wal", 6)
 			a.Adm("verify", "r0")
 
 			upgrade := func(n *Node) {
@@ -74,18 +47,87 @@ func TestReleasedVolumesAndPast(t *testing.T) {
 				n.Start()
 			}
 			upgrade(b)
-			put("r0", 8)
+			a.putPattern("r0", 8)
 			Settle(a, b)
 			upgrade(a)
-			has(a, map[string]byte{"r0": 8, "r0.wal": 6, "r0@kept": 1, "r0.wal@kept": 2, "r0@changed": 7})
+			a.wantPatterns(map[string]byte{"r0": 8, "r0.wal": 6, "r0@kept": 1, "r0.wal@kept": 2, "r0@changed": 7})
 			b.Adm("snapshot", "r0", "marked", "--at=one")
 			b.Adm("snapshot", "r0", "timed", "--at="+moment)
-			has(b, map[string]byte{"r0@marked": 1, "r0.wal@marked": 2, "r0@timed": 3, "r0.wal@timed": 4})
+			b.wantPatterns(map[string]byte{"r0@marked": 1, "r0.wal@marked": 2, "r0@timed": 3, "r0.wal@timed": 4})
 			a.Adm("verify", "r0")
 			a.Adm("rewind", "r0", "--to=one")
 			b.Primary()
-			has(b, map[string]byte{"r0": 1, "r0.wal": 2})
+			b.wantPatterns(map[string]byte{"r0": 1, "r0.wal": 2})
 		})
+	}
+}
+
+// TestReleasedSkipsLayoutRecords: a member of a released version replays the log of today's primary, which has records
+// of marks and layouts. It follows each change of the layout, and can take the role over and give it back.
+func TestReleasedSkipsLayoutRecords(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	a, b := pairWithPools(t, bin, releasedBin(t, released[len(olderReleases)]))
+	hasDisks := func(n *Node, count int) {
+		n.WaitFor("has all volumes", func() bool { return len(n.poolDisks()) == count && n.View("lacking-volumes", "r0") == "" })
+		n.WaitView("is-consistent", "1")
+	}
+	a.Adm("create-resource", "r0", "--size=512K", "--on=hosta,hostb")
+	a.Adm("resize", "r0", "1M")
+	a.putPattern("r0", 1)
+	Settle(a, b)
+	a.Adm("add-volume", "r0", "wal", "--size=1M")
+	hasDisks(b, 2)
+	a.Adm("mark", "r0", "one")
+	a.putPattern("r0.wal", 2)
+	a.Adm("verify", "r0")
+
+	b.Primary()
+	b.wantPatterns(map[string]byte{"r0": 1, "r0.wal": 2})
+	b.Adm("add-volume", "r0", "index", "--size=1M")
+	b.putPattern("r0.index", 3)
+	hasDisks(a, 3)
+	Settle(b, a)
+
+	a.Primary()
+	a.Adm("remove-volume", "r0", "wal")
+	a.putPattern("r0", 4)
+	hasDisks(b, 2)
+	a.Adm("verify", "r0")
+	b.Primary()
+	b.wantPatterns(map[string]byte{"r0": 4, "r0.index": 3})
+}
+
+// pairWithPools returns a cluster of two nodes with pools, which run the programs in the two directories.
+func pairWithPools(t *testing.T, binA, binB string) (a, b *Node) {
+	c := NewCluster(t, 2, Apart(), WithArgs(fastArgs...))
+	a, b = c.Nodes[0], c.Nodes[1]
+	a.Bin, b.Bin = binA, binB
+	a.offerPool("limit=1G")
+	b.offerPool("limit=1G")
+	c.form()
+	a.WaitFor("knows both pools", func() bool {
+		return a.Link("actual-hosta/pool-fast") != "" && a.Link("actual-hostb/pool-fast") != "" && a.Link("actual-hostb/time") != ""
+	})
+	return a, b
+}
+
+// putPattern fills a device of 1 MiB with one byte, and flushes it.
+func (n *Node) putPattern(device string, pattern byte) {
+	n.t.Helper()
+	client := n.dial(device)
+	defer client.Close()
+	if err := cmp.Or(client.Write(n.t.Context(), bytes.Repeat([]byte{pattern}, mib), 0), client.Flush(n.t.Context())); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+// wantPatterns checks that devices have what putPattern has written.
+func (n *Node) wantPatterns(patterns map[string]byte) {
+	n.t.Helper()
+	for device, pattern := range patterns {
+		n.WaitFor("serves "+device, func() bool { return n.servesDevice(device) })
+		same(n.t, device+" on "+n.Name, n.content(device), bytes.Repeat([]byte{pattern}, mib))
 	}
 }
 

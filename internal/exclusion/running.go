@@ -2,6 +2,7 @@ package exclusion
 
 import (
 	"fmt"
+	"slices"
 
 	"mars/internal/growth"
 	"mars/internal/pool"
@@ -109,6 +110,14 @@ func (x reader) resizes() (list []Operation) {
 	return list
 }
 
+// OfVerify returns the kind of a verify with a mode.
+func OfVerify(mode schema.VerifyMode) Kind {
+	if mode.Repairs() {
+		return Repair
+	}
+	return Verify
+}
+
 func (x reader) verify() []Operation {
 	s := verifystate.Read(x.t, x.r)
 	if !s.Active() {
@@ -147,4 +156,13 @@ func (x reader) syncs() (list []Operation) {
 func (x reader) copied(m string) string {
 	has, size := schema.SyncStatus.Of(x.r, m).Get(x.t), max(1, growth.Read(x.t, x.r, m).Replica)
 	return fmt.Sprintf("%d %% are copied", int(100*min(1, float64(has)/float64(size))))
+}
+
+// Check is Find for the operations that run on a resource. It leaves out those that ignore accepts, which can be nil.
+func Check(t Tree, r symlinktree.Resource, starts Kind, ignore func(Operation) bool) *Conflict {
+	running := Running(t, r)
+	if ignore != nil {
+		running = slices.DeleteFunc(running, ignore)
+	}
+	return Find(starts, running)
 }

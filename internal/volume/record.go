@@ -14,7 +14,10 @@ func (l Layout) Record() string { return recordPrefix + l.String() }
 // ParseRecord returns the layout of a layout record; nil for another token.
 func ParseRecord(token string) Layout {
 	text, ok := strings.CutPrefix(token, recordPrefix)
-	if l, err := Parse(text); ok && err == nil {
+	if !ok {
+		return nil
+	}
+	if l, err := Parse(text); err == nil {
 		return l
 	}
 	return nil

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"sync"
 	"time"
 
@@ -182,10 +181,10 @@ func awaitConfirmed(ctx context.Context, eng *device.Engine) error {
 
 // checkRunning refuses a rewind that another operation excludes. The device is closed, so none begins from now on.
 func (w *rewinder) checkRunning() error {
-	others := slices.DeleteFunc(exclusion.Running(w.r.Links(), w.r.Res), func(op exclusion.Operation) bool {
-		return op.Kind == exclusion.Rewind || op.Kind == exclusion.Handover // these links can lag behind this marsd
-	})
-	if c := exclusion.Find(exclusion.Rewind, others); c != nil && !w.Unfinished() {
+	stale := func(op exclusion.Operation) bool { // these links can lag behind this marsd
+		return op.Kind == exclusion.Rewind || op.Kind == exclusion.Handover
+	}
+	if c := exclusion.Check(w.r.Links(), w.r.Res, exclusion.Rewind, stale); c != nil && !w.Unfinished() {
 		return c
 	}
 	return nil

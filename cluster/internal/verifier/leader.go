@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/owned"
 	"mars/cluster/local"
 	"mars/device"
+	"mars/internal/exclusion"
 	"mars/internal/logkey"
 	"mars/internal/schema"
 	"mars/internal/verifystate"
@@ -107,6 +108,7 @@ func (l *leader) facts(s *symlinktree.Snapshot, state verifystate.State) leadFac
 	if subject := [2]schema.VerifyToken{state.Latest().Token, state.Run.Mark}; subject != l.subject {
 		l.subject, l.watches, l.failure, l.failing = subject, make(map[string]*watch), nil, stopwatch{}
 	}
+	f.excluded = state.Pending() && exclusion.Check(s, l.r.Res, exclusion.OfVerify(state.Order.Mode), nil) != nil
 	if l.failure != nil {
 		f.failure, f.failing = l.failure.Error(), l.failing.while(true)
 	}

@@ -25,12 +25,13 @@ type member struct {
 type leadFacts struct {
 	verifystate.State
 	limits
-	node    string
-	layout  volume.Layout // of this node
-	members []member
-	due     bool          // the interval has passed since the last order
-	failure string        // why the last step has failed; "": it has not
-	failing time.Duration // for how long it has failed
+	node     string
+	layout   volume.Layout // of this node
+	members  []member
+	due      bool          // the interval has passed since the last order
+	excluded bool          // another operation keeps the pending order from starting
+	failure  string        // why the last step has failed; "": it has not
+	failing  time.Duration // for how long it has failed
 }
 
 // step is the kind of a leadPlan.
@@ -78,6 +79,8 @@ const maxTries = 3
 func planLead(f leadFacts) leadPlan {
 	run := f.Run
 	switch {
+	case f.Pending() && f.excluded:
+		return leadPlan{}
 	case f.Pending():
 		return f.markOrAbort(schema.VerifyRun{Order: f.Order, Phase: schema.PhaseCompare})
 	case !f.Running() && f.due:

@@ -103,6 +103,7 @@ func TestPlanLead(t *testing.T) {
 		change func(facts)
 		want   string
 	}{
+		"excluded order":     {both(ordered, func(f facts) { f.excluded = true }), "wait"},
 		"all have read":      {func(facts) {}, "conclude a b c"},
 		"idle":               {ended, "wait"},
 		"due":                {both(ended, func(f facts) { f.due = true }), "order"},

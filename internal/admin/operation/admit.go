@@ -14,10 +14,10 @@ import (
 // that ignore accepts, and those of silent hosts, whose links can be out of date.
 func admit(ctx context.Context, s *control.Session, starts exclusion.Kind, ignore ...func(exclusion.Operation) bool) error {
 	find := func(t *symlinktree.Snapshot) *exclusion.Conflict {
-		return exclusion.Find(starts, slices.DeleteFunc(exclusion.Running(t, s.Res), func(op exclusion.Operation) bool {
+		return exclusion.Check(t, s.Res, starts, func(op exclusion.Operation) bool {
 			stale := op.Kind == exclusion.Rewind && op.Host != s.Node && s.Status().Silent(op.Host)
 			return stale || slices.ContainsFunc(ignore, func(f func(exclusion.Operation) bool) bool { return f(op) })
-		}))
+		})
 	}
 	if c := find(s.Tree.Snapshot()); c == nil || c.Verdict == exclusion.Refuse {
 		return rules.RefuseConflict(c)

@@ -1,8 +1,6 @@
 package rules
 
 import (
-	"slices"
-
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
 	"mars/internal/exclusion"
@@ -20,9 +18,5 @@ func RefuseConflict(c *exclusion.Conflict) error {
 // checkRunning refuses an operation that must not start now. It leaves out the running ones that ignore accepts, which
 // can be nil.
 func checkRunning(t status.Tree, r symlinktree.Resource, starts exclusion.Kind, ignore func(exclusion.Operation) bool) error {
-	running := exclusion.Running(t, r)
-	if ignore != nil {
-		running = slices.DeleteFunc(running, ignore)
-	}
-	return RefuseConflict(exclusion.Find(starts, running))
+	return RefuseConflict(exclusion.Check(t, r, starts, ignore))
 }
