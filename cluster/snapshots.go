@@ -20,6 +20,7 @@ import (
 	"mars/internal/branch"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
+	"mars/internal/uptime"
 	"mars/symlinktree"
 )
 
@@ -29,8 +30,8 @@ func (w *worker) openSnapshots() {
 	n, changed := w.n, make(chan struct{}, 1)
 	cfg := snapshot.Config{
 		FS: w.FS, StateDir: w.file(schema.MemberLocalDir), DataDir: w.snapshotDir(), Room: n.snapshotRoom.Check, Now: n.cfg.Now, Log: w.Log,
-		Protected: w.protected,
-		Changed:   func() { w.Wake(); local.Notify(changed) },
+		Protected: w.protected, Uptime: uptime.Now,
+		Changed: func() { w.Wake(); local.Notify(changed) },
 	}
 	w.snapshots = snapshot.Open(cfg)
 	w.past = w.newPast()
@@ -182,7 +183,8 @@ func (w *worker) protected() bool { return schema.Protect.Of(w.Res, w.Node).Get(
 
 // snapshotsLackRoom returns why the snapshots of the resource must not grow; "" if they may.
 func (w *worker) snapshotsLackRoom() string {
-	if err := cmp.Or(w.n.snapshotRoom.Check(w.Dir(), 0), w.n.snapshotRoom.Check(cmp.Or(w.snapshotDir(), w.Dir()), 0)); err != nil {
+	if err := cmp.Or(snapshot.MissingDir(w.snapshots), w.n.snapshotRoom.Check(w.Dir(), 0),
+		w.n.snapshotRoom.Check(cmp.Or(w.snapshotDir(), w.Dir()), 0)); err != nil {
 		return err.Error()
 	}
 	return ""

@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"golang.org/x/sys/unix"
+
 	"mars/internal/vfs"
 )
 
@@ -57,9 +59,9 @@ type update struct {
 // at a time, and no reader while entries are written.
 type blockFile struct {
 	path    string
-	file    vfs.File
-	size    int64 // of the device
-	inPlace bool  // slots are overwritten, so checksums do not cover their data
+	file    vfs.File // nil: not opened
+	size    int64    // of the device
+	inPlace bool     // slots are overwritten, so checksums do not cover their data
 
 	mapStart, dataStart int64
 	slots               atomic.Int64 // in use
@@ -108,17 +110,22 @@ func createBlockFile(fsys vfs.FS, path string, id uint64, size int64, inPlace bo
 	return f, nil
 }
 
-// openBlockFile opens a file of createBlockFile.
-func openBlockFile(fsys vfs.FS, path string, id uint64, size int64, inPlace bool) (*blockFile, error) {
-	file, err := fsys.OpenFile(path, os.O_RDWR, 0)
+// open opens a file of createBlockFile.
+func (f *blockFile) open(fsys vfs.FS, id uint64) error {
+	file, err := fsys.OpenFile(f.path, os.O_RDWR, 0)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	f := newBlockFile(path, file, size, inPlace)
-	if err := f.load(id); err != nil {
-		return nil, errors.Join(err, file.Close())
+	f.file = file
+	return f.load(id)
+}
+
+// close closes the file if it is open.
+func (f *blockFile) close() error {
+	if f.file == nil {
+		return nil
 	}
-	return f, nil
+	return f.file.Close()
 }
 
 // load checks the file and counts what it uses.
@@ -279,6 +286,15 @@ func (f *blockFile) appendSlots(p []byte) (uint32, error) {
 	f.slots.Add(n)
 	return uint32(first), nil
 }
+
+// freeSlots gives the space of n slots back to the file system. It reports whether the file system can do that.
+func (f *blockFile) freeSlots(first uint32, n int) bool {
+	h, ok := f.file.(vfs.Fd)
+	return ok && unix.Fallocate(int(h.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, f.slotOffset(first), int64(n)*blockSize) == nil
+}
+
+// canFreeSlots tries freeSlots on the first unused slot.
+func (f *blockFile) canFreeSlots() bool { return f.freeSlots(uint32(slotFirst+f.slots.Load()), 1) }
 
 // prepare makes durable what the entries of updates depend on: their slots, and the flags of their regions. updates are
 // in the order of their blocks.

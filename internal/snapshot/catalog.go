@@ -1,14 +1,15 @@
 package snapshot
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"mars/internal/input"
 	"mars/internal/timeline"
@@ -20,6 +21,7 @@ import (
 // Names of the files of a Store.
 const (
 	catalogName  = "snapshots"
+	spareName    = "snapshots-spare" // a second copy of the catalog
 	positionName = "snapshots-position"
 	oldSuffix    = "old" // of a period
 	newSuffix    = "new" // of scratch space
@@ -42,6 +44,7 @@ type catalog struct {
 	Retention timeline.Policy `json:"retention,omitzero"`
 	Loss      timeline.Loss   `json:"loss,omitzero"`
 	Samples   *samples        `json:"samples,omitempty"`
+	Clock     time.Time       `json:"clock,omitzero"` // see Past.readClock
 }
 
 // record is a snapshot in the catalog.
@@ -58,8 +61,10 @@ func (s *Store) dir(p *period) string { return cmp.Or(p.Dir, s.cfg.StateDir) }
 
 // path returns a file in the directory of a period.
 func (s *Store) path(p *period, id uint64, suffix string) string {
-	return filepath.Join(s.dir(p), fmt.Sprintf("snapshot-%d.%s", id, suffix))
+	return filepath.Join(s.dir(p), fileName(id, suffix))
 }
+
+func fileName(id uint64, suffix string) string { return fmt.Sprintf("snapshot-%d.%s", id, suffix) }
 
 // store writes the catalog, and then removes files that it no longer names. If it cannot write the catalog, it ends all
 // snapshots. It fails only if a later Open could still take an ended snapshot for a live one. change is held.
@@ -94,11 +99,11 @@ func (s *Store) storeIfStale() error {
 
 func (s *Store) writeCatalog() error {
 	if len(s.all()) == 0 && s.past.policy.Keep == 0 {
-		return errors.Join(s.removeStateFile(catalogName), s.removeStateFile(positionName))
+		return errors.Join(s.removeStateFile(spareName), s.removeStateFile(catalogName), s.removeStateFile(positionName))
 	}
 	c := catalog{Version: formatVersion, Retention: s.past.policy, Loss: s.past.loss, Samples: s.past.samples}
 	if c.Retention.Keep > 0 {
-		c.Version = pastVersion
+		c.Version, c.Clock = pastVersion, s.past.clock.wall
 	}
 	for _, p := range s.periods {
 		c.Periods = append(c.Periods, *p)
@@ -117,7 +122,12 @@ func (s *Store) writeCatalog() error {
 	if err != nil {
 		return err
 	}
-	return vfs.WriteFile(s.cfg.FS, filepath.Join(s.cfg.StateDir, catalogName), append(b, '\n'), true)
+	for _, name := range []string{spareName, catalogName} { // in this order, so that the spare copy is never older
+		if err := vfs.WriteFile(s.cfg.FS, filepath.Join(s.cfg.StateDir, name), append(b, '\n'), true); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // makeDir creates a directory durably unless it exists.
@@ -140,9 +150,51 @@ func (s *Store) removeStateFile(name string) error {
 	return err
 }
 
-// readCatalog returns the catalog in a directory, an empty one if there is none.
-func readCatalog(fsys vfs.FS, dir string) (c catalog, err error) {
-	path := filepath.Join(dir, catalogName)
+// errVersion: a later release has written the catalog.
+var errVersion = errors.New("unknown format version")
+
+// readCatalog returns the catalog in a directory, an empty one if there is none. If it is damaged or lost, the spare
+// copy counts.
+func readCatalog(fsys vfs.FS, dir string) (catalog, error) {
+	c, err := readCatalogFile(fsys, filepath.Join(dir, catalogName))
+	if c.Version != 0 || errors.Is(err, errVersion) {
+		return c, err
+	}
+	if _, gone := fsys.Lstat(filepath.Join(dir, positionName)); err != nil || gone == nil { // else version 0.3 has left the spare copy
+		if spare, _ := readCatalogFile(fsys, filepath.Join(dir, spareName)); spare.Version != 0 && spare.namesAllPeriods(fsys, dir) {
+			return spare, nil
+		}
+	}
+	return c, err
+}
+
+// namesAllPeriods reports whether the directories of the catalog have no further period. Version 0.3 adds periods
+// without writing the spare copy.
+func (c *catalog) namesAllPeriods(fsys vfs.FS, stateDir string) bool {
+	dirs, named := map[string]bool{stateDir: true}, make(map[string]bool)
+	for _, p := range c.Periods {
+		dirs[cmp.Or(p.Dir, stateDir)], named[fileName(p.ID, oldSuffix)] = true, true
+	}
+	for dir := range dirs {
+		entries, err := fsys.ReadDir(dir)
+		if err != nil || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return filepath.Ext(e.Name()) == "."+oldSuffix && !named[e.Name()] }) {
+			return false
+		}
+	}
+	return true
+}
+
+// spareDiffers reports whether the two copies of the catalog differ.
+func (s *Store) spareDiffers() bool {
+	read := func(name string) []byte {
+		b, _ := vfs.ReadFile(s.cfg.FS, filepath.Join(s.cfg.StateDir, name), maxCatalog) // an unreadable copy counts as empty
+		return b
+	}
+	return !bytes.Equal(read(catalogName), read(spareName))
+}
+
+// readCatalogFile returns the catalog in a file, an empty one if the file is missing.
+func readCatalogFile(fsys vfs.FS, path string) (c catalog, err error) {
 	b, err := vfs.ReadFile(fsys, path, maxCatalog)
 	if errors.Is(err, fs.ErrNotExist) {
 		return c, nil
@@ -162,7 +214,7 @@ func readCatalog(fsys vfs.FS, dir string) (c catalog, err error) {
 // check returns an error unless the parts of the catalog fit together. It fills in Info.At.
 func (c *catalog) check() (err error) {
 	if c.Version != formatVersion && c.Version != pastVersion {
-		return fmt.Errorf("format version %d, this marsd knows %d and %d", c.Version, formatVersion, pastVersion)
+		return fmt.Errorf("%w %d, this marsd knows %d and %d", errVersion, c.Version, formatVersion, pastVersion)
 	}
 	for i, p := range c.Periods {
 		if p.ID == 0 || p.Size <= 0 || i > 0 && (p.ID <= c.Periods[i-1].ID || p.Size < c.Periods[i-1].Size) {
@@ -186,103 +238,4 @@ func (c *catalog) check() (err error) {
 		last = r.Period
 	}
 	return nil
-}
-
-// load opens what the catalog names, and removes other files. change is held.
-func (s *Store) load() error {
-	c, err := readCatalog(s.cfg.FS, s.cfg.StateDir)
-	if err == nil && c.Version != 0 { // a killed process can have left the catalog without making it durable
-		err = s.cfg.FS.SyncDir(s.cfg.StateDir)
-	}
-	if err != nil { // the disk is going to change without these snapshots, so they must never be opened again
-		failed := s.store()
-		s.removeOrphans()
-		s.past.damage.Store(&timeline.Loss{Cause: string(ByFileError), Detail: err.Error(), Until: s.cfg.Now().Add(damageNotice)})
-		return errors.Join(err, failed)
-	}
-	if _, err := s.cfg.FS.Lstat(s.positionPath()); err == nil && c.Version == 0 {
-		// A killed process has removed the catalog, perhaps not durably. A power cut must not bring it back.
-		if err := s.store(); err != nil {
-			return err
-		}
-	}
-	s.past.policy, s.past.loss, s.past.samples = c.Retention, c.Loss, c.Samples
-	broken := s.openFiles(c)
-	temporary := slices.DeleteFunc(slices.Clone(s.all()), func(snap *Snapshot) bool { return !snap.info.Load().Temporary })
-	changed := s.past.openSegments() || len(temporary) > 0
-	unused := s.release(temporary)
-	for _, snap := range s.live() {
-		if err := broken[snap]; err != nil {
-			unused, changed = append(unused, s.markEnded([]*Snapshot{snap}, ByFileError, err.Error())...), true
-		}
-	}
-	s.unlist(func(snap *Snapshot) bool { return snap.info.Load().Temporary })
-	if changed || len(unused) > 0 {
-		if err := s.store(unused...); err != nil {
-			return err
-		}
-	}
-	s.past.stored()
-	s.startMerging()
-	s.removeOrphans()
-	return nil
-}
-
-// openFiles builds the lists of periods and snapshots. It returns the snapshots that lack a file, with the reason.
-func (s *Store) openFiles(c catalog) (broken map[*Snapshot]error) {
-	byID, broken := make(map[uint64]*period), make(map[*Snapshot]error)
-	var bad uint64 // the newest period that cannot be opened
-	var cause error
-	for _, p := range c.Periods {
-		s.periods, s.lastID, byID[p.ID] = append(s.periods, &p), p.ID, &p
-		var err error
-		if p.file, err = openBlockFile(s.cfg.FS, s.path(&p, p.ID, oldSuffix), p.ID, p.Size, false); err != nil {
-			bad, cause = p.ID, err
-		}
-	}
-	var list []*Snapshot
-	for _, r := range c.Snapshots {
-		snap := &Snapshot{store: s, id: cmp.Or(r.ID, r.Period), released: r.Released, past: r.pastFields}
-		snap.info.Store(&r.Info)
-		list, s.lastID = append(list, snap), max(s.lastID, snap.id)
-		if r.Ended != "" {
-			continue
-		}
-		if snap.period = byID[r.Period]; r.ID == 0 {
-			snap.own = snap.period.file
-		} else {
-			snap.overlay = new(logIndex)
-		}
-		if r.Writable {
-			f, err := openBlockFile(s.cfg.FS, s.path(snap.period, snap.id, newSuffix), snap.id, r.Size, true)
-			snap.scratch, broken[snap] = newScratch(f), err
-		}
-		if r.Period <= bad { // it reads that period
-			broken[snap] = cause
-		}
-	}
-	s.list.Store(&list)
-	return broken
-}
-
-// removeOrphans removes files of snapshots that the catalog does not name. A crash leaves them.
-func (s *Store) removeOrphans() {
-	used := make(map[string]bool)
-	for _, p := range s.periods {
-		used[p.file.path] = true
-	}
-	for _, snap := range s.live() {
-		used[s.path(snap.period, snap.id, newSuffix)] = true
-	}
-	maps.Copy(used, s.past.segmentFiles)
-	for _, dir := range slices.Compact([]string{s.cfg.StateDir, cmp.Or(s.cfg.DataDir, s.cfg.StateDir)}) {
-		entries, _ := s.cfg.FS.ReadDir(dir) // the directory is missing before the first snapshot
-		for _, e := range entries {
-			if path := filepath.Join(dir, e.Name()); blockFileName().MatchString(e.Name()) && !used[path] {
-				if err := s.cfg.FS.Remove(path); err != nil {
-					s.cfg.Log.Warn("cannot remove the file of a snapshot", "path", path, "error", err)
-				}
-			}
-		}
-	}
 }

@@ -30,7 +30,7 @@ func (p *Past) openSegments() (changed bool) {
 			if p.s.lastID = max(p.s.lastID, seg.ID); seg.ID == 0 || checked[seg.ID] >= seg.End {
 				continue
 			}
-			grows := snap == growing && i == len(snap.past.Log)-1
+			grows := (snap == growing || snap.past.Gap == timeline.GapNoDirectory) && i == len(snap.past.Log)-1
 			if damage := p.checkSegment(seg, grows); damage != nil {
 				p.cutAt(damage, snap)
 				changed = true

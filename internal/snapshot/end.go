@@ -25,12 +25,16 @@ func (s *Store) EndIfCovered(off int64, why Cause, detail string) error {
 }
 
 // MakeRoom ends snapshots, oldest first, as long as Config.Room objects to them. It does not wait for a running Save,
-// which makes room by itself.
+// which makes room by itself. It also opens the files of a directory that was missing.
 func (s *Store) MakeRoom() {
 	if len(s.all()) == 0 || !s.change.TryLock() {
 		return
 	}
 	defer s.change.Unlock()
+	if s.openMounted() != nil {
+		return
+	}
+	s.startMerging() // a merge can have waited for room
 	checked := make(map[string]bool)
 	for _, p := range slices.Backward(s.periods) {
 		if !checked[p.Dir] {
@@ -45,7 +49,7 @@ func (s *Store) MakeRoom() {
 func (s *Store) makeRoomFor(p *period, bytes int64) error {
 	for slices.Contains(s.periods, p) {
 		short := s.cfg.Room(s.dir(p), bytes)
-		if short == nil || s.cfg.Protected != nil && s.cfg.Protected() {
+		if short == nil || s.cfg.Protected() {
 			return nil
 		}
 		_ = s.end(s.live()[:1], BySpace, short.Error()) // after an error the catalog is stale, and Save stores it again
@@ -95,14 +99,15 @@ func (s *Store) release(snaps []*Snapshot) (unused []*blockFile) {
 	}
 	if len(s.periods) == 0 {
 		s.buf = nil
+		s.missing.Store(nil)
 	}
-	return slices.DeleteFunc(unused, func(f *blockFile) bool { return f == nil }) // Open may have failed
+	return unused
 }
 
 // removeFiles closes and removes files. The next Open removes those that stay.
 func (s *Store) removeFiles(files []*blockFile) {
 	for _, f := range files {
-		if err := errors.Join(f.file.Close(), s.cfg.FS.Remove(f.path)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := errors.Join(f.close(), s.cfg.FS.Remove(f.path)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			s.cfg.Log.Warn("cannot remove the file of a snapshot", "path", f.path, "error", err)
 		}
 	}

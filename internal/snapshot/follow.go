@@ -46,6 +46,8 @@ func (p *Past) Keep(r Records) error {
 	switch {
 	case slices.ContainsFunc(point.past.Log, has):
 		return nil
+	case MissingDir(s) != nil:
+		return p.interrupt(timeline.GapNoDirectory)
 	case last.Log != r.Log || r.Start > last.End:
 		return p.interrupt(timeline.GapLostLog)
 	case !p.knowsSize(point, r.Size):
@@ -175,6 +177,9 @@ func (p *Past) interrupt(why timeline.Gap) error {
 	if point == nil {
 		return p.s.storeIfStale()
 	}
+	if MissingDir(p.s) != nil {
+		why = timeline.GapNoDirectory // openSegments still has to read the end of the log from its file
+	}
 	p.s.cfg.Log.Warn("the timeline gets a gap", "cause", string(why))
 	point.past.Gap = why
 	return p.s.store()
@@ -210,7 +215,10 @@ func (p *Past) takePoint(at logfile.Position, size int64) error {
 	if p.policy.Keep == 0 {
 		return nil
 	}
-	now := s.cfg.Now()
+	if err := MissingDir(s); err != nil {
+		return err
+	}
+	now := p.readClock()
 	info := Info{At: at, Time: now, Size: size}
 	if before := p.growing(); before != nil {
 		end := timeline.Point{Time: before.Info().Time, Log: before.past.Log}.End()

@@ -1,13 +1,16 @@
 package snapshot
 
-import "slices"
+import (
+	"errors"
+	"slices"
+)
 
 // mergeRegions is how many regions one step of a merge examines at most. Writeback waits for a step.
 const mergeRegions = 4096
 
 // startMerging merges the periods of deleted snapshots in the background, unless that runs already. change is held.
 func (s *Store) startMerging() {
-	if s.merging || s.closed || s.unowned() < 0 {
+	if s.merging || s.closed || MissingDir(s) != nil || s.unowned() < 0 {
 		return
 	}
 	s.merging = true
@@ -41,7 +44,14 @@ func (s *Store) mergeStep() bool {
 	if from.mergedInto != to {
 		from.mergedInto, from.merged = to, 0
 	}
+	if s.merging = s.prepareRoom(from, to); !s.merging {
+		return false // MakeRoom tries again
+	}
+	start := from.merged
 	err := s.copyStep(from, to)
+	if err == nil && from.shrinks {
+		from.freeMerged(start)
+	}
 	switch {
 	case err == errPeriodEnded:
 		return true
@@ -60,50 +70,108 @@ func (s *Store) mergeStep() bool {
 	return true
 }
 
-// copyStep copies the next blocks that from has and to lacks, durably.
-func (s *Store) copyStep(from, to *period) error {
-	b := s.newBatch(to)
-	end, copied := min(from.merged+mergeRegions*regionSize, to.Size), 0
+// prepareRoom reports whether the next step of a merge fits without ending a snapshot. If a copy of the whole period
+// does not fit, the period shrinks from now on, in short steps.
+func (s *Store) prepareRoom(from, to *period) bool {
+	if !from.shrinks {
+		if s.cfg.Room(s.dir(to), from.file.bytes()) == nil {
+			return true
+		}
+		if from.Dir != to.Dir || !from.file.canFreeSlots() {
+			return false
+		}
+		from.shrinks, from.merged = true, 0
+	}
+	return s.cfg.Protected() || s.cfg.Room(s.dir(to), min(2*regionSize, from.file.bytes())) == nil
+}
+
+// freeMerged frees the slots of the merged blocks from an offset on. All readers find these blocks in an older period.
+func (p *period) freeMerged(start int64) {
 	var all [regionBlocks]place
-	for blocks := range regionSpans(from.merged, end) {
-		if copied >= batchUpdates {
-			end = blocks.first * blockSize
-			break
-		}
-		flags, err := from.file.flags(blocks.first)
-		if err != nil {
-			return err
-		}
-		if flags == 0 {
-			continue
-		}
+	for blocks := range regionSpans(start, p.merged) {
 		places := all[:blocks.n]
-		clear(places)
-		if err := (chain{to.file, from.file}).locate(blocks.first, places); err != nil {
-			return err
+		if clear(places); p.file.locate(blocks.first, places) != nil {
+			continue // the removal of the file frees them
 		}
-		for i := range places {
-			if places[i].file == to.file {
-				places[i] = place{}
-			}
-		}
-		for i, run := range runs(places) {
-			part := span{blocks.first + int64(i), int64(len(run))}
-			switch {
-			case run[0].file == nil:
-			case run[0].slot == slotZero && part.n == regionBlocks:
-				err = b.addZeroRegion(part.first)
-			case run[0].slot == slotUnreadable:
-				b.addUnreadable(part)
-			default:
-				err = b.add(part, func(p []byte) error { return readSaved(p, part.first, run) })
-				copied += len(run)
-			}
-			if err != nil {
-				return err
+		for _, run := range runs(places) {
+			if run[0].slot >= slotFirst {
+				p.file.freeSlots(run[0].slot, len(run))
 			}
 		}
 	}
+}
+
+// copyStep copies the next blocks that from has and to lacks, durably.
+func (s *Store) copyStep(from, to *period) error {
+	m, limit := merger{batch: s.newBatch(to), from: from}, int64(batchUpdates)
+	if from.shrinks {
+		limit = regionBlocks
+	}
+	end := min(from.merged+mergeRegions*regionSize, to.Size)
+	for blocks := range regionSpans(from.merged, end) {
+		if m.copied >= limit {
+			end = blocks.first * blockSize
+			break
+		}
+		if flags, err := from.file.flags(blocks.first); err == nil && flags == 0 {
+			continue
+		}
+		if err := m.copy(blocks); err != nil {
+			return err
+		}
+	}
 	from.merged = end
-	return b.finish()
+	return m.finish()
+}
+
+// merger is one call of copyStep.
+type merger struct {
+	*batch
+	from   *period
+	copied int64 // blocks
+}
+
+// copy adds those blocks of one region to the batch that only the merged period has.
+func (m *merger) copy(blocks span) error {
+	from, to, places := m.from, m.to, make([]place, blocks.n)
+	if err := (chain{to.file, from.file}).locate(blocks.first, places); err != nil {
+		return m.copyAroundDamage(blocks, err)
+	}
+	for i, run := range runs(places) {
+		var err error
+		switch part := (span{blocks.first + int64(i), int64(len(run))}); {
+		case run[0].file != from.file:
+		case run[0].slot == slotZero && part.n == regionBlocks:
+			err = m.addZeroRegion(part.first)
+		case run[0].slot == slotUnreadable:
+			m.addUnreadable(part)
+		default:
+			var unread error
+			err = m.add(part, func(p []byte) error { unread = readSaved(p, part.first, run); return unread })
+			if m.copied += part.n; unread != nil {
+				err = m.copyAroundDamage(part, unread)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// copyAroundDamage is copy after a read has failed with err. A wrong checksum makes only its own block unreadable.
+func (m *merger) copyAroundDamage(blocks span, err error) error {
+	if _, damaged := errors.AsType[damagedError](err); !damaged {
+		return err
+	}
+	if blocks.n == 1 {
+		m.store.past.noteDamage(err)
+		m.addUnreadable(blocks)
+		return nil
+	}
+	half := blocks.n / 2
+	if err := m.copy(span{blocks.first, half}); err != nil {
+		return err
+	}
+	return m.copy(span{blocks.first + half, blocks.n - half})
 }

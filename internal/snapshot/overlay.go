@@ -30,9 +30,8 @@ type logIndex struct {
 // the moment.
 func (p *Past) Open(ctx context.Context, spec Spec, m timeline.Moment) (*Snapshot, error) {
 	s := p.s
-	place, err := p.Timeline().Find(ctx, m)
+	place, err := p.find(ctx, m)
 	if err != nil {
-		p.handleDamage(err)
 		return nil, err
 	}
 	s.change.Lock()
@@ -46,6 +45,16 @@ func (p *Past) Open(ctx context.Context, spec Spec, m timeline.Moment) (*Snapsho
 	}
 	s.cfg.Log.Info("snapshot of the past taken", "snapshot", spec.Name, "position", place.At.String())
 	return snap, nil
+}
+
+// find returns the place of a moment. No lock is held.
+func (p *Past) find(ctx context.Context, m timeline.Moment) (timeline.Place, error) {
+	if err := MissingDir(p.s); err != nil {
+		return timeline.Place{}, err
+	}
+	place, err := p.Timeline().Find(ctx, m)
+	p.handleDamage(err)
+	return place, err
 }
 
 // insert adds the snapshot of a place. change is held.
@@ -79,6 +88,9 @@ func (snap *Snapshot) loadOverlay(ctx context.Context) error {
 	o, s := snap.overlay, snap.store
 	if o == nil || o.loaded.Load() {
 		return nil
+	}
+	if err := MissingDir(s); err != nil {
+		return err
 	}
 	o.loading.Lock()
 	defer o.loading.Unlock()

@@ -30,6 +30,7 @@ type Past struct {
 	segmentFiles map[string]bool       // the paths that the stored catalog names
 	syncs        bool                  // see ExpectSync
 	samples      *samples              // nil: none
+	clock        clockReading          // the last one
 }
 
 // pastFields are the fields of snapshots that belong to the past.
@@ -84,6 +85,9 @@ func (p *Past) Timeline() timeline.Timeline {
 	if damage := p.damage.Load(); damage != nil && damage.Until.After(t.Loss.Until) {
 		t.Loss = *damage
 	}
+	if err := MissingDir(p.s); err != nil {
+		t.Loss = timeline.Loss{Cause: string(timeline.GapNoDirectory), Detail: err.Error(), Until: p.s.cfg.Now().Add(damageNotice)}
+	}
 	return t
 }
 
@@ -96,7 +100,7 @@ func (p *Past) publish() {
 	for _, snap := range p.s.live() {
 		addToTimeline(&t, snap.period.ID, *snap.info.Load(), snap.past)
 	}
-	t.Bytes = p.bytes()
+	t.Bytes = p.bytesFrom(0)
 	p.timeline.Store(&t)
 }
 
@@ -112,12 +116,15 @@ func addToTimeline(t *timeline.Timeline, period uint64, info Info, f pastFields)
 	}
 }
 
-// bytes returns the space that points and marks need: their logs, and all periods from the oldest one on. A period that
-// is being merged does not count. change is held.
-func (p *Past) bytes() (n int64) {
+// bytesFrom returns the space that the points and marks from a period on need: their logs, and all periods from the
+// oldest one on. A period that is being merged does not count. change is held.
+func (p *Past) bytesFrom(first uint64) (n int64) {
 	logs := make(map[uint64]int64)
 	var last *period
 	for _, snap := range p.s.live() {
+		if snap.period.ID < first {
+			continue
+		}
 		if snap.period != last && (last != nil || snap.retained()) {
 			n, last = n+snap.period.file.bytes(), snap.period
 		}

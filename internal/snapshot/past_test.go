@@ -29,6 +29,7 @@ type pastWorld struct {
 	clock  *atomic.Int64 // seconds
 	chain  *logfile.Chain
 	writer *logfile.Writer
+	adjust []func(*Config)
 
 	mu     sync.Mutex // crash states are also derived while a merge runs
 	zone   Zone       // as the replay link has it
@@ -38,8 +39,8 @@ type pastWorld struct {
 
 const pastSize = 40*blockSize + 512
 
-func newPastWorld(t testing.TB, seed uint64, policy timeline.Policy) *pastWorld {
-	w := &pastWorld{clock: new(atomic.Int64), images: map[logfile.Position][]byte{}}
+func newPastWorld(t testing.TB, seed uint64, policy timeline.Policy, adjust ...func(*Config)) *pastWorld {
+	w := &pastWorld{adjust: adjust, clock: new(atomic.Int64), images: map[logfile.Position][]byte{}}
 	w.world = &world{t: t, rng: rand.New(rand.NewPCG(seed, 2)), fs: crashfs.New(seed), disk: new(memDisk)}
 	w.clock.Store(time.Date(2026, 12, 1, 9, 0, 0, 0, time.UTC).Unix())
 	logs := crashfs.New(seed)
@@ -59,12 +60,16 @@ func newPastWorld(t testing.TB, seed uint64, policy timeline.Policy) *pastWorld 
 func (w *pastWorld) now() time.Time { return time.Unix(w.clock.Load(), 0).UTC() }
 
 func (w *pastWorld) openDetached() {
-	w.Store = Open(Config{FS: w.fs, StateDir: stateDir, Log: slog.New(slog.DiscardHandler), Now: w.now, Room: func(dir string, bytes int64) error {
+	cfg := Config{FS: w.fs, StateDir: stateDir, Log: slog.New(slog.DiscardHandler), Now: w.now, Room: func(dir string, bytes int64) error {
 		if w.room == nil {
 			return nil
 		}
 		return w.room(dir, bytes)
-	}})
+	}}
+	for _, adjust := range w.adjust {
+		adjust(&cfg)
+	}
+	w.Store = Open(cfg)
 	w.past.GrewByZeroes(pastSize, 2*pastSize+1<<20)
 }
 

@@ -89,7 +89,7 @@ func needs(policy timeline.Policy, points []timeline.Point, i int, now time.Time
 		log = next.Add(policy.Keep)
 	}
 	day := func(t time.Time) string { return t.In(now.Location()).Format(time.DateOnly) }
-	if policy.Daily > 0 && day(p.Taken) != day(next) {
+	if policy.Daily > 0 && (day(p.Taken) != day(next) || p.Gap == timeline.GapDaily) { // a jump of the clock shifts the days
 		return timeline.Later(log, p.Taken.AddDate(0, 0, policy.Daily)), log
 	}
 	return log, log
@@ -142,10 +142,10 @@ func (p *Past) Expire() error {
 }
 
 func (p *Past) expire() error {
-	s, now := p.s, p.s.cfg.Now()
-	if s.closed {
+	if p.s.closed || MissingDir(p.s) != nil {
 		return nil
 	}
+	now := p.expiryTime()
 	p.publish()
 	var expired []*Snapshot
 	points, changed := p.timeline.Load().Points, false
@@ -186,6 +186,20 @@ func (p *Past) applyLimits(changed bool, expired []*Snapshot) (err error) {
 	return err
 }
 
+// CheckMaxSize returns an error if the limit of its size would drop the moment of a snapshot after the past has grown
+// by so many bytes.
+func (p *Past) CheckMaxSize(snap *Snapshot, growth int64) error {
+	p.s.change.Lock()
+	defer p.s.change.Unlock()
+	if snap.period == nil || p.policy.MaxSize == 0 {
+		return nil
+	}
+	if need := p.bytesFrom(snap.period.ID) + growth; need > p.policy.MaxSize {
+		return fmt.Errorf("it needs a --max-size of %dM", need>>20+1)
+	}
+	return nil
+}
+
 // noteLoss notes that snapshots end, if points or marks are among them. change is held.
 func (p *Past) noteLoss(snaps []*Snapshot, why Cause, detail string) {
 	now := p.s.cfg.Now()
@@ -218,14 +232,12 @@ func (p *Past) lose(why Cause, detail string, until time.Time) {
 // Pin keeps a position of the timeline under the name of a mark, also after its point has expired. It does nothing if
 // the timeline keeps the mark already.
 func (p *Past) Pin(ctx context.Context, mark timeline.Mark) error {
-	t := p.Timeline()
-	if len(t.Marks) >= maxMarks {
+	if len(p.Timeline().Marks) >= maxMarks {
 		return fmt.Errorf("a timeline keeps at most %d marks", maxMarks)
 	}
 	// Any node can write a mark. A position inside a record would later look like a damage of the kept log.
-	place, err := t.Find(ctx, timeline.Moment{At: mark.At})
+	place, err := p.find(ctx, timeline.Moment{At: mark.At})
 	if err != nil {
-		p.handleDamage(err)
 		return err
 	}
 	place.Time = mark.Time

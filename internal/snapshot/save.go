@@ -22,6 +22,14 @@ const maxUnreadable = 64
 // may be overwritten after it has returned nil. If it cannot keep the content, it ends all snapshots. It fails only if
 // ctx ends, or if that end cannot be stored.
 func (s *Store) Save(ctx context.Context, ranges iter.Seq2[int64, int64]) error {
+	if MissingDir(s) != nil {
+		if isEmpty(ranges) {
+			return nil
+		}
+		if err := s.awaitMount(ctx); err != nil {
+			return err
+		}
+	}
 	s.change.Lock()
 	defer s.change.Unlock()
 	owned := s.live()
@@ -41,6 +49,13 @@ func (s *Store) Save(ctx context.Context, ranges iter.Seq2[int64, int64]) error 
 		return s.end(s.live(), causeOf(err), err.Error())
 	}
 	return errors.Join(context.Cause(ctx), s.storeIfStale())
+}
+
+func isEmpty(ranges iter.Seq2[int64, int64]) bool {
+	for range ranges {
+		return false
+	}
+	return true
 }
 
 // causeOf returns the cause with which an error of a file ends snapshots.

@@ -31,7 +31,7 @@ func (snap *Snapshot) Info() Info {
 	if info.Ended == "" && snap.own != nil {
 		info.Bytes = snap.own.bytes()
 	}
-	if info.Ended == "" && snap.scratch != nil && snap.scratch.file != nil {
+	if info.Ended == "" && snap.scratch != nil {
 		info.Bytes += snap.scratch.file.bytes()
 	}
 	return info
@@ -105,7 +105,7 @@ func (snap *Snapshot) check(off, length int64) error {
 		return fmt.Errorf("%w: snapshot %s has the range %d..%d, not %d+%d",
 			syscall.EINVAL, info.Name, snap.released, info.Size, off, length)
 	}
-	return nil
+	return MissingDir(snap.store)
 }
 
 // locate returns the places of blocks of one region, in buf. Store.view and scratch.mu are held.

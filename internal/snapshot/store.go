@@ -30,14 +30,17 @@ type Config struct {
 	Protected func() bool
 	Changed   func() // called when a snapshot was taken, has ended or was deleted; must not block; may be nil
 	Now       func() time.Time
-	Log       *slog.Logger
+	// Uptime returns a time that setting the clock does not change; nil: Now never jumps.
+	Uptime func() time.Duration
+	Log    *slog.Logger
 }
 
 // Store has the snapshots of one resource on one node. It is safe for concurrent use. Locks are taken in the order
 // change, scratch.mu, view.
 type Store struct {
-	cfg  Config
-	list atomic.Pointer[[]*Snapshot] // oldest first; replaced under change, so that List never waits for I/O
+	cfg     Config
+	list    atomic.Pointer[[]*Snapshot] // oldest first; replaced under change, so that List never waits for I/O
+	missing atomic.Pointer[missingDir]  // nil: the files are open; replaced under change
 
 	change   sync.Mutex // held by everything that writes periods or the catalog; guards the fields below
 	lastID   uint64
@@ -65,10 +68,11 @@ type period struct {
 	file       *blockFile
 	mergedInto *period // has its blocks before the offset merged
 	merged     int64
+	shrinks    bool // the merge frees the slots of the blocks before that offset
 }
 
 // Open returns the Store with the snapshots that its catalog names. Snapshots with a missing or damaged file have
-// ended. Temporary ones are deleted. Snapshots can be read after Attach.
+// ended, unless their whole directory is missing. Temporary ones are deleted. Snapshots can be read after Attach.
 func Open(cfg Config) *Store {
 	cfg.Log = cmp.Or(cfg.Log, slog.Default())
 	if cfg.Now == nil {
@@ -76,6 +80,9 @@ func Open(cfg Config) *Store {
 	}
 	if cfg.Room == nil {
 		cfg.Room = func(string, int64) error { return nil }
+	}
+	if cfg.Protected == nil {
+		cfg.Protected = func() bool { return false }
 	}
 	if cfg.Changed == nil {
 		cfg.Changed = func() {}
@@ -113,7 +120,7 @@ func (s *Store) Close() error {
 	s.change.Lock()
 	defer s.change.Unlock()
 	for _, f := range s.release(s.live()) {
-		errs = append(errs, f.file.Close())
+		errs = append(errs, f.close())
 	}
 	s.past.closeSegment()
 	return errors.Join(errs...)
@@ -195,7 +202,7 @@ func (s *Store) admit(snap *Snapshot) error {
 	case !snap.retained() && name != rewindName && len(s.List()) >= MaxSnapshots:
 		return ErrLimit
 	}
-	return nil
+	return MissingDir(s)
 }
 
 // take begins a period for a new snapshot.

@@ -92,7 +92,7 @@ func TestTemporaryEndsWithTheProcess(t *testing.T) {
 	w.reopen()
 	w.awaitMerge()
 	must(t, hasContent(w.Get("named"), want))
-	if len(w.List()) != 1 || len(w.files()) != 3 {
+	if len(w.List()) != 1 || len(w.files()) != 4 {
 		t.Errorf("snapshots %v and files %v are left", w.List(), w.files())
 	}
 }
@@ -127,7 +127,7 @@ func TestOldestYieldsSpace(t *testing.T) {
 	w.reopen()
 	w.wantEnded("old", BySpace)
 	w.wantEnded("young", BySpace)
-	if len(w.files()) != 2 {
+	if len(w.files()) != 3 {
 		t.Errorf("files of ended snapshots are left: %v", w.files())
 	}
 }
@@ -298,6 +298,7 @@ func TestUnreadableCatalog(t *testing.T) {
 	must(t, err)
 	for _, bad := range []string{"", "{", `{"version": 2}`, strings.Replace(string(good), `"period": 1`, `"period": 7`, 1)} {
 		must(t, vfs.WriteFile(w.fs, path, []byte(bad), true))
+		must(t, vfs.WriteFile(w.fs, filepath.Join(stateDir, spareName), []byte(bad), true))
 		if w.reopen(); len(w.List()) > 0 {
 			t.Errorf("catalog %q gives %v", bad, w.List())
 		}
@@ -407,7 +408,10 @@ func TestDeletionSurvivesKillAndPowerCut(t *testing.T) {
 	var killed *crashfs.FS
 	w.fs.OnOp(func(c *crashfs.Cut) {
 		if killed == nil && fmt.Sprint(c.Op.Kind) == "syncdir" {
-			killed = c.KillState()
+			state := c.KillState()
+			if _, err := state.Lstat(filepath.Join(stateDir, catalogName)); err != nil {
+				killed = state
+			}
 		}
 	})
 	must(t, errors.Join(w.Delete("s"), w.Close()))

@@ -64,6 +64,8 @@ const (
 	GapRewind   Gap = "rewind"    // its positions are mixtures of two states
 	GapLostLog  Gap = "lost-log"  // the resource has continued without the end of a log
 	GapFile     Gap = "file"      // a kept log could not be written, or is damaged
+
+	GapNoDirectory Gap = "no-directory" // the log has gone on while the directory of the files was missing
 )
 
 // String returns the gap in words.
@@ -71,6 +73,7 @@ func (g Gap) String() string {
 	words, known := map[Gap]string{
 		GapDaily: "only daily points remain", GapFullSync: "full sync", GapResize: "resize", GapRewind: "rewind",
 		GapLostLog: "the end of a log was lost", GapFile: "a file was damaged or could not be written",
+		GapNoDirectory: "snapshot-dir was missing",
 	}[g]
 	if !known {
 		return string(g)
