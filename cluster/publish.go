@@ -144,6 +144,11 @@ func (w *worker) cleanUp(s *symlinktree.Snapshot) {
 		if err := w.deleteSnapshots(); err != nil {
 			w.Log.Error("cannot delete the snapshots", keyErr, err)
 		}
+		if link := schema.LastCopy.Of(w.Res, node); link.Exists(s) {
+			if err := t.Unlink(link.Path); err != nil {
+				w.Log.Error("cannot remove link", keyPath, link.Path, keyErr, err)
+			}
+		}
 		if err := errors.Join(w.Remove(w.file(schema.ResyncFile)), w.Remove(w.file(schema.WrittenFile)),
 			w.Remove(w.file(schema.LineageFile)), w.Remove(w.file(schema.LogAgesFile))); err != nil {
 			w.Log.Error("cannot remove a file", keyPath, w.Dir(), keyErr, err)

@@ -281,9 +281,8 @@ func TestVerifyTieWithAbsentMember(t *testing.T) {
 		v := newVerified(t, nil, "a", "b", "c")
 		a, b, c := v.nodes[0], v.nodes[1], v.nodes[2]
 		a.flip(5 << 20)
-		a.verify(schema.VerifyCompare, "a different odd, b equal, c equal")
 		c.stop()
-		a.verify(schema.VerifyRepair, "a different odd not-repaired, b different tie not-repaired, c skipped unreachable")
+		a.verify(schema.VerifyRepair, "a different tie not-repaired, b different tie not-repaired, c skipped unreachable")
 		if b.byteAt(5<<20) != 'A' {
 			t.Fatal("the primary has overwritten a right copy")
 		}
@@ -506,7 +505,7 @@ func TestVerifyMutants(t *testing.T) {
 	const dir = "cluster/internal/verifier/"
 	for name, p := range map[string]overlay.Patch{
 		"digests are not compared":       {File: dir + "plan_lead.go", Old: "a.Digest == b.Digest && ", New: ""},
-		"the odd primary repairs others": {File: dir + "judge.go", Old: "order.Mode == schema.VerifyForce && ", New: ""},
+		"the odd primary repairs others": {File: dir + "judge.go", Old: "preferred && order.Mode == schema.VerifyForce && ", New: "preferred && "},
 	} {
 		t.Run(name, func(t *testing.T) { testutil.Detects(t, p, "-run=TestVerifyFindsAndRepairs") })
 	}

@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"strings"
 	"testing"
+
+	"mars/internal/testkit/testutil"
 )
 
 // writeNoise overwrites the start of r0 on a primary.
@@ -83,4 +85,52 @@ func TestAdvicePast(t *testing.T) {
 			a.Adm("wait-cluster")
 		}, a, []string{"rewind-stuck"}},
 	})
+}
+
+// TestAdviceMissingDirectory: a member that starts without its snapshot-dir reports that, and goes on when it appears.
+func TestAdviceMissingDirectory(t *testing.T) {
+	dir := t.TempDir()
+	c, a, b := advisedPair(t, 4*mib, "--snapshot-dir="+dir)
+	b.Adm("set-retention", "r0", "1h")
+	b.Adm("snapshot", "r0", "kept")
+	want := b.content("r0@kept")
+	b.Stop()
+	tool(t, "mv", dir+"/r0.hostb", dir+"/away")
+	b.Start()
+	a.writeNoise(mib)
+	a.finds("snapshot-dir-missing", nil)
+	tool(t, "mv", dir+"/away", dir+"/r0.hostb")
+	Settle(a, b)
+	c.isFine()
+	same(t, "the snapshot", b.content("r0@kept"), want)
+}
+
+// TestAdviceLastCopy: a protected replica stays readable after its resource was deleted and created again. The end of its
+// protection does not harm the new resource.
+func TestAdviceLastCopy(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	c := poolCluster(t, []string{"limit=8M", "limit=8M"}, fastArgs...)
+	a, b := c.Nodes[0], c.Nodes[1]
+	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
+	data := a.fillDevice("r0", mib, 'A')
+	b.storesInPool(data)
+	b.Adm("set-retention", "r0", "1h")
+	b.Adm("set-protection", "r0", "on")
+	a.WaitFor("knows of the protection", func() bool { return a.Res("actual-hostb/protected") == "1" })
+	a.Adm("delete-resource", "r0", "--force")
+	a.Adm("create-resource", "r0", "--size=2M", "--on=hosta", "--copies=1")
+	a.fillDevice("r0", 2*mib, 'B')
+	b.Adm("wait-cluster")
+	b.finds("last-copy", func(p advice) bool { c.do(b, p.Next); return true })
+	wantSaid(b, 1, "protects its last copy", "invalidate", "r0")
+	b.Adm("snapshot", "r0", "rescue")
+	same(t, "the last copy", b.content("r0@rescue"), data)
+
+	b.Adm("set-protection", "r0", "off")
+	c.hasPoolDisks(1, 0)
+	b.WaitFor("knows the new resource", func() bool { return b.Res("size") == "2097152" })
+	data = a.fillDevice("r0", 2*mib, 'C')
+	b.Adm("join-resource", "r0", "--pool=fast")
+	b.storesInPool(data)
 }

@@ -345,7 +345,10 @@ func TestRewindAfterRepair(t *testing.T) {
 	equalDisks(t, image, a, disks)
 	b.Adm("down", "r0")
 	b.Adm("leave-resource", "r0", "--force")
-	a.WaitFor("has no record of the former member", func() bool { return a.Res("differed-hostb") == "" })
+	a.WaitFor("knows that hostb has left", func() bool { return a.Res("data-hostb") == "" })
+	if a.Res("differed-hostb") == "" {
+		t.Error("the record of the wrong past has not outlasted the membership")
+	}
 }
 
 // TestVerifyWithReleasedMember: a member of a released version is named and not waited for. It skips marks in replay, in

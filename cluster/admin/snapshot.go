@@ -94,7 +94,7 @@ func (c *Client) WithSnapshot(
 
 // Rehearse is WithSnapshot with a writable snapshot, and records the result of test for the status of the cluster: nil
 // has passed. An error with a method ExitCode() int, like that of package os/exec, is recorded with this code. Nothing is
-// recorded if ctx has ended, or the snapshot has.
+// recorded if ctx has ended, or the snapshot has. Where a failover would be refused, it records a failure without calling test.
 func (c *Client) Rehearse(ctx context.Context, res string, o Options, test func(context.Context, Snapshot) error) (Result, error) {
 	return c.onResource(ctx, "rehearse", res, rules.Access{}, o, func(limited context.Context, s *control.Session) error {
 		var failed error

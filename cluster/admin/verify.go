@@ -13,9 +13,11 @@ import (
 // VerifyOptions are the options of Verify. A large disk needs a longer Timeout than the default.
 type VerifyOptions struct {
 	Options
-	// Repair writes the content of the majority to the ranges that differ, and that of the primary where there is no
-	// majority. With Force the content of the primary also wins against a majority.
+	// Repair writes the content of the majority to the ranges that differ. Without a majority the copy that agrees with
+	// the log wins, or else the primary. With Force the content of the primary always wins.
 	Repair bool
+	// From names the member whose content always wins in a repair.
+	From string
 }
 
 // VerifyResult is the result of Verify. It is also valid with an error.
@@ -49,7 +51,7 @@ type Range struct {
 // has not taken part. After CodeTimeout the verify goes on.
 func (c *Client) Verify(ctx context.Context, res string, o VerifyOptions) (r VerifyResult, err error) {
 	r.Result, err = c.onResource(ctx, "verify", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
-		copies, err := operation.Verify(ctx, s, o.Repair)
+		copies, err := operation.Verify(ctx, s, o.Repair, o.From)
 		for _, one := range copies {
 			r.Copies = append(r.Copies, copyOf(one))
 		}

@@ -3,6 +3,7 @@ package plan
 import (
 	"mars/internal/growth"
 	"mars/internal/schema"
+	"mars/internal/verifystate"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -129,11 +130,14 @@ func Leftovers(s *symlinktree.Snapshot, r symlinktree.Resource, node string) (li
 		list = append(list, e.Path)
 	}
 	// A transition that was running when the tombstone arrived can have published more links.
-	for _, path := range []string{
+	verdicts := verifystate.Obsolete(s, r, node)
+	if schema.Size.Of(r).Read(s).Deleted {
+		verdicts = []string{schema.Verified.Of(r, node).Path, schema.Differed.Of(r, node).Path}
+	}
+	for _, path := range append([]string{
 		schema.Replay.Of(r, node).Path, schema.DiskSize.Of(r, node).Path, schema.SyncStatus.Of(r, node).Path,
 		schema.SyncPos.Of(r, node).Path, schema.VerifyStatus.Of(r, node).Path, schema.SyncSource.Of(r, node).Path,
-		schema.Verified.Of(r, node).Path, schema.Differed.Of(r, node).Path,
-	} {
+	}, verdicts...) {
 		if _, ok := s.Get(path); ok {
 			list = append(list, path)
 		}

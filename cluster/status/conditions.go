@@ -90,6 +90,10 @@ var Conditions = []Condition{
 		"{member} gets no new data, and the members keep their logs for it. Make room or change the order; " +
 			"the action lets {member} follow, which can end moments",
 		"marsadm set-protection {res} off", "{member}"},
+	{"last-copy", Warning, "", "{res} was deleted on the other nodes, and {host} protects its last copy",
+		"{host} gets no new data, and its past does not expire. Copy what you need from marsadm snapshot; " +
+			"marsadm set-protection {res} off completes the deletion",
+		"marsadm timeline {res}", "{host}"},
 
 	// Pools
 	{"pool-broken", Warning, "", "{host} cannot use its pool {pool}: {cause}",
@@ -110,7 +114,7 @@ var Conditions = []Condition{
 		"the pools have disks of {size} for {device}, but the command has not finished",
 		"the new space is not used", "{command}", "{host}"},
 	{"move-unfinished", Warning, "", "the move of {res} from {from} to {to} has not finished",
-		"both nodes keep a replica", "marsadm move {res} {from} {to}", "{host}"},
+		"both nodes keep a replica{hint}", "marsadm move {res} {nodes}", "{host}"},
 
 	// Membership
 	{"not-in-cluster", Critical, "", "{host} is not in the cluster: it has left, or was taken out while it was away",
@@ -430,8 +434,8 @@ var Conditions = []Condition{
 			"The action writes the content of the majority to these ranges",
 		"marsadm verify --repair {res}", "{host}"},
 	{"copies-differ", Critical, "", "the copies of {members} differ in {ranges}, and no majority tells which one is right",
-		"a handover changes the data there. The action keeps the content of the primary {primary}. " +
-			"To keep that of another member, make it primary first",
+		"a handover changes the data there. The action keeps the copy that agrees with the log, or else that of the primary " +
+			"{primary}. To keep that of another member, add --from HOST",
 		"marsadm verify --repair {res}", "{host}"},
 	{"copy-unreadable", Critical, "", "the copy of {member} {defect}",
 		"applications get I/O errors there while {member} is primary. The action writes these ranges again from " +
@@ -464,6 +468,10 @@ var Conditions = []Condition{
 	{"retention-short", Warning, "", "{member} keeps less of the past than {wanted}: {cause}",
 		"{range}. Replication is not affected. Give it more space, or set another retention, which also ends this warning",
 		"marsadm timeline {res}", "{member}"},
+	{"snapshot-dir-missing", Critical, "", "{member} cannot open its snapshots and its past: {cause}",
+		"writes to its disk wait until two minutes after the start of marsd. Then they end the snapshots and the past, " +
+			"unless these are protected",
+		"findmnt", "{member}"},
 	{"retention-damaged", Warning, "", "{member} has lost a part of the past: {cause}",
 		"{range}. Replication is not affected. The warning ends when that part would have expired, " +
 			"or with another retention",

@@ -28,7 +28,7 @@ type finder struct {
 func (c *Context) Findings(r *Report) []Finding {
 	x := &finder{c: c, r: r, reported: make(map[string]bool)}
 	x.broken(r.Broken)
-	if x.membership() || x.daemon() {
+	if x.membership() || x.daemon() || x.lastCopy() {
 		return x.findings
 	}
 	causes := []func() bool{x.replacedMachine, x.sizeMissing, x.olderRelease, x.primaryDisk, x.disk, x.otherDisk,

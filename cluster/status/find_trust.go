@@ -83,3 +83,8 @@ func (x *finder) protectionHoldsOn(member string) *Finding {
 	}
 	return x.add("protection-holds", source.Link(message.KeyProtected), "member", member, "cause", m.Reason.Arg(message.Cause))
 }
+
+// lastCopy reports that the host keeps a deleted resource. The links of the other members are out of date then.
+func (x *finder) lastCopy() bool {
+	return trust.KeepsDeleted(x.c.Tree, x.res(), x.r.Host) && x.add("last-copy", schema.LastCopy.Of(x.res(), x.r.Host).Path) != nil
+}

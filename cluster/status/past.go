@@ -84,6 +84,8 @@ func (x *finder) past() {
 		name := "retention-damaged"
 		if cause := snapshot.Cause(t.Short); cause == snapshot.BySpace || cause == snapshot.ByMaxSize || cause == snapshot.ByLimit {
 			name = "retention-short"
+		} else if t.Short == string(timeline.GapNoDirectory) {
+			name = "snapshot-dir-missing"
 		}
 		x.add(name, schema.Retained.Of(x.res(), t.Host).Path, "member", t.Host, "cause", t.Problem,
 			"wanted", timeline.SpanText(time.Duration(t.Keep)*time.Second), "range", "it has "+t.reach())

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"mars/internal/input"
+	"mars/internal/loss"
 	"mars/internal/pool"
 	"mars/internal/schema"
 	"mars/internal/volume"
@@ -69,7 +70,7 @@ func (x *finder) placement() (found bool) {
 		case !joined:
 			x.add("pool-disk-awaited", link, "member", host, "pool", replica.Pool)
 		case replica.Replaces != "" && x.c.Consistent(host, false):
-			x.add("move-unfinished", link, "from", replica.Replaces, "to", host)
+			x.unfinishedMove(replica)
 		}
 	}
 	if len(x.findings) == before {
@@ -101,4 +102,13 @@ func (x *finder) diskOrder() {
 	if isNew || order.Start == 0 {
 		x.add("pool-order-unfinished", link.Path, "device", device, "size", size, "command", command)
 	}
+}
+
+// unfinishedMove advises to finish a move, or to cancel it if its end would lose data.
+func (x *finder) unfinishedMove(to schema.PlacedReplica) {
+	nodes, hint := to.Replaces+" "+to.Host, ""
+	if lost := loss.Of(x.c.Tree, x.res(), loss.Replacement(to), x.c.Real); len(lost) > 0 {
+		nodes, hint = to.Host+" "+to.Replaces, ". The action cancels the move, because its end would lose "+lost.String()
+	}
+	x.add("move-unfinished", schema.Placed.Of(x.res()).Path, "from", to.Replaces, "to", to.Host, "nodes", nodes, "hint", hint)
 }

@@ -69,6 +69,12 @@ func (c *Context) Verify() *verifystate.Report {
 	return r
 }
 
+// differs reports whether verify has found the copy of a member different or unreadable.
+func (c *Context) differs(member string) bool {
+	return schema.Verified.Of(c.Resource(), member).Get(c.Tree).Defect.Kind != "" &&
+		c.defectReport(verifystate.Verdicts(c.Tree, c.Resource(), Members(c.Tree, c.Res))[member].Defect) != nil
+}
+
 // unprovenFor returns for how many seconds a scheduled verify could have proven a copy equal, and has not.
 func (c *Context) unprovenFor(member string, v schema.VerifyVerdict) float64 {
 	r := c.Resource()
@@ -202,6 +208,7 @@ var verifyReasons = map[schema.VerifyReason]string{
 	schema.ReasonStalled:      "it made no progress",
 	schema.ReasonFailed:       "an error occurred",
 	schema.ReasonReplaced:     "its disk was accepted without a comparison",
+	schema.ReasonCopied:       "it was copied from a copy that differs",
 	schema.ReasonAlone:        "no other sound copy took part",
 	schema.ReasonNotRepaired:  "the repair has failed",
 }

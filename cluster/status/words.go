@@ -95,6 +95,9 @@ func (c *Context) diskWord(host string) string {
 		}
 		return "InConsistent"
 	}
+	if c.differs(host) {
+		return "Differs"
+	}
 	if a.WorkRest() > 0 {
 		if w := behind(); w != "" {
 			return w

@@ -15,7 +15,8 @@ func main() {
 	// A command runs so briefly that less garbage collection is worth more than the memory.
 	debug.SetGCPercent(400)
 	ctx, end := untilSignal(context.Background())
-	code := adm.Run(ctx, os.Args[1:], os.Stdout, os.Stderr, adm.Env{Terminal: isTerminal(os.Stderr), OutTerminal: isTerminal(os.Stdout)})
+	env := adm.Env{InTerminal: isTerminal(os.Stdin), Terminal: isTerminal(os.Stderr), OutTerminal: isTerminal(os.Stdout)}
+	code := adm.Run(ctx, os.Args[1:], os.Stdout, os.Stderr, env)
 	end()
 	os.Exit(code)
 }

@@ -52,6 +52,8 @@ type TimelineState struct {
 	Bytes   int64       `json:"bytes"`
 	Short   string      `json:"short,omitempty"` // the code of the cause why it is shorter than wanted
 	Why     string      `json:"why,omitempty"`   // ... and the cause in words
+
+	Discarded bool `json:"discarded,omitempty"` // it has moments of a discarded branch
 }
 
 // Policy returns the policy that the member applies.
@@ -151,4 +153,7 @@ type RewindResult struct {
 
 	Written int64  `json:"written"` // bytes that have differed
 	Before  string `json:"before"`  // the position before the rewind; "": it lies inside another one
+
+	Risk   string `json:"risk,omitempty"`   // why the source refuses the rewind without --force
+	Digest string `json:"digest,omitempty"` // of what the rewind would write; only if the primary has asked for it
 }

@@ -50,6 +50,10 @@ type PlacedReplica struct {
 	ID       string `json:"id"`                 // random; part of the names of its disks
 	Replaces string `json:"replaces,omitempty"` // the member that an unfinished move takes out
 	Left     bool   `json:"left,omitempty"`     // the host has left the resource, and does not join by itself again
+
+	// These belong to an unfinished move.
+	Retention string `json:"retention,omitempty"` // of the old replica, which the new one begins with
+	Forced    bool   `json:"forced,omitempty"`    // the loss of the snapshots and the past of the old replica is accepted
 }
 
 // On returns the replica of a host.
@@ -84,4 +88,6 @@ type ReleasedDisks struct {
 	Host    string `json:"host"`
 	Pool    string `json:"pool"`
 	Problem string `json:"problem,omitempty"` // why Host has not deleted them
+	// Only limits the order to some disks of a replica: its ID, and the token of each further disk, with blanks between.
+	Only string `json:"only,omitempty"`
 }

@@ -37,6 +37,8 @@ var (
 	Protect = ofMember("resource-R/local-H/protected", onOff, by("set-protection"), 0,
 		"no order of another node ends the past or a snapshot of R on H")
 	Protected = ofMember("resource-R/actual-H/protected", boolean, marsd, Ours, "H protects its past of R")
+	LastCopy  = ofMember("resource-R/local-H/last-copy", boolean, marsdAnd("set-protection"), 0,
+		"another node has deleted R. H ignores the links of a new resource of that name while it protects its past")
 
 	AllowedUnits = ofMember("resource-R/local-H/units", list, marsdAnd("set-systemd-unit"), 0,
 		"the units that H starts and stops for R although it has no template for them")

@@ -10,8 +10,8 @@ var (
 	VerifyRunning = ofResource("resource-R/verify-run", verifyRun, marsd, Ours,
 		"the order that the primary carries out or has finished last. Members read RANGES, or everything, at the mark with the token MARK")
 	Verified = ofMember("resource-R/verified-H", verifyVerdict, marsd, Ours|Expires,
-		"what the primary has concluded about the copy of H, when that was last proven equal, and where it is known to differ. H deletes "+
-			"the link when a sync begins that compares the whole disk")
+		"what the primary has concluded about the copy of H, when that was last proven equal, and where it is known to differ. A sync that "+
+			"compares the whole disk replaces it by the difference of the primary. A difference stays when H leaves")
 	Differed = ofMember("resource-R/differed-H", position, marsd, Ours|Expires,
 		"the moments of H before this position can have wrong content, because a verify has found its copy different")
 	VerifyScanning = ofMember("resource-R/actual-H/verify-scan", verifyScan, marsd, Ours,

@@ -35,7 +35,7 @@ func (m VerifyMode) Repairs() bool { return m == VerifyRepair || m == VerifyForc
 type VerifyOrder struct {
 	Token VerifyToken
 	Mode  VerifyMode
-	Host  string // the primary at the time of the order; its content wins a tie, also after a handover
+	Host  string // the primary at the time of the order, or the member that it names; its content wins a tie, also after a handover
 }
 
 func (o VerifyOrder) String() string { return joinFields(o.Token, o.Mode, o.Host) }
@@ -99,6 +99,7 @@ const (
 	ReasonStalled      VerifyReason = "stalled"
 	ReasonFailed       VerifyReason = "failed"
 	ReasonReplaced     VerifyReason = "replaced"
+	ReasonCopied       VerifyReason = "copied"
 	ReasonAlone        VerifyReason = "alone"
 	ReasonNotRepaired  VerifyReason = "not-repaired"
 )

@@ -13,12 +13,24 @@ import (
 type Member struct {
 	Name    string
 	Digests io.Reader // the content of its digest file
+	// Vote returns how the member counts in a chunk; nil: as Independent.
+	Vote func(Range) Vote
 }
+
+// Vote tells how much the content of a member counts for the majority.
+type Vote int
+
+// The votes.
+const (
+	Independent Vote = iota // the member has a vote of its own
+	Shared                  // such members can be copies of each other, so those with equal content have one vote together
+	Suspect                 // the content was found wrong before; it only decides between equal numbers of votes
+)
 
 // Difference is a range in which the members are not proven equal.
 //
-// The majority is more than half of the members that can read the range. So if one of two members cannot read it, the
-// other one is the majority.
+// The majority is more than half of the votes of the members that can read the range. So if one of two members cannot
+// read it, the other one is the majority.
 type Difference struct {
 	Range
 	Bytes      int64    // of the chunks that differ or are unreadable; less than Len if ranges were joined
@@ -126,17 +138,9 @@ func (c *cursor) take(off int64) entry {
 // attribute finds the majority for one chunk, of which chunks has the entry of each member.
 func attribute(members []Member, chunks []entry, r Range) Difference {
 	d := Difference{Range: r, Bytes: r.Len}
+	votes, total := countVotes(members, chunks, r)
 	for i, m := range members {
-		readable, same := 0, 0
-		for _, other := range chunks {
-			if !other.unreadable {
-				readable++
-				if other == chunks[i] {
-					same++
-				}
-			}
-		}
-		if 2*same > readable {
+		if 2*votes[chunks[i]] > total {
 			d.Good = append(d.Good, m.Name)
 		} else {
 			d.Odd = append(d.Odd, m.Name)
@@ -146,6 +150,30 @@ func attribute(members []Member, chunks []entry, r Range) Difference {
 		}
 	}
 	return d
+}
+
+// countVotes returns the weight of each content of a chunk, and the sum of the weights.
+func countVotes(members []Member, chunks []entry, r Range) (votes map[entry]int, total int) {
+	type group struct {
+		content entry
+		vote    Vote
+	}
+	votes, counted := make(map[entry]int), make(map[group]bool)
+	for i, m := range members {
+		g, weight := group{content: chunks[i]}, len(members)+1
+		if m.Vote != nil {
+			g.vote = m.Vote(r)
+		}
+		if chunks[i].unreadable || g.vote != Independent && counted[g] {
+			continue
+		}
+		if counted[g] = true; g.vote == Suspect {
+			weight = 1
+		}
+		votes[g.content] += weight
+		total += weight
+	}
+	return votes, total
 }
 
 // Join shortens a list of differences to at most limit, and overwrites it. It joins neighbours with the same members

@@ -144,7 +144,7 @@ func (r *replica) digests(t testing.TB, job Job) (Summary, []byte) {
 func compareFiles(files ...[]byte) ([]Difference, error) {
 	var members []Member
 	for i, f := range files {
-		members = append(members, Member{string(rune('a' + i)), bytes.NewReader(f)})
+		members = append(members, Member{Name: string(rune('a' + i)), Digests: bytes.NewReader(f)})
 	}
 	return Compare(context.Background(), members)
 }

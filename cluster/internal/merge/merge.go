@@ -115,6 +115,9 @@ func (m *Merger) Merge(ctx context.Context, b Batch) (result Result, err error) 
 	var entries, logs, heartbeats []symlinktree.Entry
 	for i := range received {
 		link := &received[i]
+		if !m.keepLastCopy(link) {
+			continue
+		}
 		if !limit.allows(link) || !auth.accepts(link, b.Entries[i]) { // in this order, so that no proof is kept in vain
 			continue
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/symlinktree"
 )
 
@@ -35,6 +36,19 @@ func (m *Merger) keepProtected(link *incoming) bool {
 	_, live := m.tree.Get(link.Path)
 	harms := link.IsDeleted() && live || !link.IsDeleted() && link.at.Row == schema.Deleted.Row
 	if !harms || !m.isProtected(link.at) {
+		return true
+	}
+	if r := link.at.Res; link.at.Row == schema.Deleted.Row && !link.IsDeleted() && link.Stamp > schema.Disk.Of(r, m.cfg.Node).Read(m.tree).Stamp {
+		m.put(schema.LastCopy.Of(r, m.cfg.Node).To(true))
+	}
+	m.Recheck(link.from.Name(), path.Dir(link.Path))
+	return false
+}
+
+// keepLastCopy refuses the links of a new resource while this node protects a deleted one of that name. Their size and
+// logs do not belong to its replica. The orders for its pool arrive, so that it can answer them.
+func (m *Merger) keepLastCopy(link *incoming) bool {
+	if link.at.Res == "" || link.IsDeleted() || link.at.Row == schema.Release.Row || !trust.KeepsDeleted(m.tree, link.at.Res, m.cfg.Node) {
 		return true
 	}
 	m.Recheck(link.from.Name(), path.Dir(link.Path))

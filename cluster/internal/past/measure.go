@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"mars/device"
 	"mars/internal/schema"
@@ -73,24 +74,33 @@ func (w limitedWriter) Write(p []byte) (int, error) {
 	return w.Buffer.Write(p)
 }
 
-// sources returns the members that keep the past: this node first, and backup nodes last, because they are trusted least.
+// sources returns the members that keep the past: this node first, then the other members, then backup nodes, which
+// are trusted less. Members that hold their replay back come last, because a query waits for them.
 func (w *rewinder) sources() []string {
 	s := w.r.Links()
-	var list, backups []string
+	var list, backups, held []string
 	for _, m := range symlinktree.Members(s, w.r.Res) {
 		switch {
 		case m == w.r.Node || !schema.Retained.Of(w.r.Res, m).Exists(s):
+		case w.holdsBack(m):
+			held = append(held, m)
 		case trust.MaySupply(s, w.r.Res, m):
 			list = append(list, m)
 		default:
 			backups = append(backups, m)
 		}
 	}
-	list = append(list, backups...)
+	list = slices.Concat(list, backups, held)
 	if w.store.On() {
 		return append([]string{w.r.Node}, list...)
 	}
 	return list
+}
+
+// holdsBack reports whether another member has paused or delayed its replay.
+func (w *rewinder) holdsBack(m string) bool {
+	s, r := w.r.Links(), w.r.Res
+	return m != w.r.Node && (!schema.Connect.Of(r, m).Get(s) || !schema.AllowReplay.Of(r, m).Get(s) || schema.ReplayDelay.Of(r, m).Get(s) > 0)
 }
 
 // ask writes the answer of a member to out.

@@ -96,9 +96,9 @@ func (t *retainer) step() time.Duration {
 func (t *retainer) applyPolicy() error {
 	policy, set := t.link().Lookup(t.r.Tree)
 	if plan.HasLeft(t.r.Links(), t.r.Res, t.r.Node) {
-		points := t.store.Timeline().Points
+		now, points := t.store.ExpiryTime(), t.store.Timeline().Points
 		if len(points) == 0 ||
-			t.cfg.Now().AddDate(0, 0, -policy.Daily).After(
+			now.AddDate(0, 0, -policy.Daily).After(
 				points[len(points)-1].Taken.Add(policy.Keep+snapshot.Interval(timeline.Policy(policy)))) {
 			set = false
 		}
@@ -189,6 +189,7 @@ func stateOf(line timeline.Timeline, problem error, now time.Time) (s schema.Tim
 	stamp := func(t time.Time) symlinktree.Stamp { return symlinktree.Stamp(t.UnixNano()) }
 	s = schema.TimelineState{Keep: int64(line.Policy.Keep / time.Second), Daily: line.Policy.Daily,
 		MaxSize: line.Policy.MaxSize, Growing: line.Growing(), Bytes: line.Bytes}
+	s.Discarded = slices.ContainsFunc(line.Points, func(p timeline.Point) bool { return !p.Discarded.IsZero() })
 	if ranges := line.Ranges(); len(ranges) > 0 {
 		last := ranges[len(ranges)-1]
 		s.Oldest, s.From, s.To = stamp(ranges[0].From.Time), stamp(last.From.Time), stamp(last.To.Time)

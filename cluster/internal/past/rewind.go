@@ -204,6 +204,10 @@ func (w *rewinder) rewind(
 	if result, err = w.measure(ctx, eng, r.Moment, r.Order != schema.OrderRewind); err != nil || r.Order == schema.OrderMeasure {
 		return result, err
 	}
+	progress("marsd compares the moment with the other members")
+	if result, err = w.confirm(ctx, result, r.Order != schema.OrderRewind); err != nil {
+		return result, err
+	}
 	wasOpen, prefix := w.Unfinished(), snapshot.BeginRewind
 	if wasOpen {
 		result.Before, prefix = "", snapshot.ContinueRewind // the present content is a mixture

@@ -27,10 +27,12 @@ type query struct {
 	Since  logfile.Position // of the primary; the member has to reach it first
 	Token  string           // of the mark at Since that has begun a rewind; "": only the amount is wanted
 	Force  bool             // the space of the member does not matter
+	Digest bool             // the amount comes with a digest
 }
 
 func (q query) values() url.Values {
-	return url.Values{"moment": {q.Moment}, "since": {q.Since.String()}, "token": {q.Token}, "force": {fmt.Sprint(q.Force)}}
+	return url.Values{"moment": {q.Moment}, "since": {q.Since.String()}, "token": {q.Token}, "force": {fmt.Sprint(q.Force)},
+		"digest": {fmt.Sprint(q.Digest)}}
 }
 
 // Serve answers the query of a primary: with a schema.RewindResult, or during a rewind with the stream of the moment.
@@ -43,7 +45,8 @@ func (p *Past) Serve(ctx context.Context, values url.Values, mayMark bool, w io.
 	if err != nil {
 		return err
 	}
-	return p.serve(ctx, query{values.Get("moment"), since, values.Get("token"), values.Get("force") == "true"}, w)
+	return p.serve(ctx, query{Moment: values.Get("moment"), Since: since, Token: values.Get("token"),
+		Force: values.Get("force") == "true", Digest: values.Get("digest") == "true"}, w)
 }
 
 func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
@@ -70,22 +73,38 @@ func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
 	if q.Token != "" {
 		return send(ctx, snap, device.LayoutOf(eng), w)
 	}
+	result, err := p.describe(ctx, eng, snap, q)
+	if err != nil {
+		return err
+	}
+	return json.NewEncoder(w).Encode(result)
+}
+
+// describe returns the amount of a rewind to a snapshot. Unless the query is forced, it fails if the rewind does not fit.
+func (p *Past) describe(ctx context.Context, eng *device.Engine, snap *snapshot.Snapshot, q query) (schema.RewindResult, error) {
 	info := snap.Info()
 	result := schema.RewindResult{Source: p.r.Node, At: info.At.String(), Time: info.Time, Size: info.Size}
-	err = changes(ctx, snap, device.LayoutOf(eng), func(f frame) error {
+	err := changes(ctx, snap, device.LayoutOf(eng), func(f frame) error {
 		if f.Kind == kindData {
 			result.Data += f.Len
 			return nil
 		}
 		return eachWithData(ctx, eng, f.Off, f.Off+f.Len, func(_, length int64) error { result.Zeroes += length; return nil })
 	})
-	if err == nil && !q.Force {
-		err = p.checkRoom(result)
+	if err == nil && q.Digest {
+		result.Digest, err = digestOf(ctx, eng, snap)
 	}
 	if err != nil {
-		return err
+		return result, err
 	}
-	return json.NewEncoder(w).Encode(result)
+	risk := p.checkRoom(result)
+	if err := p.store.CheckMaxSize(snap, result.Data+result.Zeroes); err != nil {
+		risk = fmt.Errorf("the rewind can push its target and its undo out of the past of %s (--force accepts that): %w", p.r.Node, err)
+	}
+	if risk != nil && q.Force {
+		result.Risk, risk = risk.Error(), nil
+	}
+	return result, risk
 }
 
 // checkRoom returns an error if this member may lose snapshots during a rewind. It saves what the rewind overwrites, and
@@ -101,6 +120,7 @@ func (p *Past) checkRoom(r schema.RewindResult) error {
 // here since a moment are all that differ.
 func (p *Past) reach(ctx context.Context, q query) error {
 	var last logfile.Position
+	begin := time.Now()
 	for moved := time.Now(); ; wait.Sleep(ctx, p.cfg.Poll/minPause/5) {
 		eng, err := p.consistentEngine()
 		if err == nil {
@@ -116,6 +136,8 @@ func (p *Past) reach(ctx context.Context, q query) error {
 			return nil
 		case protection.Text != "":
 			return fmt.Errorf("it stands still to protect its past; copy from marsadm snapshot --at there, or see marsadm why %s", p.r.Res)
+		case q.Digest && time.Since(begin) > witnessPolls*p.cfg.Poll:
+			return errors.New("it lags")
 		case at != last:
 			last, moved = at, time.Now()
 		case time.Since(moved) > p.cfg.Patience:

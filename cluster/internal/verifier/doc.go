@@ -13,7 +13,9 @@
 //   - All state that a run needs is in links, snapshots and digest files. A member resumes after a restart, and a new
 //     primary continues the run, with another mark if the first one is not in its history.
 //   - No member holds a run up for longer than Config.Patience without making progress.
-//   - A repair writes the content of the majority where there is one, unless the order forces another.
+//   - A repair writes the content of the majority where there is one, unless the order forces another. Without a
+//     majority, the copy that agrees with the log of the primary wins.
+//   - A copy that was found wrong, and the copies that were made from it, never outvote a sound one.
 //   - A removed volume is never a difference. If it is removed while members read it, they read again at another mark.
 //   - Without a run there is no snapshot, file or goroutine.
 //

@@ -17,15 +17,14 @@ func judge(run schema.VerifyRun, c census, diffs []verify.Difference, before ver
 		return judgeRecheck(run, c, diffs, before)
 	}
 	after, names := make(verdicts), c.names()
-	// Copies that have differed from the majority do not clear each other while that majority is absent.
-	allOdd := len(c.absent) > 0 && !slices.ContainsFunc(names, func(m string) bool { return before[m].Defect.Kind != schema.DefectOdd })
+	oneSided := isOneSided(c, before)
 	proven := false
 	for _, m := range names {
 		v := schema.VerifyVerdict{Order: run.Order.Token, Equal: before[m].Equal}
 		switch defect, compared := defectOf(m, names, diffs, run.Mark); {
 		case defect.Kind != "":
 			v.Outcome, v.Defect = schema.CopyDifferent, keepOdd(defect, before[m].Defect, c)
-		case !compared || allOdd:
+		case !compared || oneSided:
 			v.Outcome, v.Defect, v.Reason = schema.CopyUnproven, before[m].Defect, schema.ReasonAlone
 		default:
 			v.Outcome, v.Equal, proven = schema.CopyEqual, run.Began, true
@@ -41,6 +40,16 @@ func judge(run schema.VerifyRun, c census, diffs []verify.Difference, before ver
 			Defect: old.Defect, Reason: a.reason, Detail: a.detail}
 	}
 	return after
+}
+
+// isOneSided reports whether all participants have differed from copies that are absent now. Then they do not clear
+// each other.
+func isOneSided(c census, before verdicts) bool {
+	absentTie := slices.ContainsFunc(c.absent, func(a absentee) bool { return before[a.name].Defect.Kind == schema.DefectTie })
+	return len(c.absent) > 0 && !slices.ContainsFunc(c.names(), func(m string) bool {
+		kind := before[m].Defect.Kind
+		return kind != schema.DefectOdd && (kind != schema.DefectTie || !absentTie)
+	})
 }
 
 // judgeRecheck is judge after a repair. Only the repaired ranges were read, so a copy is equal only if the first
@@ -124,6 +133,8 @@ func sources(order schema.VerifyOrder, node string, participants []string, d ver
 	switch {
 	case preferred && order.Mode == schema.VerifyForce && !slices.Contains(d.Good, order.Host):
 		return []string{order.Host}
+	case order.Mode == schema.VerifyForce && !slices.Contains(participants, order.Host):
+		return nil // the others must not overwrite the member that was named as right
 	case slices.Contains(d.Good, node):
 		return append([]string{node}, slices.DeleteFunc(slices.Clone(d.Good), func(m string) bool { return m == node })...)
 	case len(d.Good) > 0:

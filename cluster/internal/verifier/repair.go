@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"mars/cluster/history"
@@ -12,6 +13,7 @@ import (
 	"mars/internal/schema"
 	"mars/internal/trust"
 	"mars/internal/verify"
+	"mars/internal/volume"
 	"mars/logfile"
 	"mars/transport"
 )
@@ -19,32 +21,77 @@ import (
 // repairPiece is how much a repair logs before it looks at the space and the rate again.
 const repairPiece = 16 << 20
 
+// piece is a part of a difference that a repair logs at once.
+type piece struct {
+	verify.Range
+	from   []string // see sources
+	rivals []string // without a majority: the other members, which win where they agree with the log
+}
+
+// planRepair divides the differences into pieces. node is the primary, and l its layout.
+func planRepair(order schema.VerifyOrder, node string, l volume.Layout, c census, diffs []verify.Difference) (list []piece) {
+	for _, d := range diffs {
+		p := piece{from: sources(order, node, c.names(), d, len(diffs) >= verify.MaxDifferences, len(c.absent) > 0)}
+		if len(d.Good) == 0 && len(p.from) > 0 && order.Mode != schema.VerifyForce {
+			p.rivals = slices.DeleteFunc(c.names(), func(m string) bool { return m == p.from[0] || slices.Contains(d.Unreadable, m) })
+		}
+		for _, s := range withoutHoles(l, schema.Span(d.Range)) { // a member can still have a disk there
+			for off, end := s.Off, s.Off+s.Len; off < end; off += repairPiece {
+				p.Range = verify.Range{Off: off, Len: min(repairPiece, end-off)}
+				list = append(list, p)
+			}
+		}
+	}
+	return list
+}
+
+// contested returns the ranges of the first pieces with rivals, up to maxLoggedBytes.
+func contested(pieces []piece) (list []verify.Range) {
+	var bytes int64
+	for _, p := range pieces {
+		if len(p.rivals) == 0 {
+			continue
+		}
+		if bytes += p.Len; bytes > maxLoggedBytes {
+			break
+		}
+		list = append(list, p.Range)
+	}
+	return list
+}
+
+// repairer is one call of repair.
+type repairer struct {
+	*env
+	eng    *device.Engine
+	mark   schema.VerifyToken
+	failed map[string]error // members that are not asked again
+	logged *loggedSectors
+}
+
 // repair logs the right content of the ranges that differ. It goes on after a range without a source, and returns the
 // first error.
 func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs []verify.Difference) (first error) {
-	eng := e.r.Engine()
-	if eng == nil {
+	r := repairer{e, e.r.Engine(), run.Mark, make(map[string]error), newLoggedSectors(nil)}
+	if r.eng == nil {
 		return errDetached
 	}
-	failed := make(map[string]error) // members that are not asked again
-	for _, d := range diffs {
-		from := sources(run.Order, e.r.Node, c.names(), d, len(diffs) >= verify.MaxDifferences, len(c.absent) > 0)
-	difference:
-		for _, s := range withoutHoles(device.LayoutOf(eng), schema.Span(d.Range)) { // a member can still have a disk there
-			for off, end := s.Off, s.Off+s.Len; off < end; off += repairPiece {
-				if err := cmp.Or(context.Cause(ctx), e.cfg.Room()); err != nil {
-					return err
-				}
-				piece := verify.Range{Off: off, Len: min(repairPiece, end-off)}
-				if err := e.rewrite(ctx, eng, run.Mark, piece, from, failed); err != nil {
-					first = cmp.Or(first, fmt.Errorf("repair offset %d: %w", off, err))
-					break difference
-				}
-				if rate := e.cfg.Shared.share(); rate > 0 {
-					if err := pause(ctx, time.Duration(piece.Len)*time.Second/time.Duration(rate)); err != nil {
-						return err
-					}
-				}
+	pieces := planRepair(run.Order, e.r.Node, device.LayoutOf(r.eng), c, diffs)
+	for i, p := range pieces {
+		if len(p.rivals) > 0 && !slices.Contains(r.logged.ranges, p.Range) {
+			r.logged = e.readLogs(ctx, contested(pieces[i:]))
+		}
+		if err := cmp.Or(context.Cause(ctx), e.cfg.Room()); err != nil {
+			return err
+		}
+		if !device.LayoutOf(r.eng).HasVolumeIn(p.Off, p.Len) {
+			continue // its volume was removed meanwhile
+		}
+		if err := r.rewrite(ctx, p); err != nil {
+			first = cmp.Or(first, fmt.Errorf("repair offset %d: %w", p.Off, err))
+		} else if rate := e.cfg.Shared.share(); rate > 0 {
+			if err := pause(ctx, time.Duration(p.Len)*time.Second/time.Duration(rate)); err != nil {
+				return err
 			}
 		}
 	}
@@ -52,28 +99,47 @@ func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs 
 }
 
 // rewrite logs a piece with the content of the first source that can deliver it.
-func (e *env) rewrite(ctx context.Context, eng *device.Engine, mark schema.VerifyToken, piece verify.Range,
-	from []string, failed map[string]error,
-) error {
+func (r *repairer) rewrite(ctx context.Context, p piece) error {
 	err := errors.New("no majority tells the right content; if a member was not compared, bring it back, " +
-		"or add --force to keep the content of the primary")
-	for _, m := range from {
-		switch {
-		case m == e.r.Node:
-			err = eng.Rewrite(ctx, piece.Off, piece.Len, nil)
-		case failed[m] != nil:
-			err = failed[m]
-		default:
-			err = eng.Rewrite(ctx, piece.Off, piece.Len, func(ctx context.Context, p []byte, off int64, since logfile.Position) error {
-				failed[m] = e.readMember(ctx, m, mark, p, off, since)
-				return failed[m]
-			})
-		}
+		"or name the right member with --from")
+	for _, m := range p.from {
+		err = r.eng.Rewrite(ctx, p.Off, p.Len, func(ctx context.Context, data []byte, off int64, since logfile.Position) error {
+			if err := r.read(ctx, m, data, off, since); err != nil {
+				return err
+			}
+			return r.correct(ctx, p.rivals, data, off, since)
+		})
 		if err == nil {
 			return nil
 		}
 	}
 	return err
+}
+
+// correct replaces the sectors of data that the log contradicts by those of a rival that agrees with the log.
+func (r *repairer) correct(ctx context.Context, rivals []string, data []byte, off int64, since logfile.Position) error {
+	for _, m := range rivals {
+		if r.logged.contradicted(data, off) == nil {
+			break
+		}
+		other := make([]byte, len(data))
+		if err := r.read(ctx, m, other, off, since); err != nil {
+			return err
+		}
+		r.logged.correct(data, other, off)
+	}
+	return nil
+}
+
+// read reads from this node or from another member.
+func (r *repairer) read(ctx context.Context, m string, p []byte, off int64, since logfile.Position) error {
+	if m == r.r.Node {
+		return r.eng.ReadAt(p, off)
+	}
+	if r.failed[m] == nil {
+		r.failed[m] = r.readMember(ctx, m, r.mark, p, off, since)
+	}
+	return r.failed[m]
 }
 
 // readMember reads from a member that has replayed the log up to since. It tries for Patience, because the member can

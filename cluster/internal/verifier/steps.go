@@ -178,12 +178,14 @@ func (e *env) compare(ctx context.Context, mark schema.VerifyToken, c census) ([
 	}
 	var members []verify.Member
 	var failed error
+	before, placement := e.verdicts(), schema.Placed.Of(e.r.Res).Get(e.r.Tree)
 	for _, p := range c.participants {
 		digests, err := e.fetchDigests(ctx, p.source, mark)
 		if err != nil {
 			return nil, &fetchError{p.source, err}
 		}
-		members = append(members, verify.Member{Name: p.name, Digests: digestStream{digests, p.source, &failed}})
+		members = append(members, verify.Member{Name: p.name, Digests: digestStream{digests, p.source, &failed},
+			Vote: voteOf(before[p.name], copiedByMove(placement, p.name, e.r.Node))})
 	}
 	diffs, err := verify.Compare(ctx, members)
 	switch {

@@ -137,15 +137,20 @@ func (v *Verifier) ReadDigests(token string, p []byte, off int64) (length int64,
 	return verify.ReadAt(v.r.FS, v.digestFile(), token, p, off)
 }
 
-// Forget deletes the verdict about this copy, because a full sync compares all of it. It can be called from any
-// goroutine.
+// Forget replaces the verdict about this copy by that about the primary, because a full sync copies all of it. It can be
+// called from any goroutine.
 func (v *Verifier) Forget() error {
-	if verifystate.HasWrongContent(v.verdicts()[v.r.Node]) {
+	all := v.verdicts()
+	if verifystate.HasWrongContent(all[v.r.Node]) {
 		if err := v.recordDiffered(v.r.Node, v.afterOwnPast()); err != nil {
 			return err
 		}
 	}
-	if link := owned.By(v.r, schema.Verified.Of(v.r.Res, v.r.Node)); link.Read().State != schema.Missing {
+	link := owned.By(v.r, schema.Verified.Of(v.r.Res, v.r.Node))
+	if verdict, wrong := inherited(all, v.r.Node, schema.Primary.Of(v.r.Res).Get(v.r.Tree)); wrong {
+		return link.Set(verdict)
+	}
+	if link.Read().State != schema.Missing {
 		return link.Delete()
 	}
 	return nil

@@ -52,6 +52,7 @@ var details = map[string]detail{
 		"answer any more.",
 		"marsadm down r0 && marsadm leave-resource r0"},
 	"delete-resource": {"Deletes all replicas in pools with their disks and data, unless the device is open. " +
+		"It states the loss first, and asks on a terminal. " +
 		"Refused while a node stores the resource on another disk. --force deletes it under its members, " +
 		"and says what each of them loses; given twice, also while a device is open.",
 		"marsadm delete-resource r0"},

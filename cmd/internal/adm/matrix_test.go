@@ -82,8 +82,8 @@ resource-r0/todo-hosta/give-up=log-000000001-hosta,4096 => resource-r0/actual-ho
 `
 
 // matrix has the result of every command in every situation: D done (the changes are in testdata/matrix.txt), n done
-// without changes, R refused without changes, T timed out without changes; for check the exit code. The columns are the
-// situations. Synonyms share a row.
+// without changes, R refused without changes, T timed out without changes, X failed with changes; for check the exit
+// code. The columns are the situations. Synonyms share a row.
 const matrix = `
 create-cluster                                                     | D R R R n n R R R R R n n R
 join-cluster hosta 10.9.0.1                                        | R n n n R R n n n n n R R n
@@ -147,7 +147,7 @@ wait-resource r0 primary-off                                       | R R n n T T
 clear-disk-error r0                                                | R R n n n n n n n n n n n n
 snapshot r0 s                                                      | R R D R D D R D D D R D D D
 snapshot r0 -- true                                                | R R n R n n R n n n R n n n
-rehearse r0 -- no-such-command                                     | R R R R R R R R R R R R R R
+rehearse r0 -- no-such-command                                     | R R X X X X X X X X X X X X
 set-retention r0 1h --no-wait                                      | R R D D D D D D D D D D D D
 mark r0 m                                                          | R R D D D D D D D D R D D D
 timeline r0                                                        | R n n n n n n n n n n n n n

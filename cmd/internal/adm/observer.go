@@ -1,7 +1,11 @@
 package adm
 
 import (
+	"bufio"
+	"context"
 	"io"
+	"strings"
+	"sync"
 
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
@@ -48,4 +52,25 @@ func (s *session) Confirm(changes []string) error {
 		}
 	}
 	return nil
+}
+
+// questionMu allows one question at a time, because --parallel runs several resources at once.
+var questionMu sync.Mutex
+
+// ask asks a question on the terminal, and reports whether the answer is yes.
+func (s *session) ask(ctx context.Context, question string) bool {
+	questionMu.Lock()
+	defer questionMu.Unlock()
+	s.err.write(question + " [y/N] ")
+	answer := make(chan string, 1)
+	go func() {
+		line, _ := bufio.NewReader(s.env.Stdin).ReadString('\n') // the end of the input means no
+		answer <- strings.ToLower(strings.TrimSpace(line))
+	}()
+	select {
+	case word := <-answer:
+		return word == "y" || word == "yes"
+	case <-ctx.Done():
+		return false
+	}
 }

@@ -106,5 +106,8 @@ func setDisk(ctx context.Context, j *job) error {
 }
 
 func deleteResource(ctx context.Context, j *job) error {
+	if j.env.InTerminal && j.env.Terminal && j.env.OutTerminal && !j.opt.json {
+		j.Consent = func(question string) bool { return j.ask(ctx, question) }
+	}
 	return errorOf(j.client().DeleteResource(ctx, string(j.Res), admin.DeleteOptions{Options: j.options(), EvenIfOpen: j.opt.force > 1}))
 }

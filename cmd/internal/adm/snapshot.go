@@ -11,6 +11,7 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cluster/status"
+	"mars/internal/admin/operation"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/internal/timeline"
@@ -93,6 +94,9 @@ func snapshotVerb(ctx context.Context, j *job) error {
 }
 
 func rehearse(ctx context.Context, j *job) error {
+	if _, err := exec.LookPath(j.args[0]); err != nil {
+		return operation.FailRehearsal(j.Session, refusal.New("", "%v", err))
+	}
 	err := j.onSnapshot(func(test func(context.Context, admin.Snapshot) error) error {
 		return errorOf(j.client().Rehearse(ctx, string(j.Res), j.options(), test))
 	})

@@ -34,8 +34,8 @@ func init() {
 		"--watch shows the progress, --no-wait only starts it. Exit code 0: all copies are equal; 4: " +
 		"a copy differs or is unreadable; 5: a member was not compared. " +
 		"--repair writes the content of the majority to the ranges that differ, also on the primary. " +
-		"Without a majority, as with two members, the content of the primary wins. " +
-		"With --repair --force it wins against a majority, too.",
+		"Without a majority, as with two members, the copy that agrees with the log wins, or else the primary. " +
+		"With --repair --force the primary always wins, and with --repair --from HOST that member.",
 		"marsadm verify r0 --watch"}
 	details["verify-stop"] = detail{"The members remove their snapshots. Differences that were found stay reported.",
 		"marsadm verify-stop r0"}
@@ -48,7 +48,7 @@ func init() {
 
 func verify(ctx context.Context, j *job) error {
 	j.liftTimeout()
-	result, err := j.client().Verify(ctx, string(j.Res), admin.VerifyOptions{Options: j.options(), Repair: j.opt.repair})
+	result, err := j.client().Verify(ctx, string(j.Res), admin.VerifyOptions{Options: j.options(), Repair: j.opt.repair, From: j.opt.from})
 	j.followInterval = 0 // there is no copy to follow
 	if j.result != nil && result.Copies != nil {
 		verifyResultMu.Lock()

@@ -33,7 +33,7 @@ var stateColours = map[string]string{
 	"InConsistent": red, "Unconfirmed": red, "OtherDisk": red, "Inconsistent": red, "Orphan": red, "NotPresent": red,
 	"EmergencyMode": red, "BehindHole": red, "NoSuchPrimary": red, "ForcedPrimary": red,
 	"UnResponsive": red, "ModuleNotLoaded": red, "PrimaryUnreachable": red, "DefectiveLog": red, "IncompleteLog": red,
-	"UnInitializedLogRecord": red, "MissingLog": red, "DISK_ERROR": red,
+	"UnInitializedLogRecord": red, "MissingLog": red, "DISK_ERROR": red, "Differs": red,
 }
 
 var (

@@ -217,7 +217,7 @@ func drawRemoveNode(d drawer) string {
 
 func drawMove(d drawer) string {
 	if to := d.nodeWith(func(n *node) bool { return !n.isMember() }); to != "" {
-		return fmt.Sprintf("%s: move r %s %s", d.member(), d.member(), to)
+		return fmt.Sprintf("%s: move r %s %s", d.member(), d.member(), to) + d.pick("", " --force")
 	}
 	return ""
 }

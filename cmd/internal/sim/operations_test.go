@@ -49,7 +49,7 @@ func init() { // the functions refer to the table
 		"join-resource":  {weight: 2, draw: drawJoin, begin: leaves, inSteps: true},
 		"leave-cluster":  {weight: 3, draw: drawRemoveNode, begin: removesNode, inSteps: true},
 		"move":           {weight: 3, draw: drawMove, begin: moves, done: moved, inSteps: true},
-		"evacuate":       {weight: 1, draw: func(d drawer) string { return d.member() + ": evacuate " + d.member() }, begin: moves, done: moved, inSteps: true},
+		"evacuate":       {weight: 1, draw: func(d drawer) string { return d.member() + ": evacuate " + d.member() + d.pick("", " --force") }, begin: moves, done: moved, inSteps: true},
 
 		"resize":        {weight: 4, draw: drawResize, begin: beginResize, done: resized},
 		"add-volume":    {weight: 7, draw: drawAddVolume, done: hasVolume(true)},

@@ -324,7 +324,7 @@ func stateText(m status.MemberSummary) string {
 var plainStates = map[string]string{
 	"Replaying": "", "Replicating": "", "UpToDate": "", "OutDated": "", "WriteBack": "", "Partial": "",
 	"Recovery": "replays its log", "InConsistent": "not consistent", "NoAttach": "not attached",
-	"NotPresent": "no disk", "OtherDisk": "other disk",
+	"NotPresent": "no disk", "OtherDisk": "other disk", "Differs": "differs",
 	"PausedSync": "sync paused", "PausedFetch": "fetch paused", "PausedReplay": "replay paused",
 	"NotStarted": "detached", "Detached": "detached",
 	"NotYetPrimary": "not primary yet", "NoPrimaryDesignated": "no primary", "NoSuchPrimary": "no primary",

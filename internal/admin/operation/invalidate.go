@@ -12,6 +12,7 @@ import (
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/internal/exclusion"
+	"mars/internal/loss"
 	"mars/internal/schema"
 )
 
@@ -46,6 +47,10 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 	if err != nil {
 		return err
 	}
+	if err := refuseLoss(s, lossOn(s, loss.RightBlocks, s.Host)); err != nil {
+		return err
+	}
+	warnLoss(s, lossOn(s, loss.RightBlocks|loss.TiedBlocks, s.Host))
 	warnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
 	if schema.Retained.Of(s.Res, s.Host).Exists(s.Tree) {
 		s.Inform("%s keeps its past and its snapshots, unless its disk was exchanged or changed; "+

@@ -10,12 +10,47 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/change"
 	"mars/internal/admin/control"
+	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/internal/growth"
+	"mars/internal/loss"
+	"mars/internal/pool"
 	"mars/internal/schema"
 	"mars/internal/volume"
 	"mars/logfile"
+	"mars/symlinktree"
 )
+
+// lossOn returns what is lost if some kinds of data are destroyed on hosts.
+func lossOn(s *control.Session, kinds loss.Kind, hosts ...string) loss.Account {
+	return loss.Of(s.Tree.Snapshot(), s.Res, loss.Step{Hosts: hosts, Destroys: kinds}, s.Env.Now())
+}
+
+// deletionLoss returns what the deletion of the resource loses. Protected replicas and disks outside of pools stay.
+func deletionLoss(s *control.Session) loss.Account {
+	hosts := slices.DeleteFunc(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return schema.Protected.Of(s.Res, m).Get(s.Tree) })
+	pooled := slices.DeleteFunc(slices.Clone(hosts), func(m string) bool { return !pool.IsMember(s.Tree, s.Res, m) })
+	return append(lossOn(s, loss.Content, pooled...), lossOn(s, loss.Snapshots|loss.Past, hosts...)...)
+}
+
+// warnLoss states a loss that the command is meant to cause, or that was accepted.
+func warnLoss(s *control.Session, lost loss.Account) {
+	for _, item := range lost {
+		s.Warn("%s loses %s", s.Res, item.Text)
+	}
+}
+
+// refuseLoss returns the refusal of a loss; nil if nothing is lost, or with Force.
+func refuseLoss(s *control.Session, lost loss.Account) error {
+	if len(lost) == 0 || s.Force {
+		return nil
+	}
+	hint := "copy the snapshots and moments that you need"
+	if lost.Has(loss.RightBlocks | loss.TiedBlocks) {
+		hint = fmt.Sprintf("marsadm verify --repair %s", s.Res)
+	}
+	return refusal.WouldLoseData.New(hint+"; --force accepts the loss", "it would lose %v", lost)
+}
 
 // warnOnlyHere warns of writes that no other member has, before the replica of this host is discarded. disk is the disk that keeps its
 // content, empty if it is overwritten.

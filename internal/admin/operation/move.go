@@ -88,10 +88,16 @@ func beginMove(s *control.Session, m rules.Move) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if m.From != "" && schema.Disk.Of(s.Res, m.From).Exists(s.Tree) {
-		tellSnapshots(s.On(m.From), s.Warn, "do not move, and are deleted at the end")
+	added := &p.Replicas[len(p.Replicas)-1]
+	lost := lossOfMove(s, *added)
+	if err := refuseLoss(s, lost); err != nil {
+		return "", err
 	}
-	to := p.Replicas[len(p.Replicas)-1].Host
+	if s.DryRun || s.NoWait { // else the end of the membership states it
+		warnLoss(s, lost)
+	}
+	added.Forced = len(lost) > 0
+	to := added.Host
 	if earlier, placed := schema.Placed.Of(s.Res).Get(s.Tree).On(to); placed {
 		tellUnused(s, earlier)
 	}
@@ -130,6 +136,9 @@ func awaitTarget(ctx context.Context, s *control.Session, host string) error {
 // finishMove removes the old replica. Its pool disks are deleted only if they are known to have no writes of their own.
 // keeper is the member that takes its place; "" if the replica is not usable.
 func finishMove(ctx context.Context, s *control.Session, m rules.Move, keeper string) error {
+	if err := compareMoved(ctx, s, m); err != nil {
+		return err
+	}
 	silent, err := askMovable(ctx, s, m.From)
 	if err != nil {
 		return err
@@ -138,6 +147,10 @@ func finishMove(ctx context.Context, s *control.Session, m rules.Move, keeper st
 		if err := rules.CheckReplacement(s.Tree, s.Res, keeper, silent); err != nil {
 			return err
 		}
+	}
+	target, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(m.To)
+	if err := refuseLoss(s, lossOfMove(s, target)); err != nil {
+		return err
 	}
 	disks := schema.Disk.Of(s.Res, m.From).Get(s.Tree)
 	old, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(m.From)
@@ -178,7 +191,7 @@ func removeMoved(ctx context.Context, s *control.Session, m rules.Move, silent b
 	from, to := s.On(m.From), s.On(m.To)
 	from.Force, to.Force = silent, false
 	if silent || status.Unconfirmed(s.Tree, string(s.Res), m.From) {
-		if err := s.Apply(rules.PlanKeepMoved(s.Tree, s.Res, m.From)); err != nil {
+		if err := s.Apply(append(rules.PlanKeepMoved(s.Tree, s.Res, m.From), rules.PlanMoveDelay(s.Tree, s.Res, m)...)); err != nil {
 			return err
 		}
 		return LeaveResource(ctx, from)
@@ -197,7 +210,7 @@ func removeMoved(ctx context.Context, s *control.Session, m rules.Move, silent b
 	if _, err := askMovable(ctx, from, m.From); err != nil { // it has published the end of its log now
 		return err
 	}
-	if err := s.Apply(rules.PlanReleaseMoved(s.Tree, s.Res, m.From)); err != nil {
+	if err := s.Apply(append(planOldDisks(s, m), rules.PlanMoveDelay(s.Tree, s.Res, m)...)); err != nil {
 		return err
 	}
 	return LeaveResource(ctx, from)

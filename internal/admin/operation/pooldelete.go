@@ -3,6 +3,7 @@ package operation
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -31,6 +32,11 @@ func deletePlaced(ctx context.Context, s *control.Session, inUse bool) error {
 		if err := checkSnapshotsUnused(ctx, s.On(m)); err != nil {
 			return err
 		}
+	}
+	lost := deletionLoss(s)
+	warnLoss(s, lost)
+	if len(lost) > 0 && s.Consent != nil && !s.Force && !s.DryRun && !s.Consent(fmt.Sprintf("Delete %s on all nodes?", s.Res)) {
+		return refusal.WouldLoseData.New("answer yes to delete it", "the deletion was not confirmed")
 	}
 	if err := detachMembers(ctx, s, members, inUse); err != nil {
 		return err

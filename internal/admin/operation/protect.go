@@ -3,12 +3,14 @@ package operation
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"mars/internal/admin/change"
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/symlinktree"
 )
 
@@ -27,6 +29,9 @@ func SetProtection(ctx context.Context, s *control.Session, on bool) error {
 			"it needs a retention without --max-size: otherwise a full sync or many writes end the past")
 	}
 	batch := append(change.Mkdirs(schema.MemberLocalDir.Of(s.Res, s.Host)), change.Set(schema.Protect.Of(s.Res, s.Host).To(on)))
+	if link := schema.LastCopy.Of(s.Res, s.Host); on && link.Exists(s.Tree) && !trust.KeepsDeleted(s.Tree, s.Res, s.Host) {
+		batch = slices.Insert(batch, 0, change.Unlink(link.Path)) // of an earlier protection
+	}
 	if err := s.Apply(batch); err != nil {
 		return err
 	}
@@ -49,8 +54,12 @@ func SetProtection(ctx context.Context, s *control.Session, on bool) error {
 	return nil
 }
 
-// checkOrderable refuses to change the replica of another host that protects its past.
+// checkOrderable refuses to change the replica of another host that protects its past, and the last copy of a deleted
+// resource.
 func checkOrderable(s *control.Session) error {
+	if trust.KeepsDeleted(s.Tree, s.Res, s.Host) {
+		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s", s.Res), "it was deleted, and %s protects its last copy", s.Host)
+	}
 	if s.Host == s.Node {
 		return nil
 	}

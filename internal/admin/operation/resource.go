@@ -14,6 +14,7 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/loss"
 	"mars/internal/schema"
 	"mars/internal/volume"
 	"mars/symlinktree"
@@ -167,6 +168,7 @@ func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
 	}
 	if len(symlinktree.Members(s.Tree, s.Res)) > 0 {
 		askPrimaries(ctx, s)
+		warnLoss(s, deletionLoss(s))
 		s.Warn("%s", rules.DeletionLoss(s.Tree, s.Res))
 		if err := rules.CheckDeviceClosed(s.Tree, s.Res, inUse); err != nil {
 			return err
@@ -230,13 +232,10 @@ func removeMember(ctx context.Context, s *control.Session) error {
 	}
 	disk := rules.DiskWords(s.Tree, s.Res, s.Host)
 	warnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), disk)
-	tellSnapshots(s, s.Warn, "are deleted")
+	warnLoss(s, lossOn(s, loss.Everything&^loss.Volumes, s.Host)) // warnOnlyHere has named the last replica
 	batch := append(rules.PlanLeft(s.Tree, s.Res, s.Host), rules.PlanLeave(s.Tree.Snapshot(), s.Res, s.Host)...)
 	if retention := schema.Retention.Of(s.Res, s.Host); s.Host == s.Node && retention.Exists(s.Tree) {
 		batch = append(batch, change.Unlink(retention.Path))
-		if retention.Get(s.Tree).Keep > 0 {
-			s.Warn("the past of %s on %s is deleted", s.Res, s.Host)
-		}
 	}
 	warnStopsConfirming(s, batch)
 	if err := s.Apply(batch); err != nil {

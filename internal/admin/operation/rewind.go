@@ -41,6 +41,9 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	for _, text := range rewindWarnings(s.Res, schema.Layout.Of(s.Res).Get(s.Tree), result.Size, at) {
 		s.Warn("%s", text)
 	}
+	if result.Risk != "" && (s.DryRun || s.Force) { // else marsd refuses, or finds another source
+		s.Warn("%s", result.Risk)
+	}
 	if err := checkRewindSource(s, result.Source, at); err != nil {
 		return result, err
 	}
@@ -60,6 +63,7 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 		return result, err
 	}
 	if result.Source != planned {
+		s.Warn("the moment came from %s instead of %s, whose past differs from the majority or was not available", result.Source, planned)
 		warnWrongPast(s, result.Source, at)
 	}
 	s.Done("%s has the content of %s again; %s have differed", s.Res, result.At, status.SizeText(result.Written))

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/internal/admin/change"
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
@@ -37,9 +36,6 @@ func TakeSnapshot(ctx context.Context, s *control.Session, name string, o Snapsh
 	r.withdraw()
 	if taken.Problem != "" {
 		s.Warn("snapshot %s lacks its socket or its block device: %s", name, taken.Problem)
-	}
-	if at, err := logfile.ParsePosition(taken.Position); err == nil {
-		warnWrongPast(s, s.Host, at)
 	}
 	if s.Done("took snapshot %s of %s on %s at %s", name, s.Res, s.Host, taken.Position); o.At != "" {
 		s.Inform("it has the writes up to %s", timeline.ExactText(taken.Exact.In(s.Env.Now().Location())))
@@ -90,6 +86,9 @@ func takeSnapshot(
 	case i < 0 || list[i].EndCause != "":
 		err = refusal.New(hint, "the snapshot has ended at once")
 	default:
+		if at, err := logfile.ParsePosition(list[i].Position); err == nil {
+			warnWrongPast(s, s.Host, at)
+		}
 		return r, list[i], nil
 	}
 	r.withdraw()
@@ -131,35 +130,6 @@ func WithSnapshot(ctx context.Context, s *control.Session, o SnapshotOptions, us
 	case a.Text != "":
 		s.Warn("the snapshot is deleted, but its block device is still in use and gives I/O errors: %s", a.Text)
 	}
-	return nil
-}
-
-// Rehearse calls test with a temporary writable snapshot, and records its exit code. It records nothing if test has no
-// result, or if the snapshot has ended meanwhile.
-func Rehearse(ctx context.Context, s *control.Session, test func(status.SnapshotReport) (code int, valid bool)) error {
-	var result schema.Rehearsal
-	var position string
-	valid := false
-	err := WithSnapshot(ctx, s, SnapshotOptions{Writable: true}, func(snap status.SnapshotReport) {
-		begin := s.Env.Clock()
-		result.Code, valid = test(snap)
-		result.Took, position = s.Env.Clock().Sub(begin), snap.Position
-	})
-	if err != nil || !valid {
-		return err
-	}
-	if result.At, err = logfile.ParsePosition(position); err != nil {
-		return err
-	}
-	result.Time = symlinktree.Stamp(s.Env.Now().UnixNano())
-	if err := s.Apply([]change.Op{change.Set(schema.Rehearsed.Of(s.Res, s.Host).To(result))}); err != nil {
-		return fmt.Errorf("record the result: %w", err)
-	}
-	verdict := "passed"
-	if result.Code != 0 {
-		verdict = fmt.Sprintf("failed with exit code %d", result.Code)
-	}
-	s.Done("the rehearsal of %s on %s has %s after %s", s.Res, s.Host, verdict, status.SpanText(result.Took.Seconds()))
 	return nil
 }
 

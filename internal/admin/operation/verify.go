@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,37 +22,20 @@ import (
 )
 
 // Verify orders a comparison of all copies, or joins the one that runs, and waits for its result. It returns an error
-// with the code Different or Incomplete unless all copies are equal. The copies are nil if it has not waited.
-func Verify(ctx context.Context, s *control.Session, repair bool) ([]verifystate.Copy, error) {
-	if err := s.NeedDaemon(ctx); err != nil {
-		return nil, err
-	}
-	s.FetchNews(ctx, []string{string(s.Res)})
-	c := s.Status()
-	if err := rules.CheckVerifier(c); err != nil {
-		return nil, err
-	}
-	kind := exclusion.Verify
-	if repair {
-		kind = exclusion.Repair
-	}
-	if err := admit(ctx, s, kind); err != nil {
-		return nil, err
-	}
-	state := verifystate.Read(c.Tree, s.Res)
-	order := schema.VerifyOrder{Token: state.NextToken(c.Now), Mode: schema.VerifyCompare, Host: c.Designated()}
+// with the code Different or Incomplete unless all copies are equal. The copies are nil if it has not waited. from is the
+// member whose content a repair keeps; "": the majority.
+func Verify(ctx context.Context, s *control.Session, repair bool, from string) ([]verifystate.Copy, error) {
+	mode := schema.VerifyCompare
 	switch {
-	case repair && s.Force:
-		order.Mode = schema.VerifyForce
-		s.Warn("where the copies differ, the content of %s replaces that of the others, even if they are the majority", order.Host)
+	case !repair && from != "":
+		return nil, refusal.Usage("--from names the source of a repair, so it needs --repair")
+	case repair && (s.Force || from != ""):
+		mode = schema.VerifyForce
 	case repair:
-		order.Mode = schema.VerifyRepair
+		mode = schema.VerifyRepair
 	}
-	if rules.CanJoinVerify(state, order) {
-		order = state.Latest()
-		s.Inform("a verify of %s has been running for %s; this command follows it",
-			s.Res, status.SpanText(c.Age(schema.Verify.Of(s.Res).Read(c.Tree).Stamp).Seconds()))
-	} else if err := s.Apply([]change.Op{change.Set(schema.Verify.Of(s.Res).To(order))}); err != nil {
+	order, err := orderVerify(ctx, s, mode, from)
+	if err != nil {
 		return nil, err
 	}
 	if s.NoWait {
@@ -62,6 +46,32 @@ func Verify(ctx context.Context, s *control.Session, repair bool) ([]verifystate
 		return nil, err
 	}
 	return reportVerify(s, order)
+}
+
+// orderVerify orders a verify, unless the one that runs does the same, and returns its order.
+func orderVerify(ctx context.Context, s *control.Session, mode schema.VerifyMode, from string) (order schema.VerifyOrder, err error) {
+	if err := s.NeedDaemon(ctx); err != nil {
+		return order, err
+	}
+	s.FetchNews(ctx, []string{string(s.Res)})
+	c := s.Status()
+	if err := cmp.Or(rules.CheckVerifier(c), rules.CheckRepairSource(c, from, s.Force)); err != nil {
+		return order, err
+	}
+	if err := admit(ctx, s, exclusion.OfVerify(mode)); err != nil {
+		return order, err
+	}
+	state := verifystate.Read(c.Tree, s.Res)
+	order = schema.VerifyOrder{Token: state.NextToken(c.Now), Mode: mode, Host: cmp.Or(from, c.Designated())}
+	if mode == schema.VerifyForce {
+		s.Warn("where the copies differ, the content of %s replaces that of the others, even if they are the majority", order.Host)
+	}
+	if rules.CanJoinVerify(state, order) {
+		s.Inform("a verify of %s has been running for %s; this command follows it",
+			s.Res, status.SpanText(c.Age(schema.Verify.Of(s.Res).Read(c.Tree).Stamp).Seconds()))
+		return state.Latest(), nil
+	}
+	return order, s.Apply([]change.Op{change.Set(schema.Verify.Of(s.Res).To(order))})
 }
 
 // verdictGrace is how long the verdicts of a finished verify may take to arrive.
@@ -144,7 +154,8 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifystate.C
 		} else if order.Mode.Repairs() {
 			hint = "look for errors of the disk with dmesg on that host; a disk that fails again needs to be replaced"
 		} else if tie {
-			hint = fmt.Sprintf("there is no majority; marsadm verify --repair %s keeps the content of the primary %s",
+			hint = fmt.Sprintf("there is no majority; marsadm verify --repair %s keeps the copy that agrees with the log, "+
+				"or else the content of the primary %s; --from HOST names the right copy",
 				s.Res, c.Designated())
 		}
 		return copies, refusal.Different.New(hint, "copies differ or are unreadable: %s", strings.Join(different, ", "))
@@ -211,5 +222,5 @@ func warnServesDefect(s *control.Session) { warnDefect(s, s.Host, "applications 
 
 // warnCopiesDefect is warnDefect for the source of a full sync.
 func warnCopiesDefect(s *control.Session) {
-	warnDefect(s, schema.Primary.Of(s.Res).Get(s.Tree), "a full sync copies wrong content, which can then become the majority")
+	warnDefect(s, schema.Primary.Of(s.Res).Get(s.Tree), "a full sync copies wrong content")
 }

@@ -12,6 +12,7 @@ import (
 	"mars/internal/admin/refusal"
 	"mars/internal/growth"
 	"mars/internal/schema"
+	"mars/internal/verifystate"
 	"mars/internal/volume"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -109,6 +110,17 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 		return f, err
 	}
 	return f, checkLoss(r, f, in.MaxLoss)
+}
+
+// CheckRehearsal refuses if a failover to host would be refused, or would serve content that is known to differ.
+func CheckRehearsal(t status.Tree, r symlinktree.Resource, host string) error {
+	if verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[host]) {
+		return refusal.New(fmt.Sprintf("marsadm verify --repair %s", r), "verify has found the copy of %s different", host)
+	}
+	if err := CheckPosition(t, r, host); err != nil || Serves(t, r, host) {
+		return err
+	}
+	return cmp.Or(checkBranch(t, r, host, OldPrimary(t, r)), checkTakeover(t, r, host))
 }
 
 // Serves reports whether host is the designated and the actual primary.

@@ -103,6 +103,9 @@ func PlanMove(t status.Tree, r symlinktree.Resource, offers []pool.Offer, m Move
 		return p, err
 	}
 	chosen[0].Replaces = m.From
+	if past, keeps := schema.Retained.Of(r, m.From).Lookup(t); keeps {
+		chosen[0].Retention = past.Policy().String()
+	}
 	p.Replicas = append(withoutHost(p.Replicas, chosen[0].Host), chosen[0])
 	return p, CheckPlacementText(r, p)
 }
@@ -124,13 +127,13 @@ func withoutHost(list []schema.PlacedReplica, host string) []schema.PlacedReplic
 func PlanEndMove(t status.Tree, r symlinktree.Resource, host string, release bool) (batch []change.Op) {
 	link := schema.Placed.Of(r)
 	p := link.Get(t)
-	if old, placed := p.On(host); placed && release {
+	if old, placed := p.On(host); placed && release && !schema.Release.Of(r, old.ID).Exists(t) {
 		batch = append(batch, planReleaseDisks(r, old, old.ID))
 	}
 	p.Replicas = withoutHost(p.Replicas, host)
 	for i, stays := range p.Replicas {
 		batch = append(batch, DeleteAll(t, schema.Release.Of(r, stays.ID).Path)...) // of a move that is cancelled
-		p.Replicas[i].Replaces = ""
+		p.Replicas[i].Replaces, p.Replicas[i].Retention, p.Replicas[i].Forced = "", "", false
 	}
 	batch = append(batch, DeleteAll(t, schema.PoolReport.Of(r, host).Path)...)
 	if len(p.Replicas) == 0 {
@@ -139,12 +142,49 @@ func PlanEndMove(t status.Tree, r symlinktree.Resource, host string, release boo
 	return append(batch, change.Set(link.To(p)))
 }
 
-// PlanReleaseMoved releases the pool disks of a member that is about to leave. That counts from PlanEndMove on.
+// PlanReleaseMoved releases the pool disks of a member that is about to leave. That counts from PlanEndMove on. Disks of
+// volumes that a failover has left behind stay, because no other member has them.
 func PlanReleaseMoved(t status.Tree, r symlinktree.Resource, host string) []change.Op {
-	if old, placed := schema.Placed.Of(r).Get(t).On(host); placed && pool.Joined(t, r, old) {
-		return []change.Op{planReleaseDisks(r, old, old.ID)}
+	old, placed := schema.Placed.Of(r).Get(t).On(host)
+	if !placed || !pool.Joined(t, r, old) {
+		return nil
 	}
-	return nil
+	if DataSize(t, r) < schema.Size.Of(r).Get(t) && !growth.LogsLayouts(t, host) {
+		return nil // a volume has left the resource, and version 0.3 would delete its disk, too
+	}
+	order := schema.ReleasedDisks{Host: host, Pool: old.Pool, Only: old.ID}
+	for _, v := range schema.Layout.Of(r).Get(t).Volumes() {
+		if n, _ := pool.NameOf(growth.Disk(t, r, host, v).Path); n.Token != "" {
+			order.Only += " " + n.Token
+		}
+	}
+	return []change.Op{change.Set(schema.Release.Of(r, old.ID).To(order))}
+}
+
+// IsCancellation reports whether a move is the opposite of an unfinished one.
+func IsCancellation(t status.Tree, r symlinktree.Resource, m Move) bool {
+	from, _ := schema.Placed.Of(r).Get(t).On(m.From)
+	return from.Replaces != "" && from.Replaces == m.To
+}
+
+// NeedsComparison reports whether a move would delete pool disks with a complete copy that the new replica was not
+// compared with. If the two differ, a majority has to have confirmed the new one.
+func NeedsComparison(t status.Tree, r symlinktree.Resource, m Move) bool {
+	if !pool.IsMember(t, r, m.From) || IsCancellation(t, r, m) || NeedsSync(t, r, m.From) && growth.ConsistentSize(t, r, m.From) == 0 {
+		return false
+	}
+	from, to := schema.Verified.Of(r, m.From).Get(t), schema.Verified.Of(r, m.To).Get(t)
+	outvoted := from.Order == to.Order && from.Outcome == schema.CopyDifferent && to.Outcome == schema.CopyEqual
+	return to.Equal == 0 || to.Defect.Kind != "" || from.Equal != to.Equal && !outvoted
+}
+
+// PlanMoveDelay gives the new replica the replay delay of the old one, unless it has become primary.
+func PlanMoveDelay(t status.Tree, r symlinktree.Resource, m Move) []change.Op {
+	delay := schema.ReplayDelay.Of(r, m.From).Get(t)
+	if delay == 0 || IsCancellation(t, r, m) || schema.Primary.Of(r).Is(t, m.To) {
+		return nil
+	}
+	return []change.Op{change.Set(schema.ReplayDelay.Of(r, m.To).To(delay))}
 }
 
 // PlanKeepMoved takes back the PlanReleaseMoved of an interrupted move. The member can have written since.
@@ -161,7 +201,7 @@ func CancelsUnusable(t status.Tree, r symlinktree.Resource, m Move) bool {
 	from, _ := schema.Placed.Of(r).Get(t).On(m.From)
 	unusable := !schema.Disk.Of(r, m.From).Exists(t) && !pool.WasUsed(t, r, from) ||
 		schema.Disk.Of(r, m.From).Exists(t) && NeedsSync(t, r, m.From) && growth.ConsistentSize(t, r, m.From) == 0
-	return from.Replaces != "" && from.Replaces == m.To && unusable && OldPrimary(t, r) != m.From
+	return IsCancellation(t, r, m) && unusable && OldPrimary(t, r) != m.From
 }
 
 // Keeper returns the member that has to be up to date before the replica of m.From is removed. That is m.To. For a

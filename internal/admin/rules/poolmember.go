@@ -59,6 +59,16 @@ func PlanJoinPlaced(t status.Tree, in JoinResourceInput) (batch []change.Op, cop
 		in.Host).To(schema.Size.Of(in.Res).Get(t)))), false, nil
 }
 
+// PlanMovedRetention gives a new replica the retention of the one that it replaces, unless its node has set one.
+func PlanMovedRetention(t status.Tree, r symlinktree.Resource, replica schema.PlacedReplica) []change.Op {
+	link := schema.Retention.Of(r, replica.Host)
+	policy := link.Parse(replica.Retention).V
+	if policy.Keep == 0 || link.Get(t).Keep > 0 {
+		return nil
+	}
+	return append(change.Mkdirs(schema.MemberLocalDir.Of(r, replica.Host)), change.Set(link.To(policy)))
+}
+
 // beginsWithZeroes reports whether host is one of the first replicas, and the primary still writes the log that began
 // on a disk of zeroes.
 func beginsWithZeroes(t status.Tree, r symlinktree.Resource, host string) bool {
@@ -75,6 +85,7 @@ func PlanLeaveReleased(t status.Tree, r symlinktree.Resource, host, id string) [
 	switch {
 	case !pool.Joined(t, r, schema.PlacedReplica{Host: host, ID: id}):
 		return nil
+	case schema.LastCopy.Of(r, host).Get(t): // this tree lacks the links of a new resource of that name
 	case len(symlinktree.Members(t, r)) == 1 && !schema.Placed.Of(r).Exists(t):
 		return PlanDelete(t, r, nil)
 	}

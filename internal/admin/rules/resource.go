@@ -12,6 +12,7 @@ import (
 	"mars/internal/admin/change"
 	"mars/internal/admin/refusal"
 	"mars/internal/schema"
+	"mars/internal/verifystate"
 	"mars/internal/volume"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -340,9 +341,10 @@ func CheckNotPrimary(t status.Tree, r symlinktree.Resource, host string, force b
 func PlanLeave(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	batch := DeleteAll(t, schema.Replay.Of(r, host).Path, schema.Disk.Of(r, host).Path,
 		schema.SyncStatus.Of(r, host).Path, schema.SyncPos.Of(r, host).Path, schema.SkipCheck.Of(r, host).Path,
-		schema.VerifyStatus.Of(r, host).Path, schema.Verified.Of(r, host).Path, schema.SyncSource.Of(r, host).Path,
-		schema.Resync.Of(r, host).Path, schema.Faked.Of(r, host).Path, schema.SyncFrom.Of(r, host).Path, schema.Differed.Of(r, host).Path,
+		schema.VerifyStatus.Of(r, host).Path, schema.SyncSource.Of(r, host).Path,
+		schema.Resync.Of(r, host).Path, schema.Faked.Of(r, host).Path, schema.SyncFrom.Of(r, host).Path,
 		schema.PreferredSources.Of(r, host).Path, schema.Device.Of(r, host).Path, schema.DiskSize.Of(r, host).Path)
+	batch = append(batch, DeleteAll(t, verifystate.Obsolete(t, r, host)...)...)
 	for _, dir := range []string{schema.StatusDir.Of(r, host).Path, schema.MemberDefaultsDir.Of(r, host).Path,
 		schema.TodoDir.Of(r, host).Path} {
 		for _, e := range t.List(dir) {

@@ -2,9 +2,11 @@ package rules
 
 import (
 	"fmt"
+	"slices"
 
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
+	"mars/internal/growth"
 	"mars/internal/schema"
 	"mars/internal/verifystate"
 )
@@ -32,4 +34,21 @@ func CheckVerifier(c *status.Context) error {
 func CanJoinVerify(s verifystate.State, wanted schema.VerifyOrder) bool {
 	active := s.Latest()
 	return s.Active() && (wanted.Mode == schema.VerifyCompare || wanted.Mode == active.Mode && wanted.Host == active.Host)
+}
+
+// CheckRepairSource refuses a member that cannot be the source of a repair; "" names none.
+func CheckRepairSource(c *status.Context, from string, force bool) error {
+	r, members := c.Resource(), status.Members(c.Tree, c.Res)
+	switch {
+	case from == "":
+	case !slices.Contains(members, from):
+		return refusal.NotFound.New("members: "+Words(members), "%q is no member", from)
+	case !growth.LogsLayouts(c.Tree, c.Designated()): // version 0.3 overwrites a member that does not take part
+		return refusal.New("upgrade marsd on "+c.Designated(), "its primary runs an older release, which does not know --from")
+	case c.Silent(from):
+		return refusal.New("bring it back", "%s does not answer", from)
+	case !force && schema.Verified.Of(r, from).Get(c.Tree).Defect.Kind == schema.DefectOdd:
+		return refusal.WouldLoseData.New("leave out --from; --force accepts that content", "the copy of %s differs from the majority", from)
+	}
+	return nil
 }

@@ -49,7 +49,11 @@ func checkGrowable(t status.Tree, r symlinktree.Resource, host, name string) err
 		}
 		// The link grown-by-zeroes has room for one range, and this member needs the present one.
 		if growth.Read(t, r, m).ZeroTo > 0 && growth.Layout(t, r, m).IsPlain() {
-			return refusal.New(fmt.Sprintf("wait until it has: marsadm view %s", r), "%s has not replayed an earlier resize", m)
+			hint := fmt.Sprintf("wait until it has: marsadm view %s", r)
+			if delay := schema.ReplayDelay.Of(r, m).Get(t); delay > 0 {
+				hint = fmt.Sprintf("wait for its replay delay of %d s, or on %s: marsadm set-replay-delay %s 0", delay, m, r)
+			}
+			return refusal.New(hint, "%s has not replayed an earlier resize", m)
 		}
 		if lacks := growth.Lacks(t, r, m); len(lacks) > 0 || NeedsSync(t, r, m) {
 			return refusal.New(fmt.Sprintf("wait until it is copied: marsadm view %s", r), "%s lacks %s", m,

@@ -148,5 +148,5 @@ func (r *replica) join(ctx context.Context, in rules.JoinResourceInput, l volume
 	if !r.isDue() || rules.FirstLogDeleted(r.tree, res, r.node) {
 		return errWaiting
 	}
-	return r.s.Apply([]change.Op{change.Set(schema.Attach.Of(res, r.node).To(true))})
+	return r.s.Apply(append(rules.PlanMovedRetention(r.tree, res, r.placed), change.Set(schema.Attach.Of(res, r.node).To(true))))
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"mars/device"
 	"mars/internal/admin/control"
@@ -52,6 +54,10 @@ func (a *agent) deleteDisks(ctx context.Context, s *control.Session, order pool.
 	}
 	for _, n := range names {
 		if n.Res != s.Res || n.ID != order.Key && n.Key() != order.Key {
+			continue
+		}
+		if order.Only != "" && n.Token != "" && !slices.Contains(strings.Fields(order.Only), n.Token) {
+			a.log.Warn("a pool disk stays, because its volume has not moved", logkey.Resource, string(s.Res), logkey.Path, st.Path(n))
 			continue
 		}
 		switch user := a.userOf(a.tree.Snapshot(), s.Res, st.Path(n)); {

@@ -1,0 +1,26 @@
+package adm
+
+import (
+	"strings"
+	"testing"
+)
+
+// On a terminal, delete-resource states the loss and asks. Only a yes deletes.
+func TestDeletionAsks(t *testing.T) {
+	for answer, want := range map[string]int{"": ExitFailed, "\n": ExitFailed, "no\n": ExitFailed, " Yes\r\n": ExitDone} {
+		r := newRig(t, "hosta")
+		_, base := readParts(t, "testdata/base/alone.txt")
+		r.put(base[0].body)
+		r.put(`resource-r0/placement -> {"replicas":[{"host":"hosta","pool":"fast","id":"aaaaaaaa"}]}
+			resource-r0/data-hosta -> /pool/mars.hosta/mars.r0.aaaaaaaa
+			resource-r0/actual-hosta/is-attached -> 0`)
+		r.env.Stdin, r.env.InTerminal, r.env.Terminal, r.env.OutTerminal = strings.NewReader(answer), true, true, true
+		res := r.run("delete-resource", "r0", "--no-wait")
+		if res.code != want || !strings.Contains(res.err, "loses the data of r0 (67108864 bytes)\nDelete r0 on all nodes?") {
+			t.Errorf("answer %q: %+v", answer, res)
+		}
+		if exists := hasLink(r.tree(), "resource-r0/size"); exists == (want == ExitDone) {
+			t.Errorf("answer %q: the resource exists: %v", answer, exists)
+		}
+	}
+}

@@ -1,0 +1,71 @@
+package e2e
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"mars/internal/testkit/testutil"
+)
+
+// TestPoolMoveKeepsData: a move loses neither the only right copy nor, without --force, snapshots and the past. It takes
+// retention and delay along.
+func TestPoolMoveKeepsData(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	cl := poolCluster(t, []string{"limit=16M", "limit=16M", "limit=16M"}, fastArgs...)
+	a, b, c := cl.Nodes[0], cl.Nodes[1], cl.Nodes[2]
+	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
+	flipBit(t, a.poolDisks()[0], 500_000)
+	wantSaid(a, 1, "the copy on hostb of ranges that differ", "move", "r0", "hostb", "hostc")
+	b.WaitView("diskstate", "Differs")
+	wantSaid(b, 0, "can have wrong content", "snapshot", "r0", "--", "true")
+	wantSaid(b, 1, "has found the copy of hostb different", "rehearse", "r0", "--", "true")
+	if b.Res("actual-hostb/rehearsed") == "" {
+		t.Error("the failed rehearsal is not recorded")
+	}
+	wantSaid(a, 1, "is no member", "verify", "r0", "--repair", "--from=hostx")
+	a.Adm("verify", "r0", "--repair", "--from=hostb")
+	a.Adm("move", "r0", "hostb", "hostc")
+	cl.hasPoolDisks(1, 0, 1)
+	c.storesInPool(make([]byte, mib))
+
+	c.Adm("set-retention", "r0", "1h")
+	c.Adm("set-replay-delay", "r0", "1")
+	c.Adm("snapshot", "r0", "yearend")
+	wantSaid(a, 1, "the snapshots on hostc: yearend; the past on hostc", "evacuate", "hostc")
+	wantSaid(a, 0, "loses the snapshots on hostc: yearend", "delete-resource", "r0", "--dry-run")
+	wantSaid(a, 0, "loses the past on hostc", "evacuate", "hostc", "--force")
+	cl.hasPoolDisks(1, 1, 0)
+	if retention, delay := b.Res("local-hostb/retention"), b.Adm("get-replay-delay", "r0"); retention != "3600,0,0" || strings.TrimSpace(delay) != "1" {
+		t.Errorf("the new replica has the retention %q and the delay %q", retention, delay)
+	}
+}
+
+// TestPoolMoveKeepsLostVolume: the disk of a volume that a failover has left behind outlasts the move of its replica.
+func TestPoolMoveKeepsLostVolume(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	cl := poolCluster(t, []string{"limit=16M", "limit=16M", "limit=16M"}, fastArgs...)
+	a, b := cl.Nodes[0], cl.Nodes[1]
+	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta")
+	if err := os.WriteFile(b.Path("own-disk"), make([]byte, mib), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	b.Adm("join-resource", "r0", b.Path("own-disk"))
+	b.WaitView("is-consistent", "1")
+	a.Adm("add-volume", "r0", "wal", "--size=1M")
+	wal := a.fillDevice("r0.wal", mib, 'W')
+	a.storesInPool(wal)
+	b.WaitFor("has the whole log", func() bool {
+		at := a.Res("replay-hosta")
+		return strings.HasSuffix(at, ",0") && b.Res("replay-hostb") == at
+	})
+	a.Stop()
+	b.Adm("failover", "r0")
+	a.Start()
+	a.WaitFor("follows hostb", func() bool { return strings.Contains(a.Res("replay-hosta"), "hostb") })
+	b.Adm("evacuate", "hosta")
+	cl.hasPoolDisks(1, 0, 1)
+	a.storesInPool(wal)
+}
