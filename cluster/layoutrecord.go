@@ -30,13 +30,16 @@ func (w *worker) logLayout(ctx context.Context) (func(), error) {
 // atOnePosition calls change, which gives the engine the layout next, at one position of the log.
 //
 // Earlier writes reach the disk first if a volume is removed, or if the past has to keep them with the old layout. A
-// failure of that does not stop the change, because it can come from a disk that is removed. A primary writes a layout
-// record afterwards; plan.LogLayout repeats that if it fails.
+// growth waits for a failed disk. A removal does not, because it can remove that disk. A primary writes a layout record
+// afterwards; plan.LogLayout repeats that if it fails.
 func (w *worker) atOnePosition(ctx context.Context, next volume.Layout, change func() error) error {
 	eng := w.Engine()
 	old := device.LayoutOf(eng)
 	if !next.Reads(old) || snapshot.PastOf(w.snapshots).On() && !next.Same(old) {
 		if err := w.retryWhileProgress(ctx, eng.Progress, eng.WriteBack); err != nil {
+			if next.Reads(old) && eng.Status().DiskErr != nil {
+				return err
+			}
 			w.Log.Warn("the disks may lack the last writes before the change of the volumes", keyErr, err)
 		}
 	}

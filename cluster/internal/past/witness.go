@@ -59,7 +59,7 @@ const sectorSize = 512
 // witnesses returns the members whose past can confirm a moment now.
 func (w *rewinder) witnesses(source string, at logfile.Position) []string {
 	s, r := w.r.Links(), w.r.Res
-	faked := func(m string) bool { return schema.Faked.Of(r, m).Exists(s) } // then the blocks that were never written can differ
+	faked := func(m string) bool { return schema.Faked.Of(r, m).Get(s).All } // then the blocks that were never written can differ
 	if faked(source) {
 		return nil
 	}

@@ -98,7 +98,7 @@ func measureRewind(ctx context.Context, s *control.Session, m timeline.Moment) (
 func checkRewindHost(ctx context.Context, s *control.Session) error {
 	switch p := schema.Primary.Of(s.Res).Get(s.Tree); {
 	case p == "" || p == symlinktree.NoHost:
-		return refusal.New(fmt.Sprintf("marsadm primary %s", s.Res), "only a primary can rewind, and %s has none", s.Res)
+		return refusal.New(rules.NoPrimaryHint(s.Tree, s.Res), "only a primary can rewind, and %s has none", s.Res)
 	case p != s.Node || s.Host != s.Node:
 		return refusal.New("run it on "+p, "only the primary can rewind")
 	}

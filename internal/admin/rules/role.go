@@ -53,6 +53,15 @@ func OldPrimary(t status.Tree, r symlinktree.Resource) string {
 	return owner
 }
 
+// NoPrimaryHint returns the advice for a resource without a primary. The last primary can take the role again, except in
+// a split brain.
+func NoPrimaryHint(t status.Tree, r symlinktree.Resource) string {
+	if last := OldPrimary(t, r); last != "" && !status.DetectSplit(t, string(r)).Found {
+		return fmt.Sprintf("on %s: marsadm primary %s", last, r)
+	}
+	return fmt.Sprintf("marsadm why %s", r)
+}
+
 // CheckPrimary checks everything that can be checked before a handover begins.
 func CheckPrimary(t status.Tree, in PrimaryInput) error {
 	r, h := in.Res, in.Host

@@ -17,7 +17,7 @@ func CheckVerifier(c *status.Context) error {
 	why := fmt.Sprintf("marsadm why %s", r)
 	switch {
 	case p == "":
-		return refusal.New(fmt.Sprintf("marsadm primary %s", r), "it has no primary, and only the primary can compare the copies")
+		return refusal.New(NoPrimaryHint(c.Tree, r), "it has no primary, and only the primary can compare the copies")
 	case !c.Alive(p):
 		return refusal.New(why, "its primary %s does not answer", p)
 	case !verifystate.CanVerify(c.Tree, p):
