@@ -141,9 +141,10 @@ func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
 	if in.Force || in.IgnoreSync || DiskFails(t, in.Res, old) {
 		return nil
 	}
-	// If the designated primary has to be copied itself, for example because the device has grown meanwhile, it is no source: no sync
-	// continues before another host is primary.
-	if old != "" && !schema.IsPrimary.Of(in.Res, old).Get(t) && NeedsSync(t, in.Res, old) {
+	// A sync has no source if no primary is designated, or if that has to be copied itself, for example because the device has grown
+	// meanwhile. Then no sync continues before another host is primary.
+	if schema.Primary.Of(in.Res).Is(t, symlinktree.NoHost) ||
+		old != "" && !schema.IsPrimary.Of(in.Res, old).Get(t) && NeedsSync(t, in.Res, old) {
 		return nil
 	}
 	return checkRunning(t, in.Res, exclusion.Handover, func(op exclusion.Operation) bool {
