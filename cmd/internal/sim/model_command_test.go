@@ -164,6 +164,9 @@ func (m *model) judge(c *command) {
 	if m.hint = ""; c.code == adm.ExitFailed && clean {
 		m.hint = hintOf(c)
 	}
+	if strings.Contains(c.text, "ends the past and the snapshots on "+c.on.name) { // the command has named the loss
+		m.machines[c.on].mayLosePast = true
+	}
 	switch {
 	case c.code == adm.ExitDone:
 		m.succeeded[c.args[0]]++

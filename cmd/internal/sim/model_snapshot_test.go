@@ -85,7 +85,8 @@ func (m *model) checkKeptSnapshots() {
 	}
 	for _, n := range m.w.nodes {
 		store := m.store(n)
-		if store == nil || m.machines[n].mayLosePast {
+		mayNameLoss := func(c *command) bool { return c.on == n && c.args[0] == "invalidate" && !c.judged }
+		if store == nil || m.machines[n].mayLosePast || m.pending(mayNameLoss) != nil {
 			continue
 		}
 		if loss := snapshot.PastOf(store).Timeline().Loss; loss.Cause != "" {

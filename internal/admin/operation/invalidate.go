@@ -52,12 +52,7 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 	}
 	warnLoss(s, lossOn(s, loss.RightBlocks|loss.TiedBlocks, s.Host))
 	warnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
-	if schema.Retained.Of(s.Res, s.Host).Exists(s.Tree) {
-		s.Inform("%s keeps its past and its snapshots, unless its disk was exchanged or changed; "+
-			"marsadm timeline %s shows the present content before a gap", s.Host, s.Res)
-	} else {
-		tellSnapshots(s, s.Warn, "end with the replica")
-	}
+	tellFateOfPast(s)
 	warnCopiesDefect(s)
 	warnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})
 	until := []schema.Flag{schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached}
@@ -87,6 +82,20 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 		}
 	}
 	return fmt.Errorf("%w, %d times; try again", errRace, joinRounds)
+}
+
+// tellFateOfPast says whether the snapshots and the past of the replica outlast its full sync.
+func tellFateOfPast(s *control.Session) {
+	switch own := schema.ReplicaLayout.Of(s.Res, s.Host).Get(s.Tree); {
+	case !schema.Retained.Of(s.Res, s.Host).Exists(s.Tree):
+		tellSnapshots(s, s.Warn, "end with the replica")
+	case !own.Reads(schema.Layout.Of(s.Res).Get(s.Tree)):
+		s.Warn("the sync ends the past and the snapshots on %s, because the primary has other volumes", s.Host)
+		warnLoss(s, lossOn(s, loss.Snapshots|loss.Past, s.Host))
+	default:
+		s.Inform("%s keeps its past and its snapshots, unless its disk was exchanged or changed; "+
+			"marsadm timeline %s shows the present content before a gap", s.Host, s.Res)
+	}
 }
 
 // confirmSource asks the members for their latest links, and refuses if the replica cannot be copied again from the primary. With
