@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"mars/internal/growth"
+	"mars/internal/loss"
 	"mars/internal/pool"
 	"mars/internal/schema"
 	"mars/internal/verifystate"
@@ -136,10 +137,20 @@ func (x reader) moves() (list []Operation) {
 		if to.Replaces != "" && schema.Disk.Of(x.r, to.Replaces).Exists(x.t) {
 			list = append(list, Operation{Kind: Move, Host: to.Host, Progress: x.copied(to.Host),
 				Text: fmt.Sprintf("the move from %s to %s has not finished", to.Replaces, to.Host),
-				Hint: fmt.Sprintf("marsadm move %s %s %s finishes it; marsadm move %[1]s %[3]s %[2]s cancels it", x.r, to.Replaces, to.Host)})
+				Hint: MoveHint(x.t, x.r, to)})
 		}
 	}
 	return list
+}
+
+// MoveHint tells how an unfinished move to a replica ends. It names the cancellation first if the move would lose data.
+func MoveHint(t Tree, r symlinktree.Resource, to schema.PlacedReplica) string {
+	const move = "marsadm move %s %s %s"
+	finish, cancel := fmt.Sprintf(move, r, to.Replaces, to.Host), fmt.Sprintf(move, r, to.Host, to.Replaces)
+	if lost := loss.Of(t, r, loss.Replacement(to), schema.Time.Of(to.Replaces).Get(t).Time()); len(lost) > 0 {
+		return fmt.Sprintf("%s cancels it; %s --force finishes it, and loses %v", cancel, finish, lost)
+	}
+	return fmt.Sprintf("%s finishes it; %s cancels it", finish, cancel)
 }
 
 func (x reader) syncs() (list []Operation) {

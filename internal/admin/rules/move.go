@@ -42,9 +42,7 @@ func MoveTarget(t status.Tree, r symlinktree.Resource, m Move) (string, error) {
 		case x.Host == m.From && cmp.Or(m.To, x.Replaces) == x.Replaces:
 			return x.Replaces, nil
 		default:
-			hint := fmt.Sprintf("marsadm move %s %s %s finishes it; marsadm move %[1]s %[3]s %[2]s cancels it", r,
-				x.Replaces, x.Host)
-			return "", refusal.New(hint, "the move from %s to %s has not finished", x.Replaces, x.Host)
+			return "", refusal.New(exclusion.MoveHint(t, r, x), "the move from %s to %s has not finished", x.Replaces, x.Host)
 		}
 	}
 	return "", nil

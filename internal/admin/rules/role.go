@@ -195,8 +195,9 @@ func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (mi
 		return "", nil
 	}
 	end, _ := h.Stands(old)
-	if ReplayError(t, r, old) != "" && !schema.IsPrimary.Of(r, old).Get(t) && h.Relate(host, old).Kind == history.Ahead {
-		return "", nil // old was designated before, but its replay has stopped at an error, and host is further
+	stuck := ReplayError(t, r, old) != "" || NeedsSync(t, r, old)
+	if stuck && !schema.IsPrimary.Of(r, old).Get(t) && h.Relate(host, old).Kind == history.Ahead {
+		return "", nil // old was designated before, but cannot become primary, and host is further
 	}
 	if status.OtherDisk(t, string(r), old) {
 		return lacksPublished(t, r, old, host, end.Log.Seq), nil
