@@ -24,8 +24,11 @@ func (w *worker) prepareGrowth(s *symlinktree.Snapshot) {
 	if eng == nil {
 		return
 	}
-	device.AnnounceLayout(eng, schema.Layout.Of(w.Res).Get(s))
-	sizes := growth.Read(s, w.Res, w.Node)
+	sizes, postponed := growth.Read(s, w.Res, w.Node), int64(0)
+	if sizes.ZeroTo > 0 && schema.Primary.Of(w.Res).Is(s, w.Node) && eng.Status().Growth.Err != nil {
+		postponed = min(sizes.ZeroTo, sizes.Device) // a disk that cannot grow must not block a takeover
+	}
+	device.AnnounceLayout(eng, schema.Layout.Of(w.Res).Get(s), postponed)
 	zero := sizes.ZeroTo > 0 && eng.Size() == sizes.Replica && w.n.peers.FirstContactDone(symlinktree.Members(s, w.Res)) &&
 		!w.n.merger.Unconfirmed(s, w.Res)
 	if zero && growth.HasVolumes(s, w.Res, w.Node) {

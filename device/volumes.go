@@ -62,11 +62,12 @@ func PrepareLayout(e *Engine, l volume.Layout) (continues bool) {
 }
 
 // AnnounceLayout tells the engine the newest layout of its resource, as Engine.PrepareGrowth does with a size. From the
-// first call on, replay also waits before each layout record until Reshape or Engine.Resize has applied it.
-func AnnounceLayout(e *Engine, l volume.Layout) {
+// first call on, replay also waits before each layout record until Reshape or Engine.Resize has applied it. It passes
+// records that only enlarge the device up to the size postponed, and then waits at the first write to the new part.
+func AnnounceLayout(e *Engine, l volume.Layout, postponed int64) {
 	e.grow.mu.Lock()
 	defer e.grow.mu.Unlock()
-	e.replay.AnnounceLayout(l)
+	e.replay.AnnounceLayout(l, postponed)
 }
 
 // LayoutOf returns the layout of the volumes of an engine.

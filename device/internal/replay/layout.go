@@ -10,8 +10,11 @@ import (
 var errAwaitsLayout = errors.New("the next record needs another layout")
 
 // AnnounceLayout is AnnounceGrowth for the size of l. From the first call on, replay also waits before each layout record
-// until the engine has that layout.
-func (r *Replayer) AnnounceLayout(l volume.Layout) {
+// until the engine has that layout. It passes records that only enlarge the device up to the size postponed.
+func (r *Replayer) AnnounceLayout(l volume.Layout, postponed int64) {
+	if r.postponed.Swap(postponed) < postponed {
+		r.Wake()
+	}
 	r.obeysLayouts.Store(true)
 	r.AnnounceGrowth(l.Size())
 }
@@ -27,8 +30,13 @@ func (r *Replayer) AwaitedLayout() string {
 // changesLayout reports whether replay has to wait before a mark. The disk has passed the records of a dirty zone, and
 // those of a recovery.
 func (r *Replayer) changesLayout(token string) bool {
-	record, own := volume.ParseRecord(token), r.cfg.Layout()
-	return record != nil && r.obeysLayouts.Load() && r.wb.Repaired() && !r.cfg.Recovering() && !own.After(record).Same(own)
+	record := volume.ParseRecord(token)
+	if record == nil || !r.obeysLayouts.Load() || !r.wb.Repaired() || r.cfg.Recovering() {
+		return false
+	}
+	own := r.cfg.Layout()
+	next := own.After(record)
+	return !next.Same(own) && (next.Size() > r.postponed.Load() || !next.Reads(own))
 }
 
 // heldMark returns the token of the record that waits; "" if there is none.

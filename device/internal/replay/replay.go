@@ -55,6 +55,7 @@ type Replayer struct {
 	announced     atomic.Int64 // the largest size that AnnounceGrowth was called with
 	growthAwaited atomic.Bool
 	obeysLayouts  atomic.Bool            // see AnnounceLayout
+	postponed     atomic.Int64           // likewise
 	layoutAwaited atomic.Pointer[string] // the layout record before which replay waits; nil: none
 
 	// Turn is held while records are added to the index: by the loop for one portion, by Recover for its
