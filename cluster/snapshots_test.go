@@ -132,6 +132,7 @@ func TestSnapshotLife(t *testing.T) {
 	b.order("delete,s,ro", "in-use,1 NBD connection")
 	b.reloadMarsd()
 	wantBlock(t, s, 8192, 'w') // it was never flushed
+	b.await("has published the new export", func() bool { return !b.snapshotOf("b", "s").Detached })
 
 	b.put(d0+"primary", "a", d0+"todo-b/attach", "0")
 	b.await("ends the export", func() bool { return b.snapshotOf("b", "s").Detached })

@@ -417,6 +417,10 @@ func TestVerifyRestartAndHandover(t *testing.T) {
 		c.stop()
 		a.stop()
 		a.start()
+		// marsd samples random blocks, and refuses a disk on which one of them has changed.
+		if err := os.RemoveAll(filepath.Join(c.cfg.Root, schema.SamplesFile.Of("r0", "c").Path)); err != nil {
+			t.Fatal(err)
+		}
 		c.start()
 		restarted := time.Now()
 		b.handOver().Close()

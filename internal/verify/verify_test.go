@@ -455,7 +455,7 @@ func TestMutants(t *testing.T) {
 	for name, m := range map[string]overlay.Patch{
 		"release before the sync": {File: "scan.go", Old: "\tif err := s.out.sync(); err != nil {", New: "\ts.src.Release(s.out.scanned)\n\tif err := s.out.sync(); err != nil {"},
 		"hole rounded up":         {File: "plan.go", Old: "zero && s.roundDown(off+n) > off {\n\t\treturn min(s.roundDown(", New: "zero {\n\t\treturn min(s.roundUp("},
-		"half is a majority":      {File: "compare.go", Old: "2*same > readable", New: "2*same >= readable"},
+		"half is a majority":      {File: "compare.go", Old: "2*votes[chunks[i]] > total", New: "2*votes[chunks[i]] >= total"},
 	} {
 		m.File = "internal/verify/" + m.File
 		t.Run(name, func(t *testing.T) { testutil.Detects(t, m, "-failfast") })

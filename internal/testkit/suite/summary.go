@@ -75,6 +75,7 @@ func (s *suite) summarise() error {
 	if lacking = slices.Compact(slices.Sorted(slices.Values(lacking))); len(lacking) > 0 {
 		fmt.Fprintf(s.out, "\nSkipped on this machine:\n%s", strings.Join(lacking, ""))
 	}
+	s.printFailed()
 	fmt.Fprintf(s.out, "\n%d passed, %d failed, %d skipped\n", len(passed), failed, len(lacking))
 	if failedParts != nil {
 		return fmt.Errorf("failed; repeat with PARTS=%s. The logs are in %s", strings.Join(failedParts, ","), cacheDir)
@@ -89,5 +90,22 @@ func (s *suite) printSlowest(passed []outcome) {
 	}
 	for _, o := range slow[:min(slowestShown, len(slow))] {
 		fmt.Fprintf(s.out, "  %s %s\n", minutes(o.elapsed), o)
+	}
+}
+
+// failureLines is how many lines of a failed test the summary repeats.
+const failureLines = 6
+
+// printFailed repeats the first lines of the first failed tests of each part. Long logs of nodes follow these lines in
+// the output above.
+func (s *suite) printFailed() {
+	for _, r := range s.reports {
+		for _, o := range r.failed[:min(slowestShown, len(r.failed))] {
+			fmt.Fprintf(s.out, "\nFailed: %s\n", o)
+			lines := strings.Split(strings.TrimSpace(o.output), "\n")
+			for _, line := range lines[:min(failureLines, len(lines))] {
+				fmt.Fprintf(s.out, "  %.300s\n", strings.TrimSpace(line))
+			}
+		}
 	}
 }
