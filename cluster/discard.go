@@ -1,8 +1,11 @@
 package cluster
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -11,6 +14,7 @@ import (
 	"mars/device"
 	"mars/internal/lineage"
 	"mars/internal/message"
+	"mars/internal/timeline"
 	"mars/logfile"
 )
 
@@ -39,6 +43,48 @@ func (w *worker) discard(logs plan.Discard) error {
 	w.discarded.none = false
 	w.Wake()
 	return w.Sync()
+}
+
+// keepDiscardedEnds copies the writes after a fork from the last log that both branches have, before a full sync
+// overwrites them on the disk. marsadm cron deletes that log as soon as all members have left it.
+func (w *worker) keepDiscardedEnds(ctx context.Context, chain *logfile.Chain, surviving timeline.Branch) {
+	logs, err := chain.List()
+	for _, l := range logs {
+		if end := surviving(l.Name); end != timeline.NotOnBranch && end != timeline.WholeLog && end < l.Size {
+			err = errors.Join(err, w.keepEnd(ctx, chain, l, end))
+		}
+	}
+	if err != nil {
+		w.Log.Error("cannot keep the writes of a discarded branch", keyErr, err)
+	}
+}
+
+// keepEnd copies a log from an offset on to a discarded log, unless an earlier call has done so.
+func (w *worker) keepEnd(ctx context.Context, chain *logfile.Chain, l logfile.Info, from int64) error {
+	kept, _ := lineage.ListDiscarded(w.FS, w.Dir()) // a second copy does no harm
+	for _, d := range kept {
+		if info, err := w.FS.Lstat(filepath.Join(w.Dir(), d.FileName())); err == nil && d.Log == l.Name && info.Size() == l.Size-from {
+			return nil
+		}
+	}
+	if err := w.n.snapshotRoom.Check(w.Dir(), l.Size-from); err != nil {
+		return err
+	}
+	path := filepath.Join(w.Dir(), lineage.DiscardedLog{Log: l.Name, At: w.n.cfg.Now()}.FileName())
+	f, err := w.FS.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	buf := make([]byte, min(1<<20, l.Size-from))
+	for off := from; off < l.Size && err == nil; off += int64(len(buf)) {
+		buf = buf[:min(int64(len(buf)), l.Size-off)]
+		if _, err = chain.ReadAt(l.Name, buf, off); err == nil {
+			_, err = f.WriteAt(buf, off-from)
+		}
+		err = cmp.Or(err, context.Cause(ctx))
+	}
+	w.Log.Warn("keeping the discarded end of a log; marsadm cron deletes it after --keep-backup-hours", keyPath, path, "bytes", l.Size-from)
+	return errors.Join(err, f.Datasync(), f.Close(), w.FS.SyncDir(w.Dir()))
 }
 
 // discardedLogs is what the worker knows about the files that discard has made.

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/kernel"
+	"mars/internal/branch"
 	"mars/internal/growth"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
@@ -54,6 +55,9 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	}
 	if err := errors.Join(chain.CutFill(w.Node), w.fetch.DropOtherLog(s, in, chain)); err != nil {
 		return nil, errors.Join(err, chain.Close(), disk.Close())
+	}
+	if schema.SyncStatus.Of(w.Res, w.Node).Is(s, 0) {
+		w.keepDiscardedEnds(ctx, chain, branch.Of(s, w.Res, in.DiskPosition().Log))
 	}
 	changed := w.changedBeforeSync(in, disk) // before checkDisk discards the evidence
 	evidence, other, adopted, err := w.checkDisk(s, in, disk)
@@ -114,7 +118,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	return func() {
 		old, _ := w.Storage()
 		w.disk.Disk, w.disk.other, w.own.endsPublished = disk, nil, false
-		w.disk.lineage = tracker
+		w.disk.lineage, w.discarded.none = tracker, false
 		w.noteVolumeProblems(problems)
 		w.disk.adopted.Store(adopted)
 		w.own.recovered.Store(false)

@@ -130,6 +130,7 @@ func (n *Node) publishNodeStatus() {
 	node := n.cfg.Node
 	n.pinOwnKey()
 	n.warnOfManyLinks()
+	n.publishLastCopies()
 	n.put(schema.Alive.Of(node).To(true))
 	n.put(schema.TreeVersion.Of(node).To("0.1"))
 	n.put(schema.Features.Of(node).To(features))

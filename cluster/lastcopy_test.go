@@ -2,10 +2,13 @@ package cluster
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 	"time"
 
+	"mars/cluster/history"
 	"mars/internal/schema"
+	"mars/internal/snapshot"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
 )
@@ -51,6 +54,104 @@ func TestRepairByLog(t *testing.T) {
 		v.wantByte(off, 'Y')
 		v.wantByte(off+512, 'Y')
 		v.wantByte(off+8192, 'A')
+	})
+}
+
+// The kept log of a secondary decides after the primary has deleted its log. It also stops a rewind to a corrupted past.
+func TestKeptLogDecides(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		const off = 5 << 20
+		v := newVerified(t, nil, "a", "b")
+		a, b := v.nodes[0], v.nodes[1]
+		b.retain()
+		v.writeBlock(off, 'X')
+		first := a.logEnd().Log
+		b.handOver().Close()
+		a.handOver().Close()
+		v.writeBlock(0, 'Z')
+		chain, _ := a.node.worker("r0").Storage()
+		if err := chain.Remove(first); err != nil {
+			t.Fatal(err)
+		}
+		a.flip(off)
+		a.verify(schema.VerifyRepair, "a repaired, b repaired")
+		v.wantByte(off, 'X')
+
+		v.writeBlock(0, 'Z')
+		if _, err := b.node.worker("r0").Engine().TakeSnapshot(t.Context(), snapshot.NextPoint); err != nil {
+			t.Fatal(err)
+		}
+		moment := a.logEnd()
+		b.flip(off)
+		v.writeBlock(off, 'Y')
+		a.order(rewindTo(moment), "no,(b) the past of b contradicts its kept log")
+	})
+}
+
+// The sectors that a repair has overwritten can be chosen later, in both directions. A later write stays.
+func TestRepairKeepsOverwritten(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		const off, later = 5 << 20, 5<<20 + 8192
+		v := newVerified(t, nil, "a", "b")
+		a := v.nodes[0]
+		a.flip(off)
+		a.flip(later)
+		a.verify(schema.VerifyRepair, "a repaired, b repaired")
+		v.wantByte(off, 'A'^1)
+		v.writeBlock(later, 'N')
+		for i, member := range []string{"b", "a"} {
+			a.order("restore-kept,"+member+",ro,at="+a.get(schema.RepairKept.Of("r0", "a").Path), "done,1 of 2 kept sectors")
+			v.writeBlock(0, 'Z')
+			v.wantByte(off, 'A'^byte(i))
+			v.wantByte(later, 'N')
+		}
+	})
+}
+
+// A primary does not undo a rewind with content that verify has found wrong. A sound member does it, and does not
+// continue its own rewind when it gets the role back.
+func TestUndoKeepsWrongContentBack(t *testing.T) {
+	testutil.Long(t)
+	fakeTime(t, func(t *testing.T) {
+		r := newRewound(t)
+		r.allHave(r.sum, r.nodes...)
+		r.b.flip(0)
+		r.b.flip(1)
+		r.a.verify(schema.VerifyCompare, "a equal, b different odd, c equal")
+		r.beginSlowly()
+		r.b.put(d0+"primary", "b")
+		r.b.await("refuses the undo", func() bool { return strings.Contains(r.b.get(schema.Rewinding.Of("r0", "b").Path), "found different") })
+		r.b.put(d0+"primary", "a")
+		r.allHave(r.sum, r.nodes...)
+	})
+}
+
+// After a takeover, verify works and counts as no write.
+func TestVerifyAfterTakeover(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		v := newVerified(t, nil, "a", "b", "c")
+		a, b := v.nodes[0], v.nodes[1]
+		v.writeBlock(0, 'X')
+		a.kill()
+		b.force()
+		b.device("r0").Close()
+		b.await("knows that a is dead", func() bool { return !b.node.peers.Alive()["a"] })
+		written := func() (beyond, all int64) {
+			b.awaitLink(d0+"replay-b", b.logEnd().String()+",0")
+			h := history.Read(b.node.tree.Snapshot(), "r0")
+			return h.WrittenBeyond("b", "a"), h.Relate("b", "a").ExtraA
+		}
+		b.verify(schema.VerifyCompare, "a skipped unreachable, b equal, c equal")
+		if beyond, all := written(); beyond != 0 || all == 0 {
+			t.Errorf("%d of %d bytes count as writes after the verify", beyond, all)
+		}
+		c := b.device("r0")
+		defer c.Close()
+		write(t, c, 0, pattern('Y'))
+		b.verify(schema.VerifyCompare, "a skipped unreachable, b equal, c equal")
+		if beyond, _ := written(); beyond < 4096 {
+			t.Errorf("%d bytes count as writes after a write", beyond)
+		}
 	})
 }
 
@@ -118,7 +219,8 @@ func TestRewindKeepsItsTarget(t *testing.T) {
 func TestLastCopyMutants(t *testing.T) {
 	testutil.Soak(t)
 	for test, p := range map[string]overlay.Patch{
-		"TestRepairByLog":         {File: "cluster/internal/verifier/logged.go", Old: "copy(p[at:], sector)", New: ""},
+		"TestRepairByLog":         {File: "cluster/internal/lastwrite/lastwrite.go", Old: "copy(p[at:], sector)", New: ""},
+		"TestKeptLogDecides":      {File: "cluster/internal/verifier/logged.go", Old: "maps.Copy(sums, kept)", New: "maps.Copy(kept, sums)"},
 		"TestCopyIsNoSecondVote":  {File: "cluster/internal/verifier/votes.go", Old: "stays && verifystate", New: "!stays && verifystate"},
 		"TestRewindAsksWitnesses": {File: "cluster/internal/past/witness.go", Old: "sum.Write(then[at:end])", New: ""},
 	} {

@@ -96,7 +96,7 @@ func NewNode(cfg Config) (*Node, error) {
 	n.filter.Log = n.log
 	n.peers = peers.New(n.peersConfig())
 	n.pageCache = pagecache.New(cfg.PageCache)
-	n.snapshotRoom = &snapshots.Room{FS: cfg.FS, Root: cfg.Root, Reserve: n.space.SnapshotReserve}
+	n.snapshotRoom = &snapshots.Room{FS: cfg.roomFS(), Root: cfg.Root, Reserve: n.space.SnapshotReserve}
 	n.rotateSize.Store(cfg.LogRotateSize)
 	n.verifiers.SetRate(cfg.VerifyRate)
 	return n, nil

@@ -28,7 +28,7 @@ func (w *worker) newPast() *past.Past {
 	n := w.n
 	return past.New(w.Replica, past.Config{
 		Store: w.snapshots, Now: n.cfg.Now, Peer: n.peers.Client, Alive: n.peers.Alive,
-		Poll: n.cfg.Scan, Patience: pastPatienceScans * n.cfg.Scan,
+		ReadRate: n.verifiers.Share, Poll: n.cfg.Scan, Patience: pastPatienceScans * n.cfg.Scan,
 		Room: func(saved, logs int64) error {
 			if dir := w.snapshotDir(); dir != "" {
 				return cmp.Or(n.snapshotRoom.Check(dir, saved), n.snapshotRoom.Check(w.Dir(), logs))
@@ -123,5 +123,25 @@ func (h *handler) SendPast(ctx context.Context, peer, resource string, query url
 	if err != nil {
 		return err
 	}
-	return w.past.Serve(ctx, query, !trust.IsBackup(h.n.tree, peer), out)
+	return w.past.Serve(ctx, peer, query, out)
+}
+
+// maxLastCopies is how many names fit into the link LastCopies.
+const maxLastCopies = 12
+
+// publishLastCopies tells the other nodes of the deleted resources that this node protects. They have no links of these.
+func (n *Node) publishLastCopies() {
+	var names []string
+	for _, r := range symlinktree.Resources(n.tree) {
+		if trust.KeepsDeleted(n.tree, r, n.cfg.Node) && len(names) < maxLastCopies {
+			names = append(names, string(r))
+		}
+	}
+	if link := schema.LastCopies.Of(n.cfg.Node); names != nil {
+		n.put(link.To(names))
+	} else if link.Exists(n.tree) {
+		if err := n.tree.Delete(link.Path); err != nil {
+			n.log.Error("cannot delete link", keyPath, link.Path, keyErr, err)
+		}
+	}
 }

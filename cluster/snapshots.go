@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"mars/cluster/internal/inherited"
 	"mars/cluster/internal/snapshots"
@@ -21,6 +22,8 @@ import (
 	"mars/internal/schema"
 	"mars/internal/snapshot"
 	"mars/internal/uptime"
+	"mars/internal/vfs"
+	"mars/internal/vfs/timedfs"
 	"mars/symlinktree"
 )
 
@@ -36,7 +39,7 @@ func (w *worker) openSnapshots() {
 	w.snapshots = snapshot.Open(cfg)
 	w.past = w.newPast()
 	w.keeper = snapshots.New(w.Replica, snapshots.Config{
-		OpenPast: w.past.Open, Job: w.past.Job,
+		OpenPast: w.past.Open, Job: w.job,
 		Store: w.snapshots, Changed: changed, Open: n.exports.snapshotOpener(), Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,
 		Leftovers: w.takeSnapshotLeftovers(), Down: n.lastAlive,
 		Ends: w.closing, HandOver: n.handsOver.Load, Give: func(name string, parts []nbd.Handed) {
@@ -44,6 +47,14 @@ func (w *worker) openSnapshots() {
 		},
 		Poll: n.cfg.Scan, Lease: symlinktree.HoldLease,
 	})
+}
+
+// job is snapshots.Config.Job.
+func (w *worker) job(ctx context.Context, r schema.SnapshotRequest, progress func(string)) (string, error) {
+	if r.Order == schema.OrderRestoreKept {
+		return w.verify.RestoreKept(ctx, r.Moment, r.Name)
+	}
+	return w.past.Job(ctx, r, progress)
 }
 
 // snapshotDir returns the directory of the resource below Config.SnapshotDir; "" if that is not set.
@@ -188,4 +199,15 @@ func (w *worker) snapshotsLackRoom() string {
 		return err.Error()
 	}
 	return ""
+}
+
+// roomPatience limits the wait for the free space of SnapshotDir. Without an answer the space counts as sufficient.
+const roomPatience = 5 * time.Second
+
+// roomFS returns the file layer that tells the free space for snapshots.
+func (c *Config) roomFS() vfs.FS {
+	if c.SnapshotDir == "" {
+		return c.FS
+	}
+	return timedfs.New(c.FS, c.SnapshotDir, roomPatience, func() bool { return true })
 }

@@ -26,7 +26,7 @@ func (w *worker) newVerifier() *verifier.Verifier {
 		Snapshots: w.snapshots, Shared: &n.verifiers,
 		Grace: verifyGraceScans * n.cfg.Scan, Patience: verifyPatienceScans * n.cfg.Scan, Publish: n.cfg.Scan,
 		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax,
-		Peer: n.peers.Client, Alive: n.peers.Alive, Room: w.roomForRepair,
+		Peer: n.peers.Client, Alive: n.peers.Alive, Room: w.roomForRepair, KeptWrites: w.past.KeptWrites,
 		Age: func(s symlinktree.Stamp) time.Duration { return n.linkAges.Age(s, n.tree.Clock().Now()) },
 	})
 }

@@ -51,8 +51,8 @@ func attachSnapshots(e *Engine, at snapshot.Zone, next disk.Hook) (disk.Hook, er
 		switch why {
 		case disk.ByWriteback:
 			err = store.Save(e.ctx, ranges)
-		case disk.ByEmergency: // saving would make clients wait, and there is no space for it
-			err = store.EndAll(snapshot.ByEmergency, "emergency mode writes to the disk directly")
+		case disk.ByEmergency:
+			err = snapshot.PastOf(store).SaveUnlogged(e.ctx, ranges)
 		case disk.ByFullSync:
 			err = beforeSync(e.ctx, store, ranges)
 		case disk.ByGrowth: // no snapshot reaches beyond the end of the device

@@ -118,7 +118,12 @@ func TestAdviceLastCopy(t *testing.T) {
 	b.Adm("set-retention", "r0", "1h")
 	b.Adm("set-protection", "r0", "on")
 	a.WaitFor("knows of the protection", func() bool { return a.Res("actual-hostb/protected") == "1" })
+	shows := func(text string) {
+		a.WaitFor("shows "+text, func() bool { out, _, _ := a.Try("status"); return strings.Contains(out, text) })
+	}
+	shows("hostb protects its past of r0")
 	a.Adm("delete-resource", "r0", "--force")
+	shows("hostb protects the last copy of the deleted r0")
 	a.Adm("create-resource", "r0", "--size=2M", "--on=hosta", "--copies=1")
 	a.fillDevice("r0", 2*mib, 'B')
 	b.Adm("wait-cluster")

@@ -8,8 +8,7 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestPoolMoveKeepsData: a move loses neither the only right copy nor, without --force, snapshots and the past. It takes
-// retention and delay along.
+// TestPoolMoveKeepsData: a move does not lose the only right copy, and neither does a repair that chooses the wrong one.
 func TestPoolMoveKeepsData(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -25,21 +24,49 @@ func TestPoolMoveKeepsData(t *testing.T) {
 		t.Error("the failed rehearsal is not recorded")
 	}
 	wantSaid(a, 1, "is no member", "verify", "r0", "--repair", "--from=hostx")
-	a.Adm("verify", "r0", "--repair", "--from=hostb")
+	_, choice, _ := strings.Cut(a.Adm("verify", "r0", "--repair"), "to choose those of hostb, on hosta: marsadm ")
+	choice, _, _ = strings.Cut(choice, "\n")
+	wantSaid(b, 1, "only the primary", strings.Fields(choice)...)
+	wantSaid(a, 0, "1 of 1 kept sectors", strings.Fields(choice)...)
+	a.Adm("cron", "--keep-backup-hours=0")
+	wantSaid(a, 1, "until cron deletes them", strings.Fields(choice)...)
 	a.Adm("move", "r0", "hostb", "hostc")
 	cl.hasPoolDisks(1, 0, 1)
 	c.storesInPool(make([]byte, mib))
+}
 
+// TestPoolMoveTakesPastAlong: the new replica has the snapshots, moments, marks and settings of the old one.
+func TestPoolMoveTakesPastAlong(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	cl := poolCluster(t, []string{"limit=16M", "limit=16M", "limit=16M"}, fastArgs...)
+	a, b, c := cl.Nodes[0], cl.Nodes[1], cl.Nodes[2]
+	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostc")
 	c.Adm("set-retention", "r0", "1h")
-	c.Adm("set-replay-delay", "r0", "1")
+	marked := a.fillDevice("r0", mib, 'A')
+	a.Adm("mark", "r0", "good")
+	yearEnd := a.fillDevice("r0", mib, 'B')
+	c.storesInPool(yearEnd)
 	c.Adm("snapshot", "r0", "yearend")
+	a.fillDevice("r0", mib, 'C')
+	c.Adm("set-replay-delay", "r0", "1")
+	a.Adm("wait-cluster")
+	wantSaid(a, 0, `"text": "r0 loses the snapshots on hostc: yearend"`, "delete-resource", "r0", "--dry-run", "--json")
+	c.Adm("down", "r0")
 	wantSaid(a, 1, "the snapshots on hostc: yearend; the past on hostc", "evacuate", "hostc")
-	wantSaid(a, 0, "loses the snapshots on hostc: yearend", "delete-resource", "r0", "--dry-run")
-	wantSaid(a, 0, "loses the past on hostc", "evacuate", "hostc", "--force")
+	c.Adm("up", "r0")
+	c.Adm("set-protection", "r0", "on")
+	wantSaid(a, 1, "run the command on hostc", "evacuate", "hostc")
+	if out, warnings, code := c.Try("evacuate", "hostc"); code != 0 || strings.Contains(warnings, "loses") || !strings.Contains(out, "hostb protects") {
+		t.Fatalf("exit code %d: %s%s", code, out, warnings)
+	}
 	cl.hasPoolDisks(1, 1, 0)
 	if retention, delay := b.Res("local-hostb/retention"), b.Adm("get-replay-delay", "r0"); retention != "3600,0,0" || strings.TrimSpace(delay) != "1" {
 		t.Errorf("the new replica has the retention %q and the delay %q", retention, delay)
 	}
+	same(t, "the snapshot", b.content("r0@yearend"), yearEnd)
+	a.Adm("rewind", "r0", "--to=good")
+	a.storesInPool(marked)
 }
 
 // TestPoolMoveKeepsLostVolume: the disk of a volume that a failover has left behind outlasts the move of its replica.

@@ -56,7 +56,7 @@ func TestVolumeLife(t *testing.T) {
 	wantSaid(a, 0, "exists already", "add-volume", "r0", "wal", wals[a])
 	fillDevice(a, "r0.wal", wal, 0, 1)
 	wantSaid(a, 1, "hostb has no disk for the volume wal", "resize", "r0.wal")
-	wantSaid(b, 1, "hostb lacks the volume r0.wal", "snapshot", "r0", "s")
+	wantSaid(b, 0, "hostb lacks the volume r0.wal", "snapshot", "r0", "--", "sh", "-c", `test -z "$MARS_VOLUMES" && nbdcopy "$MARS_URI" null:`)
 	wantSaid(b, 0, "r0 is complete on hostb", "add-volume", "--watch", "r0", "wal", wals[b])
 	disks[c] = c.Disk("disk", 4*mib)
 	wantSaid(c, 1, "no disk is named for its volume wal", "join-resource", "r0", disks[c])

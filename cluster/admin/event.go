@@ -34,7 +34,7 @@ func (o observer) Notify(s *control.Session, kind control.Kind, text string) {
 	switch kind {
 	case control.Info, control.Planned:
 		o.send(s, EventInfo, text)
-	case control.Warning:
+	case control.Warning, control.Loss:
 		o.send(s, EventWarning, text)
 	default:
 		o.send(s, EventDetail, text)

@@ -19,7 +19,8 @@ type Tree interface {
 // History holds the lineage links, version links and replay links of one resource. It never changes after Read, but it caches results:
 // use it from one goroutine at a time.
 type History struct {
-	noSources []string // backup nodes from which no member copies
+	noSources []string      // backup nodes from which no member copies
+	tree      schema.Getter // nil: it was not read from a tree
 	r         symlinktree.Resource
 	links     links // with the names of uniqueName
 	rawLinks  links // as published
@@ -47,7 +48,7 @@ func newHistory(r symlinktree.Resource, versions links) *History {
 func Read(t Tree, r symlinktree.Resource) *History {
 	versions, lineages, replays := readLinks(t, schema.ResourceDir.Of(r).Path)
 	h := newHistory(r, versions)
-	h.lineages = lineages
+	h.tree, h.lineages = t, lineages
 	h.members = symlinktree.Members(t, r)
 	for _, m := range h.members {
 		if log, ok := schema.OtherLog.Of(r, m).Lookup(t); ok {

@@ -3,6 +3,7 @@ package history
 import (
 	"slices"
 
+	"mars/internal/schema"
 	"mars/logfile"
 )
 
@@ -48,4 +49,18 @@ func (h *History) HasUnlogged(host, other string) bool {
 	}
 	l, common := h.ancestry(host), rel.Common.Log.Seq
 	return l.gapSeq > common || slices.ContainsFunc(l.sections, func(s section) bool { return s.afterGap && s.log.Seq > common })
+}
+
+// WrittenBeyond returns the bytes of log that host has and other lacks, without logs that have only marks of verify.
+func (h *History) WrittenBeyond(host, other string) int64 {
+	rel := h.Relate(host, other)
+	if rel.ExtraA == 0 || h.tree == nil {
+		return rel.ExtraA
+	}
+	for _, s := range h.ancestry(host).sections {
+		if s.log.Seq > rel.Common.Log.Seq && s.end <= schema.VerifyOnly.Of(h.r, s.log.Host).Get(h.tree)[s.log.Seq] {
+			rel.ExtraA -= s.end
+		}
+	}
+	return rel.ExtraA
 }

@@ -90,6 +90,8 @@ var Conditions = []Condition{
 		"{member} gets no new data, and the members keep their logs for it. Make room or change the order; " +
 			"the action lets {member} follow, which can end moments",
 		"marsadm set-protection {res} off", "{member}"},
+	{"last-copy-elsewhere", Info, "", "{host} protects the last copy of the deleted {resources}",
+		"marsadm timeline and marsadm snapshot open it there", "", ""},
 	{"last-copy", Warning, "", "{res} was deleted on the other nodes, and {host} protects its last copy",
 		"{host} gets no new data, and its past does not expire. Copy what you need from marsadm snapshot; " +
 			"marsadm set-protection {res} off completes the deletion",

@@ -20,8 +20,9 @@ type TimelineReport struct {
 	ExactAge  *float64 `json:"exact_age_seconds"`  // since then it has every position
 	Growing   bool     `json:"growing"`            // new writes extend it
 	UsedBytes int64    `json:"used_bytes"`
-	Short     string   `json:"short_cause"` // why it is shorter than wanted; empty if it is not
-	Problem   string   `json:"problem"`     // ... in words
+	Short     string   `json:"short_cause"`         // why it is shorter than wanted; empty if it is not
+	Problem   string   `json:"problem"`             // ... in words
+	Protected bool     `json:"protected,omitempty"` // no order of another node ends it
 }
 
 // Timelines returns the past of those of the hosts that have retention.
@@ -33,7 +34,7 @@ func (c *Context) Timelines(hosts ...string) (list []TimelineReport) {
 			continue
 		}
 		r := TimelineReport{Host: host, Keep: s.Keep, Daily: s.Daily, MaxSize: s.MaxSize, Growing: s.Growing,
-			UsedBytes: s.Bytes, Short: s.Short, Problem: s.Why}
+			UsedBytes: s.Bytes, Short: s.Short, Problem: s.Why, Protected: schema.Protected.Of(c.Resource(), host).Get(c.Tree)}
 		if s.From != 0 {
 			r.OldestAge, r.ExactAge = secondsOf(c.Since(s.Oldest, link.Path)), secondsOf(c.Since(s.From, link.Path))
 		}
@@ -71,6 +72,9 @@ func (r TimelineReport) Wanted() string {
 	}
 	if r.MaxSize > 0 {
 		text += ", in at most " + SizeText(r.MaxSize)
+	}
+	if r.Protected {
+		text += ", protected"
 	}
 	return text
 }

@@ -107,8 +107,11 @@ func (x *finder) diskOrder() {
 // unfinishedMove advises to finish a move, or to cancel it if its end would lose data.
 func (x *finder) unfinishedMove(to schema.PlacedReplica) {
 	nodes, hint := to.Replaces+" "+to.Host, ""
-	if lost := loss.Of(x.c.Tree, x.res(), loss.Replacement(to), x.c.Real); len(lost) > 0 {
+	if lost := loss.Of(x.c.Tree, x.res(), loss.Replacement(x.c.Tree, x.res(), to), x.c.Real); len(lost) > 0 {
 		nodes, hint = to.Host+" "+to.Replaces, ". The action cancels the move, because its end would lose "+lost.String()
+	}
+	if report := schema.TransferTo(x.c.Tree, x.res(), to); report.Text != "" {
+		hint += fmt.Sprintf(". Transfer of the snapshots and the past (%s): %s", report.Phase, report.Text)
 	}
 	x.add("move-unfinished", schema.Placed.Of(x.res()).Path, "from", to.Replaces, "to", to.Host, "nodes", nodes, "hint", hint)
 }

@@ -137,7 +137,7 @@ type writes struct {
 
 // writesBeyond returns the writes of host that other lacks.
 func writesBeyond(h *history.History, host, other string) writes {
-	return writes{h.Relate(host, other).ExtraA, h.HasUnlogged(host, other)}
+	return writes{h.WrittenBeyond(host, other), h.HasUnlogged(host, other)}
 }
 
 func (w writes) none() bool { return w == writes{} }

@@ -147,7 +147,7 @@ func (x reader) moves() (list []Operation) {
 func MoveHint(t Tree, r symlinktree.Resource, to schema.PlacedReplica) string {
 	const move = "marsadm move %s %s %s"
 	finish, cancel := fmt.Sprintf(move, r, to.Replaces, to.Host), fmt.Sprintf(move, r, to.Host, to.Replaces)
-	if lost := loss.Of(t, r, loss.Replacement(to), schema.Time.Of(to.Replaces).Get(t).Time()); len(lost) > 0 {
+	if lost := loss.Of(t, r, loss.Replacement(t, r, to), schema.Time.Of(to.Replaces).Get(t).Time()); len(lost) > 0 {
 		return fmt.Sprintf("%s cancels it; %s --force finishes it, and loses %v", cancel, finish, lost)
 	}
 	return fmt.Sprintf("%s finishes it; %s cancels it", finish, cancel)

@@ -11,6 +11,7 @@ import (
 	"mars/internal/growth"
 	"mars/internal/schema"
 	"mars/internal/timeline"
+	"mars/internal/trust"
 	"mars/internal/verifystate"
 	"mars/internal/volume"
 	"mars/symlinktree"
@@ -45,13 +46,26 @@ type Step struct {
 }
 
 // Replacement returns the step by which a move removes the old replica. The new one has all volumes by then, and gets the
-// retention. After a forced start the snapshots and the past do not count any more.
-func Replacement(by schema.PlacedReplica) Step {
+// retention. It also gets the snapshots and the past, unless their transfer is impossible or has failed.
+func Replacement(t Tree, r symlinktree.Resource, by schema.PlacedReplica) Step {
 	step := Step{[]string{by.Replaces}, RightBlocks | TiedBlocks}
-	if !by.Forced {
+	if CheckTransfer(t, r, by) != nil || schema.TransferTo(t, r, by).Phase == schema.TransferFailed {
 		step.Destroys |= Snapshots | Past
 	}
 	return step
+}
+
+// CheckTransfer returns why a new replica cannot get the snapshots and the past of the old one.
+func CheckTransfer(t Tree, r symlinktree.Resource, to schema.PlacedReplica) error {
+	for _, host := range []string{to.Replaces, to.Host} {
+		if !growth.LogsLayouts(t, host) {
+			return fmt.Errorf("%s runs a version before 0.4", host)
+		}
+	}
+	if !trust.MaySupply(t, r, to.Replaces) {
+		return fmt.Errorf("%s is a backup node, and no member has it among its preferred sources", to.Replaces)
+	}
+	return nil
 }
 
 // Item is one thing that a step loses.
@@ -156,13 +170,24 @@ func (x *counter) blocks(m string) {
 func (x *counter) snapshots(m string) {
 	var names []string
 	for at := range schema.Snapshot.In(x.t.List(schema.StatusDir.Of(x.r, m).Path)) {
-		if s, ok := schema.Snapshot.Of(x.r, m, at.Key).Lookup(x.t); ok && s.Ended == "" && !s.Temporary {
+		s, ok := schema.Snapshot.Of(x.r, m, at.Key).Lookup(x.t)
+		hasCopy := func(other string) bool {
+			o := schema.Snapshot.Of(x.r, other, at.Key).Get(x.t)
+			return o.Time == s.Time && o.At == s.At && o.Ended == "" && (!s.Writable || x.transferred(m) || x.transferred(other))
+		}
+		if ok && s.Ended == "" && !s.Temporary && !slices.ContainsFunc(x.rest, hasCopy) {
 			names = append(names, at.Key)
 		}
 	}
 	if len(names) > 0 {
 		x.add(Snapshots, "the snapshots on %s: %s", m, strings.Join(names, " "))
 	}
+}
+
+// transferred reports whether a move has copied the snapshots and the past of m to a member, and one of the two remains.
+func (x *counter) transferred(m string) bool {
+	to, _ := schema.Placed.Of(x.r).Get(x.t).Replacing(m)
+	return schema.TransferTo(x.t, x.r, to).Phase == schema.TransferDone && (slices.Contains(x.rest, to.Host) || slices.Contains(x.rest, m))
 }
 
 func (x *counter) timeline(m string) schema.TimelineState { return schema.Retained.Of(x.r, m).Get(x.t) }
@@ -179,7 +204,7 @@ func (x *counter) past(m string) {
 		return t.Growing && !t.From.Time().After(exact) && !t.Oldest.Time().After(oldest)
 	}
 	switch {
-	case own.Oldest == 0:
+	case own.Oldest == 0 || x.transferred(m):
 	case !slices.ContainsFunc(x.rest, covers):
 		x.add(Past, "the past on %s since %s", m, timeline.TimeText(oldest.In(x.now.Location())))
 	case own.Discarded:
@@ -191,7 +216,8 @@ func (x *counter) marks() {
 	var names []string
 	for at := range schema.Mark.In(x.t.List(x.r.Dir())) {
 		set := schema.Mark.Of(x.r, at.Key).Get(x.t).Time
-		if x.onlyGone(func(m string) bool { oldest := x.timeline(m).Oldest; return oldest != 0 && oldest <= set }) {
+		keeps := func(m string) bool { oldest := x.timeline(m).Oldest; return oldest != 0 && oldest <= set }
+		if x.onlyGone(keeps) && !slices.ContainsFunc(x.gone, x.transferred) {
 			names = append(names, at.Key)
 		}
 	}

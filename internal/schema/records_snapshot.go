@@ -35,12 +35,13 @@ const (
 	OrderForceRewind SnapshotOrder = "force-rewind" // also if the space may not suffice
 	OrderKeepContent SnapshotOrder = "keep-content" // end the unfinished rewind of other members
 	OrderKeepMixture SnapshotOrder = "keep-mixture" // ... and that of this primary
+	OrderRestoreKept SnapshotOrder = "restore-kept" // write what the repair with the token Moment has kept of the member Name
 )
 
 // IsJob reports whether the order is one about the past.
 func (o SnapshotOrder) IsJob() bool {
 	return slices.Contains([]SnapshotOrder{OrderMark, OrderUnmark, OrderMeasure, OrderRewind, OrderForceRewind,
-		OrderKeepContent, OrderKeepMixture}, o)
+		OrderKeepContent, OrderKeepMixture, OrderRestoreKept}, o)
 }
 
 // SnapshotRequest is a request of marsadm about the snapshot Name.

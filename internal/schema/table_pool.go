@@ -1,5 +1,7 @@
 package schema
 
+import "mars/internal/schema/value"
+
 // Pools, and the disks that marsd makes in them. No path of an order names a host, so a backup node can give none.
 var (
 	Pool = ofHostKey("actual-H/pool-NAME", jsonType[PoolState]("JSON object"), marsd, Ours,
@@ -12,6 +14,8 @@ var (
 		"each replica in a pool enlarges the disk of a volume, or makes one for a new volume")
 	PoolReport = ofMember("resource-R/pooled-H", jsonType[DiskReport]("JSON object"), marsd, Ours|Authored,
 		"the answer of H to `placement` and `pool-order`")
+	Transfer = ofMember("resource-R/actual-H/transfer", jsonType[TransferReport]("JSON object"), marsd, Ours,
+		"how far H has copied the snapshots and the past of the replica that it replaces")
 	Release = ofResourceKey("resource-R/defaults/release-KEY", jsonType[ReleasedDisks]("JSON object"),
 		marsdAnd("delete-resource, move, remove-volume"), Ours,
 		"a node deletes its pool disks with this key when they are not used any more, and then this link")
@@ -53,7 +57,48 @@ type PlacedReplica struct {
 
 	// These belong to an unfinished move.
 	Retention string `json:"retention,omitempty"` // of the old replica, which the new one begins with
-	Forced    bool   `json:"forced,omitempty"`    // the loss of the snapshots and the past of the old replica is accepted
+	Transfer  string `json:"transfer,omitempty"`  // token of the order to copy the snapshots and the past of the old replica
+
+	Protect bool `json:"protect,omitempty"` // the host protects its past when the move has ended, unless it has its own setting
+}
+
+// TransferReport is the answer to PlacedReplica.Transfer.
+type TransferReport struct {
+	Token string        `json:"token"`
+	Phase TransferPhase `json:"phase"`
+	Text  string        `json:"text,omitempty"` // the progress, or why the transfer waits or has failed
+}
+
+// TransferPhase is the state of a transfer.
+type TransferPhase string
+
+// The phases.
+const (
+	TransferRuns   TransferPhase = "running"
+	TransferWaits  TransferPhase = "waiting" // for the replay of the old replica
+	TransferDone   TransferPhase = "done"
+	TransferFailed TransferPhase = "failed"
+)
+
+// Ended reports whether the transfer is done or has failed.
+func (r TransferReport) Ended() bool { return r.Phase == TransferDone || r.Phase == TransferFailed }
+
+// TransferTo returns the answer to the present order of a replica; zero if there is none.
+func TransferTo(t Getter, r value.Resource, to PlacedReplica) TransferReport {
+	if report := Transfer.Of(r, to.Host).Get(t); report.Token == to.Transfer {
+		return report
+	}
+	return TransferReport{}
+}
+
+// Replacing returns the new replica of an unfinished move from a host.
+func (p Placement) Replacing(host string) (PlacedReplica, bool) {
+	for _, r := range p.Replicas {
+		if r.Replaces == host {
+			return r, true
+		}
+	}
+	return PlacedReplica{}, false
 }
 
 // On returns the replica of a host.

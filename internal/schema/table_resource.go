@@ -66,7 +66,8 @@ var (
 		"a damaged log of this node that was discarded; you may remove it. An empty one marks the end of a log of which the disk can have "+
 			"parts; marsd removes it when a sync begins that compares the whole disk")
 	_ = other("resource-R/discarded-log-N-ORIGIN,TIME", file, marsd, Ours|Local,
-		"a log of a discarded branch, moved aside at TIME (UTC). `,stale` follows if ORIGIN has given the name to another log. `cron` "+
+		"a log of a discarded branch, or the records of a log after the fork, moved aside at TIME (UTC). "+
+			"`,stale` follows if ORIGIN has given the name to another log. `cron` "+
 			"deletes it after `--keep-backup-hours`, marsd when space is low")
 	_ = other("resource-R/excess-log-N-ORIGIN,OFFSET", file, marsd, Ours|Local,
 		"empty: the log could not be synced. Its part after OFFSET begins the next log, and it is about to be cut there")

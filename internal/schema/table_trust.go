@@ -39,6 +39,7 @@ var (
 	Protected = ofMember("resource-R/actual-H/protected", boolean, marsd, Ours, "H protects its past of R")
 	LastCopy  = ofMember("resource-R/local-H/last-copy", boolean, marsdAnd("set-protection"), 0,
 		"another node has deleted R. H ignores the links of a new resource of that name while it protects its past")
+	LastCopies = ofHost("actual-H/last-copies", list, marsd, Ours, "the deleted resources of which H protects the last copy")
 
 	AllowedUnits = ofMember("resource-R/local-H/units", list, marsdAnd("set-systemd-unit"), 0,
 		"the units that H starts and stops for R although it has no template for them")

@@ -18,6 +18,12 @@ var (
 		"how much of its disk H has read at the mark with the token MARK, and the digest of all of it")
 	Verifies = ofHost("actual-H/verifies", text, marsd, Ours,
 		"H can take part in a verify while this link equals `buildtag`; older releases do not write it")
+	VerifyOnly = ofMember("resource-R/actual-H/verify-only", jsonType[LogLengths]("JSON object"), marsd, Ours,
+		"logs of H that begin with so many bytes of marks of verify. These count as no writes in a split brain")
+	RepairKept = ofMember("resource-R/actual-H/repair-kept", text, marsd, Ours,
+		"the token of the last repair for which H has kept the overwritten sectors")
+	RepairFile = ofMemberKey("resource-R/local-H/repair-TOKEN", file, marsd, 0,
+		"the sectors that a repair without a majority has overwritten. `cron` deletes it after `--keep-backup-hours`")
 	DigestsFile = ofMember("resource-R/local-H/verify-digests", file, marsd, 0,
 		"a digest of each chunk of the disk of H, while a verify runs")
 )
@@ -32,3 +38,6 @@ var (
 		Format{Syntax: "TOKEN,OUTCOME,EQUAL,REPAIRED,KIND,FOUND,BYTES,UNREADABLE,COUNT,RANGES,REASON,TEXT", tolerant: true},
 		parseVerifyVerdict, VerifyVerdict.String)
 )
+
+// LogLengths has a number of bytes for logs of one writer, by their numbers.
+type LogLengths map[int]int64

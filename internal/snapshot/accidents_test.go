@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -180,5 +181,61 @@ func TestExpiryByElapsedTime(t *testing.T) {
 		if w.pass(0); !errors.Is(w.opens(w.order[1]), timeline.ErrOutside) {
 			t.Errorf("%s: the moment does not expire afterwards", name)
 		}
+	}
+}
+
+// A past in its own directory outlasts emergency mode with a gap.
+func TestEmergencyLeavesGap(t *testing.T) {
+	for dir, ranges := range map[string]int{dataDir: 2, "": 1} {
+		w := newPastWorld(t, testutil.Seed(t), timeline.Policy{Keep: time.Hour}, func(c *Config) { c.DataDir = dir })
+		w.writeSome(3)
+		must(t, w.past.SaveUnlogged(t.Context(), maps.All(map[int64]int64{0: pastSize})))
+		w.disk.set(w.random(pastSize))
+		w.nextLog()
+		w.point()
+		w.writeSome(3)
+		if must(t, w.checkTimeline(3)); len(w.past.Timeline().Ranges()) != ranges {
+			t.Errorf("in %q the timeline has the ranges %v", dir, w.past.Timeline().Ranges())
+		}
+	}
+}
+
+// hanging is a file layer that opens no file in dataDir until released is closed.
+type hanging struct {
+	vfs.FS
+	released *chan struct{}
+}
+
+func (h hanging) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	if strings.HasPrefix(name, dataDir) && *h.released != nil {
+		<-*h.released
+	}
+	return h.FS.OpenFile(name, flag, perm)
+}
+
+// A directory that hangs holds writeback only until a deadline. Readers and a protected past wait, and lose nothing.
+func TestDirectoryHangs(t *testing.T) {
+	for _, waiter := range []string{"writeback", "protected writeback", "reader"} {
+		synctest.Test(t, func(t *testing.T) {
+			var released chan struct{}
+			w := newPastWorld(t, testutil.Seed(t), timeline.Policy{Keep: time.Hour}, func(c *Config) {
+				c.FS, c.DataDir, c.Protected = hanging{c.FS, &released}, dataDir, func() bool { return waiter == "protected writeback" }
+			})
+			w.take(Spec{Name: "kept"})
+			w.writeSome(3)
+			w.point()
+			released = make(chan struct{})
+			time.AfterFunc(3*mountPatience, func() { close(released) })
+			defer func() { <-released }()
+			begin := time.Now()
+			if waiter != "reader" {
+				w.writeSome(3)
+			}
+			if waiter != "writeback" {
+				must(t, w.opens(w.order[1]))
+			} else if w.wantEnded("kept", ByFileError); time.Since(begin) != mountPatience {
+				t.Errorf("writeback has waited for %v", time.Since(begin))
+			}
+		})
 	}
 }

@@ -57,6 +57,33 @@ type record struct {
 	pastFields
 }
 
+// fileID returns the number of the scratch file.
+func (r record) fileID() uint64 { return cmp.Or(r.ID, r.Period) }
+
+// ids returns the numbers of all periods, snapshots and segments in ascending order.
+func (c *catalog) ids() (list []uint64) {
+	for _, p := range c.Periods {
+		list = append(list, p.ID)
+	}
+	for _, r := range c.Snapshots {
+		list = append(list, r.ID)
+		for _, seg := range r.Log {
+			list = append(list, seg.ID)
+		}
+	}
+	slices.Sort(list)
+	return slices.DeleteFunc(slices.Compact(list), func(id uint64) bool { return id == 0 })
+}
+
+// timeline returns the points and marks, without their files.
+func (c *catalog) timeline() timeline.Timeline {
+	t := timeline.Timeline{Policy: c.Retention, Loss: c.Loss}
+	for _, r := range c.Snapshots {
+		addToTimeline(&t, r.Period, r.Info, r.pastFields)
+	}
+	return t
+}
+
 func (s *Store) dir(p *period) string { return cmp.Or(p.Dir, s.cfg.StateDir) }
 
 // path returns a file in the directory of a period.
@@ -97,10 +124,8 @@ func (s *Store) storeIfStale() error {
 	return s.store()
 }
 
-func (s *Store) writeCatalog() error {
-	if len(s.all()) == 0 && s.past.policy.Keep == 0 {
-		return errors.Join(s.removeStateFile(spareName), s.removeStateFile(catalogName), s.removeStateFile(positionName))
-	}
+// catalog returns the present lists. change is held.
+func (s *Store) catalog() catalog {
 	c := catalog{Version: formatVersion, Retention: s.past.policy, Loss: s.past.loss, Samples: s.past.samples}
 	if c.Retention.Keep > 0 {
 		c.Version, c.Clock = pastVersion, s.past.clock.wall
@@ -118,7 +143,14 @@ func (s *Store) writeCatalog() error {
 		}
 		c.Snapshots = append(c.Snapshots, r)
 	}
-	b, err := json.MarshalIndent(c, "", "\t")
+	return c
+}
+
+func (s *Store) writeCatalog() error {
+	if len(s.all()) == 0 && s.past.policy.Keep == 0 {
+		return errors.Join(s.removeStateFile(spareName), s.removeStateFile(catalogName), s.removeStateFile(positionName))
+	}
+	b, err := json.MarshalIndent(s.catalog(), "", "\t")
 	if err != nil {
 		return err
 	}

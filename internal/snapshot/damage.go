@@ -27,7 +27,7 @@ func (p *Past) openSegments() (changed bool) {
 	for _, snap := range p.s.live() {
 		for i := 0; i < len(snap.past.Log); i++ {
 			seg := &snap.past.Log[i]
-			if p.s.lastID = max(p.s.lastID, seg.ID); seg.ID == 0 || checked[seg.ID] >= seg.End {
+			if seg.ID == 0 || checked[seg.ID] >= seg.End {
 				continue
 			}
 			grows := (snap == growing || snap.past.Gap == timeline.GapNoDirectory) && i == len(snap.past.Log)-1

@@ -13,6 +13,6 @@
 //
 //   - Writes to a writable snapshot survive a crash only after Flush.
 //   - Writeback waits while old data is saved. For a large TRIM that takes as long as copying its range, and a file
-//     system that hangs stops it.
+//     system that hangs stops it for two minutes.
 //   - A program that changes the disk without moving the replay position is not detected.
 package snapshot

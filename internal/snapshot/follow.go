@@ -31,6 +31,7 @@ type Records struct {
 // stored. Records can be announced again.
 func (p *Past) Keep(r Records) error {
 	s := p.s
+	defer s.hurry()()
 	s.change.Lock()
 	defer s.change.Unlock()
 	p.followed = logfile.Position{Log: r.Log, Offset: r.End}
@@ -192,6 +193,7 @@ func (p *Past) GrewByZeroes(from, to int64) { p.zeroed.Store(&[2]int64{from, to}
 // AtPosition takes a point if one is due, and applies the limits. Only the engine calls it, as it calls Store.Take.
 func (p *Past) AtPosition(at logfile.Position, size int64) {
 	s := p.s
+	defer s.hurry()()
 	s.change.Lock()
 	defer s.change.Unlock()
 	point := p.growing()

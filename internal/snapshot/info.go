@@ -47,6 +47,7 @@ type Spec struct {
 	Token     string `json:"token,omitempty"` // identifies the request; the Store only keeps it
 	Writable  bool   `json:"writable,omitempty"`
 	Temporary bool   `json:"temporary,omitempty"` // Open deletes it
+	Limit     int64  `json:"-"`                   // the address at which it ends; 0: it has the whole device
 }
 
 // Info describes a snapshot at one moment.

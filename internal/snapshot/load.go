@@ -31,7 +31,9 @@ func (s *Store) load() error {
 	}
 	s.past.policy, s.past.loss, s.past.samples = c.Retention, c.Loss, c.Samples
 	s.past.clock = clockReading{wall: c.Clock, stored: true}
-	s.buildLists(c)
+	periods, list := s.buildLists(c)
+	s.periods, s.lastID = periods, slices.Max(append(c.ids(), 0))
+	s.list.Store(&list)
 	if s.spareDiffers() {
 		if err := s.writeCatalog(); err != nil {
 			s.cfg.Log.Warn("cannot write both copies of the list of snapshots", "error", err)
@@ -45,19 +47,17 @@ func (s *Store) load() error {
 	return s.openFiles()
 }
 
-// buildLists builds the lists of periods and snapshots. It opens no file.
-func (s *Store) buildLists(c catalog) {
+// buildLists returns the periods and snapshots of a catalog. It opens no file.
+func (s *Store) buildLists(c catalog) (periods []*period, list []*Snapshot) {
 	byID := make(map[uint64]*period)
 	for _, p := range c.Periods {
-		s.periods, s.lastID, byID[p.ID] = append(s.periods, &p), p.ID, &p
+		periods, byID[p.ID] = append(periods, &p), &p
 		p.file = newBlockFile(s.path(&p, p.ID, oldSuffix), nil, p.Size, false)
 	}
-	var list []*Snapshot
 	for _, r := range c.Snapshots {
-		snap := &Snapshot{store: s, id: cmp.Or(r.ID, r.Period), released: r.Released, past: r.pastFields}
+		snap := &Snapshot{store: s, id: r.fileID(), released: r.Released, past: r.pastFields}
 		snap.info.Store(&r.Info)
-		list, s.lastID = append(list, snap), max(s.lastID, snap.id)
-		if r.Ended != "" {
+		if list = append(list, snap); r.Ended != "" {
 			continue
 		}
 		if snap.period = byID[r.Period]; r.ID == 0 {
@@ -69,7 +69,7 @@ func (s *Store) buildLists(c catalog) {
 			snap.scratch = newScratch(newBlockFile(s.path(snap.period, snap.id, newSuffix), nil, r.Size, true))
 		}
 	}
-	s.list.Store(&list)
+	return periods, list
 }
 
 // openFiles opens the files of all snapshots. It ends those that lack a file, and deletes the temporary ones. change is

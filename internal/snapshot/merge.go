@@ -10,7 +10,7 @@ const mergeRegions = 4096
 
 // startMerging merges the periods of deleted snapshots in the background, unless that runs already. change is held.
 func (s *Store) startMerging() {
-	if s.merging || s.closed || MissingDir(s) != nil || s.unowned() < 0 {
+	if s.merging || s.closed || MissingDir(s) != nil || Transfers(s) || s.unowned() < 0 {
 		return
 	}
 	s.merging = true
@@ -37,7 +37,7 @@ func (s *Store) mergeStep() bool {
 	s.change.Lock()
 	defer s.change.Unlock()
 	i := s.unowned()
-	if s.merging = i > 0 && !s.closed; !s.merging {
+	if s.merging = i > 0 && !s.closed && !Transfers(s); !s.merging {
 		return false
 	}
 	from, to := s.periods[i], s.periods[i-1]

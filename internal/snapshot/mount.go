@@ -73,3 +73,10 @@ func (s *Store) awaitMount(ctx context.Context) error {
 	}
 	return context.Cause(ctx)
 }
+
+// hurry notes that writeback waits for the Store until the result is called. Only then a directory that has not answered
+// for mountPatience counts as failed.
+func (s *Store) hurry() (done func()) {
+	s.waiting.Add(1)
+	return func() { s.waiting.Add(-1) }
+}

@@ -165,10 +165,8 @@ func (p *Past) stored() {
 // ReadTimeline reads the past that a Store keeps in a directory, for other programs than marsd.
 func ReadTimeline(fsys vfs.FS, stateDir string) (timeline.Timeline, error) {
 	c, err := readCatalog(fsys, stateDir)
-	t := timeline.Timeline{Files: timeline.Files{FS: fsys, Dir: stateDir}, Policy: c.Retention, Loss: c.Loss}
-	for _, r := range c.Snapshots {
-		addToTimeline(&t, r.Period, r.Info, r.pastFields)
-	}
+	t := c.timeline()
+	t.Files = timeline.Files{FS: fsys, Dir: stateDir}
 	if !t.Growing() {
 		return t, err
 	}

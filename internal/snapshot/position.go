@@ -113,7 +113,7 @@ func (s *Store) Attach(d Disk, at Zone) error {
 func (s *Store) Detach() {
 	s.change.Lock()
 	defer s.change.Unlock()
-	s.past.sampleDisk()
+	s.past.sampleDisk(true)
 	s.view.Lock()
 	defer s.view.Unlock()
 	s.disk = nil
@@ -121,6 +121,7 @@ func (s *Store) Detach() {
 
 // Move records the next position of the disk, and then calls publish, which makes that known.
 func (s *Store) Move(at Zone, publish func() error) error {
+	defer s.hurry()()
 	s.change.Lock()
 	var err error
 	if at != s.position.next {

@@ -49,12 +49,19 @@ func sample(d Disk, size int64) map[int64]string {
 	return sums
 }
 
-// sampleDisk stores the samples of the disk before it is detached. change is held.
-func (p *Past) sampleDisk() {
+// sampleDisk stores the samples of the disk. exact: it is being detached. change is held.
+func (p *Past) sampleDisk(exact bool) {
 	if s := p.s; s.disk != nil && p.policy.Keep > 0 && len(s.periods) > 0 {
-		p.samples = &samples{sample(s.disk, s.periods[len(s.periods)-1].Size), true, s.position.published}
+		p.samples = &samples{sample(s.disk, s.periods[len(s.periods)-1].Size), exact, s.position.published}
 		_ = s.store() // after an error the catalog is stale, and Attach stores it again
 	}
+}
+
+// KeepSamples stores samples of the attached disk after a fake-sync, so that Attach recognises it after a crash.
+func (p *Past) KeepSamples() {
+	p.s.change.Lock()
+	defer p.s.change.Unlock()
+	p.sampleDisk(false)
 }
 
 // recognises reports whether a disk is the one that was sampled. After a crash, replay can have changed some samples.

@@ -142,7 +142,7 @@ func (p *Past) Expire() error {
 }
 
 func (p *Past) expire() error {
-	if p.s.closed || MissingDir(p.s) != nil {
+	if p.s.closed || MissingDir(p.s) != nil || Transfers(p.s) {
 		return nil
 	}
 	now := p.expiryTime()

@@ -37,6 +37,7 @@ func (p *Past) Rewinding() *Snapshot { return p.s.Get(rewindName) }
 // advance.
 func (p *Past) AtRewindMark(token string, at logfile.Position, size int64, unusable error) error {
 	s := p.s
+	defer s.hurry()()
 	s.change.Lock()
 	defer s.change.Unlock()
 	open := s.Get(rewindName)

@@ -1,11 +1,14 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
 	"math"
 	"syscall"
+
+	"mars/internal/timeline"
 )
 
 // largeRange is the length of a range, in bytes, from which on Save checks the space for all of it before it copies any.
@@ -22,6 +25,7 @@ const maxUnreadable = 64
 // may be overwritten after it has returned nil. If it cannot keep the content, it ends all snapshots. It fails only if
 // ctx ends, or if that end cannot be stored.
 func (s *Store) Save(ctx context.Context, ranges iter.Seq2[int64, int64]) error {
+	defer s.hurry()()
 	if MissingDir(s) != nil {
 		if isEmpty(ranges) {
 			return nil
@@ -49,6 +53,24 @@ func (s *Store) Save(ctx context.Context, ranges iter.Seq2[int64, int64]) error 
 		return s.end(s.live(), causeOf(err), err.Error())
 	}
 	return errors.Join(context.Cause(ctx), s.storeIfStale())
+}
+
+// SaveUnlogged is Save for a write in emergency mode. Its client waits meanwhile, and the file system of the logs is
+// full. So only a past in a directory of its own stays, with a gap. Otherwise all snapshots end.
+func (p *Past) SaveUnlogged(ctx context.Context, ranges iter.Seq2[int64, int64]) error {
+	const why = "emergency mode writes to the disk directly"
+	s := p.s
+	defer s.hurry()()
+	if !p.On() || s.cfg.DataDir == "" {
+		return s.EndAll(ByEmergency, why)
+	}
+	s.change.Lock()
+	err := cmp.Or(p.loseUndo(ByEmergency, why), p.interrupt(timeline.GapEmergency))
+	s.change.Unlock()
+	if err != nil {
+		return err
+	}
+	return s.Save(ctx, ranges)
 }
 
 func isEmpty(ranges iter.Seq2[int64, int64]) bool {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"mars/internal/vfs"
+	"mars/internal/vfs/timedfs"
 	"mars/logfile"
 )
 
@@ -41,6 +42,7 @@ type Store struct {
 	cfg     Config
 	list    atomic.Pointer[[]*Snapshot] // oldest first; replaced under change, so that List never waits for I/O
 	missing atomic.Pointer[missingDir]  // nil: the files are open; replaced under change
+	waiting atomic.Int32                // see hurry
 
 	change   sync.Mutex // held by everything that writes periods or the catalog; guards the fields below
 	lastID   uint64
@@ -87,7 +89,13 @@ func Open(cfg Config) *Store {
 	if cfg.Changed == nil {
 		cfg.Changed = func() {}
 	}
+	if cfg.DataDir == cfg.StateDir {
+		cfg.DataDir = ""
+	}
 	s := &Store{cfg: cfg}
+	if cfg.DataDir != "" {
+		s.cfg.FS = timedfs.New(cfg.FS, cfg.DataDir, mountPatience, func() bool { return s.waiting.Load() > 0 && !cfg.Protected() })
+	}
 	s.list.Store(new([]*Snapshot))
 	s.past.init(s)
 	s.change.Lock()
@@ -166,10 +174,17 @@ func (s *Store) Get(name string) *Snapshot {
 // Take makes the present content of the disk a snapshot; with NextPoint, a point of the past. Only the engine calls it:
 // the disk is flushed and equals the log up to at, and nothing writes to it during the call.
 func (s *Store) Take(spec Spec, at logfile.Position, size int64) (*Snapshot, error) {
+	defer s.hurry()()
 	s.change.Lock()
 	defer s.change.Unlock()
 	if spec == NextPoint {
 		return nil, s.past.takePoint(at, size)
+	}
+	if spec.Limit > 0 {
+		size, spec.Limit = min(size, spec.Limit), 0
+		if n := len(s.periods); n > 0 && size < s.periods[n-1].Size {
+			return nil, fmt.Errorf("take snapshot %s: an older snapshot has a volume that the disk lacks now", spec.Name)
+		}
 	}
 	snap := s.newSnapshot(Info{Spec: spec, At: at, Time: s.cfg.Now(), Size: size})
 	if err := s.take(snap); err != nil {
@@ -199,7 +214,7 @@ func (s *Store) admit(snap *Snapshot) error {
 		return ErrDetached
 	case s.Get(name) != nil:
 		return ErrExists
-	case !snap.retained() && name != rewindName && len(s.List()) >= MaxSnapshots:
+	case !snap.retained() && name != rewindName && name != transferName && len(s.List()) >= MaxSnapshots:
 		return ErrLimit
 	}
 	return MissingDir(s)
@@ -211,9 +226,6 @@ func (s *Store) take(snap *Snapshot) error {
 		return err
 	}
 	p := &period{ID: snap.id, Dir: s.cfg.DataDir, Size: snap.Size()}
-	if p.Dir == s.cfg.StateDir {
-		p.Dir = ""
-	}
 	snap.period = p
 	if err := s.createFiles(snap); err != nil {
 		return err

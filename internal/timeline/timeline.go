@@ -65,6 +65,7 @@ const (
 	GapLostLog  Gap = "lost-log"  // the resource has continued without the end of a log
 	GapFile     Gap = "file"      // a kept log could not be written, or is damaged
 
+	GapEmergency   Gap = "emergency"    // this member has written without a log
 	GapNoDirectory Gap = "no-directory" // the log has gone on while the directory of the files was missing
 )
 
@@ -73,7 +74,7 @@ func (g Gap) String() string {
 	words, known := map[Gap]string{
 		GapDaily: "only daily points remain", GapFullSync: "full sync", GapResize: "resize", GapRewind: "rewind",
 		GapLostLog: "the end of a log was lost", GapFile: "a file was damaged or could not be written",
-		GapNoDirectory: "snapshot-dir was missing",
+		GapNoDirectory: "snapshot-dir was missing", GapEmergency: "emergency mode",
 	}[g]
 	if !known {
 		return string(g)

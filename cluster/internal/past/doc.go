@@ -1,5 +1,6 @@
 // Package past is the control path of the past of one resource on one node. It applies the retention that the
-// administrator has set, serves past content to a primary, and rewinds. Package snapshot keeps the data.
+// administrator has set, serves past content to a primary, rewinds, and transfers the past in a move. Package snapshot
+// keeps the data.
 //
 // # Guarantees
 //

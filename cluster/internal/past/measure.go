@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
 	"slices"
 
 	"mars/device"
@@ -27,7 +28,7 @@ func (w *rewinder) measure(ctx context.Context, eng *device.Engine, moment strin
 		return schema.RewindResult{}, err
 	}
 	var reasons []error
-	var doubtful []schema.RewindResult
+	var risky, doubtful []schema.RewindResult
 	for _, m := range w.sources() {
 		result, at, err := w.askAmount(ctx, m, query{Moment: moment, Since: present, Force: force})
 		if err == nil {
@@ -38,14 +39,16 @@ func (w *rewinder) measure(ctx context.Context, eng *device.Engine, moment strin
 		switch {
 		case err != nil:
 			reasons = append(reasons, fmt.Errorf("(%s) %w", m, err))
+		case result.Risk != "": // only with force
+			risky = append(risky, result)
 		case force:
 			return result, nil
 		default:
 			return result, w.checkRoom(result)
 		}
 	}
-	if force && len(doubtful) > 0 {
-		return doubtful[0], nil
+	if rest := append(risky, doubtful...); force && len(rest) > 0 {
+		return rest[0], nil
 	}
 	return schema.RewindResult{}, cmp.Or(errors.Join(reasons...), errors.New("no member keeps the past"))
 }
@@ -53,7 +56,7 @@ func (w *rewinder) measure(ctx context.Context, eng *device.Engine, moment strin
 // askAmount returns the amount of a rewind from a member, and the position of its moment.
 func (w *rewinder) askAmount(ctx context.Context, member string, q query) (result schema.RewindResult, at logfile.Position, err error) {
 	var answer bytes.Buffer
-	if err := w.ask(ctx, member, q, limitedWriter{&answer}); err != nil {
+	if err := w.ask(ctx, member, q, limitedWriter{&answer, blockSize}); err != nil {
 		return result, at, err
 	}
 	if err := json.Unmarshal(answer.Bytes(), &result); err != nil {
@@ -64,11 +67,14 @@ func (w *rewinder) askAmount(ctx context.Context, member string, q query) (resul
 	return result, at, err
 }
 
-// limitedWriter refuses an answer that is too long for a schema.RewindResult.
-type limitedWriter struct{ *bytes.Buffer }
+// limitedWriter refuses an answer that is longer than a limit in bytes.
+type limitedWriter struct {
+	*bytes.Buffer
+	limit int
+}
 
 func (w limitedWriter) Write(p []byte) (int, error) {
-	if w.Len()+len(p) > blockSize {
+	if w.Len()+len(p) > w.limit {
 		return 0, errors.New("the answer is too long")
 	}
 	return w.Buffer.Write(p)
@@ -108,11 +114,16 @@ func (w *rewinder) ask(ctx context.Context, member string, q query, out io.Write
 	if member == w.r.Node {
 		return w.serve(ctx, q, out)
 	}
-	peer := w.cfg.Peer(member)
-	if peer == nil || !w.cfg.Alive()[member] {
+	return w.askPeer(ctx, member, q.values(), out)
+}
+
+// askPeer writes the answer of another member to out.
+func (p *Past) askPeer(ctx context.Context, member string, values url.Values, out io.Writer) error {
+	peer := p.cfg.Peer(member)
+	if peer == nil || !p.cfg.Alive()[member] {
 		return errors.New("it does not answer")
 	}
-	err := peer.Past(ctx, string(w.r.Res), q.values(), out)
+	err := peer.Past(ctx, string(p.r.Res), values, out)
 	if remote, ok := errors.AsType[*transport.RemoteError](err); ok {
 		return errors.New(remote.Message)
 	}

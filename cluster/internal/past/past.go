@@ -1,6 +1,7 @@
 package past
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -31,6 +32,9 @@ type Config struct {
 	// Room returns why the snapshots of the resource must not grow by so many bytes, and its logs by so many.
 	Room func(snapshots, logs int64) error
 
+	// ReadRate returns how many bytes a second a transfer may read from the disk; 0: no limit.
+	ReadRate func() int64
+
 	Poll     time.Duration // between two attempts, and between two updates of a status link
 	Patience time.Duration // how long a rewind waits for a member that makes no progress
 }
@@ -46,14 +50,16 @@ type Past struct {
 
 	retainer retainer
 	rewinder rewinder
+	mover    mover
 }
 
 // New returns the Past of a resource. Close has to follow.
 func New(r *local.Replica, cfg Config) *Past {
 	p := &Past{r: r, cfg: cfg, store: snapshot.PastOf(cfg.Store)}
 	p.ctx, p.stop = context.WithCancel(context.Background())
-	p.retainer = retainer{Past: p, wake: make(chan struct{}, 1)}
+	p.retainer = retainer{Past: p, wake: make(chan struct{}, 1), faked: schema.Faked.Of(r.Res, r.Node).Read(r.Tree).Stamp}
 	p.rewinder = rewinder{Past: p, turn: make(chan struct{}, 1)}
+	p.mover = mover{Past: p}
 	return p
 }
 
@@ -67,6 +73,7 @@ func (p *Past) Close() {
 func (p *Past) Round(d Device) {
 	p.retainer.round()
 	p.rewinder.round(d)
+	p.mover.round()
 }
 
 // engine returns the engine, or an error if the disk is closed.
@@ -91,7 +98,7 @@ func (p *Past) consistentEngine() (*device.Engine, error) {
 // Open takes the snapshot of a past moment.
 func (p *Past) Open(ctx context.Context, spec snapshot.Spec, moment string) (*snapshot.Snapshot, error) {
 	m, err := timeline.ParseMoment(moment, p.cfg.Now())
-	if err != nil {
+	if err := cmp.Or(err, snapshot.MissingDir(p.cfg.Store)); err != nil {
 		return nil, err
 	}
 	if eng := p.r.Engine(); eng != nil && !m.Time.IsZero() {

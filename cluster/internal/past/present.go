@@ -91,7 +91,7 @@ func (p *Past) askPrimary(ctx context.Context, name string) (logfile.Position, e
 	ctx, cancel := context.WithTimeout(ctx, p.patience())
 	defer cancel()
 	var answer bytes.Buffer
-	if err := peer.Past(ctx, string(p.r.Res), url.Values{presentKey: {name}}, limitedWriter{&answer}); err != nil {
+	if err := peer.Past(ctx, string(p.r.Res), url.Values{presentKey: {name}}, limitedWriter{&answer, blockSize}); err != nil {
 		return logfile.Position{}, fmt.Errorf("%w: %w", errNoPrimary, err)
 	}
 	if why, refused := strings.CutPrefix(answer.String(), refusalPrefix); refused {

@@ -32,6 +32,7 @@ type retainer struct {
 	problem   error // why the last point could not be taken
 	tried     time.Time
 	published time.Time
+	faked     symlinktree.Stamp                   // of the last fake-sync that this marsd knows
 	refused   map[schema.MarkedPosition]time.Time // marks that could not be kept, and when: each attempt reads a log
 }
 
@@ -77,6 +78,10 @@ func (t *retainer) run() {
 // step does what is due, and returns the time until the next step if nothing wakes the retainer.
 func (t *retainer) step() time.Duration {
 	err := errors.Join(t.applyPolicy(), t.pinMarks())
+	if faked := schema.Faked.Of(t.r.Res, t.r.Node).Read(t.r.Tree); faked.V.All && faked.Stamp != t.faked {
+		t.faked = faked.Stamp
+		t.store.KeepSamples()
+	}
 	if t.store.On() {
 		t.takePoint()
 		err = errors.Join(err, t.store.Expire())

@@ -39,6 +39,7 @@ type rewinder struct {
 	state    schema.RewindState // of the running rewind or undo
 	failed   error              // of the last undo
 	failedAt time.Time
+	abort    context.CancelCauseFunc // ends the writes of the last rewind or undo; nil: there was none
 }
 
 // Unfinished reports whether the disk is inside a rewind.
@@ -68,7 +69,9 @@ func (w *rewinder) update(change func(*rewinder)) {
 func (w *rewinder) round(d Device) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.device = d
+	if w.device = d; !d.Primary && w.abort != nil {
+		w.abort(errNotPrimary)
+	}
 	state, open := w.state, w.store.Rewinding()
 	switch {
 	case state.Phase != "" || open == nil:
@@ -90,6 +93,19 @@ func (w *rewinder) round(d Device) {
 		default:
 		}
 	}
+}
+
+var errNotPrimary = errors.New("this node has stopped logging as the primary")
+
+// whilePrimary returns a context that ends with the role. A rewind that has waited for its source must not go on when the
+// role comes back: another primary can have undone it, and clients can have written.
+func (w *rewinder) whilePrimary(ctx context.Context) (context.Context, context.CancelCauseFunc) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if ctx, w.abort = context.WithCancelCause(ctx); !w.device.Primary {
+		w.abort(errNotPrimary)
+	}
+	return ctx, w.abort
 }
 
 // finish ends a turn.
@@ -200,6 +216,8 @@ func (w *rewinder) rewind(
 			return result, err
 		}
 	}
+	ctx, cancel := w.whilePrimary(ctx)
+	defer cancel(nil)
 	progress("marsd looks for the moment")
 	if result, err = w.measure(ctx, eng, r.Moment, r.Order != schema.OrderRewind); err != nil || r.Order == schema.OrderMeasure {
 		return result, err

@@ -17,6 +17,7 @@ import (
 	"mars/internal/schema"
 	"mars/internal/snapshot"
 	"mars/internal/timeline"
+	"mars/internal/trust"
 	"mars/internal/wait"
 	"mars/logfile"
 )
@@ -36,14 +37,20 @@ func (q query) values() url.Values {
 }
 
 // Serve answers the query of a primary: with a schema.RewindResult, or during a rewind with the stream of the moment.
-// On a primary it also answers a member that asks for the present; mayMark says whether that member may set a mark.
-func (p *Past) Serve(ctx context.Context, values url.Values, mayMark bool, w io.Writer) error {
-	if values.Has(presentKey) {
-		return p.servePresent(ctx, values.Get(presentKey), mayMark, w)
+// It also answers the questions about the present, a transfer and the kept log.
+func (p *Past) Serve(ctx context.Context, peer string, values url.Values, w io.Writer) error {
+	switch {
+	case values.Has(presentKey):
+		return p.servePresent(ctx, values.Get(presentKey), !trust.IsBackup(p.r.Tree, peer), w)
+	case values.Has(transferKey):
+		return p.mover.serve(ctx, peer, values.Get(transferKey), w)
 	}
 	since, err := logfile.ParsePosition(values.Get("since"))
 	if err != nil {
 		return err
+	}
+	if values.Has(writesKey) {
+		return p.serveWrites(ctx, values.Get(writesKey), since, w)
 	}
 	return p.serve(ctx, query{Moment: values.Get("moment"), Since: since, Token: values.Get("token"),
 		Force: values.Get("force") == "true", Digest: values.Get("digest") == "true"}, w)
@@ -52,6 +59,9 @@ func (p *Past) Serve(ctx context.Context, values url.Values, mayMark bool, w io.
 func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
 	if !p.store.On() {
 		return errors.New("retention is off")
+	}
+	if err := snapshot.MissingDir(p.cfg.Store); err != nil {
+		return err
 	}
 	spec := snapshot.Spec{Name: ".source-" + rand.Text(), Temporary: true}
 	if err := p.reach(ctx, q); err != nil {
@@ -80,16 +90,21 @@ func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
 	return json.NewEncoder(w).Encode(result)
 }
 
-// describe returns the amount of a rewind to a snapshot. Unless the query is forced, it fails if the rewind does not fit.
+// describe returns the amount of a rewind to a snapshot. Unless the query is forced, it fails if the rewind does not fit,
+// or if the kept log contradicts the snapshot.
 func (p *Past) describe(ctx context.Context, eng *device.Engine, snap *snapshot.Snapshot, q query) (schema.RewindResult, error) {
 	info := snap.Info()
 	result := schema.RewindResult{Source: p.r.Node, At: info.At.String(), Time: info.Time, Size: info.Size}
+	var ranges []schema.Span
+	add := func(sum *int64, off, length int64) error {
+		*sum, ranges = *sum+length, append(ranges, schema.Span{Off: off, Len: length})
+		return nil
+	}
 	err := changes(ctx, snap, device.LayoutOf(eng), func(f frame) error {
 		if f.Kind == kindData {
-			result.Data += f.Len
-			return nil
+			return add(&result.Data, f.Off, f.Len)
 		}
-		return eachWithData(ctx, eng, f.Off, f.Off+f.Len, func(_, length int64) error { result.Zeroes += length; return nil })
+		return eachWithData(ctx, eng, f.Off, f.Off+f.Len, func(off, length int64) error { return add(&result.Zeroes, off, length) })
 	})
 	if err == nil && q.Digest {
 		result.Digest, err = digestOf(ctx, eng, snap)
@@ -100,6 +115,9 @@ func (p *Past) describe(ctx context.Context, eng *device.Engine, snap *snapshot.
 	risk := p.checkRoom(result)
 	if err := p.store.CheckMaxSize(snap, result.Data+result.Zeroes); err != nil {
 		risk = fmt.Errorf("the rewind can push its target and its undo out of the past of %s (--force accepts that): %w", p.r.Node, err)
+	}
+	if err := p.checkByLog(ctx, snap, ranges); err != nil {
+		risk, result.Digest = err, "" // it is no witness
 	}
 	if risk != nil && q.Force {
 		result.Risk, risk = risk.Error(), nil

@@ -3,6 +3,7 @@ package past
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"time"
 
@@ -10,6 +11,8 @@ import (
 	"mars/internal/logkey"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
+	"mars/internal/verifystate"
+	"mars/symlinktree"
 )
 
 // undo writes the content from before an unfinished rewind, if this node has that. The caller has taken the turn.
@@ -35,22 +38,43 @@ func (w *rewinder) writeUndo() error {
 	if err != nil || w.store.Rewinding() == nil { // the log had its end
 		return err
 	}
+	wrong := w.checkUndo(eng)
+	if open := w.store.Rewinding(); wrong != nil && open != nil && open.Info().At.Log == eng.Status().Applied.Log {
+		return wrong // this log has its mark
+	}
 	// Each log gets a mark, also without an undo: a member that joins learns of the rewind from the log that it starts in.
 	if _, _, err := mark(w.ctx, eng, snapshot.ContinueRewind); err != nil {
 		return err
 	}
 	before := w.store.Rewinding()
-	if before == nil || before.Info().Ended != "" {
-		return nil
+	if before == nil || before.Info().Ended != "" || wrong != nil {
+		return wrong
 	}
 	w.r.Log.Warn("undoing a rewind that was interrupted")
 	w.update(func(w *rewinder) { w.state = schema.RewindState{Phase: schema.RewindUndoing, Text: "it begins"} })
 	a := applier{eng: eng, progress: w.reporter(schema.RewindUndoing, 0, func(string) {})}
-	if err := a.apply(w.ctx, func(ctx context.Context, out io.Writer) error { return send(ctx, before, device.LayoutOf(eng), out) }); err != nil {
+	ctx, cancel := w.whilePrimary(w.ctx)
+	defer cancel(nil)
+	if err := a.apply(ctx, func(ctx context.Context, out io.Writer) error { return send(ctx, before, device.LayoutOf(eng), out) }); err != nil {
 		return err
 	}
 	_, _, err = mark(w.ctx, eng, snapshot.EndRewind)
 	return err
+}
+
+// checkUndo returns an error if the undo would spread ranges in which verify has found this copy different.
+func (w *rewinder) checkUndo(eng *device.Engine) error {
+	s, before := w.r.Links(), w.store.Rewinding()
+	verdict := verifystate.Verdicts(s, w.r.Res, symlinktree.Members(s, w.r.Res))[w.r.Node]
+	if before == nil || before.Info().Ended != "" || !verifystate.HasWrongContent(verdict) {
+		return nil
+	}
+	return changes(w.ctx, before, device.LayoutOf(eng), func(f frame) error {
+		if verifystate.Touches(verdict.Defect, schema.Span{Off: f.Off, Len: f.Len}) {
+			return fmt.Errorf("it would write content of %s that verify has found different", w.r.Node)
+		}
+		return nil
+	})
 }
 
 // keepContent ends an unfinished rewind as it is. Without force it only ends that of other members.

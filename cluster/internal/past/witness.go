@@ -95,8 +95,8 @@ func (w *rewinder) confirm(ctx context.Context, planned schema.RewindResult, for
 	if err == nil && chosen.Risk != "" {
 		err = errors.New(chosen.Risk)
 	}
-	if force {
-		err = nil
+	if force && err != nil {
+		chosen.Risk, err = err.Error(), nil
 	}
 	return chosen, cmp.Or(context.Cause(ctx), err)
 }

@@ -1,6 +1,7 @@
 package snapshots
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -200,7 +201,7 @@ func (k *Keeper) list() (list []snapshot.Info) {
 
 func (k *Keeper) facts(list []snapshot.Info, eng *device.Engine, in func() plan.Intent) (f facts) {
 	if f.Requests, f.Orphans = k.readRequests(); len(f.Requests) > 0 {
-		f.Refusal = Refusal(in())
+		_, f.Refusal = k.extent(in())
 	}
 	f.Jobs = slices.Sorted(maps.Keys(k.jobs))
 	if k.taking != nil {
@@ -268,10 +269,11 @@ func (k *Keeper) beginTake(a take, eng *device.Engine) {
 			t.result <- err
 			return
 		}
+		a.Limit, _ = k.extent(k.r.Intent())
 		_, err := eng.TakeSnapshot(ctx, a.Spec)
 		if err == nil && ctx.Err() == nil {
-			if why := Refusal(k.r.Intent()); why != "" { // a full sync can have begun meanwhile
-				err = errors.Join(errors.New(why), k.cfg.Store.Delete(a.Name))
+			if limit, why := k.extent(k.r.Intent()); why != "" || limit != 0 && limit != a.Limit { // a full sync can have begun meanwhile
+				err = errors.Join(errors.New(cmp.Or(why, "the volumes have changed meanwhile")), k.cfg.Store.Delete(a.Name))
 			}
 		}
 		t.result <- err

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 
+	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/growth"
 	"mars/internal/schema"
@@ -26,6 +27,20 @@ func (k *Keeper) newExported(snap *snapshot.Snapshot, info snapshot.Info, l volu
 		e.list = append(e.list, &served{k: k, info: info, snap: snap, layout: l, volume: v, part: part, name: DeviceName(k.r.Res, part)})
 	}
 	return e
+}
+
+// extent returns why this node cannot take a snapshot. For a replica that only lacks its last volumes, it returns the
+// address at which the others end.
+func (k *Keeper) extent(in plan.Intent) (limit int64, refusal string) {
+	if err := snapshot.MissingDir(k.cfg.Store); err != nil {
+		return 0, err.Error()
+	}
+	if in.Member && in.Attach && !in.OtherDisk && !in.Consistent() && in.Usable() {
+		if limit = growth.ConsistentSize(k.r.Links(), k.r.Res, k.r.Node); limit > 0 {
+			return limit, ""
+		}
+	}
+	return 0, Refusal(in)
 }
 
 // layout returns the layout of the replica. eng can be nil.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/lastwrite"
 	"mars/device"
 	"mars/internal/schema"
 	"mars/internal/trust"
@@ -45,17 +46,17 @@ func planRepair(order schema.VerifyOrder, node string, l volume.Layout, c census
 	return list
 }
 
-// contested returns the ranges of the first pieces with rivals, up to maxLoggedBytes.
-func contested(pieces []piece) (list []verify.Range) {
+// contested returns the ranges of the first pieces with rivals, up to lastwrite.MaxBytes.
+func contested(pieces []piece) (list []schema.Span) {
 	var bytes int64
 	for _, p := range pieces {
 		if len(p.rivals) == 0 {
 			continue
 		}
-		if bytes += p.Len; bytes > maxLoggedBytes {
+		if bytes += p.Len; bytes > lastwrite.MaxBytes {
 			break
 		}
-		list = append(list, p.Range)
+		list = append(list, schema.Span(p.Range))
 	}
 	return list
 }
@@ -66,20 +67,24 @@ type repairer struct {
 	eng    *device.Engine
 	mark   schema.VerifyToken
 	failed map[string]error // members that are not asked again
-	logged *loggedSectors
+	order  schema.VerifyToken
+
+	known  []schema.Span // the ranges that logged is about
+	logged lastwrite.Sums
 }
 
 // repair logs the right content of the ranges that differ. It goes on after a range without a source, and returns the
 // first error.
 func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs []verify.Difference) (first error) {
-	r := repairer{e, e.r.Engine(), run.Mark, make(map[string]error), newLoggedSectors(nil)}
+	r := repairer{env: e, eng: e.r.Engine(), mark: run.Mark, order: run.Order.Token, failed: make(map[string]error)}
 	if r.eng == nil {
 		return errDetached
 	}
 	pieces := planRepair(run.Order, e.r.Node, device.LayoutOf(r.eng), c, diffs)
 	for i, p := range pieces {
-		if len(p.rivals) > 0 && !slices.Contains(r.logged.ranges, p.Range) {
-			r.logged = e.readLogs(ctx, contested(pieces[i:]))
+		if len(p.rivals) > 0 && !slices.Contains(r.known, schema.Span(p.Range)) {
+			r.known = contested(pieces[i:])
+			r.logged = r.lastWrites(ctx, c.names(), r.known)
 		}
 		if err := cmp.Or(context.Cause(ctx), e.cfg.Room()); err != nil {
 			return err
@@ -89,7 +94,7 @@ func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs 
 		}
 		if err := r.rewrite(ctx, p); err != nil {
 			first = cmp.Or(first, fmt.Errorf("repair offset %d: %w", p.Off, err))
-		} else if rate := e.cfg.Shared.share(); rate > 0 {
+		} else if rate := e.cfg.Shared.Share(); rate > 0 {
 			if err := pause(ctx, time.Duration(p.Len)*time.Second/time.Duration(rate)); err != nil {
 				return err
 			}
@@ -100,6 +105,9 @@ func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs 
 
 // rewrite logs a piece with the content of the first source that can deliver it.
 func (r *repairer) rewrite(ctx context.Context, p piece) error {
+	if err := r.keep(ctx, p); err != nil {
+		return fmt.Errorf("keep the content that the repair overwrites (--from HOST does without that): %w", err)
+	}
 	err := errors.New("no majority tells the right content; if a member was not compared, bring it back, " +
 		"or name the right member with --from")
 	for _, m := range p.from {
@@ -119,14 +127,14 @@ func (r *repairer) rewrite(ctx context.Context, p piece) error {
 // correct replaces the sectors of data that the log contradicts by those of a rival that agrees with the log.
 func (r *repairer) correct(ctx context.Context, rivals []string, data []byte, off int64, since logfile.Position) error {
 	for _, m := range rivals {
-		if r.logged.contradicted(data, off) == nil {
+		if r.logged.Contradicted(data, off) == nil {
 			break
 		}
 		other := make([]byte, len(data))
 		if err := r.read(ctx, m, other, off, since); err != nil {
 			return err
 		}
-		r.logged.correct(data, other, off)
+		r.logged.Correct(data, other, off)
 	}
 	return nil
 }

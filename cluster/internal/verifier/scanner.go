@@ -146,7 +146,7 @@ func (c *scanner) startReading(run schema.VerifyRun, own schema.VerifyScan) {
 	if own.Mark == run.Mark {
 		r.read.Store(own.Read)
 	}
-	scan := verify.Job{FS: c.r.FS, File: c.digestFile(), Token: run.Mark.String(), Snapshot: snap, Rate: c.cfg.Shared.share,
+	scan := verify.Job{FS: c.r.FS, File: c.digestFile(), Token: run.Mark.String(), Snapshot: snap, Rate: c.cfg.Shared.Share,
 		Holes: holes(l), Progress: func(off int64) { r.read.Store(amountBefore(l, run.Only, off)) }}
 	for _, span := range run.Only {
 		scan.Only = append(scan.Only, verify.Range(span))

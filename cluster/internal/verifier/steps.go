@@ -10,10 +10,12 @@ import (
 	"slices"
 
 	"mars/cluster/internal/owned"
+	"mars/internal/extent"
 	"mars/internal/logkey"
 	"mars/internal/schema"
 	"mars/internal/verify"
 	"mars/internal/verifystate"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -73,12 +75,6 @@ func (e *env) mark(ctx context.Context, run schema.VerifyRun) (_ schema.VerifyRu
 	if eng == nil {
 		return run, errDetached
 	}
-	// A mark counts as a write. marsadm why could no longer recommend to discard this branch, which has no data.
-	if rival := e.survey(e.r.Links()).rival(); rival != "" && eng.Status().IngestEnd.Offset == 0 {
-		return run, fmt.Errorf(
-			"%s may have writes that %s lacks, and nothing was written since; resolve that first, see marsadm why",
-			rival, e.r.Node)
-	}
 	ctx, cancel := context.WithTimeout(ctx, e.cfg.Patience)
 	defer cancel()
 	now := e.r.Tree.Clock().Now()
@@ -89,7 +85,37 @@ func (e *env) mark(ctx context.Context, run schema.VerifyRun) (_ schema.VerifyRu
 	if run.At, err = eng.Mark(ctx, run.Mark.String()); err != nil {
 		return run, fmt.Errorf("write a mark to the log: %w", err)
 	}
+	e.noteOnlyMarks(ctx, run.At)
 	return run, nil
+}
+
+// maxIdleLogs is how many logs the link VerifyOnly names.
+const maxIdleLogs = 32
+
+// noteOnlyMarks publishes that the log has only marks of verify up to a position, if that is so and a split brain is
+// possible. marsadm why can then still recommend to discard this branch, which has no data.
+func (e *env) noteOnlyMarks(ctx context.Context, end logfile.Position) {
+	chain, _ := e.r.Storage()
+	if chain == nil || e.survey(e.r.Links()).rival() == "" {
+		return
+	}
+	errWrite := errors.New("the log has a write")
+	err := scanLog(ctx, chain, end, func(rec *logfile.Record) error {
+		if _, own := markOf(snapshotPrefix + extent.MarkOf(rec)); !own && rec.Code != logfile.CodeLineage {
+			return errWrite
+		}
+		return nil
+	})
+	if err != nil {
+		return
+	}
+	link, lengths := schema.VerifyOnly.Of(e.r.Res, e.r.Node), schema.LogLengths{end.Log.Seq: end.Offset}
+	for seq, n := range link.Get(e.r.Tree) {
+		if seq < end.Log.Seq && seq > end.Log.Seq-maxIdleLogs {
+			lengths[seq] = n
+		}
+	}
+	e.r.Put(link.To(lengths))
 }
 
 // verdicts returns the published ones.

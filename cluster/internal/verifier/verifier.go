@@ -9,12 +9,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/cluster/internal/lastwrite"
 	"mars/cluster/internal/owned"
 	"mars/cluster/local"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
 	"mars/internal/verify"
 	"mars/internal/verifystate"
+	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -35,6 +37,8 @@ type Config struct {
 	Alive func() map[string]bool                // reachable peers
 	Age   func(symlinktree.Stamp) time.Duration // real time since a Lamport time
 	Room  func() error                          // why a repair must not log more; nil: it may
+	// KeptWrites returns the last writes to ranges from the kept log of a member that has reached a position.
+	KeptWrites func(ctx context.Context, member string, ranges []schema.Span, since logfile.Position) (lastwrite.Sums, error)
 }
 
 // Shared is what the verifiers of one node have in common. Its zero value has no limit of the rate.
@@ -49,8 +53,8 @@ type Shared struct {
 // SetRate limits the bytes per second that all resources together read; 0: no limit.
 func (s *Shared) SetRate(bytes int64) { s.rate.Store(bytes) }
 
-// share returns the rate of one reader.
-func (s *Shared) share() int64 {
+// Share returns the rate of one reader.
+func (s *Shared) Share() int64 {
 	if rate := s.rate.Load(); rate > 0 {
 		return max(1, rate/max(1, s.readers.Load()))
 	}

@@ -78,6 +78,8 @@ var globalOptions = []option{
 	{name: "writable", arity: noValue, help: "snapshot: it takes writes, which never reach the resource",
 		only: []string{"snapshot", "rehearse"}},
 	{name: "repair", arity: noValue, help: "verify: write the content of the majority to the ranges that differ", only: []string{"verify"}},
+	{name: "kept", arity: oneValue, value: "NUMBER",
+		help: "verify --from HOST: write the sectors of that host that this repair has overwritten", only: []string{"verify"}},
 	{name: "at", arity: oneValue, value: "MOMENT", samples: moments,
 		help: "snapshot: of this moment of the past: 10:42, 15m, a mark, a log position", only: []string{"snapshot"}},
 	{name: "from", arity: oneValue, value: "MOMENT", samples: moments,
@@ -134,7 +136,7 @@ func (s *session) checkOptions(v *verb) error {
 			return refusal.Usage("%s: --%s is for %s only", s.Command, o.name, strings.Join(o.only, " and "))
 		}
 	}
-	for name, value := range map[string]string{"at": s.opt.at, "from": s.opt.from, "to": s.opt.to,
+	for name, value := range map[string]string{"at": s.opt.at, "from": s.opt.from, "kept": s.opt.kept, "to": s.opt.to,
 		"pool": s.opt.pool.name, "spread": s.opt.pool.spread} {
 		if value == "" && s.opt.given(name) {
 			return &refusal.UsageError{Reason: fmt.Sprintf("%s: --%s is empty", s.Command, name),

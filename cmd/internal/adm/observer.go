@@ -14,9 +14,14 @@ import (
 // A session is the observer of its operations: it prints their messages and shows their progress.
 
 // Notify prints a message of an operation.
-func (s *session) Notify(_ *control.Session, kind control.Kind, text string) {
+func (s *session) Notify(from *control.Session, kind control.Kind, text string) {
+	if s.result != nil && (kind == control.Loss || kind == control.AvoidedLoss) {
+		resultMu.Lock()
+		s.result.Losses = append(s.result.Losses, lossReport{string(from.Res), text})
+		resultMu.Unlock()
+	}
 	switch verbose := s.opt.verbose > 0; {
-	case kind == control.Warning:
+	case kind == control.Warning, kind == control.Loss:
 		s.err.write("WARNING: " + text + "\n")
 	case kind == control.Detail && verbose:
 		s.err.write(text + "\n")

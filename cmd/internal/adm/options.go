@@ -33,6 +33,7 @@ type options struct {
 	ignoreSync           bool
 	full                 bool
 	repair               bool
+	kept                 string
 	keepContent          bool
 	fromResource         string
 	pool                 poolOptions
@@ -95,6 +96,7 @@ func bind(fs *pflag.FlagSet) *options {
 	o.pool.bind(fs)
 	fs.BoolVar(&o.writable, "writable", false, "")
 	fs.StringVar(&o.at, "at", "", "")
+	fs.StringVar(&o.kept, "kept", "", "")
 	fs.StringVar(&o.from, "from", "", "")
 	fs.StringVar(&o.to, "to", "", "")
 	fs.IntVar(&o.daily, "daily", 0, "")

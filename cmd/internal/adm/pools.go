@@ -22,7 +22,7 @@ func poolVerbs() []verb {
 func init() {
 	details["move"] = detail{"On any node. TO, or the node with most space, makes disks in a pool and copies the resource. " +
 		"After a verify FROM leaves, and deletes its pool disks; other disks stay. Retention and replay delay move along. " +
-		"The loss of snapshots, or of a past that only FROM has, needs --force. If FROM is the primary, TO takes " +
+		"Snapshots, the past and the protection move along; if they cannot, their loss needs --force. If FROM is the primary, TO takes " +
 		"the role over, for which the device must be closed. A silent FROM needs --force, and keeps its disks. " +
 		"After an interruption, repeat the command; the opposite move cancels it. Only an explicit --timeout limits the time.",
 		"marsadm move r0 hostb hostc"}

@@ -2,7 +2,9 @@ package adm
 
 import (
 	"errors"
+	"slices"
 	"strings"
+	"sync"
 
 	"mars/cluster/status"
 	"mars/internal/admin/refusal"
@@ -11,6 +13,7 @@ import (
 // resultDocument is the output with --json of a command that fails, and of failover, snapshot, rewind and verify.
 type resultDocument struct {
 	jsonHead
+	Losses   []lossReport           `json:"losses,omitempty"`
 	Errors   []errorReport          `json:"errors"`
 	Messages []string               `json:"messages"` // the lines of the standard output without --json
 	Failover []failoverReport       `json:"failover,omitempty"`
@@ -18,6 +21,18 @@ type resultDocument struct {
 	Rewind   *rewindReport          `json:"rewind,omitempty"`
 	Verify   []verifyReport         `json:"verify,omitempty"`
 }
+
+// resultMu guards the lists of a resultDocument, because --parallel runs several resources at once.
+var resultMu sync.Mutex
+
+// lossReport is data that no member has after a command.
+type lossReport struct {
+	Resource string `json:"resource"`
+	Text     string `json:"text"`
+}
+
+// destructive has the commands whose dry run prints a resultDocument, so that a program can ask for the losses.
+var destructive = []string{"move", "evacuate", "invalidate", "leave-resource", "delete-resource"}
 
 // errorReport is one error in a resultDocument.
 type errorReport struct {
@@ -41,7 +56,8 @@ func (s *session) startJSON(v *verb, start func() error) error {
 	s.out = out
 	var exit commandExit
 	ownDocument := !v.changes() && text.Len() > 0
-	if ownDocument || errors.As(err, &exit) || err == nil && !(v.changes() && v.json) {
+	always := v.changes() && v.json || s.DryRun && slices.Contains(destructive, v.name)
+	if ownDocument || errors.As(err, &exit) || err == nil && !always {
 		out.writeRaw(text.String())
 		return err
 	}

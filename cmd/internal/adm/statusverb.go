@@ -146,6 +146,7 @@ func (p *page) render(sum *status.Summary) string {
 	}
 	p.resources(sum.Resources)
 	p.operations(sum.Resources)
+	p.protection(sum.Resources)
 	p.volumes(sum.Resources)
 	p.verified(sum.Resources)
 	p.snapshotLines(sum.Resources)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"mars/cluster/admin"
@@ -35,6 +34,7 @@ func init() {
 		"a copy differs or is unreadable; 5: a member was not compared. " +
 		"--repair writes the content of the majority to the ranges that differ, also on the primary. " +
 		"Without a majority, as with two members, the copy that agrees with the log wins, or else the primary. " +
+		"The repair then keeps the overwritten sectors, and prints the command with --kept that chooses them instead. " +
 		"With --repair --force the primary always wins, and with --repair --from HOST that member.",
 		"marsadm verify r0 --watch"}
 	details["verify-stop"] = detail{"The members remove their snapshots. Differences that were found stay reported.",
@@ -48,18 +48,18 @@ func init() {
 
 func verify(ctx context.Context, j *job) error {
 	j.liftTimeout()
+	if j.opt.kept != "" {
+		return operation.RestoreKept(ctx, j.Session, j.opt.kept, j.opt.from)
+	}
 	result, err := j.client().Verify(ctx, string(j.Res), admin.VerifyOptions{Options: j.options(), Repair: j.opt.repair, From: j.opt.from})
 	j.followInterval = 0 // there is no copy to follow
 	if j.result != nil && result.Copies != nil {
-		verifyResultMu.Lock()
-		defer verifyResultMu.Unlock()
+		resultMu.Lock()
+		defer resultMu.Unlock()
 		j.result.Verify = append(j.result.Verify, verifyJSON(string(j.Res), result.Copies))
 	}
 	return err
 }
-
-// verifyResultMu guards resultDocument.Verify, because --parallel runs several resources at once.
-var verifyResultMu sync.Mutex
 
 // verifyReport is the result for one resource as `verify --json` shows it.
 type verifyReport struct {

@@ -167,6 +167,9 @@ func (m *model) judge(c *command) {
 	if strings.Contains(c.text, "ends the past and the snapshots on "+c.on.name) { // the command has named the loss
 		m.machines[c.on].mayLosePast = true
 	}
+	if m.noteNamedLosses(c); namesLostBlocks.MatchString(c.text) {
+		m.corruption = nil
+	}
 	switch {
 	case c.code == adm.ExitDone:
 		m.succeeded[c.args[0]]++

@@ -22,6 +22,13 @@ func TestModelMutants(t *testing.T) {
 			}
 		}
 	}
+	// silently drops the output of each command.
+	silently := func(m *model) {
+		m.misrun = func(line []string, run func(...string) int) int {
+			defer run("view-role", "r")
+			return run(line...)
+		}
+	}
 	// misreadFrom changes a byte from the n-th read on.
 	misreadFrom := func(n int) func(*model) {
 		return func(m *model) {
@@ -37,7 +44,7 @@ func TestModelMutants(t *testing.T) {
 		split   = "isolate a;b: pause-fetch r;b: primary r --force;write r 0 1"
 		nothing = "view r"
 	)
-	for rule, c := range map[string]struct {
+	for name, c := range map[string]struct {
 		steps  string
 		mutate func(*model)
 	}{
@@ -54,8 +61,13 @@ func TestModelMutants(t *testing.T) {
 		"liveness":  {split, instead("invalidate", nothing, adm.ExitDone)},
 		"handover":  {"sleep 1s", instead("primary", nothing, adm.ExitTimeout)},
 		"verify":    {"rot b 3", instead("verify", nothing, adm.ExitDone)},
+
+		"P22, a command hides a lost past":     {"b: set-retention r 1h;write r 0 1;sleep 8s;b: down r;b: leave-resource r", silently},
+		"P22, a command hides a lost snapshot": {"b: snapshot r s;b: invalidate r --full", silently},
+		"P22, a wrong copy wins":               {"rot a 3", instead("verify", "verify r --repair --force", -1)},
 	} {
-		t.Run(rule, func(t *testing.T) {
+		rule, _, _ := strings.Cut(name, ",")
+		t.Run(name, func(t *testing.T) {
 			once(t)
 			t.Parallel()
 			s := &scenario{seed: 1, nodes: 3, members: 3, steps: strings.Split(c.steps, ";")}

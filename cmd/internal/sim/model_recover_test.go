@@ -20,6 +20,7 @@ const maxAdvice = 12
 // and hands the role over.
 func (m *model) recover() {
 	m.w.note("STEP recover")
+	m.repair()
 	m.mend()
 	m.await(10*scenarioTimeout, func() bool { return m.running() == 0 })
 	m.liftLimits()
@@ -32,6 +33,7 @@ func (m *model) recover() {
 	if m.w.failed() {
 		return
 	}
+	m.checkAssets()
 	m.openMoments()
 	members := m.members()
 	if c := m.run(members[len(m.versions)%len(members)], 0, "primary", string(res)); c.code != adm.ExitDone {

@@ -1,6 +1,9 @@
 package sim
 
 import (
+	"slices"
+	"strings"
+
 	growlinks "mars/internal/growth"
 	"mars/internal/snapshot"
 )
@@ -51,6 +54,12 @@ func (m *model) tookSnapshot(c *command) {
 	} else if c.undisturbed && m.device(c.on) != nil {
 		candidates = m.seen(c)
 	}
+	if strings.Contains(c.text, "the snapshot has only the other volumes") {
+		candidates = slices.Clone(candidates)
+		for i, v := range candidates {
+			candidates[i] = &version{state: state{v.layout.Cut(snap.Size()), v.data}, id: v.id}
+		}
+	}
 	if wrong := m.mismatch(have, candidates); wrong != "" && m.snapshots[id] == nil {
 		m.w.violation("moment", "%q: %s", c, wrong)
 	}
@@ -76,6 +85,7 @@ func (m *model) writeSnapshot(id snapshotName, block int64) {
 
 // checkKeptSnapshots: each snapshot keeps its content, and snapshots and the past end only for a cause.
 func (m *model) checkKeptSnapshots() {
+	m.followMovedSnapshots()
 	for id, kept := range m.snapshots {
 		if snap, have := m.readSnapshot(id); snap != nil && snap.Info().Token == kept.token {
 			if wrong := m.difference(kept.state, have); wrong != "" {

@@ -1,8 +1,6 @@
 package sim
 
 import (
-	"errors"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,7 +8,6 @@ import (
 
 	"mars/cluster/status"
 	"mars/cmd/internal/adm"
-	growlinks "mars/internal/growth"
 	"mars/internal/schema"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/volume"
@@ -49,7 +46,9 @@ func (m *model) perform(line string) {
 	case "fail-over":
 		m.failOver(on(1))
 	case "rot":
-		m.rot(on(1), number(2))
+		m.corrupt(on(1), number(2))
+	case "repair":
+		m.repair()
 	case "mend":
 		m.mend()
 	case "crash", "power-cut", "restart", "stop", "isolate", "fill", "hide":
@@ -60,12 +59,15 @@ func (m *model) perform(line string) {
 		m.run(on(0), 0, f[1:]...)
 	}
 	m.pass(50 * time.Millisecond)
+	m.checkAssets()
+	m.checkRightCopy()
 	m.checkKeptSnapshots()
 	m.noteSound()
 }
 
 // write writes blocks of a volume on each node that has a device.
 func (m *model) write(deviceName string, first, count int64) {
+	m.repair()
 	_, name, _ := volume.SplitDeviceName(deviceName)
 	for _, n := range m.w.nodes {
 		m.observe()
@@ -219,31 +221,5 @@ func (m *model) failOver(n *node) {
 	}
 	if must && !m.await(10*time.Second, func() bool { return m.device(n) != nil }) {
 		m.w.violation("failover", "%s has a consistent replica, and gets no device: %s", n.name, c.text)
-	}
-}
-
-// rot corrupts a block of a secondary in a healthy cluster of at least three members. verify has to repair it.
-func (m *model) rot(n *node, block int64) {
-	if m.anyFault() || !m.steady() || n == m.primary() || !n.isMember() || len(status.Members(n.snapshot(), string(res))) < 3 ||
-		!m.await(5*time.Second, func() bool { return m.unhealthy() == "" }) {
-		return
-	}
-	addr := block % (scenarioSize / blockSize) * blockSize
-	f, err := n.files().OpenFile(growlinks.Disk(n.snapshot(), res, n.name, volume.Volume{}).Path, os.O_RDWR, 0)
-	if err == nil {
-		_, err = f.WriteAt([]byte("rot"), addr+100)
-		err = errors.Join(err, f.Datasync(), f.Close())
-	}
-	if err != nil {
-		panic(err)
-	}
-	m.rotten[addr] = true
-	c := m.run(m.primary(), 0, "verify", string(res), "--repair")
-	repaired := func() bool {
-		have, err := n.readReplica()
-		return err == nil && have.block(addr) == m.heads[m.primary()].block(addr)
-	}
-	if c.code == adm.ExitDone && !m.await(5*time.Second, repaired) {
-		m.w.violation("verify", "%q has not repaired the block at %d on %s: %s", c, addr, n.name, c.text)
 	}
 }

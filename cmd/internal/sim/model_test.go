@@ -24,21 +24,23 @@ type model struct {
 	// misrun replaces marsadm in a mutant. It gets the command line and the real marsadm, and returns the exit code.
 	misrun func(line []string, run func(...string) int) int
 
-	versions  []*version
-	heads     map[*node]*version // of each branch that can continue, by the node that has served it last
-	latest    *node              // on which a device has appeared last
-	confirmed *version           // the last one that a member has confirmed in mode sync, while no copy was at risk
-	times     map[string]time.Duration
-	marks     map[string][]*version
-	snapshots map[snapshotName]*keptSnapshot
-	rotten    map[int64]bool // addresses of blocks that a disk has corrupted; the past can have them
-	commands  []*command     // that run, or can still have an effect
-	machines  map[*node]*machineState
-	hint      string // the command that the last command has advised with its refusal, as a step; "": none
-	mendNet   []func()
-	faults    int // that steps have begun
-	counter   int // makes names and data unique
-	succeeded map[string]int
+	versions   []*version
+	heads      map[*node]*version // of each branch that can continue, by the node that has served it last
+	latest     *node              // on which a device has appeared last
+	confirmed  *version           // the last one that a member has confirmed in mode sync, while no copy was at risk
+	times      map[string]time.Duration
+	marks      map[string][]*version
+	snapshots  map[snapshotName]*keptSnapshot
+	rotten     map[int64]bool // addresses of blocks that a disk has corrupted; the past can have them
+	corruption *corruption    // that is not repaired yet; nil: none
+	assets     map[asset]*assetState
+	commands   []*command // that run, or can still have an effect
+	machines   map[*node]*machineState
+	hint       string // the command that the last command has advised with its refusal, as a step; "": none
+	mendNet    []func()
+	faults     int // that steps have begun
+	counter    int // makes names and data unique
+	succeeded  map[string]int
 
 	mu      sync.Mutex
 	devices map[*node]*modelDevice
@@ -53,13 +55,15 @@ type machineState struct {
 	mendDisk         func() // guarded by model.mu
 	sound            bool   // its replica was consistent, and nothing has discarded it since
 	mayLosePast      bool   // a command or a fault can have ended its snapshots
+	corrupted        bool   // the step "rot" has changed its disk
+	holdings         holdings
 }
 
 func newModel(s *scenario) *model {
 	return &model{scenario: s, rng: rand.New(rand.NewPCG(s.seed, 0x6d6f646c)), heads: map[*node]*version{},
 		times: map[string]time.Duration{}, marks: map[string][]*version{}, snapshots: map[snapshotName]*keptSnapshot{},
 		rotten: map[int64]bool{}, machines: map[*node]*machineState{}, succeeded: map[string]int{},
-		devices: map[*node]*modelDevice{}, stores: map[*node]*snapshot.Store{}}
+		devices: map[*node]*modelDevice{}, stores: map[*node]*snapshot.Store{}, assets: map[asset]*assetState{}}
 }
 
 // play performs the steps of the scenario, and then lets the cluster recover.

@@ -62,11 +62,20 @@ func (d drawer) write() string {
 }
 
 func (d drawer) fault() string {
-	fault := d.pick("crash", "power-cut", "restart", "stop", "isolate", "fill", "hide", "rot")
+	fault := d.pick("crash", "power-cut", "restart", "stop", "isolate", "fill", "hide", "rot", "rot")
 	if fault == "rot" {
-		return fmt.Sprint("rot ", d.secondary(), " ", d.rng.IntN(16))
+		return d.rot()
 	}
 	return fault + " " + d.pick(d.primary().name, d.member())
+}
+
+// rot corrupts a block, and runs commands that copy or remove replicas before its repair.
+func (d drawer) rot() string {
+	lines := []string{fmt.Sprint("rot ", d.pick(d.primary().name, d.member()), " ", d.rng.IntN(16))}
+	for range d.rng.IntN(3) {
+		lines = append(lines, d.pick(d.secondary()+": invalidate r --full", d.secondary()+": primary r", drawLeave(d), drawJoin(d), drawMove(d)))
+	}
+	return strings.Join(slices.DeleteFunc(append(lines, "repair"), func(line string) bool { return line == "" }), "\n")
 }
 
 // command draws an operation. Some run beside the next steps, some are killed, and some are repeated.

@@ -48,7 +48,7 @@ func init() { // the functions refer to the table
 		"leave-resource": {weight: 1, draw: drawLeave, begin: leaves, inSteps: true},
 		"join-resource":  {weight: 2, draw: drawJoin, begin: leaves, inSteps: true},
 		"leave-cluster":  {weight: 3, draw: drawRemoveNode, begin: removesNode, inSteps: true},
-		"move":           {weight: 3, draw: drawMove, begin: moves, done: moved, inSteps: true},
+		"move":           {weight: 6, draw: drawMove, begin: moves, done: moved, inSteps: true},
 		"evacuate":       {weight: 1, draw: func(d drawer) string { return d.member() + ": evacuate " + d.member() + d.pick("", " --force") }, begin: moves, done: moved, inSteps: true},
 
 		"resize":        {weight: 4, draw: drawResize, begin: beginResize, done: resized},

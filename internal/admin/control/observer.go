@@ -10,11 +10,13 @@ type Kind int
 
 // The kinds of messages.
 const (
-	Info     Kind = iota // a result, or what the operation is about to do
-	Warning              // the operation goes on, but the administrator has to know
-	Detail               // for fault finding
-	Planned              // a step of a dry run other than a change of the tree
-	Changing             // a change of the tree: the next one, or one that a dry run leaves out
+	Info        Kind = iota // a result, or what the operation is about to do
+	Warning                 // the operation goes on, but the administrator has to know
+	Detail                  // for fault finding
+	Planned                 // a step of a dry run other than a change of the tree
+	Changing                // a change of the tree: the next one, or one that a dry run leaves out
+	Loss                    // a warning about data that no member has afterwards
+	AvoidedLoss             // such data, because of which the operation is refused
 )
 
 // Observer gets the messages and the progress of a session.
@@ -43,6 +45,9 @@ func (s *Session) Done(format string, args ...any) {
 
 // Warn sends a warning.
 func (s *Session) Warn(format string, args ...any) { s.notify(Warning, format, args) }
+
+// WarnOfLoss sends a warning about data that no member has afterwards.
+func (s *Session) WarnOfLoss(format string, args ...any) { s.notify(Loss, format, args) }
 
 // Detail sends a message for fault finding.
 func (s *Session) Detail(format string, args ...any) { s.notify(Detail, format, args) }

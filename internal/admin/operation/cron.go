@@ -40,7 +40,7 @@ func Cron(ctx context.Context, s *control.Session, list []string, autoclean time
 	note(removeTemps(s), "")
 	for _, res := range status.Resources(s.Tree) { // also those that this node has left
 		if all || slices.Contains(list, res) {
-			note(deleteDiscarded(s.For(res)), res)
+			note(errors.Join(deleteDiscarded(s.For(res)), deleteKept(s.For(res))), res)
 		}
 	}
 	for _, res := range rules.Purgeable(s.Tree, list, !all) {
@@ -134,7 +134,7 @@ func planRemoveLocal(s *control.Session) (batch []change.Op) {
 		for _, e := range entries {
 			switch path := filepath.Join(dir, e.Name()); schema.Find(path).Row {
 			case schema.MemberFile.Row, schema.ResyncFile.Row, schema.WrittenFile.Row, schema.SamplesFile.Row,
-				schema.LineageFile.Row, schema.LogAgesFile.Row, schema.SystemdTrigger.Row:
+				schema.LineageFile.Row, schema.LogAgesFile.Row, schema.SystemdTrigger.Row, schema.RepairFile.Row:
 				batch = append(batch, change.RemoveFile(path))
 			default:
 				if dir != s.Res.Dir() && e.Type() == fs.ModeSymlink {

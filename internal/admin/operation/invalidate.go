@@ -47,7 +47,7 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 	if err != nil {
 		return err
 	}
-	if err := refuseLoss(s, lossOn(s, loss.RightBlocks, s.Host)); err != nil {
+	if err := refuseLoss(s, lossOn(s, loss.RightBlocks, s.Host), nil); err != nil {
 		return err
 	}
 	warnLoss(s, lossOn(s, loss.RightBlocks|loss.TiedBlocks, s.Host))
@@ -88,7 +88,7 @@ func invalidate(ctx context.Context, s *control.Session, full bool) error {
 func tellFateOfPast(s *control.Session) {
 	switch own := schema.ReplicaLayout.Of(s.Res, s.Host).Get(s.Tree); {
 	case !schema.Retained.Of(s.Res, s.Host).Exists(s.Tree):
-		tellSnapshots(s, s.Warn, "end with the replica")
+		tellSnapshots(s, s.WarnOfLoss, "end with the replica")
 	case !own.Reads(schema.Layout.Of(s.Res).Get(s.Tree)):
 		s.Warn("the sync ends the past and the snapshots on %s, because the primary has other volumes", s.Host)
 		warnLoss(s, lossOn(s, loss.Snapshots|loss.Past, s.Host))

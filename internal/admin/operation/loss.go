@@ -36,20 +36,24 @@ func deletionLoss(s *control.Session) loss.Account {
 // warnLoss states a loss that the command is meant to cause, or that was accepted.
 func warnLoss(s *control.Session, lost loss.Account) {
 	for _, item := range lost {
-		s.Warn("%s loses %s", s.Res, item.Text)
+		s.WarnOfLoss("%s loses %s", s.Res, item.Text)
 	}
 }
 
-// refuseLoss returns the refusal of a loss; nil if nothing is lost, or with Force.
-func refuseLoss(s *control.Session, lost loss.Account) error {
+// refuseLoss returns the refusal of a loss; nil if nothing is lost, or with Force. obstacle is why snapshots and the past
+// cannot move.
+func refuseLoss(s *control.Session, lost loss.Account, obstacle error) error {
 	if len(lost) == 0 || s.Force {
 		return nil
 	}
-	hint := "copy the snapshots and moments that you need"
-	if lost.Has(loss.RightBlocks | loss.TiedBlocks) {
-		hint = fmt.Sprintf("marsadm verify --repair %s", s.Res)
+	for _, item := range lost {
+		s.Observer.Notify(s, control.AvoidedLoss, fmt.Sprintf("%s loses %s", s.Res, item.Text))
 	}
-	return refusal.WouldLoseData.New(hint+"; --force accepts the loss", "it would lose %v", lost)
+	if lost.Has(loss.RightBlocks | loss.TiedBlocks) {
+		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm verify --repair %s; --force accepts the loss", s.Res), "it would lose %v", lost)
+	}
+	return refusal.WouldLoseData.New("remove the cause, and repeat the command; --force accepts the loss",
+		"it would lose %v. The transfer to the new replica is not possible: %v", lost, obstacle)
 }
 
 // warnOnlyHere warns of writes that no other member has, before the replica of this host is discarded. disk is the disk that keeps its
@@ -61,19 +65,19 @@ func warnOnlyHere(s *control.Session, others, disk string) {
 	}
 	unlogged := rules.UnloggedOnlyAt(s.Tree.Snapshot(), s.Res, s.Host)
 	if unlogged {
-		s.Warn("%s may have unlogged writes of unknown size that no other member has: the resource goes on without them", s.Host)
+		s.WarnOfLoss("%s may have unlogged writes of unknown size that no other member has: the resource goes on without them", s.Host)
 	}
 	split := status.DetectSplit(s.Tree.Snapshot(), string(s.Res))
 	switch {
 	case split.CreatedTwice && (split.Host1 == s.Host || split.Host2 == s.Host):
-		s.Warn("%s has created %s from its own disk: no other member has a copy of its %s",
+		s.WarnOfLoss("%s has created %s from its own disk: no other member has a copy of its %s",
 			s.Host, s.Res, status.HumanNumber(float64(rules.DataSize(s.Tree, s.Res))))
 	case l.Bytes > 0 && disk != "" && s.Status().Amounts(s.Host).ReplayRest() == 0:
-		s.Warn("no other member has %s that %s has: %s. They stay on its disk %s", l, s.Host, strings.Join(l.Logs, " "), disk)
+		s.WarnOfLoss("no other member has %s that %s has: %s. They stay on its disk %s", l, s.Host, strings.Join(l.Logs, " "), disk)
 	case l.Bytes > 0:
-		s.Warn("%s that only %s has will be lost: %s", l, s.Host, strings.Join(l.Logs, " "))
+		s.WarnOfLoss("%s that only %s has will be lost: %s", l, s.Host, strings.Join(l.Logs, " "))
 	case others == "":
-		s.Warn("%s is the last member: all %d bytes of the resource are discarded (its disk stays as it is)",
+		s.WarnOfLoss("%s is the last member: all %d bytes of the resource are discarded (its disk stays as it is)",
 			s.Host, rules.DataSize(s.Tree, s.Res))
 	case !unlogged:
 		s.Detail("nothing is lost: all that is known of the log of %s is at %s, too", s.Host, others)
@@ -95,7 +99,7 @@ func warnForced(s *control.Session, old string) {
 	h := history.Read(c.Tree, s.Res)
 	unlogged := h.HasUnlogged(old, s.Host)
 	if unlogged {
-		s.Warn("%s may have unlogged writes of unknown size that %s lacks: the device goes on without them%s", old, s.Host, age)
+		s.WarnOfLoss("%s may have unlogged writes of unknown size that %s lacks: the device goes on without them%s", old, s.Host, age)
 	}
 	lost, seconds := c.Unfetched(s.Host)
 	if rel := h.Relate(s.Host, old); rel.Kind == history.Diverged && rel.ExtraB > lost {
@@ -110,7 +114,7 @@ func warnForced(s *control.Session, old string) {
 		s.Warn("%s has writes that %s lacks, and will need marsadm invalidate", x.Fuller, s.Host)
 	}
 	if lost > 0 {
-		s.Warn("%s lacks %s that were written on %s: the device goes on without them%s",
+		s.WarnOfLoss("%s lacks %s that were written on %s: the device goes on without them%s",
 			s.Host, rules.Loss{Bytes: lost, Seconds: seconds}, old, age)
 	} else if !unlogged {
 		s.Warn("%s has everything that %s is known to have written; the device goes on without later writes of %s%s", s.Host, old, old, age)
@@ -122,7 +126,7 @@ func warnLack(s *control.Session, lacks []volume.Volume, silent []string) {
 	if len(lacks) == 0 {
 		return
 	}
-	s.Warn("%s", rules.LackText(s.Res, s.Host, lacks))
+	s.WarnOfLoss("%s", rules.LackText(s.Res, s.Host, lacks))
 	if better := rules.WithAllVolumes(s.Tree, s.Res, silent...); len(better) > 0 {
 		s.Warn("%s has all volumes, and is the better choice as primary of %s", strings.Join(better, " or "), s.Res)
 	}
@@ -158,5 +162,5 @@ func warnPurge(s *control.Session, batch []change.Op, logs []logfile.Info) {
 	if ago(oldest) != ago(newest) {
 		when = fmt.Sprintf("between %s and %s ago", ago(oldest), ago(newest))
 	}
-	s.Warn("deleting %s that belong to no member's history, last written %s: %s", l, when, strings.Join(l.Logs, " "))
+	s.WarnOfLoss("deleting %s that belong to no member's history, last written %s: %s", l, when, strings.Join(l.Logs, " "))
 }

@@ -63,7 +63,7 @@ func askMovable(ctx context.Context, s *control.Session, host string) (silent []
 	if silent, err = s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges); err != nil {
 		return nil, err
 	}
-	return silent, rules.CheckMovable(s.Tree, s.Res, host, slices.Contains(silent, host), s.Force)
+	return silent, rules.CheckMovable(s.Tree, s.Res, host, s.Node, slices.Contains(silent, host), s.Force)
 }
 
 // repeatedMove is Move for a host without a replica.
@@ -88,15 +88,10 @@ func beginMove(s *control.Session, m rules.Move) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	added := &p.Replicas[len(p.Replicas)-1]
-	lost := lossOfMove(s, *added)
-	if err := refuseLoss(s, lost); err != nil {
+	added := p.Replicas[len(p.Replicas)-1]
+	if err := checkMoveLoss(s, added); err != nil {
 		return "", err
 	}
-	if s.DryRun || s.NoWait { // else the end of the membership states it
-		warnLoss(s, lost)
-	}
-	added.Forced = len(lost) > 0
 	to := added.Host
 	if earlier, placed := schema.Placed.Of(s.Res).Get(s.Tree).On(to); placed {
 		tellUnused(s, earlier)
@@ -139,6 +134,9 @@ func finishMove(ctx context.Context, s *control.Session, m rules.Move, keeper st
 	if err := compareMoved(ctx, s, m); err != nil {
 		return err
 	}
+	if err := transferPast(ctx, s, m); err != nil {
+		return err
+	}
 	silent, err := askMovable(ctx, s, m.From)
 	if err != nil {
 		return err
@@ -147,10 +145,6 @@ func finishMove(ctx context.Context, s *control.Session, m rules.Move, keeper st
 		if err := rules.CheckReplacement(s.Tree, s.Res, keeper, silent); err != nil {
 			return err
 		}
-	}
-	target, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(m.To)
-	if err := refuseLoss(s, lossOfMove(s, target)); err != nil {
-		return err
 	}
 	disks := schema.Disk.Of(s.Res, m.From).Get(s.Tree)
 	old, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(m.From)
@@ -165,6 +159,9 @@ func finishMove(ctx context.Context, s *control.Session, m rules.Move, keeper st
 		return err
 	}
 	if err := awaitReleased(ctx, s); err != nil {
+		return err
+	}
+	if err := awaitProtection(ctx, s, m.To); err != nil {
 		return err
 	}
 	if old.Replaces == m.To {
@@ -208,6 +205,12 @@ func removeMoved(ctx context.Context, s *control.Session, m rules.Move, silent b
 		return err
 	}
 	if _, err := askMovable(ctx, from, m.From); err != nil { // it has published the end of its log now
+		return err
+	}
+	if err := transferPast(ctx, s, m); err != nil { // the snapshots cannot change any more
+		return err
+	}
+	if err := passProtection(ctx, s, m); err != nil {
 		return err
 	}
 	if err := s.Apply(append(planOldDisks(s, m), rules.PlanMoveDelay(s.Tree, s.Res, m)...)); err != nil {

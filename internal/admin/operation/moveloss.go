@@ -1,14 +1,17 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 
 	"mars/internal/admin/change"
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
 	"mars/internal/loss"
+	"mars/internal/pool"
 	"mars/internal/schema"
 	"mars/internal/verifystate"
 )
@@ -38,9 +41,124 @@ func compareMoved(ctx context.Context, s *control.Session, m rules.Move) error {
 	return nil
 }
 
-// lossOfMove returns what is lost when a new replica replaces the old one; nothing if it replaces none, as in a cancellation.
-func lossOfMove(s *control.Session, by schema.PlacedReplica) loss.Account {
-	return loss.Of(s.Tree.Snapshot(), s.Res, loss.Replacement(by), s.Env.Now())
+// checkMoveLoss refuses to begin a move that is known to lose data.
+func checkMoveLoss(s *control.Session, to schema.PlacedReplica) error {
+	kinds, obstacle := loss.RightBlocks|loss.TiedBlocks, transferObstacle(s, to)
+	if obstacle != nil {
+		kinds |= loss.Snapshots | loss.Past
+	}
+	lost := lossOn(s, kinds, to.Replaces)
+	if err := refuseLoss(s, lost, obstacle); err != nil {
+		return err
+	}
+	if s.DryRun || s.NoWait { // else the end of the membership states it
+		warnLoss(s, lost)
+	}
+	if s.DryRun && obstacle == nil && hasPast(s, to.Replaces) {
+		s.Plan("would copy the snapshots and the past of %s to %s", to.Replaces, to.Host)
+	}
+	return nil
+}
+
+// transferObstacle returns why a new replica cannot get the snapshots and the past of the old one.
+func transferObstacle(s *control.Session, to schema.PlacedReplica) error {
+	if to.Replaces != "" && s.Status().Silent(to.Replaces) {
+		return fmt.Errorf("%s does not answer", to.Replaces)
+	}
+	return loss.CheckTransfer(s.Tree, s.Res, to)
+}
+
+// hasPast reports whether a member has snapshots or a retention.
+func hasPast(s *control.Session, host string) bool {
+	for range schema.Snapshot.In(s.Tree.List(schema.StatusDir.Of(s.Res, host).Path)) {
+		return true
+	}
+	return schema.Retained.Of(s.Res, host).Exists(s.Tree)
+}
+
+// transferPast lets the new replica copy the snapshots and the past of the old one. It refuses if the end of the move
+// would lose data nevertheless.
+func transferPast(ctx context.Context, s *control.Session, m rules.Move) error {
+	to, moving := schema.Placed.Of(s.Res).Get(s.Tree).Replacing(m.From)
+	if !moving || !schema.Disk.Of(s.Res, m.From).Exists(s.Tree) {
+		return nil
+	}
+	if err := refuseLoss(s, lossOn(s, loss.RightBlocks|loss.TiedBlocks, m.From), nil); err != nil || !hasPast(s, m.From) {
+		return err
+	}
+	obstacle := transferObstacle(s, to)
+	if obstacle == nil {
+		report, err := awaitTransfer(ctx, s, to)
+		if err != nil || report.Phase == schema.TransferDone {
+			return err
+		}
+		if obstacle = errors.New(report.Text); !schema.Attach.Of(s.Res, m.From).Get(s.Tree) {
+			obstacle = fmt.Errorf("the disk of %s is detached (marsadm up %s there attaches it)", m.From, s.Res)
+		}
+	}
+	return refuseLoss(s, lossOn(s, loss.Snapshots|loss.Past, m.From), obstacle)
+}
+
+// awaitTransfer orders a transfer unless one runs, and waits for its end. It waits for an old replica that holds its
+// replay back only if the move would otherwise be refused.
+func awaitTransfer(ctx context.Context, s *control.Session, to schema.PlacedReplica) (report schema.TransferReport, err error) {
+	if to.Transfer == "" || schema.TransferTo(s.Tree, s.Res, to).Ended() {
+		order := func(r *schema.PlacedReplica) { r.Transfer = pool.NewID() }
+		if err := s.Alone(ctx, func() error { return s.Apply(rules.PlanChangeReplica(s.Tree, s.Res, to.Host, order)) }); err != nil {
+			return report, err
+		}
+	}
+	from := to.Replaces
+	held := !schema.Connect.Of(s.Res, from).Get(s.Tree) || !schema.AllowReplay.Of(s.Res, from).Get(s.Tree) ||
+		schema.ReplayDelay.Of(s.Res, from).Get(s.Tree) > 0
+	skipsWait := held && (s.Force || len(lossOn(s, loss.Snapshots|loss.Past, from)) == 0)
+	what := fmt.Sprintf("%s has the snapshots and the past of %s", to.Host, from)
+	err = awaitReplicas(ctx, s, what, []schema.PlacedReplica{to}, func(schema.PlacedReplica) string {
+		now, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(to.Host) // another command can have ordered a transfer, or ended the move
+		report = schema.TransferTo(s.Tree, s.Res, now)
+		if report.Ended() || now.Replaces == "" || report.Phase == schema.TransferWaits && skipsWait {
+			return ""
+		}
+		return cmp.Or(report.Text, to.Host+" has not begun")
+	})
+	return report, err
+}
+
+// passProtection ends the protection of the old replica, which is on this node, and orders that of the new one.
+func passProtection(ctx context.Context, s *control.Session, m rules.Move) error {
+	if m.From != s.Node || !schema.Protect.Of(s.Res, s.Node).Get(s.Tree) && !schema.Protected.Of(s.Res, s.Node).Get(s.Tree) {
+		return nil
+	}
+	if !rules.IsCancellation(s.Tree, s.Res, m) {
+		order := func(r *schema.PlacedReplica) { r.Protect = true }
+		if err := s.Alone(ctx, func() error { return s.Apply(rules.PlanChangeReplica(s.Tree, s.Res, m.To, order)) }); err != nil {
+			return err
+		}
+	}
+	return SetProtection(ctx, s.On(m.From), false)
+}
+
+// awaitProtection waits until a new replica has taken the protection over, and then withdraws that order.
+func awaitProtection(ctx context.Context, s *control.Session, host string) error {
+	to, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(host)
+	if !to.Protect {
+		return nil
+	}
+	wait, cancel := s.Within(ctx, leaveGrace)
+	defer cancel()
+	if awaitReplicas(wait, s, host+" protects its past", []schema.PlacedReplica{to}, func(schema.PlacedReplica) string {
+		if schema.Protected.Of(s.Res, host).Get(s.Tree) {
+			return ""
+		}
+		return "marsd has not confirmed it"
+	}) != nil {
+		s.Warn("%s does not protect its past yet; check with marsadm status, or run marsadm set-protection %s on there", host, s.Res)
+		return nil
+	}
+	s.Inform("%s protects its past and its snapshots of %s against other nodes", host, s.Res)
+	return s.Alone(ctx, func() error {
+		return s.Apply(rules.PlanChangeReplica(s.Tree, s.Res, host, func(r *schema.PlacedReplica) { r.Protect = false }))
+	})
 }
 
 // planOldDisks releases the pool disks of the old replica, or keeps them if they can have the only right content.

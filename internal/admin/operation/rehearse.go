@@ -23,6 +23,9 @@ func Rehearse(ctx context.Context, s *control.Session, test func(status.Snapshot
 	if err := rules.CheckRehearsal(s.Tree.Snapshot(), s.Res, s.Host); err != nil {
 		return FailRehearsal(s, err)
 	}
+	if err := rules.CheckPosition(s.Tree, s.Res, s.Host); err != nil { // a snapshot could lack a volume
+		return FailRehearsal(s, err)
+	}
 	var result schema.Rehearsal
 	var position string
 	valid := false

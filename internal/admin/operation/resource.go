@@ -169,7 +169,7 @@ func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
 	if len(symlinktree.Members(s.Tree, s.Res)) > 0 {
 		askPrimaries(ctx, s)
 		warnLoss(s, deletionLoss(s))
-		s.Warn("%s", rules.DeletionLoss(s.Tree, s.Res))
+		s.WarnOfLoss("%s", rules.DeletionLoss(s.Tree, s.Res))
 		if err := rules.CheckDeviceClosed(s.Tree, s.Res, inUse); err != nil {
 			return err
 		}

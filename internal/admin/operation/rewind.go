@@ -58,9 +58,12 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	if err := s.Observer.Confirm([]string{fmt.Sprintf("rewind %s to %s", s.Res, result.At)}); err != nil {
 		return result, err
 	}
-	planned := result.Source
+	planned, risk := result.Source, result.Risk
 	if result, err = rewindJob(ctx, s, "the rewind is complete", order); err != nil {
 		return result, err
+	}
+	if result.Risk != "" && risk == "" {
+		s.Warn("%s", result.Risk)
 	}
 	if result.Source != planned {
 		s.Warn("the moment came from %s instead of %s, whose past differs from the majority or was not available", result.Source, planned)

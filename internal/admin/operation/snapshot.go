@@ -14,9 +14,11 @@ import (
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
 	"mars/internal/admin/rules"
+	"mars/internal/growth"
 	"mars/internal/schema"
 	"mars/internal/snapshot"
 	"mars/internal/timeline"
+	"mars/internal/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -75,6 +77,7 @@ func takeSnapshot(
 	if r, err = requestSnapshot(s, fmt.Sprintf("%s of %s on %s", what, s.Res, s.Host), order); r == nil {
 		return nil, taken, err
 	}
+	lacked := growth.LacksAtPosition(s.Tree, s.Res, s.Host)
 	a, err := r.await(ctx, "the snapshot is ready", "")
 	list := s.Status().Snapshots(s.Host)
 	switch i := slices.IndexFunc(list, func(x status.SnapshotReport) bool { return x.Name == order.Name }); {
@@ -89,10 +92,24 @@ func takeSnapshot(
 		if at, err := logfile.ParsePosition(list[i].Position); err == nil {
 			warnWrongPast(s, s.Host, at)
 		}
+		if order.Moment == "" {
+			warnMissingVolumes(s, list[i], lacked)
+		}
 		return r, list[i], nil
 	}
 	r.withdraw()
 	return nil, taken, err
+}
+
+// warnMissingVolumes warns if a new snapshot lacks volumes that this node had not copied. lacked are those from before
+// the request.
+func warnMissingVolumes(s *control.Session, taken status.SnapshotReport, lacked []volume.Volume) {
+	lacked = append(lacked, growth.LacksAtPosition(s.Tree, s.Res, s.Host)...)
+	for i, v := range lacked {
+		if slices.Index(lacked, v) == i && !slices.ContainsFunc(taken.Volumes, func(x status.SnapshotVolumeReport) bool { return x.Name == v.Name }) {
+			s.Warn("%s lacks the volume %s, so the snapshot has only the other volumes", s.Host, volume.DeviceName(s.Res, v.Name))
+		}
+	}
 }
 
 // releasePatience limits the wait for the deletion of a temporary snapshot, which also follows an interruption.

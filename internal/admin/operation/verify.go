@@ -146,6 +146,7 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifystate.C
 		}
 		s.Inform("%s: %s", one.Host, status.Printable(one.Text))
 	}
+	tellKept(s, order, copies)
 	switch {
 	case len(different) > 0:
 		hint := fmt.Sprintf("marsadm verify --repair %s writes the content of the majority to these ranges", s.Res)

@@ -48,8 +48,8 @@ func MoveTarget(t status.Tree, r symlinktree.Resource, m Move) (string, error) {
 	return "", nil
 }
 
-// CheckMovable refuses to take the replica from a host if that could lose data.
-func CheckMovable(t status.Tree, r symlinktree.Resource, host string, silent, force bool) error {
+// CheckMovable refuses to take the replica from a host if that could lose data. node runs the command.
+func CheckMovable(t status.Tree, r symlinktree.Resource, host, node string, silent, force bool) error {
 	switch split := status.DetectSplit(t, string(r)); {
 	case !schema.Size.Of(r).Exists(t):
 		return refusal.New(fmt.Sprintf("marsadm delete-resource %s, and create it again", r),
@@ -63,8 +63,10 @@ func CheckMovable(t status.Tree, r symlinktree.Resource, host string, silent, fo
 		return refusal.New("bring it back; or --force, which leaves its disk there", "%s does not answer", host)
 	case !silent && split.Found:
 		return refusal.WouldLoseData.New("resolve it first", "split brain between %s and %s", split.Host1, split.Host2)
+	case host != node && schema.Protected.Of(r, host).Get(t):
+		return refusal.New("run the command on "+host, "%s protects its past of %s, so no other node can move its replica", host, r)
 	}
-	return CheckUnprotected(t, r, host, "leave it")
+	return nil
 }
 
 // PlanMove returns the placement with a new replica, which is the last one, or refuses.
@@ -131,7 +133,7 @@ func PlanEndMove(t status.Tree, r symlinktree.Resource, host string, release boo
 	p.Replicas = withoutHost(p.Replicas, host)
 	for i, stays := range p.Replicas {
 		batch = append(batch, DeleteAll(t, schema.Release.Of(r, stays.ID).Path)...) // of a move that is cancelled
-		p.Replicas[i].Replaces, p.Replicas[i].Retention, p.Replicas[i].Forced = "", "", false
+		p.Replicas[i].Replaces, p.Replicas[i].Retention, p.Replicas[i].Transfer = "", "", ""
 	}
 	batch = append(batch, DeleteAll(t, schema.PoolReport.Of(r, host).Path)...)
 	if len(p.Replicas) == 0 {
@@ -183,6 +185,26 @@ func PlanMoveDelay(t status.Tree, r symlinktree.Resource, m Move) []change.Op {
 		return nil
 	}
 	return []change.Op{change.Set(schema.ReplayDelay.Of(r, m.To).To(delay))}
+}
+
+// PlanChangeReplica changes the entry of a host in the placement, if it has one.
+func PlanChangeReplica(t status.Tree, r symlinktree.Resource, host string, edit func(*schema.PlacedReplica)) []change.Op {
+	p := schema.Placed.Of(r).Get(t)
+	i := slices.IndexFunc(p.Replicas, func(x schema.PlacedReplica) bool { return x.Host == host })
+	if i < 0 {
+		return nil
+	}
+	edit(&p.Replicas[i])
+	return []change.Op{change.Set(schema.Placed.Of(r).To(p))}
+}
+
+// PlanMovedProtection protects the past of a replica that has replaced a protected one.
+func PlanMovedProtection(t status.Tree, r symlinktree.Resource, replica schema.PlacedReplica) []change.Op {
+	link := schema.Protect.Of(r, replica.Host)
+	if !replica.Protect || replica.Replaces != "" || link.Exists(t) || schema.Primary.Of(r).Is(t, replica.Host) {
+		return nil
+	}
+	return []change.Op{change.Set(link.To(true))}
 }
 
 // PlanKeepMoved takes back the PlanReleaseMoved of an interrupted move. The member can have written since.

@@ -24,7 +24,8 @@ func CheckSnapshot(t status.Tree, r symlinktree.Resource, host, name string, pas
 	if old, exists := schema.Snapshot.Of(r, host, name).Lookup(t); exists {
 		return SnapshotExists(r, name, old.Why)
 	}
-	if past && schema.Attach.Of(r, host).Get(t) {
+	partial := len(growth.LacksAtPosition(t, r, host)) > 0 && !status.Unconfirmed(t, string(r), host)
+	if (past || partial) && schema.Attach.Of(r, host).Get(t) {
 		return nil
 	}
 	return CheckPosition(t, r, host)

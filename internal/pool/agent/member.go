@@ -148,5 +148,9 @@ func (r *replica) join(ctx context.Context, in rules.JoinResourceInput, l volume
 	if !r.isDue() || rules.FirstLogDeleted(r.tree, res, r.node) {
 		return errWaiting
 	}
-	return r.s.Apply(append(rules.PlanMovedRetention(r.tree, res, r.placed), change.Set(schema.Attach.Of(res, r.node).To(true))))
+	batch = rules.PlanMovedRetention(r.tree, res, r.placed)
+	if protect := schema.Protect.Of(res, r.node); protect.Is(r.tree, false) { // of an earlier replica
+		batch = append(batch, change.Unlink(protect.Path))
+	}
+	return r.s.Apply(append(batch, change.Set(schema.Attach.Of(res, r.node).To(true))))
 }

@@ -40,7 +40,7 @@ func (r *replica) reconcile(ctx context.Context) (err error) {
 	case rules.AwaitsJoin(r.t, res, r.placed):
 		err = r.becomeMember(ctx)
 	case pool.Joined(r.t, res, r.placed) && !status.Unconfirmed(r.t, string(res), r.node):
-		err = r.adjustDisks(ctx)
+		err = errors.Join(r.s.Apply(rules.PlanMovedProtection(r.t, res, r.placed)), r.adjustDisks(ctx))
 	default:
 		return nil
 	}

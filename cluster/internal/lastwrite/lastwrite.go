@@ -1,0 +1,81 @@
+// Package lastwrite tells from a log which content sectors must have: a copy is right in a sector if it has the last
+// write to that sector.
+package lastwrite
+
+import (
+	"hash/crc64"
+	"sort"
+
+	"mars/internal/schema"
+	"mars/logfile"
+)
+
+// SectorSize is the unit of a comparison, in bytes.
+const SectorSize = 512
+
+// MaxBytes limits the ranges for which one pass over a log collects Sums, and so their memory.
+const MaxBytes = 256 << 20
+
+// Sectors calls visit for each sector that a record changes within ranges, which are in ascending order. content is nil
+// if the record changes only a part of the sector.
+func Sectors(rec *logfile.Record, ranges []schema.Span, visit func(off int64, content []byte)) error {
+	length, err := rec.Length()
+	if err != nil || length == 0 {
+		return err
+	}
+	end := rec.Pos + length
+	first := sort.Search(len(ranges), func(i int) bool { return ranges[i].Off+ranges[i].Len > rec.Pos })
+	for _, r := range ranges[first:] {
+		if r.Off >= end {
+			break
+		}
+		for off := max(r.Off, rec.Pos) &^ (SectorSize - 1); off < min(r.Off+r.Len, end); off += SectorSize {
+			switch {
+			case off < rec.Pos || off+SectorSize > end:
+				visit(off, nil)
+			case rec.Code == logfile.CodeWrite:
+				visit(off, rec.Data[off-rec.Pos:][:SectorSize])
+			default:
+				visit(off, zeroes[:])
+			}
+		}
+	}
+	return nil
+}
+
+var zeroes [SectorSize]byte
+
+// Sums has a checksum of the last write to sectors, by their offsets.
+type Sums map[int64]uint64
+
+func checksum(sector []byte) uint64 { return crc64.Checksum(sector, crc64.MakeTable(crc64.ECMA)) }
+
+// Collector returns a function that notes the writes of a record within ranges.
+func (s Sums) Collector(ranges []schema.Span) func(*logfile.Record) error {
+	return func(rec *logfile.Record) error {
+		return Sectors(rec, ranges, func(off int64, content []byte) {
+			if s[off] = checksum(content); content == nil {
+				delete(s, off)
+			}
+		})
+	}
+}
+
+// Contradicted returns the offsets in p of the sectors that differ from their last write. p is the content at off.
+func (s Sums) Contradicted(p []byte, off int64) (list []int) {
+	for at := 0; at+SectorSize <= len(p); at += SectorSize {
+		if sum, known := s[off+int64(at)]; known && sum != checksum(p[at:][:SectorSize]) {
+			list = append(list, at)
+		}
+	}
+	return list
+}
+
+// Correct replaces the sectors of p that the log contradicts, if other has their last write.
+func (s Sums) Correct(p, other []byte, off int64) {
+	for _, at := range s.Contradicted(p, off) {
+		if sector := other[at:][:SectorSize]; s.Contradicted(sector, off+int64(at)) == nil {
+			copy(p[at:], sector)
+		}
+	}
+}

@@ -1,0 +1,228 @@
+package past
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"sync"
+	"time"
+
+	"mars/cluster/internal/owned"
+	"mars/cluster/plan"
+	"mars/internal/extent"
+	"mars/internal/logkey"
+	"mars/internal/loss"
+	"mars/internal/schema"
+	"mars/internal/snapshot"
+	"mars/internal/verifystate"
+	"mars/internal/wait"
+	"mars/logfile"
+)
+
+// transferKey is the parameter with a request of snapshot.Receiver.
+const transferKey = "transfer"
+
+// transferAttempts is how often a transfer begins before it counts as failed.
+const transferAttempts = 4
+
+// mover takes part in the transfer of a move: the new replica copies the snapshots and the past of the old one.
+type mover struct {
+	*Past
+
+	mu     sync.Mutex
+	token  string             // of the order that the goroutine carries out
+	cancel context.CancelFunc // nil: no goroutine runs
+	asked  time.Time          // when the receiver has sent its last request
+}
+
+func (m *mover) link() schema.Link[schema.TransferReport] {
+	return schema.Transfer.Of(m.r.Res, m.r.Node)
+}
+
+// ordered reports whether a transfer to a replica is ordered, and has not ended.
+func (m *mover) ordered(to schema.PlacedReplica) bool {
+	return to.Replaces != "" && to.Transfer != "" && !schema.TransferTo(m.r.Tree, m.r.Res, to).Ended()
+}
+
+// receiverPatience is how long the past of a sender stands still for a receiver that asks nothing.
+const receiverPatience = time.Hour
+
+// round starts an ordered transfer, and ends one that is not ordered any more.
+func (m *mover) round() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	placement := schema.Placed.Of(m.r.Res).Get(m.r.Tree)
+	own, _ := placement.On(m.r.Node)
+	receiver, _ := placement.Replacing(m.r.Node)
+	switch {
+	case m.ctx.Err() != nil:
+	case m.cancel != nil:
+		if m.token != own.Transfer {
+			m.cancel()
+		}
+	case m.ordered(own) && m.r.Member():
+		m.start(own.Transfer, func(ctx context.Context) { m.receive(ctx, own) })
+	case snapshot.Transfers(m.cfg.Store) && (!m.ordered(receiver) || time.Since(m.asked) > receiverPatience):
+		m.start(own.Transfer, func(context.Context) { m.end() })
+	case own.Transfer == "":
+		publish(m.r, m.link(), schema.TransferReport{})
+	}
+}
+
+// start runs work in the goroutine. mu is held.
+func (m *mover) start(token string, work func(context.Context)) {
+	ctx, cancel := context.WithCancel(m.ctx)
+	m.token, m.cancel = token, cancel
+	m.wg.Go(func() {
+		defer m.r.Wake()
+		work(ctx)
+		cancel()
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.cancel = nil
+	})
+}
+
+// end lets the past of this node merge and expire again.
+func (m *mover) end() {
+	if err := snapshot.EndTransfer(m.cfg.Store); err != nil {
+		m.r.Log.Error("cannot delete the snapshot of a transfer", logkey.Err, err)
+		wait.Sleep(m.ctx, m.cfg.Poll)
+	}
+}
+
+// serve answers a request of the replica that replaces this one.
+func (m *mover) serve(ctx context.Context, peer, request string, w io.Writer) error {
+	for end := time.Now().Add(m.patience()); ; wait.Sleep(ctx, m.cfg.Poll/minPause) { // the request can overtake its order
+		if to, _ := schema.Placed.Of(m.r.Res).Get(m.r.Tree).Replacing(m.r.Node); to.Host == peer && m.ordered(to) {
+			break
+		} else if time.Now().After(end) || ctx.Err() != nil {
+			return fmt.Errorf("no transfer to %s is ordered", peer)
+		}
+	}
+	m.mu.Lock()
+	m.asked = time.Now()
+	m.mu.Unlock()
+	answer, err := snapshot.AnswerTransfer(ctx, m.cfg.Store, request)
+	if err == nil {
+		_, err = w.Write(answer)
+	}
+	return err
+}
+
+// receive carries out an order, and publishes the result.
+func (m *mover) receive(ctx context.Context, order schema.PlacedReplica) {
+	report := func(phase schema.TransferPhase, text string) {
+		publish(m.r, m.link(), schema.TransferReport{Token: order.Transfer, Phase: phase, Text: fmt.Sprintf("%.500s", text)})
+	}
+	for attempt := 1; ctx.Err() == nil; attempt++ {
+		err := m.attempt(ctx, order, report)
+		switch m.end(); {
+		case ctx.Err() != nil:
+		case err == nil:
+			report(schema.TransferDone, "")
+			return
+		case attempt == transferAttempts:
+			m.r.Log.Error("cannot copy the snapshots and the past", logkey.Peer, order.Replaces, logkey.Err, err)
+			report(schema.TransferFailed, err.Error())
+			return
+		}
+		wait.Sleep(ctx, m.cfg.Poll)
+	}
+}
+
+// attempt copies what this node lacks.
+func (m *mover) attempt(ctx context.Context, order schema.PlacedReplica, report func(schema.TransferPhase, string)) error {
+	from := order.Replaces
+	eng, err := m.consistentEngine()
+	if err := cmp.Or(err, loss.CheckTransfer(m.r.Links(), m.r.Res, order)); err != nil {
+		return err
+	}
+	if schema.Protect.Of(m.r.Res, m.r.Node).Get(m.r.Tree) {
+		return fmt.Errorf("%s protects its own past", m.r.Node)
+	}
+	if err := m.adoptRetention(ctx, from); err != nil {
+		return err
+	}
+	if _, err := eng.TakeSnapshot(ctx, snapshot.TransferSpec); err != nil {
+		return err
+	}
+	for why := m.lag(from); why != "" && ctx.Err() == nil; why = m.lag(from) {
+		report(schema.TransferWaits, why)
+		wait.Sleep(ctx, m.cfg.Poll/minPause)
+	}
+	if err := cmp.Or(context.Cause(ctx), m.adoptVerdict(from)); err != nil {
+		return err
+	}
+	report(schema.TransferRuns, "it begins")
+	reported, last := time.Now(), time.Now()
+	return snapshot.Receiver{Store: m.cfg.Store,
+		Ask: func(ctx context.Context, request string) ([]byte, error) {
+			var answer bytes.Buffer
+			if err := m.askPeer(ctx, from, url.Values{transferKey: {request}}, limitedWriter{&answer, snapshot.MaxTransferAnswer}); err != nil {
+				return nil, fmt.Errorf("(%s) %w", from, err)
+			}
+			return answer.Bytes(), nil
+		},
+		Progress: func(done, total, read int64) {
+			if rate := m.cfg.ReadRate(); rate > 0 {
+				wait.Sleep(ctx, time.Duration(read)*time.Second/time.Duration(rate)-time.Since(last))
+			}
+			if last = time.Now(); last.Sub(reported) >= m.cfg.Poll {
+				reported = last
+				report(schema.TransferRuns, fmt.Sprintf("%d of %d MiB are copied or compared", done>>20, total>>20))
+			}
+		},
+	}.Run(ctx)
+}
+
+// adoptRetention extends the retention of this node to that of a member, and waits for the first point. It never
+// shortens the retention.
+func (m *mover) adoptRetention(ctx context.Context, from string) error {
+	link, want := m.retainer.link(), schema.Retained.Of(m.r.Res, from).Get(m.r.Tree).Policy()
+	if want.Keep == 0 {
+		return nil
+	}
+	if own := link.Get(m.r.Tree); own.Keep > 0 {
+		unlimited := own.MaxSize == 0 || want.MaxSize == 0
+		want = schema.RetentionPolicy{Keep: max(own.Keep, want.Keep), Daily: max(own.Daily, want.Daily), MaxSize: max(own.MaxSize, want.MaxSize)}
+		if unlimited {
+			want.MaxSize = 0
+		}
+	}
+	m.r.Put(link.To(want))
+	m.r.Wake()
+	for end := time.Now().Add(m.patience()); time.Now().Before(end) && ctx.Err() == nil; wait.Sleep(ctx, m.cfg.Poll/minPause) {
+		if line := m.store.Timeline(); len(line.Points) > 0 && schema.RetentionPolicy(line.Policy) == want {
+			return nil
+		}
+	}
+	return errors.New("the new replica cannot keep a past; marsadm status names the cause")
+}
+
+// lag says that the past of a member does not yet reach that of this node; "" if it does, or has stopped growing.
+func (m *mover) lag(from string) string {
+	s, points := m.r.Links(), m.store.Timeline().Points
+	in := plan.ReadIntent(s, m.r.Res, from)
+	if len(points) == 0 || !in.Attach || !schema.Retained.Of(m.r.Res, from).Get(s).Growing || !extent.After(points[0].At, in.DiskPosition()) {
+		return ""
+	}
+	return fmt.Sprintf("%s has not replayed the log up to %v, where the past of %s begins", from, points[0].At, m.r.Node)
+}
+
+// adoptVerdict publishes durably that the moments from a member can have wrong content, if verify has found that.
+func (m *mover) adoptVerdict(from string) error {
+	s, link := m.r.Links(), schema.Differed.Of(m.r.Res, m.r.Node)
+	until, in := schema.Differed.Of(m.r.Res, from).Get(s), plan.ReadIntent(s, m.r.Res, from)
+	if at := in.DiskPosition(); verifystate.CheckPast(s, m.r.Res, from, at) != nil && !extent.After(until, at) {
+		until = logfile.Position{Log: at.Log, Offset: at.Offset + 1}
+	}
+	if !extent.After(until, link.Get(s)) {
+		return nil
+	}
+	return cmp.Or(owned.By(m.r, link).Set(until), m.r.Sync())
+}
