@@ -94,6 +94,30 @@ func TestCopies(t *testing.T) {
 	c.awaitEmpty()
 }
 
+// TestMovedSnapshot: a snapshot can be restored and deleted after its replica has moved.
+func TestMovedSnapshot(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	c := newCluster(t)
+	v := c.a.use(newVolume("source", "block", mib, "copies=1"))
+	c.a.write(v, "in the snapshot")
+	snapshot, err := c.snapshot(v)
+	must(t, err)
+	c.a.write(v, "the present")
+	must(t, c.a.unmount(v))
+	must(t, errorOf(c.c.admin.Evacuate(t.Context(), "a_test", admin.EvacuateOptions{})))
+	restored := c.b.use(newVolume("restored", "block", mib).fromSnapshot(snapshot))
+	c.b.wantContent(restored, "in the snapshot")
+	c.b.discard(restored)
+	must(t, c.deleteSnapshot(snapshot))
+	testutil.WaitFor(t, patience, "marsd has no snapshot", func() bool {
+		list, err := c.b.admin.Snapshots(t.Context(), v.Name)
+		return err == nil && len(list) == 0
+	})
+	must(t, c.delete(v))
+	c.awaitEmpty()
+}
+
 // TestGrow: a mounted volume grows, and outlasts a kill of marsd. With FUSE it grows at the next mount.
 func TestGrow(t *testing.T) {
 	testutil.Long(t)

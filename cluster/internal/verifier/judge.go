@@ -17,7 +17,7 @@ func judge(run schema.VerifyRun, c census, diffs []verify.Difference, before ver
 		return judgeRecheck(run, c, diffs, before)
 	}
 	after, names := make(verdicts), c.names()
-	oneSided := isOneSided(c, before)
+	oneSided := isOneSided(run.Order, c, before)
 	proven := false
 	for _, m := range names {
 		v := schema.VerifyVerdict{Order: run.Order.Token, Equal: before[m].Equal}
@@ -43,10 +43,10 @@ func judge(run schema.VerifyRun, c census, diffs []verify.Difference, before ver
 }
 
 // isOneSided reports whether all participants have differed from copies that are absent now. Then they do not clear
-// each other.
-func isOneSided(c census, before verdicts) bool {
+// each other. If these copies have left the resource, a repair accepts the remaining content.
+func isOneSided(order schema.VerifyOrder, c census, before verdicts) bool {
 	absentTie := slices.ContainsFunc(c.absent, func(a absentee) bool { return before[a.name].Defect.Kind == schema.DefectTie })
-	return len(c.absent) > 0 && !slices.ContainsFunc(c.names(), func(m string) bool {
+	return (len(c.absent) > 0 || !order.Mode.Repairs()) && !slices.ContainsFunc(c.names(), func(m string) bool {
 		kind := before[m].Defect.Kind
 		return kind != schema.DefectOdd && (kind != schema.DefectTie || !absentTie)
 	})

@@ -51,6 +51,7 @@ func TestJudge(t *testing.T) {
 		"defect is absent":   {false, "ac", "b", nil, verdicts{"b": odd}, "a equal 20; b skipped 2 odd paused; c equal 20"},
 		"tie is decided":     {false, "ac", "b", nil, verdicts{"a": tie, "b": tie}, "a equal 20; b skipped 2 odd paused; c equal 20"},
 		"majority is away":   {false, "ab", "c", nil, verdicts{"a": odd, "b": odd}, "a unproven 2 odd alone; b unproven 2 odd alone; c skipped 0 paused"},
+		"majority has left":  {false, "ab", "", nil, verdicts{"a": odd, "b": odd}, "a unproven 2 odd alone; b unproven 2 odd alone"},
 		"other side is away": {false, "ac", "b", nil, verdicts{"a": tie, "b": tie, "c": tie}, "a unproven 2 tie alone; b skipped 2 tie paused; c unproven 2 tie alone"},
 
 		"repaired":          {true, "abc", "", nil, found, "a equal 0; b repaired 20"},

@@ -123,6 +123,9 @@ func (a *agent) carryOut(ctx context.Context, t task) (err error) {
 }
 
 func (a *agent) cleanUp(ctx context.Context, t task) error {
+	if r, found, err := results.get(ctx, a.Admin, t.Token); err != nil || found && r.Task.Host != a.Host {
+		return err // the snapshot has moved
+	}
 	if t.Action == keepSnapshot {
 		if _, err := a.Admin.DeleteSnapshot(ctx, t.Volume, t.Snapshot, admin.Options{}); ignoreMissing(err) != nil {
 			return err

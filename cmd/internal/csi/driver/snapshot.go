@@ -3,6 +3,7 @@ package driver
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
@@ -69,12 +70,28 @@ func (c *controller) takeSnapshot(ctx context.Context, name string, t task) (res
 func (c *controller) snapshot(ctx context.Context, id string) (r result, err error) {
 	t, found, err := tasks.get(ctx, c.Admin, id)
 	if found && t.For == "" {
-		r, _, err = results.get(ctx, c.Admin, t.Token)
+		r, err = c.followMove(ctx, t)
 	}
 	if err == nil && (!r.Done || r.Code != codes.OK) {
 		err = notFound("snapshot", id)
 	}
 	return r, err
+}
+
+// followMove returns the result of the task of a snapshot. If marsadm move has taken the snapshot to another node, the
+// result names that node from now on, whose agent then cleans up.
+func (c *controller) followMove(ctx context.Context, t task) (result, error) {
+	r, _, err := results.get(ctx, c.Admin, t.Token)
+	if err != nil || !r.Done {
+		return r, err
+	}
+	list, err := c.Admin.Snapshots(ctx, t.Volume)
+	list = slices.DeleteFunc(list, func(s admin.Snapshot) bool { return s.Name != t.Snapshot })
+	if len(list) != 1 || list[0].Host == r.Task.Host {
+		return r, ignoreMissing(err)
+	}
+	r.Task.Host = list[0].Host
+	return r, results.put(ctx, c.Admin, t.Token, r)
 }
 
 func (c *controller) DeleteSnapshot(ctx context.Context, req *csi.DeleteSnapshotRequest) (*csi.DeleteSnapshotResponse, error) {
@@ -88,7 +105,9 @@ func (c *controller) DeleteSnapshot(ctx context.Context, req *csi.DeleteSnapshot
 	defer unlock()
 	t, found, err := tasks.find(ctx, c.Admin, req.SnapshotId)
 	if found && t.For == "" {
-		err = c.withdraw(ctx, func(other task) bool { return other == t })
+		if _, err = c.followMove(ctx, t); err == nil {
+			err = c.withdraw(ctx, func(other task) bool { return other.Token == t.Token })
+		}
 	}
 	return &csi.DeleteSnapshotResponse{}, err
 }
