@@ -32,11 +32,12 @@ const (
 	RightBlocks      // ranges in which verify has found all remaining copies wrong
 	TiedBlocks       // ranges in which the copies differ without a majority
 	Snapshots
-	Past      // moments and marks
-	Retention // no member keeps future moments
+	Past        // moments and marks
+	Retention   // no member keeps future moments
+	KeptSectors // that a repair without a majority has overwritten
 
 	Content    = Volumes | RightBlocks | TiedBlocks
-	Everything = Content | Snapshots | Past | Retention
+	Everything = Content | Snapshots | Past | Retention | KeptSectors
 )
 
 // Step destroys some kinds of data on some members.
@@ -105,6 +106,9 @@ func Of(t Tree, r symlinktree.Resource, step Step, now time.Time) Account {
 		x.blocks(m)
 		x.snapshots(m)
 		x.past(m)
+		if token, kept := schema.RepairKept.Of(r, m).Lookup(t); kept {
+			x.add(KeptSectors, "the sectors that %s keeps of the repair %s", m, token)
+		}
 	}
 	x.marks()
 	if len(x.rest) > 0 && x.onlyGone(x.retains) {
@@ -173,7 +177,7 @@ func (x *counter) snapshots(m string) {
 		s, ok := schema.Snapshot.Of(x.r, m, at.Key).Lookup(x.t)
 		hasCopy := func(other string) bool {
 			o := schema.Snapshot.Of(x.r, other, at.Key).Get(x.t)
-			return o.Time == s.Time && o.At == s.At && o.Ended == "" && (!s.Writable || x.transferred(m) || x.transferred(other))
+			return o.Time == s.Time && o.At == s.At && o.Ended == "" && (!s.Writable || x.transferred(m))
 		}
 		if ok && s.Ended == "" && !s.Temporary && !slices.ContainsFunc(x.rest, hasCopy) {
 			names = append(names, at.Key)
@@ -184,10 +188,13 @@ func (x *counter) snapshots(m string) {
 	}
 }
 
-// transferred reports whether a move has copied the snapshots and the past of m to a member, and one of the two remains.
+// transferred reports whether a remaining member has confirmed all snapshots and moments of m after m had closed its
+// disk.
 func (x *counter) transferred(m string) bool {
 	to, _ := schema.Placed.Of(x.r).Get(x.t).Replacing(m)
-	return schema.TransferTo(x.t, x.r, to).Phase == schema.TransferDone && (slices.Contains(x.rest, to.Host) || slices.Contains(x.rest, m))
+	attach := schema.Attach.Of(x.r, m).Read(x.t)
+	return schema.TransferTo(x.t, x.r, to).Phase == schema.TransferDone && slices.Contains(x.rest, to.Host) &&
+		!attach.V && attach.Stamp < schema.Transfer.Of(x.r, to.Host).Read(x.t).Stamp && (x.retains(to.Host) || !x.retains(m))
 }
 
 func (x *counter) timeline(m string) schema.TimelineState { return schema.Retained.Of(x.r, m).Get(x.t) }

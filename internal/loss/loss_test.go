@@ -40,6 +40,7 @@ func TestOf(t *testing.T) {
 		"in different ranges":          {[]string{"verified-a", odd, "verified-c", defect(schema.DefectOdd, 8192)}, 0},
 		"b is wrong":                   {[]string{"verified-b", odd}, 0},
 		"no majority":                  {[]string{"verified-a", tie, "verified-b", tie, "verified-c", tie}, TiedBlocks},
+		"kept sectors":                 {[]string{"actual-b/repair-kept", "7"}, KeptSectors},
 		"the only past":                {[]string{onB, past(30, 30, 0)}, Past | Retention},
 		"a longer past stays":          {[]string{onB, past(30, 30, 0), onA, past(40, 40, 0)}, 0},
 		"a shorter past stays":         {[]string{onB, past(30, 30, 0), onA, past(20, 20, 0)}, Past},

@@ -20,7 +20,7 @@ var (
 		"H can take part in a verify while this link equals `buildtag`; older releases do not write it")
 	VerifyOnly = ofMember("resource-R/actual-H/verify-only", jsonType[LogLengths]("JSON object"), marsd, Ours,
 		"logs of H that begin with so many bytes of marks of verify. These count as no writes in a split brain")
-	RepairKept = ofMember("resource-R/actual-H/repair-kept", text, marsd, Ours,
+	RepairKept = ofMember("resource-R/actual-H/repair-kept", text, marsdAnd("cron"), Ours,
 		"the token of the last repair for which H has kept the overwritten sectors")
 	RepairFile = ofMemberKey("resource-R/local-H/repair-TOKEN", file, marsd, 0,
 		"the sectors that a repair without a majority has overwritten. `cron` deletes it after `--keep-backup-hours`")

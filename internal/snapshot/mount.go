@@ -74,9 +74,17 @@ func (s *Store) awaitMount(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// hurry notes that writeback waits for the Store until the result is called. Only then a directory that has not answered
-// for mountPatience counts as failed.
+// hurry notes that writeback waits for the Store until the result is called.
 func (s *Store) hurry() (done func()) {
+	restart := func() { now := time.Now(); s.stalled.Store(&now) }
+	if s.waiting.Load() == 0 {
+		restart()
+	}
 	s.waiting.Add(1)
-	return func() { s.waiting.Add(-1) }
+	return func() { restart(); s.waiting.Add(-1) }
+}
+
+// impatient reports whether a directory that does not answer counts as failed, because writeback has waited too long.
+func (s *Store) impatient() bool {
+	return s.waiting.Load() > 0 && time.Since(*s.stalled.Load()) >= mountPatience && !s.cfg.Protected()
 }

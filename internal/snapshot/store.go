@@ -42,7 +42,8 @@ type Store struct {
 	cfg     Config
 	list    atomic.Pointer[[]*Snapshot] // oldest first; replaced under change, so that List never waits for I/O
 	missing atomic.Pointer[missingDir]  // nil: the files are open; replaced under change
-	waiting atomic.Int32                // see hurry
+	waiting atomic.Int32                // calls of writeback in the Store; see hurry
+	stalled atomic.Pointer[time.Time]   // since when none of them has returned
 
 	change   sync.Mutex // held by everything that writes periods or the catalog; guards the fields below
 	lastID   uint64
@@ -94,7 +95,7 @@ func Open(cfg Config) *Store {
 	}
 	s := &Store{cfg: cfg}
 	if cfg.DataDir != "" {
-		s.cfg.FS = timedfs.New(cfg.FS, cfg.DataDir, mountPatience, func() bool { return s.waiting.Load() > 0 && !cfg.Protected() })
+		s.cfg.FS = timedfs.New(cfg.FS, cfg.DataDir, mountPatience, s.impatient)
 	}
 	s.list.Store(new([]*Snapshot))
 	s.past.init(s)

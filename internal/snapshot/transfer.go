@@ -6,6 +6,7 @@ import (
 	"errors"
 	"iter"
 	"slices"
+	"time"
 )
 
 // A transfer gives one Store the snapshots and the past of another one. The receiver copies the files of the sender, and
@@ -30,6 +31,7 @@ var errChanged = errors.New("snapshots were written or deleted during the transf
 // offer lists what a sender has.
 type offer struct {
 	catalog
+	Now     time.Time         `json:"now"`     // by which its points expire
 	Token   string            `json:"token"`   // "": the sender cannot read its snapshots
 	Problem string            `json:"problem"` // why not
 	Lengths map[string]int64  `json:"lengths"` // of the block files, by name

@@ -173,6 +173,9 @@ func (t *transfer) copyFile(ctx context.Context, f *blockFile, id uint64, suffix
 	copyRanges := func(ranges ...byteRange) error {
 		return t.fetch(ctx, request{Kind: suffix, ID: t.former[id], Ranges: ranges}, func(data []byte, off int64) error {
 			_, err := f.file.WriteAt(data, off)
+			if err == nil && len(data) >= regionSize { // the dirty pages stay few
+				err = f.file.Datasync()
+			}
 			t.advance(int64(len(data)), 0)
 			return err
 		})

@@ -16,6 +16,14 @@ import (
 
 // lacking returns the records of an offer that a receiver lacks. own is what the receiver has.
 func lacking(o, own offer, now time.Time) (list []record, err error) {
+	if shift := now.Sub(o.Now); shift.Abs() > maxDrift { // the points keep their age
+		o.Snapshots = slices.Clone(o.Snapshots)
+		for i, r := range o.Snapshots {
+			if !r.Taken.IsZero() {
+				o.Snapshots[i].Taken = r.Taken.Add(shift)
+			}
+		}
+	}
 	points, err := lackingPoints(o.timeline(), own.timeline(), now)
 	if err != nil {
 		return nil, err
@@ -30,7 +38,7 @@ func lacking(o, own offer, now time.Time) (list []record, err error) {
 				list = append(list, r)
 			}
 		case strings.HasPrefix(r.Name, markPrefix):
-			if i < 0 && own.Retention.Keep > 0 && own.Loss.Cause != string(ByMaxSize) {
+			if i < 0 && own.Retention.Keep > 0 && !isFull(own.Loss, now) {
 				list = append(list, r)
 			}
 		case CheckName(r.Name) != nil: // of marsd
@@ -43,6 +51,11 @@ func lacking(o, own offer, now time.Time) (list []record, err error) {
 		}
 	}
 	return list, nil
+}
+
+// isFull reports whether --max-size drops the oldest moments of a past, so that it would drop older ones at once.
+func isFull(loss timeline.Loss, now time.Time) bool {
+	return loss.Cause == string(ByMaxSize) && loss.Until.After(now)
 }
 
 // lackingPoints returns the points of a sender that come before the timeline of the receiver, and that its retention
@@ -59,12 +72,12 @@ func lackingPoints(theirs, own timeline.Timeline, now time.Time) ([]timeline.Poi
 		return nil, fmt.Errorf("the old replica has not reached %v, where the past of the new one begins", own.Points[0].At)
 	}
 	for i, p := range theirs.Points[later:] {
-		if _, until := needs(own.Policy, theirs.Points, later+i, now); until.After(now) && !coversEnd(own, p) {
+		if _, until := needs(own.Policy, theirs.Points, later+i, now); until.After(now) && (!coversEnd(own, p) || hasGapIn(own, p)) {
 			return nil, fmt.Errorf("the past of the new replica has a gap at %v; cancel the move, and begin it again", p.End().At)
 		}
 	}
 	for all := slices.Concat(before, own.Points); len(before) > 0; all, before = all[1:], before[1:] {
-		if until, _ := needs(own.Policy, all, 0, now); until.After(now) && own.Loss.Cause != string(ByMaxSize) {
+		if until, _ := needs(own.Policy, all, 0, now); until.After(now) && !isFull(own.Loss, now) {
 			break
 		}
 	}
@@ -74,7 +87,7 @@ func lackingPoints(theirs, own timeline.Timeline, now time.Time) ([]timeline.Poi
 // pointsBefore returns the part of a timeline that ends at the first point of another one, or with a gap before that.
 // The points from the index later on have other moments.
 func pointsBefore(t timeline.Timeline, first timeline.Point) (before []timeline.Point, later int) {
-	if i := slices.IndexFunc(t.Points, func(p timeline.Point) bool { return p.At == first.At && p.Taken.Equal(first.Taken) }); i >= 0 {
+	if i := slices.IndexFunc(t.Points, func(p timeline.Point) bool { return p.At == first.At && p.Time.Equal(first.Time) }); i >= 0 {
 		return t.Points[:i], i // an earlier transfer has brought it
 	}
 	cut, joins := t.Cut(first.At)
@@ -109,6 +122,24 @@ func coversEnd(t timeline.Timeline, p timeline.Point) bool {
 	_, hasWrite := t.Cut(end)
 	_, hasEnd := t.Cut(p.End().At)
 	return hasWrite || hasEnd || t.Growing() && p.Discarded.IsZero() && extent.After(p.End().At, t.Points[len(t.Points)-1].End().At)
+}
+
+// hasGapIn reports whether a gap of a timeline leaves out writes of a point of another member.
+func hasGapIn(t timeline.Timeline, p timeline.Point) bool {
+	// distance returns how much of the log of p lies before a position; -1 if p lacks that.
+	distance := func(at logfile.Position) int64 {
+		if cut, inside := (timeline.Timeline{Points: []timeline.Point{p}}).Cut(at); inside {
+			return timeline.Point{Log: cut.Log}.Length()
+		}
+		return -1
+	}
+	for i, before := range t.Points[:len(t.Points)-1] {
+		from, to := distance(before.End().At), distance(t.Points[i+1].At)
+		if before.Gap != "" && before.Gap != timeline.GapDaily && to > max(from, 0) {
+			return true
+		}
+	}
+	return false
 }
 
 // selection returns a catalog with some records of an offer, and the periods that they need. Its last period stands for

@@ -62,7 +62,7 @@ func (s *Store) offer() ([]byte, error) {
 	}
 	s.change.Lock()
 	defer s.change.Unlock()
-	o := offer{Scratch: scratch, Lengths: make(map[string]int64)}
+	o := offer{Now: s.past.expiryTime(), Scratch: scratch, Lengths: make(map[string]int64)}
 	if n := len(s.periods); n > 0 {
 		// Writeback can be in the middle of a cycle. The older periods have all blocks that it is writing.
 		info := Info{Spec: TransferSpec, At: s.position.published.start(), Time: s.cfg.Now(), Size: s.periods[n-1].Size}

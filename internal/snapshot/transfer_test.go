@@ -93,6 +93,13 @@ func TestTransfer(t *testing.T) {
 	must(t, cmp.Or(m.run(), m.hasAll(m.to)))
 }
 
+// Moments keep their age on a receiver whose clock is ahead.
+func TestTransferToOtherClock(t *testing.T) {
+	m := newMoved(t)
+	m.to.clock.Add(24 * 3600)
+	must(t, cmp.Or(m.run(), m.hasAll(m.to)))
+}
+
 // After a power cut at any step, the receiver has everything or only its own.
 func TestTransferPowerCuts(t *testing.T) {
 	m := newMoved(t)
@@ -142,6 +149,7 @@ func TestTransferFails(t *testing.T) {
 		"its own snapshot old":   func(m *moved) { m.to.take(Spec{Name: "old"}) },
 		"detached":               func(m *moved) { m.from.Detach() },
 		"new replica has a gap":  func(m *moved) { must(t, m.to.past.BeforeSync()); m.write() },
+		"has a gap at":           func(m *moved) { must(t, m.to.past.BeforeSync()); m.write(); m.to.point(); m.write() },
 		"keeps no past":          func(m *moved) { must(t, m.to.past.SetPolicy(timeline.Policy{})) },
 		"has not reached":        func(m *moved) { must(t, m.to.EndAll(BySpace, "full")); m.to.writeSome(1); m.to.point() },
 		"further bytes do not f": func(m *moved) { at(m, 5, func() error { m.to.room = noRoomForMore; return nil }) },

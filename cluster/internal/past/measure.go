@@ -125,7 +125,12 @@ func (p *Past) askPeer(ctx context.Context, member string, values url.Values, ou
 	}
 	err := peer.Past(ctx, string(p.r.Res), values, out)
 	if remote, ok := errors.AsType[*transport.RemoteError](err); ok {
-		return errors.New(remote.Message)
+		return peerError(remote.Message)
 	}
 	return err
 }
+
+// peerError is an error with which a member has answered.
+type peerError string
+
+func (e peerError) Error() string { return string(e) }

@@ -148,26 +148,19 @@ func (m *mover) attempt(ctx context.Context, order schema.PlacedReplica, report 
 	if err := m.adoptRetention(ctx, from); err != nil {
 		return err
 	}
+	for points := m.store.Timeline().Points; len(points) > 0 && m.lags(from, points[0].At) && ctx.Err() == nil; {
+		report(schema.TransferWaits, fmt.Sprintf("%s has not replayed the log up to %v, where the past of %s begins", from, points[0].At, m.r.Node))
+		wait.Sleep(ctx, m.cfg.Poll/minPause)
+	}
 	if _, err := eng.TakeSnapshot(ctx, snapshot.TransferSpec); err != nil {
 		return err
-	}
-	for why := m.lag(from); why != "" && ctx.Err() == nil; why = m.lag(from) {
-		report(schema.TransferWaits, why)
-		wait.Sleep(ctx, m.cfg.Poll/minPause)
 	}
 	if err := cmp.Or(context.Cause(ctx), m.adoptVerdict(from)); err != nil {
 		return err
 	}
 	report(schema.TransferRuns, "it begins")
 	reported, last := time.Now(), time.Now()
-	return snapshot.Receiver{Store: m.cfg.Store,
-		Ask: func(ctx context.Context, request string) ([]byte, error) {
-			var answer bytes.Buffer
-			if err := m.askPeer(ctx, from, url.Values{transferKey: {request}}, limitedWriter{&answer, snapshot.MaxTransferAnswer}); err != nil {
-				return nil, fmt.Errorf("(%s) %w", from, err)
-			}
-			return answer.Bytes(), nil
-		},
+	return snapshot.Receiver{Store: m.cfg.Store, Ask: m.asker(from),
 		Progress: func(done, total, read int64) {
 			if rate := m.cfg.ReadRate(); rate > 0 {
 				wait.Sleep(ctx, time.Duration(read)*time.Second/time.Duration(rate)-time.Since(last))
@@ -204,14 +197,32 @@ func (m *mover) adoptRetention(ctx context.Context, from string) error {
 	return errors.New("the new replica cannot keep a past; marsadm status names the cause")
 }
 
-// lag says that the past of a member does not yet reach that of this node; "" if it does, or has stopped growing.
-func (m *mover) lag(from string) string {
-	s, points := m.r.Links(), m.store.Timeline().Points
+// lags reports whether the past of a member still grows, and has not reached a position.
+func (m *mover) lags(from string, at logfile.Position) bool {
+	s := m.r.Links()
 	in := plan.ReadIntent(s, m.r.Res, from)
-	if len(points) == 0 || !in.Attach || !schema.Retained.Of(m.r.Res, from).Get(s).Growing || !extent.After(points[0].At, in.DiskPosition()) {
-		return ""
+	return in.Attach && schema.Retained.Of(m.r.Res, from).Get(s).Growing && extent.After(at, in.DiskPosition())
+}
+
+// outagePatience is how long a transfer that has begun waits for the network.
+const outagePatience = 10 * time.Minute
+
+// asker returns snapshot.Receiver.Ask for a member.
+func (m *mover) asker(from string) func(context.Context, string) ([]byte, error) {
+	var answered time.Time
+	return func(ctx context.Context, request string) ([]byte, error) {
+		for ; ; wait.Sleep(ctx, m.cfg.Poll) {
+			var answer bytes.Buffer
+			err := m.askPeer(ctx, from, url.Values{transferKey: {request}}, limitedWriter{&answer, snapshot.MaxTransferAnswer})
+			if err == nil {
+				answered = time.Now()
+				return answer.Bytes(), nil
+			}
+			if _, refused := errors.AsType[peerError](err); refused || ctx.Err() != nil || time.Since(answered) > outagePatience {
+				return nil, fmt.Errorf("(%s) %w", from, err)
+			}
+		}
 	}
-	return fmt.Sprintf("%s has not replayed the log up to %v, where the past of %s begins", from, points[0].At, m.r.Node)
 }
 
 // adoptVerdict publishes durably that the moments from a member can have wrong content, if verify has found that.

@@ -29,6 +29,7 @@ import (
 const (
 	keptVersion = 1
 	keptWindow  = 1 << 20 // the longest range of one line, in bytes
+	maxKeptFile = 1 << 30 // bytes; the file shares its space with the logs
 	sectorSize  = lastwrite.SectorSize
 )
 
@@ -101,7 +102,9 @@ func (r *repairer) appendKept(k keptSectors) error {
 		return err
 	}
 	end, err := f.Size()
-	if err == nil {
+	if end > maxKeptFile {
+		err = fmt.Errorf("%s has reached its limit of 1 GiB", path)
+	} else if err == nil {
 		_, err = f.WriteAt(k.encode(), end)
 	}
 	if err := errors.Join(err, f.Datasync(), f.Close(), r.r.FS.SyncDir(filepath.Dir(path))); err != nil {
@@ -132,9 +135,6 @@ func (v *Verifier) RestoreKept(ctx context.Context, order, member string) (strin
 		if !ok {
 			damaged++
 		} else if k.Copies[member] != nil {
-			if err := v.cfg.Room(); err != nil {
-				return "", err
-			}
 			n, err := k.restore(ctx, eng, member)
 			if kept, restored = kept+len(k.Offsets), restored+n; err != nil {
 				return "", err

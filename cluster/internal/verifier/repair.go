@@ -92,6 +92,9 @@ func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs 
 		if !device.LayoutOf(r.eng).HasVolumeIn(p.Off, p.Len) {
 			continue // its volume was removed meanwhile
 		}
+		if err := r.keep(ctx, p); err != nil {
+			return fmt.Errorf("keep the content that the repair overwrites (--from HOST does without that): %w", err)
+		}
 		if err := r.rewrite(ctx, p); err != nil {
 			first = cmp.Or(first, fmt.Errorf("repair offset %d: %w", p.Off, err))
 		} else if rate := e.cfg.Shared.Share(); rate > 0 {
@@ -105,9 +108,6 @@ func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs 
 
 // rewrite logs a piece with the content of the first source that can deliver it.
 func (r *repairer) rewrite(ctx context.Context, p piece) error {
-	if err := r.keep(ctx, p); err != nil {
-		return fmt.Errorf("keep the content that the repair overwrites (--from HOST does without that): %w", err)
-	}
 	err := errors.New("no majority tells the right content; if a member was not compared, bring it back, " +
 		"or name the right member with --from")
 	for _, m := range p.from {

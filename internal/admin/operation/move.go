@@ -166,6 +166,9 @@ func finishMove(ctx context.Context, s *control.Session, m rules.Move, keeper st
 	}
 	if old.Replaces == m.To {
 		s.Done("cancelled the move of %s from %s to %s", s.Res, m.To, m.From)
+		if old.Protect {
+			s.Warn("the move had ended the protection; on %s: marsadm set-protection %s on", m.To, s.Res)
+		}
 	} else {
 		s.Done("moved %s from %s to %s", s.Res, m.From, m.To)
 	}
@@ -200,6 +203,7 @@ func removeMoved(ctx context.Context, s *control.Session, m rules.Move, silent b
 			return err
 		}
 	}
+	reopen := rules.PlanRestoreSwitches(s.Tree, s.Res, m.From)
 	if err := closeDisk(ctx, from, schema.IsSyncing, schema.IsCopying, schema.IsReplaying,
 		schema.IsAttached); err != nil {
 		return err
@@ -208,7 +212,7 @@ func removeMoved(ctx context.Context, s *control.Session, m rules.Move, silent b
 		return err
 	}
 	if err := transferPast(ctx, s, m); err != nil { // the snapshots cannot change any more
-		return err
+		return cmp.Or(s.Undoing().Apply(reopen), err)
 	}
 	if err := passProtection(ctx, s, m); err != nil {
 		return err

@@ -52,7 +52,7 @@ func checkMoveLoss(s *control.Session, to schema.PlacedReplica) error {
 		return err
 	}
 	if s.DryRun || s.NoWait { // else the end of the membership states it
-		warnLoss(s, lost)
+		warnLoss(s, lossOn(s, kinds|loss.KeptSectors, to.Replaces))
 	}
 	if s.DryRun && obstacle == nil && hasPast(s, to.Replaces) {
 		s.Plan("would copy the snapshots and the past of %s to %s", to.Replaces, to.Host)
@@ -92,9 +92,7 @@ func transferPast(ctx context.Context, s *control.Session, m rules.Move) error {
 		if err != nil || report.Phase == schema.TransferDone {
 			return err
 		}
-		if obstacle = errors.New(report.Text); !schema.Attach.Of(s.Res, m.From).Get(s.Tree) {
-			obstacle = fmt.Errorf("the disk of %s is detached (marsadm up %s there attaches it)", m.From, s.Res)
-		}
+		obstacle = errors.New(report.Text)
 	}
 	return refuseLoss(s, lossOn(s, loss.Snapshots|loss.Past, m.From), obstacle)
 }

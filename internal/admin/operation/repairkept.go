@@ -68,6 +68,9 @@ func deleteKept(s *control.Session) error {
 		if path := filepath.Join(dir, e.Name()); schema.Find(path).Row == schema.RepairFile.Row {
 			if info, err := e.Info(); err == nil && !info.ModTime().After(s.TimeBefore(s.KeepBackups)) {
 				batch = append(batch, change.RemoveFile(path))
+				if link := schema.RepairKept.Of(s.Res, s.Node); link.Is(s.Tree, schema.Find(path).Key) {
+					batch = append(batch, change.Delete(link.Path))
+				}
 			}
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"mars/internal/growth"
 	"mars/internal/pool"
 	"mars/internal/schema"
+	"mars/internal/trust"
 	"mars/symlinktree"
 )
 
@@ -63,6 +64,8 @@ func CheckMovable(t status.Tree, r symlinktree.Resource, host, node string, sile
 		return refusal.New("bring it back; or --force, which leaves its disk there", "%s does not answer", host)
 	case !silent && split.Found:
 		return refusal.WouldLoseData.New("resolve it first", "split brain between %s and %s", split.Host1, split.Host2)
+	case trust.IsBackup(t, host): // it cannot order a move itself
+		return CheckUnprotected(t, r, host, "leave it")
 	case host != node && schema.Protected.Of(r, host).Get(t):
 		return refusal.New("run the command on "+host, "%s protects its past of %s, so no other node can move its replica", host, r)
 	}

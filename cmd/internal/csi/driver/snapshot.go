@@ -87,7 +87,10 @@ func (c *controller) followMove(ctx context.Context, t task) (result, error) {
 	}
 	list, err := c.Admin.Snapshots(ctx, t.Volume)
 	list = slices.DeleteFunc(list, func(s admin.Snapshot) bool { return s.Name != t.Snapshot })
-	if len(list) != 1 || list[0].Host == r.Task.Host {
+	if len(list) > 1 {
+		return r, status.Errorf(codes.Unavailable, "a move of %s has not finished, so two nodes have its snapshot", t.Volume)
+	}
+	if len(list) == 0 || list[0].Host == r.Task.Host {
 		return r, ignoreMissing(err)
 	}
 	r.Task.Host = list[0].Host
