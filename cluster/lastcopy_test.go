@@ -54,6 +54,7 @@ func TestRepairByLog(t *testing.T) {
 		v.wantByte(off, 'Y')
 		v.wantByte(off+512, 'Y')
 		v.wantByte(off+8192, 'A')
+		a.order("restore-kept,a,ro,at="+a.get(schema.RepairKept.Of("r0", "a").Path), "done,1 of 1 kept sectors")
 	})
 }
 

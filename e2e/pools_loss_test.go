@@ -52,6 +52,7 @@ func TestPoolMoveTakesPastAlong(t *testing.T) {
 	c.Adm("set-replay-delay", "r0", "1")
 	a.Adm("wait-cluster")
 	wantSaid(a, 0, `"text": "r0 loses the snapshots on hostc: yearend"`, "delete-resource", "r0", "--dry-run", "--json")
+	wantSaid(a, 0, `"DRY_RUN: would copy the snapshots and the past of hostc to hostb"`, "evacuate", "hostc", "--dry-run", "--json")
 	c.Adm("down", "r0")
 	wantSaid(a, 1, "the snapshots on hostc: yearend; the past on hostc", "evacuate", "hostc")
 	c.Adm("up", "r0")

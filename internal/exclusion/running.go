@@ -135,12 +135,20 @@ func (x reader) verify() []Operation {
 func (x reader) moves() (list []Operation) {
 	for _, to := range schema.Placed.Of(x.r).Get(x.t).Replicas {
 		if to.Replaces != "" && schema.Disk.Of(x.r, to.Replaces).Exists(x.t) {
-			list = append(list, Operation{Kind: Move, Host: to.Host, Progress: x.copied(to.Host),
+			list = append(list, Operation{Kind: Move, Host: to.Host, Progress: x.moved(to),
 				Text: fmt.Sprintf("the move from %s to %s has not finished", to.Replaces, to.Host),
 				Hint: MoveHint(x.t, x.r, to)})
 		}
 	}
 	return list
+}
+
+// moved returns the progress of a move.
+func (x reader) moved(to schema.PlacedReplica) string {
+	if report := schema.TransferTo(x.t, x.r, to); report.Text != "" {
+		return "snapshots and past: " + report.Text
+	}
+	return x.copied(to.Host)
 }
 
 // MoveHint tells how an unfinished move to a replica ends. It names the cancellation first if the move would lose data.

@@ -45,7 +45,8 @@ func lacking(o, own offer, now time.Time) (list []record, err error) {
 		case i >= 0 && (own.Snapshots[i].Token != r.Token || !own.Snapshots[i].Time.Equal(r.Time)):
 			return nil, fmt.Errorf("each of the two replicas has its own snapshot %s; delete one", r.Name)
 		case i >= 0 && own.Snapshots[i].Ended == "" && own.Scratch[r.Name] != o.Scratch[r.Name]:
-			return nil, fmt.Errorf("the snapshot %s was written after its transfer; delete the outdated one of its two copies", r.Name)
+			return nil, fmt.Errorf("the snapshot %s was written after its transfer; "+
+				"delete it on the node where you have not written to it", r.Name)
 		case i < 0 || own.Snapshots[i].Ended != "":
 			list = append(list, r)
 		}

@@ -61,6 +61,12 @@ func (s Sums) Collector(ranges []schema.Span) func(*logfile.Record) error {
 	}
 }
 
+// Confirms reports whether a sector has the last write to an offset.
+func (s Sums) Confirms(sector []byte, off int64) bool {
+	sum, known := s[off]
+	return known && sum == checksum(sector)
+}
+
 // Contradicted returns the offsets in p of the sectors that differ from their last write. p is the content at off.
 func (s Sums) Contradicted(p []byte, off int64) (list []int) {
 	for at := 0; at+SectorSize <= len(p); at += SectorSize {
@@ -74,7 +80,7 @@ func (s Sums) Contradicted(p []byte, off int64) (list []int) {
 // Correct replaces the sectors of p that the log contradicts, if other has their last write.
 func (s Sums) Correct(p, other []byte, off int64) {
 	for _, at := range s.Contradicted(p, off) {
-		if sector := other[at:][:SectorSize]; s.Contradicted(sector, off+int64(at)) == nil {
+		if sector := other[at:][:SectorSize]; s.Confirms(sector, off+int64(at)) {
 			copy(p[at:], sector)
 		}
 	}

@@ -71,8 +71,8 @@ func (r *repairer) keep(ctx context.Context, p piece) error {
 	return nil
 }
 
-// differing returns the sectors of a range in which members differ. It reads the first member again at the end, and so
-// leaves out what clients write meanwhile.
+// differing returns the sectors of a range in which members differ, and which no log decides. It reads the first member
+// again at the end, and so leaves out what clients write meanwhile.
 func (r *repairer) differing(ctx context.Context, members []string, off, length int64) (keptSectors, error) {
 	k := keptSectors{Version: keptVersion, Copies: make(map[string][]byte)}
 	copies := make([][]byte, len(members)+1)
@@ -84,7 +84,8 @@ func (r *repairer) differing(ctx context.Context, members []string, off, length 
 	}
 	for at := int64(0); at+sectorSize <= length; at += sectorSize {
 		differs := func(other []byte) bool { return !bytes.Equal(copies[0][at:][:sectorSize], other[at:][:sectorSize]) }
-		if differs(copies[len(members)]) || !slices.ContainsFunc(copies, differs) {
+		proven := func(c []byte) bool { return r.logged.Confirms(c[at:][:sectorSize], off+at) }
+		if differs(copies[len(members)]) || !slices.ContainsFunc(copies, differs) || slices.ContainsFunc(copies, proven) {
 			continue
 		}
 		k.Offsets = append(k.Offsets, off+at)

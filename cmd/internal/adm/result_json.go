@@ -45,7 +45,8 @@ type errorReport struct {
 // startJSON is start with --json. It holds the output back until the result is known, so that a program gets one
 // document with the codes of the errors. Commands that print or ask while they run are left alone.
 func (s *session) startJSON(v *verb, start func() error) error {
-	if !s.opt.json || v.noTree || v.unlimited && v.changes() && (!v.json || s.opt.afterDashes > 0) ||
+	always := v.changes() && v.json || s.DryRun && slices.Contains(destructive, v.name)
+	if !s.opt.json || v.noTree || v.unlimited && v.changes() && (!always || s.opt.afterDashes > 0) ||
 		v.name == "check" || s.opt.watch > 0 || s.opt.singlestep {
 		return start()
 	}
@@ -56,7 +57,6 @@ func (s *session) startJSON(v *verb, start func() error) error {
 	s.out = out
 	var exit commandExit
 	ownDocument := !v.changes() && text.Len() > 0
-	always := v.changes() && v.json || s.DryRun && slices.Contains(destructive, v.name)
 	if ownDocument || errors.As(err, &exit) || err == nil && !always {
 		out.writeRaw(text.String())
 		return err

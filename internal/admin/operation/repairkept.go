@@ -10,6 +10,7 @@ import (
 	"mars/internal/admin/change"
 	"mars/internal/admin/control"
 	"mars/internal/admin/refusal"
+	"mars/internal/admin/rules"
 	"mars/internal/exclusion"
 	"mars/internal/schema"
 	"mars/internal/verifystate"
@@ -24,7 +25,7 @@ func tellKept(s *control.Session, order schema.VerifyOrder, copies []verifystate
 		if !schema.RepairKept.Of(s.Res, keeper.Host).Is(s.Tree, order.Token.String()) {
 			continue
 		}
-		s.Inform("there was no majority, so %s keeps the overwritten sectors", keeper.Host)
+		s.Inform("no majority and no log has decided some sectors, so %s has won; %s keeps what was overwritten", order.Host, keeper.Host)
 		for _, c := range copies {
 			if c.Host != order.Host && c.Outcome != schema.CopySkipped {
 				s.Inform("to choose those of %s, on %s: marsadm verify %s --from %[1]s --kept %[4]v", c.Host, keeper.Host, s.Res, order.Token)
@@ -44,6 +45,9 @@ func RestoreKept(ctx context.Context, s *control.Session, token, from string) er
 	if err := cmp.Or(s.NeedDaemon(ctx), admit(ctx, s, exclusion.Repair)); err != nil {
 		return err
 	}
+	if err := rules.CheckUnused(s.Tree, s.Res, s.Host, false); err != nil {
+		s.Warn("its users can have the former content in their caches: %v", err)
+	}
 	r, err := requestSnapshot(s, fmt.Sprintf("write the kept sectors of %s to %s", from, s.Res),
 		schema.SnapshotRequest{Order: schema.OrderRestoreKept, Name: from, Moment: token})
 	if r == nil {
@@ -52,7 +56,7 @@ func RestoreKept(ctx context.Context, s *control.Session, token, from string) er
 	defer r.withdraw()
 	a, err := r.await(ctx, "the sectors are written", "")
 	if err == nil && a.Verdict != schema.SnapshotDone {
-		return refusal.New("use the command that the repair has printed", "%s", a.Text)
+		return refusal.New("", "%s", a.Text)
 	} else if err == nil {
 		s.Done("%s", a.Text)
 	}
