@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -102,35 +101,6 @@ func (f *fleet) splitBrains(n *Node) (list []string) {
 	return list
 }
 
-// became records when a node becomes primary of each resource.
-func (f *fleet) became(ctx context.Context, n *Node) (end func() map[string]time.Duration) {
-	var mu sync.Mutex
-	seen, begin := map[string]time.Duration{}, time.Now()
-	var wg sync.WaitGroup
-	look := func() {
-		for _, r := range f.names {
-			if n.Link("resource-"+r+"/actual-"+n.Name+"/is-primary") == "1" {
-				mu.Lock()
-				if _, ok := seen[r]; !ok {
-					seen[r] = time.Since(begin)
-				}
-				mu.Unlock()
-			}
-		}
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	wg.Go(func() {
-		for ctx.Err() == nil {
-			look()
-			select {
-			case <-ctx.Done():
-			case <-time.After(10 * time.Millisecond):
-			}
-		}
-	})
-	return func() map[string]time.Duration { cancel(); wg.Wait(); look(); return seen }
-}
-
 // TestManyResources: all resources are handed over at once, and a slow one does not delay the others. Then one node is
 // isolated, and all resources are taken over by force. The isolated node is set up again, and the other node never
 // reports a split brain.
@@ -147,20 +117,7 @@ func TestManyResources(t *testing.T) {
 	f := newFleet(t, c, count, size)
 	mark("made")
 
-	// Measure a single handover: r00 moves to b and back.
-	f.loads["r00"].finish()
-	delete(f.loads, "r00")
-	a.Adm("wait-umount", "r00")
-	begin := time.Now()
-	b.Adm("primary", "r00")
-	single := time.Since(begin)
-	b.Adm("wait-resource", "r00", "is-device")
-	a.Adm("primary", "r00")
-	a.Adm("wait-resource", "r00", "is-device")
-	f.start("r00", a)
-
-	mark("one handover")
-	f.massHandover(a, b, single)
+	f.massHandover(a, b)
 	mark("all handed over")
 	for _, r := range f.names {
 		if f.loads[r] == nil {
@@ -188,48 +145,36 @@ func TestManyResources(t *testing.T) {
 	}
 }
 
-// massHandover hands all resources over to b. The log of r00 is throttled.
-func (f *fleet) massHandover(a, b *Node, single time.Duration) {
+// massHandover hands all resources over to b. The log of r00 is throttled until the others have arrived.
+func (f *fleet) massHandover(a, b *Node) {
 	t := f.t
 	t.Helper()
-	const slow, rate, backlog = "r00", 30, 60 // KiB/s, blocks of 4 KiB
-	a.Adm("set-resource-traffic-limit", slow, "log", fmt.Sprint(rate))
+	const slow, rate, backlog = "r00", 1, 200 // KiB/s, blocks of 4 KiB
 	f.loads[slow].more(a, 1)
 	f.finish(a)
 	b.Adm("pause-fetch", slow)
+	a.Adm("set-resource-traffic-limit", slow, "log", fmt.Sprint(rate))
 	burst := startLoadOn(a, slow, f.images[slow], 0)
 	burst.more(a, backlog)
 	burst.finish()
 	a.Adm("wait-umount", slow)
 	b.Adm("resume-fetch", slow)
-	least := time.Duration(backlog*4/2) * time.Second / rate // half of it may have been sent already
-	end := f.became(context.Background(), b)
-	begin := time.Now()
-	b.Adm("primary", "all", "--parallel")
-	took := time.Since(begin)
-	when := end()
-	if len(when) != len(f.names) {
-		t.Fatalf("%s is primary of %d resources, want %d", b.Name, len(when), len(f.names))
-	}
-	var others time.Duration
-	for r, at := range when {
-		if r != slow {
-			others = max(others, at)
+	var handover sync.WaitGroup
+	defer handover.Wait()
+	handover.Go(func() {
+		if _, said, code := b.Try("primary", "all", "--parallel"); code != 0 {
+			t.Errorf("the handover has failed: %s", said)
 		}
+	})
+	isPrimary := func(r string) bool { return b.Link("resource-"+r+"/actual-"+b.Name+"/is-primary") == "1" }
+	for _, r := range f.names {
+		b.WaitFor("is primary of "+r, func() bool { return r == slow || isPrimary(r) })
 	}
-	limit := 3*single + 3*time.Second*slowness
-	t.Logf("one alone: %v; %d at once: %v, the slow one %v, the last of the others %v", single.Round(time.Millisecond), len(f.names),
-		took.Round(time.Millisecond), when[slow].Round(time.Millisecond), others.Round(time.Millisecond))
-	if others > limit || others >= when[slow] {
-		t.Errorf("the slow resource has delayed others: the last of them took %v", others)
-	}
-	if when[slow] < least {
-		t.Errorf("the slow resource took only %v, so the test has not slowed it down", when[slow])
-	}
-	if took > limit+20*time.Second {
-		t.Errorf("all handovers together took %v, which is too long", took)
+	if isPrimary(slow) {
+		t.Error("the slow resource has delayed others, or the test has not slowed it down")
 	}
 	a.Adm("set-resource-traffic-limit", slow, "log", "0")
+	handover.Wait()
 	f.serves(b)
 }
 

@@ -14,8 +14,9 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// hangLimit ends a package that hangs, with the stacks of its goroutines. It is four times the length of a part.
-const hangLimit = 40 * time.Minute
+// hangLimit ends a package that hangs, with the stacks of its goroutines. Beside parts with many processes, a part
+// with one thread can take six times its processor time.
+const hangLimit = 90 * time.Minute
 
 // report is the result of a part.
 type report struct {
