@@ -191,7 +191,8 @@ func TestLostLog(t *testing.T) {
 	const size = 48 * mib
 	a, b, image, put := cutShort(t, size)
 	put(23*mib, 3)
-	lost := strings.Split(a.Res("replay-"+a.Name), ",")[0]
+	const lost = "log-000000002-hosta"
+	a.WaitFor("has its disk in that log", func() bool { return strings.HasPrefix(a.Res("replay-"+a.Name), lost) })
 	a.Adm("log-rotate", "r0")
 	put(33*mib, 4)
 	a.WaitFor("has written that log back to its disk", func() bool { return !strings.HasPrefix(a.Res("replay-"+a.Name), lost) })
