@@ -194,7 +194,7 @@ func (w *worker) protected() bool { return schema.Protect.Of(w.Res, w.Node).Get(
 
 // snapshotsLackRoom returns why the snapshots of the resource must not grow; "" if they may.
 func (w *worker) snapshotsLackRoom() string {
-	if err := cmp.Or(snapshot.MissingDir(w.snapshots), w.n.snapshotRoom.Check(w.Dir(), 0),
+	if err := cmp.Or(snapshot.MissingDir(w.snapshots), snapshot.Full(w.snapshots), w.n.snapshotRoom.Check(w.Dir(), 0),
 		w.n.snapshotRoom.Check(cmp.Or(w.snapshotDir(), w.Dir()), 0)); err != nil {
 		return err.Error()
 	}

@@ -33,7 +33,7 @@ func (f follower) BeforeLayer(l *extent.Layer) error {
 		return nil
 	}
 	f.limitLayers()
-	return f.past().Keep(snapshot.Records{
+	return f.past().Keep(f.e.ctx, snapshot.Records{
 		Log: l.Log.Name, Start: l.Start, End: l.End, Writes: l.Extents.Count > 0, Size: f.e.Size(), File: chainFile{f.e.cfg.Chain, l.Log.Name},
 	})
 }

@@ -326,13 +326,21 @@ func TestProtectedPastWithoutSpace(t *testing.T) {
 	b.takeSnapshot("kept")
 	foreign := &fill{n: b}
 	foreign.set(200 * mib)
+	b.Adm("pause-replay", "r0") // afterwards writeback gets more records at once than the reserve can take
 	var last []byte
 	for i := range byte(14) {
-		last = a.overwriteAll(size, 'a'+i)
+		if last = a.overwriteAll(size, 'a'+i); i == 6 {
+			b.Adm("wait-cluster")
+			b.WaitView("fetch-rest", "0")
+			b.Adm("resume-replay", "r0", "--no-wait")
+		}
 	}
 	b.finds("protection-holds", nil)
 	wantSaid(a, 1, "stands still to protect its past", "rewind", "r0", "--to", "good", "--dry-run")
 	b.hasSnapshot("without space", "kept", good)
+	b.Stop()
+	b.Start()
+	same(t, "the mark without space", b.takeSnapshot("full", "--at", "good"), good)
 	foreign.remove()
 	Settle(a, b)
 	if !bytes.Equal(b.takeSnapshot("moment", "--at", "good"), good) {

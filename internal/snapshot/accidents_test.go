@@ -239,3 +239,36 @@ func TestDirectoryHangs(t *testing.T) {
 		})
 	}
 }
+
+// filling is a file layer that reports no free space for a minute, from its n-th answer on.
+type filling struct {
+	vfs.FS
+	n     int
+	until time.Time
+}
+
+func (f *filling) FreeSpace(string) (free, total int64, err error) {
+	if f.n--; f.n == 0 {
+		f.until = time.Now().Add(time.Minute)
+	}
+	if time.Now().Before(f.until) {
+		return lastRoom, 1 << 30, nil
+	}
+	return 1 << 30, 1 << 30, nil
+}
+
+// Writeback of a protected past waits for space, before the log is kept and before old data is saved.
+func TestProtectedPastWaitsForSpace(t *testing.T) {
+	for n := 1; n <= 2; n++ {
+		synctest.Test(t, func(t *testing.T) {
+			w := newPastWorld(t, testutil.Seed(t), timeline.Policy{Keep: time.Hour}, func(c *Config) {
+				c.FS, c.Protected = &filling{FS: c.FS, n: n}, func() bool { return true }
+			})
+			begin := time.Now()
+			w.writeSome(5)
+			if must(t, errors.Join(w.opens(w.order[0]), w.opens(w.at))); time.Since(begin) < time.Minute {
+				t.Errorf("step %d has not waited", n)
+			}
+		})
+	}
+}

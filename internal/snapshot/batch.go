@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 
 	"mars/internal/pagecache"
@@ -83,6 +84,11 @@ func (b *batch) writeBuffer() error {
 		return err
 	}
 	f := b.to.file
+	mapBytes := min(int64(len(b.updates)), f.regions()) * blockSize
+	if len(b.buf) > 0 && b.store.checkLastRoom(b.to, int64(len(b.buf))+mapBytes) != nil {
+		b.buf, b.updates = b.buf[:0], b.updates[:b.placed] // the next attempt finds the blocks that have their slots
+		return cmp.Or(b.finish(), errNoRoom)
+	}
 	slot, err := f.appendSlots(b.buf)
 	if err != nil {
 		return err

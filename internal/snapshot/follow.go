@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -28,12 +29,15 @@ type Records struct {
 }
 
 // Keep copies records to the past, durably. If it cannot, the timeline gets a gap. It fails only if that cannot be
-// stored. Records can be announced again.
-func (p *Past) Keep(r Records) error {
+// stored, or if ctx ends while it waits for space. Records can be announced again.
+func (p *Past) Keep(ctx context.Context, r Records) error {
+	defer p.s.hurry()()
+	return p.s.withRoom(ctx, func() error { return p.keep(r) })
+}
+
+// keep is one attempt of Keep. change is held.
+func (p *Past) keep(r Records) error {
 	s := p.s
-	defer s.hurry()()
-	s.change.Lock()
-	defer s.change.Unlock()
 	p.followed = logfile.Position{Log: r.Log, Offset: r.End}
 	if err := p.checkRewindLog(r); err != nil {
 		return err
@@ -53,6 +57,8 @@ func (p *Past) Keep(r Records) error {
 		return p.interrupt(timeline.GapLostLog)
 	case !p.knowsSize(point, r.Size):
 		return p.interrupt(timeline.GapResize)
+	case s.checkLastRoom(point.period, r.End-last.End) != nil:
+		return errNoRoom
 	}
 	err := p.append(point, r)
 	if err == nil || point.period == nil {

@@ -55,6 +55,9 @@ func (s *Store) mergeStep() bool {
 	switch {
 	case err == errPeriodEnded:
 		return true
+	case err == errNoRoom:
+		from.merged, s.merging = start, false
+		return false // MakeRoom tries again
 	case err != nil:
 		older := slices.DeleteFunc(s.live(), func(snap *Snapshot) bool { return snap.period.ID > from.ID })
 		err = s.end(older, causeOf(err), err.Error())

@@ -146,7 +146,7 @@ func (w *pastWorld) writeSome(n int) {
 		w.note(logfile.Position{Log: from.Log, Offset: end}, image)
 	}
 	end := w.writer.End()
-	must(w.t, w.past.Keep(Records{Log: from.Log, Start: from.Offset, End: end, Writes: true, Size: w.size(), File: chainFile{w.chain, from.Log}}))
+	must(w.t, w.past.Keep(context.Background(), Records{Log: from.Log, Start: from.Offset, End: end, Writes: true, Size: w.size(), File: chainFile{w.chain, from.Log}}))
 	w.move(Zone{from.Log, from.Offset, end})
 	must(w.t, w.Save(context.Background(), func(yield func(int64, int64) bool) {
 		for i, is := range touched {
@@ -501,7 +501,7 @@ func TestPastAndLostLog(t *testing.T) {
 	w.writeSome(3)
 	end, err := w.writer.Append([]logfile.Entry{{Code: logfile.CodeWrite, Data: w.random(512)}})
 	must(t, err)
-	must(t, w.past.Keep(Records{Log: w.at.Log, Start: w.at.Offset, End: end, Size: pastSize, File: chainFile{w.chain, w.at.Log}}))
+	must(t, w.past.Keep(context.Background(), Records{Log: w.at.Log, Start: w.at.Offset, End: end, Size: pastSize, File: chainFile{w.chain, w.at.Log}}))
 	must(t, w.Close())
 	w.open()
 	w.nextLog()

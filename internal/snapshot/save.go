@@ -34,8 +34,11 @@ func (s *Store) Save(ctx context.Context, ranges iter.Seq2[int64, int64]) error 
 			return err
 		}
 	}
-	s.change.Lock()
-	defer s.change.Unlock()
+	return s.withRoom(ctx, func() error { return s.save(ctx, ranges) })
+}
+
+// save is one attempt of Save. change is held.
+func (s *Store) save(ctx context.Context, ranges iter.Seq2[int64, int64]) error {
 	owned := s.live()
 	if len(owned) == 0 {
 		return s.storeIfStale()
@@ -48,6 +51,9 @@ func (s *Store) Save(ctx context.Context, ranges iter.Seq2[int64, int64]) error 
 	err := w.save(ctx, ranges)
 	if err == nil {
 		err = w.finish() // also if ctx has ended: the next call relies on what the map shows
+	}
+	if err == errNoRoom {
+		return err
 	}
 	if err != nil {
 		return s.end(s.live(), causeOf(err), err.Error())

@@ -42,6 +42,7 @@ type Store struct {
 	cfg     Config
 	list    atomic.Pointer[[]*Snapshot] // oldest first; replaced under change, so that List never waits for I/O
 	missing atomic.Pointer[missingDir]  // nil: the files are open; replaced under change
+	full    atomic.Bool                 // see Full
 	waiting atomic.Int32                // calls of writeback in the Store; see hurry
 	stalled atomic.Pointer[time.Time]   // since when none of them has returned
 

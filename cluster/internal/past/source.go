@@ -141,7 +141,7 @@ func (p *Past) reach(ctx context.Context, q query) error {
 	begin := time.Now()
 	for moved := time.Now(); ; wait.Sleep(ctx, p.cfg.Poll/minPause/5) {
 		eng, err := p.consistentEngine()
-		if err == nil {
+		if err == nil && snapshot.Full(p.cfg.Store) == nil {
 			err = cmp.Or(eng.WriteBack(ctx), context.Cause(ctx))
 		}
 		if err != nil {
