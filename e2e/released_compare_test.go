@@ -99,11 +99,21 @@ func compareValues(before, today, after values) (list []difference) {
 			list, missing = append(list, difference{path, isMissing, old, nil}), path
 		case old != nil && now != nil && reflect.TypeOf(old) != reflect.TypeOf(now):
 			list = append(list, difference{path, otherType, old, now})
-		case !sameValue(path, old, now, later) && !typeOnly.MatchString(path):
+		case !sameValue(path, old, now, later) && !typeOnly.MatchString(path) && !rewritten(path, before, after):
 			list = append(list, difference{path, differs, old, now})
 		}
 	}
 	return list
+}
+
+// rewritten reports whether a path is the age of a link that a daemon has written again between two outputs.
+func rewritten(path string, before, after values) bool {
+	written := func(v values) float64 {
+		now, _ := v["tree.time_seconds"].(float64)
+		age, _ := v[path].(float64)
+		return now - age
+	}
+	return strings.HasPrefix(path, "tree.links[") && strings.HasSuffix(path, ".age_seconds") && written(after)-written(before) > 1
 }
 
 // sameValue reports whether today's value fits the released ones. A number that changes with time lies
