@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"mars/cluster/admin"
 	"mars/internal/testkit/testutil"
@@ -75,7 +76,12 @@ func TestTakeover(t *testing.T) {
 	c.a.marsd.start()
 	c.a.driver.start()
 	c.repeat(func() error { return c.a.admin.Wait(ctx, current.Name, "is-primary", admin.Options{}) })
-	wantRefusal(t, c.a.mount(current), codes.FailedPrecondition, "b.test may have newer data")
+	var refusal error
+	testutil.WaitFor(t, patience, "the driver has deleted its old stage", func() bool {
+		refusal = c.a.mount(current)
+		return status.Code(refusal) != codes.Aborted
+	})
+	wantRefusal(t, refusal, codes.FailedPrecondition, "b.test may have newer data")
 	c.b.marsd.signal(syscall.SIGCONT)
 	c.c.marsd.start()
 	must(t, c.b.unmount(lagging))

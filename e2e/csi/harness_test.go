@@ -76,6 +76,7 @@ func (p *process) start() {
 func (p *process) end(signal syscall.Signal) {
 	if p.cmd.ProcessState == nil {
 		_ = syscall.Kill(-p.cmd.Process.Pid, signal)
+		_ = p.cmd.Process.Signal(syscall.SIGCONT) // a failed test can have left it stopped
 		_ = p.cmd.Wait()
 	}
 }
