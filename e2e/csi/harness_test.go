@@ -227,8 +227,9 @@ func (c *cluster) leftovers() (list []string) {
 			list = append(list, files...)
 		}
 		_ = filepath.WalkDir(n.path("tree"), func(path string, d fs.DirEntry, err error) error {
+			discarded := strings.Contains(path, "/discarded-log-") // cron deletes it after 7 days
 			// The file with the samples of the disk stays until cron removes the directory of the resource.
-			if err == nil && d.Type().IsRegular() && strings.Contains(path, "/resource-") && d.Name() != "disk" {
+			if err == nil && d.Type().IsRegular() && strings.Contains(path, "/resource-") && d.Name() != "disk" && !discarded {
 				list = append(list, path)
 			}
 			return nil // files are being deleted

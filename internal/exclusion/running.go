@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"mars/cluster/history"
 	"mars/internal/growth"
 	"mars/internal/loss"
 	"mars/internal/pool"
@@ -153,6 +154,12 @@ func (x reader) moved(to schema.PlacedReplica) string {
 
 // MoveHint tells how an unfinished move to a replica ends. It names the cancellation first if the move would lose data.
 func MoveHint(t Tree, r symlinktree.Resource, to schema.PlacedReplica) string {
+	h, primary := history.Read(t, r), schema.Primary.Of(r).Get(t)
+	for _, m := range symlinktree.Members(t, r) {
+		if h.Relate(m, primary).Kind == history.Diverged {
+			return fmt.Sprintf("the move can end after the split brain; marsadm why %s shows how to resolve that", r)
+		}
+	}
 	const move = "marsadm move %s %s %s"
 	finish, cancel := fmt.Sprintf(move, r, to.Replaces, to.Host), fmt.Sprintf(move, r, to.Host, to.Replaces)
 	if lost := loss.Of(t, r, loss.Replacement(t, r, to), schema.Time.Of(to.Replaces).Get(t).Time()); len(lost) > 0 {

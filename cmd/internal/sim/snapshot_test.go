@@ -16,6 +16,7 @@ import (
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"
 	"mars/internal/vfs"
+	"mars/internal/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -94,8 +95,13 @@ func (w *world) checkSnapshots(n *node, t *symlinktree.Snapshot, when string) {
 }
 
 // isPrefix reports whether the content of a device is a prefix of a history, or whether emergency mode makes that
-// unknown.
+// unknown. A snapshot of a member that lacks a volume ends before that volume.
 func (w *world) isPrefix(img []byte) bool {
+	end := int64(len(img))
+	if slices.ContainsFunc(w.s.plan().Volumes(), func(v volume.Volume) bool { return v.Start == end }) {
+		img = w.padded(img)
+		oracle.MarkAbsent(img[end:])
+	}
 	return slices.ContainsFunc(w.histories(), func(h *history) bool {
 		return h.bypassed.Load() || h.judge(w.padded(img), oracle.OrderOnly).OK()
 	})
