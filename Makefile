@@ -80,7 +80,7 @@ SUITE := $(GO) run ./internal/testkit/suite
 test: deps compile ## for every change, in 8 minutes, with the same answer each time
 	@$(SUITE) -parts '$(PARTS)' short
 
-test-all soak: MORE = chromium btrfs-progs postgresql libvirt-daemon libvirt-clients qemu-system-x86 openssl procps
+test-all soak: MORE = chromium btrfs-progs postgresql libvirt-daemon libvirt-clients qemu-system-x86 openssl procps strace
 
 test-all: deps compile ## for a change of the data path or of roles, in 60 minutes; it skips the parts that have passed
 	@$(SUITE) -parts '$(PARTS)' all

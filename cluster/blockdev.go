@@ -109,7 +109,10 @@ func (n *Node) newDevices(w *worker) *devices.Set {
 		}
 		return export.Config{
 			Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,
-			Open: func(eng *device.Engine) (Exported, error) { return n.exports.open(string(dev), name, eng, waiting) },
+			Open: func(eng *device.Engine) (Exported, error) {
+				cfg := device.ExportConfig{Engine: eng, Resource: string(dev), Volume: name, Clients: w.clients.Volume(name)}
+				return n.exports.open(cfg, waiting)
+			},
 			Left: index, Down: n.lastAlive, Inherited: waiting.Take, Waiting: waiting,
 			Ends: w.closing, HandOver: n.handsOver.Load, Give: func(list []nbd.Handed) { n.keepHanded(dev, list) },
 			RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax,

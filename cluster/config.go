@@ -39,6 +39,7 @@ type Config struct {
 	// (chooseDefaultExport).
 	NBDDefaultExport string
 
+	NBDGroup        int   // ID of a group that may use the sockets; 0 = none
 	NBDMaxClients   int   // maximum for each socket and for the NBD port; 0 = the default of nbd.Config
 	NBDClientMemory int64 // bytes for all clients of the sockets together, and as many for those of the port; 0 = the default of nbd.Config
 

@@ -7,7 +7,9 @@ import (
 	"os"
 	"sync/atomic"
 
+	"mars/cluster/internal/clients"
 	"mars/cluster/internal/inherited"
+	"mars/cluster/local"
 	"mars/device"
 	"mars/device/nbd"
 	"mars/internal/growth"
@@ -21,6 +23,7 @@ import (
 // them on the TCP port if there is one.
 type exports struct {
 	dir        string
+	group      int // of the sockets
 	server     *nbd.Server
 	openExport func(string, *device.Engine) (Exported, error) // Config.OpenExport
 	tls        atomic.Pointer[tls.Config]                     // of the TCP port
@@ -33,7 +36,7 @@ func (c *Config) nbdConfig() nbd.Config {
 func (n *Node) openExports() error {
 	cfg := n.cfg.nbdConfig()
 	cfg.Log, cfg.DefaultExport = n.log, defaultExporter{n}
-	n.exports = &exports{dir: n.cfg.NBDDir, server: nbd.NewServer(cfg), openExport: n.cfg.OpenExport}
+	n.exports = &exports{dir: n.cfg.NBDDir, group: n.cfg.NBDGroup, server: nbd.NewServer(cfg), openExport: n.cfg.OpenExport}
 	n.removeStaleSockets()
 	n.adoptDevices()
 	if n.cfg.NBDTCP == "" {
@@ -116,16 +119,35 @@ func (c *Config) nbdTLS(secrets []transport.Secret) (*tls.Config, error) {
 
 func (x *exports) close() { x.server.Close() }
 
-func (x *exports) open(name, volumeName string, eng *device.Engine, waiting *inherited.Device) (Exported, error) {
-	if x.openExport != nil {
-		return x.openExport(name, eng)
+// newRegistry returns the registry of the clients of a resource.
+func (x *exports) newRegistry(r *local.Replica) *clients.Registry {
+	if x == nil || x.openExport != nil {
+		return clients.New(r, "")
 	}
-	e, err := device.OpenExport(device.ExportConfig{Engine: eng, Resource: name, Volume: volumeName, Dir: x.dir,
-		Server: x.server, Listener: waiting.Listener(device.SocketPath(x.dir, name))})
+	return clients.New(r, x.dir)
+}
+
+// open opens the export of a volume. It completes cfg with the settings of the node.
+func (x *exports) open(cfg device.ExportConfig, waiting *inherited.Device) (Exported, error) {
+	if x.openExport != nil {
+		e, err := x.openExport(cfg.Resource, cfg.Engine)
+		if user, ok := e.(interface{ UseRegistry(device.ClientRegistry) }); ok && err == nil {
+			user.UseRegistry(cfg.Clients)
+		}
+		return e, err
+	}
+	e, err := x.serve(cfg, waiting)
 	if err != nil {
 		return nil, err
 	}
 	return e, nil
+}
+
+// serve opens an NBD export on the socket that waits, or on a new one.
+func (x *exports) serve(cfg device.ExportConfig, waiting *inherited.Device) (*device.Export, error) {
+	cfg.Dir, cfg.Group, cfg.Server = x.dir, x.group, x.server
+	cfg.Listener = waiting.Listener(device.SocketPath(x.dir, cfg.Resource))
+	return device.OpenExport(cfg)
 }
 
 // renewTLS derives the TLS configuration of the NBD port again. Clients with files from before a rotation know only

@@ -27,7 +27,7 @@ const pastPatienceScans = 30
 func (w *worker) newPast() *past.Past {
 	n := w.n
 	return past.New(w.Replica, past.Config{
-		Store: w.snapshots, Now: n.cfg.Now, Peer: n.peers.Client, Alive: n.peers.Alive,
+		Store: w.snapshots, Now: n.cfg.Now, Peer: n.peers.Client, Alive: n.peers.Alive, BeforeRewind: w.clients.NewEpoch,
 		ReadRate: n.verifiers.Share, Poll: n.cfg.Scan, Patience: pastPatienceScans * n.cfg.Scan,
 		Room: func(saved, logs int64) error {
 			if dir := w.snapshotDir(); dir != "" {

@@ -71,6 +71,7 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 		show(w, schema.KnownOrder, order.Stamp)
 	}
 	ready := !w.device.Incomplete() && !w.device.Attaching() // read first, so that Report publishes all paths
+	w.clients.Report(w.device.Exported())
 	w.device.Report(msgs)
 	w.publishVolumes(s, msgs)
 	show(w, schema.DeviceOn, exported && (ready || schema.DeviceOn.Of(r, node).Get(s))) // a new volume does not switch it off

@@ -58,6 +58,9 @@ func (w *worker) skipGap(ctx context.Context, next logfile.Name) error {
 	if err := w.setReplay(ctx, false); err != nil { // no record of the old log is left to be replayed
 		return err
 	}
+	if err := w.clients.BecomePrimary(w.Engine().Status().Current, next); err != nil {
+		return err
+	}
 	if err := w.announceGap(next); err != nil {
 		return err
 	}
@@ -76,6 +79,9 @@ func (w *worker) startLogging(next logfile.Name) (apply func(), err error) {
 	_, eng := w.Storage()
 	st := eng.Status()
 	cur := st.Current
+	if err := w.clients.BecomePrimary(cur, next); err != nil {
+		return nil, err
+	}
 	// After a log failure only the engine knows how much of the old log became durable. announce then publishes that.
 	if cur != next && st.Mode != device.LogFailed {
 		chain, _ := w.Storage()

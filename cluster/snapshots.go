@@ -89,10 +89,7 @@ func (x *exports) snapshotOpener() func(*device.Engine, *snapshot.Snapshot, stri
 		return nil
 	}
 	return func(eng *device.Engine, s *snapshot.Snapshot, name, volume string, waiting *inherited.Device) (*device.Export, error) {
-		return device.OpenExport(device.ExportConfig{
-			Engine: eng, Snapshot: s, Resource: name, Volume: volume, Dir: x.dir, Server: x.server,
-			Listener: waiting.Listener(device.SocketPath(x.dir, name)),
-		})
+		return x.serve(device.ExportConfig{Engine: eng, Snapshot: s, Resource: name, Volume: volume}, waiting)
 	}
 }
 

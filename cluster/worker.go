@@ -13,6 +13,7 @@ import (
 
 	"mars/cluster/fetch"
 	"mars/cluster/fullsync"
+	"mars/cluster/internal/clients"
 	"mars/cluster/internal/devices"
 	"mars/cluster/internal/past"
 	"mars/cluster/internal/snapshots"
@@ -46,6 +47,7 @@ type worker struct {
 	cancel context.CancelFunc
 
 	device      *devices.Set
+	clients     *clients.Registry
 	fetch       *fetch.Fetcher
 	sync        *fullsync.Syncer
 	verify      *verifier.Verifier
@@ -137,6 +139,7 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 		resizeRetry: retry, volumeRetry: retry, rewriteRetry: retry,
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
+	w.clients = n.exports.newRegistry(w.Replica)
 	w.device = n.newDevices(w)
 	w.openSnapshots()
 	w.fetch = fetch.New(w.ctx, w.Replica, fetch.Config{

@@ -40,6 +40,20 @@ type ExportConfig struct {
 	// Listener, if set, is the socket as another process has handed it over. The export uses a copy, and
 	// accepts its clients from Resume on.
 	Listener *os.File
+	// Group, unless it is 0, is the ID of a group that may use the socket, and enter Dir if the export makes that.
+	Group int
+	// Clients, if set, remembers clients beyond their connections.
+	Clients ClientRegistry
+}
+
+// ClientRegistry remembers the clients of an export. A client is a process of this machine, or an address if pid is 0.
+type ClientRegistry interface {
+	// Admit records a connection, or returns the reason why the client is refused.
+	Admit(pid int, address string) error
+	// Release ends an admitted connection. mayReturn: the client has not closed the device, and can reconnect.
+	Release(pid int, address string, mayReturn bool)
+	// Absent returns the number of clients that count as users although they have no connection.
+	Absent() int
 }
 
 // Export serves an Engine to NBD clients, on the unix socket DIR/RESOURCE.sock, under the name of the resource and as
@@ -48,6 +62,7 @@ type ExportConfig struct {
 type Export struct {
 	name      string
 	path      string
+	group     int
 	requests  *request.Device // for all front ends
 	server    *nbd.Server
 	ownServer bool
@@ -67,13 +82,15 @@ func OpenExport(cfg ExportConfig) (*Export, error) {
 		path:     SocketPath(cfg.Dir, cfg.Resource),
 		requests: request.NewDevice(served.Backend),
 		server:   cfg.Server,
+		group:    cfg.Group,
 	}
+	x.requests.Registry = cfg.Clients
 	if len(x.path) > maxSocketPath {
 		return nil, fmt.Errorf(
 			"export %s: socket path %s has %d bytes, the kernel allows %d; use a shorter --nbd-dir or name",
 			x.name, x.path, len(x.path), maxSocketPath)
 	}
-	s, err := openSocket(x.path, cfg.Listener)
+	s, err := openSocket(x.path, x.group, cfg.Listener)
 	if err != nil {
 		return nil, fmt.Errorf("export %s: %w", x.name, err)
 	}
@@ -151,7 +168,7 @@ func (x *Export) Repair() (repaired bool, err error) {
 	if x.socket == nil || x.socket.reachable() {
 		return false, nil
 	}
-	s, err := openSocket(x.path, nil)
+	s, err := openSocket(x.path, x.group, nil)
 	if err != nil {
 		return false, err
 	}

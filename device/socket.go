@@ -23,8 +23,8 @@ type socket struct {
 	served chan struct{} // closed when the accept loop has ended; nil before it begins
 }
 
-// openSocket listens on path, or takes a copy of inherited if that is not nil.
-func openSocket(path string, inherited *os.File) (*socket, error) {
+// openSocket listens on path, or takes a copy of inherited if that is not nil. For group see ExportConfig.
+func openSocket(path string, group int, inherited *os.File) (*socket, error) {
 	s := &socket{path: path}
 	if inherited != nil {
 		if l, err := net.FileListener(inherited); err == nil {
@@ -32,18 +32,42 @@ func openSocket(path string, inherited *os.File) (*socket, error) {
 		}
 	}
 	if s.l == nil {
-		err := os.MkdirAll(filepath.Dir(path), 0o700)
+		err := makeSocketDir(filepath.Dir(path), group)
 		if err == nil {
-			s.l, err = listenUnix(path)
+			s.l, err = listenUnix(path, group)
 		}
 		if err != nil {
 			return nil, err
 		}
+	} else if group != 0 {
+		_ = setAccess(path, 0o660, group) // a removed socket is created again by Repair
 	}
 	if st, err := os.Lstat(path); err == nil && st.Mode()&fs.ModeSocket != 0 {
 		s.file = st
 	}
 	return s, nil
+}
+
+// makeSocketDir creates a directory unless it exists.
+func makeSocketDir(dir string, group int) error {
+	if _, err := os.Stat(dir); err == nil {
+		return nil
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	return setAccess(dir, 0o750, group)
+}
+
+// setAccess sets the mode and the group of a file. With group 0 only its owner gets access.
+func setAccess(path string, mode fs.FileMode, group int) error {
+	if group == 0 {
+		return os.Chmod(path, mode&0o700)
+	}
+	if err := os.Chown(path, -1, group); err != nil {
+		return err
+	}
+	return os.Chmod(path, mode)
 }
 
 // reachable reports whether the path still leads to the socket.
@@ -78,12 +102,12 @@ func RemoveStale(dir, resource string) (removed bool, err error) {
 
 var sockets atomic.Uint32 // numbers temporary socket names
 
-// listenUnix listens on path, with mode 0600 from the first moment on.
-func listenUnix(path string) (*net.UnixListener, error) {
+// listenUnix listens on path, which has its mode and group from the first moment on.
+func listenUnix(path string, group int) (*net.UnixListener, error) {
 	if err := freeSocket(path); err != nil {
 		return nil, err
 	}
-	// Bind under a temporary name: so clients find the socket only when it is 0600 and
+	// Bind under a temporary name: so clients find the socket only when it has its mode and is
 	// listening, and if two processes start at the same time, one fails.
 	tmp := filepath.Join(filepath.Dir(path), fmt.Sprintf(".%d.%d", os.Getpid(), sockets.Add(1)))
 	os.Remove(tmp)
@@ -92,7 +116,7 @@ func listenUnix(path string) (*net.UnixListener, error) {
 		return nil, err
 	}
 	l.SetUnlinkOnClose(false)
-	err = os.Chmod(tmp, 0o600)
+	err = setAccess(tmp, 0o660, group)
 	if err == nil {
 		err = os.Link(tmp, path) // unlike rename it replaces nothing
 	}

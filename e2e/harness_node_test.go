@@ -146,6 +146,7 @@ func (n *Node) StartNoWait() {
 		n.t.Fatal(err)
 	}
 	defer out.Close()
+	n.forgetTestProcess()
 	cmd := n.daemon()
 	cmd.Stdout, cmd.Stderr = out, out
 	if err := start(cmd); err != nil {
@@ -154,6 +155,16 @@ func (n *Node) StartNoWait() {
 	done := make(chan struct{})
 	n.cmd, n.done, n.exit, n.stopped = cmd, done, nil, false
 	go func() { n.exit = cmd.Wait(); close(done) }()
+}
+
+// forgetTestProcess makes the next marsd take this process for a client that has ended: it stands for many clients, and
+// none of them reconnects.
+func (n *Node) forgetTestProcess() {
+	files, _ := filepath.Glob(filepath.Join(n.nbdDir(), ".*.clients"))
+	for _, path := range files {
+		text, _ := os.ReadFile(path)
+		writeFile(n.t, path, 0o600, strings.ReplaceAll(string(text), fmt.Sprintf(`"pid":%d,`, os.Getpid()), `"pid":0,`))
+	}
 }
 
 // start starts a process that the kernel kills when this process ends. The kernel sends that signal when the starting

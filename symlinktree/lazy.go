@@ -3,6 +3,7 @@ package symlinktree
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"sync"
 
@@ -92,7 +93,7 @@ func (l *lazyDir) entry(path string) (Entry, bool) {
 	defer l.mu.Unlock()
 	e, known := l.singleLinks[path]
 	switch {
-	case l.node != nil || !known && len(l.singleLinks) >= maxSingle || strings.Contains(l.path, "/"):
+	case l.node != nil || !known && len(l.singleLinks) >= maxSingle && !l.isKeyed() || strings.Contains(l.path, "/"):
 		return l.readAll().links.get(path)
 	case !known:
 		if l.singleLinks == nil {
@@ -105,6 +106,29 @@ func (l *lazyDir) entry(path string) (Entry, bool) {
 		return Entry{}, false
 	}
 	return *e, true
+}
+
+// isKeyed reports whether the directory has unrelated links of all resources, so that it is read whole only to list it.
+func (l *lazyDir) isKeyed() bool { return l.path == schema.UserspaceDir.Path }
+
+// withUnread returns the directory after changes without reading it; nil if it has to be read, or has been.
+func (l *lazyDir) withUnread(changes []change) *node {
+	if l == nil || !l.isKeyed() {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.node != nil {
+		return nil
+	}
+	links := make(map[string]*Entry)
+	maps.Copy(links, l.singleLinks)
+	for _, c := range changes {
+		if links[c.Path] = &c.Entry; c.forget {
+			links[c.Path] = nil
+		}
+	}
+	return &node{path: l.path, lazy: &lazyDir{tree: l.tree, path: l.path, singleLinks: links}}
 }
 
 func (l *lazyDir) readLink(path string) *Entry {

@@ -128,6 +128,9 @@ func (n *node) apply(list []change) *node {
 	}
 	for dir, group := range byDir {
 		n = n.update(dir, func(d *node) *node {
+			if unread := d.lazy.withUnread(group); unread != nil {
+				return unread
+			}
 			d = d.read()
 			links := d.links
 			for _, c := range group {

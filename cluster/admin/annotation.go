@@ -2,6 +2,8 @@ package admin
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"path/filepath"
 	"time"
 
@@ -26,6 +28,7 @@ func (c *Client) Annotate(ctx context.Context, key, text string) error {
 		if !annotationKey().MatchString(key) || len(text) > symlinktree.MaxNewValue {
 			return refusal.Usage("annotation %.200q: the key is not valid, or the text is too long", key)
 		}
+		s = s.Quietly()
 		link := schema.Userspace.Of(key)
 		if text == "" {
 			return s.Apply(rules.DeleteAll(s.Tree, link.Path))
@@ -35,14 +38,38 @@ func (c *Client) Annotate(ctx context.Context, key, text string) error {
 	return err
 }
 
-// Annotations returns the texts of Annotate that have reached this node, by key. marsd need not run.
-func (c *Client) Annotations(ctx context.Context) (map[string]string, error) {
-	all := make(map[string]string)
-	_, err := c.onCluster(ctx, "get-link", rules.Access{ReadOnly: true}, Options{}, func(_ context.Context, s *control.Session) error {
-		for at := range schema.Userspace.In(s.Tree.List(schema.UserspaceDir.Path)) {
-			all[at.Key] = schema.Userspace.Of(at.Key).Text(s.Tree)
+// Annotation returns one text of Annotate; "" if it has not reached this node. marsd need not run.
+func (c *Client) Annotation(ctx context.Context, key string) (text string, err error) {
+	_, err = c.onCluster(ctx, "get-link", rules.Access{ReadOnly: true}, Options{}, func(_ context.Context, s *control.Session) error {
+		if annotationKey().MatchString(key) {
+			text = schema.Userspace.Of(key).Text(s.Tree)
 		}
 		return nil
+	})
+	return text, err
+}
+
+// Annotations returns the texts of Annotate that have reached this node, by key. marsd need not run.
+func (c *Client) Annotations(ctx context.Context) (map[string]string, error) {
+	return c.SelectAnnotations(ctx, anyKey)
+}
+
+func anyKey(string) bool { return true }
+
+// SelectAnnotations is Annotations for the keys that match. It does not read the other texts.
+func (c *Client) SelectAnnotations(ctx context.Context, match func(key string) bool) (map[string]string, error) {
+	all := make(map[string]string)
+	_, err := c.onCluster(ctx, "get-link", rules.Access{ReadOnly: true}, Options{}, func(_ context.Context, s *control.Session) error {
+		files, err := s.Env.FS.ReadDir(filepath.Join(s.Tree.Root(), schema.UserspaceDir.Path))
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		for _, f := range files {
+			if link := schema.Userspace.Of(f.Name()); match(f.Name()) && link.Exists(s.Tree) {
+				all[f.Name()] = link.Text(s.Tree)
+			}
+		}
+		return err
 	})
 	return all, err
 }
@@ -56,6 +83,11 @@ const (
 // WatchAnnotations calls done with all annotations: at once, after changes, and at least every five seconds. It
 // returns when done returns true, or with the error of ctx.
 func (c *Client) WatchAnnotations(ctx context.Context, done func(map[string]string) bool) error {
+	return c.WatchSelectedAnnotations(ctx, anyKey, done)
+}
+
+// WatchSelectedAnnotations is WatchAnnotations for the keys that match.
+func (c *Client) WatchSelectedAnnotations(ctx context.Context, match func(key string) bool, done func(map[string]string) bool) error {
 	s, err := c.open("get-link", rules.Access{ReadOnly: true}, Options{})
 	if err != nil {
 		return publicError(err)
@@ -71,14 +103,26 @@ func (c *Client) WatchAnnotations(ctx context.Context, done func(map[string]stri
 		for len(events) > 0 {
 			<-events
 		}
-		if all, err := c.Annotations(ctx); err != nil || done(all) {
+		if all, err := c.SelectAnnotations(ctx, match); err != nil || done(all) {
 			return err
 		}
+		awaitChange(ctx, events, match)
+	}
+}
+
+// awaitChange returns after a change of a key that matches, after maxWatchPause, or when ctx ends.
+func awaitChange(ctx context.Context, events <-chan fsnotify.Event, match func(key string) bool) {
+	ctx, cancel := context.WithTimeout(ctx, maxWatchPause)
+	defer cancel()
+	for {
 		select {
-		case <-events:
-			time.Sleep(minWatchPause)
-		case <-time.After(maxWatchPause):
+		case e := <-events:
+			if match(filepath.Base(e.Name)) {
+				time.Sleep(minWatchPause)
+				return
+			}
 		case <-ctx.Done():
+			return
 		}
 	}
 }

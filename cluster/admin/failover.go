@@ -19,6 +19,8 @@ type FailoverOptions struct {
 	MaxLoss *time.Duration
 	// IgnoreSync has no effect: no full sync of another member blocks a failover.
 	IgnoreSync bool
+	// AdmitClients makes a takeover include Client.AdmitClients. The caller has stopped the clients of the old primary.
+	AdmitClients bool
 }
 
 // FailoverResult is the result of Failover. It is also valid with an error.
@@ -89,7 +91,7 @@ func (c *Client) Failover(ctx context.Context, resources []string, o FailoverOpt
 		if err := refusal.Join(errs); err != nil {
 			return err
 		}
-		outcomes, err := operation.Failover(ctx, s, list, operation.FailoverOptions{MaxLoss: o.MaxLoss})
+		outcomes, err := operation.Failover(ctx, s, list, operation.FailoverOptions{MaxLoss: o.MaxLoss, AdmitClients: o.AdmitClients})
 		for _, x := range outcomes {
 			if x.Method == "" {
 				x.LostTime = -1

@@ -45,6 +45,7 @@ type ProvisionOptions struct {
 	Preferred []string // they get the other replicas if they have room, in this order
 	Allowed   []string // no other node gets a replica; default: all nodes
 	Spread    string   // a label of pools that has another value for each replica
+	BlockSize int64    // logical block size of the device in bytes; default: that of its first disk
 }
 
 // Provision makes a new resource of new disks in pools. It runs on any member of the cluster, and returns when all
@@ -53,7 +54,7 @@ type ProvisionOptions struct {
 func (c *Client) Provision(ctx context.Context, res string, o ProvisionOptions) (Result, error) {
 	q := pool.Request{
 		Size: o.Size, Copies: cmp.Or(o.Copies, len(o.Nodes), 2), Pool: o.Pool, Spread: o.Spread,
-		Nodes: o.Nodes, Preferred: o.Preferred, Allowed: o.Allowed,
+		Nodes: o.Nodes, Preferred: o.Preferred, Allowed: o.Allowed, Block: o.BlockSize,
 	}
 	run := func(ctx context.Context, s *control.Session) error { return operation.Provision(ctx, s, q) }
 	return c.onResource(ctx, "create-resource", res, rules.Access{NewResource: true, Mounted: true}, o.Options, run)

@@ -7,6 +7,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/admin/control"
 	"mars/internal/admin/rules"
+	"mars/internal/schema"
 )
 
 // Status is the state of a resource on one host, as far as this node knows it. Its words are those of marsadm view.
@@ -28,6 +29,8 @@ type Status struct {
 	Behind int64
 
 	Conditions []Condition // what marsadm why shows
+
+	BlockSize int64 // logical block size of the device in bytes; 0 if none is stored
 }
 
 // Condition is one reason for the state of a resource.
@@ -55,7 +58,7 @@ func statusOf(c *status.Context) Status {
 	st := Status{
 		Resource: r.Resource, Host: r.Host, Size: r.SizeBytes, Members: r.Members, Primary: c.Designated(),
 		Role: r.Role, DiskState: r.DiskState, ReplicationState: r.ReplicationState, Consistent: r.Consistent,
-		Behind: r.Fetch.Rest + r.Replay.Rest,
+		Behind: r.Fetch.Rest + r.Replay.Rest, BlockSize: schema.BlockSize.Of(c.Resource()).Get(c.Tree),
 	}
 	if r.Device.Present {
 		st.Device = r.Device.Path

@@ -291,6 +291,10 @@ func (x *finder) device() {
 	if d.Error != 0 {
 		x.add("device-failed", schema.LogError.Of(x.res(), x.r.Host).Path, "device", d.Path, "error", ErrnoText(fmt.Sprint(d.Error)))
 	}
+	refused := schema.RefusedClients.Of(x.res(), x.r.Host)
+	if names, ok := refused.Lookup(x.c.Tree); ok && d.Present {
+		x.add("clients-refused", refused.Path, "clients", names)
+	}
 	if d.Users != nil && schema.HasSwap(*d.Users) {
 		x.add("swap-on-device", schema.DeviceUsers.Of(x.res(), x.r.Host).Path, "device", d.Path)
 	}

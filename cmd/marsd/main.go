@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"runtime/debug"
 
 	"github.com/spf13/cobra"
 
@@ -14,7 +15,11 @@ import (
 	"mars/cmd/internal/settings"
 )
 
+// maxThreads replaces the limit of 10,000 of Go. Each resource can hold several threads while its disk is stalled.
+const maxThreads = 100_000
+
 func main() {
+	debug.SetMaxThreads(maxThreads)
 	if err := newCommand().Execute(); err != nil {
 		fmt.Fprintln(os.Stderr, "marsd:", err)
 		os.Exit(1)

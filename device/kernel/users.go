@@ -89,8 +89,9 @@ func (u Users) String() string {
 type files struct {
 	sys, proc, dev string
 
-	exe       string   // this program
-	claimants sync.Map // PIDs of our claimants, which do not count as users
+	exe         string   // this program
+	claimants   sync.Map // PIDs of our claimants, which do not count as users
+	loopSources sync.Map // *loopSource, by the name of the loop device
 }
 
 func kernelFiles() *files {
@@ -248,14 +249,6 @@ func (f *files) stores(d disk, path string) bool {
 		holder, err := f.disk(name)
 		return err == nil && f.stores(holder, path)
 	})
-}
-
-func (f *files) loops(disks []disk, out map[string]*Users) {
-	for loop, backing := range f.backings() {
-		if d := f.diskOf(backing, disks); d != nil {
-			out[d.name].Holders = append(out[d.name].Holders, loop)
-		}
-	}
 }
 
 // backings lists the loop devices with their backing files.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -165,6 +166,15 @@ func TestRealUsers(t *testing.T) {
 	}
 	if dev, err = os.Open(node); err == nil {
 		opened(dev)
+		lock, err := fuse.makeLoop(node, 4096, false) // as the kubelet does, at a path that marsd cannot see
+		if err := errors.Join(err, os.Remove(node)); err != nil {
+			t.Fatal(err)
+		}
+		if u := f.Users([]string{loop})[loop]; !slices.Contains(u.Holders, lock) {
+			t.Errorf("%s lies on the device, users: %s", lock, u)
+		}
+		fuse.freeLoop(lock)
+		testutil.WaitFor(t, testutil.Patience, "the device has no user", func() bool { return f.Users([]string{loop})[loop].Count() == 0 })
 	} else {
 		t.Log("no device nodes here: ", err)
 	}

@@ -183,6 +183,7 @@ func (c *conn) delegate(r command, reserved int64) {
 // serve executes the request. It runs in a worker.
 func (j readJob) serve() {
 	c, r := j.c, j.r
+	defer c.exp.dev.TakeReadSlot().Free()
 	switch r.cmd {
 	case nbdproto.CmdBlockStatus:
 		c.serveStatus(r, j.ticket)

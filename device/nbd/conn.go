@@ -27,7 +27,8 @@ type conn struct {
 	user     request.User // not counted for the kernel: it is connected whether or not the block device is open
 	log      *slog.Logger
 
-	kernelConn *KernelConn // set for a connection of the kernel's NBD driver (Server.ServeKernel), nil for others
+	unregister func(mayReturn bool) // see request.Users.Register; nil: the client is not registered
+	kernelConn *KernelConn          // set for a connection of the kernel's NBD driver (Server.ServeKernel), nil for others
 
 	received []byte                 // what the process that served it before has read and not answered
 	handed   atomic.Pointer[Handed] // set if another process continues to serve it
@@ -76,6 +77,14 @@ func (c *conn) host() string {
 		}
 	}
 	return ""
+}
+
+// mayReturn reports whether the client of an ended connection can still regard the device as open. On a unix socket that
+// is so if the server has ended the connection. A network can also end it.
+func (c *conn) mayReturn() bool {
+	c.stopMu.Lock()
+	defer c.stopMu.Unlock()
+	return !c.batch.disc && (c.user.PID == 0 || c.stopping.Load() || c.handingOver)
 }
 
 // find, attach and list implement directory for the handshake.

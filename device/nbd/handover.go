@@ -168,7 +168,12 @@ func (s *Server) serveNegotiated(nc net.Conn, l *listener, prepare func(*conn)) 
 	c.log = s.log.With(keyConn, c.id, keyPeer, c.peer, keyExport, e.Name)
 	s.conns[c], e.conns[c] = struct{}{}, struct{}{}
 	s.wg.Go(func() {
-		c.err = c.transmit(nil)
+		if c.kernelConn == nil {
+			c.unregister, c.err = e.dev.Register(c.user)
+		}
+		if c.err == nil {
+			c.err = c.transmit(nil)
+		}
 		nc.Close()
 		s.detach(c, e)
 		s.mu.Lock()

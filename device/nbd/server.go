@@ -1,6 +1,7 @@
 package nbd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -187,10 +188,14 @@ func (s *Server) attach(c *conn, name string) (*export, error) {
 		e.conns[c] = struct{}{}
 		c.listener.handshakes.Remove(c)
 	})
-	if refused != nil {
-		return nil, refused
+	if err := cmp.Or(refused, err); err != nil {
+		return nil, err
 	}
-	return e, err
+	if c.unregister, err = e.dev.Register(c.user); err != nil {
+		s.detach(c, e)
+		return nil, fmt.Errorf("export %q: %w for this client: %v", e.Name, ErrUnknownExport, err)
+	}
+	return e, nil
 }
 
 // find returns the export that a client gets for name, without connecting to it.
@@ -252,6 +257,9 @@ func (s *Server) defaultExport() (string, error) {
 
 // detach ends attach: c no longer counts as connected to e.
 func (s *Server) detach(c *conn, e *export) {
+	if c.unregister != nil {
+		c.unregister(c.mayReturn())
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e.dev.Release(&c.user)

@@ -25,7 +25,7 @@ func (c *conn) serveStatus(r command, ticket request.Ticket) {
 	room, left := c.statusRoom(), c.contexts.count()
 	b := getBuffer(int(room))
 	for id, name := range c.contexts.all {
-		list, err := c.exp.extents(name, r)
+		list, err := c.exp.sectorExtents(name, r)
 		if err != nil {
 			b.n = 0
 			putError(b, c.structured, r.handle, Errno(err), errorText(err.Error()))
@@ -49,12 +49,50 @@ func (e *export) lookUp(context string, dst []Extent, off, end int64, limit int)
 	return nil, fmt.Errorf("export %s has no meta context %s", e.Name, context) // another process has negotiated it
 }
 
+// statusSector is the least unit of block status, in bytes.
+const statusSector = 512
+
+// sectorExtents is extents in whole sectors, except at the ends of the request. Clients like qemu-img round extents to
+// sectors, and would skip data. So a sector with several states counts as data, or as dirty.
+func (e *export) sectorExtents(context string, r command) (list []Extent, err error) {
+	exact, err := e.extents(context, r)
+	var mixed State
+	if strings.HasPrefix(context, nbdproto.ContextDirtyBitmap) {
+		mixed = request.StateDirty
+	}
+	sector, done, end := max(statusSector, int64(e.MinBlock)), int64(r.off), int64(r.off)+int64(r.length)
+	extend := func(to int64, state State) {
+		if k := len(list); to > done && k > 0 && list[k-1].State == state {
+			list[k-1].Len += to - done
+		} else if to > done {
+			list = append(list, Extent{Len: to - done, State: state})
+		}
+		done = max(done, to)
+	}
+	boundary := done
+	for _, x := range exact {
+		if boundary += x.Len; boundary == end {
+			extend(end, x.State)
+		} else {
+			extend(boundary/sector*sector, x.State)
+			extend(min(end, (boundary+sector-1)/sector*sector), mixed)
+		}
+	}
+	return list[:min(len(list), r.maxExtents())], err
+}
+
+// maxExtents returns how many extents the reply to a block status may have for each context.
+func (r command) maxExtents() int {
+	if r.flags&nbdproto.CmdFlagReqOne != 0 {
+		return 1
+	}
+	return maxStatus
+}
+
 // extents returns the state of a range in a meta context, with neighbours of the same state joined.
 func (e *export) extents(context string, r command) ([]Extent, error) {
-	limit, ask := maxStatus, maxStatus
-	if r.flags&nbdproto.CmdFlagReqOne != 0 {
-		limit, ask = 1, 2 // the second extent usually shows where the first one ends
-	}
+	limit := r.maxExtents()
+	ask := min(limit+1, maxStatus) // a second extent usually shows where the first one ends
 	off, end := int64(r.off), int64(r.off)+int64(r.length)
 	var list, part []Extent
 	for range maxLookups {

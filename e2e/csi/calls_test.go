@@ -99,14 +99,22 @@ func (n *node) mount(v *volume) error {
 	if err != nil {
 		return err
 	}
-	return errorOf(n.NodePublishVolume(ctx, &csi.NodePublishVolumeRequest{
-		VolumeId: v.Name, StagingTargetPath: n.staging(v), TargetPath: n.target(v), VolumeCapability: use,
+	return n.publish(v)
+}
+
+func (n *node) publish(v *volume) error {
+	return errorOf(n.NodePublishVolume(n.cluster.t.Context(), &csi.NodePublishVolumeRequest{
+		VolumeId: v.Name, StagingTargetPath: n.staging(v), TargetPath: n.target(v), VolumeCapability: v.VolumeCapabilities[0],
 	}))
+}
+
+func (n *node) unpublish(v *volume) error {
+	return errorOf(n.NodeUnpublishVolume(n.cluster.t.Context(), &csi.NodeUnpublishVolumeRequest{VolumeId: v.Name, TargetPath: n.target(v)}))
 }
 
 func (n *node) unmount(v *volume) error {
 	ctx := n.cluster.t.Context()
-	if _, err := n.NodeUnpublishVolume(ctx, &csi.NodeUnpublishVolumeRequest{VolumeId: v.Name, TargetPath: n.target(v)}); err != nil {
+	if err := n.unpublish(v); err != nil {
 		return err
 	}
 	return errorOf(n.NodeUnstageVolume(ctx, &csi.NodeUnstageVolumeRequest{VolumeId: v.Name, StagingTargetPath: n.staging(v)}))

@@ -78,7 +78,8 @@ func TestKubernetes(t *testing.T) {
 		name string
 		run  func()
 	}{
-		{"install", l.install}, {"move", l.move}, {"raw block", l.rawBlock}, {"grow", l.grow}, {"restore", l.restore},
+		{"install", l.install}, {"move", l.move}, {"restart marsd", l.restartMarsd}, {"drain", l.drain},
+		{"grow", l.grow}, {"restore", l.restore},
 		{"restart the driver", l.restartDriver}, {"fail over", l.failOver}, {"return", l.bringBack}, {"delete", l.deleteAll},
 	} {
 		t.Log(time.Now().Format(time.TimeOnly), step.name)
@@ -112,14 +113,53 @@ func (l *lab) move() {
 	l.run("kubectl delete --wait=false pod/second pvc/data")
 }
 
-func (l *lab) rawBlock() {
-	raw := strings.NewReplacer("volumeMounts", "volumeDevices", "mountPath", "devicePath").Replace
-	l.apply(claim("raw", "storageClassName: mars, volumeMode: Block"), raw(pod("raw", "raw", a)))
-	l.awaitPod("raw", a)
-	l.run("kubectl exec raw -- sh -c 'echo sector | dd of=/data conv=fsync'; kubectl delete pod raw")
-	l.apply(raw(pod("raw", "raw", b)))
-	l.awaitPod("raw", b)
-	l.run("kubectl exec raw -- head -c 6 /data | grep sector; kubectl delete --wait=false pod/raw pvc/raw")
+// writeBoth writes to the file system and to the raw volume of the pod both-0.
+func (l *lab) writeBoth(text string) {
+	l.write("both-0", text)
+	l.run("kubectl exec both-0 -- sh -c 'echo " + text + " | dd of=/raw conv=fsync'")
+}
+
+func (l *lab) wantBoth(node, text string) {
+	l.wantContent("both-0", node, text)
+	l.run("kubectl exec both-0 -- head -n 1 /raw | grep -x " + text)
+}
+
+// restartMarsd starts a second pod on volumes that stay staged. The first one has lost its FUSE devices with marsd.
+func (l *lab) restartMarsd() {
+	spec := strings.NewReplacer("volumeMounts:", "volumeDevices: [{name: raw, devicePath: /raw}], volumeMounts:",
+		"volumes: [", "volumes: [{name: raw, persistentVolumeClaim: {claimName: raw}}, ").Replace(podSpec("files", a))
+	l.apply(claim("files", "storageClassName: mars"), claim("raw", "storageClassName: mars, volumeMode: Block"),
+		`{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: both}, spec: {selector: {matchLabels: {app: both}},
+  template: {metadata: {labels: {app: both}}, spec: `+spec+"}}}")
+	l.awaitPod("both-0", a)
+	l.writeBoth("first")
+	l.await(marsadm(a)+"view-device-opened "+l.volumeOf("raw")+" | grep -x 1", "") // the loop device of the kubelet
+	l.run("kubectl -n mars delete " + marsdOf(a))
+	l.await("kubectl -n mars wait --for=condition=Ready --timeout=20s "+marsdOf(a), "")
+	l.apply("{apiVersion: v1, kind: Pod, metadata: {name: beside}, spec: " + spec + "}")
+	l.wantContent("beside", a, "first")
+	l.run("kubectl exec beside -- head -n 1 /raw | grep -x first; kubectl delete --timeout=4m pod both-0")
+	l.wantBoth(a, "first")
+	l.run("kubectl delete --timeout=4m pod beside")
+	l.writeBoth("second")
+}
+
+// drain switches the drained node off without a taint, and starts the pod only afterwards.
+func (l *lab) drain() {
+	l.run("kubectl taint node " + b + " later=1:NoSchedule; kubectl drain --ignore-daemonsets --delete-emptydir-data " + a)
+	for _, name := range []string{"files", "raw"} {
+		l.await(marsadm(a)+"view-get-primary "+l.volumeOf(name), "b_lab")
+	}
+	l.kill(a)
+	l.run("kubectl taint node " + b + " later-")
+	l.wantBoth(b, "second")
+	l.writeBoth("third")
+	l.boot(a)
+	l.run("kubectl uncordon " + a)
+	l.await(marsadm(a)+"wait-cluster; kubectl get -o jsonpath='<{.spec.taints}>' node/"+a, "<>")
+	l.run("kubectl delete pod both-0")
+	l.wantBoth(a, "third")
+	l.run("kubectl delete --wait=false statefulset/both pvc/files pvc/raw")
 }
 
 // grow moves the pod, because a FUSE device does not grow while it is mounted.
@@ -184,7 +224,7 @@ func (l *lab) bringBack() {
 }
 
 func (l *lab) deleteAll() {
-	const files = `echo "<$(find */lib/mars/pool */lib/mars/tree/resource-* -type f ! -name disk 2>/dev/null
+	const files = `echo "<$(find */lib/mars/pool */lib/mars/tree/resource-* -type f ! -name disk ! -name 'discarded-log-*' 2>/dev/null
 		find */lib/mars/tree/userspace -lname '{*')>"`
 	l.await(files, "pvc-")
 	l.run("kubectl delete --timeout=4m statefulset/db pvc/db")

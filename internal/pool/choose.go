@@ -12,6 +12,7 @@ import (
 // Request describes the replicas that need pools.
 type Request struct {
 	Size      int64
+	Block     int64 // logical block size of the device; 0: that of its first disk
 	Copies    int
 	Pool      string   // "": any
 	Nodes     []string // each gets a replica; at most Copies

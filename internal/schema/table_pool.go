@@ -40,6 +40,7 @@ type PoolState struct {
 // Placement has the replicas of a resource that are in pools.
 type Placement struct {
 	Size     int64           `json:"size,omitempty"`    // with which the resource begins
+	Block    int64           `json:"block,omitempty"`   // logical block size; 0: that of the disk of the creator
 	FirstLog int             `json:"log,omitempty"`     // number of the log that begins with zeroes on all disks
 	Creator  string          `json:"creator,omitempty"` // ID of the replica that creates the resource
 	Pool     string          `json:"pool,omitempty"`    // the name that was asked for

@@ -16,7 +16,7 @@ metadata: {name: marsd}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: marsd}
 subjects: [{kind: ServiceAccount, name: marsd, namespace: mars}]
 ---
-# The node service reads whether another node is out of service.
+# The node service reads whether a node is drained or out of service.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: mars-node}
@@ -33,7 +33,7 @@ metadata: {name: mars-node}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: mars-node}
 subjects: [{kind: ServiceAccount, name: mars-node, namespace: mars}]
 ---
-# The controller reads the annotations of claims. The other rights are for the provisioner and the resizer.
+# The controller reads claims, nodes and pending pods to place volumes. The other rights are for the sidecars.
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: mars-controller}
@@ -46,6 +46,7 @@ rules:
   - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get, list, watch, update]}
   - {apiGroups: [""], resources: [persistentvolumeclaims/status], verbs: [patch]}
   - {apiGroups: [""], resources: [nodes], verbs: [get, list, watch]}
+  - {apiGroups: [""], resources: [pods], verbs: [list]}
   - {apiGroups: [""], resources: [events], verbs: [create, patch]}
   - {apiGroups: [storage.k8s.io], resources: [storageclasses, csinodes, volumeattributesclasses], verbs: [get, list, watch]}
 ---

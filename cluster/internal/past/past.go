@@ -25,6 +25,9 @@ import (
 
 // Config connects a Past with its node.
 type Config struct {
+	// BeforeRewind is called before a rewind changes the content. An error ends the rewind.
+	BeforeRewind func() error
+
 	Store *snapshot.Store
 	Now   func() time.Time
 	Peer  func(name string) *transport.Peer // nil: it is not known

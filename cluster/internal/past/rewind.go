@@ -226,6 +226,9 @@ func (w *rewinder) rewind(
 	if result, err = w.confirm(ctx, result, r.Order != schema.OrderRewind); err != nil {
 		return result, err
 	}
+	if err := w.cfg.BeforeRewind(); err != nil {
+		return result, err
+	}
 	wasOpen, prefix := w.Unfinished(), snapshot.BeginRewind
 	if wasOpen {
 		result.Before, prefix = "", snapshot.ContinueRewind // the present content is a mixture

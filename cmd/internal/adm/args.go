@@ -57,6 +57,8 @@ var globalOptions = []option{
 	{name: "ignore-sync", arity: noValue, help: "primary: other members need not have finished their sync"},
 	{name: "max-loss", arity: oneValue, value: "SECONDS", samples: []string{"0", "10s", "1m"},
 		help: "failover: refuse if the known loss spans a longer time (no limit)"},
+	{name: "admit-clients", arity: noValue, help: "failover: the NBD clients of the old primary are stopped, so admit their addresses",
+		only: []string{"failover"}},
 	{name: "keep-content", arity: noValue, help: "resize: the new part keeps what the disk of the primary has there, " +
 		"and the other members copy it; rewind: end an interrupted one as it is"},
 	{name: "from-resource", arity: oneValue, value: "OTHER",

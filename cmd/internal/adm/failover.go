@@ -22,6 +22,7 @@ func init() {
 		"Of several resources (a comma list, or all) all are checked before one changes. " +
 		"--max-loss=10s refuses if the known loss spans more than 10 seconds; --dry-run only tells. " +
 		"--force passes over a primary that answers. " +
+		"NBD clients of the old primary are refused if writes can be lost; if you have stopped them, add --admit-clients. " +
 		"Separate resources have no common write order: see add-volume. Volumes that this node lacks leave the resource; " +
 		"that is refused with --max-loss, and needs --force if a member that answers has them.",
 		"marsadm failover r0 --max-loss=10s"}
@@ -51,7 +52,7 @@ func failover(ctx context.Context, s *session, args []string) error {
 		return err
 	}
 	result, err := s.client().Failover(ctx, list,
-		admin.FailoverOptions{Options: s.options(), MaxLoss: s.opt.maxLoss.limit})
+		admin.FailoverOptions{Options: s.options(), MaxLoss: s.opt.maxLoss.limit, AdmitClients: s.opt.admitClients})
 	if s.result != nil {
 		s.result.Failover = failoverJSON(result.Resources)
 	}

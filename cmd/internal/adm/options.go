@@ -29,6 +29,7 @@ type options struct {
 	dryRun               bool
 	verbose              int
 	noWait               bool
+	admitClients         bool
 	maxLoss              optionalSeconds
 	ignoreSync           bool
 	full                 bool
@@ -88,6 +89,7 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.Lookup("verbose").NoOptDefVal = "+1"
 	fs.BoolVar(&o.noWait, "no-wait", false, "")
 	fs.BoolVar(&o.ignoreSync, "ignore-sync", false, "")
+	fs.BoolVar(&o.admitClients, "admit-clients", false, "")
 	fs.Var(&o.maxLoss, "max-loss", "")
 	fs.BoolVar(&o.full, "full", false, "")
 	fs.BoolVar(&o.repair, "repair", false, "")

@@ -77,7 +77,7 @@ func groups() []group {
 		{"Cluster", slices.Concat(clusterVerbs(), admissionVerbs(), secretVerbs(), mergeVerbs())},
 		{"Resources", slices.Concat(resourceVerbs(), volumeVerbs(), poolVerbs(), guestVerbs())},
 		{"Switches", switchVerbs()},
-		{"Roles", append(failoverVerbs(), roleVerbs()...)},
+		{"Roles", slices.Concat(failoverVerbs(), roleVerbs(), clientVerbs())},
 		{"Consistency and size", slices.Concat(dataVerbs(), verifyVerbs(), consistentVerbs(), diskErrorVerbs())},
 		{"Snapshots", snapshotVerbs()},
 		{"The past", pastVerbs()},

@@ -134,12 +134,13 @@ func (n *node) running() bool {
 
 func (n *node) pid() int { return n.cmd.Process.Pid }
 
-// kill ends the daemon by SIGKILL.
+// kill ends the daemon by SIGKILL. As after a power cut, the node has no sockets and no clients afterwards.
 func (n *node) kill() {
 	if n.running() {
 		_ = n.cmd.Process.Kill()
 		<-n.done
 	}
+	_ = os.RemoveAll(n.nbdDir())
 }
 
 // stop ends the daemon by SIGTERM, or by SIGKILL if that takes longer than timeout.

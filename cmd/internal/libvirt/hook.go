@@ -41,7 +41,8 @@ func (h Hook) Run(ctx context.Context, operation string, definition io.Reader) e
 	}
 	if operation == "migrate" { // on the target host
 		return fmt.Errorf("live migration is not supported, because only one host can open %s: "+
-			"shut the guest down, and start it on the other host", disks[0].path)
+			"shut the guest down, and start it on the other host. "+
+			"To copy only the definition, use virsh dumpxml and virsh define instead of virsh migrate --offline", disks[0].path)
 	}
 	err = h.prepare(ctx, disks)
 	if e, ok := errors.AsType[*admin.Error](err); ok && e.Hint != "" {
@@ -50,31 +51,52 @@ func (h Hook) Run(ctx context.Context, operation string, definition io.Reader) e
 	return err
 }
 
-// disksOf returns the disks that need the primary role. Snapshots do not.
+// image is a disk of a guest, or an image in its backing chain.
+type image struct {
+	Source struct {
+		Dev  string `xml:"dev,attr"`
+		File string `xml:"file,attr"`
+		Host struct {
+			Socket string `xml:"socket,attr"`
+		} `xml:"host"`
+	} `xml:"source"`
+	Backing *image `xml:"backingStore"`
+}
+
+// disksOf returns the disks that need the primary role. It refuses a guest that writes to an overlay of such a disk.
 func (h Hook) disksOf(definition io.Reader) (disks []disk, err error) {
 	var guest struct {
-		Sources []struct {
-			Dev  string `xml:"dev,attr"`
-			File string `xml:"file,attr"`
-			Host struct {
-				Socket string `xml:"socket,attr"`
-			} `xml:"host"`
-		} `xml:"devices>disk>source"`
+		Images []image `xml:"devices>disk"`
 	}
 	if err := xml.NewDecoder(definition).Decode(&guest); err != nil {
 		return nil, fmt.Errorf("read the definition of the guest: %w", err)
 	}
-	for _, s := range guest.Sources {
-		path, dir := cmp.Or(s.Dev, s.File), h.DeviceDir
-		if path == "" {
-			path, dir = s.Host.Socket, h.SocketDir
+	for _, top := range guest.Images {
+		d, replicated := h.diskOf(top)
+		if replicated {
+			disks = append(disks, d)
 		}
-		if name := filepath.Base(path); filepath.Dir(path) == filepath.Clean(dir) && !strings.Contains(name, "@") {
-			resource, _, _ := strings.Cut(name, ".") // before the volume, or the suffix of a socket
-			disks = append(disks, disk{resource, path})
+		for below := top.Backing; below != nil; below = below.Backing {
+			if base, ok := h.diskOf(*below); ok && replicated {
+				disks = append(disks, base)
+			} else if ok {
+				return nil, fmt.Errorf("the guest would write to the overlay %s, which is not replicated: "+
+					"merge it into %s with qemu-img commit, and make that the source of the disk", d.path, base.path)
+			}
 		}
 	}
 	return disks, nil
+}
+
+// diskOf reports whether an image is the device or the socket of a resource. A snapshot is none.
+func (h Hook) diskOf(i image) (d disk, ok bool) {
+	path, dir := cmp.Or(i.Source.Dev, i.Source.File), h.DeviceDir
+	if path == "" {
+		path, dir = i.Source.Host.Socket, h.SocketDir
+	}
+	name := filepath.Base(path)
+	resource, _, _ := strings.Cut(name, ".") // before the volume, or the suffix of a socket
+	return disk{resource, path}, filepath.Dir(path) == filepath.Clean(dir) && !strings.Contains(name, "@")
 }
 
 func (h Hook) prepare(ctx context.Context, disks []disk) error {

@@ -1,6 +1,10 @@
 package libvirt
 
 import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -35,4 +39,43 @@ func TestDisks(t *testing.T) {
 	if h.Run(t.Context(), "prepare", strings.NewReader("<domain><dev")) == nil {
 		t.Error("a broken definition is accepted")
 	}
+}
+
+// TestOverlay: a guest is refused if its writes would stay in an overlay above a resource.
+func TestOverlay(t *testing.T) {
+	const chain = `<source file='/vm/top'/><backingStore><source file='/vm/middle'/><backingStore><source dev='%s'/></backingStore></backingStore>`
+	h := Hook{DeviceDir: "/dev/mars", SocketDir: "/run/mars"}
+	for base, refused := range map[string]bool{"/dev/mars/r0": true, "/dev/mars/r0@base": false, "/dev/vg/base": false} {
+		err := h.Run(t.Context(), "prepare", guestWith(fmt.Sprintf(chain, base)))
+		if refused != (err != nil) || refused && !strings.Contains(err.Error(), "overlay /vm/top") {
+			t.Errorf("%s: %v", base, err)
+		}
+	}
+}
+
+// TestScriptWithoutMarsd: a marsd that cannot start stops only the start and the migration of guests with MARS disks.
+func TestScriptWithoutMarsd(t *testing.T) {
+	settings := filepath.Join(t.TempDir(), "marsd.conf")
+	text, err := os.ReadFile("../../../packaging/libvirt/mars")
+	if err != nil {
+		t.Fatal(err)
+	}
+	script := strings.NewReplacer("/usr/sbin/marsd", "/no/marsd", "/etc/mars/marsd.conf", settings).Replace(string(text))
+	check := func(source string, ours bool) {
+		for _, operation := range []string{"prepare", "migrate", "reconnect", "started"} {
+			cmd := exec.Command("sh", "-c", script, "hook", "guest", operation)
+			cmd.Stdin = strings.NewReader("<domain><title>not on /dev/mars/r0</title>\n<source " + source + "/></domain>")
+			out, err := cmd.CombinedOutput()
+			if fails := ours && (operation == "prepare" || operation == "migrate"); fails != (err != nil) || fails != (len(out) > 0) {
+				t.Errorf("%s with %s: %v, %s", operation, source, err, out)
+			}
+		}
+	}
+	check("dev='/dev//mars/r0'", true)
+	check("dev='/dev/marshal/r0'", false)
+	if err := os.WriteFile(settings, []byte("\ufeff--NBD_DIR: \"/srv/my sockets/\" # ours\r\n#dev-dir = /dev/vg\r\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	check(`socket="/srv/my sockets/r0.sock"`, true)
+	check("dev='/dev/vg/r0'", false)
 }

@@ -100,6 +100,7 @@ func (s *Settings) nodeFlags(f *pflag.FlagSet) {
 func (s *Settings) nbdFlags(f *pflag.FlagSet) {
 	c, k := &s.Node, &s.Kernel
 	f.StringVar(&c.NBDDir, "nbd-dir", c.NBDDir, "directory for the unix socket of each device")
+	f.Var(&groupValue{id: &c.NBDGroup}, "nbd-group", "group whose members may read and write all sockets in --nbd-dir (none)")
 	f.StringVar(&c.NBDTCP, "nbd-tcp", c.NBDTCP,
 		"ADDR:PORT on which all devices are served as well, for NBD clients on other machines (off)")
 	f.StringVar(&c.NBDDefaultExport, "nbd-default-export", "",

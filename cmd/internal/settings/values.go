@@ -1,9 +1,11 @@
 package settings
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"net"
+	"os/user"
 	"path"
 	"slices"
 	"strconv"
@@ -32,6 +34,27 @@ func (v *durationValue) Set(s string) error {
 }
 func (v *durationValue) String() string { return input.FormatDuration(time.Duration(*v)) }
 func (v *durationValue) Type() string   { return "duration" }
+
+// groupValue is a flag for a group of users, by name or number.
+type groupValue struct {
+	id   *int
+	name string
+}
+
+func (v *groupValue) Set(s string) error {
+	number := cmp.Or(s, "0")
+	if g, err := user.LookupGroup(s); err == nil {
+		number = g.Gid
+	}
+	id, err := strconv.ParseUint(number, 10, 31)
+	if err != nil {
+		return fmt.Errorf("there is no group %q; give a name from /etc/group, or a number", s)
+	}
+	*v.id, v.name = int(id), s
+	return nil
+}
+func (v *groupValue) String() string { return v.name }
+func (v *groupValue) Type() string   { return "string" }
 
 // secretValue is the flag for the file of the cluster secret. It wins over a secret in MARS_SECRET.
 type secretValue struct{ node *cluster.Config }

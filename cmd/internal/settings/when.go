@@ -9,6 +9,7 @@ var When = map[string]string{
 	"gossip":                       "UDP is blocked, or gossip is not wanted",
 	"log-connections":              "a long, fast line is not used fully",
 	"nbd-dir":                      "programs look for the sockets elsewhere",
+	"nbd-group":                    "a client does not run as root, like QEMU under libvirt",
 	"nbd-tcp":                      "clients on other machines use the devices",
 	"nbd-default-export":           "such clients name no export, and the cluster has several resources",
 	"nbd-tls":                      "a client cannot speak TLS, and the network is safe",

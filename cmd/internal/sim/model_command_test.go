@@ -118,6 +118,7 @@ func (m *model) start(n *node, killAt int, args []string) *command {
 		begin(m, c)
 	}
 	m.commands = append(m.commands, c)
+	m.clients.begin(c)
 	n.provideDisks(args)
 	n.doomed.Store(int64(killAt))
 	m.w.work.Go(func() {

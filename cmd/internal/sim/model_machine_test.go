@@ -29,11 +29,12 @@ const (
 
 // modelDevice is a device that no client keeps open.
 type modelDevice struct {
-	n      *node
-	inc    *incarnation
-	eng    *device.Engine
-	closed atomic.Bool
-	seen   bool // the model has read it
+	n       *node
+	inc     *incarnation
+	eng     *device.Engine
+	clients device.ClientRegistry
+	closed  atomic.Bool
+	seen    bool // the model has read it
 }
 
 // openModelDevice is Config.OpenExport. The device of the first volume stands for all.

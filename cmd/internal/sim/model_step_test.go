@@ -76,17 +76,21 @@ func (m *model) write(deviceName string, first, count int64) {
 			continue
 		}
 		l, waits := m.heads[n].layout, m.flushWaits(n)
-		off := first * blockSize % l.SizeOf(name)
+		off, written := first*blockSize%l.SizeOf(name), int64(-1)
 		for p := range l.PiecesOf(name, off, min(count*blockSize, l.SizeOf(name)-off)) {
 			for data := range slices.Chunk(blocksOf(m.unique("write "), p.Len/blockSize), maxWrite) {
 				if head := m.heads[n]; d.write(p.Addr, data) == nil {
-					m.heads[n] = m.addVersion(head.with(p.Addr, data), head)
+					m.heads[n], written = m.addVersion(head.with(p.Addr, data), head), p.Addr
 				}
 				p.Addr += maxWrite
 			}
 		}
-		if d.flush() && waits {
+		flushed := d.flush()
+		if flushed && waits {
 			m.confirmed = m.heads[n]
+		}
+		if flushed && written >= 0 && m.device(n) == d {
+			m.addClient(d, written)
 		}
 	}
 }

@@ -34,6 +34,7 @@ type model struct {
 	rotten     map[int64]bool // addresses of blocks that a disk has corrupted; the past can have them
 	corruption *corruption    // that is not repaired yet; nil: none
 	assets     map[asset]*assetState
+	clients    clientModel
 	commands   []*command // that run, or can still have an effect
 	machines   map[*node]*machineState
 	hint       string // the command that the last command has advised with its refusal, as a step; "": none
@@ -128,6 +129,7 @@ func (m *model) observeDevice(d *modelDevice) {
 	if !d.seen {
 		d.seen = true
 		m.adopt(d.n, now)
+		m.checkClients(d, now)
 		return
 	}
 	head := m.heads[d.n]

@@ -185,7 +185,7 @@ func drawFailover(d drawer) string {
 	p, n := d.primary().name, d.secondary()
 	switch d.rng.IntN(6) {
 	case 0:
-		return n + ": failover r"
+		return n + ": failover r" + d.pick("", " --admit-clients")
 	case 2:
 		return fmt.Sprintf("%s %s\n%s\nfail-over %s", d.pick("fill", "hide"), p, d.write(), n)
 	case 1: // both sides write

@@ -77,6 +77,7 @@ func init() { // the functions refer to the table
 			return d.primary().name + ": set-resource-traffic-limit r " + d.pick("log", "sync") + " 16"
 		}},
 		"set-connect-pref-list": {weight: 1, draw: func(d drawer) string { return d.member() + ": set-connect-pref-list r " + d.member() }},
+		"admit-clients":         onMember(1, ": admit-clients r"),
 		"clear-disk-error":      onMember(1, ": clear-disk-error r"),
 
 		"cron": onMember(2, ": cron"), "log-rotate": onMember(1, ": log-rotate r"),

@@ -12,7 +12,8 @@ type Device struct {
 	Users
 
 	backend  Backend
-	paced    PacedBackend // nil if the backend does not throttle
+	paced    PacedBackend  // nil if the backend does not throttle
+	ownReads chan struct{} // see TakeReadSlot
 	inflight gauge
 	writes   latency.Histogram // time to answer ops without FUA
 	flushes  latency.Histogram // time to answer flushes and ops with FUA
@@ -21,7 +22,7 @@ type Device struct {
 // NewDevice returns a device without users.
 func NewDevice(b Backend) *Device {
 	paced, _ := b.(PacedBackend)
-	return &Device{backend: b, paced: paced}
+	return &Device{backend: b, paced: paced, ownReads: make(chan struct{}, ownReadSlots)}
 }
 
 // shared is the result of Device.Shared.

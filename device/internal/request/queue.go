@@ -164,7 +164,7 @@ func (q *Queue) expect(w *Wait) {
 // the caller delegates the read.
 func (q *Queue) Read(p []byte, off int64) (done bool, err error) {
 	if q.inline.singleRequest() { // nothing else can wait, so a worker would only cost its wake-up
-		return true, q.dev.backend.ReadAt(p, off)
+		return true, q.dev.ReadAt(p, off)
 	}
 	return q.dev.backend.TryReadAt(p, off)
 }

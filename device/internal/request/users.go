@@ -11,11 +11,20 @@ type User struct {
 	Host string // address without a port, if PID is 0
 }
 
+// Registry remembers clients beyond their connections; see device.ClientRegistry.
+type Registry interface {
+	Admit(pid int, address string) error
+	Release(pid int, address string, mayReturn bool)
+	Absent() int
+}
+
 // maxKnownClients is the maximum of clients that a device remembers.
 const maxKnownClients = 4096
 
 // Users are the connections that have a device open. The zero value has none, and admits all clients.
 type Users struct {
+	Registry Registry // nil: none. It is set before the first connection.
+
 	mu       sync.Mutex
 	open     map[*User]struct{}
 	known    map[User]bool // clients that have had the device open
@@ -66,8 +75,29 @@ func (s *Users) Release(u *User) {
 	delete(s.open, u)
 }
 
-// OpenCount returns the number of connections, without those of the process exceptPID (0: none).
-func (s *Users) OpenCount(exceptPID int) (n int) {
+// Register asks the registry whether u may have the device. Unless it fails, unregister has to follow. Both can wait for
+// a disk.
+func (s *Users) Register(u User) (unregister func(mayReturn bool), err error) {
+	if s.Registry == nil {
+		return func(bool) {}, nil
+	}
+	if err := s.Registry.Admit(u.PID, u.Host); err != nil {
+		return nil, err
+	}
+	return func(mayReturn bool) { s.Registry.Release(u.PID, u.Host, mayReturn) }, nil
+}
+
+// OpenCount returns the number of connections and absent clients, without the connections of the process exceptPID
+// (0: none).
+func (s *Users) OpenCount(exceptPID int) int {
+	n := s.connections(exceptPID) // first, because a client is absent before its connection is released
+	if s.Registry != nil {
+		n += s.Registry.Absent()
+	}
+	return n
+}
+
+func (s *Users) connections(exceptPID int) (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for u := range s.open {

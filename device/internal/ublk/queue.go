@@ -17,11 +17,11 @@ import (
 // queue serves one queue of the kernel. Each tag has a descriptor and a buffer. A completion in the ring passes them to
 // this process, and the answer passes them back. One system call sends the answers of a batch and waits for the next.
 type queue struct {
-	ctx     context.Context
-	backend request.Backend
-	info    deviceInfo
-	fd      int
-	number  uint16
+	ctx    context.Context
+	dev    *request.Device
+	info   deviceInfo
+	fd     int
+	number uint16
 
 	ring        *ring
 	shared      []byte // the memory of descriptors
@@ -39,7 +39,7 @@ type queue struct {
 const mailTag = maxDepth
 
 func newQueue(ctx context.Context, dev *request.Device, info deviceInfo, fd int, number uint16) *queue {
-	q := &queue{ctx: ctx, backend: dev.Backend(), info: info, fd: fd, number: number, mail: mailbox{fd: -1}}
+	q := &queue{ctx: ctx, dev: dev, info: info, fd: fd, number: number, mail: mailbox{fd: -1}}
 	q.batch = dev.NewQueue(q)
 	return q
 }
@@ -162,7 +162,7 @@ func (q *queue) add(tag uint64) {
 	switch kind := d.op & opMask; {
 	case kind == opFlush:
 		q.batch.AddFlush(tag)
-	case op.Len == 0 || op.Off < 0 || op.Len > q.backend.Size()-op.Off:
+	case op.Len == 0 || op.Off < 0 || op.Len > q.dev.Backend().Size()-op.Off:
 		q.Answer(tag, unix.EINVAL)
 	case kind == opRead:
 		q.reads = append(q.reads, tag)
@@ -202,7 +202,7 @@ func (q *queue) read(tag uint64, p []byte, off int64) {
 	ticket := q.batch.Delegate()
 	q.awaited++
 	q.readers.Go(func() {
-		err := q.backend.ReadAt(p, off)
+		err := q.dev.ReadAt(p, off)
 		ticket.Done()
 		q.mail.post(err, tag)
 	})

@@ -19,7 +19,8 @@ import (
 
 // FailoverOptions are the options of Failover.
 type FailoverOptions struct {
-	MaxLoss *time.Duration // nil: no limit
+	MaxLoss      *time.Duration // nil: no limit
+	AdmitClients bool           // a takeover forgets the former clients
 }
 
 // Outcome is the failover of one resource.
@@ -219,7 +220,11 @@ func (f *failover) order(_ context.Context, x *Outcome) error {
 	}
 	f.resumed = nil
 	t, s := x.s.Tree.Snapshot(), x.s
-	return s.Apply(append(rules.PlanResume(t, s.Res, s.Host), rules.PlanTakeover(t, s.Res, s.Host, x.End)...))
+	batch := rules.PlanResume(t, s.Res, s.Host)
+	if f.AdmitClients {
+		batch = append(batch, admitClients(s.Res))
+	}
+	return s.Apply(append(batch, rules.PlanTakeover(t, s.Res, s.Host, x.Failover)...))
 }
 
 // finish waits for the device of a takeover, or makes a handover.

@@ -193,5 +193,6 @@ func awaitRewound(ctx context.Context, s *control.Session) error {
 	if err != nil {
 		return err
 	}
+	warnRefusedClients(s)
 	return awaitFuse(ctx, s)
 }

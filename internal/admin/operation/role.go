@@ -282,6 +282,7 @@ func awaitPrimary(ctx context.Context, s *control.Session) error {
 	if err := awaitFuse(ctx, s); err != nil {
 		return err
 	}
+	warnRefusedClients(s)
 	if missing := rules.MissingSize(s.Tree, s.Res, s.Host); missing != "" && !s.DryRun {
 		s.Warn("%s", missing)
 	}

@@ -177,9 +177,13 @@ func PlanResume(t status.Tree, r symlinktree.Resource, host string) []change.Op 
 	return append(fetch, replay...)
 }
 
-// PlanTakeover designates host, accepts the loss of all writes after end, and lets the services follow.
-func PlanTakeover(t status.Tree, r symlinktree.Resource, host string, end logfile.Position) []change.Op {
-	batch := append(PlanDesignate(t, r, host), change.Set(schema.AcceptLoss.Of(r, host).To(end)))
+// PlanTakeover designates host, accepts the loss of all writes after the end of f, and lets the services follow.
+func PlanTakeover(t status.Tree, r symlinktree.Resource, host string, f Failover) []change.Op {
+	batch := PlanDesignate(t, r, host)
+	if f.KeepsFlushed() {
+		batch = append(batch, change.Set(schema.Lossless.Of(r, host).To(true)))
+	}
+	batch = append(batch, change.Set(schema.AcceptLoss.Of(r, host).To(f.End)))
 	if ServicesMove(t, r) {
 		batch = append(batch, change.Set(schema.SystemdWant.Of(r).To(host)))
 	}

@@ -34,6 +34,8 @@ func CheckRequest(t status.Tree, q pool.Request) error {
 	switch {
 	case q.Size <= minDisk:
 		return refusal.Usage("%d bytes are too few for a resource: more than %d are needed", q.Size, minDisk)
+	case !slices.Contains([]int64{0, 512, 1024, 2048, 4096}, q.Block):
+		return refusal.Usage("the block size %d is none of 512, 1024, 2048 and 4096", q.Block)
 	case q.Copies < 1:
 		return refusal.Usage("a resource needs at least one copy")
 	case q.Copies < len(q.Nodes):
@@ -73,7 +75,7 @@ func ChooseReplicas(offers []pool.Offer, q pool.Request, newID func() string) (l
 // NewPlacement returns the placement of a new resource, or refuses.
 func NewPlacement(t status.Tree, r symlinktree.Resource, q pool.Request,
 	replicas []schema.PlacedReplica) (schema.Placement, error) {
-	p := schema.Placement{Size: q.Size, Creator: replicas[0].ID, Pool: q.Pool, Spread: q.Spread, Replicas: replicas}
+	p := schema.Placement{Size: q.Size, Block: q.Block, Creator: replicas[0].ID, Pool: q.Pool, Spread: q.Spread, Replicas: replicas}
 	if p.FirstLog = firstLog(schema.MaxNr.Of(r).Get(t)); p.FirstLog == 0 {
 		return p, refusal.New("use another name", "its log numbers are used up")
 	}

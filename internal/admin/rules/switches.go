@@ -63,8 +63,12 @@ func CheckUnused(t status.Tree, r symlinktree.Resource, host string, force bool)
 		if u, ok := schema.DeviceUsers.Of(r, host).Lookup(t); ok {
 			users = ": " + u
 		}
-		return refusal.InUse.New(fmt.Sprintf("umount it, disconnect its clients, wait with marsadm wait-umount %s", r),
-			"device is in use on %s (open-count %d)%s", host, v, users)
+		hint := fmt.Sprintf("umount it, disconnect its clients, wait with marsadm wait-umount %s", r)
+		if absent, ok := schema.AbsentClients.Of(r, host).Lookup(t); ok {
+			users += "; disconnected by marsd, and expected to reconnect: " + absent
+			hint = fmt.Sprintf("stop its clients. If a disconnected one will never use the device again: marsadm admit-clients %s", r)
+		}
+		return refusal.InUse.New(hint, "device is in use on %s (open-count %d)%s", host, v, users)
 	}
 	return nil
 }

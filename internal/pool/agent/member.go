@@ -118,7 +118,7 @@ func (r *replica) create(disk rules.Disk, p schema.Placement) error {
 	if err != nil {
 		return err
 	}
-	in := rules.CreateInput{Res: r.s.Res, Host: r.node, Disk: disk, Block: block,
+	in := rules.CreateInput{Res: r.s.Res, Host: r.node, Disk: disk, Block: cmp.Or(p.Block, block),
 		Logs: r.s.Logs().List(string(r.s.Res))}
 	batches, err := rules.PlanCreatePlaced(r.tree.Snapshot(), in, p)
 	for _, batch := range batches {

@@ -3,6 +3,7 @@ package driver
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os/exec"
 	"strings"
@@ -36,7 +37,8 @@ func (a *agent) run(ctx context.Context) {
 		if st, err := a.Admin.NodeStatus(ctx); !st.Joined {
 			return cmp.Or(err, fmt.Errorf("%s has not joined its cluster yet", a.Host))
 		}
-		ended := a.Admin.WatchAnnotations(ctx, func(annotations map[string]string) bool {
+		ofTasks := func(key string) bool { return tasks.starting("")(key) || results.starting("")(key) }
+		ended := a.Admin.WatchSelectedAnnotations(ctx, ofTasks, func(annotations map[string]string) bool {
 			err = cmp.Or(a.dispatch(ctx, annotations), a.sweep(ctx))
 			return err != nil
 		})
@@ -164,6 +166,11 @@ func (a *agent) flushVolume(ctx context.Context, volume string) error {
 	if m == nil {
 		return err
 	}
+	if err := a.checkMount(ctx, volume, m); errors.Is(err, errStale) {
+		return nil // its cache cannot reach the volume any more
+	} else if err != nil {
+		return err
+	}
 	return m.Sync()
 }
 
@@ -197,7 +204,7 @@ func (a *agent) sweep(ctx context.Context) error {
 		return nil
 	}
 	a.swept = time.Now()
-	all, err := stages.all(ctx, a.Admin)
+	all, err := stages.list(ctx, a.Admin, "")
 	for _, s := range all {
 		if s.Host != a.Host {
 			continue

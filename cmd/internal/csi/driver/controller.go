@@ -111,7 +111,12 @@ func (c *controller) DeleteVolume(ctx context.Context, req *csi.DeleteVolumeRequ
 
 // checkNoSnapshots refuses a volume with snapshots, because they read from its disks.
 func (c *controller) checkNoSnapshots(ctx context.Context, volume string) error {
-	all, err := tasks.all(ctx, c.Admin)
+	all, err := tasks.list(ctx, c.Admin, hashedPrefix)
+	if err != nil {
+		return err
+	}
+	clones, err := tasks.list(ctx, c.Admin, sourceTask)
+	maps.Copy(all, clones)
 	maps.DeleteFunc(all, func(_ string, t task) bool { return t.Action != keepSnapshot || t.Volume != volume })
 	if len(all) > 0 {
 		return refused("%s stays until its snapshots are deleted: %s", volume, strings.Join(slices.Sorted(maps.Keys(all)), ", "))
@@ -170,7 +175,7 @@ func (c *controller) deleteResource(ctx context.Context, volume string) error {
 
 // remove deletes a volume with all its records. Its own record is the last one, so that a repeated call finds it.
 func (c *controller) remove(ctx context.Context, volume string) error {
-	if err := c.withdraw(ctx, func(t task) bool { return t.For == volume }); err != nil {
+	if err := c.withdrawCreation(ctx, volume); err != nil {
 		return err
 	}
 	if err := c.deleteResource(ctx, volume); err != nil {
@@ -179,8 +184,8 @@ func (c *controller) remove(ctx context.Context, volume string) error {
 	// Nodes that are down cannot delete their records.
 	err := cmp.Or(
 		formats.delete(ctx, c.Admin, volume),
-		results.deleteFunc(ctx, c.Admin, func(r result) bool { return r.Task.Volume == volume }),
-		stages.deleteFunc(ctx, c.Admin, func(s stage) bool { return s.Volume == volume }))
+		results.deleteAll(ctx, c.Admin, volume+"."),
+		stages.deleteAll(ctx, c.Admin, volume+"."))
 	if err != nil {
 		return err
 	}

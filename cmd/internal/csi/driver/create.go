@@ -3,13 +3,13 @@ package driver
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"mars/cluster/admin"
+	"mars/cmd/internal/csi/kube"
 )
 
 func (c *controller) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error) {
@@ -27,11 +27,11 @@ func (c *controller) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequ
 		return nil, err
 	}
 	if !v.Ready {
-		if err := c.create(ctx, id, v, req.AccessibilityRequirements); err != nil {
+		if err := c.create(ctx, id, v, req); err != nil {
 			return nil, c.abandon(ctx, id, err)
 		}
 	}
-	if err := c.withdraw(ctx, func(t task) bool { return t.For == id }); err != nil {
+	if err := c.withdrawCreation(ctx, id); err != nil {
 		return nil, unfinished(err)
 	}
 	placement, err := c.Admin.Placement(ctx, id)
@@ -49,8 +49,13 @@ func (c *controller) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequ
 }
 
 // unfinished gives an error a code after which the sidecars repeat the call, even if the claim is deleted meanwhile.
-// After most other codes they assume that nothing exists.
-func unfinished(err error) error { return status.Error(codes.Unavailable, statusOf(err).Message()) }
+// After most other codes they assume that nothing exists. nil stays nil.
+func unfinished(err error) error {
+	if err == nil {
+		return nil
+	}
+	return status.Error(codes.Unavailable, statusOf(err).Message())
+}
 
 // abandon removes a volume whose creation has failed, unless it only needs more time. It returns the error of the call.
 func (c *controller) abandon(ctx context.Context, id string, cause error) error {
@@ -109,14 +114,19 @@ func (c *controller) record(ctx context.Context, id string, req *csi.CreateVolum
 	return v, volumes.put(ctx, c.Admin, id, v)
 }
 
+// claimOf returns the claim of a request. It is empty if the request names none.
+func (c *controller) claimOf(ctx context.Context, req *csi.CreateVolumeRequest) (kube.Claim, error) {
+	name := req.Parameters[sidecarPrefix+"pvc/name"]
+	if name == "" {
+		return kube.Claim{}, nil
+	}
+	return c.Platform.Claim(ctx, req.Parameters[sidecarPrefix+"pvc/namespace"], name)
+}
+
 // moment returns the moment of the past that the claim of a request asks for; "" for none.
 func (c *controller) moment(ctx context.Context, req *csi.CreateVolumeRequest) (string, error) {
-	claim := req.Parameters[sidecarPrefix+"pvc/name"]
-	if claim == "" {
-		return "", nil
-	}
-	annotations, err := c.Platform.ClaimAnnotations(ctx, req.Parameters[sidecarPrefix+"pvc/namespace"], claim)
-	at := annotations[MomentKey]
+	claim, err := c.claimOf(ctx, req)
+	at := claim.Metadata.Annotations[MomentKey]
 	switch {
 	case at != "" && req.VolumeContentSource.GetVolume() == nil:
 		return "", invalid("the annotation %s needs another claim as the dataSource", MomentKey)
@@ -142,7 +152,7 @@ func (c *controller) sourceSize(ctx context.Context, from source) (int64, error)
 }
 
 // create takes the steps that make a volume ready. Each of them can be repeated.
-func (c *controller) create(ctx context.Context, id string, v volumeRecord, where *csi.TopologyRequirement) (err error) {
+func (c *controller) create(ctx context.Context, id string, v volumeRecord, req *csi.CreateVolumeRequest) (err error) {
 	if dead := c.deadNodes(ctx, id); len(dead) > 0 { // the next call starts over
 		return status.Errorf(codes.Unavailable, "%s has died during the creation of %s", dead[0], id)
 	}
@@ -151,12 +161,12 @@ func (c *controller) create(ctx context.Context, id string, v volumeRecord, wher
 	case from.Snapshot != "":
 		content, err = c.snapshot(ctx, from.Snapshot)
 	case from.Volume != "":
-		content, err = c.takeSnapshot(ctx, "source-"+id, task{Volume: from.Volume, At: from.At, For: id})
+		content, err = c.takeSnapshot(ctx, sourceTask+id, task{Volume: from.Volume, At: from.At, For: id})
 	}
 	if err != nil {
 		return err
 	}
-	if err := c.provision(ctx, id, v, content.Task.Host, where); err != nil {
+	if err := c.provision(ctx, id, v, content.Task, req); err != nil {
 		return err
 	}
 	if content.Done {
@@ -179,7 +189,7 @@ func (c *controller) fill(ctx context.Context, id string, copies int, t task) er
 		return err
 	}
 	t.Action, t.For = copySnapshot, id
-	if _, err := c.perform(ctx, "copy-"+id, t); err != nil {
+	if _, err := c.perform(ctx, copyTask+id, t); err != nil {
 		return err
 	}
 	if _, err := c.Admin.SetSyncMode(ctx, id, admin.SyncModeOptions{Options: onHolder}); err != nil {
@@ -190,27 +200,6 @@ func (c *controller) fill(ctx context.Context, id string, copies int, t task) er
 		return err
 	}
 	return formats.put(ctx, c.Admin, id, format)
-}
-
-// provision makes the resource. If a node has its content, that node becomes the primary.
-func (c *controller) provision(ctx context.Context, id string, v volumeRecord, holder string, where *csi.TopologyRequirement) error {
-	o := admin.ProvisionOptions{
-		Size: v.Size, Copies: v.Parameters.Copies, Pool: v.Parameters.Pool, Spread: v.Parameters.Spread,
-		Preferred: hostsOf(where.GetPreferred()), Allowed: hostsOf(where.GetRequisite()),
-	}
-	// Only the first one is the node of the pod. The others follow by name, and would fill the nodes unevenly.
-	o.Preferred = o.Preferred[:min(1, len(o.Preferred))]
-	if len(o.Allowed) < o.Copies { // CSI then asks for all of them, and for any further nodes
-		o.Nodes, o.Allowed = o.Allowed, nil
-	}
-	if holder != "" {
-		if len(o.Allowed) > 0 && !slices.Contains(o.Allowed, holder) {
-			return status.Errorf(codes.ResourceExhausted, "the source is on %s, which the StorageClass does not allow", holder)
-		}
-		o.Nodes = append([]string{holder}, slices.DeleteFunc(o.Nodes, func(n string) bool { return n == holder })...)
-	}
-	_, err := c.Admin.Provision(ctx, id, o)
-	return err
 }
 
 // configure sets the sync mode and the retention. Each member keeps the past, because the role moves.
@@ -224,7 +213,7 @@ func (c *controller) configure(ctx context.Context, id string, p parameters) err
 	for _, host := range placement.Nodes {
 		if err == nil && p.Retention.Keep > 0 {
 			t := task{Action: setRetention, Host: host, Volume: id, For: id, Retention: p.Retention}
-			_, err = c.perform(ctx, "retention-"+id+"."+host, t)
+			_, err = c.perform(ctx, retentionTask+id+"."+host, t)
 		}
 	}
 	return err

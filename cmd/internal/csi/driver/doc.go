@@ -10,7 +10,10 @@
 //   - A volume is staged on one node at a time (role.go). A node takes over only from a node that is silent and that
 //     Kubernetes has marked out of service, and only within the loss that the parameters allow.
 //   - A volume with a source cannot be staged before all replicas have its content.
-//   - A volume that has been mounted is never formatted again.
+//   - A pod gets only a working mount of the present device of its volume. A failed call leaves no mount (stage.go).
+//   - Only an empty volume is formatted, and never one that has had a file system (format.go).
+//   - The volumes of a pod share their nodes while these have room (placement.go).
+//   - A drained node hands the roles of its unmounted volumes over (drain.go).
 //   - The driver deletes only the resources and snapshots that it has made.
 //   - No I/O of applications passes through the driver.
 //

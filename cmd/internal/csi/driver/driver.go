@@ -18,6 +18,7 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cmd/internal/build"
+	"mars/cmd/internal/csi/kube"
 	"mars/internal/logkey"
 )
 
@@ -32,8 +33,10 @@ const (
 
 // Platform answers the questions for which CSI has no call. kube.Client implements it.
 type Platform interface {
-	OutOfService(ctx context.Context, node string) (bool, error)
-	ClaimAnnotations(ctx context.Context, namespace, name string) (map[string]string, error)
+	Node(ctx context.Context, name string) (kube.Node, error)
+	Nodes(ctx context.Context) ([]kube.Node, error)
+	Claim(ctx context.Context, namespace, name string) (kube.Claim, error)
+	WaitingPod(ctx context.Context, claim kube.Claim) (kube.Pod, error)
 }
 
 // Driver has what all services need.
@@ -58,6 +61,7 @@ func (d *Driver) ServeNode(ctx context.Context, socket string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	wg.Go(func() { (&agent{Driver: d}).run(ctx) })
+	wg.Go(func() { d.watchDrain(ctx) })
 	return d.serve(ctx, socket, &csi.Node_ServiceDesc, &node{Driver: d})
 }
 
@@ -121,6 +125,12 @@ func statusOf(err error) *status.Status {
 	}
 	if code, ok := adminCodes[admin.CodeOf(err)]; ok {
 		return status.New(code, text)
+	}
+	if errors.Is(err, errStale) {
+		return status.New(codes.FailedPrecondition, text)
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return status.New(codes.DeadlineExceeded, text)
 	}
 	if errors.Is(err, context.Canceled) {
 		return status.New(codes.Canceled, text)

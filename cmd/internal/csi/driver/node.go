@@ -3,7 +3,6 @@ package driver
 import (
 	"cmp"
 	"context"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -13,7 +12,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"mars/cmd/internal/csi/mounts"
-	"mars/internal/logkey"
 	"mars/internal/schema/value"
 	"mars/internal/wait"
 )
@@ -52,67 +50,20 @@ func (n *node) begin(volume, path string, checks ...error) (unlock func(), err e
 	return n.lock(volume)
 }
 
-// deviceFile is the file in the staging directory to which the device of a raw block volume is bound.
-const deviceFile = "device"
-
-func stagedPath(dir string, c *csi.VolumeCapability) string {
-	if c.GetBlock() != nil {
-		return filepath.Join(dir, deviceFile)
-	}
-	return dir
-}
-
 func (n *node) NodeStageVolume(ctx context.Context, req *csi.NodeStageVolumeRequest) (*csi.NodeStageVolumeResponse, error) {
 	unlock, err := n.begin(req.VolumeId, req.StagingTargetPath, checkCapabilities(req.VolumeCapability))
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	path := stagedPath(req.StagingTargetPath, req.VolumeCapability)
-	m, err := mounts.At(path)
-	if m == nil && err == nil {
-		m, err = n.mount(ctx, req, path)
-	}
-	if m == nil {
-		// If this fails or ctx has ended, the agent releases the volume.
-		if err := n.releaseUnmounted(ctx, req.VolumeId); err != nil {
-			n.Log.Warn("cannot release the volume yet", logkey.Resource, req.VolumeId, logkey.Err, err)
-		}
-		return nil, cmp.Or(err, refused("%s is not in the mount table after it was mounted", path))
-	}
-	if want := fsType(req.VolumeCapability); want != "" {
-		if want != m.Type {
-			return nil, status.Errorf(codes.AlreadyExists, "%s is mounted as %s, not as %s", path, m.Type, want)
-		}
-		if err := formats.put(ctx, n.Admin, req.VolumeId, want); err != nil {
-			return nil, err
-		}
-	}
-	return &csi.NodeStageVolumeResponse{}, m.Grow() // a copy can be larger than its source
-}
-
-func (n *node) mount(ctx context.Context, req *csi.NodeStageVolumeRequest, path string) (*mounts.Mount, error) {
-	loss, err := parseMaxLoss(req.VolumeContext[keyMaxLoss])
-	if err != nil {
-		return nil, invalid("%s: %v", keyMaxLoss, err)
-	}
-	device, err := n.acquire(ctx, stage{Volume: req.VolumeId, Host: n.Host, Path: path}, loss)
+	m, err := n.stage(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	_, formatted, err := formats.get(ctx, n.Admin, req.VolumeId)
-	if err != nil {
-		return nil, err
+	if want := fsType(req.VolumeCapability); want != "" && want != m.Type {
+		return nil, status.Errorf(codes.AlreadyExists, "%s is mounted as %s, not as %s", m.Path, m.Type, want)
 	}
-	if c := req.VolumeCapability; c.GetBlock() != nil {
-		err = mounts.Bind(device, path, false)
-	} else {
-		err = mounts.FileSystem(device, path, fsType(c), c.GetMount().MountFlags, !formatted)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return mounts.At(path)
+	return &csi.NodeStageVolumeResponse{}, nil
 }
 
 func (n *node) NodeUnstageVolume(ctx context.Context, req *csi.NodeUnstageVolumeRequest) (*csi.NodeUnstageVolumeResponse, error) {
@@ -121,17 +72,10 @@ func (n *node) NodeUnstageVolume(ctx context.Context, req *csi.NodeUnstageVolume
 		return nil, err
 	}
 	defer unlock()
-	// In this order, because a file system can have a file with the name of deviceFile.
-	if err := mounts.Unmount(req.StagingTargetPath); err != nil {
-		return nil, err
-	}
-	if err := mounts.Unbind(filepath.Join(req.StagingTargetPath, deviceFile)); err != nil {
-		return nil, err
-	}
-	return &csi.NodeUnstageVolumeResponse{}, n.releaseUnmounted(ctx, req.VolumeId)
+	return &csi.NodeUnstageVolumeResponse{}, n.unstage(ctx, req.VolumeId, req.StagingTargetPath)
 }
 
-func (n *node) NodePublishVolume(_ context.Context, req *csi.NodePublishVolumeRequest) (*csi.NodePublishVolumeResponse, error) {
+func (n *node) NodePublishVolume(ctx context.Context, req *csi.NodePublishVolumeRequest) (*csi.NodePublishVolumeResponse, error) {
 	c := req.VolumeCapability
 	unlock, err := n.begin(req.VolumeId, req.TargetPath, checkCapabilities(c), required("staging path", req.StagingTargetPath))
 	if err != nil {
@@ -142,19 +86,23 @@ func (n *node) NodePublishVolume(_ context.Context, req *csi.NodePublishVolumeRe
 	if readOnly && c.GetBlock() != nil { // a device node on a read-only mount can still be written
 		return nil, invalid("a raw block volume cannot be read-only")
 	}
-	staged, err := mounts.At(stagedPath(req.StagingTargetPath, c))
-	if staged == nil {
+	if staged, err := n.wasStaged(ctx, req); !staged {
 		return nil, cmp.Or(err, refused("%s is not staged at %s", req.VolumeId, req.StagingTargetPath))
+	}
+	// The kubelet does not stage a volume again for a new pod, so this call replaces a mount that has failed.
+	staged, err := n.stage(ctx, req)
+	if err != nil {
+		return nil, err
 	}
 	switch m, err := mounts.At(req.TargetPath); {
 	case err != nil:
 		return nil, err
 	case m == nil:
-	case m.ReadOnly == readOnly:
+	case m.Device == staged.Device && m.ReadOnly == readOnly:
 		return &csi.NodePublishVolumeResponse{}, nil
-	case m.ReadOnly:
+	case m.Device == staged.Device && m.ReadOnly:
 		return nil, status.Errorf(codes.AlreadyExists, "%s is mounted read-only", req.TargetPath)
-	default: // a read-only bind has two steps, and a kill can come between them
+	default: // it has an earlier device, or a kill has come between the two steps of a read-only bind
 		if err := mounts.Unmount(req.TargetPath); err != nil {
 			return nil, err
 		}
@@ -171,16 +119,7 @@ func (n *node) NodeUnpublishVolume(_ context.Context, req *csi.NodeUnpublishVolu
 	return &csi.NodeUnpublishVolumeResponse{}, mounts.Unbind(req.TargetPath)
 }
 
-// stagedMount returns the mount at which this node has staged a volume.
-func (d *Driver) stagedMount(ctx context.Context, volume string) (*mounts.Mount, error) {
-	s, found, err := stages.get(ctx, d.Admin, stageKey(volume, d.Host))
-	if !found {
-		return nil, err
-	}
-	return mounts.At(s.Path)
-}
-
-func (n *node) NodeGetVolumeStats(_ context.Context, req *csi.NodeGetVolumeStatsRequest) (*csi.NodeGetVolumeStatsResponse, error) {
+func (n *node) NodeGetVolumeStats(ctx context.Context, req *csi.NodeGetVolumeStatsRequest) (*csi.NodeGetVolumeStatsResponse, error) {
 	if err := cmp.Or(required("volume ID", req.VolumeId), required("path", req.VolumePath)); err != nil {
 		return nil, err
 	}
@@ -188,7 +127,10 @@ func (n *node) NodeGetVolumeStats(_ context.Context, req *csi.NodeGetVolumeStats
 	if m == nil {
 		return nil, cmp.Or(err, notFound("a mount at", req.VolumePath))
 	}
-	if m.IsDevice() {
+	if err := n.checkMount(ctx, req.VolumeId, m); err != nil {
+		return nil, err
+	}
+	if m.Raw {
 		size, err := m.DeviceSize()
 		return &csi.NodeGetVolumeStatsResponse{Usage: []*csi.VolumeUsage{{Unit: csi.VolumeUsage_BYTES, Total: size}}}, err
 	}
@@ -215,6 +157,9 @@ func (n *node) NodeExpandVolume(ctx context.Context, req *csi.NodeExpandVolumeRe
 	m, err := n.stagedMount(ctx, req.VolumeId) // the path of the request can be read-only
 	if m == nil {
 		return nil, cmp.Or(err, notFound("a mount of", req.VolumeId))
+	}
+	if err := n.checkMount(ctx, req.VolumeId, m); err != nil {
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, growthTime)
 	defer cancel()

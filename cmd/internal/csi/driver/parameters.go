@@ -162,8 +162,11 @@ func volumeID(name string) string {
 	return hashedID(name)
 }
 
+// hashedPrefix begins each result of hashedID.
+const hashedPrefix = "csi-"
+
 // hashedID returns a name that is valid for resources, snapshots and records.
 func hashedID(parts ...string) string {
 	sum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
-	return fmt.Sprintf("csi-%x", sum[:10])
+	return fmt.Sprintf("%s%x", hashedPrefix, sum[:10])
 }

@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -20,7 +21,7 @@ const (
 	tasks   table[task]         = "csi-task-"   // by the name of the task; the controller writes them
 	results table[result]       = "csi-result-" // by the token of the task; its node writes them
 	stages  table[stage]        = "csi-stage-"  // by volume and node; that node writes them
-	formats table[string]       = "csi-format-" // by volume: its file system, from the first mount or from its source
+	formats table[string]       = "csi-format-" // by volume: its file system, or a state from format.go
 )
 
 // volumeRecord exists from before the driver makes a resource until it has deleted that.
@@ -49,7 +50,7 @@ const (
 
 // task is work that only one node can do.
 type task struct {
-	Token     string // random, so that a later task of the same name has another result
+	Token     string // VOLUME.RANDOM, so that a later task of the same name has another result
 	Action    action
 	Host      string
 	Volume    string
@@ -69,8 +70,11 @@ type result struct {
 	Time  time.Time  `json:",omitzero"` // likewise
 }
 
-// stage says that a node has mounted a volume at a path, or is about to.
-type stage struct{ Volume, Host, Path string }
+// stage says that a node has mounted a volume at a path, or is about to. Without a path it passes the role on.
+type stage struct {
+	Volume, Host, Path string
+	Done               bool `json:",omitzero"` // the steps after the mount have succeeded
+}
 
 func stageKey(volume, host string) string { return volume + "." + host }
 
@@ -89,8 +93,14 @@ func (t table[T]) decode(annotations map[string]string) (map[string]T, error) {
 	return records, nil
 }
 
-func (t table[T]) all(ctx context.Context, c *admin.Client) (map[string]T, error) {
-	annotations, err := c.Annotations(ctx)
+// starting returns the test for the keys of the records whose IDs begin with a prefix.
+func (t table[T]) starting(prefix string) func(key string) bool {
+	return func(key string) bool { return strings.HasPrefix(key, string(t)+prefix) }
+}
+
+// list returns the records whose IDs begin with a prefix, and reads no others.
+func (t table[T]) list(ctx context.Context, c *admin.Client, prefix string) (map[string]T, error) {
+	annotations, err := c.SelectAnnotations(ctx, t.starting(prefix))
 	if err != nil {
 		return nil, err
 	}
@@ -98,9 +108,12 @@ func (t table[T]) all(ctx context.Context, c *admin.Client) (map[string]T, error
 }
 
 func (t table[T]) get(ctx context.Context, c *admin.Client, id string) (record T, found bool, err error) {
-	records, err := t.all(ctx, c)
-	record, found = records[id]
-	return record, found, err
+	text, err := c.Annotation(ctx, string(t)+id)
+	if text == "" {
+		return record, false, err
+	}
+	records, err := t.decode(map[string]string{string(t) + id: text})
+	return records[id], err == nil, err
 }
 
 // find is get that asks the other nodes before it reports a record as missing. The controller can have moved to a node
@@ -115,9 +128,9 @@ func (t table[T]) find(ctx context.Context, c *admin.Client, id string) (record 
 	return t.get(ctx, c, id)
 }
 
-// await waits until the records fulfil a condition.
-func (t table[T]) await(ctx context.Context, c *admin.Client, done func(map[string]T) bool) (err error) {
-	if ended := c.WatchAnnotations(ctx, func(annotations map[string]string) bool {
+// await waits until the records whose IDs begin with a prefix fulfil a condition.
+func (t table[T]) await(ctx context.Context, c *admin.Client, prefix string, done func(map[string]T) bool) (err error) {
+	if ended := c.WatchSelectedAnnotations(ctx, t.starting(prefix), func(annotations map[string]string) bool {
 		var records map[string]T
 		records, err = t.decode(annotations)
 		return err != nil || done(records)
@@ -139,13 +152,11 @@ func (t table[T]) delete(ctx context.Context, c *admin.Client, id string) error 
 	return c.Annotate(ctx, string(t)+id, "")
 }
 
-// deleteFunc deletes the records that match.
-func (t table[T]) deleteFunc(ctx context.Context, c *admin.Client, match func(T) bool) error {
-	records, err := t.all(ctx, c)
-	for id, record := range records {
-		if err == nil && match(record) {
-			err = t.delete(ctx, c, id)
-		}
+// deleteAll deletes the records whose IDs begin with a prefix.
+func (t table[T]) deleteAll(ctx context.Context, c *admin.Client, prefix string) error {
+	records, err := t.list(ctx, c, prefix)
+	for id := range records {
+		err = cmp.Or(err, t.delete(ctx, c, id))
 	}
 	return err
 }

@@ -36,7 +36,7 @@ func (d *Driver) acquire(ctx context.Context, s stage, loss lossLimit) (device s
 	if v, found, err := volumes.get(ctx, d.Admin, s.Volume); err != nil || found && !v.Ready && v.Source != (source{}) {
 		return "", cmp.Or(err, refused("the content of %s is still being copied", s.Volume))
 	}
-	answering := slices.DeleteFunc(slices.Clone(st.Members), func(m string) bool { return slices.Contains(silent, m) })
+	answering := without(st.Members, silent)
 	if err := d.checkNotStaged(ctx, s.Volume, answering...); err != nil {
 		return "", err
 	}
@@ -58,6 +58,10 @@ func (d *Driver) acquire(ctx context.Context, s stage, loss lossLimit) (device s
 	return d.Admin.BlockDevice(ctx, s.Volume)
 }
 
+func without(hosts, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return slices.Contains(others, h) })
+}
+
 // checkStillPrimary refuses a primary that has heard no other member since it started, because one of them can have
 // taken over meanwhile. The administrator accepts that by marking them out of service.
 func (d *Driver) checkStillPrimary(ctx context.Context, st admin.Status) error {
@@ -75,8 +79,8 @@ func (d *Driver) checkStillPrimary(ctx context.Context, st admin.Status) error {
 
 // outOfService reports whether Kubernetes states that a host is switched off.
 func (d *Driver) outOfService(ctx context.Context, host string) bool {
-	off, err := d.Platform.OutOfService(ctx, kube.NodeName(host))
-	return off && err == nil
+	node, err := d.Platform.Node(ctx, kube.NodeName(host))
+	return err == nil && node.OutOfService()
 }
 
 func taintCommand(node string) string {
@@ -105,7 +109,7 @@ func (d *Driver) checkFlushes(ctx context.Context, volume string) error {
 
 // checkNotStaged refuses a volume that one of the hosts other than this node has staged.
 func (d *Driver) checkNotStaged(ctx context.Context, volume string, hosts ...string) error {
-	all, err := stages.all(ctx, d.Admin)
+	all, err := stages.list(ctx, d.Admin, volume+".")
 	for _, host := range hosts {
 		if _, staged := all[stageKey(volume, host)]; staged && host != d.Host {
 			return refused("%s is in use on %s, and serves one node at a time: stop its pods there", volume, kube.NodeName(host))
@@ -155,10 +159,10 @@ func (d *Driver) checkTakeover(ctx context.Context, volume, old string, loss los
 	if loss.manual {
 		return refused("%s, and maxLoss is manual. If it is switched off: %s", problem, d.manualFailover(volume))
 	}
-	switch off, err := d.Platform.OutOfService(ctx, old); {
+	switch node, err := d.Platform.Node(ctx, old); { // a deleted node may still run
 	case err != nil:
 		return refused("%s, and its taints are not known (%v). If it is switched off: %s", problem, err, d.manualFailover(volume))
-	case !off:
+	case !node.OutOfService():
 		return refused("%s. If it is switched off: %s", problem, taintCommand(old))
 	}
 	return nil
@@ -169,7 +173,7 @@ func (d *Driver) manualFailover(volume string) string {
 }
 
 // releaseUnmounted lets other nodes stage a volume, unless it is mounted here. This node stays the primary, because
-// snapshots and growth need one.
+// snapshots and growth need one, unless it is being drained.
 func (d *Driver) releaseUnmounted(ctx context.Context, volume string) error {
 	s, found, err := stages.get(ctx, d.Admin, stageKey(volume, d.Host))
 	if !found {
@@ -180,6 +184,9 @@ func (d *Driver) releaseUnmounted(ctx context.Context, volume string) error {
 	}
 	if err := ignoreMissing(d.Admin.ReleaseBlockDevice(ctx, volume)); err != nil {
 		return err
+	}
+	if d.leaving(ctx, d.Host) {
+		d.passRole(ctx, volume)
 	}
 	return stages.delete(ctx, d.Admin, stageKey(volume, d.Host))
 }

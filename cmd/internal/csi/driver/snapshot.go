@@ -109,7 +109,7 @@ func (c *controller) DeleteSnapshot(ctx context.Context, req *csi.DeleteSnapshot
 	t, found, err := tasks.find(ctx, c.Admin, req.SnapshotId)
 	if found && t.For == "" {
 		if _, err = c.followMove(ctx, t); err == nil {
-			err = c.withdraw(ctx, func(other task) bool { return other.Token == t.Token })
+			err = c.withdraw(ctx, map[string]task{req.SnapshotId: t})
 		}
 	}
 	return &csi.DeleteSnapshotResponse{}, err

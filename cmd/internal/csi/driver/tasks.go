@@ -1,9 +1,11 @@
 package driver
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -18,7 +20,7 @@ func (c *controller) perform(ctx context.Context, name string, wanted task) (r r
 	t, found, err := tasks.get(ctx, c.Admin, name)
 	if err == nil && !found {
 		t = wanted
-		t.Token = rand.Text()
+		t.Token = t.Volume + "." + rand.Text()
 		if t.Action == keepSnapshot {
 			t.Snapshot = hashedID(t.Token) // the node may still have the snapshot of an earlier task of this name
 		}
@@ -27,7 +29,7 @@ func (c *controller) perform(ctx context.Context, name string, wanted task) (r r
 	if err != nil {
 		return r, err
 	}
-	err = results.await(ctx, c.Admin, func(all map[string]result) bool {
+	err = results.await(ctx, c.Admin, t.Token, func(all map[string]result) bool {
 		r = all[t.Token]
 		return r.Done
 	})
@@ -35,7 +37,7 @@ func (c *controller) perform(ctx context.Context, name string, wanted task) (r r
 		return r, fmt.Errorf("the driver on %s has not finished the %s of %s yet: %w", t.Host, t.Action, t.Volume, err)
 	}
 	if r.Code != codes.OK {
-		if err := c.withdraw(ctx, func(other task) bool { return other == t }); err != nil {
+		if err := c.withdraw(ctx, map[string]task{name: t}); err != nil {
 			return r, err
 		}
 	}
@@ -45,23 +47,36 @@ func (c *controller) perform(ctx context.Context, name string, wanted task) (r r
 // cleanUpTime is how long withdraw waits for the nodes. A node that is down cleans up when it returns.
 const cleanUpTime = 10 * time.Second
 
-// withdraw deletes the tasks that match, and lets their nodes clean up.
-func (c *controller) withdraw(ctx context.Context, match func(task) bool) error {
-	if err := tasks.deleteFunc(ctx, c.Admin, match); err != nil {
-		return err
+// withdraw deletes tasks, which are given by name, and lets their nodes clean up.
+func (c *controller) withdraw(ctx context.Context, list map[string]task) error {
+	for name := range list {
+		if err := tasks.delete(ctx, c.Admin, name); err != nil {
+			return err
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, cleanUpTime)
 	defer cancel()
-	err := results.await(ctx, c.Admin, func(all map[string]result) bool {
-		for _, r := range all {
-			if match(r.Task) {
-				return false
-			}
+	for _, t := range list {
+		err := results.await(ctx, c.Admin, t.Token, func(left map[string]result) bool { return len(left) == 0 })
+		if err != nil && admin.CodeOf(err) != admin.CodeTimeout {
+			return err
 		}
-		return true
-	})
-	if admin.CodeOf(err) == admin.CodeTimeout {
-		return nil
 	}
-	return err
+	return nil
+}
+
+// The names of the tasks that create a volume begin with one of these, and the ID of the volume.
+const sourceTask, copyTask, retentionTask = "source-", "copy-", "retention-"
+
+// withdrawCreation withdraws the tasks that create a volume.
+func (c *controller) withdrawCreation(ctx context.Context, volume string) error {
+	annotations, err := c.Admin.SelectAnnotations(ctx, func(key string) bool {
+		name, isTask := strings.CutPrefix(key, string(tasks))
+		return isTask && (name == sourceTask+volume || name == copyTask+volume || strings.HasPrefix(name, retentionTask+volume+"."))
+	})
+	list, broken := tasks.decode(annotations)
+	if err := cmp.Or(err, broken); err != nil {
+		return err
+	}
+	return c.withdraw(ctx, list)
 }

@@ -21,8 +21,8 @@ import (
 	"time"
 )
 
-// OutOfServiceTaint states that a node is switched off.
-const OutOfServiceTaint = "node.kubernetes.io/out-of-service"
+// ErrNotAvailable means that an object does not exist, or that the account may not read it.
+var ErrNotAvailable = errors.New("not available")
 
 // AccountDir is the directory in which a pod finds the files of its service account.
 const AccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
@@ -80,6 +80,9 @@ func (c *Client) do(ctx context.Context, method, path string, body []byte, answe
 	if resp.StatusCode != http.StatusOK {
 		var refusal struct{ Message string }
 		_ = json.NewDecoder(resp.Body).Decode(&refusal) // a proxy answers without one
+		if resp.StatusCode == http.StatusNotFound || resp.StatusCode == http.StatusForbidden {
+			return fmt.Errorf("%s %s: %w: %s", method, path, ErrNotAvailable, cmp.Or(refusal.Message, resp.Status))
+		}
 		return fmt.Errorf("%s %s: %s", method, path, cmp.Or(refusal.Message, resp.Status))
 	}
 	return json.NewDecoder(resp.Body).Decode(answer)
@@ -89,29 +92,11 @@ func namespaced(namespace, kind, name string) string {
 	return "namespaces/" + url.PathEscape(namespace) + "/" + kind + "/" + url.PathEscape(name)
 }
 
-// OutOfService reports whether a node has OutOfServiceTaint. A deleted node is an error, because it may still run.
-func (c *Client) OutOfService(ctx context.Context, name string) (bool, error) {
-	type taint struct{ Key string }
-	var node struct{ Spec struct{ Taints []taint } }
-	err := c.do(ctx, http.MethodGet, "nodes/"+url.PathEscape(name), nil, &node)
-	return slices.Contains(node.Spec.Taints, taint{OutOfServiceTaint}), err
-}
-
-// ClaimAnnotations returns the annotations of a PersistentVolumeClaim.
-func (c *Client) ClaimAnnotations(ctx context.Context, namespace, name string) (map[string]string, error) {
-	var claim struct {
-		Metadata struct{ Annotations map[string]string }
-	}
-	err := c.do(ctx, http.MethodGet, namespaced(namespace, "persistentvolumeclaims", name), nil, &claim)
-	return claim.Metadata.Annotations, err
-}
-
 // Host is a node with its address.
 type Host struct{ Name, Address string }
 
 // ReadyHosts returns the nodes with a ready pod that matches a label selector, in the namespace of the client.
 func (c *Client) ReadyHosts(ctx context.Context, selector string) (hosts []Host, err error) {
-	type condition struct{ Type, Status string }
 	var pods struct {
 		Items []struct {
 			Spec   struct{ NodeName string }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -26,12 +27,18 @@ type Mount struct {
 	Path     string
 	Type     string
 	ReadOnly bool
+	Raw      bool   // it is a device node
+	Device   uint64 // number of that device, or of the one below the file system
 
 	source string
+	failed bool // the file system has stopped writing after an error
 }
 
 // At returns the mount at a path, or nil. It does not touch the mounted file system, which can have failed.
 func At(path string) (*Mount, error) {
+	if path == "" {
+		return nil, nil
+	}
 	dir, err := filepath.EvalSymlinks(filepath.Dir(filepath.Clean(path)))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -39,13 +46,33 @@ func At(path string) (*Mount, error) {
 		return nil, err
 	}
 	path = filepath.Join(dir, filepath.Base(path))
-	list, err := mounter().List()
-	for _, m := range slices.Backward(list) {
-		if m.Path == path {
-			return &Mount{Path: path, Type: m.Type, ReadOnly: slices.Contains(m.Opts, "ro"), source: m.Device}, nil
+	list, err := mount.ParseMountInfo("/proc/self/mountinfo")
+	for _, info := range slices.Backward(list) {
+		if info.MountPoint = unescape(info.MountPoint); info.MountPoint == path {
+			return newMount(info), nil
 		}
 	}
 	return nil, err
+}
+
+// unescape decodes a path in the mount table.
+var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
+
+func newMount(info mount.MountInfo) *Mount {
+	m := &Mount{
+		Path: info.MountPoint, Type: info.FsType, ReadOnly: slices.Contains(info.MountOptions, "ro"), source: info.Source,
+		Device: unix.Mkdev(uint32(info.Major), uint32(info.Minor)),
+	}
+	if info.Root != "/" { // a part of a file system is bound
+		if number, err := deviceNumber(m.Path); err == nil {
+			m.Raw, m.Device = true, number
+			return m
+		}
+	}
+	m.failed = slices.ContainsFunc(info.SuperOptions, func(o string) bool {
+		return o == "ro" && !m.ReadOnly || o == "emergency_ro" || o == "shutdown"
+	})
+	return m
 }
 
 // FileSystem mounts a device. With mayFormat it formats a device on which it finds no file system.
@@ -69,7 +96,7 @@ func FileSystem(device, dir, fsType string, flags []string, mayFormat bool) erro
 	}
 	err = mounter().FormatAndMountSensitiveWithFormatOptions(device, dir, fsType, flags, nil, format)
 	if err != nil && !mayFormat {
-		return fmt.Errorf("the volume has had a file system, and is not formatted again: %w", err)
+		return fmt.Errorf("the volume has data or has had a file system, and is not formatted again: %w", err)
 	}
 	return err
 }
@@ -92,7 +119,10 @@ func Bind(source, target string, readOnly bool) error {
 	if readOnly {
 		flags = append(flags, "ro")
 	}
-	return mounter().Mount(source, target, "", flags)
+	if err := mounter().Mount(source, target, "", flags); err != nil {
+		return errors.Join(err, Unbind(target))
+	}
+	return nil
 }
 
 // Unmount unmounts a path if it is mounted.
@@ -115,16 +145,10 @@ func Unbind(target string) error {
 	return nil
 }
 
-// IsDevice reports whether the mount is a device node.
-func (m *Mount) IsDevice() bool {
-	info, err := os.Stat(m.Path)
-	return err == nil && info.Mode()&fs.ModeDevice != 0
-}
-
 // DeviceSize returns the size of the device, or of the device below the file system, in bytes.
 func (m *Mount) DeviceSize() (int64, error) {
 	device := m.source
-	if m.IsDevice() {
+	if m.Raw {
 		device = m.Path
 	}
 	f, err := os.Open(device)
@@ -137,7 +161,7 @@ func (m *Mount) DeviceSize() (int64, error) {
 
 // Grow enlarges a writable file system to the size of its device.
 func (m *Mount) Grow() error {
-	if m.ReadOnly || m.IsDevice() {
+	if m.ReadOnly || m.Raw {
 		return nil
 	}
 	_, err := mount.NewResizeFs(exec.New()).Resize(m.source, m.Path)
@@ -151,7 +175,7 @@ func (m *Mount) Sync() error {
 		return err
 	}
 	defer f.Close()
-	if m.IsDevice() {
+	if m.Raw {
 		return f.Sync()
 	}
 	if err := unix.Syncfs(int(f.Fd())); err != nil {

@@ -1,0 +1,104 @@
+package driver
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
+	"os"
+	"os/exec"
+
+	"github.com/container-storage-interface/spec/lib/go/csi"
+
+	"mars/cluster/admin"
+	"mars/cmd/internal/csi/mounts"
+)
+
+// Records of the table formats that name no file system.
+const (
+	formatting = "formatting" // the volume was empty, and mkfs can have begun
+	usedRaw    = "raw"        // it has been staged as a raw block volume
+)
+
+// recordUse records how a volume is mounted. The name of a file system stays, so that it is never formatted again.
+func (d *Driver) recordUse(ctx context.Context, volume string, m *mounts.Mount) error {
+	switch format, _, err := formats.get(ctx, d.Admin, volume); {
+	case err != nil || format == m.Type:
+		return err
+	case !m.Raw:
+		return formats.put(ctx, d.Admin, volume, m.Type)
+	case format == "" || format == formatting:
+		return formats.put(ctx, d.Admin, volume, usedRaw)
+	}
+	return nil
+}
+
+// mountFileSystem mounts the device of a volume. It formats only a volume that is known to be empty.
+func (d *Driver) mountFileSystem(ctx context.Context, volume, device, dir string, c *csi.VolumeCapability) error {
+	format, _, err := formats.get(ctx, d.Admin, volume)
+	if err == nil && (format == "" || format == usedRaw) {
+		var empty bool
+		if empty, err = d.isEmpty(ctx, volume, device, format == ""); empty {
+			format, err = formatting, formats.put(ctx, d.Admin, volume, formatting)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return mounts.FileSystem(device, dir, fsType(c), c.GetMount().MountFlags, format == formatting)
+}
+
+// newVolumeCheck is how many allocated bytes are read of a volume that the driver has created empty and never staged. An
+// administrator can have imported data into it.
+const newVolumeCheck = 64 << 20
+
+// isEmpty reports whether a volume reads as zeroes.
+func (d *Driver) isEmpty(ctx context.Context, volume, device string, neverStaged bool) (bool, error) {
+	v, made, readErr := volumes.get(ctx, d.Admin, volume)
+	st, err := d.Admin.Status(ctx, volume, admin.Options{})
+	if err := cmp.Or(readErr, err); err != nil {
+		return false, err
+	}
+	limit := int64(math.MaxInt64)
+	if made && v.Source == (source{}) && neverStaged {
+		limit = newVolumeCheck
+	}
+	f, err := os.Open(device)
+	if err != nil {
+		return false, err
+	}
+	defer f.Close()
+	// The map of a volume with data can be long, and its start almost always tells.
+	if empty, err := readsAsZeroes(ctx, f, []extent{{Length: st.Size}}, 128<<10); !empty {
+		return false, err
+	}
+	var extents []extent
+	text, err := exec.CommandContext(ctx, "nbdinfo", "--map", "--json", "nbd+unix:///?socket="+st.Socket).Output()
+	if err := cmp.Or(err, json.Unmarshal(text, &extents)); err != nil {
+		return false, fmt.Errorf("read the map of %s with nbdinfo: %w", volume, err)
+	}
+	return readsAsZeroes(ctx, f, extents, limit)
+}
+
+// extent is a range in the map of a volume.
+type extent struct{ Offset, Length, Type int64 }
+
+// extentZero is the bit of extent.Type for a range that is known to read as zeroes.
+const extentZero = 2
+
+// readsAsZeroes reads the extents that can have data, at most limit bytes.
+func readsAsZeroes(ctx context.Context, f *os.File, extents []extent, limit int64) (bool, error) {
+	buf, zeroes := make([]byte, 1<<20), make([]byte, 1<<20)
+	for _, x := range extents {
+		for done := int64(0); x.Type&extentZero == 0 && done < x.Length && limit > 0; {
+			n, err := f.ReadAt(buf[:min(int64(len(buf)), x.Length-done, limit)], x.Offset+done)
+			if err := cmp.Or(err, ctx.Err()); err != nil || !bytes.Equal(buf[:n], zeroes[:n]) {
+				return false, err
+			}
+			done, limit = done+int64(n), limit-int64(n)
+		}
+	}
+	return true, nil
+}

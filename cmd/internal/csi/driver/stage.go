@@ -1,0 +1,201 @@
+package driver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/container-storage-interface/spec/lib/go/csi"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"mars/cluster/admin"
+	"mars/cmd/internal/csi/mounts"
+	"mars/internal/logkey"
+)
+
+// Files in a staging directory.
+const (
+	deviceFile  = "device"  // the device of a raw block volume is bound to it
+	restageFile = "restage" // has the ID of a volume that the kubelet regards as staged, and whose failed mount was removed
+)
+
+// stageRequest is a request to stage or to publish.
+type stageRequest interface {
+	GetVolumeId() string
+	GetStagingTargetPath() string
+	GetVolumeCapability() *csi.VolumeCapability
+	GetVolumeContext() map[string]string
+}
+
+func stagedPath(req stageRequest) string {
+	if req.GetVolumeCapability().GetBlock() != nil {
+		return filepath.Join(req.GetStagingTargetPath(), deviceFile)
+	}
+	return req.GetStagingTargetPath()
+}
+
+// isIn reports whether dir is the staging directory.
+func (s stage) isIn(dir string) bool {
+	return filepath.Clean(s.Path) == filepath.Clean(dir) || s.Path == filepath.Join(dir, deviceFile)
+}
+
+// errStale means that a mount has failed, or does not lead to the present device of its volume.
+var errStale = errors.New("it is no working mount of this volume; a new pod gets one")
+
+// checkMount returns an error unless a mount has the present device of a volume, and works. A path proves nothing: a
+// mount outlives its device, and Linux gives the number of a device out again.
+func (d *Driver) checkMount(ctx context.Context, volume string, m *mounts.Mount) error {
+	if node, err := d.Admin.NodeStatus(ctx); !node.Running {
+		return cmp.Or(err, status.Errorf(codes.Unavailable, "marsd does not run on %s", d.Host))
+	}
+	st, err := d.Admin.Status(ctx, volume, admin.Options{})
+	if err != nil {
+		return err
+	}
+	if err := m.Check(ctx, st.Device); ctx.Err() != nil {
+		return fmt.Errorf("the device of %s does not answer: %w", volume, ctx.Err())
+	} else if err != nil {
+		return fmt.Errorf("%s at %s: %v: %w", volume, m.Path, err, errStale)
+	}
+	return nil
+}
+
+// stagedMount returns the mount at which this node has staged a volume.
+func (d *Driver) stagedMount(ctx context.Context, volume string) (*mounts.Mount, error) {
+	s, found, err := stages.get(ctx, d.Admin, stageKey(volume, d.Host))
+	if !found {
+		return nil, err
+	}
+	return mounts.At(s.Path)
+}
+
+// wasStaged reports whether the kubelet has staged the volume of a request at its path.
+func (d *Driver) wasStaged(ctx context.Context, req stageRequest) (bool, error) {
+	if m, err := mounts.At(stagedPath(req)); m != nil || err != nil {
+		s, _, readErr := stages.get(ctx, d.Admin, stageKey(req.GetVolumeId(), d.Host))
+		return err == nil && s.isIn(req.GetStagingTargetPath()), cmp.Or(err, readErr)
+	}
+	volume, _ := os.ReadFile(filepath.Join(req.GetStagingTargetPath(), restageFile))
+	return string(volume) == req.GetVolumeId(), nil
+}
+
+// stage returns a working mount of a volume in its staging directory. A failure leaves no new mount.
+func (d *Driver) stage(ctx context.Context, req stageRequest) (*mounts.Mount, error) {
+	volume := req.GetVolumeId()
+	s, _, readErr := stages.get(ctx, d.Admin, stageKey(volume, d.Host))
+	old, err := mounts.At(stagedPath(req))
+	if err := cmp.Or(readErr, err); err != nil {
+		return nil, err
+	}
+	if old != nil {
+		if !s.isIn(req.GetStagingTargetPath()) {
+			return nil, status.Errorf(codes.AlreadyExists, "something other than %s is mounted at %s", volume, old.Path)
+		}
+		if err := d.checkMount(ctx, volume, old); err == nil && !s.Done { // after a kill, or an upgrade
+			return old, unfinished(d.finishStage(ctx, volume, old))
+		} else if !errors.Is(err, errStale) {
+			return old, err
+		}
+	}
+	m, err := d.mount(ctx, req, old)
+	if err != nil {
+		// If this fails or ctx has ended, the agent releases the volume.
+		if err := d.releaseUnmounted(ctx, volume); err != nil {
+			d.Log.Warn("cannot release the volume yet", logkey.Resource, volume, logkey.Err, err)
+		}
+		if left, _ := mounts.At(stagedPath(req)); left != nil { // after a final code the kubelet would not unstage
+			err = unfinished(err)
+		}
+	}
+	return m, err
+}
+
+// mount acquires a volume and mounts it, in the place of the mount stale unless that is nil.
+func (d *Driver) mount(ctx context.Context, req stageRequest, stale *mounts.Mount) (*mounts.Mount, error) {
+	volume, path, c := req.GetVolumeId(), stagedPath(req), req.GetVolumeCapability()
+	loss, err := parseMaxLoss(req.GetVolumeContext()[keyMaxLoss])
+	if err != nil {
+		return nil, invalid("%s: %v", keyMaxLoss, err)
+	}
+	device, err := d.acquire(ctx, stage{Volume: volume, Host: d.Host, Path: path}, loss)
+	if err != nil {
+		return nil, err
+	}
+	if stale != nil {
+		d.Log.Warn("replacing a mount that has failed", logkey.Resource, volume, logkey.Path, path)
+		if err := mounts.Unmount(path); err != nil {
+			return nil, err
+		}
+		if err := os.WriteFile(filepath.Join(req.GetStagingTargetPath(), restageFile), []byte(volume), 0o600); err != nil {
+			return nil, err
+		}
+	}
+	if c.GetBlock() != nil {
+		err = mounts.Bind(device, path, false)
+	} else {
+		err = d.mountFileSystem(ctx, volume, device, path, c)
+	}
+	if err != nil {
+		return nil, err
+	}
+	m, err := mounts.At(path)
+	if m == nil {
+		return nil, cmp.Or(err, refused("%s is not in the mount table after it was mounted", path))
+	}
+	if err = d.checkMount(ctx, volume, m); err == nil {
+		err = d.finishStage(ctx, volume, m)
+	}
+	if err != nil {
+		return nil, errors.Join(err, unmountStage(req.GetStagingTargetPath()))
+	}
+	return m, nil
+}
+
+// finishStage takes the steps that follow a mount.
+func (d *Driver) finishStage(ctx context.Context, volume string, m *mounts.Mount) error {
+	if err := d.recordUse(ctx, volume, m); err != nil {
+		return err
+	}
+	if err := m.Grow(); err != nil { // a copy can be larger than its source
+		return err
+	}
+	s, _, err := stages.get(ctx, d.Admin, stageKey(volume, d.Host))
+	if s.Done = true; err != nil {
+		return err
+	}
+	return stages.put(ctx, d.Admin, stageKey(volume, d.Host), s)
+}
+
+func unmountStage(dir string) error {
+	// In this order, because a file system can have a file with the name of deviceFile.
+	if err := mounts.Unmount(dir); err != nil {
+		return err
+	}
+	return mounts.Unbind(filepath.Join(dir, deviceFile))
+}
+
+// unstage empties a staging directory, unless that belongs to another volume, and releases the volume.
+func (d *Driver) unstage(ctx context.Context, volume, dir string) error {
+	if own, _, _ := stages.get(ctx, d.Admin, stageKey(volume, d.Host)); !own.isIn(dir) {
+		all, err := stages.list(ctx, d.Admin, "")
+		if err != nil {
+			return err
+		}
+		for _, other := range all {
+			if other.Host == d.Host && other.isIn(dir) {
+				return nil
+			}
+		}
+	}
+	if err := unmountStage(dir); err != nil {
+		return err
+	}
+	if err := mounts.Unbind(filepath.Join(dir, restageFile)); err != nil {
+		return err
+	}
+	return d.releaseUnmounted(ctx, volume)
+}

@@ -1,0 +1,142 @@
+package e2e
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"mars/internal/testkit/testutil"
+)
+
+// works runs a command that has to succeed.
+func (q *qemuIO) works(n *Node, command string) {
+	q.t.Helper()
+	if out := q.do(n, command); strings.Contains(out, "failed") {
+		q.t.Fatalf("%s: %s", command, out)
+	}
+}
+
+// isRefused checks that the client gets no data.
+func (q *qemuIO) isRefused(n *Node) {
+	q.t.Helper()
+	if out := q.do(n, "read 0 4k"); !strings.Contains(out, "read failed") {
+		q.t.Fatalf("the client has gone back in time: %s", out)
+	}
+}
+
+func (q *qemuIO) quit() {
+	q.in.Close()
+	q.cmd.Wait()
+}
+
+func (n *Node) restartWithDevice() {
+	n.Kill()
+	n.Start()
+	n.Adm("wait-resource", "r0", "is-device")
+}
+
+// serveAt restarts marsd with the NBD port at the address of a node, and returns the options of a client.
+func (n *Node) serveAt(owner *Node) string {
+	n.Stop()
+	n.Args = append(slices.Clone(n.Args), "--nbd-tcp", owner.Addr+":10809", "--nbd-tls", "off")
+	n.Start()
+	return "file.server.type=inet,file.server.host=" + owner.Addr + ",file.server.port=10809,file.export=r0,file.reconnect-delay="
+}
+
+// TestIdleClient: a QEMU that has not noticed a restart of marsd still counts as a user, until it ends.
+func TestIdleClient(t *testing.T) {
+	testutil.Program(t, "qemu-io")
+	t.Parallel()
+	a := NewCluster(t, 1, WithArgs(fastArgs...)).Nodes[0]
+	a.CreateResource(a.Disk("disk", mib))
+	a.Adm("set-retention", "r0", "1h")
+	vm := openQemuIO(t, "file.server.type=unix,file.server.path="+a.Socket("r0")+",file.reconnect-delay=60")
+	vm.works(a, "write -f -P 1 0 4k")
+	a.Adm("mark", "r0", "m")
+	vm.works(a, "write -f -P 2 0 4k")
+	for _, end := range []func(){a.Stop, a.Kill} {
+		end()
+		a.Start()
+		a.WaitFor("counts the client", func() bool { return strings.Contains(a.Res("actual-hosta/absent-clients"), "qemu-io") })
+		a.WaitView("device-opened", "1")
+		if _, errs, code := a.Try("rewind", "r0", "--to", "m"); code != 1 || !strings.Contains(errs, "qemu-io (process") {
+			t.Fatalf("rewind under an idle client: exit code %d, %s", code, errs)
+		}
+		vm.works(a, "read -P 2 0 4k")
+		a.WaitFor("sees the client back", func() bool { return a.Res("actual-hosta/absent-clients") == "(none)" })
+	}
+	a.restartWithDevice()
+	vm.cmd.Process.Kill()
+	vm.quit()
+	a.Adm("rewind", "r0", "--to", "m")
+}
+
+// TestClientAfterTakeover: the address of the port moves with a takeover. A client continues if its flushed writes are
+// there, and is refused otherwise. So is a process on the old primary when the role returns.
+func TestClientAfterTakeover(t *testing.T) {
+	testutil.Long(t)
+	testutil.Program(t, "qemu-io")
+	t.Parallel()
+	for _, mode := range []string{"async", "sync", "admit"} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			c := NewCluster(t, 2, WithArgs(fastArgs...))
+			a, b := c.Nodes[0], c.Nodes[1]
+			plain, options := a.Args, a.serveAt(a)+map[string]string{"async": "3", "sync": "60", "admit": "60"}[mode]
+			replicate(a, b, mib)
+			if mode == "sync" {
+				a.Adm("set-sync-mode", "r0", "sync")
+			} else {
+				b.Adm("pause-fetch", "r0")
+			}
+			remote, local := openQemuIO(t, options), openQemuIO(t, "file.server.type=unix,file.reconnect-delay=3,file.server.path="+a.Socket("r0"))
+			remote.works(a, "write -f -P 2 0 4k")
+			local.works(a, "read -P 2 0 4k")
+			b.Adm("wait-cluster")
+			a.Kill()
+			b.serveAt(a)
+			if mode == "admit" {
+				b.Adm("failover", "r0", "--admit-clients")
+				openQemuIO(t, options).works(b, "read 0 4k")
+				return
+			}
+			if _, errs, code := b.Try("failover", "r0"); code != 0 || strings.Contains(errs, "admit-clients") != (mode == "async") {
+				t.Fatalf("failover: exit code %d, %s", code, errs)
+			}
+			if mode == "sync" {
+				b.Adm("set-sync-mode", "r0", "async")
+				remote.works(b, "read -P 2 0 4k")
+				return
+			}
+			remote.isRefused(b)
+			remote.quit()
+			a.Args = plain
+			a.Start()
+			a.Adm("wait-cluster")
+			a.Adm("invalidate", "r0")
+			a.Adm("wait-resource", "r0", "is-consistent")
+			a.Primary()
+			local.isRefused(a)
+			tool(t, "qemu-io", "-f", "raw", "-c", "read 0 4k", a.URI("r0"))
+		})
+	}
+}
+
+// TestSocketGroup: the sockets of devices and snapshots belong to the group of the setting.
+func TestSocketGroup(t *testing.T) {
+	if os.Geteuid() != 0 {
+		testutil.Skip(t, "needs root")
+	}
+	t.Parallel()
+	a := NewCluster(t, 1, WithArgs("--nbd-group", "64055")).Nodes[0]
+	a.CreateResource(a.Disk("disk", mib))
+	a.Adm("snapshot", "r0", "s")
+	for _, name := range []string{"r0", "r0@s"} {
+		var st syscall.Stat_t
+		if err := syscall.Stat(a.Socket(name), &st); err != nil || st.Gid != 64055 || st.Mode&0o777 != 0o660 {
+			t.Errorf("%s has the group %d and the mode %o: %v", name, st.Gid, st.Mode, err)
+		}
+	}
+}

@@ -1,0 +1,17 @@
+package schema
+
+// NBD clients that can reconnect, and the content that they have seen.
+var (
+	Epoch = ofMember("resource-R/actual-H/epoch", stampOrZero, marsd, Ours,
+		"when the content that H has served last went back in time, by a rewind or a loss of writes. A handover passes it on; missing: 0")
+	Client = ofMemberKey("resource-R/actual-H/client-ADDR", stampOrZero, marsd, Ours,
+		"a client at this address has had the device in this epoch, and has not closed it. A primary in another epoch refuses the address")
+	AbsentClients = ofMember("resource-R/actual-H/absent-clients", textOrNone, marsd, Ours,
+		"the processes that have lost their connection to a socket of H, and count in `open-count`")
+	RefusedClients = ofMember("resource-R/actual-H/refused-clients", textOrNone, marsd, Ours,
+		"the processes and addresses that H refuses, because they have had the device in another epoch")
+	AdmitClients = ofResource("resource-R/defaults/admit-clients", onOff, by("admit-clients, failover --admit-clients"), Ours,
+		"all members forget the clients from before the stamp of this link, except for those that are connected")
+	Lossless = ofMember("resource-R/todo-H/lossless", onOff, by("failover"), Ours,
+		"the takeover of H keeps all flushed writes, so the epoch stays. It counts if it is newer than the link `primary`")
+)
