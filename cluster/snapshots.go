@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/internal/clients"
 	"mars/cluster/internal/inherited"
 	"mars/cluster/internal/snapshots"
 	"mars/cluster/local"
@@ -40,7 +41,7 @@ func (w *worker) openSnapshots() {
 	w.past = w.newPast()
 	w.keeper = snapshots.New(w.Replica, snapshots.Config{
 		OpenPast: w.past.Open, Job: w.job,
-		Store: w.snapshots, Changed: changed, Open: n.exports.snapshotOpener(), Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,
+		Store: w.snapshots, Changed: changed, Open: n.exports.snapshotOpener(w.clients), Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,
 		Leftovers: w.takeSnapshotLeftovers(), Down: n.lastAlive,
 		Ends: w.closing, HandOver: n.handsOver.Load, Give: func(name string, parts []nbd.Handed) {
 			n.keepHanded(symlinktree.Resource(name), parts)
@@ -84,12 +85,14 @@ func (w *worker) takeSnapshotLeftovers() map[schema.SnapshotPart]snapshots.Lefto
 }
 
 // snapshotOpener returns snapshots.Config.Open.
-func (x *exports) snapshotOpener() func(*device.Engine, *snapshot.Snapshot, string, string, *inherited.Device) (*device.Export, error) {
+func (x *exports) snapshotOpener(
+	registry *clients.Registry,
+) func(*device.Engine, *snapshot.Snapshot, string, string, *inherited.Device) (*device.Export, error) {
 	if x == nil || x.openExport != nil {
 		return nil
 	}
 	return func(eng *device.Engine, s *snapshot.Snapshot, name, volume string, waiting *inherited.Device) (*device.Export, error) {
-		return x.serve(device.ExportConfig{Engine: eng, Snapshot: s, Resource: name, Volume: volume}, waiting)
+		return x.serve(device.ExportConfig{Engine: eng, Snapshot: s, Resource: name, Volume: volume, Clients: registry.Snapshot(name)}, waiting)
 	}
 }
 

@@ -40,7 +40,7 @@ type ExportConfig struct {
 	// Listener, if set, is the socket as another process has handed it over. The export uses a copy, and
 	// accepts its clients from Resume on.
 	Listener *os.File
-	// Group, unless it is 0, is the ID of a group that may use the socket, and enter Dir if the export makes that.
+	// Group, unless it is 0, is the ID of a group that may use the socket, and enter Dir.
 	Group int
 	// Clients, if set, remembers clients beyond their connections.
 	Clients ClientRegistry

@@ -39,8 +39,8 @@ func openSocket(path string, group int, inherited *os.File) (*socket, error) {
 		if err != nil {
 			return nil, err
 		}
-	} else if group != 0 {
-		_ = setAccess(path, 0o660, group) // a removed socket is created again by Repair
+	} else { // the group can have changed. Repair creates a removed socket again
+		_, _ = makeSocketDir(filepath.Dir(path), group), setAccess(path, 0o660, group)
 	}
 	if st, err := os.Lstat(path); err == nil && st.Mode()&fs.ModeSocket != 0 {
 		s.file = st
@@ -48,9 +48,9 @@ func openSocket(path string, group int, inherited *os.File) (*socket, error) {
 	return s, nil
 }
 
-// makeSocketDir creates a directory unless it exists.
+// makeSocketDir creates a directory unless it exists, and lets the group enter it.
 func makeSocketDir(dir string, group int) error {
-	if _, err := os.Stat(dir); err == nil {
+	if st, err := os.Stat(dir); err == nil && (group == 0 || st.Mode()&0o001 != 0) {
 		return nil
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -67,7 +68,11 @@ func TestIdleClient(t *testing.T) {
 		vm.works(a, "read -P 2 0 4k")
 		a.WaitFor("sees the client back", func() bool { return a.Res("actual-hosta/absent-clients") == "(none)" })
 	}
+	a.Adm("snapshot", "r0", "s", "--writable")
+	openQemuIO(t, "file.server.type=unix,file.server.path="+a.Socket("r0@s")).works(a, "read 0 4k")
 	a.restartWithDevice()
+	a.WaitFor("serves the snapshot", func() bool { _, err := os.Stat(a.Socket("r0@s")); return err == nil })
+	wantSaid(a, 1, "in use", "snapshot-delete", "r0", "s")
 	vm.cmd.Process.Kill()
 	vm.quit()
 	a.Adm("rewind", "r0", "--to", "m")
@@ -84,7 +89,8 @@ func TestClientAfterTakeover(t *testing.T) {
 			t.Parallel()
 			c := NewCluster(t, 2, WithArgs(fastArgs...))
 			a, b := c.Nodes[0], c.Nodes[1]
-			plain, options := a.Args, a.serveAt(a)+map[string]string{"async": "3", "sync": "60", "admit": "60"}[mode]
+			plain := a.Args
+			options := a.serveAt(a) + map[string]string{"async": "3", "sync": "60", "admit": "60"}[mode]
 			replicate(a, b, mib)
 			if mode == "sync" {
 				a.Adm("set-sync-mode", "r0", "sync")
@@ -118,25 +124,32 @@ func TestClientAfterTakeover(t *testing.T) {
 			a.Adm("invalidate", "r0")
 			a.Adm("wait-resource", "r0", "is-consistent")
 			a.Primary()
+			a.Adm("admit-clients", "r0")
 			local.isRefused(a)
 			tool(t, "qemu-io", "-f", "raw", "-c", "read 0 4k", a.URI("r0"))
 		})
 	}
 }
 
-// TestSocketGroup: the sockets of devices and snapshots belong to the group of the setting.
+// TestSocketGroup: the sockets of devices and snapshots belong to the group of the setting, which a reload changes.
 func TestSocketGroup(t *testing.T) {
 	if os.Geteuid() != 0 {
 		testutil.Skip(t, "needs root")
 	}
 	t.Parallel()
-	a := NewCluster(t, 1, WithArgs("--nbd-group", "64055")).Nodes[0]
+	a := NewCluster(t, 1).Nodes[0]
 	a.CreateResource(a.Disk("disk", mib))
 	a.Adm("snapshot", "r0", "s")
-	for _, name := range []string{"r0", "r0@s"} {
-		var st syscall.Stat_t
-		if err := syscall.Stat(a.Socket(name), &st); err != nil || st.Gid != 64055 || st.Mode&0o777 != 0o660 {
-			t.Errorf("%s has the group %d and the mode %o: %v", name, st.Gid, st.Mode, err)
-		}
+	await := func(path string, mode uint32) {
+		a.WaitFor(fmt.Sprintf("gives %s the mode %o", path, mode), func() bool {
+			var st syscall.Stat_t
+			return syscall.Stat(path, &st) == nil && st.Gid == 64055 && st.Mode&0o777 == mode
+		})
 	}
+	a.Reload("--nbd-group", "64055")
+	await(a.nbdDir(), 0o750)
+	await(a.Socket("r0"), 0o660)
+	await(a.Socket("r0@s"), 0o660)
+	a.Reload("--nbd-group=")
+	await(a.Socket("r0"), 0o600)
 }

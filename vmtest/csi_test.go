@@ -12,7 +12,7 @@ import (
 )
 
 // csiPrograms are those that marscsi runs, beside the programs of each guest.
-var csiPrograms = []string{"mount", "umount", "blkid", "fsck", "fsck.ext4"}
+var csiPrograms = []string{"mount", "umount", "blkid", "fsck", "fsck.ext4", "nbdinfo"}
 
 // withCSI adds marscsi and the tests of package e2e/csi to a machine.
 func withCSI(v *VM) {

@@ -401,7 +401,7 @@ var Conditions = []Condition{
 		"journalctl -u marsd -n 20", "{host}"},
 	{"device-hangs", Warning, "", "{count} requests on {device} hang for {age}",
 		"applications wait", "iostat -x 1 3", "{host}"},
-	{"clients-refused", Warning, "", "{host} refuses former clients, because they can have seen writes that are gone: {clients}",
+	{"clients-refused", Warning, "", "{host} refuses former clients, because they may have seen writes that are gone: {clients}",
 		"they get I/O errors instead of older data. Stop these clients before you admit them",
 		"marsadm admit-clients {res}", "{host}"},
 	{"swap-on-device", Warning, "", "{host} swaps to {device}",

@@ -47,7 +47,7 @@ func TestStaleMount(t *testing.T) {
 	_, err = c.a.NodePublishVolume(ctx, &csi.NodePublishVolumeRequest{VolumeId: "raw", StagingTargetPath: foreign, TargetPath: c.a.path("x"), VolumeCapability: use})
 	wantRefusal(t, err, codes.FailedPrecondition, "not staged")
 	_, err = c.a.NodeGetVolumeStats(ctx, &csi.NodeGetVolumeStatsRequest{VolumeId: "raw", VolumePath: c.a.target(other)})
-	wantRefusal(t, err, codes.FailedPrecondition, "no working mount")
+	wantRefusal(t, err, codes.FailedPrecondition, "not that of the volume")
 	must(t, errorOf(c.a.NodeUnstageVolume(ctx, &csi.NodeUnstageVolumeRequest{VolumeId: "raw", StagingTargetPath: foreign})))
 	must(t, c.a.publish(other))
 	for _, v := range append(list, other) {

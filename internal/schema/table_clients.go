@@ -11,7 +11,7 @@ var (
 	RefusedClients = ofMember("resource-R/actual-H/refused-clients", textOrNone, marsd, Ours,
 		"the processes and addresses that H refuses, because they have had the device in another epoch")
 	AdmitClients = ofResource("resource-R/defaults/admit-clients", onOff, by("admit-clients, failover --admit-clients"), Ours,
-		"all members forget the clients from before the stamp of this link, except for those that are connected")
+		"all members forget the absent addresses from before the stamp of this link, and stop counting such processes")
 	Lossless = ofMember("resource-R/todo-H/lossless", onOff, by("failover"), Ours,
 		"the takeover of H keeps all flushed writes, so the epoch stays. It counts if it is newer than the link `primary`")
 )

@@ -64,7 +64,7 @@ func (a *addresses) refused(v validity) (list []string) {
 
 func (a *addresses) admit(v validity, address string) error {
 	if a.update(v); slices.Contains(a.refused(v), address) {
-		return fmt.Errorf("a client at %s can have seen writes that are gone. Stop the old clients, then: marsadm admit-clients %s",
+		return fmt.Errorf("a client at %s may have seen writes that are gone. Stop the old clients, then: marsadm admit-clients %s",
 			address, a.r.Res)
 	}
 	if a.open[address] == nil {

@@ -24,12 +24,12 @@ type processes struct {
 	list []*process
 }
 
-// process is a client of one volume.
+// process is a client of one volume, or of a snapshot.
 type process struct {
 	PID    int               `json:"pid"`
 	Start  string            `json:"start"` // tells it from a later process with that PID
 	Name   string            `json:"name"`
-	Volume string            `json:"volume,omitempty"`
+	Volume string            `json:"volume,omitempty"` // of a snapshot: the name of its device
 	Epoch  symlinktree.Stamp `json:"epoch"`
 	Since  symlinktree.Stamp `json:"since"`
 
@@ -85,12 +85,13 @@ func (l *processes) index(pid int, volume string) int {
 
 func (l *processes) admit(v validity, pid int, volume string) error {
 	l.update(v)
-	if slices.ContainsFunc(l.list, func(p *process) bool { return p.PID == pid && p.Epoch != v.epoch }) {
-		return fmt.Errorf("process %d can have seen writes that are gone: restart it", pid)
+	if slices.ContainsFunc(l.list, func(p *process) bool { return p.PID == pid && p.Volume == volume && p.stale(v) }) {
+		return fmt.Errorf("process %d may have seen writes that are gone: restart it", pid)
 	}
 	if i := l.index(pid, volume); i >= 0 {
 		l.list[i].open++
 		l.list[i].mayReturn = false
+		l.update(v)
 		return nil
 	}
 	// nbdfuse never reconnects, and the users of its device are counted.
@@ -115,13 +116,13 @@ func (l *processes) release(pid int, volume string, mayReturn bool) {
 	}
 }
 
-// update forgets the absent processes that have ended, and applies marsadm admit-clients.
+// update forgets the absent processes that have ended, and keeps marsadm admit-clients from applying to connected ones.
 func (l *processes) update(v validity) {
 	before, renewed := len(l.list), false
-	l.list = slices.DeleteFunc(l.list, func(p *process) bool { return p.open == 0 && (p.Since < v.admitted || !p.runs()) })
+	l.list = slices.DeleteFunc(l.list, func(p *process) bool { return p.open == 0 && !p.runs() })
 	for _, p := range l.list {
-		if p.Since < v.admitted {
-			p.Since, p.Epoch, renewed = v.admitted, v.epoch, true
+		if p.open > 0 && p.Since < v.admitted {
+			p.Since, renewed = v.admitted, true
 		}
 	}
 	if renewed || len(l.list) != before {
@@ -133,8 +134,8 @@ func (l *processes) update(v validity) {
 func (l *processes) names(v validity) (absent, refused []string) {
 	for _, p := range l.list {
 		switch name := fmt.Sprintf("%s (process %d)", p.Name, p.PID); {
-		case p.open > 0:
-		case p.Epoch == v.epoch:
+		case !p.awaited(v) || p.ofSnapshot():
+		case !p.stale(v):
 			absent = append(absent, name)
 		default:
 			refused = append(refused, name)
@@ -142,6 +143,14 @@ func (l *processes) names(v validity) (absent, refused []string) {
 	}
 	return absent, refused
 }
+
+// awaited reports whether the process has no connection, and the administrator has not dismissed it. A dismissed process
+// is neither counted nor reported, but it is still refused in another epoch.
+func (p *process) awaited(v validity) bool { return p.open == 0 && p.Since >= v.admitted }
+
+func (p *process) stale(v validity) bool { return p.Epoch != v.epoch && !p.ofSnapshot() }
+
+func (p *process) ofSnapshot() bool { return strings.Contains(p.Volume, "@") }
 
 func (p *process) runs() bool {
 	_, start := identify(p.PID)

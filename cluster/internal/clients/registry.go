@@ -6,7 +6,7 @@
 // # Guarantees
 //
 //   - A process whose connection marsd has ended counts as a user until it returns or ends.
-//   - A restart and a handover keep the epoch. A client that has closed the device is forgotten.
+//   - A restart and a handover keep the epoch. A client that has closed each of its connections is forgotten.
 //   - The epoch is durable before the content changes.
 //
 // # Non-guarantees
@@ -95,6 +95,20 @@ func (g *Registry) NeedsPolling() bool {
 // Volume returns the registry as the export of one volume uses it.
 func (g *Registry) Volume(name string) device.ClientRegistry { return volumeRegistry{g, name} }
 
+// Snapshot returns the registry as the export of a snapshot uses it. It only counts the processes that are absent, so
+// that no other snapshot gets that name under them.
+func (g *Registry) Snapshot(deviceName string) device.ClientRegistry {
+	return snapshotRegistry{volumeRegistry{g, deviceName}}
+}
+
+type snapshotRegistry struct{ volumeRegistry }
+
+func (g snapshotRegistry) Admit(pid int, _ string) error { return g.volumeRegistry.Admit(pid, "") }
+
+func (g snapshotRegistry) Release(pid int, _ string, mayReturn bool) {
+	g.volumeRegistry.Release(pid, "", mayReturn)
+}
+
 type volumeRegistry struct {
 	*Registry
 	volume string
@@ -131,7 +145,7 @@ func (g volumeRegistry) Absent() (n int) {
 	v := g.validity()
 	g.processes.update(v)
 	for _, p := range g.processes.list {
-		if p.Volume == g.volume && p.open == 0 && p.Epoch == v.epoch {
+		if p.Volume == g.volume && p.awaited(v) && !p.stale(v) {
 			n++
 		}
 	}

@@ -4,15 +4,15 @@ import "context"
 
 func clientVerbs() []verb {
 	return []verb{{name: "admit-clients", args: "RES",
-		help: "let the NBD clients connect again that were refused after a rewind or a takeover", res: oneRes,
+		help: "let the addresses of NBD clients connect again that were refused after a rewind or a takeover", res: oneRes,
 		each: admitClients}}
 }
 
 func init() {
-	details["admit-clients"] = detail{"After a rewind, or a takeover that can have lost writes, the primary refuses the processes " +
+	details["admit-clients"] = detail{"After a rewind, or a takeover that may have lost writes, the primary refuses the processes " +
 		"and addresses that had the device open. Stop these clients first: one that still runs would read older data, and write on " +
-		"top of it. The command forgets all clients that are not connected, also a process that counts as a user since marsd has " +
-		"disconnected it.",
+		"top of it. The command forgets all addresses that are not connected. A process that marsd has disconnected no longer counts " +
+		"as a user, but one that is refused stays refused until it ends.",
 		"marsadm admit-clients r0"}
 }
 

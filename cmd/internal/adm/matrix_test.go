@@ -144,7 +144,7 @@ resize r0                                                          | R R R R n n
 wait-cluster,wait-connect,update-cluster                           | R n n n n n n n n n R n n n
 wait-resource r0 is-attach                                         | R R n n n n T n n n n n n n
 wait-resource r0 primary-off                                       | R R n n T T n n n n n T T n
-admit-clients r0                                                   | R R Y Y Y Y Y Y Y Y Y Y Y Y
+admit-clients r0                                                   | R R D D D D D D D D D D D D
 clear-disk-error r0                                                | R R n n n n n n n n n n n n
 snapshot r0 s                                                      | R R D R D D R D D D R D D D
 snapshot r0 -- true                                                | R R n R n n R n n n R n n n

@@ -13,7 +13,7 @@ func admitClients(r symlinktree.Resource) change.Op {
 	return change.Set(schema.AdmitClients.Of(r).To(true))
 }
 
-// AdmitClients makes all members forget the clients that are not connected, and waits until the primary has done so.
+// AdmitClients makes all members forget the addresses that are not connected, and waits until the primary has done so.
 func AdmitClients(ctx context.Context, s *control.Session) error {
 	if err := s.Apply([]change.Op{admitClients(s.Res)}); err != nil || s.NoWait {
 		return err
@@ -32,14 +32,14 @@ func AdmitClients(ctx context.Context, s *control.Session) error {
 			return withHint(err, "the order stays. An address is refused as long as it is connected to another primary")
 		}
 	}
-	s.Done("all clients may connect to %s", s.Res)
+	s.Done("all addresses may connect to %s; a refused process has to be restarted", s.Res)
 	return nil
 }
 
 // warnRefusedClients names the clients that the new device of the host refuses.
 func warnRefusedClients(s *control.Session) {
 	if names, ok := schema.RefusedClients.Of(s.Res, s.Host).Lookup(s.Tree); ok {
-		s.Warn("%s refuses former clients, because they can have seen writes that are gone: %s. Stop them, then: marsadm admit-clients %s",
+		s.Warn("%s refuses former clients, because they may have seen writes that are gone: %s. Stop them, then: marsadm admit-clients %s",
 			s.Res, names, s.Res)
 	}
 }

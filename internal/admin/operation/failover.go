@@ -236,6 +236,9 @@ func (f *failover) finish(ctx context.Context, x *Outcome) (err error) {
 			err = whileDesignated(s).WhileSwitched(true, schema.Attach).AwaitLinks(ctx, "the device is present",
 				control.Reads(schema.DeviceOn.Of(s.Res, s.Host), true))
 		}
+		if err == nil && f.AdmitClients {
+			err = AdmitClients(ctx, s)
+		}
 		if err == nil {
 			s.Inform("%s is primary of %s already", s.Host, s.Res)
 		}

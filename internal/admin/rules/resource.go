@@ -348,10 +348,20 @@ func PlanLeave(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 	for _, dir := range []string{schema.StatusDir.Of(r, host).Path, schema.MemberDefaultsDir.Of(r, host).Path,
 		schema.TodoDir.Of(r, host).Path} {
 		for _, e := range t.List(dir) {
-			batch = append(batch, change.Delete(e.Path))
+			if !isLastClientRecord(t, r, e.Path) {
+				batch = append(batch, change.Delete(e.Path))
+			}
 		}
 	}
 	return batch
+}
+
+// isLastClientRecord reports whether a link records a client that no other member has recorded. The next primary needs it.
+func isLastClientRecord(t status.Tree, r symlinktree.Resource, path string) bool {
+	at, ok := schema.Client.Match(path)
+	return ok && !slices.ContainsFunc(symlinktree.Members(t, r), func(m string) bool {
+		return m != at.Host && schema.Client.Of(r, m, at.Key).Exists(t)
+	})
 }
 
 // Check returns an error for a disk or a device name that the tree cannot hold.

@@ -166,7 +166,7 @@ func (a *agent) flushVolume(ctx context.Context, volume string) error {
 	if m == nil {
 		return err
 	}
-	if err := a.checkMount(ctx, volume, m); errors.Is(err, errStale) {
+	if err := a.checkMount(ctx, volume, m); errors.Is(err, mounts.ErrStale) {
 		return nil // its cache cannot reach the volume any more
 	} else if err != nil {
 		return err

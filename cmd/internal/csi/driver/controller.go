@@ -185,6 +185,7 @@ func (c *controller) remove(ctx context.Context, volume string) error {
 	err := cmp.Or(
 		formats.delete(ctx, c.Admin, volume),
 		results.deleteAll(ctx, c.Admin, volume+"."),
+		restages.deleteAll(ctx, c.Admin, volume+"."),
 		stages.deleteAll(ctx, c.Admin, volume+"."))
 	if err != nil {
 		return err

@@ -196,7 +196,7 @@ func (c *controller) fill(ctx context.Context, id string, copies int, t task) er
 		return err
 	}
 	format, formatted, err := formats.get(ctx, c.Admin, t.Volume)
-	if !formatted {
+	if !formatted || format == formatting {
 		return err
 	}
 	return formats.put(ctx, c.Admin, id, format)

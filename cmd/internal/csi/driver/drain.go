@@ -3,6 +3,7 @@ package driver
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -27,8 +28,10 @@ func (d *Driver) leaving(ctx context.Context, host string) bool {
 
 // watchDrain passes on the roles of idle volumes while this node is leaving, for the last time when ctx ends.
 func (d *Driver) watchDrain(ctx context.Context) {
-	for wait.Sleep(ctx, drainPoll); ctx.Err() == nil; wait.Sleep(ctx, drainPoll) {
+	for wait.Sleep(ctx, drainPoll); ctx.Err() == nil; {
+		begin := time.Now()
 		d.passIdleRoles(ctx)
+		wait.Sleep(ctx, drainPoll+2*time.Since(begin)) // slow handovers must leave other nodes time to stage
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastPassTime)
 	defer cancel()
@@ -75,23 +78,25 @@ func (d *Driver) passIdleRole(ctx context.Context, volume string) error {
 	return stages.delete(context.WithoutCancel(ctx), d.Admin, key)
 }
 
-// successors returns the members that can get the role of a volume from this node.
+// successors returns the members that can get the role of a volume from this node, the most current one first.
 func (d *Driver) successors(ctx context.Context, volume string) []string {
 	st, err := d.Admin.Status(ctx, volume, admin.Options{})
 	if err != nil || st.Primary != d.Host {
 		return nil
 	}
-	return slices.DeleteFunc(st.Members, func(host string) bool {
-		node, err := d.Platform.Node(ctx, kube.NodeName(host))
-		return host == d.Host || err != nil || !node.Stays()
-	})
+	behind := make(map[string]int64)
+	for _, host := range without(st.Members, []string{d.Host}) {
+		node, nodeErr := d.Platform.Node(ctx, kube.NodeName(host))
+		if replica, err := d.Admin.Status(ctx, volume, admin.Options{Host: host}); cmp.Or(nodeErr, err) == nil && node.Stays() && replica.Consistent {
+			behind[host] = replica.Behind
+		}
+	}
+	return slices.SortedFunc(maps.Keys(behind), func(a, b string) int { return cmp.Or(cmp.Compare(behind[a], behind[b]), cmp.Compare(a, b)) })
 }
 
 // passRole hands the role of a volume to a member that stays. This node has recorded a stage, so that no other node
 // moves the role meanwhile; see acquire. After a failure watchDrain tries again.
 func (d *Driver) passRole(ctx context.Context, volume string) {
-	ctx, cancel := context.WithTimeout(ctx, passRoleTime)
-	defer cancel()
 	for _, host := range d.successors(ctx, volume) {
 		err := d.passRoleTo(ctx, volume, host)
 		if err == nil {
@@ -102,6 +107,8 @@ func (d *Driver) passRole(ctx context.Context, volume string) {
 }
 
 func (d *Driver) passRoleTo(ctx context.Context, volume, host string) error {
+	ctx, cancel := context.WithTimeout(ctx, passRoleTime)
+	defer cancel()
 	silent, err := d.Admin.WaitCluster(ctx, admin.WaitClusterOptions{Resources: []string{volume}})
 	if err != nil || slices.Contains(silent, host) {
 		return cmp.Or(err, refused("%s does not answer", host))

@@ -19,6 +19,7 @@ import (
 	"mars/cluster/admin"
 	"mars/cmd/internal/build"
 	"mars/cmd/internal/csi/kube"
+	"mars/cmd/internal/csi/mounts"
 	"mars/internal/logkey"
 )
 
@@ -126,7 +127,7 @@ func statusOf(err error) *status.Status {
 	if code, ok := adminCodes[admin.CodeOf(err)]; ok {
 		return status.New(code, text)
 	}
-	if errors.Is(err, errStale) {
+	if errors.Is(err, mounts.ErrStale) {
 		return status.New(codes.FailedPrecondition, text)
 	}
 	if errors.Is(err, context.DeadlineExceeded) {

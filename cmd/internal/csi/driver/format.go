@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -47,7 +48,11 @@ func (d *Driver) mountFileSystem(ctx context.Context, volume, device, dir string
 	if err != nil {
 		return err
 	}
-	return mounts.FileSystem(device, dir, fsType(c), c.GetMount().MountFlags, format == formatting)
+	err = mounts.FileSystem(device, dir, fsType(c), c.GetMount().MountFlags, format == formatting)
+	if err != nil && format == formatting && !mounts.IsFormatError(err) { // only an unfinished mkfs is repeated
+		err = errors.Join(err, formats.delete(context.WithoutCancel(ctx), d.Admin, volume))
+	}
+	return err
 }
 
 // newVolumeCheck is how many allocated bytes are read of a volume that the driver has created empty and never staged. An

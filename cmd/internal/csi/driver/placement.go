@@ -125,6 +125,10 @@ func (s *survey) choose(o *admin.ProvisionOptions, holder string) error {
 	if s.selected != "" && slices.Contains(o.Nodes, s.selected) && s.free[s.selected] < o.Size { // the scheduler then chooses again
 		return status.Errorf(codes.ResourceExhausted, "%s, the node of the pod, has no pool with %d bytes free", s.selected, o.Size)
 	}
+	// A pod with one claim follows its volume. With further claims it could run nowhere.
+	if s.selected != "" && !slices.Contains(o.Nodes, s.selected) && (len(s.siblings) > 0 || s.unplaced > o.Size) {
+		return status.Errorf(codes.ResourceExhausted, "the only copy has to be on %s, which has the source, so the pod has to run there", holder)
+	}
 	o.Preferred = slices.SortedStableFunc(slices.Values(slices.Sorted(maps.Keys(s.free))), s.compare)
 	return nil
 }

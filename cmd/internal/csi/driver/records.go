@@ -22,6 +22,9 @@ const (
 	results table[result]       = "csi-result-" // by the token of the task; its node writes them
 	stages  table[stage]        = "csi-stage-"  // by volume and node; that node writes them
 	formats table[string]       = "csi-format-" // by volume: its file system, or a state from format.go
+
+	// By volume and node: a path that the kubelet regards as staged, although the driver has removed a failed mount there.
+	restages table[string] = "csi-restage-"
 )
 
 // volumeRecord exists from before the driver makes a resource until it has deleted that.

@@ -109,13 +109,17 @@ func (d *Driver) checkFlushes(ctx context.Context, volume string) error {
 
 // checkNotStaged refuses a volume that one of the hosts other than this node has staged.
 func (d *Driver) checkNotStaged(ctx context.Context, volume string, hosts ...string) error {
-	all, err := stages.list(ctx, d.Admin, volume+".")
-	for _, host := range hosts {
-		if _, staged := all[stageKey(volume, host)]; staged && host != d.Host {
+	for _, host := range without(hosts, []string{d.Host}) {
+		switch s, staged, err := stages.get(ctx, d.Admin, stageKey(volume, host)); {
+		case err != nil:
+			return err
+		case staged && s.Path == "":
+			return refused("%s is being handed over by %s, which is drained", volume, kube.NodeName(host))
+		case staged:
 			return refused("%s is in use on %s, and serves one node at a time: stop its pods there", volume, kube.NodeName(host))
 		}
 	}
-	return err
+	return nil
 }
 
 // failOver moves the role to this node while a member is silent.

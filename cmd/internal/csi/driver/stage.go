@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
@@ -17,11 +17,8 @@ import (
 	"mars/internal/logkey"
 )
 
-// Files in a staging directory.
-const (
-	deviceFile  = "device"  // the device of a raw block volume is bound to it
-	restageFile = "restage" // has the ID of a volume that the kubelet regards as staged, and whose failed mount was removed
-)
+// deviceFile is the file in the staging directory to which the device of a raw block volume is bound.
+const deviceFile = "device"
 
 // stageRequest is a request to stage or to publish.
 type stageRequest interface {
@@ -43,9 +40,6 @@ func (s stage) isIn(dir string) bool {
 	return filepath.Clean(s.Path) == filepath.Clean(dir) || s.Path == filepath.Join(dir, deviceFile)
 }
 
-// errStale means that a mount has failed, or does not lead to the present device of its volume.
-var errStale = errors.New("it is no working mount of this volume; a new pod gets one")
-
 // checkMount returns an error unless a mount has the present device of a volume, and works. A path proves nothing: a
 // mount outlives its device, and Linux gives the number of a device out again.
 func (d *Driver) checkMount(ctx context.Context, volume string, m *mounts.Mount) error {
@@ -56,10 +50,8 @@ func (d *Driver) checkMount(ctx context.Context, volume string, m *mounts.Mount)
 	if err != nil {
 		return err
 	}
-	if err := m.Check(ctx, st.Device); ctx.Err() != nil {
-		return fmt.Errorf("the device of %s does not answer: %w", volume, ctx.Err())
-	} else if err != nil {
-		return fmt.Errorf("%s at %s: %v: %w", volume, m.Path, err, errStale)
+	if err := m.Check(ctx, st.Device); err != nil {
+		return fmt.Errorf("%s at %s: %w", volume, m.Path, err)
 	}
 	return nil
 }
@@ -79,8 +71,8 @@ func (d *Driver) wasStaged(ctx context.Context, req stageRequest) (bool, error) 
 		s, _, readErr := stages.get(ctx, d.Admin, stageKey(req.GetVolumeId(), d.Host))
 		return err == nil && s.isIn(req.GetStagingTargetPath()), cmp.Or(err, readErr)
 	}
-	volume, _ := os.ReadFile(filepath.Join(req.GetStagingTargetPath(), restageFile))
-	return string(volume) == req.GetVolumeId(), nil
+	path, _, err := restages.get(ctx, d.Admin, stageKey(req.GetVolumeId(), d.Host))
+	return path == stagedPath(req), err
 }
 
 // stage returns a working mount of a volume in its staging directory. A failure leaves no new mount.
@@ -97,11 +89,18 @@ func (d *Driver) stage(ctx context.Context, req stageRequest) (*mounts.Mount, er
 		}
 		if err := d.checkMount(ctx, volume, old); err == nil && !s.Done { // after a kill, or an upgrade
 			return old, unfinished(d.finishStage(ctx, volume, old))
-		} else if !errors.Is(err, errStale) {
-			return old, err
+		} else if !errors.Is(err, mounts.ErrStale) {
+			return old, unfinished(err)
+		}
+		d.Log.Warn("replacing a mount that has failed", logkey.Resource, volume, logkey.Path, old.Path)
+		if err := restages.put(ctx, d.Admin, stageKey(volume, d.Host), stagedPath(req)); err != nil {
+			return nil, unfinished(err)
+		}
+		if err := mounts.Unmount(old.Path); err != nil {
+			return nil, unfinished(err)
 		}
 	}
-	m, err := d.mount(ctx, req, old)
+	m, err := d.mount(ctx, req)
 	if err != nil {
 		// If this fails or ctx has ended, the agent releases the volume.
 		if err := d.releaseUnmounted(ctx, volume); err != nil {
@@ -114,8 +113,8 @@ func (d *Driver) stage(ctx context.Context, req stageRequest) (*mounts.Mount, er
 	return m, err
 }
 
-// mount acquires a volume and mounts it, in the place of the mount stale unless that is nil.
-func (d *Driver) mount(ctx context.Context, req stageRequest, stale *mounts.Mount) (*mounts.Mount, error) {
+// mount acquires a volume and mounts it.
+func (d *Driver) mount(ctx context.Context, req stageRequest) (*mounts.Mount, error) {
 	volume, path, c := req.GetVolumeId(), stagedPath(req), req.GetVolumeCapability()
 	loss, err := parseMaxLoss(req.GetVolumeContext()[keyMaxLoss])
 	if err != nil {
@@ -124,15 +123,6 @@ func (d *Driver) mount(ctx context.Context, req stageRequest, stale *mounts.Moun
 	device, err := d.acquire(ctx, stage{Volume: volume, Host: d.Host, Path: path}, loss)
 	if err != nil {
 		return nil, err
-	}
-	if stale != nil {
-		d.Log.Warn("replacing a mount that has failed", logkey.Resource, volume, logkey.Path, path)
-		if err := mounts.Unmount(path); err != nil {
-			return nil, err
-		}
-		if err := os.WriteFile(filepath.Join(req.GetStagingTargetPath(), restageFile), []byte(volume), 0o600); err != nil {
-			return nil, err
-		}
 	}
 	if c.GetBlock() != nil {
 		err = mounts.Bind(device, path, false)
@@ -170,6 +160,13 @@ func (d *Driver) finishStage(ctx context.Context, volume string, m *mounts.Mount
 	return stages.put(ctx, d.Admin, stageKey(volume, d.Host), s)
 }
 
+func hasMount(dir string) bool {
+	return slices.ContainsFunc([]string{dir, filepath.Join(dir, deviceFile)}, func(path string) bool {
+		m, _ := mounts.At(path)
+		return m != nil
+	})
+}
+
 func unmountStage(dir string) error {
 	// In this order, because a file system can have a file with the name of deviceFile.
 	if err := mounts.Unmount(dir); err != nil {
@@ -180,7 +177,7 @@ func unmountStage(dir string) error {
 
 // unstage empties a staging directory, unless that belongs to another volume, and releases the volume.
 func (d *Driver) unstage(ctx context.Context, volume, dir string) error {
-	if own, _, _ := stages.get(ctx, d.Admin, stageKey(volume, d.Host)); !own.isIn(dir) {
+	if own, _, _ := stages.get(ctx, d.Admin, stageKey(volume, d.Host)); !own.isIn(dir) && hasMount(dir) {
 		all, err := stages.list(ctx, d.Admin, "")
 		if err != nil {
 			return err
@@ -194,7 +191,7 @@ func (d *Driver) unstage(ctx context.Context, volume, dir string) error {
 	if err := unmountStage(dir); err != nil {
 		return err
 	}
-	if err := mounts.Unbind(filepath.Join(dir, restageFile)); err != nil {
+	if err := restages.delete(ctx, d.Admin, stageKey(volume, d.Host)); err != nil {
 		return err
 	}
 	return d.releaseUnmounted(ctx, volume)

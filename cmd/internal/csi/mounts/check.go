@@ -1,10 +1,13 @@
 package mounts
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -17,25 +20,35 @@ func deviceNumber(path string) (uint64, error) {
 	return uint64(st.Rdev), nil
 }
 
+// ErrStale means that a mount has failed, or does not lead to the present device of its volume.
+var ErrStale = errors.New("this mount no longer works; delete the pod to mount the volume again")
+
 // Check returns an error unless the mount has this block device, and works. It waits for a paused device until ctx ends.
 func (m *Mount) Check(ctx context.Context, device string) error {
-	switch number, err := deviceNumber(device); {
-	case err != nil:
-		return err
-	case number != m.Device:
-		return fmt.Errorf("the mounted device %d:%d is not %s", unix.Major(m.Device), unix.Minor(m.Device), device)
+	number, missing := deviceNumber(device)
+	switch {
 	case m.failed:
-		return errors.New("the file system has stopped after an error")
+		return fmt.Errorf("the file system has stopped after an error: %w", ErrStale)
+	case missing != nil && !m.Raw: // marsd may not have published it yet
+		device = m.source
+	case missing != nil || number != m.Device:
+		return fmt.Errorf("the device %d:%d is not that of the volume: %w", unix.Major(m.Device), unix.Minor(m.Device), ErrStale)
 	}
 	result := make(chan error, 1)
 	go func() { result <- m.probe(device) }()
 	select {
 	case err := <-result:
-		return err
+		if slices.ContainsFunc(deadDevice, func(e error) bool { return errors.Is(err, e) }) {
+			return fmt.Errorf("%v: %w", err, ErrStale)
+		}
+		return cmp.Or(err, missing)
 	case <-ctx.Done():
-		return ctx.Err()
+		return fmt.Errorf("the device does not answer: %w", ctx.Err())
 	}
 }
+
+// deadDevice has the errors of a device that has failed or was removed.
+var deadDevice = []error{unix.EIO, unix.ENXIO, unix.ENODEV, unix.ENOENT, io.EOF}
 
 // probe asks the file system, and reads the device past its cache.
 func (m *Mount) probe(device string) error {

@@ -101,6 +101,12 @@ func FileSystem(device, dir, fsType string, flags []string, mayFormat bool) erro
 	return err
 }
 
+// IsFormatError reports whether FileSystem has failed in mkfs.
+func IsFormatError(err error) bool {
+	e, ok := errors.AsType[mount.MountError](err)
+	return ok && e.Type == mount.FormatFailed
+}
+
 // Bind makes a directory or a device node appear at target, which it creates.
 func Bind(source, target string, readOnly bool) error {
 	info, err := os.Stat(source)
