@@ -30,7 +30,7 @@ func hotLoad(t testing.TB, b nbd.Backend, conns, clients, rounds int, between fu
 	s := nbd.NewServer(nbd.Config{Log: slog.New(slog.DiscardHandler)})
 	must(t, s.Add(nbd.Export{Name: "r", Backend: b}))
 	path := t.TempDir() + "/s"
-	l, err := listenUnix(path)
+	l, err := listenUnix(path, 0)
 	must(t, err)
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(l) }()

@@ -90,9 +90,14 @@ func TestKubernetes(t *testing.T) {
 func (l *lab) install() {
 	l.run("kubectl apply -k overlay; kubectl apply --dry-run=server -k manifests")
 	l.apply(l.manual("mars-database"))
-	l.await("kubectl -n mars get csistoragecapacities -o jsonpath='{range .items[*]}{.capacity}{\"\\n\"}{end}' | grep -cv ^0", "4")
+	l.awaitCapacity()
 	l.run("kubectl apply -k overlay") // keeps the content of the Secret
 	l.run("kubectl -n mars get secret mars-cluster -o jsonpath={.data.secret} | base64 -d | grep -qFf - " + b + "/lib/mars/etc/secret")
+}
+
+// awaitCapacity waits until the scheduler knows that both nodes have room in both classes.
+func (l *lab) awaitCapacity() {
+	l.await("kubectl -n mars get csistoragecapacities -o jsonpath='{range .items[*]}{.capacity}{\"\\n\"}{end}' | grep -cv ^0", "4")
 }
 
 func (l *lab) move() {
@@ -160,6 +165,7 @@ func (l *lab) drain() {
 	l.run("kubectl delete pod both-0")
 	l.wantBoth(a, "third")
 	l.run("kubectl delete --wait=false statefulset/both pvc/files pvc/raw")
+	l.awaitCapacity()
 }
 
 // grow moves the pod, because a FUSE device does not grow while it is mounted.
