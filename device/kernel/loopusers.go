@@ -29,7 +29,8 @@ func isExportFile(path string) bool {
 
 // loopSource is the answer of the kernel about the file of a loop device.
 type loopSource struct {
-	setup    os.FileInfo // of the directory in sysfs, which the kernel creates anew for each file
+	// sysDir identifies block/LOOP/loop in sysfs. The kernel creates that directory each time it attaches a backing file.
+	sysDir   os.FileInfo
 	deadline time.Time
 	known    chan struct{} // closed when device is set
 	device   uint64
@@ -41,14 +42,14 @@ const loopPatience = 2 * time.Second
 // deviceBelow returns the number of the block device on which a loop device lies; 0 if there is none. The path of its
 // file does not tell that: the kubelet uses a bind mount, which marsd cannot see from its pod.
 func (f *files) deviceBelow(loop string) uint64 {
-	setup, err := os.Stat(filepath.Join(f.sys, "block", loop, "loop"))
+	sysDir, err := os.Stat(filepath.Join(f.sys, "block", loop, "loop"))
 	if err != nil {
 		return 0
 	}
 	stored, _ := f.loopSources.Load(loop)
 	s, _ := stored.(*loopSource)
-	if s == nil || !os.SameFile(s.setup, setup) {
-		s = &loopSource{setup: setup, deadline: time.Now().Add(loopPatience), known: make(chan struct{})}
+	if s == nil || !os.SameFile(s.sysDir, sysDir) {
+		s = &loopSource{sysDir: sysDir, deadline: time.Now().Add(loopPatience), known: make(chan struct{})}
 		f.loopSources.Store(loop, s)
 		go f.askLoop(loop, s)
 	}

@@ -8,7 +8,8 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestDrain: a cordoned node gives up each volume without a pod, and can then be switched off without a taint.
+// TestDrain: a cordoned node hands the primary role of each unmounted volume to another member. The administrator can
+// then switch the node off without a taint.
 func TestDrain(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()

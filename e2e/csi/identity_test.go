@@ -94,7 +94,8 @@ func TestFailedStage(t *testing.T) {
 	c.b.discard(v)
 }
 
-// TestDataIsNotFormatted: data without a file system stay, whoever has made the volume. Its clone has its block size.
+// TestDataIsNotFormatted: the driver refuses to format a volume that has data but no file system, whether the driver or
+// an administrator created the volume. A clone has the block size of its source.
 func TestDataIsNotFormatted(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()

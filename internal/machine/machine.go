@@ -112,14 +112,18 @@ func Mounts() []status.Mount {
 	}
 	defer f.Close()
 	var out []status.Mount
-	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 	for lines := bufio.NewScanner(f); lines.Scan(); {
 		if w := strings.Fields(lines.Text()); len(w) >= 4 {
-			out = append(out, status.Mount{Device: unescape.Replace(w[0]), Point: unescape.Replace(w[1]), FSType: w[2], Flags: w[3]})
+			out = append(out, status.Mount{Device: UnescapeMountPath(w[0]), Point: UnescapeMountPath(w[1]), FSType: w[2], Flags: w[3]})
 		}
 	}
 	return out
 }
+
+var mountEscapes = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+
+// UnescapeMountPath decodes a path in the mount table of Linux.
+func UnescapeMountPath(path string) string { return mountEscapes.Replace(path) }
 
 // DiskPresent reports whether path is a block device or a regular file.
 func DiskPresent(path string) bool {

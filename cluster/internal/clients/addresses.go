@@ -2,6 +2,7 @@ package clients
 
 import (
 	"fmt"
+	"path"
 	"slices"
 
 	"mars/cluster/local"
@@ -36,7 +37,8 @@ type record struct {
 
 // recordsOf returns the records that a host has written.
 func (a *addresses) recordsOf(host string) (list []record) {
-	for at, e := range schema.Client.In(a.r.Tree.List(schema.StatusDir.Of(a.r.Res, host).Path)) {
+	prefix := schema.Client.Of(a.r.Res, host, "").Path
+	for at, e := range schema.Client.In(a.r.Tree.Snapshot().ListPrefix(path.Dir(prefix), path.Base(prefix))) {
 		list = append(list, record{at.Key, a.link(at.Key).Parse(e.Value).V, e.Stamp})
 	}
 	return list
@@ -53,8 +55,9 @@ func (a *addresses) records(v validity) (list []record) {
 	return slices.DeleteFunc(list, func(r record) bool { return r.since < v.admitted })
 }
 
-func (a *addresses) refused(v validity) (list []string) {
-	for _, r := range a.records(v) {
+// staleAddresses returns the addresses that have a record of another epoch.
+func staleAddresses(v validity, records []record) (list []string) {
+	for _, r := range records {
 		if r.epoch != v.epoch {
 			list = append(list, r.address)
 		}
@@ -63,7 +66,7 @@ func (a *addresses) refused(v validity) (list []string) {
 }
 
 func (a *addresses) admit(v validity, address string) error {
-	if a.update(v); slices.Contains(a.refused(v), address) {
+	if a.update(v); slices.Contains(staleAddresses(v, a.records(v)), address) {
 		return fmt.Errorf("a client at %s may have seen writes that are gone. Stop the old clients, then: marsadm admit-clients %s",
 			address, a.r.Res)
 	}
@@ -111,11 +114,11 @@ func (a *addresses) update(v validity) {
 }
 
 // adopt copies the records of earlier primaries to the designated one, so that they outlast those members.
-func (a *addresses) adopt(v validity) {
+func (a *addresses) adopt(records []record) {
 	if !schema.Primary.Of(a.r.Res).Is(a.r.Tree, a.r.Node) {
 		return
 	}
-	for _, r := range a.records(v) {
+	for _, r := range records {
 		if !a.link(r.address).Exists(a.r.Tree) {
 			a.write(r.address, r.epoch)
 		}

@@ -10,10 +10,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"mars/cluster/local"
 	"mars/internal/logkey"
+	"mars/internal/uptime"
+	"mars/internal/vfs"
 	"mars/symlinktree"
 )
 
@@ -27,7 +28,7 @@ type processes struct {
 // process is a client of one volume, or of a snapshot.
 type process struct {
 	PID    int               `json:"pid"`
-	Start  string            `json:"start"` // tells it from a later process with that PID
+	Start  string            `json:"start"` // distinguishes the process from a later one with the same PID
 	Name   string            `json:"name"`
 	Volume string            `json:"volume,omitempty"` // of a snapshot: the name of its device
 	Epoch  symlinktree.Stamp `json:"epoch"`
@@ -73,10 +74,7 @@ func (l *processes) write() error {
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(l.path+".new", text, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(l.path+".new", l.path)
+	return vfs.WriteFile(vfs.OS, l.path, text, false)
 }
 
 func (l *processes) index(pid int, volume string) int {
@@ -85,12 +83,13 @@ func (l *processes) index(pid int, volume string) int {
 
 func (l *processes) admit(v validity, pid int, volume string) error {
 	l.update(v)
-	if slices.ContainsFunc(l.list, func(p *process) bool { return p.PID == pid && p.Volume == volume && p.stale(v) }) {
-		return fmt.Errorf("process %d may have seen writes that are gone: restart it", pid)
-	}
 	if i := l.index(pid, volume); i >= 0 {
-		l.list[i].open++
-		l.list[i].mayReturn = false
+		p := l.list[i]
+		if p.stale(v) {
+			return fmt.Errorf("process %d may have seen writes that are gone: restart it", pid)
+		}
+		p.open++
+		p.mayReturn = false
 		l.update(v)
 		return nil
 	}
@@ -157,11 +156,6 @@ func (p *process) runs() bool {
 	return start == p.Start
 }
 
-var bootID = sync.OnceValue(func() string {
-	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	return strings.TrimSpace(string(id))
-})
-
 // identify returns the printable name of a process, and the time of its start; "" if it has ended.
 func identify(pid int) (name, start string) {
 	const state, startTime = 0, 19 // fields after the name, see proc(5)
@@ -173,5 +167,5 @@ func identify(pid int) (name, start string) {
 		return "", ""
 	}
 	quoted := strconv.QuoteToASCII(rest[:end])
-	return quoted[1 : len(quoted)-1], fields[startTime] + "," + bootID()
+	return quoted[1 : len(quoted)-1], fields[startTime] + "," + uptime.Boot()
 }

@@ -62,9 +62,10 @@ func (g *Registry) Report(serves bool) {
 	g.addresses.update(v)
 	var absent, refused []string
 	if serves {
-		g.addresses.adopt(v)
+		records := g.addresses.records(v)
+		g.addresses.adopt(records)
 		absent, refused = g.processes.names(v)
-		refused = append(refused, g.addresses.refused(v)...)
+		refused = append(refused, staleAddresses(v, records)...)
 	}
 	publish(owned.By(g.r, schema.AbsentClients.Of(g.r.Res, g.r.Node)), absent)
 	publish(owned.By(g.r, schema.RefusedClients.Of(g.r.Res, g.r.Node)), refused)

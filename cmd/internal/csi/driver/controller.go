@@ -111,17 +111,17 @@ func (c *controller) DeleteVolume(ctx context.Context, req *csi.DeleteVolumeRequ
 
 // checkNoSnapshots refuses a volume with snapshots, because they read from its disks.
 func (c *controller) checkNoSnapshots(ctx context.Context, volume string) error {
-	all, err := tasks.list(ctx, c.Admin, hashedPrefix)
+	all, err := tasks.listFunc(ctx, c.Admin, func(name string) bool {
+		return strings.HasPrefix(name, hashedPrefix) || strings.HasPrefix(name, sourceTask)
+	})
 	if err != nil {
 		return err
 	}
-	clones, err := tasks.list(ctx, c.Admin, sourceTask)
-	maps.Copy(all, clones)
 	maps.DeleteFunc(all, func(_ string, t task) bool { return t.Action != keepSnapshot || t.Volume != volume })
 	if len(all) > 0 {
 		return refused("%s stays until its snapshots are deleted: %s", volume, strings.Join(slices.Sorted(maps.Keys(all)), ", "))
 	}
-	return err
+	return nil
 }
 
 // checkUnused refuses a volume that its primary has staged. Other stages are those of nodes that were taken over from.

@@ -1,7 +1,6 @@
 package driver
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -15,6 +14,8 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cmd/internal/csi/mounts"
+	"mars/internal/extent"
+	"mars/internal/nbdproto"
 )
 
 // Records of the table formats that name no file system.
@@ -76,10 +77,10 @@ func (d *Driver) isEmpty(ctx context.Context, volume, device string, neverStaged
 	}
 	defer f.Close()
 	// The map of a volume with data can be long, and its start almost always tells.
-	if empty, err := readsAsZeroes(ctx, f, []extent{{Length: st.Size}}, 128<<10); !empty {
+	if empty, err := readsAsZeroes(ctx, f, []mapEntry{{Length: st.Size}}, 128<<10); !empty {
 		return false, err
 	}
-	var extents []extent
+	var extents []mapEntry
 	text, err := exec.CommandContext(ctx, "nbdinfo", "--map", "--json", "nbd+unix:///?socket="+st.Socket).Output()
 	if err := cmp.Or(err, json.Unmarshal(text, &extents)); err != nil {
 		return false, fmt.Errorf("read the map of %s with nbdinfo: %w", volume, err)
@@ -87,19 +88,16 @@ func (d *Driver) isEmpty(ctx context.Context, volume, device string, neverStaged
 	return readsAsZeroes(ctx, f, extents, limit)
 }
 
-// extent is a range in the map of a volume.
-type extent struct{ Offset, Length, Type int64 }
-
-// extentZero is the bit of extent.Type for a range that is known to read as zeroes.
-const extentZero = 2
+// mapEntry is an extent in the output of nbdinfo --map. Type has the status bits of NBD.
+type mapEntry struct{ Offset, Length, Type int64 }
 
 // readsAsZeroes reads the extents that can have data, at most limit bytes.
-func readsAsZeroes(ctx context.Context, f *os.File, extents []extent, limit int64) (bool, error) {
-	buf, zeroes := make([]byte, 1<<20), make([]byte, 1<<20)
+func readsAsZeroes(ctx context.Context, f *os.File, extents []mapEntry, limit int64) (bool, error) {
+	buf := make([]byte, 1<<20)
 	for _, x := range extents {
-		for done := int64(0); x.Type&extentZero == 0 && done < x.Length && limit > 0; {
+		for done := int64(0); x.Type&nbdproto.StateZero == 0 && done < x.Length && limit > 0; {
 			n, err := f.ReadAt(buf[:min(int64(len(buf)), x.Length-done, limit)], x.Offset+done)
-			if err := cmp.Or(err, ctx.Err()); err != nil || !bytes.Equal(buf[:n], zeroes[:n]) {
+			if err := cmp.Or(err, ctx.Err()); err != nil || !extent.AllZero(buf[:n]) {
 				return false, err
 			}
 			done, limit = done+int64(n), limit-int64(n)

@@ -103,7 +103,15 @@ func (t table[T]) starting(prefix string) func(key string) bool {
 
 // list returns the records whose IDs begin with a prefix, and reads no others.
 func (t table[T]) list(ctx context.Context, c *admin.Client, prefix string) (map[string]T, error) {
-	annotations, err := c.SelectAnnotations(ctx, t.starting(prefix))
+	return t.listFunc(ctx, c, func(id string) bool { return strings.HasPrefix(id, prefix) })
+}
+
+// listFunc returns the records whose IDs pass a test, and reads no others.
+func (t table[T]) listFunc(ctx context.Context, c *admin.Client, wanted func(id string) bool) (map[string]T, error) {
+	annotations, err := c.SelectAnnotations(ctx, func(key string) bool {
+		id, ok := strings.CutPrefix(key, string(t))
+		return ok && wanted(id)
+	})
 	if err != nil {
 		return nil, err
 	}

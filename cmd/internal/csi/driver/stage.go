@@ -88,7 +88,7 @@ func (d *Driver) stage(ctx context.Context, req stageRequest) (*mounts.Mount, er
 			return nil, status.Errorf(codes.AlreadyExists, "something other than %s is mounted at %s", volume, old.Path)
 		}
 		if err := d.checkMount(ctx, volume, old); err == nil && !s.Done { // after a kill, or an upgrade
-			return old, unfinished(d.finishStage(ctx, volume, old))
+			return old, unfinished(d.finishStage(ctx, s, old))
 		} else if !errors.Is(err, mounts.ErrStale) {
 			return old, unfinished(err)
 		}
@@ -120,7 +120,8 @@ func (d *Driver) mount(ctx context.Context, req stageRequest) (*mounts.Mount, er
 	if err != nil {
 		return nil, invalid("%s: %v", keyMaxLoss, err)
 	}
-	device, err := d.acquire(ctx, stage{Volume: volume, Host: d.Host, Path: path}, loss)
+	s := stage{Volume: volume, Host: d.Host, Path: path}
+	device, err := d.acquire(ctx, s, loss)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +138,7 @@ func (d *Driver) mount(ctx context.Context, req stageRequest) (*mounts.Mount, er
 		return nil, cmp.Or(err, refused("%s is not in the mount table after it was mounted", path))
 	}
 	if err = d.checkMount(ctx, volume, m); err == nil {
-		err = d.finishStage(ctx, volume, m)
+		err = d.finishStage(ctx, s, m)
 	}
 	if err != nil {
 		return nil, errors.Join(err, unmountStage(req.GetStagingTargetPath()))
@@ -146,18 +147,15 @@ func (d *Driver) mount(ctx context.Context, req stageRequest) (*mounts.Mount, er
 }
 
 // finishStage takes the steps that follow a mount.
-func (d *Driver) finishStage(ctx context.Context, volume string, m *mounts.Mount) error {
-	if err := d.recordUse(ctx, volume, m); err != nil {
+func (d *Driver) finishStage(ctx context.Context, s stage, m *mounts.Mount) error {
+	if err := d.recordUse(ctx, s.Volume, m); err != nil {
 		return err
 	}
 	if err := m.Grow(); err != nil { // a copy can be larger than its source
 		return err
 	}
-	s, _, err := stages.get(ctx, d.Admin, stageKey(volume, d.Host))
-	if s.Done = true; err != nil {
-		return err
-	}
-	return stages.put(ctx, d.Admin, stageKey(volume, d.Host), s)
+	s.Done = true
+	return stages.put(ctx, d.Admin, stageKey(s.Volume, d.Host), s)
 }
 
 func hasMount(dir string) bool {

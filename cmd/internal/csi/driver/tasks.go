@@ -1,7 +1,6 @@
 package driver
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -70,12 +69,10 @@ const sourceTask, copyTask, retentionTask = "source-", "copy-", "retention-"
 
 // withdrawCreation withdraws the tasks that create a volume.
 func (c *controller) withdrawCreation(ctx context.Context, volume string) error {
-	annotations, err := c.Admin.SelectAnnotations(ctx, func(key string) bool {
-		name, isTask := strings.CutPrefix(key, string(tasks))
-		return isTask && (name == sourceTask+volume || name == copyTask+volume || strings.HasPrefix(name, retentionTask+volume+"."))
+	list, err := tasks.listFunc(ctx, c.Admin, func(name string) bool {
+		return name == sourceTask+volume || name == copyTask+volume || strings.HasPrefix(name, retentionTask+volume+".")
 	})
-	list, broken := tasks.decode(annotations)
-	if err := cmp.Or(err, broken); err != nil {
+	if err != nil {
 		return err
 	}
 	return c.withdraw(ctx, list)

@@ -10,12 +10,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 
 	"golang.org/x/sys/unix"
 	mount "k8s.io/mount-utils"
 	"k8s.io/utils/exec"
+
+	"mars/internal/machine"
 )
 
 var mounter = sync.OnceValue(func() *mount.SafeFormatAndMount {
@@ -48,15 +49,12 @@ func At(path string) (*Mount, error) {
 	path = filepath.Join(dir, filepath.Base(path))
 	list, err := mount.ParseMountInfo("/proc/self/mountinfo")
 	for _, info := range slices.Backward(list) {
-		if info.MountPoint = unescape(info.MountPoint); info.MountPoint == path {
+		if info.MountPoint = machine.UnescapeMountPath(info.MountPoint); info.MountPoint == path {
 			return newMount(info), nil
 		}
 	}
 	return nil, err
 }
-
-// unescape decodes a path in the mount table.
-var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
 
 func newMount(info mount.MountInfo) *Mount {
 	m := &Mount{
