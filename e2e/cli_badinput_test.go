@@ -386,6 +386,11 @@ func garbage(t *testing.T, c *Cluster, tcp string, rnd *rand.Rand) {
 		"nbd unix":   {"unix", a.Socket("r0")},
 		"nbd tcp":    {"tcp", tcp},
 	}
+	// The only change: marsd records an address that opens the device and does not close it.
+	if err := pour("tcp", tcp, nonsense(rnd)["nbd transmission"]); err != nil {
+		t.Fatal(err)
+	}
+	b.WaitFor("has the record of the client", func() bool { return b.Res("actual-hosta/client-127.0.0.1") != "" })
 	unchanged(t, c.Nodes, func() {
 		for port, addr := range ports {
 			for kind, data := range nonsense(rnd) {

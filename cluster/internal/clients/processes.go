@@ -81,6 +81,10 @@ func (l *processes) index(pid int, volume string) int {
 	return slices.IndexFunc(l.list, func(p *process) bool { return p.PID == pid && p.Volume == volume })
 }
 
+func (l *processes) anyDisconnected() bool {
+	return slices.ContainsFunc(l.list, func(p *process) bool { return p.open == 0 })
+}
+
 func (l *processes) admit(v validity, pid int, volume string) error {
 	l.update(v)
 	if i := l.index(pid, volume); i >= 0 {

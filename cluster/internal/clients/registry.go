@@ -90,7 +90,7 @@ func publish(link owned.Link[string], names []string) {
 func (g *Registry) NeedsPolling() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return slices.ContainsFunc(g.processes.list, func(p *process) bool { return p.open == 0 })
+	return g.processes.anyDisconnected()
 }
 
 // Volume returns the registry as the export of one volume uses it.
@@ -143,6 +143,9 @@ func (g volumeRegistry) Release(pid int, address string, mayReturn bool) {
 func (g volumeRegistry) Absent() (n int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if !g.processes.anyDisconnected() {
+		return 0 // each heartbeat asks, so the usual answer reads no link
+	}
 	v := g.validity()
 	g.processes.update(v)
 	for _, p := range g.processes.list {
