@@ -37,7 +37,7 @@ install: build ## programs, manuals, completion, units, settings, alerts, dashbo
 	install -D -t $(DESTDIR)$(PREFIX)/lib/mars packaging/scripts/umount-devices
 	install -D -t $(DESTDIR)$(OCFDIR)/resource.d/mars packaging/ocf/device
 	sed 's|/usr/sbin/|$(PREFIX)/sbin/|g' packaging/libvirt/mars | install -D /dev/stdin $(DESTDIR)/etc/libvirt/hooks/qemu.d/mars
-	$(INSTALL) -t $(DESTDIR)$(PREFIX)/lib/udev/rules.d packaging/udev/61-mars.rules
+	$(INSTALL) -t $(DESTDIR)$(PREFIX)/lib/udev/rules.d packaging/udev/*.rules
 	$(INSTALL) -t $(DESTDIR)$(PREFIX)/lib/tmpfiles.d packaging/tmpfiles/mars.conf
 	$(INSTALL) -t $(DESTDIR)$(PREFIX)/lib/modules-load.d packaging/modules/mars.conf
 	$(INSTALL) -t $(DESTDIR)/etc/prometheus/mars packaging/prometheus/mars_alerts.yml

@@ -8,13 +8,18 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
+// mountPool gives the unused pool of the node a file system of its own.
+func (n *Node) mountPool(size string) {
+	if err := syscall.Mount("pool", n.Path("pool"), "tmpfs", 0, "size="+size); err != nil {
+		testutil.Skip(n.t, "mount: "+err.Error())
+	}
+	n.t.Cleanup(func() { _ = syscall.Unmount(n.Path("pool"), syscall.MNT_DETACH) })
+}
+
 // TestAdvicePools follows the advice for pools, and for their unfinished orders.
 func TestAdvicePools(t *testing.T) {
 	cl, a, b, c := threePools(t)
-	if err := syscall.Mount("pool", a.Path("pool"), "tmpfs", 0, "size=8M"); err != nil {
-		testutil.Skip(t, "mount: "+err.Error())
-	}
-	defer syscall.Unmount(a.Path("pool"), syscall.MNT_DETACH)
+	a.mountPool("8M")
 	cl.serveWeb()
 	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
 	a.WaitFor("has the metrics of its pool",

@@ -29,9 +29,7 @@ func TestPoolLostDisks(t *testing.T) {
 
 	tool(t, "rm", "-r", b.poolDir())
 	a.finds("pool-disk-failed", func(p advice) bool { return strings.Contains(p.Effect, "--pool fast") })
-	b.Adm("down", "r0")
-	wantSaid(b, 1, "leave-resource", "join-resource", "r0", "--pool=fast")
-	b.Adm("leave-resource", "r0")
+	wantSaid(b, 1, "slow", "join-resource", "r0", "--pool=slow")
 	b.Adm("join-resource", "r0", "--pool=fast")
 	b.storesInPool(data)
 	b.storesInPool(wal)
@@ -78,4 +76,63 @@ func TestPoolLeftUnnoted(t *testing.T) {
 	c.storesInPool(data)
 	a.finds("pool-disk-unused", nil)
 	a.storesInPool(data)
+}
+
+// TestPoolNotMounted: a bare mount point gets no disks, and the order to delete a disk waits for the pool. New storage
+// in its place needs reset-pool.
+func TestPoolNotMounted(t *testing.T) {
+	cl, a, b, _ := threePools(t)
+	for _, res := range []string{"r0", "r1"} {
+		a.Adm("create-resource", res, "--size=1M", "--on=hosta,hostb")
+	}
+	data := a.fillDevice("r0", mib, 'A')
+	unmount := func() {
+		b.Stop()
+		tool(t, "mv", b.Path("pool"), b.Path("away"))
+		tool(t, "mkdir", b.Path("pool"))
+		b.Start()
+		b.finds("pool-broken", nil)
+	}
+	unmount()
+	wantSaid(b, 1, "not mounted", "create-resource", "r2", "--size=1M", "--on=hostb")
+	wantSaid(b, 1, "not mounted", "join-resource", "r0", "--pool=fast")
+	wantSaid(a, 0, "later", "delete-resource", "r1")
+	tool(t, "mv", "-T", b.Path("away"), b.Path("pool")) // fails unless the mount point is empty
+	cl.hasPoolDisks(1, 1, 0)
+	cl.isFine()
+
+	unmount()
+	b.Adm("reset-pool", "fast")
+	b.Adm("join-resource", "r0", "--pool=fast")
+	b.storesInPool(data)
+	cl.isFine()
+}
+
+// TestPoolVolumeReplacedWhileDown: a member catches up with a volume that was removed and added again.
+func TestPoolVolumeReplacedWhileDown(t *testing.T) {
+	cl, a, b, _ := threePools(t)
+	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
+	a.Adm("add-volume", "r0", "wal", "--size=1M")
+	b.storesInPool(a.fillDevice("r0.wal", mib, 'A'))
+	b.Adm("down", "r0")
+	a.Adm("remove-volume", "r0", "wal")
+	a.Adm("add-volume", "r0", "wal", "--size=2M")
+	wal := a.fillDevice("r0.wal", 2*mib, 'B')
+	b.Adm("up", "r0")
+	b.storesInPool(wal)
+	cl.hasPoolDisks(2, 2, 0)
+	cl.isFine()
+}
+
+// TestPoolPlacementOverwritten: a member adds its entry again that a simultaneous change has dropped.
+func TestPoolPlacementOverwritten(t *testing.T) {
+	cl, a, _, c := threePools(t)
+	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
+	data, placement := a.fillDevice("r0", mib, 'A'), a.Res("placement")
+	a.Adm("set-copies", "r0", "3")
+	c.storesInPool(data)
+	a.hand("ln -sfn '%s' resource-r0/placement", placement)
+	a.WaitFor("has the entry again", func() bool { return strings.Contains(a.Res("placement"), "hostc") })
+	a.Adm("delete-resource", "r0")
+	cl.hasPoolDisks(0, 0, 0)
 }

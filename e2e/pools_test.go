@@ -139,7 +139,10 @@ func TestPoolLife(t *testing.T) {
 	}
 	cl.hasPoolDisks(0, 0, 0)
 
-	b.Adm("create-resource", "r0", "--size=1M", "--copies=3")
+	wantSaid(b, 1, "is evacuated", "create-resource", "r0", "--size=1M", "--copies=3")
+	b.Adm("create-resource", "r0", "--size=1M")
+	b.Adm("evacuate", "hosta", "--lift")
+	b.Adm("set-copies", "r0", "3")
 	data = b.fillDevice("r0", mib, 'F')
 	for _, n := range cl.Nodes {
 		n.storesInPool(data)

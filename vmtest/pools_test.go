@@ -1,11 +1,14 @@
 package vmtest
 
 import (
+	"errors"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"mars/internal/testkit/testutil"
 )
@@ -32,6 +35,27 @@ lvm vgcreate vg $pv; lvm lvcreate -y -L 4m -n mars.r0.aaaaaaaa vg; lvm lvcreate 
 		if left := strings.Fields(n.Sh("lvm lvs --noheadings -o lv_name vg")); len(left) != 2 {
 			t.Errorf("%s: the group has %q", pool, left)
 		}
+	}
+}
+
+// TestThinPool runs the tests that all kinds of pools share on a thin pool, which needs device-mapper.
+func TestThinPool(t *testing.T) {
+	testutil.Soak(t)
+	program := filepath.Join(t.TempDir(), "store.test")
+	build := exec.Command("go", "test", "-c", "-vet=off", "-trimpath", "-ldflags=-s -w", "-o", program, "mars/internal/pool/store")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	out, buildErr := build.CombinedOutput()
+	data, err := os.ReadFile(program)
+	if err != nil {
+		t.Fatalf("%v: %s", errors.Join(buildErr, err), out)
+	}
+	n := NewNode(t, "hosta", 4*mib, WithDisk("first", 65*mib, "", ""), WithDisk("second", 65*mib, "", ""))
+	n.installLVM(t)
+	n.Write("/tmp/store.test", data, 0o755)
+	result := n.RunFor(30*time.Minute, "/bin/sh", "-ec", `modprobe dm-thin-pool
+MARS_SPARE_DISKS="$(readlink -f /dev/disk/first) $(readlink -f /dev/disk/second)" MARS_TESTS=all /tmp/store.test -test.v -test.run=TestKinds/thin`)
+	if !strings.Contains(result, "--- PASS: TestKinds/thin/identity") {
+		t.Error(result)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"mars/internal/admin/control"
 	"mars/internal/admin/operation"
@@ -27,6 +28,9 @@ type Pool struct {
 func (c *Client) Pools(ctx context.Context) (pools []Pool, err error) {
 	read := func(_ context.Context, s *control.Session) error {
 		for _, o := range rules.Offers(s.Status()) {
+			if o.Evacuated {
+				o.Problem = cmp.Or(o.Problem, pool.EvacuatedText)
+			}
 			pools = append(pools, Pool{o.Host, o.Name, o.Kind, o.Labels, o.Limit, o.Free, o.Problem})
 		}
 		return nil
@@ -46,6 +50,8 @@ type ProvisionOptions struct {
 	Allowed   []string // no other node gets a replica; default: all nodes
 	Spread    string   // a label of pools that has another value for each replica
 	BlockSize int64    // logical block size of the device in bytes; default: that of its first disk
+
+	ReplaceAfter time.Duration // see CopiesOptions
 }
 
 // Provision makes a new resource of new disks in pools. It runs on any member of the cluster, and returns when all
@@ -54,7 +60,7 @@ type ProvisionOptions struct {
 func (c *Client) Provision(ctx context.Context, res string, o ProvisionOptions) (Result, error) {
 	q := pool.Request{
 		Size: o.Size, Copies: cmp.Or(o.Copies, len(o.Nodes), 2), Pool: o.Pool, Spread: o.Spread,
-		Nodes: o.Nodes, Preferred: o.Preferred, Allowed: o.Allowed, Block: o.BlockSize,
+		Nodes: o.Nodes, Preferred: o.Preferred, Allowed: o.Allowed, Block: o.BlockSize, ReplaceAfter: wholeSeconds(o.ReplaceAfter),
 	}
 	run := func(ctx context.Context, s *control.Session) error { return operation.Provision(ctx, s, q) }
 	return c.onResource(ctx, "create-resource", res, rules.Access{NewResource: true, Mounted: true}, o.Options, run)
@@ -111,11 +117,16 @@ func (c *Client) Move(ctx context.Context, res string, o MoveOptions) (Result, e
 type EvacuateOptions struct {
 	Options
 	Pool string // as in MoveOptions
+	Lift bool   // move nothing, and let the node get new replicas again
 }
 
 // Evacuate is Move for each resource with a replica on a node. After a failure it goes on with the other resources.
+// From then on the node gets a new replica only from a call that names it.
 func (c *Client) Evacuate(ctx context.Context, node string, o EvacuateOptions) (Result, error) {
 	return c.onCluster(ctx, "evacuate", rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
+		if o.Lift {
+			return operation.SetEvacuated(s, node, false)
+		}
 		return operation.Evacuate(ctx, s, node, o.Pool)
 	})
 }

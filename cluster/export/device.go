@@ -67,6 +67,7 @@ type frontend struct {
 	dead       DeadDevices // of cfg.Fuse, or nil
 	leftover   leftover
 	leftToNext bool   // the block device was left to the next marsd
+	udevMark   string // the file of markForUdev; "": there is none
 	reserved   string // see Reserve
 	retry      local.Backoff
 
@@ -157,6 +158,7 @@ func (d *frontend) attach(x *socketExport, parts []nbd.Handed) exported {
 		CloseInherited(parts)
 		return x
 	}
+	d.markForUdev(x.Path())
 	eng := d.r.Engine()
 	v, _ := device.LayoutOf(eng).Find(d.volume)
 	disk := growth.Disk(d.tree, d.res, d.node, v).Path
@@ -265,7 +267,11 @@ func (d *frontend) Close() (used bool, err error) {
 }
 
 // Closed records that there is no device any more.
-func (d *frontend) Closed() { d.current = nil; d.canLeave.Store(false) }
+func (d *frontend) Closed() {
+	d.current = nil
+	d.canLeave.Store(false)
+	d.unmarkForUdev()
+}
 
 // Leaves reports whether the device has to be left to the next marsd: this one is stopping, and its sockets are handed
 // over, or clients have a block device open that outlives marsd.

@@ -27,6 +27,7 @@ type replica interface {
 // ownLinks are the only links that a sync writes.
 type ownLinks struct {
 	running  owned.Link[bool]
+	stopped  owned.Link[bool] // see schema.CopyStopped
 	cursor   owned.Link[int64]
 	usable   owned.Link[int64] // see schema.ConsistentSize
 	source   owned.Link[schema.Source]
@@ -46,6 +47,7 @@ type Syncer struct {
 func New(ctx context.Context, r *local.Replica, slots *Slots, cfg Config) *Syncer {
 	own := ownLinks{
 		running:  owned.By(r, schema.IsSyncing.Of(r.Res, r.Node)),
+		stopped:  owned.By(r, schema.CopyStopped.Of(r.Res, r.Node)),
 		cursor:   owned.By(r, schema.SyncStatus.Of(r.Res, r.Node)),
 		usable:   owned.By(r, schema.ConsistentSize.Of(r.Res, r.Node)),
 		source:   owned.By(r, schema.SyncSource.Of(r.Res, r.Node)),

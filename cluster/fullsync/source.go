@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"mars/cluster/history"
@@ -24,7 +25,8 @@ import (
 type source struct {
 	s       *syncer
 	primary *peer
-	noZeros bool // the primary does not know this request
+	noZeros bool         // the primary does not know this request
+	reading atomic.Int64 // bytes of the reads that run
 
 	mu         sync.Mutex
 	unreadable map[int64]bool // by unreadableUnit. Not requested again: each bad sector can take a minute
@@ -67,6 +69,10 @@ func isReadError(err error) bool {
 // Read reads a range of the device.
 func (s *source) Read(ctx context.Context, off int64, p []byte) (logfile.Position, error) {
 	length := int64(len(p))
+	defer s.reading.Add(-length)
+	if err := s.s.checkRoom(s.reading.Add(length)); err != nil {
+		return logfile.Position{}, err
+	}
 	if !s.isUnreadable(off, length) {
 		pos, err := s.primary.client.ReadRange(ctx, string(s.s.res), off, p)
 		if err == nil {

@@ -99,7 +99,7 @@ var Conditions = []Condition{
 
 	// Pools
 	{"pool-broken", Warning, "", "{host} cannot use its pool {pool}: {cause}",
-		"no disk is made, enlarged or deleted there", "{command}", "{host}"},
+		"no disk is made, enlarged or deleted there. If you have replaced its storage: marsadm reset-pool {pool}", "{command}", "{host}"},
 	{"pool-low", Warning, "", "the space below the pool {pool} on {host} runs out: {free} free for data",
 		"the pool gets no new disks. When its data or metadata is full, writes to its disks fail. " +
 			"Enlarge it, or move replicas",
@@ -110,8 +110,20 @@ var Conditions = []Condition{
 		"marsd goes on by itself. A new resource begins when all its nodes have made their disks", "", ""},
 	{"pool-disk-failed", Warning, "", "{member} cannot provide a disk for {res} in its pool {pool}: {cause}",
 		"marsd tries again. Repair the pool, or repeat the command that has ordered the disk. If a disk is lost, " +
-			"run on {member}: marsadm down {res}; marsadm leave-resource {res}; marsadm join-resource {res} --pool {pool}",
+			"make sure that another member is primary, and run on {member}: marsadm join-resource {res} --pool {pool}",
 		"journalctl -u marsd -n 20", "{member}"},
+	{"pool-copy-stopped", Warning, "", "{member} has stopped its copy of {res}: the other disks of its pool {pool} need the remaining space",
+		"the copy continues when you enlarge the pool. Otherwise cancel the move, or let that replica leave", "df -h", "{member}"},
+	{"evacuated", Info, "", "{host} is evacuated",
+		"it gets a new replica only from a command that names it, until: marsadm evacuate {host} --lift", "", ""},
+	{"copies-missing", Warning, "", "{res} has {sound} of {wanted} sound copies{states}",
+		"a further failure can lose it. {hint}", "{command}", "{on}"},
+	{"copies-not-spread", Warning, "", "the sound copies of {res} do not have {wanted} different values of {label}{states}",
+		"one failure can hit several copies. {hint}", "{command}", "{on}"},
+	{"copies-surplus", Warning, "", "{res} has a surplus: {sound} sound copies instead of {wanted}",
+		"they take space and bandwidth. marsd removes no replica by itself", "{command}", "{on}"},
+	{"no-living-copy", Critical, "", "no running node can serve {res}. Members: {members}",
+		"its data are not available until a member with a complete copy returns", "marsadm status {res}", "{host}"},
 	{"pool-order-unfinished", Warning, "",
 		"the pools have disks of {size} for {device}, but the command has not finished",
 		"the new space is not used", "{command}", "{host}"},

@@ -28,7 +28,13 @@ type finder struct {
 func (c *Context) Findings(r *Report) []Finding {
 	x := &finder{c: c, r: r, reported: make(map[string]bool)}
 	x.broken(r.Broken)
-	if x.membership() || x.daemon() || x.lastCopy() {
+	if x.membership() || x.daemon() {
+		if x.unserved() {
+			sortFindings(x.findings)
+		}
+		return x.findings
+	}
+	if x.lastCopy() {
 		return x.findings
 	}
 	causes := []func() bool{x.replacedMachine, x.sizeMissing, x.olderRelease, x.primaryDisk, x.disk, x.otherDisk,
@@ -58,6 +64,8 @@ func (c *Context) Findings(r *Report) []Finding {
 	x.snapshots()
 	x.past()
 	x.verify()
+	x.copies()
+	x.unserved()
 	if len(x.findings) == 0 {
 		x.noProblem()
 	}

@@ -21,6 +21,9 @@ func (c *Context) rightsFindings(host string) (list []Finding) {
 	if link := schema.Backup.Of(host); trust.StandingOf(t, host) == trust.Backup {
 		list = append(list, c.newFinding(host, "backup-node", link.Path, "resources", words(link.Get(t))))
 	}
+	if link := schema.Evacuated.Of(host); link.Get(t) {
+		list = append(list, c.newFinding(host, "evacuated", link.Path))
+	}
 	if link := schema.LastCopies.Of(host); host != c.Node && link.Exists(t) {
 		list = append(list, c.newFinding(host, "last-copy-elsewhere", link.Path, "resources", words(link.Get(t))))
 	}

@@ -5,6 +5,7 @@ type Overview struct {
 	Node      *NodeReport
 	Findings  []Finding // conditions of marsd, and those that concern all resources
 	Resources []ResourceOverview
+	Unserved  []Finding      // the caller can add the result of Context.Unserved
 	Peers     []PeerOverview // the other nodes of the cluster; none while their changes cannot be stored
 }
 

@@ -67,6 +67,8 @@ func (x *finder) placement() (found bool) {
 		case report.Problem != "":
 			x.add("pool-disk-failed", schema.PoolReport.Of(r, host).Path, "member", host, "pool", replica.Pool, "cause",
 				report.Problem)
+		case x.c.copyStopped(host):
+			x.add("pool-copy-stopped", schema.CopyStopped.Of(r, host).Path, "member", host, "pool", replica.Pool)
 		case !joined:
 			x.add("pool-disk-awaited", link, "member", host, "pool", replica.Pool)
 		case replica.Replaces != "" && x.c.Consistent(host, false):

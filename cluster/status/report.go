@@ -8,6 +8,7 @@ import (
 
 	"mars/internal/exclusion"
 	"mars/internal/message"
+	"mars/internal/pool"
 	"mars/internal/schema"
 	"mars/internal/verifystate"
 	"mars/logfile"
@@ -63,6 +64,7 @@ type Report struct {
 	Timelines  []TimelineReport      `json:"timelines,omitempty"`  // of the members with retention
 	Verify     *verifystate.Report   `json:"verify,omitempty"`     // missing before the first verify
 	Operations []exclusion.Operation `json:"operations,omitempty"` // that have begun and not ended
+	Copies     *CopiesReport         `json:"copies,omitempty"`     // missing if no number was asked for
 }
 
 // DiskReport describes the backing disk.
@@ -189,6 +191,9 @@ func (c *Context) Report(host string) *Report {
 	pos, size := c.SyncAmounts(host)
 	r.SyncMode, r.Verify = c.SyncMode(), c.Verify()
 	r.Operations = c.operations(r.Verify)
+	if pool.WishOf(c.Tree, c.Resource()).Copies > 0 {
+		r.Copies = c.Copies()
+	}
 	r.Sync = c.progress(host, "sync", "sync", pos, size, c.SyncRest(host))
 	r.Fetch = c.progress(host, "fetch", "file", a.FetchPos, a.WorkSize, a.FetchRest())
 	r.Replay = c.progress(host, "replay", "replay", a.ReplayPos, a.FetchPos, a.ReplayRest())

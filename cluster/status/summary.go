@@ -66,6 +66,7 @@ type ResourceSummary struct {
 	Timelines  []TimelineReport      `json:"timelines,omitempty"`  // of the members with retention
 	Verify     *verifystate.Report   `json:"verify,omitempty"`     // missing before the first verify
 	Operations []exclusion.Operation `json:"operations,omitempty"` // that have begun and not ended
+	Copies     *CopiesReport         `json:"copies,omitempty"`     // missing if no number was asked for
 }
 
 // Severity returns the severity of the worst problem of the resource.
@@ -147,7 +148,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary,
 			Members: one.MemberSummaries(r), Split: []string{}}
 		sum.Snapshots, sum.Rehearsals, sum.Timelines, sum.Verify = r.Snapshots, r.Rehearsals, r.Timelines, r.Verify
-		sum.Volumes, sum.Operations = one.volumesOf(sum.Members), r.Operations
+		sum.Volumes, sum.Operations, sum.Copies = one.volumesOf(sum.Members), r.Operations, r.Copies
 		for i, members := range one.SplitSides() {
 			if i == 0 {
 				members = members[:1] // the others follow the primary, and have no problem
@@ -174,7 +175,7 @@ func (c *Context) Summary(resources []string) *Summary {
 // Causes removes findings that only say that a replica is behind, if there are other problems.
 func Causes(list []Finding) []Finding {
 	told := slices.DeleteFunc(slices.Clone(list), func(f Finding) bool { return f.in(lagConditions) })
-	if slices.ContainsFunc(Problems(told), func(f Finding) bool { return !f.in(verifyConditions) }) {
+	if slices.ContainsFunc(Problems(told), func(f Finding) bool { return !f.in(verifyConditions) && !f.in(copyConditions) }) {
 		return told
 	}
 	return list

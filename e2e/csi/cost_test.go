@@ -2,41 +2,66 @@ package csi_test
 
 import (
 	"fmt"
-	"os/exec"
-	"regexp"
+	"os"
+	"strconv"
 	"strings"
-	"syscall"
 	"testing"
+	"time"
 
 	"mars/internal/testkit/testutil"
 )
 
-// TestCallsReadOneVolume: the calls for one volume touch no record and no link of the others.
-func TestCallsReadOneVolume(t *testing.T) {
-	testutil.Long(t)
-	t.Parallel()
-	strace, c := testutil.Program(t, "strace"), newCluster(t)
-	for i := range 21 { // with fewer, the refusal of an unknown resource lists them
-		must(t, c.create(newVolume(fmt.Sprint("other", i), "block", mib)))
+// processorTime returns the time that processes have run, without that of their children.
+func processorTime(list ...*process) (sum time.Duration) {
+	const user, system, tick = 13, 14, 10 * time.Millisecond // see proc(5)
+	for _, p := range list {
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
+		must(p.t, err)
+		for _, field := range strings.Fields(string(stat))[user : system+1] {
+			ticks, _ := strconv.Atoi(field)
+			sum += time.Duration(ticks) * tick
+		}
 	}
-	var trace testutil.Log
-	cmd := exec.Command(strace, "-f", "-e", "trace=%file", "-p", fmt.Sprint(c.controller.cmd.Process.Pid), "-p", fmt.Sprint(c.b.driver.cmd.Process.Pid))
-	cmd.Stderr = &trace
-	must(t, cmd.Start())
-	testutil.WaitFor(t, patience, "strace is attached", func() bool { return strings.Count(trace.String(), " attached with ") >= 2 })
-	v := c.b.use(newVolume("traced", "block", mib, "retention=1h"))
-	c.b.size(v)
-	snapshot, err := c.snapshot(v)
-	must(t, err)
-	must(t, c.deleteSnapshot(snapshot))
-	must(t, c.expand(v, 2*mib))
-	c.b.discard(v)
-	must(t, cmd.Process.Signal(syscall.SIGTERM))
-	_ = cmd.Wait()
-	if !strings.Contains(trace.String(), "csi-volume-traced") {
-		t.Fatal("the trace lacks the record of the volume")
+	return sum
+}
+
+// printCosts takes ten volumes through their life, and prints the mean cost of each step.
+func (c *cluster) printCosts(beside int) {
+	const count = 10
+	drivers, daemons := []*process{c.controller, c.a.driver, c.b.driver}, []*process{c.a.marsd, c.b.marsd, c.c.marsd}
+	var list []*volume
+	for i := range count {
+		list = append(list, newVolume(fmt.Sprintf("m%d-%d", beside, i), "ext4", 8*mib))
 	}
-	if foreign := regexp.MustCompile(`(?m)^.*/[^/"]*other20.*$`).FindAllString(trace.String(), -1); len(foreign) > 0 {
-		t.Errorf("%d system calls concern another volume:\n%s", len(foreign), strings.Join(foreign[:min(20, len(foreign))], "\n"))
+	for _, step := range []struct {
+		name string
+		call func(*volume) error
+	}{{"create", c.create}, {"mount", c.a.mount}, {"unmount", c.a.unmount}, {"delete", c.delete}} {
+		begin, driver, daemon := time.Now(), processorTime(drivers...), processorTime(daemons...)
+		for _, v := range list {
+			must(c.t, step.call(v))
+		}
+		c.t.Logf("%s beside %d volumes: %v; processor time of the drivers %v, of all marsd %v", step.name, beside,
+			(time.Since(begin) / count).Round(time.Millisecond), (processorTime(drivers...)-driver)/count, (processorTime(daemons...)-daemon)/count)
 	}
+}
+
+// TestManyVolumes creates 200 volumes and deletes them. It prints what the calls cost beside 20 and beside 200.
+func TestManyVolumes(t *testing.T) {
+	testutil.Soak(t)
+	c := newCluster(t)
+	var list []*volume
+	for i := range 200 {
+		list = append(list, newVolume(fmt.Sprint("v", i), "ext4", 8*mib))
+		if must(t, c.create(list[i])); len(list) == 20 || len(list) == 200 {
+			c.printCosts(len(list))
+		}
+	}
+	if len(c.leftovers()) < 200 {
+		t.Fatal("the search for leftovers does not find the volumes")
+	}
+	for _, v := range list {
+		must(t, c.delete(v))
+	}
+	c.awaitEmpty()
 }

@@ -3,7 +3,6 @@ package csi_test
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -270,34 +269,4 @@ func TestSimultaneousMounts(t *testing.T) {
 	}
 	must(t, c.b.mount(v))
 	c.b.discard(v)
-}
-
-// TestManyVolumes creates 200 volumes and deletes them. It prints the times.
-func TestManyVolumes(t *testing.T) {
-	testutil.Soak(t)
-	c := newCluster(t)
-	each := func(what string, call func(*volume) error) {
-		var times []time.Duration
-		for i := range 200 {
-			begin := time.Now()
-			must(t, call(newVolume(fmt.Sprint("v", i), "ext4", 8*mib)))
-			times = append(times, time.Since(begin).Round(time.Millisecond))
-		}
-		median := func(part []time.Duration) time.Duration { return slices.Sorted(slices.Values(part))[len(part)/2] }
-		t.Logf("%s, medians: %v for the first 20, %v for the last 20", what, median(times[:20]), median(times[180:]))
-	}
-	mount := func(name string) {
-		begin := time.Now()
-		v := c.a.use(newVolume(name, "ext4", 1024*mib))
-		t.Logf("create, format and mount the %s volume: %v", name, time.Since(begin).Round(time.Millisecond))
-		c.a.discard(v)
-	}
-	mount("first")
-	each("create", c.create)
-	mount("last")
-	if len(c.leftovers()) < 200 {
-		t.Fatal("the search for leftovers does not find the volumes")
-	}
-	each("delete", c.delete)
-	c.awaitEmpty()
 }

@@ -159,13 +159,22 @@ func (l *lab) drain() {
 	l.run("kubectl taint node " + b + " later-")
 	l.wantBoth(b, "second")
 	l.writeBoth("third")
+	l.wantGuard(b)
 	l.boot(a)
 	l.run("kubectl uncordon " + a)
+	l.await("kubectl -n mars get pods -l app.kubernetes.io/name=mars-last-copy", "No resources found")
 	l.await(marsadm(a)+"wait-cluster; kubectl get -o jsonpath='<{.spec.taints}>' node/"+a, "<>")
 	l.run("kubectl delete pod both-0")
 	l.wantBoth(a, "third")
 	l.run("kubectl delete --wait=false statefulset/both pvc/files pvc/raw")
 	l.awaitCapacity()
+}
+
+// wantGuard: a node with a last copy cannot be drained. The driver may create only the pod that ensures that.
+func (l *lab) wantGuard(node string) {
+	l.await("kubectl -n mars wait --for=condition=Ready --timeout=20s pod/mars-last-copy-"+node, "")
+	l.await("! kubectl drain --dry-run=server --timeout=3s --ignore-daemonsets --delete-emptydir-data "+node, "disruption budget")
+	l.await("! kubectl -n mars run other --image=localhost/box:1 --dry-run=server --as=system:serviceaccount:mars:mars-node", "denied")
 }
 
 // grow moves the pod, because a FUSE device does not grow while it is mounted.

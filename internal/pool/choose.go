@@ -7,12 +7,17 @@ import (
 	"strings"
 
 	"mars/internal/input"
+	"mars/internal/schema"
+	"mars/internal/trust"
+	"mars/symlinktree"
 )
 
 // Request describes the replicas that need pools.
 type Request struct {
 	Size      int64
-	Block     int64 // logical block size of the device; 0: that of its first disk
+	Data      int64    // bytes that the replica is known to copy
+	Names     []string // of the resource and its volumes
+	Block     int64    // logical block size of the device; 0: that of its first disk
 	Copies    int
 	Pool      string   // "": any
 	Nodes     []string // each gets a replica; at most Copies
@@ -20,15 +25,20 @@ type Request struct {
 	Allowed   []string // empty: all
 	Spread    string   // the label whose values have to differ
 	Taken     []string // values of that label that other replicas have
+
+	ReplaceAfter int64 // see schema.CopyWish
 }
 
 // Choose returns a pool on another host for each copy: first on the required hosts, then on the preferred ones, then
-// where most space is free. If there is no such choice, the error says why pools do not fit.
+// where the real space suffices for the whole size, and most of the limit is free.
+// If there is no such choice, the error says why pools do not fit.
 func Choose(offers []Offer, q Request) ([]Offer, error) {
 	m := matching{spread: q.Spread, fitting: make(map[string][]Offer), byValue: make(map[string]Offer)}
 	hosts := slices.Concat(q.Nodes, q.Preferred)
 	var reasons []string
-	mostFree := func(a, b Offer) int { return cmp.Compare(b.Free, a.Free) }
+	mostFree := func(a, b Offer) int {
+		return cmp.Or(cmp.Compare(min(b.Room(), q.Size), min(a.Room(), q.Size)), cmp.Compare(b.Free, a.Free))
+	}
 	for _, o := range slices.SortedStableFunc(slices.Values(offers), mostFree) {
 		if !q.concerns(o) {
 			continue
@@ -67,6 +77,9 @@ func (q Request) concerns(o Offer) bool {
 	return (q.Pool == "" || q.Pool == o.Name) && (allowed || slices.Contains(q.Nodes, o.Host))
 }
 
+// EvacuatedText is why a pool of an evacuated node is not chosen.
+const EvacuatedText = "the node is evacuated"
+
 // obstacle returns why a pool cannot get a replica; "" if it can.
 func (q Request) obstacle(o Offer) string {
 	switch value := o.Labels[q.Spread]; {
@@ -74,6 +87,12 @@ func (q Request) obstacle(o Offer) string {
 		return o.Problem
 	case o.Free < q.Size:
 		return input.FormatSize(o.Free>>20<<20) + " free"
+	case o.Room() < q.Data:
+		return fmt.Sprintf("%s of real space for %s of data", input.FormatSize(o.Room()>>20<<20), input.FormatSize(q.Data))
+	case o.Evacuated && !slices.Contains(q.Nodes, o.Host):
+		return EvacuatedText
+	case NameObstacle(o.Kind, q.Names...) != "":
+		return NameObstacle(o.Kind, q.Names...)
 	case q.Spread != "" && value == "":
 		return "no label " + q.Spread
 	case q.Spread != "" && slices.Contains(q.Taken, value):
@@ -117,4 +136,21 @@ func (m matching) add(host string, tried map[string]bool) bool {
 		}
 	}
 	return false
+}
+
+// FurtherReplica returns the request for one more replica of a resource, beside copies with these labels. It marks the
+// offers of the nodes that have a replica.
+func FurtherReplica(t trust.Tree, r symlinktree.Resource, offers []Offer, taken []string) Request {
+	wish := WishOf(t, r)
+	q := Request{Data: DataOf(t, r), Names: []string{string(r)}, Copies: 1, Pool: wish.Pool, Spread: wish.Spread, Taken: taken}
+	for _, v := range schema.Layout.Of(r).Get(t).Volumes() {
+		q.Size, q.Names = q.Size+v.Size, append(q.Names, v.Name)
+	}
+	placed := schema.Placement{Replicas: Replicas(t, r)}
+	for i, o := range offers {
+		if _, ordered := placed.On(o.Host); ordered || schema.Disk.Of(r, o.Host).Exists(t) || schema.Device.Of(r, o.Host).Exists(t) {
+			offers[i].Problem = "the node has a replica, or would get one"
+		}
+	}
+	return q
 }

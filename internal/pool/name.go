@@ -48,3 +48,13 @@ func (n Name) Key() string {
 	}
 	return n.ID + "." + n.Volume + "." + n.Token
 }
+
+var reservedByLVM = input.Pattern(`_(cdata|cmeta|corig|cpool|cvol|wcorig|[mr]image|mlog|pmspare|[rti]meta|[tv]data|iorig|vorigin)`)
+
+// NameObstacle returns why a kind of pool cannot have disks for resources or volumes with these names; "" if it can.
+func NameObstacle(kind string, names ...string) string {
+	if part := reservedByLVM().FindString(strings.Join(names, " ")); part != "" && kind != Dir {
+		return "LVM allows no name with " + part
+	}
+	return ""
+}

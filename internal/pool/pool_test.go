@@ -40,12 +40,12 @@ func TestNames(t *testing.T) {
 
 func TestChoose(t *testing.T) {
 	offer := func(host, name string, free int64, site string) Offer {
-		return Offer{host, name, schema.PoolState{Free: free << 20, Labels: map[string]string{"site": site}}}
+		return Offer{Host: host, Name: name, PoolState: schema.PoolState{Free: free << 20, Labels: map[string]string{"site": site}}}
 	}
 	offers := []Offer{
 		offer("a", "ssd", 9, "east"), offer("a", "san", 2, "north"), offer("b", "ssd", 8, "east"),
-		offer("c", "ssd", 5, "west"), offer("d", "ssd", 6, ""), {"e", "ssd",
-			schema.PoolState{Free: 1 << 40, Problem: "broken"}},
+		offer("c", "ssd", 5, "west"), offer("d", "ssd", 6, ""),
+		{Host: "e", Name: "ssd", PoolState: schema.PoolState{Free: 1 << 40, Problem: "broken"}},
 	}
 	hosts := strings.Fields
 	for _, tt := range []struct {
@@ -73,6 +73,34 @@ func TestChoose(t *testing.T) {
 		}
 		if got := fmt.Sprint(chosen, err); !strings.Contains(got, tt.want) {
 			t.Errorf("%+v: %s, want %s", tt.q, got, tt.want)
+		}
+	}
+}
+
+// The pool on a has the higher limit, and is chosen unless its state speaks against it.
+func TestChooseByState(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change func(*Offer, *Request)
+		want   string
+	}{
+		"no change":              {func(*Offer, *Request) {}, "a"},
+		"room only for the data": {func(o *Offer, _ *Request) { o.Backing = 6 }, "b"},
+		"... and named":          {func(o *Offer, q *Request) { o.Backing, q.Nodes = 6, []string{"a"} }, "a"},
+		"no room, and named":     {func(o *Offer, q *Request) { o.Backing, q.Nodes = 4, []string{"a"} }, ""},
+		"other data will arrive": {func(o *Offer, _ *Request) { o.Arriving = 16 }, "b"},
+		"other disks can grow":   {func(o *Offer, _ *Request) { o.Reserve = 16 }, "b"},
+		"evacuated":              {func(o *Offer, q *Request) { o.Evacuated, q.Preferred = true, []string{"a"} }, "b"},
+		"evacuated, and named":   {func(o *Offer, q *Request) { o.Evacuated, q.Nodes = true, []string{"a"} }, "a"},
+		"LVM reserves the name":  {func(o *Offer, _ *Request) { o.Kind = Thin }, "b"},
+	} {
+		offers := []Offer{
+			{Host: "a", PoolState: schema.PoolState{Kind: Dir, Free: 100, Backing: 20}},
+			{Host: "b", PoolState: schema.PoolState{Kind: Dir, Free: 50, Backing: 20}},
+		}
+		q := Request{Copies: 1, Size: 10, Data: 5, Names: []string{"web_cdata"}}
+		tt.change(&offers[0], &q)
+		if list, err := Choose(offers, q); (err != nil) != (tt.want == "") || err == nil && list[0].Host != tt.want {
+			t.Errorf("%s: %v, %v, want %q", name, list, err, tt.want)
 		}
 	}
 }

@@ -12,7 +12,11 @@ import (
 type Offer struct {
 	Host, Name string
 	schema.PoolState
+	Evacuated bool // see schema.Evacuated
 }
+
+// Room returns the real space that is left for the data of a further replica, in bytes.
+func (o Offer) Room() int64 { return max(0, o.Backing-o.Reserve-o.Arriving) }
 
 // Offers returns the pools of the members of the cluster, sorted by host and name.
 func Offers(t trust.Tree) (list []Offer) {
@@ -36,7 +40,7 @@ func OffersOf(t trust.Tree, host string) (list []Offer) {
 func OfferOf(t trust.Tree, host, name string) (Offer, bool) {
 	state, ok := schema.Pool.Of(host, name).Lookup(t)
 	ok = ok && schema.Buildtag.Of(host).Is(t, state.Build) && trust.StandingOf(t, host) == trust.Member
-	return Offer{host, name, state}, ok
+	return Offer{host, name, state, schema.Evacuated.Of(host).Get(t)}, ok
 }
 
 // Joined reports whether the host of a replica is a member with the disk of that replica.
@@ -91,4 +95,31 @@ func Releases(t trust.Tree, r symlinktree.Resource) (list []Release) {
 func NewVolume(t schema.Getter, r symlinktree.Resource) (schema.OrderedDisk, bool) {
 	order := schema.DiskOrder.Of(r).Get(t)
 	return order, order.Start > 0 && order.Start == schema.Size.Of(r).Get(t)
+}
+
+// WishOf returns the intent for the copies of a resource. It has no copies if none were asked for.
+func WishOf(t schema.Getter, r symlinktree.Resource) schema.CopyWish {
+	if wish, ok := schema.WantedCopies.Of(r).Lookup(t); ok {
+		return wish
+	}
+	// Version 0.3 has recorded only the replicas. One that has left can have a successor, so it counts only up to the
+	// default of two copies.
+	p := schema.Placed.Of(r).Get(t)
+	var present, all int
+	for _, replica := range p.Replicas {
+		if p.Creator != "" && replica.Replaces == "" {
+			if all++; !replica.Left {
+				present++
+			}
+		}
+	}
+	return schema.CopyWish{Copies: max(present, min(all, 2)), Pool: p.Pool, Spread: p.Spread}
+}
+
+// DataOf returns how many bytes a new replica of a resource is known to need; 0 if no member has a sparse pool disk.
+func DataOf(t trust.Tree, r symlinktree.Resource) (bytes int64) {
+	for _, replica := range Replicas(t, r) {
+		bytes = max(bytes, schema.Allocated.Of(r, replica.Host).Get(t))
+	}
+	return bytes
 }

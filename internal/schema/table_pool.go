@@ -7,7 +7,7 @@ var (
 	Pool = ofHostKey("actual-H/pool-NAME", jsonType[PoolState]("JSON object"), marsd, Ours,
 		"the pool NAME of H: its kind, labels, limit and use ([POOLS](POOLS.md))")
 	Placed = ofResource("resource-R/placement", jsonType[Placement]("JSON object"),
-		by("create-resource --size, move, leave-resource"), Ours,
+		marsdAnd("create-resource --size, set-copies, move, leave-resource"), Ours,
 		"the replicas of R in pools. Each of their nodes makes its disks and becomes a member")
 	DiskOrder = ofResource("resource-R/pool-order", jsonType[OrderedDisk]("JSON object"),
 		by("resize, add-volume --size"), Ours,
@@ -19,22 +19,51 @@ var (
 	Release = ofResourceKey("resource-R/defaults/release-KEY", jsonType[ReleasedDisks]("JSON object"),
 		marsdAnd("delete-resource, move, remove-volume"), Ours,
 		"a node deletes its pool disks with this key when they are not used any more, and then this link")
+	WantedCopies = ofResource("resource-R/defaults/copies", jsonType[CopyWish]("JSON object"), by("create-resource --size, set-copies"), Ours,
+		"how many copies R has to have, where, and when the primary replaces one. Missing: as many as `placement` has")
+	Activation = ofResource("resource-R/defaults/activation", onOff, by("create-resource --size, set-activation"), Ours,
+		"0: udev activates no volume group and no RAID on the devices of R; missing: it does")
+	Allocated = ofMember("resource-R/actual-H/allocated", bytes, marsd, Ours,
+		"the space that the sparse pool disks of H take, rounded down by up to 3 %; a new replica needs about as much")
+	CopyStopped = ofMember("resource-R/actual-H/copy-stopped", boolean, marsd, Ours,
+		"1: the full sync of H waits, because the other disks of its pool need the remaining space")
+	Evacuated = ofHost("defaults-H/evacuated", onOff, by("evacuate"), Ours, "H gets a new replica only from a command that names H")
+	KnownPool = ofHostKey("local-H/pool-NAME", jsonType[PoolIdentity]("JSON object"), marsdAnd("reset-pool"), 0,
+		"the identity of the pool NAME. Any other directory or volume group in its place makes it a broken pool")
 )
+
+// CopyWish is the intent for the copies of a resource.
+type CopyWish struct {
+	Copies       int    `json:"copies"`
+	Pool         string `json:"pool,omitempty"`
+	Spread       string `json:"spread,omitempty"`
+	ReplaceAfter int64  `json:"replace_after,omitempty"` // seconds; 0: marsd replaces no copy
+	Exact        bool   `json:"exact,omitempty"`         // further copies are reported as surplus
+}
+
+// PoolIdentity is what a node remembers of a pool.
+type PoolIdentity struct {
+	Place string `json:"place,omitempty"` // as in the settings; the record counts only for that
+	ID    string `json:"id,omitempty"`
+	Used  bool   `json:"used,omitempty"` // the pool has had a disk
+}
 
 // PoolState is the status of a pool. Sizes are bytes.
 type PoolState struct {
-	Build   string            `json:"build"` // the link counts while this is the buildtag of its node
-	Kind    string            `json:"kind"`
-	Labels  map[string]string `json:"labels,omitempty"`
-	Limit   int64             `json:"limit"`
-	Used    int64             `json:"used"`    // sum of the sizes of the disks
-	Free    int64             `json:"free"`    // for further disks
-	Backing int64             `json:"backing"` // free space of the file system, volume group or thin pool
-	Low     bool              `json:"low,omitempty"`
-	Disks   int               `json:"disks"`
-	Unused  int               `json:"unused,omitempty"`  // disks that belong to no replica
-	Example string            `json:"example,omitempty"` // path of one of them
-	Problem string            `json:"problem,omitempty"`
+	Build    string            `json:"build"` // the link counts while this is the buildtag of its node
+	Kind     string            `json:"kind"`
+	Labels   map[string]string `json:"labels,omitempty"`
+	Limit    int64             `json:"limit"`
+	Used     int64             `json:"used"`               // sum of the sizes of the disks
+	Free     int64             `json:"free"`               // for further disks
+	Backing  int64             `json:"backing"`            // free space of the file system, volume group or thin pool
+	Reserve  int64             `json:"reserve,omitempty"`  // part of Backing that new replicas leave to the other disks
+	Arriving int64             `json:"arriving,omitempty"` // data that new replicas still have to copy
+	Low      bool              `json:"low,omitempty"`
+	Disks    int               `json:"disks"`
+	Unused   int               `json:"unused,omitempty"`  // disks that belong to no replica
+	Example  string            `json:"example,omitempty"` // path of one of them
+	Problem  string            `json:"problem,omitempty"`
 }
 
 // Placement has the replicas of a resource that are in pools.
@@ -55,6 +84,8 @@ type PlacedReplica struct {
 	ID       string `json:"id"`                 // random; part of the names of its disks
 	Replaces string `json:"replaces,omitempty"` // the member that an unfinished move takes out
 	Left     bool   `json:"left,omitempty"`     // the host has left the resource, and does not join by itself again
+	Added    bool   `json:"added,omitempty"`    // after the creation, so it begins with a full sync
+	Queued   bool   `json:"queued,omitempty"`   // it makes up for a missing copy, and takes its turn with others of that kind
 
 	// These belong to an unfinished move.
 	Retention string `json:"retention,omitempty"` // of the old replica, which the new one begins with
@@ -126,6 +157,7 @@ type DiskReport struct {
 	Token   string `json:"token,omitempty"` // of the OrderedDisk that the report includes
 	Problem string `json:"problem,omitempty"`
 	NoSpace bool   `json:"no_space,omitempty"`
+	Lost    bool   `json:"lost,omitempty"` // the pool works, and lacks a disk of the replica
 	Used    bool   `json:"used,omitempty"` // the node has been a member with these disks, so they can have data
 }
 

@@ -25,3 +25,13 @@ volumeBindingMode: WaitForFirstConsumer
 allowVolumeExpansion: true
 parameters:
   copies: "2"
+  replaceAfter: 30m
+---
+# A node with the last sound copy of a volume runs a pod with this label. The budget is never met, so a drain waits.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: mars-last-copy}
+spec:
+  minAvailable: 100000
+  selector:
+    matchLabels: {app.kubernetes.io/name: mars-last-copy}

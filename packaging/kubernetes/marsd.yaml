@@ -45,6 +45,7 @@ spec:
             - {name: tree, mountPath: /mars}
             - {name: pool, mountPath: /var/lib/mars/pool}
             - {name: sockets, mountPath: /run/mars}
+            - {name: lvm-settings, mountPath: /etc/lvm}
             - {name: lvm-locks, mountPath: /run/lock/lvm}
             - {name: dev, mountPath: /dev}
       volumes:
@@ -53,6 +54,7 @@ spec:
         - {name: tree, hostPath: {path: /var/lib/mars/tree, type: DirectoryOrCreate}}
         - {name: pool, hostPath: {path: /var/lib/mars/pool, type: DirectoryOrCreate}}
         - {name: sockets, hostPath: {path: /run/mars, type: DirectoryOrCreate}}
+        - {name: lvm-settings, hostPath: {path: /etc/lvm, type: DirectoryOrCreate}}
         - {name: lvm-locks, hostPath: {path: /run/lock/lvm, type: DirectoryOrCreate}}
         - {name: dev, hostPath: {path: /dev, type: Directory}}
         - {name: modules, hostPath: {path: /lib/modules, type: Directory}}

@@ -19,6 +19,7 @@ spec:
           args: [node]
           env:
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
           securityContext: {privileged: true} # it mounts file systems for other pods
           terminationMessagePath: /tmp/termination-log # /dev is that of the node
           resources:

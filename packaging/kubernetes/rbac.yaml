@@ -33,6 +33,42 @@ metadata: {name: mars-node}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: mars-node}
 subjects: [{kind: ServiceAccount, name: mars-node, namespace: mars}]
 ---
+# It also runs the pod that keeps a node with a last copy from being drained.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: mars-node}
+rules:
+  - {apiGroups: [""], resources: [pods], verbs: [get, create, delete]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: mars-node}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: mars-node}
+subjects: [{kind: ServiceAccount, name: mars-node, namespace: mars}]
+---
+# Without this policy, that right would let one node start any pod on the other nodes.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: mars-node}
+spec:
+  matchConstraints:
+    resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE, DELETE], resources: [pods]}]
+  matchConditions:
+    - {name: driver, expression: "request.userInfo.username == 'system:serviceaccount:' + request.namespace + ':mars-node'"}
+  variables:
+    - {name: node, expression: "request.userInfo.extra['authentication.kubernetes.io/node-name'][0]"}
+  validations:
+    - message: the driver manages only the guard pod of its own node, which gets no credentials
+      expression: >-
+        request.name == 'mars-last-copy-' + variables.node && (object == null ||
+        object.spec.nodeName == variables.node && object.spec.serviceAccountName == 'default' &&
+        !has(object.spec.volumes) && !has(object.spec.initContainers) && object.spec.containers.all(c, !has(c.env) && !has(c.envFrom)))
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: mars-node}
+spec: {policyName: mars-node, validationActions: [Deny]}
+---
 # The controller reads claims, nodes and pending pods to place volumes. The other rights are for the sidecars.
 apiVersion: v1
 kind: ServiceAccount

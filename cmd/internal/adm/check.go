@@ -147,6 +147,7 @@ func (k *checker) node(c *status.Context) {
 func (k *checker) resource(c *status.Context) {
 	r := c.Report(c.Host)
 	if r.Kind != "member" {
+		k.addFindings(slices.DeleteFunc(c.Findings(r), func(f status.Finding) bool { return f.Name != "no-living-copy" }), nil)
 		return
 	}
 	limits := c.ResourceLimits()
@@ -211,6 +212,9 @@ func checkVerb(ctx context.Context, s *session, args []string) error {
 	for _, r := range list {
 		s.recheckSplit(r)
 		k.resource(&s.context(r).Context)
+	}
+	if word == "all" {
+		k.addFindings(s.context("").Unserved(list), nil)
 	}
 	worst := k.worst()
 	if s.opt.json {

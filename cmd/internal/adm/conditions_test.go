@@ -25,6 +25,7 @@ var elsewhere = map[string]string{
 	"pool-broken": "e2e TestAdvicePools", "pool-low": "e2e TestAdvicePools", "pool-disk-unused": "e2e TestAdvicePools",
 	"pool-disk-failed": "e2e TestAdvicePools", "pool-order-unfinished": "e2e TestAdvicePools",
 	"move-unfinished": "e2e TestAdvicePools", "pool-disk-awaited": "e2e TestPoolInterrupted",
+	"pool-copy-stopped": "e2e TestAdviceCopyStopped", "copies-not-spread": "e2e TestAdviceCopies", "evacuated": "resource/copies.txt",
 	"last-copy-elsewhere": "e2e TestAdviceLastCopy",
 	"last-copy":           "e2e TestAdviceLastCopy", "snapshot-dir-missing": "e2e TestAdviceMissingDirectory",
 	"old-trust": "e2e TestTrustAfterUpgrade", "backup-node": "e2e TestBackupNode", // only status shows them

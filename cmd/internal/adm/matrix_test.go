@@ -105,6 +105,9 @@ add-volume r0 wal $DIR/new                                         | R R R R R R
 remove-volume r0 wal                                               | R R R R R R R R R R R R R R
 move r0 hosta hostx                                                | R R R R R R R R R R R R R R
 evacuate hostx                                                     | R R R R R R R R R R R R R R
+set-copies r0 4                                                    | R R R R R R R R R R R R R R
+set-activation r0 off                                              | R D D D D D D D D D D D D D
+reset-pool fast                                                    | R R R R R R R R R R R R R R
 leave-resource r0                                                  | R n R R R R D R R R R R R R
 leave-resource r0 --force                                          | R n D D D D D D D D D D D D
 delete-resource r0                                                 | R R R R R R R R R R R R R R

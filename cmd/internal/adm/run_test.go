@@ -41,7 +41,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 		"wait-resource": {"r0", "is-attach"}, "set-emergency-limit": {"r0", "80"}, "set-sync-mode": {"r0", "near"}, "set-traffic-limit": {"sync", "100"}, "set-resource-traffic-limit": {"r0", "log", "100"}, "set-replay-delay": {"r0", "60"}, "set-check-limits": {"r0", "lag=60:600"}, "set-block-size": {"r0", "4096"}, "emergency-limit": {"r0", "80"},
 		"set-global-sync-limit-value": {"1"}, "set-global-nbd-default-export": {"r0"}, "set-link": {"x", "userspace/a"}, "get-link": {"uuid"}, "delete-file": {"userspace/b"},
 		"invite": {"hostc"}, "set-key": {"hostb", strings.Repeat("a", 52)}, "set-backup": {"hostb", "r0"}, "set-admission": {"secret"}, "set-protection": {"r0", "off"},
-		"move": {"r0", "hostb"}, "evacuate": {"hostb"},
+		"move": {"r0", "hostb"}, "evacuate": {"hostb"}, "set-copies": {"r0", "2"}, "set-activation": {"r0", "on"}, "reset-pool": {"fast"},
 		"add-volume": {"r0", "wal", "$DIR/new"}, "remove-volume": {"r0", "wal"},
 		"set-verify-interval": {"r0", "7d"},
 		"log-dump":            {"$ROOT/resource-r0/log-000000001-hosta"}, "log-verify": {"$ROOT/resource-r0/log-000000001-hosta"},

@@ -61,10 +61,12 @@ func TestModelMutants(t *testing.T) {
 		"advice":    {split, instead("invalidate", nothing, adm.ExitFailed)},
 		"liveness":  {split, instead("invalidate", nothing, adm.ExitDone)},
 		"handover":  {"sleep 1s", instead("primary", nothing, adm.ExitTimeout)},
+		"copies":    {"a: set-copies r 4", instead("set-copies", nothing, adm.ExitDone)},
 		"verify":    {"rot b 3", instead("verify", nothing, adm.ExitDone)},
 
 		"P22, a command hides a lost past":     {"b: set-retention r 1h;write r 0 1;sleep 8s;b: down r;b: leave-resource r", silently},
 		"P22, a command hides a lost snapshot": {"b: snapshot r s;b: invalidate r --full", silently},
+		"copies, none is replaced":             {"c: down r;c: leave-resource r;a: set-copies r 2 --replace-after 5s;stop b;members 3", instead("set-copies", "set-copies r 2", -1)},
 		"P22, a wrong copy wins":               {"rot a 3", instead("verify", "verify r --repair --force", -1)},
 	} {
 		rule, _, _ := strings.Cut(name, ",")

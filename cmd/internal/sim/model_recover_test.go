@@ -95,6 +95,9 @@ func (m *model) unhealthy() string {
 			return n.name + " is inside a rewind"
 		}
 	}
+	if m.lacksCopy() {
+		return "a copy is missing"
+	}
 	return ""
 }
 

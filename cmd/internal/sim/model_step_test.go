@@ -41,6 +41,8 @@ func (m *model) perform(line string) {
 		if c := m.run(on(1), 0, f[2:]...); c.code != adm.ExitDone {
 			m.w.violation("must", "%q has failed: %s", c, c.text)
 		}
+	case "members":
+		m.expectMembers(int(number(1)))
 	case "follow-hint":
 		m.followHint()
 	case "fail-over":

@@ -231,6 +231,21 @@ func drawMove(d drawer) string {
 	return ""
 }
 
+func drawEvacuate(d drawer) string {
+	line := d.member() + ": evacuate " + d.member()
+	return line + d.pick("", " --force") + d.pick("", "\n"+line+" --lift")
+}
+
+// drawSetCopies often lets a node be away for longer than the wish allows. That node can return during the copy.
+func drawSetCopies(d drawer) string {
+	line := fmt.Sprintf("%s: set-copies r %d", d.member(), max(1, len(d.members())+[]int{-1, 0, 0, 1}[d.rng.IntN(4)]))
+	if d.rng.IntN(3) == 0 {
+		return line + d.pick("", " --force", " --replace-after 0")
+	}
+	return fmt.Sprintf("%s --replace-after 5s\n%s %s\n%s\nsleep %s", line, d.pick("stop", "isolate"),
+		d.pick(d.secondary(), d.member()), d.write(), d.pick("8s", "15s")) + d.pick("", "\nmend")
+}
+
 func drawResize(d drawer) string {
 	v := d.volume()
 	text := fmt.Sprintf("%s: resize %s %d", d.primary().name, volume.DeviceName(res, v.Name), v.Size+2*blockSize)

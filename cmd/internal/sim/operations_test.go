@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"mars/cmd/internal/adm"
+	"mars/internal/pool"
 	"mars/internal/schema"
 	"mars/symlinktree"
 )
@@ -49,7 +51,8 @@ func init() { // the functions refer to the table
 		"join-resource":  {weight: 2, draw: drawJoin, begin: leaves, inSteps: true},
 		"leave-cluster":  {weight: 3, draw: drawRemoveNode, begin: removesNode, inSteps: true},
 		"move":           {weight: 6, draw: drawMove, begin: moves, done: moved, inSteps: true},
-		"evacuate":       {weight: 1, draw: func(d drawer) string { return d.member() + ": evacuate " + d.member() + d.pick("", " --force") }, begin: moves, done: moved, inSteps: true},
+		"set-copies":     {weight: 5, draw: drawSetCopies, done: orderedCopies},
+		"evacuate":       {weight: 1, draw: drawEvacuate, begin: moves, done: moved, inSteps: true},
 
 		"resize":        {weight: 4, draw: drawResize, begin: beginResize, done: resized},
 		"add-volume":    {weight: 7, draw: drawAddVolume, done: hasVolume(true)},
@@ -87,13 +90,14 @@ func init() { // the functions refer to the table
 
 // notDrawn has the other commands that can change something, as patterns, with the reason.
 var notDrawn = map[string]string{
-	`(dis)?connect(-.*)?|(pause|resume)-.*-(local|global)|log-delete(-one|-all-replayed)?|(err|link)-purge-all`:                     "another name or a part of a command that is drawn",
-	`create-(cluster|uuid|resource)|delete-resource|(join|merge)-cluster.*|split-cluster|lowlevel-.*`:                               "a scenario has one cluster with one resource",
-	`invite|set-(key|backup|admission)|rotate-secret`:                                                                               "all simulated nodes have fixed keys",
-	`fake-sync|set-replay|set-link|delete-file`:                                                                                     "an expert overrules the checks, so no result is promised",
-	`consistent|rehearse|bisect|set-systemd-.*|systemd-.*|(at|de)tach-fuse`:                                                         "it needs other programs or the kernel",
-	`timeline|wait-.*|update-cluster`:                                                                                               "it only asks marsd for a fresh answer",
-	`(set-)?emergency-limit`:                                                                                                        "writes of emergency mode have no order; the seeds of TestSim cover that mode",
+	`(dis)?connect(-.*)?|(pause|resume)-.*-(local|global)|log-delete(-one|-all-replayed)?|(err|link)-purge-all`: "another name or a part of a command that is drawn",
+	`create-(cluster|uuid|resource)|delete-resource|(join|merge)-cluster.*|split-cluster|lowlevel-.*`:           "a scenario has one cluster with one resource",
+	`invite|set-(key|backup|admission)|rotate-secret`:                                                           "all simulated nodes have fixed keys",
+	`fake-sync|set-replay|set-link|delete-file`:                                                                 "an expert overrules the checks, so no result is promised",
+	`consistent|rehearse|bisect|set-activation|set-systemd-.*|systemd-.*|(at|de)tach-fuse`:                      "it needs other programs or the kernel",
+	`reset-pool`:                      "a simulated node keeps its storage",
+	`timeline|wait-.*|update-cluster`: "it only asks marsd for a fresh answer",
+	`(set-)?emergency-limit`:          "writes of emergency mode have no order; the seeds of TestSim cover that mode",
 	`set-disk|(de)?activate-guest|set-(global-.*|sync-limit-value|.*digests|block-size|check-limits|traffic-limit|verify-interval)`: "it changes neither the content nor the order of events",
 }
 
@@ -177,6 +181,9 @@ func movedFrom(m *model, c *command) *node {
 }
 
 func moves(m *model, c *command) {
+	if c.has("--lift") {
+		return
+	}
 	from := movedFrom(m, c)
 	m.discard(from)
 	m.machines[from].mayLosePast = true
@@ -192,9 +199,14 @@ func copies(t *symlinktree.Snapshot) (count int) {
 	return count
 }
 
-// moved: the node has no replica any more, and the resource has as many as before.
+// moved: the node has no replica any more, and the resource has as many as before, or as were asked for.
 func moved(m *model, c *command) {
-	if t := c.on.snapshot(); c.undisturbed && !c.has("--no-wait") && (schema.Disk.Of(res, movedFrom(m, c).name).Exists(t) || copies(t) < c.copies) {
+	if !c.undisturbed || c.has("--no-wait") || c.has("--lift") {
+		return
+	}
+	t := c.on.snapshot()
+	least := min(c.copies, cmp.Or(pool.WishOf(t, res).Copies, c.copies))
+	if schema.Disk.Of(res, movedFrom(m, c).name).Exists(t) || copies(t) < least {
 		m.w.violation("done", "%q has succeeded with %d copies, and the members are %v", c, c.copies, symlinktree.Members(t, res))
 	}
 }

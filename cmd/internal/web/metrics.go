@@ -184,6 +184,9 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	o.put(nodeInfo, 1, n.Host, build.Version())
 	o.conditions("", c.Findings)
 	o.pools(n.Pools)
+	for _, f := range c.Unserved {
+		o.put(condition, float64(f.Severity), f.Resource, f.Name)
+	}
 	o.put(emergencyLevel, float64(n.Emergency))
 	putIfKnown(o, spaceFree, n.RestSpace)
 	putIfKnown(o, spaceSize, n.TotalSpace)
@@ -201,6 +204,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		if r.Kind == "member" {
 			o.resource(r.Report)
 			o.conditions(r.Resource, r.Findings)
+			o.copies(r.Report)
 			o.volumes(r.Report)
 			o.snapshots(r.Report)
 			o.timeline(r.Report)

@@ -24,3 +24,16 @@ func (o out) pools(list []status.PoolReport) {
 		o.put(poolDisks, float64(p.Disks), p.Name)
 	}
 }
+
+// The metrics of a resource for which a number of copies was asked.
+var (
+	copiesWanted = gauge("copies_wanted", "Copies that were asked for.", "resource")
+	copiesSound  = gauge("copies_sound", "Copies on running members that can take over.", "resource")
+)
+
+func (o out) copies(r *status.Report) {
+	if r.Copies != nil {
+		o.put(copiesWanted, float64(r.Copies.Wanted), r.Resource)
+		o.put(copiesSound, float64(r.Copies.Sound), r.Resource)
+	}
+}

@@ -45,6 +45,7 @@ func (r *Reporter) Overview() *status.Overview {
 		}
 	}
 	o := c.Overview(due)
+	o.Unserved = c.Unserved(names)
 	made := make(map[string]status.ResourceOverview, len(due))
 	for _, one := range o.Resources {
 		made[one.Resource] = one

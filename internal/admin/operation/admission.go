@@ -87,7 +87,18 @@ func Invite(ctx context.Context, s *control.Session, host string, o InviteOption
 	if err := s.Apply(append(batch, change.Set(schema.Invited.Of(s.Node, host).To(in)))); err != nil {
 		return "", err
 	}
-	return token.String(), nil
+	return token.String(), awaitTreeRead(ctx, s) // a script uses the token at once
+}
+
+// awaitTreeRead waits until marsd has read all links that were written so far. After the removal of a node with many
+// resources, that takes seconds.
+func awaitTreeRead(ctx context.Context, s *control.Session) error {
+	answered, start := schema.Answered.Of(s.Node), s.Tree.Clock().Now()
+	if err := s.Trigger(control.ExchangeChanges); err != nil || !answered.Exists(s.Tree) {
+		return err
+	}
+	return s.Await(ctx, s.Where(), "marsd has read the tree", []string{schema.HostStatusDir.Of(s.Node).Path},
+		func(t *symlinktree.Snapshot) (bool, string) { return answered.Get(t) > start, "marsd is busy" })
 }
 
 // JoinCommand returns the command with which an invited node joins.

@@ -28,13 +28,19 @@ func Move(ctx context.Context, s *control.Session, m rules.Move) error {
 			Hint: fmt.Sprintf("for new disks, leave the resource there, and run: marsadm join-resource %s --pool POOL", s.Res)}
 	}
 	s.AskRunning(ctx)
-	if _, err := askMovable(ctx, s, m.From); err != nil {
+	silent, err := askMovable(ctx, s, m.From)
+	if err != nil {
 		return err
 	}
 	if !rules.HasReplica(s.Tree, s.Res, m.From) {
 		return repeatedMove(s, m)
 	}
-	err := s.Alone(ctx, func() (err error) {
+	if m.To == "" {
+		if done, err := dropReplaced(ctx, s, m.From, slices.Contains(silent, m.From)); done {
+			return err
+		}
+	}
+	err = s.Alone(ctx, func() (err error) {
 		m.To, err = beginMove(s, m)
 		return err
 	})
@@ -93,6 +99,7 @@ func beginMove(s *control.Session, m rules.Move) (string, error) {
 		return "", err
 	}
 	to := added.Host
+	warnEvacuated(s, to)
 	if earlier, placed := schema.Placed.Of(s.Res).Get(s.Tree).On(to); placed {
 		tellUnused(s, earlier)
 	}
@@ -119,6 +126,13 @@ func awaitTarget(ctx context.Context, s *control.Session, host string) error {
 	}
 	goal := schema.Replay.Of(s.Res, rules.OldPrimary(s.Tree, s.Res)).Get(s.Tree)
 	goal.Len, target.Host = 0, host
+	s = s.Watching(func() error {
+		if !schema.CopyStopped.Of(s.Res, host).Get(s.Tree) || !rules.NeedsSync(s.Tree, s.Res, host) {
+			return nil
+		}
+		return refusal.NoSpace.New(fmt.Sprintf("enlarge the pool, and repeat the command; marsadm move %s %s %s cancels the move", s.Res, host, target.Replaces),
+			"%s has stopped the copy, because the other disks of its pool %s need the remaining space", host, target.Pool)
+	})
 	return awaitReplicas(ctx, s, host+" has caught up", []schema.PlacedReplica{target}, func(schema.PlacedReplica) string {
 		missing := missingReplica(s, host)
 		if missing == "" && symlinktree.CompareReplay(schema.Replay.Of(s.Res, host).Get(s.Tree), goal) < 0 {
@@ -223,9 +237,15 @@ func removeMoved(ctx context.Context, s *control.Session, m rules.Move, silent b
 	return LeaveResource(ctx, from)
 }
 
-// Evacuate moves all replicas of a host to other nodes. After a failure it goes on with the other resources.
+// Evacuate moves all replicas of a host to other nodes, and keeps new ones away. After a failure it
+// goes on with the other resources.
 func Evacuate(ctx context.Context, s *control.Session, host, poolName string) error {
 	s.AskRunning(ctx)
+	if rules.CheckKnownHost(s.Tree, host) == nil { // a removed node can still have entries in placements
+		if err := SetEvacuated(s, host, true); err != nil {
+			return err
+		}
+	}
 	var errs []error
 	for _, res := range rules.Known(s.Tree) {
 		if s := s.For(res); rules.HasReplica(s.Tree, s.Res, host) {

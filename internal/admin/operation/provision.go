@@ -21,7 +21,7 @@ func Provision(ctx context.Context, s *control.Session, q pool.Request) error {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return err
 	}
-	s = s.Quietly()
+	s, q.Names = s.Quietly(), []string{string(s.Res)}
 	// Asking makes each node look at all its resources, so it is left out if the known links are current and suffice.
 	_, err := pool.Choose(rules.Offers(s.Status()), q)
 	if err != nil || !s.Follows(s.RunningPeers()) || rules.Exists(s.Tree, string(s.Res)) {
@@ -48,7 +48,8 @@ func Provision(ctx context.Context, s *control.Session, q pool.Request) error {
 		}
 		s.Warn("%v", err)
 		failed = append(failed, disk)
-		if err := s.Undoing().Apply(rules.PlanUnplace(s.Tree, s.Res, nil)); err != nil {
+		settings := rules.DeleteAll(s.Tree, schema.WantedCopies.Of(s.Res).Path, schema.Activation.Of(s.Res).Path)
+		if err := s.Undoing().Apply(rules.PlanUnplace(s.Tree, s.Res, settings)); err != nil {
 			return err
 		}
 		if err := awaitReleased(ctx, s); err != nil {
@@ -82,7 +83,12 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 	if err := cmp.Or(err, rules.CheckPlacementText(s.Res, p)); err != nil {
 		return err
 	}
-	return s.Apply([]change.Op{change.Set(schema.Placed.Of(s.Res).To(p))})
+	warnEvacuated(s, q.Nodes...)
+	wish := schema.CopyWish{Copies: q.Copies, Pool: q.Pool, Spread: q.Spread, ReplaceAfter: q.ReplaceAfter, Exact: q.ReplaceAfter > 0}
+	return s.Apply([]change.Op{
+		change.Set(schema.WantedCopies.Of(s.Res).To(wish)), change.Set(schema.Activation.Of(s.Res).To(false)),
+		change.Set(schema.Placed.Of(s.Res).To(p)),
+	})
 }
 
 // finishProvision waits for the replicas and the device. err is the result of the wait for the disks.

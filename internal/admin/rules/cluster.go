@@ -180,5 +180,6 @@ func PlanLeaveCluster(t status.Tree, host, node string) []change.Op {
 			batch = append(batch, change.Delete(e.Path))
 		}
 	}
+	batch = append(batch, DeleteAll(t, schema.Evacuated.Of(host).Path)...)
 	return append(append(batch, PlanRevoke(t, host)...), change.Delete(schema.Address.Of(host).Path))
 }

@@ -20,7 +20,7 @@ import (
 type Move struct {
 	From string // "": the new replica is a further one
 	To   string // "": the node with most space
-	Pool string // "": as at the creation of the resource
+	Pool string // "": as the wish of the resource says
 }
 
 // HasReplica reports whether host is a member, is placed, or is being replaced.
@@ -76,14 +76,16 @@ func CheckMovable(t status.Tree, r symlinktree.Resource, host, node string, sile
 func PlanMove(t status.Tree, r symlinktree.Resource, offers []pool.Offer, m Move,
 	newID func() string) (schema.Placement, error) {
 	p := schema.Placed.Of(r).Get(t)
-	q := pool.Request{Size: DataSize(t, r), Copies: 1, Pool: cmp.Or(m.Pool, p.Pool), Spread: p.Spread}
+	offers = slices.DeleteFunc(offers, func(o pool.Offer) bool { return o.Host == m.From })
+	q := pool.FurtherReplica(t, r, offers, nil)
+	q.Pool = cmp.Or(m.Pool, q.Pool)
 	if m.From == "" {
 		q.Spread = "" // a further replica cannot make the spread worse
 	}
 	taken := append(status.Peers(t, string(r)), m.From)
 	for _, x := range pool.Replicas(t, r) {
 		if taken = append(taken, x.Host); x.Host != m.From {
-			q.Taken = append(q.Taken, schema.Pool.Of(x.Host, x.Pool).Get(t).Labels[p.Spread])
+			q.Taken = append(q.Taken, schema.Pool.Of(x.Host, x.Pool).Get(t).Labels[q.Spread])
 		}
 	}
 	if m.To != "" {
@@ -92,24 +94,35 @@ func PlanMove(t status.Tree, r symlinktree.Resource, offers []pool.Offer, m Move
 	if slices.Contains(taken, m.To) {
 		return p, refusal.Exists.New("name another node", "%s is a member or a guest already", m.To)
 	}
-	_, err := FindSource(t, r, m.To)
-	if err := cmp.Or(err, CheckRequest(t, q), checkPrimaryHasDisk(t, r), checkRunning(t, r, exclusion.Move, nil)); err != nil {
-		return p, err
-	}
-	for i, o := range offers {
-		if slices.Contains(taken, o.Host) {
-			offers[i].Problem = "the node has a replica"
+	return addReplica(t, r, offers, q, schema.PlacedReplica{Replaces: m.From, Retention: retentionOf(t, r, m.From)}, newID)
+}
+
+// retentionOf returns the retention of the first of the hosts that has one.
+func retentionOf(t status.Tree, r symlinktree.Resource, hosts ...string) string {
+	for _, host := range hosts {
+		if past, keeps := schema.Retained.Of(r, host).Lookup(t); keeps {
+			return past.Policy().String()
 		}
+	}
+	return ""
+}
+
+// addReplica chooses the pool of a new replica, and returns the placement with that as its last one.
+func addReplica(t status.Tree, r symlinktree.Resource, offers []pool.Offer, q pool.Request, added schema.PlacedReplica,
+	newID func() string) (schema.Placement, error) {
+	p := schema.Placed.Of(r).Get(t)
+	_, err := FindSource(t, r, "")
+	// An unfinished move must not block the replacement of a missing copy.
+	harmless := func(op exclusion.Operation) bool { return added.Queued && op.Kind == exclusion.Move }
+	if err := cmp.Or(err, CheckRequest(t, q), checkPrimaryHasDisk(t, r), checkRunning(t, r, exclusion.Move, harmless)); err != nil {
+		return p, err
 	}
 	chosen, err := ChooseReplicas(offers, q, newID)
 	if err != nil {
 		return p, err
 	}
-	chosen[0].Replaces = m.From
-	if past, keeps := schema.Retained.Of(r, m.From).Lookup(t); keeps {
-		chosen[0].Retention = past.Policy().String()
-	}
-	p.Replicas = append(withoutHost(p.Replicas, chosen[0].Host), chosen[0])
+	added.Host, added.Pool, added.ID, added.Added = chosen[0].Host, chosen[0].Pool, chosen[0].ID, true
+	p.Replicas = append(withoutHost(p.Replicas, added.Host), added)
 	return p, CheckPlacementText(r, p)
 }
 
@@ -136,7 +149,9 @@ func PlanEndMove(t status.Tree, r symlinktree.Resource, host string, release boo
 	p.Replicas = withoutHost(p.Replicas, host)
 	for i, stays := range p.Replicas {
 		batch = append(batch, DeleteAll(t, schema.Release.Of(r, stays.ID).Path)...) // of a move that is cancelled
-		p.Replicas[i].Replaces, p.Replicas[i].Retention, p.Replicas[i].Transfer = "", "", ""
+		if stays.Replaces != "" {
+			p.Replicas[i].Replaces, p.Replicas[i].Retention, p.Replicas[i].Transfer = "", "", ""
+		}
 	}
 	batch = append(batch, DeleteAll(t, schema.PoolReport.Of(r, host).Path)...)
 	if len(p.Replicas) == 0 {

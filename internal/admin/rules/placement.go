@@ -119,7 +119,7 @@ func CheckSameRequest(t status.Tree, r symlinktree.Resource, q pool.Request) err
 	hosts := HostsOf(slices.DeleteFunc(pool.Replicas(t, r),
 		func(x schema.PlacedReplica) bool { return x.Replaces != "" }))
 	elsewhere := slices.ContainsFunc(q.Nodes, func(h string) bool { return !slices.Contains(hosts, h) })
-	if size := PlacedSize(t, r); size != q.Size || len(hosts) != q.Copies || elsewhere || p.Pool != q.Pool ||
+	if size := PlacedSize(t, r); size != q.Size || len(hosts) != q.Copies && pool.WishOf(t, r).Copies != q.Copies || elsewhere || p.Pool != q.Pool ||
 		p.Spread != q.Spread {
 		return refusal.Exists.New(hint, "it exists already with other options: %d bytes on %s", size, Words(hosts))
 	}
@@ -155,7 +155,10 @@ func CheckDeletePlaced(t status.Tree, r symlinktree.Resource) error {
 			return err
 		}
 		if replica, placed := p.On(host); !placed || schema.Disk.Of(r, host).Exists(t) && !pool.Joined(t, r, replica) {
-			hint := fmt.Sprintf("on %s: marsadm leave-resource %s (deactivate guests); or --force", host, r)
+			hint := fmt.Sprintf("on %s: marsadm down %s; marsadm leave-resource %[2]s; or --force", host, r)
+			if !schema.Disk.Of(r, host).Exists(t) {
+				hint = fmt.Sprintf("on %s: marsadm deactivate-guest %s; or --force", host, r)
+			}
 			return refusal.InUse.New(hint, "it is still in use by %s, which has no pool disk for it", host)
 		}
 	}

@@ -40,6 +40,8 @@ func CheckRoom(t status.Tree, r symlinktree.Resource, silent []string, name stri
 			return refusal.New(PoolHint, "%s does not offer the pool %s any more", host, replica.Pool)
 		case offer.Problem != "":
 			return refusal.New(PoolHint, "pool %s on %s: %s", offer.Name, host, offer.Problem)
+		case pool.NameObstacle(offer.Kind, name) != "":
+			return refusal.New("use another name", "pool %s on %s: %s", offer.Name, host, pool.NameObstacle(offer.Kind, name))
 		case needed > offer.Free:
 			return refusal.NoSpace.New(PoolHint, "pool %s on %s has %d bytes free, and %d are needed", offer.Name, host,
 				offer.Free, needed)

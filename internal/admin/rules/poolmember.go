@@ -76,7 +76,7 @@ func beginsWithZeroes(t status.Tree, r symlinktree.Resource, host string) bool {
 	src, err := FindSource(t, r, host)
 	own, _ := p.On(host)
 	creator, _ := p.On(src.Host)
-	return err == nil && own.Replaces == "" && creator.ID == p.Creator && pool.Joined(t, r, creator) &&
+	return err == nil && own.Replaces == "" && !own.Added && creator.ID == p.Creator && pool.Joined(t, r, creator) &&
 		src.Replay.Seq == p.FirstLog && src.Replay.Origin == src.Host && schema.Size.Of(r).Is(t, p.Size)
 }
 

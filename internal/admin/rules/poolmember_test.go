@@ -10,10 +10,10 @@ import (
 func TestBeginsWithZeroes(t *testing.T) {
 	created := memtree.Tree{}.With(
 		"placement", `{"size":1048576,"log":1,"creator":"aaaaaaaa","replicas":[{"host":"a","id":"aaaaaaaa"},`+
-			`{"host":"b","id":"bbbbbbbb"},{"host":"c","id":"cccccccc","replaces":"b"}]}`,
+			`{"host":"b","id":"bbbbbbbb"},{"host":"c","id":"cccccccc","replaces":"b"},{"host":"d","id":"dddddddd","added":true}]}`,
 		"size", "1048576", "primary", "a", "data-a", "/p/mars.r.aaaaaaaa",
 		"replay-a", "log-000000001-a,8192,0")
-	if !beginsWithZeroes(created, "r", "b") || beginsWithZeroes(created, "r", "c") {
+	if !beginsWithZeroes(created, "r", "b") || beginsWithZeroes(created, "r", "c") || beginsWithZeroes(created, "r", "d") {
 		t.Error("only the first replicas begin without a copy")
 	}
 	for link, value := range map[string]string{

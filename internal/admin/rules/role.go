@@ -150,7 +150,8 @@ func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
 	return checkRunning(t, in.Res, exclusion.Handover, func(op exclusion.Operation) bool {
 		heard, known := schema.Time.Of(op.Host).Lookup(t)
 		silent := !known || heard < in.LongAgo // a host that has been silent for long does not sync
-		return op.Kind != exclusion.Sync || op.Host == in.Host || op.Host == old || silent || waitsForDisk(t, in.Res, op.Host)
+		waits := waitsForDisk(t, in.Res, op.Host) || schema.CopyStopped.Of(in.Res, op.Host).Get(t)
+		return op.Kind != exclusion.Sync || op.Host == in.Host || op.Host == old || silent || waits
 	})
 }
 

@@ -1,5 +1,6 @@
 // Package agent is the part of marsd that carries out the orders about pools. It publishes the pools of its node, makes
-// and enlarges disks, makes the node a member with them, and deletes released disks.
+// and enlarges disks, makes the node a member with them, and deletes released disks. On a primary it orders
+// replicas for the copies that are missing.
 //
 // # Guarantees
 //
@@ -15,6 +16,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"mars/internal/admin/control"
@@ -28,9 +30,10 @@ import (
 
 // Intervals of the agent.
 const (
-	scanInterval = 10 * time.Second // between two scans of the pools
-	retryMin     = 10 * time.Millisecond
-	retryMax     = 10 * time.Second
+	scanInterval     = 10 * time.Second // between two scans of the pools
+	copyScanInterval = time.Second      // likewise, while a new replica fills one
+	retryMin         = 10 * time.Millisecond
+	retryMax         = 10 * time.Second
 )
 
 // errWaiting is the result of a step that needs links of another node first.
@@ -44,13 +47,15 @@ type agent struct {
 	stores  map[string]*store.Store
 	started symlinktree.Stamp
 
+	scanSoon  atomic.Bool // the next scan is due after copyScanInterval
+	turnMu    sync.Mutex  // held from counting the replacements until a further one has begun
 	publishMu sync.Mutex
 	wg        sync.WaitGroup
 	mu        sync.Mutex
 	running   map[symlinktree.Resource]chan struct{} // wakes the goroutine of a resource with unfinished orders
 }
 
-// Run serves the pools of the node of a tree until ctx ends. Without pools it only withdraws those of an earlier marsd.
+// Run serves the pools of the node of a tree until ctx ends. It withdraws those that only an earlier marsd had.
 // env is the machine with the pools.
 func Run(ctx context.Context, tree *symlinktree.Tree, env control.Env, specs []pool.Spec, log *slog.Logger) {
 	a := &agent{
@@ -58,15 +63,19 @@ func Run(ctx context.Context, tree *symlinktree.Tree, env control.Env, specs []p
 		stores: make(map[string]*store.Store), running: make(map[symlinktree.Resource]chan struct{}),
 	}
 	for _, spec := range specs {
-		a.stores[spec.Name] = store.New(env.WithDefaults().FS, spec, a.node)
+		a.stores[spec.Name] = store.New(env.WithDefaults().FS, spec, a.node, memory{a, spec})
 	}
+	defer a.wg.Wait()
+	a.wg.Go(func() { (&replacer{agent: a}).run(ctx) })
 	if a.scan(ctx); len(specs) == 0 {
 		return
 	}
-	defer a.wg.Wait()
 	a.wg.Go(func() {
-		for control.Pause(ctx, scanInterval) == nil {
-			a.scan(ctx)
+		for last := time.Now(); control.Pause(ctx, copyScanInterval) == nil; {
+			if a.scanSoon.Swap(false) || time.Since(last) >= scanInterval {
+				a.scan(ctx)
+				last = time.Now()
+			}
 		}
 	})
 	a.dispatch(ctx)
@@ -88,6 +97,10 @@ func (a *agent) dispatch(ctx context.Context) {
 			case schema.Placed.Row, schema.DiskOrder.Row, schema.PoolReport.Row, schema.Release.Row,
 				schema.Size.Row, schema.Disk.Row, schema.Attach.Row, schema.Primary.Row, schema.Protected.Row:
 				a.wake(ctx, at.Res)
+			case schema.IsSyncing.Row, schema.CopyStopped.Row, schema.KnownPool.Row:
+				if at.Host == a.node {
+					a.scanSoon.Store(true)
+				}
 			}
 		}
 		select {
@@ -143,10 +156,10 @@ func (a *agent) reconcile(ctx context.Context, r symlinktree.Resource) error {
 	if trust.StandingOf(a.tree, a.node) != trust.Member {
 		return nil
 	}
-	s := control.InDaemon("pool", a.tree, a.env, a.log).For(string(r))
+	s := a.session(r)
 	var errs []error
 	if _, placed := schema.Placed.Of(r).Get(a.tree).On(a.node); !placed {
-		errs = append(errs, a.withdraw(schema.PoolReport.Of(r, a.node).Path))
+		errs = append(errs, a.reconcileUnplaced(ctx, s))
 	}
 	for _, order := range pool.Releases(a.tree, r) {
 		if order.Host == a.node {
@@ -164,6 +177,10 @@ func (a *agent) reconcile(ctx context.Context, r symlinktree.Resource) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+func (a *agent) session(r symlinktree.Resource) *control.Session {
+	return control.InDaemon("pool", a.tree, a.env, a.log).For(string(r))
 }
 
 // withdraw deletes a link if it exists.

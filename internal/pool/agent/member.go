@@ -32,7 +32,10 @@ func (r *replica) becomeMember(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !r.isDue() {
+	if r.placed.Added {
+		r.publish(ctx, r.placed.Pool, true) // the copy has to know the reserve
+	}
+	if !r.isDue() || r.placed.Queued && !r.hasTurn() {
 		return errWaiting
 	}
 	if err := r.catchUp(ctx, placement.Stamp); err != nil {
@@ -137,7 +140,7 @@ func (r *replica) join(ctx context.Context, in rules.JoinResourceInput, l volume
 	}
 	batch, copies, err := rules.PlanJoinPlaced(t, in)
 	if err == nil {
-		err = r.s.Apply(batch)
+		err = r.applyInTurn(batch)
 	}
 	if err == nil && copies { // the other members have to know which log this one needs
 		err = r.askPeers(ctx, res)
@@ -153,4 +156,16 @@ func (r *replica) join(ctx context.Context, in rules.JoinResourceInput, l volume
 		batch = append(batch, change.Unlink(protect.Path))
 	}
 	return r.s.Apply(append(batch, change.Set(schema.Attach.Of(res, r.node).To(true))))
+}
+
+// applyInTurn applies the batch that begins a membership, unless the replica has to wait for other replacements.
+func (r *replica) applyInTurn(batch []change.Op) error {
+	if r.placed.Queued {
+		r.turnMu.Lock()
+		defer r.turnMu.Unlock()
+		if !r.hasTurn() {
+			return errWaiting
+		}
+	}
+	return r.s.Apply(batch)
 }

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"math/bits"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -34,18 +35,21 @@ func (a *agent) scan(ctx context.Context) {
 	}
 }
 
-// wakeLost wakes the resources with a disk that has vanished from a pool.
+// wakeLost wakes the resources with a disk that has vanished from a pool, or that is in a broken one.
 func (a *agent) wakeLost(ctx context.Context, name string) {
+	st := a.stores[name]
+	broken := st.State().Problem != ""
 	for _, r := range symlinktree.Resources(a.tree) {
 		for _, use := range rules.DisksOf(a.tree, r, a.node) {
-			if a.stores[name].Lacks(use.Path) {
+			if broken || st.Lacks(use.Path) {
 				a.wake(ctx, r)
 			}
 		}
 	}
 }
 
-// publish writes the status of a pool. Without recount it looks for unused disks only if there were some.
+// publish writes the status of a pool. Without recount it looks for unused disks only if there were some, and
+// keeps the figures of the real space that depend on all replicas.
 func (a *agent) publish(ctx context.Context, name string, recount bool) {
 	a.publishMu.Lock()
 	defer a.publishMu.Unlock()
@@ -55,12 +59,40 @@ func (a *agent) publish(ctx context.Context, name string, recount bool) {
 	}
 	state := st.State()
 	state.Build, state.Problem = schema.Buildtag.Of(a.node).Get(a.tree), shorten(state.Problem)
-	if recount || link.Get(a.tree).Unused > 0 {
+	last := link.Get(a.tree)
+	if state.Reserve, state.Arriving = last.Reserve, last.Arriving; recount {
+		state.Reserve, state.Arriving = a.account(st)
+	}
+	if recount || last.Unused > 0 {
 		if unused := a.unusedDisks(st); len(unused) > 0 {
 			state.Unused, state.Example = len(unused), shorten(slices.Min(unused))
 		}
 	}
 	_ = a.put(link.To(state))
+}
+
+// account publishes the space that each replica in a pool takes. For the results see schema.PoolState.
+func (a *agent) account(st *store.Store) (reserve, arriving int64) {
+	t, allocated := a.tree.Snapshot(), st.Allocated()
+	var newIDs []string
+	for _, r := range symlinktree.Resources(t) {
+		replica, _ := schema.Placed.Of(r).Get(t).On(a.node)
+		bytes, here := allocated[replica.ID]
+		switch joined := pool.Joined(t, r, replica); {
+		case !here:
+		case replica.Added && (joined && rules.NeedsSync(t, r, a.node) || rules.AwaitsJoin(t, r, replica)):
+			newIDs, arriving = append(newIDs, replica.ID), arriving+max(0, pool.DataOf(t, r)-bytes)
+			if schema.IsSyncing.Of(r, a.node).Get(t) && !schema.CopyStopped.Of(r, a.node).Get(t) {
+				a.scanSoon.Store(true)
+			}
+		case joined && schema.IsAttached.Of(r, a.node).Get(t):
+			shift := max(20, bits.Len64(uint64(bytes))-6) // so that the link seldom changes
+			if link, rounded := schema.Allocated.Of(r, a.node), bytes>>shift<<shift; link.Get(t) != rounded {
+				_ = a.put(link.To(rounded))
+			}
+		}
+	}
+	return st.Reserve(newIDs), arriving
 }
 
 // unusedDisks returns the paths of the disks that no resource has, and that no order is about.

@@ -32,9 +32,9 @@ func TestDeleteLogs(t *testing.T) {
 			}
 			tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "a"})
 			must(err)
-			a := &agent{tree: tree, node: "a", log: slog.New(slog.DiscardHandler), stores: map[string]*store.Store{
-				"p": store.New(vfs.OS, pool.Spec{Name: "p", Kind: pool.Dir, Place: t.TempDir()}, "a"),
-			}}
+			a := &agent{tree: tree, node: "a", log: slog.New(slog.DiscardHandler)}
+			spec := pool.Spec{Name: "p", Kind: pool.Dir, Place: t.TempDir()}
+			a.stores = map[string]*store.Store{"p": store.New(vfs.OS, spec, "a", memory{a, spec})}
 			replica := schema.PlacedReplica{Host: "a", Pool: "p", ID: "abcdefgh"}
 			must(tree.Set(schema.Address.Of("a").Path, "127.0.0.1"))
 			must(tree.Set(schema.MaxNr.Of(r).To(1)))

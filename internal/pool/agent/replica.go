@@ -19,7 +19,10 @@ import (
 	"mars/symlinktree"
 )
 
-var errNoPool = errors.New("the settings of marsd have no such pool")
+var (
+	errNoPool = errors.New("the settings of marsd have no such pool")
+	errLost   = errors.New("is missing")
+)
 
 // replica is one round of work on the replica of a resource on this node.
 type replica struct {
@@ -61,9 +64,10 @@ func (r *replica) report(err error) error {
 	}
 	if err != nil && !errors.Is(err, errWaiting) {
 		report.Problem, report.NoSpace = shorten(err.Error()), errors.Is(err, store.ErrNoSpace)
+		report.Lost = errors.Is(err, errLost)
 		// A text can differ in each attempt, and each new report causes another attempt.
 		if last := link.Read(r.tree); last.V.Problem != "" && r.s.Age(last.Stamp) < retryMax {
-			if last.V.ID == report.ID && last.V.Token == report.Token {
+			if last.V.ID == report.ID && last.V.Token == report.Token && last.V.Lost == report.Lost {
 				return nil
 			}
 		}
@@ -83,18 +87,39 @@ func (r *replica) makeDisk(ctx context.Context, v volume.Volume) (rules.Disk, er
 	return rules.Disk{Path: r.store.Path(n), Device: string(r.s.Res), Volume: v.Name}, r.store.Make(ctx, n, v.Size)
 }
 
+// neededVolumes returns the volumes of the replica at its position, and those that its replay will add. One of these has
+// to wait while the replica has another volume of that name.
+func (r *replica) neededVolumes() (list []volume.Volume, waiting bool) {
+	own := growth.Layout(r.t, r.s.Res, r.node)
+	for _, v := range schema.Layout.Of(r.s.Res).Get(r.t).Volumes() {
+		if r.hasOther(v.Name, v.Start) {
+			v, _ = own.Find(v.Name)
+			waiting = true
+		}
+		list = append(list, v)
+	}
+	return list, waiting
+}
+
+// hasOther reports whether the replica, at its position, has the disk of a volume of this name with another start.
+func (r *replica) hasOther(name string, start int64) bool {
+	old, found := growth.Layout(r.t, r.s.Res, r.node).Find(name)
+	return found && old.Start != start && growth.Disk(r.t, r.s.Res, r.node, old).Path != ""
+}
+
 // adjustDisks gives a member a large enough disk for each volume, and for a volume that has been ordered.
 func (r *replica) adjustDisks(ctx context.Context) error {
 	res := r.s.Res
 	order, isNew := pool.NewVolume(r.t, res)
-	for _, v := range schema.Layout.Of(res).Get(r.t).Volumes() {
+	needed, waiting := r.neededVolumes()
+	for _, v := range needed {
 		path := growth.Disk(r.t, res, r.node, v).Path
 		var err error
 		switch n, _ := pool.NameOf(path); {
 		case path == "":
 			err = r.copyVolume(ctx, v)
 		case r.store.Lacks(path):
-			err = fmt.Errorf("the disk %s is missing", path)
+			err = fmt.Errorf("the disk %s %w", path, errLost)
 		case n.ID == r.placed.ID && order.Start == 0 && order.Volume == v.Name && order.Size > 0:
 			err = r.store.Grow(ctx, n, max(order.Size, v.Size))
 		case n.ID == r.placed.ID: // the primary can have grown without knowing this replica
@@ -104,17 +129,19 @@ func (r *replica) adjustDisks(ctx context.Context) error {
 			return err
 		}
 	}
-	if isNew {
-		return r.prepareVolume(ctx, order)
+	if isNew && !r.hasOther(order.Volume, order.Start) {
+		if err := r.prepareVolume(ctx, order); err != nil {
+			return err
+		}
+	}
+	if waiting {
+		return errWaiting
 	}
 	return nil
 }
 
 // copyVolume makes a disk for a volume that the primary has added without this node. marsd then copies the volume.
 func (r *replica) copyVolume(ctx context.Context, v volume.Volume) error {
-	if rules.DiskSizeOf(r.t, r.s.Res, r.node, v.Name) > 0 {
-		return errWaiting // marsd still has an earlier disk open
-	}
 	if err := rules.CheckGiveDisk(r.t, r.s.Res, r.node, v, rules.Disk{Volume: v.Name}); err != nil {
 		return err
 	}
@@ -130,9 +157,6 @@ func (r *replica) prepareVolume(ctx context.Context, order schema.OrderedDisk) e
 	n := pool.Name{Res: r.s.Res, ID: r.placed.ID, Volume: order.Volume, Token: order.Token}
 	if schema.Release.Of(n.Res, n.Key()).Read(r.t).Stamp > 0 {
 		return errWaiting // the order is being withdrawn
-	}
-	if growth.Layout(r.t, n.Res, r.node).SizeOf(n.Volume) > 0 {
-		return nil // replay still needs the link for a removed volume of this name; copyVolume follows later
 	}
 	if err := r.store.Make(ctx, n, order.Size); err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"mars/device"
 	"mars/internal/imagelock"
@@ -25,12 +26,33 @@ func (d directory) path(n pool.Name) string { return filepath.Join(d.name, n.Str
 
 func (d directory) parent() string { return filepath.Dir(d.name) }
 
-func (d directory) scan(context.Context) (c content, err error) {
+// idLink returns the path of the symlink with the ID of the pool.
+func (d directory) idLink() string { return filepath.Join(d.parent(), "."+filepath.Base(d.name)) }
+
+func (d directory) setID(id string) error {
+	return errors.Join(d.fs.Symlink(id, d.idLink(), time.Now()), d.fs.SyncDir(d.parent()))
+}
+
+// fileSystem returns the number of the file system of a path; 0 if it is not known.
+func (d directory) fileSystem(path string) uint64 {
+	if info, err := d.fs.Lstat(path); err == nil {
+		if st, ok := info.Sys().(*syscall.Stat_t); ok {
+			return uint64(st.Dev)
+		}
+	}
+	return 0
+}
+
+func (d directory) scan(context.Context, string) (c content, err error) {
 	if c.free, c.total, err = d.fs.FreeSpace(d.parent()); err != nil {
 		return content{}, err
 	}
 	entries, err := d.fs.ReadDir(d.name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return content{}, err
+	}
+	c.unused, c.mounted = err != nil, d.fileSystem(d.parent()) != d.fileSystem(filepath.Dir(d.parent()))
+	if c.id, err = d.fs.Readlink(d.idLink()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return content{}, err
 	}
 	c.disks = make(map[pool.Name]disk)

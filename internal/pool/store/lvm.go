@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"mars/device"
@@ -24,6 +25,8 @@ type volumeGroup struct {
 	group, thin string
 	tag         string // of the volumes of this node
 	devices     string // /dev
+
+	physical atomic.Pointer[[]string] // the devices of the group; nil: they have not been searched
 }
 
 const (
@@ -64,7 +67,11 @@ func (r row) sizes() (size, allocated int64) {
 
 // report returns the rows of the group. kind is "lv" or "vg".
 func (g *volumeGroup) report(ctx context.Context, kind, fields string) ([]row, error) {
-	out, err := lvm(ctx, kind+"s", "--reportformat=json", "--units=b", "--nosuffix", "--binary", "-o", fields, g.group)
+	return report(ctx, kind, fields, g.onlyOwnDevices(), g.group)
+}
+
+func report(ctx context.Context, kind, fields string, args ...string) ([]row, error) {
+	out, err := lvm(ctx, append([]string{kind + "s", "--reportformat=json", "--units=b", "--nosuffix", "--binary", "-o", fields}, args...)...)
 	if err != nil {
 		return nil, err
 	}
@@ -75,23 +82,41 @@ func (g *volumeGroup) report(ctx context.Context, kind, fields string) ([]row, e
 	return doc.Report[0][kind], nil
 }
 
-func (g *volumeGroup) scan(ctx context.Context) (content, error) {
+func (g *volumeGroup) scan(ctx context.Context, id string) (content, error) {
+	group, err := g.describe(ctx)
+	if err != nil || group["vg_uuid"] != id { // the group can have got another device
+		if err = g.findDevices(ctx, id); err == nil {
+			group, err = g.describe(ctx)
+		}
+	}
+	if err != nil {
+		return content{}, err
+	}
 	volumes, err := g.report(ctx, "lv", "lv_name,lv_size,lv_tags,pool_lv,segtype,zero,data_percent,metadata_percent")
-	if err != nil {
-		return content{}, err
+	c := content{disks: g.disks(volumes), total: int64(group.number("vg_size")), free: int64(group.number("vg_free"))}
+	if err == nil && g.thin != "" {
+		c, err = g.thinContent(volumes)
 	}
-	if g.thin != "" {
-		return g.thinContent(volumes)
+	c.id = group["vg_uuid"]
+	return c, err
+}
+
+// describe returns the row of the group, if that is complete on the known devices.
+func (g *volumeGroup) describe(ctx context.Context) (row, error) {
+	groups, err := g.report(ctx, "vg", "vg_uuid,vg_size,vg_free,vg_partial")
+	switch {
+	case err != nil:
+		return nil, err
+	case len(groups) != 1:
+		return nil, fmt.Errorf("%d volume groups have the name %s", len(groups), g.group)
+	case groups[0]["vg_partial"] != "0":
+		return nil, fmt.Errorf("a physical volume of the volume group %s is missing", g.group)
 	}
-	groups, err := g.report(ctx, "vg", "vg_size,vg_free")
-	if err != nil {
-		return content{}, err
-	}
-	if len(groups) != 1 {
-		return content{}, fmt.Errorf("%d volume groups have the name %s", len(groups), g.group)
-	}
-	total, free := groups[0].number("vg_size"), groups[0].number("vg_free")
-	return content{disks: g.disks(volumes), total: int64(total), free: int64(free)}, nil
+	return groups[0], nil
+}
+
+func (g *volumeGroup) setID(string) error {
+	return fmt.Errorf("LVM shows no UUID of the volume group %s", g.group)
 }
 
 func (g *volumeGroup) thinContent(volumes []row) (content, error) {
@@ -135,13 +160,13 @@ func (g *volumeGroup) create(ctx context.Context, n pool.Name, size int64) error
 	} else {
 		args = append(args, fmt.Sprintf("--virtualsize=%db", size), "--thinpool", g.thin)
 	}
-	_, err := lvm(ctx, append(args, g.group)...)
+	_, err := lvm(ctx, append(args, g.onlyOwnDevices(), g.group)...)
 	return err
 }
 
 // change runs a command on one volume.
 func (g *volumeGroup) change(ctx context.Context, n pool.Name, args ...string) error {
-	_, err := lvm(ctx, append(args, g.group+"/"+n.String())...)
+	_, err := lvm(ctx, append(args, g.onlyOwnDevices(), g.group+"/"+n.String())...)
 	return err
 }
 

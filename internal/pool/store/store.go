@@ -6,6 +6,7 @@
 //   - The sizes of all disks stay within the limit, except that LVM rounds the last one up to whole extents.
 //   - A store sees only the disks that it has made for its node: regular files in a directory of that node, or logical
 //     volumes with its tag, whose name is a pool.Name. It changes no other disk.
+//   - A store changes nothing while another directory or volume group is in the place of the one that it knows.
 //
 // # Non-guarantees
 //
@@ -18,6 +19,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -38,6 +40,9 @@ type disk struct {
 
 // content is what a pool has at one moment.
 type content struct {
+	id          string // "": the storage has none yet
+	mounted     bool   // it is the root of a file system
+	unused      bool   // it has never had a disk of this node
 	disks       map[pool.Name]disk
 	total, free int64 // of the file system, volume group or thin pool
 	low         bool  // something other than free space runs out
@@ -45,7 +50,10 @@ type content struct {
 
 // backend is one kind of pool. Each change is durable when it returns.
 type backend interface {
-	scan(ctx context.Context) (content, error)
+	// scan reads the pool. Of several volume groups with its name it takes the one with this ID.
+	scan(ctx context.Context, id string) (content, error)
+	// setID gives the storage an ID if scan has found none.
+	setID(id string) error
 	create(ctx context.Context, n pool.Name, size int64) error
 	// zero makes a raw disk read as zeroes. It can take long, and runs concurrently with the other methods.
 	zero(ctx context.Context, n pool.Name) error
@@ -58,6 +66,7 @@ type backend interface {
 type Store struct {
 	spec    pool.Spec
 	backend backend
+	memory  Memory
 
 	mu      sync.Mutex
 	content content // of the last scan
@@ -65,12 +74,12 @@ type Store struct {
 }
 
 // New returns the store of a node. Call Scan first.
-func New(fsys vfs.FS, spec pool.Spec, node string) *Store {
+func New(fsys vfs.FS, spec pool.Spec, node string, memory Memory) *Store {
 	if spec.Kind == pool.Dir {
-		return &Store{spec: spec, backend: directory{fsys, filepath.Join(spec.Place, "mars."+node)}}
+		return &Store{spec: spec, memory: memory, backend: directory{fsys, filepath.Join(spec.Place, "mars."+node)}}
 	}
 	group, thin, _ := strings.Cut(spec.Place, "/")
-	return &Store{spec: spec, backend: &volumeGroup{group: group, thin: thin, tag: "mars.node=" + node,
+	return &Store{spec: spec, memory: memory, backend: &volumeGroup{group: group, thin: thin, tag: "mars.node=" + node,
 		devices: "/dev"}}
 }
 
@@ -83,8 +92,6 @@ func (s *Store) Scan(ctx context.Context) {
 	defer s.mu.Unlock()
 	s.scan(ctx)
 }
-
-func (s *Store) scan(ctx context.Context) { s.content, s.err = s.backend.scan(ctx) }
 
 // Disks returns the disks of the last scan.
 func (s *Store) Disks() (names []pool.Name, err error) {
@@ -113,6 +120,34 @@ func (s *Store) State() schema.PoolState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.state()
+}
+
+// Allocated returns the space that the sparse disks of each replica take, by its ID.
+func (s *Store) Allocated() map[string]int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	sums := make(map[string]int64)
+	for n, d := range s.content.disks {
+		if s.spec.Kind != pool.LVM {
+			sums[n.ID] += min(d.size, d.allocated)
+		}
+	}
+	return sums
+}
+
+// reservePercent is the largest share of the real space that new replicas leave to the other disks.
+const reservePercent = 20
+
+// Reserve returns the real space that new replicas, which are given by their IDs, have to leave to the other disks.
+func (s *Store) Reserve(newIDs []string) (bytes int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for n, d := range s.content.disks {
+		if !slices.Contains(newIDs, n.ID) {
+			bytes += max(0, d.size-d.allocated)
+		}
+	}
+	return min(bytes, s.content.total/100*reservePercent)
 }
 
 // lowPercent is the share of free space below which a pool is low if its disks can still take more than that.

@@ -38,11 +38,13 @@ type Platform interface {
 	Nodes(ctx context.Context) ([]kube.Node, error)
 	Claim(ctx context.Context, namespace, name string) (kube.Claim, error)
 	WaitingPod(ctx context.Context, claim kube.Claim) (kube.Pod, error)
+	GuardNode(ctx context.Context, ownPod, node, reason string) error
 }
 
 // Driver has what all services need.
 type Driver struct {
 	Host     string // the name of this node in the MARS cluster
+	Pod      string // the name of the pod of the driver; "": it does not guard last copies
 	Admin    *admin.Client
 	Platform Platform
 	Log      *slog.Logger
@@ -63,6 +65,9 @@ func (d *Driver) ServeNode(ctx context.Context, socket string) error {
 	defer cancel()
 	wg.Go(func() { (&agent{Driver: d}).run(ctx) })
 	wg.Go(func() { d.watchDrain(ctx) })
+	if d.Pod != "" {
+		wg.Go(func() { d.guardLastCopies(ctx) })
+	}
 	return d.serve(ctx, socket, &csi.Node_ServiceDesc, &node{Driver: d})
 }
 

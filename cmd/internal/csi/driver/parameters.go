@@ -28,6 +28,8 @@ type parameters struct {
 	SyncMode  value.SyncMode  `json:",omitzero"`
 	Retention admin.Retention `json:",omitzero"`
 	MaxLoss   string          // see parseMaxLoss
+
+	ReplaceAfter time.Duration `json:",omitzero"`
 }
 
 const (
@@ -65,6 +67,8 @@ func (p *parameters) set(key, text string) (err error) {
 		p.Pool = text
 	case "spread":
 		p.Spread = text
+	case "replaceAfter":
+		p.ReplaceAfter, err = timeline.ParseSpan(text)
 	case "syncMode":
 		p.SyncMode, err = value.ParseSyncMode(cmp.Or(syncModes[text], text))
 	case "retention":
@@ -76,7 +80,7 @@ func (p *parameters) set(key, text string) (err error) {
 		_, err = parseMaxLoss(text)
 	default:
 		if !strings.HasPrefix(key, sidecarPrefix) {
-			return errors.New("unknown; there are copies, pool, spread, syncMode, retention, retentionSize and maxLoss")
+			return errors.New("unknown; there are copies, pool, spread, replaceAfter, syncMode, retention, retentionSize and maxLoss")
 		}
 	}
 	return err

@@ -1,4 +1,4 @@
-// Package kube makes the few requests to the Kubernetes API that marscsi needs. They are plain reads and one patch, so
+// Package kube makes the few requests to the Kubernetes API that marscsi needs. They are plain reads and writes, so
 // it does without client-go, which is several times as large as the rest of the program.
 package kube
 
@@ -60,7 +60,7 @@ func InCluster(dir string) (*Client, error) {
 	}, nil
 }
 
-// do makes a request below /api/v1, and decodes the answer. A body is a merge patch.
+// do makes a request below /api/v1, and decodes the answer. The body of a PATCH is a merge patch.
 func (c *Client) do(ctx context.Context, method, path string, body []byte, answer any) error {
 	token, err := os.ReadFile(filepath.Join(c.dir, "token")) // the kubelet replaces it regularly
 	if err != nil {
@@ -71,13 +71,16 @@ func (c *Client) do(ctx context.Context, method, path string, body []byte, answe
 		return err
 	}
 	req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
-	req.Header.Set("Content-Type", "application/merge-patch+json")
+	req.Header.Set("Content-Type", "application/json")
+	if method == http.MethodPatch {
+		req.Header.Set("Content-Type", "application/merge-patch+json")
+	}
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
+	if resp.StatusCode >= http.StatusMultipleChoices {
 		var refusal struct{ Message string }
 		_ = json.NewDecoder(resp.Body).Decode(&refusal) // a proxy answers without one
 		if resp.StatusCode == http.StatusNotFound || resp.StatusCode == http.StatusForbidden {

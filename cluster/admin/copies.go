@@ -1,0 +1,59 @@
+package admin
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"mars/cluster/status"
+	"mars/internal/admin/control"
+	"mars/internal/admin/operation"
+	"mars/internal/admin/rules"
+	"mars/internal/pool"
+	"mars/internal/schema"
+)
+
+// CopiesOptions are the options of SetCopies. One that is nil keeps its value. Force stores a wish that the pools cannot
+// meet now.
+type CopiesOptions struct {
+	Options
+	Pool, Spread *string // as in ProvisionOptions
+	// ReplaceAfter makes the primary add a replica when a copy has been silent or lost for so long; 0: it adds none.
+	ReplaceAfter *time.Duration
+}
+
+// SetCopies stores how many copies a resource has to have, and returns when the missing replicas are ordered. It removes
+// no replica.
+func (c *Client) SetCopies(ctx context.Context, res string, copies int, o CopiesOptions) (Result, error) {
+	edit := func(w *schema.CopyWish) {
+		w.Copies = copies
+		if o.Pool != nil {
+			w.Pool = *o.Pool
+		}
+		if o.Spread != nil {
+			w.Spread = *o.Spread
+		}
+		if o.ReplaceAfter != nil {
+			w.ReplaceAfter = wholeSeconds(*o.ReplaceAfter)
+		}
+	}
+	run := func(ctx context.Context, s *control.Session) error { return operation.SetCopies(ctx, s, edit) }
+	return c.onResource(ctx, "set-copies", res, rules.Access{AnyResource: true}, o.Options, run)
+}
+
+// SoundCopies returns the running members that can take over, for each resource of which this node is a member.
+func (c *Client) SoundCopies(ctx context.Context) (map[string][]string, error) {
+	hosts := make(map[string][]string)
+	_, err := c.onCluster(ctx, "status", rules.Access{ReadOnly: true}, Options{}, func(_ context.Context, s *control.Session) error {
+		one := *s.Status()
+		for _, one.Res = range status.Resources(one.Tree) {
+			if status.IsMember(one.Tree, one.Res, s.Node) {
+				hosts[one.Res] = pool.Hosts(rules.CensusOf(&one).In(pool.Sound))
+			}
+		}
+		return nil
+	})
+	return hosts, err
+}
+
+func wholeSeconds(d time.Duration) int64 { return int64(math.Ceil(d.Seconds())) }
