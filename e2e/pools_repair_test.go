@@ -124,11 +124,20 @@ func TestPoolVolumeReplacedWhileDown(t *testing.T) {
 	cl.isFine()
 }
 
-// TestPoolPlacementOverwritten: a member adds its entry again that a simultaneous change has dropped.
+// TestPoolPlacementOverwritten: a simultaneous change drops an entry. A replacement that has not joined deletes its
+// disk, and a member adds its entry again.
 func TestPoolPlacementOverwritten(t *testing.T) {
 	cl, a, _, c := threePools(t)
 	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
 	data, placement := a.fillDevice("r0", mib, 'A'), a.Res("placement")
+	a.Adm("secondary", "r0") // so hostc cannot join
+	c.Adm("wait-cluster")
+	a.spoilLink("resource-r0/placement", strings.Replace(placement, "]", `,{"host":"hostc","pool":"fast","id":"cccccccc","added":true,"queued":true}]`, 1))
+	cl.hasPoolDisks(1, 1, 1)
+	a.spoilLink("resource-r0/placement", placement)
+	cl.hasPoolDisks(1, 1, 0)
+
+	a.Adm("primary", "r0")
 	a.Adm("set-copies", "r0", "3")
 	c.storesInPool(data)
 	a.hand("ln -sfn '%s' resource-r0/placement", placement)

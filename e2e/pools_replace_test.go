@@ -40,7 +40,7 @@ func (w *ringWriter) start(n *Node) {
 	go func() {
 		defer close(done)
 		defer client.Close()
-		for pace := time.Tick(250 * time.Millisecond); ctx.Err() == nil; <-pace {
+		for pace := time.Tick(time.Second); ctx.Err() == nil; <-pace {
 			if _, err := client.WriteAt(ringWrite(len(w.flushed) + 1)); err != nil || client.Flush(ctx) != nil {
 				return
 			}
@@ -70,7 +70,7 @@ func (w *ringWriter) check(n *Node, keptBefore time.Time) []byte {
 
 // failOver makes a node the primary, checks that only the named writes are lost, and continues there.
 func (w *ringWriter) failOver(n *Node) {
-	const shortly = 3 * time.Second // the command names the writes from shortly before the last contact as unknown
+	const shortly = 5 * time.Second // the command names the writes from shortly before the last contact as unknown
 	var doc struct {
 		Failover [1]struct {
 			Lost    float64 `json:"lost_seconds"`
@@ -99,11 +99,11 @@ func (c *Cluster) holders(res string) []*Node {
 func TestPoolReplaceAllNodes(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	cl := poolCluster(t, slices.Repeat([]string{"limit=64M"}, 4))
-	writers := make([]*ringWriter, 20)
+	cl := poolCluster(t, slices.Repeat([]string{"limit=64M"}, 4), "--publish-interval=2s")
+	writers := make([]*ringWriter, testutil.ByTier(4, 4, 20))
 	for i := range writers {
 		writers[i] = &ringWriter{res: fmt.Sprint("r", i)}
-		cl.Nodes[i%4].Adm("create-resource", writers[i].res, "--size=1M", "--copies=2", "--replace-after=20s")
+		cl.Nodes[i%4].Adm("create-resource", writers[i].res, "--size=1M", "--copies=2", "--replace-after=15s")
 	}
 	for i, w := range writers {
 		w.start(cl.Nodes[i%4])

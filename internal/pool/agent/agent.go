@@ -7,7 +7,8 @@
 //   - Each step follows from the tree and the disks, so the next marsd finishes what a killed one has begun.
 //   - Disks are made only in the pools of the settings, and never on a backup node.
 //   - A disk is deleted only for a link that releases it by its name, and only while no resource has it and the node
-//     does not protect its past. A missing link or a lost tree deletes nothing.
+//     does not protect its past. A missing link or a lost tree deletes no data. Only the empty disks of a replacement,
+//     which this marsd has made and never used, need no such link.
 //   - A slow step of one resource does not delay the others, except while a command of LVM runs in the same pool.
 package agent
 
@@ -49,6 +50,7 @@ type agent struct {
 
 	scanSoon  atomic.Bool // the next scan is due after copyScanInterval
 	turnMu    sync.Mutex  // held from counting the replacements until a further one has begun
+	unjoined  sync.Map    // by resource: the schema.PlacedReplica of a replacement with new disks, until it joins
 	publishMu sync.Mutex
 	wg        sync.WaitGroup
 	mu        sync.Mutex
@@ -157,7 +159,7 @@ func (a *agent) reconcile(ctx context.Context, r symlinktree.Resource) error {
 		return nil
 	}
 	s := a.session(r)
-	var errs []error
+	errs := []error{a.deleteUnjoined(ctx, s)}
 	if _, placed := schema.Placed.Of(r).Get(a.tree).On(a.node); !placed {
 		errs = append(errs, a.reconcileUnplaced(ctx, s))
 	}

@@ -28,6 +28,9 @@ func (r *replica) becomeMember(ctx context.Context) error {
 	if layout == nil {
 		layout = volume.Plain(placement.V.Size)
 	}
+	if r.placed.Queued && r.store.Lacks(r.store.Path(pool.Name{Res: res, ID: r.placed.ID})) {
+		r.unjoined.Store(res, r.placed)
+	}
 	in, err := r.makeDisks(ctx, layout)
 	if err != nil {
 		return err
@@ -166,6 +169,7 @@ func (r *replica) applyInTurn(batch []change.Op) error {
 		if !r.hasTurn() {
 			return errWaiting
 		}
+		r.unjoined.Delete(r.s.Res)
 	}
 	return r.s.Apply(batch)
 }

@@ -46,3 +46,23 @@ func (a *agent) droppedReplica(r symlinktree.Resource) (schema.PlacedReplica, bo
 	}
 	return schema.PlacedReplica{}, false
 }
+
+// deleteUnjoined deletes the empty disks of a replacement whose entry was dropped before it had joined. The primary
+// orders another one.
+func (a *agent) deleteUnjoined(ctx context.Context, s *control.Session) error {
+	value, _ := a.unjoined.Load(s.Res)
+	made, waits := value.(schema.PlacedReplica)
+	if !waits {
+		return nil
+	}
+	if !pool.Joined(a.tree, s.Res, made) { // an administrator can have joined with these disks
+		if placed, _ := schema.Placed.Of(s.Res).Get(a.tree).On(a.node); placed.ID == made.ID {
+			return nil
+		}
+		if err := a.deleteDisks(ctx, s, pool.Release{Key: made.ID, ReleasedDisks: schema.ReleasedDisks{Pool: made.Pool}}); err != nil {
+			return err
+		}
+	}
+	a.unjoined.Delete(s.Res)
+	return nil
+}
