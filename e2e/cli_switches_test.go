@@ -148,9 +148,11 @@ func TestSwitchesSurvive(t *testing.T) {
 			t.Errorf("%s: switches or primaries have changed: %v", what, diff)
 		}
 		for _, k := range list {
-			if _, err := os.Stat(b.Socket(k.res)); (err == nil) != (k.attach && k.role == "primary") {
-				t.Errorf("%s: socket of %s (%s, attach %v): %v; want a socket only on an attached primary", what, k.res, k.role, k.attach, err)
-			}
+			// The socket appears a moment after the role.
+			b.WaitFor(what+": "+k.res+" has a socket exactly if it is an attached primary", func() bool {
+				_, err := os.Stat(b.Socket(k.res))
+				return (err == nil) == (k.attach && k.role == "primary")
+			})
 		}
 	}
 	same("before", true)
