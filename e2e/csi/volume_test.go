@@ -106,6 +106,7 @@ func TestMovedSnapshot(t *testing.T) {
 	c.a.write(v, "the present")
 	must(t, c.a.unmount(v))
 	must(t, errorOf(c.c.admin.Evacuate(t.Context(), "a_test", admin.EvacuateOptions{})))
+	must(t, errorOf(c.c.admin.Evacuate(t.Context(), "a_test", admin.EvacuateOptions{Lift: true})))
 	restored := c.b.use(newVolume("restored", "block", mib).fromSnapshot(snapshot))
 	c.b.wantContent(restored, "in the snapshot")
 	c.b.discard(restored)
