@@ -8,8 +8,8 @@ all: build
 
 BIN     ?= bin
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
-RELEASE := $(shell sed -n 's/^const release = "\(.*\)"/\1/p' cmd/internal/build/version.go)
-BUILD    = CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-s -w -X mars/cmd/internal/build.version=$(VERSION)' -o $(BIN)/
+RELEASE := $(shell sed -n 's/^const release = "\(.*\)"/\1/p' internal/sys/build/version.go)
+BUILD    = CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-s -w -X mars/internal/sys/build.version=$(VERSION)' -o $(BIN)/
 
 build: ## bin/marsd and bin/marsadm, linked statically
 	$(BUILD) ./cmd/marsd ./cmd/marsadm

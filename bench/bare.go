@@ -6,8 +6,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"mars/internal/nbdclient"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
+	"mars/internal/sys/nbdclient"
 )
 
 // startBare starts bench/bare on a disk, with further arguments.

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"testing"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
 )

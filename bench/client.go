@@ -14,8 +14,8 @@ import (
 
 	"github.com/pojntfx/go-nbd/pkg/protocol"
 
-	"mars/internal/nbdclient"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
+	"mars/internal/sys/nbdclient"
 )
 
 // generator drives one connection with load.depth slots. Each slot has one request in flight. One goroutine reads the

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 )
 
 // syncTable measures how long a replica with a different disk takes to become consistent, compared with rsync and

@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"time"
 
-	"mars/internal/snapshot"
-	"mars/internal/timeline"
-	"mars/internal/vfs"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/timeline"
+	"mars/internal/sys/vfs"
 )
 
 // pastTable measures what retention on a secondary costs, and how fast its moments open.

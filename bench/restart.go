@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"mars/device"
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 	"mars/logfile"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"mars/cluster/plan"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/state/elapsed"
 	"mars/cluster/plan"
-	"mars/internal/elapsed"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

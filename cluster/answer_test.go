@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
 

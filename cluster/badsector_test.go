@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 )
 
 // badSectors is a file layer whose disk has sectors that cannot be read.

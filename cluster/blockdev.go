@@ -6,16 +6,16 @@ import (
 	"slices"
 
 	"mars/cluster/export"
-	"mars/cluster/internal/devices"
 	"mars/cluster/internal/inherited"
-	"mars/cluster/internal/snapshots"
+	"mars/cluster/internal/past/snapshots"
+	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/volumes/devices"
+	"mars/cluster/internal/volumes/growth"
 	"mars/device"
 	"mars/device/kernel"
 	"mars/device/nbd"
-	"mars/internal/growth"
-	"mars/internal/message"
-	"mars/internal/schema"
-	"mars/internal/volume"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 	"mars/symlinktree"
 )
 

@@ -15,8 +15,8 @@ import (
 	"mars/cluster/export"
 	"mars/cluster/local"
 	"mars/device/kernel"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 	"mars/symlinktree"
 )
 

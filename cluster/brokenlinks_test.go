@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"mars/cluster/local"
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
 

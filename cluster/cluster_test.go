@@ -16,11 +16,11 @@ import (
 
 	"mars/cluster/fullsync"
 	"mars/cluster/internal/peers"
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/faultnet"
 	"mars/internal/testkit/schematest"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 	"mars/symlinktree"
 	"mars/transport"
 )

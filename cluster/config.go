@@ -15,8 +15,8 @@ import (
 	"mars/cluster/internal/peers"
 	"mars/cluster/space"
 	"mars/device"
-	"mars/internal/pagecache"
-	"mars/internal/vfs"
+	"mars/internal/sys/pagecache"
+	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -84,7 +84,7 @@ type Config struct {
 	Now func() time.Time // wall clock; tests make it jump
 	Log *slog.Logger
 
-	// Replaced by the cluster simulation (cmd/internal/sim). Zero values mean the real ones.
+	// Replaced by the cluster simulation (cluster/internal/sim). Zero values mean the real ones.
 	Network transport.Network // sockets of data and gossip
 	// deadlines and limits of connections; zero fields mean their defaults
 	Transport  transport.Config

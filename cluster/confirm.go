@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/state/message"
 	"mars/device"
-	"mars/internal/message"
-	"mars/internal/schema"
-	"mars/internal/trust"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"

@@ -9,7 +9,7 @@ import (
 
 	"mars/cluster/export"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )

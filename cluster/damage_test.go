@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"mars/cluster/plan"
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/logdamage"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

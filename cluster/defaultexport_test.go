@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/nbdclient"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
+	"mars/internal/sys/nbdclient"
 	"mars/symlinktree"
 )
 

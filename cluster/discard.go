@@ -9,12 +9,12 @@ import (
 	"path/filepath"
 	"slices"
 
+	"mars/cluster/internal/state/message"
 	"mars/cluster/plan"
 	"mars/cluster/space"
 	"mars/device"
-	"mars/internal/lineage"
-	"mars/internal/message"
-	"mars/internal/timeline"
+	"mars/internal/format/lineage"
+	"mars/internal/format/timeline"
 	"mars/logfile"
 )
 

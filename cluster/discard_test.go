@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/lineage"
+	"mars/internal/format/lineage"
 	"mars/logfile"
 	"mars/symlinktree"
 )

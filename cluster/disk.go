@@ -8,14 +8,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mars/cluster/internal/past/branch"
+	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/kernel"
-	"mars/internal/branch"
-	"mars/internal/growth"
-	"mars/internal/schema"
-	"mars/internal/snapshot"
-	"mars/internal/volume"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )

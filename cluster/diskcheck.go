@@ -5,10 +5,10 @@ import (
 	"fmt"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/growth"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
+	"mars/cluster/internal/state/message"
 	"mars/device"
-	"mars/internal/message"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"mars/cluster/internal/state/message"
 	"mars/cluster/local"
 	"mars/device"
-	"mars/internal/message"
 	"mars/symlinktree"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"mars/cluster/internal/peers"
 	"mars/cluster/plan"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

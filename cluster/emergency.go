@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/plan"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 )
 

@@ -7,14 +7,14 @@ import (
 	"os"
 	"sync/atomic"
 
-	"mars/cluster/internal/clients"
 	"mars/cluster/internal/inherited"
+	"mars/cluster/internal/role/clients"
+	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/local"
 	"mars/device"
 	"mars/device/nbd"
-	"mars/internal/growth"
-	"mars/internal/schema"
-	"mars/internal/volume"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 	"mars/symlinktree"
 	"mars/transport"
 )

@@ -4,11 +4,11 @@ import (
 	"errors"
 
 	"mars/cluster/internal/logstate"
+	"mars/cluster/internal/role/takeover"
 	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/schema"
-	"mars/internal/takeover"
-	"mars/internal/volume"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/device/kernel"
-	"mars/internal/nbdclient"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
+	"mars/internal/sys/nbdclient"
 )
 
 // fakeKernel is the NBD driver and block layer of one machine. It outlives the marsd of a test: requests wait for a

@@ -11,7 +11,7 @@ import (
 
 	"mars/device"
 	"mars/device/nbd"
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/eventfs"
 	"mars/internal/testkit/faultnet"
 )

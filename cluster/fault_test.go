@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/nbdclient"
-	"mars/internal/vfs"
+	"mars/internal/sys/nbdclient"
+	"mars/internal/sys/vfs"
 	"mars/logfile"
 )
 

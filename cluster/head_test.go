@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 	"mars/symlinktree"
 	"mars/transport"
 )

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"mars/cluster/internal/peers"
-	"mars/internal/buildtag"
-	"mars/internal/schema"
-	"mars/internal/treefault"
+	"mars/cluster/internal/state/buildtag"
+	"mars/cluster/internal/state/treefault"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

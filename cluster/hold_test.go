@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
 

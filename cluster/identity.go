@@ -5,8 +5,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"mars/cluster/internal/secrets"
-	"mars/internal/schema"
+	"mars/cluster/internal/admission/secrets"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/cluster/internal/state/message"
 	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/message"
 	"mars/logfile"
 )
 

@@ -1,6 +1,6 @@
 package cluster
 
-import "mars/internal/logkey"
+import "mars/internal/sys/logkey"
 
 // Keys of log lines.
 const (

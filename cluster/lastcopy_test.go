@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"mars/cluster/history"
-	"mars/internal/schema"
-	"mars/internal/snapshot"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
 )
@@ -221,8 +221,8 @@ func TestLastCopyMutants(t *testing.T) {
 	testutil.Soak(t)
 	for test, p := range map[string]overlay.Patch{
 		"TestRepairByLog":         {File: "cluster/internal/lastwrite/lastwrite.go", Old: "copy(p[at:], sector)", New: ""},
-		"TestKeptLogDecides":      {File: "cluster/internal/verifier/logged.go", Old: "maps.Copy(sums, kept)", New: "maps.Copy(kept, sums)"},
-		"TestCopyIsNoSecondVote":  {File: "cluster/internal/verifier/votes.go", Old: "stays && verifystate", New: "!stays && verifystate"},
+		"TestKeptLogDecides":      {File: "cluster/internal/verify/verifier/logged.go", Old: "maps.Copy(sums, kept)", New: "maps.Copy(kept, sums)"},
+		"TestCopyIsNoSecondVote":  {File: "cluster/internal/verify/verifier/votes.go", Old: "stays && verifystate", New: "!stays && verifystate"},
 		"TestRewindAsksWitnesses": {File: "cluster/internal/past/witness.go", Old: "sum.Write(then[at:end])", New: ""},
 	} {
 		t.Run(test, func(t *testing.T) { testutil.Detects(t, p, "-run=^"+test+"$") })

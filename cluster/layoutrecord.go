@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"mars/device"
-	"mars/internal/snapshot"
-	"mars/internal/volume"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/volume"
 	"mars/logfile"
 )
 

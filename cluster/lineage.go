@@ -5,8 +5,8 @@ import (
 
 	"mars/cluster/history"
 	"mars/device"
-	"mars/internal/lineage"
-	"mars/internal/schema"
+	"mars/internal/format/lineage"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

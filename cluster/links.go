@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"mars/internal/message"
-	"mars/internal/schema"
+	"mars/cluster/internal/state/message"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"mars/device"
-	"mars/internal/latency"
+	"mars/internal/sys/latency"
 	"mars/symlinktree"
 )
 

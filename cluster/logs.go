@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"mars/cluster/plan"
-	"mars/internal/lineage"
+	"mars/internal/format/lineage"
 	"mars/logfile"
 )
 

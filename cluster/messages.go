@@ -3,10 +3,10 @@ package cluster
 import (
 	"fmt"
 
+	"mars/cluster/internal/state/message"
 	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/message"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // Keys of messages. Those of decisions are in package plan, those about devices in package export.

@@ -3,8 +3,8 @@ package cluster
 import (
 	"testing"
 
-	"mars/internal/message"
-	"mars/internal/schema"
+	"mars/cluster/internal/state/message"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/faultnet"
-	"mars/internal/vfs"
 	"mars/symlinktree"
 )
 

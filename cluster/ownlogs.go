@@ -11,7 +11,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

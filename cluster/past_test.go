@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/nbdclient"
-	"mars/internal/schema"
-	"mars/internal/snapshot"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/timeline"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
-	"mars/internal/timeline"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -415,7 +415,7 @@ func TestPastMutants(t *testing.T) {
 		test string
 	}{
 		"the device appears inside a rewind": {overlay.Patch{File: "cluster/plan/primary.go", Old: "!d.f.Exported && !d.f.Withheld", New: "!d.f.Exported && (!d.f.Withheld || d.f.Node == \"b\")"}, "TestRewindIsInterrupted"},
-		"a moment lacks its last write":      {overlay.Patch{File: "internal/snapshot/overlay.go", Old: "refused == nil {", New: "refused == nil && rec.End() < seg.End {"}, "TestPastIsExact"},
+		"a moment lacks its last write":      {overlay.Patch{File: "internal/format/snapshot/overlay.go", Old: "refused == nil {", New: "refused == nil && rec.End() < seg.End {"}, "TestPastIsExact"},
 	} {
 		t.Run(name, func(t *testing.T) { testutil.Detects(t, c.Patch, "-run=^"+c.test+"$") })
 	}

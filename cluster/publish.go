@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/state/message"
 	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/message"
-	"mars/internal/schema"
-	"mars/internal/volume"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"mars/cluster/local"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"mars/device"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // rates computes the per-second links of the original from counters.

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/peers"
-	"mars/internal/schema"
-	"mars/internal/trust"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )

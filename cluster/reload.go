@@ -2,11 +2,11 @@ package cluster
 
 import (
 	"mars/cluster/internal/inherited"
-	"mars/cluster/internal/snapshots"
+	"mars/cluster/internal/past/snapshots"
 	"mars/device/kernel"
 	"mars/device/nbd"
-	"mars/internal/handover"
-	"mars/internal/schema"
+	"mars/internal/format/handover"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

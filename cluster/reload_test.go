@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/device/nbd"
-	"mars/internal/handover"
+	"mars/internal/format/handover"
 	"mars/symlinktree"
 )
 

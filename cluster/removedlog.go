@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/state/message"
 	"mars/cluster/plan"
-	"mars/internal/message"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -4,7 +4,7 @@ import (
 	"hash/crc32"
 	"time"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	"mars/cluster/plan"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // handleRequests carries out the requests of marsadm in the node's own directory, which is not replicated, and removes

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/faultnet"
 )
 

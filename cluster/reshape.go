@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"slices"
 
+	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/growth"
-	"mars/internal/schema"
-	"mars/internal/volume"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -15,9 +15,9 @@ import (
 
 	"mars/cluster/fullsync"
 	"mars/device"
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -2,8 +2,8 @@ package cluster
 
 import (
 	"mars/cluster/plan"
-	"mars/internal/schema"
-	"mars/internal/snapshot"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
 )
 
 // removable reports whether the worker is not needed any more: this node has left the resource, has deleted its status

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/eventfs"
-	"mars/internal/vfs"
 )
 
 // absentDisk is a file layer in which one path fails slowly, like a disk on a network that is down.

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"mars/cluster/export"
+	"mars/cluster/internal/admission/trust"
 	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/schema"
-	"mars/internal/trust"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/internal/schema"
-	"mars/internal/uptime"
-	"mars/internal/vfs"
+	"mars/internal/format/schema"
+	"mars/internal/sys/uptime"
+	"mars/internal/sys/vfs"
 )
 
 // marsd tries several times, because marsadm takes the lock for a moment to see whether marsd holds it.

@@ -6,10 +6,10 @@ import (
 	"io/fs"
 
 	"mars/cluster/fullsync"
+	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/peers"
-	"mars/internal/growth"
-	"mars/internal/schema"
-	"mars/internal/trust"
+	"mars/cluster/internal/volumes/growth"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // slowDisk is a file layer that runs a function while a disk is opened for the first time.

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/nbdclient"
-	"mars/internal/schema"
-	"mars/internal/snapshot"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
@@ -374,7 +374,7 @@ func TestSnapshotDirIsChecked(t *testing.T) {
 func TestKeeperMutants(t *testing.T) {
 	testutil.Long(t)
 	for _, m := range []struct{ name, file, old, new, test string }{
-		{"a writable device survives a kill", "cluster/internal/snapshots/steer.go", "(saved.Flushed || !s.Writable)", `s.Name != ""`, "TestSnapshotKernelDevices"},
+		{"a writable device survives a kill", "cluster/internal/past/snapshots/steer.go", "(saved.Flushed || !s.Writable)", `s.Name != ""`, "TestSnapshotKernelDevices"},
 		{"snapshots end after the level has risen", "cluster/space.go", "n.snapshotRoom.Make(", "defer n.snapshotRoom.Make(", "TestSnapshotYieldsSpace"},
 	} {
 		t.Run(m.name, func(t *testing.T) {

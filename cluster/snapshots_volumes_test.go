@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/nbdclient"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
 )

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"mars/cluster/fetch"
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/faultnet"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 	"mars/symlinktree"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"mars/cluster/fetch"
 	"mars/device"
-	"mars/internal/schema"
-	"mars/internal/vfs"
+	"mars/internal/format/schema"
+	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"mars/device"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 	"mars/symlinktree"
 )
 

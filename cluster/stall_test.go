@@ -6,7 +6,7 @@ import (
 
 	"mars/cluster/fetch"
 	"mars/cluster/plan"
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
 

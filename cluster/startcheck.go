@@ -10,8 +10,8 @@ import (
 	"syscall"
 
 	"mars/cluster/internal/peers"
-	"mars/internal/procfd"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
+	"mars/internal/sys/procfd"
 )
 
 // CheckStart returns everything that would keep a node with this configuration from running: wrong settings, a secret

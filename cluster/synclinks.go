@@ -5,9 +5,9 @@ import (
 	"errors"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/plan"
-	"mars/internal/growth"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

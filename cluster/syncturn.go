@@ -3,7 +3,7 @@ package cluster
 import (
 	"mars/cluster/fullsync"
 	"mars/cluster/plan"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 func TestWakesServices(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/internal/state/message"
 	"mars/cluster/status"
-	"mars/internal/message"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 	"mars/symlinktree"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 )
 
 func (n *testNode) truncate(log string) {

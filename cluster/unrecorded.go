@@ -3,7 +3,7 @@ package cluster
 import (
 	"mars/cluster/history"
 	"mars/cluster/plan"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

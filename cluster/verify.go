@@ -5,10 +5,10 @@ import (
 	"errors"
 	"time"
 
-	"mars/cluster/internal/verifier"
+	"mars/cluster/internal/verify/verifier"
 	"mars/cluster/plan"
 	"mars/cluster/space"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )

@@ -6,7 +6,7 @@ import (
 
 	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

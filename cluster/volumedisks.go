@@ -6,12 +6,12 @@ import (
 	"maps"
 	"slices"
 
+	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/volumes/growth"
 	"mars/device"
-	"mars/internal/growth"
-	"mars/internal/message"
-	"mars/internal/schema"
-	"mars/internal/snapshot"
-	"mars/internal/volume"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/volume"
 	"mars/symlinktree"
 )
 

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"testing"
 
+	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/plan"
-	"mars/internal/growth"
-	"mars/internal/nbdclient"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
-	"mars/internal/volume"
 	"mars/symlinktree"
 )
 

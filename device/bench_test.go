@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 	"mars/logfile"
 )
 

@@ -7,7 +7,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 
-	"mars/internal/extent"
+	"mars/internal/format/extent"
 )
 
 // ChunkKeyLen is the length of the key of ChunkSum, in bytes.

@@ -7,13 +7,13 @@ import (
 	"log/slog"
 	"time"
 
-	"mars/internal/snapshot"
+	"mars/internal/format/snapshot"
 
 	"mars/device/internal/report"
-	"mars/internal/defaults"
-	"mars/internal/extent"
-	"mars/internal/lineage"
-	"mars/internal/pagecache"
+	"mars/internal/format/extent"
+	"mars/internal/format/lineage"
+	"mars/internal/sys/defaults"
+	"mars/internal/sys/pagecache"
 	"mars/logfile"
 )
 

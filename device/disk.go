@@ -2,7 +2,7 @@ package device
 
 import (
 	"mars/device/internal/disk"
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 	"mars/logfile"
 )
 

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/extent"
+	"mars/internal/format/extent"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 	"mars/logfile"
 )
 

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"mars/internal/snapshot"
-	"mars/internal/volume"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/volume"
 
 	"mars/device/internal/confirm"
 	"mars/device/internal/disk"
@@ -16,8 +16,8 @@ import (
 	"mars/device/internal/replay"
 	"mars/device/internal/report"
 	"mars/device/internal/writeback"
-	"mars/internal/extent"
-	"mars/internal/wait"
+	"mars/internal/format/extent"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 

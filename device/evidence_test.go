@@ -12,9 +12,9 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/nbd"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 )
 
 const evidencePath = logDir + "/local-a/disk"

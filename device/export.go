@@ -18,9 +18,9 @@ import (
 	"mars/device/internal/voldev"
 	"mars/device/kernel"
 	"mars/device/nbd"
-	"mars/internal/handover"
-	"mars/internal/snapshot"
-	"mars/internal/volume"
+	"mars/internal/format/handover"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/volume"
 )
 
 // ExportConfig are the parts and settings of an Export.

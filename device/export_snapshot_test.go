@@ -16,11 +16,11 @@ import (
 
 	"mars/device/internal/snapdev"
 	"mars/device/nbd"
-	"mars/internal/nbdclient"
-	"mars/internal/nbdproto"
-	"mars/internal/snapshot"
+	"mars/internal/format/nbdproto"
+	"mars/internal/format/snapshot"
+	"mars/internal/sys/nbdclient"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 )
 
 // exportedSnapshots is a primary whose snapshots are exported.

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/extent"
-	"mars/internal/nbdclient"
-	"mars/internal/nbdproto"
+	"mars/internal/format/extent"
+	"mars/internal/format/nbdproto"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
 )
 

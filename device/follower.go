@@ -4,8 +4,8 @@ import (
 	"errors"
 
 	"mars/device/internal/disk"
-	"mars/internal/extent"
-	"mars/internal/snapshot"
+	"mars/internal/format/extent"
+	"mars/internal/format/snapshot"
 	"mars/logfile"
 )
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"mars/device/internal/disk"
-	"mars/internal/defaults"
-	"mars/internal/extent"
-	"mars/internal/wait"
+	"mars/internal/format/extent"
+	"mars/internal/sys/defaults"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 

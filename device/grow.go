@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"mars/device/internal/disk"
-	"mars/internal/wait"
+	"mars/internal/sys/wait"
 )
 
 // GrowthStatus tells how far an Engine has prepared its disk for a larger device; see Engine.PrepareGrowth.

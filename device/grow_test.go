@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"mars/device/nbd"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/vfs"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"mars/device/nbd"
-	"mars/internal/lineage"
+	"mars/internal/format/lineage"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"

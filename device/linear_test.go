@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/register"
 	"mars/internal/testkit/testutil"
 )

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/vfs"
 	"mars/logfile"
 )
 

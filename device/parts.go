@@ -10,9 +10,9 @@ import (
 	"mars/device/internal/replay"
 	"mars/device/internal/report"
 	"mars/device/internal/writeback"
-	"mars/internal/extent"
-	"mars/internal/pagecache"
-	"mars/internal/volume"
+	"mars/internal/format/extent"
+	"mars/internal/format/volume"
+	"mars/internal/sys/pagecache"
 	"mars/logfile"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/internal/report"
-	"mars/internal/extent"
+	"mars/internal/format/extent"
 	"mars/logfile"
 )
 

@@ -3,7 +3,7 @@ package device
 import (
 	"context"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 	"mars/logfile"
 )
 

@@ -7,7 +7,7 @@ import (
 	"iter"
 
 	"mars/device/internal/disk"
-	"mars/internal/snapshot"
+	"mars/internal/format/snapshot"
 	"mars/logfile"
 )
 

@@ -12,10 +12,10 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/nbd"
-	"mars/internal/snapshot"
+	"mars/internal/format/snapshot"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 	"mars/logfile"
 )
 

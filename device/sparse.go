@@ -3,7 +3,7 @@ package device
 import (
 	"mars/device/internal/disk"
 	"mars/device/internal/request"
-	"mars/internal/extent"
+	"mars/internal/format/extent"
 )
 
 // Extents reports which parts of [off, end) have data, which read as zeroes, and which of those take no space. The

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"mars/device/nbd"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 	"mars/logfile"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 )
 
 // delay depends on the used space and the size of the write, and on writes that are already delayed.

@@ -5,7 +5,7 @@ import (
 	"syscall"
 
 	"mars/device/internal/disk"
-	"mars/internal/volume"
+	"mars/internal/format/volume"
 )
 
 // The offsets of an Engine and of its Disk are addresses of the resource. Only the disk below it and the exports above it

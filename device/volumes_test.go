@@ -13,8 +13,8 @@ import (
 	"mars/device/internal/request"
 	"mars/device/internal/voldev"
 	"mars/device/nbd"
-	"mars/internal/vfs"
-	"mars/internal/volume"
+	"mars/internal/format/volume"
+	"mars/internal/sys/vfs"
 	"mars/logfile"
 )
 

@@ -16,8 +16,8 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/nbd"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/vfs"
 	"mars/logfile"
 )
 

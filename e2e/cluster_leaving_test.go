@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/oracle/logoracle"
 	"mars/internal/testkit/testutil"

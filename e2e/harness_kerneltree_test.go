@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/oracle/logoracle"
-	"mars/internal/vfs"
 	"mars/symlinktree"
 )
 

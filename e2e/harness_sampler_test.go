@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testkit/crashdisk"
+	"mars/e2e/internal/crashdisk"
 	"mars/internal/testkit/oracle/logoracle"
 	"mars/internal/testkit/testutil"
 )

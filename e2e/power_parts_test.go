@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"mars/cluster"
-	"mars/internal/pagecache"
-	"mars/internal/testkit/crashdisk"
+	"mars/e2e/internal/crashdisk"
+	"mars/internal/sys/pagecache"
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/testkit/crashdisk"
+	"mars/e2e/internal/crashdisk"
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/oracle/logoracle"
 	"mars/internal/testkit/testutil"

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/nbdclient"
-	"mars/internal/testkit/crashdisk"
+	"mars/e2e/internal/crashdisk"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
 )
 

@@ -158,7 +158,7 @@ type scriptInterface struct {
 // releasedInterface reads the list that TestReleasedInterface has recorded for a version.
 func releasedInterface(t testing.TB, version string) scriptInterface {
 	s := scriptInterface{documents: map[string]bool{}, views: map[string]string{}}
-	for line := range strings.Lines(string(readFile(t, "../cmd/internal/adm/testdata/released/"+version+".txt"))) {
+	for line := range strings.Lines(string(readFile(t, "../cluster/internal/cli/adm/testdata/released/"+version+".txt"))) {
 		switch f := strings.Fields(line); f[0] {
 		case "json":
 			s.documents[f[1]] = true

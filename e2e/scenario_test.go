@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/oracle/logoracle"
 	"mars/internal/testkit/testutil"

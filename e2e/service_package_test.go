@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
 )
 

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
 )
 

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 )
 
 // standInSocket is an environment variable. If it is set, this test binary acts as systemctl: it sends its arguments to

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/testutil"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
 )
 

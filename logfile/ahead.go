@@ -1,6 +1,6 @@
 package logfile
 
-import "mars/internal/vfs"
+import "mars/internal/sys/vfs"
 
 // Bounds of the space that is allocated after the end of a growing logfile, in bytes.
 const (

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // benchDir returns a new directory in MARS_BENCH_DIR, which selects the disk, or a temporary directory.

@@ -1,8 +1,8 @@
 package logfile
 
 import (
-	"mars/internal/pagecache"
-	"mars/internal/vfs"
+	"mars/internal/sys/pagecache"
+	"mars/internal/sys/vfs"
 )
 
 // LimitCache makes the logfiles count against a budget of the page cache. It has to be called before they are used.

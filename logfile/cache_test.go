@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"mars/internal/pagecache"
+	"mars/internal/sys/pagecache"
 	"mars/internal/testkit/testutil"
 )
 

@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/internal/pagecache"
-	"mars/internal/vfs"
+	"mars/internal/sys/pagecache"
+	"mars/internal/sys/vfs"
 )
 
 // Info describes one logfile of a directory.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // inode identifies a file, whatever its name. It is zero if the file layer has no inodes.

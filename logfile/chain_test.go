@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 )
 
 func newChain(t testing.TB) (*Chain, *faultFS, string) {

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // tombstoneTarget is the target of the symlink that replaces a deleted logfile.

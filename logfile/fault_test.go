@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // Fill says when a Writer writes zeroes after the end of its log. New records then overwrite space that the file

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 )
 
 // eager fills the file ahead of the log from the second sync on.

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // View is a part of a logfile that is mapped into memory, so that reads need no system calls. It holds no copy: the

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // WriterOptions configure a Writer.

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 )
 
 func newWriter(t testing.TB, opt WriterOptions) (*Writer, string) {

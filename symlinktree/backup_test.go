@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 )
 
 // TestRestoredBackup: a backup is unpacked over a tree in use, with the old times of the links or with new ones. Newer

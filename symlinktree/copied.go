@@ -3,7 +3,7 @@ package symlinktree
 import (
 	"time"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // The times of links define which value is newer. "cp -r" and some backup tools give all links the time of the copy, so

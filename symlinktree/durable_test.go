@@ -3,7 +3,7 @@ package symlinktree
 import (
 	"testing"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // syncWatch calls a function before each sync of a directory.

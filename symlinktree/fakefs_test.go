@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 var errDisk = errors.New("disk failure of the test")

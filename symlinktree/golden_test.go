@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 func osSymlink(value, name string, s Stamp) error { return vfs.OS.Symlink(value, name, s.Time()) }

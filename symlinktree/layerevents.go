@@ -3,7 +3,7 @@ package symlinktree
 import (
 	"github.com/fsnotify/fsnotify"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // maxLayerEvents is the length of the queue of layerEvents. After an overflow the whole tree is read.

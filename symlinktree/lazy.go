@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // A tree with Options.Lazy reads a directory when one of its links is first needed. Memory and snapshots share the

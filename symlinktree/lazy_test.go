@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // readFS records which directories are read, completely or link by link, and can fail to read one.

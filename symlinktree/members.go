@@ -3,7 +3,7 @@ package symlinktree
 import (
 	"sort"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // Reader is a *Tree or a *Snapshot, for the functions below.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"mars/internal/schema"
-	"mars/internal/schema/value"
+	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 )
 
 // Limits for links on the disk and from peers.

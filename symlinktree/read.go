@@ -3,7 +3,7 @@ package symlinktree
 import (
 	"io/fs"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // dirEntry is an entry of a directory.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 )
 
 // A tree has the same content whether its links are read together by directory or one by one, also if a directory has

@@ -3,7 +3,7 @@ package symlinktree
 import (
 	"strings"
 
-	"mars/internal/schema/value"
+	"mars/internal/format/schema/value"
 )
 
 // Released programs build paths and parse values with the names in this file. The product uses package schema.

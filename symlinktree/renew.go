@@ -3,7 +3,7 @@ package symlinktree
 import (
 	"fmt"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // Programs that read the tree directly take the time of a status link as a sign that marsd is alive. A new stamp for

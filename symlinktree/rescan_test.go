@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // handEdit is an edit on the disk, and its expected effect.

@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // Options are the settings of Open. The zero value is right for marsd, except for Node.

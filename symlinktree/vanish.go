@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // If an administrator removes a single link from the disk, it is deleted. If several vanish together, a cleanup job or

@@ -11,7 +11,7 @@ import (
 
 	"github.com/fsnotify/fsnotify"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // Set writes a value with a stamp that is newer than those on the disk and in memory. It does nothing if the link

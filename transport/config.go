@@ -8,7 +8,7 @@ import (
 	"net"
 	"time"
 
-	"mars/internal/defaults"
+	"mars/internal/sys/defaults"
 )
 
 // Protocol is the version of the wire protocol. It is also in the paths (/v1/).

@@ -16,7 +16,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"mars/internal/quietlog"
+	"mars/internal/sys/quietlog"
 )
 
 // ErrNoUUID: gossip needs the uuid of the cluster. A joining node learns it on the data port, which needs only the

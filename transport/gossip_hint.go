@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"mars/internal/quietlog"
+	"mars/internal/sys/quietlog"
 )
 
 // A hint on the wire has 54 bytes, little endian:

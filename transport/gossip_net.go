@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"mars/internal/quietlog"
+	"mars/internal/sys/quietlog"
 )
 
 // Network creates the sockets of gossip. A nil function means that of package net. faultnet.Host implements them for

@@ -19,7 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/internal/quietlog"
+	"mars/internal/sys/quietlog"
 )
 
 // Peer is the client for one other node. It opens connections only for requests. All methods may be called

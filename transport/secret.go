@@ -14,7 +14,7 @@ import (
 	"strings"
 	"syscall"
 
-	"mars/internal/input"
+	"mars/internal/format/input"
 )
 
 // SecretSize is the length of a cluster secret in bytes.

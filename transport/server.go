@@ -19,8 +19,8 @@ import (
 	"sync"
 	"time"
 
-	"mars/internal/crowd"
-	"mars/internal/quietlog"
+	"mars/internal/sys/crowd"
+	"mars/internal/sys/quietlog"
 )
 
 // Server serves a Handler to the peers that hold the cluster secret, or that the Gate of its Identity admits.

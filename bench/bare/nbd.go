@@ -7,7 +7,7 @@ import (
 	"net"
 	"sync"
 
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
 )
 
 // batchSize is how many bytes of small requests are received, and of small replies are sent, at a time.

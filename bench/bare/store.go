@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/pagecache"
+	"mars/internal/sys/pagecache"
 )
 
 // Sizes, in bytes.

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // FS simulates a journaling file system with a page cache on a Disk, or on nothing (see NewNull). Writes to a file with

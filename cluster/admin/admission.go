@@ -5,9 +5,9 @@ import (
 	"context"
 	"time"
 
-	"mars/internal/admin/control"
-	"mars/internal/admin/operation"
-	"mars/internal/admin/rules"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/rules"
 )
 
 // InviteOptions are the options of Invite. Force invites a machine that replaces a node of the cluster.

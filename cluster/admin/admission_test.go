@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"mars/cluster/admin"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // TestAdmission: each operation on the rights of a node writes its link.

@@ -9,12 +9,12 @@ import (
 
 	"github.com/fsnotify/fsnotify"
 
-	"mars/internal/admin/change"
-	"mars/internal/admin/control"
-	"mars/internal/admin/refusal"
-	"mars/internal/admin/rules"
-	"mars/internal/input"
-	"mars/internal/schema"
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

@@ -3,13 +3,13 @@ package admin
 import (
 	"context"
 
-	"mars/internal/admin/change"
-	"mars/internal/admin/control"
-	"mars/internal/admin/operation"
-	"mars/internal/admin/refusal"
-	"mars/internal/admin/rules"
-	"mars/internal/schema"
-	"mars/internal/volume"
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 )
 
 // BlockDevice waits until the block devices of a resource can be opened, and returns that of the first volume. This

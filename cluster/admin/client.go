@@ -5,10 +5,10 @@ import (
 	"context"
 	"time"
 
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
 	"mars/cluster/status"
-	"mars/internal/admin/control"
-	"mars/internal/admin/refusal"
-	"mars/internal/admin/rules"
 )
 
 // Config has the settings of a Client. Its zero value has the defaults of marsadm: after the environment, the

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"mars/internal/admin/control"
-	"mars/internal/admin/operation"
-	"mars/internal/admin/rules"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/rules"
 )
 
 // ClusterOptions are the options of CreateCluster and JoinCluster. An address is ADDR, ADDR:PORT or [ADDR6]:PORT.

@@ -5,12 +5,12 @@ import (
 	"math"
 	"time"
 
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/pool"
 	"mars/cluster/status"
-	"mars/internal/admin/control"
-	"mars/internal/admin/operation"
-	"mars/internal/admin/rules"
-	"mars/internal/pool"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // CopiesOptions are the options of SetCopies. One that is nil keeps its value. Force stores a wish that the pools cannot

@@ -1,6 +1,6 @@
 package admin
 
-import "mars/internal/admin/control"
+import "mars/cluster/internal/admin/control"
 
 // Event is a message of a running operation.
 type Event struct {

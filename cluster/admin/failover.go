@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"mars/internal/admin/control"
-	"mars/internal/admin/operation"
-	"mars/internal/admin/refusal"
-	"mars/internal/admin/rules"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
 )
 
 // FailoverOptions are the options of Failover. Force passes over a primary that answers, and over writes or volumes that

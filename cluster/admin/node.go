@@ -3,9 +3,9 @@ package admin
 import (
 	"context"
 
-	"mars/internal/admin/control"
-	"mars/internal/admin/rules"
-	"mars/internal/schema"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/rules"
+	"mars/internal/format/schema"
 )
 
 // NodeStatus is the state of this node.

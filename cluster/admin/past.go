@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"mars/internal/admin/control"
-	"mars/internal/admin/operation"
-	"mars/internal/admin/rules"
-	"mars/internal/schema"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/rules"
+	"mars/internal/format/schema"
 )
 
 // Retention says how much of the past a member keeps. The zero value keeps none.

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"mars/internal/admin/control"
-	"mars/internal/admin/operation"
-	"mars/internal/admin/refusal"
-	"mars/internal/admin/rules"
-	"mars/internal/pool"
-	"mars/internal/schema"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/pool"
+	"mars/internal/format/schema"
 )
 
 // Pool is the space that one node offers for the disks of resources. Sizes are bytes.

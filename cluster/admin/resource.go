@@ -5,11 +5,11 @@ import (
 	"context"
 	"time"
 
-	"mars/internal/admin/control"
-	"mars/internal/admin/operation"
-	"mars/internal/admin/refusal"
-	"mars/internal/admin/rules"
-	"mars/internal/schema"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

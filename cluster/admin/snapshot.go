@@ -6,10 +6,10 @@ import (
 	"errors"
 	"time"
 
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/rules"
 	"mars/cluster/status"
-	"mars/internal/admin/control"
-	"mars/internal/admin/operation"
-	"mars/internal/admin/rules"
 )
 
 // Snapshot is the content that a resource had at one log position, kept by one member.

@@ -11,8 +11,8 @@ import (
 
 	"mars/cluster"
 	"mars/cluster/admin"
-	"mars/internal/nbdclient"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
+	"mars/internal/sys/nbdclient"
 	"mars/symlinktree"
 	"mars/transport"
 )

@@ -4,10 +4,10 @@ import (
 	"context"
 	"strings"
 
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/rules"
 	"mars/cluster/status"
-	"mars/internal/admin/control"
-	"mars/internal/admin/rules"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // Status is the state of a resource on one host, as far as this node knows it. Its words are those of marsadm view.

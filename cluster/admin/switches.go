@@ -3,11 +3,11 @@ package admin
 import (
 	"context"
 
-	"mars/internal/admin/control"
-	"mars/internal/admin/operation"
-	"mars/internal/admin/refusal"
-	"mars/internal/admin/rules"
-	"mars/internal/schema"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/internal/format/schema"
 )
 
 // Up attaches the disk, and resumes all activities.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"mars/internal/admin/control"
-	"mars/internal/admin/operation"
-	"mars/internal/admin/rules"
-	"mars/internal/verifystate"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/verify/verifystate"
 )
 
 // VerifyOptions are the options of Verify. A large disk needs a longer Timeout than the default.

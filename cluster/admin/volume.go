@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 
-	"mars/internal/admin/control"
-	"mars/internal/admin/operation"
-	"mars/internal/admin/refusal"
-	"mars/internal/admin/rules"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
 	"mars/symlinktree"
 )
 

@@ -3,9 +3,9 @@ package admin
 import (
 	"context"
 
-	"mars/internal/admin/control"
-	"mars/internal/admin/operation"
-	"mars/internal/admin/rules"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/rules"
 )
 
 // Wait waits until a condition of marsadm wait-resource holds. "is-device" holds when applications can open the device,

@@ -4,8 +4,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"mars/internal/logkey"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 )
 
 // markForUdev creates or removes the file beside the socket by which the rules of udev leave the volume groups and RAIDs

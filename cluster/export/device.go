@@ -17,15 +17,15 @@ import (
 
 	"mars/cluster/internal/inherited"
 	"mars/cluster/internal/owned"
+	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/kernel"
 	"mars/device/nbd"
-	"mars/internal/growth"
-	"mars/internal/handover"
-	"mars/internal/logkey"
-	"mars/internal/schema"
+	"mars/internal/format/handover"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"mars/device/kernel"
 	"mars/device/nbd"
-	"mars/internal/logkey"
+	"mars/internal/sys/logkey"
 )
 
 // leftover is a device that an earlier marsd has left, until it is served or removed: a block device in the kernel, and

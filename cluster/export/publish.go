@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/internal/state/message"
 	"mars/device/kernel"
-	"mars/internal/logkey"
-	"mars/internal/message"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
 

@@ -9,7 +9,7 @@ import (
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device/kernel"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

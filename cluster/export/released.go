@@ -3,8 +3,8 @@ package export
 import (
 	"path"
 
-	"mars/internal/message"
-	"mars/internal/schema"
+	"mars/cluster/internal/state/message"
+	"mars/internal/format/schema"
 )
 
 // Publish calls Report. It passes the status links about the block device to put, and adds the texts of the messages to

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/handover"
-	"mars/internal/logkey"
+	"mars/internal/format/handover"
+	"mars/internal/sys/logkey"
 )
 
 // handOverPatience limits how long a reload waits for a connection that is not ready to be handed over. All other

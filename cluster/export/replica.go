@@ -6,8 +6,8 @@ import (
 	"mars/cluster/internal/owned"
 	"mars/cluster/local"
 	"mars/device"
-	"mars/internal/schema"
-	"mars/internal/volume"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 )
 
 // replica is what a device may use of the resource on this node. Its methods do not block.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/logkey"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 )
 

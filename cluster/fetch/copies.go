@@ -9,10 +9,10 @@ import (
 	"slices"
 	"sync"
 
+	"mars/cluster/internal/role/takeover"
 	"mars/cluster/plan"
-	"mars/internal/logkey"
-	"mars/internal/schema"
-	"mars/internal/takeover"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
 )

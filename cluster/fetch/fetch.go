@@ -15,13 +15,13 @@ import (
 	"syscall"
 	"time"
 
+	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/owned"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/cluster/space"
-	"mars/internal/logkey"
-	"mars/internal/schema"
-	"mars/internal/trust"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/transport"
 )

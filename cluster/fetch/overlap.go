@@ -8,9 +8,9 @@ import (
 	"io/fs"
 
 	"mars/cluster/plan"
-	"mars/internal/lineage"
-	"mars/internal/logkey"
-	"mars/internal/schema"
+	"mars/internal/format/lineage"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 	"mars/logfile"
 )
 

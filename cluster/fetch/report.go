@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/local"
-	"mars/internal/logkey"
+	"mars/internal/sys/logkey"
 )
 
 // Report switches reports on or off. They are on while the primary waits for what this node receives (sync-mode).

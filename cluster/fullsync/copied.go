@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"mars/internal/growth"
-	"mars/internal/logkey"
-	"mars/internal/schema"
+	"mars/cluster/internal/volumes/growth"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -8,7 +8,7 @@ import (
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

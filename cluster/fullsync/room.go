@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"mars/internal/pool"
-	"mars/internal/schema"
+	"mars/cluster/internal/pool"
+	"mars/internal/format/schema"
 )
 
 // checkRoom refuses to copy further bytes to a new replica if the other disks of its pool need that space. It can be

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mars/device"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/transport"
 )

@@ -11,10 +11,10 @@ import (
 	"syscall"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/admission/trust"
 	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/logkey"
-	"mars/internal/trust"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"

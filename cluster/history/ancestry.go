@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"mars/internal/lineage"
+	"mars/internal/format/lineage"
 	"mars/logfile"
 )
 

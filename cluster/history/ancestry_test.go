@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/lineage"
+	"mars/internal/format/lineage"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"mars/internal/schema"
-	"mars/internal/trust"
+	"mars/cluster/internal/admission/trust"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -3,7 +3,7 @@ package history
 import (
 	"slices"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 )
 

@@ -3,7 +3,7 @@ package history
 import (
 	"fmt"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 )
 

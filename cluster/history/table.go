@@ -7,8 +7,8 @@ import (
 	"sort"
 	"strings"
 
-	"mars/internal/lineage"
-	"mars/internal/schema"
+	"mars/internal/format/lineage"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

@@ -1,7 +1,7 @@
 package history
 
 import (
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

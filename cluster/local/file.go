@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"syscall"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // WriteFile replaces a file in a resource's directory local-H and creates missing directories. Without durable, the

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync"
 
-	"mars/internal/logkey"
-	"mars/internal/message"
+	"mars/cluster/internal/state/message"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
 

@@ -11,12 +11,12 @@ import (
 	"sync"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/state/message"
 	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/logkey"
-	"mars/internal/message"
-	"mars/internal/schema"
-	"mars/internal/vfs"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/vfs"
 	"mars/logfile"
 	"mars/symlinktree"
 )

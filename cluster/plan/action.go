@@ -3,7 +3,7 @@ package plan
 import (
 	"fmt"
 
-	"mars/internal/message"
+	"mars/cluster/internal/state/message"
 	"mars/logfile"
 	"mars/symlinktree"
 )

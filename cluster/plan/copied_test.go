@@ -4,7 +4,7 @@ import (
 	"maps"
 	"testing"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/logstate"
-	"mars/internal/message"
-	"mars/internal/schema"
+	"mars/cluster/internal/state/message"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

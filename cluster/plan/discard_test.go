@@ -4,7 +4,7 @@ import (
 	"maps"
 	"testing"
 
-	"mars/internal/lineage"
+	"mars/internal/format/lineage"
 	"mars/logfile"
 	"mars/symlinktree"
 )

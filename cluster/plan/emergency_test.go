@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"mars/cluster/internal/logstate"
+	"mars/cluster/internal/state/message"
 	"mars/cluster/space"
-	"mars/internal/message"
 )
 
 // The message about emergency mode names its cause, and the message of a secondary tells the operator what to do and

@@ -3,7 +3,7 @@ package plan
 import (
 	"mars/cluster/internal/logstate"
 	"mars/cluster/space"
-	"mars/internal/volume"
+	"mars/internal/format/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -4,10 +4,10 @@ import (
 	"slices"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/role/takeover"
+	"mars/cluster/internal/state/message"
 	"mars/cluster/space"
-	"mars/internal/message"
-	"mars/internal/takeover"
-	"mars/internal/trust"
 	"mars/logfile"
 )
 

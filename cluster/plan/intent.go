@@ -1,9 +1,9 @@
 package plan
 
 import (
-	"mars/internal/growth"
-	"mars/internal/schema"
-	"mars/internal/verifystate"
+	"mars/cluster/internal/verify/verifystate"
+	"mars/cluster/internal/volumes/growth"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

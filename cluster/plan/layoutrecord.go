@@ -5,11 +5,11 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/logstate"
-	"mars/internal/extent"
-	"mars/internal/growth"
-	"mars/internal/schema"
-	"mars/internal/takeover"
-	"mars/internal/volume"
+	"mars/cluster/internal/role/takeover"
+	"mars/cluster/internal/volumes/growth"
+	"mars/internal/format/extent"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 	"mars/logfile"
 )
 

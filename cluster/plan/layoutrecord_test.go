@@ -4,7 +4,7 @@ import (
 	"maps"
 	"testing"
 
-	"mars/internal/volume"
+	"mars/internal/format/volume"
 	"mars/logfile"
 )
 

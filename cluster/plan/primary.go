@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/logstate"
-	"mars/internal/schema"
-	"mars/internal/trust"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -1,9 +1,9 @@
 package plan
 
 import (
-	"mars/internal/growth"
-	"mars/internal/message"
-	"mars/internal/schema"
+	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/volumes/growth"
+	"mars/internal/format/schema"
 )
 
 // A protected member keeps its past and its snapshots whatever other nodes order or write. Where following them would

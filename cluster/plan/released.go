@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/logstate"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/logstate"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

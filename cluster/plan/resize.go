@@ -4,8 +4,8 @@ import (
 	"math"
 	"slices"
 
-	"mars/internal/schema"
-	"mars/internal/volume"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 	"mars/logfile"
 )
 

@@ -6,10 +6,10 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/logstate"
+	"mars/cluster/internal/state/message"
 	"mars/cluster/space"
 	"mars/cluster/status"
-	"mars/internal/message"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 )
 

@@ -5,8 +5,8 @@ import (
 	"math"
 
 	"mars/cluster/history"
-	"mars/internal/message"
-	"mars/internal/schema"
+	"mars/cluster/internal/state/message"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -1,6 +1,6 @@
 package plan
 
-import "mars/internal/takeover"
+import "mars/cluster/internal/role/takeover"
 
 // takesOver reports whether this node is designated with an accepted loss, and has replayed all that must not be lost.
 // Until then it fetches, and repairs its copies, like any designated member.

@@ -3,7 +3,7 @@ package plan
 import (
 	"testing"
 
-	"mars/internal/volume"
+	"mars/internal/format/volume"
 )
 
 func TestVolumes(t *testing.T) {

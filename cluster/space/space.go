@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"mars/internal/input"
+	"mars/internal/format/input"
 )
 
 // The levels of the original. Each has a reserve. A level is reached when less space is free than its reserve and those

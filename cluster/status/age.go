@@ -3,7 +3,7 @@ package status
 import (
 	"time"
 
-	"mars/internal/elapsed"
+	"mars/cluster/internal/state/elapsed"
 	"mars/logfile"
 	"mars/symlinktree"
 )

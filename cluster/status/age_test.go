@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/elapsed"
+	"mars/cluster/internal/state/elapsed"
 	"mars/logfile"
 )
 

@@ -1,8 +1,8 @@
 package status
 
 import (
-	"mars/internal/growth"
-	"mars/internal/schema"
+	"mars/cluster/internal/volumes/growth"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

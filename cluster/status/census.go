@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"mars/cluster/history"
-	"mars/internal/pool"
-	"mars/internal/schema"
-	"mars/internal/trust"
-	"mars/internal/verifystate"
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/pool"
+	"mars/cluster/internal/verify/verifystate"
+	"mars/internal/format/schema"
 )
 
 // CopiesReport compares the copies of a resource with the number that was asked for. Backup nodes do not count.

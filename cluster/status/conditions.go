@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"strings"
 
-	"mars/internal/message"
-	"mars/internal/schema"
+	"mars/cluster/internal/state/message"
+	"mars/internal/format/schema"
 )
 
 // Severity rates a condition. The numbers are the exit codes of monitoring plugins.

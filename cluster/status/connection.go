@@ -4,8 +4,8 @@ import (
 	"net"
 	"strings"
 
-	"mars/internal/message"
-	"mars/internal/schema"
+	"mars/cluster/internal/state/message"
+	"mars/internal/format/schema"
 )
 
 // connection tells why one host cannot connect to another one, and what the operator can do.

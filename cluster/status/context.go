@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"mars/cluster/history"
-	"mars/internal/growth"
-	"mars/internal/schema"
-	"mars/internal/trust"
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/volumes/growth"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/message"
-	"mars/internal/schema"
-	"mars/internal/trust"
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/state/message"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

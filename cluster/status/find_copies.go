@@ -6,12 +6,12 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/exclusion"
-	"mars/internal/input"
-	"mars/internal/loss"
-	"mars/internal/pool"
-	"mars/internal/schema"
-	"mars/internal/trust"
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/pool"
+	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/state/loss"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"syscall"
 
-	"mars/internal/message"
-	"mars/internal/schema"
-	"mars/internal/trust"
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/state/message"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

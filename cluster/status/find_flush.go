@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"mars/internal/message"
-	"mars/internal/schema"
+	"mars/cluster/internal/state/message"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strconv"
 
-	"mars/internal/growth"
-	"mars/internal/schema"
-	"mars/internal/volume"
+	"mars/cluster/internal/volumes/growth"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 )
 
 // growth reports a member that has not prepared its disk for a larger device yet.

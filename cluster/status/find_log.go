@@ -9,8 +9,8 @@ import (
 	"syscall"
 
 	"mars/cluster/history"
-	"mars/internal/message"
-	"mars/internal/schema"
+	"mars/cluster/internal/state/message"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"mars/internal/message"
-	"mars/internal/schema"
+	"mars/cluster/internal/state/message"
+	"mars/internal/format/schema"
 )
 
 // replicas reports problems of the other members that prevent them from taking over.

@@ -3,7 +3,7 @@ package status
 import (
 	"slices"
 
-	"mars/internal/message"
+	"mars/cluster/internal/state/message"
 )
 
 // NodeFindings returns the conditions of the host that concern all its resources, except those of marsd itself.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"math"
 
-	"mars/internal/message"
-	"mars/internal/schema"
+	"mars/cluster/internal/state/message"
+	"mars/internal/format/schema"
 )
 
 // replication reports what prevents a secondary from copying and replaying the logs of its primary.

@@ -1,8 +1,8 @@
 package status
 
 import (
-	"mars/internal/message"
-	"mars/internal/oldsecret"
+	"mars/cluster/internal/admission/oldsecret"
+	"mars/cluster/internal/state/message"
 )
 
 // oldSecret reports a node that runs, and cannot remove the old cluster secret from its file.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"mars/cluster/history"
-	"mars/internal/schema"
-	"mars/internal/trust"
+	"mars/cluster/internal/admission/trust"
+	"mars/internal/format/schema"
 )
 
 // nodesPerExtraSecond is the number of nodes in the cluster for which the interval between heartbeats to other nodes

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // Space returns how full the file system of the tree is, in percent, and the free bytes. Links contain whole GiB,

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // resolution is the advised end of a split brain.

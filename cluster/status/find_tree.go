@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"fmt"
 
-	"mars/internal/message"
-	"mars/internal/schema"
-	"mars/internal/treefault"
+	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/treefault"
+	"mars/internal/format/schema"
 )
 
 // TreeFault returns why host cannot write its tree; "" if it can, or if it is another node and silent. The links of

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/message"
+	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/treefault"
 	"mars/internal/testkit/memtree"
-	"mars/internal/treefault"
 	"mars/symlinktree"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"mars/internal/message"
-	"mars/internal/schema"
-	"mars/internal/trust"
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/state/message"
+	"mars/internal/format/schema"
 )
 
 // rightsFindings explains the rights of a host. Only that of this node tells of the old trust, which concerns all.

@@ -3,8 +3,8 @@ package status
 import (
 	"strings"
 
-	"mars/internal/schema"
-	"mars/internal/verifystate"
+	"mars/cluster/internal/verify/verifystate"
+	"mars/internal/format/schema"
 )
 
 // verifyConditions are found by verify. They do not explain why a replica is behind.

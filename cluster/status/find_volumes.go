@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"strings"
 
-	"mars/internal/growth"
-	"mars/internal/message"
-	"mars/internal/schema"
+	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/volumes/growth"
+	"mars/internal/format/schema"
 )
 
 // volumesMessage is the key of the message of a member whose volumes do not fit those of the resource.

@@ -8,7 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"mars/internal/schema/value"
+	"mars/internal/format/schema/value"
 
 	"golang.org/x/sys/unix"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"mars/internal/input"
+	"mars/internal/format/input"
 )
 
 // maxSimilar is how many findings of one condition are listed separately because their numbers differ.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // Limit has the two thresholds of a number, for a warning and for a critical state.

@@ -3,7 +3,7 @@ package status
 import (
 	"time"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // FreshAge is a multiple of the interval between two heartbeats, which is one second. If marsd is silent for longer, it

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/message"
+	"mars/cluster/internal/state/message"
 )
 
 // Daemon has facts about marsd of this machine that are not in the tree.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

@@ -1,8 +1,8 @@
 package status
 
 import (
-	"mars/internal/exclusion"
-	"mars/internal/verifystate"
+	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/verify/verifystate"
 )
 
 // operations returns the running operations of the resource. verify can be nil.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"mars/internal/schema"
-	"mars/internal/snapshot"
-	"mars/internal/timeline"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/timeline"
 )
 
 // TimelineReport is the past that one member keeps, as it has published it. Ages are null while the timeline is empty.

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 
-	"mars/internal/input"
-	"mars/internal/loss"
-	"mars/internal/pool"
-	"mars/internal/schema"
-	"mars/internal/volume"
+	"mars/cluster/internal/pool"
+	"mars/cluster/internal/state/loss"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 )
 
 // PoolReport is a pool of a node.

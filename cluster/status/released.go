@@ -1,7 +1,7 @@
 package status
 
 import (
-	"mars/internal/message"
+	"mars/cluster/internal/state/message"
 	"mars/symlinktree"
 )
 

@@ -3,7 +3,7 @@ package status
 import (
 	"strings"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // ReplicaReport is the state of another member's replica. While that member is silent, only its silence is reported,

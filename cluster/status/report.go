@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/exclusion"
-	"mars/internal/message"
-	"mars/internal/pool"
-	"mars/internal/schema"
-	"mars/internal/verifystate"
+	"mars/cluster/internal/pool"
+	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/verify/verifystate"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"mars/internal/schema"
-	"mars/internal/volume"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 )
 
 // SnapshotVolumeReport is a further volume of a snapshot. The texts are as in SnapshotReport.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // SnapshotReport is one snapshot as its host has published it. Texts are empty if there is no such thing.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"mars/cluster/history"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

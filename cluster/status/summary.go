@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"mars/internal/buildtag"
-	"mars/internal/exclusion"
-	"mars/internal/schema"
-	"mars/internal/verifystate"
+	"mars/cluster/internal/state/buildtag"
+	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/verify/verifystate"
+	"mars/internal/format/schema"
 )
 
 // Summary is the state of the whole cluster as seen by one node: `marsadm status --json`.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/schema"
-	"mars/internal/verifystate"
-	"mars/internal/volume"
+	"mars/cluster/internal/verify/verifystate"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 )
 
 // overdueIntervals is after how many intervals without a proof a copy is overdue.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"mars/internal/growth"
-	"mars/internal/schema"
-	"mars/internal/volume"
+	"mars/cluster/internal/volumes/growth"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 	"mars/symlinktree"
 )
 

@@ -6,9 +6,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/message"
-	"mars/internal/schema"
-	"mars/internal/volume"
+	"mars/cluster/internal/state/message"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 	"mars/symlinktree"
 )
 

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"mars/internal/schema"
-	"mars/internal/vfs"
+	"mars/internal/format/schema"
+	"mars/internal/sys/vfs"
 )
 
 // Limit is the maximum size of a file in bytes. 10 busy resources need a quarter of it for a week.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 var start = time.Unix(1_700_000_000, 0)

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/cluster/status"
-	"mars/internal/schema"
-	"mars/internal/vfs"
+	"mars/internal/format/schema"
+	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 	"mars/logfile"
 	"mars/symlinktree"
 )

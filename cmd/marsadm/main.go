@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/cmd/internal/adm"
+	"mars/cluster/internal/cli/adm"
 )
 
 func main() {

@@ -13,12 +13,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"mars/cluster/admin"
-	"mars/cmd/internal/build"
 	"mars/cmd/internal/csi/bootstrap"
 	"mars/cmd/internal/csi/driver"
 	"mars/cmd/internal/csi/kube"
-	"mars/internal/conffile"
-	"mars/internal/logkey"
+	"mars/internal/sys/build"
+	"mars/internal/sys/conffile"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
 

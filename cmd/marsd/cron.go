@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"mars/cluster"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
 	"mars/cmd/internal/settings"
-	"mars/internal/admin/control"
-	"mars/internal/admin/operation"
 )
 
 // runCron does the work of marsadm cron at the interval of the settings until ctx ends.

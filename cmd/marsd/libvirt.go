@@ -6,7 +6,7 @@ import (
 	"mars/cluster/admin"
 	"mars/cmd/internal/libvirt"
 	"mars/cmd/internal/settings"
-	"mars/internal/conffile"
+	"mars/internal/sys/conffile"
 )
 
 // libvirtCommand returns the hidden command that the packaged hook of libvirt runs.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mars/cmd/internal/build"
 	"mars/cmd/internal/demo"
 	"mars/cmd/internal/settings"
+	"mars/internal/sys/build"
 )
 
 // maxThreads replaces the limit of 10,000 of Go. Each resource can hold several threads while its disk is stalled.

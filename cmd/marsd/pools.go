@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"mars/cluster"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/pool/agent"
 	"mars/cmd/internal/settings"
-	"mars/internal/admin/control"
-	"mars/internal/pool/agent"
 )
 
 // servePools carries out the orders for the pools of the node until ctx ends.

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mars/cmd/internal/settings"
-	"mars/internal/procfd"
+	"mars/internal/sys/procfd"
 	"mars/symlinktree"
 )
 

@@ -10,8 +10,8 @@ import (
 	"syscall"
 
 	"mars/cluster"
-	"mars/cmd/internal/build"
 	"mars/cmd/internal/settings"
+	"mars/internal/sys/build"
 )
 
 // run serves until SIGTERM or SIGINT. SIGHUP reads the settings again, SIGUSR2 executes the installed program.

@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"mars/cluster"
+	"mars/cluster/internal/state/machine"
 	"mars/cluster/status"
 	"mars/cluster/trend"
 	"mars/cmd/internal/settings"
-	"mars/internal/machine"
 )
 
 // recordTrend records lag, rates and events for marsadm history, from when the node serves its resources until ctx ends.

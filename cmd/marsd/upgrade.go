@@ -24,7 +24,7 @@ import (
 	"mars/cluster"
 	"mars/device/kernel"
 	"mars/device/nbd"
-	parts "mars/internal/handover"
+	parts "mars/internal/format/handover"
 	"mars/symlinktree"
 )
 

@@ -7,14 +7,14 @@ import (
 	"slices"
 
 	"mars/cluster"
+	"mars/cluster/internal/state/machine"
 	"mars/cluster/status"
 	"mars/cluster/trend"
 	"mars/cmd/internal/settings"
 	"mars/cmd/internal/web"
-	"mars/internal/machine"
-	"mars/internal/schema"
-	"mars/internal/snapshot"
-	"mars/internal/timeline"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/timeline"
 	"mars/symlinktree"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
-	"mars/internal/handover"
+	"mars/internal/format/handover"
 )
 
 // handedFuse describes a device of Fuse for the next marsd, which runs in the same process: nbdfuse stays its child.

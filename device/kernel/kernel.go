@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"mars/device/internal/ublk"
-	"mars/internal/defaults"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
+	"mars/internal/sys/defaults"
 )
 
 // ErrInUse means that a block device has a user.

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
 	"mars/internal/testkit/testutil"
 )
 

@@ -2,7 +2,7 @@ package nbd
 
 import (
 	"mars/device/internal/request"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
 )
 
 // batch is the group of requests that one receive has delivered. They are executed together.

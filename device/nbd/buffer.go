@@ -3,7 +3,7 @@ package nbd
 import (
 	"sync"
 
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
 )
 
 // replyRoom is an upper bound for the headers and the error text of a reply, in bytes.

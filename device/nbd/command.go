@@ -5,7 +5,7 @@ import (
 
 	"github.com/pojntfx/go-nbd/pkg/protocol"
 
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
 )
 
 // command is a decoded request header.

@@ -6,8 +6,8 @@ import (
 	"log/slog"
 	"time"
 
-	"mars/internal/defaults"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
+	"mars/internal/sys/defaults"
 )
 
 // Config are the settings of a Server. The zero value of a field means its default.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"mars/device/internal/request"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
 )
 
 // conn is the connection of a client. Its goroutine does the handshake, then receives, decodes and dispatches requests,

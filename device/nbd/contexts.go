@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
 )
 
 // IDs of meta contexts in replies. They follow from the order of the names, so a client keeps them over a handover.

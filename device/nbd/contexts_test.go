@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"mars/device/internal/request"
-	"mars/internal/nbdclient"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
+	"mars/internal/sys/nbdclient"
 )
 
 const dirty = nbdproto.ContextDirtyBitmap

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"mars/device/internal/request"
-	"mars/internal/latency"
+	"mars/internal/sys/latency"
 )
 
 // device returns the request layer of an export; nil if there is no such export.

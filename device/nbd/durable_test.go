@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
 )
 

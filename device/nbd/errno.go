@@ -7,7 +7,7 @@ import (
 	"net"
 	"syscall"
 
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
 )
 
 // Errno returns the NBD error value for err: 0 for nil, EIO if no other value fits. Only values that the protocol

@@ -2,7 +2,7 @@ package nbd
 
 import (
 	"mars/device/internal/request"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
 )
 
 // export is an Export with its connections.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/pojntfx/go-nbd/pkg/protocol"
 
-	"mars/internal/nbdclient"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
+	"mars/internal/sys/nbdclient"
 )
 
 // scriptConn is a connection that delivers a fixed byte sequence in pieces, and records what the server sends.

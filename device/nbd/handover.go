@@ -11,8 +11,8 @@ import (
 
 	"github.com/pojntfx/go-nbd/pkg/protocol"
 
-	"mars/internal/handover"
-	"mars/internal/nbdproto"
+	"mars/internal/format/handover"
+	"mars/internal/format/nbdproto"
 )
 
 // Handed is a connection, or another part of a device, that another process continues to serve.

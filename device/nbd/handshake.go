@@ -10,7 +10,7 @@ import (
 
 	"github.com/pojntfx/go-nbd/pkg/protocol"
 
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
 )
 
 // maxOption is the longest option data that the server reads, in bytes. NBD strings have at most 4096 bytes, so no

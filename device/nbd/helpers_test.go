@@ -13,8 +13,8 @@ import (
 
 	"go.uber.org/goleak"
 
-	"mars/internal/nbdclient"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
 )
 

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/device/internal/request"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
 	"mars/internal/testkit/testutil"
 )
 

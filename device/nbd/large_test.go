@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/nbdclient"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
+	"mars/internal/sys/nbdclient"
 )
 
 // A large write that follows another one is received directly into its own buffer. Any other request ends the series.

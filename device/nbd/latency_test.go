@@ -3,8 +3,8 @@ package nbd
 import (
 	"testing"
 
-	"mars/internal/latency"
-	"mars/internal/nbdclient"
+	"mars/internal/sys/latency"
+	"mars/internal/sys/nbdclient"
 )
 
 // Each request is counted once, and before its answer is sent. That includes requests for which the goroutine of the

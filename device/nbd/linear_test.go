@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/register"
 	"mars/internal/testkit/testutil"
 )

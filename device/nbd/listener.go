@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/crowd"
+	"mars/internal/sys/crowd"
 )
 
 // Serve accepts clients on l until Close, and closes l. All exports are offered; the empty name

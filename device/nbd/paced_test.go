@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/latency"
-	"mars/internal/nbdclient"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
+	"mars/internal/sys/latency"
+	"mars/internal/sys/nbdclient"
 )
 
 // pacedMemory delays the answers to large writes.

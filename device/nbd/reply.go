@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"unicode/utf8"
 
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
 )
 
 // maxErrorText is the longest text of an error reply, in bytes.

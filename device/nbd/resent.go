@@ -5,7 +5,7 @@ import (
 
 	"github.com/pojntfx/go-nbd/pkg/protocol"
 
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
 )
 
 // Gone implements request.Client: the client has disconnected without DISC.

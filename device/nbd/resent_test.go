@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"mars/device/internal/request"
-	"mars/internal/nbdclient"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
 )
 

@@ -3,7 +3,7 @@ package nbd
 import (
 	"testing"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 )
 
 // A reserved export continues to serve its clients, and allows their processes to connect again. It refuses others with

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"mars/device/internal/request"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
 	"mars/internal/testkit/testutil"
 )
 

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"mars/internal/nbdproto"
-	"mars/internal/quietlog"
+	"mars/internal/format/nbdproto"
+	"mars/internal/sys/quietlog"
 )
 
 var (

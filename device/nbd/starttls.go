@@ -4,7 +4,7 @@ import (
 	"crypto/tls"
 	"fmt"
 
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
 )
 
 // startTLS handles STARTTLS. What was negotiated before is discarded, because an attacker in the middle could have sent

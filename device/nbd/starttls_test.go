@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/nbdclient"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
+	"mars/internal/sys/nbdclient"
 	"mars/internal/testkit/testutil"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"mars/device/internal/request"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
 )
 
 const (

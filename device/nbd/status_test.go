@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/internal/nbdclient"
-	"mars/internal/nbdproto"
+	"mars/internal/format/nbdproto"
+	"mars/internal/sys/nbdclient"
 )
 
 // metaData encodes the data of LIST_META_CONTEXT and SET_META_CONTEXT.

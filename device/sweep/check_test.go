@@ -15,9 +15,9 @@ import (
 
 	"mars/device"
 	"mars/device/nbd"
+	"mars/internal/format/volume"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"
-	"mars/internal/volume"
 	"mars/logfile"
 )
 

@@ -12,9 +12,9 @@ import (
 	"testing/synctest"
 
 	"mars/device"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 	"mars/logfile"
 )
 

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"mars/device"
-	"mars/internal/lineage"
-	"mars/internal/snapshot"
+	"mars/internal/format/lineage"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/volume"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/vfs"
-	"mars/internal/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -9,11 +9,11 @@ import (
 	devrequest "mars/device/internal/request"
 	"mars/device/internal/voldev"
 	"mars/device/nbd"
+	"mars/internal/format/volume"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/diskset"
 	"mars/internal/testkit/oracle"
-	"mars/internal/vfs"
-	"mars/internal/volume"
 )
 
 // Workloads with volumes. Each volume has a disk of its own, which loses unsynced data by itself. Journal and log

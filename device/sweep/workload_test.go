@@ -17,12 +17,12 @@ import (
 
 	"mars/device"
 	"mars/device/nbd"
-	"mars/internal/pagecache"
+	"mars/internal/format/volume"
+	"mars/internal/sys/pagecache"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/oracle/logoracle"
-	"mars/internal/vfs"
-	"mars/internal/volume"
 	"mars/logfile"
 )
 

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"mars/internal/lineage"
+	"mars/internal/format/lineage"
 	"mars/logfile"
 	"mars/symlinktree"
 )

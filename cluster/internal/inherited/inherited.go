@@ -12,7 +12,7 @@ import (
 
 	"mars/device/kernel"
 	"mars/device/nbd"
-	"mars/internal/handover"
+	"mars/internal/format/handover"
 )
 
 // Fuse is a device of nbdfuse: *kernel.FuseDevice.

@@ -6,7 +6,7 @@ import (
 	"hash/crc64"
 	"sort"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/logfile"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"sync"
 
-	"mars/internal/logkey"
-	"mars/internal/schema"
-	"mars/internal/trust"
+	"mars/cluster/internal/admission/trust"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 	"mars/transport"
 )

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"testing"
 
-	"mars/cluster/internal/proof"
-	"mars/internal/buildtag"
-	"mars/internal/schema"
-	"mars/internal/vfs"
+	"mars/cluster/internal/admission/proof"
+	"mars/cluster/internal/state/buildtag"
+	"mars/internal/format/schema"
+	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 	"mars/transport"
 )

@@ -6,8 +6,8 @@ import (
 	"path"
 	"sync"
 
-	"mars/internal/schema"
-	"mars/internal/trust"
+	"mars/cluster/internal/admission/trust"
+	"mars/internal/format/schema"
 )
 
 // A tree that has Config.MaxLinks links takes no new ones with a free name, such as those of administrators. Members,

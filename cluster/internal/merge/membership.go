@@ -8,8 +8,8 @@ import (
 	"sync"
 
 	"mars/cluster/local"
-	"mars/internal/logkey"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
 

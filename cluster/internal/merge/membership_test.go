@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/schema"
-	"mars/internal/vfs"
+	"mars/internal/format/schema"
+	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 	"mars/transport"
 )

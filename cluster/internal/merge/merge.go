@@ -7,12 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/internal/proof"
+	"mars/cluster/internal/admission/proof"
+	"mars/cluster/internal/state/elapsed"
 	"mars/cluster/local"
 	"mars/device"
-	"mars/internal/elapsed"
-	"mars/internal/schema"
-	"mars/internal/vfs"
+	"mars/internal/format/schema"
+	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 	"mars/transport"
 )

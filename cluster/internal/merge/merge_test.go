@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/proof"
+	"mars/cluster/internal/admission/proof"
+	"mars/cluster/internal/state/elapsed"
 	"mars/device"
-	"mars/internal/elapsed"
-	"mars/internal/schema"
-	"mars/internal/vfs"
+	"mars/internal/format/schema"
+	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 	"mars/transport"
 )

@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"mars/device"
-	"mars/internal/logkey"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
 

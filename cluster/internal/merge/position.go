@@ -8,8 +8,8 @@ import (
 
 	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/logkey"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
 )

@@ -4,8 +4,8 @@ import (
 	"path"
 	"slices"
 
-	"mars/internal/schema"
-	"mars/internal/trust"
+	"mars/cluster/internal/admission/trust"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 
 	"mars/cluster/local"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

@@ -14,9 +14,9 @@ import (
 	"slices"
 
 	"mars/cluster/internal/lastwrite"
-	"mars/internal/logkey"
-	"mars/internal/schema"
-	"mars/internal/snapshot"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 )
 

@@ -11,10 +11,10 @@ import (
 	"net/url"
 	"slices"
 
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/verify/verifystate"
 	"mars/device"
-	"mars/internal/schema"
-	"mars/internal/trust"
-	"mars/internal/verifystate"
+	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"

@@ -10,12 +10,12 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/internal/past/branch"
 	"mars/device"
-	"mars/internal/branch"
-	"mars/internal/extent"
-	"mars/internal/schema"
-	"mars/internal/timeline"
-	"mars/internal/wait"
+	"mars/internal/format/extent"
+	"mars/internal/format/schema"
+	"mars/internal/format/timeline"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 	"mars/transport"
 )

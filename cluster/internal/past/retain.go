@@ -9,15 +9,15 @@ import (
 	"syscall"
 	"time"
 
-	"mars/cluster/internal/snapshots"
+	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/logkey"
-	"mars/internal/schema"
-	"mars/internal/snapshot"
-	"mars/internal/timeline"
-	"mars/internal/wait"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/timeline"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 

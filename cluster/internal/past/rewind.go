@@ -10,13 +10,13 @@ import (
 	"sync"
 	"time"
 
+	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/status"
 	"mars/device"
-	"mars/internal/exclusion"
-	"mars/internal/logkey"
-	"mars/internal/schema"
-	"mars/internal/snapshot"
-	"mars/internal/wait"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 

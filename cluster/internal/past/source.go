@@ -11,14 +11,14 @@ import (
 	"net/url"
 	"time"
 
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/state/message"
 	"mars/device"
-	"mars/internal/extent"
-	"mars/internal/message"
-	"mars/internal/schema"
-	"mars/internal/snapshot"
-	"mars/internal/timeline"
-	"mars/internal/trust"
-	"mars/internal/wait"
+	"mars/internal/format/extent"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/timeline"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 

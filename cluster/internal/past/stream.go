@@ -11,9 +11,9 @@ import (
 
 	"mars/device"
 	"mars/device/nbd"
-	"mars/internal/extent"
-	"mars/internal/snapshot"
-	"mars/internal/volume"
+	"mars/internal/format/extent"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/volume"
 )
 
 // A stream has the ranges in which a snapshot can differ from the present: for each one a frame, and then its data.

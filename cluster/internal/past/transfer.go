@@ -12,14 +12,14 @@ import (
 	"time"
 
 	"mars/cluster/internal/owned"
+	"mars/cluster/internal/state/loss"
+	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/plan"
-	"mars/internal/extent"
-	"mars/internal/logkey"
-	"mars/internal/loss"
-	"mars/internal/schema"
-	"mars/internal/snapshot"
-	"mars/internal/verifystate"
-	"mars/internal/wait"
+	"mars/internal/format/extent"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 

@@ -7,11 +7,11 @@ import (
 	"io"
 	"time"
 
+	"mars/cluster/internal/verify/verifystate"
 	"mars/device"
-	"mars/internal/logkey"
-	"mars/internal/schema"
-	"mars/internal/snapshot"
-	"mars/internal/verifystate"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
 

@@ -13,12 +13,12 @@ import (
 	"strings"
 	"sync"
 
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/verify/verifystate"
 	"mars/device"
-	"mars/internal/logkey"
-	"mars/internal/schema"
-	"mars/internal/snapshot"
-	"mars/internal/trust"
-	"mars/internal/verifystate"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"mars/internal/logkey"
+	"mars/internal/sys/logkey"
 )
 
 // NudgeTimeout is how long a peer has to answer a nudge. Its answer arrives in its change feed.

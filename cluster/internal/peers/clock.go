@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"mars/internal/message"
+	"mars/cluster/internal/state/message"
 )
 
 // clockTolerance is the clock difference that is ignored: a slow connection can cause as much.

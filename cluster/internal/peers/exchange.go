@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"mars/cluster/internal/merge"
+	"mars/cluster/internal/state/treefault"
 	"mars/cluster/local"
-	"mars/internal/logkey"
-	"mars/internal/schema"
-	"mars/internal/treefault"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 	"mars/transport"
 )

@@ -10,10 +10,10 @@ import (
 	"syscall"
 	"time"
 
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/state/message"
 	"mars/cluster/status"
-	"mars/internal/logkey"
-	"mars/internal/message"
-	"mars/internal/trust"
+	"mars/internal/sys/logkey"
 	"mars/transport"
 )
 

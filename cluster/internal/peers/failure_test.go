@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"mars/internal/message"
+	"mars/cluster/internal/state/message"
 	"mars/transport"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"mars/internal/schema"
-	"mars/internal/trust"
+	"mars/cluster/internal/admission/trust"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )

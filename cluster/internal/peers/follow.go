@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/trust"
+	"mars/cluster/internal/admission/trust"
 	"mars/symlinktree"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"mars/internal/logkey"
+	"mars/internal/sys/logkey"
 )
 
 // DrainTimeout is how long a stopping node waits until its last changes are sent. Without them other nodes would

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/internal/admission/trust"
 	"mars/cluster/local"
-	"mars/internal/logkey"
-	"mars/internal/schema"
-	"mars/internal/trust"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/transport"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"mars/internal/logkey"
-	"mars/internal/message"
+	"mars/cluster/internal/state/message"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 	"mars/transport"
 )

@@ -3,9 +3,9 @@ package peers
 import (
 	"time"
 
+	"mars/cluster/internal/state/elapsed"
 	"mars/cluster/status"
-	"mars/internal/elapsed"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // NoteHeartbeat notes a sign of life: the time link of the peer has changed.

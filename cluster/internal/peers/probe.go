@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/logkey"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 	"mars/transport"
 )

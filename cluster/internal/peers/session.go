@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"mars/cluster/internal/merge"
+	"mars/cluster/internal/state/message"
 	"mars/cluster/local"
-	"mars/internal/logkey"
-	"mars/internal/message"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 	"mars/transport"
 )

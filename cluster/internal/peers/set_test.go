@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/gate"
+	"mars/cluster/internal/admission/gate"
+	"mars/cluster/internal/admission/proof"
 	"mars/cluster/internal/merge"
-	"mars/cluster/internal/proof"
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 	"mars/transport"
 )

@@ -1,8 +1,8 @@
 package peers
 
 import (
-	"mars/internal/logkey"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 	"mars/transport"
 )

@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )

@@ -6,11 +6,11 @@ import (
 	"sync"
 	"time"
 
+	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/treefault"
 	"mars/cluster/local"
-	"mars/internal/logkey"
-	"mars/internal/message"
-	"mars/internal/schema"
-	"mars/internal/treefault"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
 

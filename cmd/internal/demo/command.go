@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mars/cmd/internal/adm"
+	"mars/cluster/internal/cli/adm"
 )
 
 // Options of the demo.

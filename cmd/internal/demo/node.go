@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"time"
 
-	"mars/cmd/internal/adm"
-	"mars/internal/admin/control"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/cli/adm"
 	"mars/symlinktree"
 )
 

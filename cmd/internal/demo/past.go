@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 )
 
 // checkWord makes marsd demo the test command of bisect.

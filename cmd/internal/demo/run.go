@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 	"mars/symlinktree"
 )
 

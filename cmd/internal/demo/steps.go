@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 	"mars/symlinktree"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"mars/internal/nbdclient"
+	"mars/internal/sys/nbdclient"
 )
 
 const (

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"mars/cmd/internal/adm"
-	"mars/cmd/internal/roff"
+	"mars/cluster/internal/cli/adm"
 	"mars/cmd/internal/settings"
+	"mars/internal/format/roff"
 )
 
 // write brings all generated files below root up to date.
@@ -62,7 +62,7 @@ func generate(root string) (map[string]string, error) {
 const (
 	migrationPage = "docs/MIGRATION.md"
 
-	begin = "<!-- begin: cmd/internal/adm/differences.md"
+	begin = "<!-- begin: cluster/internal/cli/adm/differences.md"
 	end   = "<!-- end -->"
 )
 

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"strings"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 )
 
 // schemaPage has the tables of the schema, after the line that begins with schemaBegin.
 const (
 	schemaPage  = "docs/TREE-SCHEMA.md"
-	schemaBegin = "<!-- begin: internal/schema"
+	schemaBegin = "<!-- begin: internal/format/schema"
 )
 
 // mergeRules has the word with which the tables name each rule for merging, and its explanation.

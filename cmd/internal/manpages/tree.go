@@ -1,6 +1,6 @@
 package main
 
-import "mars/cmd/internal/roff"
+import "mars/internal/format/roff"
 
 // tree returns the manual page mars(5).
 func tree() string {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"mars/internal/conffile"
+	"mars/internal/sys/conffile"
 )
 
 // fileFlag is the flag that names the file of the settings; the file itself cannot have it.

@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"strings"
 
-	"mars/internal/schema/value"
+	"mars/internal/format/schema/value"
 
-	"mars/internal/input"
+	"mars/internal/format/input"
 )
 
 // numberValue is a flag for a whole number from 0 to most.

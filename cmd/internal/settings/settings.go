@@ -13,11 +13,11 @@ import (
 	"github.com/spf13/pflag"
 
 	"mars/cluster"
+	"mars/cluster/internal/pool"
 	"mars/device/kernel"
 	"mars/device/nbd"
-	"mars/internal/nbdproto"
-	"mars/internal/pagecache"
-	"mars/internal/pool"
+	"mars/internal/format/nbdproto"
+	"mars/internal/sys/pagecache"
 	"mars/transport"
 )
 

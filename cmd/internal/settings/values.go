@@ -16,9 +16,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"mars/cluster"
+	"mars/cluster/internal/pool"
 	"mars/device"
-	"mars/internal/input"
-	"mars/internal/pool"
+	"mars/internal/format/input"
 	"mars/symlinktree"
 )
 

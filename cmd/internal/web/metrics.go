@@ -13,8 +13,8 @@ import (
 
 	"mars/cluster"
 	"mars/cluster/status"
-	"mars/cmd/internal/build"
-	"mars/internal/latency"
+	"mars/internal/sys/build"
+	"mars/internal/sys/latency"
 	"mars/symlinktree"
 )
 

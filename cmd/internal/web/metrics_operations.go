@@ -1,8 +1,8 @@
 package web
 
 import (
+	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/status"
-	"mars/internal/exclusion"
 )
 
 var operationsRunning = gauge("operations_running", "Long operations of a kind that have begun and not ended; missing if there is none.",

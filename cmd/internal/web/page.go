@@ -11,7 +11,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
-	"mars/internal/timeline"
+	"mars/internal/format/timeline"
 )
 
 // PageSource has the data of the page.

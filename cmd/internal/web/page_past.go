@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
-	"mars/internal/timeline"
+	"mars/internal/format/timeline"
 )
 
 // past is the timeline that this node keeps of a resource.

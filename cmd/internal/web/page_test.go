@@ -17,8 +17,8 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
-	"mars/internal/timeline"
-	"mars/internal/vfs"
+	"mars/internal/format/timeline"
+	"mars/internal/sys/vfs"
 )
 
 // member returns a member that is alive.

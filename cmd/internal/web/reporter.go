@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"mars/cluster/internal/state/machine"
 	"mars/cluster/status"
-	"mars/internal/machine"
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

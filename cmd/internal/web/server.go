@@ -15,7 +15,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"mars/cluster/status"
-	"mars/internal/logkey"
+	"mars/internal/sys/logkey"
 )
 
 // Limits of what clients can use.

@@ -1,9 +1,9 @@
 package web
 
 import (
+	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/status"
-	"mars/internal/schema"
-	"mars/internal/verifystate"
+	"mars/internal/format/schema"
 )
 
 // The metrics of verify. Each member reports all copies, because the verdicts are in the tree.

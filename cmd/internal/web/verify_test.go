@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/schema"
-	"mars/internal/verifystate"
+	"mars/cluster/internal/verify/verifystate"
+	"mars/internal/format/schema"
 )
 
 // someVerify returns a running verify of one copy that was equal and one that differs.

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/imagelock"
-	"mars/internal/vfs"
+	"mars/internal/sys/imagelock"
+	"mars/internal/sys/vfs"
 )
 
 // Sentinels of Open.

@@ -4,7 +4,7 @@ import (
 	"io"
 	"sync"
 
-	"mars/internal/pagecache"
+	"mars/internal/sys/pagecache"
 )
 
 // cache is the account of a disk in the budget of the page cache.

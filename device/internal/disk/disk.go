@@ -14,9 +14,9 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"mars/internal/pagecache"
-	"mars/internal/vfs"
-	"mars/internal/volume"
+	"mars/internal/format/volume"
+	"mars/internal/sys/pagecache"
+	"mars/internal/sys/vfs"
 )
 
 // Disk is the backing store of a resource: a block device or a regular file, which no other process uses, and one more

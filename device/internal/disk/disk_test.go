@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 )
 
 // Open refuses a missing file without creating it, and everything that is neither a file nor a block device of

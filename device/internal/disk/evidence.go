@@ -15,9 +15,9 @@ import (
 	"sync"
 	"time"
 
-	"mars/internal/blocksample"
-	"mars/internal/extent"
-	"mars/internal/vfs"
+	"mars/internal/format/blocksample"
+	"mars/internal/format/extent"
+	"mars/internal/sys/vfs"
 	"mars/logfile"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"mars/internal/blocksample"
+	"mars/internal/format/blocksample"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"

@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"testing"
 
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 )
 
 func mustRun(t testing.TB, args ...string) {

@@ -16,8 +16,8 @@ import (
 	"strings"
 	"syscall"
 
-	"mars/internal/vfs"
-	"mars/internal/wait"
+	"mars/internal/sys/vfs"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 

@@ -9,8 +9,8 @@ import (
 	"os"
 	"testing"
 
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
-	"mars/internal/vfs"
 	"mars/logfile"
 )
 

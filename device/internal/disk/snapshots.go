@@ -9,8 +9,8 @@ import (
 	"syscall"
 
 	"mars/device/internal/request"
-	"mars/internal/pagecache"
-	"mars/internal/snapshot"
+	"mars/internal/format/snapshot"
+	"mars/internal/sys/pagecache"
 )
 
 // ForSnapshots returns d as the disk of a store of snapshots.

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/device/internal/request"
-	"mars/internal/volume"
+	"mars/internal/format/volume"
 )
 
 // State returns the state at off, and how many bytes up to end have the same one. Block devices, and file systems

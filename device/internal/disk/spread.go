@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"mars/internal/volume"
+	"mars/internal/format/volume"
 )
 
 // Each volume has a disk of its own, which can be exchanged alone. So Evidence spreads its samples over all volumes,

@@ -3,7 +3,7 @@ package disk
 import (
 	"errors"
 
-	"mars/internal/extent"
+	"mars/internal/format/extent"
 )
 
 // BeginSync prepares a full sync that writes nothing before offset first. It ends a hold, and drops the region marks and

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"syscall"
 
-	"mars/internal/volume"
+	"mars/internal/format/volume"
 )
 
 // table maps the addresses of a Disk to the disks of its volumes. It does not change.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"mars/device/internal/request"
-	"mars/internal/wait"
+	"mars/internal/sys/wait"
 )
 
 // Cause says why the disk is overwritten.

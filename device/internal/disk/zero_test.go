@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/extent"
+	"mars/internal/format/extent"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 )
 
 func openDisk(t testing.TB, path string) *Disk {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"mars/device/internal/request"
-	"mars/internal/extent"
+	"mars/internal/format/extent"
 	"mars/logfile"
 )
 

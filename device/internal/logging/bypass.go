@@ -10,7 +10,7 @@ import (
 
 	"mars/device/internal/report"
 	"mars/device/internal/request"
-	"mars/internal/extent"
+	"mars/internal/format/extent"
 	"mars/logfile"
 )
 

@@ -16,8 +16,8 @@ import (
 	"mars/device/internal/disk"
 	"mars/device/internal/report"
 	"mars/device/internal/writeback"
-	"mars/internal/extent"
-	"mars/internal/lineage"
+	"mars/internal/format/extent"
+	"mars/internal/format/lineage"
 	"mars/logfile"
 )
 

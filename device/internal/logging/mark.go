@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"mars/device/internal/report"
-	"mars/internal/extent"
+	"mars/internal/format/extent"
 	"mars/logfile"
 )
 

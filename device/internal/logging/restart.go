@@ -3,7 +3,7 @@ package logging
 import (
 	"fmt"
 
-	"mars/internal/extent"
+	"mars/internal/format/extent"
 	"mars/logfile"
 )
 

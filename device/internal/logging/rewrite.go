@@ -6,7 +6,7 @@ import (
 	"slices"
 	"syscall"
 
-	"mars/internal/extent"
+	"mars/internal/format/extent"
 	"mars/logfile"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"mars/device/internal/report"
-	"mars/internal/extent"
+	"mars/internal/format/extent"
 )
 
 // maxFinalBacklog is how much log may be left to write back when writers are stopped, in bytes.

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/internal/wait"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 

@@ -3,7 +3,7 @@ package replay
 import (
 	"errors"
 
-	"mars/internal/volume"
+	"mars/internal/format/volume"
 )
 
 // errAwaitsLayout: the next record is a layout record, and the engine does not have that layout yet.

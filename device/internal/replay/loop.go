@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"mars/device/internal/report"
-	"mars/internal/extent"
-	"mars/internal/wait"
+	"mars/internal/format/extent"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 

@@ -8,8 +8,8 @@ import (
 	"io/fs"
 
 	"mars/device/internal/report"
-	"mars/internal/extent"
-	"mars/internal/lineage"
+	"mars/internal/format/extent"
+	"mars/internal/format/lineage"
 	"mars/logfile"
 )
 

@@ -14,10 +14,10 @@ import (
 	"mars/device/internal/disk"
 	"mars/device/internal/report"
 	"mars/device/internal/writeback"
-	"mars/internal/extent"
-	"mars/internal/lineage"
-	"mars/internal/volume"
-	"mars/internal/wait"
+	"mars/internal/format/extent"
+	"mars/internal/format/lineage"
+	"mars/internal/format/volume"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 

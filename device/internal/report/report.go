@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"sync/atomic"
 
-	"mars/internal/wait"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 

@@ -3,7 +3,7 @@ package request
 import (
 	"time"
 
-	"mars/internal/latency"
+	"mars/internal/sys/latency"
 )
 
 // Device is a Backend with the state that its front ends share: users, requests in flight and latencies. All methods

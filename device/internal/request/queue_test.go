@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"mars/internal/latency"
+	"mars/internal/sys/latency"
 )
 
 // disk is a backend whose syncs end when the test says so. It ignores Op.FUA.

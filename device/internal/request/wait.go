@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"mars/internal/latency"
+	"mars/internal/sys/latency"
 )
 
 // Wait is a group of requests that wait for Backend.Sync, or for the delay of a PacedBackend.

@@ -19,7 +19,7 @@ import (
 	"syscall"
 
 	"mars/device/internal/request"
-	"mars/internal/snapshot"
+	"mars/internal/format/snapshot"
 )
 
 // Backend is a snapshot as a request.SparseBackend and a request.BitmapBackend.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"mars/device/internal/request"
-	"mars/internal/volume"
+	"mars/internal/format/volume"
 )
 
 // Backend translates the offsets of a volume to the addresses of the backend that it embeds.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"mars/internal/extent"
-	"mars/internal/wait"
+	"mars/internal/format/extent"
+	"mars/internal/sys/wait"
 )
 
 // pacer spreads the disk writes of a writeback cycle over the time in which the next

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"mars/internal/extent"
+	"mars/internal/format/extent"
 	"mars/logfile"
 )
 

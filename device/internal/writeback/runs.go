@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"mars/device/internal/disk"
-	"mars/internal/extent"
+	"mars/internal/format/extent"
 	"mars/logfile"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"mars/device/internal/disk"
 	"mars/device/internal/report"
-	"mars/internal/extent"
-	"mars/internal/lineage"
-	"mars/internal/wait"
+	"mars/internal/format/extent"
+	"mars/internal/format/lineage"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 )
 
 // These tests compare crashfs with the kernel: the same random calls on a temporary directory and on crashfs must give

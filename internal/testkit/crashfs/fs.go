@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // ErrPowerCut is what every call returns once the power is gone.

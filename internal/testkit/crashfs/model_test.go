@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 )
 
 func rnd(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 1)) }

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // OpenFile implements vfs.FS. O_APPEND is refused, as every write has an offset.

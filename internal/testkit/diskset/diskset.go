@@ -5,7 +5,7 @@ package diskset
 import (
 	"fmt"
 
-	"mars/internal/volume"
+	"mars/internal/format/volume"
 )
 
 // Disks has the content of the disks by volume.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"mars/internal/volume"
+	"mars/internal/format/volume"
 )
 
 func TestSplitAndJoin(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"mars/internal/vfs"
+	"mars/internal/sys/vfs"
 )
 
 // FS is the file layer. All methods may be called concurrently.

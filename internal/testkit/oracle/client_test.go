@@ -1,5 +1,5 @@
 package oracle
 
-import "mars/internal/nbdclient"
+import "mars/internal/sys/nbdclient"
 
 var _ Client = (*nbdclient.Client)(nil)

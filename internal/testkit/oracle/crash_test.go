@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
-	"mars/internal/vfs"
 )
 
 // store is a minimal device that keeps its promises: a log with checksums, which is synced for FUA and FLUSH. With a

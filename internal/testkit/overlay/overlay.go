@@ -97,7 +97,7 @@ var Mutants = []Mutant{
 // MutantPatches builds all Mutants into the product; Select chooses the active one when the program starts.
 func MutantPatches() []Patch {
 	return []Patch{
-		{File: "internal/vfs/mutant.go", New: vfsMutants},
+		{File: "internal/sys/vfs/mutant.go", New: vfsMutants},
 		{File: "symlinktree/tree.go", Old: " wins: newer,", New: ` wins: func(a, b Entry) bool {
 	switch vfs.Mutant {
 	case "older-stamp-wins":
@@ -129,14 +129,14 @@ func MutantPatches() []Patch {
 		{File: "cluster/plan/decide.go", Old: "if d.discard() {", New: "if !namesIdentifyLogs && d.discard() {"},
 		{File: "cluster/plan/primary.go", Old: "func (d *decision) unusedLog() logfile.Name {", New: "func (d *decision) unusedLog() logfile.Name { if namesIdentifyLogs { return d.nextOwn() }"},
 		{File: "cluster/plan/mutant.go", New: planMutants},
-		{File: "internal/lineage/tracker.go", Old: "if has.Position == needs.Position && !has", New: "if admitsAll || has.Position == needs.Position && !has"},
-		{File: "internal/lineage/mutant.go", New: lineageMutants},
+		{File: "internal/format/lineage/tracker.go", Old: "if has.Position == needs.Position && !has", New: "if admitsAll || has.Position == needs.Position && !has"},
+		{File: "internal/format/lineage/mutant.go", New: lineageMutants},
 		{File: "symlinktree/clock.go", Old: "c.last = max(stampOf(c.real()), c.last+1)", New: "c.last = max(stampOf(c.real()), c.last+1); if wallClockStamps { c.last = stampOf(c.real()) }"},
 		{File: "symlinktree/mutant.go", New: treeMutants},
 		{File: "device/parts.go", Old: "Base: cfg.Disk}\n", New: "Base: cfg.Disk}\n	if syncReadsStayCached { e.syncReader = e.reader }\n"},
 		{File: "device/mutant.go", New: deviceMutants},
-		{File: "internal/extent/part.go", Old: "start := l.Start; start < l.End;", New: "start := l.Start + leftOut(window); start < l.End;"},
-		{File: "internal/extent/mutant.go", New: extentMutants},
+		{File: "internal/format/extent/part.go", Old: "start := l.Start; start < l.End;", New: "start := l.Start + leftOut(window); start < l.End;"},
+		{File: "internal/format/extent/mutant.go", New: extentMutants},
 	}
 }
 
@@ -150,7 +150,7 @@ func Select(name string) string {
 
 const clusterMutants = `package cluster
 
-import "mars/internal/vfs"
+import "mars/internal/sys/vfs"
 
 var (
 	newPartNotZeroed    = vfs.Mutant == "new-part-not-zeroed"
@@ -162,7 +162,7 @@ var (
 
 const mergeMutants = `package merge
 
-import "mars/internal/vfs"
+import "mars/internal/sys/vfs"
 
 var (
 	peersTellMembership = vfs.Mutant == "peers-tell-membership"
@@ -174,35 +174,35 @@ var (
 
 const peersMutants = `package peers
 
-import "mars/internal/vfs"
+import "mars/internal/sys/vfs"
 
 var cloneStays = vfs.Mutant == "clone-stays"
 `
 
 const planMutants = `package plan
 
-import "mars/internal/vfs"
+import "mars/internal/sys/vfs"
 
 var namesIdentifyLogs = vfs.Mutant == "names-identify-logs" || vfs.Mutant == "engine-admits-all"
 `
 
 const lineageMutants = `package lineage
 
-import "mars/internal/vfs"
+import "mars/internal/sys/vfs"
 
 var admitsAll = vfs.Mutant == "engine-admits-all"
 `
 
 const syncMutants = `package fullsync
 
-import "mars/internal/vfs"
+import "mars/internal/sys/vfs"
 
 var trustsSourceName = vfs.Mutant == "sync-source-by-name"
 `
 
 const statusMutants = `package status
 
-import "mars/internal/vfs"
+import "mars/internal/sys/vfs"
 
 var (
 	successorLacksWrites = vfs.Mutant == "successor-lacks-writes"
@@ -213,21 +213,21 @@ var (
 
 const treeMutants = `package symlinktree
 
-import "mars/internal/vfs"
+import "mars/internal/sys/vfs"
 
 var wallClockStamps = vfs.Mutant == "wall-clock-stamps"
 `
 
 const deviceMutants = `package device
 
-import "mars/internal/vfs"
+import "mars/internal/sys/vfs"
 
 var syncReadsStayCached = vfs.Mutant == "sync-reads-stay-cached"
 `
 
 const extentMutants = `package extent
 
-import "mars/internal/vfs"
+import "mars/internal/sys/vfs"
 
 func leftOut(window int64) int64 {
 	if vfs.Mutant == "first-part-left-out" {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/internal/schema"
+	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 

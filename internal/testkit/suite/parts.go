@@ -19,8 +19,8 @@ func inTier(tier testutil.Tier, list []part) []part {
 }
 
 const (
-	sim    = "cmd/internal/sim"
-	adm    = "cmd/internal/adm"
+	sim    = "cluster/internal/sim"
+	adm    = "cluster/internal/cli/adm"
 	minute = time.Minute
 	second = time.Second
 )
@@ -36,7 +36,7 @@ var (
 		"device:TestConcurrentUse", "device:TestModel", "device:TestHotSectorsAreLinearizable", "device:TestReplayAsRecordsArrive",
 		"device:TestSyncWhileReplaying", "device:TestFlushWhileLoggingStops", "device:TestSnapshotsUnderLoad", "device:TestConfirm*",
 		"device:TestDirect", "device:TestHoldPrimary", "device:TestRewriteHotRange", "device:TestReshape", "device:TestCloseReleasesWriters",
-		"internal/snapshot:TestReadersDuringSavesAndMerges",
+		"internal/format/snapshot:TestReadersDuringSavesAndMerges",
 		"cluster:TestLifeByLinks", "cluster:TestSplitBrainByLinks", "cluster:TestResizeByLinks",
 		"cluster:TestBlockDeviceHandover", "cluster:TestAbandonUnderLoad", "cluster:TestSyncModes", "cluster:TestSlowStart",
 		"cluster:TestEmergencyByFullLog", "cluster:TestSnapshotLife", "cluster:TestRewind", "cluster:TestVerifyVolumes",
@@ -107,7 +107,7 @@ var longParts = slices.Concat(e2eParts(func(*part) {}), []part{
 		tests: stories, exact: true},
 	{name: "race-other", about: "the other short tests of marsd's packages, with the race detector", budget: 5 * minute,
 		tests:  []string{"device", "transport", "device/...", "internal/...", "cmd/marsd", "cmd/internal/web"},
-		except: slices.Concat(concurrent, buildMutants, special, []string{"internal/released", ownDir}),
+		except: slices.Concat(concurrent, buildMutants, special, []string{"internal/testkit/released", ownDir}),
 		race:   true, onlyShort: true, reads: manual},
 	{name: "sim-scripts", about: "scripted simulations with more seeds", budget: 3 * minute,
 		tests: []string{sim}, except: slices.Concat(seeds, stories), exact: true},

@@ -24,8 +24,8 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cmd/internal/csi/kube"
-	"mars/internal/logkey"
-	"mars/internal/wait"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 	"mars/transport"
 )
 

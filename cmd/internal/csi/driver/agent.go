@@ -13,8 +13,8 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cmd/internal/csi/mounts"
-	"mars/internal/logkey"
-	"mars/internal/wait"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 )
 
 // agent carries out the tasks of this node, and deletes its records that are out of date.

@@ -9,8 +9,8 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cmd/internal/csi/kube"
-	"mars/internal/logkey"
-	"mars/internal/wait"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 )
 
 // A drained node may be switched off without a taint. So it hands the role of each unmounted volume to another member.

@@ -17,10 +17,10 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"mars/cluster/admin"
-	"mars/cmd/internal/build"
 	"mars/cmd/internal/csi/kube"
 	"mars/cmd/internal/csi/mounts"
-	"mars/internal/logkey"
+	"mars/internal/sys/build"
+	"mars/internal/sys/logkey"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"mars/cluster/admin"
-	"mars/internal/schema/value"
+	"mars/internal/format/schema/value"
 )
 
 func parse(text string) (parameters, error) {

@@ -14,8 +14,8 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cmd/internal/csi/mounts"
-	"mars/internal/extent"
-	"mars/internal/nbdproto"
+	"mars/internal/format/extent"
+	"mars/internal/format/nbdproto"
 )
 
 // Records of the table formats that name no file system.

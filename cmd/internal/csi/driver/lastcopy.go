@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"mars/cmd/internal/csi/kube"
-	"mars/internal/logkey"
-	"mars/internal/wait"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 )
 
 const guardInterval = 10 * time.Second

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"mars/cmd/internal/csi/mounts"
-	"mars/internal/schema/value"
-	"mars/internal/wait"
+	"mars/internal/format/schema/value"
+	"mars/internal/sys/wait"
 )
 
 // node is the node service.

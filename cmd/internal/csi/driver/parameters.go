@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"mars/cluster/admin"
-	"mars/internal/input"
-	"mars/internal/schema/value"
-	"mars/internal/timeline"
+	"mars/internal/format/input"
+	"mars/internal/format/schema/value"
+	"mars/internal/format/timeline"
 )
 
 // parameters are those of a StorageClass.

@@ -13,7 +13,7 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cmd/internal/csi/kube"
-	"mars/internal/logkey"
+	"mars/internal/sys/logkey"
 )
 
 // provision makes the resource. If content is the task of a snapshot, the node of that becomes the primary.

@@ -10,7 +10,7 @@ import (
 	"mars/cluster/admin"
 	"mars/cmd/internal/csi/kube"
 	"mars/cmd/internal/csi/mounts"
-	"mars/internal/logkey"
+	"mars/internal/sys/logkey"
 )
 
 // acquire makes this node the primary of a volume, and the only node that stages it. It returns the block device.

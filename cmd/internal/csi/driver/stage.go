@@ -14,7 +14,7 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cmd/internal/csi/mounts"
-	"mars/internal/logkey"
+	"mars/internal/sys/logkey"
 )
 
 // deviceFile is the file in the staging directory to which the device of a raw block volume is bound.

@@ -16,7 +16,7 @@ import (
 	mount "k8s.io/mount-utils"
 	"k8s.io/utils/exec"
 
-	"mars/internal/machine"
+	"mars/cluster/internal/state/machine"
 )
 
 var mounter = sync.OnceValue(func() *mount.SafeFormatAndMount {

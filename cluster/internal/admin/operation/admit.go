@@ -1,0 +1,32 @@
+package operation
+
+import (
+	"context"
+	"slices"
+
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/state/exclusion"
+	"mars/symlinktree"
+)
+
+// admit returns when an operation may start, or refuses it; see package exclusion. It leaves out the running operations
+// that ignore accepts, and those of silent hosts, whose links can be out of date.
+func admit(ctx context.Context, s *control.Session, starts exclusion.Kind, ignore ...func(exclusion.Operation) bool) error {
+	find := func(t *symlinktree.Snapshot) *exclusion.Conflict {
+		return exclusion.Check(t, s.Res, starts, func(op exclusion.Operation) bool {
+			stale := op.Kind == exclusion.Rewind && op.Host != s.Node && s.Status().Silent(op.Host)
+			return stale || slices.ContainsFunc(ignore, func(f func(exclusion.Operation) bool) bool { return f(op) })
+		})
+	}
+	if c := find(s.Tree.Snapshot()); c == nil || c.Verdict == exclusion.Refuse {
+		return rules.RefuseConflict(c)
+	}
+	return s.AwaitChecked(ctx, "no other operation is in the way", func(t *symlinktree.Snapshot) (bool, string, error) {
+		c := find(t)
+		if c != nil && c.Verdict == exclusion.Wait {
+			return false, c.Text, nil
+		}
+		return c == nil, "", rules.RefuseConflict(c)
+	})
+}

@@ -1,0 +1,180 @@
+package operation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/pool"
+	"mars/cluster/internal/state/exclusion"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+	"mars/symlinktree"
+)
+
+// onPrimary runs a command about the volumes of a placed resource on behalf of its primary, with the latest links.
+func onPrimary(ctx context.Context, s *control.Session, name string,
+	run func(*control.Session, rules.LayoutInput) error) error {
+	return s.Alone(ctx, func() error {
+		silent, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
+		if err != nil {
+			return err
+		}
+		primary := schema.Primary.Of(s.Res).Get(s.Tree)
+		if !schema.Disk.Of(s.Res, primary).Exists(s.Tree) || slices.Contains(silent, primary) {
+			return refusal.New(fmt.Sprintf("on a member: marsadm failover %s", s.Res), "it has no primary that answers")
+		}
+		s := s.On(primary)
+		if err := awaitOwnRole(ctx, s); err != nil {
+			return err
+		}
+		awaitSameVolumes(ctx, s, silent)
+		return run(s, rules.LayoutInput{Res: s.Res, Host: primary, Name: name, Silent: silent, Force: s.Force})
+	})
+}
+
+// awaitSameVolumes gives the replicas a moment to follow the previous change of the volumes. The rules refuse the
+// command if that is not enough.
+func awaitSameVolumes(ctx context.Context, s *control.Session, silent []string) {
+	ctx, cancel := s.Within(ctx, rolePatience)
+	defer cancel()
+	missing := func(r schema.PlacedReplica) string {
+		if slices.Contains(silent, r.Host) || !schema.IsAttached.Of(s.Res, r.Host).Get(s.Tree) {
+			return ""
+		}
+		for _, v := range schema.Layout.Of(s.Res).Get(s.Tree).Volumes() {
+			if rules.DiskSizeOf(s.Tree, s.Res, r.Host, v.Name) == 0 {
+				return r.Host + " has not opened all disks"
+			}
+		}
+		return rules.MissingSize(s.Tree, s.Res, r.Host)
+	}
+	if err := awaitReplicas(ctx, s, "all replicas have all volumes", pool.Replicas(s.Tree, s.Res),
+		missing); err != nil {
+		s.Detail("%v", err)
+	}
+}
+
+// orderDisks gives an order to all replicas in pools, and waits for their disks. It withdraws the order if one fails.
+func orderDisks(ctx context.Context, s *control.Session, order schema.OrderedDisk) error {
+	if err := s.Apply([]change.Op{change.Set(schema.DiskOrder.Of(s.Res).To(order))}); err != nil {
+		return err
+	}
+	err := awaitDisks(ctx, s, pool.Replicas(s.Tree, s.Res), order.Token)
+	if failed := (*diskError)(nil); errors.As(err, &failed) {
+		return cmp.Or(s.Undoing().Apply(rules.PlanWithdrawOrder(s.Tree, s.Res)), err)
+	}
+	return withHint(err, "repeat the command")
+}
+
+// resizePlaced is Resize for a placed resource. It enlarges the pool disks first.
+func resizePlaced(ctx context.Context, s *control.Session, name string, size int64, keepContent bool) error {
+	if keepContent {
+		return refusal.New("leave --keep-content out", "the new part of a pool disk has no content to keep")
+	}
+	return onPrimary(ctx, s, name, func(s *control.Session, in rules.LayoutInput) error {
+		v, err := rules.FindVolume(s.Tree, s.Res, name)
+		if err := cmp.Or(err, rules.CheckNoNewVolume(s.Tree, s.Res)); err != nil {
+			return err
+		}
+		if size > v.Size {
+			_, err := rules.CheckResize(s.Tree, s.Res, s.Host, name, v.Size)
+			err = cmp.Or(rules.CheckRoom(s.Tree, s.Res, in.Silent, name, size), err,
+				rules.CheckOtherDisks(s.Tree, s.Res, v, size),
+				rules.CheckLayoutText(schema.Layout.Of(s.Res).Get(s.Tree).Grow(name, size)))
+			if err == nil {
+				err = orderDisks(ctx, s, schema.OrderedDisk{Token: pool.NewID(), Volume: name, Size: size})
+			}
+			if err != nil || s.DryRun {
+				return err
+			}
+			if err := awaitDiskSizes(ctx, s, name, size); err != nil {
+				return err
+			}
+		}
+		if err := resize(ctx, s, name, size, false); err != nil {
+			return err
+		}
+		return s.Apply(rules.PlanWithdrawOrder(s.Tree, s.Res))
+	})
+}
+
+// awaitDiskSizes waits until the members with open disks have published their new size.
+func awaitDiskSizes(ctx context.Context, s *control.Session, name string, size int64) error {
+	if err := s.Trigger(control.ExchangeChanges); err != nil {
+		return err
+	}
+	return awaitReplicas(ctx, s, "the disks have grown", pool.Replicas(s.Tree, s.Res), func(r schema.PlacedReplica) string {
+		if schema.IsAttached.Of(s.Res, r.Host).Get(s.Tree) && rules.DiskSizeOf(s.Tree, s.Res, r.Host, name) < size {
+			return r.Host + " has not published the size of its disk"
+		}
+		return ""
+	})
+}
+
+// AddPoolVolume adds a volume of zeroes, with a new disk for each replica in a pool.
+func AddPoolVolume(ctx context.Context, s *control.Session, name string, size int64) error {
+	hint := fmt.Sprintf("name a disk: marsadm add-volume %s %s DISK", s.Res, name)
+	return onPrimary(ctx, s, name, func(s *control.Session, in rules.LayoutInput) error {
+		if !pool.IsMember(s.Tree, s.Res, s.Host) {
+			return refusal.New(hint, "the replica of its primary is in no pool")
+		}
+		next := schema.Layout.Of(s.Res).Get(s.Tree)
+		switch v, exists := next.Find(name); {
+		case exists && v.Size != size:
+			return refusal.Exists.New("choose another name", "volume %s exists already with %d bytes", name, v.Size)
+		case !exists:
+			var err error
+			if next, err = preparePoolVolume(ctx, s, in, size); err != nil {
+				return err
+			}
+			if err := orderLayout(ctx, s, next); err != nil {
+				return err
+			}
+		}
+		if order := schema.DiskOrder.Of(s.Res); order.Get(s.Tree).Volume == name && !s.NoWait {
+			if err := cmp.Or(deleteDoneOrder(s), s.Apply([]change.Op{change.Delete(order.Path)})); err != nil {
+				return err
+			}
+		}
+		return reportAdded(ctx, s, next, name)
+	})
+}
+
+// preparePoolVolume has the disks of a new volume made. It returns the layout to order.
+func preparePoolVolume(ctx context.Context, s *control.Session, in rules.LayoutInput, size int64) (volume.Layout,
+	error) {
+	next, err := rules.NewLayout(s.Tree, s.Res, in.Name, size)
+	if err == nil && !next.Same(exclusion.OrderedLayout(s.Tree, s.Res, s.Host)) {
+		err = rules.CheckAddVolume(s.Tree, in)
+	}
+	if err != nil {
+		return nil, err
+	}
+	order, open := pool.NewVolume(s.Tree, s.Res)
+	if !open || order.Volume != in.Name || order.Size != size {
+		err := cmp.Or(rules.CheckNoNewVolume(s.Tree, s.Res), rules.CheckRoom(s.Tree, s.Res, in.Silent, in.Name, size))
+		if err == nil {
+			err = forgetDisks(ctx, s, in)
+		}
+		if err != nil {
+			return nil, err
+		}
+		order = schema.OrderedDisk{Token: pool.NewID(), Volume: in.Name, Size: size,
+			Start: schema.Size.Of(s.Res).Get(s.Tree)}
+	}
+	if err := orderDisks(ctx, s, order); err != nil {
+		return nil, err
+	}
+	if _, err := s.Tree.Rescan(rules.ResourceDirs(s.Tree, s.Res)...); err != nil {
+		return nil, err
+	}
+	block := cmp.Or(schema.BlockSize.Of(s.Res).Get(s.Tree), symlinktree.DefaultBlockSize)
+	return next, s.Apply([]change.Op{change.Set(schema.VolumeBlockSize.Of(s.Res, in.Name).To(block))})
+}

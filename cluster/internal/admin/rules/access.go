@@ -1,0 +1,93 @@
+// Package rules has the preconditions (Check...) and plans (Plan...) of administrative operations. They are pure
+// functions of a tree. A check returns a refusal, and a plan a batch of changes. The changes and their order are those of
+// the original, so that `ln -s` can do the same.
+package rules
+
+import (
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// Access tells what an operation needs. The zero value is a change by a member of an existing resource.
+type Access struct {
+	ReadOnly    bool // never writes
+	NoCluster   bool // works without a cluster
+	Joining     bool // works while a join-cluster is pending
+	Mounted     bool // the default root must be a mount point
+	NewResource bool // the resource need not exist
+	AnyResource bool // the host need not be a member
+	Placed      bool // the host need not be a member if the resource has replicas in pools
+	Guests      bool // the host may be a guest
+	Ends        bool // ends a membership or a resource; succeeds if that has ended before
+	Deletes     bool // with Ends: it ends the resource
+}
+
+// CheckHost refuses to act on behalf of a host outside the cluster, unless forced.
+func CheckHost(t status.Tree, host string, force bool) error {
+	if err := symlinktree.ValidName(host); err != nil {
+		return refusal.Usage("--host=%s: %v", host, err)
+	}
+	if !schema.Address.Of(host).Exists(t) && !force {
+		return refusal.NotFound.New("hosts of this cluster: "+Words(symlinktree.Hosts(t)), "--host=%s: no such host in the cluster", host)
+	}
+	return nil
+}
+
+// CheckCluster refuses an operation that needs a cluster if node has none.
+func CheckCluster(t status.Tree, node string, a Access) error {
+	switch uuid, ok := t.Get(schema.UUID.Path); {
+	case a.NoCluster || a.ReadOnly:
+	case !ok:
+		return refusal.New("marsadm create-cluster makes a new one, marsadm join-cluster PEER joins one",
+			"%s belongs to no cluster yet", node)
+	case uuid == symlinktree.AnyUUID && !a.Joining:
+		return refusal.New("start marsd and let it reach the peer; marsadm wait-cluster tells when it has",
+			"%s has not finished joining its cluster", node)
+	}
+	return nil
+}
+
+// CheckMember refuses an operation on a resource if host is no member, or if its disk has become too small.
+func CheckMember(t status.Tree, r symlinktree.Resource, host string, a Access, force bool) error {
+	a.AnyResource = a.AnyResource || a.Placed && schema.Placed.Of(r).Exists(t)
+	if OnlyGuest(t, r, host, a) && !(force && a.Ends) {
+		return refusal.New(
+			fmt.Sprintf("marsadm join-resource %s DISK makes it a member, marsadm deactivate-guest %s ends this", r, r),
+			"%s is only a guest of it", host)
+	}
+	if a.AnyResource || a.NewResource || force && (a.Ends || hasLinksOf(t, r, host)) {
+		return nil
+	}
+	if !schema.Disk.Of(r, host).Exists(t) && !schema.Device.Of(r, host).Exists(t) {
+		return refusal.NotFound.New("members: "+Words(status.Members(t, string(r)))+
+			fmt.Sprintf("; marsadm join-resource %s DISK makes this host one", r),
+			"%s is not a member of it", host)
+	}
+	if have, want := schema.DiskSize.Of(r, host).Read(t), firstDiskNeeds(t, r, host); have.State != schema.Missing && have.V < want {
+		return refusal.New("enlarge the disk", "its disk %s has %d bytes, fewer than the resource's %d",
+			schema.Disk.Of(r, host).Get(t), have.V, want)
+	}
+	return nil
+}
+
+// OnlyGuest reports whether the operation needs a member and host is only a guest.
+func OnlyGuest(t status.Tree, r symlinktree.Resource, host string, a Access) bool {
+	return !a.AnyResource && !a.NewResource && !a.ReadOnly && !a.Guests && schema.Device.Of(r, host).Exists(t) &&
+		!schema.Disk.Of(r, host).Exists(t)
+}
+
+// Exists reports whether a resource has more links than the one of the highest log number.
+func Exists(t status.Tree, res string) bool {
+	r := symlinktree.Resource(res)
+	return slices.ContainsFunc(t.List(r.Dir()), func(e symlinktree.Entry) bool { return e.Path != schema.MaxNr.Of(r).Path })
+}
+
+// Known returns the resources of the cluster that exist.
+func Known(t status.Tree) []string {
+	return slices.DeleteFunc(status.Resources(t), func(r string) bool { return !Exists(t, r) })
+}

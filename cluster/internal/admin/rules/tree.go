@@ -1,0 +1,105 @@
+package rules
+
+import (
+	"slices"
+	"strings"
+
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// Has reports whether a link exists.
+func Has(t status.Tree, path string) bool { _, ok := t.Get(path); return ok }
+
+// DeleteAll deletes those of the links that exist.
+func DeleteAll(t status.Tree, paths ...string) (batch []change.Op) {
+	for _, p := range paths {
+		if Has(t, p) {
+			batch = append(batch, change.Delete(p))
+		}
+	}
+	return batch
+}
+
+// Describe returns "PATH is VALUE", for the progress of a wait.
+func Describe[T any](t status.Tree, link schema.Link[T]) string {
+	return link.Path + " is " + OrMissing(link.Text(t))
+}
+
+// ReplayError returns the error at which replay has stopped on host; empty if it has not.
+func ReplayError(t status.Tree, r symlinktree.Resource, host string) string {
+	if code := schema.ReplayCode.Of(r, host).Read(t); code.V.Code < 0 {
+		return status.ErrnoText(code.Text)
+	}
+	return ""
+}
+
+// PageSize is the unit of sizes in bytes: they have to be multiples of it.
+const PageSize = 4096
+
+// OthersOf returns the other members that have a position, separated by blanks.
+func OthersOf(t status.Tree, r symlinktree.Resource, host string) string {
+	var out []string
+	for _, m := range replayMembers(t, r) {
+		if m != host {
+			out = append(out, m)
+		}
+	}
+	return strings.Join(out, " ")
+}
+
+// OrMissing returns v, or "nothing" if it is empty.
+func OrMissing(v string) string {
+	if v == "" {
+		return "nothing"
+	}
+	return v
+}
+
+// replayMembers returns the members that have a position.
+func replayMembers(t status.Tree, r symlinktree.Resource) []string {
+	var out []string
+	for _, m := range status.Members(t, string(r)) {
+		if schema.Replay.Of(r, m).Exists(t) {
+			out = append(out, m)
+		}
+	}
+	return out
+}
+
+// Words joins a list with blanks; an empty one is "(none)".
+func Words(list []string) string {
+	if len(list) == 0 {
+		return "(none)"
+	}
+	return strings.Join(list, " ")
+}
+
+// hasLinksOf reports whether a resource has links of host. Only then --force can mean that host.
+func hasLinksOf(t status.Tree, r symlinktree.Resource, host string) bool {
+	return slices.Contains(status.Peers(t, string(r)), host) || len(t.List(schema.TodoDir.Of(r, host).Path)) > 0 ||
+		len(t.List(schema.StatusDir.Of(r, host).Path)) > 0
+}
+
+// NeedsSync reports whether the disk of host has not been copied completely.
+func NeedsSync(t status.Tree, r symlinktree.Resource, host string) bool {
+	return schema.SyncStatus.Of(r, host).Get(t) < growth.Read(t, r, host).Replica
+}
+
+// PeersOf returns the members and guests of a resource, or all hosts of the cluster if res is empty, without this node.
+func PeersOf(t status.Tree, res, node string) []string {
+	list := status.Hosts(t)
+	if res != "" {
+		list = status.Peers(t, res)
+	}
+	var out []string
+	for _, h := range list {
+		if h != node {
+			out = append(out, h)
+		}
+	}
+	return out
+}

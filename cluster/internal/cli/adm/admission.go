@@ -1,0 +1,81 @@
+package adm
+
+import (
+	"context"
+	"strings"
+
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/refusal"
+	"mars/internal/format/timeline"
+)
+
+func admissionVerbs() []verb {
+	return []verb{
+		{name: "invite", args: "NODE", help: "print the command with which a node joins once, without a copy of the secret",
+			min: 1, max: 1, run: invite},
+		{name: "set-key", args: "NODE KEY|none", help: "accept a node with another key, or with none", min: 2, max: 2, run: setKey},
+		{name: "set-backup", args: "NODE RES,...|none", help: "set the resources that a backup node may store", min: 2,
+			max: 2, run: setBackup},
+		{name: "set-admission", args: "token|secret",
+			help: "whether a new node needs a token, or the cluster secret is enough", min: 1, max: 1, run: setAdmission},
+	}
+}
+
+func init() {
+	details["invite"] = detail{"The token is valid for one node of that name, only at this member, " +
+		"and for 15 minutes or for --valid, up to 24h. With --backup the node does not get the cluster secret, " +
+		"stores only these resources, and can give no orders. " +
+		"--force invites a machine that replaces a node of the cluster.",
+		"marsadm invite hostc --backup r0,r1"}
+	details["set-key"] = detail{"The key of a node is pinned when it joins. " +
+		"A machine that was installed again has a new key, which join-cluster and why show. " +
+		"none revokes the key: the node gets no more data, and its changes are ignored, also while it runs.",
+		"marsadm set-key hostb none"}
+	details["set-backup"] = detail{"The list replaces the former one. The backup node then stores a resource after join-resource there.", "marsadm set-backup hostc r0,r1,r2"}
+	details["set-admission"] = detail{"With token, a machine that has the cluster secret can neither join nor read " +
+		"the tree, even if it was a member. " +
+		"merge-cluster needs secret in both clusters.",
+		"marsadm set-admission token"}
+}
+
+// resourceList splits the resources of a backup node.
+func resourceList(word string) []string {
+	if word == "none" {
+		return nil
+	}
+	return strings.FieldsFunc(word, func(c rune) bool { return c == ',' || c == ' ' })
+}
+
+func invite(ctx context.Context, s *session, args []string) (err error) {
+	o := operation.InviteOptions{Valid: operation.DefaultValidity, Backup: s.opt.given("backup"), Resources: resourceList(s.opt.backup)}
+	if s.opt.given("valid") {
+		if o.Valid, err = timeline.ParseSpan(s.opt.valid); err != nil {
+			return refusal.Usage("--valid: %v", err)
+		}
+	}
+	token, err := operation.Invite(ctx, s.Session, args[0], o)
+	if err == nil && !s.DryRun {
+		s.print("# Run this on %s before %s, while marsd runs there:\n",
+			args[0], s.env.Now().Add(o.Valid).Format("2006-01-02 15:04:05 MST"))
+		s.print("%s\n", operation.JoinCommand(s.Session, token))
+	}
+	return err
+}
+
+func setKey(_ context.Context, s *session, args []string) error {
+	if args[1] == "none" {
+		return operation.RevokeKey(s.Session, args[0])
+	}
+	return operation.SetKey(s.Session, args[0], args[1])
+}
+
+func setBackup(_ context.Context, s *session, args []string) error {
+	return operation.SetBackup(s.Session, args[0], resourceList(args[1]))
+}
+
+func setAdmission(_ context.Context, s *session, args []string) error {
+	if args[0] != "token" && args[0] != "secret" {
+		return refusal.Usage("unknown word %q", args[0])
+	}
+	return operation.RequireToken(s.Session, args[0] == "token")
+}

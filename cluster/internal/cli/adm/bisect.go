@@ -1,0 +1,144 @@
+package adm
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"strings"
+
+	"mars/cluster/admin"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/refusal"
+	"mars/internal/format/schema"
+	"mars/internal/format/timeline"
+	"mars/internal/format/volume"
+	"mars/logfile"
+)
+
+// Exit codes of the command of bisect, as in git bisect run.
+const (
+	exitSkip    = 125
+	lastBadExit = 127
+)
+
+func bisect(ctx context.Context, j *job) error {
+	name, err := exec.LookPath(j.args[0])
+	if err != nil {
+		return refusal.New("", "%v", err)
+	}
+	line, from, to, err := j.bisectRange(ctx)
+	if err != nil {
+		return err
+	}
+	if j.DryRun {
+		j.Plan("would run '%s' on snapshots from %s to %s", strings.Join(j.args, " "), j.placeText(from), j.placeText(to))
+		return nil
+	}
+	runs := 0
+	found, err := line.Bisect(ctx, from, to, func(at timeline.Place, left int) (timeline.Verdict, error) {
+		runs++
+		return j.testPlace(ctx, name, at, fmt.Sprintf("run %d, about %d more", runs, left))
+	})
+	switch {
+	case errors.Is(err, timeline.ErrEndsGood):
+		return refusal.New("--to names a moment at which it fails", "the command succeeds at the last moment, %s", j.placeText(found.Good))
+	case errors.Is(err, timeline.ErrNeverGood):
+		return refusal.NotFound.New("--from names a moment at which it succeeds; try it with marsadm snapshot --at",
+			"the command has failed at all %d moments that were tried", runs)
+	case err != nil && !found.Good.At.Log.IsZero():
+		j.print("to continue: --from %v --to %v\n", found.Good.At, found.Bad.At)
+	}
+	if err == nil {
+		j.printBoundary(found)
+	}
+	return err
+}
+
+// bisectRange returns the timeline, and the places that the options name.
+func (j *job) bisectRange(ctx context.Context) (line timeline.Timeline, from, to timeline.Place, err error) {
+	ctx, cancel := j.deadline(ctx)
+	defer cancel()
+	if line, err = operation.CurrentTimeline(ctx, j.Session); err != nil {
+		return line, from, to, err
+	}
+	if len(line.Points) == 0 {
+		return line, from, to, refusal.NotFound.New(fmt.Sprintf("marsadm why %s", j.Res), "the timeline is empty")
+	}
+	from, to = line.Points[0].Start(), line.Points[len(line.Points)-1].End()
+	for _, end := range []struct {
+		text  string
+		place *timeline.Place
+	}{{j.opt.from, &from}, {j.opt.to, &to}} {
+		if end.text == "" {
+			continue
+		}
+		m, err := operation.LocalMoment(j.Session, end.text)
+		if err != nil {
+			return line, from, to, err
+		}
+		if *end.place, err = line.Find(ctx, m); err != nil {
+			return line, from, to, refusal.NotFound.New(fmt.Sprintf("marsadm timeline %s", j.Res), "%v", err)
+		}
+	}
+	return line, from, to, nil
+}
+
+// testPlace runs the command on a snapshot of a place, and prints its verdict after a label.
+func (j *job) testPlace(ctx context.Context, name string, at timeline.Place, label string) (timeline.Verdict, error) {
+	code := 0
+	_, err := j.client().WithSnapshot(ctx, string(j.Res), admin.SnapshotOptions{Options: j.options(), Writable: true, At: at.At.String()},
+		func(ctx context.Context, s admin.Snapshot) (err error) {
+			code, err = j.runCommand(ctx, name, snapshotEnv(s)...)
+			return err
+		})
+	verdict, word := timeline.Bad, "bad"
+	switch {
+	case err != nil || ctx.Err() != nil:
+		return verdict, cmp.Or(err, context.Cause(ctx))
+	case code > lastBadExit:
+		return verdict, refusal.New("", "the command has ended the search with exit code %d at %v", code, at.At)
+	case code == exitSkip:
+		verdict, word = timeline.Skip, "skipped"
+	case code == 0:
+		verdict, word = timeline.Good, "good"
+	}
+	j.print("%s: %s is %s\n", label, j.placeText(at), word)
+	return verdict, nil
+}
+
+func (j *job) placeText(p timeline.Place) string {
+	return fmt.Sprintf("%v (%s)", p.At, timeline.ExactText(j.local(p.Time)))
+}
+
+// addressText names an address of the resource by its volume and its offset there.
+func (j *job) addressText(addr int64) string {
+	if l := schema.Layout.Of(j.Res).Get(j.Tree); !l.IsPlain() {
+		for p := range l.Pieces(addr, 1) {
+			if p.Hole {
+				return "an offset of a removed volume"
+			}
+			return fmt.Sprintf("offset %d of %s", p.Off, volume.DeviceName(j.Res, p.Volume))
+		}
+	}
+	return fmt.Sprint("offset ", addr)
+}
+
+func (j *job) printBoundary(b timeline.Boundary) {
+	j.print("\nlast good: %s\nfirst bad: %s\n", j.placeText(b.Good), j.placeText(b.Bad))
+	switch w := b.Write; {
+	case b.Skipped > 0:
+		j.print("between them: %s\n", countOf(b.Skipped, "skipped moment", "skipped moments"))
+	case b.Gap != "":
+		j.print("between them: a gap of the timeline (%s)\n", printable(b.Gap.String()))
+	case w.Code == logfile.CodeWrite:
+		j.print("between them: a write of %d bytes at %s\n", w.Len, j.addressText(w.Off))
+	case w.Len > 0:
+		j.print("between them: a TRIM or zeroing of %d bytes at %s\n", w.Len, j.addressText(w.Off))
+	default:
+		j.print("between them: no write, so the command does not always give the same result\n")
+	}
+	j.print("to open it:   marsadm snapshot %s rescue --writable --at %v\n", j.Res, b.Good.At)
+	j.print("to return to it, on the primary: marsadm rewind %s --to %v\n", j.Res, b.Good.At)
+}

@@ -1,0 +1,17 @@
+// Package adm has the commands of marsadm: it parses their words, runs hooks, and prints views and messages. Package
+// mars/cluster/admin carries out the operations, and package mars/cluster/internal/admin/operation those for experts. This package
+// itself writes only links of settings and of systemd units.
+//
+// # Guarantees
+//
+// Beside those of package admin:
+//
+//   - Unknown and surplus words are refused before the tree is read.
+//   - Exit codes: 0 done, 1 refused or failed, 2 usage, 3 timed out. A timeout is never reported as success.
+//   - --dry-run writes nothing, neither links nor directories, and waits for no change.
+//
+// # Non-guarantees
+//
+//   - The state of another host is as old as its last sign of life. Commands for which that matters ask the other hosts
+//     first.
+package adm

@@ -1,0 +1,50 @@
+package adm
+
+import (
+	"errors"
+	"slices"
+	"syscall"
+
+	"mars/cluster/internal/admin/refusal"
+)
+
+// Exit codes.
+const (
+	ExitDone    = 0
+	ExitFailed  = 1
+	ExitUsage   = 2
+	ExitTimeout = 3
+	// Results of verify.
+	ExitDifferent  = 4
+	ExitIncomplete = 5
+	// ExitPipe is the exit code that shells use for a program killed by SIGPIPE.
+	ExitPipe = 128 + int(syscall.SIGPIPE)
+)
+
+// exitCode returns the exit code for an error. A failure of one resource counts more than a time-out of another, and a
+// difference that verify has found counts most.
+func exitCode(err error) int {
+	switch code := refusal.CodeOf(err); {
+	case err == nil:
+		return ExitDone
+	case code == refusal.Invalid && len(refusal.Split(err)) == 1:
+		return ExitUsage
+	case slices.ContainsFunc(refusal.Split(err), func(e error) bool { return refusal.CodeOf(e) == refusal.Different }):
+		return ExitDifferent
+	case code == refusal.Incomplete:
+		return ExitIncomplete
+	case code == refusal.Timeout:
+		return ExitTimeout
+	}
+	return ExitFailed
+}
+
+// named adds command, resource and host to an error, unless that is only an exit code.
+func (s *session) named(err error) error {
+	var verdict checkExit
+	var exit commandExit
+	if errors.As(err, &verdict) || errors.As(err, &exit) {
+		return err
+	}
+	return s.Named(err)
+}

@@ -1,0 +1,93 @@
+package adm
+
+import (
+	"context"
+	"strings"
+
+	"mars/cluster/admin"
+	"mars/cluster/internal/admin/refusal"
+)
+
+func failoverVerbs() []verb {
+	return []verb{{name: "failover", args: "RES",
+		help: "make this node primary with the least loss, whether the old primary answers or not",
+		res:  oneRes, json: true, run: failover}}
+}
+
+func init() {
+	details["failover"] = detail{"If the old primary answers, directly or through another member, this is a planned handover, or a refusal. " +
+		"If it has been silent for 10 seconds, this node first fetches all that the other members have, " +
+		"states the loss, and takes over; the others follow. " +
+		"Make sure that a silent primary serves no clients any more. " +
+		"Of several resources (a comma list, or all) all are checked before one changes. " +
+		"--max-loss=10s refuses if the known loss spans more than 10 seconds; --dry-run only tells. " +
+		"--force passes over a primary that answers. " +
+		"NBD clients of the old primary are refused if writes can be lost; if you have stopped them, add --admit-clients. " +
+		"Separate resources have no common write order: see add-volume. Volumes that this node lacks leave the resource; " +
+		"that is refused with --max-loss, and needs --force if a member that answers has them.",
+		"marsadm failover r0 --max-loss=10s"}
+}
+
+// failover runs the hooks of all resources around one operation, because that checks them together.
+func failover(ctx context.Context, s *session, args []string) error {
+	list, err := s.resources(ctx, findVerb("failover"), args[0])
+	if err != nil || len(list) == 0 {
+		return err
+	}
+	hooks := func(moment string, resources ...string) error {
+		var errs []error
+		for _, res := range resources {
+			errs = append(errs, s.For(res).Named(s.runHooks(ctx, moment, res, nil)))
+		}
+		return refusal.Join(errs)
+	}
+	var together []string
+	if len(list) > 1 {
+		together = []string{strings.Join(list, ",")}
+	}
+	if err := hooks("all-pre", together...); err != nil {
+		return err
+	}
+	if err := hooks("pre", list...); err != nil {
+		return err
+	}
+	result, err := s.client().Failover(ctx, list,
+		admin.FailoverOptions{Options: s.options(), MaxLoss: s.opt.maxLoss.limit, AdmitClients: s.opt.admitClients})
+	if s.result != nil {
+		s.result.Failover = failoverJSON(result.Resources)
+	}
+	if err != nil {
+		return err
+	}
+	if err := hooks("post", list...); err != nil {
+		return err
+	}
+	return hooks("all-post", together...)
+}
+
+// failoverReport is admin.FailoverReport as `failover --json` shows it.
+type failoverReport struct {
+	Resource       string       `json:"resource"`
+	OldPrimary     string       `json:"old_primary"`
+	Method         admin.Method `json:"method"`
+	Done           bool         `json:"done"`
+	FlushBlocks    bool         `json:"flush_blocks"`
+	LostBytes      int64        `json:"lost_bytes"`
+	LostSeconds    *float64     `json:"lost_seconds"`
+	Silence        float64      `json:"silence_seconds"`
+	Unknown        []string     `json:"unknown"`
+	KeepsConfirmed bool         `json:"keeps_confirmed"`
+	LostVolumes    []string     `json:"lost_volumes,omitempty"`
+}
+
+func failoverJSON(reports []admin.FailoverReport) (list []failoverReport) {
+	for _, r := range reports {
+		e := failoverReport{r.Resource, r.OldPrimary, r.Method, r.Done, r.FlushBlocks, r.LostBytes, nil,
+			r.Silence.Seconds(), append([]string{}, r.Unknown...), r.KeepsConfirmed, r.LostVolumes}
+		if seconds := r.LostTime.Seconds(); seconds >= 0 {
+			e.LostSeconds = &seconds
+		}
+		list = append(list, e)
+	}
+	return list
+}

@@ -1,0 +1,66 @@
+package adm
+
+import (
+	"context"
+	"fmt"
+
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/refusal"
+	"mars/internal/format/schema"
+)
+
+func fuseVerbs() []verb {
+	return []verb{
+		{name: "attach-fuse", args: "RES", help: "have a block device by way of FUSE where the kernel has no NBD driver",
+			res: oneRes, each: attachFuse},
+		{name: "detach-fuse", args: "RES", help: "do without it again", res: oneRes, each: detachFuse},
+	}
+}
+
+func checkHere(j *job) error {
+	if j.Host != j.Node {
+		return refusal.New(fmt.Sprintf("run it on %s", j.Host), "a block device is a matter of the host that has it")
+	}
+	return nil
+}
+
+// attachFuse asks marsd for a block device by way of FUSE whenever this host is primary. It has no effect where the kernel has an NBD
+// driver, because there is a device already.
+func attachFuse(ctx context.Context, j *job) error {
+	if err := checkHere(j); err != nil {
+		return err
+	}
+	if err := j.Apply([]change.Op{change.Set(schema.AttachFuse.Of(j.Res, j.Host).To(true))}); err != nil {
+		return err
+	}
+	if j.DryRun {
+		return nil
+	}
+	if err := operation.AwaitSnapshotDevices(ctx, j.Session); err != nil {
+		return err
+	}
+	runs := false
+	if schema.Primary.Of(j.Res).Get(j.snap()) == j.Host {
+		var err error
+		if runs, err = j.FindDaemon(ctx); err != nil {
+			return err
+		}
+	}
+	if !runs {
+		j.print("%s: the block device will be there when %s is primary and marsd runs\n", j.Res, j.Host)
+		return nil
+	}
+	if j.NoWait {
+		return nil
+	}
+	return operation.AwaitBlockDevice(ctx, j.Session)
+}
+
+// detachFuse asks marsd to remove the block device of attachFuse.
+func detachFuse(ctx context.Context, j *job) error {
+	if err := checkHere(j); err != nil {
+		return err
+	}
+	return operation.DetachFuse(ctx, j.Session)
+}

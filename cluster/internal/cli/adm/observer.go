@@ -1,0 +1,81 @@
+package adm
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"strings"
+	"sync"
+
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/refusal"
+)
+
+// A session is the observer of its operations: it prints their messages and shows their progress.
+
+// Notify prints a message of an operation.
+func (s *session) Notify(from *control.Session, kind control.Kind, text string) {
+	if s.result != nil && (kind == control.Loss || kind == control.AvoidedLoss) {
+		resultMu.Lock()
+		s.result.Losses = append(s.result.Losses, lossReport{string(from.Res), text})
+		resultMu.Unlock()
+	}
+	switch verbose := s.opt.verbose > 0; {
+	case kind == control.Warning, kind == control.Loss:
+		s.err.write("WARNING: " + text + "\n")
+	case kind == control.Detail && verbose:
+		s.err.write(text + "\n")
+	case kind == control.Planned:
+		s.print("DRY_RUN: %s\n", text)
+	case kind == control.Changing && s.DryRun:
+		s.print("DRY_RUN: would %s\n", text)
+	case kind == control.Info, kind == control.Changing && verbose:
+		s.print("%s\n", text)
+	}
+}
+
+// Wait shows the progress of a wait.
+func (s *session) Wait(waiting *control.Session, what string) (update func(missing string), done func()) {
+	p := s.job(string(waiting.Res), nil).newProgress(what)
+	return p.update, p.done
+}
+
+// Confirm shows a batch and waits until the administrator confirms it (--singlestep).
+func (s *session) Confirm(changes []string) error {
+	if !s.opt.singlestep {
+		return nil
+	}
+	for _, text := range changes {
+		s.print("next: %s\n", text)
+	}
+	s.print("Enter to go on, Ctrl-C to stop: ")
+	for one := make([]byte, 1); one[0] != '\n'; {
+		if _, err := io.ReadFull(s.env.Stdin, one); err != nil {
+			s.print("\n")
+			return refusal.New("what was confirmed before has been done",
+				"stopped by --singlestep: no consent for the next batch of %d", len(changes))
+		}
+	}
+	return nil
+}
+
+// questionMu allows one question at a time, because --parallel runs several resources at once.
+var questionMu sync.Mutex
+
+// ask asks a question on the terminal, and reports whether the answer is yes.
+func (s *session) ask(ctx context.Context, question string) bool {
+	questionMu.Lock()
+	defer questionMu.Unlock()
+	s.err.write(question + " [y/N] ")
+	answer := make(chan string, 1)
+	go func() {
+		line, _ := bufio.NewReader(s.env.Stdin).ReadString('\n') // the end of the input means no
+		answer <- strings.ToLower(strings.TrimSpace(line))
+	}()
+	select {
+	case word := <-answer:
+		return word == "y" || word == "yes"
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,0 +1,472 @@
+package adm
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sort"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/status"
+	"mars/device"
+	"mars/internal/sys/vfs"
+	"mars/internal/testkit/eventfs"
+	"mars/internal/testkit/schematest"
+	"mars/internal/testkit/testutil"
+	"mars/symlinktree"
+)
+
+// base is the fixed real time of the tests.
+var base = time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
+
+// lazyFS only counts how often directories are synced: in these tests no power fails.
+type lazyFS struct {
+	*eventfs.FS
+	mu     sync.Mutex
+	synced map[string]int
+}
+
+// FreeSpace is unsupported: marsadm reads the free space from the links.
+func (l *lazyFS) FreeSpace(string) (free, total int64, err error) { return 0, 0, errors.ErrUnsupported }
+
+func (l *lazyFS) SyncDir(name string) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.synced[name]++
+	return nil
+}
+
+// rig is a node without a daemon: a root, a clock that stands still, and a second directory for disks and secrets.
+type rig struct {
+	t         testing.TB
+	root, dir string
+	node      string
+	env       Env
+	vars      map[string]string // environment variables
+	puts      int
+	daemon    *daemon
+	fs        *lazyFS
+	// alsoServes is a part of each round of the simulated marsd; nil: none.
+	alsoServes atomic.Pointer[func() (acted bool)]
+
+	mu      sync.Mutex    // guards the clock
+	elapsed time.Duration // time that has passed on this clock
+	looked  time.Time     // last reading of the clock, in real time
+	seen    int64         // rounds of the simulated marsd until then
+}
+
+func newRig(t testing.TB, node string) *rig {
+	dir := t.TempDir()
+	r := &rig{t: t, root: filepath.Join(dir, "mars"), dir: dir, node: node, vars: map[string]string{}, looked: time.Now()}
+	must(t, os.Mkdir(r.root, 0o700))
+	r.fs = &lazyFS{FS: eventfs.New(), synced: map[string]int{}}
+	r.env = Env{Env: control.Env{
+		FS:        r.fs,
+		Getenv:    func(k string) string { return r.vars[k] },
+		Now:       func() time.Time { return base },
+		Addresses: func() ([]string, error) { return []string{"10.9.0.1"}, nil },
+		Lookup: func(_ context.Context, h string) ([]string, error) {
+			return nil, fmt.Errorf("lookup %s: no such host", h)
+		},
+		DiskSize: func(path string, exclusive bool) (int64, error) {
+			if path == "/dev/mars/r0" { // a device of the simulated marsd
+				return 1 << 30, nil
+			}
+			return control.DiskSize(path, exclusive)
+		},
+		SyncAll:    func() {},
+		Mounts:     func() []status.Mount { return []status.Mount{{Device: "/dev/sda1", Point: "/"}} },
+		Poll:       daemonPause,
+		Clock:      r.clock,
+		BlockGrace: time.Minute,
+	}}
+	t.Cleanup(func() { schematest.Check(t, r.root) })
+	return r
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// daemonPause is the time between two rounds of the simulated marsd, and between two reads of the tree by marsadm.
+const daemonPause = 4 * time.Millisecond
+
+// settled is the number of rounds without work after which the simulated marsd has nothing more to do. From then on a
+// command can only wait for its timeout.
+const settled = 25
+
+// clock returns the time for timeouts. While the simulated marsd runs, it advances only if a round has ended since
+// marsadm last read it, so that a busy machine uses up no timeout. When the simulated marsd has nothing more to do, the
+// clock runs faster.
+func (r *rig) clock() time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := time.Now()
+	passed := now.Sub(r.looked)
+	if d := r.daemon; d == nil {
+		passed = min(10*passed, 10*daemonPause) // the command can only wait for its timeout
+	} else {
+		passed = min(passed, daemonPause)
+		switch n := d.rounds.Load(); {
+		case n == r.seen:
+			passed = 0
+		case d.idle.Load() > settled:
+			passed = 50 * daemonPause
+			fallthrough
+		default:
+			r.seen = n
+		}
+	}
+	r.looked, r.elapsed = now, r.elapsed+passed
+	return base.Add(r.elapsed)
+}
+
+// tree opens the tree of the rig like another process.
+func (r *rig) tree() *symlinktree.Tree {
+	r.t.Helper()
+	tree, err := symlinktree.Open(r.root, symlinktree.Options{FS: r.fs, Node: r.node, Passive: true, Clock: symlinktree.NewClock(r.env.Now)})
+	must(r.t, err)
+	return tree
+}
+
+// expand replaces $ROOT, $DIR and $NOW[+-SECONDS] in a text.
+func (r *rig) expand(s string) string {
+	s = strings.ReplaceAll(strings.ReplaceAll(s, "$ROOT", r.root), "$DIR", r.dir)
+	for {
+		i := strings.Index(s, "$NOW")
+		if i < 0 {
+			return s
+		}
+		j := i + 4
+		for j < len(s) && strings.ContainsRune("+-.0123456789", rune(s[j])) {
+			j++
+		}
+		s = s[:i] + at(s[i+4:j]).String() + s[j:]
+	}
+}
+
+// at returns the stamp that is off seconds from now.
+func at(off string) symlinktree.Stamp {
+	var f float64
+	if off != "" {
+		var err error
+		if f, err = strconv.ParseFloat(off, 64); err != nil {
+			panic(err)
+		}
+	}
+	return symlinktree.Stamp(base.Add(time.Duration(f * float64(time.Second))).UnixNano())
+}
+
+// shrink is the inverse of expand for output.
+func (r *rig) shrink(s string) string {
+	return strings.ReplaceAll(strings.ReplaceAll(s, r.root, "$ROOT"), r.dir, "$DIR")
+}
+
+// put creates links, files and directories from a text, one a line:
+//
+//	PATH -> VALUE [@SECONDS]   a link, written that long before (-) or after now
+//	PATH = SIZE [@SECONDS]     a sparse file; relative paths are below the root
+//	PATH/                      a directory
+//
+// Without @SECONDS a stamp is half an hour old. A dash as VALUE removes the link.
+func (r *rig) put(text string) {
+	r.t.Helper()
+	tree := r.tree()
+	r.puts++ // so that later texts overwrite earlier ones
+	for _, line := range strings.Split(text, "\n") {
+		line = strings.TrimSpace(line)
+		if line == "" || strings.HasPrefix(line, "#") {
+			continue
+		}
+		stamp := at("-1800") + symlinktree.Stamp(r.puts)
+		if i := strings.LastIndex(line, " @"); i >= 0 {
+			stamp, line = at(line[i+2:]), line[:i]
+		}
+		line = r.expand(line)
+		switch path, value, isLink := strings.Cut(line, " -> "); {
+		case isLink && value == "-":
+			must(r.t, tree.Unlink(path))
+		case isLink:
+			must(r.t, tree.SetAt(path, value, stamp))
+		case strings.HasSuffix(line, "/"):
+			must(r.t, os.MkdirAll(r.abs(line), 0o700))
+		default:
+			path, size, ok := strings.Cut(line, " = ")
+			n, err := strconv.ParseInt(size, 10, 64)
+			if !ok || err != nil {
+				r.t.Fatalf("bad line %q", line)
+			}
+			must(r.t, os.MkdirAll(filepath.Dir(r.abs(path)), 0o700))
+			must(r.t, os.WriteFile(r.abs(path), nil, 0o600))
+			must(r.t, os.Truncate(r.abs(path), n))
+			must(r.t, os.Chtimes(r.abs(path), stamp.Time(), stamp.Time()))
+		}
+	}
+}
+
+func (r *rig) abs(path string) string {
+	if filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(r.root, path)
+}
+
+// entry is a link or file below the root with its value and stamp.
+type entry struct {
+	value string
+	stamp symlinktree.Stamp
+}
+
+// state returns all entries below the root. Requests to marsd are left out, because they come and go.
+func (r *rig) state() map[string]entry {
+	r.t.Helper()
+	out := map[string]entry{}
+	must(r.t, filepath.WalkDir(r.root, func(path string, d os.DirEntry, err error) error {
+		// marsd still writes.
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		rel, _ := filepath.Rel(r.root, path)
+		st, err := os.Lstat(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		switch {
+		case strings.HasPrefix(d.Name(), ".tmp"):
+		case rel == "local-"+r.node:
+			return filepath.SkipDir
+		case rel == ".":
+		case d.IsDir():
+			out[rel+"/"] = entry{}
+		case st.Mode()&os.ModeSymlink != 0:
+			v, err := os.Readlink(path)
+			if err != nil {
+				return err
+			}
+			out[rel] = entry{" -> " + v, symlinktree.Stamp(st.ModTime().UnixNano())}
+		default:
+			out[rel] = entry{fmt.Sprintf(" = %d", st.Size()), 0}
+		}
+		return nil
+	}))
+	return out
+}
+
+// changes lists the differences of two trees: + new, ~ other value, ^ same value with a newer stamp, x tombstone, -
+// removed. It shows a weak stamp and one of 1970.
+func changes(before, after map[string]entry) string {
+	var lines []string
+	for p, e := range after {
+		old, was := before[p]
+		mark := ""
+		switch {
+		case was && old == e:
+			continue
+		case e.value == " -> "+symlinktree.Deleted:
+			lines = append(lines, "x "+p)
+			continue
+		case was && old.value == e.value:
+			mark = "^ "
+		case was:
+			mark = "~ "
+		default:
+			mark = "+ "
+		}
+		note := ""
+		switch {
+		case was && e.stamp == old.stamp+1:
+			note = " (weak)"
+		case e.stamp != 0 && e.stamp < at("-1000000"):
+			note = " @" + e.stamp.String()
+		}
+		lines = append(lines, mark+p+e.value+note)
+	}
+	for p := range before {
+		if _, is := after[p]; !is {
+			lines = append(lines, "- "+p)
+		}
+	}
+	sort.Slice(lines, func(i, j int) bool { return lines[i][2:] < lines[j][2:] })
+	return strings.Join(lines, "\n")
+}
+
+// result is the result of a command.
+type result struct {
+	code     int
+	out, err string
+}
+
+func (r *rig) run(args ...string) result { return r.runContext(context.Background(), args...) }
+
+func (r *rig) runContext(ctx context.Context, args ...string) result {
+	r.t.Helper()
+	var out, errs bytes.Buffer
+	all := []string{"--root=" + r.root, "--node=" + r.node, "--secret=" + filepath.Join(r.dir, "secret"), "--timeout=5"}
+	for _, a := range args {
+		all = append(all, r.expand(a))
+	}
+	code := Run(ctx, all, &out, &errs, r.env)
+	return result{code, r.shrink(out.String()), r.shrink(errs.String())}
+}
+
+// daemon simulates marsd. It answers requests for changes for all hosts that are not dead, sends heartbeats, and follows
+// rules: when a link has a certain value, another link gets a value.
+type daemon struct {
+	stop   func()
+	idle   atomic.Int64 // rounds since it last had something to do
+	rounds atomic.Int64 // finished rounds
+}
+
+type rule struct{ ifPath, ifValue, thenPath, thenValue string }
+
+// parseRules reads "dead HOST" and "PATH=VALUE => PATH=VALUE" lines.
+func parseRules(t testing.TB, text string) (rules []rule, dead map[string]bool) {
+	dead = map[string]bool{}
+	for _, line := range strings.Split(text, "\n") {
+		line = strings.TrimSpace(line)
+		if h, ok := strings.CutPrefix(line, "dead "); ok {
+			dead[h] = true
+			continue
+		}
+		if line == "" || line == "alive" {
+			continue
+		}
+		cond, act, ok := strings.Cut(line, " => ")
+		var u rule
+		var ok1, ok2 bool
+		u.ifPath, u.ifValue, ok1 = strings.Cut(cond, "=")
+		u.thenPath, u.thenValue, ok2 = strings.Cut(act, "=")
+		if !ok || !ok1 || !ok2 {
+			t.Fatalf("bad rule %q", line)
+		}
+		rules = append(rules, u)
+	}
+	return rules, dead
+}
+
+// settle waits until the simulated marsd has applied its rules to all changes.
+func (r *rig) settle() {
+	r.t.Helper()
+	if d := r.daemon; d != nil {
+		d.idle.Store(0)
+		testutil.WaitFor(r.t, 5*time.Second, "the daemon is idle", func() bool { return d.idle.Load() > 1 })
+	}
+}
+
+// startDaemon starts a simulated marsd, and returns after its first heartbeat.
+func (r *rig) startDaemon(text string) *daemon {
+	r.t.Helper()
+	rules, dead := parseRules(r.t, text)
+	var changed atomic.Bool
+	stopEvents := r.fs.Notify(func(string) { changed.Store(true) })
+	tree := r.tree()
+	beat := func() {
+		hosts := append(symlinktree.Hosts(tree), r.node)
+		for _, h := range hosts {
+			if !dead[h] {
+				_ = tree.Touch(symlinktree.ActualPath(h, "time"), tree.Clock().Now().String())
+			}
+		}
+	}
+	beat()
+	quit := make(chan struct{})
+	d := new(daemon)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for {
+			serve := r.alsoServes.Load()
+			acted := serve != nil && (*serve)()
+			if changed.Swap(false) {
+				_, _ = tree.Rescan()
+			}
+			for _, u := range rules {
+				v, _ := tree.Get(u.ifPath)
+				// Like marsd, do not restore links that a leaving member has deleted.
+				if now, _ := tree.Entry(u.thenPath); v == u.ifValue && now.Value != u.thenValue && now.Value != symlinktree.Deleted {
+					_ = tree.Set(u.thenPath, u.thenValue)
+					acted = true
+				}
+			}
+			// A heartbeat follows the changes that it covers.
+			if p := symlinktree.LocalPath(r.node, "trigger"); hasLink(tree, p) {
+				_ = tree.Unlink(p)
+				beat()
+				acted = true
+			}
+			_ = tree.Unlink(symlinktree.LocalPath(r.node, "pull"))
+			for _, e := range tree.List("local-" + r.node) {
+				acted = answerSnapshots(tree, e) || acted
+				if res, ok := strings.CutPrefix(e.Path, symlinktree.LocalPath(r.node, symlinktree.HoldRequest)); ok {
+					answer := symlinktree.LocalPath(r.node, symlinktree.HoldAnswer+res)
+					if v, _ := tree.Get(answer); !strings.Contains(v, e.Value) {
+						_ = tree.Touch(answer, symlinktree.HoldStands+","+e.Value+",log-000000001-hosta,4096")
+						acted = true
+					}
+				}
+				if res, ok := strings.CutPrefix(e.Path, symlinktree.LocalPath(r.node, symlinktree.ResyncRequest)); ok {
+					_ = tree.Unlink(e.Path)
+					_ = tree.Touch(symlinktree.LocalPath(r.node, symlinktree.ResyncAnswer+res), "no,the stand-in has no logs")
+					acted = true
+				}
+			}
+			d.rounds.Add(1)
+			if acted {
+				d.idle.Store(0)
+			} else {
+				d.idle.Add(1)
+			}
+			select {
+			case <-quit:
+				return
+			case <-time.After(daemonPause):
+			}
+		}
+	})
+	var once sync.Once
+	d.stop = func() { once.Do(func() { close(quit); wg.Wait(); stopEvents(); r.daemon = nil }) }
+	r.daemon = d
+	r.t.Cleanup(d.stop)
+	return d
+}
+
+func hasLink(t *symlinktree.Tree, path string) bool { _, ok := t.Get(path); return ok }
+
+// holdDisk opens a disk as marsd does.
+func (r *rig) holdDisk(path string) *device.Disk {
+	r.t.Helper()
+	d, err := device.OpenDisk(vfs.OS, path)
+	must(r.t, err)
+	return d
+}
+
+// session returns an open session of a command that only reads.
+func (r *rig) session(command, node string, out, errOut io.Writer) *session {
+	r.t.Helper()
+	opt := bind(pflag.NewFlagSet("", pflag.ContinueOnError))
+	opt.root, opt.node = r.root, node
+	s := newSession(command, r.env.withDefaults(), opt, newLineWriter(out), newLineWriter(errOut))
+	must(r.t, s.open(&verb{readOnly: true}))
+	return s
+}

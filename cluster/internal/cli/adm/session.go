@@ -1,0 +1,245 @@
+package adm
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"mars/cluster/admin"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/cli/macro"
+	"mars/cluster/status"
+	"mars/symlinktree"
+)
+
+// session is the run of one command.
+type session struct {
+	*control.Session
+	env            Env
+	opt            *options
+	out, err       *lineWriter
+	result         *resultDocument // with --json: what the command adds to its document
+	volume         string          // NAME of the word RES.NAME
+	followInterval time.Duration   // --watch of a command that starts a copy: how often to print its progress, until it is complete
+}
+
+// newSession returns a session without a tree.
+func newSession(command string, env Env, opt *options, out, errOut *lineWriter) *session {
+	s := &session{env: env, opt: opt, out: out, err: errOut}
+	s.Session = control.New(command, opt.common(), env.Env, s)
+	s.Units = localUnits{s}
+	return s
+}
+
+// client returns the library that carries out the operations of this command.
+func (s *session) client() *admin.Client { return control.NewClient(s.Session).(*admin.Client) }
+
+// options returns the global options in the form of the library.
+func (s *session) options() admin.Options {
+	return admin.Options{Host: s.opt.host, Force: s.Force, DryRun: s.DryRun, NoWait: s.NoWait, Timeout: s.Timeout}
+}
+
+// errorOf returns the error of an operation. marsadm has printed its changes while they were made.
+func errorOf(_ admin.Result, err error) error { return err }
+
+// call returns the function of a verb that calls an operation with the global options.
+func call(op func(*admin.Client, context.Context, string, admin.Options) (admin.Result, error)) func(context.Context, *job) error {
+	return func(ctx context.Context, j *job) error {
+		return errorOf(op(j.client(), ctx, string(j.Res), j.options()))
+	}
+}
+
+// expert returns the function of a verb whose operation the library does not offer.
+func expert(op func(context.Context, *control.Session) error) func(context.Context, *job) error {
+	return func(ctx context.Context, j *job) error { return op(ctx, j.Session) }
+}
+
+func (s *session) print(format string, args ...any) { s.out.write(fmt.Sprintf(format, args...)) }
+
+// open opens the tree for a verb.
+func (s *session) open(v *verb) error {
+	err := s.Open(v.access())
+	if s.Tree != nil && s.HostNamed && s.Host != s.Node && !v.readOnly && rules.CheckHost(s.Tree, s.Host, s.Force) == nil {
+		s.err.write(fmt.Sprintf("ATTENTION: acting on behalf of host '%s'\n", s.Host))
+	}
+	return err
+}
+
+// job is the run of a command on one resource.
+type job struct {
+	*session
+	args []string
+}
+
+// job returns a copy of the session that works on one resource.
+func (s *session) job(res string, args []string) *job {
+	sub := *s
+	sub.Session = s.For(res)
+	sub.Observer, sub.Units = &sub, localUnits{&sub}
+	return &job{&sub, args}
+}
+
+func (j *job) snap() *symlinktree.Snapshot { return j.Tree.Snapshot() }
+
+// context returns the Context in which the views of a resource are computed.
+func (s *session) context(res string) *macro.Context {
+	c := s.For(res).Status()
+	c.Threshold, c.Limits = s.opt.threshold, &s.opt.check
+	return &macro.Context{Context: *c, Timeout: s.Timeout, Warn: func(line string) { s.Warn("%s", line) }}
+}
+
+// resources expands the RES word of a command: a name, a comma list, or all.
+func (s *session) resources(ctx context.Context, v *verb, word string) ([]string, error) {
+	if word == "all" {
+		list := s.AllResources(v.access())
+		if len(list) == 0 {
+			s.Warn("resource qualifier 'all' does not match any resource or guest names")
+		}
+		return list, nil
+	}
+	names := strings.Split(word, ",")
+	if v.single && len(names) > 1 {
+		return nil, s.refuseSeveral()
+	}
+	return s.Resources(ctx, v.access(), names)
+}
+
+// refuseSeveral returns the error of a command for one resource whose word RES is a list, or all.
+func (s *session) refuseSeveral() error {
+	err := &refusal.UsageError{Reason: s.Command + " works on one resource at a time"}
+	if s.Command == "consistent" {
+		err.Hint = "separate resources have no common write order; " +
+			"marsadm add-volume makes them volumes of one resource, whose disks are held together"
+	}
+	return err
+}
+
+// listOf returns the resources that the optional RES word names, nil for all.
+func listOf(args []string) []string {
+	if len(args) == 0 || args[0] == "all" {
+		return nil
+	}
+	return strings.Split(args[0], ",")
+}
+
+// each runs the verb on every resource: one after the other, or several at once with --parallel. After a failure it continues with the
+// other resources.
+func (s *session) each(ctx context.Context, v *verb, list, args []string) error {
+	hooks := func(moment string) error {
+		if v.readOnly || len(list) < 2 {
+			return nil
+		}
+		return s.Named(s.runHooks(ctx, moment, strings.Join(list, ","), args))
+	}
+	if err := hooks("all-pre"); err != nil {
+		return err
+	}
+	if err := refusal.Join(s.runEach(ctx, v, list, args)); err != nil {
+		return err
+	}
+	return hooks("all-post")
+}
+
+// runEach runs the verb on each resource, and returns their errors in the order of list.
+func (s *session) runEach(ctx context.Context, v *verb, list, args []string) []error {
+	errs := make([]error, len(list))
+	workers := s.opt.parallel
+	if workers < 0 || workers > len(list) {
+		workers = len(list)
+	}
+	run := func(i int) {
+		j := s.job(list[i], args)
+		switch {
+		case s.opt.json && v.json: // each document names its resource, and other text would break a parser
+		case workers > 1:
+			prefix := "CHILD " + list[i] + ": "
+			j.out, j.err = s.out.prefixed(prefix), s.err.prefixed(prefix)
+		case len(list) > 1:
+			s.print("%s", s.context(list[i]).ResourceHeading())
+		}
+		errs[i] = j.run(ctx, v)
+	}
+	if workers <= 1 {
+		for i := range list {
+			if ctx.Err() != nil {
+				errs[i] = refusal.Named(context.Cause(ctx), s.Command, list[i], s.Host)
+				continue
+			}
+			run(i)
+		}
+	} else {
+		var wg sync.WaitGroup
+		next := make(chan int)
+		for range workers {
+			wg.Go(func() {
+				for i := range next {
+					run(i)
+				}
+			})
+		}
+		for i := range list {
+			next <- i
+		}
+		close(next)
+		wg.Wait()
+	}
+	return errs
+}
+
+// run runs the verb on one resource, after the checks that all verbs have in common.
+func (j *job) run(ctx context.Context, v *verb) error {
+	unlimited := ctx
+	if !v.unlimited {
+		var cancel context.CancelFunc
+		ctx, cancel = j.deadline(ctx)
+		defer cancel()
+	}
+	if proceed, err := j.Admit(v.access()); !proceed {
+		return j.named(err)
+	}
+	if !v.newResource && !v.explains {
+		c := j.context(string(j.Res))
+		for _, line := range c.SplitLines(status.DetectSplit(c.Tree, c.Res)) {
+			j.Warn("%s", line)
+		}
+	}
+	err := j.runWithHooks(ctx, v)
+	if err == nil && j.followInterval > 0 && !j.DryRun {
+		err = j.followCopy(unlimited)
+	}
+	return j.named(err)
+}
+
+// runWithHooks runs the verb between the hooks of the administrator.
+func (j *job) runWithHooks(ctx context.Context, v *verb) error {
+	if v.readOnly {
+		return v.each(ctx, j)
+	}
+	if err := j.runHooks(ctx, "pre", string(j.Res), j.args); err != nil {
+		return err
+	}
+	if err := v.each(ctx, j); err != nil {
+		return err
+	}
+	return j.runHooks(ctx, "post", string(j.Res), j.args)
+}
+
+// deadline returns a context with the time of one command on one resource. Waits check the time themselves; the context ends a moment
+// later, for calls that block.
+func (s *session) deadline(ctx context.Context) (context.Context, context.CancelFunc) {
+	if s.opt.watch > 0 {
+		return context.WithCancel(ctx) // --watch ends by a signal
+	}
+	return s.Within(ctx, s.Timeout)
+}
+
+// liftTimeout removes the default time limit, for a command whose time depends on the size of a disk.
+func (s *session) liftTimeout() {
+	if !s.opt.given("timeout") {
+		s.Timeout = 10000 * time.Hour
+	}
+}

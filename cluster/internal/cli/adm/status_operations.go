@@ -1,0 +1,26 @@
+package adm
+
+import (
+	"strings"
+
+	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/status"
+)
+
+// operations writes the running operations. The tables of members and of verify show the other kinds.
+func (p *page) operations(list []status.ResourceSummary) {
+	t := table{page: p, head: []string{"RESOURCE", "RUNNING", "ON", "PROGRESS"}}
+	count := 0
+	for _, r := range list {
+		for _, op := range r.Operations {
+			if op.Kind != exclusion.Sync && op.Kind != exclusion.Verify && op.Kind != exclusion.Repair {
+				count++
+				t.add(cell{r.Resource, ""}, cell{strings.TrimSpace(string(op.Kind) + " " + op.Volume), ""}, cell{op.Host, ""}, cell{op.Progress, ""})
+			}
+		}
+	}
+	if count > 0 {
+		p.b.WriteString("\n")
+		t.write()
+	}
+}

@@ -1,0 +1,139 @@
+package adm
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"mars/cluster/status"
+	"mars/internal/testkit/testutil"
+)
+
+// putMany creates 60 resources like r0 of a tree in testdata/base, without logs.
+func putMany(t *testing.T, r *rig, base string) {
+	_, parts := readParts(t, "testdata/base/"+base+".txt")
+	all := ""
+	for line := range strings.Lines(parts[0].body + "\n") {
+		if rest, of := strings.CutPrefix(line, "resource-r0/"); of && !strings.Contains(line, "/log-") {
+			for i := range 60 {
+				all += fmt.Sprintf("resource-r%d/%s", i, rest)
+			}
+		} else if !of {
+			all += line
+		}
+	}
+	r.put(all)
+}
+
+// TestStatusFitsScreen: with 60 resources, everything important fits on 24 lines of 80 columns.
+func TestStatusFitsScreen(t *testing.T) {
+	rest, lag, age := int64(3<<20), 2.5, 3000.0
+	fine := status.ReplicaState{DiskState: "OutDated[R]", ReplicationState: "Replaying", WriteRate: 1 << 20}
+	syncing := fine
+	syncing.Sync = status.ProgressReport{Size: 100, Rest: 25, Remaining: &lag}
+	sum := &status.Summary{Nodes: []status.NodeSummary{{Host: "hosta", State: "alive"}, {Host: "hostb", State: "alive"}, {Host: "hostc", State: "silent", NewsAge: &age}},
+		Problems: []status.Problem{{Level: "CRITICAL", Text: "no contact with the replica on hostc", Effect: "it gets no new data", Command: "marsadm why all"}}}
+	for i := range 60 {
+		r := status.ResourceSummary{Resource: fmt.Sprintf("r%d", i), Level: "CRITICAL", SizeBytes: 64 << 20, Members: []status.MemberSummary{{Host: "hosta", Primary: true, State: &fine},
+			{Host: "hostb", Lag: &lag, Rest: &rest, State: &fine}, {Host: "hostc", Silent: true, NewsAge: &age}}}
+		if i == 7 {
+			r.Members[1].State = &syncing
+		}
+		sum.Resources, sum.Problems[0].Resources = append(sum.Resources, r), append(sum.Problems[0].Resources, r.Resource)
+	}
+	p := page{node: "hosta"}
+	const want = `3 nodes, 60 resources: 1 critical problem
+
+CRITICAL r0, r1, r2 and 57 more: no contact with the replica on hostc
+  effect: it gets no new data
+  action: marsadm why all
+
+NODE   STATE                PRIMARY  DISKS  SPACE FOR LOGS  VERSION
+hosta  alive                      0      0  -               -
+hostb  alive                      0      0  -               -
+hostc  silent for 00:50:00        0      0  -               -
+
+RESOURCE      SIZE  PRIMARY     WRITES  REPLICA  STATE
+r7          64 MiB  hosta    1.0 MiB/s  hostb    sync 75 %, 2.5 s left
+                                        hostc    silent for 00:50:00
+59 others  3.7 GiB  hosta     59 MiB/s  hostb    2.5 s, 177 MiB behind
+                                        hostc    silent for 00:50:00
+
+marsadm status --verbose lists all resources.
+`
+	if got := p.render(sum); got != want {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+}
+
+// TestLongNames: the least important columns are left out to make room for long names.
+func TestLongNames(t *testing.T) {
+	rest, lag := int64(3<<20), 2.5
+	fine := status.ReplicaState{DiskState: "OutDated[R]", ReplicationState: "Replaying", WriteRate: 1 << 20}
+	sum := &status.Summary{Resources: []status.ResourceSummary{{Resource: "vm-mail-production-0815", Level: "OK", SizeBytes: 64 << 20, Members: []status.MemberSummary{
+		{Host: "datacenter1-07", Primary: true, State: &fine}, {Host: "datacenter2-07", Lag: &lag, Rest: &rest, State: &fine}}}}}
+	got := (&page{}).render(sum)
+	const want = `
+RESOURCE                 PRIMARY         REPLICA         STATE
+vm-mail-production-0815  datacenter1-07  datacenter2-07  2.5 s, 3.0 MiB behind
+`
+	if !strings.HasSuffix(got, want) {
+		t.Errorf("got:\n%s\nwant:%s", got, want)
+	}
+}
+
+// TestStatusOfManyResources is TestStatusFitsScreen with a tree and the command.
+func TestStatusOfManyResources(t *testing.T) {
+	testutil.Long(t)
+	r := newRig(t, "hosta")
+	putMany(t, r, "three")
+	r.put(`resource-r7/syncstatus-hostb -> 25165824 @-1
+resource-r7/actual-hostb/is-syncing -> 1
+resource-r7/actual-hostb/amount-sync_rate -> 10240
+actual-hostc/time -> $NOW-3000`)
+	res := r.run("status")
+	t.Log("\n" + res.out)
+	lines := strings.Split(strings.TrimSuffix(res.out, "\n"), "\n")
+	if res.code != ExitDone || len(lines) > 24 {
+		t.Errorf("exit %d, %d lines, want at most 24", res.code, len(lines))
+	}
+	for _, l := range lines {
+		if utf8.RuneCountInString(l) > pageWidth {
+			t.Errorf("wider than %d columns: %s", pageWidth, l)
+		}
+	}
+}
+
+// TestStatusOfManual: the output of marsadm status in docs/STATUS.md is the real one.
+func TestStatusOfManual(t *testing.T) {
+	manual, err := os.ReadFile("../../../../docs/STATUS.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, want, _ := strings.Cut(string(manual), "\n```\n")
+	want, _, _ = strings.Cut(want, "```\n")
+
+	gib := func(n int64) *int64 { n <<= 30; return &n }
+	node := func(host string, primary int, free int64, version string) status.NodeSummary {
+		return status.NodeSummary{Host: host, State: "alive", Primary: primary, Resources: 3, RestSpace: gib(free), TotalSpace: gib(80), Version: &version}
+	}
+	resource := func(name string, size, writes, rest int64, lag float64, sync status.ProgressReport) status.ResourceSummary {
+		return status.ResourceSummary{Resource: name, Level: "OK", SizeBytes: size << 30, Members: []status.MemberSummary{
+			{Host: "hosta", Primary: true, State: &status.ReplicaState{WriteRate: writes}}, {Host: "hostb", Lag: &lag, Rest: &rest, State: &status.ReplicaState{Sync: sync}}}}
+	}
+	left := 200.0
+	sum := &status.Summary{Level: "WARNING", Nodes: []status.NodeSummary{node("hosta", 3, 76, "0.3.0"), node("hostb", 0, 71, "older")},
+		Problems: []status.Problem{{Level: "WARNING", Resources: []string{"r2"}, Text: "the full sync of hostb is running, 12.500 GiB left, about 00:03:20 at 64.000 MiB/s",
+			Effect: "hostb cannot take over until then", Command: "marsadm view --watch r2", On: "hostb"}},
+		Resources: []status.ResourceSummary{
+			resource("r2", 20, 0, 0, 0, status.ProgressReport{Size: 200, Rest: 124, Remaining: &left}),
+			resource("r0", 64, 5347737, 14<<20, 2.6, status.ProgressReport{}),
+			resource("r1", 10, 0, 0, 0, status.ProgressReport{})}}
+	sum.Resources[0].Level = "WARNING"
+	p := page{node: "hosta"}
+	if got := p.render(sum); got != want {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+}

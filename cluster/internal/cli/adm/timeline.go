@@ -1,0 +1,210 @@
+package adm
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/past/branch"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/format/timeline"
+)
+
+// timelineDocument is `timeline --json`. Ranges and Rate are those of this node.
+type timelineDocument struct {
+	jsonHead
+	Resource string                  `json:"resource"`
+	Members  []status.TimelineReport `json:"members"`
+	Ranges   []rangeReport           `json:"ranges"`
+	Rate     []rateReport            `json:"rate"`
+	Marks    []markReport            `json:"marks"`
+}
+
+type rangeReport struct {
+	From    placeReport `json:"from"`
+	To      placeReport `json:"to"`
+	Written int64       `json:"written_bytes"`
+	Gap     string      `json:"gap"` // the cause of the gap after it; empty if it grows
+	// Discarded is the time after which its moments belong to a discarded branch.
+	Discarded *float64 `json:"discarded_after_seconds,omitempty"`
+}
+
+type placeReport struct {
+	Position string  `json:"position"`
+	Time     float64 `json:"time_seconds"`
+}
+
+type rateReport struct {
+	From    float64 `json:"from_seconds"`
+	To      float64 `json:"to_seconds"`
+	Written int64   `json:"written_bytes"`
+	Kept    bool    `json:"kept"`
+}
+
+type markReport struct {
+	Name string `json:"name"`
+	placeReport
+	Kept bool `json:"kept"` // this node can open it
+}
+
+// rateBuckets is the number of columns of the write rate.
+const rateBuckets = 60
+
+func showTimeline(ctx context.Context, j *job) error {
+	line, err := operation.ReadTimeline(j.Session)
+	if err != nil {
+		return err
+	}
+	line = branch.Current(ctx, line, j.Tree.Snapshot(), j.Res, j.Node)
+	members, marks := j.Status().Timelines(status.Members(j.Tree, string(j.Res))...), j.marks(line)
+	buckets := line.Buckets(rateBuckets, j.env.Now())
+	if j.opt.json {
+		return j.printJSON(j.out.write, j.timelineDocument(line, members, marks, buckets))
+	}
+	p := j.newPage(true)
+	for _, m := range members {
+		p.b.WriteString(printable(fmt.Sprintf("%s %v", j.Res, m)) + "\n  retention: " + m.Wanted() + "\n")
+		if m.Problem != "" {
+			p.b.WriteString(wrapAt("  ", printable("shorter than wanted: "+m.Problem), "  ", p.columns()))
+		}
+	}
+	switch {
+	case len(line.Points) > 0:
+		j.rangeTable(p, line.Ranges())
+		j.completeness(p, line)
+		j.rateChart(p, buckets)
+	case len(members) == 0:
+		fmt.Fprintf(&p.b, "no member keeps the past of %s: marsadm set-retention %s 24h\n", j.Res, j.Res)
+	case line.Policy.Keep == 0:
+		fmt.Fprintf(&p.b, "%s keeps none of it: run marsadm timeline %s on %s\n", j.Node, j.Res, printable(members[0].Host))
+	}
+	j.markTable(p, marks, line)
+	j.out.writeColoured(p.b.String())
+	return nil
+}
+
+// marks returns the marks of the tree, and those that only this node still keeps, oldest first.
+func (j *job) marks(line timeline.Timeline) []timeline.Mark {
+	list := slices.Clone(line.Marks)
+	for at := range schema.Mark.In(j.Tree.List(j.Res.Dir())) {
+		m, ok := schema.Mark.Of(j.Res, at.Key).Lookup(j.Tree)
+		if ok && !slices.ContainsFunc(list, func(k timeline.Mark) bool { return k.Name == at.Key && k.At == m.At }) {
+			list = append(list, timeline.Mark{Name: at.Key, Place: timeline.Place{At: m.At, Time: m.Time.Time()}})
+		}
+	}
+	slices.SortStableFunc(list, func(a, b timeline.Mark) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Name, b.Name)) })
+	return list
+}
+
+// canOpen reports whether a timeline has the position of a mark.
+func canOpen(line timeline.Timeline, m timeline.Mark) bool {
+	_, ok := line.Cut(m.At)
+	return ok || m.Point != 0
+}
+
+func (j *job) timelineDocument(
+	line timeline.Timeline, members []status.TimelineReport, marks []timeline.Mark, buckets []timeline.Bucket,
+) timelineDocument {
+	d := timelineDocument{j.jsonHead(), string(j.Res), append([]status.TimelineReport{}, members...), []rangeReport{},
+		[]rateReport{}, []markReport{}}
+	place := func(p timeline.Place) placeReport { return placeReport{p.At.String(), unixSeconds(p.Time)} }
+	for _, r := range line.Ranges() {
+		one := rangeReport{From: place(r.From), To: place(r.To), Written: r.Written, Gap: string(r.Gap)}
+		if !r.Discarded.IsZero() {
+			one.Discarded = new(unixSeconds(r.Discarded))
+		}
+		d.Ranges = append(d.Ranges, one)
+	}
+	for _, b := range buckets {
+		d.Rate = append(d.Rate, rateReport{unixSeconds(b.From), unixSeconds(b.To), b.Written, b.Kept})
+	}
+	for _, m := range marks {
+		d.Marks = append(d.Marks, markReport{m.Name, place(m.Place), canOpen(line, m)})
+	}
+	return d
+}
+
+// rangeTable writes the ends of each range, and the gaps.
+func (j *job) rangeTable(p *page, ranges []timeline.Range) {
+	t := table{page: p, head: []string{"HERE", "TIME", "POSITION"}}
+	add := func(what string, at timeline.Place) {
+		t.add(cell{what, ""}, cell{timeline.TimeText(j.local(at.Time)), ""}, cell{at.At.String(), ""})
+	}
+	for _, r := range ranges {
+		if r.Gap == timeline.GapDaily {
+			add("daily", r.From)
+			continue
+		}
+		add("from", r.From)
+		if !r.Discarded.IsZero() {
+			t.add(cell{"fork", yellow}, cell{timeline.TimeText(j.local(r.Discarded)), yellow}, cell{"then a discarded branch", yellow})
+		}
+		if add("to", r.To); r.Gap != "" {
+			t.add(cell{"gap", yellow}, cell{r.Gap.String(), yellow}, cell{"", ""})
+		}
+	}
+	p.b.WriteString("\n")
+	t.write()
+}
+
+// completeness says up to when this node has every write, unless it follows a primary that answers.
+func (j *job) completeness(p *page, line timeline.Timeline) {
+	c := j.Status()
+	if primary := c.Designated(); !line.Growing() || primary == j.Node || primary != "" && !c.Silent(primary) {
+		return
+	}
+	until := timeline.Later(line.LastWrite(), branch.CompleteUntil(j.Tree.Snapshot(), j.Res, j.Node))
+	if until.IsZero() {
+		fmt.Fprintf(&p.b, "no primary answers: %s cannot tell up to when it has every write\n", j.Node)
+		return
+	}
+	fmt.Fprintf(&p.b, "no primary answers: %s has every write up to %s\n", j.Node, timeline.TimeText(j.local(until)))
+}
+
+// rateChart writes one character for each bucket: its height shows the amount, and a blank shows a gap.
+func (j *job) rateChart(p *page, buckets []timeline.Bucket) {
+	var most int64
+	for _, b := range buckets {
+		most = max(most, b.Written)
+	}
+	if most == 0 {
+		return
+	}
+	heights := []rune("▁▂▃▄▅▆▇█")
+	var bars strings.Builder
+	for _, b := range buckets {
+		switch {
+		case b.Written > 0:
+			bars.WriteRune(heights[(b.Written*int64(len(heights))-1)/most])
+		case b.Kept:
+			bars.WriteRune('.')
+		default:
+			bars.WriteRune(' ')
+		}
+	}
+	first := buckets[0]
+	from := j.local(first.From).Format(time.DateTime)
+	fmt.Fprintf(&p.b, "\nwrites, up to %s/s:\n%s\n%s%*s\n",
+		size(int64(float64(most)/first.To.Sub(first.From).Seconds())), &bars, from, len(buckets)-len(from), "now")
+}
+
+func (j *job) markTable(p *page, marks []timeline.Mark, line timeline.Timeline) {
+	if len(marks) == 0 {
+		return
+	}
+	t := table{page: p, head: []string{"MARK", "TIME", "POSITION", "HERE"}}
+	for _, m := range marks {
+		here := cell{"no", ""}
+		if canOpen(line, m) {
+			here = cell{"kept", green}
+		}
+		t.add(cell{m.Name, ""}, cell{timeline.TimeText(j.local(m.Time)), ""}, cell{m.At.String(), ""}, here)
+	}
+	p.b.WriteString("\n")
+	t.write()
+}

@@ -1,0 +1,87 @@
+package adm
+
+import (
+	"context"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/refusal"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+func trafficVerbs() []verb {
+	return []verb{
+		{name: "set-traffic-limit", args: "{log|sync|tree} KIB/S [PEER]",
+			help: "limit what this host sends to each peer, or to one; 0 = no limit", min: 2, max: 3, run: setTrafficLimit},
+		{name: "set-resource-traffic-limit", args: "RES {log|sync} KIB/S",
+			help: "limit what this host sends of a resource, to all peers together", res: oneRes, min: 2, max: 2,
+			each: setResourceTrafficLimit},
+		{name: "get-traffic-limit", help: "print the limits of this host, those of resources, too", readOnly: true, run: getTrafficLimit},
+	}
+}
+
+// trafficLimit checks class and rate of a limit, and returns the rate in KiB/s. A rate is KiB a second, or a size with a unit.
+func trafficLimit(class, rate string, classes ...string) (int64, error) {
+	if !slices.Contains(classes, class) {
+		return 0, refusal.Usage("%q is not one of %s", class, strings.Join(classes, ", "))
+	}
+	n, err := strconv.ParseInt(rate, 10, 64)
+	// Mb would be bits
+	if size := strings.TrimSuffix(rate, "/s"); err != nil && strings.ContainsAny(size, "KMG") &&
+		!strings.HasSuffix(size, "b") {
+		if n, err = input.Size(size, input.Binary); n >= 1024 {
+			n /= 1024
+		} else {
+			n = min(n, 1)
+		}
+	}
+	if err != nil || n < 0 || n > math.MaxInt32 {
+		return 0, refusal.Usage("%q is not a number of KiB per second, 0 or more, nor a size like 10M", rate)
+	}
+	return n, nil
+}
+
+func setTrafficLimit(_ context.Context, s *session, args []string) error {
+	rate, err := trafficLimit(args[0], args[1], "log", "sync", "tree")
+	if err != nil {
+		return err
+	}
+	link := schema.TrafficLimit.Of(s.Host, args[0])
+	if len(args) > 2 {
+		peer := args[2]
+		if !schema.Address.Of(peer).Exists(s.Tree) || peer == s.Host {
+			return refusal.New("marsadm lowlevel-ls-host-ips", "%s is no peer of %s", peer, s.Host)
+		}
+		link = schema.PeerTrafficLimit.Of(s.Host, args[0], peer)
+	}
+	return s.Apply([]change.Op{change.Set(link.To(rate))})
+}
+
+func setResourceTrafficLimit(_ context.Context, j *job) error {
+	rate, err := trafficLimit(j.args[0], j.args[1], "log", "sync")
+	if err != nil {
+		return err
+	}
+	return j.Apply([]change.Op{change.Set(schema.ResourceTrafficLimit.Of(j.Res, j.Host, j.args[0]).To(rate))})
+}
+
+func getTrafficLimit(_ context.Context, s *session, _ []string) error {
+	dirs := []string{schema.HostDefaultsDir.Of(s.Host).Path}
+	for _, r := range symlinktree.Resources(s.Tree) {
+		dirs = append(dirs, schema.MemberDefaultsDir.Of(r, s.Host).Path)
+	}
+	for _, dir := range dirs {
+		for _, e := range s.Tree.List(dir) {
+			if schema.TrafficLimit.Matches(e.Path) || schema.PeerTrafficLimit.Matches(e.Path) ||
+				schema.ResourceTrafficLimit.Matches(e.Path) {
+				s.print("%s %s\n", e.Path, e.Value)
+			}
+		}
+	}
+	return nil
+}

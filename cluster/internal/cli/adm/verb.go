@@ -1,0 +1,328 @@
+package adm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/cli/macro"
+)
+
+// resMode tells whether a command takes a RES word.
+type resMode int
+
+const (
+	noRes  resMode = iota
+	oneRes         // required
+	optRes         // optional, default all
+)
+
+// verb is one command.
+type verb struct {
+	name, args, help string
+	res              resMode
+	min, max         int // number of words after RES
+
+	hidden      bool // not in the short help
+	readOnly    bool // never writes
+	noTree      bool // does not open the tree
+	noCluster   bool // works without a cluster
+	joining     bool // works while a join-cluster is pending
+	mounted     bool // the default root must be a mount point
+	single      bool // refuses lists of resources
+	ofVolume    bool // accepts RES.NAME for a further volume
+	unlimited   bool // --timeout does not end it
+	newResource bool // the resource need not exist
+	anyResource bool // the host need not be a member
+	placed      bool // the host need not be a member if the resource has replicas in pools
+	guests      bool // the host may be a guest
+	ends        bool // ends a membership or resource; succeeds if that has ended before
+	deletes     bool // with ends: it ends the resource
+	view        bool // shows a macro; accepts --macro, --watch and --json
+	json        bool // accepts --json
+	watch       bool // accepts --watch
+	explains    bool // reports a split brain itself, so no warning is needed
+
+	run  func(ctx context.Context, s *session, args []string) error
+	each func(ctx context.Context, j *job) error
+}
+
+// changes reports whether the command can change something. Such a command must not stop half way.
+func (v *verb) changes() bool { return !v.readOnly && !v.noTree }
+
+// access returns what the command needs of the tree and of its resource.
+func (v *verb) access() rules.Access {
+	return rules.Access{
+		ReadOnly: v.readOnly, NoCluster: v.noCluster, Joining: v.joining, Mounted: v.mounted, Placed: v.placed,
+		NewResource: v.newResource, AnyResource: v.anyResource, Guests: v.guests, Ends: v.ends, Deletes: v.deletes,
+	}
+}
+
+// group is a group of commands with its heading in the help.
+type group struct {
+	title string
+	verbs []verb
+}
+
+func groups() []group {
+	return []group{
+		{"Cluster", slices.Concat(clusterVerbs(), admissionVerbs(), secretVerbs(), mergeVerbs())},
+		{"Resources", slices.Concat(resourceVerbs(), volumeVerbs(), poolVerbs(), guestVerbs())},
+		{"Switches", switchVerbs()},
+		{"Roles", slices.Concat(failoverVerbs(), roleVerbs(), clientVerbs())},
+		{"Consistency and size", slices.Concat(dataVerbs(), verifyVerbs(), consistentVerbs(), diskErrorVerbs())},
+		{"Snapshots", snapshotVerbs()},
+		{"The past", pastVerbs()},
+		{"Waiting", waitVerbs()},
+		{"Logs and housekeeping", maintenanceVerbs()},
+		{"Services", systemdVerbs()},
+		{"Parameters and links", slices.Concat(paramVerbs(), trafficVerbs(), fuseVerbs(), defaultExportVerbs(), linkVerbs())},
+		{"Views", slices.Concat(statusVerbs(), topVerbs(), historyVerbs(), viewVerbs(), explainVerbs(), checkVerbs(),
+			treeVerbs(), legacyVerbs())},
+		{"Tools", toolVerbs()},
+	}
+}
+
+// ChangingCommands returns the names of the commands that can change something.
+func ChangingCommands() (names []string) {
+	for _, g := range groups() {
+		for _, v := range g.verbs {
+			if v.changes() {
+				names = append(names, v.name)
+			}
+		}
+	}
+	return names
+}
+
+func findVerb(name string) *verb {
+	for _, g := range groups() {
+		for i := range g.verbs {
+			if g.verbs[i].name == name {
+				return &g.verbs[i]
+			}
+		}
+	}
+	return nil
+}
+
+// Run runs marsadm with one command line (without the name of the program) and returns the exit code.
+func Run(ctx context.Context, args []string, stdout, stderr io.Writer, env Env) int {
+	env = env.withDefaults()
+	errOut := newLineWriter(stderr).onTerminal(true) // messages are for people, wherever they go
+	if isCompletion(args) {
+		return runCompletion(ctx, args, stdout, env)
+	}
+	n, err := normalise(args)
+	if err == nil {
+		err = execute(ctx, n, newLineWriter(stdout).onTerminal(env.OutTerminal), errOut, env)
+	}
+	var v checkExit
+	var exit commandExit
+	switch {
+	case errors.Is(err, errReaderGone):
+		return ExitPipe
+	case errors.As(err, &v):
+		return int(v)
+	case errors.As(err, &exit):
+		return int(exit)
+	case err != nil && isCheck(n, args):
+		return checkFailed(newLineWriter(stdout), err)
+	case err != nil:
+		report(errOut, err)
+	}
+	return exitCode(err)
+}
+
+// report prints an error and its hint.
+func report(w *lineWriter, err error) {
+	for _, e := range refusal.Split(err) {
+		w.write("ERROR: " + e.Error() + "\n")
+		if hint := refusal.Hint(e); hint != "" {
+			w.write("   HINT: " + hint + "\n")
+		}
+	}
+}
+
+// execute parses a normalised command line and runs its command.
+func execute(ctx context.Context, n normalised, out, errOut *lineWriter, env Env) error {
+	root, opt := newRoot(n.command, func(cmd *cobra.Command, opt *options, v *verb, name string, args []string) error {
+		s := newSession(name, env, opt, out, errOut)
+		ctx, stop := context.WithCancel(cmd.Context())
+		defer stop()
+		if !v.changes() {
+			out.stopOnError(stop)
+		}
+		err := s.startJSON(v, func() error {
+			err := s.start(ctx, v, args)
+			if s.Tree != nil && s.Tree.Err() != nil {
+				return refusal.Named(s.Tree.Err(), name, "", s.Node) // links that could not be read have counted as missing
+			}
+			return err
+		})
+		err = out.checkOutput(v, err)
+		var u *refusal.UsageError
+		if errors.As(err, &u) && u.Hint == "" && !strings.Contains(u.Reason, "usage:") {
+			u.Hint = "usage: marsadm " + strings.TrimSpace(name+" "+v.args)
+		}
+		return err
+	})
+	opt.peerIPs, opt.afterDashes = n.peerIPs, n.afterDashes
+	root.SetArgs(n.args)
+	return root.ExecuteContext(ctx)
+}
+
+// verbsFor returns the commands that the parser has to know for a command word. Only a word that is no command needs all
+// of them, for suggestions.
+func verbsFor(word string) (all []*verb) {
+	for _, g := range groups() {
+		for i := range g.verbs {
+			if g.verbs[i].name == word {
+				return []*verb{&g.verbs[i]}
+			}
+			all = append(all, &g.verbs[i])
+		}
+	}
+	if isMacroCommand(word) {
+		return nil
+	}
+	return all
+}
+
+// newRoot defines the options, and the commands for a command word. run is called for the command in the command line.
+func newRoot(
+	word string, run func(cmd *cobra.Command, opt *options, v *verb, name string, args []string) error,
+) (*cobra.Command, *options) {
+	root := &cobra.Command{
+		Use:           "marsadm [options] COMMAND [RESOURCE] [ARGS]",
+		Args:          cobra.ArbitraryArgs,
+		SilenceErrors: true, SilenceUsage: true,
+		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
+	}
+	opt := bind(root.PersistentFlags())
+	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return refusal.Usage("%v", err) })
+	root.SetHelpCommand(&cobra.Command{Use: "no-help", Hidden: true})
+	for _, v := range verbsFor(word) {
+		root.AddCommand(&cobra.Command{Use: v.name, Short: v.help, Hidden: v.hidden, Args: cobra.ArbitraryArgs,
+			RunE: func(cmd *cobra.Command, args []string) error { return run(cmd, opt, v, v.name, args) }})
+	}
+	root.RunE = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case len(args) == 0:
+			return &refusal.UsageError{Reason: "no command given", Hint: "marsadm help lists the commands"}
+		case isMacroCommand(args[0]):
+			return run(cmd, opt, macroVerb(args[0]), args[0], args[1:])
+		}
+		return unknownCommand(root, args[0])
+	}
+	return root, opt
+}
+
+// otherWords has the commands for the words that other products use.
+var otherWords = map[string]string{
+	"takeover": "failover", "take-over": "failover", "promote": "failover", "fail-over": "failover", "failback": "failover",
+	"switchover": "failover or primary", "handover": "failover or primary", "demote": "secondary",
+}
+
+func unknownCommand(root *cobra.Command, name string) error {
+	root.SuggestionsMinimumDistance = 3
+	e := &refusal.UsageError{Reason: fmt.Sprintf("unknown command %q", name), Hint: "marsadm help lists the commands"}
+	if ours, known := otherWords[strings.ToLower(name)]; known {
+		e.Hint = "did you mean " + ours + "?"
+	} else if list := nearestOf(name, root.SuggestionsFor(name)); name != "" && len(list) > 0 {
+		e.Hint = "did you mean " + strings.Join(list, " or ") + "?"
+	}
+	return e
+}
+
+// nearestOf returns the words that differ least from name.
+func nearestOf(name string, words []string) (out []string) {
+	least := math.MaxInt
+	for _, w := range words {
+		d := macro.Distance(name, w)
+		if d < least {
+			least, out = d, nil
+		}
+		if d == least {
+			out = append(out, w)
+		}
+	}
+	return out
+}
+
+// start checks the words of a command before it reads the tree, and runs the command.
+func (s *session) start(ctx context.Context, v *verb, args []string) error {
+	res, rest := "", args
+	if v.res != noRes {
+		switch {
+		case len(args) > 0:
+			res, rest = args[0], args[1:]
+			if res == "" {
+				return refusal.Usage("%s: the resource name is empty", s.Command)
+			}
+		case v.res == oneRes:
+			return &refusal.UsageError{Reason: fmt.Sprintf("%s needs a resource: marsadm %s %s",
+				s.Command, s.Command, v.args), Hint: "a name, a comma list, or all"}
+		default:
+			res = "all"
+		}
+	}
+	switch {
+	case len(rest) < v.min && !(v.newResource && s.opt.pool != (poolOptions{})):
+		return refusal.Usage("%s: too few words; usage: marsadm %s", s.Command, strings.TrimSpace(s.Command+" "+v.args))
+	case (s.opt.watch > 0 && !v.watch || s.opt.macro != "") && !v.view:
+		return refusal.Usage("%s: --watch and --macro are for views only", s.Command)
+	case s.opt.json && v.readOnly && !v.view && !v.json:
+		return refusal.Usage("%s prints no JSON; views, status, history, check, why, tree and log-dump do", s.Command)
+	case s.opt.maxLoss.limit != nil && v.name != "failover":
+		return refusal.Usage("%s: --max-loss is for failover only", s.Command)
+	case s.checkOptions(v) != nil:
+		return s.checkOptions(v)
+	case len(rest) > 0 && v.name == "failover":
+		return &refusal.UsageError{Reason: fmt.Sprintf("%s: surplus word %q", s.Command, rest[0]),
+			Hint: "several resources are a comma list: " + strings.Join(args, ",")}
+	case v.max >= 0 && len(rest) > v.max:
+		return refusal.Usage("%s: surplus word %q; usage: marsadm %s", s.Command, rest[v.max], strings.TrimSpace(s.Command+" "+v.args))
+	}
+	if v.changes() {
+		s.followInterval, s.opt.watch = s.opt.watch, 0
+	}
+	if v.noTree {
+		s.Host = "" // the command is about no host
+		return s.named(v.run(ctx, s, rest))
+	}
+	if (v.single || v.newResource) && res == "all" {
+		return s.refuseSeveral()
+	}
+	res, err := s.cutVolume(v, res)
+	if err != nil {
+		return err
+	}
+	if err := s.open(v); err != nil {
+		return refusal.Named(err, s.Command, res, s.Node)
+	}
+	if v.run != nil {
+		if !v.unlimited {
+			var cancel context.CancelFunc
+			ctx, cancel = s.deadline(ctx)
+			defer cancel()
+		}
+		if v.res != noRes {
+			rest = args
+		}
+		return s.named(v.run(ctx, s, rest))
+	}
+	list, err := s.resources(ctx, v, res)
+	if err != nil {
+		return err
+	}
+	return s.each(ctx, v, list, rest)
+}

@@ -1,0 +1,177 @@
+package adm
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"mars/cluster/admin"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/verify/verifystate"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+)
+
+func verifyVerbs() []verb {
+	return []verb{
+		{name: "verify", args: "RES", help: "compare the disks of all members while the device is in use; --repair corrects them",
+			res: oneRes, watch: true, json: true, unlimited: true, each: verify},
+		{name: "verify-stop", args: "RES", help: "end the verify that is running", res: oneRes, each: call((*admin.Client).StopVerify)},
+		{name: "set-verify-interval", args: "RES INTERVAL", help: "verify regularly, for example every 7d; 0 = never",
+			res: oneRes, min: 1, max: 1, each: setVerifyInterval},
+		{name: "get-verify-interval", args: "RES", help: "print the interval in seconds", res: oneRes, readOnly: true,
+			each: func(_ context.Context, j *job) error { return j.printLinkOr(schema.VerifyInterval.Of(j.Res).Path, "0") }},
+	}
+}
+
+func init() {
+	details["verify"] = detail{"Each member reads its disk at the same log position. " +
+		"The command waits for the result without a time limit unless --timeout is given; " +
+		"--watch shows the progress, --no-wait only starts it. Exit code 0: all copies are equal; 4: " +
+		"a copy differs or is unreadable; 5: a member was not compared. " +
+		"--repair writes the content of the majority to the ranges that differ, also on the primary. " +
+		"Without a majority, as with two members, the copy that agrees with the log wins, or else the primary. " +
+		"The repair then keeps the overwritten sectors, and prints the command with --kept that chooses them instead. " +
+		"With --repair --force the primary always wins, and with --repair --from HOST that member.",
+		"marsadm verify r0 --watch"}
+	details["verify-stop"] = detail{"The members remove their snapshots. Differences that were found stay reported.",
+		"marsadm verify-stop r0"}
+	details["set-verify-interval"] = detail{"INTERVAL is a span of time like 12h or 7d, or a number of seconds. " +
+		"The primary starts a verify when the last one is so old, and at once if there was none. " +
+		"It repairs nothing. A copy that has not been proven equal for two intervals raises a warning.",
+		"marsadm set-verify-interval r0 7d"}
+	details["get-verify-interval"] = detail{"0 means that verify is not scheduled.", "marsadm get-verify-interval r0"}
+}
+
+func verify(ctx context.Context, j *job) error {
+	j.liftTimeout()
+	if j.opt.kept != "" {
+		return operation.RestoreKept(ctx, j.Session, j.opt.kept, j.opt.from)
+	}
+	result, err := j.client().Verify(ctx, string(j.Res), admin.VerifyOptions{Options: j.options(), Repair: j.opt.repair, From: j.opt.from})
+	j.followInterval = 0 // there is no copy to follow
+	if j.result != nil && result.Copies != nil {
+		resultMu.Lock()
+		defer resultMu.Unlock()
+		j.result.Verify = append(j.result.Verify, verifyJSON(string(j.Res), result.Copies))
+	}
+	return err
+}
+
+// verifyReport is the result for one resource as `verify --json` shows it.
+type verifyReport struct {
+	Resource string       `json:"resource"`
+	Copies   []copyReport `json:"copies"`
+}
+
+// copyReport is admin.Copy as `verify --json` shows it.
+type copyReport struct {
+	Host      string              `json:"host"`
+	Outcome   string              `json:"outcome"`
+	Reason    string              `json:"reason"`
+	Text      string              `json:"text"`
+	Different int64               `json:"different_bytes"`
+	Ranges    []verifystate.Range `json:"ranges"`
+	Repaired  int64               `json:"repaired_bytes"`
+}
+
+func verifyJSON(res string, copies []admin.Copy) verifyReport {
+	r := verifyReport{Resource: res}
+	for _, c := range copies {
+		ranges := []verifystate.Range{}
+		for _, g := range c.Ranges {
+			ranges = append(ranges, verifystate.Range{Off: g.Offset, Len: g.Length, Device: g.Device})
+		}
+		r.Copies = append(r.Copies, copyReport{c.Host, c.Outcome, c.Reason, c.Text, c.Different, ranges, c.Repaired})
+	}
+	return r
+}
+
+func setVerifyInterval(ctx context.Context, j *job) error {
+	const day = 24 * 3600
+	seconds, ok := wholeUnits(j.args[0], time.Second)
+	if number, isDays := strings.CutSuffix(j.args[0], "d"); isDays && !ok {
+		days, err := strconv.ParseUint(number, 10, 14)
+		seconds, ok = int(days)*day, err == nil
+	}
+	if !ok || seconds > int(operation.MaxVerifyInterval/time.Second) {
+		return refusal.Usage("%q is not an interval of up to ten years, like 12h or 7d; 0 ends the schedule", j.args[0])
+	}
+	return errorOf(j.client().SetVerifyInterval(ctx, string(j.Res), time.Duration(seconds)*time.Second, j.options()))
+}
+
+// verified writes when each copy was last proven equal. Of many resources it lists only those that need attention.
+func (p *page) verified(list []status.ResourceSummary) {
+	t := table{page: p, head: []string{"RESOURCE", "COPY", "PROVEN EQUAL", "LAST VERIFY"}}
+	var running []string
+	listed, others, oldest := 0, 0, 0.0
+	for _, r := range list {
+		if r.Verify == nil {
+			continue
+		}
+		if r.Verify.Progress != "" {
+			running = append(running, wrapAt("", printable("verify of "+r.Resource+": "+r.Verify.Progress), "  ", p.columns()))
+		}
+		if age, sound := oldestProof(r.Verify); sound && !p.all && len(list) > manyResources {
+			others, oldest = others+1, max(oldest, age)
+			continue
+		}
+		listed++
+		name := r.Resource
+		for _, c := range r.Verify.Copies {
+			t.add(cell{name, ""}, cell{c.Host, ""}, proofCell(c), outcomeCell(c))
+			name = ""
+		}
+	}
+	if listed+others > 0 {
+		p.b.WriteString("\n")
+	}
+	if listed > 0 {
+		t.write()
+	}
+	if others > 0 {
+		fmt.Fprintf(&p.b, "All copies of %s were proven equal within %s.\n",
+			countOf(others, "resource", "resources"), verifystate.Days(oldest, span))
+	}
+	p.b.WriteString(strings.Join(running, ""))
+}
+
+// oldestProof returns the age of the oldest proof. sound is false unless the last verify has proven each copy equal.
+func oldestProof(r *verifystate.Report) (age float64, sound bool) {
+	for _, c := range r.Copies {
+		if c.EqualAge == nil || c.Overdue || c.Defect != nil || c.Reason != "" {
+			return 0, false
+		}
+		age = max(age, *c.EqualAge)
+	}
+	return age, true
+}
+
+func proofCell(c verifystate.Copy) cell {
+	out := cell{"never", ""}
+	if c.EqualAge != nil {
+		out.text = verifystate.Days(*c.EqualAge, span) + " ago"
+	}
+	if c.Overdue {
+		out.colour = yellow
+	}
+	return out
+}
+
+// outcomeCell describes the last verify of a copy in a few words. The problems above the table have the ranges.
+func outcomeCell(c verifystate.Copy) cell {
+	switch {
+	case c.Defect != nil && c.Defect.Kind == schema.DefectUnreadable:
+		return cell{size(c.Defect.Unreadable) + " unreadable", red}
+	case c.Defect != nil:
+		return cell{size(c.Defect.Bytes) + " differ", red}
+	case c.Outcome == schema.CopyEqual || c.Outcome == schema.CopyRepaired:
+		return cell{c.Text, green}
+	case c.Reason != "":
+		return cell{"not compared: " + string(c.Reason), yellow}
+	}
+	return cell{c.Text, ""}
+}

@@ -1,0 +1,183 @@
+package ocf
+
+import (
+	"cmp"
+	"time"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+)
+
+// Facts describe one resource on this node.
+type Facts struct {
+	Member  bool
+	Running bool          // marsd runs, or is being reloaded
+	Silence time.Duration // since its last heartbeat
+	Alone   bool          // there are other members, and marsd has heard none of them since its start
+
+	Designated  bool
+	Device      bool          // marsd has published the role or the device
+	BlockDevice bool          // a published block device exists on this machine
+	InUse       bool          // marsd has published that the device has clients
+	Waiting     time.Duration // since the designation, the device or the volumes have changed
+	Absent      string        // a volume without its device; empty if all have one, or there is only one
+
+	Unusable string // why the disk cannot serve; empty if it can
+	Impaired string // why the replica is only the last choice; empty if it is not
+
+	SplitBrain bool // between any two members
+
+	Primary Primary
+	Lacks   int64         // bytes of the primary's log that are not here
+	Loss    time.Duration // in which they were written; negative: unknown
+	// Replicated: another member that answers and has a usable disk has all of the primary's log.
+	// Fetching: such a member fetches the rest of it.
+	Replicated, Fetching bool
+}
+
+// Primary describes the designated primary, or the last one while none is designated.
+type Primary struct {
+	Host     string        // empty: there is none
+	Local    bool          // it is this node
+	Released bool          // no node is designated
+	Stopped  bool          // its marsd has published its end
+	Silence  time.Duration // 0 while it answers
+}
+
+// refusedLog is the key of the message of marsd about a log that does not continue what the disk has.
+const refusedLog = "err-log-refused"
+
+// otherVolumes is the key of the message of marsd about volumes that do not fit those of the resource.
+const otherVolumes = "err-volumes"
+
+// Read collects the facts about the resource of c on the node of c.
+func Read(c *status.Context) Facts {
+	r, node := c.Resource(), c.Node
+	if !status.IsMember(c.Tree, c.Res, node) {
+		return Facts{}
+	}
+	h, p := history.Read(c.Tree, r), readPrimary(c)
+	f := Facts{
+		Member: true,
+		// A released marsd publishes its end also before a reload, so the lock counts, too.
+		Running:     c.DaemonRuns() || c.Daemon != nil && c.Daemon.Locked,
+		Silence:     c.Contact(node).Silence,
+		Alone:       alone(c),
+		Designated:  c.Designated() == node,
+		Device:      schema.DeviceOn.Of(c.Resource(), node).Get(c.Tree) || schema.IsPrimary.Of(c.Resource(), node).Get(c.Tree),
+		BlockDevice: hasBlockDevice(c),
+		InUse:       schema.OpenCount.Of(r, node).Get(c.Tree) != 0,
+		Waiting:     min(age(c, schema.Primary.Of(r).Path), age(c, schema.DeviceOn.Of(c.Resource(), node).Path)),
+		Unusable:    unusable(c, h, node, p.Host),
+		Impaired:    impaired(c, h, p.Host),
+		SplitBrain:  c.Split().Found,
+		Primary:     p,
+	}
+	if f.Absent = absentVolume(c); f.Absent != "" { // a new volume gets its device after it was published
+		f.Waiting = min(f.Waiting, age(c, schema.Size.Of(r).Path))
+	}
+	if !p.Local {
+		if f.Lacks = c.Amounts(node).FetchRest(); f.Lacks > 0 { // the time is that which failover compares with --max-loss
+			f.Loss = rules.LostTime(c, rules.ReachOf(c.Tree, r, node, status.Members(c.Tree, c.Res)))
+		}
+	}
+	for _, m := range status.Members(c.Tree, c.Res) {
+		if m == node || m == p.Host || c.Silent(m) || unusable(c, h, m, p.Host) != "" {
+			continue
+		}
+		f.Replicated = f.Replicated || c.Amounts(m).FetchRest() == 0
+		f.Fetching = f.Fetching || schema.Connect.Of(c.Resource(), m).Get(c.Tree)
+	}
+	return f
+}
+
+func readPrimary(c *status.Context) Primary {
+	host := cmp.Or(c.Designated(), schema.LastPrimary.Of(c.Resource()).Get(c.Tree))
+	if !status.IsMember(c.Tree, c.Res, host) {
+		return Primary{Released: c.Designated() == ""}
+	}
+	p := Primary{Host: host, Local: host == c.Node, Released: c.Designated() == ""}
+	if !p.Local && c.Silent(host) {
+		k := c.Contact(host)
+		p.Stopped, p.Silence = k.Ended, k.Silence
+	}
+	return p
+}
+
+func age(c *status.Context, link string) time.Duration {
+	e, _ := c.Tree.Entry(link)
+	return c.Age(e.Stamp)
+}
+
+func alone(c *status.Context) bool {
+	members := status.Members(c.Tree, c.Res)
+	if c.Daemon == nil || c.Daemon.Measured == nil || len(members) < 2 {
+		return false
+	}
+	for _, m := range members {
+		if m != c.Node && !c.Daemon.Measured.Silent[m].AtLeast {
+			return false
+		}
+	}
+	return true
+}
+
+// unusable returns why host cannot continue the history of primary; empty if it can. States that pass by themselves,
+// like a disk that is closed during a reload, are no reason.
+func unusable(c *status.Context, h *history.History, host, primary string) string {
+	r := c.Resource()
+	damage, _ := status.OwnDamage(c.Tree, r, host)
+	switch {
+	case status.Unconfirmed(c.Tree, c.Res, host), status.OtherDisk(c.Tree, c.Res, host):
+		return "the disk is not the replica that the cluster knows"
+	case !schema.Attach.Of(c.Resource(), host).Get(c.Tree):
+		return "the disk is detached"
+	case c.HasDisk(host) != "1", status.AttachError(c.Tree, r, host) != "":
+		return "the disk cannot be opened"
+	case schema.DiskError.Of(c.Resource(), host).Get(c.Tree) < 0, status.DiskFault(c.Tree, r, host) != "":
+		return "the disk fails"
+	case growth.Lacks(c.Tree, r, host) != nil: // a takeover would remove the volume, so an operator decides
+		return "the volume " + growth.Lacks(c.Tree, r, host)[0].Name + " is not copied"
+	case schema.Message.Of(r, host, otherVolumes).Get(c.Tree).Text != "":
+		return "the volumes differ from those of the resource"
+	case status.Unsynced(c.Tree, r, host) != nil:
+		return "the full sync is not finished"
+	case damage != "", schema.ReplayCode.Of(r, host).Get(c.Tree).Code < 0, schema.Message.Of(r, host, refusedLog).Get(c.Tree).Text != "":
+		return "a log is damaged or missing"
+	case host == c.Designated():
+		return ""
+	case diverged(h, host, primary):
+		return "split brain: the replica has diverged from the primary"
+	case h.GapBehind(host) != "":
+		return "the replica lacks writes from emergency mode"
+	}
+	return ""
+}
+
+// diverged reports whether host is on another branch than primary. Without a primary, no branch is known to be right.
+func diverged(h *history.History, host, primary string) bool {
+	for _, other := range h.Hosts() {
+		if other != host && (other == primary || primary == "") && h.Relate(host, other).Kind == history.Diverged {
+			return true
+		}
+	}
+	return false
+}
+
+// impaired returns why the replica of this node may be older than it seems, or a handover to it would be refused.
+func impaired(c *status.Context, h *history.History, primary string) string {
+	switch node := c.Node; {
+	case !schema.Connect.Of(c.Resource(), node).Get(c.Tree):
+		return "fetching is paused"
+	case !schema.AllowReplay.Of(c.Resource(), node).Get(c.Tree), schema.ReplayDelay.Of(c.Resource(), node).Get(c.Tree) > 0:
+		return "replay is paused or delayed"
+	case schema.HasEmergency.Of(c.Resource(), node).Get(c.Tree):
+		return "the space for logs is used up"
+	case primary != "" && primary != node && h.Relate(node, primary).Kind == history.Unknown:
+		return "the history cannot be compared with that of the primary"
+	}
+	return ""
+}

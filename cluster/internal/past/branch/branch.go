@@ -1,0 +1,56 @@
+// Package branch relates the past that a member keeps to the history in the tree: which of its moments belong to a
+// discarded branch, and up to which time it knows that it has every write. marsd and marsadm use it, so that they agree.
+package branch
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/volumes/growth"
+	"mars/internal/format/schema"
+	"mars/internal/format/timeline"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Of returns the branch that leads to a log of a primary.
+func Of(t *symlinktree.Snapshot, r symlinktree.Resource, head logfile.Name) timeline.Branch {
+	h := history.Read(t, r)
+	return func(log logfile.Name) (end int64) {
+		switch parts, err := h.Since(head.Host, head, logfile.Position{Log: log}); {
+		case errors.Is(err, history.ErrOther):
+			return timeline.NotOnBranch
+		case err != nil || parts[len(parts)-1].To < 0:
+			return timeline.WholeLog
+		default:
+			return parts[len(parts)-1].To
+		}
+	}
+}
+
+// Current returns the timeline of a host, in which the moments count as discarded that the host has on its side of an
+// unresolved split brain with the designated primary.
+func Current(ctx context.Context, line timeline.Timeline, t *symlinktree.Snapshot, r symlinktree.Resource, host string) timeline.Timeline {
+	p, h := schema.Primary.Of(r).Get(t), history.Read(t, r)
+	if head := h.Newest(p).Log; p != host && !head.IsZero() && h.Relate(host, p).Kind == history.Diverged {
+		return line.On(ctx, Of(t, r, head))
+	}
+	return line
+}
+
+// publishTime is the longest time between a write and the link that publishes it.
+const publishTime = 2 * time.Second
+
+// CompleteUntil returns the last time at which, by the links, the disk of a secondary had every write of the last
+// primary; zero if the links show no such time.
+func CompleteUntil(t *symlinktree.Snapshot, r symlinktree.Resource, host string) time.Time {
+	p := growth.LastPrimary(t, r)
+	heard, known := schema.Time.Of(p).Lookup(t)
+	h := history.Read(t, r)
+	if end, _ := h.Stands(p); !known || end.Log.Host != p || p != host && h.Relate(host, p).Kind != history.Equal {
+		return time.Time{} // also if p has not begun a log: the writer before it can have gone on
+	}
+	return heard.Time().Add(-publishTime)
+}

@@ -1,0 +1,94 @@
+package pool
+
+import (
+	"slices"
+	"time"
+
+	"mars/cluster/internal/admission/trust"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// CopyState tells what a replica contributes to the copies of its resource. Programs see these values.
+type CopyState string
+
+// The states of a copy.
+const (
+	Sound    CopyState = "sound"    // it can take over
+	Arriving CopyState = "arriving" // it is ordered, or its full sync has not ended
+	Impaired CopyState = "impaired" // it needs a command, but no new disk
+	Silent   CopyState = "silent"   // its node does not answer
+	Lost     CopyState = "lost"     // its disk is gone, or cannot be made or filled
+	Left     CopyState = "left"     // its node has left the resource, and can still join again
+)
+
+// Copy is the replica of a node that is no backup node.
+type Copy struct {
+	Host  string
+	State CopyState
+	For   time.Duration // how long it has been Silent, Lost or Left
+	Label string        // its value of the label of the spread; "" if there is none
+}
+
+// Census has the wanted and the present copies of a resource.
+type Census struct {
+	schema.CopyWish
+	List []Copy
+}
+
+// In returns the copies in one of the states.
+func (c Census) In(states ...CopyState) []Copy {
+	return slices.DeleteFunc(slices.Clone(c.List), func(x Copy) bool { return !slices.Contains(states, x.State) })
+}
+
+// Counted returns the copies that need no replacement. A copy needs one when it has been away for patience.
+func (c Census) Counted(patience time.Duration) []Copy {
+	return slices.DeleteFunc(slices.Clone(c.List), func(x Copy) bool {
+		return (x.State == Silent || x.State == Lost || x.State == Left) && x.For >= patience
+	})
+}
+
+// Missing returns how many replicas have to be added for the number and the spread.
+func (c Census) Missing(patience time.Duration) int {
+	return max(0, c.Copies-Domains(c.Counted(patience)))
+}
+
+// Domains counts the copies, but those with the same label only once.
+func Domains(list []Copy) (n int) {
+	for i, x := range list {
+		if x.Label == "" || !slices.Contains(Labels(list[:i]), x.Label) {
+			n++
+		}
+	}
+	return n
+}
+
+// Hosts returns the hosts of copies.
+func Hosts(list []Copy) (hosts []string) {
+	for _, x := range list {
+		hosts = append(hosts, x.Host)
+	}
+	return hosts
+}
+
+// Labels returns the labels of copies.
+func Labels(list []Copy) (labels []string) {
+	for _, x := range list {
+		labels = append(labels, x.Label)
+	}
+	return labels
+}
+
+// Spare reports whether the sound copies of the other hosts fulfil the wish.
+func (c Census) Spare(host string) bool {
+	return c.Copies > 0 && Domains(slices.DeleteFunc(c.In(Sound), func(x Copy) bool { return x.Host == host })) >= c.Copies
+}
+
+// HearsHalf reports whether at least half of the members of the cluster are not silent. An evacuated node that is silent
+// is out of service, and does not count.
+func HearsHalf(t trust.Tree, silent func(host string) bool) bool {
+	hosts := slices.DeleteFunc(slices.Clone(symlinktree.Hosts(t)), func(h string) bool {
+		return trust.StandingOf(t, h) != trust.Member || schema.Evacuated.Of(h).Get(t) && silent(h)
+	})
+	return len(hosts) <= 2*len(slices.DeleteFunc(slices.Clone(hosts), silent))
+}

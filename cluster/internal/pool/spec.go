@@ -1,0 +1,132 @@
+package pool
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"mars/internal/format/input"
+)
+
+// The kinds of pools.
+const (
+	Dir  = "dir"  // sparse files in a directory
+	LVM  = "lvm"  // logical volumes in a volume group
+	Thin = "thin" // thin volumes in a thin pool
+)
+
+// Spec is the setting of one pool.
+type Spec struct {
+	Name   string
+	Kind   string
+	Place  string // the directory, GROUP or GROUP/POOL
+	Limit  int64  // of the sizes of all disks together; 0: the space that Place has for them
+	Labels map[string]string
+}
+
+const (
+	minLimit     = 1 << 20
+	maxLabelText = 250 // bytes of all labels as JSON, so that the status of a pool fits into a link
+)
+
+var (
+	word    = input.Pattern(`^[A-Za-z0-9_][-A-Za-z0-9_]{0,31}$`)
+	label   = input.Pattern(`^[A-Za-z0-9_][-A-Za-z0-9_./]{0,62}$`)
+	lvmName = input.Pattern(`^[A-Za-z0-9_+][-A-Za-z0-9_+.]*$`)
+)
+
+// AppendSpecs adds the pools of a setting to list. Commas separate pools, and each has the form of Spec.String.
+func AppendSpecs(list []Spec, text string) ([]Spec, error) {
+	for one := range strings.SplitSeq(text, ",") {
+		words := strings.Fields(one)
+		if len(words) == 0 {
+			continue
+		}
+		s, err := parseSpec(words)
+		if err != nil {
+			return nil, fmt.Errorf("pool %q: %w", words[0], err)
+		}
+		for _, other := range list {
+			if other.Name == s.Name || other.Place == s.Place {
+				return nil, fmt.Errorf("the pools %s and %s have the same name or place", other.Name, s.Name)
+			}
+		}
+		list = append(list, s)
+	}
+	return list, nil
+}
+
+func parseSpec(words []string) (Spec, error) {
+	s := Spec{Name: words[0], Labels: make(map[string]string)}
+	if !word().MatchString(s.Name) {
+		return s, errors.New("the first word is a name of at most 32 letters, digits, _ and -, as in: fast lvm=vg")
+	}
+	for _, w := range words[1:] {
+		key, value, _ := strings.Cut(w, "=")
+		if err := s.set(key, value); err != nil {
+			return s, fmt.Errorf("%s: %w", w, err)
+		}
+	}
+	switch {
+	case s.Kind == "":
+		return s, errors.New("it needs dir=DIRECTORY, lvm=GROUP or thin=GROUP/POOL")
+	case len(LabelText(s.Labels))+len(`""""`)*len(s.Labels) > maxLabelText:
+		return s, errors.New("its labels are too long together")
+	}
+	return s, nil
+}
+
+func (s *Spec) set(key, value string) (err error) {
+	switch key {
+	case Dir, LVM, Thin:
+		if s.Kind != "" {
+			return errors.New("a pool has one place; a comma separates pools")
+		}
+		s.Kind, s.Place = key, filepath.Clean(value)
+		return s.checkPlace()
+	case "limit":
+		if s.Limit, err = input.Size(value, input.Binary); err == nil && s.Limit < minLimit {
+			return errors.New("the limit is less than 1M")
+		}
+		return err
+	}
+	if !label().MatchString(key) || !label().MatchString(value) || s.Labels[key] != "" {
+		return errors.New("a label is KEY=VALUE, once for each key, of letters, digits and _ - . /")
+	}
+	s.Labels[key] = value
+	return nil
+}
+
+func (s *Spec) checkPlace() error {
+	group, thin, _ := strings.Cut(s.Place, "/")
+	switch {
+	case s.Kind == Dir && !filepath.IsAbs(s.Place):
+		return errors.New("that is no absolute path")
+	case s.Kind == LVM && !lvmName().MatchString(s.Place):
+		return errors.New("that is not the name of a volume group")
+	case s.Kind == Thin && !(lvmName().MatchString(group) && lvmName().MatchString(thin)):
+		return errors.New("that is not GROUP/POOL")
+	}
+	return nil
+}
+
+// String returns NAME KIND=PLACE [limit=SIZE] [KEY=VALUE...].
+func (s Spec) String() string {
+	text := s.Name + " " + s.Kind + "=" + s.Place
+	if s.Limit > 0 {
+		text += " limit=" + input.FormatSize(s.Limit)
+	}
+	return strings.TrimSpace(text + " " + LabelText(s.Labels))
+}
+
+// LabelText returns labels as sorted words KEY=VALUE.
+func LabelText(labels map[string]string) string {
+	var words []string
+	for _, key := range slices.Sorted(maps.Keys(labels)) {
+		words = append(words, key+"="+labels[key])
+	}
+	return strings.Join(words, " ")
+}

@@ -1,0 +1,70 @@
+package clients
+
+import (
+	"slices"
+
+	"mars/cluster/internal/role/takeover"
+	"mars/cluster/internal/volumes/growth"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// NewEpoch records that the content is about to go back in time.
+func (g *Registry) NewEpoch() error { return g.setEpoch(g.r.Tree.Clock().Now()) }
+
+func (g *Registry) setEpoch(epoch symlinktree.Stamp) error {
+	if err := g.r.Tree.Touch(schema.Epoch.Of(g.r.Res, g.r.Node).To(epoch)); err != nil {
+		return err
+	}
+	return g.r.Tree.SyncDir(schema.StatusDir.Of(g.r.Res, g.r.Node).Path)
+}
+
+// BecomePrimary sets the epoch before this node begins the log next after the log current.
+func (g *Registry) BecomePrimary(current, next logfile.Name) error {
+	s, res, node := g.r.Links(), g.r.Res, g.r.Node
+	own, previous := schema.Epoch.Of(res, node).Read(s), epochOf(s, res, current.Host)
+	// An administrator has accepted a damaged log, another disk or a restored machine.
+	replaced := max(schema.GiveUp.Of(res, node).Read(s).Stamp, schema.Unconfirmed.Of(res, node).Read(s).Stamp) > own.Stamp
+	// Processes have had a deleted resource of this name.
+	recreated := current == next && g.hasProcessBefore(schema.Disk.Of(res, node).Read(s).Stamp)
+	switch {
+	case current.Host == node && (replaced || recreated), mayLoseWrites(s, res, node, current):
+		return g.NewEpoch()
+	case current.Host != node && (previous != own.V || replaced):
+		return g.setEpoch(previous)
+	}
+	return nil
+}
+
+func (g *Registry) hasProcessBefore(stamp symlinktree.Stamp) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.ContainsFunc(g.processes.list, func(p *process) bool { return p.Since < stamp })
+}
+
+// epochOf returns the epoch of a former primary. Version 0.3 has none, and continues the newest one of the members.
+func epochOf(s *symlinktree.Snapshot, r symlinktree.Resource, host string) (epoch symlinktree.Stamp) {
+	for _, m := range symlinktree.Members(s, r) {
+		if m == host || !growth.LogsLayouts(s, host) {
+			epoch = max(epoch, schema.Epoch.Of(r, m).Get(s))
+		}
+	}
+	return epoch
+}
+
+// mayLoseWrites reports whether an earlier primary may have flushed writes that node does not get, or an epoch that is
+// not known any more. current is the last log of node.
+func mayLoseWrites(s *symlinktree.Snapshot, r symlinktree.Resource, node string, current logfile.Name) bool {
+	designated, lossless := schema.Primary.Of(r).Read(s).Stamp, schema.Lossless.Of(r, node).Read(s)
+	_, forced := takeover.Accepted(s, r, node, current)
+	switch {
+	case !schema.Disk.Of(r, current.Host).Exists(s):
+		return true
+	case lossless.V && lossless.Stamp > designated:
+		return false
+	case current.Host == node: // it takes the role back without the logs of its successor
+		return forced && schema.PrevPrimary.Of(r).Exists(s) && designated > schema.Epoch.Of(r, node).Read(s).Stamp
+	}
+	return forced || schema.IsPrimary.Of(r, current.Host).Get(s) || schema.GiveUp.Of(r, node).Get(s).Log == current
+}

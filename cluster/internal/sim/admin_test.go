@@ -1,0 +1,307 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"strings"
+	"sync"
+	"time"
+
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/cli/adm"
+	"mars/cluster/status"
+	"mars/internal/sys/vfs"
+	"mars/symlinktree"
+)
+
+// marsadm runs the real command on a node, like another process on that machine.
+func (n *node) marsadm(timeout time.Duration, args ...string) (code int, text string) {
+	return n.marsadmWatched(timeout, func(string, string) {}, args...)
+}
+
+// marsadmWatched is marsadm, and calls watch before the command writes a link, with its output so far.
+func (n *node) marsadmWatched(timeout time.Duration, watch func(link, output string), args ...string) (code int, text string) {
+	w := n.w
+	n.admin <- struct{}{}
+	defer func() {
+		n.commandAt.Store(int64(w.now()))
+		<-n.admin
+	}()
+	inc := n.life()
+	line := strings.Join(args, " ")
+	if inc == nil || inc.isDead() {
+		w.note("%s is down: no %s", n.name, line)
+		return 1, "down"
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	w.work.Go(func() {
+		select {
+		case <-inc.dead:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	if args[0] == "join-resource" {
+		w.mu.Lock()
+		n.otherUse = nil
+		w.mu.Unlock()
+	}
+	afs := &adminFS{FS: inc.fs, inc: inc, left: n.doomed.Swap(0), end: cancel}
+	env := adm.Env{Env: n.environment(afs)}
+	var out, errs bytes.Buffer
+	afs.watch = func(link string) { watch(link, out.String()+errs.String()) }
+	began := w.now()
+	code = adm.Run(ctx, append([]string{fmt.Sprintf("--timeout=%g", timeout.Seconds()), "--window=10"}, args...), &out, &errs, env)
+	w.stat(func(s *stats) {
+		s.commands++
+		if code != 0 {
+			s.refused++
+		}
+	})
+	text = strings.TrimSpace(out.String() + errs.String())
+	first, _, _ := strings.Cut(text, "\n")
+	w.note("%s: marsadm %s -> %d after %v (%s)", n.name, line, code, w.now()-began, first)
+	return code, text
+}
+
+// environment returns the machine as marsadm and the agent of the pools see it.
+func (n *node) environment(fs vfs.FS) control.Env {
+	diskSize := func(path string, _ bool) (int64, error) { return n.w.s.diskSize(path), nil }
+	if n.w.model != nil {
+		diskSize = func(path string, _ bool) (int64, error) { return fileSize(fs, path) }
+	}
+	return control.Env{
+		Getenv: func(k string) string {
+			return map[string]string{"MARS_ROOT": root, "MARS_NODE": n.name, "MARS_PATH": "/nowhere", "ETC_MARSADM": "/nowhere"}[k]
+		},
+		Hostname:     func() (string, error) { return n.name, nil },
+		Now:          n.clock.now,
+		FS:           fs,
+		IsMountPoint: func(string) (bool, error) { return true, nil },
+		Addresses:    func() ([]string, error) { return []string{n.ip}, nil },
+		Lookup: func(_ context.Context, h string) ([]string, error) {
+			return nil, errors.New("no name service for " + h)
+		},
+		DiskSize:    diskSize,
+		DiskPresent: func(path string) bool { _, err := diskSize(path, false); return err == nil },
+		SyncAll:     func() {},
+		Poll:        100 * time.Millisecond,
+	}
+}
+
+func fileSize(fs vfs.FS, path string) (int64, error) {
+	f, err := fs.OpenFile(path, os.O_RDONLY, 0)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	return f.Size()
+}
+
+// takeForce reports whether a forced failover to this node was ordered. Only the first call returns true.
+func (n *node) takeForce() bool {
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	f := n.force
+	n.force = false
+	return f
+}
+
+// failover makes n primary by pause-fetch and primary --force. marsadm failover is in failover_test.go.
+func (n *node) failover(timeout time.Duration) bool {
+	if s := n.snapshot(); n.foreign.Load() || s != nil && status.Unconfirmed(s, string(res), n.name) {
+		n.w.note("the disk of %s is not a replica: no forced failover", n.name)
+		return false
+	}
+	if code, _ := n.marsadm(timeout, "pause-fetch", string(res)); code != 0 {
+		return false
+	}
+	began := n.w.now()
+	n.beginForce()
+	before := n.serving()
+	code, _ := n.marsadm(timeout, "--force", "primary", string(res))
+	n.endForce(before, began, code == 0)
+	return code == 0
+}
+
+// beginForce notes that n is about to be designated without a handover.
+func (n *node) beginForce() {
+	n.w.mu.Lock()
+	n.force, n.forcedAt, n.w.forced = true, n.w.now(), true
+	n.w.mu.Unlock()
+	n.w.outdate(n)
+}
+
+// endForce notes the end of the command that beginForce has announced. before is the device that n had until then.
+func (n *node) endForce(before *session, began time.Duration, ok bool) {
+	// A command that fails may already have designated the node.
+	if v, err := n.files().Readlink(root + "/" + res.PrimaryPath()); !ok && err == nil && v != n.name {
+		n.takeForce()
+	}
+	if before != nil && before == n.serving() {
+		n.takeForce() // it was primary already, so there is no new branch
+		if ok {
+			n.w.reclaim(before.hist)
+		}
+	}
+	n.designated(began)
+}
+
+// serving returns the device of the node; nil if it has none.
+func (n *node) serving() *session {
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	for _, x := range n.w.sessions {
+		if x.n == n && x.serves() {
+			return x
+		}
+	}
+	return nil
+}
+
+// primary does a handover to n.
+func (n *node) primary(timeout time.Duration) bool {
+	began := n.w.now()
+	code, _ := n.marsadm(timeout, "primary", string(res))
+	n.designated(began)
+	return code == 0
+}
+
+// designated checks whether a command has designated n. Then forced failovers to other nodes that were ordered before
+// the command began are void, unless their command still runs.
+func (n *node) designated(began time.Duration) {
+	if v, err := n.files().Readlink(root + "/" + res.PrimaryPath()); err != nil || v != n.name {
+		return
+	}
+	for _, x := range n.w.nodes {
+		n.w.mu.Lock()
+		x.force = x.force && (x == n || x.forcedAt >= began || len(x.admin) > 0)
+		n.w.mu.Unlock()
+	}
+}
+
+// adminFS informs marsd about changes of the command, as inotify does.
+type adminFS struct {
+	vfs.FS
+	inc *incarnation
+	end func() // cancels the context of the command
+	// watch is called before a link is written.
+	watch func(link string)
+
+	mu   sync.Mutex
+	dirs map[string]bool
+	left int64 // the command is killed at this step, counted from 1
+	dead bool
+}
+
+var errKilled = errors.New("the command has been killed")
+
+// step is called before every change. After the command was killed it may still try to clean up, but nothing changes
+// any more.
+func (a *adminFS) step(what, name string) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.left--; a.left == 0 {
+		a.dead = true
+		a.inc.n.w.note("%s: marsadm is killed before it can %s %s", a.inc.n.name, what, name)
+		a.end()
+	}
+	if a.dead {
+		return errKilled
+	}
+	return nil
+}
+
+func (a *adminFS) touched(name string) {
+	dir, ok := strings.CutPrefix(path.Dir(name), root)
+	if !ok || strings.HasPrefix(path.Base(name), ".tmp.") {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.dirs == nil {
+		a.dirs = map[string]bool{}
+		time.AfterFunc(2*time.Millisecond, a.tell)
+	}
+	a.dirs[strings.TrimPrefix(dir, "/")] = true
+}
+
+func (a *adminFS) tell() {
+	a.mu.Lock()
+	dirs := a.dirs
+	a.dirs = nil
+	a.mu.Unlock()
+	inc := a.inc.n.life() // marsd may have been restarted meanwhile
+	if inc == nil || inc.isDead() || inc.node.Tree() == nil {
+		return
+	}
+	t := inc.node.Tree()
+	for d := range dirs {
+		_, _ = t.Rescan(d) // the event only says that something has changed
+	}
+}
+
+func (a *adminFS) Symlink(target, name string, mtime time.Time) error {
+	a.mu.Lock()
+	dead := a.dead
+	a.mu.Unlock()
+	if dead {
+		return errKilled
+	}
+	return a.FS.Symlink(target, name, mtime)
+}
+
+func (a *adminFS) Rename(from, to string) error {
+	if err := a.step("write", to); err != nil {
+		return err
+	}
+	a.watch(strings.TrimPrefix(to, root+"/"))
+	err := a.FS.Rename(from, to)
+	a.touched(to)
+	return err
+}
+
+func (a *adminFS) Remove(name string) error {
+	if err := a.step("remove", name); err != nil {
+		return err
+	}
+	err := a.FS.Remove(name)
+	a.touched(name)
+	return err
+}
+
+func (a *adminFS) Mkdir(name string, perm fs.FileMode) error {
+	if err := a.step("make", name); err != nil {
+		return err
+	}
+	err := a.FS.Mkdir(name, perm)
+	a.touched(name)
+	return err
+}
+
+func (a *adminFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	if flag&os.O_CREATE != 0 {
+		if err := a.step("create", name); err != nil {
+			return nil, err
+		}
+		defer a.touched(name)
+	}
+	f, err := a.FS.OpenFile(name, flag, perm)
+	return f, err
+}
+
+// TryLock makes adminFS a vfs.Locker.
+func (a *adminFS) TryLock(dir string) (unlock func(), err error) {
+	if _, held := a.inc.locks.LoadOrStore(dir, true); held {
+		return nil, vfs.ErrLocked
+	}
+	return func() { a.inc.locks.Delete(dir) }, nil
+}
+
+func isOn(v string) bool { return symlinktree.Switch(v) }

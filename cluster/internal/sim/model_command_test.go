@@ -1,0 +1,231 @@
+package sim
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"mars/cluster/internal/cli/adm"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+)
+
+// scenarioTimeout is the timeout of a command of a scenario.
+const scenarioTimeout = 12 * time.Second
+
+// command is one run of marsadm in a scenario.
+type command struct {
+	on     *node
+	args   []string // as the scenario has them
+	killed bool     // it is killed at one of its links, if it has so many
+
+	// What the model knew at its start.
+	first       int        // index of the first version that is newer
+	head        *version   // of the primary
+	alone       bool       // no other command has run beside it
+	undisturbed bool       // ... and no fault has existed
+	copies      int        // see func copies
+	hadDevice   bool       // the primary had a device
+	targets     []*version // what its moment can mean
+	faults      int        // model.faults
+	handover    *command   // of a rewind: a handover that has begun while it was writing
+	takesOver   bool       // a device can lose writes by it, and has not appeared yet
+	keeps       *version   // the takeover must not lose it
+
+	ended   atomic.Bool // code, text and changed are set
+	code    int
+	text    string
+	changed map[string]string // the former values of the links that it has written
+	judged  bool
+}
+
+func (c *command) String() string { return c.on.name + ": " + strings.Join(c.args, " ") }
+
+func (c *command) has(word string) bool { return slices.Contains(c.args, word) }
+
+// moment returns the value of --at or --to.
+func (c *command) moment() string {
+	if i := slices.IndexFunc(c.args, func(a string) bool { return a == "--at" || a == "--to" }); i >= 0 {
+		return c.args[i+1]
+	}
+	return ""
+}
+
+// volume returns the volume that add-volume, remove-volume or resize is about.
+func (c *command) volume() string {
+	if c.args[0] != "resize" {
+		return c.args[2]
+	}
+	_, name, _ := volume.SplitDeviceName(c.args[1])
+	return name
+}
+
+func (c *command) rewindsTo() []*version {
+	if c.args[0] != "rewind" {
+		return nil
+	}
+	return c.targets
+}
+
+// seen returns the versions that have existed while a command ran.
+func (m *model) seen(c *command) []*version {
+	list := slices.Clone(m.versions[c.first:])
+	for _, head := range []*version{c.head, m.heads[c.on]} {
+		if head != nil {
+			list = append(list, head)
+		}
+	}
+	return list
+}
+
+// running returns the number of commands that have not ended.
+func (m *model) running() (count int) {
+	for _, c := range m.commands {
+		if !c.ended.Load() {
+			count++
+		}
+	}
+	return count
+}
+
+// start starts a command, which is killed before its killAt-th change; 0: it is not. It returns nil if the command
+// names a time that the scenario has not noted.
+func (m *model) start(n *node, killAt int, args []string) *command {
+	p := m.primary()
+	c := &command{on: n, args: args, killed: killAt > 0, first: len(m.versions), head: m.heads[p], alone: m.running() == 0,
+		hadDevice: m.device(p) != nil, faults: m.faults, changed: map[string]string{}}
+	if t := n.snapshot(); t != nil {
+		c.copies = copies(t)
+	}
+	c.undisturbed = c.alone && !m.anyFault()
+	line := slices.Clone(args)
+	if moment := c.moment(); moment != "" {
+		if at, noted := m.times[moment]; noted {
+			line[slices.Index(line, moment)] = m.w.begin.Add(at).Format(time.RFC3339Nano)
+		} else if strings.HasPrefix(moment, "@") {
+			return nil
+		}
+		c.targets = m.versionsOf(moment, n)
+	}
+	m.disturb()
+	for _, other := range m.commands {
+		other.alone = other.alone && other.ended.Load()
+	}
+	if begin := operations[args[0]].begin; begin != nil {
+		begin(m, c)
+	}
+	m.commands = append(m.commands, c)
+	m.clients.begin(c)
+	n.provideDisks(args)
+	n.doomed.Store(int64(killAt))
+	m.w.work.Go(func() {
+		defer c.ended.Store(true)
+		run := func(line ...string) (code int) {
+			code, c.text = n.marsadmWatched(scenarioTimeout, func(link, _ string) {
+				if _, known := c.changed[link]; !known {
+					c.changed[link], _ = n.files().Readlink(root + "/" + link)
+				}
+			}, line...)
+			return code
+		}
+		if m.misrun != nil {
+			c.code = m.misrun(line, run)
+		} else {
+			c.code = run(line...)
+		}
+	})
+	m.observe()
+	n.doomed.Store(0)
+	return c
+}
+
+// disturb notes that the running commands meet another command or a fault.
+func (m *model) disturb() {
+	for _, c := range m.commands {
+		c.undisturbed = c.undisturbed && c.ended.Load()
+	}
+}
+
+// run runs a command to its end.
+func (m *model) run(n *node, killAt int, args ...string) *command {
+	c := m.start(n, killAt, args)
+	if c != nil && !m.await(10*scenarioTimeout, func() bool { return c.judged }) && !m.w.failed() {
+		m.w.violation("P12", "%q does not end", c)
+	}
+	return c
+}
+
+// judge checks a command that has ended.
+func (m *model) judge(c *command) {
+	c.judged = true
+	op, clean := operations[c.args[0]], c.undisturbed && !c.killed
+	if m.hint = ""; c.code == adm.ExitFailed && clean {
+		m.hint = hintOf(c)
+	}
+	if strings.Contains(c.text, "ends the past and the snapshots on "+c.on.name) { // the command has named the loss
+		m.machines[c.on].mayLosePast = true
+	}
+	if m.noteNamedLosses(c); namesLostBlocks.MatchString(c.text) {
+		m.corruption = nil
+	}
+	switch {
+	case c.code == adm.ExitDone:
+		m.succeeded[c.args[0]]++
+		if op.done != nil {
+			op.done(m, c)
+		}
+	case c.handover != nil && m.faults == c.faults && strings.Contains(c.text, "undone") && m.pending(func(x *command) bool { return x.takesOver }) == nil:
+		m.w.violation("done", "%q has aborted %q: %s", c.handover, c, c.text)
+	case c.code == adm.ExitUsage:
+		m.w.violation("scenario", "%q is wrong: %s", c, c.text)
+	case c.code == adm.ExitFailed && clean && !op.inSteps:
+		m.checkUnchanged(c)
+	}
+	// After a fault, a timeout or a kill, marsd can carry out an order later.
+	if clean && !c.takesOver && c.code != adm.ExitTimeout && !c.has("--keep-content") || c.code == adm.ExitFailed && len(c.changed) == 0 {
+		m.commands = slices.DeleteFunc(m.commands, func(x *command) bool { return x == c })
+	}
+	if c.args[0] == "mark" && c.code != adm.ExitDone && !c.has("--delete") {
+		m.marks[c.args[2]] = append(m.marks[c.args[2]], m.versions...) // it can exist nevertheless
+	}
+}
+
+// checkUnchanged: a refusal has changed no intent.
+func (m *model) checkUnchanged(c *command) {
+	value := func(text string) string { return strings.TrimPrefix(text, ".deleted") }
+	for link, was := range c.changed {
+		now, _ := c.on.files().Readlink(root + "/" + link)
+		at := schema.Find(link)
+		if value(now) != value(was) && at.Res == res && !strings.Contains(link, "/local-") && at.Row != schema.DiskSize.Row {
+			m.w.violation("refusal", "%q was refused, and has changed %s from %q to %q: %s", c, link, was, now, c.text)
+		}
+	}
+}
+
+// hintForm matches a hint that begins with a complete command. The rest of the hint can name alternatives.
+var hintForm = regexp.MustCompile(`HINT: (?:on ([a-e]): )?marsadm ([a-z-]+ r(?: (?:[a-e]|wal|index|[0-9]+h?|off|--[a-z]+)\b)*)(?:$|[;,]| [a-z(])`)
+
+// hintOf returns the command that a refusal advises first, as a step; "" if it advises none that scenarios draw.
+func hintOf(c *command) string {
+	found := hintForm.FindStringSubmatch(c.text)
+	if found == nil || strings.Contains(c.text, "DISK") || operations[strings.Fields(found[2])[0]].draw == nil {
+		return ""
+	}
+	return cmp.Or(found[1], c.on.name) + ": " + found[2]
+}
+
+// followHint runs the command that the last refusal has advised. That has to be accepted, or has to advise a further one.
+func (m *model) followHint() {
+	for seen := []string{}; m.hint != "" && !m.w.failed(); {
+		line := m.hint
+		f := strings.Fields(line)
+		c := m.run(m.w.named(line[:1]), 0, f[1:]...)
+		if c.code == adm.ExitFailed && c.undisturbed && (m.hint == "" || slices.Contains(seen, line)) {
+			m.w.violation("advice", "a hint advises %q, which is refused: %s", c, c.text)
+		}
+		seen = append(seen, line)
+	}
+}

@@ -1,0 +1,50 @@
+package sim
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// This file checks the number of copies. The other rules check that a replacement loses nothing.
+
+// replacementTime is how long marsd may take for a replica after a wish of five seconds.
+const replacementTime = time.Minute
+
+// orderedCopies: set-copies has removed no replica, and has ordered the missing ones unless it says otherwise.
+func orderedCopies(m *model, c *command) {
+	if !c.undisturbed {
+		return
+	}
+	t, hosts := c.on.snapshot(), map[string]bool{}
+	for _, n := range m.w.nodes {
+		if r, placed := schema.Placed.Of(res).Get(t).On(n.name); placed && !r.Left || schema.Disk.Of(res, n.name).Exists(t) {
+			hosts[n.name] = true
+		}
+	}
+	want, _ := strconv.Atoi(c.args[2])
+	if len(hosts) < c.copies || len(hosts) < want && !strings.Contains(c.text, "still lacks a copy") {
+		m.w.violation("copies", "%q has succeeded with %d copies, and the replicas are %v", c, c.copies, hosts)
+	}
+}
+
+// expectMembers: the primary gets exactly this number of members.
+func (m *model) expectMembers(want int) {
+	members := func() []string { return symlinktree.Members(m.primary().snapshot(), res) }
+	if !m.await(replacementTime, func() bool { return len(members()) == want }) {
+		m.w.violation("copies", "the members are %v, want %d", members(), want)
+	}
+}
+
+// lacksCopy reports whether marsd has to add a replica to a cluster without faults.
+func (m *model) lacksCopy() bool {
+	t := m.primary().snapshot()
+	wish := schema.WantedCopies.Of(res).Get(t)
+	return wish.ReplaceAfter > 0 && len(m.members()) < wish.Copies && slices.ContainsFunc(m.w.nodes, func(n *node) bool {
+		return !m.machines[n].removed && !n.isMember() && !schema.Evacuated.Of(n.name).Get(t)
+	})
+}

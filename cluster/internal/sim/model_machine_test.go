@@ -1,0 +1,199 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"mars/cluster"
+	"mars/cluster/internal/pool"
+	"mars/cluster/internal/pool/agent"
+	growlinks "mars/cluster/internal/volumes/growth"
+	"mars/device"
+	"mars/device/nbd"
+	"mars/internal/format/snapshot"
+	"mars/internal/sys/vfs"
+	"mars/internal/testkit/crashfs"
+)
+
+// This file has the parts of a machine that only scenarios need: devices without an application, a pool, the store of
+// snapshots, and faults of disks that outlast a restart.
+
+const (
+	poolDir     = "/pool"
+	maxCommands = 16 // at once on a node
+)
+
+// modelDevice is a device that no client keeps open.
+type modelDevice struct {
+	n       *node
+	inc     *incarnation
+	eng     *device.Engine
+	clients device.ClientRegistry
+	closed  atomic.Bool
+	seen    bool // the model has read it
+}
+
+// openModelDevice is Config.OpenExport. The device of the first volume stands for all.
+func (inc *incarnation) openModelDevice(name string, eng *device.Engine) (cluster.Exported, error) {
+	d, m := &modelDevice{n: inc.n, inc: inc, eng: eng}, inc.n.w.model
+	if name == string(res) && !inc.isDead() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.devices[inc.n] = d
+	}
+	return d, nil
+}
+
+func (d *modelDevice) Path() string   { return "sim:" + d.n.name }
+func (d *modelDevice) OpenCount() int { return 0 }
+func (d *modelDevice) InFlight() int  { return 0 }
+
+func (d *modelDevice) Stop(context.Context) error {
+	d.closed.Store(true)
+	return nil
+}
+
+// device returns the device of a node; nil if it has none.
+func (m *model) device(n *node) *modelDevice {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if d := m.devices[n]; d != nil && !d.closed.Load() && !d.inc.isDead() {
+		return d
+	}
+	return nil
+}
+
+func (d *modelDevice) read() (state, error) {
+	l := device.LayoutOf(d.eng)
+	s := state{l, make([]byte, l.Size())}
+	return s, d.eng.Backend().ReadAt(s.data, 0)
+}
+
+func (d *modelDevice) write(addr int64, p []byte) error {
+	return d.eng.Backend().Submit([]nbd.Op{{Kind: nbd.OpWrite, Off: addr, Len: int64(len(p)), Data: p}})
+}
+
+// flush reports whether a FLUSH succeeds soon. If it waits for members, the writes are durable on the primary.
+func (d *modelDevice) flush() bool {
+	done := make(chan error, 1)
+	d.eng.Backend().Sync(func(err error) { done <- err })
+	select {
+	case err := <-done:
+		return err == nil
+	case <-time.After(time.Second):
+		return false
+	}
+}
+
+// readReplica returns the content of the disks of a member.
+func (n *node) readReplica() (state, error) {
+	t := n.snapshot()
+	if t == nil {
+		return state{}, errors.New("marsd does not run")
+	}
+	l := growlinks.Layout(t, res, n.name).Cut(growlinks.Read(t, res, n.name).Replica)
+	s := state{l, make([]byte, l.Size())}
+	for _, v := range l.Volumes() {
+		disk, err := n.files().ReadFile(growlinks.Disk(t, res, n.name, v).Path)
+		if err != nil || int64(len(disk)) < v.Size {
+			return state{}, errors.Join(errors.New("the disk of a volume is missing or too small"), err)
+		}
+		for p := range l.PiecesOf(v.Name, 0, v.Size) {
+			copy(s.data[p.Addr:][:p.Len], disk[p.Off:])
+		}
+	}
+	if misread := n.w.model.misread; misread != nil {
+		misread(&s)
+	}
+	return s, nil
+}
+
+// servePool runs the agent of the pool, as marsd does.
+func (inc *incarnation) servePool(ctx context.Context) {
+	select {
+	case <-inc.node.Ready():
+	case <-ctx.Done():
+		return
+	}
+	spec := pool.Spec{Name: "default", Kind: pool.Dir, Place: poolDir, Limit: 64 << 20}
+	agent.Run(ctx, inc.node.Tree(), inc.n.environment(inc.fs), []pool.Spec{spec}, inc.n.w.logger(inc.n))
+}
+
+// modelFS is the file layer of marsd in a scenario.
+type modelFS struct {
+	*crashfs.FS
+	n *node
+}
+
+// StoreOpened makes modelFS a snapshot.Observer.
+func (f modelFS) StoreOpened(s *snapshot.Store) {
+	m := f.n.w.model
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.stores[f.n] = s
+}
+
+// store returns the snapshots of a node; nil if marsd does not run.
+func (m *model) store(n *node) *snapshot.Store {
+	inc := n.life()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if inc == nil || inc.isDead() {
+		return nil
+	}
+	return m.stores[n]
+}
+
+// wrap is world.wrap. It prepares each start of a machine.
+func (m *model) wrap(n *node, fs *crashfs.FS) vfs.FS {
+	if err := fs.MkdirAll(poolDir); err != nil {
+		panic(err)
+	}
+	m.mu.Lock()
+	if m.machines[n] == nil {
+		m.machines[n] = &machineState{}
+	}
+	fault := m.machines[n].diskFault
+	delete(m.stores, n)
+	m.mu.Unlock()
+	m.setDiskFault(n, fault)
+	return modelFS{fs, n}
+}
+
+// diskFaults has the faults of all disks of a node, by the step that begins them.
+var diskFaults = map[string]crashfs.Fault{
+	"fill": {Ops: crashfs.OpWrite, Err: syscall.ENOSPC},
+	"hide": {Ops: crashfs.OpOpen, Err: syscall.ENOENT},
+}
+
+// setDiskFault replaces the fault of the disks of a node; "": none.
+func (m *model) setDiskFault(n *node, name string) {
+	fs := n.files()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	x := m.machines[n]
+	if x.mendDisk != nil {
+		x.mendDisk()
+	}
+	if x.diskFault, x.mendDisk = name, nil; name == "" {
+		return
+	}
+	plain, pooled := diskFaults[name], diskFaults[name]
+	plain.Path, pooled.Path = "/dev/*", poolDir+"/*/*"
+	endPlain, endPooled := fs.Inject(plain), fs.Inject(pooled)
+	x.mendDisk = func() { endPlain(); endPooled() }
+}
+
+// provideDisks creates the disks that a command names, each with other data.
+func (n *node) provideDisks(args []string) {
+	for _, arg := range args {
+		if _, name, ok := strings.Cut(arg, "/dev/"); ok {
+			data := blocksOf(n.name+"-"+name, scenarioDisk/blockSize)
+			_ = n.files().AddDisk("/dev/"+name, scenarioDisk, strings.NewReader(string(data))) // it can exist
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package sim
+
+import (
+	"strings"
+	"testing"
+
+	"mars/cluster/internal/cli/adm"
+)
+
+// Negative control: each rule of the model finds a mistake.
+func TestModelMutants(t *testing.T) {
+	// instead runs another command line for a command, and returns code unless that is negative.
+	instead := func(verb, other string, code int) func(*model) {
+		return func(m *model) {
+			m.misrun = func(line []string, run func(...string) int) int {
+				if line[0] != verb {
+					return run(line...)
+				} else if real := run(strings.Fields(other)...); code < 0 {
+					return real
+				}
+				return code
+			}
+		}
+	}
+	// silently drops the output of each command.
+	silently := func(m *model) {
+		m.misrun = func(line []string, run func(...string) int) int {
+			defer run("view-role", "r")
+			return run(line...)
+		}
+	}
+	// misreadFrom changes a byte from the n-th read on.
+	misreadFrom := func(n int) func(*model) {
+		return func(m *model) {
+			m.misread = func(s *state) {
+				if n--; n <= 0 {
+					s.data[100]++
+				}
+			}
+		}
+	}
+	const (
+		past    = "a: set-retention r 1h;a: mark r m1;write r 0 1;a: mark r m2;"
+		split   = "isolate a;b: pause-fetch r;b: primary r --force;write r 0 1"
+		nothing = "view r"
+	)
+	for name, c := range map[string]struct {
+		steps  string
+		mutate func(*model)
+	}{
+		"present":   {past + "a: cron", instead("cron", "rewind r --to m1", -1)},
+		"moment":    {past + "a: snapshot r s --at m1", instead("snapshot", "snapshot r s --at m2", -1)},
+		"done":      {past + "a: rewind r --to m1", instead("rewind", nothing, adm.ExitDone)},
+		"refusal":   {"b: pause-fetch r", instead("pause-fetch", "pause-fetch r", adm.ExitFailed)},
+		"P4":        {"b: pause-replay r", misreadFrom(1)},
+		"P19":       {"b: snapshot r s", misreadFrom(2)},
+		"P22":       {"b: snapshot r s;b: down r;b: cron;b: up r;sleep 1s", instead("cron", "fake-sync r --force", -1)},
+		"P23":       {past + "a: cron;a: rewind r --to m1", instead("cron", "admit-clients r", -1)},
+		"failover":  {"sleep 1s;stop a;fail-over b", instead("failover", nothing, adm.ExitFailed)},
+		"sync-mode": {"a: set-sync-mode r sync 1;b: pause-fetch r;write r 0 1;stop a;b: failover r", instead("failover", "primary r --force", -1)},
+		"advice":    {split, instead("invalidate", nothing, adm.ExitFailed)},
+		"liveness":  {split, instead("invalidate", nothing, adm.ExitDone)},
+		"handover":  {"sleep 1s", instead("primary", nothing, adm.ExitTimeout)},
+		"copies":    {"a: set-copies r 4", instead("set-copies", nothing, adm.ExitDone)},
+		"verify":    {"rot b 3", instead("verify", nothing, adm.ExitDone)},
+
+		"P22, a command hides a lost past":     {"b: set-retention r 1h;write r 0 1;sleep 8s;b: down r;b: leave-resource r", silently},
+		"P22, a command hides a lost snapshot": {"b: snapshot r s;b: invalidate r --full", silently},
+		"copies, none is replaced":             {"c: down r;c: leave-resource r;a: set-copies r 2 --replace-after 5s;stop b;members 3", instead("set-copies", "set-copies r 2", -1)},
+		"P22, a wrong copy wins":               {"rot a 3", instead("verify", "verify r --repair --force", -1)},
+	} {
+		rule, _, _ := strings.Cut(name, ",")
+		t.Run(name, func(t *testing.T) {
+			once(t)
+			t.Parallel()
+			s := &scenario{seed: 1, nodes: 3, members: 3, steps: strings.Split(c.steps, ";")}
+			m := newModel(s)
+			c.mutate(m)
+			if r := s.play(t, options{model: m}); !r.has(rule) {
+				t.Errorf("findings %.600v, want %s", r.found, rule)
+			}
+		})
+	}
+}

@@ -1,0 +1,140 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/cli/adm"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+)
+
+// maxAdvice is how many pieces of advice have to lead to health.
+const maxAdvice = 12
+
+// recover ends the faults and the limits that the scenario has set, and follows marsadm why. Then it opens the moments,
+// and hands the role over.
+func (m *model) recover() {
+	m.w.note("STEP recover")
+	m.repair()
+	m.mend()
+	m.await(10*scenarioTimeout, func() bool { return m.running() == 0 })
+	m.liftLimits()
+	for advised := 0; !m.await(12*time.Second, func() bool { return m.unhealthy() == "" }) && !m.w.failed(); advised++ {
+		if advised == maxAdvice {
+			m.w.violation("liveness", "the advice does not lead to health: %s", m.unhealthy())
+		}
+		m.followAdvice()
+	}
+	if m.w.failed() {
+		return
+	}
+	m.checkAssets()
+	m.openMoments()
+	members := m.members()
+	if c := m.run(members[len(m.versions)%len(members)], 0, "primary", string(res)); c.code != adm.ExitDone {
+		m.w.violation("handover", "%q fails in a healthy cluster: %s", c, c.text)
+	}
+	m.checkKeptSnapshots()
+}
+
+// members returns the running nodes that know themselves as members.
+func (m *model) members() []*node {
+	return slices.DeleteFunc(slices.Clone(m.w.nodes), func(n *node) bool { return n.snapshot() == nil || !n.isMember() })
+}
+
+// liftLimits takes back the settings by which an administrator holds a replica back on purpose.
+func (m *model) liftLimits() {
+	for _, n := range m.members() {
+		t := n.snapshot()
+		if !allOn(n) {
+			m.run(n, 0, "up", string(res))
+		}
+		if schema.ReplayDelay.Of(res, n.name).Get(t) > 0 {
+			m.run(n, 0, "set-replay-delay", string(res), "0")
+		}
+		if schema.Protect.Of(res, n.name).Get(t) {
+			m.run(n, 0, "set-protection", string(res), "off")
+		}
+		for _, class := range []string{"log", "sync"} {
+			if m.succeeded["set-resource-traffic-limit"] > 0 {
+				m.run(n, 0, "set-resource-traffic-limit", string(res), class, "0")
+			}
+		}
+	}
+}
+
+// unhealthy describes why the cluster is not healthy; "" if it has one device, and all replicas are equal to that.
+func (m *model) unhealthy() string {
+	if !m.steady() {
+		return "there is not exactly one device, or it changes"
+	}
+	p := m.primary()
+	want, at := m.heads[p], p.get(res.ReplayPath(p.name))
+	for _, n := range m.members() {
+		t := n.snapshot()
+		have, err := n.readReplica()
+		switch {
+		case err != nil:
+			return fmt.Sprintf("%s: %v", n.name, err)
+		case !schema.IsAttached.Of(res, n.name).Get(t):
+			return n.name + " is detached"
+		case status.Unsynced(t, res, n.name) != nil || n.get(res.ReplayPath(n.name)) != at || p.get(res.ReplayPath(n.name)) != at:
+			return fmt.Sprintf("%s is at %s, and %s at %s: %v", n.name, n.get(res.ReplayPath(n.name)), p.name, at, status.Unsynced(t, res, n.name))
+		case !have.layout.Same(want.layout):
+			return fmt.Sprintf("%s has the layout %v instead of %v", n.name, have.layout, want.layout)
+		case m.difference(want.state, have) != "":
+			return fmt.Sprintf("on %s %s", n.name, m.difference(want.state, have))
+		case status.DetectSplit(t, string(res)).Found:
+			return n.name + " reports a split brain"
+		case schema.Rewinding.Of(res, n.name).Exists(t):
+			return n.name + " is inside a rewind"
+		}
+	}
+	if m.lacksCopy() {
+		return "a copy is missing"
+	}
+	return ""
+}
+
+// followAdvice runs the commands of the first advice that marsadm why gives on a member. Each has to be accepted.
+func (m *model) followAdvice() {
+	for _, n := range m.members() {
+		for _, r := range n.why().Reasons {
+			steps := n.parseSteps(r.Next)
+			if len(steps) == 0 || slices.ContainsFunc(steps, func(s step) bool { return !slices.Contains(adm.ChangingCommands(), s.verb()) }) {
+				m.w.note("marsadm why on %s recommends %q: %s", n.name, r.Next, r.Text)
+				continue
+			}
+			for _, s := range steps {
+				for i := range s.args {
+					s.args[i] = strings.Replace(s.args[i], "DISK", m.unique("/dev/advised"), 1)
+				}
+				if c := m.run(s.on, 0, s.args...); c.code == adm.ExitFailed {
+					m.w.violation("advice", "%s: %s. It advises %q, which is refused: %s", n.name, r.Text, c, c.text)
+				}
+			}
+			return
+		}
+	}
+}
+
+// openMoments opens each mark and each noted time on each member that keeps the past.
+func (m *model) openMoments() {
+	moments := slices.Concat(slices.Sorted(maps.Keys(m.marks)), slices.Sorted(maps.Keys(m.times)))
+	for _, n := range m.members() {
+		for _, moment := range moments {
+			if store := m.store(n); store == nil || !snapshot.PastOf(store).On() || m.w.failed() {
+				break
+			}
+			name := m.unique("last")
+			if m.run(n, 0, "snapshot", string(res), name, "--at", moment).code == adm.ExitDone {
+				m.run(n, 0, "snapshot-delete", string(res), name)
+			}
+		}
+	}
+}

@@ -1,0 +1,112 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+
+	growlinks "mars/cluster/internal/volumes/growth"
+	"mars/internal/format/snapshot"
+)
+
+type snapshotName struct {
+	on   *node
+	name string
+}
+
+// keptSnapshot is a snapshot that a command has taken.
+type keptSnapshot struct {
+	state
+	token string
+}
+
+// readSnapshot returns the content of a snapshot as its exports show it; nil if it gives errors.
+func (m *model) readSnapshot(id snapshotName) (*snapshot.Snapshot, state) {
+	store, t := m.store(id.on), id.on.snapshot()
+	if store == nil || t == nil || store.Get(id.name) == nil {
+		return nil, state{}
+	}
+	snap := store.Get(id.name)
+	s := state{growlinks.Layout(t, res, id.on.name).Pad(snap.Size()).Cut(snap.Size()), make([]byte, snap.Size())}
+	for p := range s.layout.Pieces(0, snap.Size()) {
+		if !p.Hole && snap.ReadAt(s.data[p.Addr:][:p.Len], p.Addr) != nil {
+			return nil, state{}
+		}
+	}
+	if m.misread != nil {
+		m.misread(&s)
+	}
+	return snap, s
+}
+
+// tookSnapshot: a new snapshot shows its moment, the present of a primary, or any version of a secondary.
+func (m *model) tookSnapshot(c *command) {
+	id := snapshotName{c.on, c.args[2]}
+	snap, have := m.readSnapshot(id)
+	if snap == nil {
+		if c.undisturbed {
+			m.w.violation("done", "%q has succeeded, and the snapshot cannot be read", c)
+		}
+		return
+	}
+	candidates := m.versions
+	if c.moment() != "" {
+		candidates = append(m.versionsOf(c.moment(), c.on), c.targets...)
+	} else if c.undisturbed && m.device(c.on) != nil {
+		candidates = m.seen(c)
+	}
+	if strings.Contains(c.text, "the snapshot has only the other volumes") {
+		candidates = slices.Clone(candidates)
+		for i, v := range candidates {
+			candidates[i] = &version{state: state{v.layout.Cut(snap.Size()), v.data}, id: v.id}
+		}
+	}
+	if wrong := m.mismatch(have, candidates); wrong != "" && m.snapshots[id] == nil {
+		m.w.violation("moment", "%q: %s", c, wrong)
+	}
+	if m.snapshots[id] == nil {
+		m.snapshots[id] = &keptSnapshot{have, snap.Info().Token}
+	}
+}
+
+// writeSnapshot writes a block of a writable snapshot. The other checks show that the write reaches nothing else.
+func (m *model) writeSnapshot(id snapshotName, block int64) {
+	snap, _ := m.readSnapshot(id)
+	kept := m.snapshots[id]
+	if snap == nil || kept == nil || !snap.Info().Writable {
+		return
+	}
+	addr, p := block%(scenarioSize/blockSize)*blockSize, blocksOf(m.unique("snapshot write "), 1)
+	if snap.WriteAt(p, addr) == nil && snap.Flush() == nil {
+		kept.state = kept.with(addr, p)
+	} else {
+		delete(m.snapshots, id)
+	}
+}
+
+// checkKeptSnapshots: each snapshot keeps its content, and snapshots and the past end only for a cause.
+func (m *model) checkKeptSnapshots() {
+	m.followMovedSnapshots()
+	for id, kept := range m.snapshots {
+		if snap, have := m.readSnapshot(id); snap != nil && snap.Info().Token == kept.token {
+			if wrong := m.difference(kept.state, have); wrong != "" {
+				m.w.violation("P19", "the snapshot %s on %s has changed: %s", id.name, id.on.name, wrong)
+			}
+		}
+	}
+	for _, n := range m.w.nodes {
+		store := m.store(n)
+		mayNameLoss := func(c *command) bool { return c.on == n && c.args[0] == "invalidate" && !c.judged }
+		if store == nil || m.machines[n].mayLosePast || m.pending(mayNameLoss) != nil {
+			continue
+		}
+		if loss := snapshot.PastOf(store).Timeline().Loss; loss.Cause != "" {
+			m.w.violation("P22", "%s has lost its past: %s", n.name, loss.Detail)
+		}
+		for _, info := range store.List() {
+			// Only a member with retention keeps its snapshots through a full sync.
+			if info.Ended != "" && info.Ended != snapshot.ByFullSync && !snapshot.IsInternal(info.Name) {
+				m.w.violation("P22", "the snapshot %s on %s has ended: %s", info.Name, n.name, info.Detail)
+			}
+		}
+	}
+}

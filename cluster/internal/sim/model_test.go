@@ -1,0 +1,302 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing/synctest"
+	"time"
+
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/volume"
+)
+
+// model knows the bytes and the layout of the present, of each mark, snapshot and noted time of a scenario. Only the
+// goroutine that plays the scenario uses it, except for the fields after mu.
+type model struct {
+	w        *world
+	scenario *scenario
+	rng      *rand.Rand
+	misread  func(*state) // of a mutant: changes what a snapshot or a replica shows
+	// misrun replaces marsadm in a mutant. It gets the command line and the real marsadm, and returns the exit code.
+	misrun func(line []string, run func(...string) int) int
+
+	versions   []*version
+	heads      map[*node]*version // of each branch that can continue, by the node that has served it last
+	latest     *node              // on which a device has appeared last
+	confirmed  *version           // the last one that a member has confirmed in mode sync, while no copy was at risk
+	times      map[string]time.Duration
+	marks      map[string][]*version
+	snapshots  map[snapshotName]*keptSnapshot
+	rotten     map[int64]bool // addresses of blocks that a disk has corrupted; the past can have them
+	corruption *corruption    // that is not repaired yet; nil: none
+	assets     map[asset]*assetState
+	clients    clientModel
+	commands   []*command // that run, or can still have an effect
+	machines   map[*node]*machineState
+	hint       string // the command that the last command has advised with its refusal, as a step; "": none
+	mendNet    []func()
+	faults     int // that steps have begun
+	counter    int // makes names and data unique
+	succeeded  map[string]int
+
+	mu      sync.Mutex
+	devices map[*node]*modelDevice
+	stores  map[*node]*snapshot.Store
+}
+
+// machineState is what the model knows about one node.
+type machineState struct {
+	stopped, removed bool
+	isolated         bool
+	diskFault        string // the step that has begun it: "fill" or "hide"; "": none. Guarded by model.mu.
+	mendDisk         func() // guarded by model.mu
+	sound            bool   // its replica was consistent, and nothing has discarded it since
+	mayLosePast      bool   // a command or a fault can have ended its snapshots
+	corrupted        bool   // the step "rot" has changed its disk
+	holdings         holdings
+}
+
+func newModel(s *scenario) *model {
+	return &model{scenario: s, rng: rand.New(rand.NewPCG(s.seed, 0x6d6f646c)), heads: map[*node]*version{},
+		times: map[string]time.Duration{}, marks: map[string][]*version{}, snapshots: map[snapshotName]*keptSnapshot{},
+		rotten: map[int64]bool{}, machines: map[*node]*machineState{}, succeeded: map[string]int{},
+		devices: map[*node]*modelDevice{}, stores: map[*node]*snapshot.Store{}, assets: map[asset]*assetState{}}
+}
+
+// play performs the steps of the scenario, and then lets the cluster recover.
+func (m *model) play() {
+	w := m.w
+	defer close(w.hurry)
+	m.latest = w.nodes[0]
+	m.heads[w.nodes[0]] = m.addVersion(state{volume.Plain(scenarioSize), w.base[:scenarioSize]})
+	m.await(time.Minute, func() bool { return m.device(w.nodes[0]) != nil })
+	m.pass(2 * time.Second)
+	for i := 0; !w.failed(); i++ {
+		if i == len(m.scenario.steps) && i < m.scenario.length {
+			m.scenario.steps = append(m.scenario.steps, m.draw()...)
+		}
+		if i == len(m.scenario.steps) {
+			m.recover()
+			return
+		}
+		m.perform(m.scenario.steps[i])
+	}
+}
+
+// observeEvery is the interval at which the model looks at the cluster while time passes.
+const observeEvery = 200 * time.Millisecond
+
+// await lets time pass until done is true, at most for limit, and returns the last result of done.
+func (m *model) await(limit time.Duration, done func() bool) bool {
+	for end, pause := m.w.now()+limit, 25*time.Millisecond; ; pause = min(2*pause, observeEvery) {
+		m.observe()
+		if done() {
+			return true
+		} else if m.w.now() >= end || m.w.failed() {
+			return false
+		}
+		time.Sleep(pause)
+	}
+}
+
+func (m *model) pass(d time.Duration) { m.await(d, func() bool { return false }) }
+
+// observe compares the devices with the model, and judges the commands that have ended.
+func (m *model) observe() {
+	synctest.Wait()
+	for _, n := range m.w.nodes {
+		if d := m.device(n); d != nil && !m.w.failed() {
+			m.observeDevice(d)
+		}
+	}
+	for _, c := range slices.Clone(m.commands) {
+		if c.ended.Load() && !c.judged && !m.w.failed() {
+			m.judge(c)
+		}
+	}
+}
+
+// observeDevice checks that only commands have changed a device, or that a new device continues a branch.
+func (m *model) observeDevice(d *modelDevice) {
+	now, err := d.read()
+	if err != nil {
+		return
+	}
+	if !d.seen {
+		d.seen = true
+		m.adopt(d.n, now)
+		m.checkClients(d, now)
+		return
+	}
+	head := m.heads[d.n]
+	if wrong := m.unexplained(head.state, now, false); wrong != "" {
+		m.w.violation("present", "the device on %s has changed: %s", d.n.name, wrong)
+	} else if !now.layout.Same(head.layout) {
+		m.heads[d.n] = m.addVersion(now, head)
+	}
+}
+
+// adopt finds the versions that a new device continues. That is the head of a branch, except after a takeover.
+func (m *model) adopt(n *node, now state) {
+	takeover := m.pending(func(c *command) bool { return c.takesOver })
+	var parents []*version
+	wrong := "no branch exists"
+	for _, v := range m.versions {
+		if takeover == nil && !m.isHead(v) {
+			continue
+		}
+		if w := m.unexplainedAfterRewind(v.state, now, takeover != nil); w == "" {
+			parents = append(parents, v)
+		} else {
+			wrong = w
+		}
+	}
+	switch {
+	case parents == nil:
+		m.w.violation("present", "the new device on %s continues no version; compared with the last one, %s", n.name, wrong)
+	case takeover != nil && takeover.keeps != nil && !slices.ContainsFunc(parents, takeover.keeps.leadsTo):
+		m.w.violation("sync-mode", "after %q the device lacks %v, which was confirmed in mode sync", takeover, takeover.keeps)
+	}
+	if takeover == nil { // the branch moves
+		for x, head := range m.heads {
+			if slices.Contains(parents, head) && m.device(x) == nil && (x == m.latest || len(parents) == 1) {
+				delete(m.heads, x)
+			}
+		}
+	} else if takeover.on == n {
+		takeover.takesOver, m.confirmed = false, nil
+	}
+	m.heads[n], m.latest = m.addVersion(now, parents...), n
+}
+
+func (m *model) isHead(v *version) bool {
+	return slices.ContainsFunc(m.w.nodes, func(n *node) bool { return m.heads[n] == v })
+}
+
+// pending returns the last command that can still have an effect, and that match accepts; nil if there is none.
+func (m *model) pending(match func(*command) bool) *command {
+	for _, c := range slices.Backward(m.commands) {
+		if match(c) {
+			return c
+		}
+	}
+	return nil
+}
+
+// unexplainedAfterRewind is unexplained for a new device, which can be the result of a rewind.
+func (m *model) unexplainedAfterRewind(was, now state, takeover bool) string {
+	wrong := m.unexplained(was, now, takeover)
+	for _, c := range m.commands {
+		for _, target := range c.rewindsTo() {
+			if wrong != "" && m.unexplained(was.rewoundTo(target.state), now, takeover) == "" {
+				return ""
+			}
+		}
+	}
+	return wrong
+}
+
+// unexplained describes a difference between two states of a device that no command explains; "" if there is none.
+func (m *model) unexplained(was, now state, takeover bool) string {
+	ordered := func(verb, name string) bool {
+		return m.pending(func(c *command) bool { return c.args[0] == verb && c.volume() == name }) != nil
+	}
+	for _, v := range was.layout.Volumes() {
+		if !now.has(v) && !takeover && !ordered("remove-volume", v.Name) {
+			return fmt.Sprintf("the volume %s has vanished", v.Name)
+		}
+	}
+	for _, v := range now.layout.Volumes() {
+		switch old := was.layout.SizeOf(v.Name); {
+		case !was.has(v) && !ordered("add-volume", v.Name) && !takeover:
+			return fmt.Sprintf("the volume %s has appeared", v.Name)
+		case !was.has(v):
+		case v.Size < old || v.Size > old && !ordered("resize", v.Name) && !takeover:
+			return fmt.Sprintf("%s has %d bytes instead of %d", volume.DeviceName(res, v.Name), v.Size, old)
+		case !now.zeroFrom(v, old) && m.pending(func(c *command) bool { return c.args[0] == "resize" && c.has("--keep-content") }) == nil:
+			return fmt.Sprintf("the new part of %s is not zeroed", volume.DeviceName(res, v.Name))
+		}
+	}
+	return m.difference(was, now)
+}
+
+// difference describes the first block that differs in the volumes that both states have; "" if there is none.
+func (m *model) difference(want, have state) string {
+	for _, addr := range commonBlocks(want, have) {
+		if a, b := want.block(addr), have.block(addr); a != b && !m.rotten[addr] {
+			return fmt.Sprintf("the block at %d has %s instead of %s", addr, describeBlock(b), describeBlock(a))
+		}
+	}
+	return ""
+}
+
+// mismatch describes how a snapshot or a replica differs from the closest of some versions; "" if it shows one of them.
+// It can lack removed volumes, but it has to have the size of the version.
+func (m *model) mismatch(have state, candidates []*version) string {
+	wrong, otherLayout := "no version is allowed", ""
+	for _, v := range candidates {
+		switch d := m.difference(v.state, have); {
+		case d != "" && len(candidates) > 3:
+			wrong = "it has the content of no version"
+		case d != "":
+			wrong = fmt.Sprintf("compared with %v, %s", v, d)
+		case have.layout.Size() != v.layout.Size():
+			otherLayout = fmt.Sprintf("it has the layout %v, and %v has %v", have.layout, v, v.layout)
+		default:
+			return ""
+		}
+	}
+	return cmp.Or(otherLayout, wrong)
+}
+
+// versionsOf returns the versions that a moment of a scenario can mean on a node: a mark, or a noted time.
+func (m *model) versionsOf(moment string, n *node) (list []*version) {
+	at, isTime := m.times[moment]
+	if !isTime {
+		return m.marks[moment]
+	}
+	// A time means the branch of the primary that the node knows.
+	if p := m.w.named(n.get(res.PrimaryPath())); p != nil && p == m.latest && m.heads[p] != nil {
+		return m.heads[p].at(at)
+	}
+	for _, v := range m.versions {
+		list = append(list, v.at(at)...)
+	}
+	return list
+}
+
+// primary returns the node with the newest device, or else the one that had it.
+func (m *model) primary() *node {
+	for _, n := range m.w.nodes {
+		if m.device(m.latest) == nil && m.device(n) != nil {
+			return n
+		}
+	}
+	return m.latest
+}
+
+// quiet returns the number of devices; 0 if a command can be changing one of them.
+func (m *model) quiet() (devices int) {
+	for _, n := range m.w.nodes {
+		if d := m.device(n); d == nil {
+			continue
+		} else if !d.seen || m.running() > 0 || !m.heads[n].layout.Same(schema.Layout.Of(res).Get(n.snapshot())) {
+			return 0
+		}
+		devices++
+	}
+	return devices
+}
+
+// steady reports whether one device exists, and no command can be changing it.
+func (m *model) steady() bool { return m.quiet() == 1 }
+
+// unique returns a name that the scenario has not used.
+func (m *model) unique(prefix string) string {
+	m.counter++
+	return fmt.Sprint(prefix, m.counter)
+}

@@ -1,0 +1,154 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"mars/internal/format/volume"
+	"mars/internal/testkit/crashfs"
+)
+
+var scenarioFlag = flag.String("sim.scenario", "", "TestScenarioFiles plays only this file, and keeps the logs of its nodes")
+
+// Seeds from scenarioSeeds to volumeSeeds draw a scenario.
+const scenarioSeeds = 300_000_000
+
+const (
+	scenarioSize   = 72 << 10  // of the device at first; pools refuse a smaller one
+	scenarioDisk   = 128 << 10 // size of each disk that is not in a pool
+	scenarioLength = 40        // steps that a seed draws
+	scenarioHeader = "cluster nodes=%d members=%d seed=%d"
+)
+
+// scenario is a cluster with a list of steps: commands, writes and faults. Its text has one step a line.
+type scenario struct {
+	seed           uint64
+	nodes, members int
+	steps          []string
+	length         int // the run draws further steps until there are so many
+}
+
+func isScenario(seed uint64) bool { return seed >= scenarioSeeds && seed < volumeSeeds }
+
+func newScenario(seed uint64) *scenario {
+	r := rand.New(rand.NewPCG(seed, 0x7363656e))
+	s := &scenario{seed: seed, nodes: []int{3, 3, 3, 4, 4, 5}[r.IntN(6)], length: scenarioLength}
+	s.members = max(2, s.nodes-r.IntN(3))
+	return s
+}
+
+func (s *scenario) String() string {
+	return fmt.Sprintf(scenarioHeader+"\n%s\n", s.nodes, s.members, s.seed, strings.Join(s.steps, "\n"))
+}
+
+// parseScenario is the inverse of String. It leaves out empty lines, and comments that begin with "#".
+func parseScenario(text string) (*scenario, error) {
+	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return line == "" || line[0] == '#' })
+	s := &scenario{steps: lines[1:]}
+	_, err := fmt.Sscanf(lines[0], scenarioHeader, &s.nodes, &s.members, &s.seed)
+	return s, err
+}
+
+// play plays the scenario, and adds the steps that it draws.
+func (s *scenario) play(t *testing.T, opt options) *result {
+	if opt.model == nil {
+		opt.model = newModel(s)
+	}
+	r := run(t, &schedule{seed: s.seed, nodes: s.nodes, members: s.members, disk: scenarioDisk, zeroes: true,
+		volumes: volume.Layout{{Len: scenarioSize}, {Len: scenarioDisk - scenarioSize}}, segments: 1,
+		clocks: make([]time.Duration, s.nodes), metadata: crashfs.Journaled}, opt)
+	r.stats.succeeded = opt.model.succeeded
+	return r
+}
+
+// shrunk returns a shorter scenario with a finding of the same rule, and that finding.
+func (s *scenario) shrunk(t *testing.T, found finding) (*scenario, finding) {
+	with := func(steps []string) *scenario {
+		return &scenario{seed: s.seed, nodes: s.nodes, members: s.members, steps: steps}
+	}
+	steps := minimize(s.steps, func(steps []string) bool {
+		r := with(steps).play(t, options{})
+		if same := len(r.found) > 0 && r.found[0].rule == found.rule; !same {
+			return false
+		}
+		found = r.found[0]
+		return true
+	})
+	return with(steps), found
+}
+
+// save writes the scenario to a temporary file, with its finding as a comment, and returns the name.
+func (s *scenario) save(found finding) string {
+	name := filepath.Join(os.TempDir(), fmt.Sprintf("mars-scenario-%d.txt", s.seed))
+	comment := "# " + strings.ReplaceAll(found.String(), "\n", "\n# ") + "\n"
+	if err := os.WriteFile(name, []byte(comment+s.String()), 0o600); err != nil {
+		return err.Error()
+	}
+	return name
+}
+
+// playScenarioSeed plays the scenario of a seed. After a finding it shortens the scenario, and fails the test.
+func playScenarioSeed(t *testing.T, seed uint64) *result {
+	s, log := newScenario(seed), &record{}
+	r := s.play(t, options{log: log})
+	if len(r.found) == 0 {
+		return r
+	}
+	found := r.found[0]
+	if *shrinkFlag {
+		s, found = s.shrunk(t, found)
+	}
+	t.Errorf("seed %d: %.1200v\nthe whole run, with the logs of the nodes: %s\nits steps, which belong into testdata/scenarios: %s",
+		seed, found, log.save(seed), s.save(found))
+	return r
+}
+
+// TestScenarios plays scenarios that seeds draw.
+func TestScenarios(t *testing.T) {
+	nth := func(n uint64) uint64 { return scenarioSeeds + n%(volumeSeeds-scenarioSeeds) }
+	family{seed: nth, short: 4, fixed: 60, onlyFixed: true}.test(t)
+}
+
+// TestScenarioFiles plays the scenarios that have found a fault.
+func TestScenarioFiles(t *testing.T) {
+	files, _ := filepath.Glob("testdata/scenarios/*.txt")
+	if *scenarioFlag != "" {
+		files = strings.Split(*scenarioFlag, ",")
+	}
+	if len(files) == 0 {
+		t.Fatal("no scenario was found")
+	}
+	for _, file := range files {
+		name := strings.TrimSuffix(filepath.Base(file), ".txt")
+		t.Run(name, func(t *testing.T) {
+			once(t)
+			t.Parallel()
+			text, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			s, err := parseScenario(string(text))
+			if err != nil {
+				t.Fatal(err)
+			}
+			log := &record{}
+			r := s.play(t, options{log: log})
+			if len(r.found) > 0 && *scenarioFlag != "" && *shrinkFlag {
+				short, found := s.shrunk(t, r.found[0])
+				t.Logf("a shorter scenario: %s\n%v", short.save(found), short)
+			}
+			if len(r.found) > 0 {
+				t.Errorf("%.1200v\nwhat happened: %s", r.found[0], log.save(name))
+			} else if *scenarioFlag != "" {
+				t.Logf("what happened: %s", log.save(name))
+			}
+		})
+	}
+}

@@ -1,0 +1,61 @@
+package loss
+
+import (
+	"testing"
+	"time"
+
+	"mars/internal/format/schema"
+	"mars/internal/testkit/memtree"
+	"mars/symlinktree"
+)
+
+// TestOf removes the member b of a, b and c.
+func TestOf(t *testing.T) {
+	now := time.Unix(1_000_000, 0)
+	ago := func(minutes time.Duration) symlinktree.Stamp {
+		return symlinktree.Stamp(now.Add(-minutes * time.Minute).UnixNano())
+	}
+	past := func(oldest, exact time.Duration, daily int) string {
+		return schema.TimelineState{Keep: 3600, Daily: daily, Oldest: ago(oldest), From: ago(exact), Growing: true}.String()
+	}
+	defect := func(kind schema.DefectKind, off int64) string {
+		return schema.VerifyVerdict{Order: 1, Outcome: schema.CopyDifferent,
+			Defect: schema.Defect{Kind: kind, Bytes: 4096, Count: 1, Spans: schema.Spans{{Off: off, Len: 4096}}}}.String()
+	}
+	const onA, onB = "actual-a/timeline", "actual-b/timeline"
+	odd, tie := defect(schema.DefectOdd, 0), defect(schema.DefectTie, 0)
+	base := memtree.Tree{}.With("size", "65536")
+	for _, m := range []string{"a", "b", "c"} {
+		base = base.With("data-"+m, "/dev/x", "syncstatus-"+m, "65536")
+	}
+	for name, c := range map[string]struct {
+		links []string
+		want  Kind
+	}{
+		"equal copies":                 {},
+		"the others are incomplete":    {[]string{"syncstatus-a", "0", "syncstatus-c", "4096"}, Volumes},
+		"one other copy is wrong":      {[]string{"verified-a", odd}, 0},
+		"and the third one incomplete": {[]string{"verified-a", odd, "syncstatus-c", "0"}, RightBlocks},
+		"both are wrong":               {[]string{"verified-a", odd, "verified-c", odd}, RightBlocks},
+		"in different ranges":          {[]string{"verified-a", odd, "verified-c", defect(schema.DefectOdd, 8192)}, 0},
+		"b is wrong":                   {[]string{"verified-b", odd}, 0},
+		"no majority":                  {[]string{"verified-a", tie, "verified-b", tie, "verified-c", tie}, TiedBlocks},
+		"kept sectors":                 {[]string{"actual-b/repair-kept", "7"}, KeptSectors},
+		"the only past":                {[]string{onB, past(30, 30, 0)}, Past | Retention},
+		"a longer past stays":          {[]string{onB, past(30, 30, 0), onA, past(40, 40, 0)}, 0},
+		"a shorter past stays":         {[]string{onB, past(30, 30, 0), onA, past(20, 20, 0)}, Past},
+		"a past with a gap stays":      {[]string{onB, past(30, 30, 0), onA, past(40, 10, 0)}, Past},
+		"the excess has expired":       {[]string{onB, past(90, 90, 0), onA, past(61, 61, 0)}, 0},
+		"the excess has daily points":  {[]string{onB, past(900, 61, 3), onA, past(61, 61, 0)}, Past},
+		"the excess has a mark":        {[]string{onB, past(90, 61, 0), onA, past(61, 61, 0), "mark-m", ago(90).String() + ",log-000000001-a,0"}, Past},
+	} {
+		var got Kind
+		account := Of(base.With(c.links...), "r", Step{[]string{"b"}, Everything}, now)
+		for _, item := range account {
+			got |= item.Kind
+		}
+		if got != c.want {
+			t.Errorf("%s: loses %q, want the kinds %b", name, account, c.want)
+		}
+	}
+}

@@ -1,0 +1,136 @@
+// Package machine reads what reports need from this machine beside the tree: the lock of marsd, logfiles, disks and mounts.
+package machine
+
+import (
+	"bufio"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"mars/cluster/status"
+	"mars/internal/sys/uptime"
+	"mars/internal/sys/vfs"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Context returns what a report of node is made from, with the limits of marsadm. It is a snapshot: make a new one for each report.
+func Context(tree *symlinktree.Tree, node string) *status.Context {
+	files := Logs{FS: vfs.OS, Root: tree.Root(), Node: node}
+	ages := NewAges(vfs.OS, tree.Root(), node, time.Now)
+	return &status.Context{
+		Tree: tree.Snapshot(), Node: node, Host: node, Root: tree.Root(), Daemon: Daemon(tree.Root()),
+		Now: tree.Clock().Now(), Real: time.Now(), LinkAge: ages.OfLink, LogAge: ages.OfRecord,
+		Window: status.DefaultWindow, Stuck: status.DefaultStuck, Threshold: status.DefaultThreshold,
+		FreeSpace:   func() (free, total int64, err error) { return vfs.OS.FreeSpace(tree.Root()) },
+		Logs:        files.Once(),
+		Written:     files.Written,
+		DiskPresent: DiskPresent,
+		Mounts:      sync.OnceValue(Mounts),
+		Resolve:     Resolve,
+	}
+}
+
+// Daemon reads the lock file of marsd below root: whether marsd runs, and what it has measured. It returns nil without a lock file. A
+// marsd that starts at this moment finds the lock taken, and tries again.
+func Daemon(root string) *status.Daemon {
+	f, err := os.Open(filepath.Join(root, symlinktree.DaemonLock))
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	d := &status.Daemon{Locked: unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB) != nil}
+	if data, err := io.ReadAll(f); err == nil {
+		d.Measured = status.ParseMeasured(data, uptime.Boot(), uptime.Now())
+	}
+	d.TreeFault = treeFault(root, d)
+	return d
+}
+
+// Logs reads the logfiles of a node below its root.
+type Logs struct {
+	FS         vfs.FS
+	Root, Node string
+	Failed     func(res string, err error) // may be nil
+}
+
+// List returns the logfiles of a resource. After an error there are none, as for a resource without a directory.
+func (l Logs) List(res string) []logfile.Info {
+	list, err := logfile.ListWritten(l.FS, l.Root+"/"+symlinktree.Resource(res).Dir(), l.Node)
+	if err != nil {
+		if l.Failed != nil {
+			l.Failed(res, err)
+		}
+		return nil
+	}
+	return list
+}
+
+// Once returns a List that reads each directory once, so that all numbers of one report are of the same moment.
+func (l Logs) Once() func(res string) []logfile.Info {
+	known := make(map[string][]logfile.Info)
+	return func(res string) []logfile.Info {
+		list, ok := known[res]
+		if !ok {
+			list = l.List(res)
+			known[res] = list
+		}
+		return list
+	}
+}
+
+// Written returns when the record at a position of a logfile was written.
+func (l Logs) Written(res string, at logfile.Position) (time.Time, bool) {
+	f, err := l.FS.OpenFile(l.Root+"/"+symlinktree.Resource(res).Dir()+"/"+at.Log.String(), os.O_RDONLY, 0)
+	if err != nil {
+		return time.Time{}, false // it has just been deleted
+	}
+	defer f.Close()
+	return logfile.StampAt(f, at.Offset)
+}
+
+// Resolve returns path without symlinks, "" if the file does not exist.
+func Resolve(path string) string {
+	real, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return ""
+	}
+	return real
+}
+
+// Mounts reads the mount table of this process.
+func Mounts() []status.Mount {
+	f, err := os.Open("/proc/self/mounts")
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	var out []status.Mount
+	for lines := bufio.NewScanner(f); lines.Scan(); {
+		if w := strings.Fields(lines.Text()); len(w) >= 4 {
+			out = append(out, status.Mount{Device: UnescapeMountPath(w[0]), Point: UnescapeMountPath(w[1]), FSType: w[2], Flags: w[3]})
+		}
+	}
+	return out
+}
+
+var mountEscapes = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+
+// UnescapeMountPath decodes a path in the mount table of Linux.
+func UnescapeMountPath(path string) string { return mountEscapes.Replace(path) }
+
+// DiskPresent reports whether path is a block device or a regular file.
+func DiskPresent(path string) bool {
+	st, err := os.Stat(path)
+	if err != nil {
+		return false
+	}
+	m := st.Mode()
+	return m.IsRegular() || m&fs.ModeDevice != 0 && m&fs.ModeCharDevice == 0
+}

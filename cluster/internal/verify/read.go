@@ -1,0 +1,79 @@
+package verify
+
+import (
+	"crypto/aes"
+	"crypto/cipher"
+	"errors"
+	"fmt"
+
+	"mars/internal/format/snapshot"
+)
+
+// chunkReader reads chunks and computes their digests: GMAC (NIST SP 800-38D) with a nonce of zeroes.
+type chunkReader struct {
+	header
+	src  source
+	mac  cipher.AEAD
+	buf  []byte
+	zero sum // of a chunk of zeroes
+}
+
+func (s *scanner) newChunkReader() (*chunkReader, error) {
+	key := derive("key", s.job.Token)
+	block, err := aes.NewCipher(key[:])
+	if err != nil {
+		return nil, err
+	}
+	r := &chunkReader{header: s.header, src: s.src, buf: snapshot.AlignedBuffer(int(min(max(readSize, s.chunk), s.size+s.chunk)))}
+	if r.mac, err = cipher.NewGCM(block); err != nil {
+		return nil, err
+	}
+	clear(r.buf[:r.chunk])
+	r.zero = r.digest(r.buf[:r.chunk])
+	return r, nil
+}
+
+// readSteps reads steps until the channel is closed.
+func (s *scanner) readSteps(steps <-chan *step) {
+	var r *chunkReader // is created for the first step: a scan of few chunks needs few buffers
+	for st := range steps {
+		if r == nil {
+			r, st.err = s.newChunkReader()
+		}
+		if st.err == nil {
+			st.entries, st.err = r.read(nil, st.Range)
+		}
+		close(st.done)
+	}
+}
+
+func (r *chunkReader) digest(p []byte) (s sum) {
+	var nonce [12]byte
+	r.mac.Seal(s[:0], nonce[:], nil, p)
+	return s
+}
+
+// read appends the entries of a range of whole chunks. If the disk cannot read the range, it tries each chunk alone.
+func (r *chunkReader) read(entries []entry, rg Range) ([]entry, error) {
+	err := r.src.ReadDirect(r.buf[:rg.Len], rg.Off)
+	switch {
+	case err == nil:
+		clear(r.buf[rg.Len : (rg.Len+r.chunk-1)/r.chunk*r.chunk]) // zeroes fill up the last chunk of the device
+		for at := int64(0); at < rg.Len; at += r.chunk {
+			if s := r.digest(r.buf[at:][:r.chunk]); s != r.zero {
+				entries = append(entries, entry{off: rg.Off + at, sum: s})
+			}
+		}
+		return entries, nil
+	case !errors.Is(err, snapshot.ErrUnreadable):
+		return nil, fmt.Errorf("read %d bytes at %d: %w", rg.Len, rg.Off, err)
+	case rg.Len <= r.chunk:
+		return append(entries, entry{off: rg.Off, unreadable: true}), nil
+	}
+	for off := rg.Off; off < rg.End(); off += r.chunk {
+		if entries, err = r.read(entries, Range{off, r.length(off)}); err != nil {
+			return nil, err
+		}
+	}
+	return entries, nil
+}

@@ -1,0 +1,179 @@
+package verify
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"mars/internal/format/snapshot"
+	"mars/internal/sys/vfs"
+	"mars/logfile"
+)
+
+// Range is a part of a device, in bytes.
+type Range struct{ Off, Len int64 }
+
+// End is the offset after the range.
+func (r Range) End() int64 { return r.Off + r.Len }
+
+// Job describes the scan of one member.
+type Job struct {
+	FS       vfs.FS
+	File     string // the digest file; its directory is created if the parent of that exists
+	Token    string // the same on all members, and not predictable: the key of the digests is derived from it
+	Snapshot *snapshot.Snapshot
+	Only     []Range          // what to scan, the same on all members; it is extended to whole chunks. nil: everything
+	Holes    []Range          // of removed volumes, in order, the same on all members; they count as zeroes
+	Rate     func() int64     // bytes to read in a second; nil or 0: no limit. It may change at any time
+	Progress func(done int64) // called often with the offset before which everything is scanned; may be nil
+}
+
+// source is the part of a snapshot.Snapshot that a scan uses.
+type source interface {
+	Extent(off, end int64) (length int64, zero bool, err error)
+	ReadDirect(p []byte, off int64) error
+	Release(before int64)
+}
+
+const (
+	readsInFlight = 4               // the disk reads on while digests are computed
+	readSize      = 1 << 20         // bytes of one read, or one chunk if that is larger
+	syncInterval  = 2 * time.Second // between two syncs of the digest file
+)
+
+// Scan reads a snapshot and writes its digest file. It continues a file that has the same token, position and ranges,
+// and replaces any other. It releases the part of the snapshot whose digests are durable, so a snapshot serves one Job.
+func Scan(ctx context.Context, job Job) (Summary, error) {
+	info := job.Snapshot.Info()
+	return scan(ctx, job, job.Snapshot, info.At, info.Size)
+}
+
+// scan is Scan for any source.
+func scan(ctx context.Context, job Job, src source, at logfile.Position, size int64) (s Summary, err error) {
+	h := header{size: size, chunk: chunkSize(size), at: at, token: derive("token", job.Token)}
+	scope := h.wholeChunks(job.Only)
+	h.scope = derive("ranges", fmt.Sprint(scope))
+	if len(job.Holes) > 0 {
+		h.scope, src = derive("ranges", fmt.Sprint(scope, job.Holes)), masked{src, job.Holes}
+	}
+	if f, err := openComplete(job.FS, job.File, job.Token); err == nil {
+		if f.Close(); f.header == h {
+			return summarize(h, f.trailer), nil
+		}
+	}
+	out, err := openWriter(job.FS, job.File, h)
+	if err == nil {
+		sc := &scanner{header: h, job: job, src: src, out: out}
+		if err = sc.run(ctx, scope); err == nil {
+			s, err = out.finish()
+		}
+		err = errors.Join(err, out.file.Close())
+	}
+	if err != nil {
+		return Summary{}, fmt.Errorf("scan the snapshot at %v: %w", at, err)
+	}
+	return s, nil
+}
+
+// wholeChunks returns the chunks of the device that ranges touch, as ranges in order that do not touch each other. nil
+// stands for the whole device.
+func (h header) wholeChunks(ranges []Range) (list []Range) {
+	if ranges == nil {
+		return []Range{{0, h.size}}
+	}
+	for _, r := range slices.SortedFunc(slices.Values(ranges), func(a, b Range) int { return cmp.Compare(a.Off, b.Off) }) {
+		if r.Off < 0 || r.Off >= h.size || r.Len <= 0 {
+			continue
+		}
+		off, end := h.roundDown(r.Off), h.roundUp(r.Off+min(r.Len, h.size-r.Off))
+		if n := len(list) - 1; n >= 0 && off <= list[n].End() {
+			list[n].Len = max(list[n].Len, end-list[n].Off)
+		} else {
+			list = append(list, Range{off, end - off})
+		}
+	}
+	return list
+}
+
+// roundDown returns the last border of a chunk that is not after off. The end of the device is one.
+func (h header) roundDown(off int64) int64 {
+	if off >= h.size {
+		return h.size
+	}
+	return off - off%h.chunk
+}
+
+// roundUp returns the first border of a chunk that is not before off.
+func (h header) roundUp(off int64) int64 { return h.roundDown(off + h.chunk - 1) }
+
+// scanner is one call of Scan.
+type scanner struct {
+	header
+	job Job
+	src source
+	out *fileWriter
+}
+
+// step is a range of whole chunks that is read at once, or skipped.
+type step struct {
+	Range
+	done    chan struct{} // closed when entries and err are set
+	entries []entry
+	err     error
+}
+
+// run scans the ranges from the progress of the file on, and makes the frames durable.
+func (s *scanner) run(ctx context.Context, scope []Range) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	toRead, inOrder := make(chan *step), make(chan *step, 2*readsInFlight)
+	for range readsInFlight {
+		wg.Go(func() { s.readSteps(toRead) })
+	}
+	from := s.out.scanned
+	var planErr error
+	wg.Go(func() {
+		defer close(inOrder)
+		defer close(toRead)
+		planErr = s.plan(ctx, scope, from, toRead, inOrder)
+	})
+	s.progress(from)
+	lastSync := time.Now()
+	for st := range inOrder {
+		if <-st.done; st.err != nil {
+			return errors.Join(st.err, s.sync())
+		}
+		if err := s.out.add(st.entries, st.End()); err != nil {
+			return err
+		}
+		s.progress(st.End())
+		if time.Since(lastSync) >= syncInterval {
+			if err := s.sync(); err != nil {
+				return err
+			}
+			lastSync = time.Now()
+		}
+	}
+	return errors.Join(planErr, s.sync())
+}
+
+func (s *scanner) progress(done int64) {
+	if s.job.Progress != nil {
+		s.job.Progress(done)
+	}
+}
+
+// sync makes the progress durable, and then releases the snapshot up to there.
+func (s *scanner) sync() error {
+	if err := s.out.sync(); err != nil {
+		return err
+	}
+	s.src.Release(s.out.scanned)
+	return nil
+}

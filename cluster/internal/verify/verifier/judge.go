@@ -1,0 +1,169 @@
+package verifier
+
+import (
+	"cmp"
+	"slices"
+
+	"mars/cluster/internal/verify"
+	"mars/internal/format/schema"
+)
+
+// verdicts has a verdict for each member.
+type verdicts = map[string]schema.VerifyVerdict
+
+// judge returns the verdicts that a comparison changes. before are the published ones.
+func judge(run schema.VerifyRun, c census, diffs []verify.Difference, before verdicts) verdicts {
+	if run.Phase == schema.PhaseRecheck {
+		return judgeRecheck(run, c, diffs, before)
+	}
+	after, names := make(verdicts), c.names()
+	oneSided := isOneSided(run.Order, c, before)
+	proven := false
+	for _, m := range names {
+		v := schema.VerifyVerdict{Order: run.Order.Token, Equal: before[m].Equal}
+		switch defect, compared := defectOf(m, names, diffs, run.Mark); {
+		case defect.Kind != "":
+			v.Outcome, v.Defect = schema.CopyDifferent, keepOdd(defect, before[m].Defect, c)
+		case !compared || oneSided:
+			v.Outcome, v.Defect, v.Reason = schema.CopyUnproven, before[m].Defect, schema.ReasonAlone
+		default:
+			v.Outcome, v.Equal, proven = schema.CopyEqual, run.Began, true
+		}
+		after[m] = v
+	}
+	for _, a := range c.absent {
+		old := before[a.name]
+		if proven && old.Defect.Kind == schema.DefectTie {
+			old.Defect.Kind = schema.DefectOdd // the other side has a majority now
+		}
+		after[a.name] = schema.VerifyVerdict{Order: run.Order.Token, Outcome: schema.CopySkipped, Equal: old.Equal,
+			Defect: old.Defect, Reason: a.reason, Detail: a.detail}
+	}
+	return after
+}
+
+// isOneSided reports whether all participants have differed from copies that are absent now. Then they do not clear
+// each other. If these copies have left the resource, a repair accepts the remaining content.
+func isOneSided(order schema.VerifyOrder, c census, before verdicts) bool {
+	absentTie := slices.ContainsFunc(c.absent, func(a absentee) bool { return before[a.name].Defect.Kind == schema.DefectTie })
+	return (len(c.absent) > 0 || !order.Mode.Repairs()) && !slices.ContainsFunc(c.names(), func(m string) bool {
+		kind := before[m].Defect.Kind
+		return kind != schema.DefectOdd && (kind != schema.DefectTie || !absentTie)
+	})
+}
+
+// judgeRecheck is judge after a repair. Only the repaired ranges were read, so a copy is equal only if the first
+// comparison has covered the rest of it.
+func judgeRecheck(run schema.VerifyRun, c census, diffs []verify.Difference, before verdicts) verdicts {
+	after, names := make(verdicts), c.names()
+	for _, m := range names {
+		v := before[m]
+		if v.Order != run.Order.Token || v.Outcome == schema.CopySkipped {
+			continue
+		}
+		switch defect, compared := defectOf(m, names, diffs, run.Mark); {
+		case defect.Kind != "":
+			v.Outcome, v.Defect, v.Reason = schema.CopyDifferent, keepOdd(defect, v.Defect, c), schema.ReasonNotRepaired
+		case !compared:
+			continue
+		case v.Outcome == schema.CopyDifferent:
+			v = schema.VerifyVerdict{Order: v.Order, Outcome: schema.CopyRepaired, Equal: run.Began, Repaired: v.Defect.Bytes}
+		case v.Outcome == schema.CopyUnproven:
+			v = schema.VerifyVerdict{Order: v.Order, Outcome: schema.CopyEqual, Equal: run.Began}
+		}
+		after[m] = v
+	}
+	for _, a := range c.absent {
+		if v := before[a.name]; v.Order == run.Order.Token && v.Outcome == schema.CopyDifferent {
+			v.Reason, v.Detail = a.reason, a.detail
+			after[a.name] = v
+		}
+	}
+	return after
+}
+
+// keepOdd returns the defect now. A copy that has differed from the majority stays odd while a part of that majority is
+// absent.
+func keepOdd(now, before schema.Defect, c census) schema.Defect {
+	if now.Kind == schema.DefectTie && before.Kind == schema.DefectOdd && len(c.absent) > 0 {
+		now.Kind = schema.DefectOdd
+	}
+	return now
+}
+
+// defectOf sums up where the copy of m is wrong. compared is false if a part of it was compared with no other copy.
+func defectOf(m string, participants []string, diffs []verify.Difference, mark schema.VerifyToken) (d schema.Defect, compared bool) {
+	compared = len(participants) > 1
+	strength := []schema.DefectKind{"", schema.DefectTie, schema.DefectOdd, schema.DefectUnreadable}
+	end := int64(-1)
+	for _, diff := range diffs {
+		kind := schema.DefectOdd
+		switch {
+		case slices.Contains(diff.Unreadable, m):
+			kind = schema.DefectUnreadable
+			d.Unreadable += diff.Bytes
+		case len(participants)-len(diff.Unreadable) < 2:
+			compared = false
+			continue
+		case slices.Contains(diff.Good, m):
+			continue
+		case len(diff.Good) == 0:
+			kind = schema.DefectTie
+		}
+		d.Kind = strength[max(slices.Index(strength, d.Kind), slices.Index(strength, kind))]
+		d.Found, d.Bytes = mark, d.Bytes+diff.Bytes
+		if diff.Off != end {
+			if d.Count++; d.Count <= schema.MaxDefectSpans {
+				d.Spans = append(d.Spans, schema.Span{Off: diff.Off})
+			}
+		}
+		if end = diff.Off + diff.Len; d.Count <= schema.MaxDefectSpans {
+			d.Spans[d.Count-1].Len += diff.Len
+		}
+	}
+	return d, compared
+}
+
+// sources returns the members whose content repairs a range, in the order in which node, the primary, asks them. They
+// all have the same content. The list is empty if the order does not tell which content is right. joined: the range can
+// consist of several differences, each with a majority of its own. absent: a member was not compared, and could make a
+// majority against the primary.
+func sources(order schema.VerifyOrder, node string, participants []string, d verify.Difference, joined, absent bool) []string {
+	preferred := slices.Contains(participants, order.Host) && !slices.Contains(d.Unreadable, order.Host)
+	switch {
+	case preferred && order.Mode == schema.VerifyForce && !slices.Contains(d.Good, order.Host):
+		return []string{order.Host}
+	case order.Mode == schema.VerifyForce && !slices.Contains(participants, order.Host):
+		return nil // the others must not overwrite the member that was named as right
+	case slices.Contains(d.Good, node):
+		return append([]string{node}, slices.DeleteFunc(slices.Clone(d.Good), func(m string) bool { return m == node })...)
+	case len(d.Good) > 0:
+		return d.Good
+	case joined && len(participants) > 2, absent:
+		return nil
+	case preferred:
+		return []string{order.Host}
+	}
+	return nil
+}
+
+// cover returns at most schema.MaxSpans parts that contain all differences. It leaves out the widest gaps.
+func cover(diffs []verify.Difference) (list schema.Spans) {
+	gap := func(i int) int64 { return diffs[i].Off - diffs[i-1].Off - diffs[i-1].Len }
+	var starts []int // of the parts, except the first
+	for i := 1; i < len(diffs); i++ {
+		if gap(i) > 0 {
+			starts = append(starts, i)
+		}
+	}
+	slices.SortStableFunc(starts, func(i, j int) int { return cmp.Compare(gap(j), gap(i)) })
+	starts = starts[:min(len(starts), schema.MaxSpans-1)]
+	for i, d := range diffs {
+		if i == 0 || slices.Contains(starts, i) {
+			list = append(list, schema.Span{Off: d.Off})
+		}
+		last := &list[len(list)-1]
+		last.Len = d.Off + d.Len - last.Off
+	}
+	return list
+}

@@ -1,0 +1,64 @@
+package verifystate
+
+import (
+	"strconv"
+
+	"mars/internal/format/schema"
+)
+
+// Report is the state of verify for one resource, as status.Context.Verify derives it. docs/CLI-JSON.md explains the
+// keys.
+type Report struct {
+	// Phase is "idle", "ordered", or that of the verify that runs.
+	Phase    string   `json:"phase"`
+	Progress string   `json:"progress"`         // for people; empty if it is idle
+	Interval *float64 `json:"interval_seconds"` // null: verify is not scheduled
+	Copies   []Copy   `json:"copies"`
+}
+
+// The phases of a Report that no run has.
+const (
+	Idle    = "idle"
+	Ordered = "ordered" // the primary has not begun yet
+)
+
+// Copy is what is known about the copy of one member.
+type Copy struct {
+	Host     string               `json:"host"`
+	Outcome  schema.VerifyOutcome `json:"outcome"` // of the last verify; empty: there was none
+	Reason   schema.VerifyReason  `json:"reason"`
+	Text     string               `json:"text"`              // outcome, defect and reason for people
+	EqualAge *float64             `json:"equal_age_seconds"` // null: it was never proven equal
+	Overdue  bool                 `json:"overdue"`
+	Repaired int64                `json:"repaired_bytes"`
+	Defect   *Defect              `json:"difference"`      // null: none is known
+	Rest     *int64               `json:"remaining_bytes"` // null unless the member reads its disk
+
+	Order int64 `json:"-"` // the token of the order that Outcome belongs to
+}
+
+// Defect tells where a copy differs, or cannot be read.
+type Defect struct {
+	Kind       schema.DefectKind `json:"kind"`
+	Bytes      int64             `json:"bytes"`
+	Unreadable int64             `json:"unreadable_bytes"`
+	Count      int64             `json:"range_count"`
+	Ranges     []Range           `json:"ranges"` // the first ones
+}
+
+// Range is a part of a volume.
+type Range struct {
+	Off int64 `json:"offset_bytes"`
+	Len int64 `json:"length_bytes"`
+	// Device names the volume: db, or db.wal. It is empty if the resource has never had a further volume.
+	Device string `json:"device_name,omitempty"`
+}
+
+// Days returns a span of two days or more in whole days. For a shorter one it returns short(seconds).
+func Days(seconds float64, short func(float64) string) string {
+	const day = 24 * 3600
+	if seconds < 2*day {
+		return short(seconds)
+	}
+	return strconv.Itoa(int(seconds/day)) + " days"
+}

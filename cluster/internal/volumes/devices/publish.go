@@ -1,0 +1,120 @@
+package devices
+
+import (
+	"strings"
+	"sync"
+
+	"mars/cluster/internal/owned"
+	"mars/cluster/internal/state/message"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// status is the value that a device has for a status link. It is an owned.Setter.
+type status[T comparable] struct {
+	mu    sync.Mutex
+	value T
+	state schema.State // Missing until the first call; Empty after Clear
+}
+
+func (s *status[T]) Put(v T) { s.set(v, schema.Present) }
+
+func (s *status[T]) Clear() { s.set(*new(T), schema.Empty) }
+
+func (s *status[T]) set(v T, state schema.State) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.value, s.state = v, state
+}
+
+func (s *status[T]) get() T { v, _ := s.read(); return v }
+
+func (s *status[T]) read() (T, schema.State) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.value, s.state
+}
+
+// write passes the last call of Put or Clear on to a link.
+func (s *status[T]) write(link owned.Link[T]) {
+	switch v, state := s.read(); state {
+	case schema.Present:
+		link.Put(v)
+	case schema.Empty:
+		link.Clear()
+	}
+}
+
+// Report writes the links about all devices, and that of the block device of the first volume. It adds messages.
+func (s *Set) Report(msgs message.Set) {
+	s.publishMu.Lock()
+	defer s.publishMu.Unlock()
+	s.each(func(m *member) { m.Report(msgs) })
+	s.publishOpenCount(true)
+	s.members()[0].block.write(s.block)
+	s.publishUsers()
+}
+
+// PublishUse publishes at once how many clients use the devices. It can be called from any goroutine.
+func (s *Set) PublishUse() {
+	s.publishMu.Lock()
+	defer s.publishMu.Unlock()
+	if s.Published() != nil {
+		s.each((*member).PublishUse)
+		s.publishUsers()
+		s.publishOpenCount(false)
+	}
+}
+
+// publishOpenCount writes the link if the count has changed, or if anyway is set.
+func (s *Set) publishOpenCount(anyway bool) {
+	var sum int64
+	s.each(func(m *member) { sum += m.openCount.get() })
+	if anyway || sum != s.counted {
+		s.openCount.Put(sum)
+		s.counted = sum
+	}
+}
+
+// maxUsers is the length at which the text of the link device-users is cut, in bytes.
+const maxUsers = 200
+
+// publishUsers writes the link device-users. With further volumes it lists the users of all of them.
+func (s *Set) publishUsers() {
+	link, list := s.users, s.members()
+	var texts []string
+	for _, m := range list {
+		if text := orEmpty(m.users.get()); text != "" {
+			texts = append(texts, text)
+		}
+	}
+	switch text := strings.Join(texts, "; "); {
+	case len(texts) > 1 && len(text) > maxUsers:
+		link.Put(strings.ToValidUTF8(text[:maxUsers], "") + " ...")
+	case len(texts) > 0:
+		link.Put(text)
+	default:
+		list[0].users.write(link)
+	}
+}
+
+// Describe adds the device of a further volume to its state, as of the last Report.
+func (s *Set) Describe(name string, state *schema.VolumeState) {
+	s.each(func(m *member) {
+		if m.name != name {
+			return
+		}
+		state.Device, state.Users, state.OpenCount = orEmpty(m.block.get()), orEmpty(m.users.get()), m.openCount.get()
+		if x := m.Published(); x != nil {
+			state.Socket, state.DeviceSize = x.Path(), s.layout().SizeOf(name)
+		}
+	})
+}
+
+// orEmpty returns "" for the text that stands for no value.
+func orEmpty(text string) string {
+	if text == symlinktree.NoHost {
+		return ""
+	}
+	return text
+}

@@ -1,0 +1,334 @@
+// Package extent is the index that maps ranges of a device to their newest content in logs, and reads through it. It
+// starts no goroutine and writes nothing: an Index can be built from log files and read without an engine.
+package extent
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"mars/internal/sys/wait"
+	"mars/logfile"
+)
+
+// Log is a logfile whose records are in the index.
+type Log struct {
+	Name   logfile.Name
+	Writer atomic.Pointer[logfile.Writer] // nil unless this engine appends to it
+	Index  *Index                         // gets its new records
+}
+
+// Layer indexes the records [start, end) of one log. The newest layer grows. The others are frozen: writeback reads
+// them without a lock. A writeback cycle writes exactly one layer, so afterwards the disk is exactly the log up to the
+// end of that layer, whatever clients have written since.
+type Layer struct {
+	Log        *Log
+	Start, End int64
+	DirtySince time.Time // when it got its first record
+	FrozenAt   time.Time // when it was frozen
+	Mark       string    // token of the mark that is its last record; "": there is none
+	Extents    Map
+}
+
+// Empty reports whether the layer has no records.
+func (l *Layer) Empty() bool { return l.Start == l.End }
+
+// EndPos is the position after the last record of the layer.
+func (l *Layer) EndPos() logfile.Position { return logfile.Position{Log: l.Log.Name, Offset: l.End} }
+
+// Piece is a part of a device range, with the place of its newest content: a log, or the disk if Log is nil.
+type Piece struct {
+	Extent
+	Log *Log
+}
+
+// Index knows where the newest content of each range is. It is a stack of layers, newest last. A range that is in
+// no layer is on the disk.
+type Index struct {
+	mu   sync.RWMutex
+	list []*Layer // at least one
+
+	limit         int64
+	ThrottleStart int64        // number of extents from which on writers are slowed down
+	count         atomic.Int64 // extents held
+	reserved      atomic.Int64 // extents that running writers may still add
+	waiters       atomic.Int64 // callers that wait for room
+	room          wait.Signal  // fires when writeback has made progress
+
+	// See Throttle.
+	oldestWritten atomic.Int64 // extents of the oldest layer that are on the disk
+	writtenBack   atomic.Int64 // extents written back since the start, times oneExtent
+	writerTarget  atomic.Int64 // writtenBack at which the latest throttled writer may go on
+
+	lastAdd atomic.Int64 // when the last record was added, as time since created
+	created time.Time
+
+	wakeBytes   int64 // log bytes in the newest layer at which writeback starts
+	wakeBulk    int64 // see Limits
+	wakeExtents int   // extents in it at which writeback starts
+
+	layerBytes atomic.Int64 // see LimitLayers
+}
+
+// Limits bound an Index. An index that is only built and read needs none.
+type Limits struct {
+	Extents   int   // writers wait when the index has so many
+	WakeBytes int64 // log bytes in the newest layer at which writeback starts
+	// WakeBulk is the data in the newest layer at which writeback starts earlier if its extents are large; 0: it does not.
+	// Large writes gain little from waiting, and their log would leave the page cache meanwhile.
+	WakeBulk int64
+}
+
+// bulkExtent is the average length of extents from which on they count as large, in bytes.
+const bulkExtent = 16 << 10
+
+// NewIndex returns an empty index of the records from a position on.
+func NewIndex(from logfile.Position, lim Limits) *Index {
+	x := &Index{created: time.Now(), limit: int64(lim.Extents), ThrottleStart: int64(lim.Extents) * ThrottleStartPercent / 100,
+		wakeBytes: lim.WakeBytes, wakeBulk: lim.WakeBulk, wakeExtents: lim.Extents / 8}
+	x.list = []*Layer{{Log: &Log{Name: from.Log}, Start: from.Offset, End: from.Offset}}
+	return x
+}
+
+func (x *Index) newest() *Layer { return x.list[len(x.list)-1] }
+
+// End is the position after the newest record in the index.
+func (x *Index) End() logfile.Position {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return x.newest().EndPos()
+}
+
+// NoteAdd notes the time at which records are added.
+func (x *Index) NoteAdd() { x.lastAdd.Store(int64(time.Since(x.created))) }
+
+// Idle is the time since records were added last.
+func (x *Index) Idle() time.Duration {
+	return time.Since(x.created) - time.Duration(x.lastAdd.Load())
+}
+
+// add puts a record that ends at end into the newest layer, and reports whether to wake writeback. mu is held.
+func (x *Index) add(e Extent, end int64) (wake bool) {
+	l := x.newest()
+	if wake = l.Empty(); wake {
+		l.DirtySince = time.Now()
+	}
+	wasLarge := x.Large(l)
+	l.End = end
+	if e.Len > 0 {
+		before := l.Extents.Count
+		l.Extents.insert(e)
+		x.count.Add(int64(l.Extents.Count - before))
+	}
+	return wake || !wasLarge && x.Large(l)
+}
+
+// freeze ends the newest layer and starts another one at offset start of log. mu is held.
+func (x *Index) freeze(log *Log, start int64) {
+	x.newest().FrozenAt = time.Now()
+	x.list = append(x.list, &Layer{Log: log, Start: start, End: start})
+}
+
+// FreeOldest removes the extents of the oldest layer, l, which are on the disk now. This comes before the new position
+// is published: after that the log of l may be removed.
+func (x *Index) FreeOldest(l *Layer) {
+	x.mu.Lock()
+	x.count.Add(-int64(l.Extents.Count))
+	x.writtenBack.Add(oneExtent * max(0, int64(l.Extents.Count)-x.oldestWritten.Swap(0)))
+	l.Extents.reset()
+	l.Start = l.End
+	x.mu.Unlock()
+	x.room.Fire()
+}
+
+// DropOldest removes the oldest layer.
+func (x *Index) DropOldest() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.list = append(x.list[:0:0], x.list[1:]...)
+}
+
+// Replace replaces all layers by those of other, which is not used afterwards.
+func (x *Index) Replace(other *Index) {
+	fresh := other.list
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	n := 0
+	for _, l := range fresh {
+		n += l.Extents.Count
+	}
+	for _, l := range x.list {
+		l.Extents.reset()
+	}
+	x.list = fresh
+	x.count.Store(int64(n))
+	x.oldestWritten.Store(0)
+	x.room.Fire()
+}
+
+// JoinTrims joins newer layers to the oldest one, l, up to the last one that has discarded ranges. Layers of a later
+// log stay, because a dirty zone lies in one log. Marks inside the joined layer are dropped: the disk never is at their
+// positions. So the joined layer ends at the first mark that must stay.
+func (x *Index) JoinTrims(l *Layer, stays func(mark string) bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	n := 1 // length of the joined part of the list
+	for i, y := range x.list {
+		if i > 0 && y.Log == l.Log && y.Extents.hasDiscard() {
+			n = i + 1
+		}
+		if stays(y.Mark) {
+			break
+		}
+	}
+	if n == 1 {
+		return
+	}
+	if n == len(x.list) {
+		x.freeze(l.Log, x.newest().End)
+	}
+	for _, y := range x.list[1:n] {
+		before := l.Extents.Count + y.Extents.Count
+		for c := y.Extents.First(); y.Extents.At(c) != nil; c = y.Extents.Next(c) {
+			l.Extents.insert(*y.Extents.At(c))
+		}
+		x.count.Add(int64(l.Extents.Count - before))
+		l.End, l.FrozenAt, l.Mark = y.End, y.FrozenAt, y.Mark
+		y.Extents.reset()
+	}
+	x.list = append([]*Layer{l}, x.list[n:]...)
+}
+
+// LogAfter is the log that follows name in the index, zero if there is none.
+func (x *Index) LogAfter(name logfile.Name) logfile.Name {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	for i, l := range x.list[1:] {
+		if x.list[i].Log.Name == name && l.Log.Name != name {
+			return l.Log.Name
+		}
+	}
+	return logfile.Name{}
+}
+
+// Add puts the extent of a record that ends at log offset end into the newest layer, and reports whether to wake
+// writeback. mark is MarkOf the record: a mark ends the layer.
+func (x *Index) Add(e Extent, mark string, end int64) (wake bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	wake = x.add(e, end)
+	return x.endAtMark(mark) || x.endIfLong() || wake
+}
+
+// LimitLayers makes a layer end when it has so many bytes of log; 0: it does not. The disk is at a log position only
+// between two layers.
+func (x *Index) LimitLayers(bytes int64) { x.layerBytes.Store(bytes) }
+
+// endIfLong ends the newest layer at the limit of LimitLayers, and reports that. mu is held.
+func (x *Index) endIfLong() bool {
+	l, limit := x.newest(), x.layerBytes.Load()
+	if limit == 0 || l.End-l.Start < limit {
+		return false
+	}
+	x.freeze(l.Log, l.End)
+	return true
+}
+
+// servedLayers is the number of layers from which on AddPlaced ignores LimitLayers: each one makes the reads of clients
+// slower.
+const servedLayers = 16
+
+// AddPlaced is Add for records that a logfile.Writer has appended. It also returns their length in the log.
+func (x *Index) AddPlaced(placed []logfile.Placed) (logged int64, wake bool) {
+	x.mu.Lock()
+	from := x.newest().End
+	for i := range placed {
+		wake = x.add(placedExtent(&placed[i]), placed[i].End) || wake
+		if placed[i].Code == logfile.CodeMark {
+			wake = x.endAtMark(parseMark(placed[i].Mark)) || wake
+		}
+	}
+	to := x.newest().End
+	wake = len(x.list) < servedLayers && x.endIfLong() || wake
+	x.mu.Unlock()
+	x.NoteAdd()
+	return to - from, wake
+}
+
+// BeginLog starts a layer at the start of another log.
+func (x *Index) BeginLog(log *Log) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.freeze(log, 0)
+}
+
+// ContinueIn makes log the log of the newest layer, which is a new one if necessary.
+func (x *Index) ContinueIn(log *Log) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if top := x.newest(); top.Log.Name == log.Name {
+		top.Log = log // the layer is empty, so no piece refers to the old Log
+	} else {
+		x.freeze(log, 0)
+	}
+}
+
+// Oldest returns the oldest layer, frozen. If that is the newest one, too, due decides whether it is frozen now; if
+// not, Oldest returns nil. due runs under the lock of the index.
+func (x *Index) Oldest(due func(*Layer) bool) *Layer {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	l := x.list[0]
+	if len(x.list) == 1 {
+		if !due(l) {
+			return nil
+		}
+		x.freeze(l.Log, l.End)
+	}
+	return l
+}
+
+// Large reports whether a layer has reached the size at which writeback starts.
+func (x *Index) Large(l *Layer) bool {
+	bulk := x.wakeBulk > 0 && l.Extents.Bytes >= max(x.wakeBulk, int64(l.Extents.Count)*bulkExtent)
+	return bulk || l.End-l.Start >= x.wakeBytes || l.Extents.Count >= x.wakeExtents
+}
+
+// AfterOldest is the position after the oldest layer, which is frozen. After the last layer of a log, that is the
+// start of the next log.
+func (x *Index) AfterOldest() logfile.Position {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	l, next := x.list[0], x.list[1]
+	if next.Log != l.Log {
+		return logfile.Position{Log: next.Log.Name, Offset: next.Start}
+	}
+	return l.EndPos()
+}
+
+// Stats describe an Index at one moment.
+type Stats struct {
+	End       logfile.Position // after the newest record
+	Layers    int
+	Extents   int
+	DataBytes int64 // device bytes of the extents that have data
+	LogBytes  int64 // length of the indexed records in their logs
+}
+
+// Stats returns the sums of all layers.
+func (x *Index) Stats() Stats {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	s := Stats{End: x.newest().EndPos(), Layers: len(x.list)}
+	for _, l := range x.list {
+		s.Extents += l.Extents.Count
+		s.DataBytes += l.Extents.Bytes
+		s.LogBytes += l.End - l.Start
+	}
+	return s
+}
+
+// After reports whether a is after b in one history, in which each log has another number.
+func After(a, b logfile.Position) bool {
+	return a.Log.Seq > b.Log.Seq || a.Log.Seq == b.Log.Seq && a.Offset > b.Offset
+}

@@ -1,0 +1,62 @@
+package extent
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+
+	"mars/internal/format/volume"
+	"mars/logfile"
+)
+
+// maxToken is the length of the longest token of a mark, in bytes. A layout record can be longer.
+const maxToken = 128
+
+// MarkEntry returns the log entry of a mark. The token has printable ASCII characters and no blank.
+func MarkEntry(token string) (logfile.Entry, error) {
+	if token == "" || len(token) > maxToken && volume.ParseRecord(token) == nil ||
+		strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return logfile.Entry{}, fmt.Errorf("%w: token %q: want 1 to %d printable ASCII characters without blanks",
+			syscall.EINVAL, token, maxToken)
+	}
+	text := "v1 token=" + token
+	return logfile.Entry{Code: logfile.CodeMark, Data: []byte(text + strings.Repeat(" ", -len(text)&7))}, nil
+}
+
+// MarkOf returns the token of a mark. It is empty for other records, and for a mark of an unknown version.
+func MarkOf(rec *logfile.Record) string {
+	if rec.Code != logfile.CodeMark {
+		return ""
+	}
+	return parseMark(string(rec.Data))
+}
+
+func parseMark(text string) (token string) {
+	words := strings.Fields(text)
+	for _, word := range words {
+		if token, ok := strings.CutPrefix(word, "token="); ok && words[0] == "v1" {
+			return token
+		}
+	}
+	return ""
+}
+
+// endAtMark ends the newest layer if its last record is a mark, and reports that. An empty token stands for another
+// record. mu is held.
+func (x *Index) endAtMark(token string) bool {
+	if token == "" {
+		return false
+	}
+	l := x.newest()
+	l.Mark = token
+	x.freeze(l.Log, l.End)
+	return true
+}
+
+// HasMark reports whether a layer ends at a mark that match accepts.
+func (x *Index) HasMark(match func(token string) bool) bool {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return slices.ContainsFunc(x.list, func(l *Layer) bool { return match(l.Mark) })
+}

@@ -1,0 +1,159 @@
+package schema
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"mars/internal/format/schema/value"
+	"mars/logfile"
+)
+
+// RetentionPolicy says how much of the past a member keeps. It converts to timeline.Policy.
+type RetentionPolicy struct {
+	Keep    time.Duration // whole seconds; 0: retention is off
+	Daily   int
+	MaxSize int64
+}
+
+// Limits of a RetentionPolicy.
+const (
+	MaxKeep    = 3650 * 24 * time.Hour
+	MaxDaily   = 1000
+	MinMaxSize = 1 << 20
+)
+
+func (p RetentionPolicy) String() string {
+	return fmt.Sprintf("%d,%d,%d", p.Keep/time.Second, p.Daily, p.MaxSize)
+}
+
+func parseRetention(v string) (p RetentionPolicy, err error) {
+	var seconds int64
+	_, err = fmt.Sscanf(v, "%d,%d,%d", &seconds, &p.Daily, &p.MaxSize)
+	p.Keep = time.Duration(seconds) * time.Second
+	if err != nil || p.String() != v || p.Keep < 0 || p.Keep > MaxKeep || p.Daily < 0 || p.Daily > MaxDaily ||
+		p.MaxSize != 0 && p.MaxSize < MinMaxSize {
+		return RetentionPolicy{}, want(false, "%.80q is not SECONDS,DAYS,BYTES", v)
+	}
+	return p, nil
+}
+
+// TimelineState is what a member publishes about its past. Its times are zero while the timeline is empty.
+type TimelineState struct {
+	Keep    int64 `json:"keep"` // seconds
+	Daily   int   `json:"daily,omitempty"`
+	MaxSize int64 `json:"max_size,omitempty"`
+
+	Oldest  value.Stamp `json:"oldest"` // the oldest point or mark
+	From    value.Stamp `json:"from"`   // since then the timeline has every position
+	To      value.Stamp `json:"to"`     // its last write
+	Growing bool        `json:"growing"`
+	Bytes   int64       `json:"bytes"`
+	Short   string      `json:"short,omitempty"` // the code of the cause why it is shorter than wanted
+	Why     string      `json:"why,omitempty"`   // ... and the cause in words
+
+	Discarded bool `json:"discarded,omitempty"` // it has moments of a discarded branch
+}
+
+// Policy returns the policy that the member applies.
+func (s TimelineState) Policy() RetentionPolicy {
+	return RetentionPolicy{time.Duration(s.Keep) * time.Second, s.Daily, s.MaxSize}
+}
+
+func (s TimelineState) String() string {
+	return shortJSON(&s, &s.Why)
+}
+
+func parseTimelineState(v string) (s TimelineState, err error) {
+	if json.Unmarshal([]byte(v), &s) != nil || s.Keep <= 0 {
+		return TimelineState{}, want(false, "%.80q is not the state of a timeline", v)
+	}
+	return s, nil
+}
+
+// MarkedPosition is the position of a mark, and when the mark was set.
+type MarkedPosition struct {
+	Time value.Stamp
+	At   logfile.Position
+}
+
+func (m MarkedPosition) String() string { return fmt.Sprintf("%v,%v", m.Time, m.At) }
+
+func parseMarkedPosition(v string) (m MarkedPosition, err error) {
+	stamp, at, _ := strings.Cut(v, ",")
+	if m.Time, err = value.ParseStamp(stamp); err == nil {
+		m.At, err = logfile.ParsePosition(at)
+	}
+	if err != nil {
+		return MarkedPosition{}, want(false, "%.120q is not TS,POSITION", v)
+	}
+	return m, nil
+}
+
+// RewindPhase is the state of a member in a rewind.
+type RewindPhase string
+
+// The phases.
+const (
+	RewindRunning RewindPhase = "running" // the primary writes the past content
+	RewindUndoing RewindPhase = "undoing" // the primary undoes an interrupted rewind
+	RewindOpen    RewindPhase = "open"    // the disk is inside a rewind, and the member can undo it
+	RewindStuck   RewindPhase = "stuck"   // ... and it cannot
+)
+
+// RewindState is what a member publishes during a rewind.
+type RewindState struct {
+	Phase RewindPhase
+	Text  string // the progress, or the reason
+}
+
+func (s RewindState) String() string { return string(s.Phase) + "," + oneLine(s.Text) }
+
+func parseRewindState(v string) (RewindState, error) {
+	phase, text, _ := strings.Cut(v, ",")
+	return RewindState{RewindPhase(phase), text}, nil
+}
+
+// AtPrimary is the moment of an OrderMark that wants the position of the primary. Its result is a MarkResult. Without it,
+// and in older releases, the result is the position of the member.
+const AtPrimary = "primary"
+
+// MarkResult is the position of a new mark.
+type MarkResult struct {
+	At    logfile.Position
+	Local bool      // no primary has answered, so it is the position of the member
+	Until time.Time // ... which has every write up to this time; zero: that is unknown
+}
+
+func (r MarkResult) String() string {
+	if !r.Local {
+		return r.At.String() + " " + AtPrimary
+	}
+	return r.At.String() + " " + r.Until.Format(time.RFC3339Nano)
+}
+
+// ParseMarkResult is the inverse of MarkResult.String. A position alone is that of the member.
+func ParseMarkResult(text string) (r MarkResult, err error) {
+	position, rest, _ := strings.Cut(text, " ")
+	r.Local = rest != AtPrimary
+	r.Until, _ = time.Parse(time.RFC3339Nano, rest) // zero for other texts
+	r.At, err = logfile.ParsePosition(position)
+	return r, err
+}
+
+// RewindResult is the result of OrderMeasure and OrderRewind, as JSON in the answer.
+type RewindResult struct {
+	Source string    `json:"source"` // the member that has the past
+	At     string    `json:"at"`     // the position of the moment
+	Time   time.Time `json:"time"`   // of the last write before it
+	Size   int64     `json:"size"`   // of the device then
+	Data   int64     `json:"data"`   // bytes that may differ, and had data then
+	Zeroes int64     `json:"zeroes"` // ... and were holes then, and have data now
+
+	Written int64  `json:"written"` // bytes that have differed
+	Before  string `json:"before"`  // the position before the rewind; "": it lies inside another one
+
+	Risk   string `json:"risk,omitempty"`   // why the source refuses the rewind without --force
+	Digest string `json:"digest,omitempty"` // of what the rewind would write; only if the primary has asked for it
+}

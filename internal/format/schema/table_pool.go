@@ -1,0 +1,171 @@
+package schema
+
+import "mars/internal/format/schema/value"
+
+// Pools, and the disks that marsd makes in them. No path of an order names a host, so a backup node can give none.
+var (
+	Pool = ofHostKey("actual-H/pool-NAME", jsonType[PoolState]("JSON object"), marsd, Ours,
+		"the pool NAME of H: its kind, labels, limit and use ([POOLS](POOLS.md))")
+	Placed = ofResource("resource-R/placement", jsonType[Placement]("JSON object"),
+		marsdAnd("create-resource --size, set-copies, move, leave-resource"), Ours,
+		"the replicas of R in pools. Each of their nodes makes its disks and becomes a member")
+	DiskOrder = ofResource("resource-R/pool-order", jsonType[OrderedDisk]("JSON object"),
+		by("resize, add-volume --size"), Ours,
+		"each replica in a pool enlarges the disk of a volume, or makes one for a new volume")
+	PoolReport = ofMember("resource-R/pooled-H", jsonType[DiskReport]("JSON object"), marsd, Ours|Authored,
+		"the answer of H to `placement` and `pool-order`")
+	Transfer = ofMember("resource-R/actual-H/transfer", jsonType[TransferReport]("JSON object"), marsd, Ours,
+		"how far H has copied the snapshots and the past of the replica that it replaces")
+	Release = ofResourceKey("resource-R/defaults/release-KEY", jsonType[ReleasedDisks]("JSON object"),
+		marsdAnd("delete-resource, move, remove-volume"), Ours,
+		"a node deletes its pool disks with this key when they are not used any more, and then this link")
+	WantedCopies = ofResource("resource-R/defaults/copies", jsonType[CopyWish]("JSON object"), by("create-resource --size, set-copies"), Ours,
+		"how many copies R has to have, where, and when the primary replaces one. Missing: as many as `placement` has")
+	Activation = ofResource("resource-R/defaults/activation", onOff, by("create-resource --size, set-activation"), Ours,
+		"0: udev activates no volume group and no RAID on the devices of R; missing: it does")
+	Allocated = ofMember("resource-R/actual-H/allocated", bytes, marsd, Ours,
+		"the space that the sparse pool disks of H take, rounded down by up to 3 %; a new replica needs about as much")
+	CopyStopped = ofMember("resource-R/actual-H/copy-stopped", boolean, marsd, Ours,
+		"1: the full sync of H waits, because the other disks of its pool need the remaining space")
+	Evacuated = ofHost("defaults-H/evacuated", onOff, by("evacuate"), Ours, "H gets a new replica only from a command that names H")
+	KnownPool = ofHostKey("local-H/pool-NAME", jsonType[PoolIdentity]("JSON object"), marsdAnd("reset-pool"), 0,
+		"the identity of the pool NAME. Any other directory or volume group in its place makes it a broken pool")
+)
+
+// CopyWish is the intent for the copies of a resource.
+type CopyWish struct {
+	Copies       int    `json:"copies"`
+	Pool         string `json:"pool,omitempty"`
+	Spread       string `json:"spread,omitempty"`
+	ReplaceAfter int64  `json:"replace_after,omitempty"` // seconds; 0: marsd replaces no copy
+	Exact        bool   `json:"exact,omitempty"`         // further copies are reported as surplus
+}
+
+// PoolIdentity is what a node remembers of a pool.
+type PoolIdentity struct {
+	Place string `json:"place,omitempty"` // as in the settings; the record counts only for that
+	ID    string `json:"id,omitempty"`
+	Used  bool   `json:"used,omitempty"` // the pool has had a disk
+}
+
+// PoolState is the status of a pool. Sizes are bytes.
+type PoolState struct {
+	Build    string            `json:"build"` // the link counts while this is the buildtag of its node
+	Kind     string            `json:"kind"`
+	Labels   map[string]string `json:"labels,omitempty"`
+	Limit    int64             `json:"limit"`
+	Used     int64             `json:"used"`               // sum of the sizes of the disks
+	Free     int64             `json:"free"`               // for further disks
+	Backing  int64             `json:"backing"`            // free space of the file system, volume group or thin pool
+	Reserve  int64             `json:"reserve,omitempty"`  // part of Backing that new replicas leave to the other disks
+	Arriving int64             `json:"arriving,omitempty"` // data that new replicas still have to copy
+	Low      bool              `json:"low,omitempty"`
+	Disks    int               `json:"disks"`
+	Unused   int               `json:"unused,omitempty"`  // disks that belong to no replica
+	Example  string            `json:"example,omitempty"` // path of one of them
+	Problem  string            `json:"problem,omitempty"`
+}
+
+// Placement has the replicas of a resource that are in pools.
+type Placement struct {
+	Size     int64           `json:"size,omitempty"`    // with which the resource begins
+	Block    int64           `json:"block,omitempty"`   // logical block size; 0: that of the disk of the creator
+	FirstLog int             `json:"log,omitempty"`     // number of the log that begins with zeroes on all disks
+	Creator  string          `json:"creator,omitempty"` // ID of the replica that creates the resource
+	Pool     string          `json:"pool,omitempty"`    // the name that was asked for
+	Spread   string          `json:"spread,omitempty"`
+	Replicas []PlacedReplica `json:"replicas"`
+}
+
+// PlacedReplica is one replica of a Placement.
+type PlacedReplica struct {
+	Host     string `json:"host"`
+	Pool     string `json:"pool"`
+	ID       string `json:"id"`                 // random; part of the names of its disks
+	Replaces string `json:"replaces,omitempty"` // the member that an unfinished move takes out
+	Left     bool   `json:"left,omitempty"`     // the host has left the resource, and does not join by itself again
+	Added    bool   `json:"added,omitempty"`    // after the creation, so it begins with a full sync
+	Queued   bool   `json:"queued,omitempty"`   // it makes up for a missing copy, and takes its turn with others of that kind
+
+	// These belong to an unfinished move.
+	Retention string `json:"retention,omitempty"` // of the old replica, which the new one begins with
+	Transfer  string `json:"transfer,omitempty"`  // token of the order to copy the snapshots and the past of the old replica
+
+	Protect bool `json:"protect,omitempty"` // the host protects its past when the move has ended, unless it has its own setting
+}
+
+// TransferReport is the answer to PlacedReplica.Transfer.
+type TransferReport struct {
+	Token string        `json:"token"`
+	Phase TransferPhase `json:"phase"`
+	Text  string        `json:"text,omitempty"` // the progress, or why the transfer waits or has failed
+}
+
+// TransferPhase is the state of a transfer.
+type TransferPhase string
+
+// The phases.
+const (
+	TransferRuns   TransferPhase = "running"
+	TransferWaits  TransferPhase = "waiting" // for the replay of the old replica
+	TransferDone   TransferPhase = "done"
+	TransferFailed TransferPhase = "failed"
+)
+
+// Ended reports whether the transfer is done or has failed.
+func (r TransferReport) Ended() bool { return r.Phase == TransferDone || r.Phase == TransferFailed }
+
+// TransferTo returns the answer to the present order of a replica; zero if there is none.
+func TransferTo(t Getter, r value.Resource, to PlacedReplica) TransferReport {
+	if report := Transfer.Of(r, to.Host).Get(t); report.Token == to.Transfer {
+		return report
+	}
+	return TransferReport{}
+}
+
+// Replacing returns the new replica of an unfinished move from a host.
+func (p Placement) Replacing(host string) (PlacedReplica, bool) {
+	for _, r := range p.Replicas {
+		if r.Replaces == host {
+			return r, true
+		}
+	}
+	return PlacedReplica{}, false
+}
+
+// On returns the replica of a host.
+func (p Placement) On(host string) (PlacedReplica, bool) {
+	for _, r := range p.Replicas {
+		if r.Host == host {
+			return r, true
+		}
+	}
+	return PlacedReplica{}, false
+}
+
+// OrderedDisk asks for disks of at least Size bytes for a volume.
+type OrderedDisk struct {
+	Token  string `json:"token"`
+	Volume string `json:"volume,omitempty"`
+	Size   int64  `json:"size"`
+	Start  int64  `json:"start,omitempty"` // address of a new volume; 0: the volume exists
+}
+
+// DiskReport tells that a node has the disks of a replica, or why not.
+type DiskReport struct {
+	ID      string `json:"id"`
+	Token   string `json:"token,omitempty"` // of the OrderedDisk that the report includes
+	Problem string `json:"problem,omitempty"`
+	NoSpace bool   `json:"no_space,omitempty"`
+	Lost    bool   `json:"lost,omitempty"` // the pool works, and lacks a disk of the replica
+	Used    bool   `json:"used,omitempty"` // the node has been a member with these disks, so they can have data
+}
+
+// ReleasedDisks is the order to delete pool disks.
+type ReleasedDisks struct {
+	Host    string `json:"host"`
+	Pool    string `json:"pool"`
+	Problem string `json:"problem,omitempty"` // why Host has not deleted them
+	// Only limits the order to some disks of a replica: its ID, and the token of each further disk, with blanks between.
+	Only string `json:"only,omitempty"`
+}

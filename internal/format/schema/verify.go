@@ -1,0 +1,293 @@
+package schema
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"mars/internal/format/schema/value"
+	"mars/logfile"
+)
+
+// VerifyToken identifies an order or a mark. It is a Lamport time, or higher if an earlier token was; 0 is none.
+type VerifyToken int64
+
+func (t VerifyToken) String() string { return strconv.FormatInt(int64(t), 10) }
+
+// Stamp returns the time at which the token was made.
+func (t VerifyToken) Stamp() value.Stamp { return value.Stamp(t) }
+
+// VerifyMode tells what an order asks for.
+type VerifyMode string
+
+// The modes.
+const (
+	VerifyCompare VerifyMode = "compare"
+	VerifyRepair  VerifyMode = "repair" // compare, then write the content of the majority to the ranges that differ
+	VerifyForce   VerifyMode = "force"  // as VerifyRepair, but the content of the order's host wins against a majority
+	VerifyStop    VerifyMode = "stop"   // end the verify that runs
+)
+
+// Repairs reports whether the mode allows writes.
+func (m VerifyMode) Repairs() bool { return m == VerifyRepair || m == VerifyForce }
+
+// VerifyOrder asks the primary for a verify.
+type VerifyOrder struct {
+	Token VerifyToken
+	Mode  VerifyMode
+	Host  string // the primary at the time of the order, or the member that it names; its content wins a tie, also after a handover
+}
+
+func (o VerifyOrder) String() string { return joinFields(o.Token, o.Mode, o.Host) }
+
+func parseVerifyOrder(v string) (VerifyOrder, error) {
+	f := fields{rest: v}
+	return whole(f.order(), &f)
+}
+
+// VerifyPhase is the stage that a verify has reached.
+type VerifyPhase string
+
+// The phases, in their order.
+const (
+	PhaseCompare VerifyPhase = "compare" // the members read their disks
+	PhaseRepair  VerifyPhase = "repair"  // the primary logs the ranges that differ
+	PhaseRecheck VerifyPhase = "recheck" // the members read these ranges again
+	PhaseDone    VerifyPhase = "done"
+)
+
+// VerifyRun is the state of an order that the primary has begun.
+type VerifyRun struct {
+	Order VerifyOrder
+	Phase VerifyPhase
+	Began VerifyToken // the Lamport time of the mark at which the whole disks are compared
+	Mark  VerifyToken // the mark of this phase
+	Tries int64       // marks that were written for this phase
+	At    logfile.Position
+	Only  Spans // what the members read; empty: everything
+}
+
+func (r VerifyRun) String() string {
+	at := ",0"
+	if !r.At.Log.IsZero() {
+		at = r.At.String()
+	}
+	return joinFields(r.Order, r.Phase, r.Began, r.Mark, r.Tries, at, r.Only)
+}
+
+func parseVerifyRun(v string) (VerifyRun, error) {
+	f := fields{rest: v}
+	return whole(VerifyRun{f.order(), VerifyPhase(f.word()), f.token(), f.token(), f.number(), f.position(), f.spans()}, &f)
+}
+
+// VerifyReason tells why a copy was not compared, or not repaired. Package status has the words for each.
+type VerifyReason string
+
+// The reasons. They are stored in links and shown in JSON: never change one.
+const (
+	ReasonOldRelease   VerifyReason = "old-release"
+	ReasonUnreachable  VerifyReason = "unreachable"
+	ReasonDetached     VerifyReason = "detached"
+	ReasonInconsistent VerifyReason = "inconsistent"
+	ReasonSplitBrain   VerifyReason = "split-brain"
+	ReasonBeforeGap    VerifyReason = "before-gap"
+	ReasonPaused       VerifyReason = "paused"
+	ReasonDelayed      VerifyReason = "delayed"
+	ReasonMissedMark   VerifyReason = "missed-mark"
+	ReasonEnded        VerifyReason = "snapshot-ended"
+	ReasonOtherSize    VerifyReason = "other-size"
+	ReasonStalled      VerifyReason = "stalled"
+	ReasonFailed       VerifyReason = "failed"
+	ReasonReplaced     VerifyReason = "replaced"
+	ReasonCopied       VerifyReason = "copied"
+	ReasonAlone        VerifyReason = "alone"
+	ReasonNotRepaired  VerifyReason = "not-repaired"
+)
+
+// ScanState tells how far a member is with reading its disk.
+type ScanState string
+
+// The states.
+const (
+	ScanWaits  ScanState = "wait" // the disk has not reached the mark
+	ScanReads  ScanState = "read"
+	ScanDone   ScanState = "done"
+	ScanFailed ScanState = "no"
+)
+
+// VerifyScan is the progress of one member at a mark.
+type VerifyScan struct {
+	Mark        VerifyToken
+	State       ScanState
+	Read, Total int64 // bytes
+
+	// The result, if the state is ScanDone.
+	Size, Unreadable int64 // bytes
+	Digest           string
+
+	// The cause, if the state is ScanFailed.
+	Reason VerifyReason
+	Detail string
+}
+
+func (s VerifyScan) String() string {
+	return joinFields(s.Mark, s.State, s.Read, s.Total, s.Size, s.Unreadable, s.Digest, s.Reason, shortLine(s.Detail))
+}
+
+func parseVerifyScan(v string) (VerifyScan, error) {
+	f := fields{rest: v}
+	return whole(VerifyScan{f.token(), ScanState(f.word()), f.number(), f.number(), f.number(), f.number(), f.word(),
+		VerifyReason(f.word()), f.tail()}, &f)
+}
+
+// VerifyOutcome is what one verify has shown about a copy.
+type VerifyOutcome string
+
+// The outcomes.
+const (
+	CopyEqual     VerifyOutcome = "equal"     // it agrees with the majority everywhere
+	CopyRepaired  VerifyOutcome = "repaired"  // it differed, and is equal now
+	CopyDifferent VerifyOutcome = "different" // it differs, or cannot be read
+	CopyUnproven  VerifyOutcome = "unproven"  // it was read, but no sound copy was there to compare it with
+	CopySkipped   VerifyOutcome = "skipped"   // the member did not take part
+)
+
+// DefectKind tells how a copy is wrong.
+type DefectKind string
+
+// The kinds, the strongest first. A copy with several has the strongest.
+const (
+	DefectUnreadable DefectKind = "unreadable" // the disk cannot read a part
+	DefectOdd        DefectKind = "odd"        // it differs from the majority
+	DefectTie        DefectKind = "tie"        // it differs from another copy, and there is no majority
+)
+
+// MaxDefectSpans is the number of ranges that a Defect lists.
+const MaxDefectSpans = 8
+
+// Defect describes where a copy is wrong. Its Kind is empty if nothing is known to be wrong.
+type Defect struct {
+	Kind              DefectKind
+	Found             VerifyToken // the mark
+	Bytes, Unreadable int64       // of all ranges, and of those that cannot be read
+	Count             int64       // of all ranges
+	Spans             Spans       // the first ones
+}
+
+// VerifyVerdict is what is known about one copy. Equal and Defect stay when a later verify skips the member.
+type VerifyVerdict struct {
+	Order    VerifyToken
+	Outcome  VerifyOutcome
+	Equal    VerifyToken // VerifyRun.Began of the last verify that has proven the copy equal
+	Repaired int64       // bytes
+	Defect   Defect
+	Reason   VerifyReason
+	Detail   string
+}
+
+func (v VerifyVerdict) String() string {
+	d := v.Defect
+	return joinFields(v.Order, v.Outcome, v.Equal, v.Repaired, d.Kind, d.Found, d.Bytes, d.Unreadable, d.Count, d.Spans,
+		v.Reason, shortLine(v.Detail))
+}
+
+func parseVerifyVerdict(v string) (VerifyVerdict, error) {
+	f := fields{rest: v}
+	return whole(VerifyVerdict{f.token(), VerifyOutcome(f.word()), f.token(), f.number(),
+		Defect{DefectKind(f.word()), f.token(), f.number(), f.number(), f.number(), f.spans()}, VerifyReason(f.word()), f.tail()}, &f)
+}
+
+// Span is a part of a device, in bytes.
+type Span struct{ Off, Len int64 }
+
+// MaxSpans is the number of Spans that fit into a link beside the other fields.
+const MaxSpans = 20
+
+// Spans is a list of parts in ascending order: OFFSET+LENGTH, separated by spaces.
+type Spans []Span
+
+func (l Spans) String() string {
+	words := make([]string, len(l))
+	for i, s := range l {
+		words[i] = fmt.Sprintf("%d+%d", s.Off, s.Len)
+	}
+	return strings.Join(words, " ")
+}
+
+// shortLine returns a text that fits into a link beside the other fields of a verify.
+func shortLine(text string) string {
+	const most = 400
+	text = oneLine(text)
+	return strings.TrimSpace(strings.ToValidUTF8(text[:min(len(text), most)], ""))
+}
+
+func joinFields(values ...any) string {
+	words := make([]string, len(values))
+	for i, v := range values {
+		words[i] = fmt.Sprint(v)
+	}
+	return strings.Join(words, ",")
+}
+
+// fields reads a value whose fields are separated by commas. Fields that a later release has added are ignored.
+type fields struct {
+	rest  string
+	ended bool
+	err   error // the first one
+}
+
+// whole returns v if all its fields could be read, else the zero value and the error.
+func whole[T any](v T, f *fields) (T, error) {
+	if f.err != nil {
+		var zero T
+		return zero, f.err
+	}
+	return v, nil
+}
+
+func (f *fields) check(ok bool, format, v string) {
+	if f.err == nil {
+		f.err = want(ok, format, v)
+	}
+}
+
+func (f *fields) word() string {
+	f.check(!f.ended, "a field is missing%s", "")
+	word, rest, more := strings.Cut(f.rest, ",")
+	f.rest, f.ended = rest, !more
+	return word
+}
+
+// tail returns the last field, which can contain commas.
+func (f *fields) tail() string {
+	f.check(!f.ended, "a field is missing%s", "")
+	return f.rest
+}
+
+func (f *fields) parseNumber(word string) int64 {
+	n, err := strconv.ParseUint(word, 10, 63)
+	f.check(err == nil, "%.40q is not a number", word)
+	return int64(n)
+}
+
+func (f *fields) number() int64      { return f.parseNumber(f.word()) }
+func (f *fields) token() VerifyToken { return VerifyToken(f.number()) }
+func (f *fields) order() VerifyOrder { return VerifyOrder{f.token(), VerifyMode(f.word()), f.word()} }
+
+func (f *fields) position() logfile.Position {
+	log, offset := f.word(), f.number()
+	if log == "" {
+		return logfile.Position{}
+	}
+	name, err := logfile.ParseName(log)
+	f.check(err == nil, "%.80q is not a log", log)
+	return logfile.Position{Log: name, Offset: offset}
+}
+
+func (f *fields) spans() (list Spans) {
+	for word := range strings.FieldsSeq(f.word()) {
+		off, length, _ := strings.Cut(word, "+")
+		list = append(list, Span{f.parseNumber(off), f.parseNumber(length)})
+	}
+	return list
+}

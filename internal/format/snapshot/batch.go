@@ -1,0 +1,137 @@
+package snapshot
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+
+	"mars/internal/sys/pagecache"
+	"mars/internal/sys/vfs"
+)
+
+// Limits of a batch. They bound its memory and its dirty pages.
+const (
+	batchBuffer  = regionSize
+	batchUpdates = 8 << 10
+)
+
+// errPeriodEnded: the snapshots of the period that a batch writes have ended to make room.
+var errPeriodEnded = errors.New("the period has ended")
+
+// batch adds blocks to a period, in the order of their numbers. Store.change is held.
+type batch struct {
+	store   *Store
+	to      *period
+	buf     []byte   // blocks without a slot yet
+	updates []update // not in the map yet; those of buf have slotNone
+	placed  int      // so many of the first updates are complete
+	cached  int64    // first slot whose data may be in the page cache
+	changed bool     // finish has to sync
+}
+
+func (s *Store) newBatch(to *period) *batch {
+	if s.buf == nil {
+		s.buf = make([]byte, 0, batchBuffer)
+	}
+	return &batch{store: s, to: to, buf: s.buf, cached: to.file.slots.Load()}
+}
+
+var zeroBlock [blockSize]byte
+
+// add adds blocks of one region. read fills a buffer with them.
+func (b *batch) add(blocks span, read func(p []byte) error) error {
+	length := int(blocks.n) * blockSize
+	if len(b.buf)+length > cap(b.buf) {
+		if err := b.writeBuffer(); err != nil {
+			return err
+		}
+	}
+	p := b.buf[len(b.buf):][:length]
+	if err := read(p); err != nil {
+		return err
+	}
+	for block := blocks.first; len(p) > 0; block, p = block+1, p[blockSize:] {
+		u := update{block: block}
+		if bytes.Equal(p[:blockSize], zeroBlock[:]) {
+			u.entry = b.to.file.emptyEntry(block, slotZero)
+		} else {
+			b.buf = append(b.buf, p[:blockSize]...) // moves the block only if zeroes came before it
+		}
+		b.updates = append(b.updates, u)
+	}
+	if len(b.updates) >= batchUpdates {
+		return b.commit()
+	}
+	return nil
+}
+
+// addUnreadable adds blocks whose reads are to fail.
+func (b *batch) addUnreadable(blocks span) {
+	for block := blocks.first; block < blocks.first+blocks.n; block++ {
+		b.updates = append(b.updates, update{block, b.to.file.emptyEntry(block, slotUnreadable)})
+	}
+}
+
+// addZeroRegion adds the whole region that begins with a block as zeroes.
+func (b *batch) addZeroRegion(first int64) error {
+	b.changed = true
+	return b.to.file.setFlag(first, regionZero)
+}
+
+// writeBuffer gives the blocks of the buffer their slots.
+func (b *batch) writeBuffer() error {
+	if err := b.store.makeRoomFor(b.to, int64(len(b.buf))); err != nil {
+		return err
+	}
+	f := b.to.file
+	mapBytes := min(int64(len(b.updates)), f.regions()) * blockSize
+	if len(b.buf) > 0 && b.store.checkLastRoom(b.to, int64(len(b.buf))+mapBytes) != nil {
+		b.buf, b.updates = b.buf[:0], b.updates[:b.placed] // the next attempt finds the blocks that have their slots
+		return cmp.Or(b.finish(), errNoRoom)
+	}
+	slot, err := f.appendSlots(b.buf)
+	if err != nil {
+		return err
+	}
+	for p := b.buf; b.placed < len(b.updates); b.placed++ {
+		if u := &b.updates[b.placed]; u.slot == slotNone {
+			u.entry = entry{slot, f.checksum(u.block, slot, p[:blockSize])}
+			slot, p = slot+1, p[blockSize:]
+		}
+	}
+	b.buf = b.buf[:0]
+	return nil
+}
+
+// commit makes the data durable, and then shows the blocks to readers.
+func (b *batch) commit() error {
+	if len(b.updates) == 0 {
+		return nil
+	}
+	if err := b.writeBuffer(); err != nil {
+		return err
+	}
+	f := b.to.file
+	if err := f.prepare(b.updates); err != nil {
+		return err
+	}
+	if h, ok := f.file.(vfs.Fd); ok && f.slots.Load() > b.cached { // old data is seldom read
+		pagecache.Drop(int(h.Fd()), f.dataStart+b.cached*blockSize, (f.slots.Load()-b.cached)*blockSize)
+	}
+	b.store.view.Lock()
+	defer b.store.view.Unlock()
+	err := f.writeEntries(b.updates)
+	b.updates, b.placed, b.cached, b.changed = b.updates[:0], 0, f.slots.Load(), true
+	return err
+}
+
+// finish makes all blocks durable. Afterwards no reader takes them from their former place.
+func (b *batch) finish() error {
+	if err := b.commit(); err != nil || !b.changed {
+		return err
+	}
+	b.store.view.Lock() // waits for readers that have looked before addZeroRegion
+	//lint:ignore SA2001 the lock is the wait
+	b.store.view.Unlock()
+	return b.to.file.file.Datasync()
+}

@@ -1,0 +1,273 @@
+package snapshot
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"mars/internal/format/input"
+	"mars/internal/format/timeline"
+
+	"mars/internal/sys/vfs"
+	"mars/logfile"
+)
+
+// Names of the files of a Store.
+const (
+	catalogName  = "snapshots"
+	spareName    = "snapshots-spare" // a second copy of the catalog
+	positionName = "snapshots-position"
+	oldSuffix    = "old" // of a period
+	newSuffix    = "new" // of scratch space
+)
+
+var blockFileName = input.Pattern(`^snapshot-[0-9]+\.(old|new|log)$`)
+
+// maxCatalog is the most bytes that are read of a catalog.
+const maxCatalog = 64 << 20
+
+// pastVersion is the version of a catalog that has retention, or snapshots of the past. Others have formatVersion.
+const pastVersion = 2
+
+// catalog is the stored list of periods and snapshots, both oldest first.
+type catalog struct {
+	Version   int      `json:"version"`
+	Periods   []period `json:"periods"`
+	Snapshots []record `json:"snapshots"`
+
+	Retention timeline.Policy `json:"retention,omitzero"`
+	Loss      timeline.Loss   `json:"loss,omitzero"`
+	Samples   *samples        `json:"samples,omitempty"`
+	Clock     time.Time       `json:"clock,omitzero"` // see Past.readClock
+}
+
+// record is a snapshot in the catalog.
+type record struct {
+	Info
+	Position string `json:"position"`
+	Period   uint64 `json:"period,omitempty"` // 0: it has ended
+	Released int64  `json:"released,omitempty"`
+	ID       uint64 `json:"id,omitempty"` // of a snapshot that shares the period of a point
+	pastFields
+}
+
+// fileID returns the number of the scratch file.
+func (r record) fileID() uint64 { return cmp.Or(r.ID, r.Period) }
+
+// ids returns the numbers of all periods, snapshots and segments in ascending order.
+func (c *catalog) ids() (list []uint64) {
+	for _, p := range c.Periods {
+		list = append(list, p.ID)
+	}
+	for _, r := range c.Snapshots {
+		list = append(list, r.ID)
+		for _, seg := range r.Log {
+			list = append(list, seg.ID)
+		}
+	}
+	slices.Sort(list)
+	return slices.DeleteFunc(slices.Compact(list), func(id uint64) bool { return id == 0 })
+}
+
+// timeline returns the points and marks, without their files.
+func (c *catalog) timeline() timeline.Timeline {
+	t := timeline.Timeline{Policy: c.Retention, Loss: c.Loss}
+	for _, r := range c.Snapshots {
+		addToTimeline(&t, r.Period, r.Info, r.pastFields)
+	}
+	return t
+}
+
+func (s *Store) dir(p *period) string { return cmp.Or(p.Dir, s.cfg.StateDir) }
+
+// path returns a file in the directory of a period.
+func (s *Store) path(p *period, id uint64, suffix string) string {
+	return filepath.Join(s.dir(p), fileName(id, suffix))
+}
+
+func fileName(id uint64, suffix string) string { return fmt.Sprintf("snapshot-%d.%s", id, suffix) }
+
+// store writes the catalog, and then removes files that it no longer names. If it cannot write the catalog, it ends all
+// snapshots. It fails only if a later Open could still take an ended snapshot for a live one. change is held.
+func (s *Store) store(unused ...*blockFile) error {
+	defer s.cfg.Changed()
+	err := s.writeCatalog()
+	if err != nil {
+		unused = append(unused, s.markEnded(s.live(), causeOf(err), err.Error())...)
+	}
+	s.removeFiles(unused)
+	if err != nil && s.writeCatalog() != nil { // there may be space now
+		err = s.removeStateFile(positionName)
+	} else {
+		err = nil
+	}
+	s.stale = err != nil
+	s.past.stored()
+	s.startMerging()
+	if err != nil {
+		return fmt.Errorf("store that the snapshots have ended: %w", err)
+	}
+	return nil
+}
+
+// storeIfStale repeats a call of store that has failed.
+func (s *Store) storeIfStale() error {
+	if !s.stale {
+		return nil
+	}
+	return s.store()
+}
+
+// catalog returns the present lists. change is held.
+func (s *Store) catalog() catalog {
+	c := catalog{Version: formatVersion, Retention: s.past.policy, Loss: s.past.loss, Samples: s.past.samples}
+	if c.Retention.Keep > 0 {
+		c.Version, c.Clock = pastVersion, s.past.clock.wall
+	}
+	for _, p := range s.periods {
+		c.Periods = append(c.Periods, *p)
+	}
+	for _, snap := range s.all() {
+		r := record{Info: *snap.info.Load(), Released: snap.released, pastFields: snap.past}
+		if r.Position = r.At.String(); snap.period != nil {
+			r.Period = snap.period.ID
+		}
+		if snap.overlaid() {
+			r.ID, c.Version = snap.id, pastVersion
+		}
+		c.Snapshots = append(c.Snapshots, r)
+	}
+	return c
+}
+
+func (s *Store) writeCatalog() error {
+	if len(s.all()) == 0 && s.past.policy.Keep == 0 {
+		return errors.Join(s.removeStateFile(spareName), s.removeStateFile(catalogName), s.removeStateFile(positionName))
+	}
+	b, err := json.MarshalIndent(s.catalog(), "", "\t")
+	if err != nil {
+		return err
+	}
+	for _, name := range []string{spareName, catalogName} { // in this order, so that the spare copy is never older
+		if err := vfs.WriteFile(s.cfg.FS, filepath.Join(s.cfg.StateDir, name), append(b, '\n'), true); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// makeDir creates a directory durably unless it exists.
+func (s *Store) makeDir(dir string) error {
+	if err := s.cfg.FS.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return s.cfg.FS.SyncDir(filepath.Dir(dir))
+}
+
+// removeStateFile removes a file of StateDir durably, which needs no space.
+func (s *Store) removeStateFile(name string) error {
+	err := s.cfg.FS.Remove(filepath.Join(s.cfg.StateDir, name))
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		err = s.cfg.FS.SyncDir(s.cfg.StateDir)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// errVersion: a later release has written the catalog.
+var errVersion = errors.New("unknown format version")
+
+// readCatalog returns the catalog in a directory, an empty one if there is none. If it is damaged or lost, the spare
+// copy counts.
+func readCatalog(fsys vfs.FS, dir string) (catalog, error) {
+	c, err := readCatalogFile(fsys, filepath.Join(dir, catalogName))
+	if c.Version != 0 || errors.Is(err, errVersion) {
+		return c, err
+	}
+	if _, gone := fsys.Lstat(filepath.Join(dir, positionName)); err != nil || gone == nil { // else version 0.3 has left the spare copy
+		if spare, _ := readCatalogFile(fsys, filepath.Join(dir, spareName)); spare.Version != 0 && spare.namesAllPeriods(fsys, dir) {
+			return spare, nil
+		}
+	}
+	return c, err
+}
+
+// namesAllPeriods reports whether the directories of the catalog have no further period. Version 0.3 adds periods
+// without writing the spare copy.
+func (c *catalog) namesAllPeriods(fsys vfs.FS, stateDir string) bool {
+	dirs, named := map[string]bool{stateDir: true}, make(map[string]bool)
+	for _, p := range c.Periods {
+		dirs[cmp.Or(p.Dir, stateDir)], named[fileName(p.ID, oldSuffix)] = true, true
+	}
+	for dir := range dirs {
+		entries, err := fsys.ReadDir(dir)
+		if err != nil || slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return filepath.Ext(e.Name()) == "."+oldSuffix && !named[e.Name()] }) {
+			return false
+		}
+	}
+	return true
+}
+
+// spareDiffers reports whether the two copies of the catalog differ.
+func (s *Store) spareDiffers() bool {
+	read := func(name string) []byte {
+		b, _ := vfs.ReadFile(s.cfg.FS, filepath.Join(s.cfg.StateDir, name), maxCatalog) // an unreadable copy counts as empty
+		return b
+	}
+	return !bytes.Equal(read(catalogName), read(spareName))
+}
+
+// readCatalogFile returns the catalog in a file, an empty one if the file is missing.
+func readCatalogFile(fsys vfs.FS, path string) (c catalog, err error) {
+	b, err := vfs.ReadFile(fsys, path, maxCatalog)
+	if errors.Is(err, fs.ErrNotExist) {
+		return c, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(b, &c)
+	}
+	if err == nil {
+		err = c.check()
+	}
+	if err != nil {
+		return catalog{}, fmt.Errorf("%s: %w", path, err)
+	}
+	return c, nil
+}
+
+// check returns an error unless the parts of the catalog fit together. It fills in Info.At.
+func (c *catalog) check() (err error) {
+	if c.Version != formatVersion && c.Version != pastVersion {
+		return fmt.Errorf("%w %d, this marsd knows %d and %d", errVersion, c.Version, formatVersion, pastVersion)
+	}
+	for i, p := range c.Periods {
+		if p.ID == 0 || p.Size <= 0 || i > 0 && (p.ID <= c.Periods[i-1].ID || p.Size < c.Periods[i-1].Size) {
+			return fmt.Errorf("period %d does not follow the one before it", p.ID)
+		}
+	}
+	var last uint64
+	for i := range c.Snapshots {
+		r := &c.Snapshots[i]
+		if r.At, err = logfile.ParsePosition(r.Position); err != nil {
+			return err
+		}
+		if r.Ended != "" {
+			continue
+		}
+		k, found := slices.BinarySearchFunc(c.Periods, r.Period, func(p period, id uint64) int { return cmp.Compare(p.ID, id) })
+		if shares := r.ID != 0; !found || r.Period < last || r.Size < c.Periods[k].Size ||
+			!shares && (r.Period == last || r.Size != c.Periods[k].Size) {
+			return fmt.Errorf("snapshot %q has no period", r.Name)
+		}
+		last = r.Period
+	}
+	return nil
+}

@@ -1,0 +1,75 @@
+package snapshot
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"syscall"
+	"time"
+
+	"mars/internal/format/input"
+
+	"mars/logfile"
+)
+
+// MaxSnapshots is the most snapshots that a resource can have on one node, including those that have ended.
+const MaxSnapshots = 256
+
+// Sentinel errors.
+var (
+	// ErrExists: a snapshot has this name.
+	ErrExists = errors.New("a snapshot of this name exists")
+	// ErrLimit: the resource has MaxSnapshots.
+	ErrLimit = fmt.Errorf("a resource can have at most %d snapshots on a node", MaxSnapshots)
+	// ErrEnded: the snapshot has ended or was deleted.
+	ErrEnded = fmt.Errorf("the snapshot has ended: %w", syscall.EIO)
+	// ErrDetached: the disk is closed.
+	ErrDetached = fmt.Errorf("the disk is detached: %w", syscall.EIO)
+	// ErrUnreadable: the disk cannot read a part of the range.
+	ErrUnreadable = fmt.Errorf("the disk cannot be read: %w", syscall.EIO)
+)
+
+// Cause says why a snapshot has ended.
+type Cause string
+
+// The causes of an end.
+const (
+	BySpace     Cause = "space"      // replication needs the space
+	ByEmergency Cause = "emergency"  // emergency mode writes the disk directly
+	ByFullSync  Cause = "full-sync"  // a full sync replaces the content of the disk
+	ByOtherDisk Cause = "other-disk" // the disk was exchanged or written without the Store
+	ByFileError Cause = "file-error" // old data could not be read or saved, or a file is missing or damaged
+)
+
+// Spec describes a snapshot that is to be taken.
+type Spec struct {
+	Name      string `json:"name"`            // see CheckName and IsInternal
+	Token     string `json:"token,omitempty"` // identifies the request; the Store only keeps it
+	Writable  bool   `json:"writable,omitempty"`
+	Temporary bool   `json:"temporary,omitempty"` // Open deletes it
+	Limit     int64  `json:"-"`                   // the address at which it ends; 0: it has the whole device
+}
+
+// Info describes a snapshot at one moment.
+type Info struct {
+	Spec
+	At     logfile.Position `json:"-"`
+	Time   time.Time        `json:"time"`
+	Size   int64            `json:"size"`            // of the device, in bytes
+	Bytes  int64            `json:"-"`               // space of its period and its scratch file
+	Ended  Cause            `json:"ended,omitempty"` // "": it can be read
+	Detail string           `json:"detail,omitempty"`
+}
+
+// IsInternal reports whether a snapshot with this name is marsd's own. Users neither see it nor can take one.
+func IsInternal(name string) bool { return strings.HasPrefix(name, ".") }
+
+var validName = input.Pattern(`^[A-Za-z0-9][A-Za-z0-9._-]{0,39}$`)
+
+// CheckName returns an error unless users may give a snapshot this name. The name becomes a part of paths and links.
+func CheckName(name string) error {
+	if !validName().MatchString(name) {
+		return fmt.Errorf("snapshot name %q: use 1 to 40 letters, digits, '.', '_' or '-', and begin with a letter or digit", name)
+	}
+	return nil
+}

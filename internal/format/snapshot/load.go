@@ -1,0 +1,140 @@
+package snapshot
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"mars/internal/format/timeline"
+)
+
+// load opens what the catalog names, and removes other files. change is held.
+func (s *Store) load() error {
+	c, err := readCatalog(s.cfg.FS, s.cfg.StateDir)
+	if err == nil && c.Version != 0 { // a killed process can have left the catalog without making it durable
+		err = s.cfg.FS.SyncDir(s.cfg.StateDir)
+	}
+	if err != nil { // the disk is going to change without these snapshots, so they must never be opened again
+		failed := s.store()
+		s.removeOrphans()
+		s.past.damage.Store(&timeline.Loss{Cause: string(ByFileError), Detail: err.Error(), Until: s.cfg.Now().Add(damageNotice)})
+		return errors.Join(err, failed)
+	}
+	if _, err := s.cfg.FS.Lstat(s.positionPath()); err == nil && c.Version == 0 {
+		// A killed process has removed the catalog, perhaps not durably. A power cut must not bring it back.
+		if err := s.store(); err != nil {
+			return err
+		}
+	}
+	s.past.policy, s.past.loss, s.past.samples = c.Retention, c.Loss, c.Samples
+	s.past.clock = clockReading{wall: c.Clock, stored: true}
+	periods, list := s.buildLists(c)
+	s.periods, s.lastID = periods, slices.Max(append(c.ids(), 0))
+	s.list.Store(&list)
+	if s.spareDiffers() {
+		if err := s.writeCatalog(); err != nil {
+			s.cfg.Log.Warn("cannot write both copies of the list of snapshots", "error", err)
+		}
+	}
+	if err := s.checkDirs(); err != nil {
+		s.missing.Store(&missingDir{err, time.Now().Add(mountPatience)})
+		s.past.stored()
+		return err
+	}
+	return s.openFiles()
+}
+
+// buildLists returns the periods and snapshots of a catalog. It opens no file.
+func (s *Store) buildLists(c catalog) (periods []*period, list []*Snapshot) {
+	byID := make(map[uint64]*period)
+	for _, p := range c.Periods {
+		periods, byID[p.ID] = append(periods, &p), &p
+		p.file = newBlockFile(s.path(&p, p.ID, oldSuffix), nil, p.Size, false)
+	}
+	for _, r := range c.Snapshots {
+		snap := &Snapshot{store: s, id: r.fileID(), released: r.Released, past: r.pastFields}
+		snap.info.Store(&r.Info)
+		if list = append(list, snap); r.Ended != "" {
+			continue
+		}
+		if snap.period = byID[r.Period]; r.ID == 0 {
+			snap.own = snap.period.file
+		} else {
+			snap.overlay = new(logIndex)
+		}
+		if r.Writable {
+			snap.scratch = newScratch(newBlockFile(s.path(snap.period, snap.id, newSuffix), nil, r.Size, true))
+		}
+	}
+	return periods, list
+}
+
+// openFiles opens the files of all snapshots. It ends those that lack a file, and deletes the temporary ones. change is
+// held.
+func (s *Store) openFiles() error {
+	broken := s.openBlockFiles()
+	temporary := slices.DeleteFunc(slices.Clone(s.all()), func(snap *Snapshot) bool { return !snap.info.Load().Temporary })
+	changed := s.past.openSegments() || len(temporary) > 0
+	unused := s.release(temporary)
+	for _, snap := range s.live() {
+		if err := broken[snap]; err != nil {
+			unused, changed = append(unused, s.markEnded([]*Snapshot{snap}, ByFileError, err.Error())...), true
+		}
+	}
+	s.unlist(func(snap *Snapshot) bool { return snap.info.Load().Temporary })
+	s.missing.Store(nil)
+	if changed || len(unused) > 0 {
+		if err := s.store(unused...); err != nil {
+			return err
+		}
+	}
+	s.past.stored()
+	s.startMerging()
+	s.removeOrphans()
+	return nil
+}
+
+// openBlockFiles opens periods and scratch files. It returns the snapshots that lack one, with the reason.
+func (s *Store) openBlockFiles() map[*Snapshot]error {
+	var bad uint64 // the newest period that cannot be opened
+	var cause error
+	for _, p := range s.periods {
+		if err := p.file.open(s.cfg.FS, p.ID); err != nil {
+			bad, cause = p.ID, err
+		}
+	}
+	broken := make(map[*Snapshot]error)
+	for _, snap := range s.live() {
+		if snap.period.ID <= bad { // it reads that period
+			broken[snap] = cause
+		} else if snap.scratch != nil {
+			broken[snap] = snap.scratch.file.open(s.cfg.FS, snap.id)
+		}
+	}
+	return broken
+}
+
+// removeOrphans removes files of snapshots that the catalog does not name. A crash leaves them.
+func (s *Store) removeOrphans() {
+	used := make(map[string]bool)
+	for _, p := range s.periods {
+		used[p.file.path] = true
+	}
+	for _, snap := range s.live() {
+		used[s.path(snap.period, snap.id, newSuffix)] = true
+	}
+	maps.Copy(used, s.past.segmentFiles)
+	for _, dir := range slices.Compact([]string{s.cfg.StateDir, cmp.Or(s.cfg.DataDir, s.cfg.StateDir)}) {
+		entries, _ := s.cfg.FS.ReadDir(dir) // the directory is missing before the first snapshot
+		for _, e := range entries {
+			if path := filepath.Join(dir, e.Name()); blockFileName().MatchString(e.Name()) && !used[path] {
+				if err := s.cfg.FS.Remove(path); err != nil {
+					s.cfg.Log.Warn("cannot remove the file of a snapshot", "path", path, "error", err)
+				}
+			}
+		}
+	}
+}

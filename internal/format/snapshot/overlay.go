@@ -1,0 +1,180 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"sync/atomic"
+	"syscall"
+
+	"mars/internal/format/extent"
+	"mars/internal/format/timeline"
+	"mars/logfile"
+)
+
+// logIndex is the overlay of a snapshot: the index of the log between the start of a period and a later position. It is built when the snapshot is
+// read first.
+type logIndex struct {
+	loading sync.Mutex
+	loaded  atomic.Bool
+
+	// Changed under Store.view.
+	index *extent.Index
+	files map[*extent.Log]*timeline.SegmentFile
+}
+
+// Open makes a moment of the past a snapshot. It returns an error that wraps timeline.ErrOutside if the timeline lacks
+// the moment.
+func (p *Past) Open(ctx context.Context, spec Spec, m timeline.Moment) (*Snapshot, error) {
+	s := p.s
+	place, err := p.find(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	s.change.Lock()
+	snap, err := p.insert(spec, place)
+	s.change.Unlock()
+	if err != nil {
+		return nil, fmt.Errorf("take snapshot %s: %w", spec.Name, err)
+	}
+	if err := snap.loadOverlay(ctx); err != nil {
+		return nil, errors.Join(err, s.Delete(spec.Name))
+	}
+	s.cfg.Log.Info("snapshot of the past taken", "snapshot", spec.Name, "position", place.At.String())
+	return snap, nil
+}
+
+// find returns the place of a moment. No lock is held.
+func (p *Past) find(ctx context.Context, m timeline.Moment) (timeline.Place, error) {
+	if err := MissingDir(p.s); err != nil {
+		return timeline.Place{}, err
+	}
+	place, err := p.Timeline().Find(ctx, m)
+	p.handleDamage(err)
+	return place, err
+}
+
+// insert adds the snapshot of a place. change is held.
+func (p *Past) insert(spec Spec, place timeline.Place) (*Snapshot, error) {
+	s := p.s
+	snap := s.newSnapshot(Info{Spec: spec, At: place.At, Time: place.Time, Size: place.Size})
+	snap.overlay, snap.past.Log = new(logIndex), place.Log
+	if err := s.admit(snap); err != nil {
+		return nil, err
+	}
+	after := 0
+	for i, other := range s.all() {
+		if other.period != nil && other.period.ID == place.Point {
+			if after = i + 1; other.retained() &&
+				(timeline.Point{Log: other.past.Log}).Length() >= (timeline.Point{Log: place.Log}).Length() {
+				snap.period = other.period
+			}
+		}
+	}
+	if snap.period == nil {
+		return nil, fmt.Errorf("%v %w: it has just expired", place.At, timeline.ErrOutside)
+	}
+	if err := s.createScratch(snap); err != nil {
+		return nil, err
+	}
+	return snap, s.insert(snap, after)
+}
+
+// loadOverlay builds the overlay of a snapshot that needs one. No lock is held.
+func (snap *Snapshot) loadOverlay(ctx context.Context) error {
+	o, s := snap.overlay, snap.store
+	if o == nil || o.loaded.Load() {
+		return nil
+	}
+	if err := MissingDir(s); err != nil {
+		return err
+	}
+	o.loading.Lock()
+	defer o.loading.Unlock()
+	if o.loaded.Load() {
+		return nil
+	}
+	s.view.RLock()
+	log := snap.past.Log // only the log of a point is changed without this lock
+	s.view.RUnlock()
+	built := logIndex{index: extent.NewIndex(snap.info.Load().At, extent.Limits{}), files: make(map[*extent.Log]*timeline.SegmentFile)}
+	for _, seg := range log {
+		if err := built.add(ctx, s.past.files(), seg); err != nil {
+			built.close()
+			s.past.handleDamage(err)
+			return fmt.Errorf("snapshot %s: %w: %w", snap.Info().Name, syscall.EIO, err)
+		}
+	}
+	s.view.Lock()
+	defer s.view.Unlock()
+	if o.index, o.files = built.index, built.files; snap.period == nil {
+		o.close()
+	}
+	o.loaded.Store(true)
+	return nil
+}
+
+// add indexes the records of a segment.
+func (o *logIndex) add(ctx context.Context, files timeline.Files, seg timeline.Segment) error {
+	if seg.Length() == 0 {
+		return nil
+	}
+	f, err := files.Open(seg, os.O_RDONLY)
+	if err != nil {
+		return err
+	}
+	log := &extent.Log{Name: seg.Log}
+	o.files[log] = f
+	o.index.BeginLog(log)
+	var refused error
+	err = f.Scan(ctx, seg.End, func(rec *logfile.Record) bool {
+		var x extent.Extent
+		if x, refused = extent.FromRecord(rec, seg.Log); refused == nil {
+			o.index.Add(x, "", rec.End())
+		}
+		return refused == nil
+	})
+	return cmp.Or(err, refused)
+}
+
+// close frees the index and closes the files. Store.view is held for writing.
+func (o *logIndex) close() {
+	if o == nil {
+		return
+	}
+	for _, f := range o.files {
+		_ = f.Close() // it was only read
+	}
+	o.index, o.files = nil, nil
+}
+
+// apply puts the logged writes over p, which has the content of the start of the period at off. The device had base
+// bytes then, and has grown by zeroes. Store.view is held.
+func (o *logIndex) apply(p []byte, off, base int64) error {
+	clear(p[min(max(0, base-off), int64(len(p))):])
+	var buf [8]extent.Piece
+	for _, piece := range o.index.Lookup(buf[:0], off, off+int64(len(p))) {
+		part, f := p[piece.Off-off:piece.End()-off], o.files[piece.Log]
+		var err error
+		switch {
+		case f == nil:
+		case piece.Kind == extent.Plain:
+			if n, readErr := f.ReadAt(part, piece.Pos); n < len(part) {
+				err = readErr
+			}
+		case piece.Kind == extent.Packed:
+			r := f.Records(piece.Pos, f.End)
+			err = piece.Unpack(context.Background(), part, f.Log, r)
+			r.Close()
+		default:
+			clear(part)
+		}
+		if err != nil {
+			return fmt.Errorf("%w: read the kept %s at %d: %v", syscall.EIO, f.Log, piece.Pos, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,53 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+
+	"mars/internal/sys/wait"
+)
+
+// A protected member stops its replay when Config.Room objects. Writeback still has records then, and may use the
+// reserve for them. If that does not suffice, it waits: a write that fails would end the snapshots.
+
+// lastRoom is how many bytes a protected Store leaves for its catalog and for links.
+const lastRoom = 2 << 20
+
+var errNoRoom = errors.New("the file system of the snapshots has no space for the next old data")
+
+// checkLastRoom returns errNoRoom if a protected period must not grow by so many bytes.
+func (s *Store) checkLastRoom(p *period, bytes int64) error {
+	if bytes == 0 || !s.cfg.Protected() {
+		return nil
+	}
+	if free, _, err := s.cfg.FS.FreeSpace(s.dir(p)); err == nil && free-bytes < lastRoom {
+		return errNoRoom
+	}
+	return nil
+}
+
+// withRoom calls step with change held, again and again while it returns errNoRoom.
+func (s *Store) withRoom(ctx context.Context, step func() error) error {
+	defer s.full.Store(false)
+	for {
+		s.change.Lock()
+		err := step()
+		if s.change.Unlock(); err != errNoRoom {
+			return err
+		}
+		if !s.full.Swap(true) {
+			s.cfg.Changed()
+		}
+		if wait.Sleep(ctx, mountPoll); ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// Full returns an error while writeback waits for space in a protected Store. It takes no lock.
+func Full(s *Store) error {
+	if s.full.Load() {
+		return errNoRoom
+	}
+	return nil
+}

@@ -1,0 +1,177 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+
+	"mars/internal/format/blocksample"
+	"mars/internal/format/extent"
+	"mars/internal/format/timeline"
+	"mars/logfile"
+)
+
+// A member with retention keeps its snapshots through a full sync: the sync saves what it overwrites. That is right only
+// for the disk that the snapshots belong to, and a full sync often follows the exchange of a disk.
+
+// samples are digests of blocks that the disk had when it was detached last.
+type samples struct {
+	Sums  map[int64]string `json:"sums"`  // by offset; blocks of zeroes are left out
+	Exact bool             `json:"exact"` // the disk has not been attached since
+	At    Zone             `json:"at"`    // its position then
+}
+
+// sampleCount is how many places of the disk are sampled.
+const sampleCount = 64
+
+// readSample reads a block of a disk with size bytes, and reports whether that is possible.
+func readSample(d Disk, block []byte, off, size int64) bool {
+	v, hasVolumes := d.(VolumeDisk)
+	return readDisk(d.ReadAt, block, off, size) == nil && !(hasVolumes && v.Removed(off))
+}
+
+// partSize returns the length of the parts of a disk that have one sample each.
+func partSize(size int64) int64 { return roundUp(size/sampleCount + 1) }
+
+// sample returns the digests of the first block with data in each part of a disk.
+func sample(d Disk, size int64) map[int64]string {
+	sums, block := make(map[int64]string), make([]byte, blocksample.Size)
+	for off := int64(0); off < size; off += partSize(size) {
+		at, end := off, min(off+partSize(size), size)
+		if length, hole := d.Extent(at, end); hole {
+			at += length - length%blockSize
+		}
+		if at < end && readSample(d, block, at, size) && !extent.AllZero(block) {
+			s := blocksample.Of(at, block)
+			sums[at] = hex.EncodeToString(s.Sum[:blocksample.Compared])
+		}
+	}
+	return sums
+}
+
+// sampleDisk stores the samples of the disk. exact: it is being detached. change is held.
+func (p *Past) sampleDisk(exact bool) {
+	if s := p.s; s.disk != nil && p.policy.Keep > 0 && len(s.periods) > 0 {
+		p.samples = &samples{sample(s.disk, s.periods[len(s.periods)-1].Size), exact, s.position.published}
+		_ = s.store() // after an error the catalog is stale, and Attach stores it again
+	}
+}
+
+// KeepSamples stores samples of the attached disk after a fake-sync, so that Attach recognises it after a crash.
+func (p *Past) KeepSamples() {
+	p.s.change.Lock()
+	defer p.s.change.Unlock()
+	p.sampleDisk(false)
+}
+
+// recognises reports whether a disk is the one that was sampled. After a crash, replay can have changed some samples.
+func (p *Past) recognises(d Disk) bool {
+	if p.samples == nil {
+		return false
+	}
+	size := p.s.periods[len(p.s.periods)-1].Size
+	read := func(block []byte, off int64) bool { return readSample(d, block, off, size) }
+	var list []blocksample.Sample
+	hadData := make(map[int64]bool) // by part
+	for off, text := range p.samples.Sums {
+		s := blocksample.Sample{Off: off}
+		sum, _ := hex.DecodeString(text) // a damaged digest differs
+		copy(s.Sum[:], sum)
+		list, hadData[off/partSize(size)] = append(list, s), true
+	}
+	places, differ := blocksample.Compare(list, read)
+	if !p.samples.Exact {
+		return 2*differ < places
+	}
+	for off := range sample(d, size) {
+		// The sample of a part that begins with a removed volume has moved to the next volume.
+		if part := off / partSize(size); !hadData[part] && read(make([]byte, blocksample.Size), part*partSize(size)) {
+			return false
+		}
+	}
+	return differ == 0 && (places > 0 || len(list) == 0)
+}
+
+// DetachedAt returns the position at which a disk with a past was detached, unless it has been attached since.
+func (p *Past) DetachedAt() (at Zone, known bool) {
+	p.s.change.Lock()
+	defer p.s.change.Unlock()
+	if p.samples == nil || !p.samples.Exact {
+		return Zone{}, false
+	}
+	return p.samples.At, true
+}
+
+// attached notes that the disk is going to change. change is held.
+func (p *Past) attached(at Zone) error {
+	was, syncs := p.samples, p.syncs
+	p.samples, p.syncs, p.followed = nil, false, at.start()
+	if was == nil {
+		return nil
+	}
+	if syncs { // marsd can be killed before the sync has made progress
+		p.samples = &samples{Sums: was.Sums}
+	}
+	return p.s.store()
+}
+
+// ExpectSync announces that a full sync will replace the content of the disk, which Attach finds at a position.
+// changed: the caller knows that the disk is not as it was left. Without retention all snapshots end.
+func (p *Past) ExpectSync(at logfile.Position, changed bool) error {
+	s := p.s
+	s.change.Lock()
+	defer s.change.Unlock()
+	if open := s.Get(rewindName); open != nil && at.Offset == 0 { // each log of a rewind begins with its mark
+		if err := s.remove(open); err != nil {
+			return err
+		}
+	}
+	switch p.syncs = p.policy.Keep > 0 && !changed; {
+	case p.syncs:
+		return p.interrupt(timeline.GapFullSync)
+	case p.policy.Keep > 0:
+		return s.end(s.live(), ByOtherDisk, otherDisk)
+	}
+	return s.end(s.live(), ByFullSync, "the replica was invalidated")
+}
+
+// Discard notes durably which moments are not on the branch that the replica follows from now on. The links that show
+// the fork are deleted later.
+func (p *Past) Discard(ctx context.Context, surviving timeline.Branch) error {
+	line := p.Timeline().On(ctx, surviving)
+	p.s.change.Lock()
+	defer p.s.change.Unlock()
+	changed := false
+	for _, snap := range p.points() {
+		for _, point := range line.Points {
+			if point.ID == snap.period.ID && !point.Discarded.Equal(snap.past.Discarded) {
+				snap.past.Discarded, changed = point.Discarded, true
+			}
+		}
+	}
+	if !changed {
+		return nil
+	}
+	return p.s.store()
+}
+
+// ExpectFakeSync announces that an order has declared the disk equal to a position. Any node can give that order, so a
+// member with retention keeps its snapshots if Attach recognises the disk. Without retention all snapshots end.
+func (p *Past) ExpectFakeSync() error {
+	s := p.s
+	s.change.Lock()
+	defer s.change.Unlock()
+	if p.syncs = p.policy.Keep > 0; p.syncs {
+		return p.interrupt(timeline.GapFullSync)
+	}
+	return s.end(s.live(), ByOtherDisk, "fake-sync has accepted the disk without a comparison")
+}
+
+const otherDisk = "the disk was exchanged or changed before its sync"
+
+// BeforeSync is called before a full sync writes to the disk of a member with retention. Save follows.
+func (p *Past) BeforeSync() error {
+	p.s.change.Lock()
+	defer p.s.change.Unlock()
+	return cmp.Or(p.loseUndo(ByFullSync, "a full sync has overwritten the disk"), p.interrupt(timeline.GapFullSync))
+}

@@ -1,0 +1,222 @@
+// Package timeline describes the past that one member keeps of a resource, and finds moments in it. It reads the kept
+// logs, and knows neither the disk nor the tree. Package snapshot writes the past, and opens it.
+//
+// The past is a list of points. A point is a snapshot, and the log that follows it gives every position up to the next
+// point.
+//
+// # Guarantees
+//
+//   - A Place is the border of a record, and Find has checked all records before it.
+//   - A time means the surviving branch. A moment of a discarded branch opens only by its position or its mark.
+//   - Time and memory of Find depend on the log of one point, not on the length of the timeline.
+//
+// # Non-guarantees
+//
+//   - Times are those of the primary's clock. After that was set back, a time can name two places; Find returns one.
+package timeline
+
+import (
+	"slices"
+	"time"
+
+	"mars/internal/sys/vfs"
+	"mars/logfile"
+)
+
+// Timeline is the past of a resource on one member at one moment. It is not changed after it was made.
+type Timeline struct {
+	Files  Files
+	Policy Policy
+	Points []Point // oldest first
+	Marks  []Mark  // those that this member keeps, oldest first
+	Bytes  int64   // space of all of it; 0 in a Timeline that was read from the files
+	Loss   Loss
+}
+
+// Files says where the kept logs are.
+type Files struct {
+	FS  vfs.FS
+	Dir string // of the segments that name no other one
+}
+
+// Policy says how much of the past a member keeps.
+type Policy struct {
+	Keep    time.Duration `json:"keep"`               // every position of so long is kept; 0: retention is off
+	Daily   int           `json:"daily,omitempty"`    // one point is kept of each of so many days
+	MaxSize int64         `json:"max_size,omitempty"` // in bytes; 0: only the free space limits it
+}
+
+// Loss is the last part of the past that was removed although the Policy wanted it.
+type Loss struct {
+	Cause  string    `json:"cause"` // a code; "": nothing is missing
+	Detail string    `json:"detail"`
+	Until  time.Time `json:"until"` // when that part would have expired
+}
+
+// Gap is the code of the reason why the log of a point does not lead to the next point.
+type Gap string
+
+// The gaps.
+const (
+	GapDaily    Gap = "daily"     // the log has expired, and the point remains
+	GapFullSync Gap = "full-sync" // also after emergency mode of the primary, a split brain, and fake-sync
+	GapResize   Gap = "resize"    // the device has grown by a part whose content is in no log
+	GapRewind   Gap = "rewind"    // its positions are mixtures of two states
+	GapLostLog  Gap = "lost-log"  // the resource has continued without the end of a log
+	GapFile     Gap = "file"      // a kept log could not be written, or is damaged
+
+	GapEmergency   Gap = "emergency"    // this member has written without a log
+	GapNoDirectory Gap = "no-directory" // the log has gone on while the directory of the files was missing
+)
+
+// String returns the gap in words.
+func (g Gap) String() string {
+	words, known := map[Gap]string{
+		GapDaily: "only daily points remain", GapFullSync: "full sync", GapResize: "resize", GapRewind: "rewind",
+		GapLostLog: "the end of a log was lost", GapFile: "a file was damaged or could not be written",
+		GapNoDirectory: "snapshot-dir was missing", GapEmergency: "emergency mode",
+	}[g]
+	if !known {
+		return string(g)
+	}
+	return words
+}
+
+// Point is a snapshot, and the log that follows it.
+type Point struct {
+	ID    uint64 // of its period
+	At    logfile.Position
+	Time  time.Time // the device had this content then
+	Taken time.Time // by the clock of this member
+	Size  int64     // of the device
+	Log   []Segment // in order; empty for a daily point
+	Gap   Gap       // "": the log leads to the next point, or still grows
+	// Discarded is the time after which its moments belong to a discarded branch; zero: none does.
+	Discarded time.Time
+}
+
+// Start returns the place of the point itself.
+func (p Point) Start() Place { return Place{Point: p.ID, At: p.At, Time: p.Time, Size: p.Size} }
+
+// End returns the place after the log of the point.
+func (p Point) End() Place {
+	end := p.Start()
+	for _, s := range p.Log {
+		end.At, end.Size, end.Time = logfile.Position{Log: s.Log, Offset: s.End}, s.Size, Later(end.Time, s.Last)
+	}
+	end.Log = p.Log
+	return end
+}
+
+// Length returns the bytes of the log of the point.
+func (p Point) Length() (n int64) {
+	for _, s := range p.Log {
+		n += s.Length()
+	}
+	return n
+}
+
+// Later returns the later one of two times.
+func Later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// Place is one state of the device: a point with a part of its log.
+type Place struct {
+	Point uint64
+	Log   []Segment // from the point up to At
+	At    logfile.Position
+	Time  time.Time // of the last write before At
+	Size  int64
+}
+
+// Mark is a place with a name.
+type Mark struct {
+	Name string
+	Place
+}
+
+// Range is a part of a timeline without a gap. Every position in it can be opened.
+type Range struct {
+	From, To  Place
+	Written   int64     // bytes of log
+	Gap       Gap       // what follows it; "": it still grows
+	Discarded time.Time // see Point.Discarded
+}
+
+// Ranges returns the parts of the timeline, oldest first.
+func (t Timeline) Ranges() (list []Range) {
+	for _, p := range t.Points {
+		if len(list) == 0 || list[len(list)-1].Gap != "" {
+			list = append(list, Range{From: p.Start()})
+		}
+		r := &list[len(list)-1]
+		r.To, r.Written, r.Gap = p.End(), r.Written+p.Length(), p.Gap
+		if r.Discarded.IsZero() {
+			r.Discarded = p.Discarded
+		}
+	}
+	return list
+}
+
+// Growing reports whether new writes extend the timeline.
+func (t Timeline) Growing() bool { return len(t.Points) > 0 && t.Points[len(t.Points)-1].Gap == "" }
+
+// LastWrite returns the time of the last record of the newest range; zero if it has none. The time of a point does not
+// count, because a member that lags has taken that later.
+func (t Timeline) LastWrite() (last time.Time) {
+	for i, p := range slices.Backward(t.Points) {
+		if i < len(t.Points)-1 && p.Gap != "" {
+			break
+		}
+		for _, s := range p.Log {
+			last = Later(last, s.Last)
+		}
+	}
+	return last
+}
+
+// HasWriteAfter reports whether the timeline has a record that is later than a time.
+func (t Timeline) HasWriteAfter(at time.Time) bool {
+	return slices.ContainsFunc(t.Points, func(p Point) bool {
+		return slices.ContainsFunc(p.Log, func(s Segment) bool { return s.Last.After(at) })
+	})
+}
+
+// Mark returns the newest kept mark with a name.
+func (t Timeline) Mark(name string) (Mark, bool) {
+	for _, m := range slices.Backward(t.Marks) {
+		if m.Name == name {
+			return m, true
+		}
+	}
+	return Mark{}, false
+}
+
+// Cut returns the place of a position without reading a log, so its time is that of its point, and it may lie inside a
+// record. If a writer was restored and has used a position twice, the newer one counts.
+func (t Timeline) Cut(at logfile.Position) (Place, bool) {
+	for _, p := range slices.Backward(t.Points) {
+		place := p.Start()
+		if p.At == at {
+			return place, true
+		}
+		for i, s := range p.Log {
+			if s.Log == at.Log && s.Start <= at.Offset && at.Offset <= s.End {
+				place.Log, place.At, place.Size = cutLog(p.Log, i, at.Offset), at, s.Size
+				return place, true
+			}
+		}
+	}
+	return Place{}, false
+}
+
+// cutLog returns a copy of log that ends at an offset of its segment i.
+func cutLog(log []Segment, i int, end int64) []Segment {
+	log = slices.Clone(log[:i+1])
+	log[i].End = end
+	return log
+}
