@@ -8,7 +8,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -309,12 +308,7 @@ func (c *Chain) NewReader(name Name, opt ReaderOptions) (*Reader, error) {
 	if w := c.writerOf(f); w != nil {
 		size = min(size, w.End())
 	}
-	r := NewReader(f, size, name, opt)
-	var once sync.Once
-	release := func() { once.Do(func() { c.release(f) }) }
-	r.releaseFile = release
-	r.cleanup = runtime.AddCleanup(r, func(release func()) { release() }, release)
-	return r, nil
+	return newOwningReader(f, size, name, opt, func() { c.release(f) }), nil
 }
 
 // Create opens a Writer on a new logfile; Size, Durable and Wait follow it.

@@ -100,6 +100,14 @@ func NewReader(f io.ReaderAt, size int64, name Name, opt ReaderOptions) *Reader 
 	return r
 }
 
+// newOwningReader is NewReader for a Reader that calls release once: when it is closed, or has become unreachable.
+func newOwningReader(f io.ReaderAt, size int64, name Name, opt ReaderOptions, release func()) *Reader {
+	r := NewReader(f, size, name, opt)
+	r.releaseFile = sync.OnceFunc(release)
+	r.cleanup = runtime.AddCleanup(r, func(release func()) { release() }, r.releaseFile)
+	return r
+}
+
 // Offset is the log position after the last record that Next returned.
 func (r *Reader) Offset() int64 { return r.off }
 
