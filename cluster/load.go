@@ -3,6 +3,8 @@ package cluster
 import (
 	"time"
 
+	"mars/cluster/internal/state/machine"
+	"mars/cluster/status"
 	"mars/device"
 	"mars/internal/sys/latency"
 	"mars/symlinktree"
@@ -34,3 +36,8 @@ func (n *Node) Load(r symlinktree.Resource) (l Load, ok bool) {
 
 // ClockOffsets returns how far the clock of each reachable node was ahead of this node's when they last connected.
 func (n *Node) ClockOffsets() map[string]time.Duration { return n.peers.ClockOffsets() }
+
+// StatusContext returns the inputs for one report about the node that has its tree on this machine.
+func StatusContext(tree *symlinktree.Tree, node string) *status.Context {
+	return machine.Context(tree, node)
+}

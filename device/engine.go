@@ -7,16 +7,16 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"mars/internal/format/snapshot"
-	"mars/internal/format/volume"
-
 	"mars/device/internal/confirm"
 	"mars/device/internal/disk"
 	"mars/device/internal/logging"
+	"mars/device/internal/logio"
 	"mars/device/internal/replay"
 	"mars/device/internal/report"
 	"mars/device/internal/writeback"
 	"mars/internal/format/extent"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/volume"
 	"mars/internal/sys/wait"
 	"mars/logfile"
 )
@@ -43,9 +43,9 @@ type Engine struct {
 	bypass     *logging.Bypass
 	confirm    *confirm.Waiter
 	replay     *replay.Replayer
-	reader     extent.Reader // for clients
-	syncReader extent.Reader // for a full sync, whose reads must not keep its writes in the page cache
-	warmBytes  int64         // how much of the end of the current log is assumed to be in the page cache
+	reader     logio.Reader // for clients
+	syncReader logio.Reader // for a full sync, whose reads must not keep its writes in the page cache
+	warmBytes  int64        // how much of the end of the current log is assumed to be in the page cache
 	idx        *extent.Index
 	wb         *writeback.Writeback
 	grow       grower

@@ -7,6 +7,7 @@ import (
 	"mars/device/internal/confirm"
 	"mars/device/internal/disk"
 	"mars/device/internal/logging"
+	"mars/device/internal/logio"
 	"mars/device/internal/replay"
 	"mars/device/internal/report"
 	"mars/device/internal/writeback"
@@ -20,11 +21,11 @@ import (
 // it, only through the functions in its config.
 func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite disk.Hook) {
 	cfg := &e.cfg
-	logs := extent.Logs{Chain: cfg.Chain, Mode: cfg.ReaderMode}
+	logs := logio.Logs{Chain: cfg.Chain, Mode: cfg.ReaderMode}
 	e.idx = extent.NewIndex(from, cfg.indexLimits())
 	e.rep = report.New(cfg.Resource, cfg.Log.With("resource", cfg.Resource), cfg.Events, e.ctx.Done())
-	e.reader = extent.Reader{Index: e.idx, Logs: logs, Base: disk.ForClients(cfg.Disk)}
-	e.syncReader = extent.Reader{Index: e.idx, Logs: logs, Base: cfg.Disk}
+	e.reader = logio.Reader{Index: e.idx, Logs: logs, Base: disk.ForClients(cfg.Disk)}
+	e.syncReader = logio.Reader{Index: e.idx, Logs: logs, Base: cfg.Disk}
 	e.warmBytes = min(cmp.Or(pagecache.Window(cfg.PageCache), maxWarmBytes), maxWarmBytes)
 	e.diskWriter = disk.NewWriter(disk.WriterConfig{
 		Disk: cfg.Disk, Regions: cfg.Written, Evidence: cfg.Evidence, BeforeOverwrite: beforeOverwrite,

@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"mars/device/internal/disk"
+	"mars/device/internal/logio"
 	"mars/device/internal/report"
 	"mars/internal/format/extent"
 	"mars/logfile"
@@ -56,7 +57,7 @@ func (e *Engine) TryReadAt(p []byte, off int64) (done bool, err error) {
 		case !pc.HasData():
 			clear(b)
 		default:
-			w := pc.Log.Writer.Load()
+			w := logio.WriterOf(pc.Log)
 			if w == nil || pc.Kind != extent.Plain || w.End()-pc.Pos > e.warmBytes {
 				return false, nil
 			}

@@ -38,7 +38,7 @@ func KillAt(step string) {
 			New: "	logfile.KillAt(\"finished\")\n	ref, err := l.create(name)\n	if err != nil {\n		return fmt.Errorf(\"%s: %w\", op, err)\n	}\n	logfile.KillAt(\"created\")\n	l.mu.Lock()\n"},
 		{File: "device/internal/logging/rotate.go", Old: "	err = old.Close() // everything", New: `	logfile.KillAt("switched")
 	for os.Getenv("KILL_AT") == "written" {
-		if ref.Writer.Load().End() > 0 {
+		if logio.WriterOf(ref).End() > 0 {
 			logfile.KillAt("written")
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
 )
@@ -185,7 +186,7 @@ func (c *Chain) entry(name Name) (*chainFile, error) {
 	c.used[name] = true
 	f := c.files[name]
 	if f == nil {
-		if err := name.valid(); err != nil {
+		if err := logrecord.CheckName(name); err != nil {
 			return nil, err
 		}
 		f = &chainFile{name: name, found: -1}
@@ -308,7 +309,7 @@ func (c *Chain) NewReader(name Name, opt ReaderOptions) (*Reader, error) {
 	if w := c.writerOf(f); w != nil {
 		size = min(size, w.End())
 	}
-	return newOwningReader(f, size, name, opt, func() { c.release(f) }), nil
+	return logrecord.NewOwningReader(f, size, name, opt, func() { c.release(f) }), nil
 }
 
 // Create opens a Writer on a new logfile; Size, Durable and Wait follow it.
@@ -529,7 +530,7 @@ func (c *Chain) MarkComplete(name Name) {
 
 // Remove deletes a logfile. Open Readers can still read it. If a tombstone has already replaced the file, it stays.
 func (c *Chain) Remove(name Name) error {
-	if err := name.valid(); err != nil {
+	if err := logrecord.CheckName(name); err != nil {
 		return err
 	}
 	c.createMu.Lock()

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"mars/internal/format/logrecord"
 )
 
 // AppendRaw appends a fetched piece of a logfile. If off is not the local size, it returns an *OffsetError with that
@@ -397,7 +399,7 @@ func (c *Chain) cutExcess(pos Position) error {
 // SetAside renames a logfile durably, so that it does not belong to the chain any more. It returns the new path, and
 // replaces an older file there.
 func (c *Chain) SetAside(name Name) (path string, err error) {
-	if err := name.valid(); err != nil {
+	if err := logrecord.CheckName(name); err != nil {
 		return "", err
 	}
 	path = filepath.Join(c.dir, setAsidePrefix+name.String())

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"mars/internal/format/logrecord"
 )
 
 // When another program removes or replaces the log that is being written, Removed reports that, no record is lost, and
@@ -37,7 +39,7 @@ func TestRemovedLog(t *testing.T) {
 			end, err := w.Append([]Entry{write(4096, []byte("after"))})
 			must(t, err)
 			buf := make([]byte, len("before"))
-			if _, err := c.ReadAt(testName, buf, headerSize); err != nil || string(buf) != "before" {
+			if _, err := c.ReadAt(testName, buf, logrecord.HeaderSize); err != nil || string(buf) != "before" {
 				t.Errorf("read %q, %v", buf, err)
 			}
 
@@ -79,7 +81,7 @@ func TestPutBackFails(t *testing.T) {
 		t.Errorf("PutBack has left the file %s", list[0].Name())
 	}
 	buf := make([]byte, 6)
-	if _, err := c.ReadAt(testName, buf, headerSize); err != nil || string(buf) != "before" {
+	if _, err := c.ReadAt(testName, buf, logrecord.HeaderSize); err != nil || string(buf) != "before" {
 		t.Errorf("read %q, %v", buf, err)
 	}
 	release()

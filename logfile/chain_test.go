@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 )
@@ -94,7 +95,7 @@ func TestChainWriter(t *testing.T) {
 	wantInt(t, "durable", durable, err, 0)
 
 	buf := make([]byte, 5)
-	if _, err := c.ReadAt(testName, buf, headerSize); err != nil || string(buf) != "hello" {
+	if _, err := c.ReadAt(testName, buf, logrecord.HeaderSize); err != nil || string(buf) != "hello" {
 		t.Errorf("read %q, %v", buf, err)
 	}
 	for what, err := range map[string]error{
@@ -433,7 +434,7 @@ func TestChainWait(t *testing.T) {
 // An open Reader can read a removed log to its end.
 func TestChainRemoveInUse(t *testing.T) {
 	c, fsys, dir := newChain(t)
-	log, recs := bigLog(t, 3*bigChunk/2)
+	log, recs := bigLog(t, 3*logrecord.BigChunk/2)
 	must(t, c.AppendRaw(testName, 0, log))
 	r, err := c.NewReader(testName, ReaderOptions{Mode: Strict, End: -1})
 	must(t, err)

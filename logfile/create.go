@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/sys/vfs"
 )
 
@@ -20,7 +21,7 @@ const filePerm = 0o600
 // createFile opens a new logfile, or an existing empty one. It replaces a tombstone of the same name atomically: the
 // caller has decided that the deletion does not count any more. The name is durable when createFile returns.
 func createFile(fsys vfs.FS, dir string, name Name) (vfs.File, error) {
-	if err := name.valid(); err != nil {
+	if err := logrecord.CheckName(name); err != nil {
 		return nil, err
 	}
 	path := filepath.Join(dir, name.String())

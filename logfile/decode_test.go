@@ -8,6 +8,8 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"mars/internal/format/logrecord"
 )
 
 // wantDefect is the expected defect at the end of a damaged log.
@@ -67,7 +69,7 @@ func TestReaderRules(t *testing.T) {
 		{"start magic at the end", func(b []byte) []byte { b[3]++; return b }, true, wantDefect{false, 74, 10013, -1, at}},
 		{"zeros inside", func(b []byte) []byte { clear(b); return b }, false, wantDefect{false, 74, 10013, -1, at}},
 		{"zeros up to the end", func(b []byte) []byte { clear(b); return b }, true, wantDefect{true, 74, 10013, -1, at}},
-		{"long zeros up to the end", func([]byte) []byte { return make([]byte, maxTotal+1) }, true, wantDefect{false, 74, 10013, -1, at}},
+		{"long zeros up to the end", func([]byte) []byte { return make([]byte, logrecord.MaxTotal+1) }, true, wantDefect{false, 74, 10013, -1, at}},
 		{"version", func(b []byte) []byte { b[8] = 2; return b }, false, wantDefect{false, 74, 10003, -1, at}},
 		{"valid flag", func(b []byte) []byte { b[9] = 0; return b }, false, wantDefect{false, 74, 10003, -1, at}},
 		{"length 0", func(b []byte) []byte { le.PutUint16(b[10:], 0); return b }, false, wantDefect{false, 85, 10004, -1, at}},
@@ -469,7 +471,7 @@ func FuzzDecode(f *testing.F) {
 			count[mode] = len(recs)
 			off := int64(0)
 			for _, r := range recs {
-				if r.Offset != off || r.Total <= Overhead || r.End() > int64(len(log)) || len(r.Data) == 0 || len(r.Data) > maxTotal {
+				if r.Offset != off || r.Total <= Overhead || r.End() > int64(len(log)) || len(r.Data) == 0 || len(r.Data) > logrecord.MaxTotal {
 					t.Fatalf("%v: bad record %+v at %d", mode, r, off)
 				}
 				if r.DataOffset >= 0 && !bytes.Equal(r.Data, log[r.DataOffset:r.DataOffset+int64(r.Stored)]) {

@@ -9,6 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"mars/internal/format/logrecord"
 )
 
 // VerifyResult is the outcome of Verify.
@@ -155,7 +157,7 @@ func (d *dumper) listSound(start int64) (next int64, err error) {
 			next := corrupt.Offset
 			// If only sequence numbers are missing, the record itself is sound: a new
 			// Reader accepts it as its first one.
-			if corrupt.MarsCode != marsSeqForward {
+			if corrupt.MarsCode != logrecord.MarsSeqForward {
 				if next, err = d.findRecord(next + 1); err != nil {
 					return 0, err
 				}
@@ -224,8 +226,8 @@ func (d *dumper) encode(v any) error {
 // findRecord returns the offset of the next start magic at or after from, d.size if there is none.
 func (d *dumper) findRecord(from int64) (int64, error) {
 	var magic [8]byte
-	binary.LittleEndian.PutUint64(magic[:], startMagic)
-	buf := make([]byte, smallChunk)
+	binary.LittleEndian.PutUint64(magic[:], logrecord.StartMagic)
+	buf := make([]byte, logrecord.SmallChunk)
 	for from < d.size {
 		n, err := d.f.ReadAt(buf[:min(int64(len(buf)), d.size-from)], from)
 		if err != nil && !errors.Is(err, io.EOF) {

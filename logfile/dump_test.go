@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"mars/internal/format/logrecord"
 )
 
 func dump(t *testing.T, log []byte, json bool) string {
@@ -81,7 +83,7 @@ func itoa(n int) string { b, _ := json.Marshal(n); return string(b) }
 func TestDumpResync(t *testing.T) {
 	rng := newRand(51)
 	rec := sealed(1, 0, noise(rng, 100)).encode(t)
-	for _, n := range []int{1, 7, 8, 100, smallChunk - 9, smallChunk - 8, smallChunk - 1, smallChunk, smallChunk + 1, 3 * smallChunk} {
+	for _, n := range []int{1, 7, 8, 100, logrecord.SmallChunk - 9, logrecord.SmallChunk - 8, logrecord.SmallChunk - 1, logrecord.SmallChunk, logrecord.SmallChunk + 1, 3 * logrecord.SmallChunk} {
 		log := append(bytes.Repeat([]byte{0xEE}, n), rec...)
 		got := dump(t, log, true)
 		if c := strings.Count(got, `"verdict":"sealed"`); c != 1 || strings.Count(got, "\n") != 2 {

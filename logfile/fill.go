@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/sys/vfs"
 )
 
@@ -150,9 +151,9 @@ func (f *filler) writeNext(file vfs.File, end int64) int64 {
 	if f.stopped || n <= 0 {
 		return 0
 	}
-	bufs := slices.Repeat([][]byte{zeros[:fillAlign]}, int(n/fillAlign))
+	bufs := slices.Repeat([][]byte{logrecord.Zeros[:fillAlign]}, int(n/fillAlign))
 	if rest := n % fillAlign; rest > 0 {
-		bufs = append(bufs, zeros[:rest])
+		bufs = append(bufs, logrecord.Zeros[:rest])
 	}
 	if _, err := file.WritevAt(bufs, f.fileSize); err != nil {
 		f.stopped = true
@@ -244,17 +245,17 @@ func Length(f io.ReaderAt, size int64) (int64, error) {
 // recordEnd is the end of the last record, in a file whose last byte other than zero is before last. A digest may end
 // with zeroes. If the record is incomplete, the result is last.
 func recordEnd(f io.ReaderAt, last, size int64) (int64, error) {
-	const digestBytes = trailerSize - offDigest // bytes from the digest on can all be zero
-	from := max(0, last-trailerSize)
+	const digestBytes = logrecord.TrailerSize - logrecord.OffDigest // bytes from the digest on can all be zero
+	from := max(0, last-logrecord.TrailerSize)
 	b := make([]byte, last-from)
 	if _, err := f.ReadAt(b, from); err != nil && !errors.Is(err, io.EOF) {
 		return 0, fmt.Errorf("look for the end of a log: %w", err)
 	}
 	var magic [8]byte
-	binary.LittleEndian.PutUint64(magic[:], endMagic)
+	binary.LittleEndian.PutUint64(magic[:], logrecord.EndMagic)
 	if i := bytes.LastIndex(b, magic[:]); i >= 0 {
 		// three bytes of the sequence number before it may also be zero
-		if end := from + int64(i) + trailerSize; end-last <= digestBytes+3 && end <= size {
+		if end := from + int64(i) + logrecord.TrailerSize; end-last <= digestBytes+3 && end <= size {
 			return end, nil
 		}
 	}

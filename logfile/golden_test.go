@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"mars/internal/format/logrecord"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files of this package")
@@ -168,7 +170,7 @@ func TestGoldenSealed(t *testing.T) {
 
 func TestDigestVectors(t *testing.T) {
 	p := []byte("123456789")
-	if got := crc32.Checksum(p, castagnoli); got != 0xE3069283 || crc32cSlow(p) != got {
+	if got := crc32.Checksum(p, logrecord.Castagnoli); got != 0xE3069283 || crc32cSlow(p) != got {
 		t.Errorf("crc32c %08x, slow %08x", got, crc32cSlow(p))
 	}
 	rng := newRand(12)
@@ -178,18 +180,18 @@ func TestDigestVectors(t *testing.T) {
 				continue
 			}
 			p := noise(rng, n)
-			sum, ok := payloadDigest(Flags(alg), p)
+			sum, ok := logrecord.PayloadDigest(Flags(alg), p)
 			want, _ := testDigest(alg, p)
 			if alg == 0x01 {
-				want = fold(sum)
+				want = logrecord.Fold(sum)
 			}
-			if !ok || fold(sum) != want {
+			if !ok || logrecord.Fold(sum) != want {
 				t.Errorf("%v of %d bytes differs", Flags(alg), n)
 			}
 			if alg == 0x04 {
 				// The Writer computes the checksum over several parts.
 				parts := [][]byte{p[:n/3], p[n/3 : n/3], p[n/3 : n/2], p[n/2:]}
-				if crc32cParts(parts, n) != sum {
+				if logrecord.CRC32CParts(parts, n) != sum {
 					t.Errorf("crc32c of %d bytes in parts differs", n)
 				}
 			}

@@ -5,8 +5,11 @@ import (
 	"context"
 	"errors"
 	"io"
+	"reflect"
 	"strings"
 	"testing"
+
+	"mars/internal/format/logrecord"
 )
 
 // bigLog returns a log with records of all sizes and at least size bytes, and its records.
@@ -30,7 +33,7 @@ func bigLog(t testing.TB, size int) ([]byte, []testRecord) {
 
 // Records are read correctly across the chunks in which the file is read.
 func TestReaderChunks(t *testing.T) {
-	log, recs := bigLog(t, 5*bigChunk/2)
+	log, recs := bigLog(t, 5*logrecord.BigChunk/2)
 	got := mustRead(t, log, ReaderOptions{Mode: Strict, End: -1})
 	if len(got) != len(recs) {
 		t.Fatalf("%d records, want %d", len(got), len(recs))
@@ -98,7 +101,7 @@ func TestReaderExtend(t *testing.T) {
 			}
 			break
 		}
-		if r.chunk != nil {
+		if !reflect.ValueOf(r).Elem().FieldByName("chunk").IsNil() {
 			t.Fatal("an idle Reader keeps its buffer")
 		}
 		r.Extend(0) // a smaller value has no effect
@@ -241,7 +244,7 @@ func (f *failingReader) ReadAt(p []byte, off int64) (int, error) {
 
 // A read error is neither a torn tail nor damage, and the Reader can continue after it.
 func TestReaderIOError(t *testing.T) {
-	log, recs := bigLog(t, 3*bigChunk/2)
+	log, recs := bigLog(t, 3*logrecord.BigChunk/2)
 	f := &failingReader{r: bytes.NewReader(log)}
 	r := NewReader(f, int64(len(log)), testName, ReaderOptions{End: -1})
 	seen := 0
@@ -278,7 +281,7 @@ func TestReaderIOError(t *testing.T) {
 }
 
 func TestReaderAllocs(t *testing.T) {
-	log, _ := bigLog(t, 2*bigChunk)
+	log, _ := bigLog(t, 2*logrecord.BigChunk)
 	r := NewReader(bytes.NewReader(log), int64(len(log)), testName, ReaderOptions{Mode: Strict, End: -1})
 	ctx := t.Context()
 	if _, err := r.Next(ctx); err != nil {

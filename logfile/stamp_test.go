@@ -3,6 +3,8 @@ package logfile
 import (
 	"bytes"
 	"testing"
+
+	"mars/internal/format/logrecord"
 )
 
 // StampAt returns the timestamp of the record at an offset, also if the offset is in the middle of the record.
@@ -20,7 +22,7 @@ func TestStampAt(t *testing.T) {
 	if got, ok := StampAt(log, int64(len(data))); !ok || !got.Equal(recs[len(recs)-1].Stamp) {
 		t.Errorf("StampAt the end of the log: %v, %v, want the time of the last record", got, ok)
 	}
-	for name, b := range map[string][]byte{"an empty log": nil, "no log": make([]byte, 100_000), "a piece of a header": data[:headerSize-1]} {
+	for name, b := range map[string][]byte{"an empty log": nil, "no log": make([]byte, 100_000), "a piece of a header": data[:logrecord.HeaderSize-1]} {
 		if got, ok := StampAt(bytes.NewReader(b), int64(len(b))); ok {
 			t.Errorf("%s has the timestamp %v, want none", name, got)
 		}

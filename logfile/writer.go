@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/sys/vfs"
 )
 
@@ -48,8 +49,8 @@ func (o WriterOptions) withDefaults() (WriterOptions, error) {
 	if o.MaxRecord == 0 {
 		o.MaxRecord = MaxPayload
 	}
-	if o.MaxRecord < sectorSize || o.MaxRecord > MaxPayload {
-		return o, fmt.Errorf("MaxRecord is %d, want %d to %d", o.MaxRecord, sectorSize, MaxPayload)
+	if o.MaxRecord < logrecord.SectorSize || o.MaxRecord > MaxPayload {
+		return o, fmt.Errorf("MaxRecord is %d, want %d to %d", o.MaxRecord, logrecord.SectorSize, MaxPayload)
 	}
 	return o, nil
 }
@@ -82,7 +83,7 @@ type Writer struct {
 	closed  bool
 	idle    sync.Cond // signalled when writing becomes false
 
-	batch    batch // owned by the leader
+	batch    logrecord.Batch // owned by the leader
 	fill     filler
 	prealloc preallocator // guarded by fill.mu
 
@@ -183,7 +184,7 @@ func (w *Writer) Err() error {
 // vectored write. Refusing a bad entry (ErrEntry) leaves everything as it was.
 func (w *Writer) Append(entries []Entry) (end int64, err error) {
 	for i := range entries {
-		if err := entries[i].check(); err != nil {
+		if err := logrecord.CheckEntry(&entries[i]); err != nil {
 			return w.End(), fmt.Errorf("append to %s: %w", w.name, err)
 		}
 	}
@@ -288,38 +289,38 @@ func (w *Writer) lead(own *appendCall) {
 func (w *Writer) write(calls []*appendCall) error {
 	start := w.End()
 	b := &w.batch
-	b.reset(start, b.seq)
+	b.Reset(start, b.Seq)
 	need := 0
 	for _, c := range calls {
 		for i := range c.entries {
-			need += arenaNeed(&c.entries[i], w.opt.MaxRecord)
+			need += logrecord.ArenaNeed(&c.entries[i], w.opt.MaxRecord)
 		}
 	}
 	var first []Entry
 	if start == 0 && need > 0 && w.opt.Lineage != nil {
 		if p := w.opt.Lineage(); len(p) > 0 {
 			first = []Entry{{Code: CodeLineage, Data: p}}
-			need += arenaNeed(&first[0], w.opt.MaxRecord)
+			need += logrecord.ArenaNeed(&first[0], w.opt.MaxRecord)
 		}
 	}
-	b.reserve(need)
+	b.Reserve(need)
 	stamp := w.opt.Now()
-	b.add(first, w.opt.MaxRecord, stamp)
+	b.Add(first, w.opt.MaxRecord, stamp)
 	for _, c := range calls {
-		b.add(c.entries, w.opt.MaxRecord, stamp)
-		c.end = b.end
+		b.Add(c.entries, w.opt.MaxRecord, stamp)
+		c.end = b.End
 	}
-	if b.end == start {
+	if b.End == start {
 		return nil
 	}
 	if err := w.writeBatch(start); err != nil {
 		return err
 	}
 	if w.opt.OnAppend != nil {
-		w.opt.OnAppend(b.placed)
+		w.opt.OnAppend(b.Placed)
 	}
-	w.end.Store(b.end)
-	clear(b.bufs)
+	w.end.Store(b.End)
+	clear(b.Bufs)
 	return nil
 }
 
@@ -328,11 +329,11 @@ func (w *Writer) writeBatch(start int64) error {
 	b, f := &w.batch, &w.fill
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if b.end > f.fileSize {
-		w.prealloc.reserve(w.file, f.fileSize, b.end)
+	if b.End > f.fileSize {
+		w.prealloc.reserve(w.file, f.fileSize, b.End)
 	}
-	n, err := w.file.WritevAt(b.vectors(), start)
-	if err == nil && int64(n) != b.end-start {
+	n, err := w.file.WritevAt(b.Vectors(), start)
+	if err == nil && int64(n) != b.End-start {
 		err = io.ErrShortWrite
 	}
 	if err != nil {
@@ -342,9 +343,9 @@ func (w *Writer) writeBatch(start int64) error {
 		if w.file.Truncate(start) == nil {
 			f.fileSize = start
 		}
-		return fmt.Errorf("append to %s: %d of %d bytes written: %w", Position{w.name, start}, n, b.end-start, err)
+		return fmt.Errorf("append to %s: %d of %d bytes written: %w", Position{w.name, start}, n, b.End-start, err)
 	}
-	f.logEnd, f.fileSize = b.end, max(f.fileSize, b.end)
+	f.logEnd, f.fileSize = b.End, max(f.fileSize, b.End)
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 )
@@ -66,11 +67,11 @@ func TestAppendLayout(t *testing.T) {
 		"page records, region":       {4096, []Entry{e(65536-512, 4096)}, []ext{{65536 - 512, 512, 1}, {65536, 3584, 1}}},
 		"neighbours, region":         {4096, []Entry{e(65536-512, 512), e(65536, 512)}, []ext{{65536 - 512, 512, 1}, {65536, 512, 1}}},
 		"large records, no region":   {0, []Entry{e(65536-512, 4096)}, []ext{{65536 - 512, 4096, 1}}},
-		"discard parts neighbours":   {0, []Entry{e(0, 512), {512, CodeDiscard, RangePayload(512), nil}, e(512, 512)}, []ext{{0, 512, 1}, {512, 512, CodeDiscard}, {512, 512, 1}}},
-		"discards are not joined":    {0, []Entry{{0, CodeDiscard, RangePayload(512), nil}, {512, CodeDiscard, RangePayload(512), nil}}, []ext{{0, 512, CodeDiscard}, {512, 512, CodeDiscard}}},
-		"zeroes of a terabyte":       {512, []Entry{{0, CodeZeroes, RangePayload(1 << 40), nil}}, []ext{{0, 1 << 40, CodeZeroes}}},
+		"discard parts neighbours":   {0, []Entry{e(0, 512), {Pos: 512, Code: CodeDiscard, Data: RangePayload(512)}, e(512, 512)}, []ext{{0, 512, 1}, {512, 512, CodeDiscard}, {512, 512, 1}}},
+		"discards are not joined":    {0, []Entry{{Pos: 0, Code: CodeDiscard, Data: RangePayload(512)}, {Pos: 512, Code: CodeDiscard, Data: RangePayload(512)}}, []ext{{0, 512, CodeDiscard}, {512, 512, CodeDiscard}}},
+		"zeroes of a terabyte":       {512, []Entry{{Pos: 0, Code: CodeZeroes, Data: RangePayload(1 << 40)}}, []ext{{0, 1 << 40, CodeZeroes}}},
 		"compressed zeros are apart": {0, []Entry{e(0, 512), zeroEntry(512, 1024), e(1536, 512)}, []ext{{0, 512, 1}, {512, 1024, 1}, {1536, 512, 1}}},
-		"other codes":                {0, []Entry{{7, 99, []byte("mark"), nil}}, []ext{{7, 4, 99}}},
+		"other codes":                {0, []Entry{{Pos: 7, Code: 99, Data: []byte("mark")}}, []ext{{7, 4, 99}}},
 		"nothing":                    {0, nil, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -162,7 +163,7 @@ func TestZeroEntries(t *testing.T) {
 			t.Errorf("%v: the entries end at %d", c, next)
 		}
 		for _, r := range mustRead(t, readFile(t, path), ReaderOptions{Mode: Strict, End: -1}) {
-			if len(bytes.Trim(r.Data, "\x00")) != 0 || r.Code != CodeWrite || r.Total > Overhead+sectorSize {
+			if len(bytes.Trim(r.Data, "\x00")) != 0 || r.Code != CodeWrite || r.Total > Overhead+logrecord.SectorSize {
 				t.Errorf("%v: %d bytes of %v in %d", c, len(r.Data), r.Code, r.Total)
 			}
 		}
@@ -492,7 +493,7 @@ func TestAppendLarge(t *testing.T) {
 	if _, err := w.Append(entries); err != nil {
 		t.Fatal(err)
 	}
-	if cap(w.batch.arena) == 0 || w.End() <= 1500*1024 {
+	if cap(w.batch.Arena) == 0 || w.End() <= 1500*1024 {
 		t.Fatal("the records were not combined into a batch")
 	}
 	recs := mustRead(t, readFile(t, path), ReaderOptions{Mode: Strict, End: -1})
@@ -520,7 +521,7 @@ func TestAppendAllocs(t *testing.T) {
 	w, _ := newWriter(t, WriterOptions{OnAppend: func([]Placed) {}})
 	w.file = discardFile{w.file}
 	small, big := make([]byte, 512), make([]byte, 8192)
-	entries := []Entry{write(0, small), write(4096, big), write(4096+8192, big), {1 << 30, CodeZeroes, RangePayload(1 << 20), nil}}
+	entries := []Entry{write(0, small), write(4096, big), write(4096+8192, big), {Pos: 1 << 30, Code: CodeZeroes, Data: RangePayload(1 << 20)}}
 	if n := testing.AllocsPerRun(200, func() {
 		if _, err := w.Append(entries); err != nil {
 			t.Fatal(err)

@@ -7,7 +7,7 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/verify/verifystate"
+	"mars/internal/format/verifyreport"
 )
 
 // VerifyOptions are the options of Verify. A large disk needs a longer Timeout than the default.
@@ -60,7 +60,7 @@ func (c *Client) Verify(ctx context.Context, res string, o VerifyOptions) (r Ver
 	return r, err
 }
 
-func copyOf(c verifystate.Copy) Copy {
+func copyOf(c verifyreport.Copy) Copy {
 	out := Copy{Host: c.Host, Outcome: string(c.Outcome), Reason: string(c.Reason), Text: c.Text, Repaired: c.Repaired}
 	if c.Defect != nil {
 		out.Different = c.Defect.Bytes

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 
 	"mars/cluster/internal/pool"
+	"mars/internal/format/poolspec"
 	"mars/internal/format/schema"
 )
 
@@ -18,7 +19,7 @@ func (s *syncer) checkRoom(bytes int64) error {
 		return nil
 	}
 	state := schema.Pool.Of(s.node, replica.Pool).Get(t)
-	if state.Kind == pool.Dir { // of a thin pool, the published figure is about a second old
+	if state.Kind == poolspec.Dir { // of a thin pool, the published figure is about a second old
 		if free, _, err := s.fs.FreeSpace(filepath.Dir(schema.Disk.Of(s.res, s.node).Get(t))); err == nil {
 			state.Backing = free
 		}

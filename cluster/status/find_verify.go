@@ -3,8 +3,8 @@ package status
 import (
 	"strings"
 
-	"mars/cluster/internal/verify/verifystate"
 	"mars/internal/format/schema"
+	"mars/internal/format/verifyreport"
 )
 
 // verifyConditions are found by verify. They do not explain why a replica is behind.
@@ -15,7 +15,7 @@ func (x *finder) verify() {
 	if x.r.Verify == nil {
 		return
 	}
-	var tied, overdue []verifystate.Copy
+	var tied, overdue []verifyreport.Copy
 	for _, c := range x.r.Verify.Copies {
 		link := schema.Verified.Of(x.res(), c.Host).Path
 		switch {
@@ -43,11 +43,11 @@ func (x *finder) verify() {
 			}
 		}
 		x.add("verify-overdue", schema.VerifyInterval.Of(x.res()).Path, "members", hostsOf(overdue),
-			"interval", verifystate.Days(*x.r.Verify.Interval, SpanText), "hint", hint)
+			"interval", verifyreport.Days(*x.r.Verify.Interval, SpanText), "hint", hint)
 	}
 }
 
-func hostsOf(copies []verifystate.Copy) string {
+func hostsOf(copies []verifyreport.Copy) string {
 	var hosts []string
 	for _, c := range copies {
 		hosts = append(hosts, c.Host)

@@ -7,6 +7,7 @@ import (
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/state/loss"
 	"mars/internal/format/input"
+	"mars/internal/format/poolspec"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 )
@@ -38,7 +39,7 @@ func (c *Context) pools() (list []PoolReport) {
 func (x *finder) pools() {
 	for _, o := range pool.OffersOf(x.c.Tree, x.r.Host) {
 		link, show := schema.Pool.Of(o.Host, o.Name).Path, "lvs"
-		if o.Kind == pool.Dir {
+		if o.Kind == poolspec.Dir {
 			show = "df -h"
 		}
 		if o.Problem != "" {

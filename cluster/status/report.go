@@ -9,8 +9,8 @@ import (
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/internal/state/message"
-	"mars/cluster/internal/verify/verifystate"
 	"mars/internal/format/schema"
+	"mars/internal/format/verifyreport"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -62,7 +62,7 @@ type Report struct {
 	Snapshots  []SnapshotReport      `json:"snapshots"`            // of all members
 	Rehearsals []RehearsalReport     `json:"rehearsals"`           // the last one of each member, the newest first
 	Timelines  []TimelineReport      `json:"timelines,omitempty"`  // of the members with retention
-	Verify     *verifystate.Report   `json:"verify,omitempty"`     // missing before the first verify
+	Verify     *verifyreport.Report  `json:"verify,omitempty"`     // missing before the first verify
 	Operations []exclusion.Operation `json:"operations,omitempty"` // that have begun and not ended
 	Copies     *CopiesReport         `json:"copies,omitempty"`     // missing if no number was asked for
 }

@@ -7,8 +7,8 @@ import (
 
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/exclusion"
-	"mars/cluster/internal/verify/verifystate"
 	"mars/internal/format/schema"
+	"mars/internal/format/verifyreport"
 )
 
 // Summary is the state of the whole cluster as seen by one node: `marsadm status --json`.
@@ -64,7 +64,7 @@ type ResourceSummary struct {
 	Snapshots  []SnapshotReport      `json:"snapshots"`
 	Rehearsals []RehearsalReport     `json:"rehearsals"`           // the last one of each member, the newest first
 	Timelines  []TimelineReport      `json:"timelines,omitempty"`  // of the members with retention
-	Verify     *verifystate.Report   `json:"verify,omitempty"`     // missing before the first verify
+	Verify     *verifyreport.Report  `json:"verify,omitempty"`     // missing before the first verify
 	Operations []exclusion.Operation `json:"operations,omitempty"` // that have begun and not ended
 	Copies     *CopiesReport         `json:"copies,omitempty"`     // missing if no number was asked for
 }
@@ -255,4 +255,23 @@ func (p ProgressReport) Progress() float64 {
 		return 1
 	}
 	return math.Min(1, float64(p.Size-p.Rest)/float64(p.Size))
+}
+
+// FoldProblems returns the problems as people read them. A summary has one entry for each node that has to act. FoldProblems joins such
+// entries, and lists their nodes in On: "b, c".
+func FoldProblems(problems []Problem) []Problem {
+	var out []Problem
+	for _, p := range problems {
+		if last := len(out) - 1; last >= 0 && differOnlyInNode(out[last], p) {
+			out[last].On += ", " + p.On
+		} else {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+func differOnlyInNode(a, b Problem) bool {
+	return a.On != "" && b.On != "" && a.On != b.On && a.Level == b.Level && a.Condition == b.Condition && a.Host == b.Host &&
+		a.Text == b.Text && a.Effect == b.Effect && a.Command == b.Command && slices.Equal(a.Resources, b.Resources)
 }

@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/internal/verify/verifystate"
 	"mars/internal/format/schema"
+	"mars/internal/format/verifyreport"
 	"mars/internal/format/volume"
 )
 
@@ -16,12 +17,12 @@ const overdueIntervals = 2
 
 // Verify returns when each copy was last proven equal, and the progress of a verify that runs. It returns nil if no
 // verify of the resource was ever ordered or scheduled.
-func (c *Context) Verify() *verifystate.Report {
+func (c *Context) Verify() *verifyreport.Report {
 	state, interval := verifystate.Read(c.Tree, c.Resource()), schema.VerifyInterval.Of(c.Resource()).Get(c.Tree)
 	if state.Latest().Token == 0 && interval <= 0 {
 		return nil
 	}
-	r := &verifystate.Report{Phase: verifystate.Idle, Copies: []verifystate.Copy{}}
+	r := &verifyreport.Report{Phase: verifyreport.Idle, Copies: []verifyreport.Copy{}}
 	if seconds := float64(interval); seconds > 0 {
 		r.Interval = &seconds
 	}
@@ -34,7 +35,7 @@ func (c *Context) Verify() *verifystate.Report {
 			v.Equal = 0 // a clock was far ahead, so the age of the proof is unknown
 		}
 		defect := c.defectReport(v.Defect)
-		one := verifystate.Copy{Host: m, Outcome: v.Outcome, Reason: v.Reason, Text: verdictText(v, defect),
+		one := verifyreport.Copy{Host: m, Outcome: v.Outcome, Reason: v.Reason, Text: verdictText(v, defect),
 			Repaired: v.Repaired, Defect: defect, Order: int64(v.Order)}
 		if v.Equal != 0 {
 			one.EqualAge = secondsOf(c.Age(v.Equal.Stamp()))
@@ -57,7 +58,7 @@ func (c *Context) Verify() *verifystate.Report {
 	}
 	switch {
 	case state.Pending():
-		r.Phase, r.Progress = verifystate.Ordered, "waiting for the primary to begin"
+		r.Phase, r.Progress = verifyreport.Ordered, "waiting for the primary to begin"
 	case !state.Running():
 	case state.Run.Phase == schema.PhaseRepair:
 		r.Phase, r.Progress = string(state.Run.Phase), "repairing the ranges that differ"
@@ -85,22 +86,22 @@ func (c *Context) unprovenFor(member string, v schema.VerifyVerdict) float64 {
 
 // defectReport describes a defect by volumes. It leaves out ranges in removed volumes, and returns nil if no other one is
 // known.
-func (c *Context) defectReport(d schema.Defect) *verifystate.Defect {
+func (c *Context) defectReport(d schema.Defect) *verifyreport.Defect {
 	if d.Kind == "" {
 		return nil
 	}
-	r := &verifystate.Defect{Kind: d.Kind, Bytes: d.Bytes, Unreadable: d.Unreadable, Count: d.Count, Ranges: []verifystate.Range{}}
+	r := &verifyreport.Defect{Kind: d.Kind, Bytes: d.Bytes, Unreadable: d.Unreadable, Count: d.Count, Ranges: []verifyreport.Range{}}
 	l := schema.Layout.Of(c.Resource()).Get(c.Tree)
 	for _, s := range d.Spans {
 		if l.IsPlain() || s.Off >= l.Size() { // the link with the layout can arrive later
-			r.Ranges = append(r.Ranges, verifystate.Range{Off: s.Off, Len: s.Len})
+			r.Ranges = append(r.Ranges, verifyreport.Range{Off: s.Off, Len: s.Len})
 			continue
 		}
 		for p := range l.Pieces(s.Off, s.Len) {
 			if p.Hole {
 				r.Bytes = max(0, r.Bytes-p.Len)
 			} else {
-				r.Ranges = append(r.Ranges, verifystate.Range{Off: p.Off, Len: p.Len, Device: volume.DeviceName(c.Resource(), p.Volume)})
+				r.Ranges = append(r.Ranges, verifyreport.Range{Off: p.Off, Len: p.Len, Device: volume.DeviceName(c.Resource(), p.Volume)})
 			}
 		}
 	}
@@ -127,7 +128,7 @@ func scanText(s schema.VerifyScan) string {
 }
 
 // verdictText describes the outcome of the last verify of a copy, and the defect that it is known to have.
-func verdictText(v schema.VerifyVerdict, d *verifystate.Defect) string {
+func verdictText(v schema.VerifyVerdict, d *verifyreport.Defect) string {
 	why := cmp.Or(verifyReasons[v.Reason], string(v.Reason))
 	if v.Detail != "" {
 		why += ": " + v.Detail
@@ -157,7 +158,7 @@ func verdictText(v schema.VerifyVerdict, d *verifystate.Defect) string {
 }
 
 // defectText describes a defect in a phrase whose subject is the copy; "" for nil.
-func defectText(d *verifystate.Defect) string {
+func defectText(d *verifyreport.Defect) string {
 	switch {
 	case d == nil:
 		return ""
@@ -172,7 +173,7 @@ func defectText(d *verifystate.Defect) string {
 }
 
 // rangesText returns the amount of a defect, and the offsets of its first ranges.
-func rangesText(d *verifystate.Defect) string {
+func rangesText(d *verifyreport.Defect) string {
 	const most = 4
 	var offsets []string
 	for _, r := range d.Ranges[:min(len(d.Ranges), most)] {

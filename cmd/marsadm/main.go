@@ -8,15 +8,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/cluster/internal/cli/adm"
+	"mars/cluster/cli"
 )
 
 func main() {
 	// A command runs so briefly that less garbage collection is worth more than the memory.
 	debug.SetGCPercent(400)
 	ctx, end := untilSignal(context.Background())
-	env := adm.Env{InTerminal: isTerminal(os.Stdin), Terminal: isTerminal(os.Stderr), OutTerminal: isTerminal(os.Stdout)}
-	code := adm.Run(ctx, os.Args[1:], os.Stdout, os.Stderr, env)
+	env := cli.Env{InTerminal: isTerminal(os.Stdin), ErrTerminal: isTerminal(os.Stderr), OutTerminal: isTerminal(os.Stdout)}
+	code := cli.Run(ctx, os.Args[1:], os.Stdout, os.Stderr, env)
 	end()
 	os.Exit(code)
 }

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"mars/cluster"
+	"mars/cluster/cli"
 	"mars/cmd/internal/settings"
 	"mars/internal/sys/build"
 )
@@ -52,8 +53,11 @@ func run(ctx context.Context, s *settings.Settings) error {
 	go announce(ctx, node, up)
 	go up.watch(ctx, usr2, node, end, log)
 	go recordTrend(ctx, s, node)
-	go servePools(ctx, s, node)
-	go runCron(ctx, s, node)
+	go func() {
+		if awaitReady(ctx, node) {
+			cli.Maintain(ctx, node.Tree(), s.Pools.String(), s.Cron, s.Node.AliveWindow, log)
+		}
+	}()
 	web := startWeb(ctx, s, node, up, lostMessages)
 	err = node.Run(ctx)
 	web.Close() // its shutdown has begun with the end of ctx, so users of devices do not wait for it

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"mars/cluster"
-	"mars/cluster/internal/state/machine"
 	"mars/cluster/status"
 	"mars/cluster/trend"
 	"mars/cmd/internal/settings"
@@ -17,7 +16,7 @@ func recordTrend(ctx context.Context, s *settings.Settings, node *cluster.Node) 
 	}
 	failed := func(err error) { s.Node.Log.Warn("history of lag and rates is not recorded", "err", err) }
 	r, err := trend.NewRecorder(trend.Source{FS: s.Node.FS, Root: s.Node.Root, Node: s.Node.Node, Since: node.Tree().Since,
-		Context: func() *status.Context { return machine.Context(node.Tree(), s.Node.Node) }})
+		Context: func() *status.Context { return cluster.StatusContext(node.Tree(), s.Node.Node) }})
 	if err != nil {
 		failed(err)
 		return

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"mars/cluster"
-	"mars/cluster/internal/state/machine"
 	"mars/cluster/status"
 	"mars/cluster/trend"
 	"mars/cmd/internal/settings"
@@ -55,7 +54,7 @@ func summary(node *cluster.Node, name string, resources []string) (*status.Summa
 	if err := started(node); err != nil {
 		return nil, err
 	}
-	c := machine.Context(node.Tree(), name)
+	c := cluster.StatusContext(node.Tree(), name)
 	all := status.Resources(c.Tree)
 	if len(resources) > 0 {
 		all = slices.DeleteFunc(all, func(r string) bool { return !slices.Contains(resources, r) })

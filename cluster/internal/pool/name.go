@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"mars/internal/format/input"
+	"mars/internal/format/poolspec"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
 )
@@ -53,7 +54,7 @@ var reservedByLVM = input.Pattern(`_(cdata|cmeta|corig|cpool|cvol|wcorig|[mr]ima
 
 // NameObstacle returns why a kind of pool cannot have disks for resources or volumes with these names; "" if it can.
 func NameObstacle(kind string, names ...string) string {
-	if part := reservedByLVM().FindString(strings.Join(names, " ")); part != "" && kind != Dir {
+	if part := reservedByLVM().FindString(strings.Join(names, " ")); part != "" && kind != poolspec.Dir {
 		return "LVM allows no name with " + part
 	}
 	return ""

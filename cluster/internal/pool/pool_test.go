@@ -5,11 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"mars/internal/format/poolspec"
 	"mars/internal/format/schema"
 )
 
 func TestSpecs(t *testing.T) {
-	list, err := AppendSpecs(nil, " a  site=x dir=/p/ limit=2G rack=1,b lvm=vg, c thin=vg/t,")
+	list, err := poolspec.Append(nil, " a  site=x dir=/p/ limit=2G rack=1,b lvm=vg, c thin=vg/t,")
 	if got := fmt.Sprint(list); err != nil || got != "[a dir=/p limit=2G rack=1 site=x b lvm=vg c thin=vg/t]" {
 		t.Errorf("%s, %v", got, err)
 	}
@@ -19,7 +20,7 @@ func TestSpecs(t *testing.T) {
 		"a dir=/p lvm=vg", "a dir=/p limit=100", "a dir=/p limit=x", "a dir=/p site", "a dir=/p k=1 k=2",
 		"a dir=/p, a dir=/q", "a dir=/p, b dir=/p/", "a dir=/p k" + long + " l" + long + " m" + long + " n" + long,
 	} {
-		if list, err := AppendSpecs(nil, text); err == nil {
+		if list, err := poolspec.Append(nil, text); err == nil {
 			t.Errorf("%q is accepted as %v", text, list)
 		}
 	}
@@ -91,11 +92,11 @@ func TestChooseByState(t *testing.T) {
 		"other disks can grow":   {func(o *Offer, _ *Request) { o.Reserve = 16 }, "b"},
 		"evacuated":              {func(o *Offer, q *Request) { o.Evacuated, q.Preferred = true, []string{"a"} }, "b"},
 		"evacuated, and named":   {func(o *Offer, q *Request) { o.Evacuated, q.Nodes = true, []string{"a"} }, "a"},
-		"LVM reserves the name":  {func(o *Offer, _ *Request) { o.Kind = Thin }, "b"},
+		"LVM reserves the name":  {func(o *Offer, _ *Request) { o.Kind = poolspec.Thin }, "b"},
 	} {
 		offers := []Offer{
-			{Host: "a", PoolState: schema.PoolState{Kind: Dir, Free: 100, Backing: 20}},
-			{Host: "b", PoolState: schema.PoolState{Kind: Dir, Free: 50, Backing: 20}},
+			{Host: "a", PoolState: schema.PoolState{Kind: poolspec.Dir, Free: 100, Backing: 20}},
+			{Host: "b", PoolState: schema.PoolState{Kind: poolspec.Dir, Free: 50, Backing: 20}},
 		}
 		q := Request{Copies: 1, Size: 10, Data: 5, Names: []string{"web_cdata"}}
 		tt.change(&offers[0], &q)

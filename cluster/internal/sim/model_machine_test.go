@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"mars/cluster"
-	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/agent"
 	growlinks "mars/cluster/internal/volumes/growth"
 	"mars/device"
 	"mars/device/nbd"
+	"mars/internal/format/poolspec"
 	"mars/internal/format/snapshot"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
@@ -119,8 +119,8 @@ func (inc *incarnation) servePool(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	spec := pool.Spec{Name: "default", Kind: pool.Dir, Place: poolDir, Limit: 64 << 20}
-	agent.Run(ctx, inc.node.Tree(), inc.n.environment(inc.fs), []pool.Spec{spec}, inc.n.w.logger(inc.n))
+	spec := poolspec.Spec{Name: "default", Kind: poolspec.Dir, Place: poolDir, Limit: 64 << 20}
+	agent.Run(ctx, inc.node.Tree(), inc.n.environment(inc.fs), []poolspec.Spec{spec}, inc.n.w.logger(inc.n))
 }
 
 // modelFS is the file layer of marsd in a scenario.

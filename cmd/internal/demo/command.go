@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"mars/cluster/internal/cli/adm"
+	"mars/cluster/cli"
 )
 
 // Options of the demo.
@@ -77,7 +77,7 @@ func marsadmCommand() *cobra.Command {
 			}
 			ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 			defer stop()
-			if code := adm.Run(ctx, args, os.Stdout, os.Stderr, adm.Env{Terminal: isTerminal(os.Stderr)}); code != 0 {
+			if code := cli.Run(ctx, args, os.Stdout, os.Stderr, cli.Env{ErrTerminal: isTerminal(os.Stderr)}); code != 0 {
 				os.Exit(code)
 			}
 			return nil

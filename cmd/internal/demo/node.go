@@ -15,8 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/cli/adm"
+	"mars/cluster/cli"
 	"mars/symlinktree"
 )
 
@@ -159,7 +158,7 @@ func (n *node) stop(timeout time.Duration) {
 // marsadm runs a command of marsadm as on that machine.
 func (n *node) marsadm(ctx context.Context, args ...string) (stdout, stderr []byte, code int) {
 	var out, errs bytes.Buffer
-	code = adm.Run(ctx, args, &out, &errs, adm.Env{Env: control.Env{
+	code = cli.Run(ctx, args, &out, &errs, cli.Env{
 		Getenv: func(key string) string {
 			for _, e := range n.env() {
 				if v, ok := strings.CutPrefix(e, key+"="); ok {
@@ -172,7 +171,7 @@ func (n *node) marsadm(ctx context.Context, args ...string) (stdout, stderr []by
 			return os.Getenv(key)
 		},
 		SyncAll: func() {}, // else marsadm syncs all filesystems of this machine
-	}})
+	})
 	return out.Bytes(), errs.Bytes(), code
 }
 

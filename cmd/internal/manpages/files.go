@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"mars/cluster/internal/cli/adm"
+	"mars/cluster/cli"
 	"mars/cmd/internal/settings"
 	"mars/internal/format/roff"
 )
@@ -34,9 +34,10 @@ func write(root string) error {
 
 // generate returns the generated files by their names.
 func generate(root string) (map[string]string, error) {
-	files := map[string]string{"docs/man/marsadm.8": adm.Manual(), "docs/man/mars.5": tree(), "docs/CONDITIONS.md": conditions()}
+	manual, differences := cli.Manual()
+	files := map[string]string{"docs/man/marsadm.8": manual, "docs/man/mars.5": tree(), "docs/CONDITIONS.md": conditions()}
 	for shell, name := range map[string]string{"bash": "marsadm.bash", "zsh": "_marsadm", "fish": "marsadm.fish"} {
-		text, err := adm.CompletionScript(shell)
+		text, err := cli.CompletionScript(shell)
 		if err != nil {
 			return nil, err
 		}
@@ -45,7 +46,7 @@ func generate(root string) (map[string]string, error) {
 	files["docs/man/marsd.8"] = daemon(settingsFlags())
 	files["packaging/marsd.conf"] = settingsFile(settingsFlags())
 	files["docs/SETTINGS.md"] = settingsPage(settingsFlags())
-	for _, part := range []struct{ page, begin, text string }{{migrationPage, begin, adm.Differences},
+	for _, part := range []struct{ page, begin, text string }{{migrationPage, begin, differences},
 		{schemaPage, schemaBegin, schemaTables()}} {
 		doc, err := os.ReadFile(filepath.Join(root, part.page))
 		if err == nil {

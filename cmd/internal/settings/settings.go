@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"mars/cluster"
-	"mars/cluster/internal/pool"
 	"mars/device/kernel"
 	"mars/device/nbd"
 	"mars/internal/format/nbdproto"
@@ -28,7 +27,7 @@ type Settings struct {
 	NBD      string // one of KernelAuto, KernelOn and KernelOff
 	Block    string // KernelAuto, KernelOff, or the name of a driver
 	HTTP     HTTP
-	Pools    []pool.Spec
+	Pools    poolsValue
 	Cron     time.Duration // between two runs of cron in marsd; 0: off
 	LogLevel slog.Level
 	File     string // with further settings; "" for none
@@ -73,7 +72,7 @@ func (s *Settings) Flags(f *pflag.FlagSet) {
 	s.nodeFlags(f)
 	s.nbdFlags(f)
 	s.logFlags(f)
-	f.Var((*poolsValue)(&s.Pools), "pools", "space in which the cluster may make disks, separated by commas: NAME, "+
+	f.Var(&s.Pools, "pools", "space in which the cluster may make disks, separated by commas: NAME, "+
 		"then dir=DIRECTORY, lvm=GROUP or thin=GROUP/POOL, then optionally limit=SIZE and labels like site=east")
 	f.Var((*durationValue)(&s.Cron), "cron", "how often marsd does the work of marsadm cron by itself; 0 = never")
 	s.intervalFlags(f)

@@ -16,9 +16,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"mars/cluster"
-	"mars/cluster/internal/pool"
 	"mars/device"
 	"mars/internal/format/input"
+	"mars/internal/format/poolspec"
 	"mars/symlinktree"
 )
 
@@ -214,10 +214,10 @@ func (v listValue) String() string {
 func (v listValue) Type() string { return "stringSlice" }
 
 // poolsValue is the flag for pools. Each use of the flag adds to the list.
-type poolsValue []pool.Spec
+type poolsValue []poolspec.Spec
 
 func (v *poolsValue) Set(s string) error {
-	list, err := pool.AppendSpecs(*v, s)
+	list, err := poolspec.Append(*v, s)
 	if err == nil {
 		*v = list
 	}

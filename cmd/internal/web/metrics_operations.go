@@ -1,20 +1,17 @@
 package web
 
-import (
-	"mars/cluster/internal/state/exclusion"
-	"mars/cluster/status"
-)
+import "mars/cluster/status"
 
 var operationsRunning = gauge("operations_running", "Long operations of a kind that have begun and not ended; missing if there is none.",
 	"resource", "kind")
 
 // operations puts the number of running operations of each kind.
 func (o out) operations(r *status.Report) {
-	count := make(map[exclusion.Kind]int)
+	count := make(map[string]int)
 	for _, op := range r.Operations {
-		count[op.Kind]++
+		count[string(op.Kind)]++
 	}
 	for kind, n := range count {
-		o.put(operationsRunning, float64(n), r.Resource, string(kind))
+		o.put(operationsRunning, float64(n), r.Resource, kind)
 	}
 }

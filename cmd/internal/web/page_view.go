@@ -13,7 +13,6 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
-	"mars/cmd/internal/problemlist"
 )
 
 // mark is a state, shown as a colour and a sign.
@@ -122,7 +121,7 @@ func newView(node, resource string, sum *status.Summary, t *trend.Trend, now tim
 		v.Live += "?resource=" + url.QueryEscape(resource)
 	}
 	m := newMarks(sum.Problems)
-	for _, p := range problemlist.Fold(sum.Problems) {
+	for _, p := range status.FoldProblems(sum.Problems) {
 		v.Problems = append(v.Problems, newProblem(p))
 	}
 	if n := len(v.Problems); n > maxOpenProblems+1 {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"mars/cluster/internal/state/machine"
+	"mars/cluster"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -35,7 +35,7 @@ type quietReport struct {
 func (r *Reporter) Overview() *status.Overview {
 	changed, next, ok := r.Tree.Since(r.seq) // before the snapshot, so that a change in between is in the next list, too
 	r.seq = next
-	c := machine.Context(r.Tree, r.Node)
+	c := cluster.StatusContext(r.Tree, r.Node)
 	r.forget(c, changed, !ok)
 	names := status.ResourcesOf(c.Tree, r.Node)
 	var due []string

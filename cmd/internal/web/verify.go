@@ -1,9 +1,9 @@
 package web
 
 import (
-	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/verifyreport"
 )
 
 // The metrics of verify. Each member reports all copies, because the verdicts are in the tree.
@@ -19,11 +19,11 @@ var (
 )
 
 // verify puts the metrics of a resource that was verified or has a schedule.
-func (o out) verify(res string, r *verifystate.Report) {
+func (o out) verify(res string, r *verifyreport.Report) {
 	if r == nil {
 		return
 	}
-	o.putBool(verifyRunning, r.Phase != verifystate.Idle, res)
+	o.putBool(verifyRunning, r.Phase != verifyreport.Idle, res)
 	putIfKnown(o, verifyInterval, r.Interval, res)
 	for _, c := range r.Copies {
 		putIfKnown(o, verifyEqualAge, c.EqualAge, res, c.Host)
@@ -50,7 +50,7 @@ type proof struct {
 }
 
 // newVerified returns nil if the resource was never verified and has no schedule.
-func newVerified(r *verifystate.Report) *verified {
+func newVerified(r *verifyreport.Report) *verified {
 	if r == nil {
 		return nil
 	}
@@ -58,7 +58,7 @@ func newVerified(r *verifystate.Report) *verified {
 	for _, c := range r.Copies {
 		p := proof{Host: status.Printable(c.Host), Mark: fine, Outcome: status.Printable(c.Text), Age: "never proven equal"}
 		if c.EqualAge != nil {
-			p.Age = "proven equal " + verifystate.Days(*c.EqualAge, status.SpanText) + " ago"
+			p.Age = "proven equal " + verifyreport.Days(*c.EqualAge, status.SpanText) + " ago"
 		}
 		switch {
 		case c.Defect != nil:

@@ -4,16 +4,16 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/verify/verifystate"
 	"mars/internal/format/schema"
+	"mars/internal/format/verifyreport"
 )
 
 // someVerify returns a running verify of one copy that was equal and one that differs.
-func someVerify() *verifystate.Report {
+func someVerify() *verifyreport.Report {
 	age, week, rest := 30.0, 7*24*3600.0, int64(1<<20)
-	return &verifystate.Report{Phase: "compare", Progress: "comparing: hosta 25 %, hostb done", Interval: &week, Copies: []verifystate.Copy{
+	return &verifyreport.Report{Phase: "compare", Progress: "comparing: hosta 25 %, hostb done", Interval: &week, Copies: []verifyreport.Copy{
 		{Host: "hosta", Outcome: schema.CopyEqual, Text: "equal", EqualAge: &age, Rest: &rest},
-		{Host: "hostb", Outcome: schema.CopyDifferent, Text: "differs <b>", Defect: &verifystate.Defect{Kind: schema.DefectOdd, Bytes: 65536}},
+		{Host: "hostb", Outcome: schema.CopyDifferent, Text: "differs <b>", Defect: &verifyreport.Defect{Kind: schema.DefectOdd, Bytes: 65536}},
 	}}
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"mars/device/internal/logio"
 	"mars/device/internal/report"
 	"mars/device/internal/request"
 	"mars/internal/format/extent"
@@ -145,7 +146,7 @@ func (d *Bypass) switchToLog(op string, name logfile.Name) error {
 		err = d.flush(false)
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("%s: %w", op, err), ref.Writer.Load().Close())
+		return errors.Join(fmt.Errorf("%s: %w", op, err), logio.WriterOf(ref).Close())
 	}
 	d.close()
 	d.cfg.Lineage.Begin(d.idx.End(), name)

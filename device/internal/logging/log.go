@@ -14,6 +14,7 @@ import (
 
 	"mars/device/internal/confirm"
 	"mars/device/internal/disk"
+	"mars/device/internal/logio"
 	"mars/device/internal/report"
 	"mars/device/internal/writeback"
 	"mars/internal/format/extent"
@@ -26,7 +27,7 @@ type Config struct {
 	Report    *report.Reporter
 	Index     *extent.Index
 	Limits    extent.Limits // of Index
-	Logs      extent.Logs
+	Logs      logio.Logs
 	Writeback *writeback.Writeback
 	Disk      *disk.Disk // is flushed directly, and written only through Writer
 	Writer    *disk.Writer
@@ -174,7 +175,7 @@ func (l *Log) open(ref *extent.Log, begin func(*logfile.Writer) error) error {
 	}
 	w, err := l.chain.Create(ref.Name, opt)
 	if err == nil {
-		ref.Writer.Store(w)
+		logio.SetWriter(ref, w)
 	}
 	return err
 }
@@ -183,7 +184,7 @@ func (l *Log) open(ref *extent.Log, begin func(*logfile.Writer) error) error {
 func (l *Log) install(ref *extent.Log) {
 	l.mu.Lock()
 	l.idx.ContinueIn(ref)
-	l.writer, l.ref, l.noWriterErr = ref.Writer.Load(), ref, nil
+	l.writer, l.ref, l.noWriterErr = logio.WriterOf(ref), ref, nil
 	l.starts++
 	l.failed.Store(nil)
 	l.cfg.Confirm.Begin(logfile.Position{Log: ref.Name})

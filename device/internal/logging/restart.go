@@ -3,6 +3,7 @@ package logging
 import (
 	"fmt"
 
+	"mars/device/internal/logio"
 	"mars/internal/format/extent"
 	"mars/logfile"
 )
@@ -80,8 +81,8 @@ func (l *Log) relog(name logfile.Name, old logfile.Position, good int64) (*exten
 	l.ref = ref
 	l.mu.Unlock()
 	if err := l.chain.CutExcess(); err != nil { // StartLogging repeats it before another log is created
-		ref.Writer.Load().Close() // its records are durable
-		ref.Writer.Store(nil)
+		logio.WriterOf(ref).Close() // its records are durable
+		logio.SetWriter(ref, nil)
 		return nil, err
 	}
 	return ref, nil

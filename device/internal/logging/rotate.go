@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"mars/device/internal/logio"
 	"mars/logfile"
 )
 
@@ -32,15 +33,15 @@ func (l *Log) Rotate(op string, name logfile.Name) error {
 	l.mu.Lock()
 	if _, err := old.Sync(); err != nil {
 		l.mu.Unlock()
-		ref.Writer.Load().Close()
+		logio.WriterOf(ref).Close()
 		return fmt.Errorf("%s: %w", op, l.Fail(old, err))
 	}
 	l.cfg.Lineage.Begin(l.idx.End(), name)
 	l.idx.ContinueIn(ref)
-	l.writer, l.ref = ref.Writer.Load(), ref
+	l.writer, l.ref = logio.WriterOf(ref), ref
 	l.mu.Unlock()
 	err = old.Close() // everything in it is durable
-	oldRef.Writer.Store(nil)
+	logio.SetWriter(oldRef, nil)
 	l.chain.MarkComplete(old.Name())
 	l.wb.Wake()
 	l.rep.Notify()

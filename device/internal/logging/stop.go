@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"mars/device/internal/logio"
 	"mars/device/internal/report"
 	"mars/internal/format/extent"
 )
@@ -94,7 +95,7 @@ func (l *Log) close(refuse error) {
 	if err := w.Close(); err != nil {
 		l.Fail(w, err)
 	}
-	l.ref.Writer.Store(nil)
+	logio.SetWriter(l.ref, nil)
 }
 
 // finish completes a log whose writer is closed. If only a write has failed, everything before it is durable: the

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mars/device/internal/disk"
+	"mars/device/internal/logio"
 	"mars/device/internal/report"
 	"mars/device/internal/writeback"
 	"mars/internal/format/extent"
@@ -25,7 +26,7 @@ import (
 type Config struct {
 	Report    *report.Reporter
 	Index     *extent.Index
-	Logs      extent.Logs
+	Logs      logio.Logs
 	Writeback *writeback.Writeback
 	Writer    *disk.Writer // learns which ranges records touch
 	Lineage   *lineage.Tracker

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mars/device/internal/disk"
+	"mars/device/internal/logio"
 	"mars/device/internal/report"
 	"mars/internal/format/extent"
 	"mars/logfile"
@@ -144,7 +145,7 @@ func (w *Writeback) writeLayer(l *extent.Layer, full bool) (journal bool, err er
 
 // makeDurable syncs the log of a layer up to its end.
 func (w *Writeback) makeDurable(l *extent.Layer) error {
-	if log := l.Log.Writer.Load(); log != nil {
+	if log := logio.WriterOf(l.Log); log != nil {
 		if err := log.SyncTo(l.End); err != nil {
 			return w.cfg.LogFailed(log, err)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"mars/device/internal/logio"
 	"mars/internal/format/extent"
 	"mars/internal/sys/wait"
 )
@@ -73,7 +74,7 @@ const (
 
 // dirtyAge is the age at which a layer is written back.
 func (w *Writeback) dirtyAge(l *extent.Layer) time.Duration {
-	if l.Log.Writer.Load() == nil {
+	if logio.WriterOf(l.Log) == nil {
 		return w.cfg.Age // a secondary stays close to its primary
 	}
 	return time.Duration(float64(w.cfg.Age) * min(max(1, float64(l.Extents.Count)/CheapExtents), maxAgeFactor))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/device/internal/disk"
+	"mars/device/internal/logio"
 	"mars/device/internal/report"
 	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
@@ -26,7 +27,7 @@ type Journal interface {
 type Config struct {
 	Report  *report.Reporter
 	Index   *extent.Index
-	Logs    extent.Logs
+	Logs    logio.Logs
 	Disk    *disk.Disk // is flushed directly, and written only through Writer
 	Writer  *disk.Writer
 	Journal Journal

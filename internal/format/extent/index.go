@@ -7,15 +7,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/sys/wait"
-	"mars/logfile"
 )
 
 // Log is a logfile whose records are in the index.
 type Log struct {
-	Name   logfile.Name
-	Writer atomic.Pointer[logfile.Writer] // nil unless this engine appends to it
-	Index  *Index                         // gets its new records
+	Name   logrecord.Name
+	Writer atomic.Value // belongs to the engine that appends to the log
+	Index  *Index       // gets its new records
 }
 
 // Layer indexes the records [start, end) of one log. The newest layer grows. The others are frozen: writeback reads
@@ -34,7 +34,9 @@ type Layer struct {
 func (l *Layer) Empty() bool { return l.Start == l.End }
 
 // EndPos is the position after the last record of the layer.
-func (l *Layer) EndPos() logfile.Position { return logfile.Position{Log: l.Log.Name, Offset: l.End} }
+func (l *Layer) EndPos() logrecord.Position {
+	return logrecord.Position{Log: l.Log.Name, Offset: l.End}
+}
 
 // Piece is a part of a device range, with the place of its newest content: a log, or the disk if Log is nil.
 type Piece struct {
@@ -83,7 +85,7 @@ type Limits struct {
 const bulkExtent = 16 << 10
 
 // NewIndex returns an empty index of the records from a position on.
-func NewIndex(from logfile.Position, lim Limits) *Index {
+func NewIndex(from logrecord.Position, lim Limits) *Index {
 	x := &Index{created: time.Now(), limit: int64(lim.Extents), ThrottleStart: int64(lim.Extents) * ThrottleStartPercent / 100,
 		wakeBytes: lim.WakeBytes, wakeBulk: lim.WakeBulk, wakeExtents: lim.Extents / 8}
 	x.list = []*Layer{{Log: &Log{Name: from.Log}, Start: from.Offset, End: from.Offset}}
@@ -93,7 +95,7 @@ func NewIndex(from logfile.Position, lim Limits) *Index {
 func (x *Index) newest() *Layer { return x.list[len(x.list)-1] }
 
 // End is the position after the newest record in the index.
-func (x *Index) End() logfile.Position {
+func (x *Index) End() logrecord.Position {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return x.newest().EndPos()
@@ -200,7 +202,7 @@ func (x *Index) JoinTrims(l *Layer, stays func(mark string) bool) {
 }
 
 // LogAfter is the log that follows name in the index, zero if there is none.
-func (x *Index) LogAfter(name logfile.Name) logfile.Name {
+func (x *Index) LogAfter(name logrecord.Name) logrecord.Name {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	for i, l := range x.list[1:] {
@@ -208,7 +210,7 @@ func (x *Index) LogAfter(name logfile.Name) logfile.Name {
 			return l.Log.Name
 		}
 	}
-	return logfile.Name{}
+	return logrecord.Name{}
 }
 
 // Add puts the extent of a record that ends at log offset end into the newest layer, and reports whether to wake
@@ -239,12 +241,12 @@ func (x *Index) endIfLong() bool {
 const servedLayers = 16
 
 // AddPlaced is Add for records that a logfile.Writer has appended. It also returns their length in the log.
-func (x *Index) AddPlaced(placed []logfile.Placed) (logged int64, wake bool) {
+func (x *Index) AddPlaced(placed []logrecord.Placed) (logged int64, wake bool) {
 	x.mu.Lock()
 	from := x.newest().End
 	for i := range placed {
 		wake = x.add(placedExtent(&placed[i]), placed[i].End) || wake
-		if placed[i].Code == logfile.CodeMark {
+		if placed[i].Code == logrecord.CodeMark {
 			wake = x.endAtMark(parseMark(placed[i].Mark)) || wake
 		}
 	}
@@ -296,19 +298,19 @@ func (x *Index) Large(l *Layer) bool {
 
 // AfterOldest is the position after the oldest layer, which is frozen. After the last layer of a log, that is the
 // start of the next log.
-func (x *Index) AfterOldest() logfile.Position {
+func (x *Index) AfterOldest() logrecord.Position {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	l, next := x.list[0], x.list[1]
 	if next.Log != l.Log {
-		return logfile.Position{Log: next.Log.Name, Offset: next.Start}
+		return logrecord.Position{Log: next.Log.Name, Offset: next.Start}
 	}
 	return l.EndPos()
 }
 
 // Stats describe an Index at one moment.
 type Stats struct {
-	End       logfile.Position // after the newest record
+	End       logrecord.Position // after the newest record
 	Layers    int
 	Extents   int
 	DataBytes int64 // device bytes of the extents that have data
@@ -329,6 +331,6 @@ func (x *Index) Stats() Stats {
 }
 
 // After reports whether a is after b in one history, in which each log has another number.
-func After(a, b logfile.Position) bool {
+func After(a, b logrecord.Position) bool {
 	return a.Log.Seq > b.Log.Seq || a.Log.Seq == b.Log.Seq && a.Offset > b.Offset
 }

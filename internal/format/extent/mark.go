@@ -6,27 +6,27 @@ import (
 	"strings"
 	"syscall"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/format/volume"
-	"mars/logfile"
 )
 
 // maxToken is the length of the longest token of a mark, in bytes. A layout record can be longer.
 const maxToken = 128
 
 // MarkEntry returns the log entry of a mark. The token has printable ASCII characters and no blank.
-func MarkEntry(token string) (logfile.Entry, error) {
+func MarkEntry(token string) (logrecord.Entry, error) {
 	if token == "" || len(token) > maxToken && volume.ParseRecord(token) == nil ||
 		strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return logfile.Entry{}, fmt.Errorf("%w: token %q: want 1 to %d printable ASCII characters without blanks",
+		return logrecord.Entry{}, fmt.Errorf("%w: token %q: want 1 to %d printable ASCII characters without blanks",
 			syscall.EINVAL, token, maxToken)
 	}
 	text := "v1 token=" + token
-	return logfile.Entry{Code: logfile.CodeMark, Data: []byte(text + strings.Repeat(" ", -len(text)&7))}, nil
+	return logrecord.Entry{Code: logrecord.CodeMark, Data: []byte(text + strings.Repeat(" ", -len(text)&7))}, nil
 }
 
 // MarkOf returns the token of a mark. It is empty for other records, and for a mark of an unknown version.
-func MarkOf(rec *logfile.Record) string {
-	if rec.Code != logfile.CodeMark {
+func MarkOf(rec *logrecord.Record) string {
+	if rec.Code != logrecord.CodeMark {
 		return ""
 	}
 	return parseMark(string(rec.Data))

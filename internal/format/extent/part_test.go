@@ -4,14 +4,14 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/testkit/testutil"
-	"mars/logfile"
 )
 
 // The parts of a layer have each of its extents once, and only payloads of their own range of the log.
 func TestParts(t *testing.T) {
 	r := rand.New(rand.NewPCG(testutil.Seed(t), 1))
-	x, end := NewIndex(logfile.Position{Offset: 500}, Limits{}), int64(500)
+	x, end := NewIndex(logrecord.Position{Offset: 500}, Limits{}), int64(500)
 	for i := range 1000 {
 		e := Extent{Off: r.Int64N(1 << 20), Len: 1 + r.Int64N(5000), Pos: end + 52}
 		if end += e.Len + 100; i%10 == 0 {
@@ -41,7 +41,7 @@ func TestParts(t *testing.T) {
 // Large writes start writeback at WakeBulk, small ones only at WakeBytes.
 func TestWakeBulk(t *testing.T) {
 	for length, want := range map[int64]int64{32 << 10: 1 << 20, 4 << 10: 8 << 20} {
-		x, end := NewIndex(logfile.Position{}, Limits{Extents: 1 << 20, WakeBytes: 8 << 20, WakeBulk: 1 << 20}), int64(0)
+		x, end := NewIndex(logrecord.Position{}, Limits{Extents: 1 << 20, WakeBytes: 8 << 20, WakeBulk: 1 << 20}), int64(0)
 		for ; !x.Large(x.newest()); end += length {
 			x.Add(Extent{Off: end, Len: length, Pos: end}, "", end+length)
 		}

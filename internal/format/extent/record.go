@@ -2,30 +2,31 @@ package extent
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 
-	"mars/logfile"
+	"mars/internal/format/logrecord"
 )
 
 // FromRecord returns the device range that a record changes, and where its content is. It is empty if the record
 // changes nothing.
-func FromRecord(rec *logfile.Record, log logfile.Name) (Extent, error) {
+func FromRecord(rec *logrecord.Record, log logrecord.Name) (Extent, error) {
 	x := Extent{Off: rec.Pos, Len: int64(len(rec.Data)), Pos: rec.DataOffset}
 	switch rec.Code {
-	case logfile.CodeWrite:
+	case logrecord.CodeWrite:
 		if rec.DataOffset >= 0 {
 			break
 		}
 		if x.Kind, x.Pos = Packed, rec.Offset; AllZero(rec.Data) {
 			x.Kind = Discard
 		}
-	case logfile.CodeDiscard, logfile.CodeZeroes:
-		n, err := logfile.ParseRangePayload(rec.Data)
+	case logrecord.CodeDiscard, logrecord.CodeZeroes:
+		n, err := logrecord.ParseRangePayload(rec.Data)
 		if err != nil {
-			return x, &logfile.CorruptError{Defect: logfile.Defect{Log: log, Offset: rec.Offset, Reason: err.Error(), RepeatedByte: -1}}
+			return x, &logrecord.CorruptError{Defect: logrecord.Defect{Log: log, Offset: rec.Offset, Reason: err.Error(), RepeatedByte: -1}}
 		}
 		x.Len, x.Kind = n, Discard
-		if rec.Code == logfile.CodeZeroes {
+		if rec.Code == logrecord.CodeZeroes {
 			x.Kind = Zero
 		}
 	default:
@@ -35,9 +36,9 @@ func FromRecord(rec *logfile.Record, log logfile.Name) (Extent, error) {
 }
 
 // CheckWithin returns a *logfile.CorruptError if the extent of rec does not lie within a device of size bytes.
-func (x *Extent) CheckWithin(size int64, rec *logfile.Record, log logfile.Name) error {
+func (x *Extent) CheckWithin(size int64, rec *logrecord.Record, log logrecord.Name) error {
 	if x.Off < 0 || x.Len > size-x.Off {
-		return &logfile.CorruptError{Defect: logfile.Defect{Log: log, Offset: rec.Offset, RepeatedByte: -1,
+		return &logrecord.CorruptError{Defect: logrecord.Defect{Log: log, Offset: rec.Offset, RepeatedByte: -1,
 			Reason: fmt.Sprintf("%v of %d bytes at device offset %d: the device ends at %d", rec.Code, x.Len, x.Off, size),
 			Hint:   "if the primary's device has grown, grow this disk and resize"}}
 	}
@@ -45,12 +46,12 @@ func (x *Extent) CheckWithin(size int64, rec *logfile.Record, log logfile.Name) 
 }
 
 // placedExtent is FromRecord for a record that was just appended.
-func placedExtent(p *logfile.Placed) Extent {
+func placedExtent(p *logrecord.Placed) Extent {
 	x := Extent{Off: p.Pos, Len: p.Len, Pos: p.DataOffset}
 	switch {
-	case p.Code == logfile.CodeZeroes:
+	case p.Code == logrecord.CodeZeroes:
 		x.Kind = Zero
-	case p.Code == logfile.CodeDiscard, p.DataOffset < 0: // compressed zeros
+	case p.Code == logrecord.CodeDiscard, p.DataOffset < 0: // compressed zeros
 		x.Kind = Discard
 	}
 	return x
@@ -68,4 +69,16 @@ func AllZero(p []byte) bool {
 		p = p[n:]
 	}
 	return true
+}
+
+// Unpack fills p with the content of a Packed extent of log. Its record is the next one of r.
+func (x *Extent) Unpack(ctx context.Context, p []byte, log logrecord.Name, r *logrecord.Reader) error {
+	rec, err := r.Next(ctx)
+	if err != nil {
+		return err
+	}
+	if copy(p, rec.Data[min(int(x.skip), len(rec.Data)):]) < len(p) {
+		return fmt.Errorf("read %s at %d: the compressed record has changed", log, x.Pos)
+	}
+	return nil
 }

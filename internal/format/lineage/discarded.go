@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/sys/vfs"
-	"mars/logfile"
 )
 
 // A log of a discarded branch is renamed to discarded-log-N-ORIGIN,TIME. No reader takes that for a log, and an
@@ -20,7 +20,7 @@ const (
 
 // DiscardedLog is a log that was moved aside.
 type DiscardedLog struct {
-	Log   logfile.Name
+	Log   logrecord.Name
 	At    time.Time // when it was discarded
 	Stale bool      // no administrator has decided about its writes
 }
@@ -43,7 +43,7 @@ func ParseDiscarded(file string) (d DiscardedLog, ok bool) {
 	rest, d.Stale = strings.CutSuffix(rest, staleSuffix)
 	log, at, _ := strings.Cut(rest, ",")
 	var logErr, timeErr error
-	d.Log, logErr = logfile.ParseName(log)
+	d.Log, logErr = logrecord.ParseName(log)
 	d.At, timeErr = time.Parse(discardedTime, at)
 	return d, logErr == nil && timeErr == nil
 }

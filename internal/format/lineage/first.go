@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"mars/logfile"
+	"mars/internal/format/logrecord"
 )
 
 // MaxEncoded is an upper bound of the length of a lineage record in a log, in bytes.
@@ -28,9 +28,14 @@ func (f First) Contradicts(link Link) bool {
 	return f.ID.Differs(link.ID)
 }
 
+// Logs opens the logfiles of a resource. logfile.Chain implements it.
+type Logs interface {
+	NewReader(logrecord.Name, logrecord.ReaderOptions) (*logrecord.Reader, error)
+}
+
 // ReadFirst reads the first record of a logfile.
-func ReadFirst(chain *logfile.Chain, log logfile.Name) First {
-	reader, err := chain.NewReader(log, logfile.ReaderOptions{End: -1})
+func ReadFirst(chain Logs, log logrecord.Name) First {
+	reader, err := chain.NewReader(log, logrecord.ReaderOptions{End: -1})
 	if err != nil {
 		return First{}
 	}
@@ -38,11 +43,11 @@ func ReadFirst(chain *logfile.Chain, log logfile.Name) First {
 }
 
 // ParseFirst is ReadFirst for the first bytes of a log.
-func ParseFirst(log logfile.Name, start []byte) First {
-	return readFirst(log, logfile.NewReader(bytes.NewReader(start), int64(len(start)), log, logfile.ReaderOptions{End: -1}))
+func ParseFirst(log logrecord.Name, start []byte) First {
+	return readFirst(log, logrecord.NewReader(bytes.NewReader(start), int64(len(start)), log, logrecord.ReaderOptions{End: -1}))
 }
 
-func readFirst(log logfile.Name, reader *logfile.Reader) First {
+func readFirst(log logrecord.Name, reader *logrecord.Reader) First {
 	defer reader.Close()
 	rec, err := reader.Next(context.Background())
 	if err != nil {
@@ -52,8 +57,8 @@ func readFirst(log logfile.Name, reader *logfile.Reader) First {
 }
 
 // recordIn returns the lineage in the first record of a log; zero if it has none.
-func recordIn(log logfile.Name, first *logfile.Record) Record {
-	if first.Code != logfile.CodeLineage {
+func recordIn(log logrecord.Name, first *logrecord.Record) Record {
+	if first.Code != logrecord.CodeLineage {
 		return Record{}
 	}
 	r, _ := parseRecord(log, string(first.Data))

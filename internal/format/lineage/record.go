@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/logfile"
+	"mars/internal/format/logrecord"
 )
 
 // ID is the identity of a log. Zero means unknown: the log is empty, or its writer has recorded none.
@@ -30,7 +30,7 @@ func parseID(s string) (ID, error) {
 
 // Mark is a position in a log with an identity.
 type Mark struct {
-	logfile.Position
+	logrecord.Position
 	ID ID
 }
 
@@ -40,7 +40,7 @@ func (m Mark) known() bool { return !m.Log.IsZero() }
 
 func parseMark(s string) (m Mark, err error) {
 	i := strings.LastIndexByte(s, ',')
-	if m.Position, err = logfile.ParsePosition(s[:max(i, 0)]); err == nil {
+	if m.Position, err = logrecord.ParsePosition(s[:max(i, 0)]); err == nil {
 		m.ID, err = parseID(s[i+1:])
 	}
 	return m, err
@@ -59,10 +59,10 @@ type Record struct {
 
 // base returns what a disk must have before it gets the log with this record; zero if that is unknown. No log leads to
 // the first log or across a gap, so the base of such a log is its own start.
-func (r Record) base(log logfile.Name) Mark {
+func (r Record) base(log logrecord.Name) Mark {
 	switch {
 	case r.Gap || !r.Prev.known():
-		return Mark{Position: logfile.Position{Log: log}}
+		return Mark{Position: logrecord.Position{Log: log}}
 	case r.Prev.Offset == 0:
 		return r.Data
 	}
@@ -88,7 +88,7 @@ func (r Record) String() string {
 }
 
 // parseRecord is the inverse of Record.String. It ignores words that it does not know.
-func parseRecord(log logfile.Name, s string) (r Record, err error) {
+func parseRecord(log logrecord.Name, s string) (r Record, err error) {
 	words := strings.Fields(s)
 	if len(words) < 2 || words[0] != format {
 		return r, fmt.Errorf("lineage %.80q: want %s and an identity", s, format)
@@ -135,7 +135,7 @@ func VersionHead(l Link) string { head, _, _ := strings.Cut(l.Version, ":"); ret
 func VersionDigest(l Link) string { digest, _, _ := strings.Cut(l.Version, ","); return digest }
 
 // ParseLink parses the value of the link of a log.
-func ParseLink(log logfile.Name, s string) (l Link, err error) {
+func ParseLink(log logrecord.Name, s string) (l Link, err error) {
 	if l.Record, err = parseRecord(log, s); err != nil {
 		return Link{}, err
 	}

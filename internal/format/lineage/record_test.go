@@ -5,13 +5,13 @@ import (
 	"testing"
 	"time"
 
-	"mars/logfile"
+	"mars/internal/format/logrecord"
 )
 
-func name(seq int, host string) logfile.Name { return logfile.Name{Seq: seq, Host: host} }
+func name(seq int, host string) logrecord.Name { return logrecord.Name{Seq: seq, Host: host} }
 
-func at(seq int, host string, offset int64) logfile.Position {
-	return logfile.Position{Log: name(seq, host), Offset: offset}
+func at(seq int, host string, offset int64) logrecord.Position {
+	return logrecord.Position{Log: name(seq, host), Offset: offset}
 }
 
 // stored are values of links of log 5 in format v1. Later releases have to read them in the same way.
@@ -69,8 +69,8 @@ func FuzzParseLink(f *testing.F) {
 }
 
 func TestLongestRecordFits(t *testing.T) {
-	longest := Mark{at(logfile.MaxSeq, strings.Repeat("h", 63), 1<<63-1), 1}
-	if n := len(Record{ID: 1, Prev: longest, Gap: true, Data: longest}.String()) + 7 + logfile.Overhead; n > MaxEncoded {
+	longest := Mark{at(logrecord.MaxSeq, strings.Repeat("h", 63), 1<<63-1), 1}
+	if n := len(Record{ID: 1, Prev: longest, Gap: true, Data: longest}.String()) + 7 + logrecord.Overhead; n > MaxEncoded {
 		t.Errorf("a record can have %d bytes, MaxEncoded is %d", n, MaxEncoded)
 	}
 }

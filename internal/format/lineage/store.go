@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/sys/vfs"
-	"mars/logfile"
 )
 
 // Store is the file in which a Tracker keeps what the disk has. Its first line is Start. Each further line has the name
@@ -27,7 +27,7 @@ const maxStored = 1 << 20
 func (s Store) header() string { return format + " start=" + s.Start + "\n" }
 
 // load returns the stored record of a log.
-func (s Store) load(log logfile.Name) (r Record, ok bool) {
+func (s Store) load(log logrecord.Name) (r Record, ok bool) {
 	text, _ := vfs.ReadFile(s.FS, s.Path, maxStored) // without the file nothing is known
 	lines, ok := strings.CutPrefix(string(text), s.header())
 	if !ok {

@@ -6,12 +6,12 @@ import (
 	"strings"
 	"sync"
 
-	"mars/logfile"
+	"mars/internal/format/logrecord"
 )
 
 // RefusedError tells that a log does not continue what the disk has. Nothing of the log was applied.
 type RefusedError struct {
-	Log    logfile.Name
+	Log    logrecord.Name
 	Reason string
 }
 
@@ -24,18 +24,18 @@ type Tracker struct {
 	// NewID returns the identity of the next log. Open sets it to a random source; a test may replace it before use.
 	NewID func() ID
 
-	chain *logfile.Chain
+	chain Logs
 	store Store
 
 	mu       sync.Mutex
-	logs     []entry      // oldest first; the disk's log is missing if nothing is known about it
-	afterGap logfile.Name // see ExpectGap
+	logs     []entry        // oldest first; the disk's log is missing if nothing is known about it
+	afterGap logrecord.Name // see ExpectGap
 	unsaved  bool
 }
 
 // entry is a log that the engine has entered. Its identity is zero until its first record is read or prepared.
 type entry struct {
-	log logfile.Name
+	log logrecord.Name
 	Record
 	// unwritten: the identity is in no file yet, so it is not stored. After a downgrade, an older release can write the
 	// log without it.
@@ -44,7 +44,7 @@ type entry struct {
 
 // Open returns the Tracker of a disk that is in a log. started: the disk has writes of that log. Without stored
 // knowledge, as after an upgrade, the logfile counts as the one that was applied.
-func Open(store Store, chain *logfile.Chain, log logfile.Name, started bool) *Tracker {
+func Open(store Store, chain Logs, log logrecord.Name, started bool) *Tracker {
 	t := &Tracker{NewID: randomID, chain: chain, store: store}
 	r, known := store.load(log)
 	if !started {
@@ -61,7 +61,7 @@ func Open(store Store, chain *logfile.Chain, log logfile.Name, started bool) *Tr
 }
 
 // Record returns the lineage of a log that the engine has entered; ok is false if nothing is known about it.
-func (t *Tracker) Record(log logfile.Name) (r Record, ok bool) {
+func (t *Tracker) Record(log logrecord.Name) (r Record, ok bool) {
 	if t == nil {
 		return r, false
 	}
@@ -70,20 +70,20 @@ func (t *Tracker) Record(log logfile.Name) (r Record, ok bool) {
 	return t.record(log)
 }
 
-func (t *Tracker) record(log logfile.Name) (r Record, ok bool) {
+func (t *Tracker) record(log logrecord.Name) (r Record, ok bool) {
 	if i := t.index(log); i >= 0 {
 		return t.logs[i].Record, true
 	}
 	return r, false
 }
 
-func (t *Tracker) index(log logfile.Name) int {
+func (t *Tracker) index(log logrecord.Name) int {
 	return slices.IndexFunc(t.logs, func(e entry) bool { return e.log == log })
 }
 
 // Expect tells what the log at the position of the disk continues, if the Tracker does not know that: the disk is being
 // copied, and replay begins with that log.
-func (t *Tracker) Expect(log logfile.Name, link Link) {
+func (t *Tracker) Expect(log logrecord.Name, link Link) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.logs) == 0 {
@@ -94,13 +94,13 @@ func (t *Tracker) Expect(log logfile.Name, link Link) {
 
 // Contradicts reports whether link describes another log than the one that the engine has entered under its name.
 // started: the disk has writes of that log. An empty log is another one only if it continues something else.
-func (t *Tracker) Contradicts(log logfile.Name, link Link, started bool) bool {
+func (t *Tracker) Contradicts(log logrecord.Name, link Link, started bool) bool {
 	have, known := t.Record(log)
 	return known && link.ID != 0 && (started && have.ID.Differs(link.ID) || checkBase(log, have, link.Record) != nil)
 }
 
 // Payload returns the first record of a log that the engine writes now; nil if the log gets none.
-func (t *Tracker) Payload(log logfile.Name) []byte {
+func (t *Tracker) Payload(log logrecord.Name) []byte {
 	if t == nil {
 		return nil
 	}
@@ -116,7 +116,7 @@ func (t *Tracker) Payload(log logfile.Name) []byte {
 }
 
 // ExpectGap tells that the disk gets writes that are in no log before the engine enters next.
-func (t *Tracker) ExpectGap(next logfile.Name) {
+func (t *Tracker) ExpectGap(next logrecord.Name) {
 	if t == nil {
 		return
 	}
@@ -126,7 +126,7 @@ func (t *Tracker) ExpectGap(next logfile.Name) {
 }
 
 // Enter notes that the engine leaves a log at from, and continues in next. It does not read that log.
-func (t *Tracker) Enter(from logfile.Position, next logfile.Name) {
+func (t *Tracker) Enter(from logrecord.Position, next logrecord.Name) {
 	if t == nil || from.Log == next {
 		return
 	}
@@ -136,7 +136,7 @@ func (t *Tracker) Enter(from logfile.Position, next logfile.Name) {
 }
 
 // following returns the lineage, without an identity, of a log that continues from.
-func (t *Tracker) following(from logfile.Position, next logfile.Name) Record {
+func (t *Tracker) following(from logrecord.Position, next logrecord.Name) Record {
 	r := Record{Prev: Mark{Position: from}, Gap: t.afterGap == next && !from.Log.IsZero()}
 	prev, known := t.record(from.Log)
 	switch {
@@ -149,13 +149,13 @@ func (t *Tracker) following(from logfile.Position, next logfile.Name) Record {
 }
 
 // append adds the log that follows prev. It replaces a log that the engine has failed to create.
-func (t *Tracker) append(prev logfile.Name, e entry) {
+func (t *Tracker) append(prev logrecord.Name, e entry) {
 	t.logs, t.unsaved = append(t.logs[:t.index(prev)+1], e), true
 }
 
 // Begin is Enter for a log that the engine is going to write, and gives it an identity. If the engine is at the start
 // of that log already and does not know what it continues, the log gets no record.
-func (t *Tracker) Begin(from logfile.Position, next logfile.Name) {
+func (t *Tracker) Begin(from logrecord.Position, next logrecord.Name) {
 	if t == nil {
 		return
 	}
@@ -169,7 +169,7 @@ func (t *Tracker) Begin(from logfile.Position, next logfile.Name) {
 
 // Continue is Enter for a log that the engine is going to read. If the first record of the log is here and does not
 // continue from, it returns a *RefusedError and changes nothing.
-func (t *Tracker) Continue(from logfile.Position, next logfile.Name) error {
+func (t *Tracker) Continue(from logrecord.Position, next logrecord.Name) error {
 	if t == nil {
 		return nil
 	}
@@ -189,7 +189,7 @@ func (t *Tracker) Continue(from logfile.Position, next logfile.Name) error {
 
 // Admit checks the first record of the log that the engine is in, before the engine applies it. started: the disk has
 // writes of that log already, so the file must be the same log. The error is a *RefusedError.
-func (t *Tracker) Admit(log logfile.Name, first *logfile.Record, started bool) error {
+func (t *Tracker) Admit(log logrecord.Name, first *logrecord.Record, started bool) error {
 	if t == nil {
 		return nil
 	}
@@ -198,7 +198,7 @@ func (t *Tracker) Admit(log logfile.Name, first *logfile.Record, started bool) e
 
 // Resume is Admit for an engine that continues in the middle of a log. A first record that cannot be read is no reason
 // to refuse the log: the disk has its writes already.
-func (t *Tracker) Resume(log logfile.Name) error {
+func (t *Tracker) Resume(log logrecord.Name) error {
 	if t == nil {
 		return nil
 	}
@@ -208,7 +208,7 @@ func (t *Tracker) Resume(log logfile.Name) error {
 	return nil
 }
 
-func (t *Tracker) admit(log logfile.Name, got Record, started bool) error {
+func (t *Tracker) admit(log logrecord.Name, got Record, started bool) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	i := t.index(log)
@@ -237,7 +237,7 @@ func (t *Tracker) admit(log logfile.Name, got Record, started bool) error {
 
 // checkBase refuses a log whose record, got, continues something else than the disk has by the record want. Where one
 // of them does not know what precedes an empty log, both must name the same empty log.
-func checkBase(log logfile.Name, want, got Record) error {
+func checkBase(log logrecord.Name, want, got Record) error {
 	has, needs := want.base(log), got.base(log)
 	if !has.known() || !needs.known() {
 		has, needs = want.Prev, got.Prev
@@ -262,7 +262,7 @@ func checkBase(log logfile.Name, want, got Record) error {
 // Save makes durable what is known about the log at the position of the disk and about later ones, and forgets older
 // logs. The engine calls it before it writes to the disk or moves the position, never from two goroutines. After an
 // error the stored knowledge is incomplete, but not wrong, and the next call tries again.
-func (t *Tracker) Save(disk logfile.Name) error {
+func (t *Tracker) Save(disk logrecord.Name) error {
 	if t == nil {
 		return nil
 	}

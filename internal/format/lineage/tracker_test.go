@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/testkit/crashfs"
 	"mars/logfile"
 )
@@ -36,7 +37,7 @@ func (r *replica) must(err error) {
 }
 
 // put replaces a log by one with a write. Without an identity it has no lineage.
-func (r *replica) put(log logfile.Name, rec Record) {
+func (r *replica) put(log logrecord.Name, rec Record) {
 	r.t.Helper()
 	r.must(r.chain.Remove(log))
 	var opt logfile.WriterOptions
@@ -45,7 +46,7 @@ func (r *replica) put(log logfile.Name, rec Record) {
 	}
 	w, err := r.chain.Create(log, opt)
 	r.must(err)
-	_, err = w.Append([]logfile.Entry{{Code: logfile.CodeWrite, Data: []byte("x")}})
+	_, err = w.Append([]logrecord.Entry{{Code: logrecord.CodeWrite, Data: []byte("x")}})
 	r.must(errors.Join(err, w.Close()))
 }
 

@@ -3,8 +3,8 @@ package schema
 import (
 	"fmt"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/format/schema/value"
-	"mars/logfile"
 )
 
 // Getter reads the values of live links: a tree or a snapshot.
@@ -46,7 +46,7 @@ type Link[T any] struct {
 	Path string
 
 	typ *valueType[T]
-	log logfile.Name // N and the host, if the pattern has them
+	log logrecord.Name // N and the host, if the pattern has them
 }
 
 // Read reads the link.
@@ -140,12 +140,12 @@ type LogRow[T any] struct{ Row3[value.Resource, T] }
 // Of returns the link of a host for log number seq.
 func (r LogRow[T]) Of(res value.Resource, seq int, host string) Link[T] {
 	l := r.Row3.Of(res, fmt.Sprintf("%09d", seq), host)
-	l.log = logfile.Name{Seq: seq, Host: host}
+	l.log = logrecord.Name{Seq: seq, Host: host}
 	return l
 }
 
 // For returns the link of a log.
-func (r LogRow[T]) For(res value.Resource, log logfile.Name) Link[T] {
+func (r LogRow[T]) For(res value.Resource, log logrecord.Name) Link[T] {
 	return r.Of(res, log.Seq, log.Host)
 }
 

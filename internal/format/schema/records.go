@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"mars/internal/format/lineage"
+	"mars/internal/format/logrecord"
 	"mars/internal/format/schema/value"
-	"mars/logfile"
 )
 
 // Range is the part of a device from the offset From up to the offset To.
@@ -47,7 +47,7 @@ func parseFirstLog(v string) (FirstLog, error) {
 // up to UpTo.
 type Source struct {
 	From string
-	UpTo logfile.Position // zero: unknown
+	UpTo logrecord.Position // zero: unknown
 }
 
 func (s Source) String() string {
@@ -59,13 +59,13 @@ func (s Source) String() string {
 
 func parseSource(v string) (Source, error) {
 	from, at, _ := strings.Cut(v, ",")
-	upTo, _ := logfile.ParsePosition(at) // older releases write none
+	upTo, _ := logrecord.ParsePosition(at) // older releases write none
 	return Source{from, upTo}, nil
 }
 
 // Damage is the position at which a log cannot be recovered, and the number of bytes of log after it.
 type Damage struct {
-	At   logfile.Position
+	At   logrecord.Position
 	Lost int64
 }
 
@@ -73,7 +73,7 @@ func (d Damage) String() string { return fmt.Sprintf("%v,%d", d.At, d.Lost) }
 
 func parseDamage(v string) (Damage, error) {
 	i := strings.LastIndexByte(v, ',')
-	at, err := logfile.ParsePosition(v[:max(i, 0)])
+	at, err := logrecord.ParsePosition(v[:max(i, 0)])
 	if err != nil {
 		return Damage{}, err
 	}
@@ -83,14 +83,14 @@ func parseDamage(v string) (Damage, error) {
 // Difference tells how many of the sampled places of a disk differ from what was written to it up to At.
 type Difference struct {
 	Differ, Places int
-	At             logfile.Position
+	At             logrecord.Position
 }
 
 func (d Difference) String() string { return fmt.Sprintf("%d,%d,%v", d.Differ, d.Places, d.At) }
 
 func parseDifference(v string) (Difference, error) {
 	f := append(strings.SplitN(v, ",", 3), "", "")
-	at, err := logfile.ParsePosition(f[2])
+	at, err := logrecord.ParsePosition(f[2])
 	return Difference{int(value.LeadingInt(f[0])), int(value.LeadingInt(f[1])), at}, err
 }
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/format/schema/value"
-	"mars/logfile"
 )
 
 // RetentionPolicy says how much of the past a member keeps. It converts to timeline.Policy.
@@ -75,7 +75,7 @@ func parseTimelineState(v string) (s TimelineState, err error) {
 // MarkedPosition is the position of a mark, and when the mark was set.
 type MarkedPosition struct {
 	Time value.Stamp
-	At   logfile.Position
+	At   logrecord.Position
 }
 
 func (m MarkedPosition) String() string { return fmt.Sprintf("%v,%v", m.Time, m.At) }
@@ -83,7 +83,7 @@ func (m MarkedPosition) String() string { return fmt.Sprintf("%v,%v", m.Time, m.
 func parseMarkedPosition(v string) (m MarkedPosition, err error) {
 	stamp, at, _ := strings.Cut(v, ",")
 	if m.Time, err = value.ParseStamp(stamp); err == nil {
-		m.At, err = logfile.ParsePosition(at)
+		m.At, err = logrecord.ParsePosition(at)
 	}
 	if err != nil {
 		return MarkedPosition{}, want(false, "%.120q is not TS,POSITION", v)
@@ -121,7 +121,7 @@ const AtPrimary = "primary"
 
 // MarkResult is the position of a new mark.
 type MarkResult struct {
-	At    logfile.Position
+	At    logrecord.Position
 	Local bool      // no primary has answered, so it is the position of the member
 	Until time.Time // ... which has every write up to this time; zero: that is unknown
 }
@@ -138,7 +138,7 @@ func ParseMarkResult(text string) (r MarkResult, err error) {
 	position, rest, _ := strings.Cut(text, " ")
 	r.Local = rest != AtPrimary
 	r.Until, _ = time.Parse(time.RFC3339Nano, rest) // zero for other texts
-	r.At, err = logfile.ParsePosition(position)
+	r.At, err = logrecord.ParsePosition(position)
 	return r, err
 }
 

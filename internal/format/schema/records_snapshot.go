@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/format/schema/value"
-	"mars/logfile"
 )
 
 // SnapshotOrder is what a SnapshotRequest asks for.
@@ -170,7 +170,7 @@ type Rehearsal struct {
 	Time value.Stamp // of its end, by the wall clock
 	Took time.Duration
 	Code int // exit code of the command; 0: passed
-	At   logfile.Position
+	At   logrecord.Position
 }
 
 func (r Rehearsal) String() string {
@@ -186,7 +186,7 @@ func parseRehearsal(v string) (r Rehearsal, err error) {
 		r.Code, err = strconv.Atoi(f[2])
 	}
 	if err == nil {
-		r.At, err = logfile.ParsePosition(f[3])
+		r.At, err = logrecord.ParsePosition(f[3])
 	}
 	if err != nil {
 		return Rehearsal{}, want(false, "%.120q is not TS,SECONDS,CODE,POSITION", v)

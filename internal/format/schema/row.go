@@ -7,8 +7,8 @@ import (
 	"strings"
 	"sync"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/format/schema/value"
-	"mars/logfile"
 )
 
 // Row describes the links, files or directories whose paths fit one pattern.
@@ -73,7 +73,7 @@ type Names struct {
 }
 
 // Log returns the log that N and the host name.
-func (n Names) Log() logfile.Name { return logfile.Name{Seq: n.Seq, Host: n.Host} }
+func (n Names) Log() logrecord.Name { return logrecord.Name{Seq: n.Seq, Host: n.Host} }
 
 // set stores the text for a word, and reports whether the word can stand for it.
 func (n *Names) set(word, text string) bool {

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/memtree"
-	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -186,7 +186,7 @@ func reads[T any](t *testing.T, link schema.Link[T], text string, state schema.S
 func TestValues(t *testing.T) {
 	const r, h, at = symlinktree.Resource("r"), "a", "log-000000002-a,8192"
 	const present, empty, broken, missing = schema.Present, schema.Empty, schema.Broken, schema.Missing
-	pos := logfile.Position{Log: logfile.Name{Seq: 2, Host: h}, Offset: 8192}
+	pos := logrecord.Position{Log: logrecord.Name{Seq: 2, Host: h}, Offset: 8192}
 
 	reads(t, schema.IsPrimary.Of(r, h), "0", present, false)
 	reads(t, schema.IsPrimary.Of(r, h), "2", broken, true)
@@ -206,7 +206,7 @@ func TestValues(t *testing.T) {
 	reads(t, schema.Faked.Of(r, h), "", missing, symlinktree.Faked{Grown: -1})
 	reads(t, schema.Faked.Of(r, h), "grown,0", present, symlinktree.Faked{})
 	reads(t, schema.Version.Of(r, 3, h), symlinktree.NewVersion(2, h, 0, "").String(), broken, symlinktree.Version{})
-	reads(t, schema.Fetched.Of(r, h), "0", empty, logfile.Position{})
+	reads(t, schema.Fetched.Of(r, h), "0", empty, logrecord.Position{})
 	reads(t, schema.Fetched.Of(r, h), at, present, pos)
 	reads(t, schema.GrownByZeroes.Of(r), "4096,8192", present, schema.Range{From: 4096, To: 8192})
 	reads(t, schema.GrownByZeroes.Of(r), "4096,8k", broken, schema.Range{})

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"mars/internal/format/lineage"
+	"mars/internal/format/logrecord"
 	"mars/internal/format/schema/value"
-	"mars/logfile"
 )
 
 // Format is the type of a row's values, for code that handles all rows.
@@ -19,7 +19,7 @@ type Format struct {
 
 	empty    string // the text that says that there is no value; "" if the type has none
 	tolerant bool   // a later release can extend the syntax, so a text that cannot be parsed is not reported
-	decode   func(text string, log logfile.Name) (any, error)
+	decode   func(text string, log logrecord.Name) (any, error)
 }
 
 func (f *Format) isEmpty(text string) bool { return f.empty != "" && text == f.empty }
@@ -37,18 +37,18 @@ const (
 // valueType converts between the text of a link and T. log has N and the host from the path of the link.
 type valueType[T any] struct {
 	*Format
-	parse   func(text string, log logfile.Name) (T, error)
+	parse   func(text string, log logrecord.Name) (T, error)
 	format  func(T) string
 	missing T // the value of a missing link
 }
 
-func newLogType[T any](f Format, parse func(string, logfile.Name) (T, error), format func(T) string) *valueType[T] {
-	f.decode = func(text string, log logfile.Name) (any, error) { return parse(text, log) }
+func newLogType[T any](f Format, parse func(string, logrecord.Name) (T, error), format func(T) string) *valueType[T] {
+	f.decode = func(text string, log logrecord.Name) (any, error) { return parse(text, log) }
 	return &valueType[T]{Format: &f, parse: parse, format: format}
 }
 
 func newType[T any](f Format, parse func(string) (T, error), format func(T) string) *valueType[T] {
-	return newLogType(f, func(text string, _ logfile.Name) (T, error) { return parse(text) }, format)
+	return newLogType(f, func(text string, _ logrecord.Name) (T, error) { return parse(text) }, format)
 }
 
 // record returns a type whose values print themselves. The empty text of f stands for the zero value.
@@ -138,12 +138,12 @@ var (
 	syncMode     = record(Format{Syntax: "`async`, `sync,MEMBERS` or `near,MEMBERS,MILLISECONDS`"}, value.ParseSyncMode)
 	faked        = fakedType()
 	version      = newLogType(Format{Syntax: "VERSION"}, parseVersion, value.Version.String)
-	logLineage   = newLogType(Format{Syntax: "LINEAGE", tolerant: true}, func(v string, log logfile.Name) (lineage.Link, error) {
+	logLineage   = newLogType(Format{Syntax: "LINEAGE", tolerant: true}, func(v string, log logrecord.Name) (lineage.Link, error) {
 		return lineage.ParseLink(log, v)
 	}, lineage.Link.String)
 
-	position    = record(Format{Syntax: "POSITION, or 0", empty: "0", tolerant: true}, logfile.ParsePosition)
-	logName     = record(Format{Syntax: "LOG, or 0", empty: "0", tolerant: true}, logfile.ParseName)
+	position    = record(Format{Syntax: "POSITION, or 0", empty: "0", tolerant: true}, logrecord.ParsePosition)
+	logName     = record(Format{Syntax: "LOG, or 0", empty: "0", tolerant: true}, logrecord.ParseName)
 	byteRange   = record(Format{Syntax: "FROM,TO", tolerant: true}, parseRange)
 	firstLog    = record(Format{Syntax: "number, then any text"}, parseFirstLog)
 	source      = record(Format{Syntax: "HOST, or HOST,POSITION", tolerant: true}, parseSource)
@@ -198,7 +198,7 @@ func parseList(v string) ([]string, error) {
 	return strings.FieldsFunc(v, func(c rune) bool { return c == ',' || c == ' ' }), nil
 }
 
-func parseVersion(v string, log logfile.Name) (value.Version, error) {
+func parseVersion(v string, log logrecord.Name) (value.Version, error) {
 	parsed, err := value.ParseVersion(v)
 	if err == nil && parsed.Seq != log.Seq {
 		return value.Version{}, want(false, "version %.160q is of another logfile number", v)

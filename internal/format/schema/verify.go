@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/format/schema/value"
-	"mars/logfile"
 )
 
 // VerifyToken identifies an order or a mark. It is a Lamport time, or higher if an earlier token was; 0 is none.
@@ -63,7 +63,7 @@ type VerifyRun struct {
 	Began VerifyToken // the Lamport time of the mark at which the whole disks are compared
 	Mark  VerifyToken // the mark of this phase
 	Tries int64       // marks that were written for this phase
-	At    logfile.Position
+	At    logrecord.Position
 	Only  Spans // what the members read; empty: everything
 }
 
@@ -274,14 +274,14 @@ func (f *fields) number() int64      { return f.parseNumber(f.word()) }
 func (f *fields) token() VerifyToken { return VerifyToken(f.number()) }
 func (f *fields) order() VerifyOrder { return VerifyOrder{f.token(), VerifyMode(f.word()), f.word()} }
 
-func (f *fields) position() logfile.Position {
+func (f *fields) position() logrecord.Position {
 	log, offset := f.word(), f.number()
 	if log == "" {
-		return logfile.Position{}
+		return logrecord.Position{}
 	}
-	name, err := logfile.ParseName(log)
+	name, err := logrecord.ParseName(log)
 	f.check(err == nil, "%.80q is not a log", log)
-	return logfile.Position{Log: name, Offset: offset}
+	return logrecord.Position{Log: name, Offset: offset}
 }
 
 func (f *fields) spans() (list Spans) {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/format/schema"
-	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -31,7 +31,7 @@ func TestVerifyValues(t *testing.T) {
 	survives(t, schema.Verify.Of("r"), schema.VerifyOrder{Token: 1, Mode: schema.VerifyStop})
 	survives(t, schema.VerifyRunning.Of("r"), schema.VerifyRun{Order: order, Phase: schema.PhaseDone})
 	survives(t, schema.VerifyRunning.Of("r"), schema.VerifyRun{Order: order, Phase: schema.PhaseRecheck, Began: most, Mark: most, Tries: 3,
-		At: logfile.Position{Log: logfile.Name{Seq: 999999999, Host: host}, Offset: most}, Only: spans})
+		At: logrecord.Position{Log: logrecord.Name{Seq: 999999999, Host: host}, Offset: most}, Only: spans})
 	survives(t, schema.VerifyScanning.Of("r", "a"), schema.VerifyScan{Mark: most, State: schema.ScanDone, Read: 1, Total: 2, Size: 3, Unreadable: 4, Digest: host, Detail: detail})
 	survives(t, schema.Verified.Of("r", "a"), schema.VerifyVerdict{Order: most, Outcome: schema.CopyDifferent, Equal: most, Repaired: most, Reason: schema.ReasonEnded, Detail: detail,
 		Defect: schema.Defect{Kind: schema.DefectUnreadable, Found: most, Bytes: most, Unreadable: 1, Count: 4096, Spans: spans[:schema.MaxDefectSpans]}})

@@ -12,10 +12,9 @@ import (
 	"time"
 
 	"mars/internal/format/input"
+	"mars/internal/format/logrecord"
 	"mars/internal/format/timeline"
-
 	"mars/internal/sys/vfs"
-	"mars/logfile"
 )
 
 // Names of the files of a Store.
@@ -256,7 +255,7 @@ func (c *catalog) check() (err error) {
 	var last uint64
 	for i := range c.Snapshots {
 		r := &c.Snapshots[i]
-		if r.At, err = logfile.ParsePosition(r.Position); err != nil {
+		if r.At, err = logrecord.ParsePosition(r.Position); err != nil {
 			return err
 		}
 		if r.Ended != "" {

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/format/timeline"
-	"mars/logfile"
 )
 
 // NextPoint is the Spec with which Store.Take takes a point of the past.
@@ -21,7 +21,7 @@ var ErrRepeating = errors.New("writeback repeats a part of the log")
 
 // Records are the records [Start, End) of a log that writeback is going to write.
 type Records struct {
-	Log        logfile.Name
+	Log        logrecord.Name
 	Start, End int64
 	Writes     bool        // some of them change the device
 	Size       int64       // of the device
@@ -38,7 +38,7 @@ func (p *Past) Keep(ctx context.Context, r Records) error {
 // keep is one attempt of Keep. change is held.
 func (p *Past) keep(r Records) error {
 	s := p.s
-	p.followed = logfile.Position{Log: r.Log, Offset: r.End}
+	p.followed = logrecord.Position{Log: r.Log, Offset: r.End}
 	if err := p.checkRewindLog(r); err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (p *Past) append(point *Snapshot, r Records) error {
 	}
 	// A member that lags has taken its point at a later time than the primary had that content.
 	info := *point.info.Load()
-	if first, ok := logfile.StampAt(r.File, last.Start); ok && !first.Truncate(time.Microsecond).After(info.Time) && p.beginsRange(point) {
+	if first, ok := logrecord.StampAt(r.File, last.Start); ok && !first.Truncate(time.Microsecond).After(info.Time) && p.beginsRange(point) {
 		info.Time = first.Add(-time.Microsecond)
 		point.info.Store(&info)
 	}
@@ -149,7 +149,7 @@ func (p *Past) closeSegment() {
 }
 
 // endsAt reports whether the log of a point ends at a position, apart from empty logs that follow.
-func endsAt(point *Snapshot, at logfile.Position) bool {
+func endsAt(point *Snapshot, at logrecord.Position) bool {
 	for _, seg := range slices.Backward(point.past.Log) {
 		if seg.Log == at.Log || seg.Length() > 0 {
 			return seg.Log == at.Log && seg.End == at.Offset
@@ -159,12 +159,12 @@ func endsAt(point *Snapshot, at logfile.Position) bool {
 }
 
 // enterLog continues the newest point in the log that the disk is in, if that is another one. change is held.
-func (p *Past) enterLog(log logfile.Name) error {
+func (p *Past) enterLog(log logrecord.Name) error {
 	left, point := p.followed, p.growing()
 	if left.Log == log {
 		return nil
 	}
-	if p.followed = (logfile.Position{Log: log}); point == nil {
+	if p.followed = (logrecord.Position{Log: log}); point == nil {
 		return nil
 	}
 	switch last := point.past.Log[len(point.past.Log)-1]; {
@@ -197,7 +197,7 @@ func (p *Past) interrupt(why timeline.Gap) error {
 func (p *Past) GrewByZeroes(from, to int64) { p.zeroed.Store(&[2]int64{from, to}) }
 
 // AtPosition takes a point if one is due, and applies the limits. Only the engine calls it, as it calls Store.Take.
-func (p *Past) AtPosition(at logfile.Position, size int64) {
+func (p *Past) AtPosition(at logrecord.Position, size int64) {
 	s := p.s
 	defer s.hurry()()
 	s.change.Lock()
@@ -218,7 +218,7 @@ func (p *Past) AtPosition(at logfile.Position, size int64) {
 }
 
 // takePoint takes a point. change is held.
-func (p *Past) takePoint(at logfile.Position, size int64) error {
+func (p *Past) takePoint(at logrecord.Position, size int64) error {
 	s := p.s
 	if p.policy.Keep == 0 {
 		return nil

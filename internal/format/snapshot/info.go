@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"mars/internal/format/input"
-
-	"mars/logfile"
+	"mars/internal/format/logrecord"
 )
 
 // MaxSnapshots is the most snapshots that a resource can have on one node, including those that have ended.
@@ -53,12 +52,12 @@ type Spec struct {
 // Info describes a snapshot at one moment.
 type Info struct {
 	Spec
-	At     logfile.Position `json:"-"`
-	Time   time.Time        `json:"time"`
-	Size   int64            `json:"size"`            // of the device, in bytes
-	Bytes  int64            `json:"-"`               // space of its period and its scratch file
-	Ended  Cause            `json:"ended,omitempty"` // "": it can be read
-	Detail string           `json:"detail,omitempty"`
+	At     logrecord.Position `json:"-"`
+	Time   time.Time          `json:"time"`
+	Size   int64              `json:"size"`            // of the device, in bytes
+	Bytes  int64              `json:"-"`               // space of its period and its scratch file
+	Ended  Cause              `json:"ended,omitempty"` // "": it can be read
+	Detail string             `json:"detail,omitempty"`
 }
 
 // IsInternal reports whether a snapshot with this name is marsd's own. Users neither see it nor can take one.

@@ -9,10 +9,10 @@ import (
 	"sync"
 	"testing"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
-	"mars/logfile"
 )
 
 // expected is what a snapshot must contain.
@@ -28,7 +28,7 @@ type model struct {
 
 	mu    sync.Mutex // crash states are also derived while a merge runs
 	snaps map[string]expected
-	end   logfile.Position
+	end   logrecord.Position
 }
 
 func (m *model) expect(name string, x *expected) {
@@ -81,7 +81,7 @@ func (m *model) step() {
 			}
 			writes, from = append(writes, write{off, data}), off+length
 		}
-		next := logfile.Position{Log: m.at.Log, Offset: m.at.Offset + 1}
+		next := logrecord.Position{Log: m.at.Log, Offset: m.at.Offset + 1}
 		must(m.t, m.Move(exactly(next), func() error {
 			m.mu.Lock()
 			defer m.mu.Unlock()
@@ -152,7 +152,7 @@ type crash struct {
 	what  string
 	fs    *crashfs.FS
 	disk  []byte
-	end   logfile.Position
+	end   logrecord.Position
 	snaps map[string]expected
 }
 

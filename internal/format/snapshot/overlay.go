@@ -11,8 +11,8 @@ import (
 	"syscall"
 
 	"mars/internal/format/extent"
+	"mars/internal/format/logrecord"
 	"mars/internal/format/timeline"
-	"mars/logfile"
 )
 
 // logIndex is the overlay of a snapshot: the index of the log between the start of a period and a later position. It is built when the snapshot is
@@ -130,7 +130,7 @@ func (o *logIndex) add(ctx context.Context, files timeline.Files, seg timeline.S
 	o.files[log] = f
 	o.index.BeginLog(log)
 	var refused error
-	err = f.Scan(ctx, seg.End, func(rec *logfile.Record) bool {
+	err = f.Scan(ctx, seg.End, func(rec *logrecord.Record) bool {
 		var x extent.Extent
 		if x, refused = extent.FromRecord(rec, seg.Log); refused == nil {
 			o.index.Add(x, "", rec.End())

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/format/timeline"
 	"mars/internal/sys/vfs"
-	"mars/logfile"
 )
 
 // Past is the part of a Store that keeps past positions. A point is a snapshot that also keeps a copy of the log that
@@ -25,7 +25,7 @@ type Past struct {
 	// Guarded by Store.change.
 	policy       timeline.Policy
 	loss         timeline.Loss
-	followed     logfile.Position      // up to here writeback has announced the log
+	followed     logrecord.Position    // up to here writeback has announced the log
 	open         *timeline.SegmentFile // the last segment that was written; nil: none
 	segmentFiles map[string]bool       // the paths that the stored catalog names
 	syncs        bool                  // see ExpectSync

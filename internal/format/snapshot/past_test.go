@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/format/timeline"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/overlay"
@@ -33,14 +34,14 @@ type pastWorld struct {
 
 	mu     sync.Mutex // crash states are also derived while a merge runs
 	zone   Zone       // as the replay link has it
-	images map[logfile.Position][]byte
-	order  []logfile.Position
+	images map[logrecord.Position][]byte
+	order  []logrecord.Position
 }
 
 const pastSize = 40*blockSize + 512
 
 func newPastWorld(t testing.TB, seed uint64, policy timeline.Policy, adjust ...func(*Config)) *pastWorld {
-	w := &pastWorld{adjust: adjust, clock: new(atomic.Int64), images: map[logfile.Position][]byte{}}
+	w := &pastWorld{adjust: adjust, clock: new(atomic.Int64), images: map[logrecord.Position][]byte{}}
 	w.world = &world{t: t, rng: rand.New(rand.NewPCG(seed, 2)), fs: crashfs.New(seed), disk: new(memDisk)}
 	w.clock.Store(time.Date(2026, 12, 1, 9, 0, 0, 0, time.UTC).Unix())
 	logs := crashfs.New(seed)
@@ -78,7 +79,7 @@ func (w *pastWorld) open() {
 	must(w.t, w.Attach(w.disk, w.zone))
 }
 
-func (w *pastWorld) note(at logfile.Position, image []byte) {
+func (w *pastWorld) note(at logrecord.Position, image []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.images[at], w.order = image, append(w.order, at)
@@ -103,17 +104,17 @@ func (w *pastWorld) nextLog() {
 	if w.writer != nil {
 		must(w.t, w.writer.Close())
 	}
-	name := logfile.Name{Seq: w.at.Log.Seq + 1, Host: "a"}
+	name := logrecord.Name{Seq: w.at.Log.Seq + 1, Host: "a"}
 	var err error
 	w.writer, err = w.chain.Create(name, logfile.WriterOptions{Now: w.now})
 	must(w.t, err)
-	w.note(logfile.Position{Log: name}, w.disk.content())
+	w.note(logrecord.Position{Log: name}, w.disk.content())
 	w.move(Zone{Log: name})
 }
 
 type chainFile struct {
 	chain *logfile.Chain
-	log   logfile.Name
+	log   logrecord.Name
 }
 
 func (c chainFile) ReadAt(p []byte, off int64) (int, error) { return c.chain.ReadAt(c.log, p, off) }
@@ -127,14 +128,14 @@ func (w *pastWorld) writeSome(n int) {
 		w.clock.Add(1)
 		off := 512 * w.rng.Int64N(w.size()/512)
 		data := w.random(min(w.size()-off, 512*(1+w.rng.Int64N(20))))
-		entries := []logfile.Entry{{Pos: off, Code: logfile.CodeWrite, Data: data}}
+		entries := []logrecord.Entry{{Pos: off, Code: logrecord.CodeWrite, Data: data}}
 		switch w.rng.IntN(6) {
 		case 0:
 			clear(data)
-			entries[0].Code, entries[0].Data = logfile.CodeDiscard, logfile.RangePayload(int64(len(data)))
+			entries[0].Code, entries[0].Data = logrecord.CodeDiscard, logrecord.RangePayload(int64(len(data)))
 		case 1:
 			clear(data)
-			entries = slices.Collect(logfile.ZeroEntries(off, int64(len(data))))
+			entries = slices.Collect(logrecord.ZeroEntries(off, int64(len(data))))
 		}
 		end, err := w.writer.Append(entries)
 		must(w.t, err)
@@ -143,7 +144,7 @@ func (w *pastWorld) writeSome(n int) {
 		for i := range len(data) / 512 {
 			touched[int(off/512)+i] = true
 		}
-		w.note(logfile.Position{Log: from.Log, Offset: end}, image)
+		w.note(logrecord.Position{Log: from.Log, Offset: end}, image)
 	}
 	end := w.writer.End()
 	must(w.t, w.past.Keep(context.Background(), Records{Log: from.Log, Start: from.Offset, End: end, Writes: true, Size: w.size(), File: chainFile{w.chain, from.Log}}))
@@ -176,7 +177,7 @@ func (w *pastWorld) pass(d time.Duration) {
 
 // opens returns an error unless a position can be opened and has its content. A device that has grown has zeroes after
 // the end of that.
-func (w *pastWorld) opens(at logfile.Position) error {
+func (w *pastWorld) opens(at logrecord.Position) error {
 	snap, err := w.past.Open(context.Background(), Spec{Name: "check", Temporary: true}, timeline.Moment{At: at})
 	if err != nil {
 		return err
@@ -184,7 +185,7 @@ func (w *pastWorld) opens(at logfile.Position) error {
 	return errors.Join(w.isAt(snap, at), w.Delete("check"))
 }
 
-func (w *pastWorld) isAt(snap *Snapshot, at logfile.Position) error {
+func (w *pastWorld) isAt(snap *Snapshot, at logrecord.Position) error {
 	got, err := readAll(snap)
 	want := w.images[at]
 	if n := min(len(got), len(want)); err == nil && (n == 0 || !bytes.Equal(got[:n], want[:n]) || !allZero(got[n:]) || !allZero(want[n:])) {
@@ -204,7 +205,7 @@ func (w *pastWorld) isAt(snap *Snapshot, at logfile.Position) error {
 // checkTimeline opens the ends of all ranges, all marks, and some other positions.
 func (w *pastWorld) checkTimeline(others int) error {
 	line := w.past.Timeline()
-	var list []logfile.Position
+	var list []logrecord.Position
 	for _, r := range line.Ranges() {
 		from, to := slices.Index(w.order, r.From.At), slices.Index(w.order, r.To.At)
 		if from < 0 || to < from {
@@ -324,7 +325,7 @@ func TestDailyPointsAndMarks(t *testing.T) {
 	w.writeSome(3)
 	marked := w.order[2]
 	must(t, w.past.Pin(context.Background(), timeline.Mark{Name: "m", Place: timeline.Place{At: marked, Time: w.now()}}))
-	inside := logfile.Position{Log: marked.Log, Offset: marked.Offset - 8}
+	inside := logrecord.Position{Log: marked.Log, Offset: marked.Offset - 8}
 	if err := w.past.Pin(t.Context(), timeline.Mark{Name: "wrong", Place: timeline.Place{At: inside}}); err == nil {
 		t.Error("a mark inside a record is kept")
 	}
@@ -499,7 +500,7 @@ func TestPastAndFullSync(t *testing.T) {
 func TestPastAndLostLog(t *testing.T) {
 	w := newPastWorld(t, 1, timeline.Policy{Keep: time.Hour})
 	w.writeSome(3)
-	end, err := w.writer.Append([]logfile.Entry{{Code: logfile.CodeWrite, Data: w.random(512)}})
+	end, err := w.writer.Append([]logrecord.Entry{{Code: logrecord.CodeWrite, Data: w.random(512)}})
 	must(t, err)
 	must(t, w.past.Keep(context.Background(), Records{Log: w.at.Log, Start: w.at.Offset, End: end, Size: pastSize, File: chainFile{w.chain, w.at.Log}}))
 	must(t, w.Close())

@@ -10,8 +10,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/sys/vfs"
-	"mars/logfile"
 )
 
 // Disk is the disk of a Store. Its methods are called concurrently.
@@ -33,13 +33,13 @@ type VolumeDisk interface {
 
 // Zone is the position of a disk: it has everything before Min of Log, and any part of the records from there to End.
 type Zone struct {
-	Log      logfile.Name
+	Log      logrecord.Name
 	Min, End int64
 }
 
 func (z Zone) String() string { return fmt.Sprintf("%v,%d,%d", z.Log, z.Min, z.End) }
 
-func (z Zone) start() logfile.Position { return logfile.Position{Log: z.Log, Offset: z.Min} }
+func (z Zone) start() logrecord.Position { return logrecord.Position{Log: z.Log, Offset: z.Min} }
 
 // positions are the two zones that the replay link can show after a crash.
 type positions struct{ published, next Zone }

@@ -7,8 +7,8 @@ import (
 
 	"mars/internal/format/blocksample"
 	"mars/internal/format/extent"
+	"mars/internal/format/logrecord"
 	"mars/internal/format/timeline"
-	"mars/logfile"
 )
 
 // A member with retention keeps its snapshots through a full sync: the sync saves what it overwrites. That is right only
@@ -117,7 +117,7 @@ func (p *Past) attached(at Zone) error {
 
 // ExpectSync announces that a full sync will replace the content of the disk, which Attach finds at a position.
 // changed: the caller knows that the disk is not as it was left. Without retention all snapshots end.
-func (p *Past) ExpectSync(at logfile.Position, changed bool) error {
+func (p *Past) ExpectSync(at logrecord.Position, changed bool) error {
 	s := p.s
 	s.change.Lock()
 	defer s.change.Unlock()

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/format/timeline"
-	"mars/logfile"
 )
 
 // The writes of a rewind lie between two marks of the log. Each member takes a snapshot at the first mark, and deletes it
@@ -35,7 +35,7 @@ func (p *Past) Rewinding() *Snapshot { return p.s.Get(rewindName) }
 // AtRewindMark is called by the engine when the disk has reached a mark of a rewind, also again after a crash. unusable
 // is why the disk does not have exactly the content at that position; nil if it has. After an error the disk must not
 // advance.
-func (p *Past) AtRewindMark(token string, at logfile.Position, size int64, unusable error) error {
+func (p *Past) AtRewindMark(token string, at logrecord.Position, size int64, unusable error) error {
 	s := p.s
 	defer s.hurry()()
 	s.change.Lock()

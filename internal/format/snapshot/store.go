@@ -12,9 +12,9 @@ import (
 	"syscall"
 	"time"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/vfs/timedfs"
-	"mars/logfile"
 )
 
 // Config has the parts and settings of a Store.
@@ -175,7 +175,7 @@ func (s *Store) Get(name string) *Snapshot {
 
 // Take makes the present content of the disk a snapshot; with NextPoint, a point of the past. Only the engine calls it:
 // the disk is flushed and equals the log up to at, and nothing writes to it during the call.
-func (s *Store) Take(spec Spec, at logfile.Position, size int64) (*Snapshot, error) {
+func (s *Store) Take(spec Spec, at logrecord.Position, size int64) (*Snapshot, error) {
 	defer s.hurry()()
 	s.change.Lock()
 	defer s.change.Unlock()

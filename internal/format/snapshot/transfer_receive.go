@@ -11,8 +11,8 @@ import (
 	"slices"
 	"syscall"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/format/timeline"
-	"mars/logfile"
 )
 
 // Receiver gets the snapshots and the past of another Store.
@@ -226,7 +226,7 @@ func (t *transfer) copySegment(ctx context.Context, seg timeline.Segment, list [
 	}), seg.End, make([]byte, min(seg.Length(), maxAnswer)))
 	for _, snap := range list {
 		if n := len(snap.past.Log); snap.isPoint() && n > 0 && snap.past.Log[n-1].ID == seg.ID {
-			snap.past.Log[n-1].Last, _ = logfile.StampAt(f, snap.past.Log[n-1].End-1)
+			snap.past.Log[n-1].Last, _ = logrecord.StampAt(f, snap.past.Log[n-1].End-1)
 		}
 	}
 	return errors.Join(err, f.Close())

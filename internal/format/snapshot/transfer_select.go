@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"mars/internal/format/extent"
+	"mars/internal/format/logrecord"
 	"mars/internal/format/timeline"
-	"mars/logfile"
 )
 
 // This file decides, without I/O, what the receiver of a transfer lacks.
@@ -117,7 +117,7 @@ func coversEnd(t timeline.Timeline, p timeline.Point) bool {
 	end := p.At
 	for _, seg := range p.Log {
 		if seg.Length() > 0 {
-			end = logfile.Position{Log: seg.Log, Offset: seg.End}
+			end = logrecord.Position{Log: seg.Log, Offset: seg.End}
 		}
 	}
 	_, hasWrite := t.Cut(end)
@@ -128,7 +128,7 @@ func coversEnd(t timeline.Timeline, p timeline.Point) bool {
 // hasGapIn reports whether a gap of a timeline leaves out writes of a point of another member.
 func hasGapIn(t timeline.Timeline, p timeline.Point) bool {
 	// distance returns how much of the log of p lies before a position; -1 if p lacks that.
-	distance := func(at logfile.Position) int64 {
+	distance := func(at logrecord.Position) int64 {
 		if cut, inside := (timeline.Timeline{Points: []timeline.Point{p}}).Cut(at); inside {
 			return timeline.Point{Log: cut.Log}.Length()
 		}

@@ -14,10 +14,10 @@ import (
 
 	"go.uber.org/goleak"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/testutil"
-	"mars/logfile"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -76,7 +76,7 @@ type world struct {
 	rng  *rand.Rand
 	fs   *crashfs.FS
 	disk *memDisk
-	at   logfile.Position
+	at   logrecord.Position
 	room func(dir string, bytes int64) error
 }
 
@@ -86,7 +86,7 @@ const worldSize = 2*regionSize + 5*blockSize + 512
 // newWorld returns a world whose disk has data in its first region and at its end.
 func newWorld(t testing.TB, seed uint64) *world {
 	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 1)), fs: crashfs.New(seed), disk: &memDisk{data: make([]byte, worldSize)},
-		at: logfile.Position{Log: logfile.Name{Seq: 1, Host: "a"}}}
+		at: logrecord.Position{Log: logrecord.Name{Seq: 1, Host: "a"}}}
 	must(t, w.fs.MkdirAll("/mars"))
 	copy(w.disk.data, w.random(40*blockSize))
 	copy(w.disk.data[2*regionSize:], w.random(worldSize-2*regionSize))
@@ -109,7 +109,7 @@ func (w *world) open() {
 	must(w.t, w.Attach(w.disk, exactly(w.at)))
 }
 
-func exactly(at logfile.Position) Zone { return Zone{at.Log, at.Offset, at.Offset} }
+func exactly(at logrecord.Position) Zone { return Zone{at.Log, at.Offset, at.Offset} }
 
 func (w *world) reopen() {
 	must(w.t, w.Close())
@@ -136,7 +136,7 @@ type write struct {
 
 // cycle overwrites ranges, which are in order, as writeback does.
 func (w *world) cycle(writes ...write) error {
-	next := logfile.Position{Log: w.at.Log, Offset: w.at.Offset + 1}
+	next := logrecord.Position{Log: w.at.Log, Offset: w.at.Offset + 1}
 	if err := w.Move(exactly(next), func() error { w.at = next; return nil }); err != nil {
 		return err
 	}

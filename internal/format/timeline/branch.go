@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"mars/logfile"
+	"mars/internal/format/logrecord"
 )
 
 // Branch is a history of the resource. It returns the offset up to which it has a log, WholeLog or NotOnBranch.
-type Branch func(log logfile.Name) (end int64)
+type Branch func(log logrecord.Name) (end int64)
 
 // Results of a Branch. If it cannot tell, it returns WholeLog.
 const (
@@ -40,7 +40,7 @@ func (t Timeline) On(ctx context.Context, b Branch) Timeline {
 // fork returns the time of the last write of a point that is on a branch; zero if all are.
 func (t Timeline) fork(ctx context.Context, p Point, b Branch) time.Time {
 	before := p.Time.Add(-time.Microsecond)
-	ends := map[logfile.Name]int64{p.At.Log: b(p.At.Log)}
+	ends := map[logrecord.Name]int64{p.At.Log: b(p.At.Log)}
 	if p.At.Offset > ends[p.At.Log] {
 		return before
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"mars/logfile"
+	"mars/internal/format/logrecord"
 )
 
 // ErrOutside is wrapped by the errors for a moment that a timeline does not have.
@@ -95,10 +95,10 @@ func (t Timeline) outside(m Moment) error {
 
 // Write describes one record of a kept log.
 type Write struct {
-	Code     logfile.Code
+	Code     logrecord.Code
 	Off, Len int64 // the range of the device
 	Time     time.Time
-	End      logfile.Position // after the record
+	End      logrecord.Position // after the record
 
 	distance int64 // bytes of log from the point up to End
 }
@@ -116,9 +116,9 @@ func (t Timeline) walk(ctx context.Context, p Point, pass func(Write) bool) (pla
 		if err != nil {
 			return Place{}, Write{}, err
 		}
-		err = f.Scan(ctx, s.End, func(rec *logfile.Record) bool {
+		err = f.Scan(ctx, s.End, func(rec *logrecord.Record) bool {
 			length, _ := rec.Length() // the reader has checked it
-			w := Write{rec.Code, rec.Pos, length, rec.Stamp, logfile.Position{Log: s.Log, Offset: rec.End()}, before + rec.End() - s.Start}
+			w := Write{rec.Code, rec.Pos, length, rec.Stamp, logrecord.Position{Log: s.Log, Offset: rec.End()}, before + rec.End() - s.Start}
 			if !pass(w) {
 				next = w
 				return false

@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"mars/internal/format/input"
-	"mars/logfile"
+	"mars/internal/format/logrecord"
 )
 
 // Moment names a state of the device. One of its fields is set, except that a mark can come with its position.
 type Moment struct {
 	Time time.Time
-	At   logfile.Position
+	At   logrecord.Position
 	Mark string
 }
 
@@ -61,7 +61,7 @@ func CheckMarkName(name string) error {
 func ParseMoment(text string, now time.Time) (Moment, error) {
 	plain := strings.Join(strings.Fields(input.Unquote(strings.TrimSpace(text))), " ")
 	lower := strings.ToLower(plain)
-	if at, err := logfile.ParsePosition(plain); err == nil {
+	if at, err := logrecord.ParsePosition(plain); err == nil {
 		return Moment{At: at}, nil
 	}
 	if span, err := ParseSpan(strings.TrimPrefix(strings.TrimSuffix(lower, " ago"), "-")); err == nil && span > 0 {

@@ -5,7 +5,7 @@ import (
 	"sort"
 	"time"
 
-	"mars/logfile"
+	"mars/internal/format/logrecord"
 )
 
 // Bucket is a span of time with the amount of log that was written in it.
@@ -67,7 +67,7 @@ func (t Timeline) spread(s Segment, list []Bucket) {
 		defer f.Close()
 		for i := range list[:len(list)-1] {
 			steps := sort.Search(int((s.End-at)/step), func(k int) bool {
-				stamp, _ := logfile.StampAt(f, at+int64(k+1)*step-1)
+				stamp, _ := logrecord.StampAt(f, at+int64(k+1)*step-1)
 				return !stamp.Before(list[i].To)
 			})
 			list[i].Written, at = list[i].Written+int64(steps)*step, at+int64(steps)*step

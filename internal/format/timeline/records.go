@@ -6,12 +6,12 @@ import (
 	"os"
 	"slices"
 
-	"mars/logfile"
+	"mars/internal/format/logrecord"
 )
 
 // Records calls visit for the kept records that lead to a place without a gap, oldest first. It leaves out the points
 // whose logs end more than limit bytes before the point of the place.
-func (t Timeline) Records(ctx context.Context, to Place, limit int64, visit func(*logfile.Record) error) error {
+func (t Timeline) Records(ctx context.Context, to Place, limit int64, visit func(*logrecord.Record) error) error {
 	last := max(0, slices.IndexFunc(t.Points, func(p Point) bool { return p.ID == to.Point }))
 	first := last
 	for ; first > 0 && t.Points[first-1].Gap == "" && limit > 0; first-- {
@@ -30,7 +30,7 @@ func (t Timeline) Records(ctx context.Context, to Place, limit int64, visit func
 			return err
 		}
 		var refused error
-		err = f.Scan(ctx, s.End, func(rec *logfile.Record) bool { refused = visit(rec); return refused == nil })
+		err = f.Scan(ctx, s.End, func(rec *logrecord.Record) bool { refused = visit(rec); return refused == nil })
 		if err := cmp.Or(err, refused, f.Close()); err != nil {
 			return err
 		}

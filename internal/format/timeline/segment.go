@@ -15,20 +15,20 @@ import (
 	"path/filepath"
 	"time"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
-	"mars/logfile"
 )
 
 // Segment is a copy of the bytes [Start, End) of a log. docs/SNAPSHOT-FORMAT.md has the layout of its file.
 type Segment struct {
-	ID    uint64       `json:"id,omitempty"`  // of its file; 0: it is empty, and has none
-	Dir   string       `json:"dir,omitempty"` // "": Files.Dir
-	Log   logfile.Name `json:"-"`
-	Start int64        `json:"start"`
-	End   int64        `json:"end"`
-	Size  int64        `json:"size"`          // of the device
-	Last  time.Time    `json:"last,omitzero"` // stamp of its last record
+	ID    uint64         `json:"id,omitempty"`  // of its file; 0: it is empty, and has none
+	Dir   string         `json:"dir,omitempty"` // "": Files.Dir
+	Log   logrecord.Name `json:"-"`
+	Start int64          `json:"start"`
+	End   int64          `json:"end"`
+	Size  int64          `json:"size"`          // of the device
+	Last  time.Time      `json:"last,omitzero"` // stamp of its last record
 }
 
 // Length returns the bytes of log in the segment.
@@ -58,7 +58,7 @@ func (s *Segment) UnmarshalJSON(b []byte) (err error) {
 	if s.Start < 0 || s.End < s.Start || s.ID == 0 && s.End > s.Start {
 		return fmt.Errorf("segment %d of %s has the range %d..%d", s.ID, stored.Name, s.Start, s.End)
 	}
-	s.Log, err = logfile.ParseName(stored.Name)
+	s.Log, err = logrecord.ParseName(stored.Name)
 	return err
 }
 
@@ -172,13 +172,13 @@ func (f *SegmentFile) ReadAt(p []byte, off int64) (int, error) {
 }
 
 // Records returns a reader of the records [from, to).
-func (f *SegmentFile) Records(from, to int64) *logfile.Reader {
-	return logfile.NewReader(f, to, f.Log, logfile.ReaderOptions{Mode: logfile.Compat, Start: from, End: to,
+func (f *SegmentFile) Records(from, to int64) *logrecord.Reader {
+	return logrecord.NewReader(f, to, f.Log, logrecord.ReaderOptions{Mode: logrecord.Compat, Start: from, End: to,
 		MaxPos: f.Size, Durable: to, DurableKnown: true})
 }
 
 // Scan calls visit for the records before an offset, until it returns false.
-func (f *SegmentFile) Scan(ctx context.Context, to int64, visit func(*logfile.Record) bool) error {
+func (f *SegmentFile) Scan(ctx context.Context, to int64, visit func(*logrecord.Record) bool) error {
 	r, at, before := f.Records(f.Start, to), f.Start, time.Time{}
 	defer r.Close()
 	for {
@@ -208,7 +208,7 @@ func (f *SegmentFile) Append(log io.ReaderAt, end int64, buf []byte) error {
 			return err
 		}
 	}
-	last, _ := logfile.StampAt(log, end-1)
+	last, _ := logrecord.StampAt(log, end-1)
 	last = Later(Later(f.Last, last), time.Unix(0, 0))
 	if _, err := f.file.WriteAt(encodeHeader(header{magic, formatVersion, 0, f.ID, f.Start, end, last.UnixNano()}), 0); err != nil {
 		return err

@@ -19,8 +19,8 @@ import (
 	"slices"
 	"time"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/sys/vfs"
-	"mars/logfile"
 )
 
 // Timeline is the past of a resource on one member at one moment. It is not changed after it was made.
@@ -85,7 +85,7 @@ func (g Gap) String() string {
 // Point is a snapshot, and the log that follows it.
 type Point struct {
 	ID    uint64 // of its period
-	At    logfile.Position
+	At    logrecord.Position
 	Time  time.Time // the device had this content then
 	Taken time.Time // by the clock of this member
 	Size  int64     // of the device
@@ -102,7 +102,7 @@ func (p Point) Start() Place { return Place{Point: p.ID, At: p.At, Time: p.Time,
 func (p Point) End() Place {
 	end := p.Start()
 	for _, s := range p.Log {
-		end.At, end.Size, end.Time = logfile.Position{Log: s.Log, Offset: s.End}, s.Size, Later(end.Time, s.Last)
+		end.At, end.Size, end.Time = logrecord.Position{Log: s.Log, Offset: s.End}, s.Size, Later(end.Time, s.Last)
 	}
 	end.Log = p.Log
 	return end
@@ -128,7 +128,7 @@ func Later(a, b time.Time) time.Time {
 type Place struct {
 	Point uint64
 	Log   []Segment // from the point up to At
-	At    logfile.Position
+	At    logrecord.Position
 	Time  time.Time // of the last write before At
 	Size  int64
 }
@@ -198,7 +198,7 @@ func (t Timeline) Mark(name string) (Mark, bool) {
 
 // Cut returns the place of a position without reading a log, so its time is that of its point, and it may lie inside a
 // record. If a writer was restored and has used a position twice, the newer one counts.
-func (t Timeline) Cut(at logfile.Position) (Place, bool) {
+func (t Timeline) Cut(at logrecord.Position) (Place, bool) {
 	for _, p := range slices.Backward(t.Points) {
 		place := p.Start()
 		if p.At == at {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
@@ -29,7 +30,7 @@ var begin = time.Date(2026, 12, 24, 10, 0, 0, 0, time.UTC)
 type sample struct {
 	Timeline
 	states []Place
-	index  map[logfile.Position]int
+	index  map[logrecord.Position]int
 }
 
 // newSample returns a timeline with a daily point, and then one point for each gap of the list. Each point has two logs
@@ -39,15 +40,15 @@ func newSample(t *testing.T, writes int, gaps ...Gap) *sample {
 	chain, err := logfile.OpenChain(vfs.OS, dir)
 	must(t, err)
 	defer chain.Close()
-	s := &sample{Timeline: Timeline{Files: Files{vfs.OS, dir}}, index: map[logfile.Position]int{}}
-	add := func(at logfile.Position) {
+	s := &sample{Timeline: Timeline{Files: Files{vfs.OS, dir}}, index: map[logrecord.Position]int{}}
+	add := func(at logrecord.Position) {
 		s.index[at], s.states = len(s.states), append(s.states, Place{At: at, Time: now})
 	}
 	seq, gap := 1, GapDaily
-	s.Points = []Point{{ID: 1, At: logfile.Position{Log: logfile.Name{Seq: 1, Host: "a"}}, Time: now, Gap: gap}}
+	s.Points = []Point{{ID: 1, At: logrecord.Position{Log: logrecord.Name{Seq: 1, Host: "a"}}, Time: now, Gap: gap}}
 	add(s.Points[0].At)
 	for _, next := range gaps {
-		p := Point{ID: uint64(seq + 1), At: logfile.Position{Log: logfile.Name{Seq: seq + 1, Host: "a"}}, Gap: next}
+		p := Point{ID: uint64(seq + 1), At: logrecord.Position{Log: logrecord.Name{Seq: seq + 1, Host: "a"}}, Gap: next}
 		if gap != "" {
 			now = now.Add(time.Hour + time.Millisecond)
 			add(p.At)
@@ -55,15 +56,15 @@ func newSample(t *testing.T, writes int, gaps ...Gap) *sample {
 		p.Time, gap = now, next
 		for range 2 {
 			seq++
-			name := logfile.Name{Seq: seq, Host: "a"}
-			s.index[logfile.Position{Log: name}] = len(s.states) - 1
+			name := logrecord.Name{Seq: seq, Host: "a"}
+			s.index[logrecord.Position{Log: name}] = len(s.states) - 1
 			w, err := chain.Create(name, logfile.WriterOptions{Now: func() time.Time { return now }})
 			must(t, err)
 			for range writes {
 				now = now.Add(time.Second)
-				end, err := w.Append([]logfile.Entry{{Code: logfile.CodeWrite, Data: make([]byte, 512*(1+rng.IntN(8)))}})
+				end, err := w.Append([]logrecord.Entry{{Code: logrecord.CodeWrite, Data: make([]byte, 512*(1+rng.IntN(8)))}})
 				must(t, err)
-				add(logfile.Position{Log: name, Offset: end})
+				add(logrecord.Position{Log: name, Offset: end})
 			}
 			log, err := os.Open(filepath.Join(dir, name.String()))
 			must(t, err)
@@ -116,7 +117,7 @@ func TestFind(t *testing.T) {
 	inside.Offset -= 8
 	for want, m := range map[string]Moment{
 		"which reaches from 2026-12-24": {Time: begin.Add(-time.Minute)},
-		"which reaches from log-":       {At: logfile.Position{Log: logfile.Name{Seq: 2, Host: "b"}}},
+		"which reaches from log-":       {At: logrecord.Position{Log: logrecord.Name{Seq: 2, Host: "b"}}},
 		"lies inside a write":           {At: inside},
 		"no mark has this name":         {Mark: "x"},
 	} {

@@ -3,8 +3,8 @@ package volume
 import (
 	"slices"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/format/schema/value"
-	"mars/logfile"
 )
 
 // with returns l with one more segment, which it joins with the last one if they are alike.
@@ -82,14 +82,14 @@ func (l Layout) Same(other Layout) bool { return l.LeadsTo(other) && other.Leads
 // Dated returns l, the layout of a primary, as the successor of the published one. Its new holes begin with the log
 // now. An older hole keeps its log as long as needed reports that a member has a volume there, and the link has
 // room. Without its log, a replica drops the removed volume early.
-func (l Layout) Dated(published Layout, now logfile.Name, needed func(addr, length int64) bool) Layout {
+func (l Layout) Dated(published Layout, now logrecord.Name, needed func(addr, length int64) bool) Layout {
 	if dated := l.dated(published, now, needed); len(dated.String()) <= value.MaxLink {
 		return dated
 	}
 	return l.dated(published, now, func(int64, int64) bool { return false })
 }
 
-func (l Layout) dated(published Layout, now logfile.Name, needed func(addr, length int64) bool) (dated Layout) {
+func (l Layout) dated(published Layout, now logrecord.Name, needed func(addr, length int64) bool) (dated Layout) {
 	for _, o := range Overlaps(l, published.Grow(First, published.SizeOf(First)+l.Size()-published.Size())) {
 		switch {
 		case !o.A.Hole:
@@ -106,7 +106,7 @@ func (l Layout) dated(published Layout, now logfile.Name, needed func(addr, leng
 // Follow returns the layout that a replica uses next. It has l, which leads to next. It takes all additions. It keeps a
 // removed volume while needed returns true for it and for the log of its removal. It cannot do so if the additions have a
 // hole, which may be a part of that volume, or use its name again: then awaited is the last of these logs.
-func (l Layout) Follow(next Layout, needed func(v Volume, removed logfile.Name) bool) (now Layout, awaited logfile.Name) {
+func (l Layout) Follow(next Layout, needed func(v Volume, removed logrecord.Name) bool) (now Layout, awaited logrecord.Name) {
 	overlaps, stays, possible := Overlaps(l.Pad(next.Size()), next), make(map[string]bool), true
 	for _, o := range overlaps {
 		switch v, _ := l.Find(o.A.Volume); {
@@ -123,11 +123,11 @@ func (l Layout) Follow(next Layout, needed func(v Volume, removed logfile.Name) 
 		if possible && !o.A.Hole && stays[o.A.Volume] {
 			s = o.A
 		}
-		s.Removed = logfile.Name{}
+		s.Removed = logrecord.Name{}
 		now = now.with(s)
 	}
 	if possible {
-		return now, logfile.Name{}
+		return now, logrecord.Name{}
 	}
 	return now, awaited
 }

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/format/schema/value"
-	"mars/logfile"
 )
 
 // First is the name of the volume with which a resource is created. It begins at address 0 and cannot be removed.
@@ -50,7 +50,7 @@ type Segment struct {
 	Hole   bool
 	// Removed is the first log without writes to a hole. A replica keeps the volume until its replay has reached that
 	// log. Zero: all members have done so.
-	Removed logfile.Name
+	Removed logrecord.Name
 }
 
 // Layout has the segments in the order of their addresses. Its methods do not change it.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/logfile"
+	"mars/internal/format/logrecord"
 )
 
 // parse reads a layout without its prefix.
@@ -96,7 +96,7 @@ func TestFollow(t *testing.T) {
 		{name: "grown, then removed", own: ":8+wal:4", next: ":8+" + log7 + ":6", needed: true, want: ":8+-:6", awaits: true},
 		{name: "name used again", own: ":8+wal:4", next: ":8+" + log7 + ":4+wal:2", needed: true, want: ":8+-:4+wal:2", awaits: true},
 	} {
-		got, awaited := parse(t, c.own).Follow(parse(t, c.next), func(Volume, logfile.Name) bool { return c.needed })
+		got, awaited := parse(t, c.own).Follow(parse(t, c.next), func(Volume, logrecord.Name) bool { return c.needed })
 		if !slices.Equal(got, parse(t, c.want)) || awaited.IsZero() == c.awaits {
 			t.Errorf("%s: %v, awaits %v", c.name, got, awaited)
 		}
@@ -124,7 +124,7 @@ func TestKeep(t *testing.T) {
 func TestDated(t *testing.T) {
 	own, published := parse(t, ":8+-:8"), parse(t, ":8+"+log7+":4+wal:2")
 	for needed, want := range map[bool]string{true: ":8+" + log7 + ":4+-log-000000009-b:4", false: ":8+-:4+-log-000000009-b:4"} {
-		got := own.Dated(published, logfile.Name{Seq: 9, Host: "b"}, func(int64, int64) bool { return needed })
+		got := own.Dated(published, logrecord.Name{Seq: 9, Host: "b"}, func(int64, int64) bool { return needed })
 		if !slices.Equal(got, parse(t, want)) {
 			t.Errorf("needed %t: %v", needed, got)
 		}

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/format/schema/value"
-	"mars/logfile"
 )
 
 // prefix begins the text of a layout with further volumes. It is no number, so that older releases find no size, and
@@ -30,7 +30,7 @@ func (l Layout) String() string {
 		return strconv.FormatInt(l.Size(), 10)
 	}
 	parts := make([]string, len(l))
-	var last logfile.Name
+	var last logrecord.Name
 	for i, s := range l {
 		name := s.Volume
 		switch {
@@ -54,7 +54,7 @@ func Parse(text string) (Layout, error) {
 		return Plain(value.LeadingInt(text)), err
 	}
 	var l Layout
-	var last logfile.Name
+	var last logrecord.Name
 	for part := range strings.SplitSeq(segments, "+") {
 		s, err := parseSegment(part, last)
 		if err != nil || s.Len > math.MaxInt64/2-l.Size() || len(l) == 0 && (s.Hole || s.Volume != First) {
@@ -81,7 +81,7 @@ func parseLength(text string) (int64, error) {
 	return n, err
 }
 
-func parseSegment(text string, last logfile.Name) (s Segment, err error) {
+func parseSegment(text string, last logrecord.Name) (s Segment, err error) {
 	name, length, _ := strings.Cut(text, ":")
 	if s.Len, err = parseLength(length); err != nil || s.Len == 0 {
 		return s, value.ErrValue
@@ -91,7 +91,7 @@ func parseSegment(text string, last logfile.Name) (s Segment, err error) {
 		s.Hole, s.Removed = true, last
 	case hole && log != "":
 		s.Hole = true
-		s.Removed, err = logfile.ParseName(log)
+		s.Removed, err = logrecord.ParseName(log)
 	case hole:
 		s.Hole = true
 	case name != First:

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"mars/internal/format/logrecord"
 	"mars/internal/format/volume"
 	"mars/internal/testkit/testutil"
-	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -24,7 +24,7 @@ func TestRemovalsFit(t *testing.T) {
 		}
 		own := l
 		for i, name := range names[1:] {
-			log := logfile.Name{Seq: i + 1, Host: strings.Repeat("h", 63)}
+			log := logrecord.Name{Seq: i + 1, Host: strings.Repeat("h", 63)}
 			own = own.Remove(name)
 			l = own.Dated(l, log, func(int64, int64) bool { return true })
 			if err := symlinktree.ValidNewValue(l.String()); err != nil {

@@ -5,7 +5,7 @@ import (
 	"sort"
 	"strings"
 
-	"mars/symlinktree"
+	"mars/internal/format/schema/value"
 )
 
 // Tree is a tree in memory: path to value. The stamp of every link is 1000 s.
@@ -14,21 +14,21 @@ type Tree map[string]string
 // Get returns the value of a link that is not deleted.
 func (m Tree) Get(path string) (string, bool) {
 	v, ok := m[path]
-	return v, ok && v != symlinktree.Deleted
+	return v, ok && v != value.Deleted
 }
 
 // Entry returns a link or a tombstone.
-func (m Tree) Entry(path string) (symlinktree.Entry, bool) {
+func (m Tree) Entry(path string) (value.Entry, bool) {
 	v, ok := m[path]
-	return symlinktree.Entry{Path: path, Value: v, Stamp: 1000e9}, ok
+	return value.Entry{Path: path, Value: v, Stamp: 1000e9}, ok
 }
 
 // List returns the links of a directory, sorted by path.
-func (m Tree) List(dir string) []symlinktree.Entry {
-	var out []symlinktree.Entry
+func (m Tree) List(dir string) []value.Entry {
+	var out []value.Entry
 	for p, v := range m {
-		if i := strings.LastIndexByte(p, '/'); p[:max(i, 0)] == dir && v != symlinktree.Deleted {
-			out = append(out, symlinktree.Entry{Path: p, Value: v, Stamp: 1000e9})
+		if i := strings.LastIndexByte(p, '/'); p[:max(i, 0)] == dir && v != value.Deleted {
+			out = append(out, value.Entry{Path: p, Value: v, Stamp: 1000e9})
 		}
 	}
 	sort.Slice(out, func(i, k int) bool { return out[i].Path < out[k].Path })

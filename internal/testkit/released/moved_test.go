@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/types"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -74,18 +75,27 @@ func declaredAs(old, today *types.Package, alias *types.TypeName) string {
 	return alias.Name()
 }
 
+var internalPlace = regexp.MustCompile(`mars/(\w+/)*internal/(\w+/)*`)
+
+// withoutPlace removes the directories of internal packages from a text. No program can name them, so they may move.
+func withoutPlace(text string) string {
+	return strings.ReplaceAll(internalPlace.ReplaceAllString(text, "mars/internal/"), "/verifystate.", "/verifyreport.")
+}
+
 // same reports whether a message of apidiff is only about a moved type.
 func (m moved) same(message string) bool {
 	_, change, _ := strings.Cut(message, ": changed from ")
 	from, to, ok := strings.Cut(change, " to ")
-	return ok && from == m.rename.Replace(to)
+	return ok && withoutPlace(from) == withoutPlace(m.rename.Replace(to))
 }
 
 // lost returns the fields and methods that the moved types lack.
 func (m moved) lost() (changes []string) {
-	was := func(t types.Type) string { return types.TypeString(types.Unalias(t), types.RelativeTo(m.old)) }
+	was := func(t types.Type) string {
+		return withoutPlace(types.TypeString(types.Unalias(t), types.RelativeTo(m.old)))
+	}
 	is := func(t types.Type) string {
-		return m.rename.Replace(types.TypeString(types.Unalias(t), types.RelativeTo(m.today)))
+		return withoutPlace(m.rename.Replace(types.TypeString(types.Unalias(t), types.RelativeTo(m.today))))
 	}
 	for _, name := range m.names {
 		old, today := m.old.Scope().Lookup(name).Type(), types.Unalias(m.today.Scope().Lookup(name).Type())

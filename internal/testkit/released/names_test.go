@@ -158,7 +158,7 @@ func releasedNames(t *testing.T) nameSet {
 		now, was, _ := strings.Cut(pair, " ")
 		for name := range maps.Clone(names) {
 			if member, ok := strings.CutPrefix(name, was+"."); ok && isInternal(now) {
-				names[now+"."+member] = true
+				names[withoutPlace(now)+"."+member] = true
 			}
 		}
 	}
@@ -201,7 +201,7 @@ func (w nameWalk) addMembers(t *types.Named) {
 		return
 	}
 	w.seen[t] = true
-	name := p.Path() + "." + t.Obj().Name()
+	name := withoutPlace(p.Path() + "." + t.Obj().Name())
 	for m := range t.Methods() {
 		w.add(name, m)
 	}

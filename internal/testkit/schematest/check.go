@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"mars/internal/format/schema"
-	"mars/symlinktree"
+	"mars/internal/format/schema/value"
 )
 
 // Check fails the test for each link, file and directory below root that has no row.
@@ -45,7 +45,7 @@ func unknown(root string) (list []string, err error) {
 		if d.IsDir() || schema.Find(rel).Row != nil {
 			return nil
 		}
-		if text, _ := os.Readlink(full); dir == nil || text != symlinktree.Deleted { // a tombstone can be in the place of a directory
+		if text, _ := os.Readlink(full); dir == nil || text != value.Deleted { // a tombstone can be in the place of a directory
 			list = append(list, rel)
 		}
 		return nil

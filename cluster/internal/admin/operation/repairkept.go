@@ -12,15 +12,15 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/state/exclusion"
-	"mars/cluster/internal/verify/verifystate"
 	"mars/internal/format/schema"
+	"mars/internal/format/verifyreport"
 	"mars/symlinktree"
 )
 
 // This file is about the sectors that a repair without a majority has overwritten and kept.
 
 // tellKept prints the commands that choose another copy than a repair has chosen.
-func tellKept(s *control.Session, order schema.VerifyOrder, copies []verifystate.Copy) {
+func tellKept(s *control.Session, order schema.VerifyOrder, copies []verifyreport.Copy) {
 	for _, keeper := range copies {
 		if !schema.RepairKept.Of(s.Res, keeper.Host).Is(s.Tree, order.Token.String()) {
 			continue

@@ -17,6 +17,7 @@ import (
 	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/verifyreport"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -24,7 +25,7 @@ import (
 // Verify orders a comparison of all copies, or joins the one that runs, and waits for its result. It returns an error
 // with the code Different or Incomplete unless all copies are equal. The copies are nil if it has not waited. from is the
 // member whose content a repair keeps; "": the majority.
-func Verify(ctx context.Context, s *control.Session, repair bool, from string) ([]verifystate.Copy, error) {
+func Verify(ctx context.Context, s *control.Session, repair bool, from string) ([]verifyreport.Copy, error) {
 	mode := schema.VerifyCompare
 	switch {
 	case !repair && from != "":
@@ -94,10 +95,10 @@ func awaitVerify(ctx context.Context, s *control.Session, token schema.VerifyTok
 			failure = refusal.NotFound.New("marsadm status", "the order was deleted meanwhile")
 			return true, ""
 		}
-		judged := func(c verifystate.Copy) bool { return c.Order >= int64(token) }
+		judged := func(c verifyreport.Copy) bool { return c.Order >= int64(token) }
 		switch run := state.Run; {
 		case !finished.IsZero(): // links are read one by one, so the verdicts count only from the next look on
-			return !slices.ContainsFunc(report.Copies, func(c verifystate.Copy) bool { return !judged(c) }) ||
+			return !slices.ContainsFunc(report.Copies, func(c verifyreport.Copy) bool { return !judged(c) }) ||
 				now.Sub(finished) >= verdictGrace, "the verdicts"
 		case run.Order.Token >= token && run.Phase == schema.PhaseDone, run.Order.Token > token &&
 			slices.ContainsFunc(report.Copies, judged):
@@ -127,7 +128,7 @@ func awaitVerify(ctx context.Context, s *control.Session, token schema.VerifyTok
 }
 
 // reportVerify tells the result of a finished order, with a line for each copy.
-func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifystate.Copy, error) {
+func reportVerify(s *control.Session, order schema.VerifyOrder) ([]verifyreport.Copy, error) {
 	c := s.Status()
 	copies := c.Verify().Copies
 	var different, open []string

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/testkit/treetext"
 	"mars/symlinktree"
 )
 
@@ -11,8 +12,8 @@ import (
 // marsadm must wait for the answer.
 func TestHeartbeatIsNoAnswer(t *testing.T) {
 	r := newRig(t, "hostb")
-	_, parts := readParts(t, "testdata/base/pair.txt")
-	r.put(parts[0].body)
+	_, parts := treetext.ReadParts(t, "testdata/base/pair.txt")
+	r.put(parts[0].Body)
 	r.put("actual-hosta/answered -> $NOW-100")
 	tree := r.tree()
 	touch := func(path string) { must(t, tree.Touch(path, tree.Clock().Now().String())) }

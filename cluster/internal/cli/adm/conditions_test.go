@@ -11,6 +11,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/testkit/testutil"
+	"mars/internal/testkit/treetext"
 )
 
 // elsewhere has the conditions that marsadm why finds in no tree of testdata, and the tests that cover them.
@@ -39,21 +40,21 @@ func eachTree(t *testing.T, visit func(file, node string, r *rig)) {
 		if kind := filepath.Base(filepath.Dir(file)); kind != "view" && kind != "why" && kind != "check" {
 			continue
 		}
-		_, parts := readParts(t, file)
+		_, parts := treetext.ReadParts(t, file)
 		node := "hosta"
-		if len(parts) > 0 && strings.HasPrefix(parts[0].head, "node ") {
-			node = strings.TrimPrefix(parts[0].head, "node ")
+		if len(parts) > 0 && strings.HasPrefix(parts[0].Head, "node ") {
+			node = strings.TrimPrefix(parts[0].Head, "node ")
 		}
 		r := newRig(t, node)
 		for i, p := range parts {
-			switch word, args, _ := strings.Cut(p.head, " "); word {
+			switch word, args, _ := strings.Cut(p.Head, " "); word {
 			case "use":
-				_, more := readParts(t, "testdata/base/"+args+".txt")
-				r.put(more[0].body)
+				_, more := treetext.ReadParts(t, "testdata/base/"+args+".txt")
+				r.put(more[0].Body)
 			case "put":
-				r.put(p.body)
+				r.put(p.Body)
 			case "run":
-				if !strings.HasPrefix(parts[max(0, i-1)].head, "run") { // else the tree has not changed
+				if !strings.HasPrefix(parts[max(0, i-1)].Head, "run") { // else the tree has not changed
 					visit(file, node, r)
 				}
 			}

@@ -13,6 +13,7 @@ import (
 
 	"mars/cluster/internal/admin/rules"
 	"mars/internal/sys/build"
+	"mars/internal/testkit/treetext"
 	"mars/transport"
 )
 
@@ -52,42 +53,28 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-type part struct{ head, body string }
-
-func readParts(t testing.TB, file string) (comment string, parts []part) {
-	t.Helper()
-	data, err := os.ReadFile(file)
-	must(t, err)
-	chunks := strings.Split("\n"+strings.TrimSuffix(string(data), "\n"), "\n== ")
-	for _, c := range chunks[1:] {
-		head, body, _ := strings.Cut(c, "\n")
-		parts = append(parts, part{head, strings.Trim(body, "\n")})
-	}
-	return strings.TrimSpace(chunks[0]), parts
-}
-
 func golden(t *testing.T, file string) {
-	comment, parts := readParts(t, file)
+	comment, parts := treetext.ReadParts(t, file)
 	node := "hosta"
-	if len(parts) > 0 && strings.HasPrefix(parts[0].head, "node ") {
-		node = strings.TrimPrefix(parts[0].head, "node ")
+	if len(parts) > 0 && strings.HasPrefix(parts[0].Head, "node ") {
+		node = strings.TrimPrefix(parts[0].Head, "node ")
 	}
 	r := newRig(t, node)
 	var d *daemon
 	for i, p := range parts {
-		word, args, _ := strings.Cut(p.head, " ")
+		word, args, _ := strings.Cut(p.Head, " ")
 		switch word {
 		case "node":
 		case "use":
-			_, more := readParts(t, "testdata/base/"+args+".txt")
-			r.put(more[0].body)
+			_, more := treetext.ReadParts(t, "testdata/base/"+args+".txt")
+			r.put(more[0].Body)
 		case "put":
-			r.put(p.body)
+			r.put(p.Body)
 		case "daemon":
 			if d != nil {
 				d.stop()
 			}
-			d = r.startDaemon(p.body)
+			d = r.startDaemon(p.Body)
 			r.settle() // otherwise the first round of the daemon can count as a change of the next command
 		case "stop":
 			d.stop()
@@ -95,7 +82,7 @@ func golden(t *testing.T, file string) {
 			must(t, transport.WriteSecret(filepath.Join(r.dir, "secret"), transport.NewSecret()))
 		case "peers":
 			know := map[string]map[string]string{}
-			for _, line := range strings.Split(p.body, "\n") {
+			for _, line := range strings.Split(p.Body, "\n") {
 				words := strings.Fields(line)
 				know[words[0]] = map[string]string{}
 				for _, w := range words[1:] {
@@ -105,14 +92,14 @@ func golden(t *testing.T, file string) {
 			}
 			r.probed(know)
 		case "log":
-			path, n, _ := strings.Cut(r.expand(args), " ")
+			path, n, _ := strings.Cut(r.Expand(args), " ")
 			records, err := strconv.Atoi(n)
 			must(t, err)
 			writeLog(t, path, records)
 		case "past":
 			r.makePast()
 		case "damage":
-			path, at, _ := strings.Cut(r.expand(args), " ")
+			path, at, _ := strings.Cut(r.Expand(args), " ")
 			off, err := strconv.Atoi(at)
 			must(t, err)
 			data, err := os.ReadFile(path)
@@ -132,12 +119,12 @@ func golden(t *testing.T, file string) {
 			}
 			got := r.step(words, out)
 			if *update {
-				parts[i].body = got
-			} else if got != p.body {
-				t.Errorf("marsadm %s\n--- got\n%s\n--- want\n%s", args, got, p.body)
+				parts[i].Body = got
+			} else if got != p.Body {
+				t.Errorf("marsadm %s\n--- got\n%s\n--- want\n%s", args, got, p.Body)
 			}
 		default:
-			t.Fatalf("unknown part %q", p.head)
+			t.Fatalf("unknown part %q", p.Head)
 		}
 	}
 	if *update && !t.Failed() {
@@ -146,9 +133,9 @@ func golden(t *testing.T, file string) {
 			b.WriteString(comment + "\n")
 		}
 		for _, p := range parts {
-			fmt.Fprintf(&b, "== %s\n", p.head)
-			if p.body != "" {
-				b.WriteString(p.body + "\n")
+			fmt.Fprintf(&b, "== %s\n", p.Head)
+			if p.Body != "" {
+				b.WriteString(p.Body + "\n")
 			}
 		}
 		must(t, os.WriteFile(file, []byte(b.String()), 0o644))
@@ -160,10 +147,10 @@ func runsOf(t testing.TB, codes ...int) (runs [][]string) {
 	files, err := filepath.Glob("testdata/*/*.txt")
 	must(t, err)
 	for _, file := range files {
-		_, parts := readParts(t, file)
+		_, parts := treetext.ReadParts(t, file)
 		for _, p := range parts {
-			word, args, _ := strings.Cut(p.head, " ")
-			exit, _, _ := strings.Cut(strings.TrimPrefix(p.body, "exit "), "\n")
+			word, args, _ := strings.Cut(p.Head, " ")
+			exit, _, _ := strings.Cut(strings.TrimPrefix(p.Body, "exit "), "\n")
 			if code, err := strconv.Atoi(exit); (word == "run" || word == "long") && err == nil && slices.Contains(codes, code) {
 				runs = append(runs, strings.Fields(args))
 			}

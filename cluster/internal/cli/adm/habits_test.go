@@ -47,7 +47,7 @@ func (c *column) runCut(links int64, out io.Writer, command []string) (code int,
 	env.FS = layer
 	args := []string{"--root=" + c.r.root, "--node=" + c.r.node, "--secret=" + filepath.Join(c.r.dir, "secret"), "--timeout=20"}
 	for _, a := range command {
-		args = append(args, c.r.expand(a))
+		args = append(args, c.r.Expand(a))
 	}
 	var errs bytes.Buffer
 	code = Run(ctx, args, out, &errs, env)

@@ -11,7 +11,6 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/status"
 	"mars/cluster/trend"
-	"mars/cmd/internal/problemlist"
 )
 
 func historyVerbs() []verb {
@@ -131,7 +130,7 @@ func (p *page) history(t *trend.Trend, res string, sum *status.Summary, now time
 		return
 	}
 	fmt.Fprintf(&p.b, "%s, recorded on %s since %s\n\n", res, p.node, begin.In(now.Location()).Format(timeFormat))
-	for _, x := range problemlist.Fold(sum.Problems) {
+	for _, x := range status.FoldProblems(sum.Problems) {
 		p.problem(x, false)
 	}
 	if len(sum.Problems) > 0 {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"mars/cluster/trend"
+	"mars/internal/testkit/treetext"
 )
 
 // TestActionHostIsOneNode: if two nodes have to act, status --json and why --json have an entry for each of them. The
@@ -14,10 +15,10 @@ import (
 func TestActionHostIsOneNode(t *testing.T) {
 	r := newRig(t, "hostb")
 	r.use("three")
-	_, parts := readParts(t, "testdata/why/split-three-dead.txt")
+	_, parts := treetext.ReadParts(t, "testdata/why/split-three-dead.txt")
 	for _, p := range parts {
-		if p.head == "put" {
-			r.put(p.body)
+		if p.Head == "put" {
+			r.put(p.Body)
 		}
 	}
 	var doc statusDocument

@@ -14,13 +14,14 @@ import (
 
 	"mars/cluster/internal/admin/control"
 	"mars/internal/testkit/testutil"
+	"mars/internal/testkit/treetext"
 )
 
 // lateHeartbeat returns a node whose marsd has not written a heartbeat for 20 s, and the lock file of the tree.
 func lateHeartbeat(t *testing.T) (r *rig, lock *os.File) {
 	r = newRig(t, "hosta")
-	_, pair := readParts(t, "testdata/base/pair.txt")
-	r.put(pair[0].body)
+	_, pair := treetext.ReadParts(t, "testdata/base/pair.txt")
+	r.put(pair[0].Body)
 	r.put("actual-hosta/time -> $NOW-20")
 	lock, err := os.Create(filepath.Join(r.root, ".marsd.lock"))
 	must(t, err)

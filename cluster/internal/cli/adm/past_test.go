@@ -20,7 +20,7 @@ import (
 // one a minute.
 func (r *rig) makePast() {
 	r.t.Helper()
-	dir, scratch, now := r.abs("resource-r0/local-"+r.node), r.t.TempDir(), at("-1800").Time().UTC()
+	dir, scratch, now := r.Abs("resource-r0/local-"+r.node), r.t.TempDir(), at("-1800").Time().UTC()
 	begin, name := now, logfile.Name{Seq: 2, Host: "hosta"}
 	chain, err := logfile.OpenChain(vfs.OS, scratch)
 	must(r.t, errors.Join(err, os.MkdirAll(dir, 0o700)))

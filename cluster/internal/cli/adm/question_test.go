@@ -3,14 +3,16 @@ package adm
 import (
 	"strings"
 	"testing"
+
+	"mars/internal/testkit/treetext"
 )
 
 // On a terminal, delete-resource states the loss and asks. Only a yes deletes.
 func TestDeletionAsks(t *testing.T) {
 	for answer, want := range map[string]int{"": ExitFailed, "\n": ExitFailed, "no\n": ExitFailed, " Yes\r\n": ExitDone} {
 		r := newRig(t, "hosta")
-		_, base := readParts(t, "testdata/base/alone.txt")
-		r.put(base[0].body)
+		_, base := treetext.ReadParts(t, "testdata/base/alone.txt")
+		r.put(base[0].Body)
 		r.put(`resource-r0/placement -> {"replicas":[{"host":"hosta","pool":"fast","id":"aaaaaaaa"}]}
 			resource-r0/data-hosta -> /pool/mars.hosta/mars.r0.aaaaaaaa
 			resource-r0/actual-hosta/is-attached -> 0`)

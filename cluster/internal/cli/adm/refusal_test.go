@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"mars/internal/testkit/treetext"
 )
 
 // printMatrix prints the results of all commands without checking them.
@@ -73,13 +75,13 @@ const matrixDiffs = "testdata/matrix.txt"
 
 // readDiffs reads that file: command and situation to changes.
 func readDiffs(t testing.TB) map[[2]string]string {
-	_, parts := readParts(t, matrixDiffs)
+	_, parts := treetext.ReadParts(t, matrixDiffs)
 	out := map[[2]string]string{}
 	for _, p := range parts {
-		for _, block := range strings.Split(p.body, "\n\n") {
+		for _, block := range strings.Split(p.Body, "\n\n") {
 			names, diff, _ := strings.Cut(block, ":\n")
 			for _, name := range strings.Split(names, ", ") {
-				out[[2]string{p.head, name}] = diff
+				out[[2]string{p.Head, name}] = diff
 			}
 		}
 	}
@@ -212,18 +214,18 @@ func (c *column) begin() {
 func (c *column) undo() {
 	c.end()
 	t := c.r.t
-	must(t, os.RemoveAll(c.r.abs("local-"+c.r.node)))
+	must(t, os.RemoveAll(c.r.Abs("local-"+c.r.node)))
 	now := c.r.state()
 	for p := range now {
 		if _, was := c.start[p]; !was {
-			must(t, os.RemoveAll(c.r.abs(p)))
+			must(t, os.RemoveAll(c.r.Abs(p)))
 		}
 	}
 	for p, e := range c.start {
 		if now[p] == e {
 			continue
 		}
-		abs := strings.TrimSuffix(c.r.abs(p), "/")
+		abs := strings.TrimSuffix(c.r.Abs(p), "/")
 		value, link := strings.CutPrefix(e.value, " -> ")
 		must(t, os.RemoveAll(abs))
 		must(t, os.MkdirAll(filepath.Dir(abs), 0o700))

@@ -11,6 +11,7 @@ import (
 
 	"mars/cluster/internal/state/message"
 	"mars/internal/testkit/testutil"
+	"mars/internal/testkit/treetext"
 	"mars/symlinktree"
 )
 
@@ -75,9 +76,9 @@ func TestRewordedMessages(t *testing.T) {
 	var missed sync.Map
 	t.Run("trees", func(t *testing.T) {
 		for _, file := range files {
-			_, parts := readParts(t, file)
+			_, parts := treetext.ReadParts(t, file)
 			for _, p := range parts {
-				if p.head == "put" && messageLine.MatchString(p.body) {
+				if p.Head == "put" && messageLine.MatchString(p.Body) {
 					t.Run(strings.TrimPrefix(file, "testdata/"), func(t *testing.T) {
 						t.Parallel()
 						compareReworded(t, parts, &missed)
@@ -97,23 +98,23 @@ func TestRewordedMessages(t *testing.T) {
 }
 
 // compareReworded builds the trees of a golden file three times. It adds to missed the codes that the control needs.
-func compareReworded(t *testing.T, parts []part, missed *sync.Map) {
+func compareReworded(t *testing.T, parts []treetext.Part, missed *sync.Map) {
 	node := "hosta"
-	if name, ok := strings.CutPrefix(parts[0].head, "node "); ok {
+	if name, ok := strings.CutPrefix(parts[0].Head, "node "); ok {
 		node = name
 	}
 	old, reworded, control := newRig(t, node), newRig(t, node), newRig(t, node)
 	var w rewording
 	for _, p := range parts {
-		word, args, _ := strings.Cut(p.head, " ")
+		word, args, _ := strings.Cut(p.Head, " ")
 		if word == "use" {
-			_, more := readParts(t, "testdata/base/"+args+".txt")
+			_, more := treetext.ReadParts(t, "testdata/base/"+args+".txt")
 			p = more[0]
 		} else if word != "put" {
 			continue
 		}
-		bare, withReasons := w.apply(p.body)
-		old.put(p.body)
+		bare, withReasons := w.apply(p.Body)
+		old.put(p.Body)
 		reworded.put(withReasons)
 		control.put(bare)
 		if len(w.clauses) == 0 {

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"sort"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -26,11 +25,11 @@ import (
 	"mars/internal/testkit/eventfs"
 	"mars/internal/testkit/schematest"
 	"mars/internal/testkit/testutil"
+	"mars/internal/testkit/treetext"
 	"mars/symlinktree"
 )
 
-// base is the fixed real time of the tests.
-var base = time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
+var base, at = treetext.Now, treetext.At
 
 // lazyFS only counts how often directories are synced: in these tests no power fails.
 type lazyFS struct {
@@ -51,12 +50,12 @@ func (l *lazyFS) SyncDir(name string) error {
 
 // rig is a node without a daemon: a root, a clock that stands still, and a second directory for disks and secrets.
 type rig struct {
+	treetext.Place
 	t         testing.TB
 	root, dir string
 	node      string
 	env       Env
 	vars      map[string]string // environment variables
-	puts      int
 	daemon    *daemon
 	fs        *lazyFS
 	// alsoServes is a part of each round of the simulated marsd; nil: none.
@@ -71,6 +70,7 @@ type rig struct {
 func newRig(t testing.TB, node string) *rig {
 	dir := t.TempDir()
 	r := &rig{t: t, root: filepath.Join(dir, "mars"), dir: dir, node: node, vars: map[string]string{}, looked: time.Now()}
+	r.Place = treetext.Place{Root: r.root, Dir: dir}
 	must(t, os.Mkdir(r.root, 0o700))
 	r.fs = &lazyFS{FS: eventfs.New(), synced: map[string]int{}}
 	r.env = Env{Env: control.Env{
@@ -145,87 +145,13 @@ func (r *rig) tree() *symlinktree.Tree {
 	return tree
 }
 
-// expand replaces $ROOT, $DIR and $NOW[+-SECONDS] in a text.
-func (r *rig) expand(s string) string {
-	s = strings.ReplaceAll(strings.ReplaceAll(s, "$ROOT", r.root), "$DIR", r.dir)
-	for {
-		i := strings.Index(s, "$NOW")
-		if i < 0 {
-			return s
-		}
-		j := i + 4
-		for j < len(s) && strings.ContainsRune("+-.0123456789", rune(s[j])) {
-			j++
-		}
-		s = s[:i] + at(s[i+4:j]).String() + s[j:]
-	}
-}
-
-// at returns the stamp that is off seconds from now.
-func at(off string) symlinktree.Stamp {
-	var f float64
-	if off != "" {
-		var err error
-		if f, err = strconv.ParseFloat(off, 64); err != nil {
-			panic(err)
-		}
-	}
-	return symlinktree.Stamp(base.Add(time.Duration(f * float64(time.Second))).UnixNano())
-}
-
 // shrink is the inverse of expand for output.
 func (r *rig) shrink(s string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(s, r.root, "$ROOT"), r.dir, "$DIR")
 }
 
-// put creates links, files and directories from a text, one a line:
-//
-//	PATH -> VALUE [@SECONDS]   a link, written that long before (-) or after now
-//	PATH = SIZE [@SECONDS]     a sparse file; relative paths are below the root
-//	PATH/                      a directory
-//
-// Without @SECONDS a stamp is half an hour old. A dash as VALUE removes the link.
-func (r *rig) put(text string) {
-	r.t.Helper()
-	tree := r.tree()
-	r.puts++ // so that later texts overwrite earlier ones
-	for _, line := range strings.Split(text, "\n") {
-		line = strings.TrimSpace(line)
-		if line == "" || strings.HasPrefix(line, "#") {
-			continue
-		}
-		stamp := at("-1800") + symlinktree.Stamp(r.puts)
-		if i := strings.LastIndex(line, " @"); i >= 0 {
-			stamp, line = at(line[i+2:]), line[:i]
-		}
-		line = r.expand(line)
-		switch path, value, isLink := strings.Cut(line, " -> "); {
-		case isLink && value == "-":
-			must(r.t, tree.Unlink(path))
-		case isLink:
-			must(r.t, tree.SetAt(path, value, stamp))
-		case strings.HasSuffix(line, "/"):
-			must(r.t, os.MkdirAll(r.abs(line), 0o700))
-		default:
-			path, size, ok := strings.Cut(line, " = ")
-			n, err := strconv.ParseInt(size, 10, 64)
-			if !ok || err != nil {
-				r.t.Fatalf("bad line %q", line)
-			}
-			must(r.t, os.MkdirAll(filepath.Dir(r.abs(path)), 0o700))
-			must(r.t, os.WriteFile(r.abs(path), nil, 0o600))
-			must(r.t, os.Truncate(r.abs(path), n))
-			must(r.t, os.Chtimes(r.abs(path), stamp.Time(), stamp.Time()))
-		}
-	}
-}
-
-func (r *rig) abs(path string) string {
-	if filepath.IsAbs(path) {
-		return path
-	}
-	return filepath.Join(r.root, path)
-}
+// put creates the links, files and directories of a text.
+func (r *rig) put(text string) { r.Put(r.t, r.tree(), text) }
 
 // entry is a link or file below the root with its value and stamp.
 type entry struct {
@@ -325,7 +251,7 @@ func (r *rig) runContext(ctx context.Context, args ...string) result {
 	var out, errs bytes.Buffer
 	all := []string{"--root=" + r.root, "--node=" + r.node, "--secret=" + filepath.Join(r.dir, "secret"), "--timeout=5"}
 	for _, a := range args {
-		all = append(all, r.expand(a))
+		all = append(all, r.Expand(a))
 	}
 	code := Run(ctx, all, &out, &errs, r.env)
 	return result{code, r.shrink(out.String()), r.shrink(errs.String())}

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"mars/internal/testkit/testutil"
+	"mars/internal/testkit/treetext"
 	"mars/symlinktree"
 )
 
@@ -22,8 +23,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // use creates base trees of testdata/base in the rig.
 func (r *rig) use(names ...string) {
 	for _, n := range names {
-		_, parts := readParts(r.t, "testdata/base/"+n+".txt")
-		r.put(parts[0].body)
+		_, parts := treetext.ReadParts(r.t, "testdata/base/"+n+".txt")
+		r.put(parts[0].Body)
 	}
 }
 

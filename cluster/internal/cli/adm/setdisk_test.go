@@ -13,10 +13,10 @@ func TestSetDisk(t *testing.T) {
 	r.use("pair")
 	r.startDaemon(obedient)
 	for name, size := range map[string]int64{"disk-b": 64 << 20, "copy": 64 << 20, "small": 4096} {
-		must(t, os.WriteFile(r.expand("$DIR/"+name), nil, 0o600))
-		must(t, os.Truncate(r.expand("$DIR/"+name), size))
+		must(t, os.WriteFile(r.Expand("$DIR/"+name), nil, 0o600))
+		must(t, os.Truncate(r.Expand("$DIR/"+name), size))
 	}
-	must(t, os.Symlink("disk-b", r.expand("$DIR/name")))
+	must(t, os.Symlink("disk-b", r.Expand("$DIR/name")))
 	for _, c := range []struct {
 		words string
 		code  int
@@ -30,11 +30,11 @@ func TestSetDisk(t *testing.T) {
 		{"set-disk r0 8M", ExitUsage, "no absolute path"},
 	} {
 		before, _ := r.tree().Get("resource-r0/data-hostb")
-		res := r.run(strings.Fields(r.expand(c.words))...)
+		res := r.run(strings.Fields(r.Expand(c.words))...)
 		if res.code != c.code || !strings.Contains(res.out+res.err, c.said) {
 			t.Errorf("%s: exit %d: %s%s", c.words, res.code, res.out, res.err)
 		}
-		want := strings.Fields(r.expand(c.words))[2]
+		want := strings.Fields(r.Expand(c.words))[2]
 		if c.code != ExitDone {
 			want = before
 		}

@@ -3,8 +3,8 @@ package adm
 import (
 	"fmt"
 
-	"mars/cluster/internal/pool"
 	"mars/cluster/status"
+	"mars/internal/format/poolspec"
 )
 
 // pools writes the table of pools, if a node has one.
@@ -20,7 +20,7 @@ func (p *page) pools(list []status.PoolReport) {
 			space = cell{"broken", red}
 		}
 		t.add(cell{x.Name, ""}, cell{x.Host, ""}, cell{x.Kind, ""}, cell{fmt.Sprint(x.Disks), ""}, space,
-			cell{pool.LabelText(x.Labels), ""})
+			cell{poolspec.LabelText(x.Labels), ""})
 	}
 	t.write()
 	p.b.WriteString("\n")

@@ -9,13 +9,14 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/testkit/testutil"
+	"mars/internal/testkit/treetext"
 )
 
 // putMany creates 60 resources like r0 of a tree in testdata/base, without logs.
 func putMany(t *testing.T, r *rig, base string) {
-	_, parts := readParts(t, "testdata/base/"+base+".txt")
+	_, parts := treetext.ReadParts(t, "testdata/base/"+base+".txt")
 	all := ""
-	for line := range strings.Lines(parts[0].body + "\n") {
+	for line := range strings.Lines(parts[0].Body + "\n") {
 		if rest, of := strings.CutPrefix(line, "resource-r0/"); of && !strings.Contains(line, "/log-") {
 			for i := range 60 {
 				all += fmt.Sprintf("resource-r%d/%s", i, rest)

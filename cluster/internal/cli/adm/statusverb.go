@@ -7,13 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"mars/internal/format/input"
-
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/status"
 	"mars/cluster/trend"
-	"mars/cmd/internal/problemlist"
+	"mars/internal/format/input"
 )
 
 func statusVerbs() []verb {
@@ -131,7 +129,7 @@ func (p *page) render(sum *status.Summary) string {
 	p.noNews = slices.ContainsFunc(sum.Problems, func(x status.Problem) bool {
 		return x.Condition == "tree-unwritable" && x.Host == p.node
 	})
-	problems := problemlist.Fold(sum.Problems)
+	problems := status.FoldProblems(sum.Problems)
 	p.headline(sum)
 	for _, x := range problems {
 		p.problem(x, len(problems) <= manyProblems)
@@ -156,7 +154,7 @@ func (p *page) render(sum *status.Summary) string {
 // headline writes the numbers of nodes, resources and problems.
 func (p *page) headline(sum *status.Summary) {
 	count := make(map[string]int)
-	for _, x := range problemlist.Fold(sum.Problems) {
+	for _, x := range status.FoldProblems(sum.Problems) {
 		count[x.Level]++
 	}
 	verdict := p.paint(green, "no problems")

@@ -21,7 +21,7 @@ func TestTemplateVolumes(t *testing.T) {
 		r.use(c.use...)
 		vars := r.session("", c.node, io.Discard, io.Discard).job("r0", nil).templateVars()
 		for name, want := range c.want {
-			if got, ok := vars[name]; !ok || got != r.expand(want) {
+			if got, ok := vars[name]; !ok || got != r.Expand(want) {
 				t.Errorf("%s with %v: %s is %q (set: %v), want %q", c.node, c.use, name, got, ok, want)
 			}
 		}

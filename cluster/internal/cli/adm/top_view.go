@@ -11,7 +11,6 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
-	"mars/cmd/internal/problemlist"
 )
 
 // topCurve is the time that a curve covers. It is longer if the steps would be shorter than those of the recorded history.
@@ -86,7 +85,7 @@ func (m *top) nodes(p *page) string {
 
 // problems returns the worst problems, a line each.
 func (m *top) problems(width, most int) (lines []string) {
-	list := problemlist.Fold(m.data.sum.Problems)
+	list := status.FoldProblems(m.data.sum.Problems)
 	for i, x := range list {
 		if i == most && len(list) > most+1 {
 			return append(lines, fmt.Sprintf("and %d more", len(list)-most))

@@ -10,9 +10,9 @@ import (
 	"mars/cluster/admin"
 	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/verifyreport"
 )
 
 func verifyVerbs() []verb {
@@ -69,21 +69,21 @@ type verifyReport struct {
 
 // copyReport is admin.Copy as `verify --json` shows it.
 type copyReport struct {
-	Host      string              `json:"host"`
-	Outcome   string              `json:"outcome"`
-	Reason    string              `json:"reason"`
-	Text      string              `json:"text"`
-	Different int64               `json:"different_bytes"`
-	Ranges    []verifystate.Range `json:"ranges"`
-	Repaired  int64               `json:"repaired_bytes"`
+	Host      string               `json:"host"`
+	Outcome   string               `json:"outcome"`
+	Reason    string               `json:"reason"`
+	Text      string               `json:"text"`
+	Different int64                `json:"different_bytes"`
+	Ranges    []verifyreport.Range `json:"ranges"`
+	Repaired  int64                `json:"repaired_bytes"`
 }
 
 func verifyJSON(res string, copies []admin.Copy) verifyReport {
 	r := verifyReport{Resource: res}
 	for _, c := range copies {
-		ranges := []verifystate.Range{}
+		ranges := []verifyreport.Range{}
 		for _, g := range c.Ranges {
-			ranges = append(ranges, verifystate.Range{Off: g.Offset, Len: g.Length, Device: g.Device})
+			ranges = append(ranges, verifyreport.Range{Off: g.Offset, Len: g.Length, Device: g.Device})
 		}
 		r.Copies = append(r.Copies, copyReport{c.Host, c.Outcome, c.Reason, c.Text, c.Different, ranges, c.Repaired})
 	}
@@ -134,13 +134,13 @@ func (p *page) verified(list []status.ResourceSummary) {
 	}
 	if others > 0 {
 		fmt.Fprintf(&p.b, "All copies of %s were proven equal within %s.\n",
-			countOf(others, "resource", "resources"), verifystate.Days(oldest, span))
+			countOf(others, "resource", "resources"), verifyreport.Days(oldest, span))
 	}
 	p.b.WriteString(strings.Join(running, ""))
 }
 
 // oldestProof returns the age of the oldest proof. sound is false unless the last verify has proven each copy equal.
-func oldestProof(r *verifystate.Report) (age float64, sound bool) {
+func oldestProof(r *verifyreport.Report) (age float64, sound bool) {
 	for _, c := range r.Copies {
 		if c.EqualAge == nil || c.Overdue || c.Defect != nil || c.Reason != "" {
 			return 0, false
@@ -150,10 +150,10 @@ func oldestProof(r *verifystate.Report) (age float64, sound bool) {
 	return age, true
 }
 
-func proofCell(c verifystate.Copy) cell {
+func proofCell(c verifyreport.Copy) cell {
 	out := cell{"never", ""}
 	if c.EqualAge != nil {
-		out.text = verifystate.Days(*c.EqualAge, span) + " ago"
+		out.text = verifyreport.Days(*c.EqualAge, span) + " ago"
 	}
 	if c.Overdue {
 		out.colour = yellow
@@ -162,7 +162,7 @@ func proofCell(c verifystate.Copy) cell {
 }
 
 // outcomeCell describes the last verify of a copy in a few words. The problems above the table have the ranges.
-func outcomeCell(c verifystate.Copy) cell {
+func outcomeCell(c verifyreport.Copy) cell {
 	switch {
 	case c.Defect != nil && c.Defect.Kind == schema.DefectUnreadable:
 		return cell{size(c.Defect.Unreadable) + " unreadable", red}

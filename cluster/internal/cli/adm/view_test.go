@@ -14,13 +14,14 @@ import (
 	"time"
 
 	"mars/cluster/internal/cli/macro"
+	"mars/internal/testkit/treetext"
 )
 
 // pairRig returns a node of the healthy pair with further links.
 func pairRig(t *testing.T, node, more string) *rig {
 	r := newRig(t, node)
-	_, parts := readParts(t, "testdata/base/pair.txt")
-	r.put(parts[0].body)
+	_, parts := treetext.ReadParts(t, "testdata/base/pair.txt")
+	r.put(parts[0].Body)
 	r.put(more)
 	return r
 }

@@ -24,6 +24,7 @@ import (
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/store"
+	"mars/internal/format/poolspec"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
@@ -59,7 +60,7 @@ type agent struct {
 
 // Run serves the pools of the node of a tree until ctx ends. It withdraws those that only an earlier marsd had.
 // env is the machine with the pools.
-func Run(ctx context.Context, tree *symlinktree.Tree, env control.Env, specs []pool.Spec, log *slog.Logger) {
+func Run(ctx context.Context, tree *symlinktree.Tree, env control.Env, specs []poolspec.Spec, log *slog.Logger) {
 	a := &agent{
 		tree: tree, env: env, node: tree.Node(), log: log, started: tree.Clock().Now(),
 		stores: make(map[string]*store.Store), running: make(map[symlinktree.Resource]chan struct{}),

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"mars/cluster/internal/pool"
+	"mars/internal/format/poolspec"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -11,7 +12,7 @@ import (
 // memory keeps the identity of a pool in the tree. It is a store.Memory.
 type memory struct {
 	*agent
-	spec pool.Spec
+	spec poolspec.Spec
 }
 
 func (m memory) Load() schema.PoolIdentity {

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/store"
+	"mars/internal/format/poolspec"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
@@ -33,7 +33,7 @@ func TestDeleteLogs(t *testing.T) {
 			tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "a"})
 			must(err)
 			a := &agent{tree: tree, node: "a", log: slog.New(slog.DiscardHandler)}
-			spec := pool.Spec{Name: "p", Kind: pool.Dir, Place: t.TempDir()}
+			spec := poolspec.Spec{Name: "p", Kind: poolspec.Dir, Place: t.TempDir()}
 			a.stores = map[string]*store.Store{"p": store.New(vfs.OS, spec, "a", memory{a, spec})}
 			replica := schema.PlacedReplica{Host: "a", Pool: "p", ID: "abcdefgh"}
 			must(tree.Set(schema.Address.Of("a").Path, "127.0.0.1"))

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"mars/cluster/internal/pool"
+	"mars/internal/format/poolspec"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 )
@@ -28,12 +29,12 @@ type storage struct {
 var kinds = map[string]func(*testing.T) storage{
 	"directory": func(t *testing.T) storage { return directoryStorage(t, vfs.OS, t.TempDir()) },
 	"simulated": func(t *testing.T) storage { return directoryStorage(t, crashfs.New(1), "") },
-	"lvm":       func(t *testing.T) storage { return lvmStorage(t, pool.LVM, "marstest") },
-	"thin":      func(t *testing.T) storage { return lvmStorage(t, pool.Thin, "marstest/thin") },
+	"lvm":       func(t *testing.T) storage { return lvmStorage(t, poolspec.LVM, "marstest") },
+	"thin":      func(t *testing.T) storage { return lvmStorage(t, poolspec.Thin, "marstest/thin") },
 }
 
 func directoryStorage(t *testing.T, fs vfs.FS, dir string) storage {
-	spec := pool.Spec{Kind: pool.Dir, Place: dir + "/pool", Limit: poolLimit}
+	spec := poolspec.Spec{Kind: poolspec.Dir, Place: dir + "/pool", Limit: poolLimit}
 	must(t, errors.Join(fs.Mkdir(spec.Place, 0o700), fs.Mkdir(dir+"/other", 0o700)))
 	return storage{
 		open:    func(node string, memory Memory) *Store { return New(fs, spec, node, memory) },
@@ -47,7 +48,7 @@ func directoryStorage(t *testing.T, fs vfs.FS, dir string) storage {
 func lvmStorage(t *testing.T, kind, place string) storage {
 	l := newLab(t)
 	activate := func(answer string) {
-		if kind == pool.Thin {
+		if kind == poolspec.Thin {
 			_, _ = lvm(context.Background(), "vgchange", "--activate="+answer, "marstest") // the group need not exist yet
 		}
 	}
@@ -59,7 +60,7 @@ func lvmStorage(t *testing.T, kind, place string) storage {
 		l.show(l.first)
 	}
 	for range 2 {
-		if l.run("vgcreate marstest " + l.first); kind == pool.Thin {
+		if l.run("vgcreate marstest " + l.first); kind == poolspec.Thin {
 			l.run("lvcreate --yes --size=32m --zero=y --thin " + place)
 		}
 		exchange()
@@ -67,7 +68,7 @@ func lvmStorage(t *testing.T, kind, place string) storage {
 	must(t, os.Mkdir(filepath.Join(l.dir, "marstest"), 0o700))
 	return storage{
 		open: func(node string, memory Memory) *Store {
-			return l.open(pool.Spec{Kind: kind, Place: place, Limit: poolLimit}, node, memory)
+			return l.open(poolspec.Spec{Kind: kind, Place: place, Limit: poolLimit}, node, memory)
 		},
 		newName: func() pool.Name {
 			n := newName()

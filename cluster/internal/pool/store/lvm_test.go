@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/pool"
+	"mars/internal/format/poolspec"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 )
@@ -56,14 +56,14 @@ func (l *lab) run(command string) {
 	must(l.t, err)
 }
 
-func (l *lab) open(spec pool.Spec, node string, memory Memory) *Store {
+func (l *lab) open(spec poolspec.Spec, node string, memory Memory) *Store {
 	s := New(vfs.OS, spec, node, memory)
 	s.backend.(*volumeGroup).devices = l.dir
 	s.Scan(l.t.Context())
 	return s
 }
 
-var groupSpec = pool.Spec{Kind: pool.LVM, Place: "marstest"}
+var groupSpec = poolspec.Spec{Kind: poolspec.LVM, Place: "marstest"}
 
 // A second group of the same name does not disturb the pool, and a missing physical volume breaks it.
 func TestDevicesOfVolumeGroup(t *testing.T) {
@@ -132,7 +132,7 @@ func TestThinPoolState(t *testing.T) {
 		zero, data, metadata string
 		free                 int64
 	}{{"1", "20.00", "5.00", 3000}, {"1", "95.00", "5.00", 0}, {"1", "20.00", "95.00", 0}, {"0", "20.00", "5.00", 0}} {
-		s := &Store{spec: pool.Spec{Kind: pool.Thin, Limit: 5000}}
+		s := &Store{spec: poolspec.Spec{Kind: poolspec.Thin, Limit: 5000}}
 		s.content, s.err = g.thinContent([]row{disk, {
 			"lv_name": "t", "segtype": "thin-pool", "lv_size": "1000",
 			"zero": tt.zero, "data_percent": tt.data, "metadata_percent": tt.metadata,

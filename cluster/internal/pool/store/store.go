@@ -24,6 +24,7 @@ import (
 	"sync"
 
 	"mars/cluster/internal/pool"
+	"mars/internal/format/poolspec"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 )
@@ -64,7 +65,7 @@ type backend interface {
 
 // Store is a pool on this node. Its methods may be called concurrently for different disks.
 type Store struct {
-	spec    pool.Spec
+	spec    poolspec.Spec
 	backend backend
 	memory  Memory
 
@@ -74,8 +75,8 @@ type Store struct {
 }
 
 // New returns the store of a node. Call Scan first.
-func New(fsys vfs.FS, spec pool.Spec, node string, memory Memory) *Store {
-	if spec.Kind == pool.Dir {
+func New(fsys vfs.FS, spec poolspec.Spec, node string, memory Memory) *Store {
+	if spec.Kind == poolspec.Dir {
 		return &Store{spec: spec, memory: memory, backend: directory{fsys, filepath.Join(spec.Place, "mars."+node)}}
 	}
 	group, thin, _ := strings.Cut(spec.Place, "/")
@@ -128,7 +129,7 @@ func (s *Store) Allocated() map[string]int64 {
 	defer s.mu.Unlock()
 	sums := make(map[string]int64)
 	for n, d := range s.content.disks {
-		if s.spec.Kind != pool.LVM {
+		if s.spec.Kind != poolspec.LVM {
 			sums[n.ID] += min(d.size, d.allocated)
 		}
 	}
@@ -169,7 +170,7 @@ func (s *Store) state() schema.PoolState {
 	if !st.Low {
 		st.Free = max(0, st.Limit-st.Used)
 	}
-	if s.spec.Kind == pool.LVM {
+	if s.spec.Kind == poolspec.LVM {
 		st.Free = min(st.Free, c.free)
 	}
 	return st

@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/internal/pool"
 	"mars/device"
+	"mars/internal/format/poolspec"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
 )
@@ -30,7 +31,7 @@ func (m *testMemory) Load() schema.PoolIdentity         { return m.id }
 func (m *testMemory) Save(id schema.PoolIdentity) error { m.id = id; return nil }
 
 func TestDirectory(t *testing.T) {
-	ctx, spec := t.Context(), pool.Spec{Kind: pool.Dir, Place: t.TempDir()}
+	ctx, spec := t.Context(), poolspec.Spec{Kind: poolspec.Dir, Place: t.TempDir()}
 	s, own, link := New(vfs.OS, spec, "a", &testMemory{}), newName(), newName()
 	must(t, s.Make(ctx, own, 2*mib))
 	must(t, s.Grow(ctx, own, mib))
@@ -60,7 +61,7 @@ func TestDirectory(t *testing.T) {
 
 // A directory that version 0.3 has used has no ID. It is known by the disks of the node.
 func TestDirectoryWithoutID(t *testing.T) {
-	spec := pool.Spec{Kind: pool.Dir, Place: t.TempDir()}
+	spec := poolspec.Spec{Kind: poolspec.Dir, Place: t.TempDir()}
 	s := New(vfs.OS, spec, "a", &testMemory{schema.PoolIdentity{Place: spec.Place, Used: true}})
 	if s.Make(t.Context(), newName(), mib) == nil {
 		t.Error("the bare mount point has got a disk")

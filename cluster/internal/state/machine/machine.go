@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/cluster/status"
+	"mars/internal/sys/procfd"
 	"mars/internal/sys/uptime"
 	"mars/internal/sys/vfs"
 	"mars/logfile"
@@ -114,16 +115,11 @@ func Mounts() []status.Mount {
 	var out []status.Mount
 	for lines := bufio.NewScanner(f); lines.Scan(); {
 		if w := strings.Fields(lines.Text()); len(w) >= 4 {
-			out = append(out, status.Mount{Device: UnescapeMountPath(w[0]), Point: UnescapeMountPath(w[1]), FSType: w[2], Flags: w[3]})
+			out = append(out, status.Mount{Device: procfd.UnescapeMountPath(w[0]), Point: procfd.UnescapeMountPath(w[1]), FSType: w[2], Flags: w[3]})
 		}
 	}
 	return out
 }
-
-var mountEscapes = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
-
-// UnescapeMountPath decodes a path in the mount table of Linux.
-func UnescapeMountPath(path string) string { return mountEscapes.Replace(path) }
 
 // DiskPresent reports whether path is a block device or a regular file.
 func DiskPresent(path string) bool {

@@ -16,7 +16,7 @@ import (
 	mount "k8s.io/mount-utils"
 	"k8s.io/utils/exec"
 
-	"mars/cluster/internal/state/machine"
+	"mars/internal/sys/procfd"
 )
 
 var mounter = sync.OnceValue(func() *mount.SafeFormatAndMount {
@@ -49,7 +49,7 @@ func At(path string) (*Mount, error) {
 	path = filepath.Join(dir, filepath.Base(path))
 	list, err := mount.ParseMountInfo("/proc/self/mountinfo")
 	for _, info := range slices.Backward(list) {
-		if info.MountPoint = machine.UnescapeMountPath(info.MountPoint); info.MountPoint == path {
+		if info.MountPoint = procfd.UnescapeMountPath(info.MountPoint); info.MountPoint == path {
 			return newMount(info), nil
 		}
 	}

@@ -1,4 +1,4 @@
-package logfile
+package logrecord
 
 import (
 	"context"
@@ -58,13 +58,13 @@ type ReaderOptions struct {
 // Read buffers. The first chunk is small, for callers that want a few records;
 // later ones are big. At the end of the log a reader holds none.
 const (
-	bigChunk   = 1 << 20
-	smallChunk = 64 << 10 // at least maxTotal
+	BigChunk   = 1 << 20
+	SmallChunk = 64 << 10 // at least MaxTotal
 )
 
 var (
-	bigChunks   = sync.Pool{New: func() any { return new([bigChunk]byte) }}
-	smallChunks = sync.Pool{New: func() any { return new([smallChunk]byte) }}
+	bigChunks   = sync.Pool{New: func() any { return new([BigChunk]byte) }}
+	smallChunks = sync.Pool{New: func() any { return new([SmallChunk]byte) }}
 )
 
 // Reader returns the records of one logfile in order. It distinguishes four endings: io.EOF (a record border at the
@@ -84,8 +84,8 @@ type Reader struct {
 	prevSeqRead bool   // readPrevSeq was called
 	buf         []byte // unread bytes from off on
 	chunk       []byte // the whole buffer
-	big         *[bigChunk]byte
-	small       *[smallChunk]byte
+	big         *[BigChunk]byte
+	small       *[SmallChunk]byte
 	releaseFile func()
 	cleanup     runtime.Cleanup
 }
@@ -100,8 +100,8 @@ func NewReader(f io.ReaderAt, size int64, name Name, opt ReaderOptions) *Reader 
 	return r
 }
 
-// newOwningReader is NewReader for a Reader that calls release once: when it is closed, or has become unreachable.
-func newOwningReader(f io.ReaderAt, size int64, name Name, opt ReaderOptions, release func()) *Reader {
+// NewOwningReader is NewReader for a Reader that calls release once: when it is closed, or has become unreachable.
+func NewOwningReader(f io.ReaderAt, size int64, name Name, opt ReaderOptions, release func()) *Reader {
 	r := NewReader(f, size, name, opt)
 	r.releaseFile = sync.OnceFunc(release)
 	r.cleanup = runtime.AddCleanup(r, func(release func()) { release() }, r.releaseFile)
@@ -147,7 +147,7 @@ func (r *Reader) Next(ctx context.Context) (*Record, error) {
 		r.readPrevSeq()
 	}
 	avail := r.avail()
-	if int64(len(r.buf)) < min(avail, maxTotal) {
+	if int64(len(r.buf)) < min(avail, MaxTotal) {
 		if err := r.fill(avail); err != nil {
 			return nil, err
 		}
@@ -175,11 +175,11 @@ func (r *Reader) readPrevSeq() {
 	if r.opt.Start < Overhead || r.opt.Mode == Lenient {
 		return
 	}
-	var b [trailerSize]byte
-	if n, _ := r.f.ReadAt(b[:], r.opt.Start-trailerSize); n != len(b) {
+	var b [TrailerSize]byte
+	if n, _ := r.f.ReadAt(b[:], r.opt.Start-TrailerSize); n != len(b) {
 		return // fill reports the error
 	}
-	if t := parseTrailer(b[:]); t.magic == endMagic && t.valid == 1 {
+	if t := parseTrailer(b[:]); t.magic == EndMagic && t.valid == 1 {
 		r.dec.lastSeq, r.dec.sealed = t.seq, t.marker == sealMarker
 	}
 }
@@ -190,14 +190,14 @@ func (r *Reader) avail() int64 { return max(min(r.end, r.size)-r.off, 0) }
 // fill loads the chunk at r.off. If the file is shorter than r.size, it corrects that.
 func (r *Reader) fill(avail int64) error {
 	have := len(r.buf)
-	if r.chunk != nil && avail > smallChunk && r.big == nil {
-		big := bigChunks.Get().(*[bigChunk]byte)
+	if r.chunk != nil && avail > SmallChunk && r.big == nil {
+		big := bigChunks.Get().(*[BigChunk]byte)
 		copy(big[:], r.buf)
 		r.releaseChunk()
 		r.big, r.chunk = big, big[:]
 	} else {
 		if r.chunk == nil {
-			r.small = smallChunks.Get().(*[smallChunk]byte)
+			r.small = smallChunks.Get().(*[SmallChunk]byte)
 			r.chunk = r.small[:]
 		}
 		copy(r.chunk, r.buf)
@@ -251,7 +251,7 @@ func (r *Reader) torn(f *fault, avail int64) (bool, error) {
 		return true, nil
 	}
 	// cutByZeros needs the whole rest of the log, not only the part in the buffer.
-	if avail > maxTotal || int64(len(r.buf)) < avail {
+	if avail > MaxTotal || int64(len(r.buf)) < avail {
 		return false, nil
 	}
 	return cutByZeros(r.buf[:avail]), nil

@@ -1,8 +1,7 @@
-package adm
+package web
 
 import (
 	"fmt"
-	"io"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,8 +12,8 @@ import (
 
 	"mars/cluster"
 	"mars/cluster/status"
-	"mars/cmd/internal/web"
 	"mars/internal/testkit/alerttest"
+	"mars/internal/testkit/treetext"
 	"mars/symlinktree"
 )
 
@@ -24,23 +23,30 @@ type noCounts struct{}
 func (noCounts) Load(symlinktree.Resource) (l cluster.Load, ok bool) { return l, false }
 func (noCounts) ClockOffsets() map[string]time.Duration              { return nil }
 
-// overview returns what the marsd of a host reports.
-func (r *rig) overview(host string) *status.Overview {
-	s := r.session("", host, io.Discard, io.Discard)
-	c := &s.context("").Context
-	return c.Overview(status.ResourcesOf(c.Tree, host))
+// cases has the trees with which the output of marsadm is tested.
+const cases = "../../../cluster/internal/cli/adm/testdata/"
+
+// overviewOf returns what marsd reports about a tree that a text has filled.
+func overviewOf(tree *symlinktree.Tree) *status.Overview {
+	c := cluster.StatusContext(tree, tree.Node())
+	c.Real, c.FreeSpace, c.LinkAge, c.LogAge = treetext.Now, nil, nil, nil
+	return c.Overview(status.ResourcesOf(c.Tree, c.Node))
 }
 
 // alertCase feeds the metrics of a report to the alert rules. Each problem that needs an operator must raise an alert
 // that names it, and there must be no others.
 func alertCase(t *testing.T, name string, o *status.Overview) alerttest.Case {
 	t.Helper()
-	families, err := web.Metrics(o, noCounts{}).Gather()
-	must(t, err)
+	families, err := Metrics(o, noCounts{}).Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
 	var b strings.Builder
 	for _, f := range families {
 		_, err := expfmt.MetricFamilyToText(&b, f)
-		must(t, err)
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
 	c := alerttest.Case{Name: name, Scrape: b.String()}
 	add := func(res string, list []status.Finding) {
@@ -67,18 +73,25 @@ func alertCase(t *testing.T, name string, o *status.Overview) alerttest.Case {
 // table of conditions. Healthy pairs raise none.
 func TestAlerts(t *testing.T) {
 	var tests []alerttest.Case
-	files, err := filepath.Glob("testdata/why/*.txt")
-	must(t, err)
-	for _, file := range append(files, "testdata/base/pair.txt", "testdata/base/three.txt") {
-		_, parts := readParts(t, file)
-		node, name := "hosta", strings.TrimSuffix(strings.TrimPrefix(file, "testdata/"), ".txt")
-		if len(parts) > 0 && strings.HasPrefix(parts[0].head, "node ") {
-			node = strings.TrimPrefix(parts[0].head, "node ")
+	files, err := filepath.Glob(cases + "why/*.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range append(files, cases+"base/pair.txt", cases+"base/three.txt") {
+		_, parts := treetext.ReadParts(t, file)
+		node, name := "hosta", strings.TrimSuffix(strings.TrimPrefix(file, cases), ".txt")
+		if len(parts) > 0 && strings.HasPrefix(parts[0].Head, "node ") {
+			node = strings.TrimPrefix(parts[0].Head, "node ")
 		}
-		r := newRig(t, node)
+		place := treetext.Place{Root: t.TempDir(), Dir: t.TempDir()}
+		tree, err := symlinktree.Open(place.Root, symlinktree.Options{Node: node, Passive: true,
+			Clock: symlinktree.NewClock(func() time.Time { return treetext.Now })})
+		if err != nil {
+			t.Fatal(err)
+		}
 		if strings.HasPrefix(name, "base/") {
-			r.put(parts[0].body)
-			test := alertCase(t, name, r.overview(node))
+			place.Put(t, tree, parts[0].Body)
+			test := alertCase(t, name, overviewOf(tree))
 			if len(test.Want) > 0 {
 				t.Errorf("%s is healthy, but raises %v", name, test.Want)
 			}
@@ -86,15 +99,15 @@ func TestAlerts(t *testing.T) {
 			continue
 		}
 		for i, p := range parts {
-			word, args, _ := strings.Cut(p.head, " ")
+			word, args, _ := strings.Cut(p.Head, " ")
 			switch {
 			case word == "use":
-				_, more := readParts(t, "testdata/base/"+args+".txt")
-				r.put(more[0].body)
+				_, more := treetext.ReadParts(t, cases+"base/"+args+".txt")
+				place.Put(t, tree, more[0].Body)
 			case word == "put":
-				r.put(p.body)
-			case word == "run" && !strings.HasPrefix(parts[max(0, i-1)].head, "run"):
-				tests = append(tests, alertCase(t, fmt.Sprintf("%s %d", name, i), r.overview(node)))
+				place.Put(t, tree, p.Body)
+			case word == "run" && !strings.HasPrefix(parts[max(0, i-1)].Head, "run"):
+				tests = append(tests, alertCase(t, fmt.Sprintf("%s %d", name, i), overviewOf(tree)))
 			}
 		}
 	}
@@ -106,5 +119,5 @@ func TestAlerts(t *testing.T) {
 	if !slices.ContainsFunc(tests, func(c alerttest.Case) bool { return len(c.Want) > 0 && c.Name != "table" }) {
 		t.Error("no tree raises an alert")
 	}
-	alerttest.Check(t, "../../../..", tests...)
+	alerttest.Check(t, "../../..", tests...)
 }

@@ -1,4 +1,5 @@
-package verifystate
+// Package verifyreport is the part of the JSON reports that describes verify.
+package verifyreport
 
 import (
 	"strconv"

@@ -1,4 +1,4 @@
-package logfile
+package logrecord
 
 import (
 	"bytes"
@@ -58,7 +58,7 @@ func parseTrailer(b []byte) trailer {
 		flags:  Flags(le.Uint16(b[offFlags:])),
 		seq:    le.Uint32(b[offSeq:]),
 	}
-	copy(t.digest[:], b[offDigest:])
+	copy(t.digest[:], b[OffDigest:])
 	return t
 }
 
@@ -96,7 +96,7 @@ type decoder struct {
 }
 
 // decode decodes the record at the start of b. avail is the length of the rest of the log; b may be shorter only if it
-// has at least maxTotal bytes. The caller has set rec.Offset. The checks are in the original's order
+// has at least MaxTotal bytes. The caller has set rec.Offset. The checks are in the original's order
 // (docs/LOG-FORMAT.md, "Reader rules").
 func (d *decoder) decode(b []byte, avail int64, rec *Record) *fault {
 	if avail <= Overhead {
@@ -107,7 +107,7 @@ func (d *decoder) decode(b []byte, avail int64, rec *Record) *fault {
 		return f
 	}
 	b = b[:h.total]
-	t := parseTrailer(b[h.total-trailerSize:])
+	t := parseTrailer(b[h.total-TrailerSize:])
 	if f := d.checkTrailer(&t); f != nil {
 		return f
 	}
@@ -120,7 +120,7 @@ func (d *decoder) decode(b []byte, avail int64, rec *Record) *fault {
 	off := rec.Offset
 	*rec = Record{
 		Offset: off, Total: h.total, Stamp: time.Unix(h.sec, h.nsec), Pos: h.pos, Code: h.code,
-		Data: b[headerSize : headerSize+h.stored], DataOffset: off + headerSize, Stored: h.stored,
+		Data: b[HeaderSize : HeaderSize+h.stored], DataOffset: off + HeaderSize, Stored: h.stored,
 		Compression: t.flags & compressMask, Seq: t.seq, Sealed: t.marker == sealMarker,
 	}
 	if f := d.unpack(&h, rec); f != nil {
@@ -138,7 +138,7 @@ func (d *decoder) decode(b []byte, avail int64, rec *Record) *fault {
 
 func checkHeader(h *header, avail int64) *fault {
 	switch {
-	case h.magic != startMagic:
+	case h.magic != StartMagic:
 		return bad(errnoEBADMSG, marsScanMagic, "start magic is %016x", h.magic)
 	case h.version != formatVersion:
 		return bad(errnoEBADMSG, marsInval, "format version %d, this reader knows %d", h.version, formatVersion)
@@ -164,7 +164,7 @@ func checkHeader(h *header, avail int64) *fault {
 }
 
 func (d *decoder) checkTrailer(t *trailer) *fault {
-	if t.magic != endMagic {
+	if t.magic != EndMagic {
 		lowest := t.magic & 0xff
 		switch {
 		case t.magic == 0:
@@ -183,7 +183,7 @@ func (d *decoder) checkTrailer(t *trailer) *fault {
 	wantsSeq := d.mode == Strict || t.marker == sealMarker && d.mode != Lenient // writers of sealed records count from 1
 	if d.lastSeq == 0 {
 		if wantsSeq && d.first && t.seq != 1 {
-			return bad(errnoEBADMSG, marsSeqForward, "first record has sequence number %d, want 1", t.seq)
+			return bad(errnoEBADMSG, MarsSeqForward, "first record has sequence number %d, want 1", t.seq)
 		}
 		return nil
 	}
@@ -191,7 +191,7 @@ func (d *decoder) checkTrailer(t *trailer) *fault {
 	case (wantsSeq || d.sealed && d.mode != Lenient) && t.seq < expected:
 		return bad(errnoEBADMSG, marsSeqBackward, "sequence number %d, expected %d", t.seq, expected)
 	case t.seq > expected:
-		return bad(errnoEBADMSG, marsSeqForward, "sequence number %d, expected %d: records are missing", t.seq, expected)
+		return bad(errnoEBADMSG, MarsSeqForward, "sequence number %d, expected %d: records are missing", t.seq, expected)
 	}
 	return nil
 }
@@ -219,7 +219,7 @@ func (d *decoder) checkSeal(b []byte, h *header, t *trailer) *fault {
 // lostMarker reports whether b is a sealed record with a damaged marker. The original writes zeros to both fields, and
 // ignores them.
 func lostMarker(b []byte, sum uint32) bool {
-	t := b[len(b)-trailerSize:]
+	t := b[len(b)-TrailerSize:]
 	was := t[offMarker]
 	t[offMarker] = sealMarker
 	ours := recordCRC(b) == sum
@@ -235,7 +235,7 @@ func (d *decoder) unpack(h *header, rec *Record) *fault {
 		}
 		return nil
 	}
-	if h.raw <= h.stored || h.raw%sectorSize != 0 {
+	if h.raw <= h.stored || h.raw%SectorSize != 0 {
 		return bad(errnoEBADMSG, marsUncompLength, "uncompressed length %d of %d compressed bytes", h.raw, h.stored)
 	}
 	data, err := d.z.inflate(rec.Compression, rec.Data, h.raw)
@@ -251,8 +251,8 @@ func (d *decoder) checkDigest(t *trailer, rec *Record) *fault {
 	flags := t.flags & digestMask
 	if flags&foldedMask != 0 {
 		rec.Digest = preferred(flags)
-		sum, ok := payloadDigest(rec.Digest, rec.Data)
-		if !ok || fold(sum) != t.digest {
+		sum, ok := PayloadDigest(rec.Digest, rec.Data)
+		if !ok || Fold(sum) != t.digest {
 			return bad(errnoEBADMSG, marsCRCMismatch, "%v digest of the payload differs", rec.Digest)
 		}
 		return nil
@@ -266,7 +266,7 @@ func (d *decoder) checkDigest(t *trailer, rec *Record) *fault {
 		return bad(errnoEBADMSG, marsCRCFlags, "no checksum (flags %#04x), which only lenient mode accepts", uint16(t.flags))
 	}
 	rec.Digest = DigestMD5Old
-	sum, _ := payloadDigest(DigestMD5Old, rec.Data)
+	sum, _ := PayloadDigest(DigestMD5Old, rec.Data)
 	if word := binary.LittleEndian.Uint32(sum[:]); word != t.word {
 		return bad(errnoEBADMSG, marsCRCMismatch, "md5 word is %08x, computed %08x", t.word, word)
 	}
@@ -298,13 +298,13 @@ func (d *decoder) checkTarget(rec *Record) *fault {
 func cutByZeros(rest []byte) bool {
 	written := len(bytes.TrimRight(rest, "\x00"))
 	var magic [8]byte
-	binary.LittleEndian.PutUint64(magic[:], startMagic)
+	binary.LittleEndian.PutUint64(magic[:], StartMagic)
 	if n := min(written, len(magic)); !bytes.Equal(rest[:n], magic[:n]) {
 		return false
 	}
-	if written <= headerSize {
+	if written <= HeaderSize {
 		return true
 	}
 	h := parseHeader(rest)
-	return h.consistent() && written <= h.total-trailerSize
+	return h.consistent() && written <= h.total-TrailerSize
 }

@@ -1,4 +1,5 @@
-package extent
+// Package logio reaches the logfiles to which an index of extents refers.
+package logio
 
 import (
 	"bytes"
@@ -7,12 +8,13 @@ import (
 	"fmt"
 	"io"
 
+	"mars/internal/format/extent"
 	"mars/logfile"
 )
 
 // Reader reads the state of a device at the end of an Index.
 type Reader struct {
-	Index *Index
+	Index *extent.Index
 	Logs  Logs
 	Base  io.ReaderAt // the disk: the state at the start of the index; it fills the buffer or fails
 }
@@ -21,7 +23,7 @@ type Reader struct {
 // disk only gets newer. But writeback may move a piece from the log to the disk, and its log may be removed: then the
 // read starts again.
 func (r *Reader) ReadAt(ctx context.Context, p []byte, off int64) error {
-	var arr [8]Piece
+	var arr [8]extent.Piece
 	for {
 		moved := false
 		for _, pc := range r.Index.Lookup(arr[:0], off, off+int64(len(p))) {
@@ -42,14 +44,14 @@ func (r *Reader) ReadAt(ctx context.Context, p []byte, off int64) error {
 }
 
 // stillIndexed reports whether the index still has the piece in the same place.
-func (r *Reader) stillIndexed(pc *Piece) bool {
-	var arr [8]Piece
+func (r *Reader) stillIndexed(pc *extent.Piece) bool {
+	var arr [8]extent.Piece
 	now := r.Index.Lookup(arr[:0], pc.Off, pc.End())
 	return len(now) == 1 && now[0] == *pc
 }
 
 // ReadPiece fills p with the content of a piece.
-func (r *Reader) ReadPiece(ctx context.Context, p []byte, pc *Piece) error {
+func (r *Reader) ReadPiece(ctx context.Context, p []byte, pc *extent.Piece) error {
 	if pc.Log == nil {
 		_, err := r.Base.ReadAt(p, pc.Off)
 		return err
@@ -64,9 +66,9 @@ type Logs struct {
 }
 
 // Read fills p with the content of an extent of log. It reads through view if that is not nil.
-func (s Logs) Read(ctx context.Context, p []byte, log logfile.Name, view *logfile.View, x *Extent) error {
+func (s Logs) Read(ctx context.Context, p []byte, log logfile.Name, view *logfile.View, x *extent.Extent) error {
 	switch x.Kind {
-	case Plain:
+	case extent.Plain:
 		n, err := s.readPayload(p, log, view, x.Pos)
 		zeroes := n == len(p) && bytes.Equal(p[:min(len(p), 8)], make([]byte, min(len(p), 8)))
 		if n < len(p) && s.Chain.Truncated(log) || zeroes && s.Chain.Lost(log, x.Pos) {
@@ -75,7 +77,7 @@ func (s Logs) Read(ctx context.Context, p []byte, log logfile.Name, view *logfil
 		if n < len(p) {
 			return fmt.Errorf("read %s at %d, length %d: got %d bytes: %w", log, x.Pos, len(p), n, err)
 		}
-	case Packed:
+	case extent.Packed:
 		r, err := s.Chain.NewReader(log, logfile.ReaderOptions{Mode: s.Mode, Start: x.Pos, End: -1})
 		if err != nil {
 			return fmt.Errorf("read %s at %d: %w", log, x.Pos, err)
@@ -84,18 +86,6 @@ func (s Logs) Read(ctx context.Context, p []byte, log logfile.Name, view *logfil
 		return x.Unpack(ctx, p, log, r)
 	default:
 		clear(p)
-	}
-	return nil
-}
-
-// Unpack fills p with the content of a Packed extent of log. Its record is the next one of r.
-func (x *Extent) Unpack(ctx context.Context, p []byte, log logfile.Name, r *logfile.Reader) error {
-	rec, err := r.Next(ctx)
-	if err != nil {
-		return err
-	}
-	if copy(p, rec.Data[min(int(x.skip), len(rec.Data)):]) < len(p) {
-		return fmt.Errorf("read %s at %d: the compressed record has changed", log, x.Pos)
 	}
 	return nil
 }
@@ -133,7 +123,7 @@ func (s Logs) Scan(ctx context.Context, log logfile.Name, from, to, size int64, 
 
 // Fill adds the records from the end of x up to end, for a device of size bytes. successor returns the log that
 // follows another one, zero if there is none.
-func (s Logs) Fill(ctx context.Context, x *Index, end logfile.Position, size int64,
+func (s Logs) Fill(ctx context.Context, x *extent.Index, end logfile.Position, size int64,
 	successor func(logfile.Name) (logfile.Name, error),
 ) error {
 	for {
@@ -147,12 +137,12 @@ func (s Logs) Fill(ctx context.Context, x *Index, end logfile.Position, size int
 			to = n
 		}
 		err := s.Scan(ctx, cur.Log, cur.Offset, to, size, func(rec *logfile.Record) error {
-			ext, err := FromRecord(rec, cur.Log)
+			ext, err := extent.FromRecord(rec, cur.Log)
 			if err == nil {
 				err = ext.CheckWithin(size, rec, cur.Log)
 			}
 			if err == nil {
-				x.Add(ext, MarkOf(rec), rec.End())
+				x.Add(ext, extent.MarkOf(rec), rec.End())
 			}
 			return err
 		})
@@ -163,13 +153,13 @@ func (s Logs) Fill(ctx context.Context, x *Index, end logfile.Position, size int
 		if err != nil || next.IsZero() {
 			return errors.Join(err, fmt.Errorf("nothing follows %v", cur.Log))
 		}
-		x.BeginLog(&Log{Name: next})
+		x.BeginLog(&extent.Log{Name: next})
 	}
 }
 
 // Successor is the log that follows name in x. If x has none, it is the next one of host; or, if host has only later
 // ones, the only log with the next number. Zero: name is the last one.
-func (s Logs) Successor(x *Index, host string, name logfile.Name) (logfile.Name, error) {
+func (s Logs) Successor(x *extent.Index, host string, name logfile.Name) (logfile.Name, error) {
 	if next := x.LogAfter(name); !next.IsZero() {
 		return next, nil
 	}
@@ -216,3 +206,12 @@ func (s Logs) LaterBytes(host string, name logfile.Name) (bool, error) {
 	}
 	return false, nil
 }
+
+// WriterOf returns the writer of a log; nil unless this engine appends to the log.
+func WriterOf(log *extent.Log) *logfile.Writer {
+	w, _ := log.Writer.Load().(*logfile.Writer)
+	return w
+}
+
+// SetWriter sets the result of WriterOf.
+func SetWriter(log *extent.Log, w *logfile.Writer) { log.Writer.Store(w) }

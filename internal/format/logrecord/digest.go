@@ -1,4 +1,4 @@
-package logfile
+package logrecord
 
 import (
 	"crypto/md5"
@@ -7,17 +7,17 @@ import (
 	"hash/crc32"
 )
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+var Castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // crcSlices is the number of slices into which the CRC digests divide a payload.
 const crcSlices = 8
 
-// payloadDigest returns the 32 byte digest of a payload. ok is false where the original has no digest either: for MD5
+// PayloadDigest returns the 32 byte digest of a payload. ok is false where the original has no digest either: for MD5
 // of an odd length, and an unknown algorithm.
-func payloadDigest(alg Flags, p []byte) (sum [32]byte, ok bool) {
+func PayloadDigest(alg Flags, p []byte) (sum [32]byte, ok bool) {
 	switch alg {
 	case DigestCRC32C:
-		return crcDigest(p, func(s []byte) uint32 { return crc32.Checksum(s, castagnoli) }), true
+		return crcDigest(p, func(s []byte) uint32 { return crc32.Checksum(s, Castagnoli) }), true
 	case DigestCRC32:
 		// The CRC of the Linux crypto API: seed 0 and no final xor, where package
 		// crc32 inverts both.
@@ -55,9 +55,9 @@ func crcDigest(p []byte, crc func([]byte) uint32) (sum [32]byte) {
 	return sum
 }
 
-// crc32cParts is the CRC32C digest of the concatenation of parts, computed without copying them. total is the sum of
+// CRC32CParts is the CRC32C digest of the concatenation of parts, computed without copying them. total is the sum of
 // their lengths.
-func crc32cParts(parts [][]byte, total int) (sum [32]byte) {
+func CRC32CParts(parts [][]byte, total int) (sum [32]byte) {
 	n := total / crcSlices
 	part, off := 0, 0
 	for i := range crcSlices {
@@ -71,7 +71,7 @@ func crc32cParts(parts [][]byte, total int) (sum [32]byte) {
 			if len(s) > want {
 				s = s[:want]
 			}
-			crc = crc32.Update(crc, castagnoli, s)
+			crc = crc32.Update(crc, Castagnoli, s)
 			want -= len(s)
 			if off += len(s); off == len(parts[part]) {
 				part, off = part+1, 0
@@ -82,8 +82,8 @@ func crc32cParts(parts [][]byte, total int) (sum [32]byte) {
 	return sum
 }
 
-// fold returns the 16 bytes of a 32 byte digest that a record stores.
-func fold(sum [32]byte) (out [16]byte) {
+// Fold returns the 16 bytes of a 32 byte digest that a record stores.
+func Fold(sum [32]byte) (out [16]byte) {
 	for i := range out {
 		out[i] = sum[i] ^ sum[i+16]
 	}
@@ -102,7 +102,7 @@ func preferred(f Flags) Flags {
 
 // recordCRC is the CRC-32C of an encoded record whose seal word counts as zero.
 func recordCRC(rec []byte) uint32 {
-	crc := crc32.Update(0, castagnoli, rec[:offSeal])
-	crc = crc32.Update(crc, castagnoli, zeros[:4])
-	return crc32.Update(crc, castagnoli, rec[offSeal+4:])
+	crc := crc32.Update(0, Castagnoli, rec[:offSeal])
+	crc = crc32.Update(crc, Castagnoli, Zeros[:4])
+	return crc32.Update(crc, Castagnoli, rec[offSeal+4:])
 }

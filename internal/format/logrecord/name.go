@@ -1,4 +1,4 @@
-package logfile
+package logrecord
 
 import (
 	"cmp"
@@ -77,8 +77,8 @@ func checkHost(h string) error {
 	return nil
 }
 
-// valid reports why n cannot be the name of a file.
-func (n Name) valid() error {
+// CheckName reports why n cannot be the name of a file.
+func CheckName(n Name) error {
 	if n.Seq <= 0 || n.Seq > MaxSeq {
 		return fmt.Errorf("logfile serial %d is outside 1..%d: %w", n.Seq, MaxSeq, ErrName)
 	}

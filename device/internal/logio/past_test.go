@@ -1,4 +1,4 @@
-package extent
+package logio
 
 import (
 	"bytes"
@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"mars/internal/format/extent"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
@@ -49,7 +50,7 @@ func TestReadPastState(t *testing.T) {
 		must(errors.Join(err, w.Close()))
 	}
 	for at, want := range past {
-		device := Reader{Index: NewIndex(logfile.Position{Log: first}, Limits{}), Logs: Logs{Chain: chain}, Base: bytes.NewReader(base)}
+		device := Reader{Index: extent.NewIndex(logfile.Position{Log: first}, extent.Limits{}), Logs: Logs{Chain: chain}, Base: bytes.NewReader(base)}
 		must(device.Logs.Fill(t.Context(), device.Index, at, size, func(logfile.Name) (logfile.Name, error) { return second, nil }))
 		got := make([]byte, size)
 		must(device.ReadAt(t.Context(), got, 0))

@@ -1,4 +1,4 @@
-package logfile
+package logrecord
 
 import (
 	"errors"
@@ -59,8 +59,8 @@ func FuzzParseName(f *testing.F) {
 			}
 			return
 		}
-		if n.String() != s || n.valid() != nil {
-			t.Fatalf("%q became %q (%v)", s, n, n.valid())
+		if n.String() != s || CheckName(n) != nil {
+			t.Fatalf("%q became %q (%v)", s, n, CheckName(n))
 		}
 	})
 }

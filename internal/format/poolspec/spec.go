@@ -1,4 +1,5 @@
-package pool
+// Package poolspec is the format of the setting "pools" of marsd.
+package poolspec
 
 import (
 	"errors"
@@ -38,8 +39,8 @@ var (
 	lvmName = input.Pattern(`^[A-Za-z0-9_+][-A-Za-z0-9_+.]*$`)
 )
 
-// AppendSpecs adds the pools of a setting to list. Commas separate pools, and each has the form of Spec.String.
-func AppendSpecs(list []Spec, text string) ([]Spec, error) {
+// Append adds the pools of a setting to list. Commas separate pools, and each has the form of Spec.String.
+func Append(list []Spec, text string) ([]Spec, error) {
 	for one := range strings.SplitSeq(text, ",") {
 		words := strings.Fields(one)
 		if len(words) == 0 {

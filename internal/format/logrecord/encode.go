@@ -1,4 +1,4 @@
-package logfile
+package logrecord
 
 import (
 	"bytes"
@@ -43,7 +43,7 @@ type Placed struct {
 	Mark       string // the payload of CodeMark
 }
 
-func (e *Entry) check() error {
+func CheckEntry(e *Entry) error {
 	if len(e.Data) == 0 || len(e.Data) > MaxPayload {
 		return fmt.Errorf("payload of %d bytes at device offset %d (1 to %d allowed): %w", len(e.Data), e.Pos, MaxPayload, ErrEntry)
 	}
@@ -62,8 +62,8 @@ func (e *Entry) check() error {
 	return nil
 }
 
-// zeros backs the Data of ZeroEntries.
-var zeros [MaxPayload]byte
+// Zeros backs the Data of ZeroEntries.
+var Zeros [MaxPayload]byte
 
 // packedZeros returns n zero bytes compressed with zlib; n is a multiple of a sector.
 var packedZeros = func() func(n int) *packed {
@@ -77,10 +77,10 @@ var packedZeros = func() func(n int) *packed {
 		}
 		var buf bytes.Buffer
 		w, _ := zlib.NewWriterLevel(&buf, zlib.BestCompression) // fails for bad levels only
-		w.Write(zeros[:n])                                      // a bytes.Buffer does not fail
+		w.Write(Zeros[:n])                                      // a bytes.Buffer does not fail
 		w.Close()
-		sum, _ := payloadDigest(DigestCRC32C, zeros[:n])
-		p := &packed{length: buf.Len(), digest: fold(sum)}
+		sum, _ := PayloadDigest(DigestCRC32C, Zeros[:n])
+		p := &packed{length: buf.Len(), digest: Fold(sum)}
 		p.stored = make([]byte, padded(p.length))
 		copy(p.stored, buf.Bytes())
 		cache[n] = p
@@ -96,11 +96,11 @@ func ZeroEntries(pos, length int64) iter.Seq[Entry] {
 		for length > 0 {
 			n := min(length, MaxPayload)
 			e := Entry{Pos: pos, Code: CodeWrite}
-			if n >= sectorSize {
-				n -= n % sectorSize
+			if n >= SectorSize {
+				n -= n % SectorSize
 				e.packed = packedZeros(int(n))
 			}
-			e.Data = zeros[:n]
+			e.Data = Zeros[:n]
 			if !yield(e) {
 				return
 			}
@@ -113,41 +113,41 @@ func ZeroEntries(pos, length int64) iter.Seq[Entry] {
 // vector for the kernel.
 const inlinePayload = 1024
 
-// batch has the encoded entries of one write call. Its buffers are used again for the next batch.
-type batch struct {
-	end     int64 // file offset after the last record
-	seq     uint32
-	arena   []byte // headers, trailers, small payloads
+// Batch has the encoded entries of one write call. Its buffers are used again for the next batch.
+type Batch struct {
+	End     int64 // file offset after the last record
+	Seq     uint32
+	Arena   []byte // headers, trailers, small payloads
 	flushed int    // arena bytes before this offset are in bufs already
-	bufs    [][]byte
-	placed  []Placed
+	Bufs    [][]byte
+	Placed  []Placed
 	parts   [][]byte // payload of the record being built
 }
 
 // keepArena bounds the arena that an idle Writer keeps, in bytes.
 const keepArena = 256 << 10
 
-func (b *batch) reset(end int64, seq uint32) {
-	b.end, b.seq, b.flushed = end, seq, 0
-	if cap(b.arena) > keepArena {
-		b.arena = nil
+func (b *Batch) Reset(end int64, seq uint32) {
+	b.End, b.Seq, b.flushed = end, seq, 0
+	if cap(b.Arena) > keepArena {
+		b.Arena = nil
 	}
-	b.arena = b.arena[:0]
-	clear(b.bufs) // payloads belong to the callers
-	b.bufs, b.placed = b.bufs[:0], b.placed[:0]
+	b.Arena = b.Arena[:0]
+	clear(b.Bufs) // payloads belong to the callers
+	b.Bufs, b.Placed = b.Bufs[:0], b.Placed[:0]
 	clear(b.parts)
 	b.parts = b.parts[:0]
 }
 
-// reserve makes room for n bytes in the arena, which must not move while vectors point into it.
-func (b *batch) reserve(n int) {
-	if n > cap(b.arena) {
-		b.arena = make([]byte, 0, n)
+// Reserve makes room for n bytes in the arena, which must not move while vectors point into it.
+func (b *Batch) Reserve(n int) {
+	if n > cap(b.Arena) {
+		b.Arena = make([]byte, 0, n)
 	}
 }
 
-// arenaNeed is an upper bound of the arena bytes of an entry.
-func arenaNeed(e *Entry, maxRecord int) int {
+// ArenaNeed is an upper bound of the arena bytes of an entry.
+func ArenaNeed(e *Entry, maxRecord int) int {
 	records := 1
 	if e.Code == CodeWrite && e.packed == nil {
 		// One more for a region border inside the entry.
@@ -160,9 +160,9 @@ func arenaNeed(e *Entry, maxRecord int) int {
 	return n + min(len(e.Data), records*inlinePayload)
 }
 
-// add encodes the entries of one Append. Writes to consecutive ranges of the device share a record of up to maxRecord
+// Add encodes the entries of one Append. Writes to consecutive ranges of the device share a record of up to maxRecord
 // bytes.
-func (b *batch) add(entries []Entry, maxRecord int, stamp time.Time) {
+func (b *Batch) Add(entries []Entry, maxRecord int, stamp time.Time) {
 	for i := 0; i < len(entries); {
 		e := &entries[i]
 		if e.Code != CodeWrite || e.packed != nil {
@@ -198,7 +198,7 @@ func recordRoom(pos int64, maxRecord int) int {
 }
 
 // split encodes an entry that is longer than a record.
-func (b *batch) split(e *Entry, maxRecord int, stamp time.Time) {
+func (b *Batch) split(e *Entry, maxRecord int, stamp time.Time) {
 	pos, data := e.Pos, e.Data
 	for len(data) > 0 {
 		n := min(len(data), recordRoom(pos, maxRecord))
@@ -208,7 +208,7 @@ func (b *batch) split(e *Entry, maxRecord int, stamp time.Time) {
 }
 
 // record encodes one record. total is the length of all parts.
-func (b *batch) record(pos int64, code Code, parts [][]byte, total int, z *packed, stamp time.Time) {
+func (b *Batch) record(pos int64, code Code, parts [][]byte, total int, z *packed, stamp time.Time) {
 	b.parts = parts
 	stored, raw, area, flags := total, 0, total, DigestCRC32C
 	var digest [16]byte
@@ -216,24 +216,24 @@ func (b *batch) record(pos int64, code Code, parts [][]byte, total int, z *packe
 		stored, raw, area, flags, digest = z.length, total, len(z.stored), flags|CompressZlib, z.digest
 		parts = append(parts[:0], z.stored)
 	} else {
-		digest = fold(crc32cParts(parts, total))
+		digest = Fold(CRC32CParts(parts, total))
 	}
-	b.seq++
-	start := len(b.arena)
-	b.arena = append(b.arena, zeros[:headerSize]...)
-	putHeader(b.arena[start:], Overhead+area, stamp, pos, stored, raw, code)
-	crc := crc32.Update(0, castagnoli, b.arena[start:])
+	b.Seq++
+	start := len(b.Arena)
+	b.Arena = append(b.Arena, Zeros[:HeaderSize]...)
+	putHeader(b.Arena[start:], Overhead+area, stamp, pos, stored, raw, code)
+	crc := crc32.Update(0, Castagnoli, b.Arena[start:])
 	for _, p := range parts {
-		crc = crc32.Update(crc, castagnoli, p)
+		crc = crc32.Update(crc, Castagnoli, p)
 		b.payload(p)
 	}
-	end := len(b.arena)
-	b.arena = append(b.arena, zeros[:trailerSize]...)
-	putTrailer(b.arena[end:], flags, b.seq, digest)
-	crc = crc32.Update(crc, castagnoli, b.arena[end:])
-	binary.LittleEndian.PutUint32(b.arena[start+offSeal:], crc)
+	end := len(b.Arena)
+	b.Arena = append(b.Arena, Zeros[:TrailerSize]...)
+	putTrailer(b.Arena[end:], flags, b.Seq, digest)
+	crc = crc32.Update(crc, Castagnoli, b.Arena[end:])
+	binary.LittleEndian.PutUint32(b.Arena[start+offSeal:], crc)
 
-	p := Placed{Pos: pos, Code: code, Len: int64(total), DataOffset: b.end + headerSize}
+	p := Placed{Pos: pos, Code: code, Len: int64(total), DataOffset: b.End + HeaderSize}
 	switch {
 	case z != nil:
 		p.DataOffset = -1
@@ -244,38 +244,38 @@ func (b *batch) record(pos int64, code Code, parts [][]byte, total int, z *packe
 	case code == CodeMark:
 		p.Len, p.Mark = 0, string(parts[0])
 	}
-	b.end += int64(Overhead + area)
-	p.End = b.end
-	b.placed = append(b.placed, p)
+	b.End += int64(Overhead + area)
+	p.End = b.End
+	b.Placed = append(b.Placed, p)
 }
 
 // payload adds p to the batch: a copy if it is short, else a reference.
-func (b *batch) payload(p []byte) {
+func (b *Batch) payload(p []byte) {
 	if len(p) < inlinePayload {
-		b.arena = append(b.arena, p...)
+		b.Arena = append(b.Arena, p...)
 		return
 	}
 	b.flushArena()
-	b.bufs = append(b.bufs, p)
+	b.Bufs = append(b.Bufs, p)
 }
 
 // flushArena adds the arena bytes since the last vector to bufs.
-func (b *batch) flushArena() {
-	if n := len(b.arena); n > b.flushed {
-		b.bufs = append(b.bufs, b.arena[b.flushed:n:n])
+func (b *Batch) flushArena() {
+	if n := len(b.Arena); n > b.flushed {
+		b.Bufs = append(b.Bufs, b.Arena[b.flushed:n:n])
 		b.flushed = n
 	}
 }
 
-// vectors returns the whole batch, ready to be written.
-func (b *batch) vectors() [][]byte {
+// Vectors returns the whole batch, ready to be written.
+func (b *Batch) Vectors() [][]byte {
 	b.flushArena()
-	return b.bufs
+	return b.Bufs
 }
 
 func putHeader(b []byte, total int, stamp time.Time, pos int64, stored, raw int, code Code) {
 	le := binary.LittleEndian
-	le.PutUint64(b[offMagic:], startMagic)
+	le.PutUint64(b[offMagic:], StartMagic)
 	b[offVersion], b[offValid] = formatVersion, 1
 	le.PutUint16(b[offTotal:], uint16(total))
 	le.PutUint64(b[offSec:], uint64(stamp.Unix()))
@@ -288,9 +288,9 @@ func putHeader(b []byte, total int, stamp time.Time, pos int64, stored, raw int,
 
 func putTrailer(b []byte, flags Flags, seq uint32, digest [16]byte) {
 	le := binary.LittleEndian
-	le.PutUint64(b[offEndMagic:], endMagic)
+	le.PutUint64(b[offEndMagic:], EndMagic)
 	b[offValid2], b[offMarker] = 1, sealMarker
 	le.PutUint16(b[offFlags:], uint16(flags))
 	le.PutUint32(b[offSeq:], seq)
-	copy(b[offDigest:], digest[:])
+	copy(b[OffDigest:], digest[:])
 }

@@ -1,0 +1,64 @@
+// Package cli gives the programs in cmd the command line of marsadm, and the commands that marsd runs by itself.
+//
+// This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
+// written for a released version compile.
+package cli
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"sync"
+	"time"
+
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/cli/adm"
+	"mars/cluster/internal/pool/agent"
+	"mars/internal/format/poolspec"
+	"mars/symlinktree"
+)
+
+// Env is the environment of marsadm. The zero value is that of this process, without a terminal.
+type Env struct {
+	// InTerminal, OutTerminal and ErrTerminal are set if that standard stream is a terminal.
+	InTerminal, OutTerminal, ErrTerminal bool
+	// Getenv replaces os.Getenv.
+	Getenv func(key string) string
+	// SyncAll replaces the sync of all file systems.
+	SyncAll func()
+}
+
+// Run runs one command line of marsadm, and returns its exit code.
+func Run(ctx context.Context, args []string, stdout, stderr io.Writer, env Env) int {
+	return adm.Run(ctx, args, stdout, stderr, adm.Env{Env: control.Env{Getenv: env.Getenv, SyncAll: env.SyncAll},
+		InTerminal: env.InTerminal, OutTerminal: env.OutTerminal, Terminal: env.ErrTerminal})
+}
+
+// Manual returns the manual page of marsadm, and its section about the differences from the original as plain text.
+func Manual() (page, differences string) { return adm.Manual(), adm.Differences }
+
+// CompletionScript returns the completion of marsadm for bash, zsh or fish.
+func CompletionScript(shell string) (string, error) { return adm.CompletionScript(shell) }
+
+// Maintain carries out the orders for the pools of a running node, and runs cron at an interval (0: never), until ctx
+// ends. pools and aliveWindow are the settings of marsd.
+func Maintain(ctx context.Context, tree *symlinktree.Tree, pools string, cron, aliveWindow time.Duration, log *slog.Logger) {
+	specs, err := poolspec.Append(nil, pools)
+	if err != nil {
+		log.Error("the node serves no pools", "err", err)
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { agent.Run(ctx, tree, control.Env{}, specs, log) })
+	for cron > 0 && control.Pause(ctx, cron) == nil {
+		session, err := control.InDaemon("cron", tree, control.Env{}, log).Reopen()
+		if err == nil {
+			session.Window = 2 * aliveWindow // the defaults of marsadm and marsd have this ratio
+			err = operation.Cron(ctx, session, nil, 0)
+		}
+		if err != nil && ctx.Err() == nil {
+			log.Warn("cron has failed; old logs and links stay until its next run", "err", err)
+		}
+	}
+}
