@@ -77,7 +77,7 @@ type DeleteOptions struct {
 func (c *Client) DeleteResource(ctx context.Context, res string, o DeleteOptions) (Result, error) {
 	return c.onResource(ctx, "delete-resource", res, rules.Access{AnyResource: true, Ends: true, Deletes: true},
 		o.Options, func(ctx context.Context, s *control.Session) error {
-			return operation.DeleteResource(ctx, s, o.EvenIfOpen)
+			return operation.DeletePlaced(ctx, s, o.EvenIfOpen)
 		})
 }
 
@@ -113,7 +113,7 @@ func (c *Client) Resize(ctx context.Context, res string, o ResizeOptions) (Resul
 		if err := rules.CheckSize(o.Size); err != nil {
 			return err
 		}
-		return operation.Resize(ctx, s, o.Volume, o.Size, o.KeepContent)
+		return operation.ResizePlaced(ctx, s, o.Volume, o.Size, o.KeepContent)
 	})
 }
 

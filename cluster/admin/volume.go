@@ -85,6 +85,6 @@ func (c *Client) RemoveVolume(ctx context.Context, res, name string, o Options) 
 		if err := rules.CheckVolumeName(name); err != nil {
 			return err
 		}
-		return operation.RemoveVolume(ctx, s, name)
+		return operation.RemovePlaced(ctx, s, name)
 	})
 }

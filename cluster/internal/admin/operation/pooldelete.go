@@ -16,8 +16,11 @@ import (
 	"mars/symlinktree"
 )
 
-// deletePlaced is DeleteResource for a resource with replicas in pools. Their nodes delete the disks.
-func deletePlaced(ctx context.Context, s *control.Session, inUse bool) error {
+// DeletePlaced deletes a resource. If it has replicas in pools, their nodes delete the disks.
+func DeletePlaced(ctx context.Context, s *control.Session, inUse bool) error {
+	if !schema.Placed.Of(s.Res).Exists(s.Tree) {
+		return DeleteResource(ctx, s, inUse)
+	}
 	s = s.Quietly()
 	members := symlinktree.Members(s.Tree, s.Res)
 	if !s.Follows(members) || rules.CheckDeviceClosed(s.Tree, s.Res, inUse) != nil {

@@ -73,8 +73,11 @@ func orderDisks(ctx context.Context, s *control.Session, order schema.OrderedDis
 	return withHint(err, "repeat the command")
 }
 
-// resizePlaced is Resize for a placed resource. It enlarges the pool disks first.
-func resizePlaced(ctx context.Context, s *control.Session, name string, size int64, keepContent bool) error {
+// ResizePlaced enlarges the pool disks of a volume, if it has some, and then the volume.
+func ResizePlaced(ctx context.Context, s *control.Session, name string, size int64, keepContent bool) error {
+	if !schema.Placed.Of(s.Res).Exists(s.Tree) {
+		return Resize(ctx, s, name, size, keepContent)
+	}
 	if keepContent {
 		return refusal.New("leave --keep-content out", "the new part of a pool disk has no content to keep")
 	}
@@ -98,7 +101,7 @@ func resizePlaced(ctx context.Context, s *control.Session, name string, size int
 				return err
 			}
 		}
-		if err := resize(ctx, s, name, size, false); err != nil {
+		if err := Resize(ctx, s, name, size, false); err != nil {
 			return err
 		}
 		return s.Apply(rules.PlanWithdrawOrder(s.Tree, s.Res))
@@ -177,4 +180,15 @@ func preparePoolVolume(ctx context.Context, s *control.Session, in rules.LayoutI
 	}
 	block := cmp.Or(schema.BlockSize.Of(s.Res).Get(s.Tree), symlinktree.DefaultBlockSize)
 	return next, s.Apply([]change.Op{change.Set(schema.VolumeBlockSize.Of(s.Res, in.Name).To(block))})
+}
+
+// RemovePlaced removes a volume. For a resource in pools it works on any node.
+func RemovePlaced(ctx context.Context, s *control.Session, name string) error {
+	if !schema.Placed.Of(s.Res).Exists(s.Tree) {
+		return RemoveVolume(ctx, s, name)
+	}
+	return onPrimary(ctx, s, name, func(s *control.Session, in rules.LayoutInput) error {
+		s.NoWait = false // the disks are released after the removal
+		return removeOnPrimary(ctx, s, in)
+	})
 }

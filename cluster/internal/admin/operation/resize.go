@@ -41,14 +41,6 @@ func publishDiskSize(s *control.Session) error {
 // Resize enlarges a volume to wanted bytes; 0: to the size of the smallest disk. The new part consists of zeroes.
 // With keepContent it has the content of the primary's disk, which the other members copy.
 func Resize(ctx context.Context, s *control.Session, name string, wanted int64, keepContent bool) error {
-	if schema.Placed.Of(s.Res).Exists(s.Tree) {
-		return resizePlaced(ctx, s, name, wanted, keepContent)
-	}
-	return resize(ctx, s, name, wanted, keepContent)
-}
-
-// resize is Resize for disks that have grown.
-func resize(ctx context.Context, s *control.Session, name string, wanted int64, keepContent bool) error {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return err
 	}

@@ -160,9 +160,6 @@ func askPrimaries(ctx context.Context, s *control.Session) {
 
 // DeleteResource deletes the links and logs of the resource. With inUse it does so even while the device is open.
 func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
-	if schema.Placed.Of(s.Res).Exists(s.Tree) {
-		return deletePlaced(ctx, s, inUse)
-	}
 	if err := rules.CheckDelete(s.Tree, s.Res, s.Force); err != nil {
 		return err
 	}

@@ -293,16 +293,11 @@ func deleteDoneOrder(s *control.Session) error {
 
 // RemoveVolume removes a volume from the resource. Its pool disks are deleted, and other disks stay as they are.
 func RemoveVolume(ctx context.Context, s *control.Session, name string) error {
-	if schema.Placed.Of(s.Res).Exists(s.Tree) {
-		return onPrimary(ctx, s, name, func(s *control.Session, in rules.LayoutInput) error {
-			s.NoWait = false // the disks are released after the removal
-			return removeVolume(ctx, s, in)
-		})
-	}
-	return changeVolumes(ctx, s, name, func(in rules.LayoutInput) error { return removeVolume(ctx, s, in) })
+	return changeVolumes(ctx, s, name, func(in rules.LayoutInput) error { return removeOnPrimary(ctx, s, in) })
 }
 
-func removeVolume(ctx context.Context, s *control.Session, in rules.LayoutInput) error {
+// removeOnPrimary is RemoveVolume for a session on the primary that holds the lock.
+func removeOnPrimary(ctx context.Context, s *control.Session, in rules.LayoutInput) error {
 	name := in.Name
 	now, ordered := schema.Layout.Of(s.Res).Get(s.Tree), exclusion.OrderedLayout(s.Tree, s.Res, s.Host)
 	v, exists := now.Find(name)
