@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/admission/admissionops"
 )
 
 // InviteOptions are the options of Invite. Force invites a machine that replaces a node of the cluster.
@@ -21,8 +21,8 @@ type InviteOptions struct {
 // Invite returns a token with which the named node can call JoinCluster once, with this node as its peer.
 func (c *Client) Invite(ctx context.Context, node string, o InviteOptions) (token string, err error) {
 	_, err = c.onCluster(ctx, "invite", rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) (err error) {
-		token, err = operation.Invite(ctx, s, node, operation.InviteOptions{
-			Valid: cmp.Or(o.Valid, operation.DefaultValidity), Backup: o.Backup, Resources: o.Resources,
+		token, err = admissionops.Invite(ctx, s, node, admissionops.InviteOptions{
+			Valid: cmp.Or(o.Valid, admissionops.DefaultValidity), Backup: o.Backup, Resources: o.Resources,
 		})
 		return err
 	})
@@ -32,27 +32,27 @@ func (c *Client) Invite(ctx context.Context, node string, o InviteOptions) (toke
 // SetKey accepts a node with another key, after its machine was installed again.
 func (c *Client) SetKey(ctx context.Context, node, key string, o Options) (Result, error) {
 	return c.onCluster(ctx, "set-key", rules.Access{}, o, func(_ context.Context, s *control.Session) error {
-		return operation.SetKey(s, node, key)
+		return admissionops.SetKey(s, node, key)
 	})
 }
 
 // RevokeKey excludes a node, also while it runs: it gets no more data, and its changes are ignored.
 func (c *Client) RevokeKey(ctx context.Context, node string, o Options) (Result, error) {
 	return c.onCluster(ctx, "set-key", rules.Access{}, o, func(_ context.Context, s *control.Session) error {
-		return operation.RevokeKey(s, node)
+		return admissionops.RevokeKey(s, node)
 	})
 }
 
 // SetBackup replaces the list of the resources that a backup node may store.
 func (c *Client) SetBackup(ctx context.Context, node string, resources []string, o Options) (Result, error) {
 	return c.onCluster(ctx, "set-backup", rules.Access{}, o, func(_ context.Context, s *control.Session) error {
-		return operation.SetBackup(s, node, resources)
+		return admissionops.SetBackup(s, node, resources)
 	})
 }
 
 // RequireToken sets whether a new node needs a token of Invite, or the cluster secret is enough.
 func (c *Client) RequireToken(ctx context.Context, on bool, o Options) (Result, error) {
 	return c.onCluster(ctx, "set-admission", rules.Access{}, o, func(_ context.Context, s *control.Session) error {
-		return operation.RequireToken(s, on)
+		return admissionops.RequireToken(s, on)
 	})
 }

@@ -5,8 +5,9 @@ import (
 	"time"
 
 	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/admission/admissionops"
+	"mars/cluster/internal/replica/replicaops"
 )
 
 // ClusterOptions are the options of CreateCluster and JoinCluster. An address is ADDR, ADDR:PORT or [ADDR6]:PORT.
@@ -21,7 +22,7 @@ type ClusterOptions struct {
 func (c *Client) CreateCluster(ctx context.Context, o ClusterOptions) (Result, error) {
 	return c.onCluster(ctx, "create-cluster", rules.Access{NoCluster: true, Mounted: true}, o.Options,
 		func(ctx context.Context, s *control.Session) error {
-			return operation.CreateCluster(ctx, s, o.Address)
+			return admissionops.CreateCluster(ctx, s, o.Address)
 		})
 }
 
@@ -29,14 +30,14 @@ func (c *Client) CreateCluster(ctx context.Context, o ClusterOptions) (Result, e
 func (c *Client) JoinCluster(ctx context.Context, peer string, o ClusterOptions) (Result, error) {
 	return c.onCluster(ctx, "join-cluster", rules.Access{NoCluster: true, Mounted: true}, o.Options,
 		func(ctx context.Context, s *control.Session) error {
-			return operation.JoinCluster(ctx, s, peer, o.PeerAddress, o.Address, o.Token)
+			return admissionops.JoinCluster(ctx, s, peer, o.PeerAddress, o.Address, o.Token)
 		})
 }
 
 // LeaveCluster takes a host without resources out of the cluster, or cancels a JoinCluster that has not finished. With
 // Force the host leaves its resources first.
 func (c *Client) LeaveCluster(ctx context.Context, o Options) (Result, error) {
-	return c.onCluster(ctx, "leave-cluster", rules.Access{Joining: true}, o, operation.LeaveCluster)
+	return c.onCluster(ctx, "leave-cluster", rules.Access{Joining: true}, o, admissionops.LeaveCluster)
 }
 
 // CronOptions are the options of Cron.
@@ -54,6 +55,6 @@ func (c *Client) Cron(ctx context.Context, o CronOptions) (Result, error) {
 		if err != nil {
 			return err
 		}
-		return operation.Cron(ctx, s, list, o.AutoClean)
+		return replicaops.Cron(ctx, s, list, o.AutoClean)
 	})
 }

@@ -6,9 +6,10 @@ import (
 	"time"
 
 	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
+	"mars/cluster/internal/pool/poolops"
+	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 )
@@ -37,7 +38,7 @@ func (c *Client) SetCopies(ctx context.Context, res string, copies int, o Copies
 			w.ReplaceAfter = wholeSeconds(*o.ReplaceAfter)
 		}
 	}
-	run := func(ctx context.Context, s *control.Session) error { return operation.SetCopies(ctx, s, edit) }
+	run := func(ctx context.Context, s *control.Session) error { return poolops.SetCopies(ctx, s, edit) }
 	return c.onResource(ctx, "set-copies", res, rules.Access{AnyResource: true}, o.Options, run)
 }
 
@@ -48,7 +49,7 @@ func (c *Client) SoundCopies(ctx context.Context) (map[string][]string, error) {
 		one := *s.Status()
 		for _, one.Res = range status.Resources(one.Tree) {
 			if status.IsMember(one.Tree, one.Res, s.Node) {
-				hosts[one.Res] = pool.Hosts(rules.CensusOf(&one).In(pool.Sound))
+				hosts[one.Res] = pool.Hosts(poolrules.CensusOf(&one).In(pool.Sound))
 			}
 		}
 		return nil

@@ -5,9 +5,10 @@ import (
 	"time"
 
 	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/role/roleops"
+	"mars/cluster/internal/volumes/volumerules"
 )
 
 // FailoverOptions are the options of Failover. Force passes over a primary that answers, and over writes or volumes that
@@ -91,14 +92,14 @@ func (c *Client) Failover(ctx context.Context, resources []string, o FailoverOpt
 		if err := refusal.Join(errs); err != nil {
 			return err
 		}
-		outcomes, err := operation.Failover(ctx, s, list, operation.FailoverOptions{MaxLoss: o.MaxLoss, AdmitClients: o.AdmitClients})
+		outcomes, err := roleops.Failover(ctx, s, list, roleops.FailoverOptions{MaxLoss: o.MaxLoss, AdmitClients: o.AdmitClients})
 		for _, x := range outcomes {
 			if x.Method == "" {
 				x.LostTime = -1
 			}
 			result.Resources = append(result.Resources, FailoverReport{
 				Resource: string(x.Res), OldPrimary: x.Old, Method: Method(x.Method), Done: x.Done, FlushBlocks: x.FlushBlocks,
-				LostBytes: x.Lost, LostTime: x.LostTime, LostVolumes: rules.VolumeNames(x.Lacks),
+				LostBytes: x.Lost, LostTime: x.LostTime, LostVolumes: volumerules.VolumeNames(x.Lacks),
 				Silence: x.Silence, Unknown: x.Unknown, KeepsConfirmed: x.KeepsConfirmed,
 			})
 		}

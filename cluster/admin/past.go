@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/past/pastops"
 	"mars/internal/format/schema"
 )
 
@@ -21,7 +21,7 @@ type Retention struct {
 // that deletes a part of the past.
 func (c *Client) SetRetention(ctx context.Context, res string, r Retention, o Options) (Result, error) {
 	return c.onResource(ctx, "set-retention", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
-		return operation.SetRetention(ctx, s, schema.RetentionPolicy(r))
+		return pastops.SetRetention(ctx, s, schema.RetentionPolicy(r))
 	})
 }
 
@@ -29,21 +29,21 @@ func (c *Client) SetRetention(ctx context.Context, res string, r Retention, o Op
 // retention without MaxSize, on a secondary.
 func (c *Client) SetProtection(ctx context.Context, res string, on bool, o Options) (Result, error) {
 	return c.onResource(ctx, "set-protection", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
-		return operation.SetProtection(ctx, s, on)
+		return pastops.SetProtection(ctx, s, on)
 	})
 }
 
 // Mark gives the present position of this node a name that all members know. It always waits for marsd.
 func (c *Client) Mark(ctx context.Context, res, name string, o Options) (Result, error) {
 	return c.onResource(ctx, "mark", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
-		return operation.Mark(ctx, s, name)
+		return pastops.Mark(ctx, s, name)
 	})
 }
 
 // DeleteMark deletes the name of a mark on all members, and its content on this node.
 func (c *Client) DeleteMark(ctx context.Context, res, name string, o Options) (Result, error) {
 	return c.onResource(ctx, "mark", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
-		return operation.DeleteMark(ctx, s, name)
+		return pastops.DeleteMark(ctx, s, name)
 	})
 }
 
@@ -61,7 +61,7 @@ type Rewound struct {
 // closed. Any member can have the past. If ctx or the timeout ends first, marsd undoes the rewind.
 func (c *Client) Rewind(ctx context.Context, res, to string, o Options) (r Rewound, err error) {
 	r.Result, err = c.onResource(ctx, "rewind", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
-		done, err := operation.Rewind(ctx, s, to)
+		done, err := pastops.Rewind(ctx, s, to)
 		r = Rewound{Position: done.At, Time: done.Time, Changed: done.Data + done.Zeroes, Written: done.Written, Before: done.Before}
 		return err
 	})

@@ -7,10 +7,11 @@ import (
 	"time"
 
 	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
+	"mars/cluster/internal/pool/poolops"
+	"mars/cluster/internal/pool/poolrules"
 	"mars/internal/format/schema"
 )
 
@@ -27,7 +28,7 @@ type Pool struct {
 // Pools returns the pools of all nodes, sorted by node and name. It changes nothing, and marsd need not run.
 func (c *Client) Pools(ctx context.Context) (pools []Pool, err error) {
 	read := func(_ context.Context, s *control.Session) error {
-		for _, o := range rules.Offers(s.Status()) {
+		for _, o := range poolrules.Offers(s.Status()) {
 			if o.Evacuated {
 				o.Problem = cmp.Or(o.Problem, pool.EvacuatedText)
 			}
@@ -62,13 +63,13 @@ func (c *Client) Provision(ctx context.Context, res string, o ProvisionOptions) 
 		Size: o.Size, Copies: cmp.Or(o.Copies, len(o.Nodes), 2), Pool: o.Pool, Spread: o.Spread,
 		Nodes: o.Nodes, Preferred: o.Preferred, Allowed: o.Allowed, Block: o.BlockSize, ReplaceAfter: wholeSeconds(o.ReplaceAfter),
 	}
-	run := func(ctx context.Context, s *control.Session) error { return operation.Provision(ctx, s, q) }
+	run := func(ctx context.Context, s *control.Session) error { return poolops.Provision(ctx, s, q) }
 	return c.onResource(ctx, "create-resource", res, rules.Access{NewResource: true, Mounted: true}, o.Options, run)
 }
 
 // JoinInPool is JoinResource with new disks in a pool of the host. Without a name it chooses the pool as Provision did.
 func (c *Client) JoinInPool(ctx context.Context, res, name string, o Options) (Result, error) {
-	run := func(ctx context.Context, s *control.Session) error { return operation.JoinInPool(ctx, s, name) }
+	run := func(ctx context.Context, s *control.Session) error { return poolops.JoinInPool(ctx, s, name) }
 	return c.onResource(ctx, "join-resource", res, rules.Access{NewResource: true, Mounted: true}, o, run)
 }
 
@@ -87,8 +88,8 @@ func (c *Client) Placement(ctx context.Context, res string) (p Placement, err er
 		if !ok {
 			return refusal.NotFound.New("", "it has no replica in a pool")
 		}
-		nodes := slices.Sorted(slices.Values(rules.HostsOf(pool.Replicas(s.Tree, s.Res))))
-		p = Placement{rules.PlacedSize(s.Tree, s.Res), nodes, placed.Pool, placed.Spread}
+		nodes := slices.Sorted(slices.Values(poolrules.HostsOf(pool.Replicas(s.Tree, s.Res))))
+		p = Placement{poolrules.PlacedSize(s.Tree, s.Res), nodes, placed.Pool, placed.Spread}
 		return nil
 	}
 	_, err = c.onResource(ctx, "status", res, rules.Access{ReadOnly: true, AnyResource: true}, Options{NoWait: true}, read)
@@ -108,7 +109,7 @@ type MoveOptions struct {
 // the cluster. The opposite of an unfinished move cancels it.
 func (c *Client) Move(ctx context.Context, res string, o MoveOptions) (Result, error) {
 	run := func(ctx context.Context, s *control.Session) error {
-		return operation.Move(ctx, s, rules.Move{From: o.From, To: o.To, Pool: o.Pool})
+		return poolops.Move(ctx, s, poolrules.Move{From: o.From, To: o.To, Pool: o.Pool})
 	}
 	return c.onResource(ctx, "move", res, rules.Access{AnyResource: true}, o.Options, run)
 }
@@ -125,8 +126,8 @@ type EvacuateOptions struct {
 func (c *Client) Evacuate(ctx context.Context, node string, o EvacuateOptions) (Result, error) {
 	return c.onCluster(ctx, "evacuate", rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
 		if o.Lift {
-			return operation.SetEvacuated(s, node, false)
+			return poolops.SetEvacuated(s, node, false)
 		}
-		return operation.Evacuate(ctx, s, node, o.Pool)
+		return poolops.Evacuate(ctx, s, node, o.Pool)
 	})
 }

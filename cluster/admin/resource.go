@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/pool/poolops"
+	"mars/cluster/internal/replica/replicaops"
+	"mars/cluster/internal/role/roleops"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -51,18 +53,18 @@ func (c *Client) withDisk(ctx context.Context, name, res string, o DiskOptions,
 // CreateResource makes a new resource of a disk, with its present content. This node becomes the primary. The device
 // appears a moment later: see Wait.
 func (c *Client) CreateResource(ctx context.Context, res string, o DiskOptions) (Result, error) {
-	return c.withDisk(ctx, "create-resource", res, o, operation.CreateResource)
+	return c.withDisk(ctx, "create-resource", res, o, replicaops.CreateResource)
 }
 
 // JoinResource makes a disk of this node a replica. The content of the disk is lost. It returns when the full sync has
 // been ordered: see Wait.
 func (c *Client) JoinResource(ctx context.Context, res string, o DiskOptions) (Result, error) {
-	return c.withDisk(ctx, "join-resource", res, o, operation.JoinResource)
+	return c.withDisk(ctx, "join-resource", res, o, replicaops.JoinResource)
 }
 
 // LeaveResource ends the membership of a host that is down: see Down. Its disk stays as it is.
 func (c *Client) LeaveResource(ctx context.Context, res string, o Options) (Result, error) {
-	return c.onResource(ctx, "leave-resource", res, rules.Access{Ends: true}, o, operation.LeaveResource)
+	return c.onResource(ctx, "leave-resource", res, rules.Access{Ends: true}, o, replicaops.LeaveResource)
 }
 
 // DeleteOptions are the options of DeleteResource.
@@ -77,7 +79,7 @@ type DeleteOptions struct {
 func (c *Client) DeleteResource(ctx context.Context, res string, o DeleteOptions) (Result, error) {
 	return c.onResource(ctx, "delete-resource", res, rules.Access{AnyResource: true, Ends: true, Deletes: true},
 		o.Options, func(ctx context.Context, s *control.Session) error {
-			return operation.DeletePlaced(ctx, s, o.EvenIfOpen)
+			return poolops.DeleteResource(ctx, s, o.EvenIfOpen)
 		})
 }
 
@@ -91,7 +93,7 @@ type InvalidateOptions struct {
 // sync has been ordered. Each call starts a new one.
 func (c *Client) Invalidate(ctx context.Context, res string, o InvalidateOptions) (Result, error) {
 	return c.onResource(ctx, "invalidate", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
-		return operation.Invalidate(ctx, s, o.Full)
+		return replicaops.Invalidate(ctx, s, o.Full)
 	})
 }
 
@@ -113,7 +115,7 @@ func (c *Client) Resize(ctx context.Context, res string, o ResizeOptions) (Resul
 		if err := rules.CheckSize(o.Size); err != nil {
 			return err
 		}
-		return operation.ResizePlaced(ctx, s, o.Volume, o.Size, o.KeepContent)
+		return poolops.Resize(ctx, s, o.Volume, o.Size, o.KeepContent)
 	})
 }
 
@@ -132,6 +134,6 @@ func (c *Client) SetSyncMode(ctx context.Context, res string, o SyncModeOptions)
 			if schema.SyncMode.Of(s.Res).Parse(want.String()).V != want {
 				return refusal.Usage("there is no sync mode with %d members and a patience of %v", o.Members, o.Patience)
 			}
-			return operation.SetSyncMode(s, want)
+			return roleops.SetSyncMode(s, want)
 		})
 }

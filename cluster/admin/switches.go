@@ -4,30 +4,30 @@ import (
 	"context"
 
 	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/replica/replicaops"
 	"mars/internal/format/schema"
 )
 
 // Up attaches the disk, and resumes all activities.
 func (c *Client) Up(ctx context.Context, res string, o Options) (Result, error) {
-	return c.onResource(ctx, "up", res, rules.Access{}, o, operation.Up)
+	return c.onResource(ctx, "up", res, rules.Access{}, o, replicaops.Up)
 }
 
 // Down pauses all activities, and detaches the disk.
 func (c *Client) Down(ctx context.Context, res string, o Options) (Result, error) {
-	return c.onResource(ctx, "down", res, rules.Access{}, o, operation.Down)
+	return c.onResource(ctx, "down", res, rules.Access{}, o, replicaops.Down)
 }
 
 // Attach lets marsd open the disk.
 func (c *Client) Attach(ctx context.Context, res string, o Options) (Result, error) {
-	return c.onResource(ctx, "attach", res, rules.Access{}, o, operation.Attach)
+	return c.onResource(ctx, "attach", res, rules.Access{}, o, replicaops.Attach)
 }
 
 // Detach lets marsd close the disk. It is refused while a client has the device open.
 func (c *Client) Detach(ctx context.Context, res string, o Options) (Result, error) {
-	return c.onResource(ctx, "detach", res, rules.Access{}, o, operation.Detach)
+	return c.onResource(ctx, "detach", res, rules.Access{}, o, replicaops.Detach)
 }
 
 // Activity is a part of replication that can be paused.
@@ -66,6 +66,6 @@ func (c *Client) setSwitch(ctx context.Context, prefix, res string, what Activit
 			if !known {
 				return refusal.Usage("unknown activity %q", what)
 			}
-			return operation.SetSwitch(ctx, s, link, on, o.AllMembers)
+			return replicaops.SetSwitch(ctx, s, link, on, o.AllMembers)
 		})
 }

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/verify/verifyops"
 	"mars/internal/format/verifyreport"
 )
 
@@ -51,7 +51,7 @@ type Range struct {
 // has not taken part. After CodeTimeout the verify goes on.
 func (c *Client) Verify(ctx context.Context, res string, o VerifyOptions) (r VerifyResult, err error) {
 	r.Result, err = c.onResource(ctx, "verify", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
-		copies, err := operation.Verify(ctx, s, o.Repair, o.From)
+		copies, err := verifyops.Verify(ctx, s, o.Repair, o.From)
 		for _, one := range copies {
 			r.Copies = append(r.Copies, copyOf(one))
 		}
@@ -73,12 +73,12 @@ func copyOf(c verifyreport.Copy) Copy {
 
 // StopVerify ends the verify that is running, if there is one.
 func (c *Client) StopVerify(ctx context.Context, res string, o Options) (Result, error) {
-	return c.onResource(ctx, "verify-stop", res, rules.Access{}, o, operation.StopVerify)
+	return c.onResource(ctx, "verify-stop", res, rules.Access{}, o, verifyops.StopVerify)
 }
 
 // SetVerifyInterval lets the primary start a verify whenever the last one is so old. 0 ends the schedule.
 func (c *Client) SetVerifyInterval(ctx context.Context, res string, interval time.Duration, o Options) (Result, error) {
 	return c.onResource(ctx, "set-verify-interval", res, rules.Access{}, o, func(_ context.Context, s *control.Session) error {
-		return operation.SetVerifyInterval(s, interval)
+		return verifyops.SetVerifyInterval(s, interval)
 	})
 }

@@ -5,9 +5,10 @@ import (
 	"context"
 
 	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/pool/poolops"
+	"mars/cluster/internal/volumes/volumeops"
 	"mars/symlinktree"
 )
 
@@ -55,14 +56,14 @@ func (c *Client) AddVolume(ctx context.Context, res string, o VolumeOptions) (Re
 			if err := cmp.Or(rules.CheckVolumeName(o.Name), rules.CheckSize(o.Size)); err != nil {
 				return err
 			}
-			return operation.AddPoolVolume(ctx, s, o.Name, o.Size)
+			return poolops.AddPoolVolume(ctx, s, o.Name, o.Size)
 		}
 		if o.FromResource == "" {
 			disk, err := o.disk(res, o.Size)
 			if err != nil {
 				return err
 			}
-			return operation.AddVolume(ctx, s, disk)
+			return volumeops.AddVolume(ctx, s, disk)
 		}
 		if o.Disk != "" || o.FileSize != 0 || o.Size != 0 {
 			return refusal.Usage("add-volume: give either a disk or a resource")
@@ -73,7 +74,7 @@ func (c *Client) AddVolume(ctx context.Context, res string, o VolumeOptions) (Re
 		if err := rules.CheckVolumeName(o.Name); err != nil {
 			return err
 		}
-		return operation.AbsorbResource(ctx, s, o.Name, symlinktree.Resource(o.FromResource))
+		return volumeops.AbsorbResource(ctx, s, o.Name, symlinktree.Resource(o.FromResource))
 	})
 }
 
@@ -85,6 +86,6 @@ func (c *Client) RemoveVolume(ctx context.Context, res, name string, o Options) 
 		if err := rules.CheckVolumeName(name); err != nil {
 			return err
 		}
-		return operation.RemovePlaced(ctx, s, name)
+		return poolops.RemoveVolume(ctx, s, name)
 	})
 }

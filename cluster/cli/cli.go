@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/cli/adm"
 	"mars/cluster/internal/pool/agent"
+	"mars/cluster/internal/replica/replicaops"
 	"mars/internal/format/poolspec"
 	"mars/symlinktree"
 )
@@ -55,7 +55,7 @@ func Maintain(ctx context.Context, tree *symlinktree.Tree, pools string, cron, a
 		session, err := control.InDaemon("cron", tree, control.Env{}, log).Reopen()
 		if err == nil {
 			session.Window = 2 * aliveWindow // the defaults of marsadm and marsd have this ratio
-			err = operation.Cron(ctx, session, nil, 0)
+			err = replicaops.Cron(ctx, session, nil, 0)
 		}
 		if err != nil && ctx.Err() == nil {
 			log.Warn("cron has failed; old logs and links stay until its next run", "err", err)

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 )
 
+// Castagnoli is the table of CRC-32C.
 var Castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // crcSlices is the number of slices into which the CRC digests divide a payload.

@@ -43,6 +43,7 @@ type Placed struct {
 	Mark       string // the payload of CodeMark
 }
 
+// CheckEntry returns an ErrEntry if e cannot be made into records.
 func CheckEntry(e *Entry) error {
 	if len(e.Data) == 0 || len(e.Data) > MaxPayload {
 		return fmt.Errorf("payload of %d bytes at device offset %d (1 to %d allowed): %w", len(e.Data), e.Pos, MaxPayload, ErrEntry)

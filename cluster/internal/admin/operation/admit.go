@@ -10,9 +10,9 @@ import (
 	"mars/symlinktree"
 )
 
-// admit returns when an operation may start, or refuses it; see package exclusion. It leaves out the running operations
+// Admit returns when an operation may start, or refuses it; see package exclusion. It leaves out the running operations
 // that ignore accepts, and those of silent hosts, whose links can be out of date.
-func admit(ctx context.Context, s *control.Session, starts exclusion.Kind, ignore ...func(exclusion.Operation) bool) error {
+func Admit(ctx context.Context, s *control.Session, starts exclusion.Kind, ignore ...func(exclusion.Operation) bool) error {
 	find := func(t *symlinktree.Snapshot) *exclusion.Conflict {
 		return exclusion.Check(t, s.Res, starts, func(op exclusion.Operation) bool {
 			stale := op.Kind == exclusion.Rewind && op.Host != s.Node && s.Status().Silent(op.Host)

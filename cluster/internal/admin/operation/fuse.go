@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/volumes/volumerules"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -31,7 +32,7 @@ func hasBlockDevice(t *symlinktree.Snapshot, r symlinktree.Resource, host string
 
 // volumesOn returns the names of all volumes that host has, also that of the first one.
 func volumesOn(t *symlinktree.Snapshot, r symlinktree.Resource, host string) []string {
-	return append([]string{volume.First}, rules.VolumeNames(growth.Layout(t, r, host).Volumes())...)
+	return append([]string{volume.First}, volumerules.VolumeNames(growth.Layout(t, r, host).Volumes())...)
 }
 
 // BlockDevice returns the path that host has published for the block device of a volume; "" if there is none.
@@ -45,8 +46,8 @@ func BlockDevice(t schema.Getter, r symlinktree.Resource, host, name string) str
 	return ""
 }
 
-// deviceKeys are the keys of the messages in which marsd tells why it cannot make or remove a block device.
-var deviceKeys = []string{"err-transition", "err-block-device"}
+// DeviceKeys are the keys of the messages in which marsd tells why it cannot make or remove a block device.
+var DeviceKeys = []string{"err-transition", "err-block-device"}
 
 // AwaitBlockDevice waits until the block devices of all volumes can be opened on this node.
 func AwaitBlockDevice(ctx context.Context, s *control.Session) error {
@@ -55,7 +56,7 @@ func AwaitBlockDevice(ctx context.Context, s *control.Session) error {
 			for _, name := range volumesOn(t, s.Res, s.Host) {
 				dev := BlockDevice(t, s.Res, s.Host, name)
 				if dev == "" && name != volume.First {
-					return false, cmp.Or(strings.Join(s.Reasons(t, deviceKeys), "; "), volume.DeviceName(s.Res, name)+" has none yet")
+					return false, cmp.Or(strings.Join(s.Reasons(t, DeviceKeys), "; "), volume.DeviceName(s.Res, name)+" has none yet")
 				}
 				if dev == "" {
 					return false, DeviceProblem(s, t)
@@ -72,17 +73,17 @@ func AwaitBlockDevice(ctx context.Context, s *control.Session) error {
 // fusePatience limits how long a command waits for the device of attach-fuse after the socket is ready.
 const fusePatience = 20 * time.Second
 
-// awaitFuse waits for the block device if attach-fuse has asked for one on this node, so that the next command can
+// AwaitFuse waits for the block device if attach-fuse has asked for one on this node, so that the next command can
 // mount it. The role does not depend on that device, so a failure is only a warning.
-func awaitFuse(ctx context.Context, s *control.Session) error {
+func AwaitFuse(ctx context.Context, s *control.Session) error {
 	if s.Host != s.Node || !schema.AttachFuse.Of(s.Res, s.Host).Get(s.Tree) {
 		return nil
 	}
-	return awaitBlockDeviceBriefly(ctx, s, "the block device of attach-fuse")
+	return AwaitBlockDeviceBriefly(ctx, s, "the block device of attach-fuse")
 }
 
-// awaitBlockDeviceBriefly is AwaitBlockDevice that only warns after fusePatience. what names the device.
-func awaitBlockDeviceBriefly(ctx context.Context, s *control.Session, what string) error {
+// AwaitBlockDeviceBriefly is AwaitBlockDevice that only warns after fusePatience. what names the device.
+func AwaitBlockDeviceBriefly(ctx context.Context, s *control.Session, what string) error {
 	ctx, cancel := s.Within(ctx, fusePatience)
 	defer cancel()
 	err := AwaitBlockDevice(ctx, s)
@@ -95,14 +96,14 @@ func awaitBlockDeviceBriefly(ctx context.Context, s *control.Session, what strin
 
 // DeviceProblem returns the reason that marsd reports for a missing or remaining block device.
 func DeviceProblem(s *control.Session, t *symlinktree.Snapshot) string {
-	if reasons := s.Reasons(t, deviceKeys); len(reasons) > 0 {
+	if reasons := s.Reasons(t, DeviceKeys); len(reasons) > 0 {
 		return reasons[0]
 	}
 	return rules.Describe(t, schema.BlockDevice.Of(s.Res, s.Host))
 }
 
-// warnOldSize warns if the block device has not grown with its volume: the file of nbdfuse keeps its first size.
-func warnOldSize(s *control.Session, name string, size int64) {
+// WarnOldSize warns if the block device has not grown with its volume: the file of nbdfuse keeps its first size.
+func WarnOldSize(s *control.Session, name string, size int64) {
 	t := s.Tree.Snapshot()
 	if s.Host != s.Node || !hasFuse(s, t) {
 		return
@@ -144,7 +145,7 @@ func DetachFuse(ctx context.Context, s *control.Session) error {
 		return err
 	}
 	if len(growth.Layout(s.Tree, s.Res, s.Host).Volumes()) > 1 { // marsd has removed the devices of unused volumes
-		if err := awaitFuse(ctx, s); err != nil {
+		if err := AwaitFuse(ctx, s); err != nil {
 			return err
 		}
 	}

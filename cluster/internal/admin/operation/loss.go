@@ -12,8 +12,10 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
+	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/internal/state/loss"
 	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -21,28 +23,28 @@ import (
 	"mars/symlinktree"
 )
 
-// lossOn returns what is lost if some kinds of data are destroyed on hosts.
-func lossOn(s *control.Session, kinds loss.Kind, hosts ...string) loss.Account {
+// LossOn returns what is lost if some kinds of data are destroyed on hosts.
+func LossOn(s *control.Session, kinds loss.Kind, hosts ...string) loss.Account {
 	return loss.Of(s.Tree.Snapshot(), s.Res, loss.Step{Hosts: hosts, Destroys: kinds}, s.Env.Now())
 }
 
-// deletionLoss returns what the deletion of the resource loses. Protected replicas and disks outside of pools stay.
-func deletionLoss(s *control.Session) loss.Account {
+// DeletionLoss returns what the deletion of the resource loses. Protected replicas and disks outside of pools stay.
+func DeletionLoss(s *control.Session) loss.Account {
 	hosts := slices.DeleteFunc(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return schema.Protected.Of(s.Res, m).Get(s.Tree) })
 	pooled := slices.DeleteFunc(slices.Clone(hosts), func(m string) bool { return !pool.IsMember(s.Tree, s.Res, m) })
-	return append(lossOn(s, loss.Content, pooled...), lossOn(s, loss.Snapshots|loss.Past, hosts...)...)
+	return append(LossOn(s, loss.Content, pooled...), LossOn(s, loss.Snapshots|loss.Past, hosts...)...)
 }
 
-// warnLoss states a loss that the command is meant to cause, or that was accepted.
-func warnLoss(s *control.Session, lost loss.Account) {
+// WarnLoss states a loss that the command is meant to cause, or that was accepted.
+func WarnLoss(s *control.Session, lost loss.Account) {
 	for _, item := range lost {
 		s.WarnOfLoss("%s loses %s", s.Res, item.Text)
 	}
 }
 
-// refuseLoss returns the refusal of a loss; nil if nothing is lost, or with Force. obstacle is why snapshots and the past
+// RefuseLoss returns the refusal of a loss; nil if nothing is lost, or with Force. obstacle is why snapshots and the past
 // cannot move.
-func refuseLoss(s *control.Session, lost loss.Account, obstacle error) error {
+func RefuseLoss(s *control.Session, lost loss.Account, obstacle error) error {
 	if len(lost) == 0 || s.Force {
 		return nil
 	}
@@ -56,9 +58,9 @@ func refuseLoss(s *control.Session, lost loss.Account, obstacle error) error {
 		"it would lose %v. The transfer to the new replica is not possible: %v", lost, obstacle)
 }
 
-// warnOnlyHere warns of writes that no other member has, before the replica of this host is discarded. disk is the disk that keeps its
+// WarnOnlyHere warns of writes that no other member has, before the replica of this host is discarded. disk is the disk that keeps its
 // content, empty if it is overwritten.
-func warnOnlyHere(s *control.Session, others, disk string) {
+func WarnOnlyHere(s *control.Session, others, disk string) {
 	l := rules.LogsOnlyAt(s.Tree.Snapshot(), s.Res, s.Host)
 	if rules.OnlyUnpublished(s.Status(), l, s.Host) {
 		l = rules.Loss{}
@@ -71,23 +73,23 @@ func warnOnlyHere(s *control.Session, others, disk string) {
 	switch {
 	case split.CreatedTwice && (split.Host1 == s.Host || split.Host2 == s.Host):
 		s.WarnOfLoss("%s has created %s from its own disk: no other member has a copy of its %s",
-			s.Host, s.Res, status.HumanNumber(float64(rules.DataSize(s.Tree, s.Res))))
+			s.Host, s.Res, status.HumanNumber(float64(volumerules.DataSize(s.Tree, s.Res))))
 	case l.Bytes > 0 && disk != "" && s.Status().Amounts(s.Host).ReplayRest() == 0:
 		s.WarnOfLoss("no other member has %s that %s has: %s. They stay on its disk %s", l, s.Host, strings.Join(l.Logs, " "), disk)
 	case l.Bytes > 0:
 		s.WarnOfLoss("%s that only %s has will be lost: %s", l, s.Host, strings.Join(l.Logs, " "))
 	case others == "":
 		s.WarnOfLoss("%s is the last member: all %d bytes of the resource are discarded (its disk stays as it is)",
-			s.Host, rules.DataSize(s.Tree, s.Res))
+			s.Host, volumerules.DataSize(s.Tree, s.Res))
 	case !unlogged:
 		s.Detail("nothing is lost: all that is known of the log of %s is at %s, too", s.Host, others)
 	}
 }
 
-// warnForced warns of the writes that a forced handover discards, and tells how old that knowledge is.
-func warnForced(s *control.Session, old string) {
+// WarnForced warns of the writes that a forced handover discards, and tells how old that knowledge is.
+func WarnForced(s *control.Session, old string) {
 	c := s.Status()
-	warnLack(s, growth.Lacks(c.Tree, s.Res, s.Host),
+	WarnLack(s, growth.Lacks(c.Tree, s.Res, s.Host),
 		slices.DeleteFunc(status.Members(c.Tree, c.Res), func(m string) bool { return !c.Silent(m) }))
 	if old == "" || old == s.Host {
 		return
@@ -107,7 +109,7 @@ func warnForced(s *control.Session, old string) {
 	}
 	// the loss against old follows below
 	silent := slices.DeleteFunc(status.Members(c.Tree, c.Res), func(m string) bool { return m != old && !c.Silent(m) })
-	if x := rules.ReachOf(c.Tree, s.Res, s.Host, silent); x.Fetch > 0 {
+	if x := rolerules.ReachOf(c.Tree, s.Res, s.Host, silent); x.Fetch > 0 {
 		s.Warn("%s has %s that %s lacks, and will need marsadm invalidate; marsadm failover %s would fetch them first",
 			strings.Join(x.Sources, " or "), status.SizeText(x.Fetch), s.Host, s.Res)
 	} else if x.Fuller != "" {
@@ -121,19 +123,19 @@ func warnForced(s *control.Session, old string) {
 	}
 }
 
-// warnLack warns of the volumes that leave the resource when this host takes over, and names the members that have them.
-func warnLack(s *control.Session, lacks []volume.Volume, silent []string) {
+// WarnLack warns of the volumes that leave the resource when this host takes over, and names the members that have them.
+func WarnLack(s *control.Session, lacks []volume.Volume, silent []string) {
 	if len(lacks) == 0 {
 		return
 	}
-	s.WarnOfLoss("%s", rules.LackText(s.Res, s.Host, lacks))
-	if better := rules.WithAllVolumes(s.Tree, s.Res, silent...); len(better) > 0 {
+	s.WarnOfLoss("%s", volumerules.LackText(s.Res, s.Host, lacks))
+	if better := volumerules.WithAllVolumes(s.Tree, s.Res, silent...); len(better) > 0 {
 		s.Warn("%s has all volumes, and is the better choice as primary of %s", strings.Join(better, " or "), s.Res)
 	}
 }
 
-// warnPurge warns of the logs that a purge deletes.
-func warnPurge(s *control.Session, batch []change.Op, logs []logfile.Info) {
+// WarnPurge warns of the logs that a purge deletes.
+func WarnPurge(s *control.Session, batch []change.Op, logs []logfile.Info) {
 	l := rules.Loss{Seconds: -1}
 	size := make(map[string]logfile.Info)
 	for _, i := range logs {

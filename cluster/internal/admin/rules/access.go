@@ -1,15 +1,19 @@
-// Package rules has the preconditions (Check...) and plans (Plan...) of administrative operations. They are pure
-// functions of a tree. A check returns a refusal, and a plan a batch of changes. The changes and their order are those of
-// the original, so that `ln -s` can do the same.
+// Package rules has the preconditions (Check...) and plans (Plan...) that several features share. Like those in the
+// packages FEATURErules, they are pure functions of a tree. A check returns a refusal, and a plan a batch of changes. The
+// changes and their order are those of the original, so that `ln -s` can do the same.
 package rules
 
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 	"mars/symlinktree"
 )
 
@@ -90,4 +94,61 @@ func Exists(t status.Tree, res string) bool {
 // Known returns the resources of the cluster that exist.
 func Known(t status.Tree) []string {
 	return slices.DeleteFunc(status.Resources(t), func(r string) bool { return !Exists(t, r) })
+}
+
+// Deleted reports whether there was a resource of that name. Its highest log number is kept.
+func Deleted(t status.Tree, res string) bool {
+	return !Exists(t, res) && schema.MaxNr.Of(symlinktree.Resource(res)).Exists(t)
+}
+
+// AlreadyEnded returns why leave-resource, delete-resource or deactivate-guest has nothing to do, "" if it has.
+func AlreadyEnded(t status.Tree, r symlinktree.Resource, host, node string, a Access) string {
+	switch {
+	case !a.Ends:
+	case Deleted(t, string(r)):
+		return fmt.Sprintf("%s has been deleted already", r)
+	case !a.Deletes && !hasLinksOf(t, r, host) && (host == node || schema.Address.Of(host).Exists(t)):
+		return fmt.Sprintf("%s is neither a member nor a guest of %s", host, r)
+	}
+	return ""
+}
+
+// firstDiskNeeds returns how many bytes the first disk of host has to hold now.
+func firstDiskNeeds(t status.Tree, r symlinktree.Resource, host string) int64 {
+	size := growth.Read(t, r, host).Replica
+	if growth.HasVolumes(t, r, host) {
+		return schema.Layout.Of(r).Get(t).Cut(size).SizeOf(volume.First)
+	}
+	return size
+}
+
+// RefuseConflict returns the refusal for a conflict; nil for none.
+func RefuseConflict(c *exclusion.Conflict) error {
+	if c == nil {
+		return nil
+	}
+	return refusal.New(c.Hint, "%v", c)
+}
+
+// CheckRunning refuses an operation that must not start now. It leaves out the running ones that ignore accepts, which
+// can be nil.
+func CheckRunning(t status.Tree, r symlinktree.Resource, starts exclusion.Kind, ignore func(exclusion.Operation) bool) error {
+	return RefuseConflict(exclusion.Check(t, r, starts, ignore))
+}
+
+// CheckWritable refuses if one of the hosts cannot write its tree: it can neither store an order nor publish a result.
+func CheckWritable(c *status.Context, hosts ...string) error {
+	for _, h := range hosts {
+		cause := c.TreeFault(h)
+		if cause == "" {
+			continue
+		}
+		repair, command := c.TreeRepair(h)
+		hint := fmt.Sprintf("%s (on %s: %s)", strings.ToLower(repair), h, command)
+		if h != c.Node && c.Res != "" && schema.IsPrimary.Of(c.Resource(), h).Get(c.Tree) {
+			hint += fmt.Sprintf(". If that takes too long, stop the applications and marsd on %s, then: marsadm failover %s", h, c.Res)
+		}
+		return refusal.New(hint, "%s cannot write its tree: %s", h, cause)
+	}
+	return nil
 }

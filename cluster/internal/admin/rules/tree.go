@@ -1,6 +1,8 @@
 package rules
 
 import (
+	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -8,6 +10,7 @@ import (
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 	"mars/symlinktree"
 )
 
@@ -43,7 +46,7 @@ const PageSize = 4096
 // OthersOf returns the other members that have a position, separated by blanks.
 func OthersOf(t status.Tree, r symlinktree.Resource, host string) string {
 	var out []string
-	for _, m := range replayMembers(t, r) {
+	for _, m := range ReplayMembers(t, r) {
 		if m != host {
 			out = append(out, m)
 		}
@@ -59,8 +62,8 @@ func OrMissing(v string) string {
 	return v
 }
 
-// replayMembers returns the members that have a position.
-func replayMembers(t status.Tree, r symlinktree.Resource) []string {
+// ReplayMembers returns the members that have a position.
+func ReplayMembers(t status.Tree, r symlinktree.Resource) []string {
 	var out []string
 	for _, m := range status.Members(t, string(r)) {
 		if schema.Replay.Of(r, m).Exists(t) {
@@ -102,4 +105,41 @@ func PeersOf(t status.Tree, res, node string) []string {
 		}
 	}
 	return out
+}
+
+// ResourceDirs returns the directories of one resource.
+func ResourceDirs(t status.Tree, r symlinktree.Resource) []string {
+	dirs := []string{r.Dir()}
+	for _, d := range t.Dirs(r.Dir()) {
+		dirs = append(dirs, filepath.Join(r.Dir(), d))
+	}
+	return dirs
+}
+
+// LiveSnapshots returns the names of the snapshots of host that have not ended, and the users of the first one in use.
+func LiveSnapshots(t status.Tree, r symlinktree.Resource, host string) (names []string, used string) {
+	for at := range schema.Snapshot.In(t.List(schema.StatusDir.Of(r, host).Path)) {
+		s, ok := schema.Snapshot.Of(r, host, at.Key).Lookup(t)
+		if !ok || s.Ended != "" {
+			continue
+		}
+		names = append(names, at.Key)
+		switch {
+		case used != "":
+		case s.Users != "":
+			used = fmt.Sprintf("snapshot %s is in use on %s: %s", at.Key, host, s.Users)
+		case s.Temporary:
+			used = fmt.Sprintf("snapshot %s is in use on %s: its command runs", at.Key, host)
+		}
+	}
+	return names, used
+}
+
+// DeviceNames returns the names of the devices of volumes: db.wal, db.index.
+func DeviceNames(r symlinktree.Resource, list []volume.Volume) string {
+	var names []string
+	for _, v := range list {
+		names = append(names, volume.DeviceName(r, v.Name))
+	}
+	return strings.Join(names, ", ")
 }

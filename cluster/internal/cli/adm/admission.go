@@ -4,8 +4,8 @@ import (
 	"context"
 	"strings"
 
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admission/admissionops"
 	"mars/internal/format/timeline"
 )
 
@@ -47,35 +47,35 @@ func resourceList(word string) []string {
 }
 
 func invite(ctx context.Context, s *session, args []string) (err error) {
-	o := operation.InviteOptions{Valid: operation.DefaultValidity, Backup: s.opt.given("backup"), Resources: resourceList(s.opt.backup)}
+	o := admissionops.InviteOptions{Valid: admissionops.DefaultValidity, Backup: s.opt.given("backup"), Resources: resourceList(s.opt.backup)}
 	if s.opt.given("valid") {
 		if o.Valid, err = timeline.ParseSpan(s.opt.valid); err != nil {
 			return refusal.Usage("--valid: %v", err)
 		}
 	}
-	token, err := operation.Invite(ctx, s.Session, args[0], o)
+	token, err := admissionops.Invite(ctx, s.Session, args[0], o)
 	if err == nil && !s.DryRun {
 		s.print("# Run this on %s before %s, while marsd runs there:\n",
 			args[0], s.env.Now().Add(o.Valid).Format("2006-01-02 15:04:05 MST"))
-		s.print("%s\n", operation.JoinCommand(s.Session, token))
+		s.print("%s\n", admissionops.JoinCommand(s.Session, token))
 	}
 	return err
 }
 
 func setKey(_ context.Context, s *session, args []string) error {
 	if args[1] == "none" {
-		return operation.RevokeKey(s.Session, args[0])
+		return admissionops.RevokeKey(s.Session, args[0])
 	}
-	return operation.SetKey(s.Session, args[0], args[1])
+	return admissionops.SetKey(s.Session, args[0], args[1])
 }
 
 func setBackup(_ context.Context, s *session, args []string) error {
-	return operation.SetBackup(s.Session, args[0], resourceList(args[1]))
+	return admissionops.SetBackup(s.Session, args[0], resourceList(args[1]))
 }
 
 func setAdmission(_ context.Context, s *session, args []string) error {
 	if args[0] != "token" && args[0] != "secret" {
 		return refusal.Usage("unknown word %q", args[0])
 	}
-	return operation.RequireToken(s.Session, args[0] == "token")
+	return admissionops.RequireToken(s.Session, args[0] == "token")
 }

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/past/pastops"
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
@@ -60,7 +60,7 @@ func bisect(ctx context.Context, j *job) error {
 func (j *job) bisectRange(ctx context.Context) (line timeline.Timeline, from, to timeline.Place, err error) {
 	ctx, cancel := j.deadline(ctx)
 	defer cancel()
-	if line, err = operation.CurrentTimeline(ctx, j.Session); err != nil {
+	if line, err = pastops.CurrentTimeline(ctx, j.Session); err != nil {
 		return line, from, to, err
 	}
 	if len(line.Points) == 0 {
@@ -74,7 +74,7 @@ func (j *job) bisectRange(ctx context.Context) (line timeline.Timeline, from, to
 		if end.text == "" {
 			continue
 		}
-		m, err := operation.LocalMoment(j.Session, end.text)
+		m, err := pastops.LocalMoment(j.Session, end.text)
 		if err != nil {
 			return line, from, to, err
 		}

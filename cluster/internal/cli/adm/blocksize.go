@@ -7,15 +7,14 @@ import (
 	"strconv"
 	"time"
 
-	"mars/internal/format/schema/value"
-
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/volumes/volumerules"
 	"mars/device/kernel"
 	"mars/internal/format/input"
+	"mars/internal/format/schema/value"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
 )
@@ -30,14 +29,14 @@ func setBlockSize(_ context.Context, j *job) error {
 	if err != nil {
 		return refusal.Usage("%v", err)
 	}
-	v, err := rules.FindVolume(j.Tree, j.Res, j.volume)
+	v, err := volumerules.FindVolume(j.Tree, j.Res, j.volume)
 	if err != nil {
 		return err
 	}
 	if v.Size%n != 0 {
 		return refusal.New("", "its size of %d bytes is no multiple of %d", v.Size, n)
 	}
-	link := rules.BlockSizeLink(j.Res, v.Name)
+	link := volumerules.BlockSizeLink(j.Res, v.Name)
 	old := link.Text(j.snap())
 	if err := j.Apply([]change.Op{change.Set(link.To(n))}); err != nil {
 		return err
@@ -101,8 +100,8 @@ func contentOf(path string) kernel.Content {
 }
 
 func getBlockSize(_ context.Context, j *job) error {
-	if _, err := rules.FindVolume(j.Tree, j.Res, j.volume); err != nil {
+	if _, err := volumerules.FindVolume(j.Tree, j.Res, j.volume); err != nil {
 		return err
 	}
-	return j.printLink(rules.BlockSizeLink(j.Res, j.volume).Path)
+	return j.printLink(volumerules.BlockSizeLink(j.Res, j.volume).Path)
 }

@@ -5,8 +5,8 @@ import (
 	"context"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admission/admissionops"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -62,5 +62,5 @@ func leaveCluster(ctx context.Context, s *session, _ []string) error {
 }
 
 func setHostIP(ctx context.Context, s *session, args []string) error {
-	return operation.SetHostIP(ctx, s.Session, args[0], s.addressOf(args))
+	return admissionops.SetHostIP(ctx, s.Session, args[0], s.addressOf(args))
 }

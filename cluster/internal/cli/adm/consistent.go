@@ -14,8 +14,8 @@ import (
 
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/volumes/volumerules"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -80,7 +80,7 @@ func diskVariables(j *job) []string {
 	var names []string
 	for _, v := range growth.Layout(j.Tree, j.Res, j.Host).Volumes() {
 		if disk := growth.Disk(j.Tree, j.Res, j.Host, v).Path; v.Name != volume.First && disk != "" {
-			names, env = append(names, v.Name), append(env, "MARS_DISK_"+rules.VariableName(v.Name)+"="+disk)
+			names, env = append(names, v.Name), append(env, "MARS_DISK_"+volumerules.VariableName(v.Name)+"="+disk)
 		}
 	}
 	return append(env, "MARS_VOLUMES="+strings.Join(names, " "))

@@ -5,8 +5,8 @@ import (
 	"strconv"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/replica/replicaops"
 )
 
 func dataVerbs() []verb {
@@ -14,7 +14,7 @@ func dataVerbs() []verb {
 		{name: "invalidate", args: "RES", help: "discard this replica and copy what differs", res: oneRes, watch: true, each: invalidate},
 		{name: "fake-sync", args: "RES",
 			help: "declare the disk equal to the primary's without looking (only for fresh disks)", res: oneRes,
-			each: expert(operation.FakeSync)},
+			each: expert(replicaops.FakeSync)},
 		{name: "set-replay", args: "RES NR", help: "let replay go on at the start of log NR (for experts)",
 			hidden: true, res: oneRes, min: 1, max: 1, each: setReplay},
 		{name: "resize", args: "RES[.NAME] [SIZE]", help: "enlarge a resource or a volume whose disks have grown",
@@ -31,7 +31,7 @@ func setReplay(ctx context.Context, j *job) error {
 	if err != nil || n < 1 || n > 999_999_999 {
 		return refusal.Usage("%q is not the number of a log", j.args[0])
 	}
-	return operation.SetReplay(ctx, j.Session, n)
+	return replicaops.SetReplay(ctx, j.Session, n)
 }
 
 func resize(ctx context.Context, j *job) (err error) {

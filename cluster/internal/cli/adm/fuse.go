@@ -7,6 +7,7 @@ import (
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/past/pastops"
 	"mars/internal/format/schema"
 )
 
@@ -37,7 +38,7 @@ func attachFuse(ctx context.Context, j *job) error {
 	if j.DryRun {
 		return nil
 	}
-	if err := operation.AwaitSnapshotDevices(ctx, j.Session); err != nil {
+	if err := pastops.AwaitSnapshotDevices(ctx, j.Session); err != nil {
 		return err
 	}
 	runs := false

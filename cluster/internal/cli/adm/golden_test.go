@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/admission/admissionrules"
 	"mars/internal/sys/build"
 	"mars/internal/testkit/treetext"
 	"mars/transport"
@@ -238,7 +238,7 @@ func (r *rig) step(args []string, long string) string {
 		}
 	}
 	b.WriteString(verifyToken.ReplaceAllString(r.shrink(changes(before, after)), "${1}TOKEN"))
-	return strings.ReplaceAll(strings.Trim(b.String(), "\n"), "Version: "+rules.Version+" "+build.Version(), "Version: "+rules.Version+" $BUILD")
+	return strings.ReplaceAll(strings.Trim(b.String(), "\n"), "Version: "+admissionrules.Version+" "+build.Version(), "Version: "+admissionrules.Version+" $BUILD")
 }
 
 // verifyToken matches the token of an order, which depends on how often the Lamport clock was read.

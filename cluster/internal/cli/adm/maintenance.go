@@ -4,24 +4,24 @@ import (
 	"context"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/replica/replicaops"
 )
 
 func maintenanceVerbs() []verb {
 	return []verb{
 		{name: "cron", args: "[RES]", help: "rotate and delete logs, clean up: run it every 10 minutes on every node",
 			res: optRes, anyResource: true, run: cron},
-		{name: "log-rotate", args: "RES", help: "let the primary go on in a new log", res: oneRes, each: expert(operation.RotateLog)},
+		{name: "log-rotate", args: "RES", help: "let the primary go on in a new log", res: oneRes, each: expert(replicaops.RotateLog)},
 		{name: "log-delete-all", args: "RES", help: "delete the logs that no member needs any more", res: oneRes, each: deleteLogs(false)},
 		{name: "log-delete", args: "RES", hidden: true, res: oneRes, each: deleteLogs(false)},
 		{name: "log-delete-all-replayed", args: "RES", hidden: true, res: oneRes, each: deleteLogs(false)},
 		{name: "log-delete-one", args: "RES", help: "likewise, only the oldest one", hidden: true, res: oneRes, each: deleteLogs(true)},
 		{name: "log-purge-all", args: "RES", help: "delete logs and version links that belong to no member's history",
-			res: oneRes, anyResource: true, each: expert(operation.PurgeLogs)},
+			res: oneRes, anyResource: true, each: expert(replicaops.PurgeLogs)},
 		{name: "err-purge-all", args: "RES", help: "forget error messages", hidden: true, res: oneRes,
-			anyResource: true, each: expert(operation.PurgeErrors)},
+			anyResource: true, each: expert(replicaops.PurgeErrors)},
 		{name: "link-purge-all", args: "RES", help: "remove old tombstones", hidden: true, res: oneRes,
-			anyResource: true, each: expert(operation.PurgeLinks)},
+			anyResource: true, each: expert(replicaops.PurgeLinks)},
 	}
 }
 
@@ -30,5 +30,5 @@ func cron(ctx context.Context, s *session, args []string) error {
 }
 
 func deleteLogs(one bool) func(context.Context, *job) error {
-	return func(_ context.Context, j *job) error { return operation.DeleteLogs(j.Session, one) }
+	return func(_ context.Context, j *job) error { return replicaops.DeleteLogs(j.Session, one) }
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"path/filepath"
 
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/admission/admissionops"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -41,15 +41,15 @@ func mergeList(_ context.Context, s *session, _ []string) error {
 
 func mergeCluster(onlyCheck bool) func(context.Context, *session, []string) error {
 	return func(ctx context.Context, s *session, args []string) error {
-		return operation.MergeCluster(ctx, s.Session, args[0],
-			operation.MergeOptions{Address: s.addressOf(args), OnlyCheck: onlyCheck, BackupDir: s.opt.backupDir})
+		return admissionops.MergeCluster(ctx, s.Session, args[0],
+			admissionops.MergeOptions{Address: s.addressOf(args), OnlyCheck: onlyCheck, BackupDir: s.opt.backupDir})
 	}
 }
 
 func createUUID(ctx context.Context, s *session, _ []string) error {
-	return operation.CreateUUID(ctx, s.Session)
+	return admissionops.CreateUUID(ctx, s.Session)
 }
 
 func deleteHost(ctx context.Context, s *session, args []string) error {
-	return operation.DeleteHost(ctx, s.Session, args[0])
+	return admissionops.DeleteHost(ctx, s.Session, args[0])
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"mars/cluster/internal/admin/change"
-	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/admission/admissionrules"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
@@ -150,31 +150,31 @@ func TestPlanUnmerge(t *testing.T) {
 	r := newRig(t, "hosta")
 	r.use("alone")
 	tree := r.tree()
-	f := rules.OtherCluster{UUID: "hostx_1.000000000", IPs: map[string]string{"hostx": "10.9.1.1", "hosty": "10.9.1.2"}}
+	f := admissionrules.OtherCluster{UUID: "hostx_1.000000000", IPs: map[string]string{"hostx": "10.9.1.1", "hosty": "10.9.1.2"}}
 	before := tree.Snapshot()
 	uuid, _ := before.Get(symlinktree.UUIDPath)
-	must(t, tree.SetAt("ips/ip-hostx", "10.9.1.1", rules.Preliminary))
+	must(t, tree.SetAt("ips/ip-hostx", "10.9.1.1", admissionrules.Preliminary))
 	must(t, tree.Set("todo-global/uuid-hostx_1.000000000", "1"))
 	must(t, tree.Set("todo-global/uuid-"+uuid, "1"))
 	prepared := tree.Snapshot()
-	back := rules.PlanUnmerge(before, prepared, "hostx", f)
+	back := admissionrules.PlanUnmerge(before, prepared, "hostx", f)
 	if len(back) != 3 {
 		t.Fatalf("the planned steps are %v, want 3 of them", back)
 	}
 	for _, o := range back {
-		if o.Path == "ips/ip-hostx" && (o.Kind != change.KindSetAt || o.Stamp != rules.Preliminary+1) {
+		if o.Path == "ips/ip-hostx" && (o.Kind != change.KindSetAt || o.Stamp != admissionrules.Preliminary+1) {
 			t.Errorf("the address is removed by %+v, want an older stamp than its own", o)
 		}
 	}
-	if back := rules.PlanUnmerge(prepared, prepared, "hostx", f); back != nil {
+	if back := admissionrules.PlanUnmerge(prepared, prepared, "hostx", f); back != nil {
 		t.Errorf("links from before the merge are removed: %v", back)
 	}
 	must(t, tree.Set("ips/ip-hosty", "10.9.1.2"))
-	if back := rules.PlanUnmerge(before, tree.Snapshot(), "hostx", f); back != nil {
+	if back := admissionrules.PlanUnmerge(before, tree.Snapshot(), "hostx", f); back != nil {
 		t.Errorf("links are removed although hosty has arrived: %v", back)
 	}
 	must(t, tree.Set("uuid", "hostx_1.000000000"))
-	if back := rules.PlanUnmerge(before, tree.Snapshot(), "hostx", rules.OtherCluster{UUID: f.UUID}); back != nil {
+	if back := admissionrules.PlanUnmerge(before, tree.Snapshot(), "hostx", admissionrules.OtherCluster{UUID: f.UUID}); back != nil {
 		t.Errorf("links are removed although the clusters are merged: %v", back)
 	}
 }

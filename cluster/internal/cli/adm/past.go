@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/past/pastops"
 	"mars/internal/format/input"
 	"mars/internal/format/timeline"
 )
@@ -69,7 +69,7 @@ func setProtection(ctx context.Context, j *job) error {
 	if j.args[0] != "on" && j.args[0] != "off" {
 		return refusal.Usage("unknown word %q", j.args[0])
 	}
-	return operation.SetProtection(ctx, j.Session, j.args[0] == "on")
+	return pastops.SetProtection(ctx, j.Session, j.args[0] == "on")
 }
 
 func setRetention(ctx context.Context, j *job) (err error) {
@@ -113,7 +113,7 @@ func rewind(ctx context.Context, j *job) error {
 	case j.opt.keepContent:
 		ctx, cancel := j.deadline(ctx)
 		defer cancel()
-		return operation.KeepMixture(ctx, j.Session)
+		return pastops.KeepMixture(ctx, j.Session)
 	}
 	r, err := j.client().Rewind(ctx, string(j.Res), j.opt.to, j.options())
 	if err == nil && j.result != nil {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/replica/replicarules"
 	"mars/symlinktree"
 )
 
@@ -18,7 +18,7 @@ func TestAddressTombstones(t *testing.T) {
 	tree := r.tree()
 	paths := func(force bool) string {
 		var out []string
-		for _, o := range rules.PlanLinkPurge(tree.Snapshot(), []string{"ips", "userspace"}, "a", tree.Clock().Now(), tree.Clock().Now()-symlinktree.Stamp(168*time.Hour), time.Minute, force) {
+		for _, o := range replicarules.PlanLinkPurge(tree.Snapshot(), []string{"ips", "userspace"}, "a", tree.Clock().Now(), tree.Clock().Now()-symlinktree.Stamp(168*time.Hour), time.Minute, force) {
 			out = append(out, o.Path)
 		}
 		return strings.Join(out, " ")

@@ -10,8 +10,8 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cluster/internal/admin/change"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/pool/poolops"
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
 )
@@ -176,5 +176,5 @@ func setActivation(_ context.Context, j *job) error {
 }
 
 func resetPool(ctx context.Context, s *session, args []string) error {
-	return operation.ResetPool(ctx, s.Session, args[0])
+	return poolops.ResetPool(ctx, s.Session, args[0])
 }

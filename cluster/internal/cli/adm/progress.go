@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/role/roleops"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -121,7 +121,7 @@ func (j *job) followCopy(ctx context.Context) error {
 	begin := time.Now()
 	dirs := []string{j.Res.Dir(), schema.StatusDir.Of(j.Res, j.Host).Path, schema.TodoDir.Of(j.Res, j.Host).Path}
 	err := j.Await(ctx, j.Where(), "the copy is complete", dirs, func(*symlinktree.Snapshot) (bool, string) {
-		return operation.IsConsistent(j.Session, true)
+		return roleops.IsConsistent(j.Session, true)
 	})
 	switch {
 	case err != nil && ctx.Err() != nil:

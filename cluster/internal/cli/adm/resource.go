@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/replica/replicaops"
 	"mars/internal/format/volume"
 )
 
@@ -102,7 +102,7 @@ func setDisk(ctx context.Context, j *job) error {
 		return err
 	}
 	a.Volume = name
-	return operation.SetDisk(ctx, j.Session, a)
+	return replicaops.SetDisk(ctx, j.Session, a)
 }
 
 func deleteResource(ctx context.Context, j *job) error {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/admission/admissionops"
 	"mars/cluster/internal/admission/oldsecret"
 	"mars/cluster/internal/admission/trust"
 	"mars/internal/format/schema"
@@ -33,7 +33,7 @@ func rotateSecret(_ context.Context, s *session, args []string) error {
 	if trust.IsBackup(s.Tree, s.Node) {
 		return refusal.New("run it on a member", "%s is a backup node, and does not have the cluster secret", s.Node)
 	}
-	file, inline := operation.SecretSource(s.Session)
+	file, inline := admissionops.SecretSource(s.Session)
 	if inline {
 		return refusal.New("write the secret to a file, mode 0600, and name that in MARS_SECRET",
 			"the cluster secret is in MARS_SECRET itself: marsd cannot follow a change")

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admission/admissionops"
 )
 
 // TestBadWords: errors in the words of a command line, before the command and after it, are found before anything
@@ -229,7 +229,7 @@ func TestBackup(t *testing.T) {
 		t.Fatalf("wait-cluster --dry-run fails: %+v", res)
 	}
 	s := r.session("merge-cluster", "hosta", io.Discard, io.Discard)
-	must(t, operation.BackupTree(s.Session, r.dir))
+	must(t, admissionops.BackupTree(s.Session, r.dir))
 	list, err := filepath.Glob(filepath.Join(r.dir, "mars-tree-hosta-*.txt"))
 	if err != nil || len(list) != 1 {
 		t.Fatalf("backup files are %q (%v), want one", list, err)
@@ -238,7 +238,7 @@ func TestBackup(t *testing.T) {
 	if err != nil || !strings.Contains(string(data), "resource-r0/todo-hosta/attach -> 1 @") || !strings.Contains(string(data), "ips/ip-hostb -> 10.9.0.2 @") {
 		t.Errorf("links are missing in the backup (%v):\n%s", err, data)
 	}
-	if operation.BackupTree(s.Session, filepath.Join(r.dir, "missing")) == nil {
+	if admissionops.BackupTree(s.Session, filepath.Join(r.dir, "missing")) == nil {
 		t.Error("a backup that cannot be written is not reported")
 	}
 }

@@ -10,9 +10,10 @@ import (
 	"strings"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/past/pastops"
+	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
 	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
@@ -95,7 +96,7 @@ func snapshotVerb(ctx context.Context, j *job) error {
 
 func rehearse(ctx context.Context, j *job) error {
 	if _, err := exec.LookPath(j.args[0]); err != nil {
-		return operation.FailRehearsal(j.Session, refusal.New("", "%v", err))
+		return pastops.FailRehearsal(j.Session, refusal.New("", "%v", err))
 	}
 	err := j.onSnapshot(func(test func(context.Context, admin.Snapshot) error) error {
 		return errorOf(j.client().Rehearse(ctx, string(j.Res), j.options(), test))
@@ -112,7 +113,7 @@ func snapshotEnv(s admin.Snapshot) []string {
 		"MARS_SOCKET=" + s.Socket, "MARS_URI=" + s.URI}
 	var names []string
 	for _, v := range s.Volumes {
-		suffix := "_" + rules.VariableName(v.Name) + "="
+		suffix := "_" + volumerules.VariableName(v.Name) + "="
 		names, env = append(names, v.Name), append(env, "MARS_DEVICE"+suffix+v.Device, "MARS_SOCKET"+suffix+v.Socket,
 			"MARS_URI"+suffix+v.URI)
 	}

@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/cli/systemd"
+	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -196,7 +197,7 @@ func setSystemdUnit(ctx context.Context, j *job) error {
 }
 
 func getSystemdUnit(_ context.Context, j *job) error {
-	if start, stop := rules.Units(j.Tree, j.Res); start != "" {
+	if start, stop := rolerules.Units(j.Tree, j.Res); start != "" {
 		j.print("%s %s\n", start, stop)
 	}
 	return nil
@@ -204,7 +205,7 @@ func getSystemdUnit(_ context.Context, j *job) error {
 
 // checkWant refuses to run the services on a host that is not the designated primary, unless forced. It is pure.
 func checkWant(t status.Tree, r symlinktree.Resource, want string, force bool) error {
-	if start, _ := rules.Units(t, r); start == "" {
+	if start, _ := rolerules.Units(t, r); start == "" {
 		return refusal.New(fmt.Sprintf("marsadm set-systemd-unit %s START [STOP]", r), "it has no units")
 	}
 	if want == symlinktree.NoHost {
@@ -251,7 +252,7 @@ func setSystemdWant(ctx context.Context, j *job) error {
 // generate writes the units of the resource and the unit that watches its state, and removes older ones. replaced is set if there were
 // any.
 func (j *job) generate(ctx context.Context) (replaced bool, err error) {
-	start, stop := rules.Units(j.Tree, j.Res)
+	start, stop := rolerules.Units(j.Tree, j.Res)
 	e := j.engine()
 	names := []string{start, stop}
 	// The unit that watches systemd-trigger, if there is a template for it.
@@ -286,7 +287,7 @@ func (j *job) generate(ctx context.Context) (replaced bool, err error) {
 // device is missing: the device will appear, or marsd restarts and clients wait for it. marsd triggers systemd when the device is there.
 // It is pure.
 func serviceAction(t status.Tree, r symlinktree.Resource, host string) (verb, unit string) {
-	start, stop := rules.Units(t, r)
+	start, stop := rolerules.Units(t, r)
 	want := schema.SystemdWant.Of(r).Get(t)
 	primary := schema.Primary.Of(r).Get(t)
 	if want != host || primary != host {
@@ -307,7 +308,7 @@ func (j *job) lockServices(ctx context.Context) (unlock func(), err error) {
 // updateServices starts or stops the services on this machine as the state requires, and publishes the exit code. Without systemd it does
 // nothing.
 func (j *job) updateServices(ctx context.Context) error {
-	start, _ := rules.Units(j.Tree, j.Res)
+	start, _ := rolerules.Units(j.Tree, j.Res)
 	if start == "" || j.Host != j.Node || !j.systemdOn() {
 		return nil
 	}
@@ -361,7 +362,7 @@ func (j *job) updateServices(ctx context.Context) error {
 
 // systemdTrigger generates the units and touches the file that path units watch.
 func systemdTrigger(ctx context.Context, j *job) error {
-	if start, _ := rules.Units(j.Tree, j.Res); start == "" {
+	if start, _ := rolerules.Units(j.Tree, j.Res); start == "" {
 		j.Detail("%s has no units", j.Res)
 		j.removeUnits(ctx)
 		return nil
@@ -471,7 +472,7 @@ func (u localUnits) RemoveStale(ctx context.Context, s *control.Session) {
 		return
 	}
 	for _, res := range u.job(s).engine().Resources(s.Tree.Root()) {
-		if start, _ := rules.Units(s.Tree, symlinktree.Resource(res)); start == "" {
+		if start, _ := rolerules.Units(s.Tree, symlinktree.Resource(res)); start == "" {
 			u.Remove(ctx, s.For(res))
 		}
 	}

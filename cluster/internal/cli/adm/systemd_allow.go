@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/cli/systemd"
+	"mars/cluster/internal/role/rolerules"
 	"mars/internal/format/schema"
 )
 
@@ -49,7 +50,7 @@ func (j *job) checkAllowed(unit string) error {
 	if err != nil || has || !j.checksUnits() || slices.Contains(schema.AllowedUnits.Of(j.Res, j.Node).Get(j.Tree), unit) {
 		return err
 	}
-	start, stop := rules.Units(j.Tree, j.Res)
+	start, stop := rolerules.Units(j.Tree, j.Res)
 	hint := fmt.Sprintf("if it is the right one, on %s: marsadm set-systemd-unit %s %s %s",
 		j.Node, j.Res, systemd.ShellWord(start), systemd.ShellWord(stop))
 	return refusal.New(hint, "the unit %s has no template here, and was not named on this node", unit)

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/past/branch"
+	"mars/cluster/internal/past/pastops"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
@@ -56,7 +56,7 @@ type markReport struct {
 const rateBuckets = 60
 
 func showTimeline(ctx context.Context, j *job) error {
-	line, err := operation.ReadTimeline(j.Session)
+	line, err := pastops.ReadTimeline(j.Session)
 	if err != nil {
 		return err
 	}

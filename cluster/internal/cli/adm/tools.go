@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 
 	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/admission/admissionrules"
 	"mars/internal/format/lineage"
 	"mars/internal/sys/build"
 	"mars/internal/sys/vfs"
@@ -81,6 +81,6 @@ func logVerify(_ context.Context, s *session, args []string) error {
 }
 
 func version(_ context.Context, s *session, _ []string) error {
-	s.print("marsadm Version: %s %s\n", rules.Version, build.Version())
+	s.print("marsadm Version: %s %s\n", admissionrules.Version, build.Version())
 	return nil
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"mars/cluster/admin"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/verify/verifyops"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
@@ -49,7 +49,7 @@ func init() {
 func verify(ctx context.Context, j *job) error {
 	j.liftTimeout()
 	if j.opt.kept != "" {
-		return operation.RestoreKept(ctx, j.Session, j.opt.kept, j.opt.from)
+		return verifyops.RestoreKept(ctx, j.Session, j.opt.kept, j.opt.from)
 	}
 	result, err := j.client().Verify(ctx, string(j.Res), admin.VerifyOptions{Options: j.options(), Repair: j.opt.repair, From: j.opt.from})
 	j.followInterval = 0 // there is no copy to follow
@@ -97,7 +97,7 @@ func setVerifyInterval(ctx context.Context, j *job) error {
 		days, err := strconv.ParseUint(number, 10, 14)
 		seconds, ok = int(days)*day, err == nil
 	}
-	if !ok || seconds > int(operation.MaxVerifyInterval/time.Second) {
+	if !ok || seconds > int(verifyops.MaxVerifyInterval/time.Second) {
 		return refusal.Usage("%q is not an interval of up to ten years, like 12h or 7d; 0 ends the schedule", j.args[0])
 	}
 	return errorOf(j.client().SetVerifyInterval(ctx, string(j.Res), time.Duration(seconds)*time.Second, j.options()))

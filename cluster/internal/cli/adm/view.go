@@ -14,10 +14,11 @@ import (
 	"time"
 
 	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/cli/macro"
+	"mars/cluster/internal/role/roleops"
+	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -97,7 +98,7 @@ func (s *session) newViewer(name string, args []string) (*viewer, error) {
 			return nil, refusal.Usage("%v", err)
 		}
 	} else if cond, ok := strings.CutPrefix(name, "wait-"); ok && !lib.Knows(name) {
-		if _, err := rules.ParseCondition(cond); err != nil {
+		if _, err := rolerules.ParseCondition(cond); err != nil {
 			return nil, err
 		}
 		if v.program, err = macro.ParseFile("view-"+name, "%"+name+"{}"); err != nil {
@@ -320,7 +321,7 @@ func (v *viewer) context(res string) *macro.Context {
 		defer refresh()
 		ctx, cancel := s.Within(ctx, limit)
 		defer cancel()
-		return operation.WaitResource(ctx, s.For(res), cond)
+		return roleops.WaitResource(ctx, s.For(res), cond)
 	}
 	return c
 }

@@ -8,6 +8,7 @@ import (
 	"mars/cluster/admin"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/volumes/volumerules"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -121,7 +122,7 @@ func (c *completer) volumes(res, before, after string) (words []string) {
 	if !ok || symlinktree.ValidName(res) != nil {
 		return nil
 	}
-	for _, name := range rules.VolumeNames(schema.Layout.Of(symlinktree.Resource(res)).Get(s.Tree).Volumes()) {
+	for _, name := range volumerules.VolumeNames(schema.Layout.Of(symlinktree.Resource(res)).Get(s.Tree).Volumes()) {
 		words = append(words, before+name+after)
 	}
 	return words

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -81,7 +81,7 @@ func Read(c *status.Context) Facts {
 	}
 	if !p.Local {
 		if f.Lacks = c.Amounts(node).FetchRest(); f.Lacks > 0 { // the time is that which failover compares with --max-loss
-			f.Loss = rules.LostTime(c, rules.ReachOf(c.Tree, r, node, status.Members(c.Tree, c.Res)))
+			f.Loss = rolerules.LostTime(c, rolerules.ReachOf(c.Tree, r, node, status.Members(c.Tree, c.Res)))
 		}
 	}
 	for _, m := range status.Members(c.Tree, c.Res) {

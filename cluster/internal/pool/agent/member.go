@@ -10,6 +10,8 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
+	"mars/cluster/internal/pool/poolrules"
+	"mars/cluster/internal/replica/replicarules"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/sys/logkey"
@@ -59,8 +61,8 @@ func (r *replica) becomeMember(ctx context.Context) error {
 }
 
 // makeDisks makes a disk for each volume.
-func (r *replica) makeDisks(ctx context.Context, l volume.Layout) (in rules.JoinResourceInput, err error) {
-	in = rules.JoinResourceInput{Res: r.s.Res, Host: r.node}
+func (r *replica) makeDisks(ctx context.Context, l volume.Layout) (in replicarules.JoinResourceInput, err error) {
+	in = replicarules.JoinResourceInput{Res: r.s.Res, Host: r.node}
 	if l.Size() <= 0 {
 		return in, fmt.Errorf("the size of %s is not known", r.s.Res)
 	}
@@ -86,7 +88,7 @@ func (r *replica) makeDisks(ctx context.Context, l volume.Layout) (in rules.Join
 func (r *replica) isDue() bool {
 	t, res := r.tree.Snapshot(), r.s.Res
 	p := schema.Placed.Of(res).Get(t)
-	if now, _ := p.On(r.node); now != r.placed || r.released() || !rules.AwaitsJoin(t, res, now) {
+	if now, _ := p.On(r.node); now != r.placed || r.released() || !poolrules.AwaitsJoin(t, res, now) {
 		return false
 	}
 	for _, other := range pool.Replicas(t, res) {
@@ -95,7 +97,7 @@ func (r *replica) isDue() bool {
 		case other == r.placed:
 		case p.Creator == r.placed.ID && (!reported || report.Problem != ""):
 			return false // the resource begins when all disks exist
-		case p.Creator == other.ID && rules.AwaitsJoin(t, res, other):
+		case p.Creator == other.ID && poolrules.AwaitsJoin(t, res, other):
 			return false
 		}
 	}
@@ -124,9 +126,9 @@ func (r *replica) create(disk rules.Disk, p schema.Placement) error {
 	if err != nil {
 		return err
 	}
-	in := rules.CreateInput{Res: r.s.Res, Host: r.node, Disk: disk, Block: cmp.Or(p.Block, block),
+	in := replicarules.CreateInput{Res: r.s.Res, Host: r.node, Disk: disk, Block: cmp.Or(p.Block, block),
 		Logs: r.s.Logs().List(string(r.s.Res))}
-	batches, err := rules.PlanCreatePlaced(r.tree.Snapshot(), in, p)
+	batches, err := poolrules.PlanCreatePlaced(r.tree.Snapshot(), in, p)
 	for _, batch := range batches {
 		if err == nil {
 			err = r.s.Apply(batch)
@@ -136,12 +138,12 @@ func (r *replica) create(disk rules.Disk, p schema.Placement) error {
 }
 
 // join makes the disks, which were made for a layout, a replica.
-func (r *replica) join(ctx context.Context, in rules.JoinResourceInput, l volume.Layout) error {
+func (r *replica) join(ctx context.Context, in replicarules.JoinResourceInput, l volume.Layout) error {
 	t, res := r.tree.Snapshot(), r.s.Res
 	if !l.Same(schema.Layout.Of(res).Get(t)) {
 		return errWaiting
 	}
-	batch, copies, err := rules.PlanJoinPlaced(t, in)
+	batch, copies, err := poolrules.PlanJoinPlaced(t, in)
 	if err == nil {
 		err = r.applyInTurn(batch)
 	}
@@ -151,10 +153,10 @@ func (r *replica) join(ctx context.Context, in rules.JoinResourceInput, l volume
 	if err != nil {
 		return err
 	}
-	if !r.isDue() || rules.FirstLogDeleted(r.tree, res, r.node) {
+	if !r.isDue() || replicarules.FirstLogDeleted(r.tree, res, r.node) {
 		return errWaiting
 	}
-	batch = rules.PlanMovedRetention(r.tree, res, r.placed)
+	batch = poolrules.PlanMovedRetention(r.tree, res, r.placed)
 	if protect := schema.Protect.Of(res, r.node); protect.Is(r.tree, false) { // of an earlier replica
 		batch = append(batch, change.Unlink(protect.Path))
 	}

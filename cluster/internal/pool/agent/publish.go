@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
+	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/internal/pool/store"
 	"mars/cluster/internal/state/machine"
 	"mars/internal/format/schema"
@@ -80,7 +81,7 @@ func (a *agent) account(st *store.Store) (reserve, arriving int64) {
 		bytes, here := allocated[replica.ID]
 		switch joined := pool.Joined(t, r, replica); {
 		case !here:
-		case replica.Added && (joined && rules.NeedsSync(t, r, a.node) || rules.AwaitsJoin(t, r, replica)):
+		case replica.Added && (joined && rules.NeedsSync(t, r, a.node) || poolrules.AwaitsJoin(t, r, replica)):
 			newIDs, arriving = append(newIDs, replica.ID), arriving+max(0, pool.DataOf(t, r)-bytes)
 			if schema.IsSyncing.Of(r, a.node).Get(t) && !schema.CopyStopped.Of(r, a.node).Get(t) {
 				a.scanSoon.Store(true)

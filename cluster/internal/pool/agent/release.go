@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"mars/cluster/internal/admin/control"
-	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
+	"mars/cluster/internal/pool/poolrules"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -45,7 +45,7 @@ func (a *agent) deleteDisks(ctx context.Context, s *control.Session, order pool.
 	case st == nil:
 		return errNoPool
 	}
-	if err := s.Apply(rules.PlanLeaveReleased(a.tree.Snapshot(), s.Res, a.node, order.Key)); err != nil {
+	if err := s.Apply(poolrules.PlanLeaveReleased(a.tree.Snapshot(), s.Res, a.node, order.Key)); err != nil {
 		return err
 	}
 	names, err := st.Disks()
@@ -71,7 +71,7 @@ func (a *agent) deleteDisks(ctx context.Context, s *control.Session, order pool.
 		}
 		a.log.Info("pool disk deleted", logkey.Resource, string(s.Res), logkey.Path, st.Path(n))
 	}
-	return errors.Join(a.deleteLogs(s), s.Apply(rules.PlanForgetSettings(a.tree.Snapshot(), s.Res, a.node)))
+	return errors.Join(a.deleteLogs(s), s.Apply(poolrules.PlanForgetSettings(a.tree.Snapshot(), s.Res, a.node)))
 }
 
 // deleteLogs deletes the logs that a deleted resource has left on this node.
@@ -79,5 +79,5 @@ func (a *agent) deleteLogs(s *control.Session) error {
 	if schema.Protect.Of(s.Res, a.node).Get(a.tree) {
 		return nil
 	}
-	return s.Apply(rules.PlanDeletedLogs(a.tree.Snapshot(), s.Res, s.Logs().List(string(s.Res))))
+	return s.Apply(poolrules.PlanDeletedLogs(a.tree.Snapshot(), s.Res, s.Logs().List(string(s.Res))))
 }

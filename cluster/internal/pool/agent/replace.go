@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
+	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -38,12 +39,12 @@ func (x *replacer) round(ctx context.Context) {
 	if !pool.HearsHalf(c.Tree, c.Silent) {
 		x.halfSince = time.Now()
 	}
-	free := rules.MaxReplacements
+	free := poolrules.MaxReplacements
 	for _, r := range own {
-		free -= len(rules.Replacements(about(c, r)))
+		free -= len(poolrules.Replacements(about(c, r)))
 	}
 	for _, r := range own {
-		if _, due, _ := rules.PlanReplacement(about(c, r), time.Since(x.halfSince), free, pool.NewID); len(due) == 0 {
+		if _, due, _ := poolrules.PlanReplacement(about(c, r), time.Since(x.halfSince), free, pool.NewID); len(due) == 0 {
 			continue // the condition copies-missing tells why none is possible
 		}
 		ordered, err := x.replace(ctx, r, free)
@@ -70,7 +71,7 @@ func (x *replacer) replace(ctx context.Context, r symlinktree.Resource, limit in
 	defer cancel()
 	s.AskRunning(ctx)
 	err = s.Alone(ctx, func() error {
-		p, added, err := rules.PlanReplacement(s.Status(), time.Since(x.halfSince), limit, pool.NewID)
+		p, added, err := poolrules.PlanReplacement(s.Status(), time.Since(x.halfSince), limit, pool.NewID)
 		if ordered = len(added); ordered == 0 {
 			return err
 		}
@@ -86,9 +87,9 @@ func (x *replacer) replace(ctx context.Context, r symlinktree.Resource, limit in
 func (r *replica) hasTurn() bool {
 	c, running := r.s.Status(), 0
 	for _, res := range symlinktree.Resources(c.Tree) {
-		if res != r.s.Res && pool.IsMember(c.Tree, res, r.node) && slices.Contains(rules.Replacements(about(c, res)), r.node) {
+		if res != r.s.Res && pool.IsMember(c.Tree, res, r.node) && slices.Contains(poolrules.Replacements(about(c, res)), r.node) {
 			running++
 		}
 	}
-	return running < rules.MaxReplacements
+	return running < poolrules.MaxReplacements
 }

@@ -10,8 +10,10 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
+	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/internal/pool/store"
 	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -40,10 +42,10 @@ func (r *replica) reconcile(ctx context.Context) (err error) {
 		return nil
 	case r.store == nil:
 		err = errNoPool
-	case rules.AwaitsJoin(r.t, res, r.placed):
+	case poolrules.AwaitsJoin(r.t, res, r.placed):
 		err = r.becomeMember(ctx)
 	case pool.Joined(r.t, res, r.placed) && !status.Unconfirmed(r.t, string(res), r.node):
-		err = errors.Join(r.s.Apply(rules.PlanMovedProtection(r.t, res, r.placed)), r.adjustDisks(ctx))
+		err = errors.Join(r.s.Apply(poolrules.PlanMovedProtection(r.t, res, r.placed)), r.adjustDisks(ctx))
 	default:
 		return nil
 	}
@@ -59,7 +61,7 @@ func (r *replica) released() bool { return schema.Release.Of(r.s.Res, r.placed.I
 func (r *replica) report(err error) error {
 	link := schema.PoolReport.Of(r.s.Res, r.node)
 	report := schema.DiskReport{ID: r.placed.ID}
-	if !rules.AwaitsJoin(r.t, r.s.Res, r.placed) {
+	if !poolrules.AwaitsJoin(r.t, r.s.Res, r.placed) {
 		report.Used, report.Token = true, schema.DiskOrder.Of(r.s.Res).Get(r.t).Token
 	}
 	if err != nil && !errors.Is(err, errWaiting) {
@@ -142,14 +144,14 @@ func (r *replica) adjustDisks(ctx context.Context) error {
 
 // copyVolume makes a disk for a volume that the primary has added without this node. marsd then copies the volume.
 func (r *replica) copyVolume(ctx context.Context, v volume.Volume) error {
-	if err := rules.CheckGiveDisk(r.t, r.s.Res, r.node, v, rules.Disk{Volume: v.Name}); err != nil {
+	if err := volumerules.CheckGiveDisk(r.t, r.s.Res, r.node, v, rules.Disk{Volume: v.Name}); err != nil {
 		return err
 	}
 	disk, err := r.makeDisk(ctx, v)
 	if err != nil || growth.Disk(r.tree, r.s.Res, r.node, v).Path != "" {
 		return err
 	}
-	return r.s.Apply([]change.Op{rules.PlanDisk(r.s.Res, r.node, v, disk.Path)})
+	return r.s.Apply([]change.Op{volumerules.PlanDisk(r.s.Res, r.node, v, disk.Path)})
 }
 
 // prepareVolume makes the disk for a new volume, which begins with zeroes on all members.
@@ -171,5 +173,5 @@ func (r *replica) prepareVolume(ctx context.Context, order schema.OrderedDisk) e
 	if now, open := pool.NewVolume(r.tree, n.Res); !open || now != order {
 		return errWaiting
 	}
-	return r.s.Apply([]change.Op{rules.PlanEqualDisk(r.t, n.Res, r.node, n.Volume, r.store.Path(n))})
+	return r.s.Apply([]change.Op{volumerules.PlanEqualDisk(r.t, n.Res, r.node, n.Volume, r.store.Path(n))})
 }

@@ -1,0 +1,274 @@
+package pastops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/past/pastrules"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/timeline"
+	"mars/symlinktree"
+)
+
+// SetRetention sets how much of the past this node keeps, and waits until its timeline has begun. Without Force it
+// refuses a policy that deletes a part of the past.
+func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPolicy) error {
+	switch {
+	case p.Keep < 0 || p.Keep > schema.MaxKeep || p.Keep%time.Second != 0:
+		return refusal.Usage("the retention has to be whole seconds, and at most ten years")
+	case p.Daily < 0 || p.Daily > schema.MaxDaily:
+		return refusal.Usage("--daily takes 0 to %d days", schema.MaxDaily)
+	case p.MaxSize != 0 && p.MaxSize < schema.MinMaxSize:
+		return refusal.Usage("--max-size has to be at least %s; write a unit, as in 200G", status.SizeText(schema.MinMaxSize))
+	case p.Keep == 0 && p != schema.RetentionPolicy{}:
+		return refusal.Usage("0 switches retention off, so --daily and --max-size do not apply")
+	case s.Host != s.Node:
+		return refusal.New("run it on "+s.Host, "only %s itself can set its retention", s.Host)
+	}
+	if err := pastrules.CheckSnapshotSupport(s.Tree, s.Node); err != nil {
+		return err
+	}
+	if p.Keep == 0 || p.MaxSize != 0 {
+		if err := rules.CheckUnprotected(s.Tree, s.Res, s.Host, "end or limit its retention"); err != nil {
+			return err
+		}
+	}
+	if line, err := ReadTimeline(s); err == nil && !s.Force {
+		if lost := snapshot.Deletes(timeline.Policy(p), line, schema.Retained.Of(s.Res, s.Host).Get(s.Tree).Bytes,
+			s.Env.Now()); lost != "" {
+			return refusal.WouldLoseData.New("--force sets it anyway; --daily and --max-size that are left out are reset",
+				"this retention deletes %s", lost)
+		}
+	}
+	if err := s.Apply(append(change.Mkdirs(schema.MemberLocalDir.Of(s.Res, s.Host)), change.Set(schema.Retention.Of(s.Res, s.Host).To(p)))); err != nil {
+		return err
+	}
+	if !s.NoWait && !s.DryRun && s.DaemonRuns() {
+		if err := awaitRetention(ctx, s, p); err != nil {
+			return err
+		}
+	}
+	if p.Keep == 0 {
+		s.Done("%s keeps no past of %s", s.Host, s.Res)
+	} else {
+		s.Done("%s keeps of %s: %s", s.Host, s.Res,
+			status.TimelineReport{Keep: int64(p.Keep / time.Second), Daily: p.Daily, MaxSize: p.MaxSize}.Wanted())
+	}
+	return nil
+}
+
+// awaitRetention waits until marsd applies a policy, and has a point if the disk allows one.
+func awaitRetention(ctx context.Context, s *control.Session, p schema.RetentionPolicy) error {
+	var state schema.TimelineState
+	var obstacle error
+	err := s.Await(ctx, s.Where(), "marsd applies the retention", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
+		func(t *symlinktree.Snapshot) (bool, string) {
+			if state, obstacle = schema.Retained.Of(s.Res, s.Host).Get(t), pastrules.CheckPosition(t, s.Res, s.Host); state.Policy() != p {
+				return false, "marsd has not answered yet"
+			}
+			return p.Keep == 0 || state.Growing || state.Short != "" || obstacle != nil, "marsd takes the first point"
+		})
+	switch {
+	case err != nil || p.Keep == 0 || state.Growing:
+	case obstacle != nil:
+		s.Warn("the timeline begins later: %v", obstacle)
+	default:
+		s.Warn("the timeline has not begun: %s", state.Why)
+	}
+	return err
+}
+
+// ReadTimeline reads the past that this node keeps.
+func ReadTimeline(s *control.Session) (timeline.Timeline, error) {
+	return snapshot.ReadTimeline(s.Env.FS, filepath.Join(s.Tree.Root(), schema.MemberLocalDir.Of(s.Res, s.Node).Path))
+}
+
+// keepers returns the members that keep the past.
+func keepers(s *control.Session) []string {
+	return slices.DeleteFunc(status.Members(s.Tree, string(s.Res)), func(m string) bool {
+		return !schema.Retained.Of(s.Res, m).Exists(s.Tree)
+	})
+}
+
+func otherKeepers(s *control.Session) []string {
+	return slices.DeleteFunc(keepers(s), func(m string) bool { return m == s.Host })
+}
+
+// NeedRetention refuses unless this node keeps the past.
+func NeedRetention(s *control.Session) error {
+	switch others := keepers(s); {
+	case slices.Contains(others, s.Node):
+		return nil
+	case len(others) > 0:
+		return refusal.NotFound.New("run it on "+rules.Words(others), "%s keeps no past of %s", s.Node, s.Res)
+	}
+	return noRetention(s)
+}
+
+func noRetention(s *control.Session) error {
+	return refusal.NotFound.New(fmt.Sprintf("marsadm set-retention %s 24h keeps it from now on", s.Res),
+		"no member keeps the past of %s", s.Res)
+}
+
+// parseMoment reads a moment that a user has typed. It adds the position of a mark if the tree has that.
+func parseMoment(s *control.Session, text string) (timeline.Moment, error) {
+	now := s.Env.Now()
+	m, err := timeline.ParseMoment(text, now)
+	switch {
+	case err != nil:
+		return m, refusal.Usage("%v", err)
+	case m.Time.After(now):
+		return m, refusal.NotFound.New(fmt.Sprintf("marsadm timeline %s", s.Res), "%s is in the future: it is %s now",
+			m.Text(), timeline.TimeText(now))
+	case m.Mark != "":
+		m.At = schema.Mark.Of(s.Res, m.Mark).Get(s.Tree).At
+	}
+	return m, nil
+}
+
+// lagTolerance is by how much a time may lie after what a member has replayed.
+const lagTolerance = 5 * time.Second
+
+// LocalMoment reads a moment of the past that this node keeps.
+func LocalMoment(s *control.Session, text string) (timeline.Moment, error) {
+	m, err := parseMoment(s, text)
+	if err == nil {
+		err = NeedRetention(s)
+	}
+	if lag := s.Status().Report(s.Node).Replay.Lag; err == nil && lag != nil {
+		if end := s.Env.Now().Add(-time.Duration(*lag * float64(time.Second))); m.Time.After(end.Add(lagTolerance)) {
+			err = refusal.NotFound.New(fmt.Sprintf("marsadm why %s", s.Res),
+				"%s is outside the timeline: %s lags, and has the writes up to %s",
+				m.Text(), s.Node, timeline.TimeText(end))
+		}
+	}
+	return m, err
+}
+
+// runJob lets marsd carry out an order about the past, and returns its result.
+func runJob(ctx context.Context, s *control.Session, what string, order schema.SnapshotRequest) (string, error) {
+	r, err := writeRequest(s, order)
+	if err != nil {
+		return "", err
+	}
+	defer r.Withdraw()
+	a, err := r.Await(ctx, what, "")
+	if err == nil && a.Verdict != schema.SnapshotDone {
+		err = refusal.New(fmt.Sprintf("marsadm timeline %s; marsadm why %s", s.Res, s.Res), "%s", a.Text)
+	}
+	return a.Text, err
+}
+
+// Mark gives the present position of the primary a name. If no primary answers, it takes that of this node.
+func Mark(ctx context.Context, s *control.Session, name string) error {
+	if err := timeline.CheckMarkName(name); err != nil {
+		return refusal.Usage("%v", err)
+	}
+	link := schema.Mark.Of(s.Res, name)
+	if link.Exists(s.Tree) {
+		return refusal.Exists.New(fmt.Sprintf("choose another name, or: marsadm mark %s %s --delete", s.Res, name),
+			"mark %s exists already", name)
+	}
+	if err := checkSnapshotHost(ctx, s); err != nil {
+		return err
+	}
+	primary := schema.Primary.Of(s.Res).Get(s.Tree)
+	if !rules.Serves(s.Tree, s.Res, primary) || s.Status().Silent(primary) {
+		primary = s.Host
+	}
+	if err := pastrules.CheckPosition(s.Tree, s.Res, primary); err != nil {
+		return err
+	}
+	if len(keepers(s)) == 0 {
+		s.Warn("no member keeps the past of %s, so the mark cannot be opened: marsadm set-retention %s 24h", s.Res, s.Res)
+	}
+	if s.DryRun {
+		s.Plan("would give the present position of %s on %s the name %s", s.Res, primary, name)
+		return nil
+	}
+	order := schema.SnapshotRequest{Order: schema.OrderMark, Name: name, Moment: schema.AtPrimary}
+	text, err := runJob(ctx, s, "the log has the mark", order)
+	if err != nil {
+		return err
+	}
+	m, err := schema.ParseMarkResult(text)
+	if err != nil {
+		return err
+	}
+	at := markTime(s, m)
+	if err := s.Apply([]change.Op{change.Set(link.To(schema.MarkedPosition{Time: symlinktree.Stamp(at.UnixNano()), At: m.At}))}); err != nil {
+		return err
+	}
+	s.Done("mark %s of %s is at %v, %s", name, s.Res, m.At, timeline.TimeText(at))
+	return nil
+}
+
+// markTime returns the time whose content a new mark has. It warns if that is not the present.
+func markTime(s *control.Session, m schema.MarkResult) time.Time {
+	now := s.Env.Now()
+	const local = "no primary has given its position, so the mark has the position of %s, "
+	switch {
+	case !m.Local || m.At.Log.Host == s.Host && rules.Serves(s.Tree, s.Res, s.Host): // an older marsd does not tell
+	case m.Until.IsZero():
+		s.Warn(local+"which can lag by an unknown time", s.Host)
+	default:
+		s.Warn(local+"which is up to %s old", s.Host, status.SpanText(max(0, now.Sub(m.Until).Seconds())))
+		return m.Until.In(now.Location())
+	}
+	return now
+}
+
+// DeleteMark deletes the name of a mark on all members, and its content on this node.
+func DeleteMark(ctx context.Context, s *control.Session, name string) error {
+	if err := timeline.CheckMarkName(name); err != nil {
+		return refusal.Usage("%v", err)
+	}
+	line, _ := ReadTimeline(s) // a timeline that cannot be read has no marks
+	_, keeps := line.Mark(name)
+	if !keeps && !schema.Mark.Of(s.Res, name).Exists(s.Tree) {
+		s.Done("%s has no mark %s on %s", s.Res, name, s.Host)
+		return nil
+	}
+	keeps = slices.Contains(keepers(s), s.Host) // marsd may be about to keep it
+	if keeps {
+		if err := checkSnapshotHost(ctx, s); err != nil {
+			return err
+		}
+	}
+	if err := s.Apply(rules.DeleteAll(s.Tree, schema.Mark.Of(s.Res, name).Path)); err != nil {
+		return err
+	}
+	if keeps && !s.DryRun {
+		if _, err := runJob(ctx, s, "the mark is deleted", schema.SnapshotRequest{Order: schema.OrderUnmark, Name: name}); err != nil {
+			return err
+		}
+	}
+	s.Done("deleted mark %s of %s", name, s.Res)
+	if others := otherKeepers(s); len(others) > 0 {
+		s.Inform("a member with retention keeps its content until the same command is run there: %s", rules.Words(others))
+	}
+	return nil
+}
+
+// CurrentTimeline is ReadTimeline after the timeline has got everything that this node has acknowledged or replayed.
+func CurrentTimeline(ctx context.Context, s *control.Session) (timeline.Timeline, error) {
+	if err := cmp.Or(checkSnapshotHost(ctx, s), NeedRetention(s)); err != nil {
+		return timeline.Timeline{}, err
+	}
+	if !s.DryRun && pastrules.CheckPosition(s.Tree, s.Res, s.Host) == nil {
+		if _, err := runJob(ctx, s, "the disk is at a log position", schema.SnapshotRequest{Order: schema.OrderMark, Name: "-"}); err != nil {
+			return timeline.Timeline{}, err
+		}
+	}
+	return ReadTimeline(s)
+}

@@ -1,0 +1,201 @@
+package pastops
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/past/pastrules"
+	"mars/cluster/internal/role/roleops"
+	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/verify/verifystate"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/format/timeline"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Rewind makes a moment of the past the present. It tells the amount first; a dry run ends there.
+func Rewind(ctx context.Context, s *control.Session, to string) (result schema.RewindResult, err error) {
+	m, err := parseMoment(s, to)
+	if err != nil {
+		return result, err
+	}
+	if err := checkRewind(ctx, s); err != nil {
+		return result, err
+	}
+	if result, err = measureRewind(ctx, s, m); err != nil {
+		return result, err
+	}
+	s.Inform("%s has %s at %s, with the writes up to %s",
+		result.Source, s.Res, result.At, timeline.ExactText(result.Time.In(s.Env.Now().Location())))
+	s.Inform("the rewind compares %s that may have changed since, and writes what differs", status.SizeText(result.Data+result.Zeroes))
+	at, err := logfile.ParsePosition(result.At)
+	if err != nil {
+		return result, err
+	}
+	for _, text := range rewindWarnings(s.Res, schema.Layout.Of(s.Res).Get(s.Tree), result.Size, at) {
+		s.Warn("%s", text)
+	}
+	if result.Risk != "" && (s.DryRun || s.Force) { // else marsd refuses, or finds another source
+		s.Warn("%s", result.Risk)
+	}
+	if err := checkRewindSource(s, result.Source, at); err != nil {
+		return result, err
+	}
+	if s.DryRun {
+		s.Plan("would rewind %s to %s", s.Res, result.At)
+		return result, nil
+	}
+	order := schema.SnapshotRequest{Order: schema.OrderRewind, Name: "-", Moment: result.At}
+	if s.Force {
+		order.Order = schema.OrderForceRewind
+	}
+	if err := s.Observer.Confirm([]string{fmt.Sprintf("rewind %s to %s", s.Res, result.At)}); err != nil {
+		return result, err
+	}
+	planned, risk := result.Source, result.Risk
+	if result, err = rewindJob(ctx, s, "the rewind is complete", order); err != nil {
+		return result, err
+	}
+	if result.Risk != "" && risk == "" {
+		s.Warn("%s", result.Risk)
+	}
+	if result.Source != planned {
+		s.Warn("the moment came from %s instead of %s, whose past differs from the majority or was not available", result.Source, planned)
+		warnWrongPast(s, result.Source, at)
+	}
+	s.Done("%s has the content of %s again; %s have differed", s.Res, result.At, status.SizeText(result.Written))
+	if result.Before != "" {
+		s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, result.Before)
+	}
+	return result, awaitRewound(ctx, s)
+}
+
+func rewindJob(ctx context.Context, s *control.Session, what string, order schema.SnapshotRequest) (result schema.RewindResult, err error) {
+	text, err := runJob(ctx, s, what, order)
+	if err == nil {
+		err = json.Unmarshal([]byte(text), &result)
+	}
+	return result, err
+}
+
+// measureRewind asks marsd for the amount of a rewind. That changes nothing, so a dry run asks, too.
+func measureRewind(ctx context.Context, s *control.Session, m timeline.Moment) (schema.RewindResult, error) {
+	if s.DryRun {
+		asker := s.For(string(s.Res))
+		asker.DryRun = false
+		if err := asker.Open(rules.Access{}); err != nil {
+			return schema.RewindResult{}, err
+		}
+		s = asker
+	}
+	return rewindJob(ctx, s, "the amount is known", schema.SnapshotRequest{Order: schema.OrderMeasure, Name: "-", Moment: m.String()})
+}
+
+// checkRewindHost refuses unless this node is the primary, and its marsd can rewind.
+func checkRewindHost(ctx context.Context, s *control.Session) error {
+	switch p := schema.Primary.Of(s.Res).Get(s.Tree); {
+	case p == "" || p == symlinktree.NoHost:
+		return refusal.New(rules.NoPrimaryHint(s.Tree, s.Res), "only a primary can rewind, and %s has none", s.Res)
+	case p != s.Node || s.Host != s.Node:
+		return refusal.New("run it on "+p, "only the primary can rewind")
+	}
+	return checkSnapshotHost(ctx, s)
+}
+
+// checkRewind refuses a rewind that cannot work, or that a failover could expose half done.
+func checkRewind(ctx context.Context, s *control.Session) error {
+	if len(keepers(s)) == 0 {
+		return noRetention(s)
+	}
+	if err := cmp.Or(checkRewindHost(ctx, s), pastrules.CheckPosition(s.Tree, s.Res, s.Host)); err != nil {
+		return err
+	}
+	if schema.Rewinding.Of(s.Res, s.Host).Get(s.Tree).Phase != schema.RewindStuck {
+		if err := operation.Admit(ctx, s, exclusion.Rewind); err != nil {
+			return err
+		}
+	}
+	older := slices.DeleteFunc(status.Members(s.Tree, string(s.Res)), func(m string) bool { return verifystate.CanVerify(s.Tree, m) })
+	if len(older) > 0 && !s.Force {
+		return refusal.New("upgrade marsd there; --force accepts the risk",
+			"after a failover in the middle of the rewind, the older release on %s would export a mixture",
+			rules.Words(older))
+	}
+	if s.DryRun {
+		if err := rules.CheckUnused(s.Tree, s.Res, s.Host, false); err != nil {
+			s.Warn("the rewind itself will be refused: %v", err)
+		}
+		return nil
+	}
+	return operation.AwaitFree(ctx, s, s.Host, false)
+}
+
+// checkRewindSource refuses, unless forced, to take a moment from a member whose copy has differed.
+func checkRewindSource(s *control.Session, source string, at logfile.Position) error {
+	err := verifystate.CheckPast(s.Tree.Snapshot(), s.Res, source, at)
+	if err == nil {
+		return nil
+	}
+	if s.Force {
+		s.Warn("%v", err)
+		return nil
+	}
+	hint := fmt.Sprintf("check the moment on %s: marsadm snapshot %s check --writable --at %v; --force accepts it", source, s.Res, at)
+	sound := slices.DeleteFunc(keepers(s), func(m string) bool { return verifystate.CheckPast(s.Tree.Snapshot(), s.Res, m, at) != nil })
+	if len(sound) > 0 {
+		hint = fmt.Sprintf("%s cannot supply the moment now: see marsadm timeline and marsadm why there. Or %s", rules.Words(sound), hint)
+	}
+	return refusal.WouldLoseData.New(hint, "%v, and the rewind would write that content to all copies", err)
+}
+
+// KeepMixture ends an interrupted rewind that cannot be undone, so that the device appears as it is.
+func KeepMixture(ctx context.Context, s *control.Session) error {
+	if err := checkRewindHost(ctx, s); err != nil {
+		return err
+	}
+	stuck := func(m string) bool { return schema.Rewinding.Of(s.Res, m).Get(s.Tree).Phase == schema.RewindStuck }
+	switch {
+	case !slices.ContainsFunc(status.Members(s.Tree, string(s.Res)), stuck):
+		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "no member waits inside a rewind")
+	case stuck(s.Host) && !s.Force:
+		return refusal.WouldLoseData.New(
+			fmt.Sprintf("marsadm rewind %s --to MOMENT gives an exact state; --force keeps the mixture", s.Res),
+			"the device is a mixture of two moments")
+	case s.DryRun:
+		s.Plan("would end the rewind of %s as it is", s.Res)
+		return nil
+	}
+	order := schema.SnapshotRequest{Order: schema.OrderKeepContent, Name: "-"}
+	if s.Force {
+		order.Order = schema.OrderKeepMixture
+	}
+	if _, err := runJob(ctx, s, "the rewind has ended", order); err != nil {
+		return err
+	}
+	s.Done("the rewind of %s has ended, and the content is unchanged", s.Res)
+	return awaitRewound(ctx, s)
+}
+
+// awaitRewound waits until the device is back.
+func awaitRewound(ctx context.Context, s *control.Session) error {
+	err := s.Await(ctx, s.Where(), "the device is ready", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
+		func(t *symlinktree.Snapshot) (bool, string) {
+			on := schema.DeviceOn.Of(s.Res, s.Host)
+			return on.Get(t) && !schema.Rewinding.Of(s.Res, s.Host).Exists(t) || schema.Primary.Of(s.Res).Get(t) != s.Host,
+				rules.Describe(t, on)
+		})
+	if err != nil {
+		return err
+	}
+	roleops.WarnRefusedClients(s)
+	return operation.AwaitFuse(ctx, s)
+}

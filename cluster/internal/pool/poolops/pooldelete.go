@@ -1,0 +1,123 @@
+package poolops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/past/pastops"
+	"mars/cluster/internal/pool"
+	"mars/cluster/internal/pool/poolrules"
+	"mars/cluster/internal/replica/replicaops"
+	"mars/cluster/internal/replica/replicarules"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// DeleteResource deletes a resource. If it has replicas in pools, their nodes delete the disks.
+func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
+	if !schema.Placed.Of(s.Res).Exists(s.Tree) {
+		return replicaops.DeleteResource(ctx, s, inUse)
+	}
+	s = s.Quietly()
+	members := symlinktree.Members(s.Tree, s.Res)
+	if !s.Follows(members) || replicarules.CheckDeviceClosed(s.Tree, s.Res, inUse) != nil {
+		if err := askDeviceClosed(ctx, s, inUse); err != nil {
+			return err
+		}
+	}
+	if err := poolrules.CheckDeletePlaced(s.Tree, s.Res); err != nil && !s.Force {
+		return err
+	}
+	for _, m := range members {
+		if err := pastops.CheckSnapshotsUnused(ctx, s.On(m)); err != nil {
+			return err
+		}
+	}
+	lost := operation.DeletionLoss(s)
+	operation.WarnLoss(s, lost)
+	if len(lost) > 0 && s.Consent != nil && !s.Force && !s.DryRun && !s.Consent(fmt.Sprintf("Delete %s on all nodes?", s.Res)) {
+		return refusal.WouldLoseData.New("answer yes to delete it", "the deletion was not confirmed")
+	}
+	if err := detachMembers(ctx, s, members, inUse); err != nil {
+		return err
+	}
+	if err := s.Apply(poolrules.PlanUnplace(s.Tree, s.Res, replicarules.PlanDelete(s.Tree.Snapshot(), s.Res, nil))); err != nil {
+		return err
+	}
+	if s.NoWait || s.DryRun || !s.DaemonRuns() {
+		s.Done("deleted resource %s; marsd deletes its pool disks", s.Res)
+		return nil
+	}
+	if err := awaitReleased(ctx, s); err != nil {
+		return err
+	}
+	if _, err := s.Tree.Rescan(rules.ResourceDirs(s.Tree, s.Res)...); err != nil {
+		return err
+	}
+	if !schema.Placed.Of(s.Res).Exists(s.Tree) && len(symlinktree.Members(s.Tree, s.Res)) == 0 {
+		// The logs are left, and the links that members have published meanwhile.
+		if err := s.Apply(replicarules.PlanDelete(s.Tree.Snapshot(), s.Res, s.Logs().List(string(s.Res)))); err != nil {
+			return err
+		}
+	}
+	if len(pool.Releases(s.Tree, s.Res)) > 0 {
+		s.Done("deleted resource %s", s.Res)
+	} else {
+		s.Done("deleted resource %s and its pool disks", s.Res)
+	}
+	return nil
+}
+
+// detachPatience is how long a deletion waits for disks to be closed. A broken disk must not prevent it.
+const detachPatience = 10 * time.Second
+
+// detachMembers lets the running members close their disks. marsd does not do so under an open device, so this also
+// finds a user that it has not published yet. Then the members attach again.
+func detachMembers(ctx context.Context, s *control.Session, members []string, inUse bool) error {
+	var off, on []change.Op
+	var closed []control.LinkIs
+	for _, m := range members {
+		attach, attached := schema.Attach.Of(s.Res, m), schema.IsAttached.Of(s.Res, m)
+		if !attached.Get(s.Tree) || s.Status().Silent(m) || schema.Protected.Of(s.Res, m).Get(s.Tree) {
+			continue
+		}
+		off, on = append(off, change.Set(attach.To(false))), append(on, change.Set(attach.To(attach.Get(s.Tree))))
+		closed = append(closed, control.Reads(attached, false), control.Reads(schema.DeviceOn.Of(s.Res, m), false))
+	}
+	if err := s.Apply(off); err != nil {
+		return err
+	}
+	short, cancel := s.Within(ctx, detachPatience)
+	defer cancel()
+	whileUnused := s.Watching(func() error { return replicarules.CheckDeviceClosed(s.Tree, s.Res, false) })
+	if whileUnused.AwaitLinks(short, "the disks are closed", closed...) == nil {
+		return nil
+	}
+	if err := errors.Join(askDeviceClosed(ctx, s, inUse), context.Cause(ctx)); err != nil {
+		return errors.Join(err, s.Undoing().Apply(on))
+	}
+	return nil
+}
+
+// askDeviceClosed makes the primary count the users of its device. It refuses if there is one, or no answer.
+func askDeviceClosed(ctx context.Context, s *control.Session, inUse bool) error {
+	if primary := schema.Primary.Of(s.Res).Get(s.Tree); schema.Disk.Of(s.Res, primary).Exists(s.Tree) {
+		switch silent, err := s.Ask(ctx, []string{primary}, string(s.Res), control.ExchangeChanges); {
+		case s.Force:
+		case err != nil:
+			return err
+		case slices.Contains(silent, primary):
+			return refusal.New("bring it back, or --force",
+				"its primary %s does not answer, and its device may be in use", primary)
+		}
+	}
+	return replicarules.CheckDeviceClosed(s.Tree, s.Res, inUse)
+}

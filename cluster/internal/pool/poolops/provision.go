@@ -1,0 +1,122 @@
+package poolops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/pool"
+	"mars/cluster/internal/pool/poolrules"
+	"mars/internal/format/schema"
+)
+
+// Provision makes a new resource of new disks in pools. If a node cannot make its disk, Provision deletes the other
+// disks, and starts over without that pool.
+func Provision(ctx context.Context, s *control.Session, q pool.Request) error {
+	if err := s.NeedDaemon(ctx); err != nil {
+		return err
+	}
+	s, q.Names = s.Quietly(), []string{string(s.Res)}
+	// Asking makes each node look at all its resources, so it is left out if the known links are current and suffice.
+	_, err := pool.Choose(poolrules.Offers(s.Status()), q)
+	if err != nil || !s.Follows(s.RunningPeers()) || rules.Exists(s.Tree, string(s.Res)) {
+		s.AskRunning(ctx)
+	}
+	if err := poolrules.CheckRequest(s.Tree, q); err != nil {
+		return err
+	}
+	q.Preferred = append(slices.Clone(q.Preferred), s.Host)
+	var failed []*diskError
+	for {
+		err := s.Exclusively(ctx, "", func() error { return orderPlacement(s, q, failed) })
+		if err != nil || s.DryRun {
+			return err
+		}
+		replicas := pool.Replicas(s.Tree, s.Res)
+		if s.NoWait {
+			s.Done("resource %s is ordered: %d bytes on %s", s.Res, q.Size, describeReplicas(replicas))
+			return nil
+		}
+		var disk *diskError
+		if err = awaitDisks(ctx, s, replicas, ""); !errors.As(err, &disk) || wasCreated(s, replicas) {
+			return finishProvision(ctx, s, replicas, err)
+		}
+		s.Warn("%v", err)
+		failed = append(failed, disk)
+		settings := rules.DeleteAll(s.Tree, schema.WantedCopies.Of(s.Res).Path, schema.Activation.Of(s.Res).Path)
+		if err := s.Undoing().Apply(poolrules.PlanUnplace(s.Tree, s.Res, settings)); err != nil {
+			return err
+		}
+		if err := awaitReleased(ctx, s); err != nil {
+			return err
+		}
+	}
+}
+
+func wasCreated(s *control.Session, replicas []schema.PlacedReplica) bool {
+	return slices.ContainsFunc(replicas, func(r schema.PlacedReplica) bool { return pool.Joined(s.Tree, s.Res, r) })
+}
+
+// orderPlacement writes the placement unless it exists.
+func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) error {
+	if err := poolrules.CheckSameRequest(s.Tree, s.Res, q); err != nil || schema.Placed.Of(s.Res).Exists(s.Tree) {
+		return err
+	}
+	offers := poolrules.Offers(s.Status())
+	for i, o := range offers {
+		for _, f := range failed {
+			if f.replica.Host == o.Host && f.replica.Pool == o.Name {
+				offers[i].Problem = f.report.Problem
+			}
+		}
+	}
+	replicas, err := poolrules.ChooseReplicas(offers, q, pool.NewID)
+	if err != nil {
+		return err
+	}
+	p, err := poolrules.NewPlacement(s.Tree, s.Res, q, replicas)
+	if err := cmp.Or(err, poolrules.CheckPlacementText(s.Res, p)); err != nil {
+		return err
+	}
+	warnEvacuated(s, q.Nodes...)
+	wish := schema.CopyWish{Copies: q.Copies, Pool: q.Pool, Spread: q.Spread, ReplaceAfter: q.ReplaceAfter, Exact: q.ReplaceAfter > 0}
+	return s.Apply([]change.Op{
+		change.Set(schema.WantedCopies.Of(s.Res).To(wish)), change.Set(schema.Activation.Of(s.Res).To(false)),
+		change.Set(schema.Placed.Of(s.Res).To(p)),
+	})
+}
+
+// finishProvision waits for the replicas and the device. err is the result of the wait for the disks.
+func finishProvision(ctx context.Context, s *control.Session, replicas []schema.PlacedReplica, err error) error {
+	if err == nil {
+		err = awaitReplicas(ctx, s, "all replicas are consistent", replicas, func(r schema.PlacedReplica) string {
+			primary := schema.Primary.Of(s.Res).Is(s.Tree, r.Host)
+			if primary && !(rules.Serves(s.Tree, s.Res, r.Host) && schema.DeviceOn.Of(s.Res, r.Host).Get(s.Tree)) {
+				return r.Host + " has no device yet"
+			}
+			return missingReplica(s, r.Host)
+		})
+	}
+	if err != nil {
+		return operation.WithHint(err, fmt.Sprintf("marsd goes on: repeat the command to wait, or: marsadm delete-resource %s",
+			s.Res))
+	}
+	s.Done("resource %s has %d bytes on %s; primary %s", s.Res, poolrules.PlacedSize(s.Tree, s.Res),
+		describeReplicas(replicas), schema.Primary.Of(s.Res).Text(s.Tree))
+	return nil
+}
+
+func describeReplicas(replicas []schema.PlacedReplica) string {
+	var words []string
+	for _, r := range replicas {
+		words = append(words, fmt.Sprintf("%s (pool %s)", r.Host, r.Pool))
+	}
+	return strings.Join(words, ", ")
+}

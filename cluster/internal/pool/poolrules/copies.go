@@ -1,0 +1,119 @@
+package poolrules
+
+import (
+	"slices"
+	"time"
+
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/pool"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// This file plans the replicas that a resource lacks. The plans only add: they change no role, and release no disk.
+
+// MaxCopies is the most copies that can be asked for. The link of the placement has room for about as many.
+const MaxCopies = 8
+
+// MaxReplacements is how many replicas for missing copies a node receives at a time, and how many its marsd orders.
+const MaxReplacements = 2
+
+// CensusOf returns the copies of the resource of c.
+func CensusOf(c *status.Context) pool.Census {
+	census := pool.Census{CopyWish: pool.WishOf(c.Tree, c.Resource())}
+	for _, x := range c.Copies().Replicas {
+		census.List = append(census.List, pool.Copy{Host: x.Host, State: pool.CopyState(x.State), For: x.For, Label: x.Label})
+	}
+	return census
+}
+
+// CheckWish returns an error for a wish that makes no sense.
+func CheckWish(w schema.CopyWish) error {
+	if w.Copies < 1 || w.Copies > MaxCopies {
+		return refusal.Usage("the number of copies is %d, and has to be from 1 to %d", w.Copies, MaxCopies)
+	}
+	if w.ReplaceAfter < 0 || len(w.Pool)+len(w.Spread) > symlinktree.MaxNewValue/8 {
+		return refusal.Usage("the time before a replacement is negative, or the name of the pool or label is too long")
+	}
+	return nil
+}
+
+// CheckWishedPools refuses the name of a pool or of a label that no pool has.
+func CheckWishedPools(t status.Tree, w schema.CopyWish) error {
+	named := slices.DeleteFunc(pool.Offers(t), func(o pool.Offer) bool { return w.Pool != "" && o.Name != w.Pool })
+	switch {
+	case w.Pool != "" && len(named) == 0:
+		return refusal.NotFound.New(PoolHint, "no node has a pool %q", w.Pool)
+	case w.Spread != "" && !slices.ContainsFunc(named, func(o pool.Offer) bool { return o.Labels[w.Spread] != "" }):
+		return refusal.NotFound.New(PoolHint, "no pool has the label %q", w.Spread)
+	}
+	return nil
+}
+
+// PlanCopies returns the placement with up to limit new replicas, for the copies that have been away for patience. added
+// are these replicas. The error tells why a further one is not possible; the other results are valid with it.
+func PlanCopies(c status.Context, patience time.Duration, limit int, newID func() string) (
+	p schema.Placement, added []schema.PlacedReplica, err error,
+) {
+	base, r := c.Tree, c.Resource()
+	p = schema.Placed.Of(r).Get(base)
+	p.Replicas = slices.DeleteFunc(p.Replicas, func(x schema.PlacedReplica) bool { // else each removed node would keep an entry
+		return !schema.Address.Of(x.Host).Exists(base) && !schema.Disk.Of(r, x.Host).Exists(base)
+	})
+	for len(added) < limit {
+		c.Tree = change.After(base, change.Set(schema.Placed.Of(r).To(p)))
+		census := CensusOf(&c)
+		if census.Missing(patience) == 0 {
+			break
+		}
+		if primary := c.Designated(); primary != "" && c.Silent(primary) {
+			return p, added, refusal.New("marsadm why "+c.Res, "its primary %s does not answer", primary)
+		}
+		// The new replica gets the retention of the one that it replaces, or else that of the primary.
+		models := pool.Hosts(census.In(pool.Silent, pool.Lost))
+		replica := schema.PlacedReplica{Queued: true, Retention: retentionOf(base, r, append(models, c.Designated())...)}
+		offers := Offers(&c)
+		q := pool.FurtherReplica(c.Tree, r, offers, pool.Labels(census.Counted(patience)))
+		// A node that has left the resource is the last choice.
+		fresh := slices.DeleteFunc(slices.Clone(offers), func(o pool.Offer) bool { _, placed := p.On(o.Host); return placed })
+		if _, err := pool.Choose(fresh, q); err == nil {
+			offers = fresh
+		}
+		next, err := addReplica(c.Tree, r, offers, q, replica, newID)
+		if err != nil {
+			return p, added, err
+		}
+		p, added = next, append(added, next.Replicas[len(next.Replicas)-1])
+	}
+	return p, added, nil
+}
+
+// PlanReplacement is PlanCopies for marsd. Only the primary decides, and only when it has heard half of the cluster for the
+// whole time of the wish: before that, it cannot tell that the other node was away.
+func PlanReplacement(c *status.Context, heardHalfFor time.Duration, limit int, newID func() string) (
+	schema.Placement, []schema.PlacedReplica, error,
+) {
+	patience := time.Duration(pool.WishOf(c.Tree, c.Resource()).ReplaceAfter) * time.Second
+	if patience <= 0 || heardHalfFor < patience || !pool.HearsHalf(c.Tree, c.Silent) || !rules.Serves(c.Tree, c.Resource(), c.Node) {
+		return schema.Placement{}, nil, nil
+	}
+	return PlanCopies(*c, patience, limit, newID)
+}
+
+// Replacements returns the hosts whose replicas for missing copies are on their way. One that cannot go on does not count.
+func Replacements(c *status.Context) (hosts []string) {
+	t, r := c.Tree, c.Resource()
+	for _, x := range pool.Replicas(t, r) {
+		joined := pool.Joined(t, r, x)
+		if !x.Queued || joined && (!rules.NeedsSync(t, r, x.Host) || !schema.AllowSync.Of(r, x.Host).Get(t)) || c.Silent(c.Designated()) {
+			continue
+		}
+		if slices.Contains(pool.Hosts(CensusOf(c).In(pool.Arriving)), x.Host) {
+			hosts = append(hosts, x.Host)
+		}
+	}
+	return hosts
+}

@@ -1,0 +1,210 @@
+package replicaops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/past/pastops"
+	"mars/cluster/internal/replica/replicarules"
+	"mars/cluster/internal/role/roleops"
+	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/state/loss"
+	"mars/cluster/internal/volumes/volumerules"
+	"mars/internal/format/schema"
+)
+
+// Invalidate discards the replica and copies what differs. With full it compares everything.
+func Invalidate(ctx context.Context, s *control.Session, full bool) error {
+	return s.Alone(ctx, func() error { return invalidate(ctx, s, full) })
+}
+
+func invalidate(ctx context.Context, s *control.Session, full bool) error {
+	if err := errors.Join(s.NeedDaemon(ctx), s.NeedHost()); err != nil {
+		return err
+	}
+	if replicarules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force) != nil {
+		s.AskRunning(ctx) // a failover or the end of emergency mode may not be known here yet
+	}
+	if err := cmp.Or(pastops.CheckOrderable(s), replicarules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force)); err != nil {
+		return err
+	}
+	if err := confirmSource(ctx, s); err != nil {
+		return err
+	}
+	if !s.Force {
+		if err := operation.Admit(ctx, s, exclusion.Sync); err != nil {
+			return err
+		}
+	}
+	now := s.Status().Report(s.Host) // first, because a closed disk has no current state
+	src, err := replicarules.FindSource(s.Tree, s.Res, s.Host)
+	if err == nil && !s.Force {
+		err = replicarules.CheckNewLog(now, src)
+	}
+	if err != nil {
+		return err
+	}
+	if err := operation.RefuseLoss(s, operation.LossOn(s, loss.RightBlocks, s.Host), nil); err != nil {
+		return err
+	}
+	operation.WarnLoss(s, operation.LossOn(s, loss.RightBlocks|loss.TiedBlocks, s.Host))
+	operation.WarnOnlyHere(s, rules.OthersOf(s.Tree, s.Res, s.Host), "")
+	tellFateOfPast(s)
+	operation.WarnCopiesDefect(s)
+	roleops.WarnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})
+	until := []schema.Flag{schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached}
+	if s.Force {
+		// a running sync would publish how much it has copied, and replay its position
+		until = []schema.Flag{schema.IsSyncing, schema.IsAttached}
+	}
+	before, volumesDiffer := replicarules.PlanRestoreSwitches(s.Tree, s.Res, s.Host), volumerules.VolumesDiffer(s.Tree, s.Res, s.Host, src.Host)
+	if err := CloseDisk(ctx, s, until...); err != nil {
+		return err
+	}
+	x, err := askResync(ctx, s, full || volumesDiffer, replicarules.LacksLog(now))
+	if err == nil && !s.Force && !s.DryRun {
+		err = confirmSameSource(ctx, s, src.Host)
+	}
+	if err != nil {
+		return errors.Join(err, s.Apply(before)) // the replica is still intact
+	}
+	if volumesDiffer && !full {
+		x.Why = "its volumes may differ from those of the primary"
+	}
+	x.printAmounts(s, volumerules.DataSize(s.Tree, s.Res))
+	for range joinRounds {
+		again, err := invalidateOnce(ctx, s, x)
+		if err != nil || !again {
+			return err
+		}
+	}
+	return fmt.Errorf("%w, %d times; try again", errRace, joinRounds)
+}
+
+// tellFateOfPast says whether the snapshots and the past of the replica outlast its full sync.
+func tellFateOfPast(s *control.Session) {
+	switch own := schema.ReplicaLayout.Of(s.Res, s.Host).Get(s.Tree); {
+	case !schema.Retained.Of(s.Res, s.Host).Exists(s.Tree):
+		pastops.TellSnapshots(s, s.WarnOfLoss, "end with the replica")
+	case !own.Reads(schema.Layout.Of(s.Res).Get(s.Tree)):
+		s.Warn("the sync ends the past and the snapshots on %s, because the primary has other volumes", s.Host)
+		operation.WarnLoss(s, operation.LossOn(s, loss.Snapshots|loss.Past, s.Host))
+	default:
+		s.Inform("%s keeps its past and its snapshots, unless its disk was exchanged or changed; "+
+			"marsadm timeline %s shows the present content before a gap", s.Host, s.Res)
+	}
+}
+
+// confirmSource asks the members for their latest links, and refuses if the replica cannot be copied again from the primary. With
+// --force a silent primary causes only a warning.
+func confirmSource(ctx context.Context, s *control.Session) error {
+	dead, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
+	if err != nil {
+		return err
+	}
+	if err := replicarules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force); err != nil {
+		return err
+	}
+	if p := schema.Primary.Of(s.Res).Get(s.Tree); slices.Contains(dead, p) {
+		const silent = "%s, the primary to copy from, does not answer: "
+		if !s.Force {
+			return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s; --force discards the replica anyway", s.Res),
+				silent+"the replica on %s is unchanged", p, s.Host)
+		}
+		s.Warn(silent+"until it does there is no usable replica on %s", p, s.Host)
+	}
+	return nil
+}
+
+// confirmSameSource repeats confirmSource right before the replica is discarded: closeDisk and askResync can take minutes. It also
+// refuses if another host has become primary, because that host may lack writes of the replica.
+func confirmSameSource(ctx context.Context, s *control.Session, source string) error {
+	if err := confirmSource(ctx, s); err != nil {
+		return err
+	}
+	if p := schema.Primary.Of(s.Res).Get(s.Tree.Snapshot()); p != source {
+		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res),
+			"the primary has changed from %s to %s; the replica on %s is unchanged", source, p, s.Host)
+	}
+	return nil
+}
+
+// CloseDisk turns off all switches of the resource, and waits until these links are 0. If that fails, it restores the switches. With
+// --force it does not wait for a dead host.
+func CloseDisk(ctx context.Context, s *control.Session, until ...schema.Flag) error {
+	if s.HostRuns() {
+		if err := operation.AwaitFree(ctx, s, s.Host, false); err != nil {
+			return err // --force does not apply here: the device has users
+		}
+	}
+	if err := pastops.CheckSnapshotsUnused(ctx, s); err != nil {
+		return err
+	}
+	back := replicarules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)
+	var off []change.Op
+	for _, sw := range replicarules.CloseOrder {
+		off = append(off, change.Set(sw.Of(s.Res, s.Host).To(false)))
+	}
+	if err := s.Apply(off); err != nil || s.Force && !s.DryRun && !s.HostRuns() {
+		return err
+	}
+	if err := awaitOff(ctx, s, until...); err != nil {
+		return errors.Join(err, s.Apply(back))
+	}
+	return nil
+}
+
+// invalidateOnce discards the replica and starts a new copy at the present log of the primary. again is true if that log was deleted
+// meanwhile.
+func invalidateOnce(ctx context.Context, s *control.Session, x resync) (again bool, err error) {
+	src, err := replicarules.FindSource(s.Tree, s.Res, s.Host)
+	if err != nil {
+		return false, err
+	}
+	// This can fail, so it comes before anything is discarded.
+	start, err := replicarules.PlanStartOver(s.Tree.Snapshot(), s.Res, s.Host, src)
+	if err != nil {
+		return false, err
+	}
+	// The sync reads at its start what it has to compare.
+	if err := s.Apply(append(x.ops(s.Tree, s.Res, s.Host), replicarules.PlanDiscardReplica(s.Tree.Snapshot(), s.Res, s.Host, src)...)); err != nil {
+		return false, err
+	}
+	if err := purgeUnrecorded(s); err != nil {
+		return false, err
+	}
+	if err := s.Apply(start); err != nil {
+		return false, err
+	}
+	_, late := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
+	if late == nil && checkRace(s) != nil {
+		return true, nil
+	}
+	// The old replica is discarded already, so the new one is started even if the peers have not answered.
+	on := []change.Op{}
+	for _, sw := range []schema.Flag{schema.Attach, schema.Connect, schema.AllowReplay} {
+		on = append(on, change.Set(sw.Of(s.Res, s.Host).To(true)))
+	}
+	if err := s.Apply(on); err != nil {
+		return false, err
+	}
+	if err := s.Apply([]change.Op{change.Set(schema.AllowSync.Of(s.Res, s.Host).To(true))}); err != nil {
+		return false, err
+	}
+	if late != nil {
+		return false, pendingError(s, late, src.Host)
+	}
+	s.Done("%s copies what differs of resource %s from %s; marsadm view %s shows the progress", s.Host, s.Res, src.Host, s.Res)
+	if err := volumerules.CheckAllDisks(s.Tree, s.Res, s.Host); err != nil {
+		s.Warn("%v; %s", err, refusal.Hint(err))
+	}
+	return false, nil
+}

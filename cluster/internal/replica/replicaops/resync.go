@@ -1,0 +1,108 @@
+package replicaops
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"strconv"
+	"time"
+
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/replica/replicarules"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// resync is the part of the disk that an invalidation compares.
+type resync struct {
+	schema.ResyncOffer        // without a token everything is compared
+	base               string // LOG,POSITION up to which both histories are the same
+}
+
+// resyncTimeout limits the wait for marsd, which has to read logs.
+const resyncTimeout = 70 * time.Second
+
+// askResync asks marsd for a map of what can differ. Without one, everything is compared.
+func askResync(ctx context.Context, s *control.Session, full, lacks bool) (x resync, err error) {
+	src, err := replicarules.FindSource(s.Tree, s.Res, s.Host)
+	if err != nil {
+		return x, err
+	}
+	if x.base, x.Why = replicarules.PlanResync(s.Tree, s.Res, s.Host, src, full, lacks); x.base == "" {
+		return x, nil
+	}
+	if s.Host != s.Node {
+		x.Why = "the logs of " + s.Host + " can be read only there"
+		return x, nil
+	}
+	request, answer := schema.ResyncRequest.Of(s.Node, s.Res), schema.ResyncAnswer.Of(s.Node, s.Res)
+	if s.DryRun {
+		s.Plan("would ask marsd what can differ since %s", x.base)
+		return x, nil
+	}
+	if answer.Exists(s.Tree) {
+		if err := s.Tree.Unlink(answer.Path); err != nil {
+			return x, err
+		}
+	}
+	if err := s.Tree.Touch(request.Path, x.base); err != nil {
+		return x, err
+	}
+	short, cancel := s.Within(ctx, resyncTimeout)
+	defer cancel()
+	var offer schema.Value[schema.ResyncOffer]
+	err = s.Await(short, s.Where(), "marsd knows what can differ",
+		[]string{schema.LocalDir.Of(s.Node).Path}, func(t *symlinktree.Snapshot) (bool, string) {
+			offer = answer.Read(t)
+			return offer.State != schema.Missing, "no answer yet"
+		})
+	var late *refusal.TimeoutError
+	switch {
+	case err == nil:
+	case ctx.Err() == nil && errors.As(err, &late):
+		offer.V.Why = "marsd did not find out in time"
+	default:
+		return x, err
+	}
+	for _, path := range []string{request.Path, answer.Path} {
+		if rules.Has(s.Tree, path) {
+			if err := s.Tree.Unlink(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return x, err
+			}
+		}
+	}
+	if x.ResyncOffer = offer.V; offer.State == schema.Broken {
+		x.Why = "marsd answered " + strconv.Quote(offer.Text)
+	}
+	return x, nil
+}
+
+// printAmounts prints how much will be compared, before the replica is discarded.
+func (x *resync) printAmounts(s *control.Session, size int64) {
+	if s.DryRun && x.base != "" {
+		return // only marsd can tell how much, and a dry run does not ask it
+	}
+	if x.Token == "" {
+		s.Inform("%s: all %d bytes (%s) are compared, what differs is copied: %s", s.Res, size, status.HumanNumber(float64(size)), x.Why)
+		return
+	}
+	s.Inform("%s: of %d bytes (%s) at most %d (%s) can differ: %d were written on %s since %s, "+
+		"the others by the primary; only these are compared (--full compares all)",
+		s.Res, size, status.HumanNumber(float64(size)), x.All, status.HumanNumber(float64(x.All)), x.Local, s.Host, x.base)
+}
+
+// ops returns the operations that make the next sync use the map, or compare everything.
+func (x *resync) ops(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+	path := schema.Resync.Of(r, host).Path
+	switch {
+	case x.Token != "":
+		return []change.Op{change.Set(path, x.Token)}
+	case rules.Has(t, path):
+		return []change.Op{change.Delete(path)}
+	}
+	return nil
+}

@@ -1,0 +1,236 @@
+package rolerules
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/past/pastrules"
+	"mars/cluster/internal/verify/verifystate"
+	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/volumes/volumerules"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Method is the way in which a failover makes its host primary.
+type Method string
+
+// The methods of a failover.
+const (
+	Unchanged Method = "none"     // the host is primary already
+	Handover  Method = "handover" // the old primary is demoted, and no write is lost
+	Takeover  Method = "takeover" // without the old primary, with all that the other members have
+)
+
+// FailoverInput has what a failover depends on beside the tree.
+type FailoverInput struct {
+	Silent  []string       // the members that do not answer
+	Force   bool           // pass over a primary that answers, and over writes that a member cannot send
+	MaxLoss *time.Duration // nil: no limit
+}
+
+// Failover is the plan for the failover of one resource. Only a takeover has the fields after Old.
+type Failover struct {
+	Method Method
+	Old    string // the member that had the role; empty if none is known
+	Reach
+	// FetchFirst is set if the host fetches up to End before it is designated. Otherwise marsd does so afterwards,
+	// because the designated member has written no log, and the others do not follow beyond its position.
+	FetchFirst bool
+	LostTime   time.Duration // see LostTime
+	Silence    time.Duration // of the old primary; 0 if it answers, or was never heard
+	// Unknown has one sentence for each member that may have writes of which the tree does not tell.
+	Unknown []string
+	// Lacks has the volumes of which the host has no consistent copy. They leave the resource.
+	Lacks []volume.Volume
+	// WithSilent is the part of Lost, in bytes, that silent members other than the old primary have.
+	WithSilent int64
+	// SyncMode is set if the old primary was in mode sync. KeepsConfirmed is set if that guarantees that no write is lost
+	// that a FLUSH has confirmed.
+	SyncMode, KeepsConfirmed bool
+	// unwitnessed is set if marsd of this node did not run at the last contact with the old primary. That may have
+	// written for a long time since.
+	unwitnessed bool
+	// neverHeard is set if the tree has no heartbeat of the old primary, so that the age of its links is unknown.
+	neverHeard bool
+	backupHint string // see backupHint
+}
+
+// PlanFailover decides how the host of c becomes primary, or refuses. For a handover the checks of CheckPrimary and
+// CheckPositions remain to be made. The plan of a takeover is also valid with the refusal of its loss.
+func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
+	t, r, host := c.Tree, c.Resource(), c.Host
+	f := Failover{Old: rules.OldPrimary(t, r)}
+	if rules.Serves(t, r, host) {
+		f.Method = Unchanged
+		return f, nil
+	}
+	answers := func(m string) bool {
+		return m != "" && !slices.Contains(in.Silent, m) && !status.Unconfirmed(t, string(r), m)
+	}
+	reach, written := ReachOf(t, r, host, in.Silent), leaderHasWritten(t, r)
+	if err := checkBranch(t, r, host, f.Old); err != nil {
+		return f, err
+	}
+	if !written && answers(f.Old) && !schema.IsPrimary.Of(r, f.Old).Get(t) && schema.Disk.Of(r, reach.Writer).Exists(t) {
+		f.Old = reach.Writer // the designated member still waits for the writes of that one
+		if err := checkBranch(t, r, host, f.Old); err != nil {
+			return f, err
+		}
+	}
+	// No handover is possible in a split brain, but the last primary can go on with its own branch.
+	if f.Old == host && !status.DetectSplit(t, string(r)).Found || f.Old != host && answers(f.Old) && !in.Force {
+		f.Method = Handover
+		return f, nil
+	}
+	for _, m := range status.Members(t, string(r)) {
+		if m != host && answers(m) && schema.IsPrimary.Of(r, m).Get(t) && (!in.Force || m != reach.Writer) {
+			return f, refusal.InUse.New(
+				fmt.Sprintf("close its device; or, to go on with its data, on %s: marsadm failover %s", m, r),
+				"%s answers and is still primary", m)
+		}
+	}
+	if err := checkTakeover(t, r, host); err != nil {
+		return f, err
+	}
+	if delay := schema.ReplayDelay.Of(r, host).Get(t); delay != 0 && beforeFork(t, r, host, reach.Writer, reach.End) {
+		return f, refusal.New(fmt.Sprintf("marsadm set-replay-delay %s 0, then again", r),
+			"%s has to replay past the fork of a split brain first, but replays only what is %d s old", host, delay)
+	}
+	f.Method, f.Reach, f.FetchFirst, f.LostTime = Takeover, reach, written, LostTime(c, reach)
+	f.Lacks = growth.Lacks(t, r, host)
+	f.describeUnknown(c, in.Silent)
+	if err := cmp.Or(checkLack(t, r, host, f, in), checkLeastLoss(t, r, host, f, in)); err != nil {
+		return f, err
+	}
+	return f, checkLoss(r, f, in.MaxLoss)
+}
+
+// CheckRehearsal refuses if a failover to host would be refused, or would serve content that is known to differ.
+func CheckRehearsal(t status.Tree, r symlinktree.Resource, host string) error {
+	if verifystate.HasWrongContent(verifystate.Verdicts(t, r, symlinktree.Members(t, r))[host]) {
+		return refusal.New(fmt.Sprintf("marsadm verify --repair %s", r), "verify has found the copy of %s different", host)
+	}
+	if err := pastrules.CheckPosition(t, r, host); err != nil || rules.Serves(t, r, host) {
+		return err
+	}
+	return cmp.Or(checkBranch(t, r, host, rules.OldPrimary(t, r)), checkTakeover(t, r, host))
+}
+
+// AsPrimary returns the changes of the tree by which host has become the only primary.
+func AsPrimary(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+	batch := []change.Op{change.Set(schema.Primary.Of(r).To(host))}
+	for _, m := range status.Members(t, string(r)) {
+		batch = append(batch, change.Set(schema.IsPrimary.Of(r, m).To(m == host)))
+	}
+	return batch
+}
+
+// checkBranch refuses a replica on a branch that has lost an earlier failover. No force overrides this.
+func checkBranch(t status.Tree, r symlinktree.Resource, host, old string) error {
+	rel := history.Read(t, r).Relate(host, old)
+	if old == "" || rel.Kind != history.Diverged {
+		return nil
+	}
+	return refusal.WouldLoseData.New(
+		fmt.Sprintf("run it on a member that follows %s; marsadm invalidate %s makes %s one. "+
+			"To go back to this branch instead: %s", old, r, host, rules.ForceHint(r)),
+		"%s is on another branch than %s, and a failover would discard the branch of %s: %s", host, old, old, rel.Reason)
+}
+
+// checkTakeover refuses a host that cannot serve the history of the resource. Paused fetch and replay are resumed.
+func checkTakeover(t status.Tree, r symlinktree.Resource, host string) error {
+	resumed := change.After(t, PlanResume(t, r, host)...)
+	if err := CheckPrimary(resumed, PrimaryInput{Res: r, Host: host, IgnoreSync: true, AcceptLack: true}); err != nil {
+		return err
+	}
+	if err := volumerules.CheckUsable(t, r, host, true); err != nil {
+		return err
+	}
+	if why := rules.ReplayError(t, r, host); why != "" {
+		return refusal.New(fmt.Sprintf("run it on another member; or, to go on without the rest of the log: %s", rules.ForceHint(r)),
+			"replay has stopped on %s with an error: %s", host, why)
+	}
+	return nil
+}
+
+// PlanResume turns on fetch and replay of host, where they are off.
+func PlanResume(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+	fetch, _ := rules.PlanSetSwitch(t, r, host, schema.Connect, true, false)
+	replay, _ := rules.PlanSetSwitch(t, r, host, schema.AllowReplay, true, false)
+	return append(fetch, replay...)
+}
+
+// PlanTakeover designates host, accepts the loss of all writes after the end of f, and lets the services follow.
+func PlanTakeover(t status.Tree, r symlinktree.Resource, host string, f Failover) []change.Op {
+	batch := PlanDesignate(t, r, host)
+	if f.KeepsFlushed() {
+		batch = append(batch, change.Set(schema.Lossless.Of(r, host).To(true)))
+	}
+	batch = append(batch, change.Set(schema.AcceptLoss.Of(r, host).To(f.End)))
+	if ServicesMove(t, r) {
+		batch = append(batch, change.Set(schema.SystemdWant.Of(r).To(host)))
+	}
+	return batch
+}
+
+// PlanForce is the batch of primary --force. With fetch paused it accepts the loss of all logs that are not here. With
+// fetch on, the force is about a damaged own log or another disk, and marsd still waits for the other members.
+func PlanForce(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+	batch := PlanDesignate(t, r, host)
+	if at, known := history.Read(t, r).Stands(host); known && !schema.Connect.Of(r, host).Get(t) {
+		batch = append(batch, change.Set(schema.AcceptLoss.Of(r, host).To(at)))
+	}
+	return batch
+}
+
+// NotFetched returns what host lacks for a takeover that ends at end, "" if it has all. In a split brain it also has to
+// replay up to that log: as the designated member it would stop at the fork.
+func NotFetched(t status.Tree, r symlinktree.Resource, host string, end logfile.Position, silent []string) string {
+	x := ReachOf(t, r, host, silent)
+	if x.Has.Log.Seq < end.Log.Seq || x.Has.Log == end.Log && x.Has.Offset < end.Offset {
+		return fmt.Sprintf("%s are still to be fetched from %s", status.SizeText(x.Fetch), rules.Words(x.Sources))
+	}
+	if beforeFork(t, r, host, x.Writer, end) {
+		return "replay has not passed the fork of a split brain"
+	}
+	return ""
+}
+
+// beforeFork reports whether a branch leaves the history of writer between the position of host and end.
+func beforeFork(t status.Tree, r symlinktree.Resource, host, writer string, end logfile.Position) bool {
+	h := history.Read(t, r)
+	at, _ := h.Stands(host)
+	return at.Log.Seq < end.Log.Seq && slices.ContainsFunc(h.Hosts(), func(m string) bool {
+		fork := h.Relate(m, writer)
+		return fork.Kind == history.Diverged && at.Log.Seq <= fork.Common.Log.Seq
+	})
+}
+
+// checkLack refuses a takeover without some volumes if the loss has a limit. Unless forced, it also refuses if a member
+// that answers has all volumes.
+func checkLack(t status.Tree, r symlinktree.Resource, host string, f Failover, in FailoverInput) error {
+	if len(f.Lacks) == 0 {
+		return nil
+	}
+	lacks := rules.DeviceNames(r, f.Lacks)
+	better := slices.DeleteFunc(volumerules.WithAllVolumes(t, r, in.Silent...), func(m string) bool { return checkBranch(t, r, m, f.Old) != nil })
+	switch {
+	case len(better) > 0 && !in.Force:
+		return refusal.WouldLoseData.New(fmt.Sprintf("run it on %s; marsadm failover --force %s goes on without that volume", better[0], r),
+			"%s lacks the volume %s, which %s has", host, lacks, better[0])
+	case in.MaxLoss != nil:
+		return refusal.WouldLoseData.New(fmt.Sprintf("bring %s back, or accept the loss: marsadm failover %s", rules.OrMissing(f.Old), r),
+			"it would lose all of the volume %s, which %s lacks, and the limit is %s", lacks, host, *in.MaxLoss)
+	}
+	return nil
+}

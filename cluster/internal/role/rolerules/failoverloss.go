@@ -1,0 +1,204 @@
+package rolerules
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/volumes/volumerules"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// This file tells what a takeover loses, and refuses losses that the administrator has not accepted.
+
+// describeUnknown fills in the fields about the silent members.
+func (f *Failover) describeUnknown(c *status.Context, silent []string) {
+	t, r := c.Tree, c.Resource()
+	f.Unknown = unknownWrites(c, f.Old, silent)
+	f.backupHint = backupHint(t, r, c.Host, f.Fetch, silent)
+	if !slices.Contains(silent, f.Old) {
+		return
+	}
+	f.Silence = c.Contact(f.Old).Silence.Round(time.Millisecond)
+	f.WithSilent = f.Lost - ReachOf(t, r, c.Host, []string{f.Old}).Lost
+	mode, ok := schema.SyncModeInForce.Of(r, f.Old).Lookup(t)
+	degraded := schema.SyncDegraded.Of(r, f.Old).Get(t)
+	f.SyncMode = ok && mode.Members > 0 && mode.Patience == 0
+	f.KeepsConfirmed = f.SyncMode && degraded == 0 && f.Fuller == "" && !f.Unlogged && len(f.Lacks) == 0 &&
+		missingConfirmers(t, r, c.Host, f.Old, silent) < mode.Members
+	if f.KeepsConfirmed || SteppedDown(t, r, f.Old) {
+		return
+	}
+	f.neverHeard = !c.Contact(f.Old).Heard
+	if d := c.Daemon; d != nil && d.Measured != nil {
+		f.unwitnessed = d.Measured.Silent[f.Old].AtLeast
+	}
+}
+
+// backupHint tells how host gets more than fetch bytes, from a backup node; "" if it cannot. That is no reason to refuse a
+// takeover, because a backup node can claim any position.
+func backupHint(t status.Tree, r symlinktree.Resource, host string, fetch int64, silent []string) string {
+	for _, m := range status.Members(t, string(r)) {
+		if trust.MaySupply(t, r, m) {
+			continue
+		}
+		trusting := change.After(t, change.Set(schema.PreferredSources.Of(r, host).To([]string{m})))
+		if more := ReachOf(trusting, r, host, silent).Fetch - fetch; more > 0 {
+			return fmt.Sprintf("the backup node %s reports %s that no member has; if you trust it, run before the failover: "+
+				"marsadm set-connect-pref-list %s %s", m, status.SizeText(more), r, m)
+		}
+	}
+	return ""
+}
+
+// timePending reports whether LostTime still includes the time of logs that will be fetched before it is checked.
+func (f Failover) timePending() bool { return f.FetchFirst && f.Fetch > 0 && f.Silence > 0 }
+
+// checkLeastLoss refuses, unless forced, to lose writes that a host has which answers.
+func checkLeastLoss(t status.Tree, r symlinktree.Resource, host string, f Failover, in FailoverInput) error {
+	force := fmt.Sprintf("; marsadm failover --force %s goes on without them", r)
+	switch m := f.Fuller; {
+	case in.Force:
+	case m != "" && !schema.IsAttached.Of(r, m).Get(t):
+		return refusal.WouldLoseData.New(fmt.Sprintf("on %s: marsadm up %s, then again", m, r)+force,
+			"%s has writes that %s lacks, but its disk is detached", m, host)
+	case m != "":
+		return refusal.WouldLoseData.New("run it on "+m+force, "%s has writes that %s lacks and cannot fetch", m, host)
+	case (f.Lost > 0 || f.Unlogged) && status.LostPrimary(t, r) == f.Old && f.Old != "" && !slices.Contains(in.Silent, f.Old):
+		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s tells how to keep them", r)+force,
+			"the old disk of %s, which was installed again or restored, may have writes that no other member has", f.Old)
+	}
+	return nil
+}
+
+// checkLoss refuses a takeover whose known loss is above the limit, or cannot be measured in time. nil is no limit.
+func checkLoss(r symlinktree.Resource, f Failover, limit *time.Duration) error {
+	hint := fmt.Sprintf("bring %s back, or accept the loss: marsadm failover %s", rules.OrMissing(f.Old), r)
+	hint = cmp.Or(f.backupHint, hint)
+	switch {
+	case limit == nil:
+	case f.neverHeard:
+		return refusal.WouldLoseData.New(hint, "the loss cannot be measured: this node has never had contact with %s", f.Old)
+	case f.unwitnessed && f.Silence > *limit:
+		return refusal.WouldLoseData.New(hint,
+			"the loss cannot be measured: the last contact with %s was %s ago, and marsd did not run here all that time",
+			f.Old, f.Silence.Round(time.Second))
+	case f.LostTime < 0 || f.LostTime > *limit && (*limit == 0 || !f.timePending()):
+		return refusal.WouldLoseData.New(hint, "it would lose %s, and the limit is %s", f.lossText(), *limit)
+	}
+	return nil
+}
+
+// SteppedDown reports whether old has stepped down on an order, so that it cannot have written since.
+func SteppedDown(t status.Tree, r symlinktree.Resource, old string) bool {
+	order, _ := t.Entry(schema.Primary.Of(r).Path)
+	return order.Value != old && !schema.IsPrimary.Of(r, old).Get(t) && !schema.LogRecovered.Of(r, old).Is(t, false) &&
+		schema.KnownOrder.Of(r, old).Is(t, order.Stamp)
+}
+
+// unknownWrites describes the writes that may exist beside those that the tree tells of.
+func unknownWrites(c *status.Context, old string, silent []string) (list []string) {
+	t, r := c.Tree, c.Resource()
+	for _, m := range status.Members(t, c.Res) {
+		switch k := c.Contact(m); {
+		case m == c.Host:
+		case !slices.Contains(silent, m):
+			if schema.IsPrimary.Of(r, m).Get(t) && schema.OpenCount.Of(r, m).Get(t) > 0 {
+				list = append(list, fmt.Sprintf("%s still serves its clients: all that they write from now on", m))
+			}
+		case m == old && SteppedDown(t, r, old):
+		case m == old && k.Heard:
+			list = append(list, fmt.Sprintf("what %s has written since shortly before its last contact, %s ago",
+				m, k.Silence.Round(time.Second)))
+		case m == old:
+			list = append(list, fmt.Sprintf("all writes of %s: there was no contact so far", m))
+		default:
+			list = append(list, fmt.Sprintf("whether %s, which does not answer, has more", m))
+		}
+	}
+	return list
+}
+
+// missingConfirmers counts the hosts that may have confirmed the last FLUSH of old, and whose logs host does not get. A
+// member that has left, or that has begun a full sync, does not have these logs any more.
+func missingConfirmers(t status.Tree, r symlinktree.Resource, host, old string, silent []string) (n int) {
+	for _, m := range hostsWithDisk(t, r) {
+		if m != old && m != host && (schema.Disk.Of(r, m).Read(t).Deleted || slices.Contains(silent, m) ||
+			!schema.IsAttached.Of(r, m).Get(t) || rules.CheckSynced(t, r, m) != nil) {
+			n++
+		}
+	}
+	return n
+}
+
+// hostsWithDisk returns the members, and the former members of which the tree still has the tombstone.
+func hostsWithDisk(t status.Tree, r symlinktree.Resource) (hosts []string) {
+	entries := t.List(r.Dir())
+	if all, ok := t.(interface {
+		Dir(string) []symlinktree.Entry
+	}); ok { // with tombstones
+		entries = all.Dir(r.Dir())
+	}
+	for at := range schema.Disk.In(entries) {
+		hosts = append(hosts, at.Host)
+	}
+	return hosts
+}
+
+// KeepsFlushed reports whether a takeover certainly keeps each write that a FLUSH has confirmed.
+func (f Failover) KeepsFlushed() bool {
+	return f.KeepsConfirmed || f.Silence > 0 && f.lossText() == "" && len(f.Unknown) == 0
+}
+
+// lossText describes the known loss.
+func (f Failover) lossText() string {
+	var parts []string
+	if f.Lost > 0 {
+		text := fmt.Sprintf("%d bytes of log (%s)", f.Lost, status.HumanNumber(float64(f.Lost)))
+		switch {
+		case f.timePending():
+			text += ", of a time that is known after the fetch"
+		case f.LostTime > 0:
+			text += ", written within " + status.SpanText(max(0.1, f.LostTime.Seconds()))
+		}
+		parts = append(parts, text)
+	}
+	if f.Unlogged {
+		parts = append(parts, "writes of unknown size that are in no log (emergency mode)")
+	}
+	if len(f.Lacks) > 0 {
+		parts = append(parts, "all of the volume "+strings.Join(volumerules.VolumeNames(f.Lacks), ", "))
+	}
+	return strings.Join(parts, ", and ")
+}
+
+// Statement tells what a takeover loses, in lines.
+func (f Failover) Statement() []string {
+	lines := []string{"known loss: none (0 bytes, 0 s)"}
+	if text := f.lossText(); text != "" {
+		lines[0] = "known loss: " + text
+	}
+	if f.WithSilent > 0 {
+		lines = append(lines, status.SizeText(f.WithSilent)+" of them are on a replica that does not answer")
+	}
+	if f.backupHint != "" {
+		lines = append(lines, f.backupHint)
+	}
+	for _, text := range f.Unknown {
+		lines = append(lines, "unknown: "+text)
+	}
+	if f.KeepsConfirmed {
+		lines = append(lines, "mode sync: no write is lost that a FLUSH has confirmed")
+	} else if f.SyncMode {
+		lines = append(lines, "mode sync: writes that a FLUSH has confirmed can be lost, because a member that confirms is missing")
+	}
+	return lines
+}

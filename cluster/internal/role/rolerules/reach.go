@@ -1,0 +1,153 @@
+package rolerules
+
+import (
+	"slices"
+	"time"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/role/takeover"
+	"mars/cluster/internal/state/elapsed"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Reach tells how much of the history of its resource a member can get without the silent members.
+type Reach struct {
+	// Has is the end of the logs that the member has, and End that of the logs that it can fetch.
+	Has, End logfile.Position
+	Fetch    int64    // bytes between Has and End
+	Sources  []string // the members that have more of them
+	Lost     int64    // bytes of log that are known to follow End
+	Unlogged bool     // writes of unknown size follow End that are in no log (emergency mode)
+	Writer   string   // the member that has written the end of the history
+	// Fuller is a member that answers and has writes after End, but cannot send them: its disk is detached, or it has
+	// them from a full sync.
+	Fuller string
+}
+
+// ReachOf follows the history that host should have, log by log. silent are the members that do not answer.
+func ReachOf(t status.Tree, r symlinktree.Resource, host string, silent []string) (x Reach) {
+	if !leaderHasWritten(t, r) {
+		t = change.After(t, change.Set(schema.Primary.Of(r).To(host))) // so that the longest history counts
+	}
+	h := history.Read(t, r)
+	var answering []string
+	for _, m := range rules.ReplayMembers(t, r) {
+		if m != host && !slices.Contains(silent, m) && !status.Unconfirmed(t, string(r), m) && trust.MaySupply(t, r, m) {
+			answering = append(answering, m)
+		}
+	}
+	holds := func(m string, p history.Part) int64 {
+		n, ok := takeover.Holds(t, r, h, m, p.Log)
+		// A new replica copies the version link of the log before its first one, but not that log.
+		if !ok || !h.SameBefore(m, p.Log) || p.Log.Seq < schema.SkipCheck.Of(r, m).Get(t).Seq {
+			return -1
+		}
+		if p.End >= 0 {
+			return min(n, p.End)
+		}
+		return n
+	}
+	x.Has, _ = h.Stands(host)
+	x.End, x.Writer = x.Has, x.Has.Log.Host
+	hasAll, getsAll := true, true // of the logs so far
+	for _, p := range h.Ahead(host, false) {
+		length, here := lengthOf(h, p), holds(host, p)
+		if p.Log == x.Has.Log {
+			here = max(here, x.Has.Offset)
+		}
+		most := here
+		for _, m := range answering {
+			if n := holds(m, p); getsAll && n > here && schema.IsAttached.Of(r, m).Get(t) {
+				most = max(most, n)
+				if !slices.Contains(x.Sources, m) {
+					x.Sources = append(x.Sources, m)
+				}
+			}
+		}
+		if hasAll = hasAll && here >= 0; hasAll {
+			x.Has = logfile.Position{Log: p.Log, Offset: here}
+		}
+		if getsAll = getsAll && most >= 0; getsAll {
+			x.End = logfile.Position{Log: p.Log, Offset: most}
+			x.Fetch += most - max(here, 0)
+			x.Lost += max(0, length-most)
+		} else {
+			x.Lost += length
+		}
+		for _, m := range answering {
+			if n := holds(m, p); n > most || !getsAll && n > 0 {
+				x.Fuller = m
+			}
+		}
+		hasAll, getsAll, x.Writer = hasAll && here >= length, getsAll && most >= length, p.Log.Host
+	}
+	if old := rules.OldPrimary(t, r); old != "" {
+		x.Unlogged = h.HasUnlogged(old, host) || h.GapBehind(host) != ""
+	}
+	for _, m := range answering {
+		if x.Unlogged && h.Relate(host, m).Kind == history.BeforeGap && rules.CheckSynced(t, r, m) == nil {
+			x.Fuller = m
+		}
+	}
+	return x
+}
+
+// lengthOf returns how much of a log is known to belong to a history.
+func lengthOf(h *history.History, p history.Part) int64 {
+	if p.End >= 0 {
+		return p.End
+	}
+	return h.Length(p.Log)
+}
+
+// leaderHasWritten reports whether the member that had the role last has begun a log. If not, it may lack a part of the
+// history, and the other members do not follow beyond its position.
+func leaderHasWritten(t status.Tree, r symlinktree.Resource) bool {
+	old := rules.OldPrimary(t, r)
+	at, known := history.Read(t, r).Stands(old)
+	return !known || at.Log.Host == old
+}
+
+// LostTime returns an upper limit for the time in which the writes after x.End were made: from the last record on this
+// machine to the last length that their writer has published. It is negative if it is not known.
+func LostTime(c *status.Context, x Reach) time.Duration {
+	if x.Lost == 0 && !x.Unlogged {
+		return 0
+	}
+	since, known := c.Written(c.Res, x.Has)
+	if first, ok := history.Read(c.Tree, c.Resource()).Lineage(x.Has.Log); !known && ok {
+		since, known = first.Stamp, true
+	}
+	until := c.StampOf(x.Writer, "fetch")
+	if until == 0 || x.Unlogged {
+		return -1
+	}
+	least, most := measuredAge(c, x.Has)
+	end := c.Age(until)
+	limit := most - end + status.FreshAge // marsd does not notice a shorter delay of changes
+	// The first is too low if the clock of the writer was set back, the second if that of this node is behind.
+	byStamps := max(until.Time().Sub(since), c.Real.Add(-end).Sub(since))
+	switch {
+	case known && byStamps >= least-end-status.FreshAge:
+		return max(time.Millisecond, min(max(byStamps, least-end), limit))
+	case most < elapsed.Unknown:
+		return max(time.Millisecond, limit)
+	}
+	return -1
+}
+
+// measuredAge returns the limits that marsd has measured for the age of the first record from a position on.
+func measuredAge(c *status.Context, at logfile.Position) (least, most time.Duration) {
+	if c.LogAge != nil {
+		if least, most, ok := c.LogAge(c.Res, at); ok {
+			return least, most
+		}
+	}
+	return 0, elapsed.Unknown
+}

@@ -1,0 +1,158 @@
+// Package rolerules has the checks and plans of package roleops.
+package rolerules
+
+import (
+	"fmt"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/volumes/volumerules"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// PrimaryInput has what the preconditions of a handover depend on beside the tree.
+type PrimaryInput struct {
+	Res               symlinktree.Resource
+	Host              string
+	Force, IgnoreSync bool
+	LongAgo           symlinktree.Stamp // a host whose last heartbeat is older does not sync
+	AcceptLack        bool              // the host may lack volumes, as with Force
+	FetchPaused       bool              // check as if fetch were paused
+}
+
+// CheckPrimary checks everything that can be checked before a handover begins.
+func CheckPrimary(t status.Tree, in PrimaryInput) error {
+	r, h := in.Res, in.Host
+	if err := rules.CheckMayServe(t, r, h); err != nil {
+		return err
+	}
+	old := rules.OldPrimary(t, r)
+	if size := schema.Size.Of(r).Read(t); size.State != schema.Present {
+		return refusal.New(fmt.Sprintf("marsadm why %s tells what it was; then ln -sfn BYTES %s in the root of the tree",
+			r, schema.Size.Of(r).Path), "its size link is broken: %q", size.Text)
+	}
+	if n := history.Read(t, r).Highest(""); old != h && n >= logfile.MaxSeq {
+		return refusal.New("let its disk become a resource of another name",
+			"the log numbers of %s are used up (%d), and a new primary needs one", r, n)
+	}
+	at, _ := status.OwnDamage(t, r, h)
+	other := status.OtherDisk(t, string(r), h)
+	if other && (!in.Force || old != h) {
+		return refusal.New(fmt.Sprintf("marsadm why %s", r), "%s does not have its own disk: what %s has written is not there", h, h)
+	}
+	if in.Force && at == "" && !other && !in.FetchPaused && schema.Connect.Of(r, h).Get(t) {
+		return refusal.WouldLoseData.New(fmt.Sprintf("marsadm failover %s loses least; "+
+			"to go on with only the logs that are here: marsadm pause-fetch %s; marsadm primary --force %s", r, r, r),
+			"a forced handover may lose data and is refused while fetch is on")
+	}
+	if !in.Force && at != "" {
+		return refusal.WouldLoseData.New(fmt.Sprintf("see marsadm view %s for what would be lost; "+
+			"then make a member primary that has it, or discard it: marsadm primary --force %s", r, r),
+			"the log of %s is damaged at %s", h, at)
+	}
+	if old != h {
+		if err := volumerules.CheckUsable(t, r, h, in.Force || in.AcceptLack); err != nil {
+			return err
+		}
+		if err := checkOthersSynced(t, in, old); err != nil {
+			return err
+		}
+	}
+	for _, sw := range []struct {
+		link     schema.Flag
+		cmd, off string
+	}{
+		{schema.Attach, "attach", "the disk is detached"}, {schema.Connect, "resume-fetch", "fetching is paused"},
+		{schema.AllowReplay, "resume-replay", "replay is paused"},
+	} {
+		if !sw.link.Of(r, h).Get(t) && !(in.Force && sw.link == schema.Connect) {
+			return refusal.New(fmt.Sprintf("marsadm %s %s (or marsadm up %s)", sw.cmd, r, r), "%s on %s", sw.off, h)
+		}
+	}
+	if in.Force || old == "" || old == h || status.LostPrimary(t, r) == old {
+		return nil
+	}
+	if why := rules.ReplayError(t, r, h); why != "" {
+		return refusal.New(fmt.Sprintf("look at marsadm view %s; marsadm invalidate %s copies everything again", r, r),
+			"replay has stopped on %s with an error: %s", h, why)
+	}
+	return nil
+}
+
+// checkOthersSynced refuses a handover while another member has an unfinished sync, which would start over. It does not if the disk of
+// the old primary fails: then the handover is more important.
+func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
+	if in.Force || in.IgnoreSync || rules.DiskFails(t, in.Res, old) {
+		return nil
+	}
+	// A sync has no source if no primary is designated, or if that has to be copied itself, for example because the device has grown
+	// meanwhile. Then no sync continues before another host is primary.
+	if schema.Primary.Of(in.Res).Is(t, symlinktree.NoHost) ||
+		old != "" && !schema.IsPrimary.Of(in.Res, old).Get(t) && rules.NeedsSync(t, in.Res, old) {
+		return nil
+	}
+	return rules.CheckRunning(t, in.Res, exclusion.Handover, func(op exclusion.Operation) bool {
+		heard, known := schema.Time.Of(op.Host).Lookup(t)
+		silent := !known || heard < in.LongAgo // a host that has been silent for long does not sync
+		waits := volumerules.WaitsForDisk(t, in.Res, op.Host) || schema.CopyStopped.Of(in.Res, op.Host).Get(t)
+		return op.Kind != exclusion.Sync || op.Host == in.Host || op.Host == old || silent || waits
+	})
+}
+
+// PlanDesignate makes host the designated primary, and stores the one before it in prev-primary.
+func PlanDesignate(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+	var batch []change.Op
+	if last, ok := schema.LastPrimary.Of(r).Lookup(t); ok && last != host {
+		batch = append(batch, change.Set(schema.PrevPrimary.Of(r).To(last)))
+	}
+	return append(batch, change.Set(schema.Primary.Of(r).To(host)), change.Set(schema.LastPrimary.Of(r).To(host)))
+}
+
+// PlanRelease removes the designation. Its stamp is only just newer than that of the old value, so that a designation that is made
+// elsewhere at the same time wins.
+func PlanRelease(t status.Tree, r symlinktree.Resource) []change.Op {
+	e, _ := t.Entry(schema.Primary.Of(r).Path)
+	return []change.Op{change.SetAt(schema.Primary.Of(r).Path, symlinktree.NoHost, change.JustAfter(e.Stamp))}
+}
+
+// CheckReachable refuses a handover from an unreachable primary.
+func CheckReachable(t status.Tree, r symlinktree.Resource, old string, dead []string) error {
+	for _, h := range dead {
+		if h == old && !schema.IsPrimary.Of(r, old).Is(t, false) {
+			return refusal.WouldLoseData.New(
+				fmt.Sprintf("restore it or its network; or, if its latest data may be lost: marsadm failover %s", r),
+				"its primary %s is unreachable", old)
+		}
+	}
+	return nil
+}
+
+// CheckDesignated returns an error if another command has designated a different host than expected. It ends waits for the role.
+func CheckDesignated(t status.Tree, r symlinktree.Resource, expected string) error {
+	if p := schema.Primary.Of(r).Get(t); p != expected {
+		return refusal.New(fmt.Sprintf("marsadm view %s; to move the role again, repeat the command when %s has it", r, p),
+			"%s has been designated meanwhile", rules.OrMissing(p))
+	}
+	return nil
+}
+
+// Units returns the units of a resource. Without a stop unit the start unit is stopped.
+func Units(t status.Tree, r symlinktree.Resource) (start, stop string) {
+	start = schema.StartUnit.Of(r).Get(t)
+	if stop = schema.StopUnit.Of(r).Get(t); stop == "" {
+		stop = start
+	}
+	return start, stop
+}
+
+// ServicesMove reports whether the services of a resource follow its primary: it has units, and the link with the host on which they run.
+func ServicesMove(t status.Tree, r symlinktree.Resource) bool {
+	start, _ := Units(t, r)
+	return start != "" && schema.SystemdWant.Of(r).Exists(t)
+}
