@@ -2,6 +2,7 @@ package symlinktree
 
 import (
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,9 @@ import (
 
 // restoreDetector detects a backup that is being restored into the tree. Tree.mu guards it.
 type restoreDetector struct {
+	log    *slog.Logger
+	purged *purged
+
 	until      time.Time            // until then, changes can be part of the restore
 	newTimes   bool                 // the restore gives all links new times
 	reverted   map[string]time.Time // when each link was written back, if newTimes is set
@@ -83,60 +87,60 @@ func isOldHeartbeat(path string, d diskEntry, known Entry) bool {
 }
 
 // isRestored reports whether a link on the disk comes from a restored backup.
-func (t *Tree) isRestored(path string, d diskEntry, known Entry) bool {
+func (r *restoreDetector) isRestored(path string, d diskEntry, known Entry) bool {
 	now := time.Now()
 	if isOldHeartbeat(path, d, known) {
-		if !now.Before(t.restore.until) {
-			t.log.Warn("a backup was restored into this tree while marsd runs; its old values are replaced by those from memory", keyPath, path, keyValue, d.value)
+		if !now.Before(r.until) {
+			r.log.Warn("a backup was restored into this tree while marsd runs; its old values are replaced by those from memory", keyPath, path, keyValue, d.value)
 		}
-		t.restore.newTimes, t.restore.reverted = d.stamp > known.Stamp, make(map[string]time.Time)
-		t.restore.until, t.restore.checkEdits = now.Add(restoreTime), true
-		if t.restore.newTimes {
-			t.restore.until = now.Add(restorePause)
+		r.newTimes, r.reverted = d.stamp > known.Stamp, make(map[string]time.Time)
+		r.until, r.checkEdits = now.Add(restoreTime), true
+		if r.newTimes {
+			r.until = now.Add(restorePause)
 		}
 	}
-	if t.restore.newTimes && now.Before(t.restore.until) && known.Stamp-d.stamp > Stamp(time.Second) {
+	if r.newTimes && now.Before(r.until) && known.Stamp-d.stamp > Stamp(time.Second) {
 		// marsd saw the heartbeat before the restore had set its old time. So this restore keeps old times.
-		t.restore.newTimes, t.restore.until, t.restore.checkEdits = false, now.Add(restoreTime), true
+		r.newTimes, r.until, r.checkEdits = false, now.Add(restoreTime), true
 	}
-	if !now.Before(t.restore.until) || !t.restoreIncludes(path, known, d.stamp) {
+	if !now.Before(r.until) || !r.includes(path, known, d.stamp) {
 		return false
 	}
-	if t.restore.newTimes {
+	if r.newTimes {
 		// A restore changes each link once. A later change is a command that was repeated because the first was reverted.
-		if at, ok := t.restore.reverted[path]; ok && now.Sub(at) > stepPause {
+		if at, ok := r.reverted[path]; ok && now.Sub(at) > stepPause {
 			return false
 		}
-		t.restore.until = now.Add(restorePause)
-		t.restore.reverted[path] = now
+		r.until = now.Add(restorePause)
+		r.reverted[path] = now
 	}
 	return true
 }
 
 // isRestoredEdit reports whether an earlier change is part of the restore.
-func (t *Tree) isRestoredEdit(e edit) bool {
-	if t.restore.newTimes && time.Since(e.at) > restorePause {
+func (r *restoreDetector) isRestoredEdit(e edit) bool {
+	if r.newTimes && time.Since(e.at) > restorePause {
 		return false
 	}
-	return t.restoreIncludes(e.now.Path, e.was, e.found)
+	return r.includes(e.now.Path, e.was, e.found)
 }
 
-// restoreIncludes reports whether a link that was found with this stamp is part of the restore: it has replaced a link
+// includes reports whether a link that was found with this stamp is part of the restore: it has replaced a link
 // or the tombstone of one. A link that this Tree never knew stays, because marsd can have been started before the
 // restore, and marsadm makes new links, too.
-func (t *Tree) restoreIncludes(path string, known Entry, stamp Stamp) bool {
+func (r *restoreDetector) includes(path string, known Entry, stamp Stamp) bool {
 	replaced := known.Stamp
 	if known == (Entry{}) {
-		replaced = t.purged.stamp(path)
+		replaced = r.purged.stamp(path)
 	}
-	return replaced > 0 && (t.restore.newTimes || stamp <= replaced)
+	return replaced > 0 && (r.newTimes || stamp <= replaced)
 }
 
 // revertRestored writes the known value of a link back, and reverts what the same restore has changed before. The
 // caller holds mu.
 func (t *Tree) revertRestored(path string, d diskEntry, known Entry) (out outcome, err error) {
 	revert := func(e edit) bool {
-		if !t.isRestoredEdit(e) {
+		if !t.restore.isRestoredEdit(e) {
 			return false
 		}
 		if now, _ := t.top.Load().entry(e.now.Path); now != e.now {

@@ -4,13 +4,29 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"math/rand/v2"
 	"path/filepath"
 	"runtime"
 	"strconv"
+	"sync/atomic"
 	"syscall"
 	"time"
+
+	"mars/internal/sys/vfs"
 )
+
+// rootDir reads and replaces the files below the root. It knows nothing of the tree in memory.
+type rootDir struct {
+	root           string
+	rootID         identity
+	fs             vfs.FS
+	exchanger      vfs.Exchanger // exchanges file names; nil if the file layer cannot
+	cannotExchange atomic.Bool   // the file system cannot exchange names
+	readOnly       bool
+	pid            string
+	log            *slog.Logger
+}
 
 // kind is the type of a file on the disk.
 type kind int
@@ -44,22 +60,22 @@ func backOff(attempt int) {
 }
 
 // abs returns the absolute path.
-func (t *Tree) abs(path string) string {
+func (r *rootDir) abs(path string) string {
 	if path == "" {
-		return t.root
+		return r.root
 	}
-	return t.root + "/" + path
+	return r.root + "/" + path
 }
 
 // probe reads a file name on the disk. If the link is replaced between reading its text and its stamp, probe reads both
 // again, so they always belong together.
-func (t *Tree) probe(name string) (diskEntry, error) { return t.probeExpecting(name, diskEntry{}) }
+func (r *rootDir) probe(name string) (diskEntry, error) { return r.probeExpecting(name, diskEntry{}) }
 
 // probeExpecting is probe, but skips the second lstat if the result is as expected: memory knows this pair of text and
 // stamp, so it is no mixture of two links.
-func (t *Tree) probeExpecting(name string, expect diskEntry) (diskEntry, error) {
+func (r *rootDir) probeExpecting(name string, expect diskEntry) (diskEntry, error) {
 	for range maxAttempts {
-		before, err := t.fs.Lstat(name)
+		before, err := r.fs.Lstat(name)
 		if notThere(err) {
 			return diskEntry{}, nil
 		}
@@ -74,7 +90,7 @@ func (t *Tree) probeExpecting(name string, expect diskEntry) (diskEntry, error) 
 		case mode&fs.ModeSymlink == 0:
 			return diskEntry{kind: special}, nil
 		}
-		value, err := t.fs.Readlink(name)
+		value, err := r.fs.Readlink(name)
 		if notThere(err) || errors.Is(err, syscall.EINVAL) {
 			continue
 		}
@@ -84,7 +100,7 @@ func (t *Tree) probeExpecting(name string, expect diskEntry) (diskEntry, error) 
 		if d := (diskEntry{kind: link, value: value, stamp: stampOf(before.ModTime())}); d == expect {
 			return d, nil
 		}
-		after, err := t.fs.Lstat(name)
+		after, err := r.fs.Lstat(name)
 		if notThere(err) {
 			continue
 		}
@@ -113,8 +129,8 @@ func (t *Tree) probePath(path string) (diskEntry, error) {
 
 // probeLink is probePath with the entry that memory has.
 func (t *Tree) probeLink(path string, expect diskEntry) (diskEntry, error) {
-	d, err := t.probeExpecting(t.abs(path), t.asOnDisk(path, expect))
-	return validated(path, t.asInMemory(path, d)), err
+	d, err := t.disk.probeExpecting(t.disk.abs(path), t.renewed.asOnDisk(path, expect))
+	return validated(path, t.renewed.asInMemory(path, d)), err
 }
 
 // sameFile reports whether two Lstat results of one name show the same, unchanged file.
@@ -154,7 +170,7 @@ func (t *Tree) store(path string, decide func(diskEntry) (writeDecision, error))
 		if err != nil || !done.write {
 			return was, done, err
 		}
-		if t.readOnly {
+		if t.disk.readOnly {
 			return was, writeDecision{}, ErrReadOnly
 		}
 		changed, err := t.ensureDir(dir)
@@ -176,61 +192,61 @@ func (t *Tree) store(path string, decide func(diskEntry) (writeDecision, error))
 // replace writes v at path if was is still on the disk. Otherwise it returns false, and the caller must read the path
 // again.
 func (t *Tree) replace(path string, was diskEntry, v writeDecision, decide func(diskEntry) (writeDecision, error)) (bool, error) {
-	name, tmp := t.abs(path), t.tempName(path)
-	if err := t.fs.Symlink(v.value, tmp, v.stamp.Time()); err != nil {
+	name, tmp := t.disk.abs(path), t.disk.tempName(path)
+	if err := t.disk.fs.Symlink(v.value, tmp, v.stamp.Time()); err != nil {
 		if notThere(err) {
 			return false, nil
 		}
 		return false, err
 	}
-	done, err := t.renameOver(name, tmp, t.asOnDisk(path, was), v, decide)
+	done, err := t.disk.renameOver(name, tmp, t.renewed.asOnDisk(path, was), v, decide)
 	if !done && !errors.Is(err, ErrContended) { // then tmp may hold the edit of another process
-		t.discard(tmp)
+		t.disk.discard(tmp)
 	}
 	return done, err
 }
 
 // renameOver renames tmp to name. If the file system can exchange names, it checks which link it has replaced. If not,
 // an edit since the probe, microseconds ago, is lost: the last rename wins.
-func (t *Tree) renameOver(name, tmp string, was diskEntry, v writeDecision, decide func(diskEntry) (writeDecision, error)) (bool, error) {
-	if t.exchanger == nil || t.cannotExchange.Load() {
-		return t.renameResult(t.fs.Rename(tmp, name))
+func (r *rootDir) renameOver(name, tmp string, was diskEntry, v writeDecision, decide func(diskEntry) (writeDecision, error)) (bool, error) {
+	if r.exchanger == nil || r.cannotExchange.Load() {
+		return renameResult(r.fs.Rename(tmp, name))
 	}
 	if was.kind == absent {
-		err := t.exchanger.RenameNoReplace(tmp, name)
-		if t.exchangeUnsupported(err) {
-			return t.renameResult(t.fs.Rename(tmp, name))
+		err := r.exchanger.RenameNoReplace(tmp, name)
+		if r.exchangeUnsupported(err) {
+			return renameResult(r.fs.Rename(tmp, name))
 		}
 		if errors.Is(err, fs.ErrExist) {
 			return false, nil
 		}
-		return t.renameResult(err)
+		return renameResult(err)
 	}
-	ours, err := t.readTemp(tmp)
+	ours, err := r.readTemp(tmp)
 	if err != nil {
-		return t.renameResult(err)
+		return renameResult(err)
 	}
-	err = t.exchanger.Exchange(tmp, name)
-	if t.exchangeUnsupported(err) {
-		return t.renameResult(t.fs.Rename(tmp, name))
+	err = r.exchanger.Exchange(tmp, name)
+	if r.exchangeUnsupported(err) {
+		return renameResult(r.fs.Rename(tmp, name))
 	}
 	if err != nil {
-		return t.renameResult(err)
+		return renameResult(err)
 	}
 	// Each stamp is given out once, so an equal stamp and length show that this is the old link.
-	if st, err := t.fs.Lstat(tmp); err == nil && was.kind == link && st.Mode().Type() == symlinkMode &&
+	if st, err := r.fs.Lstat(tmp); err == nil && was.kind == link && st.Mode().Type() == symlinkMode &&
 		stampOf(st.ModTime()) == was.stamp && st.Size() == int64(len(was.value)) {
-		t.discard(tmp)
+		r.discard(tmp)
 		return true, nil
 	}
-	displaced, err := t.probe(tmp)
+	displaced, err := r.probe(tmp)
 	if err != nil {
 		return false, err
 	}
 	if displaced != was && !mayReplace(v, displaced, decide) {
-		return false, t.undoExchange(name, tmp, ours)
+		return false, r.undoExchange(name, tmp, ours)
 	}
-	t.discard(tmp)
+	r.discard(tmp)
 	return true, nil
 }
 
@@ -245,18 +261,18 @@ func mayReplace(v writeDecision, displaced diskEntry, decide func(diskEntry) (wr
 // undoExchange exchanges the names again: tmp is a link that another process wrote between probe and exchange, and name
 // is ours, if nothing has happened since. If another process has replaced ours, its link is the newest and goes back to
 // name. If it has only touched ours, it meant the link that ours had displaced.
-func (t *Tree) undoExchange(name, tmp string, ours tempFile) error {
+func (r *rootDir) undoExchange(name, tmp string, ours tempFile) error {
 	for attempt := range maxAttempts {
 		backOff(attempt)
-		edit, err := t.readTemp(tmp)
+		edit, err := r.readTemp(tmp)
 		if err == nil {
-			err = t.exchanger.Exchange(tmp, name)
+			err = r.exchanger.Exchange(tmp, name)
 		}
 		if err != nil {
-			_, err = t.renameResult(err)
+			_, err = renameResult(err)
 			return err
 		}
-		out, err := t.readTemp(tmp)
+		out, err := r.readTemp(tmp)
 		if err != nil || out == ours {
 			return err
 		}
@@ -273,20 +289,20 @@ type tempFile struct {
 }
 
 // readTemp reads a temporary file, which no other process changes.
-func (t *Tree) readTemp(tmp string) (f tempFile, err error) {
-	st, err := t.fs.Lstat(tmp)
+func (r *rootDir) readTemp(tmp string) (f tempFile, err error) {
+	st, err := r.fs.Lstat(tmp)
 	if err != nil {
 		return f, err
 	}
 	f.id = identify(st)
 	if st.Mode().Type() == symlinkMode {
-		f.text, err = t.fs.Readlink(tmp)
+		f.text, err = r.fs.Readlink(tmp)
 	}
 	return f, err
 }
 
 // renameResult converts the error of a rename: true = done, false without an error = the path has changed, try again.
-func (t *Tree) renameResult(err error) (bool, error) {
+func renameResult(err error) (bool, error) {
 	switch {
 	case err == nil:
 		return true, nil
@@ -297,18 +313,18 @@ func (t *Tree) renameResult(err error) (bool, error) {
 }
 
 // exchangeUnsupported reports whether err means that the file system cannot exchange names, and remembers that.
-func (t *Tree) exchangeUnsupported(err error) bool {
+func (r *rootDir) exchangeUnsupported(err error) bool {
 	if errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.ENOSYS) || errors.Is(err, errors.ErrUnsupported) {
-		t.cannotExchange.Store(true)
+		r.cannotExchange.Store(true)
 		return true
 	}
 	return false
 }
 
 // discard removes a temporary link. If that fails, RemoveTemp removes it later.
-func (t *Tree) discard(tmp string) {
-	if err := t.fs.Remove(tmp); err != nil && !notThere(err) {
-		t.log.Warn("cannot remove temporary link", keyPath, tmp, keyError, err)
+func (r *rootDir) discard(tmp string) {
+	if err := r.fs.Remove(tmp); err != nil && !notThere(err) {
+		r.log.Warn("cannot remove temporary link", keyPath, tmp, keyError, err)
 	}
 }
 
@@ -316,15 +332,15 @@ func (t *Tree) discard(tmp string) {
 const tempPrefix = ".tmp."
 
 // tempName returns a name in the directory of path that no other process or goroutine uses.
-func (t *Tree) tempName(path string) string {
+func (r *rootDir) tempName(path string) string {
 	dir, name := splitPath(path)
-	return t.abs(joinPath(dir, tempPrefix+t.pid+"-"+strconv.FormatUint(tempSeq.Add(1), 36)+"."+name))
+	return r.abs(joinPath(dir, tempPrefix+r.pid+"-"+strconv.FormatUint(tempSeq.Add(1), 36)+"."+name))
 }
 
 // ensureDir makes dir (mode 0700) and missing directories above it. If one of them had vanished, its links are written
 // back. changed reports that this has happened, or that a directory was made.
 func (t *Tree) ensureDir(dir string) (changed bool, err error) {
-	if err := t.checkRoot(); err != nil || dir == "" {
+	if err := t.disk.checkRoot(); err != nil || dir == "" {
 		return false, err
 	}
 	if !t.recheckDirs && !t.lostDirs[dir] && t.top.Load().lookup(dir) != nil {
@@ -332,7 +348,7 @@ func (t *Tree) ensureDir(dir string) (changed bool, err error) {
 	}
 	t.recheckDirs = false
 	for at := nextDir("", dir); ; at = nextDir(at, dir) {
-		made, err := t.makeDir(at)
+		made, err := t.disk.makeDir(at)
 		if err != nil {
 			return false, err
 		}
@@ -354,20 +370,20 @@ func (t *Tree) ensureDir(dir string) (changed bool, err error) {
 	}
 }
 
-func (t *Tree) makeDir(dir string) (made bool, err error) {
-	name := t.abs(dir)
+func (r *rootDir) makeDir(dir string) (made bool, err error) {
+	name := r.abs(dir)
 	for range maxAttempts {
-		st, err := t.fs.Lstat(name)
+		st, err := r.fs.Lstat(name)
 		switch {
 		case err == nil && st.IsDir():
 			return false, nil
 		case err == nil && st.Mode()&fs.ModeSymlink != 0:
 			// MARS as a kernel module replaces empty directories by tombstones. They count as absent.
-			if v, err := t.fs.Readlink(name); err == nil && v != Deleted {
+			if v, err := r.fs.Readlink(name); err == nil && v != Deleted {
 				return false, &fs.PathError{Op: "mkdir", Path: name,
 					Err: fmt.Errorf("%w: it is a symlink to %.80q; remove it", ErrNotDirectory, v)}
 			}
-			if err := t.fs.Remove(name); err != nil && !notThere(err) {
+			if err := r.fs.Remove(name); err != nil && !notThere(err) {
 				return false, err
 			}
 		case err == nil:
@@ -375,7 +391,7 @@ func (t *Tree) makeDir(dir string) (made bool, err error) {
 		case !notThere(err):
 			return false, err
 		}
-		switch err := t.fs.Mkdir(name, 0o700); {
+		switch err := r.fs.Mkdir(name, 0o700); {
 		case err == nil:
 			return true, nil
 		case !errors.Is(err, fs.ErrExist):
@@ -393,7 +409,7 @@ func (t *Tree) restoreDir(dir string) error {
 		return nil
 	}
 	for e := range n.links.all() {
-		cur, err := t.probe(t.abs(e.Path))
+		cur, err := t.disk.probe(t.disk.abs(e.Path))
 		if err != nil {
 			return err
 		}
@@ -427,13 +443,13 @@ func identify(st fs.FileInfo) identity {
 
 // checkRoot returns an error if the root is no longer the directory that was opened, because it was unmounted or
 // something was mounted over it.
-func (t *Tree) checkRoot() error {
-	st, err := t.fs.Lstat(t.root)
+func (r *rootDir) checkRoot() error {
+	st, err := r.fs.Lstat(r.root)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrRootGone, err)
 	}
-	if !st.IsDir() || identify(st) != t.rootID {
-		return fmt.Errorf("%w: %s is not the directory that was opened; was it unmounted?", ErrRootGone, filepath.Clean(t.root))
+	if !st.IsDir() || identify(st) != r.rootID {
+		return fmt.Errorf("%w: %s is not the directory that was opened; was it unmounted?", ErrRootGone, filepath.Clean(r.root))
 	}
 	return nil
 }

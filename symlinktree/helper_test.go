@@ -112,7 +112,7 @@ func diff(a, b map[string]string) string {
 // agree checks that disk and memory are equal.
 func agree(t testing.TB, tr *Tree) {
 	t.Helper()
-	if d := diff(disk(t, tr.root), memory(tr)); d != "" {
+	if d := diff(disk(t, tr.disk.root), memory(tr)); d != "" {
 		t.Errorf("disk and memory differ:\n%s", d)
 	}
 }

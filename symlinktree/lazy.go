@@ -82,7 +82,7 @@ func (l *lazyDir) readAll() *node {
 	}
 	l.node, l.singleLinks = n, nil
 	for e := range n.links.all() {
-		l.tree.observe(e.Stamp)
+		l.tree.clock.observe(e.Stamp)
 	}
 	return n
 }
@@ -142,16 +142,16 @@ func (l *lazyDir) readLink(path string) *Entry {
 	if d.kind != link {
 		return nil
 	}
-	l.tree.observe(d.stamp)
+	l.tree.clock.observe(d.stamp)
 	return &Entry{Path: path, Value: d.value, Stamp: d.stamp}
 }
 
 // observe makes later stamps newer than s. A stamp that is too far in the future is ignored.
-func (t *Tree) observe(s Stamp) { _ = t.clock.Observe(s) }
+func (c *Clock) observe(s Stamp) { _ = c.Observe(s) }
 
 // setReadErr records that a part of the tree could not be read, and so looks empty.
 func (t *Tree) setReadErr(err error) {
-	err = fmt.Errorf("read tree %s: %w", t.root, err)
+	err = fmt.Errorf("read tree %s: %w", t.disk.root, err)
 	t.readErr.CompareAndSwap(nil, &err)
 }
 
@@ -172,7 +172,7 @@ func (t *Tree) resetDir(dir string) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if there, err := t.isDir(dir); err != nil || !there {
+	if there, err := t.disk.isDir(dir); err != nil || !there {
 		return errors.Join(err, t.markLost(dir))
 	}
 	if known != nil {

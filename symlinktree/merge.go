@@ -16,7 +16,7 @@ const mergeChunk = 256
 // again. A tombstone also removes a logfile of that name. Invalid entries are refused and listed in a *MergeError; all
 // others are merged. Merge returns what has changed here.
 func (t *Tree) Merge(from string, list []Entry) (changed []Entry, err error) {
-	if t.readOnly {
+	if t.disk.readOnly {
 		return nil, fmt.Errorf("merge from %s: %w", from, ErrReadOnly)
 	}
 	t.followClock(list)
@@ -81,7 +81,7 @@ func (t *Tree) mergeOne(e Entry) (changed []Entry, err error) {
 	}
 	for settled := false; ; settled = true {
 		known, isKnown := t.top.Load().entry(e.Path)
-		if isKnown && !t.inFarFuture(known.Stamp) && !t.wins(e, known) {
+		if isKnown && !t.clock.inFarFuture(known.Stamp) && !t.wins(e, known) {
 			return changed, nil
 		}
 		was, v, err := t.store(e.Path, func(d diskEntry) (writeDecision, error) {

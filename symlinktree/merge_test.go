@@ -126,7 +126,7 @@ func TestMergeRefuses(t *testing.T) {
 // agreeBut is agree without the given regular files.
 func agreeBut(t *testing.T, tr *Tree, except ...string) {
 	t.Helper()
-	d := disk(t, tr.root)
+	d := disk(t, tr.disk.root)
 	for _, p := range except {
 		delete(d, p)
 	}

@@ -15,9 +15,9 @@ type dirEntry struct {
 }
 
 // list reads a directory. If the file layer supports it, the result includes the texts and stamps of links.
-func (t *Tree) list(dir string) ([]dirEntry, error) {
-	if r, ok := t.fs.(vfs.LinkReader); ok {
-		list, ok, err := r.ReadLinks(t.abs(dir))
+func (r *rootDir) list(dir string) ([]dirEntry, error) {
+	if r, ok := r.fs.(vfs.LinkReader); ok {
+		list, ok, err := r.ReadLinks(r.abs(dir))
 		if err != nil {
 			return nil, err
 		}
@@ -33,7 +33,7 @@ func (t *Tree) list(dir string) ([]dirEntry, error) {
 			return out, nil
 		}
 	}
-	list, err := t.fs.ReadDir(t.abs(dir))
+	list, err := r.fs.ReadDir(r.abs(dir))
 	out := make([]dirEntry, 0, len(list))
 	for _, de := range list {
 		out = append(out, dirEntry{name: de.Name(), dir: de.IsDir()})
@@ -43,7 +43,7 @@ func (t *Tree) list(dir string) ([]dirEntry, error) {
 
 // scan reads dir and all directories below it. A lazy tree reads those only when they are needed.
 func (t *Tree) scan(dir string) (*node, error) {
-	list, err := t.list(dir)
+	list, err := t.disk.list(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func (t *Tree) scan(dir string) (*node, error) {
 // scanSub reads an entry whose name is that of a directory; nil if it is another kind of file.
 func (t *Tree) scanSub(path string, l dirEntry) (*node, error) {
 	if !l.dir {
-		if there, err := t.isDir(path); err != nil || !there {
+		if there, err := t.disk.isDir(path); err != nil || !there {
 			return nil, err
 		}
 	}

@@ -33,7 +33,7 @@ func (t *Tree) reconcile(path string, deferDeletes bool) (out outcome, err error
 			out.transient = append(out.transient, path)
 			return out, nil
 		case d.kind == absent && !isKnown, d.kind == link && isKnown &&
-			d == (diskEntry{kind: link, value: known.Value, stamp: known.Stamp}) && (t.passive || !t.inFarFuture(d.stamp)):
+			d == (diskEntry{kind: link, value: known.Value, stamp: known.Stamp}) && (t.passive || !t.clock.inFarFuture(d.stamp)):
 			return out, nil
 		case d.kind == absent:
 			more, err := t.handleMissing(known)
@@ -53,9 +53,9 @@ func (t *Tree) reconcile(path string, deferDeletes bool) (out outcome, err error
 				t.publish(change{Entry: known, forget: true})
 			}
 			return out, nil
-		case !t.passive && t.isRestored(path, d, known):
+		case !t.passive && t.restore.isRestored(path, d, known):
 			return t.revertRestored(path, d, known)
-		case t.passive, !t.inFarFuture(d.stamp) && (!isKnown || t.inFarFuture(known.Stamp) || d.stamp > known.Stamp ||
+		case t.passive, !t.clock.inFarFuture(d.stamp) && (!isKnown || t.clock.inFarFuture(known.Stamp) || d.stamp > known.Stamp ||
 			t.restore.hasCreated(known, d.value)):
 			return t.accept(known, Entry{Path: path, Value: d.value, Stamp: d.stamp}), nil
 		default:
@@ -66,7 +66,7 @@ func (t *Tree) reconcile(path string, deferDeletes bool) (out outcome, err error
 			}
 		}
 	}
-	return out, fmt.Errorf("rescan %s: %w", t.abs(path), ErrContended)
+	return out, fmt.Errorf("rescan %s: %w", t.disk.abs(path), ErrContended)
 }
 
 // accept takes a link from the disk into memory, with the time that it has there.
@@ -100,7 +100,7 @@ func isTransient(path string) bool {
 // or in the far future.
 func (t *Tree) restamp(path string, d diskEntry, known Entry) (done bool, out outcome, err error) {
 	_, v, err := t.store(path, func(now diskEntry) (writeDecision, error) {
-		return writeDecision{write: now == d, value: d.value, stamp: t.stampAfter(d, known)}, nil
+		return writeDecision{write: now == d, value: d.value, stamp: t.clock.stampAfter(d, known)}, nil
 	})
 	if err != nil || !v.write {
 		return false, out, err
@@ -113,8 +113,8 @@ func (t *Tree) restamp(path string, d diskEntry, known Entry) (done bool, out ou
 	return true, out, nil
 }
 
-func (t *Tree) isDir(dir string) (bool, error) {
-	st, err := t.fs.Lstat(t.abs(dir))
+func (r *rootDir) isDir(dir string) (bool, error) {
+	st, err := r.fs.Lstat(r.abs(dir))
 	if notThere(err) {
 		return false, nil
 	}
@@ -139,5 +139,5 @@ func (t *Tree) markLost(dir string) error {
 		t.durableDirs.Delete(n.path)
 		t.lostDirs[n.path] = true
 	})
-	return fmt.Errorf("%w: %s; its links stay valid and come back with the next write or with the directory", ErrVanished, t.abs(dir))
+	return fmt.Errorf("%w: %s; its links stay valid and come back with the next write or with the directory", ErrVanished, t.disk.abs(dir))
 }

@@ -2,6 +2,7 @@ package symlinktree
 
 import (
 	"fmt"
+	"sync"
 
 	"mars/internal/sys/vfs"
 )
@@ -19,8 +20,8 @@ type renewal struct {
 
 // Renew sets the times of links on the disk to the present. It skips links that are missing, deleted or being changed.
 func (t *Tree) Renew(paths ...string) error {
-	toucher, ok := t.fs.(vfs.Toucher)
-	if !ok || t.readOnly {
+	toucher, ok := t.disk.fs.(vfs.Toucher)
+	if !ok || t.disk.readOnly {
 		return nil
 	}
 	t.mu.Lock()
@@ -38,7 +39,7 @@ func (t *Tree) Renew(paths ...string) error {
 		}
 		now := t.clock.Now()
 		t.renewed.Store(path, renewal{known.Value, known.Stamp, now})
-		if err := toucher.TouchLink(t.abs(path), now.Time()); err != nil && !notThere(err) {
+		if err := toucher.TouchLink(t.disk.abs(path), now.Time()); err != nil && !notThere(err) {
 			errs.add(err)
 		}
 	}
@@ -48,17 +49,20 @@ func (t *Tree) Renew(paths ...string) error {
 	return nil
 }
 
+// renewals maps the path of a link to its renewal.
+type renewals struct{ sync.Map }
+
 // asOnDisk converts an entry of memory to what is on the disk, if its time was renewed.
-func (t *Tree) asOnDisk(path string, d diskEntry) diskEntry {
-	if r, ok := t.renewed.Load(path); ok && d == (diskEntry{kind: link, value: r.(renewal).value, stamp: r.(renewal).stamp}) {
+func (m *renewals) asOnDisk(path string, d diskEntry) diskEntry {
+	if r, ok := m.Load(path); ok && d == (diskEntry{kind: link, value: r.(renewal).value, stamp: r.(renewal).stamp}) {
 		d.stamp = r.(renewal).onDisk
 	}
 	return d
 }
 
 // asInMemory is the inverse of asOnDisk.
-func (t *Tree) asInMemory(path string, d diskEntry) diskEntry {
-	if r, ok := t.renewed.Load(path); ok && d == (diskEntry{kind: link, value: r.(renewal).value, stamp: r.(renewal).onDisk}) {
+func (m *renewals) asInMemory(path string, d diskEntry) diskEntry {
+	if r, ok := m.Load(path); ok && d == (diskEntry{kind: link, value: r.(renewal).value, stamp: r.(renewal).onDisk}) {
 		d.stamp = r.(renewal).stamp
 	}
 	return d
@@ -70,6 +74,6 @@ func (t *Tree) isRenewed(path string) bool {
 	if !ok {
 		return false
 	}
-	st, err := t.fs.Lstat(t.abs(path))
+	st, err := t.disk.fs.Lstat(t.disk.abs(path))
 	return err == nil && st.Mode().Type() == symlinkMode && stampOf(st.ModTime()) == r.(renewal).onDisk
 }

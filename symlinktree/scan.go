@@ -34,7 +34,7 @@ func (t *Tree) load() error {
 	}
 	t.checkRealClock(stamps)
 	for _, s := range stamps {
-		t.observe(s)
+		t.clock.observe(s)
 	}
 	t.top.Store(top)
 	if t.passive {
@@ -115,11 +115,11 @@ func (t *Tree) followClock(received []Entry) {
 // rescanDir compares one directory with memory, and returns its sub-directories of a known class without entering them.
 func (t *Tree) rescanDir(dir string, deferDeletes bool) (out outcome, subs []string, err error) {
 	if dir == "" {
-		if err := t.checkRoot(); err != nil {
+		if err := t.disk.checkRoot(); err != nil {
 			return out, nil, err
 		}
 	}
-	there, err := t.isDir(dir)
+	there, err := t.disk.isDir(dir)
 	if err == nil && there {
 		var names []string
 		if names, subs, err = t.changedPaths(dir); err == nil {
@@ -128,7 +128,7 @@ func (t *Tree) rescanDir(dir string, deferDeletes bool) (out outcome, subs []str
 		}
 	}
 	if err != nil && !notThere(err) {
-		return out, nil, fmt.Errorf("rescan %s: %w", t.abs(dir), err)
+		return out, nil, fmt.Errorf("rescan %s: %w", t.disk.abs(dir), err)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -137,7 +137,7 @@ func (t *Tree) rescanDir(dir string, deferDeletes bool) (out outcome, subs []str
 
 // changedPaths reads the directory without a lock and returns the paths that differ from memory, and the sub-directories.
 func (t *Tree) changedPaths(dir string) (paths, subs []string, err error) {
-	list, err := t.fs.ReadDir(t.abs(dir))
+	list, err := t.disk.fs.ReadDir(t.disk.abs(dir))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -153,7 +153,7 @@ func (t *Tree) changedPaths(dir string) (paths, subs []string, err error) {
 		}
 		path := joinPath(dir, name)
 		if childClass(dir, name) != classUnknown {
-			if there, err := t.listedDir(de, path); err != nil {
+			if there, err := t.disk.listedDir(de, path); err != nil {
 				return nil, nil, err
 			} else if there {
 				subs = append(subs, path)
@@ -164,11 +164,11 @@ func (t *Tree) changedPaths(dir string) (paths, subs []string, err error) {
 		if known {
 			met++
 		}
-		d, err := t.quickProbe(t.abs(path))
+		d, err := t.disk.quickProbe(t.disk.abs(path))
 		if err != nil {
 			return nil, nil, err
 		}
-		same := known && t.asInMemory(path, d) == (diskEntry{kind: link, value: e.Value, stamp: e.Stamp})
+		same := known && t.renewed.asInMemory(path, d) == (diskEntry{kind: link, value: e.Value, stamp: e.Stamp})
 		if !same && (known || d.kind == link) {
 			paths = append(paths, path)
 		}
@@ -189,24 +189,24 @@ func (t *Tree) changedPaths(dir string) (paths, subs []string, err error) {
 }
 
 // listedDir reports whether an entry of a directory is a directory. Some file systems do not list the type.
-func (t *Tree) listedDir(de fs.DirEntry, path string) (bool, error) {
+func (r *rootDir) listedDir(de fs.DirEntry, path string) (bool, error) {
 	if de.IsDir() {
 		return true, nil
 	}
-	return t.isDir(path)
+	return r.isDir(path)
 }
 
 // quickProbe is probe, but can return the text and the stamp of two successive links. That is enough to see that
 // nothing has changed.
-func (t *Tree) quickProbe(name string) (diskEntry, error) {
-	st, err := t.fs.Lstat(name)
+func (r *rootDir) quickProbe(name string) (diskEntry, error) {
+	st, err := r.fs.Lstat(name)
 	if err != nil || st.Mode().Type() != symlinkMode {
 		if notThere(err) {
 			err = nil
 		}
 		return diskEntry{}, err
 	}
-	value, err := t.fs.Readlink(name)
+	value, err := r.fs.Readlink(name)
 	if err != nil {
 		return diskEntry{kind: link}, nil // replaced meanwhile: reconcile reads it again
 	}
@@ -220,7 +220,7 @@ func (t *Tree) reconcileDir(dir string, paths, subs []string, deferDeletes bool)
 	var errs errorList
 	if t.lostDirs[dir] {
 		if err := t.restoreDir(dir); err != nil {
-			return out, fmt.Errorf("restore the links of %s: %w", t.abs(dir), err)
+			return out, fmt.Errorf("restore the links of %s: %w", t.disk.abs(dir), err)
 		}
 	}
 	if t.top.Load().lookup(dir) == nil {
@@ -246,7 +246,7 @@ func (t *Tree) reconcileDir(dir string, paths, subs []string, deferDeletes bool)
 
 // checkMissingDir marks a known directory as lost if it is missing on the disk.
 func (t *Tree) checkMissingDir(dir string) error {
-	there, err := t.isDir(dir)
+	there, err := t.disk.isDir(dir)
 	if err != nil || there {
 		return err
 	}
@@ -292,7 +292,7 @@ func (t *Tree) Rescan(dirs ...string) (changed []Entry, err error) {
 func (t *Tree) CatchUp(age time.Duration) error {
 	var dirs []string
 	for _, dir := range t.Snapshot().AllDirs() {
-		if st, err := t.fs.Lstat(t.abs(dir)); err != nil || st.ModTime().IsZero() || time.Since(st.ModTime()) < age {
+		if st, err := t.disk.fs.Lstat(t.disk.abs(dir)); err != nil || st.ModTime().IsZero() || time.Since(st.ModTime()) < age {
 			dirs = append(dirs, dir)
 		}
 	}
@@ -324,8 +324,8 @@ type dirState struct {
 const stateAge = 2 * time.Second
 
 // stateOf returns the state of a directory, or the zero value if it is not reliable.
-func (t *Tree) stateOf(dir string) dirState {
-	st, err := t.fs.Lstat(t.abs(dir))
+func (r *rootDir) stateOf(dir string) dirState {
+	st, err := r.fs.Lstat(r.abs(dir))
 	if err != nil || !st.IsDir() {
 		return dirState{}
 	}
@@ -355,7 +355,7 @@ func (t *Tree) rescan(dirs []string, opt scanOptions) (out outcome, err error) {
 		}
 		var state dirState
 		if opt.now != nil {
-			state = t.stateOf(dir)
+			state = t.disk.stateOf(dir)
 		}
 		if state != (dirState{}) && before != nil && opt.last[dir] == state && !t.isLost(dir) {
 			opt.now[dir] = state
@@ -398,12 +398,12 @@ func (t *Tree) isLost(dir string) bool {
 // RemoveTemp removes temporary links older than age, which a crash has left, in all directories of the tree. It returns
 // their number.
 func (t *Tree) RemoveTemp(age time.Duration) (n int, err error) {
-	if t.readOnly {
+	if t.disk.readOnly {
 		return 0, ErrReadOnly
 	}
 	var errs errorList
 	for _, dir := range t.Snapshot().AllDirs() {
-		list, err := t.fs.ReadDir(t.abs(dir))
+		list, err := t.disk.fs.ReadDir(t.disk.abs(dir))
 		if err != nil {
 			if !notThere(err) {
 				errs.add(err)
@@ -414,12 +414,12 @@ func (t *Tree) RemoveTemp(age time.Duration) (n int, err error) {
 			if !strings.HasPrefix(de.Name(), tempPrefix) {
 				continue
 			}
-			name := t.abs(joinPath(dir, de.Name()))
-			st, err := t.fs.Lstat(name)
+			name := t.disk.abs(joinPath(dir, de.Name()))
+			st, err := t.disk.fs.Lstat(name)
 			if err != nil || st.Mode().Type() != symlinkMode || t.clock.real().Sub(createdAt(st)) < age {
 				continue
 			}
-			if err := t.fs.Remove(name); err == nil {
+			if err := t.disk.fs.Remove(name); err == nil {
 				n++
 			} else if !notThere(err) {
 				errs.add(err)

@@ -74,29 +74,24 @@ func (o *Options) setDefaults() {
 // Tree is the symlink tree in one root directory: the disk, and its copy in memory. All methods may be called
 // concurrently. The package comment has the guarantees.
 type Tree struct {
-	root, node     string
-	fs             vfs.FS
-	exchanger      vfs.Exchanger // exchanges file names; nil if the file layer cannot
-	cannotExchange atomic.Bool   // the file system cannot exchange names
-	clock          *Clock
-	log            *slog.Logger
-	opt            Options
-	passive        bool
-	readOnly       bool
-	pid            string
-	epoch          uint64
-	rootID         identity
-	wins           func(a, b Entry) bool // newer, except in tests
-	testNotifier   notifier              // replaces inotify in tests
-	readErr        atomic.Pointer[error]
+	disk         rootDir
+	node         string
+	clock        *Clock
+	log          *slog.Logger
+	opt          Options
+	passive      bool
+	epoch        uint64
+	wins         func(a, b Entry) bool // newer, except in tests
+	testNotifier notifier              // replaces inotify in tests
+	readErr      atomic.Pointer[error]
 
 	// mu serialises everything that changes the disk.
 	mu               sync.Mutex
 	lostDirs         map[string]bool // missing directories with live links in memory
 	durableDirs      sync.Map        // directories whose names in their parents are durable
-	renewed          sync.Map        // path -> renewal
-	keepsNanoseconds bool            // the file system is known to keep nanoseconds
-	recheckDirs      bool            // a known directory may be missing: check before writing
+	renewed          renewals
+	keepsNanoseconds bool // the file system is known to keep nanoseconds
+	recheckDirs      bool // a known directory may be missing: check before writing
 	purged           purged
 	restore          restoreDetector
 
@@ -125,15 +120,15 @@ func Open(root string, opt Options) (*Tree, error) {
 		return nil, fmt.Errorf("open tree %s: %w", root, err)
 	}
 	t := &Tree{
-		root: abs, node: opt.Node, fs: opt.FS, clock: opt.Clock, log: opt.Log, opt: opt,
-		passive: opt.Passive, readOnly: opt.ReadOnly,
-		pid: strconv.Itoa(os.Getpid()), epoch: rand.Uint64() | 1, wins: newer,
+		disk: rootDir{root: abs, fs: opt.FS, log: opt.Log, readOnly: opt.ReadOnly, pid: strconv.Itoa(os.Getpid())},
+		node: opt.Node, clock: opt.Clock, log: opt.Log, opt: opt, passive: opt.Passive, epoch: rand.Uint64() | 1, wins: newer,
 		lostDirs: make(map[string]bool),
 		ring:     newRing(ringLimit),
 	}
-	t.exchanger, _ = t.fs.(vfs.Exchanger)
+	t.disk.exchanger, _ = t.disk.fs.(vfs.Exchanger)
+	t.restore.log, t.restore.purged = t.log, &t.purged
 	t.top.Store(&node{})
-	if err := t.openRoot(opt.Create); err != nil {
+	if err := t.disk.openRoot(opt.Create); err != nil {
 		return nil, fmt.Errorf("open tree %s: %w", root, err)
 	}
 	if err := t.load(); err != nil {
@@ -142,13 +137,13 @@ func Open(root string, opt Options) (*Tree, error) {
 	return t, nil
 }
 
-func (t *Tree) openRoot(create bool) error {
-	st, err := t.fs.Lstat(t.root)
-	if errors.Is(err, fs.ErrNotExist) && create && !t.readOnly {
-		if err := t.fs.Mkdir(t.root, 0o700); err != nil {
+func (r *rootDir) openRoot(create bool) error {
+	st, err := r.fs.Lstat(r.root)
+	if errors.Is(err, fs.ErrNotExist) && create && !r.readOnly {
+		if err := r.fs.Mkdir(r.root, 0o700); err != nil {
 			return err
 		}
-		st, err = t.fs.Lstat(t.root)
+		st, err = r.fs.Lstat(r.root)
 	}
 	switch {
 	case err != nil:
@@ -158,21 +153,21 @@ func (t *Tree) openRoot(create bool) error {
 	case !st.IsDir():
 		return ErrNotDirectory
 	}
-	t.rootID = identify(st)
-	if t.readOnly {
+	r.rootID = identify(st)
+	if r.readOnly {
 		return nil
 	}
 	if sys, ok := st.Sys().(*syscall.Stat_t); ok && int(sys.Uid) != os.Geteuid() {
 		return fmt.Errorf("belongs to uid %d, this process runs as uid %d; its owner could change the cluster", sys.Uid, os.Geteuid())
 	}
 	if st.Mode().Perm() != 0o700 {
-		return t.chmodRoot()
+		return r.chmodRoot()
 	}
 	return nil
 }
 
-func (t *Tree) chmodRoot() error {
-	f, err := t.fs.OpenFile(t.root, os.O_RDONLY, 0)
+func (r *rootDir) chmodRoot() error {
+	f, err := r.fs.OpenFile(r.root, os.O_RDONLY, 0)
 	if err != nil {
 		return fmt.Errorf("mode must be 0700: %w", err)
 	}
@@ -188,7 +183,7 @@ func (t *Tree) chmodRoot() error {
 }
 
 // Root returns the absolute path of the tree.
-func (t *Tree) Root() string { return t.root }
+func (t *Tree) Root() string { return t.disk.root }
 
 // Node returns the name of this node.
 func (t *Tree) Node() string { return t.node }

@@ -33,11 +33,11 @@ func (t *Tree) handleMissing(known Entry) (out outcome, err error) {
 
 // dirExists reports whether the directory of path exists, and marks it as lost if not.
 func (t *Tree) dirExists(path string) (bool, error) {
-	if err := t.checkRoot(); err != nil {
+	if err := t.disk.checkRoot(); err != nil {
 		return false, err
 	}
 	dir, _ := splitPath(path)
-	there, err := t.isDir(dir)
+	there, err := t.disk.isDir(dir)
 	if err == nil && !there {
 		err = t.markLost(dir)
 	}
@@ -57,7 +57,7 @@ func (t *Tree) resolveMissing(path string, deleted bool) (out outcome, err error
 	deleted = deleted && isRemovable(path)
 	_, v, err := t.store(path, func(now diskEntry) (writeDecision, error) {
 		if deleted {
-			return writeDecision{write: now.kind == absent, value: Deleted, stamp: t.stampAfter(now, known)}, nil
+			return writeDecision{write: now.kind == absent, value: Deleted, stamp: t.clock.stampAfter(now, known)}, nil
 		}
 		return writeDecision{write: now.kind == absent, value: known.Value, stamp: known.Stamp}, nil
 	})

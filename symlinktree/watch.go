@@ -34,10 +34,10 @@ func (t *Tree) newNotifier() (notifier, error) {
 	if t.testNotifier != nil {
 		return t.testNotifier, nil
 	}
-	if layer, ok := t.fs.(vfs.Notifier); ok {
+	if layer, ok := t.disk.fs.(vfs.Notifier); ok {
 		return newLayerEvents(layer), nil
 	}
-	if t.fs != vfs.OS {
+	if t.disk.fs != vfs.OS {
 		return nil, errors.New("this file layer has no notification")
 	}
 	n, err := newInotify()
@@ -129,7 +129,7 @@ func (w *watcher) markDirty(ev fsnotify.Event) bool {
 	if ev.Op == fsnotify.Write {
 		return false
 	}
-	rel, ok := strings.CutPrefix(ev.Name, w.t.root)
+	rel, ok := strings.CutPrefix(ev.Name, w.t.disk.root)
 	if !ok || rel != "" && rel[0] != '/' {
 		return false
 	}
@@ -223,7 +223,7 @@ func (w *watcher) processDirty() {
 			path := joinPath(dir, name)
 			if childClass(dir, name) == classUnknown {
 				links = append(links, path)
-			} else if there, _ := w.t.isDir(path); there {
+			} else if there, _ := w.t.disk.isDir(path); there {
 				w.rescan(path, true) // a new directory can already contain links and directories
 			} else {
 				w.rescan(dir, false)
@@ -301,10 +301,10 @@ func (w *watcher) add(dir string) {
 	if w.n == nil {
 		return
 	}
-	if there, err := w.t.isDir(dir); err != nil || !there {
+	if there, err := w.t.disk.isDir(dir); err != nil || !there {
 		return // never add a link: the kernel would follow it
 	}
-	if err := w.n.Add(w.t.abs(dir)); err != nil && !notThere(err) {
-		w.startPolling(fmt.Errorf("watch %s: %w (raise fs.inotify.max_user_watches)", w.t.abs(dir), err))
+	if err := w.n.Add(w.t.disk.abs(dir)); err != nil && !notThere(err) {
+		w.startPolling(fmt.Errorf("watch %s: %w (raise fs.inotify.max_user_watches)", w.t.disk.abs(dir), err))
 	}
 }

@@ -281,7 +281,7 @@ func TestWatchUnchanged(t *testing.T) {
 func TestWatchPolls(t *testing.T) {
 	for name, prepare := range map[string]func(*Tree){
 		"no watches left": func(tr *Tree) { n := newFakeNotifier(); n.refuse = syscall.ENOSPC; tr.testNotifier = n },
-		"no events":       func(tr *Tree) { tr.fs = plainFS{}; tr.rootID = identity{} },
+		"no events":       func(tr *Tree) { tr.disk.fs = plainFS{}; tr.disk.rootID = identity{} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			root := t.TempDir()

@@ -41,7 +41,7 @@ func (t *Tree) Overrule(rejected Entry) error {
 			if d.kind != link || d.stamp > rejected.Stamp {
 				return writeDecision{}, nil
 			}
-			return writeDecision{write: true, value: d.value, stamp: t.stampAfter(d, known)}, nil
+			return writeDecision{write: true, value: d.value, stamp: t.clock.stampAfter(d, known)}, nil
 		})
 	}
 	if err != nil {
@@ -91,14 +91,14 @@ func (t *Tree) setLocked(path, value string, opt setOptions) error {
 				return writeDecision{}, nil
 			}
 		}
-		stamp := t.stampAfter(d, known)
+		stamp := t.clock.stampAfter(d, known)
 		if opt.stampAsValue {
 			value = stamp.String()
 		}
 		return writeDecision{write: true, value: value, stamp: stamp}, nil
 	})
 	if err != nil {
-		return fmt.Errorf("set %s/%s to %.80q: %w", t.root, path, value, err)
+		return fmt.Errorf("set %s/%s to %.80q: %w", t.disk.root, path, value, err)
 	}
 	return nil
 }
@@ -121,13 +121,13 @@ func (t *Tree) SetAt(path, value string, s Stamp) error {
 	known, ok := t.top.Load().entry(path)
 	offer := Entry{Path: path, Value: value, Stamp: s}
 	err = t.storeAndPublish(path, known, setOptions{}, func(d diskEntry) (writeDecision, error) {
-		if ok && !t.inFarFuture(known.Stamp) && newer(known, offer) {
+		if ok && !t.clock.inFarFuture(known.Stamp) && newer(known, offer) {
 			return writeDecision{}, ErrStale
 		}
 		return t.decideOffer(offer, d, newer)
 	})
 	if err != nil {
-		return fmt.Errorf("set %s/%s to %.80q at %v: %w", t.root, path, value, s, err)
+		return fmt.Errorf("set %s/%s to %.80q at %v: %w", t.disk.root, path, value, s, err)
 	}
 	return nil
 }
@@ -149,7 +149,7 @@ func (t *Tree) Replace(old Entry, value string) (now Entry, err error) {
 		if value == old.Value {
 			return writeDecision{}, nil
 		}
-		now.Value, now.Stamp = value, t.stampAfter(d, known)
+		now.Value, now.Stamp = value, t.clock.stampAfter(d, known)
 		return writeDecision{write: true, value: now.Value, stamp: now.Stamp}, nil
 	})
 	if errors.Is(err, ErrStale) {
@@ -157,7 +157,7 @@ func (t *Tree) Replace(old Entry, value string) (now Entry, err error) {
 		err = errors.Join(err, rerr)
 	}
 	if err != nil {
-		return old, fmt.Errorf("replace %s/%s by %.80q: %w", t.root, old.Path, value, err)
+		return old, fmt.Errorf("replace %s/%s by %.80q: %w", t.disk.root, old.Path, value, err)
 	}
 	return now, nil
 }
@@ -176,7 +176,7 @@ func (t *Tree) decideOffer(offer Entry, d diskEntry, wins func(a, b Entry) bool)
 		switch {
 		case there == offer:
 			return writeDecision{}, nil
-		case !t.inFarFuture(d.stamp) && !wins(offer, there):
+		case !t.clock.inFarFuture(d.stamp) && !wins(offer, there):
 			return writeDecision{}, ErrStale
 		}
 	}
@@ -197,7 +197,7 @@ func checkReplaceFile(path, value string, d diskEntry) error {
 
 // checkWritable returns an error if path must not be changed.
 func (t *Tree) checkWritable(path string) error {
-	if t.readOnly {
+	if t.disk.readOnly {
 		return ErrReadOnly
 	}
 	if err := t.Err(); err != nil {
@@ -255,43 +255,43 @@ func (t *Tree) storeAndPublish(path string, known Entry, opt setOptions, decide 
 // isKnownOrNewer reports whether d, found on the disk, is the known link or a newer one. If not, a user has edited the link
 // without a newer stamp.
 func (t *Tree) isKnownOrNewer(d diskEntry, known Entry) bool {
-	if t.inFarFuture(d.stamp) {
+	if t.clock.inFarFuture(d.stamp) {
 		return false
 	}
 	return d.stamp > known.Stamp || d.stamp == known.Stamp && d.value == known.Value
 }
 
-func (t *Tree) inFarFuture(s Stamp) bool { return s > t.clock.Limit() }
+func (c *Clock) inFarFuture(s Stamp) bool { return s > c.Limit() }
 
 // stampAfter returns a stamp that is newer than those on the disk and in memory. It ignores a stamp from the far
 // future, which is to be replaced.
-func (t *Tree) stampAfter(d diskEntry, known Entry) Stamp {
+func (c *Clock) stampAfter(d diskEntry, known Entry) Stamp {
 	for _, s := range []Stamp{d.stamp, known.Stamp} {
 		// Observe returns an error only for such a stamp.
-		_ = t.clock.Observe(s)
+		_ = c.Observe(s)
 	}
-	return t.clock.Now()
+	return c.Now()
 }
 
 // checkNanoseconds returns an error if the file system rounds mtimes, because the order of values would be lost. It
 // checks once, before the first write.
 func (t *Tree) checkNanoseconds() error {
-	if t.keepsNanoseconds || t.readOnly {
+	if t.keepsNanoseconds || t.disk.readOnly {
 		return nil
 	}
-	tmp := t.tempName("probe")
+	tmp := t.disk.tempName("probe")
 	const odd = Stamp(1_000_000_000_123_456_789)
-	if err := t.fs.Symlink(Deleted, tmp, odd.Time()); err != nil {
+	if err := t.disk.fs.Symlink(Deleted, tmp, odd.Time()); err != nil {
 		return err
 	}
-	defer t.discard(tmp)
-	st, err := t.fs.Lstat(tmp)
+	defer t.disk.discard(tmp)
+	st, err := t.disk.fs.Lstat(tmp)
 	if err != nil {
 		return err
 	}
 	if got := stampOf(st.ModTime()); got != odd {
 		return fmt.Errorf("the file system of %s rounds time stamps (%v became %v); use one that keeps nanoseconds: "+
-			"ext4 with 256-byte inodes, xfs, btrfs", t.root, odd, got)
+			"ext4 with 256-byte inodes, xfs, btrfs", t.disk.root, odd, got)
 	}
 	t.keepsNanoseconds = true
 	return nil
@@ -339,8 +339,8 @@ func (t *Tree) SyncDir(dir string) error {
 		}
 	}
 	for _, at := range chain {
-		if err := t.fs.SyncDir(t.abs(at)); err != nil {
-			return fmt.Errorf("sync directory %s: %w", t.abs(at), err)
+		if err := t.disk.fs.SyncDir(t.disk.abs(at)); err != nil {
+			return fmt.Errorf("sync directory %s: %w", t.disk.abs(at), err)
 		}
 	}
 	for _, at := range chain {
@@ -356,7 +356,7 @@ func (t *Tree) Unlink(path string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err := t.unlink(path); err != nil {
-		return fmt.Errorf("unlink %s/%.200s: %w", t.root, path, err)
+		return fmt.Errorf("unlink %s/%.200s: %w", t.disk.root, path, err)
 	}
 	return nil
 }
@@ -365,7 +365,7 @@ func (t *Tree) unlink(path string) error {
 	if err := t.checkWritable(path); err != nil {
 		return err
 	}
-	d, err := t.probe(t.abs(path))
+	d, err := t.disk.probe(t.disk.abs(path))
 	if err != nil {
 		return err
 	}
@@ -388,20 +388,20 @@ func (t *Tree) unlink(path string) error {
 
 // removeEntry removes the link d from path. It renames the link first, to check that it is still d.
 func (t *Tree) removeEntry(path string, d diskEntry) error {
-	name, tmp := t.abs(path), t.tempName(path)
-	if done, err := t.renameResult(t.fs.Rename(name, tmp)); !done {
+	name, tmp := t.disk.abs(path), t.disk.tempName(path)
+	if done, err := renameResult(t.disk.fs.Rename(name, tmp)); !done {
 		return err
 	}
-	moved, err := t.probe(tmp)
+	moved, err := t.disk.probe(tmp)
 	if err != nil {
 		return err
 	}
-	if moved != d && t.exchanger != nil && !t.cannotExchange.Load() {
-		if err := t.exchanger.RenameNoReplace(tmp, name); err == nil {
+	if moved != d && t.disk.exchanger != nil && !t.disk.cannotExchange.Load() {
+		if err := t.disk.exchanger.RenameNoReplace(tmp, name); err == nil {
 			return fmt.Errorf("%w: another process has just written it", ErrContended)
 		}
 	}
-	t.discard(tmp)
+	t.disk.discard(tmp)
 	return nil
 }
 
@@ -409,10 +409,10 @@ func (t *Tree) removeEntry(path string, d diskEntry) error {
 func (t *Tree) RemoveDir(dir string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if c := dirClass(dir); t.readOnly || c == classUnknown || c == classRoot {
+	if c := dirClass(dir); t.disk.readOnly || c == classUnknown || c == classRoot {
 		return fmt.Errorf("remove directory %.200q: %w", dir, ErrPath)
 	}
-	if err := t.fs.Remove(t.abs(dir)); err != nil && !notThere(err) {
+	if err := t.disk.fs.Remove(t.disk.abs(dir)); err != nil && !notThere(err) {
 		return fmt.Errorf("remove directory: %w", err)
 	}
 	delete(t.lostDirs, dir)

@@ -518,7 +518,7 @@ func watchStamps(t *testing.T, root string, paths []string, stop chan struct{}) 
 		default:
 		}
 		for _, p := range paths {
-			d, err := tr.probe(root + "/" + p)
+			d, err := tr.disk.probe(root + "/" + p)
 			if err != nil {
 				t.Error(err)
 				return newest
