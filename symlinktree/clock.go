@@ -98,3 +98,18 @@ func (c *Clock) setFloor(s Stamp) {
 	defer c.mu.Unlock()
 	c.floor = max(c.floor, s)
 }
+
+// observe makes later stamps newer than s. A stamp that is too far in the future is ignored.
+func (c *Clock) observe(s Stamp) { _ = c.Observe(s) }
+
+func (c *Clock) inFarFuture(s Stamp) bool { return s > c.Limit() }
+
+// stampAfter returns a stamp that is newer than those on the disk and in memory. It ignores a stamp from the far
+// future, which is to be replaced.
+func (c *Clock) stampAfter(d diskEntry, known Entry) Stamp {
+	for _, s := range []Stamp{d.stamp, known.Stamp} {
+		// Observe returns an error only for such a stamp.
+		_ = c.Observe(s)
+	}
+	return c.Now()
+}

@@ -6,12 +6,15 @@ import (
 	"io/fs"
 	"log/slog"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"runtime"
 	"strconv"
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"mars/internal/sys/vfs"
 )
@@ -118,21 +121,6 @@ func (r *rootDir) probeExpecting(name string, expect diskEntry) (diskEntry, erro
 	return diskEntry{}, &fs.PathError{Op: "read", Path: name, Err: ErrContended}
 }
 
-// probePath is probe for a path in the tree.
-func (t *Tree) probePath(path string) (diskEntry, error) {
-	var expect diskEntry
-	if known, ok := t.top.Load().entry(path); ok {
-		expect = diskEntry{kind: link, value: known.Value, stamp: known.Stamp}
-	}
-	return t.probeLink(path, expect)
-}
-
-// probeLink is probePath with the entry that memory has.
-func (t *Tree) probeLink(path string, expect diskEntry) (diskEntry, error) {
-	d, err := t.disk.probeExpecting(t.disk.abs(path), t.renewed.asOnDisk(path, expect))
-	return validated(path, t.renewed.asInMemory(path, d)), err
-}
-
 // sameFile reports whether two Lstat results of one name show the same, unchanged file.
 func sameFile(a, b fs.FileInfo) bool {
 	if a.Mode() != b.Mode() || !a.ModTime().Equal(b.ModTime()) || a.Size() != b.Size() {
@@ -146,64 +134,6 @@ func sameFile(a, b fs.FileInfo) bool {
 // notThere reports whether err means that a file, or a directory above it, does not exist.
 func notThere(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
-}
-
-// writeDecision is the result of a decide function: whether to write a link, and which.
-type writeDecision struct {
-	write bool
-	value string
-	stamp Stamp
-}
-
-// store writes a link. decide gets what is on the disk and returns what to write, if anything. It is called again
-// whenever another process has changed the path meanwhile, so no edit is overwritten unseen. store returns what was on
-// the disk, and the last decision.
-func (t *Tree) store(path string, decide func(diskEntry) (writeDecision, error)) (was diskEntry, done writeDecision, err error) {
-	dir, _ := splitPath(path)
-	for attempt := range maxAttempts {
-		backOff(attempt)
-		was, err = t.probePath(path)
-		if err != nil {
-			return was, writeDecision{}, err
-		}
-		done, err = decide(was)
-		if err != nil || !done.write {
-			return was, done, err
-		}
-		if t.disk.readOnly {
-			return was, writeDecision{}, ErrReadOnly
-		}
-		changed, err := t.ensureDir(dir)
-		if err != nil {
-			return was, writeDecision{}, err
-		}
-		if changed {
-			continue // restored directories contain links again, so decide has to look again
-		}
-		ok, err := t.replace(path, was, done, decide)
-		if err != nil || ok {
-			return was, done, err
-		}
-		t.recheckDirs = true // the directory may be missing
-	}
-	return was, writeDecision{}, ErrContended
-}
-
-// replace writes v at path if was is still on the disk. Otherwise it returns false, and the caller must read the path
-// again.
-func (t *Tree) replace(path string, was diskEntry, v writeDecision, decide func(diskEntry) (writeDecision, error)) (bool, error) {
-	name, tmp := t.disk.abs(path), t.disk.tempName(path)
-	if err := t.disk.fs.Symlink(v.value, tmp, v.stamp.Time()); err != nil {
-		if notThere(err) {
-			return false, nil
-		}
-		return false, err
-	}
-	done, err := t.disk.renameOver(name, tmp, t.renewed.asOnDisk(path, was), v, decide)
-	if !done && !errors.Is(err, ErrContended) { // then tmp may hold the edit of another process
-		t.disk.discard(tmp)
-	}
-	return done, err
 }
 
 // renameOver renames tmp to name. If the file system can exchange names, it checks which link it has replaced. If not,
@@ -337,39 +267,6 @@ func (r *rootDir) tempName(path string) string {
 	return r.abs(joinPath(dir, tempPrefix+r.pid+"-"+strconv.FormatUint(tempSeq.Add(1), 36)+"."+name))
 }
 
-// ensureDir makes dir (mode 0700) and missing directories above it. If one of them had vanished, its links are written
-// back. changed reports that this has happened, or that a directory was made.
-func (t *Tree) ensureDir(dir string) (changed bool, err error) {
-	if err := t.disk.checkRoot(); err != nil || dir == "" {
-		return false, err
-	}
-	if !t.recheckDirs && !t.lostDirs[dir] && t.top.Load().lookup(dir) != nil {
-		return false, nil // if it is missing, the write fails and sets recheckDirs
-	}
-	t.recheckDirs = false
-	for at := nextDir("", dir); ; at = nextDir(at, dir) {
-		made, err := t.disk.makeDir(at)
-		if err != nil {
-			return false, err
-		}
-		if made {
-			t.durableDirs.Delete(at)
-		}
-		if t.top.Load().lookup(at) == nil {
-			t.addDir(at)
-		}
-		if made || t.lostDirs[at] {
-			changed = true
-			if err := t.restoreDir(at); err != nil {
-				return false, err
-			}
-		}
-		if at == dir {
-			return changed, nil
-		}
-	}
-}
-
 func (r *rootDir) makeDir(dir string) (made bool, err error) {
 	name := r.abs(dir)
 	for range maxAttempts {
@@ -399,33 +296,6 @@ func (r *rootDir) makeDir(dir string) (made bool, err error) {
 		}
 	}
 	return false, &fs.PathError{Op: "mkdir", Path: name, Err: ErrContended}
-}
-
-// restoreDir writes back the links of a directory that had vanished.
-func (t *Tree) restoreDir(dir string) error {
-	n := t.top.Load().find(dir)
-	if n == nil || t.passive {
-		delete(t.lostDirs, dir)
-		return nil
-	}
-	for e := range n.links.all() {
-		cur, err := t.disk.probe(t.disk.abs(e.Path))
-		if err != nil {
-			return err
-		}
-		if cur.kind != absent {
-			continue
-		}
-		v := writeDecision{write: true, value: e.Value, stamp: e.Stamp}
-		if _, err := t.replace(e.Path, cur, v, func(diskEntry) (writeDecision, error) { return writeDecision{}, nil }); err != nil {
-			return err
-		}
-	}
-	delete(t.lostDirs, dir)
-	if n.links.count > 0 {
-		t.log.Warn("a directory had vanished; its links are restored", keyDir, dir, keyCount, n.links.count)
-	}
-	return nil
 }
 
 // identity identifies a directory, whatever its name.
@@ -463,4 +333,57 @@ func createdAt(st fs.FileInfo) time.Time {
 		return time.Unix(sys.Ctim.Unix())
 	}
 	return st.ModTime()
+}
+
+func (r *rootDir) isDir(dir string) (bool, error) {
+	st, err := r.fs.Lstat(r.abs(dir))
+	if notThere(err) {
+		return false, nil
+	}
+	return err == nil && st.IsDir(), err
+}
+
+func (r *rootDir) openRoot(create bool) error {
+	st, err := r.fs.Lstat(r.root)
+	if errors.Is(err, fs.ErrNotExist) && create && !r.readOnly {
+		if err := r.fs.Mkdir(r.root, 0o700); err != nil {
+			return err
+		}
+		st, err = r.fs.Lstat(r.root)
+	}
+	switch {
+	case err != nil:
+		return err
+	case st.Mode()&fs.ModeSymlink != 0:
+		return fmt.Errorf("%w: it is a symlink; name the directory itself", ErrNotDirectory)
+	case !st.IsDir():
+		return ErrNotDirectory
+	}
+	r.rootID = identify(st)
+	if r.readOnly {
+		return nil
+	}
+	if sys, ok := st.Sys().(*syscall.Stat_t); ok && int(sys.Uid) != os.Geteuid() {
+		return fmt.Errorf("belongs to uid %d, this process runs as uid %d; its owner could change the cluster", sys.Uid, os.Geteuid())
+	}
+	if st.Mode().Perm() != 0o700 {
+		return r.chmodRoot()
+	}
+	return nil
+}
+
+func (r *rootDir) chmodRoot() error {
+	f, err := r.fs.OpenFile(r.root, os.O_RDONLY, 0)
+	if err != nil {
+		return fmt.Errorf("mode must be 0700: %w", err)
+	}
+	defer f.Close()
+	fd, ok := f.(vfs.Fd)
+	if !ok {
+		return errors.New("mode must be 0700")
+	}
+	if err := unix.Fchmod(int(fd.Fd()), 0o700); err != nil {
+		return fmt.Errorf("mode must be 0700: %w", err)
+	}
+	return nil
 }

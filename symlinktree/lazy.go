@@ -146,9 +146,6 @@ func (l *lazyDir) readLink(path string) *Entry {
 	return &Entry{Path: path, Value: d.value, Stamp: d.stamp}
 }
 
-// observe makes later stamps newer than s. A stamp that is too far in the future is ignored.
-func (c *Clock) observe(s Stamp) { _ = c.Observe(s) }
-
 // setReadErr records that a part of the tree could not be read, and so looks empty.
 func (t *Tree) setReadErr(err error) {
 	err = fmt.Errorf("read tree %s: %w", t.disk.root, err)

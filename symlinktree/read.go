@@ -16,8 +16,8 @@ type dirEntry struct {
 
 // list reads a directory. If the file layer supports it, the result includes the texts and stamps of links.
 func (r *rootDir) list(dir string) ([]dirEntry, error) {
-	if r, ok := r.fs.(vfs.LinkReader); ok {
-		list, ok, err := r.ReadLinks(r.abs(dir))
+	if links, ok := r.fs.(vfs.LinkReader); ok {
+		list, ok, err := links.ReadLinks(r.abs(dir))
 		if err != nil {
 			return nil, err
 		}

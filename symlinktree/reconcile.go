@@ -113,14 +113,6 @@ func (t *Tree) restamp(path string, d diskEntry, known Entry) (done bool, out ou
 	return true, out, nil
 }
 
-func (r *rootDir) isDir(dir string) (bool, error) {
-	st, err := r.fs.Lstat(r.abs(dir))
-	if notThere(err) {
-		return false, nil
-	}
-	return err == nil && st.IsDir(), err
-}
-
 // markLost records that dir is missing on the disk. Its links are not deleted, because directories vanish by accident
 // or when a file system is unmounted. A directory without live links is forgotten.
 func (t *Tree) markLost(dir string) error {

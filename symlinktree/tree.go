@@ -1,9 +1,7 @@
 package symlinktree
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"math/rand/v2"
 	"os"
@@ -12,10 +10,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"mars/internal/sys/vfs"
 )
@@ -135,51 +130,6 @@ func Open(root string, opt Options) (*Tree, error) {
 		return nil, fmt.Errorf("open tree %s: %w", root, err)
 	}
 	return t, nil
-}
-
-func (r *rootDir) openRoot(create bool) error {
-	st, err := r.fs.Lstat(r.root)
-	if errors.Is(err, fs.ErrNotExist) && create && !r.readOnly {
-		if err := r.fs.Mkdir(r.root, 0o700); err != nil {
-			return err
-		}
-		st, err = r.fs.Lstat(r.root)
-	}
-	switch {
-	case err != nil:
-		return err
-	case st.Mode()&fs.ModeSymlink != 0:
-		return fmt.Errorf("%w: it is a symlink; name the directory itself", ErrNotDirectory)
-	case !st.IsDir():
-		return ErrNotDirectory
-	}
-	r.rootID = identify(st)
-	if r.readOnly {
-		return nil
-	}
-	if sys, ok := st.Sys().(*syscall.Stat_t); ok && int(sys.Uid) != os.Geteuid() {
-		return fmt.Errorf("belongs to uid %d, this process runs as uid %d; its owner could change the cluster", sys.Uid, os.Geteuid())
-	}
-	if st.Mode().Perm() != 0o700 {
-		return r.chmodRoot()
-	}
-	return nil
-}
-
-func (r *rootDir) chmodRoot() error {
-	f, err := r.fs.OpenFile(r.root, os.O_RDONLY, 0)
-	if err != nil {
-		return fmt.Errorf("mode must be 0700: %w", err)
-	}
-	defer f.Close()
-	fd, ok := f.(vfs.Fd)
-	if !ok {
-		return errors.New("mode must be 0700")
-	}
-	if err := unix.Fchmod(int(fd.Fd()), 0o700); err != nil {
-		return fmt.Errorf("mode must be 0700: %w", err)
-	}
-	return nil
 }
 
 // Root returns the absolute path of the tree.

@@ -29,7 +29,7 @@ const vanishDelay = 100 * time.Millisecond
 func (r *vanishRig) removed(now time.Time, paths ...string) {
 	r.t.Helper()
 	for _, p := range paths {
-		if err := os.Remove(r.root + "/" + p); err != nil {
+		if err := os.Remove(r.Root() + "/" + p); err != nil {
 			r.t.Fatal(err)
 		}
 	}
@@ -105,17 +105,17 @@ func TestCleanupJob(t *testing.T) {
 		r := newVanishRig(t)
 		if watched {
 			watching(t, r.Tree)
-			byHand(t, r.root+"/ready", "1", r.Clock().Now())
+			byHand(t, r.Root()+"/ready", "1", r.Clock().Now())
 			testutil.WaitFor(t, testutil.Patience, "Watch is running", is(r.Tree, "ready", "1"))
 		}
-		before, seq := disk(t, r.root), r.Seq()
-		run(t, r.root, "find . -type l -delete")
+		before, seq := disk(t, r.Root()), r.Seq()
+		run(t, r.Root(), "find . -type l -delete")
 		if !watched {
 			if changed, err := r.Rescan(); err != nil || len(changed) > 0 {
 				t.Errorf("rescan: changed %v, %v; want no change", changed, err)
 			}
 		}
-		testutil.WaitFor(t, testutil.Patience, "the links are restored", func() bool { return diff(before, disk(t, r.root)) == "" })
+		testutil.WaitFor(t, testutil.Patience, "the links are restored", func() bool { return diff(before, disk(t, r.Root())) == "" })
 		if r.Seq() != seq {
 			t.Errorf("%d changes for peers (watched: %v), want 0", r.Seq()-seq, watched)
 		}

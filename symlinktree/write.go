@@ -261,18 +261,6 @@ func (t *Tree) isKnownOrNewer(d diskEntry, known Entry) bool {
 	return d.stamp > known.Stamp || d.stamp == known.Stamp && d.value == known.Value
 }
 
-func (c *Clock) inFarFuture(s Stamp) bool { return s > c.Limit() }
-
-// stampAfter returns a stamp that is newer than those on the disk and in memory. It ignores a stamp from the far
-// future, which is to be replaced.
-func (c *Clock) stampAfter(d diskEntry, known Entry) Stamp {
-	for _, s := range []Stamp{d.stamp, known.Stamp} {
-		// Observe returns an error only for such a stamp.
-		_ = c.Observe(s)
-	}
-	return c.Now()
-}
-
 // checkNanoseconds returns an error if the file system rounds mtimes, because the order of values would be lost. It
 // checks once, before the first write.
 func (t *Tree) checkNanoseconds() error {
