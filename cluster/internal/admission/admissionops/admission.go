@@ -149,16 +149,14 @@ func redeemToken(ctx context.Context, s *control.Session, in admissionrules.Join
 		s.Plan("would present the token to %s", in.Peer)
 		return nil
 	}
-	dir, answer := schema.LocalDir.Of(s.Node), schema.RedeemAnswer.Of(s.Node)
-	request := schema.Probe{Peer: in.Peer, Addr: cmp.Or(in.PeerIP, schema.Address.Of(in.Peer).Get(s.Tree)), Token: token.String()}
-	if err := cmp.Or(s.Tree.Unlink(answer.Path), s.Tree.Touch(schema.RedeemRequest.Of(s.Node).To(request))); err != nil {
+	answer, addr := schema.RedeemAnswer.Of(s.Node), cmp.Or(in.PeerIP, schema.Address.Of(in.Peer).Get(s.Tree))
+	path, order := schema.RedeemRequest.Of(s.Node).To(schema.Probe{Peer: in.Peer, Addr: addr, Token: token.String()})
+	request, err := s.Request(path, order, answer.Path)
+	if err != nil {
 		return err
 	}
-	dirs := []string{dir.Path, schema.OrdersDir.Path}
-	err = s.Await(ctx, s.Command+" "+in.Peer+" on "+s.Node, in.Peer+" has accepted the token", dirs,
-		func(t *symlinktree.Snapshot) (bool, string) {
-			return answer.Exists(t), "marsd has no answer yet"
-		})
+	err = request.Await(ctx, s.Command+" "+in.Peer+" on "+s.Node, in.Peer+" has accepted the token",
+		func(t *symlinktree.Snapshot) (bool, string) { return answer.Exists(t), "" }, schema.OrdersDir.Path)
 	if text := answer.Get(s.Tree); err == nil && text != symlinktree.MessageOK {
 		return refusal.New(fmt.Sprintf("a new token, on %s: marsadm invite %s", in.Peer, s.Node), "%s", text)
 	}

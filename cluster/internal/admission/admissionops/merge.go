@@ -77,20 +77,18 @@ func MergeCluster(ctx context.Context, s *control.Session, peer string, o MergeO
 func probeCluster(ctx context.Context, s *control.Session, peer, addr string) (admissionrules.OtherCluster, error) {
 	dir := schema.ProbeDir.Of(s.Node).Path
 	got, failed := schema.ProbeDone.Of(s.Node, peer), schema.ProbeError.Of(s.Node, peer)
+	var oldAnswers []string
 	for _, e := range s.Tree.List(dir) {
-		if err := s.Tree.Unlink(e.Path); err != nil {
-			return admissionrules.OtherCluster{}, err
-		}
+		oldAnswers = append(oldAnswers, e.Path)
 	}
 	// The answer has this token, which tells it from an answer to an older request.
 	token := s.Tree.Clock().Now().String()
-	if err := s.Tree.Touch(schema.ProbeRequest.Of(s.Node).To(schema.Probe{Peer: peer, Addr: addr, Token: token})); err != nil {
-		return admissionrules.OtherCluster{}, err
+	path, order := schema.ProbeRequest.Of(s.Node).To(schema.Probe{Peer: peer, Addr: addr, Token: token})
+	request, err := s.Request(path, order, oldAnswers...)
+	if err == nil {
+		err = request.Await(ctx, s.Command+" "+peer+" on "+s.Node, peer+" has told what its cluster has",
+			func(t *symlinktree.Snapshot) (bool, string) { return got.Is(t, token) || failed.Exists(t), "" }, dir)
 	}
-	where := s.Command + " " + peer + " on " + s.Node
-	err := s.Await(ctx, where, peer+" has told what its cluster has", []string{dir}, func(t *symlinktree.Snapshot) (bool, string) {
-		return got.Is(t, token) || failed.Exists(t), "marsd has no answer yet"
-	})
 	if err != nil {
 		return admissionrules.OtherCluster{}, err
 	}

@@ -37,9 +37,6 @@ func init() {
 		"marsadm consistent r0 -- lvcreate -s -n r0-backup -L 10G vg/r0"}
 }
 
-// holdRefresh is how often marsadm renews the request while the command runs.
-const holdRefresh = symlinktree.HoldLease / 10
-
 // consistent runs the command while marsd keeps the disk at one log position.
 func consistent(ctx context.Context, j *job) error {
 	if err := checkHere(j); err != nil {
@@ -56,13 +53,21 @@ func consistent(ctx context.Context, j *job) error {
 	if err := j.NeedDaemon(ctx); err != nil {
 		return err
 	}
-	h := &diskHold{j: j, token: rand.Text()}
-	defer h.release()
-	if err := h.acquire(ctx); err != nil {
+	link, token := schema.HoldRequest.Of(j.Node, j.Res), rand.Text()
+	if other := link.Read(j.Tree); other.State == schema.Present && j.Age(other.Stamp) < symlinktree.HoldLease {
+		return refusal.InUse.New("wait until it has ended", "another marsadm consistent holds the disk (%s)", other.V)
+	}
+	request, err := j.Lease(link.To(token))
+	if err != nil {
 		return err
 	}
-	code, err := j.runCommand(ctx, name, append(diskVariables(j), "MARS_POSITION="+h.position)...)
-	if lost := h.check(); lost != nil {
+	defer request.Withdraw()
+	answer, err := awaitHold(ctx, j, request, token)
+	if err != nil {
+		return err
+	}
+	code, err := j.runCommand(ctx, name, append(diskVariables(j), "MARS_POSITION="+answer.V.Text)...)
+	if lost := checkHold(j, answer.Text); lost != nil {
 		if code != 0 {
 			j.Warn("the command has failed, too: exit code %d", code)
 		}
@@ -86,88 +91,32 @@ func diskVariables(j *job) []string {
 	return append(env, "MARS_VOLUMES="+strings.Join(names, " "))
 }
 
-// diskHold is a request to marsd to keep the disk at one log position.
-type diskHold struct {
-	j        *job
-	token    string
-	answer   string // value of the answer link; marsd changes it if it has to write to the disk
-	position string
-	stop     context.CancelFunc
-	stopped  chan struct{}
-}
-
-func (h *diskHold) requestLink() schema.Link[string] { return schema.HoldRequest.Of(h.j.Node, h.j.Res) }
-func (h *diskHold) answerLink() schema.Link[schema.Hold] {
-	return schema.HoldAnswer.Of(h.j.Node, h.j.Res)
-}
-
-// acquire waits until marsd keeps the disk at one log position.
-func (h *diskHold) acquire(ctx context.Context) error {
-	j := h.j
-	if other := h.requestLink().Read(j.Tree); other.State == schema.Present && j.Age(other.Stamp) < symlinktree.HoldLease {
-		return refusal.InUse.New("wait until it has ended", "another marsadm consistent holds the disk (%s)", other.V)
-	}
-	if err := j.Tree.Touch(h.requestLink().To(h.token)); err != nil {
-		return err
-	}
-	h.keepAlive()
+// awaitHold waits until marsd keeps the disk at one log position, and returns its answer.
+func awaitHold(ctx context.Context, j *job, request *control.Request, token string) (answer schema.Value[schema.Hold], err error) {
 	ctx, cancel := j.Within(ctx, j.Timeout)
 	defer cancel()
-	why := ""
-	err := j.Await(ctx, j.Where(), "the disk is at one log position",
-		[]string{schema.LocalDir.Of(j.Node).Path}, func(t *symlinktree.Snapshot) (bool, string) {
-			switch answer := h.answerLink().Read(t); {
-			case answer.V.Token != h.token:
-				return false, "marsd has not answered yet"
-			case answer.V.Verdict == schema.HoldWaits:
-				return false, answer.V.Text
-			case answer.V.Verdict == schema.HoldStands:
-				h.answer, h.position = answer.Text, answer.V.Text
-			default:
-				why = answer.V.Text
-			}
-			return true, ""
-		})
-	if err == nil && why != "" {
-		err = refusal.New("", "the disk cannot be held: %s", why)
-	}
-	return err
-}
-
-// keepAlive renews the request until release.
-func (h *diskHold) keepAlive() {
-	ctx, stop := context.WithCancel(context.Background())
-	h.stop, h.stopped = stop, make(chan struct{})
-	go func() {
-		defer close(h.stopped)
-		for control.Pause(ctx, holdRefresh) == nil {
-			// If this fails, the next renewal is still in time: marsd accepts several missing ones.
-			_ = h.j.Tree.Touch(h.requestLink().To(h.token))
+	err = request.Await(ctx, j.Where(), "the disk is at one log position", func(t *symlinktree.Snapshot) (bool, string) {
+		if answer = schema.HoldAnswer.Of(j.Node, j.Res).Read(t); answer.V.Token != token {
+			return false, ""
 		}
-	}()
+		return answer.V.Verdict != schema.HoldWaits, answer.V.Text
+	})
+	if err == nil && answer.V.Verdict != schema.HoldStands {
+		err = refusal.New("", "the disk cannot be held: %s", answer.V.Text)
+	}
+	return answer, err
 }
 
-// check returns an error if the disk has changed since acquire.
-func (h *diskHold) check() error {
-	now, err := h.j.env.FS.Readlink(h.j.Tree.Root() + "/" + h.answerLink().Path)
-	if err == nil && now == h.answer {
+// checkHold returns an error if marsd has changed its answer, which it does before it writes to the disk.
+func checkHold(j *job, answer string) error {
+	link := schema.HoldAnswer.Of(j.Node, j.Res)
+	now, err := j.env.FS.Readlink(j.Tree.Root() + "/" + link.Path)
+	if err == nil && now == answer {
 		return nil
 	}
-	why := cmp.Or(h.answerLink().Parse(now).V.Text, "marsd no longer holds the disk")
+	why := cmp.Or(link.Parse(now).V.Text, "marsd no longer holds the disk")
 	return refusal.New("throw the copy away and try again",
 		"the disk has changed while the command ran, the copy is not consistent: %s", why)
-}
-
-// release lets marsd write to the disk again.
-func (h *diskHold) release() {
-	if h.stop == nil {
-		return
-	}
-	h.stop()
-	<-h.stopped
-	if err := h.j.Tree.Unlink(h.requestLink().Path); err != nil {
-		h.j.Warn("marsd goes on in %v at the latest: %v", symlinktree.HoldLease, err)
-	}
 }
 
 // commandExit ends marsadm with the exit code of the command that it ran.

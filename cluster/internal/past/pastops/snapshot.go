@@ -52,7 +52,7 @@ func TakeSnapshot(ctx context.Context, s *control.Session, name string, o Snapsh
 // run.
 func takeSnapshot(
 	ctx context.Context, s *control.Session, order schema.SnapshotRequest,
-) (r *snapshotRequest, taken status.SnapshotReport, err error) {
+) (r *SnapshotRequest, taken status.SnapshotReport, err error) {
 	if err := snapshot.CheckName(order.Name); err != nil {
 		return nil, taken, refusal.Usage("%v", err)
 	}

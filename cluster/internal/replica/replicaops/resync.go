@@ -3,7 +3,6 @@ package replicaops
 import (
 	"context"
 	"errors"
-	"io/fs"
 	"strconv"
 	"time"
 
@@ -39,27 +38,22 @@ func askResync(ctx context.Context, s *control.Session, full, lacks bool) (x res
 		x.Why = "the logs of " + s.Host + " can be read only there"
 		return x, nil
 	}
-	request, answer := schema.ResyncRequest.Of(s.Node, s.Res), schema.ResyncAnswer.Of(s.Node, s.Res)
 	if s.DryRun {
 		s.Plan("would ask marsd what can differ since %s", x.base)
 		return x, nil
 	}
-	if answer.Exists(s.Tree) {
-		if err := s.Tree.Unlink(answer.Path); err != nil {
-			return x, err
-		}
-	}
-	if err := s.Tree.Touch(request.Path, x.base); err != nil {
+	answer := schema.ResyncAnswer.Of(s.Node, s.Res)
+	request, err := s.Request(schema.ResyncRequest.Of(s.Node, s.Res).Path, x.base, answer.Path)
+	if err != nil {
 		return x, err
 	}
 	short, cancel := s.Within(ctx, resyncTimeout)
 	defer cancel()
 	var offer schema.Value[schema.ResyncOffer]
-	err = s.Await(short, s.Where(), "marsd knows what can differ",
-		[]string{schema.LocalDir.Of(s.Node).Path}, func(t *symlinktree.Snapshot) (bool, string) {
-			offer = answer.Read(t)
-			return offer.State != schema.Missing, "no answer yet"
-		})
+	err = request.Await(short, s.Where(), "marsd knows what can differ", func(t *symlinktree.Snapshot) (bool, string) {
+		offer = answer.Read(t)
+		return offer.State != schema.Missing, ""
+	})
 	var late *refusal.TimeoutError
 	switch {
 	case err == nil:
@@ -68,17 +62,11 @@ func askResync(ctx context.Context, s *control.Session, full, lacks bool) (x res
 	default:
 		return x, err
 	}
-	for _, path := range []string{request.Path, answer.Path} {
-		if rules.Has(s.Tree, path) {
-			if err := s.Tree.Unlink(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return x, err
-			}
-		}
-	}
+	request.Withdraw()
 	if x.ResyncOffer = offer.V; offer.State == schema.Broken {
 		x.Why = "marsd answered " + strconv.Quote(offer.Text)
 	}
-	return x, nil
+	return x, s.Tree.Unlink(answer.Path)
 }
 
 // printAmounts prints how much will be compared, before the replica is discarded.

@@ -1,0 +1,79 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"path"
+	"sync"
+
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/state/lease"
+	"mars/symlinktree"
+)
+
+// Request is a link by which a command asks the marsd of its own node for something. Peers do not get it.
+type Request struct {
+	s    *Session
+	path string
+	stop func() // ends the renewals
+
+	mu   sync.Mutex // held while the link is written
+	text string
+}
+
+// Request removes the answers to an earlier request, and writes a request that marsd carries out once.
+func (s *Session) Request(path, text string, oldAnswers ...string) (*Request, error) {
+	for _, old := range oldAnswers {
+		if err := s.Tree.Unlink(old); err != nil {
+			return nil, err
+		}
+	}
+	r := &Request{s: s, path: path, stop: func() {}}
+	if err := r.Change(text); err != nil {
+		return nil, errors.Join(err, rules.CheckWritable(s.Status(), s.Node))
+	}
+	return r, nil
+}
+
+// Lease writes a request that stays in force until Withdraw, or until this process ends.
+func (s *Session) Lease(path, text string) (*Request, error) {
+	r, err := s.Request(path, text)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var renewing sync.WaitGroup
+	renewing.Go(func() {
+		for Pause(ctx, lease.RenewInterval) == nil {
+			_ = r.Change("") // the next renewal is still in time
+		}
+	})
+	r.stop = func() { cancel(); renewing.Wait() }
+	return r, nil
+}
+
+// Change writes the request again, with another text unless that is "".
+func (r *Request) Change(text string) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.text = cmp.Or(text, r.text)
+	return r.s.Tree.Touch(r.path, r.text)
+}
+
+// Await waits for the final answer of marsd. Until then answered returns the reason that marsd gives, if any. dirs are
+// the directories that it reads beside that of the request.
+func (r *Request) Await(ctx context.Context, where, what string, answered func(*symlinktree.Snapshot) (bool, string), dirs ...string) error {
+	return r.s.Await(ctx, where, what, append([]string{path.Dir(r.path)}, dirs...), func(t *symlinktree.Snapshot) (bool, string) {
+		done, reason := answered(t)
+		return done, cmp.Or(reason, "marsd has not answered yet")
+	})
+}
+
+// Withdraw removes the request.
+func (r *Request) Withdraw() {
+	r.stop()
+	if err := r.s.Tree.Unlink(r.path); err != nil {
+		r.s.Warn("marsd drops the request in %v at the latest: %v", symlinktree.HoldLease, err)
+	}
+}
