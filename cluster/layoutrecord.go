@@ -20,7 +20,7 @@ type loggedLayout struct {
 func (w *worker) logLayout(ctx context.Context) (func(), error) {
 	eng := w.Engine()
 	l := device.LayoutOf(eng)
-	at, err := eng.Mark(ctx, l.Record())
+	at, err := eng.Mark(ctx, volume.RecordOf(l))
 	if err == nil {
 		w.disk.logged.Store(&loggedLayout{eng, l, at})
 	}

@@ -19,7 +19,7 @@ import (
 // passLayoutRecord applies the layout for which replay waits. done: as for resize.
 func (d *decision) passLayoutRecord() (done bool) {
 	own, published := d.layouts()
-	next, awaited := own.After(d.f.LayoutRecord), logfile.Name{}
+	next, awaited := volume.AfterRecord(own, d.f.LayoutRecord), logfile.Name{}
 	if d.f.LayoutRecord == nil && d.f.Zeroing.ReplayWaits && d.in.sizes.ByLog {
 		// A primary of an older release has used the new part without a record.
 		if zeroed := d.announcedZeroes(); zeroed > 0 {
@@ -69,7 +69,7 @@ func (d *decision) changesVolumes(next volume.Layout) bool {
 // of the new part is unknown then.
 func (d *decision) growthUnannounced() bool {
 	own, published := d.layouts()
-	next := own.After(d.f.LayoutRecord)
+	next := volume.AfterRecord(own, d.f.LayoutRecord)
 	return next.Size() > max(own.Size(), published.Size(), d.in.sizes.ZeroTo) && !d.changesVolumes(next)
 }
 

@@ -35,7 +35,7 @@ func (r *Replayer) changesLayout(token string) bool {
 		return false
 	}
 	own := r.cfg.Layout()
-	next := own.After(record)
+	next := volume.AfterRecord(own, record)
 	return !next.Same(own) && (next.Size() > r.postponed.Load() || !next.Reads(own))
 }
 

@@ -46,7 +46,13 @@ type Spec struct {
 	Token     string `json:"token,omitempty"` // identifies the request; the Store only keeps it
 	Writable  bool   `json:"writable,omitempty"`
 	Temporary bool   `json:"temporary,omitempty"` // Open deletes it
-	Limit     int64  `json:"-"`                   // the address at which it ends; 0: it has the whole device
+	limit     int64  // the address at which it ends; 0: it has the whole device
+}
+
+// EndingAt returns spec for a snapshot that ends at an address; 0: it has the whole device.
+func EndingAt(spec Spec, address int64) Spec {
+	spec.limit = address
+	return spec
 }
 
 // Info describes a snapshot at one moment.

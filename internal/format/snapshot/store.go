@@ -182,8 +182,8 @@ func (s *Store) Take(spec Spec, at logrecord.Position, size int64) (*Snapshot, e
 	if spec == NextPoint {
 		return nil, s.past.takePoint(at, size)
 	}
-	if spec.Limit > 0 {
-		size, spec.Limit = min(size, spec.Limit), 0
+	if spec.limit > 0 {
+		size, spec.limit = min(size, spec.limit), 0
 		if n := len(s.periods); n > 0 && size < s.periods[n-1].Size {
 			return nil, fmt.Errorf("take snapshot %s: an older snapshot has a volume that the disk lacks now", spec.Name)
 		}

@@ -8,8 +8,8 @@ import "strings"
 // recordPrefix begins the token of a layout record. The text of the layout follows.
 const recordPrefix = "layout:"
 
-// Record returns the token of the layout record for l.
-func (l Layout) Record() string { return recordPrefix + l.String() }
+// RecordOf returns the token of the layout record for l.
+func RecordOf(l Layout) string { return recordPrefix + l.String() }
 
 // ParseRecord returns the layout of a layout record; nil for another token.
 func ParseRecord(token string) Layout {
@@ -23,9 +23,9 @@ func ParseRecord(token string) Layout {
 	return nil
 }
 
-// After returns the layout that a replica with l has after a record: it gets the additions and the holes of the record.
+// AfterRecord returns the layout that a replica with l has after a record: it gets the additions and the holes of the record.
 // A record that l has passed changes nothing, and neither does one with other volumes.
-func (l Layout) After(record Layout) (next Layout) {
+func AfterRecord(l Layout, record Layout) (next Layout) {
 	for _, o := range Overlaps(l, record) {
 		switch {
 		case o.A.Hole || o.B.Hole:

@@ -16,7 +16,7 @@ func TestAfter(t *testing.T) {
 		{"no record", with, "", with},
 	} {
 		own, _ := Parse(c.own)
-		if got := own.After(ParseRecord(recordPrefix + c.record)).String(); got != c.want {
+		if got := AfterRecord(own, ParseRecord(recordPrefix+c.record)).String(); got != c.want {
 			t.Errorf("%s: %s after %s is %s, want %s", c.name, c.own, c.record, got, c.want)
 		}
 	}
@@ -24,8 +24,8 @@ func TestAfter(t *testing.T) {
 
 func TestParseRecord(t *testing.T) {
 	l := Plain(4096).Grow("wal", 8192)
-	if got := ParseRecord(l.Record()); !got.Same(l) {
-		t.Errorf("%s gives %v", l.Record(), got)
+	if got := ParseRecord(RecordOf(l)); !got.Same(l) {
+		t.Errorf("%s gives %v", RecordOf(l), got)
 	}
 	for _, token := range []string{"", "4096", "layout:", "layout:x", "layout:0", "layout:volumes=wal:4096", "mark-layout:4096"} {
 		if got := ParseRecord(token); got != nil {

@@ -64,6 +64,10 @@ func TestExportedNames(t *testing.T) {
 }
 
 func TestCheckNames(t *testing.T) {
+	const leak = "mars/internal/q.U.A"
+	if got := checkNames(nameSet{leak: true}, nil, []string{leak}); len(got) != 1 {
+		t.Errorf("the allow list admits a member of an internal type: %q", got)
+	}
 	released, today := nameSet{"p": true, "p.Old": true}, nameSet{"p": true, "p.Old": true, "p.New": true, "q": true}
 	for _, c := range []struct{ name, allowed, want string }{
 		{"complete list", "p.New q", ""},
@@ -111,7 +115,9 @@ const allowListPath = "internal/testkit/released/" + allowList
 func checkNames(today, released nameSet, allowed []string) (problems []string) {
 	var missing, stale []string
 	for _, name := range slices.Sorted(maps.Keys(today)) {
-		if !released[name] && !slices.Contains(allowed, name) {
+		if !released[name] && isInternal(name) {
+			problems = append(problems, "A public type leads to a new member of an internal type. Make it a function, or keep it unexported: "+name)
+		} else if !released[name] && !slices.Contains(allowed, name) {
 			missing = append(missing, name)
 		}
 	}

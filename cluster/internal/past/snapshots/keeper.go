@@ -269,10 +269,11 @@ func (k *Keeper) beginTake(a take, eng *device.Engine) {
 			t.result <- err
 			return
 		}
-		a.Limit, _ = k.extent(k.r.Intent())
+		end, _ := k.extent(k.r.Intent())
+		a.Spec = snapshot.EndingAt(a.Spec, end)
 		_, err := eng.TakeSnapshot(ctx, a.Spec)
 		if err == nil && ctx.Err() == nil {
-			if limit, why := k.extent(k.r.Intent()); why != "" || limit != 0 && limit != a.Limit { // a full sync can have begun meanwhile
+			if limit, why := k.extent(k.r.Intent()); why != "" || limit != 0 && limit != end { // a full sync can have begun meanwhile
 				err = errors.Join(errors.New(cmp.Or(why, "the volumes have changed meanwhile")), k.cfg.Store.Delete(a.Name))
 			}
 		}

@@ -53,8 +53,7 @@ func proseSearches(t *testing.T, file string) (found []string) {
 
 // The packages that read messages search no text for words. legacy.go is the negative control.
 func TestOnlyLegacyReadsProse(t *testing.T) {
-	for _, dir := range []string{"cluster", "cluster/internal/admin", "cluster/internal/state/message", "cluster/internal/admission/oldsecret", "cluster/internal/state/treefault",
-		"cluster/internal/cli/adm", "cluster/internal/cli/macro", "cluster/internal/cli/ocf", "cmd/internal/web"} {
+	for _, dir := range []string{"cluster", "cmd/internal/web"} {
 		err := filepath.WalkDir("../../../../"+dir, func(file string, _ fs.DirEntry, err error) error {
 			if err != nil || filepath.Ext(file) != ".go" || strings.HasSuffix(file, "_test.go") {
 				return err
