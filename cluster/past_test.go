@@ -414,7 +414,7 @@ func TestPastMutants(t *testing.T) {
 		overlay.Patch
 		test string
 	}{
-		"the device appears inside a rewind": {overlay.Patch{File: "cluster/plan/primary.go", Old: "!d.f.Exported && !d.f.Withheld", New: "!d.f.Exported && (!d.f.Withheld || d.f.Node == \"b\")"}, "TestRewindIsInterrupted"},
+		"the device appears inside a rewind": {overlay.Patch{File: "cluster/plan/primary.go", Old: "!d.Facts.Exported && !d.Facts.Withheld", New: "!d.Facts.Exported && (!d.Facts.Withheld || d.Facts.Node == \"b\")"}, "TestRewindIsInterrupted"},
 		"a moment lacks its last write":      {overlay.Patch{File: "internal/format/snapshot/overlay.go", Old: "refused == nil {", New: "refused == nil && rec.End() < seg.End {"}, "TestPastIsExact"},
 	} {
 		t.Run(name, func(t *testing.T) { testutil.Detects(t, c.Patch, "-run=^"+c.test+"$") })

@@ -25,13 +25,17 @@ func TestFollowsTheSideItWasCopiedFrom(t *testing.T) {
 		}
 		return m
 	}
-	stands := func(f *Facts) { f.Ingested, f.Logs = 300, []LogFact{{log(1, "a"), 300}} }
+	stands := func(f *Facts) { f.Ingested, f.Logs = 300, []LogFact{{Name: log(1, "a"), Size: 300}} }
 	stopped := func(f *Facts) { stands(f); f.Fetch = nil }
 	rotated := []string{"version-000000001-a", version(1, "a", 300, ""), "version-000000002-a", version(2, "a", 40, version(1, "a", 300, ""))}
 	for _, r := range []row{
 		{"fetch continues", tree, stopped, "fetch log-000000001-a from a"},
 		{"a running fetch continues", tree, stands, ""},
-		{"next log", with(rotated...), func(f *Facts) { stands(f); f.Fetch = nil; f.Logs = append(f.Logs, LogFact{log(2, "a"), 40}) },
+		{"next log", with(rotated...), func(f *Facts) {
+			stands(f)
+			f.Fetch = nil
+			f.Logs = append(f.Logs, LogFact{Name: log(2, "a"), Size: 40})
+		},
 			"fetch log-000000002-a from a; next log-000000002-a"},
 		{"the sync end is also the end of the log", with(append(rotated, "syncpos-b", "log-000000001-a,200,0")...), stopped, "fetch log-000000002-a from a"},
 		{"without a sync it stops before the fork", with("syncpos-b", ""), stands, "stop-fetch; say:err-splitbrain-detected"},
@@ -60,7 +64,7 @@ func TestNoReplayOnAnotherBranch(t *testing.T) {
 		return func(f *Facts) {
 			f.Fetch, f.Alive = nil, nil
 			for _, l := range logs {
-				f.Logs = append(f.Logs, LogFact{l, 50})
+				f.Logs = append(f.Logs, LogFact{Name: l, Size: 50})
 			}
 		}
 	}

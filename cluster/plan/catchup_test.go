@@ -20,7 +20,7 @@ func lagging(t testing.TB, n int) (links map[string]string, f Facts) {
 		prev = version(i, "a", 100, prev)
 		links[fmt.Sprintf("version-%09d-a", i)] = prev
 		links[fmt.Sprintf("version-%09d-b", i)] = prev
-		f.Logs = append(f.Logs, LogFact{logfile.Name{Seq: i, Host: "a"}, 100})
+		f.Logs = append(f.Logs, LogFact{Name: logfile.Name{Seq: i, Host: "a"}, Size: 100})
 	}
 	return links, f
 }

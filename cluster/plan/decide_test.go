@@ -36,9 +36,9 @@ func caughtUpFacts() Facts {
 	return Facts{
 		Node: "b", Mode: ModeReplaying, Size: 4096, Recovered: false, Heard: true,
 		Current: log(1, "a"), Ingested: 100,
-		Logs:  []LogFact{{log(1, "a"), 100}},
+		Logs:  []LogFact{{Name: log(1, "a"), Size: 100}},
 		Alive: map[string]bool{"a": true, "c": true}, Awaited: map[string]bool{"a": true, "c": true},
-		Fetch: &FetchFact{log(1, "a"), "a", -1},
+		Fetch: &FetchFact{Log: log(1, "a"), Peer: "a", Limit: -1},
 	}
 }
 
@@ -131,7 +131,7 @@ func unused(end int64) map[string]string {
 func own(f *Facts) {
 	idle(f)
 	f.Current, f.Ingested = log(2, "b"), 50
-	f.Logs = append(f.Logs, LogFact{log(2, "b"), 50})
+	f.Logs = append(f.Logs, LogFact{Name: log(2, "b"), Size: 50})
 }
 
 // damaged makes the log of own damaged at 20.
@@ -233,7 +233,7 @@ func TestDecide(t *testing.T) {
 			"version-000000002-b": version(2, "a", 0, v1), "version-000000002-c": version(2, "a", 900, version(1, "a", 50, ""))},
 			func(f *Facts) {
 				f.Fetch, f.Current, f.Ingested = nil, log(2, "a"), 0
-				f.Logs = append(f.Logs, LogFact{log(2, "a"), 0})
+				f.Logs = append(f.Logs, LogFact{Name: log(2, "a"), Size: 0})
 				f.Distrust = map[string]bool{"a": true}
 			}, "fetch log-000000002-a from a"},
 		{"no data arrives", map[string]string{"version-000000001-a": version(1, "a", 300, "")}, func(f *Facts) { f.FetchStalled = true }, "say:wrn-fetch-stalled"},
@@ -261,7 +261,7 @@ func TestDecide(t *testing.T) {
 		{"prefetch far ahead of replay", many, func(f *Facts) {
 			f.Fetch = nil
 			for i := 2; i < last; i++ {
-				f.Logs = append(f.Logs, LogFact{log(i, "a"), 10})
+				f.Logs = append(f.Logs, LogFact{Name: log(i, "a"), Size: 10})
 			}
 		}, fmt.Sprintf("fetch log-%09d-a from a; next log-000000002-a", last)},
 
@@ -278,24 +278,24 @@ func TestDecide(t *testing.T) {
 		{"replay is paused already", map[string]string{"todo-b/allow-replay": "0"}, func(f *Facts) { f.Mode = ModeIdle }, ""},
 		{"next log", map[string]string{"version-000000002-a": version(2, "a", 0, v1)},
 			func(f *Facts) {
-				f.Logs = append(f.Logs, LogFact{log(2, "a"), 0})
-				f.Fetch = &FetchFact{log(2, "a"), "a", -1}
+				f.Logs = append(f.Logs, LogFact{Name: log(2, "a"), Size: 0})
+				f.Fetch = &FetchFact{Log: log(2, "a"), Peer: "a", Limit: -1}
 			}, "next log-000000002-a"},
 		{"next log of a new primary", map[string]string{"primary": "c", "version-000000002-c": version(2, "c", 0, v1)},
 			func(f *Facts) {
-				f.Logs = append(f.Logs, LogFact{log(2, "c"), 10})
-				f.Fetch = &FetchFact{log(2, "c"), "c", -1}
+				f.Logs = append(f.Logs, LogFact{Name: log(2, "c"), Size: 10})
+				f.Fetch = &FetchFact{Log: log(2, "c"), Peer: "c", Limit: -1}
 			}, "next log-000000002-c"},
 		{"next log, but its own version link is not final yet", map[string]string{"version-000000001-b": version(1, "a", 50, ""), "version-000000002-a": version(2, "a", 0, v1)},
 			func(f *Facts) {
-				f.Logs = append(f.Logs, LogFact{log(2, "a"), 0})
-				f.Fetch = &FetchFact{log(2, "a"), "a", -1}
+				f.Logs = append(f.Logs, LogFact{Name: log(2, "a"), Size: 0})
+				f.Fetch = &FetchFact{Log: log(2, "a"), Peer: "a", Limit: -1}
 			}, ""},
 		{"the old log is not completely ingested", map[string]string{"version-000000002-a": version(2, "a", 0, v1)},
 			func(f *Facts) {
 				f.Ingested = 60
-				f.Logs = append(f.Logs, LogFact{log(2, "a"), 0})
-				f.Fetch = &FetchFact{log(2, "a"), "a", -1}
+				f.Logs = append(f.Logs, LogFact{Name: log(2, "a"), Size: 0})
+				f.Fetch = &FetchFact{Log: log(2, "a"), Peer: "a", Limit: -1}
 			}, ""},
 		{"the writer finished the log before our position", map[string]string{"version-000000002-c": version(2, "c", 0, version(1, "a", 60, ""))},
 			func(f *Facts) { f.Fetch = nil }, "say:err-splitbrain-detected"},
@@ -306,17 +306,21 @@ func TestDecide(t *testing.T) {
 		{"a secondary does not fetch past a fork", map[string]string{
 			"version-000000001-a": version(1, "a", 900, ""),
 			"version-000000002-a": version(2, "a", 0, version(1, "a", 900, "")), "version-000000002-c": version(2, "c", 0, version(1, "a", 400, ""))},
-			func(f *Facts) { f.Fetch = &FetchFact{log(1, "a"), "a", 400} }, "say:inf-versionlink-not-equal"},
+			func(f *Facts) { f.Fetch = &FetchFact{Log: log(1, "a"), Peer: "a", Limit: 400} }, "say:inf-versionlink-not-equal"},
 		{"the next log follows another history", map[string]string{"version-000000002-c": version(2, "c", 0, version(1, "c", 77, ""))},
 			func(f *Facts) { f.Fetch = nil }, "fetch log-000000001-a from a; say:err-splitbrain-detected"},
 		{"waiting for the rest of a record", nil, func(f *Facts) { f.TornAt, f.Ingested = 95, 90 }, ""},
 		{"a finished log ends inside a record", map[string]string{"version-000000002-a": version(2, "a", 0, v1)},
-			func(f *Facts) { f.TornAt, f.Ingested, f.Fetch = 100, 90, &FetchFact{log(2, "a"), "a", -1} },
+			func(f *Facts) {
+				f.TornAt, f.Ingested, f.Fetch = 100, 90, &FetchFact{Log: log(2, "a"), Peer: "a", Limit: -1}
+			},
 			"stop-fetch; say:err-replay-stop; refetch log-000000001-a at 90"},
 		{"... on its writer as well", map[string]string{"version-000000002-a": version(2, "a", 0, v1)},
 			func(f *Facts) { f.TornAt, f.Ingested, f.Refetches, f.Fetch = 100, 90, MaxRefetches, nil }, "say:err-replay-stop; say:wrn-log-refetch"},
 		{"... but its last bytes have just arrived", map[string]string{"version-000000002-a": version(2, "a", 0, v1)},
-			func(f *Facts) { f.TornAt, f.Ingested, f.Fetch = 95, 90, &FetchFact{log(2, "a"), "a", -1} }, ""},
+			func(f *Facts) {
+				f.TornAt, f.Ingested, f.Fetch = 95, 90, &FetchFact{Log: log(2, "a"), Peer: "a", Limit: -1}
+			}, ""},
 
 		// damaged copies
 		{"the writer truncated an unfinished record", map[string]string{"version-000000002-a": version(2, "a", 0, version(1, "a", 90, ""))},
@@ -341,7 +345,7 @@ func TestDecide(t *testing.T) {
 		{"the sync end was discarded before it was replayed", map[string]string{"syncpos-b": "log-000000001-a,400,0", "version-000000002-a": version(2, "a", 10, v1)}, nil,
 			"stop-fetch; restart sync"},
 		{"... also while syncs are paused", map[string]string{"todo-b/sync": "0", "syncpos-b": "log-000000001-a,400,0", "version-000000002-a": version(2, "a", 10, v1)},
-			func(f *Facts) { f.Fetch, f.Logs = nil, append(f.Logs, LogFact{log(2, "a"), 10}) }, "fetch log-000000002-a from a; restart sync"},
+			func(f *Facts) { f.Fetch, f.Logs = nil, append(f.Logs, LogFact{Name: log(2, "a"), Size: 10}) }, "fetch log-000000002-a from a; restart sync"},
 		{"... also if the device was enlarged since", map[string]string{"size": "8192", "syncpos-b": "log-000000001-a,400,0", "version-000000002-a": version(2, "a", 10, v1)},
 			func(f *Facts) { f.Size = 8192 }, "stop-fetch; restart sync"},
 		{"... not if its log is unknown yet", map[string]string{"syncpos-b": "log-000000002-a,5,0"}, nil, ""},
@@ -350,9 +354,9 @@ func TestDecide(t *testing.T) {
 		{"... nor if the device was enlarged since", map[string]string{"size": "8192", "syncpos-b": "log-000000001-a,100,0", "version-000000002-a": version(2, "a", 10, version(1, "a", 90, ""))},
 			func(f *Facts) { f.Size, f.Fetch = 8192, nil }, "sync from a restart=false; say:err-splitbrain-detected"},
 		{"the data from a matches the log of a, and not that of c, which has left it", aside,
-			func(f *Facts) { f.Syncing, f.Logs = "a", append(f.Logs, LogFact{log(2, "c"), 50}) }, ""},
+			func(f *Facts) { f.Syncing, f.Logs = "a", append(f.Logs, LogFact{Name: log(2, "c"), Size: 50}) }, ""},
 		{"... and does not match a replica in the log of c", aside, func(f *Facts) {
-			f.Syncing, f.Current, f.Ingested, f.Logs = "a", log(2, "c"), 50, append(f.Logs, LogFact{log(2, "c"), 50})
+			f.Syncing, f.Current, f.Ingested, f.Logs = "a", log(2, "c"), 50, append(f.Logs, LogFact{Name: log(2, "c"), Size: 50})
 			f.Fetch = nil
 		}, "fetch log-000000002-c from c; stop-sync; say:err-splitbrain-detected"},
 		{"sync runs", map[string]string{"syncstatus-b": "2048"}, func(f *Facts) { f.Syncing = "a" }, ""},
@@ -401,15 +405,15 @@ func TestDecide(t *testing.T) {
 
 		{"a known next log is replayed first", map[string]string{"primary": "b", "actual-a/is-primary": "0", "version-000000002-a": version(2, "a", 0, v1)},
 			func(f *Facts) {
-				f.Logs = append(f.Logs, LogFact{log(2, "a"), 500})
-				f.Fetch = &FetchFact{log(2, "a"), "a", -1}
+				f.Logs = append(f.Logs, LogFact{Name: log(2, "a"), Size: 500})
+				f.Fetch = &FetchFact{Log: log(2, "a"), Peer: "a", Limit: -1}
 			}, "say:inf-primary; next log-000000002-a"},
 		{"a known next log is replayed first, forced as well if it is here", map[string]string{"primary": "b", "todo-b/connect": "0", "todo-b/accept-loss": "log-000000001-a,0", "version-000000002-a": version(2, "a", 0, v1)},
-			func(f *Facts) { f.Fetch = nil; f.Logs = append(f.Logs, LogFact{log(2, "a"), 500}) }, "say:inf-primary; next log-000000002-a"},
+			func(f *Facts) { f.Fetch = nil; f.Logs = append(f.Logs, LogFact{Name: log(2, "a"), Size: 500}) }, "say:inf-primary; next log-000000002-a"},
 		{"a next log that is not here is discarded by force", map[string]string{"primary": "b", "todo-b/connect": "0", "todo-b/accept-loss": "log-000000001-a,0", "version-000000002-a": version(2, "a", 0, v1)},
 			idle, "start logging log-000000002-b"},
 		{"own log of an earlier start that did not finish", map[string]string{"primary": "b", "actual-a/is-primary": "0", "version-000000002-b": version(2, "b", 0, v1)},
-			func(f *Facts) { f.Fetch = nil; f.Logs = append(f.Logs, LogFact{log(2, "b"), 500}) }, "say:inf-primary; next log-000000002-b"},
+			func(f *Facts) { f.Fetch = nil; f.Logs = append(f.Logs, LogFact{Name: log(2, "b"), Size: 500}) }, "say:inf-primary; next log-000000002-b"},
 
 		// restart
 		{"own log after a restart", ownTree, own, "recover up to log-000000002-b,50 force=false"},
@@ -427,7 +431,7 @@ func TestDecide(t *testing.T) {
 			"version-000000003-b", version(3, "b", 9, version(2, "b", 0, v1))), func(f *Facts) { own(f); f.Logs[1].Size = 0; f.Ingested = 0 },
 			"recover up to log-000000003-b,9 force=false"},
 		{"own empty log, and a later own log that was not published", with("replay-b", "log-000000002-b,0,0", "version-000000002-b", version(2, "b", 0, v1)),
-			func(f *Facts) { own(f); f.Logs[1] = LogFact{log(3, "b"), 9}; f.Ingested = 0 }, "recover up to log-000000002-b,0 force=false"},
+			func(f *Facts) { own(f); f.Logs[1] = LogFact{Name: log(3, "b"), Size: 9}; f.Ingested = 0 }, "recover up to log-000000002-b,0 force=false"},
 		{"pause-fetch is not consent", with("todo-b/connect", "0"), own, "recover up to log-000000002-b,50 force=false"},
 
 		// this node's log is damaged
@@ -452,7 +456,7 @@ func TestDecide(t *testing.T) {
 			func(f *Facts) {
 				own(f)
 				f.Mode, f.Recovered, f.Tainted, f.Ingested, f.Logs[1].Size = ModeReplaying, true, true, 20, 20
-				f.Logs = append(f.Logs, LogFact{log(3, "a"), 0})
+				f.Logs = append(f.Logs, LogFact{Name: log(3, "a"), Size: 0})
 			}, "fetch log-000000003-a from a; say:err-replay-stop"},
 		{"all own logs are known, also after a gap", map[string]string{"primary": "b", "actual-a/is-primary": "0", "replay-b": "log-000000002-b,0,50",
 			"version-000000002-b": version(2, "b", 50, v1), "version-000000005-b": version(5, "b", 7, version(2, "b", 50, v1))}, own,
@@ -465,7 +469,7 @@ func TestDecide(t *testing.T) {
 		{"the log that b replays was discarded", map[string]string{"replay-b": "log-000000002-a,70,0", "version-000000002-b": version(2, "a", 70, v1),
 			"version-000000004-a": version(4, "a", 0, version(1, "a", 60, ""))},
 			func(f *Facts) {
-				f.Current, f.Ingested, f.Logs, f.Fetch = log(2, "a"), 70, []LogFact{{log(2, "a"), 70}}, nil
+				f.Current, f.Ingested, f.Logs, f.Fetch = log(2, "a"), 70, []LogFact{{Name: log(2, "a"), Size: 70}}, nil
 			}, "fetch log-000000002-a from a; say:err-splitbrain-detected"},
 
 		// primary
@@ -480,8 +484,8 @@ func TestDecide(t *testing.T) {
 		{"rotation by size", ownTree, func(f *Facts) { leading(f); f.RotateSize = 50 }, "rotate log-000000003-b"},
 		{"no rotation at the last log numbers", ownTree, func(f *Facts) { leading(f); f.Current.Seq, f.RotateSize = logfile.MaxRotated, 50 }, "say:err-log-numbers"},
 		{"... and no handover without a log number", with("primary", "a"), func(f *Facts) { leading(f); f.Current.Seq = logfile.MaxSeq }, "say:inf-primary"},
-		{"rotation by marsadm", ownTree, func(f *Facts) { leading(f); f.Logs = append(f.Logs, LogFact{log(3, "b"), 0}) }, "rotate log-000000003-b"},
-		{"an empty next log of another host means no rotation", ownTree, func(f *Facts) { leading(f); f.Logs = append(f.Logs, LogFact{log(3, "a-b"), 0}) }, ""},
+		{"rotation by marsadm", ownTree, func(f *Facts) { leading(f); f.Logs = append(f.Logs, LogFact{Name: log(3, "b"), Size: 0}) }, "rotate log-000000003-b"},
+		{"an empty next log of another host means no rotation", ownTree, func(f *Facts) { leading(f); f.Logs = append(f.Logs, LogFact{Name: log(3, "a-b"), Size: 0}) }, ""},
 		{"demote", with("primary", "(none)"), leading, "demote"},
 		{"not designated, device in use", with("primary", "(none)"), func(f *Facts) { leading(f); f.OpenCount = 2 }, "say:inf-primary"},
 		{"... a failed log is still replaced by a new one", with("primary", "a"), func(f *Facts) { leading(f); f.OpenCount, f.LogState = 2, logstate.Failed },
@@ -516,7 +520,7 @@ func TestDecideBystanderFollows(t *testing.T) {
 	}
 	s := snapshot(t, links)
 	f := Facts{Node: "c", Mode: ModeReplaying, Size: 4096, Heard: true, Current: log(1, "a"), Ingested: 100, Alive: map[string]bool{"a": true},
-		Logs: []LogFact{{log(1, "a"), 100}, {log(2, "b"), 70}}}
+		Logs: []LogFact{{Name: log(1, "a"), Size: 100}, {Name: log(2, "b"), Size: 70}}}
 	got := fmt.Sprint(decide(s, "r0", f))
 	if want := "[fetch log-000000003-a from a next log-000000002-b]"; got != want {
 		t.Errorf("got %s, want %s", got, want)

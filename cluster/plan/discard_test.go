@@ -25,7 +25,7 @@ func merged(trees ...map[string]string) map[string]string {
 
 func hasLog(name logfile.Name, more ...func(*Facts)) func(*Facts) {
 	return func(f *Facts) {
-		f.Logs, f.Listed = append(f.Logs, LogFact{name, 50}), true
+		f.Logs, f.Listed = append(f.Logs, LogFact{Name: name, Size: 50}), true
 		for _, change := range more {
 			change(f)
 		}
@@ -69,7 +69,10 @@ func TestRefusedLogRows(t *testing.T) {
 
 func TestNewLogAvoidsUsedNames(t *testing.T) {
 	designated := map[string]string{"primary": "b", "actual-a/is-primary": "0"}
-	inEmptyLog := func(f *Facts) { idle(f); f.Current, f.Ingested, f.Logs = log(2, "b"), 0, []LogFact{{log(2, "b"), 0}} }
+	inEmptyLog := func(f *Facts) {
+		idle(f)
+		f.Current, f.Ingested, f.Logs = log(2, "b"), 0, []LogFact{{Name: log(2, "b"), Size: 0}}
+	}
 	emptyLog := merged(designated, map[string]string{"replay-b": "log-000000002-b,0,0", "version-000000002-b": version(2, "b", 0, version(1, "a", 100, ""))})
 	for _, r := range []row{
 		{"no name was used", designated, idle, "start logging log-000000002-b"},
@@ -131,8 +134,8 @@ func TestIdlePrimaryShowsFork(t *testing.T) {
 			{Path: "resource-r0/primary", Value: "b", Stamp: c.designated},
 		}, nil)
 		f := caughtUpFacts()
-		f.Mode, f.Exported, f.Fetch, f.Current, f.Logs = ModeLogging, true, nil, log(1, "b"), []LogFact{{log(1, "b"), 100}}
-		if got := decide(s, "r0", f); len(got) != c.want || c.want > 0 && got[0] != Action(Rotate{log(2, "b")}) {
+		f.Mode, f.Exported, f.Fetch, f.Current, f.Logs = ModeLogging, true, nil, log(1, "b"), []LogFact{{Name: log(1, "b"), Size: 100}}
+		if got := decide(s, "r0", f); len(got) != c.want || c.want > 0 && got[0] != Action(Rotate{Log: log(2, "b")}) {
 			t.Errorf("%s: got %v, want %d rotations", c.name, got, c.want)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/internal/logstate"
 	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/planning"
 	"mars/cluster/space"
 )
 
@@ -122,7 +123,7 @@ func TestDecideSpace(t *testing.T) {
 			"version-000000014-b": holeOf("b"), "version-000000015-b": version(15, "b", 0, holeOf("b"))},
 			func(f *Facts) {
 				f.Current, f.Ingested, f.Recovered, f.Fetch = log(15, "b"), 0, true, nil
-				f.Logs = []LogFact{{log(15, "b"), 0}}
+				f.Logs = []LogFact{{Name: log(15, "b"), Size: 0}}
 			}, "say:err-splitbrain-detected"},
 		{"restarted in emergency mode: the log after the gap", map[string]string{"primary": "b", "actual-a/is-primary": "", "replay-b": "log-000000015-b,0,0",
 			"version-000000014-b": holeOf("b")},
@@ -148,7 +149,7 @@ func afterGap(f *Facts) { f.Current, f.Logs[1].Name = log(15, "b"), log(15, "b")
 func primaryFacts(f *Facts) {
 	f.Mode, f.Recovered, f.Exported, f.Fetch = ModeLogging, true, true, nil
 	f.Current, f.Ingested, f.LogSize = log(2, "b"), 500, 500
-	f.Logs = []LogFact{{log(1, "a"), 100}, {log(2, "b"), 500}}
+	f.Logs = []LogFact{{Name: log(1, "a"), Size: 100}, {Name: log(2, "b"), Size: 500}}
 	f.Space.Allowed = true
 }
 
@@ -161,8 +162,8 @@ func holeOf(host string) string { return strings.Replace(hole14, "-a", "-"+host,
 
 func inThirdLog(f *Facts) {
 	level(2)(&f.Space)
-	f.Current, f.Ingested, f.Fetch = log(3, "a"), 0, &FetchFact{log(3, "a"), "a", -1}
-	f.Logs = []LogFact{{log(1, "a"), 100}, {log(2, "a"), 10}, {log(3, "a"), 0}}
+	f.Current, f.Ingested, f.Fetch = log(3, "a"), 0, &FetchFact{Log: log(3, "a"), Peer: "a", Limit: -1}
+	f.Logs = []LogFact{{Name: log(1, "a"), Size: 100}, {Name: log(2, "a"), Size: 10}, {Name: log(3, "a"), Size: 0}}
 }
 
 func level(l int) func(s *space.State) {
@@ -215,8 +216,7 @@ func TestEmergencyCause(t *testing.T) {
 		"its emergency limit":       {Emergency: true, Limit: 10},
 		"--emergency-hold":          {Emergency: true, Held: true, Limit: 10},
 	} {
-		d := decision{}
-		d.f.Space = state
+		d := decision{Decision: &planning.Decision{Facts: Facts{Space: state}}}
 		if _, got := d.emergencyCause(true); !strings.Contains(got, want) {
 			t.Errorf("%+v: %q, want %q", state, got, want)
 		}

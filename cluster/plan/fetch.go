@@ -13,58 +13,58 @@ import (
 
 // fetch chooses the log to copy next, and its source.
 func (d *decision) fetch() {
-	if !d.mayFetch() || d.damaged != "" {
-		d.stopFetch()
+	if !d.mayFetch() || d.Damaged != "" {
+		d.StopFetch()
 		return
 	}
 	want := d.fetchTarget()
-	if want != nil && d.f.FetchError != "" && d.h.Length(want.Log) > d.f.SizeOf(want.Log) {
+	if want != nil && d.Facts.FetchError != "" && d.History.Length(want.Log) > d.Facts.SizeOf(want.Log) {
 		d.sayFetchError()
 	}
-	if want != nil && want.Log == d.f.OtherLog {
+	if want != nil && want.Log == d.Facts.OtherLog {
 		want = nil // a split brain; see package history
 	}
-	if why := d.f.Space.FetchObstacle(d.primary == d.f.Node); why != "" {
+	if why := d.Facts.Space.FetchObstacle(d.Primary == d.Facts.Node); why != "" {
 		if want != nil {
 			reason := message.Reason{Code: message.NoSpace}
-			if d.f.Space.Level < space.LevelFetch {
+			if d.Facts.Space.Level < space.LevelFetch {
 				reason.Code = message.EmergencyLimit
 			}
-			d.explain(ReasonFetch, reason, "%s does not fetch %s: %s in its file system of the logs; free space there%s",
-				d.f.Node, want.Log, why, d.keptFor())
+			d.Explain(ReasonFetch, reason, "%s does not fetch %s: %s in its file system of the logs; free space there%s",
+				d.Facts.Node, want.Log, why, d.keptFor())
 		}
-		d.stopFetch()
+		d.StopFetch()
 		return
 	}
 	switch {
 	case want == nil:
-		d.stopFetch()
-	case d.f.Fetch == nil:
+		d.StopFetch()
+	case d.Facts.Fetch == nil:
 		// Only as a transition: a refetch may be about to truncate the copy, and a subscription starts at its length.
-		d.transition(Fetch(*want))
-	case d.f.Fetch.Log != want.Log, d.f.Fetch.Limit != want.Limit, d.f.Fetch.Peer != want.Peer &&
-		(!d.f.Alive[d.f.Fetch.Peer] || d.morePreferred(want.Peer)):
+		d.Transition(Fetch(*want))
+	case d.Facts.Fetch.Log != want.Log, d.Facts.Fetch.Limit != want.Limit, d.Facts.Fetch.Peer != want.Peer &&
+		(!d.Facts.Alive[d.Facts.Fetch.Peer] || d.morePreferred(want.Peer)):
 		// A running subscription keeps its source while that is reachable.
-		d.emit(StopFetch{})
-	case d.f.FetchStalled:
-		d.explain(ReasonFetchStalled, otherReason,
+		d.Emit(StopFetch{})
+	case d.Facts.FetchStalled:
+		d.Explain(ReasonFetchStalled, otherReason,
 			"fetch of %s from %s stands at %d, although %d bytes of it are known to exist",
-			want.Log, d.f.Fetch.Peer, d.f.SizeOf(want.Log), d.h.Length(want.Log))
+			want.Log, d.Facts.Fetch.Peer, d.Facts.SizeOf(want.Log), d.History.Length(want.Log))
 	}
 }
 
 // sayFetchError reports why the last subscription has failed.
 func (d *decision) sayFetchError() {
 	reason := otherReason
-	if d.f.FetchTimedOut {
+	if d.Facts.FetchTimedOut {
 		reason.Code = message.TimedOut
 	}
-	d.explain(ReasonFetchStalled, reason, "%s", d.f.FetchError)
+	d.Explain(ReasonFetchStalled, reason, "%s", d.Facts.FetchError)
 }
 
 // mayFetch reports whether logs are fetched. A takeover uses the logs that are here: an old primary that still writes
 // would delay it for ever.
-func (d *decision) mayFetch() bool { return d.in.fetchOn && !d.forced }
+func (d *decision) mayFetch() bool { return d.FetchOn && !d.Forced }
 
 // fetchTarget returns the first log from the current one on that is incomplete here, or that still grows. It does not
 // matter how far replay is behind.
@@ -72,15 +72,15 @@ func (d *decision) fetchTarget() *FetchFact {
 	if d.way.State == history.Stop && d.way.Relation.Kind == history.BeforeGap {
 		return nil // only a full sync helps
 	}
-	sizes := make(map[logfile.Name]int64, len(d.f.Logs))
-	for _, l := range d.f.Logs {
+	sizes := make(map[logfile.Name]int64, len(d.Facts.Logs))
+	for _, l := range d.Facts.Logs {
 		sizes[l.Name] = l.Size
 	}
-	for log := d.f.Current; ; { // ends because numbers increase
+	for log := d.Facts.Current; ; { // ends because numbers increase
 		here, ok := sizes[log]
 		final := d.finalEnd(log)
 		if final < 0 || here < final || !ok { // still growing, or incomplete
-			if log.Host == d.f.Node {
+			if log.Host == d.Facts.Node {
 				return nil
 			}
 			have := here
@@ -89,15 +89,15 @@ func (d *decision) fetchTarget() *FetchFact {
 			}
 			peer := d.source(log, have)
 			if peer == "" {
-				switch missing := d.h.Length(log) > here; {
-				case missing && d.f.FetchError != "":
+				switch missing := d.History.Length(log) > here; {
+				case missing && d.Facts.FetchError != "":
 					d.sayFetchError()
 				case missing:
-					d.explain(ReasonFetch, message.Reason{Code: message.NoSource}, "no live member has %s beyond %d", log, here)
+					d.Explain(ReasonFetch, message.Reason{Code: message.NoSource}, "no live member has %s beyond %d", log, here)
 				}
 				return nil
 			}
-			return &FetchFact{log, peer, final}
+			return &FetchFact{Log: log, Peer: peer, Limit: final}
 		}
 		next, state := d.next(log, final)
 		if state != nextFound && state != nextWait || here > final && d.way.State != history.Follow {
@@ -119,7 +119,7 @@ func (d *decision) source(log logfile.Name, have int64) string {
 		return last
 	}
 	// No peer has more now. Subscribe to a trusted one that will send what comes.
-	for _, m := range d.in.members {
+	for _, m := range d.Members {
 		if pos, ok := d.holds(m, log); ok && pos >= have && d.usable(m, log, false) {
 			return m
 		}
@@ -129,17 +129,17 @@ func (d *decision) source(log logfile.Name, have int64) string {
 
 // holds returns how much of a log a member can send.
 func (d *decision) holds(m string, log logfile.Name) (int64, bool) {
-	return takeover.Holds(d.s, d.r, d.h, m, log)
+	return takeover.Holds(d.Tree, d.Res, d.History, m, log)
 }
 
 func (d *decision) usable(p string, log logfile.Name, distrusted bool) bool {
-	return p != d.f.Node && d.f.Alive[p] && !d.f.Avoid[p] && d.f.Distrust[p] == distrusted && d.h.SameBefore(p, log) &&
-		trust.MaySupply(d.s, d.r, p)
+	return p != d.Facts.Node && d.Facts.Alive[p] && !d.Facts.Avoid[p] && d.Facts.Distrust[p] == distrusted && d.History.SameBefore(p, log) &&
+		trust.MaySupply(d.Tree, d.Res, p)
 }
 
 func (d *decision) sourceOf(log logfile.Name, have int64, distrusted bool) string {
 	usable := func(p string) bool { return d.usable(p, log, distrusted) }
-	for _, p := range d.in.prefer {
+	for _, p := range d.Prefer {
 		if pos, ok := d.holds(p, log); ok && pos >= have && usable(p) {
 			return p
 		}
@@ -148,7 +148,7 @@ func (d *decision) sourceOf(log logfile.Name, have int64, distrusted bool) strin
 		return log.Host
 	}
 	best, most := "", have
-	for _, m := range d.in.members {
+	for _, m := range d.Members {
 		if pos, ok := d.holds(m, log); ok && usable(m) && pos > most {
 			best, most = m, pos
 		}
@@ -161,7 +161,7 @@ func (d *decision) sourceOf(log logfile.Name, have int64, distrusted bool) strin
 
 // morePreferred reports whether the administrator prefers peer to the source of the running subscription.
 func (d *decision) morePreferred(peer string) bool {
-	at := slices.Index(d.in.prefer, peer)
-	now := slices.Index(d.in.prefer, d.f.Fetch.Peer)
+	at := slices.Index(d.Prefer, peer)
+	now := slices.Index(d.Prefer, d.Facts.Fetch.Peer)
 	return at >= 0 && (now < 0 || at < now)
 }

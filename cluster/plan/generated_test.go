@@ -73,7 +73,7 @@ func generated(t *testing.T, show func(c *historytest.Cluster, s *symlinktree.Sn
 				}
 				f := Facts{Node: m, Mode: ModeReplaying, Size: 4096, Heard: true, Current: at.Log, Ingested: at.Offset, Alive: alive, Awaited: alive}
 				for log, size := range c.Logs() {
-					f.Logs = append(f.Logs, LogFact{log, size})
+					f.Logs = append(f.Logs, LogFact{Name: log, Size: size})
 				}
 				slices.SortFunc(f.Logs, func(a, b LogFact) int { return cmp.Compare(a.Name.String(), b.Name.String()) })
 				if err := show(c, s, f); err != nil {
@@ -129,7 +129,7 @@ func TestMarsdAgreesWithMarsadm(t *testing.T) {
 		var next logfile.Name
 		d := newDecision(s, historytest.Resource, f)
 		d.run()
-		for _, a := range d.actions {
+		for _, a := range d.Actions {
 			switch a := a.(type) {
 			case Say:
 				said[a.Key] = true
@@ -164,12 +164,12 @@ func TestMarsdAgreesWithMarsadm(t *testing.T) {
 // ahead returns how many bytes of the local copies are left to replay on the way to the head.
 func (d *decision) ahead() (n int64) {
 	for i, p := range d.way.Path {
-		end := d.f.SizeOf(p.Log)
+		end := d.Facts.SizeOf(p.Log)
 		if p.End >= 0 {
 			end = min(end, p.End)
 		}
 		if n += end; i == 0 {
-			n -= d.f.Ingested
+			n -= d.Facts.Ingested
 		}
 	}
 	return n

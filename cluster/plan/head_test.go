@@ -19,7 +19,7 @@ func TestDecideFollowsTheHead(t *testing.T) {
 		return func(f *Facts) { f.Ingested, f.Fetch = at, nil }
 	}
 	with2c := func(at int64) func(f *Facts) {
-		return func(f *Facts) { stands(at)(f); f.Logs = append(f.Logs, LogFact{log(2, "c"), 50}) }
+		return func(f *Facts) { stands(at)(f); f.Logs = append(f.Logs, LogFact{Name: log(2, "c"), Size: 50}) }
 	}
 	for _, r := range []struct {
 		row

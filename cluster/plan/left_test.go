@@ -27,18 +27,18 @@ func TestDecideAfterMemberHasLeft(t *testing.T) {
 		"version-000000007-c", sevenC, "version-000000008-c", eightC, "version-000000009-c", version(9, "c", 7, eightC))
 	inEight := func(f *Facts) {
 		idle(f)
-		f.Recovered, f.Current, f.Ingested, f.Logs = true, log(8, "b"), 50, []LogFact{{log(8, "b"), 50}}
+		f.Recovered, f.Current, f.Ingested, f.Logs = true, log(8, "b"), 50, []LogFact{{Name: log(8, "b"), Size: 50}}
 	}
 	unfetched := func(f *Facts) { f.Fetch = nil }
 	inTwo := func(f *Facts) {
 		f.Current, f.Ingested, f.Fetch = log(2, "c"), 50, nil
-		f.Logs = []LogFact{{log(2, "c"), 50}}
+		f.Logs = []LogFact{{Name: log(2, "c"), Size: 50}}
 	}
 	for _, r := range []row{
 		{"while c is a member this is a split brain", left("data-c", "/c"), unfetched, "say:err-splitbrain-detected"},
 		{"the others continue", left(), unfetched, "fetch log-000000001-a from a"},
 		{"... also if c left at the very end", left(same...), nil, ""},
-		{"... and change to the next log", left("version-000000002-a", version(2, "a", 0, v1)), func(f *Facts) { f.Logs, f.Fetch = append(f.Logs, LogFact{log(2, "a"), 0}), nil },
+		{"... and change to the next log", left("version-000000002-a", version(2, "a", 0, v1)), func(f *Facts) { f.Logs, f.Fetch = append(f.Logs, LogFact{Name: log(2, "a"), Size: 0}), nil },
 			"fetch log-000000002-a from a; next log-000000002-a"},
 		{"... also after a restart, when the fork is not known any more", trimmed, inEight, "start logging log-000000009-b"},
 		{"... the last primary has left, and its oldest version link is the one after the last common log", with(trimmed, "version-000000007-c", seven, "version-000000008-c", eight,
@@ -55,7 +55,7 @@ func TestDecideAfterMemberHasLeft(t *testing.T) {
 
 		{"the designated primary has copies of its logs: they count", left(append(same, "primary", "b", "version-000000001-a", version(1, "a", 120, ""))...), func(f *Facts) {
 			f.Fetch, f.Alive = nil, map[string]bool{}
-			f.Logs = append(f.Logs, LogFact{log(2, "c"), 50}, LogFact{log(3, "c"), 7})
+			f.Logs = append(f.Logs, LogFact{Name: log(2, "c"), Size: 50}, LogFact{Name: log(3, "c"), Size: 7})
 		}, "next log-000000002-c"},
 		{"the designated primary has left: the actual one is designated", left("primary", "c", "actual-a/is-primary", "0"), leading, "redesignate"},
 		{"... not if another node is designated", left("primary", "a", "actual-a/is-primary", "0"), leading, "demote"},

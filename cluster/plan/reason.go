@@ -5,7 +5,7 @@ import "mars/cluster/internal/state/message"
 // Reasons are the keys of messages (links msg-KEY). Scripts search for them. Where the original has a key, it is the
 // same.
 const (
-	ReasonReplayStop   = "err-replay-stop"
+	ReasonReplayStop   = message.KeyReplayStop
 	ReasonSplitBrain   = "err-splitbrain-detected"
 	ReasonHole         = "err-log-not-contiguous"
 	ReasonNotEqual     = "inf-versionlink-not-equal"
@@ -19,12 +19,10 @@ const (
 	ReasonAttach       = "err-attach"
 	ReasonReplayLink   = "err-replaylink-not-readable"
 	ReasonOtherDisk    = "err-other-disk"
-	ReasonResize       = "err-resize"
-	reasonVolumes      = "err-volumes"
-	reasonZeroing      = "inf-resize"
+	ReasonResize       = message.KeyResize
 	ReasonTransition   = "err-transition"
-	ReasonPrimary      = "inf-primary"
-	ReasonInconsistent = "err-primary-inconsistent"
+	ReasonPrimary      = message.KeyPrimary
+	ReasonInconsistent = message.KeyInconsistent
 	ReasonExpelled     = "err-left-cluster"
 	ReasonUnconfirmed  = "err-unconfirmed-member"
 	ReasonRestored     = "wrn-restored"

@@ -4,12 +4,11 @@ import (
 	"strings"
 
 	"mars/cluster/internal/logstate"
-	"mars/internal/format/schema"
 	"mars/logfile"
 )
 
 // logState returns f.LogState, or the state that a program for a released version describes with the deprecated fields.
-func (f *Facts) logState() logstate.State {
+func logState(f *Facts) logstate.State {
 	switch logging := f.Mode == ModeLogging; {
 	case f.LogLost:
 		return logstate.Lost
@@ -43,13 +42,3 @@ type Copied struct {
 }
 
 func (c Copied) String() string { return c.From + "," + c.UpTo.String() }
-
-// String returns the value of the link disk-differs.
-//
-// Deprecated: package schema formats it.
-func (o *OtherDisk) String() string {
-	if o == nil {
-		return "0"
-	}
-	return schema.Difference{Differ: o.Differ, Places: o.Places, At: o.At}.String()
-}

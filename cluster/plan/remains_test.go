@@ -42,7 +42,7 @@ func TestDecideDeviceFromBeforeRestart(t *testing.T) {
 		{"in use: nothing was written yet", with("version-000000002-b", "", "replay-b", "log-000000002-b,0,0"),
 			held(func(f *Facts) { f.Recovered, f.Ingested, f.Logs[1].Size = false, 0, 0 }), "say:inf-primary; start logging log-000000002-b"},
 		{"in use: start logging", with(), held(), "say:inf-primary; start logging log-000000003-b"},
-		{"in use: stop fetching", with(), held(func(f *Facts) { f.Fetch = &FetchFact{log(1, "a"), "a", -1} }), "stop-fetch; say:inf-primary; start logging log-000000003-b"},
+		{"in use: stop fetching", with(), held(func(f *Facts) { f.Fetch = &FetchFact{Log: log(1, "a"), Peer: "a", Limit: -1} }), "stop-fetch; say:inf-primary; start logging log-000000003-b"},
 		{"in use: replay ends first", with(), held(func(f *Facts) { f.Mode = ModeReplaying }), "say:inf-primary; replay false"},
 		{"in use: another member is primary by force", theirs, held(), "say:inf-primary; start logging log-000000003-b"},
 		{"in use: designated, and another member is primary by force", with("primary", "b", "actual-a/is-primary", "1"), held(), "start logging log-000000003-b"},

@@ -7,6 +7,8 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/logstate"
+	"mars/cluster/internal/past/pastplan"
+	"mars/cluster/internal/volumes/volumeplan"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -19,90 +21,83 @@ func (d *decision) follow() {
 		return
 	}
 	d.fetch()
-	if d.primary != "" && d.primary != symlinktree.NoHost || d.f.Syncing != "" {
+	if d.Primary != "" && d.Primary != symlinktree.NoHost || d.Facts.Syncing != "" {
 		d.sync()
 	}
-	d.replay(d.in.replay || d.finishesRewind())
-}
-
-// finishesRewind reports whether replay goes on although it is paused: the disk is a mixture of two moments until it has
-// the end of a rewind, and that is on its way.
-func (d *decision) finishesRewind() bool {
-	return d.f.Withheld && d.in.fetchOn && d.f.Alive[d.primary] && d.f.Mode == ModeReplaying && d.damaged == "" &&
-		schema.Rewinding.Of(d.r, d.primary).Get(d.s).Phase != schema.RewindStuck
+	d.replay(d.ReplayOn || pastplan.FinishesRewind(d.Decision))
 }
 
 // replay starts or stops replay of the current log, and continues in the next one.
 func (d *decision) replay(on bool) {
-	cur := d.f.Current
-	on = on && !d.misreadsLog()
-	if !on && d.f.Mode == ModeReplaying { // even if replay has stopped by itself
-		d.transition(Replay{On: false})
+	cur := d.Facts.Current
+	on = on && !volumeplan.MisreadsLog(d.Decision)
+	if !on && d.Facts.Mode == ModeReplaying { // even if replay has stopped by itself
+		d.Transition(Replay{On: false})
 		return
 	}
-	if d.damaged != "" {
+	if d.Damaged != "" {
 		d.repair()
 		return
 	}
 	if !on {
-		if d.f.Replaying() {
-			d.transition(Replay{On: false})
+		if d.Facts.Replaying() {
+			d.Transition(Replay{On: false})
 		}
 		return
 	}
-	if d.f.Mode != ModeReplaying {
-		d.transition(Replay{On: true})
+	if d.Facts.Mode != ModeReplaying {
+		d.Transition(Replay{On: true})
 		return
 	}
-	if final := d.finalEnd(cur); d.tornAt > 0 && final >= 0 && d.f.SizeOf(cur) > final && cur.Host != d.f.Node {
-		d.stopFetch()
-		d.transition(RefetchTail{cur, final}) // its writer has removed the incomplete record
+	if final := d.finalEnd(cur); d.TornAt > 0 && final >= 0 && d.Facts.SizeOf(cur) > final && cur.Host != d.Facts.Node {
+		d.StopFetch()
+		d.Transition(RefetchTail{Log: cur, At: final}) // its writer has removed the incomplete record
 		return
 	}
-	if d.f.Ingested < d.replayEnd() || d.tornAt > 0 {
+	if d.Facts.Ingested < d.replayEnd() || d.TornAt > 0 {
 		return // replay is not at the end yet
 	}
 	if d.stopAtEnd() {
 		return
 	}
-	next, state := d.next(cur, d.f.Ingested)
+	next, state := d.next(cur, d.Facts.Ingested)
 	switch state {
 	case nextFound:
-		if d.f.Tainted {
-			d.say(ReasonReplayStop,
+		if d.Facts.Tainted {
+			d.Say(ReasonReplayStop,
 				"%s on %s cannot follow %s: its disk can have parts of writes that %s lost when its damaged log was "+
 					"discarded; marsadm invalidate %s copies everything again",
-				d.r, d.f.Node, next, cur, d.r)
+				d.Res, d.Facts.Node, next, cur, d.Res)
 			return
 		}
-		switch _, here := d.f.FindLog(next); {
+		switch _, here := d.Facts.FindLog(next); {
 		case !here && d.emptyLogLost(next):
-			d.transition(EmptyCopy{next})
+			d.Transition(EmptyCopy{Log: next})
 		case here && !d.wouldMissSyncEnd(next):
-			d.transition(NextLog{next})
+			d.Transition(NextLog{Log: next})
 		}
 	case nextNone:
-		if d.sourceDiverged && d.in.Consistent() {
+		if d.sourceDiverged && d.Intent.Consistent() {
 			d.reportSplitBrain(&d.way)
 		}
-		if d.f.Dirty && d.caughtUpWithUnusedPrimary() {
-			d.emit(StartWriteback{}) // a handover waits for the disk of this node
+		if d.Facts.Dirty && d.caughtUpWithUnusedPrimary() {
+			d.Emit(StartWriteback{}) // a handover waits for the disk of this node
 		}
 	case nextSplit:
 		d.reportSplitBrain(&d.way)
 	case nextBehind:
-		d.say(ReasonNotEqual, "%s has %d bytes of %s, and its primary wrote %d", d.f.Node, d.f.Ingested, cur, d.finalEnd(cur))
+		d.Say(ReasonNotEqual, "%s has %d bytes of %s, and its primary wrote %d", d.Facts.Node, d.Facts.Ingested, cur, d.finalEnd(cur))
 	}
 }
 
 // caughtUpWithUnusedPrimary reports whether no client has the device of the primary open, and replay has reached the
 // end of its log.
 func (d *decision) caughtUpWithUnusedPrimary() bool {
-	if clients, known := schema.OpenCount.Of(d.r, d.way.Head).Lookup(d.s); !known || clients != 0 {
+	if clients, known := schema.OpenCount.Of(d.Res, d.way.Head).Lookup(d.Tree); !known || clients != 0 {
 		return false
 	}
-	end, known := d.h.Stands(d.way.Head)
-	return known && end.Log == d.f.Current && end.Offset <= d.f.Ingested
+	end, known := d.History.Stands(d.way.Head)
+	return known && end.Log == d.Facts.Current && end.Offset <= d.Facts.Ingested
 }
 
 // stopAtEnd reports whether replay must not continue in another log, and publishes the reason.
@@ -110,16 +105,16 @@ func (d *decision) stopAtEnd() (stopped bool) {
 	rel := d.way.Relation
 	end, left := d.replayLimit()
 	switch {
-	case d.way.State == history.NoHead && end >= 0 && !left && d.f.Ingested >= end:
+	case d.way.State == history.NoHead && end >= 0 && !left && d.Facts.Ingested >= end:
 		d.reportSplitBrain(&d.way)
 	case d.way.State == history.Wait:
-		d.say(ReasonNotEqual, "replay of %s waits after %s on %s: it is not known whether %s, the primary, "+
+		d.Say(ReasonNotEqual, "replay of %s waits after %s on %s: it is not known whether %s, the primary, "+
 			"has the same history, because the version link %s is missing",
-			d.r, d.f.Current, d.f.Node, d.way.Head, rel.Missing)
+			d.Res, d.Facts.Current, d.Facts.Node, d.way.Head, rel.Missing)
 	case d.way.State == history.Stop && rel.Kind == history.Diverged:
-		d.say(ReasonSplitBrain, "%s and %s, the primary of %s, have diverged: %s; "+
+		d.Say(ReasonSplitBrain, "%s and %s, the primary of %s, have diverged: %s; "+
 			"decide for one side, then marsadm invalidate %s on the other",
-			d.f.Node, d.way.Head, d.r, rel.Reason, d.r)
+			d.Facts.Node, d.way.Head, d.Res, rel.Reason, d.Res)
 	default:
 		return d.reportGap()
 	}
@@ -128,46 +123,46 @@ func (d *decision) stopAtEnd() (stopped bool) {
 
 // repair handles a damaged record in the copy of the current log: the log is fetched again from there.
 func (d *decision) repair() {
-	cur := d.f.Current
-	d.say(ReasonReplayStop, "replay of %s stopped in %s at %d: %s; %s", d.r, cur, d.f.Ingested, d.damaged, d.damageAdvice())
-	if cur.Host == d.f.Node {
+	cur := d.Facts.Current
+	d.Say(ReasonReplayStop, "replay of %s stopped in %s at %d: %s; %s", d.Res, cur, d.Facts.Ingested, d.Damaged, d.damageAdvice())
+	if cur.Host == d.Facts.Node {
 		return
 	}
-	if final := d.finalEnd(cur); final >= 0 && final <= d.damagedAt && d.f.SizeOf(cur) > final {
-		d.stopFetch()
-		d.transition(RefetchTail{cur, final}) // its writer has discarded that part
+	if final := d.finalEnd(cur); final >= 0 && final <= d.DamagedAt && d.Facts.SizeOf(cur) > final {
+		d.StopFetch()
+		d.Transition(RefetchTail{Log: cur, At: final}) // its writer has discarded that part
 		return
 	}
 	if !d.mayFetch() {
 		return
 	}
-	if d.damagedAt < 0 {
+	if d.DamagedAt < 0 {
 		return // the log could not be read, which is no proof of damage
 	}
-	if d.f.Refetches >= MaxRefetches {
-		d.say(ReasonRefetch, "%s was fetched again %d times and is still damaged at %d: the source is damaged, too; "+
+	if d.Facts.Refetches >= MaxRefetches {
+		d.Say(ReasonRefetch, "%s was fetched again %d times and is still damaged at %d: the source is damaged, too; "+
 			"it is fetched again periodically, and when the source has changed",
-			cur, d.f.Refetches, d.damagedAt)
+			cur, d.Facts.Refetches, d.DamagedAt)
 		return
 	}
-	if d.source(cur, d.damagedAt) != "" {
-		d.stopFetch()
-		d.transition(RefetchTail{cur, d.damagedAt})
+	if d.source(cur, d.DamagedAt) != "" {
+		d.StopFetch()
+		d.Transition(RefetchTail{Log: cur, At: d.DamagedAt})
 	}
 }
 
 // damageAdvice tells the operator what to do about a damaged copy.
 func (d *decision) damageAdvice() string {
-	cur := d.f.Current
+	cur := d.Facts.Current
 	switch {
-	case d.damagedAt >= 0 && cur.Host != d.f.Node && !d.in.fetchOn && d.primary != d.f.Node:
-		return fmt.Sprintf("fetch is off: marsadm resume-fetch %s gets a sound copy", d.r)
-	case d.damagedAt >= 0 && cur.Host != d.f.Node && d.mayFetch() && d.f.Refetches < MaxRefetches:
+	case d.DamagedAt >= 0 && cur.Host != d.Facts.Node && !d.FetchOn && d.Primary != d.Facts.Node:
+		return fmt.Sprintf("fetch is off: marsadm resume-fetch %s gets a sound copy", d.Res)
+	case d.DamagedAt >= 0 && cur.Host != d.Facts.Node && d.mayFetch() && d.Facts.Refetches < MaxRefetches:
 		return "it is fetched again"
-	case d.primary == d.f.Node:
-		return fmt.Sprintf("marsadm pause-fetch %s; marsadm primary --force %s discards the writes after it", d.r, d.r)
+	case d.Primary == d.Facts.Node:
+		return fmt.Sprintf("marsadm pause-fetch %s; marsadm primary --force %s discards the writes after it", d.Res, d.Res)
 	}
-	return fmt.Sprintf("marsadm invalidate %s copies everything from the disk of the primary", d.r)
+	return fmt.Sprintf("marsadm invalidate %s copies everything from the disk of the primary", d.Res)
 }
 
 // MaxRefetches is how often one damaged place is fetched again in quick succession. Later attempts are rare.
@@ -175,29 +170,29 @@ const MaxRefetches = 3
 
 // refetchTruncated fetches a log again that another program has truncated here: other members may need the copy.
 func (d *decision) refetchTruncated() (done bool) {
-	if d.f.LogState != logstate.Truncated || !d.in.fetchOn || d.source(d.f.Current, 0) == "" {
+	if d.Facts.LogState != logstate.Truncated || !d.FetchOn || d.source(d.Facts.Current, 0) == "" {
 		return false
 	}
-	d.stopFetch()
-	d.transition(RefetchTail{d.f.Current, 0})
+	d.StopFetch()
+	d.Transition(RefetchTail{Log: d.Facts.Current, At: 0})
 	return true
 }
 
 // emptyLogLost reports whether a log was empty at every member, and its writer has lost it together with its
 // membership. A designated primary can then continue with an empty copy.
 func (d *decision) emptyLogLost(log logfile.Name) bool {
-	lost := schema.Unconfirmed.Of(d.r, log.Host).Get(d.s)
-	return d.primary == d.f.Node && log.Host != d.f.Node && lost && d.h.Length(log) == 0
+	lost := schema.Unconfirmed.Of(d.Res, log.Host).Get(d.Tree)
+	return d.Primary == d.Facts.Node && log.Host != d.Facts.Node && lost && d.History.Length(log) == 0
 }
 
 func (d *decision) reportSplitBrain(way *history.Way) {
-	if slices.ContainsFunc(d.actions, func(a Action) bool { s, ok := a.(Say); return ok && s.Key == ReasonSplitBrain }) {
+	if slices.ContainsFunc(d.Actions, func(a Action) bool { s, ok := a.(Say); return ok && s.Key == ReasonSplitBrain }) {
 		return
 	}
-	cur := d.f.Current
+	cur := d.Facts.Current
 	why := way.Relation.Reason
-	if list := d.h.Continued(cur); len(list) > 0 {
+	if list := d.History.Continued(cur); len(list) > 0 {
 		why = strings.Join(list, ", ")
 	}
-	d.say(ReasonSplitBrain, "%s stops after %s: %s; decide for one side, then marsadm invalidate %s on the other", d.r, cur, why, d.r)
+	d.Say(ReasonSplitBrain, "%s stops after %s: %s; decide for one side, then marsadm invalidate %s on the other", d.Res, cur, why, d.Res)
 }

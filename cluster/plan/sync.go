@@ -6,84 +6,85 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/state/message"
-	"mars/internal/format/schema"
+	"mars/cluster/internal/state/planning"
+	"mars/cluster/internal/volumes/volumeplan"
 	"mars/logfile"
 	"mars/symlinktree"
 )
 
 // sync starts or stops the full sync.
 func (d *decision) sync() {
-	src := d.primary
-	if from := d.invalidTailStart(); from < d.in.Synced {
-		d.stopSync()
-		d.emit(InvalidateTail{from})
+	src := d.Primary
+	if from := volumeplan.InvalidTailStart(d.Decision); from < d.Intent.Synced {
+		d.StopSync()
+		d.Emit(InvalidateTail{From: from})
 		return
 	}
-	if lost := d.sourceDiverged && d.in.awaitingSyncEnd() && d.in.Synced > d.in.consistentSize; lost || d.in.Synced >= d.syncLimit() {
-		d.stopSync()
+	if lost := d.sourceDiverged && planning.AwaitingSyncEnd(&d.Intent) && d.Intent.Synced > d.ConsistentSize; lost || d.Intent.Synced >= volumeplan.SyncLimit(d.Decision) {
+		d.StopSync()
 		if lost {
-			d.emit(RestartSync{}) // replay cannot reach the sync end any more, only positions with higher numbers in another history
+			d.Emit(RestartSync{}) // replay cannot reach the sync end any more, only positions with higher numbers in another history
 		}
 		return
 	}
-	if d.h.Relate(d.f.Node, src).Kind == history.BeforeGap {
+	if d.History.Relate(d.Facts.Node, src).Kind == history.BeforeGap {
 		// Writes of emergency mode are in no log, so replay could not reach the sync end.
-		if d.stopSync(); d.in.consistentSize > 0 {
+		if d.StopSync(); d.ConsistentSize > 0 {
 			return // like a consistent replica, it stays as it is
 		}
-		if d.in.Synced > 0 && d.f.Syncing == "" {
-			d.emit(RestartSync{})
+		if d.Intent.Synced > 0 && d.Facts.Syncing == "" {
+			d.Emit(RestartSync{})
 		}
-		if d.in.sync {
-			d.explain(ReasonSyncStart, otherReason,
-				"full sync of %s waits: %s has data that is in no log; it starts again when %s logs again", d.r, src, src)
+		if d.SyncOn {
+			d.Explain(ReasonSyncStart, otherReason,
+				"full sync of %s waits: %s has data that is in no log; it starts again when %s logs again", d.Res, src, src)
 		}
 		return
 	}
 	why := d.syncObstacle()
-	at := logfile.Position{Log: d.f.Current, Offset: d.f.Ingested}
+	at := logfile.Position{Log: d.Facts.Current, Offset: d.Facts.Ingested}
 	switch {
-	case why == "" && errors.Is(d.h.InLine(d.f.Node, at, d.h.Newest(src)), history.ErrOther):
-		d.stopSync()
-		d.say(ReasonSplitBrain,
+	case why == "" && errors.Is(d.History.InLine(d.Facts.Node, at, d.History.Newest(src)), history.ErrOther):
+		d.StopSync()
+		d.Say(ReasonSplitBrain,
 			"%s has replayed %s, which is not in the history of %s, the primary of %s: marsadm invalidate %s",
-			d.f.Node, d.f.Current, src, d.r, d.r)
+			d.Facts.Node, d.Facts.Current, src, d.Res, d.Res)
 	case why != "":
-		d.stopSync()
-		if d.in.sync {
-			d.explain(ReasonSyncStart, otherReason, "full sync of %s waits: %s", d.r, why)
+		d.StopSync()
+		if d.SyncOn {
+			d.Explain(ReasonSyncStart, otherReason, "full sync of %s waits: %s", d.Res, why)
 		}
-	case d.f.SyncQueued:
-		d.stopSync()
-		d.explain(ReasonSyncStart, message.Reason{Code: message.Queued},
-			"full sync of %s waits for its turn: as many run on %s as its sync-limit allows", d.r, d.f.Node)
-	case d.f.Syncing == "":
-		if d.f.Busy == "" {
+	case d.Facts.SyncQueued:
+		d.StopSync()
+		d.Explain(ReasonSyncStart, message.Reason{Code: message.Queued},
+			"full sync of %s waits for its turn: as many run on %s as its sync-limit allows", d.Res, d.Facts.Node)
+	case d.Facts.Syncing == "":
+		if d.Facts.Busy == "" {
 			// Data that was copied from another member, or at an unknown position, does not count.
-			was := d.in.copied
-			d.emit(Sync{Peer: src, Restart: was.From != "" && (was.From != src || was.UpTo.Log.IsZero())})
+			was := d.Copied
+			d.Emit(Sync{Peer: src, Restart: was.From != "" && (was.From != src || was.UpTo.Log.IsZero())})
 		}
-	case d.f.Syncing != src:
-		d.emit(StopSync{})
-	case d.f.SyncStalled:
-		d.say(ReasonSyncStalled, "full sync of %s from %s makes no progress at %d of %d bytes", d.r, src, d.in.Synced, d.in.Size)
+	case d.Facts.Syncing != src:
+		d.Emit(StopSync{})
+	case d.Facts.SyncStalled:
+		d.Say(ReasonSyncStalled, "full sync of %s from %s makes no progress at %d of %d bytes", d.Res, src, d.Intent.Synced, d.Intent.Size)
 	}
 }
 
 // startOver restarts the full sync of an incomplete replica that is before a gap, as soon as its source is
 // available. A consistent replica stays as it is: it is an old state of the device that an operator may need.
 func (d *decision) startOver() (done bool) {
-	src := d.primary
-	rel := d.h.Relate(d.f.Node, src)
-	incomplete := d.in.Synced < d.in.Size || d.in.awaitingSyncEnd() && d.in.SyncPos.Seq > rel.Gap.Log.Seq
-	if rel.Kind != history.BeforeGap || !incomplete || d.in.consistentSize > 0 || d.syncObstacle() != "" {
+	src := d.Primary
+	rel := d.History.Relate(d.Facts.Node, src)
+	incomplete := d.Intent.Synced < d.Intent.Size || planning.AwaitingSyncEnd(&d.Intent) && d.Intent.SyncPos.Seq > rel.Gap.Log.Seq
+	if rel.Kind != history.BeforeGap || !incomplete || d.ConsistentSize > 0 || d.syncObstacle() != "" {
 		return false
 	}
-	at, _ := d.h.Stands(src)
-	d.stopFetch()
-	d.stopSync()
-	if d.f.Fetch == nil && d.f.Syncing == "" {
-		d.transition(StartOver{src, at.Log})
+	at, _ := d.History.Stands(src)
+	d.StopFetch()
+	d.StopSync()
+	if d.Facts.Fetch == nil && d.Facts.Syncing == "" {
+		d.Transition(StartOver{Source: src, At: at.Log})
 	}
 	return true
 }
@@ -91,13 +92,13 @@ func (d *decision) startOver() (done bool) {
 // copyOrigin returns a position in the history from which this disk was copied. At a fork before it, replay
 // follows that history. diverged: the history of the primary does not contain all that was copied.
 func (d *decision) copyOrigin() (place logfile.Position, diverged bool) {
-	consistent, end, p := d.in.Consistent(), d.in.syncEnd(), d.in.Primary
-	isPrimary := p != d.f.Node && d.isPrimary(p)
-	diverged = d.in.SyncPosOK && isPrimary && d.h.HasLeft(p, end)
-	if d.in.SyncPosOK && (consistent || !diverged) {
+	consistent, end, p := d.Intent.Consistent(), planning.SyncEnd(&d.Intent), d.Intent.Primary
+	isPrimary := p != d.Facts.Node && d.IsPrimary(p)
+	diverged = d.Intent.SyncPosOK && isPrimary && d.History.HasLeft(p, end)
+	if d.Intent.SyncPosOK && (consistent || !diverged) {
 		place = end
 	}
-	if last := d.h.Newest(p).Log; !consistent && isPrimary && last.Seq >= d.f.Current.Seq && !last.IsZero() {
+	if last := d.History.Newest(p).Log; !consistent && isPrimary && last.Seq >= d.Facts.Current.Seq && !last.IsZero() {
 		// Data that is being copied from the primary matches only the log that the primary writes now. That has no
 		// successor yet.
 		place = logfile.Position{Log: last, Offset: math.MaxInt64}
@@ -108,44 +109,32 @@ func (d *decision) copyOrigin() (place logfile.Position, diverged bool) {
 // wouldMissSyncEnd reports whether next is not known to lead to the sync end, and publishes a message. Positions are
 // compared by log number, and logs of another branch have numbers, too.
 func (d *decision) wouldMissSyncEnd(next logfile.Name) (missed bool) {
-	end := d.in.syncEnd()
-	if !d.in.awaitingSyncEnd() || d.in.Synced == 0 {
+	end := planning.SyncEnd(&d.Intent)
+	if !planning.AwaitingSyncEnd(&d.Intent) || d.Intent.Synced == 0 {
 		return false
 	}
 	if d.sourceDiverged {
 		return true // the full sync starts over: RestartSync
 	}
-	if next == end.Log || d.f.Current.Seq >= end.Log.Seq || d.h.Follows(next, end.Log) {
+	if next == end.Log || d.Facts.Current.Seq >= end.Log.Seq || d.History.Follows(next, end.Log) {
 		return false
 	}
-	d.say(ReasonReplayStop, "replay of %s waits after %s: the copy on %s is consistent at %s, "+
+	d.Say(ReasonReplayStop, "replay of %s waits after %s: the copy on %s is consistent at %s, "+
 		"and %s is not known to lead there; if that does not change, marsadm invalidate %s copies everything again",
-		d.r, d.f.Current, d.f.Node, end, next, d.r)
+		d.Res, d.Facts.Current, d.Facts.Node, end, next, d.Res)
 	return true
 }
 
 func (d *decision) syncObstacle() string {
-	in := d.in
-	in.Primary = d.primary
-	if why := SyncObstacle(d.s, d.r, in, d.f.Node, d.f.Alive); why != "" || !d.sourceHasOtherVolumes() {
+	in := d.Intent
+	in.Primary = d.Primary
+	if why := SyncObstacle(d.Tree, d.Res, in, d.Facts.Node, d.Facts.Alive); why != "" || !volumeplan.SourceHasOtherVolumes(d.Decision) {
 		return why
 	}
-	return d.primary + " has other volumes"
+	return d.Primary + " has other volumes"
 }
 
 // SyncObstacle tells why a full sync cannot run; empty if it can.
 func SyncObstacle(s *symlinktree.Snapshot, r symlinktree.Resource, in Intent, node string, alive map[string]bool) string {
-	switch {
-	case !in.sync:
-		return "paused"
-	case in.Primary == "" || in.Primary == symlinktree.NoHost || in.Primary == node:
-		return "no other node is designated primary"
-	case !alive[in.Primary]:
-		return in.Primary + " is silent"
-	case !schema.IsPrimary.Of(r, in.Primary).Get(s):
-		return in.Primary + " is not primary yet"
-	case schema.IsEmergency.Of(r, in.Primary).Get(s):
-		return in.Primary + " is in emergency mode"
-	}
-	return ""
+	return planning.SyncObstacle(s, r, in, node, alive)
 }

@@ -12,9 +12,9 @@ import (
 
 // describeReplica returns what package history has to know about this replica. diverged: see copyOrigin.
 func (d *decision) describeReplica() (r history.Replica, diverged bool) {
-	r = history.Replica{Node: d.f.Node, At: logfile.Position{Log: d.f.Current, Offset: d.f.Ingested}}
+	r = history.Replica{Node: d.Facts.Node, At: logfile.Position{Log: d.Facts.Current, Offset: d.Facts.Ingested}}
 	r.Copied, diverged = d.copyOrigin()
-	for _, l := range d.f.Logs {
+	for _, l := range d.Facts.Logs {
 		if l.Size > 0 {
 			r.Here = append(r.Here, l.Name)
 		}
@@ -54,7 +54,7 @@ func (d *decision) next(log logfile.Name, end int64) (logfile.Name, nextState) {
 func (d *decision) nextOnWay(way *history.Way, log logfile.Name, end int64) (logfile.Name, nextState) {
 	i := indexInPath(way, log)
 	last := i == len(way.Path)-1
-	own, known := d.h.Holds(d.f.Node, log)
+	own, known := d.History.Holds(d.Facts.Node, log)
 	switch {
 	case i < 0, last && !way.Fork:
 		return logfile.Name{}, nextNone
@@ -71,7 +71,7 @@ func (d *decision) nextOnWay(way *history.Way, log logfile.Name, end int64) (log
 // replayLimit returns the offset in the current log at which replay has to stop; -1: no limit. left: the followed
 // history leaves the log there.
 func (d *decision) replayLimit() (end int64, left bool) {
-	if d.f.Current.IsZero() || d.way.State == history.OwnHead {
+	if d.Facts.Current.IsZero() || d.way.State == history.OwnHead {
 		return -1, false
 	}
 	return d.way.End, d.way.Left
@@ -79,7 +79,7 @@ func (d *decision) replayLimit() (end int64, left bool) {
 
 // replayEnd returns how much of the current log can be replayed now.
 func (d *decision) replayEnd() int64 {
-	size := d.f.SizeOf(d.f.Current)
+	size := d.Facts.SizeOf(d.Facts.Current)
 	if end, _ := d.replayLimit(); end >= 0 {
 		return min(size, end)
 	}

@@ -270,7 +270,7 @@ func (x *finder) notYetPrimary() {
 		x.explained = true
 		return
 	}
-	reason := quote(x.message("inf-primary"))
+	reason := quote(x.message(message.KeyPrimary))
 	if left := r.Fetch.Rest + r.Replay.Rest; left > 0 {
 		reason = ": it replays " + HumanNumber(float64(left)) + " of log"
 	}

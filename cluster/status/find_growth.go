@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 
+	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/volumes/growth"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -28,14 +29,14 @@ func (x *finder) growth() {
 	}
 	volumes := goal.Volumes()
 	for _, v := range volumes {
-		if link, disk := diskSize(t, x.res(), host, v.Name); disk > 0 && disk < v.Size && x.message("err-resize").Text != "" {
+		if link, disk := diskSize(t, x.res(), host, v.Name); disk > 0 && disk < v.Size && x.message(message.KeyResize).Text != "" {
 			x.add("resize-disk-small", link, append(describe(v), "have", HumanNumber(float64(disk)))...)
 			return
 		}
 	}
 	i := slices.IndexFunc(volumes, func(v volume.Volume) bool { return v.End > sizes.Replica })
-	if m := x.message("inf-resize"); sizes.ZeroTo > 0 && i >= 0 && m.Text != "" {
-		x.add("resize-zeroing", x.source().Link("inf-resize"), append(describe(volumes[i]), "progress", quote(m))...)
+	if m := x.message(message.KeyZeroing); sizes.ZeroTo > 0 && i >= 0 && m.Text != "" {
+		x.add("resize-zeroing", x.source().Link(message.KeyZeroing), append(describe(volumes[i]), "progress", quote(m))...)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 // volumesMessage is the key of the message of a member whose volumes do not fit those of the resource.
-const volumesMessage = "err-volumes"
+const volumesMessage = message.KeyVolumes
 
 // volumeDisks reports the further volumes for which a member has no usable disk.
 func (x *finder) volumeDisks(member string) {

@@ -127,7 +127,7 @@ func MutantPatches() []Patch {
 		{File: "cluster/status/mutant.go", New: statusMutants},
 		{File: "cluster/facts.go", Old: "w.staleFacts(&f, st)", New: "if !namesIdentifyLogs { w.staleFacts(&f, st) }"},
 		{File: "cluster/plan/decide.go", Old: "if d.discard() {", New: "if !namesIdentifyLogs && d.discard() {"},
-		{File: "cluster/plan/primary.go", Old: "func (d *decision) unusedLog() logfile.Name {", New: "func (d *decision) unusedLog() logfile.Name { if namesIdentifyLogs { return d.nextOwn() }"},
+		{File: "cluster/plan/primary.go", Old: "func (d *decision) unusedLog() logfile.Name {", New: "func (d *decision) unusedLog() logfile.Name { if namesIdentifyLogs { return d.NextOwn() }"},
 		{File: "cluster/plan/mutant.go", New: planMutants},
 		{File: "internal/format/lineage/tracker.go", Old: "if has.Position == needs.Position && !has", New: "if admitsAll || has.Position == needs.Position && !has"},
 		{File: "internal/format/lineage/mutant.go", New: lineageMutants},

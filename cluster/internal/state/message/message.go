@@ -26,6 +26,12 @@ const (
 	KeyFetch        = "inf-fetch"
 	KeyFetchStalled = "wrn-fetch-stalled"
 	KeySyncStart    = "inf-sync-start"
+	KeyInconsistent = "err-primary-inconsistent"
+	KeyPrimary      = "inf-primary"
+	KeyReplayStop   = "err-replay-stop"
+	KeyResize       = "err-resize"
+	KeyVolumes      = "err-volumes"
+	KeyZeroing      = "inf-resize"
 )
 
 // Message is what marsd has to say under one key. The zero value is no message.

@@ -1,8 +1,9 @@
-package plan
+package planning
 
 import (
 	"mars/cluster/internal/logstate"
 	"mars/cluster/space"
+	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -127,7 +128,7 @@ type Facts struct {
 	Heard         bool   // since the start, each member has answered once, or was found unreachable
 	Unheard       string // a member that has connected and whose changes have not arrived yet
 	Refused       string // a member whose changes are refused, because the clocks differ too much
-	Protected     bool   // no order of another node may end the past; see protect.go
+	Protected     bool   // no order of another node may end the past; see package pastplan
 	PastLacksRoom string // why a protected past must not grow
 
 	Alive   map[string]bool // reachable peers
@@ -162,17 +163,19 @@ func (f *Facts) SizeOf(n logfile.Name) int64 {
 	return l.Size
 }
 
-// lengths returns the ends of the logfiles of this node, oldest first.
-func (f *Facts) lengths() (list []logfile.Position) {
-	for _, l := range f.Logs {
-		list = append(list, logfile.Position{Log: l.Name, Offset: l.Size})
-	}
-	return list
-}
-
 // OtherDisk is the result of comparing the disk with what this node has written to it.
 type OtherDisk struct {
 	Differ, Places int // number of sampled blocks, and how many of them differ
 	At             logfile.Position
 	Decided        bool // the operator has decided about the disk, so marsd checks it again
+}
+
+// String returns the value of the link disk-differs.
+//
+// Deprecated: package schema formats it.
+func (o *OtherDisk) String() string {
+	if o == nil {
+		return "0"
+	}
+	return schema.Difference{Differ: o.Differ, Places: o.Places, At: o.At}.String()
 }

@@ -1,0 +1,102 @@
+// Package planning has what the planners share: facts, intent, actions, and the decision that collects the actions.
+// Package plan calls the planners. It has aliases of the types here, so an exported member of such a type is public.
+package planning
+
+import (
+	"fmt"
+	"slices"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/state/message"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// Decision holds the inputs of plan.Decide, what follows from them, and the actions chosen so far.
+type Decision struct {
+	Tree    *symlinktree.Snapshot
+	Res     symlinktree.Resource
+	Facts   Facts
+	Intent  Intent
+	History *history.History
+	details
+
+	Primary string // the designated member; see roleplan.Designated
+	Forced  bool   // this node is designated, and may become primary with the logs that it has; see package takeover
+	// Facts.TornAt, Damaged and DamagedAt, corrected by what the writer of the log has published.
+	TornAt    int64
+	Damaged   string
+	DamagedAt int64
+
+	Actions []Action
+}
+
+// New reads the inputs of a decision.
+func New(s *symlinktree.Snapshot, r symlinktree.Resource, f Facts) *Decision {
+	in := ReadIntent(s, r, f.Node)
+	return &Decision{Tree: s, Res: r, Facts: f, Intent: in, details: in.more, History: history.Read(s, r),
+		TornAt: f.TornAt, Damaged: f.Damaged, DamagedAt: f.DamagedAt}
+}
+
+// Emit adds an action.
+func (d *Decision) Emit(a Action) { d.Actions = append(d.Actions, a) }
+
+// Say publishes a message whose key tells programs enough.
+func (d *Decision) Say(key, format string, args ...any) {
+	d.Explain(key, message.Reason{}, format, args...)
+}
+
+// Explain publishes a message with its reason.
+func (d *Decision) Explain(key string, why message.Reason, format string, args ...any) {
+	d.Emit(Say{key, fmt.Sprintf(format, args...), why})
+}
+
+// Transition adds an action that changes the mode of the engine, unless another one is running or has just failed.
+func (d *Decision) Transition(a Action) {
+	if d.Facts.Busy == "" && d.Facts.Holdoff == "" {
+		d.Emit(a)
+	}
+}
+
+// StopFetch ends the subscription to a log, if there is one.
+func (d *Decision) StopFetch() {
+	if d.Facts.Fetch != nil && !slices.Contains(d.Actions, Action(StopFetch{})) {
+		d.Emit(StopFetch{})
+	}
+}
+
+// StopSync stops the full sync, if one runs.
+func (d *Decision) StopSync() {
+	if d.Facts.Syncing != "" {
+		d.Emit(StopSync{})
+	}
+}
+
+// IsPrimary reports whether a member has published that it is actual primary.
+func (d *Decision) IsPrimary(peer string) bool { return schema.IsPrimary.Of(d.Res, peer).Get(d.Tree) }
+
+// NextOwn returns the next log of a primary.
+func (d *Decision) NextOwn() logfile.Name {
+	return logfile.Name{Seq: d.Facts.Current.Seq + 1, Host: d.Facts.Node}
+}
+
+// OwnLogAfter returns the first log with data that this node has written after log.
+func (d *Decision) OwnLogAfter(log logfile.Name) (next logfile.Name, ok bool) {
+	for _, l := range d.Facts.Logs {
+		if l.Name.Host == d.Facts.Node && l.Name.Seq > log.Seq && l.Size > 0 && (!ok || l.Name.Seq < next.Seq) {
+			next, ok = l.Name, true
+		}
+	}
+	return next, ok
+}
+
+// CompleteMembers returns the other members with a complete replica.
+func (d *Decision) CompleteMembers() (list []string) {
+	for _, m := range d.Members {
+		if in := ReadIntent(d.Tree, d.Res, m); m != d.Facts.Node && in.Consistent() && !in.OtherDisk {
+			list = append(list, m)
+		}
+	}
+	return list
+}
