@@ -1,41 +1,32 @@
 package status
 
 import (
-	"cmp"
-	"strings"
+	"slices"
 
+	"mars/cluster/internal/admission/admissionstatus"
+	"mars/cluster/internal/past/paststatus"
+	"mars/cluster/internal/pool/poolstatus"
+	"mars/cluster/internal/role/rolestatus"
+	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
-	"mars/internal/format/schema"
+	"mars/cluster/internal/verify/verifystatus"
+	"mars/cluster/internal/volumes/volumestatus"
 )
-
-// Severity rates a condition. The numbers are the exit codes of monitoring plugins.
-type Severity int
-
-// Info only explains a state and is not a problem.
-const (
-	Info Severity = iota
-	Warning
-	Critical
-	Undecided // the state could not be determined
-)
-
-func (s Severity) String() string { return [...]string{"OK", "WARNING", "CRITICAL", "UNKNOWN"}[s] }
-
-// Condition is a row of the table of everything that can be wrong with a node or a resource. Words in braces stand for
-// values: {host} is the host of the report, {res} the resource, {disk} its disk there, {primary} the designated
-// primary.
-type Condition struct {
-	Name     string
-	Severity Severity
-	State    string // "disk" or "replication": `marsadm check` puts the word that views show for this state in front
-	Problem  string
-	Effect   string
-	Action   string // a command
-	On       string // the host to type it on, or several: "b, c"
-}
 
 // Conditions is the table of all conditions. docs/CONDITIONS.md is generated from it.
-var Conditions = []Condition{
+var Conditions, byName = joinTables(replicationConditions, rolestatus.Conditions, volumestatus.Conditions,
+	paststatus.Conditions, verifystatus.Conditions, poolstatus.Conditions, admissionstatus.Conditions)
+
+func joinTables(tables ...[]condition.Row) ([]Condition, map[string]*condition.Row) {
+	rows := slices.Concat(tables...)
+	all, index := make([]Condition, len(rows)), make(map[string]*condition.Row, len(rows))
+	for i, row := range rows {
+		all[i], index[row.Name] = row, (*condition.Row)(&all[i])
+	}
+	return all, index
+}
+
+var replicationConditions = []condition.Row{
 	// marsd
 	{"daemon-awaited", Info, "", "{host} has just become known here, and its first sign of life has not arrived yet",
 		"", "", ""},
@@ -52,8 +43,6 @@ var Conditions = []Condition{
 		"{command}", "{at}"},
 	{"clock-off", Warning, "", "{text}", "logs and messages show wrong times. Set the clock, and keep it right by NTP",
 		"timedatectl set-ntp true", "{member}"},
-	{"old-secret-stays", Warning, "", "{member} cannot remove the old cluster secret from {file}: {cause}",
-		"{member} uses only the new secret, but still stores the old one. {repair}", "findmnt -T {file}", "{member}"},
 	{"emergency-level", Warning, "", "the filesystem of the tree is {fill} (emergency level {level})",
 		"at level 3 secondaries stop fetching, at level 4 primaries enter emergency mode{use}", "{command}", "{at}"},
 	{"space-used", Warning, "", "the filesystem of the tree is {fill}",
@@ -63,72 +52,6 @@ var Conditions = []Condition{
 	{"inodes-used", Warning, "", "the filesystem of the tree on {host} uses {percent} % of its inodes",
 		"when none is left, {host} cannot write its tree. The action shows what uses them", "{command}", "{host}"},
 	{"message", Warning, "", "{key}: {text}", "", "journalctl -u marsd -n 20", "{host}"},
-
-	// Keys and rights
-	{"old-trust", Info, "", "no key is pinned for {members}",
-		"until all nodes run this release, each member can write the links of all others", "", ""},
-	{"backup-node", Info, "", "{host} is a backup node for {resources}", "other nodes take no orders from it", "", ""},
-	{"key-differs", Warning, "", "{member} has another key than the one that the cluster has pinned",
-		"{member} is refused. Run the action only if you know why: its machine was installed again, or has lost its key",
-		"marsadm set-key {member} {key}", "{at}"},
-	{"key-revoked", Warning, "", "the key of {member} is revoked, but {member} is still in the cluster",
-		"{member} gets no data, and its resources keep their logs for it",
-		"marsadm leave-cluster --host={member} --force", "{host}"},
-	{"own-key-revoked", Warning, "", "the cluster has revoked the key of {host}",
-		"{host} gets no data, and other nodes ignore its changes. If it is still in the cluster, " +
-			"a member can accept it again: marsadm set-key {host} {key}",
-		"ls -l {root}/todo-global", "{host}"},
-	{"links-refused", Warning, "", "{member} sends links that it may not write, such as {link}",
-		"{host} ignores them. If the link was set on {member} by mistake, the action removes it. " +
-			"If {member} is not under your control: marsadm set-key {member} none",
-		"marsadm delete-file {link} --force", "{member}"},
-	{"many-links", Warning, "", "{text}",
-		"commands and the start of marsd get slower. At the limit max-links, new links of other nodes are refused. " +
-			"Delete those that are not needed; marsadm cron removes their tombstones",
-		"du --inodes -d 2 {root}", "{host}"},
-	{"protection-holds", Warning, "", "{member} protects its past of {res}, and stands still: {cause}",
-		"{member} gets no new data, and the members keep their logs for it. Make room or change the order; " +
-			"the action lets {member} follow, which can end moments",
-		"marsadm set-protection {res} off", "{member}"},
-	{"last-copy-elsewhere", Info, "", "{host} protects the last copy of the deleted {resources}",
-		"marsadm timeline and marsadm snapshot open it there", "", ""},
-	{"last-copy", Warning, "", "{res} was deleted on the other nodes, and {host} protects its last copy",
-		"{host} gets no new data, and its past does not expire. Copy what you need from marsadm snapshot; " +
-			"marsadm set-protection {res} off completes the deletion",
-		"marsadm timeline {res}", "{host}"},
-
-	// Pools
-	{"pool-broken", Warning, "", "{host} cannot use its pool {pool}: {cause}",
-		"no disk is made, enlarged or deleted there. If you have replaced its storage: marsadm reset-pool {pool}", "{command}", "{host}"},
-	{"pool-low", Warning, "", "the space below the pool {pool} on {host} runs out: {free} free for data",
-		"the pool gets no new disks. When its data or metadata is full, writes to its disks fail. " +
-			"Enlarge it, or move replicas",
-		"{command}", "{host}"},
-	{"pool-disk-unused", Warning, "", "the pool {pool} on {host} has disks without a replica ({count}), such as {path}",
-		"they take space. If you do not need their data, delete them with rm or lvremove", "ls -lL {path}", "{host}"},
-	{"pool-disk-awaited", Info, "", "{member} has not joined {res} with a disk of its pool {pool} yet",
-		"marsd goes on by itself. A new resource begins when all its nodes have made their disks", "", ""},
-	{"pool-disk-failed", Warning, "", "{member} cannot provide a disk for {res} in its pool {pool}: {cause}",
-		"marsd tries again. Repair the pool, or repeat the command that has ordered the disk. If a disk is lost, " +
-			"make sure that another member is primary, and run on {member}: marsadm join-resource {res} --pool {pool}",
-		"journalctl -u marsd -n 20", "{member}"},
-	{"pool-copy-stopped", Warning, "", "{member} has stopped its copy of {res}: the other disks of its pool {pool} need the remaining space",
-		"the copy continues when you enlarge the pool. Otherwise cancel the move, or let that replica leave", "df -h", "{member}"},
-	{"evacuated", Info, "", "{host} is evacuated",
-		"it gets a new replica only from a command that names it, until: marsadm evacuate {host} --lift", "", ""},
-	{"copies-missing", Warning, "", "{res} has {sound} of {wanted} sound copies{states}",
-		"a further failure can lose it. {hint}", "{command}", "{on}"},
-	{"copies-not-spread", Warning, "", "the sound copies of {res} do not have {wanted} different values of {label}{states}",
-		"one failure can hit several copies. {hint}", "{command}", "{on}"},
-	{"copies-surplus", Warning, "", "{res} has a surplus: {sound} sound copies instead of {wanted}",
-		"they take space and bandwidth. marsd removes no replica by itself", "{command}", "{on}"},
-	{"no-living-copy", Critical, "", "no running node can serve {res}. Members: {members}",
-		"its data are not available until a member with a complete copy returns", "marsadm status {res}", "{host}"},
-	{"pool-order-unfinished", Warning, "",
-		"the pools have disks of {size} for {device}, but the command has not finished",
-		"the new space is not used", "{command}", "{host}"},
-	{"move-unfinished", Warning, "", "the move of {res} from {from} to {to} has not finished",
-		"both nodes keep a replica{hint}", "marsadm move {res} {nodes}", "{host}"},
 
 	// Membership
 	{"not-in-cluster", Critical, "", "{host} is not in the cluster: it has left, or was taken out while it was away",
@@ -183,7 +106,7 @@ var Conditions = []Condition{
 		Critical, "", "no node serves {res}: the designated primary {lost} cannot use its disk{reason}",
 		"applications have no device. {lacks}. To keep these writes, give {lost} its disk {lostdisk} back. " +
 			"The action goes on without them",
-		forcedTakeover, "{sound}"},
+		condition.ForcedTakeover, "{sound}"},
 	{"primary-without-disk-alone",
 		Critical, "", "no node serves {res}: the designated primary {lost} cannot use its disk{reason}",
 		"applications have no device, and no other member has a sound copy. Give {lost} its disk back",
@@ -191,11 +114,6 @@ var Conditions = []Condition{
 	{"disk-full", Critical, "", "disk {disk}: no space left in its file system or thin pool",
 		"new writes stay in the log. Enlarge the pool, or delete files in the device and run fstrim",
 		"df -h {disks}", "{host}"},
-	{"resize-disk-small", Critical, "", "the disk {disk} of {host} has {have}, but the new size of {res} is {size}",
-		"{host} cannot store the new part. Enlarge the disk to {bytes} bytes; marsd then goes on by itself",
-		"ls -l {disk}", "{host}"},
-	{"resize-zeroing", Info, "", "{host} prepares its disk {disk} for the new size of {size}{progress}",
-		"until then the device has its old size on {host}, and writes to the new part wait in the log", "", ""},
 	{"disk-failed-primary", Critical, "", "disk {disk} of the primary {host} failed: {error}",
 		"the copy of {sound} is sound. After the action replace the disk: " +
 			"leave-resource, then join-resource with the new one",
@@ -228,32 +146,6 @@ var Conditions = []Condition{
 	{"not-attached", Critical, "disk", "marsd has not opened the disk {disk}{reason}", "{host} replicates nothing",
 		"journalctl -u marsd -n 20", "{host}"},
 
-	// Volumes
-	{"volume-no-disk", Warning, "", "{member} has no disk for the volume {volume} ({size})",
-		"{takeover}", "marsadm add-volume {res} {volume} DISK", "{member}"},
-	{"volume-disk-unusable", Warning, "", "{member} cannot use its disk for the volume {volume}: {error}",
-		"{takeover}. When {volumedisk} is there and has {bytes} bytes, marsd copies the volume by itself",
-		"ls -l {volumedisk}", "{member}"},
-	{"volume-copying", Warning, "", "{host} copies {volumes}{progress}",
-		"until then {host} can take over only without {volumes}", "marsadm view --watch {res}", "{host}"},
-	{"volume-copy-paused", Warning, "replication", "the copy of {volumes} to {host} is paused, {left} left",
-		"{host} can take over only without {volumes}", "marsadm resume-sync {res}", "{host}"},
-	{"volume-copy-waiting", Warning, "", "the copy of {volumes} to {host} waits, {left} left{reason}",
-		"{host} can take over only without {volumes}{hint}", "{command}", "{at}"},
-	{"volumes-differ", Critical, "",
-		"the volumes on {member} do not fit those of {res}, for example after changes on both sides of a split brain",
-		"{member} gets no new data. The action compares all its disks with those of the primary {primary}, " +
-			"and overwrites what differs",
-		"marsadm invalidate {res}", "{member}"},
-	{"volumes-differ-primary", Critical, "", "{member} is designated as primary, but its volumes do not fit those of {res}",
-		"no node serves {res}. {choice}", "{command}", "{at}"},
-	{"volumes-older-release", Critical, "", "marsd on {member} is a release that knows no volumes",
-		"{member} does not open its disks for {res}, and gets no new data. " +
-			"Install the release of the other members there before the action",
-		"systemctl restart marsd", "{member}"},
-	{"primary-lacks-volume", Critical, "replication", "{host} is designated as primary, but has no copy of {volumes}",
-		"no node serves {res}. {choice}", "{command}", "{at}"},
-
 	// Histories
 	{"split-brain", Critical, "", "split brain: {reason}. {sides}",
 		"nothing is replicated between them. The action keeps the data of {keep} and discards {loses}{hint}",
@@ -262,11 +154,11 @@ var Conditions = []Condition{
 		"nothing is replicated between them. The action makes {taker} primary. " +
 			"Afterwards run on {losers}, which discards {loses}: marsadm invalidate {res}{hint}. " +
 			"To go on with {primary} and discard the writes that it lacks, run on {others}: marsadm invalidate {res}",
-		forcedTakeover, "{taker}"},
+		condition.ForcedTakeover, "{taker}"},
 	{"split-brain-no-primary", Critical, "", "split brain: {reason}. {sides}, and no host is designated to be primary",
 		"no node serves {res}. The action goes on with the data of {taker}. Afterwards run on {losers}, " +
 			"which discards {loses}: marsadm invalidate {res}{hint}",
-		forcedTakeover, "{taker}"},
+		condition.ForcedTakeover, "{taker}"},
 	{"split-brain-silent", Warning, "", "{lose} has {loses} that {keep} lacks, and has been silent for {age}",
 		"go on with {keep}. When {lose} is back, a split brain is reported: decide then whose data to keep",
 		"marsadm view --watch {res}", "{keep}"},
@@ -296,7 +188,7 @@ var Conditions = []Condition{
 	{"log-refused-last", Critical, "disk", "replay on {host} has refused a log: {text}",
 		"no node serves {res}, and no other member has a usable copy. The action continues with the unchanged disk " +
 			"of {host}, and discards the writes of the refused log and of later ones",
-		forcedTakeover, "{host}"},
+		condition.ForcedTakeover, "{host}"},
 	{"log-missing", Critical, "disk", "the log at {position}, where replay goes on, is not on {host}",
 		"{host} gets no new data unless a member still has this log. " +
 			"The action copies the disk of the primary {primary} instead",
@@ -306,7 +198,7 @@ var Conditions = []Condition{
 		"marsadm primary --force {res}", "{host}"},
 	{"log-damaged-elsewhere", Critical, "",
 		"the log of {host} is damaged at {position}. {best} has everything that {host} had published",
-		"no node serves {res}. Afterwards run on {host}: marsadm invalidate {res}", forcedTakeover, "{best}"},
+		"no node serves {res}. Afterwards run on {host}: marsadm invalidate {res}", condition.ForcedTakeover, "{best}"},
 	{"log-damaged", Critical, "", "the log of {host} is damaged at {position}, with {bytes} bytes of log after it",
 		"{host} gets no new data from the primary {primary}", "marsadm invalidate {res}", "{host}"},
 	{"replay-refetch", Critical, "disk", "replay stopped at {position}: {error}",
@@ -321,7 +213,7 @@ var Conditions = []Condition{
 	{"replay-damaged-primary", Critical, "disk", "replay stopped at {position}: {error}. {where}",
 		"no node serves {res}. If another member has what is after the damage, make it primary instead. " +
 			"The action discards that",
-		forcedTakeover, "{host}"},
+		condition.ForcedTakeover, "{host}"},
 	{"replay-damaged-source", Critical, "disk",
 		"replay stopped at {position}: {error}. {where}, and {primary} still writes it",
 		"{host} gets no new data. The action begins a new log. Afterwards run on {host}: marsadm invalidate {res}",
@@ -329,30 +221,6 @@ var Conditions = []Condition{
 	{"replay-damaged", Critical, "disk", "replay stopped at {position}: {error}. {where}",
 		"{host} gets no new data. The action copies the disk of the primary {primary} instead",
 		"marsadm invalidate {res}", "{host}"},
-
-	// Roles
-	{"no-primary", Warning, "replication", "no host is designated to be primary", "nothing is written or replicated",
-		"marsadm primary {res}", "{host}"},
-	{"size-missing", Critical, "", "the link with the size of {res} is missing",
-		"no member can open its disk after a restart of marsd", "{command}", "{at}"},
-	{"no-such-primary", Critical, "replication", "the designated primary {primary} is no member. Members: {members}",
-		"no node is primary", "marsadm primary {res}", "{last}"},
-	{"several-primaries", Critical, "", "several hosts are primary: {primaries}",
-		"their data diverge", "{command}", "{other}"},
-	{"old-primary-silent", Warning, "", "no contact with the old primary {member} ({addr}) for {age}{reason}",
-		"what {member} has written since is only on its own disk. " +
-			"When it is back, it follows {host}, or a split brain is reported", "{command}", "{at}"},
-	{"remains-primary", Warning, "", "{host} is no longer designated, but its device is still in use (open-count {opens})",
-		"no other host can become primary until the device is closed", "{command}", "{host}"},
-	{"primary-in-use", Warning, "replication", "{host} is designated as primary, but the device is still in use on {other}",
-		"the handover waits", "{command}", "{other}"},
-	{"primary-retires", Warning, "replication",
-		"{host} is designated as primary, and {other} still is: it closes its device",
-		"the handover waits", "marsadm wait-resource {res} is-device", "{host}"},
-	{"primary-syncing", Critical, "replication", "{host} is designated as primary, but its disk is not synced: {left} left",
-		"no node serves {res}, and {host} has no source to copy{hint}", "{command}", "{at}"},
-	{"primary-recovering", Warning, "replication", "{host} is designated as primary, and is not ready yet{reason}",
-		"no node serves {res} until then", "marsadm wait-resource {res} is-device", "{host}"},
 
 	// Replication
 	{"secret-differs", Warning, "", "the cluster secret of {wrong} differs from that of {right}",
@@ -413,14 +281,16 @@ var Conditions = []Condition{
 		"journalctl -u marsd -n 20", "{host}"},
 	{"device-hangs", Warning, "", "{count} requests on {device} hang for {age}",
 		"applications wait", "iostat -x 1 3", "{host}"},
-	{"clients-refused", Warning, "", "{host} refuses former clients, because they may have seen writes that are gone: {clients}",
-		"they get I/O errors instead of older data. Stop these clients before you admit them",
-		"marsadm admit-clients {res}", "{host}"},
 	{"swap-on-device", Warning, "", "{host} swaps to {device}",
 		"{host} can hang when memory is short, because marsd needs memory to write. Move the swap area to another disk",
 		"swapon --show", "{host}"},
 
 	// Other members
+	{"no-living-copy", Critical, "", "no running node can serve {res}. Members: {members}",
+		"its data are not available until a member with a complete copy returns", "marsadm status {res}", "{host}"},
+	{"old-primary-silent", Warning, "", "no contact with the old primary {member} ({addr}) for {age}{reason}",
+		"what {member} has written since is only on its own disk. " +
+			"When it is back, it follows {host}, or a split brain is reported", "{command}", "{at}"},
 	{"replica-before-gap", Critical, "",
 		"the replica on {member} is out of date: later data of {host} are in no log (after emergency mode, a " +
 			"discarded log end or a change of disks)",
@@ -445,60 +315,11 @@ var Conditions = []Condition{
 	{"replica-not-replayed", Warning, "", "the disk of {member} is {age} behind the primary. Its log is {log}",
 		"a takeover by {member} has to replay the log first. Logs are kept for it", "marsadm why {res}", "{member}"},
 
-	// Verify
-	{"copy-differs", Critical, "", "the copy of {member} differs from the majority in {ranges}",
-		"applications read wrong data there while {member} is primary. " +
-			"The action writes the content of the majority to these ranges",
-		"marsadm verify --repair {res}", "{host}"},
-	{"copies-differ", Critical, "", "the copies of {members} differ in {ranges}, and no majority tells which one is right",
-		"a handover changes the data there. The action keeps the copy that agrees with the log, or else that of the primary " +
-			"{primary}. To keep that of another member, add --from HOST",
-		"marsadm verify --repair {res}", "{host}"},
-	{"copy-unreadable", Critical, "", "the copy of {member} {defect}",
-		"applications get I/O errors there while {member} is primary. The action writes these ranges again from " +
-			"another copy. If they stay unreadable, replace the disk",
-		"marsadm verify --repair {res}", "{host}"},
-	{"verify-overdue", Warning, "",
-		"verify is scheduled every {interval}, but has not proven {members} equal for two intervals{hint}",
-		"a difference or a bad sector would stay unnoticed. " +
-			"If a verify takes longer than the interval, raise the setting verify-rate",
-		"marsadm verify {res}", "{host}"},
-
 	// Sync modes
 	{"flush-waits", Critical, "", "applications on {primary} wait for FLUSH: sync mode {mode} needs {needed}, but {cause}",
 		"they stand still until enough members have the log{hint}", "{command}", "{at}"},
 	{"flush-will-wait", Warning, "", "sync mode {mode} cannot be met: it needs {needed}, but {cause}",
 		"applications on {primary} will stand still at their next FLUSH{hint}", "{command}", "{at}"},
-
-	// Snapshots
-	{"snapshot-ended", Warning, "", "snapshot {name} on {member} has ended: {cause}{others}",
-		"its content is lost, and its readers have got I/O errors. Replication is not affected",
-		"marsadm snapshot-delete {res} {names}", "{member}"},
-	{"snapshot-not-exported", Warning, "", "snapshot {name} on {member} lacks its socket or its block device: {cause}",
-		"its content is kept, and marsd tries again", "journalctl -u marsd -n 20", "{member}"},
-	{"rehearsal-failed", Warning, "", "the last rehearsal on {member} has failed with exit code {code} after {took}",
-		"the application may not start after a failover to {member}. Repair the cause. " +
-			"The warning ends when a rehearsal passes there",
-		"marsadm rehearse {res} -- COMMAND", "{member}"},
-
-	// The past
-	{"retention-short", Warning, "", "{member} keeps less of the past than {wanted}: {cause}",
-		"{range}. Replication is not affected. Give it more space, or set another retention, which also ends this warning",
-		"marsadm timeline {res}", "{member}"},
-	{"snapshot-dir-missing", Critical, "", "{member} cannot open its snapshots and its past: {cause}",
-		"writes to its disk wait until two minutes after the start of marsd. Then they end the snapshots and the past, " +
-			"unless these are protected",
-		"findmnt", "{member}"},
-	{"retention-damaged", Warning, "", "{member} has lost a part of the past: {cause}",
-		"{range}. Replication is not affected. The warning ends when that part would have expired, " +
-			"or with another retention",
-		"marsadm timeline {res}", "{member}"},
-	{"rewind-running", Warning, "", "{member} {does}: {progress}", "the device appears when that is complete",
-		"marsadm wait-resource {res} is-device", "{member}"},
-	{"rewind-stuck", Critical, "", "{member} is inside an interrupted rewind, and cannot undo it: {cause}",
-		"its disk can be a mixture of two moments, so it exports no device as a primary. " +
-			"Rewind again, or accept the content with marsadm rewind {res} --keep-content --force",
-		"marsadm rewind {res} --to MOMENT", "{primary}"},
 
 	// Nothing is wrong.
 	{"primary-fine", Info, "", "no problem: {host} is primary, its device {device} is ready and {use}", "", "", ""},
@@ -518,7 +339,7 @@ var coveredBy = map[string][]string{
 	"err-log":                 {"device-failed"},
 	message.KeyDisk:           {"disk-", "not-attached", "primary-without-disk"},
 	message.KeyResize:         {"resize-disk-small"},
-	volumesMessage:            {"volumes-differ", "split-brain", "created-twice"},
+	message.KeyVolumes:        {"volumes-differ", "split-brain", "created-twice"},
 	"wrn-volume-disk":         {"volume-disk-unusable"},
 	"err-other-disk":          {"disk-exchanged"},
 	"err-unconfirmed-member":  {"unconfirmed", "primary-replaced"},
@@ -538,54 +359,3 @@ var coveredBy = map[string][]string{
 	"wrn-device-slow": {"device-hangs", "flush-waits"},
 	waitingMessage:    {"flush-waits"},
 }
-
-var byName = func() map[string]*Condition {
-	m := make(map[string]*Condition, len(Conditions))
-	for i := range Conditions {
-		m[Conditions[i].Name] = &Conditions[i]
-	}
-	return m
-}()
-
-// Finding is a condition that was found on a host.
-type Finding struct {
-	Condition
-	Resource string // empty: the whole node
-	Host     string // the host of the report
-	About    string // the host whose state it is: Host or another member
-	Link     string // the link that shows it, or empty
-
-	logSpaceFull bool // the cause is a full file system of the logs
-}
-
-// newFinding fills in a row of the table. values are pairs of a word and its value.
-func (c *Context) newFinding(host, name, link string, values ...string) Finding {
-	f := Finding{Condition: *byName[name], Resource: c.Res, Host: host, About: host, Link: link}
-	pairs := []string{"{host}", host, "{res}", c.Res, "{disk}", schema.Disk.Of(c.Resource(), host).Get(c.Tree),
-		"{primary}", cmp.Or(c.Designated(), "(none)")}
-	for i := 0; i+1 < len(values); i += 2 {
-		if values[i] == "member" || name == "emergency" && values[i] == "writer" {
-			f.About = values[i+1]
-		}
-		pairs = append([]string{"{" + values[i] + "}", values[i+1]}, pairs...)
-	}
-	r := strings.NewReplacer(pairs...)
-	for _, s := range []*string{&f.Problem, &f.Effect, &f.Action, &f.On} {
-		*s = r.Replace(*s)
-	}
-	return f
-}
-
-// Command returns the action. Unless it has to be typed only on node, it names the hosts: "on b, c: COMMAND".
-func (f *Finding) Command(node string) string {
-	if f.On == "" || f.On == node || f.Action == "" {
-		return f.Action
-	}
-	return "on " + f.On + ": " + f.Action
-}
-
-// forcedTakeover is the action that makes a member primary without the writes that it lacks.
-const forcedTakeover = "marsadm pause-fetch {res}; marsadm primary --force {res}; marsadm resume-fetch {res}"
-
-// forcedTakeoverOf returns forcedTakeover for a resource.
-func forcedTakeoverOf(res string) string { return strings.ReplaceAll(forcedTakeover, "{res}", res) }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/wording"
 	"mars/internal/format/schema"
 )
 
@@ -33,7 +34,7 @@ func (c *Context) checkConnection(from, to string) connection {
 	l.command = ping
 	if schema.Address.Of(to).Read(c.Tree).State != schema.Present {
 		l.command = "marsadm lowlevel-set-host-ip " + to + " ADDR"
-		l.addr = words(strings.Fields(l.addr))
+		l.addr = wording.List(strings.Fields(l.addr))
 		l.hint = ". Its address in the cluster cannot be read. ADDR is one that " + from + " can reach"
 	}
 	m := source.Get(c.Tree, key)
@@ -44,7 +45,7 @@ func (c *Context) checkConnection(from, to string) connection {
 		return l
 	}
 	since := c.Since(m.Real, l.source)
-	started := c.Age(c.stamp(schema.Alive.Of(to).Path))
+	started := c.Age(c.view().Stamp(schema.Alive.Of(to).Path))
 	l.broken, l.reason = since >= minOutage && (started < 0 || started >= minOutage), ": "+m.Reason.Arg(message.Cause)
 	k := c.Contact(to)
 	heardSince := k.Heard && !k.Ended && k.Silence+FreshAge < since

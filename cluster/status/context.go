@@ -112,15 +112,6 @@ func (c *Context) evaluateSplit() *evaluation {
 	return e
 }
 
-// stamp returns the Lamport time at which an existing link was written; 0 if there is none.
-func (c *Context) stamp(path string) symlinktree.Stamp {
-	if _, ok := c.Tree.Get(path); !ok {
-		return 0
-	}
-	e, _ := c.Tree.Entry(path)
-	return e.Stamp
-}
-
 // Resource returns the resource of the report.
 func (c *Context) Resource() symlinktree.Resource { return symlinktree.Resource(c.Res) }
 

@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/state/wording"
 	"mars/cluster/internal/volumes/growth"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -74,7 +75,7 @@ func MissingText(bytes int64, why string) string {
 	if why != "" {
 		return "an unknown part (" + why + ")"
 	}
-	return HumanNumber(float64(bytes))
+	return wording.Bytes(bytes)
 }
 
 // Unsynced returns why the disk of host is not consistent: its full sync has not ended, or replay has not passed the

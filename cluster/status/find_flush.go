@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -25,7 +26,7 @@ type obstacle struct {
 // as it has its device. The links of a silent primary are outdated.
 func (x *finder) syncMode() {
 	for _, p := range x.r.ActualPrimaries {
-		if mode := x.modeAt(p); mode.Members > 0 && !x.c.Silent(p) {
+		if mode := x.modeAt(p); mode.Members > 0 && !x.Silent(p) {
 			x.flush(p, mode)
 		}
 	}
@@ -33,9 +34,9 @@ func (x *finder) syncMode() {
 
 // modeAt returns the sync mode of a primary. While the link is broken, the earlier mode stays in force.
 func (x *finder) modeAt(primary string) symlinktree.SyncMode {
-	mode := schema.SyncMode.Of(x.res()).Read(x.c.Tree)
+	mode := schema.SyncMode.Of(x.Res).Read(x.Tree)
 	if mode.State == schema.Broken {
-		return schema.SyncModeInForce.Of(x.res(), primary).Get(x.c.Tree)
+		return schema.SyncModeInForce.Of(x.Res, primary).Get(x.Tree)
 	}
 	return mode.V
 }
@@ -43,7 +44,7 @@ func (x *finder) modeAt(primary string) symlinktree.SyncMode {
 func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 	var able []string
 	var obstacles []obstacle
-	for _, m := range x.r.Members {
+	for _, m := range x.Members {
 		if m == primary {
 			continue
 		}
@@ -55,18 +56,18 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 		}
 	}
 	unmet := mode.Patience == 0 && len(able) < mode.Members
-	certain := primary == x.c.Node || !slices.ContainsFunc(obstacles, func(o obstacle) bool { return o.silent })
-	long := slices.ContainsFunc(x.c.reportMessages(message.Of(x.res(), primary)), func(m MessageReport) bool {
+	certain := primary == x.Node || !slices.ContainsFunc(obstacles, func(o obstacle) bool { return o.silent })
+	long := slices.ContainsFunc(x.c.reportMessages(message.Of(x.Res, primary)), func(m MessageReport) bool {
 		return m.Key == waitingMessage
 	})
-	name, link := "flush-waits", schema.SyncWaiting.Of(x.c.Resource(), primary).Path
+	name, link := "flush-waits", schema.SyncWaiting.Of(x.Res, primary).Path
 	switch {
-	case long, unmet && certain && schema.SyncWaiting.Of(x.res(), primary).Get(x.c.Tree) != 0:
-		if primary == x.r.Host { // an effect, whose advice is to look at the disk
-			x.findings = slices.DeleteFunc(x.findings, func(f Finding) bool { return f.Name == "device-hangs" })
+	case long, unmet && certain && schema.SyncWaiting.Of(x.Res, primary).Get(x.Tree) != 0:
+		if primary == x.Host { // an effect, whose advice is to look at the disk
+			x.Findings = slices.DeleteFunc(x.Findings, func(f condition.Finding) bool { return f.Name == "device-hangs" })
 		}
-	case unmet && primary == x.c.Designated():
-		name, link = "flush-will-wait", schema.SyncMode.Of(x.res()).Path
+	case unmet && primary == x.Designated():
+		name, link = "flush-will-wait", schema.SyncMode.Of(x.Res).Path
 	default:
 		return
 	}
@@ -77,7 +78,7 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 	if mode.Members == 1 {
 		needed = "1 other member"
 	}
-	x.add(name, link, append(x.flushAdvice(primary, mode, obstacles), "member", primary, "primary", primary,
+	x.Add(name, link, append(x.flushAdvice(primary, mode, obstacles), "member", primary, "primary", primary,
 		"mode", mode.String(), "needed", needed)...)
 }
 
@@ -92,9 +93,9 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 	async := "marsadm set-sync-mode " + res + " async"
 	hint, command, at := ". The action lets "+primary+" answer alone. To keep the mode, ", async, primary
 	repair := slices.IndexFunc(obstacles, func(o obstacle) bool { return o.command != "" })
-	switch others := len(x.r.Members) - 1; {
-	case primary != x.c.Designated() && x.c.Designated() != "": // it must not confirm writes that the new primary never gets
-		hint, command = ". "+x.c.Designated()+" is designated instead: end the applications on "+primary, closeCommand(x.c.Report(primary))
+	switch others := len(x.Members) - 1; {
+	case primary != x.Designated() && x.Designated() != "": // it must not confirm writes that the new primary never gets
+		hint, command = ". "+x.Designated()+" is designated instead: end the applications on "+primary, x.closeCommand(primary)
 	case others < mode.Members:
 		count := "no other member"
 		if others > 0 {
@@ -137,13 +138,13 @@ func (x *finder) obstacle(primary, m string) obstacle {
 	case c.isOff(schema.Connect, m):
 		return obstacle{text: "fetching is paused on " + m, command: "marsadm resume-fetch " + res, at: m}
 	case !c.is(schema.IsAttached, m):
-		return obstacle{text: "marsd on " + m + " has not opened its disk", passes: AttachError(c.Tree, x.res(), m) == ""}
+		return obstacle{text: "marsd on " + m + " has not opened its disk", passes: AttachError(c.Tree, x.Res, m) == ""}
 	case c.withoutVolumeDisk(m) != "":
 		name := c.withoutVolumeDisk(m)
 		return obstacle{text: m + " has no disk for the volume " + name, command: "marsadm add-volume " + res + " " + name + " DISK", at: m}
 	case c.SyncRest(m) > 0 && c.isOff(schema.AllowSync, m):
 		return obstacle{text: "the full sync of " + m + " is paused", command: "marsadm resume-sync " + res, at: m}
-	case Unsynced(c.Tree, x.res(), m) != nil:
+	case Unsynced(c.Tree, x.Res, m) != nil:
 		return obstacle{text: "the full sync of " + m + " has not ended"}
 	case c.is(schema.HasEmergency, m), schema.SpaceLevel.Of(m).Get(c.Tree) >= fetchStopLevel:
 		return obstacle{text: m + " has no space for logs"}

@@ -16,7 +16,7 @@ import (
 
 func (x *finder) historyUnknown() {
 	if why := x.r.Unknown; why != nil {
-		x.add("history-unknown", "", "reason", *why)
+		x.Add("history-unknown", "", "reason", *why)
 	}
 }
 
@@ -26,21 +26,21 @@ func (x *finder) beforeGap() bool {
 		return false
 	}
 	w := *x.r.BehindHole
-	if x.c.is(schema.HasEmergency, w) {
+	if x.Is(schema.HasEmergency, w) {
 		return x.emergencyOn(w)
 	}
-	x.add("before-gap", schema.Replay.Of(x.res(), x.r.Host).Path, "behind", x.r.Host, "writer", w, "position", x.r.Log.Position)
+	x.Add("before-gap", schema.Replay.Of(x.Res, x.Host).Path, "behind", x.Host, "writer", w, "position", x.r.Log.Position)
 	return true
 }
 
 func (x *finder) emergency() bool {
-	for _, f := range x.findings {
+	for _, f := range x.Findings {
 		if f.Name == "emergency" {
 			return true
 		}
 	}
-	p := cmp.Or(x.c.Designated(), x.r.Host)
-	return x.c.is(schema.HasEmergency, p) && x.emergencyOn(p)
+	p := cmp.Or(x.Designated(), x.Host)
+	return x.Is(schema.HasEmergency, p) && x.emergencyOn(p)
 }
 
 // LogStopLevel is the level of actual-H/emergency at which primaries go into emergency mode.
@@ -54,9 +54,9 @@ func EmergencyMessage(res, host, cause string) string {
 
 // emergencyOn reports why host is in emergency mode, and how to end it.
 func (x *finder) emergencyOn(host string) bool {
-	reason := message.Of(x.res(), host).Get(x.c.Tree, message.KeyEmergency).Reason
+	reason := message.Of(x.Res, host).Get(x.Tree, message.KeyEmergency).Reason
 	cause, use, command, at, full := reason.Arg(message.Cause), "", "marsadm why "+x.r.Resource, host, false
-	limit, level := schema.EmergencyLimit.Of(x.res(), host).Get(x.c.Tree), schema.SpaceLevel.Of(host).Get(x.c.Tree)
+	limit, level := schema.EmergencyLimit.Of(x.Res, host).Get(x.Tree), schema.SpaceLevel.Of(host).Get(x.Tree)
 	switch {
 	case level < LogStopLevel && limit > 0 && (cause == "" || reason.Code == message.EmergencyLimit):
 		cause = fmt.Sprintf("less than its emergency limit of %d%% of the space for logs is free", limit)
@@ -67,40 +67,40 @@ func (x *finder) emergencyOn(host string) bool {
 		if cause == "" {
 			cause = "its file system of the logs is full"
 		}
-		if full = host == x.r.Host; host == x.c.Node {
+		if full = host == x.Host; host == x.Node {
 			use, command, at = x.c.spaceUse(host)
 		}
 	}
-	x.add("emergency", schema.HasEmergency.Of(x.res(), host).Path, "writer", host, "reason", cause, "use", use,
-		"command", command, "at", at).logSpaceFull = full
+	x.Add("emergency", schema.HasEmergency.Of(x.Res, host).Path, "writer", host, "reason", cause, "use", use,
+		"command", command, "at", at).LogSpaceFull = full
 	return true
 }
 
 // logDamage reports a log that cannot be used. The advice is the same as that of marsd.
 func (x *finder) logDamage() bool {
 	r := x.r
-	p, lost := x.c.Designated(), LostPrimary(x.c.Tree, x.res())
+	p, lost := x.Designated(), LostPrimary(x.Tree, x.Res)
 	if lost != "" && lost != r.Host || p != r.Host && r.DesignatedPrimary != nil && (!slices.Contains(r.Members, p) ||
-		OtherDisk(x.c.Tree, r.Resource, p)) {
+		OtherDisk(x.Tree, r.Resource, p)) {
 		return false // there is no disk to copy: another finding has the advice about the primary
 	}
 	switch refused := x.c.refusedLog(r.Host); {
 	case refused != "":
 		x.logRefused(refused)
 	case r.Log.Damage != "":
-		at, lost := OwnDamage(x.c.Tree, x.res(), r.Host)
+		at, lost := OwnDamage(x.Tree, x.Res, r.Host)
 		name := "log-damaged-primary"
-		best, lacks, why := FullestCopy(x.c.Tree, x.res(), r.Host)
+		best, lacks, why := FullestCopy(x.Tree, x.Res, r.Host)
 		if p := r.DesignatedPrimary; p != nil && *p != r.Host {
 			name = "log-damaged"
 		} else if best != "" && lacks == 0 && why == "" {
 			name = "log-damaged-elsewhere"
 		}
-		x.add(name, schema.LogDamage.Of(x.res(), x.r.Host).Path, "position", at, "bytes", fmt.Sprint(lost), "best", best)
+		x.Add(name, schema.LogDamage.Of(x.Res, x.Host).Path, "position", at, "bytes", fmt.Sprint(lost), "best", best)
 	case r.Log.ReplayCode != nil && *r.Log.ReplayCode < 0:
 		x.copyDamage()
 	case r.Orphan && r.BehindHole == nil && r.Split == nil && x.logLost():
-		x.add("log-missing", schema.Replay.Of(x.res(), x.r.Host).Path, "position", r.Log.Position)
+		x.Add("log-missing", schema.Replay.Of(x.Res, x.Host).Path, "position", r.Log.Position)
 	default:
 		return false
 	}
@@ -110,24 +110,24 @@ func (x *finder) logDamage() bool {
 // logLost reports whether no member has the log that replay needs next. A log that is only missing here will be
 // fetched.
 func (x *finder) logLost() bool {
-	rep, ok := schema.Replay.Of(x.res(), x.r.Host).Lookup(x.c.Tree)
+	rep, ok := schema.Replay.Of(x.Res, x.Host).Lookup(x.Tree)
 	if !ok {
 		return true
 	}
-	return schema.Log.Of(x.res(), rep.Seq, rep.Origin).Read(x.c.Tree).Deleted ||
-		x.c.Alive(x.c.Designated()) && x.message(message.KeyFetch).Reason.Code == message.NoSource
+	return schema.Log.Of(x.Res, rep.Seq, rep.Origin).Read(x.Tree).Deleted ||
+		x.Alive(x.Designated()) && x.Message(message.KeyFetch).Reason.Code == message.NoSource
 }
 
 // copyDamage reports that replay has failed at a damaged place in a copy of a log.
 func (x *finder) copyDamage() {
-	r, p := x.r, x.c.Designated()
-	at := schema.Replay.Of(x.res(), r.Host).Get(x.c.Tree)
+	r, p := x.r, x.Designated()
+	at := schema.Replay.Of(x.Res, r.Host).Get(x.Tree)
 	name, where, best := "replay-damaged", "", ""
 	l := connection{command: "marsadm view --watch " + r.Resource, commandHost: r.Host}
 	switch number := *r.Log.ReplayCode; {
-	case x.message("wrn-log-refetch").Text != "":
+	case x.Message("wrn-log-refetch").Text != "":
 		where = "The log is damaged at its source, too"
-		if disk, ok := schema.Replay.Of(x.res(), p).Lookup(x.c.Tree); ok && disk.Log() == at.Log() {
+		if disk, ok := schema.Replay.Of(x.Res, p).Lookup(x.Tree); ok && disk.Log() == at.Log() {
 			name = "replay-damaged-source" // a new copy of that disk would also start before the damage
 		}
 	case number == -int64(syscall.ENOENT) && p != r.Host:
@@ -153,11 +153,11 @@ func (x *finder) copyDamage() {
 		name = "replay-damaged-paused"
 	case p == r.Host && name != "replay-refetch":
 		name = "replay-damaged-primary"
-		if best = x.c.soundCopy(p); best != "" && x.c.history().Relate(best, p).Kind == history.Ahead {
+		if best = x.SoundCopy(p); best != "" && x.c.history().Relate(best, p).Kind == history.Ahead {
 			name = "replay-damaged-elsewhere"
 		}
 	}
-	x.add(name, schema.ReplayCode.Of(x.res(), x.r.Host).Path, "position", r.Log.Position,
+	x.Add(name, schema.ReplayCode.Of(x.Res, x.Host).Path, "position", r.Log.Position,
 		"error", ErrnoText(r.Log.ReplayText), "where", where, "best", best, "hint", l.hint, "command", l.command,
 		"at", l.commandHost)
 }
@@ -183,32 +183,32 @@ func (x *finder) broken(list []BrokenReport) {
 		if value != "" {
 			value = ": " + strconv.Quote(value)
 		}
-		x.add("broken-link", b.Path, "error", b.Error, "value", value, "command", command, "at", at)
+		x.Add("broken-link", b.Path, "error", b.Error, "value", value, "command", command, "at", at)
 	}
 }
 
 // valueInForce returns the value that marsd uses instead of a broken link; empty if there is none.
 func (x *finder) valueInForce(path string) string {
-	return cmp.Or(message.OfNode(x.r.Host).Get(x.c.Tree, message.KeyBroken).Reason.Arg(path), x.message(message.KeyBroken).Reason.Arg(path))
+	return cmp.Or(message.OfNode(x.Host).Get(x.Tree, message.KeyBroken).Reason.Arg(path), x.Message(message.KeyBroken).Reason.Arg(path))
 }
 
 // repairCommand returns the command that sets a broken link again, and the host to type it on.
 func (x *finder) repairCommand(path, value string) (command, at string) {
-	res, host := x.res(), x.r.Host
+	res, host := x.Res, x.Host
 	verbs := map[string]string{schema.Primary.Of(res).Path: "primary", schema.Attach.Of(res, host).Path: "attach",
 		schema.Connect.Of(res, host).Path: "resume-fetch", schema.AllowReplay.Of(res, host).Path: "resume-replay",
 		schema.AllowSync.Of(res, host).Path: "resume-sync"}
 	if verb, ok := verbs[path]; ok {
-		if at = x.r.Host; verb == "primary" && len(x.r.ActualPrimaries) == 1 {
+		if at = x.Host; verb == "primary" && len(x.r.ActualPrimaries) == 1 {
 			at = x.r.ActualPrimaries[0]
 		}
 		return "marsadm " + verb + " " + x.r.Resource, at
 	}
 	if path == schema.SyncMode.Of(res).Path && value == "" { // no earlier mode is in force
-		return "marsadm set-sync-mode " + x.r.Resource + " async", x.c.Node
+		return "marsadm set-sync-mode " + x.r.Resource + " async", x.Node
 	}
-	if x.c.Root != "" {
-		path = x.c.Root + "/" + path
+	if x.Root != "" {
+		path = x.Root + "/" + path
 	}
-	return "ln -sfn " + cmp.Or(value, "VALUE") + " " + path, x.c.Node
+	return "ln -sfn " + cmp.Or(value, "VALUE") + " " + path, x.Node
 }

@@ -4,7 +4,11 @@ import (
 	"fmt"
 	"slices"
 
+	"mars/cluster/internal/past/paststatus"
+	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/volumes/volumestatus"
 	"mars/internal/format/schema"
 )
 
@@ -16,76 +20,76 @@ func (x *finder) replicas() {
 			continue
 		}
 		if m.Unconfirmed {
-			if m.Host != x.c.Designated() { // primary-replaced covers that one
-				x.add("unconfirmed", schema.Unconfirmed.Of(x.res(), m.Host).Path, "member", m.Host, "memberdisk", x.c.joinWords(m.Host))
+			if m.Host != x.Designated() { // primary-replaced covers that one
+				x.Add("unconfirmed", schema.Unconfirmed.Of(x.Res, m.Host).Path, "member", m.Host, "memberdisk", x.c.joinWords(m.Host))
 			}
 			continue
 		}
-		if x.r.Role == "Primary" && !x.r.Emergency && BehindHole(x.c.Tree, x.r.Resource, m.Host) != "" {
-			x.add("replica-before-gap", schema.Replay.Of(x.res(), m.Host).Path, "member", m.Host)
+		if x.r.Role == "Primary" && !x.r.Emergency && BehindHole(x.Tree, x.r.Resource, m.Host) != "" {
+			x.Add("replica-before-gap", schema.Replay.Of(x.Res, m.Host).Path, "member", m.Host)
 		}
 		if x.secretDiffers(m.Host) || x.reported[m.Host] {
 			continue
 		}
-		if m.Host == x.c.Designated() {
+		if m.Host == x.Designated() {
 			x.oneWayConnection(m)
-			if m.State != nil && !x.olderReleaseOn(m.Host) {
-				x.otherVolumesOn(m.Host)
+			if m.State != nil && !volumestatus.FindOlderRelease(x.Finder, m.Host) {
+				volumestatus.FindOtherVolumes(x.Finder, m.Host)
 			}
 			continue
 		}
 		if m.Stopped {
-			x.add("replica-stopped", schema.Alive.Of(m.Host).Path, "member", m.Host)
+			x.Add("replica-stopped", schema.Alive.Of(m.Host).Path, "member", m.Host)
 			continue
 		}
 		if x.silentMember(m.Host, "replica-unheard", "replica-silent") {
 			continue
 		}
 		x.oneWayConnection(m)
-		if x.olderReleaseOn(m.Host) || x.otherVolumesOn(m.Host) {
+		if volumestatus.FindOlderRelease(x.Finder, m.Host) || volumestatus.FindOtherVolumes(x.Finder, m.Host) {
 			continue
 		}
 		x.unusable(m.Host)
-		x.volumeDisks(m.Host)
+		volumestatus.FindDisks(x.Finder, m.Host, x.c.severalVolumes(m.Host))
 		x.spaceLow(m)
-		if x.syncing(m.Host) && x.c.Lacking(m.Host) == nil { // otherwise it can take over, so its lag counts
+		if x.syncing(m.Host) && x.Lacking(m.Host) == nil { // otherwise it can take over, so its lag counts
 			continue
 		}
 		late := Info
 		if m.Lag != nil {
 			late = limits.Lag.Rising(*m.Lag - x.c.replayDelay(m.Host))
 		}
-		if f := x.protectionHoldsOn(m.Host); f != nil {
-			f.worse(late)
+		if f := paststatus.FindProtection(x.Finder, m.Host); f != nil {
+			f.Worse(late)
 		} else if f := x.paused(m.Host); f != nil {
-			f.worse(late)
-		} else if late > Info && !diverged(x.c.history(), m.Host, x.c.Designated()) { // the split brain is the cause
-			x.behind(m).worse(late)
+			f.Worse(late)
+		} else if late > Info && !diverged(x.c.history(), m.Host, x.Designated()) { // the split brain is the cause
+			x.behind(m).Worse(late)
 		}
 	}
 }
 
 // syncing reports the full sync of a reachable member, with the findings that this member has itself.
 func (x *finder) syncing(member string) bool {
-	if x.c.SyncRest(member) == 0 || !x.c.is(schema.Attach, member) {
+	if x.c.SyncRest(member) == 0 || !x.Is(schema.Attach, member) {
 		return false
 	}
-	if p := x.c.Designated(); p != "" && p != x.r.Host && x.secretDiffers(p) {
+	if p := x.Designated(); p != "" && p != x.Host && x.secretDiffers(p) {
 		return true
 	}
 	y := x.finderFor(member)
-	if y.sync(); len(y.findings) > 0 && y.findings[0].in(sourceConditions) {
-		y.findings = y.findings[1:] // the findings about the primary cover it
+	if y.sync(); len(y.Findings) > 0 && slices.Contains(sourceConditions, y.Findings[0].Name) {
+		y.Findings = y.Findings[1:] // the findings about the primary cover it
 	}
-	x.adopt(y.findings, Warning)
+	x.adopt(y.Findings, Warning)
 	return true
 }
 
 // paused reports a reachable member on which a switch is off that it needs, with the conditions that this member finds
 // itself.
-func (x *finder) paused(m string) *Finding {
-	add := func(name string, by schema.Flag, left int64) *Finding {
-		f := x.add(name, by.Of(x.res(), m).Path, "host", m, "member", m, "left", HumanNumber(float64(left)))
+func (x *finder) paused(m string) *condition.Finding {
+	add := func(name string, by schema.Flag, left int64) *condition.Finding {
+		f := x.Add(name, by.Of(x.Res, m).Path, "host", m, "member", m, "left", wording.Bytes(left))
 		f.State = "" // the state words belong to the host of the report
 		return f
 	}
@@ -93,7 +97,7 @@ func (x *finder) paused(m string) *Finding {
 	case x.c.isOff(schema.Attach, m):
 		return add("detached", schema.Attach, 0)
 	case x.c.isOff(schema.Connect, m):
-		f := x.fetchPaused(m, HumanNumber(float64(a.FetchRest())))
+		f := x.fetchPaused(m, wording.Bytes(a.FetchRest()))
 		f.State = ""
 		return f
 	case x.c.isOff(schema.AllowReplay, m):
@@ -103,13 +107,13 @@ func (x *finder) paused(m string) *Finding {
 }
 
 // behind reports a member whose disk is old. Writes in its log are not lost.
-func (x *finder) behind(m ReplicaReport) *Finding {
-	link, age := schema.Replay.Of(x.res(), m.Host).Path, HumanSeconds(*m.Lag)
+func (x *finder) behind(m ReplicaReport) *condition.Finding {
+	link, age := schema.Replay.Of(x.Res, m.Host).Path, HumanSeconds(*m.Lag)
 	lacks, log := x.missingLogAge(m.Host, x.c.Amounts(m.Host).FetchRest())
 	if lacks {
-		return x.add("replica-behind", link, "member", m.Host, "age", age)
+		return x.Add("replica-behind", link, "member", m.Host, "age", age)
 	}
-	return x.add("replica-not-replayed", link, "member", m.Host, "age", age, "log", log)
+	return x.Add("replica-not-replayed", link, "member", m.Host, "age", age, "log", log)
 }
 
 // fetchStopLevel is the level of actual-H/emergency at which secondaries stop fetching.
@@ -118,30 +122,30 @@ const fetchStopLevel = 3
 // spaceLow reports a reachable member that has no space for new logs.
 func (x *finder) spaceLow(m ReplicaReport) {
 	link := schema.SpaceLevel.Of(m.Host)
-	if level := link.Get(x.c.Tree); level >= fetchStopLevel && x.c.Alive(m.Host) {
-		x.add("replica-full", link.Path, "member", m.Host, "level", fmt.Sprint(level))
+	if level := link.Get(x.Tree); level >= fetchStopLevel && x.Alive(m.Host) {
+		x.Add("replica-full", link.Path, "member", m.Host, "level", fmt.Sprint(level))
 	}
 }
 
 // unusable reports a reachable member that cannot take over, because its disk or log has an error, or its disk cannot
 // be opened.
 func (x *finder) unusable(member string) {
-	if slices.ContainsFunc(x.findings, func(f Finding) bool { return f.Name == "replica-unusable" && f.About == member }) {
+	if slices.ContainsFunc(x.Findings, func(f condition.Finding) bool { return f.Name == "replica-unusable" && f.About == member }) {
 		return
 	}
-	r := x.res()
+	r := x.Res
 	switch disk := schema.DiskError.Of(r, member); {
-	case OtherDisk(x.c.Tree, x.r.Resource, member):
-		x.add("replica-unusable", schema.DiskDiffers.Of(r, member).Path, "member", member, "state", x.c.Diskstate(member))
-	case disk.Get(x.c.Tree) != 0:
-		x.add("replica-unusable", disk.Path, "member", member, "state", x.c.Diskstate(member))
+	case OtherDisk(x.Tree, x.r.Resource, member):
+		x.Add("replica-unusable", schema.DiskDiffers.Of(r, member).Path, "member", member, "state", x.c.Diskstate(member))
+	case disk.Get(x.Tree) != 0:
+		x.Add("replica-unusable", disk.Path, "member", member, "state", x.c.Diskstate(member))
 	case x.c.refusedLog(member) != "":
-		x.add("replica-unusable", message.Of(r, member).Link(message.KeyRefused), "member", member,
+		x.Add("replica-unusable", message.Of(r, member).Link(message.KeyRefused), "member", member,
 			"state", "replay has refused a log: "+x.c.refusedLog(member))
-	case schema.ReplayCode.Of(x.c.Resource(), member).Get(x.c.Tree).Code < 0:
-		x.add("replica-unusable", schema.ReplayCode.Of(r, member).Path, "member", member, "state", x.c.Diskstate(member))
-	case x.c.is(schema.Attach, member) && !x.c.is(schema.IsAttached, member) && x.longUnattached(member):
-		x.add("replica-unusable", schema.IsAttached.Of(r, member).Path, "member", member,
-			"state", x.c.Diskstate(member)+AttachError(x.c.Tree, r, member))
+	case schema.ReplayCode.Of(x.Res, member).Get(x.Tree).Code < 0:
+		x.Add("replica-unusable", schema.ReplayCode.Of(r, member).Path, "member", member, "state", x.c.Diskstate(member))
+	case x.Is(schema.Attach, member) && !x.Is(schema.IsAttached, member) && x.longUnattached(member):
+		x.Add("replica-unusable", schema.IsAttached.Of(r, member).Path, "member", member,
+			"state", x.c.Diskstate(member)+AttachError(x.Tree, r, member))
 	}
 }

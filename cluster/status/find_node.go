@@ -3,6 +3,10 @@ package status
 import (
 	"slices"
 
+	"mars/cluster/internal/admission/admissionstatus"
+	"mars/cluster/internal/past/paststatus"
+	"mars/cluster/internal/pool/poolstatus"
+	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
 )
 
@@ -10,45 +14,51 @@ import (
 func (c *Context) NodeFindings(n *NodeReport) []Finding {
 	node := *c
 	node.Res = ""
-	x := &finder{c: &node, r: &Report{Host: n.Host, Messages: n.Messages}}
+	x := newFinder(&node, &Report{Host: n.Host})
 	x.leftCluster()
 	if f := node.treeFinding(n.Host, "tree-unwritable", n.Host); f != nil && c.Contact(n.Host).Ended { // else it is the DaemonFinding
-		x.findings = append(x.findings, *f)
+		x.Findings = append(x.Findings, *f)
 	}
 	if c.TreeFault(n.Host) == "" { // else the links about space are out of date
 		x.space(n)
 		x.inodes(n)
-		x.pools()
+		poolstatus.FindOnNode(x.Finder)
 	}
 	for _, h := range n.Hosts { // a wrong clock and an old secret concern all nodes
-		x.oldSecret(h)
+		admissionstatus.FindOldSecret(x.Finder, h)
 		source := message.OfNode(h)
 		if text := source.Get(c.Tree, message.KeyClock).Text; text != "" && c.Alive(h) {
-			x.add("clock-off", source.Link(message.KeyClock), "text", text, "member", h)
+			x.Add("clock-off", source.Link(message.KeyClock), "text", text, "member", h)
 		}
 	}
-	x.trust(n.Hosts)
+	admissionstatus.FindRefusals(x.Finder, n.Hosts)
 	x.broken(n.Broken)
-	for _, m := range n.Messages {
-		if m.Level == "info" || m.Key == message.KeyBroken && len(n.Broken) > 0 {
-			continue
-		}
-		if m.Key == message.KeyClock || m.Key == message.KeyTree || m.Key == message.KeyOldSecret || isTrustMessage(m.Key) {
-			continue
-		}
-		f := x.add("message", x.source().Link(m.Key), "key", m.Key, "text", m.Text)
-		if m.Level == "error" {
-			f.worse(Critical)
-		}
+	x.messages(n.Messages, func(key string) bool {
+		return key == message.KeyBroken && len(n.Broken) > 0 || key == message.KeyClock || key == message.KeyTree || admissionstatus.Covers(key)
+	})
+	return publicFindings("", x.Findings...)
+}
+
+// notes explains the rights and duties of the host. They are no problems.
+func notes(c *Context) (list []string) {
+	x := &condition.Finder{View: c.view(), Host: c.Host}
+	admissionstatus.FindNotes(x)
+	poolstatus.FindNotes(x)
+	paststatus.FindNotes(x)
+	for _, f := range x.Findings {
+		list = append(list, f.Problem+"; "+f.Effect)
 	}
-	return x.findings
+	return list
 }
 
 // DaemonFinding returns the condition of marsd on the host; nil if it is alive.
 func (c *Context) DaemonFinding() *Finding {
 	node := *c
 	node.Res = ""
-	return node.daemon(c.Host)
+	if f := node.daemon(c.Host); f != nil {
+		return &publicFindings("", *f)[0]
+	}
+	return nil
 }
 
 // Problems returns the findings that are more than an explanation.

@@ -3,7 +3,11 @@ package status
 import (
 	"slices"
 
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/pool"
+	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/wording"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -12,16 +16,18 @@ import (
 func (x *finder) finderFor(host string) *finder {
 	c := *x.c
 	c.Host = host
-	return &finder{c: &c, r: c.Report(host), reported: x.reported}
+	y := newFinder(&c, c.Report(host))
+	y.reported = x.reported
+	return y
 }
 
 // adopt adds findings for another member with at least this severity. They get no state word, because that belongs to
 // the host of the report.
-func (x *finder) adopt(found []Finding, least Severity) {
+func (x *finder) adopt(found []condition.Finding, least Severity) {
 	for _, f := range found {
 		if f.Severity >= least {
-			f.State, f.Host = "", x.r.Host
-			x.findings = append(x.findings, f)
+			f.State, f.Host = "", x.Host
+			x.Findings = append(x.Findings, f)
 		}
 	}
 }
@@ -29,22 +35,22 @@ func (x *finder) adopt(found []Finding, least Severity) {
 // primaryDisk reports, to the other members, why the designated primary has no device, or that its disk fails. It
 // returns false, because that explains nothing about their own state.
 func (x *finder) primaryDisk() bool {
-	p := x.c.Designated()
-	if p == x.r.Host || !slices.Contains(x.r.Members, p) || Unconfirmed(x.c.Tree, x.r.Resource, p) ||
+	p := x.Designated()
+	if p == x.Host || !slices.Contains(x.Members, p) || x.Unconfirmed(p) ||
 		!x.c.Contact(p).Within(x.c.silenceLimit()) || x.withoutDisk(p) {
 		return false
 	}
-	switch disk := schema.DiskError.Of(x.res(), p).Get(x.c.Tree) != 0 || x.diskFault(p) != ""; {
+	switch disk := schema.DiskError.Of(x.Res, p).Get(x.Tree) != 0 || x.diskFault(p) != ""; {
 	case slices.Contains(x.r.ActualPrimaries, p) && disk && x.r.Sync.Rest == 0: // sourceDiskFaulty covers the other case
 		y := x.finderFor(p)
 		y.disk()
-		x.adopt(y.findings, Critical)
+		x.adopt(y.Findings, Critical)
 	case x.servesNothing(p), x.c.refusedLog(p) != "":
 		y := x.finderFor(p)
 		if !y.logDamage() && y.r.Role == "NotYetPrimary" && y.r.Active.Attach {
-			y.notYetPrimary()
+			y.role().NotYetPrimary()
 		}
-		x.adopt(y.findings, Warning)
+		x.adopt(y.Findings, Warning)
 	}
 	return false
 }
@@ -52,36 +58,36 @@ func (x *finder) primaryDisk() bool {
 // servesNothing reports whether no member has had a device for some seconds, although p is designated. A start and a
 // handover take less.
 func (x *finder) servesNothing(p string) bool {
-	since := max(x.c.stamp(schema.Primary.Of(x.res()).Path), x.c.stamp(schema.IsPrimary.Of(x.res(), p).Path))
-	return len(x.r.ActualPrimaries) == 0 && x.c.Age(since) > FreshAge && x.longUnattached(p)
+	since := max(x.Stamp(schema.Primary.Of(x.Res).Path), x.Stamp(schema.IsPrimary.Of(x.Res, p).Path))
+	return len(x.r.ActualPrimaries) == 0 && x.Age(since) > FreshAge && x.longUnattached(p)
 }
 
 // longUnattached reports whether a member has had enough time to open its disk, since marsd started, or the disk was
 // opened or closed.
 func (x *finder) longUnattached(member string) bool {
-	since := max(x.c.stamp(schema.Alive.Of(member).Path), x.c.stamp(schema.IsAttached.Of(x.res(), member).Path),
-		x.c.stamp(schema.Attach.Of(x.res(), member).Path))
-	return x.c.Age(since) > FreshAge
+	since := max(x.Stamp(schema.Alive.Of(member).Path), x.Stamp(schema.IsAttached.Of(x.Res, member).Path),
+		x.Stamp(schema.Attach.Of(x.Res, member).Path))
+	return x.Age(since) > FreshAge
 }
 
 // withoutDisk reports that no node serves the resource, because the designated primary p does not use its disk.
 func (x *finder) withoutDisk(p string) bool {
-	r, t := x.res(), x.c.Tree
+	r, t := x.Res, x.Tree
 	other := OtherDisk(t, x.r.Resource, p)
 	damage := schema.LogDamage.Of(r, p).Read(t).State
 	switch {
-	case Unconfirmed(t, x.r.Resource, p), !x.servesNothing(p), x.c.is(schema.IsAttached, p), !x.c.is(schema.Attach, p):
+	case Unconfirmed(t, x.r.Resource, p), !x.servesNothing(p), x.Is(schema.IsAttached, p), !x.Is(schema.Attach, p):
 		return false
-	case other && p == x.r.Host: // otherDisk reports more
+	case other && p == x.Host: // otherDisk reports more
 		return false
-	case damage == schema.Present, damage == schema.Broken, schema.ReplayCode.Of(x.c.Resource(), p).Get(x.c.Tree).Code < 0, x.c.refusedLog(p) != "": // logDamage reports it
+	case damage == schema.Present, damage == schema.Broken, schema.ReplayCode.Of(x.Res, p).Get(x.Tree).Code < 0, x.c.refusedLog(p) != "": // logDamage reports it
 		return false
 	}
 	reason := ": it is another one, or empty"
 	if !other {
 		reason = AttachError(t, r, p)
 	}
-	sound, name, lacks := x.c.soundCopy(p), "primary-without-disk", ""
+	sound, name, lacks := x.SoundCopy(p), "primary-without-disk", ""
 	bytes, why := Lacks(t, r, sound, p)
 	recovered, known := schema.LogRecovered.Of(r, p).Lookup(t)
 	complete := recovered || !known // the other member can fetch what it lacks
@@ -93,7 +99,7 @@ func (x *finder) withoutDisk(p string) bool {
 	case !other && !complete:
 		name, lacks = "primary-without-disk-ahead", sound+" has everything that "+p+" had published, but can lack its last writes"
 	}
-	f := x.add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", words(x.c.disks(p)), "sound", sound,
+	f := x.Add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", wording.List(x.c.disks(p)), "sound", sound,
 		"lacks", lacks, "reason", reason)
 	f.About = p
 	if x.c.isOff(schema.Connect, sound) && name == "primary-without-disk" {
@@ -114,4 +120,46 @@ func AttachError(t Tree, r symlinktree.Resource, host string) string {
 		}
 	}
 	return ""
+}
+
+// unserved reports a resource of which no running member has a complete copy, unless a critical finding tells more.
+func (x *finder) unserved() (found bool) {
+	told := slices.ContainsFunc(x.Findings, func(f condition.Finding) bool {
+		return f.Severity == Critical && !slices.Contains(daemonConditions, f.Name)
+	})
+	if f := x.c.unserved(); f != nil && !told {
+		x.Findings, found = append(x.Findings, *f), true
+	}
+	return found
+}
+
+func (c *Context) unserved() *condition.Finding {
+	t, r := c.Tree, c.Resource()
+	members := slices.DeleteFunc(Members(t, c.Res), func(m string) bool { return trust.IsBackup(t, m) })
+	serves := func(m string) bool {
+		complete := hasUsableDisk(t, r, m) && AttachError(t, r, m) == "" || c.Lacking(m) != nil
+		return c.awaitsFirstContact(m) || c.isNew(m) || !c.Silent(m) && (complete || c.is(schema.DeviceOn, m))
+	}
+	removed := len(pool.Replicas(t, r)) == 0 && pool.WishOf(t, r).Copies > 0
+	blind := c.Silent(c.Node) || c.TreeFault(c.Node) != ""
+	if blind || !schema.Size.Of(r).Exists(t) || slices.ContainsFunc(members, serves) || len(members) == 0 && !removed {
+		return nil
+	}
+	return c.view().Finding(c.Node, "no-living-copy", schema.Primary.Of(r).Path, "members", wording.List(members))
+}
+
+// Unserved returns a finding for each resource that no running member can serve. It leaves out those whose findings the
+// caller has.
+func (c *Context) Unserved(reported []string) (list []Finding) {
+	one, reported := *c, slices.Sorted(slices.Values(reported))
+	for _, r := range symlinktree.Resources(c.Tree) {
+		one.Res = string(r)
+		if _, found := slices.BinarySearch(reported, one.Res); found {
+			continue
+		}
+		if f := one.unserved(); f != nil {
+			list = append(list, publicFindings(one.Res, *f)...)
+		}
+	}
+	return list
 }

@@ -3,6 +3,7 @@ package status
 import (
 	"slices"
 
+	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
 	"mars/internal/format/schema"
 )
@@ -23,25 +24,25 @@ func (c *Context) canTakeOver(host string) bool {
 
 // logRefused reports a log that replay has refused. The disk has to be copied again, from a primary on another host.
 func (x *finder) logRefused(text string) {
-	link, p := x.source().Link(message.KeyRefused), x.c.Designated()
-	if p != "" && p != x.r.Host {
-		x.add("log-refused", link, "text", text)
+	link, p := x.Source().Link(message.KeyRefused), x.Designated()
+	if p != "" && p != x.Host {
+		x.Add("log-refused", link, "text", text)
 		return
 	}
 	best := x.replacement()
 	if best == "" {
-		x.add("log-refused-last", link, "text", text)
+		x.Add("log-refused-last", link, "text", text)
 		return
 	}
 	res, hint := x.r.Resource, ""
-	command := forcedTakeoverOf(res)
-	if x.r.Split == nil && isAhead(x.c.history(), best, x.r.Host) && schema.ReplayCode.Of(x.c.Resource(), x.r.Host).Get(x.c.Tree).Code < 0 {
+	command := condition.ForcedTakeoverOf(res)
+	if x.r.Split == nil && isAhead(x.c.history(), best, x.Host) && schema.ReplayCode.Of(x.Res, x.Host).Get(x.Tree).Code < 0 {
 		command = "marsadm primary " + res // it waits for the position of any other primary
 	}
 	if !x.reachable(best) {
 		hint = ". The action needs " + best + ", which is silent"
 	}
-	x.add("log-refused-primary", link, "text", text, "best", best, "command", command, "hint", hint)
+	x.Add("log-refused-primary", link, "text", text, "best", best, "command", command, "hint", hint)
 }
 
 // replacement returns the other member with the most writes that can take over, a reachable one if possible; empty if
@@ -49,7 +50,7 @@ func (x *finder) logRefused(text string) {
 func (x *finder) replacement() (best string) {
 	h := x.c.history()
 	for _, m := range h.Hosts() {
-		if m == x.r.Host || !slices.Contains(x.r.Members, m) || !x.c.canTakeOver(m) {
+		if m == x.Host || !slices.Contains(x.Members, m) || !x.c.canTakeOver(m) {
 			continue
 		}
 		if best == "" || x.reachable(m) && !x.reachable(best) || x.reachable(m) == x.reachable(best) && isAhead(h, m, best) {

@@ -4,30 +4,34 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 
+	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/volumes/volumestatus"
 	"mars/internal/format/schema"
 )
 
 // replication reports what prevents a secondary from copying and replaying the logs of its primary.
 func (x *finder) replication() {
-	r, first := x.r, len(x.findings)
+	r, first := x.r, len(x.Findings)
 	x.sync()
 	x.fetch()
 	x.replay()
-	if r.Sync.Rest > 0 || r.Consistent || x.isDesignated() || schema.Rewinding.Of(x.res(), r.Host).Exists(x.c.Tree) {
+	if r.Sync.Rest > 0 || r.Consistent || x.isDesignated() || schema.Rewinding.Of(x.Res, r.Host).Exists(x.Tree) {
 		return
 	}
-	if x.c.Lacking(r.Host) != nil {
-		x.addSync("sync-running", schema.SyncPos.Of(x.res(), r.Host).Path, "progress", ": replay has to pass the end of the sync")
+	if x.Lacking(r.Host) != nil {
+		volumestatus.AddSync(x.Finder, "sync-running", schema.SyncPos.Of(x.Res, r.Host).Path, "progress", ": replay has to pass the end of the sync")
 		return
 	}
-	for i := range x.findings[first:] { // what delays replay is also the cause of the inconsistency
-		if f := &x.findings[first+i]; f.Severity > Info {
-			f.worse(Critical)
+	for i := range x.Findings[first:] { // what delays replay is also the cause of the inconsistency
+		if f := &x.Findings[first+i]; f.Severity > Info {
+			f.Worse(Critical)
 		}
 	}
-	f := x.add("not-consistent", schema.SyncPos.Of(x.res(), x.r.Host).Path)
+	f := x.Add("not-consistent", schema.SyncPos.Of(x.Res, x.Host).Path)
 	if delay := x.c.replayDelay(r.Host); delay > 0 {
 		f.Effect += fmt.Sprintf(". Its replay is delayed by %s; marsadm set-replay-delay %s 0 ends that", SpanText(delay), r.Resource)
 	}
@@ -38,13 +42,13 @@ func (x *finder) sync() {
 	if r.Sync.Rest == 0 || r.Role == "Primary" || x.awaitsVolumeDisk() || x.sourceDiskFaulty() {
 		return
 	}
-	left := HumanNumber(float64(r.Sync.Rest))
+	left := wording.Bytes(r.Sync.Rest)
 	switch {
 	case !r.Wanted.Sync:
-		x.addSync("sync-paused", schema.AllowSync.Of(x.res(), x.r.Host).Path, "left", left,
+		volumestatus.AddSync(x.Finder, "sync-paused", schema.AllowSync.Of(x.Res, x.Host).Path, "left", left,
 			"done", fmt.Sprintf("%.0f %%", math.Floor(100*r.Sync.Progress())))
 	case r.Active.Sync:
-		x.addSync("sync-running", schema.SyncStatus.Of(x.res(), x.r.Host).Path, "left", left,
+		volumestatus.AddSync(x.Finder, "sync-running", schema.SyncStatus.Of(x.Res, x.Host).Path, "left", left,
 			"remaining", remaining(r.Sync), "progress", ", "+left+" left"+remaining(r.Sync))
 	default:
 		x.syncWaiting(left)
@@ -52,10 +56,10 @@ func (x *finder) sync() {
 }
 
 func (x *finder) syncWaiting(left string) {
-	p := x.c.Designated()
-	l := x.c.checkConnection(x.r.Host, p)
+	p := x.Designated()
+	l := x.c.checkConnection(x.Host, p)
 	if x.secretDiffers(p) {
-		x.findings[len(x.findings)-1].worse(Critical)
+		x.Findings[len(x.Findings)-1].Worse(Critical)
 		return
 	}
 	if k := x.c.Contact(p); l.reason == "" && p != "" && !k.Within(x.c.silenceLimit()) {
@@ -64,28 +68,28 @@ func (x *finder) syncWaiting(left string) {
 			l.reason += " for " + HumanSeconds(k.Silence.Seconds())
 		}
 	}
-	begun := x.c.stamp(schema.AllowSync.Of(x.res(), x.r.Host).Path)
+	begun := x.Stamp(schema.AllowSync.Of(x.Res, x.Host).Path)
 	if r := x.r; r.Sync.Pos == 0 {
-		begun = max(begun, x.c.stamp(schema.SyncStatus.Of(x.res(), x.r.Host).Path), x.c.stamp(schema.Disk.Of(x.res(), x.r.Host).Path))
+		begun = max(begun, x.Stamp(schema.SyncStatus.Of(x.Res, x.Host).Path), x.Stamp(schema.Disk.Of(x.Res, x.Host).Path))
 	}
 	if l.reason != "" {
 		x.reported[p] = true
-	} else if x.c.Age(begun) <= FreshAge {
-		x.addSync("sync-starting", schema.SyncStatus.Of(x.res(), x.r.Host).Path, "left", left, "progress", ", "+left+" left")
+	} else if x.Age(begun) <= FreshAge {
+		volumestatus.AddSync(x.Finder, "sync-starting", schema.SyncStatus.Of(x.Res, x.Host).Path, "left", left, "progress", ", "+left+" left")
 		return
 	} else {
-		m := x.message(message.KeySyncStart, "wrn-sync-stalled")
-		l.command, l.commandHost, l.hint, l.reason = "journalctl -u marsd -n 20", x.r.Host, "", quote(m)
+		m := x.Message(message.KeySyncStart, "wrn-sync-stalled")
+		l.command, l.commandHost, l.hint, l.reason = "journalctl -u marsd -n 20", x.Host, "", condition.Quote(m)
 		switch {
 		case m.Reason.Code == message.Queued:
-			x.addSync("sync-queued", x.source().Link(message.KeySyncStart), "left", left,
+			volumestatus.AddSync(x.Finder, "sync-queued", x.Source().Link(message.KeySyncStart), "left", left,
 				"progress", " when its turn has come, "+left+" left")
 			return
 		case l.reason == "":
-			l.command, l.reason = "marsadm get-global-sync-limit-value", ": for its turn (sync-limit), or for "+words([]string{p})
+			l.command, l.reason = "marsadm get-global-sync-limit-value", ": for its turn (sync-limit), or for "+wording.List([]string{p})
 		}
 	}
-	x.addSync("sync-waiting", schema.IsSyncing.Of(x.res(), x.r.Host).Path, "left", left, "reason", l.reason,
+	volumestatus.AddSync(x.Finder, "sync-waiting", schema.IsSyncing.Of(x.Res, x.Host).Path, "left", left, "reason", l.reason,
 		"hint", l.hint, "command", l.command, "at", l.commandHost)
 }
 
@@ -94,7 +98,7 @@ func (x *finder) fetch() {
 	if x.isDesignated() {
 		return
 	}
-	left := HumanNumber(float64(r.Fetch.Rest))
+	left := wording.Bytes(r.Fetch.Rest)
 	if !r.Wanted.Fetch {
 		x.fetchPaused(r.Host, left)
 		x.primarySilent()
@@ -106,48 +110,48 @@ func (x *finder) fetch() {
 	case r.Fetch.Rest > 0 && !r.Active.Fetch:
 		x.fetchStalled(left)
 	case r.Fetch.Rest > 0:
-		x.add("fetch-running", schema.IsCopying.Of(x.res(), x.r.Host).Path, "left", left, "remaining", remaining(r.Fetch))
+		x.Add("fetch-running", schema.IsCopying.Of(x.Res, x.Host).Path, "left", left, "remaining", remaining(r.Fetch))
 	}
 }
 
 // fetchPaused reports a member on which fetch is off. While the primary is silent, that is a step of a failover, so the
 // advice is not resume-fetch.
-func (x *finder) fetchPaused(host, left string) *Finding {
-	p, link := x.c.Designated(), schema.Connect.Of(x.res(), host).Path
+func (x *finder) fetchPaused(host, left string) *condition.Finding {
+	p, link := x.Designated(), schema.Connect.Of(x.Res, host).Path
 	k := x.c.Contact(p)
 	if p == "" || !k.Heard || k.Within(x.c.silenceLimit()) || x.secretDiffers(p) || x.successor(p) != host {
-		return x.add("fetch-paused", link, "host", host, "member", host, "left", left)
+		return x.Add("fetch-paused", link, "host", host, "member", host, "left", left)
 	}
-	l := x.c.checkConnection(x.c.Node, p)
+	l := x.c.checkConnection(x.Node, p)
 	x.reported[p] = true
-	return x.add("fetch-paused-silent", link, "host", host, "member", host, "left", left,
+	return x.Add("fetch-paused-silent", link, "host", host, "member", host, "left", left,
 		"age", HumanSeconds(k.Silence.Seconds()), "hint", l.hint, "command", l.command, "at", l.commandHost).
-		worse(x.c.limits().Silent.Rising(k.Silence.Seconds()))
+		Worse(x.c.limits().Silent.Rising(k.Silence.Seconds()))
 }
 
 func (x *finder) fetchStalled(left string) {
-	p := x.c.Designated()
-	l, m, full := x.c.checkConnection(x.r.Host, p), x.message(message.KeyFetch, message.KeyFetchStalled), false
+	p := x.Designated()
+	l, m, full := x.c.checkConnection(x.Host, p), x.Message(message.KeyFetch, message.KeyFetchStalled), false
 	switch code := m.Reason.Code; {
 	case l.reason != "":
 		x.reported[p] = true
 	case code == message.EmergencyLimit:
-		l.hint, l.command, l.commandHost = "", "marsadm set-emergency-limit "+x.r.Resource+" 0", x.r.Host
-	case code == message.NoSpace, m.Text == "" && schema.SpaceLevel.Of(x.r.Host).Get(x.c.Tree) >= fetchStopLevel: // the message may not have been written
+		l.hint, l.command, l.commandHost = "", "marsadm set-emergency-limit "+x.r.Resource+" 0", x.Host
+	case code == message.NoSpace, m.Text == "" && schema.SpaceLevel.Of(x.Host).Get(x.Tree) >= fetchStopLevel: // the message may not have been written
 		full = true
-		l.hint, l.command, l.commandHost = x.c.spaceUse(x.r.Host)
+		l.hint, l.command, l.commandHost = x.c.spaceUse(x.Host)
 	case code == message.TimedOut:
 		l.hint, l.command = mtuHint, fullSizePing(l.command)
 	case m.Text == "":
-		l.hint, l.command, l.commandHost = "", "marsadm view --watch "+x.r.Resource, x.r.Host
+		l.hint, l.command, l.commandHost = "", "marsadm view --watch "+x.r.Resource, x.Host
 	default:
-		l.hint, l.command, l.commandHost = "", "journalctl -u marsd -n 20", x.r.Host
+		l.hint, l.command, l.commandHost = "", "journalctl -u marsd -n 20", x.Host
 	}
 	if l.reason == "" {
-		l.reason = quote(m)
+		l.reason = condition.Quote(m)
 	}
-	x.add("fetch-stalled", schema.IsCopying.Of(x.res(), x.r.Host).Path, "left", left, "reason", l.reason,
-		"hint", l.hint, "command", l.command, "at", l.commandHost).logSpaceFull = full
+	x.Add("fetch-stalled", schema.IsCopying.Of(x.Res, x.Host).Path, "left", left, "reason", l.reason,
+		"hint", l.hint, "command", l.command, "at", l.commandHost).LogSpaceFull = full
 }
 
 func (x *finder) replay() {
@@ -155,19 +159,19 @@ func (x *finder) replay() {
 	if x.isDesignated() {
 		return
 	}
-	left := HumanNumber(float64(r.Replay.Rest))
+	left := wording.Bytes(r.Replay.Rest)
 	switch {
 	case !r.Wanted.Replay:
-		x.add("replay-paused", schema.AllowReplay.Of(x.res(), x.r.Host).Path, "left", left)
+		x.Add("replay-paused", schema.AllowReplay.Of(x.Res, x.Host).Path, "left", left)
 	case r.Replay.Rest > 0 && !r.Active.Replay:
-		x.add("replay-stalled", schema.IsReplaying.Of(x.res(), x.r.Host).Path, "left", left)
+		x.Add("replay-stalled", schema.IsReplaying.Of(x.Res, x.Host).Path, "left", left)
 	case r.Replay.Rest > 0:
 		progress := remaining(r.Replay)
 		if delay := x.c.replayDelay(r.Host); delay > 0 {
 			progress = ", and stays " + SpanText(delay) + " behind on purpose (marsadm set-replay-delay)"
 		}
-		x.add("replay-running", schema.Replay.Of(x.res(), x.r.Host).Path, "left", left,
-			"remaining", cmp.Or(quote(x.message("inf-disk-held")), progress))
+		x.Add("replay-running", schema.Replay.Of(x.Res, x.Host).Path, "left", left,
+			"remaining", cmp.Or(condition.Quote(x.Message("inf-disk-held")), progress))
 	}
 }
 
@@ -176,17 +180,17 @@ func (x *finder) amounts() {
 	if x.r.Role != "Secondary" {
 		return
 	}
-	limits, link := x.c.limits(), schema.Replay.Of(x.res(), x.r.Host).Path
-	if s := limits.Lag.Rising(x.r.BehindSeconds() - x.c.replayDelay(x.r.Host)); s > Info {
-		if lacks, log := x.missingLogAge(x.r.Host, x.r.Fetch.Rest); lacks {
-			x.add("behind", link, "age", HumanSeconds(x.r.BehindSeconds())).worse(s)
+	limits, link := x.c.limits(), schema.Replay.Of(x.Res, x.Host).Path
+	if s := limits.Lag.Rising(x.r.BehindSeconds() - x.c.replayDelay(x.Host)); s > Info {
+		if lacks, log := x.missingLogAge(x.Host, x.r.Fetch.Rest); lacks {
+			x.Add("behind", link, "age", HumanSeconds(x.r.BehindSeconds())).Worse(s)
 		} else {
-			x.add("not-replayed", link, "age", HumanSeconds(x.r.BehindSeconds()), "log", log).worse(s)
+			x.Add("not-replayed", link, "age", HumanSeconds(x.r.BehindSeconds()), "log", log).Worse(s)
 		}
 	}
 	rest := float64(x.r.Fetch.Rest + x.r.Replay.Rest)
 	if s := limits.Rest.Rising(rest); s > Info {
-		x.add("backlog", link, "left", HumanNumber(rest)).worse(s)
+		x.Add("backlog", link, "left", HumanNumber(rest)).Worse(s)
 	}
 }
 
@@ -214,4 +218,13 @@ func (r *Report) BehindSeconds() float64 {
 		return *r.Replay.Lag
 	}
 	return 0
+}
+
+// awaitsVolumeDisk reports whether the full sync has reached a volume without a usable disk. volumeDisks reports that.
+func (x *finder) awaitsVolumeDisk() bool {
+	synced, _ := x.c.syncAddresses(x.Host)
+	return slices.ContainsFunc(x.r.Volumes, func(v VolumeReport) bool {
+		at, _ := volumestatus.Layout(x.View).Find(v.Name)
+		return (v.Disk == "" || v.Problem != "") && synced >= at.Start
+	})
 }

@@ -6,6 +6,8 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/state/condition"
+	"mars/cluster/internal/state/wording"
 	"mars/internal/format/schema"
 )
 
@@ -20,8 +22,8 @@ func (c *Context) silenceLimit() time.Duration {
 
 // primarySilent reports that the primary is silent, so that its newest writes are unknown here.
 func (x *finder) primarySilent() bool {
-	p := x.c.Designated()
-	if p == "" || p == x.r.Host {
+	p := x.Designated()
+	if p == "" || p == x.Host {
 		return false
 	}
 	if x.secretDiffers(p) || x.reported[p] {
@@ -31,27 +33,45 @@ func (x *finder) primarySilent() bool {
 	if taker == "" {
 		return x.silentMember(p, "primary-unheard", "primary-silent-last")
 	}
-	if names := x.c.Lacking(taker); names != nil {
-		return x.silentMember(p, "primary-unheard", "primary-silent-partial", "taker", taker, "volumes", volumeWords(names))
+	if names := x.Lacking(taker); names != nil {
+		return x.silentMember(p, "primary-unheard", "primary-silent-partial", "taker", taker, "volumes", wording.Volumes(names))
 	}
 	return x.silentMember(p, "primary-unheard", "primary-silent", "taker", taker)
+}
+
+// oldPrimarySilent reports, to the designated primary, that another actual primary is unreachable.
+func (x *finder) oldPrimarySilent(other string) bool {
+	if x.secretDiffers(other) || x.reported[other] {
+		return true
+	}
+	if k := x.c.Contact(other); !k.Within(FreshAge+time.Second) || x.c.checkConnection(x.Node, other).reason != "" {
+		x.reported[other] = true
+		x.addUnreachable("old-primary-silent", other, "age", HumanSeconds(k.Silence.Seconds())).Worse(
+			x.c.limits().Silent.Rising(k.Silence.Seconds()))
+	}
+	return x.reported[other]
 }
 
 // successor returns the host that can take over from a dead primary: the host of the report, unless another member has
 // more, or only the other one is on the side of the primary. A member that lacks volumes is the last choice. It is
 // empty if no reachable member has a consistent replica.
 func (x *finder) successor(dead string) string {
-	complete := func(m string) bool { return Unsynced(x.c.Tree, x.res(), m) == nil && x.c.Lacking(m) == nil }
-	return cmp.Or(x.successorAmong(dead, complete), x.successorAmong(dead, func(m string) bool { return x.c.Lacking(m) != nil }))
+	complete := func(m string) bool { return Unsynced(x.Tree, x.Res, m) == nil && x.Lacking(m) == nil }
+	return cmp.Or(x.successorAmong(dead, complete), x.partialSuccessor(dead))
+}
+
+// partialSuccessor returns the successor among the members that lack volumes.
+func (x *finder) partialSuccessor(dead string) string {
+	return x.successorAmong(dead, func(m string) bool { return x.Lacking(m) != nil })
 }
 
 // successorAmong returns the successor among the members for which consistent is true.
 func (x *finder) successorAmong(dead string, consistent func(member string) bool) (best string) {
 	h := x.c.history()
-	for _, m := range append([]string{x.r.Host}, x.r.Members...) {
-		if m == dead || m != x.r.Host && !x.c.Contact(m).Within(x.c.silenceLimit()) ||
-			Unconfirmed(x.c.Tree, x.r.Resource, m) || !consistent(m) || x.c.refusedLog(m) != "" ||
-			x.c.TreeFault(m) != "" || trust.IsBackup(x.c.Tree, m) {
+	for _, m := range append([]string{x.Host}, x.Members...) {
+		if m == dead || m != x.Host && !x.c.Contact(m).Within(x.c.silenceLimit()) ||
+			x.Unconfirmed(m) || !consistent(m) || x.c.refusedLog(m) != "" ||
+			x.c.TreeFault(m) != "" || trust.IsBackup(x.Tree, m) {
 			continue
 		}
 		if best == "" || h.Relate(m, best).Kind == history.Ahead || diverged(h, m, best) && diverged(h, best, dead) &&
@@ -66,13 +86,13 @@ func (x *finder) successorAmong(dead string, consistent func(member string) bool
 // member that was never heard, and for one that has become silent. Until the limit for silence is reached, that only
 // explains the state, unless the connection has been refused for longer than a restart takes.
 func (x *finder) silentMember(member, never, silent string, values ...string) bool {
-	k, l := x.c.Contact(member), x.c.checkConnection(x.c.Node, member)
+	k, l := x.c.Contact(member), x.c.checkConnection(x.Node, member)
 	limit := x.c.limits().Silent.Rising(k.Silence.Seconds())
 	switch {
 	case k.Within(x.c.silenceLimit()):
 		return false
 	case l.running && l.reason != "":
-		x.addNotConnected(x.c.Node, member, l).worse(limit)
+		x.addNotConnected(x.Node, member, l).Worse(limit)
 	case x.c.isNew(member):
 		x.addUnreachable(never, member).Severity = Info
 	case !k.Heard, x.c.awaitsFirstContact(member):
@@ -80,7 +100,7 @@ func (x *finder) silentMember(member, never, silent string, values ...string) bo
 	default:
 		f := x.addUnreachable(silent, member, append(values, "age", HumanSeconds(k.Silence.Seconds()))...)
 		if f.Severity = limit; l.broken {
-			f.worse(Warning)
+			f.Worse(Warning)
 		}
 	}
 	x.reported[member] = true
@@ -89,34 +109,34 @@ func (x *finder) silentMember(member, never, silent string, values ...string) bo
 
 // addUnreachable adds a finding about a silent host, with the probable cause and the command that its connection
 // suggests.
-func (x *finder) addUnreachable(name, host string, values ...string) *Finding {
-	l := x.c.checkConnection(x.c.Node, host)
-	return x.add(name, schema.Time.Of(host).Path, append(values, "member", host, "addr", l.addr, "reason", l.reason,
+func (x *finder) addUnreachable(name, host string, values ...string) *condition.Finding {
+	l := x.c.checkConnection(x.Node, host)
+	return x.Add(name, schema.Time.Of(host).Path, append(values, "member", host, "addr", l.addr, "reason", l.reason,
 		"hint", l.hint, "command", l.command, "at", l.commandHost)...)
 }
 
 // addNotConnected adds a finding about a running host to which another one cannot connect.
-func (x *finder) addNotConnected(from, to string, l connection) *Finding {
+func (x *finder) addNotConnected(from, to string, l connection) *condition.Finding {
 	member := to
-	if to == x.r.Host {
+	if to == x.Host {
 		member = from
 	}
-	return x.add("not-connected", l.source, "member", member, "from", from, "to", to, "addr", l.addr,
+	return x.Add("not-connected", l.source, "member", member, "from", from, "to", to, "addr", l.addr,
 		"reason", l.reason, "hint", l.hint, "command", l.command, "at", l.commandHost)
 }
 
 // secretDiffers reports that this node and a member have different cluster secrets, so that they refuse each other.
 func (x *finder) secretDiffers(member string) bool {
-	l := x.c.checkConnection(x.c.Node, member)
+	l := x.c.checkConnection(x.Node, member)
 	if l.wrongSecret == "" {
 		return false
 	}
 	if !x.reported[l.source] {
 		right := member
 		if l.wrongSecret == member {
-			right = x.c.Node
+			right = x.Node
 		}
-		x.add("secret-differs", l.source, "member", member, "wrong", l.wrongSecret, "right", right)
+		x.Add("secret-differs", l.source, "member", member, "wrong", l.wrongSecret, "right", right)
 		x.reported[l.source] = true
 	}
 	return true
@@ -128,10 +148,10 @@ const minOutage = 2 * FreshAge
 
 // oneWayConnection reports a reachable member if only one of the two can connect to the other.
 func (x *finder) oneWayConnection(m ReplicaReport) {
-	if !x.c.Alive(m.Host) && !m.answers {
+	if !x.Alive(m.Host) && !m.answers {
 		return
 	}
-	for _, way := range [][2]string{{x.r.Host, m.Host}, {m.Host, x.r.Host}} {
+	for _, way := range [][2]string{{x.Host, m.Host}, {m.Host, x.Host}} {
 		if l := x.c.checkConnection(way[0], way[1]); l.broken {
 			x.addNotConnected(way[0], way[1], l)
 		}

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"mars/cluster/internal/state/wording"
 	"mars/internal/format/schema"
 )
 
@@ -42,7 +43,7 @@ func (x *finder) space(n *NodeReport) {
 	}
 	if name != "" {
 		use, command, at := x.c.spaceUse(n.Host)
-		x.add(name, link, "fill", fill, "level", fmt.Sprint(n.Emergency), "use", use, "command", command, "at", at).worse(worst)
+		x.Add(name, link, "fill", fill, "level", fmt.Sprint(n.Emergency), "use", use, "command", command, "at", at).Worse(worst)
 	}
 }
 
@@ -69,13 +70,13 @@ func (c *Context) spaceUse(host string) (use, command, at string) {
 	switch {
 	case unused > 0 && unused >= filled/10:
 		// force: includes recent logs, which cron keeps
-		return fmt.Sprintf(". The action deletes %s of logs that no member needs", HumanNumber(float64(unused))),
+		return fmt.Sprintf(". The action deletes %s of logs that no member needs", wording.Bytes(unused)),
 			"marsadm log-delete-all --force all", host
 	case logs < filled/2:
-		return fmt.Sprintf(". Only %s of it are logs. The action shows what else fills it", HumanNumber(float64(logs))),
+		return fmt.Sprintf(". Only %s of it are logs. The action shows what else fills it", wording.Bytes(logs)),
 			"du -xahd1 " + c.mountOfRoot() + " | sort -h | tail", host
 	case kept.bytes > 0 && kept.bytes >= logs/2:
-		use = fmt.Sprintf(". %s of it are logs, kept for %s, which has not replayed them", HumanNumber(float64(logs)), kept.member)
+		use = fmt.Sprintf(". %s of it are logs, kept for %s, which has not replayed them", wording.Bytes(logs), kept.member)
 		if !kept.c.Contact(kept.member).Within(c.silenceLimit()) {
 			use += fmt.Sprintf(". If %s is gone for good: marsadm --host=%s --force leave-resource %s",
 				kept.member, kept.member, kept.c.Res)
@@ -84,7 +85,7 @@ func (c *Context) spaceUse(host string) (use, command, at string) {
 		return use, command, at
 	}
 	return fmt.Sprintf(". %s of it are logs. The action begins new ones. Then the old ones can be deleted as soon as "+
-		"all members have replayed them", HumanNumber(float64(logs))), "marsadm cron", host
+		"all members have replayed them", wording.Bytes(logs)), "marsadm cron", host
 }
 
 // laggingMember is a member for which logs are kept.

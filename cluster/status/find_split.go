@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/state/condition"
+	"mars/cluster/internal/state/wording"
 	"mars/internal/format/schema"
 )
 
@@ -33,11 +35,11 @@ func (x *finder) split() bool {
 	r := x.resolve(sides)
 	reachable, silent := x.toInvalidate(r)
 	for _, m := range append([]string{r.taker}, reachable...) {
-		if m != "" && m != x.r.Host && x.reachable(m) && x.c.refusedLog(m) == "" {
+		if m != "" && m != x.Host && x.reachable(m) && x.c.refusedLog(m) == "" {
 			x.unusable(m) // first, because nothing can be saved without its disk
 		}
 	}
-	p := x.c.Designated()
+	p := x.Designated()
 	switch {
 	case p == "":
 		x.addSplit("split-brain-no-primary", r, reachable, silent)
@@ -50,10 +52,10 @@ func (x *finder) split() bool {
 	default:
 		x.addSplit("split-brain", r, reachable, silent)
 	}
-	if p == "" || p == x.r.Host {
+	if p == "" || p == x.Host {
 		return true
 	}
-	if !diverged(x.c.history(), x.r.Host, p) {
+	if !diverged(x.c.history(), x.Host, p) {
 		return false
 	}
 	x.primarySilent()
@@ -61,7 +63,7 @@ func (x *finder) split() bool {
 }
 
 // reachable reports whether a command can run on a member.
-func (x *finder) reachable(member string) bool { return member == x.c.Node || !x.c.Silent(member) }
+func (x *finder) reachable(member string) bool { return member == x.Node || !x.Silent(member) }
 
 // resolve chooses the side to keep. That is the side of the designated or last primary, unless a reachable member of
 // another side has all its writes and more. Of several such sides the one with the most writes is kept.
@@ -77,7 +79,7 @@ func (x *finder) resolve(sides []side) resolution {
 			keep, taker, most = i, m, more
 		}
 	}
-	if taker == "" && x.c.Designated() == "" { // invalidate needs a primary as its source
+	if taker == "" && x.Designated() == "" { // invalidate needs a primary as its source
 		if taker = x.takerOn(sides[0]); taker == "" {
 			taker = sides[0].writer
 		}
@@ -99,7 +101,7 @@ func (x *finder) takerOn(s side) string {
 		}
 	}
 	for _, m := range list {
-		if x.reachable(m) && x.c.Lacking(m) != nil && x.c.refusedLog(m) == "" {
+		if x.reachable(m) && x.Lacking(m) != nil && x.c.refusedLog(m) == "" {
 			return m
 		}
 	}
@@ -139,11 +141,11 @@ func (x *finder) addSplit(name string, r resolution, reachable, silent []string)
 	if len(losers) == 0 {
 		losers = silent
 	}
-	link, sides := schema.Replay.Of(x.res(), first.writer).Path, x.describeSides(r)
+	link, sides := schema.Replay.Of(x.Res, first.writer).Path, x.describeSides(r)
 	text := sentenceList(sides) + " that the other one lacks"
 	switch {
 	case name == "split-brain-empty": // the problem begins with the side of the primary
-		link, text = schema.Replay.Of(x.res(), r.taker).Path, sentenceList(slices.Delete(sides, 1, 2))+" that "+x.c.Designated()+" lacks"
+		link, text = schema.Replay.Of(x.Res, r.taker).Path, sentenceList(slices.Delete(sides, 1, 2))+" that "+x.Designated()+" lacks"
 	case len(sides) > 2:
 		text = sentenceList(sides) + " that another side lacks"
 	}
@@ -151,20 +153,20 @@ func (x *finder) addSplit(name string, r resolution, reachable, silent []string)
 	if name == "split-brain" {
 		hint += x.otherChoice(r)
 	}
-	x.add(name, link, "reason", x.r.Split.Reason, "sides", text, "keep", r.keep.String(), "lose", first.String(), "taker", r.taker,
+	x.Add(name, link, "reason", x.r.Split.Reason, "sides", text, "keep", r.keep.String(), "lose", first.String(), "taker", r.taker,
 		"loses", x.discarded(r), "losers", hostList(losers), "hint", hint, "others", hostList(x.opponents()),
-		"creator", first.writer, "losedisk", schema.Disk.Of(x.res(), first.writer).Get(x.c.Tree),
-		"size", HumanNumber(float64(x.r.SizeBytes)))
+		"creator", first.writer, "losedisk", schema.Disk.Of(x.Res, first.writer).Get(x.Tree),
+		"size", wording.Bytes(x.r.SizeBytes))
 }
 
 // otherChoice tells how to keep a losing side on which an application still runs; empty if there is none.
 func (x *finder) otherChoice(r resolution) string {
 	for _, s := range r.lose {
-		if m, res := s.writer, x.r.Resource; x.reachable(m) && x.c.is(schema.IsPrimary, m) &&
-			schema.OpenCount.Of(x.res(), m).Get(x.c.Tree) != 0 {
+		if m, res := s.writer, x.r.Resource; x.reachable(m) && x.Is(schema.IsPrimary, m) &&
+			schema.OpenCount.Of(x.Res, m).Get(x.Tree) != 0 {
 			return ". The device is still in use on " + m + ", and has to be closed for the action. If " +
-				x.c.Designated() + " was made primary by mistake, run instead on " + m +
-				": " + forcedTakeoverOf(res)
+				x.Designated() + " was made primary by mistake, run instead on " + m +
+				": " + condition.ForcedTakeoverOf(res)
 		}
 	}
 	return ""
@@ -219,7 +221,7 @@ func (x *finder) discarded(r resolution) string {
 func (x *finder) silenceHint(r resolution, reachable, silent []string) (hint string) {
 	needed := r.taker
 	if needed == "" {
-		needed = x.c.Designated()
+		needed = x.Designated()
 	}
 	if !x.reachable(needed) {
 		hint = ". The action needs " + needed + ", which is silent"
@@ -237,8 +239,8 @@ func (x *finder) silenceHint(r resolution, reachable, silent []string) (hint str
 func (x *finder) silentSides(r resolution) {
 	for _, s := range r.lose {
 		silence := x.c.Contact(s.writer).Silence.Seconds()
-		x.add("split-brain-silent", schema.Replay.Of(x.res(), s.writer).Path, "member", s.writer, "keep", r.keep.writer, "lose", s.String(),
-			"loses", writesBeyond(x.c.history(), s.tip(), r.keep.tip()).String(), "age", HumanSeconds(silence)).worse(
+		x.Add("split-brain-silent", schema.Replay.Of(x.Res, s.writer).Path, "member", s.writer, "keep", r.keep.writer, "lose", s.String(),
+			"loses", writesBeyond(x.c.history(), s.tip(), r.keep.tip()).String(), "age", HumanSeconds(silence)).Worse(
 			x.c.limits().Silent.Rising(silence))
 		x.reported[s.writer] = true
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/treefault"
 	"mars/internal/format/schema"
@@ -30,21 +31,20 @@ func (c *Context) treeFault(host string) (none message.Message) {
 }
 
 // treeFinding returns the condition of that name if member cannot write its tree, else nil.
-func (c *Context) treeFinding(host, name, member string) *Finding {
+func (c *Context) treeFinding(host, name, member string) *condition.Finding {
 	cause := c.TreeFault(member)
 	if cause == "" {
 		return nil
 	}
 	repair, command := c.TreeRepair(member)
-	f := c.newFinding(host, name, "", "member", member, "cause", cause, "repair", repair, "command", command)
-	return &f
+	return c.view().Finding(host, name, "", "member", member, "cause", cause, "repair", repair, "command", command)
 }
 
 // unwritableMember reports another member that cannot write its tree.
 func (x *finder) unwritableMember(member string) bool {
-	f := x.c.treeFinding(x.r.Host, "member-tree-unwritable", member)
+	f := x.c.treeFinding(x.Host, "member-tree-unwritable", member)
 	if f != nil {
-		x.findings = append(x.findings, *f)
+		x.Findings = append(x.Findings, *f)
 	}
 	return f != nil
 }
@@ -63,11 +63,11 @@ func (x *finder) inodes(n *NodeReport) {
 		return
 	}
 	if s := x.c.limits().Used.Rising(float64(*n.UsedInodes)); s > Info {
-		dir := cmp.Or(x.c.Root, "/mars")
-		if n.Host == x.c.Node {
+		dir := cmp.Or(x.Root, "/mars")
+		if n.Host == x.Node {
 			dir = cmp.Or(x.c.mountOfRoot(), dir)
 		}
-		x.add("inodes-used", schema.UsedInodes.Of(n.Host).Path, "percent", fmt.Sprint(*n.UsedInodes),
-			"command", treefault.InodeCommand(dir)).worse(s)
+		x.Add("inodes-used", schema.UsedInodes.Of(n.Host).Path, "percent", fmt.Sprint(*n.UsedInodes),
+			"command", treefault.InodeCommand(dir)).Worse(s)
 	}
 }

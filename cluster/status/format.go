@@ -8,59 +8,11 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"mars/internal/format/schema/value"
-
 	"golang.org/x/sys/unix"
+
+	"mars/cluster/internal/state/wording"
+	"mars/internal/format/schema/value"
 )
-
-var units = []struct {
-	name  string
-	bytes float64
-	from  float64 // used if the largest number is at least this
-}{
-	{"TiB", 1 << 40, 9.99 * (1 << 40)},
-	{"GiB", 1 << 30, 9.99 * (1 << 30)},
-	{"MiB", 1 << 20, 1 << 20},
-	{"KiB", 1 << 10, 1 << 10},
-	{"B", 1, 0},
-}
-
-// UnitOf returns the unit in which n is easy to read.
-func UnitOf(n float64) (name string, bytes float64) {
-	for _, u := range units {
-		if n >= u.from {
-			return u.name, u.bytes
-		}
-	}
-	return "B", 1
-}
-
-// HumanNumber formats amounts in one common unit: "24.000/64.000 MiB".
-func HumanNumber(nums ...float64) string {
-	most := 0.0
-	for _, n := range nums {
-		most = max(most, n)
-	}
-	name, bytes := UnitOf(most)
-	parts := make([]string, len(nums))
-	for i, n := range nums {
-		if name == "B" {
-			parts[i] = strconv.FormatInt(int64(n), 10)
-		} else {
-			parts[i] = strconv.FormatFloat(n/bytes, 'f', 3, 64)
-		}
-	}
-	return strings.Join(parts, "/") + " " + name
-}
-
-// HumanSeconds formats a duration as hh:mm:ss with unlimited hours; negative means unknown.
-func HumanSeconds(s float64) string {
-	if s < 0 {
-		return "--:--:--"
-	}
-	n := int64(s)
-	return fmt.Sprintf("%02d:%02d:%02d", n/3600, n/60%60, n%60)
-}
 
 // marsErrors has the names of error codes that are not an errno.
 var marsErrors = map[int64]string{
@@ -116,3 +68,39 @@ func errnoWords(n int64) string {
 	r, size := utf8.DecodeRuneInString(text)
 	return strings.ReplaceAll(string(unicode.ToUpper(r))+text[size:], " ", "_")
 }
+
+// Printable replaces characters that cannot be printed by their escape sequences, so that names and messages of other
+// nodes cannot control the terminal.
+func Printable(s string) string {
+	if utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		return s
+	}
+	var b strings.Builder
+	for _, r := range s {
+		switch {
+		case unicode.IsPrint(r) && r != utf8.RuneError:
+			b.WriteRune(r)
+		case r == '\n' || r == '\t':
+			b.WriteByte(' ')
+		default:
+			q := strconv.QuoteRuneToASCII(r)
+			b.WriteString(q[1 : len(q)-1])
+		}
+	}
+	return b.String()
+}
+
+// UnitOf returns the unit in which n is easy to read.
+func UnitOf(n float64) (name string, bytes float64) { return wording.UnitOf(n) }
+
+// HumanNumber formats amounts in one common unit: "24.000/64.000 MiB".
+func HumanNumber(nums ...float64) string { return wording.HumanNumber(nums...) }
+
+// HumanSeconds formats a duration as hh:mm:ss with unlimited hours; negative means unknown.
+func HumanSeconds(s float64) string { return wording.HumanSeconds(s) }
+
+// SizeText formats an amount of bytes with three digits.
+func SizeText(n int64) string { return wording.SizeText(n) }
+
+// SpanText formats a duration like HumanSeconds, a short one in seconds.
+func SpanText(seconds float64) string { return wording.SpanText(seconds) }

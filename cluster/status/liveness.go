@@ -3,6 +3,7 @@ package status
 import (
 	"time"
 
+	"mars/cluster/internal/state/wording"
 	"mars/internal/format/schema"
 )
 
@@ -97,7 +98,7 @@ func (k Contact) seconds() *float64 {
 	if !k.Heard {
 		return nil
 	}
-	return secondsOf(k.Silence)
+	return wording.Seconds(k.Silence)
 }
 
 // Alive reports whether host had a heartbeat within the window of the context.

@@ -1,14 +1,15 @@
 package status
 
 import (
-	"math"
 	"slices"
 	"strings"
-	"time"
 
+	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/pool"
+	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/wording"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
 	"mars/logfile"
@@ -213,7 +214,7 @@ func (c *Context) Report(host string) *Report {
 		r.Log.LocalBytes, r.Log.FreeableSize = c.LogBytes(false), c.LogBytes(true)
 	}
 	c.reportSplit(r)
-	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), c.rehearsals(r.Members)
+	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), paststatus.Rehearsals(c.view(), r.Members)
 	r.Timelines = c.Timelines(r.Members...)
 	r.Messages = c.reportMessages(message.Of(c.Resource(), host))
 	r.Broken = c.broken(schema.ResourceDir.Of(c.Resource()).Path, schema.ResourceDefaultsDir.Of(c.Resource()).Path,
@@ -273,13 +274,13 @@ func (c *Context) reportIO(r *Report, host string) {
 		r.Device.Users = &s
 	}
 	if pause, ok := schema.DevicePause.Of(c.Resource(), host).Lookup(c.Tree); ok {
-		r.Device.LastPause = secondsOf(pause)
+		r.Device.LastPause = wording.Seconds(pause)
 	}
 	if m, ok := c.Mounted(host); ok {
 		r.Device.MountPoint = m.Point
 	}
 	if done, ok := schema.SlowRequest.Of(c.Resource(), host).Lookup(c.Tree); ok {
-		r.Device.CompletionAge = secondsOf(c.Since(done, schema.SlowRequest.Of(c.Resource(), host).Path))
+		r.Device.CompletionAge = wording.Seconds(c.Since(done, schema.SlowRequest.Of(c.Resource(), host).Path))
 	}
 }
 
@@ -291,7 +292,7 @@ func (c *Context) progress(host, what, kind string, pos, size, rest int64) Progr
 	}
 	if what != "sync" {
 		if s := c.StampOf(host, what); s != 0 {
-			p.Age = secondsOf(c.Age(s))
+			p.Age = wording.Seconds(c.Age(s))
 		}
 		if lag, known := c.Lag(host, what); known {
 			p.Lag = &lag
@@ -313,7 +314,7 @@ func (c *Context) reportSplit(r *Report) {
 	r.Split.Unlogged = [2]bool{c.history().HasUnlogged(s.Host1, s.Host2), c.history().HasUnlogged(s.Host2, s.Host1)}
 	if at, err := logfile.ParsePosition(s.After); err == nil {
 		if st := c.ForkStamp(symlinktree.Replay{Seq: at.Log.Seq, Origin: at.Log.Host, Min: at.Offset}); st > 0 {
-			r.Split.Age = secondsOf(c.Age(st))
+			r.Split.Age = wording.Seconds(c.Age(st))
 		}
 	}
 }
@@ -334,7 +335,7 @@ func (c *Context) reportMessages(source message.Source) []MessageReport {
 			m.Level = "warning"
 		}
 		if v := source.Read(c.Tree, key); v.State == schema.Present {
-			m.Text, m.Age = v.V.Text, secondsOf(c.Since(v.V.Real, e.Path))
+			m.Text, m.Age = v.V.Text, wording.Seconds(c.Since(v.V.Real, e.Path))
 		}
 		out = append(out, m)
 	}
@@ -365,7 +366,7 @@ type NodeReport struct {
 func (c *Context) NodeReport() *NodeReport {
 	r := &NodeReport{Node: c.Node, Host: c.Host, UUID: schema.UUID.Get(c.Tree), Hosts: emptyNotNil(Hosts(c.Tree)),
 		Running: c.DaemonRuns(), Emergency: schema.SpaceLevel.Of(c.Host).Get(c.Tree),
-		LamportSlip: *secondsOf(c.Now.Time().Sub(c.Real)), Messages: c.reportMessages(message.OfNode(c.Host)),
+		LamportSlip: *wording.Seconds(c.Now.Time().Sub(c.Real)), Messages: c.reportMessages(message.OfNode(c.Host)),
 		Broken: c.broken("", schema.AddressDir.Path, schema.OrdersDir.Path, schema.DefaultsDir.Path, schema.HostDefaultsDir.Of(c.Host).Path,
 			schema.HostStatusDir.Of(c.Host).Path)}
 	for _, h := range r.Hosts {
@@ -375,7 +376,7 @@ func (c *Context) NodeReport() *NodeReport {
 			}
 		}
 	}
-	r.NewsAge, r.UsedInodes, r.Pools = c.Contact(c.Host).seconds(), c.usedInodes(), c.pools()
+	r.NewsAge, r.UsedInodes, r.Pools = c.Contact(c.Host).seconds(), c.usedInodes(), poolstatus.Pools(c.view(), c.Host)
 	if c.Host == c.Node && c.FreeSpace != nil {
 		if free, total, err := c.FreeSpace(); err == nil {
 			r.RestSpace, r.TotalSpace, r.exactSpace = &free, &total, true
@@ -393,11 +394,6 @@ func (c *Context) optional(link schema.Link[int64], unit int64) *int64 {
 	}
 	n := link.Get(c.Tree) * unit
 	return &n
-}
-
-func secondsOf(d time.Duration) *float64 {
-	s := max(0, math.Round(d.Seconds()*1000)/1000)
-	return &s
 }
 
 // emptyNotNil replaces nil by an empty list, which JSON shows as [].
@@ -427,7 +423,7 @@ func (c *Context) SyncMode() ModeReport {
 		m.Active = &s
 	}
 	if since := schema.SyncDegraded.Of(c.Resource(), p).Get(c.Tree); since > 0 {
-		m.Degraded = secondsOf(c.Since(since, schema.SyncDegraded.Of(c.Resource(), p).Path))
+		m.Degraded = wording.Seconds(c.Since(since, schema.SyncDegraded.Of(c.Resource(), p).Path))
 	}
 	m.Waiting = schema.SyncWaiting.Of(c.Resource(), p).Get(c.Tree)
 	return m

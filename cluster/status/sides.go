@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/state/wording"
 )
 
 // side is one branch of a split brain, with the members that follow it. Members before all forks are on no side.
@@ -144,7 +145,7 @@ func (w writes) none() bool { return w == writes{} }
 
 func (w writes) String() string {
 	const unlogged = "an unknown amount of unlogged writes"
-	logged := HumanNumber(float64(w.logged))
+	logged := wording.Bytes(w.logged)
 	switch {
 	case !w.unlogged:
 		return logged

@@ -1,12 +1,15 @@
 package status
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/verify/verifystatus"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
 )
@@ -172,10 +175,11 @@ func (c *Context) Summary(resources []string) *Summary {
 	return s
 }
 
-// Causes removes findings that only say that a replica is behind, if there are other problems.
+// Causes removes findings that only say that a replica is behind, if there are other problems. Those of verify and
+// of the number of copies do not explain a lag.
 func Causes(list []Finding) []Finding {
 	told := slices.DeleteFunc(slices.Clone(list), func(f Finding) bool { return f.in(lagConditions) })
-	if slices.ContainsFunc(Problems(told), func(f Finding) bool { return !f.in(verifyConditions) && !f.in(copyConditions) }) {
+	if slices.ContainsFunc(Problems(told), func(f Finding) bool { return !verifystatus.Finds(f.Name) && !f.in(poolstatus.CopyConditions) }) {
 		return told
 	}
 	return list
@@ -222,9 +226,7 @@ func (c *Context) nodes(s *Summary, found []Finding) []Finding {
 			}
 		}
 		s.Nodes = append(s.Nodes, n)
-		for _, f := range node.rightsFindings(h) {
-			s.Notes = append(s.Notes, f.Problem+"; "+f.Effect)
-		}
+		s.Notes = append(s.Notes, notes(&node)...)
 		told := h != c.Node && slices.ContainsFunc(found, func(f Finding) bool { return f.About == h })
 		if n.State == "alive" || h == c.Node { // the last messages of marsd on this machine tell why it has stopped
 			out = append(out, Problems(node.NodeFindings(r))...)
@@ -274,4 +276,26 @@ func FoldProblems(problems []Problem) []Problem {
 func differOnlyInNode(a, b Problem) bool {
 	return a.On != "" && b.On != "" && a.On != b.On && a.Level == b.Level && a.Condition == b.Condition && a.Host == b.Host &&
 		a.Text == b.Text && a.Effect == b.Effect && a.Command == b.Command && slices.Equal(a.Resources, b.Resources)
+}
+
+// SnapshotLines returns the last rehearsal of the resource, and the snapshots and the past of each member in words.
+func (r ResourceSummary) SnapshotLines() (lines []string) {
+	if len(r.Rehearsals) > 0 {
+		lines = append(lines, "last rehearsed: "+r.Rehearsals[0].String())
+	}
+	for _, m := range r.Members {
+		count, used := 0, int64(0)
+		for _, s := range r.Snapshots {
+			if s.Host == m.Host && s.EndCause == "" {
+				count, used = count+1, used+s.UsedBytes
+			}
+		}
+		if count > 0 {
+			lines = append(lines, fmt.Sprintf("snapshots: %d on %s, %s", count, m.Host, SizeText(used)))
+		}
+	}
+	for _, t := range r.Timelines {
+		lines = append(lines, "past: "+t.String())
+	}
+	return lines
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/volumes/volumestatus"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -13,44 +14,13 @@ import (
 
 // States of a volume on a member.
 const (
-	VolumeConsistent   = "consistent"    // the member can take over with it
-	VolumeCopying      = "copying"       // its full sync has not ended, or replay has not passed the sync end
-	VolumeWaiting      = "waiting"       // its full sync cannot begin, because an earlier volume has no usable disk
-	VolumeDiffers      = "differs"       // the member has another volume at these addresses
-	VolumeNoDisk       = "no disk"       // the member was given no disk for it
-	VolumeUnusableDisk = "unusable disk" // the disk is missing, cannot be opened, or is not known to be a replica
+	VolumeConsistent   = volumestatus.VolumeConsistent
+	VolumeCopying      = volumestatus.VolumeCopying
+	VolumeWaiting      = volumestatus.VolumeWaiting
+	VolumeDiffers      = volumestatus.VolumeDiffers
+	VolumeNoDisk       = volumestatus.VolumeNoDisk
+	VolumeUnusableDisk = volumestatus.VolumeUnusableDisk
 )
-
-// VolumeReport is a volume of a resource on one member.
-type VolumeReport struct {
-	Name       string `json:"name"`        // empty: the first volume
-	DeviceName string `json:"device_name"` // db, or db.wal
-	Host       string `json:"host"`
-	State      string `json:"state"`
-	SizeBytes  int64  `json:"size_bytes"`
-	BlockSize  *int64 `json:"block_size_bytes"`
-	SyncRest   int64  `json:"sync_rest_bytes"`
-
-	Disk     string `json:"disk"`
-	DiskSize *int64 `json:"disk_size_bytes"`
-	Problem  string `json:"problem"` // why marsd cannot open the disk
-
-	Device     string  `json:"device"`  // as in DeviceReport
-	Present    bool    `json:"present"` // the device is there
-	Socket     *string `json:"nbd_socket"`
-	Block      *string `json:"block_device"`
-	Users      *string `json:"users"`
-	OpenCount  int64   `json:"open_count"`
-	MountPoint string  `json:"mount_point"`
-}
-
-// layout returns the layout of the resource; nil while its link is broken.
-func (c *Context) layout() volume.Layout {
-	if l, ok := schema.Layout.Of(c.Resource()).Lookup(c.Tree); ok {
-		return l
-	}
-	return nil
-}
 
 // withoutHoles returns how many bytes before an address do not belong to removed volumes.
 func withoutHoles(l volume.Layout, addr int64) int64 {
@@ -65,7 +35,7 @@ func withoutHoles(l volume.Layout, addr int64) int64 {
 
 // Volumes returns all volumes of the resource as host has them, in the order in which they were added.
 func (c *Context) Volumes(host string) (list []VolumeReport) {
-	t, r, l := c.Tree, c.Resource(), c.layout()
+	t, r, l := c.Tree, c.Resource(), volumestatus.Layout(c.view())
 	synced, wanted := c.syncAddresses(host)
 	consistent, blocked := growth.ConsistentSize(t, r, host), false
 	complete := Unsynced(t, r, host) == nil
@@ -77,7 +47,7 @@ func (c *Context) Volumes(host string) (list []VolumeReport) {
 			report.State = VolumeNoDisk
 		case report.Problem != "", c.diskAbsent(host, report.Disk), Unconfirmed(t, c.Res, host), OtherDisk(t, c.Res, host):
 			report.State = VolumeUnusableDisk
-		case c.hasOtherVolumes(host) && !hasVolume(growth.Layout(t, r, host), v):
+		case volumestatus.HasOtherVolumes(c.view(), host) && !hasVolume(growth.Layout(t, r, host), v):
 			report.State = VolumeDiffers
 		case v.Start >= wanted && wanted > 0: // its replay has not reached the addition
 			report.State = VolumeWaiting
@@ -92,13 +62,13 @@ func (c *Context) Volumes(host string) (list []VolumeReport) {
 		list = append(list, report)
 	}
 	if len(list) > 1 {
-		list[0].leaveOutUsers(list[1:])
+		leaveOutUsers(&list[0], list[1:])
 	}
 	return list
 }
 
 // leaveOutUsers removes the users of further volumes from the first one, whose links describe all volumes.
-func (v *VolumeReport) leaveOutUsers(further []VolumeReport) {
+func leaveOutUsers(v *VolumeReport, further []VolumeReport) {
 	for _, other := range slices.Backward(further) {
 		v.OpenCount = max(0, v.OpenCount-other.OpenCount)
 		if v.Users != nil && other.Users != nil {
@@ -144,7 +114,7 @@ func unlessZero[T comparable](v T) *T {
 
 // severalVolumes returns the volumes on host; nil if the resource has only one.
 func (c *Context) severalVolumes(host string) []VolumeReport {
-	if len(c.layout().Volumes()) < 2 {
+	if len(volumestatus.Layout(c.view()).Volumes()) < 2 {
 		return nil
 	}
 	return c.Volumes(host)
@@ -159,14 +129,6 @@ func (c *Context) Lacking(host string) (names []string) {
 		names = append(names, v.Name)
 	}
 	return names
-}
-
-// volumeWords names volumes in a sentence.
-func volumeWords(names []string) string {
-	if len(names) == 1 {
-		return "the volume " + names[0]
-	}
-	return "the volumes " + strings.Join(names, ", ")
 }
 
 // disks returns the paths of all disks of host for the resource.
@@ -215,7 +177,7 @@ func (c *Context) SpareSpace(v VolumeReport) (unused, possible int64) {
 		}
 		return size - v.SizeBytes
 	}
-	_, disk := diskSize(c.Tree, c.Resource(), v.Host, v.Name)
+	_, disk := volumestatus.DiskSize(c.Tree, c.Resource(), v.Host, v.Name)
 	return above(disk), above(PossibleVolumeSize(c.Tree, c.Res, v.Name))
 }
 
@@ -226,36 +188,13 @@ func (c *Context) volumesOf(members []MemberSummary) (list []VolumeReport) {
 			list = append(list, c.severalVolumes(m.Host)...)
 		}
 	}
-	l := c.layout()
+	l := volumestatus.Layout(c.view())
 	slices.SortStableFunc(list, func(a, b VolumeReport) int {
 		x, _ := l.Find(a.Name)
 		y, _ := l.Find(b.Name)
 		return cmp.Compare(x.Start, y.Start)
 	})
 	return list
-}
-
-// StateText returns the state with the progress of a copy, and with the use of the device.
-func (v VolumeReport) StateText() string {
-	switch {
-	case v.State == VolumeCopying && v.SyncRest > 0:
-		return v.State + ", " + SizeText(v.SyncRest) + " left"
-	case v.MountPoint != "":
-		return v.State + ", mounted on " + v.MountPoint
-	case v.Present && v.OpenCount > 0:
-		return v.State + ", in use"
-	}
-	return v.State
-}
-
-// diskSize returns the link with the size of the disk of host for a volume, and that size in bytes; 0 if unknown.
-func diskSize(t Tree, r symlinktree.Resource, host, name string) (link string, size int64) {
-	if name == volume.First {
-		l := schema.DiskSize.Of(r, host)
-		return l.Path, l.Get(t)
-	}
-	l := schema.Volume.Of(r, host, name)
-	return l.Path, l.Get(t).DiskSize
 }
 
 // PossibleVolumeSize returns the largest size of a volume that the disks of all members can hold, in bytes; 0 if
@@ -270,7 +209,7 @@ func PossibleVolumeSize(t Tree, res, name string) (least int64) {
 		if name != volume.First && growth.Disk(t, r, h, v).Path == "" {
 			continue
 		}
-		_, n := diskSize(t, r, h, name)
+		_, n := volumestatus.DiskSize(t, r, h, name)
 		if n == 0 {
 			return 0
 		}
@@ -279,4 +218,24 @@ func PossibleVolumeSize(t Tree, res, name string) (least int64) {
 		}
 	}
 	return least
+}
+
+// withoutVolumeDisk returns the first further volume for which host has no disk; "" if there is none.
+func (c *Context) withoutVolumeDisk(host string) string {
+	for _, v := range c.severalVolumes(host) {
+		if v.Disk == "" {
+			return v.Name
+		}
+	}
+	return ""
+}
+
+// volumesInUse returns the device names of the volumes that have clients.
+func volumesInUse(r *Report) (names []string) {
+	for _, v := range r.Volumes {
+		if v.OpenCount > 0 {
+			names = append(names, v.DeviceName)
+		}
+	}
+	return names
 }

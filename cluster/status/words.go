@@ -7,6 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/verify/verifystatus"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -51,9 +53,9 @@ func (c *Context) diskWord(host string) string {
 	behind := func() string {
 		switch {
 		case primary:
-			return "WriteBack[" + HumanNumber(float64(a.WorkRest())) + "]"
+			return "WriteBack[" + wording.Bytes(a.WorkRest()) + "]"
 		case designated:
-			return "Recovery[" + HumanNumber(float64(a.WorkRest())) + "]"
+			return "Recovery[" + wording.Bytes(a.WorkRest()) + "]"
 		}
 		return ""
 	}
@@ -95,7 +97,7 @@ func (c *Context) diskWord(host string) string {
 		}
 		return "InConsistent"
 	}
-	if c.differs(host) {
+	if verifystatus.Differs(c.view(), host) {
 		return "Differs"
 	}
 	if a.WorkRest() > 0 {

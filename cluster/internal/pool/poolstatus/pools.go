@@ -1,11 +1,13 @@
-package status
+package poolstatus
 
 import (
 	"cmp"
 	"fmt"
 
 	"mars/cluster/internal/pool"
+	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/loss"
+	"mars/cluster/internal/state/wording"
 	"mars/internal/format/input"
 	"mars/internal/format/poolspec"
 	"mars/internal/format/schema"
@@ -26,8 +28,9 @@ type PoolReport struct {
 	Problem      string            `json:"problem,omitempty"`
 }
 
-func (c *Context) pools() (list []PoolReport) {
-	for _, o := range pool.OffersOf(c.Tree, c.Host) {
+// Pools returns the pools of a host.
+func Pools(c *condition.View, host string) (list []PoolReport) {
+	for _, o := range pool.OffersOf(c.Tree, host) {
 		list = append(list,
 			PoolReport{o.Host, o.Name, o.Kind, o.Labels, o.Limit, o.Used, o.Free, o.Backing, o.Disks,
 				o.Problem})
@@ -35,29 +38,36 @@ func (c *Context) pools() (list []PoolReport) {
 	return list
 }
 
-// pools reports the problems of the pools of the host.
-func (x *finder) pools() {
-	for _, o := range pool.OffersOf(x.c.Tree, x.r.Host) {
+// FindNotes explains that the host is evacuated.
+func FindNotes(x *condition.Finder) {
+	if link := schema.Evacuated.Of(x.Host); link.Get(x.Tree) {
+		x.Add("evacuated", link.Path)
+	}
+}
+
+// FindOnNode reports the problems of the pools of the host.
+func FindOnNode(x *condition.Finder) {
+	for _, o := range pool.OffersOf(x.Tree, x.Host) {
 		link, show := schema.Pool.Of(o.Host, o.Name).Path, "lvs"
 		if o.Kind == poolspec.Dir {
 			show = "df -h"
 		}
 		if o.Problem != "" {
-			x.add("pool-broken", link, "pool", o.Name, "cause", o.Problem, "command", show)
+			x.Add("pool-broken", link, "pool", o.Name, "cause", o.Problem, "command", show)
 		}
 		if o.Low {
-			x.add("pool-low", link, "pool", o.Name, "free", HumanNumber(float64(o.Backing)), "command", show)
+			x.Add("pool-low", link, "pool", o.Name, "free", wording.Bytes(o.Backing), "command", show)
 		}
 		if o.Unused > 0 {
-			x.add("pool-disk-unused", link, "pool", o.Name, "count", fmt.Sprint(o.Unused), "path", o.Example)
+			x.Add("pool-disk-unused", link, "pool", o.Name, "count", fmt.Sprint(o.Unused), "path", o.Example)
 		}
 	}
 }
 
-// placement reports the orders about pool disks that are not finished.
-func (x *finder) placement() (found bool) {
-	t, r := x.c.Tree, x.res()
-	link, before := schema.Placed.Of(r).Path, len(x.findings)
+// FindPlacement reports the orders about pool disks that are not finished.
+func FindPlacement(x *condition.Finder) (found bool) {
+	t, r := x.Tree, x.Res
+	link, before := schema.Placed.Of(r).Path, len(x.Findings)
 	for _, replica := range pool.Replicas(t, r) {
 		host, joined := replica.Host, pool.Joined(t, r, replica)
 		report, _ := pool.Report(t, r, replica)
@@ -66,26 +76,26 @@ func (x *finder) placement() (found bool) {
 		}
 		switch {
 		case report.Problem != "":
-			x.add("pool-disk-failed", schema.PoolReport.Of(r, host).Path, "member", host, "pool", replica.Pool, "cause",
+			x.Add("pool-disk-failed", schema.PoolReport.Of(r, host).Path, "member", host, "pool", replica.Pool, "cause",
 				report.Problem)
-		case x.c.copyStopped(host):
-			x.add("pool-copy-stopped", schema.CopyStopped.Of(r, host).Path, "member", host, "pool", replica.Pool)
+		case copyStopped(x.View, host):
+			x.Add("pool-copy-stopped", schema.CopyStopped.Of(r, host).Path, "member", host, "pool", replica.Pool)
 		case !joined:
-			x.add("pool-disk-awaited", link, "member", host, "pool", replica.Pool)
-		case replica.Replaces != "" && x.c.Consistent(host, false):
-			x.unfinishedMove(replica)
+			x.Add("pool-disk-awaited", link, "member", host, "pool", replica.Pool)
+		case replica.Replaces != "" && x.Consistent(host, false):
+			unfinishedMove(x, replica)
 		}
 	}
-	if len(x.findings) == before {
-		x.diskOrder()
+	if len(x.Findings) == before {
+		diskOrder(x)
 	}
-	sortFindings(x.findings[before:])
-	return len(x.findings) > before
+	condition.Sort(x.Findings[before:])
+	return len(x.Findings) > before
 }
 
 // diskOrder reports a resize or add-volume that has ended after the pools had made its disks.
-func (x *finder) diskOrder() {
-	t, r := x.c.Tree, x.res()
+func diskOrder(x *condition.Finder) {
+	t, r := x.Tree, x.Res
 	link := schema.DiskOrder.Of(r)
 	order, isNew := pool.NewVolume(t, r)
 	if order.Size <= max(schema.Layout.Of(r).Get(t).SizeOf(order.Volume),
@@ -103,18 +113,18 @@ func (x *finder) diskOrder() {
 		command = fmt.Sprintf("marsadm add-volume %s %s --size %s", r, order.Volume, size)
 	}
 	if isNew || order.Start == 0 {
-		x.add("pool-order-unfinished", link.Path, "device", device, "size", size, "command", command)
+		x.Add("pool-order-unfinished", link.Path, "device", device, "size", size, "command", command)
 	}
 }
 
 // unfinishedMove advises to finish a move, or to cancel it if its end would lose data.
-func (x *finder) unfinishedMove(to schema.PlacedReplica) {
+func unfinishedMove(x *condition.Finder, to schema.PlacedReplica) {
 	nodes, hint := to.Replaces+" "+to.Host, ""
-	if lost := loss.Of(x.c.Tree, x.res(), loss.Replacement(x.c.Tree, x.res(), to), x.c.Real); len(lost) > 0 {
+	if lost := loss.Of(x.Tree, x.Res, loss.Replacement(x.Tree, x.Res, to), x.Real); len(lost) > 0 {
 		nodes, hint = to.Host+" "+to.Replaces, ". The action cancels the move, because its end would lose "+lost.String()
 	}
-	if report := schema.TransferTo(x.c.Tree, x.res(), to); report.Text != "" {
+	if report := schema.TransferTo(x.Tree, x.Res, to); report.Text != "" {
 		hint += fmt.Sprintf(". Transfer of the snapshots and the past (%s): %s", report.Phase, report.Text)
 	}
-	x.add("move-unfinished", schema.Placed.Of(x.res()).Path, "from", to.Replaces, "to", to.Host, "nodes", nodes, "hint", hint)
+	x.Add("move-unfinished", schema.Placed.Of(x.Res).Path, "from", to.Replaces, "to", to.Host, "nodes", nodes, "hint", hint)
 }

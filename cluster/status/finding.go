@@ -3,11 +3,49 @@ package status
 import (
 	"cmp"
 	"slices"
+
+	"mars/cluster/internal/state/condition"
 )
 
-// sortFindings sorts by severity, the worst first. Equal ones stay in the order in which they were found, causes first.
-func sortFindings(list []Finding) {
-	slices.SortStableFunc(list, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
+// Severity rates a condition. The numbers are the exit codes of monitoring plugins.
+type Severity = condition.Severity
+
+// Info only explains a state and is not a problem.
+const (
+	Info      = condition.Info
+	Warning   = condition.Warning
+	Critical  = condition.Critical
+	Undecided = condition.Undecided
+)
+
+// Condition is a row of Conditions. Words in braces stand for values.
+type Condition condition.Row
+
+// Finding is a condition that was found on a host.
+type Finding struct {
+	Condition
+	Resource string // empty: the whole node
+	Host     string // the host of the report
+	About    string // the host whose state it is: Host or another member
+	Link     string // the link that shows it, or empty
+
+	logSpaceFull bool // the cause is a full file system of the logs
+}
+
+// Command returns the action. Unless it has to be typed only on node, it names the hosts: "on b, c: COMMAND".
+func (f *Finding) Command(node string) string {
+	if f.On == "" || f.On == node || f.Action == "" {
+		return f.Action
+	}
+	return "on " + f.On + ": " + f.Action
+}
+
+// publicFindings converts the findings about a resource; res is empty for a node.
+func publicFindings(res string, found ...condition.Finding) (list []Finding) {
+	for _, f := range found {
+		list = append(list, Finding{f.Row, res, f.Host, f.About, f.Link, f.LogSpaceFull})
+	}
+	return list
 }
 
 // Groups of conditions that are treated alike. Add each new condition to the group to which it belongs.
@@ -19,9 +57,6 @@ var (
 	// effects of other conditions, if there are any
 	lagConditions    = []string{"behind", "not-replayed", "backlog", "primary-fine", "secondary-fine"}
 	daemonConditions = []string{"daemon-awaited", "daemon-never", "daemon-stopped", "daemon-silent", "tree-unwritable"}
-	// The primary cannot serve, and no other member has a complete replica.
-	lastCopyConditions = []string{"primary-replaced-alone", "primary-without-disk-alone",
-		"disk-failed-last", "disk-exchanged-last", "log-refused-last"}
 )
 
 func (f *Finding) in(group []string) bool { return slices.Contains(group, f.Name) }
@@ -50,6 +85,6 @@ func Explain(node, list []Finding) []Finding {
 		node = slices.DeleteFunc(slices.Clone(node), func(f Finding) bool { return f.in(spaceConditions) })
 	}
 	all := slices.Concat(node, Besides(node, list))
-	sortFindings(all)
+	slices.SortStableFunc(all, func(a, b Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	return all
 }

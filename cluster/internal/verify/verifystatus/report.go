@@ -1,4 +1,4 @@
-package status
+package verifystatus
 
 import (
 	"cmp"
@@ -6,19 +6,22 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/internal/state/condition"
+	"mars/cluster/internal/state/wording"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
 	"mars/internal/format/volume"
+	"mars/symlinktree"
 )
 
 // overdueIntervals is after how many intervals without a proof a copy is overdue.
 const overdueIntervals = 2
 
-// Verify returns when each copy was last proven equal, and the progress of a verify that runs. It returns nil if no
+// Report returns when each copy was last proven equal, and the progress of a verify that runs. It returns nil if no
 // verify of the resource was ever ordered or scheduled.
-func (c *Context) Verify() *verifyreport.Report {
-	state, interval := verifystate.Read(c.Tree, c.Resource()), schema.VerifyInterval.Of(c.Resource()).Get(c.Tree)
+func Report(c *condition.View) *verifyreport.Report {
+	state, interval := verifystate.Read(c.Tree, c.Res), schema.VerifyInterval.Of(c.Res).Get(c.Tree)
 	if state.Latest().Token == 0 && interval <= 0 {
 		return nil
 	}
@@ -26,26 +29,26 @@ func (c *Context) Verify() *verifyreport.Report {
 	if seconds := float64(interval); seconds > 0 {
 		r.Interval = &seconds
 	}
-	members := Members(c.Tree, c.Res)
-	verdicts := verifystate.Verdicts(c.Tree, c.Resource(), members)
+	members := symlinktree.Members(c.Tree, c.Res)
+	verdicts := verifystate.Verdicts(c.Tree, c.Res, members)
 	var scans []string
 	for _, m := range members {
 		v := verdicts[m]
 		if v.Equal.Stamp().Time().Sub(c.Now.Time()) > time.Hour {
 			v.Equal = 0 // a clock was far ahead, so the age of the proof is unknown
 		}
-		defect := c.defectReport(v.Defect)
+		defect := defectReport(c, v.Defect)
 		one := verifyreport.Copy{Host: m, Outcome: v.Outcome, Reason: v.Reason, Text: verdictText(v, defect),
 			Repaired: v.Repaired, Defect: defect, Order: int64(v.Order)}
 		if v.Equal != 0 {
-			one.EqualAge = secondsOf(c.Age(v.Equal.Stamp()))
+			one.EqualAge = wording.Seconds(c.Age(v.Equal.Stamp()))
 		}
 		// No verify waits for a long replay delay, so a warning could not be ended.
 		if r.Interval != nil && len(members) > 1 && one.Defect == nil && v.Reason != schema.ReasonDelayed {
-			one.Overdue = c.unprovenFor(m, v) > overdueIntervals**r.Interval
+			one.Overdue = unprovenFor(c, m, v) > overdueIntervals**r.Interval
 		}
 		if state.Running() {
-			scan := schema.VerifyScanning.Of(c.Resource(), m).Get(c.Tree)
+			scan := schema.VerifyScanning.Of(c.Res, m).Get(c.Tree)
 			if scan.Mark != state.Run.Mark {
 				scan = schema.VerifyScan{}
 			}
@@ -70,28 +73,28 @@ func (c *Context) Verify() *verifyreport.Report {
 	return r
 }
 
-// differs reports whether verify has found the copy of a member different or unreadable.
-func (c *Context) differs(member string) bool {
-	return schema.Verified.Of(c.Resource(), member).Get(c.Tree).Defect.Kind != "" &&
-		c.defectReport(verifystate.Verdicts(c.Tree, c.Resource(), Members(c.Tree, c.Res))[member].Defect) != nil
+// Differs reports whether verify has found the copy of a member different or unreadable.
+func Differs(c *condition.View, member string) bool {
+	return schema.Verified.Of(c.Res, member).Get(c.Tree).Defect.Kind != "" &&
+		defectReport(c, verifystate.Verdicts(c.Tree, c.Res, symlinktree.Members(c.Tree, c.Res))[member].Defect) != nil
 }
 
 // unprovenFor returns for how many seconds a scheduled verify could have proven a copy equal, and has not.
-func (c *Context) unprovenFor(member string, v schema.VerifyVerdict) float64 {
-	r := c.Resource()
-	since := max(v.Equal.Stamp(), c.stamp(schema.VerifyInterval.Of(r).Path), c.stamp(schema.Disk.Of(r, member).Path),
-		c.stamp(schema.SkipCheck.Of(r, member).Path))
+func unprovenFor(c *condition.View, member string, v schema.VerifyVerdict) float64 {
+	r := c.Res
+	since := max(v.Equal.Stamp(), c.Stamp(schema.VerifyInterval.Of(r).Path), c.Stamp(schema.Disk.Of(r, member).Path),
+		c.Stamp(schema.SkipCheck.Of(r, member).Path))
 	return c.Age(since).Seconds()
 }
 
 // defectReport describes a defect by volumes. It leaves out ranges in removed volumes, and returns nil if no other one is
 // known.
-func (c *Context) defectReport(d schema.Defect) *verifyreport.Defect {
+func defectReport(c *condition.View, d schema.Defect) *verifyreport.Defect {
 	if d.Kind == "" {
 		return nil
 	}
 	r := &verifyreport.Defect{Kind: d.Kind, Bytes: d.Bytes, Unreadable: d.Unreadable, Count: d.Count, Ranges: []verifyreport.Range{}}
-	l := schema.Layout.Of(c.Resource()).Get(c.Tree)
+	l := schema.Layout.Of(c.Res).Get(c.Tree)
 	for _, s := range d.Spans {
 		if l.IsPlain() || s.Off >= l.Size() { // the link with the layout can arrive later
 			r.Ranges = append(r.Ranges, verifyreport.Range{Off: s.Off, Len: s.Len})
@@ -101,7 +104,7 @@ func (c *Context) defectReport(d schema.Defect) *verifyreport.Defect {
 			if p.Hole {
 				r.Bytes = max(0, r.Bytes-p.Len)
 			} else {
-				r.Ranges = append(r.Ranges, verifyreport.Range{Off: p.Off, Len: p.Len, Device: volume.DeviceName(c.Resource(), p.Volume)})
+				r.Ranges = append(r.Ranges, verifyreport.Range{Off: p.Off, Len: p.Len, Device: volume.DeviceName(c.Res, p.Volume)})
 			}
 		}
 	}
@@ -140,7 +143,7 @@ func verdictText(v schema.VerifyVerdict, d *verifyreport.Defect) string {
 	case v.Outcome == schema.CopyEqual:
 		return "equal"
 	case v.Outcome == schema.CopyRepaired:
-		return "equal after the repair of " + SizeText(v.Repaired)
+		return "equal after the repair of " + wording.SizeText(v.Repaired)
 	case v.Outcome == schema.CopyDifferent && defect == "" && v.Defect.Kind != "":
 		return "differed only in a volume that has been removed"
 	case v.Outcome == schema.CopyDifferent && defect == "":
@@ -184,9 +187,9 @@ func rangesText(d *verifyreport.Defect) string {
 		offsets = append(offsets, offset)
 	}
 	if len(offsets) == 0 { // the listed ranges were in removed volumes
-		return SizeText(d.Bytes)
+		return wording.SizeText(d.Bytes)
 	}
-	text := SizeText(d.Bytes) + " at offset " + strings.Join(offsets, ", ")
+	text := wording.SizeText(d.Bytes) + " at offset " + strings.Join(offsets, ", ")
 	if more := d.Count - int64(len(offsets)); more > 0 {
 		text += fmt.Sprintf(" and %d more", more)
 	}

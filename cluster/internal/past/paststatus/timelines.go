@@ -1,10 +1,12 @@
-package status
+package paststatus
 
 import (
 	"cmp"
 	"fmt"
 	"time"
 
+	"mars/cluster/internal/state/condition"
+	"mars/cluster/internal/state/wording"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/timeline"
@@ -26,17 +28,17 @@ type TimelineReport struct {
 }
 
 // Timelines returns the past of those of the hosts that have retention.
-func (c *Context) Timelines(hosts ...string) (list []TimelineReport) {
+func Timelines(c *condition.View, hosts ...string) (list []TimelineReport) {
 	for _, host := range hosts {
-		link := schema.Retained.Of(c.Resource(), host)
+		link := schema.Retained.Of(c.Res, host)
 		s, ok := link.Lookup(c.Tree)
 		if !ok {
 			continue
 		}
 		r := TimelineReport{Host: host, Keep: s.Keep, Daily: s.Daily, MaxSize: s.MaxSize, Growing: s.Growing,
-			UsedBytes: s.Bytes, Short: s.Short, Problem: s.Why, Protected: schema.Protected.Of(c.Resource(), host).Get(c.Tree)}
+			UsedBytes: s.Bytes, Short: s.Short, Problem: s.Why, Protected: schema.Protected.Of(c.Res, host).Get(c.Tree)}
 		if s.From != 0 {
-			r.OldestAge, r.ExactAge = secondsOf(c.Since(s.Oldest, link.Path)), secondsOf(c.Since(s.From, link.Path))
+			r.OldestAge, r.ExactAge = wording.Seconds(c.Since(s.Oldest, link.Path)), wording.Seconds(c.Since(s.From, link.Path))
 		}
 		if s.From == s.Oldest {
 			r.OldestAge = r.ExactAge
@@ -48,7 +50,7 @@ func (c *Context) Timelines(hosts ...string) (list []TimelineReport) {
 
 // String returns the timeline in words: "on hostb, every moment of the last 3:00:00, 1.2 GiB".
 func (r TimelineReport) String() string {
-	return fmt.Sprintf("on %s, %s, %s", r.Host, r.reach(), SizeText(r.UsedBytes))
+	return fmt.Sprintf("on %s, %s, %s", r.Host, r.reach(), wording.SizeText(r.UsedBytes))
 }
 
 // reach returns in words how far the timeline reaches.
@@ -57,11 +59,11 @@ func (r TimelineReport) reach() string {
 	case r.ExactAge == nil:
 		return "nothing yet"
 	case !r.Growing:
-		return "moments of the last " + SpanText(*r.OldestAge) + ", now interrupted"
+		return "moments of the last " + wording.SpanText(*r.OldestAge) + ", now interrupted"
 	case *r.OldestAge > *r.ExactAge:
-		return fmt.Sprintf("moments of the last %s, without a gap for %s", SpanText(*r.OldestAge), SpanText(*r.ExactAge))
+		return fmt.Sprintf("moments of the last %s, without a gap for %s", wording.SpanText(*r.OldestAge), wording.SpanText(*r.ExactAge))
 	}
-	return "every moment of the last " + SpanText(*r.ExactAge)
+	return "every moment of the last " + wording.SpanText(*r.ExactAge)
 }
 
 // Wanted returns the retention in words.
@@ -71,7 +73,7 @@ func (r TimelineReport) Wanted() string {
 		text += fmt.Sprintf(", %d daily points", r.Daily)
 	}
 	if r.MaxSize > 0 {
-		text += ", in at most " + SizeText(r.MaxSize)
+		text += ", in at most " + wording.SizeText(r.MaxSize)
 	}
 	if r.Protected {
 		text += ", protected"
@@ -79,10 +81,10 @@ func (r TimelineReport) Wanted() string {
 	return text
 }
 
-// past reports timelines that are too short, and rewinds. It leaves out silent members, on which no command helps.
-func (x *finder) past() {
-	for _, t := range x.r.Timelines {
-		if t.Short == "" || x.c.Silent(t.Host) {
+// FindTimelines reports timelines that are too short, and rewinds. It leaves out silent members, on which no command helps.
+func FindTimelines(x *condition.Finder, timelines []TimelineReport) {
+	for _, t := range timelines {
+		if t.Short == "" || x.Silent(t.Host) {
 			continue
 		}
 		name := "retention-damaged"
@@ -91,26 +93,26 @@ func (x *finder) past() {
 		} else if t.Short == string(timeline.GapNoDirectory) {
 			name = "snapshot-dir-missing"
 		}
-		x.add(name, schema.Retained.Of(x.res(), t.Host).Path, "member", t.Host, "cause", t.Problem,
+		x.Add(name, schema.Retained.Of(x.Res, t.Host).Path, "member", t.Host, "cause", t.Problem,
 			"wanted", timeline.SpanText(time.Duration(t.Keep)*time.Second), "range", "it has "+t.reach())
 	}
-	for _, host := range x.r.Members {
-		link := schema.Rewinding.Of(x.res(), host)
-		switch s := link.Get(x.c.Tree); {
-		case s.Phase == "" || x.c.Silent(host):
+	for _, host := range x.Members {
+		link := schema.Rewinding.Of(x.Res, host)
+		switch s := link.Get(x.Tree); {
+		case s.Phase == "" || x.Silent(host):
 		case s.Phase == schema.RewindRunning:
-			x.add("rewind-running", link.Path, "member", host, "does", "rewinds the device", "progress", s.Text)
+			x.Add("rewind-running", link.Path, "member", host, "does", "rewinds the device", "progress", s.Text)
 		case s.Phase == schema.RewindUndoing:
-			x.add("rewind-running", link.Path, "member", host, "does", "undoes an interrupted rewind", "progress", s.Text)
-		case s.Phase == schema.RewindStuck && !x.rewindGoesOn():
-			x.add("rewind-stuck", link.Path, "member", host, "cause", s.Text, "primary", cmp.Or(x.c.Designated(), host))
+			x.Add("rewind-running", link.Path, "member", host, "does", "undoes an interrupted rewind", "progress", s.Text)
+		case s.Phase == schema.RewindStuck && !rewindGoesOn(x):
+			x.Add("rewind-stuck", link.Path, "member", host, "cause", s.Text, "primary", cmp.Or(x.Designated(), host))
 		}
 	}
 }
 
 // rewindGoesOn reports whether the primary completes or undoes a rewind.
-func (x *finder) rewindGoesOn() bool {
-	p := x.c.Designated()
-	phase := schema.Rewinding.Of(x.res(), p).Get(x.c.Tree).Phase
-	return p != "" && !x.c.Silent(p) && (phase == schema.RewindRunning || phase == schema.RewindUndoing)
+func rewindGoesOn(x *condition.Finder) bool {
+	p := x.Designated()
+	phase := schema.Rewinding.Of(x.Res, p).Get(x.Tree).Phase
+	return p != "" && !x.Silent(p) && (phase == schema.RewindRunning || phase == schema.RewindUndoing)
 }

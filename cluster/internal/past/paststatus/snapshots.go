@@ -1,14 +1,18 @@
-package status
+package paststatus
 
 import (
 	"cmp"
 	"fmt"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"mars/cluster/internal/state/condition"
+	"mars/cluster/internal/state/wording"
 	"mars/internal/format/schema"
+	"mars/internal/format/volume"
 )
 
 // SnapshotReport is one snapshot as its host has published it. Texts are empty if there is no such thing.
@@ -38,14 +42,14 @@ type SnapshotReport struct {
 }
 
 // Snapshots returns the snapshots of the resource on these hosts, those of each host by age.
-func (c *Context) Snapshots(hosts ...string) []SnapshotReport {
+func Snapshots(c *condition.View, hosts ...string) []SnapshotReport {
 	list := []SnapshotReport{}
 	for _, host := range hosts {
 		first := len(list)
-		for at := range schema.Snapshot.In(c.Tree.List(schema.StatusDir.Of(c.Resource(), host).Path)) {
-			link := schema.Snapshot.Of(c.Resource(), host, at.Key)
+		for at := range schema.Snapshot.In(c.Tree.List(schema.StatusDir.Of(c.Res, host).Path)) {
+			link := schema.Snapshot.Of(c.Res, host, at.Key)
 			if s, ok := link.Lookup(c.Tree); ok {
-				list = append(list, c.snapshotReport(host, at.Key, link.Path, s))
+				list = append(list, snapshotReport(c, host, at.Key, link.Path, s))
 			}
 		}
 		slices.SortStableFunc(list[first:], func(a, b SnapshotReport) int { return cmp.Compare(a.Time, b.Time) })
@@ -53,10 +57,10 @@ func (c *Context) Snapshots(hosts ...string) []SnapshotReport {
 	return list
 }
 
-func (c *Context) snapshotReport(host, name, link string, s schema.SnapshotState) SnapshotReport {
+func snapshotReport(c *condition.View, host, name, link string, s schema.SnapshotState) SnapshotReport {
 	r := SnapshotReport{
-		Resource: c.Res, Host: host, Name: name, State: "ready", Position: s.At, Time: float64(s.Time/1e6) / 1000,
-		Age:       *secondsOf(c.Since(s.Time, link)),
+		Resource: string(c.Res), Host: host, Name: name, State: "ready", Position: s.At, Time: float64(s.Time/1e6) / 1000,
+		Age:       *wording.Seconds(c.Since(s.Time, link)),
 		SizeBytes: s.Size, UsedBytes: s.Bytes, Writable: s.Writable, Temporary: s.Temporary, Exact: s.Time.Time(),
 	}
 	switch {
@@ -69,7 +73,7 @@ func (c *Context) snapshotReport(host, name, link string, s schema.SnapshotState
 	default:
 		r.Device, r.Socket, r.Users, r.Problem = s.Device, s.Socket, s.Users, s.Problem
 	}
-	r.URI, r.Volumes = c.snapshotURI(schema.SnapshotPart{Snapshot: name}, r.Socket), c.snapshotVolumes(r)
+	r.URI, r.Volumes = snapshotURI(c, schema.SnapshotPart{Snapshot: name}, r.Socket), snapshotVolumes(c, r)
 	return r
 }
 
@@ -89,7 +93,7 @@ func (r RehearsalReport) String() string {
 	if !r.Passed {
 		verdict = "failed"
 	}
-	return fmt.Sprintf("%s on %s, %s, %s", agoText(r.Age), r.Host, verdict, SpanText(r.Duration))
+	return fmt.Sprintf("%s on %s, %s, %s", agoText(r.Age), r.Host, verdict, wording.SpanText(r.Duration))
 }
 
 // agoText returns how long ago something was, in the largest unit.
@@ -109,15 +113,15 @@ func agoText(seconds float64) string {
 	}
 }
 
-// rehearsals returns the last rehearsal of each member that had one, the newest first.
-func (c *Context) rehearsals(members []string) []RehearsalReport {
+// Rehearsals returns the last rehearsal of each member that had one, the newest first.
+func Rehearsals(c *condition.View, members []string) []RehearsalReport {
 	list := []RehearsalReport{}
 	for _, host := range members {
-		link := schema.Rehearsed.Of(c.Resource(), host)
+		link := schema.Rehearsed.Of(c.Res, host)
 		if r, ok := link.Lookup(c.Tree); ok {
 			list = append(list, RehearsalReport{
-				Host: host, Passed: r.Code == 0, ExitCode: r.Code, Age: *secondsOf(c.Since(r.Time, link.Path)),
-				Duration: *secondsOf(r.Took), Position: r.At.String(),
+				Host: host, Passed: r.Code == 0, ExitCode: r.Code, Age: *wording.Seconds(c.Since(r.Time, link.Path)),
+				Duration: *wording.Seconds(r.Took), Position: r.At.String(),
 			})
 		}
 	}
@@ -125,43 +129,21 @@ func (c *Context) rehearsals(members []string) []RehearsalReport {
 	return list
 }
 
-// SnapshotLines returns the last rehearsal of the resource, and the snapshots and the past of each member in words.
-func (r ResourceSummary) SnapshotLines() (lines []string) {
-	if len(r.Rehearsals) > 0 {
-		lines = append(lines, "last rehearsed: "+r.Rehearsals[0].String())
-	}
-	for _, m := range r.Members {
-		count, used := 0, int64(0)
-		for _, s := range r.Snapshots {
-			if s.Host == m.Host && s.EndCause == "" {
-				count, used = count+1, used+s.UsedBytes
-			}
-		}
-		if count > 0 {
-			lines = append(lines, fmt.Sprintf("snapshots: %d on %s, %s", count, m.Host, SizeText(used)))
-		}
-	}
-	for _, t := range r.Timelines {
-		lines = append(lines, "past: "+t.String())
-	}
-	return lines
-}
-
-// snapshots reports snapshots that have ended or cannot be used, and failed rehearsals. It leaves out silent members,
+// FindSnapshots reports snapshots that have ended or cannot be used, and failed rehearsals. It leaves out silent members,
 // on which no command helps.
-func (x *finder) snapshots() {
-	for _, host := range x.r.Members {
+func FindSnapshots(x *condition.Finder, snapshots []SnapshotReport, rehearsals []RehearsalReport) {
+	for _, host := range x.Members {
 		var ended []SnapshotReport
 		var names []string
 		lacking := false
-		for _, s := range x.r.Snapshots {
+		for _, s := range snapshots {
 			switch {
-			case s.Host != host || s.Temporary || x.c.Silent(host):
+			case s.Host != host || s.Temporary || x.Silent(host):
 			case s.EndCause != "":
 				ended, names = append(ended, s), append(names, s.Name)
 			case s.Problem != "" && !lacking:
 				lacking = true
-				x.add("snapshot-not-exported", schema.Snapshot.Of(x.res(), host, s.Name).Path, "member", host,
+				x.Add("snapshot-not-exported", schema.Snapshot.Of(x.Res, host, s.Name).Path, "member", host,
 					"name", s.Name, "cause", s.Problem)
 			}
 		}
@@ -170,14 +152,56 @@ func (x *finder) snapshots() {
 			if len(ended) > 1 {
 				others = fmt.Sprintf(". Older ones that have ended: %d", len(ended)-1)
 			}
-			x.add("snapshot-ended", schema.Snapshot.Of(x.res(), host, last.Name).Path,
+			x.Add("snapshot-ended", schema.Snapshot.Of(x.Res, host, last.Name).Path,
 				"member", host, "name", last.Name, "cause", last.Problem, "others", others, "names", strings.Join(names, " "))
 		}
 	}
-	for _, r := range x.r.Rehearsals {
-		if !r.Passed && !x.c.Silent(r.Host) {
-			x.add("rehearsal-failed", schema.Rehearsed.Of(x.res(), r.Host).Path, "member", r.Host,
-				"code", strconv.Itoa(r.ExitCode), "took", SpanText(r.Duration))
+	for _, r := range rehearsals {
+		if !r.Passed && !x.Silent(r.Host) {
+			x.Add("rehearsal-failed", schema.Rehearsed.Of(x.Res, r.Host).Path, "member", r.Host,
+				"code", strconv.Itoa(r.ExitCode), "took", wording.SpanText(r.Duration))
 		}
 	}
+}
+
+// SnapshotVolumeReport is a further volume of a snapshot. The texts are as in SnapshotReport.
+type SnapshotVolumeReport struct {
+	Name      string `json:"name"`
+	SizeBytes int64  `json:"size_bytes"`
+	Device    string `json:"block_device"`
+	Socket    string `json:"nbd_socket"`
+	URI       string `json:"uri"`
+	Users     string `json:"users"`
+	Problem   string `json:"problem"`
+}
+
+// snapshotVolumes returns the further volumes of a snapshot, in the order in which they were added.
+func snapshotVolumes(c *condition.View, s SnapshotReport) (list []SnapshotVolumeReport) {
+	starts := make(map[string]int64)
+	for at := range schema.SnapshotVolume.In(c.Tree.List(schema.StatusDir.Of(c.Res, s.Host).Path)) {
+		part := schema.SnapshotPartOf(at.Key)
+		if part.Snapshot != s.Name || s.EndCause != "" {
+			continue
+		}
+		v, ok := schema.SnapshotVolume.Of(c.Res, s.Host, at.Key).Lookup(c.Tree)
+		if !ok {
+			continue
+		}
+		r := SnapshotVolumeReport{Name: part.Volume, SizeBytes: v.Size}
+		if s.State == "ready" {
+			r.Device, r.Socket, r.URI, r.Users, r.Problem = v.Device, v.Socket, snapshotURI(c, part, v.Socket), v.Users, v.Problem
+		}
+		list, starts[r.Name] = append(list, r), v.Start
+	}
+	slices.SortFunc(list, func(a, b SnapshotVolumeReport) int { return cmp.Compare(starts[a.Name], starts[b.Name]) })
+	return list
+}
+
+// snapshotURI returns the NBD URI of a volume of a snapshot; "" if it has no socket.
+func snapshotURI(c *condition.View, p schema.SnapshotPart, socket string) string {
+	if socket == "" {
+		return ""
+	}
+	path := strings.NewReplacer("%2F", "/", "%40", "@", "+", "%20").Replace(url.QueryEscape(socket))
+	return "nbd+unix:///" + volume.DeviceName(c.Res, p.Volume) + "@" + p.Snapshot + "?socket=" + path
 }

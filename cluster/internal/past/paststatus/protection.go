@@ -1,0 +1,31 @@
+package paststatus
+
+import (
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/state/condition"
+	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/wording"
+	"mars/internal/format/schema"
+)
+
+// FindProtection reports that the replica of a member stands still to protect its past. It returns the finding, or nil.
+func FindProtection(x *condition.Finder, member string) *condition.Finding {
+	source := message.Of(x.Res, member)
+	m := source.Get(x.Tree, message.KeyProtected)
+	if m.Text == "" {
+		return nil
+	}
+	return x.Add("protection-holds", source.Link(message.KeyProtected), "member", member, "cause", m.Reason.Arg(message.Cause))
+}
+
+// FindLastCopy reports that the host keeps a deleted resource. The links of the other members are out of date then.
+func FindLastCopy(x *condition.Finder) bool {
+	return trust.KeepsDeleted(x.Tree, x.Res, x.Host) && x.Add("last-copy", schema.LastCopy.Of(x.Res, x.Host).Path) != nil
+}
+
+// FindNotes explains that another node keeps deleted resources.
+func FindNotes(x *condition.Finder) {
+	if link := schema.LastCopies.Of(x.Host); x.Host != x.Node && link.Exists(x.Tree) {
+		x.Add("last-copy-elsewhere", link.Path, "resources", wording.List(link.Get(x.Tree)))
+	}
+}

@@ -1,0 +1,98 @@
+package poolstatus
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/pool"
+	"mars/cluster/internal/state/condition"
+	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/state/loss"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+)
+
+// CopyConditions compare the copies with the wish. They do not explain why a replica is behind.
+var CopyConditions = []string{"copies-missing", "copies-not-spread", "copies-surplus"}
+
+// FindCopies reports a number or a spread of sound copies that differs from the wish.
+func FindCopies(x *condition.Finder) {
+	if pool.WishOf(x.Tree, x.Res).Copies <= 0 || beingCreated(x) {
+		return
+	}
+	census, link := takeCensus(x.View), schema.WantedCopies.Of(x.Res).Path
+	sound := census.In(pool.Sound)
+	values := []string{"sound", fmt.Sprint(len(sound)), "wanted", fmt.Sprint(census.Copies), "label", census.Spread}
+	switch {
+	case len(sound) < census.Copies:
+		x.Add("copies-missing", link, append(values, howToAdd(x, census)...)...)
+	case pool.Domains(sound) < census.Copies:
+		x.Add("copies-not-spread", link, append(values, howToAdd(x, census)...)...)
+	case len(sound) > census.Copies && census.Exact && !slices.ContainsFunc(exclusion.Running(x.Tree, x.Res), isMove):
+		host, command := surplus(x, census), "marsadm down "+string(x.Res)+"; marsadm leave-resource "+string(x.Res)
+		if host == "" {
+			host, command = x.OrderingHost(x.Host, x.Members), fmt.Sprintf("marsadm set-copies %s %d", x.Res, len(sound))
+		}
+		x.Add("copies-surplus", link, append(values, "on", host, "command", command)...)
+	}
+}
+
+func isMove(op exclusion.Operation) bool { return op.Kind == exclusion.Move }
+
+// beingCreated reports whether one of the first replicas is about to open its disk.
+func beingCreated(x *condition.Finder) bool {
+	return slices.ContainsFunc(pool.Replicas(x.Tree, x.Res), func(r schema.PlacedReplica) bool {
+		state, _ := copyState(x.View, r.Host, r)
+		return !r.Added && state == pool.Arriving && !x.Is(schema.IsAttached, r.Host)
+	})
+}
+
+// howToAdd returns the values that tell what restores the copies.
+func howToAdd(x *condition.Finder, census pool.Census) []string {
+	t := x.Tree
+	var states []string
+	for _, c := range census.In(pool.Arriving, pool.Impaired, pool.Silent, pool.Lost) {
+		states = append(states, fmt.Sprintf("; %s is %s", c.Host, c.State))
+	}
+	offers := slices.DeleteFunc(pool.Offers(t), func(o pool.Offer) bool { return x.Silent(o.Host) })
+	_, noPool := pool.Choose(offers, pool.FurtherReplica(t, x.Res, offers, pool.Labels(census.Counted(0))))
+	hint, command := "", "marsadm view "+string(x.Res)
+	switch primary := x.Designated(); {
+	case census.Missing(0) == 0:
+		hint = "The present replicas suffice when they are sound"
+	case noPool != nil:
+		hint = "No replica can be added: " + noPool.Error()
+	case x.Silent(primary) || !x.Is(schema.IsPrimary, primary):
+		hint = "A new replica needs a primary"
+	case exclusion.Check(t, x.Res, exclusion.Move, isMove) != nil:
+		hint = "A new replica has to wait for a running operation"
+	default:
+		hint, command = "The action adds a replica", fmt.Sprintf("marsadm set-copies %s %d", x.Res, census.Copies)
+		if census.ReplaceAfter > 0 && !pool.HearsHalf(t, x.Silent) {
+			hint += ". marsd adds none while most nodes of the cluster are silent"
+		} else if census.ReplaceAfter > 0 {
+			hint += ", as marsd does after " + input.FormatDuration(time.Duration(census.ReplaceAfter)*time.Second)
+		}
+	}
+	return []string{"states", strings.Join(states, ""), "hint", hint, "command", command, "on", x.OrderingHost(x.Host, x.Members)}
+}
+
+// surplus returns the secondary with the oldest replica that can leave without a loss; "" if there is none. After a
+// replacement that is the member that has returned.
+func surplus(x *condition.Finder, census pool.Census) string {
+	t, r, sound := x.Tree, x.Res, census.In(pool.Sound)
+	placed := schema.Placed.Of(r).Get(t).Replicas
+	age := func(c pool.Copy) int {
+		return slices.IndexFunc(placed, func(p schema.PlacedReplica) bool { return p.Host == c.Host })
+	}
+	slices.SortStableFunc(sound, func(a, b pool.Copy) int { return age(a) - age(b) })
+	for _, c := range sound {
+		lost := loss.Of(t, r, loss.Step{Hosts: []string{c.Host}, Destroys: loss.Everything}, x.Real)
+		if c.Host != x.Designated() && !x.Is(schema.IsPrimary, c.Host) && !x.Is(schema.Protected, c.Host) && census.Spare(c.Host) && len(lost) == 0 {
+			return c.Host
+		}
+	}
+	return ""
+}

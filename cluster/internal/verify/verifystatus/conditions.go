@@ -1,0 +1,34 @@
+// Package verifystatus reports the results of verify, and finds its conditions.
+package verifystatus
+
+import (
+	"slices"
+
+	"mars/cluster/internal/state/condition"
+)
+
+// Conditions is the part of status.Conditions that this package finds.
+var Conditions = []condition.Row{
+	{"copy-differs", condition.Critical, "", "the copy of {member} differs from the majority in {ranges}",
+		"applications read wrong data there while {member} is primary. " +
+			"The action writes the content of the majority to these ranges",
+		"marsadm verify --repair {res}", "{host}"},
+	{"copies-differ", condition.Critical, "", "the copies of {members} differ in {ranges}, and no majority tells which one is right",
+		"a handover changes the data there. The action keeps the copy that agrees with the log, or else that of the primary " +
+			"{primary}. To keep that of another member, add --from HOST",
+		"marsadm verify --repair {res}", "{host}"},
+	{"copy-unreadable", condition.Critical, "", "the copy of {member} {defect}",
+		"applications get I/O errors there while {member} is primary. The action writes these ranges again from " +
+			"another copy. If they stay unreadable, replace the disk",
+		"marsadm verify --repair {res}", "{host}"},
+	{"verify-overdue", condition.Warning, "",
+		"verify is scheduled every {interval}, but has not proven {members} equal for two intervals{hint}",
+		"a difference or a bad sector would stay unnoticed. " +
+			"If a verify takes longer than the interval, raise the setting verify-rate",
+		"marsadm verify {res}", "{host}"},
+}
+
+// Finds reports whether a condition is one of verify.
+func Finds(name string) bool {
+	return slices.ContainsFunc(Conditions, func(c condition.Row) bool { return c.Name == name })
+}

@@ -1,0 +1,55 @@
+package verifystatus
+
+import (
+	"strings"
+
+	"mars/cluster/internal/state/condition"
+	"mars/cluster/internal/state/wording"
+	"mars/internal/format/schema"
+	"mars/internal/format/verifyreport"
+)
+
+// Find reports the copies that differ or cannot be read, and those that the schedule has not proven equal.
+func Find(x *condition.Finder, r *verifyreport.Report) {
+	if r == nil {
+		return
+	}
+	var tied, overdue []verifyreport.Copy
+	for _, c := range r.Copies {
+		link := schema.Verified.Of(x.Res, c.Host).Path
+		switch {
+		case c.Overdue:
+			overdue = append(overdue, c)
+		case c.Defect == nil:
+		case c.Defect.Kind == schema.DefectTie:
+			tied = append(tied, c)
+		case c.Defect.Kind == schema.DefectUnreadable:
+			x.Add("copy-unreadable", link, "member", c.Host, "defect", defectText(c.Defect))
+		default:
+			x.Add("copy-differs", link, "member", c.Host, "ranges", rangesText(c.Defect))
+		}
+	}
+	if len(tied) > 0 {
+		x.Add("copies-differ", schema.Verified.Of(x.Res, tied[0].Host).Path, "members", hostsOf(tied),
+			"ranges", rangesText(tied[0].Defect))
+	}
+	if len(overdue) > 0 {
+		hint := ""
+		for _, c := range overdue {
+			if c.Reason != "" {
+				hint = ". Last time " + c.Host + " was " + c.Text
+				break
+			}
+		}
+		x.Add("verify-overdue", schema.VerifyInterval.Of(x.Res).Path, "members", hostsOf(overdue),
+			"interval", verifyreport.Days(*r.Interval, wording.SpanText), "hint", hint)
+	}
+}
+
+func hostsOf(copies []verifyreport.Copy) string {
+	var hosts []string
+	for _, c := range copies {
+		hosts = append(hosts, c.Host)
+	}
+	return strings.Join(hosts, ", ")
+}
