@@ -59,13 +59,13 @@ type Report struct {
 	Hints    map[string]int64 `json:"hints"`
 	Replicas []ReplicaReport  `json:"replicas"` // the other members
 
-	Volumes    []VolumeReport        `json:"volumes,omitempty"`    // missing if there is only one
-	Snapshots  []SnapshotReport      `json:"snapshots"`            // of all members
-	Rehearsals []RehearsalReport     `json:"rehearsals"`           // the last one of each member, the newest first
-	Timelines  []TimelineReport      `json:"timelines,omitempty"`  // of the members with retention
-	Verify     *verifyreport.Report  `json:"verify,omitempty"`     // missing before the first verify
-	Operations []exclusion.Operation `json:"operations,omitempty"` // that have begun and not ended
-	Copies     *CopiesReport         `json:"copies,omitempty"`     // missing if no number was asked for
+	Volumes    []VolumeReport       `json:"volumes,omitempty"`    // missing if there is only one
+	Snapshots  []SnapshotReport     `json:"snapshots"`            // of all members
+	Rehearsals []RehearsalReport    `json:"rehearsals"`           // the last one of each member, the newest first
+	Timelines  []TimelineReport     `json:"timelines,omitempty"`  // of the members with retention
+	Verify     *verifyreport.Report `json:"verify,omitempty"`     // missing before the first verify
+	Operations []OperationReport    `json:"operations,omitempty"` // that have begun and not ended
+	Copies     *CopiesReport        `json:"copies,omitempty"`     // missing if no number was asked for
 }
 
 // DiskReport describes the backing disk.
@@ -191,7 +191,7 @@ func (c *Context) Report(host string) *Report {
 	c.reportIO(r, host)
 	pos, size := c.SyncAmounts(host)
 	r.SyncMode, r.Verify = c.SyncMode(), c.Verify()
-	r.Operations = c.operations(r.Verify)
+	r.addOperations(c)
 	if pool.WishOf(c.Tree, c.Resource()).Copies > 0 {
 		r.Copies = c.Copies()
 	}
@@ -432,4 +432,23 @@ func (c *Context) SyncMode() ModeReport {
 // BlockSize returns the logical block size of the resource in bytes; 0 if none is stored.
 func (c *Context) BlockSize() int64 {
 	return schema.BlockSize.Of(c.Resource()).Get(c.Tree)
+}
+
+// OperationReport is a long operation that has begun and not ended.
+type OperationReport struct {
+	Kind     string `json:"kind"`
+	Host     string `json:"host"`     // that carries it out; of a handover or a move, the target
+	Volume   string `json:"volume"`   // that is added or removed
+	Text     string `json:"text"`     // a sentence without its full stop
+	Progress string `json:"progress"` // in words; empty if it has none
+}
+
+// addOperations adds the running operations. It needs r.Verify.
+func (r *Report) addOperations(c *Context) {
+	for _, op := range exclusion.Running(c.Tree, c.Resource()) {
+		if (op.Kind == exclusion.Verify || op.Kind == exclusion.Repair) && r.Verify != nil {
+			op.Progress = r.Verify.Progress
+		}
+		r.Operations = append(r.Operations, OperationReport{string(op.Kind), op.Host, op.Volume, op.Text, op.Progress})
+	}
 }

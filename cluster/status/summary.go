@@ -8,7 +8,6 @@ import (
 
 	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/state/buildtag"
-	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/internal/verify/verifystatus"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
@@ -63,13 +62,13 @@ type ResourceSummary struct {
 	Members   []MemberSummary `json:"members"`     // primaries first
 	Split     []string        `json:"split_brain"` // the writer of the primary's side, and all members of other sides
 
-	Volumes    []VolumeReport        `json:"volumes,omitempty"` // on all members that are not silent; missing if there is only one
-	Snapshots  []SnapshotReport      `json:"snapshots"`
-	Rehearsals []RehearsalReport     `json:"rehearsals"`           // the last one of each member, the newest first
-	Timelines  []TimelineReport      `json:"timelines,omitempty"`  // of the members with retention
-	Verify     *verifyreport.Report  `json:"verify,omitempty"`     // missing before the first verify
-	Operations []exclusion.Operation `json:"operations,omitempty"` // that have begun and not ended
-	Copies     *CopiesReport         `json:"copies,omitempty"`     // missing if no number was asked for
+	Volumes    []VolumeReport       `json:"volumes,omitempty"` // on all members that are not silent; missing if there is only one
+	Snapshots  []SnapshotReport     `json:"snapshots"`
+	Rehearsals []RehearsalReport    `json:"rehearsals"`           // the last one of each member, the newest first
+	Timelines  []TimelineReport     `json:"timelines,omitempty"`  // of the members with retention
+	Verify     *verifyreport.Report `json:"verify,omitempty"`     // missing before the first verify
+	Operations []OperationReport    `json:"operations,omitempty"` // that have begun and not ended
+	Copies     *CopiesReport        `json:"copies,omitempty"`     // missing if no number was asked for
 }
 
 // Severity returns the severity of the worst problem of the resource.

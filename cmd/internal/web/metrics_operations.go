@@ -9,7 +9,7 @@ var operationsRunning = gauge("operations_running", "Long operations of a kind t
 func (o out) operations(r *status.Report) {
 	count := make(map[string]int)
 	for _, op := range r.Operations {
-		count[string(op.Kind)]++
+		count[op.Kind]++
 	}
 	for kind, n := range count {
 		o.put(operationsRunning, float64(n), r.Resource, kind)

@@ -13,9 +13,9 @@ func (p *page) operations(list []status.ResourceSummary) {
 	count := 0
 	for _, r := range list {
 		for _, op := range r.Operations {
-			if op.Kind != exclusion.Sync && op.Kind != exclusion.Verify && op.Kind != exclusion.Repair {
+			if k := exclusion.Kind(op.Kind); k != exclusion.Sync && k != exclusion.Verify && k != exclusion.Repair {
 				count++
-				t.add(cell{r.Resource, ""}, cell{strings.TrimSpace(string(op.Kind) + " " + op.Volume), ""}, cell{op.Host, ""}, cell{op.Progress, ""})
+				t.add(cell{r.Resource, ""}, cell{strings.TrimSpace(op.Kind + " " + op.Volume), ""}, cell{op.Host, ""}, cell{op.Progress, ""})
 			}
 		}
 	}

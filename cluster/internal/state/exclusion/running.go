@@ -22,12 +22,12 @@ type Tree interface {
 
 // Operation is a long operation that has begun and not ended.
 type Operation struct {
-	Kind     Kind   `json:"kind"`
-	Host     string `json:"host"`     // that carries it out; of a handover or a move, the target
-	Volume   string `json:"volume"`   // that is added or removed
-	Text     string `json:"text"`     // a sentence without its full stop
-	Progress string `json:"progress"` // in words; empty if it has none
-	Hint     string `json:"-"`        // how it ends
+	Kind     Kind
+	Host     string // that carries it out; of a handover or a move, the target
+	Volume   string // that is added or removed
+	Text     string // a sentence without its full stop
+	Progress string // in words; empty if it has none
+	Hint     string // how it ends
 }
 
 // Running returns the operations on a resource, by its links. The links of a host that has failed can be out of date.
