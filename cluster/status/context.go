@@ -82,7 +82,7 @@ type evaluation struct {
 
 	h       *history.History
 	split   *Split
-	sides   []side             // valid if split is set
+	sides   []side             // of the split brain, that of the primary first; valid if split is set
 	amounts map[string]Amounts // by host
 }
 
@@ -100,9 +100,6 @@ func (c *Context) history() *history.History { return c.evaluation().h }
 // Split returns the result of DetectSplit for the resource of the context.
 func (c *Context) Split() Split { return *c.evaluateSplit().split }
 
-// sides returns the sides of the split brain, that of the primary first; nil if there is none.
-func (c *Context) sides() []side { return c.evaluateSplit().sides }
-
 func (c *Context) evaluateSplit() *evaluation {
 	e := c.evaluation()
 	if e.split == nil {
@@ -110,6 +107,13 @@ func (c *Context) evaluateSplit() *evaluation {
 		e.split, e.sides = &s, sides
 	}
 	return e
+}
+
+// about returns a copy of the context for another resource and host.
+func (c *Context) about(res, host string) *Context {
+	other := *c
+	other.Res, other.Host = res, host
+	return &other
 }
 
 // Resource returns the resource of the report.

@@ -153,7 +153,7 @@ func (c *Context) daemon(host string) *condition.Finding {
 		return c.view().Finding(host, "daemon-stopped", schema.Alive.Of(host).Path)
 	case own && k.Silence > FreshAge || k.Silence >= c.Window:
 		return c.view().Finding(host, "daemon-silent", link, "age", HumanSeconds(k.Silence.Seconds())).
-			Worse(c.limits().Silent.Rising(k.Silence.Seconds()))
+			Worse(c.ResourceLimits().Silent.Rising(k.Silence.Seconds()))
 	}
 	return nil
 }
@@ -175,7 +175,7 @@ func (x *finder) device() {
 	if d.InFlight > 0 && d.CompletionAge != nil && *d.CompletionAge >= min(x.c.Window, longRequest).Seconds() {
 		x.Add("device-hangs", schema.SlowRequest.Of(x.Res, x.Host).Path, "device", d.Path,
 			"count", fmt.Sprint(d.InFlight), "age", HumanSeconds(*d.CompletionAge)).
-			Worse(x.c.limits().Silent.Rising(*d.CompletionAge))
+			Worse(x.c.ResourceLimits().Silent.Rising(*d.CompletionAge))
 	}
 }
 

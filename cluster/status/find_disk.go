@@ -102,7 +102,7 @@ func (x *finder) replacedMachine() bool {
 	lost := LostPrimary(t, r)
 	if lost == "" {
 		if own {
-			x.Add("unconfirmed", schema.Unconfirmed.Of(x.Res, x.Host).Path, "member", x.Host, "memberdisk", x.c.joinWords(x.Host))
+			x.addUnconfirmed(x.Host)
 		}
 		return own
 	}
@@ -119,9 +119,13 @@ func (x *finder) replacedMachine() bool {
 	x.Add(name, schema.Unconfirmed.Of(r, lost).Path, "lost", lost, "lostdisk", x.c.joinWords(lost), "best", best,
 		"missing", MissingText(bytes, why))
 	if own && lost != x.Host {
-		x.Add("unconfirmed", schema.Unconfirmed.Of(x.Res, x.Host).Path, "member", x.Host, "memberdisk", x.c.joinWords(x.Host))
+		x.addUnconfirmed(x.Host)
 	}
 	return true
+}
+
+func (x *finder) addUnconfirmed(member string) {
+	x.Add("unconfirmed", schema.Unconfirmed.Of(x.Res, member).Path, "member", member, "memberdisk", x.c.joinWords(member))
 }
 
 // sourceDiskFaulty reports, to a replica that is being copied, that the disk of the primary has errors. It returns true

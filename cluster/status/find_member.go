@@ -14,14 +14,14 @@ import (
 
 // replicas reports problems of the other members that prevent them from taking over.
 func (x *finder) replicas() {
-	limits := x.c.limits()
+	limits := x.c.ResourceLimits()
 	for _, m := range x.r.Replicas {
 		if x.unwritableMember(m.Host) {
 			continue
 		}
 		if m.Unconfirmed {
 			if m.Host != x.Designated() { // primary-replaced covers that one
-				x.Add("unconfirmed", schema.Unconfirmed.Of(x.Res, m.Host).Path, "member", m.Host, "memberdisk", x.c.joinWords(m.Host))
+				x.addUnconfirmed(m.Host)
 			}
 			continue
 		}

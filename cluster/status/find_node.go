@@ -12,9 +12,8 @@ import (
 
 // NodeFindings returns the conditions of the host that concern all its resources, except those of marsd itself.
 func (c *Context) NodeFindings(n *NodeReport) []Finding {
-	node := *c
-	node.Res = ""
-	x := newFinder(&node, &Report{Host: n.Host})
+	node := c.about("", c.Host)
+	x := newFinder(node, &Report{Host: n.Host})
 	x.leftCluster()
 	if f := node.treeFinding(n.Host, "tree-unwritable", n.Host); f != nil && c.Contact(n.Host).Ended { // else it is the DaemonFinding
 		x.Findings = append(x.Findings, *f)
@@ -53,9 +52,7 @@ func notes(c *Context) (list []string) {
 
 // DaemonFinding returns the condition of marsd on the host; nil if it is alive.
 func (c *Context) DaemonFinding() *Finding {
-	node := *c
-	node.Res = ""
-	if f := node.daemon(c.Host); f != nil {
+	if f := c.about("", c.Host).daemon(c.Host); f != nil {
 		return &publicFindings("", *f)[0]
 	}
 	return nil

@@ -14,9 +14,8 @@ import (
 
 // finderFor returns a finder for another member, based on what this node knows about it.
 func (x *finder) finderFor(host string) *finder {
-	c := *x.c
-	c.Host = host
-	y := newFinder(&c, c.Report(host))
+	c := x.c.about(x.c.Res, host)
+	y := newFinder(c, c.Report(host))
 	y.reported = x.reported
 	return y
 }

@@ -126,7 +126,7 @@ func (x *finder) fetchPaused(host, left string) *condition.Finding {
 	x.reported[p] = true
 	return x.Add("fetch-paused-silent", link, "host", host, "member", host, "left", left,
 		"age", HumanSeconds(k.Silence.Seconds()), "hint", l.hint, "command", l.command, "at", l.commandHost).
-		Worse(x.c.limits().Silent.Rising(k.Silence.Seconds()))
+		Worse(x.c.ResourceLimits().Silent.Rising(k.Silence.Seconds()))
 }
 
 func (x *finder) fetchStalled(left string) {
@@ -147,9 +147,7 @@ func (x *finder) fetchStalled(left string) {
 	default:
 		l.hint, l.command, l.commandHost = "", "journalctl -u marsd -n 20", x.Host
 	}
-	if l.reason == "" {
-		l.reason = condition.Quote(m)
-	}
+	l.reason = cmp.Or(l.reason, condition.Quote(m))
 	x.Add("fetch-stalled", schema.IsCopying.Of(x.Res, x.Host).Path, "left", left, "reason", l.reason,
 		"hint", l.hint, "command", l.command, "at", l.commandHost).LogSpaceFull = full
 }
@@ -180,7 +178,7 @@ func (x *finder) amounts() {
 	if x.r.Role != "Secondary" {
 		return
 	}
-	limits, link := x.c.limits(), schema.Replay.Of(x.Res, x.Host).Path
+	limits, link := x.c.ResourceLimits(), schema.Replay.Of(x.Res, x.Host).Path
 	if s := limits.Lag.Rising(x.r.BehindSeconds() - x.c.replayDelay(x.Host)); s > Info {
 		if lacks, log := x.missingLogAge(x.Host, x.r.Fetch.Rest); lacks {
 			x.Add("behind", link, "age", HumanSeconds(x.r.BehindSeconds())).Worse(s)
@@ -201,7 +199,7 @@ func (x *finder) missingLogAge(host string, rest int64) (lacks bool, text string
 		return false, "complete"
 	}
 	age, known := x.c.Lag(host, "fetch")
-	if !known || x.c.limits().Lag.Rising(age) > Info {
+	if !known || x.c.ResourceLimits().Lag.Rising(age) > Info {
 		return true, ""
 	}
 	return false, "complete but for the last " + HumanSeconds(age)

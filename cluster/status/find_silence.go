@@ -47,7 +47,7 @@ func (x *finder) oldPrimarySilent(other string) bool {
 	if k := x.c.Contact(other); !k.Within(FreshAge+time.Second) || x.c.checkConnection(x.Node, other).reason != "" {
 		x.reported[other] = true
 		x.addUnreachable("old-primary-silent", other, "age", HumanSeconds(k.Silence.Seconds())).Worse(
-			x.c.limits().Silent.Rising(k.Silence.Seconds()))
+			x.c.ResourceLimits().Silent.Rising(k.Silence.Seconds()))
 	}
 	return x.reported[other]
 }
@@ -87,7 +87,7 @@ func (x *finder) successorAmong(dead string, consistent func(member string) bool
 // explains the state, unless the connection has been refused for longer than a restart takes.
 func (x *finder) silentMember(member, never, silent string, values ...string) bool {
 	k, l := x.c.Contact(member), x.c.checkConnection(x.Node, member)
-	limit := x.c.limits().Silent.Rising(k.Silence.Seconds())
+	limit := x.c.ResourceLimits().Silent.Rising(k.Silence.Seconds())
 	switch {
 	case k.Within(x.c.silenceLimit()):
 		return false

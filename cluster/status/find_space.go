@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -26,7 +27,7 @@ func (n *NodeReport) Space() (used, left float64, known bool) {
 
 // space reports that the file system of the tree is filling up. It is one finding, even if several limits are exceeded.
 func (x *finder) space(n *NodeReport) {
-	limits, link := x.c.limits(), schema.RestSpace.Of(n.Host).Path
+	limits, link := x.c.ResourceLimits(), schema.RestSpace.Of(n.Host).Path
 	used, left, known := n.Space()
 	fill, name, worst := "filling up", "", Info
 	if known {
@@ -56,8 +57,7 @@ func (c *Context) spaceUse(host string) (use, command, at string) {
 	var logs, unused int64
 	var kept laggingMember
 	for _, res := range ResourcesOf(c.Tree, host) {
-		one := *c
-		one.Res = res
+		one := c.about(res, c.Host)
 		logs, unused = logs+one.LogBytes(false), unused+one.LogBytes(true)
 		if w := one.lastToReplay(); w.bytes > kept.bytes {
 			kept = w
@@ -133,8 +133,5 @@ func (c *Context) mountOfRoot() string {
 			}
 		}
 	}
-	if best == "" {
-		return c.Root
-	}
-	return best
+	return cmp.Or(best, c.Root)
 }

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -18,17 +19,12 @@ type resolution struct {
 }
 
 // source returns the member whose writes are kept.
-func (r resolution) source() string {
-	if r.taker != "" {
-		return r.taker
-	}
-	return r.keep.tip()
-}
+func (r resolution) source() string { return cmp.Or(r.taker, r.keep.tip()) }
 
 // split reports a split brain: the operator has to choose a side. It returns false for a secondary that can follow the
 // designated primary, because the split brain does not explain its state.
 func (x *finder) split() bool {
-	sides := x.c.sides()
+	sides := x.c.evaluateSplit().sides
 	if len(sides) == 0 {
 		return false
 	}
@@ -80,9 +76,7 @@ func (x *finder) resolve(sides []side) resolution {
 		}
 	}
 	if taker == "" && x.Designated() == "" { // invalidate needs a primary as its source
-		if taker = x.takerOn(sides[0]); taker == "" {
-			taker = sides[0].writer
-		}
+		taker = cmp.Or(x.takerOn(sides[0]), sides[0].writer)
 	}
 	sides = keepSide(h, sides, keep)
 	return resolution{keep: sides[0], lose: sides[1:], taker: taker}
@@ -187,7 +181,7 @@ func (x *finder) describeSides(r resolution) (list []string) {
 
 // opponents returns the members that are not on the side of the primary, by name.
 func (x *finder) opponents() (list []string) {
-	for _, s := range x.c.sides()[1:] {
+	for _, s := range x.c.evaluateSplit().sides[1:] {
 		list = append(list, s.members...)
 	}
 	slices.Sort(list)
@@ -219,10 +213,7 @@ func (x *finder) discarded(r resolution) string {
 
 // silenceHint tells what silent members mean for a resolution; empty if all are reachable.
 func (x *finder) silenceHint(r resolution, reachable, silent []string) (hint string) {
-	needed := r.taker
-	if needed == "" {
-		needed = x.Designated()
-	}
+	needed := cmp.Or(r.taker, x.Designated())
 	if !x.reachable(needed) {
 		hint = ". The action needs " + needed + ", which is silent"
 	}
@@ -241,7 +232,7 @@ func (x *finder) silentSides(r resolution) {
 		silence := x.c.Contact(s.writer).Silence.Seconds()
 		x.Add("split-brain-silent", schema.Replay.Of(x.Res, s.writer).Path, "member", s.writer, "keep", r.keep.writer, "lose", s.String(),
 			"loses", writesBeyond(x.c.history(), s.tip(), r.keep.tip()).String(), "age", HumanSeconds(silence)).Worse(
-			x.c.limits().Silent.Rising(silence))
+			x.c.ResourceLimits().Silent.Rising(silence))
 		x.reported[s.writer] = true
 	}
 }

@@ -62,7 +62,7 @@ func (x *finder) inodes(n *NodeReport) {
 	if n.UsedInodes == nil {
 		return
 	}
-	if s := x.c.limits().Used.Rising(float64(*n.UsedInodes)); s > Info {
+	if s := x.c.ResourceLimits().Used.Rising(float64(*n.UsedInodes)); s > Info {
 		dir := cmp.Or(x.Root, "/mars")
 		if n.Host == x.Node {
 			dir = cmp.Or(x.c.mountOfRoot(), dir)

@@ -24,15 +24,7 @@ func (l Limit) Rising(n float64) Severity {
 }
 
 // Falling rates a number of which less is worse.
-func (l Limit) Falling(n float64) Severity {
-	switch {
-	case n <= l.Crit:
-		return Critical
-	case n <= l.Warn:
-		return Warning
-	}
-	return Info
-}
+func (l Limit) Falling(n float64) Severity { return Limit{-l.Warn, -l.Crit}.Rising(-n) }
 
 // Limits has the thresholds that reports use.
 type Limits struct {
@@ -52,15 +44,15 @@ func DefaultLimits() Limits {
 		Used: Limit{70, 85}, Free: Limit{8 << 30, 4 << 30}, FreePart: Limit{10, 5}}
 }
 
-// limits returns the thresholds for the resource: those of the context where they differ from the defaults, else those
+// ResourceLimits returns the thresholds for the resource: those of the context where they differ from the defaults, else those
 // of the resource.
-func (c *Context) limits() Limits {
+func (c *Context) ResourceLimits() *Limits {
 	l := DefaultLimits()
 	if c.Res != "" {
 		_ = l.Set(schema.CheckLimits.Of(c.Resource()).Get(c.Tree)) // invalid text changes nothing
 	}
 	if c.Limits == nil {
-		return l
+		return &l
 	}
 	given, standard := *c.Limits, DefaultLimits()
 	own, others := l.named(), standard.named()
@@ -69,11 +61,8 @@ func (c *Context) limits() Limits {
 			*limit = *own[name]
 		}
 	}
-	return given
+	return &given
 }
-
-// ResourceLimits returns the thresholds for the resource of the context.
-func (c *Context) ResourceLimits() *Limits { l := c.limits(); return &l }
 
 // named returns the thresholds that can be set per resource.
 func (l *Limits) named() map[string]*Limit {

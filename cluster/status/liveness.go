@@ -46,9 +46,9 @@ func (c *Context) Contact(host string) Contact {
 		k.Silence = min(k.Silence, FreshAge)
 	case !silent:
 		k.Silence = m.Age // marsd of this node has ended, and received heartbeats until then
-	case silent && !s.AtLeast:
+	case !s.AtLeast:
 		k.Silence = s.For
-	case silent:
+	default:
 		k.Silence = max(k.Silence, s.For)
 	}
 	return k

@@ -88,13 +88,13 @@ func TestMeasured(t *testing.T) {
 // The limits of a resource replace the defaults, and an option of marsadm check replaces both.
 func TestResourceLimits(t *testing.T) {
 	c := Context{Tree: links{"resource-r/defaults/check-limits": "lag=60:600,silent=5:10"}, Res: "r"}
-	if l := c.limits(); l.Lag != (Limit{60, 600}) || l.Silent != (Limit{5, 10}) || l.Rest != DefaultLimits().Rest {
+	if l := c.ResourceLimits(); l.Lag != (Limit{60, 600}) || l.Silent != (Limit{5, 10}) || l.Rest != DefaultLimits().Rest {
 		t.Errorf("limits of the resource: %+v", l)
 	}
 	given := DefaultLimits()
 	given.Lag = Limit{7, 8}
 	c.Limits = &given
-	if l := c.limits(); l.Lag != (Limit{7, 8}) || l.Silent != (Limit{5, 10}) {
+	if l := c.ResourceLimits(); l.Lag != (Limit{7, 8}) || l.Silent != (Limit{5, 10}) {
 		t.Errorf("limits with an option: %+v", l)
 	}
 	for _, bad := range []string{"lag", "lag=5", "lag=6:5", "speed=1:2", "lag=a:b", "lag=1:2,x"} {

@@ -92,10 +92,4 @@ func NaturalCompare(a, b string) int {
 func NaturalLess(a, b string) bool { return NaturalCompare(a, b) < 0 }
 
 // Digits returns the number of digits at the start of s.
-func Digits(s string) int {
-	n := 0
-	for n < len(s) && s[n] >= '0' && s[n] <= '9' {
-		n++
-	}
-	return n
-}
+func Digits(s string) int { return len(s) - len(strings.TrimLeft(s, "0123456789")) }

@@ -24,8 +24,7 @@ type ResourceOverview struct {
 
 // Overview reports on resources as the host of the context has them. Problems of marsd are reported once, for the host.
 func (c *Context) Overview(resources []string) *Overview {
-	node := *c
-	node.Res = ""
+	node := c.about("", c.Host)
 	o := &Overview{Node: node.NodeReport(), Resources: make([]ResourceOverview, 0, len(resources))}
 	if f := node.DaemonFinding(); f != nil {
 		o.Findings = append(o.Findings, *f)
@@ -37,8 +36,7 @@ func (c *Context) Overview(resources []string) *Overview {
 		}
 	}
 	for _, res := range resources {
-		one := *c
-		one.Res = res
+		one := c.about(res, c.Host)
 		r := one.Report(c.Host)
 		o.Resources = append(o.Resources, ResourceOverview{r, one.Findings(r)})
 	}

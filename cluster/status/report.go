@@ -172,9 +172,7 @@ func (c *Context) Report(host string) *Report {
 			c.is(schema.IsCopying, host), c.is(schema.IsReplaying, host)},
 		Hints: map[string]int64{}, Replicas: c.Replicas(host), Delay: c.replayDelay(host),
 	}
-	if n := c.BlockSize(); n != 0 {
-		r.BlockSize = &n
-	}
+	r.BlockSize = unlessZero(c.BlockSize())
 	switch {
 	case IsMember(c.Tree, c.Res, host):
 		r.Kind = "member"
@@ -185,9 +183,7 @@ func (c *Context) Report(host string) *Report {
 		r.DesignatedPrimary = &p
 		r.PrimaryNewsAge = c.Contact(p).seconds()
 	}
-	if h := c.BehindHole(host); h != "" {
-		r.BehindHole = &h
-	}
+	r.BehindHole = unlessZero(c.BehindHole(host))
 	c.reportIO(r, host)
 	pos, size := c.SyncAmounts(host)
 	r.SyncMode, r.Verify = c.SyncMode(), c.Verify()
@@ -264,15 +260,9 @@ func (c *Context) reportIO(r *Report, host string) {
 		OpenCount: schema.OpenCount.Of(c.Resource(), host).Get(c.Tree), InFlight: schema.InFlight.Of(c.Resource(), host).Get(c.Tree),
 		Error: schema.LogError.Of(c.Resource(), host).Get(c.Tree), Ops: c.OpsRate(host, "if"), Rate: c.Rate(host, "if"),
 		WriteRate: c.WriteRate(host)}
-	if s := schema.Socket.Of(c.Resource(), host).Get(c.Tree); s != "" {
-		r.Device.Socket = &s
-	}
-	if s := c.blockDevice(host); s != "" {
-		r.Device.Block = &s
-	}
-	if s := c.DeviceUsers(host); s != "" {
-		r.Device.Users = &s
-	}
+	r.Device.Socket = unlessZero(schema.Socket.Of(c.Resource(), host).Get(c.Tree))
+	r.Device.Block = unlessZero(c.blockDevice(host))
+	r.Device.Users = unlessZero(c.DeviceUsers(host))
 	if pause, ok := schema.DevicePause.Of(c.Resource(), host).Lookup(c.Tree); ok {
 		r.Device.LastPause = wording.Seconds(pause)
 	}
@@ -419,9 +409,7 @@ func (c *Context) SyncMode() ModeReport {
 	wanted := schema.SyncMode.Of(c.Resource()).Get(c.Tree)
 	m := ModeReport{Wanted: wanted.String()}
 	p := c.Designated()
-	if s := schema.SyncModeInForce.Of(c.Resource(), p).Text(c.Tree); s != "" {
-		m.Active = &s
-	}
+	m.Active = unlessZero(schema.SyncModeInForce.Of(c.Resource(), p).Text(c.Tree))
 	if since := schema.SyncDegraded.Of(c.Resource(), p).Get(c.Tree); since > 0 {
 		m.Degraded = wording.Seconds(c.Since(since, schema.SyncDegraded.Of(c.Resource(), p).Path))
 	}

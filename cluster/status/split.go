@@ -41,10 +41,7 @@ func detectSplit(t Tree, h *history.History, res string) (Split, []side) {
 	if len(sides) == 0 {
 		return unknownHistory(h, hosts), nil
 	}
-	a, b := sides[0].tip(), sides[1].tip()
-	if b < a {
-		a, b = b, a
-	}
+	a, b := min(sides[0].tip(), sides[1].tip()), max(sides[0].tip(), sides[1].tip())
 	r := h.Relate(a, b)
 	s := Split{Found: true, Host1: a, Host2: b, Amount1: r.ExtraA, Amount2: r.ExtraB, Reason: r.Reason}
 	if !r.Common.Log.IsZero() {
@@ -70,7 +67,7 @@ func unknownHistory(h *history.History, hosts []string) Split {
 // SplitSides returns the members of each side of a split brain, the writer of the side first; nil if there is no split
 // brain. The first side is that of the primary. Members before all forks are on no side.
 func (c *Context) SplitSides() (list [][]string) {
-	for _, s := range c.sides() {
+	for _, s := range c.evaluateSplit().sides {
 		list = append(list, s.writerFirst())
 	}
 	return list

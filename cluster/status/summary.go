@@ -138,8 +138,7 @@ func (c *Context) Summary(resources []string) *Summary {
 	s := &Summary{Level: Info.String(), Nodes: []NodeSummary{}, Resources: make([]ResourceSummary, 0, len(resources))}
 	var found []Finding
 	for _, res := range resources {
-		one := *c
-		one.Res = res
+		one := c.about(res, c.Host)
 		if members := Members(c.Tree, res); len(members) > 0 && !slices.Contains(Peers(c.Tree, res), c.Host) {
 			if one.Host = one.Designated(); !slices.Contains(members, one.Host) {
 				one.Host = members[0]
@@ -190,13 +189,11 @@ func (c *Context) nodes(s *Summary, found []Finding) []Finding {
 	var out []Finding
 	hosts := Hosts(c.Tree)
 	if !slices.Contains(hosts, c.Node) {
-		node := *c
-		node.Res, node.Host = "", c.Node
+		node := c.about("", c.Node)
 		out = Problems(node.NodeFindings(node.NodeReport()))
 	}
 	for _, h := range hosts {
-		node := *c
-		node.Res, node.Host = "", h
+		node := c.about("", h)
 		r, k := node.NodeReport(), c.Contact(h)
 		n := NodeSummary{Host: h, Address: schema.Address.Of(h).Get(c.Tree), State: "alive", NewsAge: r.NewsAge,
 			Emergency: r.Emergency}
@@ -225,7 +222,7 @@ func (c *Context) nodes(s *Summary, found []Finding) []Finding {
 			}
 		}
 		s.Nodes = append(s.Nodes, n)
-		s.Notes = append(s.Notes, notes(&node)...)
+		s.Notes = append(s.Notes, notes(node)...)
 		told := h != c.Node && slices.ContainsFunc(found, func(f Finding) bool { return f.About == h })
 		if n.State == "alive" || h == c.Node { // the last messages of marsd on this machine tell why it has stopped
 			out = append(out, Problems(node.NodeFindings(r))...)
@@ -244,10 +241,7 @@ func (c *Context) spaceForLogs(r *NodeReport) (free, total *int64) {
 	if r.TotalSpace == nil || *r.TotalSpace < coarse {
 		return r.RestSpace, r.TotalSpace
 	}
-	links := *c
-	links.FreeSpace = nil
-	l := links.NodeReport()
-	return l.RestSpace, l.TotalSpace
+	return c.optional(schema.RestSpace.Of(c.Host), 1<<30), c.optional(schema.TotalSpace.Of(c.Host), 1<<30)
 }
 
 // Progress returns how much of a full sync is done, from 0 to 1.

@@ -47,7 +47,7 @@ func (c *Context) Volumes(host string) (list []VolumeReport) {
 			report.State = VolumeNoDisk
 		case report.Problem != "", c.diskAbsent(host, report.Disk), Unconfirmed(t, c.Res, host), OtherDisk(t, c.Res, host):
 			report.State = VolumeUnusableDisk
-		case volumestatus.HasOtherVolumes(c.view(), host) && !hasVolume(growth.Layout(t, r, host), v):
+		case volumestatus.HasOtherVolumes(c.view(), host) && !slices.Contains(growth.Layout(t, r, host).Volumes(), v):
 			report.State = VolumeDiffers
 		case v.Start >= wanted && wanted > 0: // its replay has not reached the addition
 			report.State = VolumeWaiting
@@ -76,9 +76,6 @@ func leaveOutUsers(v *VolumeReport, further []VolumeReport) {
 		}
 	}
 }
-
-// hasVolume reports whether a layout has a volume with the same name, size and addresses.
-func hasVolume(l volume.Layout, v volume.Volume) bool { return slices.Contains(l.Volumes(), v) }
 
 // volumeOn returns the disk and the device of a volume on host.
 func (c *Context) volumeOn(host string, v volume.Volume) VolumeReport {

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -101,10 +102,7 @@ func (c *Context) diskWord(host string) string {
 		return "Differs"
 	}
 	if a.WorkRest() > 0 {
-		if w := behind(); w != "" {
-			return w
-		}
-		return "OutDated" + c.Outdated(host)
+		return cmp.Or(behind(), "OutDated"+c.Outdated(host))
 	}
 	if c.BehindHole(host) != "" {
 		return "OutDated" + c.Outdated(host)
@@ -227,10 +225,7 @@ func (c *Context) TodoRole(host string) string {
 // Device returns the path of the device for applications: the block device, else the NBD socket, else the device of the
 // original's kernel module.
 func (c *Context) Device(host string) string {
-	if b := c.blockDevice(host); b != "" {
-		return b
-	}
-	if s := schema.Socket.Of(c.Resource(), host).Get(c.Tree); s != "" {
+	if s := cmp.Or(c.blockDevice(host), schema.Socket.Of(c.Resource(), host).Get(c.Tree)); s != "" {
 		return s
 	}
 	if d := schema.Device.Of(c.Resource(), host).Get(c.Tree); d != "" {
