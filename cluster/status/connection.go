@@ -23,7 +23,7 @@ type connection struct {
 const AnswersAt = "; it answers at "
 
 // checkConnection evaluates what host from has published about its connection to host to.
-func (c *Context) checkConnection(from, to string) connection {
+func checkConnection(c *Context, from, to string) connection {
 	source, key := message.OfNode(from), message.KeyConnection+to
 	l := connection{addr: schema.Address.Of(to).Get(c.Tree), commandHost: from, source: source.Link(key)}
 	host := l.addr
@@ -52,7 +52,7 @@ func (c *Context) checkConnection(from, to string) connection {
 	switch code := m.Reason.Code; {
 	case code == message.WrongSecret:
 		l.running, l.wrongSecret = true, from
-		if c.hasClusterSecret(from, to) {
+		if hasClusterSecret(c, from, to) {
 			l.wrongSecret = to
 		}
 	case code == message.TimedOut: // small packets arrive, large ones do not
@@ -60,7 +60,7 @@ func (c *Context) checkConnection(from, to string) connection {
 	case code == message.OtherAddress:
 		l.running = true
 		l.command, l.commandHost = "marsadm lowlevel-set-host-ip "+to+" "+m.Reason.Arg(message.Addr), from
-	case heardSince, c.contactsUs(to), code == message.OtherNode:
+	case heardSince, c.measured().contactsUs(to), code == message.OtherNode:
 		l.running = true
 		l.hint = ". " + to + " runs: it has another address, or a firewall closes the port. " +
 			"The action lists its addresses. Set one that " + from + " can reach: marsadm lowlevel-set-host-ip " + to +
@@ -86,7 +86,7 @@ func fullSizePing(ping string) string {
 
 // hasClusterSecret reports whether a, rather than b, has the right secret. That is the primary, or the node that is
 // connected with the primary.
-func (c *Context) hasClusterSecret(a, b string) bool {
+func hasClusterSecret(c *Context, a, b string) bool {
 	p := c.Designated()
 	switch {
 	case p == a || p == b:

@@ -101,12 +101,12 @@ func (x *finder) membership() bool {
 	}
 	switch r.Kind {
 	case "guest":
-		x.Add("guest", schema.Device.Of(x.Res, x.Host).Path, "disks", x.c.joinWords(r.Host))
+		x.Add("guest", schema.Device.Of(x.Res, x.Host).Path, "disks", joinWords(x.c, r.Host))
 	case "none":
 		if poolstatus.FindPlacement(x.Finder) {
 			break
 		}
-		x.Add("outsider", "", "members", wording.List(r.Members), "disks", x.c.joinWords(r.Host))
+		x.Add("outsider", "", "members", wording.List(r.Members), "disks", joinWords(x.c, r.Host))
 	default:
 		return false
 	}
@@ -124,7 +124,7 @@ func (x *finder) leftCluster() bool {
 }
 
 func (x *finder) daemon() bool {
-	f := x.c.daemon(x.Host)
+	f := daemonFinding(x.c, x.Host)
 	if f == nil {
 		return false
 	}
@@ -135,12 +135,12 @@ func (x *finder) daemon() bool {
 	return true
 }
 
-// daemon returns the condition of marsd on host; nil if it is alive.
-func (c *Context) daemon(host string) *condition.Finding {
+// daemonFinding returns the condition of marsd on host; nil if it is alive.
+func daemonFinding(c *Context, host string) *condition.Finding {
 	link := schema.Time.Of(host).Path
 	own := host == c.Node
 	for _, h := range []string{c.Node, host} { // a node that cannot store changes knows nothing of the others
-		if f := c.treeFinding(h, "tree-unwritable", h); f != nil && !c.Contact(h).Ended {
+		if f := treeFinding(c, h, "tree-unwritable", h); f != nil && !c.Contact(h).Ended {
 			return f
 		}
 	}

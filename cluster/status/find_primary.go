@@ -98,7 +98,7 @@ func (x *finder) withoutDisk(p string) bool {
 	case !other && !complete:
 		name, lacks = "primary-without-disk-ahead", sound+" has everything that "+p+" had published, but can lack its last writes"
 	}
-	f := x.Add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", wording.List(x.c.disks(p)), "sound", sound,
+	f := x.Add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", wording.List(disks(x.c, p)), "sound", sound,
 		"lacks", lacks, "reason", reason)
 	f.About = p
 	if x.c.isOff(schema.Connect, sound) && name == "primary-without-disk" {
@@ -126,18 +126,18 @@ func (x *finder) unserved() (found bool) {
 	told := slices.ContainsFunc(x.Findings, func(f condition.Finding) bool {
 		return f.Severity == Critical && !slices.Contains(daemonConditions, f.Name)
 	})
-	if f := x.c.unserved(); f != nil && !told {
+	if f := unservedFinding(x.c); f != nil && !told {
 		x.Findings, found = append(x.Findings, *f), true
 	}
 	return found
 }
 
-func (c *Context) unserved() *condition.Finding {
+func unservedFinding(c *Context) *condition.Finding {
 	t, r := c.Tree, c.Resource()
 	members := slices.DeleteFunc(Members(t, c.Res), func(m string) bool { return trust.IsBackup(t, m) })
 	serves := func(m string) bool {
 		complete := hasUsableDisk(t, r, m) && AttachError(t, r, m) == "" || c.Lacking(m) != nil
-		return c.awaitsFirstContact(m) || c.isNew(m) || !c.Silent(m) && (complete || c.is(schema.DeviceOn, m))
+		return c.measured().awaitsFirstContact(m) || c.isNew(m) || !c.Silent(m) && (complete || c.is(schema.DeviceOn, m))
 	}
 	removed := len(pool.Replicas(t, r)) == 0 && pool.WishOf(t, r).Copies > 0
 	blind := c.Silent(c.Node) || c.TreeFault(c.Node) != ""
@@ -156,7 +156,7 @@ func (c *Context) Unserved(reported []string) (list []Finding) {
 		if _, found := slices.BinarySearch(reported, one.Res); found {
 			continue
 		}
-		if f := one.unserved(); f != nil {
+		if f := unservedFinding(&one); f != nil {
 			list = append(list, publicFindings(one.Res, *f)...)
 		}
 	}

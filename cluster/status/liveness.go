@@ -56,8 +56,7 @@ func (c *Context) Contact(host string) Contact {
 
 // awaitsFirstContact reports whether marsd of this node has just started, and has not heard of host since. The age of
 // the last heartbeat of host then includes the downtime of this node, and does not show that host is down.
-func (c *Context) awaitsFirstContact(host string) bool {
-	m := c.measured()
+func (m *Measured) awaitsFirstContact(host string) bool {
 	return m != nil && m.Age <= FreshAge && m.Silent[host].AtLeast && m.Silent[host].For <= FreshAge
 }
 
@@ -71,8 +70,7 @@ func (c *Context) isNew(host string) bool {
 
 // contactsUs reports whether host contacts this node, while this node cannot reach host. So host runs, but not at its
 // address.
-func (c *Context) contactsUs(host string) bool {
-	m := c.measured()
+func (m *Measured) contactsUs(host string) bool {
 	return m != nil && m.Age <= FreshAge && m.Silent[host].Calls
 }
 

@@ -184,16 +184,16 @@ func (c *Context) Report(host string) *Report {
 		r.PrimaryNewsAge = c.Contact(p).seconds()
 	}
 	r.BehindHole = unlessZero(c.BehindHole(host))
-	c.reportIO(r, host)
+	r.addIO(c, host)
 	pos, size := c.SyncAmounts(host)
 	r.SyncMode, r.Verify = c.SyncMode(), c.Verify()
 	r.addOperations(c)
 	if pool.WishOf(c.Tree, c.Resource()).Copies > 0 {
 		r.Copies = c.Copies()
 	}
-	r.Sync = c.progress(host, "sync", "sync", pos, size, c.SyncRest(host))
-	r.Fetch = c.progress(host, "fetch", "file", a.FetchPos, a.WorkSize, a.FetchRest())
-	r.Replay = c.progress(host, "replay", "replay", a.ReplayPos, a.FetchPos, a.ReplayRest())
+	r.Sync = progressReport(c, host, "sync", "sync", pos, size, c.SyncRest(host))
+	r.Fetch = progressReport(c, host, "fetch", "file", a.FetchPos, a.WorkSize, a.FetchRest())
+	r.Replay = progressReport(c, host, "replay", "replay", a.ReplayPos, a.FetchPos, a.ReplayRest())
 	r.Log = LogReport{ReplayNumber: a.ReplayNr, FetchNumber: a.FetchNr, KnownNumber: a.WorkNr,
 		ReplayText: schema.ReplayCode.Of(c.Resource(), host).Text(c.Tree)}
 	if r.Log.ReplayText != "" {
@@ -209,18 +209,18 @@ func (c *Context) Report(host string) *Report {
 	if host == c.Node {
 		r.Log.LocalBytes, r.Log.FreeableSize = c.LogBytes(false), c.LogBytes(true)
 	}
-	c.reportSplit(r)
+	r.addSplit(c)
 	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), paststatus.Rehearsals(c.view(), r.Members)
 	r.Timelines = c.Timelines(r.Members...)
-	r.Messages = c.reportMessages(message.Of(c.Resource(), host))
-	r.Broken = c.broken(schema.ResourceDir.Of(c.Resource()).Path, schema.ResourceDefaultsDir.Of(c.Resource()).Path,
+	r.Messages = reportMessages(c, message.Of(c.Resource(), host))
+	r.Broken = brokenLinks(c.Tree, schema.ResourceDir.Of(c.Resource()).Path, schema.ResourceDefaultsDir.Of(c.Resource()).Path,
 		schema.StatusDir.Of(c.Resource(), host).Path, schema.TodoDir.Of(c.Resource(), host).Path)
-	c.reportVolumes(r)
+	r.addVolumes(c)
 	return r
 }
 
-// reportVolumes adds the volumes, and the hints about their disks.
-func (c *Context) reportVolumes(r *Report) {
+// addVolumes adds the volumes, and the hints about their disks.
+func (r *Report) addVolumes(c *Context) {
 	list := c.Volumes(r.Host)
 	if len(list) > 1 {
 		r.Volumes = list
@@ -236,11 +236,11 @@ func (c *Context) reportVolumes(r *Report) {
 	}
 }
 
-// broken lists the links with invalid values in directories.
-func (c *Context) broken(dirs ...string) []BrokenReport {
+// brokenLinks lists the links with invalid values in directories.
+func brokenLinks(t Tree, dirs ...string) []BrokenReport {
 	out := []BrokenReport{}
 	for _, dir := range dirs {
-		for _, e := range c.Tree.List(dir) {
+		for _, e := range t.List(dir) {
 			if err := symlinktree.CheckValue(e.Path, e.Value); err != nil {
 				out = append(out, BrokenReport{e.Path, err.Error()})
 			}
@@ -249,13 +249,13 @@ func (c *Context) broken(dirs ...string) []BrokenReport {
 	return out
 }
 
-func (c *Context) reportIO(r *Report, host string) {
+func (r *Report) addIO(c *Context, host string) {
 	r.Disk = DiskReport{Path: schema.Disk.Of(c.Resource(), host).Get(c.Tree), Error: schema.DiskError.Of(c.Resource(), host).Get(c.Tree)}
 	if p := c.HasDisk(host); p != "" {
 		there := p == "1"
 		r.Disk.Present = &there
 	}
-	r.Disk.SizeBytes = c.optional(schema.DiskSize.Of(c.Resource(), host), 1)
+	r.Disk.SizeBytes = optional(c.Tree, schema.DiskSize.Of(c.Resource(), host), 1)
 	r.Device = DeviceReport{Path: c.Device(host), Present: c.DevicePresent(host),
 		OpenCount: schema.OpenCount.Of(c.Resource(), host).Get(c.Tree), InFlight: schema.InFlight.Of(c.Resource(), host).Get(c.Tree),
 		Error: schema.LogError.Of(c.Resource(), host).Get(c.Tree), Ops: c.OpsRate(host, "if"), Rate: c.Rate(host, "if"),
@@ -274,7 +274,7 @@ func (c *Context) reportIO(r *Report, host string) {
 	}
 }
 
-func (c *Context) progress(host, what, kind string, pos, size, rest int64) ProgressReport {
+func progressReport(c *Context, host, what, kind string, pos, size, rest int64) ProgressReport {
 	p := ProgressReport{Pos: pos, Size: size, Rest: rest, Rate: c.Rate(host, kind),
 		Ops: c.OpsRate(host, kind)}
 	if left := Remain(rest, p.Rate); left >= 0 {
@@ -291,7 +291,7 @@ func (c *Context) progress(host, what, kind string, pos, size, rest int64) Progr
 	return p
 }
 
-func (c *Context) reportSplit(r *Report) {
+func (r *Report) addSplit(c *Context) {
 	s := c.Split()
 	if s.Unknown {
 		r.Unknown = &s.Reason
@@ -310,7 +310,7 @@ func (c *Context) reportSplit(r *Report) {
 }
 
 // reportMessages lists the messages of a source. A broken one is shown as it is written.
-func (c *Context) reportMessages(source message.Source) []MessageReport {
+func reportMessages(c *Context, source message.Source) []MessageReport {
 	out := []MessageReport{}
 	for _, e := range c.Tree.List(source.Dir()) {
 		key, isReason, ok := message.KeyOf(e.Path)
@@ -356,33 +356,33 @@ type NodeReport struct {
 func (c *Context) NodeReport() *NodeReport {
 	r := &NodeReport{Node: c.Node, Host: c.Host, UUID: schema.UUID.Get(c.Tree), Hosts: emptyNotNil(Hosts(c.Tree)),
 		Running: c.DaemonRuns(), Emergency: schema.SpaceLevel.Of(c.Host).Get(c.Tree),
-		LamportSlip: *wording.Seconds(c.Now.Time().Sub(c.Real)), Messages: c.reportMessages(message.OfNode(c.Host)),
-		Broken: c.broken("", schema.AddressDir.Path, schema.OrdersDir.Path, schema.DefaultsDir.Path, schema.HostDefaultsDir.Of(c.Host).Path,
+		LamportSlip: *wording.Seconds(c.Now.Time().Sub(c.Real)), Messages: reportMessages(c, message.OfNode(c.Host)),
+		Broken: brokenLinks(c.Tree, "", schema.AddressDir.Path, schema.OrdersDir.Path, schema.DefaultsDir.Path, schema.HostDefaultsDir.Of(c.Host).Path,
 			schema.HostStatusDir.Of(c.Host).Path)}
 	for _, h := range r.Hosts {
-		for _, m := range c.reportMessages(message.OfNode(h)) {
+		for _, m := range reportMessages(c, message.OfNode(h)) {
 			if h != c.Host && strings.HasPrefix(m.Key, message.KeyDuplicate) {
 				r.Messages = append(r.Messages, m) // a duplicate node concerns all nodes
 			}
 		}
 	}
-	r.NewsAge, r.UsedInodes, r.Pools = c.Contact(c.Host).seconds(), c.usedInodes(), poolstatus.Pools(c.view(), c.Host)
+	r.NewsAge, r.UsedInodes, r.Pools = c.Contact(c.Host).seconds(), usedInodes(c), poolstatus.Pools(c.view(), c.Host)
 	if c.Host == c.Node && c.FreeSpace != nil {
 		if free, total, err := c.FreeSpace(); err == nil {
 			r.RestSpace, r.TotalSpace, r.exactSpace = &free, &total, true
 			return r
 		}
 	}
-	r.RestSpace, r.TotalSpace = c.optional(schema.RestSpace.Of(c.Host), 1<<30), c.optional(schema.TotalSpace.Of(c.Host), 1<<30)
+	r.RestSpace, r.TotalSpace = optional(c.Tree, schema.RestSpace.Of(c.Host), 1<<30), optional(c.Tree, schema.TotalSpace.Of(c.Host), 1<<30)
 	return r
 }
 
 // optional returns the number in a link, multiplied by its unit; nil if the link is missing.
-func (c *Context) optional(link schema.Link[int64], unit int64) *int64 {
-	if !link.Exists(c.Tree) {
+func optional(t Tree, link schema.Link[int64], unit int64) *int64 {
+	if !link.Exists(t) {
 		return nil
 	}
-	n := link.Get(c.Tree) * unit
+	n := link.Get(t) * unit
 	return &n
 }
 

@@ -101,7 +101,7 @@ func (c *Context) MemberSummaries(r *Report) []MemberSummary {
 		m := MemberSummary{Host: r.Host, NewsAge: c.Contact(r.Host).seconds(), Silent: c.Silent(r.Host)}
 		if !m.Silent {
 			rest, lag := r.Fetch.Rest+r.Replay.Rest, r.BehindSeconds()
-			m.Rest, m.Lag, m.State = &rest, &lag, c.replicaState(r.Host)
+			m.Rest, m.Lag, m.State = &rest, &lag, replicaState(c, r.Host)
 		}
 		out = append(out, m)
 	}
@@ -149,7 +149,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary,
 			Members: one.MemberSummaries(r), Split: []string{}}
 		sum.Snapshots, sum.Rehearsals, sum.Timelines, sum.Verify = r.Snapshots, r.Rehearsals, r.Timelines, r.Verify
-		sum.Volumes, sum.Operations, sum.Copies = one.volumesOf(sum.Members), r.Operations, r.Copies
+		sum.Volumes, sum.Operations, sum.Copies = volumesOf(one, sum.Members), r.Operations, r.Copies
 		for i, members := range one.SplitSides() {
 			if i == 0 {
 				members = members[:1] // the others follow the primary, and have no problem
@@ -164,7 +164,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		sum.Level = worst.String()
 		s.Resources, found = append(s.Resources, sum), append(found, list...)
 	}
-	own := c.nodes(s, found)
+	own := s.addNodes(c, found)
 	found = append(own, Besides(own, found)...)
 	s.Problems = group(found, len(Resources(c.Tree)))
 	if len(s.Problems) > 0 {
@@ -183,9 +183,9 @@ func Causes(list []Finding) []Finding {
 	return list
 }
 
-// nodes adds the nodes of the cluster to s and returns their problems. It leaves out the silence of a host that
+// addNodes adds the nodes of the cluster to s and returns their problems. It leaves out the silence of a host that
 // findings of resources cover.
-func (c *Context) nodes(s *Summary, found []Finding) []Finding {
+func (s *Summary) addNodes(c *Context, found []Finding) []Finding {
 	var out []Finding
 	hosts := Hosts(c.Tree)
 	if !slices.Contains(hosts, c.Node) {
@@ -202,7 +202,7 @@ func (c *Context) nodes(s *Summary, found []Finding) []Finding {
 			version := buildtag.Version(tag)
 			n.Version = &version
 		}
-		n.RestSpace, n.TotalSpace = node.spaceForLogs(r)
+		n.RestSpace, n.TotalSpace = spaceForLogs(node, r)
 		switch {
 		case !k.Heard, h != c.Node && c.TreeFault(c.Node) != "":
 			n.State = "unknown"
@@ -236,12 +236,12 @@ func (c *Context) nodes(s *Summary, found []Finding) []Finding {
 
 // spaceForLogs returns the space for logs, without the reserves of marsd. The links have it in GiB. For a small file
 // system the measured space is used instead.
-func (c *Context) spaceForLogs(r *NodeReport) (free, total *int64) {
+func spaceForLogs(c *Context, r *NodeReport) (free, total *int64) {
 	const coarse = 20 << 30
 	if r.TotalSpace == nil || *r.TotalSpace < coarse {
 		return r.RestSpace, r.TotalSpace
 	}
-	return c.optional(schema.RestSpace.Of(c.Host), 1<<30), c.optional(schema.TotalSpace.Of(c.Host), 1<<30)
+	return optional(c.Tree, schema.RestSpace.Of(c.Host), 1<<30), optional(c.Tree, schema.TotalSpace.Of(c.Host), 1<<30)
 }
 
 // Progress returns how much of a full sync is done, from 0 to 1.

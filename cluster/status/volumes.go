@@ -40,7 +40,7 @@ func (c *Context) Volumes(host string) (list []VolumeReport) {
 	consistent, blocked := growth.ConsistentSize(t, r, host), false
 	complete := Unsynced(t, r, host) == nil
 	for _, v := range l.Volumes() {
-		report := c.volumeOn(host, v)
+		report := volumeOn(c, host, v)
 		report.SyncRest = max(0, l.Cut(wanted).SizeOf(v.Name)-l.Cut(synced).SizeOf(v.Name))
 		switch {
 		case report.Disk == "":
@@ -78,7 +78,7 @@ func leaveOutUsers(v *VolumeReport, further []VolumeReport) {
 }
 
 // volumeOn returns the disk and the device of a volume on host.
-func (c *Context) volumeOn(host string, v volume.Volume) VolumeReport {
+func volumeOn(c *Context, host string, v volume.Volume) VolumeReport {
 	t, r := c.Tree, c.Resource()
 	report := VolumeReport{Name: v.Name, DeviceName: volume.DeviceName(r, v.Name), Host: host, SizeBytes: v.Size,
 		Disk: growth.Disk(t, r, host, v).Path}
@@ -94,7 +94,7 @@ func (c *Context) volumeOn(host string, v volume.Volume) VolumeReport {
 	}
 	report.DiskSize, report.Problem, report.OpenCount = unlessZero(s.DiskSize), s.Problem, s.OpenCount
 	report.Socket, report.Block, report.Users = unlessZero(s.Socket), unlessZero(s.Device), unlessZero(s.Users)
-	if m, ok := c.mountOf(host, report.Device); ok {
+	if m, ok := mountOf(c, host, report.Device); ok {
 		report.MountPoint = m.Point
 	}
 	return report
@@ -128,43 +128,6 @@ func (c *Context) Lacking(host string) (names []string) {
 	return names
 }
 
-// disks returns the paths of all disks of host for the resource.
-func (c *Context) disks(host string) []string {
-	list := []string{schema.Disk.Of(c.Resource(), host).Get(c.Tree)}
-	for _, v := range c.severalVolumes(host) {
-		if v.Name != volume.First && v.Disk != "" {
-			list = append(list, v.Disk)
-		}
-	}
-	return list
-}
-
-// anyDisk names the disks of host for a fault that can be on each of them.
-func (c *Context) anyDisk(host string) string { return strings.Join(c.disks(host), " or ") }
-
-// failedDisk returns the disk that the last disk error of host names; anyDisk if it names none, or several.
-func (c *Context) failedDisk(host string) string {
-	text := DiskFault(c.Tree, c.Resource(), host) + AttachError(c.Tree, c.Resource(), host)
-	named := slices.DeleteFunc(c.disks(host), func(path string) bool {
-		return !strings.Contains(text, " "+path+" ") && !strings.Contains(text, " "+path+": ")
-	})
-	if len(named) != 1 {
-		return c.anyDisk(host)
-	}
-	return named[0]
-}
-
-// joinWords returns the disks of host as join-resource takes them. The word DISK stands for a disk that host lacks.
-func (c *Context) joinWords(host string) string {
-	words := cmp.Or(schema.Disk.Of(c.Resource(), host).Get(c.Tree), "DISK")
-	for _, v := range c.severalVolumes(host) {
-		if v.Name != volume.First {
-			words += " " + v.Name + "=" + cmp.Or(v.Disk, "DISK")
-		}
-	}
-	return words
-}
-
 // SpareSpace returns how many bytes of its disk the volume does not use, and by how many all members could grow it. Amounts
 // up to Threshold are 0.
 func (c *Context) SpareSpace(v VolumeReport) (unused, possible int64) {
@@ -179,7 +142,7 @@ func (c *Context) SpareSpace(v VolumeReport) (unused, possible int64) {
 }
 
 // volumesOf returns the volumes on the members that are not silent, volume by volume; nil if the resource has only one.
-func (c *Context) volumesOf(members []MemberSummary) (list []VolumeReport) {
+func volumesOf(c *Context, members []MemberSummary) (list []VolumeReport) {
 	for _, m := range members {
 		if !m.Silent {
 			list = append(list, c.severalVolumes(m.Host)...)
@@ -215,16 +178,6 @@ func PossibleVolumeSize(t Tree, res, name string) (least int64) {
 		}
 	}
 	return least
-}
-
-// withoutVolumeDisk returns the first further volume for which host has no disk; "" if there is none.
-func (c *Context) withoutVolumeDisk(host string) string {
-	for _, v := range c.severalVolumes(host) {
-		if v.Disk == "" {
-			return v.Name
-		}
-	}
-	return ""
 }
 
 // volumesInUse returns the device names of the volumes that have clients.
