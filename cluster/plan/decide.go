@@ -125,7 +125,8 @@ func (d *decision) run() {
 	if wanted && (volumeplan.ReleaseWithdrawnDisk(d.Decision) || d.Facts.Mode != ModeDetached && volumeplan.Resize(d.Decision)) {
 		return
 	}
-	if d.Facts.Held && !d.Facts.HeldInUse && !shouldBePrimary && d.Facts.Mode != ModeLogging && !d.Facts.Closing && d.Facts.Busy == "" && d.Facts.Holdoff == "" {
+	if d.Facts.Held && !d.Facts.HeldInUse && !shouldBePrimary && d.Facts.Mode != ModeLogging && !d.Facts.Closing &&
+		d.Facts.Busy == "" && d.Facts.Holdoff == "" {
 		d.Emit(RemoveLeftoverDevice{})
 		return
 	}

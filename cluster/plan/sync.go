@@ -20,7 +20,8 @@ func (d *decision) sync() {
 		d.Emit(InvalidateTail{From: from})
 		return
 	}
-	if lost := d.sourceDiverged && planning.AwaitingSyncEnd(&d.Intent) && d.Intent.Synced > d.ConsistentSize; lost || d.Intent.Synced >= volumeplan.SyncLimit(d.Decision) {
+	lost := d.sourceDiverged && planning.AwaitingSyncEnd(&d.Intent) && d.Intent.Synced > d.ConsistentSize
+	if lost || d.Intent.Synced >= volumeplan.SyncLimit(d.Decision) {
 		d.StopSync()
 		if lost {
 			d.Emit(RestartSync{}) // replay cannot reach the sync end any more, only positions with higher numbers in another history

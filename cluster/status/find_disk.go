@@ -36,7 +36,7 @@ func (x *finder) disk() bool {
 		x.Add("detaching", attach)
 	case !r.Wanted.Attach:
 		x.Add("detached", attach)
-	case volumestatus.KnowsNoVolumes(x.View, r.Host): // olderRelease reports it
+	case volumestatus.KnowsNoVolumes(x.View, r.Host): // FindOlderRelease reports it
 	case !r.Active.Attach && r.Log.Damage == "" && (r.Log.ReplayCode == nil || *r.Log.ReplayCode >= 0) &&
 		!OtherDisk(x.Tree, r.Resource, r.Host):
 		x.Add("not-attached", schema.IsAttached.Of(x.Res, x.Host).Path, "disk", failedDisk(x.c, r.Host),

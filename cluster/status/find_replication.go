@@ -218,7 +218,7 @@ func (r *Report) BehindSeconds() float64 {
 	return 0
 }
 
-// awaitsVolumeDisk reports whether the full sync has reached a volume without a usable disk. volumeDisks reports that.
+// awaitsVolumeDisk reports whether the full sync has reached a volume without a usable disk. FindDisks reports that.
 func (x *finder) awaitsVolumeDisk() bool {
 	synced, _ := x.c.syncAddresses(x.Host)
 	return slices.ContainsFunc(x.r.Volumes, func(v VolumeReport) bool {

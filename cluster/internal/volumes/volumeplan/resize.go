@@ -32,7 +32,8 @@ func Resize(d *planning.Decision) (done bool) {
 		return false
 	}
 	// A record for the new part proves that the old primary had enlarged the device, even if its links have not arrived.
-	enlarges := d.Primary == d.Facts.Node && (d.Facts.Mode == planning.ModeLogging && !d.Facts.Withheld || z.ReplayWaits || d.Facts.LayoutRecord.Size() > d.Facts.Size)
+	enlarges := d.Primary == d.Facts.Node &&
+		(d.Facts.Mode == planning.ModeLogging && !d.Facts.Withheld || z.ReplayWaits || d.Facts.LayoutRecord.Size() > d.Facts.Size)
 	switch zeroed := announcedZeroes(d); {
 	case sizes.Replica > sizes.Device && d.HasVolumes: // see reshape
 	case sizes.Replica > sizes.Device:
@@ -89,7 +90,8 @@ func InvalidTailStart(d *planning.Decision) int64 {
 			from = min(from, faked.V.Grown)
 		}
 	}
-	if from == d.Intent.Synced || !d.IsPrimary(d.Primary) || d.History.HasLeft(d.Primary, logfile.Position{Log: d.Facts.Current, Offset: d.Facts.Ingested}) {
+	if from == d.Intent.Synced || !d.IsPrimary(d.Primary) ||
+		d.History.HasLeft(d.Primary, logfile.Position{Log: d.Facts.Current, Offset: d.Facts.Ingested}) {
 		return d.Intent.Synced
 	}
 	return from
