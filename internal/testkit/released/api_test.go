@@ -110,13 +110,12 @@ func releases(t *testing.T) []string {
 }
 
 func incompatible(old, today map[string]*types.Package) (changes []string) {
-	renamed := findRenamed(today)
 	for path, p := range old {
 		if today[path] == nil {
 			changes = append(changes, "package "+path+" is missing")
 			continue
 		}
-		m := findMoved(p, today[path], renamed)
+		m := findMoved(p, today)
 		changes = append(changes, m.lost()...)
 		for _, c := range apidiff.Changes(p, today[path]).Changes {
 			if !c.Compatible && !m.same(c.Message) {

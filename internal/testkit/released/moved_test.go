@@ -1,12 +1,12 @@
 package released
 
 import (
+	"cmp"
 	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/types"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -16,7 +16,7 @@ import (
 type moved struct {
 	old, today *types.Package
 	names      []string
-	rename     *strings.Replacer // from today's names to the old ones
+	api        map[string]*types.Package // all packages of today
 }
 
 // findRenamed returns the types that have got another name in their package, or have moved to an internal one, as pairs
@@ -34,45 +34,32 @@ func findRenamed(today map[string]*types.Package) (names []string) {
 	return names
 }
 
-func findMoved(old, today *types.Package, renamed []string) moved {
-	m := moved{old: old, today: today}
-	names := slices.DeleteFunc(slices.Clone(renamed), func(pair string) bool { // the loop adds these without the package
-		return isInternal(pair) && strings.Contains(pair, " "+today.Path()+".")
-	})
-	for _, name := range today.Scope().Names() {
-		tn, ok := today.Scope().Lookup(name).(*types.TypeName)
-		if !ok || !tn.IsAlias() {
-			continue
-		}
-		declared := declaredAs(old, today, tn)
-		names = append(names, types.TypeString(types.Unalias(tn.Type()), types.RelativeTo(today))+" "+declared)
-		if old.Scope().Lookup(name) == nil { // a type that was renamed, and has moved later
-			names = append(names, name+" "+declared)
-		}
-		if was, ok := old.Scope().Lookup(name).(*types.TypeName); ok && !was.IsAlias() {
+func findMoved(old *types.Package, api map[string]*types.Package) moved {
+	m := moved{old: old, today: api[old.Path()], api: api}
+	for _, name := range old.Scope().Names() {
+		if was, ok := old.Scope().Lookup(name).(*types.TypeName); ok && !was.IsAlias() && isAlias(m.today, name) {
 			m.names = append(m.names, name)
 		}
 	}
-	slices.SortFunc(names, func(a, b string) int { return strings.Compare(b, a) }) // plan.FetchFact before plan.Fetch
-	var pairs []string
-	for _, n := range names {
-		now, was, _ := strings.Cut(n, " ")
-		pairs = append(pairs, now, was)
-	}
-	m.rename = strings.NewReplacer(pairs...)
 	return m
 }
 
-// declaredAs returns the name under which old declared the type of an alias. One type can have several aliases today.
-func declaredAs(old, today *types.Package, alias *types.TypeName) string {
-	for _, name := range today.Scope().Names() {
-		was, _ := old.Scope().Lookup(name).(*types.TypeName)
-		now, _ := today.Scope().Lookup(name).(*types.TypeName)
-		if was != nil && now != nil && !was.IsAlias() && types.Identical(now.Type(), alias.Type()) {
-			return name
+func isAlias(p *types.Package, name string) bool {
+	tn, ok := p.Scope().Lookup(name).(*types.TypeName)
+	return ok && tn.IsAlias()
+}
+
+var typeName = regexp.MustCompile(`(?:([\w/]+)\.)?(\w+)`)
+
+// resolve replaces each name in a text that is an alias today by the type for which it stands.
+func (m moved) resolve(text string) string {
+	return withoutPlace(typeName.ReplaceAllStringFunc(text, func(name string) string {
+		parts := typeName.FindStringSubmatch(name)
+		if p := m.api[cmp.Or(parts[1], m.today.Path())]; p != nil && isAlias(p, parts[2]) {
+			return types.TypeString(types.Unalias(p.Scope().Lookup(parts[2]).Type()), types.RelativeTo(m.today))
 		}
-	}
-	return alias.Name()
+		return name
+	}))
 }
 
 var internalPlace = regexp.MustCompile(`mars/(\w+/)*internal/(\w+/)*`)
@@ -86,16 +73,16 @@ func withoutPlace(text string) string {
 func (m moved) same(message string) bool {
 	_, change, _ := strings.Cut(message, ": changed from ")
 	from, to, ok := strings.Cut(change, " to ")
-	return ok && withoutPlace(from) == withoutPlace(m.rename.Replace(to))
+	return ok && m.resolve(from) == m.resolve(to)
 }
 
 // lost returns the fields and methods that the moved types lack.
 func (m moved) lost() (changes []string) {
 	was := func(t types.Type) string {
-		return withoutPlace(types.TypeString(types.Unalias(t), types.RelativeTo(m.old)))
+		return m.resolve(types.TypeString(types.Unalias(t), types.RelativeTo(m.old)))
 	}
 	is := func(t types.Type) string {
-		return withoutPlace(m.rename.Replace(types.TypeString(types.Unalias(t), types.RelativeTo(m.today))))
+		return m.resolve(types.TypeString(types.Unalias(t), types.RelativeTo(m.today)))
 	}
 	for _, name := range m.names {
 		old, today := m.old.Scope().Lookup(name).Type(), types.Unalias(m.today.Scope().Lookup(name).Type())
