@@ -17,7 +17,17 @@ const allowList = "testdata/allowed.txt"
 
 // An exported name can never be removed, so each new one needs a line in the allow list.
 func TestNewNames(t *testing.T) {
-	for _, problem := range checkNames(exportedNames(currentAPI(t)), releasedNames(t), readAllowList(t)) {
+	today, allowed := exportedNames(currentAPI(t)), readAllowList(t)
+	for _, pair := range findRenamed(currentAPI(t)) { // the list names a member of a moved type by the public alias
+		now, alias, _ := strings.Cut(withoutPlace(pair), " ")
+		for _, name := range allowed {
+			if member, ok := strings.CutPrefix(name, alias+"."); ok && today[now+"."+member] {
+				delete(today, now+"."+member)
+				today[name] = true
+			}
+		}
+	}
+	for _, problem := range checkNames(today, releasedNames(t), allowed) {
 		t.Error(problem)
 	}
 }
