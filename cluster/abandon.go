@@ -27,10 +27,10 @@ func (w *worker) abandon() {
 	w.fetch.Stop()
 	w.sync.Stop()
 	w.device.Abandon()
-	if w.disk.Disk != nil {
-		if err := w.disk.Close(); err != nil {
+	if w.disk.open != nil {
+		if err := w.disk.open.Close(); err != nil {
 			w.Log.Error("cannot close the disk", keyErr, err)
 		}
 	}
-	w.closeChain()
+	w.logs.closeChain()
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"mars/cluster/internal/replica"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -20,8 +21,10 @@ func (w *worker) act(a plan.Action) {
 }
 
 // transitionFor returns the background step of an action and its name; nil if executeNow executes the action.
-func (w *worker) transitionFor(a plan.Action) (name string, f transition) {
-	only := func(f func() error) transition { return func(context.Context) (func(), error) { return nil, f() } }
+func (w *worker) transitionFor(a plan.Action) (name string, f replica.Transition) {
+	only := func(f func() error) replica.Transition {
+		return func(context.Context) (func(), error) { return nil, f() }
+	}
 	name = a.String()
 	switch a := a.(type) {
 	case plan.Attach:
@@ -29,45 +32,47 @@ func (w *worker) transitionFor(a plan.Action) (name string, f transition) {
 	case plan.Detach:
 		f = w.detach
 	case plan.Recover:
-		name, f = "recover", func(ctx context.Context) (func(), error) { return w.recoverLog(ctx, a) }
+		name, f = "recover", func(ctx context.Context) (func(), error) { return w.own.recoverLog(ctx, a) }
 	case plan.Replay:
 		f = func(ctx context.Context) (func(), error) {
-			err := w.setReplay(ctx, a.On)
+			err := w.switcher.setReplay(ctx, a.On)
 			return func() { w.step.pausing = !a.On && err != nil }, err
 		}
 	case plan.NextLog:
-		f = only(func() error { return w.nextLog(a.Log) })
+		f = only(func() error { return w.switcher.nextLog(a.Log) })
 	case plan.SkipGap:
-		f = func(ctx context.Context) (func(), error) { return nil, w.skipGap(ctx, a.Log) }
+		f = func(ctx context.Context) (func(), error) { return nil, w.switcher.skipGap(ctx, a.Log) }
 	case plan.StartLogging:
 		w.step.becomingPrimary = true
-		f = func(context.Context) (func(), error) { return w.startLogging(a.Log) }
+		f = func(context.Context) (func(), error) { return w.switcher.startLogging(a.Log) }
 	case plan.Demote:
 		if f = w.demote; w.device.Leaves() {
 			name, f = "leave", w.detachKeepingDevice
 		}
 	case plan.Rotate:
-		f = only(func() error { return w.rotate(a.Log) })
+		f = only(func() error { return w.switcher.rotate(a.Log) })
 	case plan.ReplaceRemoved:
-		f = func(ctx context.Context) (func(), error) { return w.replaceRemoved(ctx, a.Log) }
+		f = func(ctx context.Context) (func(), error) { return w.switcher.replaceRemoved(ctx, a.Log) }
 	case plan.BypassLog:
-		f = func(ctx context.Context) (func(), error) { return nil, w.bypassLog(ctx, a.Log) }
+		f = func(ctx context.Context) (func(), error) { return nil, w.switcher.bypassLog(ctx, a.Log) }
 	case plan.StartOver:
 		f = func(ctx context.Context) (func(), error) { return w.startOver(ctx, a) }
+	case plan.RefetchTail:
+		f = w.logs.refetchTail(a)
 	case plan.GiveUpTail:
 		f = func(ctx context.Context) (func(), error) {
-			return func() { w.tailCutAt = logfile.Position{Log: a.Log, Offset: a.At} }, w.truncateCopy(ctx, a.Log, a.At)
+			return func() { w.logs.tailCutAt = logfile.Position{Log: a.Log, Offset: a.At} }, w.logs.truncateCopy(ctx, a.Log, a.At)
 		}
 	case plan.Rewrite:
-		f = func(context.Context) (func(), error) { return w.rewriteCopy(a.Log), nil }
+		f = func(context.Context) (func(), error) { return w.logs.rewriteCopy(a.Log), nil }
 	case plan.Resize:
-		f = func(ctx context.Context) (func(), error) { return w.resize(ctx, a.Size), nil }
+		f = func(ctx context.Context) (func(), error) { return w.resizer.Resize(ctx, a.Size), nil }
 	case plan.Reshape:
-		name, f = "reshape", w.reshape(a)
+		name, f = "reshape", w.resizer.Reshape(a)
 	case plan.LogLayout:
-		f = w.logLayout
+		f = w.resizer.LogLayout
 	case plan.PublishLayout:
-		f = only(func() error { return w.publishLayout(a.Log) })
+		f = only(func() error { return w.resizer.PublishLayout(a.Log, w.switcher.rotate) })
 	case plan.RemoveLeftoverDevice:
 		f = w.device.RemoveLeftover
 	}
@@ -78,28 +83,26 @@ func (w *worker) transitionFor(a plan.Action) (name string, f transition) {
 func (w *worker) executeNow(a plan.Action) error {
 	switch a := a.(type) {
 	case plan.Purge:
-		return w.purge(a)
+		return w.logs.purge(a)
 	case plan.Discard:
-		return w.discard(a)
+		return w.logs.discard(a)
 	case plan.RestartSync:
 		return w.restartSync()
-	case plan.RefetchTail:
-		w.refetchTail(a)
 	case plan.StartWriteback:
 		w.Engine().StartWritebackIfIdle()
 	case plan.Export:
 		w.openExport()
 	case plan.PublishSize:
-		return w.publishSize(a)
+		return w.resizer.PublishSize(a)
 	case plan.MarkZeroed:
-		return w.markZeroed(a.Size)
+		return w.resizer.MarkZeroed(a.Size)
 	case plan.MarkTailSynced:
-		return w.markTailSynced(a.Size)
+		return w.resizer.MarkTailSynced(a.Size)
 	case plan.InvalidateTail:
 		w.Log.Warn("a part of the replica is not known to have the content of the primary: comparing it", "from", a.From)
 		show(w, schema.SyncStatus, a.From)
 	case plan.Relink:
-		w.relink(a)
+		w.versions.relink(a)
 	case plan.Redesignate:
 		return w.redesignate()
 	case plan.Fetch:
@@ -114,11 +117,18 @@ func (w *worker) executeNow(a plan.Action) error {
 	case plan.EmptyCopy:
 		w.fetch.Stop()
 		defer w.Wake()
-		if chain, _ := w.Storage(); chain != nil {
+		if chain := w.Chain(); chain != nil {
 			return chain.AppendRaw(a.Log, 0, nil)
 		}
 	default:
 		panic(fmt.Sprintf("no executor for %T", a))
 	}
 	return nil
+}
+
+// cutCopy is refetchTail for a fetch that has found a damaged record at the end of the copy.
+func (w *worker) cutCopy(log logfile.Name, at int64) {
+	if w.step.name == "" && w.Engine() != nil {
+		w.act(plan.RefetchTail{Log: log, At: at})
+	}
 }

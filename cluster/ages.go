@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
+	"mars/cluster/internal/peers"
 	"mars/cluster/internal/state/elapsed"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
@@ -30,25 +31,27 @@ func (n *Node) noteLamportTime() {
 
 // logAges has the ages of the records of a resource.
 type logAges struct {
+	resource
+	peers   *peers.Set
 	log     atomic.Pointer[elapsed.Log] // nil: this node has no position in the logs
 	saveDue time.Time                   // when the worker is woken to save them
 }
 
 // noteLogEnd notes how far the logs have come, so that records have an age in real time.
-func (w *worker) noteLogEnd(s *symlinktree.Snapshot, f plan.Facts) {
-	if !w.Member() {
-		w.ages.log.Store(nil)
+func (a *logAges) noteLogEnd(s *symlinktree.Snapshot, f plan.Facts) {
+	if !a.Member() {
+		a.log.Store(nil)
 		return
 	}
-	h := history.Read(s, w.Res)
-	ahead := h.Ahead(w.Node, f.Mode == plan.ModeLogging)
-	end, ok := w.knownEnd(h, ahead, f)
+	h := history.Read(s, a.Res)
+	ahead := h.Ahead(a.Node, f.Mode == plan.ModeLogging)
+	end, ok := a.knownEnd(h, ahead, f)
 	if !ok {
 		return
 	}
-	ages, newest := w.ages.log.Load(), w.n.peers.NewsGap(end.Log.Host)
+	ages, newest := a.log.Load(), a.peers.NewsGap(end.Log.Host)
 	if ages == nil {
-		ages, newest = elapsed.OpenLog(elapsed.File{FS: w.FS, Path: w.file(schema.LogAgesFile), Now: w.n.cfg.Now}), elapsed.Unknown
+		ages, newest = elapsed.OpenLog(elapsed.File{FS: a.FS, Path: a.Path(schema.LogAgesFile), Now: a.cfg.Now}), elapsed.Unknown
 	}
 	logs := make([]logfile.Name, len(ahead))
 	for i, part := range ahead {
@@ -56,19 +59,19 @@ func (w *worker) noteLogEnd(s *symlinktree.Snapshot, f plan.Facts) {
 	}
 	ages.Follow(logs)
 	ages.Note(end, newest)
-	ages.Forget(oldestPosition(h, symlinktree.Members(s, w.Res)))
-	w.ages.log.Store(ages)
+	ages.Forget(oldestPosition(h, symlinktree.Members(s, a.Res)))
+	a.log.Store(ages)
 	switch again, err := ages.Save(); {
 	case err != nil:
-		w.Log.Debug("cannot write the ages of records", keyErr, err) // marsadm uses their stamps then
-	case again > 0 && !time.Now().Before(w.ages.saveDue):
-		w.ages.saveDue = time.Now().Add(again)
-		time.AfterFunc(again, w.Wake)
+		a.Log.Debug("cannot write the ages of records", keyErr, err) // marsadm uses their stamps then
+	case again > 0 && !time.Now().Before(a.saveDue):
+		a.saveDue = time.Now().Add(again)
+		time.AfterFunc(again, a.Wake)
 	}
 }
 
 // knownEnd returns the end of the last record in the history that this node follows, even if it has not arrived.
-func (w *worker) knownEnd(h *history.History, ahead []history.Part, f plan.Facts) (end logfile.Position, ok bool) {
+func (a *logAges) knownEnd(h *history.History, ahead []history.Part, f plan.Facts) (end logfile.Position, ok bool) {
 	for _, part := range slices.Backward(ahead) {
 		size := part.End
 		if size < 0 {
@@ -78,12 +81,12 @@ func (w *worker) knownEnd(h *history.History, ahead []history.Part, f plan.Facts
 			return logfile.Position{Log: part.Log, Offset: size}, true
 		}
 	}
-	for _, part := range h.Past(w.Node) {
+	for _, part := range h.Past(a.Node) {
 		if part.End > 0 {
 			return logfile.Position{Log: part.Log, Offset: part.End}, true
 		}
 	}
-	at, ok := h.Stands(w.Node)
+	at, ok := h.Stands(a.Node)
 	return logfile.Position{Log: at.Log}, ok
 }
 
@@ -100,13 +103,13 @@ func oldestPosition(h *history.History, members []string) (oldest logfile.Positi
 
 // recordAge returns the age of a record for the replay delay. Its stamp counts only if it fits what this node has
 // measured. Otherwise the least age counts.
-func (w *worker) recordAge(at logfile.Position, stamp time.Time) time.Duration {
-	ages := w.ages.log.Load()
+func (a *logAges) recordAge(at logfile.Position, stamp time.Time) time.Duration {
+	ages := a.log.Load()
 	if ages == nil {
 		return 0
 	}
 	least, most, _ := ages.Age(at)
-	if now, ok := w.n.peers.ClockOf(at.Log.Host); ok && least > 0 && now.Sub(stamp) <= most {
+	if now, ok := a.peers.ClockOf(at.Log.Host); ok && least > 0 && now.Sub(stamp) <= most {
 		return max(least, now.Sub(stamp))
 	}
 	return least

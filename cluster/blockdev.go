@@ -114,7 +114,7 @@ func (n *Node) newDevices(w *worker) *devices.Set {
 				return n.exports.open(cfg, waiting)
 			},
 			Left: index, Down: n.lastAlive, Inherited: waiting.Take, Waiting: waiting,
-			Ends: w.closing, HandOver: n.handsOver.Load, Give: func(list []nbd.Handed) { n.keepHanded(dev, list) },
+			Ends: w.Closing.Load, HandOver: n.handsOver.Load, Give: func(list []nbd.Handed) { n.keepHanded(dev, list) },
 			RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax,
 		}
 	}, further)

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"mars/cluster/export"
-	"mars/cluster/local"
+	"mars/cluster/internal/replica"
 	"mars/device/kernel"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
@@ -464,14 +464,14 @@ func TestBlockDeviceIsStuck(t *testing.T) {
 func TestRetryWhileProgress(t *testing.T) {
 	const turns = 4
 	for _, closing := range []bool{false, true} {
-		w := &worker{n: &Node{cfg: Config{DiskPatience: 5 * time.Millisecond}}, stop: make(chan struct{}), Replica: (&local.Replica{}).Init()}
+		w := &replica.Local{DiskPatience: 5 * time.Millisecond}
 		want := turns + 1 // the last try makes no progress
 		if closing {
-			w.close()
+			w.Closing.Store(true)
 			want = 1
 		}
 		calls := 0
-		err := w.retryWhileProgress(t.Context(), func() int64 { return int64(min(calls, turns)) }, func(ctx context.Context) error {
+		err := w.RetryWhileProgress(t.Context(), func() int64 { return int64(min(calls, turns)) }, func(ctx context.Context) error {
 			calls++
 			<-ctx.Done()
 			return ctx.Err()

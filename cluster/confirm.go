@@ -38,7 +38,7 @@ func (h *handler) Received(_ context.Context, peer, resource, log string, length
 	if err != nil {
 		return err
 	}
-	_, eng := w.Storage()
+	eng := w.Engine()
 	if !trust.MayRead(w.Links(), w.Res, peer) || eng == nil {
 		// The membership or the engine may appear in a moment: ErrBusy makes the member repeat its report.
 		return fmt.Errorf("resource %s: %s does not wait for reports of %s: %w", resource, h.n.cfg.Node, peer, transport.ErrBusy)
@@ -48,7 +48,7 @@ func (h *handler) Received(_ context.Context, peer, resource, log string, length
 
 // configureEngine passes the settings in the tree on to the engine: sync mode, members and replay delay.
 func (w *worker) configureEngine(s *symlinktree.Snapshot) {
-	_, eng := w.Storage()
+	eng := w.Engine()
 	if eng == nil {
 		return
 	}
@@ -94,17 +94,17 @@ func (w *worker) publishSyncMode(s *symlinktree.Snapshot, msgs message.Set, st d
 	}
 	c := st.Confirm
 	show(w, schema.SyncWaiting, int64(c.Waiting))
-	if !c.Oldest.IsZero() && time.Since(c.Oldest) > waitScans*w.n.cfg.Scan {
+	if !c.Oldest.IsZero() && time.Since(c.Oldest) > waitScans*w.cfg.Scan {
 		msgs.Say(msgWaiting, w.unansweredFlush(symlinktree.Members(s, w.Res), c))
 	}
 	switch {
-	case st.Current.IsZero() || st.Mode != device.Logging && !w.ownEndKnown(s):
+	case st.Current.IsZero() || st.Mode != device.Logging && !w.own.endKnown(s):
 		// The state is unknown, so an earlier warning stays.
 		if m := w.messages().Current(msgDegraded); m.Text != "" {
 			msgs[msgDegraded] = m.Message
 		}
 		// In mode near the last run may have degraded, and a power cut may have lost the link that said so.
-		if schema.SyncMode.Of(w.Res).Get(s).Patience > 0 && !w.ownEndKnown(s) && schema.SyncDegraded.Of(w.Res, w.Node).Get(s) == 0 {
+		if schema.SyncMode.Of(w.Res).Get(s).Patience > 0 && !w.own.endKnown(s) && schema.SyncDegraded.Of(w.Res, w.Node).Get(s) == 0 {
 			show(w, schema.SyncDegraded, symlinktree.Stamp(time.Now().UnixNano()))
 		}
 		return

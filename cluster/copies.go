@@ -3,22 +3,23 @@ package cluster
 import (
 	"context"
 
+	"mars/cluster/internal/replica"
 	"mars/cluster/plan"
 	"mars/logfile"
 )
 
-// refetchTail truncates a damaged copy after its last sound record. Fetching continues there.
-func (w *worker) refetchTail(a plan.RefetchTail) {
-	source := w.fetch.Source(a.Log)
-	w.begin(a.String(), func(ctx context.Context) (func(), error) {
-		cause := w.Engine().Status().ReplayErr
+// refetchTail returns the transition that truncates a damaged copy after its last sound record. Fetching continues there.
+func (ls *logFiles) refetchTail(a plan.RefetchTail) replica.Transition {
+	source := ls.fetch.Source(a.Log)
+	return func(ctx context.Context) (func(), error) {
+		cause := ls.Engine().Status().ReplayErr
 		return func() {
-			w.fetch.Tried(a.Log, a.At, source)
-			if w.fetch.Tries(a.Log, a.At) >= plan.MaxRefetches {
-				w.status.damage = damagedSource{logfile.Position{Log: a.Log, Offset: a.At}, cause}
+			ls.fetch.Tried(a.Log, a.At, source)
+			if ls.fetch.Tries(a.Log, a.At) >= plan.MaxRefetches {
+				ls.damage = damagedSource{logfile.Position{Log: a.Log, Offset: a.At}, cause}
 			}
-		}, w.truncateCopy(ctx, a.Log, a.At)
-	})
+		}, ls.truncateCopy(ctx, a.Log, a.At)
+	}
 }
 
 // damagedSource is a position at which a log was damaged each time it was fetched.
@@ -29,25 +30,18 @@ type damagedSource struct {
 
 // sourceDamage returns the replay error at a damaged position, until replay has passed it. It stays published while the
 // log is fetched again, because most attempts bring the same damage.
-func (w *worker) sourceDamage(f plan.Facts) error {
-	d := &w.status.damage
+func (ls *logFiles) sourceDamage(f plan.Facts) error {
+	d := &ls.damage
 	if f.Current != d.at.Log || f.Ingested > d.at.Offset {
 		*d = damagedSource{}
 	}
 	return d.cause
 }
 
-// cutCopy is refetchTail for a fetch that has found a damaged record at the end of the copy.
-func (w *worker) cutCopy(log logfile.Name, at int64) {
-	if w.step.name == "" && w.Engine() != nil {
-		w.refetchTail(plan.RefetchTail{Log: log, At: at})
-	}
-}
-
-func (w *worker) truncateCopy(ctx context.Context, log logfile.Name, at int64) error {
-	chain, eng := w.Storage()
-	w.Log.Warn("cutting a damaged part off a copy of a logfile", keyLog, log.String(), keyPos, at)
-	ctx, cancel := context.WithTimeout(ctx, w.n.cfg.DiskPatience)
+func (ls *logFiles) truncateCopy(ctx context.Context, log logfile.Name, at int64) error {
+	chain, eng := ls.Storage()
+	ls.Log.Warn("cutting a damaged part off a copy of a logfile", keyLog, log.String(), keyPos, at)
+	ctx, cancel := context.WithTimeout(ctx, ls.DiskPatience)
 	defer cancel()
 	if err := eng.SetReplay(ctx, false); err != nil && eng.Status().ReplayErr == nil {
 		return err // after a replay error the disk may be between two records; replay of the new copy repairs that
@@ -55,22 +49,22 @@ func (w *worker) truncateCopy(ctx context.Context, log logfile.Name, at int64) e
 	if err := chain.Truncate(log, at); err != nil {
 		return err
 	}
-	w.fetch.Refetched(log, at)
+	ls.fetch.Refetched(log, at)
 	return nil
 }
 
 // rewriteCopy writes the part of a copy again that could not be synced.
-func (w *worker) rewriteCopy(log logfile.Name) (apply func()) {
-	chain, _ := w.Storage()
+func (ls *logFiles) rewriteCopy(log logfile.Name) (apply func()) {
+	chain := ls.Chain()
 	sure, _ := chain.Durable(log) // the error is that of the failed sync
 	size, err := chain.Rewrite(log, sure)
 	return func() {
 		if err != nil {
-			w.rewriteRetry.Fail(err.Error(), w.Wake)
-			w.Log.Error("a copy of a logfile cannot be synced; look at the disk of the logs", keyLog, log.String(), keyErr, err)
+			ls.rewriteRetry.Fail(err.Error(), ls.Wake)
+			ls.Log.Error("a copy of a logfile cannot be synced; look at the disk of the logs", keyLog, log.String(), keyErr, err)
 			return
 		}
-		w.rewriteRetry.OK()
-		w.fetch.Doubt(log, size)
+		ls.rewriteRetry.OK()
+		ls.fetch.Doubt(log, size)
 	}
 }

@@ -20,58 +20,58 @@ import (
 
 // discard renames logs, so that they are not fetched, served or replayed any more. marsadm cron deletes them later.
 // Empty ones are removed at once.
-func (w *worker) discard(logs plan.Discard) error {
-	chain, _ := w.Storage()
+func (ls *logFiles) discard(logs plan.Discard) error {
+	chain := ls.Chain()
 	for _, log := range logs {
 		if i, ok := chain.Look(log); ok && i.Size > 0 {
-			link, _ := w.History().Lineage(log)
-			d := lineage.DiscardedLog{Log: log, At: w.n.cfg.Now(), Stale: lineage.ReadFirst(chain, log).Contradicts(link)}
-			to := filepath.Join(w.Dir(), d.FileName())
-			if err := w.FS.Rename(filepath.Join(w.Dir(), log.String()), to); err != nil {
+			link, _ := ls.History().Lineage(log)
+			d := lineage.DiscardedLog{Log: log, At: ls.cfg.Now(), Stale: lineage.ReadFirst(chain, log).Contradicts(link)}
+			to := filepath.Join(ls.Dir(), d.FileName())
+			if err := ls.FS.Rename(filepath.Join(ls.Dir(), log.String()), to); err != nil {
 				return err
 			}
-			w.Log.Warn("moved a log of a discarded branch aside; marsadm cron deletes it after --keep-backup-hours",
+			ls.Log.Warn("moved a log of a discarded branch aside; marsadm cron deletes it after --keep-backup-hours",
 				keyLog, log.String(), keyPath, to, "bytes", i.Size)
 		}
 		if err := chain.Remove(log); err != nil {
 			return err
 		}
-		w.fetch.Refetched(log, 0)
-		delete(w.logs.firsts, log)
-		w.logs.recheck = append(w.logs.recheck, log)
+		ls.fetch.Refetched(log, 0)
+		delete(ls.firsts, log)
+		ls.recheck = append(ls.recheck, log)
 	}
-	w.discarded.none = false
-	w.Wake()
-	return w.Sync()
+	ls.discarded.none = false
+	ls.Wake()
+	return ls.Sync()
 }
 
 // keepDiscardedEnds copies the writes after a fork from the last log that both branches have, before a full sync
 // overwrites them on the disk. marsadm cron deletes that log as soon as all members have left it.
-func (w *worker) keepDiscardedEnds(ctx context.Context, chain *logfile.Chain, surviving timeline.Branch) {
+func (ls *logFiles) keepDiscardedEnds(ctx context.Context, chain *logfile.Chain, surviving timeline.Branch) {
 	logs, err := chain.List()
 	for _, l := range logs {
 		if end := surviving(l.Name); end != timeline.NotOnBranch && end != timeline.WholeLog && end < l.Size {
-			err = errors.Join(err, w.keepEnd(ctx, chain, l, end))
+			err = errors.Join(err, ls.keepEnd(ctx, chain, l, end))
 		}
 	}
 	if err != nil {
-		w.Log.Error("cannot keep the writes of a discarded branch", keyErr, err)
+		ls.Log.Error("cannot keep the writes of a discarded branch", keyErr, err)
 	}
 }
 
 // keepEnd copies a log from an offset on to a discarded log, unless an earlier call has done so.
-func (w *worker) keepEnd(ctx context.Context, chain *logfile.Chain, l logfile.Info, from int64) error {
-	kept, _ := lineage.ListDiscarded(w.FS, w.Dir()) // a second copy does no harm
+func (ls *logFiles) keepEnd(ctx context.Context, chain *logfile.Chain, l logfile.Info, from int64) error {
+	kept, _ := lineage.ListDiscarded(ls.FS, ls.Dir()) // a second copy does no harm
 	for _, d := range kept {
-		if info, err := w.FS.Lstat(filepath.Join(w.Dir(), d.FileName())); err == nil && d.Log == l.Name && info.Size() == l.Size-from {
+		if info, err := ls.FS.Lstat(filepath.Join(ls.Dir(), d.FileName())); err == nil && d.Log == l.Name && info.Size() == l.Size-from {
 			return nil
 		}
 	}
-	if err := w.n.snapshotRoom.Check(w.Dir(), l.Size-from); err != nil {
+	if err := ls.room.Check(ls.Dir(), l.Size-from); err != nil {
 		return err
 	}
-	path := filepath.Join(w.Dir(), lineage.DiscardedLog{Log: l.Name, At: w.n.cfg.Now()}.FileName())
-	f, err := w.FS.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
+	path := filepath.Join(ls.Dir(), lineage.DiscardedLog{Log: l.Name, At: ls.cfg.Now()}.FileName())
+	f, err := ls.FS.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
 	}
@@ -83,8 +83,8 @@ func (w *worker) keepEnd(ctx context.Context, chain *logfile.Chain, l logfile.In
 		}
 		err = cmp.Or(err, context.Cause(ctx))
 	}
-	w.Log.Warn("keeping the discarded end of a log; marsadm cron deletes it after --keep-backup-hours", keyPath, path, "bytes", l.Size-from)
-	return errors.Join(err, f.Datasync(), f.Close(), w.FS.SyncDir(w.Dir()))
+	ls.Log.Warn("keeping the discarded end of a log; marsadm cron deletes it after --keep-backup-hours", keyPath, path, "bytes", l.Size-from)
+	return errors.Join(err, f.Datasync(), f.Close(), ls.FS.SyncDir(ls.Dir()))
 }
 
 // discardedLogs is what the worker knows about the files that discard has made.
@@ -95,43 +95,43 @@ type discardedLogs struct {
 
 // watchDiscarded reports stale copies as long as they exist: a restored writer has lost their writes. While space is
 // low it deletes all discarded logs, because replication needs the space.
-func (w *worker) watchDiscarded(sp space.State, msgs message.Set) {
-	if w.logs.listed && !w.discarded.none {
-		list, err := lineage.ListDiscarded(w.FS, w.Dir())
-		w.discarded = discardedLogs{none: len(list) == 0 && err == nil}
+func (ls *logFiles) watchDiscarded(sp space.State, msgs message.Set) {
+	if ls.listed && !ls.discarded.none {
+		list, err := lineage.ListDiscarded(ls.FS, ls.Dir())
+		ls.discarded = discardedLogs{none: len(list) == 0 && err == nil}
 		for _, d := range list {
 			if sp.Level >= space.LevelWarn || sp.Near || sp.Emergency {
-				w.Log.Warn("deleting a log of a discarded branch, because space is low", keyPath, d.FileName())
-				err = errors.Join(err, w.Remove(filepath.Join(w.Dir(), d.FileName())))
+				ls.Log.Warn("deleting a log of a discarded branch, because space is low", keyPath, d.FileName())
+				err = errors.Join(err, ls.Remove(filepath.Join(ls.Dir(), d.FileName())))
 			} else if d.Stale {
-				w.discarded.stale = d.FileName()
+				ls.discarded.stale = d.FileName()
 			}
 		}
 		if err != nil {
-			w.Log.Error("cannot list or delete logs of discarded branches", keyPath, w.Dir(), keyErr, err)
+			ls.Log.Error("cannot list or delete logs of discarded branches", keyPath, ls.Dir(), keyErr, err)
 		}
 	}
-	if w.discarded.stale != "" {
+	if ls.discarded.stale != "" {
 		msgs.Say(msgStaleCopy,
 			fmt.Sprintf("%s had fetched writes that their writer has lost, for example because it was restored. "+
 				"They are not in %s, only in the file %s: move it away or delete it",
-				w.Node, w.Res, filepath.Join(w.Dir(), w.discarded.stale)))
+				ls.Node, ls.Res, filepath.Join(ls.Dir(), ls.discarded.stale)))
 	}
 }
 
 // staleFacts compares the logs that replay is in or has ahead with the identities that their writers have recorded. A
 // copy that differs does not count. If the log that replay is in differs, this replica has diverged.
-func (w *worker) staleFacts(f *plan.Facts, st device.Status) {
-	h := w.History()
+func (ls *logFiles) staleFacts(f *plan.Facts, st device.Status, onDisk *lineage.Tracker) {
+	h := ls.History()
 	recorded := func(log logfile.Name) lineage.Link { link, _ := h.Lineage(log); return link }
 	started := st.IngestEnd.Offset > 0 || st.Applied.Log == st.Current && st.DirtyEnd > 0 // the disk has writes of the current log
-	if f.Current.Host != w.Node && w.disk.lineage.Contradicts(f.Current, recorded(f.Current), started) {
+	if f.Current.Host != ls.Node && onDisk.Contradicts(f.Current, recorded(f.Current), started) {
 		f.OtherLog = f.Current
-		w.fetch.SetOtherLog(f.Current)
+		ls.fetch.SetOtherLog(f.Current)
 	}
 	for _, l := range f.Logs {
 		ahead := l.Name.Seq > f.Current.Seq || l.Name == f.Current && !started
-		if ahead && w.logs.firsts[l.Name].Contradicts(recorded(l.Name)) {
+		if ahead && ls.firsts[l.Name].Contradicts(recorded(l.Name)) {
 			f.Stale = append(f.Stale, l.Name)
 		}
 	}

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"mars/cluster/internal/past/branch"
 	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/volumes/resizer"
+	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/kernel"
@@ -26,7 +29,7 @@ const minIndex = 1024
 // attach opens disk and engine at the position of the replay link. It opens the logs again, because an administrator
 // may have changed them while the resource was detached.
 func (w *worker) attach(ctx context.Context) (func(), error) {
-	if err := w.undoUnfinishedOrder(); err != nil {
+	if err := w.resizer.UndoUnfinishedOrder(); err != nil {
 		return nil, err
 	}
 	s := w.Links()
@@ -34,9 +37,9 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	w.endStaleHold()
 	disk, err := device.OpenDisk(w.FS, in.Disk)
 	if err != nil {
-		return nil, errors.Join(err, w.publishClosedEnd(ctx))
+		return nil, errors.Join(err, w.own.publishClosedEnd(ctx))
 	}
-	if w.n.cfg.discardZeroes(in.Disk) {
+	if w.DiscardZeroes(in.Disk) {
 		disk.TrustDiscard()
 	}
 	show(w, schema.DiskSize, disk.Size())
@@ -45,11 +48,11 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	var problems map[string]string
 	if growth.HasVolumes(s, w.Res, w.Node) {
 		layout = growth.Layout(s, w.Res, w.Node)
-		if problems, err = w.openVolumes(s, disk, layout); err != nil {
-			return nil, errors.Join(err, disk.Close(), w.publishClosedEnd(ctx))
+		if problems, err = resizer.OpenVolumes(w.Local, s, disk, layout); err != nil {
+			return nil, errors.Join(err, disk.Close(), w.own.publishClosedEnd(ctx))
 		}
 	}
-	chain, err := w.newChain()
+	chain, err := w.logs.newChain()
 	if err != nil {
 		return nil, errors.Join(err, disk.Close())
 	}
@@ -57,53 +60,53 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		return nil, errors.Join(err, chain.Close(), disk.Close())
 	}
 	if schema.SyncStatus.Of(w.Res, w.Node).Is(s, 0) {
-		w.keepDiscardedEnds(ctx, chain, branch.Of(s, w.Res, in.DiskPosition().Log))
+		w.logs.keepDiscardedEnds(ctx, chain, branch.Of(s, w.Res, in.DiskPosition().Log))
 	}
-	changed := w.changedBeforeSync(in, disk) // before checkDisk discards the evidence
-	evidence, other, adopted, err := w.checkDisk(s, in, disk)
+	changed := w.disk.changedBeforeSync(in, disk, snapshot.PastOf(w.snapshots.Store)) // before check discards the evidence
+	evidence, other, adopted, err := w.disk.check(s, in, disk)
 	if err != nil {
-		return func() { w.disk.other = other }, errors.Join(err, chain.Close(), disk.Close(), w.publishClosedEnd(ctx))
+		return func() { w.disk.other = other }, errors.Join(err, chain.Close(), disk.Close(), w.own.publishClosedEnd(ctx))
 	}
-	if err := errors.Join(w.endOtherLayout(s, layout), w.endForeignSnapshots(ctx, s, in, adopted, changed),
-		w.doubtProof(s, adopted)); err != nil {
+	if err := errors.Join(w.snapshots.EndOtherLayout(s, layout),
+		w.snapshots.EndForeign(ctx, s, in, adopted, changed, w.disk.contentReplaced(s, in)), w.doubtProof(s, adopted)); err != nil {
 		return nil, errors.Join(err, chain.Close(), disk.Close())
 	}
 	size := layout.Size()
 	if size <= disk.Size() { // otherwise OpenEngine reports the cause
-		if err := w.recordLayout(layout); err != nil {
+		if err := w.resizer.RecordLayout(layout); err != nil {
 			return nil, errors.Join(err, chain.Close(), disk.Close())
 		}
 	}
-	w.announceGrowth(s, size)
+	w.resizer.AnnounceGrowth(s, size)
 	from := in.DiskPosition()
 	end := logfile.Position{Log: from.Log, Offset: in.Pos.End()} // end of the dirty zone
 	maxRecord := logfile.MaxPayload
-	if w.n.cfg.LogFormat == LogKernel {
+	if w.cfg.LogFormat == LogKernel {
 		maxRecord = 4096
 	}
-	written := device.OpenRegionTracker(w.FS, w.file(schema.WrittenFile), size, w.n.cfg.SyncSizes.Region, end,
-		w.writtenInvalidReason(s, in))
+	written := device.OpenRegionTracker(w.FS, w.Path(schema.WrittenFile), size, w.cfg.SyncSizes.Region, end,
+		w.disk.writtenInvalidReason(s, in))
 	if adopted {
 		written = nil // the disk was changed without it
-		if err := w.Remove(w.file(schema.WrittenFile)); err != nil {
+		if err := w.Remove(w.Path(schema.WrittenFile)); err != nil {
 			return nil, errors.Join(err, chain.Close(), disk.Close())
 		}
 	}
-	tracker := w.openTracker(s, chain, end)
+	tracker := w.versions.openTracker(s, chain, end)
 	eng, err := device.OpenEngine(ctx, device.EngineConfig{
-		MaxRecord: maxRecord, ZeroesAsWrites: w.n.cfg.LogFormat == LogKernel,
+		MaxRecord: maxRecord, ZeroesAsWrites: w.cfg.LogFormat == LogKernel,
 		Resource: string(w.Res), Host: w.Node, Disk: disk, Chain: chain, Size: size,
-		Journal: &journal{w}, Now: w.n.cfg.Now, RecordAge: w.recordAge, Log: w.Log,
+		Journal: journal{w.Replica}, Now: w.cfg.Now, RecordAge: w.ages.recordAge, Log: w.Log,
 		Written:        written,
 		Evidence:       evidence,
 		Lineage:        tracker,
 		PageCache:      w.n.pageCache,
-		Snapshots:      w.snapshots,
-		DirectPatience: w.n.bypassPatience(), FullFails: !w.n.cfg.Emergency, Throttle: w.n.cfg.Throttle,
-		Durability: w.n.cfg.Durability, SyncInterval: w.n.cfg.SyncInterval, WritebackAge: w.n.cfg.WritebackAge,
+		Snapshots:      w.snapshots.Store,
+		DirectPatience: w.n.bypassPatience(), FullFails: !w.cfg.Emergency, Throttle: w.cfg.Throttle,
+		Durability: w.cfg.Durability, SyncInterval: w.cfg.SyncInterval, WritebackAge: w.cfg.WritebackAge,
 		WritebackBytes: w.n.writebackBytes(),
-		IndexLimit:     max(minIndex, int(w.n.cfg.IndexMemory/device.ExtentBytes)),
-		FullSync:       w.n.cfg.SyncSizes,
+		IndexLimit:     max(minIndex, int(w.cfg.IndexMemory/device.ExtentBytes)),
+		FullSync:       w.cfg.SyncSizes,
 		AtMark:         w.atMark,
 		Events:         w.onEngineEvent,
 	}, from, end.Offset)
@@ -116,13 +119,12 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 		return func() {}, errors.Join(chain.Close(), disk.Close())
 	}
 	return func() {
-		old, _ := w.Storage()
-		w.disk.Disk, w.disk.other, w.own.endsPublished = disk, nil, false
-		w.disk.lineage, w.discarded.none = tracker, false
-		w.noteVolumeProblems(problems)
+		old := w.Chain()
+		w.disk.open, w.disk.other = disk, nil
+		w.versions.lineage, w.logs.discarded.none = tracker, false
+		w.resizer.NoteProblems(problems)
 		w.disk.adopted.Store(adopted)
-		w.own.recovered.Store(false)
-		w.own.damage, w.own.damageErr = nil, nil // after a full sync the damaged logs are not needed
+		w.own.reset()
 		w.SetStorage(chain, eng)
 		w.keeper.Attach(eng)
 		w.sync.VoidMap()
@@ -132,13 +134,16 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	}, nil
 }
 
-// newChain opens the logfiles of the resource.
-func (w *worker) newChain() (*logfile.Chain, error) {
-	chain, err := logfile.OpenChain(w.FS, w.Dir())
-	if err == nil {
-		chain.LimitCache(w.n.pageCache)
+// bypassPatience is how long clients wait for the next log after a failed one, or for the start of emergency mode,
+// while the disk completes no writes. With block devices it is at least as long as the kernel waits for the next marsd:
+// after an I/O error a file system would stop.
+func (n *Node) bypassPatience() time.Duration {
+	patience := 2 * n.cfg.DiskPatience
+	if n.cfg.BlockDevices != nil {
+		_, dead := n.cfg.BlockDevices.Timeouts()
+		return max(patience, dead)
 	}
-	return chain, err
+	return patience
 }
 
 // writebackBytes returns how much log a primary under load collects before it writes back: 1/16 of the memory, so that
@@ -156,18 +161,6 @@ func (n *Node) writebackBytes() int64 {
 	return max(least, min(most, int64(mem.Totalram)*int64(mem.Unit)/16, total/16))
 }
 
-// writtenInvalidReason returns why the stored record of written regions does not apply to the disk that is being
-// attached; nil if it does.
-func (w *worker) writtenInvalidReason(s *symlinktree.Snapshot, in plan.Intent) error {
-	if schema.Faked.Of(w.Res, w.Node).Get(s).All {
-		return errors.New("fake-sync was used on the disk")
-	}
-	if !in.Consistent() {
-		return errors.New("the disk was copied from another member")
-	}
-	return nil
-}
-
 func (w *worker) onEngineEvent(e device.Event) {
 	if e.Err != nil {
 		w.Log.Warn("engine", "event", e.Kind.String(), keyPos, e.Position.String(), keyErr, e.Err)
@@ -180,7 +173,7 @@ func (w *worker) detach(ctx context.Context) (func(), error) {
 	eng := w.Engine()
 	var err error
 	if w.Member() {
-		ctx, cancel := context.WithTimeout(ctx, w.n.cfg.DiskPatience)
+		ctx, cancel := context.WithTimeout(ctx, w.DiskPatience)
 		err = eng.SetReplay(ctx, false)
 		cancel()
 	}
@@ -188,37 +181,15 @@ func (w *worker) detach(ctx context.Context) (func(), error) {
 	if used {
 		return nil, errors.Join(err, fmt.Errorf("detach %s: %w", w.Res, kernel.ErrInUse))
 	}
-	err = errors.Join(err, xerr)
 	w.keeper.Detach()
-	if cerr := eng.Close(); cerr != nil {
-		err = errors.Join(err, cerr)
-	}
-	if cerr := w.disk.Close(); cerr != nil {
-		err = errors.Join(err, cerr)
-	}
+	err = errors.Join(err, xerr, eng.Close(), w.disk.open.Close())
 	// A close that fails has closed, too. Writes that the disk lacks are in the log, after the position in the replay
 	// link.
 	return func() {
-		chain, _ := w.Storage()
-		w.SetStorage(chain, nil)
-		w.disk.Disk, w.disk.lineage = nil, nil
+		w.SetStorage(w.Chain(), nil)
+		w.disk.open, w.versions.lineage = nil, nil
 		w.device.Closed()
 	}, err
-}
-
-// retryWhileProgress calls f with DiskPatience as its limit, and again as long as progress has grown in that time. A
-// marsd that stops calls it once.
-func (w *worker) retryWhileProgress(ctx context.Context, progress func() int64, f func(context.Context) error) error {
-	for {
-		before := progress()
-		patient, cancel := context.WithTimeout(ctx, w.n.cfg.DiskPatience)
-		err := f(patient)
-		late := patient.Err() != nil
-		cancel()
-		if err == nil || !late || ctx.Err() != nil || w.closing() || progress() <= before {
-			return err
-		}
-	}
 }
 
 // reportLostTail corrects the status links after the disk was truncated. The node names itself as the sync source of
@@ -256,29 +227,21 @@ func (w *worker) reportLostTail() {
 
 // journal stores the engine's position in the replay link. Dirty has to be durable before the disk is written,
 // Checkpoint before a member deletes the logs before it.
-type journal struct{ w *worker }
+type journal struct{ *local.Replica }
 
-func (j *journal) Dirty(log logfile.Name, min, end int64) error {
-	return j.put(log, min, end)
-}
+func (j journal) Dirty(log logfile.Name, min, end int64) error { return j.Checkpoint(log, min, end) }
 
-func (j *journal) Checkpoint(log logfile.Name, min, end int64) error {
-	return j.put(log, min, end)
-}
-
-func (j *journal) put(log logfile.Name, min, end int64) error {
-	w := j.w
-	t := w.Tree
-	if !w.Member() {
-		return fmt.Errorf("%s is no longer a member of %s: its position is not written any more", w.Node, w.Res)
+func (j journal) Checkpoint(log logfile.Name, min, end int64) error {
+	if !j.Member() {
+		return fmt.Errorf("%s is no longer a member of %s: its position is not written any more", j.Node, j.Res)
 	}
 	v := symlinktree.Replay{Seq: log.Seq, Origin: log.Host, Min: min, Len: end - min}
-	link := schema.Replay.Of(w.Res, w.Node)
-	if link.Get(w.Links()).Seq != log.Seq {
-		return t.SetDurable(link.To(v)) // durable, because members now delete the logs before this one
+	link := schema.Replay.Of(j.Res, j.Node)
+	if link.Get(j.Links()).Seq != log.Seq {
+		return j.Tree.SetDurable(link.To(v)) // durable, because members now delete the logs before this one
 	}
-	if err := t.Set(link.To(v)); err != nil {
+	if err := j.Tree.Set(link.To(v)); err != nil {
 		return err
 	}
-	return t.SyncDir(w.Res.Dir())
+	return j.Sync()
 }

@@ -3,12 +3,15 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"mars/cluster/history"
 	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/volumes/resizer"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -18,17 +21,27 @@ import (
 // it uses a disk. A disk that differs may be in other use. It stays closed: it is not served, not a source of a sync,
 // and not overwritten.
 
+// checkedDisk is the disk while it is attached, and what is known of one that could not be attached.
+type checkedDisk struct {
+	resource
+	open     *device.Disk    // nil: closed
+	other    *plan.OtherDisk // see plan.Facts.OtherDisk
+	adopted  atomic.Bool     // it differs, the administrator has accepted it, and other members do not know that yet
+	lostFrom int64           // the published value of Engine.LostFrom
+	fault    diskFault
+}
+
 // errOtherDisk: the disk does not have the data that this node has written.
 var errOtherDisk = errors.New("not the disk that this node has written")
 
-// checkDisk compares a disk that is being attached with the evidence. adopted: it differs, and the administrator has
+// check compares a disk that is being attached with the evidence. adopted: it differs, and the administrator has
 // decided to use it.
-func (w *worker) checkDisk(
+func (d *checkedDisk) check(
 	s *symlinktree.Snapshot, in plan.Intent, disk *device.Disk,
 ) (e *device.Evidence, other *plan.OtherDisk, adopted bool, err error) {
 	at := in.DiskPosition()
-	e = device.OpenEvidence(w.FS, w.file(schema.SamplesFile), at, in.Pos.End())
-	if w.contentReplaced(s, in) {
+	e = device.OpenEvidence(d.FS, d.Path(schema.SamplesFile), at, in.Pos.End())
+	if d.contentReplaced(s, in) {
 		return e, nil, false, e.Discard()
 	}
 	c := e.Check(disk)
@@ -36,38 +49,37 @@ func (w *worker) checkDisk(
 		return e, nil, false, nil
 	}
 	other = &plan.OtherDisk{Differ: c.Differ, Places: c.Places, At: at}
-	if in.Primary == w.Node && in.GiveUp == at.String() {
-		w.Log.Warn("going on with another disk", keyPath, in.Disk, "differ", c.Differ, "compared", c.Places)
+	if in.Primary == d.Node && in.GiveUp == at.String() {
+		d.Log.Warn("going on with another disk", keyPath, in.Disk, "differ", c.Differ, "compared", c.Places)
 		return nil, other, true, nil // the evidence stays until other members can see that they have to copy this disk
 	}
 	return nil, other, false, fmt.Errorf("%s: %w: %d of %d places differ", in.Disk, errOtherDisk, c.Differ, c.Places)
 }
 
-// retryDecidedDisk ends the pause before the next attach when the operator has decided about a disk that differs.
-func (w *worker) retryDecidedDisk(s *symlinktree.Snapshot) {
-	o := w.disk.other
+// justDecided reports, once, that the operator has decided about a disk that differs.
+func (d *checkedDisk) justDecided(s *symlinktree.Snapshot) bool {
+	o := d.other
 	if o == nil || o.Decided {
-		return
+		return false
 	}
-	in := plan.ReadIntent(s, w.Res, w.Node)
-	if o.Decided = w.contentReplaced(s, in) || in.Primary == w.Node && in.GiveUp == o.At.String(); o.Decided {
-		w.step.backoff.OK()
-	}
+	in := plan.ReadIntent(s, d.Res, d.Node)
+	o.Decided = d.contentReplaced(s, in) || in.Primary == d.Node && in.GiveUp == o.At.String()
+	return o.Decided
 }
 
-// checkClosedDisk compares a disk before an incremental sync. The sync copies only the regions that have changed
+// checkClosed compares a disk before an incremental sync. The sync copies only the regions that have changed
 // according to the logs, so the rest has to be what this node has written.
-func (w *worker) checkClosedDisk(in *plan.Intent) error {
-	disk, err := device.OpenDisk(w.FS, in.Disk)
+func (d *checkedDisk) checkClosed(in *plan.Intent) error {
+	disk, err := device.OpenDisk(d.FS, in.Disk)
 	if err != nil {
 		return err
 	}
-	if s := w.Links(); growth.HasVolumes(s, w.Res, w.Node) {
-		if _, err := w.openVolumes(s, disk, growth.Layout(s, w.Res, w.Node)); err != nil {
+	if s := d.Links(); growth.HasVolumes(s, d.Res, d.Node) {
+		if _, err := resizer.OpenVolumes(d.Local, s, disk, growth.Layout(s, d.Res, d.Node)); err != nil {
 			return errors.Join(err, disk.Close())
 		}
 	}
-	c := device.OpenEvidence(w.FS, w.file(schema.SamplesFile), in.DiskPosition(), in.Pos.End()).Check(disk)
+	c := device.OpenEvidence(d.FS, d.Path(schema.SamplesFile), in.DiskPosition(), in.Pos.End()).Check(disk)
 	if err := disk.Close(); err != nil {
 		return err
 	}
@@ -80,30 +92,56 @@ func (w *worker) checkClosedDisk(in *plan.Intent) error {
 // contentReplaced reports whether the evidence does not apply to the present content of the disk: the disk will be
 // copied or compared as a whole, the resource is new or was in emergency mode, or fake-sync has declared the disk equal
 // since.
-func (w *worker) contentReplaced(s *symlinktree.Snapshot, in plan.Intent) bool {
+func (d *checkedDisk) contentReplaced(s *symlinktree.Snapshot, in plan.Intent) bool {
 	if in.Synced == 0 {
 		return true
 	}
-	if before, ok := history.Read(s, w.Res).Link(w.Node, in.Pos.Seq-1); ok && before.IsHole() && in.Pos.End() == 0 {
+	if before, ok := history.Read(s, d.Res).Link(d.Node, in.Pos.Seq-1); ok && before.IsHole() && in.Pos.End() == 0 {
 		return true
 	}
-	faked := schema.Faked.Of(w.Res, w.Node).Read(s)
+	faked := schema.Faked.Of(d.Res, d.Node).Read(s)
 	if !faked.V.All {
 		return false
 	}
-	st, err := w.FS.Lstat(w.file(schema.SamplesFile))
+	st, err := d.FS.Lstat(d.Path(schema.SamplesFile))
 	return err != nil || st.ModTime().Before(faked.Stamp.Time())
 }
 
 // finishAdoption removes the evidence of the former disk. It is called when other members know that they have to copy
 // the present one.
-func (w *worker) finishAdoption() error {
-	if !w.disk.adopted.Load() {
+func (d *checkedDisk) finishAdoption() error {
+	if !d.adopted.Load() {
 		return nil
 	}
-	if err := device.OpenEvidence(w.FS, w.file(schema.SamplesFile), logfile.Position{}, 0).Discard(); err != nil {
+	if err := device.OpenEvidence(d.FS, d.Path(schema.SamplesFile), logfile.Position{}, 0).Discard(); err != nil {
 		return err
 	}
-	w.disk.adopted.Store(false)
+	d.adopted.Store(false)
 	return nil
+}
+
+// writtenInvalidReason returns why the stored record of written regions does not apply to the disk that is being
+// attached; nil if it does.
+func (d *checkedDisk) writtenInvalidReason(s *symlinktree.Snapshot, in plan.Intent) error {
+	if schema.Faked.Of(d.Res, d.Node).Get(s).All {
+		return errors.New("fake-sync was used on the disk")
+	}
+	if !in.Consistent() {
+		return errors.New("the disk was copied from another member")
+	}
+	return nil
+}
+
+// changedBeforeSync reports whether a disk that a full sync will overwrite is known to differ from what this node has
+// written. marsadm invalidate has replaced the position to which the evidence belongs.
+func (d *checkedDisk) changedBeforeSync(in plan.Intent, disk *device.Disk, past *snapshot.Past) bool {
+	if in.Synced > 0 {
+		return false
+	}
+	at, known := past.DetachedAt()
+	if !known {
+		return false
+	}
+	return device.OpenEvidence(d.FS, d.Path(schema.SamplesFile), logfile.Position{Log: at.Log, Offset: at.Min},
+		at.End).Check(disk).Differ > 0
 }

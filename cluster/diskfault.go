@@ -22,28 +22,22 @@ type diskFault struct {
 // faultInterval is the shortest time between two changes of the text, because each is sent to all nodes.
 const faultInterval = 10 * time.Second
 
-// restoreDiskFault loads the fault that was published before marsd was restarted.
-func (w *worker) restoreDiskFault() {
-	m := w.messages().Current(msgDisk)
-	w.disk.fault.msg, w.disk.fault.at = m.Message, m.Lamport
-}
-
-func (w *worker) reportDiskFault(s *symlinktree.Snapshot, msgs message.Set, st device.Status) {
-	f, node := &w.disk.fault, w.Node
+func (d *checkedDisk) reportFault(s *symlinktree.Snapshot, msgs message.Set, st device.Status) {
+	f, node := &d.fault, d.Node
 	if last := st.LastFault; last != nil && last != f.lastReported {
 		f.lastReported = last
 		if f.msg.Text == "" || time.Since(f.since) > faultInterval {
 			f.since = time.Now()
 			f.msg.Reason = message.DiskError.With(message.Cause, fmt.Sprint(last.Err))
-			f.msg.Text = fmt.Sprintf("disk of %s on %s: %v; marsadm clear-disk-error %s hides this", w.Res, node, last.Err, w.Res)
+			f.msg.Text = fmt.Sprintf("disk of %s on %s: %v; marsadm clear-disk-error %s hides this", d.Res, node, last.Err, d.Res)
 		}
-		f.at = w.Tree.Clock().Now()
+		f.at = d.Tree.Clock().Now()
 	}
-	for _, changed := range []symlinktree.Stamp{schema.DiskErrorSeen.Of(w.Res, node).Read(s).Stamp,
-		schema.Disk.Of(w.Res, node).Read(s).Stamp} {
+	for _, changed := range []symlinktree.Stamp{schema.DiskErrorSeen.Of(d.Res, node).Read(s).Stamp,
+		schema.Disk.Of(d.Res, node).Read(s).Stamp} {
 		if changed > f.at && f.msg.Text != "" {
 			f.msg = message.Message{}
-			if eng := w.Engine(); eng != nil {
+			if eng := d.Engine(); eng != nil {
 				eng.ForgetReadErrors()
 			}
 		}

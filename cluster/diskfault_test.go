@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"mars/cluster/internal/state/message"
-	"mars/cluster/local"
 	"mars/device"
 	"mars/symlinktree"
 )
@@ -20,10 +19,10 @@ func TestDiskFaultIsRecent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w := &worker{n: &Node{tree: tree, cfg: Config{Node: "a"}}, Replica: &local.Replica{Node: "a", Res: "r0", Tree: tree}}
+		d := &checkedDisk{resource: bareResource(tree)}
 		msgs := make(message.Set)
 		for i := range 30 {
-			w.reportDiskFault(tree.Snapshot(), msgs, device.Status{LastFault: &device.DiskFault{Err: fmt.Errorf("error %d;", i), At: time.Now()}})
+			d.reportFault(tree.Snapshot(), msgs, device.Status{LastFault: &device.DiskFault{Err: fmt.Errorf("error %d;", i), At: time.Now()}})
 			time.Sleep(time.Second)
 		}
 		if strings.Contains(msgs[msgDisk].Text, "error 0;") {

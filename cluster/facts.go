@@ -3,12 +3,11 @@ package cluster
 import (
 	"errors"
 
-	"mars/cluster/internal/logstate"
 	"mars/cluster/internal/role/takeover"
 	"mars/cluster/plan"
 	"mars/device"
+	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
-	"mars/internal/format/volume"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -17,18 +16,18 @@ import (
 func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	n, members := w.n, symlinktree.Members(s, w.Res)
 	f := plan.Facts{
-		Node: w.Node, Busy: w.step.name, Holdoff: w.step.backoff.Reason(), ResizeFailed: w.resizeRetry.Reason(), Closing: w.closing(),
+		Node: w.Node, Busy: w.step.name, Holdoff: w.step.backoff.Reason(), ResizeFailed: w.resizer.Retry.Reason(), Closing: w.Closing.Load(),
 		Recovered: w.own.recovered.Load(), Damage: w.own.damage, GivenUp: w.own.maxDiscardedSeq, OtherDisk: w.disk.other,
 		Alive: n.peers.Alive(), Heard: n.peers.FirstContactDone(members), Unconfirmed: n.merger.Unconfirmed(s, w.Res),
 		Restored: n.merger.RestoredTo(w.Res),
 		OtherLog: w.fetch.OtherLog(s), RotateSize: n.rotateSize.Load(), Space: n.space.State(string(w.Res), w.emergencyLimit()),
 	}
 	f.SyncQueued = !w.syncTurn(s, f.Alive)
-	if f.Protected = w.protected(); f.Protected {
-		f.PastLacksRoom = w.snapshotsLackRoom()
+	if f.Protected = w.snapshots.Protected(); f.Protected {
+		f.PastLacksRoom = w.snapshots.LacksRoom()
 	}
 	chain, eng := w.Storage()
-	w.logFacts(&f, chain)
+	w.logs.addFacts(&f, chain)
 	w.device.Facts(&f)
 	w.fetch.Facts(&f)
 	w.sync.Facts(&f)
@@ -39,34 +38,28 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	st := eng.Status()
 	f.Withheld = rewinds || st.RewindMark || w.past.Unfinished() // in the order in which a rewind, the index and the store have its mark
 	w.engineFacts(&f, chain, st)
-	w.staleFacts(&f, st)
+	w.logs.staleFacts(&f, st, w.versions.lineage)
 	f.Unheard, f.Refused = n.peers.PendingMember(members, f.Current.Host), n.peers.RefusedMember(members)
 	if schema.Primary.Of(w.Res).Get(s) == f.Node && f.Mode != plan.ModeLogging {
 		asked := f.Alive
 		if _, ok := takeover.Accepted(s, w.Res, f.Node, f.Current); ok {
 			asked = n.peers.HeardWithin(min(n.cfg.AliveWindow, takeoverBeats*n.cfg.Heartbeat))
 		}
-		f.Awaited, f.TailCutAt = n.peers.Awaited(asked, w.designationSettled(s)), w.tailCutAt
+		f.Awaited, f.TailCutAt = n.peers.Awaited(asked, w.designationSettled(s)), w.logs.tailCutAt
 	}
 	return f
 }
 
 // engineFacts adds the state of the engine and its log.
 func (w *worker) engineFacts(f *plan.Facts, chain *logfile.Chain, st device.Status) {
-	f.Current, f.Size, f.Zeroing = st.Current, st.Size, w.zeroingFact(st.Growth)
-	if eng := w.Engine(); !device.LayoutOf(eng).IsPlain() {
-		f.Layout, f.Disks, f.DiskFailed = device.LayoutOf(eng), device.DiskSizes(eng), w.volumeRetry.Reason() != ""
-	}
-	f.LayoutRecord = volume.ParseRecord(st.Growth.Record)
-	if logged := w.disk.logged.Load(); logged != nil && logged.eng == w.Engine() && logged.layout.Same(device.LayoutOf(logged.eng)) {
-		f.LayoutLogged = logged.at
-	}
+	f.Current, f.Size = st.Current, st.Size
+	w.resizer.Facts(f, st.Growth)
 	f.Tainted = st.Current == w.own.diskAheadOf || w.disk.adopted.Load()
 	if st.IngestEnd.Log == st.Current {
 		f.Ingested = st.IngestEnd.Offset
 	}
 	f.Dirty = st.LogBacklog > 0
-	f.LogSize, f.LogState = st.LogEnd, w.logState(chain, st)
+	f.LogSize, f.LogState = st.LogEnd, w.logs.state(chain, st)
 	switch st.Mode {
 	case device.Replaying:
 		f.Mode = plan.ModeReplaying
@@ -98,25 +91,16 @@ func (w *worker) engineFacts(f *plan.Facts, chain *logfile.Chain, st device.Stat
 	}
 }
 
-// logState returns the state of the log that the engine is in.
-func (w *worker) logState(chain *logfile.Chain, st device.Status) logstate.State {
-	switch logging := st.Mode == device.Logging; {
-	case errors.Is(st.DiskErr, logfile.ErrTruncated):
-		return logstate.Lost
-	case st.Mode == device.Bypassing:
-		return logstate.Bypassed
-	case st.Mode == device.Draining, st.Mode == device.LogFailed && st.LogFull:
-		return logstate.Full
-	case st.Mode == device.LogFailed:
-		return logstate.Failed
-	case (logging || st.Current.Host != w.Node) && chain.Truncated(st.Current):
-		return logstate.Truncated
-	case logging && chain.Removed(st.Current):
-		return logstate.Removed
-	}
-	return logstate.Sound
-}
-
 // takeoverBeats is after how many heartbeats without contact a takeover does not wait for a member. marsadm failover has
 // waited as long.
 const takeoverBeats = 10
+
+// refusedLog returns why the engine refuses the log that it has to replay; nil if it does not.
+func (w *worker) refusedLog(st device.Status) (refused *lineage.RefusedError) {
+	err := st.ReplayErr
+	if err == nil && w.own.damage == nil && (w.step.backoff.Reason() != "" || w.step.retrying()) {
+		err = w.step.err
+	}
+	errors.As(err, &refused)
+	return refused
+}

@@ -3,11 +3,13 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"mars/cluster/internal/peers"
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/treefault"
+	"mars/cluster/internal/volumes/growth"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -82,7 +84,7 @@ func (n *Node) publishHeartbeat() { n.writeHeartbeat(true) }
 func (n *Node) writeHeartbeat(shared bool) {
 	for _, w := range n.allWorkers() {
 		w.device.PublishUse()
-		w.publishNewDiskSize()
+		w.resizer.PublishNewDiskSize()
 	}
 	n.publishSilence()
 	n.noteLamportTime()
@@ -153,4 +155,23 @@ func (n *Node) publishNodeStatus() {
 	n.put(schema.UsedNetDigest.Of(node).To(digestCRC32C))
 	n.put(schema.UsedLogCompression.Of(node).To(0))
 	n.put(schema.UsedNetCompression.Of(node).To(n.peers.UsedCompression()))
+}
+
+// forgetReplicaSizes deletes the recorded sizes if an older release has run here, because that may have enlarged the
+// replicas. It has to succeed before this marsd publishes its own version.
+func (n *Node) forgetReplicaSizes() error {
+	s, node := n.tree.Snapshot(), n.cfg.Node
+	if !growth.RunsOlderRelease(s, node) {
+		return nil
+	}
+	for _, r := range symlinktree.Resources(s) {
+		link := schema.ReplicaSize.Of(r, node)
+		if !link.Exists(s) {
+			continue
+		}
+		if err := errors.Join(n.tree.Delete(link.Path), n.tree.SyncDir(schema.StatusDir.Of(r, node).Path)); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -19,7 +19,7 @@ func TestHeartbeatOfIdleResource(t *testing.T) {
 	w := a.node.worker("r0")
 	look := func() {
 		w.device.PublishUse()
-		w.publishNewDiskSize()
+		w.resizer.PublishNewDiskSize()
 	}
 	a.await("checks an idle resource with at most 2 allocations", func() bool { return testing.AllocsPerRun(100, look) <= 2 })
 	if err := os.Truncate(a.disk, size+4096); err != nil {

@@ -33,14 +33,14 @@ type schedule struct {
 }
 
 // quiet reports whether nothing has woken the worker for quietAfter.
-func (w *worker) quiet() bool { return time.Since(w.schedule.lastWoken) >= quietAfter*w.n.cfg.Scan }
+func (w *worker) quiet() bool { return time.Since(w.schedule.lastWoken) >= quietAfter*w.cfg.Scan }
 
 // pollInterval returns how long a worker sleeps if nothing wakes it. All quiet resources are polled at the same moment.
 func (w *worker) pollInterval() time.Duration {
 	if !w.quiet() {
-		return w.n.cfg.Scan
+		return w.cfg.Scan
 	}
-	step := quietScans * w.n.cfg.Scan
+	step := quietScans * w.cfg.Scan
 	return step - time.Duration(time.Now().UnixNano())%step
 }
 
@@ -83,7 +83,7 @@ func (w *worker) polledInputs() (now polledInputs) {
 func (w *worker) noteIdle(before polledInputs, f *plan.Facts, actions []plan.Action, msgs message.Set) {
 	nothingToDo := w.quiet() && w.logs.listed && len(actions) == 0 && len(msgs) == 0
 	waits := w.step.name != "" || w.sync.Running() || w.verify.Busy() || f.Held || f.Awaited != nil ||
-		before.inFlight > 0 || w.status.rates.pending || f.Exported && w.clients.NeedsPolling()
+		before.inFlight > 0 || w.rates.pending || f.Exported && w.clients.NeedsPolling()
 	space := f.Space.Level > 0 || f.Space.Near || f.Space.Emergency
 	if nothingToDo && !waits && !space && !before.dirModTime.IsZero() && time.Since(before.dirModTime).Abs() >= modTimeAge {
 		w.schedule.idle.Store(&idle{before, w.logs.copies})
@@ -93,7 +93,7 @@ func (w *worker) noteIdle(before polledInputs, f *plan.Facts, actions []plan.Act
 // unchanged reports whether the resource is idle and needs no round yet.
 func (w *worker) unchanged() bool {
 	last := w.schedule.idle.Load()
-	if last == nil || time.Since(w.schedule.lastRound) >= maxIdleScans*w.n.cfg.Scan {
+	if last == nil || time.Since(w.schedule.lastRound) >= maxIdleScans*w.cfg.Scan {
 		return false
 	}
 	same := w.polledInputs() == last.polledInputs

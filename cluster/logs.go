@@ -1,17 +1,41 @@
 package cluster
 
 import (
+	"errors"
+	"io/fs"
+	"os"
 	"slices"
 	"time"
 
+	"mars/cluster/fetch"
+	"mars/cluster/internal/logstate"
+	"mars/cluster/internal/past/snapshots"
+	"mars/cluster/local"
 	"mars/cluster/plan"
+	"mars/device"
 	"mars/internal/format/lineage"
+	"mars/internal/format/schema"
+	"mars/internal/sys/pagecache"
 	"mars/logfile"
 )
 
-// logs are the logfiles of a resource as its rounds have found them. A round checks only those in use, and lists the
+// logFiles opens, lists, repairs and removes the logfiles of a resource.
+type logFiles struct {
+	resource
+	fetch     *fetch.Fetcher
+	pageCache *pagecache.Budget
+	room      *snapshots.Room
+
+	listing
+	discarded    discardedLogs
+	damage       damagedSource
+	tailCutAt    logfile.Position // see plan.Facts
+	rewriteRetry local.Backoff    // of copies that could not be synced; nothing waits for it
+}
+
+// listing has the logfiles as the rounds have found them. A round checks only those in use, and lists the
 // directory once in a Scan, so that replay of a log does not cost more if there are many.
-type logs struct {
+type listing struct {
 	chain    *logfile.Chain // the one that the logs belong to
 	listedAt time.Time      // when the directory was listed
 	listed   bool           // the present round has listed it
@@ -28,35 +52,35 @@ type firstRecord struct {
 	lineage.First
 }
 
-// logFacts adds the logfiles to the facts. Copies that another program has changed are read or fetched again.
-func (w *worker) logFacts(f *plan.Facts, chain *logfile.Chain) {
-	l := &w.logs
-	if l.listed = chain != l.chain || time.Since(l.listedAt) >= w.n.cfg.Scan; chain == nil {
-		*l = logs{listed: true}
+// addFacts adds the logfiles to the facts. Copies that another program has changed are read or fetched again.
+func (ls *logFiles) addFacts(f *plan.Facts, chain *logfile.Chain) {
+	l := &ls.listing
+	if l.listed = chain != l.chain || time.Since(l.listedAt) >= ls.cfg.Scan; chain == nil {
+		*l = listing{listed: true}
 		return
 	}
-	look := slices.Concat(chain.Used(), l.recheck, w.polledLogs())
+	look := slices.Concat(chain.Used(), l.recheck, ls.polledLogs())
 	l.recheck = nil
 	var copies []logfile.Info
-	known, from := l.firsts, w.Intent().Pos.Seq
+	known, from := l.firsts, ls.Intent().Pos.Seq
 	seen := func(i logfile.Info) {
-		if i.Name.Host != w.Node {
+		if i.Name.Host != ls.Node {
 			copies = append(copies, i)
 		}
-		if i.Name.Host != w.Node && i.Name.Seq >= from {
+		if i.Name.Host != ls.Node && i.Name.Seq >= from {
 			if l.firsts[i.Name] = known[i.Name]; known[i.Name].file != i {
 				l.firsts[i.Name] = firstRecord{i, lineage.ReadFirst(chain, i.Name)}
 			}
 		}
-		w.lookAtLog(f, i)
+		ls.lookAtLog(f, i)
 	}
 	if l.listed {
 		list, err := chain.List()
 		if err != nil {
-			w.Log.Error("cannot list logfiles", keyPath, w.Dir(), keyErr, err)
+			ls.Log.Error("cannot list logfiles", keyPath, ls.Dir(), keyErr, err)
 			return
 		}
-		*l = logs{chain: chain, listedAt: time.Now(), listed: true, firsts: make(map[logfile.Name]firstRecord)}
+		*l = listing{chain: chain, listedAt: time.Now(), listed: true, firsts: make(map[logfile.Name]firstRecord)}
 		for _, i := range list {
 			seen(i)
 		}
@@ -69,41 +93,41 @@ func (w *worker) logFacts(f *plan.Facts, chain *logfile.Chain) {
 			}
 		}
 	}
-	w.fetch.CheckChanged(copies, l.listed)
+	ls.fetch.CheckChanged(copies, l.listed)
 	f.Logs, f.Listed = l.facts, l.listed
-	for _, name := range w.activeLogs() {
-		if _, ok := f.FindLog(name); !ok && name.Host != w.Node {
-			w.fetch.Recheck(chain, name)
+	for _, name := range ls.activeLogs() {
+		if _, ok := f.FindLog(name); !ok && name.Host != ls.Node {
+			ls.fetch.Recheck(chain, name)
 		}
 	}
 }
 
 // find returns the index of a log among the facts, or where it has to be inserted.
-func (l *logs) find(name logfile.Name) (at int, known bool) {
+func (l *listing) find(name logfile.Name) (at int, known bool) {
 	return slices.BinarySearchFunc(l.facts, name, func(f plan.LogFact, n logfile.Name) int { return f.Name.Compare(n) })
 }
 
-func (l *logs) forget(name logfile.Name) {
+func (l *listing) forget(name logfile.Name) {
 	if at, known := l.find(name); known {
 		l.facts = slices.Delete(l.facts, at, at+1)
 	}
 }
 
 // lookAtLog adds a log to the facts, with the length that is durable.
-func (w *worker) lookAtLog(f *plan.Facts, i logfile.Info) {
-	l := &w.logs
-	isCopy := i.Name.Host != w.Node
+func (ls *logFiles) lookAtLog(f *plan.Facts, i logfile.Info) {
+	l := &ls.listing
+	isCopy := i.Name.Host != ls.Node
 	size, err := l.chain.Durable(i.Name)
 	if err != nil {
 		l.recheck = append(l.recheck, i.Name)
 	}
-	if isCopy && w.rewriteRetry.Reason() == "" && l.chain.Unsynced(i.Name) {
+	if isCopy && ls.rewriteRetry.Reason() == "" && l.chain.Unsynced(i.Name) {
 		f.Unsynced = i.Name
 	} else if err != nil {
-		w.Log.Error("cannot read a logfile", keyLog, i.Name.String(), keyErr, err)
+		ls.Log.Error("cannot read a logfile", keyLog, i.Name.String(), keyErr, err)
 		return
 	}
-	if size > i.Size && isCopy && w.fetch.Recheck(l.chain, i.Name) {
+	if size > i.Size && isCopy && ls.fetch.Recheck(l.chain, i.Name) {
 		size = i.Size
 	}
 	at, _ := l.find(i.Name)
@@ -111,23 +135,98 @@ func (w *worker) lookAtLog(f *plan.Facts, i logfile.Info) {
 }
 
 // activeLogs returns the log that is fetched and the log that the engine is in. Their files have to exist.
-func (w *worker) activeLogs() (list []logfile.Name) {
-	if log := w.fetch.Current(); w.fetch.Needs(log) {
+func (ls *logFiles) activeLogs() (list []logfile.Name) {
+	if log := ls.fetch.Current(); ls.fetch.Needs(log) {
 		list = append(list, log)
 	}
-	if eng := w.Engine(); eng != nil && !eng.Status().Current.IsZero() {
+	if eng := ls.Engine(); eng != nil && !eng.Status().Current.IsZero() {
 		list = append(list, eng.Status().Current)
 	}
 	return list
 }
 
 // polledLogs returns activeLogs and the next own log, which marsadm log-rotate creates to ask a primary for a rotation.
-func (w *worker) polledLogs() []logfile.Name {
-	list := w.activeLogs()
+func (ls *logFiles) polledLogs() []logfile.Name {
+	list := ls.activeLogs()
 	for _, log := range list {
-		if log.Host == w.Node {
-			list = append(list, logfile.Name{Seq: log.Seq + 1, Host: w.Node})
+		if log.Host == ls.Node {
+			list = append(list, logfile.Name{Seq: log.Seq + 1, Host: ls.Node})
 		}
 	}
 	return list
+}
+
+// state returns the state of the log that the engine is in.
+func (ls *logFiles) state(chain *logfile.Chain, st device.Status) logstate.State {
+	switch logging := st.Mode == device.Logging; {
+	case errors.Is(st.DiskErr, logfile.ErrTruncated):
+		return logstate.Lost
+	case st.Mode == device.Bypassing:
+		return logstate.Bypassed
+	case st.Mode == device.Draining, st.Mode == device.LogFailed && st.LogFull:
+		return logstate.Full
+	case st.Mode == device.LogFailed:
+		return logstate.Failed
+	case (logging || st.Current.Host != ls.Node) && chain.Truncated(st.Current):
+		return logstate.Truncated
+	case logging && chain.Removed(st.Current):
+		return logstate.Removed
+	}
+	return logstate.Sound
+}
+
+// newChain opens the logfiles of the resource.
+func (ls *logFiles) newChain() (*logfile.Chain, error) {
+	chain, err := logfile.OpenChain(ls.FS, ls.Dir())
+	if err == nil {
+		chain.LimitCache(ls.pageCache)
+	}
+	return chain, err
+}
+
+// openChain opens the resource's logfiles once the directory exists.
+func (ls *logFiles) openChain() error {
+	if c := ls.Chain(); c != nil {
+		return nil
+	}
+	c, err := ls.newChain()
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(c.CutFill(ls.Node), ls.fetch.Inherit(c)); err != nil {
+		return errors.Join(err, c.Close())
+	}
+	ls.SetStorage(c, nil)
+	return nil
+}
+
+// closeChain closes the logfiles, which a detach leaves open for peers.
+func (ls *logFiles) closeChain() {
+	chain := ls.Chain()
+	ls.SetStorage(nil, nil)
+	if chain != nil {
+		chain.Close()
+	}
+}
+
+// purge deletes logs that are not needed.
+func (ls *logFiles) purge(a plan.Purge) error {
+	chain := ls.Chain()
+	var errs []error
+	for _, l := range a.Logs {
+		if a.Everywhere {
+			if err := ls.Tree.Delete(schema.Log.Of(ls.Res, l.Seq, l.Host).Path); err != nil {
+				errs = append(errs, err)
+				continue
+			}
+		}
+		if err := chain.Remove(l); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			errs = append(errs, err)
+		}
+	}
+	ls.Log.Info("removed logfiles that are not needed, because space is low", "count", len(a.Logs)-len(errs), "everywhere", a.Everywhere)
+	return errors.Join(errs...)
 }

@@ -45,7 +45,7 @@ func (w *worker) publishMessages(msgs message.Set, st device.Status) {
 		msgs.Say(msgThrottled,
 			fmt.Sprintf("large writes to %s on %s are slowed down: "+
 				"more than %d%% of the file system of the logs are in use (--write-throttle-start-percent)",
-				w.Res, w.Node, w.n.cfg.Throttle.StartPercent))
+				w.Res, w.Node, w.cfg.Throttle.StartPercent))
 	}
 	if refused := w.refusedLog(st); refused != nil {
 		msgs.Say(msgRefused, refused.Error())

@@ -274,7 +274,8 @@ func (n *Node) stopWorkers(workers []*worker) {
 		if n.abandoned.Load() {
 			w.cancel()
 		} else {
-			w.close()
+			w.Closing.Store(true)
+			w.Wake()
 		}
 	}
 	late, stop := context.WithTimeout(context.Background(), shutdownTimeout)

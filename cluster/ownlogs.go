@@ -7,68 +7,84 @@ import (
 	"io"
 	"io/fs"
 	"slices"
+	"sync/atomic"
 
 	"mars/cluster/history"
 	"mars/cluster/plan"
 	"mars/device"
-	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
 
-// recoverLog finds the real end of this node's logs after a restart. publishOwnEnds
+// ownLogs finds and publishes the ends of the logs that this node has written.
+type ownLogs struct {
+	resource
+	versions *versionLinks
+
+	recovered       atomic.Bool // their real end is known; before, peers get only what was published
+	endsPublished   bool        // their lengths are in the tree
+	damage          *plan.Damage
+	damageErr       error        // after damage
+	maxDiscardedSeq int          // highest number of a log that was set aside, or of which a part was discarded
+	diskAheadOf     logfile.Name // log that has lost writes that the disk can have: see plan.Facts.Tainted
+}
+
+// reset forgets the last recovery, after the disk was opened.
+func (o *ownLogs) reset() {
+	o.endsPublished = false
+	o.recovered.Store(false)
+	o.damage, o.damageErr = nil, nil // after a full sync the damaged logs are not needed
+}
+
+// recoverLog finds the real end of this node's logs after a restart. publishEnds
 // publishes it.
-func (w *worker) recoverLog(ctx context.Context, a plan.Recover) (func(), error) {
-	_, eng := w.Storage()
+func (o *ownLogs) recoverLog(ctx context.Context, a plan.Recover) (func(), error) {
+	eng := o.Engine()
 	end, torn, err := eng.RecoverKnown(ctx, a.Known, a.Force)
 	if err != nil {
-		return func() { w.setDamage(err, a.Force) }, err
+		return func() { o.setDamage(err, a.Force) }, err
 	}
 	if a.Force {
-		if err := w.deleteVersionsAfter(end.Log); err != nil {
+		if err := o.versions.deleteAfter(end.Log); err != nil {
 			return nil, err
 		}
 	}
 	if torn > 0 && !a.Force {
-		w.Log.Warn("cut the unfinished end off the log of this node; no FLUSH or FUA had confirmed it", keyPos, end.String(), "bytes", torn)
+		o.Log.Warn("cut the unfinished end off the log of this node; no FLUSH or FUA had confirmed it", keyPos, end.String(), "bytes", torn)
 	}
-	chain, _ := w.Storage()
-	for _, l := range w.ownLogs() {
+	chain := o.Chain()
+	for _, l := range o.passed() {
 		chain.MarkComplete(l)
 	}
-	return w.setRecovered, w.Sync()
+	return o.setRecovered, o.Sync()
 }
 
-// publishOwnEnds publishes the lengths of this node's logs after a recovery, once all members have sent their links.
+// publishEnds publishes the lengths of this node's logs after a recovery, once all members have sent their links.
 // Earlier it would replace links of peers that show that this machine had longer logs before it was restored
 // (noticeLostLog).
-func (w *worker) publishOwnEnds() {
-	if !w.own.recovered.Load() || w.own.endsPublished || w.step.name != "" || w.Engine() == nil {
-		return
-	}
-	if s := w.Links(); !w.n.peers.FirstContactDone(symlinktree.Members(s, w.Res)) || w.n.merger.Unconfirmed(s, w.Res) {
+func (o *ownLogs) publishEnds() {
+	if !o.recovered.Load() || o.endsPublished || o.Engine() == nil || !o.Confirmed(o.Links()) {
 		return
 	}
 	var err error
-	for _, l := range w.ownLogs() {
-		err = errors.Join(err, w.publishLength(l))
+	for _, l := range o.passed() {
+		err = errors.Join(err, o.versions.publishLength(l))
 	}
-	if err = errors.Join(err, w.Sync()); err != nil {
-		w.Log.Error("cannot publish the lengths of the logs of this node", keyErr, err)
+	if err = errors.Join(err, o.Sync()); err != nil {
+		o.Log.Error("cannot publish the lengths of the logs of this node", keyErr, err)
 		return
 	}
-	w.own.endsPublished = true
+	o.endsPublished = true
 }
 
 // publishClosedEnd finds and publishes the end of the newest own log while the disk cannot be opened. Another member
 // can then fetch everything that was written, and take over without a loss. Damage before the published length is
 // left to recoverLog, which needs the disk.
-func (w *worker) publishClosedEnd(ctx context.Context) error {
-	s := w.Links()
-	chain, _ := w.Storage()
-	newest := history.Read(s, w.Res).Newest(w.Node)
-	if chain == nil || newest.Log.IsZero() || !w.n.peers.FirstContactDone(symlinktree.Members(s, w.Res)) ||
-		w.n.merger.Unconfirmed(s, w.Res) {
+func (o *ownLogs) publishClosedEnd(ctx context.Context) error {
+	s := o.Links()
+	chain := o.Chain()
+	newest := history.Read(s, o.Res).Newest(o.Node)
+	if chain == nil || newest.Log.IsZero() || !o.Confirmed(s) {
 		return nil
 	}
 	if size, err := chain.Size(newest.Log); err != nil || size <= newest.Offset {
@@ -96,41 +112,28 @@ func (w *worker) publishClosedEnd(ctx context.Context) error {
 	case !errors.Is(err, io.EOF):
 		return err
 	}
-	w.Log.Info("the disk cannot be opened: other members can fetch the end of the log of this node",
+	o.Log.Info("the disk cannot be opened: other members can fetch the end of the log of this node",
 		keyPos, logfile.Position{Log: newest.Log, Offset: r.Offset()}.String())
-	return errors.Join(w.publishVersion(newest.Log, r.Offset()), w.Sync())
+	return errors.Join(o.versions.publish(newest.Log, r.Offset()), o.Sync())
 }
 
 // setDamage stores why this node's logs cannot be recovered.
-func (w *worker) setDamage(err error, forced bool) {
+func (o *ownLogs) setDamage(err error, forced bool) {
 	var d *device.DamageError
-	w.own.damage, w.own.damageErr = nil, nil
+	o.damage, o.damageErr = nil, nil
 	if errors.As(err, &d) {
-		w.own.damage, w.own.damageErr = &plan.Damage{At: d.At, Lost: d.Lost, Reason: d.Err.Error(), Forced: forced}, d.Err
+		o.damage, o.damageErr = &plan.Damage{At: d.At, Lost: d.Lost, Reason: d.Err.Error(), Forced: forced}, d.Err
 	} else if forced {
-		w.own.damage = &plan.Damage{Reason: err.Error(), Forced: true}
+		o.damage = &plan.Damage{Reason: err.Error(), Forced: true}
 	}
 }
 
-// deleteVersionsAfter deletes this node's version links of the logs after last, which were discarded.
-func (w *worker) deleteVersionsAfter(last logfile.Name) error {
-	for _, e := range w.Tree.Snapshot().List(w.Res.Dir()) {
-		if at, ok := schema.Version.Match(e.Path); !ok || at.Host != w.Node || at.Seq <= last.Seq {
-			continue
-		}
-		if err := w.Tree.Delete(e.Path); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// maxDiscardedSeq returns the highest number of a log that a recovery has set aside, or of which it has discarded a part
+// lastDiscarded returns the highest number of a log that a recovery has set aside, or of which it has discarded a part
 // that the disk can have; 0: none.
-func (w *worker) maxDiscardedSeq() (seq int) {
-	list, err := w.FS.ReadDir(w.Dir())
+func (o *ownLogs) lastDiscarded() (seq int) {
+	list, err := o.FS.ReadDir(o.Dir())
 	if err != nil {
-		w.Log.Error("cannot list logfiles", keyPath, w.Dir(), keyErr, err)
+		o.Log.Error("cannot list logfiles", keyPath, o.Dir(), keyErr, err)
 	}
 	for _, e := range list {
 		if name, ok := logfile.ParseSetAside(e.Name()); ok {
@@ -141,46 +144,54 @@ func (w *worker) maxDiscardedSeq() (seq int) {
 }
 
 // hasDiscardedTail reports whether the disk can have writes that the log lost when its damage was discarded.
-func (w *worker) hasDiscardedTail(log logfile.Name) bool {
-	list, _ := w.FS.ReadDir(w.Dir()) // maxDiscardedSeq reports the error
+func (o *ownLogs) hasDiscardedTail(log logfile.Name) bool {
+	list, _ := o.FS.ReadDir(o.Dir()) // lastDiscarded reports the error
 	return slices.ContainsFunc(list, func(e fs.DirEntry) bool {
 		name, ok := logfile.ParseSetAside(e.Name())
 		return ok && name == log
 	})
 }
 
-// forgetOldContent is called before a sync that compares all of the disk. It removes the notes about logs that were
-// discarded and about fake-sync, and the verdict of verify, which apply to the old content only.
-func (w *worker) forgetOldContent() error {
-	sync := func() error { return w.Sync() }
-	if err := sync(); err != nil { // first make durable that the disk is not consistent
-		return err
+func (o *ownLogs) setRecovered() {
+	o.damage, o.damageErr = nil, nil
+	o.maxDiscardedSeq, o.diskAheadOf = o.lastDiscarded(), logfile.Name{}
+	if cur := o.Engine().Status().Current; o.hasDiscardedTail(cur) {
+		o.diskAheadOf = cur
 	}
-	chain, _ := w.Storage()
-	return errors.Join(chain.ForgetGivenUp(), w.Tree.Delete(schema.Faked.Of(w.Res, w.Node).Path), w.verify.Forget(), sync())
+	o.endsPublished = false
+	o.recovered.Store(true)
 }
 
-func (w *worker) setRecovered() {
-	w.own.damage, w.own.damageErr = nil, nil
-	w.own.maxDiscardedSeq, w.own.diskAheadOf = w.maxDiscardedSeq(), logfile.Name{}
-	if cur := w.Engine().Status().Current; w.hasDiscardedTail(cur) {
-		w.own.diskAheadOf = cur
-	}
-	w.own.endsPublished = false
-	w.own.recovered.Store(true)
-}
-
-// ownLogs returns the logs of this node that the engine has passed since the replay position, ascending.
-func (w *worker) ownLogs() (own []logfile.Name) {
-	chain, eng := w.Storage()
+// passed returns the logs of this node that the engine has passed since the replay position, ascending.
+func (o *ownLogs) passed() (own []logfile.Name) {
+	chain, eng := o.Storage()
 	st := eng.Status()
 	for log := st.Current; !log.IsZero() && log.Seq >= st.Applied.Log.Seq; {
-		if _, here := chain.Look(log); here && log.Host == w.Node {
+		if _, here := chain.Look(log); here && log.Host == o.Node {
 			own = append(own, log)
 		}
-		r, _ := w.disk.lineage.Record(log)
+		r, _ := o.versions.lineage.Record(log)
 		log = r.Prev.Log
 	}
 	slices.Reverse(own)
 	return own
+}
+
+// endKnown returns false while this node has not found and published the real end of its own logs since it started:
+// its version links can be too short.
+func (o *ownLogs) endKnown(s *symlinktree.Snapshot) bool {
+	in := plan.ReadIntent(s, o.Res, o.Node)
+	return o.recovered.Load() && o.endsPublished ||
+		in.Pos.Origin != o.Node && history.Read(s, o.Res).Newest(o.Node).Log.Seq <= in.Pos.Seq
+}
+
+// allPublished reports whether this node's logs end where the version links say. That is all that a node without its disk
+// can tell, because it cannot recover them.
+func (o *ownLogs) allPublished(s *symlinktree.Snapshot, f plan.Facts) bool {
+	newest := history.Read(s, o.Res).Newest(o.Node)
+	l, exists := f.FindLog(newest.Log)
+	if f.Mode != plan.ModeDetached || !f.Heard || f.Unconfirmed || !exists || l.Size != newest.Offset {
+		return false
+	}
+	return !slices.ContainsFunc(f.Logs, func(l plan.LogFact) bool { return l.Name.Host == o.Node && l.Name.Seq > newest.Log.Seq })
 }

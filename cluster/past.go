@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"net/url"
@@ -12,31 +11,11 @@ import (
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/plan"
-	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
-	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
 )
-
-// pastPatienceScans is past.Config.Patience in multiples of Config.Scan.
-const pastPatienceScans = 30
-
-// newPast connects the past of a resource with this node.
-func (w *worker) newPast() *past.Past {
-	n := w.n
-	return past.New(w.Replica, past.Config{
-		Store: w.snapshots, Now: n.cfg.Now, Peer: n.peers.Client, Alive: n.peers.Alive, BeforeRewind: w.clients.NewEpoch,
-		ReadRate: n.verifiers.Share, Poll: n.cfg.Scan, Patience: pastPatienceScans * n.cfg.Scan,
-		Room: func(saved, logs int64) error {
-			if dir := w.snapshotDir(); dir != "" {
-				return cmp.Or(n.snapshotRoom.Check(dir, saved), n.snapshotRoom.Check(w.Dir(), logs))
-			}
-			return n.snapshotRoom.Check(w.Dir(), saved+logs)
-		},
-	})
-}
 
 // pastRound lets the past work.
 func (w *worker) pastRound(s *symlinktree.Snapshot, f plan.Facts) {
@@ -68,13 +47,6 @@ func (w *worker) closeDeviceForRewind(f *plan.Facts) {
 	})
 }
 
-// announceGrowth tells the past that the disk is going to be used with a size, if its new part has been zeroed.
-func (w *worker) announceGrowth(s *symlinktree.Snapshot, size int64) {
-	if zeroed := schema.GrownByZeroes.Of(w.Res).Get(s); size <= min(zeroed.To, schema.SyncStatus.Of(w.Res, w.Node).Get(s)) {
-		snapshot.PastOf(w.snapshots).GrewByZeroes(zeroed.From, size)
-	}
-}
-
 // atMark is device.EngineConfig.AtMark.
 func (w *worker) atMark(token string) (snapshot.Spec, bool) {
 	if snapshot.IsRewindMark(token) {
@@ -86,20 +58,6 @@ func (w *worker) atMark(token string) (snapshot.Spec, bool) {
 		return snapshot.Spec{}, false // old data of a volume without a disk cannot be saved, which would end all snapshots
 	}
 	return w.verify.AtMark(token)
-}
-
-// changedBeforeSync reports whether a disk that a full sync will overwrite is known to differ from what this node has
-// written. marsadm invalidate has replaced the position to which the evidence belongs.
-func (w *worker) changedBeforeSync(in plan.Intent, disk *device.Disk) bool {
-	if in.Synced > 0 {
-		return false
-	}
-	at, known := snapshot.PastOf(w.snapshots).DetachedAt()
-	if !known {
-		return false
-	}
-	return device.OpenEvidence(w.FS, w.file(schema.SamplesFile), logfile.Position{Log: at.Log, Offset: at.Min},
-		at.End).Check(disk).Differ > 0
 }
 
 // disownSnapshots makes all snapshots end if an older release has run here. That can have written a disk without

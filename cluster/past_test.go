@@ -23,7 +23,7 @@ import (
 
 func (n *testNode) past() *snapshot.Past {
 	n.await("has a worker", func() bool { return n.node.worker("r0") != nil })
-	return snapshot.PastOf(n.node.worker("r0").snapshots)
+	return snapshot.PastOf(n.node.worker("r0").snapshots.Store)
 }
 
 func (n *testNode) retain() {

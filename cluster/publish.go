@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
-	"slices"
 	"syscall"
 	"time"
 
-	"mars/cluster/history"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/plan"
 	"mars/device"
@@ -43,7 +41,7 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 		w.cleanUp(s)
 		return
 	}
-	_, eng := w.Storage()
+	eng := w.Engine()
 	var st device.Status
 	if eng != nil {
 		st = eng.Status()
@@ -56,7 +54,7 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	if p := schema.Primary.Of(r).Get(s); f.Unconfirmed && p != "" && p != node {
 		show(w, schema.SyncStatus, 0) // releases that do not know the link above understand this
 	}
-	show(w, schema.LogRecovered, w.ownEndKnown(s) || w.allPublished(s, f))
+	show(w, schema.LogRecovered, w.own.endKnown(s) || w.own.allPublished(s, f))
 	show(w, schema.IsAttached, eng != nil)
 	show(w, schema.IsPrimary, exported || f.Mode == plan.ModeLogging || w.step.becomingPrimary)
 	// a pause has begun only when the disk is at a log position
@@ -73,12 +71,12 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	ready := !w.device.Incomplete() && !w.device.Attaching() // read first, so that Report publishes all paths
 	w.clients.Report(w.device.Exported())
 	w.device.Report(msgs)
-	w.publishVolumes(s, msgs)
+	w.resizer.PublishVolumes(s, msgs)
 	show(w, schema.DeviceOn, exported && (ready || schema.DeviceOn.Of(r, node).Get(s))) // a new volume does not switch it off
 	if w.device.Exported() {
 		inFlight := w.device.InFlight()
 		show(w, schema.DeviceSize, device.LayoutOf(eng).SizeOf(volume.First))
-		if inFlight == 0 || schema.InFlight.Of(r, node).Get(w.Links()) == 0 || time.Since(w.status.rates.at) >= time.Second {
+		if inFlight == 0 || schema.InFlight.Of(r, node).Get(w.Links()) == 0 || time.Since(w.rates.at) >= time.Second {
 			show(w, schema.InFlight, int64(inFlight)) // the exact number changes all the time
 		}
 		show(w, schema.LogError, int64(errno(st.LogErr)))
@@ -93,13 +91,15 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	}
 	show(w, schema.DiskError, int64(errno(st.DiskErr)))
 	w.publishSyncMode(s, msgs, st)
-	w.publishVersions(f, st)
-	w.publishFetched(f)
+	if w.step.name == "" && f.Mode != plan.ModeDetached && !w.n.merger.Unconfirmed(w.Links(), r) {
+		w.versions.publishProgress(f, st, w.own.endsPublished) // a transition publishes its links itself, in its own order
+	}
+	w.versions.publishFetched(f)
 	w.publishRates(st)
-	w.reportDiskFault(s, msgs, st)
+	w.disk.reportFault(s, msgs, st)
 	w.reportHold(msgs)
-	w.reportRemovedLog(s, msgs)
-	if w.sourceDamage(f) != nil {
+	w.switcher.reportRemovedLog(s, msgs)
+	if w.logs.sourceDamage(f) != nil {
 		for _, key := range []string{plan.ReasonReplayStop, plan.ReasonRefetch} {
 			msgs[key] = cmp.Or(msgs[key], w.messages().Current(key).Message)
 		}
@@ -121,18 +121,16 @@ func (w *worker) publishSlowRequest() {
 	case age >= slowRequest && (!shown || since.Sub(known.Time()).Abs() > slowRequest):
 		w.Put(link.To(symlinktree.Stamp(since.UnixNano())))
 	case age < slowRequest && shown:
-		if err := w.Tree.Delete(link.Path); err != nil {
-			w.Log.Error("cannot delete link", keyPath, link.Path, keyErr, err)
-		}
+		w.Delete(link.Path)
 	}
 }
 
 // decide returns the actions of the plan. It limits replay before any of them is executed.
 func (w *worker) decide(s *symlinktree.Snapshot, f plan.Facts) []plan.Action {
 	p := plan.Decide(s, w.Res, f)
-	if _, eng := w.Storage(); eng != nil {
+	if eng := w.Engine(); eng != nil {
 		eng.SetReplayLimit(p.ReplayLimit)
-		w.branchedAt.Store(&p.Left)
+		w.versions.branchedAt.Store(&p.Left)
 	}
 	return p.Actions
 }
@@ -142,7 +140,7 @@ func (w *worker) decide(s *symlinktree.Snapshot, f plan.Facts) []plan.Action {
 func (w *worker) cleanUp(s *symlinktree.Snapshot) {
 	node, t := w.Node, w.Tree
 	if plan.HasLeft(s, w.Res, node) {
-		if err := w.deleteSnapshots(); err != nil {
+		if err := w.snapshots.DeleteAll(); err != nil {
 			w.Log.Error("cannot delete the snapshots", keyErr, err)
 		}
 		if link := schema.LastCopy.Of(w.Res, node); link.Exists(s) {
@@ -150,8 +148,8 @@ func (w *worker) cleanUp(s *symlinktree.Snapshot) {
 				w.Log.Error("cannot remove link", keyPath, link.Path, keyErr, err)
 			}
 		}
-		if err := errors.Join(w.Remove(w.file(schema.ResyncFile)), w.Remove(w.file(schema.WrittenFile)),
-			w.Remove(w.file(schema.LineageFile)), w.Remove(w.file(schema.LogAgesFile))); err != nil {
+		if err := errors.Join(w.Remove(w.Path(schema.ResyncFile)), w.Remove(w.Path(schema.WrittenFile)),
+			w.Remove(w.Path(schema.LineageFile)), w.Remove(w.Path(schema.LogAgesFile))); err != nil {
 			w.Log.Error("cannot remove a file", keyPath, w.Dir(), keyErr, err)
 		}
 	}
@@ -159,9 +157,7 @@ func (w *worker) cleanUp(s *symlinktree.Snapshot) {
 		if w.Member() || schema.Device.Of(w.Res, node).Exists(t) {
 			return // it joins again
 		}
-		if err := t.Delete(path); err != nil {
-			w.Log.Error("cannot delete link", keyPath, path, keyErr, err)
-		}
+		w.Delete(path)
 	}
 }
 
@@ -176,47 +172,6 @@ func (w *worker) replayPausedStamp(s *symlinktree.Snapshot, f plan.Facts, st dev
 	return allowed.Stamp
 }
 
-// publishDiskSize publishes the size of the disk of a member. Volumes grow while they are open, and marsadm resize
-// needs the size.
-func (w *worker) publishDiskSize() {
-	if !w.Member() {
-		return
-	}
-	if eng := w.Engine(); eng != nil {
-		show(w, schema.DiskSize, eng.DiskSize())
-		w.disk.size.Store(sizeOfDisks(eng))
-	}
-}
-
-// publishNewDiskSize is publishDiskSize if the size has changed. It is called for all resources at each heartbeat, and an unchanged size costs one system call.
-func (w *worker) publishNewDiskSize() {
-	if eng := w.Engine(); eng != nil && sizeOfDisks(eng) != w.disk.size.Load() {
-		w.publishDiskSize()
-		if !device.LayoutOf(eng).IsPlain() {
-			w.Wake() // a round publishes the sizes of further volumes
-		}
-	}
-}
-
-// ownEndKnown returns false while this node has not found and published the real end of its own logs since it started:
-// its version links can be too short.
-func (w *worker) ownEndKnown(s *symlinktree.Snapshot) bool {
-	in := plan.ReadIntent(s, w.Res, w.Node)
-	return w.own.recovered.Load() && w.own.endsPublished ||
-		in.Pos.Origin != w.Node && history.Read(s, w.Res).Newest(w.Node).Log.Seq <= in.Pos.Seq
-}
-
-// allPublished reports whether this node's logs end where the version links say. That is all that a node without its disk
-// can tell, because it cannot recover them.
-func (w *worker) allPublished(s *symlinktree.Snapshot, f plan.Facts) bool {
-	newest := history.Read(s, w.Res).Newest(w.Node)
-	l, exists := f.FindLog(newest.Log)
-	if f.Mode != plan.ModeDetached || !f.Heard || f.Unconfirmed || !exists || l.Size != newest.Offset {
-		return false
-	}
-	return !slices.ContainsFunc(f.Logs, func(l plan.LogFact) bool { return l.Name.Host == w.Node && l.Name.Seq > newest.Log.Seq })
-}
-
 // replayStopErr returns why replay or recovery has stopped; nil if it has not.
 func (w *worker) replayStopErr(st device.Status, f plan.Facts) error {
 	switch m := w.fetch.Missing(); {
@@ -227,8 +182,8 @@ func (w *worker) replayStopErr(st device.Status, f plan.Facts) error {
 	case w.refusedLog(st) != nil:
 		return w.refusedLog(st)
 	case !m.Log.IsZero() && f.SizeOf(m.Log) <= m.Offset && f.Ingested == f.SizeOf(f.Current) &&
-		(f.Current == m.Log || w.comesNext(f.Current, m.Log)):
+		(f.Current == m.Log || w.versions.comesNext(f.Current, m.Log)):
 		return fs.ErrNotExist // no member has sent the rest of it
 	}
-	return w.sourceDamage(f)
+	return w.logs.sourceDamage(f)
 }

@@ -3,7 +3,6 @@ package cluster
 import (
 	"testing"
 
-	"mars/cluster/local"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -16,7 +15,7 @@ func TestRoundKeepsNewRestore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &worker{Replica: &local.Replica{Node: "a", Res: "r0", Tree: tree}}
+	w := &worker{resource: bareResource(tree)}
 	unconfirmed, restoredAt := schema.Unconfirmed.Of("r0", "a"), schema.RestoredAt.Of("r0", "a")
 	for restore := range 2 {
 		end := logfile.Position{Log: logfile.Name{Seq: restore + 1, Host: "a"}, Offset: 4096}

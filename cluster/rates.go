@@ -18,7 +18,7 @@ type rates struct {
 
 // publishRates writes operations/s and KiB/s; they fall to 0 when nothing moves.
 func (w *worker) publishRates(st device.Status) {
-	r := &w.status.rates
+	r := &w.rates
 	now := time.Now()
 	d := now.Sub(r.at)
 	c, l := st.Counters, r.last
@@ -28,7 +28,7 @@ func (w *worker) publishRates(st device.Status) {
 		r.pending = r.pending || moves
 		return
 	}
-	w.publishDiskSize()
+	w.resizer.PublishDiskSize()
 	per := func(n int64) int64 { return int64(float64(max(0, n)) / d.Seconds()) }
 	ops := map[string]int64{
 		"if":     per(c.ReadOps + c.WriteOps - l.ReadOps - l.WriteOps),

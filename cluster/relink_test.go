@@ -72,7 +72,7 @@ func testRelinkAfterLeaving(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		w.relink([]symlinktree.Version{link})
+		w.versions.relink([]symlinktree.Version{link})
 		if _, there := a.node.tree.Get(w.Res.VersionPath(1, "a")); there != member {
 			t.Errorf("member: %v; its link was restored: %v", member, there)
 		}

@@ -31,8 +31,8 @@ type removedLog struct {
 // removedReportTime is how long a removal is reported if nothing was lost.
 const removedReportTime = time.Hour
 
-func (w *worker) replaceRemoved(ctx context.Context, next logfile.Name) (apply func(), err error) {
-	chain, eng := w.Storage()
+func (sw *switcher) replaceRemoved(ctx context.Context, next logfile.Name) (apply func(), err error) {
+	chain, eng := sw.Storage()
 	st := eng.Status()
 	release, err := chain.Hold(st.Current)
 	if err != nil {
@@ -41,7 +41,7 @@ func (w *worker) replaceRemoved(ctx context.Context, next logfile.Name) (apply f
 	defer release()
 	cut := chain.Truncated(st.Current)
 	if cut { // the disk gets everything else before this log ends
-		if err := w.retryWhileProgress(ctx, eng.Progress, eng.WriteBack); err != nil {
+		if err := sw.RetryWhileProgress(ctx, eng.Progress, eng.WriteBack); err != nil {
 			return nil, err
 		}
 	}
@@ -54,48 +54,47 @@ func (w *worker) replaceRemoved(ctx context.Context, next logfile.Name) (apply f
 		return nil, err
 	}
 	if removed.lost = logfile.ErrTruncated; !cut {
-		removed.lost = w.putBack(removed.name, size)
+		removed.lost = sw.putBack(removed.name, size)
 	}
 	if removed.lost != nil {
-		if err := w.retryWhileProgress(ctx, eng.Progress, eng.WriteBack); err != nil {
+		if err := sw.RetryWhileProgress(ctx, eng.Progress, eng.WriteBack); err != nil {
 			return nil, fmt.Errorf(
 				"%s was removed and cannot be written again (%w), and the disk does not take the rest: %w",
 				removed.name, removed.lost, err)
 		}
 	}
-	w.Log.Warn("another program removed or truncated the log while it was written",
+	sw.Log.Warn("another program removed or truncated the log while it was written",
 		keyLog, removed.name.String(), "bytes", size, "next", next.String(), keyErr, removed.lost)
-	if err := errors.Join(w.publishVersion(removed.name, size), w.announce(next)); err != nil {
+	if err := errors.Join(sw.versions.publish(removed.name, size), sw.versions.announce(next)); err != nil {
 		return nil, err
 	}
-	return func() { w.status.removed = removed }, nil
+	return func() { sw.removed = removed }, nil
 }
 
 // putBack writes the log again, unless that would make space scarce.
-func (w *worker) putBack(log logfile.Name, size int64) error {
-	if w.n.space.Rest() < size {
+func (sw *switcher) putBack(log logfile.Name, size int64) error {
+	if sw.space.Rest() < size {
 		return fmt.Errorf("%d bytes are too many for the space that is left", size)
 	}
-	chain, _ := w.Storage()
-	return chain.PutBack(log)
+	return sw.Chain().PutBack(log)
 }
 
 // reportRemovedLog reports a removed log. If the log could not be written again, it does so as long as a member needs
 // the log.
-func (w *worker) reportRemovedLog(s *symlinktree.Snapshot, msgs message.Set) {
-	r := w.status.removed
+func (sw *switcher) reportRemovedLog(s *symlinktree.Snapshot, msgs message.Set) {
+	r := sw.removed
 	switch {
 	case r.name.IsZero():
 	case r.lost == nil && time.Since(r.at) < removedReportTime:
 		msgs.Say(msgLogRemoved,
 			fmt.Sprintf("another program has removed %s from %s while marsd wrote it; nothing is lost, "+
-				"it was written again; to make room use: marsadm log-delete-all %s", r.name, w.Dir(), w.Res))
-	case r.lost != nil && history.Read(s, w.Res).Needs().Has(r.name.Seq):
+				"it was written again; to make room use: marsadm log-delete-all %s", r.name, sw.Dir(), sw.Res))
+	case r.lost != nil && history.Read(s, sw.Res).Needs().Has(r.name.Seq):
 		msgs.Say(plan.ReasonLogLost,
 			fmt.Sprintf("another program has removed or truncated %s in %s while marsd wrote it, "+
 				"and it could not be written again: %v. The disk here has everything; "+
-				"on members that have not replayed it: marsadm invalidate %s", r.name, w.Dir(), r.lost, w.Res))
+				"on members that have not replayed it: marsadm invalidate %s", r.name, sw.Dir(), r.lost, sw.Res))
 	default:
-		w.status.removed = removedLog{}
+		sw.removed = removedLog{}
 	}
 }

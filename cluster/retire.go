@@ -9,15 +9,15 @@ import (
 // removable reports whether the worker is not needed any more: this node has left the resource, has deleted its status
 // links, and has no disk, device, snapshot or log of it. Logs stay until no member needs them, and are served until then.
 func (w *worker) removable() bool {
-	if w.step.name != "" || w.disk.Disk != nil || w.device.Exists() || w.fetch.Running() || w.sync.Running() || w.Engine() != nil {
+	if w.step.name != "" || w.disk.open != nil || w.device.Exists() || w.fetch.Running() || w.sync.Running() || w.Engine() != nil {
 		return false
 	}
 	s := w.Tree.Snapshot()
 	if schema.Disk.Of(w.Res, w.Node).Exists(s) || len(plan.Leftovers(s, w.Res, w.Node)) > 0 ||
-		len(w.snapshots.List()) > 0 || snapshot.PastOf(w.snapshots).On() {
+		len(w.snapshots.List()) > 0 || snapshot.PastOf(w.snapshots.Store).On() {
 		return false
 	}
-	chain, _ := w.Storage()
+	chain := w.Chain()
 	if chain == nil {
 		return true
 	}
@@ -32,7 +32,7 @@ func (n *Node) retire(w *worker) bool {
 	if n.stopping || !w.removable() {
 		return false
 	}
-	w.closeChain()
+	w.logs.closeChain()
 	delete(n.workers, w.Res)
 	n.space.Close(string(w.Res))
 	return true

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"mars/cluster/fetch"
 	"mars/cluster/plan"
 	"mars/logfile"
 	"mars/transport"
@@ -12,28 +13,29 @@ import (
 
 // openLog returns a logfile of this node for a peer: an own log or a copy.
 func (w *worker) openLog(name logfile.Name) (transport.LogSource, error) {
-	chain, _ := w.Storage()
+	chain := w.Chain()
 	if chain == nil {
 		return nil, fmt.Errorf("%s is not open on %s: %w", w.Res, w.Node, transport.ErrBusy)
 	}
 	if _, err := chain.Size(name); err != nil {
 		return nil, fmt.Errorf("%s on %s: %w", name, w.Node, err)
 	}
-	return &servedLog{w, chain, name}, nil
+	return &servedLog{w.own, w.fetch.Copies, chain, name}, nil
 }
 
 // servedLog shows an own log only as far as it was published, until recovery has found its real end: recovery could cut
 // the rest off. It shows a copy only as far as this node vouches for its content (fetch.Copies).
 type servedLog struct {
-	w     *worker
-	chain *logfile.Chain
-	name  logfile.Name
+	own    *ownLogs
+	copies *fetch.Copies
+	chain  *logfile.Chain
+	name   logfile.Name
 }
 
 func (s *servedLog) ReadAt(p []byte, off int64) (int, error) { return s.chain.ReadAt(s.name, p, off) }
 
 func (s *servedLog) Wait(ctx context.Context, beyond int64) (int64, bool, error) {
-	for s.name.Host != s.w.Node || !s.w.own.recovered.Load() {
+	for s.name.Host != s.own.Node || !s.own.recovered.Load() {
 		size, err := s.chain.Durable(s.name)
 		limit, preliminary := s.limit(size)
 		if !preliminary {
@@ -45,7 +47,7 @@ func (s *servedLog) Wait(ctx context.Context, beyond int64) (int64, bool, error)
 		select {
 		case <-ctx.Done():
 			return 0, false, context.Cause(ctx)
-		case <-time.After(s.w.n.cfg.Publish):
+		case <-time.After(s.own.cfg.Publish):
 		}
 	}
 	return s.chain.Wait(ctx, s.name, beyond)
@@ -54,16 +56,16 @@ func (s *servedLog) Wait(ctx context.Context, beyond int64) (int64, bool, error)
 // limit returns how many of the size bytes may be shown. preliminary: more can be shown later although the file does
 // not grow.
 func (s *servedLog) limit(size int64) (limit int64, preliminary bool) {
-	if s.name.Host != s.w.Node {
-		limit = s.w.fetch.Vouched(s.name, size)
+	if s.name.Host != s.own.Node {
+		limit = s.copies.Vouched(s.name, size)
 		return limit, limit < size
 	}
-	return min(s.published(), size), !s.w.own.recovered.Load()
+	return min(s.published(), size), !s.own.recovered.Load()
 }
 
 // published returns the length in this node's version link of the log.
 func (s *servedLog) published() int64 {
-	if l, ok := s.w.versionLink(s.name.Seq).Lookup(s.w.Links()); ok && plan.NameOf(l) == s.name {
+	if l, ok := s.own.versions.link(s.name.Seq).Lookup(s.own.Links()); ok && plan.NameOf(l) == s.name {
 		return l.Pos
 	}
 	return 0

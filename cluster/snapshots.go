@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -13,7 +12,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/inherited"
-	"mars/cluster/internal/past/branch"
+	"mars/cluster/internal/past"
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/role/clients"
 	"mars/cluster/local"
@@ -28,22 +27,30 @@ import (
 	"mars/symlinktree"
 )
 
+// pastPatienceScans is past.Config.Patience in multiples of Config.Scan.
+const pastPatienceScans = 30
+
 // openSnapshots opens the store of the resource's snapshots, and creates their Keeper. Both stay while the disk is
 // detached. The caller holds Node.mu.
 func (w *worker) openSnapshots() {
 	n, changed := w.n, make(chan struct{}, 1)
 	cfg := snapshot.Config{
-		FS: w.FS, StateDir: w.file(schema.MemberLocalDir), DataDir: w.snapshotDir(), Room: n.snapshotRoom.Check, Now: n.cfg.Now, Log: w.Log,
-		Protected: w.protected, Uptime: uptime.Now,
+		StateDir: w.Path(schema.MemberLocalDir), Now: n.cfg.Now, Uptime: uptime.Now,
 		Changed: func() { w.Wake(); local.Notify(changed) },
 	}
-	w.snapshots = snapshot.Open(cfg)
-	w.past = w.newPast()
+	if n.cfg.SnapshotDir != "" {
+		cfg.DataDir = filepath.Join(n.cfg.SnapshotDir, string(w.Res)+"."+w.Node) // no name has a dot
+	}
+	w.snapshots = snapshots.OpenStorage(w.Replica, n.snapshotRoom, cfg)
+	w.past = past.New(w.Replica, past.Config{
+		Store: w.snapshots.Store, Now: n.cfg.Now, Peer: n.peers.Client, Alive: n.peers.Alive, BeforeRewind: w.clients.NewEpoch,
+		Room: w.snapshots.CheckRoom, ReadRate: n.verifiers.Share, Poll: n.cfg.Scan, Patience: pastPatienceScans * n.cfg.Scan,
+	})
 	w.keeper = snapshots.New(w.Replica, snapshots.Config{
 		OpenPast: w.past.Open, Job: w.job,
-		Store: w.snapshots, Changed: changed, Open: n.exports.snapshotOpener(w.clients), Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,
+		Store: w.snapshots.Store, Changed: changed, Open: n.exports.snapshotOpener(w.clients), Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,
 		Leftovers: w.takeSnapshotLeftovers(), Down: n.lastAlive,
-		Ends: w.closing, HandOver: n.handsOver.Load, Give: func(name string, parts []nbd.Handed) {
+		Ends: w.Closing.Load, HandOver: n.handsOver.Load, Give: func(name string, parts []nbd.Handed) {
 			n.keepHanded(symlinktree.Resource(name), parts)
 		},
 		Poll: n.cfg.Scan, Lease: symlinktree.HoldLease,
@@ -56,14 +63,6 @@ func (w *worker) job(ctx context.Context, r schema.SnapshotRequest, progress fun
 		return w.verify.RestoreKept(ctx, r.Moment, r.Name)
 	}
 	return w.past.Job(ctx, r, progress)
-}
-
-// snapshotDir returns the directory of the resource below Config.SnapshotDir; "" if that is not set.
-func (w *worker) snapshotDir() string {
-	if w.n.cfg.SnapshotDir == "" {
-		return ""
-	}
-	return filepath.Join(w.n.cfg.SnapshotDir, string(w.Res)+"."+w.Node) // no name has a dot
 }
 
 // takeSnapshotLeftovers returns what an earlier marsd has left of the devices of the resource's snapshots.
@@ -119,29 +118,11 @@ func (w *worker) closeSnapshots() {
 // snapshotStores returns the stores that have snapshots.
 func snapshotStores(workers []*worker) (list []*snapshot.Store) {
 	for _, w := range workers {
-		if _, has := snapshot.Oldest(w.snapshots); has {
-			list = append(list, w.snapshots)
+		if _, has := snapshot.Oldest(w.snapshots.Store); has {
+			list = append(list, w.snapshots.Store)
 		}
 	}
 	return list
-}
-
-// endForeignSnapshots ends the snapshots before a disk is used that need not have its former content: they read the
-// unchanged blocks from the disk. A disk that differs and stays closed ends nothing, because the right one can return.
-// changed: the disk is known not to be as this node has left it.
-func (w *worker) endForeignSnapshots(ctx context.Context, s *symlinktree.Snapshot, in plan.Intent, adopted, changed bool) error {
-	faked := schema.Faked.Of(w.Res, w.Node).Read(s)
-	oldest, has := snapshot.Oldest(w.snapshots)
-	switch {
-	case adopted:
-		return w.snapshots.EndAll(snapshot.ByOtherDisk, "primary --force has adopted another disk")
-	case schema.SyncStatus.Of(w.Res, w.Node).Is(s, 0): // a missing or broken link is no order
-		past := snapshot.PastOf(w.snapshots)
-		return errors.Join(past.ExpectSync(in.DiskPosition(), changed), past.Discard(ctx, branch.Of(s, w.Res, in.DiskPosition().Log)))
-	case faked.V.All && w.contentReplaced(s, in) && has && !oldest.After(faked.Stamp.Time()):
-		return snapshot.PastOf(w.snapshots).ExpectFakeSync()
-	}
-	return nil
 }
 
 // doubtProof withdraws what verify has proven about the former content, after a disk was accepted without a comparison.
@@ -153,17 +134,6 @@ func (w *worker) doubtProof(s *symlinktree.Snapshot, adopted bool) error {
 		return w.verify.Doubt(faked.Stamp)
 	}
 	return nil
-}
-
-// deleteSnapshots deletes the snapshots of users after this node has left the resource.
-func (w *worker) deleteSnapshots() (err error) {
-	for _, info := range w.snapshots.List() {
-		err = errors.Join(err, w.snapshots.Delete(info.Name))
-	}
-	if dir := w.snapshotDir(); dir != "" {
-		_ = w.FS.Remove(dir) // it may be missing, or have files of another program
-	}
-	return err
 }
 
 // hasLeftSnapshots reports whether this node has left a resource, and still has snapshots of it. That happens when it
@@ -187,18 +157,6 @@ func (c *Config) checkSnapshotDir() error {
 		return errors.New("it is inside the root, where snapshots are without this setting")
 	}
 	return nil
-}
-
-// protected reports whether no order of another node may end the past of the resource here.
-func (w *worker) protected() bool { return schema.Protect.Of(w.Res, w.Node).Get(w.Tree) }
-
-// snapshotsLackRoom returns why the snapshots of the resource must not grow; "" if they may.
-func (w *worker) snapshotsLackRoom() string {
-	if err := cmp.Or(snapshot.MissingDir(w.snapshots), snapshot.Full(w.snapshots), w.n.snapshotRoom.Check(w.Dir(), 0),
-		w.n.snapshotRoom.Check(cmp.Or(w.snapshotDir(), w.Dir()), 0)); err != nil {
-		return err.Error()
-	}
-	return ""
 }
 
 // roomPatience limits the wait for the free space of SnapshotDir. Without an answer the space counts as sufficient.

@@ -78,7 +78,7 @@ func (w *worker) emergencyLimit() int64 {
 // counted as used, emergency mode would thereby end itself.
 func (n *Node) allocatedAhead(workers []*worker) (sum int64) {
 	for _, w := range workers {
-		_, eng := w.Storage()
+		eng := w.Engine()
 		if eng == nil {
 			continue
 		}

@@ -42,7 +42,7 @@ func (w *worker) awaitRecovery(ctx context.Context) {
 			return
 		case <-ctx.Done():
 			return
-		case <-time.After(w.n.cfg.DiskPatience):
+		case <-time.After(w.DiskPatience):
 		}
 		var now recoveryProgress
 		if eng := w.Engine(); eng != nil {

@@ -5,7 +5,6 @@ import (
 	"io/fs"
 	"testing"
 
-	"mars/cluster/local"
 	"mars/transport"
 )
 
@@ -29,7 +28,7 @@ func testNotOpenYet(t *testing.T) {
 			t.Errorf("%s: %v, want %v", r, err, want)
 		}
 	}
-	if _, err := (&worker{n: n, Replica: &local.Replica{Res: "r0"}}).openLog(log(1, "a")); !errors.Is(err, transport.ErrBusy) {
+	if _, err := (&worker{resource: bareResource(nil)}).openLog(log(1, "a")); !errors.Is(err, transport.ErrBusy) {
 		t.Errorf("without a chain: %v, want ErrBusy", err)
 	}
 }

@@ -31,11 +31,11 @@ func (w *worker) startOver(ctx context.Context, a plan.StartOver) (func(), error
 		return closed, err
 	}
 	links := history.Read(w.Links(), r).Foot(a.Source, a.At)
-	if err := w.deleteVersionsAfter(logfile.Name{Seq: a.At.Seq - 1}); err != nil {
+	if err := w.versions.deleteAfter(logfile.Name{Seq: a.At.Seq - 1}); err != nil {
 		return closed, err
 	}
 	for _, l := range links {
-		if err := t.Set(w.versionLink(l.Seq).To(l)); err != nil {
+		if err := t.Set(w.versions.link(l.Seq).To(l)); err != nil {
 			return closed, err
 		}
 	}
@@ -50,4 +50,13 @@ func (w *worker) restartSync() error {
 	// The map of regions that can differ does not have the writes of emergency mode.
 	return errors.Join(w.sync.ForgetMap(),
 		w.Tree.Set(schema.SyncStatus.Of(w.Res, w.Node).To(growth.ConsistentSize(w.Links(), w.Res, w.Node))))
+}
+
+// forgetOldContent is called before a sync that compares all of the disk. It removes the notes about logs that were
+// discarded and about fake-sync, and the verdict of verify, which apply to the old content only.
+func (w *worker) forgetOldContent() error {
+	if err := w.Sync(); err != nil { // first make durable that the disk is not consistent
+		return err
+	}
+	return errors.Join(w.Chain().ForgetGivenUp(), w.Tree.Delete(schema.Faked.Of(w.Res, w.Node).Path), w.verify.Forget(), w.Sync())
 }

@@ -13,11 +13,11 @@ import (
 
 // predecessorSeq returns the number of the log, or of the gap, that log follows: the one that the engine has left for
 // it, else the one in this node's version link, else one less.
-func (w *worker) predecessorSeq(log logfile.Name) int {
-	if r, _ := w.disk.lineage.Record(log); !r.Gap && !r.Prev.Log.IsZero() {
+func (vs *versionLinks) predecessorSeq(log logfile.Name) int {
+	if r, _ := vs.lineage.Record(log); !r.Gap && !r.Prev.Log.IsZero() {
 		return r.Prev.Log.Seq
 	}
-	if l, ok := w.versionLink(log.Seq).Lookup(w.Links()); ok && plan.NameOf(l) == log {
+	if l, ok := vs.link(log.Seq).Lookup(vs.Links()); ok && plan.NameOf(l) == log {
 		if prev, ok := l.Predecessor(); ok && prev.Seq < log.Seq {
 			return prev.Seq
 		}
@@ -25,42 +25,41 @@ func (w *worker) predecessorSeq(log logfile.Name) int {
 	return log.Seq - 1
 }
 
-// publishDerived is publishVersion for a log without lineage. It first corrects this node's link of the log before if
+// publishDerived is publish for a log without lineage. It first corrects this node's link of the log before if
 // that file has another length: peers build on the link, and an outdated one would look like a split brain.
-func (w *worker) publishDerived(log logfile.Name, pos int64) error {
-	before, prev := w.predecessorSeq(log), ""
+func (vs *versionLinks) publishDerived(log logfile.Name, pos int64) error {
+	before, prev := vs.predecessorSeq(log), ""
 	if before > 0 {
-		earlier := w.versionLink(before)
-		if prev = earlier.Text(w.Links()); prev == "" {
-			w.relinkBefore(log)
-			prev = earlier.Text(w.Links())
+		earlier := vs.link(before)
+		if prev = earlier.Text(vs.Links()); prev == "" {
+			vs.relinkBefore(log)
+			prev = earlier.Text(vs.Links())
 		}
-		if v := earlier.Parse(prev); v.State == schema.Present && v.V.Seq >= plan.FirstSeq(w.Links(), w.Res, w.Node) {
+		if v := earlier.Parse(prev); v.State == schema.Present && v.V.Seq >= plan.FirstSeq(vs.Links(), vs.Res, vs.Node) {
 			name := plan.NameOf(v.V)
-			chain, _ := w.Storage()
-			size, err := chain.Durable(name)
-			size = w.fetch.Vouched(name, size)
+			size, err := vs.Chain().Durable(name)
+			size = vs.fetch.Vouched(name, size)
 			// If the links of other members continue the previous log at a lower offset, the rest of its file
 			// belongs to a branch that invalidate has discarded.
-			if at := history.Read(w.Tree.Snapshot(), w.Res).LeftAt(name, log, w.Node); at >= 0 {
+			if at := history.Read(vs.Tree.Snapshot(), vs.Res).LeftAt(name, log, vs.Node); at >= 0 {
 				size = min(size, at)
 			}
 			if err == nil && size != v.V.Pos {
-				if err := w.publishVersion(name, size); err != nil {
+				if err := vs.publish(name, size); err != nil {
 					return err
 				}
-				prev = earlier.Text(w.Links())
+				prev = earlier.Text(vs.Links())
 			}
 		}
 	}
 	link := symlinktree.NewVersion(log.Seq, log.Host, pos, prev)
-	if prev == "" && before > 0 && log.Host != w.Node {
+	if prev == "" && before > 0 && log.Host != vs.Node {
 		var ok bool
-		if link, ok = versionFromMembers(w.History().Links(log), link); !ok {
+		if link, ok = versionFromMembers(vs.History().Links(log), link); !ok {
 			return nil // until a member has a link for this position
 		}
 	}
-	return w.setLink(w.versionLink(log.Seq).To(link))
+	return vs.setLink(vs.link(log.Seq).To(link))
 }
 
 // versionFromMembers returns the version link for the position of computed if this node's link of the previous log is gone.
@@ -78,9 +77,8 @@ func versionFromMembers(links map[string]symlinktree.Version, computed symlinktr
 
 // relinkBefore publishes the missing version links of earlier logs again. It is called before the link of log is renewed
 // without them, which would lose its predecessor.
-func (w *worker) relinkBefore(log logfile.Name) {
-	chain, _ := w.Storage()
-	list, err := chain.List()
+func (vs *versionLinks) relinkBefore(log logfile.Name) {
+	list, err := vs.Chain().List()
 	if err != nil {
 		return // the next round reports it
 	}
@@ -88,6 +86,6 @@ func (w *worker) relinkBefore(log logfile.Name) {
 	for _, l := range list {
 		logs = append(logs, logfile.Position{Log: l.Name, Offset: l.Size})
 	}
-	s, node := w.Links(), w.Node
-	w.relink(history.Read(s, w.Res).Missing(node, log, logs, plan.FirstSeq(s, w.Res, node)))
+	s, node := vs.Links(), vs.Node
+	vs.relink(history.Read(s, vs.Res).Missing(node, log, logs, plan.FirstSeq(s, vs.Res, node)))
 }

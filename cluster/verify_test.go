@@ -150,7 +150,7 @@ func (v verified) awaitClean() {
 	for _, n := range v.nodes {
 		w := n.node.worker("r0")
 		n.await("has removed snapshot and digests", func() bool {
-			_, err := os.Stat(w.file(schema.DigestsFile))
+			_, err := os.Stat(w.Path(schema.DigestsFile))
 			return len(w.snapshots.List()) == 0 && os.IsNotExist(err)
 		})
 	}

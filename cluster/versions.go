@@ -1,118 +1,129 @@
 package cluster
 
 import (
+	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
+	"mars/cluster/fetch"
 	"mars/cluster/plan"
 	"mars/device"
+	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
 )
 
-// versionLink returns this node's version link for log number seq.
-func (w *worker) versionLink(seq int) schema.Link[symlinktree.Version] {
-	return schema.Version.Of(w.Res, seq, w.Node)
+// versionLinks publishes which logs this node has: its version links, and the lineage links of its own logs.
+type versionLinks struct {
+	resource
+	fetch *fetch.Fetcher
+
+	lineage           *lineage.Tracker                 // which logs the disk has; nil while it is closed
+	branchedAt        atomic.Pointer[logfile.Position] // where the history that is followed leaves the log that replay is in; zero: it does not
+	progress, fetched versionPace
+}
+
+// link returns this node's version link for log number seq.
+func (vs *versionLinks) link(seq int) schema.Link[symlinktree.Version] {
+	return schema.Version.Of(vs.Res, seq, vs.Node)
 }
 
 // publishLength publishes the version link of a log with its present length here.
-func (w *worker) publishLength(log logfile.Name) error {
-	chain, _ := w.Storage()
-	size, err := chain.Durable(log)
+func (vs *versionLinks) publishLength(log logfile.Name) error {
+	size, err := vs.Chain().Durable(log)
 	if err != nil {
 		return err
 	}
-	return w.publishVersion(log, w.publishableLength(log, size))
+	return vs.publish(log, vs.publishableLength(log, size))
 }
 
-// publishVersion writes this node's version link of a log whose length here is pos. The link follows from the lineage
+// publish writes this node's version link of a log whose length here is pos. The link follows from the lineage
 // of the log, and so does the final link of the log before.
-func (w *worker) publishVersion(log logfile.Name, pos int64) error {
-	link, recorded, err := w.lineageOf(log)
+func (vs *versionLinks) publish(log logfile.Name, pos int64) error {
+	link, recorded, err := vs.lineageOf(log)
 	if err != nil {
 		return err
 	}
 	if !recorded {
-		return w.publishDerived(log, pos)
+		return vs.publishDerived(log, pos)
 	}
-	if before, ok := schema.VersionBefore(link); ok && w.versionLink(before.Seq).Exists(w.Links()) {
-		if err := w.setLink(w.versionLink(before.Seq).Path, link.Version); err != nil {
+	if before, ok := schema.VersionBefore(link); ok && vs.link(before.Seq).Exists(vs.Links()) {
+		if err := vs.setLink(vs.link(before.Seq).Path, link.Version); err != nil {
 			return err
 		}
 	}
-	return w.setLink(w.versionLink(log.Seq).To(symlinktree.NewVersion(log.Seq, log.Host, pos, link.Version)))
+	return vs.setLink(vs.link(log.Seq).To(symlinktree.NewVersion(log.Seq, log.Host, pos, link.Version)))
 }
 
 // setLink writes a link about a log if its value has changed.
-func (w *worker) setLink(path, value string) error {
-	if known, ok := w.Tree.Get(path); ok && known == value {
+func (vs *versionLinks) setLink(path, value string) error {
+	if known, ok := vs.Tree.Get(path); ok && known == value {
 		return nil
 	}
-	if !w.Member() {
+	if !vs.Member() {
 		return nil // this node has left meanwhile: the link would stay, and be wrong when the node joins again
 	}
-	return w.Tree.Set(path, value)
+	return vs.Tree.Set(path, value)
 }
 
 // publishableLength returns how much of a log the version link may show: nothing after the point where the history
 // that is followed leaves the log, because that belongs to another branch.
-func (w *worker) publishableLength(log logfile.Name, size int64) int64 {
-	size = w.fetch.Vouched(log, size)
-	if left := w.branchedAt.Load(); left != nil && left.Log == log {
+func (vs *versionLinks) publishableLength(log logfile.Name, size int64) int64 {
+	size = vs.fetch.Vouched(log, size)
+	if left := vs.branchedAt.Load(); left != nil && left.Log == log {
 		size = min(size, left.Offset)
 	}
 	return size
 }
 
-// publishVersions renews the version link of the log that the engine is in. A transition publishes its links itself, in
-// its own order.
-func (w *worker) publishVersions(f plan.Facts, st device.Status) {
-	if w.step.name != "" || f.Mode == plan.ModeDetached || w.n.merger.Unconfirmed(w.Links(), w.Res) ||
-		st.Current.IsZero() || st.Mode == device.Bypassing || st.Mode == device.Draining {
-		return
-	}
+// publishProgress renews the version link of the log that the engine is in. ownEndKnown: the real end of this node's
+// log has been published.
+func (vs *versionLinks) publishProgress(f plan.Facts, st device.Status, ownEndKnown bool) {
 	cur := st.Current
-	if cur.Host == w.Node && f.Mode != plan.ModeLogging && !w.own.endsPublished {
-		return // the real end of this node's log is not known yet
+	if cur.IsZero() || st.Mode == device.Bypassing || st.Mode == device.Draining ||
+		cur.Host == vs.Node && f.Mode != plan.ModeLogging && !ownEndKnown {
+		return
 	}
 	size, ok := f.FindLog(cur)
 	if f.Mode == plan.ModeLogging {
 		size.Size, ok = st.LogDurable, true
 	} else {
-		size.Size = w.publishableLength(cur, size.Size)
+		size.Size = vs.publishableLength(cur, size.Size)
 	}
-	if !ok || !w.status.progress.due(cur, size.Size, w.n.cfg.Publish, w.Wake) {
+	if !ok || !vs.progress.due(cur, size.Size, vs.cfg.Publish, vs.Wake) {
 		return
 	}
-	if err := w.publishVersion(cur, size.Size); err != nil {
-		w.Log.Error("cannot publish the version link", keyLog, cur.String(), keyErr, err)
+	if err := vs.publish(cur, size.Size); err != nil {
+		vs.Log.Error("cannot publish the version link", keyLog, cur.String(), keyErr, err)
 	}
 }
 
 // publishFetched publishes how far this node has logs that its replay has not reached. A failover needs them.
-func (w *worker) publishFetched(f plan.Facts) {
-	if end := w.fetchedEnd(f); end.Log.Seq > f.Current.Seq {
-		if w.status.fetched.due(end.Log, end.Offset, w.n.cfg.Publish, w.Wake) {
-			show(w, schema.Fetched, end)
+func (vs *versionLinks) publishFetched(f plan.Facts) {
+	link := schema.Fetched.Of(vs.Res, vs.Node)
+	if end := vs.fetchedEnd(f); end.Log.Seq > f.Current.Seq {
+		if vs.fetched.due(end.Log, end.Offset, vs.cfg.Publish, vs.Wake) {
+			vs.Put(link.To(end))
 		}
-	} else if f.Mode != plan.ModeDetached && schema.Fetched.Of(w.Res, w.Node).Exists(w.Links()) {
-		show(w, schema.Fetched, logfile.Position{})
+	} else if f.Mode != plan.ModeDetached && link.Exists(vs.Links()) {
+		vs.Put(link.To(logfile.Position{}))
 	}
 }
 
 // fetchedEnd returns the end of the valid logs that continue the current one without a gap; zero if there is no later log.
-func (w *worker) fetchedEnd(f plan.Facts) (end logfile.Position) {
-	later := func(l plan.LogFact) bool { return l.Name.Seq > f.Current.Seq && l.Name.Host != w.Node }
+func (vs *versionLinks) fetchedEnd(f plan.Facts) (end logfile.Position) {
+	later := func(l plan.LogFact) bool { return l.Name.Seq > f.Current.Seq && l.Name.Host != vs.Node }
 	if f.Mode == plan.ModeDetached || f.Mode == plan.ModeLogging || !slices.ContainsFunc(f.Logs, later) {
 		return end
 	}
-	for _, part := range w.History().Ahead(w.Node, false) {
+	for _, part := range vs.History().Ahead(vs.Node, false) {
 		file, ok := f.FindLog(part.Log)
 		if !ok || part.Log == f.OtherLog {
 			break
 		}
-		if end = (logfile.Position{Log: part.Log, Offset: w.publishableLength(part.Log, file.Size)}); end.Offset < part.End {
+		if end = (logfile.Position{Log: part.Log, Offset: vs.publishableLength(part.Log, file.Size)}); end.Offset < part.End {
 			break
 		}
 	}
@@ -138,13 +149,58 @@ func (p *versionPace) due(log logfile.Name, pos int64, every time.Duration, wake
 	return true
 }
 
-func (w *worker) relink(list []symlinktree.Version) {
-	if !w.Member() {
+func (vs *versionLinks) relink(list []symlinktree.Version) {
+	if !vs.Member() {
 		return // it has left meanwhile; see setLink
 	}
 	for _, l := range list {
-		link := w.versionLink(l.Seq)
-		w.Log.Info("a version link was missing: it is published again", keyPath, link.Path)
-		w.Put(link.To(l))
+		link := vs.link(l.Seq)
+		vs.Log.Info("a version link was missing: it is published again", keyPath, link.Path)
+		vs.Put(link.To(l))
 	}
+}
+
+// deleteAfter deletes this node's version links of the logs after last, which were discarded.
+func (vs *versionLinks) deleteAfter(last logfile.Name) error {
+	for _, e := range vs.Tree.Snapshot().List(vs.Res.Dir()) {
+		if at, ok := schema.Version.Match(e.Path); !ok || at.Host != vs.Node || at.Seq <= last.Seq {
+			continue
+		}
+		if err := vs.Tree.Delete(e.Path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// announce publishes the lineage and the version link of a new log of this node. The links are durable, because peers
+// build on them.
+func (vs *versionLinks) announce(log logfile.Name) error {
+	if err := vs.publish(log, 0); err != nil {
+		return err
+	}
+	if highest := schema.MaxNr.Of(vs.Res); highest.Get(vs.Tree) < int64(log.Seq) {
+		if err := vs.Tree.Set(highest.To(int64(log.Seq))); err != nil {
+			return err
+		}
+	}
+	return vs.Sync()
+}
+
+// announceGap publishes the final length of the present log, and a gap between it and next.
+func (vs *versionLinks) announceGap(next logfile.Name) error {
+	eng := vs.Engine()
+	node := vs.Node
+	if st := eng.Status(); st.IngestEnd.Offset > 0 {
+		if err := vs.publish(st.Current, st.IngestEnd.Offset); err != nil {
+			return err
+		}
+	}
+	if err := vs.deleteAfter(logfile.Name{Seq: eng.Status().Current.Seq, Host: node}); err != nil {
+		return err
+	}
+	gap := vs.gapBefore(next)
+	err := errors.Join(vs.Tree.Set(vs.link(gap.Seq).To(gap)),
+		vs.Tree.Set(schema.MaxNr.Of(vs.Res).To(int64(next.Seq))))
+	return errors.Join(err, vs.Sync())
 }

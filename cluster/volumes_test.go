@@ -135,7 +135,7 @@ func TestVolumeIsAddedInUse(t *testing.T) {
 	b.awaitOnDisk("", 0, filled('2', 4096)) // replay goes on without the volume
 
 	b.put(schema.VolumeDisk.Of("r0", "b", "wal").To(schema.DiskOfVolume{Start: size, Path: b.disk + ".missing"}))
-	b.awaitMessage(msgVolumeDisk, "disk.missing")
+	b.awaitMessage("wrn-volume-disk", "disk.missing")
 	b.giveDisk("wal", size, 'b', false)
 	b.awaitComplete(a.layout())
 	b.awaitOnDisk(".wal", 0, append(append(filled('W', 4096), filled('1', 4096)...), filled('W', walSize-8192)...))

@@ -2,12 +2,8 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
-	"os"
-	"path/filepath"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -15,63 +11,59 @@ import (
 	"mars/cluster/fullsync"
 	"mars/cluster/internal/past"
 	"mars/cluster/internal/past/snapshots"
+	"mars/cluster/internal/replica"
 	"mars/cluster/internal/role/clients"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/verify/verifier"
 	"mars/cluster/internal/volumes/devices"
+	"mars/cluster/internal/volumes/resizer"
 	"mars/cluster/local"
 	"mars/cluster/plan"
-	"mars/device"
-	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
-	"mars/internal/format/snapshot"
-	"mars/internal/format/volume"
-	"mars/logfile"
 	"mars/symlinktree"
 )
 
-// worker drives one resource on this node: it reads links and facts, lets package plan decide, executes the actions,
-// and publishes the results. Its parts have state of their own. Fields without another remark belong to its run
+// worker drives one resource on this node: it reads links and facts, lets package plan decide, has its parts execute the
+// actions, and publishes the results. Fields without another remark, also those of the parts, belong to its run
 // goroutine.
 type worker struct {
-	*local.Replica
-	n     *Node
-	stop  chan struct{}
-	done  chan struct{}
-	once  sync.Once
-	calls chan func() // functions of background jobs for the run goroutine
-
+	resource
+	n       *Node
+	done    chan struct{}
+	calls   chan func()   // functions of background jobs for the run goroutine
 	settled chan struct{} // see noteSettled
 
 	ctx    context.Context // of the run goroutine
 	cancel context.CancelFunc
 
-	device      *devices.Set
-	clients     *clients.Registry
-	fetch       *fetch.Fetcher
-	sync        *fullsync.Syncer
-	verify      *verifier.Verifier
 	step        step
-	own         ownLogs
-	disk        openDisk
-	designation designation
-	tailCutAt   logfile.Position // see plan.Facts
-	status      publishedState
 	schedule    schedule
-	logs        logs
-	ages        logAges
-	discarded   discardedLogs
+	designation designation
+	rates       rates
+	holding     atomic.Bool // holdDisk runs
 
-	snapshots *snapshot.Store   // can be used from any goroutine
-	keeper    *snapshots.Keeper // of the snapshots of users
+	// The parts. Each uses only parts before it.
+	clients   *clients.Registry
+	device    *devices.Set
+	snapshots *snapshots.Storage
 	past      *past.Past
+	keeper    *snapshots.Keeper // of the snapshots of users
+	fetch     *fetch.Fetcher
+	logs      *logFiles
+	ages      *logAges
+	versions  *versionLinks
+	own       *ownLogs
+	disk      *checkedDisk
+	switcher  *switcher
+	sync      *fullsync.Syncer
+	resizer   *resizer.Resizer
+	verify    *verifier.Verifier
+}
 
-	branchedAt atomic.Pointer[logfile.Position] // where the history that is followed leaves the log that replay is in; zero: it does not
-	holding    atomic.Bool                      // holdDisk runs
-
-	resizeRetry  local.Backoff
-	volumeRetry  local.Backoff // of disks of further volumes that could not be opened
-	rewriteRetry local.Backoff // of copies that could not be synced; nothing waits for it
+// resource is what a worker shares with its parts in this package.
+type resource struct {
+	*replica.Local
+	cfg *Config
 }
 
 // step is the transition that runs in the background. Only one at a time uses disk and log.
@@ -95,48 +87,19 @@ type completion struct {
 	apply func()
 }
 
-// ownLogs is what is known of the logs that this node has written.
-type ownLogs struct {
-	recovered       atomic.Bool // their real end is known; before, peers get only what was published
-	endsPublished   bool        // their lengths are in the tree
-	damage          *plan.Damage
-	damageErr       error        // after damage
-	maxDiscardedSeq int          // highest number of a log that was set aside, or of which a part was discarded
-	diskAheadOf     logfile.Name // log that has lost writes that the disk can have: see plan.Facts.Tainted
-}
-
-// openDisk is the disk while it is attached, and what is known of one that could not be attached.
-type openDisk struct {
-	*device.Disk                              // nil: closed
-	lineage      *lineage.Tracker             // which logs the disk has; nil while it is closed
-	other        *plan.OtherDisk              // see plan.Facts.OtherDisk
-	adopted      atomic.Bool                  // it differs, the administrator has accepted it, and other members do not know that yet
-	lostFrom     int64                        // the published value of Engine.LostFrom
-	size         atomic.Int64                 // in bytes, as it was published last; of all volumes
-	prepared     volume.Layout                // of the resource after the growth for which the engine zeroes its disks
-	logged       atomic.Pointer[loggedLayout] // the last layout record that this marsd has written
-	problems     map[string]string            // why disks of further volumes could not be opened, by volume
-	fault        diskFault
-}
-
-// publishedState is what status links have shown and nothing else stores.
-type publishedState struct {
-	removed  removedLog
-	damage   damagedSource
-	rates    rates
-	progress versionPace
-	fetched  versionPace
-}
-
 func newWorker(n *Node, r symlinktree.Resource) *worker {
 	retry := local.Backoff{Min: n.cfg.RetryMin, Max: n.cfg.RetryMax}
-	w := &worker{
+	res := resource{cfg: &n.cfg, Local: &replica.Local{
 		Replica: (&local.Replica{Node: n.cfg.Node, Res: r, Root: n.cfg.Root, Tree: n.tree, FS: n.cfg.FS,
 			Log: n.log.With(keyResource, string(r))}).Init(),
-		n: n, stop: make(chan struct{}), done: make(chan struct{}), calls: make(chan func(), 4), settled: make(chan struct{}),
-		step:        step{ready: make(chan completion, 1), backoff: local.Backoff{Min: n.cfg.RetryMin, Max: maxHoldoff}},
-		disk:        openDisk{lostFrom: math.MaxInt64},
-		resizeRetry: retry, volumeRetry: retry, rewriteRetry: retry,
+		DiskPatience: n.cfg.DiskPatience, DiscardZeroes: n.cfg.discardZeroes,
+		Confirmed: func(s *symlinktree.Snapshot) bool {
+			return n.peers.FirstContactDone(symlinktree.Members(s, r)) && !n.merger.Unconfirmed(s, r)
+		},
+	}}
+	w := &worker{
+		resource: res, n: n, done: make(chan struct{}), calls: make(chan func(), 4), settled: make(chan struct{}),
+		step: step{ready: make(chan completion, 1), backoff: local.Backoff{Min: n.cfg.RetryMin, Max: maxHoldoff}},
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.clients = n.exports.newRegistry(w.Replica)
@@ -146,32 +109,24 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax, Scan: n.cfg.Scan,
 		Peer: n.peers.Client, Alive: n.peers.Alive, Back: n.peers.ReconnectedSince, Room: n.mayFetch, Later: w.callLater, Cut: w.cutCopy,
 	})
+	w.logs = &logFiles{resource: res, fetch: w.fetch, pageCache: n.pageCache, room: n.snapshotRoom, rewriteRetry: retry}
+	w.ages = &logAges{resource: res, peers: n.peers}
+	w.versions = &versionLinks{resource: res, fetch: w.fetch}
+	w.own = &ownLogs{resource: res, versions: w.versions}
+	fault := w.messages().Current(msgDisk) // published before marsd was restarted
+	w.disk = &checkedDisk{resource: res, lostFrom: math.MaxInt64, fault: diskFault{msg: fault.Message, at: fault.Lamport}}
+	w.switcher = &switcher{resource: res, versions: w.versions, own: w.own, disk: w.disk, fetch: w.fetch, clients: w.clients, space: n.space}
 	w.sync = fullsync.New(w.ctx, w.Replica, &n.slots, fullsync.Config{
 		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax, Publish: n.cfg.Publish, Sizes: n.cfg.SyncSizes,
 		Peer: n.peers.Client, Alive: n.peers.Alive, Later: w.callLater, Run: w.inRun, Idle: func() bool {
 			return w.step.name == ""
 		}, Next: n.wakeAll,
-		CheckDisk: w.checkClosedDisk, GivenUp: func() bool { return w.maxDiscardedSeq() > 0 }, ForgetDoubts: w.forgetOldContent,
+		CheckDisk: w.disk.checkClosed, GivenUp: func() bool { return w.own.lastDiscarded() > 0 }, ForgetDoubts: w.forgetOldContent,
 	})
+	w.resizer = &resizer.Resizer{Local: w.Local, Devices: w.device, Syncer: w.sync, Snapshots: w.snapshots.Store, Keeper: w.keeper,
+		Scan: n.cfg.Scan, Retry: retry, DiskRetry: retry}
 	w.verify = w.newVerifier()
-	w.restoreDiskFault()
 	return w
-}
-
-// file returns the path of a file that this node keeps for the resource.
-func (w *worker) file(row schema.Row2[symlinktree.Resource, string, string]) string {
-	return filepath.Join(w.Root, row.Of(w.Res, w.Node).Path)
-}
-
-func (w *worker) close() { w.once.Do(func() { close(w.stop); w.Wake() }) }
-
-func (w *worker) closing() bool {
-	select {
-	case <-w.stop:
-		return true
-	default:
-		return false
-	}
 }
 
 // run decides, acts and publishes in rounds, until the resource is detached after close.
@@ -181,7 +136,7 @@ func (w *worker) run() {
 	defer w.closeSnapshots()
 	defer w.verify.Close()
 	defer w.cancel()
-	look := time.NewTimer(w.n.cfg.Scan)
+	look := time.NewTimer(w.cfg.Scan)
 	defer look.Stop()
 	for unchanged := false; ; {
 		if w.device.Left() {
@@ -195,8 +150,8 @@ func (w *worker) run() {
 		if w.removable() && w.n.retire(w) {
 			return
 		}
-		if w.closing() && w.step.name == "" && w.Engine() == nil {
-			w.closeChain()
+		if w.Closing.Load() && w.step.name == "" && w.Engine() == nil {
+			w.logs.closeChain()
 			return
 		}
 		pause := minRound
@@ -243,15 +198,6 @@ const (
 	progressRound = 50 * time.Millisecond
 )
 
-// closeChain closes the logfiles, which a detach leaves open for peers.
-func (w *worker) closeChain() {
-	chain, _ := w.Storage()
-	w.SetStorage(nil, nil)
-	if chain != nil {
-		chain.Close()
-	}
-}
-
 func (w *worker) engineChanged() <-chan struct{} {
 	if e := w.Engine(); e != nil {
 		return e.Changed()
@@ -260,7 +206,7 @@ func (w *worker) engineChanged() <-chan struct{} {
 }
 
 func (w *worker) round() {
-	if err := w.openChain(); err != nil {
+	if err := w.logs.openChain(); err != nil {
 		w.Log.Error("cannot open the logfiles", keyPath, w.Dir(), keyErr, err)
 		return
 	}
@@ -270,13 +216,17 @@ func (w *worker) round() {
 		before = w.polledInputs() // read first, so that later changes are noticed
 	}
 	w.reportLostTail()
-	w.publishOwnEnds()
+	if w.step.name == "" {
+		w.own.publishEnds()
+	}
 	s := w.Links()
 	if w.step.name == "" {
 		w.device.Update()
 	}
-	w.retryDecidedDisk(s)
-	w.prepareGrowth(s) // before the facts: a record of the new part is no damage
+	if w.disk.justDecided(s) {
+		w.step.backoff.OK() // the next attach need not wait
+	}
+	w.resizer.PrepareGrowth(s) // before the facts: a record of the new part is no damage
 	f := w.facts(s)
 	if w.step.name == "" {
 		if detach := w.device.SteerFuse(); detach != nil && w.step.backoff.Reason() == "" {
@@ -284,7 +234,7 @@ func (w *worker) round() {
 		}
 	}
 	w.closeDeviceForRewind(&f)
-	w.noteLogEnd(s, f)
+	w.ages.noteLogEnd(s, f)
 	w.configureEngine(s) // before a device can appear
 	actions := w.decide(s, f)
 	msgs := make(message.Set)
@@ -300,7 +250,7 @@ func (w *worker) round() {
 		w.Log.Debug("step", keyAction, a.String())
 		w.act(a)
 	}
-	w.watchDiscarded(f.Space, msgs)
+	w.logs.watchDiscarded(f.Space, msgs)
 	w.reserveDevice(s)
 	w.publish(s, f, msgs)
 	w.keeper.Wake()
@@ -322,25 +272,6 @@ func (w *worker) reserveDevice(s *symlinktree.Snapshot) {
 	w.device.Reserve(reason)
 }
 
-// openChain opens the resource's logfiles once the directory exists.
-func (w *worker) openChain() error {
-	if c, _ := w.Storage(); c != nil {
-		return nil
-	}
-	c, err := w.newChain()
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(c.CutFill(w.Node), w.fetch.Inherit(c)); err != nil {
-		return errors.Join(err, c.Close())
-	}
-	w.SetStorage(c, nil)
-	return nil
-}
-
 // designation is the stamp of the link primary, and since when this node knows it.
 type designation struct {
 	stamp symlinktree.Stamp
@@ -349,7 +280,7 @@ type designation struct {
 
 // designationSettled reports whether this node has known the present designation for FirstContact.
 func (w *worker) designationSettled(s *symlinktree.Snapshot) bool {
-	patience := w.n.cfg.FirstContact
+	patience := w.cfg.FirstContact
 	if e := schema.Primary.Of(w.Res).Read(s); e.Stamp != w.designation.stamp {
 		w.designation = designation{e.Stamp, time.Now()}
 		time.AfterFunc(patience, w.Wake)
@@ -369,12 +300,8 @@ func (w *worker) inRun(ctx context.Context, f func()) {
 	}
 }
 
-// transition is a step that waits for the disk or the log. apply runs in the run goroutine, also after an error: it
-// stores what has become true.
-type transition = func(ctx context.Context) (apply func(), err error)
-
 // begin runs a transition in the background; only one at a time.
-func (w *worker) begin(name string, f transition) {
+func (w *worker) begin(name string, f replica.Transition) {
 	w.step.name = name
 	w.Log.Info("begin", keyAction, name)
 	go func() {

@@ -115,17 +115,18 @@ func MutantPatches() []Patch {
 		{File: "cluster/internal/peers/instances.go", Old: "return l.choose(in.epoch, c)", New: "if cloneStays { return instanceAdmitted }; return l.choose(in.epoch, c)"},
 		{File: "cluster/diskcheck.go", Old: "if c.Differ == 0 {", New: "if anyDisk || c.Differ == 0 {"},
 		{File: "cluster/internal/merge/membership.go", Old: "		return memberNote{}\n", New: "		if oldMembershipCounts { return note }; return memberNote{}\n"},
-		{File: "cluster/resize.go", Old: "	if g.Err != nil {", New: "	if newPartNotZeroed { z.Ready = 1 << 62 }\n	if g.Err != nil {"},
-		{File: "cluster/resize.go", Old: "eng.PrepareGrowth(sizes.ZeroTo, zero)", New: "eng.PrepareGrowth(sizes.ZeroTo, zero && !newPartNotZeroed)"},
+		{File: "cluster/internal/volumes/resizer/resize.go", Old: "	if g.Err != nil {", New: "	if newPartNotZeroed { z.Ready = 1 << 62 }\n	if g.Err != nil {"},
+		{File: "cluster/internal/volumes/resizer/resize.go", Old: "eng.PrepareGrowth(sizes.ZeroTo, zero)", New: "eng.PrepareGrowth(sizes.ZeroTo, zero && !newPartNotZeroed)"},
+		{File: "cluster/internal/volumes/resizer/mutant.go", New: resizerMutants},
 		{File: "cluster/mutant.go", New: clusterMutants},
 		{File: "cluster/internal/merge/mutant.go", New: mergeMutants},
 		{File: "cluster/internal/peers/mutant.go", New: peersMutants},
 		{File: "cluster/status/copies.go", Old: "	case history.Behind:\n		return rel.ExtraB, \"\"", New: "	case history.Behind:\n		if successorLacksWrites { return 0, \"\" }; return rel.ExtraB, \"\""},
 		{File: "cluster/status/copies.go", Old: "return ok && has.Pos >= at.Offset", New: "return !oldDiskFirst && ok && has.Pos >= at.Offset"},
 		{File: "cluster/status/age.go", Old: "case !measured:", New: "case lagByStamps || !measured:"},
-		{File: "cluster/ages.go", Old: "least, most, _ := ages.Age(at)", New: "if delayByStamps { return w.n.cfg.Now().Sub(stamp) }; least, most, _ := ages.Age(at)"},
+		{File: "cluster/ages.go", Old: "least, most, _ := ages.Age(at)", New: "if delayByStamps { return a.cfg.Now().Sub(stamp) }; least, most, _ := ages.Age(at)"},
 		{File: "cluster/status/mutant.go", New: statusMutants},
-		{File: "cluster/facts.go", Old: "w.staleFacts(&f, st)", New: "if !namesIdentifyLogs { w.staleFacts(&f, st) }"},
+		{File: "cluster/facts.go", Old: "w.logs.staleFacts(&f, st, w.versions.lineage)", New: "if !namesIdentifyLogs { w.logs.staleFacts(&f, st, w.versions.lineage) }"},
 		{File: "cluster/plan/decide.go", Old: "if d.discard() {", New: "if !namesIdentifyLogs && d.discard() {"},
 		{File: "cluster/plan/primary.go", Old: "func (d *decision) unusedLog() logfile.Name {", New: "func (d *decision) unusedLog() logfile.Name { if namesIdentifyLogs { return d.nextOwn() }"},
 		{File: "cluster/plan/mutant.go", New: planMutants},
@@ -153,11 +154,17 @@ const clusterMutants = `package cluster
 import "mars/internal/sys/vfs"
 
 var (
-	newPartNotZeroed    = vfs.Mutant == "new-part-not-zeroed"
 	delayByStamps       = vfs.Mutant == "delay-by-stamps"
 	anyDisk             = vfs.Mutant == "any-disk"
 	namesIdentifyLogs   = vfs.Mutant == "names-identify-logs" || vfs.Mutant == "engine-admits-all"
 )
+`
+
+const resizerMutants = `package resizer
+
+import "mars/internal/sys/vfs"
+
+var newPartNotZeroed = vfs.Mutant == "new-part-not-zeroed"
 `
 
 const mergeMutants = `package merge

@@ -1,4 +1,4 @@
-package cluster
+package resizer
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"mars/device"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 )
 
@@ -16,13 +17,13 @@ type loggedLayout struct {
 	at     logfile.Position // after the record
 }
 
-// logLayout writes a layout record with the present layout of this primary.
-func (w *worker) logLayout(ctx context.Context) (func(), error) {
-	eng := w.Engine()
+// LogLayout writes a layout record with the present layout of this primary.
+func (rs *Resizer) LogLayout(ctx context.Context) (func(), error) {
+	eng := rs.Engine()
 	l := device.LayoutOf(eng)
 	at, err := eng.Mark(ctx, volume.RecordOf(l))
 	if err == nil {
-		w.disk.logged.Store(&loggedLayout{eng, l, at})
+		rs.logged.Store(&loggedLayout{eng, l, at})
 	}
 	return nil, err
 }
@@ -32,22 +33,22 @@ func (w *worker) logLayout(ctx context.Context) (func(), error) {
 // Earlier writes reach the disk first if a volume is removed, or if the past has to keep them with the old layout. A
 // growth waits for a failed disk. A removal does not, because it can remove that disk. A primary writes a layout record
 // afterwards; plan.LogLayout repeats that if it fails.
-func (w *worker) atOnePosition(ctx context.Context, next volume.Layout, change func() error) error {
-	eng := w.Engine()
+func (rs *Resizer) atOnePosition(ctx context.Context, next volume.Layout, change func() error) error {
+	eng := rs.Engine()
 	old := device.LayoutOf(eng)
-	if !next.Reads(old) || snapshot.PastOf(w.snapshots).On() && !next.Same(old) {
-		if err := w.retryWhileProgress(ctx, eng.Progress, eng.WriteBack); err != nil {
+	if !next.Reads(old) || snapshot.PastOf(rs.Snapshots).On() && !next.Same(old) {
+		if err := rs.RetryWhileProgress(ctx, eng.Progress, eng.WriteBack); err != nil {
 			if next.Reads(old) && eng.Status().DiskErr != nil {
 				return err
 			}
-			w.Log.Warn("the disks may lack the last writes before the change of the volumes", keyErr, err)
+			rs.Log.Warn("the disks may lack the last writes before the change of the volumes", logkey.Err, err)
 		}
 	}
 	if err := change(); err != nil || eng.Status().Mode != device.Logging || next.Same(old) {
 		return err
 	}
-	if _, err := w.logLayout(ctx); err != nil {
-		w.Log.Warn("cannot write the layout record", keyErr, err)
+	if _, err := rs.LogLayout(ctx); err != nil {
+		rs.Log.Warn("cannot write the layout record", logkey.Err, err)
 	}
 	return nil
 }
