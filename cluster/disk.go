@@ -34,7 +34,7 @@ func (w *worker) attach(ctx context.Context) (func(), error) {
 	}
 	s := w.Links()
 	in := plan.ReadIntent(s, w.Res, w.Node)
-	w.endStaleHold()
+	w.hold.EndStale()
 	disk, err := device.OpenDisk(w.FS, in.Disk)
 	if err != nil {
 		return nil, errors.Join(err, w.own.publishClosedEnd(ctx))

@@ -20,7 +20,6 @@ const (
 	msgStaleCopy  = "wrn-log-stale"
 	msgLogChanged = "wrn-log-changed"
 	msgDisk       = message.KeyDisk
-	msgHeld       = "inf-disk-held"
 	msgThrottled  = "wrn-write-throttled"
 )
 

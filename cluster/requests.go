@@ -29,8 +29,8 @@ func (n *Node) handleRequests(ctx context.Context) {
 			n.peers.Visit(ctx, e.Value)
 			continue
 		case schema.HoldRequest.Row:
-			if w := n.worker(at.Res); w != nil && w.holding.CompareAndSwap(false, true) {
-				n.spawn(func() { w.holdDisk(ctx, e) })
+			if w := n.worker(at.Res); w != nil && w.hold.Claim() {
+				n.spawn(func() { w.hold.Serve(ctx, e) })
 			}
 			continue // valid as long as marsadm renews it
 		case schema.SnapshotAsk.Row:

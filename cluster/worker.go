@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"sync/atomic"
 	"time"
 
 	"mars/cluster/fetch"
@@ -40,7 +39,6 @@ type worker struct {
 	schedule    schedule
 	designation designation
 	rates       rates
-	holding     atomic.Bool // holdDisk runs
 
 	// The parts. Each uses only parts before it.
 	clients   *clients.Registry
@@ -48,6 +46,7 @@ type worker struct {
 	snapshots *snapshots.Storage
 	past      *past.Past
 	keeper    *snapshots.Keeper // of the snapshots of users
+	hold      *past.Holder
 	fetch     *fetch.Fetcher
 	logs      *logFiles
 	ages      *logAges
@@ -105,6 +104,7 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 	w.clients = n.exports.newRegistry(w.Replica)
 	w.device = n.newDevices(w)
 	w.openSnapshots()
+	w.hold = &past.Holder{Replica: w.Replica}
 	w.fetch = fetch.New(w.ctx, w.Replica, fetch.Config{
 		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax, Scan: n.cfg.Scan,
 		Peer: n.peers.Client, Alive: n.peers.Alive, Back: n.peers.ReconnectedSince, Room: n.mayFetch, Later: w.callLater, Cut: w.cutCopy,
