@@ -31,9 +31,7 @@ func (e *Engine) Recover(ctx context.Context, force bool) (end logfile.Position,
 func (e *Engine) RecoverKnown(ctx context.Context, known []logfile.Position, force bool) (end logfile.Position, torn int64, err error) {
 	e.ctl.Lock()
 	defer e.ctl.Unlock()
-	switch mode := e.getMode(); mode {
-	case Idle, Replaying:
-	default:
+	if mode := e.getMode(); mode != Idle && mode != Replaying {
 		return end, 0, e.rep.StateErr("recover", "engine is "+mode.String())
 	}
 	e.replay.SetOn(false)

@@ -30,9 +30,7 @@ func (e *Engine) Follow(log logfile.Name) error {
 func (e *Engine) SetReplay(ctx context.Context, on bool) error {
 	e.ctl.Lock()
 	defer e.ctl.Unlock()
-	switch mode := e.getMode(); mode {
-	case Idle, Replaying:
-	default:
+	if mode := e.getMode(); mode != Idle && mode != Replaying {
 		return e.rep.StateErr("set replay", "engine is "+mode.String())
 	}
 	e.replay.SetOn(on)
@@ -58,9 +56,7 @@ func (e *Engine) SetReplayLimit(limit logfile.Position) { e.replay.SetLimit(limi
 func (e *Engine) NextLog(name logfile.Name) error {
 	e.ctl.Lock()
 	defer e.ctl.Unlock()
-	switch mode := e.getMode(); mode {
-	case Idle, Replaying:
-	default:
+	if mode := e.getMode(); mode != Idle && mode != Replaying {
 		return e.rep.StateErr("next log "+name.String(), "engine is "+mode.String())
 	}
 	return e.replay.NextLog(name)

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"bytes"
-	"crypto"
 	"crypto/ed25519"
 	"crypto/hkdf"
 	"crypto/rand"
@@ -144,21 +143,23 @@ func authorityCert(name string, key ed25519.PrivateKey) (*x509.Certificate, *x50
 
 // certify makes the node's certificate.
 func (id *Identity) certify(ca *x509.Certificate, authority ed25519.PrivateKey) (tls.Certificate, error) {
+	return signLeaf(&x509.Certificate{
+		Subject:     pkix.Name{CommonName: id.node},
+		DNSNames:    []string{id.node}, // for curl and other clients that check host names
+		KeyUsage:    x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+	}, id.key, ca, authority)
+}
+
+// signLeaf completes tmpl with a serial number and the time of validity, and makes it the certificate of key.
+func signLeaf(tmpl *x509.Certificate, key ed25519.PrivateKey, ca *x509.Certificate, authority ed25519.PrivateKey) (tls.Certificate, error) {
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	tmpl := &x509.Certificate{
-		SerialNumber:          serial.Add(serial, big.NewInt(2)),
-		Subject:               pkix.Name{CommonName: id.node},
-		DNSNames:              []string{id.node}, // for curl and other clients that check host names
-		NotBefore:             notBefore,
-		NotAfter:              notAfter,
-		KeyUsage:              x509.KeyUsageDigitalSignature,
-		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-		BasicConstraintsValid: true,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, ca, id.key.Public(), authority)
+	tmpl.SerialNumber = serial.Add(serial, big.NewInt(2))
+	tmpl.NotBefore, tmpl.NotAfter, tmpl.BasicConstraintsValid = notBefore, notAfter, true
+	der, err := x509.CreateCertificate(rand.Reader, tmpl, ca, key.Public(), authority)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
@@ -166,7 +167,7 @@ func (id *Identity) certify(ca *x509.Certificate, authority ed25519.PrivateKey) 
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: crypto.Signer(id.key), Leaf: leaf}, nil
+	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, nil
 }
 
 // Node returns the name of the node.

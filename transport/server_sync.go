@@ -68,12 +68,10 @@ func (c *call) read(fill func(ctx context.Context, peer, resource string, off in
 		return fmt.Errorf("%w: range of %d bytes, at most %d", ErrRefused, length, MaxRange)
 	}
 	data := make([]byte, length)
-	var pos Position
-	return c.bulk(off, func(ctx context.Context) error {
-		var err error
-		pos, err = fill(ctx, c.peer, resource, off, data)
-		return err
-	}, func() ([]byte, Position) { return data, pos })
+	return c.bulk(off, func(ctx context.Context) ([]byte, Position, error) {
+		pos, err := fill(ctx, c.peer, resource, off, data)
+		return data, pos, err
+	})
 }
 
 func (c *call) digests() error {
@@ -93,21 +91,16 @@ func (c *call) digests() error {
 	if err != nil {
 		return fmt.Errorf("%w: key of digests: %w", ErrRefused, err)
 	}
-	var sums [][32]byte
-	var pos Position
-	return c.bulk(off, func(ctx context.Context) error {
-		var err error
-		sums, pos, err = c.s.h.Digests(ctx, c.peer, resource, key, off, length, chunk)
+	return c.bulk(off, func(ctx context.Context) ([]byte, Position, error) {
+		sums, pos, err := c.s.h.Digests(ctx, c.peer, resource, key, off, length, chunk)
 		if err == nil && int64(len(sums)) != n {
 			err = fmt.Errorf("handler returned %d digests for %d chunks", len(sums), n)
 		}
-		return err
-	}, func() ([]byte, Position) {
-		data := make([]byte, 0, 32*n)
+		data := make([]byte, 0, 32*len(sums))
 		for i := range sums {
 			data = append(data, sums[i][:]...)
 		}
-		return data, pos
+		return data, pos, err
 	})
 }
 
@@ -121,13 +114,10 @@ func (c *call) zeros() error {
 	if !ok {
 		return fmt.Errorf("%w: this node does not look for zeros", ErrRefused)
 	}
-	var n int64
-	var pos Position
-	return c.bulk(off, func(ctx context.Context) error {
-		var err error
-		n, pos, err = h.Zeros(ctx, c.peer, resource, off, length)
-		return err
-	}, func() ([]byte, Position) { return binary.BigEndian.AppendUint64(nil, uint64(n)), pos })
+	return c.bulk(off, func(ctx context.Context) ([]byte, Position, error) {
+		n, pos, err := h.Zeros(ctx, c.peer, resource, off, length)
+		return binary.BigEndian.AppendUint64(nil, uint64(n)), pos, err
+	})
 }
 
 // changes replies with the bitmap and the requested position.
@@ -148,15 +138,13 @@ func (c *call) changes() error {
 	if size < 1 || size > maxOffset || checkLogName(since.Log) != nil {
 		return fmt.Errorf("%w: changes of %d bytes since %q", ErrRefused, size, since.Log)
 	}
-	var data []byte
-	return c.bulk(0, func(ctx context.Context) error {
-		var err error
-		data, err = c.s.h.Changes(ctx, c.peer, resource, size, since)
+	return c.bulk(0, func(ctx context.Context) ([]byte, Position, error) {
+		data, err := c.s.h.Changes(ctx, c.peer, resource, size, since)
 		if err == nil && len(data) > MaxChanges {
 			err = fmt.Errorf("handler returned a map of %d bytes, at most %d", len(data), MaxChanges)
 		}
-		return err
-	}, func() ([]byte, Position) { return data, since })
+		return data, since, err
+	})
 }
 
 func digestCount(length, chunk int64) (int64, error) {
@@ -170,9 +158,11 @@ func digestCount(length, chunk int64) (int64, error) {
 	return n, nil
 }
 
-// bulk runs work and sends heartbeats meanwhile. Then it sends the data of result in frames. The last frame is sealed
+// bulk runs work and sends heartbeats meanwhile. Then it sends the data of work in frames. The last frame is sealed
 // and contains the position as JSON.
-func (c *call) bulk(off int64, work func(context.Context) error, result func() ([]byte, Position)) error {
+func (c *call) bulk(off int64, work func(context.Context) ([]byte, Position, error)) error {
+	var data []byte
+	var pos Position
 	ctx, cancel := context.WithCancel(c.ctx)
 	defer cancel()
 	done := make(chan error, 1)
@@ -182,7 +172,9 @@ func (c *call) bulk(off int64, work func(context.Context) error, result func() (
 				done <- fmt.Errorf("handler failed: %v", p)
 			}
 		}()
-		done <- work(ctx)
+		var err error
+		data, pos, err = work(ctx)
+		done <- err
 	}()
 	fw := c.newFrameWriter(c.ctx)
 	fw.nextHeartbeat = frame{offset: off}
@@ -202,11 +194,10 @@ func (c *call) bulk(off int64, work func(context.Context) error, result func() (
 			}
 		}
 	}
-	if err != nil {
-		return fw.sendError(err, off)
+	if err == nil {
+		err = fw.reply(off, data, pos)
 	}
-	data, pos := result()
-	if err := fw.reply(off, data, pos); err != nil {
+	if err != nil {
 		return fw.sendError(err, off)
 	}
 	return nil

@@ -63,38 +63,26 @@ func setReceiveBuffer(c *net.UDPConn, size int) {
 
 // lastAck returns how long ago the peer has acknowledged data; known is false if c is not TCP.
 func lastAck(c net.Conn) (age time.Duration, known bool) {
-	tc, ok := c.(*net.TCPConn)
-	if !ok {
-		return 0, false
-	}
-	err := control(tc, func(fd int) error {
-		info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
-		if err == nil {
-			age = time.Duration(info.Last_ack_recv) * time.Millisecond
-		}
-		return err
-	})
-	return age, err == nil
+	info, known := tcpInfo(c)
+	return time.Duration(info.Last_ack_recv) * time.Millisecond, known
 }
 
 // deliveryRate returns the rate that TCP has measured, in bytes per second; 0 if there is none, or if c is not TCP.
 func deliveryRate(c net.Conn) float64 {
-	tc, ok := c.(*net.TCPConn)
-	if !ok {
-		return 0
-	}
-	var rate uint64
-	err := control(tc, func(fd int) error {
-		info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
-		if err == nil {
-			rate = info.Delivery_rate
-		}
+	info, _ := tcpInfo(c)
+	return float64(info.Delivery_rate)
+}
+
+// tcpInfo returns what the kernel knows about a TCP connection; zeros if ok is false.
+func tcpInfo(c net.Conn) (info *unix.TCPInfo, ok bool) {
+	read := func(fd int) (err error) {
+		info, err = unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
 		return err
-	})
-	if err != nil {
-		return 0
 	}
-	return float64(rate)
+	if tc, ok := c.(*net.TCPConn); !ok || control(tc, read) != nil {
+		return new(unix.TCPInfo), false
+	}
+	return info, true
 }
 
 func control(c syscall.Conn, f func(fd int) error) error {

@@ -40,11 +40,10 @@ func (c *call) digestFile() error {
 		return fmt.Errorf("this node does not serve digest files: %w", errors.ErrUnsupported)
 	}
 	data := make([]byte, length)
-	var pos Position
-	return c.bulk(off, func(ctx context.Context) (err error) {
-		pos.Offset, err = h.ReadDigestFile(ctx, c.peer, resource, token, off, data)
-		return err
-	}, func() ([]byte, Position) { return data, pos })
+	return c.bulk(off, func(ctx context.Context) ([]byte, Position, error) {
+		size, err := h.ReadDigestFile(ctx, c.peer, resource, token, off, data)
+		return data, Position{Offset: size}, err
+	})
 }
 
 // DigestFile returns a reader of the digest file that the peer has for a resource and token. The reader requests the
