@@ -87,24 +87,13 @@ func (n *Node) savedDevices() map[string]kernel.SavedIndex {
 }
 
 // newDevices returns the devices of a resource; they are not open yet.
-func (n *Node) newDevices(w *worker) *devices.Set {
-	left := make(map[string]int)
-	for _, name := range n.leftVolumes(w.Res) {
-		index, held := n.leftover[symlinktree.Resource(volume.DeviceName(w.Res, name))]
-		if !held {
-			index = -1
-		}
-		left[name] = index
-	}
-	for name := range left { // a later worker must not get the index, which another device can have by then
-		delete(n.leftover, symlinktree.Resource(volume.DeviceName(w.Res, name)))
-	}
+func (n *Node) newDevices(w *worker, left map[string]snapshots.Leftover) *devices.Set {
 	further := slices.DeleteFunc(slices.Sorted(maps.Keys(left)), func(name string) bool { return name == volume.First })
 	return devices.New(w.Replica, func(name string) export.Config {
 		dev := symlinktree.Resource(volume.DeviceName(w.Res, name))
 		index, waiting := -1, (*inherited.Device)(nil)
-		if i, ok := left[name]; ok {
-			index, waiting = i, n.inherited[dev]
+		if l, ok := left[name]; ok {
+			index, waiting = l.Index, l.Waiting
 			delete(left, name) // a later volume of this name has nothing to take over
 		}
 		return export.Config{
@@ -120,13 +109,22 @@ func (n *Node) newDevices(w *worker) *devices.Set {
 	}, further)
 }
 
-// leftVolumes returns the volumes of a resource of which an earlier marsd has left a device. One can be there twice.
-func (n *Node) leftVolumes(r symlinktree.Resource) (names []string) {
+// leftDevices returns what an earlier marsd has left of the devices of a resource: of its volumes, and of its snapshots.
+func (n *Node) leftDevices(r symlinktree.Resource) (map[string]snapshots.Leftover, map[schema.SnapshotPart]snapshots.Leftover) {
+	volumes, parts := make(map[string]snapshots.Leftover), make(map[schema.SnapshotPart]snapshots.Leftover)
 	for _, dev := range slices.AppendSeq(slices.Collect(maps.Keys(n.leftover)), maps.Keys(n.inherited)) {
-		_, held := n.leftover[dev]
-		if res, part := snapshots.PartOf(string(dev)); res == r && part.Snapshot == "" && (held || n.inherited[dev].Exists()) {
-			names = append(names, part.Volume)
+		index, held := n.leftover[dev]
+		if !held {
+			index = -1
+		}
+		left := snapshots.Leftover{Index: index, Waiting: n.inherited[dev]}
+		switch res, part := snapshots.PartOf(string(dev)); {
+		case res != r:
+		case part.Snapshot != "":
+			parts[part] = left
+		case held || left.Waiting.Exists():
+			volumes[part.Volume] = left
 		}
 	}
-	return names
+	return volumes, parts
 }

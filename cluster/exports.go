@@ -57,7 +57,7 @@ func (n *Node) openExports() error {
 	if secure == nil {
 		n.log.Warn("NBD port without TLS: every host that reaches it can read and write every device", keyAddr, n.cfg.NBDTCP)
 	}
-	n.spawn(func() {
+	n.wg.Go(func() {
 		if err := n.exports.server.ServeTLS(l, secure, secure != nil && n.cfg.NBDTLS.Mode != TLSOn); err != nil {
 			n.log.Error("NBD port failed", keyAddr, n.cfg.NBDTCP, keyErr, err)
 		}
@@ -116,8 +116,6 @@ func (c *Config) nbdTLS(secrets []transport.Secret) (*tls.Config, error) {
 	}
 	return a.ServerTLS(c.Node, hosts...), nil
 }
-
-func (x *exports) close() { x.server.Close() }
 
 // newRegistry returns the registry of the clients of a resource.
 func (x *exports) newRegistry(r *local.Replica) *clients.Registry {

@@ -76,7 +76,7 @@ type Node struct {
 	// stopping: no worker is started any more.
 	stopping  bool
 	abandoned atomic.Bool
-	wg        sync.WaitGroup
+	wg        sync.WaitGroup // shutdown waits for it
 	cancel    context.CancelCauseFunc
 }
 
@@ -160,23 +160,23 @@ func (n *Node) Run(ctx context.Context) error {
 	n.publishAnswerSupport()
 	n.publishHeartbeat()
 	seq := n.tree.Seq() // before the first change that dispatch has to see
-	n.spawn(func() { n.watch(ctx) })
-	n.spawn(func() {
+	n.wg.Go(func() { n.watch(ctx) })
+	n.wg.Go(func() {
 		if err := n.server.Serve(listener); err != nil && ctx.Err() == nil {
 			n.cancel(fmt.Errorf("serve %s: %w", listener.Addr(), err))
 		}
 	})
-	n.spawn(func() { n.runHeartbeats(ctx) })
-	n.spawn(func() { n.proofs.Run(ctx) })
+	n.wg.Go(func() { n.runHeartbeats(ctx) })
+	n.wg.Go(func() { n.proofs.Run(ctx) })
 	if n.secrets != nil {
-		n.spawn(func() { n.secrets.Watch(ctx, n.useSecrets) })
+		n.wg.Go(func() { n.secrets.Watch(ctx, n.useSecrets) })
 	}
-	n.spawn(func() { n.watchSpace(ctx) })
-	n.spawn(func() { n.watchPeers(ctx) })
+	n.wg.Go(func() { n.watchSpace(ctx) })
+	n.wg.Go(func() { n.watchPeers(ctx) })
 	if n.cfg.Gossip {
-		n.spawn(func() { n.peers.RunGossip(ctx) })
+		n.wg.Go(func() { n.peers.RunGossip(ctx) })
 	}
-	n.spawn(func() { n.dispatch(ctx, seq) })
+	n.wg.Go(func() { n.dispatch(ctx, seq) })
 	close(n.ready)
 	n.log.Info("node runs", keyRoot, n.cfg.Root, keyAddr, listener.Addr().String())
 
@@ -199,9 +199,8 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) resetStaleStatus() {
 	node := n.cfg.Node
 	for _, r := range symlinktree.Resources(n.tree.Snapshot()) {
-		held := len(n.leftVolumes(r)) > 0 // a process may have a device open, and wait for this marsd
 		var stale []string
-		if !held {
+		if left, _ := n.leftDevices(r); len(left) == 0 { // else a process may have a device open, and wait for this marsd
 			stale = []string{schema.DeviceOn.Of(r, node).Path, schema.OpenCount.Of(r, node).Path}
 		}
 		for _, flag := range []schema.Flag{schema.IsAttached, schema.IsReplaying, schema.IsCopying, schema.IsSyncing} {
@@ -213,12 +212,6 @@ func (n *Node) resetStaleStatus() {
 			}
 		}
 	}
-}
-
-// spawn runs f in a goroutine that shutdown waits for.
-func (n *Node) spawn(f func()) {
-	n.wg.Add(1)
-	go func() { defer n.wg.Done(); f() }()
 }
 
 // shutdownTimeout bounds a clean stop: once for the resources without, and once for those with block devices. Later
@@ -249,7 +242,7 @@ func (n *Node) shutdown() {
 		n.publishEnd()
 		n.peers.DrainFeed()
 	}
-	n.exports.close()
+	n.exports.server.Close()
 	n.server.Close()
 	n.wg.Wait()
 	if !n.abandoned.Load() {
@@ -365,7 +358,7 @@ func (n *Node) awaitCluster(ctx context.Context) error {
 		}
 		if request, ok := schema.RedeemRequest.Of(n.cfg.Node).Lookup(n.tree); ok {
 			n.removeRequest(schema.RedeemRequest.Of(n.cfg.Node).Path)
-			n.spawn(func() { n.redeem(ctx, request) })
+			n.wg.Go(func() { n.redeem(ctx, request) })
 		}
 	}
 }

@@ -22,7 +22,7 @@ func (n *Node) peersConfig() peers.Config {
 		Heartbeat: c.Heartbeat, AliveWindow: c.AliveWindow, AntiEntropy: c.AntiEntropy,
 		RetryMin: c.RetryMin, RetryMax: c.RetryMax, FirstContact: c.FirstContact,
 		FS: c.FS, Now: c.Now, Log: n.log, Network: c.Network, Transport: conn,
-		Links: n.links, HandsOver: n.HandsOver, Wake: n.wakeAll, Spawn: n.spawn,
+		Links: n.links, HandsOver: n.HandsOver, Wake: n.wakeAll, Spawn: n.wg.Go,
 		FaultChanged: n.publishSilence, Duplicate: n.stopAsDuplicate,
 		Resources: func() (list []symlinktree.Resource) {
 			for _, w := range n.allWorkers() {

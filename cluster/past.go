@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 
 	"mars/cluster/internal/admission/trust"
-	"mars/cluster/internal/past"
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/plan"
@@ -16,12 +15,6 @@ import (
 	"mars/symlinktree"
 	"mars/transport"
 )
-
-// pastRound lets the past work.
-func (w *worker) pastRound(s *symlinktree.Snapshot, f plan.Facts) {
-	primary := f.Mode == plan.ModeLogging && !f.Closing && schema.Primary.Of(w.Res).Get(s) == w.Node
-	w.past.Round(past.Device{Primary: primary, Log: f.Current, Hidden: primary && f.Withheld && w.step.name == "" && !w.device.Exists()})
-}
 
 // rewindReason is why new clients are refused.
 const rewindReason = "the device is being rewound"

@@ -21,16 +21,16 @@ func (n *Node) handleRequests(ctx context.Context) {
 				n.log.Warn("request to pull from an unknown peer", keyPeer, e.Value)
 			}
 		case schema.ProbeRequest.Row:
-			n.spawn(func() { n.peers.Probe(ctx, schema.ProbeRequest.Of(at.Host).Parse(e.Value).V) })
+			n.wg.Go(func() { n.peers.Probe(ctx, schema.ProbeRequest.Of(at.Host).Parse(e.Value).V) })
 		case schema.RedeemRequest.Row:
-			n.spawn(func() { n.redeem(ctx, schema.RedeemRequest.Of(at.Host).Parse(e.Value).V) })
+			n.wg.Go(func() { n.redeem(ctx, schema.RedeemRequest.Of(at.Host).Parse(e.Value).V) })
 		case schema.Merge.Row:
 			// The request is valid as long as its link exists.
 			n.peers.Visit(ctx, e.Value)
 			continue
 		case schema.HoldRequest.Row:
 			if w := n.worker(at.Res); w != nil && w.hold.Claim() {
-				n.spawn(func() { w.hold.Serve(ctx, e) })
+				n.wg.Go(func() { w.hold.Serve(ctx, e) })
 			}
 			continue // valid as long as marsadm renews it
 		case schema.SnapshotAsk.Row:
@@ -40,7 +40,7 @@ func (n *Node) handleRequests(ctx context.Context) {
 			continue // valid as long as marsadm renews it
 		case schema.ResyncRequest.Row:
 			if w := n.worker(at.Res); w != nil {
-				n.spawn(func() { w.sync.Offer(ctx, e.Value) })
+				n.wg.Go(func() { w.sync.Offer(ctx, e.Value) })
 			}
 		default:
 			continue

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -31,8 +29,8 @@ import (
 const pastPatienceScans = 30
 
 // openSnapshots opens the store of the resource's snapshots, and creates their Keeper. Both stay while the disk is
-// detached. The caller holds Node.mu.
-func (w *worker) openSnapshots() {
+// detached.
+func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) {
 	n, changed := w.n, make(chan struct{}, 1)
 	cfg := snapshot.Config{
 		StateDir: w.Path(schema.MemberLocalDir), Now: n.cfg.Now, Uptime: uptime.Now,
@@ -49,7 +47,7 @@ func (w *worker) openSnapshots() {
 	w.keeper = snapshots.New(w.Replica, snapshots.Config{
 		OpenPast: w.past.Open, Job: w.job,
 		Store: w.snapshots.Store, Changed: changed, Open: n.exports.snapshotOpener(w.clients), Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,
-		Leftovers: w.takeSnapshotLeftovers(), Down: n.lastAlive,
+		Leftovers: left, Down: n.lastAlive,
 		Ends: w.Closing.Load, HandOver: n.handsOver.Load, Give: func(name string, parts []nbd.Handed) {
 			n.keepHanded(symlinktree.Resource(name), parts)
 		},
@@ -63,24 +61,6 @@ func (w *worker) job(ctx context.Context, r schema.SnapshotRequest, progress fun
 		return w.verify.RestoreKept(ctx, r.Moment, r.Name)
 	}
 	return w.past.Job(ctx, r, progress)
-}
-
-// takeSnapshotLeftovers returns what an earlier marsd has left of the devices of the resource's snapshots.
-func (w *worker) takeSnapshotLeftovers() map[schema.SnapshotPart]snapshots.Leftover {
-	n, found := w.n, make(map[schema.SnapshotPart]snapshots.Leftover)
-	for _, dev := range slices.AppendSeq(slices.Collect(maps.Keys(n.leftover)), maps.Keys(n.inherited)) {
-		r, part := snapshots.PartOf(string(dev))
-		if _, seen := found[part]; r != w.Res || part.Snapshot == "" || seen {
-			continue
-		}
-		index, held := n.leftover[dev]
-		if !held {
-			index = -1
-		}
-		found[part] = snapshots.Leftover{Index: index, Waiting: n.inherited[dev]}
-		delete(n.leftover, dev)
-	}
-	return found
 }
 
 // snapshotOpener returns snapshots.Config.Open.

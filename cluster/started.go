@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"mars/logfile"
@@ -16,14 +17,11 @@ func (n *Node) AwaitRecovery(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	workers := n.allWorkers()
-	done := make(chan struct{}, len(workers))
-	for _, w := range workers {
-		go func() { w.awaitRecovery(ctx); done <- struct{}{} }()
+	var wg sync.WaitGroup
+	for _, w := range n.allWorkers() {
+		wg.Go(func() { w.awaitRecovery(ctx) })
 	}
-	for range workers {
-		<-done
-	}
+	wg.Wait()
 	return context.Cause(ctx)
 }
 

@@ -6,9 +6,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/verify/verifier"
-	"mars/cluster/plan"
 	"mars/cluster/space"
-	"mars/internal/format/schema"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -29,11 +27,6 @@ func (w *worker) newVerifier() *verifier.Verifier {
 		Peer: n.peers.Client, Alive: n.peers.Alive, Room: w.roomForRepair, KeptWrites: w.past.KeptWrites,
 		Age: func(s symlinktree.Stamp) time.Duration { return n.linkAges.Age(s, n.tree.Clock().Now()) },
 	})
-}
-
-// verifyRound lets the verifier work. This node leads only while it is both the designated and the actual primary.
-func (w *worker) verifyRound(s *symlinktree.Snapshot, f plan.Facts) {
-	w.verify.Round(s, f.Mode == plan.ModeLogging && !f.Closing && schema.Primary.Of(w.Res).Get(s) == w.Node)
 }
 
 // roomForRepair returns an error if the log of a repair could lead to emergency mode.

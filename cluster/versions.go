@@ -20,8 +20,9 @@ type versionLinks struct {
 	resource
 	fetch *fetch.Fetcher
 
-	lineage           *lineage.Tracker                 // which logs the disk has; nil while it is closed
-	branchedAt        atomic.Pointer[logfile.Position] // where the history that is followed leaves the log that replay is in; zero: it does not
+	lineage    *lineage.Tracker                 // which logs the disk has; nil while it is closed
+	branchedAt atomic.Pointer[logfile.Position] // where the history that is followed leaves the log that replay is in; zero: it does not
+
 	progress, fetched versionPace
 }
 

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"time"
 
@@ -86,6 +87,7 @@ type completion struct {
 	apply func()
 }
 
+// newWorker connects the parts of a resource. The caller holds Node.mu.
 func newWorker(n *Node, r symlinktree.Resource) *worker {
 	retry := local.Backoff{Min: n.cfg.RetryMin, Max: n.cfg.RetryMax}
 	res := resource{cfg: &n.cfg, Local: &replica.Local{
@@ -102,8 +104,13 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.clients = n.exports.newRegistry(w.Replica)
-	w.device = n.newDevices(w)
-	w.openSnapshots()
+	leftVolumes, leftSnapshots := n.leftDevices(r)
+	maps.DeleteFunc(n.leftover, func(dev symlinktree.Resource, _ int) bool {
+		of, _ := snapshots.PartOf(string(dev))
+		return of == r // a later worker must not get the index, which another device can have by then
+	})
+	w.device = n.newDevices(w, leftVolumes)
+	w.openSnapshots(leftSnapshots)
 	w.hold = &past.Holder{Replica: w.Replica}
 	w.fetch = fetch.New(w.ctx, w.Replica, fetch.Config{
 		RetryMin: n.cfg.RetryMin, RetryMax: n.cfg.RetryMax, Scan: n.cfg.Scan,
@@ -254,8 +261,9 @@ func (w *worker) round() {
 	w.reserveDevice(s)
 	w.publish(s, f, msgs)
 	w.keeper.Wake()
-	w.verifyRound(s, f)
-	w.pastRound(s, f)
+	primary := f.Mode == plan.ModeLogging && !f.Closing && schema.Primary.Of(w.Res).Get(s) == w.Node // actual and designated
+	w.verify.Round(s, primary)
+	w.past.Round(past.Device{Primary: primary, Log: f.Current, Hidden: primary && f.Withheld && w.step.name == "" && !w.device.Exists()})
 	w.fetch.Looked()
 	w.noteIdle(before, &f, actions, msgs)
 	w.schedule.lastRound = time.Now()

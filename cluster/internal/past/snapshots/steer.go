@@ -36,7 +36,7 @@ func SplitDeviceName(name string) (r symlinktree.Resource, snapshot string) {
 	return r, p.Snapshot
 }
 
-// Leftover is what an earlier marsd has left of the device of a snapshot. Its users wait.
+// Leftover is what an earlier marsd has left of a device. Its users wait.
 type Leftover struct {
 	Index   int               // of the kernel's device; -1: none
 	Waiting *inherited.Device // the parts that were handed over; nil: none
