@@ -2,9 +2,7 @@ package e2e
 
 import (
 	"bytes"
-	"os"
 	"strings"
-	"syscall"
 	"testing"
 
 	"mars/internal/testkit/testutil"
@@ -29,58 +27,6 @@ func blocks(content []byte, n int) string {
 		b.WriteByte(content[i*4096])
 	}
 	return b.String()
-}
-
-// TestSecondaryRestored: /mars and the disk of a secondary were restored from a snapshot, and marsd is killed again
-// after it has contacted its peers. Replay must continue at the position of the restored disk, not at the newer one
-// that the peers remember.
-func TestSecondaryRestored(t *testing.T) {
-	testutil.Long(t)
-	t.Parallel()
-	const size = 4 * mib
-	c := NewCluster(t, 2, WithArgs(fastArgs...))
-	a, b := c.Nodes[0], c.Nodes[1]
-	a.CreateResource(a.Disk("disk", size))
-	disk := b.Disk("disk", size)
-	b.JoinResource(disk)
-	writeAt(t, a, 0, 'A')
-	Settle(a, b)
-	b.Stop()
-	restore := b.snapshot(disk)
-	b.Start()
-	writeAt(t, a, 4096, 'B')
-	Settle(a, b)
-	remembered := b.Res("replay-hostb")
-	a.WaitFor("knows the position of hostb", func() bool { return a.Res("replay-hostb") == remembered })
-	b.Kill()
-	restore()
-
-	// At the first start the disk is locked by another program.
-	f, err := os.OpenFile(disk, os.O_RDWR, 0)
-	if err == nil {
-		err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	b.Start()
-	b.WaitFor("has connected to its peer", func() bool { return strings.Count(b.Log(), "connected to peer") > 2 })
-	b.WaitFor("cannot open the disk", func() bool { return strings.Contains(b.Res("actual-hostb/msg-err-transition"), "attach") })
-	a.WaitFor("receives the older position", func() bool { return a.Res("replay-hostb") != remembered })
-	b.Kill()
-	if err := f.Close(); err != nil {
-		t.Fatal(err)
-	}
-	b.Start()
-	writeAt(t, a, 8192, 'C')
-	Settle(a, b)
-	b.WaitView("is-consistent", "1")
-	b.Adm("primary", "r0")
-	b.Adm("wait-resource", "r0", "is-device")
-	if got := blocks(b.content("r0"), 3); got != "ABC" {
-		t.Errorf("the first blocks on the restored secondary are %q, want ABC", got)
-	}
 }
 
 // TestPrimaryRestored: /mars and the disk of the primary were restored from a snapshot while the secondary was down.

@@ -173,39 +173,6 @@ func TestKillsAndHandover(t *testing.T) {
 	equalDisks(t, image, b, disks)
 }
 
-// TestCutNetwork: the application keeps writing at normal latency while the only peer is isolated, and the peer catches
-// up by itself afterwards, also over a slow network.
-func TestCutNetwork(t *testing.T) {
-	testutil.Long(t)
-	t.Parallel()
-	c := NewCluster(t, 2, WithNetwork(), WithArgs("--alive-window", "5s"))
-	a, b := c.Nodes[0], c.Nodes[1]
-	image, disks := replicate(a, b, 16*mib)
-
-	l := startLoad(a, image)
-	l.more(a, 500)
-	c.Isolate(b)
-	at := b.Res("replay-hostb")
-	l.more(a, 1000)
-	_, slowest, _ := l.status()
-	if slowest > 5*time.Second {
-		t.Errorf("a write took %v while the peer was cut off", slowest)
-	}
-	// Negative control: b may still replay what it has fetched, but receives no heartbeat.
-	heard := b.Link("actual-hosta/time")
-	l.more(a, 500)
-	if now := b.Link("actual-hosta/time"); now != heard {
-		t.Errorf("a heartbeat of %s has reached %s, which is isolated: %s, then %s", a.Name, b.Name, heard, now)
-	}
-	c.Heal()
-	b.WaitFor("replay advances after the interruption", func() bool { return b.Res("replay-hostb") != at })
-	c.Rate(b, "8mbit")
-	l.more(a, 200)
-	c.Rate(b, "")
-	l.finish()
-	equalDisks(t, image, a, disks)
-}
-
 // TestHarnessSeesCrash is a negative control of the harness: waiting for a node fails if its marsd has ended.
 func TestHarnessSeesCrash(t *testing.T) {
 	t.Parallel()

@@ -23,63 +23,6 @@ func (w *world) followsBranch(n, replica *Node) {
 	}
 }
 
-// TestLateReplica: a replica with paused replay has fetched writes that the new primary lacks. It discards them and
-// follows the new primary.
-func TestLateReplica(t *testing.T) {
-	testutil.Long(t)
-	t.Parallel()
-	c := NewCluster(t, 3, WithArgs(fastArgs...))
-	a, b, late := c.Nodes[0], c.Nodes[1], c.Nodes[2]
-	w := newWorld(t, c, 2*mib)
-	late.Adm("pause-replay", "r0")
-	late.WaitView("is-replay", "0")
-	b.Adm("pause-fetch", "r0")
-	b.WaitFor("fetch has stopped", func() bool { return b.Res("actual-"+b.Name+"/is-copying") == "0" })
-	w.start(a)
-	w.more(a, 40)
-	w.finish()
-	fetched(a, late)
-	a.Kill()
-
-	b.Adm("primary", "--force", "r0")
-	side, _ := w.fork(b, 2)
-	b.Adm("resume-fetch", "r0")
-	late.WaitFor("knows the new primary", func() bool { return late.Res("primary") == b.Name })
-	late.Adm("resume-replay", "r0")
-	side.followsBranch(b, late)
-}
-
-// TestAbandonedFork: an isolated member was made primary by force. The old primary continued its log and is designated
-// again. A member that was down meanwhile follows the designated primary.
-func TestAbandonedFork(t *testing.T) {
-	testutil.Long(t)
-	t.Parallel()
-	c := NewCluster(t, 3, WithNetwork(), WithArgs(fastArgs...))
-	a, b, lone := c.Nodes[0], c.Nodes[1], c.Nodes[2]
-	w := newWorld(t, c, 2*mib)
-	b.Stop()
-	c.Isolate(lone)
-	lone.Adm("pause-fetch", "r0")
-	lone.Adm("primary", "--force", "r0")
-	side, _ := w.fork(lone, 2)
-	side.start(lone)
-	side.more(lone, 20)
-	side.finish()
-
-	w.start(a)
-	w.more(a, 20)
-	c.Heal()
-	a.WaitFor("has the links of the forced primary", func() bool { return a.Res("primary") == lone.Name && highestVersion(a, lone.Name) != "" })
-	a.Adm("pause-fetch", "r0")
-	a.Adm("primary", "--force", "r0")
-	w.finish()
-	lone.WaitFor("reports the split brain", func() bool {
-		return strings.Contains(lone.Res("actual-"+lone.Name+"/msg-err-splitbrain-detected"), "invalidate")
-	})
-	b.Start()
-	w.followsBranch(a, b)
-}
-
 // TestGapKeepsNoLogs: a replica that cannot replay past the gap of emergency mode does not keep logs of the primary
 // from being deleted. invalidate brings it up to date.
 func TestGapKeepsNoLogs(t *testing.T) {

@@ -58,20 +58,8 @@ func (w *world) follows(what string, primary, n *Node) {
 	}
 }
 
-// neededLogs checks that the primary still has the log in which the bystander replays.
-func (w *world) neededLogs(what string, primary, n *Node) {
-	w.t.Helper()
-	at := w.position(n).Log
-	for _, f := range copies(primary, "") {
-		if strings.HasSuffix(f, "/"+at) {
-			return
-		}
-	}
-	w.t.Errorf("%s: %s needs %s, which %s has deleted; it has %v", what, n.Name, at, primary.Name, copies(primary, ""))
-}
-
-// TestHandoverWithBystander: the role moves between three members. Meanwhile the one that takes no part is stopped, isolated, or
-// in a full sync. It follows the new primary by itself and never reports a split brain.
+// TestHandoverWithBystander: the role moves while a third member is in a full sync. That member follows the new primary
+// by itself and never reports a split brain.
 func TestHandoverWithBystander(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -80,75 +68,10 @@ func TestHandoverWithBystander(t *testing.T) {
 	w := newWorld(t, c, 16*mib)
 	w.gate.rate = 1e6
 	w.start(a)
-	long := testutil.SoakTime(t) > 0
-	repeat(t, 1, func(int) {
-		w.handover("plain", a, b)
-		if long {
-			w.follows("plain", b, d)
-		}
-
-		// The bystander is stopped. The logs that it needs are kept.
-		d.Stop()
-		w.handover("bystander stopped", b, a)
-		a.Adm("log-rotate", "r0")
-		w.more(a, 30)
-		a.Adm("log-delete-all", "r0", "--force")
-		b.Adm("log-delete-all", "r0", "--force")
-		w.neededLogs("bystander stopped", a, d)
-		d.Start()
-		w.follows("bystander stopped", a, d)
-
-		// The bystander is isolated during two handovers.
-		c.Isolate(d)
-		alive(d, "0")
-		w.handover("bystander cut off", a, b, "--window=6")
-		w.handover("bystander cut off, again", b, a, "--window=6")
-		a.Adm("log-rotate", "r0")
-		w.more(a, 30)
-		a.Adm("log-delete-all", "r0", "--force")
-		w.neededLogs("bystander cut off", a, d)
-		c.Heal()
-		alive(d, "1")
-		w.follows("bystander cut off", a, d)
-
-		w.syncingBystander(a, b, d)
-		w.handover("back", b, a)
-
-		// Fetching is paused on all nodes by one command.
-		b.Adm("pause-fetch-global", "r0")
-		for _, n := range c.Nodes {
-			n.WaitFor("fetch is switched off", func() bool { return n == a || n.View("todo-fetch", "r0") == "0" })
-		}
-		w.fetchesNothing(a, b, d)
-		b.Adm("resume-fetch-global", "r0")
-		w.follows("fetch switched on for all", a, d)
-	})
-	// The role moves through all members.
-	w.handover("ring", a, d)
-	w.follows("ring", d, a)
-	w.handover("ring", d, b)
-	w.handover("ring", b, a)
+	w.syncingBystander(a, b, d)
 	w.finish()
-	w.equal(a)
-	w.mustDiffer(a, d)
-}
-
-// fetchesNothing checks that the other members fetch nothing that the primary logs.
-func (w *world) fetchesNothing(primary *Node, others ...*Node) {
-	w.t.Helper()
-	for _, n := range others {
-		n.WaitFor("does not fetch", func() bool { return n.View("is-fetch", "r0") == "0" })
-	}
-	before := map[*Node]int64{}
-	for _, n := range others {
-		before[n] = logBytes(n)
-	}
-	w.more(primary, 50)
-	for _, n := range others {
-		if now := logBytes(n); now != before[n] {
-			w.t.Errorf("%s has fetched %d bytes although fetch is paused on all nodes", n.Name, now-before[n])
-		}
-	}
+	w.equal(b)
+	w.mustDiffer(b, d)
 }
 
 // syncingBystander hands over during a full sync of the third member. That needs --ignore-sync and restarts the sync

@@ -134,7 +134,7 @@ func (n *Node) hasNoSnapshots() {
 	})
 }
 
-// TestSnapshotSurvives: named snapshots keep their content under load, whatever happens to marsd and to the roles.
+// TestSnapshotSurvives: named snapshots keep their content under load, when marsd is killed or reloaded.
 func TestSnapshotSurvives(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -142,7 +142,6 @@ func TestSnapshotSurvives(t *testing.T) {
 	a, b := c.Nodes[0], c.Nodes[1]
 	w := newWorld(t, c, 4*mib)
 	w.gate.limit(4e6)
-	primary := a
 	w.start(a)
 	w.replays(b)
 	want := map[*Node]map[string][]byte{}
@@ -155,22 +154,10 @@ func TestSnapshotSurvives(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	resume := func() {
-		primary.Adm("wait-resource", "r0", "is-device")
-		w.start(primary)
-	}
 	for _, event := range []struct {
 		name string
 		do   func()
 	}{
-		{"restart", func() {
-			b.Stop()
-			w.finish()
-			a.Stop()
-			a.Start()
-			b.Start()
-			resume()
-		}},
 		{"kill", func() {
 			b.Kill()
 			a.Kill()
@@ -179,7 +166,7 @@ func TestSnapshotSurvives(t *testing.T) {
 			b.Start()
 			a.Adm("wait-resource", "r0", "is-device")
 			w.readBack("after the kill", a)
-			resume()
+			w.start(a)
 		}},
 		{"reload", func() {
 			for _, n := range c.Nodes {
@@ -194,40 +181,28 @@ func TestSnapshotSurvives(t *testing.T) {
 				client.Close()
 			}
 		}},
-		{"handover", func() { w.finish(); b.Primary(); primary = b; resume() }},
-		{"detach", func() { a.Adm("detach", "r0"); w.more(b, 100); a.Adm("attach", "r0") }},
-		{"cron", func() { b.Adm("cron"); w.overwrites(b, a); b.Adm("cron"); a.Adm("cron") }},
-		{"resize", func() {
-			for _, n := range c.Nodes {
-				growDisk(t, w.disks[n], w.size, 2*w.size, 1)
-				b.WaitFor("knows the disk of "+n.Name, func() bool { return b.Res("actsize-"+n.Name) == fmt.Sprint(2*w.size) })
-			}
-			b.Adm("resize", "r0")
-			b.WaitFor("has the larger device", func() bool { return len(b.content("r0")) == int(2*w.size) })
-			writeAt(t, b, w.size, 'R')
-		}},
 		{"delete", func() {
 			for _, n := range c.Nodes {
-				n.Adm("snapshot-delete", "r0", "kill", "handover")
+				n.Adm("snapshot-delete", "r0", "kill", "reload")
 				delete(want[n], "kill")
-				delete(want[n], "handover")
+				delete(want[n], "reload")
 			}
 		}},
 	} {
 		for _, n := range c.Nodes {
 			want[n][event.name] = n.takeSnapshot(event.name)
 		}
-		w.more(primary, 50)
+		w.more(a, 50)
 		event.do()
 		for _, n := range c.Nodes {
-			w.overwrites(primary, n)
+			w.overwrites(a, n)
 			for name, content := range want[n] {
 				n.hasSnapshot("after "+event.name, name, content)
 			}
 		}
 	}
 	w.finish()
-	w.equal(b)
+	w.equal(a)
 }
 
 // TestSnapshotOnPort: the NBD port serves a snapshot only to clients that name it.

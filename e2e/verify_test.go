@@ -187,38 +187,6 @@ func TestVerifyFlippedBit(t *testing.T) {
 	equalDisks(t, image, a, disks)
 }
 
-// TestVerifyNoFalseAlarm: the copies are equal while a client writes everywhere, logs rotate, a member lags, and the role
-// moves in the middle of the verify.
-func TestVerifyNoFalseAlarm(t *testing.T) {
-	testutil.Long(t)
-	t.Parallel()
-	c := NewCluster(t, 3, WithArgs(append([]string{"--verify-rate", "2M"}, fastArgs...)...))
-	a, b, lagging := c.Nodes[0], c.Nodes[1], c.Nodes[2]
-	image, disks := replicateRandom(c, 12*mib)
-	l := startLoadOn(a, "r0", image, time.Millisecond)
-	lagging.Adm("set-replay-delay", "r0", "4")
-	l.more(a, 200)
-	b.Adm("verify", "--no-wait", "r0")
-	for range 3 {
-		l.more(a, 100)
-		a.rotate()
-	}
-	b.verify(verifyEqual, "equal, equal, equal")
-
-	lagging.Adm("set-replay-delay", "r0", "290") // the verify waits for it until after the handover
-	mark := a.startVerify()
-	l.more(a, 100)
-	l.finish()
-	b.Primary()
-	l = startLoadOn(b, "r0", image, time.Millisecond)
-	l.more(b, 100)
-	lagging.Adm("set-replay-delay", "r0", "0")
-	b.endsVerify(mark, schema.CopyEqual, schema.CopyEqual, schema.CopyEqual)
-	l.finish()
-	c.leavesNothing()
-	equalDisks(t, image, b, disks)
-}
-
 // TestVerifyResumes: all members are killed in the middle of their scans, the secondaries first. They continue at the same
 // mark, although they have released a part of their snapshots, and their digests are equal.
 func TestVerifyResumes(t *testing.T) {

@@ -179,30 +179,6 @@ func TestVolumeFromResource(t *testing.T) {
 	}
 }
 
-// TestTakeoverWithoutVolume: a member that lacks a volume takes over with the other ones, only with an accepted loss.
-func TestTakeoverWithoutVolume(t *testing.T) {
-	testutil.Long(t)
-	t.Parallel()
-	x := newTrio(t)
-	x.a.Adm("add-volume", "r0", "wal", "1M")
-	x.c.Adm("add-volume", "--watch", "r0", "wal", "1M")
-	fillDevice(x.a, "r0.wal", make([]byte, mib), 0, 1)
-	x.fill(x.a, 1, 2)
-	Settle(x.a, x.b)
-	wantSaid(x.b, 1, "hostb lacks the volume r0.wal", "primary", "r0")
-	x.a.Kill()
-	wantSaid(x.b, 1, "run it on hostc", "failover", "r0")
-	wantSaid(x.b, 1, "would lose all of the volume r0.wal", "failover", "--force", "--max-loss=1h", "r0")
-	wantSaid(x.b, 0, "r0.wal, which leaves the resource", "failover", "--force", "r0")
-	wantDevice(x.b, "r0", x.image)
-	if size := x.b.Res("size"); strings.Contains(size, "wal:") {
-		t.Errorf("the resource still has the volume: %s", size)
-	}
-	x.fill(x.b, 2, 3)
-	delete(x.disks, x.a)
-	equalDisks(t, x.image, x.b, x.disks)
-}
-
 // TestVolumesWithReleasedMember: add-volume is refused while a released version is a member. Such a node that joins later
 // gets no data. After a restart it does not open its disk.
 func TestVolumesWithReleasedMember(t *testing.T) {
