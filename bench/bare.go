@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 
 	"mars/internal/format/nbdproto"
@@ -14,10 +15,11 @@ import (
 func startBare(ctx context.Context, bin, dir, disk string, args ...string) (*server, error) {
 	s := &server{name: "bare", socket: filepath.Join(dir, "sock"), disk: disk, logs: filepath.Join(dir, "log")}
 	s.settle = func(ctx context.Context) error { return settleBare(ctx, s) }
-	if err := s.run(ctx, nil, append([]string{filepath.Join(bin, "bare"), "-socket", s.socket, "-disk", disk, "-log", s.logs}, args...)...); err != nil {
+	args = append([]string{"-socket", s.socket, "-disk", disk, "-log", s.logs}, args...)
+	if err := s.run(ctx, exec.Command(filepath.Join(bin, "bare"), args...)); err != nil {
 		return nil, err
 	}
-	return s, s.await(ctx)
+	return s, s.await()
 }
 
 // startBarePair is startBare with a replica, whose disk is replicaDisk(dir).
@@ -64,8 +66,7 @@ func settleBare(ctx context.Context, s *server) error {
 		_, err = r.ReadReply()
 	}
 	if err != nil {
-		log, _ := os.ReadFile(s.socket + ".log")
-		return fmt.Errorf("settle %s: %w: %s", s.name, err, log)
+		return fmt.Errorf("settle %s: %w: %s", s.name, err, s.proc.Log.Text())
 	}
 	return nil
 }

@@ -235,11 +235,11 @@ func drive(ctx context.Context, s *server, l load, o options) (result, error) {
 	if l.count == 0 {
 		time.Sleep(time.Until(from))
 	}
-	before := cpu(s.proc.Process.Pid)
+	before := cpu(s.proc.Pid)
 	if l.count == 0 {
 		time.Sleep(o.runtime)
 	}
-	used := cpu(s.proc.Process.Pid) - before
+	used := cpu(s.proc.Pid) - before
 	wg.Wait()
 	var all []time.Duration
 	for i, g := range gens {

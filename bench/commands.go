@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 
@@ -78,8 +77,7 @@ func plantedNode(o options, bin string, resources int) (n *marsNode, remove func
 
 // commandTime returns the processor time of a command in ms.
 func (n *marsNode) commandTime(ctx context.Context, args []string) (float64, error) {
-	cmd := exec.CommandContext(ctx, filepath.Join(n.bin, "marsadm"), args...)
-	cmd.Env = append(os.Environ(), n.env()...)
+	cmd := n.Marsadm(ctx, args...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return 0, fmt.Errorf("marsadm %s: %w\n%s", strings.Join(args, " "), err, out)
 	}

@@ -65,7 +65,7 @@ func newPair(ctx context.Context, o options, bin string, args ...string) (p *pai
 	if err != nil {
 		return nil, err
 	}
-	p.a.args, b.args = args, args
+	p.a.Args, b.Args = args, args
 	if err := noise(p.a.disk, o.syncSize, 1); err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func newPair(ctx context.Context, o options, bin string, args ...string) (p *pai
 		return nil, err
 	}
 	p.b = b
-	for _, words := range [][]string{{"join-cluster", p.a.node, p.a.addr, "--ip=" + b.addr}, {"join-resource", "r0", b.disk}} {
+	for _, words := range [][]string{{"join-cluster", p.a.Name, p.a.Addr, "--ip=" + b.Addr}, {"join-resource", "r0", b.disk}} {
 		if _, err := b.adm(ctx, words...); err != nil {
 			return nil, err
 		}
@@ -214,7 +214,7 @@ func (p *pair) syncOnce(ctx context.Context, change func(path string) error) (se
 		return 0, 0, err
 	}
 	for end := time.Now().Add(10 * time.Minute); ; time.Sleep(5 * time.Millisecond) {
-		done, _ := os.Readlink(filepath.Join(p.b.root, "resource-r0", "syncstatus-nodeb"))
+		done, _ := os.Readlink(filepath.Join(p.b.Root(), "resource-r0", "syncstatus-nodeb"))
 		if done == fmt.Sprint(p.size()) {
 			break
 		}
@@ -229,7 +229,7 @@ func (p *pair) syncOnce(ctx context.Context, change func(path string) error) (se
 }
 
 func (p *pair) size() int64 {
-	v, _ := os.Readlink(filepath.Join(p.a.root, "resource-r0", "size"))
+	v, _ := os.Readlink(filepath.Join(p.a.Root(), "resource-r0", "size"))
 	n, _ := strconv.ParseInt(v, 10, 64)
 	return n
 }
@@ -301,8 +301,8 @@ func (p *pair) lag(ctx context.Context, o options, rep *report) error {
 	var lags []float64
 	first := 0
 	for begin := time.Now(); ctx.Err() == nil; time.Sleep(time.Millisecond) {
-		sa, errA := os.Stat(filepath.Join(p.a.root, "resource-r0", name))
-		sb, errB := os.Stat(filepath.Join(p.b.root, "resource-r0", name))
+		sa, errA := os.Stat(filepath.Join(p.a.Root(), "resource-r0", name))
+		sb, errB := os.Stat(filepath.Join(p.b.Root(), "resource-r0", name))
 		now := time.Now()
 		if errA != nil || errB != nil {
 			continue
@@ -337,7 +337,7 @@ func (p *pair) lag(ctx context.Context, o options, rep *report) error {
 
 // current returns the name of the log that a writes.
 func (p *pair) current() (string, error) {
-	v, err := os.Readlink(filepath.Join(p.a.root, "resource-r0", "replay-nodea"))
+	v, err := os.Readlink(filepath.Join(p.a.Root(), "resource-r0", "replay-nodea"))
 	name, _, _ := strings.Cut(v, ",")
 	return name, err
 }

@@ -69,7 +69,7 @@ func idleOnce(ctx context.Context, o options, bin string, resources int) (rows [
 			return nil, err
 		}
 		if o.profile != "" {
-			n.pprof = filepath.Join(dir, n.node+".pprof")
+			n.pprof = filepath.Join(dir, n.Name+".pprof")
 		}
 		if err := n.daemon(ctx); err != nil {
 			return nil, err
@@ -79,8 +79,8 @@ func idleOnce(ctx context.Context, o options, bin string, resources int) (rows [
 	end := time.Now().Add(10 * time.Minute)
 	for i := range resources {
 		for _, link := range []string{
-			filepath.Join(nodes[0].root, idleResource(i).ActualPath("nodea", "if-on")),
-			filepath.Join(nodes[1].root, idleResource(i).ActualPath("nodeb", "is-copying")),
+			filepath.Join(nodes[0].Root(), idleResource(i).ActualPath("nodea", "if-on")),
+			filepath.Join(nodes[1].Root(), idleResource(i).ActualPath("nodeb", "is-copying")),
 		} {
 			for v, _ := os.Readlink(link); v != "1"; v, _ = os.Readlink(link) {
 				if time.Now().After(end) || ctx.Err() != nil {
@@ -93,11 +93,11 @@ func idleOnce(ctx context.Context, o options, bin string, resources int) (rows [
 	time.Sleep(startTime)
 	var before []float64
 	for _, n := range nodes {
-		before = append(before, cpu(n.proc.Process.Pid))
+		before = append(before, cpu(n.proc.Pid))
 	}
 	var profiles []*profiling
 	for _, n := range nodes {
-		if p := startProfile(o, &n.server, fmt.Sprintf("idle-%d-%s", resources, n.node), idleTime); p != nil {
+		if p := startProfile(o, &n.server, fmt.Sprintf("idle-%d-%s", resources, n.Name), idleTime); p != nil {
 			profiles = append(profiles, p)
 		}
 	}
@@ -108,10 +108,10 @@ func idleOnce(ctx context.Context, o options, bin string, resources int) (rows [
 		}
 	}
 	for i, n := range nodes {
-		pid := n.proc.Process.Pid
+		pid := n.proc.Pid
 		used := cpu(pid) - before[i]
 		now, _ := rss(pid)
-		rows = append(rows, []string{fmt.Sprint(resources), n.node, fmt.Sprintf("%.2f", 100*used/idleTime.Seconds()),
+		rows = append(rows, []string{fmt.Sprint(resources), n.Name, fmt.Sprintf("%.2f", 100*used/idleTime.Seconds()),
 			fmt.Sprint(now >> 20), fmt.Sprint(entries(pid, "task")), fmt.Sprint(entries(pid, "fd"))})
 	}
 	return rows, nil
@@ -128,7 +128,7 @@ func idleResource(i int) symlinktree.Resource {
 
 // plant writes the tree of a cluster whose resources were created and synced long ago.
 func plant(n *marsNode, nodes []*marsNode, resources int) error {
-	t, err := symlinktree.Open(n.root, symlinktree.Options{Node: n.node})
+	t, err := symlinktree.Open(n.Root(), symlinktree.Options{Node: n.Name})
 	if err != nil {
 		return err
 	}
@@ -137,16 +137,16 @@ func plant(n *marsNode, nodes []*marsNode, resources int) error {
 		stamp++
 		errs = append(errs, t.SetAt(path, value, stamp))
 	}
-	first := nodes[0].node
+	first := nodes[0].Name
 	v0 := symlinktree.Version{Digest: symlinktree.ZeroDigest, Origin: first}
 	v1 := symlinktree.Version{Digest: symlinktree.ZeroDigest, Seq: 1, Origin: first, Prev: v0.Head()}
 	set(symlinktree.UUIDPath, "bench_1.000000000")
 	for _, m := range nodes {
-		set(symlinktree.IPPath(m.node), m.addr)
+		set(symlinktree.IPPath(m.Name), m.Addr)
 	}
 	for i := range resources {
 		r := idleResource(i)
-		disk := filepath.Join(filepath.Dir(n.root), "disk-"+string(r))
+		disk := filepath.Join(n.Dir, "disk-"+string(r))
 		if err := errors.Join(os.WriteFile(disk, nil, 0o600), os.Truncate(disk, 1<<20)); err != nil {
 			return err
 		}
@@ -154,21 +154,21 @@ func plant(n *marsNode, nodes []*marsNode, resources int) error {
 		set(r.PrimaryPath(), first)
 		set(r.MaxNrPath(), "1")
 		for _, m := range nodes {
-			set(r.DataPath(m.node), filepath.Join(filepath.Dir(m.root), "disk-"+string(r)))
-			set(r.DevicePath(m.node), string(r))
+			set(r.DataPath(m.Name), filepath.Join(m.Dir, "disk-"+string(r)))
+			set(r.DevicePath(m.Name), string(r))
 			for _, sw := range []string{symlinktree.SwitchAttach, symlinktree.SwitchConnect, symlinktree.SwitchSync,
 				symlinktree.SwitchAllowReplay} {
-				set(r.TodoPath(m.node, sw), "1")
+				set(r.TodoPath(m.Name, sw), "1")
 			}
-			set(r.SyncStatusPath(m.node), "1048576")
-			set(r.ReplayPath(m.node), symlinktree.Replay{Seq: 1, Origin: first}.String())
-			if m.node == first {
-				set(r.VersionPath(0, m.node), v0.String())
+			set(r.SyncStatusPath(m.Name), "1048576")
+			set(r.ReplayPath(m.Name), symlinktree.Replay{Seq: 1, Origin: first}.String())
+			if m.Name == first {
+				set(r.VersionPath(0, m.Name), v0.String())
 			}
-			set(r.VersionPath(1, m.node), v1.String())
+			set(r.VersionPath(1, m.Name), v1.String())
 		}
-		if n.node == first {
-			if err := os.WriteFile(filepath.Join(n.root, r.LogPath(1, first)), nil, 0o600); err != nil {
+		if n.Name == first {
+			if err := os.WriteFile(filepath.Join(n.Root(), r.LogPath(1, first)), nil, 0o600); err != nil {
 				return err
 			}
 		}

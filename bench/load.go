@@ -83,7 +83,7 @@ func (l load) measure(ctx context.Context, s *server, o options) (result, error)
 	if err != nil {
 		return r, fmt.Errorf("%s on %s: %w", l.name, s.name, err)
 	}
-	_, peak := rss(s.proc.Process.Pid)
+	_, peak := rss(s.proc.Pid)
 	r.rss = float64(peak)
 	return r, nil
 }

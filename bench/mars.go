@@ -9,21 +9,21 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"mars/internal/testkit/realnode"
 )
 
 // build compiles marsd, marsadm, the bare server and the server of go-nbd, without the race detector.
 func build(ctx context.Context, o options) (string, error) {
 	bin := filepath.Join(o.dir, "bin")
-	args := []string{"build", "-o", bin + "/"}
+	var flags []string
 	if o.profile != "" {
-		args = append(args, "-tags", "profile")
+		flags = []string{"-tags=profile"}
 	}
-	cmd := exec.CommandContext(ctx, "go", append(args, "./cmd/marsd", "./cmd/marsadm", "./bench/bare")...)
-	cmd.Stderr = os.Stderr
-	if err := cmd.Run(); err != nil {
-		return "", fmt.Errorf("build marsd: %w", err)
+	if err := realnode.Build(bin, flags, realnode.Marsd, realnode.Marsadm, "mars/bench/bare"); err != nil {
+		return "", err
 	}
-	cmd = exec.CommandContext(ctx, "go", "build", "-C", filepath.Join("bench", "gonbd"), "-o", filepath.Join(bin, "gonbd"), ".")
+	cmd := exec.CommandContext(ctx, "go", "build", "-C", filepath.Join("bench", "gonbd"), "-o", filepath.Join(bin, "gonbd"), ".")
 	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {
 		return "", fmt.Errorf("build bench/gonbd: %w", err)
@@ -34,8 +34,8 @@ func build(ctx context.Context, o options) (string, error) {
 // marsNode is one node of a cluster on loopback addresses.
 type marsNode struct {
 	server
-	bin, root, node, addr, secret, disk string
-	args                                []string // further ones of marsd
+	realnode.Node
+	disk string
 }
 
 // freeAddress returns an address with an unused port.
@@ -53,27 +53,21 @@ func newMarsNode(bin, dir, node, ip, secret string) (*marsNode, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &marsNode{bin: bin, node: node, secret: secret,
-		root: filepath.Join(dir, "mars"), addr: addr, disk: filepath.Join(dir, "disk")}
-	n.name, n.export = "marsd", "r0"
-	n.socket = filepath.Join(dir, "r0.sock")
-	n.logs = filepath.Join(n.root, "resource-*", "log-*")
+	machine, err := realnode.New(bin, dir, node, addr)
+	n := &marsNode{Node: machine, disk: machine.Path("disk")}
+	n.Secret = secret
+	n.name, n.export, n.socket = "marsd", "r0", n.Socket("r0")
+	n.logs = filepath.Join(n.Root(), "resource-*", "log-*")
 	n.settle = n.writeBack
 	n.deleteLogs = func(ctx context.Context) error {
 		_, err := n.adm(ctx, "log-delete-all", "r0", "--force")
 		return err
 	}
-	return n, os.MkdirAll(n.root, 0o700)
-}
-
-func (n *marsNode) env() []string {
-	return []string{"MARS_ROOT=" + n.root, "MARS_NODE=" + n.node, "MARS_SECRET=" + n.secret, "MARSD_PPROF=" + n.pprof}
+	return n, err
 }
 
 func (n *marsNode) adm(ctx context.Context, args ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, filepath.Join(n.bin, "marsadm"), args...)
-	cmd.Env = append(os.Environ(), n.env()...)
-	out, err := cmd.CombinedOutput()
+	out, err := n.Marsadm(ctx, args...).CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("marsadm %s: %w\n%s", strings.Join(args, " "), err, out)
 	}
@@ -81,8 +75,8 @@ func (n *marsNode) adm(ctx context.Context, args ...string) (string, error) {
 }
 
 func (n *marsNode) daemon(ctx context.Context) error {
-	line := []string{filepath.Join(n.bin, "marsd"), "--bind", n.addr, "--nbd-dir", filepath.Dir(n.socket), "--kernel-nbd", "off"}
-	return n.run(ctx, n.env(), append(line, n.args...)...)
+	n.Env = []string{"MARSD_PPROF=" + n.pprof}
+	return n.run(ctx, n.Marsd())
 }
 
 // writeBack waits until the disk has all writes, and deletes old logs.
@@ -107,7 +101,7 @@ func (n *marsNode) view(ctx context.Context, macro, want string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("view-%s on %s is %q, want %q", macro, n.node, last, want)
+	return fmt.Errorf("view-%s on %s is %q, want %q", macro, n.Name, last, want)
 }
 
 func startMars(ctx context.Context, o options, bin, dir string) (*server, error) {
@@ -140,7 +134,7 @@ func startNode(ctx context.Context, o options, bin, dir string) (*marsNode, erro
 
 // create creates a cluster of one node with one resource on its disk.
 func (n *marsNode) create(ctx context.Context) error {
-	if _, err := n.adm(ctx, "create-cluster", "--ip="+n.addr); err != nil {
+	if _, err := n.adm(ctx, "create-cluster", "--ip="+n.Addr); err != nil {
 		return err
 	}
 	if err := n.daemon(ctx); err != nil {
@@ -152,7 +146,7 @@ func (n *marsNode) create(ctx context.Context) error {
 	if _, err := n.adm(ctx, "wait-resource", "r0", "is-device"); err != nil {
 		return err
 	}
-	return n.await(ctx)
+	return n.await()
 }
 
 // follow starts marsd and makes the node a consistent replica of the resource of primary. After an error marsd is
@@ -166,7 +160,7 @@ func (n *marsNode) follow(ctx context.Context, primary *marsNode) (err error) {
 			n.stop()
 		}
 	}()
-	for _, s := range [][]string{{"join-cluster", primary.node, primary.addr, "--ip=" + n.addr}, {"join-resource", "r0", n.disk}} {
+	for _, s := range [][]string{{"join-cluster", primary.Name, primary.Addr, "--ip=" + n.Addr}, {"join-resource", "r0", n.disk}} {
 		if _, err := n.adm(ctx, s...); err != nil {
 			return err
 		}
@@ -188,7 +182,7 @@ func startPairNodes(ctx context.Context, o options, bin, dir string) (a, b *mars
 	if a, err = startNode(ctx, o, bin, dir); err != nil {
 		return nil, nil, err
 	}
-	b, err = newMarsNode(bin, filepath.Dir(replicaDisk(dir)), "nodeb", "127.0.0.62", a.secret)
+	b, err = newMarsNode(bin, filepath.Dir(replicaDisk(dir)), "nodeb", "127.0.0.62", a.Secret)
 	if err == nil {
 		err = makeDisk(b.disk, o.size)
 	}

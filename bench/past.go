@@ -117,7 +117,7 @@ func openingRows(ctx context.Context, o options, a, b *marsNode) (rows [][]strin
 		if err != nil {
 			return nil, err
 		}
-		_, peak := rss(b.proc.Process.Pid)
+		_, peak := rss(b.proc.Pid)
 		after := fmt.Sprintf(" after %.1f GiB", float64(written)/(1<<30))
 		rows = append(rows, []string{"opening the slowest moment" + after + ", s", fmt.Sprintf("%.2f", seconds),
 			"-", "-", []string{"2", "4"}[i]},
@@ -130,7 +130,7 @@ func openingRows(ctx context.Context, o options, a, b *marsNode) (rows [][]strin
 // openSlowest returns the seconds for a snapshot of the last write of the point with the longest log, and the bytes of all
 // files of the past.
 func (n *marsNode) openSlowest(ctx context.Context) (seconds float64, used int64, err error) {
-	dir := filepath.Join(n.root, "resource-r0", "local-"+n.node)
+	dir := filepath.Join(n.Root(), "resource-r0", "local-"+n.Name)
 	line, err := snapshot.ReadTimeline(vfs.OS, dir)
 	if err != nil || len(line.Points) == 0 {
 		return 0, 0, errors.Join(err, errors.New("the timeline is empty"))

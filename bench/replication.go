@@ -109,8 +109,8 @@ func replicateOnce(ctx context.Context, o options, bin string) (m replication, e
 		return m, err
 	}
 	filled := time.Since(begin)
-	log := filepath.Join(a.root, "resource-r0", "log-000000001-nodea")
-	copyLog := filepath.Join(b.root, "resource-r0", "log-000000001-nodea")
+	log := filepath.Join(a.Root(), "resource-r0", "log-000000001-nodea")
+	copyLog := filepath.Join(b.Root(), "resource-r0", "log-000000001-nodea")
 	st, err := os.Stat(log)
 	if err != nil {
 		return m, err
@@ -151,8 +151,8 @@ func replicateOnce(ctx context.Context, o options, bin string) (m replication, e
 	if m.copy, err = fileCopy(log, filepath.Join(dir, "copy")); err != nil {
 		return m, err
 	}
-	_, pa := rss(a.proc.Process.Pid)
-	_, pb := rss(b.proc.Process.Pid)
+	_, pa := rss(a.proc.Pid)
+	_, pb := rss(b.proc.Pid)
 	m.rssA, m.rssB = float64(pa>>20), float64(pb>>20)
 	return m, nil
 }

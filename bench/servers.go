@@ -8,8 +8,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
+
+	"mars/internal/testkit/realnode"
 )
 
 // server is an NBD server under test on a unix socket.
@@ -19,7 +20,7 @@ type server struct {
 	export string
 	disk   string // file with its data, if any
 	pprof  string // socket for profiles
-	proc   *exec.Cmd
+	proc   *realnode.Process
 	stop   func()
 	settle func(context.Context) error // if set, waits until the server has done the work that a load has left
 
@@ -48,10 +49,11 @@ func starters(bin string) []starter {
 			}
 			sock := filepath.Join(dir, "sock")
 			s := &server{name: name, socket: sock, disk: disk}
-			if err := s.run(ctx, nil, args(disk, sock, o.size)...); err != nil {
+			line := args(disk, sock, o.size)
+			if err := s.run(ctx, exec.Command(line[0], line[1:]...)); err != nil {
 				return nil, err
 			}
-			return s, s.await(ctx)
+			return s, s.await()
 		}
 	}
 	mars := func(ctx context.Context, o options, dir string) (*server, error) { return startMars(ctx, o, bin, dir) }
@@ -72,10 +74,10 @@ func starters(bin string) []starter {
 		})},
 		{name: "nbdkit memory", unsafe: "not durable", start: func(ctx context.Context, o options, dir string) (*server, error) {
 			s := &server{name: "nbdkit memory", socket: filepath.Join(dir, "sock")}
-			if err := s.run(ctx, nil, "nbdkit", "-f", "-U", s.socket, "memory", fmt.Sprint(o.size)); err != nil {
+			if err := s.run(ctx, exec.Command("nbdkit", "-f", "-U", s.socket, "memory", fmt.Sprint(o.size))); err != nil {
 				return nil, err
 			}
-			if err := s.await(ctx); err != nil {
+			if err := s.await(); err != nil {
 				return nil, err
 			}
 			// The first write allocates its memory. The files of the other servers are already allocated.
@@ -131,36 +133,26 @@ func makeDisk(path string, size int64) error {
 	return f.Sync()
 }
 
-// run starts the process. stop ends it and waits for its end.
-func (s *server) run(ctx context.Context, env []string, args ...string) error {
-	s.proc = exec.CommandContext(ctx, args[0], args[1:]...)
-	s.proc.Env = append(os.Environ(), env...)
-	log, err := os.Create(s.socket + ".log")
+// run starts the process, which the end of ctx kills. stop ends it and waits for its end.
+func (s *server) run(ctx context.Context, cmd *exec.Cmd) error {
+	p, err := realnode.Start(cmd, realnode.Log(s.socket+".log"))
 	if err != nil {
-		return err
+		return fmt.Errorf("%s: %w (make deps installs it)", cmd.Args[0], err)
 	}
-	defer log.Close()
-	s.proc.Stderr = log
-	if err := s.proc.Start(); err != nil {
-		return fmt.Errorf("%s: %w (make deps installs it)", args[0], err)
-	}
-	s.stop = func() {
-		s.proc.Process.Signal(syscall.SIGTERM)
-		s.proc.Wait()
-	}
+	context.AfterFunc(ctx, p.Kill)
+	s.proc = p
+	s.stop = func() { _ = p.Stop() } // not all servers handle SIGTERM
 	return nil
 }
 
 // await waits until the server accepts connections.
-func (s *server) await(ctx context.Context) error {
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end) && ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {
+func (s *server) await() error {
+	err := s.proc.Await(20*time.Second, s.name+" serves "+s.socket, func() bool {
 		c, err := net.Dial("unix", s.socket)
-		if err == nil {
-			c.Close()
-			return nil
-		}
+		return err == nil && c.Close() == nil
+	})
+	if err != nil {
+		s.proc.Kill()
 	}
-	b, _ := os.ReadFile(s.socket + ".log")
-	s.stop()
-	return fmt.Errorf("%s does not serve %s: %s", s.name, s.socket, b)
+	return err
 }

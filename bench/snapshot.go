@@ -41,7 +41,7 @@ func (n *marsNode) withSnapshot(ctx context.Context, f func(*server) error) (sec
 		return 0, err
 	}
 	seconds = time.Since(begin).Seconds()
-	s := &server{name: "snapshot", export: "r0@bench", socket: filepath.Join(filepath.Dir(n.socket), "r0@bench.sock"), proc: n.proc}
+	s := &server{name: "snapshot", export: "r0@bench", socket: n.Socket("r0@bench"), proc: n.proc}
 	if err := f(s); err != nil {
 		return 0, err
 	}
@@ -81,7 +81,7 @@ func hugeSnapshotRows(ctx context.Context, o options, bin, dir string) (rows [][
 			return err
 		}
 		err := n.writeBack(ctx)
-		_, peak := rss(n.proc.Process.Pid)
+		_, peak := rss(n.proc.Pid)
 		resident[i] = float64(peak) / (1 << 20)
 		return err
 	}

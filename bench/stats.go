@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"mars/internal/testkit/realnode"
 )
 
 // machine describes the machine of the measurements.
@@ -76,17 +78,4 @@ func rss(pid int) (now, peak int64) {
 }
 
 // cpu returns the CPU time that a process has used, in seconds.
-func cpu(pid int) float64 {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0
-	}
-	_, rest, _ := strings.Cut(string(b), ") ")
-	f := strings.Fields(rest)
-	if len(f) < 13 {
-		return 0
-	}
-	user, _ := strconv.ParseFloat(f[11], 64)
-	system, _ := strconv.ParseFloat(f[12], 64)
-	return (user + system) / 100 // USER_HZ
-}
+func cpu(pid int) float64 { return realnode.ProcessorTime(pid).Seconds() }

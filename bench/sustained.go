@@ -184,7 +184,7 @@ func sustain(ctx context.Context, s *server, l load, runtime time.Duration) (sus
 		return sustained{}, err
 	}
 	defer context.AfterFunc(ctx, func() { g.nc.Close() })()
-	before, start := cpu(s.proc.Process.Pid), time.Now()
+	before, start := cpu(s.proc.Pid), time.Now()
 	g.end = start.Add(runtime)
 	g.from = g.end // no latencies are needed
 	peak := watchCache(runtime/2, s.disk, s.logs)
@@ -198,7 +198,7 @@ func sustain(ctx context.Context, s *server, l load, runtime time.Duration) (sus
 		err = settleFully(ctx, s)
 	}
 	bytes := float64(g.sent * l.block)
-	return sustained{bytes / 1e6 / took.Seconds(), (cpu(s.proc.Process.Pid) - before) / (bytes / 1e9), float64(cached >> 20)}, err
+	return sustained{bytes / 1e6 / took.Seconds(), (cpu(s.proc.Pid) - before) / (bytes / 1e9), float64(cached >> 20)}, err
 }
 
 // settleFully repeats s.settle until the logs of the server and its replica are deleted. Otherwise the next load would

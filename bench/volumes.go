@@ -86,7 +86,7 @@ func startVolumes(ctx context.Context, o options, bin, dir, ip string, count int
 			_, err = n.adm(ctx, "add-volume", "r0", name, n.disk+name)
 		}
 		r.volumes = append(r.volumes, &server{export: "r0." + name,
-			socket: filepath.Join(filepath.Dir(n.socket), "r0."+name+".sock"), proc: n.proc})
+			socket: n.Socket("r0." + name), proc: n.proc})
 	}
 	if err != nil {
 		n.stop()

@@ -37,7 +37,7 @@ func TestAdvice(t *testing.T) {
 		{"wrong address", func() { b.Adm("lowlevel-set-host-ip", "hostb", loopbackAddrs(t, 1)[0]) }, a, []string{"not-connected", "replica-silent"}},
 		{"other secret", func() {
 			b.Stop()
-			if err := os.WriteFile(b.secret(), []byte(strings.Repeat("5", 64)+"\n"), 0o600); err != nil {
+			if err := os.WriteFile(b.Secret, []byte(strings.Repeat("5", 64)+"\n"), 0o600); err != nil {
 				t.Fatal(err)
 			}
 			b.Start()

@@ -155,7 +155,7 @@ func (c *Cluster) do(n *Node, command string) {
 				n.Start()
 			}
 		case part == "systemctl restart marsd":
-			if n.stopped {
+			if n.frozen {
 				n.Thaw()
 			} else if n.Running() {
 				n.Stop()

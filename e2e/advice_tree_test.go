@@ -70,10 +70,10 @@ func TestAdviceOldSecret(t *testing.T) {
 		skip(t, "needs root: a mount")
 	}
 	c, a, b := advisedPair(t, mib)
-	if err := syscall.Mount(b.secret(), b.secret(), "", syscall.MS_BIND, ""); err != nil {
+	if err := syscall.Mount(b.Secret, b.Secret, "", syscall.MS_BIND, ""); err != nil {
 		t.Fatal(err)
 	}
-	unmount := func() { _ = syscall.Unmount(b.secret(), syscall.MNT_DETACH) }
+	unmount := func() { _ = syscall.Unmount(b.Secret, syscall.MNT_DETACH) }
 	t.Cleanup(unmount)
 	c.mend(t, []trouble{{"the file is a mount point", func() {
 		a.Adm("rotate-secret")
@@ -81,12 +81,12 @@ func TestAdviceOldSecret(t *testing.T) {
 		for _, n := range c.Nodes {
 			n.WaitFor("tells where the old secret is", func() bool {
 				out, errs, _ := n.Try("rotate-secret", "status")
-				return strings.Contains(out, "the old one is still stored on hostb") && strings.Contains(errs, b.secret()+": device or resource busy")
+				return strings.Contains(out, "the old one is still stored on hostb") && strings.Contains(errs, b.Secret+": device or resource busy")
 			})
 		}
 		b.Stop()
 		b.Start()
 		c.cure = unmount
 	}, a, []string{"old-secret-stays"}}})
-	b.WaitFor("has only the new secret", func() bool { st, err := os.Stat(b.secret()); return err == nil && st.Size() == 65 })
+	b.WaitFor("has only the new secret", func() bool { st, err := os.Stat(b.Secret); return err == nil && st.Size() == 65 })
 }

@@ -21,6 +21,7 @@ import (
 
 	"mars/internal/format/nbdproto"
 	"mars/internal/sys/nbdclient"
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
@@ -244,7 +245,7 @@ func badCommands(t *testing.T, c *Cluster, diskA string) {
 			{"nonexistent", "create-resource", "r1", a.Path("nonexistent")},
 			{"dangling", "create-resource", "r1", link},
 			{"absolute", "create-resource", "r1", "relative/disk"},
-			{a.dir, "create-resource", "r1", a.dir},
+			{a.Dir, "create-resource", "r1", a.Dir},
 			{"/dev/null", "create-resource", "r1", "/dev/null"},
 			{"in use", "create-resource", "r1", locked},
 			{"r0", "create-resource", "r1", diskA},
@@ -268,10 +269,10 @@ func badCommands(t *testing.T, c *Cluster, diskA string) {
 // outcome runs marsd, which must exit with code 1, and returns its output.
 func outcome(t *testing.T, n *Node, args ...string) string {
 	t.Helper()
-	cmd := n.daemon(args...)
+	cmd := n.Marsd(args...)
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
-	if err := start(cmd); err != nil {
+	if err := realnode.Spawn(cmd); err != nil {
 		t.Fatal(err)
 	}
 	timer := time.AfterFunc(20*time.Second, func() { _ = cmd.Process.Kill() })
@@ -336,12 +337,12 @@ func wrongSecret(t *testing.T, c *Cluster) {
 		x.Stop()
 	})
 	// marsd rejects a secret that other users can read.
-	if err := os.Chmod(x.secret(), 0o644); err != nil {
+	if err := os.Chmod(x.Secret, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	says(t, outcome(t, x), "secret", "0600")
 	for name, text := range map[string]string{"empty": "", "short": "abc", "binary": "\x00\x01\x02\n"} {
-		if err := errors.Join(os.WriteFile(x.secret(), []byte(text), 0o600), os.Chmod(x.secret(), 0o600)); err != nil {
+		if err := errors.Join(os.WriteFile(x.Secret, []byte(text), 0o600), os.Chmod(x.Secret, 0o600)); err != nil {
 			t.Fatal(err)
 		}
 		if out := outcome(t, x); !strings.Contains(out, "secret") {

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bytes"
+	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 
 	"mars/internal/testkit/oracle"
 	"mars/internal/testkit/oracle/logoracle"
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
 
@@ -39,9 +41,9 @@ func (n *Node) hold(script, begun string) *holding {
 func (n *Node) runScript(verb, script, begun string) *holding {
 	n.t.Helper()
 	h := &holding{t: n.t, dir: n.t.TempDir()}
-	h.cmd = exec.Command(filepath.Join(n.Bin, "marsadm"), verb, "r0", "--", "sh", "-c", script)
-	h.cmd.Env, h.cmd.Dir, h.cmd.Stderr = n.env(), h.dir, &h.err
-	if err := start(h.cmd); err != nil {
+	h.cmd = n.Marsadm(context.Background(), verb, "r0", "--", "sh", "-c", script)
+	h.cmd.Dir, h.cmd.Stderr = h.dir, &h.err
+	if err := realnode.Spawn(h.cmd); err != nil {
 		n.t.Fatal(err)
 	}
 	testutil.WaitFor(n.t, waitLimit, "the command runs", func() bool { return h.read(begun) != "" })

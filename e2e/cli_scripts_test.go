@@ -14,6 +14,7 @@ import (
 
 	"github.com/fsnotify/fsnotify"
 
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
 
@@ -23,7 +24,7 @@ func (n *Node) shell(script string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Extended(waitLimit))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-uc", script)
-	cmd.Env = append(n.env(), "PATH="+n.Bin+":"+os.Getenv("PATH"), "DIR="+n.dir)
+	cmd.Env = append(n.Environ(), "PATH="+n.Bin+":"+os.Getenv("PATH"), "DIR="+n.Dir)
 	out, err := cmd.CombinedOutput()
 	var exit *exec.ExitError
 	if ctx.Err() != nil || err != nil && !errors.As(err, &exit) {
@@ -54,10 +55,10 @@ func (n *Node) begin(script string) *background {
 	}
 	// nohup, under which the tests may run, ignores SIGHUP.
 	b := &background{cmd: exec.Command("env", "--default-signal", "bash", "-c", script)}
-	b.cmd.Env = append(n.env(), "PATH="+n.Bin+":"+os.Getenv("PATH"))
+	b.cmd.Env = append(n.Environ(), "PATH="+n.Bin+":"+os.Getenv("PATH"))
 	b.cmd.Stdout, b.cmd.Stderr = &b.output, &b.output
 	b.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if err := start(b.cmd); err != nil {
+	if err := realnode.Spawn(b.cmd); err != nil {
 		n.t.Fatal(err)
 	}
 	for limit := time.After(waitLimit); ; {

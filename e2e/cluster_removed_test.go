@@ -26,7 +26,7 @@ func TestRemovedFiles(t *testing.T) {
 		a.WaitFor("has created "+path+" again", func() bool { _, err := os.Stat(path); return err == nil })
 	}
 	returns(a.Socket("r0"), a.Socket("r0"))
-	returns(a.nbdDir(), a.Socket("r0"))
+	returns(a.NBDDir(), a.Socket("r0"))
 	a.Adm("attach-fuse", "r0")
 	returns(a.Path("dev"), a.Path("dev/r0"))
 	lock := filepath.Join(a.Root(), symlinktree.DaemonLock)

@@ -164,7 +164,7 @@ func deadFuse(t *testing.T, end func(*Node)) {
 	dev, mnt := a.Path("dev/r0"), mountFuse(a)
 	end(a)
 	testutil.WaitFor(t, waitLimit, "the kernel has noticed that the file of nbdfuse fails", func() bool {
-		_, err := os.Stat(filepath.Join(a.nbdDir(), "fuse/r0/r0"))
+		_, err := os.Stat(filepath.Join(a.NBDDir(), "fuse/r0/r0"))
 		return err != nil
 	})
 	a.Start()
@@ -193,7 +193,7 @@ func clearFuse(n *Node) {
 	if target, err := os.Readlink(n.Path("dev/r0")); err == nil && strings.HasPrefix(filepath.Base(target), "loop") {
 		tool(n.t, "losetup", "-d", target)
 	}
-	point := filepath.Join(n.nbdDir(), "fuse", "r0")
+	point := filepath.Join(n.NBDDir(), "fuse", "r0")
 	if b, err := os.ReadFile("/proc/self/mounts"); err == nil && strings.Contains(string(b), " "+point+" ") {
 		tool(n.t, "fusermount3", "-u", "-z", point)
 	}

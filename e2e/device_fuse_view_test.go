@@ -86,7 +86,7 @@ func TestFuseShowsSocket(t *testing.T) {
 	use := attr("diskseq")
 	tool(t, "losetup", "-d", dev)
 	a.WaitFor("makes the device again that another program has removed", func() bool {
-		return strings.HasPrefix(attr("loop/backing_file"), a.nbdDir()) && attr("diskseq") != use
+		return strings.HasPrefix(attr("loop/backing_file"), a.NBDDir()) && attr("diskseq") != use
 	})
 	a.shows(dev)
 

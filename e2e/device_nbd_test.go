@@ -19,7 +19,7 @@ import (
 func marsd(t testing.TB, n *Node, args ...string) string {
 	t.Helper()
 	cmd := exec.Command(filepath.Join(bin, "marsd"), args...)
-	cmd.Env = n.env()
+	cmd.Env = n.Environ()
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("marsd %s: %v\n%s", strings.Join(args, " "), err, out)
@@ -124,7 +124,7 @@ func TestNBDClients(t *testing.T) {
 	a.CreateResource(diskA)
 	b.JoinResource(diskB)
 	creds := a.Path("nbd-client")
-	marsd(t, a, "nbd-client", "--root", a.Root(), "--secret", a.secret(), "--name", "tester", creds)
+	marsd(t, a, "nbd-client", "--root", a.Root(), "--secret", a.Secret, "--name", "tester", creds)
 	secure := fmt.Sprintf("nbds://%s/r0?tls-certificates=%s", tcp, creds)
 
 	t.Run("matrix", func(t *testing.T) {
@@ -215,7 +215,7 @@ func killedClients(t *testing.T, a *Node) {
 	for range 5 {
 		cmd := exec.Command("/usr/bin/fio", "--name=victim", "--ioengine=nbd", "--uri="+a.URI("r0"), "--rw=randrw", "--bs=64k", "--size=32M",
 			"--iodepth=64", "--time_based", "--runtime=60", "--thread")
-		cmd.Dir = a.dir
+		cmd.Dir = a.Dir
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}

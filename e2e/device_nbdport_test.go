@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
 
@@ -29,7 +30,7 @@ func openQemuIO(t testing.TB, options string) *qemuIO {
 	q.cmd, cmd.Stdout, cmd.Stderr = cmd, q.out, q.out
 	var err error
 	if q.in, err = cmd.StdinPipe(); err == nil {
-		err = start(cmd)
+		err = realnode.Spawn(cmd)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -114,7 +115,7 @@ func TestSilentClientsOfPort(t *testing.T) {
 // which are in the same directory.
 func (n *Node) queued() (bytes int) {
 	for line := range strings.Lines(tool(n.t, "ss", "-xH", "state", "connected")) {
-		if f := strings.Fields(line); len(f) > 4 && strings.HasPrefix(f[4], n.nbdDir()+"/") {
+		if f := strings.Fields(line); len(f) > 4 && strings.HasPrefix(f[4], n.NBDDir()+"/") {
 			n, _ := strconv.Atoi(f[2])
 			bytes += n
 		}
@@ -159,7 +160,7 @@ func TestDisconnectOverTLS(t *testing.T) {
 	a.Args = append(a.Args, "--nbd-tcp", tcp)
 	a.Start()
 	a.CreateResource(a.Disk("disk", mib))
-	marsd(t, a, "nbd-client", "--root", a.Root(), "--secret", a.secret(), "--name", "tester", creds)
+	marsd(t, a, "nbd-client", "--root", a.Root(), "--secret", a.Secret, "--name", "tester", creds)
 	tool(t, "nbdsh", "-c", fmt.Sprintf(`
 import os, signal, time
 marsd = %d
@@ -172,7 +173,7 @@ h.aio_pwrite(nbd.Buffer.from_bytearray(bytearray(b"\x44" * 4096)), 0)
 h.aio_disconnect()
 del h
 os.kill(marsd, signal.SIGCONT)
-`, a.cmd.Process.Pid, tcp, creds))
+`, a.Process.Pid, tcp, creds))
 	a.WaitFor("counts no client", func() bool { return a.View("device-opened", "r0") == "0" })
 	if out, err := try(t, "qemu-io", "-f", "raw", "-c", "read -P 0x44 0 4096", a.URI("r0")); err != nil {
 		t.Errorf("marsd has not executed the write before DISC: %s", out)

@@ -147,7 +147,7 @@ func TestSocketGroup(t *testing.T) {
 		})
 	}
 	a.Reload("--nbd-group", "64055")
-	await(a.nbdDir(), 0o750)
+	await(a.NBDDir(), 0o750)
 	await(a.Socket("r0"), 0o660)
 	await(a.Socket("r0@s"), 0o660)
 	a.Reload("--nbd-group=")

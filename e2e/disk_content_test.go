@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
 
@@ -148,7 +149,7 @@ func TestHungFileBelowLoop(t *testing.T) {
 		t.Fatal(err)
 	}
 	fuse := exec.Command("/usr/bin/nbdfuse", file, "--command", "nbdkit", "-s", "file", image)
-	if err := start(fuse); err != nil {
+	if err := realnode.Spawn(fuse); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { tool(t, "fusermount3", "-u", "-z", file); fuse.Wait() })

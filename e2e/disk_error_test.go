@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
 
@@ -57,7 +58,7 @@ func (d *sickDisk) mount(n *Node, size int64, args ...string) {
 	}
 	defer out.Close()
 	d.cmd.Stdout, d.cmd.Stderr = out, out
-	if err := start(d.cmd); err != nil {
+	if err := realnode.Spawn(d.cmd); err != nil {
 		n.t.Fatal(err)
 	}
 	go func() { _ = d.cmd.Wait(); close(d.done) }()

@@ -32,7 +32,7 @@ func (n *Node) makeSecret() {
 	command := func(dir, file string) string {
 		return "umask 077; mkdir -p " + dir + "; od -An -tx1 -N32 /dev/urandom | tr -d ' \\n' >" + file
 	}
-	line := command(filepath.Dir(n.secret()), n.secret())
+	line := command(filepath.Dir(n.Secret), n.Secret)
 	if !strings.Contains(string(readFile(n.t, "../docs/MIGRATION.md")), command("/etc/mars", "/etc/mars/secret")) {
 		n.t.Error("docs/MIGRATION.md lacks the command with which this test creates the secret")
 	}

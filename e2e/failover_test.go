@@ -3,6 +3,7 @@ package e2e
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -242,9 +243,9 @@ func TestFailoverWhileMembersDie(t *testing.T) {
 	t.Parallel()
 	// run starts the command on hostc, and calls then once it has printed text.
 	run := func(x *trio, text string, then func(), args ...string) (output string, err error) {
-		cmd := exec.Command(filepath.Join(x.c.Bin, "marsadm"), append([]string{"failover", "r0"}, args...)...)
+		cmd := x.c.Marsadm(context.Background(), append([]string{"failover", "r0"}, args...)...)
 		out, err := cmd.StdoutPipe()
-		if cmd.Env, cmd.Stderr = x.c.env(), cmd.Stdout; err != nil || cmd.Start() != nil {
+		if cmd.Stderr = cmd.Stdout; err != nil || cmd.Start() != nil {
 			x.t.Fatal("cannot start marsadm", err)
 		}
 		for lines := bufio.NewScanner(out); lines.Scan(); {

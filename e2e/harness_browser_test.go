@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
 
@@ -61,7 +62,7 @@ func NewBrowser(t testing.TB) *Browser {
 		t.Fatal(err)
 	}
 	cmd.ExtraFiles = []*os.File{read, write} // file descriptors 3 and 4
-	if err := start(cmd); err != nil {
+	if err := realnode.Spawn(cmd); err != nil {
 		t.Fatal(err)
 	}
 	read.Close()
@@ -69,7 +70,7 @@ func NewBrowser(t testing.TB) *Browser {
 	b := &Browser{t: t, in: in, out: bufio.NewReader(out)}
 	t.Cleanup(func() {
 		in.Close() // ends Chromium
-		timer := time.AfterFunc(stopLimit, func() { _ = cmd.Process.Kill() })
+		timer := time.AfterFunc(realnode.StopLimit, func() { _ = cmd.Process.Kill() })
 		_ = cmd.Wait() // its exit code does not matter
 		timer.Stop()
 		out.Close()

@@ -1,25 +1,20 @@
 package e2e
 
 import (
-	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
 
 	"mars/internal/testkit/overlay"
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
 
 // build builds marsd and marsadm into dir.
 func build(dir string, flags ...string) error {
-	args := slices.Concat([]string{"build", "-o", dir + "/"}, flags, []string{"mars/cmd/marsd", "mars/cmd/marsadm"})
-	if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("build %v: %w\n%s", flags, err, out)
-	}
-	return nil
+	return realnode.Build(dir, flags, realnode.Marsd, realnode.Marsadm)
 }
 
 // buildOnDemand returns a function that builds programs without the race detector into a directory below bin, at its
@@ -29,6 +24,9 @@ func buildOnDemand(name string, patches func() ([]overlay.Patch, error)) func(t 
 		list, err := patches()
 		if err != nil {
 			return err
+		}
+		if list == nil {
+			return build(filepath.Join(bin, name))
 		}
 		sources, err := os.MkdirTemp(bin, "patches")
 		if err != nil {

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
 
@@ -82,7 +83,7 @@ func newContainer(t testing.TB, name, netns, prepare string, files ...string) *c
 	c.cmd = exec.Command("nsenter", "--net=/run/netns/"+netns, "unshare", "--mount", "bash", "-c", bootOwnCgroup, "boot", c.cgroup)
 	c.cmd.Env = append(os.Environ(), "BOOT="+bootContainer, "PREPARE="+prepare, "DIR="+dir, "NAME="+name, "BIN="+bin, "SOURCE="+source, "FILES="+append(files, dir)[0])
 	c.cmd.Stdout, c.cmd.Stderr = said, said
-	if err := start(c.cmd); err != nil {
+	if err := realnode.Spawn(c.cmd); err != nil {
 		t.Fatal(err)
 	}
 	go func() { _ = c.cmd.Wait(); close(c.done) }()
@@ -219,7 +220,7 @@ func newTerminal(t testing.TB, env []string, enter ...string) *terminal {
 		t.Fatal(err)
 	}
 	cmd.Stdout, cmd.Stderr = w, w
-	if err := start(cmd); err != nil {
+	if err := realnode.Spawn(cmd); err != nil {
 		t.Fatal(err)
 	}
 	w.Close()

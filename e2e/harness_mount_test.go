@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
 
@@ -52,7 +53,7 @@ func fuseFile(t testing.TB, uri, dir, fuse string) *mount {
 	}
 	defer out.Close()
 	m.nbd.Stdout, m.nbd.Stderr = out, out
-	if err := start(m.nbd); err != nil {
+	if err := realnode.Spawn(m.nbd); err != nil {
 		t.Fatal(err)
 	}
 	go func() { _ = m.nbd.Wait(); close(m.done) }()

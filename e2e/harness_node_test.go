@@ -9,70 +9,47 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"mars/internal/sys/nbdclient"
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
 
 // Node is one machine: its directories and its marsd.
 type Node struct {
-	t    testing.TB
-	c    *Cluster
-	i    int
-	Name string
-	Addr string
-	dir  string
+	realnode.Node
+	t testing.TB
+	c *Cluster
+	i int // in the nodes of the cluster
 
-	Args []string // additional arguments of marsd
-	Bin  string   // directory of marsd and marsadm
-	Env  []string // additional environment of both
-
-	cmd     *exec.Cmd
-	done    chan struct{}
-	exit    error
-	stopped bool // by SIGSTOP
+	Process *realnode.Process // the last marsd; nil before the first start
+	frozen  bool              // by SIGSTOP
 }
 
+// newNode creates the directories of the i-th node. It does not add the node to c.
 func newNode(c *Cluster, i int, addr string) *Node {
 	name := "host" + string(rune('a'+i))
-	n := &Node{t: c.t, c: c, i: i, Name: name, Addr: addr, dir: filepath.Join(c.dir, name), Args: c.opt.args, Bin: bin}
-	for _, d := range []string{n.Root(), n.nbdDir()} {
-		if err := os.MkdirAll(d, 0o700); err != nil {
-			c.t.Fatal(err)
-		}
+	node, err := realnode.New(bin, filepath.Join(c.dir, name), name, addr)
+	if err != nil {
+		c.t.Fatal(err)
 	}
-	return n
-}
-
-// Root returns the path of the node's /mars.
-func (n *Node) Root() string    { return filepath.Join(n.dir, "mars") }
-func (n *Node) nbdDir() string  { return filepath.Join(n.dir, "run") }
-func (n *Node) secret() string  { return filepath.Join(n.dir, "secret") }
-func (n *Node) logFile() string { return filepath.Join(n.dir, "marsd.log") }
-
-// Path returns the path of a file of this node.
-func (n *Node) Path(name string) string { return filepath.Join(n.dir, name) }
-
-// Socket returns the path of the unix socket that serves a device.
-func (n *Node) Socket(res string) string { return filepath.Join(n.nbdDir(), res+".sock") }
-
-// URI returns the address of a device for libnbd and qemu.
-func (n *Node) URI(res string) string {
-	return "nbd+unix:///" + res + "?socket=" + n.Socket(res)
+	node.Args = c.opt.args
+	if c.net != nil {
+		node.Enter = c.net.enter(i, nil)
+	}
+	return &Node{Node: node, t: c.t, c: c, i: i}
 }
 
 func (n *Node) copySecret(from *Node) {
 	n.t.Helper()
-	b, err := os.ReadFile(from.secret())
+	b, err := os.ReadFile(from.Secret)
 	if err == nil {
-		err = os.WriteFile(n.secret(), b, 0o600)
+		err = os.WriteFile(n.Secret, b, 0o600)
 	}
 	if err != nil {
 		n.t.Fatal(err)
@@ -107,29 +84,6 @@ func (n *Node) RandomDisk(name string, size int64) string {
 	return path
 }
 
-func (n *Node) env() []string {
-	var env []string
-	for _, e := range os.Environ() {
-		if !strings.HasPrefix(e, "MARS_") && !strings.HasPrefix(e, "NOTIFY_SOCKET=") {
-			env = append(env, e)
-		}
-	}
-	env = append(env, "MARS_ROOT="+n.Root(), "MARS_NODE="+n.Name, "MARS_SECRET="+n.secret(), "GORACE=atexit_sleep_ms=0")
-	return append(env, n.Env...)
-}
-
-// daemon prepares a marsd of this node with further arguments.
-func (n *Node) daemon(args ...string) *exec.Cmd {
-	line := append([]string{filepath.Join(n.Bin, "marsd"), "--bind", n.Addr, "--nbd-dir", n.nbdDir(), "--kernel-nbd", "off"}, n.Args...)
-	line = append(line, args...)
-	if n.c.net != nil {
-		line = n.c.net.enter(n.i, line)
-	}
-	cmd := exec.Command(line[0], line[1:]...)
-	cmd.Env = n.env()
-	return cmd
-}
-
 // Start starts marsd and returns after its first heartbeat.
 func (n *Node) Start() {
 	n.t.Helper()
@@ -141,73 +95,31 @@ func (n *Node) Start() {
 // StartNoWait starts marsd without waiting.
 func (n *Node) StartNoWait() {
 	n.t.Helper()
-	out, err := os.OpenFile(n.logFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	defer out.Close()
 	n.forgetTestProcess()
-	cmd := n.daemon()
-	cmd.Stdout, cmd.Stderr = out, out
-	if err := start(cmd); err != nil {
+	p, err := realnode.Start(n.Marsd(), n.LogFile())
+	if err != nil {
 		n.t.Fatalf("start marsd of %s: %v", n.Name, err)
 	}
-	done := make(chan struct{})
-	n.cmd, n.done, n.exit, n.stopped = cmd, done, nil, false
-	go func() { n.exit = cmd.Wait(); close(done) }()
+	n.Process, n.frozen = p, false
 }
 
 // forgetTestProcess makes the next marsd take this process for a client that has ended: it stands for many clients, and
 // none of them reconnects.
 func (n *Node) forgetTestProcess() {
-	files, _ := filepath.Glob(filepath.Join(n.nbdDir(), ".*.clients"))
+	files, _ := filepath.Glob(filepath.Join(n.NBDDir(), ".*.clients"))
 	for _, path := range files {
 		text, _ := os.ReadFile(path)
 		writeFile(n.t, path, 0o600, strings.ReplaceAll(string(text), fmt.Sprintf(`"pid":%d,`, os.Getpid()), `"pid":0,`))
 	}
 }
 
-// start starts a process that the kernel kills when this process ends. The kernel sends that signal when the starting
-// thread ends, so one thread starts all processes.
-func start(cmd *exec.Cmd) error {
-	if cmd.SysProcAttr == nil {
-		cmd.SysProcAttr = &syscall.SysProcAttr{}
-	}
-	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
-	starterOnce.Do(func() {
-		go func() {
-			runtime.LockOSThread()
-			for f := range starter {
-				f()
-			}
-		}()
-	})
-	res := make(chan error)
-	starter <- func() { res <- cmd.Start() }
-	return <-res
-}
-
-var (
-	starterOnce sync.Once
-	starter     = make(chan func())
-)
-
 // Running reports whether the marsd process exists.
-func (n *Node) Running() bool {
-	if n.cmd == nil {
-		return false
-	}
-	select {
-	case <-n.done:
-		return false
-	default:
-		return true
-	}
-}
+func (n *Node) Running() bool { return n.Process.Running() }
 
+// signal sends a signal to marsd, which must run.
 func (n *Node) signal(s syscall.Signal) {
 	n.t.Helper()
-	if err := n.cmd.Process.Signal(s); err != nil {
+	if err := n.Process.Signal(s); err != nil {
 		n.t.Fatalf("%v to marsd of %s: %v", s, n.Name, err)
 	}
 }
@@ -216,7 +128,7 @@ func (n *Node) signal(s syscall.Signal) {
 func (n *Node) Kill() {
 	n.t.Helper()
 	n.signal(syscall.SIGKILL)
-	<-n.done
+	_ = n.Process.Wait() // it reports the signal
 }
 
 // Freeze stops marsd with SIGSTOP and waits until all its threads have stopped, which can take a moment on a busy
@@ -224,9 +136,9 @@ func (n *Node) Kill() {
 func (n *Node) Freeze() {
 	n.t.Helper()
 	n.signal(syscall.SIGSTOP)
-	n.stopped = true
+	n.frozen = true
 	n.WaitFor("all threads have stopped", func() bool {
-		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", n.cmd.Process.Pid))
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", n.Process.Pid))
 		for _, path := range threads {
 			stat, err := os.ReadFile(path)
 			if _, state, ok := strings.Cut(string(stat), ") "); err == nil && (!ok || state[0] != 'T') {
@@ -238,48 +150,33 @@ func (n *Node) Freeze() {
 }
 
 // Thaw continues marsd with SIGCONT.
-func (n *Node) Thaw() { n.t.Helper(); n.signal(syscall.SIGCONT); n.stopped = false }
+func (n *Node) Thaw() { n.t.Helper(); n.signal(syscall.SIGCONT); n.frozen = false }
 
-// stopLimit is the time limit for a clean stop. marsd allows 50 s for resources without and 50 s for those with block
-// devices.
-const stopLimit = 2 * time.Minute
-
-// Stop stops marsd with SIGTERM. It must exit without an error.
+// Stop stops marsd with SIGTERM. It must run, and exit without an error.
 func (n *Node) Stop() {
 	n.t.Helper()
-	n.signal(syscall.SIGTERM)
-	select {
-	case <-n.done:
-		if n.exit != nil {
-			n.t.Errorf("marsd of %s ended with %v after SIGTERM\n%s", n.Name, n.exit, n.logTail(30))
-		}
-	case <-time.After(testutil.Extended(stopLimit)):
-		n.signal(syscall.SIGQUIT) // prints the stacks
-		<-n.done
-		n.t.Errorf("marsd of %s did not stop within %v\n%s", n.Name, stopLimit, n.logTail(200))
+	if !n.Running() {
+		n.t.Fatalf("marsd of %s has ended before its stop", n.Name)
+	}
+	if err := n.Process.Stop(); err != nil {
+		n.t.Errorf("stop marsd of %s: %v", n.Name, err)
 	}
 }
 
+// end stops marsd if it runs.
 func (n *Node) end() {
-	if n.cmd == nil {
-		return
+	if n.Running() {
+		n.Stop()
 	}
-	if !n.Running() {
-		return
-	}
-	if n.stopped {
-		n.Thaw()
-	}
-	n.Stop()
 }
 
 // closesDeletedLogs checks that a running marsd soon closes deleted logfiles. While they are open, their space is not free.
 func (n *Node) closesDeletedLogs() {
-	if n.t.Failed() || !n.Running() || n.stopped {
+	if n.t.Failed() || !n.Running() || n.frozen {
 		return
 	}
-	held := heldLogs(n.cmd.Process.Pid)
-	for end := time.Now().Add(stopLimit); len(held) > 0 && time.Now().Before(end); held = heldLogs(n.cmd.Process.Pid) {
+	held := heldLogs(n.Process.Pid)
+	for end := time.Now().Add(realnode.StopLimit); len(held) > 0 && time.Now().Before(end); held = heldLogs(n.Process.Pid) {
 		time.Sleep(20 * time.Millisecond)
 	}
 	if len(held) > 0 {
@@ -316,29 +213,15 @@ func TestHeldLogs(t *testing.T) {
 }
 
 // Log returns everything that marsd has logged.
-func (n *Node) Log() string {
-	b, err := os.ReadFile(n.logFile())
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		n.t.Fatal(err)
-	}
-	return string(b)
-}
-
-func (n *Node) logTail(lines int) string {
-	list := strings.Split(strings.TrimRight(n.Log(), "\n"), "\n")
-	return "--- log of " + n.Name + "\n" + strings.Join(list[max(0, len(list)-lines):], "\n")
-}
+func (n *Node) Log() string { return n.LogFile().Text() }
 
 // checkLog fails the test if a log contains a panic or a data race, and prints the log of a failed test.
 func (n *Node) checkLog() {
-	log := n.Log()
-	for _, bad := range []string{"panic:", "DATA RACE", "fatal error:", "SIGSEGV"} {
-		if i := strings.Index(log, bad); i >= 0 {
-			n.t.Errorf("%q in the log of %s:\n%s", bad, n.Name, log[max(0, i-500):min(len(log), i+6000)])
-		}
+	if crash := n.LogFile().Crash(); crash != "" {
+		n.t.Errorf("marsd of %s has crashed:\n%s", n.Name, crash)
 	}
 	if n.t.Failed() {
-		n.t.Logf("%s", n.logTail(60))
+		n.t.Logf("%s", n.LogFile().Tail(60))
 	}
 }
 
@@ -350,9 +233,9 @@ func (n *Node) Try(args ...string) (stdout, stderr string, code int) {
 	n.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Extended(admLimit))
 	defer cancel()
-	cmd := exec.CommandContext(ctx, filepath.Join(n.Bin, "marsadm"), args...)
+	cmd := n.Marsadm(ctx, args...)
 	var out, errs bytes.Buffer
-	cmd.Env, cmd.Stdout, cmd.Stderr = n.env(), &out, &errs
+	cmd.Stdout, cmd.Stderr = &out, &errs
 	err := cmd.Run()
 	var exit *exec.ExitError
 	switch {
@@ -385,15 +268,6 @@ func (n *Node) View(macro, res string) string {
 	return strings.TrimSpace(n.Adm("view-"+macro, res))
 }
 
-// Link returns the value of a link, or "" if it is missing or deleted.
-func (n *Node) Link(path string) string {
-	v, err := os.Readlink(filepath.Join(n.Root(), path))
-	if err != nil || v == ".deleted" {
-		return ""
-	}
-	return v
-}
-
 // Res returns the value of a link of resource r0.
 func (n *Node) Res(name string) string { return n.Link("resource-r0/" + name) }
 
@@ -403,15 +277,9 @@ const waitLimit = 180 * time.Second
 // WaitFor waits until cond is true. It fails immediately if marsd ends meanwhile.
 func (n *Node) WaitFor(what string, cond func() bool) {
 	n.t.Helper()
-	testutil.WaitFor(n.t, waitLimit, n.Name+": "+what, func() bool {
-		if cond() {
-			return true
-		}
-		if n.cmd != nil && !n.Running() {
-			n.t.Fatalf("marsd of %s ended (%v) while waiting for: %s\n%s", n.Name, n.exit, what, n.logTail(30))
-		}
-		return false
-	})
+	if err := n.Process.Await(waitLimit, n.Name+": "+what, cond); err != nil {
+		n.t.Fatalf("%v", err)
+	}
 }
 
 // WaitView waits until a macro of r0 has a value.

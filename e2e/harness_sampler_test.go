@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"mars/internal/sys/vfs"
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -78,13 +79,12 @@ func startSampler(n, primary *Node) *sampler {
 	}
 	// The state of the primary as this node knows it.
 	fmt.Fprintf(&text, `primary-age=%%alive-age{%s}\nprimary-alive=%%is-alive{%s}\nreal-time=%%real-time{}\nend\n`, primary.Name, primary.Name)
-	s.cmd = exec.Command(filepath.Join(n.Bin, "marsadm"), "view", "r0", "--window=3", fmt.Sprintf("--watch=%.3f", sampleEvery.Seconds()), "--macro="+text.String())
-	s.cmd.Env = n.env()
+	s.cmd = n.Marsadm(context.Background(), "view", "r0", "--window=3", fmt.Sprintf("--watch=%.3f", sampleEvery.Seconds()), "--macro="+text.String())
 	var errs bytes.Buffer
 	s.cmd.Stderr = &errs
 	out, err := s.cmd.StdoutPipe()
 	if err == nil {
-		err = start(s.cmd)
+		err = realnode.Spawn(s.cmd)
 	}
 	if err != nil {
 		n.t.Fatal(err)
@@ -519,7 +519,7 @@ func TestSamplerSeesLies(t *testing.T) {
 			last.values[k] = v
 		}
 		p := &errorProbe{TB: t}
-		(&sampler{t: p, n: &Node{Name: "x"}, samples: []*sample{first, last}}).judge()
+		(&sampler{t: p, n: &Node{Node: realnode.Node{Name: "x"}}, samples: []*sample{first, last}}).judge()
 		return p.n
 	}
 	if n := judge(nil); n != 0 {

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"mars/internal/testkit/realnode"
 )
 
 // workload is an application on a filesystem. It records which steps the filesystem has confirmed.
@@ -294,7 +296,7 @@ func (w *sqlite) runSync(dir, synchronous string, stop <-chan struct{}) error {
 	if err != nil {
 		return err
 	}
-	if err := start(cmd); err != nil {
+	if err := realnode.Spawn(cmd); err != nil {
 		return err
 	}
 	lines := bufio.NewReader(out)

@@ -57,7 +57,7 @@ func (m *moves) see(link string, now time.Time) {
 // peakMemory returns the maximum memory of marsd on n since the last call.
 func peakMemory(n *Node) (bytes int64) {
 	n.t.Helper()
-	dir := fmt.Sprintf("/proc/%d/", n.cmd.Process.Pid)
+	dir := fmt.Sprintf("/proc/%d/", n.Process.Pid)
 	for l := range strings.Lines(string(readFile(n.t, dir+"status"))) {
 		if f := strings.Fields(l); f[0] == "VmHWM:" {
 			kib, err := strconv.ParseInt(f[1], 10, 64)

@@ -162,7 +162,7 @@ type usage struct{ fds, rss int }
 
 func (n *Node) usage() (u usage) {
 	n.t.Helper()
-	proc := fmt.Sprintf("/proc/%d/", n.cmd.Process.Pid)
+	proc := fmt.Sprintf("/proc/%d/", n.Process.Pid)
 	list, err := os.ReadDir(proc + "fd")
 	if err != nil {
 		n.t.Fatal(err)
@@ -183,7 +183,7 @@ func (n *Node) goroutines() int {
 	n.t.Helper()
 	before := len(n.Log())
 	n.signal(syscall.SIGQUIT)
-	<-n.done
+	_ = n.Process.Wait() // it reports the signal
 	return strings.Count(n.Log()[before:], "\ngoroutine ")
 }
 

@@ -20,7 +20,7 @@ import (
 // connectionsTo returns the local addresses of a node's connections to the data port of a peer.
 func connectionsTo(n, peer *Node) map[string]bool {
 	list := make(map[string]bool)
-	b, _ := os.ReadFile("/proc/" + strconv.Itoa(n.cmd.Process.Pid) + "/net/tcp")
+	b, _ := os.ReadFile("/proc/" + strconv.Itoa(n.Process.Pid) + "/net/tcp")
 	ip := netip.MustParseAddr(peer.Addr).As4()
 	remote := fmt.Sprintf("%02X%02X%02X%02X:%04X", ip[3], ip[2], ip[1], ip[0], 7778) // the address is little endian, the port is not
 	for l := range strings.Lines(string(b)) {

@@ -29,7 +29,7 @@ func TestLinkLocal(t *testing.T) {
 	b.JoinResource(b.Disk("disk", 16*mib))
 	b.Primary()
 	b.WaitFor("receives the gossip of hosta", func() bool {
-		log, err := os.ReadFile(b.logFile())
+		log, err := os.ReadFile(string(b.LogFile()))
 		return err == nil && strings.Contains(string(log), "msg=gossip node=hostb peer=hosta alive=true")
 	})
 }

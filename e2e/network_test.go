@@ -60,7 +60,7 @@ func TestWrongInterface(t *testing.T) {
 	c.net.ip("-n", ns, "addr", "add", a.Addr+"/24", "dev", "eth0")
 	line := c.net.enter(a.i, []string{a.Bin + "/marsadm", "create-cluster"})
 	create := exec.Command(line[0], line[1:]...)
-	create.Env = a.env()
+	create.Env = a.Environ()
 	if out, err := create.CombinedOutput(); err != nil || !strings.Contains(string(out), "172.31.0.1") {
 		t.Fatalf("create-cluster: %v\n%s", err, out)
 	}

@@ -263,7 +263,7 @@ func TestPoolManyResources(t *testing.T) {
 			left, _ = filepath.Glob(n.Root() + "/resource-*")
 			return len(left) == 0
 		})
-		if sockets, _ := os.ReadDir(n.nbdDir()); len(sockets) > 0 {
+		if sockets, _ := os.ReadDir(n.NBDDir()); len(sockets) > 0 {
 			t.Errorf("%s has left %v", n.Name, sockets)
 		}
 	}

@@ -127,7 +127,7 @@ func TestPoolReplaceAllNodes(t *testing.T) {
 		t.Log(time.Now().Format(time.TimeOnly), "destroying", old.Name)
 		old.Kill()
 		old.checkLog()
-		tool(t, "rm", "-r", old.dir)
+		tool(t, "rm", "-r", old.Dir)
 		for _, w := range writers {
 			if w.on == old {
 				w.failOver(cl.holders(w.res)[0])

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"mars/internal/testkit/oracle/logoracle"
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
 
@@ -70,7 +71,7 @@ func (v *linkWatch) end() []string {
 // TestWatchRolesControl is the negative control of watchRoles.
 func TestWatchRolesControl(t *testing.T) {
 	dir := workDir(t)
-	n := &Node{t: t, Name: "hosta", dir: dir}
+	n := &Node{t: t, Node: realnode.Node{Name: "hosta", Dir: dir}}
 	if err := errors.Join(os.MkdirAll(n.Path("mars/resource-r0/actual-hosta"), 0o700),
 		os.Symlink("(none)", n.Path("mars/resource-r0/primary")),
 		os.Symlink("-84", n.Path("mars/resource-r0/actual-hosta/replay-code"))); err != nil {
@@ -337,7 +338,7 @@ func fioUnderKill(t testing.TB, a *Node, rotate bool, after, then time.Duration)
 	}
 	defer said.Close()
 	cmd.Stdout, cmd.Stderr = said, said
-	if err := start(cmd); err != nil {
+	if err := realnode.Spawn(cmd); err != nil {
 		t.Fatal(err)
 	}
 	before := logEnd(a)

@@ -39,7 +39,7 @@ func peerSnapshot(p *power, b *Node, k int) snapshot {
 func (s snapshot) back(b *Node) {
 	b.t.Helper()
 	tool(b.t, "rm", "-rf", b.Root(), b.Path("disk"))
-	tool(b.t, "cp", "-a", "--sparse=always", filepath.Join(s.dir, "mars"), filepath.Join(s.dir, "disk"), b.dir)
+	tool(b.t, "cp", "-a", "--sparse=always", filepath.Join(s.dir, "mars"), filepath.Join(s.dir, "disk"), b.Dir)
 }
 
 // neverAhead checks that the peer has no part of a log that the primary, which wrote it, has lost in its power cut.

@@ -233,12 +233,12 @@ const recoverLimit = time.Minute
 func (p *power) await(what string, cond func() bool) error {
 	for end := time.Now().Add(testutil.Extended(recoverLimit)); !cond(); time.Sleep(5 * time.Millisecond) {
 		if !p.n.Running() {
-			return fmt.Errorf("%s: marsd has ended: %v\n%s", what, p.n.exit, p.n.logTail(10))
+			return fmt.Errorf("%s: marsd has ended: %v\n%s", what, p.n.Process.Wait(), p.n.LogFile().Tail(10))
 		}
 		if time.Now().After(end) {
 			view, _, _ := p.n.Try("view", "all")
 			links, _ := try(p.t, "ls", "-lR", filepath.Join(p.n.Root(), "resource-r0"))
-			return fmt.Errorf("%s: not within %v\n%s%s%s", what, recoverLimit, view, links, p.n.logTail(10))
+			return fmt.Errorf("%s: not within %v\n%s%s%s", what, recoverLimit, view, links, p.n.LogFile().Tail(10))
 		}
 	}
 	return nil

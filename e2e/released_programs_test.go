@@ -9,8 +9,9 @@ import (
 	"runtime"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
+
+	"mars/internal/testkit/realnode"
 )
 
 // released lists the versions with which today's version must stay compatible: it opens their trees, logs and disks,
@@ -60,17 +61,11 @@ func buildReleased(version, src, to string) error {
 // buildOnce lets build create the directory dir, unless that exists. Other processes wait meanwhile. dir appears only
 // when it is complete.
 func buildOnce(dir string, build func(to string) error) error {
-	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
-		return err
-	}
-	lock, err := os.OpenFile(dir+".lock", os.O_CREATE|os.O_RDWR, 0o600)
+	lock, err := realnode.Lock(dir)
 	if err != nil {
 		return err
 	}
 	defer lock.Close()
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
-		return err
-	}
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

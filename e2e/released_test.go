@@ -30,7 +30,7 @@ func releasedCluster(t *testing.T, version string) (c *Cluster, sums map[string]
 		return filepath.Join(c.dir, name)
 	})
 	for _, n := range c.Nodes {
-		if err := os.WriteFile(n.secret(), readFile(t, filepath.Join(c.dir, "secret")), 0o600); err != nil {
+		if err := os.WriteFile(n.Secret, readFile(t, filepath.Join(c.dir, "secret")), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if key := filepath.Join(c.dir, filepath.Base(n.keyFile())); !slices.Contains(olderReleases, version) {

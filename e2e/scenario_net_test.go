@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -138,8 +137,7 @@ func storm(c *Cluster) (end func()) {
 			defer tick.Stop()
 			for ctx.Err() == nil {
 				for _, verb := range []string{"log-rotate", "log-delete-all"} {
-					cmd := exec.CommandContext(ctx, filepath.Join(bin, "marsadm"), verb, "r0")
-					cmd.Env = n.env()
+					cmd := n.Marsadm(ctx, verb, "r0")
 					_ = cmd.Run() // an error is legal; the oracle finds damage
 				}
 				select {

@@ -51,7 +51,7 @@ func newOCFPair(t *testing.T) (a, b ocfAgent) {
 }
 
 func (a ocfAgent) env() []string {
-	return append(a.Node.env(), "OCF_ROOT=/usr/lib/ocf", "PATH="+a.tmp+":"+a.Bin+":/usr/sbin:/usr/bin:/sbin:/bin", "HA_RSCTMP="+a.tmp, "HA_LOGFACILITY=none",
+	return append(a.Environ(), "OCF_ROOT=/usr/lib/ocf", "PATH="+a.tmp+":"+a.Bin+":/usr/sbin:/usr/bin:/sbin:/bin", "HA_RSCTMP="+a.tmp, "HA_LOGFACILITY=none",
 		"OCF_RESOURCE_INSTANCE=r0", "OCF_RESKEY_resource=r0", "OCF_RESKEY_root="+a.Root(), "OCF_RESKEY_force=yes", "OCF_RESKEY_CRM_meta_clone_max=2")
 }
 
@@ -172,7 +172,7 @@ func TestOCFReload(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	reload := a.daemon()
+	reload := a.Marsd()
 	reload.Args = slices.Insert(reload.Args, 1, "reload")
 	done := make(chan error, 1)
 	go func() { done <- reload.Run() }()
@@ -196,7 +196,7 @@ func TestOCFSlowReload(t *testing.T) {
 	t.Parallel()
 	a, b := newOCFPair(t)
 	b.Kill()
-	reload := a.daemon()
+	reload := a.Marsd()
 	reload.Args = slices.Insert(reload.Args, 1, "reload")
 	if out, err := reload.CombinedOutput(); err != nil {
 		t.Fatalf("reload: %v: %s", err, out)

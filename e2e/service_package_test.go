@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"mars/internal/sys/nbdclient"
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
 
@@ -83,7 +84,7 @@ func (r *cleanRoot) daemon(env, line string) {
 	cmd := r.command(env, "exec "+line)
 	log := &testutil.Log{}
 	cmd.Stdout, cmd.Stderr = log, log
-	if err := start(cmd); err != nil {
+	if err := realnode.Spawn(cmd); err != nil {
 		r.t.Fatal(err)
 	}
 	r.t.Cleanup(func() {

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"mars/internal/sys/nbdclient"
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
 
@@ -28,7 +29,7 @@ func (n *Node) Reload(args ...string) {
 
 func (n *Node) reloadNoWait(args ...string) {
 	n.t.Helper()
-	cmd := n.daemon(args...)
+	cmd := n.Marsd(args...)
 	cmd.Args = slices.Insert(cmd.Args, 1, "reload")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		n.t.Fatalf("reload: %v: %s", err, out)
@@ -78,7 +79,7 @@ for line in iter(sys.stdin.readline, ""):
 	cmd.Env = append(os.Environ(), "PATH=/usr/bin:/bin:"+os.Getenv("PATH"))
 	in, _ := cmd.StdinPipe()
 	out, _ := cmd.StdoutPipe()
-	if err := start(cmd); err != nil {
+	if err := realnode.Spawn(cmd); err != nil {
 		n.t.Fatal(err)
 	}
 	n.t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })

@@ -21,10 +21,10 @@ func TestReload(t *testing.T) {
 	c := NewCluster(t, 1)
 	a := c.Nodes[0]
 	a.CreateResource(a.Disk("disk", mib))
-	pid := a.cmd.Process.Pid
+	pid := a.Process.Pid
 	reload := func(extra ...string) (string, error) {
 		t.Helper()
-		cmd := a.daemon(extra...)
+		cmd := a.Marsd(extra...)
 		cmd.Args = slices.Insert(cmd.Args, 1, "reload")
 		cmd.Stderr, cmd.Stdout = nil, nil
 		out, err := cmd.CombinedOutput()
@@ -32,7 +32,7 @@ func TestReload(t *testing.T) {
 	}
 	port := a.Addr + ":10809"
 	if out, err := reload("--nbd-tcp", port, "--nbd-tls", "off"); err != nil || !strings.Contains(out, "current settings") {
-		t.Fatalf("reload: %v: %s\n%s", err, out, a.logTail(20))
+		t.Fatalf("reload: %v: %s\n%s", err, out, a.LogFile().Tail(20))
 	}
 	if _, err := net.Dial("tcp", port); err != nil {
 		t.Errorf("connect to the port of the new settings: %v", err)
@@ -62,14 +62,14 @@ func TestReload(t *testing.T) {
 		select {
 		case err := <-done:
 			if running = false; err != nil {
-				t.Fatalf("reload under SIGHUP: %v\n%s", err, a.logTail(20))
+				t.Fatalf("reload under SIGHUP: %v\n%s", err, a.LogFile().Tail(20))
 			}
 		case <-time.After(time.Millisecond):
 			syscall.Kill(pid, syscall.SIGHUP)
 		}
 	}
 	a.Adm("wait-resource", "r0", "is-device")
-	if a.cmd.Process.Pid != pid || !a.Running() {
+	if a.Process.Pid != pid || !a.Running() {
 		t.Error("marsd has ended, or runs as another process")
 	}
 }
@@ -95,7 +95,7 @@ os.execv(%q, sys.argv)
 	a.Bin = bin
 	a.Adm("wait-resource", "r0", "is-device")
 	if !strings.Contains(a.Log(), "what the predecessor has left") {
-		t.Errorf("marsd does not report the handover:\n%s", a.logTail(20))
+		t.Errorf("marsd does not report the handover:\n%s", a.LogFile().Tail(20))
 	}
 }
 
@@ -108,7 +108,7 @@ func TestReloadsAtOnce(t *testing.T) {
 	const reloads = 3
 	var wg sync.WaitGroup
 	for range reloads {
-		cmd := a.daemon()
+		cmd := a.Marsd()
 		cmd.Args = slices.Insert(cmd.Args, 1, "reload")
 		wg.Go(func() {
 			if out, err := cmd.CombinedOutput(); err != nil {
@@ -130,7 +130,7 @@ func TestReloadWithoutFlags(t *testing.T) {
 	a := firstNodes(t, 1, 1).Nodes[0]
 	a.CreateResource(a.Disk("disk", mib))
 	writeAt(t, a, 0, 'F')
-	cmd := a.daemon()
+	cmd := a.Marsd()
 	cmd.Args = []string{cmd.Args[0], "reload"}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
 
@@ -84,9 +85,9 @@ func boot(n *Node) *machine {
 	writeFile(n.t, n.Path("etc/empty"), 0o644, "")
 	var said bytes.Buffer
 	m.cmd = exec.Command("unshare", "--mount", "bash", "-c", bootOwnCgroup, "boot", m.cgroup)
-	m.cmd.Env = append(os.Environ(), "BOOT="+bootSystemd, "DIR="+n.dir, "NBD="+n.nbdDir())
+	m.cmd.Env = append(os.Environ(), "BOOT="+bootSystemd, "DIR="+n.Dir, "NBD="+n.NBDDir())
 	m.cmd.Stdout, m.cmd.Stderr = &said, &said
-	if err := start(m.cmd); err != nil {
+	if err := realnode.Spawn(m.cmd); err != nil {
 		n.t.Fatal(err)
 	}
 	go func() { _ = m.cmd.Wait(); close(m.done) }()
@@ -304,7 +305,7 @@ func TestSystemdReal(t *testing.T) {
 	sitter := exec.Command(line[0], line[1:]...)
 	out, err := sitter.StdoutPipe()
 	if err == nil {
-		err = start(sitter)
+		err = realnode.Spawn(sitter)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -385,7 +386,7 @@ func TestSystemdUnit(t *testing.T) {
 	}
 	writeFile(t, a.Path("base/marsd.service"), 0o644, own)
 	writeFile(t, a.Path("base/marsd.service.d/paths.conf"), 0o644, fmt.Sprintf("[Service]\nEnvironment=MARS_ROOT=%s MARS_NODE=%s MARS_SECRET=%s\n"+
-		"Environment=\"MARSD_OPTIONS=--bind %s --nbd-dir %s --kernel-nbd off\"\nStandardError=append:%s\n%s", a.Root(), a.Name, a.secret(), a.Addr, a.nbdDir(), a.logFile(), paths))
+		"Environment=\"MARSD_OPTIONS=--bind %s --nbd-dir %s --kernel-nbd off\"\nStandardError=append:%s\n%s", a.Root(), a.Name, a.Secret, a.Addr, a.NBDDir(), a.LogFile(), paths))
 	verify := exec.Command("systemd-analyze", "verify", "--man=no", "marsd.service")
 	verify.Env = append(os.Environ(), "SYSTEMD_UNIT_PATH="+a.Path("base")+":")
 	if out, err := verify.CombinedOutput(); err != nil || len(out) > 0 {
@@ -396,7 +397,7 @@ func TestSystemdUnit(t *testing.T) {
 		t.Helper()
 		out, err := m.run(append([]string{"systemctl"}, args...)...)
 		if err != nil {
-			t.Fatalf("systemctl %q: %v: %s\n%s", args, err, out, a.logTail(30))
+			t.Fatalf("systemctl %q: %v: %s\n%s", args, err, out, a.LogFile().Tail(30))
 		}
 		return out
 	}
@@ -427,6 +428,6 @@ func TestSystemdUnit(t *testing.T) {
 	}
 	ctl("stop", "marsd")
 	if result, state := show("Result"), show("ActiveState"); result != "success" || state != "inactive" {
-		t.Errorf("after systemctl stop marsd is %s with the result %s, want inactive and success\n%s", state, result, a.logTail(30))
+		t.Errorf("after systemctl stop marsd is %s with the result %s, want inactive and success\n%s", state, result, a.LogFile().Tail(30))
 	}
 }

@@ -98,7 +98,7 @@ func newStandIn(n *Node, d *diary) *standIn {
 	}
 	socket := n.Path("systemctl.sock")
 	writeFile(n.t, n.Path("systemctl"), 0o755, "#!/bin/sh\n"+standInSocket+"="+socket+" exec "+self+" \"$@\"\n")
-	n.Env = []string{"PATH=" + n.dir + ":" + os.Getenv("PATH"), "SYSTEMD_TARGET_DIR=" + s.dir, "ETC_MARSADM=" + n.Path("etc"), "MARS_PATH=" + n.Path("etc")}
+	n.Env = []string{"PATH=" + n.Dir + ":" + os.Getenv("PATH"), "SYSTEMD_TARGET_DIR=" + s.dir, "ETC_MARSADM=" + n.Path("etc"), "MARS_PATH=" + n.Path("etc")}
 	l, err := net.Listen("unix", socket)
 	if err != nil {
 		n.t.Fatal(err)
@@ -294,7 +294,7 @@ func (s *standIn) watch() {
 				continue
 			}
 			cmd := exec.Command(line[0], line[1:]...)
-			cmd.Env = s.n.env()
+			cmd.Env = s.n.Environ()
 			if out, err := cmd.CombinedOutput(); err != nil && !s.expected() {
 				s.diary.note("%s: %s: %v: %s", s.n.Name, strings.Join(line, " "), err, out)
 			}

@@ -120,11 +120,11 @@ func TestPage(t *testing.T) {
 	b.WaitFor("the page of vm7 is shown", `document.title.startsWith("vm7:")`)
 	b.Shows("Replicas", "hosta primary")
 
-	secret, err := os.ReadFile(a.secret())
+	secret, err := os.ReadFile(a.Secret)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, html, err := a.Web("/"); err != nil || strings.Contains(html, strings.TrimSpace(string(secret))) || strings.Contains(html, a.secret()) {
+	if _, html, err := a.Web("/"); err != nil || strings.Contains(html, strings.TrimSpace(string(secret))) || strings.Contains(html, a.Secret) {
 		t.Errorf("the page contains the cluster secret or its path (%v)", err)
 	}
 	for _, f := range b.Faults {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
 
@@ -95,12 +96,12 @@ func startPrometheus(t testing.TB, program, addr string, targets []string) prome
 	log := &testutil.Log{}
 	cmd := exec.Command(program, "--config.file="+config, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+addr)
 	cmd.Stdout, cmd.Stderr = log, log
-	if err := start(cmd); err != nil {
+	if err := realnode.Spawn(cmd); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
-		timer := time.AfterFunc(stopLimit, func() { _ = cmd.Process.Kill() })
+		timer := time.AfterFunc(realnode.StopLimit, func() { _ = cmd.Process.Kill() })
 		_ = cmd.Wait() // its exit code does not matter
 		timer.Stop()
 		if t.Failed() {

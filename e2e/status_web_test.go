@@ -38,17 +38,17 @@ func TestWebOutlivesReload(t *testing.T) {
 	a.CreateResource(a.Disk("disk", mib))
 	reload := func() {
 		t.Helper()
-		cmd := a.daemon()
+		cmd := a.Marsd()
 		cmd.Args = append(cmd.Args[:1:1], append([]string{"reload"}, cmd.Args[1:]...)...)
 		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("reload: %v: %s\n%s", err, out, a.logTail(20))
+			t.Fatalf("reload: %v: %s\n%s", err, out, a.LogFile().Tail(20))
 		}
 	}
 	reload() // opens the port
 	ready := func() bool {
 		code, _, err := a.Web("/readyz")
 		if err != nil {
-			t.Fatalf("%v\n%s", err, a.logTail(20))
+			t.Fatalf("%v\n%s", err, a.LogFile().Tail(20))
 		}
 		return code == 200
 	}

@@ -15,7 +15,7 @@ func TestRotateSecret(t *testing.T) {
 	c := NewCluster(t, 3)
 	a, b, d := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	image, disks := replicate(a, b, mib)
-	old, err := os.ReadFile(a.secret())
+	old, err := os.ReadFile(a.Secret)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func TestRotateSecret(t *testing.T) {
 	d.Start()
 	for _, n := range c.Nodes {
 		n.WaitFor("has only the new secret", func() bool {
-			now, err := os.ReadFile(n.secret())
+			now, err := os.ReadFile(n.Secret)
 			return err == nil && len(now) == len(old) && string(now) != string(old)
 		})
 	}
@@ -44,7 +44,7 @@ func TestRotateSecret(t *testing.T) {
 
 	// A node with the old secret is rejected.
 	d.Stop()
-	if err := os.WriteFile(d.secret(), old, 0o600); err != nil {
+	if err := os.WriteFile(d.Secret, old, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	d.StartNoWait()
@@ -58,10 +58,10 @@ func TestRotateSecretFile(t *testing.T) {
 	a := NewCluster(t, 1, Apart()).Nodes[0]
 	a.Adm("create-cluster", "--ip="+a.Addr)
 	a.Adm("rotate-secret")
-	st, err := os.Stat(a.secret())
+	st, err := os.Stat(a.Secret)
 	if err != nil || st.Mode().Perm() != 0o600 || st.Size() != 2*65 {
 		t.Fatalf("after rotate-secret the secret file is %v (%v), want mode 0600 and two secrets", st, err)
 	}
 	a.Start()
-	a.WaitFor("has only the new secret, because there is no other node", func() bool { st, err := os.Stat(a.secret()); return err == nil && st.Size() == 65 })
+	a.WaitFor("has only the new secret, because there is no other node", func() bool { st, err := os.Stat(a.Secret); return err == nil && st.Size() == 65 })
 }

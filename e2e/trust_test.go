@@ -30,7 +30,7 @@ func (n *Node) invite(guest *Node, options ...string) []string {
 	return append(strings.Fields(command), "--ip="+guest.Addr)
 }
 
-func (n *Node) keyFile() string { return n.secret() + "." + n.Name + ".key" }
+func (n *Node) keyFile() string { return n.Secret + "." + n.Name + ".key" }
 
 // stores reports whether the disk or a log of the node has a block that is filled with a byte.
 func (n *Node) stores(fill byte) bool {
@@ -61,7 +61,7 @@ func TestJoinWithToken(t *testing.T) {
 	wantSaid(b, 1, "has not made this token", wrong...)
 	wrong[4] = join[4][:60]
 	wantSaid(b, 2, "the token is incomplete", wrong...)
-	if _, err := os.Stat(b.secret()); err == nil {
+	if _, err := os.Stat(b.Secret); err == nil {
 		t.Fatal("a wrong token has brought the secret")
 	}
 	a.Adm("set-admission", "token")
@@ -203,7 +203,7 @@ func TestBackupNode(t *testing.T) {
 	a.Adm("create-resource", "r1", a.Disk("disk1", mib))
 	backup.Start()
 	wantSaid(backup, 0, "hostc is a backup node, and may store: r0", a.invite(backup, "--backup", "r0")...)
-	if bytes.Equal(readFile(t, a.secret()), readFile(t, backup.secret())) {
+	if bytes.Equal(readFile(t, a.Secret), readFile(t, backup.Secret)) {
 		t.Error("the backup node has the cluster secret")
 	}
 	backup.JoinResource(backup.Disk("disk", mib))
@@ -226,7 +226,7 @@ func TestBackupNode(t *testing.T) {
 	wantSaid(backup, 1, "does not have the cluster secret", "rotate-secret", "status")
 	wantSaid(a, 0, "to hostb. ", "rotate-secret") // it does not wait for the backup node
 	b.copySecret(a)
-	a.WaitFor("has changed the secret", func() bool { return len(readFile(t, a.secret())) == 65 })
+	a.WaitFor("has changed the secret", func() bool { return len(readFile(t, a.Secret)) == 65 })
 
 	// With these links its marsd takes itself for a member, and still talks to the others.
 	backup.hand("cd todo-global; ln -s r0 backup-hosta; ln -s r0 backup-hostb; ln -sfn .deleted backup-hostc")
@@ -270,7 +270,7 @@ func TestNewKeysBesideBackupNode(t *testing.T) {
 		Settle(a, n)
 	}
 	b.Stop()
-	b.hand("rm -r * %s %s", b.keyFile(), b.secret())
+	b.hand("rm -r * %s %s", b.keyFile(), b.Secret)
 	b.Start()
 	b.Adm(a.invite(b, "--force")...)
 	b.JoinResource(disks[b])
@@ -354,7 +354,7 @@ func TestKeyInRoot(t *testing.T) {
 	testutil.Long(t)
 	c := firstNodes(t, 1, 2)
 	a, b := c.Nodes[0], c.Nodes[1]
-	b.Env = []string{"MARS_SECRET=" + strings.TrimSpace(string(readFile(t, a.secret())))}
+	b.Env = []string{"MARS_SECRET=" + strings.TrimSpace(string(readFile(t, a.Secret)))}
 	b.Start()
 	b.Adm("join-cluster", a.Name, a.Addr, "--ip="+b.Addr)
 	replicate(a, b, mib)
@@ -522,11 +522,11 @@ func TestSecretOfOtherUser(t *testing.T) {
 	}
 	a := firstNodes(t, 1, 1).Nodes[0]
 	a.Stop()
-	if err := os.Chown(a.secret(), 12345, 12345); err != nil {
+	if err := os.Chown(a.Secret, 12345, 12345); err != nil {
 		t.Fatal(err)
 	}
 	for _, args := range [][]string{{"--check"}, nil} {
-		if out, err := a.daemon(args...).CombinedOutput(); err == nil || !bytes.Contains(out, []byte("12345")) {
+		if out, err := a.Marsd(args...).CombinedOutput(); err == nil || !bytes.Contains(out, []byte("12345")) {
 			t.Errorf("marsd %v: %v: %s", args, err, out)
 		}
 	}

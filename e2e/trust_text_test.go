@@ -56,7 +56,7 @@ func TestTextOfPeerOnTerminal(t *testing.T) {
 	note := filepath.Join(b.Root(), "userspace/note")
 	for _, args := range []string{"tree", "cat " + note, "get-link " + note, "show r0 --host=hosta", "primary r0 --dry-run"} {
 		cmd := exec.Command("script", "-qc", filepath.Join(b.Bin, "marsadm")+" "+args, os.DevNull)
-		cmd.Env = b.env()
+		cmd.Env = b.Environ()
 		if out, err := cmd.CombinedOutput(); err != nil || strings.Contains(string(out), "\x1b]") || !strings.Contains(string(out), "TITLE") {
 			t.Errorf("%s prints the escape sequence, or not the text (%v): %q", args, err, out)
 		}

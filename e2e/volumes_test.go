@@ -2,10 +2,10 @@ package e2e
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -160,8 +160,8 @@ func TestVolumeFromResource(t *testing.T) {
 		}
 		b.Adm("join-resource", "--watch", name, b.Disk(name, mib))
 		fillDevice(a, name, image, 0, byte(batches+1))
-		cmd := exec.Command(filepath.Join(a.Bin, "marsadm"), append(args, "--singlestep", "--timeout=60")...)
-		cmd.Env, cmd.Stdin = a.env(), strings.NewReader(strings.Repeat("\n", batches))
+		cmd := a.Marsadm(context.Background(), append(args, "--singlestep", "--timeout=60")...)
+		cmd.Stdin = strings.NewReader(strings.Repeat("\n", batches))
 		out, err := cmd.CombinedOutput()
 		if finished = err == nil; finished && batches < 5 {
 			t.Fatalf("the command was not interrupted after %d batches: %s", batches, out)

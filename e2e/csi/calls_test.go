@@ -87,8 +87,8 @@ func (c *cluster) deleteSnapshot(id string) error {
 	return errorOf(c.DeleteSnapshot(c.t.Context(), &csi.DeleteSnapshotRequest{SnapshotId: id}))
 }
 
-func (n *node) staging(v *volume) string { return n.path("staged-" + v.Name) }
-func (n *node) target(v *volume) string  { return n.path("pod-" + v.Name) }
+func (n *node) staging(v *volume) string { return n.Path("staged-" + v.Name) }
+func (n *node) target(v *volume) string  { return n.Path("pod-" + v.Name) }
 
 // mount stages and publishes a volume.
 func (n *node) mount(v *volume) error {

@@ -2,25 +2,17 @@ package csi_test
 
 import (
 	"fmt"
-	"os"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
 
 // processorTime returns the time that processes have run, without that of their children.
 func processorTime(list ...*process) (sum time.Duration) {
-	const user, system, tick = 13, 14, 10 * time.Millisecond // see proc(5)
 	for _, p := range list {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
-		must(p.t, err)
-		for _, field := range strings.Fields(string(stat))[user : system+1] {
-			ticks, _ := strconv.Atoi(field)
-			sum += time.Duration(ticks) * tick
-		}
+		sum += realnode.ProcessorTime(p.Pid)
 	}
 	return sum
 }

@@ -1,7 +1,6 @@
 package csi_test
 
 import (
-	"syscall"
 	"testing"
 
 	"mars/cluster/admin"
@@ -25,8 +24,8 @@ func TestDrain(t *testing.T) {
 	})
 	c.a.write(used, "last write")
 	must(t, c.a.unmount(used))
-	c.a.driver.kill()
-	c.a.marsd.end(syscall.SIGTERM)
+	c.a.driver.Kill()
+	_ = c.a.marsd.Stop()
 	for _, v := range []*volume{idle, used} {
 		must(t, c.b.mount(v))
 		c.b.wantContent(v, "last write")

@@ -48,8 +48,8 @@ func TestTakeover(t *testing.T) {
 	c.objects.Store(c.a.name, tainted)
 	wantRefusal(t, c.b.mount(current), codes.FailedPrecondition, "in use on a.test")
 
-	c.a.marsd.kill()
-	c.a.driver.kill()
+	c.a.marsd.Kill()
+	c.a.driver.Kill()
 	c.objects.Delete(c.a.name)
 	wantRefusal(t, c.b.mount(current), codes.FailedPrecondition, "taints are not known")
 	c.objects.Store(c.a.name, `{"spec": {"taints": [{"key": "node.kubernetes.io/unreachable"}]}}`)
@@ -70,8 +70,8 @@ func TestTakeover(t *testing.T) {
 		must(t, syscall.Unmount(c.a.staging(v)+"/device", 0))
 	}
 
-	c.b.marsd.signal(syscall.SIGSTOP)
-	c.c.marsd.kill()
+	must(t, c.b.marsd.Signal(syscall.SIGSTOP))
+	c.c.marsd.Kill()
 	c.a.marsd.start()
 	c.a.driver.start()
 	c.repeat(func() error { return c.a.admin.Wait(ctx, current.Name, "is-primary", admin.Options{}) })
@@ -81,12 +81,12 @@ func TestTakeover(t *testing.T) {
 		return status.Code(refusal) != codes.Aborted
 	})
 	wantRefusal(t, refusal, codes.FailedPrecondition, "b.test may have newer data")
-	c.b.marsd.signal(syscall.SIGCONT)
+	must(t, c.b.marsd.Signal(syscall.SIGCONT))
 	c.c.marsd.start()
 	must(t, c.b.unmount(lagging))
 	testutil.WaitFor(t, patience, "a knows the new primary", func() bool {
 		st, _ := c.a.admin.Status(ctx, lagging.Name, admin.Options{})
-		return st.Primary == c.b.host
+		return st.Primary == c.b.Name
 	})
 	c.repeat(func() error { return c.b.mount(lagging) }) // the old stage of a does not keep the volume
 	must(t, c.b.unmount(lagging))
@@ -108,8 +108,8 @@ func TestDeadNode(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t)
 	used, begun := c.a.use(newVolume("used", "block", mib)), newVolume("begun", "block", mib, "copies=1")
-	c.a.driver.kill()
-	c.a.marsd.kill()
+	c.a.driver.Kill()
+	c.a.marsd.Kill()
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() { _, _ = c.CreateVolume(ctx, begun.CreateVolumeRequest) }()
 	c.repeat(func() error { return errorOf(c.c.admin.Placement(ctx, begun.Name)) })
@@ -138,7 +138,7 @@ func TestCopyIsRedundant(t *testing.T) {
 	snapshot, err := c.snapshot(source)
 	must(t, err)
 	must(t, c.a.unmount(source))
-	c.a.driver.kill() // delays the copy
+	c.a.driver.Kill() // delays the copy
 	v, created := newVolume("copy", "block", mib).fromSnapshot(snapshot), make(chan error, 1)
 	go func() { created <- c.create(v) }()
 	testutil.WaitFor(t, patience, "the copy is ordered", func() bool {

@@ -24,6 +24,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"mars/cluster/admin"
+	"mars/internal/testkit/realnode"
 	"mars/internal/testkit/testutil"
 )
 
@@ -32,17 +33,25 @@ const patience = 2 * time.Minute
 // bin is the directory of the programs. If it is set, the tests are in namespaces or a virtual machine of their own.
 var bin = os.Getenv("MARS_CSI_BIN")
 
-// isolated builds the programs, and runs its arguments in new namespaces, with which all processes and mounts end. It
-// drops the copies of the mounts of other tests, which would keep their devices in use.
-const isolated = `export MARS_CSI_BIN=$(mktemp -d); trap 'rm -r $MARS_CSI_BIN' EXIT
-go build -o $MARS_CSI_BIN/ mars/cmd/marsd mars/cmd/marscsi
+// isolated runs its arguments in new namespaces, with which all processes and mounts end, and then removes the programs.
+// It drops the copies of the mounts of other tests, which would keep their devices in use.
+const isolated = `trap 'rm -r $MARS_CSI_BIN' EXIT
 unshare --mount --net --pid --fork --kill-child --mount-proc sh -c '
 	findmnt -rn -o TARGET | grep -E "^(${TMPDIR:-/tmp}|/var/tmp)/" | xargs -r umount -lq
 	ip link set lo up && "$@"; exit $?' sh "$@"`
 
 func TestMain(m *testing.M) {
 	if bin == "" && os.Geteuid() == 0 {
-		panic(syscall.Exec("/bin/sh", append([]string{"sh", "-ec", isolated, "sh"}, os.Args...), os.Environ()))
+		dir, err := os.MkdirTemp("", "mars-csi-")
+		if err == nil {
+			err = realnode.Build(dir, nil, realnode.Marsd, "mars/cmd/marscsi")
+		}
+		if err == nil {
+			os.Setenv("MARS_CSI_BIN", dir)
+			err = syscall.Exec("/bin/sh", append([]string{"sh", "-ec", isolated, "sh"}, os.Args...), os.Environ())
+		}
+		os.RemoveAll(dir)
+		panic(err)
 	}
 	m.Run()
 }
@@ -57,34 +66,24 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// process is a program that a test can kill and start again.
+// process is a program that a test can kill and start again. Its children end with it, as in a container.
 type process struct {
-	t         testing.TB
-	cmd       *exec.Cmd
-	log       testutil.Log
-	env, line []string
+	*realnode.Process
+	t       testing.TB
+	log     realnode.Log
+	command func() *exec.Cmd
+	env     []string // additional environment
 }
 
 func (p *process) start() {
-	p.cmd = exec.Command(filepath.Join(bin, p.line[0]), p.line[1:]...)
-	p.cmd.Env, p.cmd.Stderr, p.cmd.WaitDelay = append(os.Environ(), p.env...), &p.log, time.Second
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	must(p.t, p.cmd.Start())
+	cmd := p.command()
+	cmd.Env, cmd.SysProcAttr = append(cmd.Environ(), p.env...), &syscall.SysProcAttr{Setpgid: true}
+	started, err := realnode.Start(cmd, p.log)
+	must(p.t, err)
+	p.Process = started
 }
 
-// end sends a signal to the process and its children, as the end of a container does.
-func (p *process) end(signal syscall.Signal) {
-	if p.cmd.ProcessState == nil {
-		_ = syscall.Kill(-p.cmd.Process.Pid, signal)
-		_ = p.cmd.Process.Signal(syscall.SIGCONT) // a failed test can have left it stopped
-		_ = p.cmd.Wait()
-	}
-}
-
-func (p *process) signal(s syscall.Signal) { must(p.t, p.cmd.Process.Signal(s)) }
-
-func (p *process) kill()    { p.end(syscall.SIGKILL) }
-func (p *process) restart() { p.kill(); p.start() }
+func (p *process) restart() { p.Kill(); p.start() }
 
 // cluster has the nodes a and b with a pool each, and the controller on a third node without one.
 type cluster struct {
@@ -99,9 +98,9 @@ type cluster struct {
 
 type node struct {
 	csi.NodeClient
+	realnode.Node
 	cluster       *cluster
-	name, host    string // in Kubernetes, and in the MARS cluster
-	dir, address  string
+	name          string // in Kubernetes
 	admin         *admin.Client
 	marsd, driver *process
 }
@@ -149,57 +148,51 @@ func (c *cluster) startAPI() {
 	c.env = []string{"KUBERNETES_SERVICE_HOST=" + host, "KUBERNETES_SERVICE_PORT=" + port}
 }
 
-func (c *cluster) start(line ...string) *process {
-	p := &process{t: c.t, env: c.env, line: line}
+func (c *cluster) start(command func() *exec.Cmd, log realnode.Log) *process {
+	p := &process{t: c.t, log: log, command: command, env: c.env}
 	p.start()
 	c.t.Cleanup(func() {
-		p.end(syscall.SIGTERM)
-		log := p.log.String()
-		if c.t.Failed() || strings.Contains(log, "panic:") || strings.Contains(log, "DATA RACE") {
-			c.t.Errorf("--- %s\n%s", line[:4], log[max(0, len(log)-3000):])
+		_ = p.Stop() // the test can have killed it
+		if crash := log.Crash(); c.t.Failed() || crash != "" {
+			c.t.Errorf("%s\n%s", crash, log.Tail(20))
 		}
 	})
 	return p
 }
 
 func (c *cluster) addNode(name, site string) *node {
-	n := &node{cluster: c, name: name + ".test", host: name + "_test", dir: filepath.Join(c.dir, name), address: testutil.Loopback()}
-	for _, dir := range []string{"tree", "pool"} {
-		must(c.t, os.MkdirAll(n.path(dir), 0o700))
-	}
-	secret := filepath.Join(c.dir, "secret")
-	n.admin = admin.New(admin.Config{Root: n.path("tree"), Node: n.host, SecretFile: secret})
-	line := []string{"marsd", "--node", n.host, "--root", n.path("tree"), "--secret", secret, "--bind", n.address,
-		"--nbd-dir", n.path("run"), "--dev-dir", n.path("dev"), "--space-reserve", "1M,1M,1M,1M"}
-	if !kernelNBD() {
-		line = append(line, "--kernel-nbd", "off")
-	}
+	machine, err := realnode.New(bin, filepath.Join(c.dir, name), name+"_test", testutil.Loopback())
+	must(c.t, err)
+	n := &node{Node: machine, cluster: c, name: name + ".test"}
+	must(c.t, os.Mkdir(n.Path("pool"), 0o700))
+	n.Secret, n.KernelNBD = filepath.Join(c.dir, "secret"), kernelNBD()
+	n.Args = []string{"--dev-dir", n.Path("dev"), "--space-reserve", "1M,1M,1M,1M"}
 	if site != "" {
-		line = append(line, "--pools", "default limit=4G site="+site+" dir="+n.path("pool"))
+		n.Args = append(n.Args, "--pools", "default limit=4G site="+site+" dir="+n.Path("pool"))
 	}
+	n.admin = admin.New(admin.Config{Root: n.Root(), Node: n.Name, SecretFile: n.Secret})
 	if c.a == nil {
-		_, err := n.admin.CreateCluster(c.t.Context(), admin.ClusterOptions{Address: n.address})
+		_, err := n.admin.CreateCluster(c.t.Context(), admin.ClusterOptions{Address: n.Addr})
 		must(c.t, err)
 	} else {
-		o := admin.ClusterOptions{Options: admin.Options{NoWait: true}, Address: n.address, PeerAddress: c.a.address}
-		_, err := n.admin.JoinCluster(c.t.Context(), c.a.host, o)
+		o := admin.ClusterOptions{Options: admin.Options{NoWait: true}, Address: n.Addr, PeerAddress: c.a.Addr}
+		_, err := n.admin.JoinCluster(c.t.Context(), c.a.Name, o)
 		must(c.t, err)
 	}
-	n.marsd = c.start(line...)
+	n.marsd = c.start(func() *exec.Cmd { return n.Marsd() }, n.LogFile())
 	var conn *grpc.ClientConn
 	n.driver, conn = n.serve("node")
 	n.NodeClient = csi.NewNodeClient(conn)
 	return n
 }
 
-func (n *node) path(name string) string { return filepath.Join(n.dir, name) }
-
 // serve starts a service of marscsi, and waits until it is ready.
 func (n *node) serve(service string) (*process, *grpc.ClientConn) {
 	c := n.cluster
-	p := c.start("marscsi", service, "--node", n.name, "--root", n.path("tree"), "--account", c.dir, "--socket", n.path(service))
+	args := []string{service, "--node", n.name, "--root", n.Root(), "--account", c.dir, "--socket", n.Path(service)}
+	p := c.start(func() *exec.Cmd { return exec.Command(filepath.Join(bin, "marscsi"), args...) }, realnode.Log(n.Path(service+".log")))
 	quickly := backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1, MaxDelay: time.Second}
-	conn, err := grpc.NewClient("unix://"+n.path(service), grpc.WithTransportCredentials(insecure.NewCredentials()),
+	conn, err := grpc.NewClient("unix://"+n.Path(service), grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: quickly, MinConnectTimeout: patience}),
 		grpc.WithDefaultCallOptions(grpc.WaitForReady(true)))
 	must(c.t, err)
@@ -223,10 +216,10 @@ func (c *cluster) leftovers() (list []string) {
 			list = append(list, key)
 		}
 		for _, pattern := range []string{"pool/*/*", "dev/*", "run/*.sock", "run/fuse/*"} {
-			files, _ := filepath.Glob(n.path(pattern))
+			files, _ := filepath.Glob(n.Path(pattern))
 			list = append(list, files...)
 		}
-		_ = filepath.WalkDir(n.path("tree"), func(path string, d fs.DirEntry, err error) error {
+		_ = filepath.WalkDir(n.Root(), func(path string, d fs.DirEntry, err error) error {
 			discarded := strings.Contains(path, "/discarded-log-") // cron deletes it after 7 days
 			// The file with the samples of the disk stays until cron removes the directory of the resource.
 			if err == nil && d.Type().IsRegular() && strings.Contains(path, "/resource-") && d.Name() != "disk" && !discarded {

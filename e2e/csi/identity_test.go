@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/container-storage-interface/spec/lib/go/csi"
@@ -28,7 +27,7 @@ func TestStaleMount(t *testing.T) {
 		c.a.write(v, "mine")
 		must(t, c.a.unpublish(v))
 	}
-	c.a.marsd.end(syscall.SIGTERM)
+	_ = c.a.marsd.Stop()
 	wantRefusal(t, c.a.publish(list[0]), codes.Unavailable, "marsd does not run")
 	c.a.marsd.start()
 	other := newVolume("other", "block", mib)
@@ -44,7 +43,7 @@ func TestStaleMount(t *testing.T) {
 	ctx, use, foreign := t.Context(), other.VolumeCapabilities[0], c.a.staging(other)
 	_, err := c.a.NodeStageVolume(ctx, &csi.NodeStageVolumeRequest{VolumeId: "raw", StagingTargetPath: foreign, VolumeCapability: use})
 	wantRefusal(t, err, codes.AlreadyExists, "something other than raw")
-	_, err = c.a.NodePublishVolume(ctx, &csi.NodePublishVolumeRequest{VolumeId: "raw", StagingTargetPath: foreign, TargetPath: c.a.path("x"), VolumeCapability: use})
+	_, err = c.a.NodePublishVolume(ctx, &csi.NodePublishVolumeRequest{VolumeId: "raw", StagingTargetPath: foreign, TargetPath: c.a.Path("x"), VolumeCapability: use})
 	wantRefusal(t, err, codes.FailedPrecondition, "not staged")
 	_, err = c.a.NodeGetVolumeStats(ctx, &csi.NodeGetVolumeStatsRequest{VolumeId: "raw", VolumePath: c.a.target(other)})
 	wantRefusal(t, err, codes.FailedPrecondition, "not that of the volume")
@@ -84,8 +83,8 @@ func TestFailedStage(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c, v := newCluster(t), newVolume("v", "ext4", mib)
-	must(t, cmp.Or(c.create(v), os.Symlink("/bin/false", c.a.path("resize2fs"))))
-	c.a.driver.env = append(slices.Clone(c.env), "PATH="+c.a.dir+":"+os.Getenv("PATH"))
+	must(t, cmp.Or(c.create(v), os.Symlink("/bin/false", c.a.Path("resize2fs"))))
+	c.a.driver.env = append(slices.Clone(c.env), "PATH="+c.a.Dir+":"+os.Getenv("PATH"))
 	c.a.driver.restart()
 	c.awaitDrivers()
 	wantRefusal(t, c.a.mount(v), codes.Internal, "resize")
@@ -104,7 +103,7 @@ func TestDataIsNotFormatted(t *testing.T) {
 	must(t, errorOf(c.a.admin.Provision(ctx, theirs.Name, admin.ProvisionOptions{Size: 100 * mib, BlockSize: 4096})))
 	must(t, c.create(ours))
 	for _, v := range []*volume{theirs, ours} {
-		uri := "nbd+unix:///?socket=" + c.a.path("run/"+v.Name+".sock")
+		uri := "nbd+unix:///?socket=" + c.a.Path("run/"+v.Name+".sock")
 		must(t, exec.Command(testutil.Program(t, "qemu-io"), "-f", "raw", "-c", "write 90M 1", uri).Run())
 		wantRefusal(t, c.a.mount(v), codes.Internal, "not formatted")
 	}

@@ -3,11 +3,11 @@ package csi_test
 import (
 	"testing"
 
-	"mars/internal/testkit/testutil"
-
 	"github.com/kubernetes-csi/csi-test/v5/pkg/sanity"
 	"github.com/onsi/ginkgo/v2"
 	"github.com/onsi/gomega"
+
+	"mars/internal/testkit/testutil"
 )
 
 // TestSanity runs the conformance suite of the CSI project, in the long tier also with raw block volumes.
@@ -20,8 +20,8 @@ func TestSanity(t *testing.T) {
 	}
 	for _, kind := range kinds {
 		config := sanity.NewTestConfig()
-		config.Address, config.ControllerAddress = "unix://"+c.a.path("node"), "unix://"+c.c.path("controller")
-		config.TargetPath, config.StagingPath = c.a.path("target"), c.a.path("staging")
+		config.Address, config.ControllerAddress = "unix://"+c.a.Path("node"), "unix://"+c.c.Path("controller")
+		config.TargetPath, config.StagingPath = c.a.Path("target"), c.a.Path("staging")
 		config.TestVolumeSize, config.TestVolumeExpandSize = 16*mib, 32*mib
 		config.TestVolumeAccessType, config.IdempotentCount = kind, 2
 		ginkgo.Describe(kind, func() { t.Cleanup(sanity.GinkgoTest(&config).Finalize) })

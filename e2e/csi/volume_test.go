@@ -19,7 +19,7 @@ func TestMove(t *testing.T) {
 	c := newCluster(t)
 	for _, kind := range []string{"ext4", "block"} {
 		v := c.a.use(newVolume(kind, kind, 16*mib, "spread=site"))
-		c.a.driver.kill()
+		c.a.driver.Kill()
 		c.a.write(v, "written without a driver")
 		c.a.driver.start()
 		wantRefusal(t, c.b.mount(v), codes.FailedPrecondition, "in use on a.test")

@@ -2,6 +2,7 @@
 package testutil
 
 import (
+	"fmt"
 	"os"
 	"runtime"
 	"strconv"
@@ -27,17 +28,24 @@ const (
 // use it instead of sleeping. While the machine is overloaded, time counts in part only: everything takes longer then.
 func WaitFor(t testing.TB, deadline time.Duration, what string, cond func() bool) {
 	t.Helper()
+	if err := Poll(deadline, what, cond); err != nil {
+		t.Fatalf("%v", err)
+	}
+}
+
+// Poll is WaitFor outside a test.
+func Poll(deadline time.Duration, what string, cond func() bool) error {
 	begin := time.Now()
 	left, last := deadline, begin
 	for pause := time.Millisecond; ; pause = min(pause*2, 50*time.Millisecond) {
 		asked := time.Now()
 		if cond() {
-			return
+			return nil
 		}
 		now := time.Now()
 		left, last = left-time.Duration(float64(now.Sub(last))/overload()), now
 		if left < 0 {
-			t.Fatalf("not reached within %v: %s", now.Sub(begin).Round(time.Millisecond), what)
+			return fmt.Errorf("not reached within %v: %s", now.Sub(begin).Round(time.Millisecond), what)
 		}
 		time.Sleep(max(pause, min(pollShare*now.Sub(asked), now.Sub(begin)/4, maxPause)))
 	}

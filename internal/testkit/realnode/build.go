@@ -1,0 +1,83 @@
+package realnode
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+// The import paths of the programs of a node.
+const (
+	Marsd   = "mars/cmd/marsd"
+	Marsadm = "mars/cmd/marsadm"
+)
+
+// Build puts the programs with the given import paths into dir. flags are those of go build, each as one word.
+//
+// All processes of a user build in one directory, where go build links a program only if its sources have changed. So
+// the packages of a test run share one build. A later build does not change the files in dir.
+func Build(dir string, flags []string, programs ...string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	shared, err := os.UserCacheDir()
+	if err != nil {
+		return goBuild(dir, flags, programs)
+	}
+	shared = filepath.Join(shared, "mars-programs", "build")
+	for _, flag := range flags {
+		name, _, _ := strings.Cut(flag, "=")
+		shared += name
+	}
+	lock, err := Lock(shared)
+	if err != nil {
+		return goBuild(dir, flags, programs) // the cache can be read-only
+	}
+	defer lock.Close()
+	if err := goBuild(shared, flags, programs); err != nil {
+		return err
+	}
+	for _, p := range programs {
+		from, to := filepath.Join(shared, path.Base(p)), filepath.Join(dir, path.Base(p))
+		if os.Link(from, to) == nil {
+			continue
+		}
+		// A file that this process writes stays open in children that it forks meanwhile, and cannot be executed then.
+		if err := run("sh", "-c", `rm -f "$1" && cp "$0" "$1"`, from, to); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func goBuild(dir string, flags, programs []string) error {
+	return run("go", slices.Concat([]string{"build", "-o", dir + "/"}, flags, programs)...)
+}
+
+func run(name string, args ...string) error {
+	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s %s: %w\n%s", name, strings.Join(args, " "), err, out)
+	}
+	return nil
+}
+
+// Lock waits until no other caller builds in dir, and creates the parent of dir. Closing the file releases the lock.
+func Lock(dir string) (*os.File, error) {
+	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
+		return nil, err
+	}
+	f, err := os.OpenFile(dir+".lock", os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX); err != nil {
+		f.Close()
+		return nil, err
+	}
+	return f, nil
+}
