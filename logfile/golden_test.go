@@ -226,7 +226,7 @@ func TestKernelPieces(t *testing.T) {
 
 // TestKernelLogs reads all records of complete logs that the original has written.
 func TestKernelLogs(t *testing.T) {
-	tars, _ := filepath.Glob("../e2e/testdata/kernel/*.tgz")
+	tars, _ := filepath.Glob("../e2e/role/testdata/kernel/*.tgz")
 	if len(tars) != 2 {
 		t.Fatalf("recordings: %v, want 2", tars)
 	}

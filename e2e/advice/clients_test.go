@@ -1,0 +1,34 @@
+package advice
+
+import (
+	"testing"
+
+	"mars/e2e/internal/rig"
+	"mars/internal/testkit/testutil"
+)
+
+// TestAdviceClients: a rewind refuses the address of a client that marsd has disconnected, and no other one.
+func TestAdviceClients(t *testing.T) {
+	testutil.Program(t, "qemu-io")
+	c, a, _ := advisedPair(t, rig.MiB)
+	options := a.ServeAt(a) + "3"
+	a.Adm("wait-resource", "r0", "is-device")
+	a.Adm("set-retention", "r0", "1h")
+	a.Adm("mark", "r0", "m")
+	connect := func() *rig.QemuIO {
+		vm := rig.OpenQemuIO(t, options)
+		vm.Works(a, "write -f -P 2 0 4k")
+		return vm
+	}
+	connect().Quit()
+	a.Adm("rewind", "r0", "--to", "m")
+	mend(t, c, []trouble{{"rewind under a remote client", func() {
+		vm := connect()
+		a.RestartWithDevice()
+		connect().Quit() // another program at that address
+		a.Adm("rewind", "r0", "--to", "m")
+		vm.IsRefused(a)
+		vm.Quit()
+		c.Verify = func() { connect().Quit() }
+	}, a, []string{"clients-refused"}}})
+}

@@ -1,0 +1,64 @@
+package advice
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+
+	"mars/e2e/internal/operator"
+	"mars/e2e/internal/rig"
+	"mars/internal/testkit/testutil"
+)
+
+// mountPool gives the unused pool of the node a file system of its own.
+func mountPool(n *rig.Node, size string) {
+	if err := syscall.Mount("pool", n.Path("pool"), "tmpfs", 0, "size="+size); err != nil {
+		testutil.Skip(n.T, "mount: "+err.Error())
+	}
+	n.T.Cleanup(func() { _ = syscall.Unmount(n.Path("pool"), syscall.MNT_DETACH) })
+}
+
+// TestAdvicePools follows the advice for pools, and for their unfinished orders.
+func TestAdvicePools(t *testing.T) {
+	cl, a, b, c := rig.ThreePools(t)
+	mountPool(a, "8M")
+	cl.ServeWeb()
+	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
+	a.WaitFor("has the metrics of its pool",
+		func() bool { return strings.Contains(scrapeMetrics(a), `mars_pool_disks{pool="fast"} 1`) })
+	mend(t, cl, []trouble{
+		{"missing directory", func() {
+			rig.Tool(t, "mv", b.Path("pool"), b.Path("away"))
+			operator.Finds(b, "pool-broken", nil)
+			cl.Cure = func() { rig.Tool(t, "mv", b.Path("away"), b.Path("pool")) }
+		}, b, []string{"pool-broken", "disk-missing"}},
+		{"full file system", func() {
+			filler := a.RandomDisk("pool/filler", 15*rig.MiB/2)
+			cl.Cure = func() { rig.Tool(t, "rm", filler) }
+		}, a, []string{"pool-low"}},
+		{"disk without a replica", func() {
+			disk := a.Disk("pool/mars.hosta/mars.old.aaaaaaaa", rig.MiB)
+			cl.Cure = func() { rig.Tool(t, "rm", disk) }
+		}, a, []string{"pool-disk-unused"}},
+		{"killed resize", func() {
+			a.SpoilLink("resource-r0/pool-order", `{"token":"a","size":2097152}`)
+			cl.Verify = func() { b.StoresInPool(a.FillDevice("r0", 2*rig.MiB, 'A')) }
+		}, a, []string{"pool-order-unfinished"}},
+		{"killed add-volume", func() {
+			a.SpoilLink("resource-r0/pool-order", `{"token":"b","volume":"log","size":1048576,"start":2097152}`)
+			cl.HasPoolDisks(2, 2, 0)
+			a.Adm("remove-volume", "r0", "log")
+			cl.HasPoolDisks(1, 1, 0)
+			a.SpoilLink("resource-r0/pool-order", `{"token":"c","volume":"wal","size":1048576,"start":2097152}`)
+			cl.Verify = func() { b.StoresInPool(a.FillDevice("r0.wal", rig.MiB, 'B')) }
+		}, a, []string{"pool-order-unfinished"}},
+		{"unfinished move", func() {
+			repair := c.OccupyPool()
+			a.Adm("move", "r0", "hostb", "hostc", "--no-wait")
+			operator.Finds(a, "pool-disk-failed", nil)
+			repair()
+			operator.Finds(a, "move-unfinished", nil)
+			cl.Verify = func() { cl.HasPoolDisks(2, 0, 2) }
+		}, a, []string{"move-unfinished"}},
+	})
+}

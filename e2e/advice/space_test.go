@@ -1,0 +1,51 @@
+package advice
+
+import (
+	"os"
+	"testing"
+
+	"mars/e2e/internal/operator"
+	"mars/e2e/internal/rig"
+	"mars/internal/testkit/testutil"
+)
+
+// TestAdviceSpace follows the advice for full file systems under /mars.
+func TestAdviceSpace(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	c := rig.NewCluster(t, 2, rig.WithMars(64*rig.MiB, 64*rig.MiB), rig.WithArgs(append([]string{"--space-reserve", "2M,2M,2M,2M"}, rig.FastArgs...)...))
+	a, b := c.Nodes[0], c.Nodes[1]
+	c.ServeWeb()
+	rig.Replicate(a, b, 16*rig.MiB)
+	// fills writes a file that leaves the given number of free bytes. It is removed when the advice is to look for it.
+	fills := func(n *rig.Node, left int64) {
+		f := &rig.Fill{N: n}
+		c.Cure = func() {
+			if err := os.Remove(f.Path()); err != nil {
+				t.Error(err)
+			}
+		}
+		f.Set(64*rig.MiB - left)
+	}
+	const limits = "--check-free=40M:1M"
+	fills(a, 35*rig.MiB)
+	list := operator.Problems(a, limits)
+	if len(list) != 1 || list[0].Condition != "space-free" {
+		t.Fatalf("why %s finds %+v, want space-free", limits, list)
+	}
+	operator.Do(c, a, list[0].Next)
+	if list = operator.Problems(a, limits); len(list) > 0 {
+		t.Errorf("after following the advice why finds %+v, want no problem", list)
+	}
+	mend(t, c, []trouble{
+		{"another program fills /mars", func() { fills(a, 15*rig.MiB) }, a, []string{"space-used"}},
+		{"/mars nearly full", func() { fills(a, 5*rig.MiB) }, a, []string{"emergency-level"}},
+		{"/mars of the secondary full", func() { fills(b, 3*rig.MiB) }, a, []string{"replica-full"}},
+		{"logs kept for a member", func() {
+			b.Adm("pause-replay", "r0")
+			for range 12 {
+				writeRandom(t, a, 4*rig.MiB)
+			}
+		}, a, []string{"space-used"}},
+	})
+}

@@ -1,0 +1,50 @@
+package advice
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"mars/e2e/internal/operator"
+	"mars/e2e/internal/rig"
+	"mars/internal/testkit/testutil"
+)
+
+// TestAdviceVerify follows the advice for copies that differ, are unreadable, or are overdue.
+func TestAdviceVerify(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	const size, bad = 2 * rig.MiB, rig.MiB + 512
+	c := rig.NewCluster(t, 3, rig.WithArgs(rig.FastArgs...))
+	a, b, third := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	c.ServeWeb()
+	sick, spoil := rig.NewBadSectorDisk(third, size, bad)
+	disks := map[*rig.Node]string{a: a.RandomDisk("disk", size), b: b.Disk("disk", size), third: sick.Backing}
+	image := rig.ReadFile(t, disks[a])
+	a.CreateResource(disks[a])
+	b.JoinResource(disks[b])
+	third.JoinResource(sick.Path)
+	compare := func() {
+		if out, errs, code := a.Try("verify", "r0"); code != rig.VerifyDifferent {
+			t.Errorf("verify has the exit code %d:\n%s%s", code, out, errs)
+		}
+	}
+	mend(t, c, []trouble{
+		{"odd primary", func() { rig.FlipBit(t, disks[a], 77); compare() }, b, []string{"copy-differs"}},
+		{"bad sector", func() { spoil(); compare() }, a, []string{"copy-unreadable"}},
+		{"no majority", func() {
+			rig.FlipBit(t, disks[b], 78)
+			rig.FlipBit(t, disks[third], 79)
+			compare()
+		}, b, []string{"copies-differ"}},
+		{"each verify is stopped", func() {
+			a.WaitFor("finds the copies overdue", func() bool {
+				a.SpoilLink("resource-r0/verify", fmt.Sprint(time.Now().UnixNano(), ",stop,"))
+				a.Adm("set-verify-interval", "r0", "20")
+				return slices.ContainsFunc(operator.Problems(a), func(p operator.Advice) bool { return p.Condition == "verify-overdue" })
+			})
+		}, a, []string{"verify-overdue"}},
+	})
+	rig.EqualDisks(t, image, a, disks)
+}

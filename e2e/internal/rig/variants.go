@@ -1,0 +1,110 @@
+package rig
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/internal/testkit/overlay"
+)
+
+// variantPatches returns all changes of the programs that tests need. A variable of the environment activates each of
+// them, because a build for each would take a minute.
+func variantPatches() ([]overlay.Patch, error) {
+	clock, err := clockPatches()
+	return slices.Concat(overlay.MutantPatches(), fillPatches, rotationPatches(), clock), err
+}
+
+// UseVariant lets the node run the programs of variantPatches. env activates the changes.
+func (n *Node) UseVariant(env ...string) {
+	n.T.Helper()
+	n.Bin, n.Env = VariantBin(n.T), append(n.Env, env...)
+}
+
+// AlwaysFill lets a variant write zeroes after the end of a log from its second sync on.
+const AlwaysFill = "ALWAYS_FILL=1"
+
+var fillPatches = []overlay.Patch{
+	{File: "logfile/fill.go", Old: "func DefaultFill() Fill {\n",
+		New: "func DefaultFill() Fill {\n	if alwaysFill { return Fill{Syncs: 1, Window: time.Hour, PerSync: 1 << 30, Ahead: 256 << 10} }\n"},
+	{File: "logfile/alwaysfill.go", New: "package logfile\n\nimport \"os\"\n\nvar alwaysFill = os.Getenv(\"ALWAYS_FILL\") != \"\"\n"},
+}
+
+// clockPatches give marsd and marsadm a wall clock that is wrong by the number of seconds in the file $MARS_CLOCK. The
+// file can change while they run.
+func clockPatches() ([]overlay.Patch, error) {
+	root, err := exec.Command("go", "env", "GOROOT").Output()
+	if err != nil {
+		return nil, err
+	}
+	goTime := filepath.Join(strings.TrimSpace(string(root)), "src/time/time.go")
+	const now = "	sec, nsec, mono := runtimeNow()\n	if mono == 0 {\n		return Time{uint64(nsec), sec + unixToInternal, Local}\n"
+	const follow = `package main
+
+import ("os"; "strconv"; "strings"; "time")
+
+func init() {
+	if os.Getenv("MARS_CLOCK") == "" { return }
+	set := func() {
+		b, _ := os.ReadFile(os.Getenv("MARS_CLOCK"))
+		n, _ := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64)
+		time.Off.Store(n)
+	}
+	set()
+	go func() { for { time.Sleep(50*time.Millisecond); set() } }()
+}
+`
+	return []overlay.Patch{
+		{File: goTime, Old: now, New: strings.Replace(now, "runtimeNow()\n", "runtimeNow()\n	sec += Off.Load()\n", 1)},
+		{File: filepath.Join(filepath.Dir(goTime), "off.go"), New: "package time\n\nimport \"sync/atomic\"\n\n// Off is added to the wall clock.\nvar Off atomic.Int64\n"},
+		{File: "cmd/marsd/clock.go", New: follow},
+		{File: "cmd/marsadm/clock.go", New: follow},
+	}, nil
+}
+
+// SetClock sets the error of a node's clock. The node must run a variant with MARS_CLOCK.
+func (n *Node) SetClock(off time.Duration) {
+	n.T.Helper()
+	if err := os.WriteFile(n.Path("clock"), fmt.Appendf(nil, "%d\n", int64(off.Seconds())), 0o600); err != nil {
+		n.T.Fatal(err)
+	}
+}
+
+// RecordSectors is the maximum size of a log record. A longer request without an answer can be stored in part.
+const RecordSectors = 63
+
+// rotationPatches adds the kills.
+func rotationPatches() []overlay.Patch {
+	return []overlay.Patch{
+		{File: "logfile/killat.go", New: `package logfile
+
+import (
+	"os"
+	"syscall"
+)
+
+func KillAt(step string) {
+	if os.Getenv("KILL_AT") == step {
+		syscall.Kill(os.Getpid(), syscall.SIGKILL)
+		select {}
+	}
+}
+`},
+		{File: "logfile/fill.go", Old: "	running := f.running\n	f.mu.Unlock()\n", New: "	running := f.running\n	f.mu.Unlock()\n	if cut { KillAt(\"truncated\") }\n"},
+		{File: "device/internal/logging/rotate.go", Old: "	if _, err := old.Finish(); err", New: "	logfile.KillAt(\"zeroes ahead\")\n	if _, err := old.Finish(); err"},
+		{File: "device/internal/logging/rotate.go", Old: "	ref, err := l.create(name)\n	if err != nil {\n		return fmt.Errorf(\"%s: %w\", op, err)\n	}\n	l.mu.Lock()\n",
+			New: "	logfile.KillAt(\"finished\")\n	ref, err := l.create(name)\n	if err != nil {\n		return fmt.Errorf(\"%s: %w\", op, err)\n	}\n	logfile.KillAt(\"created\")\n	l.mu.Lock()\n"},
+		{File: "device/internal/logging/rotate.go", Old: "	err = old.Close() // everything", New: `	logfile.KillAt("switched")
+	for os.Getenv("KILL_AT") == "written" {
+		if logio.WriterOf(ref).End() > 0 {
+			logfile.KillAt("written")
+		}
+	}
+	err = old.Close() // everything`},
+		{File: "device/internal/logging/rotate.go", Old: "	\"fmt\"\n", New: "	\"fmt\"\n	\"os\"\n"},
+	}
+}

@@ -1,0 +1,39 @@
+package membership
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"mars/e2e/internal/operator"
+	"mars/e2e/internal/rig"
+	"mars/internal/testkit/testutil"
+	"mars/symlinktree"
+)
+
+// TestDowntimeIsNoSilence: a node was down for more than half a window, and a command begins together with its start.
+// No healthy peer counts as dead, whichever node was down.
+func TestDowntimeIsNoSilence(t *testing.T) {
+	cl, a, b, _ := rig.AdvisedThree(t)
+	const window = "--window=12"
+	restart := func(n *rig.Node, stop func()) {
+		stop()
+		testutil.WaitFor(t, rig.WaitLimit, n.Name+" has been down for more than half a window", func() bool {
+			last, err := symlinktree.ParseStamp(n.Link("actual-" + n.Name + "/time"))
+			return err == nil && time.Since(last.Time()) > 7*time.Second
+		})
+		n.StartNoWait()
+	}
+	for _, c := range []struct {
+		down *rig.Node
+		stop func()
+	}{{b, b.Kill}, {b, b.Stop}, {a, a.Kill}, {a, a.Stop}} {
+		for _, command := range [][]string{{"wait-cluster", window}, {"invalidate", "r0", window}} {
+			restart(c.down, c.stop)
+			if _, errs, code := b.Try(command...); code != 0 || strings.Contains(errs, "does not answer") {
+				t.Errorf("%v on %s at the start of %s: exit code %d: %s", command, b.Name, c.down.Name, code, errs)
+			}
+			operator.IsFine(cl)
+		}
+	}
+}

@@ -1,0 +1,11 @@
+// Package released tests trees, logs and nodes of the released versions.
+package released
+
+import (
+	"os"
+	"testing"
+
+	"mars/e2e/internal/rig"
+)
+
+func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }

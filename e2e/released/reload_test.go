@@ -1,0 +1,45 @@
+package released
+
+import (
+	"bytes"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"mars/e2e/internal/rig"
+	"mars/internal/testkit/testutil"
+)
+
+// TestReleasedReloadKeepsClients: from version 0.3 on, a client keeps its connection during a reload to today's version,
+// and during one back.
+func TestReleasedReloadKeepsClients(t *testing.T) {
+	testutil.Long(t)
+	for _, version := range rig.Released[len(rig.OlderReleases):] {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			a, old := rig.NewCluster(t, 1, rig.Apart()).Nodes[0], rig.ReleasedBin(t, version)
+			a.Bin = t.TempDir()
+			install := func(dir string) {
+				rig.Tool(t, "ln", "-sfn", filepath.Join(dir, "marsd"), filepath.Join(dir, "marsadm"), a.Bin)
+			}
+			install(old)
+			a.Cluster.Form()
+			a.CreateResource(a.Disk("disk", rig.MiB))
+			client, image := a.Client(), make([]byte, rig.MiB)
+			defer client.Close()
+			for i, programs := range []string{rig.Bin, old} {
+				before := strings.Count(a.Log(), "device appears")
+				install(programs)
+				a.Signal(syscall.SIGUSR2)
+				a.WaitFor("serves the device again", func() bool { return strings.Count(a.Log(), "device appears") > before })
+				block := image[i*4096:][:4096]
+				copy(block, bytes.Repeat([]byte{'A' + byte(i)}, len(block)))
+				if err := client.Write(t.Context(), block, int64(i*4096)); err != nil {
+					t.Fatalf("write after the reload to %s: %v", programs, err)
+				}
+				rig.WantDevice(a, "r0", image)
+			}
+		})
+	}
+}

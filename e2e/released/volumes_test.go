@@ -1,0 +1,139 @@
+package released
+
+import (
+	"bytes"
+	"cmp"
+	"strings"
+	"testing"
+	"time"
+
+	"mars/e2e/internal/rig"
+	"mars/internal/sys/nbdclient"
+	"mars/internal/testkit/testutil"
+)
+
+// TestReleasedVolumesAndPast: a released version stores a resource in pools, with a further volume, snapshots, a mark and
+// a past. Its daemons are killed, and today's version takes over on one node after the other. It opens all of that with
+// the same content.
+func TestReleasedVolumesAndPast(t *testing.T) {
+	testutil.Long(t)
+	for _, version := range rig.Released[len(rig.OlderReleases):] {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			a, b := pairWithPools(t, rig.ReleasedBin(t, version), rig.ReleasedBin(t, version))
+			a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
+			a.Adm("add-volume", "r0", "wal", "--size=1M")
+			b.WaitFor("has both volumes", func() bool { return len(b.PoolDisks()) == 2 && b.View("lacking-volumes", "r0") == "" })
+			b.WaitView("is-consistent", "1")
+			b.Adm("set-retention", "r0", "1h")
+			b.WaitFor("keeps its past", func() bool { return strings.Contains(b.Adm("timeline", "r0", "--json"), `"growing": true`) })
+			putPattern(a, "r0", 1)
+			putPattern(a, "r0.wal", 2)
+			a.Adm("mark", "r0", "one")
+			a.Adm("snapshot", "r0", "kept")
+			a.Adm("snapshot", "r0", "changed", "--writable")
+			putPattern(a, "r0@changed", 7)
+			putPattern(a, "r0", 3)
+			putPattern(a, "r0.wal", 4)
+			rig.Settle(a, b)
+			moment := time.Now().UTC().Format(time.RFC3339Nano)
+			a.Rotate()
+			putPattern(a, "r0", 5)
+			putPattern(a, "r0.wal", 6)
+			a.Adm("verify", "r0")
+
+			upgrade := func(n *rig.Node) {
+				n.Kill()
+				n.Bin = rig.Bin
+				n.Start()
+			}
+			upgrade(b)
+			putPattern(a, "r0", 8)
+			rig.Settle(a, b)
+			upgrade(a)
+			wantPatterns(a, map[string]byte{"r0": 8, "r0.wal": 6, "r0@kept": 1, "r0.wal@kept": 2, "r0@changed": 7})
+			b.Adm("snapshot", "r0", "marked", "--at=one")
+			b.Adm("snapshot", "r0", "timed", "--at="+moment)
+			wantPatterns(b, map[string]byte{"r0@marked": 1, "r0.wal@marked": 2, "r0@timed": 3, "r0.wal@timed": 4})
+			a.Adm("verify", "r0")
+			a.Adm("rewind", "r0", "--to=one")
+			b.Primary()
+			wantPatterns(b, map[string]byte{"r0": 1, "r0.wal": 2})
+		})
+	}
+}
+
+// TestReleasedSkipsLayoutRecords: a member of a released version replays the log of today's primary, which has records
+// of marks and layouts. It follows each change of the layout, and can take the role over and give it back.
+func TestReleasedSkipsLayoutRecords(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	a, b := pairWithPools(t, rig.Bin, rig.ReleasedBin(t, rig.Released[len(rig.OlderReleases)]))
+	hasDisks := func(n *rig.Node, count int) {
+		n.WaitFor("has all volumes", func() bool { return len(n.PoolDisks()) == count && n.View("lacking-volumes", "r0") == "" })
+		n.WaitView("is-consistent", "1")
+	}
+	a.Adm("create-resource", "r0", "--size=512K", "--on=hosta,hostb")
+	a.Adm("resize", "r0", "1M")
+	putPattern(a, "r0", 1)
+	rig.Settle(a, b)
+	a.Adm("add-volume", "r0", "wal", "--size=1M")
+	hasDisks(b, 2)
+	a.Adm("mark", "r0", "one")
+	putPattern(a, "r0.wal", 2)
+	a.Adm("verify", "r0")
+
+	b.Primary()
+	wantPatterns(b, map[string]byte{"r0": 1, "r0.wal": 2})
+	b.Adm("add-volume", "r0", "index", "--size=1M")
+	putPattern(b, "r0.index", 3)
+	hasDisks(a, 3)
+	rig.Settle(b, a)
+
+	a.Primary()
+	a.Adm("remove-volume", "r0", "wal")
+	putPattern(a, "r0", 4)
+	hasDisks(b, 2)
+	a.Adm("verify", "r0")
+	b.Primary()
+	wantPatterns(b, map[string]byte{"r0": 4, "r0.index": 3})
+}
+
+// pairWithPools returns a cluster of two nodes with pools, which run the programs in the two directories.
+func pairWithPools(t *testing.T, binA, binB string) (a, b *rig.Node) {
+	c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs(rig.FastArgs...))
+	a, b = c.Nodes[0], c.Nodes[1]
+	a.Bin, b.Bin = binA, binB
+	a.OfferPool("limit=1G")
+	b.OfferPool("limit=1G")
+	c.Form()
+	a.WaitFor("knows both pools", func() bool {
+		return a.Link("actual-hosta/pool-fast") != "" && a.Link("actual-hostb/pool-fast") != "" && a.Link("actual-hostb/time") != ""
+	})
+	return a, b
+}
+
+// putPattern fills a device of 1 MiB with one byte, and flushes it.
+func putPattern(n *rig.Node, device string, pattern byte) {
+	n.T.Helper()
+	client := n.Dial(device)
+	defer client.Close()
+	if err := cmp.Or(client.Write(n.T.Context(), bytes.Repeat([]byte{pattern}, rig.MiB), 0), client.Flush(n.T.Context())); err != nil {
+		n.T.Fatal(err)
+	}
+}
+
+// wantPatterns checks that devices have what putPattern has written.
+func wantPatterns(n *rig.Node, patterns map[string]byte) {
+	n.T.Helper()
+	for device, pattern := range patterns {
+		n.WaitFor("serves "+device, func() bool { return servesDevice(n, device) })
+		rig.Same(n.T, device+" on "+n.Name, n.Content(device), bytes.Repeat([]byte{pattern}, rig.MiB))
+	}
+}
+
+// servesDevice reports whether a client can connect to a device.
+func servesDevice(n *rig.Node, device string) bool {
+	client, err := nbdclient.Dial(n.T.Context(), nbdclient.Options{Network: "unix", Address: n.Socket(device), Export: device})
+	return err == nil && client.Close() == nil
+}

@@ -1,0 +1,120 @@
+package storage
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"mars/e2e/internal/rig"
+	"mars/internal/testkit/testutil"
+)
+
+// TestIdleClient: a QEMU that has not noticed a restart of marsd still counts as a user, until it ends.
+func TestIdleClient(t *testing.T) {
+	testutil.Program(t, "qemu-io")
+	t.Parallel()
+	a := rig.NewCluster(t, 1, rig.WithArgs(rig.FastArgs...)).Nodes[0]
+	a.CreateResource(a.Disk("disk", rig.MiB))
+	a.Adm("set-retention", "r0", "1h")
+	vm := rig.OpenQemuIO(t, "file.server.type=unix,file.server.path="+a.Socket("r0")+",file.reconnect-delay=60")
+	vm.Works(a, "write -f -P 1 0 4k")
+	a.Adm("mark", "r0", "m")
+	vm.Works(a, "write -f -P 2 0 4k")
+	for _, end := range []func(){a.Stop, a.Kill} {
+		end()
+		a.Start()
+		a.WaitFor("counts the client", func() bool { return strings.Contains(a.Res("actual-hosta/absent-clients"), "qemu-io") })
+		a.WaitView("device-opened", "1")
+		if _, errs, code := a.Try("rewind", "r0", "--to", "m"); code != 1 || !strings.Contains(errs, "qemu-io (process") {
+			t.Fatalf("rewind under an idle client: exit code %d, %s", code, errs)
+		}
+		vm.Works(a, "read -P 2 0 4k")
+		a.WaitFor("sees the client back", func() bool { return a.Res("actual-hosta/absent-clients") == "(none)" })
+	}
+	a.Adm("snapshot", "r0", "s", "--writable")
+	rig.OpenQemuIO(t, "file.server.type=unix,file.server.path="+a.Socket("r0@s")).Works(a, "read 0 4k")
+	a.RestartWithDevice()
+	a.WaitFor("serves the snapshot", func() bool { _, err := os.Stat(a.Socket("r0@s")); return err == nil })
+	rig.WantSaid(a, 1, "in use", "snapshot-delete", "r0", "s")
+	vm.Cmd.Process.Kill()
+	vm.Quit()
+	a.Adm("rewind", "r0", "--to", "m")
+}
+
+// TestClientAfterTakeover: the address of the port moves with a takeover. A client continues if its flushed writes are
+// there, and is refused otherwise. So is a process on the old primary when the role returns.
+func TestClientAfterTakeover(t *testing.T) {
+	testutil.Long(t)
+	testutil.Program(t, "qemu-io")
+	t.Parallel()
+	for _, mode := range []string{"async", "sync", "admit"} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			c := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...))
+			a, b := c.Nodes[0], c.Nodes[1]
+			plain := a.Args
+			options := a.ServeAt(a) + map[string]string{"async": "3", "sync": "60", "admit": "60"}[mode]
+			rig.Replicate(a, b, rig.MiB)
+			if mode == "sync" {
+				a.Adm("set-sync-mode", "r0", "sync")
+			} else {
+				b.Adm("pause-fetch", "r0")
+			}
+			remote, local := rig.OpenQemuIO(t, options), rig.OpenQemuIO(t, "file.server.type=unix,file.reconnect-delay=3,file.server.path="+a.Socket("r0"))
+			remote.Works(a, "write -f -P 2 0 4k")
+			local.Works(a, "read -P 2 0 4k")
+			b.Adm("wait-cluster")
+			a.Kill()
+			b.ServeAt(a)
+			if mode == "admit" {
+				b.Adm("failover", "r0", "--admit-clients")
+				rig.OpenQemuIO(t, options).Works(b, "read 0 4k")
+				return
+			}
+			if _, errs, code := b.Try("failover", "r0"); code != 0 || strings.Contains(errs, "admit-clients") != (mode == "async") {
+				t.Fatalf("failover: exit code %d, %s", code, errs)
+			}
+			if mode == "sync" {
+				b.Adm("set-sync-mode", "r0", "async")
+				remote.Works(b, "read -P 2 0 4k")
+				return
+			}
+			remote.IsRefused(b)
+			remote.Quit()
+			a.Args = plain
+			a.Start()
+			a.Adm("wait-cluster")
+			a.Adm("invalidate", "r0")
+			a.Adm("wait-resource", "r0", "is-consistent")
+			a.Primary()
+			a.Adm("admit-clients", "r0")
+			local.IsRefused(a)
+			rig.Tool(t, "qemu-io", "-f", "raw", "-c", "read 0 4k", a.URI("r0"))
+		})
+	}
+}
+
+// TestSocketGroup: the sockets of devices and snapshots belong to the group of the setting, which a reload changes.
+func TestSocketGroup(t *testing.T) {
+	if os.Geteuid() != 0 {
+		testutil.Skip(t, "needs root")
+	}
+	t.Parallel()
+	a := rig.NewCluster(t, 1).Nodes[0]
+	a.CreateResource(a.Disk("disk", rig.MiB))
+	a.Adm("snapshot", "r0", "s")
+	await := func(path string, mode uint32) {
+		a.WaitFor(fmt.Sprintf("gives %s the mode %o", path, mode), func() bool {
+			var st syscall.Stat_t
+			return syscall.Stat(path, &st) == nil && st.Gid == 64055 && st.Mode&0o777 == mode
+		})
+	}
+	a.Reload("--nbd-group", "64055")
+	await(a.NBDDir(), 0o750)
+	await(a.Socket("r0"), 0o660)
+	await(a.Socket("r0@s"), 0o660)
+	a.Reload("--nbd-group=")
+	await(a.Socket("r0"), 0o600)
+}

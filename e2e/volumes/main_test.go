@@ -1,0 +1,11 @@
+// Package volumes tests several volumes in one resource.
+package volumes
+
+import (
+	"os"
+	"testing"
+
+	"mars/e2e/internal/rig"
+)
+
+func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
