@@ -1,4 +1,4 @@
-// Package pacemakertest has the scenario that tests the resource agent under a real Pacemaker. Package e2e runs it in
+// Package pacemakertest has the scenario that tests the resource agent under a real Pacemaker. e2e/services runs it in
 // containers, package vmtest in virtual machines.
 package pacemakertest
 

@@ -21,9 +21,11 @@ type part struct {
 	// tests and except select the tests. Each entry has one of these forms:
 	//
 	//	device/...        a package and all below it; "..." is the whole module
-	//	e2e               a package
-	//	e2e/power_*       the files of a package that match
-	//	e2e:TestPower*    the tests of a package that match
+	//	device            a package
+	//	vmtest/ublk_*     the files of a package that match
+	//	device:TestHot*   the tests of a package that match
+	//
+	// except does not apply to a test whose full name is in tests.
 	tests, except []string
 	// command replaces go test.
 	command []string
@@ -55,7 +57,8 @@ func (p *part) runsAs() testutil.Tier {
 
 // selects reports whether the part runs a test.
 func (p *part) selects(t test) bool {
-	return slices.ContainsFunc(p.tests, t.matches) && !slices.ContainsFunc(p.except, t.matches)
+	return slices.Contains(p.tests, t.String()) ||
+		slices.ContainsFunc(p.tests, t.matches) && !slices.ContainsFunc(p.except, t.matches)
 }
 
 // matches reports whether an entry of part.tests names the test.

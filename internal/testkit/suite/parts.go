@@ -27,7 +27,7 @@ const (
 
 var (
 	// special has the tests that only parts of their own run.
-	special = []string{"e2e/...", "vmtest", sim, "device/sweep"}
+	special = slices.Concat(e2ePackages(), []string{"e2e/kubernetes", "vmtest", sim, "device/sweep"})
 
 	// concurrent has the tests in which many goroutines share state. make test runs them with the race detector.
 	concurrent = []string{
@@ -56,7 +56,7 @@ var (
 
 var shortParts = []part{
 	{name: "e2e", about: "real programs and foreign clients, one test for each feature", budget: 3 * minute,
-		tests: []string{"e2e", "e2e/csi"}, waits: true, reads: manual},
+		tests: append([]string{"e2e/storage", "e2e/csi"}, e2ePackages()...), waits: true, reads: manual},
 	{name: "sim", about: "simulated clusters: each story once, 25 seeds, the mutants", budget: 2*minute + 30*second,
 		tests: []string{sim}, exact: true},
 	{name: "race", about: "the race detector where goroutines share state", budget: 2*minute + 30*second,
@@ -71,15 +71,23 @@ var shortParts = []part{
 
 // e2eGroups divides the tests with real programs by feature. The budgets are those of the tier all.
 var e2eGroups = []part{
-	{name: "services", budget: 3 * minute, tests: []string{"e2e/manual_*", "e2e/service_*", "e2e/libvirt_*"}},
-	{name: "advice", budget: 5 * minute, tests: []string{"e2e/advice_*"}},
-	{name: "cluster", budget: 5 * minute, tests: []string{"e2e/cli_*", "e2e/cluster_*", "e2e/harness_*"}},
-	{name: "roles", budget: 5 * minute, tests: []string{"e2e/failover_*", "e2e/scenario_*", "e2e/network_*"}},
-	{name: "storage", budget: 4 * minute, tests: []string{"e2e/device_*", "e2e/disk_*", "e2e/log_*", "e2e/space_*", "e2e/sync_*"}},
-	{name: "features", budget: 6 * minute, tests: []string{"e2e/pools_*", "e2e/snapshot_*", "e2e/verify_*", "e2e/volumes_*"}},
-	{name: "power", budget: 4 * minute, tests: []string{"e2e/power_*"}},
-	{name: "trust", budget: 4 * minute, tests: []string{"e2e/trust_*", "e2e/status_*", "e2e/released_*"}},
+	{name: "services", budget: 3 * minute, tests: []string{"e2e/services"}},
+	{name: "advice", budget: 5 * minute, tests: []string{"e2e/advice"}},
+	{name: "cluster", budget: 5 * minute, tests: []string{"e2e/cli", "e2e/membership", "e2e/internal/rig"}},
+	{name: "roles", budget: 5 * minute, tests: []string{"e2e/role", "e2e/replication"}},
+	{name: "storage", budget: 4 * minute, tests: []string{"e2e/storage"}},
+	{name: "features", budget: 6 * minute, tests: []string{"e2e/past", "e2e/pools", "e2e/volumes", "e2e/verify"}},
+	{name: "power", budget: 4 * minute, tests: []string{"e2e/power"}},
+	{name: "trust", budget: 4 * minute, tests: []string{"e2e/released", "e2e/admission", "e2e/status"}},
 	{name: "csi", budget: 3 * minute, tests: []string{"e2e/csi"}},
+}
+
+// e2ePackages returns the packages of all e2eGroups.
+func e2ePackages() (list []string) {
+	for _, g := range e2eGroups {
+		list = append(list, g.tests...)
+	}
+	return list
 }
 
 // e2eParts returns a part for each of e2eGroups. change adapts it to a tier.
@@ -101,22 +109,23 @@ var longParts = slices.Concat(e2eParts(func(*part) {}), []part{
 	{name: "sim-rounds", about: "as sim-seeds, with several rounds, with volumes, and with all commands", budget: 4 * minute,
 		tests: seeds[1:], exact: true},
 	{name: "race-nodes", about: "the other short tests of nodes, with the race detector", budget: 5 * minute,
-		tests: []string{"cluster", "cluster/...", sim + ":TestSnapshots"}, except: slices.Concat(concurrent, buildMutants),
-		race: true, onlyShort: true, reads: manual},
+		tests:  []string{"cluster", "cluster/...", sim + ":TestSnapshots"},
+		except: slices.Concat(concurrent, buildMutants, []string{sim + "/...", "cluster/internal/cli/..."}),
+		race:   true, onlyShort: true, reads: manual},
 	{name: "sim-stories", about: "the schedules that have found a fault, in three variants", budget: 3 * minute,
 		tests: stories, exact: true},
 	{name: "race-other", about: "the other short tests of marsd's packages, with the race detector", budget: 5 * minute,
-		tests:  []string{"device", "transport", "device/...", "internal/...", "cmd/marsd", "cmd/internal/web"},
+		tests:  []string{"device", "transport", "device/...", "internal/...", "cmd/marsd", "cmd/internal/web", "e2e/internal/crashdisk"},
 		except: slices.Concat(concurrent, buildMutants, special, []string{"internal/testkit/released", ownDir}),
 		race:   true, onlyShort: true, reads: manual},
 	{name: "sim-scripts", about: "scripted simulations with more seeds", budget: 3 * minute,
 		tests: []string{sim}, except: slices.Concat(seeds, stories), exact: true},
 	{name: "unit-other", about: "long tests and mutants of all other packages", budget: 5 * minute, reads: everything,
-		tests: []string{"device", "..."}, except: slices.Concat(special, []string{"cluster/...", adm, sim + "/exact"})},
+		tests: []string{"device", "..."}, except: slices.Concat(special, []string{"cluster/..."})},
 	{name: "sim-mutants", about: "mistakes in the product that the simulation must find; exact repetition", budget: 3 * minute,
 		tests: []string{sim + "/exact"}, reads: []string{sim}},
 	{name: "unit-planners", about: "long tests and mutants of the packages below cluster", budget: 4 * minute,
-		tests: []string{"cluster/..."}, except: []string{"cluster"}, reads: manual},
+		tests: []string{"cluster/..."}, except: []string{"cluster", adm, sim + "/..."}, reads: manual},
 	{name: "unit-marsadm", about: "long tests of marsadm", budget: 3 * minute, tests: []string{adm}, reads: manual},
 	{name: "sweep-all", about: "20,000 crash points or more", budget: 7 * minute, tests: []string{"device/sweep"}},
 	{name: "vm", about: "a stock kernel in virtual machines: restart, power cut, handover", budget: 5 * minute,
@@ -138,7 +147,7 @@ var soakParts = slices.Concat([]part{
 	{name: "seeds-race", about: "new seeds with the race detector", tests: seeds[:1], race: true, scenarios: 1},
 	{name: "crash-points", about: "new crash points", tests: []string{"device/sweep:TestSweep"}, scenarios: 1},
 	{name: "kills", about: "real programs under load, which are killed and cut off again and again", scenarios: 2, waits: true,
-		tests: []string{"e2e:TestPrimaryKilled", "e2e:TestSecondaryKilled", "e2e:TestCutAndHeal"}},
+		tests: []string{"e2e/power:TestPrimaryKilled", "e2e/power:TestSecondaryKilled", "e2e/replication:TestCutAndHeal"}},
 
 	{name: "sim-variants", about: "all variants of the stories and scripts", budget: 30 * minute,
 		tests: []string{sim}, except: seeds, exact: true},

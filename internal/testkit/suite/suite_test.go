@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -29,6 +30,17 @@ func TestEachTestHasAPart(t *testing.T) {
 		inShort := slices.ContainsFunc(parts, func(p part) bool { return p.tier == testutil.TierShort && p.selects(x) })
 		if !inShort && x.dir != "vmtest" && x.dir != "e2e/kubernetes" {
 			t.Errorf("make test does not select %s", x)
+		}
+		first := map[string]string{}
+		for _, p := range parts {
+			if p.tier == testutil.TierSoak || !p.selects(x) {
+				continue
+			}
+			form := fmt.Sprint(p.tier, p.runsAs())
+			if first[form] != "" {
+				t.Errorf("the parts %s and %s both run %s", first[form], p.name, x)
+			}
+			first[form] = p.name
 		}
 	}
 }
