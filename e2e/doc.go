@@ -39,5 +39,6 @@
 //   - MARS_SOAK=DURATION: long forms; a scenario with rounds repeats them for about that time.
 //   - MARS_SEED=N repeats the random choices of a failed run.
 //   - MARS_E2E_KEEP=1 keeps the directories of failed tests.
+//   - MARS_E2E_HALF=1 runs half as many tests at a time. The make targets set it if two packages run side by side.
 //   - MARS_PICTURES=DIR stores screenshots of the status page.
 package e2e

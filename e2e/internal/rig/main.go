@@ -32,6 +32,9 @@ func Main(m *testing.M) (code int) {
 	if testutil.Race() {
 		flags, parallel = []string{"-race"}, 3
 	}
+	if os.Getenv("MARS_E2E_HALF") != "" {
+		parallel = (parallel + 1) / 2
+	}
 	if err := build(Bin, flags...); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1

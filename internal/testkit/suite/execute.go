@@ -63,6 +63,9 @@ func (s *suite) runCommands(p *part, scenario time.Duration) (processor time.Dur
 	if p.scenarios > 0 {
 		env = append(env, "MARS_SOAK="+max(scenario, time.Second).Round(time.Second).String())
 	}
+	if p.sharesLoad() {
+		env = append(env, "MARS_E2E_HALF=1") // not -parallel, which csi-sanity refuses
+	}
 	for _, line := range lines {
 		cmd := exec.Command(line[0], line[1:]...)
 		cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = s.root, env, log, log
@@ -91,6 +94,9 @@ func (s *suite) commands(p *part, scratch string) (lines [][]string, err error) 
 	if p.race {
 		goTest = append(goTest, "-race")
 	}
+	if p.sharesLoad() {
+		goTest = append(goTest, "-p=2")
+	}
 	if p.exact {
 		flag, err := overlay.WriteExact(scratch, nil)
 		if err != nil {
@@ -100,27 +106,12 @@ func (s *suite) commands(p *part, scratch string) (lines [][]string, err error) 
 	}
 	for _, b := range p.batches(s.catalog) {
 		line := slices.Concat(goTest, b.packages, testFlags)
-		if p.waits && len(b.packages) > 1 {
-			line = append(line, p.sideBySide()...)
-		}
 		if b.names != nil {
 			line = append(line, "-run=^("+strings.Join(b.names, "|")+")$")
 		}
 		lines = append(lines, line)
 	}
 	return lines, nil
-}
-
-// sideBySide returns the flags of go test with which several packages of real programs load the machine about as much
-// as one of them does alone.
-func (p *part) sideBySide() []string {
-	switch {
-	case p.race:
-		return []string{"-p=2", "-parallel=2"}
-	case p.tier == testutil.TierShort: // many packages have only one short test
-		return []string{"-p=3", "-parallel=3"}
-	}
-	return []string{"-p=2", "-parallel=3"}
 }
 
 // judge reads the log of a part into r. It returns an error for each skipped test that runs nowhere else.

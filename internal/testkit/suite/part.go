@@ -55,6 +55,10 @@ func (p *part) runsAs() testutil.Tier {
 	return p.tier
 }
 
+// sharesLoad reports whether the part has several packages with real programs. Two of them run at a time, with half as
+// many parallel tests each.
+func (p *part) sharesLoad() bool { return p.waits && p.scenarios == 0 && len(p.tests) > 1 }
+
 // selects reports whether the part runs a test.
 func (p *part) selects(t test) bool {
 	return slices.Contains(p.tests, t.String()) ||
