@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -39,7 +40,7 @@ func Build(dir string, flags []string, programs ...string) error {
 		return goBuild(dir, flags, programs) // the cache can be read-only
 	}
 	defer lock.Close()
-	if err := goBuild(shared, flags, programs); err != nil {
+	if err := buildForRun(shared, flags, programs); err != nil {
 		return err
 	}
 	for _, p := range programs {
@@ -53,6 +54,26 @@ func Build(dir string, flags []string, programs ...string) error {
 		}
 	}
 	return nil
+}
+
+// workDir matches the directory in which one call of go test keeps all its test binaries.
+var workDir = regexp.MustCompile(`^.*/go-build\d+/`)
+
+// buildForRun is goBuild, unless the same call of go test has made the last build in dir. Even without a change, go
+// build takes a second.
+func buildForRun(dir string, flags, programs []string) error {
+	work, note := workDir.FindString(os.Args[0]), dir+".last"
+	order := fmt.Sprintln(work, flags, programs)
+	if last, _ := os.ReadFile(note); work != "" && string(last) == order {
+		return nil
+	}
+	if err := os.RemoveAll(note); err != nil {
+		return err
+	}
+	if err := goBuild(dir, flags, programs); err != nil {
+		return err
+	}
+	return os.WriteFile(note, []byte(order), 0o600)
 }
 
 func goBuild(dir string, flags, programs []string) error {
