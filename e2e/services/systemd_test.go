@@ -104,8 +104,8 @@ func TestSystemdStandIn(t *testing.T) {
 	if code != 1 || !strings.Contains(said, "services on hostb could not be stopped") || !strings.Contains(said, "wanted on hostb again") {
 		t.Errorf("handover while services cannot be stopped: exit code %d, want 1 and the reason: %s", code, said)
 	}
-	sys[b].setStuck(false)
 	b.WaitFor("the services are wanted on hostb again", func() bool { return b.Res("systemd-want") == b.Name })
+	sys[b].setStuck(false) // not earlier, or another attempt could stop the services
 	happened("a refused handover", "")
 	runsOn(b)
 	if on := b.Res("actual-hostb/if-on") + b.Res("actual-hostb/is-primary"); on != "11" {
