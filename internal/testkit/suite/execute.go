@@ -63,6 +63,9 @@ func (s *suite) runCommands(p *part, scenario time.Duration) (processor time.Dur
 	if p.scenarios > 0 {
 		env = append(env, "MARS_SOAK="+max(scenario, time.Second).Round(time.Second).String())
 	}
+	if p.sharesLoad() {
+		env = append(env, "MARS_E2E_HALF=1") // not -parallel, which csi-sanity refuses
+	}
 	for _, line := range lines {
 		cmd := exec.Command(line[0], line[1:]...)
 		cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = s.root, env, log, log
@@ -90,6 +93,9 @@ func (s *suite) commands(p *part, scratch string) (lines [][]string, err error) 
 	var testFlags []string
 	if p.race {
 		goTest = append(goTest, "-race")
+	}
+	if p.sharesLoad() {
+		goTest = append(goTest, "-p=2")
 	}
 	if p.exact {
 		flag, err := overlay.WriteExact(scratch, nil)
