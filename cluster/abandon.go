@@ -1,5 +1,7 @@
 package cluster
 
+import "mars/internal/sys/logkey"
+
 // Abandon makes Run end like a killed process when its context ends: nothing is written back, released or published.
 // Call it before the context is cancelled. A simulated power cut uses it, and a node that has to stop because another
 // machine runs under its name.
@@ -29,7 +31,7 @@ func (w *worker) abandon() {
 	w.device.Abandon()
 	if w.disk.open != nil {
 		if err := w.disk.open.Close(); err != nil {
-			w.Log.Error("cannot close the disk", keyErr, err)
+			w.Log.Error("cannot close the disk", logkey.Err, err)
 		}
 	}
 	w.logs.closeChain()

@@ -7,6 +7,7 @@ import (
 	"mars/cluster/internal/replica"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 )
 
@@ -16,7 +17,7 @@ func (w *worker) act(a plan.Action) {
 	if name, f := w.transitionFor(a); f != nil {
 		w.begin(name, f)
 	} else if err := w.executeNow(a); err != nil {
-		w.Log.Error("failed", keyAction, a.String(), keyErr, err)
+		w.Log.Error("failed", logkey.Action, a.String(), logkey.Err, err)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/state/elapsed"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -25,7 +26,7 @@ func (n *Node) openLinkAges() {
 // noteLamportTime notes how far the Lamport clock has come, so that links have an age in real time.
 func (n *Node) noteLamportTime() {
 	if err := n.linkAges.Note(n.tree.Clock().Now()); err != nil {
-		n.log.Debug("cannot write the ages of links", keyErr, err) // marsadm uses stamps then
+		n.log.Debug("cannot write the ages of links", logkey.Err, err) // marsadm uses stamps then
 	}
 }
 
@@ -63,7 +64,7 @@ func (a *logAges) noteLogEnd(s *symlinktree.Snapshot, f plan.Facts) {
 	a.log.Store(ages)
 	switch again, err := ages.Save(); {
 	case err != nil:
-		a.Log.Debug("cannot write the ages of records", keyErr, err) // marsadm uses their stamps then
+		a.Log.Debug("cannot write the ages of records", logkey.Err, err) // marsadm uses their stamps then
 	case again > 0 && !time.Now().Before(a.saveDue):
 		a.saveDue = time.Now().Add(again)
 		time.AfterFunc(again, a.Wake)

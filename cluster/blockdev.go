@@ -16,6 +16,7 @@ import (
 	"mars/device/nbd"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
 
@@ -35,19 +36,19 @@ func (n *Node) adoptDevices() {
 	}
 	held, err := n.cfg.BlockDevices.Held(n.savedDevices())
 	if err != nil {
-		n.log.Error("cannot look for block devices of an earlier time", keyErr, err)
+		n.log.Error("cannot look for block devices of an earlier time", logkey.Err, err)
 		return
 	}
 	for name, index := range held {
 		if r, _ := snapshots.SplitDeviceName(name); schema.Disk.Of(r, n.cfg.Node).Exists(n.tree) {
 			n.leftover[symlinktree.Resource(name)] = index
-			n.log.Info("block device of an earlier marsd", keyResource, name, "index", index)
+			n.log.Info("block device of an earlier marsd", logkey.Resource, name, "index", index)
 			continue
 		}
-		n.log.Warn("taking the block device of a resource away that is not on this node any more", keyResource, name,
+		n.log.Warn("taking the block device of a resource away that is not on this node any more", logkey.Resource, name,
 			"users", n.cfg.BlockDevices.Users(index).String())
 		if err := n.cfg.BlockDevices.Drop(context.Background(), name, index, true); err != nil {
-			n.log.Error("cannot remove the block device", keyResource, name, keyErr, err)
+			n.log.Error("cannot remove the block device", logkey.Resource, name, logkey.Err, err)
 		}
 	}
 	n.cfg.BlockDevices.Sweep(held)

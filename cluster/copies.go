@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/internal/replica"
 	"mars/cluster/plan"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 )
 
@@ -40,7 +41,7 @@ func (ls *logFiles) sourceDamage(f plan.Facts) error {
 
 func (ls *logFiles) truncateCopy(ctx context.Context, log logfile.Name, at int64) error {
 	chain, eng := ls.Storage()
-	ls.Log.Warn("cutting a damaged part off a copy of a logfile", keyLog, log.String(), keyPos, at)
+	ls.Log.Warn("cutting a damaged part off a copy of a logfile", logkey.Log, log.String(), logkey.Pos, at)
 	ctx, cancel := context.WithTimeout(ctx, ls.DiskPatience)
 	defer cancel()
 	if err := eng.SetReplay(ctx, false); err != nil && eng.Status().ReplayErr == nil {
@@ -61,7 +62,7 @@ func (ls *logFiles) rewriteCopy(log logfile.Name) (apply func()) {
 	return func() {
 		if err != nil {
 			ls.rewriteRetry.Fail(err.Error(), ls.Wake)
-			ls.Log.Error("a copy of a logfile cannot be synced; look at the disk of the logs", keyLog, log.String(), keyErr, err)
+			ls.Log.Error("a copy of a logfile cannot be synced; look at the disk of the logs", logkey.Log, log.String(), logkey.Err, err)
 			return
 		}
 		ls.rewriteRetry.OK()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
 
@@ -44,10 +45,10 @@ func (n *Node) chooseDefaultExport() (string, error) {
 		if err := n.tree.SetAllDurable(symlinktree.Entry{Path: link.Path, Value: name}); err != nil {
 			return "", fmt.Errorf("cannot store the default export: %w", err)
 		}
-		n.log.Info("default export of the NBD port chosen", keyResource, name, keyPath, link.Path)
+		n.log.Info("default export of the NBD port chosen", logkey.Resource, name, logkey.Path, link.Path)
 		if link != local {
 			if err := n.tree.Unlink(local.Path); err != nil {
-				n.log.Warn("cannot remove link", keyPath, local.Path, keyErr, err)
+				n.log.Warn("cannot remove link", logkey.Path, local.Path, logkey.Err, err)
 			}
 		}
 	}

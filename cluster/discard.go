@@ -15,6 +15,7 @@ import (
 	"mars/device"
 	"mars/internal/format/lineage"
 	"mars/internal/format/timeline"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 )
 
@@ -31,7 +32,7 @@ func (ls *logFiles) discard(logs plan.Discard) error {
 				return err
 			}
 			ls.Log.Warn("moved a log of a discarded branch aside; marsadm cron deletes it after --keep-backup-hours",
-				keyLog, log.String(), keyPath, to, "bytes", i.Size)
+				logkey.Log, log.String(), logkey.Path, to, "bytes", i.Size)
 		}
 		if err := chain.Remove(log); err != nil {
 			return err
@@ -55,7 +56,7 @@ func (ls *logFiles) keepDiscardedEnds(ctx context.Context, chain *logfile.Chain,
 		}
 	}
 	if err != nil {
-		ls.Log.Error("cannot keep the writes of a discarded branch", keyErr, err)
+		ls.Log.Error("cannot keep the writes of a discarded branch", logkey.Err, err)
 	}
 }
 
@@ -83,7 +84,7 @@ func (ls *logFiles) keepEnd(ctx context.Context, chain *logfile.Chain, l logfile
 		}
 		err = cmp.Or(err, context.Cause(ctx))
 	}
-	ls.Log.Warn("keeping the discarded end of a log; marsadm cron deletes it after --keep-backup-hours", keyPath, path, "bytes", l.Size-from)
+	ls.Log.Warn("keeping the discarded end of a log; marsadm cron deletes it after --keep-backup-hours", logkey.Path, path, "bytes", l.Size-from)
 	return errors.Join(err, f.Datasync(), f.Close(), ls.FS.SyncDir(ls.Dir()))
 }
 
@@ -101,14 +102,14 @@ func (ls *logFiles) watchDiscarded(sp space.State, msgs message.Set) {
 		ls.discarded = discardedLogs{none: len(list) == 0 && err == nil}
 		for _, d := range list {
 			if sp.Level >= space.LevelWarn || sp.Near || sp.Emergency {
-				ls.Log.Warn("deleting a log of a discarded branch, because space is low", keyPath, d.FileName())
+				ls.Log.Warn("deleting a log of a discarded branch, because space is low", logkey.Path, d.FileName())
 				err = errors.Join(err, ls.Remove(filepath.Join(ls.Dir(), d.FileName())))
 			} else if d.Stale {
 				ls.discarded.stale = d.FileName()
 			}
 		}
 		if err != nil {
-			ls.Log.Error("cannot list or delete logs of discarded branches", keyPath, ls.Dir(), keyErr, err)
+			ls.Log.Error("cannot list or delete logs of discarded branches", logkey.Path, ls.Dir(), logkey.Err, err)
 		}
 	}
 	if ls.discarded.stale != "" {

@@ -19,6 +19,7 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -163,7 +164,7 @@ func (n *Node) writebackBytes() int64 {
 
 func (w *worker) onEngineEvent(e device.Event) {
 	if e.Err != nil {
-		w.Log.Warn("engine", "event", e.Kind.String(), keyPos, e.Position.String(), keyErr, e.Err)
+		w.Log.Warn("engine", "event", e.Kind.String(), logkey.Pos, e.Position.String(), logkey.Err, e.Err)
 	}
 	w.Wake()
 }
@@ -210,16 +211,16 @@ func (w *worker) reportLostTail() {
 	if !in.Member {
 		return
 	}
-	w.Log.Error("the disk was truncated while in use: this replica is not consistent", keyPath, in.Disk, "from", at, "size", in.Size)
+	w.Log.Error("the disk was truncated while in use: this replica is not consistent", logkey.Path, in.Disk, "from", at, "size", in.Size)
 	if err := w.snapshots.EndAll(snapshot.ByOtherDisk, "the disk was truncated"); err != nil {
-		w.Log.Error("cannot end the snapshots", keyErr, err)
+		w.Log.Error("cannot end the snapshots", logkey.Err, err)
 	}
 	err := w.Tree.Set(schema.SyncSource.Of(w.Res, w.Node).To(schema.Source{From: w.Node}))
 	if err == nil && at < in.Synced {
 		err = w.Tree.Set(schema.SyncStatus.Of(w.Res, w.Node).To(at))
 	}
 	if err != nil {
-		w.Log.Error("cannot write link", keyPath, schema.SyncStatus.Of(w.Res, w.Node).Path, keyErr, err)
+		w.Log.Error("cannot write link", logkey.Path, schema.SyncStatus.Of(w.Res, w.Node).Path, logkey.Err, err)
 		return
 	}
 	w.disk.lostFrom = at

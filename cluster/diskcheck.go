@@ -12,6 +12,7 @@ import (
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -50,7 +51,7 @@ func (d *checkedDisk) check(
 	}
 	other = &plan.OtherDisk{Differ: c.Differ, Places: c.Places, At: at}
 	if in.Primary == d.Node && in.GiveUp == at.String() {
-		d.Log.Warn("going on with another disk", keyPath, in.Disk, "differ", c.Differ, "compared", c.Places)
+		d.Log.Warn("going on with another disk", logkey.Path, in.Disk, "differ", c.Differ, "compared", c.Places)
 		return nil, other, true, nil // the evidence stays until other members can see that they have to copy this disk
 	}
 	return nil, other, false, fmt.Errorf("%s: %w: %d of %d places differ", in.Disk, errOtherDisk, c.Differ, c.Places)

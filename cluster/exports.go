@@ -15,6 +15,7 @@ import (
 	"mars/device/nbd"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -55,11 +56,11 @@ func (n *Node) openExports() error {
 		return fmt.Errorf("NBD port: %w (choose another one with --nbd-tcp)", err)
 	}
 	if secure == nil {
-		n.log.Warn("NBD port without TLS: every host that reaches it can read and write every device", keyAddr, n.cfg.NBDTCP)
+		n.log.Warn("NBD port without TLS: every host that reaches it can read and write every device", logkey.Addr, n.cfg.NBDTCP)
 	}
 	n.wg.Go(func() {
 		if err := n.exports.server.ServeTLS(l, secure, secure != nil && n.cfg.NBDTLS.Mode != TLSOn); err != nil {
-			n.log.Error("NBD port failed", keyAddr, n.cfg.NBDTCP, keyErr, err)
+			n.log.Error("NBD port failed", logkey.Addr, n.cfg.NBDTCP, logkey.Err, err)
 		}
 	})
 	return nil
@@ -83,9 +84,9 @@ func (n *Node) removeStaleSockets() {
 		}
 		switch removed, err := device.RemoveStale(n.cfg.NBDDir, string(r)); {
 		case err != nil:
-			n.log.Warn("socket of an earlier time", keyResource, string(r), keyErr, err)
+			n.log.Warn("socket of an earlier time", logkey.Resource, string(r), logkey.Err, err)
 		case removed:
-			n.log.Info("removed the socket that a killed marsd has left", keyPath, device.SocketPath(n.cfg.NBDDir, string(r)))
+			n.log.Info("removed the socket that a killed marsd has left", logkey.Path, device.SocketPath(n.cfg.NBDDir, string(r)))
 		}
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"mars/cluster/internal/state/treefault"
 	"mars/cluster/internal/volumes/growth"
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -34,7 +36,7 @@ func (n *Node) answerNudge() {
 	defer n.answerMu.Unlock()
 	asked := n.tree.Clock().Now()
 	if err := n.tree.CatchUp(treeEventTimeout); err != nil {
-		n.log.Warn("cannot read the tree", keyErr, err)
+		n.log.Warn("cannot read the tree", logkey.Err, err)
 	}
 	if n.cfg.BlockDevices != nil {
 		n.cfg.BlockDevices.Look()
@@ -94,7 +96,7 @@ func (n *Node) writeHeartbeat(shared bool) {
 	case treefault.Is(err):
 		n.peers.NoteTreeFault(err)
 	default:
-		n.log.Error("cannot write link", keyPath, schema.Time.Of(n.cfg.Node).Path, keyErr, err)
+		n.log.Error("cannot write link", logkey.Path, schema.Time.Of(n.cfg.Node).Path, logkey.Err, err)
 	}
 }
 
@@ -105,14 +107,12 @@ func (n *Node) runHeartbeats(ctx context.Context) {
 	var clock peers.StepWatch
 	clock.Stepped(n.cfg.Now())
 	for i := 1; ; i++ {
-		select {
-		case <-ctx.Done():
+		if wait.For(ctx, tick.C) != nil {
 			return
-		case <-tick.C:
 		}
 		uptime := time.Since(start).Truncate(n.cfg.Heartbeat) // the time at which this tick was due
 		if err := n.renewStatusLinks(renewed, uptime); err != nil {
-			n.log.Error("cannot renew signs of life", keyErr, err)
+			n.log.Error("cannot renew signs of life", logkey.Err, err)
 		}
 		renewed = uptime
 		if clock.Stepped(n.cfg.Now()) {
@@ -138,7 +138,7 @@ func (n *Node) publishNodeStatus() {
 	n.put(schema.Features.Of(node).To(features))
 	n.put(schema.Usable.Of(node).To(features))
 	if err := n.forgetReplicaSizes(); err != nil {
-		n.log.Error("cannot delete the links of an earlier run", keyErr, err)
+		n.log.Error("cannot delete the links of an earlier run", logkey.Err, err)
 	} else {
 		tag := buildtag.Of(cmp.Or(n.cfg.Build, "unknown"))
 		n.put(schema.Verifies.Of(node).To(tag))

@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/internal/admission/secrets"
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -18,7 +19,7 @@ func (n *Node) watchSecret(before string) (problem string) {
 		problem = err.Error()
 	}
 	if problem != "" && problem != before {
-		n.log.Warn("no usable cluster secret", keyErr, problem)
+		n.log.Warn("no usable cluster secret", logkey.Err, problem)
 	}
 	n.messages().Say(msgSecret, problem)
 	return problem
@@ -82,6 +83,6 @@ func (n *Node) pinOwnKey() {
 		return // the cluster may have another one
 	}
 	if err := n.gate.PinFirst(n.cfg.Node, n.id.Key()); err != nil {
-		n.log.Error("cannot write link", keyPath, schema.Key.Of(n.cfg.Node).Path, keyErr, err)
+		n.log.Error("cannot write link", logkey.Path, schema.Key.Of(n.cfg.Node).Path, logkey.Err, err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/state/message"
 	"mars/cluster/plan"
 	"mars/device"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 
@@ -112,10 +113,8 @@ func (n *Node) watchPeers(ctx context.Context) {
 	tick := time.NewTicker(n.cfg.Scan)
 	defer tick.Stop()
 	for alive := n.peers.Alive(); ; {
-		select {
-		case <-ctx.Done():
+		if wait.For(ctx, tick.C) != nil {
 			return
-		case <-tick.C:
 		}
 		if now := n.peers.Alive(); !maps.Equal(now, alive) {
 			alive = now

@@ -4,6 +4,7 @@ import (
 	"mars/cluster/history"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -17,7 +18,7 @@ func (vs *versionLinks) openTracker(s *symlinktree.Snapshot, chain *logfile.Chai
 		t.Expect(end.Log, link)
 	}
 	if err := t.Save(end.Log); err != nil { // the engine saves only when it has something to write
-		vs.Log.Warn("cannot store which log the disk has", keyErr, err)
+		vs.Log.Warn("cannot store which log the disk has", logkey.Err, err)
 	}
 	return t
 }

@@ -15,6 +15,7 @@ import (
 	"mars/device"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/internal/sys/pagecache"
 	"mars/logfile"
 )
@@ -77,7 +78,7 @@ func (ls *logFiles) addFacts(f *plan.Facts, chain *logfile.Chain) {
 	if l.listed {
 		list, err := chain.List()
 		if err != nil {
-			ls.Log.Error("cannot list logfiles", keyPath, ls.Dir(), keyErr, err)
+			ls.Log.Error("cannot list logfiles", logkey.Path, ls.Dir(), logkey.Err, err)
 			return
 		}
 		*l = listing{chain: chain, listedAt: time.Now(), listed: true, firsts: make(map[logfile.Name]firstRecord)}
@@ -124,7 +125,7 @@ func (ls *logFiles) lookAtLog(f *plan.Facts, i logfile.Info) {
 	if isCopy && ls.rewriteRetry.Reason() == "" && l.chain.Unsynced(i.Name) {
 		f.Unsynced = i.Name
 	} else if err != nil {
-		ls.Log.Error("cannot read a logfile", keyLog, i.Name.String(), keyErr, err)
+		ls.Log.Error("cannot read a logfile", logkey.Log, i.Name.String(), logkey.Err, err)
 		return
 	}
 	if size > i.Size && isCopy && ls.fetch.Recheck(l.chain, i.Name) {

@@ -24,7 +24,9 @@ import (
 	"mars/cluster/local"
 	"mars/cluster/space"
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/internal/sys/pagecache"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -86,7 +88,7 @@ func NewNode(cfg Config) (*Node, error) {
 		return nil, fmt.Errorf("configuration of node %s: %w", cfg.Node, err)
 	}
 	n := &Node{
-		cfg: cfg, log: cfg.Log.With(keyNode, cfg.Node),
+		cfg: cfg, log: cfg.Log.With(logkey.Node, cfg.Node),
 		ready:      make(chan struct{}),
 		workersRun: make(chan struct{}),
 		waiting:    make(chan struct{}),
@@ -178,16 +180,13 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	n.wg.Go(func() { n.dispatch(ctx, seq) })
 	close(n.ready)
-	n.log.Info("node runs", keyRoot, n.cfg.Root, keyAddr, listener.Addr().String())
+	n.log.Info("node runs", logkey.Root, n.cfg.Root, logkey.Addr, listener.Addr().String())
 
 	<-ctx.Done()
 	n.shutdown()
 	if err := context.Cause(ctx); err != nil && !errors.Is(err, context.Canceled) {
 		if errors.Is(err, transport.ErrDuplicate) { // the service manager restarts it, and each greeting interrupts the machine that stays
-			select {
-			case <-stop:
-			case <-time.After(n.cfg.AliveWindow):
-			}
+			wait.AtMost(n.cfg.AliveWindow, stop)
 		}
 		return err
 	}
@@ -247,7 +246,7 @@ func (n *Node) shutdown() {
 	n.wg.Wait()
 	if !n.abandoned.Load() {
 		if err := n.proofs.Close(); err != nil {
-			n.log.Warn("cannot store the proofs of links", keyErr, err)
+			n.log.Warn("cannot store the proofs of links", logkey.Err, err)
 		}
 	}
 }
@@ -275,10 +274,8 @@ func (n *Node) stopWorkers(workers []*worker) {
 	defer stop()
 	if !awaitStopped(late, workers) {
 		for _, w := range workers {
-			select {
-			case <-w.done:
-			default:
-				n.log.Error("a resource does not stop; what is missing on its disk is in its log", keyResource, string(w.Res))
+			if !wait.TryReceive(w.done) {
+				n.log.Error("a resource does not stop; what is missing on its disk is in its log", logkey.Resource, string(w.Res))
 				w.cancel()
 			}
 		}
@@ -294,9 +291,7 @@ func (n *Node) stopWorkers(workers []*worker) {
 // awaitStopped waits until all workers have ended. It returns false if ctx ends before.
 func awaitStopped(ctx context.Context, workers []*worker) bool {
 	for _, w := range workers {
-		select {
-		case <-w.done:
-		case <-ctx.Done():
+		if wait.For(ctx, w.done) != nil {
 			return false
 		}
 	}
@@ -345,13 +340,11 @@ func (n *Node) awaitCluster(ctx context.Context) error {
 				}
 			}()
 			close(n.waiting)
-			n.log.Info("no cluster here yet: waiting for marsadm create-cluster or join-cluster", keyRoot, n.cfg.Root)
+			n.log.Info("no cluster here yet: waiting for marsadm create-cluster or join-cluster", logkey.Root, n.cfg.Root)
 		}
 		n.publishHeartbeat() // marsadm join-cluster waits for a sign that marsd runs
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, n.cfg.Scan) != nil {
 			return nil
-		case <-time.After(n.cfg.Scan):
 		}
 		if _, err := n.tree.Rescan("", schema.AddressDir.Path, schema.LocalDir.Of(n.cfg.Node).Path); err != nil {
 			return fmt.Errorf("read tree %s: %w", n.cfg.Root, err)
@@ -391,7 +384,7 @@ func (n *Node) watch(ctx context.Context) {
 // stopAsDuplicate ends this node because another machine runs under its name. The links of the node belong to that
 // machine now, so this one publishes nothing more.
 func (n *Node) stopAsDuplicate(err error) {
-	n.log.Error("this machine stops: another one runs under its node name", keyErr, err)
+	n.log.Error("this machine stops: another one runs under its node name", logkey.Err, err)
 	n.Abandon()
 	n.cancel(err)
 }

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/plan"
 	"mars/device"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -50,7 +51,7 @@ func (o *ownLogs) recoverLog(ctx context.Context, a plan.Recover) (func(), error
 		}
 	}
 	if torn > 0 && !a.Force {
-		o.Log.Warn("cut the unfinished end off the log of this node; no FLUSH or FUA had confirmed it", keyPos, end.String(), "bytes", torn)
+		o.Log.Warn("cut the unfinished end off the log of this node; no FLUSH or FUA had confirmed it", logkey.Pos, end.String(), "bytes", torn)
 	}
 	chain := o.Chain()
 	for _, l := range o.passed() {
@@ -71,7 +72,7 @@ func (o *ownLogs) publishEnds() {
 		err = errors.Join(err, o.versions.publishLength(l))
 	}
 	if err = errors.Join(err, o.Sync()); err != nil {
-		o.Log.Error("cannot publish the lengths of the logs of this node", keyErr, err)
+		o.Log.Error("cannot publish the lengths of the logs of this node", logkey.Err, err)
 		return
 	}
 	o.endsPublished = true
@@ -113,7 +114,7 @@ func (o *ownLogs) publishClosedEnd(ctx context.Context) error {
 		return err
 	}
 	o.Log.Info("the disk cannot be opened: other members can fetch the end of the log of this node",
-		keyPos, logfile.Position{Log: newest.Log, Offset: r.Offset()}.String())
+		logkey.Pos, logfile.Position{Log: newest.Log, Offset: r.Offset()}.String())
 	return errors.Join(o.versions.publish(newest.Log, r.Offset()), o.Sync())
 }
 
@@ -133,7 +134,7 @@ func (o *ownLogs) setDamage(err error, forced bool) {
 func (o *ownLogs) lastDiscarded() (seq int) {
 	list, err := o.FS.ReadDir(o.Dir())
 	if err != nil {
-		o.Log.Error("cannot list logfiles", keyPath, o.Dir(), keyErr, err)
+		o.Log.Error("cannot list logfiles", logkey.Path, o.Dir(), logkey.Err, err)
 	}
 	for _, e := range list {
 		if name, ok := logfile.ParseSetAside(e.Name()); ok {

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -92,7 +93,7 @@ func (n *Node) publishLastCopies() {
 		n.put(link.To(names))
 	} else if link.Exists(n.tree) {
 		if err := n.tree.Delete(link.Path); err != nil {
-			n.log.Error("cannot delete link", keyPath, link.Path, keyErr, err)
+			n.log.Error("cannot delete link", logkey.Path, link.Path, logkey.Err, err)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -141,16 +142,16 @@ func (w *worker) cleanUp(s *symlinktree.Snapshot) {
 	node, t := w.Node, w.Tree
 	if plan.HasLeft(s, w.Res, node) {
 		if err := w.snapshots.DeleteAll(); err != nil {
-			w.Log.Error("cannot delete the snapshots", keyErr, err)
+			w.Log.Error("cannot delete the snapshots", logkey.Err, err)
 		}
 		if link := schema.LastCopy.Of(w.Res, node); link.Exists(s) {
 			if err := t.Unlink(link.Path); err != nil {
-				w.Log.Error("cannot remove link", keyPath, link.Path, keyErr, err)
+				w.Log.Error("cannot remove link", logkey.Path, link.Path, logkey.Err, err)
 			}
 		}
 		if err := errors.Join(w.Remove(w.Path(schema.ResyncFile)), w.Remove(w.Path(schema.WrittenFile)),
 			w.Remove(w.Path(schema.LineageFile)), w.Remove(w.Path(schema.LogAgesFile))); err != nil {
-			w.Log.Error("cannot remove a file", keyPath, w.Dir(), keyErr, err)
+			w.Log.Error("cannot remove a file", logkey.Path, w.Dir(), logkey.Err, err)
 		}
 	}
 	for _, path := range plan.Leftovers(s, w.Res, node) {

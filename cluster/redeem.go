@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/peers"
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -24,7 +25,7 @@ func (n *Node) redeem(ctx context.Context, request schema.Probe) {
 		answer = symlinktree.CutValue(strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 	if err := n.tree.Touch(schema.RedeemAnswer.Of(n.cfg.Node).To(answer)); err != nil {
-		n.log.Error("cannot answer a request", keyErr, err)
+		n.log.Error("cannot answer a request", logkey.Err, err)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/plan"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -64,7 +65,7 @@ func (sw *switcher) replaceRemoved(ctx context.Context, next logfile.Name) (appl
 		}
 	}
 	sw.Log.Warn("another program removed or truncated the log while it was written",
-		keyLog, removed.name.String(), "bytes", size, "next", next.String(), keyErr, removed.lost)
+		logkey.Log, removed.name.String(), "bytes", size, "next", next.String(), logkey.Err, removed.lost)
 	if err := errors.Join(sw.versions.publish(removed.name, size), sw.versions.announce(next)); err != nil {
 		return nil, err
 	}

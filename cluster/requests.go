@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 )
 
 // handleRequests carries out the requests of marsadm in the node's own directory, which is not replicated, and removes
@@ -18,7 +19,7 @@ func (n *Node) handleRequests(ctx context.Context) {
 			n.wakeAll()
 		case schema.Pull.Row:
 			if !n.peers.Visit(ctx, e.Value) {
-				n.log.Warn("request to pull from an unknown peer", keyPeer, e.Value)
+				n.log.Warn("request to pull from an unknown peer", logkey.Peer, e.Value)
 			}
 		case schema.ProbeRequest.Row:
 			n.wg.Go(func() { n.peers.Probe(ctx, schema.ProbeRequest.Of(at.Host).Parse(e.Value).V) })
@@ -51,6 +52,6 @@ func (n *Node) handleRequests(ctx context.Context) {
 
 func (n *Node) removeRequest(path string) {
 	if err := n.tree.Unlink(path); err != nil {
-		n.log.Warn("cannot remove request link", keyPath, path, keyErr, err)
+		n.log.Warn("cannot remove request link", logkey.Path, path, logkey.Err, err)
 	}
 }

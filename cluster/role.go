@@ -11,13 +11,14 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
 
 func (w *worker) openExport() {
 	if err := w.device.Open(); err != nil {
 		w.step.backoff.Fail(fmt.Sprintf("export %s: %v", w.Res, err), w.Wake)
-		w.Log.Error("cannot export the device", keyErr, err)
+		w.Log.Error("cannot export the device", logkey.Err, err)
 	}
 }
 
@@ -28,7 +29,7 @@ func (w *worker) demote(ctx context.Context) (apply func(), err error) {
 	eng := w.Engine()
 	writebackErr := w.RetryWhileProgress(ctx, eng.Progress, eng.WriteBack)
 	if writebackErr != nil {
-		w.Log.Warn("removing the device although the disk does not have everything yet", keyErr, writebackErr)
+		w.Log.Warn("removing the device although the disk does not have everything yet", logkey.Err, writebackErr)
 	}
 	if w.device.Exported() {
 		used, err := w.closeDevice(eng)
@@ -63,7 +64,7 @@ func (w *worker) detachKeepingDevice(ctx context.Context) (apply func(), err err
 	w.keeper.Detach()
 	patient, cancel := context.WithTimeout(ctx, w.DiskPatience)
 	if err := eng.WriteBack(patient); err != nil {
-		w.Log.Warn("not everything is on the disk, the rest is in the log", keyErr, err)
+		w.Log.Warn("not everything is on the disk, the rest is in the log", logkey.Err, err)
 	}
 	cancel()
 	failedFlushes := w.disk.open.Epoch()
@@ -79,7 +80,7 @@ func (w *worker) detachKeepingDevice(ctx context.Context) (apply func(), err err
 			err = errors.Join(w.versions.publishLength(eng.Status().Current), w.Sync())
 		}
 		if err != nil {
-			w.Log.Warn("peers may not know the end of the log yet", keyErr, err)
+			w.Log.Warn("peers may not know the end of the log yet", logkey.Err, err)
 		}
 	case <-patient.Done():
 	}
@@ -100,7 +101,7 @@ func (w *worker) redesignate() error {
 		return nil // the link has changed since the decision
 	}
 	w.Log.Warn("the designated primary is no member any more: this node, which is actual primary, is designated again",
-		keyPath, link.Path, keyValue, former.V)
+		logkey.Path, link.Path, logkey.Value, former.V)
 	err := w.Tree.SetAt(link.Path, w.Node, former.Stamp+1)
 	if errors.Is(err, symlinktree.ErrStale) {
 		return nil // a newer designation has just arrived

@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/internal/sys/uptime"
 	"mars/internal/sys/vfs"
 )
@@ -93,11 +94,11 @@ func (l *rootLock) write(m status.Measured) error {
 func (n *Node) publishSilence() {
 	m := status.Measured{Silent: n.peers.Silences(), TreeFault: n.peers.TreeFault()}
 	if repaired, err := n.lock.repair(n.cfg.FS, n.cfg.Root); repaired {
-		n.log.Warn("another program has removed the lock file: created it again", keyPath, schema.LockFile.Path)
+		n.log.Warn("another program has removed the lock file: created it again", logkey.Path, schema.LockFile.Path)
 	} else if err != nil {
-		n.log.Debug("cannot create the lock file again", keyErr, err)
+		n.log.Debug("cannot create the lock file again", logkey.Err, err)
 	}
 	if err := n.lock.write(m); err != nil {
-		n.log.Debug("cannot write into the lock file", keyErr, err) // marsadm uses stamps then
+		n.log.Debug("cannot write into the lock file", logkey.Err, err) // marsadm uses stamps then
 	}
 }

@@ -3,10 +3,10 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"mars/cluster/fetch"
 	"mars/cluster/plan"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 	"mars/transport"
 )
@@ -44,10 +44,8 @@ func (s *servedLog) Wait(ctx context.Context, beyond int64) (int64, bool, error)
 		if err != nil || limit > beyond || beyond < 0 {
 			return limit, false, err
 		}
-		select {
-		case <-ctx.Done():
-			return 0, false, context.Cause(ctx)
-		case <-time.After(s.own.cfg.Publish):
+		if err := wait.Sleep(ctx, s.own.cfg.Publish); err != nil {
+			return 0, false, err
 		}
 	}
 	return s.chain.Wait(ctx, s.name, beyond)

@@ -13,15 +13,16 @@ import (
 	"mars/cluster/internal/past"
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/role/clients"
-	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/device/nbd"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
+	"mars/internal/sys/logkey"
 	"mars/internal/sys/uptime"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/vfs/timedfs"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -34,7 +35,7 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 	n, changed := w.n, make(chan struct{}, 1)
 	cfg := snapshot.Config{
 		StateDir: w.Path(schema.MemberLocalDir), Now: n.cfg.Now, Uptime: uptime.Now,
-		Changed: func() { w.Wake(); local.Notify(changed) },
+		Changed: func() { w.Wake(); wait.TrySend(changed) },
 	}
 	if n.cfg.SnapshotDir != "" {
 		cfg.DataDir = filepath.Join(n.cfg.SnapshotDir, string(w.Res)+"."+w.Node) // no name has a dot
@@ -91,7 +92,7 @@ func (w *worker) closeSnapshots() {
 	w.past.Close()
 	w.keeper.Close()
 	if err := w.snapshots.Close(); err != nil {
-		w.Log.Error("cannot close the snapshots", keyErr, err)
+		w.Log.Error("cannot close the snapshots", logkey.Err, err)
 	}
 }
 

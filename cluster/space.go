@@ -9,7 +9,9 @@ import (
 	"mars/cluster/fetch"
 	"mars/device"
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/internal/sys/vfs"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -24,13 +26,8 @@ func (n *Node) inheritLevel() {
 func (n *Node) watchSpace(ctx context.Context) {
 	tick := time.NewTicker(n.cfg.SpaceInterval)
 	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			n.lookAtSpace()
-		}
+	for wait.For(ctx, tick.C) == nil {
+		n.lookAtSpace()
 	}
 }
 
@@ -40,7 +37,7 @@ func (n *Node) lookAtSpace() {
 	n.snapshotRoom.Make(snapshotStores(workers)) // first, so that the space of snapshots causes no level
 	free, total, err := n.cfg.FS.FreeSpace(n.cfg.Root)
 	if err != nil {
-		n.log.Error("cannot read free space", keyRoot, n.cfg.Root, keyErr, err)
+		n.log.Error("cannot read free space", logkey.Root, n.cfg.Root, logkey.Err, err)
 		return
 	}
 	if n.space.Exact(free, total) {
@@ -49,7 +46,7 @@ func (n *Node) lookAtSpace() {
 	level, was, changed := n.space.Look(free, total, time.Now())
 	n.publishSpace(level, free, total)
 	if level != was {
-		n.log.Warn("space on the file system of the logs", keyRoot, n.cfg.Root, "level", level, "was", was, "free", free, "total", total)
+		n.log.Warn("space on the file system of the logs", logkey.Root, n.cfg.Root, "level", level, "was", was, "free", free, "total", total)
 	}
 	for _, r := range changed {
 		if w := n.worker(symlinktree.Resource(r)); w != nil {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 
@@ -12,10 +13,8 @@ import (
 // that need not wait for other members serves its device. It does not wait for a resource that has failed, or has made
 // no progress for Config.DiskPatience. It returns the cause of ctx if that ends before.
 func (n *Node) AwaitRecovery(ctx context.Context) error {
-	select {
-	case <-n.workersRun:
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := wait.For(ctx, n.workersRun); err != nil {
+		return err
 	}
 	var wg sync.WaitGroup
 	for _, w := range n.allWorkers() {
@@ -56,9 +55,7 @@ func (w *worker) awaitRecovery(ctx context.Context) {
 
 // noteSettled closes w.settled after the first round that has begun no transition.
 func (w *worker) noteSettled() {
-	select {
-	case <-w.settled:
-	default:
+	if !wait.TryReceive(w.settled) {
 		if w.step.name == "" {
 			close(w.settled)
 		}

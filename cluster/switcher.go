@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/role/clients"
 	"mars/cluster/space"
 	"mars/device"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 )
 
@@ -132,7 +133,7 @@ func (sw *switcher) bypassLog(ctx context.Context, next logfile.Name) error {
 		return err
 	}
 	if err := chain.AppendRaw(next, 0, nil); err != nil {
-		sw.Log.Warn("cannot create the log that follows emergency mode", keyLog, next.String(), keyErr, err)
+		sw.Log.Warn("cannot create the log that follows emergency mode", logkey.Log, next.String(), logkey.Err, err)
 	}
 	return nil
 }

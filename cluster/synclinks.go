@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -19,7 +20,7 @@ func (w *worker) startOver(ctx context.Context, a plan.StartOver) (func(), error
 	if err != nil {
 		return closed, err
 	}
-	w.Log.Warn("the sync begins after a gap in the log of its source", keyPeer, a.Source, keyLog, a.At.String())
+	w.Log.Warn("the sync begins after a gap in the log of its source", logkey.Peer, a.Source, logkey.Log, a.At.String())
 	t, r, node := w.Tree, w.Res, w.Node
 	remove := func(path string) error {
 		if _, ok := t.Get(path); !ok {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
 
@@ -58,7 +59,7 @@ func (t *triggers) write(r symlinktree.Resource) {
 	}
 	text := t.tree.Clock().Now().String() + "\n"
 	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-		t.log.Warn("cannot tell systemd of a change", keyResource, r, keyPath, name, keyErr, err)
+		t.log.Warn("cannot tell systemd of a change", logkey.Resource, r, logkey.Path, name, logkey.Err, err)
 	}
 }
 
@@ -84,7 +85,7 @@ func (n *Node) allowPresentUnits() {
 		if start, ok := schema.StartUnit.Of(r).Lookup(s); ok && schema.Disk.Of(r, node).Exists(s) {
 			units := slices.Compact([]string{start, cmp.Or(schema.StopUnit.Of(r).Get(s), start)})
 			if err := n.tree.SetDurable(schema.AllowedUnits.Of(r, node).To(units)); err != nil {
-				n.log.Error("cannot allow the units of a resource", keyResource, string(r), keyErr, err)
+				n.log.Error("cannot allow the units of a resource", logkey.Resource, string(r), logkey.Err, err)
 				return
 			}
 		}

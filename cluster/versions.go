@@ -11,6 +11,7 @@ import (
 	"mars/device"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -97,7 +98,7 @@ func (vs *versionLinks) publishProgress(f plan.Facts, st device.Status, ownEndKn
 		return
 	}
 	if err := vs.publish(cur, size.Size); err != nil {
-		vs.Log.Error("cannot publish the version link", keyLog, cur.String(), keyErr, err)
+		vs.Log.Error("cannot publish the version link", logkey.Log, cur.String(), logkey.Err, err)
 	}
 }
 
@@ -156,7 +157,7 @@ func (vs *versionLinks) relink(list []symlinktree.Version) {
 	}
 	for _, l := range list {
 		link := vs.link(l.Seq)
-		vs.Log.Info("a version link was missing: it is published again", keyPath, link.Path)
+		vs.Log.Info("a version link was missing: it is published again", logkey.Path, link.Path)
 		vs.Put(link.To(l))
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
 
@@ -92,7 +93,7 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 	retry := local.Backoff{Min: n.cfg.RetryMin, Max: n.cfg.RetryMax}
 	res := resource{cfg: &n.cfg, Local: &replica.Local{
 		Replica: (&local.Replica{Node: n.cfg.Node, Res: r, Root: n.cfg.Root, Tree: n.tree, FS: n.cfg.FS,
-			Log: n.log.With(keyResource, string(r))}).Init(),
+			Log: n.log.With(logkey.Resource, string(r))}).Init(),
 		DiskPatience: n.cfg.DiskPatience, DiscardZeroes: n.cfg.discardZeroes,
 		Confirmed: func(s *symlinktree.Snapshot) bool {
 			return n.peers.FirstContactDone(symlinktree.Members(s, r)) && !n.merger.Unconfirmed(s, r)
@@ -214,7 +215,7 @@ func (w *worker) engineChanged() <-chan struct{} {
 
 func (w *worker) round() {
 	if err := w.logs.openChain(); err != nil {
-		w.Log.Error("cannot open the logfiles", keyPath, w.Dir(), keyErr, err)
+		w.Log.Error("cannot open the logfiles", logkey.Path, w.Dir(), logkey.Err, err)
 		return
 	}
 	w.schedule.idle.Store(nil)
@@ -254,7 +255,7 @@ func (w *worker) round() {
 			msgs[m.Key] = message.Message{Text: m.Text, Reason: m.Reason}
 			continue
 		}
-		w.Log.Debug("step", keyAction, a.String())
+		w.Log.Debug("step", logkey.Action, a.String())
 		w.act(a)
 	}
 	w.logs.watchDiscarded(f.Space, msgs)
@@ -311,7 +312,7 @@ func (w *worker) inRun(ctx context.Context, f func()) {
 // begin runs a transition in the background; only one at a time.
 func (w *worker) begin(name string, f replica.Transition) {
 	w.step.name = name
-	w.Log.Info("begin", keyAction, name)
+	w.Log.Info("begin", logkey.Action, name)
 	go func() {
 		apply, err := f(w.ctx)
 		w.step.ready <- completion{name, err, apply}
@@ -326,11 +327,11 @@ func (w *worker) complete(c completion) {
 	if c.err != nil {
 		w.step.failed = c.name
 		w.step.backoff.Fail(fmt.Sprintf("%s of %s: %v", c.name, w.Res, c.err), w.Wake)
-		w.Log.Error("failed", keyAction, c.name, keyErr, c.err)
+		w.Log.Error("failed", logkey.Action, c.name, logkey.Err, c.err)
 		return
 	}
 	w.step.backoff.OK()
-	w.Log.Info("done", keyAction, c.name)
+	w.Log.Info("done", logkey.Action, c.name)
 	w.Wake()
 }
 

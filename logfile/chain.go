@@ -16,6 +16,7 @@ import (
 	"mars/internal/format/logrecord"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
+	"mars/internal/sys/wait"
 )
 
 // Info describes one logfile of a directory.
@@ -497,10 +498,8 @@ func (c *Chain) Wait(ctx context.Context, name Name, beyond int64) (durable int6
 		}
 		change := f.changed
 		c.mu.Unlock()
-		select {
-		case <-change:
-		case <-ctx.Done():
-			return durable, false, context.Cause(ctx)
+		if err := wait.For(ctx, change); err != nil {
+			return durable, false, err
 		}
 	}
 }

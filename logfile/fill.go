@@ -15,6 +15,7 @@ import (
 
 	"mars/internal/format/logrecord"
 	"mars/internal/sys/vfs"
+	"mars/internal/sys/wait"
 )
 
 // Fill says when a Writer writes zeroes after the end of its log. New records then overwrite space that the file
@@ -49,12 +50,7 @@ func (m chanMutex) Lock()   { m <- struct{}{} }
 func (m chanMutex) Unlock() { <-m }
 
 func (m chanMutex) TryLock() bool {
-	select {
-	case m <- struct{}{}:
-		return true
-	default:
-		return false
-	}
+	return wait.TrySend(m)
 }
 
 // filler writes zeroes after the end of one log. Its mutex is held while the size of the file changes.
@@ -103,12 +99,7 @@ func (f *filler) idle() bool {
 	if f.running == nil {
 		return true
 	}
-	select {
-	case <-f.running:
-		return true
-	default:
-		return false
-	}
+	return wait.TryReceive(f.running)
 }
 
 // fillTo writes zeroes up to offset end.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"mars/internal/sys/vfs"
+	"mars/internal/sys/wait"
 )
 
 // Options are the settings of Open. The zero value is right for marsd, except for Node.
@@ -255,9 +256,6 @@ func (t *Tree) forgetDir(dir string) {
 
 func (t *Tree) notifySubscribers() {
 	for _, ch := range t.subscribers {
-		select {
-		case ch <- struct{}{}:
-		default:
-		}
+		wait.TrySend(ch)
 	}
 }

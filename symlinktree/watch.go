@@ -12,6 +12,7 @@ import (
 	"github.com/fsnotify/fsnotify"
 
 	"mars/internal/sys/vfs"
+	"mars/internal/sys/wait"
 )
 
 const (
@@ -117,10 +118,7 @@ func (w *watcher) collect(done <-chan struct{}) {
 }
 
 func (w *watcher) wake() {
-	select {
-	case w.wakeup <- struct{}{}:
-	default:
-	}
+	wait.TrySend(w.wakeup)
 }
 
 // markDirty records the link of an event as changed. It returns false for events that do not matter: writes to

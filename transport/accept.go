@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"mars/internal/sys/wait"
 )
 
 // authListener is the net.Listener that http.Server serves. It accepts connections, authenticates them and limits their
@@ -53,13 +55,11 @@ func (a *authListener) run() error {
 	pause := time.Duration(0)
 	for {
 		c, err := a.l.Accept()
-		select {
-		case <-a.done:
+		if wait.TryReceive(a.done) {
 			if err == nil {
 				c.Close()
 			}
 			return ErrClosed
-		default:
 		}
 		if err != nil {
 			if errors.Is(err, net.ErrClosed) {
@@ -67,7 +67,7 @@ func (a *authListener) run() error {
 			}
 			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 			a.s.quiet.Warn("accept", "cannot accept connections", "addr", a.l.Addr().String(), "err", err, "retry_in", pause)
-			if sleep(a.s.ctx, pause) != nil {
+			if wait.Sleep(a.s.ctx, pause) != nil {
 				return ErrClosed
 			}
 			continue

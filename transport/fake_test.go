@@ -15,9 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"mars/internal/testkit/faultnet"
-
 	"go.uber.org/goleak"
+
+	"mars/internal/sys/wait"
+	"mars/internal/testkit/faultnet"
 )
 
 func TestMain(m *testing.M) {
@@ -237,7 +238,7 @@ func (h *fakeHandler) ReadRange(ctx context.Context, _, resource string, off int
 		return Position{}, fmt.Errorf("resource %s: %w", resource, fs.ErrNotExist)
 	}
 	if h.slow > 0 {
-		if err := sleep(ctx, h.slow); err != nil {
+		if err := wait.Sleep(ctx, h.slow); err != nil {
 			return Position{}, err
 		}
 	}

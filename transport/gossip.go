@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"mars/internal/sys/quietlog"
+	"mars/internal/sys/wait"
 )
 
 // ErrNoUUID: gossip needs the uuid of the cluster. A joining node learns it on the data port, which needs only the
@@ -239,10 +240,7 @@ func (g *Gossip) Alive() map[string]bool {
 
 // Broadcast sends this node's hint again soon.
 func (g *Gossip) Broadcast() {
-	select {
-	case g.hintChanged <- struct{}{}:
-	default:
-	}
+	wait.TrySend(g.hintChanged)
 }
 
 // hintPause returns the least time between two hints of a node. Each member passes each hint on, so the pause grows
@@ -252,14 +250,9 @@ func hintPause(members int) time.Duration {
 }
 
 func (g *Gossip) broadcastHints() {
-	for {
-		select {
-		case <-g.hintChanged:
-		case <-g.ctx.Done():
-			return
-		}
+	for wait.For(g.ctx, g.hintChanged) == nil {
 		g.hints.publish()
-		if sleep(g.ctx, max(g.cfg.HintInterval, hintPause(g.aliveCount()))) != nil {
+		if wait.Sleep(g.ctx, max(g.cfg.HintInterval, hintPause(g.aliveCount()))) != nil {
 			return
 		}
 	}

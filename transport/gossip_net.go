@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"mars/internal/sys/quietlog"
+	"mars/internal/sys/wait"
 )
 
 // Network creates the sockets of gossip. A nil function means that of package net. faultnet.Host implements them for
@@ -124,7 +125,7 @@ func (g *gossipNet) accept() {
 		if err != nil {
 			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 			g.quiet.Warn("accept", "cannot accept gossip connections", "err", err, "retry_in", pause)
-			if sleep(g.ctx, pause) != nil {
+			if wait.Sleep(g.ctx, pause) != nil {
 				return
 			}
 			continue
@@ -156,7 +157,7 @@ func (g *gossipNet) receive() {
 		if err != nil {
 			// These are ICMP errors of earlier packets. The pause limits their rate.
 			g.quiet.Warn("packet", "cannot receive gossip packets", "err", err)
-			if sleep(g.ctx, 10*time.Millisecond) != nil {
+			if wait.Sleep(g.ctx, 10*time.Millisecond) != nil {
 				return
 			}
 			continue

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"mars/internal/sys/wait"
 )
 
 // DefaultPort is the gossip port. The data port is the next one.
@@ -95,7 +97,7 @@ func (g *Gossip) rejoin() {
 				mu.Unlock()
 			})
 		}
-		if sleep(g.ctx, jitter(base/4)) != nil {
+		if wait.Sleep(g.ctx, jitter(base/4)) != nil {
 			return
 		}
 	}
@@ -174,19 +176,11 @@ func (m *mailbox) hint(name string, h Hint) {
 }
 
 func (m *mailbox) notify() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	wait.TrySend(m.wake)
 }
 
 func (m *mailbox) run(ctx context.Context) {
-	for {
-		select {
-		case <-m.wake:
-		case <-ctx.Done():
-			return
-		}
+	for wait.For(ctx, m.wake) == nil {
 		m.mu.Lock()
 		members, hints := m.members, m.hints
 		m.members, m.hints = map[string]bool{}, map[string]Hint{}

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"mars/internal/sys/wait"
 )
 
 // minRate is the least limit in bytes per second. The smallest piece (4 KiB) then takes a few seconds.
@@ -50,7 +52,7 @@ func (b *bucket) wait(ctx context.Context, n int, every time.Duration, beat func
 			if beat != nil {
 				step = min(d, every)
 			}
-			if err := sleep(ctx, step); err != nil {
+			if err := wait.Sleep(ctx, step); err != nil {
 				r.Cancel()
 				return err
 			}
@@ -63,15 +65,4 @@ func (b *bucket) wait(ctx context.Context, n int, every time.Duration, beat func
 		n -= k
 	}
 	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -21,6 +21,7 @@ import (
 
 	"mars/internal/sys/crowd"
 	"mars/internal/sys/quietlog"
+	"mars/internal/sys/wait"
 )
 
 // Server serves a Handler to the peers that hold the cluster secret, or that the Gate of its Identity admits.
@@ -274,10 +275,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, class Class, boun
 // acquireSlot waits until the class may run another request.
 func (c *call) acquireSlot() error {
 	slots := c.s.requests[c.class]
-	select {
-	case slots <- struct{}{}:
+	if wait.TrySend(slots) {
 		return nil
-	default:
 	}
 	t := time.NewTimer(c.s.cfg.RequestTimeout / 2)
 	defer t.Stop()

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"mars/internal/sys/wait"
 )
 
 // Frames grow while sending is fast and shrink while it is slow, so that little is lost with a broken frame on a slow
@@ -302,7 +304,7 @@ func (ls *logStream) wait() error {
 	case err == nil && durable < ls.durable:
 		return fmt.Errorf("durable length of the log has shrunk from %d to %d", ls.durable, durable)
 	case err == nil && durable == ls.durable && !sealed:
-		return sleep(ls.ctx, every/8) // Wait returned without a change: avoid a busy loop
+		return wait.Sleep(ls.ctx, every/8) // Wait returned without a change: avoid a busy loop
 	case err == nil:
 		ls.durable, ls.sealed = durable, sealed
 		return nil

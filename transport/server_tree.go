@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"net/http"
 	"time"
+
+	"mars/internal/sys/wait"
 )
 
 // maxSmallBody is the largest body of hello and nudge requests, in bytes.
@@ -228,7 +230,7 @@ func (lw *lineWriter) follow(epoch, seq uint64) error {
 			err = lw.entries(entries, epoch, seq, newEpoch, newSeq)
 		default:
 			// TreeWait returned without a change: avoid a busy loop.
-			err = sleep(lw.ctx, every/8)
+			err = wait.Sleep(lw.ctx, every/8)
 		}
 		if err != nil {
 			return err

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"mars/internal/sys/wait"
 )
 
 // Traffic limits what a server sends, in bytes per second. All rates that apply to a frame must allow it.
@@ -169,7 +171,7 @@ func (s *peerSendState) yieldToLog(ctx context.Context, took, every time.Duratio
 		if left <= 0 {
 			return nil
 		}
-		if err := sleep(ctx, min(left, every)); err != nil {
+		if err := wait.Sleep(ctx, min(left, every)); err != nil {
 			return err
 		}
 		if err := beat(); err != nil {

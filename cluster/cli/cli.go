@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/pool/agent"
 	"mars/cluster/internal/replica/replicaops"
 	"mars/internal/format/poolspec"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -51,7 +52,7 @@ func Maintain(ctx context.Context, tree *symlinktree.Tree, pools string, cron, a
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { agent.Run(ctx, tree, control.Env{}, specs, log) })
-	for cron > 0 && control.Pause(ctx, cron) == nil {
+	for cron > 0 && wait.Sleep(ctx, cron) == nil {
 		session, err := control.InDaemon("cron", tree, control.Env{}, log).Reopen()
 		if err == nil {
 			session.Window = 2 * aliveWindow // the defaults of marsadm and marsd have this ratio

@@ -22,6 +22,7 @@ import (
 	"mars/cluster/space"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 	"mars/transport"
 )
@@ -196,7 +197,7 @@ func (f *fetcher) Facts(to *plan.Facts) {
 // Looked tells the running subscription that the links were read: another member may have more of the log.
 func (f *fetcher) Looked() {
 	if f.job != nil {
-		local.Notify(f.job.recheck)
+		wait.TrySend(f.job.recheck)
 	}
 }
 
@@ -249,18 +250,14 @@ func (f *fetcher) watch(ctx context.Context, j *job) {
 	limit := local.StallRetries * f.cfg.RetryMax
 	for behind := true; ; {
 		if !behind {
-			select {
-			case <-ctx.Done():
+			if wait.For(ctx, j.recheck) != nil {
 				return
-			case <-j.recheck:
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, max(limit/8, time.Millisecond)) != nil {
 			return
-		case <-time.After(max(limit/8, time.Millisecond)):
-			behind = f.checkProgress(j, limit)
 		}
+		behind = f.checkProgress(j, limit)
 	}
 }
 
@@ -386,7 +383,7 @@ func (f *fetcher) store(chain *logfile.Chain, j *job, existing *overlap, syncer 
 			}
 			j.pos.Store(off + int64(len(data)))
 			f.bytes.Add(int64(len(data)))
-			local.Notify(j.progress)
+			wait.TrySend(j.progress)
 		}
 		if (len(data) > 0 || durable <= off) && !j.delivers.Swap(true) {
 			f.r.Wake()

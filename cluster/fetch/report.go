@@ -6,14 +6,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/cluster/local"
 	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 )
 
 // Report switches reports on or off. They are on while the primary waits for what this node receives (sync-mode).
 func (f *fetcher) Report(on bool) {
 	if f.reportsOn.Swap(on) != on && f.job != nil {
-		local.Notify(f.job.progress)
+		wait.TrySend(f.job.progress)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"mars/internal/sys/wait"
 	"mars/logfile"
 )
 
@@ -41,10 +42,7 @@ func (s *syncer) lastErr() error {
 
 // requestSync starts an fdatasync soon. It returns the error of an earlier one.
 func (s *syncer) requestSync() error {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wait.TrySend(s.wake)
 	return s.lastErr()
 }
 

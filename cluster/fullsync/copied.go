@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/volumes/growth"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -46,10 +47,8 @@ func (s *syncer) sourceDiverged(ctx context.Context, source string, now logfile.
 				logkey.Peer, source, "copied", upTo.String(), "now", now.String())
 			return true, nil
 		}
-		select {
-		case <-ctx.Done():
-			return false, context.Cause(ctx)
-		case <-tick.C:
+		if err := wait.For(ctx, tick.C); err != nil {
+			return false, err
 		}
 	}
 	return false, nil
@@ -80,10 +79,7 @@ func (s *syncer) publishSyncEnd(ctx context.Context, end logfile.Position) error
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		select {
-		case <-time.After(s.cfg.Publish):
-		case <-ctx.Done():
-		}
+		wait.Sleep(ctx, s.cfg.Publish)
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"mars/device"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/vfs"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
@@ -130,12 +131,7 @@ func (s *syncer) watch(ctx context.Context, j *job, eng *device.Engine) {
 	defer tick.Stop()
 	done := func() int64 { c := eng.Status().Counters; return c.SyncSame + c.SyncDifferent }
 	last, since := done(), time.Now()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for wait.For(ctx, tick.C) == nil {
 		if now := done(); now != last {
 			last, since = now, time.Now()
 		}

@@ -17,6 +17,7 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/vfs"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -56,10 +57,7 @@ func (r *Replica) Woken() <-chan struct{} { return r.wake }
 
 // Notify wakes the goroutine that waits for c. If none does, the next one to wait does not block.
 func Notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	wait.TrySend(c)
 }
 
 // Storage returns the logs and the engine; nil while they are closed.

@@ -13,6 +13,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/vfs"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -80,13 +81,11 @@ func (r *Recorder) Run(ctx context.Context, failed func(error)) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for reported := ""; ; {
-		select {
-		case <-ctx.Done():
+		if wait.For(ctx, tick.C) != nil {
 			if err := r.w.Close(); err != nil {
 				failed(err)
 			}
 			return
-		case <-tick.C:
 		}
 		text := ""
 		if err := r.Step(); err != nil {

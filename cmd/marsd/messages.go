@@ -6,6 +6,8 @@ import (
 	"io"
 	"sync/atomic"
 	"time"
+
+	"mars/internal/sys/wait"
 )
 
 const (
@@ -47,9 +49,7 @@ func (w *messageWriter) Write(line []byte) (int, error) {
 		return len(line), nil
 	}
 	if !w.hangs.Load() {
-		select {
-		case <-m.written:
-		case <-time.After(messagePatience):
+		if !wait.AtMost(messagePatience, m.written) {
 			w.hangs.Store(true)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"mars/cluster/cli"
 	"mars/cmd/internal/settings"
 	"mars/internal/sys/build"
+	"mars/internal/sys/wait"
 )
 
 // run serves until SIGTERM or SIGINT. SIGHUP reads the settings again, SIGUSR2 executes the installed program.
@@ -73,12 +74,7 @@ func run(ctx context.Context, s *settings.Settings) error {
 
 // awaitReady waits until the node serves its resources. It returns false if ctx ends before.
 func awaitReady(ctx context.Context, node *cluster.Node) bool {
-	select {
-	case <-node.Ready():
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return wait.For(ctx, node.Ready()) == nil
 }
 
 // caught returns a channel that receives sig. From now on the signal does not end marsd.
@@ -114,12 +110,7 @@ func announce(ctx context.Context, node *cluster.Node, up *upgrade) {
 // reloadOnSignal reads the settings again at each SIGHUP. It applies those that can change in a running marsd, and logs the names of
 // other changed ones.
 func reloadOnSignal(ctx context.Context, hup <-chan os.Signal, node *cluster.Node, level *slog.LevelVar, now *settings.Settings) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-hup:
-		}
+	for wait.For(ctx, hup) == nil {
 		next, err := settings.Read(os.Args[1:])
 		if err == nil {
 			err = next.Validate()

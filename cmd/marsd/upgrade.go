@@ -25,6 +25,7 @@ import (
 	"mars/device/kernel"
 	"mars/device/nbd"
 	parts "mars/internal/format/handover"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -163,12 +164,7 @@ func (u *upgrade) closeUnused() {
 
 // watch waits for SIGUSR2 and checks the new program. If it can start, watch stops the node, so that run can execute the program.
 func (u *upgrade) watch(ctx context.Context, usr2 <-chan os.Signal, node *cluster.Node, stop func(), log *slog.Logger) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-usr2:
-		}
+	for wait.For(ctx, usr2) == nil {
 		args := os.Args[1:]
 		if r, ok := openRequest(u.root); ok {
 			args = r.Args

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
+	"mars/internal/sys/wait"
 )
 
 // Conn is one connection of a device, as the server shows it: *nbd.KernelConn, or a whole server of ublk.
@@ -160,10 +161,7 @@ func (d *Device) Resize(size int64) {
 }
 
 func (d *Device) kick() {
-	select {
-	case d.wake <- struct{}{}:
-	default:
-	}
+	wait.TrySend(d.wake)
 }
 
 // update changes the state and calls Spec.Changed.
@@ -231,23 +229,10 @@ func (d *Device) run(ctx context.Context) {
 // wait waits for kick or, if pause is positive, for that time.
 func (d *Device) wait(ctx context.Context, pause time.Duration) {
 	if pause <= 0 {
-		select {
-		case <-ctx.Done():
-		case <-d.wake:
-		}
+		wait.For(ctx, d.wake)
 		return
 	}
-	sleep(ctx, pause)
-}
-
-// sleep waits for pause, or for the end of ctx.
-func sleep(ctx context.Context, pause time.Duration) {
-	t := time.NewTimer(pause)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
-	}
+	wait.Sleep(ctx, pause)
 }
 
 // complete reports whether the device has all its connections and its size.
@@ -365,10 +350,8 @@ func (d *Device) waitServed(ctx context.Context) error {
 	}
 	d.mu.Unlock()
 	for _, c := range list {
-		select {
-		case <-c.Done():
-		case <-ctx.Done():
-			return fmt.Errorf("device of %s: %d connections with requests in flight: %w", d.spec.Resource, len(list), context.Cause(ctx))
+		if err := wait.For(ctx, c.Done()); err != nil {
+			return fmt.Errorf("device of %s: %d connections with requests in flight: %w", d.spec.Resource, len(list), err)
 		}
 	}
 	return nil

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"mars/internal/sys/wait"
 )
 
 // Fuse makes block devices without an NBD driver: nbdfuse shows the export as a file, and a loop device makes a block
@@ -253,7 +255,7 @@ func (d *FuseDevice) run(ctx context.Context, ended chan struct{}) {
 		if ended, err = d.make(ctx); err != nil {
 			d.update(func(s *State) { s.Err = err })
 			d.log.Warn("cannot make the block device", keyErr, err, keyRetry, pause)
-			sleep(ctx, pause)
+			wait.Sleep(ctx, pause)
 			pause = min(2*pause, retryMax)
 		}
 	}
@@ -409,10 +411,8 @@ func (d *FuseDevice) setLink() {
 
 // waitExit waits for the end of nbdfuse, and kills it after fuseTimeout.
 func (d *FuseDevice) waitExit(cmd *exec.Cmd, ended chan struct{}) {
-	select {
-	case <-ended:
+	if wait.AtMost(fuseTimeout, ended) {
 		return
-	case <-time.After(fuseTimeout):
 	}
 	cmd.Process.Kill()
 	<-ended

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"mars/internal/sys/wait"
 )
 
 // loops adds the loop devices that lie on the disks.
@@ -53,16 +55,11 @@ func (f *files) deviceBelow(loop string) uint64 {
 		f.loopSources.Store(loop, s)
 		go f.askLoop(loop, s)
 	}
-	select {
-	case <-s.known:
-	case <-time.After(time.Until(s.deadline)):
-	}
-	select {
-	case <-s.known:
-		return s.device
-	default:
+	wait.AtMost(time.Until(s.deadline), s.known)
+	if !wait.TryReceive(s.known) {
 		return 0
 	}
+	return s.device
 }
 
 func (f *files) askLoop(loop string, s *loopSource) {

@@ -12,6 +12,7 @@ import (
 
 	"mars/device/internal/request"
 	"mars/device/internal/ublk"
+	"mars/internal/sys/wait"
 )
 
 // ublkDriver is the driver of a Device of ublk. Its server counts as one connection.
@@ -98,9 +99,7 @@ func (d *ublkDriver) leave() {
 		return
 	}
 	d.server.Stop()
-	select {
-	case <-d.server.Done():
-	case <-time.After(ublkPatience):
+	if !wait.AtMost(ublkPatience, d.server.Done()) {
 		d.log.Warn("requests of the block device are still under way: the next marsd gets them again")
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"mars/internal/format/handover"
 	"mars/internal/format/nbdproto"
+	"mars/internal/sys/wait"
 )
 
 // Handed is a connection, or another part of a device, that another process continues to serve.
@@ -50,10 +51,7 @@ func (s *Server) HandOver(ctx context.Context, name string) []Handed {
 	}
 	var out []Handed
 	for _, c := range list {
-		select {
-		case <-c.done:
-		case <-ctx.Done():
-		}
+		wait.For(ctx, c.done)
 		if h := c.handed.Load(); h != nil {
 			out = append(out, *h)
 		} else if ctx.Err() != nil {

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/internal/sys/crowd"
+	"mars/internal/sys/wait"
 )
 
 // Serve accepts clients on l until Close, and closes l. All exports are offered; the empty name
@@ -97,9 +98,7 @@ func (s *Server) serve(l net.Listener, d *listener) error {
 		pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 		s.quiet.Warn("accept", "nbd: cannot accept clients, trying again", keyListener, l.Addr().String(), keyErr, err, keyRetry, pause,
 			keyHint, "raise the limit of open files if it says too many")
-		select {
-		case <-time.After(pause):
-		case <-s.quit:
+		if wait.AtMost(pause, s.quit) {
 			return nil
 		}
 	}

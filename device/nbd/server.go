@@ -13,6 +13,7 @@ import (
 
 	"mars/internal/format/nbdproto"
 	"mars/internal/sys/quietlog"
+	"mars/internal/sys/wait"
 )
 
 var (
@@ -124,10 +125,8 @@ func (s *Server) Remove(ctx context.Context, name string) error {
 		}
 		changed := e.changed
 		s.mu.Unlock()
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return fmt.Errorf("remove export %q: %d connections with requests in flight: %w", name, left, context.Cause(ctx))
+		if err := wait.For(ctx, changed); err != nil {
+			return fmt.Errorf("remove export %q: %d connections with requests in flight: %w", name, left, err)
 		}
 	}
 }

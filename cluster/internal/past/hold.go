@@ -12,6 +12,7 @@ import (
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -81,10 +82,8 @@ func (h *Holder) watch(ctx context.Context, request symlinktree.Entry) error {
 	tick := time.NewTicker(holdPollInterval)
 	defer tick.Stop()
 	for touched := time.Now(); time.Since(touched) < symlinktree.HoldLease; {
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-tick.C:
+		if err := wait.For(ctx, tick.C); err != nil {
+			return err
 		}
 		now, ok := h.Tree.Entry(request.Path)
 		if !ok || now.Value != request.Value {
@@ -126,10 +125,8 @@ func (h *Holder) start(ctx context.Context, token string, ended func(error)) (*d
 			answered = why.Error()
 			h.answer(schema.HoldWaits, token, answered)
 		}
-		select {
-		case <-time.After(holdPollInterval):
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+		if err := wait.Sleep(ctx, holdPollInterval); err != nil {
+			return nil, err
 		}
 	}
 }

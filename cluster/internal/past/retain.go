@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"mars/cluster/internal/past/snapshots"
-	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
@@ -50,7 +49,7 @@ func (t *retainer) needed() bool {
 }
 
 func (t *retainer) round() {
-	if local.Notify(t.wake); t.needed() && !t.running.Swap(true) {
+	if wait.TrySend(t.wake); t.needed() && !t.running.Swap(true) {
 		t.wg.Go(t.run)
 	}
 }

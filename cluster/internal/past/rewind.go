@@ -87,10 +87,8 @@ func (w *rewinder) round(d Device) {
 		w.failed = nil
 	} else if (open.Info().Ended == "" || open.Info().At.Log != d.Log) && d.Hidden &&
 		time.Since(w.failedAt) >= w.cfg.Poll && w.ctx.Err() == nil {
-		select {
-		case w.turn <- struct{}{}:
+		if wait.TrySend(w.turn) {
 			w.wg.Go(w.undo)
-		default:
 		}
 	}
 }
@@ -140,12 +138,7 @@ func (w *rewinder) begin(ctx context.Context, progress func(string)) (*device.En
 		if !w.device.Primary {
 			return false, nil
 		}
-		select {
-		case w.turn <- struct{}{}:
-			return true, nil
-		default:
-			return false, nil
-		}
+		return wait.TrySend(w.turn), nil
 	})
 	if err != nil {
 		return nil, err

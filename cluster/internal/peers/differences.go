@@ -7,11 +7,11 @@ import (
 	"path"
 	"slices"
 	"sync"
-	"time"
 
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/state/message"
 	"mars/internal/format/schema"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -95,10 +95,8 @@ func (s *Set) isSuspect(e symlinktree.Entry) bool {
 // recheckRefused compares the trees after a pause, in which the peer can replace a wrong link by that of its author,
 // or refuse the deletion of its address.
 func (p *peer) recheckRefused(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
+	if wait.Sleep(ctx, p.set.cfg.RetryMax) != nil {
 		return nil
-	case <-time.After(p.set.cfg.RetryMax):
 	}
 	_, _, err := p.exchange(ctx, false)
 	return err

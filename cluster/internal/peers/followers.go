@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 )
 
 // DrainTimeout is how long a stopping node waits until its last changes are sent. Without them other nodes would
@@ -91,9 +92,7 @@ func (l *followers) awaitSent(ctx context.Context, seq uint64) error {
 		if !behind {
 			return nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if wait.For(ctx, changed) != nil {
 			return ctx.Err()
 		}
 	}

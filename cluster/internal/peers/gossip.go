@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"mars/cluster/internal/admission/trust"
-	"mars/cluster/local"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 	"mars/transport"
 )
 
@@ -29,7 +29,7 @@ func (s *Set) RunGossip(ctx context.Context) {
 }
 
 // RestartGossip makes gossip use the keys of a changed secret.
-func (s *Set) RestartGossip() { local.Notify(s.secretsChanged) }
+func (s *Set) RestartGossip() { wait.TrySend(s.secretsChanged) }
 
 // gossip runs gossip until ctx ends. It returns true when it has to be called again, because the uuid of the cluster
 // (two clusters were merged), the cluster secret, or the address of this node has changed.
@@ -95,10 +95,8 @@ func (s *Set) awaitUUID(ctx context.Context) (string, error) {
 		if id, ok := s.uuid(); ok {
 			return id, nil
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, s.cfg.RetryMin) != nil {
 			return "", ctx.Err()
-		case <-time.After(s.cfg.RetryMin):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/state/message"
 	"mars/cluster/local"
 	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -72,7 +73,7 @@ type nodeState struct {
 // feedPos is a position in the change feed of an instance of a node.
 type feedPos struct{ epoch, seq uint64 }
 
-func (p *peer) nudge() { local.Notify(p.retry) }
+func (p *peer) nudge() { wait.TrySend(p.retry) }
 
 // start starts the loop of sessions; Set.mu is held.
 func (p *peer) start(ctx context.Context) {
@@ -231,7 +232,7 @@ func (p *peer) session(ctx context.Context) error {
 			p.noteRefused(got.Ahead, 0)
 		}
 		if len(got.Refused) > 0 {
-			local.Notify(p.recheck)
+			wait.TrySend(p.recheck)
 		}
 		if resync {
 			if epoch, seq, err = p.exchange(ctx, true); err != nil {

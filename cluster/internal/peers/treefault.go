@@ -4,13 +4,13 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/treefault"
 	"mars/cluster/local"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -99,7 +99,7 @@ func (s *Set) NoteTreeWritable() {
 	s.messages.Say(message.KeyTree, "") // peers return the message of an earlier marsd
 	for _, p := range s.all() {
 		if p.lacksLinks() {
-			local.Notify(p.compare)
+			wait.TrySend(p.compare)
 		}
 	}
 }
@@ -133,9 +133,6 @@ func (p *peer) fetchUnstored(ctx context.Context) error {
 		p.set.cfg.Wake()
 		return nil
 	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(p.set.cfg.RetryMax):
-	}
+	wait.Sleep(ctx, p.set.cfg.RetryMax)
 	return nil
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"mars/internal/sys/wait"
 )
 
 // maxLookahead bounds the range of one question for holes, in bytes, because the snapshot is locked meanwhile.
@@ -90,10 +92,8 @@ func (l *limiter) wait(ctx context.Context, n int64) error {
 			break
 		}
 		seconds := min((float64(n)-l.credit)/rate, maxPause.Seconds())
-		select {
-		case <-time.After(time.Duration(seconds*float64(time.Second)) + time.Microsecond):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := wait.Sleep(ctx, time.Duration(seconds*float64(time.Second))+time.Microsecond); err != nil {
+			return err
 		}
 	}
 	return nil

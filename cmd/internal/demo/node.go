@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"mars/cluster/cli"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -123,12 +124,7 @@ func (n *node) running() bool {
 	if n.cmd == nil {
 		return false
 	}
-	select {
-	case <-n.done:
-		return false
-	default:
-		return true
-	}
+	return !wait.TryReceive(n.done)
 }
 
 func (n *node) pid() int { return n.cmd.Process.Pid }
@@ -148,9 +144,7 @@ func (n *node) stop(timeout time.Duration) {
 		return
 	}
 	_ = n.cmd.Process.Signal(syscall.SIGTERM)
-	select {
-	case <-n.done:
-	case <-time.After(timeout):
+	if !wait.AtMost(timeout, n.done) {
 		n.kill()
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"mars/internal/sys/nbdclient"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -283,10 +284,8 @@ func (s *scenario) until(ctx context.Context, what string, look func() (done boo
 		if time.Now().After(deadline) {
 			return fmt.Errorf("not reached within %v: %s (%s)", waitLimit, what, seen)
 		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(poll):
+		if err := wait.Sleep(ctx, poll); err != nil {
+			return err
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
+	"mars/internal/sys/wait"
 )
 
 // maxAge is how long readers get the same report.
@@ -34,13 +35,11 @@ type attempt[T any] struct {
 // example for a disk that does not answer, until ctx ends.
 func (s *shared[T]) get(ctx context.Context) (T, error) {
 	a := s.current()
-	select {
-	case <-a.done:
-		return a.value, a.err
-	case <-ctx.Done():
+	if err := wait.For(ctx, a.done); err != nil {
 		var none T
-		return none, context.Cause(ctx)
+		return none, err
 	}
+	return a.value, a.err
 }
 
 // current returns the latest attempt, or starts a new one if the latest is too old. At most one runs at a time.
@@ -48,12 +47,10 @@ func (s *shared[T]) current() *attempt[T] {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if a := s.last; a != nil {
-		select {
-		case <-a.done:
-			if time.Since(a.at) < maxAge {
-				return a
-			}
-		default:
+		if !wait.TryReceive(a.done) {
+			return a
+		}
+		if time.Since(a.at) < maxAge {
 			return a
 		}
 	}

@@ -16,6 +16,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 )
 
 // Limits of what clients can use.
@@ -73,10 +74,8 @@ func Start(ctx context.Context, cfg Config) *Server {
 					logkey.Addr, cfg.Addr, logkey.Err, err)
 				reported = err.Error()
 			}
-			select {
-			case <-s.ending.Done():
+			if wait.Sleep(s.ending, listenRetry) != nil {
 				return
-			case <-time.After(listenRetry):
 			}
 		}
 		cfg.Log.Info("HTTP server runs", logkey.Addr, l.Addr().String())
@@ -126,10 +125,7 @@ func (s *Server) serve(l net.Listener) {
 	s.http.SetKeepAlivesEnabled(false) // http.Server.Shutdown would drop requests that arrive late on a connection
 	answered := make(chan struct{})
 	go func() { defer close(answered); s.open.Wait() }()
-	select {
-	case <-answered:
-	case <-time.After(endTimeout):
-	}
+	wait.AtMost(endTimeout, answered)
 	_ = s.http.Close() // errors of connections that are closed anyway
 }
 
@@ -180,9 +176,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 
 // serveReady answers whether the node serves its resources: each of which it is the designated primary has a device.
 func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
-	select {
-	case <-s.cfg.Ready:
-	default:
+	if !wait.TryReceive(s.cfg.Ready) {
 		answer(w, http.StatusServiceUnavailable, "marsd is starting, or waits for marsadm create-cluster or join-cluster")
 		return
 	}

@@ -63,10 +63,7 @@ func (s *syncer) arm() {
 }
 
 func (s *syncer) wake() {
-	select {
-	case s.kick <- struct{}{}:
-	default:
-	}
+	wait.TrySend(s.kick)
 }
 
 // take returns the waiting requests, and whether a background sync is requested. disarm clears that request. This comes

@@ -39,10 +39,7 @@ func (r *Reporter) Changed() <-chan struct{} { return r.changed }
 // Notify reports that the mode, a position or an error has changed.
 func (r *Reporter) Notify() {
 	r.stateChanged.Fire()
-	select {
-	case r.changed <- struct{}{}:
-	default:
-	}
+	wait.TrySend(r.changed)
 }
 
 // Await waits until cond returns true or an error. It calls cond again after each Notify.

@@ -1,5 +1,7 @@
 package request
 
+import "mars/internal/sys/wait"
+
 // A read that waits for a disk holds a thread, and a Go program ends when it gets no further one. So such reads are
 // limited for the whole process. Each device has slots of its own, so that stalled disks do not stop the other devices.
 const (
@@ -14,10 +16,8 @@ type ReadSlot struct{ pool chan struct{} }
 
 // TakeReadSlot waits for a free slot. The waiting goroutine holds no thread.
 func (d *Device) TakeReadSlot() ReadSlot {
-	select {
-	case d.ownReads <- struct{}{}:
+	if wait.TrySend(d.ownReads) {
 		return ReadSlot{d.ownReads}
-	default:
 	}
 	select {
 	case d.ownReads <- struct{}{}:

@@ -99,10 +99,7 @@ func New(ctx context.Context, cfg Config, from logfile.Position, dirtyEnd int64)
 
 // Wake makes the loop check whether a cycle is due.
 func (w *Writeback) Wake() {
-	select {
-	case w.kick <- struct{}{}:
-	default:
-	}
+	wait.TrySend(w.kick)
 }
 
 // Hurry starts a cycle at once, for example because a writer waits for room in the index.

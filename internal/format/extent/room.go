@@ -1,6 +1,10 @@
 package extent
 
-import "context"
+import (
+	"context"
+
+	"mars/internal/sys/wait"
+)
 
 // maxNewExtents is the largest number of extents that n insertions add. Each adds one, and a second one if it splits
 // another extent.
@@ -44,10 +48,8 @@ func (x *Index) awaitRoom(ctx context.Context, ready func() bool, full func() er
 		if err := full(); err != nil {
 			return err
 		}
-		select {
-		case <-room:
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := wait.For(ctx, room); err != nil {
+			return err
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/pojntfx/go-nbd/pkg/protocol"
 
 	"mars/internal/format/nbdproto"
+	"mars/internal/sys/wait"
 )
 
 // conn is one connection in the transmission phase.
@@ -106,10 +107,8 @@ func (c *conn) do(ctx context.Context, cmd uint16, flags Flag, off, n int64, dat
 		}
 		c.fail(fmt.Errorf("send: %w", err))
 	}
-	select {
-	case <-cl.done:
+	if wait.For(ctx, cl.done) == nil {
 		return cl.err
-	case <-ctx.Done():
 	}
 	return c.abandon(ctx, cl)
 }

@@ -1,4 +1,4 @@
-// Package wait has the means by which the parts of an engine wait for each other.
+// Package wait has the means by which goroutines wait for each other and for the clock.
 package wait
 
 import (
@@ -49,23 +49,51 @@ func (m *Mutex) Lock() {
 // TryLock takes the mutex if it is free.
 func (m *Mutex) TryLock() bool {
 	m.make.Do(func() { m.held = make(chan struct{}, 1) })
+	return TrySend(m.held)
+}
+
+// Unlock frees a locked mutex.
+func (m *Mutex) Unlock() { <-m.held }
+
+// For receives from ch. It returns the cause of ctx if that ends first.
+func For[T any](ctx context.Context, ch <-chan T) error {
 	select {
-	case m.held <- struct{}{}:
+	case <-ch:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// Sleep pauses for d. It returns the cause of ctx if that ends first.
+func Sleep(ctx context.Context, d time.Duration) error { return For(ctx, time.After(d)) }
+
+// AtMost receives from ch, and reports whether that has happened within limit.
+func AtMost[T any](limit time.Duration, ch <-chan T) bool {
+	select {
+	case <-ch:
+		return true
+	case <-time.After(limit):
+		return false
+	}
+}
+
+// TrySend sends on ch if that needs no wait. On a channel with room for one value, it wakes the receiver once.
+func TrySend(ch chan<- struct{}) bool {
+	select {
+	case ch <- struct{}{}:
 		return true
 	default:
 		return false
 	}
 }
 
-// Unlock frees a locked mutex.
-func (m *Mutex) Unlock() { <-m.held }
-
-// Sleep pauses for d or until ctx ends.
-func Sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
+// TryReceive receives from ch if that needs no wait. It is true for a closed channel.
+func TryReceive(ch <-chan struct{}) bool {
 	select {
-	case <-t.C:
-	case <-ctx.Done():
+	case <-ch:
+		return true
+	default:
+		return false
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/state/machine"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/wait"
 )
 
 // Contact returns when marsd of a host was last heard here.
@@ -81,7 +82,7 @@ func (s *Session) NeedDaemon(ctx context.Context) error {
 		if waited > min(StartGrace, s.Timeout) && !s.daemonLocks() || waited > min(openGrace, s.Timeout) {
 			return s.notRunning()
 		}
-		if err := Pause(ctx, 20*time.Millisecond); errors.Is(err, ErrDeadline) {
+		if err := wait.Sleep(ctx, 20*time.Millisecond); errors.Is(err, ErrDeadline) {
 			return s.notRunning()
 		} else if err != nil {
 			return fmt.Errorf("interrupted while waiting for marsd: %w", err)

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"mars/internal/sys/vfs"
+	"mars/internal/sys/wait"
 )
 
 // Exclusively calls run while no other marsadm runs one in the same directory of the tree, so that the second of two conflicting
@@ -24,7 +25,7 @@ func (s *Session) Exclusively(ctx context.Context, dir string, run func() error)
 		} else if !errors.Is(err, vfs.ErrLocked) {
 			return fmt.Errorf("lock %s: %w", path, err)
 		}
-		if err := Pause(ctx, s.Env.Poll); err != nil {
+		if err := wait.Sleep(ctx, s.Env.Poll); err != nil {
 			return fmt.Errorf("another marsadm is changing %s: %w", path, err)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/state/message"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -37,7 +38,7 @@ func (s *Session) FindResources(ctx context.Context, resources []string) error {
 		if err != nil || known || len(dead) == 0 || s.DryRun || s.Env.Clock().After(end) {
 			return err
 		}
-		if err := Pause(ctx, 5*s.Env.Poll); err != nil {
+		if err := wait.Sleep(ctx, 5*s.Env.Poll); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/state/lease"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -45,7 +46,7 @@ func (s *Session) Lease(path, text string) (*Request, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var renewing sync.WaitGroup
 	renewing.Go(func() {
-		for Pause(ctx, lease.RenewInterval) == nil {
+		for wait.Sleep(ctx, lease.RenewInterval) == nil {
 			_ = r.Change("") // the next renewal is still in time
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -123,7 +124,7 @@ func (s *Session) Await(ctx context.Context, where, what string, dirs []string, 
 		if !now.Before(limit.end) {
 			return &refusal.TimeoutError{Where: where, Resource: string(s.Res), What: what, Last: missing, After: limit.length}
 		}
-		if err := Pause(ctx, min(s.Env.Poll, limit.end.Sub(now))); err != nil {
+		if err := wait.Sleep(ctx, min(s.Env.Poll, limit.end.Sub(now))); err != nil {
 			if errors.Is(err, ErrDeadline) {
 				return &refusal.TimeoutError{Where: where, Resource: string(s.Res), What: what, Last: missing, After: limit.length}
 			}
@@ -136,18 +137,6 @@ func (s *Session) Await(ctx context.Context, where, what string, dirs []string, 
 func (s *Session) rescan(dirs ...string) {
 	if _, err := s.Tree.Rescan(dirs...); err != nil {
 		s.Detail("look at the tree: %v", err)
-	}
-}
-
-// Pause sleeps for d. It returns the cause of ctx if that ends first.
-func Pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/admission/admissionrules"
 	"mars/internal/format/schema"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -160,7 +161,7 @@ func awaitMerge(ctx context.Context, s *control.Session, peer, addr string, f ad
 			s.Done("one cluster: uuid %s, hosts %s", mine, rules.Words(symlinktree.Hosts(s.Tree)))
 			return nil
 		}
-		if err := control.Pause(ctx, 5*s.Env.Poll); err != nil {
+		if err := wait.Sleep(ctx, 5*s.Env.Poll); err != nil {
 			if !errors.Is(err, control.ErrDeadline) {
 				return err
 			}

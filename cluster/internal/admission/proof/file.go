@@ -17,6 +17,7 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/vfs"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -90,26 +91,24 @@ func (k *Keeper) enqueue(p provenEntry) {
 	if k.queue = append(k.queue, p); len(k.queue) > maxQueue {
 		k.queue, k.file.overrun = nil, true
 	}
-	local.Notify(k.file.queued)
+	wait.TrySend(k.file.queued)
 	if schema.Lineage.Matches(p.Path) || schema.Disk.Matches(p.Path) {
-		local.Notify(k.file.urgent)
+		wait.TrySend(k.file.urgent)
 	}
 }
 
 // Run stores new proofs until ctx ends. Close stores the rest.
 func (k *Keeper) Run(ctx context.Context) {
 	for failed := false; ; {
-		select {
-		case <-ctx.Done():
+		if wait.For(ctx, k.file.queued) != nil {
 			return
-		case <-k.file.queued:
 		}
 		err := k.store()
 		if err != nil && !failed {
 			k.cfg.Log.Warn("cannot store the proofs of links", logkey.Path, k.path(), logkey.Err, err)
 		}
 		if failed = err != nil; failed {
-			local.Notify(k.file.queued)
+			wait.TrySend(k.file.queued)
 		}
 		select {
 		case <-ctx.Done():

@@ -19,6 +19,7 @@ import (
 	"mars/cluster/internal/state/message"
 	"mars/cluster/local"
 	"mars/internal/format/schema"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 	"mars/transport"
 )
@@ -94,10 +95,8 @@ func (k *Keeper) Watch(ctx context.Context, changed func(oldestFirst []transport
 			path, marks := schema.Secrets.Of(k.cfg.Node).To(k.used)
 			local.Put(k.cfg.Tree, k.cfg.Log, path, marks)
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, k.cfg.Scan) != nil {
 			return
-		case <-time.After(k.cfg.Scan):
 		}
 	}
 }

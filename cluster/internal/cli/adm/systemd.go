@@ -19,6 +19,7 @@ import (
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -417,7 +418,7 @@ func systemdExtern(ctx context.Context, j *job) error {
 			if err == nil || changed || j.env.Clock().Sub(done) >= revokeTimeout {
 				break
 			}
-			if stop := control.Pause(ctx, j.env.Poll); stop != nil {
+			if stop := wait.Sleep(ctx, j.env.Poll); stop != nil {
 				return errors.Join(err, stop)
 			}
 		}

@@ -13,7 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/cli/macro"
@@ -21,6 +20,7 @@ import (
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -312,7 +312,7 @@ func (v *viewer) context(res string) *macro.Context {
 		c.Tree, c.Now, c.Real, c.Logs, c.LinkAge, c.LogAge = now.Tree, now.Now, now.Real, now.Logs, now.LinkAge, now.LogAge
 	}
 	c.Sleep = func(ctx context.Context, d time.Duration) error {
-		err := control.Pause(ctx, d)
+		err := wait.Sleep(ctx, d)
 		refresh()
 		return err
 	}

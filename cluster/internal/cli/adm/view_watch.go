@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/internal/admin/control"
+	"mars/internal/sys/wait"
 )
 
 // minWatch is the shortest pause of --watch.
@@ -19,7 +19,7 @@ func (s *session) watch(ctx context.Context, every time.Duration, show func(cont
 	out := s.out
 	for first := true; ; first = false {
 		s.frame(ctx, show, out, every, first)
-		if control.Pause(ctx, every) != nil {
+		if wait.Sleep(ctx, every) != nil {
 			return nil
 		}
 		if _, err := s.Tree.Rescan(); err != nil {

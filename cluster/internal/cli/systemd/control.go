@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"mars/internal/sys/wait"
 )
 
 // Config of an Engine.
@@ -89,12 +91,10 @@ func Lock(ctx context.Context, dir string) (unlock func(), err error) {
 		if !errors.Is(err, syscall.EWOULDBLOCK) && !errors.Is(err, syscall.EINTR) {
 			return nil, errors.Join(fmt.Errorf("lock %s: %w", dir, err), f.Close())
 		}
-		select {
-		case <-t.C:
-		case <-ctx.Done():
+		if err := wait.For(ctx, t.C); err != nil {
 			return nil, errors.Join(
 				fmt.Errorf("another marsadm drives these services and has not finished (lock on %s): %w",
-					dir, context.Cause(ctx)), f.Close())
+					dir, err), f.Close())
 		}
 	}
 }
@@ -139,7 +139,7 @@ func (e *Engine) control(ctx context.Context, verb, unit string) error {
 	if err := validUnit(unit); err != nil {
 		return err
 	}
-	wait := e.cfg.Retry
+	pause := e.cfg.Retry
 	for try := 1; ; try++ {
 		var err error
 		if filepath.Ext(unit) == scriptSuffix {
@@ -151,14 +151,10 @@ func (e *Engine) control(ctx context.Context, verb, unit string) error {
 		if err == nil || try >= e.cfg.Tries || ctx.Err() != nil {
 			return err
 		}
-		t := time.NewTimer(wait)
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
+		if wait.Sleep(ctx, pause) != nil {
 			return errors.Join(err, context.Cause(ctx))
 		}
-		wait *= 2
+		pause *= 2
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
 	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 )
 
 // Config connects a Keeper with its node.
@@ -96,7 +97,7 @@ func New(r *local.Replica, cfg Config) *Keeper {
 func (k *Keeper) Start() { k.wg.Go(k.run) }
 
 // Wake starts a round soon. It does not block.
-func (k *Keeper) Wake() { local.Notify(k.cfg.Changed) }
+func (k *Keeper) Wake() { wait.TrySend(k.cfg.Changed) }
 
 // Attach makes the snapshots readable after the disk was opened. It does not block.
 func (k *Keeper) Attach(eng *device.Engine) {

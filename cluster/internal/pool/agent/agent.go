@@ -27,6 +27,7 @@ import (
 	"mars/internal/format/poolspec"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -74,7 +75,7 @@ func Run(ctx context.Context, tree *symlinktree.Tree, env control.Env, specs []p
 		return
 	}
 	a.wg.Go(func() {
-		for last := time.Now(); control.Pause(ctx, copyScanInterval) == nil; {
+		for last := time.Now(); wait.Sleep(ctx, copyScanInterval) == nil; {
 			if a.scanSoon.Swap(false) || time.Since(last) >= scanInterval {
 				a.scan(ctx)
 				last = time.Now()
@@ -106,10 +107,8 @@ func (a *agent) dispatch(ctx context.Context) {
 				}
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if wait.For(ctx, changed) != nil {
 			return
-		case <-changed:
 		}
 	}
 }

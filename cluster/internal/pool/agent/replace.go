@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"mars/cluster/internal/admin/change"
-	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
@@ -25,7 +25,7 @@ type replacer struct {
 }
 
 func (x *replacer) run(ctx context.Context) {
-	for x.halfSince = time.Now(); control.Pause(ctx, replaceInterval) == nil; {
+	for x.halfSince = time.Now(); wait.Sleep(ctx, replaceInterval) == nil; {
 		x.round(ctx)
 	}
 }

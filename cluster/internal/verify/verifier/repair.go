@@ -15,6 +15,7 @@ import (
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 	"mars/transport"
 )
@@ -98,7 +99,7 @@ func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs 
 		if err := r.rewrite(ctx, p); err != nil {
 			first = cmp.Or(first, fmt.Errorf("repair offset %d: %w", p.Off, err))
 		} else if rate := e.cfg.Shared.Share(); rate > 0 {
-			if err := pause(ctx, time.Duration(p.Len)*time.Second/time.Duration(rate)); err != nil {
+			if err := wait.Sleep(ctx, time.Duration(p.Len)*time.Second/time.Duration(rate)); err != nil {
 				return err
 			}
 		}
@@ -163,7 +164,7 @@ func (e *env) readMember(ctx context.Context, m string, mark schema.VerifyToken,
 		if err == nil {
 			return nil
 		}
-		if stop || time.Since(begin) >= e.cfg.Patience || pause(ctx, e.cfg.RetryMin) != nil {
+		if stop || time.Since(begin) >= e.cfg.Patience || wait.Sleep(ctx, e.cfg.RetryMin) != nil {
 			return fmt.Errorf("read from %s: %w", m, err)
 		}
 	}

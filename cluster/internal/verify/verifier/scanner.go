@@ -18,6 +18,7 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -212,7 +213,7 @@ func (c *scanner) removeSnapshots(marks []schema.VerifyToken) {
 		}
 		if err != nil {
 			c.r.Log.Error("verify: cannot delete a snapshot", logkey.Err, err)
-			return pause(ctx, c.cfg.Grace) // the end of the job starts the next attempt
+			return wait.Sleep(ctx, c.cfg.Grace) // the end of the job starts the next attempt
 		}
 		return nil
 	})

@@ -16,6 +16,7 @@ import (
 	"mars/cluster/local"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 	"mars/symlinktree"
 	"mars/transport"
@@ -205,12 +206,7 @@ func (e *env) start(work func(context.Context) error) *job {
 }
 
 func (j *job) ended() bool {
-	select {
-	case <-j.done:
-		return true
-	default:
-		return false
-	}
+	return wait.TryReceive(j.done)
 }
 
 // stopwatch measures for how long a condition has held in each round.
@@ -226,14 +222,4 @@ func (w *stopwatch) while(holds bool) time.Duration {
 		w.since = time.Now()
 	}
 	return max(1, time.Since(w.since))
-}
-
-// pause sleeps for d. It returns the cause of ctx if that ends first.
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }
