@@ -28,7 +28,7 @@ func (d *checkedDisk) reportFault(s *symlinktree.Snapshot, msgs message.Set, st 
 		f.lastReported = last
 		if f.msg.Text == "" || time.Since(f.since) > faultInterval {
 			f.since = time.Now()
-			f.msg.Reason = message.DiskError.With(message.Cause, fmt.Sprint(last.Err))
+			f.msg.Reason = message.OfDisk(last.Err).With(message.Cause, fmt.Sprint(last.Err))
 			f.msg.Text = fmt.Sprintf("disk of %s on %s: %v; marsadm clear-disk-error %s hides this", d.Res, node, last.Err, d.Res)
 		}
 		f.at = d.Tree.Clock().Now()

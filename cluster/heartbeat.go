@@ -9,7 +9,6 @@ import (
 	"mars/cluster/internal/peers"
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/treefault"
-	"mars/cluster/internal/volumes/growth"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
@@ -161,7 +160,7 @@ func (n *Node) publishNodeStatus() {
 // replicas. It has to succeed before this marsd publishes its own version.
 func (n *Node) forgetReplicaSizes() error {
 	s, node := n.tree.Snapshot(), n.cfg.Node
-	if !growth.RunsOlderRelease(s, node) {
+	if !buildtag.IsOlder(s, node) {
 		return nil
 	}
 	for _, r := range symlinktree.Resources(s) {

@@ -56,6 +56,9 @@ func (w *worker) publishMessages(msgs message.Set, st device.Status) {
 		msgs.Say(msgLogChanged, text)
 	}
 	m := w.messages()
+	if text, disk := msgs[plan.ReasonTransition].Text, message.OfDisk(w.step.err); text != "" && disk.Arg(message.Path) != "" {
+		msgs[plan.ReasonTransition] = message.Message{Text: text, Reason: disk}
+	}
 	if w.step.retrying() { // the cause of the failure stays until the step succeeds
 		msgs[plan.ReasonTransition] = m.Current(plan.ReasonTransition).Message
 	}

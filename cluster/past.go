@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/past/snapshots"
+	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
@@ -57,7 +58,7 @@ func (w *worker) atMark(token string) (snapshot.Spec, bool) {
 // disownSnapshots makes all snapshots end if an older release has run here. That can have written a disk without
 // moving its position, by a full sync.
 func (c *Config) disownSnapshots(s *symlinktree.Snapshot) error {
-	if !growth.RunsOlderRelease(s, c.Node) {
+	if !buildtag.IsOlder(s, c.Node) {
 		return nil
 	}
 	for _, r := range symlinktree.Resources(s) {

@@ -8,6 +8,7 @@ import (
 	"mars/cluster/fullsync"
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/peers"
+	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/volumes/growth"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -82,7 +83,7 @@ func (h *handler) content(peer, name string) (*worker, error) {
 	if err := h.checkReader(peer, w.Res); err != nil {
 		return nil, err
 	}
-	if growth.RunsOlderRelease(h.n.tree, peer) && growth.HasVolumes(h.n.tree, w.Res, w.Node) {
+	if buildtag.IsOlder(h.n.tree, peer) && growth.HasVolumes(h.n.tree, w.Res, w.Node) {
 		return nil, fmt.Errorf("resource %s has further volumes, which the release of %s does not know: upgrade it", name, peer)
 	}
 	return w, nil

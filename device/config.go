@@ -7,11 +7,10 @@ import (
 	"log/slog"
 	"time"
 
-	"mars/internal/format/snapshot"
-
 	"mars/device/internal/report"
 	"mars/internal/format/extent"
 	"mars/internal/format/lineage"
+	"mars/internal/format/snapshot"
 	"mars/internal/sys/defaults"
 	"mars/internal/sys/pagecache"
 	"mars/logfile"

@@ -69,8 +69,8 @@ func (e *Engine) FullSync(
 		from = min(from, e.LostFrom()) // the disk may have been too short, or truncated again, after an interrupted sync
 	}
 	first := from // the first byte that this sync can write
-	if e.unflushed.len > 0 {
-		first = min(from, e.unflushed.off)
+	if e.unflushed.Len > 0 {
+		first = min(from, e.unflushed.Off)
 	}
 	defer e.diskWriter.EndSync()
 	if err := e.diskWriter.BeginSync(first); err != nil {
@@ -80,11 +80,11 @@ func (e *Engine) FullSync(
 	if !e.synced {
 		// An earlier marsd can have been killed before it flushed its last step. What looks right now would not be
 		// written again, and then no later flush would cover it.
-		e.unflushed, e.synced = unflushedRange{span{from, size - from}, e.disk.Epoch()}, true
+		e.unflushed, e.synced = unflushedRange{extent.Range{Off: from, Len: size - from}, e.disk.Epoch()}, true
 	}
-	if u := e.unflushed; u.off+u.len <= size {
+	if u := e.unflushed; u.Off+u.Len <= size {
 		if err := s.flush(ctx, u); err != nil {
-			return end, fmt.Errorf("sync resource %s at %d, where the one before was interrupted: %w", e.cfg.Resource, u.off, err)
+			return end, fmt.Errorf("sync resource %s at %d, where the one before was interrupted: %w", e.cfg.Resource, u.Off, err)
 		}
 	}
 	s.only = only
@@ -128,9 +128,6 @@ func (e *Engine) FullSync(
 	}
 	return s.end, nil
 }
-
-// span is a range of the device, in bytes.
-type span struct{ off, len int64 }
 
 // syncRun is one call of FullSync.
 type syncRun struct {
@@ -185,7 +182,7 @@ func (s *syncRun) digests(ctx context.Context, off, length, chunk int64) ([][32]
 
 // step syncs a range, flushes the disk, and samples the range for Evidence.
 func (s *syncRun) step(ctx context.Context, off, length int64) error {
-	s.e.unflushed = unflushedRange{span{off, length}, s.e.disk.Epoch()}
+	s.e.unflushed = unflushedRange{extent.Range{Off: off, Len: length}, s.e.disk.Epoch()}
 	s.hasData.Store(s.dense.Load())
 	if err := s.windows(ctx, off, length); err != nil {
 		return err
@@ -214,13 +211,13 @@ func (s *syncRun) noteDiskError(err error) error {
 // unflushedRange is the range of the present step, which has maybe been written since epoch and not been flushed. It
 // outlives an interrupted sync: the next one flushes it first.
 type unflushedRange struct {
-	span
+	extent.Range
 	epoch uint64
 }
 
 // flush makes a range durable. After a failed flush it copies the range again.
 func (s *syncRun) flush(ctx context.Context, u unflushedRange) error {
-	for try := 1; u.len > 0; try++ {
+	for try := 1; u.Len > 0; try++ {
 		err := s.e.disk.FlushSince(u.epoch)
 		if err == nil {
 			break
@@ -232,7 +229,7 @@ func (s *syncRun) flush(ctx context.Context, u unflushedRange) error {
 		// written again without comparing.
 		wait.Sleep(ctx, s.e.cfg.RetryMin<<try)
 		epoch := s.e.disk.Epoch()
-		if err := s.rewrite(ctx, u.off, u.len); err != nil {
+		if err := s.rewrite(ctx, u.Off, u.Len); err != nil {
 			return err
 		}
 		u.epoch = epoch
@@ -251,7 +248,7 @@ func (s *syncRun) maxStep() int64 {
 }
 
 // spans returns the windows of a range: the parts that are compared with one request each.
-func (s *syncRun) spans(off, length int64) (list []span) {
+func (s *syncRun) spans(off, length int64) (list []extent.Range) {
 	window := s.Window
 	if s.only != nil {
 		window = max(window/sparseFactor, s.Chunk)
@@ -259,7 +256,7 @@ func (s *syncRun) spans(off, length int64) (list []span) {
 	for at, end := off, off+length; at < end; {
 		to := min(at-at%window+window, end)
 		if first := disk.NextMarked(s.only, at, to); first < to {
-			list = append(list, span{first, disk.LastMarked(s.only, first, to) - first})
+			list = append(list, extent.Range{Off: first, Len: disk.LastMarked(s.only, first, to) - first})
 		}
 		at = to
 	}
@@ -270,7 +267,7 @@ func (s *syncRun) spans(off, length int64) (list []span) {
 func (s *syncRun) windows(ctx context.Context, off, length int64) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	spans := make(chan span)
+	spans := make(chan extent.Range)
 	var wg sync.WaitGroup
 	list := s.spans(off, length)
 	for range min(len(list), windowJobs) {
@@ -279,7 +276,7 @@ func (s *syncRun) windows(ctx context.Context, off, length int64) error {
 				if ctx.Err() != nil {
 					continue
 				}
-				if err := s.window(ctx, w.off, w.len); err != nil {
+				if err := s.window(ctx, w.Off, w.Len); err != nil {
 					cancel(err)
 				}
 			}
@@ -298,11 +295,11 @@ func (s *syncRun) window(ctx context.Context, off, length int64) error {
 	buf := disk.Buffers.Get().(*[disk.MaxRun]byte)
 	defer disk.Buffers.Put(buf)
 	for s.dense.Load() { // the next chunk probably differs, too
-		c := span{off, min(s.Chunk, length)}
+		c := extent.Range{Off: off, Len: min(s.Chunk, length)}
 		if err := s.chunk(ctx, c, buf[:]); err != nil {
 			return err
 		}
-		off, length = off+c.len, length-c.len
+		off, length = off+c.Len, length-c.Len
 		if length == 0 {
 			return nil
 		}
@@ -319,7 +316,7 @@ func (s *syncRun) window(ctx context.Context, off, length int64) error {
 		}
 		if stale := f.End(); equal && !stale {
 			s.count(f.Len, true)
-		} else if err := s.chunk(ctx, span{f.Off, f.Len}, buf[:]); err != nil {
+		} else if err := s.chunk(ctx, extent.Range{Off: f.Off, Len: f.Len}, buf[:]); err != nil {
 			return err
 		}
 	}
@@ -366,18 +363,18 @@ func (s *syncRun) count(n int64, same bool) {
 }
 
 // chunk copies the parts that differ of a chunk that is not equal.
-func (s *syncRun) chunk(ctx context.Context, c span, buf []byte) error {
+func (s *syncRun) chunk(ctx context.Context, c extent.Range, buf []byte) error {
 	if s.dense.Load() {
 		different, err := s.copy(ctx, c, buf)
-		s.dense.Store(different > c.len/2)
+		s.dense.Store(different > c.Len/2)
 		return err
 	}
-	chunks, sums, err := s.beginChunks(ctx, c.off, c.len, s.Fine)
+	chunks, sums, err := s.beginChunks(ctx, c.Off, c.Len, s.Fine)
 	defer endChunks(chunks)
 	if err != nil {
 		return err
 	}
-	var todo []span // to copy; neighbours are joined
+	var todo []extent.Range // to copy; neighbours are joined
 	var different int64
 	for i, f := range chunks {
 		equal, err := s.equal(f, sums[i], buf)
@@ -401,13 +398,13 @@ func (s *syncRun) chunk(ctx context.Context, c span, buf []byte) error {
 		}
 		f.End()
 		different += f.Len
-		if n := len(todo); n > 0 && todo[n-1].off+todo[n-1].len == f.Off {
-			todo[n-1].len += f.Len
+		if n := len(todo); n > 0 && todo[n-1].Off+todo[n-1].Len == f.Off {
+			todo[n-1].Len += f.Len
 		} else {
-			todo = append(todo, span{f.Off, f.Len})
+			todo = append(todo, extent.Range{Off: f.Off, Len: f.Len})
 		}
 	}
-	s.dense.Store(different > c.len/2)
+	s.dense.Store(different > c.Len/2)
 	for _, t := range todo {
 		if _, err := s.copy(ctx, t, buf); err != nil {
 			return err
@@ -419,32 +416,32 @@ func (s *syncRun) chunk(ctx context.Context, c span, buf []byte) error {
 // copy reads a range of at most disk.MaxRun bytes from the source and writes the parts that differ. Parts that replay or
 // writeback touched meanwhile are copied again one by one. Zeros do not count as different: digests find the next ones
 // without reading them.
-func (s *syncRun) copy(ctx context.Context, c span, buf []byte) (different int64, err error) {
+func (s *syncRun) copy(ctx context.Context, c extent.Range, buf []byte) (different int64, err error) {
 	var chunks []*disk.Chunk
-	for at := c.off; at < c.off+c.len; at += s.Fine {
-		chunks = append(chunks, s.e.diskWriter.BeginChunk(at, min(s.Fine, c.off+c.len-at)))
+	for at := c.Off; at < c.Off+c.Len; at += s.Fine {
+		chunks = append(chunks, s.e.diskWriter.BeginChunk(at, min(s.Fine, c.Off+c.Len-at)))
 	}
 	defer endChunks(chunks)
-	if err := s.read(ctx, c.off, buf[:c.len]); err != nil {
+	if err := s.read(ctx, c.Off, buf[:c.Len]); err != nil {
 		return 0, err
 	}
 	local := make([]byte, s.Fine)
 	for _, f := range chunks {
-		ok, wrote, err := s.store(f, buf[f.Off-c.off:][:f.Len], local[:f.Len], false)
+		ok, wrote, err := s.store(f, buf[f.Off-c.Off:][:f.Len], local[:f.Len], false)
 		if err == nil && !ok {
-			wrote, err = s.copyWithRetry(ctx, span{f.Off, f.Len}, false)
+			wrote, err = s.copyWithRetry(ctx, extent.Range{Off: f.Off, Len: f.Len}, false)
 		}
 		if err != nil {
 			return different, err
 		}
 		s.count(f.Len, !wrote)
-		if wrote && !extent.AllZero(buf[f.Off-c.off:][:f.Len]) {
+		if wrote && !extent.AllZero(buf[f.Off-c.Off:][:f.Len]) {
 			different += f.Len
 		}
 	}
 	if different > 0 {
 		// The kernel writes this while the next part is read. The flush at the end of the step reports an error.
-		_ = s.e.disk.StartWriteOut(c.off, c.len)
+		_ = s.e.disk.StartWriteOut(c.Off, c.Len)
 	}
 	return different, nil
 }
@@ -468,16 +465,16 @@ func (s *syncRun) store(f *disk.Chunk, p, local []byte, always bool) (ok, wrote 
 // copyWithRetry copies a part until replay and writeback have not touched it meanwhile. After maxSpoiledCopies attempts
 // replay has to wait until the part is copied, also between attempts: writeback then runs out of records, and the sync
 // comes to an end. Writeback that fails never runs out of them, so its error ends the sync.
-func (s *syncRun) copyWithRetry(ctx context.Context, c span, always bool) (wrote bool, err error) {
-	p, local := make([]byte, c.len), make([]byte, c.len)
+func (s *syncRun) copyWithRetry(ctx context.Context, c extent.Range, always bool) (wrote bool, err error) {
+	p, local := make([]byte, c.Len), make([]byte, c.Len)
 	for try := 0; ctx.Err() == nil; try++ {
 		s.e.rep.Counters.SyncRepeated.Add(1)
 		if try == maxSpoiledCopies {
 			s.e.replay.Turn.Lock()
 			defer s.e.replay.Turn.Unlock()
 		}
-		f := s.e.diskWriter.BeginChunk(c.off, c.len)
-		if err := s.read(ctx, c.off, p); err != nil {
+		f := s.e.diskWriter.BeginChunk(c.Off, c.Len)
+		if err := s.read(ctx, c.Off, p); err != nil {
 			f.End()
 			return false, err
 		}
@@ -494,8 +491,8 @@ func (s *syncRun) copyWithRetry(ctx context.Context, c span, always bool) (wrote
 // rewrite copies a range without comparing.
 func (s *syncRun) rewrite(ctx context.Context, off, length int64) error {
 	for _, w := range s.spans(off, length) {
-		for at := w.off; at < w.off+w.len; at += s.Fine {
-			if _, err := s.copyWithRetry(ctx, span{at, min(s.Fine, w.off+w.len-at)}, true); err != nil {
+		for at := w.Off; at < w.Off+w.Len; at += s.Fine {
+			if _, err := s.copyWithRetry(ctx, extent.Range{Off: at, Len: min(s.Fine, w.Off+w.Len-at)}, true); err != nil {
 				return err
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"mars/device/internal/logio"
 	"mars/device/internal/report"
 	"mars/internal/format/extent"
+	"mars/internal/format/position"
 	"mars/logfile"
 )
 
@@ -120,7 +121,7 @@ func (e *Engine) ReadReplica(ctx context.Context, p []byte, off int64, since log
 			return false, e.rep.StateErr("read as a replica", "engine is "+mode.String())
 		}
 		end := e.idx.End()
-		return e.wb.Repaired() && (end.Log.Seq > since.Log.Seq || end.Log == since.Log && end.Offset >= since.Offset), nil
+		return e.wb.Repaired() && position.Reached(end, since), nil
 	})
 	if err != nil {
 		return end, fmt.Errorf("resource %s: replay up to %v: %w", e.cfg.Resource, since, err)

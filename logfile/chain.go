@@ -1,6 +1,7 @@
 package logfile
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -109,9 +110,7 @@ type chainFile struct {
 // OpenChain opens the logfiles in dir. It reads and syncs nothing: an existing file counts as durable when Durable,
 // Wait or SyncRaw has synced it.
 func OpenChain(fsys vfs.FS, dir string) (*Chain, error) {
-	if fsys == nil {
-		fsys = vfs.OS
-	}
+	fsys = cmp.Or(fsys, vfs.OS)
 	st, err := fsys.Lstat(dir)
 	if err != nil {
 		return nil, fmt.Errorf("open log chain: %w", err)
@@ -315,9 +314,7 @@ func (c *Chain) NewReader(name Name, opt ReaderOptions) (*Reader, error) {
 
 // Create opens a Writer on a new logfile; Size, Durable and Wait follow it.
 func (c *Chain) Create(name Name, opt WriterOptions) (*Writer, error) {
-	if opt.FS == nil {
-		opt.FS = c.fs
-	}
+	opt.FS = cmp.Or(opt.FS, c.fs)
 	c.createMu.Lock()
 	defer c.createMu.Unlock()
 	if err := c.checkNoWriter(name, "create"); err != nil {

@@ -1,6 +1,7 @@
 package logfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -40,15 +41,11 @@ type WriterOptions struct {
 }
 
 func (o WriterOptions) withDefaults() (WriterOptions, error) {
-	if o.FS == nil {
-		o.FS = vfs.OS
-	}
+	o.FS = cmp.Or(o.FS, vfs.OS)
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.MaxRecord == 0 {
-		o.MaxRecord = MaxPayload
-	}
+	o.MaxRecord = cmp.Or(o.MaxRecord, MaxPayload)
 	if o.MaxRecord < logrecord.SectorSize || o.MaxRecord > MaxPayload {
 		return o, fmt.Errorf("MaxRecord is %d, want %d to %d", o.MaxRecord, logrecord.SectorSize, MaxPayload)
 	}

@@ -1,6 +1,7 @@
 package symlinktree
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -46,9 +47,7 @@ type Options struct {
 }
 
 func (o *Options) setDefaults() {
-	if o.FS == nil {
-		o.FS = vfs.OS
-	}
+	o.FS = cmp.Or(o.FS, vfs.OS)
 	if o.Clock == nil {
 		o.Clock = NewClock(time.Now)
 	}
@@ -56,15 +55,9 @@ func (o *Options) setDefaults() {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	o.Passive = o.Passive || o.ReadOnly || o.Lazy
-	if o.RescanInterval <= 0 {
-		o.RescanInterval = 60 * time.Second
-	}
-	if o.PollInterval <= 0 {
-		o.PollInterval = time.Second
-	}
-	if o.VanishDelay <= 0 {
-		o.VanishDelay = 300 * time.Millisecond
-	}
+	o.RescanInterval = cmp.Or(max(o.RescanInterval, 0), 60*time.Second)
+	o.PollInterval = cmp.Or(max(o.PollInterval, 0), time.Second)
+	o.VanishDelay = cmp.Or(max(o.VanishDelay, 0), 300*time.Millisecond)
 }
 
 // Tree is the symlink tree in one root directory: the disk, and its copy in memory. All methods may be called

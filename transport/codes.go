@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"net/http"
@@ -58,12 +59,8 @@ func encodeError(err error) (wireError, int) {
 }
 
 func (w wireError) err() error {
-	if w.Code == "" {
-		w.Code = "failed"
-	}
-	if w.Message == "" {
-		w.Message = "the peer gave no reason"
-	}
+	w.Code = cmp.Or(w.Code, "failed")
+	w.Message = cmp.Or(w.Message, "the peer gave no reason")
 	if len(w.Message) > maxErrorText {
 		w.Message = w.Message[:maxErrorText]
 	}

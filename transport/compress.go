@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
@@ -62,9 +63,7 @@ func (c *compressor) shouldCompress(n int) bool {
 	}
 	// Without a measured rate the network has not been busy, so it is fast enough.
 	speed := c.compressRate
-	if speed == 0 {
-		speed = assumedCompressRate
-	}
+	speed = cmp.Or(speed, assumedCompressRate)
 	if link == 0 || link*rateMargin > speed {
 		return false
 	}

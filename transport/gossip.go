@@ -2,6 +2,7 @@ package transport
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -120,9 +121,7 @@ func NewGossip(cfg GossipConfig) (*Gossip, error) {
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
 	cfg.setDefaults()
-	if cfg.Log == nil {
-		cfg.Log = slog.Default()
-	}
+	cfg.Log = cmp.Or(cfg.Log, slog.Default())
 	g := &Gossip{cfg: cfg, log: cfg.Log, hintChanged: make(chan struct{}, 1), members: map[string]member{}}
 	quiet := quietlog.New(cfg.Log, time.Minute)
 	advertise, err := cfg.advertise()

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -105,9 +106,7 @@ func (g *gossipNet) completeAdvertised() error {
 	if ip.IsUnspecified() {
 		return fmt.Errorf("bound to %v, which is no address that peers could use: set the address to advertise", bound)
 	}
-	if port == 0 {
-		port = bound.Port()
-	}
+	port = cmp.Or(port, bound.Port())
 	g.advertise = netip.AddrPortFrom(ip.Unmap(), port)
 	return nil
 }

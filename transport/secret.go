@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"mars/internal/format/input"
+	"mars/internal/sys/vfs"
 )
 
 // SecretSize is the length of a cluster secret in bytes.
@@ -109,7 +110,7 @@ func ReplaceSecrets(path string, list ...Secret) error {
 	if err := os.Rename(next, path); err != nil {
 		return fmt.Errorf("write cluster secret: %w", err)
 	}
-	return syncDir(filepath.Dir(path))
+	return vfs.OS.SyncDir(filepath.Dir(path))
 }
 
 // Mark returns an ID of the secret that does not reveal it.
@@ -228,14 +229,5 @@ func createPrivate(path string, b []byte) error {
 	if err := os.Link(f.Name(), path); err != nil {
 		return err
 	}
-	return syncDir(dir)
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
+	return vfs.OS.SyncDir(dir)
 }

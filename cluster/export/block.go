@@ -1,8 +1,6 @@
 package export
 
-import (
-	"context"
-)
+import "context"
 
 // blockExport is an export that also has a block device.
 type blockExport struct {

@@ -11,6 +11,7 @@ import (
 
 	"mars/cluster/internal/role/takeover"
 	"mars/cluster/plan"
+	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -133,7 +134,7 @@ func (c *Copies) Vouched(log logfile.Name, size int64) int64 {
 		known.replayed, known.damaged = st.IngestEnd, st.ReplayErr != nil
 	} else if pos, ok := schema.Replay.Of(c.res, c.node).Lookup(c.r.Links()); ok {
 		// While the disk is closed nothing is read. The disk has everything up to its position.
-		known.replayed = logfile.Position{Log: logfile.Name{Seq: pos.Seq, Host: pos.Origin}, Offset: pos.Min}
+		known.replayed = position.Start(pos)
 	}
 	return known.verifiedLength()
 }

@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/local"
 	"mars/device"
+	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -128,7 +129,7 @@ func (s *syncer) prepareMap(ctx context.Context, since string) (answer schema.Re
 // everything back has more in its log than on its disk. If the disk is still in an earlier log, history.Since returns
 // an error.
 func limitToDisk(base logfile.Position, disk symlinktree.Replay) logfile.Position {
-	if base.Log == (logfile.Name{Seq: disk.Seq, Host: disk.Origin}) {
+	if base.Log == position.Log(disk) {
 		base.Offset = min(base.Offset, disk.Min)
 	}
 	return base

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/plan"
 	"mars/device"
+	"mars/internal/format/position"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -129,7 +130,7 @@ func (s *source) Digests(ctx context.Context, key []byte, off, length, chunk int
 			return nil, end, err
 		}
 		sums = append(sums, sum...)
-		if pos.Log.Seq > end.Log.Seq || pos.Log == end.Log && pos.Offset > end.Offset {
+		if position.Passed(pos, end) {
 			end = pos
 		}
 	}

@@ -1,6 +1,9 @@
 package history
 
-import "mars/logfile"
+import (
+	"mars/internal/format/position"
+	"mars/logfile"
+)
 
 // Part is the part of one log that belongs to a history.
 type Part struct {
@@ -16,7 +19,7 @@ func (h *History) Ahead(host string, primary bool) (list []Part) {
 	if !ok {
 		return nil
 	}
-	disk := logfile.Name{Seq: at.Seq, Host: at.Origin}
+	disk := position.Log(at)
 	own := h.ancestry(host)
 	path := own
 	head, _ := h.leader()
@@ -77,7 +80,7 @@ func (h *History) Past(host string) (list []Part) {
 		return nil
 	}
 	own := h.ancestry(host)
-	for _, s := range own.sections[own.find(logfile.Name{Seq: at.Seq, Host: at.Origin})+1:] {
+	for _, s := range own.sections[own.find(position.Log(at))+1:] {
 		list = append(list, Part{s.log, s.end})
 	}
 	return list

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/admission/trust"
+	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -60,7 +61,7 @@ func Read(t Tree, r symlinktree.Resource) *History {
 		}
 	}
 	for _, at := range replays {
-		at.Origin = h.uniqueName(at.host, logfile.Name{Seq: at.Seq, Host: at.Origin}).Host
+		at.Origin = h.uniqueName(at.host, position.Log(at.Replay)).Host
 		h.positions[at.host] = at.Replay
 	}
 	if len(h.otherLog) > 0 {
@@ -132,7 +133,7 @@ func (h *History) tip(host string) (section, bool) {
 	if !ok {
 		return section{}, false
 	}
-	s := section{log: logfile.Name{Seq: at.Seq, Host: at.Origin}, end: at.End()}
+	s := section{log: position.Log(at), end: at.End()}
 	// A primary's own logs are its history before its disk has their writes.
 	for next, ok := h.nextOwnLog(host, s); ok; next, ok = h.nextOwnLog(host, s) {
 		s = next

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"mars/internal/format/position"
 	"mars/logfile"
 )
 
@@ -13,7 +14,7 @@ func (h *History) Logs() map[logfile.Name]bool {
 	prev, next := make(edges), make(edges)
 	var stands, theirs []logfile.Name
 	for _, at := range h.positions {
-		stands = append(stands, logfile.Name{Seq: at.Seq, Host: at.Origin})
+		stands = append(stands, position.Log(at))
 	}
 	for host, v := range h.links.from(0) {
 		log := nameOf(v)

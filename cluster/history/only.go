@@ -3,6 +3,7 @@ package history
 import (
 	"slices"
 
+	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 )
@@ -15,7 +16,7 @@ func (h *History) Only(host string, synced func(host string) bool) (list []Stret
 		if other == host || !synced(other) {
 			continue
 		}
-		if at := h.Relate(host, other).Common; at.Log.Seq > common.Log.Seq || at.Log == common.Log && at.Offset > common.Offset {
+		if at := h.Relate(host, other).Common; position.Passed(at, common) {
 			common = at
 		}
 	}

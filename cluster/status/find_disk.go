@@ -183,10 +183,8 @@ func anyDisk(c *Context, host string) string { return strings.Join(disks(c, host
 
 // failedDisk returns the disk that the last disk error of host names; anyDisk if it names none, or several.
 func failedDisk(c *Context, host string) string {
-	text := DiskFault(c.Tree, c.Resource(), host) + AttachError(c.Tree, c.Resource(), host)
-	named := slices.DeleteFunc(disks(c, host), func(path string) bool {
-		return !strings.Contains(text, " "+path+" ") && !strings.Contains(text, " "+path+": ")
-	})
+	m := diskMessage(c.Tree, c.Resource(), host)
+	named := slices.DeleteFunc(disks(c, host), func(path string) bool { return !m.Concerns(path) })
 	if len(named) != 1 {
 		return anyDisk(c, host)
 	}

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"slices"
 
 	"mars/cluster/internal/admission/trust"
@@ -110,15 +111,16 @@ func (x *finder) withoutDisk(p string) bool {
 // AttachError returns the message of marsd of host about a disk that it cannot open, after a colon; "" if there is
 // none.
 func AttachError(t Tree, r symlinktree.Resource, host string) string {
-	if schema.IsAttached.Of(r, host).Get(t) {
-		return ""
-	}
-	for _, key := range []string{message.KeyDisk, "err-attach", "err-transition"} {
-		if m := message.Of(r, host).Get(t, key); m.Text != "" {
-			return ": " + m.Brief()
-		}
+	if m := diskMessage(t, r, host); m.Text != "" && !schema.IsAttached.Of(r, host).Get(t) {
+		return ": " + m.Brief()
 	}
 	return ""
+}
+
+// diskMessage returns the message that tells why the disk of host fails or is not open.
+func diskMessage(t Tree, r symlinktree.Resource, host string) message.Published {
+	from := message.Of(r, host)
+	return cmp.Or(from.Get(t, message.KeyDisk), from.Get(t, "err-attach"), from.Get(t, "err-transition"))
 }
 
 // unserved reports a resource of which no running member has a complete copy, unless a critical finding tells more.

@@ -25,6 +25,7 @@ import (
 	"mars/device/kernel"
 	"mars/device/nbd"
 	parts "mars/internal/format/handover"
+	"mars/internal/sys/uptime"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
@@ -182,7 +183,7 @@ func (u *upgrade) watch(ctx context.Context, usr2 <-chan os.Signal, node *cluste
 			log.Warn("upgrade: the new program is an older release: clients of the sockets are disconnected, devices of attach-fuse fail")
 		}
 		log.Info("upgrade: making room for the new program", "path", u.program)
-		notify("RELOADING=1\nMONOTONIC_USEC=" + strconv.FormatInt(monotonic(), 10))
+		notify("RELOADING=1\nMONOTONIC_USEC=" + strconv.FormatInt(uptime.Monotonic().Microseconds(), 10))
 		node.HandOver()
 		stop()
 		return
@@ -276,13 +277,4 @@ func (u *upgrade) exec(devices cluster.Handed) error {
 	env := append(os.Environ(), handoverEnv+"="+strconv.Itoa(mem))
 	signal.Ignore(syscall.SIGHUP, syscall.SIGUSR2) // until the new program has caught them
 	return fmt.Errorf("execute %s: %w", u.program, syscall.Exec(u.program, append(os.Args[:1:1], u.args...), env))
-}
-
-// monotonic returns CLOCK_MONOTONIC in microseconds, as systemd expects it.
-func monotonic() int64 {
-	var ts unix.Timespec
-	if unix.ClockGettime(unix.CLOCK_MONOTONIC, &ts) != nil {
-		return 0
-	}
-	return ts.Nano() / 1000
 }

@@ -15,6 +15,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"mars/internal/sys/procfd"
 )
 
 // Users are the known users of a block device.
@@ -232,7 +234,7 @@ func (f *files) swaps(disks []disk, out map[string]*Users) {
 	for line := range strings.Lines(string(b)) {
 		if fields := strings.Fields(line); len(fields) > 1 && filepath.IsAbs(fields[0]) {
 			for _, d := range disks {
-				out[d.name].Swap = out[d.name].Swap || f.stores(d, unescape(fields[0]))
+				out[d.name].Swap = out[d.name].Swap || f.stores(d, procfd.UnescapeMountPath(fields[0]))
 			}
 		}
 	}
@@ -350,26 +352,7 @@ func parseMountinfo(line string) (m mountinfo, ok bool) {
 	if len(r) > 2 {
 		flags += "," + r[2]
 	}
-	return mountinfo{Mount{unescape(l[4]), r[0], flags, dev}, unescape(r[1])}, true
-}
-
-// unescape decodes the octal escapes of /proc/mounts and similar files.
-func unescape(s string) string {
-	if !strings.Contains(s, `\`) {
-		return s
-	}
-	var b strings.Builder
-	for i := 0; i < len(s); i++ {
-		if s[i] == '\\' && i+4 <= len(s) {
-			if v, err := strconv.ParseUint(s[i+1:i+4], 8, 8); err == nil {
-				b.WriteByte(byte(v))
-				i += 3
-				continue
-			}
-		}
-		b.WriteByte(s[i])
-	}
-	return b.String()
+	return mountinfo{Mount{procfd.UnescapeMountPath(l[4]), r[0], flags, dev}, procfd.UnescapeMountPath(r[1])}, true
 }
 
 func (f *files) openers(dir, pid string, disks []disk, out map[string]*Users) {

@@ -1,8 +1,6 @@
 package nbd
 
-import (
-	"net"
-)
+import "net"
 
 // KernelConn is a connection of the kernel's NBD driver. It has no handshake: the driver was configured by netlink and
 // starts with the transmission phase.

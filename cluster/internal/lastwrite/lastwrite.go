@@ -6,7 +6,7 @@ import (
 	"hash/crc64"
 	"sort"
 
-	"mars/internal/format/schema"
+	"mars/internal/format/extent"
 	"mars/logfile"
 )
 
@@ -18,7 +18,7 @@ const MaxBytes = 256 << 20
 
 // Sectors calls visit for each sector that a record changes within ranges, which are in ascending order. content is nil
 // if the record changes only a part of the sector.
-func Sectors(rec *logfile.Record, ranges []schema.Span, visit func(off int64, content []byte)) error {
+func Sectors(rec *logfile.Record, ranges []extent.Range, visit func(off int64, content []byte)) error {
 	length, err := rec.Length()
 	if err != nil || length == 0 {
 		return err
@@ -51,7 +51,7 @@ type Sums map[int64]uint64
 func checksum(sector []byte) uint64 { return crc64.Checksum(sector, crc64.MakeTable(crc64.ECMA)) }
 
 // Collector returns a function that notes the writes of a record within ranges.
-func (s Sums) Collector(ranges []schema.Span) func(*logfile.Record) error {
+func (s Sums) Collector(ranges []extent.Range) func(*logfile.Record) error {
 	return func(rec *logfile.Record) error {
 		return Sectors(rec, ranges, func(off int64, content []byte) {
 			if s[off] = checksum(content); content == nil {

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"mars/cluster/history"
+	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -111,7 +112,7 @@ func (m *Merger) stillNeeded(r symlinktree.Resource, log logfile.Name) bool {
 	}
 	// A later log of another node is needed if it is here, or if it follows the present one. The deletion of a log of a
 	// discarded branch must not be refused for ever: the trees would never become equal.
-	return m.hasLog(r, log) || history.Read(m.tree.Snapshot(), r).Follows(logfile.Name{Seq: pos.Seq, Host: pos.Origin}, log)
+	return m.hasLog(r, log) || history.Read(m.tree.Snapshot(), r).Follows(position.Log(pos), log)
 }
 
 // withoutLogsOfOthers refuses the deletion of logs that are here, and that another member still needs by the links that

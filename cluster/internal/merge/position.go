@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/plan"
 	"mars/device"
+	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -65,7 +66,7 @@ func (m *Merger) noteRestored(r symlinktree.Resource, remembered string) error {
 	if !in.PosOK || symlinktree.CompareReplay(end, in.Pos) <= 0 {
 		return nil
 	}
-	if size, err := m.logSize(r, logfile.Name{Seq: was.Seq, Host: was.Origin}); err != nil || size >= was.End() {
+	if size, err := m.logSize(r, position.Log(was)); err != nil || size >= was.End() {
 		return err
 	}
 	m.log.Warn("other nodes remember a newer position of this replica: it was restored from an older state, "+

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mars/cluster/internal/state/lease"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/local"
 	"mars/device"
@@ -79,19 +80,15 @@ func (h *Holder) Serve(ctx context.Context, request symlinktree.Entry) {
 
 // watch returns the reason when marsadm has withdrawn its request, or has not renewed it for HoldLease.
 func (h *Holder) watch(ctx context.Context, request symlinktree.Entry) error {
-	tick := time.NewTicker(holdPollInterval)
-	defer tick.Stop()
-	for touched := time.Now(); time.Since(touched) < symlinktree.HoldLease; {
-		if err := wait.For(ctx, tick.C); err != nil {
+	for l := lease.Begin(request.Stamp, time.Now()); !l.Expired(time.Now(), symlinktree.HoldLease); {
+		if err := wait.Sleep(ctx, holdPollInterval); err != nil {
 			return err
 		}
 		now, ok := h.Tree.Entry(request.Path)
 		if !ok || now.Value != request.Value {
 			return errHoldDone
 		}
-		if now.Stamp != request.Stamp {
-			request, touched = now, time.Now()
-		}
+		l.Observe(now.Stamp, time.Now())
 	}
 	return fmt.Errorf("marsadm has given no sign of life for %v", symlinktree.HoldLease)
 }

@@ -95,9 +95,9 @@ func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
 func (p *Past) describe(ctx context.Context, eng *device.Engine, snap *snapshot.Snapshot, q query) (schema.RewindResult, error) {
 	info := snap.Info()
 	result := schema.RewindResult{Source: p.r.Node, At: info.At.String(), Time: info.Time, Size: info.Size}
-	var ranges []schema.Span
+	var ranges []extent.Range
 	add := func(sum *int64, off, length int64) error {
-		*sum, ranges = *sum+length, append(ranges, schema.Span{Off: off, Len: length})
+		*sum, ranges = *sum+length, append(ranges, extent.Range{Off: off, Len: length})
 		return nil
 	}
 	err := changes(ctx, snap, device.LayoutOf(eng), func(f frame) error {

@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/internal/verify/verifystate"
 	"mars/device"
+	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/sys/logkey"
@@ -70,7 +71,7 @@ func (w *rewinder) checkUndo(eng *device.Engine) error {
 		return nil
 	}
 	return changes(w.ctx, before, device.LayoutOf(eng), func(f frame) error {
-		if verifystate.Touches(verdict.Defect, schema.Span{Off: f.Off, Len: f.Len}) {
+		if verifystate.Touches(verdict.Defect, extent.Range{Off: f.Off, Len: f.Len}) {
 			return fmt.Errorf("it would write content of %s that verify has found different", w.r.Node)
 		}
 		return nil

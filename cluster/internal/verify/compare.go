@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+
+	"mars/internal/format/extent"
 )
 
 // Member is a replica whose scan is complete.
@@ -14,7 +16,7 @@ type Member struct {
 	Name    string
 	Digests io.Reader // the content of its digest file
 	// Vote returns how the member counts in a chunk; nil: as Independent.
-	Vote func(Range) Vote
+	Vote func(extent.Range) Vote
 }
 
 // Vote tells how much the content of a member counts for the majority.
@@ -32,7 +34,7 @@ const (
 // The majority is more than half of the votes of the members that can read the range. So if one of two members cannot
 // read it, the other one is the majority.
 type Difference struct {
-	Range
+	extent.Range
 	Bytes      int64    // of the chunks that differ or are unreadable; less than Len if ranges were joined
 	Odd        []string // the members that are not in Good
 	Good       []string // the majority; empty: there is none
@@ -74,7 +76,7 @@ func Compare(ctx context.Context, members []Member) ([]Difference, error) {
 		if equal {
 			continue
 		}
-		d := attribute(members, chunks, Range{off, h.length(off)})
+		d := attribute(members, chunks, extent.Range{Off: off, Len: h.length(off)})
 		if n := len(list) - 1; n >= 0 && list[n].End() == off && list[n].sameMembers(d) {
 			list[n] = list[n].join(d)
 		} else if list = append(list, d); len(list) == 2*MaxDifferences {
@@ -136,7 +138,7 @@ func (c *cursor) take(off int64) entry {
 }
 
 // attribute finds the majority for one chunk, of which chunks has the entry of each member.
-func attribute(members []Member, chunks []entry, r Range) Difference {
+func attribute(members []Member, chunks []entry, r extent.Range) Difference {
 	d := Difference{Range: r, Bytes: r.Len}
 	votes, total := countVotes(members, chunks, r)
 	for i, m := range members {
@@ -153,7 +155,7 @@ func attribute(members []Member, chunks []entry, r Range) Difference {
 }
 
 // countVotes returns the weight of each content of a chunk, and the sum of the weights.
-func countVotes(members []Member, chunks []entry, r Range) (votes map[entry]int, total int) {
+func countVotes(members []Member, chunks []entry, r extent.Range) (votes map[entry]int, total int) {
 	type group struct {
 		content entry
 		vote    Vote

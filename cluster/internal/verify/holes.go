@@ -1,9 +1,11 @@
 package verify
 
+import "mars/internal/format/extent"
+
 // masked is a source in which the ranges of removed volumes read as zeroes, whatever the member still has there.
 type masked struct {
 	source
-	holes []Range // in order
+	holes []extent.Range // in order
 }
 
 func (m masked) Extent(off, end int64) (length int64, zero bool, err error) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"mars/internal/format/extent"
 	"mars/internal/sys/wait"
 )
 
@@ -13,7 +14,7 @@ const maxLookahead = 1 << 30
 
 // plan divides the device from an offset on into steps. It sends all of them to inOrder, and those that are neither
 // holes nor outside of scope also to toRead.
-func (s *scanner) plan(ctx context.Context, scope []Range, off int64, toRead, inOrder chan<- *step) error {
+func (s *scanner) plan(ctx context.Context, scope []extent.Range, off int64, toRead, inOrder chan<- *step) error {
 	limit := limiter{rate: s.job.Rate, last: time.Now()}
 	var dataEnd int64 // the chunks from off up to here have data
 	for off < s.size {
@@ -35,7 +36,7 @@ func (s *scanner) plan(ctx context.Context, scope []Range, off int64, toRead, in
 				continue
 			}
 		}
-		st := &step{Range: Range{off, end - off}, done: make(chan struct{})}
+		st := &step{Range: extent.Range{Off: off, Len: end - off}, done: make(chan struct{})}
 		if read {
 			if err := limit.wait(ctx, st.Len); err != nil {
 				return err

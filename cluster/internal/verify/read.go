@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"mars/internal/format/extent"
 	"mars/internal/format/snapshot"
 )
 
@@ -54,7 +55,7 @@ func (r *chunkReader) digest(p []byte) (s sum) {
 }
 
 // read appends the entries of a range of whole chunks. If the disk cannot read the range, it tries each chunk alone.
-func (r *chunkReader) read(entries []entry, rg Range) ([]entry, error) {
+func (r *chunkReader) read(entries []entry, rg extent.Range) ([]entry, error) {
 	err := r.src.ReadDirect(r.buf[:rg.Len], rg.Off)
 	switch {
 	case err == nil:
@@ -71,7 +72,7 @@ func (r *chunkReader) read(entries []entry, rg Range) ([]entry, error) {
 		return append(entries, entry{off: rg.Off, unreadable: true}), nil
 	}
 	for off := rg.Off; off < rg.End(); off += r.chunk {
-		if entries, err = r.read(entries, Range{off, r.length(off)}); err != nil {
+		if entries, err = r.read(entries, extent.Range{Off: off, Len: r.length(off)}); err != nil {
 			return nil, err
 		}
 	}

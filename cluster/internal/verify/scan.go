@@ -9,16 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"mars/internal/format/extent"
 	"mars/internal/format/snapshot"
 	"mars/internal/sys/vfs"
 	"mars/logfile"
 )
-
-// Range is a part of a device, in bytes.
-type Range struct{ Off, Len int64 }
-
-// End is the offset after the range.
-func (r Range) End() int64 { return r.Off + r.Len }
 
 // Job describes the scan of one member.
 type Job struct {
@@ -26,8 +21,8 @@ type Job struct {
 	File     string // the digest file; its directory is created if the parent of that exists
 	Token    string // the same on all members, and not predictable: the key of the digests is derived from it
 	Snapshot *snapshot.Snapshot
-	Only     []Range          // what to scan, the same on all members; it is extended to whole chunks. nil: everything
-	Holes    []Range          // of removed volumes, in order, the same on all members; they count as zeroes
+	Only     []extent.Range   // what to scan, the same on all members; it is extended to whole chunks. nil: everything
+	Holes    []extent.Range   // of removed volumes, in order, the same on all members; they count as zeroes
 	Rate     func() int64     // bytes to read in a second; nil or 0: no limit. It may change at any time
 	Progress func(done int64) // called often with the offset before which everything is scanned; may be nil
 }
@@ -81,11 +76,11 @@ func scan(ctx context.Context, job Job, src source, at logfile.Position, size in
 
 // wholeChunks returns the chunks of the device that ranges touch, as ranges in order that do not touch each other. nil
 // stands for the whole device.
-func (h header) wholeChunks(ranges []Range) (list []Range) {
+func (h header) wholeChunks(ranges []extent.Range) (list []extent.Range) {
 	if ranges == nil {
-		return []Range{{0, h.size}}
+		return []extent.Range{{0, h.size}}
 	}
-	for _, r := range slices.SortedFunc(slices.Values(ranges), func(a, b Range) int { return cmp.Compare(a.Off, b.Off) }) {
+	for _, r := range slices.SortedFunc(slices.Values(ranges), func(a, b extent.Range) int { return cmp.Compare(a.Off, b.Off) }) {
 		if r.Off < 0 || r.Off >= h.size || r.Len <= 0 {
 			continue
 		}
@@ -93,7 +88,7 @@ func (h header) wholeChunks(ranges []Range) (list []Range) {
 		if n := len(list) - 1; n >= 0 && off <= list[n].End() {
 			list[n].Len = max(list[n].Len, end-list[n].Off)
 		} else {
-			list = append(list, Range{off, end - off})
+			list = append(list, extent.Range{Off: off, Len: end - off})
 		}
 	}
 	return list
@@ -120,14 +115,14 @@ type scanner struct {
 
 // step is a range of whole chunks that is read at once, or skipped.
 type step struct {
-	Range
+	extent.Range
 	done    chan struct{} // closed when entries and err are set
 	entries []entry
 	err     error
 }
 
 // run scans the ranges from the progress of the file on, and makes the frames durable.
-func (s *scanner) run(ctx context.Context, scope []Range) error {
+func (s *scanner) run(ctx context.Context, scope []extent.Range) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()

@@ -19,6 +19,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"mars/internal/format/extent"
 	"mars/internal/format/snapshot"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/overlay"
@@ -152,7 +153,7 @@ func compareFiles(files ...[]byte) ([]Difference, error) {
 // difference returns a Difference without gaps. Each letter is a member.
 func difference(off, length int64, odd, good, unreadable string) Difference {
 	names := func(s string) []string { return append([]string(nil), strings.Split(s, "")...) }
-	return Difference{Range{off, length}, length, names(odd), names(good), names(unreadable)}
+	return Difference{extent.Range{Off: off, Len: length}, length, names(odd), names(good), names(unreadable)}
 }
 
 func TestScanAndCompare(t *testing.T) {
@@ -160,7 +161,7 @@ func TestScanAndCompare(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		members int
-		only    []Range
+		only    []extent.Range
 		change  func(r []*replica)
 		want    []Difference
 	}{
@@ -179,7 +180,7 @@ func TestScanAndCompare(t *testing.T) {
 			[]Difference{difference(3*chunk, chunk, "a", "b", "a"), difference(last, testSize-last, "a", "b", "a")}},
 		{"unreadable on all", 2, nil, func(r []*replica) { r[0].bad, r[1].bad = []int64{0}, []int64{0} }, []Difference{difference(0, chunk, "ab", "", "ab")}},
 		{"unreadable and different", 3, nil, func(r []*replica) { r[0].bad = []int64{0}; r[1].flip(0) }, []Difference{difference(0, chunk, "abc", "", "a")}},
-		{"only some ranges", 3, []Range{{testSize - 1, 1 << 62}, {2*chunk + 1, 1}, {2 * chunk, 5}, {testSize, 9}},
+		{"only some ranges", 3, []extent.Range{{testSize - 1, 1 << 62}, {2*chunk + 1, 1}, {2 * chunk, 5}, {testSize, 9}},
 			func(r []*replica) { r[0].flip(0); r[0].flip(3*chunk - 1); r[0].flip(3 * chunk); r[1].flip(last) },
 			[]Difference{difference(2*chunk, chunk, "a", "bc", ""), difference(last, testSize-last, "b", "ac", "")}},
 	} {
@@ -211,8 +212,8 @@ func TestScanAndCompare(t *testing.T) {
 // A huge device has large chunks, and its holes cost neither reads nor space in the file.
 // A removed volume does not count, also where it shares a chunk with another one. The bytes beside it do.
 func TestHolesAreNoDifference(t *testing.T) {
-	hole := Range{chunk + 512, 4 * chunk}
-	job := Job{Holes: []Range{hole}}
+	hole := extent.Range{Off: chunk + 512, Len: 4 * chunk}
+	job := Job{Holes: []extent.Range{hole}}
 	_, sound := newReplica().digests(t, job)
 	for off, counts := range map[int64]bool{hole.Off - 1: true, hole.Off: false, 3 * chunk: false, hole.End() - 1: false, hole.End(): true} {
 		r := newReplica()
@@ -364,7 +365,7 @@ func TestCompareRefuses(t *testing.T) {
 		"position": func(r *replica, _ *Job) { r.at.Offset++ },
 		"size":     func(r *replica, _ *Job) { r.size += chunk },
 		"token":    func(_ *replica, j *Job) { j.Token = "other" },
-		"ranges":   func(_ *replica, j *Job) { j.Only = []Range{{0, 1}} },
+		"ranges":   func(_ *replica, j *Job) { j.Only = []extent.Range{{0, 1}} },
 	} {
 		r, job := newReplica(), Job{}
 		change(r, &job)

@@ -2,6 +2,7 @@ package demo
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -183,9 +184,7 @@ func (n *node) links(paths ...string) []link {
 	list := make([]link, 0, len(paths))
 	for _, p := range paths {
 		v := n.get(p)
-		if v == "" {
-			v = "(no such link)"
-		}
+		v = cmp.Or(v, "(no such link)")
 		list = append(list, link{n.name + ":/mars/" + p, v})
 	}
 	return list

@@ -2,6 +2,7 @@ package demo
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,9 +43,7 @@ func (s *scenario) gamma() *node { return s.nodes[2] }
 
 // Run runs the demo and prints it to out. It returns nil if all checks have passed.
 func Run(ctx context.Context, o Options, out io.Writer) (err error) {
-	if o.Size == 0 {
-		o.Size = defaultSize
-	}
+	o.Size = cmp.Or(o.Size, defaultSize)
 	if err := checkSize(o.Size); err != nil {
 		return err
 	}

@@ -6,13 +6,13 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"time"
 
 	"mars/internal/sys/nbdclient"
+	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
 
@@ -352,7 +352,7 @@ func (s *scenario) compareDisks(ctx context.Context) error {
 	}
 	var disks []content
 	for _, n := range s.nodes {
-		got, err := readFile(n.disk(), s.opt.Size)
+		got, err := vfs.ReadFile(vfs.OS, n.disk(), s.opt.Size)
 		if err != nil {
 			return err
 		}
@@ -370,15 +370,4 @@ func (s *scenario) compareDisks(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-func readFile(name string, size int64) ([]byte, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	p := make([]byte, size)
-	_, err = io.ReadFull(f, p)
-	return p, err
 }

@@ -15,6 +15,7 @@ import (
 	"mars/cluster"
 	"mars/device/kernel"
 	"mars/device/nbd"
+	"mars/internal/format/input"
 	"mars/internal/format/nbdproto"
 	"mars/internal/sys/pagecache"
 	"mars/transport"
@@ -27,7 +28,7 @@ type Settings struct {
 	NBD      string // one of KernelAuto, KernelOn and KernelOff
 	Block    string // KernelAuto, KernelOff, or the name of a driver
 	HTTP     HTTP
-	Pools    poolsValue
+	Pools    poolList
 	Cron     time.Duration // between two runs of cron in marsd; 0: off
 	LogLevel slog.Level
 	File     string // with further settings; "" for none
@@ -72,25 +73,25 @@ func (s *Settings) Flags(f *pflag.FlagSet) {
 	s.nodeFlags(f)
 	s.nbdFlags(f)
 	s.logFlags(f)
-	f.Var(&s.Pools, "pools", "space in which the cluster may make disks, separated by commas: NAME, "+
+	f.Var(text(&s.Pools, s.Pools.with), "pools", "space in which the cluster may make disks, separated by commas: NAME, "+
 		"then dir=DIRECTORY, lvm=GROUP or thin=GROUP/POOL, then optionally limit=SIZE and labels like site=east")
-	f.Var((*durationValue)(&s.Cron), "cron", "how often marsd does the work of marsadm cron by itself; 0 = never")
+	f.Var(duration(&s.Cron), "cron", "how often marsd does the work of marsadm cron by itself; 0 = never")
 	s.intervalFlags(f)
-	f.Var((*portValue)(&s.HTTP.Addr), "http",
+	f.Var(text(&s.HTTP.Addr, parsePort), "http",
 		"ADDR:PORT of a page with the state of the cluster, and of metrics for Prometheus. "+
 			"Every program that reaches it can read them (off)")
-	f.Var(listValue{&s.HTTP.Names, checkHostName}, "http-names", "further host names in requests to --http; "+
+	f.Var(wordList(&s.HTTP.Names, checkHostName), "http-names", "further host names in requests to --http; "+
 		"addresses, localhost and the name of the machine are always accepted")
-	f.Var((*levelValue)(&s.LogLevel), "log-level", "least important messages in the log: debug, info, warn or error")
+	f.Var(logLevel(&s.LogLevel), "log-level", "least important messages in the log: debug, info, warn or error")
 	f.StringVar(&s.File, fileFlag, "", "file with lines SETTING = VALUE; the command line wins; read again by SIGHUP and systemctl reload")
 }
 
 func (s *Settings) nodeFlags(f *pflag.FlagSet) {
 	c := &s.Node
 	f.StringVar(&c.Root, "root", c.Root, "directory of the symlink tree (MARS_ROOT)")
-	f.Var((*nameValue)(&c.Node), "node", "name of this node (MARS_NODE, or the name of the machine)")
+	f.Var(text(&c.Node, parseNodeName), "node", "name of this node (MARS_NODE, or the name of the machine)")
 	f.StringVar(&c.Bind, "bind", c.Bind, "ADDR[:PORT] for gossip; data uses PORT+1")
-	f.Var(secretValue{c}, "secret", "file with the cluster secret, mode 0600 (MARS_SECRET: the file, or the secret itself)")
+	f.Var(secretFile(c), "secret", "file with the cluster secret, mode 0600 (MARS_SECRET: the file, or the secret itself)")
 	onOff(f, &c.Gossip, "gossip", "spread changes by gossip; everything works, slower, without")
 	f.Var(number(&c.Transport.LogConnections, 16), "log-connections",
 		"connections that a log which is far behind may take over a line with a long round trip; 1 to 16")
@@ -99,7 +100,7 @@ func (s *Settings) nodeFlags(f *pflag.FlagSet) {
 func (s *Settings) nbdFlags(f *pflag.FlagSet) {
 	c, k := &s.Node, &s.Kernel
 	f.StringVar(&c.NBDDir, "nbd-dir", c.NBDDir, "directory for the unix socket of each device")
-	f.Var(&groupValue{id: &c.NBDGroup}, "nbd-group", "group whose members may read and write all sockets in --nbd-dir (none)")
+	f.Var(group(&c.NBDGroup), "nbd-group", "group whose members may read and write all sockets in --nbd-dir (none)")
 	f.StringVar(&c.NBDTCP, "nbd-tcp", c.NBDTCP,
 		"ADDR:PORT on which all devices are served as well, for NBD clients on other machines (off)")
 	f.StringVar(&c.NBDDefaultExport, "nbd-default-export", "",
@@ -111,7 +112,7 @@ func (s *Settings) nbdFlags(f *pflag.FlagSet) {
 	f.StringVar(&c.NBDTLS.Key, "nbd-tls-key", "", "key of --nbd-tls-cert in PEM form")
 	f.StringVar(&c.NBDTLS.CA, "nbd-tls-ca", "", "authority in PEM form that vouches for the clients of --nbd-tcp")
 	f.Var(number(&c.NBDMaxClients, math.MaxInt32), "nbd-max-clients", "most connections of each socket in --nbd-dir, and of --nbd-tcp")
-	f.Var(sizeValue{&c.NBDClientMemory, 4 * nbdproto.MaxPayload}, "nbd-client-memory",
+	f.Var(size(&c.NBDClientMemory, 4*nbdproto.MaxPayload), "nbd-client-memory",
 		"memory for the data of all clients of the sockets together, and as much for those of --nbd-tcp; "+
 			"clients that need more wait")
 	f.Var(choice(&s.Block, KernelAuto, "ublk", "nbd", KernelOff), "block-device",
@@ -119,12 +120,12 @@ func (s *Settings) nbdFlags(f *pflag.FlagSet) {
 	f.Var(choice(&s.NBD, KernelAuto, KernelOn, KernelOff), "kernel-nbd",
 		"older form of --block-device, which counts while that is auto: auto, on (nbd) or off")
 	f.StringVar(&k.Dir, "dev-dir", k.Dir, "directory of the links to the block devices, one per resource")
-	f.Var((*durationValue)(&k.Timeout), "nbd-timeout",
+	f.Var(duration(&k.Timeout), "nbd-timeout",
 		"time that the kernel gives one request before it sends it again on another connection; "+
 			"the stall after a marsd that was killed has come back")
-	f.Var((*durationValue)(&k.DeadConn), "nbd-dead-timeout",
+	f.Var(duration(&k.DeadConn), "nbd-dead-timeout",
 		"time that requests wait for a marsd that is gone, before they fail; ublk has no such limit")
-	f.Var((*blockSizeValue)(&k.BlockSize), "nbd-block-size",
+	f.Var(input.NewFlag(&k.BlockSize, "int64", parseBlockSize, plain), "nbd-block-size",
 		"logical block size of the block devices in bytes; 0: that of the resource (marsadm set-block-size)")
 	f.Var(number(&k.Connections, 64), "nbd-connections",
 		"connections of each block device; with ublk its queues, at most one for each processor")
@@ -132,35 +133,35 @@ func (s *Settings) nbdFlags(f *pflag.FlagSet) {
 
 func (s *Settings) logFlags(f *pflag.FlagSet) {
 	c := &s.Node
-	f.Var(durabilityValue{&c.Durability}, "durability", "when a write is acknowledged: flush, always or none")
-	f.Var(sizeValue{to: &c.LogRotateSize}, "log-rotate-size", "size at which a primary starts its next logfile; 0 = only on demand")
+	f.Var(text(&c.Durability, parseDurability), "durability", "when a write is acknowledged: flush, always or none")
+	f.Var(size(&c.LogRotateSize, 0), "log-rotate-size", "size at which a primary starts its next logfile; 0 = only on demand")
 	f.Var(choice(&c.LogFormat, cluster.LogNative, cluster.LogKernel), "log-format",
 		"native, or kernel: logs that a kernel MARS can replay (larger with TRIM; whole sectors only)")
-	f.Var((*reservesValue)(&c.Reserves), "space-reserve",
+	f.Var(input.NewFlag(&c.Reserves, "amounts", cluster.ParseReserves, plain), "space-reserve",
 		"what has to stay free in the file system of --root for the levels warn, purge, fetch and emergency: "+
 			"4 amounts, each SIZE, PERCENT% or SIZE:PERCENT% (the smaller)")
 	f.StringVar(&c.SnapshotDir, "snapshot-dir", "", "existing directory for the data of new snapshots (the file system of --root)")
 	f.Var(number(&c.MaxLinks, math.MaxInt32), "max-links",
 		"number of links at which the tree begins to refuse new links of other nodes; status warns at a fifth of it")
 	onOff(f, &c.Emergency, "emergency", "a primary without space for its log goes on without one; else its clients get errors")
-	f.Var((*durationValue)(&c.EmergencyHold), "emergency-hold", "shortest time that a primary goes on without a log")
+	f.Var(duration(&c.EmergencyHold), "emergency-hold", "shortest time that a primary goes on without a log")
 	f.Var(percent(&c.Throttle.StartPercent), "write-throttle-start-percent",
 		"from this use of the file system of --root on, large writes are slowed down; 0 = never")
 	f.Var(percent(&c.Throttle.EndPercent), "write-throttle-end-percent",
 		"use of the file system of --root at which large writes are slowed down most")
 	f.Var(number(&c.Throttle.RateKB, math.MaxInt32), "write-throttle-ratelimit-kb",
 		"KiB a second that large writes of a resource keep when they are slowed down most")
-	f.Var((*durationValue)(&c.WritebackAge), "writeback-age",
+	f.Var(duration(&c.WritebackAge), "writeback-age",
 		"dirty data older than this goes to the disk; under load a primary waits up to ten times as long")
-	f.Var(listValue{&c.DiscardZeroes, checkDiskPattern}, "discard-zeroes",
+	f.Var(wordList(&c.DiscardZeroes, checkDiskPattern), "discard-zeroes",
 		"disks that read zeroes after a discard although the kernel does not say so, as patterns like /dev/ssd/*; "+
 			"TRIM frees their space. Thin volumes and disks with an efficient command for zeroes need none")
-	f.Var(sizeValue{&c.PageCache, pagecache.MinLimit}, "page-cache",
+	f.Var(size(&c.PageCache, pagecache.MinLimit), "page-cache",
 		"how much of the page cache writes to all logs and disks may fill, at least 64M; 0 = no limit")
-	f.Var(sizeValue{to: &c.VerifyRate}, "verify-rate",
+	f.Var(size(&c.VerifyRate, 0), "verify-rate",
 		"how much marsadm verify reads in a second, of all disks of this node together, "+
 			"and how much it repairs; 0 = no limit")
-	f.Var(sizeValue{to: &c.IndexMemory}, "index-memory",
+	f.Var(size(&c.IndexMemory, 0), "index-memory",
 		"memory per resource for the index of data that is logged and not yet on the disk (64 bytes per extent); "+
 			"writers are slowed down from a quarter on and wait beyond")
 }
@@ -176,7 +177,7 @@ func (s *Settings) intervalFlags(f *pflag.FlagSet) {
 		{&c.Publish, "publish-interval", "progress links change at most this often"},
 		{&c.RetryMax, "retry-max", "longest pause between two tries to reach a peer"},
 	} {
-		f.Var((*durationValue)(d.to), d.name, d.usage)
+		f.Var(duration(d.to), d.name, d.usage)
 	}
 }
 

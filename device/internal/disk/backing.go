@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mars/internal/format/volume"
 	"mars/internal/sys/imagelock"
 	"mars/internal/sys/vfs"
 )
@@ -32,6 +33,7 @@ const MinSize = 4096
 
 // backing is the disk of one volume: a block device or a regular file, which no other process uses.
 type backing struct {
+	name   string // path before links were followed
 	volume string
 	// inUse is held for reading during I/O on a further volume, and for writing once that is removed.
 	inUse sync.RWMutex
@@ -60,8 +62,17 @@ type backing struct {
 }
 
 // openBacking opens path exclusively.
-func openBacking(fsys vfs.FS, path string) (*backing, error) {
-	label := path
+func openBacking(fsys vfs.FS, path string) (_ *backing, err error) {
+	name, label := path, path
+	var f vfs.File
+	defer func() {
+		if err != nil {
+			err = volume.DiskError{Path: name, Err: err}
+			if f != nil {
+				f.Close()
+			}
+		}
+	}()
 	st, err := fsys.Lstat(path)
 	for hops := 0; err == nil && st.Mode()&fs.ModeSymlink != 0; hops++ { // /dev/VG/LV is a link
 		var real string
@@ -84,7 +95,7 @@ func openBacking(fsys vfs.FS, path string) (*backing, error) {
 	case !st.Mode().IsRegular():
 		return nil, fmt.Errorf("open disk %s: %w (%v)", path, ErrNotDisk, st.Mode().Type())
 	}
-	f, err := fsys.OpenFile(path, flags, 0)
+	opened, err := fsys.OpenFile(path, flags, 0)
 	if errors.Is(err, syscall.EBUSY) {
 		return nil, fmt.Errorf(
 			"open disk %s: %w by another process (mounted, or part of a volume group, RAID or mapping): %w",
@@ -93,10 +104,10 @@ func openBacking(fsys vfs.FS, path string) (*backing, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open disk: %w", err)
 	}
-	if label != path {
+	if f = opened; label != path {
 		label += " (" + path + ")"
 	}
-	d := &backing{path: path, label: label, file: f, fd: -1, block: block, failedFlushes: new(atomic.Uint64)}
+	d := &backing{name: name, path: path, label: label, file: f, fd: -1, block: block, failedFlushes: new(atomic.Uint64)}
 	d.lostFrom.Store(math.MaxInt64)
 	if h, ok := f.(vfs.Fd); ok {
 		d.fd = int(h.Fd())
@@ -105,19 +116,15 @@ func openBacking(fsys vfs.FS, path string) (*backing, error) {
 			err = unix.Flock(d.fd, unix.LOCK_EX|unix.LOCK_NB)
 		}
 		if errors.Is(err, unix.EWOULDBLOCK) {
-			f.Close()
 			return nil, fmt.Errorf("open disk %s: %w by another process, which holds a lock on it", path, ErrInUse)
 		}
 		if err != nil {
-			f.Close()
 			return nil, fmt.Errorf("lock disk %s: %w", path, err)
 		}
 		if err := imagelock.Take(d.fd); err != nil {
-			f.Close()
 			return nil, fmt.Errorf("open disk %s: %w: %w", path, ErrInUse, err)
 		}
 		if err := checkDiskUse(d.fd, block); err != nil {
-			f.Close()
 			return nil, fmt.Errorf("open disk %s: %w", path, err)
 		}
 		// Tried before the first write: later the same error could report a lost one.
@@ -125,15 +132,18 @@ func openBacking(fsys vfs.FS, path string) (*backing, error) {
 		d.noSyncRange = err != nil && !errors.Is(err, unix.EINTR)
 	}
 	if err := d.refresh(); err != nil {
-		f.Close()
 		return nil, err
 	}
 	d.probeZeroing()
 	if n := d.Size(); n < MinSize {
-		f.Close()
 		return nil, fmt.Errorf("open disk %s: %w: %d bytes, need at least %d", path, ErrTooSmall, n, MinSize)
 	}
 	return d, nil
+}
+
+// errorf returns an error that concerns this disk.
+func (d *backing) errorf(format string, args ...any) error {
+	return volume.DiskError{Path: d.name, Err: fmt.Errorf(format, args...)}
 }
 
 // resolve follows one symlink.
@@ -159,7 +169,7 @@ func resolve(fsys vfs.FS, path string, hops int) (string, error) {
 func (d *backing) refresh() error {
 	n, err := d.file.Size()
 	if err != nil {
-		return fmt.Errorf("size of disk %s: %w", d.label, err)
+		return d.errorf("size of disk %s: %w", d.label, err)
 	}
 	d.noteSize(n)
 	return nil
@@ -177,7 +187,7 @@ func (d *backing) ReadAt(p []byte, off int64) (int, error) {
 	if err == nil || err == io.EOF {
 		err = io.ErrUnexpectedEOF
 	}
-	return n, fmt.Errorf("read disk %s at %d, length %d: %w", d.label, off, len(p), err)
+	return n, d.errorf("read disk %s at %d, length %d: %w", d.label, off, len(p), err)
 }
 
 // TryReadAt fills p if all of it is in the page cache. Otherwise it returns false without waiting for the disk.
@@ -232,7 +242,7 @@ func (d *backing) checkWrite(off int64, n int) error {
 		return err
 	}
 	if off < 0 || off+int64(n) > d.Size() {
-		return fmt.Errorf("write disk %s at %d, length %d: beyond its end at %d: %w", d.label, off, n, d.Size(), syscall.ENOSPC)
+		return d.errorf("write disk %s at %d, length %d: beyond its end at %d: %w", d.label, off, n, d.Size(), syscall.ENOSPC)
 	}
 	return nil
 }
@@ -244,7 +254,7 @@ func (d *backing) writeResult(n int, err error, off int64, want int) (int, error
 		err = io.ErrShortWrite
 	}
 	if err != nil {
-		return n, fmt.Errorf("write disk %s at %d, length %d: %w", d.label, off, want, err)
+		return n, d.errorf("write disk %s at %d, length %d: %w", d.label, off, want, err)
 	}
 	return n, nil
 }
@@ -255,7 +265,7 @@ func (d *backing) flush() error {
 	defer d.flushMu.Unlock()
 	if err := d.file.Datasync(); err != nil {
 		d.failedFlushes.Add(1)
-		return fmt.Errorf("flush disk %s: %w", d.label, err)
+		return d.errorf("flush disk %s: %w", d.label, err)
 	}
 	return nil
 }
@@ -281,7 +291,7 @@ func (d *backing) fileRange(off, length int64, flags int) error {
 			continue
 		}
 		d.failedFlushes.Add(1)
-		return fmt.Errorf("write disk %s at %d, length %d: %w", d.label, off, length, err)
+		return d.errorf("write disk %s at %d, length %d: %w", d.label, off, length, err)
 	}
 }
 
@@ -290,7 +300,7 @@ func (d *backing) Close() error {
 	d.cache.close()
 	d.direct.close()
 	if err := d.file.Close(); err != nil {
-		return fmt.Errorf("close disk %s: %w", d.label, err)
+		return d.errorf("close disk %s: %w", d.label, err)
 	}
 	return nil
 }

@@ -275,7 +275,7 @@ func (v *Evidence) collect(d *Disk, offsets []int64, stableEnd func() int64) {
 }
 
 // collectSynced samples a step of a full sync in the same way, and saves the samples. It skips blocks of zeros.
-func (v *Evidence) collectSynced(d *Disk, step span, stableEnd func() int64) error {
+func (v *Evidence) collectSynced(d *Disk, step extent.Range, stableEnd func() int64) error {
 	if v == nil {
 		return nil
 	}

@@ -3,6 +3,8 @@ package disk
 import (
 	"sync"
 	"sync/atomic"
+
+	"mars/internal/format/extent"
 )
 
 // rangeGuard keeps full sync from overwriting newer data with older. Full sync copies a
@@ -18,16 +20,12 @@ type rangeGuard struct {
 	mu         sync.Mutex
 	writeEnded sync.Cond
 	chunks     []*Chunk
-	writebacks []span // ranges that writeback is writing
+	writebacks []extent.Range // ranges that writeback is writing
 }
-
-type span struct{ Off, Len int64 }
-
-func (s span) overlaps(off, length int64) bool { return s.Off < off+length && off < s.Off+s.Len }
 
 // Chunk is a range that full sync compares or copies.
 type Chunk struct {
-	span
+	extent.Range
 	w       *Writer
 	touched bool
 	writing bool
@@ -37,7 +35,7 @@ type Chunk struct {
 // BeginChunk registers a chunk. That comes before anything of it is read.
 func (w *Writer) BeginChunk(off, length int64) *Chunk {
 	g := &w.guard
-	f := &Chunk{span: span{off, length}, w: w}
+	f := &Chunk{Range: extent.Range{Off: off, Len: length}, w: w}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.chunks = append(g.chunks, f)
@@ -54,7 +52,7 @@ func (w *Writer) Touch(off, length int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, f := range g.chunks {
-		if f.overlaps(off, length) {
+		if f.Overlaps(off, length) {
 			f.touched = true
 		}
 	}
@@ -70,7 +68,7 @@ func (g *rangeGuard) beginWriteback(off, length int64) {
 	for again := true; again; {
 		again = false
 		for _, f := range g.chunks {
-			if f.overlaps(off, length) {
+			if f.Overlaps(off, length) {
 				if again = f.writing; again {
 					g.writeEnded.Wait()
 					break
@@ -79,14 +77,14 @@ func (g *rangeGuard) beginWriteback(off, length int64) {
 			}
 		}
 	}
-	g.writebacks = append(g.writebacks, span{off, length})
+	g.writebacks = append(g.writebacks, extent.Range{Off: off, Len: length})
 }
 
 func (g *rangeGuard) endWriteback(off, length int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for i, s := range g.writebacks {
-		if s == (span{off, length}) {
+		if s == (extent.Range{Off: off, Len: length}) {
 			last := len(g.writebacks) - 1
 			g.writebacks[i] = g.writebacks[last]
 			g.writebacks = g.writebacks[:last]
@@ -102,7 +100,7 @@ func (f *Chunk) beginWrite() bool {
 	g := &f.w.guard
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for !f.touched && g.writingTo(f.span) {
+	for !f.touched && g.writingTo(f.Range) {
 		if g.writeEnded.L == nil {
 			g.writeEnded.L = &g.mu
 		}
@@ -112,9 +110,9 @@ func (f *Chunk) beginWrite() bool {
 	return f.writing
 }
 
-func (g *rangeGuard) writingTo(s span) bool {
+func (g *rangeGuard) writingTo(s extent.Range) bool {
 	for _, w := range g.writebacks {
-		if w.overlaps(s.Off, s.Len) {
+		if w.Overlaps(s.Off, s.Len) {
 			return true
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"io/fs"
 	"iter"
 	"os"
@@ -348,21 +347,14 @@ func (w *RegionTracker) tryWrite(flag int, sectors []int) error {
 }
 
 func readWritten(fsys vfs.FS, path string) (*writtenTable, error) {
-	f, err := fsys.OpenFile(path, os.O_RDONLY, 0)
+	const limit = (maxRegions/sectorMarks + 2) * sectorSize
+	b, err := vfs.ReadFile(fsys, path, limit+1)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
-	size, err := f.Size()
-	if err != nil {
-		return nil, err
-	}
-	if size < sectorSize || size > (maxRegions/sectorMarks+2)*sectorSize {
-		return nil, fmt.Errorf("%s has %d bytes", path, size)
-	}
-	b := make([]byte, size)
-	if _, err := f.ReadAt(b, 0); err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
+	size := int64(len(b))
+	if size < sectorSize || size > limit {
+		return nil, fmt.Errorf("%s has not between %d and %d bytes", path, sectorSize, limit)
 	}
 	t := &writtenTable{}
 	for n := 0; len(b) >= sectorSize; n, b = n+1, b[sectorSize:] {

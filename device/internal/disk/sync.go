@@ -35,7 +35,7 @@ func (w *Writer) StepSynced(off, length int64) error {
 	if w.cfg.Dirty() {
 		return nil
 	}
-	return w.cfg.Evidence.collectSynced(w.dev, span{off, length}, w.stableEnd)
+	return w.cfg.Evidence.collectSynced(w.dev, extent.Range{Off: off, Len: length}, w.stableEnd)
 }
 
 // Synced is called when a full sync has copied everything between two addresses. If that covers a part that was lost by

@@ -54,7 +54,7 @@ func (t *table) check(size int64) error {
 	case small == nil:
 		return fmt.Errorf("the volumes end at %d: %w", have, ErrTooSmall)
 	default:
-		return fmt.Errorf("disk %s has %d bytes: %w; grow it first", small.path, small.Size(), ErrTooSmall)
+		return small.errorf("disk %s has %d bytes: %w; grow it first", small.path, small.Size(), ErrTooSmall)
 	}
 }
 

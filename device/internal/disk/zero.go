@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -69,7 +68,7 @@ func (d *backing) zero(ctx context.Context, off, length int64, hole bool, betwee
 		return err
 	}
 	if off < 0 || length < 0 || end > d.Size() {
-		return fmt.Errorf("zero disk %s at %d, length %d: beyond its end at %d: %w", d.label, off, length, d.Size(), syscall.ENOSPC)
+		return d.errorf("zero disk %s at %d, length %d: beyond its end at %d: %w", d.label, off, length, d.Size(), syscall.ENOSPC)
 	}
 	started := off
 	return d.inSteps(ctx, off, end, hole, func(off, to int64) error {

@@ -35,7 +35,7 @@ func (l *Log) Rewrite(ctx context.Context, off, length int64, src Source) error 
 		return fmt.Errorf("%w: resource %s: rewrite %d+%d: the log takes whole sectors only", syscall.EINVAL, l.rep.Resource, off, length)
 	}
 	buf := make([]byte, min(length, rewritePiece))
-	for window := range (span{off, off + length}).split(rewriteWindow) {
+	for window := range split(extent.Between(off, off+length), rewriteWindow) {
 		r := rewrite{Log: l, src: src, op: fmt.Sprintf("rewrite %d+%d", off, length)}
 		if err := r.run(ctx, window, buf); err != nil {
 			return err
@@ -45,10 +45,10 @@ func (l *Log) Rewrite(ctx context.Context, off, length int64, src Source) error 
 }
 
 // split divides s at the multiples of size.
-func (s span) split(size int64) func(yield func(span) bool) {
-	return func(yield func(span) bool) {
-		for off := s.off; off < s.end; off += size - off%size {
-			if !yield(span{off, min(off+size-off%size, s.end)}) {
+func split(s extent.Range, size int64) func(yield func(extent.Range) bool) {
+	return func(yield func(extent.Range) bool) {
+		for off := s.Off; off < s.End(); off += size - off%size {
+			if !yield(extent.Between(off, min(off+size-off%size, s.End()))) {
 				return
 			}
 		}
@@ -65,23 +65,23 @@ type rewrite struct {
 	starts uint64           // Log.starts at since
 }
 
-func (r *rewrite) run(ctx context.Context, window span, buf []byte) error {
+func (r *rewrite) run(ctx context.Context, window extent.Range, buf []byte) error {
 	var end func()
 	r.watch, end = r.watches.begin(window)
 	defer end()
 	if err := r.begin(); err != nil {
 		return err
 	}
-	for piece := range window.split(rewritePiece) {
+	for piece := range split(window, rewritePiece) {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		if len(r.watch.within(piece)) == 0 {
 			continue
 		}
-		data := buf[:piece.end-piece.off]
-		if err := r.src.Read(ctx, data, piece.off, r.since); err != nil {
-			return fmt.Errorf("%s: resource %s: read at %d: %w", r.op, r.rep.Resource, piece.off, err)
+		data := buf[:piece.Len]
+		if err := r.src.Read(ctx, data, piece.Off, r.since); err != nil {
+			return fmt.Errorf("%s: resource %s: read at %d: %w", r.op, r.rep.Resource, piece.Off, err)
 		}
 		if err := r.appendPiece(ctx, r.blocks(piece, data)); err != nil {
 			return err
@@ -111,17 +111,17 @@ func (r *rewrite) begin() error {
 
 // block is a range with its right content.
 type block struct {
-	span
+	extent.Range
 	code logfile.Code
 	data []byte
 }
 
 // blocks divides a piece. Zeroes become a hole where this node has one, so that a thin disk stays thin.
-func (r *rewrite) blocks(piece span, data []byte) (list []block) {
-	for s := range piece.split(rewriteBlock) {
-		b := block{s, logfile.CodeWrite, data[s.off-piece.off : s.end-piece.off]}
+func (r *rewrite) blocks(piece extent.Range, data []byte) (list []block) {
+	for s := range split(piece, rewriteBlock) {
+		b := block{s, logfile.CodeWrite, data[s.Off-piece.Off : s.End()-piece.Off]}
 		if extent.AllZero(b.data) {
-			if b.code = logfile.CodeZeroes; r.src.IsHole(s.off, s.end-s.off) {
+			if b.code = logfile.CodeZeroes; r.src.IsHole(s.Off, s.Len) {
 				b.code = logfile.CodeDiscard
 			}
 		}
@@ -134,14 +134,14 @@ func (r *rewrite) blocks(piece span, data []byte) (list []block) {
 func (r *rewrite) entries(blocks []block) []logfile.Entry {
 	var out batch
 	for _, b := range blocks {
-		for _, s := range r.watch.within(b.span) {
+		for _, s := range r.watch.within(b.Range) {
 			switch {
 			case b.code == logfile.CodeWrite:
-				out.write(s.off, b.data[s.off-b.off:s.end-b.off], r.cfg.MaxRecord)
+				out.write(s.Off, b.data[s.Off-b.Off:s.End()-b.Off], r.cfg.MaxRecord)
 			case r.cfg.ZeroesAsWrites:
-				out.entries = slices.AppendSeq(out.entries, logfile.ZeroEntries(s.off, s.end-s.off))
+				out.entries = slices.AppendSeq(out.entries, logfile.ZeroEntries(s.Off, s.Len))
 			default:
-				out.entries = append(out.entries, logfile.Entry{Pos: s.off, Code: b.code, Data: logfile.RangePayload(s.end - s.off)})
+				out.entries = append(out.entries, logfile.Entry{Pos: s.Off, Code: b.code, Data: logfile.RangePayload(s.Len)})
 			}
 		}
 	}

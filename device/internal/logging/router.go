@@ -1,6 +1,7 @@
 package logging
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -152,9 +153,7 @@ const suspendPatience = 30 * time.Second
 // whole log, so no request fails while writeback makes progress.
 func (r *Router) retryUntilWritable(err error, toDisk func() (bool, error), toLog func() error) error {
 	patience := r.cfg.DirectPatience
-	if patience == 0 {
-		patience = suspendPatience
-	}
+	patience = cmp.Or(patience, suspendPatience)
 	written, deadline := r.wb.Progress(), time.Now().Add(patience)
 	for {
 		if done, err := toDisk(); done {

@@ -6,47 +6,45 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"mars/internal/format/extent"
 	"mars/logfile"
 )
-
-// span is the range [off, end) of the device, in bytes.
-type span struct{ off, end int64 }
 
 // watch knows the parts of a range for which no record has been appended since it began.
 type watch struct {
 	mu        sync.Mutex
-	unwritten []span // in order, not empty and not overlapping
+	unwritten []extent.Range // in order, not empty and not overlapping
 }
 
 // overlapping returns the indexes [i, j) of the unwritten parts that overlap s. mu is held.
-func (w *watch) overlapping(s span) (i, j int) {
-	i = sort.Search(len(w.unwritten), func(i int) bool { return w.unwritten[i].end > s.off })
-	for j = i; j < len(w.unwritten) && w.unwritten[j].off < s.end; {
+func (w *watch) overlapping(s extent.Range) (i, j int) {
+	i = sort.Search(len(w.unwritten), func(i int) bool { return w.unwritten[i].End() > s.Off })
+	for j = i; j < len(w.unwritten) && w.unwritten[j].Off < s.End(); {
 		j++
 	}
 	return i, j
 }
 
 // remove notes that s has been written.
-func (w *watch) remove(s span) {
+func (w *watch) remove(s extent.Range) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	i, j := w.overlapping(s)
 	if i == j {
 		return
 	}
-	rest := []span{{w.unwritten[i].off, s.off}, {s.end, w.unwritten[j-1].end}}
-	w.unwritten = slices.Replace(w.unwritten, i, j, slices.DeleteFunc(rest, func(s span) bool { return s.off >= s.end })...)
+	rest := []extent.Range{extent.Between(w.unwritten[i].Off, s.Off), extent.Between(s.End(), w.unwritten[j-1].End())}
+	w.unwritten = slices.Replace(w.unwritten, i, j, slices.DeleteFunc(rest, func(s extent.Range) bool { return s.Len <= 0 })...)
 }
 
 // within returns the unwritten parts of s.
-func (w *watch) within(s span) []span {
+func (w *watch) within(s extent.Range) []extent.Range {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	i, j := w.overlapping(s)
 	parts := slices.Clone(w.unwritten[i:j])
 	for k, p := range parts {
-		parts[k] = span{max(p.off, s.off), min(p.end, s.end)}
+		parts[k] = extent.Between(max(p.Off, s.Off), min(p.End(), s.End()))
 	}
 	return parts
 }
@@ -58,8 +56,8 @@ type watches struct {
 }
 
 // begin starts a watch of s. It sees all records that enter the index after the call, until end is called.
-func (ws *watches) begin(s span) (w *watch, end func()) {
-	w = &watch{unwritten: []span{s}}
+func (ws *watches) begin(s extent.Range) (w *watch, end func()) {
+	w = &watch{unwritten: []extent.Range{s}}
 	ws.change(func(list []*watch) []*watch { return append(list, w) })
 	return w, func() {
 		ws.change(func(list []*watch) []*watch { return slices.DeleteFunc(list, func(x *watch) bool { return x == w }) })
@@ -90,7 +88,7 @@ func (ws *watches) note(placed []logfile.Placed) {
 	for _, w := range *list {
 		for i := range placed {
 			if p := &placed[i]; p.Len > 0 {
-				w.remove(span{p.Pos, p.Pos + p.Len})
+				w.remove(extent.Between(p.Pos, p.Pos+p.Len))
 			}
 		}
 	}

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"mars/logfile"
-
 	"mars/device/internal/disk"
+	"mars/internal/format/position"
+	"mars/logfile"
 )
 
 // AtExactPosition waits until the disk is exactly at a log position that is not before the present end of the index, and
@@ -21,7 +21,7 @@ func (w *Writeback) AtExactPosition(ctx context.Context, allowed func() error, f
 			return false, err
 		}
 		at, dirtyEnd := w.Position()
-		return dirtyEnd == at.Offset && (at.Log.Seq > end.Log.Seq || at.Log == end.Log && at.Offset >= end.Offset), nil
+		return dirtyEnd == at.Offset && position.Reached(at, end), nil
 	}
 	try := func() (done bool, err error) {
 		w.cfg.Writer.Turn.Lock()

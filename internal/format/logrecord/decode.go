@@ -2,6 +2,7 @@ package logrecord
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -283,9 +284,7 @@ func (d *decoder) checkTarget(rec *Record) *fault {
 		return nil
 	}
 	limit := d.maxPos
-	if limit == 0 {
-		limit = math.MaxInt64
-	}
+	limit = cmp.Or(limit, math.MaxInt64)
 	if rec.Pos < 0 || rec.Pos > limit-n {
 		return bad(errnoEBADMSG, 0, "%v of %d bytes at device offset %d is beyond the device (%d bytes)", rec.Code, n, rec.Pos, d.maxPos)
 	}

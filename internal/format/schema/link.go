@@ -49,6 +49,15 @@ type Link[T any] struct {
 	log logrecord.Name // N and the host, if the pattern has them
 }
 
+// Pending returns the value of an order that is newer than the link that marsd writes as its result; else the zero
+// value. An older order is done, or belongs to an earlier resource.
+func Pending[T, U any](t Reader, order Link[T], result Link[U]) (v T) {
+	if o := order.Read(t); o.Stamp > result.Read(t).Stamp {
+		return o.V
+	}
+	return v
+}
+
 // Read reads the link.
 func (l Link[T]) Read(t Reader) Value[T] {
 	e, known := t.Entry(l.Path)

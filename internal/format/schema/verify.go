@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"mars/internal/format/extent"
 	"mars/internal/format/logrecord"
 	"mars/internal/format/schema/value"
 )
@@ -197,14 +198,11 @@ func parseVerifyVerdict(v string) (VerifyVerdict, error) {
 		Defect{DefectKind(f.word()), f.token(), f.number(), f.number(), f.number(), f.spans()}, VerifyReason(f.word()), f.tail()}, &f)
 }
 
-// Span is a part of a device, in bytes.
-type Span struct{ Off, Len int64 }
-
 // MaxSpans is the number of Spans that fit into a link beside the other fields.
 const MaxSpans = 20
 
 // Spans is a list of parts in ascending order: OFFSET+LENGTH, separated by spaces.
-type Spans []Span
+type Spans []extent.Range
 
 func (l Spans) String() string {
 	words := make([]string, len(l))
@@ -287,7 +285,7 @@ func (f *fields) position() logrecord.Position {
 func (f *fields) spans() (list Spans) {
 	for word := range strings.FieldsSeq(f.word()) {
 		off, length, _ := strings.Cut(word, "+")
-		list = append(list, Span{f.parseNumber(off), f.parseNumber(length)})
+		list = append(list, extent.Range{Off: f.parseNumber(off), Len: f.parseNumber(length)})
 	}
 	return list
 }

@@ -186,3 +186,12 @@ func (l Layout) FirstWithout(disks map[string]int64) int64 {
 func (l Layout) HasVolumeIn(addr, length int64) bool {
 	return slices.ContainsFunc(slices.Collect(l.Pieces(addr, length)), func(p Piece) bool { return !p.Hole })
 }
+
+// DiskError is an error that concerns the disk of one volume.
+type DiskError struct {
+	Path string // as the tree names the disk
+	Err  error
+}
+
+func (e DiskError) Error() string { return e.Err.Error() }
+func (e DiskError) Unwrap() error { return e.Err }

@@ -1,6 +1,7 @@
 package nbdclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -105,9 +106,7 @@ type Client struct {
 // Dial connects to an export.
 func Dial(ctx context.Context, o Options) (*Client, error) {
 	timeout := o.HandshakeTimeout
-	if timeout == 0 {
-		timeout = 10 * time.Second
-	}
+	timeout = cmp.Or(timeout, 10*time.Second)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	c := &Client{}

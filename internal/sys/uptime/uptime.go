@@ -14,9 +14,10 @@ import (
 // Now returns the monotonic time of the machine. It advances like the clock of package time, also where a test fakes that.
 func Now() time.Duration { return atStart + time.Since(start) }
 
-var start, atStart = time.Now(), monotonic()
+var start, atStart = time.Now(), Monotonic()
 
-func monotonic() time.Duration {
+// Monotonic returns CLOCK_MONOTONIC.
+func Monotonic() time.Duration {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &t); err != nil {
 		return 0

@@ -51,7 +51,9 @@ func ReadFile(fsys FS, file string, limit int64) ([]byte, error) {
 	size, err := f.Size()
 	b := make([]byte, min(size, limit))
 	if err == nil {
-		_, err = f.ReadAt(b, 0)
+		var n int
+		n, err = f.ReadAt(b, 0)
+		b = b[:n]
 	}
 	if cerr := f.Close(); err != nil && !errors.Is(err, io.EOF) || cerr != nil {
 		return nil, errors.Join(err, cerr)

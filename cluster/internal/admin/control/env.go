@@ -212,9 +212,7 @@ func checkRoot(env Env, root string, isDefault, mustBeMounted bool) error {
 
 // NodeName returns the name of this node: the option, the environment variable, or the host name without its domain.
 func NodeName(env Env, opt string) (string, error) {
-	if opt == "" {
-		opt = env.Getenv("MARS_NODE")
-	}
+	opt = cmp.Or(opt, env.Getenv("MARS_NODE"))
 	if opt != "" {
 		return opt, nil
 	}

@@ -51,7 +51,7 @@ type Tree interface {
 func Unpinned(t Tree) []string {
 	return slices.DeleteFunc(symlinktree.Hosts(t), func(h string) bool {
 		key := schema.Key.Of(h).Get(t)
-		return key.Revoked || IsBackup(t, h) || key.Key != "" && buildtag.Version(schema.Buildtag.Of(h).Get(t)) != buildtag.Older
+		return key.Revoked || IsBackup(t, h) || key.Key != "" && !buildtag.IsOlder(t, h)
 	})
 }
 

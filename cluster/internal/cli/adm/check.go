@@ -1,6 +1,7 @@
 package adm
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -192,9 +193,7 @@ type checkDocument struct {
 
 func checkVerb(ctx context.Context, s *session, args []string) error {
 	word := strings.Join(args, ",")
-	if word == "" {
-		word = "all"
-	}
+	word = cmp.Or(word, "all")
 	var list []string
 	if word == "all" {
 		list = status.ResourcesOf(s.Tree, s.Host)

@@ -52,7 +52,7 @@ func failover(ctx context.Context, s *session, args []string) error {
 		return err
 	}
 	result, err := s.client().Failover(ctx, list,
-		admin.FailoverOptions{Options: s.options(), MaxLoss: s.opt.maxLoss.limit, AdmitClients: s.opt.admitClients})
+		admin.FailoverOptions{Options: s.options(), MaxLoss: s.opt.maxLoss, AdmitClients: s.opt.admitClients})
 	if s.result != nil {
 		s.result.Failover = failoverJSON(result.Resources)
 	}

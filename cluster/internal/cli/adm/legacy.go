@@ -10,13 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/format/input"
-
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/cli/macro"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )

@@ -1,6 +1,7 @@
 package adm
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -30,7 +31,7 @@ type options struct {
 	verbose              int
 	noWait               bool
 	admitClients         bool
-	maxLoss              optionalSeconds
+	maxLoss              *time.Duration
 	ignoreSync           bool
 	full                 bool
 	repair               bool
@@ -75,22 +76,22 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.StringVar(&o.secret, "secret", "", "")
 	fs.StringVar(&o.host, "host", "", "")
 	fs.StringVar(&o.ip, "ip", "", "")
-	fs.Var(&seconds{&o.timeout, time.Second}, "timeout", "")
+	fs.Var(spanFlag(&o.timeout, time.Second), "timeout", "")
 	o.given = fs.Changed
-	fs.Var(&seconds{&o.window, time.Second}, "window", "")
-	fs.Var(&seconds{&o.stuck, time.Second}, "stuck-seconds", "")
-	fs.Var(&seconds{&o.keepBackups, time.Hour}, "keep-backup-hours", "")
-	fs.Var((*sizeFlag)(&o.threshold), "threshold", "")
+	fs.Var(spanFlag(&o.window, time.Second), "window", "")
+	fs.Var(spanFlag(&o.stuck, time.Second), "stuck-seconds", "")
+	fs.Var(spanFlag(&o.keepBackups, time.Hour), "keep-backup-hours", "")
+	fs.Var(input.NewFlag(&o.threshold, "size", ParseSize, func(n int64) string { return fmt.Sprint(n) }), "threshold", "")
 	fs.IntVar(&o.threshLogfiles, "thresh-logfiles", o.threshLogfiles, "")
 	fs.Float64Var(&o.threshLogsize, "thresh-logsize", o.threshLogsize, "")
 	fs.CountVar(&o.force, "force", "")
 	fs.BoolVar(&o.dryRun, "dry-run", false, "")
-	fs.Var((*level)(&o.verbose), "verbose", "")
+	fs.Var(levelFlag(&o.verbose), "verbose", "")
 	fs.Lookup("verbose").NoOptDefVal = "+1"
 	fs.BoolVar(&o.noWait, "no-wait", false, "")
 	fs.BoolVar(&o.ignoreSync, "ignore-sync", false, "")
 	fs.BoolVar(&o.admitClients, "admit-clients", false, "")
-	fs.Var(&o.maxLoss, "max-loss", "")
+	fs.Var(optionalSpanFlag(&o.maxLoss), "max-loss", "")
 	fs.BoolVar(&o.full, "full", false, "")
 	fs.BoolVar(&o.repair, "repair", false, "")
 	fs.BoolVar(&o.keepContent, "keep-content", false, "")
@@ -107,7 +108,7 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.StringVar(&o.backup, "backup", "", "")
 	fs.StringVar(&o.valid, "valid", "", "")
 	fs.BoolVar(&o.delete, "delete", false, "")
-	fs.Var((*parallel)(&o.parallel), "parallel", "")
+	fs.Var(input.NewFlag(&o.parallel, "workers", parseWorkers, strconv.Itoa), "parallel", "")
 	fs.Lookup("parallel").NoOptDefVal = "0"
 	fs.BoolVar(&o.json, "json", false, "")
 	fs.Var(&limitsFlag{to: &o.check.Lag}, "check-lag", "")
@@ -116,12 +117,12 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.Var(&limitsFlag{to: &o.check.Used}, "check-used", "")
 	fs.Var(&limitsFlag{to: &o.check.Free, bytes: true, falling: true}, "check-free", "")
 	fs.StringVar(&o.macro, "macro", "", "")
-	fs.Var(&seconds{&o.watch, time.Second}, "watch", "")
+	fs.Var(spanFlag(&o.watch, time.Second), "watch", "")
 	fs.Lookup("watch").NoOptDefVal = "2"
 	fs.StringVar(&o.backupDir, "backup-dir", "", "")
-	fs.Var(&seconds{&o.autoclean, 24 * time.Hour}, "autoclean", "")
+	fs.Var(spanFlag(&o.autoclean, 24*time.Hour), "autoclean", "")
 	fs.BoolVar(&o.singlestep, "singlestep", false, "")
-	fs.Var((*level)(&o.systemd), "systemd-enable", "")
+	fs.Var(levelFlag(&o.systemd), "systemd-enable", "")
 	for _, g := range globalOptions {
 		if f := fs.Lookup(g.name); f != nil {
 			f.Usage = g.help
@@ -140,97 +141,59 @@ func (o *options) common() control.Options {
 	}
 }
 
-// seconds is the value of an option for a duration, given as a number of units.
-type seconds struct {
-	to   *time.Duration
-	unit time.Duration
+// spanFlag returns an option for a duration, which can be given as a number of units.
+func spanFlag(to *time.Duration, unit time.Duration) pflag.Value {
+	return input.NewFlag(to, "seconds", func(v string) (time.Duration, error) { return parseUnits(v, unit) }, time.Duration.String)
 }
 
-func (s *seconds) Set(v string) error {
+var unitNames = map[time.Duration]string{time.Second: "seconds", time.Hour: "hours", 24 * time.Hour: "days"}
+
+func parseUnits(v string, unit time.Duration) (time.Duration, error) {
 	f, err := strconv.ParseFloat(v, 64)
 	if err != nil {
 		var d time.Duration
 		d, err = input.Duration(v)
-		f = float64(d) / float64(s.unit)
+		f = float64(d) / float64(unit)
 	}
-	if err != nil || f < 0 || f*float64(s.unit) > float64(1<<62) || f != f {
-		unit := "seconds"
-		switch s.unit {
-		case time.Hour:
-			unit = "hours"
-		case 24 * time.Hour:
-			unit = "days"
+	if err != nil || f < 0 || f*float64(unit) > float64(1<<62) || f != f {
+		return 0, fmt.Errorf("%q is not a number of %s, 0 or more, nor a span of time like 90s or 5m", v, unitNames[unit])
+	}
+	return time.Duration(f * float64(unit)), nil
+}
+
+// optionalSpanFlag returns an option for a duration that has no default.
+func optionalSpanFlag(to **time.Duration) pflag.Value {
+	return input.NewFlag(to, "seconds", func(v string) (*time.Duration, error) {
+		if _, err := input.Size(v, input.Binary); err == nil && strings.ContainsAny(v, "KMGTPB") {
+			return nil, fmt.Errorf("%q is a size: give a span of time like 10s or 5m", v)
 		}
-		return fmt.Errorf("%q is not a number of %s, 0 or more, nor a span of time like 90s or 5m", v, unit)
-	}
-	*s.to = time.Duration(f * float64(s.unit))
-	return nil
+		d, err := parseUnits(v, time.Second)
+		return &d, err
+	}, func(*time.Duration) string { return "" })
 }
-func (s *seconds) String() string {
-	if s.to == nil {
-		return ""
-	}
-	return s.to.String()
+
+// levelFlag returns an option for a level, like --verbose.
+func levelFlag(to *int) pflag.Value {
+	return input.NewFlag(to, "level", func(v string) (int, error) {
+		if v == "+1" {
+			return *to + 1, nil
+		}
+		n, err := strconv.Atoi(v)
+		if err != nil || n < 0 {
+			return 0, fmt.Errorf("%q is not a level of detail (0, 1, 2)", v)
+		}
+		return n, nil
+	}, strconv.Itoa)
 }
-func (s *seconds) Type() string { return "seconds" }
 
-// optionalSeconds is the value of an option for a duration that has no default.
-type optionalSeconds struct{ limit *time.Duration }
-
-func (o *optionalSeconds) Set(v string) error {
-	if _, err := input.Size(v, input.Binary); err == nil && strings.ContainsAny(v, "KMGTPB") {
-		return fmt.Errorf("%q is a size: give a span of time like 10s or 5m", v)
-	}
-	o.limit = new(time.Duration)
-	return (&seconds{o.limit, time.Second}).Set(v)
-}
-func (o *optionalSeconds) String() string { return (&seconds{to: o.limit}).String() }
-func (o *optionalSeconds) Type() string   { return "seconds" }
-
-// sizeFlag is the value of an option for a size in bytes, a multiple of 4096.
-type sizeFlag int64
-
-func (s *sizeFlag) Set(v string) error {
-	n, err := ParseSize(v)
-	*s = sizeFlag(n)
-	return err
-}
-func (s *sizeFlag) String() string { return strconv.FormatInt(int64(*s), 10) }
-func (s *sizeFlag) Type() string   { return "size" }
-
-// level is the value of an option for a level, like --verbose.
-type level int
-
-func (l *level) Set(v string) error {
-	if v == "+1" {
-		*l++
-		return nil
-	}
+// parseWorkers reads the value of --parallel. 0 means no limit, and is returned as -1.
+func parseWorkers(v string) (int, error) {
 	n, err := strconv.Atoi(v)
 	if err != nil || n < 0 {
-		return fmt.Errorf("%q is not a level of detail (0, 1, 2)", v)
+		return 0, fmt.Errorf("%q is not a number of workers (0 = no limit)", v)
 	}
-	*l = level(n)
-	return nil
+	return cmp.Or(n, -1), nil
 }
-func (l *level) String() string { return strconv.Itoa(int(*l)) }
-func (l *level) Type() string   { return "level" }
-
-// parallel is the value of --parallel: a number of workers. 0 on the command line means no limit, and is stored as -1.
-type parallel int
-
-func (p *parallel) Set(v string) error {
-	n, err := strconv.Atoi(v)
-	if err != nil || n < 0 {
-		return fmt.Errorf("%q is not a number of workers (0 = no limit)", v)
-	}
-	if *p = parallel(n); n == 0 {
-		*p = -1
-	}
-	return nil
-}
-func (p *parallel) String() string { return strconv.Itoa(int(*p)) }
-func (p *parallel) Type() string   { return "workers" }
 
 // ParseSize reads a number of bytes with a unit: k m g t p count in thousands,
 // K M G T P in 1024s. It must be a multiple of 4096.

@@ -6,12 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"mars/internal/format/schema/value"
-
 	"mars/cluster/admin"
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/refusal"
 	"mars/internal/format/schema"
+	"mars/internal/format/schema/value"
 	"mars/symlinktree"
 )
 

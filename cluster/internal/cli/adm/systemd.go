@@ -1,6 +1,7 @@
 package adm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -164,9 +165,7 @@ func setSystemdUnit(ctx context.Context, j *job) error {
 		return refusal.New("correct the template; nothing has changed", "%v", err)
 	}
 	want := schema.Primary.Of(j.Res).Get(j.Tree)
-	if want == "" {
-		want = symlinktree.NoHost
-	}
+	want = cmp.Or(want, symlinktree.NoHost)
 	batch, err := j.allowUnits(start, stop)
 	if err != nil {
 		return err

@@ -6,9 +6,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"mars/internal/format/input"
-
 	"mars/cluster/status"
+	"mars/internal/format/input"
 )
 
 // Functions of package status for texts.

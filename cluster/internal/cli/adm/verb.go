@@ -282,7 +282,7 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 		return refusal.Usage("%s: --watch and --macro are for views only", s.Command)
 	case s.opt.json && v.readOnly && !v.view && !v.json:
 		return refusal.Usage("%s prints no JSON; views, status, history, check, why, tree and log-dump do", s.Command)
-	case s.opt.maxLoss.limit != nil && v.name != "failover":
+	case s.opt.maxLoss != nil && v.name != "failover":
 		return refusal.Usage("%s: --max-loss is for failover only", s.Command)
 	case s.checkOptions(v) != nil:
 		return s.checkOptions(v)

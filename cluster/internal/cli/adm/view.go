@@ -1,6 +1,7 @@
 package adm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -143,9 +144,7 @@ func macroDirs(getenv func(string) string) []string {
 		dirs = append(dirs, filepath.Join(home, ".marsadm"))
 	}
 	etc := getenv("ETC_MARSADM")
-	if etc == "" {
-		etc = "/etc/marsadm"
-	}
+	etc = cmp.Or(etc, "/etc/marsadm")
 	return append(dirs, etc, "/usr/lib/marsadm", "/usr/local/lib/marsadm")
 }
 

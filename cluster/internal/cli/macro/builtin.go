@@ -1,6 +1,7 @@
 package macro
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sort"
@@ -418,9 +419,7 @@ func (m *machine) wait(cond string, o *out) error {
 		return &expectedError{"there is no resource to wait for", "a resource after the view's name"}
 	}
 	limit := m.timeout
-	if limit <= 0 {
-		limit = 600 * time.Second
-	}
+	limit = cmp.Or(max(limit, 0), 600*time.Second)
 	if err := m.c.Wait(m.ctx, res, cond, limit); err != nil {
 		return err
 	}

@@ -199,21 +199,8 @@ func (p *parser) closing(i, to int) int {
 
 // unescape returns the text for a backslash followed by c.
 func unescape(c byte) string {
-	switch c {
-	case 'n':
-		return "\n"
-	case 't':
-		return "\t"
-	case 'r':
-		return "\r"
-	case 'f':
-		return "\f"
-	case 'b':
-		return "\b"
-	case 'a':
-		return "\a"
-	case 'e':
-		return "\x1b"
+	if i := strings.IndexByte("ntrfbae", c); i >= 0 {
+		c = "\n\t\r\f\b\a\x1b"[i]
 	}
 	return string([]byte{c})
 }

@@ -1,6 +1,7 @@
 package macro
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,9 +20,7 @@ func (c *Context) SplitLines(s status.Split) []string {
 		return nil
 	}
 	after := s.After
-	if after == "" {
-		after = "(no common position known)"
-	}
+	after = cmp.Or(after, "(no common position known)")
 	age := ""
 	if rep, err := symlinktree.ParseReplay(after + ",0"); err == nil {
 		if st := c.ForkStamp(rep); st > 0 {

@@ -1,6 +1,7 @@
 package systemd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,12 +57,8 @@ func New(cfg Config) *Engine {
 	if len(cfg.Dependencies) == 0 {
 		cfg.Dependencies = def.Dependencies
 	}
-	if cfg.Retry <= 0 {
-		cfg.Retry = def.Retry
-	}
-	if cfg.Tries <= 0 {
-		cfg.Tries = def.Tries
-	}
+	cfg.Retry = cmp.Or(max(cfg.Retry, 0), def.Retry)
+	cfg.Tries = cmp.Or(max(cfg.Tries, 0), def.Tries)
 	return &Engine{cfg: cfg}
 }
 

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/past/pastrules"
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/status"
+	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -61,7 +62,7 @@ func FailRehearsal(s *control.Session, cause error) error {
 	if !known || s.DryRun || s.Host != s.Node {
 		return cause
 	}
-	position := logfile.Position{Log: logfile.Name{Seq: at.Seq, Host: at.Origin}, Offset: at.Min}
+	position := position.Start(at)
 	if err := recordRehearsal(s, schema.Rehearsal{Code: 1, At: position}); err != nil {
 		s.Warn("%v", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/past/pastrules"
 	"mars/cluster/internal/role/roleops"
+	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/status"
@@ -124,7 +125,7 @@ func checkRewind(ctx context.Context, s *control.Session) error {
 			return err
 		}
 	}
-	older := slices.DeleteFunc(status.Members(s.Tree, string(s.Res)), func(m string) bool { return verifystate.CanVerify(s.Tree, m) })
+	older := slices.DeleteFunc(status.Members(s.Tree, string(s.Res)), func(m string) bool { return buildtag.Supports(s.Tree, m, schema.Verifies) })
 	if len(older) > 0 && !s.Force {
 		return refusal.New("upgrade marsd there; --force accepts the risk",
 			"after a failover in the middle of the rewind, the older release on %s would export a mixture",

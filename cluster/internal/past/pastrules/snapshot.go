@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -14,7 +15,7 @@ import (
 
 // CheckSnapshotSupport refuses if the marsd that has last run on node is of a release without snapshots.
 func CheckSnapshotSupport(t status.Tree, node string) error {
-	if tag, ok := schema.Buildtag.Of(node).Lookup(t); ok && !schema.SnapshotSupport.Of(node).Is(t, tag) {
+	if schema.Buildtag.Of(node).Exists(t) && !buildtag.Supports(t, node, schema.SnapshotSupport) {
 		return refusal.New("install the present release, then: systemctl reload marsd",
 			"marsd on %s is of an older release, and cannot take or delete snapshots", node)
 	}

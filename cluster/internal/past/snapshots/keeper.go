@@ -63,7 +63,7 @@ type Keeper struct {
 	ctx       context.Context
 	started   time.Time
 	looked    bool // the requests have been read once
-	leases    map[string]*lease
+	leases    map[string]*leased
 	taking    *attempt        // nil: none
 	jobs      map[string]*job // by token
 	exports   map[string]*exported

@@ -6,21 +6,22 @@ import (
 	"slices"
 	"time"
 
+	"mars/cluster/internal/state/lease"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
 
-// lease is what a Keeper remembers of a request.
-type lease struct {
-	order          schema.SnapshotOrder
-	stamp          symlinktree.Stamp
-	since, renewed time.Time
-	doubtful       bool                  // see request.Doubtful
-	answer         schema.SnapshotAnswer // it counts even while the link cannot be written
-	pause          string                // see request.Pause
-	pauseEnd       time.Time
+// leased is what a Keeper remembers of a request.
+type leased struct {
+	lease.Lease
+	order    schema.SnapshotOrder
+	since    time.Time
+	doubtful bool                  // see request.Doubtful
+	answer   schema.SnapshotAnswer // it counts even while the link cannot be written
+	pause    string                // see request.Pause
+	pauseEnd time.Time
 }
 
 func (k *Keeper) answerLink(token string) schema.Link[schema.SnapshotAnswer] {
@@ -31,7 +32,7 @@ func (k *Keeper) answerLink(token string) schema.Link[schema.SnapshotAnswer] {
 func (k *Keeper) readRequests() (list []request, orphans []string) {
 	now, dir, former := time.Now(), schema.LocalDir.Of(k.r.Node).Path, k.leases
 	for _, l := range former {
-		if now.Sub(l.renewed) >= k.cfg.Lease { // after a stall of marsd the tree in memory can lack the renewals
+		if l.Expired(now, k.cfg.Lease) { // after a stall of marsd the tree in memory can lack the renewals
 			if _, err := k.r.Tree.Rescan(dir); err != nil {
 				k.r.Log.Warn("cannot read the requests about snapshots", logkey.Err, err)
 			}
@@ -39,21 +40,21 @@ func (k *Keeper) readRequests() (list []request, orphans []string) {
 		}
 	}
 	entries := k.r.Tree.List(dir)
-	k.leases = make(map[string]*lease, len(former))
+	k.leases = make(map[string]*leased, len(former))
 	for at, e := range schema.SnapshotAsk.In(entries) {
 		if at.Res != k.r.Res {
 			continue
 		}
 		l := former[at.Key]
 		if l == nil {
-			l = &lease{stamp: e.Stamp, since: now, renewed: now, doubtful: !k.looked, answer: k.answerLink(at.Key).Get(k.r.Tree)}
+			l = &leased{Lease: lease.Begin(e.Stamp, now), since: now, doubtful: !k.looked, answer: k.answerLink(at.Key).Get(k.r.Tree)}
 		}
-		if l.stamp != e.Stamp {
-			l.stamp, l.renewed, l.doubtful = e.Stamp, now, false
+		if l.Observe(e.Stamp, now) {
+			l.doubtful = false
 		}
 		r := request{
 			SnapshotRequest: schema.SnapshotAsk.Of(at.Host, string(at.Res), at.Key).Parse(e.Value).V, Token: at.Key, Answer: l.answer,
-			Doubtful: l.doubtful, Expired: now.Sub(l.renewed) >= k.cfg.Lease, Patient: now.Sub(l.since) < requestGrace,
+			Doubtful: l.doubtful, Expired: l.Expired(now, k.cfg.Lease), Patient: now.Sub(l.since) < requestGrace,
 		}
 		if now.Before(l.pauseEnd) {
 			r.Pause = l.pause

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/replica/replicarules"
+	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/volumerules"
@@ -171,7 +172,7 @@ func PlanReleaseMoved(t status.Tree, r symlinktree.Resource, host string) []chan
 	if !placed || !pool.Joined(t, r, old) {
 		return nil
 	}
-	if volumerules.DataSize(t, r) < schema.Size.Of(r).Get(t) && !growth.LogsLayouts(t, host) {
+	if volumerules.DataSize(t, r) < schema.Size.Of(r).Get(t) && !buildtag.Supports(t, host, schema.LogsLayouts) {
 		return nil // a volume has left the resource, and version 0.3 would delete its disk, too
 	}
 	order := schema.ReleasedDisks{Host: host, Pool: old.Pool, Only: old.ID}

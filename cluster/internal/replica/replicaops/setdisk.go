@@ -16,10 +16,10 @@ import (
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/device"
+	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/sys/procfd"
-	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -116,7 +116,7 @@ func compareSamples(s *control.Session, t *symlinktree.Snapshot, a rules.Disk) (
 		return c, errors.New(rules.Describe(t, schema.Replay.Of(s.Res, s.Host)))
 	}
 	file := filepath.Join(s.Tree.Root(), schema.SamplesFile.Of(s.Res, s.Host).Path)
-	pos := logfile.Position{Log: logfile.Name{Seq: at.Seq, Host: at.Origin}, Offset: at.Min}
+	pos := position.Start(at)
 	samples, layout, path := device.OpenEvidence(s.Env.FS, file, pos, at.End()), growth.Layout(t, s.Res, s.Host), a.Path
 	if a.Volume != volume.First {
 		path = schema.Disk.Of(s.Res, s.Host).Get(t)

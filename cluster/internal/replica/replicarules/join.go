@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
+	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/logfile"
@@ -55,7 +56,7 @@ func FindSource(t status.Tree, r symlinktree.Resource, host string) (Source, err
 // PlanStartOver returns the links with which a replica begins at the start of the log in which the primary is, with nothing synced. The
 // log is that of the replay link of the primary: while the primary recovers, it can be one of another host.
 func PlanStartOver(t status.Tree, r symlinktree.Resource, host string, src Source) ([]change.Op, error) {
-	log := logfile.Name{Seq: src.Replay.Seq, Host: src.Replay.Origin}
+	log := position.Log(src.Replay)
 	batch := []change.Op{change.Set(schema.Replay.Of(r, host).To(symlinktree.Replay{Seq: log.Seq, Origin: log.Host}))}
 	links := history.Read(t, r).Foot(src.Host, log)
 	for _, l := range slices.Backward(links) {

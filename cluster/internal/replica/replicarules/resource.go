@@ -62,9 +62,7 @@ type CreatePlan struct {
 func PlanCreate(t status.Tree, in CreateInput) (CreatePlan, error) {
 	r, h := in.Res, in.Host
 	p := CreatePlan{Size: in.Size}
-	if p.Size == 0 {
-		p.Size = in.DiskSize / rules.PageSize * rules.PageSize
-	}
+	p.Size = cmp.Or(p.Size, in.DiskSize/rules.PageSize*rules.PageSize)
 	if err := checkCreate(t, in, p.Size); err != nil {
 		return p, err
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"mars/cluster/internal/role/takeover"
-	"mars/cluster/internal/volumes/growth"
+	"mars/cluster/internal/state/buildtag"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -46,7 +46,7 @@ func (g *Registry) hasProcessBefore(stamp symlinktree.Stamp) bool {
 // epochOf returns the epoch of a former primary. Version 0.3 has none, and continues the newest one of the members.
 func epochOf(s *symlinktree.Snapshot, r symlinktree.Resource, host string) (epoch symlinktree.Stamp) {
 	for _, m := range symlinktree.Members(s, r) {
-		if m == host || !growth.LogsLayouts(s, host) {
+		if m == host || !buildtag.Supports(s, host, schema.LogsLayouts) {
 			epoch = max(epoch, schema.Epoch.Of(r, m).Get(s))
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
+	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/logfile"
@@ -197,7 +198,7 @@ func PlanForce(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 // replay up to that log: as the designated member it would stop at the fork.
 func NotFetched(t status.Tree, r symlinktree.Resource, host string, end logfile.Position, silent []string) string {
 	x := ReachOf(t, r, host, silent)
-	if x.Has.Log.Seq < end.Log.Seq || x.Has.Log == end.Log && x.Has.Offset < end.Offset {
+	if position.Passed(end, x.Has) {
 		return fmt.Sprintf("%s are still to be fetched from %s", status.SizeText(x.Fetch), rules.Words(x.Sources))
 	}
 	if beforeFork(t, r, host, x.Writer, end) {

@@ -1,7 +1,12 @@
-// Package buildtag is the format of the link actual-H/buildtag, which names the software of a node.
+// Package buildtag is the format of the link actual-H/buildtag, which names the software of a node, and tells what
+// that software supports.
 package buildtag
 
-import "strings"
+import (
+	"strings"
+
+	"mars/internal/format/schema"
+)
 
 // program is the beginning of each tag of marsd.
 const program = "marsd-userspace"
@@ -23,4 +28,21 @@ func Version(tag string) string {
 		return strings.TrimSuffix(version, "]")
 	}
 	return Older
+}
+
+// IsOlder reports whether the last marsd of host was one of the Older releases.
+func IsOlder(t schema.Getter, host string) bool {
+	return Version(schema.Buildtag.Of(host).Get(t)) == Older
+}
+
+// HasVersion reports whether host runs neither one of the Older releases nor other software.
+func HasVersion(t schema.Getter, host string) bool {
+	return strings.HasPrefix(schema.Buildtag.Of(host).Get(t), program+"[")
+}
+
+// Supports reports whether the last marsd of host has a feature. marsd announces each feature in a link that repeats its
+// tag. A host that went back to an earlier release has kept the link, but has another tag.
+func Supports(t schema.Getter, host string, feature schema.Row1[string, string]) bool {
+	tag, ok := feature.Of(host).Lookup(t)
+	return ok && tag == schema.Buildtag.Of(host).Get(t)
 }

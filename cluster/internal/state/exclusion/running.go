@@ -71,11 +71,11 @@ func (x reader) rewind() []Operation {
 
 // OrderedLayout returns the layout that marsd on host has been asked for and has not published yet; nil if there is none.
 func OrderedLayout(t schema.Reader, r symlinktree.Resource, host string) volume.Layout {
-	order, now := schema.WantedLayout.Of(r, host).Read(t), schema.Layout.Of(r).Read(t)
-	if order.Stamp <= now.Stamp || order.V.Same(now.V) {
-		return nil
+	now := schema.Layout.Of(r)
+	if order := schema.Pending(t, schema.WantedLayout.Of(r, host), now); !order.Same(now.Read(t).V) {
+		return order
 	}
-	return order.V
+	return nil
 }
 
 func (x reader) volumes() (list []Operation) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/internal/volumes/growth"
 	"mars/internal/format/schema"
@@ -59,7 +60,7 @@ func Replacement(t Tree, r symlinktree.Resource, by schema.PlacedReplica) Step {
 // CheckTransfer returns why a new replica cannot get the snapshots and the past of the old one.
 func CheckTransfer(t Tree, r symlinktree.Resource, to schema.PlacedReplica) error {
 	for _, host := range []string{to.Replaces, to.Host} {
-		if !growth.LogsLayouts(t, host) {
+		if !buildtag.Supports(t, host, schema.LogsLayouts) {
 			return fmt.Errorf("%s runs a version before 0.4", host)
 		}
 	}

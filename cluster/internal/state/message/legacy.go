@@ -69,6 +69,14 @@ func legacyReason(s Source, key, text string) Reason {
 	return Reason{Code: Other}
 }
 
+// Concerns reports whether the message is about the disk at path. Earlier releases name the disk only in the text.
+func (m Message) Concerns(path string) bool {
+	if named := m.Reason.Arg(Path); named != "" {
+		return named == path
+	}
+	return strings.Contains(m.Text, " "+path+" ") || strings.Contains(m.Text, " "+path+": ")
+}
+
 func legacyConnection(text string) Reason {
 	const answersAt = "; it answers at "
 	_, cause, _ := strings.Cut(text, "could not be established: ")

@@ -1,9 +1,11 @@
 package message
 
 import (
+	"errors"
 	"strconv"
 	"strings"
 
+	"mars/internal/format/volume"
 	"mars/symlinktree"
 )
 
@@ -32,7 +34,7 @@ const (
 
 	OldSecret   Code = "old-secret"   // Cause keeps the old secret in the file Path
 	BrokenLinks Code = "broken-links" // each argument is the path of a broken link, with the value that stays in force
-	DiskError   Code = "disk-error"   // the disk has failed with Cause
+	DiskError   Code = "disk-error"   // a disk has failed with Cause; Path is empty if it can be any disk
 	DeadDevice  Code = "dead-device"  // the device Path of an earlier marsd is still in use
 
 	EmergencyLimit Code = "emergency-limit" // less space is free than the emergency limit of the resource
@@ -56,6 +58,12 @@ const maxReason = symlinktree.MaxNewValue - 2*len("9223372036.854775807 ")
 type Reason struct {
 	Code Code
 	args string // ` NAME="VALUE"` for each
+}
+
+// OfDisk returns the reason DiskError with the disk that err concerns.
+func OfDisk(err error) Reason {
+	e, _ := errors.AsType[volume.DiskError](err)
+	return DiskError.With(Path, e.Path)
 }
 
 // With returns the reason with this code and one argument.

@@ -2,6 +2,7 @@ package planning
 
 import (
 	"mars/cluster/internal/volumes/growth"
+	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -71,7 +72,7 @@ func ReadIntent(s *symlinktree.Snapshot, r symlinktree.Resource, node string) In
 
 // SyncEnd returns the sync end. It is valid if SyncPosOK.
 func SyncEnd(in *Intent) logfile.Position {
-	return logfile.Position{Log: logfile.Name{Seq: in.SyncPos.Seq, Host: in.SyncPos.Origin}, Offset: in.SyncPos.End()}
+	return position.End(in.SyncPos)
 }
 
 // Consistent reports whether the disk is a state that the device has had: the full sync is complete, and replay has
@@ -107,7 +108,7 @@ func (in *Intent) CopiedUpTo() (logfile.Position, bool) {
 
 // DiskPosition returns the position of the disk, from the replay link.
 func (in *Intent) DiskPosition() logfile.Position {
-	return logfile.Position{Log: logfile.Name{Seq: in.Pos.Seq, Host: in.Pos.Origin}, Offset: in.Pos.Min}
+	return position.Start(in.Pos)
 }
 
 // HasLeft reports whether host is a former member. Only a tombstone proves that: the link of a joining host may not

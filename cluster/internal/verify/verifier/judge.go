@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"mars/cluster/internal/verify"
+	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 )
 
@@ -114,7 +115,7 @@ func defectOf(m string, participants []string, diffs []verify.Difference, mark s
 		d.Found, d.Bytes = mark, d.Bytes+diff.Bytes
 		if diff.Off != end {
 			if d.Count++; d.Count <= schema.MaxDefectSpans {
-				d.Spans = append(d.Spans, schema.Span{Off: diff.Off})
+				d.Spans = append(d.Spans, extent.Range{Off: diff.Off})
 			}
 		}
 		if end = diff.Off + diff.Len; d.Count <= schema.MaxDefectSpans {
@@ -160,7 +161,7 @@ func cover(diffs []verify.Difference) (list schema.Spans) {
 	starts = starts[:min(len(starts), schema.MaxSpans-1)]
 	for i, d := range diffs {
 		if i == 0 || slices.Contains(starts, i) {
-			list = append(list, schema.Span{Off: d.Off})
+			list = append(list, extent.Range{Off: d.Off})
 		}
 		last := &list[len(list)-1]
 		last.Len = d.Off + d.Len - last.Off

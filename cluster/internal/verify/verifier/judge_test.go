@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"mars/cluster/internal/verify"
+	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 )
 
@@ -15,7 +16,7 @@ func letters(s string) []string { return strings.Split(s, "") }
 
 // chunk returns the difference in chunk number i.
 func chunk(i int64, good, unreadable string) verify.Difference {
-	return verify.Difference{Range: verify.Range{Off: 100 * i, Len: 100}, Bytes: 100, Good: letters(good), Unreadable: letters(unreadable)}
+	return verify.Difference{Range: extent.Range{Off: 100 * i, Len: 100}, Bytes: 100, Good: letters(good), Unreadable: letters(unreadable)}
 }
 
 func TestJudge(t *testing.T) {
@@ -100,7 +101,7 @@ func TestManyRanges(t *testing.T) {
 		t.Errorf("%d bytes before an offset in the second part", got)
 	}
 	for _, d := range diffs {
-		if !slices.ContainsFunc(parts, func(p schema.Span) bool { return p.Off <= d.Off && d.Off+d.Len <= p.Off+p.Len }) {
+		if !slices.ContainsFunc(parts, func(p extent.Range) bool { return p.Off <= d.Off && d.Off+d.Len <= p.Off+p.Len }) {
 			t.Errorf("%v is not covered", d.Range)
 		}
 	}

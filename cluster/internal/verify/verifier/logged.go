@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/cluster/internal/lastwrite"
+	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
@@ -37,7 +38,7 @@ func scanLog(ctx context.Context, chain *logfile.Chain, end logfile.Position, vi
 
 // lastWrites returns the last writes to some ranges. Where the logs of this node have none, it asks the kept logs of
 // members.
-func (r *repairer) lastWrites(ctx context.Context, members []string, ranges []schema.Span) lastwrite.Sums {
+func (r *repairer) lastWrites(ctx context.Context, members []string, ranges []extent.Range) lastwrite.Sums {
 	sums, wanted := r.readLogs(ctx, ranges), int64(0)
 	for _, s := range ranges {
 		wanted += s.Len / lastwrite.SectorSize
@@ -57,7 +58,7 @@ func (r *repairer) lastWrites(ctx context.Context, members []string, ranges []sc
 }
 
 // readLogs returns the last writes to some ranges, from the logs of this node that lead to its present without a gap.
-func (e *env) readLogs(ctx context.Context, ranges []schema.Span) lastwrite.Sums {
+func (e *env) readLogs(ctx context.Context, ranges []extent.Range) lastwrite.Sums {
 	sums := make(lastwrite.Sums)
 	chain, eng := e.r.Storage()
 	if eng == nil {

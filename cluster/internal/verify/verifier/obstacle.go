@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"mars/cluster/history"
-	"mars/cluster/internal/verify/verifystate"
+	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -31,7 +31,7 @@ func (v survey) obstacle(m string) schema.VerifyReason {
 	switch in := plan.ReadIntent(s, r, m); {
 	case !v.alive[m] || !schema.Alive.Of(m).Get(s):
 		return schema.ReasonUnreachable
-	case !verifystate.CanVerify(s, m):
+	case !buildtag.Supports(s, m, schema.Verifies):
 		return schema.ReasonOldRelease
 	case !schema.IsAttached.Of(r, m).Get(s):
 		return schema.ReasonDetached

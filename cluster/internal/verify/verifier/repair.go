@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/lastwrite"
 	"mars/cluster/internal/verify"
 	"mars/device"
+	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/sys/wait"
@@ -25,7 +26,7 @@ const repairPiece = 16 << 20
 
 // piece is a part of a difference that a repair logs at once.
 type piece struct {
-	verify.Range
+	extent.Range
 	from   []string // see sources
 	rivals []string // without a majority: the other members, which win where they agree with the log
 }
@@ -37,9 +38,9 @@ func planRepair(order schema.VerifyOrder, node string, l volume.Layout, c census
 		if len(d.Good) == 0 && len(p.from) > 0 && order.Mode != schema.VerifyForce {
 			p.rivals = slices.DeleteFunc(c.names(), func(m string) bool { return m == p.from[0] || slices.Contains(d.Unreadable, m) })
 		}
-		for _, s := range withoutHoles(l, schema.Span(d.Range)) { // a member can still have a disk there
+		for _, s := range withoutHoles(l, d.Range) { // a member can still have a disk there
 			for off, end := s.Off, s.Off+s.Len; off < end; off += repairPiece {
-				p.Range = verify.Range{Off: off, Len: min(repairPiece, end-off)}
+				p.Range = extent.Range{Off: off, Len: min(repairPiece, end-off)}
 				list = append(list, p)
 			}
 		}
@@ -48,7 +49,7 @@ func planRepair(order schema.VerifyOrder, node string, l volume.Layout, c census
 }
 
 // contested returns the ranges of the first pieces with rivals, up to lastwrite.MaxBytes.
-func contested(pieces []piece) (list []schema.Span) {
+func contested(pieces []piece) (list []extent.Range) {
 	var bytes int64
 	for _, p := range pieces {
 		if len(p.rivals) == 0 {
@@ -57,7 +58,7 @@ func contested(pieces []piece) (list []schema.Span) {
 		if bytes += p.Len; bytes > lastwrite.MaxBytes {
 			break
 		}
-		list = append(list, schema.Span(p.Range))
+		list = append(list, p.Range)
 	}
 	return list
 }
@@ -70,7 +71,7 @@ type repairer struct {
 	failed map[string]error // members that are not asked again
 	order  schema.VerifyToken
 
-	known  []schema.Span // the ranges that logged is about
+	known  []extent.Range // the ranges that logged is about
 	logged lastwrite.Sums
 }
 
@@ -83,7 +84,7 @@ func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs 
 	}
 	pieces := planRepair(run.Order, e.r.Node, device.LayoutOf(r.eng), c, diffs)
 	for i, p := range pieces {
-		if len(p.rivals) > 0 && !slices.Contains(r.known, schema.Span(p.Range)) {
+		if len(p.rivals) > 0 && !slices.Contains(r.known, p.Range) {
 			r.known = contested(pieces[i:])
 			r.logged = r.lastWrites(ctx, c.names(), r.known)
 		}

@@ -15,11 +15,11 @@ import (
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"
+	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
-	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -102,7 +102,7 @@ func (c *scanner) facts(s *symlinktree.Snapshot, state verifystate.State) scanFa
 	f := scanFacts{State: state, limits: c.limits(), own: c.link.Read().V, failure: c.failure}
 	if state.Running() {
 		in, eng, at := plan.ReadIntent(s, c.r.Res, c.r.Node), c.r.Engine(), state.Run.At
-		syncEnd := logfile.Position{Log: logfile.Name{Seq: in.SyncPos.Seq, Host: in.SyncPos.Origin}, Offset: in.SyncPos.End()}
+		syncEnd := position.End(in.SyncPos)
 		f.complete = in.Synced >= in.Size && (!in.SyncPosOK || reached(at, syncEnd))
 		if f.attached = eng != nil; f.attached {
 			st := eng.Status()
@@ -150,7 +150,7 @@ func (c *scanner) startReading(run schema.VerifyRun, own schema.VerifyScan) {
 	scan := verify.Job{FS: c.r.FS, File: c.digestFile(), Token: run.Mark.String(), Snapshot: snap, Rate: c.cfg.Shared.Share,
 		Holes: holes(l), Progress: func(off int64) { r.read.Store(amountBefore(l, run.Only, off)) }}
 	for _, span := range run.Only {
-		scan.Only = append(scan.Only, verify.Range(span))
+		scan.Only = append(scan.Only, span)
 	}
 	c.r.Log.Info("verify: reading the disk", logkey.Pos, run.At.String(), "bytes", r.total)
 	c.reading, c.noFile = r, false

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/verify"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/local"
+	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/sys/wait"
@@ -39,7 +40,7 @@ type Config struct {
 	Age   func(symlinktree.Stamp) time.Duration // real time since a Lamport time
 	Room  func() error                          // why a repair must not log more; nil: it may
 	// KeptWrites returns the last writes to ranges from the kept log of a member that has reached a position.
-	KeptWrites func(ctx context.Context, member string, ranges []schema.Span, since logfile.Position) (lastwrite.Sums, error)
+	KeptWrites func(ctx context.Context, member string, ranges []extent.Range, since logfile.Position) (lastwrite.Sums, error)
 }
 
 // Shared is what the verifiers of one node have in common. Its zero value has no limit of the rate.

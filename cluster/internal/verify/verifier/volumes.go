@@ -3,8 +3,8 @@ package verifier
 import (
 	"strings"
 
-	"mars/cluster/internal/verify"
 	"mars/cluster/internal/volumes/growth"
+	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 )
@@ -25,21 +25,21 @@ func knownLayout(own, published volume.Layout) volume.Layout {
 }
 
 // holes returns the holes of a layout. It joins adjacent ones, because members differ in where they divide them.
-func holes(l volume.Layout) (list []verify.Range) {
+func holes(l volume.Layout) (list []extent.Range) {
 	for p := range l.Pieces(0, l.Size()) {
 		switch last := len(list) - 1; {
 		case !p.Hole:
 		case last >= 0 && list[last].Off+list[last].Len == p.Addr:
 			list[last].Len += p.Len
 		default:
-			list = append(list, verify.Range{Off: p.Addr, Len: p.Len})
+			list = append(list, extent.Range{Off: p.Addr, Len: p.Len})
 		}
 	}
 	return list
 }
 
 // withoutHoles returns the parts of some spans that lie outside the holes of a layout.
-func withoutHoles(l volume.Layout, spans ...schema.Span) (list schema.Spans) {
+func withoutHoles(l volume.Layout, spans ...extent.Range) (list schema.Spans) {
 	for _, s := range spans {
 		end := s.Off + s.Len
 		for p := range l.Pieces(s.Off, s.Len) {
@@ -47,12 +47,12 @@ func withoutHoles(l volume.Layout, spans ...schema.Span) (list schema.Spans) {
 				continue
 			}
 			if s.Off < p.Addr {
-				list = append(list, schema.Span{Off: s.Off, Len: p.Addr - s.Off})
+				list = append(list, extent.Range{Off: s.Off, Len: p.Addr - s.Off})
 			}
 			s.Off = p.Addr + p.Len
 		}
 		if s.Off < end {
-			list = append(list, schema.Span{Off: s.Off, Len: end - s.Off})
+			list = append(list, extent.Range{Off: s.Off, Len: end - s.Off})
 		}
 	}
 	return list

@@ -5,17 +5,18 @@ import (
 
 	"mars/cluster/internal/verify"
 	"mars/cluster/internal/verify/verifystate"
+	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 )
 
 // A verdict belongs to the content. It passes to each copy that is made from that content, and counts in the next verify.
 
 // voteOf returns how a copy with a verdict counts. copied: a move has just made it from another copy, or the reverse.
-func voteOf(before schema.VerifyVerdict, copied bool) func(verify.Range) verify.Vote {
+func voteOf(before schema.VerifyVerdict, copied bool) func(extent.Range) verify.Vote {
 	listed := schema.Defect{Spans: before.Defect.Spans} // after these it is not known where the copy has differed
-	return func(r verify.Range) verify.Vote {
-		switch differed := verifystate.HasWrongContent(before) && verifystate.Touches(before.Defect, schema.Span(r)); {
-		case differed && before.Defect.Kind == schema.DefectOdd && verifystate.Touches(listed, schema.Span(r)):
+	return func(r extent.Range) verify.Vote {
+		switch differed := verifystate.HasWrongContent(before) && verifystate.Touches(before.Defect, r); {
+		case differed && before.Defect.Kind == schema.DefectOdd && verifystate.Touches(listed, r):
 			return verify.Suspect
 		case differed || copied:
 			return verify.Shared

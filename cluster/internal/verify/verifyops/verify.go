@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/internal/verify/verifyrules"
 	"mars/cluster/internal/verify/verifystate"
@@ -191,7 +192,7 @@ func SetVerifyInterval(s *control.Session, interval time.Duration) error {
 	if interval < 0 || interval > MaxVerifyInterval || interval%time.Second != 0 {
 		return refusal.Usage("the interval %v is not a whole number of seconds from 0 to ten years", interval)
 	}
-	if p := s.Status().Designated(); interval > 0 && p != "" && !verifystate.CanVerify(s.Tree, p) {
+	if p := s.Status().Designated(); interval > 0 && p != "" && !buildtag.Supports(s.Tree, p, schema.Verifies) {
 		s.Warn("marsd on the primary %s has not published that it can verify: the schedule counts when it runs this release", p)
 	}
 	link, seconds := schema.VerifyInterval.Of(s.Res), int64(interval/time.Second)

@@ -7,8 +7,8 @@ import (
 
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/verify/verifystate"
-	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 )
@@ -22,7 +22,7 @@ func CheckVerifier(c *status.Context) error {
 		return refusal.New(rules.NoPrimaryHint(c.Tree, r), "it has no primary, and only the primary can compare the copies")
 	case !c.Alive(p):
 		return refusal.New(why, "its primary %s does not answer", p)
-	case !verifystate.CanVerify(c.Tree, p):
+	case !buildtag.Supports(c.Tree, p, schema.Verifies):
 		return refusal.New(fmt.Sprintf("upgrade marsd on %s", p), "its primary %s runs an older release, which cannot verify", p)
 	case !schema.IsPrimary.Of(r, p).Get(c.Tree):
 		return refusal.New(why, "%s is designated, but is not primary yet", p)
@@ -45,7 +45,7 @@ func CheckRepairSource(c *status.Context, from string, force bool) error {
 	case from == "":
 	case !slices.Contains(members, from):
 		return refusal.NotFound.New("members: "+rules.Words(members), "%q is no member", from)
-	case !growth.LogsLayouts(c.Tree, c.Designated()): // version 0.3 overwrites a member that does not take part
+	case !buildtag.Supports(c.Tree, c.Designated(), schema.LogsLayouts): // version 0.3 overwrites a member that does not take part
 		return refusal.New("upgrade marsd on "+c.Designated(), "its primary runs an older release, which does not know --from")
 	case c.Silent(from):
 		return refusal.New("bring it back", "%s does not answer", from)

@@ -15,7 +15,7 @@ func HasWrongContent(v schema.VerifyVerdict) bool { return v.Defect.Bytes > v.De
 
 // Touches reports whether a defect can lie in a span. A defect lists only its first ranges, so the others can be anywhere
 // after these.
-func Touches(d schema.Defect, s schema.Span) bool {
+func Touches(d schema.Defect, s extent.Range) bool {
 	for i, own := range d.Spans {
 		open := i == len(d.Spans)-1 && d.Count > int64(len(d.Spans))
 		if own.Off < s.Off+s.Len && (open || s.Off < own.Off+own.Len) {

@@ -56,13 +56,6 @@ func (s State) OldestNeeded() schema.VerifyToken {
 	return s.Run.Mark + 1
 }
 
-// CanVerify reports whether the marsd of a host knows verify. A host that went back to an older release has kept the
-// link, but has another build tag.
-func CanVerify(t schema.Getter, host string) bool {
-	tag, ok := schema.Verifies.Of(host).Lookup(t)
-	return ok && tag == schema.Buildtag.Of(host).Get(t)
-}
-
 // Verdicts returns what is known about the copy of each member. A tie needs two sides: when the other side has left or
 // was copied again, the remaining copy has no defect.
 func Verdicts(t schema.Getter, r symlinktree.Resource, members []string) map[string]schema.VerifyVerdict {

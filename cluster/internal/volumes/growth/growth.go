@@ -37,16 +37,10 @@ func Extend(zeroed, next schema.Range) schema.Range {
 // earlier replica: join-resource, invalidate and set-replay begin a new one.
 func ReplicaSize(t Tree, r symlinktree.Resource, host string) int64 {
 	size := schema.ReplicaSize.Of(r, host).Read(t)
-	if schema.SkipCheck.Of(r, host).Read(t).Stamp > size.Stamp || RunsOlderRelease(t, host) {
+	if schema.SkipCheck.Of(r, host).Read(t).Stamp > size.Stamp || buildtag.IsOlder(t, host) {
 		return 0
 	}
 	return size.V
-}
-
-// RunsOlderRelease reports whether the last marsd of host was a release that does not keep the link replica-size up to
-// date.
-func RunsOlderRelease(t Tree, host string) bool {
-	return buildtag.Version(schema.Buildtag.Of(host).Get(t)) == buildtag.Older
 }
 
 // Sizes are the sizes that concern one member, in bytes.
@@ -56,12 +50,6 @@ type Sizes struct {
 	ZeroTo  int64 // the member zeroes its disk from Replica up to here; 0: it zeroes nothing
 	// ByLog: the link size only announces a layout. The member applies it when its replay has reached the layout record.
 	ByLog bool
-}
-
-// LogsLayouts reports whether the marsd of a host writes and obeys layout records.
-func LogsLayouts(t schema.Getter, host string) bool {
-	tag, ok := schema.LogsLayouts.Of(host).Lookup(t)
-	return ok && tag == schema.Buildtag.Of(host).Get(t)
 }
 
 // LastPrimary returns the designated primary, or the last one if there is none.
@@ -74,13 +62,12 @@ func LastPrimary(t schema.Getter, r symlinktree.Resource) string {
 
 // Read returns the sizes for host.
 func Read(t Tree, r symlinktree.Resource, host string) Sizes {
-	size := schema.Size.Of(r).Read(t)
-	device, opened, has := size.V, ReplicaSize(t, r, host), schema.SyncStatus.Of(r, host).Get(t)
+	device, opened, has := schema.Size.Of(r).Get(t), ReplicaSize(t, r, host), schema.SyncStatus.Of(r, host).Get(t)
 	s := Sizes{Device: device, Replica: device}
 	if opened == 0 || device <= 0 {
 		return s
 	}
-	byLog := LogsLayouts(t, host) && LogsLayouts(t, LastPrimary(t, r))
+	byLog := buildtag.Supports(t, host, schema.LogsLayouts) && buildtag.Supports(t, LastPrimary(t, r), schema.LogsLayouts)
 	if has < opened {
 		if byLog && ConsistentSize(t, r, host) > 0 { // it copies a volume, and the earlier ones follow the log
 			s.Replica, s.ByLog = opened, true
@@ -102,11 +89,7 @@ func Read(t Tree, r symlinktree.Resource, host string) Sizes {
 		return s
 	}
 	s.Replica, s.ByLog = has, byLog
-	to := device
-	if request := schema.GrowTo.Of(r).Read(t); request.Stamp > size.Stamp { // an older one is done, or belongs to an earlier resource
-		to = max(to, request.V)
-	}
-	if to > has {
+	if to := max(device, schema.Pending(t, schema.GrowTo.Of(r), schema.Size.Of(r))); to > has {
 		s.ZeroTo = to
 	}
 	return s

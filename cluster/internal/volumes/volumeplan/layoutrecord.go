@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/state/planning"
 	"mars/cluster/internal/volumes/growth"
 	"mars/internal/format/extent"
+	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/logfile"
@@ -114,6 +115,6 @@ func awaitsRecord(d *planning.Decision, m string, own volume.Layout) bool {
 		return false
 	}
 	at, logged := schema.Replay.Of(d.Res, m).Get(d.Tree), d.Facts.LayoutLogged
-	passed := at.Origin == d.Facts.Node && !extent.After(logged, logfile.Position{Log: logfile.Name{Seq: at.Seq, Host: at.Origin}, Offset: at.Min})
+	passed := at.Origin == d.Facts.Node && !extent.After(logged, position.Start(at))
 	return logged.Log.IsZero() || passed && d.History.Relate(m, d.Facts.Node).Kind == history.Equal
 }

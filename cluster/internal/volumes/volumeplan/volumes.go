@@ -78,10 +78,7 @@ func leadLayout(d *planning.Decision) (done bool) {
 
 // orderedLayout returns the layout that marsadm has ordered from this node; nil if there is no such order.
 func orderedLayout(d *planning.Decision) volume.Layout {
-	if order := schema.WantedLayout.Of(d.Res, d.Facts.Node).Read(d.Tree); order.V != nil && order.Stamp > schema.Size.Of(d.Res).Read(d.Tree).Stamp {
-		return order.V
-	}
-	return nil
+	return schema.Pending(d.Tree, schema.WantedLayout.Of(d.Res, d.Facts.Node), schema.Size.Of(d.Res))
 }
 
 // followLayout handles a member that is not primary.

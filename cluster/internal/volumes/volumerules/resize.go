@@ -33,9 +33,7 @@ func CheckResize(t status.Tree, r symlinktree.Resource, host, name string, wante
 		possible = min(possible, DiskSizeOf(t, r, m, name))
 	}
 	possible = possible / rules.PageSize * rules.PageSize
-	if wanted == 0 {
-		wanted = possible
-	}
+	wanted = cmp.Or(wanted, possible)
 	switch {
 	case possible == 0:
 		return 0, refusal.New("marsadm up on every member, then marsadm wait-cluster",

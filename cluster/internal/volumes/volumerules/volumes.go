@@ -22,10 +22,7 @@ import (
 
 // CheckKnowVolumes refuses unless the last marsd of each host knows volumes.
 func CheckKnowVolumes(t status.Tree, hosts ...string) error {
-	older := slices.DeleteFunc(slices.Clone(hosts), func(h string) bool {
-		tag := schema.Buildtag.Of(h).Get(t)
-		return tag == buildtag.Of(buildtag.Version(tag))
-	})
+	older := slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return buildtag.HasVersion(t, h) })
 	if len(older) > 0 {
 		return refusal.New("install the present release there, then: systemctl reload marsd",
 			"an older release or the original, which knows no volumes, runs on %s", rules.Words(older))

@@ -24,11 +24,11 @@ func DiskSizeOf(t status.Tree, r symlinktree.Resource, host, name string) int64 
 
 // GrowingLayout returns the layout of a resize that the primary has not carried out yet; nil if there is none.
 func GrowingLayout(t status.Tree, r symlinktree.Resource) volume.Layout {
-	request, now := schema.GrowToLayout.Of(r).Read(t), schema.Layout.Of(r).Read(t)
-	if request.Stamp <= now.Stamp || request.V.Size() <= now.V.Size() {
-		return nil
+	now := schema.Layout.Of(r)
+	if order := schema.Pending(t, schema.GrowToLayout.Of(r), now); order.Size() > now.Get(t).Size() {
+		return order
 	}
-	return request.V
+	return nil
 }
 
 // checkGrowable refuses a resize while the volumes change, while another volume grows, or while a member lacks a volume.

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/wording"
@@ -50,7 +51,7 @@ func AddSync(x *condition.Finder, name, link string, values ...string) {
 
 // KnowsNoVolumes reports whether the resource has or had further volumes, and marsd on host cannot read its size.
 func KnowsNoVolumes(c *condition.View, host string) bool {
-	return !Layout(c).IsPlain() && growth.RunsOlderRelease(c.Tree, host)
+	return !Layout(c).IsPlain() && buildtag.IsOlder(c.Tree, host)
 }
 
 // FindOlderRelease reports a member whose marsd knows no volumes.
