@@ -13,10 +13,12 @@ func (n *Node) handleRequests(ctx context.Context) {
 	for _, e := range n.tree.List(schema.LocalDir.Of(n.cfg.Node).Path) {
 		switch at := schema.Find(e.Path); at.Row {
 		case schema.Trigger.Row:
+			n.removeRequest(e.Path) // first, so that a trigger that is written during the answer stays
 			// Peers first: their answers travel while we publish ours.
 			n.peers.NudgeAll(ctx)
 			n.answerNudge()
 			n.wakeAll()
+			continue
 		case schema.Pull.Row:
 			if !n.peers.Visit(ctx, e.Value) {
 				n.log.Warn("request to pull from an unknown peer", logkey.Peer, e.Value)

@@ -2,9 +2,12 @@ package cluster
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
+	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
 )
 
@@ -55,4 +58,24 @@ func TestNudgeUpdatesMounts(t *testing.T) {
 	if v, _ := a.node.tree.Get(actualA + "open-count"); v != "0" {
 		t.Errorf("open-count %s after an answer that is newer than the umount", v)
 	}
+}
+
+// A trigger that marsadm writes while marsd answers an earlier one gets its own answer.
+func TestTriggerDuringAnswer(t *testing.T) {
+	t.Parallel()
+	a := newTestNodes(t, "a")["a"]
+	a.start()
+	trigger, tree := schema.Trigger.Of("a"), a.node.tree
+	func() {
+		a.node.answerMu.Lock()
+		defer a.node.answerMu.Unlock()
+		a.put(trigger.Path, "2")
+		a.await("takes the trigger before it answers", func() bool {
+			_, err := os.Lstat(filepath.Join(a.cfg.Root, trigger.Path))
+			return err != nil
+		})
+		a.put(trigger.Path, "2")
+		a.await("sees the second trigger", func() bool { return trigger.Exists(tree) })
+	}()
+	a.await("answers the second trigger", func() bool { return !trigger.Exists(tree) && schema.Answered.Of("a").Exists(tree) })
 }

@@ -163,6 +163,9 @@ func (d *frontend) attach(x *socketExport, parts []nbd.Handed) exported {
 	v, _ := device.LayoutOf(eng).Find(d.volume)
 	disk := growth.Disk(d.tree, d.res, d.node, v).Path
 	adopted, blockSize := d.leftover.exists() || len(parts) > 0, d.blockSize()
+	if d.leftover.index < 0 {
+		d.saveDeviceIndex(-1)
+	}
 	dev := maker.Attach(kernel.Spec{
 		Socket: x.Path(), Resource: d.name, Size: v.Size, Index: d.leftover.index, Serve: x.conns.Join,
 		Oldest: x.OldestRequest, Changed: d.r.Wake,

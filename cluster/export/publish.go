@@ -62,7 +62,9 @@ func (d *frontend) Report(msgs message.Set) {
 	if d.cfg.Block == nil {
 		return
 	}
-	d.saveDeviceIndex(s.Index)
+	if s.Index >= 0 { // else the device is being created, and Spec.Taken may just have saved its index
+		d.saveDeviceIndex(s.Index)
+	}
 	limit, _ := d.cfg.Block.Timeouts()
 	if b.OldestRequest() > limit/2 {
 		text := fmt.Sprintf("block device of %s on %s: a request has been under way for more than %v", d.name, d.node, limit/2)

@@ -99,21 +99,8 @@ func awaitTreeRead(ctx context.Context, s *control.Session) error {
 	if err := s.Trigger(control.ExchangeChanges); err != nil || !answered.Exists(s.Tree) {
 		return err
 	}
-	asked := s.Env.Clock()
 	return s.Await(ctx, s.Where(), "marsd has read the tree", []string{schema.HostStatusDir.Of(s.Node).Path},
-		func(t *symlinktree.Snapshot) (bool, string) {
-			if answered.Get(t) > start {
-				return true, ""
-			}
-			// marsd can remove this trigger together with an earlier one that it is answering.
-			if now := s.Env.Clock(); now.Sub(asked) >= time.Second {
-				asked = now
-				if err := s.Trigger(control.ExchangeChanges); err != nil {
-					return false, err.Error()
-				}
-			}
-			return false, "marsd is busy"
-		})
+		func(t *symlinktree.Snapshot) (bool, string) { return answered.Get(t) > start, "marsd is busy" })
 }
 
 // JoinCommand returns the command with which an invited node joins.
