@@ -222,7 +222,7 @@ func TestLastCopyMutants(t *testing.T) {
 	for test, p := range map[string]overlay.Patch{
 		"TestRepairByLog":         {File: "cluster/internal/lastwrite/lastwrite.go", Old: "copy(p[at:], sector)", New: ""},
 		"TestKeptLogDecides":      {File: "cluster/internal/verify/verifier/logged.go", Old: "maps.Copy(sums, kept)", New: "maps.Copy(kept, sums)"},
-		"TestCopyIsNoSecondVote":  {File: "cluster/internal/verify/verifier/votes.go", Old: "stays && verifystate", New: "!stays && verifystate"},
+		"TestCopyIsNoSecondVote":  {File: "cluster/internal/verify/verifier/judge.go", Old: "stays && verifystate", New: "!stays && verifystate"},
 		"TestRewindAsksWitnesses": {File: "cluster/internal/past/witness.go", Old: "sum.Write(then[at:end])", New: ""},
 	} {
 		t.Run(test, func(t *testing.T) { testutil.Detects(t, p, "-run=^"+test+"$") })

@@ -252,3 +252,13 @@ func (t *Tree) notifySubscribers() {
 		wait.TrySend(ch)
 	}
 }
+
+// Keys of log attributes.
+const (
+	keyPath  = "path"
+	keyDir   = "dir"
+	keyValue = "value"
+	keyStamp = "stamp"
+	keyCount = "count"
+	keyError = "error"
+)

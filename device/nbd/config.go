@@ -94,3 +94,16 @@ func (c Config) Validate() error {
 		c.ReceiveBuffer, nbdproto.MaxPayload)
 	return errors.Join(errs...)
 }
+
+// Keys of log lines.
+const (
+	keyExport   = "export"
+	keyPeer     = "peer"
+	keyConn     = "conn"
+	keyErr      = "err"
+	keyListener = "listener"
+	keyHint     = "hint"
+	keyOpen     = "open"
+	keyRetry    = "retry_in"
+	keyTLS      = "tls"
+)

@@ -20,3 +20,45 @@ var (
 	markedPosition = record(Format{Syntax: "TS,POSITION", tolerant: true}, parseMarkedPosition)
 	rewindState    = record(Format{Syntax: "`running`, `undoing`, `open` or `stuck`, then `,WHY`", tolerant: true}, parseRewindState)
 )
+
+// The files of snapshots.
+var (
+	SnapshotCatalog = ofMember("resource-R/local-H/snapshots", file, marsd, 0,
+		"the snapshots of R on H ([SNAPSHOT-FORMAT](SNAPSHOT-FORMAT.md))")
+	_ = other("resource-R/local-H/snapshots-spare", file, marsd, 0, "a second copy of `snapshots`")
+	_ = other("resource-R/local-H/snapshots-position", file, marsd, 0, "the log position of the disk to which the snapshots belong")
+	_ = other("resource-R/local-H/snapshot-KEY.old", file, marsd, 0,
+		"the blocks that were overwritten after a snapshot, unless `--snapshot-dir` names another place")
+	_ = other("resource-R/local-H/snapshot-KEY.new", file, marsd, 0, "the writes to a writable snapshot, likewise")
+	_ = other("resource-R/local-H/snapshot-KEY.log", file, marsd, 0, "a part of a log that retention keeps, likewise")
+)
+
+// Snapshots and rehearsals. Requests are not replicated, so no peer can take or delete a snapshot.
+var (
+	SnapshotSupport = ofHost("local-H/can-snapshot", text, marsd, 0,
+		"the `buildtag` of the last marsd that could take snapshots here")
+	SnapshotAsk = ofHostKeys("local-H/snapshot-R.TOKEN",
+		snapshotRequest, by("snapshot, snapshot-delete, rehearse, bisect, mark, rewind"), Request,
+		"take or delete a snapshot of R, or use its past. It counts while it is touched every 10 seconds; "+
+			"a temporary snapshot ends with it")
+	SnapshotReply = ofHostKeys("local-H/snapshotted-R.TOKEN", snapshotAnswer, marsd, 0,
+		"the answer. It stays as long as the request, which is carried out only once")
+	SnapshotDevice = ofMemberKey("resource-R/local-H/nbd-device-NAME", snapshotIndex, marsd, 0,
+		"/dev/nbdINDEX is the device of the snapshot NAME since that boot. The next marsd serves that of a writable snapshot only "+
+			"if all its writes were flushed")
+	Snapshot = ofMemberKey("resource-R/actual-H/snapshot-NAME", snapshotState, marsd, Ours,
+		"the snapshot NAME on H: its position, its space, its device and users, or why it has ended")
+	Rehearsed = ofMember("resource-R/actual-H/rehearsed", rehearsal, by("rehearse"), Ours,
+		"when the last rehearsal on H has ended, how long it took, its exit code, and the position of its snapshot")
+)
+
+// The types of these rows.
+var (
+	snapshotRequest = record(Format{Syntax: "ORDER,NAME, then `,ro` or `,rw`, and for the past `,at=MOMENT`"}, parseSnapshotRequest)
+	snapshotAnswer  = record(
+		Format{Syntax: "`wait`, `taken`, `deleted`, `done`, `exists`, `in-use`, `no` or `ended`, then `,WHY`",
+			tolerant: true}, parseSnapshotAnswer)
+	snapshotIndex = record(Format{Syntax: "INDEX,BOOT or `flushed,INDEX,BOOT`", tolerant: true}, parseSnapshotIndex)
+	snapshotState = record(Format{Syntax: "JSON object", tolerant: true}, parseSnapshotState)
+	rehearsal     = record(Format{Syntax: "TS,SECONDS,CODE,POSITION", tolerant: true}, parseRehearsal)
+)

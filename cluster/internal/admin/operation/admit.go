@@ -2,9 +2,12 @@ package operation
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"time"
 
 	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/state/exclusion"
 	"mars/symlinktree"
@@ -29,4 +32,16 @@ func Admit(ctx context.Context, s *control.Session, starts exclusion.Kind, ignor
 		}
 		return c == nil, "", rules.RefuseConflict(c)
 	})
+}
+
+// LeaveGrace is how long a command waits until the other nodes know that a host has left.
+const LeaveGrace = 10 * time.Second
+
+// WithHint adds a hint to the error of a wait that has reached its time-out.
+func WithHint(err error, hint string) error {
+	var late *refusal.TimeoutError
+	if errors.As(err, &late) {
+		late.Hint = hint
+	}
+	return err
 }

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/internal/state/loss"
+	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
@@ -165,4 +166,21 @@ func WarnPurge(s *control.Session, batch []change.Op, logs []logfile.Info) {
 		when = fmt.Sprintf("between %s and %s ago", ago(oldest), ago(newest))
 	}
 	s.WarnOfLoss("deleting %s that belong to no member's history, last written %s: %s", l, when, strings.Join(l.Logs, " "))
+}
+
+// warnDefect warns if verify has found the copy of a host wrong. effect tells what the command makes of that.
+func warnDefect(s *control.Session, host, effect string) {
+	d := verifystate.Verdicts(s.Tree, s.Res, symlinktree.Members(s.Tree, s.Res))[host].Defect
+	if d.Kind == schema.DefectOdd || d.Kind == schema.DefectUnreadable {
+		s.Warn("verify has found %s of the copy of %s on %s wrong or unreadable: %s. "+
+			"marsadm verify --repair %s corrects the copy", status.SizeText(d.Bytes), s.Res, host, effect, s.Res)
+	}
+}
+
+// WarnServesDefect is warnDefect for a host that becomes primary.
+func WarnServesDefect(s *control.Session) { warnDefect(s, s.Host, "applications will read that part") }
+
+// WarnCopiesDefect is warnDefect for the source of a full sync.
+func WarnCopiesDefect(s *control.Session) {
+	warnDefect(s, schema.Primary.Of(s.Res).Get(s.Tree), "a full sync copies wrong content")
 }

@@ -4,7 +4,10 @@ import (
 	"context"
 
 	"mars/cluster/admin"
+	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/replica/replicaops"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
 )
 
 func maintenanceVerbs() []verb {
@@ -31,4 +34,24 @@ func cron(ctx context.Context, s *session, args []string) error {
 
 func deleteLogs(one bool) func(context.Context, *job) error {
 	return func(_ context.Context, j *job) error { return replicaops.DeleteLogs(j.Session, one) }
+}
+
+func diskErrorVerbs() []verb {
+	return []verb{{name: "clear-disk-error", args: "RES",
+		help: "acknowledge the last error of the disk here, so that it is not shown any more", res: oneRes,
+		each: clearDiskError}}
+}
+
+func init() {
+	details["clear-disk-error"] = detail{"An error of the disk is shown until then, also if the disk works again: " +
+		"a sector that could not be read is still bad. A later error is shown again.",
+		"marsadm clear-disk-error r0"}
+}
+
+func clearDiskError(_ context.Context, j *job) error {
+	if status.DiskFault(j.Tree, j.Res, j.Host) == "" {
+		j.Detail("no error of the disk of %s on %s is known", j.Res, j.Host)
+		return nil
+	}
+	return j.Apply([]change.Op{change.Set(schema.DiskErrorSeen.Of(j.Res, j.Host).To(true))})
 }

@@ -2,6 +2,7 @@ package adm
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -12,6 +13,8 @@ import (
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/pool/poolops"
+	"mars/cluster/status"
+	"mars/internal/format/poolspec"
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
 )
@@ -177,4 +180,23 @@ func setActivation(_ context.Context, j *job) error {
 
 func resetPool(ctx context.Context, s *session, args []string) error {
 	return poolops.ResetPool(ctx, s.Session, args[0])
+}
+
+// pools writes the table of pools, if a node has one.
+func (p *page) pools(list []status.PoolReport) {
+	if len(list) == 0 {
+		return
+	}
+	t := table{page: p, head: []string{"POOL", "NODE", "KIND", ">DISKS", "SPACE FOR DISKS", "LABELS"},
+		optional: []int{2, 3}}
+	for _, x := range list {
+		space := cell{size(x.FreeBytes) + " of " + size(x.LimitBytes) + " free", ""}
+		if x.Problem != "" {
+			space = cell{"broken", red}
+		}
+		t.add(cell{x.Name, ""}, cell{x.Host, ""}, cell{x.Kind, ""}, cell{fmt.Sprint(x.Disks), ""}, space,
+			cell{poolspec.LabelText(x.Labels), ""})
+	}
+	t.write()
+	p.b.WriteString("\n")
 }

@@ -111,3 +111,12 @@ func deleteResource(ctx context.Context, j *job) error {
 	}
 	return errorOf(j.client().DeleteResource(ctx, string(j.Res), admin.DeleteOptions{Options: j.options(), EvenIfOpen: j.opt.force > 1}))
 }
+
+func guestVerbs() []verb {
+	return []verb{
+		{name: "activate-guest", args: "RES", help: "follow a resource closely without storing it", res: oneRes,
+			newResource: true, each: expert(replicaops.ActivateGuest)},
+		{name: "deactivate-guest", args: "RES", help: "stop following the resource", res: oneRes, anyResource: true,
+			ends: true, each: expert(replicaops.DeactivateGuest)},
+	}
+}

@@ -19,3 +19,22 @@ func roleVerbs() []verb {
 func primary(ctx context.Context, j *job) error {
 	return errorOf(j.client().Primary(ctx, string(j.Res), admin.PrimaryOptions{Options: j.options(), IgnoreSync: j.opt.ignoreSync}))
 }
+
+func clientVerbs() []verb {
+	return []verb{{name: "admit-clients", args: "RES",
+		help: "let the addresses of NBD clients connect again that were refused after a rewind or a takeover", res: oneRes,
+		each: admitClients}}
+}
+
+func init() {
+	details["admit-clients"] = detail{"After a rewind, or a takeover that may have lost writes, the primary refuses the processes " +
+		"and addresses that had the device open. Stop these clients first: one that still runs would read older data, and write on " +
+		"top of it. The command forgets all addresses that are not connected. A process that marsd has disconnected no longer counts " +
+		"as a user, but one that is refused stays refused until it ends.",
+		"marsadm admit-clients r0"}
+}
+
+func admitClients(ctx context.Context, j *job) error {
+	_, err := j.client().AdmitClients(ctx, string(j.Res), j.options())
+	return err
+}

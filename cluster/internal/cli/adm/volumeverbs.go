@@ -1,6 +1,7 @@
 package adm
 
 import (
+	"cmp"
 	"context"
 	"path/filepath"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/volumes/volumerules"
+	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -126,4 +128,31 @@ func (c *completer) volumes(res, before, after string) (words []string) {
 		words = append(words, before+name+after)
 	}
 	return words
+}
+
+// volumes writes the table of the volumes of resources that have several. Of many resources it has only those with
+// problems.
+func (p *page) volumes(list []status.ResourceSummary) {
+	t := table{page: p, head: []string{"VOLUME", ">SIZE", "HOST", "DISK", "STATE"}, optional: []int{3, 1}}
+	for _, r := range list {
+		if !p.all && len(list) > manyResources && r.Severity() == status.Info {
+			continue
+		}
+		for i, v := range r.Volumes {
+			first := []cell{{v.DeviceName, ""}, {size(v.SizeBytes), ""}}
+			if i > 0 && r.Volumes[i-1].Name == v.Name {
+				first = make([]cell, 2)
+			}
+			t.add(append(first, cell{v.Host, ""}, cell{cmp.Or(v.Disk, "-"), ""}, cell{v.StateText(), volumeColours[v.State]})...)
+		}
+	}
+	if len(t.rows) > 0 {
+		p.b.WriteString("\n")
+		t.write()
+	}
+}
+
+var volumeColours = map[string]string{
+	status.VolumeConsistent: green, status.VolumeCopying: cyan, status.VolumeWaiting: yellow, status.VolumeNoDisk: yellow,
+	status.VolumeUnusableDisk: red, status.VolumeDiffers: red,
 }

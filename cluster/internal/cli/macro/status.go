@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"mars/cluster/internal/cli/ocf"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -97,4 +98,14 @@ func features(v string) (version, strategy, mask int64) {
 	}
 	_, _ = fmt.Sscanf(strings.TrimSpace(f[2]), "0x%x", &mask)
 	return Number(f[0]), Number(f[1]), mask
+}
+
+func ocfMacros() []Macro {
+	return []Macro{
+		prim("ocf-state", "{order}{max_loss}",
+			"monitor code and promotion score of this node for Pacemaker; order is stopped, started or promoted",
+			func(c *Context, a Args) string {
+				return ocf.Decide(ocf.Read(&c.Context), ocf.Order(a.At(0, string(ocf.Started))), a.At(1, "")).String()
+			}),
+	}
 }

@@ -16,6 +16,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -200,4 +201,26 @@ func (a *agent) logged(path string, err error) error {
 		a.log.Error("cannot write link", logkey.Path, path, logkey.Err, err)
 	}
 	return err
+}
+
+// memory keeps the identity of a pool in the tree. It is a store.Memory.
+type memory struct {
+	*agent
+	spec poolspec.Spec
+}
+
+func (m memory) Load() schema.PoolIdentity {
+	if known, ok := schema.KnownPool.Of(m.node, m.spec.Name).Lookup(m.tree); ok {
+		return known
+	}
+	// Version 0.3 has recorded no identity, but the links of the disks tell that the pool was in use.
+	return schema.PoolIdentity{Place: m.spec.Place, Used: slices.ContainsFunc(symlinktree.Resources(m.tree), func(r symlinktree.Resource) bool {
+		path := schema.Disk.Of(r, m.node).Get(m.tree)
+		name, pooled := pool.NameOf(path)
+		return pooled && m.stores[m.spec.Name].Path(name) == path
+	})}
+}
+
+func (m memory) Save(id schema.PoolIdentity) error {
+	return m.tree.SetDurable(schema.KnownPool.Of(m.node, m.spec.Name).To(id))
 }

@@ -9,11 +9,14 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"mars/cluster/internal/state/elapsed"
 	"mars/cluster/status"
+	"mars/internal/format/schema"
 	"mars/internal/sys/procfd"
 	"mars/internal/sys/uptime"
 	"mars/internal/sys/vfs"
@@ -129,4 +132,45 @@ func DiskPresent(path string) bool {
 	}
 	m := st.Mode()
 	return m.IsRegular() || m&fs.ModeDevice != 0 && m&fs.ModeCharDevice == 0
+}
+
+// SameFile reports whether two paths name the same file or block device.
+func SameFile(a, b string) bool {
+	x, err := os.Stat(a)
+	y, yerr := os.Stat(b)
+	if err != nil || yerr != nil {
+		return false
+	}
+	s, ok := x.Sys().(*syscall.Stat_t)
+	u, uok := y.Sys().(*syscall.Stat_t)
+	return os.SameFile(x, y) || ok && uok && x.Mode()&y.Mode()&os.ModeDevice != 0 && s.Rdev == u.Rdev
+}
+
+// Ages reads what marsd has noted about the ages of links and records. It reads each file once, when it is needed.
+type Ages struct {
+	Links func() *elapsed.Links
+	file  func(path string) elapsed.File
+	node  string
+	logs  map[string]*elapsed.Log
+}
+
+// NewAges returns the ages of a node below its root. now is the wall clock.
+func NewAges(fsys vfs.FS, root, node string, now func() time.Time) *Ages {
+	a := &Ages{node: node, logs: make(map[string]*elapsed.Log)}
+	a.file = func(path string) elapsed.File {
+		return elapsed.File{FS: fsys, Path: filepath.Join(root, path), Now: now}
+	}
+	a.Links = sync.OnceValue(func() *elapsed.Links { return elapsed.OpenLinks(a.file(schema.LinkAgesFile.Of(node).Path)) })
+	return a
+}
+
+// OfLink is status.Context.LinkAge.
+func (a *Ages) OfLink(stamp, now symlinktree.Stamp) time.Duration { return a.Links().Age(stamp, now) }
+
+// OfRecord is status.Context.LogAge.
+func (a *Ages) OfRecord(res string, at logfile.Position) (least, most time.Duration, ok bool) {
+	if a.logs[res] == nil {
+		a.logs[res] = elapsed.OpenLog(a.file(schema.LogAgesFile.Of(symlinktree.Resource(res), a.node).Path))
+	}
+	return a.logs[res].Age(at)
 }
