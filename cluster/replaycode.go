@@ -56,8 +56,7 @@ func errno(err error) int {
 	if err == nil {
 		return 0
 	}
-	var e syscall.Errno
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[syscall.Errno](err); ok {
 		return -int(e)
 	}
 	return -int(syscall.EIO)

@@ -4,6 +4,7 @@ import (
 	"mars/cluster/history"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -82,10 +83,7 @@ func (vs *versionLinks) relinkBefore(log logfile.Name) {
 	if err != nil {
 		return // the next round reports it
 	}
-	var logs []logfile.Position
-	for _, l := range list {
-		logs = append(logs, logfile.Position{Log: l.Name, Offset: l.Size})
-	}
+	logs := lists.Map(list, func(l logfile.Info) logfile.Position { return logfile.Position{Log: l.Name, Offset: l.Size} })
 	s, node := vs.Links(), vs.Node
 	vs.relink(history.Read(s, vs.Res).Missing(node, log, logs, plan.FirstSeq(s, vs.Res, node)))
 }

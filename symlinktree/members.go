@@ -4,6 +4,7 @@ import (
 	"sort"
 
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 )
 
 // Reader is a *Tree or a *Snapshot, for the functions below.
@@ -33,13 +34,7 @@ func Members(s Reader, r Resource) []string { return hostsIn(s, schema.Disk.Of(r
 
 // Guests lists the hosts that use the device without a disk for the resource: live device-H without data-H, sorted.
 func Guests(s Reader, r Resource) []string {
-	var list []string
-	for _, h := range hostsIn(s, schema.Device.Of(r, "")) {
-		if !schema.Disk.Of(r, h).Exists(s) {
-			list = append(list, h)
-		}
-	}
-	return list
+	return lists.Filter(hostsIn(s, schema.Device.Of(r, "")), func(h string) bool { return !schema.Disk.Of(r, h).Exists(s) })
 }
 
 // hostsIn lists the hosts that have a link of the same row. link is that of the host "": their common prefix.

@@ -62,8 +62,7 @@ func (c *compressor) shouldCompress(n int) bool {
 		link = c.tcpRate
 	}
 	// Without a measured rate the network has not been busy, so it is fast enough.
-	speed := c.compressRate
-	speed = cmp.Or(speed, assumedCompressRate)
+	speed := cmp.Or(c.compressRate, assumedCompressRate)
 	if link == 0 || link*rateMargin > speed {
 		return false
 	}

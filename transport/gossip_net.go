@@ -5,8 +5,10 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -265,10 +267,7 @@ func (g *gossipNet) StreamCh() <-chan net.Conn { return g.streamCh }
 func (g *gossipNet) Shutdown() error {
 	g.mu.Lock()
 	g.closed = true
-	list := make([]*gossipStream, 0, len(g.streams))
-	for s := range g.streams {
-		list = append(list, s)
-	}
+	list := slices.Collect(maps.Keys(g.streams))
 	g.mu.Unlock()
 	g.cancel()
 	g.listener.Close()

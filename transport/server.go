@@ -292,8 +292,7 @@ func (c *call) acquireSlot() error {
 
 // fail replies with an error. If the reply has already begun, the handler has sent the error in it.
 func (c *call) fail(err error) {
-	var sent *sentError
-	if errors.As(err, &sent) {
+	if _, ok := errors.AsType[*sentError](err); ok {
 		c.s.log.Debug("stream ended", "peer", c.peer, "path", c.r.URL.Path, "err", err)
 		return
 	}

@@ -204,8 +204,7 @@ func (fw *frameWriter) nextSize(n int64) int {
 
 // sendError sends err as the last frame. If the reply has not begun, it returns err for call.fail.
 func (fw *frameWriter) sendError(err error, off int64) error {
-	var sent *sentError
-	if errors.As(err, &sent) || !fw.started {
+	if _, ok := errors.AsType[*sentError](err); ok || !fw.started {
 		return err
 	}
 	we, _ := encodeError(err)

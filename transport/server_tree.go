@@ -149,8 +149,7 @@ func (c *call) treeStream() error {
 	if err == nil || ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
-	var sent *sentError
-	if errors.As(err, &sent) {
+	if _, ok := errors.AsType[*sentError](err); ok {
 		return err
 	}
 	we, _ := encodeError(err)

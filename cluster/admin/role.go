@@ -2,10 +2,13 @@ package admin
 
 import (
 	"context"
+	"time"
 
 	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/role/roleops"
+	"mars/cluster/internal/volumes/volumerules"
 )
 
 // PrimaryOptions are the options of Primary.
@@ -33,4 +36,101 @@ func (c *Client) Secondary(ctx context.Context, res string, o Options) (Result, 
 // would read older data. A process on a socket stays refused until it ends.
 func (c *Client) AdmitClients(ctx context.Context, res string, o Options) (Result, error) {
 	return c.onResource(ctx, "admit-clients", res, rules.Access{}, o, roleops.AdmitClients)
+}
+
+// FailoverOptions are the options of Failover. Force passes over a primary that answers, and over writes or volumes that
+// another member has but cannot send. Timeout is for all resources together.
+type FailoverOptions struct {
+	Options
+	// MaxLoss refuses a takeover whose LostTime is longer, or unknown. Zero allows no known loss, and nil any. It also
+	// refuses if marsd did not run on this node during all of a Silence that is longer, and if this node lacks a volume.
+	MaxLoss *time.Duration
+	// IgnoreSync has no effect: no full sync of another member blocks a failover.
+	IgnoreSync bool
+	// AdmitClients makes a takeover include Client.AdmitClients. The caller has stopped the clients of the old primary.
+	AdmitClients bool
+}
+
+// FailoverResult is the result of Failover. It is also valid with an error.
+type FailoverResult struct {
+	Result
+	Resources []FailoverReport
+}
+
+// Method is the way in which a failover moves the role.
+type Method string
+
+// The methods of a failover.
+const (
+	MethodNone     Method = "none"     // this node is primary already
+	MethodHandover Method = "handover" // the old primary is demoted, and no write is lost
+	MethodTakeover Method = "takeover" // the old primary takes no part
+)
+
+// FailoverReport tells how the role of one resource moves, and what that loses.
+type FailoverReport struct {
+	Resource    string
+	OldPrimary  string // empty if none is known
+	Method      Method // empty if the failover was refused before it had a plan; then the loss is not known
+	Done        bool   // this node is primary now
+	FlushBlocks bool   // too few members are left for the sync mode, so no FLUSH is answered: see SetSyncMode
+
+	// LostBytes is the length of the log that the old primary is known to have written, and that this node does not get.
+	LostBytes int64
+	// LostTime is an upper limit for the time in which the lost writes were made. It is negative if that is not known,
+	// as for writes in emergency mode, which are in no log.
+	LostTime time.Duration
+	// LostVolumes names the volumes of which this node has no consistent copy. They leave the resource.
+	LostVolumes []string
+	// Silence is the time since the last contact with a silent old primary. What it has written since is not known.
+	Silence time.Duration
+	// Unknown describes, for people, the writes that may exist beside the known loss.
+	Unknown []string
+	// KeepsConfirmed is set if the sync mode guarantees that a takeover loses no write that a FLUSH has confirmed.
+	KeepsConfirmed bool
+}
+
+// Failover makes this node primary of the resources, with the least loss.
+//
+// If the old primary answers, directly or through another member, the role is handed over as by Primary. If it has been
+// silent for ten seconds, this node first fetches all that the other members have, and then takes over. The caller has to
+// make sure that a silent primary does not serve clients any more, or accept a split brain.
+//
+// No role changes before all resources are checked. A replica on a branch that has lost an earlier failover is refused.
+// A dry run waits until it knows which members answer.
+func (c *Client) Failover(ctx context.Context, resources []string, o FailoverOptions) (result FailoverResult, err error) {
+	var a rules.Access
+	result.Result, err = c.onCluster(ctx, "failover", a, o.Options, func(ctx context.Context, s *control.Session) error {
+		if len(resources) == 0 {
+			return refusal.Usage("failover needs a resource")
+		}
+		if o.MaxLoss != nil && *o.MaxLoss < 0 {
+			return refusal.Usage("failover: MaxLoss is negative")
+		}
+		list, err := s.Resources(ctx, a, resources)
+		if err != nil {
+			return err
+		}
+		var errs []error
+		for _, res := range list {
+			_, err := s.For(res).Admit(a)
+			errs = append(errs, s.For(res).Named(err))
+		}
+		if err := refusal.Join(errs); err != nil {
+			return err
+		}
+		outcomes, err := roleops.Failover(ctx, s, list, roleops.FailoverOptions{MaxLoss: o.MaxLoss, AdmitClients: o.AdmitClients})
+		for _, x := range outcomes {
+			if x.Method == "" {
+				x.LostTime = -1
+			}
+			result.Resources = append(result.Resources, FailoverReport{
+				Resource: string(x.Res), OldPrimary: x.Old, Method: Method(x.Method), Done: x.Done, FlushBlocks: x.FlushBlocks,
+				LostBytes: x.Lost, LostTime: x.LostTime, LostVolumes: volumerules.VolumeNames(x.Lacks),
+				Silence: x.Silence, Unknown: x.Unknown, KeepsConfirmed: x.KeepsConfirmed,
+			})
+		}
+		return err
+	})
+	return result, err
 }

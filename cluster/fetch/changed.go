@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/sys/lists"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
 )
@@ -83,10 +84,9 @@ func (f *fetcher) readChanged(log logfile.Name) {
 // Damaged describes the copies that another program has damaged; empty if there are none. Replay on this node does not
 // need them any more.
 func (f *fetcher) Damaged() string {
-	var list []string
-	for _, l := range slices.SortedFunc(maps.Keys(f.replayed.damaged), func(a, b logfile.Name) int { return a.Seq - b.Seq }) {
-		list = append(list, logfile.Position{Log: l, Offset: f.replayed.damaged[l]}.String())
-	}
+	list := lists.Map(slices.SortedFunc(maps.Keys(f.replayed.damaged), func(a, b logfile.Name) int { return a.Seq - b.Seq }), func(l logfile.Name) string {
+		return logfile.Position{Log: l, Offset: f.replayed.damaged[l]}.String()
+	})
 	if len(list) == 0 {
 		return ""
 	}

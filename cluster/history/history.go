@@ -1,6 +1,7 @@
 package history
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -112,12 +113,7 @@ func nameOf(v symlinktree.Version) logfile.Name { return logfile.Name{Seq: v.Seq
 
 // Hosts lists the hosts with a readable replay link, sorted.
 func (h *History) Hosts() []string {
-	list := make([]string, 0, len(h.positions))
-	for host := range h.positions {
-		list = append(list, host)
-	}
-	slices.Sort(list)
-	return list
+	return slices.Sorted(maps.Keys(h.positions))
 }
 
 // Stands returns the end of what host has replayed, or written as primary. Logs that it has fetched but not replayed do

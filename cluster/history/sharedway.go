@@ -154,10 +154,7 @@ func (h *History) newestCommon(l ancestry, host string) int {
 
 // Beside reports whether a former member wrote a log of its own after this one after it had left.
 func (h *History) Beside(log logfile.Name) bool {
-	for _, host := range h.knownHosts() {
-		if !slices.Contains(h.members, host) && h.ancestry(host).find(log) > 0 && h.forkedAfterLeaving(host, nil) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(h.knownHosts(), func(host string) bool {
+		return !slices.Contains(h.members, host) && h.ancestry(host).find(log) > 0 && h.forkedAfterLeaving(host, nil)
+	})
 }

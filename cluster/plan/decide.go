@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/state/planning"
 	"mars/cluster/internal/volumes/volumeplan"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -224,9 +225,6 @@ func (d *decision) lostLog() {
 }
 
 // lengths returns the ends of the logfiles of this node, oldest first.
-func lengths(f *Facts) (list []logfile.Position) {
-	for _, l := range f.Logs {
-		list = append(list, logfile.Position{Log: l.Name, Offset: l.Size})
-	}
-	return list
+func lengths(f *Facts) []logfile.Position {
+	return lists.Map(f.Logs, func(l planning.LogFact) logfile.Position { return logfile.Position{Log: l.Name, Offset: l.Size} })
 }

@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -86,10 +87,7 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 // does that without a loss. It waits for a member that is starting or slow. Otherwise it changes the mode.
 func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacles []obstacle) []string {
 	res := x.r.Resource
-	var causes []string
-	for _, o := range obstacles {
-		causes = append(causes, o.text)
-	}
+	causes := lists.Map(obstacles, func(o obstacle) string { return o.text })
 	async := "marsadm set-sync-mode " + res + " async"
 	hint, command, at := ". The action lets "+primary+" answer alone. To keep the mode, ", async, primary
 	repair := slices.IndexFunc(obstacles, func(o obstacle) bool { return o.command != "" })

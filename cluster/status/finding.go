@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"mars/cluster/internal/state/condition"
+	"mars/internal/sys/lists"
 )
 
 // Severity rates a condition. The numbers are the exit codes of monitoring plugins.
@@ -41,11 +42,10 @@ func (f *Finding) Command(node string) string {
 }
 
 // publicFindings converts the findings about a resource; res is empty for a node.
-func publicFindings(res string, found ...condition.Finding) (list []Finding) {
-	for _, f := range found {
-		list = append(list, Finding{f.Row, res, f.Host, f.About, f.Link, f.LogSpaceFull})
-	}
-	return list
+func publicFindings(res string, found ...condition.Finding) []Finding {
+	return lists.Map(found, func(f condition.Finding) Finding {
+		return Finding{f.Row, res, f.Host, f.About, f.Link, f.LogSpaceFull}
+	})
 }
 
 // Groups of conditions that are treated alike. Add each new condition to the group to which it belongs.

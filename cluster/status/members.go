@@ -6,28 +6,22 @@ import (
 	"strings"
 
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
 // Resources lists the names of all resources in the tree, in natural order.
 func Resources(t Tree) []string {
-	var out []string
-	for _, r := range symlinktree.Resources(t) {
-		out = append(out, string(r))
-	}
+	out := lists.Map(symlinktree.Resources(t), func(r symlinktree.Resource) string { return string(r) })
 	slices.SortFunc(out, NaturalCompare)
 	return out
 }
 
 // ResourcesOf lists the resources of which host is a member or a guest. On that host, `all` stands for them.
 func ResourcesOf(t Tree, host string) []string {
-	var out []string
-	for _, r := range Resources(t) {
-		if schema.Device.Of(symlinktree.Resource(r), host).Exists(t) || IsMember(t, r, host) {
-			out = append(out, r)
-		}
-	}
-	return out
+	return lists.Filter(Resources(t), func(r string) bool {
+		return schema.Device.Of(symlinktree.Resource(r), host).Exists(t) || IsMember(t, r, host)
+	})
 }
 
 // IsMember reports whether host is one of Members.

@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/history"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -66,11 +67,8 @@ func unknownHistory(h *history.History, hosts []string) Split {
 
 // SplitSides returns the members of each side of a split brain, the writer of the side first; nil if there is no split
 // brain. The first side is that of the primary. Members before all forks are on no side.
-func (c *Context) SplitSides() (list [][]string) {
-	for _, s := range c.evaluateSplit().sides {
-		list = append(list, s.writerFirst())
-	}
-	return list
+func (c *Context) SplitSides() [][]string {
+	return lists.Map(c.evaluateSplit().sides, side.writerFirst)
 }
 
 // BehindHole returns the member in whose history there is a gap after the position of host, so that host needs a full

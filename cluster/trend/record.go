@@ -12,6 +12,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
@@ -207,12 +208,7 @@ func changedResources(list []symlinktree.Entry) map[string]bool {
 
 // silenceChanged reports whether a host has become silent or has come back. That concerns all resources.
 func (r *Recorder) silenceChanged(c *status.Context) bool {
-	var silent []string
-	for _, h := range status.Hosts(c.Tree) {
-		if c.Silent(h) {
-			silent = append(silent, h)
-		}
-	}
+	silent := lists.Filter(status.Hosts(c.Tree), func(h string) bool { return c.Silent(h) })
 	was := r.silent
 	r.silent = strings.Join(silent, " ")
 	return r.silent != was

@@ -3,8 +3,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
+	"os/signal"
 	"runtime/debug"
+	"slices"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -24,4 +28,36 @@ func main() {
 func isTerminal(f *os.File) bool {
 	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
 	return err == nil
+}
+
+// stopSignals make a command undo what is half done, and end.
+var stopSignals = []os.Signal{os.Interrupt, syscall.SIGTERM, syscall.SIGHUP}
+
+// untilSignal returns a context that the first of stopSignals cancels. end then ends the process by the same signal, so that a shell loop
+// around marsadm ends, too. Signals that were ignored at the start stay ignored (nohup).
+func untilSignal(parent context.Context) (ctx context.Context, end func()) {
+	caught := make(chan os.Signal, 1)
+	if list := slices.DeleteFunc(slices.Clone(stopSignals), signal.Ignored); len(list) > 0 {
+		signal.Notify(caught, list...)
+	}
+	// With a receiver, writing to a closed pipe is an error and not the end of the process.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+
+	ctx, cancel := context.WithCancelCause(parent)
+	received := make(chan syscall.Signal, 1)
+	go func() {
+		s := (<-caught).(syscall.Signal)
+		received <- s
+		cancel(errors.New("signal " + s.String()))
+	}()
+	return ctx, func() {
+		select {
+		case s := <-received:
+			signal.Reset(s)
+			if syscall.Kill(os.Getpid(), s) == nil {
+				select {} // the signal is on its way
+			}
+		default:
+		}
+	}
 }

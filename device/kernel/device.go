@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -344,10 +346,7 @@ func (d *Device) end(cause error) {
 // waitServed waits until no connection of the device is served any more.
 func (d *Device) waitServed(ctx context.Context) error {
 	d.mu.Lock()
-	var list []Conn
-	for c := range d.conns {
-		list = append(list, c)
-	}
+	list := slices.Collect(maps.Keys(d.conns))
 	d.mu.Unlock()
 	for _, c := range list {
 		if err := wait.For(ctx, c.Done()); err != nil {

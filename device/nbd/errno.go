@@ -16,8 +16,7 @@ func Errno(err error) uint32 {
 	if err == nil {
 		return 0
 	}
-	var errno syscall.Errno
-	if errors.As(err, &errno) {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
 		switch errno {
 		case syscall.EPERM, syscall.EACCES, syscall.EROFS:
 			return nbdproto.EPERM

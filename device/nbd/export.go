@@ -1,6 +1,9 @@
 package nbd
 
 import (
+	"maps"
+	"slices"
+
 	"mars/device/internal/request"
 	"mars/internal/format/nbdproto"
 )
@@ -72,9 +75,5 @@ func (e *export) transFlags(structured bool) uint16 {
 
 // connList returns the connections. The caller holds Server.mu.
 func (e *export) connList() []*conn {
-	list := make([]*conn, 0, len(e.conns))
-	for c := range e.conns {
-		list = append(list, c)
-	}
-	return list
+	return slices.Collect(maps.Keys(e.conns))
 }

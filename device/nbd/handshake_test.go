@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"mars/internal/format/nbdproto"
+	"mars/internal/sys/lists"
 	"mars/internal/sys/nbdclient"
 )
 
@@ -48,13 +49,7 @@ func TestListHasOneReplyPerExport(t *testing.T) {
 		Export{Name: "b", Description: "the second", Backend: NewMemory(1)},
 		Export{Name: "", Description: "unnamed", Backend: NewMemory(1)},
 		Export{Name: "a", Backend: NewMemory(1)})
-	list, err := nbdclient.List(testContext(t), "unix", ts.sock)
-	check(t, err)
-	var got []string
-	for _, e := range list {
-		got = append(got, e.Name+":"+e.Description)
-	}
-	if s := strings.Join(got, " "); s != ":unnamed a: b:the second" {
+	if s := listExports(t, ts.sock); s != ":unnamed a: b:the second" {
 		t.Errorf("list %q, want the three exports in the order of their names", s)
 	}
 	final(t, ready(t, ts.raw()), nbdproto.OptList, []byte{1}, nbdproto.RepErrInvalid)
@@ -288,9 +283,8 @@ func TestServeExport(t *testing.T) {
 	if _, err := dial("a"); !errors.As(err, &oe) || oe.Code != nbdproto.RepErrUnknown {
 		t.Errorf("another export: %v, want an error of unknown export", err)
 	}
-	list, err := nbdclient.List(testContext(t), "unix", sock)
-	if err != nil || len(list) != 1 || list[0].Name != "b" {
-		t.Errorf("list %+v, %v; want only b", list, err)
+	if list := listExports(t, sock); list != "b:" {
+		t.Errorf("list %q, want only b", list)
 	}
 	// The export can be removed and added again while its listener stays.
 	check(t, ts.Remove(context.Background(), "b"))
@@ -327,4 +321,18 @@ func TestDefaultExportStays(t *testing.T) {
 	want("disk", "")
 	check(t, ts.Remove(testContext(t), "disk"))
 	want("disk", ErrUnknownExport.Error())
+}
+
+// listExports returns NAME:DESCRIPTION for each export of a socket.
+func listExports(t *testing.T, sock string) string {
+	r, err := nbdclient.DialRaw(testContext(t), "unix", sock)
+	check(t, err)
+	defer r.Close()
+	check(t, r.ClientFlags(uint32(nbdproto.FlagFixedNewstyle)))
+	replies, err := r.OptionReplies(nbdproto.OptList, nil)
+	check(t, err)
+	return strings.Join(lists.Map(replies[:len(replies)-1], func(rep nbdclient.OptionReply) string {
+		end := 4 + binary.BigEndian.Uint32(rep.Data)
+		return string(rep.Data[4:end]) + ":" + string(rep.Data[end:])
+	}), " ")
 }

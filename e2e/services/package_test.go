@@ -227,10 +227,7 @@ func (c *installedCluster) write(socket string, at int64) {
 	t.Helper()
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	defer stop()
-	o, err := nbdclient.ParseURI("nbd+unix:///r0?socket=" + filepath.Join(c.r.dir, socket))
-	if err != nil {
-		t.Fatal(err)
-	}
+	o := nbdclient.Options{Network: "unix", Address: filepath.Join(c.r.dir, socket), Export: "r0"}
 	conn, err := nbdclient.Dial(ctx, o)
 	if err != nil {
 		t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/internal/admission/trust"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -64,19 +65,13 @@ func Domains(list []Copy) (n int) {
 }
 
 // Hosts returns the hosts of copies.
-func Hosts(list []Copy) (hosts []string) {
-	for _, x := range list {
-		hosts = append(hosts, x.Host)
-	}
-	return hosts
+func Hosts(list []Copy) []string {
+	return lists.Map(list, func(x Copy) string { return x.Host })
 }
 
 // Labels returns the labels of copies.
-func Labels(list []Copy) (labels []string) {
-	for _, x := range list {
-		labels = append(labels, x.Label)
-	}
-	return labels
+func Labels(list []Copy) []string {
+	return lists.Map(list, func(x Copy) string { return x.Label })
 }
 
 // Spare reports whether the sound copies of the other hosts fulfil the wish.

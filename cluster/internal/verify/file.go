@@ -36,16 +36,6 @@ func derive(purpose, text string) sum {
 	return sum(long[:])
 }
 
-// ReadSummary returns the summary of a digest file, if that is complete and has this token.
-func ReadSummary(fsys vfs.FS, file, token string) (Summary, bool) {
-	f, err := openComplete(fsys, file, token)
-	if err != nil {
-		return Summary{}, false
-	}
-	defer f.Close()
-	return summarize(f.header, f.trailer), true
-}
-
 // ReadAt fills p from a digest file and returns the length of the file, as transport.DigestFileReader requires. The
 // error is fs.ErrNotExist unless the file is complete and has this token.
 func ReadAt(fsys vfs.FS, file, token string, p []byte, off int64) (length int64, err error) {

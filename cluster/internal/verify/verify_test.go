@@ -21,6 +21,7 @@ import (
 
 	"mars/internal/format/extent"
 	"mars/internal/format/snapshot"
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
@@ -194,7 +195,7 @@ func TestScanAndCompare(t *testing.T) {
 			digests := map[string]bool{}
 			for _, r := range replicas {
 				s, file := r.digests(t, Job{Only: c.only})
-				if stored, ok := ReadSummary(r.fs, testFile, testToken); !ok || stored != s || s.At != testAt || s.Size != testSize || (s.Unreadable > 0) != (r.bad != nil) {
+				if stored, ok := readSummary(r.fs, testFile, testToken); !ok || stored != s || s.At != testAt || s.Size != testSize || (s.Unreadable > 0) != (r.bad != nil) {
 					t.Errorf("summary %+v, stored %+v, %v", s, stored, ok)
 				}
 				files, digests[s.Digest] = append(files, file), true
@@ -319,7 +320,7 @@ func TestCancel(t *testing.T) {
 		if length, err := ReadAt(r.fs, testFile, "other", p, 5); err != nil || length != int64(len(file)) || !bytes.Equal(p, file[5:15]) {
 			t.Errorf("ReadAt: %q of %d bytes, %v", p, length, err)
 		}
-		if _, ok := ReadSummary(r.fs, testFile, testToken); ok {
+		if _, ok := readSummary(r.fs, testFile, testToken); ok {
 			t.Error("the summary has the old token")
 		}
 	})
@@ -461,4 +462,14 @@ func TestMutants(t *testing.T) {
 		m.File = "cluster/internal/verify/" + m.File
 		t.Run(name, func(t *testing.T) { testutil.Detects(t, m, "-failfast") })
 	}
+}
+
+// readSummary returns the summary of a digest file, if that is complete and has this token.
+func readSummary(fsys vfs.FS, file, token string) (Summary, bool) {
+	f, err := openComplete(fsys, file, token)
+	if err != nil {
+		return Summary{}, false
+	}
+	defer f.Close()
+	return summarize(f.header, f.trailer), true
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"mars/cluster/cli"
+	"mars/internal/sys/lists"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
@@ -112,13 +113,9 @@ func (n *node) start(keep bool) error {
 
 // environ returns the environment of this process without variables that would change the daemons.
 func environ() []string {
-	var env []string
-	for _, e := range os.Environ() {
-		if !strings.HasPrefix(e, "MARS_") && !strings.HasPrefix(e, "NOTIFY_SOCKET=") {
-			env = append(env, e)
-		}
-	}
-	return env
+	return lists.Filter(os.Environ(), func(e string) bool {
+		return !strings.HasPrefix(e, "MARS_") && !strings.HasPrefix(e, "NOTIFY_SOCKET=")
+	})
 }
 
 func (n *node) running() bool {
@@ -183,8 +180,7 @@ func (n *node) get(path string) string {
 func (n *node) links(paths ...string) []link {
 	list := make([]link, 0, len(paths))
 	for _, p := range paths {
-		v := n.get(p)
-		v = cmp.Or(v, "(no such link)")
+		v := cmp.Or(n.get(p), "(no such link)")
 		list = append(list, link{n.name + ":/mars/" + p, v})
 	}
 	return list

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/sys/lists"
 	"mars/internal/sys/nbdclient"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
@@ -219,10 +220,7 @@ func (s *scenario) introduce() {
 
 // marsadm shows and runs a command; it must succeed.
 func (s *scenario) marsadm(ctx context.Context, n *node, args ...string) error {
-	words := make([]string, len(args))
-	for i, a := range args {
-		words[i] = shellWord(a)
-	}
+	words := lists.Map(args, func(a string) string { return shellWord(a) })
 	s.ui.command(n.name, "marsadm "+strings.Join(words, " "))
 	return s.quiet(ctx, n, true, args...)
 }

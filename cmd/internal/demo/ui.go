@@ -38,12 +38,11 @@ type stepTime struct {
 
 // Colours, as the terminal understands them.
 const (
-	bold   = "1"
-	dim    = "2"
-	red    = "31"
-	green  = "32"
-	yellow = "33"
-	cyan   = "36"
+	bold  = "1"
+	dim   = "2"
+	red   = "31"
+	green = "32"
+	cyan  = "36"
 )
 
 func newUI(w io.Writer, terminal, colour bool) *ui {

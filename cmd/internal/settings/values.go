@@ -19,6 +19,7 @@ import (
 	"mars/device"
 	"mars/internal/format/input"
 	"mars/internal/format/poolspec"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -134,11 +135,7 @@ type poolList []poolspec.Spec
 func (l *poolList) with(s string) (poolList, error) { return poolspec.Append(*l, s) }
 
 func (l poolList) String() string {
-	var texts []string
-	for _, spec := range l {
-		texts = append(texts, spec.String())
-	}
-	return strings.Join(texts, ", ")
+	return strings.Join(lists.Map(l, poolspec.Spec.String), ", ")
 }
 
 // checkHostName refuses a word that the Host header of no request can have.

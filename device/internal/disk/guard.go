@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -111,12 +112,7 @@ func (f *Chunk) beginWrite() bool {
 }
 
 func (g *rangeGuard) writingTo(s extent.Range) bool {
-	for _, w := range g.writebacks {
-		if w.Overlaps(s.Off, s.Len) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(g.writebacks, func(w extent.Range) bool { return w.Overlaps(s.Off, s.Len) })
 }
 
 // End removes the chunk from the guard, and reports whether it was marked before it was written. It may be called

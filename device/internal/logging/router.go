@@ -152,8 +152,7 @@ const suspendPatience = 30 * time.Second
 // when there is another log. After a permanent error the request fails. Emergency mode begins when the disk has the
 // whole log, so no request fails while writeback makes progress.
 func (r *Router) retryUntilWritable(err error, toDisk func() (bool, error), toLog func() error) error {
-	patience := r.cfg.DirectPatience
-	patience = cmp.Or(patience, suspendPatience)
+	patience := cmp.Or(r.cfg.DirectPatience, suspendPatience)
 	written, deadline := r.wb.Progress(), time.Now().Add(patience)
 	for {
 		if done, err := toDisk(); done {

@@ -283,8 +283,7 @@ func (d *decoder) checkTarget(rec *Record) *fault {
 	if n == 0 {
 		return nil
 	}
-	limit := d.maxPos
-	limit = cmp.Or(limit, math.MaxInt64)
+	limit := cmp.Or(d.maxPos, math.MaxInt64)
 	if rec.Pos < 0 || rec.Pos > limit-n {
 		return bad(errnoEBADMSG, 0, "%v of %d bytes at device offset %d is beyond the device (%d bytes)", rec.Code, n, rec.Pos, d.maxPos)
 	}

@@ -6,6 +6,7 @@
 package nbdproto
 
 import (
+	"cmp"
 	"encoding/binary"
 
 	"github.com/pojntfx/go-nbd/pkg/protocol"
@@ -232,17 +233,6 @@ func AppendOption(b []byte, id uint32, data []byte) []byte {
 	return append(b, data...)
 }
 
-// OptReplyHeader decodes the header of an option reply, p[:OptReplySize].
-func OptReplyHeader(p []byte) protocol.NegotiationReplyHeader {
-	_ = p[OptReplySize-1]
-	return protocol.NegotiationReplyHeader{
-		ReplyMagic: binary.BigEndian.Uint64(p),
-		ID:         binary.BigEndian.Uint32(p[8:]),
-		Type:       binary.BigEndian.Uint32(p[12:]),
-		Length:     binary.BigEndian.Uint32(p[16:]),
-	}
-}
-
 // AppendOptReply appends an option reply with its data.
 func AppendOptReply(b []byte, id, typ uint32, data []byte) []byte {
 	b = binary.BigEndian.AppendUint64(b, protocol.NEGOTIATION_MAGIC_REPLY)
@@ -252,16 +242,6 @@ func AppendOptReply(b []byte, id, typ uint32, data []byte) []byte {
 	return append(b, data...)
 }
 
-// Greeting decodes the first message of the server, p[:GreetingSize].
-func Greeting(p []byte) protocol.NegotiationNewstyleHeader {
-	_ = p[GreetingSize-1]
-	return protocol.NegotiationNewstyleHeader{
-		OldstyleMagic:  binary.BigEndian.Uint64(p),
-		OptionMagic:    binary.BigEndian.Uint64(p[8:]),
-		HandshakeFlags: binary.BigEndian.Uint16(p[16:]),
-	}
-}
-
 // AppendGreeting appends the first message of the server.
 func AppendGreeting(b []byte, flags uint16) []byte {
 	b = binary.BigEndian.AppendUint64(b, protocol.NEGOTIATION_MAGIC_OLDSTYLE)
@@ -269,27 +249,10 @@ func AppendGreeting(b []byte, flags uint16) []byte {
 	return binary.BigEndian.AppendUint16(b, flags)
 }
 
-// CommandName returns the name of a command for messages.
-func CommandName(cmd uint16) string {
-	switch cmd {
-	case CmdRead:
-		return "READ"
-	case CmdWrite:
-		return "WRITE"
-	case CmdDisc:
-		return "DISC"
-	case CmdFlush:
-		return "FLUSH"
-	case CmdTrim:
-		return "TRIM"
-	case CmdCache:
-		return "CACHE"
-	case CmdWriteZeroes:
-		return "WRITE_ZEROES"
-	case CmdBlockStatus:
-		return "BLOCK_STATUS"
-	case CmdResize:
-		return "RESIZE"
-	}
-	return "unknown command"
+var commandNames = map[uint16]string{
+	CmdRead: "READ", CmdWrite: "WRITE", CmdDisc: "DISC", CmdFlush: "FLUSH", CmdTrim: "TRIM", CmdCache: "CACHE",
+	CmdWriteZeroes: "WRITE_ZEROES", CmdBlockStatus: "BLOCK_STATUS", CmdResize: "RESIZE",
 }
+
+// CommandName returns the name of a command for messages.
+func CommandName(cmd uint16) string { return cmp.Or(commandNames[cmd], "unknown command") }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"mars/internal/format/input"
+	"mars/internal/sys/lists"
 )
 
 // The kinds of pools.
@@ -125,9 +126,6 @@ func (s Spec) String() string {
 
 // LabelText returns labels as sorted words KEY=VALUE.
 func LabelText(labels map[string]string) string {
-	var words []string
-	for _, key := range slices.Sorted(maps.Keys(labels)) {
-		words = append(words, key+"="+labels[key])
-	}
+	words := lists.Map(slices.Sorted(maps.Keys(labels)), func(key string) string { return key + "=" + labels[key] })
 	return strings.Join(words, " ")
 }

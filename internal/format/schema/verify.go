@@ -8,6 +8,7 @@ import (
 	"mars/internal/format/extent"
 	"mars/internal/format/logrecord"
 	"mars/internal/format/schema/value"
+	"mars/internal/sys/lists"
 )
 
 // VerifyToken identifies an order or a mark. It is a Lamport time, or higher if an earlier token was; 0 is none.
@@ -205,11 +206,7 @@ const MaxSpans = 20
 type Spans []extent.Range
 
 func (l Spans) String() string {
-	words := make([]string, len(l))
-	for i, s := range l {
-		words[i] = fmt.Sprintf("%d+%d", s.Off, s.Len)
-	}
-	return strings.Join(words, " ")
+	return strings.Join(lists.Map(l, func(s extent.Range) string { return fmt.Sprintf("%d+%d", s.Off, s.Len) }), " ")
 }
 
 // shortLine returns a text that fits into a link beside the other fields of a verify.
@@ -220,11 +217,7 @@ func shortLine(text string) string {
 }
 
 func joinFields(values ...any) string {
-	words := make([]string, len(values))
-	for i, v := range values {
-		words[i] = fmt.Sprint(v)
-	}
-	return strings.Join(words, ",")
+	return strings.Join(lists.Map(values, func(v any) string { return fmt.Sprint(v) }), ",")
 }
 
 // fields reads a value whose fields are separated by commas. Fields that a later release has added are ignored.

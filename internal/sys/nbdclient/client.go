@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/url"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,32 +28,6 @@ type Options struct {
 	}
 }
 
-// ParseURI parses nbd://HOST[:PORT]/EXPORT and nbd+unix:///EXPORT?socket=PATH.
-func ParseURI(uri string) (Options, error) {
-	u, err := url.Parse(uri)
-	if err != nil {
-		return Options{}, fmt.Errorf("parse NBD URI: %w", err)
-	}
-	o := Options{Export: strings.TrimPrefix(u.Path, "/")}
-	switch u.Scheme {
-	case "nbd", "nbd+tcp":
-		if u.Hostname() == "" {
-			return o, fmt.Errorf("parse NBD URI %q: no host", uri)
-		}
-		o.Network, o.Address = "tcp", u.Host
-		if u.Port() == "" {
-			o.Address += ":10809"
-		}
-	case "nbd+unix":
-		if o.Network, o.Address = "unix", u.Query().Get("socket"); o.Address == "" {
-			return o, fmt.Errorf("parse NBD URI %q: no ?socket=PATH", uri)
-		}
-	default:
-		return o, fmt.Errorf("parse NBD URI %q: scheme must be nbd or nbd+unix", uri)
-	}
-	return o, nil
-}
-
 // ExportInfo describes an export.
 type ExportInfo struct {
 	Name, Description                  string
@@ -68,30 +40,14 @@ type ExportInfo struct {
 // Has reports whether the export has all these nbdproto.Trans flags.
 func (i ExportInfo) Has(flags uint16) bool { return i.Flags&flags == flags }
 
-// List returns name and description of a server's exports.
-func List(ctx context.Context, network, address string) ([]ExportInfo, error) {
-	r, err := DialRaw(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-	var exports []ExportInfo
-	err = r.during(ctx, func() (err error) {
-		exports, err = r.List()
-		return err
-	})
-	return exports, err
-}
-
 // Flag modifies a request.
 type Flag = uint16
 
 // Flags of requests.
 const (
-	FUA      = nbdproto.CmdFlagFUA      // return when this request is durable
-	NoHole   = nbdproto.CmdFlagNoHole   // WriteZeroes: keep the range allocated
-	DF       = nbdproto.CmdFlagDF       // Read: in one chunk
-	FastZero = nbdproto.CmdFlagFastZero // WriteZeroes: only if it is fast
+	FUA    = nbdproto.CmdFlagFUA    // return when this request is durable
+	NoHole = nbdproto.CmdFlagNoHole // WriteZeroes: keep the range allocated
+	DF     = nbdproto.CmdFlagDF     // Read: in one chunk
 )
 
 // Client is a connected export.
@@ -105,8 +61,7 @@ type Client struct {
 
 // Dial connects to an export.
 func Dial(ctx context.Context, o Options) (*Client, error) {
-	timeout := o.HandshakeTimeout
-	timeout = cmp.Or(timeout, 10*time.Second)
+	timeout := cmp.Or(o.HandshakeTimeout, 10*time.Second)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	c := &Client{}

@@ -93,11 +93,6 @@ func TestClient(t *testing.T) {
 			ctx, cancel := context.WithTimeout(context.Background(), patience)
 			defer cancel()
 			srv, addr := serve(t, network, nbd.Export{Name: "a", Description: "first", Backend: nbd.NewMemory(1 << 20)}, nbd.Export{Name: "b", Backend: nbd.NewMemory(512)})
-			list, err := nbdclient.List(ctx, network, addr)
-			check(t, err)
-			if len(list) != 2 || list[0].Name != "a" || list[0].Description != "first" || list[1].Name != "b" {
-				t.Errorf("list %+v, want a and b", list)
-			}
 			c := dial(t, nbdclient.Options{Network: network, Address: addr, Export: "a", Connections: 3, Simple: simple})
 			if c.Size() != 1<<20 || c.Connections() != 3 || srv.OpenCount("a") != 3 || c.Info().Structured == simple || !c.Info().Has(nbdproto.TransFUA|nbdproto.TransTrim) {
 				t.Errorf("info %+v, %d connections, %d on the server; want 3", c.Info(), c.Connections(), srv.OpenCount("a"))
@@ -119,7 +114,7 @@ func TestClient(t *testing.T) {
 				t.Errorf("WriteAt: %d, %v", n, err)
 			}
 			var ne *nbdclient.Error
-			err = c.Write(ctx, data, 1<<20-1)
+			err := c.Write(ctx, data, 1<<20-1)
 			if !errors.As(err, &ne) || !errors.Is(err, syscall.ENOSPC) || ne.Off != 1<<20-1 || ne.Len != 4000 || (ne.Text == "") != simple {
 				t.Errorf("write beyond the end: %v, want ENOSPC with the range", err)
 			}
@@ -161,30 +156,8 @@ func TestDialErrors(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, 20*time.Millisecond, io.ErrNoProgress)
 	defer cancel()
-	if _, err := nbdclient.List(ctx, "unix", l.Addr().String()); err == nil {
-		t.Error("List succeeded although the server sends nothing")
-	}
-}
-
-func TestParseURI(t *testing.T) {
-	for _, tc := range []struct {
-		uri  string
-		want nbdclient.Options
-		ok   bool
-	}{
-		{"nbd+unix:///disk?socket=/run/mars/disk.sock", nbdclient.Options{Network: "unix", Address: "/run/mars/disk.sock", Export: "disk"}, true},
-		{"nbd+unix:///?socket=/s", nbdclient.Options{Network: "unix", Address: "/s"}, true},
-		{"nbd://host/disk", nbdclient.Options{Network: "tcp", Address: "host:10809", Export: "disk"}, true},
-		{"nbd://[::1]:5/a/b", nbdclient.Options{Network: "tcp", Address: "[::1]:5", Export: "a/b"}, true},
-		{"nbd+unix:///disk", nbdclient.Options{}, false},
-		{"nbd:///disk", nbdclient.Options{}, false},
-		{"http://host/disk", nbdclient.Options{}, false},
-		{"://", nbdclient.Options{}, false},
-	} {
-		got, err := nbdclient.ParseURI(tc.uri)
-		if (err == nil) != tc.ok || tc.ok && got != tc.want {
-			t.Errorf("%s: %+v, %v; want %+v", tc.uri, got, err, tc.want)
-		}
+	if _, err := nbdclient.DialRaw(ctx, "unix", l.Addr().String()); err == nil {
+		t.Error("DialRaw succeeded although the server sends nothing")
 	}
 }
 

@@ -1,6 +1,7 @@
 package nbdclient
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"syscall"
@@ -38,23 +39,13 @@ type OptionError struct {
 	Text   string
 }
 
+var refusals = map[uint32]string{
+	nbdproto.RepErrUnsup: "not supported", nbdproto.RepErrPolicy: "forbidden", nbdproto.RepErrInvalid: "invalid",
+	nbdproto.RepErrUnknown: "unknown export", nbdproto.RepErrShutdown: "server is shutting down", nbdproto.RepErrTooBig: "too big",
+}
+
 func (e *OptionError) Error() string {
-	what := "refused"
-	switch e.Code {
-	case nbdproto.RepErrUnsup:
-		what = "not supported"
-	case nbdproto.RepErrPolicy:
-		what = "forbidden"
-	case nbdproto.RepErrInvalid:
-		what = "invalid"
-	case nbdproto.RepErrUnknown:
-		what = "unknown export"
-	case nbdproto.RepErrShutdown:
-		what = "server is shutting down"
-	case nbdproto.RepErrTooBig:
-		what = "too big"
-	}
-	s := fmt.Sprintf("nbd handshake: %s (option %d, code %#x)", what, e.Option, e.Code)
+	s := fmt.Sprintf("nbd handshake: %s (option %d, code %#x)", cmp.Or(refusals[e.Code], "refused"), e.Option, e.Code)
 	if e.Text != "" {
 		s += ": " + e.Text
 	}

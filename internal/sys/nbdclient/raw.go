@@ -72,13 +72,12 @@ func (r *Raw) during(ctx context.Context, step func() error) error {
 
 // Greeting reads the first message of the server.
 func (r *Raw) Greeting() error {
-	var p [nbdproto.GreetingSize]byte
-	if _, err := io.ReadFull(r.Conn, p[:]); err != nil {
+	var g protocol.NegotiationNewstyleHeader
+	if err := binary.Read(r.Conn, binary.BigEndian, &g); err != nil {
 		return fmt.Errorf("read greeting: %w", err)
 	}
-	g := nbdproto.Greeting(p[:])
 	if g.OldstyleMagic != protocol.NEGOTIATION_MAGIC_OLDSTYLE || g.OptionMagic != protocol.NEGOTIATION_MAGIC_OPTION {
-		return fmt.Errorf("not a newstyle NBD server: greeting % x", p)
+		return fmt.Errorf("not a newstyle NBD server: greeting %x", g)
 	}
 	r.Flags = g.HandshakeFlags
 	return nil
@@ -106,11 +105,10 @@ func (r *Raw) Option(id uint32, data []byte) error {
 
 // OptionReply reads one reply to an option.
 func (r *Raw) OptionReply() (OptionReply, error) {
-	var p [nbdproto.OptReplySize]byte
-	if _, err := io.ReadFull(r.Conn, p[:]); err != nil {
+	var h protocol.NegotiationReplyHeader
+	if err := binary.Read(r.Conn, binary.BigEndian, &h); err != nil {
 		return OptionReply{}, fmt.Errorf("read option reply: %w", err)
 	}
-	h := nbdproto.OptReplyHeader(p[:])
 	if h.ReplyMagic != protocol.NEGOTIATION_MAGIC_REPLY {
 		return OptionReply{}, fmt.Errorf("bad option reply magic %#x", h.ReplyMagic)
 	}
@@ -219,32 +217,6 @@ func (r *Raw) Go(export string, structured bool) (ExportInfo, error) {
 	info, err := ParseInfo(list)
 	info.Structured = accepted
 	return info, err
-}
-
-// List returns the exports and ends the handshake.
-func (r *Raw) List() ([]ExportInfo, error) {
-	if err := r.ClientFlags(uint32(nbdproto.FlagFixedNewstyle | r.Flags&nbdproto.FlagNoZeroes)); err != nil {
-		return nil, err
-	}
-	list, err := r.OptionReplies(nbdproto.OptList, nil)
-	if err != nil {
-		return nil, err
-	}
-	var exports []ExportInfo
-	for _, rep := range list {
-		if rep.Type&nbdproto.RepErr != 0 {
-			return nil, &OptionError{Option: rep.Option, Code: rep.Type, Text: string(rep.Data)}
-		}
-		if rep.Type != nbdproto.RepServer {
-			continue
-		}
-		if len(rep.Data) < 4 || uint64(binary.BigEndian.Uint32(rep.Data)) > uint64(len(rep.Data)-4) {
-			return nil, fmt.Errorf("malformed list entry of %d bytes", len(rep.Data))
-		}
-		n := binary.BigEndian.Uint32(rep.Data)
-		exports = append(exports, ExportInfo{Name: string(rep.Data[4 : 4+n]), Description: string(rep.Data[4+n:])})
-	}
-	return exports, r.Option(nbdproto.OptAbort, nil)
 }
 
 // RequestHeader encodes the header of a request.

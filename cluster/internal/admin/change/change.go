@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -51,11 +52,8 @@ func RemoveFile(path string) Op { return Op{Kind: KindRemove, Path: path} }
 func Mkdir(path string) Op { return Op{Kind: KindMkdir, Path: path} }
 
 // Mkdirs makes directories of the schema.
-func Mkdirs(dirs ...schema.Link[string]) (batch []Op) {
-	for _, d := range dirs {
-		batch = append(batch, Mkdir(d.Path))
-	}
-	return batch
+func Mkdirs(dirs ...schema.Link[string]) []Op {
+	return lists.Map(dirs, func(d schema.Link[string]) Op { return Mkdir(d.Path) })
 }
 
 // Rmdir removes an empty directory on this node only.

@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/state/treefault"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
@@ -32,10 +33,7 @@ func (s *Session) Apply(batch []change.Op) error {
 		}
 		s.Warn("%v: the change stays on this node", err)
 	}
-	var changes []string
-	for _, o := range batch {
-		changes = append(changes, o.Describe(s.Tree.Root()))
-	}
+	changes := lists.Map(batch, func(o change.Op) string { return o.Describe(s.Tree.Root()) })
 	if !s.DryRun && !s.undoing {
 		if err := s.Observer.Confirm(changes); err != nil {
 			return err

@@ -101,8 +101,7 @@ const (
 // not answer, and if the wait was interrupted: then marsd may be using the disk.
 func (s *Session) FindDaemon(ctx context.Context) (runs bool, err error) {
 	err = s.NeedDaemon(ctx)
-	var r *refusal.Error
-	if errors.As(err, &r) && !s.daemonLocks() {
+	if _, ok := errors.AsType[*refusal.Error](err); ok && !s.daemonLocks() {
 		return false, nil
 	}
 	return err == nil, err

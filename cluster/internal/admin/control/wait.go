@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
@@ -158,10 +159,7 @@ func Differs[T comparable](link schema.Link[T], v T) LinkIs {
 
 // AwaitLinks waits until all links have their values.
 func (s *Session) AwaitLinks(ctx context.Context, what string, links ...LinkIs) error {
-	var dirs []string
-	for _, l := range links {
-		dirs = append(dirs, l.Path[:strings.LastIndexByte(l.Path, '/')])
-	}
+	dirs := lists.Map(links, func(l LinkIs) string { return l.Path[:strings.LastIndexByte(l.Path, '/')] })
 	return s.Await(ctx, s.Where(), what, dirs, func(t *symlinktree.Snapshot) (bool, string) {
 		missing := Unmet(t, links)
 		return missing == "", missing

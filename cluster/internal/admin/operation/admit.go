@@ -39,8 +39,7 @@ const LeaveGrace = 10 * time.Second
 
 // WithHint adds a hint to the error of a wait that has reached its time-out.
 func WithHint(err error, hint string) error {
-	var late *refusal.TimeoutError
-	if errors.As(err, &late) {
+	if late, ok := errors.AsType[*refusal.TimeoutError](err); ok {
 		late.Hint = hint
 	}
 	return err

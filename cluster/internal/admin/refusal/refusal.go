@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"mars/internal/sys/lists"
 )
 
 // Code is the kind of an error. Programs see these values: see package admin.
@@ -52,12 +54,7 @@ func (e *Error) Error() string {
 
 // about returns "COMMAND RESOURCE on HOST", without unknown parts.
 func (e *Error) about() string {
-	var words []string
-	for _, w := range []string{e.Command, e.Resource} {
-		if w != "" {
-			words = append(words, w)
-		}
-	}
+	words := lists.Filter([]string{e.Command, e.Resource}, func(w string) bool { return w != "" })
 	if e.Host != "" {
 		words = append(words, "on", e.Host)
 	}

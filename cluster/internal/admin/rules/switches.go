@@ -7,6 +7,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -16,11 +17,7 @@ func PlanSwitches(r symlinktree.Resource, host string, on bool) []change.Op {
 	if on {
 		order = []schema.Flag{schema.Attach, schema.Connect, schema.AllowSync, schema.AllowReplay}
 	}
-	var batch []change.Op
-	for _, sw := range order {
-		batch = append(batch, change.Set(sw.Of(r, host).To(on)))
-	}
-	return batch
+	return lists.Map(order, func(sw schema.Flag) change.Op { return change.Set(sw.Of(r, host).To(on)) })
 }
 
 // PlanSetSwitch sets a switch, for host or for all hosts that have it. A switch that is on already stays as it is. One that is off gets a

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -45,13 +46,7 @@ const PageSize = 4096
 
 // OthersOf returns the other members that have a position, separated by blanks.
 func OthersOf(t status.Tree, r symlinktree.Resource, host string) string {
-	var out []string
-	for _, m := range ReplayMembers(t, r) {
-		if m != host {
-			out = append(out, m)
-		}
-	}
-	return strings.Join(out, " ")
+	return strings.Join(lists.Filter(ReplayMembers(t, r), func(m string) bool { return m != host }), " ")
 }
 
 // OrMissing returns v, or "nothing" if it is empty.
@@ -64,13 +59,7 @@ func OrMissing(v string) string {
 
 // ReplayMembers returns the members that have a position.
 func ReplayMembers(t status.Tree, r symlinktree.Resource) []string {
-	var out []string
-	for _, m := range status.Members(t, string(r)) {
-		if schema.Replay.Of(r, m).Exists(t) {
-			out = append(out, m)
-		}
-	}
-	return out
+	return lists.Filter(status.Members(t, string(r)), func(m string) bool { return schema.Replay.Of(r, m).Exists(t) })
 }
 
 // Words joins a list with blanks; an empty one is "(none)".
@@ -98,13 +87,7 @@ func PeersOf(t status.Tree, res, node string) []string {
 	if res != "" {
 		list = status.Peers(t, res)
 	}
-	var out []string
-	for _, h := range list {
-		if h != node {
-			out = append(out, h)
-		}
-	}
-	return out
+	return lists.Filter(list, func(h string) bool { return h != node })
 }
 
 // ResourceDirs returns the directories of one resource.
@@ -137,9 +120,5 @@ func LiveSnapshots(t status.Tree, r symlinktree.Resource, host string) (names []
 
 // DeviceNames returns the names of the devices of volumes: db.wal, db.index.
 func DeviceNames(r symlinktree.Resource, list []volume.Volume) string {
-	var names []string
-	for _, v := range list {
-		names = append(names, volume.DeviceName(r, v.Name))
-	}
-	return strings.Join(names, ", ")
+	return strings.Join(lists.Map(list, func(v volume.Volume) string { return volume.DeviceName(r, v.Name) }), ", ")
 }

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/admission/admissionrules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -69,12 +70,9 @@ func DeleteHost(_ context.Context, s *control.Session, h string) error {
 	if !schema.Address.Of(h).Exists(s.Tree) {
 		return refusal.NotFound.New("hosts of this cluster: "+rules.Words(symlinktree.Hosts(s.Tree)), "no host %s in the cluster", h)
 	}
-	var stores []string
-	for _, r := range status.Resources(s.Tree) {
-		if schema.Disk.Of(symlinktree.Resource(r), h).Exists(s.Tree) {
-			stores = append(stores, r)
-		}
-	}
+	stores := lists.Filter(status.Resources(s.Tree), func(r string) bool {
+		return schema.Disk.Of(symlinktree.Resource(r), h).Exists(s.Tree)
+	})
 	if len(stores) > 0 && !s.Force {
 		return refusal.InUse.New(fmt.Sprintf("marsadm leave-resource --host=%s --force for each, or --force", h),
 			"%s is a member of resources: %s", h, rules.Words(stores))

@@ -96,8 +96,7 @@ func JoinCluster(ctx context.Context, s *control.Session, peer, peerAddress, add
 	}
 	if !s.NoWait {
 		if err := s.NeedDaemon(ctx); err != nil {
-			var r *refusal.Error
-			if errors.As(err, &r) {
+			if r, ok := errors.AsType[*refusal.Error](err); ok {
 				r.Hint += "; or write the request now with --no-wait and start marsd afterwards"
 			}
 			return err
@@ -153,8 +152,7 @@ func finishJoin(ctx context.Context, s *control.Session, in admissionrules.JoinI
 		_, reason := joinProblem(s, t, in)
 		return joinRefused(s, t, in, reason)
 	}
-	var late *refusal.TimeoutError
-	if errors.As(err, &late) {
+	if late, ok := errors.AsType[*refusal.TimeoutError](err); ok {
 		late.Hint = fmt.Sprintf("with the right address: marsadm join-cluster %s ADDR; to cancel: marsadm leave-cluster", in.Peer)
 	}
 	if err != nil {

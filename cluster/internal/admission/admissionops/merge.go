@@ -17,6 +17,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/admission/admissionrules"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
@@ -78,10 +79,7 @@ func MergeCluster(ctx context.Context, s *control.Session, peer string, o MergeO
 func probeCluster(ctx context.Context, s *control.Session, peer, addr string) (admissionrules.OtherCluster, error) {
 	dir := schema.ProbeDir.Of(s.Node).Path
 	got, failed := schema.ProbeDone.Of(s.Node, peer), schema.ProbeError.Of(s.Node, peer)
-	var oldAnswers []string
-	for _, e := range s.Tree.List(dir) {
-		oldAnswers = append(oldAnswers, e.Path)
-	}
+	oldAnswers := lists.Map(s.Tree.List(dir), func(e symlinktree.Entry) string { return e.Path })
 	// The answer has this token, which tells it from an answer to an older request.
 	token := s.Tree.Clock().Now().String()
 	path, order := schema.ProbeRequest.Of(s.Node).To(schema.Probe{Peer: peer, Addr: addr, Token: token})

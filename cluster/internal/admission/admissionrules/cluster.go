@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/state/message"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -116,11 +117,8 @@ func PlanCancelJoin(t status.Tree, paths []string, keep ...string) []change.Op {
 }
 
 // AddressPaths returns the paths of the address links of all hosts.
-func AddressPaths(t status.Tree) (paths []string) {
-	for _, h := range status.Hosts(t) {
-		paths = append(paths, schema.Address.Of(h).Path)
-	}
-	return paths
+func AddressPaths(t status.Tree) []string {
+	return lists.Map(status.Hosts(t), func(h string) string { return schema.Address.Of(h).Path })
 }
 
 // PlanJoinCluster writes the links with which marsd finds the peer. Their stamps are preliminary.
@@ -151,12 +149,9 @@ func PlanJoinCluster(t status.Tree, in JoinInput) []change.Op {
 
 // CheckLeaveCluster refuses to leave the cluster while host is a member of resources, unless forced.
 func CheckLeaveCluster(t status.Tree, host string, force bool) error {
-	var mine []string
-	for _, r := range status.Resources(t) {
-		if schema.Disk.Of(symlinktree.Resource(r), host).Exists(t) {
-			mine = append(mine, r)
-		}
-	}
+	mine := lists.Filter(status.Resources(t), func(r string) bool {
+		return schema.Disk.Of(symlinktree.Resource(r), host).Exists(t)
+	})
 	if len(mine) > 0 && !force {
 		return refusal.InUse.New("marsadm leave-resource first, or --force", "%s is a member of resources: %s", host, rules.Words(mine))
 	}

@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -41,12 +42,7 @@ func CheckMerge(t status.Tree, f OtherCluster) error {
 			return refusal.Exists.New("rename one of them", "both clusters have a host %s: %s here, %s there", h, ip, f.IPs[h])
 		}
 	}
-	var both []string
-	for _, r := range f.Resources {
-		if schema.Size.Of(symlinktree.Resource(r)).Exists(t) {
-			both = append(both, r)
-		}
-	}
+	both := lists.Filter(f.Resources, func(r string) bool { return schema.Size.Of(symlinktree.Resource(r)).Exists(t) })
 	if len(both) > 0 {
 		return refusal.Exists.New("leave and create one of each pair under another name",
 			"both clusters have resources named: %s", rules.Words(both))

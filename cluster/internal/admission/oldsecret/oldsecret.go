@@ -15,8 +15,7 @@ const Repair = "Make the file and its directory writable, or replace the file by
 
 // Message returns the message for the error of writing file. Its key is message.KeyOldSecret.
 func Message(file string, err error) message.Message {
-	var errno syscall.Errno
-	if errors.As(err, &errno) {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
 		err = errno // without the name of the temporary file
 	}
 	return message.Message{Text: "cannot remove the old cluster secret from " + file + ": " + err.Error(),

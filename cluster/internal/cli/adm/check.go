@@ -192,8 +192,7 @@ type checkDocument struct {
 }
 
 func checkVerb(ctx context.Context, s *session, args []string) error {
-	word := strings.Join(args, ",")
-	word = cmp.Or(word, "all")
+	word := cmp.Or(strings.Join(args, ","), "all")
 	var list []string
 	if word == "all" {
 		list = status.ResourcesOf(s.Tree, s.Host)

@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/status"
+	"mars/internal/sys/lists"
 )
 
 // Limits of the output. Nagios reads its first 4,096 bytes and ignores performance data that are cut off.
@@ -33,10 +34,7 @@ func (k *checker) text(fine string) string {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "MARS %s - %s | %s\n", worst, first, perfdata(k.fittingMeasures()))
-	lines := make([]string, len(list))
-	for i, p := range list {
-		lines[i] = p.Level + ": " + p.line() + "\n"
-	}
+	lines := lists.Map(list, func(p problem) string { return p.Level + ": " + p.line() + "\n" })
 	if b.Len()+len(strings.Join(lines, "")) > pluginBytes {
 		lines = grouped(list)
 	}

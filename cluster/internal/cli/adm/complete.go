@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/cli/macro"
 	"mars/cluster/internal/cli/systemd"
 	"mars/cluster/status"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -142,10 +143,7 @@ func (c *completer) resources(v *verb) []string {
 
 // templateUnits returns the names that set-systemd-unit accepts first.
 func (c *completer) templateUnits() []string {
-	var dirs []string
-	for _, d := range searchPath(c.env) {
-		dirs = append(dirs, filepath.Join(d, "systemd-templates"))
-	}
+	dirs := lists.Map(searchPath(c.env), func(d string) string { return filepath.Join(d, "systemd-templates") })
 	list, err := systemd.LoadTemplates(dirs)
 	out := []string{"DEFAULT"}
 	if err == nil {
@@ -272,13 +270,7 @@ func (c *completer) words(v *verb, args []string, begun string) ([]string, cobra
 }
 
 func matching(list []string, begun string) []string {
-	var out []string
-	for _, w := range list {
-		if strings.HasPrefix(w, begun) {
-			out = append(out, w)
-		}
-	}
-	return out
+	return lists.Filter(list, func(w string) bool { return strings.HasPrefix(w, begun) })
 }
 
 // attach adds the completions to all commands and options.

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cluster/internal/admin/refusal"
+	"mars/internal/sys/lists"
 )
 
 func failoverVerbs() []verb {
@@ -35,10 +36,7 @@ func failover(ctx context.Context, s *session, args []string) error {
 		return err
 	}
 	hooks := func(moment string, resources ...string) error {
-		var errs []error
-		for _, res := range resources {
-			errs = append(errs, s.For(res).Named(s.runHooks(ctx, moment, res, nil)))
-		}
+		errs := lists.Map(resources, func(res string) error { return s.For(res).Named(s.runHooks(ctx, moment, res, nil)) })
 		return refusal.Join(errs)
 	}
 	var together []string

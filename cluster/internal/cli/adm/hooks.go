@@ -111,8 +111,7 @@ func (s *session) runHooks(ctx context.Context, moment, res string, args []strin
 const killDelay = 5e9
 
 func hookError(err error) error {
-	var exit *exec.ExitError
-	if errors.As(err, &exit) && exit.ExitCode() >= 0 {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() >= 0 {
 		return fmt.Errorf("exit code %d", exit.ExitCode())
 	}
 	if errors.Is(err, fs.ErrNotExist) {

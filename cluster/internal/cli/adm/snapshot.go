@@ -17,6 +17,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -150,10 +151,9 @@ func (j *job) onSnapshot(operation func(use func(context.Context, admin.Snapshot
 }
 
 func snapshotDelete(ctx context.Context, j *job) error {
-	var errs []error
-	for _, name := range j.args {
-		errs = append(errs, errorOf(j.client().DeleteSnapshot(ctx, string(j.Res), name, j.options())))
-	}
+	errs := lists.Map(j.args, func(name string) error {
+		return errorOf(j.client().DeleteSnapshot(ctx, string(j.Res), name, j.options()))
+	})
 	return refusal.Join(errs)
 }
 

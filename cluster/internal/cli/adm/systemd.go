@@ -20,6 +20,7 @@ import (
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
@@ -50,10 +51,9 @@ func (j *job) engine() *systemd.Engine {
 		}
 		return def
 	}
-	var dirs []string
-	for _, d := range searchPath(j.env) {
-		dirs = append(dirs, filepath.Join(d, get("SYSTEMD_SUBDIR", "systemd-templates")))
-	}
+	dirs := lists.Map(searchPath(j.env), func(d string) string {
+		return filepath.Join(d, get("SYSTEMD_SUBDIR", "systemd-templates"))
+	})
 	cfg := systemd.Config{
 		TemplateDirs: dirs,
 		UnitDir:      get("SYSTEMD_TARGET_DIR", ""),
@@ -164,8 +164,7 @@ func setSystemdUnit(ctx context.Context, j *job) error {
 	if err := j.engine().Check([]string{start, stop}, j.templateVars()); err != nil {
 		return refusal.New("correct the template; nothing has changed", "%v", err)
 	}
-	want := schema.Primary.Of(j.Res).Get(j.Tree)
-	want = cmp.Or(want, symlinktree.NoHost)
+	want := cmp.Or(schema.Primary.Of(j.Res).Get(j.Tree), symlinktree.NoHost)
 	batch, err := j.allowUnits(start, stop)
 	if err != nil {
 		return err
@@ -240,10 +239,9 @@ func setSystemdWant(ctx context.Context, j *job) error {
 	}
 	s := j.Unless(schema.SystemdWant.Of(j.Res).Path, func(now string) bool { return now != want })
 	if want == symlinktree.NoHost {
-		var links []control.LinkIs
-		for _, m := range status.Members(j.Tree, string(j.Res)) {
-			links = append(links, control.Reads(schema.OpenCount.Of(j.Res, m), 0))
-		}
+		links := lists.Map(status.Members(j.Tree, string(j.Res)), func(m string) control.LinkIs {
+			return control.Reads(schema.OpenCount.Of(j.Res, m), 0)
+		})
 		return s.AwaitLinks(ctx, "the services have closed the device", links...)
 	}
 	return s.AwaitLinks(ctx, "the services have opened the device", control.Differs(schema.OpenCount.Of(j.Res, want), 0))
@@ -346,8 +344,7 @@ func (j *job) updateServices(ctx context.Context) error {
 		return err
 	}
 	code := 0
-	var exit *systemd.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*systemd.ExitError](err); ok {
 		code = exit.Code
 	} else if err != nil || refused != nil {
 		code = -1

@@ -169,8 +169,7 @@ func execute(ctx context.Context, n normalised, out, errOut *lineWriter, env Env
 			return err
 		})
 		err = out.checkOutput(v, err)
-		var u *refusal.UsageError
-		if errors.As(err, &u) && u.Hint == "" && !strings.Contains(u.Reason, "usage:") {
+		if u, ok := errors.AsType[*refusal.UsageError](err); ok && u.Hint == "" && !strings.Contains(u.Reason, "usage:") {
 			u.Hint = "usage: marsadm " + strings.TrimSpace(name+" "+v.args)
 		}
 		return err

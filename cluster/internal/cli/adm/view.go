@@ -143,8 +143,7 @@ func macroDirs(getenv func(string) string) []string {
 	if home := getenv("HOME"); home != "" {
 		dirs = append(dirs, filepath.Join(home, ".marsadm"))
 	}
-	etc := getenv("ETC_MARSADM")
-	etc = cmp.Or(etc, "/etc/marsadm")
+	etc := cmp.Or(getenv("ETC_MARSADM"), "/etc/marsadm")
 	return append(dirs, etc, "/usr/lib/marsadm", "/usr/local/lib/marsadm")
 }
 

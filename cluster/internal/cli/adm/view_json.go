@@ -3,6 +3,7 @@ package adm
 import (
 	"context"
 	"encoding/json"
+	"slices"
 
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/cli/macro"
@@ -97,10 +98,5 @@ func (v *viewer) renderJSON(ctx context.Context) error {
 
 // replaced reports whether a file of the administrator replaces this view.
 func (v *viewer) replaced() bool {
-	for _, name := range v.lib.Files() {
-		if name == v.name {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(v.lib.Files(), v.name)
 }

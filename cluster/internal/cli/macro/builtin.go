@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sort"
 	"strings"
 	"time"
@@ -334,10 +336,7 @@ var callBuiltins = map[string]builtin{
 				}
 			}
 		}
-		names := make([]string, 0, len(seen))
-		for k := range seen {
-			names = append(names, k)
-		}
+		names := slices.Collect(maps.Keys(seen))
 		sort.Strings(names)
 		for _, k := range names {
 			m.warn(fmt.Sprintf("%%{%s} = %q", k, seen[k]))

@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -32,12 +33,9 @@ func compatMacros() []Macro {
 			return flag(c.On(c.Todo(a.At(1, c.Host), switchLink(a.At(0, "")))))
 		}),
 		prim("actual-primary", "", "the host that says it is primary; the designated one if several do", func(c *Context, _ Args) string {
-			var found []string
-			for _, h := range status.Members(c.Tree, c.Res) {
-				if schema.IsPrimary.Of(c.Resource(), h).Get(c.Tree) {
-					found = append(found, h)
-				}
-			}
+			found := lists.Filter(status.Members(c.Tree, c.Res), func(h string) bool {
+				return schema.IsPrimary.Of(c.Resource(), h).Get(c.Tree)
+			})
 			if p := c.Designated(); len(found) != 1 && slices.Contains(found, p) {
 				return p
 			} else if len(found) > 0 {
@@ -58,12 +56,9 @@ func compatMacros() []Macro {
 		mount("fstype", "", "type of the filesystem mounted here", func(m status.Mount) string { return m.FSType }),
 		mount("mountflags", "", "options of that mount", func(m status.Mount) string { return m.Flags }),
 		perHost("get-log-status", "error and warning lines of resource-RES/logstatus-HOST.status", func(c *Context, h string) string {
-			var keep []string
-			for _, l := range strings.Split(c.statusText("logstatus-"+h+".status"), "\n") {
-				if strings.Contains(l, "error") || strings.Contains(l, "warn") {
-					keep = append(keep, l)
-				}
-			}
+			keep := lists.Filter(strings.Split(c.statusText("logstatus-"+h+".status"), "\n"), func(l string) bool {
+				return strings.Contains(l, "error") || strings.Contains(l, "warn")
+			})
 			return lines(keep)
 		}),
 		prim("systemd-unit", "", "START STOP units", func(c *Context, _ Args) string {
@@ -116,10 +111,10 @@ func compatMacros() []Macro {
 		return status.Guests(c.Tree, res(c, a))
 	})...)
 	out = append(out, list("all-members", "", "resources that have members", func(c *Context, _ Args) []string {
-		return filter(status.Resources(c.Tree), func(r string) bool { return len(status.Members(c.Tree, r)) > 0 })
+		return lists.Filter(status.Resources(c.Tree), func(r string) bool { return len(status.Members(c.Tree, r)) > 0 })
 	})...)
 	return append(out, list("all-guests", "", "resources that have guests", func(c *Context, _ Args) []string {
-		return filter(status.Resources(c.Tree), func(r string) bool { return len(status.Guests(c.Tree, r)) > 0 })
+		return lists.Filter(status.Resources(c.Tree), func(r string) bool { return len(status.Guests(c.Tree, r)) > 0 })
 	})...)
 }
 

@@ -143,8 +143,7 @@ func (m *machine) call(p *Program, args []string, shared *scope, o *out) error {
 	err = m.eval(text.nodes, o)
 	vars.args = old
 	m.vars, m.src, m.loops, m.stack = saved.vars, saved.src, saved.loops, saved.stack
-	var f flow
-	if errors.As(err, &f) && f != flowAbort {
+	if f, ok := errors.AsType[flow](err); ok && f != flowAbort {
 		return nil
 	}
 	return err

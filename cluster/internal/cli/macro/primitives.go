@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -391,22 +392,12 @@ func infoMacros() []Macro {
 		return status.ResourcesOf(c.Tree, a.At(0, c.Host))
 	})...)
 	out = append(out, list("my-members", "{host}", "resources that host stores", func(c *Context, a Args) []string {
-		return filter(status.Resources(c.Tree), func(r string) bool { return status.IsMember(c.Tree, r, a.At(0, c.Host)) })
+		return lists.Filter(status.Resources(c.Tree), func(r string) bool { return status.IsMember(c.Tree, r, a.At(0, c.Host)) })
 	})...)
 	out = append(out, list("my-guests", "{host}", "resources that host watches", func(c *Context, a Args) []string {
-		return filter(status.Resources(c.Tree), func(r string) bool { return slices.Contains(status.Guests(c.Tree, r), a.At(0, c.Host)) })
+		return lists.Filter(status.Resources(c.Tree), func(r string) bool { return slices.Contains(status.Guests(c.Tree, r), a.At(0, c.Host)) })
 	})...)
 	return append(out, messageMacros()...)
-}
-
-func filter(in []string, keep func(string) bool) []string {
-	var out []string
-	for _, s := range in {
-		if keep(s) {
-			out = append(out, s)
-		}
-	}
-	return out
 }
 
 // messageMacros return the messages of a host: {all,the}-{pretty-}{global-}{err-,wrn-,inf-}{msg,count}.

@@ -19,8 +19,7 @@ func (c *Context) SplitLines(s status.Split) []string {
 	case !s.Found:
 		return nil
 	}
-	after := s.After
-	after = cmp.Or(after, "(no common position known)")
+	after := cmp.Or(s.After, "(no common position known)")
 	age := ""
 	if rep, err := symlinktree.ParseReplay(after + ",0"); err == nil {
 		if st := c.ForkStamp(rep); st > 0 {

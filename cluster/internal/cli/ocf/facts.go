@@ -161,12 +161,9 @@ func unusable(c *status.Context, h *history.History, host, primary string) strin
 
 // diverged reports whether host is on another branch than primary. Without a primary, no branch is known to be right.
 func diverged(h *history.History, host, primary string) bool {
-	for _, other := range h.Hosts() {
-		if other != host && (other == primary || primary == "") && h.Relate(host, other).Kind == history.Diverged {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(h.Hosts(), func(other string) bool {
+		return other != host && (other == primary || primary == "") && h.Relate(host, other).Kind == history.Diverged
+	})
 }
 
 // impaired returns why the replica of this node may be older than it seems, or a handover to it would be refused.

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"mars/internal/sys/lists"
 )
 
 // generatedMark begins the lines by which this package recognises its files.
@@ -332,10 +334,7 @@ func (e *Engine) Generated(root, res string) (names []string) {
 
 // Resources lists the resources of the tree at root that have generated units.
 func (e *Engine) Resources(root string) []string {
-	var out []string
-	for _, x := range e.existing(root) {
-		out = append(out, x.header("RESOURCE"))
-	}
+	out := lists.Map(e.existing(root), func(x existing) string { return x.header("RESOURCE") })
 	slices.Sort(out)
 	return slices.Compact(out)
 }

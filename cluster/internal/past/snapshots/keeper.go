@@ -20,6 +20,7 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 )
@@ -191,13 +192,8 @@ func (k *Keeper) round() {
 }
 
 // list returns the snapshots of users.
-func (k *Keeper) list() (list []snapshot.Info) {
-	for _, s := range k.cfg.Store.List() {
-		if !snapshot.IsInternal(s.Name) {
-			list = append(list, s)
-		}
-	}
-	return list
+func (k *Keeper) list() []snapshot.Info {
+	return lists.Filter(k.cfg.Store.List(), func(s snapshot.Info) bool { return !snapshot.IsInternal(s.Name) })
 }
 
 func (k *Keeper) facts(list []snapshot.Info, eng *device.Engine, in func() plan.Intent) (f facts) {

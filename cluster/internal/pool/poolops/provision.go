@@ -15,6 +15,7 @@ import (
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 )
 
 // Provision makes a new resource of new disks in pools. If a node cannot make its disk, Provision deletes the other
@@ -114,9 +115,6 @@ func finishProvision(ctx context.Context, s *control.Session, replicas []schema.
 }
 
 func describeReplicas(replicas []schema.PlacedReplica) string {
-	var words []string
-	for _, r := range replicas {
-		words = append(words, fmt.Sprintf("%s (pool %s)", r.Host, r.Pool))
-	}
+	words := lists.Map(replicas, func(r schema.PlacedReplica) string { return fmt.Sprintf("%s (pool %s)", r.Host, r.Pool) })
 	return strings.Join(words, ", ")
 }

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -98,11 +99,8 @@ func PlacedSize(t status.Tree, r symlinktree.Resource) int64 {
 }
 
 // HostsOf returns the hosts of replicas.
-func HostsOf(replicas []schema.PlacedReplica) (hosts []string) {
-	for _, replica := range replicas {
-		hosts = append(hosts, replica.Host)
-	}
-	return hosts
+func HostsOf(replicas []schema.PlacedReplica) []string {
+	return lists.Map(replicas, func(replica schema.PlacedReplica) string { return replica.Host })
 }
 
 // CheckSameRequest refuses to create a resource whose name is in use, unless it was placed as q asks.

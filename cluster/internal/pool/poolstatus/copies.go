@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/state/loss"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 )
 
 // CopyConditions compare the copies with the wish. They do not explain why a replica is behind.
@@ -52,10 +53,9 @@ func beingCreated(x *condition.Finder) bool {
 // howToAdd returns the values that tell what restores the copies.
 func howToAdd(x *condition.Finder, census pool.Census) []string {
 	t := x.Tree
-	var states []string
-	for _, c := range census.In(pool.Arriving, pool.Impaired, pool.Silent, pool.Lost) {
-		states = append(states, fmt.Sprintf("; %s is %s", c.Host, c.State))
-	}
+	states := lists.Map(census.In(pool.Arriving, pool.Impaired, pool.Silent, pool.Lost), func(c pool.Copy) string {
+		return fmt.Sprintf("; %s is %s", c.Host, c.State)
+	})
 	offers := slices.DeleteFunc(pool.Offers(t), func(o pool.Offer) bool { return x.Silent(o.Host) })
 	_, noPool := pool.Choose(offers, pool.FurtherReplica(t, x.Res, offers, pool.Labels(census.Counted(0))))
 	hint, command := "", "marsadm view "+string(x.Res)

@@ -19,6 +19,7 @@ import (
 	"mars/cluster/internal/state/loss"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 )
 
 // Invalidate discards the replica and copies what differs. With full it compares everything.
@@ -149,10 +150,9 @@ func CloseDisk(ctx context.Context, s *control.Session, until ...schema.Flag) er
 		return err
 	}
 	back := replicarules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)
-	var off []change.Op
-	for _, sw := range replicarules.CloseOrder {
-		off = append(off, change.Set(sw.Of(s.Res, s.Host).To(false)))
-	}
+	off := lists.Map(replicarules.CloseOrder, func(sw schema.Flag) change.Op {
+		return change.Set(sw.Of(s.Res, s.Host).To(false))
+	})
 	if err := s.Apply(off); err != nil || s.Force && !s.DryRun && !s.HostRuns() {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"mars/cluster/internal/state/loss"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -77,12 +78,9 @@ func createWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error
 
 // askPrimaries asks other hosts with a device of the resource for its present users.
 func askPrimaries(ctx context.Context, s *control.Session) {
-	var hosts []string
-	for _, m := range symlinktree.Members(s.Tree, s.Res) {
-		if schema.IsPrimary.Of(s.Res, m).Get(s.Tree) && m != s.Node {
-			hosts = append(hosts, m)
-		}
-	}
+	hosts := lists.Filter(symlinktree.Members(s.Tree, s.Res), func(m string) bool {
+		return schema.IsPrimary.Of(s.Res, m).Get(s.Tree) && m != s.Node
+	})
 	if len(hosts) == 0 || s.DryRun || !s.DaemonRuns() {
 		return
 	}

@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/replica/replicarules"
 	"mars/cluster/internal/role/roleops"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -221,17 +222,13 @@ func awaitDetached(ctx context.Context, s *control.Session) error {
 
 // awaitOff waits until the states that show an open disk are off.
 func awaitOff(ctx context.Context, s *control.Session, states ...schema.Flag) error {
-	var links []control.LinkIs
-	for _, state := range states {
-		links = append(links, control.Reads(state.Of(s.Res, s.Host), false))
-	}
+	links := lists.Map(states, func(state schema.Flag) control.LinkIs { return control.Reads(state.Of(s.Res, s.Host), false) })
 	return s.WhileSwitched(false, schema.Attach).AwaitLinks(ctx, "the disk is closed", links...)
 }
 
 // switchIsSet adds to the error of NeedDaemon that the command has set its switch.
 func switchIsSet(err error) error {
-	var r *refusal.Error
-	if errors.As(err, &r) {
+	if r, ok := errors.AsType[*refusal.Error](err); ok {
 		r.Hint += "; the switch is set and counts from then on"
 	}
 	return err

@@ -17,6 +17,7 @@ import (
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -288,10 +289,7 @@ func (f *failover) checkDesignations() error {
 
 // warnSeparate warns if several resources were taken over: each has lost its own span of time.
 func (f *failover) warnSeparate() {
-	var names []string
-	for _, x := range f.list {
-		names = append(names, string(x.Res))
-	}
+	names := lists.Map(f.list, func(x Outcome) string { return string(x.Res) })
 	if len(names) > 1 && slices.ContainsFunc(f.list, func(x Outcome) bool { return x.Method == rolerules.Takeover }) {
 		f.s.Warn("%s", volumerules.SeparateOrders(names))
 	}

@@ -131,8 +131,7 @@ func startServices(ctx context.Context, s *control.Session) error {
 	ctx, cancel := s.Within(ctx, serviceGrace)
 	defer cancel()
 	err := s.AwaitLinks(ctx, "the services have opened the device", control.Differs(schema.OpenCount.Of(s.Res, s.Host), 0))
-	var late *refusal.TimeoutError
-	if errors.As(err, &late) {
+	if _, ok := errors.AsType[*refusal.TimeoutError](err); ok {
 		s.Warn("the services of %s have been started, but the device is not open yet", s.Res)
 		return nil
 	}

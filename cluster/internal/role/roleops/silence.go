@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -63,10 +64,7 @@ func findSilent(ctx context.Context, s *control.Session, list []Outcome) (silent
 func listen(ctx context.Context, s *control.Session, hosts []string, limit time.Duration) (silent []string, err error) {
 	s = s.For("")
 	s.DryRun = false
-	var dirs []string
-	for _, h := range hosts {
-		dirs = append(dirs, schema.HostStatusDir.Of(h).Path)
-	}
+	dirs := lists.Map(hosts, func(h string) string { return schema.HostStatusDir.Of(h).Path })
 	begin := s.Env.Clock()
 	err = s.Await(ctx, s.Command+" on "+s.Node, "each member is heard, or has been silent for "+limit.String(), dirs,
 		func(*symlinktree.Snapshot) (bool, string) {

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/state/elapsed"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -36,12 +37,9 @@ func ReachOf(t status.Tree, r symlinktree.Resource, host string, silent []string
 		t = change.After(t, change.Set(schema.Primary.Of(r).To(host))) // so that the longest history counts
 	}
 	h := history.Read(t, r)
-	var answering []string
-	for _, m := range rules.ReplayMembers(t, r) {
-		if m != host && !slices.Contains(silent, m) && !status.Unconfirmed(t, string(r), m) && trust.MaySupply(t, r, m) {
-			answering = append(answering, m)
-		}
-	}
+	answering := lists.Filter(rules.ReplayMembers(t, r), func(m string) bool {
+		return m != host && !slices.Contains(silent, m) && !status.Unconfirmed(t, string(r), m) && trust.MaySupply(t, r, m)
+	})
 	holds := func(m string, p history.Part) int64 {
 		n, ok := takeover.Holds(t, r, h, m, p.Log)
 		// A new replica copies the version link of the log before its first one, but not that log.

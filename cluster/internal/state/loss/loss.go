@@ -15,6 +15,7 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
@@ -85,11 +86,7 @@ func (a Account) Has(kinds Kind) bool {
 }
 
 func (a Account) String() string {
-	texts := make([]string, len(a))
-	for i, item := range a {
-		texts[i] = item.Text
-	}
-	return strings.Join(texts, "; ")
+	return strings.Join(lists.Map(a, func(item Item) string { return item.Text }), "; ")
 }
 
 // Of returns what would exist on no member of a resource after a step.

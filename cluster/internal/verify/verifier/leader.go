@@ -90,8 +90,7 @@ func (l *leader) collect() {
 	}
 	l.r.Log.Warn("verify: failed, trying again", logkey.Err, l.failure)
 	l.retry.Fail(l.failure.Error(), l.r.Wake)
-	var fetch *fetchError
-	if errors.As(l.failure, &fetch) {
+	if fetch, ok := errors.AsType[*fetchError](l.failure); ok {
 		l.failure = nil // planLead must not end the run for it
 		if w := l.watches[fetch.member]; w != nil && failing >= l.cfg.Patience {
 			w.lost, l.failing = fetch.err.Error(), stopwatch{}

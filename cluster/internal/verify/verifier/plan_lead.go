@@ -8,6 +8,7 @@ import (
 	"mars/cluster/internal/verify/verifystate"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
 )
 
 // member is what the primary knows about one member of a run, itself included.
@@ -221,9 +222,6 @@ func (c census) agreed() bool {
 }
 
 // names returns those of the participants.
-func (c census) names() (list []string) {
-	for _, p := range c.participants {
-		list = append(list, p.name)
-	}
-	return list
+func (c census) names() []string {
+	return lists.Map(c.participants, func(p participant) string { return p.name })
 }

@@ -18,6 +18,7 @@ import (
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
+	"mars/internal/sys/lists"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
@@ -89,10 +90,7 @@ func (c *scanner) leave() {
 			c.reading = nil
 		}
 	}
-	var marks []schema.VerifyToken
-	for _, s := range c.snapshots() {
-		marks = append(marks, s.mark)
-	}
+	marks := lists.Map(c.snapshots(), func(s markSnapshot) schema.VerifyToken { return s.mark })
 	c.removeSnapshots(marks)
 	c.removeDigests()
 	c.busy = c.reading != nil || len(marks) > 0

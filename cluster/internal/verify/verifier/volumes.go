@@ -7,6 +7,7 @@ import (
 	"mars/internal/format/extent"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
 )
 
 // Members take the removal of a volume at different times, also during a run. So each member leaves out all holes that it
@@ -77,10 +78,9 @@ func (f leadFacts) readOtherVolumes(m member) bool {
 
 // lacks says which volumes a member has no copy of, although it has the others; "" if there are none.
 func (v survey) lacks(m string) string {
-	var names []string
-	for _, lacking := range growth.Lacks(v.links, v.res, m) {
-		names = append(names, volume.DeviceName(v.res, lacking.Name))
-	}
+	names := lists.Map(growth.Lacks(v.links, v.res, m), func(lacking volume.Volume) string {
+		return volume.DeviceName(v.res, lacking.Name)
+	})
 	if len(names) == 0 {
 		return ""
 	}

@@ -7,6 +7,7 @@ import (
 	"mars/cluster/internal/state/wording"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
+	"mars/internal/sys/lists"
 )
 
 // Find reports the copies that differ or cannot be read, and those that the schedule has not proven equal.
@@ -47,9 +48,5 @@ func Find(x *condition.Finder, r *verifyreport.Report) {
 }
 
 func hostsOf(copies []verifyreport.Copy) string {
-	var hosts []string
-	for _, c := range copies {
-		hosts = append(hosts, c.Host)
-	}
-	return strings.Join(hosts, ", ")
+	return strings.Join(lists.Map(copies, func(c verifyreport.Copy) string { return c.Host }), ", ")
 }

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/volumes/growth"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
 	"mars/logfile"
 )
 
@@ -173,10 +174,7 @@ func VolumesForbidPrimary(d *planning.Decision) bool {
 	if !d.HasVolumes || leadsAlone(d) {
 		return false
 	}
-	var names []string
-	for _, v := range growth.Lacks(d.Tree, d.Res, d.Facts.Node) {
-		names = append(names, v.Name)
-	}
+	names := lists.Map(growth.Lacks(d.Tree, d.Res, d.Facts.Node), func(v volume.Volume) string { return v.Name })
 	if len(names) > 0 {
 		d.Say(message.KeyInconsistent, "%s cannot become primary of %s: it has no copy of %s; marsadm failover %s takes over without",
 			d.Facts.Node, d.Res, strings.Join(names, ", "), d.Res)
