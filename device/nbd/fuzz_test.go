@@ -73,7 +73,8 @@ func FuzzHandshake(f *testing.F) {
 		// replies to requests.
 		out = out[nbdproto.GreetingSize:]
 		for len(out) >= nbdproto.OptReplySize {
-			h := nbdproto.OptReplyHeader(out)
+			var h protocol.NegotiationReplyHeader
+			binary.Decode(out, binary.BigEndian, &h) // the length is checked
 			if h.ReplyMagic != protocol.NEGOTIATION_MAGIC_REPLY {
 				break
 			}

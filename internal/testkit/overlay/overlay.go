@@ -136,7 +136,7 @@ func MutantPatches() []Patch {
 		{File: "symlinktree/mutant.go", New: treeMutants},
 		{File: "device/parts.go", Old: "Base: cfg.Disk}\n", New: "Base: cfg.Disk}\n	if syncReadsStayCached { e.syncReader = e.reader }\n"},
 		{File: "device/mutant.go", New: deviceMutants},
-		{File: "internal/format/extent/part.go", Old: "start := l.Start; start < l.End;", New: "start := l.Start + leftOut(window); start < l.End;"},
+		{File: "internal/format/extent/lookup.go", Old: "start := l.Start; start < l.End;", New: "start := l.Start + leftOut(window); start < l.End;"},
 		{File: "internal/format/extent/mutant.go", New: extentMutants},
 	}
 }
