@@ -227,7 +227,7 @@ func TestOldTrust(t *testing.T) {
 // A link of b that was set here by hand gets the value of b again, but a newer link of b does not.
 func TestWrongLinkIsCorrected(t *testing.T) {
 	p := newPinned(t)
-	first, second := p.entry("b", r0+"replay-b", position), p.entry("b", r0+"replay-b", later)
+	first, second := p.entry("b", r0+"replay-b", ownReplay), p.entry("b", r0+"replay-b", later)
 	p.set(r0+"replay-b", "log-000000009-b,0,0")
 	if p.takes("c", second) || !p.takes("b", second) || p.takes("b", first) {
 		t.Errorf("replay-b is %s, want %s and only from b itself", p.get(r0+"replay-b"), later)
@@ -264,7 +264,7 @@ func TestLogOfLaggingMemberStays(t *testing.T) {
 		p.set(r0+"version-000000002-"+h, symlinktree.NewVersion(2, "b", 100, first.Head()).String())
 	}
 	for _, signer := range []string{"b", "c"} {
-		b := p.batch("b", p.entry("", r0+"log-000000001-b", gone), p.entry(signer, r0+"replay-c", position))
+		b := p.batch("b", p.entry("", r0+"log-000000001-b", gone), p.entry(signer, r0+"replay-c", ownReplay))
 		if _, err := p.Merge(t.Context(), b); err != nil {
 			t.Fatal(err)
 		}
@@ -321,7 +321,7 @@ func TestMergeStops(t *testing.T) {
 // A proof is kept before its entry is merged. Meanwhile peers get the entry before, with its proof.
 func TestEntryBeforeIsStillProven(t *testing.T) {
 	p := newPinned(t)
-	first := p.entry("c", r0+"replay-c", position)
+	first := p.entry("c", r0+"replay-c", ownReplay)
 	p.takes("c", first)
 	p.cfg.Proofs.Check("c", "c", p.entry("c", r0+"replay-c", later))
 	if sent := p.cfg.Proofs.Attach(p.ids["a"], []symlinktree.Entry{proof.EntryOf(first)}); !slices.Equal(sent, []transport.TreeEntry{first}) {
@@ -332,7 +332,7 @@ func TestEntryBeforeIsStillProven(t *testing.T) {
 // After a restart a node passes links on with their proofs. If the last one is lost, it also sends the value before.
 func TestProofsSurviveRestart(t *testing.T) {
 	p := newPinned(t)
-	first := p.entry("c", r0+"replay-c", position)
+	first := p.entry("c", r0+"replay-c", ownReplay)
 	p.takes("b", first)
 	if err := p.cfg.Proofs.Close(); err != nil {
 		t.Fatal(err)

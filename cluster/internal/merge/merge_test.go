@@ -45,10 +45,10 @@ func (s situation) Mode() device.Mode {
 }
 
 const (
-	r0       = "resource-r0/"
-	position = "log-000000002-b,100,0"
-	later    = "log-000000002-b,200,0"
-	gone     = symlinktree.Deleted
+	r0        = "resource-r0/"
+	ownReplay = "log-000000002-b,100,0"
+	later     = "log-000000002-b,200,0"
+	gone      = symlinktree.Deleted
 )
 
 // newMerger returns the Merger of a member of r0 that replays log 2 of b.
@@ -61,7 +61,7 @@ func newMerger(t testing.TB, s *situation) *Merger {
 	}
 	for path, value := range map[string]string{
 		"uuid": "a_1", "ips/ip-a": "10.0.0.1", "ips/ip-b": "10.0.0.2", r0 + "size": "4096", r0 + "primary": "b", r0 + "todo-a/attach": "1",
-		r0 + "data-a": "/a", r0 + "data-b": "/b", r0 + "replay-a": position, r0 + "replay-b": position, r0 + "syncstatus-a": "4096",
+		r0 + "data-a": "/a", r0 + "data-b": "/b", r0 + "replay-a": ownReplay, r0 + "replay-b": ownReplay, r0 + "syncstatus-a": "4096",
 	} {
 		if err := s.tree.Set(path, value); err != nil {
 			t.Fatal(err)
@@ -107,7 +107,7 @@ var policy = []struct {
 	{situation{closed: true}, []string{"ips/ip-a", gone}, "", ""},
 	{situation{}, []string{"ips/ip-b", gone}, "", ""},
 	{situation{}, []string{r0 + "data-a", gone}, "", "/a"},
-	{situation{}, []string{r0 + "replay-a", gone}, "", position},
+	{situation{}, []string{r0 + "replay-a", gone}, "", ownReplay},
 	{situation{}, []string{r0 + "data-b", gone}, "", ""},
 	{situation{closed: true}, []string{r0 + "data-a", gone}, "", ""},
 	{situation{cutOff: true}, []string{r0 + "data-a", gone}, "", ""},
@@ -119,12 +119,12 @@ var policy = []struct {
 	{situation{primary: true}, []string{r0 + "primary", gone}, "", "b"},
 	{situation{primary: true}, []string{r0 + "todo-a/attach", gone}, "", "1"},
 
-	{situation{}, []string{r0 + "replay-a", later}, "", position},
+	{situation{}, []string{r0 + "replay-a", later}, "", ownReplay},
 	{situation{closed: true}, []string{r0 + "replay-a", later}, "", later},
 	{situation{}, []string{r0 + "replay-b", later}, "", later},
 	{situation{}, []string{r0 + "syncstatus-a", "0"}, "", "0"},
 
-	{situation{starting: true, closed: true}, []string{r0 + "replay-a", later}, "", position},
+	{situation{starting: true, closed: true}, []string{r0 + "replay-a", later}, "", ownReplay},
 	{situation{starting: true, closed: true}, []string{r0 + "replay-a", later}, r0 + "syncpos-a", later},
 	{situation{starting: true}, []string{r0 + "syncstatus-a", "0"}, "", "4096"},
 
@@ -145,7 +145,7 @@ var policy = []struct {
 	{situation{}, []string{r0 + "todo-a/links", order(r0+"syncstatus-a", "0")}, r0 + "syncstatus-a", "0"},
 	{situation{protected: true}, []string{r0 + "todo-a/links", order(r0+"syncstatus-a", "0")}, r0 + "syncstatus-a", "4096"},
 	{situation{}, []string{r0 + "todo-a/links", order(r0+"data-a", "/etc/passwd")}, r0 + "data-a", "/a"},
-	{situation{}, []string{r0 + "todo-a/links", order(r0+"replay-b", later)}, r0 + "replay-b", position},
+	{situation{}, []string{r0 + "todo-a/links", order(r0+"replay-b", later)}, r0 + "replay-b", ownReplay},
 	{situation{}, []string{r0 + "todo-a/links", order(r0+"todo-a/volume-disk-v", "4096,equal,/a")}, r0 + "todo-a/volume-disk-v", "4096,equal,/a"},
 	{situation{}, []string{r0 + "todo-a/links", order(r0+"todo-a/volume-disk-v", "4096,copy,/etc/passwd")}, r0 + "todo-a/volume-disk-v", ""},
 	{situation{}, []string{r0 + "todo-b/links", order(r0+"syncstatus-a", "0")}, r0 + "syncstatus-a", "4096"},
