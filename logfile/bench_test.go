@@ -42,7 +42,7 @@ func (bw *benchWriter) rotate() {
 		must(bw.b, os.Remove(bw.dir+"/"+name))
 	}
 	bw.seq++
-	w, err := Create(bw.dir, Name{bw.seq, "bench"}, bw.opt)
+	w, err := Create(bw.dir, Name{Seq: bw.seq, Host: "bench"}, bw.opt)
 	must(bw.b, err)
 	bw.w = w
 }
@@ -108,7 +108,7 @@ func BenchmarkAppendParallel(b *testing.B) {
 	for _, sync := range []bool{false, true} {
 		for _, callers := range []int{1, 16, 64} {
 			b.Run(fmt.Sprintf("sync=%v/callers=%d", sync, callers), func(b *testing.B) {
-				w, err := Create(benchDir(b), Name{1, "bench"}, WriterOptions{})
+				w, err := Create(benchDir(b), Name{Seq: 1, Host: "bench"}, WriterOptions{})
 				must(b, err)
 				data := noise(newRand(62), 4096)
 				b.SetBytes(4096)
@@ -141,7 +141,7 @@ func BenchmarkScan(b *testing.B) {
 		for _, source := range []string{"file", "memory"} {
 			b.Run(fmt.Sprintf("payload=%d/%s", payload, source), func(b *testing.B) {
 				dir := benchDir(b)
-				w, err := Create(dir, Name{1, "bench"}, WriterOptions{})
+				w, err := Create(dir, Name{Seq: 1, Host: "bench"}, WriterOptions{})
 				must(b, err)
 				data := noise(newRand(63), payload)
 				for w.End() < 64<<20 {

@@ -54,7 +54,7 @@ func (c *Chain) AppendRaw(name Name, off int64, p []byte) error {
 		if f.file.Truncate(off) != nil {
 			f.size.Store(-1) // unknown; learnSize reads it again
 		}
-		return fmt.Errorf("append to %s: %d of %d bytes written: %w", Position{name, off}, n, len(p), err)
+		return fmt.Errorf("append to %s: %d of %d bytes written: %w", Position{Log: name, Offset: off}, n, len(p), err)
 	}
 	f.size.Store(off + int64(n))
 	return nil
@@ -121,7 +121,7 @@ func (c *Chain) sync(f *chainFile) (int64, error) {
 	err = f.file.Datasync()
 	f.appendMu.Lock()
 	if err != nil {
-		err = &SyncError{Position{f.name, size}, err}
+		err = &SyncError{Position{Log: f.name, Offset: size}, err}
 		f.syncErr = err
 		size = max(durable, 0)
 	} else {
@@ -168,14 +168,14 @@ func (c *Chain) Rewrite(name Name, durable int64) (size int64, err error) {
 	for off := max(durable, 0); off < size; off += int64(len(buf)) {
 		buf = buf[:min(int64(len(buf)), size-off)]
 		if _, err := f.file.ReadAt(buf, off); err != nil {
-			return 0, fmt.Errorf("rewrite %s: %w", Position{name, off}, err)
+			return 0, fmt.Errorf("rewrite %s: %w", Position{Log: name, Offset: off}, err)
 		}
 		if _, err := f.file.WriteAt(buf, off); err != nil {
-			return 0, fmt.Errorf("rewrite %s: %w", Position{name, off}, err)
+			return 0, fmt.Errorf("rewrite %s: %w", Position{Log: name, Offset: off}, err)
 		}
 	}
 	if err := f.file.Datasync(); err != nil {
-		return 0, &SyncError{Position{name, size}, err}
+		return 0, &SyncError{Position{Log: name, Offset: size}, err}
 	}
 	f.syncErr = nil
 	f.size.Store(size)
@@ -249,7 +249,7 @@ func (c *Chain) Truncate(name Name, size int64) error {
 		known = false
 	}
 	if err != nil {
-		f.syncErr = &SyncError{Position{name, size}, err}
+		f.syncErr = &SyncError{Position{Log: name, Offset: size}, err}
 		return f.syncErr
 	}
 	f.syncErr = nil

@@ -63,7 +63,7 @@ func TestList(t *testing.T) {
 	must(t, err)
 	list, err := c.List()
 	must(t, err)
-	want := []Name{{2, "a-x"}, {2, "b"}, {10, "a"}}
+	want := []Name{{Seq: 2, Host: "a-x"}, {Seq: 2, Host: "b"}, {Seq: 10, Host: "a"}}
 	if len(list) != len(want) {
 		t.Fatalf("%v, want %v", list, want)
 	}
@@ -306,7 +306,7 @@ func TestChainTruncate(t *testing.T) {
 	if st, _ := os.Stat(filepath.Join(dir, testName.String())); st.Size() != 300 {
 		t.Errorf("the file has %d bytes, want 300", st.Size())
 	}
-	if err := c.Truncate(Name{9, "x"}, 0); !errors.Is(err, fs.ErrNotExist) {
+	if err := c.Truncate(Name{Seq: 9, Host: "x"}, 0); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("Truncate of a missing log: %v, want ErrNotExist", err)
 	}
 }
@@ -323,7 +323,7 @@ func TestChainFirstUse(t *testing.T) {
 		t.Errorf("Wait after a failed sync: %v, want EIO", err)
 	}
 	fsys.set(func() { fsys.sync = nil })
-	other := Name{8, "b"}
+	other := Name{Seq: 8, Host: "b"}
 	must(t, os.WriteFile(filepath.Join(dir, other.String()), make([]byte, 700), 0o600))
 	before := fsys.count(&fsys.syncs)
 	for range 3 {
@@ -393,7 +393,7 @@ func TestChainWait(t *testing.T) {
 	expect(wait(t.Context(), testName, 2*end), waited{2 * end, true, nil})
 
 	// Fetched pieces.
-	raw := Name{8, "b"}
+	raw := Name{Seq: 8, Host: "b"}
 	must(t, c.AppendRaw(raw, 0, make([]byte, 100)))
 	must(t, errOf(c.SyncRaw(raw)))
 	ch = wait(t.Context(), raw, 100)
@@ -419,7 +419,7 @@ func TestChainWait(t *testing.T) {
 	expect(ch, waited{150, false, fs.ErrNotExist})
 	expect(wait(t.Context(), raw, 0), waited{0, false, fs.ErrNotExist})
 
-	last := Name{9, "c"}
+	last := Name{Seq: 9, Host: "c"}
 	must(t, c.AppendRaw(last, 0, make([]byte, 10)))
 	ch = wait(t.Context(), last, 10)
 	parked(last)
@@ -500,7 +500,7 @@ func TestChainDescriptors(t *testing.T) {
 	c, fsys, _ := newChain(t)
 	var r *Reader
 	for i := range 5 * maxOpen {
-		n := Name{i + 1, "h"}
+		n := Name{Seq: i + 1, Host: "h"}
 		must(t, c.AppendRaw(n, 0, []byte{byte(i)}))
 		must(t, errOf(c.SyncRaw(n)))
 		if i == 0 {
@@ -515,15 +515,15 @@ func TestChainDescriptors(t *testing.T) {
 	}
 	for i := range 5 * maxOpen {
 		buf := make([]byte, 1)
-		if _, err := c.ReadAt(Name{i + 1, "h"}, buf, 0); err != nil || buf[0] != byte(i) {
+		if _, err := c.ReadAt(Name{Seq: i + 1, Host: "h"}, buf, 0); err != nil || buf[0] != byte(i) {
 			t.Fatalf("log %d: %v, %v", i+1, buf, err)
 		}
-		d, err := c.Durable(Name{i + 1, "h"})
+		d, err := c.Durable(Name{Seq: i + 1, Host: "h"})
 		wantInt(t, "durable", d, err, 1)
 	}
 	before := fsys.count(&fsys.opened)
 	for i := range 5 * maxOpen {
-		d, err := c.Durable(Name{i + 1, "h"})
+		d, err := c.Durable(Name{Seq: i + 1, Host: "h"})
 		wantInt(t, "durable", d, err, 1)
 	}
 	if n := fsys.count(&fsys.opened) - before; n > 0 {

@@ -37,7 +37,7 @@ func checkDefect(t *testing.T, err error, want wantDefect) {
 	if got != want {
 		t.Errorf("got %+v, want %+v (%v)", got, want, err)
 	}
-	if d.Log != testName || d.Reason == "" || d.Hint == "" || !strings.Contains(err.Error(), Position{testName, want.offset}.String()) {
+	if d.Log != testName || d.Reason == "" || d.Hint == "" || !strings.Contains(err.Error(), Position{Log: testName, Offset: want.offset}.String()) {
 		t.Errorf("the error has no log, position, reason or hint: %v", err)
 	}
 }

@@ -231,7 +231,7 @@ func (d *dumper) findRecord(from int64) (int64, error) {
 	for from < d.size {
 		n, err := d.f.ReadAt(buf[:min(int64(len(buf)), d.size-from)], from)
 		if err != nil && !errors.Is(err, io.EOF) {
-			return 0, fmt.Errorf("read %s: %w", Position{d.name, from}, err)
+			return 0, fmt.Errorf("read %s: %w", Position{Log: d.name, Offset: from}, err)
 		}
 		if i := bytes.Index(buf[:n], magic[:]); i >= 0 {
 			return from + int64(i), nil

@@ -33,7 +33,7 @@ func (c *Chain) View(name Name, start, end int64) (*View, error) {
 	v.releaseFile = func() { unpin(); c.release(f) }
 	if err := v.open(f.file, end); err != nil {
 		v.Close()
-		return nil, fmt.Errorf("map %s: %w", Position{name, start}, err)
+		return nil, fmt.Errorf("map %s: %w", Position{Log: name, Offset: start}, err)
 	}
 	return v, nil
 }

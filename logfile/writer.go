@@ -340,7 +340,7 @@ func (w *Writer) writeBatch(start int64) error {
 		if w.file.Truncate(start) == nil {
 			f.fileSize = start
 		}
-		return fmt.Errorf("append to %s: %d of %d bytes written: %w", Position{w.name, start}, n, b.End-start, err)
+		return fmt.Errorf("append to %s: %d of %d bytes written: %w", Position{Log: w.name, Offset: start}, n, b.End-start, err)
 	}
 	f.logEnd, f.fileSize = b.End, max(f.fileSize, b.End)
 	return nil
@@ -391,7 +391,7 @@ func (w *Writer) leadSync() {
 	if err != nil {
 		// The kernel may have dropped the pages and report success next time, so no
 		// later sync can cover these bytes (and no later append may follow them).
-		err = &SyncError{Position{w.name, covered}, err}
+		err = &SyncError{Position{Log: w.name, Offset: covered}, err}
 		w.mu.Lock()
 		if w.err == nil {
 			w.err = err

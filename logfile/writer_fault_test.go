@@ -42,7 +42,7 @@ func TestAppendFailures(t *testing.T) {
 			if !errors.Is(err, c.want) || end != before {
 				t.Fatalf("Append: end %d, %v; want %d, %v", end, err, before, c.want)
 			}
-			if s := err.Error(); !bytes.Contains([]byte(s), []byte(Position{testName, before}.String())) {
+			if s := err.Error(); !bytes.Contains([]byte(s), []byte(Position{Log: testName, Offset: before}.String())) {
 				t.Errorf("the error does not name the position: %s", s)
 			}
 			fsys.set(func() { fsys.write, fsys.trunc = nil, nil }) // the disk works again

@@ -179,7 +179,7 @@ func TestCreate(t *testing.T) {
 	fsys := newFaultFS()
 	path := func(n Name) string { return filepath.Join(dir, n.String()) }
 	create := func(n Name) (*Writer, error) { return Create(dir, n, WriterOptions{FS: fsys}) }
-	name := func(seq int) Name { return Name{seq, "h"} }
+	name := func(seq int) Name { return Name{Seq: seq, Host: "h"} }
 
 	w, err := create(name(1))
 	if err != nil {
@@ -227,7 +227,7 @@ func TestCreate(t *testing.T) {
 	}
 	must(os.Symlink("elsewhere", path(name(3))))
 	must(os.Mkdir(path(name(4)), 0o700))
-	for _, n := range []Name{name(3), name(4), {0, "h"}, {1, "a/b"}, {1, ""}, {1_000_000_000, "h"}} {
+	for _, n := range []Name{name(3), name(4), {Seq: 0, Host: "h"}, {Seq: 1, Host: "a/b"}, {Seq: 1, Host: ""}, {Seq: 1_000_000_000, Host: "h"}} {
 		if _, err := create(n); err == nil {
 			t.Errorf("%v was created", n)
 		}

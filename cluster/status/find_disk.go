@@ -184,7 +184,7 @@ func anyDisk(c *Context, host string) string { return strings.Join(disks(c, host
 // failedDisk returns the disk that the last disk error of host names; anyDisk if it names none, or several.
 func failedDisk(c *Context, host string) string {
 	m := diskMessage(c.Tree, c.Resource(), host)
-	named := slices.DeleteFunc(disks(c, host), func(path string) bool { return !m.Concerns(path) })
+	named := slices.DeleteFunc(disks(c, host), func(path string) bool { return !message.Concerns(m.Message, path) })
 	if len(named) != 1 {
 		return anyDisk(c, host)
 	}

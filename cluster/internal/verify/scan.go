@@ -78,7 +78,7 @@ func scan(ctx context.Context, job Job, src source, at logfile.Position, size in
 // stands for the whole device.
 func (h header) wholeChunks(ranges []extent.Range) (list []extent.Range) {
 	if ranges == nil {
-		return []extent.Range{{0, h.size}}
+		return []extent.Range{{Off: 0, Len: h.size}}
 	}
 	for _, r := range slices.SortedFunc(slices.Values(ranges), func(a, b extent.Range) int { return cmp.Compare(a.Off, b.Off) }) {
 		if r.Off < 0 || r.Off >= h.size || r.Len <= 0 {

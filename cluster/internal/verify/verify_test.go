@@ -181,7 +181,7 @@ func TestScanAndCompare(t *testing.T) {
 			[]Difference{difference(3*chunk, chunk, "a", "b", "a"), difference(last, testSize-last, "a", "b", "a")}},
 		{"unreadable on all", 2, nil, func(r []*replica) { r[0].bad, r[1].bad = []int64{0}, []int64{0} }, []Difference{difference(0, chunk, "ab", "", "ab")}},
 		{"unreadable and different", 3, nil, func(r []*replica) { r[0].bad = []int64{0}; r[1].flip(0) }, []Difference{difference(0, chunk, "abc", "", "a")}},
-		{"only some ranges", 3, []extent.Range{{testSize - 1, 1 << 62}, {2*chunk + 1, 1}, {2 * chunk, 5}, {testSize, 9}},
+		{"only some ranges", 3, []extent.Range{{Off: testSize - 1, Len: 1 << 62}, {Off: 2*chunk + 1, Len: 1}, {Off: 2 * chunk, Len: 5}, {Off: testSize, Len: 9}},
 			func(r []*replica) { r[0].flip(0); r[0].flip(3*chunk - 1); r[0].flip(3 * chunk); r[1].flip(last) },
 			[]Difference{difference(2*chunk, chunk, "a", "bc", ""), difference(last, testSize-last, "b", "ac", "")}},
 	} {
@@ -366,7 +366,7 @@ func TestCompareRefuses(t *testing.T) {
 		"position": func(r *replica, _ *Job) { r.at.Offset++ },
 		"size":     func(r *replica, _ *Job) { r.size += chunk },
 		"token":    func(_ *replica, j *Job) { j.Token = "other" },
-		"ranges":   func(_ *replica, j *Job) { j.Only = []extent.Range{{0, 1}} },
+		"ranges":   func(_ *replica, j *Job) { j.Only = []extent.Range{{Off: 0, Len: 1}} },
 	} {
 		r, job := newReplica(), Job{}
 		change(r, &job)

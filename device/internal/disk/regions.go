@@ -354,7 +354,7 @@ func readWritten(fsys vfs.FS, path string) (*writtenTable, error) {
 	}
 	size := int64(len(b))
 	if size < sectorSize || size > limit {
-		return nil, fmt.Errorf("%s has not between %d and %d bytes", path, sectorSize, limit)
+		return nil, fmt.Errorf("%s has %d bytes", path, size)
 	}
 	t := &writtenTable{}
 	for n := 0; len(b) >= sectorSize; n, b = n+1, b[sectorSize:] {

@@ -144,6 +144,9 @@ func (r *replica) join(ctx context.Context, in replicarules.JoinResourceInput, l
 		return errWaiting
 	}
 	batch, copies, err := poolrules.PlanJoinPlaced(t, in)
+	if err != nil && r.askPeers(ctx, res) == nil && r.isDue() { // the links of a new resource arrive in any order
+		batch, copies, err = poolrules.PlanJoinPlaced(r.tree.Snapshot(), in)
+	}
 	if err == nil {
 		err = r.applyInTurn(batch)
 	}

@@ -69,8 +69,8 @@ func legacyReason(s Source, key, text string) Reason {
 	return Reason{Code: Other}
 }
 
-// Concerns reports whether the message is about the disk at path. Earlier releases name the disk only in the text.
-func (m Message) Concerns(path string) bool {
+// Concerns reports whether a message is about the disk at path. Earlier releases name the disk only in the text.
+func Concerns(m Message, path string) bool {
 	if named := m.Reason.Arg(Path); named != "" {
 		return named == path
 	}
