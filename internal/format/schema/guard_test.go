@@ -21,7 +21,8 @@ var exempt = regexp.MustCompile(`_test\.go$|/released\.go$|^(` + strings.Join([]
 	"internal/format/schema", "symlinktree", // the schema and the store
 	"cluster/internal/cli/macro", "cmd/internal/manpages", // the compatible views, and the manual
 	"bench", "e2e", "vmtest", "cmd/internal/demo", "cluster/internal/sim", // users of the product
-	"cluster/history/historytest|rulestest", "internal/testkit/memtree", "internal/testkit/overlay", // test equipment
+	"cluster/history/historytest", "cluster/internal/admin/rules/rulestest", // test equipment
+	"internal/testkit/memtree", "internal/testkit/overlay",
 }, "|") + `)/`)
 
 // directoryLiteral matches a literal that begins a path of the tree.
