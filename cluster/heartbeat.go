@@ -154,6 +154,9 @@ func (n *Node) publishNodeStatus() {
 	n.put(schema.UsedNetDigest.Of(node).To(digestCRC32C))
 	n.put(schema.UsedLogCompression.Of(node).To(0))
 	n.put(schema.UsedNetCompression.Of(node).To(n.peers.UsedCompression()))
+	if link, sent := schema.Sent.Of(node), n.peers.Sent(); sent.Content >= 1<<20 || link.Exists(n.tree) {
+		n.put(link.To(sent))
+	}
 }
 
 // forgetReplicaSizes deletes the recorded sizes if an older release has run here, because that may have enlarged the

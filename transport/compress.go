@@ -16,7 +16,7 @@ import (
 // range reply. Servers without compression ignore it, and clients without compression do not send it.
 const acceptLZ4 = "lz4"
 
-// The payload of a compressed frame is an LZ4 block after
+// The payload of a compressed frame is an LZ4 block, or a part of a zstd stream, after
 //
 //	0  u32  length of the content, 1 to MaxFrame
 //	4  u32  CRC-32C of the content
@@ -33,6 +33,9 @@ const (
 	rateMargin = 2
 	// assumedCompressRate is the rate of the compressor before it has been measured, in bytes per second.
 	assumedCompressRate = 300e6
+	assumedZstdRate     = 150e6
+	// slowLine is the rate of a network below which zstd is used even if a busy processor makes it seem too slow.
+	slowLine = 12.5e6
 	// rateSample is the least amount of data from which a rate is computed, in bytes.
 	rateSample      = minPiece
 	tcpRateInterval = 250 * time.Millisecond // interval at which the delivery rate of TCP is read
@@ -40,37 +43,48 @@ const (
 
 // compressor decides whether frames of one class to one peer are compressed, and compresses them.
 type compressor struct {
-	off *atomic.Bool // compression is switched off
+	off    *atomic.Bool // compression is switched off
+	always bool         // see Config.AlwaysCompress
 
 	mu             sync.Mutex
 	skip, lastSkip int     // frames to send uncompressed before the next attempt; the last such number
 	compressRate   float64 // bytes per second that the compressor reads; 0 = not known
+	zstdRate       float64 // the same for zstd
 	sendRate       float64 // bytes per second that were sent; 0 = not known
 	tcpRate        float64 // bytes per second that TCP has delivered; 0 = not known
 	tcpReadAt      time.Time
 }
 
-// shouldCompress reports whether to try to compress a frame with n bytes of content.
-func (c *compressor) shouldCompress(n int) bool {
-	if n < minCompress || c.off.Load() {
-		return false
+// method is a way to send a frame.
+type method int
+
+const (
+	uncompressed method = iota
+	withLZ4
+	withZstd
+)
+
+// choose returns the best method up to accepted that keeps up with the network, for a frame with n bytes of content.
+// limit is the rate that the settings allow, in bytes per second.
+func (c *compressor) choose(n int, accepted method, limit float64) method {
+	if n < minCompress || accepted == uncompressed || c.off.Load() {
+		return uncompressed
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	link := c.sendRate
-	if c.tcpRate > 0 && (link == 0 || c.tcpRate < link) {
-		link = c.tcpRate
-	}
 	// Without a measured rate the network has not been busy, so it is fast enough.
-	speed := cmp.Or(c.compressRate, assumedCompressRate)
-	if link == 0 || link*rateMargin > speed {
-		return false
+	link, best := min(limit, cmp.Or(c.sendRate, limit), cmp.Or(c.tcpRate, limit)), withLZ4
+	switch {
+	case c.always, link <= max(slowLine, cmp.Or(c.zstdRate, assumedZstdRate)/rateMargin):
+		best = accepted
+	case link > cmp.Or(c.compressRate, assumedCompressRate)/rateMargin:
+		return uncompressed
 	}
 	if c.skip > 0 {
 		c.skip--
-		return false
+		return uncompressed
 	}
-	return true
+	return best
 }
 
 // average returns a moving average: old, moved a quarter of the way to v.
@@ -94,11 +108,12 @@ func (c *compressor) recordSend(n int, took time.Duration, g *timeoutConn) {
 	}
 }
 
-func (c *compressor) recordAttempt(n int, took time.Duration, ok bool) {
+// recordAttempt updates the rate of a method, and how many frames are skipped.
+func (c *compressor) recordAttempt(rate *float64, n int, took time.Duration, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if n >= rateSample && took > 0 {
-		c.compressRate = average(c.compressRate, float64(n)/took.Seconds())
+		*rate = average(*rate, float64(n)/took.Seconds())
 	}
 	if ok {
 		c.lastSkip = 0
@@ -115,13 +130,43 @@ func (c *compressor) compress(dst, raw []byte) int {
 	if n > 4*compressSample {
 		at := (n - compressSample) / 2
 		if compressBlock(dst, raw[at:at+compressSample]) == 0 {
-			c.recordAttempt(compressSample, time.Since(begin), false)
+			c.recordAttempt(&c.compressRate, compressSample, time.Since(begin), false)
 			return 0
 		}
 	}
 	m := compressBlock(dst, raw)
-	c.recordAttempt(n, time.Since(begin), m > 0)
+	c.recordAttempt(&c.compressRate, n, time.Since(begin), m > 0)
 	return m
+}
+
+// compressZstd appends the payload of a frame to dst; nil if raw should be sent uncompressed. Content that has entered
+// the history has to be sent, even if it has not shrunk.
+func (fw *frameWriter) compressZstd(dst, raw []byte) ([]byte, error) {
+	e := fw.history.use(len(raw))
+	if e == nil {
+		e = fw.c.s.sending.frameEncoders.take()
+		defer fw.c.s.sending.frameEncoders.put(e)
+	}
+	begin := time.Now()
+	out, err := e.append(dst, raw)
+	shrunk := len(out)-len(dst) <= len(raw)-len(raw)/8
+	fw.compressor.recordAttempt(&fw.compressor.zstdRate, len(raw), time.Since(begin), shrunk)
+	if fw.history.wanted = shrunk && fw.c.class == ClassLog; !shrunk && fw.history.encoder == nil {
+		return nil, err
+	}
+	return out, err
+}
+
+// compress returns the frame in buf after its compression into room, and its flag; buf and 0 if that does not pay.
+func (fw *frameWriter) compress(m method, room, buf []byte) (_ []byte, flag uint32, _ error) {
+	if m == withLZ4 {
+		if n := fw.compressor.compress(room[frameHeader:len(buf)], buf[frameHeader:]); n > 0 {
+			return room[:frameHeader+n], flagCompressed, nil
+		}
+	} else if out, err := fw.compressZstd(room[:frameHeader], buf[frameHeader:]); out != nil || err != nil {
+		return out, flagZstd, err
+	}
+	return buf, 0, nil
 }
 
 // compressBlock writes the payload of a compressed frame to dst and returns its length; 0 if that is more than seven
@@ -139,18 +184,18 @@ func compressBlock(dst, raw []byte) int {
 
 // decompress returns the content of a compressed frame in a buffer for putBuffer. It never uses more memory than an
 // uncompressed frame can.
-func decompress(payload []byte) (buf *[]byte, raw []byte, err error) {
+func decompress(payload []byte, expand func(in, raw []byte) (int, error)) (buf *[]byte, raw []byte, err error) {
 	if len(payload) <= compressHeader {
 		return nil, nil, fmt.Errorf("%w: compressed frame of %d bytes", ErrCorrupt, len(payload))
 	}
 	size := binary.LittleEndian.Uint32(payload)
-	if size > MaxFrame || int(size) <= len(payload) {
+	if size > MaxFrame || size == 0 {
 		return nil, nil, fmt.Errorf("%w: %d bytes of compressed frame claim to be %d, at most %d are allowed",
 			ErrCorrupt, len(payload), size, MaxFrame)
 	}
 	buf = getBuffer(int(size))
 	raw = (*buf)[:size:size]
-	n, err := lz4.UncompressBlock(payload[compressHeader:], raw)
+	n, err := expand(payload[compressHeader:], raw)
 	switch {
 	case err != nil:
 		err = fmt.Errorf("%w: compressed frame: %v", ErrCorrupt, err)

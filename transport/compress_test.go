@@ -6,16 +6,18 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
+	"math"
 	"net/url"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"mars/internal/testkit/faultnet"
-
 	"github.com/pierrec/lz4/v4"
+
+	"mars/internal/testkit/faultnet"
 )
 
 // text returns content that compresses well, but is not just a repeated block.
@@ -43,7 +45,7 @@ func packed(t testing.TB, raw []byte) []byte {
 func TestCompressRoundTrip(t *testing.T) {
 	for _, n := range []int{minCompress, 4096, 4097, 5 * compressSample, MaxFrame} {
 		raw := text(n)
-		buf, got, err := decompress(packed(t, raw))
+		buf, got, err := decompress(packed(t, raw), lz4.UncompressBlock)
 		if err != nil || !bytes.Equal(got, raw) {
 			t.Errorf("%d bytes were decompressed to %d bytes, %v", n, len(got), err)
 			continue
@@ -86,7 +88,7 @@ func TestDecompressRefuses(t *testing.T) {
 		"negative":                 reseal(-1, 0, bomb),
 		"offset before content":    reseal(100, 0, []byte{0x14, 'a', 0xff, 0xff, 0, 0, 0}),
 	} {
-		if _, got, err := decompress(p); !errors.Is(err, ErrCorrupt) {
+		if _, got, err := decompress(p, lz4.UncompressBlock); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: %d bytes, %v, want ErrCorrupt", name, len(got), err)
 		}
 	}
@@ -99,7 +101,7 @@ func TestCompressedFrameDamage(t *testing.T) {
 	for i := range len(good) * 8 {
 		bad := bytes.Clone(good)
 		bad[i/8] ^= 1 << (i % 8)
-		fr := &frameReader{r: io.MultiReader(bytes.NewReader(bad), bytes.NewReader(more)), compressed: true}
+		fr := &frameReader{r: io.MultiReader(bytes.NewReader(bad), bytes.NewReader(more)), decoders: new(sync.Pool)}
 		if f, err := fr.next(); !errors.Is(err, ErrCorrupt) {
 			t.Fatalf("bit %d flipped: %v %+v, want ErrCorrupt", i, err, f)
 		}
@@ -109,7 +111,7 @@ func TestCompressedFrameDamage(t *testing.T) {
 	}
 	for _, flags := range []uint32{flagHeartbeat, flagError} {
 		b := encodeFrame(frame{flags: flagCompressed | flags, payload: packed(t, text(1000))})
-		if _, err := (&frameReader{r: bytes.NewReader(b), compressed: true}).next(); !errors.Is(err, ErrCorrupt) {
+		if _, err := (&frameReader{r: bytes.NewReader(b), decoders: new(sync.Pool)}).next(); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("compressed frame with flags %#x: %v, want ErrCorrupt", flags, err)
 		}
 	}
@@ -120,14 +122,14 @@ func FuzzUnpack(f *testing.F) {
 	f.Add(packed(f, make([]byte, MaxFrame)))
 	f.Add(reseal(100, 0, []byte{0x14, 'a', 0xff, 0xff, 0, 0, 0}))
 	f.Fuzz(func(t *testing.T, in []byte) {
-		buf, raw, err := decompress(in)
+		buf, raw, err := decompress(in, lz4.UncompressBlock)
 		if err != nil {
 			if !errors.Is(err, ErrCorrupt) || raw != nil {
 				t.Fatalf("%v with %d bytes", err, len(raw))
 			}
 			return
 		}
-		if len(raw) > MaxFrame || len(raw) <= len(in) || crc32.Checksum(raw, castagnoli) != binary.LittleEndian.Uint32(in[4:]) {
+		if len(raw) > MaxFrame || crc32.Checksum(raw, castagnoli) != binary.LittleEndian.Uint32(in[4:]) {
 			t.Fatalf("accepted %d bytes from %d", len(raw), len(in))
 		}
 		putBuffer(buf)
@@ -140,7 +142,7 @@ func TestCompressorDecides(t *testing.T) {
 	count := func(pk *compressor, raw []byte, frames int) (tries, used int) {
 		dst := make([]byte, len(raw))
 		for range frames {
-			if pk.shouldCompress(len(raw)) {
+			if pk.choose(len(raw), withLZ4, math.MaxFloat64) == withLZ4 {
 				tries++
 				if pk.compress(dst, raw) > 0 {
 					used++
@@ -159,7 +161,7 @@ func TestCompressorDecides(t *testing.T) {
 	for name, pk := range map[string]*compressor{
 		"fast line":            {off: new(atomic.Bool), sendRate: 1e10},
 		"line never busy":      {off: new(atomic.Bool)},
-		"compressor is slower": {off: new(atomic.Bool), sendRate: 1e6, compressRate: 1e6},
+		"compressor is slower": {off: new(atomic.Bool), sendRate: 2e7, compressRate: 2e7, zstdRate: 1e7},
 	} {
 		if tries, _ := count(pk, text(16<<10), frames); tries != 0 {
 			t.Errorf("%s: %d tries, want 0", name, tries)
@@ -192,7 +194,7 @@ func BenchmarkPackNoise(b *testing.B) {
 	pk := newPacker()
 	b.SetBytes(int64(len(raw)))
 	for b.Loop() {
-		if pk.shouldCompress(len(raw)) && pk.compress(dst, raw) > 0 {
+		if pk.choose(len(raw), withLZ4, math.MaxFloat64) == withLZ4 && pk.compress(dst, raw) > 0 {
 			b.Fatal("noise was compressed")
 		}
 		crc32.Checksum(raw, castagnoli) // the checksum that every frame needs
@@ -286,11 +288,11 @@ func TestCompressionIsRequested(t *testing.T) {
 	p := NewPeer(testIdentity(t, testSecret(1), "hostb"), "hosta", "127.0.0.1:1", Config{Log: discard()})
 	defer p.Close()
 	q := url.Values{}
-	if !p.acceptCompressed(q) || q.Get("accept") != acceptLZ4 {
-		t.Errorf("query %v, want accept=%s", q, acceptLZ4)
+	if p.acceptCompressed(q) == nil || q.Get("accept") != "lz4,zstd" {
+		t.Errorf("query %v, want accept=lz4,zstd", q)
 	}
 	p.SetCompression(false)
-	if q = (url.Values{}); p.acceptCompressed(q) || len(q) > 0 {
+	if q = (url.Values{}); p.acceptCompressed(q) != nil || len(q) > 0 {
 		t.Errorf("query with compression switched off: %v, want none", q)
 	}
 }

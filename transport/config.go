@@ -84,7 +84,9 @@ type Config struct {
 	Limits Limits
 	// NoCompression: a server sends no compressed frames and a peer requests none, until SetCompression.
 	NoCompression bool
-	DSCP          DSCP
+	// AlwaysCompress: a server compresses also if the network is faster than the compressor.
+	AlwaysCompress bool
+	DSCP           DSCP
 	// Congestion is TCP_CONGESTION ("bbr", "cubic"), "" = the system's default.
 	Congestion string
 

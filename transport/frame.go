@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"math/bits"
 	"sync"
+
+	"github.com/pierrec/lz4/v4"
 )
 
 // A frame is a header of 32 bytes and a payload of 0 to MaxFrame bytes, little
@@ -42,8 +45,12 @@ const (
 	// flagIdle, with flagHeartbeat: the next heartbeat comes after idleIntervals. Only for clients that know idle
 	// subscriptions.
 	flagIdle
+	// flagZstd: the payload continues a zstd stream, or begins one. Only for clients that accept such frames.
+	flagZstd
+	// flagHistory: that stream stays after this frame.
+	flagHistory
 
-	flagsKnown = flagSealed | flagHeartbeat | flagError | flagCompressed | flagIdle
+	flagsKnown = flagSealed | flagHeartbeat | flagError | flagCompressed | flagIdle | flagZstd | flagHistory
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -74,10 +81,11 @@ func frameSum(header, payload []byte) uint32 {
 
 // frameReader decodes a stream of frames. The payload of a frame is valid until release or the next call of next.
 type frameReader struct {
-	r          io.Reader
-	compressed bool // compressed frames are accepted
-	hdr        [frameHeader]byte
-	buf        *[]byte
+	r        io.Reader
+	decoders *sync.Pool // of *decoder; nil: compressed frames are refused
+	decoder  *decoder   // nil: there is no zstd stream
+	hdr      [frameHeader]byte
+	buf      *[]byte
 }
 
 // next returns a frame with its content decompressed. It returns io.EOF only between frames, ErrTruncated if the stream
@@ -105,7 +113,8 @@ func (fr *frameReader) next() (frame, error) {
 		return frame{}, fmt.Errorf("%w: unknown frame flags %#x", ErrCorrupt, f.flags)
 	case f.flags&flagIdle != 0 && f.flags&flagHeartbeat == 0:
 		return frame{}, fmt.Errorf("%w: idle frame (flags %#x) that is no heartbeat", ErrCorrupt, f.flags)
-	case f.flags&flagCompressed != 0 && (!fr.compressed || f.flags&(flagHeartbeat|flagError) != 0):
+	case f.flags&(flagCompressed|flagZstd) != 0 &&
+		(fr.decoders == nil || bits.OnesCount32(f.flags&(flagCompressed|flagZstd|flagHeartbeat|flagError)) > 1):
 		return frame{}, fmt.Errorf("%w: compressed frame (flags %#x) that was not asked for", ErrCorrupt, f.flags)
 	case size > MaxFrame:
 		return frame{}, fmt.Errorf("%w: frame of %d bytes, at most %d are allowed", ErrCorrupt, size, MaxFrame)
@@ -124,15 +133,31 @@ func (fr *frameReader) next() (frame, error) {
 	if got := frameSum(h, f.payload); got != want {
 		return frame{}, fmt.Errorf("%w: frame checksum %08x, want %08x", ErrCorrupt, got, want)
 	}
-	if f.flags&flagCompressed != 0 {
-		buf, raw, err := decompress(f.payload)
+	return fr.decompress(f)
+}
+
+// decompress returns a frame as it would be without compression.
+func (fr *frameReader) decompress(f frame) (frame, error) {
+	if f.flags&(flagCompressed|flagZstd) != 0 {
+		expand := lz4.UncompressBlock
+		if f.flags&flagZstd != 0 {
+			if fr.decoder == nil {
+				fr.decoder = takeDecoder(fr.decoders)
+			}
+			expand = fr.decoder.expand
+		}
+		buf, raw, err := decompress(f.payload, expand)
 		if err != nil {
 			return frame{}, err
 		}
 		fr.release()
 		fr.buf, f.payload = buf, raw
-		f.flags &^= flagCompressed
 	}
+	if f.flags&flagHistory == 0 && fr.decoder != nil {
+		fr.decoders.Put(fr.decoder)
+		fr.decoder = nil
+	}
+	f.flags &^= flagCompressed | flagZstd | flagHistory
 	return f, nil
 }
 

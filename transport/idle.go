@@ -58,6 +58,7 @@ func (s *Server) hasTreeStream(peer string) bool {
 
 // idleHeartbeat sends a heartbeat, and announces in it if the next one comes later.
 func (ls *logStream) idleHeartbeat() error {
+	ls.reviewHistory()
 	ls.idle.beats++
 	if ls.idle.announced = ls.idle.intervals > 0 && ls.idle.beats >= idleAfter && ls.c.s.hasTreeStream(ls.c.peer); ls.idle.announced {
 		ls.nextHeartbeat.flags = flagIdle

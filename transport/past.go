@@ -79,14 +79,14 @@ func (p *Peer) Past(ctx context.Context, resource string, query url.Values, w io
 	if err := checkName("resource", resource); err != nil {
 		return p.wrapError(ctx, e, fmt.Errorf("%w: %v", ErrRefused, err))
 	}
-	packed := p.acceptCompressed(query)
+	decoders := p.acceptCompressed(query)
 	x, err := p.start(ctx, request{class: ClassSync, method: "GET", path: "/v1/past/" + resource, query: query})
 	if err != nil {
 		return p.wrapError(ctx, e, err)
 	}
 	defer x.done()
 	x.setReadTimeout(silentHeartbeats * p.cfg.HeartbeatInterval)
-	_, err = readReply(&frameReader{r: x.Body, compressed: packed}, 0, func(data []byte) error { _, err := w.Write(data); return err })
+	_, err = readReply(&frameReader{r: x.Body, decoders: decoders}, 0, func(data []byte) error { _, err := w.Write(data); return err })
 	if err != nil {
 		return p.wrapError(ctx, e, err)
 	}

@@ -36,6 +36,7 @@ type Peer struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
+	decoders         sync.Pool    // of *decoder
 	noCompression    atomic.Bool  // request no compressed frames
 	rtt              atomic.Int64 // duration of the latest TCP handshake, which is one round trip, in nanoseconds
 	minStripeBacklog int64        // bytes; stripeBacklog except in tests
@@ -81,13 +82,14 @@ func (p *Peer) Addr() string { return p.addr }
 // SetCompression allows or forbids compressed frames in replies to later requests.
 func (p *Peer) SetCompression(on bool) { p.noCompression.Store(!on) }
 
-// acceptCompressed adds to a query that the reply may have compressed frames, if they are allowed, and reports that.
-func (p *Peer) acceptCompressed(q url.Values) (packed bool) {
+// acceptCompressed adds to a query that the reply may have compressed frames, if they are allowed. It returns
+// frameReader.decoders.
+func (p *Peer) acceptCompressed(q url.Values) *sync.Pool {
 	if p.noCompression.Load() {
-		return false
+		return nil
 	}
-	q.Set("accept", acceptLZ4)
-	return true
+	q.Set("accept", acceptLZ4+","+acceptZstd)
+	return &p.decoders
 }
 
 func (p *Peer) pool(class Class) *http.Transport {

@@ -321,14 +321,14 @@ func (p *Peer) bulk(ctx context.Context, e Error, path string, q url.Values, b [
 	if err := checkName("resource", e.Resource); err != nil {
 		return Position{}, p.wrapError(ctx, e, fmt.Errorf("%w: %v", ErrRefused, err))
 	}
-	packed := p.acceptCompressed(q)
+	decoders := p.acceptCompressed(q)
 	x, err := p.start(ctx, request{class: ClassSync, method: "GET", path: path + e.Resource, query: q})
 	if err != nil {
 		return Position{}, p.wrapError(ctx, e, err)
 	}
 	defer x.done()
 	x.setReadTimeout(silentHeartbeats * p.cfg.HeartbeatInterval)
-	pos, err := readBulk(&frameReader{r: x.Body, compressed: packed}, e.Offset, b)
+	pos, err := readBulk(&frameReader{r: x.Body, decoders: decoders}, e.Offset, b)
 	if err != nil {
 		return Position{}, p.wrapError(ctx, e, err)
 	}

@@ -10,6 +10,7 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"math"
 	"net"
 	"net/http"
 	"runtime/debug"
@@ -74,6 +75,9 @@ func NewServer(id *Identity, h Handler, cfg Config) *Server {
 	s.log = s.cfg.Log
 	s.quiet = quietlog.New(s.log, s.cfg.LogInterval)
 	s.sending.traffic.Limits = s.cfg.Limits
+	s.sending.histories = newEncoderPool(historyWindow, maxHistories)
+	s.sending.frameEncoders = newEncoderPool(frameWindow, maxFrameEncoders)
+	s.sending.compression.always = s.cfg.AlwaysCompress
 	s.sending.compression.off.Store(s.cfg.NoCompression)
 	for class := range s.requests {
 		s.requests[class] = make(chan struct{}, s.cfg.MaxRequests)
@@ -397,6 +401,15 @@ func (c *call) waitRate(ctx context.Context, n int, beat func() error) error {
 		}
 	}
 	return nil
+}
+
+// rateLimit returns the lowest limit in bytes per second; math.MaxFloat64 if there is none.
+func (c *call) rateLimit() float64 {
+	limit := math.MaxFloat64
+	for _, b := range c.limits {
+		limit = min(limit, float64(b.lim.Limit()))
+	}
+	return limit
 }
 
 // maxPiece returns the largest piece to send at once.

@@ -77,6 +77,7 @@ func (c *call) log() error {
 			ErrBeyond, name, resource, durable, c.s.id.node, off)
 	}
 	fw := c.newFrameWriter(ctx)
+	defer fw.history.end()
 	ls := &logStream{frameWriter: fw, src: src, part: part, off: part.next(off), durable: durable, sealed: sealed,
 		idle: idleState{intervals: idle}}
 	err = ls.run()
@@ -98,7 +99,9 @@ type frameWriter struct {
 	started       bool
 	nextHeartbeat frame // the next heartbeat, without its flag
 	piece         int
-	compressor    *compressor   // nil: the peer accepts no compressed frames
+	compressor    *compressor
+	accepted      method // the best one that the peer accepts
+	history       history
 	sendTime      time.Duration // time to send the latest piece
 	sentAt        time.Time     // when the latest frame was sent
 	header        [frameHeader]byte
@@ -106,8 +109,11 @@ type frameWriter struct {
 
 func (c *call) newFrameWriter(ctx context.Context) *frameWriter {
 	fw := &frameWriter{c: c, ctx: ctx, rc: http.NewResponseController(c.w), conn: c.conn, piece: 64 << 10}
-	if slices.Contains(strings.Split(c.r.URL.Query().Get("accept"), ","), acceptLZ4) {
-		fw.compressor = &c.peerSend.compressors[c.class]
+	fw.compressor, fw.history.pool = &c.peerSend.compressors[c.class], c.s.sending.histories
+	if accept := strings.Split(c.r.URL.Query().Get("accept"), ","); slices.Contains(accept, acceptLZ4) {
+		if fw.accepted = withLZ4; slices.Contains(accept, acceptZstd) {
+			fw.accepted = withZstd
+		}
 	}
 	return fw
 }
@@ -144,7 +150,7 @@ func (fw *frameWriter) sendRaw(b []byte) error {
 
 func (fw *frameWriter) heartbeat() error {
 	f := fw.nextHeartbeat
-	f.flags, f.payload = f.flags|flagHeartbeat, nil
+	f.flags, f.payload = f.flags|flagHeartbeat|fw.history.flag(), nil
 	putHeader(fw.header[:], f)
 	return fw.sendRaw(fw.header[:])
 }
@@ -158,12 +164,14 @@ func (fw *frameWriter) sendData(buf []byte, f frame) error {
 			return err
 		}
 	}
-	if fw.compressor != nil && fw.compressor.shouldCompress(raw) {
-		b := getBuffer(len(buf))
-		defer putBuffer(b)
-		if n := fw.compressor.compress((*b)[frameHeader:len(buf)], buf[frameHeader:]); n > 0 {
-			buf = (*b)[:frameHeader+n]
-			f.flags |= flagCompressed
+	if m := fw.compressor.choose(raw, fw.accepted, fw.c.rateLimit()); m != uncompressed {
+		room := getBuffer(min(len(buf)+zstdGrowth, frameHeader+MaxFrame))
+		defer putBuffer(room)
+		packed, flag, err := fw.compress(m, *room, buf)
+		if err != nil {
+			return err
+		}
+		if buf, f.flags = packed, f.flags|flag; flag != 0 {
 			fw.c.s.sending.compression.used.Add(1)
 		}
 	}
@@ -173,6 +181,8 @@ func (fw *frameWriter) sendData(buf []byte, f frame) error {
 		return err
 	}
 	limited := time.Since(begin)
+	fw.reviewHistory()
+	f.flags |= fw.history.flag()
 	putHeader(buf, f)
 	if err := fw.sendRaw(buf); err != nil {
 		return err
@@ -182,19 +192,22 @@ func (fw *frameWriter) sendData(buf []byte, f frame) error {
 	sent := &fw.c.s.sending.sent[fw.c.class]
 	sent.raw.Add(int64(raw))
 	sent.wire.Add(int64(len(buf)))
-	if fw.compressor != nil {
-		fw.compressor.recordSend(len(buf), total, fw.conn)
-	}
+	fw.compressor.recordSend(len(buf), total, fw.conn)
 	if fw.c.class == ClassLog {
 		fw.c.peerSend.recordLogSend(fw.sendTime)
 	}
 	switch {
 	case fw.sendTime < quickSend:
-		fw.piece = min(2*fw.piece, MaxFrame)
+		fw.piece = min(2*fw.piece, maxZstdContent)
 	case fw.sendTime > slowSend:
 		fw.piece = max(fw.piece/2, minPiece)
 	}
 	return nil
+}
+
+// reviewHistory is history.review with a term that frees the encoder before the subscription counts as idle.
+func (fw *frameWriter) reviewHistory() {
+	fw.history.review((idleAfter/2 - 1) * fw.c.s.cfg.HeartbeatInterval)
 }
 
 // nextSize returns the size of the next payload if n bytes are available.
@@ -289,6 +302,7 @@ func (ls *logStream) send() (last bool, err error) {
 func (ls *logStream) wait() error {
 	every := ls.c.s.cfg.HeartbeatInterval
 	if ls.part.n > 0 && time.Since(ls.sentAt) >= every {
+		ls.reviewHistory()
 		return ls.heartbeat() // the log can grow in the parts of other connections only
 	}
 	intervals := 1

@@ -166,7 +166,7 @@ func (p *Peer) subscribe(ctx context.Context, e Error, part stripe) (*exchange, 
 	} else {
 		query.Set("idle", strconv.Itoa(idleIntervals))
 	}
-	packed := p.acceptCompressed(query)
+	decoders := p.acceptCompressed(query)
 	x, err := p.start(ctx, request{
 		class: ClassLog, stream: true, method: "GET", path: "/v1/log/" + e.Resource + "/" + e.Log, query: query,
 	})
@@ -174,7 +174,7 @@ func (p *Peer) subscribe(ctx context.Context, e Error, part stripe) (*exchange, 
 		return nil, nil, err
 	}
 	x.setReadTimeout(silentHeartbeats * p.cfg.HeartbeatInterval)
-	return x, &frameReader{r: x.Body, compressed: packed}, nil
+	return x, &frameReader{r: x.Body, decoders: decoders}, nil
 }
 
 // nextLog returns the next frame of a logfile.

@@ -62,9 +62,12 @@ type bucketKey struct {
 // sendState has the limits and statistics of what a server sends.
 type sendState struct {
 	compression struct {
-		off  atomic.Bool
-		used atomic.Int64
+		off    atomic.Bool
+		always bool
+		used   atomic.Int64
 	}
+	histories, frameEncoders *encoderPool
+
 	sent [numClasses]struct{ raw, wire atomic.Int64 }
 
 	mu      sync.Mutex
@@ -94,7 +97,7 @@ func (s *sendState) peer(peer string) *peerSendState {
 		}
 		p = &peerSendState{}
 		for i := range p.compressors {
-			p.compressors[i].off = &s.compression.off
+			p.compressors[i].off, p.compressors[i].always = &s.compression.off, s.compression.always
 		}
 		s.peers[peer] = p
 	}

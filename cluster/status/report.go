@@ -348,6 +348,8 @@ type NodeReport struct {
 	Messages    []MessageReport `json:"messages"`
 	Broken      []BrokenReport  `json:"broken_links"`
 	Pools       []PoolReport    `json:"pools,omitempty"`
+	SentBytes   int64           `json:"sent_bytes,omitempty"` // of logs and syncs since marsd started
+	LineBytes   int64           `json:"line_bytes,omitempty"` // the same after compression
 
 	exactSpace bool // RestSpace was measured and is not rounded to GiB
 }
@@ -366,6 +368,8 @@ func (c *Context) NodeReport() *NodeReport {
 			}
 		}
 	}
+	sent := schema.Sent.Of(c.Host).Get(c.Tree)
+	r.SentBytes, r.LineBytes = sent.Content, sent.Line
 	r.NewsAge, r.UsedInodes, r.Pools = c.Contact(c.Host).seconds(), usedInodes(c), poolstatus.Pools(c.view(), c.Host)
 	if c.Host == c.Node && c.FreeSpace != nil {
 		if free, total, err := c.FreeSpace(); err == nil {

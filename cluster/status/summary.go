@@ -50,7 +50,9 @@ type NodeSummary struct {
 	RestSpace  *int64   `json:"rest_space_bytes"` // free space for logs, without the reserves of marsd
 	TotalSpace *int64   `json:"total_space_bytes"`
 	Emergency  int64    `json:"emergency_level"`
-	Version    *string  `json:"version"` // of marsd; "older" for releases that do not publish it
+	Version    *string  `json:"version"`              // of marsd; "older" for releases that do not publish it
+	SentBytes  int64    `json:"sent_bytes,omitempty"` // of logs and syncs since marsd started
+	LineBytes  int64    `json:"line_bytes,omitempty"` // the same after compression
 }
 
 // ResourceSummary is one resource with all its members.
@@ -196,7 +198,7 @@ func (s *Summary) addNodes(c *Context, found []Finding) []Finding {
 		node := c.about("", h)
 		r, k := node.NodeReport(), c.Contact(h)
 		n := NodeSummary{Host: h, Address: schema.Address.Of(h).Get(c.Tree), State: "alive", NewsAge: r.NewsAge,
-			Emergency: r.Emergency}
+			Emergency: r.Emergency, SentBytes: r.SentBytes, LineBytes: r.LineBytes}
 		s.Pools = append(s.Pools, r.Pools...)
 		if tag, ok := schema.Buildtag.Of(h).Lookup(c.Tree); ok {
 			version := buildtag.Version(tag)

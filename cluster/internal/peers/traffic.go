@@ -7,7 +7,7 @@ import (
 	"mars/transport"
 )
 
-// compressLZ4 is the bit of LZ4, the only compression for the network.
+// compressLZ4 is the bit of LZ4. The masks have no bit for zstd, so this one stands for both.
 const compressLZ4 = 0x02000000
 
 // AffectsTraffic reports whether ApplyTraffic has to follow a change of a link.
@@ -68,4 +68,10 @@ func (s *Set) UsedCompression() int64 {
 		return compressLZ4
 	}
 	return 0
+}
+
+// Sent returns how much of logs and syncs this marsd has sent.
+func (s *Set) Sent() schema.SentBytes {
+	log, sync := s.server.Sent(transport.ClassLog), s.server.Sent(transport.ClassSync)
+	return schema.SentBytes{Content: log.Content + sync.Content, Line: log.Wire + sync.Wire}
 }

@@ -95,6 +95,8 @@ func (s *Settings) nodeFlags(f *pflag.FlagSet) {
 	onOff(f, &c.Gossip, "gossip", "spread changes by gossip; everything works, slower, without")
 	f.Var(number(&c.Transport.LogConnections, 16), "log-connections",
 		"connections that a log which is far behind may take over a line with a long round trip; 1 to 16")
+	f.Var(compression(&c.Transport.AlwaysCompress), "compression",
+		"when this node compresses the logs and syncs that it sends: auto (on a slow line) or always")
 }
 
 func (s *Settings) nbdFlags(f *pflag.FlagSet) {

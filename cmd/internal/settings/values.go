@@ -87,11 +87,21 @@ func parsePort(s string) (string, error) {
 
 // choice returns a flag with one of several words.
 func choice(to *string, words ...string) pflag.Value {
-	return text(to, func(s string) (string, error) {
-		if !slices.Contains(words, lowerWord(s)) {
-			return "", fmt.Errorf("%q is none of %s", s, strings.Join(words, ", "))
-		}
-		return lowerWord(s), nil
+	return text(to, func(s string) (string, error) { return parseChoice(s, words...) })
+}
+
+func parseChoice(s string, words ...string) (string, error) {
+	if !slices.Contains(words, lowerWord(s)) {
+		return "", fmt.Errorf("%q is none of %s", s, strings.Join(words, ", "))
+	}
+	return lowerWord(s), nil
+}
+
+func compression(always *bool) pflag.Value {
+	return text(new("auto"), func(s string) (string, error) {
+		word, err := parseChoice(s, "auto", "always")
+		*always = word == "always"
+		return word, err
 	})
 }
 

@@ -8,6 +8,7 @@ var When = map[string]string{
 	"secret":                       "the secret is kept elsewhere",
 	"gossip":                       "UDP is blocked, or gossip is not wanted",
 	"log-connections":              "a long, fast line is not used fully",
+	"compression":                  "a line is fast, but paid by the byte",
 	"nbd-dir":                      "programs look for the sockets elsewhere",
 	"nbd-group":                    "a client does not run as root, like QEMU under libvirt",
 	"nbd-tcp":                      "clients on other machines use the devices",

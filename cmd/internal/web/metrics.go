@@ -95,6 +95,8 @@ var (
 	peerUp     = gauge("peer_up", "Whether marsd on another node is heard.", "peer")
 	peerSilent = gauge("peer_silence_seconds", "Time since the last sign of life of another node.", "peer")
 	clockAhead = gauge("peer_clock_offset_seconds", "How far the clock of another node was ahead when it was last connected.", "peer")
+	sentBytes  = counter("sent_bytes", "Logs and syncs that this node has sent, before compression.")
+	lineBytes  = counter("line_bytes", "The same after compression.")
 
 	resourceInfo = gauge("resource_info", "State of a resource on this node, in the words of marsadm view; always 1.",
 		"resource", "role", "disk", "replication")
@@ -188,6 +190,8 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		o.put(condition, float64(f.Severity), f.Resource, f.Name)
 	}
 	o.put(emergencyLevel, float64(n.Emergency))
+	o.put(sentBytes, float64(n.SentBytes))
+	o.put(lineBytes, float64(n.LineBytes))
 	putIfKnown(o, spaceFree, n.RestSpace)
 	putIfKnown(o, spaceSize, n.TotalSpace)
 	if n.UsedInodes != nil {

@@ -25,7 +25,7 @@ var (
 		"its tombstone tells that H has left the cluster in order; a value is of old versions, and ignored")
 	OldDelete       = ofKey("todo-global/delete-KEY", text, original, 0, "of old versions; ignored, removed by cron")
 	NetCompressions = single("defaults/enabled-net-compressions", mask, by("set-global-enabled-net-compressions"), 0,
-		"compressions of the traffic of log and sync: marsd uses LZ4 if its bit is set or the link is missing")
+		"compressions of the traffic of log and sync: marsd compresses if the bit of LZ4 is set or the link is missing")
 	LogCompressions = single("defaults/enabled-log-compressions", mask, by("set-global-enabled-log-compressions"), 0,
 		"for nodes of the original; marsd chooses for itself")
 	DisabledLogDigests = single("defaults/disabled-log-digests", mask, by("set-global-disabled-log-digests"), 0,
@@ -82,7 +82,9 @@ var (
 	UsedLogCompression = ofHost("actual-H/used-log-compression", count, marsd, 0, "mask of the compression that H uses in logs")
 	UsedNetDigest      = ofHost("actual-H/used-net-digest", count, marsd, 0, "mask of the digest that H uses on the network")
 	UsedNetCompression = ofHost("actual-H/used-net-compression", count, marsd, 0,
-		"mask of the compression that H uses on the network")
+		"mask of the compression that H uses on the network; the bit of LZ4 also stands for zstd")
+	Sent = ofHost("actual-H/sent", jsonType[SentBytes]("JSON object"), marsd, Ours,
+		"bytes of logs and syncs that H has sent since marsd started, before and after compression; missing below 1 MiB")
 	AdmVersion = ofHost("actual-H/marsadm-version", release, by("create-cluster, join-cluster, cron"), 0,
 		"the version of marsadm on H: `2.9`")
 	HostMessage = ofHostKey("actual-H/msg-KEY", message, marsd, 0,
@@ -91,3 +93,9 @@ var (
 		"for programs: the two stamps of `msg-KEY`, then the code and the arguments of its reason")
 	_ = other("actual-H/read-stamp", stamp, original, Local, "when the original last read the links of H")
 )
+
+// SentBytes is the value of the link Sent.
+type SentBytes struct {
+	Content int64 `json:"content"`
+	Line    int64 `json:"line"`
+}

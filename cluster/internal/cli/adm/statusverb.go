@@ -148,6 +148,7 @@ func (p *page) render(sum *status.Summary) string {
 	p.volumes(sum.Resources)
 	p.verified(sum.Resources)
 	p.snapshotLines(sum.Resources)
+	p.compression(sum.Nodes)
 	return p.b.String()
 }
 

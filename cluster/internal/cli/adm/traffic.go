@@ -2,6 +2,7 @@ package adm
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -9,6 +10,7 @@ import (
 
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/status"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -84,4 +86,19 @@ func getTrafficLimit(_ context.Context, s *session, _ []string) error {
 		}
 	}
 	return nil
+}
+
+// notableSaving is how many bytes compression has to have saved on a node before status mentions it without --verbose.
+const notableSaving = 128 << 20
+
+// compression writes a line for each node on which compression has saved at least a tenth.
+func (p *page) compression(nodes []status.NodeSummary) {
+	before := "\n"
+	for _, n := range nodes {
+		if saved := n.SentBytes - n.LineBytes; saved > n.SentBytes/10 && (p.all || saved >= notableSaving) {
+			fmt.Fprintf(&p.b, "%s%s has sent %s as %s on the line (ratio %.2f).\n", before, n.Host, size(n.SentBytes),
+				size(n.LineBytes), float64(n.LineBytes)/float64(n.SentBytes))
+			before = ""
+		}
+	}
 }
