@@ -15,6 +15,7 @@ import (
 	"mars/cluster/internal/admission/gate"
 	"mars/cluster/internal/admission/proof"
 	"mars/cluster/internal/admission/secrets"
+	"mars/cluster/internal/archive/archiver"
 	"mars/cluster/internal/inherited"
 	"mars/cluster/internal/merge"
 	"mars/cluster/internal/past/snapshots"
@@ -69,6 +70,7 @@ type Node struct {
 	linkAges   *elapsed.Links
 
 	snapshotRoom *snapshots.Room
+	archiveTurns archiver.Turns
 
 	filter  local.Filter // for the links of the cluster
 	linksMu sync.Mutex   // gives filter the snapshots in order
@@ -98,6 +100,7 @@ func NewNode(cfg Config) (*Node, error) {
 	n.filter.Log = n.log
 	n.peers = peers.New(n.peersConfig())
 	n.pageCache = pagecache.New(cfg.PageCache)
+	n.archiveTurns = archiver.NewTurns()
 	n.snapshotRoom = &snapshots.Room{FS: cfg.roomFS(), Root: cfg.Root, Reserve: n.space.SnapshotReserve}
 	n.rotateSize.Store(cfg.LogRotateSize)
 	n.verifiers.SetRate(cfg.VerifyRate)

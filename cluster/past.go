@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/archive/archiver"
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/volumes/growth"
@@ -75,6 +76,9 @@ func (h *handler) SendPast(ctx context.Context, peer, resource string, query url
 	w, err := h.content(peer, resource)
 	if err != nil {
 		return err
+	}
+	if query.Has(archiver.SuccessorKey) {
+		return w.archiver.ServeSuccessor(peer, out)
 	}
 	return w.past.Serve(ctx, peer, query, out)
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/internal/archive/archiver"
 	"mars/cluster/internal/inherited"
 	"mars/cluster/internal/past"
 	"mars/cluster/internal/past/snapshots"
@@ -45,6 +46,10 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 		Store: w.snapshots.Store, Now: n.cfg.Now, Peer: n.peers.Client, Alive: n.peers.Alive, BeforeRewind: w.clients.NewEpoch,
 		Room: w.snapshots.CheckRoom, ReadRate: n.verifiers.Share, Poll: n.cfg.Scan, Patience: pastPatienceScans * n.cfg.Scan,
 	})
+	w.archiver = archiver.New(w.Replica, archiver.Config{
+		Store: w.snapshots.Store, Past: w.past, Now: n.cfg.Now, Peer: n.peers.Client, Turns: n.archiveTurns, Poll: n.cfg.Scan,
+		SecretDir: filepath.Dir(n.cfg.SecretFile),
+	})
 	w.keeper = snapshots.New(w.Replica, snapshots.Config{
 		OpenPast: w.past.Open, Job: w.job,
 		Store: w.snapshots.Store, Changed: changed, Open: n.exports.snapshotOpener(w.clients), Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,
@@ -58,7 +63,10 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 
 // job is snapshots.Config.Job.
 func (w *worker) job(ctx context.Context, r schema.SnapshotRequest, progress func(string)) (string, error) {
-	if r.Order == schema.OrderRestoreKept {
+	switch r.Order {
+	case schema.OrderArchive:
+		return w.archiver.Job(ctx, r.Moment, progress)
+	case schema.OrderRestoreKept:
 		return w.verify.RestoreKept(ctx, r.Moment, r.Name)
 	}
 	return w.past.Job(ctx, r, progress)
@@ -91,6 +99,7 @@ func (x *exports) snapshotSockets() (names []symlinktree.Resource) {
 func (w *worker) closeSnapshots() {
 	w.past.Close()
 	w.keeper.Close()
+	w.archiver.Close()
 	if err := w.snapshots.Close(); err != nil {
 		w.Log.Error("cannot close the snapshots", logkey.Err, err)
 	}

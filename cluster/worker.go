@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/fetch"
 	"mars/cluster/fullsync"
+	"mars/cluster/internal/archive/archiver"
 	"mars/cluster/internal/past"
 	"mars/cluster/internal/past/snapshots"
 	"mars/cluster/internal/replica"
@@ -47,6 +48,7 @@ type worker struct {
 	device    *devices.Set
 	snapshots *snapshots.Storage
 	past      *past.Past
+	archiver  *archiver.Archiver
 	keeper    *snapshots.Keeper // of the snapshots of users
 	hold      *past.Holder
 	fetch     *fetch.Fetcher
@@ -265,6 +267,7 @@ func (w *worker) round() {
 	primary := f.Mode == plan.ModeLogging && !f.Closing && schema.Primary.Of(w.Res).Get(s) == w.Node // actual and designated
 	w.verify.Round(s, primary)
 	w.past.Round(past.Device{Primary: primary, Log: f.Current, Hidden: primary && f.Withheld && w.step.name == "" && !w.device.Exists()})
+	w.archiver.Round()
 	w.fetch.Looked()
 	w.noteIdle(before, &f, actions, msgs)
 	w.schedule.lastRound = time.Now()

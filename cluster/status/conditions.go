@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"mars/cluster/internal/admission/admissionstatus"
+	"mars/cluster/internal/archive/archivestatus"
 	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/role/rolestatus"
@@ -15,7 +16,7 @@ import (
 
 // Conditions is the table of all conditions. docs/CONDITIONS.md is generated from it.
 var Conditions, byName = joinTables(replicationConditions, rolestatus.Conditions, volumestatus.Conditions,
-	paststatus.Conditions, verifystatus.Conditions, poolstatus.Conditions, admissionstatus.Conditions)
+	paststatus.Conditions, archivestatus.Conditions, verifystatus.Conditions, poolstatus.Conditions, admissionstatus.Conditions)
 
 func joinTables(tables ...[]condition.Row) ([]Condition, map[string]*condition.Row) {
 	rows := slices.Concat(tables...)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/archive/archivestatus"
 	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/state/condition"
@@ -20,6 +21,7 @@ type (
 	SnapshotVolumeReport = paststatus.SnapshotVolumeReport
 	RehearsalReport      = paststatus.RehearsalReport
 	TimelineReport       = paststatus.TimelineReport
+	ArchiveReport        = archivestatus.ArchiveReport
 	PoolReport           = poolstatus.PoolReport
 	CopiesReport         = poolstatus.CopiesReport
 	CopyReport           = poolstatus.CopyReport
@@ -33,6 +35,11 @@ func (c *Context) Snapshots(hosts ...string) []SnapshotReport {
 // Timelines returns the past of those of the hosts that have retention.
 func (c *Context) Timelines(hosts ...string) []TimelineReport {
 	return paststatus.Timelines(c.view(), hosts...)
+}
+
+// Archives returns the continuous archives and the last backups of these hosts.
+func (c *Context) Archives(hosts ...string) []ArchiveReport {
+	return archivestatus.Reports(c.view(), hosts...)
 }
 
 // Verify returns the results and the progress of verify; nil if none was ever ordered or scheduled.

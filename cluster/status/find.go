@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/internal/archive/archivestatus"
 	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/role/rolestatus"
@@ -67,6 +68,7 @@ func (x *finder) find() {
 	poolstatus.FindPlacement(x.Finder)
 	paststatus.FindSnapshots(x.Finder, r.Snapshots, r.Rehearsals)
 	paststatus.FindTimelines(x.Finder, r.Timelines)
+	archivestatus.Find(x.Finder, r.Archives)
 	verifystatus.Find(x.Finder, r.Verify)
 	poolstatus.FindCopies(x.Finder)
 	x.unserved()

@@ -59,10 +59,11 @@ type Report struct {
 	Hints    map[string]int64 `json:"hints"`
 	Replicas []ReplicaReport  `json:"replicas"` // the other members
 
-	Volumes    []VolumeReport       `json:"volumes,omitempty"`    // missing if there is only one
-	Snapshots  []SnapshotReport     `json:"snapshots"`            // of all members
-	Rehearsals []RehearsalReport    `json:"rehearsals"`           // the last one of each member, the newest first
-	Timelines  []TimelineReport     `json:"timelines,omitempty"`  // of the members with retention
+	Volumes    []VolumeReport       `json:"volumes,omitempty"`   // missing if there is only one
+	Snapshots  []SnapshotReport     `json:"snapshots"`           // of all members
+	Rehearsals []RehearsalReport    `json:"rehearsals"`          // the last one of each member, the newest first
+	Timelines  []TimelineReport     `json:"timelines,omitempty"` // of the members with retention
+	Archives   []ArchiveReport      `json:"archives,omitempty"`
 	Verify     *verifyreport.Report `json:"verify,omitempty"`     // missing before the first verify
 	Operations []OperationReport    `json:"operations,omitempty"` // that have begun and not ended
 	Copies     *CopiesReport        `json:"copies,omitempty"`     // missing if no number was asked for
@@ -211,7 +212,7 @@ func (c *Context) Report(host string) *Report {
 	}
 	r.addSplit(c)
 	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), paststatus.Rehearsals(c.view(), r.Members)
-	r.Timelines = c.Timelines(r.Members...)
+	r.Timelines, r.Archives = c.Timelines(r.Members...), c.Archives(r.Members...)
 	r.Messages = reportMessages(c, message.Of(c.Resource(), host))
 	r.Broken = brokenLinks(c.Tree, schema.ResourceDir.Of(c.Resource()).Path, schema.ResourceDefaultsDir.Of(c.Resource()).Path,
 		schema.StatusDir.Of(c.Resource(), host).Path, schema.TodoDir.Of(c.Resource(), host).Path)

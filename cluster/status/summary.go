@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/verify/verifystatus"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
+	"mars/internal/sys/lists"
 )
 
 // Summary is the state of the whole cluster as seen by one node: `marsadm status --json`.
@@ -66,8 +67,9 @@ type ResourceSummary struct {
 
 	Volumes    []VolumeReport       `json:"volumes,omitempty"` // on all members that are not silent; missing if there is only one
 	Snapshots  []SnapshotReport     `json:"snapshots"`
-	Rehearsals []RehearsalReport    `json:"rehearsals"`           // the last one of each member, the newest first
-	Timelines  []TimelineReport     `json:"timelines,omitempty"`  // of the members with retention
+	Rehearsals []RehearsalReport    `json:"rehearsals"`          // the last one of each member, the newest first
+	Timelines  []TimelineReport     `json:"timelines,omitempty"` // of the members with retention
+	Archives   []ArchiveReport      `json:"archives,omitempty"`
 	Verify     *verifyreport.Report `json:"verify,omitempty"`     // missing before the first verify
 	Operations []OperationReport    `json:"operations,omitempty"` // that have begun and not ended
 	Copies     *CopiesReport        `json:"copies,omitempty"`     // missing if no number was asked for
@@ -151,6 +153,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary,
 			Members: one.MemberSummaries(r), Split: []string{}}
 		sum.Snapshots, sum.Rehearsals, sum.Timelines, sum.Verify = r.Snapshots, r.Rehearsals, r.Timelines, r.Verify
+		sum.Archives = r.Archives
 		sum.Volumes, sum.Operations, sum.Copies = volumesOf(one, sum.Members), r.Operations, r.Copies
 		for i, members := range one.SplitSides() {
 			if i == 0 {
@@ -175,11 +178,13 @@ func (c *Context) Summary(resources []string) *Summary {
 	return s
 }
 
-// Causes removes findings that only say that a replica is behind, if there are other problems. Those of verify and
+// Causes removes findings that only say that a replica is behind, if there are other problems. Those of verify, of archives and
 // of the number of copies do not explain a lag.
 func Causes(list []Finding) []Finding {
 	told := slices.DeleteFunc(slices.Clone(list), func(f Finding) bool { return f.in(lagConditions) })
-	if slices.ContainsFunc(Problems(told), func(f Finding) bool { return !verifystatus.Finds(f.Name) && !f.in(poolstatus.CopyConditions) }) {
+	if slices.ContainsFunc(Problems(told), func(f Finding) bool {
+		return !verifystatus.Finds(f.Name) && !strings.HasPrefix(f.Name, "archive-") && !f.in(poolstatus.CopyConditions)
+	}) {
 		return told
 	}
 	return list
@@ -273,7 +278,7 @@ func differOnlyInNode(a, b Problem) bool {
 		a.Text == b.Text && a.Effect == b.Effect && a.Command == b.Command && slices.Equal(a.Resources, b.Resources)
 }
 
-// SnapshotLines returns the last rehearsal of the resource, and the snapshots and the past of each member in words.
+// SnapshotLines returns the last rehearsal of the resource, and the snapshots, the past and the archives of each member in words.
 func (r ResourceSummary) SnapshotLines() (lines []string) {
 	if len(r.Rehearsals) > 0 {
 		lines = append(lines, "last rehearsed: "+r.Rehearsals[0].String())
@@ -292,5 +297,5 @@ func (r ResourceSummary) SnapshotLines() (lines []string) {
 	for _, t := range r.Timelines {
 		lines = append(lines, "past: "+t.String())
 	}
-	return lines
+	return append(lines, lists.Map(r.Archives, ArchiveReport.String)...)
 }

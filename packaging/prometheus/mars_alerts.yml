@@ -15,7 +15,7 @@ groups:
           description: 'On {{ $labels.node }}, marsadm {{ with $labels.resource }}why {{ . }}{{ else }}status{{ end }} names the cause, the effect and the next command.'
 
       - alert: MarsWarning
-        expr: (mars_condition{condition!~"not-consistent|replay-refetch|sync-running|sync-queued|volume-copying|verify-overdue"} == 1) * on (job, instance) group_left (node) max by (job, instance, node) (mars_node_info)
+        expr: (mars_condition{condition!~"not-consistent|replay-refetch|sync-running|sync-queued|volume-copying|verify-overdue|archive-behind"} == 1) * on (job, instance) group_left (node) max by (job, instance, node) (mars_node_info)
         for: 5m
         labels:
           severity: warning
@@ -41,6 +41,18 @@ groups:
             Last proof:{{ range printf "mars_verify_equal_age_seconds{job=%q,instance=%q,resource=%q}" $labels.job $labels.instance $labels.resource | query | sortByLabel "replica" }}
             {{ .Labels.replica }} {{ humanizeDuration .Value }} ago.{{ else }} none.{{ end }}
             On {{ $labels.node }}: marsadm verify {{ $labels.resource }}
+
+      - alert: MarsArchiveBehind
+        expr: (mars_condition{condition="archive-behind"} >= 1) * on (job, instance) group_left (node) max by (job, instance, node) (mars_node_info)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'the archive of {{ $labels.resource }} lacks the newest writes'
+          description: >-
+            Newest restorable moment:{{ range printf "mars_archive_newest_age_seconds{job=%q,instance=%q,resource=%q}" $labels.job $labels.instance $labels.resource | query | sortByLabel "replica" }}
+            {{ .Labels.replica }} {{ humanizeDuration .Value }} ago.{{ else }} none.{{ end }}
+            On {{ $labels.node }}: marsadm why {{ $labels.resource }}
 
       - alert: MarsDown # names the newest node of the instance, which may have been renamed
         expr: (up == 0) * on (job, instance) group_left (node) (0 * topk by (job, instance) (1, max by (job, instance, node) (max_over_time(timestamp(mars_node_info)[2d:1m]))) + 1)

@@ -41,7 +41,7 @@ func (p *Past) KeptWrites(ctx context.Context, member string, ranges []extent.Ra
 	for part := range slices.Chunk(ranges, maxAskedRanges) {
 		var answer bytes.Buffer
 		text, _ := json.Marshal(part) // it has only numbers
-		err := p.askPeer(ctx, member, url.Values{writesKey: {string(text)}, "since": {since.String()}}, limitedWriter{&answer, maxSumsAnswer})
+		err := p.askPeer(ctx, member, url.Values{writesKey: {string(text)}, "since": {since.String()}}, LimitedWriter(&answer, maxSumsAnswer))
 		if err := cmp.Or(err, json.Unmarshal(answer.Bytes(), &sums)); err != nil {
 			return nil, err
 		}

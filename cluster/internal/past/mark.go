@@ -17,10 +17,10 @@ const markPrefix = "mark-"
 // mark carries out schema.OrderMark.
 func (p *Past) mark(ctx context.Context, r schema.SnapshotRequest) (string, error) {
 	if r.Moment != schema.AtPrimary {
-		at, err := p.position(ctx)
+		at, err := p.Position(ctx)
 		return at.String(), err
 	}
-	at, err := p.askPrimary(ctx, r.Name)
+	at, err := p.AskPrimary(ctx, r.Name)
 	if eng := p.logging(); err == nil && eng != nil && p.store.On() {
 		err = eng.WriteBack(ctx) // the timeline has the mark when the command ends
 	}
@@ -28,10 +28,10 @@ func (p *Past) mark(ctx context.Context, r schema.SnapshotRequest) (string, erro
 		return schema.MarkResult{At: at}.String(), err
 	}
 	p.r.Log.Info("the mark gets the position of this node", logkey.Err, err)
-	if at, err = p.position(ctx); err != nil {
+	if at, err = p.Position(ctx); err != nil {
 		return "", fmt.Errorf("no primary answers, and this node has no position: %w", err)
 	}
-	return schema.MarkResult{At: at, Local: true, Until: p.completeUntil(at)}.String(), nil
+	return schema.MarkResult{At: at, Local: true, Until: p.CompleteUntil(at)}.String(), nil
 }
 
 // markLog writes the record of a mark into the log of this primary, and returns the position after it. That position has
@@ -50,10 +50,10 @@ func (p *Past) markLog(ctx context.Context, eng *device.Engine, name string) (lo
 
 func (p *Past) errUnfinished() error { return fmt.Errorf("a rewind of %s is unfinished", p.r.Res) }
 
-// position returns a position that covers everything acknowledged or replayed on this node before the call, and that no
+// Position returns a position that covers everything acknowledged or replayed on this node before the call, and that no
 // crash can take back.
-func (p *Past) position(ctx context.Context) (logfile.Position, error) {
-	eng, err := p.consistentEngine()
+func (p *Past) Position(ctx context.Context) (logfile.Position, error) {
+	eng, err := p.ConsistentEngine()
 	if err != nil {
 		return logfile.Position{}, err
 	}

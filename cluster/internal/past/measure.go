@@ -56,7 +56,7 @@ func (w *rewinder) measure(ctx context.Context, eng *device.Engine, moment strin
 // askAmount returns the amount of a rewind from a member, and the position of its moment.
 func (w *rewinder) askAmount(ctx context.Context, member string, q query) (result schema.RewindResult, at logfile.Position, err error) {
 	var answer bytes.Buffer
-	if err := w.ask(ctx, member, q, limitedWriter{&answer, blockSize}); err != nil {
+	if err := w.ask(ctx, member, q, LimitedWriter(&answer, blockSize)); err != nil {
 		return result, at, err
 	}
 	if err := json.Unmarshal(answer.Bytes(), &result); err != nil {
@@ -67,7 +67,9 @@ func (w *rewinder) askAmount(ctx context.Context, member string, q query) (resul
 	return result, at, err
 }
 
-// limitedWriter refuses an answer that is longer than a limit in bytes.
+// LimitedWriter returns a writer that refuses an answer that is longer than a limit in bytes.
+func LimitedWriter(b *bytes.Buffer, limit int) io.Writer { return limitedWriter{b, limit} }
+
 type limitedWriter struct {
 	*bytes.Buffer
 	limit int

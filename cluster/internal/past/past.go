@@ -87,8 +87,8 @@ func (p *Past) engine() (*device.Engine, error) {
 	return nil, snapshot.ErrDetached
 }
 
-// consistentEngine is engine for a disk that has to be consistent.
-func (p *Past) consistentEngine() (*device.Engine, error) {
+// ConsistentEngine is engine for a disk that has to be consistent.
+func (p *Past) ConsistentEngine() (*device.Engine, error) {
 	if lacks := growth.LacksAtPosition(p.r.Links(), p.r.Res, p.r.Node); len(lacks) > 0 {
 		return nil, fmt.Errorf("it lacks the volume %s", volume.DeviceName(p.r.Res, lacks[0].Name))
 	}
@@ -167,8 +167,8 @@ func writeBack(ctx context.Context, eng *device.Engine) (logfile.Position, error
 	return st.Applied, nil
 }
 
-// publish sets a status link, or deletes it if the value is zero. A former member publishes nothing.
-func publish[T comparable](r *local.Replica, link schema.Link[T], v T) {
+// Publish sets a status link, or deletes it if the value is zero. A former member publishes nothing.
+func Publish[T comparable](r *local.Replica, link schema.Link[T], v T) {
 	var zero T
 	switch {
 	case !r.Member():

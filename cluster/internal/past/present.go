@@ -56,7 +56,7 @@ func (p *Past) present(ctx context.Context, eng *device.Engine, name string) (lo
 	return logfile.Position{}, fmt.Errorf("%s does not log its writes now", p.r.Node)
 }
 
-// servePresent answers askPrimary.
+// servePresent answers AskPrimary.
 func (p *Past) servePresent(ctx context.Context, name string, mayMark bool, w io.Writer) error {
 	eng := p.logging()
 	switch {
@@ -74,9 +74,9 @@ func (p *Past) servePresent(ctx context.Context, name string, mayMark bool, w io
 	return err
 }
 
-// askPrimary returns the result of present on the primary, which can be this node. The error wraps errNoPrimary if the
+// AskPrimary returns the result of present on the primary, which can be this node. The error wraps errNoPrimary if the
 // primary is unreachable, or of an older release.
-func (p *Past) askPrimary(ctx context.Context, name string) (logfile.Position, error) {
+func (p *Past) AskPrimary(ctx context.Context, name string) (logfile.Position, error) {
 	if eng := p.logging(); eng != nil {
 		return p.present(ctx, eng, name)
 	}
@@ -91,7 +91,7 @@ func (p *Past) askPrimary(ctx context.Context, name string) (logfile.Position, e
 	ctx, cancel := context.WithTimeout(ctx, p.patience())
 	defer cancel()
 	var answer bytes.Buffer
-	if err := peer.Past(ctx, string(p.r.Res), url.Values{presentKey: {name}}, limitedWriter{&answer, blockSize}); err != nil {
+	if err := peer.Past(ctx, string(p.r.Res), url.Values{presentKey: {name}}, LimitedWriter(&answer, blockSize)); err != nil {
 		return logfile.Position{}, fmt.Errorf("%w: %w", errNoPrimary, err)
 	}
 	if why, refused := strings.CutPrefix(answer.String(), refusalPrefix); refused {
@@ -104,14 +104,14 @@ func (p *Past) askPrimary(ctx context.Context, name string) (logfile.Position, e
 func (p *Past) checkComplete(ctx context.Context, eng *device.Engine, at time.Time) error {
 	complete := func() bool {
 		err := eng.WriteBack(ctx)
-		return err == nil && !at.After(p.completeUntil(eng.Status().Applied))
+		return err == nil && !at.After(p.CompleteUntil(eng.Status().Applied))
 	}
 	if line := p.store.Timeline(); !line.Growing() || p.logging() != nil || line.HasWriteAfter(at) || complete() {
 		return nil
 	}
 	// Without an answer of the primary, its next heartbeat can still cover a recent time.
 	patience := p.patience()
-	if present, err := p.askPrimary(ctx, ""); err == nil || p.cfg.Now().Sub(at) < patience {
+	if present, err := p.AskPrimary(ctx, ""); err == nil || p.cfg.Now().Sub(at) < patience {
 		for end := time.Now().Add(patience); time.Now().Before(end) && ctx.Err() == nil; wait.Sleep(ctx, p.cfg.Poll/minPause) {
 			if complete() || err == nil && !extent.After(present, eng.Status().Applied) {
 				return nil
@@ -119,16 +119,16 @@ func (p *Past) checkComplete(ctx context.Context, eng *device.Engine, at time.Ti
 		}
 	}
 	has := "it cannot tell up to when it has them"
-	if until := p.completeUntil(eng.Status().Applied); !until.IsZero() {
+	if until := p.CompleteUntil(eng.Status().Applied); !until.IsZero() {
 		has = "it has them up to " + timeline.ExactText(until.Local())
 	}
 	return fmt.Errorf("%s %w: %s may lack writes, because it lags or no primary answers; %s",
 		timeline.TimeText(at), timeline.ErrOutside, p.r.Node, has)
 }
 
-// completeUntil returns the last time up to which a disk at a position is known to have every write; zero if there is
+// CompleteUntil returns the last time up to which a disk at a position is known to have every write; zero if there is
 // none.
-func (p *Past) completeUntil(at logfile.Position) time.Time {
+func (p *Past) CompleteUntil(at logfile.Position) time.Time {
 	var until time.Time
 	if line := p.store.Timeline(); line.Growing() {
 		until = line.LastWrite()

@@ -148,16 +148,13 @@ func (t *retainer) takePoint() {
 		t.problem = nil
 		return
 	}
-	eng, err := t.consistentEngine()
+	_, err := t.ConsistentEngine()
 	if err != nil || t.store.Rewinding() != nil || t.problem != nil && time.Since(t.tried) < t.cfg.Poll {
 		return
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.Patience)
 	defer cancel()
-	_, err = eng.TakeSnapshot(ctx, snapshot.NextPoint)
-	if err == nil && snapshots.Refusal(t.r.Intent()) != "" { // the device has grown meanwhile
-		err = t.store.Retract()
-	}
+	err = t.TakePoint(ctx)
 	if errors.Is(err, device.ErrState) || errors.Is(err, syscall.ESHUTDOWN) || errors.Is(err, snapshot.ErrDetached) || ctx.Err() != nil {
 		err = nil
 	}
@@ -165,6 +162,19 @@ func (t *retainer) takePoint() {
 		t.r.Log.Warn("cannot take a point of the past", logkey.Err, err)
 	}
 	t.problem, t.tried = err, time.Now()
+}
+
+// TakePoint takes a point now, unless the disk is inconsistent or inside a rewind.
+func (p *Past) TakePoint(ctx context.Context) error {
+	eng, err := p.ConsistentEngine()
+	if err != nil || p.Unfinished() {
+		return nil
+	}
+	_, err = eng.TakeSnapshot(ctx, snapshot.NextPoint)
+	if err == nil && snapshots.Refusal(p.r.Intent()) != "" { // the device has grown meanwhile
+		return p.store.Retract()
+	}
+	return err
 }
 
 // publishPolls is after how many times Config.Poll the end and the size of a growing timeline are published again.
@@ -181,7 +191,7 @@ func (t *retainer) publish(line timeline.Timeline) bool {
 	if _, text := t.stateLink().To(state); text != t.stateLink().Text(t.r.Tree) {
 		t.published = time.Now()
 	}
-	publish(t.r, t.stateLink(), state)
+	Publish(t.r, t.stateLink(), state)
 	return true
 }
 

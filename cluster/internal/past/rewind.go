@@ -82,7 +82,7 @@ func (w *rewinder) round(d Device) {
 	default:
 		state = schema.RewindState{Phase: schema.RewindOpen}
 	}
-	publish(w.r, schema.Rewinding.Of(w.r.Res, w.r.Node), state)
+	Publish(w.r, schema.Rewinding.Of(w.r.Res, w.r.Node), state)
 	if open == nil {
 		w.failed = nil
 	} else if (open.Info().Ended == "" || open.Info().At.Log != d.Log) && d.Hidden &&

@@ -140,7 +140,7 @@ func (p *Past) reach(ctx context.Context, q query) error {
 	var last logfile.Position
 	begin := time.Now()
 	for moved := time.Now(); ; wait.Sleep(ctx, p.cfg.Poll/minPause/5) {
-		eng, err := p.consistentEngine()
+		eng, err := p.ConsistentEngine()
 		if err == nil && snapshot.Full(p.cfg.Store) == nil {
 			err = cmp.Or(eng.WriteBack(ctx), context.Cause(ctx))
 		}

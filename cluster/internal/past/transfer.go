@@ -69,7 +69,7 @@ func (m *mover) round() {
 	case snapshot.Transfers(m.cfg.Store) && (!m.ordered(receiver) || time.Since(m.asked) > receiverPatience):
 		m.start(own.Transfer, func(context.Context) { m.end() })
 	case own.Transfer == "":
-		publish(m.r, m.link(), schema.TransferReport{})
+		Publish(m.r, m.link(), schema.TransferReport{})
 	}
 }
 
@@ -117,7 +117,7 @@ func (m *mover) serve(ctx context.Context, peer, request string, w io.Writer) er
 // receive carries out an order, and publishes the result.
 func (m *mover) receive(ctx context.Context, order schema.PlacedReplica) {
 	report := func(phase schema.TransferPhase, text string) {
-		publish(m.r, m.link(), schema.TransferReport{Token: order.Transfer, Phase: phase, Text: fmt.Sprintf("%.500s", text)})
+		Publish(m.r, m.link(), schema.TransferReport{Token: order.Transfer, Phase: phase, Text: fmt.Sprintf("%.500s", text)})
 	}
 	for attempt := 1; ctx.Err() == nil; attempt++ {
 		err := m.attempt(ctx, order, report)
@@ -138,7 +138,7 @@ func (m *mover) receive(ctx context.Context, order schema.PlacedReplica) {
 // attempt copies what this node lacks.
 func (m *mover) attempt(ctx context.Context, order schema.PlacedReplica, report func(schema.TransferPhase, string)) error {
 	from := order.Replaces
-	eng, err := m.consistentEngine()
+	eng, err := m.ConsistentEngine()
 	if err := cmp.Or(err, loss.CheckTransfer(m.r.Links(), m.r.Res, order)); err != nil {
 		return err
 	}
@@ -213,7 +213,7 @@ func (m *mover) asker(from string) func(context.Context, string) ([]byte, error)
 	return func(ctx context.Context, request string) ([]byte, error) {
 		for ; ; wait.Sleep(ctx, m.cfg.Poll) {
 			var answer bytes.Buffer
-			err := m.askPeer(ctx, from, url.Values{transferKey: {request}}, limitedWriter{&answer, snapshot.MaxTransferAnswer})
+			err := m.askPeer(ctx, from, url.Values{transferKey: {request}}, LimitedWriter(&answer, snapshot.MaxTransferAnswer))
 			if err == nil {
 				answered = time.Now()
 				return answer.Bytes(), nil

@@ -212,6 +212,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 			o.volumes(r.Report)
 			o.snapshots(r.Report)
 			o.timeline(r.Report)
+			o.archives(r.Report)
 			o.verify(r.Resource, r.Verify)
 			o.operations(r.Report)
 			o.load(r.Resource, c.counts)

@@ -37,12 +37,13 @@ const (
 	OrderKeepContent SnapshotOrder = "keep-content" // end the unfinished rewind of other members
 	OrderKeepMixture SnapshotOrder = "keep-mixture" // ... and that of this primary
 	OrderRestoreKept SnapshotOrder = "restore-kept" // write what the repair with the token Moment has kept of the member Name
+	OrderArchive     SnapshotOrder = "archive"      // Moment is an order to the archiver in JSON
 )
 
 // IsJob reports whether the order is one about the past.
 func (o SnapshotOrder) IsJob() bool {
 	return slices.Contains([]SnapshotOrder{OrderMark, OrderUnmark, OrderMeasure, OrderRewind, OrderForceRewind,
-		OrderKeepContent, OrderKeepMixture, OrderRestoreKept}, o)
+		OrderKeepContent, OrderKeepMixture, OrderRestoreKept, OrderArchive}, o)
 }
 
 // SnapshotRequest is a request of marsadm about the snapshot Name.

@@ -220,7 +220,7 @@ func (p *Past) AtPosition(at logrecord.Position, size int64) {
 // takePoint takes a point. change is held.
 func (p *Past) takePoint(at logrecord.Position, size int64) error {
 	s := p.s
-	if p.policy.Keep == 0 {
+	if p.policy.Keep == 0 || p.Rewinding() != nil { // a rewind can begin while the engine seeks a position
 		return nil
 	}
 	if err := MissingDir(s); err != nil {

@@ -32,6 +32,9 @@ func IsRewindMark(token string) bool {
 // cannot undo the rewind.
 func (p *Past) Rewinding() *Snapshot { return p.s.Get(rewindName) }
 
+// InsideRewind reports whether Store.Take has returned a mixture of two states.
+func InsideRewind(snap *Snapshot) bool { return snap.insideRewind }
+
 // AtRewindMark is called by the engine when the disk has reached a mark of a rewind, also again after a crash. unusable
 // is why the disk does not have exactly the content at that position; nil if it has. After an error the disk must not
 // advance.

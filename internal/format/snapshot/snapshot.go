@@ -20,6 +20,8 @@ type Snapshot struct {
 	overlay *logIndex  // nil: it is the start of its period
 	past    pastFields // changed under Store.change
 
+	insideRewind bool
+
 	// Changed under Store.change and Store.view.
 	period   *period // nil: it has ended or was deleted
 	released int64   // see Release

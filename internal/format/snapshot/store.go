@@ -189,6 +189,7 @@ func (s *Store) Take(spec Spec, at logrecord.Position, size int64) (*Snapshot, e
 		}
 	}
 	snap := s.newSnapshot(Info{Spec: spec, At: at, Time: s.cfg.Now(), Size: size})
+	snap.insideRewind = s.past.Rewinding() != nil
 	if err := s.take(snap); err != nil {
 		return nil, fmt.Errorf("take snapshot %s: %w", spec.Name, err)
 	}

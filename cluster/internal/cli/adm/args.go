@@ -32,6 +32,9 @@ type option struct {
 	only []string
 }
 
+// withTarget has the commands that take the target of an archive.
+var withTarget = []string{"backup", "set-archive", "restore", "archive"}
+
 var globalOptions = []option{
 	{name: "root", arity: oneValue, value: "DIR", help: "root of the symlink tree (MARS_ROOT, /mars)"},
 	{name: "node", arity: oneValue, value: "NAME", help: "name of this node (MARS_NODE, the host name)"},
@@ -67,26 +70,26 @@ var globalOptions = []option{
 		help: "create-resource, add-volume: make disks of this size in pools",
 		only: []string{"create-resource", "add-volume"}},
 	{name: "copies", arity: oneValue, value: "N", samples: []string{"2", "3"},
-		help: "create-resource: number of replicas (as many as --on names, else 2)", only: []string{"create-resource"}},
+		help: "create-resource, restore: number of replicas (as many as --on names, else 2)", only: []string{"create-resource", "restore"}},
 	{name: "pool", arity: oneValue, value: "POOL",
-		help: "create-resource, join-resource, move, evacuate, set-copies: use pools of this name",
-		only: []string{"create-resource", "join-resource", "move", "evacuate", "set-copies"}},
+		help: "create-resource, join-resource, move, evacuate, set-copies, restore: use pools of this name",
+		only: []string{"create-resource", "join-resource", "move", "evacuate", "set-copies", "restore"}},
 	{name: "on", arity: oneValue, value: "HOST,HOST...",
-		help: "create-resource: these nodes get a replica; the first one becomes primary",
-		only: []string{"create-resource"}},
+		help: "create-resource, restore: these nodes get a replica; the first one becomes primary",
+		only: []string{"create-resource", "restore"}},
 	{name: "spread", arity: oneValue, value: "LABEL", samples: []string{"site"},
-		help: "create-resource, set-copies: the pools of the replicas differ in this label", only: []string{"create-resource", "set-copies"}},
+		help: "create-resource, set-copies, restore: the pools of the replicas differ in this label", only: []string{"create-resource", "set-copies", "restore"}},
 	{name: "replace-after", arity: oneValue, value: "SPAN", samples: []string{"0", "30m"},
 		help: "create-resource, set-copies: replace a copy that is away for so long (never)", only: []string{"create-resource", "set-copies"}},
 	{name: "lift", arity: noValue, help: "evacuate: move nothing, and let the node get new replicas again", only: []string{"evacuate"}},
 	{name: "full", arity: noValue, help: "invalidate: compare everything, also what cannot differ"},
-	{name: "writable", arity: noValue, help: "snapshot: it takes writes, which never reach the resource",
-		only: []string{"snapshot", "rehearse"}},
+	{name: "writable", arity: noValue, help: "snapshot, archive: it takes writes, which never reach the resource",
+		only: []string{"snapshot", "rehearse", "archive"}},
 	{name: "repair", arity: noValue, help: "verify: write the content of the majority to the ranges that differ", only: []string{"verify"}},
 	{name: "kept", arity: oneValue, value: "NUMBER",
 		help: "verify --from HOST: write the sectors of that host that this repair has overwritten", only: []string{"verify"}},
 	{name: "at", arity: oneValue, value: "MOMENT", samples: moments,
-		help: "snapshot: of this moment of the past: 10:42, 15m, a mark, a log position", only: []string{"snapshot"}},
+		help: "snapshot, restore, archive: of this moment of the past: 10:42, 15m, a mark, a log position", only: []string{"snapshot", "restore", "archive"}},
 	{name: "from", arity: oneValue, value: "MOMENT", samples: moments,
 		help: "bisect: a moment at which the command succeeds (the oldest one); verify --repair: the host with the right copy",
 		only: []string{"bisect", "verify"}},
@@ -94,9 +97,23 @@ var globalOptions = []option{
 		help: "rewind: the moment that becomes the present; bisect: one at which the command fails (now)",
 		only: []string{"rewind", "bisect"}},
 	{name: "daily", arity: oneValue, value: "DAYS", samples: []string{"7", "30"},
-		help: "set-retention: also keep one point of each of so many days (0)", only: []string{"set-retention"}},
+		help: "set-retention, set-archive, archive: also keep one point of each of so many days (0)", only: []string{"set-retention", "set-archive", "archive"}},
 	{name: "max-size", arity: oneValue, value: "SIZE", samples: []string{"10G", "200G"},
 		help: "set-retention: the most space that the past may take (no limit)", only: []string{"set-retention"}},
+	{name: "key", arity: oneValue, value: "FILE", help: "backup, set-archive, restore, archive: a key of archive key", only: withTarget},
+	{name: "no-encryption", arity: noValue, help: "backup, set-archive: write to a bucket without a key", only: withTarget},
+	{name: "credentials", arity: oneValue, value: "FILE", help: "the variables AWS_* for a bucket (the environment)", only: withTarget},
+	{name: "lock", arity: oneValue, value: "SPAN", samples: []string{"30d"},
+		help: "set-archive: nobody can delete a moment from the bucket for so long", only: []string{"set-archive"}},
+	{name: "interval", arity: oneValue, value: "SPAN", samples: []string{"10s", "1m"},
+		help: "set-archive: time between two uploads (10s)", only: []string{"set-archive"}},
+	{name: "resource", arity: oneValue, value: "NAME", help: "restore, archive: one of several in the target", only: []string{"restore", "archive"}},
+	{name: "branch", arity: oneValue, value: "NAME", help: "restore, archive: only this branch, or those of this host",
+		only: []string{"restore", "archive"}},
+	{name: "stored-before", arity: oneValue, value: "TIME", help: "restore, archive: ignore later uploads, after a break-in",
+		only: []string{"restore", "archive"}},
+	{name: "as", arity: oneValue, value: "RES", help: "restore: make this new resource in the pools", only: []string{"restore"}},
+	{name: "read", arity: noValue, help: "archive check: read all data", only: []string{"archive"}},
 	{name: "token", arity: oneValue, value: "TOKEN",
 		help: "join-cluster: as marsadm invite has printed it; the node then needs no copy of the secret",
 		only: []string{"join-cluster"}},
@@ -142,7 +159,9 @@ func (s *session) checkOptions(v *verb) error {
 		}
 	}
 	for name, value := range map[string]string{"at": s.opt.at, "from": s.opt.from, "kept": s.opt.kept, "to": s.opt.to,
-		"pool": s.opt.pool.name, "spread": s.opt.pool.spread} {
+		"pool": s.opt.pool.name, "spread": s.opt.pool.spread, "key": s.opt.archive.KeyFile,
+		"credentials": s.opt.archive.CredentialsFile, "resource": s.opt.archive.Resource, "branch": s.opt.archive.Branch,
+		"stored-before": s.opt.archive.StoredBefore} {
 		if value == "" && s.opt.given(name) {
 			return &refusal.UsageError{Reason: fmt.Sprintf("%s: --%s is empty", s.Command, name),
 				Hint: "an unset variable in a script, perhaps"}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -169,6 +170,10 @@ func (c *completer) values(v *verb, place int) ([]string, cobra.ShellCompDirecti
 	switch name := v.name; {
 	case (name == "create-resource" || name == "join-resource" || name == "set-disk") && place == 0,
 		name == "add-volume" && place == 1, hasAnyPrefix(name, "log-dump", "log-verify", "cat"):
+		return nil, files
+	case name == "archive" && place == 0:
+		return slices.Sorted(maps.Keys(archiveWords)), words
+	case slices.Contains(withTarget, name):
 		return nil, files
 	case name == "wait-resource" && place == 0:
 		return conditions(), words

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -133,8 +132,9 @@ func (j *job) runCommand(ctx context.Context, name string, env ...string) (code 
 	cmd := exec.CommandContext(ctx, name, j.args[1:]...)
 	cmd.Args[0] = j.args[0]
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.Env = slices.Concat(os.Environ(),
-		[]string{"MARS_ROOT=" + j.Tree.Root(), "MARS_NODE=" + j.Node, "MARS_RESOURCE=" + string(j.Res)}, env)
+	if cmd.Env = append(os.Environ(), env...); j.Tree != nil {
+		cmd.Env = append(cmd.Env, "MARS_ROOT="+j.Tree.Root(), "MARS_NODE="+j.Node, "MARS_RESOURCE="+string(j.Res))
+	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = j.env.Stdin, j.out.w, j.err.w
 	err = cmd.Run()
 	var exit *exec.ExitError

@@ -39,6 +39,7 @@ type options struct {
 	keepContent          bool
 	fromResource         string
 	pool                 poolOptions
+	archive              archiveOptions
 	writable             bool
 	at, from, to         string // moments
 	daily                int
@@ -97,6 +98,7 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.BoolVar(&o.keepContent, "keep-content", false, "")
 	fs.StringVar(&o.fromResource, "from-resource", "", "")
 	o.pool.bind(fs)
+	o.archive.bind(fs)
 	fs.BoolVar(&o.writable, "writable", false, "")
 	fs.StringVar(&o.at, "at", "", "")
 	fs.StringVar(&o.kept, "kept", "", "")

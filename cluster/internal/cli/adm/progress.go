@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -73,7 +74,7 @@ func (p *progress) done() {
 
 // activity describes a long operation of the resource, like a full sync, with the time left. It is empty if there is none.
 func (s *session) activity() string {
-	if s.Res == "" {
+	if s.Res == "" || slices.Contains(withTarget, s.Command) {
 		return ""
 	}
 	c := &s.context(string(s.Res)).Context

@@ -23,6 +23,7 @@ type timelineDocument struct {
 	Ranges   []rangeReport           `json:"ranges"`
 	Rate     []rateReport            `json:"rate"`
 	Marks    []markReport            `json:"marks"`
+	Archives []status.ArchiveReport  `json:"archives,omitempty"`
 }
 
 type rangeReport struct {
@@ -73,6 +74,9 @@ func showTimeline(ctx context.Context, j *job) error {
 			p.b.WriteString(wrapAt("  ", printable("shorter than wanted: "+m.Problem), "  ", p.columns()))
 		}
 	}
+	for _, a := range j.archives() {
+		p.b.WriteString(wrapAt("", printable(a.String()), "  ", p.columns()))
+	}
 	switch {
 	case len(line.Points) > 0:
 		j.rangeTable(p, line.Ranges())
@@ -86,6 +90,10 @@ func showTimeline(ctx context.Context, j *job) error {
 	j.markTable(p, marks, line)
 	j.out.writeColoured(p.b.String())
 	return nil
+}
+
+func (j *job) archives() []status.ArchiveReport {
+	return j.Status().Archives(status.Members(j.Tree, string(j.Res))...)
 }
 
 // marks returns the marks of the tree, and those that only this node still keeps, oldest first.
@@ -111,7 +119,7 @@ func (j *job) timelineDocument(
 	line timeline.Timeline, members []status.TimelineReport, marks []timeline.Mark, buckets []timeline.Bucket,
 ) timelineDocument {
 	d := timelineDocument{j.jsonHead(), string(j.Res), append([]status.TimelineReport{}, members...), []rangeReport{},
-		[]rateReport{}, []markReport{}}
+		[]rateReport{}, []markReport{}, j.archives()}
 	place := func(p timeline.Place) placeReport { return placeReport{p.At.String(), unixSeconds(p.Time)} }
 	for _, r := range line.Ranges() {
 		one := rangeReport{From: place(r.From), To: place(r.To), Written: r.Written, Gap: string(r.Gap)}

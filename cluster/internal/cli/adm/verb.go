@@ -81,6 +81,7 @@ func groups() []group {
 		{"Consistency and size", slices.Concat(dataVerbs(), verifyVerbs(), consistentVerbs(), diskErrorVerbs())},
 		{"Snapshots", snapshotVerbs()},
 		{"The past", pastVerbs()},
+		{"Backup and restore", archiveVerbs()},
 		{"Waiting", waitVerbs()},
 		{"Logs and housekeeping", maintenanceVerbs()},
 		{"Services", systemdVerbs()},

@@ -38,6 +38,9 @@ func SetRetention(ctx context.Context, s *control.Session, p schema.RetentionPol
 	if err := pastrules.CheckSnapshotSupport(s.Tree, s.Node); err != nil {
 		return err
 	}
+	if p.Keep == 0 && schema.Archived.Of(s.Res, s.Host).Get(s.Tree).Keep > 0 {
+		return refusal.InUse.New(fmt.Sprintf("marsadm set-archive %s off", s.Res), "the archive of %s reads its past", s.Host)
+	}
 	if p.Keep == 0 || p.MaxSize != 0 {
 		if err := rules.CheckUnprotected(s.Tree, s.Res, s.Host, "end or limit its retention"); err != nil {
 			return err
@@ -155,8 +158,8 @@ func LocalMoment(s *control.Session, text string) (timeline.Moment, error) {
 	return m, err
 }
 
-// runJob lets marsd carry out an order about the past, and returns its result.
-func runJob(ctx context.Context, s *control.Session, what string, order schema.SnapshotRequest) (string, error) {
+// RunJob lets marsd carry out an order about the past, and returns its result.
+func RunJob(ctx context.Context, s *control.Session, what string, order schema.SnapshotRequest) (string, error) {
 	r, err := writeRequest(s, order)
 	if err != nil {
 		return "", err
@@ -197,7 +200,7 @@ func Mark(ctx context.Context, s *control.Session, name string) error {
 		return nil
 	}
 	order := schema.SnapshotRequest{Order: schema.OrderMark, Name: name, Moment: schema.AtPrimary}
-	text, err := runJob(ctx, s, "the log has the mark", order)
+	text, err := RunJob(ctx, s, "the log has the mark", order)
 	if err != nil {
 		return err
 	}
@@ -249,7 +252,7 @@ func DeleteMark(ctx context.Context, s *control.Session, name string) error {
 		return err
 	}
 	if keeps && !s.DryRun {
-		if _, err := runJob(ctx, s, "the mark is deleted", schema.SnapshotRequest{Order: schema.OrderUnmark, Name: name}); err != nil {
+		if _, err := RunJob(ctx, s, "the mark is deleted", schema.SnapshotRequest{Order: schema.OrderUnmark, Name: name}); err != nil {
 			return err
 		}
 	}
@@ -266,7 +269,7 @@ func CurrentTimeline(ctx context.Context, s *control.Session) (timeline.Timeline
 		return timeline.Timeline{}, err
 	}
 	if !s.DryRun && pastrules.CheckPosition(s.Tree, s.Res, s.Host) == nil {
-		if _, err := runJob(ctx, s, "the disk is at a log position", schema.SnapshotRequest{Order: schema.OrderMark, Name: "-"}); err != nil {
+		if _, err := RunJob(ctx, s, "the disk is at a log position", schema.SnapshotRequest{Order: schema.OrderMark, Name: "-"}); err != nil {
 			return timeline.Timeline{}, err
 		}
 	}

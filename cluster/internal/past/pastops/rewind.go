@@ -82,7 +82,7 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 }
 
 func rewindJob(ctx context.Context, s *control.Session, what string, order schema.SnapshotRequest) (result schema.RewindResult, err error) {
-	text, err := runJob(ctx, s, what, order)
+	text, err := RunJob(ctx, s, what, order)
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &result)
 	}
@@ -180,7 +180,7 @@ func KeepMixture(ctx context.Context, s *control.Session) error {
 	if s.Force {
 		order.Order = schema.OrderKeepMixture
 	}
-	if _, err := runJob(ctx, s, "the rewind has ended", order); err != nil {
+	if _, err := RunJob(ctx, s, "the rewind has ended", order); err != nil {
 		return err
 	}
 	s.Done("the rewind of %s has ended, and the content is unchanged", s.Res)

@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/archive/archiveops"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/internal/replica/replicaops"
@@ -40,6 +41,9 @@ func Move(ctx context.Context, s *control.Session, m poolrules.Move) error {
 	}
 	if !poolrules.HasReplica(s.Tree, s.Res, m.From) {
 		return repeatedMove(s, m)
+	}
+	if err := archiveops.CheckHandOver(s, m.From); err != nil {
+		return err
 	}
 	if m.To == "" {
 		if done, err := dropReplaced(ctx, s, m.From, slices.Contains(silent, m.From)); done {
@@ -156,6 +160,11 @@ func finishMove(ctx context.Context, s *control.Session, m poolrules.Move, keepe
 	}
 	if err := transferPast(ctx, s, m); err != nil {
 		return err
+	}
+	if to, moving := schema.Placed.Of(s.Res).Get(s.Tree).Replacing(m.From); moving {
+		if err := archiveops.HandOver(ctx, s, m.From, to.Host); err != nil {
+			return err
+		}
 	}
 	silent, err := askMovable(ctx, s, m.From)
 	if err != nil {

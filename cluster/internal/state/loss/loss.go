@@ -35,7 +35,7 @@ const (
 	TiedBlocks       // ranges in which the copies differ without a majority
 	Snapshots
 	Past        // moments and marks
-	Retention   // no member keeps future moments
+	Retention   // no member keeps or archives future moments
 	KeptSectors // that a repair without a majority has overwritten
 
 	Content    = Volumes | RightBlocks | TiedBlocks
@@ -112,6 +112,7 @@ func Of(t Tree, r symlinktree.Resource, step Step, now time.Time) Account {
 	if len(x.rest) > 0 && x.onlyGone(x.retains) {
 		x.add(Retention, "the only retention")
 	}
+	x.archives()
 	return x.account
 }
 
@@ -144,8 +145,8 @@ func (x *counter) hasCopied(m string, addr int64) bool {
 
 func (x *counter) volumes() {
 	for _, v := range schema.Layout.Of(x.r).Get(x.t).Volumes() {
-		if x.onlyGone(func(m string) bool { return x.hasCopied(m, v.Start) }) {
-			x.add(Volumes, "the data of %s (%d bytes)", volume.DeviceName(x.r, v.Name), v.Size)
+		if x.onlyGone(func(m string) bool { return x.hasCopied(m, v.Start) }) && !x.archived(x.hasAllWrites) {
+			x.add(Volumes, "the data of %s (%d bytes)%s", volume.DeviceName(x.r, v.Name), v.Size, x.newestArchived())
 		}
 	}
 }
@@ -208,9 +209,12 @@ func (x *counter) past(m string) {
 		t := x.timeline(other)
 		return t.Growing && !t.From.Time().After(exact) && !t.Oldest.Time().After(oldest)
 	}
+	inArchive := func(a schema.ArchiveState) bool {
+		return a.Keep > 0 && !a.From.Time().After(exact) && !a.Oldest.Time().After(oldest) && x.hasAllWrites(a)
+	}
 	switch {
 	case own.Oldest == 0 || x.transferred(m):
-	case !slices.ContainsFunc(x.rest, covers):
+	case !slices.ContainsFunc(x.rest, covers) && !x.archived(inArchive):
 		x.add(Past, "the past on %s since %s", m, timeline.TimeText(oldest.In(x.now.Location())))
 	case own.Discarded:
 		x.add(Past, "the discarded branch in the past on %s", m)

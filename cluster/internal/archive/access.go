@@ -1,0 +1,58 @@
+package archive
+
+import (
+	"time"
+
+	"mars/cluster/internal/archive/store"
+	"mars/internal/sys/vfs"
+)
+
+// Access has the secrets for one target. It is never stored in the tree.
+type Access struct {
+	Credentials store.Credentials `json:"credentials,omitzero"`
+	Key         string            `json:"key,omitempty"` // the text of its file; "": no encryption
+}
+
+// Open returns the store of a target, and the key.
+func (a Access) Open(target string, fsys vfs.FS, now func() time.Time) (s store.Store, k Key, err error) {
+	if a.Key != "" {
+		if k, err = ParseKey([]byte(a.Key)); err != nil {
+			return nil, k, err
+		}
+	}
+	s, err = store.Open(target, a.Credentials, fsys, now)
+	return s, k, err
+}
+
+// Action is what an Order asks for.
+type Action string
+
+// The actions.
+const (
+	BackUp   Action = "backup"
+	Set      Action = "set"
+	Off      Action = "off" // without a target: all of them
+	Wait     Action = "wait"
+	Drain    Action = "drain"     // Wait for the writes that this member has
+	HandOver Action = "hand-over" // the member Successor may fetch the settings and the Access
+)
+
+// Order is a request of marsadm to the marsd of its node.
+type Order struct {
+	Action     Action        `json:"action"`
+	Target     string        `json:"target,omitempty"`
+	AccessFile string        `json:"access,omitempty"` // "": the Access is zero
+	Policy     Policy        `json:"policy,omitzero"`
+	Interval   time.Duration `json:"interval,omitempty"`
+	Successor  string        `json:"successor,omitempty"`
+	Force      bool          `json:"force,omitempty"`
+}
+
+// Stored is the result of BackUp and Wait.
+type Stored struct {
+	At    string    `json:"at"`
+	Time  time.Time `json:"time"`
+	Bytes int64     `json:"bytes"`           // that the order has uploaded
+	Full  string    `json:"full,omitempty"`  // why a backup has all blocks; "": it has the changes
+	Stale string    `json:"stale,omitempty"` // why the moment can lack writes of the primary
+}

@@ -1,0 +1,99 @@
+// Package archiveops has the commands about archives. Those that write ask marsd; those that read need no tree.
+package archiveops
+
+import (
+	"cmp"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/archive"
+	"mars/cluster/internal/archive/store"
+	"mars/internal/sys/vfs"
+)
+
+// Target is a target with its options, as the user has typed them.
+type Target struct {
+	Name            string
+	KeyFile         string
+	CredentialsFile string // "": the environment has them
+	NoEncryption    bool
+}
+
+// maxSecretFile is the size of the largest file of a key or of credentials.
+const maxSecretFile = 64 << 10
+
+// readSecret reads a file, which can be a pipe, and parses it.
+func readSecret[T any](option, path string, parse func([]byte) (T, error)) (value T, err error) {
+	var text []byte
+	f, err := os.Open(path)
+	if err == nil {
+		defer f.Close()
+		text, err = io.ReadAll(io.LimitReader(f, maxSecretFile+1))
+	}
+	if len(text) > maxSecretFile {
+		err = errors.New("the file has more than 64 KiB")
+	} else if err == nil {
+		value, err = parse(text)
+	}
+	if err != nil {
+		return value, refusal.New("", "%s %s: %v", option, path, err)
+	}
+	return value, nil
+}
+
+// resolve returns the name of the target, its credentials and its key.
+func (t Target) resolve(s *control.Session) (name string, c store.Credentials, k archive.Key, err error) {
+	if name, err = store.ParseTarget(t.Name); err != nil {
+		return "", c, k, refusal.Usage("%v", err)
+	}
+	switch bucket := store.IsS3(name); {
+	case t.KeyFile != "" && t.NoEncryption:
+		err = refusal.Usage("give either --key or --no-encryption")
+	case !bucket && t.CredentialsFile != "":
+		err = refusal.Usage("--credentials is for s3://BUCKET/PREFIX, and %s is a directory", name)
+	case t.CredentialsFile != "":
+		c, err = readSecret("--credentials", t.CredentialsFile, store.ParseCredentials)
+	case bucket:
+		if c, err = store.FromVariables(s.Env.Getenv); err != nil {
+			err = refusal.New("set them, and AWS_ENDPOINT_URL unless the server is Amazon's; or give --credentials FILE", "%v", err)
+		}
+	}
+	if err == nil && t.KeyFile != "" {
+		k, err = readSecret("--key", t.KeyFile, archive.ParseKey)
+	}
+	return name, c, k, err
+}
+
+// MakeKey writes a new restore key and its writer key into a directory. It replaces no file.
+func MakeKey(s *control.Session, dir string) error {
+	restore, writer, err := archive.NewKey()
+	if err != nil {
+		return err
+	}
+	paths := []string{filepath.Join(dir, "restore.key"), filepath.Join(dir, "writer.key")}
+	for _, path := range paths {
+		if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+			return cmp.Or(err, refusal.Exists.New("name another directory", "%s exists, and archives can depend on it", path))
+		}
+	}
+	if s.DryRun {
+		s.Plan("would write %s and %s", paths[0], paths[1])
+		return nil
+	}
+	err = os.MkdirAll(dir, 0o700)
+	for i, text := range []string{restore, writer} {
+		if err == nil {
+			err = vfs.WriteFile(vfs.OS, paths[i], []byte(text), true)
+		}
+	}
+	if err == nil {
+		s.Done("%s is for backup and set-archive, and cannot decrypt", paths[1])
+		s.Done("%s is for restore: move it to two places outside of the cluster, because nothing can replace it", paths[0])
+	}
+	return err
+}

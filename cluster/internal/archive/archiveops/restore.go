@@ -1,0 +1,140 @@
+package archiveops
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/archive"
+	"mars/cluster/internal/archive/store"
+	"mars/internal/format/volume"
+	"mars/internal/sys/lists"
+	"mars/internal/sys/vfs"
+)
+
+// marker is a file that exists while a restore is unfinished. It lets the same command continue with the same moment,
+// without --force. It says nothing about the content of the disks: the restore compares that.
+type marker struct {
+	Command    string // the words that matter
+	At, Branch string
+	Owner      string // the first replica of a resource that the restore has made
+	path       string
+}
+
+// markerLife is how long a marker counts. The disks can get another use after that.
+const markerLife = 7 * 24 * time.Hour
+
+// cachePath returns the path of the marker for something that has no directory of its own.
+func cachePath(name string) string {
+	dir, _ := os.UserCacheDir() // without a home there is none
+	return filepath.Join(cmp.Or(dir, "/var/cache"), "marsadm", url.PathEscape(name)+markerSuffix)
+}
+
+const markerSuffix = ".restoring"
+
+// resume returns the marker of a restore to a destination. If that was interrupted, it sets the moment of src.
+func resume(path string, src *Source, destination any) (m marker, resumed bool) {
+	target, _ := store.ParseTarget(src.Name) // the restore reports the error
+	command := fmt.Sprintf("%q %q %q %q %q %q", target, src.Resource, src.At, src.Branch, src.StoredBefore, destination)
+	text, _ := vfs.ReadFile(vfs.OS, path, maxSecretFile) // a marker that cannot be read does not count
+	if info, err := os.Stat(path); err == nil && time.Since(info.ModTime()) < markerLife && json.Unmarshal(text, &m) == nil && m.Command == command {
+		src.At, src.Branch, resumed = m.At, m.Branch, true
+	}
+	return marker{Command: command, Owner: m.Owner, path: path}, resumed
+}
+
+// during runs the restore of a place while the marker exists.
+func (m marker) during(s *control.Session, p *archive.Place, restore func() error) error {
+	m.At, m.Branch = p.At.String(), p.Chain.Name
+	text, _ := json.Marshal(m) // it has only texts
+	if err := vfs.WriteFile(vfs.OS, m.path, text, true); err != nil {
+		s.Warn("the restore cannot be resumed after an interruption: %v", err)
+		return restore()
+	}
+	if err := restore(); err != nil {
+		return refusal.Failed.New("the same command continues it", "the restore is incomplete: %v", err)
+	}
+	return cmp.Or(os.Remove(m.path), vfs.OS.SyncDir(filepath.Dir(m.path)))
+}
+
+// parseDisks reads the words DISK and NAME=DISK, and returns the paths by volume.
+func parseDisks(words []string) (map[string]string, error) {
+	paths := make(map[string]string)
+	for _, word := range words {
+		name, path, named := strings.Cut(word, "=")
+		if !named || volume.ValidName(name) != nil {
+			name, path = volume.First, word
+		}
+		abs, err := filepath.Abs(path)
+		if err != nil || path == "" || paths[name] != "" || slices.Contains(slices.Collect(maps.Values(paths)), abs) {
+			return nil, refusal.Usage("%q: give one DISK, and NAME=DISK with a disk of its own for each further volume", word)
+		}
+		paths[name] = abs
+	}
+	return paths, nil
+}
+
+// Restore writes a moment to files or block devices.
+func Restore(ctx context.Context, s *control.Session, src Source, words []string) error {
+	paths, err := parseDisks(words)
+	if err != nil {
+		return err
+	}
+	markerPath := paths[volume.First] + markerSuffix
+	if isInDev(markerPath) {
+		markerPath = cachePath(paths[volume.First])
+	}
+	typed := src
+	m, resumed := resume(markerPath, &src, paths)
+	if _, err := os.Stat(paths[volume.First]); s.Force || err != nil { // the user starts over
+		src = typed
+	}
+	return src.WithPlace(ctx, s, func(p *archive.Place) error {
+		volumes := p.Layout.Volumes()
+		if len(paths) != len(volumes) || slices.ContainsFunc(volumes, func(v volume.Volume) bool { return paths[v.Name] == "" }) {
+			wanted := lists.Map(volumes, func(v volume.Volume) string { return strings.TrimPrefix(v.Name+"=DISK", "=") })
+			return refusal.New("marsadm archive open reads single volumes", "this moment needs the disks: %s", strings.Join(wanted, " "))
+		}
+		disks := lists.Map(volumes, func(v volume.Volume) *disk { return &disk{path: paths[v.Name], size: v.Size} })
+		if err := refusal.Join(lists.Map(disks, func(d *disk) error { return d.check(s, !resumed && !s.Force) })); err != nil {
+			return err
+		}
+		if s.DryRun {
+			s.Plan("would restore %s", Describe(s, p))
+			return nil
+		}
+		if err := m.during(s, p, func() error { return writeDisks(ctx, s, p, disks, resumed) }); err != nil {
+			return err
+		}
+		s.Done("restored %s", Describe(s, p))
+		return nil
+	})
+}
+
+// writeDisks writes and syncs the disks, which are in the order of the volumes.
+func writeDisks(ctx context.Context, s *control.Session, p *archive.Place, disks []*disk, resumed bool) error {
+	byVolume := make(map[string]archive.Disk)
+	for i, v := range p.Layout.Volumes() {
+		defer func() { disks[i].Close() }() // finish has reported the errors of writes
+		if err := disks[i].open(); err != nil {
+			return err
+		}
+		byVolume[v.Name] = disks[i]
+	}
+	progress, done := showProgress(s, "the disks have the moment")
+	defer done()
+	if err := p.Restore(ctx, byVolume, resumed, progress); err != nil {
+		return err
+	}
+	return cmp.Or(lists.Map(disks, (*disk).finish)...)
+}

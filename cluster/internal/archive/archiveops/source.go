@@ -1,0 +1,97 @@
+package archiveops
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/archive"
+	"mars/cluster/internal/archive/store"
+	"mars/cluster/internal/state/wording"
+	"mars/internal/format/timeline"
+	"mars/internal/sys/lists"
+)
+
+// Source names a part of a target, as the user has typed it. Empty fields choose everything, or the newest moment.
+type Source struct {
+	Target
+	Resource, Branch string
+	At, StoredBefore string
+}
+
+// each calls visit for each chosen resource. With single there has to be exactly one.
+func (src Source) each(ctx context.Context, s *control.Session, single bool, visit func(*archive.Archive) error) error {
+	name, credentials, key, err := src.resolve(s)
+	if err != nil {
+		return err
+	}
+	before, err := parseMoment(s, src.StoredBefore)
+	if err != nil || before.Time.IsZero() && !before.IsZero() {
+		return refusal.Usage("--stored-before takes a time, like '2026-12-24 10:42'")
+	}
+	st, err := store.Open(name, credentials, s.Env.FS, s.Env.Now)
+	if err != nil {
+		return err
+	}
+	defer st.Close()
+	dirs, err := archive.Resources(ctx, st, src.Resource)
+	if err != nil {
+		return refusal.NotFound.New("", "%v", err)
+	} else if single && len(dirs) > 1 {
+		return refusal.New("choose one with --resource NAME", "%s has several resources: %s", name, strings.Join(dirs, ", "))
+	}
+	return refusal.Join(lists.Map(dirs, func(dir string) error {
+		a, err := archive.Open(ctx, st, dir, key, before.Time)
+		if err != nil {
+			return err
+		}
+		if problem := a.KeyProblem(); problem != "" && len(a.Chains) == 0 {
+			return refusal.New("", "%s", problem)
+		} else if problem != "" {
+			s.Warn("moments are left out: %s", problem)
+		}
+		return visit(a)
+	}))
+}
+
+func parseMoment(s *control.Session, text string) (m timeline.Moment, err error) {
+	if text != "" {
+		if m, err = timeline.ParseMoment(text, s.Env.Now()); err != nil {
+			return m, refusal.Usage("%v", err)
+		}
+	}
+	return m, nil
+}
+
+// WithPlace finds the moment, and calls use while the target is open.
+func (src Source) WithPlace(ctx context.Context, s *control.Session, use func(*archive.Place) error) error {
+	m, err := parseMoment(s, src.At)
+	if err != nil {
+		return err
+	}
+	return src.each(ctx, s, true, func(a *archive.Archive) error {
+		p, err := a.Find(ctx, m, src.Branch)
+		if err != nil {
+			return refusal.NotFound.New("marsadm archive list shows the moments; without --at, the newest one is taken", "%v", err)
+		}
+		for _, text := range p.Warnings(ctx) {
+			s.Warn("%s", text)
+		}
+		return use(p)
+	})
+}
+
+// Describe names a moment.
+func Describe(s *control.Session, p *archive.Place) string {
+	return fmt.Sprintf("%s at %v, with the writes up to %s", p.Resource(), p.At, timeText(s, p.Time))
+}
+
+// showProgress returns the function that shows the progress of work, until done is called.
+func showProgress(s *control.Session, what string) (_ archive.Progress, done func()) {
+	update, done := s.Observer.Wait(s.For(""), what)
+	began := time.Now()
+	return func(bytes, total int64) { update(wording.Progress(bytes, total, time.Since(began))) }, done
+}

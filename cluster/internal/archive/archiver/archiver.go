@@ -1,0 +1,157 @@
+// Package archiver is the part of marsd that writes archives. It reads only snapshots and the kept log, so neither clients
+// nor replication ever wait for a store.
+//
+// # Guarantees
+//
+//   - An object is stored after all objects that it needs, and a moment is published after its last object.
+//   - No image has content of a copy that verify has found different, or of a moment inside a rewind or a full sync.
+//   - A resource without a continuous archive costs no goroutine and no timer.
+package archiver
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"mars/cluster/internal/past"
+	"mars/cluster/local"
+	"mars/cluster/plan"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/timeline"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
+	"mars/transport"
+)
+
+// Config connects an Archiver with its node.
+type Config struct {
+	Store     *snapshot.Store
+	Past      *past.Past
+	Now       func() time.Time
+	Peer      func(name string) *transport.Peer // nil: it is not known
+	Turns     Turns
+	Poll      time.Duration
+	SecretDir string // gets the credentials and the writer key
+}
+
+// Turns limits how many objects a node builds and uploads at a time. Each takes up to 40 MiB.
+type Turns chan struct{}
+
+// NewTurns returns the Turns of a node.
+func NewTurns() Turns { return make(Turns, 3) }
+
+// take waits for a turn, which release ends.
+func (t Turns) take(ctx context.Context) error {
+	select {
+	case t <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (t Turns) release() { <-t }
+
+// Archiver writes the archives of one resource. Its methods can be called from any goroutine.
+type Archiver struct {
+	r    *local.Replica
+	cfg  Config
+	ctx  context.Context
+	stop context.CancelFunc
+	wg   sync.WaitGroup
+
+	file       stateFile
+	orders     Turns // one order changes the targets at a time
+	continuous atomic.Pointer[follower]
+	demands    atomic.Int64
+	successor  atomic.Pointer[string] // see archive.HandOver
+}
+
+// New returns the Archiver of a resource. Close has to follow.
+func New(r *local.Replica, cfg Config) *Archiver {
+	a := &Archiver{r: r, cfg: cfg, orders: make(Turns, 1)}
+	a.ctx, a.stop = context.WithCancel(context.Background())
+	a.loadTargets()
+	return a
+}
+
+// Close ends all work. No Job may run.
+func (a *Archiver) Close() {
+	a.stop()
+	if a.wg.Wait(); a.hasEnded() {
+		a.report(a.switchOff(""))
+	}
+}
+
+// hasEnded reports whether this node has targets of a resource of which it has neither a replica nor a past any more.
+func (a *Archiver) hasEnded() bool {
+	return len(a.file.all()) > 0 && !schema.Retention.Of(a.r.Res, a.r.Node).Exists(a.r.Tree) && plan.HasLeft(a.r.Links(), a.r.Res, a.r.Node)
+}
+
+// Round starts the work that is due. The worker of the resource calls it in each round. It does not block.
+func (a *Archiver) Round() {
+	if a.ctx.Err() != nil || !wait.TrySend(a.orders) {
+		return
+	}
+	var work func() error
+	switch t, set := a.file.continuous(); {
+	case a.hasEnded():
+		work = func() error { return a.switchOff("") }
+	case set && a.continuous.Load() == nil:
+		a.follow(t)
+	case !set && a.predecessor() != "":
+		work = a.succeed
+	case !set:
+		a.publishLoss()
+	}
+	if work == nil {
+		a.orders.release()
+		return
+	}
+	a.wg.Go(func() {
+		err := work()
+		if a.report(err); err != nil {
+			wait.Sleep(a.ctx, a.cfg.Poll)
+		}
+		a.orders.release()
+		a.r.Wake()
+	})
+}
+
+func (a *Archiver) report(err error) {
+	if err != nil && a.ctx.Err() == nil {
+		a.r.Log.Debug("cannot change the targets of the archive", logkey.Err, err)
+	}
+}
+
+func (a *Archiver) link() schema.Link[schema.ArchiveState] {
+	return schema.Archived.Of(a.r.Res, a.r.Node)
+}
+
+// publishLoss reports an archive that the tree knows, and this node does not. It was installed again, or its file is
+// damaged.
+func (a *Archiver) publishLoss() {
+	if s, ok := a.link().Lookup(a.r.Tree); ok && s.Keep == 0 { // of a handover that has failed
+		a.publish(a.link(), schema.ArchiveState{})
+	} else if ok && s.Problem != lostSettings {
+		s.Current, s.Problem = false, lostSettings
+		a.publish(a.link(), s)
+	}
+}
+
+const lostSettings = "the node does not have the settings of this archive: repeat marsadm set-archive"
+
+func (a *Archiver) timeline() timeline.Timeline { return snapshot.PastOf(a.cfg.Store).Timeline() }
+
+// publish sets a status link, or deletes it if the value is zero. A former member publishes nothing.
+func (a *Archiver) publish(link schema.Link[schema.ArchiveState], s schema.ArchiveState) {
+	if text := []rune(s.Problem); len(text) > maxProblem {
+		s.Problem = "..." + string(text[len(text)-maxProblem:]) // the cause is at its end
+	}
+	past.Publish(a.r, link, s)
+}
+
+// maxProblem leaves room for the other fields in a link.
+const maxProblem = 250

@@ -1,0 +1,339 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"mars/cluster/internal/archive"
+	"mars/cluster/internal/past/branch"
+	"mars/cluster/internal/state/wording"
+	"mars/device"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/timeline"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// follower is the goroutine that writes the continuous archive.
+type follower struct {
+	cancel   context.CancelFunc
+	done     chan struct{}
+	wake     chan struct{}
+	demand   atomic.Pointer[demand] // of the last archive wait
+	progress atomic.Pointer[progress]
+
+	// These belong to the goroutine.
+	*writer
+	listed    bool      // list has succeeded, and nothing was deleted since
+	collected time.Time // when the kept log was last read to its end
+	complete  time.Time // the archive has each write up to then
+	served    *demand
+	tried     uint64 // the point of the last image, which is not tried again
+	problem   error
+	pruneErr  error
+}
+
+// demand asks for all writes that the timeline has.
+type demand struct {
+	number int64     // a later demand includes the earlier ones
+	until  time.Time // the timeline had each write up to then; zero: that is not known
+}
+
+// progress is what other goroutines see of a follower.
+type progress struct {
+	served *demand // the last one that is fulfilled
+	tip    state
+	text   string
+}
+
+// follow starts the follower. orders is held.
+func (a *Archiver) follow(t target) {
+	ctx, cancel := context.WithCancel(a.ctx)
+	f := &follower{cancel: cancel, done: make(chan struct{}), wake: make(chan struct{}, 1), writer: &writer{Archiver: a, target: t}}
+	f.show()
+	a.continuous.Store(f)
+	a.wg.Go(func() { f.run(ctx) })
+}
+
+// unfollow ends the follower, if one runs. orders is held.
+func (a *Archiver) unfollow() {
+	if f := a.continuous.Swap(nil); f != nil {
+		f.cancel()
+		<-f.done
+	}
+}
+
+// maxRetry is the longest pause after a failure.
+const maxRetry = 30 * time.Second
+
+func (f *follower) run(ctx context.Context) {
+	defer close(f.done)
+	for retry := f.cfg.Poll; ; {
+		more, err := f.step(ctx)
+		if ctx.Err() != nil {
+			break
+		}
+		if err != nil && f.problem == nil {
+			f.r.Log.Warn("the archive waits", logkey.Err, err)
+		}
+		pause := min(f.Interval-time.Since(f.collected), idlePolls*f.cfg.Poll)
+		switch f.problem = err; {
+		case err != nil:
+			pause, retry = retry, min(2*retry, maxRetry, max(f.Interval, f.cfg.Poll))
+		case more:
+			pause, retry = 0, f.cfg.Poll
+		}
+		f.show()
+		limited, cancel := context.WithTimeout(ctx, pause)
+		_ = wait.For(limited, f.wake) // the next step notices the end
+		cancel()
+	}
+	if f.store != nil {
+		f.store.Close()
+	}
+}
+
+// idlePolls is the longest time between two updates of the status, in multiples of Config.Poll.
+const idlePolls = 5
+
+// step stores the objects that are due, and reports whether further ones are.
+func (f *follower) step(ctx context.Context) (more bool, err error) {
+	if err := f.connect(ctx); err != nil {
+		return false, err
+	}
+	d := f.demand.Load()
+	if f.Pending.Gap == "" && (d != f.served || time.Since(f.collected) >= f.Interval) {
+		if more, err = f.advance(ctx, d); err != nil {
+			return false, cmp.Or(err, f.maintain(ctx))
+		}
+	}
+	if f.Pending.ID != "" {
+		more, err = true, f.storePart(ctx)
+	}
+	return more, cmp.Or(err, f.maintain(ctx))
+}
+
+// connect opens and lists the target, unless that has been done.
+func (f *follower) connect(ctx context.Context) error {
+	if f.store == nil {
+		access, err := f.accessOf(f.target)
+		if err != nil {
+			return err
+		}
+		w, err := f.newWriter(f.target, access)
+		if err != nil {
+			return err
+		}
+		f.writer = w
+	}
+	if f.listed && !f.failed {
+		return nil
+	}
+	_, err := f.list(ctx)
+	f.listed, f.failed = err == nil, false
+	return err
+}
+
+// advance stores one log object, and begins an image if one is due.
+func (f *follower) advance(ctx context.Context, d *demand) (more bool, err error) {
+	began := time.Now()
+	c, err := f.storeWrites(ctx)
+	switch {
+	case err != nil:
+		return false, err
+	case c.gap != "" && f.Pending.ID == "":
+		return true, f.bridge(ctx, c.gap)
+	case c.atPoint != nil:
+		return true, f.beginAt(ctx, *c.atPoint, image{state: f.Tip})
+	case !c.atEnd:
+		return true, nil
+	}
+	if f.collected = began; d != f.served {
+		if _, err := f.list(ctx); err != nil || f.Tip.ID == "" {
+			return true, err
+		}
+		if err := cmp.Or(f.storeIdleTime(ctx, d.until), f.storeFacts(ctx, false)); err != nil {
+			return false, err
+		}
+		f.served = d
+	}
+	return false, nil
+}
+
+// storeWrites stores the next writes of the kept log, if it has any.
+func (f *follower) storeWrites(ctx context.Context) (*collector, error) {
+	f.show() // the upload can hang
+	if err := f.cfg.Turns.take(ctx); err != nil {
+		return nil, err
+	}
+	defer f.cfg.Turns.release()
+	c := f.newCollector()
+	err := cmp.Or(snapshot.MissingDir(f.cfg.Store), c.collect(ctx, func() bool { return f.imageDue(c) }))
+	switch {
+	case err != nil || c.cursor == f.Cursor:
+		return c, err
+	case c.builder.Empty():
+		f.Cursor = c.cursor
+		return c, f.save()
+	}
+	return c, f.storeLog(ctx, c.builder, c.state, c.cursor)
+}
+
+// imageDue reports whether the state that a collector has reached gets an image.
+func (f *follower) imageDue(c *collector) bool {
+	written := f.LogBytes > 0 || !c.builder.Empty()
+	due := f.LogBytes+c.builder.Bytes() >= stepBytes || written && f.older(f.Step.Taken, min(stepInterval, f.Policy.Keep)) ||
+		f.older(f.Day.Taken, day) && (written || f.Step.ID != f.Day.ID)
+	return due && f.Pending.ID == "" && c.state.ID != f.Step.ID && c.cursor.Point != f.tried && f.checkSource(c.state) == nil
+}
+
+// storeIdleTime stores that the tip was still the content of the device at a time.
+func (f *follower) storeIdleTime(ctx context.Context, until time.Time) error {
+	next := f.Tip
+	if next.Time = until.Truncate(time.Microsecond); next.ID == "" || f.Pending.Gap != "" || !next.Time.After(f.Tip.Time) {
+		return nil
+	}
+	return f.storeLog(ctx, archive.NewBuilder(f.key), next, f.Cursor)
+}
+
+// beginAt begins the image of a point.
+func (f *follower) beginAt(ctx context.Context, p timeline.Point, next image) error {
+	if _, err := f.list(ctx); err != nil || next.Gap == "" && f.Tip.ID == "" {
+		return err
+	}
+	if f.tried = p.ID; next.Gap != "" {
+		next.ID = f.newID()
+	}
+	if _, err := snapshot.Anchor(f.cfg.Store, f.anchorName(next.ID), p); err != nil {
+		return fmt.Errorf("keep a point of the past for an image: %w", err)
+	}
+	next.Cursor, f.LogBytes = startOf(p), 0
+	_, err := f.begin(next)
+	return err
+}
+
+// usualGaps lose no write that the administrator expects in the archive.
+var usualGaps = []string{gapFirst, timeline.GapRewind.String(), timeline.GapResize.String(), timeline.GapFullSync.String()}
+
+// bridge begins an image at the first usable point after a gap. A new archive begins at the newest point.
+func (f *follower) bridge(ctx context.Context, gap string) error {
+	line := f.timeline()
+	eng, err := f.cfg.Past.ConsistentEngine()
+	switch {
+	case line.Policy.Keep == 0:
+		return fmt.Errorf("%s keeps no past: marsadm set-retention %s 1h", f.r.Node, f.r.Res)
+	case err != nil:
+		return err
+	case f.Cursor == cursor{}:
+		gap, line.Points = cmp.Or(f.Gap, gapFirst), line.Points[max(0, len(line.Points)-1):]
+	}
+	stateOf := func(at logfile.Position, size int64) state {
+		return state{At: at, Layout: device.LayoutOf(eng).Pad(size).Cut(size)}
+	}
+	for _, p := range line.Points {
+		s := stateOf(p.At, p.Size)
+		if p.ID <= f.Cursor.Point || p.ID < snapshot.PeriodOf(f.anchor(f.Step.ID)) || len(p.Log) == 0 || f.checkSource(s) != nil {
+			continue
+		}
+		if s.Time = p.Time.Truncate(time.Microsecond); p.Length() == 0 {
+			s.Time = f.timeOf(p.At, p.Time) // a member that lags has taken the point later
+		}
+		if f.Gap = gap; slices.Contains(usualGaps, gap) {
+			f.Gap = ""
+		}
+		return f.beginAt(ctx, p, image{state: s, Gap: gap})
+	}
+	if err := f.checkSource(stateOf(eng.Status().Applied, eng.Size())); err != nil {
+		return err
+	}
+	if !line.Growing() {
+		return fmt.Errorf("the past of %s is interrupted: %s", f.r.Node, cmp.Or(line.Loss.Detail, gap))
+	}
+	err = f.cfg.Past.TakePoint(ctx)
+	return cmp.Or(err, wait.Sleep(ctx, f.cfg.Poll/10))
+}
+
+// timeOf returns a time up to taken at which the device had the content of a position.
+func (a *Archiver) timeOf(at logfile.Position, taken time.Time) time.Time {
+	if eng := a.r.Engine(); eng == nil || eng.Status().Mode != device.Logging {
+		if until := a.cfg.Past.CompleteUntil(at); !until.IsZero() && until.Before(taken) {
+			taken = until
+		}
+	}
+	return taken.Truncate(time.Microsecond)
+}
+
+// currentWithin is how old the last news of the primary may be for an archive that counts as current.
+const currentWithin = 15 * time.Second
+
+// checkCurrent updates complete, and reports whether the archive has all writes of the resource.
+func (f *follower) checkCurrent() bool {
+	eng, now := f.r.Engine(), f.cfg.Now()
+	if f.Tip.ID == "" {
+		f.complete = time.Time{}
+	}
+	if f.complete = timeline.Later(f.complete, f.Tip.Time); eng == nil || f.Tip.ID == "" || !f.timeline().Growing() {
+		return false
+	}
+	switch st := eng.Status(); {
+	case st.IngestEnd != f.Cursor.At || st.Mode == device.Bypassing:
+		return false
+	case st.Mode == device.Logging:
+		f.complete = timeline.Later(f.complete, now)
+		return true
+	}
+	heard := branch.CompleteUntil(f.r.Links(), f.r.Res, f.r.Node)
+	if eng.Status().IngestEnd == f.Cursor.At {
+		f.complete = timeline.Later(f.complete, heard)
+	}
+	return now.Sub(heard) < currentWithin
+}
+
+func stampOf(t time.Time) symlinktree.Stamp {
+	if t.IsZero() {
+		return 0
+	}
+	return symlinktree.Stamp(t.UnixNano())
+}
+
+// show publishes the state. An idle archive keeps its link unchanged.
+func (f *follower) show() {
+	s := schema.ArchiveState{Target: f.Target, Keep: int64(f.Policy.Keep / time.Second), Daily: f.Policy.Daily,
+		Interval: int64(f.Interval / time.Second), Current: f.checkCurrent(), Oldest: stampOf(f.Oldest), To: stampOf(f.complete)}
+	p := &progress{served: f.served, tip: f.Tip, text: f.describe()}
+	if f.Tip.ID != "" {
+		s.From, s.At = stampOf(f.From), f.Cursor.At.String()
+	}
+	if s.Current {
+		s.To = stampOf(f.Tip.Time)
+	}
+	if !f.older(f.From, min(day, f.Policy.Keep)) && f.Pending.Gap == "" {
+		s.Gap = f.Gap
+	}
+	if to := f.successor.Load(); to != nil {
+		s.Successor = *to
+	}
+	if f.pruneErr != nil {
+		s.Problem = "old moments cannot be deleted: " + f.pruneErr.Error()
+	}
+	if f.problem != nil {
+		s.Problem, p.text = f.problem.Error(), f.problem.Error()
+	}
+	f.publish(f.link(), s)
+	f.progress.Store(p)
+}
+
+// describe tells how far the pending image is.
+func (w *writer) describe() string {
+	if w.Pending.ID == "" {
+		return "marsd stores the last writes"
+	}
+	return wording.Progress(w.stored(), w.Pending.Layout.Size(), w.cfg.Now().Sub(w.Pending.Taken))
+}

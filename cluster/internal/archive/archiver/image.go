@@ -1,0 +1,202 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/archive"
+	"mars/cluster/internal/verify/verifystate"
+	"mars/device"
+	"mars/internal/format/extent"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/volume"
+)
+
+const (
+	day = 24 * time.Hour
+	// A step follows after so much time or log, so that a moment opens quickly.
+	stepInterval = time.Hour
+	stepBytes    = 1 << 30
+	// A new base follows after so many days or backups, or when those have as many bytes as their base.
+	maxDepth = 90
+	minAbove = 64 << 20
+)
+
+// Causes of gaps, beside those of the timeline.
+const (
+	gapFirst      = "the first image"
+	gapBackup     = "a backup"
+	gapExpired    = "the retention has dropped writes before they were stored"
+	gapLostObject = "the target has lost an object"
+)
+
+// anchor returns the snapshot of an image; nil if it has ended.
+func (w *writer) anchor(id string) *snapshot.Snapshot {
+	if snap := w.cfg.Store.Get(w.anchorName(id)); snapshot.PeriodOf(snap) != 0 {
+		return snap
+	}
+	return nil
+}
+
+// older reports whether a time lies more than a span back, or in the future of a clock that was set back.
+func (a *Archiver) older(at time.Time, span time.Duration) bool {
+	return a.cfg.Now().Sub(at).Abs() >= span
+}
+
+// begin makes an image, whose anchor exists, the pending one. It returns why that is a base; "" if it is none.
+func (w *writer) begin(next image) (full string, err error) {
+	supports := func(below image) bool {
+		period := snapshot.PeriodOf(w.anchor(below.ID))
+		return period != 0 && period <= snapshot.PeriodOf(w.anchor(next.ID)) && leadsTo(below.Layout, next.Layout)
+	}
+	switch next.Kind = cmp.Or(next.Kind, archive.Day); {
+	case next.Kind == archive.Day && !w.older(w.Day.Taken, day) && supports(w.Step):
+		next.Kind, next.Below = archive.Step, w.Step.ID
+	case w.Day.ID == "":
+		full = "the target has no earlier one of this node and key"
+	case w.Depth >= maxDepth || w.Above >= max(w.Base, minAbove):
+		full = "the changes since the last full one have added up"
+	case supports(w.Day):
+		next.Below = w.Day.ID
+	case supports(w.Step):
+		next.Below = w.Step.ID
+	default:
+		full = "the hidden snapshot of the last one has ended"
+	}
+	next.Taken = w.cfg.Now()
+	w.Pending, w.parts = next, nil
+	return full, w.save()
+}
+
+// leadsTo reports whether each address of a layout has the same meaning in the next one, or is a hole there.
+func leadsTo(l, next volume.Layout) bool {
+	return l.Size() <= next.Size() && !slices.ContainsFunc(volume.Overlaps(l, next), func(o volume.Overlap) bool {
+		return !o.B.Hole && (o.A.Hole || o.A.Volume != o.B.Volume)
+	})
+}
+
+// errUnusable is wrapped by the errors after which an image cannot be completed.
+var errUnusable = errors.New("the image cannot be stored")
+
+// checkSource returns an error unless snapshots of this member have the right content of a state.
+func (w *writer) checkSource(s state) error {
+	eng := w.r.Engine()
+	if eng == nil {
+		return snapshot.ErrDetached
+	}
+	if err := verifystate.CheckPast(w.r.Links(), w.r.Res, w.r.Node, s.At); err != nil {
+		return fmt.Errorf("%w: %w", errUnusable, err)
+	}
+	if !leadsTo(device.LayoutOf(eng).Cut(s.Layout.Size()).Pad(s.Layout.Size()), s.Layout) {
+		return fmt.Errorf("%w: a volume was removed meanwhile", errUnusable)
+	}
+	return nil
+}
+
+// stored returns the address up to which the pending image is stored.
+func (w *writer) stored() int64 {
+	if len(w.parts) == 0 {
+		return 0
+	}
+	return w.parts[len(w.parts)-1].End
+}
+
+// storePart stores the next object of the pending image.
+func (w *writer) storePart(ctx context.Context) error {
+	if err := w.cfg.Turns.take(ctx); err != nil {
+		return err
+	}
+	defer w.cfg.Turns.release()
+	img, b, start, before := w.Pending, archive.NewBuilder(w.key), w.stored(), w.uploaded
+	end, err := w.readPart(ctx, b, start)
+	if err = cmp.Or(w.checkSource(img.state), err); errors.Is(err, errUnusable) || errors.Is(err, snapshot.ErrEnded) {
+		w.Pending = image{}
+		return errors.Join(err, w.save())
+	} else if err != nil {
+		return err
+	}
+	name, h, last := img.name(img.Kind, img.Below), w.header(img.state), end == img.Layout.Size()
+	if last {
+		h.Parts, h.Gap = w.parts, img.Gap
+	} else {
+		name = archive.PartName(name, start, archive.PartRef{End: end})
+	}
+	if err := w.put(ctx, b, &name, h); err != nil {
+		return err
+	}
+	if w.Pending.Bytes += w.uploaded - before; !last {
+		w.parts = append(w.parts, archive.PartRef{End: end, Hash: name.Hash})
+		return nil
+	}
+	w.complete(w.Pending)
+	return w.save()
+}
+
+// complete notes that an image is stored.
+func (w *writer) complete(img image) {
+	switch w.Step, w.Pending, w.parts = img, (image{}), nil; {
+	case img.Below == "":
+		w.Day, w.Base, w.Above, w.Depth = img, img.Bytes, 0, 0
+	case img.Kind != archive.Step:
+		w.Day, w.Above, w.Depth = img, w.Above+img.Bytes, w.Depth+1
+	}
+	if img.Gap != "" {
+		w.Tip, w.Cursor, w.From, w.Oldest = img.state, img.Cursor, img.Time, cmp.Or(w.Oldest, img.Time)
+	}
+}
+
+var errFull = errors.New("the object is full")
+
+// readPart adds the blocks of the pending image from an address on, and returns the address at which the object ends.
+func (w *writer) readPart(ctx context.Context, b *archive.Builder, start int64) (end int64, err error) {
+	img, snap, below := w.Pending, w.anchor(w.Pending.ID), w.anchor(w.Pending.Below)
+	if snap == nil || below == nil && img.Below != "" {
+		return 0, fmt.Errorf("%w: its hidden snapshot has ended, as snapshots do when space is short", errUnusable)
+	}
+	buf := make([]byte, archive.MaxAdd)
+	add := func(addr, length int64) error {
+		for piece := range img.Layout.Pieces(addr, length) {
+			for end = piece.Addr; !piece.Hole && end < piece.Addr+piece.Len; {
+				if b.Full() || ctx.Err() != nil {
+					return cmp.Or(context.Cause(ctx), errFull)
+				}
+				n, err := addRun(b, snap, buf, end, piece.Addr+piece.Len)
+				if end += n; err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	}
+	if below == nil {
+		err = add(start, img.Layout.Size()-start)
+	} else {
+		err = snapshot.ChangesBetween(ctx, below, snap, start, add)
+	}
+	if err == errFull {
+		return end, nil
+	}
+	return img.Layout.Size(), err
+}
+
+// addRun adds a hole, or as much data as fits into buf, and returns its length.
+func addRun(b *archive.Builder, snap *snapshot.Snapshot, buf []byte, addr, end int64) (int64, error) {
+	p := buf[:min(int64(len(buf)), end-addr)]
+	if err := snap.ReadAt(p, addr); err != nil {
+		return 0, err
+	}
+	b.AddBlocks(addr, p)
+	n := int64(len(p))
+	if addr+n < end && extent.AllZero(p) { // the search for holes costs too much to repeat it within data
+		length, zero, err := snap.Extent(addr+n, end)
+		if err == nil && zero {
+			b.AddZeroes(addr+n, length)
+			n += length
+		}
+	}
+	return n, nil
+}

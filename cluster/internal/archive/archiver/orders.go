@@ -1,0 +1,276 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"mars/cluster/internal/archive"
+	"mars/cluster/internal/archive/store"
+	"mars/cluster/internal/past/branch"
+	"mars/device"
+	"mars/internal/format/position"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/timeline"
+	"mars/internal/sys/vfs"
+	"mars/internal/sys/wait"
+)
+
+// Job carries out an archive.Order, and returns an archive.Stored. Both are in JSON.
+func (a *Archiver) Job(ctx context.Context, order string, progress func(string)) (string, error) {
+	var o archive.Order
+	if err := json.Unmarshal([]byte(order), &o); err != nil {
+		return "", err
+	}
+	result, err := a.carryOut(ctx, o, progress)
+	text, _ := json.Marshal(result) // it has only texts, numbers and a time
+	return string(text), err
+}
+
+func (a *Archiver) carryOut(ctx context.Context, o archive.Order, progress func(string)) (none archive.Stored, err error) {
+	switch o.Action {
+	case archive.Wait, archive.Drain:
+		return a.await(ctx, o.Action == archive.Wait, progress)
+	case archive.HandOver:
+		a.successor.Store(&o.Successor)
+		if f := a.continuous.Load(); f != nil {
+			wait.TrySend(f.wake)
+		}
+		return none, nil
+	}
+	access, err := a.readAccess(o.AccessFile)
+	if err != nil {
+		return none, err
+	}
+	progress("another backup of the resource runs")
+	if err := a.orders.take(ctx); err != nil {
+		return none, err
+	}
+	defer a.r.Wake()
+	defer a.orders.release()
+	progress("marsd opens the target")
+	switch t, set := a.file.continuous(); {
+	case o.Action == archive.Off:
+		return none, a.switchOff(o.Target)
+	case o.Action == archive.Set:
+		return none, a.set(ctx, settings{Target: o.Target, Policy: o.Policy, Interval: o.Interval}, access, o.Force)
+	case o.Action != archive.BackUp:
+		return none, fmt.Errorf("marsd does not know the order %q", o.Action)
+	case set && t.Target == o.Target:
+		return none, fmt.Errorf("%s has the continuous archive: marsadm archive wait %s stores all writes, and marsadm mark keeps a moment",
+			o.Target, a.r.Res)
+	case set && a.continuous.Load() == nil:
+		a.follow(t) // Round cannot start it during the backup
+	}
+	return a.backUp(ctx, o, access, progress)
+}
+
+// open returns a writer that has listed its target. A target that this node has written before has to exist, and keeps
+// its encryption, unless force is set.
+func (a *Archiver) open(ctx context.Context, s settings, access archive.Access, force bool) (*writer, error) {
+	t, known := a.file.find(func(t target) bool { return t.Target == s.Target })
+	if known && !force && access.Key == "" && t.Key != (archive.Key{}).Fingerprint() {
+		return nil, fmt.Errorf("%s is encrypted: give --key FILE; --force continues without encryption", s.Target)
+	}
+	if s.Dir == "" {
+		s.Dir, s.Former = t.Dir, t.Former
+	}
+	t.settings = s
+	w, err := a.newWriter(t, access)
+	if err != nil {
+		return nil, err
+	}
+	if force || !known && s.Dir == "" {
+		err = w.store.Create(ctx)
+	}
+	if err == nil {
+		_, err = w.list(ctx)
+	}
+	if errors.Is(err, store.ErrNoArchive) && known {
+		err = fmt.Errorf("%w; --force begins a new one there", err)
+	}
+	if err != nil {
+		w.store.Close()
+		return nil, err
+	}
+	return w, nil
+}
+
+// set begins or changes the continuous archive. After an error the former one goes on. orders is held.
+func (a *Archiver) set(ctx context.Context, s settings, access archive.Access, force bool) error {
+	a.unfollow()
+	w, err := a.open(ctx, s, access, force)
+	if err != nil {
+		return err
+	}
+	defer w.store.Close()
+	if err := w.storeFacts(ctx, true); err != nil { // it proves the right to write, and the lock
+		return err
+	}
+	if w.Secret = access != (archive.Access{}); w.Secret {
+		text, _ := json.Marshal(access) // it has only texts
+		if err := vfs.WriteFile(a.r.FS, a.accessPath(), text, true); err != nil {
+			return err
+		}
+	}
+	if force { // the target can have damage that only reading finds
+		w.Day, w.Step, w.Pending, w.Cursor = image{}, image{}, image{}, cursor{}
+	}
+	w.Pruned, w.Locked = cmp.Or(w.Pruned, a.cfg.Now()), time.Time{}
+	if err := a.saveTargets(func(t target) bool { return t.Target == s.Target || t.Policy.Keep > 0 }, w.target); err != nil {
+		return err
+	}
+	if a.follow(w.target); !w.Secret {
+		_ = a.r.Remove(a.accessPath()) // that of a former target, if any
+	}
+	return nil
+}
+
+// switchOff forgets a target, or with "" all of them. Their objects stay. orders is held.
+func (a *Archiver) switchOff(name string) (err error) {
+	chosen := func(t target) bool { return name == "" || t.Target == name }
+	if t, set := a.file.continuous(); set && chosen(t) {
+		if a.unfollow(); t.Secret {
+			err = a.r.Remove(a.accessPath())
+		}
+	}
+	if err := cmp.Or(a.saveTargets(chosen), err); err != nil {
+		return err
+	}
+	for _, link := range []schema.Link[schema.ArchiveState]{a.link(), schema.BackedUp.Of(a.r.Res, a.r.Node)} {
+		if name == "" || link.Get(a.r.Tree).Target == name {
+			a.publish(link, schema.ArchiveState{})
+		}
+	}
+	return nil
+}
+
+// catchUp waits until this member has replayed all writes up to now, for as long as patient returns true. It returns why
+// the member can lack some.
+func (a *Archiver) catchUp(ctx context.Context, progress func(string), patient func() bool) (stale string, err error) {
+	goal, err := a.cfg.Past.AskPrimary(ctx, "")
+	if err != nil {
+		return "no primary has given its position", context.Cause(ctx)
+	}
+	for {
+		// The number of a log does not tell its branch.
+		if eng := a.r.Engine(); eng != nil && position.Reached(eng.Status().IngestEnd, goal) &&
+			branch.Of(a.r.Links(), a.r.Res, eng.Status().IngestEnd.Log)(goal.Log) >= goal.Offset {
+			return "", nil
+		}
+		lags := a.r.Node + " has not replayed all writes of the primary"
+		if progress(lags); !patient() || wait.Sleep(ctx, a.cfg.Poll/10) != nil {
+			return lags, context.Cause(ctx)
+		}
+	}
+}
+
+// await waits until the continuous archive has all writes up to now.
+func (a *Archiver) await(ctx context.Context, awaitReplay bool, progress func(string)) (result archive.Stored, err error) {
+	d := &demand{until: a.cfg.Now()}
+	if result.Stale, err = a.catchUp(ctx, progress, func() bool { return awaitReplay }); result.Stale != "" {
+		d.until = time.Time{}
+	}
+	if err == nil {
+		_, err = a.cfg.Past.Position(ctx) // the timeline has the writes now
+	}
+	for d.number = a.demands.Add(1); err == nil; err = wait.Sleep(ctx, a.cfg.Poll/10) {
+		if _, set := a.file.continuous(); !set {
+			return result, fmt.Errorf("%s has no archive of %s", a.r.Node, a.r.Res)
+		}
+		f := a.continuous.Load()
+		if f == nil {
+			continue
+		}
+		if last := f.demand.Load(); (last == nil || last.number < d.number) && f.demand.CompareAndSwap(last, d) {
+			wait.TrySend(f.wake)
+		}
+		p := f.progress.Load()
+		if progress(p.text); p.served != nil && p.served.number >= d.number {
+			result.At, result.Time = p.tip.At.String(), p.tip.Time
+			break
+		}
+	}
+	return result, err
+}
+
+// lagPolls is how long a backup waits for replay, in multiples of Config.Poll.
+const lagPolls = 10
+
+// backUp stores an image of the present. It completes an interrupted one first. orders is held.
+func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.Access, progress func(string)) (result archive.Stored, err error) {
+	w, err := a.open(ctx, settings{Target: o.Target}, access, o.Force)
+	if err != nil {
+		return result, err
+	}
+	defer w.store.Close()
+	defer a.dropAnchors(w.anchorName(""))
+	finish := func() (err error) {
+		for w.Pending.ID != "" && err == nil {
+			progress(w.describe())
+			err = w.storePart(ctx)
+		}
+		return err
+	}
+	if len(w.parts) > 0 && !o.Force {
+		if err := finish(); w.Pending.ID != "" {
+			return result, err
+		}
+	}
+	asked, began := a.cfg.Now(), time.Now()
+	if result.Stale, err = a.catchUp(ctx, progress, func() bool { return time.Since(began) < lagPolls*a.cfg.Poll }); err != nil {
+		return result, err
+	}
+	if err := w.storeFacts(ctx, false); err != nil {
+		return result, err
+	}
+	next, err := w.anchorPresent(ctx)
+	if err != nil {
+		return result, err
+	}
+	if result.Stale == "" {
+		next.Time = timeline.Later(next.Time, asked.Truncate(time.Microsecond))
+	}
+	if o.Force {
+		w.Day, w.Step = image{}, image{}
+	}
+	if result.Full, err = w.begin(image{state: next, Kind: archive.Backup, Gap: gapBackup}); err == nil {
+		err = finish()
+	}
+	if err != nil {
+		return result, err
+	}
+	if result.At, result.Time, result.Bytes = next.At.String(), next.Time, w.uploaded; o.Force {
+		result.Full = "--force asks for it"
+	}
+	a.publish(schema.BackedUp.Of(a.r.Res, a.r.Node),
+		schema.ArchiveState{Target: o.Target, Oldest: stampOf(w.Oldest), From: stampOf(next.Time), To: stampOf(next.Time), At: result.At})
+	return result, nil
+}
+
+// anchorPresent takes an anchor of the present content.
+func (w *writer) anchorPresent(ctx context.Context) (s state, err error) {
+	s.ID = w.newID()
+	for {
+		eng, err := w.cfg.Past.ConsistentEngine()
+		if err != nil {
+			return s, err
+		}
+		snap, err := eng.TakeSnapshot(ctx, snapshot.Spec{Name: w.anchorName(s.ID)})
+		if errors.Is(err, device.ErrState) && wait.Sleep(ctx, w.cfg.Poll/10) == nil {
+			continue
+		} else if err != nil {
+			return s, err
+		} else if snapshot.InsideRewind(snap) {
+			return s, fmt.Errorf("a rewind of %s is unfinished", w.r.Res)
+		}
+		info := snap.Info()
+		s.At, s.Time, s.Layout = info.At, w.timeOf(info.At, info.Time), device.LayoutOf(eng).Cut(info.Size)
+		_, err = w.cfg.Past.ConsistentEngine() // the device can have grown by a part that is not copied yet
+		return s, cmp.Or(err, w.checkSource(s))
+	}
+}

@@ -1,0 +1,91 @@
+package archiver
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/archive"
+	"mars/cluster/internal/archive/store"
+	"mars/cluster/internal/past"
+	"mars/internal/format/schema"
+)
+
+// The new replica of a move continues the archive of the old one. It fetches the settings and the secrets through the
+// authenticated transport. The old node gives them only to the member that a request on that node has named, because any
+// member can order a move.
+
+// SuccessorKey is the parameter of that question.
+const SuccessorKey = "archive"
+
+// handover is the answer.
+type handover struct {
+	Settings settings
+	Access   archive.Access
+}
+
+// ServeSuccessor answers the member that continues the archive.
+func (a *Archiver) ServeSuccessor(peer string, w io.Writer) error {
+	to, _ := schema.Placed.Of(a.r.Res).Get(a.r.Tree).Replacing(a.r.Node)
+	t, set := a.file.continuous()
+	if named := a.successor.Load(); !set || named == nil || *named != peer || to.Host != peer {
+		return fmt.Errorf("%s does not hand an archive over to %s", a.r.Node, peer)
+	}
+	access, err := a.accessOf(t)
+	if err != nil {
+		return err
+	}
+	return json.NewEncoder(w).Encode(handover{t.settings, access})
+}
+
+// predecessor returns the member that offers its archive to this one; "" if there is none.
+func (a *Archiver) predecessor() string {
+	own, _ := schema.Placed.Of(a.r.Res).Get(a.r.Tree).On(a.r.Node)
+	if own.Replaces == "" || schema.Archived.Of(a.r.Res, own.Replaces).Get(a.r.Tree).Successor != a.r.Node ||
+		!a.r.Member() || trust.IsBackup(a.r.Tree, own.Replaces) {
+		return ""
+	}
+	return own.Replaces
+}
+
+// succeed continues the archive of the predecessor. orders is held.
+func (a *Archiver) succeed() error {
+	from := a.predecessor()
+	peer := a.cfg.Peer(from)
+	if peer == nil {
+		return errors.New("the old replica is not connected")
+	}
+	ctx, cancel := context.WithTimeout(a.ctx, 10*time.Minute)
+	defer cancel()
+	var answer bytes.Buffer
+	if err := peer.Past(ctx, string(a.r.Res), url.Values{SuccessorKey: {""}}, past.LimitedWriter(&answer, maxFile)); err != nil {
+		return err
+	}
+	var l handover
+	if json.Unmarshal(answer.Bytes(), &l) != nil || !l.Settings.valid(string(a.r.Res)) {
+		return errors.New("the settings of the archive are not valid")
+	}
+	if !slices.Contains(l.Settings.Former, from) {
+		l.Settings.Former = append(l.Settings.Former, from)
+	}
+	err := a.set(ctx, l.Settings, l.Access, false) // it creates no target
+	if err != nil {
+		a.publish(a.link(), schema.ArchiveState{Target: l.Settings.Target, Problem: err.Error()})
+	}
+	return err
+}
+
+// valid reports whether settings of another node are those of a continuous archive of a resource.
+func (s settings) valid(resource string) bool {
+	target, _ := store.ParseTarget(s.Target)
+	return target != "" && target == s.Target && s.Policy.Keep > 0 && s.Interval >= time.Second &&
+		strings.HasPrefix(s.Dir, resource+".") && !strings.Contains(s.Dir, "/")
+}

@@ -1,0 +1,94 @@
+package archiver
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/archive"
+	"mars/cluster/internal/past/branch"
+	"mars/cluster/internal/verify/verifystate"
+	"mars/internal/format/schema"
+	"mars/internal/format/timeline"
+)
+
+// maintain stores changed facts, extends locks, and prunes, each when it is due.
+func (f *follower) maintain(ctx context.Context) error {
+	if f.failed && !f.older(f.Pruned, time.Hour) { // a full store needs the pruning
+		return nil
+	}
+	prune := (f.failed || f.older(f.Pruned, min(day, f.Policy.Keep/2))) && (f.Pending.ID == "" || f.failed)
+	lock := f.Policy.Lock > 0 && f.older(f.Locked, f.lockMargin()/2)
+	err := f.storeFacts(ctx, prune)
+	if !prune && !lock {
+		return err
+	}
+	if prune && err == nil && f.checkCurrent() {
+		err = f.storeIdleTime(ctx, f.complete)
+	}
+	a, listErr := f.list(ctx)
+	if listErr != nil {
+		return listErr
+	}
+	if now := f.cfg.Now(); lock {
+		if err := a.Chain(f.Chain).Lock(ctx, f.Tip.ID, f.Pending.ID, f.lockedUntil()); err != nil {
+			return err
+		}
+		f.Locked = now
+	}
+	if prune {
+		_, f.pruneErr = a.Prune(ctx, archive.Pruning{Now: f.cfg.Now(), Hosts: f.hosts(), Live: f.Chain})
+		f.Pruned, f.listed = f.cfg.Now(), false
+	}
+	return cmp.Or(err, f.save())
+}
+
+// maxDiscarded is how many discarded branches a note remembers.
+const maxDiscarded = 256
+
+// presentFacts returns the facts that the next note has.
+func (w *writer) presentFacts(ctx context.Context) archive.Facts {
+	t, r := w.r.Links(), w.r.Res
+	line := branch.Current(ctx, w.timeline(), t, r, w.r.Node)
+	facts := archive.Facts{Policy: w.Policy, Marks: make(map[string]string), Discarded: slices.Clone(w.facts.Discarded), Differed: w.facts.Differed}
+	// Another node can delete the link of a mark, but not the mark that this member keeps.
+	maps.Copy(facts.Marks, w.facts.Marks)
+	maps.DeleteFunc(facts.Marks, func(name, _ string) bool { return w.r.Member() && !schema.Mark.Of(r, name).Exists(t) })
+	for at := range schema.Mark.In(t.List(r.Dir())) {
+		if m, ok := schema.Mark.Of(r, at.Key).Lookup(t); ok && timeline.CheckMarkName(at.Key) == nil {
+			facts.Marks[at.Key] = m.At.String()
+		}
+	}
+	for _, m := range line.Marks {
+		facts.Marks[m.Name] = m.At.String()
+	}
+	for _, part := range line.Ranges() {
+		if span := [2]time.Time{part.Discarded.UTC(), part.To.Time.UTC()}; !part.Discarded.IsZero() {
+			facts.Discarded = append(slices.DeleteFunc(facts.Discarded, func(s [2]time.Time) bool { return s[0].Equal(span[0]) }), span)
+		}
+	}
+	facts.Discarded = facts.Discarded[max(0, len(facts.Discarded)-maxDiscarded):]
+	if w.Tip.ID != "" && verifystate.CheckPast(t, r, w.r.Node, w.Tip.At) != nil {
+		facts.Differed = w.Tip.Time.UTC()
+	}
+	return facts
+}
+
+// storeFacts stores a note if the facts have changed. always: it shows that the writer lives.
+func (w *writer) storeFacts(ctx context.Context, always bool) error {
+	facts := w.presentFacts(ctx)
+	now, _ := json.Marshal(facts) // they have only texts, numbers and times
+	if before, _ := json.Marshal(w.facts); !always && bytes.Equal(now, before) {
+		return nil
+	}
+	name := archive.Name{State: w.newID(), Kind: archive.Note, Time: w.cfg.Now()}
+	err := w.put(ctx, archive.NewBuilder(w.key), &name, archive.Header{Facts: &facts})
+	if err == nil {
+		w.facts = facts
+	}
+	return err
+}

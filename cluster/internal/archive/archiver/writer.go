@@ -1,0 +1,152 @@
+package archiver
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/archive"
+	"mars/cluster/internal/archive/store"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+	"mars/internal/sys/logkey"
+)
+
+// writer writes one chain. It belongs to one goroutine.
+type writer struct {
+	*Archiver
+	target
+	store store.Store
+	key   archive.Key
+
+	parts    []archive.PartRef // of Pending
+	facts    archive.Facts     // of the newest note
+	failed   bool              // an upload has failed, so the target may be another one now
+	uploaded int64             // bytes
+}
+
+// newWriter returns the writer for a target. A target that is new, or has another key, gets a new chain.
+func (a *Archiver) newWriter(t target, access archive.Access) (w *writer, err error) {
+	w = &writer{Archiver: a, target: t}
+	if w.store, w.key, err = access.Open(t.Target, a.r.FS, a.cfg.Now); err != nil {
+		return nil, err
+	}
+	if t.Key != w.key.Fingerprint() {
+		w.target = target{settings: t.settings, Secret: t.Secret, Key: w.key.Fingerprint(), Chain: archive.NewChainName(a.r.Node, w.key)}
+	}
+	if w.Dir == "" {
+		w.Dir = archive.ResourceDir(string(a.r.Res), schema.UUID.Get(a.r.Tree))
+	}
+	return w, nil
+}
+
+func (w *writer) save() error {
+	return w.saveTargets(func(t target) bool { return t.Target == w.Target }, w.target)
+}
+
+func (w *writer) newID() string {
+	w.Number++
+	return archive.NewID(w.Number)
+}
+
+// hosts returns the hosts whose chains belong to this archive.
+func (w *writer) hosts() []string { return append([]string{w.r.Node}, w.Former...) }
+
+// list lists the target, and forgets what that has lost. So the next objects need only objects that exist.
+func (w *writer) list(ctx context.Context) (*archive.Archive, error) {
+	if err := w.store.Check(ctx); err != nil {
+		return nil, err
+	}
+	a, err := archive.Open(ctx, w.store, w.Dir, w.key, time.Time{})
+	if err != nil {
+		return nil, err
+	}
+	c := a.Chain(w.Chain)
+	lost := func(id string, check func(context.Context, string) error) bool {
+		if id == "" || err != nil {
+			return false
+		}
+		err = check(ctx, id)
+		_, faulty := errors.AsType[*archive.ObjectError](err)
+		if faulty {
+			w.r.Log.Warn("the archive has lost an object, and gets its content again", logkey.Err, err)
+			err = nil
+		}
+		return faulty
+	}
+	if lost(w.Step.ID, c.CheckImage) {
+		w.Day, w.Step, w.Pending = image{}, image{}, image{}
+	}
+	if lost(w.Tip.ID, c.CheckState) {
+		w.Tip, w.Cursor, w.Pending, w.Gap = state{}, cursor{}, image{}, gapLostObject
+	}
+	lost(w.Chain, func(ctx context.Context, _ string) (err error) {
+		w.facts, err = c.Facts(ctx)
+		return err
+	})
+	w.Number, w.parts = max(w.Number, c.LastNumber()), c.StoredParts(w.Pending.ID)
+	w.Oldest, w.From = reach(a.Spans(), w.hosts())
+	return a, err
+}
+
+// reach returns the oldest moment of some hosts, and the time since which they have each write.
+func reach(spans []archive.Span, hosts []string) (oldest, from time.Time) {
+	var last archive.Span
+	for _, s := range spans {
+		switch {
+		case !slices.Contains(hosts, s.Chain.Host):
+			continue
+		case oldest.IsZero():
+			oldest, from = s.From.Time, s.From.Time
+		case s.From.Time.After(last.To.Time) && s.From.At != last.To.At:
+			from = s.From.Time
+		case s.To.Time.Before(last.To.Time):
+			continue
+		}
+		last = s
+	}
+	return oldest, from
+}
+
+// lockMargin is by how much locks are longer than ordered. They are extended after half of that.
+func (w *writer) lockMargin() time.Duration { return min(w.Policy.Lock/4, 14*day) }
+
+func (w *writer) lockedUntil() time.Time {
+	if w.Policy.Lock == 0 {
+		return time.Time{}
+	}
+	return w.cfg.Now().Add(w.Policy.Lock + w.lockMargin())
+}
+
+// put stores an object, and sets the hash in its name.
+func (w *writer) put(ctx context.Context, b *archive.Builder, name *archive.Name, h archive.Header) error {
+	dir := w.Dir + "/" + w.Chain
+	data, err := b.Finish(dir, name, h)
+	if err == nil {
+		err = w.store.Put(ctx, dir+"/"+name.String(), data, w.lockedUntil())
+	}
+	if w.failed = w.failed || err != nil; err == nil {
+		w.uploaded += int64(len(data))
+	}
+	return err
+}
+
+func (s state) name(kind archive.Kind, parent string) archive.Name {
+	return archive.Name{State: s.ID, Kind: kind, Parent: parent, Time: s.Time, At: s.At}
+}
+
+// header returns the header for an object of a state.
+func (w *writer) header(s state) archive.Header {
+	h := archive.Header{Layout: s.Layout.String(), BlockSizes: make(map[string]int64)}
+	for _, v := range s.Layout.Volumes() {
+		link := schema.BlockSize.Of(w.r.Res)
+		if v.Name != volume.First {
+			link = schema.VolumeBlockSize.Of(w.r.Res, v.Name)
+		}
+		if size := link.Get(w.r.Tree); size > 0 {
+			h.BlockSizes[v.Name] = size
+		}
+	}
+	return h
+}

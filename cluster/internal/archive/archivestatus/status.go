@@ -1,0 +1,121 @@
+// Package archivestatus reports on archives and backups, and finds their conditions.
+package archivestatus
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"mars/cluster/internal/state/condition"
+	"mars/cluster/internal/state/wording"
+	"mars/internal/format/schema"
+	"mars/internal/format/timeline"
+)
+
+// Conditions is the part of status.Conditions that this package finds.
+var Conditions = []condition.Row{
+	{"archive-behind", condition.Warning, "", "the archive of {member} in {target} {lacks}: {cause}",
+		"later writes are lost if all members are. Clients and replication are not affected. The archive catches up by itself, " +
+			"without a gap as long as the retention of {member} has the writes",
+		"marsadm archive wait {res}", "{member}"},
+	{"archive-failing", condition.Warning, "", "{member} cannot maintain its archive in {target}: {cause}",
+		"new writes may not reach it, locks may end, and old moments may stay", "marsadm archive wait {res}", "{member}"},
+	{"archive-gap", condition.Warning, "", "the archive of {member} in {target} has a gap: {cause}",
+		"the moments before and after it can be restored. A longer retention on {member} bridges longer outages. This warning ends after a day",
+		"marsadm timeline {res}", "{member}"},
+}
+
+// ArchiveReport is a continuous archive, or the last backup of a member. Ages are null while the target has no moment.
+type ArchiveReport struct {
+	Host      string   `json:"host"`
+	Target    string   `json:"target"`
+	Keep      int64    `json:"keep_seconds"` // 0 for a backup
+	Daily     int      `json:"daily_days"`
+	Interval  int64    `json:"interval_seconds"`
+	NewestAge *float64 `json:"newest_age_seconds"` // of the newest moment that can be restored; 0: that is the present
+	ExactAge  *float64 `json:"exact_age_seconds"`  // from then on it has each write
+	OldestAge *float64 `json:"oldest_age_seconds"`
+	Position  string   `json:"position"` // of the newest moment
+	Gap       string   `json:"gap"`      // the cause of a recent gap
+	Problem   string   `json:"problem"`
+}
+
+// Reports returns the archives and the last backups of some hosts.
+func Reports(c *condition.View, hosts ...string) (list []ArchiveReport) {
+	for _, host := range hosts {
+		for _, link := range []schema.Link[schema.ArchiveState]{schema.Archived.Of(c.Res, host), schema.BackedUp.Of(c.Res, host)} {
+			s, ok := link.Lookup(c.Tree)
+			if !ok || s.Keep == 0 && s.To == 0 {
+				continue
+			}
+			r := ArchiveReport{Host: host, Target: s.Target, Keep: s.Keep, Daily: s.Daily, Interval: s.Interval, Position: s.At, Gap: s.Gap, Problem: s.Problem}
+			if s.To != 0 {
+				newest := c.Since(s.To, link.Path)
+				if s.Current {
+					if newest = 0; c.Silent(host) {
+						newest = c.Silence(host)
+					}
+				}
+				r.NewestAge, r.ExactAge, r.OldestAge = wording.Seconds(newest), wording.Seconds(c.Since(s.From, link.Path)), wording.Seconds(c.Since(s.Oldest, link.Path))
+			}
+			list = append(list, r)
+		}
+	}
+	return list
+}
+
+// PolicyText returns in words what an archive keeps.
+func PolicyText(keep time.Duration, daily int) string {
+	text := "every write of " + timeline.SpanText(keep)
+	if daily > 0 {
+		text += fmt.Sprintf(", and a moment of each of %d days", daily)
+	}
+	return text
+}
+
+// String returns the report in words.
+func (r ArchiveReport) String() string {
+	place := fmt.Sprintf("%s, by %s, ", r.Target, r.Host)
+	switch {
+	case r.NewestAge == nil:
+		return "archive: " + place + "no moment yet"
+	case r.Keep == 0:
+		return "last backup: " + place + wording.SpanText(*r.NewestAge) + " ago"
+	}
+	text := "archive: " + place + "every write from " + wording.SpanText(*r.ExactAge) + " ago up to now"
+	if *r.NewestAge >= 1 {
+		text = text[:len(text)-len("now")] + wording.SpanText(*r.NewestAge) + " ago"
+	}
+	if *r.OldestAge > *r.ExactAge+1 {
+		text += ", oldest moment " + wording.SpanText(*r.OldestAge) + " ago"
+	}
+	return text
+}
+
+// behindAfter is by how much the newest moment may be older than the interval of the uploads, in seconds.
+const behindAfter = 120
+
+// Find reports archives that are behind, fail, or have a gap.
+func Find(x *condition.Finder, reports []ArchiveReport) {
+	for _, r := range reports {
+		add := func(name, cause, lacks string) {
+			x.Add(name, schema.Archived.Of(x.Res, r.Host).Path, "member", r.Host, "target", r.Target, "cause", cause, "lacks", lacks)
+		}
+		cause := r.Problem
+		if x.Silent(r.Host) {
+			cause = r.Host + " does not answer"
+		}
+		switch limit := behindAfter + r.Interval + schema.ReplayDelay.Of(x.Res, r.Host).Get(x.Tree); {
+		case r.Keep == 0:
+		case r.NewestAge == nil && cause != "":
+			add("archive-behind", cause, "has no moment")
+		case r.NewestAge != nil && *r.NewestAge > float64(limit):
+			add("archive-behind", cmp.Or(cause, "the member lags, or the upload is slower than the writes"), "ends "+wording.SpanText(*r.NewestAge)+" ago")
+		case x.Silent(r.Host):
+		case cause != "":
+			add("archive-failing", cause, "")
+		case r.Gap != "":
+			add("archive-gap", r.Gap, "")
+		}
+	}
+}

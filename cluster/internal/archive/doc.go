@@ -1,0 +1,15 @@
+// Package archive writes and reads the objects of an archive. It needs neither marsd nor a tree. DESIGN.md describes the
+// feature, and docs/ARCHIVE-FORMAT.md the objects.
+//
+// # Guarantees
+//
+//   - A Place is exactly one prefix of one history, for all volumes (P24).
+//   - Each byte is checked before it is used. An object that is missing, damaged, foreign or too large gives an
+//     *ObjectError, within bounded memory.
+//   - Prune keeps all objects that a kept moment needs, and always the newest moment.
+//
+// # Non-guarantees
+//
+//   - A store that hides its newest objects cannot be told from an archive that ends earlier.
+//   - Without a key, checksums detect damage, but no deliberate change.
+package archive

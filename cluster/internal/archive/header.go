@@ -1,0 +1,109 @@
+package archive
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"mars/internal/format/volume"
+)
+
+// formatVersion is the version of all objects.
+const formatVersion = 1
+
+// Limits of an object.
+const (
+	frameSize  = 256 << 10 // of the data in each blob but the last
+	maxFrames  = 64
+	maxRecords = 1 << 16
+	maxMap     = 4 << 20
+	maxObject  = 24 << 20 // without its header
+	maxHeader  = 64 << 20 // enough for the parts of an image with 16 TiB of data
+)
+
+// Header is the readable beginning of an object.
+type Header struct {
+	Version    int              `json:"version"`
+	Layout     string           `json:"layout,omitempty"`      // a volume.Layout
+	BlockSizes map[string]int64 `json:"block_sizes,omitempty"` // by volume
+	Blobs      []blob           `json:"blobs,omitempty"`       // the map, and then the frames
+	Parts      []PartRef        `json:"parts,omitempty"`       // of an image, which has the last range itself
+	Gap        string           `json:"gap,omitempty"`         // why no log leads to an image
+	Facts      *Facts           `json:"facts,omitempty"`       // of a note
+	Expired    []string         `json:"expired,omitempty"`     // of a notice: STATE.KIND of the objects
+}
+
+// blob describes bytes that are compressed and then encrypted.
+type blob struct {
+	Size int64  `json:"size"`
+	Hash string `json:"hash"`
+}
+
+// PartRef names a part, whose range begins at the end of the one before.
+type PartRef struct {
+	End  int64  `json:"end"`
+	Hash string `json:"hash"`
+}
+
+// Policy says how long moments are kept.
+type Policy struct {
+	Keep  time.Duration `json:"keep,omitempty"`  // every write of so long; 0: nothing expires
+	Daily int           `json:"daily,omitempty"` // one moment of each of so many days
+	Lock  time.Duration `json:"lock,omitempty"`  // the store refuses to delete a moment for so long
+}
+
+// Facts are the facts about a chain that can change.
+type Facts struct {
+	Policy    Policy            `json:"policy"`
+	Marks     map[string]string `json:"marks,omitempty"`     // positions by name
+	Discarded [][2]time.Time    `json:"discarded,omitempty"` // spans whose writes the resource has given up
+	// Differed is the time at which the writer's copy was last known to be wrong. Earlier images can have wrong blocks.
+	Differed time.Time `json:"differed,omitzero"`
+}
+
+// validate returns the layout of a header that a reader can use for an object whose blobs have so many bytes.
+func (h *Header) validate(kind Kind, bytes int64) (volume.Layout, error) {
+	if h.Version != formatVersion {
+		return nil, fmt.Errorf("has the format %d, and this release reads %d", h.Version, formatVersion)
+	}
+	rest := bytes
+	for _, b := range h.Blobs {
+		if rest -= b.Size; b.Size <= 0 || b.Size > maxObject {
+			return nil, errMalformed
+		}
+	}
+	if rest != 0 || bytes > maxObject {
+		return nil, fmt.Errorf("has %d bytes after its header instead of %d", bytes, bytes-rest)
+	}
+	if kind == Notice || kind == Note && h.Facts != nil {
+		return nil, nil
+	}
+	layout, err := volume.Parse(h.Layout)
+	if err != nil || kind == Note || layout.Size() <= 0 || len(h.Blobs) == 0 || len(h.Blobs) > 1+maxFrames {
+		return nil, errMalformed
+	}
+	start := int64(0)
+	for _, p := range h.Parts {
+		if p.End <= start || p.End > layout.Size() {
+			return nil, errMalformed
+		}
+		start = p.End
+	}
+	return layout, nil
+}
+
+// ObjectError says that an object cannot be used. Other errors are those of the store, and can pass.
+type ObjectError struct {
+	Name string
+	Err  error
+}
+
+func (e *ObjectError) Error() string { return fmt.Sprintf("the object %s %v", e.Name, e.Err) }
+
+// The usual values of ObjectError.Err.
+var (
+	errMissing   = errors.New("is missing")
+	errDamaged   = errors.New("is damaged: a checksum is wrong")
+	errForeign   = errors.New("is foreign or damaged: its signature does not fit its name and the key")
+	errMalformed = errors.New("is malformed, or exceeds a limit of the format")
+)

@@ -1,0 +1,90 @@
+package archive
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"mars/logfile"
+)
+
+// Kind is the kind of an object.
+type Kind string
+
+// The kinds. Backup, Day and Step are images: they have the blocks in which their state differs from the image of their
+// parent. An image without a parent is a base.
+const (
+	Log    Kind = "log" // the writes that lead from its parent to its state
+	Backup Kind = "backup"
+	Day    Kind = "day"
+	Step   Kind = "step"
+	Part   Kind = "part"   // a range of a large image
+	Note   Kind = "note"   // the newest one has the Facts of its chain
+	Notice Kind = "notice" // announces the deletion of objects
+)
+
+func (k Kind) isImage() bool { return k == Backup || k == Day || k == Step }
+
+// Name is the name of an object. A listing alone shows which moments exist, and which objects they need.
+type Name struct {
+	State  string // of the device, from NewID
+	Kind   Kind
+	Parent string // a state; "": none. A part has its range here
+	Time   time.Time
+	At     logfile.Position
+	Hash   string // of the header
+}
+
+// NewID returns an ID that sorts by a number. Its random end keeps two copies of one writer apart.
+func NewID(number int64) string { return fmt.Sprintf("%010d-%s", number, randomWord()) }
+
+func randomWord() string { return strings.ToLower(rand.Text()[:8]) }
+
+// NewChainName returns the name for a new chain of a host.
+func NewChainName(host string, k Key) string { return host + "." + k.ID() + "." + randomWord() }
+
+// ResourceDir returns the directory of a resource. Resources of one name in different clusters have their own.
+func ResourceDir(resource, cluster string) string {
+	return resource + "." + hashOf([]byte(cluster))[:8]
+}
+
+// hashOf returns the first half of a SHA-256.
+func hashOf(b []byte) string {
+	sum := sha256.Sum256(b)
+	return hex.EncodeToString(sum[:16])
+}
+
+const timeLayout = "20060102T150405.000000Z"
+
+func (n Name) String() string {
+	log := ""
+	if !n.At.Log.IsZero() {
+		log = n.At.Log.String()
+	}
+	return fmt.Sprintf("%s.%s.%s.%s.%s.%d.%s", n.State, n.Kind, n.Parent, n.Time.UTC().Format(timeLayout), log, n.At.Offset, n.Hash)
+}
+
+// parseName is the inverse of String. A parent sorts before its child, so no listing has a cycle.
+func parseName(text string) (n Name, ok bool) {
+	f := strings.Split(text, ".")
+	if len(f) != 8 {
+		return n, false
+	}
+	n = Name{State: f[0], Kind: Kind(f[1]), Parent: f[2], Hash: f[7]}
+	n.Time, _ = time.Parse(timeLayout, f[3]+"."+f[4]) // the comparison below finds all errors
+	n.At.Log, _ = logfile.ParseName(f[5])
+	n.At.Offset, _ = strconv.ParseInt(f[6], 10, 64)
+	known := slices.Contains([]Kind{Log, Backup, Day, Step, Note, Notice}, n.Kind) && n.Parent < n.State
+	return n, n.String() == text && (known || n.Kind == Part)
+}
+
+// PartName returns the name of the part of an image that begins at an address.
+func PartName(image Name, start int64, p PartRef) Name {
+	image.Kind, image.Parent, image.Hash = Part, fmt.Sprintf("%d-%d", start, p.End), p.Hash
+	return image
+}

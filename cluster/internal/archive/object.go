@@ -1,0 +1,232 @@
+package archive
+
+import (
+	"bytes"
+	"context"
+	"crypto/subtle"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+
+	"filippo.io/age"
+
+	"mars/cluster/internal/archive/store"
+	"mars/internal/format/volume"
+)
+
+// entry is an object as the listing shows it. Only open proves its name.
+type entry struct {
+	Name
+	stored store.Object
+	chain  *Chain
+}
+
+func (e *entry) fault(err error) error { return &ObjectError{e.stored.Name, err} }
+
+func (e *entry) read(ctx context.Context, off, length int64) ([]byte, error) {
+	p := make([]byte, length)
+	switch err := e.chain.archive.store.Read(ctx, e.stored, p, off); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, e.fault(errMissing)
+	case err != nil:
+		return nil, fmt.Errorf("read %s: %w", e.stored.Name, err)
+	}
+	return p, nil
+}
+
+// object is an entry whose header is checked.
+type object struct {
+	*entry
+	Header
+	layout volume.Layout
+	start  int64  // of the first blob
+	ahead  []byte // the bytes from there on that were read with the header
+
+	// Set by openMap.
+	records []Record
+	sum     dataSum
+	bytes   int64 // of data
+}
+
+// firstRead is enough for the header and the map of most objects.
+const firstRead = 16 << 10
+
+// open reads the header. It checks the signature first, so a foreign object costs one small read.
+func (e *entry) open(ctx context.Context) (*object, error) {
+	signature := []byte(e.chain.archive.key.sign(e.stored.Name) + "\n")
+	for n := int64(firstRead); ; n *= 64 {
+		head, err := e.read(ctx, 0, min(n, e.stored.Size))
+		if err != nil {
+			return nil, err
+		}
+		if len(head) < len(signature) || subtle.ConstantTimeCompare(head[:len(signature)], signature) == 0 {
+			return nil, e.fault(errForeign)
+		}
+		line, rest, complete := bytes.Cut(head[len(signature):], []byte{'\n'})
+		if !complete && n < min(e.stored.Size, maxHeader) {
+			continue
+		}
+		o := &object{entry: e, start: int64(len(head) - len(rest)), ahead: bytes.Clone(rest[:min(len(rest), firstRead)])}
+		if !complete || hashOf(line) != e.Hash || json.Unmarshal(line, &o.Header) != nil {
+			return nil, e.fault(errDamaged)
+		}
+		if o.layout, err = o.validate(e.Kind, e.stored.Size-o.start); err != nil {
+			return nil, e.fault(err)
+		}
+		return o, nil
+	}
+}
+
+// readBlobs returns the blobs [from, to) as they are stored, after one request and a check of their hashes.
+func (o *object) readBlobs(ctx context.Context, from, to int) (list [][]byte, err error) {
+	var off, end int64
+	for i, b := range o.Blobs[:to] {
+		if end += b.Size; i < from {
+			off = end
+		}
+	}
+	var p []byte
+	if end <= int64(len(o.ahead)) {
+		p = o.ahead[off:end]
+	} else if p, err = o.read(ctx, o.start+off, end-off); err != nil {
+		return nil, err
+	}
+	for _, b := range o.Blobs[from:to] {
+		if hashOf(p[:b.Size]) != b.Hash {
+			return nil, o.fault(errDamaged)
+		}
+		list, p = append(list, p[:b.Size]), p[b.Size:]
+	}
+	return list, nil
+}
+
+// unseal appends the content of a blob to dst: at most maxMap bytes.
+func (o *object) unseal(dst, sealed []byte) ([]byte, error) {
+	a := o.chain.archive
+	if !a.key.decrypts() {
+		return nil, ErrWriterKey
+	}
+	if a.key.signer != nil {
+		r, err := age.Decrypt(bytes.NewReader(sealed), a.key.identities...)
+		packed := bytes.NewBuffer(make([]byte, 0, len(sealed)+bytes.MinRead))
+		if err == nil {
+			_, err = io.Copy(packed, r)
+		}
+		if err != nil {
+			return nil, o.fault(fmt.Errorf("cannot be decrypted with this key: %w", err))
+		}
+		sealed = packed.Bytes()
+	}
+	plain, err := a.decoder().DecodeAll(sealed, dst)
+	if err != nil {
+		return nil, o.fault(errMalformed)
+	}
+	return plain, nil
+}
+
+// openMap is open, and reads the records, too.
+func (e *entry) openMap(ctx context.Context) (*object, error) {
+	o, err := e.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	blobs, err := o.readBlobs(ctx, 0, 1)
+	if err != nil {
+		return nil, err
+	}
+	p, err := o.unseal(nil, blobs[0])
+	if err == nil && !o.parseMap(p) {
+		err = o.fault(errMalformed)
+	}
+	return o, err
+}
+
+// parseMap is the inverse of Builder.encodeMap. It reports whether the records fit the layout and the frames.
+func (o *object) parseMap(p []byte) bool {
+	n, err := binary.Decode(p, binary.LittleEndian, &o.sum)
+	var r Record
+	for size := o.layout.Size(); err == nil && n < len(p); o.records = append(o.records, r) {
+		var f [4]int64
+		for i := range f {
+			var used int
+			if f[i], used = binary.Varint(p[n:]); used <= 0 {
+				return false
+			}
+			n += used
+		}
+		r.Off, r.Len, r.Zero, r.Time, r.Offset, r.data = r.End()+f[0], max(f[1], -f[1]), f[1] <= 0, r.Time+f[2], r.Offset+f[3], o.bytes
+		if r.Off < 0 || r.Len < 0 || r.Len > size-r.Off || f[0] < 0 && o.Kind != Log || len(o.records) == maxRecords ||
+			f[1] > maxFrames*frameSize {
+			return false
+		}
+		o.bytes += max(f[1], 0)
+	}
+	return err == nil && int64(len(o.Blobs)) == 1+(o.bytes+frameSize-1)/frameSize
+}
+
+// readFrames returns the data of the frames [from, to).
+func (o *object) readFrames(ctx context.Context, from, to int) ([]byte, error) {
+	blobs, err := o.readBlobs(ctx, 1+from, 1+to)
+	if err != nil {
+		return nil, err
+	}
+	data := make([]byte, min(int64(to)*frameSize, o.bytes)-int64(from)*frameSize)
+	for i, sealed := range blobs {
+		frame := data[i*frameSize : min((i+1)*frameSize, len(data))]
+		plain, err := o.unseal(frame[:0], sealed)
+		if err != nil {
+			return nil, err
+		} else if len(plain) != len(frame) {
+			return nil, o.fault(errMalformed)
+		}
+		copy(frame, plain) // the decoder need not have used the buffer
+	}
+	return data, nil
+}
+
+// readData returns all data.
+func (o *object) readData(ctx context.Context) ([]byte, error) {
+	return o.readFrames(ctx, 0, len(o.Blobs)-1)
+}
+
+// inOrder loads several objects at a time, and passes the results to use in the order of the list.
+func inOrder[T any](ctx context.Context, list []*entry, ahead int, load func(*entry, context.Context) (T, error), use func(T) error) error {
+	type result struct {
+		value T
+		err   error
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var running []chan result
+	defer func() {
+		for cancel(); len(running) > 0; running = running[1:] {
+			<-running[0]
+		}
+	}()
+	for len(list)+len(running) > 0 {
+		for ; len(list) > 0 && len(running) < ahead; list = list[1:] {
+			e, done := list[0], make(chan result, 1)
+			running = append(running, done)
+			go func() {
+				value, err := load(e, ctx)
+				done <- result{value, err}
+			}()
+		}
+		r := <-running[0]
+		if running = running[1:]; r.err == nil {
+			r.err = use(r.value)
+		}
+		if r.err != nil {
+			return r.err
+		}
+	}
+	return nil
+}
+
+// How many objects inOrder loads at a time.
+const (
+	headersAhead = 16
+	dataAhead    = 3
+)

@@ -1,0 +1,264 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"mars/cluster/internal/archive/store"
+	"mars/internal/sys/lists"
+	"mars/logfile"
+)
+
+// noticePeriod is the time between the announcement and the deletion of an object, in which running restores can end.
+const noticePeriod = 24 * time.Hour
+
+// uploadPatience is how long the parts of an unfinished image stay after the last one.
+const uploadPatience = 7 * 24 * time.Hour
+
+// Pruning describes one call of Prune.
+type Pruning struct {
+	Now    time.Time
+	Hosts  []string // only their chains are pruned; nil: all are
+	Live   string   // a chain whose writer continues it
+	Policy Policy   // if it has a span, it replaces the policies of the chains, and applies to backups, too
+	AtOnce bool     // delete without a notice
+	DryRun bool
+}
+
+// Amount counts objects.
+type Amount struct {
+	Objects int   `json:"objects"`
+	Bytes   int64 `json:"bytes"`
+}
+
+func (a *Amount) add(o store.Object) { a.Objects, a.Bytes = a.Objects+1, a.Bytes+o.Size }
+
+// Pruned is the result of Prune.
+type Pruned struct {
+	Deleted   Amount `json:"deleted"`
+	Announced Amount `json:"announced"` // a later call deletes them
+	Locked    Amount `json:"locked"`
+}
+
+// Prune announces the deletion of the objects that no kept moment needs, and deletes those that were announced a day ago.
+// The listing is out of date afterwards.
+func (a *Archive) Prune(ctx context.Context, o Pruning) (result Pruned, err error) {
+	var ends []*Place
+	for _, c := range a.Chains {
+		if spans := c.Spans(); len(spans) > 0 {
+			ends = append(ends, c.placeOf(c.states[spans[len(spans)-1].To.State]))
+		}
+	}
+	if ends != nil {
+		ends = newest(ends)
+	}
+	for _, end := range ends { // nothing expires in favour of a moment that cannot be restored
+		if err := end.load(ctx); err != nil {
+			return result, err
+		}
+	}
+	for _, c := range a.Chains {
+		if o.Hosts != nil && !slices.Contains(o.Hosts, c.Host) {
+			continue
+		}
+		p := pruner{Pruning: o, Chain: c, result: &result, needed: make(map[*entry]bool)}
+		if err := p.run(ctx, slices.ContainsFunc(ends, func(end *Place) bool { return end.Chain == c })); err != nil {
+			return result, err
+		}
+	}
+	for _, file := range a.unknown {
+		if file.IsUnfinished() && a.listed.Sub(file.Stored) > noticePeriod && !o.DryRun {
+			err = cmp.Or(err, a.store.Delete(ctx, file))
+		}
+	}
+	return result, err
+}
+
+// pruner prunes one chain.
+type pruner struct {
+	Pruning
+	*Chain
+	result *Pruned
+	needed map[*entry]bool
+}
+
+// older reports whether an object is older than a span by the clock of this node and by that of the store.
+func (p *pruner) older(e *entry, span time.Duration) bool {
+	return p.Now.Sub(e.Time) > span && p.archive.listed.Sub(e.stored.Stored) > span
+}
+
+// keep keeps a log or an image with all objects below it.
+func (p *pruner) keep(e *entry) {
+	for ; e != nil && !p.needed[e]; e, _ = p.below(e) {
+		if p.needed[e] = true; e.Kind != Log {
+			for _, part := range p.states[e.State].parts {
+				p.needed[part] = true
+			}
+		}
+	}
+}
+
+// choose decides which objects stay. It has no I/O.
+func (p *pruner) choose(facts Facts, hasNewest bool) {
+	policy := facts.Policy
+	if p.Policy.Keep > 0 {
+		policy.Keep, policy.Daily = p.Policy.Keep, p.Policy.Daily
+	}
+	var marks []logfile.Position
+	for _, text := range facts.Marks {
+		at, _ := logfile.ParsePosition(text) // the zero position keeps nothing
+		marks = append(marks, at)
+	}
+	young := func(e *entry) bool {
+		return e != nil && (policy.Keep == 0 || !p.older(e, max(policy.Keep, policy.Lock)))
+	}
+	days := make(map[string]bool)
+	for _, s := range p.order {
+		if young(s.log) || slices.ContainsFunc(marks, s.passes) {
+			p.keep(s.log)
+		}
+		if slices.Contains(marks, s.entry().At) {
+			p.keep(s.entry())
+		}
+		if e := s.image; e != nil {
+			day := e.Time.UTC().Format(time.DateOnly)
+			daily := e.Kind != Step && !days[day] && policy.Daily > 0 && !p.older(e, time.Duration(policy.Daily)*24*time.Hour)
+			if days[day] = days[day] || daily; young(e) || daily || e.Kind == Backup && p.Policy.Keep == 0 {
+				p.keep(e)
+			}
+		}
+	}
+	// The writer of a chain with a recent note can continue its last state.
+	if spans := p.Spans(); len(spans) > 0 && (hasNewest || p.Name == p.Live || young(p.note())) {
+		p.keep(p.states[spans[len(spans)-1].To.State].entry())
+	}
+	p.keepUnfinished()
+	if len(p.needed) > 0 || young(p.note()) {
+		p.needed[p.note()] = true
+	}
+}
+
+// keepUnfinished keeps the parts of images that are being stored, and the last images, on which those can lie.
+func (p *pruner) keepUnfinished() {
+	active := make(map[string]bool)
+	for _, e := range p.entries {
+		if e.Kind == Part && p.states[e.State].image == nil && !p.older(e, uploadPatience) {
+			active[e.State] = true
+		}
+	}
+	var last *entry
+	for _, e := range p.entries {
+		if e.Kind.isImage() {
+			last = e
+		} else if e.Kind == Part && active[e.State] {
+			p.needed[e] = true
+			p.keep(last)
+		}
+	}
+}
+
+func (e *entry) noticeKey() string { return e.State + "." + string(e.Kind) }
+
+// notices returns when the deletion of objects was announced, by their noticeKey, and the notices themselves.
+func (c *Chain) notices(ctx context.Context) (since map[string]time.Time, list []*object, err error) {
+	since = make(map[string]time.Time)
+	err = inOrder(ctx, lists.Filter(c.entries, func(e *entry) bool { return e.Kind == Notice }), dataAhead, (*entry).open,
+		func(o *object) error {
+			for _, key := range o.Expired {
+				since[key] = o.stored.Stored
+			}
+			list = append(list, o)
+			return nil
+		})
+	return since, list, err
+}
+
+// maxNotice is how many objects one notice names.
+const maxNotice = 1 << 20
+
+func (p *pruner) run(ctx context.Context, hasNewest bool) error {
+	facts, err := p.Facts(ctx)
+	if err != nil {
+		return err
+	}
+	since, notices, err := p.notices(ctx)
+	if err != nil {
+		return err
+	}
+	p.choose(facts, hasNewest)
+	var announce []string
+	due := func(e *entry) bool {
+		at, announced := since[e.noticeKey()]
+		return p.AtOnce || announced && p.archive.listed.Sub(at) >= noticePeriod
+	}
+	expired := lists.Filter(p.entries, func(e *entry) bool { return !p.needed[e] && e.Kind != Notice })
+	// Children go before their parents, so that each object that stays after an interruption has all that it needs.
+	rank := map[Kind]int{Part: 1, Note: 2}
+	slices.Reverse(expired)
+	slices.SortStableFunc(expired, func(x, y *entry) int { return rank[x.Kind] - rank[y.Kind] })
+	waiting := make(map[string]bool)
+	for _, e := range expired {
+		amount := &p.result.Announced
+		if due(e) && !p.needed[e] {
+			if err := p.delete(ctx, e); err == nil {
+				p.result.Deleted.add(e.stored)
+				continue
+			} else if amount = &p.result.Locked; !errors.Is(err, store.ErrLocked) {
+				return err
+			}
+		}
+		if _, announced := since[e.noticeKey()]; !announced && !waiting[e.noticeKey()] && len(announce) < maxNotice {
+			announce = append(announce, e.noticeKey())
+		}
+		waiting[e.noticeKey()], p.needed[p.note()] = true, true
+		if amount.add(e.stored); rank[e.Kind] == 0 {
+			p.keep(e)
+		}
+	}
+	for _, o := range notices {
+		if !slices.ContainsFunc(o.Expired, func(key string) bool { return waiting[key] }) {
+			if err := p.delete(ctx, o.entry); err != nil && !errors.Is(err, store.ErrLocked) {
+				return err
+			}
+		}
+	}
+	return p.announce(ctx, announce)
+}
+
+func (p *pruner) delete(ctx context.Context, e *entry) error {
+	if p.DryRun {
+		return nil
+	}
+	return p.archive.store.Delete(ctx, e.stored)
+}
+
+func (p *pruner) announce(ctx context.Context, keys []string) error {
+	if keys == nil || p.DryRun {
+		return nil
+	}
+	name := Name{State: NewID(0), Kind: Notice, Time: p.Now}
+	data, err := NewBuilder(p.archive.key).Finish(p.Dir(), &name, Header{Expired: keys})
+	if err != nil {
+		return err
+	}
+	return p.archive.store.Put(ctx, p.Dir()+"/"+name.String(), data, time.Time{})
+}
+
+// Lock extends the locks of the note, of all objects of a state, and of the parts of an unfinished image.
+func (c *Chain) Lock(ctx context.Context, id, unfinished string, until time.Time) error {
+	note := c.note()
+	list := lists.Filter(c.entries, func(e *entry) bool { return e == note || e.State == unfinished })
+	if id != "" {
+		r, err := c.recipe(ctx, id)
+		if err != nil {
+			return err
+		}
+		list = append(list, r.all()...)
+	}
+	return inOrder(ctx, list, headersAhead, func(e *entry, ctx context.Context) (*entry, error) {
+		return e, c.archive.store.Lock(ctx, e.stored, until)
+	}, func(*entry) error { return nil })
+}

@@ -1,0 +1,138 @@
+package archive
+
+import (
+	"context"
+	"sort"
+	"sync"
+
+	"github.com/hashicorp/golang-lru/simplelru"
+
+	"mars/internal/format/extent"
+)
+
+// View reads a moment on demand. It is safe for concurrent use.
+type View struct {
+	place  *Place
+	writes *extent.Index // of the logs. Pos is the index of the object, shifted by objectShift, plus the offset in its data
+	logs   []*object
+	maps   cache[*entry, *object]
+	runs   cache[runKey, []byte]
+}
+
+const (
+	objectShift = 32
+	runFrames   = 2 // that one request fetches
+	cachedMaps  = 256
+	cachedRuns  = 128
+)
+
+type runKey struct {
+	object *entry
+	first  int // frame
+}
+
+// View reads the maps of the logs of the moment, and no data yet.
+func (p *Place) View(ctx context.Context) (*View, error) {
+	v := &View{place: p, writes: extent.NewIndex(p.At, extent.Limits{})}
+	v.maps.entries, _ = simplelru.NewLRU(cachedMaps, nil) // the sizes are positive
+	v.runs.entries, _ = simplelru.NewLRU(cachedRuns, nil)
+	v.writes.BeginLog(&extent.Log{Name: p.At.Log})
+	count := int64(0)
+	return v, inOrder(ctx, p.logs, headersAhead, (*entry).openMap, func(o *object) error {
+		for _, r := range p.recordsOf(o) {
+			x := extent.Extent{Off: r.Off, Len: r.Len, Pos: int64(len(v.logs))<<objectShift + r.data}
+			if count++; r.Zero {
+				x.Kind = extent.Discard
+			}
+			v.writes.Add(x, "", count)
+		}
+		o.records, v.logs = nil, append(v.logs, o)
+		return nil
+	})
+}
+
+// ReadAt fills p from an address of the resource.
+func (v *View) ReadAt(ctx context.Context, p []byte, addr int64) (err error) {
+	clear(p)
+	for _, piece := range v.writes.Lookup(nil, addr, addr+int64(len(p))) {
+		if part := p[piece.Off-addr:][:piece.Len]; piece.Log == nil {
+			err = v.readImage(ctx, len(v.place.images)-1, part, piece.Off)
+		} else if piece.HasData() {
+			err = v.readData(ctx, v.logs[piece.Pos>>objectShift], part, piece.Pos%(1<<objectShift))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readImage fills p, which has zeroes, from an image and those below it.
+func (v *View) readImage(ctx context.Context, level int, p []byte, addr int64) error {
+	for level >= 0 && len(p) > 0 {
+		refs, n := v.place.images[level].Parts, int64(len(p))
+		i := sort.Search(len(refs), func(i int) bool { return refs[i].End > addr })
+		if i < len(refs) {
+			n = min(n, refs[i].End-addr)
+		}
+		part := v.place.parts[level][i]
+		o, err := v.maps.get(part, func() (*object, error) { return part.openMap(ctx) })
+		if err != nil {
+			return err
+		}
+		r := Record{Range: extent.Range{Off: addr + n}}
+		if k := sort.Search(len(o.records), func(k int) bool { return o.records[k].End() > addr }); k < len(o.records) {
+			r = o.records[k]
+		}
+		if r.Off > addr {
+			n = min(n, r.Off-addr)
+			err = v.readImage(ctx, level-1, p[:n], addr)
+		} else if n = min(n, r.End()-addr); !r.Zero {
+			err = v.readData(ctx, o, p[:n], r.data+addr-r.Off)
+		}
+		if err != nil {
+			return err
+		}
+		p, addr = p[n:], addr+n
+	}
+	return nil
+}
+
+// readData fills p from an offset of the data of an object.
+func (v *View) readData(ctx context.Context, o *object, p []byte, off int64) error {
+	for len(p) > 0 {
+		first := int(off / frameSize / runFrames * runFrames)
+		data, err := v.runs.get(runKey{o.entry, first}, func() ([]byte, error) {
+			return o.readFrames(ctx, first, min(first+runFrames, len(o.Blobs)-1))
+		})
+		if err != nil {
+			return err
+		}
+		n := copy(p, data[off%(runFrames*frameSize):])
+		p, off = p[n:], off+int64(n)
+	}
+	return nil
+}
+
+// cache keeps the values that were used last. Callers that need the same value wait for one load.
+type cache[K comparable, V any] struct {
+	mu      sync.Mutex
+	entries *simplelru.LRU
+}
+
+func (c *cache[K, V]) get(key K, load func() (V, error)) (V, error) {
+	c.mu.Lock()
+	once, ok := c.entries.Get(key)
+	if !ok {
+		once = sync.OnceValues(load)
+		c.entries.Add(key, once)
+	}
+	c.mu.Unlock()
+	value, err := once.(func() (V, error))()
+	if err != nil {
+		c.mu.Lock()
+		c.entries.Remove(key)
+		c.mu.Unlock()
+	}
+	return value, err
+}

@@ -1,0 +1,291 @@
+package adm
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"net/url"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"mars/cluster/admin"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/archive"
+	"mars/cluster/internal/archive/archiveops"
+	"mars/internal/format/input"
+	"mars/internal/format/schema"
+	"mars/internal/format/timeline"
+	"mars/internal/sys/lists"
+)
+
+func archiveVerbs() []verb {
+	return []verb{
+		{name: "backup", args: "RES TARGET", help: "store the present content in a directory or s3://BUCKET/PREFIX",
+			res: oneRes, min: 1, max: 1, unlimited: true, json: true, each: backup},
+		{name: "set-archive", args: "RES TARGET SPAN | RES [TARGET] off", help: "store every write there, and keep it for a span like 7d",
+			res: oneRes, min: 1, max: 2, json: true, each: setArchive},
+		{name: "restore", args: "TARGET DISK [NAME=DISK ...] | TARGET --as RES", help: "write a stored moment to disks, or to a new resource",
+			min: 1, max: -1, noTree: true, run: restore},
+		{name: "archive", args: "list|check|prune|open TARGET | wait RES | key DIR", help: "look into a target, wait for an archive, or make a key",
+			min: 2, max: -1, noTree: true, json: true, run: archiveVerb},
+	}
+}
+
+func init() {
+	details["backup"] = detail{"It covers all volumes at one moment, while clients go on. The next backup of this host to the same target " +
+		"stores only the changes; --force stores all blocks. For that the host keeps a hidden snapshot, which set-archive RES TARGET off deletes. " +
+		"A bucket needs --key or --no-encryption, and --credentials or the variables AWS_*. Backups stay until archive prune TARGET SPAN.",
+		"marsadm backup r0 /backup"}
+	details["set-archive"] = detail{"This host uploads an image, and then the new writes after each --interval. Choose a secondary. " +
+		"Its past is the queue during an outage of the target, so a host without retention gets one hour. " +
+		"Marks stay beyond the span. --force stores all blocks again. off ends it, and deletes nothing in the target.",
+		"marsadm set-archive r0 s3://backups/mars 7d --daily 90 --key writer.key"}
+	details["restore"] = detail{"With disks it needs no marsd and no cluster. Without --at it takes the newest moment. A file that does not " +
+		"exist is created; a disk with data needs --force. After an interruption the same command continues. " +
+		"--as makes a resource in the pools, with this node as its primary.",
+		"marsadm restore /backup --at 10:42 r0.img"}
+	details["archive"] = detail{"list shows the moments. check looks for missing and damaged objects, with --read in all data. " +
+		"prune TARGET [SPAN] announces the deletion of expired moments, and deletes those that it has announced a day ago, with --force at once; " +
+		"SPAN and --daily also let backups expire. open TARGET [-- COMMAND] gives a device that fetches its blocks on demand, " +
+		"with the environment of snapshot. wait returns when the archive of this host has all writes up to now. " +
+		"key writes restore.key and writer.key.",
+		"marsadm archive list /backup"}
+}
+
+// archiveOptions are the values of the options for archives.
+type archiveOptions struct {
+	archiveops.Source
+	as             string
+	lock, interval time.Duration
+	read           bool
+}
+
+func (a *archiveOptions) bind(fs *pflag.FlagSet) {
+	a.interval = archiveops.DefaultInterval
+	fs.StringVar(&a.KeyFile, "key", "", "")
+	fs.StringVar(&a.CredentialsFile, "credentials", "", "")
+	fs.BoolVar(&a.NoEncryption, "no-encryption", false, "")
+	fs.StringVar(&a.Resource, "resource", "", "")
+	fs.StringVar(&a.Branch, "branch", "", "")
+	fs.StringVar(&a.StoredBefore, "stored-before", "", "")
+	fs.StringVar(&a.as, "as", "", "")
+	fs.Var(input.NewFlag(&a.lock, "span", timeline.ParseSpan, timeline.SpanText), "lock", "")
+	fs.Var(input.NewFlag(&a.interval, "span", timeline.ParseSpan, timeline.SpanText), "interval", "")
+	fs.BoolVar(&a.read, "read", false, "")
+}
+
+// source returns a target with the options of the command.
+func (s *session) source(target string) archiveops.Source {
+	src := s.opt.archive.Source
+	src.Name, src.At = target, s.opt.at
+	return src
+}
+
+func backup(ctx context.Context, j *job) error {
+	j.liftTimeout()
+	return archiveops.Backup(ctx, j.Session, j.source(j.args[0]).Target)
+}
+
+func setArchive(ctx context.Context, j *job) error {
+	last, o := j.args[len(j.args)-1], j.opt.archive
+	if strings.EqualFold(last, "off") || last == "0" {
+		if j.args[0] == "" {
+			return refusal.Usage("the target is empty")
+		}
+		return archiveops.Off(ctx, j.Session, strings.Join(j.args[:len(j.args)-1], ""))
+	}
+	keep, err := timeline.ParseSpan(last)
+	if err != nil || len(j.args) < 2 {
+		return refusal.Usage("set-archive takes a target, and then a span like 7d")
+	}
+	return archiveops.Set(ctx, j.Session, j.source(j.args[0]).Target, archive.Policy{Keep: keep, Daily: j.opt.daily, Lock: o.lock}, o.interval)
+}
+
+// onResource runs a function like a verb with a resource, for a command that needs the tree only in some of its forms.
+func (s *session) onResource(ctx context.Context, v verb, res string) error {
+	s.Host, v.name, v.res = s.opt.host, s.Command, oneRes
+	return s.start(ctx, &v, []string{res})
+}
+
+func restore(ctx context.Context, s *session, args []string) error {
+	src, res := s.source(args[0]), s.opt.archive.as
+	switch {
+	case (res == "") == (len(args) == 1):
+		return refusal.Usage("restore takes either disks, or --as RES")
+	case res == "" && s.opt.pool != poolOptions{}:
+		return refusal.Usage("restore: --copies, --pool, --on and --spread need --as")
+	case s.NoWait || s.opt.host != "":
+		return refusal.Usage("restore: marsadm writes the data itself, so --no-wait and --host do not apply")
+	case res == "":
+		return archiveops.Restore(ctx, s.Session, src, args[1:])
+	}
+	return s.onResource(ctx, verb{newResource: true, mounted: true, single: true, unlimited: true, each: func(ctx context.Context, j *job) error {
+		return archiveops.RestoreAs(ctx, j.Session, src, func(p *archive.Place) error { return j.provisionFor(ctx, p) })
+	}}, res)
+}
+
+// provisionFor makes the resource of the job, with the volumes of a moment.
+func (j *job) provisionFor(ctx context.Context, p *archive.Place) error {
+	res, wish, volumes := string(j.Res), j.opt.pool, p.Layout.Volumes()
+	o := admin.ProvisionOptions{Options: j.options(), Size: volumes[0].Size, BlockSize: p.BlockSizes[volumes[0].Name],
+		Pool: wish.name, Spread: wish.spread, Nodes: []string{j.Node}, Copies: cmp.Or(wish.copies, 2)}
+	if wish.on != "" {
+		if o.Nodes, o.Copies = strings.Split(wish.on, ","), wish.copies; o.Nodes[0] != j.Node {
+			return refusal.Usage("restore: --on has to begin with this node, which writes the data")
+		}
+	}
+	var err error
+	if schema.Layout.Of(j.Res).Get(j.Tree).IsPlain() { // else an interrupted restore has come further
+		_, err = j.client().Provision(ctx, res, o)
+	}
+	for _, v := range volumes[1:] {
+		if err == nil && !j.DryRun {
+			_, err = j.client().AddVolume(ctx, res, admin.VolumeOptions{Options: j.options(), VolumeDisk: admin.VolumeDisk{Name: v.Name}, Size: v.Size})
+		}
+		if want, have := p.BlockSizes[v.Name], schema.VolumeBlockSize.Of(j.Res, v.Name).Get(j.Tree); err == nil && !j.DryRun && want > 0 && want != have {
+			j.Warn("%s.%s had blocks of %d bytes: marsadm set-block-size %s.%s %d", res, v.Name, want, res, v.Name, want)
+		}
+	}
+	return err
+}
+
+// archiveWords has the options of each form of marsadm archive, beside those that name the target.
+var archiveWords = map[string][]string{"list": {"stored-before"}, "check": {"read", "stored-before"}, "prune": {"daily"},
+	"open": {"at", "branch", "writable", "stored-before"}, "wait": nil, "key": nil}
+
+func archiveVerb(ctx context.Context, s *session, args []string) (err error) {
+	word, src, rest := args[0], s.source(args[1]), args[2:]
+	own, known := archiveWords[word]
+	if !known {
+		return refusal.Usage("archive: unknown word %q", word)
+	}
+	for _, name := range []string{"at", "branch", "writable", "read", "daily", "stored-before"} {
+		if s.opt.given(name) && !slices.Contains(own, name) {
+			return refusal.Usage("archive %s does not take --%s", word, name)
+		}
+	}
+	policy := archive.Policy{Daily: s.opt.daily}
+	if word == "prune" && len(rest) > 0 {
+		if policy.Keep, err = timeline.ParseSpan(rest[0]); err != nil || policy.Keep == 0 || strings.HasSuffix(rest[0], "M") {
+			return refusal.Usage("archive prune: %q is not a span like 30d", rest[0])
+		}
+		rest = rest[1:]
+	}
+	switch {
+	case word == "open" && len(rest) == s.opt.afterDashes:
+		return (&job{s, rest}).openArchive(ctx, src)
+	case len(rest) > 0:
+		return refusal.Usage("archive %s: surplus word %q", word, rest[0])
+	case policy.Daily < 0 || policy.Daily > schema.MaxDaily || policy.Daily > 0 && policy.Keep == 0:
+		return refusal.Usage("archive prune: --daily takes 0 to %d days, and needs a span", schema.MaxDaily)
+	case word == "list":
+		return s.listArchive(ctx, src)
+	case word == "check":
+		return archiveops.Check(ctx, s.Session, src, s.opt.archive.read)
+	case word == "prune":
+		return archiveops.Prune(ctx, s.Session, src, policy)
+	case word == "key":
+		return archiveops.MakeKey(s.Session, args[1])
+	}
+	s.liftTimeout()
+	return s.onResource(ctx, verb{anyResource: true, unlimited: true, each: expert(archiveops.Wait)}, args[1])
+}
+
+// openArchive runs the command of the job on a moment. Without one it waits for a signal.
+func (j *job) openArchive(ctx context.Context, src archiveops.Source) (err error) {
+	var program string
+	if len(j.args) > 0 {
+		if program, err = exec.LookPath(j.args[0]); err != nil {
+			return refusal.New("", "%v", err)
+		}
+	}
+	return src.WithPlace(ctx, j.Session, func(p *archive.Place) error {
+		if j.err.write(printable(archiveops.Describe(j.Session, p)) + "\n"); j.DryRun { // the standard output belongs to the command
+			return nil
+		}
+		return archiveops.Open(ctx, j.Session, p, j.opt.writable, func(list []archiveops.Opened) error {
+			volumes := lists.Map(list, func(o archiveops.Opened) admin.SnapshotVolume {
+				return admin.SnapshotVolume{Name: o.Volume, Device: o.Device, Socket: o.Socket, URI: "nbd+unix:///?socket=" + (&url.URL{Path: o.Socket}).EscapedPath()}
+			})
+			first := volumes[0]
+			env := snapshotEnv(admin.Snapshot{Position: p.At.String(), Device: first.Device, Socket: first.Socket, URI: first.URI, Volumes: volumes[1:]})
+			if program == "" {
+				j.print("%s\n", strings.Join(lists.Filter(env, func(line string) bool { return !strings.HasSuffix(line, "=") }), "\n"))
+				j.err.write("Unmount the devices, and then press Ctrl-C.\n")
+				<-ctx.Done()
+				return nil
+			}
+			code, err := j.runCommand(ctx, program, append(env, "MARS_RESOURCE="+p.Resource())...)
+			if code != 0 {
+				return commandExit(code)
+			}
+			return err
+		})
+	})
+}
+
+// archiveDocument is `archive list --json`.
+type archiveDocument struct {
+	jsonHead
+	Resources []archiveops.Listing `json:"resources"`
+}
+
+func (s *session) listArchive(ctx context.Context, src archiveops.Source) error {
+	list, err := archiveops.List(ctx, s.Session, src)
+	if s.opt.json {
+		return cmp.Or(err, s.printJSON(s.out.write, archiveDocument{s.jsonHead(), list}))
+	}
+	p := s.newPage(true)
+	for i, l := range list {
+		if i > 0 {
+			p.b.WriteString("\n")
+		}
+		s.archiveTable(p, l)
+	}
+	s.out.writeColoured(p.b.String())
+	return err
+}
+
+// archiveTable writes the moments of one resource, by branch.
+func (s *session) archiveTable(p *page, l archiveops.Listing) {
+	fmt.Fprintf(&p.b, "%s: %s in %s\n", printable(l.Resource), size(l.Bytes), printable(l.Directory))
+	if len(l.Spans) == 0 {
+		p.b.WriteString("no moment is complete yet\n")
+		return
+	}
+	for _, v := range l.Spans[len(l.Spans)-1].Volumes {
+		fmt.Fprintf(&p.b, "  %s: %s\n", strings.TrimPrefix(v.Name+"=DISK", "="), size(v.Size))
+	}
+	text := func(seconds float64) string {
+		return timeline.ExactText(s.local(time.UnixMicro(int64(math.Round(seconds * 1e6)))))
+	}
+	t, branch := table{page: p, head: []string{"WHAT", "TIME", "POSITION"}}, ""
+	add := func(what string, m archiveops.MomentReport) {
+		t.add(cell{what, ""}, cell{text(m.Time), ""}, cell{m.Position, ""})
+	}
+	for _, span := range l.Spans {
+		if span.Branch != branch {
+			t.add(cell{"branch", ""}, cell{span.Branch, ""}, cell{})
+		} else if span.Gap != "" && span.Kind != archive.Backup {
+			t.add(cell{"gap", yellow}, cell{span.Gap, yellow}, cell{})
+		}
+		if branch = span.Branch; span.From == span.To {
+			add(string(span.Kind), span.From)
+		} else {
+			add("from", span.From)
+			add("to", span.To)
+		}
+		if span.Discarded != 0 {
+			t.add(cell{"fork", yellow}, cell{text(span.Discarded), yellow}, cell{"then a discarded branch", yellow})
+		}
+	}
+	for _, m := range l.Marks {
+		t.add(cell{"mark", ""}, cell{m.Name, ""}, cell{m.Position, ""})
+	}
+	t.write()
+}

@@ -1,0 +1,31 @@
+package schema
+
+import "mars/internal/format/schema/value"
+
+// Archives. Only a request on the member itself begins, changes or ends one. No link has credentials or keys.
+var (
+	Archived = ofMember("resource-R/actual-H/archive", archiveState, marsd, Ours,
+		"the target of the continuous archive that H writes, which moments it has, and why it is behind")
+	BackedUp  = ofMember("resource-R/actual-H/backup", archiveState, marsd, Ours, "the target and the moment of the last backup on H")
+	Archiving = ofHost("actual-H/archives", text, marsd, Ours, "H can write archives while this link equals `buildtag`")
+	Archives  = ofMember("resource-R/local-H/archives", file, marsd, 0,
+		"the targets of H, and how far each is written ([ARCHIVE-FORMAT](ARCHIVE-FORMAT.md))")
+)
+
+var archiveState = jsonType[ArchiveState]("JSON object")
+
+// ArchiveState is what a member knows about one target. Times are 0 while the target has no moment.
+type ArchiveState struct {
+	Target    string      `json:"target"`
+	Keep      int64       `json:"keep,omitempty"` // seconds
+	Daily     int         `json:"daily,omitempty"`
+	Interval  int64       `json:"interval,omitempty"` // seconds between two uploads
+	Oldest    value.Stamp `json:"oldest,omitempty"`
+	From      value.Stamp `json:"from,omitempty"`      // it has each write since then ...
+	To        value.Stamp `json:"to,omitempty"`        // ... and up to then
+	At        string      `json:"at,omitempty"`        // the position of the newest moment
+	Current   bool        `json:"current,omitempty"`   // the resource has no later write
+	Gap       string      `json:"gap,omitempty"`       // why moments before From are missing, unless that is usual
+	Successor string      `json:"successor,omitempty"` // the new replica of a move, which may continue the archive
+	Problem   string      `json:"problem,omitempty"`
+}
