@@ -56,6 +56,7 @@ func TestModelMutants(t *testing.T) {
 		"P19":       {"b: snapshot r s", misreadFrom(2)},
 		"P22":       {"b: snapshot r s;b: down r;b: cron;b: up r;sleep 1s", instead("cron", "fake-sync r --force", -1)},
 		"P23":       {past + "a: cron;a: rewind r --to m1", instead("cron", "admit-clients r", -1)},
+		"P24":       {"a: backup r " + backupTarget, func(m *model) { m.misrestore = func(s *state) { s.data[100]++ } }},
 		"failover":  {"sleep 1s;stop a;fail-over b", instead("failover", nothing, adm.ExitFailed)},
 		"sync-mode": {"a: set-sync-mode r sync 1;b: pause-fetch r;write r 0 1;stop a;b: failover r", instead("failover", "primary r --force", -1)},
 		"advice":    {split, instead("invalidate", nothing, adm.ExitFailed)},

@@ -22,6 +22,7 @@ func (m *model) recover() {
 	m.w.note("STEP recover")
 	m.repair()
 	m.mend()
+	m.setServerFault("")
 	m.await(10*scenarioTimeout, func() bool { return m.running() == 0 })
 	m.liftLimits()
 	for advised := 0; !m.await(12*time.Second, func() bool { return m.unhealthy() == "" }) && !m.w.failed(); advised++ {
@@ -35,6 +36,7 @@ func (m *model) recover() {
 	}
 	m.checkAssets()
 	m.openMoments()
+	m.checkArchives()
 	members := m.members()
 	if c := m.run(members[len(m.versions)%len(members)], 0, "primary", string(res)); c.code != adm.ExitDone {
 		m.w.violation("handover", "%q fails in a healthy cluster: %s", c, c.text)

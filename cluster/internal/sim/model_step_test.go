@@ -49,6 +49,10 @@ func (m *model) perform(line string) {
 		m.failOver(on(1))
 	case "rot":
 		m.corrupt(on(1), number(2))
+	case "store":
+		m.setServerFault(f[1])
+	case "restore":
+		m.mustRestore(f[1])
 	case "repair":
 		m.repair()
 	case "mend":

@@ -12,15 +12,17 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/volume"
+	"mars/internal/testkit/crashfs"
 )
 
 // model knows the bytes and the layout of the present, of each mark, snapshot and noted time of a scenario. Only the
 // goroutine that plays the scenario uses it, except for the fields after mu.
 type model struct {
-	w        *world
-	scenario *scenario
-	rng      *rand.Rand
-	misread  func(*state) // of a mutant: changes what a snapshot or a replica shows
+	w          *world
+	scenario   *scenario
+	rng        *rand.Rand
+	misread    func(*state) // of a mutant: changes what a snapshot or a replica shows
+	misrestore func(*state) // likewise for a restore
 	// misrun replaces marsadm in a mutant. It gets the command line and the real marsadm, and returns the exit code.
 	misrun func(line []string, run func(...string) int) int
 
@@ -37,7 +39,10 @@ type model struct {
 	clients    clientModel
 	commands   []*command // that run, or can still have an effect
 	machines   map[*node]*machineState
-	hint       string // the command that the last command has advised with its refusal, as a step; "": none
+	hint       string      // the command that the last command has advised with its refusal, as a step; "": none
+	server     *crashfs.FS // has the targets
+	mendServer func()
+	stored     []storedMoment
 	mendNet    []func()
 	faults     int // that steps have begun
 	counter    int // makes names and data unique
@@ -71,7 +76,7 @@ func newModel(s *scenario) *model {
 func (m *model) play() {
 	w := m.w
 	defer close(w.hurry)
-	m.latest = w.nodes[0]
+	m.latest, m.server = w.nodes[0], crashfs.New(crashfs.Config{Seed: m.scenario.seed})
 	m.heads[w.nodes[0]] = m.addVersion(state{volume.Plain(scenarioSize), w.base[:scenarioSize]})
 	m.await(time.Minute, func() bool { return m.device(w.nodes[0]) != nil })
 	m.pass(2 * time.Second)

@@ -47,14 +47,14 @@ func (m *model) draw() []string {
 	}
 }
 
-// opening lets some members keep the past.
+// opening lets some members keep the past, and perhaps one an archive.
 func (d drawer) opening() (text string) {
 	for _, n := range d.members() {
 		if d.rng.IntN(3) > 0 {
 			text += n.name + ": set-retention r 1h\n"
 		}
 	}
-	return text + d.write()
+	return text + d.pick("", d.member()+": set-archive r "+archiveTarget+" 7d --interval=1s\n") + d.write()
 }
 
 func (d drawer) write() string {

@@ -70,6 +70,10 @@ func init() { // the functions refer to the table
 		"mark":           {weight: 8, draw: drawMark, done: marked},
 		"rewind":         {weight: 8, draw: drawRewind, done: rewound},
 
+		"set-archive": {weight: 8, draw: drawSetArchive, inSteps: true},
+		"backup":      {weight: 5, draw: func(d drawer) string { return d.member() + ": backup r " + backupTarget }, done: noteStored},
+		"archive":     {done: noteStored}, // drawSetArchive draws archive wait
+
 		"set-sync-mode": {weight: 2, draw: func(d drawer) string {
 			return d.primary().name + ": set-sync-mode r " + d.pick("sync 1", "sync 1", "near 1 200", "async")
 		}},
@@ -117,8 +121,8 @@ func TestAllCommandsAreDrawn(t *testing.T) {
 			t.Errorf("%s is neither in operations nor in notDrawn", name)
 		}
 	}
-	for name := range operations {
-		if !slices.Contains(commands, name) {
+	for name, op := range operations {
+		if op.weight > 0 && !slices.Contains(commands, name) {
 			t.Errorf("marsadm has no command %s that changes something", name)
 		}
 	}

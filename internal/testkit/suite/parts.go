@@ -77,6 +77,7 @@ var e2eGroups = []part{
 	{name: "roles", budget: 5 * minute, tests: []string{"e2e/role", "e2e/replication"}},
 	{name: "storage", budget: 4 * minute, tests: []string{"e2e/storage"}},
 	{name: "features", budget: 6 * minute, tests: []string{"e2e/past", "e2e/pools", "e2e/volumes", "e2e/verify"}},
+	{name: "archive", budget: 2 * minute, tests: []string{"e2e/archive"}},
 	{name: "power", budget: 4 * minute, tests: []string{"e2e/power"}},
 	{name: "trust", budget: 4 * minute, tests: []string{"e2e/released", "e2e/admission", "e2e/status"}},
 	{name: "csi", budget: 3 * minute, tests: []string{"e2e/csi"}},

@@ -236,9 +236,8 @@ func HandOver(ctx context.Context, s *control.Session, from, to string) error {
 		return err
 	}
 	var failing time.Time
-	err := s.AwaitChecked(ctx, to+" has stored its first image", func(*symlinktree.Snapshot) (bool, string, error) {
-		_, err := s.Tree.Rescan(schema.StatusDir.Of(s.Res, to).Path)
-		state := next.Get(s.Tree)
+	err := s.AwaitChecked(ctx, to+" has stored its first image", func(t *symlinktree.Snapshot) (_ bool, _ string, err error) {
+		state := next.Get(t)
 		switch {
 		case state.Keep > 0 && state.Target != old.Target:
 			err = refuse("it has its own in " + state.Target)
@@ -259,4 +258,4 @@ func HandOver(ctx context.Context, s *control.Session, from, to string) error {
 }
 
 // handOverPatience is how long the new replica may report a problem. Its next attempt follows within that time.
-const handOverPatience = 8 * time.Second
+const handOverPatience = 5 * time.Second

@@ -87,7 +87,7 @@ func ParseTarget(typed string) (target string, err error) {
 	switch scheme, rest, isURL := strings.Cut(strings.TrimSpace(typed), "://"); {
 	case scheme == "":
 		return "", errors.New("the target is empty")
-	case !isURL:
+	case !isURL && !strings.Contains(strings.Split(typed, "/")[0], ":"): // host:/dir and s3:/bucket mean no local directory
 		target, err = filepath.Abs(typed)
 	case strings.EqualFold(scheme, "file"):
 		target, err = filepath.Abs(rest)
