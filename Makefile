@@ -99,7 +99,7 @@ compile:
 	@GOGC=400 $(GO) list -export -deps -test ./... >/dev/null
 
 # What the end-to-end tests drive: clients that this project did not write.
-DEBS := rsync qemu-utils libnbd-bin python3-libnbd nbdkit fuse3 fio e2fsprogs python3 util-linux iproute2 fdisk xfsprogs lvm2 cryptsetup-bin mmdebstrap resource-agents libxml2-utils systemd
+DEBS := rsync qemu-utils libnbd-bin python3-libnbd nbdkit restic fuse3 fio e2fsprogs python3 util-linux iproute2 fdisk xfsprogs lvm2 cryptsetup-bin mmdebstrap resource-agents libxml2-utils systemd
 
 deps:
 	@missing=; for p in $(DEBS) $(MORE); do dpkg-query -W -f='$${Status}' $$p 2>/dev/null | grep -q 'install ok installed' || missing="$$missing $$p"; done; \

@@ -22,6 +22,7 @@ func main() {
 		"device size of the sync, lag, handover and verify rows, in bytes; the snapshot rows use half of it")
 	flag.Int64Var(&o.pastSize, "past-size", 1<<30,
 		"bytes of 4 KiB writes after which a moment is opened, and again after ten times as many")
+	flag.Int64Var(&o.backupSize, "backup-size", 1<<30, "bytes that are backed up and restored, and then ten times as many")
 	flag.Int64Var(&o.sustainedSize, "sustained-size", 2<<30, "device size of the sustained rows, in bytes; a multiple of 1 MiB")
 	flag.DurationVar(&o.sustainedTime, "sustained-time", 6*time.Second, "time of one sustained load; half of it on tmpfs")
 	flag.StringVar(&o.tmpfs, "tmpfs", "/dev/shm", "directory on a tmpfs, in which the sustained loads are measured again")
@@ -60,6 +61,8 @@ type options struct {
 	// syncSize is the device size for the sync, lag, handover and verify tables.
 	syncSize int64
 	pastSize int64
+	// backupSize is the smaller one of the two device sizes for backup and restore.
+	backupSize int64
 	// Device size and time of a load in the table of sustained loads.
 	sustainedSize int64
 	sustainedTime time.Duration
@@ -106,6 +109,7 @@ func run(ctx context.Context, o options) error {
 		func() error { return volumeTable(ctx, o, bin, rep) },
 		func() error { return snapshotTable(ctx, o, bin, rep) },
 		func() error { return pastTable(ctx, o, bin, rep) },
+		func() error { return backupTable(ctx, o, bin, rep) },
 		func() error { return verifyTable(ctx, o, bin, rep) },
 		func() error { return idleTable(ctx, o, bin, rep) },
 		func() error { return commandTable(ctx, o, bin, rep) },

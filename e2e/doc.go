@@ -10,6 +10,7 @@
 //
 //	admission    keys, tokens, backup nodes and the secret
 //	advice       the commands that status and why advise
+//	archive      backups, archives and restores, in directories and on an S3 server
 //	cli          marsadm, its views, scripts, links that are set by hand, and the Go library
 //	csi          the CSI driver, with a client in the place of Kubernetes
 //	kubernetes   the image and the manifests on Kubernetes

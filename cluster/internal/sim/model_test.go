@@ -76,7 +76,7 @@ func newModel(s *scenario) *model {
 func (m *model) play() {
 	w := m.w
 	defer close(w.hurry)
-	m.latest, m.server = w.nodes[0], crashfs.New(crashfs.Config{Seed: m.scenario.seed})
+	m.latest, m.server = w.nodes[0], crashfs.New(m.scenario.seed)
 	m.heads[w.nodes[0]] = m.addVersion(state{volume.Plain(scenarioSize), w.base[:scenarioSize]})
 	m.await(time.Minute, func() bool { return m.device(w.nodes[0]) != nil })
 	m.pass(2 * time.Second)

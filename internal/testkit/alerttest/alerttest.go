@@ -31,6 +31,8 @@ func For(node, resource, condition string, severity int) (a Alert, ok bool) {
 		a.Name = "MarsUnfinished"
 	case condition == "verify-overdue":
 		a.Name = "MarsNotVerified"
+	case condition == "archive-behind":
+		a.Name = "MarsArchiveBehind"
 	case severity > 1:
 		a.Name, a.Severity = "MarsCritical", "critical"
 	}

@@ -42,7 +42,7 @@ func TestParseCredentials(t *testing.T) {
 // A mount that hangs delays neither the end of marsd nor the report of the problem.
 func TestHangingDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fsys, mended := crashfs.New(crashfs.Config{}), make(chan struct{})
+		fsys, mended := crashfs.New(1), make(chan struct{})
 		defer close(mended)
 		s, _ := Open("/a/b", Credentials{}, fsys, time.Now)
 		if err := s.Put(t.Context(), "r/c/o", nil, time.Time{}); !errors.Is(err, ErrNoArchive) || s.Create(t.Context()) != nil {

@@ -23,6 +23,15 @@ func TestOf(t *testing.T) {
 			Defect: schema.Defect{Kind: kind, Bytes: 4096, Count: 1, Spans: schema.Spans{{Off: off, Len: 4096}}}}.String()
 	}
 	const onA, onB = "actual-a/timeline", "actual-b/timeline"
+	const archive, backup = "actual-b/archive", "actual-b/backup"
+	stored := func(target string, keep int64, from time.Duration, at string) string {
+		_, text := schema.Archived.Of("r", "b").To(schema.ArchiveState{Target: target, Keep: keep, Oldest: ago(from), From: ago(from), To: ago(0),
+			Current: true, At: "log-000000001-b," + at})
+		return text
+	}
+	onlyCopy := func(links ...string) []string {
+		return append(links, "syncstatus-a", "0", "syncstatus-c", "0", "replay-b", "log-000000001-b,900,0")
+	}
 	odd, tie := defect(schema.DefectOdd, 0), defect(schema.DefectTie, 0)
 	base := memtree.Tree{}.With("size", "65536")
 	for _, m := range []string{"a", "b", "c"} {
@@ -48,6 +57,12 @@ func TestOf(t *testing.T) {
 		"the excess has expired":       {[]string{onB, past(90, 90, 0), onA, past(61, 61, 0)}, 0},
 		"the excess has daily points":  {[]string{onB, past(900, 61, 3), onA, past(61, 61, 0)}, Past},
 		"the excess has a mark":        {[]string{onB, past(90, 61, 0), onA, past(61, 61, 0), "mark-m", ago(90).String() + ",log-000000001-a,0"}, Past},
+
+		"a bucket has all writes":   {onlyCopy(backup, stored("s3://b", 0, 0, "900")), 0},
+		"it lacks some":             {onlyCopy(backup, stored("s3://b", 0, 0, "800")), Volumes},
+		"a directory of b has them": {onlyCopy(backup, stored("/b", 0, 0, "900")), Volumes},
+		"an archive has the past":   {[]string{onB, past(30, 30, 0), archive, stored("s3://b", 7200, 40, "900")}, Retention},
+		"it has a part of the past": {[]string{onB, past(30, 30, 0), archive, stored("s3://b", 7200, 20, "900")}, Past | Retention},
 	} {
 		var got Kind
 		account := Of(base.With(c.links...), "r", Step{[]string{"b"}, Everything}, now)

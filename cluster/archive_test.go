@@ -1,0 +1,173 @@
+package cluster
+
+import (
+	"bytes"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"mars/cluster/internal/archive"
+	"mars/internal/format/schema"
+	"mars/internal/format/timeline"
+	"mars/internal/sys/vfs"
+	"mars/logfile"
+)
+
+// archived is a cluster whose last node writes an archive.
+type archived struct {
+	verified
+	writer *testNode
+	target string
+}
+
+func newArchived(t *testing.T, policy archive.Policy, names ...string) archived {
+	x := archived{verified: newVerified(t, nil, names...), target: t.TempDir()}
+	x.writer = x.nodes[len(names)-1]
+	x.writer.retain()
+	x.order(archive.Order{Action: archive.Set, Target: x.target, Policy: policy, Interval: time.Second}, "done")
+	x.order(archive.Order{Action: archive.Wait}, "done")
+	return x
+}
+
+func (x archived) order(o archive.Order, want string) {
+	x.t.Helper()
+	text, _ := json.Marshal(o)
+	x.writer.order("archive,-,ro,at="+string(text), want)
+}
+
+// store fills a block with its number, and returns the position when the archive has it.
+func (x archived) store(block byte) logfile.Position {
+	x.t.Helper()
+	x.writeBlock(int64(block)*4096, block)
+	x.order(archive.Order{Action: archive.Wait}, "done")
+	return x.nodes[0].logEnd()
+}
+
+// pass lets time pass. The nodes are down meanwhile, because their timers would take long.
+func (x archived) pass(span time.Duration) {
+	for _, n := range x.nodes {
+		n.stop()
+	}
+	for _, name := range x.objects("*") { // the files have the time of the machine, and not that of the test
+		if info, err := os.Stat(name); err == nil {
+			os.Chtimes(name, time.Time{}, timeline.Later(info.ModTime(), x.timeOf(name)))
+		}
+	}
+	time.Sleep(span)
+	for _, n := range x.nodes {
+		n.start()
+	}
+}
+
+func (x archived) timeOf(object string) time.Time {
+	at, _ := time.Parse("20060102T150405", strings.Split(filepath.Base(object), ".")[3])
+	return at
+}
+
+func (x archived) objects(kind string) []string {
+	list, _ := filepath.Glob(x.target + "/*/*/[0-9]*." + kind + ".*")
+	return list
+}
+
+func (x archived) state() schema.ArchiveState {
+	return schema.Archived.Of("r0", x.writer.name).Get(x.writer.node.worker("r0").Tree)
+}
+
+// restoredImage is an archive.Disk.
+type restoredImage []byte
+
+func (d restoredImage) ReadAt(p []byte, off int64) (int, error)  { return copy(p, d[off:]), nil }
+func (d restoredImage) WriteAt(p []byte, off int64) (int, error) { return copy(d[off:], p), nil }
+func (d restoredImage) Zero(off, length int64) error             { clear(d[off:][:length]); return nil }
+
+// has reports whether the archive has a position. That has to have exactly the blocks 1 to last.
+func (x archived) has(at logfile.Position, last byte) bool {
+	x.t.Helper()
+	ctx := x.t.Context()
+	s, key, _ := archive.Access{}.Open(x.target, vfs.OS, time.Now)
+	a, err := archive.Open(ctx, s, archive.ResourceDir("r0", x.writer.get("uuid")), key, time.Time{})
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	moment, _ := timeline.ParseMoment(at.String(), time.Now())
+	p, err := a.Find(ctx, moment, "")
+	if err != nil {
+		x.t.Log(err)
+		return false
+	}
+	got, want := make(restoredImage, p.Layout.Size()), bytes.Repeat([]byte{'A'}, int(p.Layout.Size()))
+	for block := byte(1); block <= last; block++ {
+		copy(want[int(block)*4096:], bytes.Repeat([]byte{block}, 4096))
+	}
+	if err := p.Restore(ctx, map[string]archive.Disk{"": got}, false, func(_, _ int64) {}); err != nil || !bytes.Equal(got, want) {
+		x.t.Fatalf("the restore of %v does not have the blocks 1 to %d: %v", at, last, err)
+	}
+	return true
+}
+
+// TestArchiveOverDays: marsd adds steps and days that have only the changes, and deletes expired writes.
+func TestArchiveOverDays(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		x := newArchived(t, archive.Policy{Keep: 24 * time.Hour}, "a")
+		var moments []logfile.Position
+		for range 12 {
+			x.pass(9 * time.Hour)
+			for range 2 {
+				moments = append(moments, x.store(byte(len(moments)+1)))
+			}
+		}
+		for i, at := range moments {
+			if kept := x.has(at, byte(i+1)); !kept && i >= len(moments)-6 || kept && i == 2 {
+				t.Errorf("write %d of %d is kept: %v", i+1, len(moments), kept)
+			}
+		}
+		days, steps := x.objects("day"), x.objects("step")
+		if s := x.state(); len(days) < 3 || len(steps) == 0 || len(x.objects("day.")) != 1 || s.Gap != "" || s.Problem != "" {
+			t.Errorf("%+v, with the objects\n%s", s, strings.Join(x.objects("*"), "\n"))
+		}
+	})
+}
+
+// TestArchiveAfterLongOutage: the target is away for longer than the retention. One image of the changes bridges the gap.
+func TestArchiveAfterLongOutage(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		x := newArchived(t, archive.Policy{Keep: 7 * 24 * time.Hour}, "a")
+		before := x.store(1)
+		os.Rename(x.target, x.target+".away")
+		for block := byte(2); block < 6; block++ {
+			x.writeBlock(int64(block)*4096, block)
+			x.writer.await("reports the outage", func() bool { return x.state().Problem != "" && !x.state().Current })
+			x.pass(2 * time.Hour)
+		}
+		if err := os.Rename(x.target+".away", x.target); err != nil {
+			t.Fatal("marsd has written to the place of the missing mount:", err)
+		}
+		if after := x.store(6); !x.has(before, 1) || !x.has(after, 6) || x.state().Gap == "" || len(x.objects("day.")) != 1 {
+			t.Errorf("%+v, with the objects\n%s", x.state(), strings.Join(x.objects("*"), "\n"))
+		}
+	})
+}
+
+// TestArchiveOfWrongCopy: a member whose copy differs stores the log, but no image.
+func TestArchiveOfWrongCopy(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		x := newArchived(t, archive.Policy{Keep: time.Hour}, "a", "b", "c")
+		backup := x
+		backup.target = t.TempDir()
+		order := archive.Order{Action: archive.BackUp, Target: backup.target}
+		x.writer.flip(5 << 20)
+		x.nodes[0].verify(schema.VerifyCompare, "a equal, b equal, c different odd")
+		at := x.store(1)
+		if x.order(order, "no,the image cannot be stored"); !x.has(at, 1) {
+			t.Error("the archive lacks a write")
+		}
+		x.nodes[0].verify(schema.VerifyRepair, "a equal, b equal, c repaired")
+		at = x.store(2)
+		if x.order(order, "done"); !x.has(at, 2) || !backup.has(at, 2) {
+			t.Error("a moment after the repair is missing")
+		}
+	})
+}
