@@ -60,6 +60,10 @@ func (x archived) pass(span time.Duration) {
 	for _, n := range x.nodes {
 		n.start()
 	}
+	x.nodes[0].device("r0").Close()
+	if err := x.writer.node.worker("r0").past.TakePoint(x.t.Context()); err != nil { // as marsd does within minutes
+		x.t.Fatal(err)
+	}
 }
 
 func (x archived) timeOf(object string) time.Time {
@@ -115,12 +119,10 @@ func TestArchiveOverDays(t *testing.T) {
 		var moments []logfile.Position
 		for range 12 {
 			x.pass(9 * time.Hour)
-			for range 2 {
-				moments = append(moments, x.store(byte(len(moments)+1)))
-			}
+			moments = append(moments, x.store(byte(len(moments)+1)))
 		}
 		for i, at := range moments {
-			if kept := x.has(at, byte(i+1)); !kept && i >= len(moments)-6 || kept && i == 2 {
+			if kept := x.has(at, byte(i+1)); !kept && i >= len(moments)-3 || kept && i == 0 {
 				t.Errorf("write %d of %d is kept: %v", i+1, len(moments), kept)
 			}
 		}
@@ -137,15 +139,15 @@ func TestArchiveAfterLongOutage(t *testing.T) {
 		x := newArchived(t, archive.Policy{Keep: 7 * 24 * time.Hour}, "a")
 		before := x.store(1)
 		os.Rename(x.target, x.target+".away")
-		for block := byte(2); block < 6; block++ {
+		for block := byte(2); block < 7; block++ {
 			x.writeBlock(int64(block)*4096, block)
 			x.writer.await("reports the outage", func() bool { return x.state().Problem != "" && !x.state().Current })
-			x.pass(2 * time.Hour)
+			x.pass(29 * time.Minute) // a longer downtime would not count
 		}
 		if err := os.Rename(x.target+".away", x.target); err != nil {
 			t.Fatal("marsd has written to the place of the missing mount:", err)
 		}
-		if after := x.store(6); !x.has(before, 1) || !x.has(after, 6) || x.state().Gap == "" || len(x.objects("day.")) != 1 {
+		if after := x.store(7); !x.has(before, 1) || !x.has(after, 7) || x.state().Gap == "" || len(x.objects("day.")) != 1 {
 			t.Errorf("%+v, with the objects\n%s", x.state(), strings.Join(x.objects("*"), "\n"))
 		}
 	})

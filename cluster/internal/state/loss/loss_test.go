@@ -30,10 +30,10 @@ func TestOf(t *testing.T) {
 		return text
 	}
 	onlyCopy := func(links ...string) []string {
-		return append(links, "syncstatus-a", "0", "syncstatus-c", "0", "replay-b", "log-000000001-b,900,0")
+		return append(links, "syncstatus-a", "0", "syncstatus-c", "0")
 	}
 	odd, tie := defect(schema.DefectOdd, 0), defect(schema.DefectTie, 0)
-	base := memtree.Tree{}.With("size", "65536")
+	base := memtree.Tree{}.With("size", "65536", "replay-b", "log-000000001-b,900,0")
 	for _, m := range []string{"a", "b", "c"} {
 		base = base.With("data-"+m, "/dev/x", "syncstatus-"+m, "65536")
 	}
