@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/cli/macro"
 )
@@ -156,7 +155,8 @@ var moments = []string{"15m", "1h", "10:42"}
 func (s *session) checkOptions(v *verb) error {
 	for _, o := range globalOptions {
 		if o.only != nil && s.opt.given(o.name) && !slices.Contains(o.only, v.name) {
-			return refusal.Usage("%s: --%s is for %s only", s.Command, o.name, rules.Words(o.only))
+			verbs := strings.Replace(strings.Join(o.only, " and "), " and ", ", ", len(o.only)-2)
+			return refusal.Usage("%s: --%s is for %s only", s.Command, o.name, verbs)
 		}
 	}
 	for name, value := range map[string]string{"at": s.opt.at, "from": s.opt.from, "kept": s.opt.kept, "to": s.opt.to,
