@@ -43,7 +43,7 @@ type worker struct {
 	designation designation
 	rates       rates
 
-	// The parts. Each uses only parts before it.
+	// The parts. Each is given parts before it, and single functions of the worker, but never the worker.
 	clients   *clients.Registry
 	device    *devices.Set
 	snapshots *snapshots.Storage

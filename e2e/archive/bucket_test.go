@@ -163,6 +163,7 @@ func TestObjectLock(t *testing.T) {
 		}
 		return false
 	})
+	rig.WantSaid(a, 1, "has --lock 30d", "set-archive", "r0", target, "7d", "--no-encryption", s.file)
 	a.Stop()
 	alone(t, s.env, 0, "still locked", "archive", "prune", target, "--force") // the first note
 	for o := range s.client.ListObjectsIter(t.Context(), "backups", minio.ListObjectsOptions{Recursive: true, WithVersions: true}) {

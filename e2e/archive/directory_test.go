@@ -65,6 +65,9 @@ func TestBackupAndRestore(t *testing.T) {
 	alone(t, nil, 1, filepath.Base(parts[1])+" is damaged", "archive", "check", target, "--read")
 	alone(t, nil, 1, filepath.Base(parts[1])+" is damaged", "restore", target, out)
 	rig.FlipBit(t, parts[1], rig.MiB)
+	rig.Tool(t, "cp", "--backup", parts[0], out) // another file takes the place of the unfinished one
+	alone(t, nil, 1, "--force overwrites it", "restore", target, out)
+	rig.Tool(t, "mv", out+"~", out)
 	rig.FlipBit(t, parts[0], rig.MiB) // a resumed restore does not fetch it again
 	alone(t, nil, 0, "restored r0", "restore", target, out)
 	rig.FlipBit(t, parts[0], rig.MiB)
@@ -97,6 +100,9 @@ func TestArchiveInPools(t *testing.T) {
 	alone(t, nil, 0, "restore.key", "archive", "key", dir)
 	a.Adm("create-resource", "r0", "--size=2M", "--on=hosta,hostb")
 	b.Adm("set-archive", "r0", target, "7d", writer)
+	rig.WantSaid(b, 1, "is encrypted", "set-archive", "r0", target+"e", "7d", "--force")
+	rig.WantSaid(a, 1, "is encrypted", "backup", "r0", target, "--force")
+	rig.WantSaid(b, 1, "only to "+target, "set-archive", "r0", target+"e", "off")
 	a.Adm("add-volume", "r0", "wal", "--size=1M")
 	data, wal := a.FillDevice("r0", 2*rig.MiB, 'A'), a.FillDevice("r0.wal", rig.MiB, 'B')
 	a.Adm("mark", "r0", "good")

@@ -37,6 +37,9 @@ const (
 	HandOver Action = "hand-over" // the member Successor may fetch the settings and the Access
 )
 
+// OrderFilePrefix begins the name of an Order.AccessFile.
+const OrderFilePrefix = "archive-order."
+
 // Order is a request of marsadm to the marsd of its node.
 type Order struct {
 	Action     Action        `json:"action"`
@@ -45,6 +48,7 @@ type Order struct {
 	Policy     Policy        `json:"policy,omitzero"`
 	Interval   time.Duration `json:"interval,omitempty"`
 	Successor  string        `json:"successor,omitempty"`
+	Plain      bool          `json:"plain,omitempty"` // the user has asked for no encryption
 	Force      bool          `json:"force,omitempty"`
 }
 

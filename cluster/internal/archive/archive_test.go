@@ -199,6 +199,7 @@ func faults(t *testing.T, a *Archive) (text string) {
 func TestEachMoment(t *testing.T) {
 	w := newAuthor(t, testutil.Seed(t), 5*frameSize)
 	w.days(2)
+	w.note(Facts{})
 	a := w.open()
 	for _, m := range w.moments[:len(w.moments)-1] {
 		must(t, restore(t, a, timeline.Moment{At: m.At}, m.data))
@@ -206,7 +207,7 @@ func TestEachMoment(t *testing.T) {
 	}
 	must(t, restore(t, a, timeline.Moment{}, w.tip.data))
 	for m, want := range map[timeline.Moment]string{
-		{Time: w.now.Add(time.Second)}: "the nearest moment is", {Mark: "none"}: "does not have none",
+		{Time: w.now.Add(time.Second)}: "the nearest moment is", {Mark: "none"}: "has no mark none",
 		{At: logfile.Position{Log: w.tip.At.Log, Offset: 150}}: "inside a write",
 	} {
 		if err := restore(t, a, m, nil); !strings.Contains(fmt.Sprint(err), want) {
@@ -271,7 +272,7 @@ func TestPrune(t *testing.T) {
 	if jumped := prune(Pruning{Now: w.now.AddDate(5, 0, 0), AtOnce: true, DryRun: true}); jumped != due || len(w.files("*")) != all {
 		t.Errorf("with a wrong clock: %+v instead of %+v", jumped, due)
 	}
-	if other := prune(Pruning{Now: w.now, AtOnce: true, Hosts: []string{"b"}}); other != (Pruned{}) {
+	if other := prune(Pruning{Now: w.now, AtOnce: true, Chains: []string{"b"}}); other != (Pruned{}) {
 		t.Errorf("another host prunes %+v", other)
 	}
 	running := w.open()
@@ -337,9 +338,41 @@ func TestTwoWriters(t *testing.T) {
 	}
 }
 
+// The policy and the marks of the new replica apply to the chain of the old one. A damaged notice stops no pruning.
+func TestAfterMove(t *testing.T) {
+	w := newAuthor(t, 1, 4*blockSize)
+	w.days(1)
+	old, first := w.chain, w.moments[0]
+	w.note(Facts{Policy: Policy{Keep: testDay}, Marks: map[string]string{"m": first.At.String()}})
+	w.chain = NewChainName("b", w.key)
+	w.days(5)
+	w.note(Facts{Policy: Policy{Keep: 30 * testDay}, Former: []string{old}, Marks: map[string]string{"m": "log-000000009-a,0"}})
+	if restore(t, w.open(), timeline.Moment{Mark: "m"}, first.data) == nil {
+		t.Error("a mark that was set again gives its old moment")
+	}
+	if result, err := w.open().Prune(t.Context(), Pruning{Now: w.now, AtOnce: true}); err != nil || result != (Pruned{}) {
+		t.Errorf("the old policy applies: %+v, %v", result, err)
+	}
+	w.note(Facts{Policy: Policy{Keep: testDay}, Former: []string{old}})
+	for _, atOnce := range []bool{false, true} {
+		_, err := w.open().Prune(t.Context(), Pruning{Now: w.now, AtOnce: atOnce})
+		must(t, err)
+		for _, notice := range w.files("*.notice.*") {
+			must(t, os.Truncate(notice, 9))
+		}
+	}
+	if a := w.open(); len(a.Chains) != 1 || faults(t, a) != "" {
+		t.Errorf("%d chains are left; %s", len(a.Chains), faults(t, a))
+	}
+}
+
 func TestKeys(t *testing.T) {
 	w := newAuthor(t, 1, 4*blockSize)
 	w.days(1)
+	if found := faults(t, w.open()); !strings.Contains(found, "note.* is missing") {
+		t.Errorf("without a note, check finds %q", found)
+	}
+	w.note(Facts{})
 	writer, err := ParseKey([]byte("\ufeff" + strings.ReplaceAll(w.key.WriterText(), "\n", " \r\n")))
 	must(t, err)
 	if w.key = writer; faults(t, w.open()) != "" || restore(t, w.open(), timeline.Moment{}, nil) != ErrWriterKey {

@@ -172,26 +172,14 @@ func (c *Chain) StoredParts(id string) (list []PartRef) {
 	return list
 }
 
-// note returns the newest note; nil if there is none.
-func (c *Chain) note() *entry {
-	for _, e := range slices.Backward(c.entries) {
-		if e.Kind == Note {
-			return e
+// Missing returns an error for the first log or image that the listing lacks, and a later one needs.
+func (c *Chain) Missing() error {
+	for _, s := range c.order {
+		if _, err := c.below(s.entry()); err != nil {
+			return err
 		}
 	}
 	return nil
-}
-
-// Facts reads the newest note.
-func (c *Chain) Facts(ctx context.Context) (Facts, error) {
-	if c.note() == nil {
-		return Facts{}, nil
-	}
-	o, err := c.note().open(ctx)
-	if err != nil {
-		return Facts{}, err
-	}
-	return *o.Facts, nil
 }
 
 // Span is a part of a chain in which each write can be restored, or a single image.

@@ -25,7 +25,9 @@ func (a *Archive) Check(ctx context.Context, read bool, progress Progress, repor
 	}
 	var all []*entry
 	for _, c := range a.Chains {
-		all = append(all, c.entries...)
+		if all = append(all, c.entries...); c.note() == nil && len(c.order) > 0 {
+			report(c.missing("*.note"))
+		}
 	}
 	ahead, total := headersAhead, storedBytes(all)
 	if read {

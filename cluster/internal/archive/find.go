@@ -59,6 +59,9 @@ func (a *Archive) Find(ctx context.Context, m timeline.Moment, branch string) (*
 	}
 	var found []*Place
 	var failed error
+	if m.Mark != "" {
+		m.At, chains, failed = a.findMark(ctx, m.Mark, chains)
+	}
 	for _, c := range chains {
 		places, err := c.find(ctx, m)
 		found, failed = append(found, places...), cmp.Or(failed, err)
@@ -82,6 +85,9 @@ func (a *Archive) Find(ctx context.Context, m timeline.Moment, branch string) (*
 	}
 	if found == nil {
 		failed = fmt.Errorf("the archive does not have %s", m.Text())
+		if missing := cmp.Or(lists.Map(chains, (*Chain).Missing)...); missing != nil {
+			failed = fmt.Errorf("%v, and %w", failed, missing)
+		}
 	}
 	return nil, fmt.Errorf("%w; %s", failed, nearest(chains, m.Time))
 }
@@ -90,12 +96,6 @@ func (a *Archive) Find(ctx context.Context, m timeline.Moment, branch string) (*
 func (c *Chain) find(ctx context.Context, m timeline.Moment) (found []*Place, err error) {
 	if m.IsZero() {
 		return []*Place{c.placeOf(c.order[len(c.order)-1])}, nil
-	}
-	if m.Mark != "" {
-		facts, err := c.Facts(ctx)
-		if m.At, _ = logfile.ParsePosition(facts.Marks[m.Mark]); m.At.Log.IsZero() {
-			return nil, err
-		}
 	}
 	for _, s := range c.order {
 		var p *Place

@@ -57,6 +57,9 @@ type Facts struct {
 	Policy    Policy            `json:"policy"`
 	Marks     map[string]string `json:"marks,omitempty"`     // positions by name
 	Discarded [][2]time.Time    `json:"discarded,omitempty"` // spans whose writes the resource has given up
+	// Former has the chains that this one has continued after a move or a change of the key. Its policy and its marks
+	// apply to them, too.
+	Former []string `json:"former,omitempty"`
 	// Differed is the time at which the writer's copy was last known to be wrong. Earlier images can have wrong blocks.
 	Differed time.Time `json:"differed,omitzero"`
 }

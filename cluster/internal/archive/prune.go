@@ -21,7 +21,7 @@ const uploadPatience = 7 * 24 * time.Hour
 // Pruning describes one call of Prune.
 type Pruning struct {
 	Now    time.Time
-	Hosts  []string // only their chains are pruned; nil: all are
+	Chains []string // only these are pruned; nil: all are
 	Live   string   // a chain whose writer continues it
 	Policy Policy   // if it has a span, it replaces the policies of the chains, and applies to backups, too
 	AtOnce bool     // delete without a notice
@@ -60,12 +60,15 @@ func (a *Archive) Prune(ctx context.Context, o Pruning) (result Pruned, err erro
 			return result, err
 		}
 	}
-	for _, c := range a.Chains {
-		if o.Hosts != nil && !slices.Contains(o.Hosts, c.Host) {
+	for _, n := range a.allFacts(ctx) {
+		if o.Chains != nil && !slices.Contains(o.Chains, n.Name) {
+			continue
+		} else if n.err != nil && len(n.order) > 0 { // its marks are not known
+			err = cmp.Or(err, n.err)
 			continue
 		}
-		p := pruner{Pruning: o, Chain: c, result: &result, needed: make(map[*entry]bool)}
-		if err := p.run(ctx, slices.ContainsFunc(ends, func(end *Place) bool { return end.Chain == c })); err != nil {
+		p := pruner{Pruning: o, Chain: n.Chain, result: &result, needed: make(map[*entry]bool)}
+		if err := p.run(ctx, n.facts, slices.ContainsFunc(ends, func(end *Place) bool { return end.Chain == n.Chain })); err != nil {
 			return result, err
 		}
 	}
@@ -165,7 +168,14 @@ func (e *entry) noticeKey() string { return e.State + "." + string(e.Kind) }
 // notices returns when the deletion of objects was announced, by their noticeKey, and the notices themselves.
 func (c *Chain) notices(ctx context.Context) (since map[string]time.Time, list []*object, err error) {
 	since = make(map[string]time.Time)
-	err = inOrder(ctx, lists.Filter(c.entries, func(e *entry) bool { return e.Kind == Notice }), dataAhead, (*entry).open,
+	open := func(e *entry, ctx context.Context) (*object, error) {
+		o, err := e.open(ctx)
+		if _, faulty := errors.AsType[*ObjectError](err); faulty { // it announces nothing, so Prune replaces it
+			return &object{entry: e}, nil
+		}
+		return o, err
+	}
+	err = inOrder(ctx, lists.Filter(c.entries, func(e *entry) bool { return e.Kind == Notice }), dataAhead, open,
 		func(o *object) error {
 			for _, key := range o.Expired {
 				since[key] = o.stored.Stored
@@ -179,11 +189,7 @@ func (c *Chain) notices(ctx context.Context) (since map[string]time.Time, list [
 // maxNotice is how many objects one notice names.
 const maxNotice = 1 << 20
 
-func (p *pruner) run(ctx context.Context, hasNewest bool) error {
-	facts, err := p.Facts(ctx)
-	if err != nil {
-		return err
-	}
+func (p *pruner) run(ctx context.Context, facts Facts, hasNewest bool) error {
 	since, notices, err := p.notices(ctx)
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package archiveops
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -36,7 +37,7 @@ func (d *disk) check(s *control.Session, empty bool) (err error) {
 	} else if err != nil {
 		return err
 	} else if !d.isDevice() && !d.info.Mode().IsRegular() {
-		return refusal.New("name a file or a block device", "%s is neither", d.path)
+		return refusal.New("", "%s is neither a file nor a block device", d.path)
 	}
 	switch size, err := s.Env.DiskSize(d.path, true); {
 	case errors.Is(err, device.ErrInUse):
@@ -53,6 +54,29 @@ func (d *disk) check(s *control.Session, empty bool) (err error) {
 		return refusal.WouldLoseData.New("name a new file; --force overwrites it", "%s has data", d.path)
 	}
 	return err
+}
+
+// identityOf tells a disk from a later one at the same path; "" if there is none. A device without a lasting name is
+// another one after each boot.
+func identityOf(path string) string {
+	var st unix.Statx_t
+	if unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_TYPE|unix.STATX_INO|unix.STATX_BTIME, &st) != nil {
+		return ""
+	} else if st.Mode&unix.S_IFMT != unix.S_IFBLK {
+		return fmt.Sprint(st.Ino, st.Btime.Sec, st.Btime.Nsec)
+	}
+	read := func(names ...string) (text string) {
+		for _, name := range names {
+			content, _ := os.ReadFile(name) // each kind of device has only some of them
+			text += strings.TrimSpace(string(content))
+		}
+		return text
+	}
+	dir := fmt.Sprintf("/sys/dev/block/%d:%d/", st.Rdev_major, st.Rdev_minor)
+	if name := read(dir+"dm/uuid", dir+"wwid", dir+"device/wwid"); name != "" {
+		return name
+	}
+	return dir + read("/proc/sys/kernel/random/boot_id", dir+"diskseq", dir+"../diskseq", dir+"start")
 }
 
 // isInDev reports whether a path is meant as a device. A file there would fill the memory.

@@ -64,7 +64,9 @@ func List(ctx context.Context, s *control.Session, src Source) ([]Listing, error
 		facts := make(map[*archive.Chain]archive.Facts)
 		for _, c := range a.Chains {
 			f, err := c.Facts(ctx)
-			facts[c], failed = f, cmp.Or(failed, err)
+			if facts[c], failed = f, cmp.Or(failed, c.Missing()); c.Spans() != nil {
+				failed = cmp.Or(failed, err)
+			}
 			for _, name := range slices.Sorted(maps.Keys(f.Marks)) {
 				if m := (MarkReport{name, f.Marks[name]}); c.Has(m.Position) && !slices.Contains(l.Marks, m) {
 					l.Marks = append(l.Marks, m)
@@ -111,7 +113,9 @@ func Check(ctx context.Context, s *control.Session, src Source, read bool) error
 		})
 		switch done(); {
 		case err != nil || count > 0:
-			return refusal.Join(append(faults, cmp.Or(err, refusal.New("marsadm backup --force or set-archive --force stores all blocks again",
+			const hint = "repeat backup or set-archive once with --force, so that new moments need no old object. " +
+				"The faults stay until their moments are pruned"
+			return refusal.Join(append(faults, cmp.Or(err, refusal.New(hint,
 				"%s has %d faults in %d objects", a.Resource(), count, checked.Objects))))
 		case len(a.Spans()) == 0:
 			return refusal.New("", "%s has no complete moment", a.Resource())

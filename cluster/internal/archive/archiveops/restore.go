@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/url"
@@ -27,7 +28,7 @@ import (
 type marker struct {
 	Command    string // the words that matter
 	At, Branch string
-	Owner      string // the first replica of a resource that the restore has made
+	Owner      string // the identities of the disks, or the first replica of a resource that the restore has made
 	path       string
 }
 
@@ -61,7 +62,10 @@ func (m marker) during(s *control.Session, p *archive.Place, restore func() erro
 		s.Warn("the restore cannot be resumed after an interruption: %v", err)
 		return restore()
 	}
-	if err := restore(); err != nil {
+	err := restore()
+	if _, faulty := errors.AsType[*archive.ObjectError](err); faulty {
+		return refusal.Failed.New("bring the object back and repeat the command, or restore another moment", "the restore is incomplete: %v", err)
+	} else if err != nil {
 		return refusal.Failed.New("the same command continues it", "the restore is incomplete: %v", err)
 	}
 	return cmp.Or(os.Remove(m.path), vfs.OS.SyncDir(filepath.Dir(m.path)))
@@ -96,7 +100,8 @@ func Restore(ctx context.Context, s *control.Session, src Source, words []string
 	}
 	typed := src
 	m, resumed := resume(markerPath, &src, paths)
-	if _, err := os.Stat(paths[volume.First]); s.Force || err != nil { // the user starts over
+	identities := func() string { return strings.Join(lists.Map(slices.Sorted(maps.Values(paths)), identityOf), ",") }
+	if resumed = resumed && m.Owner == identities(); s.Force || !resumed { // the user starts over
 		src = typed
 	}
 	return src.WithPlace(ctx, s, func(p *archive.Place) error {
@@ -113,6 +118,13 @@ func Restore(ctx context.Context, s *control.Session, src Source, words []string
 			s.Plan("would restore %s", Describe(s, p))
 			return nil
 		}
+		for _, d := range disks {
+			defer func() { d.Close() }() // finish has reported the errors of writes
+			if err := d.open(); err != nil {
+				return err
+			}
+		}
+		m.Owner = identities()
 		if err := m.during(s, p, func() error { return writeDisks(ctx, s, p, disks, resumed) }); err != nil {
 			return err
 		}
@@ -125,10 +137,6 @@ func Restore(ctx context.Context, s *control.Session, src Source, words []string
 func writeDisks(ctx context.Context, s *control.Session, p *archive.Place, disks []*disk, resumed bool) error {
 	byVolume := make(map[string]archive.Disk)
 	for i, v := range p.Layout.Volumes() {
-		defer func() { disks[i].Close() }() // finish has reported the errors of writes
-		if err := disks[i].open(); err != nil {
-			return err
-		}
 		byVolume[v.Name] = disks[i]
 	}
 	progress, done := showProgress(s, "the disks have the moment")

@@ -3,6 +3,7 @@ package archiveops
 import (
 	"context"
 	"fmt"
+	"runtime/debug"
 	"strings"
 	"time"
 
@@ -37,6 +38,7 @@ func (src Source) each(ctx context.Context, s *control.Session, single bool, vis
 		return err
 	}
 	defer st.Close()
+	defer debug.SetGCPercent(debug.SetGCPercent(50)) // marsadm collects rarely, but the buffers for objects are large
 	dirs, err := archive.Resources(ctx, st, src.Resource)
 	if err != nil {
 		return refusal.NotFound.New("", "%v", err)

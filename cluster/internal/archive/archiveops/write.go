@@ -47,7 +47,7 @@ func ask(ctx context.Context, s *control.Session, what string, o archive.Order, 
 	}
 	if o.Force = s.Force; access != (archive.Access{}) {
 		secret, _ := admissionops.SecretSource(s)
-		if o.AccessFile, err = filepath.Abs(filepath.Join(filepath.Dir(cmp.Or(secret, control.DefaultSecret)), "archive-order."+rand.Text())); err != nil {
+		if o.AccessFile, err = filepath.Abs(filepath.Join(filepath.Dir(cmp.Or(secret, control.DefaultSecret)), archive.OrderFilePrefix+rand.Text())); err != nil {
 			return result, err
 		}
 		text, _ := json.Marshal(access) // it has only texts
@@ -91,7 +91,7 @@ func Backup(ctx context.Context, s *control.Session, t Target) error {
 	if err := cmp.Or(err, pastrules.CheckPosition(s.Tree, s.Res, s.Host)); err != nil {
 		return err
 	}
-	stored, err := ask(ctx, s, name+" has the backup", archive.Order{Action: archive.BackUp, Target: name}, access)
+	stored, err := ask(ctx, s, name+" has the backup", archive.Order{Action: archive.BackUp, Target: name, Plain: t.NoEncryption}, access)
 	if err != nil {
 		return err
 	}
@@ -137,8 +137,6 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 		return refusal.Usage("--lock needs a bucket with object lock; a directory has no such protection")
 	case was.Target == name && shorter && !s.Force:
 		return refusal.WouldLoseData.New("--force sets it anyway; a --daily that is left out is reset", "this deletes moments that the archive keeps now")
-	case was.Keep > 0 && was.Target != name:
-		s.Warn("%s gets no further writes, and nothing expires there any more", was.Target)
 	}
 	needsPast := schema.Retention.Of(s.Res, s.Node).Get(s.Tree).Keep == 0
 	if needsPast {
@@ -146,12 +144,16 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 			return err
 		}
 	}
-	_, err = ask(ctx, s, "marsd writes to "+name, archive.Order{Action: archive.Set, Target: name, Policy: p, Interval: interval}, access)
+	order := archive.Order{Action: archive.Set, Target: name, Policy: p, Interval: interval, Plain: t.NoEncryption}
+	_, err = ask(ctx, s, "marsd writes to "+name, order, access)
 	if _, refused := errors.AsType[*refusal.Error](err); refused && needsPast {
 		undo := s.Undoing()
 		undo.Force = true
 		return cmp.Or(err, pastops.SetRetention(ctx, undo, schema.RetentionPolicy{}))
 	} else if err == nil {
+		if was.Keep > 0 && was.Target != name {
+			s.Warn("%s gets no further writes, and nothing expires there any more", was.Target)
+		}
 		s.Done("%s archives %s in %s: %s", s.Node, s.Res, name, archivestatus.PolicyText(p.Keep, p.Daily))
 	}
 	return err

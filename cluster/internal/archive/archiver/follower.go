@@ -36,6 +36,8 @@ type follower struct {
 	complete  time.Time // the archive has each write up to then
 	served    *demand
 	tried     uint64 // the point of the last image, which is not tried again
+	removed   int64  // bytes of removed volumes, when bridge has last looked
+	doubtful  uint64 // the points up to this one can be older than the last of these removals
 	problem   error
 	pruneErr  error
 }
@@ -151,7 +153,7 @@ func (f *follower) advance(ctx context.Context, d *demand) (more bool, err error
 	case c.gap != "" && f.Pending.ID == "":
 		return true, f.bridge(ctx, c.gap)
 	case c.atPoint != nil:
-		return true, f.beginAt(ctx, *c.atPoint, image{state: f.Tip})
+		return true, f.beginAt(ctx, *c.atPoint, image{})
 	case !c.atEnd:
 		return true, nil
 	}
@@ -208,9 +210,15 @@ func (f *follower) beginAt(ctx context.Context, p timeline.Point, next image) er
 	if _, err := f.list(ctx); err != nil || next.Gap == "" && f.Tip.ID == "" {
 		return err
 	}
-	if f.tried = p.ID; next.Gap != "" {
+	// Each image gets a new state, so that it cannot take the parts of an abandoned one for its own.
+	if next.Gap != "" {
 		next.ID = f.newID()
+	} else if err := f.storeLog(ctx, archive.NewBuilder(f.key), f.Tip, f.Cursor); err != nil {
+		return err
+	} else {
+		next.state = f.Tip
 	}
+	f.tried = p.ID
 	if _, err := snapshot.Anchor(f.cfg.Store, f.anchorName(next.ID), p); err != nil {
 		return fmt.Errorf("keep a point of the past for an image: %w", err)
 	}
@@ -234,13 +242,17 @@ func (f *follower) bridge(ctx context.Context, gap string) error {
 	case f.Cursor == cursor{}:
 		gap, line.Points = cmp.Or(f.Gap, gapFirst), line.Points[max(0, len(line.Points)-1):]
 	}
-	stateOf := func(at logfile.Position, size int64) state {
-		return state{At: at, Layout: device.LayoutOf(eng).Pad(size).Cut(size)}
+	layout := device.LayoutOf(eng)
+	stateOf := func(at logfile.Position, size int64) state { return state{At: at, Layout: layout.Pad(size).Cut(size)} }
+	if points := f.timeline().Points; removedBytes(layout) != f.removed && len(points) > 0 {
+		f.removed, f.doubtful = removedBytes(layout), points[len(points)-1].ID
 	}
 	for _, p := range line.Points {
 		s := stateOf(p.At, p.Size)
 		if p.ID <= f.Cursor.Point || p.ID < snapshot.PeriodOf(f.anchor(f.Step.ID)) || len(p.Log) == 0 || f.checkSource(s) != nil {
 			continue
+		} else if p.ID <= f.doubtful && removedBytes(s.Layout) > removedBytes(f.Tip.Layout) {
+			continue // its image could lack a volume
 		}
 		if s.Time = p.Time.Truncate(time.Microsecond); p.Length() == 0 {
 			s.Time = f.timeOf(p.At, p.Time) // a member that lags has taken the point later

@@ -56,6 +56,8 @@ func (w *writer) begin(next image) (full string, err error) {
 	switch next.Kind = cmp.Or(next.Kind, archive.Day); {
 	case next.Kind == archive.Day && !w.older(w.Day.Taken, day) && supports(w.Step):
 		next.Kind, next.Below = archive.Step, w.Step.ID
+	case w.Day.ID == "" && w.Base > 0:
+		full = "the target has lost objects of earlier ones: run marsadm archive check"
 	case w.Day.ID == "":
 		full = "the target has no earlier one of this node and key"
 	case w.Depth >= maxDepth || w.Above >= max(w.Base, minAbove):
@@ -77,6 +79,15 @@ func leadsTo(l, next volume.Layout) bool {
 	return l.Size() <= next.Size() && !slices.ContainsFunc(volume.Overlaps(l, next), func(o volume.Overlap) bool {
 		return !o.B.Hole && (o.A.Hole || o.A.Volume != o.B.Volume)
 	})
+}
+
+// removedBytes returns how much of a layout belongs to no volume.
+func removedBytes(l volume.Layout) int64 {
+	n := l.Size()
+	for _, v := range l.Volumes() {
+		n -= v.Size
+	}
+	return n
 }
 
 // errUnusable is wrapped by the errors after which an image cannot be completed.

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path/filepath"
+	"strings"
 	"time"
 
 	"mars/cluster/internal/archive"
@@ -16,6 +18,7 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/timeline"
+	"mars/internal/sys/lists"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/wait"
 )
@@ -27,6 +30,13 @@ func (a *Archiver) Job(ctx context.Context, order string, progress func(string))
 		return "", err
 	}
 	result, err := a.carryOut(ctx, o, progress)
+	if strings.HasPrefix(filepath.Base(o.AccessFile), archive.OrderFilePrefix) {
+		a.wg.Go(func() { // marsadm removes it, unless it was killed. After a reload the next marsd needs it
+			if wait.Sleep(a.ctx, time.Minute) == nil {
+				_ = a.r.FS.Remove(o.AccessFile)
+			}
+		})
+	}
 	text, _ := json.Marshal(result) // it has only texts, numbers and a time
 	return string(text), err
 }
@@ -42,7 +52,7 @@ func (a *Archiver) carryOut(ctx context.Context, o archive.Order, progress func(
 		}
 		return none, nil
 	}
-	access, err := a.readAccess(o.AccessFile)
+	file, err := a.readAccess(o.AccessFile)
 	if err != nil {
 		return none, err
 	}
@@ -53,11 +63,19 @@ func (a *Archiver) carryOut(ctx context.Context, o archive.Order, progress func(
 	defer a.r.Wake()
 	defer a.orders.release()
 	progress("marsd opens the target")
+	_, known := a.file.find(func(t target) bool { return t.Target == o.Target })
 	switch t, set := a.file.continuous(); {
+	case o.Action == archive.Off && o.Target != "" && !known && len(a.file.all()) > 0:
+		return none, fmt.Errorf("%s does not write to %s, only to %s", a.r.Node, o.Target,
+			strings.Join(lists.Map(a.file.all(), func(t target) string { return t.Target }), ", "))
 	case o.Action == archive.Off:
 		return none, a.switchOff(o.Target)
+	case o.Action == archive.Set && set && t.Key != (archive.Key{}).Fingerprint() && file.Key == "" && !o.Plain:
+		return none, errEncrypted(t.Target)
+	case o.Action == archive.Set && o.Policy.Lock < t.Policy.Lock && !o.Force:
+		return none, fmt.Errorf("the archive has --lock %s: give that again; --force shortens or ends it for new moments", timeline.SpanText(t.Policy.Lock))
 	case o.Action == archive.Set:
-		return none, a.set(ctx, settings{Target: o.Target, Policy: o.Policy, Interval: o.Interval}, access, o.Force)
+		return none, a.set(ctx, settings{Target: o.Target, Policy: o.Policy, Interval: o.Interval}, file.Access, o)
 	case o.Action != archive.BackUp:
 		return none, fmt.Errorf("marsd does not know the order %q", o.Action)
 	case set && t.Target == o.Target:
@@ -66,15 +84,19 @@ func (a *Archiver) carryOut(ctx context.Context, o archive.Order, progress func(
 	case set && a.continuous.Load() == nil:
 		a.follow(t) // Round cannot start it during the backup
 	}
-	return a.backUp(ctx, o, access, progress)
+	return a.backUp(ctx, o, file.Access, progress)
 }
 
-// open returns a writer that has listed its target. A target that this node has written before has to exist, and keeps
-// its encryption, unless force is set.
-func (a *Archiver) open(ctx context.Context, s settings, access archive.Access, force bool) (*writer, error) {
+func errEncrypted(target string) error {
+	return fmt.Errorf("%s is encrypted: give --key FILE, or --no-encryption to go on without it", target)
+}
+
+// open returns a writer that has listed its target. A target that this node has written before has to exist, and each one
+// keeps its encryption, unless the order says otherwise.
+func (a *Archiver) open(ctx context.Context, s settings, access archive.Access, o archive.Order) (*writer, error) {
 	t, known := a.file.find(func(t target) bool { return t.Target == s.Target })
-	if known && !force && access.Key == "" && t.Key != (archive.Key{}).Fingerprint() {
-		return nil, fmt.Errorf("%s is encrypted: give --key FILE; --force continues without encryption", s.Target)
+	if known && !o.Plain && access.Key == "" && t.Key != (archive.Key{}).Fingerprint() {
+		return nil, errEncrypted(s.Target)
 	}
 	if s.Dir == "" {
 		s.Dir, s.Former = t.Dir, t.Former
@@ -84,11 +106,14 @@ func (a *Archiver) open(ctx context.Context, s settings, access archive.Access, 
 	if err != nil {
 		return nil, err
 	}
-	if force || !known && s.Dir == "" {
+	if o.Force || !known && s.Dir == "" {
 		err = w.store.Create(ctx)
 	}
 	if err == nil {
-		_, err = w.list(ctx)
+		var listed *archive.Archive
+		if listed, err = w.list(ctx); err == nil && !known && !o.Plain && access.Key == "" && len(listed.OtherKeys) > 0 {
+			err = errEncrypted(s.Target)
+		}
 	}
 	if errors.Is(err, store.ErrNoArchive) && known {
 		err = fmt.Errorf("%w; --force begins a new one there", err)
@@ -101,9 +126,9 @@ func (a *Archiver) open(ctx context.Context, s settings, access archive.Access, 
 }
 
 // set begins or changes the continuous archive. After an error the former one goes on. orders is held.
-func (a *Archiver) set(ctx context.Context, s settings, access archive.Access, force bool) error {
+func (a *Archiver) set(ctx context.Context, s settings, access archive.Access, o archive.Order) error {
 	a.unfollow()
-	w, err := a.open(ctx, s, access, force)
+	w, err := a.open(ctx, s, access, o)
 	if err != nil {
 		return err
 	}
@@ -112,12 +137,12 @@ func (a *Archiver) set(ctx context.Context, s settings, access archive.Access, f
 		return err
 	}
 	if w.Secret = access != (archive.Access{}); w.Secret {
-		text, _ := json.Marshal(access) // it has only texts
+		text, _ := json.Marshal(accessFile{access, w.Target, w.Chain}) // it has only texts
 		if err := vfs.WriteFile(a.r.FS, a.accessPath(), text, true); err != nil {
 			return err
 		}
 	}
-	if force { // the target can have damage that only reading finds
+	if o.Force { // the target can have damage that only reading finds
 		w.Day, w.Step, w.Pending, w.Cursor = image{}, image{}, image{}, cursor{}
 	}
 	w.Pruned, w.Locked = cmp.Or(w.Pruned, a.cfg.Now()), time.Time{}
@@ -203,7 +228,7 @@ const lagPolls = 10
 
 // backUp stores an image of the present. It completes an interrupted one first. orders is held.
 func (a *Archiver) backUp(ctx context.Context, o archive.Order, access archive.Access, progress func(string)) (result archive.Stored, err error) {
-	w, err := a.open(ctx, settings{Target: o.Target}, access, o.Force)
+	w, err := a.open(ctx, settings{Target: o.Target}, access, o)
 	if err != nil {
 		return result, err
 	}

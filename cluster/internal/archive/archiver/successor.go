@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -43,6 +42,7 @@ func (a *Archiver) ServeSuccessor(peer string, w io.Writer) error {
 	if err != nil {
 		return err
 	}
+	t.Former = t.chains()
 	return json.NewEncoder(w).Encode(handover{t.settings, access})
 }
 
@@ -58,8 +58,7 @@ func (a *Archiver) predecessor() string {
 
 // succeed continues the archive of the predecessor. orders is held.
 func (a *Archiver) succeed() error {
-	from := a.predecessor()
-	peer := a.cfg.Peer(from)
+	peer := a.cfg.Peer(a.predecessor())
 	if peer == nil {
 		return errors.New("the old replica is not connected")
 	}
@@ -73,10 +72,7 @@ func (a *Archiver) succeed() error {
 	if json.Unmarshal(answer.Bytes(), &l) != nil || !l.Settings.valid(string(a.r.Res)) {
 		return errors.New("the settings of the archive are not valid")
 	}
-	if !slices.Contains(l.Settings.Former, from) {
-		l.Settings.Former = append(l.Settings.Former, from)
-	}
-	err := a.set(ctx, l.Settings, l.Access, false) // it creates no target
+	err := a.set(ctx, l.Settings, l.Access, archive.Order{Plain: true}) // it creates no target
 	if err != nil {
 		a.publish(a.link(), schema.ArchiveState{Target: l.Settings.Target, Problem: err.Error()})
 	}

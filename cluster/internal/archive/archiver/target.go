@@ -27,7 +27,7 @@ type settings struct {
 	Dir      string // of the resource in the target
 	Policy   archive.Policy
 	Interval time.Duration
-	Former   []string // the hosts from which the archive has moved here. This node prunes their chains, too
+	Former   []string // see archive.Facts
 }
 
 // target is what this node knows about one target. It is saved after each upload, so the store can be ahead of it by
@@ -179,8 +179,14 @@ func (a *Archiver) accessPath() string {
 	return filepath.Join(a.cfg.SecretDir, fmt.Sprintf("archive.%s.%s", a.r.Res, a.r.Node))
 }
 
-// readAccess reads an Access; the zero one for the path "".
-func (a *Archiver) readAccess(path string) (access archive.Access, err error) {
+// accessFile is the content of a file with secrets.
+type accessFile struct {
+	archive.Access
+	Target, Chain string // to which they belong; empty in that of an order
+}
+
+// readAccess reads such a file; the zero one for the path "".
+func (a *Archiver) readAccess(path string) (access accessFile, err error) {
 	if path == "" {
 		return access, nil
 	}
@@ -196,5 +202,9 @@ func (a *Archiver) accessOf(t target) (archive.Access, error) {
 	if !t.Secret {
 		return archive.Access{}, nil
 	}
-	return a.readAccess(a.accessPath())
+	file, err := a.readAccess(a.accessPath())
+	if err == nil && (file.Target != t.Target || file.Chain != t.Chain) {
+		err = errors.New("a change of the key or of the target is unfinished: repeat marsadm set-archive")
+	}
+	return file.Access, err
 }

@@ -41,7 +41,7 @@ func (f *follower) maintain(ctx context.Context) error {
 		f.Locked = now
 	}
 	if prune {
-		_, f.pruneErr = a.Prune(ctx, archive.Pruning{Now: f.cfg.Now(), Hosts: f.hosts(), Live: f.Chain})
+		_, f.pruneErr = a.Prune(ctx, archive.Pruning{Now: f.cfg.Now(), Chains: f.chains(), Live: f.Chain})
 		f.Pruned, f.listed = f.cfg.Now(), false
 	}
 	return cmp.Or(err, f.save())
@@ -54,7 +54,8 @@ const maxDiscarded = 256
 func (w *writer) presentFacts(ctx context.Context) archive.Facts {
 	t, r := w.r.Links(), w.r.Res
 	line := branch.Current(ctx, w.timeline(), t, r, w.r.Node)
-	facts := archive.Facts{Policy: w.Policy, Marks: make(map[string]string), Discarded: slices.Clone(w.facts.Discarded), Differed: w.facts.Differed}
+	facts := archive.Facts{Policy: w.Policy, Former: w.Former, Marks: make(map[string]string),
+		Discarded: slices.Clone(w.facts.Discarded), Differed: w.facts.Differed}
 	// Another node can delete the link of a mark, but not the mark that this member keeps.
 	maps.Copy(facts.Marks, w.facts.Marks)
 	maps.DeleteFunc(facts.Marks, func(name, _ string) bool { return w.r.Member() && !schema.Mark.Of(r, name).Exists(t) })
@@ -82,13 +83,13 @@ func (w *writer) presentFacts(ctx context.Context) archive.Facts {
 func (w *writer) storeFacts(ctx context.Context, always bool) error {
 	facts := w.presentFacts(ctx)
 	now, _ := json.Marshal(facts) // they have only texts, numbers and times
-	if before, _ := json.Marshal(w.facts); !always && bytes.Equal(now, before) {
+	if before, _ := json.Marshal(w.facts); !always && w.noted && bytes.Equal(now, before) {
 		return nil
 	}
 	name := archive.Name{State: w.newID(), Kind: archive.Note, Time: w.cfg.Now()}
 	err := w.put(ctx, archive.NewBuilder(w.key), &name, archive.Header{Facts: &facts})
 	if err == nil {
-		w.facts = facts
+		w.facts, w.noted = facts, true
 	}
 	return err
 }

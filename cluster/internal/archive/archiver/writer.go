@@ -22,6 +22,7 @@ type writer struct {
 
 	parts    []archive.PartRef // of Pending
 	facts    archive.Facts     // of the newest note
+	noted    bool              // the target has that note
 	failed   bool              // an upload has failed, so the target may be another one now
 	uploaded int64             // bytes
 }
@@ -33,6 +34,9 @@ func (a *Archiver) newWriter(t target, access archive.Access) (w *writer, err er
 		return nil, err
 	}
 	if t.Key != w.key.Fingerprint() {
+		if t.Chain != "" {
+			t.Former = t.chains()
+		}
 		w.target = target{settings: t.settings, Secret: t.Secret, Key: w.key.Fingerprint(), Chain: archive.NewChainName(a.r.Node, w.key)}
 	}
 	if w.Dir == "" {
@@ -50,8 +54,8 @@ func (w *writer) newID() string {
 	return archive.NewID(w.Number)
 }
 
-// hosts returns the hosts whose chains belong to this archive.
-func (w *writer) hosts() []string { return append([]string{w.r.Node}, w.Former...) }
+// chains returns the chains of this archive. Others of this host can belong to an earlier resource of the same name.
+func (t *target) chains() []string { return append([]string{t.Chain}, t.Former...) }
 
 // list lists the target, and forgets what that has lost. So the next objects need only objects that exist.
 func (w *writer) list(ctx context.Context) (*archive.Archive, error) {
@@ -81,21 +85,23 @@ func (w *writer) list(ctx context.Context) (*archive.Archive, error) {
 	if lost(w.Tip.ID, c.CheckState) {
 		w.Tip, w.Cursor, w.Pending, w.Gap = state{}, cursor{}, image{}, gapLostObject
 	}
-	lost(w.Chain, func(ctx context.Context, _ string) (err error) {
-		w.facts, err = c.Facts(ctx)
-		return err
-	})
+	facts, factsErr := c.Facts(ctx)
+	if w.noted = factsErr == nil; w.noted {
+		w.facts = facts
+	} else if _, faulty := errors.AsType[*archive.ObjectError](factsErr); !faulty && err == nil {
+		err = factsErr
+	}
 	w.Number, w.parts = max(w.Number, c.LastNumber()), c.StoredParts(w.Pending.ID)
-	w.Oldest, w.From = reach(a.Spans(), w.hosts())
+	w.Oldest, w.From = reach(a.Spans(), w.chains())
 	return a, err
 }
 
-// reach returns the oldest moment of some hosts, and the time since which they have each write.
-func reach(spans []archive.Span, hosts []string) (oldest, from time.Time) {
+// reach returns the oldest moment of some chains, and the time since which they have each write.
+func reach(spans []archive.Span, chains []string) (oldest, from time.Time) {
 	var last archive.Span
 	for _, s := range spans {
 		switch {
-		case !slices.Contains(hosts, s.Chain.Host):
+		case !slices.Contains(chains, s.Chain.Name):
 			continue
 		case oldest.IsZero():
 			oldest, from = s.From.Time, s.From.Time

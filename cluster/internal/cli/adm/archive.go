@@ -30,9 +30,9 @@ func archiveVerbs() []verb {
 		{name: "set-archive", args: "RES TARGET SPAN | RES [TARGET] off", help: "store every write there, and keep it for a span like 7d",
 			res: oneRes, min: 1, max: 2, json: true, each: setArchive},
 		{name: "restore", args: "TARGET DISK [NAME=DISK ...] | TARGET --as RES", help: "write a stored moment to disks, or to a new resource",
-			min: 1, max: -1, noTree: true, run: restore},
+			min: 1, max: -1, noTree: true, writesFiles: true, run: restore},
 		{name: "archive", args: "list|check|prune|open TARGET | wait RES | key DIR", help: "look into a target, wait for an archive, or make a key",
-			min: 2, max: -1, noTree: true, json: true, run: archiveVerb},
+			min: 2, max: -1, noTree: true, writesFiles: true, json: true, run: archiveVerb},
 	}
 }
 

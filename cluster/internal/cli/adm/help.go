@@ -99,7 +99,7 @@ func needsOf(v *verb) string {
 	case v.res == optRes:
 		out = append(out, "Without RES it is done for all.")
 	}
-	if v.readOnly || v.noTree {
+	if !v.changes() && !v.writesFiles {
 		out = append(out, "Changes nothing.")
 	}
 	return strings.Join(out, " ")

@@ -34,6 +34,7 @@ type verb struct {
 	hidden      bool // not in the short help
 	readOnly    bool // never writes
 	noTree      bool // does not open the tree
+	writesFiles bool // although it has noTree
 	noCluster   bool // works without a cluster
 	joining     bool // works while a join-cluster is pending
 	mounted     bool // the default root must be a mount point

@@ -1,0 +1,75 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"mars/internal/sys/lists"
+	"mars/logfile"
+)
+
+// note returns the newest note; nil if there is none.
+func (c *Chain) note() *entry {
+	for _, e := range slices.Backward(c.entries) {
+		if e.Kind == Note {
+			return e
+		}
+	}
+	return nil
+}
+
+// Facts reads the newest note.
+func (c *Chain) Facts(ctx context.Context) (Facts, error) {
+	if c.note() == nil {
+		return Facts{}, c.missing("*.note")
+	}
+	o, err := c.note().open(ctx)
+	if err != nil {
+		return Facts{}, err
+	}
+	return *o.Facts, nil
+}
+
+// noted is a chain with its facts, or with the error of its note.
+type noted struct {
+	*Chain
+	facts Facts
+	time  time.Time
+	err   error
+}
+
+// allFacts returns the facts that apply to each chain, the newest first.
+func (a *Archive) allFacts(ctx context.Context) []noted {
+	list := lists.Map(a.Chains, func(c *Chain) noted {
+		facts, err := c.Facts(ctx)
+		return noted{c, facts, cmp.Or(c.note(), c.entries[len(c.entries)-1]).Time, err}
+	})
+	slices.SortStableFunc(list, func(x, y noted) int { return y.time.Compare(x.time) })
+	for i, n := range list {
+		if next := slices.IndexFunc(list[:i], func(later noted) bool { return slices.Contains(later.facts.Former, n.Name) }); next >= 0 {
+			list[i].facts.Policy, list[i].facts.Marks, list[i].err = list[next].facts.Policy, list[next].facts.Marks, nil
+		}
+	}
+	return list
+}
+
+// findMark returns the position that the newest note gives a mark, and those of some chains that agree with it.
+func (a *Archive) findMark(ctx context.Context, name string, chains []*Chain) (at logfile.Position, agreeing []*Chain, err error) {
+	for _, n := range a.allFacts(ctx) {
+		own, _ := logfile.ParsePosition(n.facts.Marks[name]) // the zero position is none
+		switch {
+		case !slices.Contains(chains, n.Chain):
+		case n.err != nil && agreeing == nil:
+			return at, nil, fmt.Errorf("%w; it has the marks of its branch: give a time, or another --branch", n.err)
+		case !own.Log.IsZero() && (agreeing == nil || own == at):
+			at, agreeing = own, append(agreeing, n.Chain)
+		}
+	}
+	if agreeing == nil {
+		err = fmt.Errorf("the archive has no mark %s; %s", name, nearest(chains, time.Time{}))
+	}
+	return at, agreeing, err
+}
