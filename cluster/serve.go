@@ -49,7 +49,8 @@ func (h *handler) OpenLog(_ context.Context, peer, resource, log string) (transp
 	if err != nil {
 		return nil, err
 	}
-	return memberLog{source, func() error { return h.checkReader(peer, w.Res) }}, nil
+	urgent := func() bool { return schema.SyncMode.Of(w.Res).Get(h.n.tree).Members > 0 }
+	return memberLog{&pacedLog{LogSource: source, urgent: urgent}, func() error { return h.checkReader(peer, w.Res) }}, nil
 }
 
 // memberLog ends a subscription as soon as its reader is no member any more.

@@ -2,20 +2,21 @@ package systemd
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+
+	"mars/internal/format/input"
 )
 
 // The value of a variable stays text: in a command it becomes one word, and nowhere a specifier or another line. A value
 // with special characters is refused where its meaning depends on another program, as inside sh -c '...'.
 
 // plainValue matches values that mean nothing special to systemd or a shell. Names of mount units have \x2d for a dash.
-var plainValue = regexp.MustCompile(`^([\pL\pN_./:@+=,-]|\\x2d)*$`)
+var plainValue = input.Pattern(`^([\pL\pN_./:@+=,-]|\\x2d)*$`)
 
 // comment matches a line of a script that is a comment.
-var comment = regexp.MustCompile(`(?m)^\s*#.*\n`)
+var comment = input.Pattern(`(?m)^\s*#.*\n`)
 
 // wordLists are the variables whose values are words, separated by spaces.
 var wordLists = map[string]bool{"volumes": true, "devs": true}
@@ -30,7 +31,7 @@ func quoteVariable(quote func(before, value string) (string, error), before, nam
 		if strings.ContainsFunc(w, unicode.IsControl) {
 			return "", fmt.Errorf("%q has a control character", w)
 		}
-		if !plainValue.MatchString(w) {
+		if !plainValue().MatchString(w) {
 			if words[i], err = quote(before, w); err != nil {
 				return "", err
 			}
@@ -92,7 +93,9 @@ func openQuote(line string) (open byte) {
 }
 
 // onlySpaces reports whether spaces are the only special characters of a value. Double quotes are written for them.
-func onlySpaces(value string) bool { return plainValue.MatchString(strings.ReplaceAll(value, " ", "")) }
+func onlySpaces(value string) bool {
+	return plainValue().MatchString(strings.ReplaceAll(value, " ", ""))
+}
 
 func errInQuotes(value string) error {
 	return fmt.Errorf("%q has special characters, so it cannot stand inside quotes; pass it as a word of its own", value)
@@ -117,7 +120,7 @@ func quoteInUnit(before, value string) (string, error) {
 }
 
 func quoteInScript(before, value string) (string, error) {
-	switch openQuote(comment.ReplaceAllString(before, "")) { // a quote can span lines
+	switch openQuote(comment().ReplaceAllString(before, "")) { // a quote can span lines
 	case 0:
 		if strings.Contains(before, "<<") && strings.ContainsAny(value, "$`") { // it may be in a here document
 			break
@@ -133,7 +136,7 @@ func quoteInScript(before, value string) (string, error) {
 
 // ShellWord returns a text as one word of a shell.
 func ShellWord(text string) string {
-	if text != "" && plainValue.MatchString(text) && !strings.Contains(text, `\`) {
+	if text != "" && plainValue().MatchString(text) && !strings.Contains(text, `\`) {
 		return text
 	}
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
