@@ -174,7 +174,7 @@ func Do(c *rig.Cluster, n *rig.Node, command string) {
 		case w[0] == "marsadm" && (w[1] == "view" || w[1] == "timeline"), slices.Contains([]string{"ping", "df", "du", "ip", "journalctl", "ls", "dmesg", "findmnt", "iostat", "ss", "swapon", "timedatectl"}, w[0]): // commands that only look or wait
 			mendCause(c)
 		case w[0] == "marsadm":
-			if strings.HasPrefix(w[1], "wait-") {
+			if strings.HasPrefix(w[1], "wait-") || slices.Contains(w, "wait") {
 				mendCause(c)
 			}
 			if w[1] == "join-cluster" { // the effect of the condition names the steps before it

@@ -145,7 +145,7 @@ func (a *Archiver) set(ctx context.Context, s settings, access archive.Access, o
 	if o.Force { // the target can have damage that only reading finds
 		w.Day, w.Step, w.Pending, w.Cursor = image{}, image{}, image{}, cursor{}
 	}
-	w.Pruned, w.Locked = cmp.Or(w.Pruned, a.cfg.Now()), time.Time{}
+	w.Pruned, w.Locked, w.Gap = cmp.Or(w.Pruned, a.cfg.Now()), time.Time{}, ""
 	if err := a.saveTargets(func(t target) bool { return t.Target == s.Target || t.Policy.Keep > 0 }, w.target); err != nil {
 		return err
 	}

@@ -21,7 +21,8 @@ var Conditions = []condition.Row{
 	{"archive-failing", condition.Warning, "", "{member} cannot maintain its archive in {target}: {cause}",
 		"new writes may not reach it, locks may end, and old moments may stay", "marsadm archive wait {res}", "{member}"},
 	{"archive-gap", condition.Warning, "", "the archive of {member} in {target} has a gap: {cause}",
-		"the moments before and after it can be restored. A longer retention on {member} bridges longer outages. This warning ends after a day",
+		"the moments before and after it can be restored. A longer retention on {member} bridges longer outages. " +
+			"This warning ends after a day, or when you repeat set-archive",
 		"marsadm timeline {res}", "{member}"},
 }
 

@@ -157,6 +157,8 @@ mark r0 m                                                          | R R D D D D
 timeline r0                                                        | R n n n n n n n n n n n n n
 bisect r0 -- true                                                  | R R R R R R R R R R R R R R
 backup r0 /backup                                                  | R R R R R R R R R R R R R R
+restore $DIR/none $DIR/restored                                    | R R R R R R R R R R R R R R
+archive wait r0                                                    | R R R R R R R R R R R R R R
 set-archive r0 /backup 7d                                          | R R R R R R R R R R R R R R
 rewind r0 --to 15m                                                 | R R R R R R R R R R R R R R
 snapshot-delete r0 s                                               | R R n n n n n n n n R n n n
