@@ -451,8 +451,11 @@ func TestTrustAfterUpgrade(t *testing.T) {
 			old.Hand("ln -sfn app.service resource-r0/systemd-start-unit")
 			rig.WantSaid(a, 0, "no key is pinned for hostc", "status")
 			rig.WantSaid(a, 1, "an older release runs on hostc", "invite", "hostd", "--backup", "r0")
-			if log := old.Log(); strings.Contains(log, "broken") {
-				t.Errorf("the older release objects to a link: %s", log)
+			for line := range strings.Lines(old.Log()) {
+				// It can miss its own defaults for a moment, while its own marsadm joins.
+				if strings.Contains(line, "broken") && !strings.Contains(line, "path=defaults-hostc/") {
+					t.Errorf("the older release objects to a link: %s", line)
+				}
 			}
 			old.Stop()
 			old.Bin = rig.Bin

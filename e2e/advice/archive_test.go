@@ -23,7 +23,7 @@ func TestAdviceArchive(t *testing.T) {
 			overwriteWithNoise(a, rig.MiB)
 		}, a, []string{"archive-failing", "archive-behind"}},
 		{"image removed", func() {
-			b.Hand("rm " + target + "/*/*/*.day.*")
+			b.Hand("rm %s/*/*/*.day.*", target)
 			b.Adm("archive", "wait", "r0")
 			c.Cure = set
 		}, a, []string{"archive-gap"}},
