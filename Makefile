@@ -116,6 +116,7 @@ lint:
 	GOGC=400 $(GO) tool staticcheck ./...
 	$(GO) mod tidy -diff
 
+bench: MORE = postgresql
 BENCHFLAGS ?= -json bench.json
 bench: deps ## the tables of docs/BENCHMARKS.md, side by side with the peers, in more than half an hour; BENCHFLAGS='-rows fua -rounds 2' for a part
 	$(GO) run ./bench $(BENCHFLAGS)

@@ -38,8 +38,7 @@ func backupTable(ctx context.Context, o options, bin string, rep *report) error 
 		}
 	}
 	if t.Rows != nil {
-		t.print()
-		rep.Tables = append(rep.Tables, t)
+		rep.add(t)
 	}
 	return nil
 }

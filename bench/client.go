@@ -114,7 +114,7 @@ func (g *generator) more(now time.Time) bool {
 	if g.l.count > 0 {
 		return g.sent < g.l.count
 	}
-	return now.Before(g.end) && (g.l.limit == 0 || g.sent < g.l.limit)
+	return now.Before(g.end)
 }
 
 func (g *generator) send() error {

@@ -49,8 +49,7 @@ func commandTable(ctx context.Context, o options, bin string, rep *report) error
 			t.Rows[i] = append(t.Rows[i], fmt.Sprintf("%.1f (%.1f..%.1f)", median(ms), lo, hi))
 		}
 	}
-	t.print()
-	rep.Tables = append(rep.Tables, t)
+	rep.add(t)
 	return nil
 }
 

@@ -36,8 +36,7 @@ func convergeTable(ctx context.Context, o options, rep *report) error {
 			fmt.Sprintf("%.1f", c.joinedCPU.Seconds()), fmt.Sprintf("%.0f %%", 100*c.idle),
 			fmt.Sprintf("%.0f", quantile(c.ms, 0.5)), fmt.Sprintf("%.0f", quantile(c.ms, 0.99)), fmt.Sprintf("%.0f", quantile(c.ms, 1))})
 	}
-	t.print()
-	rep.Tables = append(rep.Tables, t)
+	rep.add(t)
 	return nil
 }
 

@@ -192,8 +192,7 @@ func (p *pair) syncs(ctx context.Context, o options, rep *report) error {
 		}
 		t.Rows = append(t.Rows, []string{c.name, f(ours), f(sent), f(rs), f(rsSent), span(rRatio), f(nc), span(nRatio)})
 	}
-	t.print()
-	rep.Tables = append(rep.Tables, t)
+	rep.add(t)
 	return nil
 }
 
@@ -330,8 +329,7 @@ func (p *pair) lag(ctx context.Context, o options, rep *report) error {
 		Rows: [][]string{{fmt.Sprintf("%.0f", float64(n)/length.Seconds()), fmt.Sprintf("%.1f", quantile(lags, 0.5)),
 			fmt.Sprintf("%.1f", quantile(lags, 0.99)),
 			fmt.Sprintf("%.1f", quantile(lags, 1)), fmt.Sprint(len(lags))}}}
-	t.print()
-	rep.Tables = append(rep.Tables, t)
+	rep.add(t)
 	return nil
 }
 
@@ -371,7 +369,6 @@ func (p *pair) handovers(ctx context.Context, o options, rep *report) error {
 	t := &table{Title: "Planned handover, nothing left to replay",
 		Head: []string{"command to first read on the other node, s", "smallest", "largest", "times"},
 		Rows: [][]string{{fmt.Sprintf("%.2f", median(took)), fmt.Sprintf("%.2f", lo), fmt.Sprintf("%.2f", hi), fmt.Sprint(len(took))}}}
-	t.print()
-	rep.Tables = append(rep.Tables, t)
+	rep.add(t)
 	return nil
 }

@@ -33,8 +33,7 @@ func idleTable(ctx context.Context, o options, bin string, rep *report) error {
 	if len(t.Rows) == 0 {
 		return nil
 	}
-	t.print()
-	rep.Tables = append(rep.Tables, t)
+	rep.add(t)
 	return nil
 }
 

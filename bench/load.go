@@ -6,14 +6,17 @@ import (
 	"fmt"
 	"os/exec"
 	"strings"
+	"time"
 )
 
 // result has the results of one measurement. Latencies are in microseconds.
 type result struct {
 	iops           float64
 	p50, p99, p999 float64
-	cpuPerGB       float64 // CPU seconds of the server per 10^9 bytes
-	rss            float64 // peak memory of the server in bytes
+	cpuPerGB       float64       // CPU seconds of the server per 10^9 bytes
+	rss            float64       // peak memory of the server in bytes
+	bytes          int64         // that fio has read and written
+	runtime        time.Duration // of fio
 }
 
 // load is one row of the table.
@@ -27,7 +30,6 @@ type load struct {
 	flush int   // writes of a slot before each FLUSH; 0: never
 	fua   bool  // each write has FUA
 	count int64 // number of requests on each connection; 0: limited by time
-	limit int64 // most requests on each connection of a load that is limited by time; 0: any number
 }
 
 // loads returns all rows of the table.
@@ -93,6 +95,12 @@ func (l load) fioArgs(o options) []string {
 	if l.block >= 1<<20 {
 		o.runtime *= 3
 	}
+	return append(l.fioPattern(), "--time_based", fmt.Sprintf("--ramp_time=%dms", warmUp.Milliseconds()),
+		fmt.Sprintf("--runtime=%dms", o.runtime.Milliseconds()))
+}
+
+// fioPattern is fioArgs without a duration.
+func (l load) fioPattern() []string {
 	rw := map[int]string{0: "write", 100: "read"}[l.reads]
 	if rw == "" {
 		rw = "rw"
@@ -101,9 +109,7 @@ func (l load) fioArgs(o options) []string {
 		rw = "rand" + rw
 	}
 	args := []string{"--name=bench", "--rw=" + rw, fmt.Sprint("--bs=", l.block), fmt.Sprint("--iodepth=", l.depth),
-		fmt.Sprint("--numjobs=", l.conns),
-		"--time_based", "--randrepeat=0", "--thread", "--group_reporting", "--output-format=json",
-		fmt.Sprintf("--ramp_time=%dms", warmUp.Milliseconds()), fmt.Sprintf("--runtime=%dms", o.runtime.Milliseconds())}
+		fmt.Sprint("--numjobs=", l.conns), "--randrepeat=0", "--thread", "--group_reporting", "--output-format=json"}
 	if rw == "rw" || rw == "randrw" {
 		args = append(args, fmt.Sprint("--rwmixread=", l.reads))
 	}
@@ -125,8 +131,10 @@ func fio(ctx context.Context, args []string) (result, error) {
 		out = out[i:]
 	}
 	type dir struct {
-		Iops float64
-		Clat struct {
+		Iops    float64
+		Bytes   int64 `json:"io_bytes"`
+		Runtime int64 // in ms
+		Clat    struct {
 			Percentile map[string]float64
 		} `json:"clat_ns"`
 	}
@@ -140,7 +148,7 @@ func fio(ctx context.Context, args []string) (result, error) {
 		d = j.Read
 	}
 	pc := d.Clat.Percentile
-	return result{iops: j.Read.Iops + j.Write.Iops,
+	return result{iops: j.Read.Iops + j.Write.Iops, bytes: j.Read.Bytes + j.Write.Bytes, runtime: time.Duration(d.Runtime) * time.Millisecond,
 		p50: pc["50.000000"] / 1e3, p99: pc["99.000000"] / 1e3, p999: pc["99.900000"] / 1e3}, nil
 }
 

@@ -25,7 +25,9 @@ func main() {
 	flag.Int64Var(&o.backupSize, "backup-size", 1<<30, "bytes that are backed up and restored, and then ten times as many")
 	flag.Int64Var(&o.sustainedSize, "sustained-size", 2<<30, "device size of the sustained rows, in bytes; a multiple of 1 MiB")
 	flag.DurationVar(&o.sustainedTime, "sustained-time", 6*time.Second, "time of one sustained load; half of it on tmpfs")
-	flag.StringVar(&o.tmpfs, "tmpfs", "/dev/shm", "directory on a tmpfs, in which the sustained loads are measured again")
+	flag.StringVar(&o.tmpfs, "tmpfs", "/dev/shm", "directory on a tmpfs, in which the sustained loads are measured again, and for the replica of some rows")
+	flag.IntVar(&o.transactions, "transactions", 20000, "transactions of one run of pgbench")
+	flag.StringVar(&o.programs, "programs", "", "directory with the marsd and marsadm to measure (default: they are built)")
 	flag.StringVar(&o.json, "json", "", "file for all figures of all rounds")
 	flag.StringVar(&o.profile, "profile", "", "directory for CPU, mutex, block and allocation profiles of marsd, one set per row")
 	flag.BoolVar(&o.detail, "detail", false, "print each server's latency, CPU and memory too")
@@ -68,6 +70,10 @@ type options struct {
 	sustainedTime time.Duration
 	tmpfs         string
 	oneDisk       bool // all servers use the same prepared disk
+	replicaApart  bool // the files of a replica are in tmpfs
+	transactions  int
+	programs      string
+	marsdArgs     []string // of the primary
 
 	nodes   []int // of the converge table
 	rows    *regexp.Regexp
@@ -102,6 +108,9 @@ func run(ctx context.Context, o options) error {
 		func() error { return userTable(ctx, o, bin, rep) },
 		func() error { return serverTable(ctx, o, bin, rep) },
 		func() error { return sustainedTables(ctx, o, bin, rep) },
+		func() error { return flushTable(ctx, o, bin, rep) },
+		func() error { return databaseTable(ctx, o, bin, rep) },
+		func() error { return lineTable(ctx, o, bin, rep) },
 		func() error { return restartTable(ctx, o, rep) },
 		func() error { return spindleTable(ctx, o, rep) },
 		func() error { return replicationTable(ctx, o, bin, rep) },

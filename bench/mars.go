@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -20,7 +21,13 @@ func build(ctx context.Context, o options) (string, error) {
 	if o.profile != "" {
 		flags = []string{"-tags=profile"}
 	}
-	if err := realnode.Build(bin, flags, realnode.Marsd, realnode.Marsadm, "mars/bench/bare"); err != nil {
+	programs := []string{"mars/bench/bare"}
+	if o.programs == "" {
+		programs = append(programs, realnode.Marsd, realnode.Marsadm)
+	} else if err := errors.Join(os.RemoveAll(bin), os.CopyFS(bin, os.DirFS(o.programs))); err != nil {
+		return "", err
+	}
+	if err := realnode.Build(bin, flags, programs...); err != nil {
 		return "", err
 	}
 	cmd := exec.CommandContext(ctx, "go", "build", "-C", filepath.Join("bench", "gonbd"), "-o", filepath.Join(bin, "gonbd"), ".")
@@ -74,6 +81,16 @@ func (n *marsNode) adm(ctx context.Context, args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
+// admAll runs commands until one fails.
+func (n *marsNode) admAll(ctx context.Context, commands ...[]string) error {
+	for _, args := range commands {
+		if _, err := n.adm(ctx, args...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (n *marsNode) daemon(ctx context.Context) error {
 	n.Env = []string{"MARSD_PPROF=" + n.pprof}
 	return n.run(ctx, n.Marsd())
@@ -81,12 +98,7 @@ func (n *marsNode) daemon(ctx context.Context) error {
 
 // writeBack waits until the disk has all writes, and deletes old logs.
 func (n *marsNode) writeBack(ctx context.Context) error {
-	for _, args := range [][]string{{"consistent", "r0", "--", "true"}, {"cron"}, {"cron"}} {
-		if _, err := n.adm(ctx, args...); err != nil {
-			return err
-		}
-	}
-	return nil
+	return n.admAll(ctx, []string{"consistent", "r0", "--", "true"}, []string{"cron"}, []string{"cron"})
 }
 
 // view polls a macro until it has the value.
@@ -125,7 +137,7 @@ func startNode(ctx context.Context, o options, bin, dir string) (*marsNode, erro
 	if err := os.Link(disk, n.disk); err != nil {
 		return nil, err
 	}
-	n.server.disk = disk
+	n.server.disk, n.Args = disk, o.marsdArgs
 	if o.profile != "" {
 		n.pprof = filepath.Join(dir, "pprof")
 	}
@@ -168,21 +180,16 @@ func (n *marsNode) follow(ctx context.Context, primary *marsNode) (err error) {
 	return n.view(ctx, "is-consistent", "1")
 }
 
-// startPair is startMars with a replica, connected over TLS.
-func startPair(ctx context.Context, o options, bin, dir string) (*server, error) {
-	a, _, err := startPairNodes(ctx, o, bin, dir)
-	if err != nil {
-		return nil, err
-	}
-	return &a.server, nil
-}
-
 // startPairNodes returns a primary and its replica. stop and settle of the primary cover both.
 func startPairNodes(ctx context.Context, o options, bin, dir string) (a, b *marsNode, err error) {
 	if a, err = startNode(ctx, o, bin, dir); err != nil {
 		return nil, nil, err
 	}
-	b, err = newMarsNode(bin, filepath.Dir(replicaDisk(dir)), "nodeb", "127.0.0.62", a.Secret)
+	replicaDir := filepath.Dir(replicaDisk(dir))
+	if o.replicaApart {
+		replicaDir = filepath.Join(o.tmpfs, fmt.Sprint("mars-bench-", os.Getpid()))
+	}
+	b, err = newMarsNode(bin, replicaDir, "nodeb", "127.0.0.62", a.Secret)
 	if err == nil {
 		err = makeDisk(b.disk, o.size)
 	}
@@ -201,6 +208,18 @@ func startPairNodes(ctx context.Context, o options, bin, dir string) (a, b *mars
 	}
 	a.replicaLogs = b.logs
 	alone := a.stop
-	a.stop = func() { alone(); b.stop() }
+	a.stop = func() { alone(); b.stop(); os.RemoveAll(replicaDir) }
 	return a, b, nil
+}
+
+// withReplica is marsd with a replica, for fio. apart: the replica has a file system of its own.
+func withReplica(bin string, apart bool) starter {
+	return starter{name: "marsd with a replica", foreign: true, start: func(ctx context.Context, o options, dir string) (*server, error) {
+		o.replicaApart = apart
+		a, _, err := startPairNodes(ctx, o, bin, dir)
+		if err != nil {
+			return nil, err
+		}
+		return &a.server, nil
+	}}
 }

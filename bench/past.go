@@ -19,7 +19,7 @@ import (
 
 // pastTable measures what retention on a secondary costs, and how fast its moments open.
 func pastTable(ctx context.Context, o options, bin string, rep *report) (err error) {
-	if !o.rows.MatchString("past") {
+	if !o.rows.MatchString("past") && !o.rows.MatchString("retention") {
 		return nil
 	}
 	o.size, o.rounds = o.syncSize/2, min(o.rounds, 3)
@@ -42,9 +42,11 @@ func pastTable(ctx context.Context, o options, bin string, rep *report) (err err
 			return fmt.Errorf("the past: %w", err)
 		}
 		t.Rows = append(t.Rows, rows...)
+		if !o.rows.MatchString("past") {
+			break
+		}
 	}
-	t.print()
-	rep.Tables = append(rep.Tables, t)
+	rep.add(t)
 	return nil
 }
 
@@ -57,7 +59,7 @@ func (n *marsNode) scatter(ctx context.Context, o options, bytes int64) (float64
 
 // retentionRows compares writes on a and replay on b with and without retention on b.
 func retentionRows(ctx context.Context, o options, a, b *marsNode) ([][]string, error) {
-	var writes, replay [2][]float64 // MB/s without and with retention
+	var writes, replay, bare [2][]float64 // MB/s without and with retention
 	for round := range 2 * o.rounds {
 		i := (round + round/2) % 2 // the first one of a round changes
 		for _, span := range []string{"0", "24h"}[:i+1] {
@@ -74,9 +76,27 @@ func retentionRows(ctx context.Context, o options, a, b *marsNode) ([][]string, 
 			return nil, err
 		}
 		replay[i] = append(replay[i], rate)
+		if rate, err = bareReplay(a.disk, b.Path("copy"), 1+2*i); err != nil {
+			return nil, err
+		}
+		bare[i] = append(bare[i], rate)
 	}
 	return [][]string{comparedRow("writes on the primary, MB/s", writes[1], writes[0], "1.0"),
-		comparedRow("replay of a fetched log, MB/s", replay[1], replay[0], "0.6")}, nil
+		comparedRow("replay of a fetched log, MB/s", replay[1], replay[0], "0.6"),
+		comparedRow("bare: three synced copies of as many bytes, and one, MB/s", bare[1], bare[0], "-")}, nil
+}
+
+// bareReplay returns the MB/s of a file at which so many synced copies of it are written.
+func bareReplay(from, to string, copies int) (float64, error) {
+	var seconds float64 // for one MB
+	for range copies {
+		rate, err := fileCopy(from, to)
+		if err = errors.Join(err, os.Remove(to)); err != nil {
+			return 0, err
+		}
+		seconds += 1 / rate
+	}
+	return 1 / seconds, nil
 }
 
 // replayRate returns the MB/s at which b replays a log that it has fetched before.

@@ -49,8 +49,7 @@ func replicationTable(ctx context.Context, o options, bin string, rep *report) e
 			row(fmt.Sprintf("replay of such a log of a device of %d MiB, where most is overwritten", overwritten>>20),
 				again, "writing that log", written),
 		}}
-	t.print()
-	rep.Tables = append(rep.Tables, t)
+	rep.add(t)
 	return nil
 }
 
@@ -87,19 +86,11 @@ func replicateOnce(ctx context.Context, o options, bin string) (m replication, e
 	if err := makeDisk(b.disk, o.size); err != nil {
 		return m, err
 	}
-	steps := func(n *marsNode, list ...[]string) error {
-		for _, s := range list {
-			if _, err := n.adm(ctx, s...); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
 	if err := b.follow(ctx, a); err != nil {
 		return m, err
 	}
 	defer b.stop()
-	if err := steps(b, []string{"pause-replay", "r0"}, []string{"pause-fetch", "r0"}); err != nil {
+	if err := b.admAll(ctx, []string{"pause-replay", "r0"}, []string{"pause-fetch", "r0"}); err != nil {
 		return m, err
 	}
 	fill := o
@@ -123,7 +114,7 @@ func replicateOnce(ctx context.Context, o options, bin string) (m replication, e
 	m.written = bytes / filled.Seconds() / 1e6
 
 	begin = time.Now()
-	if err := steps(b, []string{"resume-fetch", "r0"}); err != nil {
+	if err := b.admAll(ctx, []string{"resume-fetch", "r0"}); err != nil {
 		return m, err
 	}
 	for {
@@ -138,7 +129,7 @@ func replicateOnce(ctx context.Context, o options, bin string) (m replication, e
 	m.ship = bytes / time.Since(begin).Seconds() / 1e6
 
 	begin = time.Now()
-	if err := steps(b, []string{"resume-replay", "r0"}); err != nil {
+	if err := b.admAll(ctx, []string{"resume-replay", "r0"}); err != nil {
 		return m, err
 	}
 	if err := b.view(ctx, "replay-rest", "0"); err != nil {

@@ -55,8 +55,7 @@ func restartTable(ctx context.Context, o options, rep *report) error {
 		Head: []string{"what", "GB/s", "against", "GB/s", "ratio"},
 		Rows: [][]string{{"open to first read and write, 4k records, all checksums verified", fmt.Sprintf("%.2f", median(scan)),
 			"read of the same file", fmt.Sprintf("%.2f", median(read)), fmt.Sprintf("%.2f (%.2f..%.2f)", median(ratio), lo, hi)}}}
-	t.print()
-	rep.Tables = append(rep.Tables, t)
+	rep.add(t)
 	return nil
 }
 

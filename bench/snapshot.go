@@ -28,8 +28,7 @@ func snapshotTable(ctx context.Context, o options, bin string, rep *report) erro
 		}
 		t.Rows = append(t.Rows, rows...)
 	}
-	t.print()
-	rep.Tables = append(rep.Tables, t)
+	rep.add(t)
 	return nil
 }
 

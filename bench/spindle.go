@@ -37,7 +37,6 @@ func spindleTable(ctx context.Context, o options, rep *report) error {
 		}
 		t.Rows = append(t.Rows, row)
 	}
-	t.print()
-	rep.Tables = append(rep.Tables, t)
+	rep.add(t)
 	return nil
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -78,12 +79,10 @@ func sustainedTables(ctx context.Context, o options, bin string, rep *report) er
 			return err
 		}
 		t := p.table(o)
-		t.print()
-		rep.Tables = append(rep.Tables, t)
+		rep.add(t)
 	}
 	t := goalTable(places)
-	t.print()
-	rep.Tables = append(rep.Tables, t)
+	rep.add(t)
 	return nil
 }
 
@@ -121,9 +120,7 @@ func (p *place) measure(ctx context.Context, o options, bin string) (err error) 
 	}
 	var results [][]sustained
 	for _, st := range []starter{
-		{name: "marsd with a replica", start: func(ctx context.Context, o options, dir string) (*server, error) {
-			return startPair(ctx, o, bin, dir)
-		}},
+		withReplica(bin, false),
 		starters(bin)[0],
 		starters(bin)[1],
 		{name: "bare", start: func(ctx context.Context, _ options, dir string) (*server, error) {
@@ -162,10 +159,11 @@ func (p *place) run(ctx context.Context, o options, st starter) (list []sustaine
 		return nil, err
 	}
 	for _, l := range sustainedLoads() {
+		limit := int64(1 << 50)
 		if p.tmpfs && s.logs != "" && l.reads < 100 {
-			l.limit = tmpfsLogFactor * o.size / l.block * 100 / int64(100-l.reads)
+			limit = tmpfsLogFactor * o.size * 100 / int64(100-l.reads)
 		}
-		r, err := sustain(ctx, s, l, o.runtime)
+		r, err := sustain(ctx, o, s, l, limit)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", l.name, err)
 		}
@@ -174,30 +172,27 @@ func (p *place) run(ctx context.Context, o options, st starter) (list []sustaine
 	return list, nil
 }
 
-// sustain runs one load, and waits for the work that it leaves.
-func sustain(ctx context.Context, s *server, l load, runtime time.Duration) (sustained, error) {
+// sustain lets fio run one load of at most limit bytes, and waits for the work that it leaves.
+func sustain(ctx context.Context, o options, s *server, l load, limit int64) (sustained, error) {
 	if err := syncFile(s.disk); err != nil {
 		return sustained{}, err
 	}
-	g, err := dialGenerator(ctx, s, l, 0)
-	if err != nil {
-		return sustained{}, err
-	}
-	defer context.AfterFunc(ctx, func() { g.nc.Close() })()
-	before, start := cpu(s.proc.Pid), time.Now()
-	g.end = start.Add(runtime)
-	g.from = g.end // no latencies are needed
-	peak := watchCache(runtime/2, s.disk, s.logs)
-	err = g.run()
-	cached := peak()
+	before, peak := cpu(s.proc.Pid), watchCache(o.runtime/2, s.disk, s.logs)
+	profile := startProfile(o, s, "sustained "+l.name, o.runtime)
+	r, err := fio(ctx, append(l.fioPattern(), "--ioengine=nbd", "--uri="+s.uri(), "--refill_buffers", "--norandommap",
+		fmt.Sprint("--size=", o.size), fmt.Sprint("--io_size=", limit), fmt.Sprintf("--runtime=%dms", o.runtime.Milliseconds())))
+	cached, start := peak(), time.Now()
 	if err == nil {
 		err = flushServer(ctx, s)
 	}
-	took := time.Since(start)
+	took := r.runtime + time.Since(start)
+	if profile != nil {
+		err = errors.Join(err, profile.finish())
+	}
 	if err == nil && s.settle != nil {
 		err = settleFully(ctx, s)
 	}
-	bytes := float64(g.sent * l.block)
+	bytes := float64(r.bytes)
 	return sustained{bytes / 1e6 / took.Seconds(), (cpu(s.proc.Pid) - before) / (bytes / 1e9), float64(cached >> 20)}, err
 }
 

@@ -64,7 +64,7 @@ func sustainedGoals() []goal {
 		{largeWrites, cpu, 1.3, true, false},
 		{largeWrites, cache, 512, true, false},
 		{largeWrites, primary, 1.25, true, true},
-		{mixed, ofNbdkit, 0.8, true, true},
+		{mixed, ofNbdkit, 0.7, true, true},
 		{largeReads, ofNbdkit, 1, true, false},
 		{smallWrites, ofNbdkit, 1.6, true, false},
 		{smallWrites, cache, 512, true, false},

@@ -56,6 +56,12 @@ func (t *table) print() {
 	}
 }
 
+// add prints a table, and keeps it for save.
+func (r *report) add(t *table) {
+	t.print()
+	r.Tables = append(r.Tables, t)
+}
+
 func (r *report) save(path string) error {
 	if path == "" {
 		return nil

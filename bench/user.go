@@ -37,10 +37,7 @@ func userTable(ctx context.Context, o options, bin string, rep *report) error {
 			servers = append(servers, st)
 		}
 	}
-	servers = append(servers, starter{name: "marsd with a replica", foreign: true,
-		start: func(ctx context.Context, o options, dir string) (*server, error) {
-			return startPair(ctx, o, bin, dir)
-		}})
+	servers = append(servers, withReplica(bin, false))
 	t := &table{Title: "fio, beside nbdkit", Head: []string{"4 KiB random", "marsd IOPS", "nbdkit IOPS", "ratio",
 		"reference IOPS", "marsd / reference", "with a replica, of that alone"}}
 	for _, l := range userLoads() {
@@ -62,8 +59,25 @@ func userTable(ctx context.Context, o options, bin string, rep *report) error {
 			fmt.Sprintf("%.0f", median(cells[1].IOPS)), ratioCell(cells[1].Ratio),
 			fmt.Sprintf("%.0f", median(reference)), ratioCell(ofReference), fmt.Sprintf("%.2f", 1/median(cells[3].Ratio))})
 	}
-	t.print()
-	rep.Tables = append(rep.Tables, t)
+	rep.add(t)
+	return nil
+}
+
+// flushTable measures what a replica on a file system of its own costs a client that sends a FLUSH after each write.
+func flushTable(ctx context.Context, o options, bin string, rep *report) error {
+	if !o.rows.MatchString("replica-flush") {
+		return nil
+	}
+	o.runtime = max(o.runtime, 2*time.Second)
+	alone := starters(bin)[0]
+	alone.foreign = true
+	l := load{name: "FLUSH after each write, depth 1, IOPS", block: 4096, depth: 1, conns: 1, flush: 1}
+	cells, err := l.compare(ctx, o, []starter{withReplica(bin, true), alone}, o.rounds)
+	if err != nil {
+		return err
+	}
+	rep.add(&table{Title: "FLUSH with a replica on tmpfs", Head: []string{"4 KiB random", "with a replica", "alone", "ratio", "goal"},
+		Rows: [][]string{comparedRow(l.name, cells[0].IOPS, cells[1].IOPS, "0.8")}})
 	return nil
 }
 

@@ -55,8 +55,7 @@ func verifyTable(ctx context.Context, o options, bin string, rep *report) error 
 		t.Rows = append(t.Rows, []string{c.name, fmt.Sprintf("%.2f", median(ours)), fmt.Sprintf("%.2f", median(plain)),
 			fmt.Sprintf("**%.2f** (%.2f..%.2f)", median(ratio), lo, hi), fmt.Sprintf("%.3f", median(wire))})
 	}
-	t.print()
-	rep.Tables = append(rep.Tables, t)
+	rep.add(t)
 	return nil
 }
 

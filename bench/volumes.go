@@ -55,8 +55,7 @@ func volumeTable(ctx context.Context, o options, bin string, rep *report) error 
 		}
 		t.Rows = append(t.Rows, comparedRow(l.name+", MB/s", rates[0], rates[1], "0.9"))
 	}
-	t.print()
-	rep.Tables = append(rep.Tables, t)
+	rep.add(t)
 	return nil
 }
 

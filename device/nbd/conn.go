@@ -386,6 +386,9 @@ func (c *conn) receiveLarge(r command) error {
 	c.receivingLarge.Store(true)
 	defer c.receivingLarge.Store(false)
 	for have < len(data) {
+		if s, ok := x.w.(*sockWire); ok {
+			s.spinner = spinner{} // the client needs longer for the next part than polling lasts
+		}
 		n, err := read(data[have:])
 		have += n
 		c.receivedLarge.Add(int64(n))

@@ -87,8 +87,9 @@ type replies struct {
 	mark  int // start of the latest reply in the last buffer
 }
 
-// flushAt is the size of replies that the connection's goroutine collects before it sends them, in bytes.
-const flushAt = 1 << 20
+// flushAt is the size of replies that the connection's goroutine collects before it sends them, in bytes. The client
+// then works on them while the next reads run.
+const flushAt = 32 << 10
 
 // space returns a buffer with room for a reply of n bytes.
 func (c *conn) space(n int) *buffer {

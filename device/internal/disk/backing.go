@@ -53,6 +53,8 @@ type backing struct {
 	zeroing     zeroing
 	cache       cache
 	direct      directFile
+	writes      writeGate
+	inMemory    bool   // a file on tmpfs
 	pool        uint64 // device number of the pool of a thin volume, else 0
 
 	// flushMu is held for reading during sync_file_range, which may get the only report of a lost write.
@@ -107,7 +109,8 @@ func openBacking(fsys vfs.FS, path string) (_ *backing, err error) {
 	if f = opened; label != path {
 		label += " (" + path + ")"
 	}
-	d := &backing{name: name, path: path, label: label, file: f, fd: -1, block: block, failedFlushes: new(atomic.Uint64)}
+	d := &backing{name: name, path: path, label: label, file: f, fd: -1, block: block, inMemory: vfs.InMemory(f),
+		failedFlushes: new(atomic.Uint64)}
 	d.lostFrom.Store(math.MaxInt64)
 	if h, ok := f.(vfs.Fd); ok {
 		d.fd = int(h.Fd())
@@ -192,6 +195,10 @@ func (d *backing) ReadAt(p []byte, off int64) (int, error) {
 
 // TryReadAt fills p if all of it is in the page cache. Otherwise it returns false without waiting for the disk.
 func (d *backing) TryReadAt(p []byte, off int64) bool {
+	if d.inMemory { // tmpfs lacks RWF_NOWAIT
+		n, _ := d.file.ReadAt(p, off)
+		return n == len(p)
+	}
 	if d.fd < 0 || d.noWait.Load() {
 		return false
 	}
@@ -213,7 +220,10 @@ func (d *backing) WriteAt(p []byte, off int64) (int, error) {
 	if err := d.checkWrite(off, len(p)); err != nil {
 		return 0, err
 	}
+	d.writes.enter(cachedWrite)
+	defer d.writes.leave()
 	n, err := d.file.WriteAt(p, off)
+	d.cache.account.Add(off, int64(n))
 	return d.writeResult(n, err, off, len(p))
 }
 
@@ -226,7 +236,10 @@ func (d *backing) WritevAt(bufs [][]byte, off int64) (int, error) {
 	if err := d.checkWrite(off, want); err != nil {
 		return 0, err
 	}
+	d.writes.enter(cachedWrite)
+	defer d.writes.leave()
 	n, err := d.file.WritevAt(bufs, off)
+	d.cache.account.Add(off, int64(n))
 	return d.writeResult(n, err, off, want)
 }
 
@@ -247,9 +260,8 @@ func (d *backing) checkWrite(off int64, n int) error {
 	return nil
 }
 
-// writeResult counts a write in the page cache, and makes a short write an error.
+// writeResult makes a short write an error.
 func (d *backing) writeResult(n int, err error, off int64, want int) (int, error) {
-	d.cache.account.Add(off, int64(n))
 	if err == nil && n != want {
 		err = io.ErrShortWrite
 	}

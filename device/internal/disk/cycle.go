@@ -36,7 +36,7 @@ func (w *Writer) BeginCycle(ranges iter.Seq2[int64, int64], dirtyEnd logfile.Pos
 func (c Cycle) Write(p []byte, off int64) error {
 	c.w.guard.beginWriteback(off, int64(len(p)))
 	defer c.w.guard.endWriteback(off, int64(len(p)))
-	_, err := c.w.dev.WriteAt(p, off)
+	_, err := c.w.dev.write(p, off, (*backing).writeRun)
 	return err
 }
 

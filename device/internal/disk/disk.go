@@ -93,10 +93,13 @@ func (d *Disk) TryReadAt(p []byte, off int64) bool {
 }
 
 // WriteAt writes all of p or fails.
-func (d *Disk) WriteAt(p []byte, off int64) (int, error) {
+func (d *Disk) WriteAt(p []byte, off int64) (int, error) { return d.write(p, off, (*backing).WriteAt) }
+
+// write passes the part of p for each volume to writeAt.
+func (d *Disk) write(p []byte, off int64, writeAt func(*backing, []byte, int64) (int, error)) (int, error) {
 	done := len(p)
 	err := d.eachDisk(off, int64(len(p)), func(b *backing, pc volume.Piece) error {
-		n, err := b.WriteAt(p[pc.Addr-off:][:pc.Len], pc.Off)
+		n, err := writeAt(b, p[pc.Addr-off:][:pc.Len], pc.Off)
 		if err != nil {
 			done = int(pc.Addr-off) + n
 		}

@@ -93,6 +93,7 @@ func (b *batch) writeBuffer() error {
 	if err != nil {
 		return err
 	}
+	vfs.StartWriteOut(f.file, f.slotOffset(slot), len(b.buf))
 	for p := b.buf; b.placed < len(b.updates); b.placed++ {
 		if u := &b.updates[b.placed]; u.slot == slotNone {
 			u.entry = entry{slot, f.checksum(u.block, slot, p[:blockSize])}

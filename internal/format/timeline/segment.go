@@ -231,6 +231,7 @@ func (f *SegmentFile) copy(log io.ReaderAt, from, to int64, buf []byte) error {
 		if _, err := f.file.WriteAt(p, at+shift); err != nil {
 			return err
 		}
+		vfs.StartWriteOut(f.file, at+shift, len(p))
 	}
 	if err := f.file.Datasync(); err != nil {
 		return err

@@ -158,3 +158,19 @@ func (o *osFile) Size() (int64, error) {
 	}
 	return int64(n), nil
 }
+
+// InMemory reports whether f is a regular file on tmpfs.
+func InMemory(f File) bool {
+	var fs unix.Statfs_t
+	var st unix.Stat_t
+	h, ok := f.(Fd)
+	return ok && unix.Fstatfs(int(h.Fd()), &fs) == nil && fs.Type == unix.TMPFS_MAGIC &&
+		unix.Fstat(int(h.Fd()), &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG // /dev is a tmpfs, too
+}
+
+// StartWriteOut makes the kernel begin to write a range of f, so that a later sync is shorter. That sync reports errors.
+func StartWriteOut(f File, off int64, length int) {
+	if h, ok := f.(Fd); ok && length > 0 {
+		_ = unix.SyncFileRange(int(h.Fd()), off, int64(length), unix.SYNC_FILE_RANGE_WRITE)
+	}
+}
