@@ -8,6 +8,7 @@ import (
 	"mars/cluster/export"
 	"mars/cluster/internal/inherited"
 	"mars/cluster/internal/past/snapshots"
+	"mars/cluster/internal/remote"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/volumes/devices"
 	"mars/cluster/internal/volumes/growth"
@@ -40,7 +41,7 @@ func (n *Node) adoptDevices() {
 		return
 	}
 	for name, index := range held {
-		if r, _ := snapshots.SplitDeviceName(name); schema.Disk.Of(r, n.cfg.Node).Exists(n.tree) {
+		if r, _ := snapshots.SplitDeviceName(name); remote.MayHaveDevice(n.tree, r, n.cfg.Node) {
 			n.leftover[symlinktree.Resource(name)] = index
 			n.log.Info("block device of an earlier marsd", logkey.Resource, name, "index", index)
 			continue
@@ -75,7 +76,7 @@ func (n *Node) savedDevices() map[string]kernel.SavedIndex {
 		if saved, ok := schema.KernelDevice.Of(r, n.cfg.Node).Lookup(n.tree); ok {
 			list[string(r)] = kernel.SavedIndex(saved)
 		}
-		for _, v := range growth.Layout(n.tree, r, n.cfg.Node).Volumes() {
+		for _, v := range n.servedVolumes(r) {
 			if saved, ok := schema.VolumeKernelDevice.Of(r, n.cfg.Node, v.Name).Lookup(n.tree); ok {
 				list[volume.DeviceName(r, v.Name)] = kernel.SavedIndex(saved)
 			}
@@ -87,10 +88,18 @@ func (n *Node) savedDevices() map[string]kernel.SavedIndex {
 	return list
 }
 
+// servedVolumes returns the volumes of which an earlier marsd can have left devices.
+func (n *Node) servedVolumes(r symlinktree.Resource) []volume.Volume {
+	if remote.IsOpener(n.tree, r, n.cfg.Node) {
+		return schema.Layout.Of(r).Get(n.tree).Volumes()
+	}
+	return growth.Layout(n.tree, r, n.cfg.Node).Volumes()
+}
+
 // newDevices returns the devices of a resource; they are not open yet.
 func (n *Node) newDevices(w *worker, left map[string]snapshots.Leftover) *devices.Set {
 	further := slices.DeleteFunc(slices.Sorted(maps.Keys(left)), func(name string) bool { return name == volume.First })
-	return devices.New(w.Replica, func(name string) export.Config {
+	return devices.New(w.Replica, w.remote.Layout, func(name string) export.Config {
 		dev := symlinktree.Resource(volume.DeviceName(w.Res, name))
 		index, waiting := -1, (*inherited.Device)(nil)
 		if l, ok := left[name]; ok {
@@ -98,9 +107,9 @@ func (n *Node) newDevices(w *worker, left map[string]snapshots.Leftover) *device
 			delete(left, name) // a later volume of this name has nothing to take over
 		}
 		return export.Config{
-			Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices,
+			Block: n.cfg.BlockDevices, Fuse: n.cfg.FuseDevices, Space: w.remote.Route,
 			Open: func(eng *device.Engine) (Exported, error) {
-				cfg := device.ExportConfig{Engine: eng, Resource: string(dev), Volume: name, Clients: w.clients.Volume(name)}
+				cfg := device.ExportConfig{Engine: eng, Space: w.remote.Route, Resource: string(dev), Volume: name, Clients: w.clients.Volume(name)}
 				return n.exports.open(cfg, waiting)
 			},
 			Left: index, Down: n.lastAlive, Inherited: waiting.Take, Waiting: waiting,

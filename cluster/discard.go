@@ -150,6 +150,7 @@ func (n *Node) Abandon() { n.abandoned.Store(true) }
 // worker that does not stop in time: writes that its disk lacks are in its log.
 func (w *worker) abandon() {
 	w.device.Cut() // disconnect clients first: they must not get errors of the closing engine
+	w.remote.Close()
 	w.past.Close()
 	w.keeper.Close()
 	for {

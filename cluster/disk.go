@@ -178,18 +178,24 @@ func (w *worker) detach(ctx context.Context) (func(), error) {
 		err = eng.SetReplay(ctx, false)
 		cancel()
 	}
-	used, xerr := w.device.Close()
-	if used {
-		return nil, errors.Join(err, fmt.Errorf("detach %s: %w", w.Res, kernel.ErrInUse))
+	w.remote.Gate.Close()
+	deviceStays := w.remote.IsOpener()
+	if !deviceStays {
+		used, closeErr := w.device.Close()
+		if err = errors.Join(err, closeErr); used {
+			return nil, errors.Join(err, fmt.Errorf("detach %s: %w", w.Res, kernel.ErrInUse))
+		}
 	}
 	w.keeper.Detach()
-	err = errors.Join(err, xerr, eng.Close(), w.disk.open.Close())
+	err = errors.Join(err, eng.Close(), w.disk.open.Close())
 	// A close that fails has closed, too. Writes that the disk lacks are in the log, after the position in the replay
 	// link.
 	return func() {
 		w.SetStorage(w.Chain(), nil)
 		w.disk.open, w.versions.lineage = nil, nil
-		w.device.Closed()
+		if !deviceStays {
+			w.device.Closed()
+		}
 	}, err
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/peers"
+	"mars/cluster/internal/remote"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -81,7 +82,7 @@ func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry, sy
 		case at.Res != "":
 			touched[at.Res] = true
 			systemd.noteChange(at, list[i].Value)
-			refollow = refollow || at.Row == schema.Disk.Row
+			refollow = refollow || at.Row == schema.Disk.Row || at.Row == schema.OpenOrder.Row
 			if at.Row == schema.Disk.Row && own {
 				n.merger.NoteMembership(at.Res)
 			}
@@ -95,7 +96,7 @@ func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry, sy
 	}
 }
 
-// refreshWorkers starts workers for the resources of which this node has a disk or old links, and wakes those that were
+// refreshWorkers starts workers for the resources of which this node has a disk, an opening or old links, and wakes those that were
 // touched (nil = all).
 func (n *Node) refreshWorkers(touched map[symlinktree.Resource]bool) {
 	s := n.tree.Snapshot()
@@ -107,7 +108,7 @@ func (n *Node) refreshWorkers(touched map[symlinktree.Resource]bool) {
 		}
 		w := n.workers[r]
 		if w == nil {
-			if !schema.Disk.Of(r, n.cfg.Node).Exists(s) && len(plan.Leftovers(s, r, n.cfg.Node)) == 0 &&
+			if !remote.MayHaveDevice(s, r, n.cfg.Node) && len(plan.Leftovers(s, r, n.cfg.Node)) == 0 &&
 				!n.cfg.hasLeftSnapshots(s, r) || n.stopping {
 				continue
 			}

@@ -9,7 +9,6 @@ import (
 
 	"mars/cluster/internal/inherited"
 	"mars/cluster/internal/role/clients"
-	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/local"
 	"mars/device"
 	"mars/device/nbd"
@@ -72,7 +71,7 @@ func (n *Node) removeStaleSockets() {
 	names := n.exports.snapshotSockets()
 	for _, r := range symlinktree.Resources(n.tree.Snapshot()) {
 		names = append(names, r)
-		for _, v := range growth.Layout(n.tree, r, n.cfg.Node).Volumes() {
+		for _, v := range n.servedVolumes(r) {
 			if v.Name != volume.First {
 				names = append(names, symlinktree.Resource(volume.DeviceName(r, v.Name)))
 			}
@@ -132,6 +131,9 @@ func (x *exports) open(cfg device.ExportConfig, waiting *inherited.Device) (Expo
 		e, err := x.openExport(cfg.Resource, cfg.Engine)
 		if user, ok := e.(interface{ UseRegistry(device.ClientRegistry) }); ok && err == nil {
 			user.UseRegistry(cfg.Clients)
+		}
+		if user, ok := e.(interface{ UseSpace(device.Space) }); ok && err == nil {
+			user.UseSpace(cfg.Space)
 		}
 		return e, err
 	}

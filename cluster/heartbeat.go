@@ -142,6 +142,7 @@ func (n *Node) publishNodeStatus() {
 		tag := buildtag.Of(cmp.Or(n.cfg.Build, "unknown"))
 		n.put(schema.Verifies.Of(node).To(tag))
 		n.put(schema.LogsLayouts.Of(node).To(tag))
+		n.put(schema.Forwards.Of(node).To(tag))
 		n.put(schema.Archiving.Of(node).To(tag))
 		n.put(schema.Buildtag.Of(node).To(tag))
 	}

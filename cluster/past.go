@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/archive/archiver"
 	"mars/cluster/internal/past/snapshots"
+	"mars/cluster/internal/remote"
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/plan"
@@ -28,7 +29,7 @@ func (w *worker) closeDeviceForRewind(f *plan.Facts) {
 		return
 	}
 	w.device.Reserve(rewindReason)
-	if w.device.Facts(f); f.OpenCount > 0 { // counted again, now that no client can connect
+	if w.device.Facts(f); f.OpenCount > 0 || len(remote.Openings(w.Links(), w.Res)) > 0 { // again, now that no client can connect
 		w.past.DeviceInUse()
 		return
 	}

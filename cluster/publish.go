@@ -38,7 +38,12 @@ func (w *worker) publishUnconfirmed(s *symlinktree.Snapshot, unconfirmed bool) {
 func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set) {
 	r, node := w.Res, w.Node
 	if !schema.Disk.Of(r, node).Exists(s) {
-		w.device.Hide()
+		if w.remote.IsOpener() {
+			w.clients.Report(w.device.Exported())
+			w.device.Report(msgs)
+		} else {
+			w.device.Hide()
+		}
 		w.cleanUp(s)
 		return
 	}
@@ -47,7 +52,7 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	if eng != nil {
 		st = eng.Status()
 	}
-	exported := w.device.Exists()
+	exported := w.device.Exists() && (f.Mode == plan.ModeLogging || !schema.Opened.Of(r, node).Exists(w.Tree))
 	w.publishUnconfirmed(s, f.Unconfirmed)
 	if f.Protected || schema.Protected.Of(r, node).Exists(s) {
 		show(w, schema.Protected, f.Protected)
@@ -74,11 +79,11 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	w.device.Report(msgs)
 	w.resizer.PublishVolumes(s, msgs)
 	show(w, schema.DeviceOn, exported && (ready || schema.DeviceOn.Of(r, node).Get(s))) // a new volume does not switch it off
-	if w.device.Exported() {
+	if exported && eng != nil && w.device.Exported() {
 		inFlight := w.device.InFlight()
 		show(w, schema.DeviceSize, device.LayoutOf(eng).SizeOf(volume.First))
-		if inFlight == 0 || schema.InFlight.Of(r, node).Get(w.Links()) == 0 || time.Since(w.rates.at) >= time.Second {
-			show(w, schema.InFlight, int64(inFlight)) // the exact number changes all the time
+		if inFlight == 0 || w.device.OldestRequest() > 0 || time.Since(w.rates.at) >= time.Second {
+			show(w, schema.InFlight, int64(inFlight)) // each change of the link costs all members a round
 		}
 		show(w, schema.LogError, int64(errno(st.LogErr)))
 	}

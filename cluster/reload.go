@@ -3,10 +3,10 @@ package cluster
 import (
 	"mars/cluster/internal/inherited"
 	"mars/cluster/internal/past/snapshots"
+	"mars/cluster/internal/remote"
 	"mars/device/kernel"
 	"mars/device/nbd"
 	"mars/internal/format/handover"
-	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
@@ -60,7 +60,7 @@ func (n *Node) inherit() {
 			fuse, _ := n.cfg.FuseDevices.Attach(kernel.Spec{Resource: string(r), Inherited: parts}).(inherited.Fuse)
 			return fuse
 		})
-		if res, _ := snapshots.SplitDeviceName(string(r)); !schema.Disk.Of(res, n.cfg.Node).Exists(n.tree) {
+		if res, _ := snapshots.SplitDeviceName(string(r)); !remote.MayHaveDevice(n.tree, res, n.cfg.Node) {
 			n.inherited[r].Close()
 		}
 	}

@@ -1,8 +1,8 @@
 package cluster
 
 import (
+	"mars/cluster/internal/remote"
 	"mars/cluster/plan"
-	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 )
 
@@ -13,7 +13,7 @@ func (w *worker) removable() bool {
 		return false
 	}
 	s := w.Tree.Snapshot()
-	if schema.Disk.Of(w.Res, w.Node).Exists(s) || len(plan.Leftovers(s, w.Res, w.Node)) > 0 ||
+	if remote.MayHaveDevice(s, w.Res, w.Node) || w.remote.IsOpener() || len(plan.Leftovers(s, w.Res, w.Node)) > 0 ||
 		len(w.snapshots.List()) > 0 || snapshot.PastOf(w.snapshots.Store).On() {
 		return false
 	}

@@ -27,11 +27,12 @@ func (w *worker) openExport() {
 // them.
 func (w *worker) demote(ctx context.Context) (apply func(), err error) {
 	eng := w.Engine()
+	w.remote.Gate.Close()
 	writebackErr := w.RetryWhileProgress(ctx, eng.Progress, eng.WriteBack)
 	if writebackErr != nil {
 		w.Log.Warn("removing the device although the disk does not have everything yet", logkey.Err, writebackErr)
 	}
-	if w.device.Exported() {
+	if w.device.Exported() && !w.remote.IsOpener() {
 		used, err := w.closeDevice(eng)
 		if used && w.Closing.Load() {
 			return w.detachKeepingDevice(ctx) // it is open without a known user, like a file system after umount -l
@@ -69,6 +70,7 @@ func (w *worker) detachKeepingDevice(ctx context.Context) (apply func(), err err
 	cancel()
 	failedFlushes := w.disk.open.Epoch()
 	w.device.Leave(ctx)
+	w.remote.Gate.Close()
 	patient, cancel = context.WithTimeout(ctx, export.LeavePatience)
 	defer cancel()
 	synced := make(chan error, 1)

@@ -5,9 +5,11 @@ import (
 	"time"
 
 	"mars/cluster/fetch"
+	"mars/cluster/internal/remote/opener"
 	"mars/cluster/internal/role/clients"
 	"mars/cluster/space"
 	"mars/device"
+	"mars/internal/format/lineage"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
 )
@@ -100,6 +102,8 @@ func (sw *switcher) startLogging(next logfile.Name) (apply func(), err error) {
 	if cur == next {
 		sw.versions.enterEmptyLog(next)
 	}
+	tracker := sw.versions.lineage
+	defer lineage.SetWriter(tracker, next, opener.RecordOf(sw.Links(), sw.Res, tracker, cur).Writer)()
 	if err := eng.StartLogging(next); err != nil {
 		return nil, err
 	}

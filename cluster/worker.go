@@ -12,6 +12,7 @@ import (
 	"mars/cluster/internal/archive/archiver"
 	"mars/cluster/internal/past"
 	"mars/cluster/internal/past/snapshots"
+	"mars/cluster/internal/remote/opener"
 	"mars/cluster/internal/replica"
 	"mars/cluster/internal/role/clients"
 	"mars/cluster/internal/state/message"
@@ -45,6 +46,7 @@ type worker struct {
 
 	// The parts. Each is given parts before it, and single functions of the worker, but never the worker.
 	clients   *clients.Registry
+	remote    *opener.Part
 	device    *devices.Set
 	snapshots *snapshots.Storage
 	past      *past.Past
@@ -112,7 +114,9 @@ func newWorker(n *Node, r symlinktree.Resource) *worker {
 		of, _ := snapshots.PartOf(string(dev))
 		return of == r // a later worker must not get the index, which another device can have by then
 	})
+	w.remote = w.newRemote(retry)
 	w.device = n.newDevices(w, leftVolumes)
+	w.remote.Devices = w.device
 	w.openSnapshots(leftSnapshots)
 	w.hold = &past.Holder{Replica: w.Replica}
 	w.fetch = fetch.New(w.ctx, w.Replica, fetch.Config{
@@ -145,6 +149,7 @@ func (w *worker) run() {
 	w.keeper.Start()
 	defer w.closeSnapshots()
 	defer w.verify.Close()
+	defer w.remote.Close()
 	defer w.cancel()
 	look := time.NewTimer(w.cfg.Scan)
 	defer look.Stop()
@@ -175,7 +180,9 @@ func (w *worker) run() {
 		case <-look.C:
 			woken = false
 		case <-w.engineChanged():
-			pause = progressRound
+			if pause = progressRound; w.device.Exported() && w.remote.IsPrimary() {
+				pause = max(pause, w.cfg.Publish) // more rounds would publish nothing
+			}
 		case c := <-w.step.ready:
 			w.complete(c)
 		case f := <-w.calls:
@@ -238,9 +245,13 @@ func (w *worker) round() {
 	}
 	w.resizer.PrepareGrowth(s) // before the facts: a record of the new part is no damage
 	f := w.facts(s)
+	if name, step := w.remote.Round(s, &f); step != nil {
+		w.begin(name, step)
+	}
 	if w.step.name == "" {
 		if detach := w.device.SteerFuse(); detach != nil && w.step.backoff.Reason() == "" {
-			w.begin("detach-fuse", detach)
+			f.Busy = "detach-fuse"
+			w.begin(f.Busy, detach)
 		}
 	}
 	w.closeDeviceForRewind(&f)
@@ -263,6 +274,7 @@ func (w *worker) round() {
 	w.logs.watchDiscarded(f.Space, msgs)
 	w.reserveDevice(s)
 	w.publish(s, f, msgs)
+	w.remote.Publish(s, msgs)
 	w.keeper.Wake()
 	primary := f.Mode == plan.ModeLogging && !f.Closing && schema.Primary.Of(w.Res).Get(s) == w.Node // actual and designated
 	w.verify.Round(s, primary)
@@ -276,7 +288,7 @@ func (w *worker) round() {
 // reserveDevice refuses new clients while another node is designated, because what they write can be discarded.
 func (w *worker) reserveDevice(s *symlinktree.Snapshot) {
 	reason := ""
-	if p, ok := schema.Primary.Of(w.Res).Lookup(s); ok && p != w.Node && !plan.HasLeft(s, w.Res, p) {
+	if p, ok := schema.Primary.Of(w.Res).Lookup(s); ok && p != w.Node && !plan.HasLeft(s, w.Res, p) && !w.remote.IsOpener() {
 		reason = "the primary is " + p
 	} else if w.past.WantsClosed() {
 		reason = rewindReason

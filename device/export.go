@@ -28,6 +28,8 @@ type ExportConfig struct {
 	Engine   *Engine
 	Resource string // name of the export, and of the socket
 	Dir      string // of the socket; made with mode 0700 if it is missing
+	// Space, if set, is served in place of Engine, which may then be nil.
+	Space Space
 	// Snapshot, if set, is served in place of the device of Engine, which may then be nil. Resource is RESOURCE@NAME.
 	Snapshot *snapshot.Snapshot
 	// Volume is the volume to serve; "": the first one. Further ones are never the default export of a shared server.
@@ -57,7 +59,7 @@ type ClientRegistry interface {
 }
 
 // Export serves an Engine to NBD clients, on the unix socket DIR/RESOURCE.sock, under the name of the resource and as
-// the default export. It exists only while the engine takes writes. An Export of a snapshot exists on any member, and is
+// the default export. An Export of a snapshot exists on any member, and is
 // the default export only of its own socket.
 type Export struct {
 	name      string
@@ -115,20 +117,23 @@ func OpenExport(cfg ExportConfig) (*Export, error) {
 // served returns what clients get.
 func (cfg *ExportConfig) served() (nbd.Export, error) {
 	name := cfg.Resource
-	if cfg.Engine == nil && cfg.Snapshot == nil || name == "" || name != filepath.Base(name) || name[0] == '.' {
+	if cfg.Space == nil && cfg.Engine != nil {
+		cfg.Space = SpaceOf(cfg.Engine)
+	}
+	if cfg.Space == nil && cfg.Snapshot == nil || name == "" || name != filepath.Base(name) || name[0] == '.' {
 		return nbd.Export{}, fmt.Errorf("%w: an engine and a plain resource name are needed", syscall.EINVAL)
 	}
 	e := nbd.Export{Name: name, NoDefault: cfg.Volume != volume.First}
-	if cfg.Engine != nil {
-		e.MinBlock = cfg.Engine.minBlock()
+	if cfg.Space != nil {
+		e.MinBlock = cfg.Space.MinBlock()
 	}
 	layout := cfg.layout()
 	if layout().SizeOf(cfg.Volume) == 0 {
 		return nbd.Export{}, fmt.Errorf("%w: there is no volume %q", syscall.ENXIO, cfg.Volume)
 	}
 	if cfg.Snapshot == nil {
-		e.Description, e.NoTrim = "MARS resource "+name, !CanTrimVolume(cfg.Engine, cfg.Volume)
-		e.Backend = voldev.Paced{Backend: voldev.New(backend{cfg.Engine}, cfg.Volume, layout), Pace: cfg.Engine.HoldBack}
+		e.Description, e.NoTrim = "MARS resource "+name, !cfg.Space.Trims(cfg.Volume)
+		e.Backend = voldev.Paced{Backend: voldev.New(cfg.Space, cfg.Volume, layout), Pace: cfg.Space.HoldBack}
 		return e, nil
 	}
 	if !strings.Contains(name, "@") { // clients must not take a snapshot for a resource
@@ -145,7 +150,7 @@ func (cfg *ExportConfig) layout() func() volume.Layout {
 	eng, snap := cfg.Engine, cfg.Snapshot
 	switch {
 	case snap == nil:
-		return func() volume.Layout { return LayoutOf(eng) }
+		return cfg.Space.Layout
 	case eng == nil:
 		return func() volume.Layout { return volume.Plain(snap.Size()) }
 	}

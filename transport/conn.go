@@ -36,7 +36,7 @@ const ioSize = 128 << 10
 
 // inBuffer is used by one reader at a time; TLS ensures that.
 type inBuffer struct {
-	enabled bool // on the client only, because it receives the bulk data
+	enabled bool // on the side that receives bulk data
 	more    bool // the latest read filled its buffer, so more data has probably arrived
 	buf     *[]byte
 	unread  []byte

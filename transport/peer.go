@@ -266,17 +266,22 @@ func (p *Peer) roundTrip(ctx context.Context, q request, x *exchange) error {
 	}
 	x.Response = resp
 	if resp.StatusCode != http.StatusOK {
-		var we wireError
-		b, _ := io.ReadAll(io.LimitReader(resp.Body, 4*maxErrorText))
-		if json.Unmarshal(b, &we) != nil || we.Message == "" {
-			we = wireError{"failed", fmt.Sprintf("HTTP status %s", resp.Status)}
-			if resp.StatusCode == http.StatusNotFound { // no handler has answered
-				we.Code = codeUnsupported
-			}
-		}
-		return we.err()
+		return refusalIn(resp)
 	}
 	return nil
+}
+
+// refusalIn returns the error that a reply carries.
+func refusalIn(resp *http.Response) error {
+	var we wireError
+	b, _ := io.ReadAll(io.LimitReader(resp.Body, 4*maxErrorText))
+	if json.Unmarshal(b, &we) != nil || we.Message == "" {
+		we = wireError{"failed", fmt.Sprintf("HTTP status %s", resp.Status)}
+		if resp.StatusCode == http.StatusNotFound { // no handler has answered
+			we.Code = codeUnsupported
+		}
+	}
+	return we.err()
 }
 
 // closeCause returns why net/http has closed the connection on which a request was to be sent: the error of an earlier

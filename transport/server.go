@@ -98,7 +98,7 @@ func NewServer(id *Identity, h Handler, cfg Config) *Server {
 			return context.WithValue(context.WithValue(ctx, connKey{}, conn), credentialKey{}, &conn.credential)
 		},
 		ConnState: func(c net.Conn, state http.ConnState) {
-			if state == http.StateClosed || state == http.StateHijacked {
+			if state == http.StateClosed {
 				s.unregister(timeoutConnOf(c))
 			}
 		},
@@ -231,6 +231,7 @@ func (s *Server) routes() http.Handler {
 	handle("GET /v1/changes/{resource}", ClassSync, true, (*call).changes)
 	handle("GET /v1/verify/{resource}", ClassSync, true, (*call).digestFile)
 	handle("GET /v1/past/{resource}", ClassSync, true, (*call).past)
+	handle("POST /v1/device/{resource}", ClassLog, false, (*call).device)
 	return mux
 }
 

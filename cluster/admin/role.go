@@ -7,6 +7,7 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/remote/remoteops"
 	"mars/cluster/internal/role/roleops"
 	"mars/cluster/internal/volumes/volumerules"
 )
@@ -15,13 +16,19 @@ import (
 type PrimaryOptions struct {
 	Options
 	IgnoreSync bool // hand over although the full sync of another member would start again
+	// Live hands over while the device is open. Requests pause for about MaxPause at most; 0: two seconds.
+	Live     bool
+	MaxPause time.Duration
 }
 
-// Primary hands the role over to this node without a loss. The old primary has to answer, and its device must be closed.
+// Primary hands the role over to this node without a loss. The old primary has to answer, and without Live its device must be closed.
 //
 // With Force, which needs ActivityFetch paused, this node takes over at once with the logs that it has. Failover loses less.
 func (c *Client) Primary(ctx context.Context, res string, o PrimaryOptions) (Result, error) {
 	return c.onResource(ctx, "primary", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
+		if o.Live {
+			return remoteops.Live(ctx, s, o.MaxPause, o.IgnoreSync)
+		}
 		return roleops.Primary(ctx, s, o.IgnoreSync)
 	})
 }

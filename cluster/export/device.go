@@ -34,6 +34,7 @@ type Config struct {
 	Block BlockDevices // nil: none
 	Fuse  FuseMaker    // nil: none; used if Block is nil and marsadm attach-fuse has requested it
 	Open  func(*device.Engine) (Exported, error)
+	Space device.Space // what Open serves; nil: the engine
 
 	Volume *owned.Volume // nil: the first one, and the device writes its links itself
 
@@ -159,8 +160,11 @@ func (d *frontend) attach(x *socketExport, parts []nbd.Handed) exported {
 		return x
 	}
 	d.markForUdev(x.Path())
-	eng := d.r.Engine()
-	v, _ := device.LayoutOf(eng).Find(d.volume)
+	space := d.cfg.Space
+	if space == nil {
+		space = device.SpaceOf(d.r.Engine())
+	}
+	v, _ := space.Layout().Find(d.volume)
 	disk := growth.Disk(d.tree, d.res, d.node, v).Path
 	adopted, blockSize := d.leftover.exists() || len(parts) > 0, d.blockSize()
 	if d.leftover.index < 0 {
@@ -169,8 +173,8 @@ func (d *frontend) attach(x *socketExport, parts []nbd.Handed) exported {
 	dev := maker.Attach(kernel.Spec{
 		Socket: x.Path(), Resource: d.name, Size: v.Size, Index: d.leftover.index, Serve: x.conns.Join,
 		Oldest: x.OldestRequest, Changed: d.r.Wake,
-		BlockSize: blockSize, NoTrim: !device.CanTrimVolume(eng, d.volume), Head: func(p []byte) error {
-			return eng.ReadAt(p, v.Start)
+		BlockSize: blockSize, NoTrim: !space.Trims(d.volume), Head: func(p []byte) error {
+			return space.ReadAt(p, v.Start)
 		}, Disk: disk,
 		Inherited: parts, Down: d.cfg.Down, Taken: d.saveDeviceIndex, Requests: x.Requests(),
 	})

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"mars/cluster/internal/remote"
 	"mars/device/nbd"
 	"mars/internal/format/handover"
 	"mars/internal/sys/logkey"
@@ -64,7 +65,7 @@ func (d *frontend) resume(x *socketExport) (rest []nbd.Handed) {
 
 // closeWaiting disconnects inherited clients that have waited for too long, or for a resource that has left this node.
 func (d *frontend) closeWaiting() {
-	if d.cfg.Waiting.Exists() && (!d.r.Member() || time.Since(d.leftover.since) > maxClientWait) {
+	if d.cfg.Waiting.Exists() && (!remote.MayHaveDevice(d.tree, d.res, d.node) || time.Since(d.leftover.since) > maxClientWait) {
 		d.log.Error("disconnecting the clients of an earlier marsd: this one cannot serve the device")
 		d.cfg.Waiting.Close()
 	}

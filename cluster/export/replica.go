@@ -13,7 +13,6 @@ import (
 // replica is what a device may use of the resource on this node. Its methods do not block.
 type replica interface {
 	Engine() *device.Engine
-	Member() bool
 	Wake()
 }
 

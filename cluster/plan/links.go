@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"mars/cluster/internal/remote"
 	"mars/cluster/internal/state/planning"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/internal/format/schema"
@@ -34,8 +35,11 @@ func Leftovers(s *symlinktree.Snapshot, r symlinktree.Resource, node string) (li
 	if !HasLeft(s, r, node) || schema.Device.Of(r, node).Exists(s) {
 		return nil
 	}
+	opener := remote.IsOpener(s, r, node)
 	for _, e := range s.List(schema.StatusDir.Of(r, node).Path) {
-		list = append(list, e.Path)
+		if !opener || !remote.IsDeviceLink(e.Path) {
+			list = append(list, e.Path)
+		}
 	}
 	// A transition that was running when the tombstone arrived can have published more links.
 	verdicts := verifystate.Obsolete(s, r, node)

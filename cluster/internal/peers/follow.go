@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/remote"
 	"mars/symlinktree"
 )
 
@@ -100,7 +101,7 @@ func (s *Set) follow(ctx context.Context, resourcePeers map[string]bool) (left [
 	return left
 }
 
-// resourcePeers returns the members of the resources of this node; nil in a small cluster, where all peers are
+// resourcePeers returns the members and openers of the resources of this node; nil in a small cluster, where all peers are
 // followed.
 func (s *Set) resourcePeers() map[string]bool {
 	if s.count() <= FullMesh {
@@ -111,6 +112,9 @@ func (s *Set) resourcePeers() map[string]bool {
 	for _, r := range s.cfg.Resources() {
 		for _, m := range symlinktree.Members(links, r) {
 			members[m] = true
+		}
+		for _, o := range remote.Openings(links, r) {
+			members[o.Host] = true
 		}
 	}
 	return members

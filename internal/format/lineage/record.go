@@ -55,6 +55,8 @@ type Record struct {
 	Gap bool
 	// Data is set if the previous log is empty, and so has no record: it is what that log continues. Zero: unknown.
 	Data Mark
+	// Writer is the opening of the device that may write to this log. Zero: the device of the primary.
+	Writer ID
 }
 
 // base returns what a disk must have before it gets the log with this record; zero if that is unknown. No log leads to
@@ -84,6 +86,9 @@ func (r Record) String() string {
 	if r.Data.known() {
 		words = append(words, "data="+r.Data.String())
 	}
+	if r.Writer != 0 {
+		words = append(words, "writer="+r.Writer.String())
+	}
 	return strings.Join(words, " ")
 }
 
@@ -101,6 +106,8 @@ func parseRecord(log logrecord.Name, s string) (r Record, err error) {
 			r.Prev, err = parseMark(value)
 		case "data":
 			r.Data, err = parseMark(value)
+		case "writer":
+			r.Writer, err = parseID(value)
 		case "gap":
 			r.Gap = true
 		}

@@ -31,6 +31,8 @@ type Tracker struct {
 	logs     []entry        // oldest first; the disk's log is missing if nothing is known about it
 	afterGap logrecord.Name // see ExpectGap
 	unsaved  bool
+	granted  logrecord.Name // see SetWriter
+	writer   ID
 }
 
 // entry is a log that the engine has entered. Its identity is zero until its first record is read or prepared.
@@ -139,6 +141,7 @@ func (t *Tracker) Enter(from logrecord.Position, next logrecord.Name) {
 func (t *Tracker) following(from logrecord.Position, next logrecord.Name) Record {
 	r := Record{Prev: Mark{Position: from}, Gap: t.afterGap == next && !from.Log.IsZero()}
 	prev, known := t.record(from.Log)
+	r.Writer = prev.Writer
 	switch {
 	case from.Offset > 0:
 		r.Prev.ID = prev.ID
@@ -164,7 +167,18 @@ func (t *Tracker) Begin(from logrecord.Position, next logrecord.Name) {
 	defer t.mu.Unlock()
 	if i := t.index(next); i >= 0 {
 		t.logs[i].ID, t.logs[i].unwritten = t.NewID(), true
+		if t.granted == next {
+			t.logs[i].Writer = t.writer
+		}
 	}
+}
+
+// SetWriter gives a log another Writer than its predecessor, if the engine begins it before the call of done.
+func SetWriter(t *Tracker, log logrecord.Name, writer ID) (done func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.granted, t.writer = log, writer
+	return func() { SetWriter(t, logrecord.Name{}, 0) }
 }
 
 // Continue is Enter for a log that the engine is going to read. If the first record of the log is here and does not
@@ -225,7 +239,7 @@ func (t *Tracker) admit(log logrecord.Name, got Record, started bool) error {
 			fmt.Sprintf("has the identity %s, but the disk has writes of another log of this name (%s)", got.ID, have.ID)}
 	case got.ID == 0:
 		got = have
-		got.ID = 0
+		got.ID, got.Writer = 0, 0
 	default:
 		if err := checkBase(log, have, got); err != nil {
 			return err

@@ -3,9 +3,12 @@ package operation
 import (
 	"cmp"
 	"context"
+	"slices"
+	"time"
 
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/remote"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -40,7 +43,31 @@ func AwaitFree(ctx context.Context, s *control.Session, host string, force bool)
 	if err := awaitWritten(ctx, s, host); err != nil {
 		return err
 	}
+	if err := AwaitOpenings(ctx, s); err != nil {
+		return err
+	}
 	return rules.CheckUnused(s.Tree, s.Res, host, force)
+}
+
+// openingPatience limits AwaitOpenings.
+const openingPatience = time.Minute
+
+// AwaitOpenings waits for the end of a live handover, and of the unused openings that end by themselves.
+func AwaitOpenings(ctx context.Context, s *control.Session) error {
+	begin := s.Env.Clock()
+	settled := func(t *symlinktree.Snapshot) (bool, string, error) {
+		list, primary := remote.Openings(t, s.Res), schema.Primary.Of(s.Res).Read(t)
+		ending := slices.ContainsFunc(list, func(o remote.Opening) bool {
+			return (o.Auto || o.Closing) && o.State.OpenCount == 0 && !s.Status().Silent(o.Host)
+		})
+		moving := len(list) > 0 && primary.State == schema.Present && !s.Status().Silent(primary.V) &&
+			(remote.Serving(t, s.Res).To != "" || !schema.DeviceOn.Of(s.Res, primary.V).Get(t) && s.Age(primary.Stamp) < openingPatience)
+		return !ending && !moving || s.Env.Clock().Sub(begin) > openingPatience, "marsd is working on it", nil
+	}
+	if done, _, _ := settled(s.Tree.Snapshot()); done {
+		return nil
+	}
+	return s.AwaitChecked(ctx, "no live handover runs, and unused devices are closed", settled)
 }
 
 // mayHaveNewUsers reports whether host is this node, and has a block device. marsd looks for its mounts only periodically, so

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -37,6 +38,9 @@ func volumesOn(t *symlinktree.Snapshot, r symlinktree.Resource, host string) []s
 
 // BlockDevice returns the path that host has published for the block device of a volume; "" if there is none.
 func BlockDevice(t schema.Getter, r symlinktree.Resource, host, name string) string {
+	if first := schema.Opened.Of(r, host).Get(t).Device; first != "" {
+		return filepath.Join(filepath.Dir(first), volume.DeviceName(r, name))
+	}
 	if name != volume.First {
 		return schema.Volume.Of(r, host, name).Get(t).Device
 	}
@@ -51,7 +55,7 @@ var DeviceKeys = []string{"err-transition", "err-block-device"}
 
 // AwaitBlockDevice waits until the block devices of all volumes can be opened on this node.
 func AwaitBlockDevice(ctx context.Context, s *control.Session) error {
-	return s.Await(ctx, s.Where(), "the block device can be opened", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
+	return s.Await(ctx, s.Where(), "the block device can be opened", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
 			for _, name := range volumesOn(t, s.Res, s.Host) {
 				dev := BlockDevice(t, s.Res, s.Host, name)
@@ -99,7 +103,7 @@ func DeviceProblem(s *control.Session, t *symlinktree.Snapshot) string {
 	if reasons := s.Reasons(t, DeviceKeys); len(reasons) > 0 {
 		return reasons[0]
 	}
-	return rules.Describe(t, schema.BlockDevice.Of(s.Res, s.Host))
+	return cmp.Or(schema.Opened.Of(s.Res, s.Host).Get(t).Problem, rules.Describe(t, schema.BlockDevice.Of(s.Res, s.Host)))
 }
 
 // WarnOldSize warns if the block device has not grown with its volume: the file of nbdfuse keeps its first size.
@@ -133,7 +137,7 @@ func DetachFuse(ctx context.Context, s *control.Session) error {
 	}
 	// marsd publishes the users periodically: wait until that is current.
 	users, begin := "", s.Env.Clock()
-	err := s.Await(ctx, s.Where(), "the block device is gone", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
+	err := s.Await(ctx, s.Where(), "the block device is gone", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
 			users = blockUsers(s, t)
 			return !hasFuse(s, t) || users != "" && s.Env.Clock().Sub(begin) > maxUsersAge, DeviceProblem(s, t)
@@ -157,7 +161,7 @@ const maxUsersAge = 2 * time.Second
 
 // blockUsers returns the users of the block device, "" if there are none.
 func blockUsers(s *control.Session, t *symlinktree.Snapshot) string {
-	if u := schema.DeviceUsers.Of(s.Res, s.Host).Get(t); u != symlinktree.NoHost {
+	if u := cmp.Or(schema.Opened.Of(s.Res, s.Host).Get(t).Users, schema.DeviceUsers.Of(s.Res, s.Host).Get(t)); u != symlinktree.NoHost {
 		return u
 	}
 	return ""

@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/remote"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
@@ -66,6 +67,18 @@ func CheckUnused(t status.Tree, r symlinktree.Resource, host string, force bool)
 			hint = fmt.Sprintf("stop its clients. If a disconnected one will never use the device again: marsadm admit-clients %s", r)
 		}
 		return refusal.InUse.New(hint, "device is in use on %s (open-count %d)%s", host, v, users)
+	}
+	if force || !schema.IsPrimary.Of(r, host).Get(t) || !schema.Primary.Of(r).Is(t, host) {
+		return nil
+	}
+	return CheckNoOpening(t, r)
+}
+
+// CheckNoOpening refuses while open-device or a live handover keeps the device open on a node.
+func CheckNoOpening(t status.Tree, r symlinktree.Resource) error {
+	if list := remote.Openings(t, r); len(list) > 0 {
+		return refusal.InUse.New(fmt.Sprintf("stop its users, then marsadm close-device %s there; "+
+			"marsadm primary %s --live moves the role under an open device", r, r), "the device is open on %s", list[0].Host)
 	}
 	return nil
 }

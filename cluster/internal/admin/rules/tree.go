@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/remote"
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -81,11 +82,16 @@ func NeedsSync(t status.Tree, r symlinktree.Resource, host string) bool {
 	return schema.SyncStatus.Of(r, host).Get(t) < growth.Read(t, r, host).Replica
 }
 
-// PeersOf returns the members and guests of a resource, or all hosts of the cluster if res is empty, without this node.
+// PeersOf returns the members, guests and openers of a resource, or all hosts of the cluster if res is empty, without this node.
 func PeersOf(t status.Tree, res, node string) []string {
 	list := status.Hosts(t)
 	if res != "" {
 		list = status.Peers(t, res)
+		for _, o := range remote.Openings(t, symlinktree.Resource(res)) {
+			if !slices.Contains(list, o.Host) {
+				list = append(list, o.Host)
+			}
+		}
 	}
 	return lists.Filter(list, func(h string) bool { return h != node })
 }

@@ -57,6 +57,11 @@ var globalOptions = []option{
 	{name: "dry-run", arity: noValue, help: "print what would be written, change nothing (-d)"},
 	{name: "verbose", arity: optionalValue, value: "N", samples: []string{"0", "1", "2"}, help: "say more (-v)"},
 	{name: "no-wait", arity: noValue, help: "do not wait for marsd to carry the request out"},
+	{name: "live", arity: noValue, only: []string{"primary", "move", "evacuate"},
+		help: "primary, move, evacuate: hand the role over while the device is open"},
+	{name: "max-pause", arity: oneValue, value: "SPAN", samples: []string{"1s", "10s"}, only: []string{"primary", "move", "evacuate"},
+		help: "with --live: how long requests may wait (2s)"},
+	{name: "migrate", arity: noValue, only: []string{"open-device"}, help: "open-device: as the successor of the present user"},
 	{name: "ignore-sync", arity: noValue, help: "primary: other members need not have finished their sync"},
 	{name: "max-loss", arity: oneValue, value: "SECONDS", samples: []string{"0", "10s", "1m"},
 		help: "failover: refuse if the known loss spans a longer time (no limit)"},
@@ -324,4 +329,12 @@ func isNumber(s string) bool {
 		}
 	}
 	return s != ""
+}
+
+// parseOnOff parses the argument of a command that sets a switch.
+func parseOnOff(command, text string) (on bool, err error) {
+	if on = strings.EqualFold(text, "on"); !on && !strings.EqualFold(text, "off") {
+		return false, refusal.Usage("%s: %q is neither on nor off", command, text)
+	}
+	return on, nil
 }

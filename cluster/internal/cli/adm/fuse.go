@@ -8,14 +8,15 @@ import (
 	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/past/pastops"
+	"mars/cluster/internal/remote"
 	"mars/internal/format/schema"
 )
 
 func fuseVerbs() []verb {
 	return []verb{
 		{name: "attach-fuse", args: "RES", help: "have a block device by way of FUSE where the kernel has no NBD driver",
-			res: oneRes, each: attachFuse},
-		{name: "detach-fuse", args: "RES", help: "do without it again", res: oneRes, each: detachFuse},
+			res: oneRes, anyResource: true, each: attachFuse},
+		{name: "detach-fuse", args: "RES", help: "do without it again", res: oneRes, anyResource: true, each: detachFuse},
 	}
 }
 
@@ -42,14 +43,14 @@ func attachFuse(ctx context.Context, j *job) error {
 		return err
 	}
 	runs := false
-	if schema.Primary.Of(j.Res).Get(j.snap()) == j.Host {
+	if schema.Primary.Of(j.Res).Get(j.snap()) == j.Host || remote.IsOpener(j.snap(), j.Res, j.Host) {
 		var err error
 		if runs, err = j.FindDaemon(ctx); err != nil {
 			return err
 		}
 	}
 	if !runs {
-		j.print("%s: the block device will be there when %s is primary and marsd runs\n", j.Res, j.Host)
+		j.print("%s: the block device will be there when %s is primary or opens the device, and marsd runs\n", j.Res, j.Host)
 		return nil
 	}
 	if j.NoWait {

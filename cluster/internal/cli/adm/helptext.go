@@ -85,6 +85,7 @@ var details = map[string]detail{
 		"and in split brain. Waits until the old primary has let go and everything is replayed here; " +
 		"on failure the old primary is designated again. Services with systemd units move along. " +
 		"--force takes the role without the old primary's consent: pause-fetch first; prints what is lost. " +
+		"With --live the device can stay open: its users pause, and then their requests go to the new primary. " +
 		"After the death of a primary, failover loses less. --ignore-sync: a sync of a third host may start over.",
 		"marsadm primary r0"},
 	"secondary": {"No host is designated afterwards, and replication stops on all hosts. " +

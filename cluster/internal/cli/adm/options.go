@@ -33,6 +33,8 @@ type options struct {
 	admitClients         bool
 	maxLoss              *time.Duration
 	ignoreSync           bool
+	live, migrate        bool
+	maxPause             time.Duration
 	full                 bool
 	repair               bool
 	kept                 string
@@ -90,6 +92,9 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.Var(levelFlag(&o.verbose), "verbose", "")
 	fs.Lookup("verbose").NoOptDefVal = "+1"
 	fs.BoolVar(&o.noWait, "no-wait", false, "")
+	fs.BoolVar(&o.live, "live", false, "")
+	fs.BoolVar(&o.migrate, "migrate", false, "")
+	fs.Var(spanFlag(&o.maxPause, time.Second), "max-pause", "")
 	fs.BoolVar(&o.ignoreSync, "ignore-sync", false, "")
 	fs.BoolVar(&o.admitClients, "admit-clients", false, "")
 	fs.Var(optionalSpanFlag(&o.maxLoss), "max-loss", "")

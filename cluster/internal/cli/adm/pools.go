@@ -171,11 +171,11 @@ func newSetting(text string) *string {
 }
 
 func setActivation(_ context.Context, j *job) error {
-	word := strings.ToLower(j.args[0])
-	if word != "on" && word != "off" {
-		return refusal.Usage("set-activation: %q is neither on nor off", j.args[0])
+	on, err := parseOnOff("set-activation", j.args[0])
+	if err != nil {
+		return err
 	}
-	return j.Apply([]change.Op{change.Set(schema.Activation.Of(j.Res).To(word == "on"))})
+	return j.Apply([]change.Op{change.Set(schema.Activation.Of(j.Res).To(on))})
 }
 
 func resetPool(ctx context.Context, s *session, args []string) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"mars/cluster/admin"
+	"mars/cluster/internal/admin/refusal"
 )
 
 func roleVerbs() []verb {
@@ -17,7 +18,11 @@ func roleVerbs() []verb {
 }
 
 func primary(ctx context.Context, j *job) error {
-	return errorOf(j.client().Primary(ctx, string(j.Res), admin.PrimaryOptions{Options: j.options(), IgnoreSync: j.opt.ignoreSync}))
+	if j.opt.maxPause != 0 && !j.opt.live {
+		return refusal.Usage("--max-pause needs --live")
+	}
+	o := admin.PrimaryOptions{Options: j.options(), IgnoreSync: j.opt.ignoreSync, Live: j.opt.live, MaxPause: j.opt.maxPause}
+	return errorOf(j.client().Primary(ctx, string(j.Res), o))
 }
 
 func clientVerbs() []verb {

@@ -78,7 +78,7 @@ func groups() []group {
 		{"Cluster", slices.Concat(clusterVerbs(), admissionVerbs(), secretVerbs(), mergeVerbs())},
 		{"Resources", slices.Concat(resourceVerbs(), volumeVerbs(), poolVerbs(), guestVerbs())},
 		{"Switches", switchVerbs()},
-		{"Roles", slices.Concat(failoverVerbs(), roleVerbs(), clientVerbs())},
+		{"Roles", slices.Concat(failoverVerbs(), roleVerbs(), remoteVerbs(), clientVerbs())},
 		{"Consistency and size", slices.Concat(dataVerbs(), verifyVerbs(), consistentVerbs(), diskErrorVerbs())},
 		{"Snapshots", snapshotVerbs()},
 		{"The past", pastVerbs()},

@@ -207,7 +207,10 @@ func CheckDeviceClosed(t status.Tree, r symlinktree.Resource, explicit bool) err
 				"its device on %s is open (%d)", m, n)
 		}
 	}
-	return nil
+	if explicit {
+		return nil
+	}
+	return rules.CheckNoOpening(t, r)
 }
 
 // PlanDelete deletes all links and logs of the resource except maxnr, which keeps the log numbers of a new resource of this name apart

@@ -47,8 +47,9 @@ func (a *addresses) recordsOf(host string) (list []record) {
 // records returns the records that count, of members and former members.
 func (a *addresses) records(v validity) (list []record) {
 	s := a.r.Tree.Snapshot()
+	list = a.recordsOf(a.r.Node) // an opener need not be a member
 	for at := range schema.Disk.In(s.Dir(a.r.Res.Dir())) {
-		if !trust.IsBackup(s, at.Host) {
+		if at.Host != a.r.Node && !trust.IsBackup(s, at.Host) {
 			list = append(list, a.recordsOf(at.Host)...)
 		}
 	}

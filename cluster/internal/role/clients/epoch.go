@@ -13,6 +13,14 @@ import (
 // NewEpoch records that the content is about to go back in time.
 func (g *Registry) NewEpoch() error { return g.setEpoch(g.r.Tree.Clock().Now()) }
 
+// AdoptEpoch sets the epoch of the primary before the device of an opening appears on another node.
+func (g *Registry) AdoptEpoch(epoch symlinktree.Stamp) error {
+	if g.validity().epoch == epoch {
+		return nil
+	}
+	return g.setEpoch(epoch)
+}
+
 func (g *Registry) setEpoch(epoch symlinktree.Stamp) error {
 	if err := g.r.Tree.Touch(schema.Epoch.Of(g.r.Res, g.r.Node).To(epoch)); err != nil {
 		return err

@@ -262,7 +262,7 @@ func finishTakeover(ctx context.Context, s *control.Session, x *Outcome) error {
 		}
 		return nil
 	})
-	if err := awaitPrimary(ctx, waiting); err != nil {
+	if err := AwaitPrimary(ctx, waiting); err != nil {
 		return operation.WithHint(err, hint)
 	}
 	if !s.NoWait && x.Old != "" && x.Old != s.Host && (x.Lost > 0 || x.Unlogged || len(x.Unknown) > 0) {

@@ -107,7 +107,7 @@ func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool
 	if err := s.Apply(rolerules.PlanDesignate(s.Tree.Snapshot(), s.Res, s.Host)); err != nil {
 		return err
 	}
-	if err := awaitPrimary(ctx, s); err != nil {
+	if err := AwaitPrimary(ctx, s); err != nil {
 		if failover || slices.Contains(dead, designated) || rules.DiskFails(s.Tree, s.Res, designated) {
 			return err // the old primary is of no use, and marsd goes on here
 		}
@@ -169,7 +169,7 @@ func takeOverWithServices(ctx context.Context, s *control.Session) error {
 			return err
 		}
 	}
-	if err := awaitPrimary(ctx, s); err != nil {
+	if err := AwaitPrimary(ctx, s); err != nil {
 		return err
 	}
 	return startServices(ctx, s)
@@ -268,9 +268,9 @@ func redesignate(s *control.Session, old string) error {
 	return s.Apply([]change.Op{change.Set(schema.Primary.Of(s.Res).To(old))})
 }
 
-// awaitPrimary waits for the device, and then turns all switches on. After a forced handover into a split brain fetch stays off until the
+// AwaitPrimary waits for the device, and then turns all switches on. After a forced handover into a split brain fetch stays off until the
 // administrator decides.
-func awaitPrimary(ctx context.Context, s *control.Session) error {
+func AwaitPrimary(ctx context.Context, s *control.Session) error {
 	if s.NoWait {
 		return nil
 	}

@@ -173,7 +173,7 @@ func PlanResume(t status.Tree, r symlinktree.Resource, host string) []change.Op 
 
 // PlanTakeover designates host, accepts the loss of all writes after the end of f, and lets the services follow.
 func PlanTakeover(t status.Tree, r symlinktree.Resource, host string, f Failover) []change.Op {
-	batch := PlanDesignate(t, r, host)
+	batch := append(planRevoke(t, r, host), PlanDesignate(t, r, host)...)
 	if f.KeepsFlushed() {
 		batch = append(batch, change.Set(schema.Lossless.Of(r, host).To(true)))
 	}
@@ -187,7 +187,7 @@ func PlanTakeover(t status.Tree, r symlinktree.Resource, host string, f Failover
 // PlanForce is the batch of primary --force. With fetch paused it accepts the loss of all logs that are not here. With
 // fetch on, the force is about a damaged own log or another disk, and marsd still waits for the other members.
 func PlanForce(t status.Tree, r symlinktree.Resource, host string) []change.Op {
-	batch := PlanDesignate(t, r, host)
+	batch := append(planRevoke(t, r, host), PlanDesignate(t, r, host)...)
 	if at, known := history.Read(t, r).Stands(host); known && !schema.Connect.Of(r, host).Get(t) {
 		batch = append(batch, change.Set(schema.AcceptLoss.Of(r, host).To(at)))
 	}
@@ -232,6 +232,14 @@ func checkLack(t status.Tree, r symlinktree.Resource, host string, f Failover, i
 	case in.MaxLoss != nil:
 		return refusal.WouldLoseData.New(fmt.Sprintf("bring %s back, or accept the loss: marsadm failover %s", rules.OrMissing(f.Old), r),
 			"it would lose all of the volume %s, which %s lacks, and the limit is %s", lacks, host, *in.MaxLoss)
+	}
+	return nil
+}
+
+// planRevoke closes the opening on a primary that host passes over, so that the application can start elsewhere.
+func planRevoke(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+	if old := rules.OldPrimary(t, r); old != "" && old != host && schema.OpenOrder.Of(r, old).Exists(t) {
+		return []change.Op{change.Delete(schema.OpenOrder.Of(r, old).Path)}
 	}
 	return nil
 }

@@ -50,6 +50,14 @@ func (s *Set) Report(msgs message.Set) {
 	s.publishMu.Lock()
 	defer s.publishMu.Unlock()
 	s.each(func(m *member) { m.Report(msgs) })
+	if s.forwarded {
+		if s.counted = 0; s.r.Member() {
+			s.openCount.Put(0)
+			s.block.Clear()
+			s.users.Clear()
+		}
+		return
+	}
 	s.publishOpenCount(true)
 	s.members()[0].block.write(s.block)
 	s.publishUsers()
@@ -60,7 +68,9 @@ func (s *Set) PublishUse() {
 	s.publishMu.Lock()
 	defer s.publishMu.Unlock()
 	if s.Published() != nil {
-		s.each((*member).PublishUse)
+		if s.each((*member).PublishUse); s.forwarded {
+			return
+		}
 		s.publishUsers()
 		s.publishOpenCount(false)
 	}
@@ -81,27 +91,52 @@ const maxUsers = 200
 
 // publishUsers writes the link device-users. With further volumes it lists the users of all of them.
 func (s *Set) publishUsers() {
-	link, list := s.users, s.members()
+	if text := s.allUsers(); text != "" {
+		s.users.Put(text)
+	} else {
+		s.members()[0].users.write(s.users)
+	}
+}
+
+func (s *Set) allUsers() string {
 	var texts []string
-	for _, m := range list {
+	for _, m := range s.members() {
 		if text := orEmpty(m.users.get()); text != "" {
 			texts = append(texts, text)
 		}
 	}
-	switch text := strings.Join(texts, "; "); {
-	case len(texts) > 1 && len(text) > maxUsers:
-		link.Put(strings.ToValidUTF8(text[:maxUsers], "") + " ...")
-	case len(texts) > 0:
-		link.Put(text)
-	default:
-		list[0].users.write(link)
+	text := strings.Join(texts, "; ")
+	if len(texts) > 1 && len(text) > maxUsers {
+		return strings.ToValidUTF8(text[:maxUsers], "") + " ..."
 	}
+	return text
+}
+
+// SetForwarded tells whether the devices belong to an opening on a node that is not primary. The links of the member then
+// show no device, because it does not depend on the replica.
+func (s *Set) SetForwarded(forwarded bool) {
+	s.publishMu.Lock()
+	defer s.publishMu.Unlock()
+	s.forwarded = forwarded
+}
+
+// Summary returns the paths and the users of the devices, as of the last Report.
+func (s *Set) Summary() (state schema.OpenedState) {
+	s.each(func(m *member) { state.OpenCount += m.openCount.get() })
+	if !s.any(func(m *member) bool { return orEmpty(m.block.get()) == "" }) {
+		state.Device = s.members()[0].block.get()
+	}
+	if x := s.Published(); x != nil && !s.Incomplete() && !s.Attaching() {
+		state.Socket = x.Path()
+	}
+	state.Users = s.allUsers()
+	return state
 }
 
 // Describe adds the device of a further volume to its state, as of the last Report.
 func (s *Set) Describe(name string, state *schema.VolumeState) {
 	s.each(func(m *member) {
-		if m.name != name {
+		if m.name != name || s.forwarded {
 			return
 		}
 		state.Device, state.Users, state.OpenCount = orEmpty(m.block.get()), orEmpty(m.users.get()), m.openCount.get()

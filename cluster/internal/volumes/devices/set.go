@@ -15,7 +15,6 @@ import (
 	"mars/cluster/internal/owned"
 	"mars/cluster/local"
 	"mars/cluster/plan"
-	"mars/device"
 	"mars/device/kernel"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -25,11 +24,13 @@ import (
 type Set struct {
 	r      *local.Replica
 	config func(name string) export.Config
+	layout func() volume.Layout
 	list   atomic.Pointer[[]*member] // that of the first volume first
 
 	reserved     string     // see Reserve
 	publishMu    sync.Mutex // held from counting the users to writing their links, so that the latest count wins
 	openCount    owned.Link[int64]
+	forwarded    bool  // see SetForwarded; changed under publishMu
 	counted      int64 // the value of openCount; guarded by publishMu
 	block, users owned.Link[string]
 }
@@ -44,10 +45,10 @@ type member struct {
 }
 
 // New returns the devices of a resource; none is open yet. config returns the settings for a volume. left are the further
-// volumes of which an earlier marsd has left a device.
-func New(r *local.Replica, config func(name string) export.Config, left []string) *Set {
+// volumes of which an earlier marsd has left a device. layout returns what the devices serve; nil if there is nothing.
+func New(r *local.Replica, layout func() volume.Layout, config func(name string) export.Config, left []string) *Set {
 	s := &Set{
-		r: r, config: config, openCount: owned.By(r, schema.OpenCount.Of(r.Res, r.Node)),
+		r: r, layout: layout, config: config, openCount: owned.By(r, schema.OpenCount.Of(r.Res, r.Node)),
 		block: owned.By(r, schema.BlockDevice.Of(r.Res, r.Node)), users: owned.By(r, schema.DeviceUsers.Of(r.Res, r.Node)),
 	}
 	list := []*member{s.newMember(volume.First)}
@@ -85,15 +86,7 @@ func atOnce(list []*member, do func(*member)) {
 	wg.Wait()
 }
 
-// layout returns the layout of the engine; nil if there is none.
-func (s *Set) layout() volume.Layout {
-	if eng := s.r.Engine(); eng != nil {
-		return device.LayoutOf(eng)
-	}
-	return nil
-}
-
-// Update gives each volume of the engine a device, and forgets the others. No transition may be running.
+// Update gives each volume of the layout a device, and forgets the others. No transition may be running.
 func (s *Set) Update() {
 	s.each(func(m *member) {
 		if m.closed.Swap(false) {
@@ -237,6 +230,9 @@ func closeAll(list []*member) (used bool, err error) {
 // CloseRemoved returns a function for a transition. That closes the devices of the volumes that a layout lacks, and fails
 // if one is in use.
 func (s *Set) CloseRemoved(next volume.Layout) func() error {
+	if s.forwarded {
+		next = s.layout() // not that of a replica, which can lag
+	}
 	list := slices.DeleteFunc(slices.Clone(s.members()), func(m *member) bool { return next.SizeOf(m.name) > 0 })
 	for _, m := range list {
 		var f plan.Facts

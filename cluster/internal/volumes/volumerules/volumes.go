@@ -156,6 +156,9 @@ func CheckRemoveVolume(t status.Tree, in LayoutInput) error {
 	if err := checkLayoutChange(t, in, exclusion.RemoveVolume); err != nil {
 		return err
 	}
+	if err := rules.CheckNoOpening(t, in.Res); err != nil {
+		return err
+	}
 	if state := schema.Volume.Of(in.Res, in.Host, in.Name).Get(t); state.OpenCount > 0 {
 		users := ""
 		if state.Users != "" {

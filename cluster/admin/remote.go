@@ -1,0 +1,35 @@
+package admin
+
+import (
+	"context"
+
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/remote/remoteops"
+)
+
+// OpenDeviceOptions are the options of OpenDevice.
+type OpenDeviceOptions struct {
+	Options
+	// Migrate opens the device beside its present user. The first write here takes the right to write from that user.
+	Migrate bool
+}
+
+// OpenDevice gives this node the device of a resource, with or without a replica. Its requests go to the primary.
+func (c *Client) OpenDevice(ctx context.Context, res string, o OpenDeviceOptions) (Result, error) {
+	return c.onResource(ctx, "open-device", res, rules.Access{AnyResource: true}, o.Options, func(ctx context.Context, s *control.Session) error {
+		return remoteops.Open(ctx, s, o.Migrate)
+	})
+}
+
+// CloseDevice undoes OpenDevice, and succeeds if there is nothing to undo. A device in use, or on a silent node, needs Force.
+func (c *Client) CloseDevice(ctx context.Context, res string, o Options) (Result, error) {
+	return c.onResource(ctx, "close-device", res, rules.Access{AnyResource: true}, o, remoteops.Close)
+}
+
+// SetFollow sets whether the primary role moves to the node that writes through OpenDevice, if that has a replica.
+func (c *Client) SetFollow(ctx context.Context, res string, on bool, o Options) (Result, error) {
+	return c.onResource(ctx, "set-follow", res, rules.Access{AnyResource: true}, o, func(_ context.Context, s *control.Session) error {
+		return remoteops.SetFollow(s, on)
+	})
+}

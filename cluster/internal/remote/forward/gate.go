@@ -1,0 +1,250 @@
+package forward
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"syscall"
+	"time"
+
+	"mars/device"
+	"mars/device/nbd"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+)
+
+// Primary is the engine behind a Gate.
+type Primary interface {
+	device.Space
+	// End returns a point that is not before any write whose Submit has returned.
+	End() Point
+	// History returns the ends of at most MaxHistory logs, from End back to a gap, and the epoch of the content.
+	History() (ends []Point, epoch int64)
+}
+
+// errEnded: the request has to be repeated in another session, or on another route.
+var errEnded = &deviceError{"the primary has ended the connection", syscall.ESHUTDOWN}
+
+var errNotWriter = &deviceError{"the device is open for writing on another node; see marsadm status", syscall.EPERM}
+
+// Gate admits the requests of openings on a primary, and lets one of them write. It is safe for concurrent use.
+type Gate struct {
+	node string
+	wake func()
+
+	mu       sync.Mutex
+	changed  sync.Cond
+	primary  Primary // nil: the gate is closed
+	layout   volume.Layout
+	rights   rights
+	sessions map[string]*session // by node
+	running  int                 // writes
+	pauses   int
+	rate     float64   // limit of writes in bytes/s; 0: none
+	due      time.Time // when that rate allows the next write
+}
+
+// NewGate returns a closed gate. It calls wake when NextWriter may have a new result.
+func NewGate(node string, wake func()) *Gate {
+	g := &Gate{node: node, wake: wake, sessions: map[string]*session{}}
+	g.changed.L = &g.mu
+	return g
+}
+
+// Open admits sessions.
+func (g *Gate) Open(p Primary) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if l := p.Layout(); g.primary == nil || !l.Same(g.layout) {
+		g.primary, g.layout = p, l
+		g.endSessions()
+	}
+}
+
+// Close ends all sessions, so that none gets an error of an engine that stops. It does not affect a Route without a Client.
+func (g *Gate) Close() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.primary = nil
+	g.endSessions()
+}
+
+// IsOpen reports whether the gate admits sessions.
+func (g *Gate) IsOpen() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.primary != nil
+}
+
+// SetOpenings replaces the orders, by node. unused: the device of this node has no users.
+func (g *Gate) SetOpenings(orders map[string]schema.Opening, unused bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.rights.orders, g.rights.unused = orders, unused
+	for node, s := range g.sessions {
+		if orders[node].ID != s.opening {
+			g.end(s)
+		}
+	}
+	g.changed.Broadcast()
+}
+
+// SetWriter sets the opening that the current log names. The caller has paused the writes, unless the gate is closed.
+func (g *Gate) SetWriter(opening uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.rights.writer != opening {
+		g.rights.writer, g.rights.inherited = opening, false
+		g.endSessions()
+	}
+}
+
+// Writer returns the opening that may write; 0: the device of this node may.
+func (g *Gate) Writer() uint64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.rights.withPrimary() {
+		return 0
+	}
+	return g.rights.writer
+}
+
+// Inherit passes the right of a closed opening, if it has that, to the device of this node before a log says so.
+func (g *Gate) Inherit(opening uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.rights.inherited = g.rights.inherited || g.rights.writer == opening
+}
+
+// NextWriter returns the opening that the next log has to name; due is false if the writer stays.
+func (g *Gate) NextWriter() (opening uint64, due bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	var claims []claim
+	for _, s := range g.sessions {
+		claims = append(claims, s.claim)
+	}
+	opening = g.rights.next(claims)
+	return opening, g.primary != nil && g.pauses == 0 && opening != g.rights.writer
+}
+
+// Pause holds writes back until resume, which has to be called also after an error. It returns when no write runs.
+func (g *Gate) Pause(ctx context.Context) (resume func(), err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.pauses++
+	return func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.pauses--
+		g.changed.Broadcast()
+	}, g.awaitWrites(ctx)
+}
+
+// Throttle limits writes to a rate in bytes/s; 0 ends that.
+func (g *Gate) Throttle(rate float64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.rate = rate
+}
+
+// awaitWrites waits until no write runs. mu is held.
+func (g *Gate) awaitWrites(ctx context.Context) error {
+	defer context.AfterFunc(ctx, func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.changed.Broadcast()
+	})()
+	for g.running > 0 && ctx.Err() == nil {
+		g.changed.Wait()
+	}
+	return context.Cause(ctx)
+}
+
+// admit replaces the session of a node. It returns when the previous one can write nothing any more.
+func (g *Gate) admit(s *session) (writer uint64, err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	switch {
+	case g.primary == nil:
+		return 0, fmt.Errorf("%s does not serve the device", g.node)
+	case s.opening == 0 || g.rights.orders[s.node].ID != s.opening:
+		return 0, fmt.Errorf("%s has no order to open the device on %s", g.node, s.node)
+	}
+	if previous := g.sessions[s.node]; previous != nil {
+		g.end(previous)
+	}
+	s.Primary, g.sessions[s.node] = g.primary, s
+	if g.wake(); g.rights.writer == s.opening {
+		err = g.awaitWrites(s.ctx)
+	}
+	return g.rights.writer, err
+}
+
+// end ends a session. mu is held.
+func (g *Gate) end(s *session) {
+	if s.cancel(); g.sessions[s.node] == s {
+		delete(g.sessions, s.node)
+	}
+	g.changed.Broadcast()
+}
+
+func (g *Gate) endSessions() {
+	for _, s := range g.sessions {
+		g.end(s)
+	}
+}
+
+// submit passes the writes of a session to an engine. s is nil for a Route without a Client.
+func (g *Gate) submit(s *session, to device.Space, ops []nbd.Op) error {
+	if err := g.enter(s); err != nil {
+		return err
+	}
+	err := to.Submit(ops)
+	if delay := g.leave(ops); delay > 0 {
+		time.Sleep(delay)
+	}
+	return err
+}
+
+// enter waits until a write may run, and counts it.
+func (g *Gate) enter(s *session) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for ; ; g.changed.Wait() {
+		switch {
+		case s != nil && s.ctx.Err() != nil:
+			return errEnded
+		case g.pauses > 0:
+		case s == nil && g.rights.withPrimary(), s != nil && g.rights.mayWrite(s.claim):
+			g.running++
+			return nil
+		case s == nil || !g.rights.mayTake(s.claim):
+			return errNotWriter
+		case !s.writing:
+			s.writing = true
+			g.wake()
+		}
+	}
+}
+
+// maxDelay is the longest delay of one batch by Throttle.
+const maxDelay = 250 * time.Millisecond
+
+// leave ends a write, and returns how long Throttle delays its answer.
+func (g *Gate) leave(ops []nbd.Op) (delay time.Duration) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.running--; g.running == 0 {
+		g.changed.Broadcast()
+	}
+	if g.rate == 0 {
+		return 0
+	}
+	for i := range ops {
+		delay += time.Duration(float64(len(ops[i].Data)) / g.rate * float64(time.Second))
+	}
+	delay = min(maxDelay, delay+max(0, time.Until(g.due)))
+	g.due = time.Now().Add(delay)
+	return delay
+}

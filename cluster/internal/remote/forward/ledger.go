@@ -1,0 +1,122 @@
+package forward
+
+import (
+	"errors"
+	"math"
+	"slices"
+)
+
+// Point is a position in a log with an identity.
+type Point struct {
+	Log    uint64 `json:"log,string"` // 0 in emergency mode: the writes lie before the log with this number
+	Seq    int64  `json:"seq"`
+	Offset int64  `json:"offset"`
+}
+
+// after compares two points of one history.
+func (p Point) after(q Point) bool { return p.Seq > q.Seq || p.Seq == q.Seq && p.Offset > q.Offset }
+
+// nowhere is the point of a write that no history has.
+var nowhere = Point{Seq: math.MaxInt64}
+
+// MaxHistory is the number of logs that a primary names, and that a Client remembers.
+const MaxHistory = 64
+
+// maxKept is the memory for unflushed writes at which a Client flushes, in bytes.
+const maxKept = 32 << 20
+
+// keptOverhead is the memory of a kept write beside its payload.
+const keptOverhead = 128
+
+// keptWrite is a write that was answered and not flushed.
+type keptWrite struct {
+	number  uint64 // in the order of the answers
+	payload []byte
+	at      Point // a history that reaches this point has the write
+}
+
+// ledger knows what the history of a primary must have, so that the device does not go back in time. It has no I/O.
+type ledger struct {
+	memory
+	seen      []uint64 // the latest logs of the history that the device has seen
+	kept      []*keptWrite
+	keptBytes int
+	answered  uint64 // number of the last kept write
+}
+
+// restore returns the ledger of a marsd that has started again, and so has no kept writes.
+func restore(m memory) ledger { return ledger{memory: m, seen: []uint64{m.needed.Log, m.newest.Log}} }
+
+// summary is the argument for restore.
+func (l *ledger) summary() memory {
+	m := l.memory
+	if n := len(l.kept); n > 0 {
+		m.needed = l.kept[n-1].at
+	}
+	return m
+}
+
+// see notes a point of the present primary.
+func (l *ledger) see(at Point) {
+	if at.Seq > l.newest.Seq || at.Seq == l.newest.Seq && l.newest.Log == 0 && at.Log != 0 {
+		l.newest, l.seen = at, append(l.seen[max(0, len(l.seen)-MaxHistory):], at.Log)
+	}
+}
+
+func (l *ledger) keep(payload []byte, at Point) {
+	l.answered++
+	l.kept, l.keptBytes = append(l.kept, &keptWrite{l.answered, payload, at}), l.keptBytes+cap(payload)+keptOverhead
+}
+
+// release forgets the kept writes up to a number. From now on each history has to have them.
+func (l *ledger) release(number uint64) {
+	for len(l.kept) > 0 && l.kept[0].number <= number {
+		l.need(l.kept[0].at)
+		l.keptBytes -= cap(l.kept[0].payload) + keptOverhead
+		l.kept[0], l.kept = nil, l.kept[1:]
+	}
+}
+
+func (l *ledger) need(at Point) {
+	if at.after(l.needed) {
+		l.needed = at
+	}
+}
+
+// common returns how far a primary has the history that the device has seen; zero if nothing proves that.
+func (l *ledger) common(w *welcome) Point {
+	if l.newest.Log == 0 && w.Boot == l.primaryBoot && w.Epoch == l.epoch {
+		return w.History[0] // its page cache has the writes of emergency mode
+	}
+	for _, end := range w.History {
+		if end.Log != 0 && slices.Contains(l.seen, end.Log) {
+			return end
+		}
+	}
+	return Point{}
+}
+
+// continueWith checks a primary. It returns the kept writes that this primary lacks, or why the device is stale.
+func (l *ledger) continueWith(w *welcome) (lacking []*keptWrite, err error) {
+	common, writes := l.common(w), w.Writer == l.opening
+	switch {
+	case l.needed.after(common):
+		return nil, errors.New("the primary may lack writes that were flushed or answered here")
+	case l.primaryBoot != 0 && w.Epoch != l.epoch && !(l.held && writes): // only the writer knows all flushed writes
+		return nil, errors.New("the primary may have lost writes, or was rewound")
+	}
+	for _, k := range l.kept {
+		if k.at.after(common) {
+			k.at, lacking = nowhere, append(lacking, k)
+		}
+	}
+	l.seen = l.seen[:0]
+	for _, end := range slices.Backward(w.History) {
+		if writes && !l.held && (end.Offset > 0 || len(l.seen) == 0) { // a later history need not have an empty log
+			l.needed = end
+		}
+		l.seen = append(l.seen, end.Log)
+	}
+	l.newest, l.held, l.epoch, l.primaryBoot = w.History[0], l.held || writes, w.Epoch, w.Boot
+	return lacking, nil
+}

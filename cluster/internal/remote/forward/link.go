@@ -1,0 +1,168 @@
+package forward
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"runtime"
+	"time"
+
+	"mars/internal/format/volume"
+	"mars/internal/sys/wait"
+)
+
+// Pauses between two attempts to connect. The first ones are short, because requests wait meanwhile.
+const (
+	minRetry = 5 * time.Millisecond
+	maxRetry = time.Second
+)
+
+// link is the connection of a Client to a primary.
+type link struct {
+	node  string
+	local *session // if that is this node: most requests then need no frame
+	queue []frame  // not sent yet; guarded by Client.mu
+	kick  chan struct{}
+}
+
+// shape describes the device as the last primary has it.
+type shape struct {
+	welcome
+	layout volume.Layout
+}
+
+// run connects to the primary again and again, until the client has ended.
+func (c *Client) run() {
+	for pause, previous := minRetry, ""; ; pause = min(maxRetry, pause+pause/2) {
+		ctx, cancel := context.WithCancel(context.Background())
+		l := &link{node: c.nextTarget(cancel), kick: make(chan struct{}, 1)}
+		if l.node == "" {
+			cancel()
+			return
+		}
+		if wasLinked := c.unlink(c.connect(ctx, l)); wasLinked || l.node != previous {
+			pause, previous = minRetry, l.node
+		}
+		_ = wait.Sleep(ctx, pause) // another target needs no pause
+		cancel()
+	}
+}
+
+// nextTarget returns the node to connect to, once the ledger has all writes; "" if the client has ended.
+func (c *Client) nextTarget(abort context.CancelFunc) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for ; c.final == nil; c.changed.Wait() {
+		if c.target != "" && c.direct == 0 {
+			c.abort = abort
+			return c.target
+		}
+	}
+	return ""
+}
+
+// connect returns why the connection has ended.
+func (c *Client) connect(ctx context.Context, l *link) error {
+	if l.node != c.cfg.Gate.node {
+		return c.cfg.Connect(ctx, l.node, func(conn io.ReadWriteCloser) error { return c.use(l, conn) })
+	}
+	near, far := net.Pipe()
+	l.local = c.cfg.Gate.newSession(l.node)
+	defer l.local.end()
+	defer context.AfterFunc(ctx, l.local.end)()
+	go l.local.serve(far) // near gets its errors
+	return c.use(l, near)
+}
+
+func (c *Client) use(l *link, conn io.ReadWriteCloser) (err error) {
+	defer conn.Close()
+	r, w := bufio.NewReader(conn), bufio.NewWriterSize(conn, bufferSize)
+	if err := writeJSON(w, kindHello, hello{c.cfg.Opening, c.State().Held}); err != nil {
+		return err
+	}
+	var s shape
+	if err := readJSON(r, kindReply, &s.welcome); err != nil {
+		return err
+	}
+	if s.layout, err = volume.Parse(s.Layout); err != nil || len(s.History) == 0 || len(s.History) > MaxHistory {
+		return fmt.Errorf("%w: the welcome lacks the layout or the history", errMalformed)
+	}
+	if err := c.resume(l, &s); err != nil {
+		return err
+	}
+	go func() {
+		defer conn.Close()
+		c.send(l, w)
+	}()
+	for buf := []byte(nil); err == nil; {
+		var f frame
+		if f, err = readFrame(r, &buf); err == nil {
+			err = c.complete(&f)
+		}
+	}
+	return err
+}
+
+// resume checks the primary. Then it sends the answered writes that are missing there, and after them all open requests.
+func (c *Client) resume(l *link, s *shape) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	lacking, err := c.ledger.continueWith(&s.welcome)
+	if err != nil {
+		c.makeStale(err)
+	}
+	if err := c.remember(Point{}); err != nil {
+		return err
+	}
+	c.shape.Store(s)
+	c.timer.Stop()
+	c.link, c.problem, c.overdue = l, nil, nil
+	open := c.takeCalls()
+	for _, k := range lacking {
+		c.post(&call{frame: frame{kind: kindWrite, payload: k.payload}, resent: k, done: func([]byte, error) {}})
+	}
+	for _, k := range open {
+		c.post(k)
+	}
+	c.changed.Broadcast()
+	c.cfg.Wake()
+	return nil
+}
+
+// send writes the queue of a link until unlink, or until that fails.
+func (c *Client) send(l *link, w *bufio.Writer) {
+	var batch []frame
+	for range l.kick {
+		runtime.Gosched() // the other reads of a batch are about to join the queue
+		c.mu.Lock()
+		batch, l.queue = l.queue, batch[:0]
+		c.mu.Unlock()
+		for i := range batch {
+			batch[i].write(w)
+		}
+		if clear(batch); w.Flush() != nil {
+			return
+		}
+	}
+}
+
+// unlink makes requests wait, and reports whether there was a link. The end of a link is no problem yet.
+func (c *Client) unlink(cause error) (wasLinked bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.link == nil {
+		if !errors.Is(cause, context.Canceled) {
+			c.problem = cause
+		}
+		return false
+	}
+	close(c.link.kick)
+	if c.link = nil; c.final == nil {
+		c.timer.Reset(c.cfg.Patience)
+	}
+	c.cfg.Wake()
+	return true
+}

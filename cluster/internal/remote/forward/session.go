@@ -1,0 +1,208 @@
+package forward
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"syscall"
+	"time"
+
+	"mars/device/nbd"
+)
+
+// Times of a connection.
+const (
+	heartbeat = time.Second
+	Silence   = 5 * heartbeat // after so long without a frame a Client connects again
+)
+
+// maxWaiting is the number of reads and flushes of a session that wait for a disk or for members.
+const maxWaiting = 64
+
+// session is the connection of an opening to a Gate.
+type session struct {
+	Primary
+	claim
+	gate    *Gate
+	ctx     context.Context
+	cancel  context.CancelFunc
+	replies chan frame
+	waiting chan struct{}
+}
+
+// Serve executes the requests of a node until the connection or the session ends. It closes conn.
+func (g *Gate) Serve(node string, conn io.ReadWriteCloser) error {
+	return g.newSession(node).serve(conn)
+}
+
+func (g *Gate) newSession(node string) *session {
+	s := &session{gate: g, claim: claim{node: node, local: node == g.node}, replies: make(chan frame, maxWaiting/2),
+		waiting: make(chan struct{}, maxWaiting)}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	return s
+}
+
+func (s *session) end() {
+	s.gate.mu.Lock()
+	defer s.gate.mu.Unlock()
+	s.gate.end(s)
+}
+
+func (s *session) serve(conn io.ReadWriteCloser) error {
+	context.AfterFunc(s.ctx, func() { conn.Close() })
+	defer s.end()
+	r, w := bufio.NewReader(conn), bufio.NewWriterSize(conn, bufferSize)
+	if err := s.greet(r, w); err != nil {
+		return err
+	}
+	go s.send(w)
+	var buf []byte
+	for {
+		f, err := readFrame(r, &buf)
+		if err == nil {
+			err = s.execute(f)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// greet answers the hello.
+func (s *session) greet(r *bufio.Reader, w *bufio.Writer) error {
+	defer time.AfterFunc(Silence, s.cancel).Stop()
+	var h hello
+	if err := readJSON(r, kindHello, &h); err != nil {
+		return err
+	}
+	s.opening, s.held = h.Opening, h.Held
+	writer, err := s.gate.admit(s)
+	if err != nil {
+		refusal := failure(0, err)
+		refusal.write(w)
+		return errors.Join(err, w.Flush())
+	}
+	layout := s.Layout()
+	answer := welcome{Writer: writer, Boot: BootOf(s.gate.node), Layout: layout.String(), MinBlock: s.MinBlock(), FastZeroes: s.FastZeroes()}
+	for _, v := range layout.Volumes() {
+		if !s.Trims(v.Name) {
+			answer.NoTrim = append(answer.NoTrim, v.Name)
+		}
+	}
+	if answer.History, answer.Epoch = s.History(); s.ctx.Err() != nil { // the engine may follow another primary by now
+		return errEnded
+	}
+	return writeJSON(w, kindReply, answer)
+}
+
+// send writes the replies, and heartbeats from which an idle Client learns of new logs.
+func (s *session) send(w *bufio.Writer) {
+	defer s.end()
+	tick := time.NewTicker(heartbeat)
+	defer tick.Stop()
+	for {
+		var f frame
+		select {
+		case <-s.ctx.Done():
+		case f = <-s.replies:
+		case <-tick.C:
+			f = frame{kind: kindReply, at: s.End()}
+		}
+		if s.ctx.Err() != nil {
+			return
+		}
+		if f.write(w); len(s.replies) == 0 && w.Flush() != nil {
+			return
+		}
+	}
+}
+
+// execute finishes a write before the next request begins. Other requests can overtake each other.
+func (s *session) execute(f frame) error {
+	answer := frame{kind: kindReply, tag: f.tag}
+	switch outside := checkRange(f.off, f.len, s.Size()); {
+	case f.kind == kindWrite:
+		ops, err := decodeOps(nil, f.payload, s.Size())
+		if err == nil {
+			answer.at, err = s.write(ops)
+		}
+		var hold time.Duration
+		for i := range ops {
+			hold = max(hold, s.HoldBack(&ops[i]))
+		}
+		time.Sleep(hold)
+		s.reply(answer, err)
+	case f.kind == kindFlush:
+		s.later(answer, s.flush)
+	case f.kind != kindRead && f.kind != kindExtents:
+		return fmt.Errorf("%w: kind %d is no request", errMalformed, f.kind)
+	case outside != nil:
+		s.reply(answer, outside)
+	case f.kind == kindExtents:
+		s.later(answer, func() ([]byte, error) {
+			list, err := s.Extents(nil, f.off, f.off+f.len, maxExtents)
+			return encodeExtents(list), err
+		})
+	default:
+		p := make([]byte, f.len)
+		if done, err := s.TryReadAt(p, f.off); done {
+			answer.payload = p
+			s.reply(answer, err)
+		} else {
+			s.later(answer, func() ([]byte, error) { return p, s.ReadAt(p, f.off) })
+		}
+	}
+	return s.ctx.Err()
+}
+
+func (s *session) write(ops []nbd.Op) (Point, error) {
+	err := s.gate.submit(s, s.Primary, ops)
+	return s.End(), s.outcome(err)
+}
+
+func (s *session) flush() ([]byte, error) {
+	result := make(chan error, 1)
+	s.Sync(func(err error) { result <- err })
+	select {
+	case err := <-result:
+		return nil, err
+	case <-s.ctx.Done():
+		return nil, errEnded
+	}
+}
+
+// later answers with the result of a function that can block.
+func (s *session) later(answer frame, result func() ([]byte, error)) {
+	select {
+	case s.waiting <- struct{}{}:
+	case <-s.ctx.Done():
+		return
+	}
+	go func() {
+		var err error
+		answer.payload, err = result()
+		s.reply(answer, err)
+		<-s.waiting
+	}()
+}
+
+// outcome replaces the result of a request with errEnded if the session has ended, or if the engine stops.
+func (s *session) outcome(err error) error {
+	if s.ctx.Err() != nil || err != nil && errors.Is(err, syscall.ESHUTDOWN) {
+		s.end()
+		return errEnded
+	}
+	return err
+}
+
+func (s *session) reply(answer frame, err error) {
+	if err = s.outcome(err); err != nil {
+		answer = failure(answer.tag, err)
+	}
+	select {
+	case s.replies <- answer:
+	case <-s.ctx.Done():
+	}
+}

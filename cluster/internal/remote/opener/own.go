@@ -1,0 +1,221 @@
+package opener
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"time"
+
+	"mars/cluster/export"
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/remote"
+	"mars/cluster/internal/remote/forward"
+	"mars/cluster/internal/replica"
+	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/planning"
+	"mars/device"
+	"mars/device/kernel"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+	"mars/internal/sys/wait"
+	"mars/symlinktree"
+)
+
+// opening is the opening of this node.
+type opening struct {
+	*forward.Client
+	id     uint64
+	layout volume.Layout // that the devices have
+}
+
+var errRevoked = errors.New("it was closed by force, or by a failover")
+
+// steerOwn sets the route, and tells the client which node is primary.
+func (p *Part) steerOwn(s *symlinktree.Snapshot, f *planning.Facts) {
+	order, ordered := remote.OpeningOn(s, p.Res, p.Node)
+	id := order.ID
+	if earlier := schema.Opened.Of(p.Res, p.Node).Get(s).ID; earlier != 0 && (p.Devices.Exists() || !ordered) {
+		id = earlier // the users of a device that marsd has left belong to that opening
+	}
+	if p.own == nil && id != 0 && f.Busy == "" && !f.Closing {
+		p.problem = p.open(s, id)
+	}
+	if p.own == nil {
+		if eng := p.Engine(); eng != nil {
+			p.Route.UseEngine(device.SpaceOf(eng))
+		}
+		return
+	}
+	if order.ID != p.own.id {
+		p.own.Revoke(errRevoked)
+	}
+	if primary, ok := schema.Primary.Of(p.Res).Lookup(s); ok && schema.IsPrimary.Of(p.Res, primary).Get(s) && !trust.IsBackup(s, primary) {
+		p.own.Steer(primary)
+	}
+}
+
+func (p *Part) memoryPath() string { return filepath.Join(p.Memory, "."+string(p.Res)+".opening") }
+
+func (p *Part) open(s *symlinktree.Snapshot, id uint64) error {
+	// From this link the next marsd knows that the devices are not those of a primary.
+	if link := schema.Opened.Of(p.Res, p.Node); link.Get(s).ID != id {
+		if err := p.Tree.Set(link.To(schema.OpenedState{ID: id})); err != nil {
+			return err
+		}
+	}
+	_ = p.MemoryFS.Mkdir(p.Memory, 0o700) // NewClient reports a missing directory
+	layout := schema.Layout.Of(p.Res).Get(s)
+	if p.logging {
+		layout = p.Layout()
+	}
+	c, err := forward.NewClient(forward.Config{Opening: id, Gate: p.Gate, Layout: layout, FS: p.MemoryFS, Path: p.memoryPath(),
+		Connect: p.connect, Patience: p.Patience, Wake: p.Wake})
+	if err == nil {
+		p.own = &opening{c, id, layout}
+		p.Route.UseClient(c)
+	}
+	return err
+}
+
+func (p *Part) connect(ctx context.Context, node string, use func(io.ReadWriteCloser) error) error {
+	peer := p.Peer(node)
+	if peer == nil {
+		return fmt.Errorf("%s has no address of %s", p.Node, node)
+	}
+	return peer.Device(ctx, string(p.Res), forward.Silence, use)
+}
+
+// ownStep makes the devices of the opening appear, follow the layout and disappear.
+func (p *Part) ownStep(s *symlinktree.Snapshot, f *planning.Facts, unused bool) (name string, step replica.Transition) {
+	if p.own == nil {
+		return "", nil
+	}
+	order, _ := remote.OpeningOn(s, p.Res, p.Node)
+	state := p.own.State()
+	handsOver := p.live.running != nil || p.logging && !p.designated(s)
+	ends := order.ID != p.own.id || order.Closing || order.Auto && !handsOver
+	if order.Closing && !unused {
+		p.Devices.Look()
+	}
+	switch {
+	case f.Closing:
+		return "leave", p.leave()
+	case !ends || !unused:
+		return "close-volumes", p.serve(state)
+	case p.logging && !state.Stale, !p.Devices.Exists(): // a primary keeps its devices
+		if p.own.Drained() && (!p.logging || state.Primary == p.Node || state.Stale) {
+			p.forget()
+		}
+	case f.Holdoff != "":
+	case f.Held:
+		return "close-device", p.Devices.RemoveLeftover
+	case f.Exported:
+		return "close-device", func(context.Context) (func(), error) {
+			used, err := p.Devices.Close()
+			if used {
+				err = errors.Join(err, kernel.ErrInUse)
+			}
+			return nil, err
+		}
+	}
+	return "", nil
+}
+
+// serve exports the volumes of the primary. It returns a transition if that has removed a volume.
+func (p *Part) serve(state forward.State) replica.Transition {
+	if state.Primary == "" && !(state.Stale && p.Devices.Exists()) { // the users of a stale device need their errors
+		return nil
+	}
+	if !p.Devices.Exists() && !p.logging {
+		if p.problem = p.Clients.AdoptEpoch(symlinktree.Stamp(state.Epoch)); p.problem != nil {
+			return nil
+		}
+	}
+	p.Devices.Update()
+	p.problem = p.Devices.Open()
+	own, layout := p.own, p.own.Layout()
+	if layout.Same(own.layout) || p.Retry.Reason() != "" {
+		return nil
+	}
+	p.Devices.Resize()
+	closeRemoved := p.Devices.CloseRemoved(layout)
+	return func(context.Context) (func(), error) {
+		if err := closeRemoved(); err != nil {
+			return func() { p.Retry.Fail(err.Error(), p.Wake) }, nil
+		}
+		return func() { own.layout = layout }, nil
+	}
+}
+
+// forget ends the opening.
+func (p *Part) forget() {
+	own, order := p.own, schema.OpenOrder.Of(p.Res, p.Node)
+	if order.Get(p.Tree).ID == own.id {
+		if p.problem = p.Tree.Delete(order.Path); p.problem != nil {
+			return
+		}
+	}
+	if p.problem = p.Tree.Delete(schema.Opened.Of(p.Res, p.Node).Path); p.problem != nil {
+		return
+	}
+	if p.own = nil; p.logging {
+		p.Gate.Inherit(own.id)
+		p.Route.UseEngine(device.SpaceOf(p.Engine()))
+	}
+	own.Close()
+	_ = p.MemoryFS.Remove(p.memoryPath()) // another opening ignores it
+}
+
+// leave returns the transition that closes the devices, or leaves them to the next marsd; nil if that has to wait.
+func (p *Part) leave() replica.Transition {
+	own, stays := p.own, p.Devices.Leaves()
+	if !p.Devices.Exported() || stays && p.Engine() != nil { // the planner detaches the disk first, or leaves the devices itself
+		return nil
+	}
+	return func(ctx context.Context) (apply func(), err error) {
+		if !stays {
+			unanswered := time.AfterFunc(export.LeavePatience, func() { p.Devices.Cut(); own.Close() })
+			stays, err = p.Devices.Close()
+			unanswered.Stop()
+		}
+		if apply = p.Devices.Closed; stays {
+			p.Devices.Leave(ctx)
+			apply = p.Devices.HasLeft
+		}
+		flushed := make(chan error, 1)
+		own.Sync(func(err error) { flushed <- err })
+		wait.AtMost(export.LeavePatience, flushed) // the next marsd checks whether the primary has the writes
+		return apply, err
+	}
+}
+
+// maxProblem is the length at which a published problem is cut, in characters.
+const maxProblem = 300
+
+func brief(err error) string {
+	if err == nil {
+		return ""
+	}
+	return fmt.Sprintf("%.*s", maxProblem, err)
+}
+
+func (p *Part) publishOwn(s *symlinktree.Snapshot, msgs message.Set) {
+	link := schema.Opened.Of(p.Res, p.Node)
+	if p.own == nil {
+		if id := link.Get(s).ID; id != 0 && p.problem != nil {
+			p.Put(link.To(schema.OpenedState{ID: id, Problem: brief(p.problem)}))
+		}
+		return
+	}
+	c, state := p.own.State(), p.Devices.Summary()
+	problem := cmp.Or(c.Problem, p.problem)
+	if text := msgs[export.MsgBlock].Text; problem == nil && text != "" {
+		problem = errors.New(text)
+	}
+	state.ID, state.Primary, state.Writes, state.Stale, state.Problem = p.own.id, c.Primary, c.Writes, c.Stale, brief(problem)
+	state.Superseded = c.Held && !c.Writes && c.Primary != ""
+	p.Put(link.To(state))
+}

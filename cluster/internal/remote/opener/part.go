@@ -1,0 +1,124 @@
+// Package opener is the part of marsd for openings: it keeps the device of this node's opening, and on the primary it
+// grants the right to write and hands the role over.
+package opener
+
+import (
+	"time"
+
+	"mars/cluster/internal/remote"
+	"mars/cluster/internal/remote/forward"
+	"mars/cluster/internal/replica"
+	"mars/cluster/internal/role/clients"
+	"mars/cluster/internal/state/message"
+	"mars/cluster/internal/state/planning"
+	"mars/cluster/internal/volumes/devices"
+	"mars/cluster/local"
+	"mars/device"
+	"mars/internal/format/lineage"
+	"mars/internal/format/schema"
+	"mars/internal/format/volume"
+	"mars/internal/sys/vfs"
+	"mars/logfile"
+	"mars/symlinktree"
+	"mars/transport"
+)
+
+// Config connects a Part with the worker of its resource.
+type Config struct {
+	*replica.Local
+	Clients  *clients.Registry
+	Peer     func(node string) *transport.Peer
+	Lineage  func() *lineage.Tracker
+	Rotate   func(logfile.Name) error
+	MemoryFS vfs.FS
+	Memory   string        // directory for the memory of a forward.Client
+	Patience time.Duration // see forward.Config
+	Retry    local.Backoff
+}
+
+// Part is used by the goroutine of the worker. Route and Gate can be used by any goroutine.
+type Part struct {
+	Config
+	Route   *forward.Route
+	Gate    *forward.Gate
+	Devices *devices.Set // they use Route; the worker sets this before the first round
+
+	own     *opening // nil: this node has none
+	problem error    // why own is missing, or has no device
+	logging bool     // this node is actual primary
+	live    liveState
+}
+
+// New returns the part of a resource.
+func New(cfg Config) *Part {
+	gate := forward.NewGate(cfg.Node, cfg.Wake)
+	return &Part{Config: cfg, Gate: gate, Route: &forward.Route{Gate: gate},
+		live: liveState{retry: local.Backoff{Min: time.Minute, Max: time.Hour}}}
+}
+
+// IsOpener reports whether the devices of this node belong to an opening, and so do not depend on its role.
+func (p *Part) IsOpener() bool { return p.own != nil }
+
+// IsPrimary reports whether this node was actual primary in the last round.
+func (p *Part) IsPrimary() bool { return p.logging }
+
+// Busy reports whether the worker has to poll.
+func (p *Part) Busy() bool { return p.own != nil || p.live.hurry != nil }
+
+// Layout returns the layout of what the devices serve; nil: there is nothing.
+func (p *Part) Layout() volume.Layout {
+	if p.own != nil {
+		return p.own.Layout()
+	}
+	if eng := p.Engine(); eng != nil {
+		return device.LayoutOf(eng)
+	}
+	return nil
+}
+
+// Round runs before the planner, and hides the devices of an opening from it. It returns a transition if one is due.
+func (p *Part) Round(s *symlinktree.Snapshot, f *planning.Facts) (name string, step replica.Transition) {
+	p.logging = f.Mode == planning.ModeLogging
+	list, unused := remote.Openings(s, p.Res), f.OpenCount == 0 && !f.HeldInUse
+	p.steerGate(s, f, list, unused)
+	p.steerOwn(s, f)
+	p.steerLive(s, f, list)
+	if f.Busy == "" {
+		if name, step = p.ownStep(s, f, unused); step == nil {
+			name, step = "grant", p.grant(f)
+		}
+	}
+	if p.own != nil {
+		f.OpenCount = 0
+	}
+	if p.own != nil || schema.Opened.Of(p.Res, p.Node).Exists(s) {
+		f.Held, f.HeldInUse = false, false
+	}
+	if step != nil {
+		f.Busy = name
+	}
+	p.Devices.SetForwarded(p.own != nil && !p.logging)
+	return name, step
+}
+
+// Publish writes the links of the part, after devices.Set.Report has added its messages.
+func (p *Part) Publish(s *symlinktree.Snapshot, msgs message.Set) {
+	p.publishOwn(s, msgs)
+	var state schema.ServingState
+	if p.logging {
+		state = p.live.published
+		state.Writer = p.Gate.Writer()
+	}
+	if link := schema.Serving.Of(p.Res, p.Node); state != link.Get(s) && p.Member() {
+		p.Put(link.To(state))
+	}
+}
+
+// Close ends all requests and all work, because marsd ends.
+func (p *Part) Close() {
+	p.Gate.Close()
+	p.live.stop()
+	if p.own != nil {
+		p.own.Close()
+	}
+}

@@ -1,0 +1,80 @@
+// Package remote reads from the tree on which nodes the device of a resource is open. DESIGN.md describes the feature.
+package remote
+
+import (
+	"cmp"
+	"slices"
+
+	"mars/cluster/internal/admission/trust"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// Opening is the order to have the device on a node, with the state that this node has published for it.
+type Opening struct {
+	Host string
+	schema.Opening
+	State schema.OpenedState // zero: its marsd has not seen the order
+}
+
+// Openings returns the openings of a resource, the oldest first. Only those of full members of the cluster count.
+func Openings(t trust.Tree, r symlinktree.Resource) (list []Opening) {
+	for at := range schema.OpenOrder.In(t.List(r.Dir())) {
+		if o, ok := OpeningOn(t, r, at.Host); ok {
+			list = append(list, o)
+		}
+	}
+	slices.SortFunc(list, func(a, b Opening) int { return cmp.Compare(a.ID, b.ID) })
+	return list
+}
+
+// OpeningOn returns the opening on a node.
+func OpeningOn(t trust.Tree, r symlinktree.Resource, host string) (o Opening, ok bool) {
+	order := schema.OpenOrder.Of(r, host).Get(t)
+	if order.ID == 0 || trust.StandingOf(t, host) != trust.Member {
+		return o, false
+	}
+	o = Opening{Host: host, Opening: order}
+	if state := schema.Opened.Of(r, host).Get(t); state.ID == o.ID {
+		o.State = state
+	}
+	return o, true
+}
+
+// Writer returns the opening that may write, as the designated primary has published it.
+func Writer(t trust.Tree, r symlinktree.Resource) (o Opening, ok bool) {
+	id := Serving(t, r).Writer
+	for _, o := range Openings(t, r) {
+		if o.ID == id {
+			return o, true
+		}
+	}
+	return o, false
+}
+
+// Serving returns what the designated primary has published about openings.
+func Serving(t schema.Getter, r symlinktree.Resource) (state schema.ServingState) {
+	if primary, ok := schema.Primary.Of(r).Lookup(t); ok {
+		state = schema.Serving.Of(r, primary).Get(t)
+	}
+	return state
+}
+
+// IsOpener reports whether a node has an opening, or still has the device of a revoked one.
+func IsOpener(t schema.Getter, r symlinktree.Resource, host string) bool {
+	return schema.OpenOrder.Of(r, host).Exists(t) || schema.Opened.Of(r, host).Exists(t)
+}
+
+// MayHaveDevice reports whether a node is a member or an opener.
+func MayHaveDevice(t schema.Getter, r symlinktree.Resource, host string) bool {
+	return schema.Disk.Of(r, host).Exists(t) || IsOpener(t, r, host)
+}
+
+// IsDeviceLink reports whether an opener keeps a link of its status directory when it is no member.
+func IsDeviceLink(path string) bool {
+	switch schema.Find(path).Row {
+	case schema.Epoch.Row, schema.Client.Row, schema.AbsentClients.Row, schema.RefusedClients.Row, schema.DevicePause.Row:
+		return true
+	}
+	return false
+}

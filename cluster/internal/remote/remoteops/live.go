@@ -1,0 +1,102 @@
+package remoteops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/remote"
+	"mars/cluster/internal/remote/remoterules"
+	"mars/cluster/internal/role/roleops"
+	"mars/cluster/internal/role/rolerules"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// maxPatience is how long the primary slows its writer down for one handover.
+const maxPatience = 2 * time.Minute
+
+// Live makes the host primary while the device stays open. A maxPause of 0 is the default.
+func Live(ctx context.Context, s *control.Session, maxPause time.Duration, ignoreSync bool) error {
+	switch maxPause = cmp.Or(maxPause, remoterules.DefaultMaxPause); {
+	case s.Force:
+		return refusal.Usage("--live needs the old primary, so it cannot be combined with --force")
+	case maxPause < remoterules.MinMaxPause:
+		return refusal.Usage("--max-pause must be at least %v", remoterules.MinMaxPause)
+	}
+	if err := refresh(ctx, s); err != nil {
+		return err
+	}
+	old, ok := schema.Primary.Of(s.Res).Lookup(s.Tree)
+	if !ok || old == s.Host || !schema.IsPrimary.Of(s.Res, old).Get(s.Tree) { // no writer has to pause
+		return roleops.Primary(ctx, s, ignoreSync)
+	}
+	if o, ok := remote.Writer(s.Tree, s.Res); ok && o.Host != s.Host && remoterules.IsFollowed(s.Tree, s.Res, o) {
+		return refusal.New(fmt.Sprintf("marsadm set-follow %s off", s.Res), "the role follows the writer on %s", o.Host)
+	}
+	if err := remoterules.CheckLive(s.Tree.Snapshot(), s.Res, s.Host, ignoreSync); err != nil {
+		return err
+	}
+	link := schema.LiveOrder.Of(s.Res)
+	order := schema.LiveHandover{To: s.Host, MaxPause: maxPause, Patience: maxPatience, IgnoreSync: ignoreSync}
+	if err := s.Apply([]change.Op{change.Set(link.To(order))}); err != nil || s.NoWait || s.DryRun {
+		return err
+	}
+	stamp := link.Read(s.Tree).Stamp
+	err := awaitDesignation(ctx, s, old, stamp)
+	if link.Read(s.Tree).Stamp == stamp {
+		err = errors.Join(err, s.Undoing().Apply([]change.Op{change.Delete(link.Path)}))
+	}
+	if err != nil {
+		return err
+	}
+	return awaitHandover(ctx, s)
+}
+
+func awaitDesignation(ctx context.Context, s *control.Session, old string, order symlinktree.Stamp) error {
+	return s.AwaitChecked(ctx, old+" has handed the role over", func(t *symlinktree.Snapshot) (bool, string, error) {
+		switch primary, state := schema.Primary.Of(s.Res).Read(t), schema.Serving.Of(s.Res, old).Get(t); {
+		case primary.V == s.Host:
+			return true, "", nil
+		case primary.V != old || primary.Stamp > order || schema.LiveOrder.Of(s.Res).Read(t).Stamp != order:
+			return false, "", refusal.New("repeat the command when that has ended", "another command changes the role")
+		case state.Failed == order:
+			return false, "", refusal.New(fmt.Sprintf("marsadm why %s; a slow line needs a longer --max-pause", s.Res),
+				"%s stays primary: %s", old, state.Problem)
+		case s.Status().Silent(old):
+			return false, "", rolerules.CheckReachable(t, s.Res, old, []string{old})
+		}
+		return false, s.Host + " is catching up", nil
+	})
+}
+
+// awaitHandover waits for the role. If the old primary had no clients, it also waits until the new device can write.
+func awaitHandover(ctx context.Context, s *control.Session) error {
+	if err := roleops.AwaitPrimary(ctx, s); err != nil {
+		return err
+	}
+	if err := operation.AwaitOpenings(ctx, s); err != nil {
+		return err
+	}
+	if o, ok := remote.Writer(s.Tree, s.Res); ok {
+		if o.Host != s.Host {
+			s.Done("the users of %s on %s go on, and their requests cross the network", s.Res, o.Host)
+		}
+		return nil
+	}
+	return awaitReturn(ctx, s, 0)
+}
+
+// SetFollow sets whether the role follows the writer.
+func SetFollow(s *control.Session, on bool) error {
+	if err := remoterules.CheckRelease(s.Tree); err != nil && on {
+		return err
+	}
+	return s.Apply([]change.Op{change.Set(schema.Follow.Of(s.Res).To(on))})
+}

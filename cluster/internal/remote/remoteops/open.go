@@ -1,0 +1,183 @@
+// Package remoteops carries out open-device, close-device, set-follow and primary --live.
+package remoteops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/remote"
+	"mars/cluster/internal/remote/remoterules"
+	"mars/cluster/internal/role/rolerules"
+	"mars/internal/format/schema"
+	"mars/symlinktree"
+)
+
+// usersPatience is how long a command waits for marsd to notice that the users of a device have ended.
+const usersPatience = 3 * time.Second
+
+// Open gives this node the device. With migrate it is the successor of the present user.
+func Open(ctx context.Context, s *control.Session, migrate bool) error {
+	if s.Host != s.Node {
+		return refusal.New("run it on "+s.Host, "a node opens the device only for itself")
+	}
+	if err := refresh(ctx, s); err != nil {
+		return err
+	}
+	link := schema.OpenOrder.Of(s.Res, s.Host)
+	own, exists := remote.OpeningOn(s.Tree, s.Res, s.Host)
+	switch state := schema.Opened.Of(s.Res, s.Host).Get(s.Tree); {
+	case state.Stale, state.Superseded, own.Auto && remote.Serving(s.Tree, s.Res).Writer != own.ID:
+		return refusal.InUse.New(fmt.Sprintf("stop its users, then marsadm close-device %s", s.Res),
+			"the device on %s is still open, and can never write again", s.Host)
+	case !exists:
+		if err := remoterules.CheckOpen(s.Tree.Snapshot(), s.Res, s.Host, migrate); err != nil {
+			return err
+		}
+		// The Lamport clock is ahead of all orders that this node knows.
+		own.ID, own.Migrate = uint64(s.Tree.Clock().Now()), migrate
+	}
+	own.Auto, own.Closing = false, false
+	if err := s.Apply([]change.Op{change.Set(link.To(own.Opening))}); err != nil || s.NoWait || s.DryRun {
+		return err
+	}
+	if err := awaitOpen(ctx, s, own.Opening); err != nil {
+		if own.Closing = true; !exists && link.Get(s.Tree).ID == own.ID {
+			err = errors.Join(err, s.Undoing().Apply([]change.Op{change.Set(link.To(own.Opening))}))
+		}
+		return err
+	}
+	state := schema.Opened.Of(s.Res, s.Host).Get(s.Tree)
+	s.Done("%s is open on %s as %s; the primary is %s", s.Res, s.Host, cmp.Or(state.Device, state.Socket), schema.Primary.Of(s.Res).Get(s.Tree))
+	return nil
+}
+
+// refresh gets the latest links, and waits until no live handover and no opening is about to end.
+func refresh(ctx context.Context, s *control.Session) error {
+	if err := s.NeedDaemon(ctx); err != nil {
+		return err
+	}
+	dead, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
+	if err != nil {
+		return err
+	}
+	if err := rolerules.CheckReachable(s.Tree, s.Res, schema.Primary.Of(s.Res).Get(s.Tree), dead); err != nil {
+		return err
+	}
+	return operation.AwaitOpenings(ctx, s)
+}
+
+func awaitOpen(ctx context.Context, s *control.Session, order schema.Opening) error {
+	// Each member has to know the order: as the next primary it would end an unknown opening.
+	if _, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges); err != nil {
+		return err
+	}
+	err := s.AwaitChecked(ctx, "the device is present", func(t *symlinktree.Snapshot) (bool, string, error) {
+		own, _ := remote.OpeningOn(t, s.Res, s.Host)
+		writer, written := remote.Writer(t, s.Res)
+		switch {
+		case own.ID != order.ID || own.State.Stale:
+			return false, "", refusal.New("repeat the command", "%s", cmp.Or(own.State.Problem, "the device was closed meanwhile"))
+		case own.State.Primary == "" || own.State.Socket == "":
+			return false, cmp.Or(own.State.Problem, "marsd is connecting to the primary"), nil
+		case written && writer.ID != own.ID && !order.Migrate:
+			return false, "", refusal.InUse.New("", "%s has opened the device meanwhile", writer.Host)
+		}
+		return own.State.Writes || order.Migrate, "the primary has not granted the right to write; its own device may be in use", nil
+	})
+	if err != nil {
+		return err
+	}
+	return operation.AwaitFuse(ctx, s)
+}
+
+// Close ends the opening of the host. With Force it does not wait for that host: its users get errors.
+func Close(ctx context.Context, s *control.Session) error {
+	link, state := schema.OpenOrder.Of(s.Res, s.Host), schema.Opened.Of(s.Res, s.Host)
+	if s.Host != s.Node && !s.NoWait {
+		s.FetchNews(ctx, []string{string(s.Res)})
+	}
+	id := cmp.Or(link.Get(s.Tree).ID, state.Get(s.Tree).ID)
+	var err error
+	switch {
+	case !remote.IsOpener(s.Tree, s.Res, s.Host):
+		s.Done("%s is not open on %s", s.Res, s.Host)
+		return awaitReturn(ctx, s, 0)
+	case s.Force:
+		s.Warn("users of %s on %s get errors from now on; writes that they have not flushed can be lost", s.Res, s.Host)
+		err = s.Apply([]change.Op{change.Delete(link.Path)})
+	default:
+		err = closeUnused(ctx, s, id)
+	}
+	if err == nil {
+		err = awaitReturn(ctx, s, id)
+	}
+	if err == nil && !s.NoWait {
+		s.Done("%s is closed on %s", s.Res, s.Host)
+	}
+	return err
+}
+
+// closeUnused lets marsd close the device, and withdraws that order if the device stays in use.
+func closeUnused(ctx context.Context, s *control.Session, id uint64) error {
+	force := fmt.Sprintf("marsadm close-device %s --host=%s --force gives its users errors", s.Res, s.Host)
+	if runs, err := s.FindHost(ctx); err != nil {
+		return err
+	} else if !runs {
+		return refusal.New("start it; or: "+force, "marsd on %s does not answer", s.Host)
+	}
+	link := schema.OpenOrder.Of(s.Res, s.Host)
+	setClosing := func(s *control.Session, closing bool) error {
+		order := link.Get(s.Tree)
+		if order.Closing = closing; order.ID != id || order.Auto { // marsd may be deleting such an order
+			return nil
+		}
+		return s.Apply([]change.Op{change.Set(link.To(order))})
+	}
+	if err := setClosing(s, true); err != nil || s.NoWait {
+		return err
+	}
+	begin, used := s.Env.Clock(), false
+	err := s.AwaitChecked(ctx, "the device is closed", func(t *symlinktree.Snapshot) (bool, string, error) {
+		state := schema.Opened.Of(s.Res, s.Host).Get(t)
+		if used = state.ID == id && state.OpenCount > 0; used && s.Env.Clock().Sub(begin) > usersPatience {
+			return false, "", refusal.InUse.New("umount it and disconnect its clients; or: "+force, "%s",
+				strings.TrimSuffix(fmt.Sprintf("device is in use on %s (open-count %d): %s", s.Host, state.OpenCount, state.Users), ": "))
+		}
+		return state.ID != id && link.Get(t).ID != id, cmp.Or(state.Problem, "it is in use, or has writes to flush"), nil
+	})
+	if err != nil && used {
+		return errors.Join(err, setClosing(s.Undoing(), false))
+	}
+	return err
+}
+
+// awaitReturn waits until the primary has taken the right to write back from a closed opening. id is 0 if it is unknown.
+func awaitReturn(ctx context.Context, s *control.Session, id uint64) error {
+	if s.NoWait || s.DryRun || !s.DaemonRuns() || id == 0 && remote.Serving(s.Tree, s.Res).Writer == 0 {
+		return nil
+	}
+	dead, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
+	if err != nil {
+		return err
+	}
+	return s.AwaitChecked(ctx, "the device of the primary can write", func(t *symlinktree.Snapshot) (bool, string, error) {
+		primary := schema.Primary.Of(s.Res).Get(t)
+		switch {
+		case remote.Serving(t, s.Res).Writer == 0 || len(remote.Openings(t, s.Res)) > 0 || slices.Contains(dead, primary):
+			return true, "", nil
+		case schema.OpenCount.Of(s.Res, primary).Get(t) > 0:
+			s.Warn("the device of %s on %s refuses writes until its present users have closed it", s.Res, primary)
+			return true, "", nil
+		}
+		return false, primary + " has not begun its next log", nil
+	})
+}

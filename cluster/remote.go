@@ -1,0 +1,52 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"io/fs"
+	"time"
+
+	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/remote/opener"
+	"mars/cluster/local"
+	"mars/internal/format/lineage"
+	"mars/internal/format/schema"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/vfs"
+	"mars/logfile"
+	"mars/transport"
+)
+
+var _ transport.DeviceServer = (*handler)(nil)
+
+// forwardPatience is how long forwarded requests wait for a primary where no driver of the kernel has that setting.
+const forwardPatience = 5 * time.Minute
+
+// newRemote returns the part for openings.
+func (w *worker) newRemote(retry local.Backoff) *opener.Part {
+	cfg := opener.Config{Local: w.Local, Clients: w.clients, Peer: w.n.peers.Client, Patience: forwardPatience, Retry: retry,
+		Lineage: func() *lineage.Tracker { return w.versions.lineage }, Rotate: func(next logfile.Name) error { return w.switcher.rotate(next) },
+		MemoryFS: vfs.OS, Memory: w.cfg.NBDDir}
+	if w.cfg.OpenExport != nil { // there is no directory of sockets
+		cfg.MemoryFS, cfg.Memory = w.FS, w.Path(schema.MemberLocalDir)
+	}
+	if w.cfg.BlockDevices != nil {
+		_, cfg.Patience = w.cfg.BlockDevices.Timeouts()
+	}
+	return opener.New(cfg)
+}
+
+// ServeDevice passes the requests of a full member of the cluster to the gate, which also demands an opening.
+func (h *handler) ServeDevice(_ context.Context, peer, resource string) (func(io.ReadWriteCloser), error) {
+	if trust.StandingOf(h.n.tree, peer) != trust.Member || peer == h.n.cfg.Node {
+		return nil, fmt.Errorf("%s does not know %s as another full member of the cluster: %w", h.n.cfg.Node, peer, fs.ErrPermission)
+	}
+	w, err := h.resource(resource)
+	if err != nil {
+		return nil, err
+	}
+	return func(conn io.ReadWriteCloser) {
+		w.Log.Debug("the connection of an opener has ended", logkey.Peer, peer, logkey.Err, w.remote.Gate.Serve(peer, conn))
+	}, nil
+}

@@ -1,0 +1,60 @@
+package schema
+
+import (
+	"time"
+
+	"mars/internal/format/schema/value"
+)
+
+// The device on any node. An opener need not be a member, and can stop being one, so its links are not in its directories.
+var (
+	OpenOrder = ofMember("resource-R/open-H", jsonType[Opening]("JSON object"), marsdAnd("open-device, close-device"), Ours|Expires,
+		"H has the device, whichever node is primary")
+	Opened = ofMember("resource-R/opened-H", jsonType[OpenedState]("JSON object"), marsd, Ours|Expires|Authored,
+		"the state and the users of the device of `open-H`")
+	LiveOrder = ofResource("resource-R/live-handover", jsonType[LiveHandover]("JSON object"), by("primary --live"), Ours,
+		"the primary hands its role over under open devices. It counts while it is newer than the link `primary`")
+	Follow = ofResource("resource-R/defaults/follow", onOff, by("set-follow"), Ours,
+		"the primary hands its role over to the opener that writes, if that has a replica")
+	Serving = ofMember("resource-R/actual-H/serving", jsonType[ServingState]("JSON object"), marsd, Ours,
+		"which opening may write to the primary H, and the state of its live handover")
+	Forwards = ofHost("actual-H/forwards", text, marsd, Ours, "H can forward requests, and serve those of others, while this link equals `buildtag`")
+)
+
+// Opening is the order to have the device on a node.
+type Opening struct {
+	ID      uint64 `json:"id,string"`         // a successor has a higher one
+	Migrate bool   `json:"migrate,omitempty"` // its first write takes the right to write from an earlier opening
+	Auto    bool   `json:"auto,omitempty"`    // a live handover has made it for the clients of the primary; it ends with them
+	Closing bool   `json:"closing,omitempty"`
+}
+
+// OpenedState is the state of an Opening.
+type OpenedState struct {
+	ID         uint64 `json:"id,string"`
+	Primary    string `json:"primary,omitempty"` // gets the requests; "": they wait, or the device is stale
+	Writes     bool   `json:"writes,omitempty"`
+	Superseded bool   `json:"superseded,omitempty"` // it has had the right to write
+	Stale      bool   `json:"stale,omitempty"`
+	Problem    string `json:"problem,omitempty"`
+	Socket     string `json:"socket,omitempty"` // of the first volume, once all volumes are served
+	Device     string `json:"device,omitempty"` // of the first volume, once all volumes have a block device
+	OpenCount  int64  `json:"open_count,omitempty"`
+	Users      string `json:"users,omitempty"`
+}
+
+// LiveHandover is the order to hand the role over under open devices.
+type LiveHandover struct {
+	To         string        `json:"to"`
+	MaxPause   time.Duration `json:"max_pause"`
+	Patience   time.Duration `json:"patience"` // the order expires so long after its stamp
+	IgnoreSync bool          `json:"ignore_sync,omitempty"`
+}
+
+// ServingState is what a primary publishes about openings.
+type ServingState struct {
+	Writer  uint64      `json:"writer,string,omitempty"` // 0: the device of the primary
+	To      string      `json:"to,omitempty"`            // a live handover to this member runs
+	Failed  value.Stamp `json:"failed,omitempty"`        // of the order that has failed last
+	Problem string      `json:"problem,omitempty"`       // why the last live handover has failed, or the role does not follow
+}
