@@ -43,6 +43,8 @@ type Config struct {
 	NBDMaxClients   int   // maximum for each socket and for the NBD port; 0 = the default of nbd.Config
 	NBDClientMemory int64 // bytes for all clients of the sockets together, and as many for those of the port; 0 = the default of nbd.Config
 
+	NBDDeadTimeout time.Duration // forwarded requests fail after so long without a primary; 0 = the default of kernel.Config.DeadConn
+
 	Durability device.Durability
 	// LogFormat is LogNative, or LogKernel for logs that a kernel MARS can replay.
 	LogFormat     string

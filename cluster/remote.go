@@ -1,15 +1,16 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"io/fs"
-	"time"
 
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/remote/opener"
 	"mars/cluster/local"
+	"mars/device/kernel"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -20,19 +21,13 @@ import (
 
 var _ transport.DeviceServer = (*handler)(nil)
 
-// forwardPatience is how long forwarded requests wait for a primary where no driver of the kernel has that setting.
-const forwardPatience = 5 * time.Minute
-
 // newRemote returns the part for openings.
 func (w *worker) newRemote(retry local.Backoff) *opener.Part {
-	cfg := opener.Config{Local: w.Local, Clients: w.clients, Peer: w.n.peers.Client, Patience: forwardPatience, Retry: retry,
+	cfg := opener.Config{Local: w.Local, Clients: w.clients, Peer: w.n.peers.Client, Retry: retry,
 		Lineage: func() *lineage.Tracker { return w.versions.lineage }, Rotate: func(next logfile.Name) error { return w.switcher.rotate(next) },
-		MemoryFS: vfs.OS, Memory: w.cfg.NBDDir}
+		MemoryFS: vfs.OS, Memory: w.cfg.NBDDir, Patience: cmp.Or(w.cfg.NBDDeadTimeout, kernel.DefaultConfig().DeadConn)}
 	if w.cfg.OpenExport != nil { // there is no directory of sockets
 		cfg.MemoryFS, cfg.Memory = w.FS, w.Path(schema.MemberLocalDir)
-	}
-	if w.cfg.BlockDevices != nil {
-		_, cfg.Patience = w.cfg.BlockDevices.Timeouts()
 	}
 	return opener.New(cfg)
 }

@@ -103,7 +103,7 @@ func (sw *switcher) startLogging(next logfile.Name) (apply func(), err error) {
 		sw.versions.enterEmptyLog(next)
 	}
 	tracker := sw.versions.lineage
-	defer lineage.SetWriter(tracker, next, opener.RecordOf(sw.Links(), sw.Res, tracker, cur).Writer)()
+	defer lineage.SetWriter(tracker, next, lineage.WriterOf(opener.RecordOf(sw.Links(), sw.Res, tracker, cur)))()
 	if err := eng.StartLogging(next); err != nil {
 		return nil, err
 	}

@@ -31,6 +31,22 @@ type Status struct {
 	Conditions []Condition // what marsadm why shows
 
 	BlockSize int64 // logical block size of the device in bytes; 0 if none is stored
+
+	Openings []OpeningStatus // of all nodes, the oldest first
+}
+
+// OpeningStatus is a device that OpenDevice or a live handover keeps open on a node.
+type OpeningStatus struct {
+	Host      string
+	Writes    bool   // it has the right to write
+	Forwarded bool   // Host is not the primary, so the requests cross the network
+	Migrate   bool   // see OpenDeviceOptions
+	Stale     bool   // each request fails until CloseDevice
+	Waits     bool   // it reaches no primary
+	Silent    bool   // marsd on Host does not answer, so the other fields can be out of date
+	OpenCount int64  // its users
+	Device    string // as in Status
+	Problem   string // why it is stale, waits or has no device, or why the role does not follow it
 }
 
 // Condition is one reason for the state of a resource.
@@ -65,6 +81,9 @@ func statusOf(c *status.Context) Status {
 		if r.Device.Socket != nil {
 			st.Socket = *r.Device.Socket
 		}
+	}
+	for _, o := range r.Openings {
+		st.Openings = append(st.Openings, OpeningStatus(o))
 	}
 	for _, f := range status.Causes(status.Explain(c.NodeFindings(c.NodeReport()), c.Findings(r))) {
 		st.Conditions = append(st.Conditions, Condition{f.Name, strings.ToLower(f.Severity.String()), f.Problem, f.Command(c.Node)})

@@ -7,6 +7,7 @@ import (
 	"mars/cluster/internal/archive/archivestatus"
 	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/pool/poolstatus"
+	"mars/cluster/internal/remote/remotestatus"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/verify/verifystatus"
 	"mars/cluster/internal/volumes/volumestatus"
@@ -22,6 +23,7 @@ type (
 	RehearsalReport      = paststatus.RehearsalReport
 	TimelineReport       = paststatus.TimelineReport
 	ArchiveReport        = archivestatus.ArchiveReport
+	OpeningReport        = remotestatus.OpeningReport
 	PoolReport           = poolstatus.PoolReport
 	CopiesReport         = poolstatus.CopiesReport
 	CopyReport           = poolstatus.CopyReport

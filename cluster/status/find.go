@@ -10,6 +10,8 @@ import (
 	"mars/cluster/internal/archive/archivestatus"
 	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/pool/poolstatus"
+	"mars/cluster/internal/remote"
+	"mars/cluster/internal/remote/remotestatus"
 	"mars/cluster/internal/role/rolestatus"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
@@ -43,7 +45,7 @@ func (x *finder) find() {
 	r := x.r
 	x.broken(r.Broken)
 	if x.membership() || x.daemon() {
-		if x.unserved() {
+		if unserved := x.unserved(); x.openings() || unserved {
 			condition.Sort(x.Findings)
 		}
 		return
@@ -72,6 +74,7 @@ func (x *finder) find() {
 	verifystatus.Find(x.Finder, r.Verify)
 	poolstatus.FindCopies(x.Finder)
 	x.unserved()
+	x.openings()
 	if len(x.Findings) == 0 {
 		x.noProblem()
 	}
@@ -89,6 +92,13 @@ func (x *finder) causes() []bool {
 		x.logDamage(), x.emergency(), paststatus.FindProtection(x.Finder, x.Host) != nil}
 }
 
+// openings reports the conditions of the devices that are open on any node.
+func (x *finder) openings() (found bool) {
+	before := len(x.Findings)
+	remotestatus.Find(x.Finder, x.r.Openings, x.closeCommand)
+	return len(x.Findings) > before
+}
+
 func (x *finder) role() *rolestatus.Finder {
 	return &rolestatus.Finder{Finder: x.Finder, Role: x.r.Role, Primaries: x.r.ActualPrimaries, SyncRest: x.r.Sync.Rest,
 		LogRest: x.r.Fetch.Rest + x.r.Replay.Rest, CloseCommand: x.closeCommand, Unreachable: x.oldPrimarySilent}
@@ -101,10 +111,14 @@ func (x *finder) membership() bool {
 	if x.leftCluster() {
 		return true
 	}
-	switch r.Kind {
-	case "guest":
+	switch {
+	case r.Kind != "member" && remote.IsOpener(x.Tree, x.Res, x.Host):
+		if !x.daemon() {
+			x.Add("guest", schema.OpenOrder.Of(x.Res, x.Host).Path, "disks", joinWords(x.c, r.Host))
+		}
+	case r.Kind == "guest":
 		x.Add("guest", schema.Device.Of(x.Res, x.Host).Path, "disks", joinWords(x.c, r.Host))
-	case "none":
+	case r.Kind == "none":
 		if poolstatus.FindPlacement(x.Finder) {
 			break
 		}
@@ -168,7 +182,7 @@ func (x *finder) device() {
 	if d.Error != 0 {
 		x.Add("device-failed", schema.LogError.Of(x.Res, x.Host).Path, "device", d.Path, "error", ErrnoText(fmt.Sprint(d.Error)))
 	}
-	if d.Present {
+	if x.c.DevicePresent(x.Host) {
 		rolestatus.FindRefusedClients(x.Finder)
 	}
 	if d.Users != nil && schema.HasSwap(*d.Users) {
@@ -217,6 +231,9 @@ func (x *finder) noProblem() {
 		if r.Device.MountPoint != "" {
 			use = "mounted on " + r.Device.MountPoint
 		}
+	}
+	if o, ok := remote.Writer(x.Tree, x.Res); ok && o.Host != x.Host {
+		use = "only reads while " + o.Host + " writes"
 	}
 	f := x.Add("primary-fine", schema.IsPrimary.Of(x.Res, x.Host).Path, "device", r.Device.Path, "use", use)
 	if r.Volumes != nil {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/remote"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/wording"
 	"mars/internal/format/schema"
@@ -157,7 +158,7 @@ func (x *finder) addSplit(name string, r resolution, reachable, silent []string)
 func (x *finder) otherChoice(r resolution) string {
 	for _, s := range r.lose {
 		if m, res := s.writer, x.r.Resource; x.reachable(m) && x.Is(schema.IsPrimary, m) &&
-			schema.OpenCount.Of(x.Res, m).Get(x.Tree) != 0 {
+			schema.OpenCount.Of(x.Res, m).Get(x.Tree) != 0 && !remote.IsOpener(x.Tree, x.Res, m) {
 			return ". The device is still in use on " + m + ", and has to be closed for the action. If " +
 				x.Designated() + " was made primary by mistake, run instead on " + m +
 				": " + condition.ForcedTakeoverOf(res)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/remote"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
@@ -21,6 +22,14 @@ func Resources(t Tree) []string {
 func ResourcesOf(t Tree, host string) []string {
 	return lists.Filter(Resources(t), func(r string) bool {
 		return schema.Device.Of(symlinktree.Resource(r), host).Exists(t) || IsMember(t, r, host)
+	})
+}
+
+// MonitoredOn lists ResourcesOf, and the resources whose device is open on host without a replica.
+func MonitoredOn(t Tree, host string) []string {
+	return lists.Filter(Resources(t), func(res string) bool {
+		r := symlinktree.Resource(res)
+		return schema.Device.Of(r, host).Exists(t) || remote.MayHaveDevice(t, r, host)
 	})
 }
 

@@ -1,12 +1,14 @@
 package status
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"mars/cluster/internal/past/paststatus"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolstatus"
+	"mars/cluster/internal/remote/remotestatus"
 	"mars/cluster/internal/state/exclusion"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/wording"
@@ -64,6 +66,7 @@ type Report struct {
 	Rehearsals []RehearsalReport    `json:"rehearsals"`          // the last one of each member, the newest first
 	Timelines  []TimelineReport     `json:"timelines,omitempty"` // of the members with retention
 	Archives   []ArchiveReport      `json:"archives,omitempty"`
+	Openings   []OpeningReport      `json:"openings,omitempty"`
 	Verify     *verifyreport.Report `json:"verify,omitempty"`     // missing before the first verify
 	Operations []OperationReport    `json:"operations,omitempty"` // that have begun and not ended
 	Copies     *CopiesReport        `json:"copies,omitempty"`     // missing if no number was asked for
@@ -186,6 +189,7 @@ func (c *Context) Report(host string) *Report {
 	}
 	r.BehindHole = unlessZero(c.BehindHole(host))
 	r.addIO(c, host)
+	r.addOpenings(c)
 	pos, size := c.SyncAmounts(host)
 	r.SyncMode, r.Verify = c.SyncMode(), c.Verify()
 	r.addOperations(c)
@@ -272,6 +276,20 @@ func (r *Report) addIO(c *Context, host string) {
 	}
 	if done, ok := schema.SlowRequest.Of(c.Resource(), host).Lookup(c.Tree); ok {
 		r.Device.CompletionAge = wording.Seconds(c.Since(done, schema.SlowRequest.Of(c.Resource(), host).Path))
+	}
+}
+
+// addOpenings adds the openings. The device of an opener that is not primary is in no other links.
+func (r *Report) addOpenings(c *Context) {
+	r.Openings = remotestatus.Reports(c.view())
+	s := schema.Opened.Of(c.Resource(), r.Host).Get(c.Tree)
+	if s.Socket == "" || r.Device.Present {
+		return
+	}
+	r.Device = DeviceReport{Path: cmp.Or(s.Device, s.Socket), Socket: &s.Socket, Block: unlessZero(s.Device), Users: unlessZero(s.Users),
+		Present: !c.Silent(r.Host), OpenCount: s.OpenCount, LastPause: r.Device.LastPause}
+	if m, ok := mountOf(c, r.Host, r.Device.Path); ok {
+		r.Device.MountPoint = m.Point
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/pool/poolstatus"
+	"mars/cluster/internal/remote/remotestatus"
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/verify/verifystatus"
 	"mars/internal/format/schema"
@@ -70,6 +71,7 @@ type ResourceSummary struct {
 	Rehearsals []RehearsalReport    `json:"rehearsals"`          // the last one of each member, the newest first
 	Timelines  []TimelineReport     `json:"timelines,omitempty"` // of the members with retention
 	Archives   []ArchiveReport      `json:"archives,omitempty"`
+	Openings   []OpeningReport      `json:"openings,omitempty"`
 	Verify     *verifyreport.Report `json:"verify,omitempty"`     // missing before the first verify
 	Operations []OperationReport    `json:"operations,omitempty"` // that have begun and not ended
 	Copies     *CopiesReport        `json:"copies,omitempty"`     // missing if no number was asked for
@@ -153,7 +155,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary,
 			Members: one.MemberSummaries(r), Split: []string{}}
 		sum.Snapshots, sum.Rehearsals, sum.Timelines, sum.Verify = r.Snapshots, r.Rehearsals, r.Timelines, r.Verify
-		sum.Archives = r.Archives
+		sum.Archives, sum.Openings = r.Archives, r.Openings
 		sum.Volumes, sum.Operations, sum.Copies = volumesOf(one, sum.Members), r.Operations, r.Copies
 		for i, members := range one.SplitSides() {
 			if i == 0 {
@@ -178,12 +180,13 @@ func (c *Context) Summary(resources []string) *Summary {
 	return s
 }
 
-// Causes removes findings that only say that a replica is behind, if there are other problems. Those of verify, of archives and
-// of the number of copies do not explain a lag.
+// Causes removes findings that only say that a replica is behind, if there are other problems. Those of verify, of archives,
+// of openings and of the number of copies do not explain a lag.
 func Causes(list []Finding) []Finding {
 	told := slices.DeleteFunc(slices.Clone(list), func(f Finding) bool { return f.in(lagConditions) })
 	if slices.ContainsFunc(Problems(told), func(f Finding) bool {
-		return !verifystatus.Finds(f.Name) && !strings.HasPrefix(f.Name, "archive-") && !f.in(poolstatus.CopyConditions)
+		return !verifystatus.Finds(f.Name) && !strings.HasPrefix(f.Name, "archive-") && !f.in(poolstatus.CopyConditions) &&
+			!remotestatus.Finds(f.Name)
 	}) {
 		return told
 	}

@@ -17,6 +17,7 @@ import (
 // auto finds none.
 func openKernel(s *settings.Settings) error {
 	c, k := &s.Node, s.KernelConfig()
+	c.NBDDeadTimeout = k.DeadConn // also without a driver
 	fuse, err := kernel.OpenFuse(k, filepath.Join(c.NBDDir, "fuse"))
 	if err != nil {
 		return err

@@ -126,7 +126,8 @@ func (s *Settings) nbdFlags(f *pflag.FlagSet) {
 		"time that the kernel gives one request before it sends it again on another connection; "+
 			"the stall after a marsd that was killed has come back")
 	f.Var(duration(&k.DeadConn), "nbd-dead-timeout",
-		"time that requests wait for a marsd that is gone, before they fail; ublk has no such limit")
+		"time that requests wait for a marsd that is gone, before they fail; ublk has no such limit. "+
+			"Requests of marsadm open-device wait as long for a primary, with any driver")
 	f.Var(input.NewFlag(&k.BlockSize, "int64", parseBlockSize, plain), "nbd-block-size",
 		"logical block size of the block devices in bytes; 0: that of the resource (marsadm set-block-size)")
 	f.Var(number(&k.Connections, 64), "nbd-connections",

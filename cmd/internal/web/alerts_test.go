@@ -30,7 +30,7 @@ const cases = "../../../cluster/internal/cli/adm/testdata/"
 func overviewOf(tree *symlinktree.Tree) *status.Overview {
 	c := cluster.StatusContext(tree, tree.Node())
 	c.Real, c.FreeSpace, c.LinkAge, c.LogAge = treetext.Now, nil, nil, nil
-	return c.Overview(status.ResourcesOf(c.Tree, c.Node))
+	return c.Overview(status.MonitoredOn(c.Tree, c.Node))
 }
 
 // alertCase feeds the metrics of a report to the alert rules. Each problem that needs an operator must raise an alert
@@ -62,7 +62,7 @@ func alertCase(t *testing.T, name string, o *status.Overview) alerttest.Case {
 	}
 	add("", o.Findings)
 	for _, r := range o.Resources {
-		if r.Kind == "member" {
+		if r.Kind == "member" || len(r.Openings) > 0 {
 			add(r.Resource, r.Findings)
 		}
 	}

@@ -205,9 +205,12 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		o.put(clockAhead, ahead.Seconds(), peer)
 	}
 	for _, r := range c.Resources {
+		if r.Kind == "member" || len(r.Openings) > 0 {
+			o.conditions(r.Resource, r.Findings)
+			o.openings(r.Report)
+		}
 		if r.Kind == "member" {
 			o.resource(r.Report)
-			o.conditions(r.Resource, r.Findings)
 			o.copies(r.Report)
 			o.volumes(r.Report)
 			o.snapshots(r.Report)

@@ -119,6 +119,8 @@ func TestMetrics(t *testing.T) {
 				Sync: status.ProgressReport{Rest: 1 << 19}, Fetch: status.ProgressReport{Rest: 100, Lag: number(2)}, Replay: status.ProgressReport{Rest: 200, Lag: number(3)}},
 				Findings: find("sync-running", "split-brain")},
 			{Report: &status.Report{Resource: "r2", Kind: "guest"}},
+			{Report: &status.Report{Resource: "r3", Kind: "none", Openings: []status.OpeningReport{{Host: "hosta", Forwarded: true, Stale: true, OpenCount: 1}}},
+				Findings: find("device-stale")},
 		},
 	}
 	o.Resources[0].Verify = someVerify()

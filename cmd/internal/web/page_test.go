@@ -416,6 +416,15 @@ func TestPageRehearsal(t *testing.T) {
 	}
 }
 
+func TestPageOpenings(t *testing.T) {
+	r := resource("r0", member("hosta", isPrimary))
+	r.Openings = []status.OpeningReport{{Host: "hostc", Writes: true, Forwarded: true, OpenCount: 1}}
+	const want = "Devices r0 open on hostc, writes, requests cross the network"
+	if got := words(pageOf(t, clusterOf(r)).get("/").Body.String()); !strings.Contains(got, want) {
+		t.Errorf("the page lacks %q: %s", want, got)
+	}
+}
+
 // The timeline shows gaps and marks, and offers only moments that can be opened.
 func TestPastOnPage(t *testing.T) {
 	begin := time.Date(2026, 12, 24, 10, 0, 0, 0, time.UTC)

@@ -66,6 +66,7 @@ type view struct {
 	Volumes  []volumeRow // likewise
 	Verified *verified   // likewise
 	Past     *past       // likewise
+	Openings []note      // where devices are open
 	Notes    []note      // about snapshots and rehearsals
 
 	id    string                 // tells this view from all others, also from those of an earlier marsd
@@ -129,6 +130,11 @@ func newView(node, resource string, sum *status.Summary, t *trend.Trend, now tim
 	}
 	for _, r := range sum.Resources {
 		v.Rows = append(v.Rows, newRow(r, m))
+		for _, o := range r.Openings {
+			if len(v.Openings) < maxNotes {
+				v.Openings = append(v.Openings, note{status.Printable(r.Resource), status.Printable(o.String())})
+			}
+		}
 		for _, line := range r.SnapshotLines() {
 			if len(v.Notes) < maxNotes {
 				v.Notes = append(v.Notes, note{status.Printable(r.Resource), status.Printable(line)})

@@ -37,7 +37,7 @@ func (r *Reporter) Overview() *status.Overview {
 	r.seq = next
 	c := cluster.StatusContext(r.Tree, r.Node)
 	r.forget(c, changed, !ok)
-	names := status.ResourcesOf(c.Tree, r.Node)
+	names := status.MonitoredOn(c.Tree, r.Node)
 	var due []string
 	for _, res := range names {
 		if _, ok := r.quiet[res]; !ok {
@@ -85,5 +85,6 @@ func (r *Reporter) forget(c *status.Context, changed []symlinktree.Entry, all bo
 // quiet reports whether only ages change in a report while no link changes.
 func quiet(r status.ResourceOverview) bool {
 	return len(status.Problems(r.Findings)) == 0 && r.Sync.Rest+r.Fetch.Rest+r.Replay.Rest+r.Device.InFlight == 0 &&
+		!slices.ContainsFunc(r.Openings, func(o status.OpeningReport) bool { return o.Waits }) &&
 		!slices.ContainsFunc(r.Replicas, func(m status.ReplicaReport) bool { return m.RestBytes == nil || *m.RestBytes > 0 })
 }

@@ -59,6 +59,9 @@ type Record struct {
 	Writer ID
 }
 
+// WriterOf returns the opening that may write to the log of a record; zero for the device of the primary.
+func WriterOf(r Record) ID { return r.Writer }
+
 // base returns what a disk must have before it gets the log with this record; zero if that is unknown. No log leads to
 // the first log or across a gap, so the base of such a log is its own start.
 func (r Record) base(log logrecord.Name) Mark {

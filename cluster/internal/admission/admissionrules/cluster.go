@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/remote"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -147,13 +148,17 @@ func PlanJoinCluster(t status.Tree, in JoinInput) []change.Op {
 	return batch
 }
 
-// CheckLeaveCluster refuses to leave the cluster while host is a member of resources, unless forced.
+// CheckLeaveCluster refuses to leave the cluster while host is a member of resources or has a device open, unless forced.
 func CheckLeaveCluster(t status.Tree, host string, force bool) error {
 	mine := lists.Filter(status.Resources(t), func(r string) bool {
 		return schema.Disk.Of(symlinktree.Resource(r), host).Exists(t)
 	})
 	if len(mine) > 0 && !force {
 		return refusal.InUse.New("marsadm leave-resource first, or --force", "%s is a member of resources: %s", host, rules.Words(mine))
+	}
+	open := lists.Filter(status.Resources(t), func(r string) bool { return schema.OpenOrder.Of(symlinktree.Resource(r), host).Exists(t) })
+	if len(open) > 0 && !force {
+		return refusal.InUse.New("marsadm close-device first, or --force", "%s has devices open: %s", host, rules.Words(open))
 	}
 	if !schema.Address.Of(host).Exists(t) && !force {
 		return refusal.NotFound.New("", "%s is not a member of the cluster", host)
@@ -163,7 +168,7 @@ func CheckLeaveCluster(t status.Tree, host string, force bool) error {
 
 // PlanLeaveCluster revokes the key of host, and deletes its address and the messages about it. node is the machine on which the operation runs.
 func PlanLeaveCluster(t status.Tree, host, node string) []change.Op {
-	var batch []change.Op
+	batch := planForgetOpenings(t, host)
 	for _, h := range status.Hosts(t) {
 		from := message.OfNode(h)
 		for _, key := range []string{message.KeyConnection + host, message.KeyLinksRefused + host} {
@@ -180,6 +185,20 @@ func PlanLeaveCluster(t status.Tree, host, node string) []change.Op {
 	}
 	batch = append(batch, rules.DeleteAll(t, schema.Evacuated.Of(host).Path)...)
 	return append(append(batch, PlanRevoke(t, host)...), change.Delete(schema.Address.Of(host).Path))
+}
+
+// planForgetOpenings deletes the links of an opener, which would count again if a node of that name joins. The records of
+// clients stay, as those of a member do.
+func planForgetOpenings(t status.Tree, host string) (batch []change.Op) {
+	for _, r := range symlinktree.Resources(t) {
+		batch = append(batch, rules.DeleteAll(t, schema.OpenOrder.Of(r, host).Path, schema.Opened.Of(r, host).Path)...)
+		for _, e := range t.List(schema.StatusDir.Of(r, host).Path) {
+			if remote.IsDeviceLink(e.Path) && !schema.Client.Matches(e.Path) {
+				batch = append(batch, change.Delete(e.Path))
+			}
+		}
+	}
+	return batch
 }
 
 // JoinedCluster reports whether join-cluster with this peer has been carried out.

@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/archive"
+	"mars/cluster/internal/remote"
 	"mars/cluster/internal/role/roleops"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -25,7 +26,7 @@ func RestoreAs(ctx context.Context, s *control.Session, src Source, provision fu
 		src, resumed = typed, false
 	case !resumed || m.Owner != schema.Placed.Of(s.Res).Get(s.Tree).Creator:
 		return refusal.Exists.New("choose another name", "the resource %s exists", s.Res)
-	case schema.OpenCount.Of(s.Res, s.Node).Get(s.Tree) > 0:
+	case schema.OpenCount.Of(s.Res, s.Node).Get(s.Tree) > 0, len(remote.Openings(s.Tree, s.Res)) > 0:
 		return refusal.InUse.New("close it, and repeat the command", "the restore of %s is incomplete, and its device is in use", s.Res)
 	}
 	return src.WithPlace(ctx, s, func(p *archive.Place) error {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/remote/remotestatus"
 	"mars/cluster/status"
 	"mars/internal/format/input"
 )
@@ -148,7 +149,9 @@ func (k *checker) node(c *status.Context) {
 func (k *checker) resource(c *status.Context) {
 	r := c.Report(c.Host)
 	if r.Kind != "member" {
-		k.addFindings(slices.DeleteFunc(c.Findings(r), func(f status.Finding) bool { return f.Name != "no-living-copy" }), nil)
+		k.addFindings(slices.DeleteFunc(c.Findings(r), func(f status.Finding) bool {
+			return f.Name != "no-living-copy" && !remotestatus.Finds(f.Name)
+		}), nil)
 		return
 	}
 	limits := c.ResourceLimits()
@@ -195,7 +198,7 @@ func checkVerb(ctx context.Context, s *session, args []string) error {
 	word := cmp.Or(strings.Join(args, ","), "all")
 	var list []string
 	if word == "all" {
-		list = status.ResourcesOf(s.Tree, s.Host)
+		list = status.MonitoredOn(s.Tree, s.Host)
 	} else {
 		var err error
 		if list, err = s.resources(ctx, &verb{name: "check", anyResource: true}, word); err != nil {

@@ -136,6 +136,11 @@ failover r0 --force                                                | R R D R n n
 primary r0                                                         | R R D R D D R R D R R R D D
 primary r0 --ignore-sync                                           | R R D R D D R R D R R R D D
 primary r0 --force                                                 | R R R R R R R R R R R D R R
+primary r0 --live --no-wait                                        | R R D R D D R R D R R R D R
+open-device r0 --no-wait                                           | R D D D D D D D D R R R D R
+open-device r0 --migrate --no-wait                                 | R D D D D D D D D R R R D D
+close-device r0                                                    | R n n n n n n n n n n n n n
+set-follow r0 on                                                   | R D D D D D D D D D D D D D
 secondary r0                                                       | R R n n D R n n n n n D D n
 secondary r0 --force                                               | R R D D D D D D D D D D D D
 invalidate r0                                                      | R R D D R R D D R R R R R D
@@ -182,8 +187,8 @@ set-sync-mode r0 near 1 50                                         | R R D D D D
 set-traffic-limit log 1000                                         | R D D D D D D D D D D D D D
 set-resource-traffic-limit r0 sync 1000                            | R R D D D D D D D D D D D D
 get-traffic-limit                                                  | n n n n n n n n n n n n n n
-attach-fuse r0                                                     | R R D D D D D D D D D D D D
-detach-fuse r0                                                     | R R n n n n n n n n n n n n
+attach-fuse r0                                                     | R D D D D D D D D D D D D D
+detach-fuse r0                                                     | R n n n n n n n n n n n n n
 set-block-size r0 4096                                             | R R D D D D D D D D D D D D
 verify r0                                                          | R R R R R R R R R R R R R R
 verify-stop,get-verify-interval r0                                 | R R n n n n n n n n n n n n

@@ -309,8 +309,8 @@ func (c *column) ofCommand(diff string) string {
 	return strings.Join(out, "\n")
 }
 
-// ofNow matches stamps of the present. They differ in the number of earlier ones.
-var ofNow = regexp.MustCompile(fmt.Sprintf(`\b%d\.\d{9}\b`, base.Unix()))
+// ofNow matches stamps of the present, also as the ID of an opening. They differ in the number of earlier ones.
+var ofNow = regexp.MustCompile(fmt.Sprintf(`\b%d\.?\d{9}\b`, base.Unix()))
 
 // withoutBeacons returns the changes of a tree without heartbeats.
 func withoutBeacons(before, after map[string]entry) string {

@@ -24,3 +24,14 @@ func (p *page) operations(list []status.ResourceSummary) {
 		t.write()
 	}
 }
+
+// openings writes on which nodes the devices are open.
+func (p *page) openings(list []status.ResourceSummary) {
+	var lines []string
+	for _, r := range list {
+		for _, o := range r.Openings {
+			lines = append(lines, strings.TrimSuffix(wrapAt("", printable(r.Resource+": "+o.String()), "  ", p.columns()), "\n"))
+		}
+	}
+	p.resourceLines(lines)
+}

@@ -143,6 +143,7 @@ func (p *page) render(sum *status.Summary) string {
 		p.b.WriteString(wrapAt("", "Note: "+printable(note)+".", "  ", p.columns()) + "\n")
 	}
 	p.resources(sum.Resources)
+	p.openings(sum.Resources)
 	p.operations(sum.Resources)
 	p.protection(sum.Resources)
 	p.volumes(sum.Resources)

@@ -107,6 +107,9 @@ func whyVerb(_ context.Context, j *job) error {
 func whyText(r *status.Report, list []reason) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s on %s is %s: disk %s, replication %s\n", r.Resource, r.Host, r.Role, r.DiskState, r.ReplicationState)
+	for _, o := range r.Openings {
+		fmt.Fprintf(&b, "the device is %s\n", printable(o.String()))
+	}
 	for _, e := range list {
 		label := "problem"
 		if e.Level == status.Info.String() {

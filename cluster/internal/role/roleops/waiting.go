@@ -10,6 +10,7 @@ import (
 	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/remote"
 	"mars/cluster/internal/role/rolerules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -90,7 +91,7 @@ func IsConsistent(s *control.Session, wanted bool) (bool, string) {
 	return now == wanted, "view-is-consistent is " + map[bool]string{false: "0", true: "1"}[now]
 }
 
-// WaitUnused waits until no client has the device open.
+// WaitUnused waits until no client has the device open. The users of all openings are clients of the primary.
 func WaitUnused(ctx context.Context, s *control.Session) error {
 	// The number of clients in the tree can be a second old. Ask marsd to count them now; without an answer, use the old number.
 	if _, err := s.Ask(ctx, []string{s.Host}, string(s.Res), control.ExchangeChanges); err != nil {
@@ -98,6 +99,17 @@ func WaitUnused(ctx context.Context, s *control.Session) error {
 			return err
 		}
 		s.Detail("users of the device of %s on %s: %v", s.Res, s.Host, err)
+	}
+	if remote.IsOpener(s.Tree, s.Res, s.Host) || len(remote.Openings(s.Tree, s.Res)) > 0 {
+		return s.AwaitChecked(ctx, "the device is not in use", func(t *symlinktree.Snapshot) (bool, string, error) {
+			for _, o := range remote.Openings(t, s.Res) {
+				if o.State.OpenCount > 0 && o.State.Primary == s.Host {
+					return false, "it has users on " + o.Host, nil
+				}
+			}
+			users := schema.Opened.Of(s.Res, s.Host).Get(t).OpenCount + schema.OpenCount.Of(s.Res, s.Host).Get(t)
+			return users == 0, "it has users on " + s.Host, nil
+		})
 	}
 	return s.AwaitLinks(ctx, "the device is not in use", control.Reads(schema.OpenCount.Of(s.Res, s.Host), 0))
 }

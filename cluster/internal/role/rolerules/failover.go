@@ -63,7 +63,8 @@ type Failover struct {
 	unwitnessed bool
 	// neverHeard is set if the tree has no heartbeat of the old primary, so that the age of its links is unknown.
 	neverHeard bool
-	backupHint string // see backupHint
+	backupHint string   // see backupHint
+	openings   []string // see describeOpenings
 }
 
 // PlanFailover decides how the host of c becomes primary, or refuses. For a handover the checks of CheckPrimary and
@@ -110,6 +111,7 @@ func PlanFailover(c *status.Context, in FailoverInput) (Failover, error) {
 	f.Method, f.Reach, f.FetchFirst, f.LostTime = Takeover, reach, written, LostTime(c, reach)
 	f.Lacks = growth.Lacks(t, r, host)
 	f.describeUnknown(c, in.Silent)
+	f.describeOpenings(c)
 	if err := cmp.Or(checkLack(t, r, host, f, in), checkLeastLoss(t, r, host, f, in)); err != nil {
 		return f, err
 	}

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/remote"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -40,6 +41,27 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	f.neverHeard = !c.Contact(f.Old).Heard
 	if d := c.Daemon; d != nil && d.Measured != nil {
 		f.unwitnessed = d.Measured.Silent[f.Old].AtLeast
+	}
+}
+
+// describeOpenings notes what the takeover does to each opening. The loss has to be filled in.
+func (f *Failover) describeOpenings(c *status.Context) {
+	t, r := c.Tree, c.Resource()
+	for _, o := range remote.Openings(t, r) {
+		fate := "it can become stale, and then its users get errors"
+		switch {
+		case o.Host != c.Host && o.Host == rules.OldPrimary(t, r): // see planRevoke
+			fate = "it is closed by force, and its users get errors"
+		case o.Host != c.Host && c.Silent(o.Host):
+			fate = fmt.Sprintf("that node is silent; if it stays dead: marsadm close-device %s --host=%s --force", r, o.Host)
+		case o.State.Stale:
+			fate = "it stays stale"
+		case f.KeepsFlushed():
+			fate = "its users continue after a pause"
+		case o.ID == remote.Serving(t, r).Writer:
+			fate = "its users continue if none of their flushed writes is lost; otherwise they get errors"
+		}
+		f.openings = append(f.openings, fmt.Sprintf("the device is open on %s: %s", o.Host, fate))
 	}
 }
 
@@ -111,7 +133,7 @@ func unknownWrites(c *status.Context, old string, silent []string) (list []strin
 		switch k := c.Contact(m); {
 		case m == c.Host:
 		case !slices.Contains(silent, m):
-			if schema.IsPrimary.Of(r, m).Get(t) && schema.OpenCount.Of(r, m).Get(t) > 0 {
+			if schema.IsPrimary.Of(r, m).Get(t) && (schema.OpenCount.Of(r, m).Get(t) > 0 || schema.Serving.Of(r, m).Get(t).Writer != 0) {
 				list = append(list, fmt.Sprintf("%s still serves its clients: all that they write from now on", m))
 			}
 		case m == old && SteppedDown(t, r, old):
@@ -200,5 +222,5 @@ func (f Failover) Statement() []string {
 	} else if f.SyncMode {
 		lines = append(lines, "mode sync: writes that a FLUSH has confirmed can be lost, because a member that confirms is missing")
 	}
-	return lines
+	return append(lines, f.openings...)
 }

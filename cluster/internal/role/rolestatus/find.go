@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/remote"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/wording"
@@ -25,7 +26,13 @@ type Finder struct {
 	Unreachable func(host string) bool
 }
 
-func (x *Finder) opens(host string) int64 { return schema.OpenCount.Of(x.Res, host).Get(x.Tree) }
+// opens returns the number of users that keep a host primary. Those of an opening do not.
+func (x *Finder) opens(host string) int64 {
+	if remote.IsOpener(x.Tree, x.Res, host) {
+		return 0
+	}
+	return schema.OpenCount.Of(x.Res, host).Get(x.Tree)
+}
 
 // Find reports a designated primary that is not primary yet, and a primary that is not designated.
 func (x *Finder) Find() {
@@ -98,8 +105,8 @@ func (x *Finder) NotYetPrimary() {
 		if other == x.Host {
 			continue
 		}
-		if opened := schema.OpenCount.Of(x.Res, other); opened.Get(x.Tree) != 0 {
-			x.Add("primary-in-use", opened.Path, "other", other, "command", x.CloseCommand(other))
+		if x.opens(other) != 0 {
+			x.Add("primary-in-use", schema.OpenCount.Of(x.Res, other).Path, "other", other, "command", x.CloseCommand(other))
 			return
 		}
 		x.Add("primary-retires", schema.IsPrimary.Of(x.Res, other).Path, "other", other)

@@ -1,0 +1,103 @@
+package remotestatus
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"mars/cluster/internal/remote"
+	"mars/cluster/internal/state/condition"
+	"mars/internal/format/schema"
+)
+
+// Conditions is the part of status.Conditions that this package finds.
+var Conditions = []condition.Row{
+	{"device-waits", condition.Warning, "", "the device on {member} reaches no primary: {cause}",
+		"its requests wait, and fail after nbd-dead-timeout{hint}", "{command}", "{at}"},
+	{"device-stale", condition.Critical, "", "the device on {member} is stale: {cause}",
+		"each request fails, so that its users never get older data. Stop them, close the device, and open it again",
+		"{command}", "{member}"},
+	{"device-read-only", condition.Warning, "", "the device of the primary {member} is in use, but {cause}",
+		"its users get errors when they write, and what they have cached is out of date. Stop them", "{command}", "{member}"},
+	{"opener-silent", condition.Warning, "", "the device is open on {member}, which is silent",
+		"it stays reserved for {member}. If that node stays dead: marsadm close-device {res} --host={member} --force",
+		"systemctl start marsd", "{member}"},
+}
+
+// Find reports the conditions of all openings. stopUsers returns the command that ends the use of a host's device, or
+// shows its users.
+func Find(x *condition.Finder, reports []OpeningReport, stopUsers func(host string) string) {
+	if x.Silent(x.Node) {
+		return // the links are out of date
+	}
+	for _, r := range reports {
+		switch refused := schema.RefusedClients.Of(x.Res, r.Host); {
+		case r.Silent && r.Host == x.Designated(): // a failover closes it
+		case r.Silent:
+			x.Add("opener-silent", schema.OpenOrder.Of(x.Res, r.Host).Path, "member", r.Host)
+		case r.Stale:
+			command := "marsadm close-device " + string(x.Res)
+			if r.OpenCount > 0 {
+				command = stopUsers(r.Host) + "; " + command
+			}
+			x.Add("device-stale", schema.Opened.Of(x.Res, r.Host).Path, "member", r.Host, "command", command,
+				"cause", strings.TrimPrefix(r.Problem, "the device is stale: "))
+		case r.Waits:
+			findWaiting(x, r)
+		case r.Forwarded && refused.Read(x.Tree).State == schema.Present:
+			f := x.Add("clients-refused", refused.Path, "host", r.Host, "member", r.Host, "clients", refused.Get(x.Tree))
+			f.On = cmp.Or(x.Designated(), f.On) // the command needs a member
+		}
+	}
+	findReadOnly(x, stopUsers)
+}
+
+// usualWait is how long a device may wait without a finding after it was opened, or the role has moved.
+const usualWait = 5 * time.Second
+
+func findWaiting(x *condition.Finder, r OpeningReport) {
+	link, primary, res := schema.Opened.Of(x.Res, r.Host).Path, x.Designated(), string(x.Res)
+	old := func(path string) bool { return x.Stamp(path) == 0 || x.Age(x.Stamp(path)) >= usualWait }
+	// The text of the problem, and so the age of the link, can change with each attempt.
+	fails := r.Problem != "" && x.Is(schema.IsPrimary, primary) && old(schema.IsPrimary.Of(x.Res, primary).Path)
+	if !old(schema.OpenOrder.Of(x.Res, r.Host).Path) || !old(link) && !fails {
+		return
+	}
+	cause, hint, command, at := cmp.Or(r.Problem, primary+" has not answered"), "", "journalctl -u marsd -n 20", r.Host
+	switch taker := x.SoundCopy(primary); {
+	case primary == "" && taker != "":
+		cause, command, at = "none is designated", "marsadm primary "+res, taker
+	case primary == "":
+		cause, command = "none is designated", "marsadm status "+res
+	case x.Silent(primary):
+		cause, command, at = primary+" is silent", "systemctl start marsd", primary
+		if taker != "" {
+			hint = ". If " + primary + " stays dead, take over on " + taker + ": marsadm failover " + res
+		}
+	case !x.Is(schema.IsPrimary, primary):
+		cause, command, at = primary+" is not ready", "marsadm why "+res, primary
+	}
+	if f := x.Add("device-waits", link, "member", r.Host, "cause", cause, "hint", hint, "command", command, "at", at); r.OpenCount > 0 {
+		f.Worse(condition.Critical)
+	}
+}
+
+// findReadOnly reports users of the primary's own device while an opening has the right to write.
+func findReadOnly(x *condition.Finder, stopUsers func(host string) string) {
+	primary := x.Designated()
+	if remote.Serving(x.Tree, x.Res).Writer == 0 || schema.OpenCount.Of(x.Res, primary).Get(x.Tree) == 0 ||
+		remote.IsOpener(x.Tree, x.Res, primary) || x.Silent(primary) {
+		return
+	}
+	cause := "another node has had the right to write meanwhile"
+	if o, ok := remote.Writer(x.Tree, x.Res); ok {
+		cause = o.Host + " has the right to write"
+	}
+	x.Add("device-read-only", schema.Serving.Of(x.Res, primary).Path, "member", primary, "cause", cause, "command", stopUsers(primary))
+}
+
+// Finds reports whether a condition is one of this package.
+func Finds(name string) bool {
+	return slices.ContainsFunc(Conditions, func(row condition.Row) bool { return row.Name == name })
+}
