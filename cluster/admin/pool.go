@@ -102,14 +102,18 @@ type MoveOptions struct {
 	From string
 	To   string // default: the node with most space
 	Pool string // default: as in Provision
+
+	// Live and MaxPause are as in PrimaryOptions. The users of the device on From go on, and their requests cross the network.
+	Live     bool
+	MaxPause time.Duration
 }
 
 // Move adds a replica in a pool, waits until it has caught up, and then removes the replica of From with its pool
-// disks. If From is the primary, To takes the role over, for which the device must be closed. It runs on any member of
-// the cluster. The opposite of an unfinished move cancels it.
+// disks. If From is the primary, To takes the role over, for which the device must be closed without Live. It runs on
+// any member of the cluster. The opposite of an unfinished move cancels it.
 func (c *Client) Move(ctx context.Context, res string, o MoveOptions) (Result, error) {
 	run := func(ctx context.Context, s *control.Session) error {
-		return poolops.Move(ctx, s, poolrules.Move{From: o.From, To: o.To, Pool: o.Pool})
+		return poolops.Move(ctx, s, poolrules.Move{From: o.From, To: o.To, Pool: o.Pool, Live: o.Live, MaxPause: o.MaxPause})
 	}
 	return c.onResource(ctx, "move", res, rules.Access{AnyResource: true}, o.Options, run)
 }
@@ -119,6 +123,9 @@ type EvacuateOptions struct {
 	Options
 	Pool string // as in MoveOptions
 	Lift bool   // move nothing, and let the node get new replicas again
+
+	Live     bool          // as in MoveOptions
+	MaxPause time.Duration // likewise
 }
 
 // Evacuate is Move for each resource with a replica on a node. After a failure it goes on with the other resources.
@@ -128,6 +135,6 @@ func (c *Client) Evacuate(ctx context.Context, node string, o EvacuateOptions) (
 		if o.Lift {
 			return poolops.SetEvacuated(s, node, false)
 		}
-		return poolops.Evacuate(ctx, s, node, o.Pool)
+		return poolops.Evacuate(ctx, s, poolrules.Move{From: node, Pool: o.Pool, Live: o.Live, MaxPause: o.MaxPause})
 	})
 }

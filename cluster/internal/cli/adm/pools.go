@@ -38,10 +38,11 @@ func init() {
 	details["move"] = detail{"On any node. TO, or the node with most space, makes disks in a pool and copies the resource. " +
 		"After a verify FROM leaves, and deletes its pool disks; other disks stay. Retention and replay delay move along. " +
 		"Snapshots, the past and the protection move along; if they cannot, their loss needs --force. If FROM is the primary, TO takes " +
-		"the role over, for which the device must be closed. A silent FROM needs --force, and keeps its disks. " +
+		"the role over, for which the device must be closed; with --live its users go on, and their requests cross the network. " +
+		"A silent FROM needs --force, and keeps its disks. " +
 		"After an interruption, repeat the command; the opposite move cancels it. Only an explicit --timeout limits the time.",
 		"marsadm move r0 hostb hostc"}
-	details["evacuate"] = detail{"Runs marsadm move for each resource with a replica on HOST, and goes on after a failure. " +
+	details["evacuate"] = detail{"Runs marsadm move for each resource with a replica on HOST, also with --live, and goes on after a failure. " +
 		"From then on, also after a failure, HOST gets a new replica only from a command that names it; --lift ends that.",
 		"marsadm evacuate hostb"}
 	details["set-copies"] = detail{"On any node. The command returns when the missing replicas are ordered; a silent node and a lost " +
@@ -116,7 +117,7 @@ func joinResource(ctx context.Context, j *job) error {
 }
 
 func move(ctx context.Context, j *job) error {
-	o := admin.MoveOptions{Options: j.options(), From: j.args[0], Pool: j.opt.pool.name}
+	o := admin.MoveOptions{Options: j.options(), From: j.args[0], Pool: j.opt.pool.name, Live: j.opt.live, MaxPause: j.opt.maxPause}
 	if len(j.args) > 1 {
 		o.To = j.args[1]
 	}
@@ -127,7 +128,7 @@ func move(ctx context.Context, j *job) error {
 func evacuate(ctx context.Context, s *session, args []string) error {
 	s.liftTimeout()
 	return errorOf(s.client().Evacuate(ctx, args[0],
-		admin.EvacuateOptions{Options: s.options(), Pool: s.opt.pool.name, Lift: s.opt.pool.lift}))
+		admin.EvacuateOptions{Options: s.options(), Pool: s.opt.pool.name, Lift: s.opt.pool.lift, Live: s.opt.live, MaxPause: s.opt.maxPause}))
 }
 
 // patience returns the value of --replace-after.

@@ -16,6 +16,7 @@ import (
 	"mars/cluster/internal/archive/archiveops"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
+	"mars/cluster/internal/remote/remoteops"
 	"mars/cluster/internal/replica/replicaops"
 	"mars/cluster/internal/replica/replicarules"
 	"mars/cluster/internal/role/roleops"
@@ -33,6 +34,9 @@ func Move(ctx context.Context, s *control.Session, m poolrules.Move) error {
 	if m.From == m.To {
 		return &refusal.UsageError{Reason: fmt.Sprintf("a replica cannot move from %s to the same node", m.From),
 			Hint: fmt.Sprintf("for new disks, leave the resource there, and run: marsadm join-resource %s --pool POOL", s.Res)}
+	}
+	if err := poolrules.CheckLive(s.Tree, m); err != nil {
+		return err
 	}
 	s.AskRunning(ctx)
 	silent, err := askMovable(ctx, s, m.From)
@@ -228,7 +232,7 @@ func removeMoved(ctx context.Context, s *control.Session, m poolrules.Move, sile
 	// An interrupted handover leaves no primary.
 	if p := schema.Primary.Of(s.Res).Get(s.Tree); (p == m.From || p == m.To || p == symlinktree.NoHost) &&
 		!poolrules.CancelsUnusable(s.Tree, s.Res, m) {
-		if err := roleops.Primary(ctx, to, true); err != nil { // the sync of a third member must not keep the move from ending
+		if err := takeRole(ctx, to, m); err != nil {
 			return err
 		}
 	}
@@ -252,9 +256,21 @@ func removeMoved(ctx context.Context, s *control.Session, m poolrules.Move, sile
 	return replicaops.LeaveResource(ctx, from)
 }
 
-// Evacuate moves all replicas of a host to other nodes, and keeps new ones away. After a failure it
+// takeRole makes the host primary. The sync of a third member must not keep the move from ending.
+func takeRole(ctx context.Context, s *control.Session, m poolrules.Move) error {
+	if m.Live {
+		return remoteops.Live(ctx, s, m.MaxPause, true)
+	}
+	return roleops.Primary(ctx, s, true)
+}
+
+// Evacuate moves all replicas of m.From to other nodes, and keeps new ones away. After a failure it
 // goes on with the other resources.
-func Evacuate(ctx context.Context, s *control.Session, host, poolName string) error {
+func Evacuate(ctx context.Context, s *control.Session, m poolrules.Move) error {
+	if err := poolrules.CheckLive(s.Tree, m); err != nil {
+		return err
+	}
+	host := m.From
 	s.AskRunning(ctx)
 	if poolrules.CheckKnownHost(s.Tree, host) == nil { // a removed node can still have entries in placements
 		if err := SetEvacuated(s, host, true); err != nil {
@@ -264,7 +280,7 @@ func Evacuate(ctx context.Context, s *control.Session, host, poolName string) er
 	var errs []error
 	for _, res := range rules.Known(s.Tree) {
 		if s := s.For(res); poolrules.HasReplica(s.Tree, s.Res, host) {
-			errs = append(errs, s.Named(Move(ctx, s, poolrules.Move{From: host, Pool: poolName})))
+			errs = append(errs, s.Named(Move(ctx, s, m)))
 			if ctx.Err() != nil {
 				return cmp.Or(refusal.Join(errs), context.Cause(ctx))
 			}

@@ -5,12 +5,14 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/pool"
+	"mars/cluster/internal/remote/remoterules"
 	"mars/cluster/internal/replica/replicarules"
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/state/exclusion"
@@ -26,6 +28,22 @@ type Move struct {
 	From string // "": the new replica is a further one
 	To   string // "": the node with most space
 	Pool string // "": as the wish of the resource says
+
+	Live     bool          // the role leaves From while the device is open
+	MaxPause time.Duration // of that handover; 0: the default
+}
+
+// CheckLive refuses the options of a live move before its copy, which can take long.
+func CheckLive(t status.Tree, m Move) error {
+	switch {
+	case !m.Live && m.MaxPause != 0:
+		return refusal.Usage("--max-pause needs --live")
+	case !m.Live:
+		return nil
+	case m.MaxPause != 0 && m.MaxPause < remoterules.MinMaxPause:
+		return refusal.Usage("--max-pause must be at least %v", remoterules.MinMaxPause)
+	}
+	return remoterules.CheckRelease(t)
 }
 
 // HasReplica reports whether host is a member, is placed, or is being replaced.

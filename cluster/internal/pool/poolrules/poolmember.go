@@ -7,6 +7,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
+	"mars/cluster/internal/remote"
 	"mars/cluster/internal/replica/replicarules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
@@ -110,9 +111,14 @@ func PlanDeletedLogs(t status.Tree, r symlinktree.Resource, logs []logfile.Info)
 	return batch
 }
 
-// PlanForgetSettings removes the local settings of a former member, so that a later replica does not inherit them.
+// PlanForgetSettings removes the local settings of a former member, so that a later replica does not inherit them. An
+// opener keeps attach-fuse, because its device is still in use.
 func PlanForgetSettings(t status.Tree, r symlinktree.Resource, host string) (batch []change.Op) {
-	for _, path := range []string{schema.Retention.Of(r, host).Path, schema.AttachFuse.Of(r, host).Path} {
+	paths := []string{schema.Retention.Of(r, host).Path}
+	if !remote.IsOpener(t, r, host) {
+		paths = append(paths, schema.AttachFuse.Of(r, host).Path)
+	}
+	for _, path := range paths {
 		if rules.Has(t, path) && !schema.Disk.Of(r, host).Exists(t) {
 			batch = append(batch, change.Unlink(path))
 		}

@@ -1,8 +1,12 @@
 package poolrules
 
 import (
+	"path"
+	"slices"
+	"strings"
 	"testing"
 
+	"mars/cluster/internal/replica/replicarules"
 	"mars/internal/testkit/memtree"
 )
 
@@ -22,6 +26,20 @@ func TestBeginsWithZeroes(t *testing.T) {
 	} {
 		if beginsWithZeroes(created.With(link, value), "r", "b") {
 			t.Errorf("no copy although %s is %s", link, value)
+		}
+	}
+}
+
+// A member that leaves keeps the links of its device only while it is an opener.
+func TestLeavingOpener(t *testing.T) {
+	closed := memtree.Tree{}.With("actual-a/epoch", "1", "actual-a/is-attached", "0", "local-a/attach-fuse", "1")
+	for want, tree := range map[string]memtree.Tree{"attach-fuse epoch is-attached": closed, "is-attached": closed.With("open-a", `{"id":"1"}`)} {
+		var removed []string
+		for _, op := range append(replicarules.PlanLeave(tree, "r", "a"), PlanForgetSettings(tree, "r", "a")...) {
+			removed = append(removed, path.Base(op.Path))
+		}
+		if slices.Sort(removed); strings.Join(removed, " ") != want {
+			t.Errorf("removed %v, want %s", removed, want)
 		}
 	}
 }
