@@ -105,6 +105,7 @@ func (n *node) mount(v *volume) error {
 func (n *node) publish(v *volume) error {
 	return errorOf(n.NodePublishVolume(n.cluster.t.Context(), &csi.NodePublishVolumeRequest{
 		VolumeId: v.Name, StagingTargetPath: n.staging(v), TargetPath: n.target(v), VolumeCapability: v.VolumeCapabilities[0],
+		VolumeContext: v.made.GetVolumeContext(),
 	}))
 }
 

@@ -114,6 +114,13 @@ func (a *agent) carryOut(ctx context.Context, t task) (err error) {
 		r.Size, r.Time = s.Size, time.Now()
 	case copySnapshot:
 		err = a.copySnapshot(ctx, t)
+	case flushMount:
+		err = a.flushMount(ctx, t.Volume)
+	case takeOver:
+		var loss lossLimit
+		if loss, err = parseMaxLoss(t.MaxLoss); err == nil {
+			err = a.failOver(ctx, t.Volume, loss)
+		}
 	case setRetention:
 		_, err = a.Admin.SetRetention(ctx, t.Volume, t.Retention, admin.Options{})
 	default:
@@ -141,7 +148,7 @@ func (a *agent) takeSnapshot(ctx context.Context, t task) (s admin.Snapshot, err
 		return s, nil
 	}
 	if t.At == "" {
-		if err := a.flushVolume(ctx, t.Volume); err != nil {
+		if err := a.flushVolume(ctx, t); err != nil {
 			return s, err
 		}
 	}
@@ -154,14 +161,37 @@ func (a *agent) takeSnapshot(ctx context.Context, t task) (s admin.Snapshot, err
 
 // flushVolume makes sure that marsd on this node has all that applications have written. It does not freeze the file
 // system, because a killed driver would leave it frozen.
-func (a *agent) flushVolume(ctx context.Context, volume string) error {
-	st, err := a.Admin.Status(ctx, volume, admin.Options{})
+func (a *agent) flushVolume(ctx context.Context, t task) error {
+	st, err := a.primaryStatus(ctx, t.Volume)
 	if err != nil {
 		return err
 	}
-	if st.Primary != a.Host {
-		return refused("%s is no longer the primary of %s", a.Host, volume)
+	for _, o := range st.Openings {
+		_, staged, err := stages.get(ctx, a.Admin, stageKey(t.Volume, o.Host))
+		if staged && o.Host != a.Host && !o.Silent && !o.Stale {
+			err = a.delegate(ctx, task{Action: flushMount, Host: o.Host, Volume: t.Volume, Snapshot: t.Snapshot})
+		}
+		if err != nil {
+			return err
+		}
 	}
+	if err = a.flushMount(ctx, t.Volume); err == nil && len(st.Openings) > 0 {
+		_, err = a.primaryStatus(ctx, t.Volume) // the role can have followed the writer meanwhile
+	}
+	return err
+}
+
+// primaryStatus returns the state of a volume, and refuses unless this node is its primary.
+func (a *agent) primaryStatus(ctx context.Context, volume string) (admin.Status, error) {
+	st, err := a.Admin.Status(ctx, volume, admin.Options{})
+	if err == nil && st.Primary != a.Host {
+		err = refused("%s is no longer the primary of %s", a.Host, volume)
+	}
+	return st, err
+}
+
+// flushMount writes the cache of a volume, if this node has staged it.
+func (a *agent) flushMount(ctx context.Context, volume string) error {
 	m, err := a.stagedMount(ctx, volume)
 	if m == nil {
 		return err

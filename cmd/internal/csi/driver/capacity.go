@@ -35,6 +35,7 @@ func (c *controller) GetCapacity(ctx context.Context, req *csi.GetCapacityReques
 }
 
 // largestVolume returns the size of the largest volume that fits with one replica on host, or anywhere if host is "".
+// Only a local volume needs a replica on the node of its pod.
 func largestVolume(pools []admin.Pool, p parameters, host string) (size int64) {
 	domain := func(pool admin.Pool) string { // no two replicas share one
 		if p.Spread != "" {
@@ -46,7 +47,7 @@ func largestVolume(pools []admin.Pool, p parameters, host string) (size int64) {
 		return pool.Problem != "" || p.Pool != "" && pool.Name != p.Pool || domain(pool) == ""
 	})
 	for _, first := range pools {
-		if host != "" && first.Node != host {
+		if host != "" && first.Node != host && p.Access == local {
 			continue
 		}
 		fits := map[string]int64{domain(first): first.Free}

@@ -54,7 +54,7 @@ func (c *controller) ValidateVolumeCapabilities(
 	if _, err := c.status(ctx, req.VolumeId); err != nil {
 		return nil, err
 	}
-	if err := checkCapabilities(req.VolumeCapabilities...); err != nil {
+	if err := checkCapabilities(req.VolumeContext, req.VolumeCapabilities...); err != nil {
 		return &csi.ValidateVolumeCapabilitiesResponse{Message: statusOf(err).Message()}, nil
 	}
 	confirmed := &csi.ValidateVolumeCapabilitiesResponse_Confirmed{VolumeCapabilities: req.VolumeCapabilities}
@@ -124,11 +124,21 @@ func (c *controller) checkNoSnapshots(ctx context.Context, volume string) error 
 	return nil
 }
 
-// checkUnused refuses a volume that its primary has staged. Other stages are those of nodes that were taken over from.
+// checkUnused refuses a volume that a node has opened, or that its primary has staged. Other stages are those of nodes
+// that were taken over from.
 func (c *controller) checkUnused(ctx context.Context, volume string) error {
 	st, err := c.status(ctx, volume)
 	if err != nil {
 		return ignoreMissing(err)
+	}
+	if len(st.Openings) > 0 {
+		var silent []string
+		if st, silent, err = c.currentStatus(ctx, volume); err != nil {
+			return err
+		}
+		if users, err := c.closeDead(ctx, volume, openers(st), silent); err != nil || len(users) > 0 {
+			return cmp.Or(err, refused("%s is in use on %s", volume, nodeNames(users)))
+		}
 	}
 	key := stageKey(volume, st.Primary)
 	if _, staged, err := stages.get(ctx, c.Admin, key); !staged {
@@ -184,6 +194,7 @@ func (c *controller) remove(ctx context.Context, volume string) error {
 	// Nodes that are down cannot delete their records.
 	err := cmp.Or(
 		formats.delete(ctx, c.Admin, volume),
+		tasks.deleteAll(ctx, c.Admin, nodeTask+volume+"."),
 		results.deleteAll(ctx, c.Admin, volume+"."),
 		restages.deleteAll(ctx, c.Admin, volume+"."),
 		stages.deleteAll(ctx, c.Admin, volume+"."))

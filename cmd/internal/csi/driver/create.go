@@ -13,7 +13,7 @@ import (
 )
 
 func (c *controller) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequest) (*csi.CreateVolumeResponse, error) {
-	if err := cmp.Or(required("name", req.Name), checkCapabilities(req.VolumeCapabilities...)); err != nil {
+	if err := cmp.Or(required("name", req.Name), checkCapabilities(req.Parameters, req.VolumeCapabilities...)); err != nil {
 		return nil, err
 	}
 	id := volumeID(req.Name)
@@ -40,10 +40,12 @@ func (c *controller) CreateVolume(ctx context.Context, req *csi.CreateVolumeRequ
 	}
 	volume := &csi.Volume{
 		VolumeId: id, CapacityBytes: placement.Size, ContentSource: req.VolumeContentSource,
-		VolumeContext: map[string]string{keyMaxLoss: v.Parameters.MaxLoss},
+		VolumeContext: v.Parameters.volumeContext(),
 	}
-	for _, host := range placement.Nodes {
-		volume.AccessibleTopology = append(volume.AccessibleTopology, topologyOf(host))
+	if v.Parameters.Access == local { // without a topology the PersistentVolume gets no node affinity
+		for _, host := range placement.Nodes {
+			volume.AccessibleTopology = append(volume.AccessibleTopology, topologyOf(host))
+		}
 	}
 	return &csi.CreateVolumeResponse{Volume: volume}, nil
 }
@@ -202,9 +204,12 @@ func (c *controller) fill(ctx context.Context, id string, copies int, t task) er
 	return formats.put(ctx, c.Admin, id, format)
 }
 
-// configure sets the sync mode and the retention. Each member keeps the past, because the role moves.
+// configure sets the sync mode, set-follow and the retention. Each member keeps the past, because the role moves.
 func (c *controller) configure(ctx context.Context, id string, p parameters) error {
 	placement, err := c.Admin.Placement(ctx, id)
+	if err == nil && p.Access != local {
+		_, err = c.Admin.SetFollow(ctx, id, true, admin.Options{})
+	}
 	if err == nil && p.SyncMode.Members > 0 {
 		_, err = c.Admin.SetSyncMode(ctx, id, admin.SyncModeOptions{
 			Options: admin.Options{Host: placement.Nodes[0]}, Members: p.SyncMode.Members, Patience: p.SyncMode.Patience,

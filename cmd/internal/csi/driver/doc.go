@@ -9,6 +9,8 @@
 //   - Each call can be repeated after a kill at any point.
 //   - A volume is staged on one node at a time (role.go). A node takes over only from a node that is silent and that
 //     Kubernetes has marked out of service, and only within the loss that the parameters allow.
+//   - A volume whose access is not local is opened instead, for a migration on two nodes (open.go). The driver closes
+//     it by force only on a node that is silent and out of service.
 //   - A volume with a source cannot be staged before all replicas have its content.
 //   - A pod gets only a working mount of the present device of its volume. A failed call leaves no mount (stage.go).
 //   - Only an empty volume is formatted, and never one that has had a file system (format.go).

@@ -120,6 +120,6 @@ func (d *Driver) passRoleTo(ctx context.Context, volume, host string) error {
 	if err := d.checkNotStaged(ctx, volume, without(st.Members, silent)...); err != nil {
 		return err
 	}
-	_, err = d.Admin.Primary(ctx, volume, admin.PrimaryOptions{Options: admin.Options{Host: host}, IgnoreSync: true})
+	_, err = d.Admin.Primary(ctx, volume, admin.PrimaryOptions{Options: admin.Options{Host: host}, IgnoreSync: true, Live: len(st.Openings) > 0})
 	return err
 }

@@ -65,6 +65,7 @@ func (d *Driver) ServeNode(ctx context.Context, socket string) error {
 	defer cancel()
 	wg.Go(func() { (&agent{Driver: d}).run(ctx) })
 	wg.Go(func() { d.watchDrain(ctx) })
+	wg.Go(func() { d.watchPrimaries(ctx) })
 	if d.Pod != "" {
 		wg.Go(func() { d.guardLastCopies(ctx) })
 	}

@@ -33,7 +33,7 @@ func TestParameters(t *testing.T) {
 	}
 	for _, bad := range []string{
 		"copies=0", "copies=two", "replicas=2", "syncMode=C", "syncMode=sync copies=1", "syncMode=sync,2",
-		"retention=long", "retentionSize=1G", "maxLoss=-1s", "maxLoss=10",
+		"retention=long", "retentionSize=1G", "maxLoss=-1s", "maxLoss=10", "access=all",
 	} {
 		key, _, _ := strings.Cut(bad, "=")
 		if _, err := parse(bad); status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), key) {
@@ -66,13 +66,26 @@ func TestSizeIn(t *testing.T) {
 func TestCapabilities(t *testing.T) {
 	for number, name := range csi.VolumeCapability_AccessMode_Mode_name {
 		for _, fs := range []string{"", "xfs", "ntfs"} {
-			err := checkCapabilities(&csi.VolumeCapability{
+			err := checkCapabilities(map[string]string{keyAccess: "migratable"}, &csi.VolumeCapability{
 				AccessMode: &csi.VolumeCapability_AccessMode{Mode: csi.VolumeCapability_AccessMode_Mode(number)},
 				AccessType: &csi.VolumeCapability_Mount{Mount: &csi.VolumeCapability_MountVolume{FsType: fs}},
 			})
 			if ok := fs != "ntfs" && (name == "SINGLE_NODE_WRITER" || name == "SINGLE_NODE_READER_ONLY"); ok != (err == nil) {
 				t.Errorf("%s with %q: %v", name, fs, err)
 			}
+		}
+	}
+}
+
+// Only a raw block volume of a migratable class is ReadWriteMany.
+func TestSharedCapability(t *testing.T) {
+	for _, text := range []string{"", "local", "anywhere", "migratable", "all"} {
+		err := checkCapabilities(map[string]string{keyAccess: text}, &csi.VolumeCapability{
+			AccessMode: &csi.VolumeCapability_AccessMode{Mode: csi.VolumeCapability_AccessMode_MULTI_NODE_MULTI_WRITER},
+			AccessType: &csi.VolumeCapability_Block{Block: &csi.VolumeCapability_BlockVolume{}},
+		})
+		if (err == nil) != (text == "migratable") {
+			t.Errorf("access %q: %v", text, err)
 		}
 	}
 }
@@ -92,6 +105,7 @@ func TestLargestVolume(t *testing.T) {
 	}{
 		{"copies=1", "", 90}, {"", "", 50}, {"", "a", 50}, {"", "c", 10}, {"", "d", 0}, {"copies=3", "a", 10}, {"copies=4", "", 0},
 		{"pool=fast", "a", 10}, {"pool=fast", "b", 0}, {"spread=site", "b", 10}, {"spread=rack", "", 0},
+		{"access=anywhere", "d", 50}, {"access=local", "d", 0},
 	} {
 		p, _ := parse(c.parameters)
 		if got := largestVolume(pools, p, c.host); got != c.want {

@@ -51,7 +51,7 @@ func (n *node) begin(volume, path string, checks ...error) (unlock func(), err e
 }
 
 func (n *node) NodeStageVolume(ctx context.Context, req *csi.NodeStageVolumeRequest) (*csi.NodeStageVolumeResponse, error) {
-	unlock, err := n.begin(req.VolumeId, req.StagingTargetPath, checkCapabilities(req.VolumeCapability))
+	unlock, err := n.begin(req.VolumeId, req.StagingTargetPath, checkCapabilities(req.VolumeContext, req.VolumeCapability))
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func (n *node) NodeUnstageVolume(ctx context.Context, req *csi.NodeUnstageVolume
 
 func (n *node) NodePublishVolume(ctx context.Context, req *csi.NodePublishVolumeRequest) (*csi.NodePublishVolumeResponse, error) {
 	c := req.VolumeCapability
-	unlock, err := n.begin(req.VolumeId, req.TargetPath, checkCapabilities(c), required("staging path", req.StagingTargetPath))
+	unlock, err := n.begin(req.VolumeId, req.TargetPath, checkCapabilities(req.VolumeContext, c), required("staging path", req.StagingTargetPath))
 	if err != nil {
 		return nil, err
 	}

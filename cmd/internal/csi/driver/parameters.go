@@ -30,10 +30,40 @@ type parameters struct {
 	MaxLoss   string          // see parseMaxLoss
 
 	ReplaceAfter time.Duration `json:",omitzero"`
+	Access       access        `json:",omitzero"`
+}
+
+// access tells on which nodes the pods of a volume can run.
+type access string
+
+const (
+	local      access = ""           // on a node with a replica, which becomes the primary
+	anywhere   access = "anywhere"   // on any node, which opens the device
+	migratable access = "migratable" // likewise, and with a raw block volume on two nodes for a live migration
+)
+
+func parseAccess(text string) (access, error) {
+	switch a := access(text); a {
+	case local, "local":
+		return local, nil
+	case anywhere, migratable:
+		return a, nil
+	}
+	return local, fmt.Errorf("%q is not local, anywhere or migratable", text)
+}
+
+// volumeContext returns the parameters that the nodes need.
+func (p parameters) volumeContext() map[string]string {
+	attributes := map[string]string{keyMaxLoss: p.MaxLoss}
+	if p.Access != local {
+		attributes[keyAccess] = string(p.Access)
+	}
+	return attributes
 }
 
 const (
 	keyMaxLoss = "maxLoss" // also in the context of a volume
+	keyAccess  = "access"  // likewise
 	// sidecarPrefix begins the parameters that the sidecars add or read.
 	sidecarPrefix = "csi.storage.k8s.io/"
 )
@@ -75,12 +105,14 @@ func (p *parameters) set(key, text string) (err error) {
 		p.Retention.Keep, err = timeline.ParseSpan(text)
 	case "retentionSize":
 		p.Retention.MaxSize, err = input.Size(text, input.Binary)
+	case keyAccess:
+		p.Access, err = parseAccess(text)
 	case keyMaxLoss:
 		p.MaxLoss = text
 		_, err = parseMaxLoss(text)
 	default:
 		if !strings.HasPrefix(key, sidecarPrefix) {
-			return errors.New("unknown; there are copies, pool, spread, replaceAfter, syncMode, retention, retentionSize and maxLoss")
+			return errors.New("unknown; there are copies, pool, spread, replaceAfter, syncMode, retention, retentionSize, maxLoss and access")
 		}
 	}
 	return err
@@ -125,14 +157,26 @@ func readerOnly(c *csi.VolumeCapability) bool {
 	return c.GetAccessMode().GetMode() == csi.VolumeCapability_AccessMode_SINGLE_NODE_READER_ONLY
 }
 
-// checkCapabilities refuses uses that no volume supports.
-func checkCapabilities(list ...*csi.VolumeCapability) error {
+// shared reports whether a capability is ReadWriteMany.
+func shared(c *csi.VolumeCapability) bool {
+	return c.GetAccessMode().GetMode() == csi.VolumeCapability_AccessMode_MULTI_NODE_MULTI_WRITER
+}
+
+// checkCapabilities refuses uses that a volume does not support. attributes are its parameters or its context.
+func checkCapabilities(attributes map[string]string, list ...*csi.VolumeCapability) error {
 	if len(list) == 0 || slices.Contains(list, nil) {
 		return required("volume capability", "")
 	}
+	a, err := parseAccess(attributes[keyAccess])
+	if err != nil {
+		return invalid("parameter %s: %v", keyAccess, err)
+	}
 	for _, c := range list {
 		switch mode := c.GetAccessMode().GetMode(); {
-		case mode != csi.VolumeCapability_AccessMode_SINGLE_NODE_WRITER && !readerOnly(c):
+		case shared(c) && (a != migratable || c.GetBlock() == nil):
+			return invalid("the access mode %s is not supported: use ReadWriteOnce or ReadWriteOncePod. "+
+				"For live migration, use volumeMode Block and a StorageClass with access: migratable", mode)
+		case mode != csi.VolumeCapability_AccessMode_SINGLE_NODE_WRITER && !readerOnly(c) && !shared(c):
 			return invalid("the access mode %s is not supported: use ReadWriteOnce or ReadWriteOncePod", mode)
 		case c.GetBlock() == nil && minSizes[fsType(c)] == 0:
 			return invalid("the file system %q is not supported: use ext4 or xfs", fsType(c))

@@ -43,6 +43,7 @@ func (c *controller) provision(ctx context.Context, id string, v volumeRecord, c
 // survey has the facts from which the nodes of a volume follow. All names are those of the MARS cluster.
 type survey struct {
 	selected             string           // the node that the scheduler has chosen for the pod; "": none
+	access               access           // of the volume
 	requisite, preferred []string         // of the request
 	free                 map[string]int64 // size of the largest disk that fits
 	nodes                map[string]kube.Node
@@ -62,7 +63,7 @@ func (c *controller) survey(ctx context.Context, v volumeRecord, req *csi.Create
 	where := req.AccessibilityRequirements
 	s := &survey{
 		selected: kube.MarsName(claim.SelectedNode()), requisite: hostsOf(where.GetRequisite()), preferred: hostsOf(where.GetPreferred()),
-		free: map[string]int64{}, nodes: map[string]kube.Node{}, siblings: map[string]int{}, unplaced: v.Size,
+		free: map[string]int64{}, nodes: map[string]kube.Node{}, siblings: map[string]int{}, unplaced: v.Size, access: v.Parameters.Access,
 	}
 	for _, p := range pools {
 		if p.Problem == "" && p.Name == cmp.Or(v.Parameters.Pool, p.Name) {
@@ -112,6 +113,9 @@ func (c *controller) optional(err error) error {
 
 // choose sets the required and the preferred nodes. holder has the content of the volume; "": it begins empty.
 func (s *survey) choose(o *admin.ProvisionOptions, holder string) error {
+	if s.access != local && (s.free[s.selected] < o.Size || holder != "" && o.Copies == 1) {
+		s.selected = "" // the pod runs there without a replica
+	}
 	required := []string{holder, s.selected}
 	if len(s.requisite) < o.Copies { // CSI then asks for all of them, and for any further nodes
 		required = append(required, s.requisite...)

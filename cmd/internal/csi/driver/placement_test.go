@@ -57,6 +57,17 @@ func TestChoose(t *testing.T) {
 	}
 }
 
+// The node of a pod that can run anywhere gets a replica only if it has room.
+func TestChooseAnywhere(t *testing.T) {
+	for selected, want := range map[string][]string{"a": {"a"}, "c": nil} {
+		s := &survey{access: anywhere, selected: selected, unplaced: 20, free: map[string]int64{"a": 100, "b": 100}}
+		o := admin.ProvisionOptions{Size: 10, Copies: 2}
+		if err := s.choose(&o, ""); err != nil || !slices.Equal(o.Nodes, want) {
+			t.Errorf("a pod on %s requires %v: %v", selected, o.Nodes, err)
+		}
+	}
+}
+
 func TestClaimSize(t *testing.T) {
 	for text, want := range map[string]int64{"1536Mi": 1536 << 20, "2G": 2e9, "5k": 5000, "4096": 4096, "1e9": 1e9, "1500m": 0, "": 0} {
 		var c kube.Claim

@@ -18,7 +18,7 @@ type table[T any] string
 
 const (
 	volumes table[volumeRecord] = "csi-volume-" // by volume; the controller writes them
-	tasks   table[task]         = "csi-task-"   // by the name of the task; the controller writes them
+	tasks   table[task]         = "csi-task-"   // by the name of the task; the controller or a node writes them
 	results table[result]       = "csi-result-" // by the token of the task; its node writes them
 	stages  table[stage]        = "csi-stage-"  // by volume and node; that node writes them
 	formats table[string]       = "csi-format-" // by volume: its file system, or a state from format.go
@@ -49,6 +49,8 @@ const (
 	keepSnapshot action = "snapshot"  // take the snapshot, and keep it as long as the task exists
 	copySnapshot action = "copy"      // copy the snapshot to the volume For
 	setRetention action = "retention" // set the retention of the volume
+	flushMount   action = "flush"     // write the cache of the staged volume
+	takeOver     action = "failover"  // become the primary of the volume, within MaxLoss
 )
 
 // task is work that only one node can do.
@@ -61,6 +63,7 @@ type task struct {
 	Snapshot  string          `json:",omitzero"`
 	At        string          `json:",omitzero"`
 	Retention admin.Retention `json:",omitzero"`
+	MaxLoss   string          `json:",omitzero"`
 }
 
 // result exists from before a node begins a task until it has cleaned up after the task.
@@ -76,7 +79,9 @@ type result struct {
 // stage says that a node has mounted a volume at a path, or is about to. Without a path it passes the role on.
 type stage struct {
 	Volume, Host, Path string
-	Done               bool `json:",omitzero"` // the steps after the mount have succeeded
+	Done               bool   `json:",omitzero"` // the steps after the mount have succeeded
+	Opens              bool   `json:",omitzero"` // the node opens the device, and need not be the primary
+	MaxLoss            string `json:",omitzero"` // from the context of the volume
 }
 
 func stageKey(volume, host string) string { return volume + "." + host }

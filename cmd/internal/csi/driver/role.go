@@ -13,23 +13,20 @@ import (
 	"mars/internal/sys/logkey"
 )
 
-// acquire makes this node the primary of a volume, and the only node that stages it. It returns the block device.
+// acquire makes this node the primary or an opener of a volume, and returns the block device. It is the only node that
+// stages the volume, or with shared one of two.
 //
 // marsd refuses a handover only while the device is open, and a staged device can be closed. So a node records its stage
 // first, and then asks for the records of the other members. Of two nodes that do so at once, at least one is refused.
-func (d *Driver) acquire(ctx context.Context, s stage, loss lossLimit) (device string, err error) {
+func (d *Driver) acquire(ctx context.Context, s stage, loss lossLimit, shared bool) (device string, err error) {
 	if err := stages.put(ctx, d.Admin, stageKey(s.Volume, d.Host), s); err != nil {
 		return "", err
 	}
-	silent, err := d.Admin.WaitCluster(ctx, admin.WaitClusterOptions{Resources: []string{s.Volume}})
+	st, silent, err := d.currentStatus(ctx, s.Volume)
 	if err != nil {
 		return "", err
 	}
-	st, err := d.Admin.Status(ctx, s.Volume, admin.Options{})
-	if err != nil {
-		return "", err
-	}
-	if !slices.Contains(st.Members, d.Host) {
+	if !s.Opens && !slices.Contains(st.Members, d.Host) {
 		return "", refused("%s has no replica of %s: run the pod on %s, or bring one here: marsadm move %s FROM %s",
 			d.Host, s.Volume, strings.Join(st.Members, " or "), s.Volume, d.Host)
 	}
@@ -40,9 +37,15 @@ func (d *Driver) acquire(ctx context.Context, s stage, loss lossLimit) (device s
 	if err := d.checkNotStaged(ctx, s.Volume, answering...); err != nil {
 		return "", err
 	}
+	users, err := d.closeDead(ctx, s.Volume, without(openers(st), []string{d.Host}), silent)
+	if err := cmp.Or(err, checkUsers(s.Volume, users, shared)); err != nil {
+		return "", err
+	}
 	switch {
-	case st.Primary == d.Host && len(answering) == 1:
+	case slices.Equal(answering, []string{st.Primary}):
 		err = d.checkStillPrimary(ctx, st)
+	case s.Opens:
+		err = d.replacePrimary(ctx, s, st, silent)
 	case st.Primary == d.Host:
 	case len(silent) == 0:
 		err = d.handOver(ctx, s.Volume)
@@ -52,23 +55,35 @@ func (d *Driver) acquire(ctx context.Context, s stage, loss lossLimit) (device s
 	if err == nil && len(silent) > 0 {
 		err = d.checkFlushes(ctx, s.Volume)
 	}
+	if err == nil && s.Opens {
+		err = d.open(ctx, st, len(users) > 0)
+	}
 	if err != nil {
 		return "", err
 	}
 	return d.Admin.BlockDevice(ctx, s.Volume)
 }
 
+// currentStatus asks the members and openers of a volume for their latest links, and also returns the silent ones.
+func (d *Driver) currentStatus(ctx context.Context, volume string) (st admin.Status, silent []string, err error) {
+	if silent, err = d.Admin.WaitCluster(ctx, admin.WaitClusterOptions{Resources: []string{volume}}); err == nil {
+		st, err = d.Admin.Status(ctx, volume, admin.Options{})
+	}
+	return st, silent, err
+}
+
 func without(hosts, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return slices.Contains(others, h) })
 }
 
-// checkStillPrimary refuses a primary that has heard no other member since it started, because one of them can have
-// taken over meanwhile. The administrator accepts that by marking them out of service.
+// checkStillPrimary refuses a primary if this node has heard no other member since it started, because one of them can
+// have taken over meanwhile. The administrator accepts that by marking them out of service.
 func (d *Driver) checkStillPrimary(ctx context.Context, st admin.Status) error {
-	if len(st.Unheard) < len(st.Members)-1 {
+	unheard := without(st.Unheard, []string{st.Primary})
+	if len(unheard) < len(st.Members)-1 {
 		return nil
 	}
-	for _, host := range st.Unheard {
+	for _, host := range unheard {
 		if name := kube.NodeName(host); !d.outOfService(ctx, host) {
 			return refused("%s may have newer data of %s, and has not answered since this node started. "+
 				"If it is switched off, to go on with this replica: %s", name, st.Resource, taintCommand(name))
@@ -99,6 +114,9 @@ func (d *Driver) handOver(ctx context.Context, volume string) error {
 // checkFlushes refuses a volume that has too few replicas left for its sync mode. Its mount would hang without an event.
 func (d *Driver) checkFlushes(ctx context.Context, volume string) error {
 	st, err := d.Admin.Status(ctx, volume, admin.Options{})
+	if err == nil && !slices.Contains(st.Members, d.Host) { // only a member has these conditions
+		st, err = d.Admin.Status(ctx, volume, admin.Options{Host: st.Primary})
+	}
 	for _, c := range st.Conditions {
 		if c.Name == "flush-will-wait" || c.Name == "flush-waits" {
 			return refused("%s. To go on without the missing replicas: marsadm set-sync-mode %s async", c.Problem, volume)
@@ -107,7 +125,7 @@ func (d *Driver) checkFlushes(ctx context.Context, volume string) error {
 	return err
 }
 
-// checkNotStaged refuses a volume that one of the hosts other than this node has staged.
+// checkNotStaged refuses a volume that one of the hosts other than this node has staged, unless that is an opener.
 func (d *Driver) checkNotStaged(ctx context.Context, volume string, hosts ...string) error {
 	for _, host := range without(hosts, []string{d.Host}) {
 		switch s, staged, err := stages.get(ctx, d.Admin, stageKey(volume, host)); {
@@ -115,8 +133,8 @@ func (d *Driver) checkNotStaged(ctx context.Context, volume string, hosts ...str
 			return err
 		case staged && s.Path == "":
 			return refused("%s is being handed over by %s, which is drained", volume, kube.NodeName(host))
-		case staged:
-			return refused("%s is in use on %s, and serves one node at a time: stop its pods there", volume, kube.NodeName(host))
+		case staged && !s.Opens:
+			return checkUsers(volume, []string{host}, false)
 		}
 	}
 	return nil
@@ -188,6 +206,11 @@ func (d *Driver) releaseUnmounted(ctx context.Context, volume string) error {
 	}
 	if err := ignoreMissing(d.Admin.ReleaseBlockDevice(ctx, volume)); err != nil {
 		return err
+	}
+	if s.Opens {
+		if _, err := d.Admin.CloseDevice(ctx, volume, admin.Options{}); ignoreMissing(err) != nil {
+			return err
+		}
 	}
 	if d.leaving(ctx, d.Host) {
 		d.passRole(ctx, volume)

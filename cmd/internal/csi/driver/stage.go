@@ -50,7 +50,7 @@ func (d *Driver) checkMount(ctx context.Context, volume string, m *mounts.Mount)
 	if err != nil {
 		return err
 	}
-	if err := m.Check(ctx, st.Device); err != nil {
+	if err := m.Check(ctx, cmp.Or(d.ownOpening(st).Device, st.Device)); err != nil { // the role can be moving
 		return fmt.Errorf("%s at %s: %w", volume, m.Path, err)
 	}
 	return nil
@@ -87,7 +87,10 @@ func (d *Driver) stage(ctx context.Context, req stageRequest) (*mounts.Mount, er
 		if !s.isIn(req.GetStagingTargetPath()) {
 			return nil, status.Errorf(codes.AlreadyExists, "something other than %s is mounted at %s", volume, old.Path)
 		}
-		if err := d.checkMount(ctx, volume, old); err == nil && !s.Done { // after a kill, or an upgrade
+		if err = d.checkMount(ctx, volume, old); err == nil && s.Opens {
+			err = d.checkNotSuperseded(ctx, volume)
+		}
+		if err == nil && !s.Done { // after a kill, or an upgrade
 			return old, unfinished(d.finishStage(ctx, s, old))
 		} else if !errors.Is(err, mounts.ErrStale) {
 			return old, unfinished(err)
@@ -120,8 +123,9 @@ func (d *Driver) mount(ctx context.Context, req stageRequest) (*mounts.Mount, er
 	if err != nil {
 		return nil, invalid("%s: %v", keyMaxLoss, err)
 	}
-	s := stage{Volume: volume, Host: d.Host, Path: path}
-	device, err := d.acquire(ctx, s, loss)
+	a, _ := parseAccess(req.GetVolumeContext()[keyAccess]) // checkCapabilities has accepted it
+	s := stage{Volume: volume, Host: d.Host, Path: path, Opens: a != local, MaxLoss: req.GetVolumeContext()[keyMaxLoss]}
+	device, err := d.acquire(ctx, s, loss, shared(c))
 	if err != nil {
 		return nil, err
 	}

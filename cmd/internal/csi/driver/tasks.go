@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -15,20 +16,20 @@ import (
 
 // perform records a task unless one has that name, and waits for its result. A task goes on after the end of ctx. One
 // that has failed is withdrawn, so that the next call tries again.
-func (c *controller) perform(ctx context.Context, name string, wanted task) (r result, err error) {
-	t, found, err := tasks.get(ctx, c.Admin, name)
+func (d *Driver) perform(ctx context.Context, name string, wanted task) (r result, err error) {
+	t, found, err := tasks.get(ctx, d.Admin, name)
 	if err == nil && !found {
 		t = wanted
 		t.Token = t.Volume + "." + rand.Text()
 		if t.Action == keepSnapshot {
 			t.Snapshot = hashedID(t.Token) // the node may still have the snapshot of an earlier task of this name
 		}
-		err = tasks.put(ctx, c.Admin, name, t)
+		err = tasks.put(ctx, d.Admin, name, t)
 	}
 	if err != nil {
 		return r, err
 	}
-	err = results.await(ctx, c.Admin, t.Token, func(all map[string]result) bool {
+	err = results.await(ctx, d.Admin, t.Token, func(all map[string]result) bool {
 		r = all[t.Token]
 		return r.Done
 	})
@@ -36,7 +37,7 @@ func (c *controller) perform(ctx context.Context, name string, wanted task) (r r
 		return r, fmt.Errorf("the driver on %s has not finished the %s of %s yet: %w", t.Host, t.Action, t.Volume, err)
 	}
 	if r.Code != codes.OK {
-		if err := c.withdraw(ctx, map[string]task{name: t}); err != nil {
+		if err := d.withdraw(ctx, map[string]task{name: t}); err != nil {
 			return r, err
 		}
 	}
@@ -47,21 +48,44 @@ func (c *controller) perform(ctx context.Context, name string, wanted task) (r r
 const cleanUpTime = 10 * time.Second
 
 // withdraw deletes tasks, which are given by name, and lets their nodes clean up.
-func (c *controller) withdraw(ctx context.Context, list map[string]task) error {
+func (d *Driver) withdraw(ctx context.Context, list map[string]task) error {
 	for name := range list {
-		if err := tasks.delete(ctx, c.Admin, name); err != nil {
+		if err := tasks.delete(ctx, d.Admin, name); err != nil {
 			return err
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, cleanUpTime)
 	defer cancel()
 	for _, t := range list {
-		err := results.await(ctx, c.Admin, t.Token, func(left map[string]result) bool { return len(left) == 0 })
+		err := results.await(ctx, d.Admin, t.Token, func(left map[string]result) bool { return len(left) == 0 })
 		if err != nil && admin.CodeOf(err) != admin.CodeTimeout {
 			return err
 		}
 	}
 	return nil
+}
+
+// nodeTask begins the name of a task that one node gives to another. The ID of the volume follows.
+const nodeTask = "node-"
+
+// delegateTime is how long a node waits for such a task. The other node can die meanwhile.
+const delegateTime = 5 * time.Minute
+
+// delegate lets a node carry out a task now. It does not use the result of an earlier call, and withdraws the task.
+func (d *Driver) delegate(ctx context.Context, t task) error {
+	name := nodeTask + t.Volume + "." + hashedID(d.Host, string(t.Action), t.Snapshot)
+	unlock, err := d.lock(name)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := tasks.delete(ctx, d.Admin, name); err != nil { // of a killed driver
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, delegateTime)
+	defer cancel()
+	_, err = d.perform(ctx, name, t)
+	return cmp.Or(err, tasks.delete(context.WithoutCancel(ctx), d.Admin, name))
 }
 
 // The names of the tasks that create a volume begin with one of these, and the ID of the volume.

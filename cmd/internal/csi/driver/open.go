@@ -1,0 +1,157 @@
+package driver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"mars/cluster/admin"
+	"mars/cmd/internal/csi/kube"
+	"mars/cmd/internal/csi/mounts"
+	"mars/internal/sys/lists"
+	"mars/internal/sys/logkey"
+	"mars/internal/sys/wait"
+)
+
+// A volume whose access is not local is staged with open-device. marsd lets one opener write, and moves the role to it.
+
+// openers returns the hosts that have the device open, the earliest first. It leaves out a stale device on a node that
+// answers: that can have been closed by force, and otherwise OpenDevice refuses.
+func openers(st admin.Status) (hosts []string) {
+	for _, o := range st.Openings {
+		if !o.Stale || o.Silent {
+			hosts = append(hosts, o.Host)
+		}
+	}
+	return hosts
+}
+
+// ownOpening returns the opening of this node; zero if there is none.
+func (d *Driver) ownOpening(st admin.Status) (o admin.OpeningStatus) {
+	if i := slices.IndexFunc(st.Openings, func(x admin.OpeningStatus) bool { return x.Host == d.Host }); i >= 0 {
+		o = st.Openings[i]
+	}
+	return o
+}
+
+func nodeNames(hosts []string) string { return strings.Join(lists.Map(hosts, kube.NodeName), " and ") }
+
+// checkUsers refuses a further node beside those that use a volume.
+func checkUsers(volume string, users []string, shared bool) error {
+	switch {
+	case len(users) > 0 && !shared:
+		return refused("%s is in use on %s, and serves one node at a time: stop its pods there", volume, nodeNames(users))
+	case len(users) > 1:
+		return refused("%s is in use on %s, and serves only the two nodes of one migration", volume, nodeNames(users))
+	}
+	return nil
+}
+
+// closeDead closes the device by force on the users that are silent, and returns the others. It refuses unless Kubernetes
+// states that they are switched off.
+func (d *Driver) closeDead(ctx context.Context, volume string, users, silent []string) (alive []string, err error) {
+	alive = without(users, silent)
+	for _, host := range without(users, alive) {
+		if name := kube.NodeName(host); !d.outOfService(ctx, host) {
+			return nil, refused("%s is in use on %s, which does not answer. If it is switched off: %s. "+
+				"If its Node is deleted: marsadm close-device %s --host=%s --force", volume, name, taintCommand(name), volume, host)
+		}
+		if _, err := d.Admin.CloseDevice(ctx, volume, admin.Options{Host: host, Force: true}); err != nil {
+			return nil, err
+		}
+		d.Log.Warn("closed the device on a node that is out of service", logkey.Resource, volume, logkey.Peer, host)
+	}
+	return alive, nil
+}
+
+// open opens the device on this node, with migrate as the successor of its present user.
+func (d *Driver) open(ctx context.Context, st admin.Status, migrate bool) error {
+	volume := st.Resource
+	if !d.ownOpening(st).Writes { // the device of an earlier mount can be stale, superseded or closed by force
+		if _, err := d.Admin.CloseDevice(ctx, volume, admin.Options{}); err != nil {
+			return err
+		}
+	}
+	if _, err := d.Admin.OpenDevice(ctx, volume, admin.OpenDeviceOptions{Migrate: migrate}); err != nil || !migrate {
+		return err
+	}
+	// Of two successors that open at once, at least one sees the other now.
+	st, _, err := d.currentStatus(ctx, volume)
+	return cmp.Or(err, checkUsers(volume, without(openers(st), []string{d.Host}), true))
+}
+
+// checkNotSuperseded returns mounts.ErrStale if the device of this node can never write again. A virtual machine can
+// return before the kubelet has unstaged its volume.
+func (d *Driver) checkNotSuperseded(ctx context.Context, volume string) error {
+	st, err := d.Admin.Status(ctx, volume, admin.Options{})
+	if own := d.ownOpening(st); own.Host == "" || own.Writes {
+		return err
+	}
+	// This keeps the opening of a successor that has not written yet.
+	if _, err = d.Admin.OpenDevice(ctx, volume, admin.OpenDeviceOptions{}); admin.CodeOf(err) == admin.CodeInUse {
+		return fmt.Errorf("%v: %w", err, mounts.ErrStale)
+	}
+	return err
+}
+
+// replacePrimary asks a member to take over, unless the primary answers. That member checks the taint and the loss. All
+// openers ask in the same order, so that two of them do not make two primaries.
+func (d *Driver) replacePrimary(ctx context.Context, s stage, st admin.Status, silent []string) (refusal error) {
+	if st.Primary != "" && !slices.Contains(silent, st.Primary) {
+		return nil
+	}
+	for _, host := range slices.Sorted(slices.Values(without(st.Members, silent))) {
+		switch node, err := d.Platform.Node(ctx, kube.NodeName(host)); {
+		case errors.Is(err, kube.ErrNotAvailable), node.OutOfService(): // it has no driver
+			continue
+		case err != nil:
+			return err
+		}
+		err := d.delegate(ctx, task{Action: takeOver, Host: host, Volume: s.Volume, MaxLoss: s.MaxLoss})
+		if err == nil {
+			_, _, err = d.currentStatus(ctx, s.Volume) // the result can arrive before the links of the role
+			return err
+		}
+		if refusal = cmp.Or(refusal, err); statusOf(err).Code() != codes.FailedPrecondition {
+			return err
+		}
+	}
+	return cmp.Or(refusal, refused("no node with a replica of %s is in service: start %s", s.Volume, nodeNames(st.Members)))
+}
+
+// primaryPoll is how often a node looks for staged volumes that wait for their primary.
+const primaryPoll = 5 * time.Second
+
+// watchPrimaries replaces the dead primaries of the volumes that this node has opened, until ctx ends. Their pods keep
+// running, so Kubernetes makes no call.
+func (d *Driver) watchPrimaries(ctx context.Context) {
+	for wait.Sleep(ctx, primaryPoll) == nil {
+		own, _ := stages.listFunc(ctx, d.Admin, func(key string) bool { return strings.HasSuffix(key, "."+d.Host) }) // the agent logs it
+		var wg sync.WaitGroup
+		for _, s := range own {
+			if !s.Opens || !s.Done {
+				continue
+			}
+			if st, _ := d.Admin.Status(ctx, s.Volume, admin.Options{}); !d.ownOpening(st).Waits || !d.outOfService(ctx, st.Primary) {
+				continue
+			}
+			wg.Go(func() {
+				st, silent, err := d.currentStatus(ctx, s.Volume)
+				if err == nil {
+					err = d.replacePrimary(ctx, s, st, silent)
+				}
+				if err != nil && ctx.Err() == nil {
+					d.Log.Warn("the pods of a volume wait for a primary", logkey.Resource, s.Volume, logkey.Err, err)
+				}
+			})
+		}
+		wg.Wait()
+	}
+}
