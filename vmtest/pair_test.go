@@ -85,8 +85,8 @@ func (w *Writer) Found() uint64 {
 	return uint64(newest + 1)
 }
 
-// TestHandover: a file system moves between two machines by planned handovers. They fail while it is mounted, and lose
-// no record. Afterwards each machine is rebooted and returns to its role.
+// TestHandover: a file system moves between two machines by planned handovers. While it is mounted they need --live.
+// They lose no record. Afterwards each machine is rebooted and returns to its role.
 func TestHandover(t *testing.T) {
 	for _, fs := range filesystems[:short(1, 2)] {
 		t.Run(fs, func(t *testing.T) {
@@ -101,6 +101,12 @@ func TestHandover(t *testing.T) {
 					t.Fatalf("%s took the role over from a mounted file system: %s", to.name, r.Stdout)
 				}
 				w.More(20) // the file system still works
+				w.Longest()
+				for _, n := range []*Node{to, from} {
+					n.Adm("primary", "r0", "--live", "--max-pause=1m") // emulated machines are slow
+					w.More(20)
+					t.Logf("live handover to %s: the slowest record took %v", n.name, w.Longest())
+				}
 				w.Stop()
 				from.Umount()
 				begin := time.Now()

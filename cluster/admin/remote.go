@@ -6,6 +6,7 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/remote/remoteops"
+	"mars/internal/format/schema"
 )
 
 // OpenDeviceOptions are the options of OpenDevice.
@@ -32,4 +33,14 @@ func (c *Client) SetFollow(ctx context.Context, res string, on bool, o Options) 
 	return c.onResource(ctx, "set-follow", res, rules.Access{AnyResource: true}, o, func(_ context.Context, s *control.Session) error {
 		return remoteops.SetFollow(s, on)
 	})
+}
+
+// Follow returns the setting of SetFollow. chosen is false if it was never set.
+func (c *Client) Follow(ctx context.Context, res string) (on, chosen bool, err error) {
+	_, err = c.onResource(ctx, "status", res, rules.Access{ReadOnly: true, AnyResource: true}, Options{NoWait: true},
+		func(_ context.Context, s *control.Session) error {
+			on, chosen = schema.Follow.Of(s.Res).Get(s.Tree), schema.Follow.Of(s.Res).Exists(s.Tree)
+			return nil
+		})
+	return on, chosen, err
 }

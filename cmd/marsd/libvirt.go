@@ -15,7 +15,8 @@ func libvirtCommand() *cobra.Command {
 		Use: "libvirt-hook GUEST OPERATION ...", Hidden: true, Args: cobra.MinimumNArgs(2), SilenceUsage: true, SilenceErrors: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s := settings.New()
-			hook := libvirt.Hook{Admin: admin.New(admin.Config{}), DeviceDir: s.KernelConfig().Dir, SocketDir: s.Node.NBDDir}
+			hook := libvirt.Hook{Admin: admin.New(admin.Config{}), DeviceDir: s.KernelConfig().Dir, SocketDir: s.Node.NBDDir,
+				GuestDir: "/etc/libvirt/qemu", NoteDir: "/run/libvirt/mars"}
 			lines, _ := conffile.Read(conffile.Default) // a mistake in the file must not stop guests that do not use marsd
 			for _, l := range lines {
 				switch l.Name {

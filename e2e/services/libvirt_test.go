@@ -2,7 +2,6 @@ package services
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -26,9 +25,10 @@ const guestXML = `<domain type='qemu'><name>%s</name><uuid>6d617273-0000-4000-80
   <source dev='/dev/mars/r0%[3]s'/><target dev='vda' bus='virtio'/><boot order='1'/></disk>
 <disk type='block' device='disk'><driver name='qemu' type='raw' cache='none' discard='unmap'/>
   <source dev='/dev/mars/r0.data%[3]s'/><target dev='vdb' bus='virtio'/><boot order='2'/></disk>
+<serial type='file'><source path='/root/%[1]s.serial'/></serial>
 </devices></domain>`
 
-// startLibvirt starts a libvirtd that leaves the cgroups alone, and that the other container reaches.
+// startLibvirt starts a libvirtd that leaves the cgroups alone, and that the other containers reach.
 const startLibvirt = `groupadd -f libvirt-qemu && { id libvirt-qemu || useradd -g libvirt-qemu libvirt-qemu; } &&
 printf '%s\n' 'user="root"' 'group="root"' 'security_driver="none"' 'cgroup_controllers=[]' 'namespaces=[]' \
   'stdio_handler="file"' 'remember_owner=0' >/etc/libvirt/qemu.conf &&
@@ -40,16 +40,60 @@ libvirtd --daemon --listen && virsh define /root/guest.xml`
 type hypervisor struct {
 	*container.Machine
 	shell *container.Terminal
+	addr  string
 }
 
-func newHypervisor(t *testing.T, name, netns string) hypervisor {
+func newHypervisor(t *testing.T, name, netns, addr string) hypervisor {
 	c := container.Boot(t, name, netns, container.InstallBuilt)
 	env := []string{"HOME=/root", "GORACE=atexit_sleep_ms=0", "PATH=/usr/sbin:/usr/bin:/sbin:/bin"}
-	h := hypervisor{c, container.NewTerminal(t, env, c.Enter()...)}
+	h := hypervisor{c, container.NewTerminal(t, env, c.Enter()...), addr}
 	rig.WriteFile(t, c.Path("/root/guest.xml"), 0o600, fmt.Sprintf(guestXML, "guest", 1, ""))
 	h.do("mount -t tmpfs tmpfs /mars && truncate -s 8M /root/r0 /root/data")
 	h.do(startLibvirt)
+	t.Cleanup(func() {
+		if t.Failed() && rig.Exists(c.Path("/root")) {
+			out, _ := h.shell.Run("marsadm status; ls -l /mars/resource-r0/open*; journalctl -n 60 -u marsd; tail -n 5 /var/log/libvirt/qemu/guest.log")
+			t.Logf("--- %s\n%s", name, out)
+		}
+	})
 	return h
+}
+
+// newHypervisors begins a long test with hosta, hostb and so on. They have the guest defined, and no cluster.
+func newHypervisors(t *testing.T, n int) (hosts []hypervisor) {
+	testutil.Long(t)
+	t.Parallel()
+	for _, program := range []string{"libvirtd", "virsh", "qemu-system-x86_64"} {
+		testutil.Program(t, program)
+	}
+	for i, netns := range rig.NewNetwork(t, n).Nodes {
+		hosts = append(hosts, newHypervisor(t, manualHosts[i], netns, fmt.Sprint("10.0.0.", i+1)))
+	}
+	return hosts
+}
+
+// replicate makes a cluster whose first two hosts have the disks of the guest. All but the first use attach-fuse.
+func replicate(bootSector string, hosts []hypervisor) {
+	a, disk := hosts[0], make([]byte, 8<<20)
+	copy(disk, bootSector)
+	copy(disk[510:], "\x55\xaa")
+	rig.WriteFile(a.T, a.Path("/root/r0"), 0o600, string(disk))
+	a.do("marsadm create-cluster --ip=10.0.0.1 && systemctl restart marsd && marsadm create-resource r0 /root/r0")
+	a.do("marsadm wait-resource r0 is-device && marsadm add-volume r0 data /root/data")
+	for i, h := range hosts[1:] {
+		if out, code := rig.CopyFile(a.Path("/etc/mars/secret"), h.Path("/etc/mars/secret")); code != 0 {
+			a.T.Fatal(out)
+		}
+		h.do("systemctl restart marsd && marsadm join-cluster hosta 10.0.0.1 --ip=" + h.addr)
+		if i == 0 {
+			h.do("marsadm join-resource r0 /root/r0 data=/root/data && marsadm wait-resource r0 is-consistent")
+		}
+		h.do("marsadm attach-fuse r0")
+	}
+}
+
+func migrateTo(h hypervisor) string {
+	return fmt.Sprintf("virsh migrate guest qemu+tcp://%s/system tcp://%[1]s", h.addr)
 }
 
 func (h hypervisor) do(command string) {
@@ -78,38 +122,24 @@ func (h hypervisor) awaitBoots(device string, n int) {
 
 // TestLibvirt: with the packaged hook, a guest with two disks runs on one host at a time, and takes its disks along.
 func TestLibvirt(t *testing.T) {
-	testutil.Long(t)
-	t.Parallel()
-	for _, program := range []string{"libvirtd", "virsh", "qemu-system-x86_64"} {
-		testutil.Program(t, program)
-	}
 	const data = "/dev/mars/r0.data"
-	w := rig.NewNetwork(t, 2)
-	a, b := newHypervisor(t, "hosta", w.Nodes[0]), newHypervisor(t, "hostb", w.Nodes[1])
-	disk := make([]byte, 8<<20)
-	copy(disk, countBoots)
-	copy(disk[510:], "\x55\xaa")
-	if err := os.WriteFile(a.Path("/root/r0"), disk, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	hosts := newHypervisors(t, 2)
+	a, b := hosts[0], hosts[1]
 	a.do(`sed '/<disk/,/<.disk>/d; s/guest/other/; s/001</002</' /root/guest.xml >/root/other.xml`)
 	a.do("virsh create /root/other.xml && virsh destroy other") // without marsd, and without a cluster
-	a.do("marsadm create-cluster --ip=10.0.0.1 && systemctl restart marsd && marsadm create-resource r0 /root/r0")
-	a.do("marsadm wait-resource r0 is-device && marsadm add-volume r0 data /root/data")
-	if out, code := rig.CopyFile(a.Path("/etc/mars/secret"), b.Path("/etc/mars/secret")); code != 0 {
-		t.Fatal(out)
-	}
-	b.do("systemctl restart marsd && marsadm join-cluster hosta 10.0.0.1 --ip=10.0.0.2")
-	b.do("marsadm join-resource r0 /root/r0 data=/root/data && marsadm wait-resource r0 is-consistent && marsadm attach-fuse r0")
+	replicate(countBoots, hosts)
 
 	a.refuses("virsh start guest", "marsadm attach-fuse r0")
 	a.do("marsadm attach-fuse r0 && virsh start guest")
 	a.awaitBoots(data, 1)
+	a.do(migrateTo(b) + " --offline --persistent")
 	b.refuses("virsh start guest", "in use")
-	a.refuses("virsh migrate --live guest qemu+tcp://10.0.0.2/system tcp://10.0.0.2", "live migration is not supported")
-	a.do("virsh domstate guest | grep running")
+	a.do(migrateTo(b) + " --live")
+	a.refuses("virsh start guest", "in use on hostb") // the idle guest has left the role here
 
-	a.do("virsh destroy guest")
+	b.do("virsh destroy guest && test ! -L /dev/mars/r0")
+	b.do("marsadm open-device r0") // as after a crash
+	a.refuses("virsh start guest", "marsadm close-device r0 --host=hostb")
 	b.do("virsh start guest")
 	b.awaitBoots(data, 2)
 

@@ -92,7 +92,7 @@ func (s *scenario) play(ctx context.Context) error {
 		{"An ext4 filesystem is written onto the device, through NBD", s.writeImage},
 		{"beta and gamma become replicas, while an application keeps writing", s.joinResource},
 		{"gamma is killed, the application does not notice, gamma comes back", s.killAndRecover},
-		{"Planned handover: beta becomes primary, alpha is its secondary", s.handover},
+		{"Live handover: beta becomes primary, while the application on alpha keeps writing", s.handover},
 		{"Everything is read back on beta and compared", s.readBack},
 		{"The filesystem is destroyed; gamma finds the write that did it, and beta rewinds", s.destroyAndRewind},
 		{"The three disks are compared, byte by byte", s.compareDisks},

@@ -222,31 +222,33 @@ func (s *scenario) reached(n *node, version string) bool {
 	return err == nil && symlinktree.CompareReplay(r, symlinktree.Replay{Seq: v.Seq, Origin: v.Origin, Min: v.Pos}) >= 0
 }
 
+// handover moves the role under the application, which keeps its connection to alpha.
 func (s *scenario) handover(ctx context.Context) error {
-	if err := s.app.finish(); err != nil {
-		return fmt.Errorf("the application's I/O failed: %w", err)
-	}
-	s.ui.say("The application on alpha ends: its last FLUSH has been answered, the device is closed.")
 	b := s.beta()
-	if err := s.marsadm(ctx, s.alpha(), "wait-umount", resource); err != nil {
-		return err
-	}
+	s.app.resetStats()
 	begin := time.Now()
-	if err := s.marsadm(ctx, b, "primary", resource); err != nil {
+	if err := s.marsadm(ctx, b, "primary", resource, "--live"); err != nil {
 		return err
 	}
-	took := time.Since(begin)
-	err := s.until(ctx, "alpha sees itself as a secondary", func() (bool, string) {
-		v := s.alpha().get(res("actual-alpha/is-primary"))
-		return v == "0", "is-primary is " + v
+	s.ui.check("beta is primary after %s", seconds(time.Since(begin)))
+	s.ui.links(b.links(res("primary"), res("actual-alpha/is-primary"), res("actual-beta/is-primary"), res("replay-beta")))
+	if err := s.finishApplication(ctx); err != nil {
+		return err
+	}
+	writes, slowest := s.app.resetStats()
+	s.ui.check("%d writes on alpha during and after the handover, no error, the slowest answer took %s", writes, millis(slowest))
+	s.ui.say("The application on alpha ends: its last FLUSH has been answered, the device is closed.")
+	return s.marsadm(ctx, s.alpha(), "close-device", resource)
+}
+
+// finishApplication lets the application make some more writes, and ends it.
+func (s *scenario) finishApplication(ctx context.Context) error {
+	enough := s.app.written() + 500
+	err := s.until(ctx, "the application writes to beta", func() (bool, string) {
+		n := s.app.written()
+		return n >= enough, fmt.Sprintf("%d writes", n)
 	})
-	if err != nil {
-		return err
-	}
-	s.ui.check("beta is primary after %s", seconds(took))
-	s.ui.links(b.links(res("primary"), res("actual-alpha/is-primary"), res("actual-beta/is-primary"),
-		res("actual-beta/if-on"), res("replay-beta")))
-	return nil
+	return errors.Join(err, s.app.finish())
 }
 
 // readBack compares the device of the new primary with what has been written.
@@ -278,17 +280,12 @@ func (s *scenario) readBack(ctx context.Context) error {
 		return err
 	}
 	s.app.resetStats()
-	const enough = 500
-	err = s.until(ctx, "the application writes on beta", func() (bool, string) {
-		n := s.app.written()
-		return n >= enough, fmt.Sprintf("%d writes", n)
-	})
-	if err = errors.Join(err, s.app.finish()); err != nil {
+	if err := s.finishApplication(ctx); err != nil {
 		return err
 	}
 	writes, slowest := s.app.resetStats()
 	s.ui.check("%d writes on beta, the slowest answer took %s; alpha and gamma follow its new log", writes, millis(slowest))
-	s.ui.links(b.links(res("version-000000002-beta")))
+	s.ui.links(b.links(res("replay-beta")))
 	return nil
 }
 

@@ -1,5 +1,5 @@
-// Package libvirt is the qemu hook of libvirt. It makes this host the primary of the resources of a guest that starts,
-// always by a planned handover, and refuses the live migration of such a guest. Other guests need no marsd.
+// Package libvirt is the qemu hook of libvirt. It gives this host the devices of a guest that starts or migrates here, and
+// lets the primary role follow the guest. It never takes anything from a silent host. Other guests need no marsd.
 package libvirt
 
 import (
@@ -13,38 +13,39 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"mars/cluster/admin"
+	"mars/internal/sys/lists"
 )
-
-// timeout limits each wait, for example for a replica that lags.
-const timeout = 2 * time.Minute
 
 // Hook is the hook of one host.
 type Hook struct {
 	Admin                *admin.Client
 	DeviceDir, SocketDir string // the settings dev-dir and nbd-dir
+	GuestDir             string // where libvirt stores definitions
+	NoteDir              string // for the notes of incoming guests
 }
 
 // disk is a disk of a guest that marsd serves.
-type disk struct{ resource, path string }
+type disk struct {
+	resource, path string
+	cache          string // the cache mode of QEMU
+	overlay        string // an image above it that is not replicated
+}
 
-// Run handles one call of libvirt, which passes the definition of the guest. An error stops the operation.
+// Run handles one call of libvirt, which passes the definition of the guest. An error stops a start or a migration.
+//
+// A migration calls "migrate" and "prepare" on the target, and then "release" on the host that is left without the guest.
 func (h Hook) Run(ctx context.Context, operation string, definition io.Reader) error {
-	if operation != "prepare" && operation != "migrate" {
+	handle := map[string]func(context.Context, string, []disk) error{"migrate": h.migrate, "prepare": h.prepare, "release": h.releaseAll}[operation]
+	if handle == nil {
 		return nil
 	}
-	disks, err := h.disksOf(definition)
+	guest, disks, err := h.parse(definition)
 	if err != nil || len(disks) == 0 {
 		return err
 	}
-	if operation == "migrate" { // on the target host
-		return fmt.Errorf("live migration is not supported, because only one host can open %s: "+
-			"shut the guest down, and start it on the other host. "+
-			"To copy only the definition, use virsh dumpxml and virsh define instead of virsh migrate --offline", disks[0].path)
-	}
-	err = h.prepare(ctx, disks)
+	err = handle(ctx, guest, disks)
 	if e, ok := errors.AsType[*admin.Error](err); ok && e.Hint != "" {
 		return fmt.Errorf("%w; %s", err, e.Hint)
 	}
@@ -53,6 +54,9 @@ func (h Hook) Run(ctx context.Context, operation string, definition io.Reader) e
 
 // image is a disk of a guest, or an image in its backing chain.
 type image struct {
+	Driver struct {
+		Cache string `xml:"cache,attr"`
+	} `xml:"driver"`
 	Source struct {
 		Dev  string `xml:"dev,attr"`
 		File string `xml:"file,attr"`
@@ -63,29 +67,27 @@ type image struct {
 	Backing *image `xml:"backingStore"`
 }
 
-// disksOf returns the disks that need the primary role. It refuses a guest that writes to an overlay of such a disk.
-func (h Hook) disksOf(definition io.Reader) (disks []disk, err error) {
+// parse returns the name of a guest, and the disks that marsd serves.
+func (h Hook) parse(definition io.Reader) (name string, disks []disk, err error) {
 	var guest struct {
+		Name   string  `xml:"name"`
 		Images []image `xml:"devices>disk"`
 	}
 	if err := xml.NewDecoder(definition).Decode(&guest); err != nil {
-		return nil, fmt.Errorf("read the definition of the guest: %w", err)
+		return "", nil, fmt.Errorf("read the definition of the guest: %w", err)
 	}
 	for _, top := range guest.Images {
-		d, replicated := h.diskOf(top)
-		if replicated {
-			disks = append(disks, d)
-		}
-		for below := top.Backing; below != nil; below = below.Backing {
-			if base, ok := h.diskOf(*below); ok && replicated {
-				disks = append(disks, base)
-			} else if ok {
-				return nil, fmt.Errorf("the guest would write to the overlay %s, which is not replicated: "+
-					"merge it into %s with qemu-img commit, and make that the source of the disk", d.path, base.path)
+		written, replicated := h.diskOf(top)
+		for i := &top; i != nil; i = i.Backing {
+			if d, ok := h.diskOf(*i); ok {
+				if d.cache = top.Driver.Cache; !replicated {
+					d.overlay = cmp.Or(written.path, "above "+d.path)
+				}
+				disks = append(disks, d)
 			}
 		}
 	}
-	return disks, nil
+	return guest.Name, disks, nil
 }
 
 // diskOf reports whether an image is the device or the socket of a resource. A snapshot is none.
@@ -96,18 +98,38 @@ func (h Hook) diskOf(i image) (d disk, ok bool) {
 	}
 	name := filepath.Base(path)
 	resource, _, _ := strings.Cut(name, ".") // before the volume, or the suffix of a socket
-	return disk{resource, path}, filepath.Dir(path) == filepath.Clean(dir) && !strings.Contains(name, "@")
+	return disk{resource: resource, path: path}, filepath.Dir(path) == filepath.Clean(dir) && !strings.Contains(name, "@")
 }
 
-func (h Hook) prepare(ctx context.Context, disks []disk) error {
-	var ready []string
+func resourcesOf(disks []disk) []string {
+	return slices.Compact(slices.Sorted(slices.Values(lists.Map(disks, func(d disk) string { return d.resource }))))
+}
+
+// migrate opens nothing, because no "release" follows if libvirt gives up before "prepare".
+func (h Hook) migrate(_ context.Context, guest string, disks []disk) error {
 	for _, d := range disks {
-		if !slices.Contains(ready, d.resource) {
-			if err := h.promote(ctx, d.resource); err != nil {
-				return err
-			}
-			ready = append(ready, d.resource)
+		if d.cache != "none" && d.cache != "directsync" {
+			return fmt.Errorf("live migration needs cache='none' for %s, because a cache on this host could keep old data: "+
+				"change the driver of that disk, and start the guest again", d.path)
 		}
+	}
+	return h.noteIncoming(guest)
+}
+
+func (h Hook) prepare(ctx context.Context, guest string, disks []disk) error {
+	incoming := h.takeIncoming(guest)
+	for _, d := range disks {
+		if d.overlay != "" {
+			return fmt.Errorf("the guest would write to the overlay %s, which is not replicated: "+
+				"merge it into %s with qemu-img commit, and make that the source of the disk", d.overlay, d.path)
+		}
+	}
+	for _, resource := range resourcesOf(disks) {
+		if err := h.acquire(ctx, resource, incoming); err != nil {
+			return err
+		}
+	}
+	for _, d := range disks {
 		if _, err := os.Stat(d.path); err != nil {
 			return fmt.Errorf("%w: check the name, and load the kernel module nbd or run marsadm attach-fuse %s", err, d.resource)
 		}
@@ -115,20 +137,11 @@ func (h Hook) prepare(ctx context.Context, disks []disk) error {
 	return nil
 }
 
-// promote returns when the devices of a resource are here.
-func (h Hook) promote(ctx context.Context, resource string) error {
-	o := admin.Options{Timeout: timeout}
-	st, err := h.Admin.Status(ctx, resource, o)
-	if err == nil && len(st.Unheard) > 0 { // one of them can have taken over while this host was down
-		if _, err = h.Admin.WaitCluster(ctx, admin.WaitClusterOptions{Options: o, Resources: []string{resource}}); err == nil {
-			st, err = h.Admin.Status(ctx, resource, o)
-		}
+// releaseAll runs when QEMU has ended, or has failed to start. libvirt only logs its error.
+func (h Hook) releaseAll(ctx context.Context, guest string, disks []disk) (err error) {
+	h.takeIncoming(guest)
+	for _, resource := range resourcesOf(disks) {
+		err = errors.Join(err, h.release(ctx, resource))
 	}
-	if err == nil && st.Primary != st.Host {
-		_, err = h.Admin.Primary(ctx, resource, admin.PrimaryOptions{Options: o})
-	}
-	if err != nil {
-		return err
-	}
-	return h.Admin.Wait(ctx, resource, "is-device", o)
+	return err
 }

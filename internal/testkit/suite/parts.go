@@ -71,12 +71,13 @@ var shortParts = []part{
 
 // e2eGroups divides the tests with real programs by feature. The budgets are those of the tier all.
 var e2eGroups = []part{
-	{name: "services", budget: 3 * minute, tests: []string{"e2e/services"}},
+	{name: "services", budget: 4 * minute, tests: []string{"e2e/services"}},
 	{name: "advice", budget: 5 * minute, tests: []string{"e2e/advice"}},
 	{name: "cluster", budget: 5 * minute, tests: []string{"e2e/cli", "e2e/membership", "e2e/internal/rig"}},
 	{name: "roles", budget: 5 * minute, tests: []string{"e2e/role", "e2e/replication"}},
 	{name: "storage", budget: 4 * minute, tests: []string{"e2e/storage"}},
 	{name: "features", budget: 6 * minute, tests: []string{"e2e/past", "e2e/pools", "e2e/volumes", "e2e/verify"}},
+	{name: "remote", budget: 2 * minute, tests: []string{"e2e/remote"}},
 	{name: "archive", budget: 2 * minute, tests: []string{"e2e/archive"}},
 	{name: "power", budget: 4 * minute, tests: []string{"e2e/power"}},
 	{name: "trust", budget: 4 * minute, tests: []string{"e2e/released", "e2e/admission", "e2e/status"}},
