@@ -53,7 +53,7 @@ func (inc *incarnation) openExport(name string, eng *device.Engine) (cluster.Exp
 		return inc.openVolume(name, eng)
 	}
 	w := inc.n.w
-	s := &session{w: w, n: inc.n, inc: inc, eng: eng, dev: eng.Backend(), log: eng.Status().Current, idle: make(chan struct{}), active: w.now(), volumes: map[string]bool{}}
+	s := &session{w: w, n: inc.n, inc: inc, eng: eng, log: eng.Status().Current, idle: make(chan struct{}), active: w.now(), volumes: map[string]bool{}}
 	img, err := s.content()
 	if err != nil {
 		return nil, err // like a client
@@ -68,8 +68,13 @@ func (inc *incarnation) openExport(name string, eng *device.Engine) (cluster.Exp
 	w.sessions = append(w.sessions, s)
 	w.mu.Unlock()
 	w.note("device appears on %s, log %s, history %d", s.n.name, s.log, s.hist.id)
-	w.work.Go(s.application)
 	return s, nil
+}
+
+// UseSpace is called by marsd after openExport. It starts the application.
+func (s *session) UseSpace(route device.Space) {
+	s.dev = route
+	s.w.work.Go(s.application)
 }
 
 func (s *session) Path() string { return "sim:" + s.n.name }

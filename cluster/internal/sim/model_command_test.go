@@ -63,6 +63,16 @@ func (c *command) volume() string {
 	return name
 }
 
+// host returns the value of --host, or else the node of the command.
+func (c *command) host() string {
+	for _, arg := range c.args {
+		if name, ok := strings.CutPrefix(arg, "--host="); ok {
+			return name
+		}
+	}
+	return c.on.name
+}
+
 func (c *command) rewindsTo() []*version {
 	if c.args[0] != "rewind" {
 		return nil
@@ -151,7 +161,10 @@ func (m *model) disturb() {
 
 // run runs a command to its end.
 func (m *model) run(n *node, killAt int, args ...string) *command {
-	c := m.start(n, killAt, args)
+	return m.awaitEnd(m.start(n, killAt, args))
+}
+
+func (m *model) awaitEnd(c *command) *command {
 	if c != nil && !m.await(10*scenarioTimeout, func() bool { return c.judged }) && !m.w.failed() {
 		m.w.violation("P12", "%q does not end", c)
 	}
@@ -162,7 +175,7 @@ func (m *model) run(n *node, killAt int, args ...string) *command {
 func (m *model) judge(c *command) {
 	c.judged = true
 	op, clean := operations[c.args[0]], c.undisturbed && !c.killed
-	if m.hint = ""; c.code == adm.ExitFailed && clean {
+	if m.hint = ""; c.code == adm.ExitFailed && clean && c.args[0] != "open-device" && !m.inUse() {
 		m.hint = hintOf(c)
 	}
 	if strings.Contains(c.text, "ends the past and the snapshots on "+c.on.name) { // the command has named the loss
@@ -199,7 +212,8 @@ func (m *model) checkUnchanged(c *command) {
 	for link, was := range c.changed {
 		now, _ := c.on.files().Readlink(root + "/" + link)
 		at := schema.Find(link)
-		if value(now) != value(was) && at.Res == res && !strings.Contains(link, "/local-") && at.Row != schema.DiskSize.Row {
+		if value(now) != value(was) && at.Res == res && !strings.Contains(link, "/local-") && at.Row != schema.DiskSize.Row &&
+			(at.Row != schema.LiveOrder.Row || value(now) != "") { // it can withdraw the order of a killed command
 			m.w.violation("refusal", "%q was refused, and has changed %s from %q to %q: %s", c, link, was, now, c.text)
 		}
 	}

@@ -3,6 +3,8 @@ package sim
 import (
 	"context"
 	"errors"
+	"reflect"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -10,7 +12,9 @@ import (
 
 	"mars/cluster"
 	"mars/cluster/internal/pool/agent"
+	"mars/cluster/internal/remote/forward"
 	growlinks "mars/cluster/internal/volumes/growth"
+	"mars/cluster/local"
 	"mars/device"
 	"mars/device/nbd"
 	"mars/internal/format/poolspec"
@@ -19,7 +23,7 @@ import (
 	"mars/internal/testkit/crashfs"
 )
 
-// This file has the parts of a machine that only scenarios need: devices without an application, a pool, the store of
+// This file has the parts of a machine that only scenarios need: devices for the model, a pool, the store of
 // snapshots, and faults of disks that outlast a restart.
 
 const (
@@ -27,29 +31,40 @@ const (
 	maxCommands = 16 // at once on a node
 )
 
-// modelDevice is a device that no client keeps open.
+// modelDevice is the device of a primary or of an opening.
 type modelDevice struct {
 	n       *node
 	inc     *incarnation
-	eng     *device.Engine
+	name    string
+	route   *forward.Route // gets all requests
+	replica *local.Replica
+	eng     *device.Engine // as of the last call of model.device
 	clients device.ClientRegistry
+	users   atomic.Int32
 	closed  atomic.Bool
-	seen    bool // the model has read it
+	seen    bool // the model has read it since the node became primary
 }
 
-// openModelDevice is Config.OpenExport. The device of the first volume stands for all.
-func (inc *incarnation) openModelDevice(name string, eng *device.Engine) (cluster.Exported, error) {
-	d, m := &modelDevice{n: inc.n, inc: inc, eng: eng}, inc.n.w.model
-	if name == string(res) && !inc.isDead() {
+// openModelDevice is Config.OpenExport.
+func (inc *incarnation) openModelDevice(name string, _ *device.Engine) (cluster.Exported, error) {
+	return &modelDevice{n: inc.n, inc: inc, name: name}, nil
+}
+
+// UseSpace is called by marsd after UseRegistry. The device of the first volume stands for all.
+func (d *modelDevice) UseSpace(route device.Space) {
+	d.route = route.(*forward.Route)
+	// An opener can get an engine later, of which marsd tells no export. The registry has the replica with that engine.
+	field := reflect.ValueOf(d.clients).FieldByName("r")
+	d.replica = reflect.NewAt(field.Type().Elem(), field.UnsafePointer()).Interface().(*local.Replica)
+	if m := d.n.w.model; d.name == string(res) && !d.inc.isDead() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.devices[inc.n] = d
+		m.devices[d.n] = d
 	}
-	return d, nil
 }
 
 func (d *modelDevice) Path() string   { return "sim:" + d.n.name }
-func (d *modelDevice) OpenCount() int { return 0 }
+func (d *modelDevice) OpenCount() int { return int(d.users.Load()) }
 func (d *modelDevice) InFlight() int  { return 0 }
 
 func (d *modelDevice) Stop(context.Context) error {
@@ -57,8 +72,25 @@ func (d *modelDevice) Stop(context.Context) error {
 	return nil
 }
 
-// device returns the device of a node; nil if it has none.
+// device returns the device of a primary; nil if the node has none, or only forwards requests.
 func (m *model) device(n *node) *modelDevice {
+	d := m.export(n)
+	if d == nil {
+		return nil
+	}
+	primary := []device.Mode{device.Logging, device.LogFailed, device.Draining, device.Bypassing}
+	if d.eng = d.replica.Engine(); d.eng == nil || !slices.Contains(primary, d.eng.Status().Mode) {
+		d.seen = false
+		return nil
+	}
+	if !d.seen && n.isOpener() && len(growlinks.Lacks(n.snapshot(), res, n.name)) > 0 {
+		return nil // the takeover has yet to remove these volumes
+	}
+	return d
+}
+
+// export returns the device of a node in any role; nil if it has none.
+func (m *model) export(n *node) *modelDevice {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if d := m.devices[n]; d != nil && !d.closed.Load() && !d.inc.isDead() {
@@ -67,6 +99,7 @@ func (m *model) device(n *node) *modelDevice {
 	return nil
 }
 
+// read returns the content of a primary. It asks the engine, because the route can wait or be stale.
 func (d *modelDevice) read() (state, error) {
 	l := device.LayoutOf(d.eng)
 	s := state{l, make([]byte, l.Size())}
@@ -74,13 +107,13 @@ func (d *modelDevice) read() (state, error) {
 }
 
 func (d *modelDevice) write(addr int64, p []byte) error {
-	return d.eng.Backend().Submit([]nbd.Op{{Kind: nbd.OpWrite, Off: addr, Len: int64(len(p)), Data: p}})
+	return d.route.Submit([]nbd.Op{{Kind: nbd.OpWrite, Off: addr, Len: int64(len(p)), Data: p}})
 }
 
 // flush reports whether a FLUSH succeeds soon. If it waits for members, the writes are durable on the primary.
 func (d *modelDevice) flush() bool {
 	done := make(chan error, 1)
-	d.eng.Backend().Sync(func(err error) { done <- err })
+	d.route.Sync(func(err error) { done <- err })
 	select {
 	case err := <-done:
 		return err == nil
@@ -152,6 +185,9 @@ func (m *model) store(n *node) *snapshot.Store {
 func (m *model) wrap(n *node, fs *crashfs.FS) vfs.FS {
 	if err := fs.MkdirAll(poolDir); err != nil {
 		panic(err)
+	}
+	if strings.Contains(m.scenario.String(), "emergency-limit") {
+		fs.SetCapacity(1 << 30) // without a capacity all space is free
 	}
 	m.mu.Lock()
 	if m.machines[n] == nil {

@@ -63,6 +63,8 @@ func TestModelMutants(t *testing.T) {
 		"liveness":  {split, instead("invalidate", nothing, adm.ExitDone)},
 		"handover":  {"sleep 1s", instead("primary", nothing, adm.ExitTimeout)},
 		"copies":    {"a: set-copies r 4", instead("set-copies", nothing, adm.ExitDone)},
+		"read":      {"use a;write r 0 1", misreadFrom(2)},
+		"continue":  {"b: open-device r;use b;a: cron;write r 0 1", instead("cron", "close-device r --force --host=b", -1)},
 		"verify":    {"rot b 3", instead("verify", nothing, adm.ExitDone)},
 
 		"P22, a command hides a lost past":     {"b: set-retention r 1h;write r 0 1;sleep 8s;b: down r;b: leave-resource r", silently},

@@ -25,6 +25,7 @@ func (m *model) recover() {
 	m.setServerFault("")
 	m.await(10*scenarioTimeout, func() bool { return m.running() == 0 })
 	m.liftLimits()
+	m.closeDevices()
 	for advised := 0; !m.await(12*time.Second, func() bool { return m.unhealthy() == "" }) && !m.w.failed(); advised++ {
 		if advised == maxAdvice {
 			m.w.violation("liveness", "the advice does not lead to health: %s", m.unhealthy())
@@ -34,6 +35,7 @@ func (m *model) recover() {
 	if m.w.failed() {
 		return
 	}
+	m.checkClosed()
 	m.checkAssets()
 	m.openMoments()
 	m.checkArchives()

@@ -23,7 +23,7 @@ type corruption struct {
 
 // corrupt changes a block on the disk of a member of a healthy cluster, and lets verify find that.
 func (m *model) corrupt(n *node, block int64) {
-	if m.anyFault() || !m.steady() || !n.isMember() || len(m.members()) < 2 || len(m.rotten) > 0 ||
+	if m.anyFault() || !m.steady() || !n.isMember() || len(m.members()) < 2 || len(m.rotten) > 0 || m.inUse() ||
 		!m.await(5*time.Second, func() bool { return m.unhealthy() == "" }) ||
 		m.run(m.primary(), 0, "verify", string(res)).code != adm.ExitDone {
 		return

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,7 +24,29 @@ func (m *model) perform(line string) {
 	if f[0] != "follow-hint" {
 		m.hint = ""
 	}
+	if m.allowWrites(writesPerStep); slices.Contains(f, "--live") {
+		m.allowWrites(liveStages)
+	}
 	switch f[0] {
+	case "use", "load":
+		m.use(on(1), f[0] == "load")
+	case "release":
+		m.release(on(1))
+		m.pass(time.Second)
+	case "expect":
+		if got := m.probe(on(1)); got != f[2] {
+			m.w.violation("must", "%q: the user %s; its opening is %+v", line, got, on(1).opened())
+		}
+	case "role":
+		if !m.await(answerTime, func() bool { return m.device(on(1)) != nil }) {
+			m.w.violation("must", "%s does not become primary", f[1])
+		}
+	case "break-at":
+		m.breakAt(number(1), f[2], on(3), on(4), f[5:])
+	case "refuse":
+		if c := m.run(on(1), 0, f[2:]...); c.code != adm.ExitFailed {
+			m.w.violation("must", "%q is not refused: %s", c, c.text)
+		}
 	case "write":
 		m.write(f[1], number(2), number(3))
 	case "write-snapshot":
@@ -71,24 +94,29 @@ func (m *model) perform(line string) {
 	m.noteSound()
 }
 
-// write writes blocks of a volume on each node that has a device.
+// write writes blocks of a volume through each user, and on each primary without a user or an opening.
 func (m *model) write(deviceName string, first, count int64) {
 	m.repair()
 	_, name, _ := volume.SplitDeviceName(deviceName)
 	for _, n := range m.w.nodes {
 		m.observe()
-		d := m.device(n)
-		if d == nil || !d.seen || m.heads[n].layout.SizeOf(name) == 0 {
+		if u := m.user(n); u != nil {
+			for addr, data := range m.writesOf(u.d.route.Layout(), name, first, count) {
+				u.write(addr, data)
+			}
+			u.ask(flushRequest, readRequest)
+			m.await(time.Second, u.idle)
 			continue
 		}
-		l, waits := m.heads[n].layout, m.flushWaits(n)
-		off, written := first*blockSize%l.SizeOf(name), int64(-1)
-		for p := range l.PiecesOf(name, off, min(count*blockSize, l.SizeOf(name)-off)) {
-			for data := range slices.Chunk(blocksOf(m.unique("write "), p.Len/blockSize), maxWrite) {
-				if head := m.heads[n]; d.write(p.Addr, data) == nil {
-					m.heads[n], written = m.addVersion(head.with(p.Addr, data), head), p.Addr
-				}
-				p.Addr += maxWrite
+		d := m.device(n)
+		if d == nil || !d.seen || n.isOpener() || m.heads[n].layout.SizeOf(name) == 0 {
+			continue
+		}
+		waits, written := m.flushWaits(n), int64(-1)
+		for addr, data := range m.writesOf(m.heads[n].layout, name, first, count) {
+			if head := m.heads[n]; d.write(addr, data) == nil {
+				m.heads[n], written = m.addVersion(head.with(addr, data), head), addr
+				m.overwritten(nil, addr, data)
 			}
 		}
 		flushed := d.flush()
@@ -97,6 +125,24 @@ func (m *model) write(deviceName string, first, count int64) {
 		}
 		if flushed && written >= 0 && m.device(n) == d {
 			m.addClient(d, written)
+		}
+	}
+}
+
+// writesOf yields the addresses and the new data for blocks of a volume.
+func (m *model) writesOf(l volume.Layout, name string, first, count int64) iter.Seq2[int64, []byte] {
+	return func(yield func(int64, []byte) bool) {
+		if l.SizeOf(name) == 0 {
+			return
+		}
+		off := first * blockSize % l.SizeOf(name)
+		for p := range l.PiecesOf(name, off, min(count*blockSize, l.SizeOf(name)-off)) {
+			for data := range slices.Chunk(blocksOf(m.unique("write "), p.Len/blockSize), maxWrite) {
+				if !yield(p.Addr, data) {
+					return
+				}
+				p.Addr += maxWrite
+			}
 		}
 	}
 }
@@ -114,7 +160,8 @@ func (m *model) flushWaits(n *node) bool {
 func (m *model) noteTime(name string) {
 	m.pass(200 * time.Millisecond)
 	versions, devices, now := len(m.versions), m.quiet(), m.w.now()
-	if m.pass(200 * time.Millisecond); devices > 0 && m.quiet() == devices && versions == len(m.versions) {
+	mayResend := slices.ContainsFunc(m.users, func(u *user) bool { return len(u.loose) > 0 }) && m.inUse() // with a later time
+	if m.pass(200 * time.Millisecond); devices > 0 && !mayResend && m.quiet() == devices && versions == len(m.versions) {
 		m.times[name] = now + time.Microsecond // a whole second can also mean a range that begins in it
 	}
 }
@@ -156,6 +203,7 @@ func (m *model) breakMachine(fault string, n *node) {
 	if x.stopped {
 		return
 	}
+	m.writeOnce()
 	m.disturb()
 	m.faults++
 	switch fault {
@@ -171,7 +219,12 @@ func (m *model) breakMachine(fault string, n *node) {
 		inc := n.life()
 		img := inc.fs.KillState()
 		if fault == "power-cut" {
-			img = inc.fs.Crash(crashfs.Policies[len(m.versions)%len(crashfs.Policies)], w.rng(uint64(len(m.versions))))
+			policy := crashfs.Policies[len(m.versions)%len(crashfs.Policies)]
+			if len(m.activeUsers()) > 0 && m.faults%2 == 1 { // most policies would keep a single unflushed write
+				policy = crashfs.LoseAll
+			}
+			img = inc.fs.Crash(policy, w.rng(uint64(len(m.versions))))
+			m.losePower(n, img)
 		}
 		inc.claim()
 		inc.fs.PowerCut()
@@ -183,7 +236,7 @@ func (m *model) breakMachine(fault string, n *node) {
 	if fault == "hide" {
 		m.setDiskFault(n, fault)
 	}
-	if x.stopped = true; fault != "stop" {
+	if x.stopped, x.exposure.restarted = true, true; fault != "stop" {
 		m.pass(200 * time.Millisecond)
 		m.boot(n)
 	}
@@ -220,6 +273,9 @@ func (m *model) failOver(n *node) {
 	p := m.w.named(n.get(res.PrimaryPath()))
 	must := p != nil && (m.machines[p].stopped || m.machines[p].diskFault != "") && !m.machines[p].isolated && m.machines[n].sound && !m.faulty(n) && m.running() == 0 &&
 		!schema.Protect.Of(res, n.name).Get(n.snapshot())
+	if must && m.inUse() { // a primary that answers keeps its role while the device is open
+		must = m.machines[p].stopped && m.device(m.primary()) == nil
+	}
 	c := m.run(n, 0, "failover", string(res))
 	if c.code != adm.ExitDone && must { // as the hints say
 		m.run(n, 0, "up", string(res))
@@ -229,7 +285,7 @@ func (m *model) failOver(n *node) {
 	if c.code != adm.ExitDone && must && (m.machines[p].stopped || strings.Contains(c.text, "--force")) {
 		c = m.run(n, 0, "failover", string(res), "--force")
 	}
-	if must && !m.await(10*time.Second, func() bool { return m.device(n) != nil }) {
+	if must && !m.await(10*time.Second, func() bool { return m.device(n) != nil || m.follows(n) && m.steady() }) {
 		m.w.violation("failover", "%s has a consistent replica, and gets no device: %s", n.name, c.text)
 	}
 }

@@ -21,7 +21,7 @@ type model struct {
 	w          *world
 	scenario   *scenario
 	rng        *rand.Rand
-	misread    func(*state) // of a mutant: changes what a snapshot or a replica shows
+	misread    func(*state) // of a mutant: changes what a snapshot, a replica or a read of a user shows
 	misrestore func(*state) // likewise for a restore
 	// misrun replaces marsadm in a mutant. It gets the command line and the real marsadm, and returns the exit code.
 	misrun func(line []string, run func(...string) int) int
@@ -37,6 +37,7 @@ type model struct {
 	corruption *corruption    // that is not repaired yet; nil: none
 	assets     map[asset]*assetState
 	clients    clientModel
+	users      []*user    // also those that have ended
 	commands   []*command // that run, or can still have an effect
 	machines   map[*node]*machineState
 	hint       string      // the command that the last command has advised with its refusal, as a step; "": none
@@ -63,6 +64,7 @@ type machineState struct {
 	mayLosePast      bool   // a command or a fault can have ended its snapshots
 	corrupted        bool   // the step "rot" has changed its disk
 	holdings         holdings
+	exposure         exposure
 }
 
 func newModel(s *scenario) *model {
@@ -99,7 +101,7 @@ const observeEvery = 200 * time.Millisecond
 func (m *model) await(limit time.Duration, done func() bool) bool {
 	for end, pause := m.w.now()+limit, 25*time.Millisecond; ; pause = min(2*pause, observeEvery) {
 		m.observe()
-		if done() {
+		if m.runUsers(); done() {
 			return true
 		} else if m.w.now() >= end || m.w.failed() {
 			return false
@@ -118,6 +120,7 @@ func (m *model) observe() {
 			m.observeDevice(d)
 		}
 	}
+	m.observeOpenings()
 	for _, c := range slices.Clone(m.commands) {
 		if c.ended.Load() && !c.judged && !m.w.failed() {
 			m.judge(c)
@@ -125,7 +128,7 @@ func (m *model) observe() {
 	}
 }
 
-// observeDevice checks that only commands have changed a device, or that a new device continues a branch.
+// observeDevice checks that only commands and users have changed a device, or that a new device continues a branch.
 func (m *model) observeDevice(d *modelDevice) {
 	now, err := d.read()
 	if err != nil {
@@ -137,7 +140,8 @@ func (m *model) observeDevice(d *modelDevice) {
 		m.checkClients(d, now)
 		return
 	}
-	head := m.heads[d.n]
+	head := m.absorb(m.heads[d.n], now)
+	m.heads[d.n] = head
 	if wrong := m.unexplained(head.state, now, false); wrong != "" {
 		m.w.violation("present", "the device on %s has changed: %s", d.n.name, wrong)
 	} else if !now.layout.Same(head.layout) {
@@ -160,6 +164,15 @@ func (m *model) adopt(n *node, now state) {
 			wrong = w
 		}
 	}
+	continued := parents
+	for _, v := range slices.Backward(m.versions) { // waiting requests reach a new primary before the model looks at it
+		if parents != nil || takeover == nil && !m.isHead(v) {
+			continue
+		}
+		if _, with := m.arrivals(v.state, now); m.unexplained(with, now, takeover != nil) == "" {
+			continued, parents = []*version{v}, []*version{m.absorb(v, now)}
+		}
+	}
 	switch {
 	case parents == nil:
 		m.w.violation("present", "the new device on %s continues no version; compared with the last one, %s", n.name, wrong)
@@ -168,7 +181,7 @@ func (m *model) adopt(n *node, now state) {
 	}
 	if takeover == nil { // the branch moves
 		for x, head := range m.heads {
-			if slices.Contains(parents, head) && m.device(x) == nil && (x == m.latest || len(parents) == 1) {
+			if slices.ContainsFunc(continued, head.mayBe) && m.device(x) == nil && (x == m.latest || len(parents) == 1) {
 				delete(m.heads, x)
 			}
 		}
@@ -179,7 +192,12 @@ func (m *model) adopt(n *node, now state) {
 }
 
 func (m *model) isHead(v *version) bool {
-	return slices.ContainsFunc(m.w.nodes, func(n *node) bool { return m.heads[n] == v })
+	return slices.ContainsFunc(m.w.nodes, func(n *node) bool { return m.heads[n] != nil && m.heads[n].mayBe(v) })
+}
+
+// mayBe reports whether a branch with the head v can continue from another version.
+func (v *version) mayBe(other *version) bool {
+	return v == other || slices.Contains(v.fallbacks, other)
 }
 
 // pending returns the last command that can still have an effect, and that match accepts; nil if there is none.

@@ -92,6 +92,9 @@ type version struct {
 	id      int
 	from    time.Duration // when the model has seen it first
 	parents []*version    // several if the content does not tell which one a takeover has continued
+	write   *request      // of a user, if that has made it
+	// fallbacks are the earlier versions to which a power cut can have taken it back.
+	fallbacks []*version
 }
 
 func (v *version) String() string { return fmt.Sprintf("version %d of %v", v.id, v.from) }

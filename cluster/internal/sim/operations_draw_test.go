@@ -24,6 +24,8 @@ func (m *model) draw() []string {
 	for {
 		var text string
 		switch x := m.rng.IntN(100); {
+		case m.scenario.seed >= openingSeeds && m.rng.IntN(3) == 0:
+			text = d.remote()
 		case x < 24:
 			text = d.write() + d.pick("", "\nnote "+d.unique("@t"))
 		case x < 28:
@@ -78,13 +80,17 @@ func (d drawer) rot() string {
 	return strings.Join(slices.DeleteFunc(append(lines, "repair"), func(line string) bool { return line == "" }), "\n")
 }
 
-// command draws an operation. Some run beside the next steps, some are killed, and some are repeated.
+// command draws an operation.
 func (d drawer) command() string {
 	var list []string
 	for _, name := range slices.Sorted(maps.Keys(operations)) {
 		list = append(list, slices.Repeat([]string{name}, operations[name].weight)...)
 	}
-	text := operations[d.pick(list...)].draw(d)
+	return d.vary(operations[d.pick(list...)].draw(d))
+}
+
+// vary lets some commands run beside the next steps, kills some, and repeats some.
+func (d drawer) vary(text string) string {
 	switch x := d.rng.IntN(20); {
 	case text == "" || strings.Contains(text, "\n"):
 	case x < 4 && d.running() < 3:

@@ -46,6 +46,9 @@ func init() { // the functions refer to the table
 		"failover":  {weight: 4, draw: drawFailover, begin: beginTakeover, done: hasDevice},
 		"secondary": {weight: 1, draw: func(d drawer) string { return d.primary().name + ": secondary r" }},
 
+		// drawer.remote draws these, and primary --live.
+		"open-device": {done: openedDevice, inSteps: true}, "close-device": {done: closedDevice, inSteps: true}, "set-follow": {},
+
 		"invalidate":     {weight: 4, draw: func(d drawer) string { return d.secondary() + ": invalidate r" + d.pick("", " --full") }, begin: discardsOwn, inSteps: true},
 		"leave-resource": {weight: 1, draw: drawLeave, begin: leaves, inSteps: true},
 		"join-resource":  {weight: 2, draw: drawJoin, begin: leaves, inSteps: true},
@@ -150,7 +153,7 @@ func beginTakeover(m *model, c *command) {
 }
 
 func hasDevice(m *model, c *command) {
-	if c.alone && !m.faulty(c.on) && m.latest != c.on && m.device(c.on) == nil {
+	if c.alone && !m.faulty(c.on) && m.latest != c.on && m.device(c.on) == nil && !m.follows(c.on) {
 		m.w.violation("done", "%q has succeeded, and %s has no device", c, c.on.name)
 	}
 }
@@ -174,7 +177,7 @@ func leaves(m *model, c *command) {
 }
 
 func removesNode(m *model, c *command) {
-	n := m.w.named(strings.TrimPrefix(c.args[1], "--host="))
+	n := m.w.named(c.host())
 	m.discard(n)
 	m.machines[n].removed = m.machines[n].stopped
 }

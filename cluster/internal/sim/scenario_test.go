@@ -13,12 +13,13 @@ import (
 
 	"mars/internal/format/volume"
 	"mars/internal/testkit/crashfs"
+	"mars/internal/testkit/testutil"
 )
 
 var scenarioFlag = flag.String("sim.scenario", "", "TestScenarioFiles plays only this file, and keeps the logs of its nodes")
 
-// Seeds from scenarioSeeds to volumeSeeds draw a scenario.
-const scenarioSeeds = 300_000_000
+// Seeds from scenarioSeeds to volumeSeeds draw a scenario. Those from openingSeeds on also draw openings and users.
+const scenarioSeeds, openingSeeds = 300_000_000, 350_000_000
 
 const (
 	scenarioSize   = 72 << 10  // of the device at first; pools refuse a smaller one
@@ -110,13 +111,18 @@ func playScenarioSeed(t *testing.T, seed uint64) *result {
 	return r
 }
 
-// TestScenarios plays scenarios that seeds draw.
+// TestScenarios plays scenarios that seeds draw. Every third one has openings.
 func TestScenarios(t *testing.T) {
-	nth := func(n uint64) uint64 { return scenarioSeeds + n%(volumeSeeds-scenarioSeeds) }
-	family{seed: nth, short: 4, fixed: 60, onlyFixed: true}.test(t)
+	nth := func(n uint64) uint64 {
+		if n%3 == 0 {
+			return openingSeeds + n/3%(volumeSeeds-openingSeeds)
+		}
+		return scenarioSeeds + (n-n/3)%(openingSeeds-scenarioSeeds)
+	}
+	family{seed: nth, short: 5, fixed: 90, onlyFixed: true}.test(t)
 }
 
-// TestScenarioFiles plays the scenarios that have found a fault.
+// TestScenarioFiles plays the scenarios that have found a fault, and in the long tiers the failures under an opening.
 func TestScenarioFiles(t *testing.T) {
 	files, _ := filepath.Glob("testdata/scenarios/*.txt")
 	if *scenarioFlag != "" {
@@ -129,6 +135,9 @@ func TestScenarioFiles(t *testing.T) {
 		name := strings.TrimSuffix(filepath.Base(file), ".txt")
 		t.Run(name, func(t *testing.T) {
 			once(t)
+			if strings.HasPrefix(name, "opening-") && *scenarioFlag == "" {
+				testutil.Long(t)
+			}
 			t.Parallel()
 			text, err := os.ReadFile(file)
 			if err != nil {

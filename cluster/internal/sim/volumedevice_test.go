@@ -85,6 +85,6 @@ func (s *session) withinVolume(sp span) (span, bool) {
 func (s *session) content() ([]byte, error) {
 	l := device.LayoutOf(s.eng)
 	img := make([]byte, l.Size())
-	err := s.dev.ReadAt(img, 0)
+	err := s.eng.ReadAt(img, 0)
 	return withoutHoles(img, l), err
 }
