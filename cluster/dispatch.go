@@ -18,7 +18,7 @@ import (
 func (n *Node) dispatch(ctx context.Context, seq uint64) {
 	wake, stop := n.tree.Subscribe()
 	defer stop()
-	defer n.peers.Stop()
+	defer n.stopPeers()
 	systemd := &triggers{&n.cfg, n.log, n.tree, make(map[symlinktree.Resource]*time.Timer)}
 	defer systemd.stop()
 	n.reportBrokenLinks()
@@ -139,4 +139,12 @@ func (n *Node) wakeAll() {
 	for _, w := range n.allWorkers() {
 		w.Wake()
 	}
+}
+
+// stopPeers closes the connections to the peers. An opener needs them until its last requests are answered.
+func (n *Node) stopPeers() {
+	if slices.ContainsFunc(n.allWorkers(), func(w *worker) bool { return remote.IsOpener(n.tree, w.Res, w.Node) }) {
+		<-n.workersEnded
+	}
+	n.peers.Stop()
 }

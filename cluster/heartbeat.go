@@ -85,6 +85,7 @@ func (n *Node) publishHeartbeat() { n.writeHeartbeat(true) }
 func (n *Node) writeHeartbeat(shared bool) {
 	for _, w := range n.allWorkers() {
 		w.device.PublishUse()
+		w.remote.PublishUse()
 		w.resizer.PublishNewDiskSize()
 	}
 	n.publishSilence()

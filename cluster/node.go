@@ -54,20 +54,21 @@ type Node struct {
 	leftover  map[symlinktree.Resource]int               // block devices of an earlier marsd; written before workers run
 	inherited map[symlinktree.Resource]*inherited.Device // written before workers run
 	// rotateSize can be reloaded; the rest of cfg stays as it was at the start.
-	rotateSize atomic.Int64
-	ready      chan struct{} // closed when the node serves
-	workersRun chan struct{} // closed when each resource of the start has a worker
-	waiting    chan struct{} // closed when the node waits for a cluster
-	peers      *peers.Set
-	secrets    *secrets.Keeper // nil: there is no file that can change
-	merger     *merge.Merger
-	proofs     *proof.Keeper
-	gate       *gate.Gate
-	space      *space.Watch
-	pageCache  *pagecache.Budget
-	verifiers  verifier.Shared
-	slots      fullsync.Slots
-	linkAges   *elapsed.Links
+	rotateSize   atomic.Int64
+	ready        chan struct{} // closed when the node serves
+	workersRun   chan struct{} // closed when each resource of the start has a worker
+	workersEnded chan struct{} // closed when shutdown has stopped them
+	waiting      chan struct{} // closed when the node waits for a cluster
+	peers        *peers.Set
+	secrets      *secrets.Keeper // nil: there is no file that can change
+	merger       *merge.Merger
+	proofs       *proof.Keeper
+	gate         *gate.Gate
+	space        *space.Watch
+	pageCache    *pagecache.Budget
+	verifiers    verifier.Shared
+	slots        fullsync.Slots
+	linkAges     *elapsed.Links
 
 	snapshotRoom *snapshots.Room
 	archiveTurns archiver.Turns
@@ -91,11 +92,12 @@ func NewNode(cfg Config) (*Node, error) {
 	}
 	n := &Node{
 		cfg: cfg, log: cfg.Log.With(logkey.Node, cfg.Node),
-		ready:      make(chan struct{}),
-		workersRun: make(chan struct{}),
-		waiting:    make(chan struct{}),
-		workers:    make(map[symlinktree.Resource]*worker),
-		space:      space.NewWatch(cfg.Reserves, cfg.Emergency),
+		ready:        make(chan struct{}),
+		workersRun:   make(chan struct{}),
+		workersEnded: make(chan struct{}),
+		waiting:      make(chan struct{}),
+		workers:      make(map[symlinktree.Resource]*worker),
+		space:        space.NewWatch(cfg.Reserves, cfg.Emergency),
 	}
 	n.filter.Log = n.log
 	n.peers = peers.New(n.peersConfig())
@@ -240,6 +242,7 @@ func (n *Node) shutdown() {
 	n.mu.Unlock()
 	n.stopWorkers(idle)
 	n.stopWorkers(serving)
+	close(n.workersEnded)
 	if !n.abandoned.Load() {
 		n.publishEnd()
 		n.peers.DrainFeed()

@@ -52,7 +52,11 @@ func (w *worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set
 	if eng != nil {
 		st = eng.Status()
 	}
-	exported := w.device.Exists() && (f.Mode == plan.ModeLogging || !schema.Opened.Of(r, node).Exists(w.Tree))
+	exported := w.device.Exists()
+	if f.Mode != plan.ModeLogging && schema.Opened.Of(r, node).Exists(w.Tree) { // the device does not depend on the role
+		restarts := schema.Primary.Of(r).Is(s, node) && schema.Attach.Of(r, node).Get(s) && schema.DeviceOn.Of(r, node).Get(s) && f.Holdoff == ""
+		exported = exported && (restarts || w.step.name == plan.Demote{}.String())
+	}
 	w.publishUnconfirmed(s, f.Unconfirmed)
 	if f.Protected || schema.Protected.Of(r, node).Exists(s) {
 		show(w, schema.Protected, f.Protected)

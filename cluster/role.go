@@ -16,6 +16,9 @@ import (
 )
 
 func (w *worker) openExport() {
+	if w.remote.IsOpener() {
+		return // the opening does that when it is connected
+	}
 	if err := w.device.Open(); err != nil {
 		w.step.backoff.Fail(fmt.Sprintf("export %s: %v", w.Res, err), w.Wake)
 		w.Log.Error("cannot export the device", logkey.Err, err)

@@ -165,7 +165,7 @@ func (w *worker) run() {
 		if w.removable() && w.n.retire(w) {
 			return
 		}
-		if w.Closing.Load() && w.step.name == "" && w.Engine() == nil {
+		if w.Closing.Load() && w.step.name == "" && w.Engine() == nil && !w.device.Exported() {
 			w.logs.closeChain()
 			return
 		}

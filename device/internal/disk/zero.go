@@ -186,6 +186,8 @@ func wholeGranules(off, end, granule, first int64) (from, to int64) {
 }
 
 func (d *backing) punch(off, length int64) bool {
+	d.writes.enter(cachedWrite)
+	defer d.writes.leave()
 	// On a block device this is the kernel's zero-out without a fallback, never a bare discard.
 	return attempt(&d.zeroing.noPunch, func() error {
 		return unix.Fallocate(d.fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, off, length)
@@ -193,6 +195,8 @@ func (d *backing) punch(off, length int64) bool {
 }
 
 func (d *backing) zeroRange(off, length int64) bool {
+	d.writes.enter(cachedWrite)
+	defer d.writes.leave()
 	return attempt(&d.zeroing.noRange, func() error {
 		return unix.Fallocate(d.fd, unix.FALLOC_FL_ZERO_RANGE|unix.FALLOC_FL_KEEP_SIZE, off, length)
 	})

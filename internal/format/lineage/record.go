@@ -55,12 +55,12 @@ type Record struct {
 	Gap bool
 	// Data is set if the previous log is empty, and so has no record: it is what that log continues. Zero: unknown.
 	Data Mark
-	// Writer is the opening of the device that may write to this log. Zero: the device of the primary.
-	Writer ID
+	// writer is the opening of the device that may write to this log. Zero: the device of the primary.
+	writer ID
 }
 
 // WriterOf returns the opening that may write to the log of a record; zero for the device of the primary.
-func WriterOf(r Record) ID { return r.Writer }
+func WriterOf(r Record) ID { return r.writer }
 
 // base returns what a disk must have before it gets the log with this record; zero if that is unknown. No log leads to
 // the first log or across a gap, so the base of such a log is its own start.
@@ -89,8 +89,8 @@ func (r Record) String() string {
 	if r.Data.known() {
 		words = append(words, "data="+r.Data.String())
 	}
-	if r.Writer != 0 {
-		words = append(words, "writer="+r.Writer.String())
+	if r.writer != 0 {
+		words = append(words, "writer="+r.writer.String())
 	}
 	return strings.Join(words, " ")
 }
@@ -110,7 +110,7 @@ func parseRecord(log logrecord.Name, s string) (r Record, err error) {
 		case "data":
 			r.Data, err = parseMark(value)
 		case "writer":
-			r.Writer, err = parseID(value)
+			r.writer, err = parseID(value)
 		case "gap":
 			r.Gap = true
 		}

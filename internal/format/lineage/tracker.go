@@ -141,7 +141,7 @@ func (t *Tracker) Enter(from logrecord.Position, next logrecord.Name) {
 func (t *Tracker) following(from logrecord.Position, next logrecord.Name) Record {
 	r := Record{Prev: Mark{Position: from}, Gap: t.afterGap == next && !from.Log.IsZero()}
 	prev, known := t.record(from.Log)
-	r.Writer = prev.Writer
+	r.writer = prev.writer
 	switch {
 	case from.Offset > 0:
 		r.Prev.ID = prev.ID
@@ -168,12 +168,12 @@ func (t *Tracker) Begin(from logrecord.Position, next logrecord.Name) {
 	if i := t.index(next); i >= 0 {
 		t.logs[i].ID, t.logs[i].unwritten = t.NewID(), true
 		if t.granted == next {
-			t.logs[i].Writer = t.writer
+			t.logs[i].writer = t.writer
 		}
 	}
 }
 
-// SetWriter gives a log another Writer than its predecessor, if the engine begins it before the call of done.
+// SetWriter gives a log another writer than its predecessor, if the engine begins it before the call of done.
 func SetWriter(t *Tracker, log logrecord.Name, writer ID) (done func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -239,7 +239,7 @@ func (t *Tracker) admit(log logrecord.Name, got Record, started bool) error {
 			fmt.Sprintf("has the identity %s, but the disk has writes of another log of this name (%s)", got.ID, have.ID)}
 	case got.ID == 0:
 		got = have
-		got.ID, got.Writer = 0, 0
+		got.ID, got.writer = 0, 0
 	default:
 		if err := checkBase(log, have, got); err != nil {
 			return err

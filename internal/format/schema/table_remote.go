@@ -55,6 +55,7 @@ type LiveHandover struct {
 type ServingState struct {
 	Writer  uint64      `json:"writer,string,omitempty"` // 0: the device of the primary
 	To      string      `json:"to,omitempty"`            // a live handover to this member runs
+	Handed  value.Stamp `json:"handed,omitempty"`        // of the link primary that a live handover has written
 	Failed  value.Stamp `json:"failed,omitempty"`        // of the order that has failed last
 	Problem string      `json:"problem,omitempty"`       // why the last live handover has failed, or the role does not follow
 }

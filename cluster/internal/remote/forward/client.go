@@ -20,11 +20,12 @@ import (
 
 // Config connects a Client with its node.
 type Config struct {
-	Opening uint64
-	Gate    *Gate         // of this node
-	Layout  volume.Layout // until a primary has answered
-	FS      vfs.FS
-	Path    string // of the memory
+	Opening  uint64
+	ReadOnly bool          // its users have missed the writes of another opening, so it never gets the right
+	Gate     *Gate         // of this node
+	Layout   volume.Layout // until a primary has answered
+	FS       vfs.FS
+	Path     string // of the memory
 	// Connect calls use with a connection to the Gate of another node, and closes it when ctx ends.
 	Connect  func(ctx context.Context, node string, use func(io.ReadWriteCloser) error) error
 	Patience time.Duration // after so long without a primary, requests fail until there is one
@@ -36,7 +37,8 @@ type State struct {
 	Primary      string // "": there is no connection
 	Writes, Held bool   // it has, and it has ever had, the right to write
 	Stale        bool
-	Epoch        int64
+	Epoch        int64 // of the last primary
+	HasEpoch     bool  // there was one
 	Problem      error // why it is stale, or has no connection
 }
 
@@ -76,6 +78,7 @@ func NewClient(cfg Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+	m.held = m.held || cfg.ReadOnly
 	c := &Client{cfg: cfg, ledger: restore(m), file: file, abort: func() {}, calls: map[uint64]*call{}}
 	c.changed.L = &c.mu
 	c.shape.Store(&shape{welcome: welcome{MinBlock: 1}, layout: cfg.Layout})
@@ -102,7 +105,8 @@ func (c *Client) Steer(primary string) {
 func (c *Client) State() State {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s := State{Held: c.ledger.held, Stale: c.ledger.stale, Epoch: c.ledger.epoch, Problem: cmp.Or(c.final, c.overdue, c.problem)}
+	s := State{Held: c.ledger.held, Stale: c.ledger.stale, Epoch: c.ledger.epoch, HasEpoch: c.ledger.primaryBoot != 0,
+		Problem: cmp.Or(c.final, c.overdue, c.problem)}
 	if c.link != nil && c.final == nil {
 		s.Primary, s.Writes = c.link.node, c.shape.Load().Writer == c.cfg.Opening
 	}

@@ -85,13 +85,13 @@ func (l *ledger) need(at Point) {
 
 // common returns how far a primary has the history that the device has seen; zero if nothing proves that.
 func (l *ledger) common(w *welcome) Point {
-	if l.newest.Log == 0 && w.Boot == l.primaryBoot && w.Epoch == l.epoch {
-		return w.History[0] // its page cache has the writes of emergency mode
-	}
 	for _, end := range w.History {
 		if end.Log != 0 && slices.Contains(l.seen, end.Log) {
 			return end
 		}
+	}
+	if w.Boot == l.primaryBoot && w.Epoch == l.epoch && l.needed != nowhere {
+		return l.needed // no log leads across emergency mode, but this primary has lost nothing
 	}
 	return Point{}
 }

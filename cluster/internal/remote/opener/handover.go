@@ -3,6 +3,7 @@ package opener
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"mars/cluster/internal/remote/forward"
@@ -29,6 +30,7 @@ type handover struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	started bool
+	resume  func()     // ends the pause after a result of nil
 	result  chan error // nil: both disks have the whole log, and the writes pause until ctx ends
 }
 
@@ -66,7 +68,8 @@ func (h *handover) pause() bool {
 		resume()
 		return false
 	}
-	context.AfterFunc(h.ctx, resume)
+	h.resume = sync.OnceFunc(resume)
+	context.AfterFunc(h.ctx, h.resume)
 	return true
 }
 

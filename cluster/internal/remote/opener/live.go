@@ -69,7 +69,7 @@ func (p *Part) steerLive(s *symlinktree.Snapshot, f *planning.Facts, list []remo
 		return
 	}
 	w := p.wish(s, list)
-	if l.running == nil || l.running.wish != w {
+	if l.running == nil || l.running.wish != w || !schema.OpenOrder.Of(p.Res, p.Node).Exists(s) { // close-device can end that opening
 		l.stop()
 	}
 	if w.To == "" {
@@ -126,7 +126,7 @@ func (p *Part) startHandover(w wish, list []remote.Opening) error {
 func (p *Part) advanceHandover(f *planning.Facts) error {
 	h := p.live.running
 	if !h.started {
-		if _, due := p.Gate.NextWriter(); !due && f.Busy == "" && p.own != nil && p.own.State().Primary == p.Node {
+		if _, due := p.Gate.NextWriter(); !due && f.Busy == "" && f.Holdoff == "" && p.own != nil && p.own.State().Primary == p.Node {
 			h.started = true
 			go h.run()
 		} else if h.ctx.Err() != nil {
@@ -140,16 +140,22 @@ func (p *Part) advanceHandover(f *planning.Facts) error {
 	if err := <-h.result; err != nil {
 		return err
 	}
+	if f.Busy != "" || f.Holdoff != "" { // the planner could not demote at once
+		h.resume()
+		h.started = false
+		return nil
+	}
 	p.Gate.Close()
 	defer p.Wake() // after an error the next round opens the gate again
 	defer p.live.stop()
-	if f.Busy = cmp.Or(f.Busy, "hand over"); h.ctx.Err() != nil { // the writes have resumed
+	if f.Busy = "hand over"; h.ctx.Err() != nil { // the writes have resumed
 		return h.tooSlow()
 	}
 	// An administrator who has designated a node since the start of the handover wins.
 	if err := p.Tree.SetAt(schema.Primary.Of(p.Res).Path, h.To, h.began); err != nil {
 		return err
 	}
+	p.live.published.Handed = h.began
 	p.Log.Info("live handover: the next primary has the whole log", logkey.Peer, h.To)
 	p.Put(schema.PrevPrimary.Of(p.Res).To(p.Node))
 	p.Put(schema.LastPrimary.Of(p.Res).To(h.To))

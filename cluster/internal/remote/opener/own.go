@@ -27,8 +27,9 @@ import (
 // opening is the opening of this node.
 type opening struct {
 	*forward.Client
-	id     uint64
-	layout volume.Layout // that the devices have
+	id      uint64
+	layout  volume.Layout // that the devices have
+	adopted forward.State // the records of the clients have its epoch
 }
 
 var errRevoked = errors.New("it was closed by force, or by a failover")
@@ -71,10 +72,11 @@ func (p *Part) open(s *symlinktree.Snapshot, id uint64) error {
 	if p.logging {
 		layout = p.Layout()
 	}
+	readOnly := p.logging && p.Gate.Writer() != 0 && schema.OpenOrder.Of(p.Res, p.Node).Get(s).Auto
 	c, err := forward.NewClient(forward.Config{Opening: id, Gate: p.Gate, Layout: layout, FS: p.MemoryFS, Path: p.memoryPath(),
-		Connect: p.connect, Patience: p.Patience, Wake: p.Wake})
+		ReadOnly: readOnly, Connect: p.connect, Patience: p.Patience, Wake: p.Wake})
 	if err == nil {
-		p.own = &opening{c, id, layout}
+		p.own = &opening{c, id, layout, c.State()}
 		p.Route.UseClient(c)
 	}
 	return err
@@ -95,8 +97,8 @@ func (p *Part) ownStep(s *symlinktree.Snapshot, f *planning.Facts, unused bool) 
 	}
 	order, _ := remote.OpeningOn(s, p.Res, p.Node)
 	state := p.own.State()
-	handsOver := p.live.running != nil || p.logging && !p.designated(s)
-	ends := order.ID != p.own.id || order.Closing || order.Auto && !handsOver
+	stepsDown := p.logging && !p.designated(s) // without the opening a new client would prevent that
+	ends := order.ID != p.own.id || !stepsDown && (order.Closing || order.Auto && p.live.running == nil)
 	if order.Closing && !unused {
 		p.Devices.Look()
 	}
@@ -126,13 +128,11 @@ func (p *Part) ownStep(s *symlinktree.Snapshot, f *planning.Facts, unused bool) 
 
 // serve exports the volumes of the primary. It returns a transition if that has removed a volume.
 func (p *Part) serve(state forward.State) replica.Transition {
-	if state.Primary == "" && !(state.Stale && p.Devices.Exists()) { // the users of a stale device need their errors
+	if state.Primary == "" && !state.Stale { // the users of a stale device need their errors
 		return nil
 	}
-	if !p.Devices.Exists() && !p.logging {
-		if p.problem = p.Clients.AdoptEpoch(symlinktree.Stamp(state.Epoch)); p.problem != nil {
-			return nil
-		}
+	if p.problem = p.adoptEpoch(state); p.problem != nil {
+		return nil
 	}
 	p.Devices.Update()
 	p.problem = p.Devices.Open()
@@ -150,8 +150,23 @@ func (p *Part) serve(state forward.State) replica.Transition {
 	}
 }
 
+// adoptEpoch lets the clients of this node reconnect for as long as the opening continues.
+func (p *Part) adoptEpoch(state forward.State) error {
+	if state.Stale || p.logging && state.Primary != p.Node {
+		return nil
+	}
+	proven := state.Epoch
+	if p.own.adopted.HasEpoch {
+		proven = p.own.adopted.Epoch
+	}
+	p.own.adopted = state
+	return p.Clients.AdoptEpoch(symlinktree.Stamp(state.Epoch), symlinktree.Stamp(proven))
+}
+
 // forget ends the opening.
 func (p *Part) forget() {
+	p.publishMu.Lock()
+	defer p.publishMu.Unlock()
 	own, order := p.own, schema.OpenOrder.Of(p.Res, p.Node)
 	if order.Get(p.Tree).ID == own.id {
 		if p.problem = p.Tree.Delete(order.Path); p.problem != nil {
@@ -203,6 +218,8 @@ func brief(err error) string {
 }
 
 func (p *Part) publishOwn(s *symlinktree.Snapshot, msgs message.Set) {
+	p.publishMu.Lock()
+	defer p.publishMu.Unlock()
 	link := schema.Opened.Of(p.Res, p.Node)
 	if p.own == nil {
 		if id := link.Get(s).ID; id != 0 && p.problem != nil {
@@ -218,4 +235,15 @@ func (p *Part) publishOwn(s *symlinktree.Snapshot, msgs message.Set) {
 	state.ID, state.Primary, state.Writes, state.Stale, state.Problem = p.own.id, c.Primary, c.Writes, c.Stale, brief(problem)
 	state.Superseded = c.Held && !c.Writes && c.Primary != ""
 	p.Put(link.To(state))
+}
+
+// PublishUse publishes the count of devices.Set.PublishUse. It can be called from any goroutine.
+func (p *Part) PublishUse() {
+	p.publishMu.Lock()
+	defer p.publishMu.Unlock()
+	link := schema.Opened.Of(p.Res, p.Node)
+	if state, ok := link.Lookup(p.Tree); ok && p.Devices.Published() != nil {
+		state.OpenCount = p.Devices.OpenCount()
+		p.Put(link.To(state))
+	}
 }

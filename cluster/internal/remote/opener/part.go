@@ -3,6 +3,7 @@
 package opener
 
 import (
+	"sync"
 	"time"
 
 	"mars/cluster/internal/remote"
@@ -47,6 +48,8 @@ type Part struct {
 	problem error    // why own is missing, or has no device
 	logging bool     // this node is actual primary
 	live    liveState
+
+	publishMu sync.Mutex // held while the link opened-H is changed
 }
 
 // New returns the part of a resource.
@@ -79,7 +82,7 @@ func (p *Part) Layout() volume.Layout {
 // Round runs before the planner, and hides the devices of an opening from it. It returns a transition if one is due.
 func (p *Part) Round(s *symlinktree.Snapshot, f *planning.Facts) (name string, step replica.Transition) {
 	p.logging = f.Mode == planning.ModeLogging
-	list, unused := remote.Openings(s, p.Res), f.OpenCount == 0 && !f.HeldInUse
+	list, unused := remote.Openings(s, p.Res), f.OpenCount == 0 && !f.HeldInUse && (f.Exported || !p.Clients.AwaitsAny())
 	p.steerGate(s, f, list, unused)
 	p.steerOwn(s, f)
 	p.steerLive(s, f, list)
@@ -104,7 +107,7 @@ func (p *Part) Round(s *symlinktree.Snapshot, f *planning.Facts) (name string, s
 // Publish writes the links of the part, after devices.Set.Report has added its messages.
 func (p *Part) Publish(s *symlinktree.Snapshot, msgs message.Set) {
 	p.publishOwn(s, msgs)
-	var state schema.ServingState
+	state := schema.ServingState{Handed: p.live.published.Handed}
 	if p.logging {
 		state = p.live.published
 		state.Writer = p.Gate.Writer()

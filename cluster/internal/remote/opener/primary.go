@@ -83,7 +83,7 @@ func (p *Part) designated(s *symlinktree.Snapshot) bool {
 
 func (p *Part) readWriter(eng *device.Engine, tracker *lineage.Tracker) {
 	record, _ := tracker.Record(device.LogEnd(eng).Log)
-	p.Gate.SetWriter(uint64(record.Writer))
+	p.Gate.SetWriter(uint64(lineage.WriterOf(record)))
 }
 
 // grant returns the transition that begins a log for the next writer; nil if none is due.

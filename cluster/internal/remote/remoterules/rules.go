@@ -105,7 +105,8 @@ func CheckLive(t status.Tree, r symlinktree.Resource, to string, ignoreSync bool
 }
 
 // IsFollowed reports whether the role moves to an opening that writes. It does not return to clients that a live handover
-// has left behind.
+// has left behind, nor to a replica that is being moved away.
 func IsFollowed(t status.Tree, r symlinktree.Resource, o remote.Opening) bool {
-	return schema.Follow.Of(r).Get(t) && !o.Auto && !o.Closing && schema.Disk.Of(r, o.Host).Exists(t)
+	_, leaves := schema.Placed.Of(r).Get(t).Replacing(o.Host)
+	return schema.Follow.Of(r).Get(t) && !leaves && !o.Auto && !o.Closing && schema.Disk.Of(r, o.Host).Exists(t)
 }

@@ -13,8 +13,24 @@ import (
 // NewEpoch records that the content is about to go back in time.
 func (g *Registry) NewEpoch() error { return g.setEpoch(g.r.Tree.Clock().Now()) }
 
-// AdoptEpoch sets the epoch of the primary before the device of an opening appears on another node.
-func (g *Registry) AdoptEpoch(epoch symlinktree.Stamp) error {
+// AdoptEpoch gives an opener the epoch of its primary. The clients of the epoch proven pass into it, because the opening
+// has checked that none of their writes is gone.
+func (g *Registry) AdoptEpoch(epoch, proven symlinktree.Stamp) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if proven != epoch {
+		for _, p := range g.processes.list {
+			if p.Epoch == proven {
+				p.Epoch = epoch
+			}
+		}
+		g.processes.save()
+		for _, r := range g.addresses.recordsOf(g.r.Node) {
+			if r.epoch == proven && r.since >= g.validity().admitted {
+				g.addresses.write(r.address, epoch)
+			}
+		}
+	}
 	if g.validity().epoch == epoch {
 		return nil
 	}

@@ -93,6 +93,17 @@ func (g *Registry) NeedsPolling() bool {
 	return g.processes.anyDisconnected()
 }
 
+// AwaitsAny reports whether an absent process counts as a user of any volume.
+func (g *Registry) AwaitsAny() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.processes.anyDisconnected() {
+		return false
+	}
+	absent, _ := g.processes.names(g.validity())
+	return len(absent) > 0
+}
+
 // Volume returns the registry as the export of one volume uses it.
 func (g *Registry) Volume(name string) device.ClientRegistry { return volumeRegistry{g, name} }
 

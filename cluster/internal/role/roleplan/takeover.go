@@ -1,6 +1,8 @@
 package roleplan
 
 import (
+	"slices"
+
 	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/role/takeover"
 	"mars/cluster/internal/state/message"
@@ -71,6 +73,9 @@ func otherPrimary(d *planning.Decision) string {
 // follow an older designation and become primary at the same moment, if two administrators have designated two nodes.
 func memberWithOldDesignation(d *planning.Decision) string {
 	order := schema.Primary.Of(d.Res).Read(d.Tree)
+	if slices.ContainsFunc(d.Members, func(m string) bool { return schema.Serving.Of(d.Res, m).Get(d.Tree).Handed == order.Stamp }) && order.Stamp != 0 {
+		return "" // the role comes straight from the actual primary, and an application waits
+	}
 	for _, m := range d.Members {
 		if known, ok := schema.KnownOrder.Of(d.Res, m).Lookup(d.Tree); ok && d.Facts.Awaited[m] && known < order.Stamp && !passesOver(d, m) &&
 			!trust.IsBackup(d.Tree, m) {

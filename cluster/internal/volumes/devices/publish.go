@@ -76,11 +76,15 @@ func (s *Set) PublishUse() {
 	}
 }
 
+// OpenCount returns the users of all devices, as last counted. It can be called from any goroutine.
+func (s *Set) OpenCount() (sum int64) {
+	s.each(func(m *member) { sum += m.openCount.get() })
+	return sum
+}
+
 // publishOpenCount writes the link if the count has changed, or if anyway is set.
 func (s *Set) publishOpenCount(anyway bool) {
-	var sum int64
-	s.each(func(m *member) { sum += m.openCount.get() })
-	if anyway || sum != s.counted {
+	if sum := s.OpenCount(); anyway || sum != s.counted {
 		s.openCount.Put(sum)
 		s.counted = sum
 	}
@@ -122,7 +126,7 @@ func (s *Set) SetForwarded(forwarded bool) {
 
 // Summary returns the paths and the users of the devices, as of the last Report.
 func (s *Set) Summary() (state schema.OpenedState) {
-	s.each(func(m *member) { state.OpenCount += m.openCount.get() })
+	state.OpenCount = s.OpenCount()
 	if !s.any(func(m *member) bool { return orEmpty(m.block.get()) == "" }) {
 		state.Device = s.members()[0].block.get()
 	}
