@@ -161,3 +161,45 @@ func TestFailedSave(t *testing.T) {
 		t.Errorf("stored after the repair: %v", got)
 	}
 }
+
+// A log has the writer of its predecessor, unless it begins during SetWriter. Its record and the store keep that.
+func TestWriter(t *testing.T) {
+	r := newReplica(t)
+	r.put(name(1, "a"), Record{ID: 1, writer: 5})
+	tracker := Open(r.store, r.chain, name(1, "a"), true)
+	begin := func(seq int, want ID) {
+		t.Helper()
+		log := name(seq, "a")
+		tracker.Begin(at(seq-1, "a", 100), log)
+		text := string(tracker.Payload(log))
+		written, err := parseRecord(log, text)
+		r.must(errors.Join(err, tracker.Save(log)))
+		stored, _ := Open(r.store, r.chain, log, true).Record(log)
+		if written.writer != want || stored.writer != want || strings.Contains(text, "writer=") != (want != 0) {
+			t.Errorf("%s has %q, stored as %q; want the writer %v", log, text, stored, want)
+		}
+	}
+	done := SetWriter(tracker, name(3, "a"), 7)
+	begin(2, 5)
+	begin(3, 7)
+	done()
+	SetWriter(tracker, name(4, "a"), 9)()
+	begin(4, 7)
+	defer SetWriter(tracker, name(5, "a"), 0)()
+	begin(5, 0)
+}
+
+// A replica takes the writer from each log. One of an older release has none.
+func TestWriterOfReplayedLog(t *testing.T) {
+	end, two := Mark{at(1, "a", 100), 1}, name(2, "b")
+	for _, next := range []Record{{ID: 2, Prev: end, writer: 7}, {ID: 2, Prev: end}, {}} {
+		r := newReplica(t)
+		r.put(end.Log, Record{ID: 1, writer: 5})
+		r.put(two, next)
+		tracker := Open(r.store, r.chain, end.Log, true)
+		r.must(errors.Join(tracker.Continue(end.Position, two), tracker.Resume(two)))
+		if got, _ := tracker.Record(two); got.writer != next.writer {
+			t.Errorf("%q gives the writer %v", next, got.writer)
+		}
+	}
+}

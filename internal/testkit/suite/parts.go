@@ -19,10 +19,11 @@ func inTier(tier testutil.Tier, list []part) []part {
 }
 
 const (
-	sim    = "cluster/internal/sim"
-	adm    = "cluster/internal/cli/adm"
-	minute = time.Minute
-	second = time.Second
+	sim     = "cluster/internal/sim"
+	adm     = "cluster/internal/cli/adm"
+	forward = "cluster/internal/remote/forward"
+	minute  = time.Minute
+	second  = time.Second
 )
 
 var (
@@ -37,6 +38,7 @@ var (
 		"device:TestSyncWhileReplaying", "device:TestFlushWhileLoggingStops", "device:TestSnapshotsUnderLoad", "device:TestConfirm*",
 		"device:TestDirect", "device:TestHoldPrimary", "device:TestRewriteHotRange", "device:TestReshape", "device:TestCloseReleasesWriters",
 		"internal/format/snapshot:TestReadersDuringSavesAndMerges",
+		forward + "/model_*", forward + "/client_*", "transport:TestDevice*",
 		"cluster:TestLifeByLinks", "cluster:TestSplitBrainByLinks", "cluster:TestResizeByLinks",
 		"cluster:TestBlockDeviceHandover", "cluster:TestAbandonUnderLoad", "cluster:TestSyncModes", "cluster:TestSlowStart",
 		"cluster:TestEmergencyByFullLog", "cluster:TestSnapshotLife", "cluster:TestRewind", "cluster:TestVerifyVolumes",
@@ -44,7 +46,7 @@ var (
 	}
 
 	// buildMutants has the short tests that only start go test, for which the race detector does nothing.
-	buildMutants = []string{"device:TestLineageMutants", "cluster/history:TestMutants"}
+	buildMutants = []string{"device:TestLineageMutants", "cluster/history:TestMutants", forward + ":TestMutants"}
 
 	seeds   = []string{sim + ":TestSim", sim + ":TestRounds", sim + ":TestVolumes", sim + ":TestScenarios"}
 	stories = []string{sim + ":TestStories", sim + ":TestRoundStories"}
