@@ -206,7 +206,7 @@ func TestSlowClient(t *testing.T) {
 	ts.mu.Lock()
 	for c := range ts.exports["disk"].conns {
 		c.out.mu.Lock()
-		if c.out.waiting > cfg.MaxInFlight || c.out.heldBytes > cfg.MaxInFlightBytes+flushAt+2<<20 {
+		if c.out.waiting > cfg.MaxInFlight || c.out.heldBytes > cfg.MaxInFlightBytes+3<<20 {
 			t.Errorf("%d requests and %d bytes are held for a slow client", c.out.waiting, c.out.heldBytes)
 		}
 		c.out.mu.Unlock()
