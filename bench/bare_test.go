@@ -89,12 +89,15 @@ func checkBare(t *testing.T, patches ...overlay.Patch) error {
 	return nil
 }
 
-// writeAndRead sends requests of 4 KiB to 1 MiB for the part of the device that begins at base and has the content model.
+// writeAndRead sends requests of up to 1 MiB for the part of the device that begins at base and has the content model.
 func writeAndRead(ctx context.Context, c *nbdclient.Client, rnd *rand.Rand, model []byte, base int64) error {
 	buf := make([]byte, 1<<20)
 	for range 60 {
 		n := 4096 << rnd.IntN(9)
 		off := rnd.IntN((len(model)-n)/4096+1) * 4096
+		if rnd.IntN(4) == 0 { // parts of blocks
+			off, n = off+100, n-1024
+		}
 		part, at := model[off:off+n], base+int64(off)
 		if rnd.IntN(2) == 0 {
 			for i := 0; i < n; i += 512 {

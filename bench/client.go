@@ -3,13 +3,16 @@ package main
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pojntfx/go-nbd/pkg/protocol"
@@ -39,6 +42,9 @@ type generator struct {
 	times  []time.Duration
 	sent   int64
 	async  chan net.Buffers // to the sending goroutine, if any
+	joined *bufio.Writer    // with TLS, which would send each buffer of out in a record of its own
+
+	stopped atomic.Bool // ends the load before end
 }
 
 type slot struct {
@@ -47,17 +53,44 @@ type slot struct {
 	since int // writes since the last FLUSH
 }
 
+// goWithTLS is r.Go after STARTTLS.
+func goWithTLS(r *nbdclient.Raw, export string, cfg *tls.Config) (info nbdclient.ExportInfo, err error) {
+	if err := r.ClientFlags(uint32(nbdproto.FlagFixedNewstyle)); err != nil {
+		return info, err
+	}
+	if list, err := r.OptionReplies(nbdproto.OptStartTLS, nil); err != nil || list[0].Type != nbdproto.RepAck {
+		return info, errors.Join(errors.New("the server does not start TLS"), err)
+	}
+	r.Conn = tls.Client(r.Conn, cfg)
+	list, err := r.OptionReplies(nbdproto.OptGo, nbdclient.InfoData(export))
+	if err != nil {
+		return info, err
+	}
+	return nbdclient.ParseInfo(list)
+}
+
 func dialGenerator(ctx context.Context, s *server, l load, seed uint64) (*generator, error) {
-	r, err := nbdclient.DialRaw(ctx, "unix", s.socket)
+	network := "unix"
+	if s.tls != nil {
+		network = "tcp"
+	}
+	r, err := nbdclient.DialRaw(ctx, network, s.socket)
 	if err != nil {
 		return nil, err
 	}
-	info, err := r.Go(s.export, false)
+	var info nbdclient.ExportInfo
+	var joined *bufio.Writer
+	if s.tls == nil {
+		info, err = r.Go(s.export, false)
+	} else {
+		info, err = goWithTLS(r, s.export, s.tls)
+		joined = bufio.NewWriterSize(r.Conn, 256<<10)
+	}
 	if err != nil {
 		r.Conn.Close()
 		return nil, err
 	}
-	g := &generator{l: l, nc: r.Conn, rd: bufio.NewReaderSize(r.Conn, 256<<10), size: info.Size,
+	g := &generator{l: l, nc: r.Conn, rd: bufio.NewReaderSize(r.Conn, 256<<10), size: info.Size, joined: joined,
 		rnd: rand.New(rand.NewPCG(seed, 11)), slots: make([]slot, l.depth),
 		data: make([]byte, l.block), sink: make([]byte, l.block), heads: make([]byte, 0, l.depth*nbdproto.RequestSize),
 		times: make([]time.Duration, 0, 1<<16)}
@@ -114,7 +147,7 @@ func (g *generator) more(now time.Time) bool {
 	if g.l.count > 0 {
 		return g.sent < g.l.count
 	}
-	return now.Before(g.end)
+	return now.Before(g.end) && !g.stopped.Load()
 }
 
 func (g *generator) send() error {
@@ -125,14 +158,22 @@ func (g *generator) send() error {
 		g.async <- slices.Clone(g.out)
 		g.heads = make([]byte, 0, cap(g.heads))
 	} else {
-		b := g.out
-		if _, err := b.WriteTo(g.nc); err != nil {
+		if err := g.write(g.out); err != nil {
 			return err
 		}
 		g.heads = g.heads[:0]
 	}
 	g.out = g.out[:0]
 	return nil
+}
+
+func (g *generator) write(b net.Buffers) error {
+	if g.joined == nil {
+		_, err := b.WriteTo(g.nc)
+		return err
+	}
+	b.WriteTo(g.joined) // Flush reports its error
+	return g.joined.Flush()
 }
 
 // reply reads one reply and queues the next request of its slot.
@@ -163,6 +204,10 @@ func (g *generator) reply() error {
 	if !flushNext && now.After(g.from) && now.Before(g.end) {
 		g.times = append(g.times, now.Sub(s.began))
 	}
+	if g.l.pause > 0 {
+		time.Sleep(g.l.pause)
+		now = time.Now()
+	}
 	if g.more(now) || flushNext {
 		g.queue(int(i), now)
 	}
@@ -178,7 +223,7 @@ func (g *generator) run() error {
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			for b := range g.async {
-				if _, err := b.WriteTo(g.nc); err != nil {
+				if g.write(b) != nil {
 					g.nc.Close()
 				}
 			}

@@ -30,6 +30,8 @@ type load struct {
 	flush int   // writes of a slot before each FLUSH; 0: never
 	fua   bool  // each write has FUA
 	count int64 // number of requests on each connection; 0: limited by time
+
+	pause time.Duration // after each reply
 }
 
 // loads returns all rows of the table.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"net"
 	"os"
@@ -18,8 +19,9 @@ type server struct {
 	name   string
 	socket string
 	export string
-	disk   string // file with its data, if any
-	pprof  string // socket for profiles
+	disk   string      // file with its data, if any
+	pprof  string      // socket for profiles
+	tls    *tls.Config // if set, socket is a TCP address
 	proc   *realnode.Process
 	stop   func()
 	settle func(context.Context) error // if set, waits until the server has done the work that a load has left

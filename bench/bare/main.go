@@ -6,7 +6,7 @@
 // TLS to another bare, which stores and applies it. Like marsd it uses buffered I/O, and keeps the log until it is told
 // to delete it: NBD_CMD_CACHE writes everything back, also on the replica, and frees the log.
 //
-// It has no checksums, no records and no recovery. It accepts only whole blocks of 4 KiB, and any error ends it.
+// It has no checksums, no records and no recovery. It logs only whole blocks of 4 KiB, and any error ends it.
 package main
 
 import (

@@ -51,7 +51,7 @@ func (c *conn) handshake() bool {
 		if ok = c.take(int(h.Length)) != nil; ok && h.ID == nbdproto.OptGo {
 			info := binary.BigEndian.AppendUint16(nil, nbdproto.InfoExport)
 			info = binary.BigEndian.AppendUint64(info, uint64(c.s.size()))
-			info = binary.BigEndian.AppendUint16(info, nbdproto.TransHasFlags|nbdproto.TransFlush)
+			info = binary.BigEndian.AppendUint16(info, nbdproto.TransHasFlags|nbdproto.TransFlush|nbdproto.TransCanMultiConn)
 			c.out = nbdproto.AppendOptReply(c.out, h.ID, nbdproto.RepInfo, info)
 			c.out = nbdproto.AppendOptReply(c.out, h.ID, nbdproto.RepAck, nil)
 			return true
@@ -103,7 +103,7 @@ func (c *conn) request() bool {
 	}
 	h := nbdproto.Request(p)
 	x := extent{int64(h.Offset), int64(h.Length)}
-	if (x.off|x.len)%blockSize != 0 || x.len > maxRequest || x.off < 0 || x.off > c.s.size()-x.len || h.CommandFlags != 0 {
+	if x.blocks().len > maxRequest || x.off < 0 || x.off > c.s.size()-x.len || h.CommandFlags != 0 {
 		log.Fatalf("unsupported request %+v", h)
 	}
 	switch h.Type {
@@ -111,7 +111,12 @@ func (c *conn) request() bool {
 		if p = c.take(int(x.len)); p == nil {
 			return false
 		}
-		c.writes, c.data = append(c.writes, x), append(c.data, p)
+		if x == x.blocks() {
+			c.writes, c.data = append(c.writes, x), append(c.data, p)
+		} else {
+			c.finishBatch()
+			c.s.writePartial(x, p)
+		}
 		c.reply(h.Handle, 0)
 	case nbdproto.CmdRead:
 		c.read(h.Handle, x)
@@ -144,7 +149,7 @@ var readBuffers = sync.Pool{New: func() any { return new(readBuffer) }}
 
 // read answers a small read of cached data in the batch, and other reads concurrently.
 func (c *conn) read(handle uint64, x extent) {
-	if at := len(c.out); x.len <= maxInlineRead {
+	if at := len(c.out); x.len <= maxInlineRead && x == x.blocks() {
 		if c.reply(handle, x.len); c.s.read(c.out[at+nbdproto.SimpleReplySize:], x.off, false) {
 			return
 		}
@@ -155,7 +160,12 @@ func (c *conn) read(handle uint64, x extent) {
 		defer readBuffers.Put(buf)
 		reply := buf[blockSize-nbdproto.SimpleReplySize : blockSize+x.len]
 		nbdproto.PutSimpleReply(reply, 0, handle)
-		c.s.read(reply[nbdproto.SimpleReplySize:], x.off, true)
+		if data := reply[nbdproto.SimpleReplySize:]; x == x.blocks() {
+			c.s.read(data, x.off, true)
+		} else {
+			_, part := c.s.readAround(x)
+			copy(data, part)
+		}
 		c.send(reply)
 	}()
 }

@@ -30,6 +30,12 @@ const (
 // extent is a range of the device, in bytes.
 type extent struct{ off, len int64 }
 
+// blocks returns the whole blocks that cover x.
+func (x extent) blocks() extent {
+	before := x.off % blockSize
+	return extent{x.off - before, (before + x.len + blockSize - 1) / blockSize * blockSize}
+}
+
 // file is the log or the disk, with its account in the budget of the page cache.
 type file struct {
 	*os.File
@@ -59,6 +65,7 @@ type store struct {
 	shipper   *shipper       // nil: no replica
 	blocking  atomic.Bool    // the file system has no RWF_NOWAIT
 
+	partialMu    sync.Mutex // held while a part of a block is changed
 	appendMu     sync.Mutex
 	allocated    int64        // the log has space up to here
 	end          atomic.Int64 // of the log
@@ -180,7 +187,23 @@ func (s *store) read(p []byte, off int64, wait bool) bool {
 	return true
 }
 
-// settle writes everything back, also on the replica, and frees the log. No request may be in flight.
+// readAround returns the content of the blocks that cover x, and the part of it that is x.
+func (s *store) readAround(x extent) (whole, part []byte) {
+	whole = make([]byte, x.blocks().len)
+	s.read(whole, x.blocks().off, true)
+	return whole, whole[x.off%blockSize:][:x.len]
+}
+
+// writePartial logs a write that is not made of whole blocks, as mkfs sends them.
+func (s *store) writePartial(x extent, data []byte) {
+	s.partialMu.Lock()
+	defer s.partialMu.Unlock()
+	whole, part := s.readAround(x)
+	copy(part, data)
+	s.append([]extent{x.blocks()}, [][]byte{whole})
+}
+
+// settle writes everything back, also on the replica, and frees the log. No read may be in flight.
 func (s *store) settle() {
 	end := s.end.Load()
 	s.syncTo(end)
