@@ -16,7 +16,7 @@ import (
 func (n *node) awaitRole(v *volume) {
 	testutil.WaitFor(n.cluster.t, patience, n.name+" is the primary", func() bool {
 		st, _ := n.admin.Status(n.cluster.t.Context(), v.Name, admin.Options{})
-		return st.Role == "Primary"
+		return st.Role == "Primary" || st.Role == "ForcedPrimary"
 	})
 }
 

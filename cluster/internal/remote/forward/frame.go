@@ -23,7 +23,7 @@ import (
 // Limits of a frame, in bytes. A Client splits larger requests.
 const (
 	maxData    = 1 << 20 // of one read or write
-	maxPayload = 2 * maxData
+	maxPayload = 2*maxData + 4096
 	maxExtents = 4096
 	maxText    = 400 // of an error
 	bufferSize = 256 << 10

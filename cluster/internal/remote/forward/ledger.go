@@ -90,7 +90,9 @@ func (l *ledger) common(w *welcome) Point {
 			return end
 		}
 	}
-	if w.Boot == l.primaryBoot && w.Epoch == l.epoch && l.needed != nowhere {
+	oldest := w.History[len(w.History)-1]
+	afterGap := oldest.Seq > l.newest.Seq || oldest.Seq == l.newest.Seq && l.newest.Log == 0
+	if afterGap && w.Boot == l.primaryBoot && w.Epoch == l.epoch && l.needed != nowhere {
 		return l.needed // no log leads across emergency mode, but this primary has lost nothing
 	}
 	return Point{}
@@ -102,6 +104,8 @@ func (l *ledger) continueWith(w *welcome) (lacking []*keptWrite, err error) {
 	switch {
 	case l.needed.after(common):
 		return nil, errors.New("the primary may lack writes that were flushed or answered here")
+	case l.superseded && writes:
+		return nil, errors.New("the primary has lost the writes of the successor")
 	case l.primaryBoot != 0 && w.Epoch != l.epoch && !(l.held && writes): // only the writer knows all flushed writes
 		return nil, errors.New("the primary may have lost writes, or was rewound")
 	}
@@ -117,6 +121,7 @@ func (l *ledger) continueWith(w *welcome) (lacking []*keptWrite, err error) {
 		}
 		l.seen = append(l.seen, end.Log)
 	}
+	l.superseded = l.held && !writes
 	l.newest, l.held, l.epoch, l.primaryBoot = w.History[0], l.held || writes, w.Epoch, w.Boot
 	return lacking, nil
 }
