@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"syscall"
 	"time"
 
 	"mars/device/nbd"
+	"mars/internal/sys/wait"
 )
 
 // Times of a connection.
@@ -28,8 +30,11 @@ type session struct {
 	gate    *Gate
 	ctx     context.Context
 	cancel  context.CancelFunc
-	replies chan frame
 	waiting chan struct{}
+	scratch []byte // for reads that do not wait
+
+	sending wait.Mutex
+	w       *bufio.Writer
 }
 
 // Serve executes the requests of a node until the connection or the session ends. It closes conn.
@@ -38,8 +43,7 @@ func (g *Gate) Serve(node string, conn io.ReadWriteCloser) error {
 }
 
 func (g *Gate) newSession(node string) *session {
-	s := &session{gate: g, claim: claim{node: node, local: node == g.node}, replies: make(chan frame, maxWaiting/2),
-		waiting: make(chan struct{}, maxWaiting)}
+	s := &session{gate: g, claim: claim{node: node, local: node == g.node}, waiting: make(chan struct{}, maxWaiting)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
@@ -57,7 +61,8 @@ func (s *session) serve(conn io.ReadWriteCloser) error {
 	if err := s.greet(r, w); err != nil {
 		return err
 	}
-	go s.send(w)
+	s.w = w
+	go s.beat()
 	var buf []byte
 	for {
 		f, err := readFrame(r, &buf)
@@ -66,6 +71,9 @@ func (s *session) serve(conn io.ReadWriteCloser) error {
 		}
 		if err != nil {
 			return err
+		}
+		if next, _ := r.Peek(min(r.Buffered(), headerSize)); len(next) < headerSize || kind(next[0]) != kindRead {
+			s.send() // the replies to a run of reads travel together
 		}
 	}
 }
@@ -97,25 +105,11 @@ func (s *session) greet(r *bufio.Reader, w *bufio.Writer) error {
 	return writeJSON(w, kindReply, answer)
 }
 
-// send writes the replies, and heartbeats from which an idle Client learns of new logs.
-func (s *session) send(w *bufio.Writer) {
-	defer s.end()
-	tick := time.NewTicker(heartbeat)
-	defer tick.Stop()
-	for {
-		var f frame
-		select {
-		case <-s.ctx.Done():
-		case f = <-s.replies:
-		case <-tick.C:
-			f = frame{kind: kindReply, at: s.End()}
-		}
-		if s.ctx.Err() != nil {
-			return
-		}
-		if f.write(w); len(s.replies) == 0 && w.Flush() != nil {
-			return
-		}
+// beat sends heartbeats, from which an idle Client learns of new logs.
+func (s *session) beat() {
+	for wait.Sleep(s.ctx, heartbeat) == nil {
+		s.reply(frame{kind: kindReply, at: s.End()}, nil)
+		s.send()
 	}
 }
 
@@ -146,12 +140,13 @@ func (s *session) execute(f frame) error {
 			return encodeExtents(list), err
 		})
 	default:
-		p := make([]byte, f.len)
-		if done, err := s.TryReadAt(p, f.off); done {
-			answer.payload = p
+		s.scratch = slices.Grow(s.scratch[:0], int(f.len))[:f.len]
+		if done, err := s.TryReadAt(s.scratch, f.off); done {
+			answer.payload = s.scratch
 			s.reply(answer, err)
 		} else {
-			s.later(answer, func() ([]byte, error) { return p, s.ReadAt(p, f.off) })
+			p, off := make([]byte, f.len), f.off
+			s.later(answer, func() ([]byte, error) { return p, s.ReadAt(p, off) })
 		}
 	}
 	return s.ctx.Err()
@@ -184,6 +179,7 @@ func (s *session) later(answer frame, result func() ([]byte, error)) {
 		var err error
 		answer.payload, err = result()
 		s.reply(answer, err)
+		s.send()
 		<-s.waiting
 	}()
 }
@@ -197,12 +193,23 @@ func (s *session) outcome(err error) error {
 	return err
 }
 
+// reply adds an answer to the buffer, unless the session has ended.
 func (s *session) reply(answer frame, err error) {
-	if err = s.outcome(err); err != nil {
+	if err = s.outcome(err); err == errEnded {
+		return
+	} else if err != nil {
 		answer = failure(answer.tag, err)
 	}
-	select {
-	case s.replies <- answer:
-	case <-s.ctx.Done():
+	s.sending.Lock()
+	defer s.sending.Unlock()
+	answer.write(s.w)
+}
+
+// send sends the buffered replies.
+func (s *session) send() {
+	s.sending.Lock()
+	defer s.sending.Unlock()
+	if s.w.Flush() != nil {
+		s.end()
 	}
 }

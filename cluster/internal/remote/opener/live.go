@@ -151,11 +151,12 @@ func (p *Part) advanceHandover(f *planning.Facts) error {
 	if f.Busy = "hand over"; h.ctx.Err() != nil { // the writes have resumed
 		return h.tooSlow()
 	}
+	p.live.published.Handed = h.began
+	p.publishServing() // first: this node can be cut off right after the designation
 	// An administrator who has designated a node since the start of the handover wins.
 	if err := p.Tree.SetAt(schema.Primary.Of(p.Res).Path, h.To, h.began); err != nil {
 		return err
 	}
-	p.live.published.Handed = h.began
 	p.Log.Info("live handover: the next primary has the whole log", logkey.Peer, h.To)
 	p.Put(schema.PrevPrimary.Of(p.Res).To(p.Node))
 	p.Put(schema.LastPrimary.Of(p.Res).To(h.To))

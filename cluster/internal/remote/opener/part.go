@@ -107,12 +107,16 @@ func (p *Part) Round(s *symlinktree.Snapshot, f *planning.Facts) (name string, s
 // Publish writes the links of the part, after devices.Set.Report has added its messages.
 func (p *Part) Publish(s *symlinktree.Snapshot, msgs message.Set) {
 	p.publishOwn(s, msgs)
+	p.publishServing()
+}
+
+func (p *Part) publishServing() {
 	state := schema.ServingState{Handed: p.live.published.Handed}
 	if p.logging {
 		state = p.live.published
 		state.Writer = p.Gate.Writer()
 	}
-	if link := schema.Serving.Of(p.Res, p.Node); state != link.Get(s) && p.Member() {
+	if link := schema.Serving.Of(p.Res, p.Node); state != link.Get(p.Tree) && p.Member() {
 		p.Put(link.To(state))
 	}
 }

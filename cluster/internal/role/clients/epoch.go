@@ -87,6 +87,8 @@ func mayLoseWrites(s *symlinktree.Snapshot, r symlinktree.Resource, node string,
 		return true
 	case lossless.V && lossless.Stamp > designated:
 		return false
+	case designated != 0 && schema.Serving.Of(r, current.Host).Get(s).Handed == designated: // node had the whole log by then
+		return false
 	case current.Host == node: // it takes the role back without the logs of its successor
 		return forced && schema.PrevPrimary.Of(r).Exists(s) && designated > schema.Epoch.Of(r, node).Read(s).Stamp
 	}
