@@ -22,6 +22,7 @@ import (
 	"mars/internal/format/volume"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
+	"mars/transport"
 )
 
 // opening is the opening of this node.
@@ -87,7 +88,11 @@ func (p *Part) connect(ctx context.Context, node string, use func(io.ReadWriteCl
 	if peer == nil {
 		return fmt.Errorf("%s has no address of %s", p.Node, node)
 	}
-	return peer.Device(ctx, string(p.Res), forward.Silence, use)
+	err := peer.Device(ctx, string(p.Res), forward.Silence, use)
+	if e, ok := errors.AsType[*transport.Error](err); ok { // its text has an offset, which a device lacks
+		return fmt.Errorf("connection to %s: %w", node, e.Err)
+	}
+	return err
 }
 
 // ownStep makes the devices of the opening appear, follow the layout and disappear.
