@@ -30,7 +30,7 @@ func Live(ctx context.Context, s *control.Session, maxPause time.Duration, ignor
 	case maxPause < remoterules.MinMaxPause:
 		return refusal.Usage("--max-pause must be at least %v", remoterules.MinMaxPause)
 	}
-	if err := refresh(ctx, s); err != nil {
+	if _, err := refresh(ctx, s); err != nil {
 		return err
 	}
 	old, ok := schema.Primary.Of(s.Res).Lookup(s.Tree)

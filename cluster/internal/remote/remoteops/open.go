@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/operation"
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/remote"
 	"mars/cluster/internal/remote/remoterules"
 	"mars/cluster/internal/role/rolerules"
@@ -29,7 +30,8 @@ func Open(ctx context.Context, s *control.Session, migrate bool) error {
 	if s.Host != s.Node {
 		return refusal.New("run it on "+s.Host, "a node opens the device only for itself")
 	}
-	if err := refresh(ctx, s); err != nil {
+	dead, err := refresh(ctx, s)
+	if err != nil {
 		return err
 	}
 	link := schema.OpenOrder.Of(s.Res, s.Host)
@@ -40,6 +42,9 @@ func Open(ctx context.Context, s *control.Session, migrate bool) error {
 			"the device on %s is still open, and can never write again", s.Host)
 	case !exists:
 		if err := remoterules.CheckOpen(s.Tree.Snapshot(), s.Res, s.Host, migrate); err != nil {
+			if o, ok := remote.Writer(s.Tree, s.Res); ok && slices.Contains(dead, o.Host) {
+				return refusal.InUse.New("start it; or: "+forceHint(s, o.Host), "the device is open on %s, which does not answer", o.Host)
+			}
 			return err
 		}
 		// The Lamport clock is ahead of all orders that this node knows.
@@ -60,19 +65,27 @@ func Open(ctx context.Context, s *control.Session, migrate bool) error {
 	return nil
 }
 
-// refresh gets the latest links, and waits until no live handover and no opening is about to end.
-func refresh(ctx context.Context, s *control.Session) error {
+// refresh gets the latest links, and waits until no live handover and no opening is about to end. It returns the peers
+// that do not answer.
+func refresh(ctx context.Context, s *control.Session) (dead []string, err error) {
 	if err := s.NeedDaemon(ctx); err != nil {
-		return err
+		return nil, err
 	}
-	dead, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
-	if err != nil {
-		return err
+	if dead, err = s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges); err != nil {
+		return nil, err
 	}
-	if err := rolerules.CheckReachable(s.Tree, s.Res, schema.Primary.Of(s.Res).Get(s.Tree), dead); err != nil {
-		return err
+	primary := schema.Primary.Of(s.Res).Get(s.Tree)
+	switch err := rolerules.CheckReachable(s.Tree, s.Res, primary, dead); {
+	case err == nil:
+		return dead, operation.AwaitOpenings(ctx, s)
+	case schema.Disk.Of(s.Res, s.Host).Exists(s.Tree):
+		return nil, err
 	}
-	return operation.AwaitOpenings(ctx, s)
+	return nil, refusal.New(fmt.Sprintf("restore it or its network; or, on a member: marsadm failover %s", s.Res), "its primary %s is unreachable", primary)
+}
+
+func forceHint(s *control.Session, host string) string {
+	return fmt.Sprintf("marsadm close-device %s --host=%s --force gives its users errors", s.Res, host)
 }
 
 func awaitOpen(ctx context.Context, s *control.Session, order schema.Opening) error {
@@ -109,6 +122,9 @@ func Close(ctx context.Context, s *control.Session) error {
 	var err error
 	switch {
 	case !remote.IsOpener(s.Tree, s.Res, s.Host):
+		if err := rules.CheckHost(s.Tree, s.Host, schema.Address.Of(s.Host).Read(s.Tree).Deleted); err != nil {
+			return err // --force must not hide a typing error
+		}
 		s.Done("%s is not open on %s", s.Res, s.Host)
 		return awaitReturn(ctx, s, 0)
 	case s.Force:
@@ -128,8 +144,14 @@ func Close(ctx context.Context, s *control.Session) error {
 
 // closeUnused lets marsd close the device, and withdraws that order if the device stays in use.
 func closeUnused(ctx context.Context, s *control.Session, id uint64) error {
-	force := fmt.Sprintf("marsadm close-device %s --host=%s --force gives its users errors", s.Res, s.Host)
-	if runs, err := s.FindHost(ctx); err != nil {
+	force := forceHint(s, s.Host)
+	runs, err := s.FindHost(ctx)
+	if runs && s.Host != s.Node && !s.NoWait && !s.DryRun {
+		var dead []string
+		dead, err = s.Ask(ctx, []string{s.Host}, string(s.Res), control.ExchangeChanges)
+		runs = len(dead) == 0
+	}
+	if err != nil {
 		return err
 	} else if !runs {
 		return refusal.New("start it; or: "+force, "marsd on %s does not answer", s.Host)
@@ -146,7 +168,7 @@ func closeUnused(ctx context.Context, s *control.Session, id uint64) error {
 		return err
 	}
 	begin, used := s.Env.Clock(), false
-	err := s.AwaitChecked(ctx, "the device is closed", func(t *symlinktree.Snapshot) (bool, string, error) {
+	err = s.AwaitChecked(ctx, "the device is closed", func(t *symlinktree.Snapshot) (bool, string, error) {
 		state := schema.Opened.Of(s.Res, s.Host).Get(t)
 		if used = state.ID == id && state.OpenCount > 0; used && s.Env.Clock().Sub(begin) > usersPatience {
 			return false, "", refusal.InUse.New("umount it and disconnect its clients; or: "+force, "%s",
