@@ -103,12 +103,17 @@ func keptLogTable(ctx context.Context, b *marsNode, log string, rep *report) err
 
 // copyPieces writes what pack makes of each MiB of a file, and returns the length of the copy.
 func copyPieces(from, to string, pack func(p, buf []byte) []byte) (length int, err error) {
-	src, errSrc := os.Open(from)
+	src, err := os.Open(from)
+	if err != nil {
+		return 0, err
+	}
 	defer src.Close()
-	dst, errDst := os.Create(to)
+	dst, err := os.Create(to)
+	if err != nil {
+		return 0, err
+	}
 	defer dst.Close()
-	piece, buf := make([]byte, 1<<20), make([]byte, 0, 2<<20)
-	for err = errors.Join(errSrc, errDst); err == nil; {
+	for piece, buf := make([]byte, 1<<20), make([]byte, 0, 2<<20); err == nil; {
 		var n int
 		if n, err = src.Read(piece); err == nil {
 			n, err = dst.Write(pack(piece[:n], buf))

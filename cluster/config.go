@@ -15,6 +15,7 @@ import (
 	"mars/cluster/internal/peers"
 	"mars/cluster/space"
 	"mars/device"
+	"mars/device/kernel"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
@@ -177,9 +178,12 @@ func DefaultConfig(root, node string) Config {
 		VerifyRate:    100 << 20,
 		IndexMemory:   128 << 20,
 		DiskPatience:  20 * time.Second,
-		FS:            vfs.OS,
-		Now:           time.Now,
-		Log:           slog.Default(),
+
+		NBDDeadTimeout: kernel.DefaultConfig().DeadConn,
+
+		FS:  vfs.OS,
+		Now: time.Now,
+		Log: slog.Default(),
 	}
 }
 

@@ -31,14 +31,15 @@ func parseProduct(t *testing.T, dir string) map[string]*ast.File {
 	return files
 }
 
-// The parts import only parts below them, and only export.go knows a front end.
+// The parts import only parts below them, and only export.go knows a front end. space.go names the public aliases of
+// the request layer, which are in package nbd.
 func TestImportsPointDown(t *testing.T) {
 	for i, part := range append([]string{".."}, layers...) {
 		for name, f := range parseProduct(t, filepath.Join("internal", part)) {
 			for _, spec := range f.Imports {
 				path := strings.Trim(spec.Path.Value, `"`)
 				to := strings.TrimPrefix(path, "mars/device/internal/")
-				if strings.HasPrefix(path, "mars/device") && name != "export.go" && to != "request" && !slices.Contains(layers[i:], to) {
+				if strings.HasPrefix(path, "mars/device") && name != "export.go" && name != "space.go" && to != "request" && !slices.Contains(layers[i:], to) {
 					t.Errorf("%s imports %s, which is not below it", name, path)
 				}
 			}

@@ -60,7 +60,7 @@ func TestCommandsAwaitStart(t *testing.T) {
 			return begin.Add(time.Duration(looks) * control.StartGrace / 2)
 		}
 		res := r.run("attach-fuse", "r0", "--no-wait")
-		if running := !strings.Contains(res.out, "when hosta is primary and marsd runs"); running != locked {
+		if running := !strings.Contains(res.out, "when hosta is primary or opens the device, and marsd runs"); running != locked {
 			t.Errorf("marsd has locked its tree: %v; attach-fuse has found it running: %v\n%s%s", locked, running, res.out, res.err)
 		}
 	}

@@ -84,7 +84,7 @@ func NewClient(cfg Config) (*Client, error) {
 	c.shape.Store(&shape{welcome: welcome{MinBlock: 1}, layout: cfg.Layout})
 	c.timer = time.AfterFunc(cfg.Patience, c.giveUp)
 	if m.stale {
-		c.Revoke(errors.New("it was stale when marsd ended"))
+		c.Revoke(errors.New("the device was stale when marsd ended"))
 	}
 	go c.run()
 	return c, nil
@@ -147,7 +147,7 @@ func (c *Client) makeStale(why error) {
 	if c.final == nil {
 		c.ledger.stale = true
 		why = errors.Join(why, c.file.store(c.ledger.summary()))
-		c.finish(&deviceError{"the device is stale: " + why.Error(), syscall.EIO})
+		c.finish(&deviceError{why.Error(), syscall.EIO})
 	}
 }
 

@@ -33,7 +33,7 @@ type opening struct {
 	adopted forward.State // the records of the clients have its epoch
 }
 
-var errRevoked = errors.New("it was closed by force, or by a failover")
+var errRevoked = errors.New("a forced command or a failover has closed the device")
 
 // steerOwn sets the route, and tells the client which node is primary.
 func (p *Part) steerOwn(s *symlinktree.Snapshot, f *planning.Facts) {

@@ -3,7 +3,6 @@ package remotestatus
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"mars/cluster/internal/remote"
@@ -42,7 +41,7 @@ func Find(x *condition.Finder, reports []OpeningReport, stopUsers func(host stri
 				command = stopUsers(r.Host) + "; " + command
 			}
 			x.Add("device-stale", schema.Opened.Of(x.Res, r.Host).Path, "member", r.Host, "command", command,
-				"cause", strings.TrimPrefix(r.Problem, "the device is stale: "))
+				"cause", r.Problem)
 		case r.Waits:
 			findWaiting(x, r)
 		case r.Forwarded && refused.Read(x.Tree).State == schema.Present:
