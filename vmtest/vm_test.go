@@ -56,6 +56,17 @@ type Cable struct{ dir string }
 // VMOption changes a machine before it boots.
 type VMOption func(*VM)
 
+// leastMemory returns the MiB with which the machine boots. The kernel unpacks the image of the lab into a file system
+// that gets half of the memory beside that image.
+func (v *VM) leastMemory() int {
+	const kernel = 128
+	st, err := os.Stat(v.lab.initrd)
+	if err != nil {
+		return 0 // QEMU reports that
+	}
+	return 3*int(st.Size()>>20) + kernel
+}
+
 // WithMemory sets the size of the memory in MiB instead of 768.
 func WithMemory(mib int) VMOption { return func(v *VM) { v.memory = mib } }
 
@@ -242,7 +253,7 @@ func (v *VM) arguments(sock string) []string {
 	for _, d := range []string{"qemu", "seabios", "ipxe/qemu"} {
 		args = append(args, "-L", filepath.Join(v.lab.root(), "usr/share", d), "-L", filepath.Join("/usr/share", d))
 	}
-	args = append(args, "-M", "pc", "-cpu", processor(), "-m", fmt.Sprint(v.memory+kernelMemory()), "-smp", cmp.Or(os.Getenv("VMTEST_CORES"), "1"), "-accel", "tcg",
+	args = append(args, "-M", "pc", "-cpu", processor(), "-m", fmt.Sprint(max(v.memory, v.leastMemory())+kernelMemory()), "-smp", cmp.Or(os.Getenv("VMTEST_CORES"), "1"), "-accel", "tcg",
 		"-kernel", v.lab.kernel, "-initrd", v.initrd,
 		"-append", fmt.Sprintf("console=ttyS0 quiet norandmaps no_timer_check panic=-1 oops=panic vm_name=%s vm_id=%d", v.name, v.id),
 		"-serial", "file:"+v.console(),
