@@ -12,7 +12,7 @@ import (
 // The rates of the line: during the load, and just before the kill, when the secondary has to lag on a machine of any speed.
 const (
 	pgLine     = "16mbit"
-	pgSlowLine = "2mbit"
+	pgSlowLine = "100kbit" // a compressed transaction has less than 1 KB
 )
 
 // TestVolumesPostgreSQL: PostgreSQL has its data and its WAL on two volumes of one resource. The primary is killed while
