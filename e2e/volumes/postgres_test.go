@@ -9,14 +9,14 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// The rates of the line: during the load, and just before the kill, when the secondary has to lag on a machine of any speed.
+// The rates of the line: during the load, and just before it is cut.
 const (
 	pgLine     = "16mbit"
-	pgSlowLine = "100kbit" // a compressed transaction has less than 1 KB
+	pgSlowLine = "2mbit"
 )
 
 // TestVolumesPostgreSQL: PostgreSQL has its data and its WAL on two volumes of one resource. The primary is killed while
-// pgbench writes more than the line carries. After each failover the database recovers, passes pg_amcheck, and has
+// the secondary lacks transactions of pgbench. After each failover the database recovers, passes pg_amcheck, and has
 // consistent balances and all transactions that were replicated.
 func TestVolumesPostgreSQL(t *testing.T) {
 	failovers := testutil.ByTier(0, 4, 20)
@@ -38,9 +38,10 @@ func TestVolumesPostgreSQL(t *testing.T) {
 		a.Adm("consistent", "db", "--", "true") // moves the position of the primary past these transactions
 		rig.Replicates(a, b, "db")
 		c.Rate(b, pgSlowLine)
-		committed := p.Commit(20 + rng.IntN(100))
+		p.Commit(20 + rng.IntN(100))
+		c.Isolate(a) // a slow line alone does not make the secondary lag on each machine
+		committed := p.Commit(20)
 		a.Kill()
-		c.Isolate(a) // its kernel would still send what it has queued
 		p.Abort()
 
 		b.Failover("", "db", "--force")
