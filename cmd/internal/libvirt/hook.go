@@ -105,7 +105,7 @@ func resourcesOf(disks []disk) []string {
 	return slices.Compact(slices.Sorted(slices.Values(lists.Map(disks, func(d disk) string { return d.resource }))))
 }
 
-// migrate opens nothing, because no "release" follows if libvirt gives up before "prepare".
+// migrate opens nothing, because no "release" follows if libvirt aborts the migration before "prepare".
 func (h Hook) migrate(_ context.Context, guest string, disks []disk) error {
 	for _, d := range disks {
 		if d.cache != "none" && d.cache != "directsync" {

@@ -61,7 +61,7 @@ func TestIncoming(t *testing.T) {
 	for name, between := range map[string]func() error{
 		"live":    func() error { return nil },
 		"offline": func() error { return os.WriteFile(filepath.Join(h.GuestDir, "guest.xml"), nil, 0o600) },
-		"given up": func() error {
+		"aborted": func() error {
 			return os.Chtimes(filepath.Join(h.NoteDir, "guest"), time.Time{}, time.Now().Add(-noteLife))
 		},
 	} {

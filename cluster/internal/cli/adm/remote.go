@@ -10,7 +10,7 @@ func remoteVerbs() []verb {
 	return []verb{
 		{name: "open-device", args: "RES", help: "have the device on this node, with or without a replica",
 			res: oneRes, anyResource: true, each: openDevice},
-		{name: "close-device", args: "RES", help: "give up the device of open-device",
+		{name: "close-device", args: "RES", help: "close the device that open-device has opened",
 			res: oneRes, anyResource: true, each: call((*admin.Client).CloseDevice)},
 		{name: "set-follow", args: "RES on|off", help: "whether the role follows the node that writes",
 			res: oneRes, min: 1, max: 1, anyResource: true, each: setFollow},

@@ -69,13 +69,6 @@ func (g *Gate) Close() {
 	g.endSessions()
 }
 
-// IsOpen reports whether the gate admits sessions.
-func (g *Gate) IsOpen() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.primary != nil
-}
-
 // SetOpenings replaces the orders, by node. unused: the device of this node has no users.
 func (g *Gate) SetOpenings(orders map[string]schema.Opening, unused bool) {
 	g.mu.Lock()

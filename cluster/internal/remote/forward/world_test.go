@@ -31,7 +31,7 @@ const (
 
 var nodes = []string{"a", "b", "c"}
 
-// obstacle delays the first one who passes it after it was set.
+// obstacle delays the first goroutine that reaches it after a test has set it.
 type obstacle struct{ atomic.Bool }
 
 func (o *obstacle) pass() {

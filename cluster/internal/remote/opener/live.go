@@ -153,7 +153,7 @@ func (p *Part) advanceHandover(f *planning.Facts) error {
 	}
 	p.live.published.Handed = h.began
 	p.publishServing() // first: this node can be cut off right after the designation
-	// An administrator who has designated a node since the start of the handover wins.
+	// The link gets the stamp of the start of the handover, so a later designation by marsadm overrides it.
 	if err := p.Tree.SetAt(schema.Primary.Of(p.Res).Path, h.To, h.began); err != nil {
 		return err
 	}
