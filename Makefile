@@ -72,7 +72,7 @@ image: build $(IMAGE_BASE) ## an OCI archive with marsd, marsadm and marscsi; it
 $(IMAGE_BASE): packaging/image/base
 	packaging/image/base $@
 
-# docs/TESTING.md explains the tiers. PARTS=NAME,NAME runs only these parts.
+# docs/internals/TESTING.md explains the tiers. PARTS=NAME,NAME runs only these parts.
 PARTS ?=
 TIME  ?= 1h
 SUITE := $(GO) run ./internal/testkit/suite
@@ -118,7 +118,7 @@ lint:
 
 bench: MORE = postgresql
 BENCHFLAGS ?= -json bench.json
-bench: deps ## the tables of docs/BENCHMARKS.md, side by side with the peers, in more than half an hour; BENCHFLAGS='-rows fua -rounds 2' for a part
+bench: deps ## the tables of docs/reference/BENCHMARKS.md, side by side with the peers, in more than half an hour; BENCHFLAGS='-rows fua -rounds 2' for a part
 	$(GO) run ./bench $(BENCHFLAGS)
 
 demo:

@@ -1,5 +1,5 @@
 // Command bench compares marsd with other NBD servers on the same machine and file system. The servers take turns in
-// several rounds; the tables show the median of each and the ratio. It prints the tables of docs/BENCHMARKS.md.
+// several rounds; the tables show the median of each and the ratio. It prints the tables of docs/reference/BENCHMARKS.md.
 package main
 
 import (

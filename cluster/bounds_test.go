@@ -17,7 +17,7 @@ import (
 	"mars/transport"
 )
 
-// The table in docs/WIRE-PROTOCOL.md has every interval, deadline and pause of a node with its value, and no others.
+// The table in docs/internals/WIRE-PROTOCOL.md has every interval, deadline and pause of a node with its value, and no others.
 func TestDocumentedBounds(t *testing.T) {
 	told, section := testutil.DocumentedBounds(t)
 	c := DefaultConfig("/mars", "a")

@@ -42,7 +42,7 @@ func checkDefect(t *testing.T, err error, want wantDefect) {
 	}
 }
 
-// TestReaderRules has the rows of the table "Reader rules" in docs/LOG-FORMAT.md. Each row damages the second of three
+// TestReaderRules has the rows of the table "Reader rules" in docs/internals/LOG-FORMAT.md. Each row damages the second of three
 // records, or the last one.
 func TestReaderRules(t *testing.T) {
 	rng := newRand(1)

@@ -3,7 +3,7 @@
 // and a damaged one, the Chain of logfiles of a resource directory, and tools to
 // list and verify. It knows no device and no tree.
 //
-// The files are those of the original MARS, byte for byte (docs/LOG-FORMAT.md);
+// The files are those of the original MARS, byte for byte (docs/internals/LOG-FORMAT.md);
 // its tools can read ours and we read theirs. On top, every record that we write
 // is sealed: a CRC-32C over all of it, in bytes that the original ignores.
 //

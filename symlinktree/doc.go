@@ -1,6 +1,6 @@
 // Package symlinktree keeps the replicated state of a MARS node in a key-value store made of symlinks. The path of a link is the
 // key, its text the value, and its mtime the Lamport stamp of the value. Administrators read it with "ls -l" and can write it
-// with "ln -sfn". marsd and any number of marsadm processes share one tree without locks. docs/TREE-SCHEMA.md lists the keys.
+// with "ln -sfn". marsd and any number of marsadm processes share one tree without locks. docs/internals/TREE-SCHEMA.md lists the keys.
 //
 // A Tree is the disk with a copy in memory. Reads use the copy, as an immutable Snapshot. Writes change the disk first. Merge
 // accepts entries of a peer; Since and the digests show what a peer lacks. The caller transfers them: this package has no

@@ -9,7 +9,7 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// The table of docs/WIRE-PROTOCOL.md has every duration of Config, and of GossipConfig as marsd uses it, with its
+// The table of docs/internals/WIRE-PROTOCOL.md has every duration of Config, and of GossipConfig as marsd uses it, with its
 // actual value. The other rows of the table are checked by package cluster.
 func TestDocumentedBounds(t *testing.T) {
 	told, section := testutil.DocumentedBounds(t)

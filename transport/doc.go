@@ -1,6 +1,6 @@
 // Package transport connects the nodes of a cluster: identities derived from the cluster secret, tree exchange, log
 // subscriptions, bulk reads for sync (Server, Peer), and gossip (Gossip). It moves bytes and takes no decisions. The formats are
-// in docs/WIRE-PROTOCOL.md, the reasons in DESIGN.md beside this file.
+// in docs/internals/WIRE-PROTOCOL.md, the reasons in DESIGN.md beside this file.
 //
 // This package is not meant for other programs: use mars/cluster/admin. Its exported names stay, so that programs
 // written for a released version compile.

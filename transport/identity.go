@@ -180,7 +180,7 @@ func (id *Identity) GossipKey() []byte { return bytes.Clone(id.current.Load().go
 func (id *Identity) gossipKeys() [][]byte { return id.current.Load().gossip }
 
 // WritePEM writes ca.pem and node.pem (certificates, no key) into dir, for curl:
-// see docs/WIRE-PROTOCOL.md.
+// see docs/internals/WIRE-PROTOCOL.md.
 func (id *Identity) WritePEM(dir string) error {
 	c := id.current.Load()
 	for name, der := range map[string][]byte{"ca.pem": c.ca.Raw, "node.pem": c.cert.Certificate[0]} {

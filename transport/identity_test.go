@@ -427,7 +427,7 @@ func TestClientReportsRefusalBeforeRequest(t *testing.T) {
 	}
 }
 
-// Any TLS client can connect with the exported files, as docs/WIRE-PROTOCOL.md describes for curl: the certificates
+// Any TLS client can connect with the exported files, as docs/internals/WIRE-PROTOCOL.md describes for curl: the certificates
 // also pass the standard checks.
 func TestExportedFiles(t *testing.T) {
 	dir := t.TempDir()

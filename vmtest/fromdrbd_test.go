@@ -19,7 +19,7 @@ const drbdResource = `resource r0 {
 // typedCommand matches a command of the manual: its host, its text and its output.
 var typedCommand = regexp.MustCompile("(?m)^(host[ab])# (.*)\n((?:[^#`\n]+\n)*)")
 
-// TestFromDRBD types the commands of docs/FROM-DRBD.md on a pair of DRBD. The files must survive on both disks, and the
+// TestFromDRBD types the commands of docs/start/FROM-DRBD.md on a pair of DRBD. The files must survive on both disks, and the
 // network must not carry them again.
 func TestFromDRBD(t *testing.T) {
 	testutil.Soak(t)
@@ -41,7 +41,7 @@ head -c `+strconv.Itoa(content)+` /dev/urandom > /srv/old; sync`)
 	}
 
 	nodes := map[string]*Node{a.name: a, b.name: b}
-	for _, m := range typedCommand.FindAllStringSubmatch(packaged(t, "docs/FROM-DRBD.md"), -1) {
+	for _, m := range typedCommand.FindAllStringSubmatch(packaged(t, "docs/start/FROM-DRBD.md"), -1) {
 		if got := nodes[m[1]].RunFor(5*patience, "/bin/bash", "-c", m[2]); m[3] != "" && got != m[3] {
 			t.Fatalf("%s prints %q, want %q", m[2], got, m[3])
 		}

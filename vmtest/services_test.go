@@ -8,7 +8,7 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestServiceTemplates: with the first templates of docs/SERVICES.md, a mount and its application follow the role.
+// TestServiceTemplates: with the first templates of docs/integrate/SERVICES.md, a mount and its application follow the role.
 func TestServiceTemplates(t *testing.T) {
 	testutil.Soak(t)
 	n := NewNode(t, "hosta", smallSize, WithSystemd())
@@ -16,7 +16,7 @@ func TestServiceTemplates(t *testing.T) {
 	n.install()
 	n.Sh("mkdir -p /etc/marsadm/systemd-templates")
 	template := regexp.MustCompile(`(?m)^# (/etc/marsadm/systemd-templates/\S+)\n((?:#   .*\n)+)`)
-	for _, m := range template.FindAllStringSubmatch(packaged(t, "docs/SERVICES.md"), -1) {
+	for _, m := range template.FindAllStringSubmatch(packaged(t, "docs/integrate/SERVICES.md"), -1) {
 		n.Write(m[1], []byte(strings.ReplaceAll(m[2], "#   ", "")), 0o644)
 	}
 	n.Write("/bin/app", []byte("#!/bin/sh\ncd $1 && echo started >>log && exec sleep infinity\n"), 0o755)

@@ -142,7 +142,7 @@ func TestInstalled(t *testing.T) {
 	n.shutdown(false)
 
 	// The documented line for /etc/fstab mounts the file system as soon as marsd has created the device.
-	line := regexp.MustCompile(`(?m)^/dev/mars/r0  /srv .*\n`).FindString(packaged(t, "docs/DEVICES.md"))
+	line := regexp.MustCompile(`(?m)^/dev/mars/r0  /srv .*\n`).FindString(packaged(t, "docs/storage/DEVICES.md"))
 	if line == "" {
 		t.Fatal("no line for /etc/fstab")
 	}

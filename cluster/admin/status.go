@@ -51,7 +51,7 @@ type OpeningStatus struct {
 
 // Condition is one reason for the state of a resource.
 type Condition struct {
-	Name    string // its row in docs/CONDITIONS.md
+	Name    string // its row in docs/reference/CONDITIONS.md
 	Level   string // "info", "warning" or "critical"
 	Problem string
 	Action  string // the commands that help; may be empty

@@ -15,7 +15,7 @@ import (
 	"mars/cluster/internal/volumes/volumestatus"
 )
 
-// Conditions is the table of all conditions. docs/CONDITIONS.md is generated from it.
+// Conditions is the table of all conditions. docs/reference/CONDITIONS.md is generated from it.
 var Conditions, byName = joinTables(replicationConditions, rolestatus.Conditions, volumestatus.Conditions,
 	paststatus.Conditions, archivestatus.Conditions, verifystatus.Conditions, poolstatus.Conditions, admissionstatus.Conditions,
 	remotestatus.Conditions)

@@ -19,7 +19,7 @@ import (
 )
 
 // Report is the state of one resource on one host: `marsadm view --json` prints it, check and why derive their findings
-// from it. docs/CLI-JSON.md explains the keys. Unknown values are null.
+// from it. docs/reference/CLI-JSON.md explains the keys. Unknown values are null.
 type Report struct {
 	Resource string `json:"resource"`
 	Host     string `json:"host"`

@@ -29,7 +29,7 @@ type Summary struct {
 // If several nodes have to act, it is listed for each of them.
 type Problem struct {
 	Level     string   `json:"level"`
-	Condition string   `json:"condition"` // name of the condition in docs/CONDITIONS.md
+	Condition string   `json:"condition"` // name of the condition in docs/reference/CONDITIONS.md
 	Host      string   `json:"host"`      // the host that has the problem
 	Resources []string `json:"resources"` // empty: it concerns the whole node
 	Text      string   `json:"text"`      // text for the first resource

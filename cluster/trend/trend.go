@@ -38,7 +38,7 @@ type Event struct {
 	Resource  string    `json:"resource"`            // empty: the whole node
 	Host      string    `json:"host"`                // the host that it concerns
 	Kind      Kind      `json:"kind"`                //
-	Condition string    `json:"condition,omitempty"` // name of the condition in docs/CONDITIONS.md
+	Condition string    `json:"condition,omitempty"` // name of the condition in docs/reference/CONDITIONS.md
 	Text      string    `json:"text"`
 }
 

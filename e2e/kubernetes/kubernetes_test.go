@@ -12,9 +12,9 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// manual returns the example of docs/KUBERNETES.md that defines an object.
+// manual returns the example of docs/integrate/KUBERNETES.md that defines an object.
 func (l *lab) manual(name string) string {
-	page, err := os.ReadFile("../../docs/KUBERNETES.md")
+	page, err := os.ReadFile("../../docs/integrate/KUBERNETES.md")
 	for _, block := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
 		if strings.Contains(block[1], "metadata:\n  name: "+name+"\n") {
 			return block[1]

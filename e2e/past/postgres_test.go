@@ -38,7 +38,7 @@ func start(p *postgres.Server) {
 	p.Run("pg_ctl", "-l", p.Data+"/server.log", "-t", "600", "-o", "-k "+p.Sockets+" -c listen_addresses= -c shared_buffers=4MB -c max_wal_size=16MB", "start")
 }
 
-// TestSnapshotPostgreSQL: while pgbench runs on the primary, the script of docs/SNAPSHOTS.md starts PostgreSQL from a
+// TestSnapshotPostgreSQL: while pgbench runs on the primary, the script of docs/protect/SNAPSHOTS.md starts PostgreSQL from a
 // snapshot of the secondary. The database passes pg_amcheck and has the transactions that were replicated. As a negative
 // control the script fails with a damaged index, and that damage stays in its snapshot.
 func TestSnapshotPostgreSQL(t *testing.T) {

@@ -116,7 +116,7 @@ func netFaults(long bool) []netFault {
 	return list
 }
 
-// restartBound is the time limit for transfers to continue after a fault (docs/WIRE-PROTOCOL.md, 7): a request whose
+// restartBound is the time limit for transfers to continue after a fault (docs/internals/WIRE-PROTOCOL.md, 7): a request whose
 // reply was discarded times out after 30 s, and is repeated after a pause. After a late reply or a broken connection it
 // takes less than a second.
 const restartBound = (30 + 2) * time.Second

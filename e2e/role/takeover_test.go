@@ -197,7 +197,7 @@ func complaints(n *rig.Node, hosts ...string) (bad []string) {
 	return bad
 }
 
-// backToKernel follows the way back in docs/MIGRATION.md and checks what the original's kernel module would find: equal
+// backToKernel follows the way back in docs/start/MIGRATION.md and checks what the original's kernel module would find: equal
 // positions without a dirty zone, logs that it can replay, and only names and addresses that it can parse.
 func backToKernel(t *testing.T, a, b *rig.Node, image []byte) {
 	nodes := []*rig.Node{a, b}

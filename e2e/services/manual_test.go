@@ -220,12 +220,12 @@ func TestManual(t *testing.T) {
 // manualHosts lists the machines of the manual. Their addresses are 10.0.0.1, 10.0.0.2 and so on.
 var manualHosts = []string{"hosta", "hostb", "hostc", "hostx", "vmhost7"}
 
-// typePage runs the commands of a page. All pages except docs/INSTALL.md start with the cluster that INSTALL.md
+// typePage runs the commands of a page. All pages except docs/start/INSTALL.md start with the cluster that INSTALL.md
 // creates.
 func typePage(t *testing.T, file string) {
 	list, _ := manualPage(t, file, "")
-	if file != "docs/INSTALL.md" {
-		first, _ := manualPage(t, "docs/INSTALL.md", "First cluster")
+	if file != "docs/start/INSTALL.md" {
+		first, _ := manualPage(t, "docs/start/INSTALL.md", "First cluster")
 		list = append(first, list...)
 	}
 	w := rig.NewNetwork(t, len(manualHosts))

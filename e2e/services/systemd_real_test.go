@@ -162,7 +162,7 @@ func (m *machine) off() {
 	container.RemoveCgroup(m.n.T, m.cgroup)
 }
 
-// stackTemplates are the unit templates of docs/SERVICES.md: the device as a file, a file system on it, and a program
+// stackTemplates are the unit templates of docs/integrate/SERVICES.md: the device as a file, a file system on it, and a program
 // that uses the file system.
 var stackTemplates = map[string]string{
 	"nbd-@{res}.service": `[Unit]

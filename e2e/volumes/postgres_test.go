@@ -65,7 +65,7 @@ func TestVolumesPostgreSQL(t *testing.T) {
 	}
 }
 
-// TestRehearsalOfVolumes: the script of docs/DATABASES.md starts a copy of a database beside the real one, and leaves
+// TestRehearsalOfVolumes: the script of docs/integrate/DATABASES.md starts a copy of a database beside the real one, and leaves
 // the real WAL alone. The script for one volume refuses that database.
 func TestRehearsalOfVolumes(t *testing.T) {
 	c, p := postgres.NewPair(t, "db", "db.wal", rig.WithNetwork())

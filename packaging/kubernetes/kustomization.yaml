@@ -1,4 +1,4 @@
-# Installs marsd and the CSI driver on all Linux nodes: see docs/KUBERNETES.md.
+# Installs marsd and the CSI driver on all Linux nodes: see docs/integrate/KUBERNETES.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: mars

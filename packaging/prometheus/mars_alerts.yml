@@ -1,6 +1,6 @@
 # Alerts for the metrics of marsd --http. https://prometheus.io: name this file under rule_files.
 #
-# A condition is a row of docs/CONDITIONS.md, where its cause, effect and next command stand. sync-running, sync-queued and volume-copying raise no alert:
+# A condition is a row of docs/reference/CONDITIONS.md, where its cause, effect and next command stand. sync-running, sync-queued and volume-copying raise no alert:
 # a sync that stops is another condition.
 groups:
   - name: mars

@@ -1,5 +1,5 @@
 // Package archive writes and reads the objects of an archive. It needs neither marsd nor a tree. DESIGN.md describes the
-// feature, and docs/ARCHIVE-FORMAT.md the objects.
+// feature, and docs/internals/ARCHIVE-FORMAT.md the objects.
 //
 // # Guarantees
 //

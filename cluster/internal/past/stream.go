@@ -17,7 +17,7 @@ import (
 )
 
 // A stream has the ranges in which a snapshot can differ from the present: for each one a frame, and then its data.
-// docs/WIRE-PROTOCOL.md describes it.
+// docs/internals/WIRE-PROTOCOL.md describes it.
 
 // frame announces a range of the device.
 type frame struct {

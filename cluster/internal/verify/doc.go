@@ -1,6 +1,6 @@
 // Package verify finds the ranges in which replicas differ. Each member scans a snapshot of the same log position into
 // a digest file (Scan). Members whose summaries have the same digest are equal. Otherwise one of them compares the
-// files (Compare). docs/VERIFY-FORMAT.md describes the file.
+// files (Compare). docs/internals/VERIFY-FORMAT.md describes the file.
 //
 // # Guarantees
 //

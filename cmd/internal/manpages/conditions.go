@@ -8,7 +8,7 @@ import (
 	"mars/cluster/status"
 )
 
-// conditions returns docs/CONDITIONS.md: everything that `marsadm why` and `marsadm check` can find.
+// conditions returns docs/reference/CONDITIONS.md: everything that `marsadm why` and `marsadm check` can find.
 func conditions() string {
 	var b strings.Builder
 	b.WriteString(`# Conditions

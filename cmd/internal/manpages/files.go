@@ -35,7 +35,7 @@ func write(root string) error {
 // generate returns the generated files by their names.
 func generate(root string) (map[string]string, error) {
 	manual, differences := cli.Manual()
-	files := map[string]string{"docs/man/marsadm.8": manual, "docs/man/mars.5": tree(), "docs/CONDITIONS.md": conditions()}
+	files := map[string]string{"docs/man/marsadm.8": manual, "docs/man/mars.5": tree(), "docs/reference/CONDITIONS.md": conditions()}
 	for shell, name := range map[string]string{"bash": "marsadm.bash", "zsh": "_marsadm", "fish": "marsadm.fish"} {
 		text, err := cli.CompletionScript(shell)
 		if err != nil {
@@ -45,7 +45,7 @@ func generate(root string) (map[string]string, error) {
 	}
 	files["docs/man/marsd.8"] = daemon(settingsFlags())
 	files["packaging/marsd.conf"] = settingsFile(settingsFlags())
-	files["docs/SETTINGS.md"] = settingsPage(settingsFlags())
+	files["docs/reference/SETTINGS.md"] = settingsPage(settingsFlags())
 	for _, part := range []struct{ page, begin, text string }{{migrationPage, begin, differences},
 		{schemaPage, schemaBegin, schemaTables()}} {
 		doc, err := os.ReadFile(filepath.Join(root, part.page))
@@ -61,7 +61,7 @@ func generate(root string) (map[string]string, error) {
 
 // migrationPage has a copy of the differences from the original, between two lines.
 const (
-	migrationPage = "docs/MIGRATION.md"
+	migrationPage = "docs/start/MIGRATION.md"
 
 	begin = "<!-- begin: cluster/internal/cli/adm/differences.md"
 	end   = "<!-- end -->"
@@ -113,7 +113,7 @@ func settingsFile(flags *pflag.FlagSet) string {
 var units = map[string]string{"size": "bytes, K, M, G, T", "duration": "ms, s, m, h", "int": "number",
 	"int64": "number", "bool": "true, false", "amounts": "4 amounts", "string": "text", "stringSlice": "list"}
 
-// settingsPage returns docs/SETTINGS.md.
+// settingsPage returns docs/reference/SETTINGS.md.
 func settingsPage(flags *pflag.FlagSet) string {
 	var b strings.Builder
 	b.WriteString(`<!-- made by make man from cmd/internal/settings -->

@@ -35,15 +35,15 @@ func TestCurrent(t *testing.T) {
 	}
 }
 
-// TestPromises: the tests that docs/PROMISES.md names exist.
+// TestPromises: the tests that docs/internals/PROMISES.md names exist.
 func TestPromises(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(root, "docs/PROMISES.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs/internals/PROMISES.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	named := regexp.MustCompile("`([a-z0-9/]+)` (Test[A-Za-z0-9]+)").FindAllStringSubmatch(string(page), -1)
 	if len(named) < 16 {
-		t.Fatalf("only %d tests are named in docs/PROMISES.md, want at least 16", len(named))
+		t.Fatalf("only %d tests are named in docs/internals/PROMISES.md, want at least 16", len(named))
 	}
 	for _, n := range named {
 		files, _ := filepath.Glob(filepath.Join(root, n[1], "*_test.go"))
@@ -52,7 +52,7 @@ func TestPromises(t *testing.T) {
 			source, err := os.ReadFile(file)
 			return err == nil && strings.Contains(string(source), "\nfunc "+n[2]+"(t *testing.T)")
 		}) {
-			t.Errorf("%s has no %s, which docs/PROMISES.md names", n[1], n[2])
+			t.Errorf("%s has no %s, which docs/internals/PROMISES.md names", n[1], n[2])
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // schemaPage has the tables of the schema, after the line that begins with schemaBegin.
 const (
-	schemaPage  = "docs/TREE-SCHEMA.md"
+	schemaPage  = "docs/internals/TREE-SCHEMA.md"
 	schemaBegin = "<!-- begin: internal/format/schema"
 )
 
@@ -19,7 +19,7 @@ var mergeRules = []struct {
 	trait      schema.Traits
 	word, text string
 }{
-	{schema.Authored, "authored", "A value counts only if H, or ORIGIN, has written it ([SECURITY](SECURITY.md)). " +
+	{schema.Authored, "authored", "A value counts only if H, or ORIGIN, has written it ([SECURITY](../operate/SECURITY.md)). " +
 		"In a directory this holds for all links."},
 	{schema.Orderable, "orderable", "H sets the link when a member orders that with `todo-H/links`."},
 	{schema.MergedFirst, "first", "The link is merged before the other entries that arrive with it."},
@@ -34,13 +34,13 @@ var mergeRules = []struct {
 		"While H has its disk open, H answers another value with its value and a newer stamp, " +
 			"except in its first exchange with a peer."},
 	{schema.OwnPosition, "position", "A value from before the start of H does not replace that of H, " +
-		"which may have been restored ([MACHINES](MACHINES.md))."},
+		"which may have been restored ([MACHINES](../operate/MACHINES.md))."},
 	{schema.ProvesLog, "proof",
 		"If a value from before the start of H names a log of H that is missing or shorter, H does not use its disk."},
 	{schema.Membership, "member", "H notes in `local-H/member` that the link came from a peer."},
 }
 
-// schemaTables returns the generated part of docs/TREE-SCHEMA.md.
+// schemaTables returns the generated part of docs/internals/TREE-SCHEMA.md.
 func schemaTables() string {
 	var b strings.Builder
 	b.WriteString("| merge rule | effect |\n|---|---|\n")

@@ -71,7 +71,7 @@ func tree() string {
 		"StartLimitIntervalSec=0\n    [Service]\n    Type=oneshot\n    ExecStart=@{marsadm} --root=@{mars} " +
 		"systemd-trigger-extern @{res}")
 	p.Section("SEE ALSO")
-	p.Para("marsadm(8), marsd(8); docs/TREE-SCHEMA.md, docs/LOG-FORMAT.md")
+	p.Para("marsadm(8), marsd(8); docs/internals/TREE-SCHEMA.md, docs/internals/LOG-FORMAT.md")
 	return p.String()
 }
 

@@ -1,6 +1,6 @@
 package settings
 
-// When tells for each setting when to change it. docs/SETTINGS.md has it beside name, unit and default.
+// When tells for each setting when to change it. docs/reference/SETTINGS.md has it beside name, unit and default.
 var When = map[string]string{
 	"root":                         "the tree and the logs belong elsewhere; several nodes on one machine",
 	"node":                         "the name of the machine has changed, or is not that of the node",

@@ -82,10 +82,10 @@ func counter(name, help string, labels ...string) metric {
 	return metric{prometheus.NewDesc("mars_"+name+"_total", help, labels, nil), prometheus.CounterValue}
 }
 
-// The metrics. docs/MONITORING.md explains them.
+// The metrics. docs/operate/MONITORING.md explains them.
 var (
 	nodeInfo  = gauge("node_info", "Name of the node and version of marsd; always 1.", "node", "version")
-	condition = gauge("condition", "A condition of docs/CONDITIONS.md that is true now: "+
+	condition = gauge("condition", "A condition of docs/reference/CONDITIONS.md that is true now: "+
 		"0 is a state, 1 a warning, 2 critical. Without resource it concerns the node.", "resource", "condition")
 	emergencyLevel = gauge("emergency_level", "How short the space for logs is, from 0 to 4. "+
 		"From 3 on secondaries stop fetching, at 4 primaries enter emergency mode.")

@@ -82,15 +82,15 @@ func WithDevices(t *testing.T) *Node {
 	return a
 }
 
-// MakeSecret creates the secret with the command of docs/MIGRATION.md.
+// MakeSecret creates the secret with the command of docs/start/MIGRATION.md.
 func (n *Node) MakeSecret() {
 	n.T.Helper()
 	command := func(dir, file string) string {
 		return "umask 077; mkdir -p " + dir + "; od -An -tx1 -N32 /dev/urandom | tr -d ' \\n' >" + file
 	}
 	line := command(filepath.Dir(n.Secret), n.Secret)
-	if !strings.Contains(string(ReadFile(n.T, Repository+"/docs/MIGRATION.md")), command("/etc/mars", "/etc/mars/secret")) {
-		n.T.Error("docs/MIGRATION.md lacks the command with which this test creates the secret")
+	if !strings.Contains(string(ReadFile(n.T, Repository+"/docs/start/MIGRATION.md")), command("/etc/mars", "/etc/mars/secret")) {
+		n.T.Error("docs/start/MIGRATION.md lacks the command with which this test creates the secret")
 	}
 	if out, err := exec.Command("sh", "-c", line).CombinedOutput(); err != nil {
 		n.T.Fatalf("%v: %s", err, out)

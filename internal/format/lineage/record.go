@@ -77,7 +77,7 @@ func (r Record) base(log logrecord.Name) Mark {
 // format is the first word of a record. A later format that older releases must ignore gets another one.
 const format = "v1"
 
-// String returns the text that is stored in logs and links; see docs/LOG-FORMAT.md.
+// String returns the text that is stored in logs and links; see docs/internals/LOG-FORMAT.md.
 func (r Record) String() string {
 	words := []string{format, "id=" + r.ID.String()}
 	if r.Prev.known() {

@@ -98,7 +98,7 @@ type decoder struct {
 
 // decode decodes the record at the start of b. avail is the length of the rest of the log; b may be shorter only if it
 // has at least MaxTotal bytes. The caller has set rec.Offset. The checks are in the original's order
-// (docs/LOG-FORMAT.md, "Reader rules").
+// (docs/internals/LOG-FORMAT.md, "Reader rules").
 func (d *decoder) decode(b []byte, avail int64, rec *Record) *fault {
 	if avail <= Overhead {
 		return &fault{repeated: -1, incomplete: true, reason: fmt.Sprintf("only %d bytes are left, less than the smallest record", avail)}

@@ -1,4 +1,4 @@
-// Package logrecord is the format of the transaction log (docs/LOG-FORMAT.md): names and positions of logs, the kinds of
+// Package logrecord is the format of the transaction log (docs/internals/LOG-FORMAT.md): names and positions of logs, the kinds of
 // records, their encoder and their reader. Package logfile keeps the files.
 package logrecord
 
@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Layout of a record (docs/LOG-FORMAT.md). All integers are little endian.
+// Layout of a record (docs/internals/LOG-FORMAT.md). All integers are little endian.
 const (
 	StartMagic = 0xA8F7E908D9177957
 	EndMagic   = 0x74941FB74AB5726D

@@ -1,6 +1,6 @@
 // Package schema describes every link of the tree in one table: path pattern, type of the value, writer, whether peers
 // exchange it, merge rules and meaning. The accessors, the check of values, the merge policy, marsadm tree and the
-// tables of docs/TREE-SCHEMA.md follow from the rows. The rows are in the files table_*.go.
+// tables of docs/internals/TREE-SCHEMA.md follow from the rows. The rows are in the files table_*.go.
 //
 // A row and the names for its pattern give a Link:
 //

@@ -56,7 +56,7 @@ var (
 		"in sectors of 512 bytes: in which log or gap each part of the disk was last written. A sync compares what the file cannot tell "+
 			"for sure")
 	SamplesFile = ofMember("resource-R/local-H/disk", file, marsd, 0,
-		"in two slots of 2048 bytes: digests of sampled blocks. A disk that does not fit them is not that of H ([DISKS](DISKS.md))")
+		"in two slots of 2048 bytes: digests of sampled blocks. A disk that does not fit them is not that of H ([DISKS](../storage/DISKS.md))")
 	LineageFile = ofMember("resource-R/local-H/lineage", file, marsd, 0,
 		"`v1 start=TS`, then name and lineage of the log that the disk is in, and of later ones. It is ignored if TS is not the stamp of "+
 			"`skip-check-H`")

@@ -5,7 +5,7 @@ import "mars/internal/format/schema/value"
 // Pools, and the disks that marsd makes in them. No path of an order names a host, so a backup node can give none.
 var (
 	Pool = ofHostKey("actual-H/pool-NAME", jsonType[PoolState]("JSON object"), marsd, Ours,
-		"the pool NAME of H: its kind, labels, limit and use ([POOLS](POOLS.md))")
+		"the pool NAME of H: its kind, labels, limit and use ([POOLS](../storage/POOLS.md))")
 	Placed = ofResource("resource-R/placement", jsonType[Placement]("JSON object"),
 		marsdAnd("create-resource --size, set-copies, move, leave-resource"), Ours,
 		"the replicas of R in pools. Each of their nodes makes its disks and becomes a member")

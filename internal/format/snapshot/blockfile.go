@@ -17,7 +17,7 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// Units of a blockFile; docs/SNAPSHOT-FORMAT.md has the layout.
+// Units of a blockFile; docs/internals/SNAPSHOT-FORMAT.md has the layout.
 const (
 	blockSize    = 4096
 	entrySize    = 8

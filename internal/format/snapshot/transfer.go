@@ -38,7 +38,7 @@ type offer struct {
 	Scratch map[string]string `json:"scratch"` // see scratchDigests
 }
 
-// request is one question of a receiver. docs/WIRE-PROTOCOL.md describes the answers.
+// request is one question of a receiver. docs/internals/WIRE-PROTOCOL.md describes the answers.
 type request struct {
 	Kind   string      `json:"kind"` // one of the constants below, or the suffix of a block file
 	Token  string      `json:"token,omitempty"`

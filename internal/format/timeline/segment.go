@@ -20,7 +20,7 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// Segment is a copy of the bytes [Start, End) of a log. docs/SNAPSHOT-FORMAT.md has the layout of its file.
+// Segment is a copy of the bytes [Start, End) of a log. docs/internals/SNAPSHOT-FORMAT.md has the layout of its file.
 type Segment struct {
 	ID    uint64         `json:"id,omitempty"`  // of its file; 0: it is empty, and has none
 	Dir   string         `json:"dir,omitempty"` // "": Files.Dir

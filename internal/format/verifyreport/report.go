@@ -7,7 +7,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// Report is the state of verify for one resource, as status.Context.Verify derives it. docs/CLI-JSON.md explains the
+// Report is the state of verify for one resource, as status.Context.Verify derives it. docs/reference/CLI-JSON.md explains the
 // keys.
 type Report struct {
 	// Phase is "idle", "ordered", or that of the verify that runs.

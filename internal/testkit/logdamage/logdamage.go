@@ -1,6 +1,6 @@
 // Package logdamage makes damaged logs out of healthy ones, for tests of all
 // readers of logs: one case for each kind of damage, each record that it can hit and
-// each place of the log in a series (docs/LOG-FORMAT.md). It reads the format with
+// each place of the log in a series (docs/internals/LOG-FORMAT.md). It reads the format with
 // code of its own, so that it shares no mistake with package logfile.
 package logdamage
 

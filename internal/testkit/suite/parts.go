@@ -141,7 +141,7 @@ var (
 	measurements = []string{"vmtest/speed_*"}
 	// withoutUblk has the tests of virtual machines that do not depend on the driver, or need that of NBD.
 	withoutUblk = []string{"vmtest/boot_*", "vmtest:TestPacemaker", "vmtest:TestFromDRBD", "vmtest:TestCSI", "vmtest:TestExpiry"}
-	vmReads     = []string{"docs/FROM-DRBD.md", "cmd/marsd/", "device/internal/ublk/", "e2e/csi/"}
+	vmReads     = []string{"docs/start/FROM-DRBD.md", "cmd/marsd/", "device/internal/ublk/", "e2e/csi/"}
 )
 
 var soakParts = slices.Concat([]part{

@@ -11,17 +11,17 @@ import (
 	"time"
 )
 
-// DocumentedBounds returns section 7 of docs/WIRE-PROTOCOL.md as one line, and the values in its table by name.
+// DocumentedBounds returns section 7 of docs/internals/WIRE-PROTOCOL.md as one line, and the values in its table by name.
 func DocumentedBounds(t testing.TB) (told map[string]string, section string) {
 	t.Helper()
 	_, self, _, _ := runtime.Caller(0)
-	doc, err := os.ReadFile(filepath.Join(filepath.Dir(self), "../../../docs/WIRE-PROTOCOL.md"))
+	doc, err := os.ReadFile(filepath.Join(filepath.Dir(self), "../../../docs/internals/WIRE-PROTOCOL.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, section, ok := strings.Cut(string(doc), "## 7. Deadlines and bounds")
 	if !ok {
-		t.Fatal("docs/WIRE-PROTOCOL.md has no section 7")
+		t.Fatal("docs/internals/WIRE-PROTOCOL.md has no section 7")
 	}
 	told = map[string]string{}
 	for _, m := range regexp.MustCompile("(?m)^\\| `(\\w+)`[^|]*\\| ([^ |]+) \\|").FindAllStringSubmatch(section, -1) {

@@ -26,7 +26,7 @@ var (
 	receiver  = regexp.MustCompile(`^func \((?:\w+ )?\*?(\w+)`)
 )
 
-// structureFaults returns the places in which a source tree breaks the rules of docs/ARCHITECTURE.md.
+// structureFaults returns the places in which a source tree breaks the rules of docs/internals/ARCHITECTURE.md.
 func structureFaults(t *testing.T, root fs.FS) (faults []string) {
 	counts := map[string]int{}
 	count := func(what string, limit int) {

@@ -133,7 +133,7 @@ var globalOptions = []option{
 	{name: "autoclean", arity: oneValue, value: "DAYS", help: "cron: delete links of hosts that are unknown for so long (0 = never)"},
 	{name: "systemd-enable", arity: oneValue, value: "0|1", samples: []string{"0", "1"},
 		help: "whether services follow the primary, where they are set up (1)"},
-	{name: "json", arity: noValue, help: "JSON for programs (docs/CLI-JSON.md)"},
+	{name: "json", arity: noValue, help: "JSON for programs (docs/reference/CLI-JSON.md)"},
 	{name: "macro", arity: oneValue, value: "TEXT", help: "view: evaluate this text of the macro language"},
 	{name: "check-lag", arity: oneValue, value: "WARN:CRIT", help: "check: seconds that a secondary may be behind (300:3600)"},
 	{name: "check-rest", arity: oneValue, value: "WARN:CRIT", help: "check: bytes of log that may wait for replay (1G:10G)"},

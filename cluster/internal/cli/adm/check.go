@@ -64,7 +64,7 @@ type problem struct {
 	Level     string `json:"level"`
 	Resource  string `json:"resource"`
 	Text      string `json:"text"`
-	Condition string `json:"condition"` // its row in docs/CONDITIONS.md
+	Condition string `json:"condition"` // its row in docs/reference/CONDITIONS.md
 	sev       status.Severity
 }
 

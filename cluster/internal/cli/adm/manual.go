@@ -9,7 +9,7 @@ import (
 	"mars/internal/format/roff"
 )
 
-// Differences lists the deliberate differences from the original, in Markdown. It is part of marsadm(8) and of docs/MIGRATION.md.
+// Differences lists the deliberate differences from the original, in Markdown. It is part of marsadm(8) and of docs/start/MIGRATION.md.
 //
 //go:embed differences.md
 var Differences string

@@ -107,9 +107,9 @@ actual-hostc/time -> $NOW-3000`)
 	}
 }
 
-// TestStatusOfManual: the output of marsadm status in docs/STATUS.md is the real one.
+// TestStatusOfManual: the output of marsadm status in docs/operate/STATUS.md is the real one.
 func TestStatusOfManual(t *testing.T) {
-	manual, err := os.ReadFile("../../../../docs/STATUS.md")
+	manual, err := os.ReadFile("../../../../docs/operate/STATUS.md")
 	if err != nil {
 		t.Fatal(err)
 	}

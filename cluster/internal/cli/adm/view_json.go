@@ -10,7 +10,7 @@ import (
 	"mars/cluster/status"
 )
 
-// jsonFormat is the version of the JSON output. New versions only add keys; see docs/CLI-JSON.md.
+// jsonFormat is the version of the JSON output. New versions only add keys; see docs/reference/CLI-JSON.md.
 const jsonFormat = 1
 
 // jsonHead begins every JSON document of marsadm.

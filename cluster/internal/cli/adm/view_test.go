@@ -193,9 +193,9 @@ func TestSleepingText(t *testing.T) {
 	}
 }
 
-// TestJSONDocument: every key of the JSON output is explained in docs/CLI-JSON.md.
+// TestJSONDocument: every key of the JSON output is explained in docs/reference/CLI-JSON.md.
 func TestJSONDocument(t *testing.T) {
-	doc, err := os.ReadFile("../../../../docs/CLI-JSON.md")
+	doc, err := os.ReadFile("../../../../docs/reference/CLI-JSON.md")
 	must(t, err)
 	var keys func(typ reflect.Type)
 	seen := map[reflect.Type]bool{}

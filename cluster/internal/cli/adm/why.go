@@ -39,7 +39,7 @@ type reason struct {
 	WaitsFor string   `json:"waits_for"`     // the other host on which the command has to run, or empty
 	Next     string   `json:"next_command"`
 
-	Condition string `json:"condition"` // its row in docs/CONDITIONS.md
+	Condition string `json:"condition"` // its row in docs/reference/CONDITIONS.md
 	Level     string `json:"level"`
 	Effect    string `json:"effect"`
 }

@@ -4,7 +4,7 @@
 //
 // Macros are of two kinds, in one table. Primitives are Go functions that read links
 // and compute one value or word. Complex ones are texts of
-// the macro language (docs/VIEWS.md) that put primitives together to lines and
+// the macro language (docs/reference/VIEWS.md) that put primitives together to lines and
 // blocks; they are the files in views/. A Library adds files of the
 // administrator, which are found before both, also where other macros use them.
 //

@@ -29,7 +29,7 @@ const (
 	bufferSize = 256 << 10
 )
 
-// kind is the type of a frame; docs/WIRE-PROTOCOL.md has their fields.
+// kind is the type of a frame; docs/internals/WIRE-PROTOCOL.md has their fields.
 type kind uint8
 
 const (

@@ -10,7 +10,7 @@ import (
 	"mars/internal/testkit/memtree"
 )
 
-var update = flag.Bool("update", false, "write the table into docs/OPERATIONS.md")
+var update = flag.Bool("update", false, "write the table into docs/reference/OPERATIONS.md")
 
 // Each pair has a verdict and a reason, and the manual shows the verdicts.
 func TestTable(t *testing.T) {
@@ -30,7 +30,7 @@ func TestTable(t *testing.T) {
 		}
 		text += "\n"
 	}
-	const page, begin, end = "../../../../docs/OPERATIONS.md", "<!-- table -->\n", "<!-- end -->"
+	const page, begin, end = "../../../../docs/reference/OPERATIONS.md", "<!-- table -->\n", "<!-- end -->"
 	old, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)

@@ -28,7 +28,7 @@ import (
 )
 
 // A repair without a majority can choose the wrong copy. So the primary first stores the sectors that differ, as each
-// member has them. docs/VERIFY-FORMAT.md describes the file.
+// member has them. docs/internals/VERIFY-FORMAT.md describes the file.
 
 const (
 	keptVersion = 1
