@@ -103,7 +103,7 @@ const maxReported = 100
 // Check returns an error for each object that is missing, damaged or foreign. With read it reads all data.
 func Check(ctx context.Context, s *control.Session, src Source, read bool) error {
 	return src.each(ctx, s, false, func(a *archive.Archive) error {
-		progress, done := showProgress(s, a.Resource()+" is checked")
+		progress, done := s.Progress(a.Resource() + " is checked")
 		var faults []error
 		count := 0
 		checked, err := a.Check(ctx, read, progress, func(fault error) {

@@ -85,7 +85,7 @@ func writeResource(ctx context.Context, s *control.Session, p *archive.Place, re
 		defer client.Close()
 		disks[v.Name] = export{client, ctx}
 	}
-	progress, done := showProgress(s, "all replicas have the moment")
+	progress, done := s.Progress("all replicas have the moment")
 	defer done()
 	if err := p.Restore(ctx, disks, resumed, progress); err != nil {
 		return err

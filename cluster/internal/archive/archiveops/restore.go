@@ -139,7 +139,7 @@ func writeDisks(ctx context.Context, s *control.Session, p *archive.Place, disks
 	for i, v := range p.Layout.Volumes() {
 		byVolume[v.Name] = disks[i]
 	}
-	progress, done := showProgress(s, "the disks have the moment")
+	progress, done := s.Progress("the disks have the moment")
 	defer done()
 	if err := p.Restore(ctx, byVolume, resumed, progress); err != nil {
 		return err

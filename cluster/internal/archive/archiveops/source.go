@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"runtime/debug"
 	"strings"
-	"time"
 
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/archive"
 	"mars/cluster/internal/archive/store"
-	"mars/cluster/internal/state/wording"
 	"mars/internal/format/timeline"
 	"mars/internal/sys/lists"
 )
@@ -89,11 +87,4 @@ func (src Source) WithPlace(ctx context.Context, s *control.Session, use func(*a
 // Describe names a moment.
 func Describe(s *control.Session, p *archive.Place) string {
 	return fmt.Sprintf("%s at %v, with the writes up to %s", p.Resource(), p.At, timeText(s, p.Time))
-}
-
-// showProgress returns the function that shows the progress of work, until done is called.
-func showProgress(s *control.Session, what string) (_ archive.Progress, done func()) {
-	update, done := s.Observer.Wait(s.For(""), what)
-	began := time.Now()
-	return func(bytes, total int64) { update(wording.Progress(bytes, total, time.Since(began))) }, done
 }
