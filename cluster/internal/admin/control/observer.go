@@ -17,6 +17,7 @@ const (
 	Changing                // a change of the tree: the next one, or one that a dry run leaves out
 	Loss                    // a warning about data that no member has afterwards
 	AvoidedLoss             // such data, because of which the operation is refused
+	Position                // the log position that the operation has named, stored or restored
 )
 
 // Observer gets the messages and the progress of a session.
@@ -40,6 +41,13 @@ func (s *Session) Inform(format string, args ...any) { s.notify(Info, format, ar
 func (s *Session) Done(format string, args ...any) {
 	if !s.DryRun {
 		s.Inform(format, args...)
+	}
+}
+
+// Reached sends the log position that is the result of an operation. A dry run has none.
+func (s *Session) Reached(position string) {
+	if !s.DryRun {
+		s.Observer.Notify(s, Position, position)
 	}
 }
 

@@ -65,7 +65,7 @@ func (r *Request) Change(text string) error {
 // Await waits for the final answer of marsd. Until then answered returns the reason that marsd gives, if any. dirs are
 // the directories that it reads beside that of the request.
 func (r *Request) Await(ctx context.Context, where, what string, answered func(*symlinktree.Snapshot) (bool, string), dirs ...string) error {
-	return r.s.Await(ctx, where, what, append([]string{path.Dir(r.path)}, dirs...), func(t *symlinktree.Snapshot) (bool, string) {
+	return r.s.Measuring(InWords).Await(ctx, where, what, append([]string{path.Dir(r.path)}, dirs...), func(t *symlinktree.Snapshot) (bool, string) {
 		done, reason := answered(t)
 		return done, cmp.Or(reason, "marsd has not answered yet")
 	})

@@ -53,6 +53,8 @@ type Session struct {
 
 	// Watch, if set, is called in each round of a wait. An error ends the wait.
 	Watch func() error
+	// Measure finds the work that a wait depends on, for its progress; nil: CatchUp of Host.
+	Measure Measure
 	// Consent, if set, asks the administrator a question, and reports whether the answer is yes.
 	Consent func(question string) bool
 	// HostNamed is set by Open if the caller has named the host, even if that is this node.

@@ -44,6 +44,7 @@ func RestoreAs(ctx context.Context, s *control.Session, src Source, provision fu
 			return writeResource(ctx, s, p, resumed)
 		})
 		if err == nil {
+			s.Reached(p.At.String())
 			s.Done("restored %s, as the resource %s", Describe(s, p), s.Res)
 		}
 		return err

@@ -128,6 +128,7 @@ func Restore(ctx context.Context, s *control.Session, src Source, words []string
 		if err := m.during(s, p, func() error { return writeDisks(ctx, s, p, disks, resumed) }); err != nil {
 			return err
 		}
+		s.Reached(p.At.String())
 		s.Done("restored %s", Describe(s, p))
 		return nil
 	})

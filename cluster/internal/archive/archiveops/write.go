@@ -98,6 +98,7 @@ func Backup(ctx context.Context, s *control.Session, t Target) error {
 	if stored.Stale != "" {
 		s.Warn("the backup has the position of %s, and can lack later writes: %s", s.Node, stored.Stale)
 	}
+	s.Reached(stored.At)
 	s.Done("%s has %s at %s, %s", name, s.Res, stored.At, timeText(s, stored.Time))
 	if stored.Full != "" {
 		s.Done("stored %s as a full backup, because %s", status.SizeText(stored.Bytes), stored.Full)
@@ -197,6 +198,7 @@ func Wait(ctx context.Context, s *control.Session) error {
 	if err != nil {
 		return err
 	}
+	s.Reached(stored.At)
 	s.Done("the archive has %s up to %s, %s", s.Res, stored.At, timeText(s, stored.Time))
 	if stored.Stale != "" && (s.Status().Designated() != "" || !schema.Archived.Of(s.Res, s.Node).Get(s.Tree).Current) {
 		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "the archive has all writes of %s, but can lack later ones: %s", s.Node, stored.Stale)

@@ -10,7 +10,7 @@ import (
 
 	"mars/cluster/internal/archive"
 	"mars/cluster/internal/past/branch"
-	"mars/cluster/internal/state/wording"
+	"mars/cluster/internal/state/progress"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
@@ -27,7 +27,7 @@ type follower struct {
 	done     chan struct{}
 	wake     chan struct{}
 	demand   atomic.Pointer[demand] // of the last archive wait
-	progress atomic.Pointer[progress]
+	progress atomic.Pointer[followerState]
 
 	// These belong to the goroutine.
 	*writer
@@ -48,8 +48,8 @@ type demand struct {
 	until  time.Time // the timeline had each write up to then; zero: that is not known
 }
 
-// progress is what other goroutines see of a follower.
-type progress struct {
+// followerState is what other goroutines see of a follower.
+type followerState struct {
 	served *demand // the last one that is fulfilled
 	tip    state
 	text   string
@@ -319,7 +319,7 @@ func stampOf(t time.Time) symlinktree.Stamp {
 func (f *follower) show() {
 	s := schema.ArchiveState{Target: f.Target, Keep: int64(f.Policy.Keep / time.Second), Daily: f.Policy.Daily,
 		Interval: int64(f.Interval / time.Second), Current: f.checkCurrent(), Oldest: stampOf(f.Oldest), To: stampOf(f.complete)}
-	p := &progress{served: f.served, tip: f.Tip, text: f.describe()}
+	p := &followerState{served: f.served, tip: f.Tip, text: f.describe()}
 	if f.Tip.ID != "" {
 		s.From, s.At = stampOf(f.From), f.Cursor.At.String()
 	}
@@ -345,7 +345,8 @@ func (f *follower) show() {
 // describe tells how far the pending image is.
 func (w *writer) describe() string {
 	if w.Pending.ID == "" {
+		w.meter = progress.Meter{}
 		return "marsd stores the last writes"
 	}
-	return wording.Progress(w.stored(), w.Pending.Layout.Size(), w.cfg.Now().Sub(w.Pending.Taken))
+	return w.meter.Text(w.cfg.Now(), w.stored(), w.Pending.Layout.Size())
 }

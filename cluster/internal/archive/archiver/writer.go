@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/internal/archive"
 	"mars/cluster/internal/archive/store"
+	"mars/cluster/internal/state/progress"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/sys/logkey"
@@ -25,6 +26,7 @@ type writer struct {
 	noted    bool              // the target has that note
 	failed   bool              // an upload has failed, so the target may be another one now
 	uploaded int64             // bytes
+	meter    progress.Meter    // of Pending
 }
 
 // newWriter returns the writer for a target. A target that is new, or has another key, gets a new chain.

@@ -55,6 +55,7 @@ func invite(ctx context.Context, s *session, args []string) (err error) {
 	}
 	token, err := admissionops.Invite(ctx, s.Session, args[0], o)
 	if err == nil && !s.DryRun {
+		s.printBare()
 		s.print("# Run this on %s before %s, while marsd runs there:\n",
 			args[0], s.env.Now().Add(o.Valid).Format("2006-01-02 15:04:05 MST"))
 		s.print("%s\n", admissionops.JoinCommand(s.Session, token))

@@ -196,6 +196,14 @@ func archiveVerb(ctx context.Context, s *session, args []string) (err error) {
 	return s.onResource(ctx, verb{anyResource: true, unlimited: true, each: expert(archiveops.Wait)}, args[1])
 }
 
+// openedReport is a volume in `archive open --json`.
+type openedReport struct {
+	Name   string `json:"name"`
+	Device string `json:"device"`
+	Socket string `json:"nbd_socket"`
+	URI    string `json:"uri"`
+}
+
 // openArchive runs the command of the job on a moment. Without one it waits for a signal.
 func (j *job) openArchive(ctx context.Context, src archiveops.Source) (err error) {
 	var program string
@@ -212,10 +220,19 @@ func (j *job) openArchive(ctx context.Context, src archiveops.Source) (err error
 			volumes := lists.Map(list, func(o archiveops.Opened) admin.SnapshotVolume {
 				return admin.SnapshotVolume{Name: o.Volume, Device: o.Device, Socket: o.Socket, URI: "nbd+unix:///?socket=" + (&url.URL{Path: o.Socket}).EscapedPath()}
 			})
+			j.Reached(p.At.String())
+			j.record(func(d *resultDocument) {
+				d.Opened = lists.Map(volumes, func(v admin.SnapshotVolume) openedReport { return openedReport{v.Name, v.Device, v.Socket, v.URI} })
+			})
 			first := volumes[0]
 			env := snapshotEnv(admin.Snapshot{Position: p.At.String(), Device: first.Device, Socket: first.Socket, URI: first.URI, Volumes: volumes[1:]})
 			if program == "" {
 				j.print("%s\n", strings.Join(lists.Filter(env, func(line string) bool { return !strings.HasSuffix(line, "=") }), "\n"))
+				if j.result != nil { // a script needs the devices while they exist
+					if err := j.result.finish(j.jsonHead(), nil); err != nil {
+						return err
+					}
+				}
 				j.err.write("Unmount the devices, and then press Ctrl-C.\n")
 				<-ctx.Done()
 				return nil

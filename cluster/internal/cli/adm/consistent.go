@@ -135,7 +135,12 @@ func (j *job) runCommand(ctx context.Context, name string, env ...string) (code 
 	if cmd.Env = append(os.Environ(), env...); j.Tree != nil {
 		cmd.Env = append(cmd.Env, "MARS_ROOT="+j.Tree.Root(), "MARS_NODE="+j.Node, "MARS_RESOURCE="+string(j.Res))
 	}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = j.env.Stdin, j.out.w, j.err.w
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = j.env.Stdin, j.childOutput(), j.err.w
+	defer j.record(func(d *resultDocument) {
+		if err == nil {
+			d.CommandExit = &code
+		}
+	})
 	err = cmd.Run()
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) {

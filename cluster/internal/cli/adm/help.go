@@ -2,7 +2,6 @@ package adm
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -35,10 +34,7 @@ func help(_ context.Context, s *session, args []string) error {
 	}
 	v := findVerb(name)
 	if v == nil {
-		root, _ := newRoot("", nil)
-		var e *refusal.UsageError
-		errors.As(unknownCommand(root, name), &e)
-		return &refusal.UsageError{Reason: fmt.Sprintf("no help for %q: no such command", name), Hint: e.Hint}
+		return &refusal.UsageError{Reason: fmt.Sprintf("no help for %q: no such command", name), Hint: didYouMean(suggest(name, nil))}
 	}
 	s.out.write(commandHelp(v))
 	return nil
@@ -88,7 +84,7 @@ func upperFirst(s string) string {
 	return string(s[0]-'a'+'A') + s[1:]
 }
 
-// needsOf describes the RES word of a command, and whether the command changes anything.
+// needsOf describes the RES word of a command, whether the command changes anything, and an exception to --json.
 func needsOf(v *verb) string {
 	var out []string
 	switch {
@@ -101,6 +97,9 @@ func needsOf(v *verb) string {
 	}
 	if !v.changes() && !v.writesFiles {
 		out = append(out, "Changes nothing.")
+	}
+	if bare := bareOutput[v.name]; bare != "" {
+		out = append(out, bare)
 	}
 	return strings.Join(out, " ")
 }

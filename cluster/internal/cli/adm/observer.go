@@ -15,11 +15,15 @@ import (
 
 // Notify prints a message of an operation.
 func (s *session) Notify(from *control.Session, kind control.Kind, text string) {
-	if s.result != nil && (kind == control.Loss || kind == control.AvoidedLoss) {
-		resultMu.Lock()
-		s.result.Losses = append(s.result.Losses, lossReport{string(from.Res), text})
-		resultMu.Unlock()
-	}
+	s.record(func(d *resultDocument) {
+		switch kind {
+		case control.Loss, control.AvoidedLoss:
+			d.Losses = append(d.Losses, lossReport{string(from.Res), text})
+		case control.Position:
+			r := d.of(string(from.Res))
+			r.OK, r.Position = true, text
+		}
+	})
 	switch verbose := s.opt.verbose > 0; {
 	case kind == control.Warning, kind == control.Loss:
 		s.err.write("WARNING: " + text + "\n")
@@ -36,7 +40,7 @@ func (s *session) Notify(from *control.Session, kind control.Kind, text string) 
 
 // Wait shows the progress of a wait.
 func (s *session) Wait(waiting *control.Session, what string) (update func(missing string), done func()) {
-	p := s.job(string(waiting.Res), nil).newProgress(what)
+	p := s.job(string(waiting.Res), nil).newProgress(what, waiting.Measure)
 	return p.update, p.done
 }
 
@@ -45,13 +49,16 @@ func (s *session) Confirm(changes []string) error {
 	if !s.opt.singlestep {
 		return nil
 	}
+	questionMu.Lock()
+	defer questionMu.Unlock()
+	out := s.dialogue()
 	for _, text := range changes {
-		s.print("next: %s\n", text)
+		out.write("next: " + text + "\n")
 	}
-	s.print("Enter to go on, Ctrl-C to stop: ")
+	out.write("Enter to go on, Ctrl-C to stop: ")
 	for one := make([]byte, 1); one[0] != '\n'; {
 		if _, err := io.ReadFull(s.env.Stdin, one); err != nil {
-			s.print("\n")
+			out.write("\n")
 			return refusal.New("what was confirmed before has been done",
 				"stopped by --singlestep: no consent for the next batch of %d", len(changes))
 		}

@@ -15,6 +15,7 @@ type sink struct {
 	w      io.Writer
 	err    error
 	onFail func() // called once, with the first error
+	board  *board // nil: no progress is shown
 }
 
 // Write writes text until the stream fails, and drops the rest.
@@ -23,6 +24,11 @@ func (s *sink) Write(p []byte) (int, error) {
 	defer s.mu.Unlock()
 	if s.err != nil {
 		return 0, s.err
+	}
+	if b := s.board; b != nil {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.draw("")
 	}
 	n, err := s.w.Write(p)
 	if s.err = err; err != nil && s.onFail != nil {

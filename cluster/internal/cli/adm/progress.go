@@ -1,110 +1,111 @@
 package adm
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"os"
-	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/role/roleops"
+	"mars/cluster/internal/state/progress"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
-// progress shows what a command waits for if that takes longer than a second: on a terminal in one line, else only with --watch.
-type progress struct {
-	s      *session
-	what   string
-	begin  time.Time
-	looked time.Time // when state was read
-	state  string    // of the resource
-	shown  string
+// waitProgress shows what a command waits for if that takes longer than a second: on a terminal in one line, else only with --watch.
+type waitProgress struct {
+	s       *session
+	what    string
+	measure control.Measure
+	meters  map[string]*progress.Meter // by the name of the work
+	now     func() time.Time
+	begin   time.Time
+	looked  time.Time // when state was read
+	state   string    // of the resource
+	printed string
 }
 
-func (s *session) newProgress(what string) *progress {
-	return &progress{s: s, what: what, begin: time.Now()}
+func (s *session) newProgress(what string, measure control.Measure) *waitProgress {
+	return &waitProgress{s: s, what: what, measure: measure, meters: map[string]*progress.Meter{}, now: time.Now, begin: time.Now()}
 }
 
-func (p *progress) update(missing string) {
-	now, every := time.Now(), time.Second
-	line := p.s.env.Terminal && p.s.err.prefix == "" // several workers would overwrite each other
-	if !line {
+func (p *waitProgress) update(missing string) {
+	now, every, board := p.now(), time.Second, p.s.err.board
+	if board == nil {
 		every = max(p.s.followInterval, minWatch)
 	}
-	if now.Sub(p.begin) < time.Second || !line && p.s.followInterval == 0 {
+	if now.Sub(p.begin) < time.Second || board == nil && p.s.followInterval == 0 {
 		return
 	}
 	if now.Sub(p.looked) >= every {
-		p.state, p.looked = p.s.activity(), now
-		if !line && p.state != "" && p.state != p.shown {
-			p.s.print("%s: %s\n", p.s.Res, p.state)
-			p.shown = p.state
+		p.state, p.looked = p.activity(now), now
+		text := p.state
+		if p.measure != nil {
+			text = cmp.Or(text, missing)
+		}
+		if board == nil && text != "" && text != p.printed {
+			p.s.dialogue().write(fmt.Sprintf("%s: %s\n", p.s.Res, text))
+			p.printed = text
 		}
 	}
-	if !line {
-		return
-	}
-	text := fmt.Sprintf("%s waiting until %s: ", status.HumanSeconds(now.Sub(p.begin).Seconds()), p.what)
-	if p.state != "" {
-		text = fmt.Sprintf("%s %s: %s", status.HumanSeconds(now.Sub(p.begin).Seconds()), p.s.Res, p.state)
-	} else {
-		text += missing
-	}
-	// A line that is wrapped could not be cleared.
-	if r, width := []rune(printable(text)), terminalWidth(p.s.err.w); len(r) >= width {
-		text = string(r[:width-1])
-	}
-	if text != p.shown {
-		p.s.err.writeRaw("\r\033[K" + p.s.err.escaped(text))
-		p.shown = text
+	if board != nil {
+		board.set(p, p.line(now, missing, terminalWidth(board.w)-1))
 	}
 }
 
-func (p *progress) done() {
-	if p.shown != "" && p.s.env.Terminal && p.s.err.prefix == "" {
-		p.s.err.writeRaw("\r\033[K")
+// line returns at most width characters, because a wrapped line could not be erased. The amounts are cut last.
+func (p *waitProgress) line(now time.Time, missing string, width int) string {
+	head := status.HumanSeconds(now.Sub(p.begin).Seconds()) + " "
+	if p.s.Res != "" {
+		head += string(p.s.Res) + ": "
+	}
+	text := head + cmp.Or(p.state, missing)
+	if long := head + "waiting until " + p.what; p.state == "" && missing == "" {
+		text = long
+	} else if long += ": " + missing; p.state == "" && len(long) <= width {
+		text = long
+	}
+	runes := []rune(printable(text))
+	return string(runes[:min(len(runes), width)])
+}
+
+func (p *waitProgress) done() {
+	if board := p.s.err.board; board != nil {
+		board.set(p, "")
 	}
 }
 
-// activity describes a long operation of the resource, like a full sync, with the time left. It is empty if there is none.
-func (s *session) activity() string {
-	if s.Res == "" || slices.Contains(withTarget, s.Command) {
+// activity describes the work that the wait depends on, or what holds it up. It is empty if neither is known.
+func (p *waitProgress) activity(now time.Time) string {
+	if p.s.Res == "" || p.s.Tree == nil {
 		return ""
 	}
-	c := &s.context(string(s.Res)).Context
-	r := c.Report(c.Host)
-	if s.Command == "verify" && r.Verify != nil {
-		return r.Verify.Progress
+	c, measure := &p.s.context(string(p.s.Res)).Context, p.measure
+	if measure == nil {
+		measure = control.CatchUp(c.Host)
 	}
-	if sync := r.Sync; r.Kind == "member" && sync.Rest > 0 && r.Role != "Primary" && r.Active.Sync {
-		text := fmt.Sprintf("full sync %.0f %% %s %s left", 100*sync.Progress(), progressBar(sync.Progress(), 12), size(sync.Rest))
-		if sync.Remaining != nil {
-			text += ", " + span(*sync.Remaining) + " at " + rate(sync.Rate)
+	if w := measure(c); w.Name != "" {
+		meter := cmp.Or(p.meters[w.Name], new(progress.Meter))
+		if p.meters[w.Name] = meter; w.Total == 0 {
+			return w.Name + ": " + meter.Backlog(now, w.Rest)
 		}
-		return text
+		return w.Name + ": " + meter.Text(now, w.Total-w.Rest, w.Total)
+	} else if p.measure != nil {
+		return ""
 	}
-	for _, f := range c.Findings(r) {
+	for _, f := range c.Findings(c.Report(c.Host)) {
 		if hasAnyPrefix(f.Name, "primary-in-use", "primary-retires", "primary-syncing", "primary-recovering", "sync-",
 			"not-consistent", "fetch-", "replay-running", "replay-stalled", "detaching") {
 			return f.Problem
 		}
 	}
-	return ""
-}
-
-// progressBar draws the share part, from 0 to 1, as a bar of width characters.
-func progressBar(part float64, width int) string {
-	done := int(part * float64(width))
-	if done >= width {
-		return "[" + strings.Repeat("=", width) + "]"
-	}
-	return "[" + strings.Repeat("=", done) + ">" + strings.Repeat(".", width-done-1) + "]"
+	return schema.Message.Of(p.s.Res, c.Host, "inf-resize").Get(c.Tree).Text
 }
 
 func terminalWidth(w io.Writer) int {

@@ -2,43 +2,63 @@ package adm
 
 import (
 	"bytes"
-	"strings"
 	"testing"
 	"time"
+
+	"mars/cluster/internal/admin/control"
 )
 
-// TestProgress: a long wait shows the progress of the resource; on a terminal in one line, which is cleared at the end.
+// A long wait shows share, remaining time and rate; on a terminal in one line, which is erased at the end.
 func TestProgress(t *testing.T) {
-	r := newRig(t, "hostb")
-	r.use("pair")
-	r.put(`resource-r0/syncstatus-hostb -> 25165824 @-1
-resource-r0/actual-hostb/is-syncing -> 1
-resource-r0/actual-hostb/amount-sync_rate -> 10240`)
-	show := func(terminal bool, follow time.Duration) string {
-		var out, err bytes.Buffer
-		r.env.Terminal = terminal
-		s := r.session("wait-resource", "hostb", &out, &err).job("r0", nil)
-		s.followInterval = follow
-		p := s.newProgress("the copy is complete")
-		p.update("early")
-		p.begin = p.begin.Add(-5 * time.Second)
-		p.update("view-is-consistent is 0")
-		p.update("view-is-consistent is 0")
-		p.done()
-		return out.String() + err.String()
+	const erase, first, second = "\r\x1b[K", "r0: sync of hostb: 37 % of 64 MiB", "r0: sync of hostb: 68 % of 64 MiB, 2.0 s left at 10 MiB/s"
+	for _, c := range []struct {
+		name     string
+		terminal bool
+		follow   time.Duration
+		measure  control.Measure
+		want     string
+	}{
+		{"terminal", true, 0, nil, erase + "00:00:02 " + first + erase + "00:00:04 " + second + erase},
+		{"script", false, 0, nil, ""},
+		{"--watch", false, time.Second, nil, first + "\n" + second + "\n"},
+		{"other work", true, 0, control.InWords,
+			erase + "00:00:02 r0: waiting until it ends: half" + erase + "00:00:04 r0: waiting until it ends: half" + erase},
+	} {
+		r := newRig(t, "hostb")
+		r.use("pair")
+		r.put("resource-r0/syncstatus-hostb -> 25165824 @-1\nresource-r0/actual-hostb/is-syncing -> 1")
+		var out bytes.Buffer
+		j := r.session("wait-resource", "hostb", &out, &out).job("r0", nil)
+		if j.followInterval = c.follow; c.terminal {
+			j.err.board = &board{w: &out}
+		}
+		p := j.newProgress("it ends", c.measure)
+		after := func(d time.Duration) {
+			p.now = func() time.Time { return p.begin.Add(d) }
+			p.update("half")
+		}
+		after(0)
+		after(2 * time.Second)
+		after(2 * time.Second)
+		r.put("resource-r0/syncstatus-hostb -> 46137344 @0")
+		j.Tree = r.tree()
+		after(4 * time.Second)
+		if p.done(); out.String() != c.want {
+			t.Errorf("%s: %q, want %q", c.name, out.String(), c.want)
+		}
 	}
-	const far = "full sync 38 % [====>.......] 40 MiB left, 4.0 s at 10 MiB/s"
-	if got, want := show(true, 0), "\r\x1b[K00:00:05 r0: "+far+"\r\x1b[K"; got != want {
-		t.Errorf("terminal: %q, want %q", got, want)
-	}
-	if got := show(false, 0); got != "" {
-		t.Errorf("a script reads %q, want nothing", got)
-	}
-	if got, want := show(false, time.Second), "r0: "+far+"\n"; got != want {
-		t.Errorf("--watch without a terminal: %q, want %q", got, want)
-	}
-	r.put("resource-r0/syncstatus-hostb -> 67108864 @0")
-	if got := show(true, 0); !strings.Contains(got, "waiting until the copy is complete: view-is-consistent is 0") {
-		t.Errorf("without any activity: %q, want the condition", got)
+}
+
+// Each of several waits has a line, and a message erases them first.
+func TestBoard(t *testing.T) {
+	var out bytes.Buffer
+	w, a, b := newLineWriter(&out), new(waitProgress), new(waitProgress)
+	w.board = &board{w: &out}
+	w.board.set(a, "a")
+	w.board.set(b, "b")
+	w.write("message\n")
+	w.board.set(a, "")
+	if want := "\r\x1b[Ka\r\x1b[Ka\nb\r\x1b[K\x1b[A\x1b[Kmessage\n\r\x1b[Kb"; out.String() != want {
+		t.Errorf("%q, want %q", out.String(), want)
 	}
 }

@@ -1,28 +1,35 @@
 package adm
 
 import (
-	"errors"
-	"slices"
+	"encoding/json"
 	"strings"
 	"sync"
 
 	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
 	"mars/cluster/status"
 )
 
-// resultDocument is the output with --json of a command that fails, and of failover, snapshot, rewind and verify.
+// resultDocument is the output with --json of each command that prints no document of its own.
 type resultDocument struct {
 	jsonHead
-	Losses   []lossReport           `json:"losses,omitempty"`
-	Errors   []errorReport          `json:"errors"`
-	Messages []string               `json:"messages"` // the lines of the standard output without --json
-	Failover []failoverReport       `json:"failover,omitempty"`
-	Snapshot *status.SnapshotReport `json:"snapshot,omitempty"`
-	Rewind   *rewindReport          `json:"rewind,omitempty"`
-	Verify   []verifyReport         `json:"verify,omitempty"`
+	Losses      []lossReport           `json:"losses,omitempty"`
+	Errors      []errorReport          `json:"errors"`
+	Messages    []string               `json:"messages"` // the lines of the standard output without --json
+	DryRun      bool                   `json:"dry_run,omitempty"`
+	Results     []*resourceResult      `json:"results,omitempty"`
+	CommandExit *int                   `json:"command_exit_code,omitempty"`
+	Failover    []failoverReport       `json:"failover,omitempty"`
+	Snapshot    *status.SnapshotReport `json:"snapshot,omitempty"`
+	Rewind      *rewindReport          `json:"rewind,omitempty"`
+	Verify      []verifyReport         `json:"verify,omitempty"`
+	Bisect      *bisectReport          `json:"bisect,omitempty"`
+	Log         *logReport             `json:"log,omitempty"`
+	Opened      []openedReport         `json:"opened,omitempty"`
+	Version     *versionReport         `json:"version,omitempty"`
 }
 
-// resultMu guards the lists of a resultDocument, because --parallel runs several resources at once.
+// resultMu guards a jsonOutput, because --parallel runs several resources at once.
 var resultMu sync.Mutex
 
 // lossReport is data that no member has after a command.
@@ -30,9 +37,6 @@ type lossReport struct {
 	Resource string `json:"resource"`
 	Text     string `json:"text"`
 }
-
-// destructive has the commands whose dry run prints a resultDocument, so that a program can ask for the losses.
-var destructive = []string{"move", "evacuate", "invalidate", "leave-resource", "delete-resource"}
 
 // errorReport is one error in a resultDocument.
 type errorReport struct {
@@ -42,36 +46,82 @@ type errorReport struct {
 	Hint     string       `json:"hint"`
 }
 
-// startJSON is start with --json. It holds the output back until the result is known, so that a program gets one
-// document with the codes of the errors. Commands that print or ask while they run are left alone.
-func (s *session) startJSON(v *verb, start func() error) error {
-	always := v.changes() && v.json || s.DryRun && slices.Contains(destructive, v.name)
-	if !s.opt.json || v.noTree || v.unlimited && v.changes() && (!always || s.opt.afterDashes > 0) ||
-		v.name == "check" || s.opt.watch > 0 || s.opt.singlestep {
-		return start()
-	}
-	var text strings.Builder
-	out := s.out
-	s.out, s.result = newLineWriter(&text).onTerminal(out.terminal), &resultDocument{Errors: []errorReport{}, Messages: []string{}}
-	err := start()
-	s.out = out
-	var exit commandExit
-	ownDocument := !v.changes() && text.Len() > 0
-	if ownDocument || errors.As(err, &exit) || err == nil && !always {
-		out.writeRaw(text.String())
-		return err
-	}
-	s.result.jsonHead = s.jsonHead()
-	for line := range strings.Lines(text.String()) {
-		s.result.Messages = append(s.result.Messages, strings.TrimSuffix(line, "\n"))
-	}
-	if err != nil {
-		for _, e := range refusal.Split(err) {
-			s.result.Errors = append(s.result.Errors, errorReport{refusal.CodeOf(e), refusal.ResourceOf(e), e.Error(), refusal.Hint(e)})
+// resourceResult is the result of a command for one resource, or for none if Resource is empty.
+type resourceResult struct {
+	Resource string                `json:"resource"`
+	OK       bool                  `json:"ok"`
+	Value    *string               `json:"value,omitempty"`
+	Position string                `json:"position,omitempty"`
+	Size     int64                 `json:"size_bytes,omitempty"`
+	Primary  *string               `json:"designated_primary,omitempty"`
+	Device   *string               `json:"device,omitempty"`
+	Socket   *string               `json:"nbd_socket,omitempty"`
+	Volumes  []status.VolumeReport `json:"volumes,omitempty"`
+
+	document json.RawMessage // that the command has printed for it
+}
+
+// of returns the result for a resource, and adds it if there is none.
+func (d *resultDocument) of(res string) *resourceResult {
+	for _, r := range d.Results {
+		if r.Resource == res {
+			return r
 		}
 	}
-	if jsonErr := s.printJSON(out.write, s.result); err == nil {
-		return jsonErr
+	d.Results = append(d.Results, &resourceResult{Resource: res})
+	return d.Results[len(d.Results)-1]
+}
+
+// record lets add change the document. It does nothing without --json.
+func (s *session) record(add func(*resultDocument)) {
+	if s.result != nil {
+		resultMu.Lock()
+		defer resultMu.Unlock()
+		add(&s.result.resultDocument)
+	}
+}
+
+// recorded runs a command, and records its result for the resource of the session: the text of a command that prints a
+// value, or the state after a change.
+func (s *session) recorded(v *verb, run func() error) error {
+	printsValue := v.readOnly && !v.json && !v.view
+	if s.result == nil || s.Res == "" && !printsValue {
+		return run()
+	}
+	var text strings.Builder
+	if out := s.out; printsValue {
+		s.out = newLineWriter(&text)
+		defer func() {
+			if s.out = out; text.Len() > 0 {
+				out.write(text.String())
+			}
+		}()
+	}
+	err := run()
+	s.record(func(d *resultDocument) {
+		r, value := d.of(string(s.Res)), strings.TrimSuffix(text.String(), "\n")
+		if r.OK = err == nil; r.OK && printsValue {
+			r.Value = &value
+		}
+	})
+	if err == nil && v.changes() {
+		s.recordState(string(s.Res))
 	}
 	return err
+}
+
+// recordState records the size, the primary and the devices of a resource that the command has made or changed.
+func (s *session) recordState(res string) {
+	if s.result == nil || s.DryRun || !rules.Exists(s.Tree, res) {
+		return
+	}
+	c := s.For(res).Status()
+	state := c.Report(s.Host)
+	s.record(func(d *resultDocument) {
+		r := d.of(res)
+		r.OK, r.Size, r.Primary, r.Volumes = true, c.Size(), state.DesignatedPrimary, state.Volumes
+		if state.Device.Present {
+			r.Device, r.Socket = state.Device.Block, state.Device.Socket
+		}
+	})
 }

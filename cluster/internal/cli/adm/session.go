@@ -24,9 +24,9 @@ type session struct {
 	env            Env
 	opt            *options
 	out, err       *lineWriter
-	result         *resultDocument // with --json: what the command adds to its document
-	volume         string          // NAME of the word RES.NAME
-	followInterval time.Duration   // --watch of a command that starts a copy: how often to print its progress, until it is complete
+	result         *jsonOutput   // nil without --json
+	volume         string        // NAME of the word RES.NAME
+	followInterval time.Duration // --watch of a command that starts a copy: how often to print its progress, until it is complete
 }
 
 // newSession returns a session without a tree.
@@ -153,17 +153,20 @@ func (s *session) runEach(ctx context.Context, v *verb, list, args []string) []e
 	if workers < 0 || workers > len(list) {
 		workers = len(list)
 	}
+	for _, res := range list {
+		s.record(func(d *resultDocument) { d.of(res) }) // in this order, also with --parallel
+	}
 	run := func(i int) {
 		j := s.job(list[i], args)
 		switch {
-		case s.opt.json && v.json: // each document names its resource, and other text would break a parser
+		case s.opt.json && v.json: // its keys name the resource
 		case workers > 1:
 			prefix := "CHILD " + list[i] + ": "
 			j.out, j.err = s.out.prefixed(prefix), s.err.prefixed(prefix)
 		case len(list) > 1:
 			s.print("%s", s.context(list[i]).ResourceHeading())
 		}
-		errs[i] = j.run(ctx, v)
+		errs[i] = j.recorded(v, func() error { return j.run(ctx, v) })
 	}
 	if workers <= 1 {
 		for i := range list {
@@ -209,6 +212,7 @@ func (j *job) run(ctx context.Context, v *verb) error {
 			j.Warn("%s", line)
 		}
 	}
+	j.warnOfCommandAsName()
 	err := j.runWithHooks(ctx, v)
 	if err == nil && j.followInterval > 0 && !j.DryRun {
 		err = j.followCopy(unlimited)

@@ -2,6 +2,7 @@ package adm
 
 import (
 	"context"
+	"io"
 	"os"
 	"path/filepath"
 
@@ -59,16 +60,47 @@ func logDump(_ context.Context, s *session, args []string) error {
 	return logfile.Dump(s.out, f, size, name, s.opt.json)
 }
 
-func logVerify(_ context.Context, s *session, args []string) error {
+// logReport is the result of `log-verify --json`.
+type logReport struct {
+	Sound      bool  `json:"sound"`
+	Records    int64 `json:"records"`
+	SoundBytes int64 `json:"sound_bytes"`
+	Size       int64 `json:"size_bytes"`
+	Reserved   int64 `json:"reserved_bytes"`
+}
+
+// countingReader reports how many bytes of a file were read, and ends with its context.
+type countingReader struct {
+	io.ReaderAt
+	ctx        context.Context
+	read, size int64
+	report     func(done, total int64)
+}
+
+func (r *countingReader) ReadAt(p []byte, off int64) (int, error) {
+	if err := context.Cause(r.ctx); err != nil {
+		return 0, err
+	}
+	n, err := r.ReaderAt.ReadAt(p, off)
+	r.read += int64(n)
+	r.report(r.read, r.size)
+	return n, err
+}
+
+func logVerify(ctx context.Context, s *session, args []string) error {
 	f, size, name, err := openLog(args[0])
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	res, err := logfile.Verify(f, size, name, logfile.Compat)
-	if err != nil {
+	report, end := s.Progress("the log is checked")
+	res, err := logfile.Verify(&countingReader{ReaderAt: f, ctx: ctx, size: size, report: report}, size, name, logfile.Compat)
+	if end(); err != nil {
 		return err
 	}
+	s.record(func(d *resultDocument) {
+		d.Log = &logReport{res.Err == nil, int64(res.Records), res.End, size, res.Reserved}
+	})
 	if res.Err != nil {
 		s.print("%s: damaged: %d good records up to offset %d of %d bytes\n", args[0], res.Records, res.End, size)
 		return refusal.New("", "%v", res.Err)
@@ -80,7 +112,14 @@ func logVerify(_ context.Context, s *session, args []string) error {
 	return nil
 }
 
+// versionReport is the result of `version --json`.
+type versionReport struct {
+	Marsadm string `json:"marsadm"`
+	Build   string `json:"build"`
+}
+
 func version(_ context.Context, s *session, _ []string) error {
+	s.record(func(d *resultDocument) { d.Version = &versionReport{admissionrules.Version, build.Version()} })
 	s.print("marsadm Version: %s %s\n", admissionrules.Version, build.Version())
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strings"
 
@@ -13,7 +12,7 @@ import (
 
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
-	"mars/cluster/internal/cli/macro"
+	"mars/cluster/status"
 )
 
 // resMode tells whether a command takes a RES word.
@@ -48,7 +47,7 @@ type verb struct {
 	ends        bool // ends a membership or resource; succeeds if that has ended before
 	deletes     bool // with ends: it ends the resource
 	view        bool // shows a macro; accepts --macro, --watch and --json
-	json        bool // accepts --json
+	json        bool // has a document or keys of its own with --json
 	watch       bool // accepts --watch
 	explains    bool // reports a split brain itself, so no warning is needed
 
@@ -123,9 +122,19 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer, env Env) 
 	if isCompletion(args) {
 		return runCompletion(ctx, args, stdout, env)
 	}
+	out := newLineWriter(stdout).onTerminal(env.OutTerminal)
+	if env.Terminal {
+		errOut.board = &board{w: stderr}
+		out.board = errOut.board
+	}
 	n, err := normalise(args)
+	result := newJSONOutput(args, out)
 	if err == nil {
-		err = execute(ctx, n, newLineWriter(stdout).onTerminal(env.OutTerminal), errOut, env)
+		result = newJSONOutput(n.args, out)
+		err = execute(ctx, n, result, out, errOut, env)
+	}
+	if result != nil { // a wrong command line starts no session
+		err = result.finish(newJSONHead(commandOf(n, args), env), err)
 	}
 	var v checkExit
 	var exit commandExit
@@ -136,12 +145,25 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer, env Env) 
 		return int(v)
 	case errors.As(err, &exit):
 		return int(exit)
+	case err != nil && isCheck(n, args) && result != nil:
+		report(errOut, err)
+		return int(status.Undecided)
 	case err != nil && isCheck(n, args):
 		return checkFailed(newLineWriter(stdout), err)
 	case err != nil:
 		report(errOut, err)
 	}
 	return exitCode(err)
+}
+
+// commandOf returns the command of a command line, also of one that could not be parsed.
+func commandOf(n normalised, args []string) string {
+	for _, word := range args {
+		if n.command == "" && (findVerb(word) != nil || isMacroCommand(word)) {
+			return word
+		}
+	}
+	return n.command
 }
 
 // report prints an error and its hint.
@@ -154,8 +176,8 @@ func report(w *lineWriter, err error) {
 	}
 }
 
-// execute parses a normalised command line and runs its command.
-func execute(ctx context.Context, n normalised, out, errOut *lineWriter, env Env) error {
+// execute parses a normalised command line and runs its command. result is nil without --json.
+func execute(ctx context.Context, n normalised, result *jsonOutput, out, errOut *lineWriter, env Env) error {
 	root, opt := newRoot(n.command, func(cmd *cobra.Command, opt *options, v *verb, name string, args []string) error {
 		s := newSession(name, env, opt, out, errOut)
 		ctx, stop := context.WithCancel(cmd.Context())
@@ -163,18 +185,18 @@ func execute(ctx context.Context, n normalised, out, errOut *lineWriter, env Env
 		if !v.changes() {
 			out.stopOnError(stop)
 		}
-		err := s.startJSON(v, func() error {
-			err := s.start(ctx, v, args)
-			if s.Tree != nil && s.Tree.Err() != nil {
-				return refusal.Named(s.Tree.Err(), name, "", s.Node) // links that could not be read have counted as missing
-			}
-			return err
-		})
-		err = out.checkOutput(v, err)
-		if u, ok := errors.AsType[*refusal.UsageError](err); ok && u.Hint == "" && !strings.Contains(u.Reason, "usage:") {
-			u.Hint = "usage: marsadm " + strings.TrimSpace(name+" "+v.args)
+		if result != nil {
+			result.capture(s, v)
 		}
-		return err
+		err := s.start(ctx, v, args)
+		if s.Tree != nil && s.Tree.Err() != nil {
+			err = refusal.Named(s.Tree.Err(), name, "", s.Node) // links that could not be read have counted as missing
+		}
+		addHint(err, v, args)
+		if result != nil {
+			err = result.finish(s.jsonHead(), err)
+		}
+		return out.checkOutput(v, err)
 	})
 	opt.peerIPs, opt.afterDashes = n.peerIPs, n.afterDashes
 	root.SetArgs(n.args)
@@ -222,41 +244,9 @@ func newRoot(
 		case isMacroCommand(args[0]):
 			return run(cmd, opt, macroVerb(args[0]), args[0], args[1:])
 		}
-		return unknownCommand(root, args[0])
+		return unknownCommand(args[0], args[1:])
 	}
 	return root, opt
-}
-
-// otherWords has the commands for the words that other products use.
-var otherWords = map[string]string{
-	"takeover": "failover", "take-over": "failover", "promote": "failover", "fail-over": "failover", "failback": "failover",
-	"switchover": "failover or primary", "handover": "failover or primary", "demote": "secondary",
-}
-
-func unknownCommand(root *cobra.Command, name string) error {
-	root.SuggestionsMinimumDistance = 3
-	e := &refusal.UsageError{Reason: fmt.Sprintf("unknown command %q", name), Hint: "marsadm help lists the commands"}
-	if ours, known := otherWords[strings.ToLower(name)]; known {
-		e.Hint = "did you mean " + ours + "?"
-	} else if list := nearestOf(name, root.SuggestionsFor(name)); name != "" && len(list) > 0 {
-		e.Hint = "did you mean " + strings.Join(list, " or ") + "?"
-	}
-	return e
-}
-
-// nearestOf returns the words that differ least from name.
-func nearestOf(name string, words []string) (out []string) {
-	least := math.MaxInt
-	for _, w := range words {
-		d := macro.Distance(name, w)
-		if d < least {
-			least, out = d, nil
-		}
-		if d == least {
-			out = append(out, w)
-		}
-	}
-	return out
 }
 
 // start checks the words of a command before it reads the tree, and runs the command.
@@ -278,11 +268,11 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 	}
 	switch {
 	case len(rest) < v.min && !(v.newResource && s.opt.pool != (poolOptions{})):
-		return refusal.Usage("%s: too few words; usage: marsadm %s", s.Command, strings.TrimSpace(s.Command+" "+v.args))
+		return refusal.Usage("%s: too few words", s.Command)
 	case (s.opt.watch > 0 && !v.watch || s.opt.macro != "") && !v.view:
 		return refusal.Usage("%s: --watch and --macro are for views only", s.Command)
-	case s.opt.json && v.readOnly && !v.view && !v.json:
-		return refusal.Usage("%s prints no JSON; views, status, history, check, why, tree and log-dump do", s.Command)
+	case s.opt.json && v.name == "top":
+		return &refusal.UsageError{Reason: "top is for terminals", Hint: "marsadm status --json --watch prints the same for programs"}
 	case s.opt.maxLoss != nil && v.name != "failover":
 		return refusal.Usage("%s: --max-loss is for failover only", s.Command)
 	case s.checkOptions(v) != nil:
@@ -291,7 +281,7 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 		return &refusal.UsageError{Reason: fmt.Sprintf("%s: surplus word %q", s.Command, rest[0]),
 			Hint: "several resources are a comma list: " + strings.Join(args, ",")}
 	case v.max >= 0 && len(rest) > v.max:
-		return refusal.Usage("%s: surplus word %q; usage: marsadm %s", s.Command, rest[v.max], strings.TrimSpace(s.Command+" "+v.args))
+		return refusal.Usage("%s: surplus word %q", s.Command, rest[v.max])
 	}
 	if v.changes() {
 		s.followInterval, s.opt.watch = s.opt.watch, 0
@@ -319,11 +309,14 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 		if v.res != noRes {
 			rest = args
 		}
-		return s.named(v.run(ctx, s, rest))
+		return s.named(s.recorded(v, func() error { return v.run(ctx, s, rest) }))
 	}
 	list, err := s.resources(ctx, v, res)
 	if err != nil {
 		return err
+	}
+	if s.result != nil {
+		s.result.several = v.readOnly && v.json && (res == "all" || strings.Contains(res, ","))
 	}
 	return s.each(ctx, v, list, rest)
 }

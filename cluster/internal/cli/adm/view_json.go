@@ -2,7 +2,6 @@ package adm
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 
 	"mars/cluster/internal/admin/refusal"
@@ -21,27 +20,17 @@ type jsonHead struct {
 	Lamport float64 `json:"lamport_time_seconds"` // of the cluster
 }
 
+func newJSONHead(command string, env Env) jsonHead {
+	now := float64(env.Now().UnixMilli()) / 1000
+	return jsonHead{jsonFormat, command, now, now}
+}
+
 func (s *session) jsonHead() jsonHead {
-	now := float64(s.env.Now().UnixMilli()) / 1000
-	head := jsonHead{jsonFormat, s.Command, now, now}
+	head := newJSONHead(s.Command, s.env)
 	if s.Tree != nil {
 		head.Lamport = float64(s.Tree.Clock().Now()/1e6) / 1000
 	}
 	return head
-}
-
-// printJSON prints one document: indented, or in one line while watching.
-func (s *session) printJSON(to func(string), doc any) error {
-	marshal := func() ([]byte, error) { return json.MarshalIndent(doc, "", "  ") }
-	if s.opt.watch > 0 {
-		marshal = func() ([]byte, error) { return json.Marshal(doc) }
-	}
-	data, err := marshal()
-	if err != nil {
-		return err
-	}
-	to(string(data) + "\n")
-	return nil
 }
 
 // viewDocument is `view --json`.
@@ -51,7 +40,7 @@ type viewDocument struct {
 	Resources []*status.Report   `json:"resources"`
 }
 
-// renderJSON writes the view to the buffer as JSON.
+// renderJSON prints the view as JSON.
 func (v *viewer) renderJSON(ctx context.Context) error {
 	list, err := v.list(ctx)
 	if err != nil {

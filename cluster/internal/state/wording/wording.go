@@ -110,13 +110,3 @@ func Seconds(d time.Duration) *float64 {
 	s := max(0, math.Round(d.Seconds()*1000)/1000)
 	return &s
 }
-
-// Progress describes work on bytes, with its rate and the remaining time.
-func Progress(done, total int64, elapsed time.Duration) string {
-	text := fmt.Sprintf("%d %% of %s", 100*done/max(1, total), SizeText(total))
-	if done > 0 && elapsed > 0 {
-		rate := float64(done) / elapsed.Seconds()
-		text += fmt.Sprintf(", %s left at %s/s", SpanText(float64(total-done)/rate), SizeText(int64(rate)))
-	}
-	return text
-}

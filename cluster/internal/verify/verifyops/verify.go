@@ -90,7 +90,7 @@ func AwaitVerify(ctx context.Context, s *control.Session, token schema.VerifyTok
 	var finished time.Time
 	var failure error
 	led := s.Env.Clock()
-	err := s.Await(ctx, s.Where(), "the copies are compared", dirs, func(t *symlinktree.Snapshot) (bool, string) {
+	err := s.Measuring(slowestScan).Await(ctx, s.Where(), "the copies are compared", dirs, func(t *symlinktree.Snapshot) (bool, string) {
 		c, state, now := s.Status(), verifystate.Read(t, s.Res), s.Env.Clock()
 		report := c.Verify()
 		if report == nil {
@@ -203,4 +203,16 @@ func SetVerifyInterval(s *control.Session, interval time.Duration) error {
 		s.Warn("all disks of %s are read every %v; days are written as 7d", s.Res, interval)
 	}
 	return s.Apply([]change.Op{change.Set(link.To(seconds))})
+}
+
+// slowestScan measures the member that has the most left to read.
+func slowestScan(c *status.Context) (w control.Work) {
+	state := verifystate.Read(c.Tree, c.Resource())
+	for _, m := range status.Members(c.Tree, c.Res) {
+		scan := schema.VerifyScanning.Of(c.Resource(), m).Get(c.Tree)
+		if state.Running() && scan.Mark == state.Run.Mark && scan.State == schema.ScanReads && scan.Total-scan.Read > w.Rest {
+			w = control.Work{Name: "comparing " + m, Rest: scan.Total - scan.Read, Total: scan.Total}
+		}
+	}
+	return w
 }

@@ -1,0 +1,204 @@
+package adm
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/cli/macro"
+	"mars/internal/sys/lists"
+)
+
+// otherNames has, for a command, the names that other products such as ZFS, LVM and DRBD have for it. It also lists
+// the commands that consist of several words.
+var otherNames = map[string]string{
+	"failover":            "takeover take-over promote fail-over failback",
+	"failover or primary": "switchover handover",
+	"secondary":           "demote",
+	"rewind":              "rollback roll-back revert undo snapshot-rollback snapshot-revert snapshot-restore lvconvert",
+	"clone":               "copy cp duplicate fork snapshot-clone resource-clone",
+	"snapshot":            "snapshot-create snapshot-take checkpoint",
+	"mark":                "bookmark tag mark-create",
+	"mark --delete":       "unmark",
+	"create-resource":     "create lvcreate",
+	"resize":              "grow extend expand lvextend lvresize resource-resize volume-resize",
+	"verify":              "scrub compare",
+	"invalidate":          "resync resilver",
+	"move":                "migrate mv pvmove replace",
+	"evacuate":            "drain",
+	"backup":              "send backup-create",
+	"restore":             "receive recv recover backup-restore",
+	"status":              "health info overview",
+	"top":                 "iostat monitor",
+	"history":             "events events2",
+	"wait-resource":       "wait-sync",
+	"up":                  "start",
+	"down":                "stop",
+	"invite":              "node-add",
+	"leave-cluster":       "node-delete",
+	"list resources":      "ls lvs lvdisplay sh-resources",
+	"list nodes":          "",
+	"list pools":          "vgs pvs vgdisplay zpool df",
+	"list volumes":        "",
+	"list snapshots":      "",
+	"list marks":          "",
+	"list settings":       "get config get-retention get-protection get-admission get-key get-disk get-backup get-copies get-archive",
+	"archive list":        "backup-list",
+	"archive check":       "backup-check",
+	"archive prune":       "prune forget",
+	"archive open":        "",
+	"archive wait":        "",
+	"archive key":         "",
+
+	"delete-resource or snapshot-delete": "delete lvremove",
+}
+
+// synonyms has one word for all that mean the same in the name of a command.
+var synonyms = map[string]string{
+	"ls": "list", "show": "list", "rm": "delete", "del": "delete", "remove": "delete", "destroy": "delete", "drop": "delete",
+	"add": "create", "new": "create", "make": "create", "cancel": "stop", "abort": "stop", "suspend": "pause",
+	"snap": "snapshot", "res": "resource", "vol": "volume", "host": "node", "peer": "node",
+}
+
+// meaningOf returns a text that is equal for names which differ only in order, case, separators, plurals and synonyms.
+func meaningOf(name string) string {
+	words := strings.FieldsFunc(strings.ToLower(name), func(c rune) bool { return c == '-' || c == '_' || c == ' ' })
+	for i, w := range words {
+		words[i] = strings.TrimSuffix(w, "s")
+		for _, form := range []string{w, words[i]} {
+			if same, ok := synonyms[form]; ok {
+				words[i] = same
+			}
+		}
+	}
+	slices.Sort(words)
+	return strings.Join(words, "-")
+}
+
+// spelling is a name that a user can try for a command.
+type spelling struct{ name, command string }
+
+func spellings() (all []spelling) {
+	for _, v := range verbsFor("") {
+		if !isMacroCommand(v.name) {
+			all = append(all, spelling{v.name, v.name})
+		}
+	}
+	for command, names := range otherNames {
+		for _, name := range append(strings.Fields(names), command) {
+			all = append(all, spelling{name, command})
+		}
+	}
+	return all
+}
+
+// commandsWhere returns the commands with a spelling that matches, in sorted order.
+func commandsWhere(matches func(spelling) bool) []string {
+	found := lists.Map(lists.Filter(spellings(), matches), func(s spelling) string { return s.command })
+	slices.Sort(found)
+	return slices.Compact(found)
+}
+
+// commandsMeant returns the commands that have the meaning of a name.
+func commandsMeant(name string) []string {
+	if exact := commandsWhere(func(s spelling) bool { return s.name == name }); len(exact) > 0 {
+		return exact
+	}
+	meaning := meaningOf(name)
+	return commandsWhere(func(s spelling) bool { return meaningOf(s.name) == meaning })
+}
+
+// maxSuggestions limits the commands in a hint.
+const maxSuggestions = 5
+
+// suggest returns the commands that an unknown command and the words after it can mean.
+func suggest(name string, words []string) []string {
+	if meaningOf(name) == "" {
+		return nil
+	}
+	name, words = strings.ToLower(name), words[:min(2, len(words))]
+	joined := lists.Map(words, func(w string) string { return name + " " + w })
+	for _, text := range append(joined, name, "list "+name) {
+		if found := commandsMeant(text); len(found) > 0 {
+			return found
+		}
+	}
+	meaning := meaningOf(name)
+	for limit := 1; limit <= min(3, len(name)/3); limit++ {
+		if found := commandsWhere(func(s spelling) bool {
+			return min(typos(name, s.name), typos(meaning, meaningOf(s.name))+1) <= limit
+		}); len(found) > 0 {
+			return found
+		}
+	}
+	found := commandsWhere(func(s spelling) bool {
+		if len(name) < 3 || !strings.HasPrefix(s.name, name) && !strings.HasSuffix(s.name, "-"+name) {
+			return false
+		}
+		v := findVerb(s.name)
+		return v != nil && !v.hidden
+	})
+	if len(found) == 0 && len(words) > 0 { // the resource, or the name of another program, stands first
+		return commandsMeant(words[0])
+	}
+	return found
+}
+
+// typos returns the edit distance of two words. Two swapped letters count as one.
+func typos(a, b string) int {
+	for i := 1; i < len(a) && len(a) == len(b); i++ {
+		if a[i-1] != b[i-1] && a[:i-1]+a[i:i+1]+a[i-1:i]+a[i+1:] == b {
+			return 1
+		}
+	}
+	return macro.Distance(a, b)
+}
+
+func didYouMean(commands []string) string {
+	if len(commands) == 0 || len(commands) > maxSuggestions {
+		return "marsadm help lists the commands"
+	}
+	return "did you mean " + strings.Join(commands, " or ") + "?"
+}
+
+func unknownCommand(name string, words []string) error {
+	return &refusal.UsageError{Reason: fmt.Sprintf("unknown command %q", name), Hint: didYouMean(suggest(name, words))}
+}
+
+// addHint completes the error of a command whose words are wrong: with the command that they mean, as in "snapshot delete
+// r0 old", or else with the usage.
+func addHint(err error, v *verb, words []string) {
+	usage, wrong := errors.AsType[*refusal.UsageError](err)
+	refused, _ := errors.AsType[*refusal.Error](err)
+	for _, word := range words[:min(2, len(words))] {
+		if word == "" || !wrong && (refused == nil || refused.Code != refusal.NotFound || refused.Resource != word) {
+			continue
+		}
+		typed := v.name + " " + word
+		switch meant := commandsMeant(typed); {
+		case len(meant) == 0 || slices.Contains(meant, typed):
+		case slices.Contains(meant, v.name): // the word is surplus
+		case wrong:
+			usage.Hint = didYouMean(meant)
+		default:
+			refused.Hint = didYouMean(meant)
+		}
+	}
+	if wrong && usage.Hint == "" {
+		usage.Hint = "usage: marsadm " + strings.TrimSpace(v.name+" "+v.args)
+	}
+}
+
+// warnOfCommandAsName warns if a new snapshot or mark has a name like "list". Such a name is valid.
+func (j *job) warnOfCommandAsName() {
+	undo := map[string]string{"snapshot": "snapshot-delete", "mark": "mark --delete"}[j.Command]
+	if undo == "" || len(j.args) != 1 || j.opt.afterDashes > 0 || j.opt.delete {
+		return
+	}
+	name := j.args[0]
+	if meant := commandsMeant(j.Command + " " + name); len(meant) > 0 && !slices.Contains(meant, j.Command) {
+		j.Warn("%q is the name of the new %s; %s To delete it: marsadm %s %s %s", name, j.Command, didYouMean(meant), undo, j.Res, name)
+	}
+}
