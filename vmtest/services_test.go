@@ -1,23 +1,27 @@
 package vmtest
 
 import (
-	"regexp"
+	"os"
 	"strings"
 	"testing"
 
 	"mars/internal/testkit/testutil"
 )
 
-// TestServiceTemplates: with the first templates of docs/integrate/SERVICES.md, a mount and its application follow the role.
+// TestServiceTemplates: with the shipped templates, a mount and its application follow the role.
 func TestServiceTemplates(t *testing.T) {
 	testutil.Soak(t)
 	n := NewNode(t, "hosta", smallSize, WithSystemd())
 	n.Create("127.0.0.1")
 	n.install()
 	n.Sh("mkdir -p /etc/marsadm/systemd-templates")
-	template := regexp.MustCompile(`(?m)^# (/etc/marsadm/systemd-templates/\S+)\n((?:#   .*\n)+)`)
-	for _, m := range template.FindAllStringSubmatch(packaged(t, "docs/integrate/SERVICES.md"), -1) {
-		n.Write(m[1], []byte(strings.ReplaceAll(m[2], "#   ", "")), 0o644)
+	const examples = "packaging/examples/systemd-templates/"
+	templates, err := os.ReadDir("../" + examples)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range templates {
+		n.Write("/etc/marsadm/systemd-templates/"+f.Name(), []byte(packaged(t, examples+f.Name())), 0o644)
 	}
 	n.Write("/bin/app", []byte("#!/bin/sh\ncd $1 && echo started >>log && exec sleep infinity\n"), 0o755)
 	n.Systemd()

@@ -51,18 +51,19 @@ func TestPastPostgreSQL(t *testing.T) {
 	a.Adm("consistent", "r0", "--", "true")
 	rig.Replicates(a, b, "r0")
 
-	script := b.Path("has-orders")
-	rig.WriteFile(t, script, 0o700, postgres.ScriptOf(t, "PAST.md", t.Name()))
-	out := b.Adm("bisect", "r0", "--", script)
+	withOrders := func(args ...string) []string {
+		return append(args, "--", postgres.SnapshotScript(t), p.Data, dir, "--", "psql", "-XAtc", "select 'orders: ' || count(*) from orders")
+	}
+	out := b.Adm(withOrders("bisect", "r0")...)
 	found := regexp.MustCompile(`last good: (\S+) .*\nfirst bad: (\S+) `).FindStringSubmatch(out)
 	if found == nil || !strings.Contains(out, "between them: a write of") {
 		t.Fatalf("bisect has found no write:\n%s", out)
 	}
 	t.Logf("%d runs", len(regexp.MustCompile(`(?m)^run \d+`).FindAllString(out, -1)))
-	if got := b.Adm("snapshot", "r0", "--writable", "--at", found[1], "--", script); !strings.Contains(got, fmt.Sprintf("orders: %d\n", rows)) {
+	if got := b.Adm(withOrders("snapshot", "r0", "--writable", "--at", found[1])...); !strings.Contains(got, fmt.Sprintf("orders: %d\n", rows)) {
 		t.Errorf("the last good moment lacks rows:\n%s", got)
 	}
-	if _, said, code := b.Try("snapshot", "r0", "--writable", "--at", found[2], "--", script); code != 1 || !strings.Contains(said, "does not exist") {
+	if _, said, code := b.Try(withOrders("snapshot", "r0", "--writable", "--at", found[2])...); code != 1 || !strings.Contains(said, "does not exist") {
 		t.Errorf("the first bad moment: exit code %d: %s", code, said)
 	}
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -38,7 +39,7 @@ func start(p *postgres.Server) {
 	p.Run("pg_ctl", "-l", p.Data+"/server.log", "-t", "600", "-o", "-k "+p.Sockets+" -c listen_addresses= -c shared_buffers=4MB -c max_wal_size=16MB", "start")
 }
 
-// TestSnapshotPostgreSQL: while pgbench runs on the primary, the script of docs/protect/SNAPSHOTS.md starts PostgreSQL from a
+// TestSnapshotPostgreSQL: while pgbench runs on the primary, the shipped script starts PostgreSQL from a
 // snapshot of the secondary. The database passes pg_amcheck and has the transactions that were replicated. As a negative
 // control the script fails with a damaged index, and that damage stays in its snapshot.
 func TestSnapshotPostgreSQL(t *testing.T) {
@@ -63,14 +64,14 @@ func TestSnapshotPostgreSQL(t *testing.T) {
 		return nil
 	})
 
-	script := b.Path("rehearsal")
-	rig.WriteFile(t, script, 0o700, postgres.ScriptOf(t, "SNAPSHOTS.md", t.Name())+`pg psql -h "$dir/data" -XAt -c "`+postgres.CountTransactions+`"`)
+	script, dir := postgres.SnapshotScript(t), filepath.Dir(p.Data)
+	const count = `cat "$PGDATA/snapshot.log" && pg_amcheck --all --install-missing --heapallindexed && psql -XAtc "$0"`
 	rig.Repeat(t, 2, func(int) {
 		more()
 		committed := postgres.Transactions(t, p.Query(postgres.CountTransactions))
 		a.Adm("consistent", "r0", "--", "true") // moves the position of hosta past these transactions
 		rig.Replicates(a, b, "r0")
-		out := b.Adm("rehearse", "r0", "--", script)
+		out := b.Adm("rehearse", "r0", "--", script, p.Data, dir, "--", "sh", "-c", count, postgres.CountTransactions)
 		if found := postgres.Transactions(t, out); committed == 0 || found < committed || !strings.Contains(out, "automatic recovery in progress") {
 			t.Errorf("the snapshot has %d transactions, want at least %d after a recovery:\n%s", found, committed, out)
 		} else {
@@ -78,11 +79,11 @@ func TestSnapshotPostgreSQL(t *testing.T) {
 		}
 	})
 
-	const damage = `mount "$MARS_DEVICE" "$1" && dd if=/dev/urandom of="$1/data/$2" bs=8k seek=1 count=1 conv=notrunc; umount "$1"; exec "$3"`
-	if out, said, code := b.Try("rehearse", "r0", "--", "sh", "-c", damage, "-", t.TempDir(), victim, script); code == 0 || !strings.Contains(out+said, "victim") {
+	const damage = `mount "$MARS_DEVICE" "$1" && dd if=/dev/urandom of="$1/data/$2" bs=8k seek=1 count=1 conv=notrunc; umount "$1"; shift 2; exec "$@"`
+	if out, said, code := b.Try("rehearse", "r0", "--", "sh", "-c", damage, "-", t.TempDir(), victim, script, p.Data, dir); code == 0 || !strings.Contains(out+said, "victim") {
 		t.Errorf("a rehearsal with a damaged index: exit code %d, want an error of pg_amcheck: %s%s", code, out, said)
 	}
-	b.Adm("rehearse", "r0", "--", script)
+	b.Adm("rehearse", "r0", "--", script, p.Data, dir)
 	stop()
 	p.Run("pg_amcheck", "--all", "--install-missing")
 	hasNoSnapshots(b)

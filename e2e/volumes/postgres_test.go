@@ -1,7 +1,6 @@
 package volumes
 
 import (
-	"strings"
 	"testing"
 
 	"mars/e2e/internal/postgres"
@@ -65,8 +64,8 @@ func TestVolumesPostgreSQL(t *testing.T) {
 	}
 }
 
-// TestRehearsalOfVolumes: the script of docs/integrate/DATABASES.md starts a copy of a database beside the real one, and leaves
-// the real WAL alone. The script for one volume refuses that database.
+// TestRehearsalOfVolumes: the shipped script starts a copy of a database beside the real one, and leaves
+// the real WAL alone. Without the mount point of the WAL, the script refuses that database.
 func TestRehearsalOfVolumes(t *testing.T) {
 	c, p := postgres.NewPair(t, "db", "db.wal", rig.WithNetwork())
 	a := c.Nodes[0]
@@ -75,16 +74,13 @@ func TestRehearsalOfVolumes(t *testing.T) {
 	a.Adm("attach-fuse", "db")
 	p.Create(a)
 	const onlyInCopy = "only_in_the_copy"
-	paths := strings.NewReplacer("/srv/db/data", p.Data, "/srv/db", p.Dir+"/data", "/srv/wal", p.Dir+"/wal", "$dir/data", "$dir/pg")
-	script := a.Path("rehearsal")
-	rig.WriteFile(t, script, 0o700, paths.Replace(postgres.ScriptOf(t, "DATABASES.md", t.Name()))+
-		`pg psql -h $data -Xc "create table `+onlyInCopy+` (n int)"; grep -rl `+onlyInCopy+" $data/pg_wal/")
-	a.Adm("rehearse", "db", "--", "unshare", "-m", "-i", script)
+	const write = `pg_amcheck --all --install-missing --heapallindexed && psql -Xc "create table $0 (n int)" && grep -rl "$0" "$PGDATA/pg_wal/"`
+	rehearse := []string{"rehearse", "db", "--", postgres.SnapshotScript(t), p.Data, p.Dir + "/data"}
+	a.Adm(append(rehearse, "wal="+p.Dir+"/wal", "--", "sh", "-c", write, onlyInCopy)...)
 	if files, _ := rig.TryTool(t, "grep", "-rl", onlyInCopy, p.Dir+"/wal"); files != "" {
 		t.Errorf("the copy has written to %s", files)
 	}
-	rig.WriteFile(t, script, 0o700, paths.Replace(postgres.ScriptOf(t, "SNAPSHOTS.md", "TestSnapshotPostgreSQL")))
-	rig.WantSaid(a, 1, "these links can lead to the real database", "rehearse", "db", "--", script)
+	rig.WantSaid(a, 128, "these paths lead out of the snapshot", rehearse...)
 	p.Query("checkpoint")
 }
 

@@ -2,6 +2,7 @@
 package postgres
 
 import (
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -45,12 +46,12 @@ func Transactions(t testing.TB, output string) int {
 	return n
 }
 
-// ScriptOf returns the script that a page of the manual leaves to a test.
-func ScriptOf(t *testing.T, page, test string) string {
+// SnapshotScript returns the path of the shipped script that starts PostgreSQL from a snapshot.
+func SnapshotScript(t testing.TB) string {
 	t.Helper()
-	found := regexp.MustCompile("(?s)" + test + " runs it -->\n```sh\n(.*?)```").FindSubmatch(rig.ReadFile(t, rig.Repository+"/docs/"+page))
-	if found == nil {
-		t.Fatalf("%s has no script for %s", page, test)
+	path, err := filepath.Abs(rig.Repository + "/packaging/examples/postgresql-snapshot")
+	if err != nil {
+		t.Fatal(err)
 	}
-	return string(found[1])
+	return path
 }
