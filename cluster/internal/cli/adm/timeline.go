@@ -120,9 +120,8 @@ func (j *job) timelineDocument(
 ) timelineDocument {
 	d := timelineDocument{j.jsonHead(), string(j.Res), append([]status.TimelineReport{}, members...), []rangeReport{},
 		[]rateReport{}, []markReport{}, j.archives()}
-	place := func(p timeline.Place) placeReport { return placeReport{p.At.String(), unixSeconds(p.Time)} }
 	for _, r := range line.Ranges() {
-		one := rangeReport{From: place(r.From), To: place(r.To), Written: r.Written, Gap: string(r.Gap)}
+		one := rangeReport{From: placeJSON(r.From), To: placeJSON(r.To), Written: r.Written, Gap: string(r.Gap)}
 		if !r.Discarded.IsZero() {
 			one.Discarded = new(unixSeconds(r.Discarded))
 		}
@@ -132,7 +131,7 @@ func (j *job) timelineDocument(
 		d.Rate = append(d.Rate, rateReport{unixSeconds(b.From), unixSeconds(b.To), b.Written, b.Kept})
 	}
 	for _, m := range marks {
-		d.Marks = append(d.Marks, markReport{m.Name, place(m.Place), canOpen(line, m)})
+		d.Marks = append(d.Marks, markReport{m.Name, placeJSON(m.Place), canOpen(line, m)})
 	}
 	return d
 }
