@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/internal/state/message"
 	"mars/internal/sys/logkey"
+	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
 
@@ -22,6 +23,10 @@ type Filter struct {
 	last *symlinktree.Snapshot
 	bad  map[string]string            // path -> what is wrong with the link
 	good map[string]symlinktree.Entry // path -> last valid value of a broken link
+
+	fs     vfs.FS // nil without KeepIn
+	file   string
+	stored map[string]lastValid // the content of file, by path
 }
 
 // maxBrokenListed is the number of links that a message lists.
@@ -33,7 +38,7 @@ func (v *Filter) Clean(s *symlinktree.Snapshot, dirs []string) *symlinktree.Snap
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.bad == nil {
-		v.bad, v.good = make(map[string]string), make(map[string]symlinktree.Entry)
+		v.bad, v.good = make(map[string]string), v.load(s)
 	}
 	for _, dir := range dirs {
 		if v.last == nil {
@@ -44,6 +49,7 @@ func (v *Filter) Clean(s *symlinktree.Snapshot, dirs []string) *symlinktree.Snap
 		v.compare(before, now)
 	}
 	v.last = s
+	v.store(s)
 	if len(v.bad) == 0 {
 		return s
 	}
@@ -109,6 +115,11 @@ func (v *Filter) Message() message.Message {
 	reason := message.Reason{Code: message.BrokenLinks}
 	for _, p := range slices.Sorted(maps.Keys(v.good)) {
 		reason = reason.With(p, v.good[p].Value)
+	}
+	for _, p := range slices.Sorted(maps.Keys(v.bad)) {
+		if _, ok := v.good[p]; !ok {
+			reason = reason.With(p, "")
+		}
 	}
 	var parts []string
 	for _, p := range slices.Sorted(maps.Keys(v.bad)) {

@@ -46,6 +46,7 @@ type Replica struct {
 // Init initializes a replica whose exported fields are set.
 func (r *Replica) Init() *Replica {
 	r.filter.Log, r.wake = r.Log, make(chan struct{}, 1)
+	r.filter.KeepIn(r.FS, filepath.Join(r.Root, schema.LastValidFile.Of(r.Res, r.Node).Path))
 	return r
 }
 
@@ -123,7 +124,7 @@ func (r *Replica) Sync() error { return r.Tree.SyncDir(r.Res.Dir()) }
 // BrokenLinks describes the broken links; zero if there are none.
 func (r *Replica) BrokenLinks() message.Message { return r.filter.Message() }
 
-// Mend rewrites broken links that only this node writes. Otherwise their last valid value would be lost at a restart.
+// Mend rewrites broken links that only this node writes.
 // Status links need no mending, because each round publishes them.
 func (r *Replica) Mend(s *symlinktree.Snapshot) {
 	if !schema.Disk.Of(r.Res, r.Node).Exists(s) {

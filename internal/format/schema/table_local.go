@@ -43,6 +43,9 @@ var (
 	TrendFile    = ofHost("local-H/trend", file, marsd, 0, "lag, rates and events of the last days, for `marsadm history`")
 	LinkAgesFile = ofHost("local-H/ages", file, marsd, 0,
 		"when the Lamport clock of H passed which stamp, by the monotonic clock; the ages of links follow from it")
+	HostLastValidFile = ofHost("local-H/last-valid", file, marsd, 0,
+		"JSON: the last valid value and stamp of each broken link of the cluster")
+	LastValidFile = ofMember("resource-R/local-H/last-valid", file, marsd, 0, "the same for the links of R")
 	AttachFuse = ofMember("resource-R/local-H/attach-fuse", onOff, by("attach-fuse, detach-fuse"), 0,
 		"H provides R as a block device with FUSE whenever it is primary")
 	KernelDevice = ofMember("resource-R/local-H/nbd-device", kernelIndex, marsd, 0,

@@ -33,7 +33,7 @@ const (
 	TreeFails Code = "tree-fails" // it is read-only, or has errors; no arguments
 
 	OldSecret   Code = "old-secret"   // Cause keeps the old secret in the file Path
-	BrokenLinks Code = "broken-links" // each argument is the path of a broken link, with the value that stays in force
+	BrokenLinks Code = "broken-links" // each argument is the path of a broken link, with the value that stays in force, or ""
 	DiskError   Code = "disk-error"   // a disk has failed with Cause; Path is empty if it can be any disk
 	DeadDevice  Code = "dead-device"  // the device Path of an earlier marsd is still in use
 

@@ -1,0 +1,39 @@
+package local
+
+import (
+	"log/slog"
+	"testing"
+
+	"mars/internal/sys/vfs"
+	"mars/symlinktree"
+)
+
+// The last valid value outlasts restarts with its stamp, and is forgotten when the link is repaired.
+func TestLastValidAfterRestart(t *testing.T) {
+	tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "a"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	start := func() *Replica {
+		return (&Replica{Node: "a", Res: "r0", Root: tree.Root(), Tree: tree, FS: vfs.OS, Log: slog.New(slog.DiscardHandler)}).Init()
+	}
+	const path = "resource-r0/todo-a/allow-replay"
+	r := start()
+	r.Put(path, "1")
+	want, _ := r.Links().Entry(path)
+	r.Put(path, "yes")
+	for restarts := range 3 {
+		if got, _ := r.Links().Entry(path); got != want || r.BrokenLinks().Reason.Arg(path) != "1" {
+			t.Errorf("after %d restarts the link is %v, want %v: %v", restarts, got, want, r.BrokenLinks())
+		}
+		r = start()
+	}
+	r.Put(path, "0")
+	if got, _ := r.Links().Get(path); got != "0" {
+		t.Errorf("the repaired link is %q", got)
+	}
+	r.Put(path, "no")
+	if got, ok := start().Links().Get(path); ok {
+		t.Errorf("the outdated value %q is in force", got)
+	}
+}
