@@ -2,7 +2,6 @@ package space
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 
 	"mars/internal/format/input"
@@ -38,7 +37,7 @@ func ParseAmount(s string) (a Amount, err error) {
 		}
 	}
 	if percent != "" || both {
-		a.Percent, err = strconv.ParseFloat(strings.TrimSuffix(percent, "%"), 64)
+		a.Percent, err = input.Percent(percent)
 		if err != nil || !strings.HasSuffix(percent, "%") || !(a.Percent > 0 && a.Percent <= 100) {
 			return a, fmt.Errorf("%q is not an amount of space: want SIZE (as in 2G), PERCENT%% or SIZE:PERCENT%%", s)
 		}

@@ -19,12 +19,8 @@ func percent(to *int) pflag.Value { return numberWithUnit(to, 100, "%") }
 
 func numberWithUnit[T int | int64](to *T, most int64, unit string) pflag.Value {
 	return input.NewFlag(to, fmt.Sprintf("%T", *to), func(s string) (T, error) {
-		digits, base := strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(s), unit)), 0
-		if strings.Trim(digits, "0123456789") == "" {
-			base = 10 // a leading zero does not make it octal
-		}
-		n, err := strconv.ParseInt(digits, base, 64)
-		if err != nil || n < 0 || n > most {
+		n, err := input.Count(strings.TrimSuffix(strings.TrimSpace(s), unit))
+		if err != nil || int64(n) > most {
 			return 0, fmt.Errorf("%q is not a whole number from 0 to %d", s, most)
 		}
 		return T(n), nil

@@ -70,6 +70,7 @@ func New() *Settings {
 // Flags defines a flag for each setting that a file can have, and --config.
 func (s *Settings) Flags(f *pflag.FlagSet) {
 	f.SortFlags = false
+	f.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName { return pflag.NormalizedName(input.Key(name)) })
 	s.nodeFlags(f)
 	s.nbdFlags(f)
 	s.logFlags(f)

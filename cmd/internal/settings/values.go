@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/pflag"
 
@@ -25,15 +24,13 @@ import (
 
 func plain[T any](v T) string { return fmt.Sprint(v) }
 
-func lowerWord(s string) string { return strings.ToLower(strings.TrimSpace(s)) }
-
 // text returns a flag whose value is shown as it is stored.
 func text[T any](to *T, parse func(string) (T, error)) pflag.Value {
 	return input.NewFlag(to, "string", parse, plain)
 }
 
 func duration(to *time.Duration) pflag.Value {
-	return input.NewFlag(to, "duration", input.Duration, input.FormatDuration)
+	return input.NewFlag(to, "duration", input.Span, input.FormatDuration)
 }
 
 // group returns a flag for a group of users, by name or number.
@@ -60,18 +57,8 @@ func secretFile(node *cluster.Config) pflag.Value {
 	})
 }
 
-func parseSwitch(s string) (bool, error) {
-	switch lowerWord(s) {
-	case "1", "t", "true", "yes", "on":
-		return true, nil
-	case "0", "f", "false", "no", "off":
-		return false, nil
-	}
-	return false, fmt.Errorf("%q is neither on nor off", s)
-}
-
 func onOff(f *pflag.FlagSet, to *bool, name, usage string) {
-	f.VarPF(input.NewFlag(to, "bool", parseSwitch, plain), name, "", usage).NoOptDefVal = "true"
+	f.VarPF(input.NewFlag(to, "bool", input.Switch, plain), name, "", usage).NoOptDefVal = "true"
 }
 
 // parsePort reads ADDR:PORT, or nothing.
@@ -91,10 +78,10 @@ func choice(to *string, words ...string) pflag.Value {
 }
 
 func parseChoice(s string, words ...string) (string, error) {
-	if !slices.Contains(words, lowerWord(s)) {
+	if !slices.Contains(words, input.Key(s)) {
 		return "", fmt.Errorf("%q is none of %s", s, strings.Join(words, ", "))
 	}
-	return lowerWord(s), nil
+	return input.Key(s), nil
 }
 
 func compression(always *bool) pflag.Value {
@@ -106,7 +93,7 @@ func compression(always *bool) pflag.Value {
 }
 
 func parseDurability(s string) (device.Durability, error) {
-	return device.ParseDurability(lowerWord(s))
+	return device.ParseDurability(input.Key(s))
 }
 
 func logLevel(to *slog.Level) pflag.Value {
@@ -115,7 +102,7 @@ func logLevel(to *slog.Level) pflag.Value {
 			err = fmt.Errorf("%q is none of debug, info, warn, error", s)
 		}
 		return level, err
-	}, func(level slog.Level) string { return lowerWord(level.String()) })
+	}, func(level slog.Level) string { return input.Key(level.String()) })
 }
 
 func parseNodeName(s string) (string, error) {
@@ -128,10 +115,9 @@ func parseNodeName(s string) (string, error) {
 // wordList returns a flag for words that are separated by commas or blanks. Each use of the flag adds to the list.
 func wordList(to *[]string, check func(word string) error) pflag.Value {
 	return input.NewFlag(to, "stringSlice", func(s string) ([]string, error) {
-		words := strings.FieldsFunc(s, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
-		for i, w := range words {
-			words[i] = input.Unquote(w)
-			if err := check(words[i]); err != nil {
+		words := input.Words(s)
+		for _, w := range words {
+			if err := check(w); err != nil {
 				return nil, err
 			}
 		}

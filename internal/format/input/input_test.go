@@ -50,18 +50,18 @@ func TestSize(t *testing.T) {
 	}
 }
 
-func TestDuration(t *testing.T) {
+func TestSpan(t *testing.T) {
 	for in, want := range map[string]time.Duration{
 		"5s": 5 * time.Second, "1m30s": 90 * time.Second, "1.5h": 90 * time.Minute, "0": 0, "500ms": 500 * time.Millisecond,
 		" 5 s ": 5 * time.Second, "5 sec": 5 * time.Second, "2 min 30 s": 150 * time.Second, "5S": 5 * time.Second, "1 Hour": time.Hour,
 	} {
-		if got, err := Duration(in); err != nil || got != want {
-			t.Errorf("Duration(%q) = %s, %v, want %s", in, got, err, want)
+		if got, err := Span(in); err != nil || got != want {
+			t.Errorf("Span(%q) = %s, %v, want %s", in, got, err, want)
 		}
 	}
-	for _, in := range []string{"", "5", "s", "5 parsecs", "5s!", "1,5s"} {
-		if got, err := Duration(in); err == nil {
-			t.Errorf("Duration(%q) = %s, want an error", in, got)
+	for _, in := range []string{"", "5", "s", "5 parsecs", "5s!", "1,5s", "1h30", "NaN", "inf", "99999w", "1d-1h"} {
+		if got, err := Span(in); err == nil {
+			t.Errorf("Span(%q) = %s, want an error", in, got)
 		}
 	}
 }
@@ -76,7 +76,7 @@ func TestFormat(t *testing.T) {
 	}
 	for d, want := range map[time.Duration]string{0: "0s", time.Minute: "1m", time.Hour: "1h", 90 * time.Minute: "1h30m", 90 * time.Second: "1m30s", 200 * time.Millisecond: "200ms", 10 * time.Second: "10s"} {
 		got := FormatDuration(d)
-		if back, err := Duration(got); got != want || err != nil || back != d {
+		if back, err := Span(got); got != want || err != nil || back != d {
 			t.Errorf("FormatDuration(%d) = %s, want %s; read as %s, %v", d, got, want, back, err)
 		}
 	}

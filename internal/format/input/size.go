@@ -35,25 +35,30 @@ func Size(s string, units Units) (int64, error) {
 	number, letter, rest := m[1], m[2], m[3]
 	base := int64(1024)
 	if letter != "" && letter >= "a" {
-		upper := number + strings.ToUpper(letter)
-		switch {
-		case units == Binary:
-			return 0, fmt.Errorf("%q has a lower-case unit: write %s for units of 1024", s, upper)
-		case rest != "":
-			return 0, fmt.Errorf("%q is ambiguous: write %s for units of 1024, %s for units of 1000", s, upper, number+letter)
+		if units == Binary || rest != "" {
+			decimal := number + letter
+			if units == Binary {
+				decimal = scaled(number, letter, 1000).String()
+			}
+			return 0, &AmbiguousError{s, number + strings.ToUpper(letter) + " for units of 1024", decimal + " for units of 1000"}
 		}
 		base = 1000
 	}
+	n := scaled(number, letter, base)
+	if n.Cmp(big.NewInt(MaxSize)) > 0 {
+		return 0, fmt.Errorf("%q is more than the largest size, %d bytes", s, int64(MaxSize))
+	}
+	return n.Int64(), nil
+}
+
+// scaled returns the whole bytes of a number with the letter of a unit.
+func scaled(number, letter string, base int64) *big.Int {
 	v, _ := new(big.Rat).SetString(number) // the pattern admits numbers only
 	if letter != "" {
 		power := int64(strings.Index("KMGTP", strings.ToUpper(letter)) + 1)
 		v.Mul(v, new(big.Rat).SetInt(new(big.Int).Exp(big.NewInt(base), big.NewInt(power), nil)))
 	}
-	n := new(big.Int).Quo(v.Num(), v.Denom())
-	if n.Cmp(big.NewInt(MaxSize)) > 0 {
-		return 0, fmt.Errorf("%q is more than the largest size, %d bytes", s, int64(MaxSize))
-	}
-	return n.Int64(), nil
+	return new(big.Int).Quo(v.Num(), v.Denom())
 }
 
 func (u Units) letters() string {

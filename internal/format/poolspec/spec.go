@@ -38,12 +38,14 @@ var (
 	word    = input.Pattern(`^[A-Za-z0-9_][-A-Za-z0-9_]{0,31}$`)
 	label   = input.Pattern(`^[A-Za-z0-9_][-A-Za-z0-9_./]{0,62}$`)
 	lvmName = input.Pattern(`^[A-Za-z0-9_+][-A-Za-z0-9_+.]*$`)
+	// looseUnit matches a limit with a blank before its unit.
+	looseUnit = input.Pattern(`(?i)(\slimit=[0-9.]+)\s+([KMGTP]i?B?(?:\s|$))`)
 )
 
 // Append adds the pools of a setting to list. Commas separate pools, and each has the form of Spec.String.
 func Append(list []Spec, text string) ([]Spec, error) {
 	for one := range strings.SplitSeq(text, ",") {
-		words := strings.Fields(one)
+		words := strings.Fields(looseUnit().ReplaceAllString(one, "$1$2"))
 		if len(words) == 0 {
 			continue
 		}
@@ -82,20 +84,23 @@ func parseSpec(words []string) (Spec, error) {
 }
 
 func (s *Spec) set(key, value string) (err error) {
-	switch key {
+	switch known := input.Key(key); known {
 	case Dir, LVM, Thin:
 		if s.Kind != "" {
 			return errors.New("a pool has one place; a comma separates pools")
 		}
-		s.Kind, s.Place = key, filepath.Clean(value)
+		s.Kind, s.Place = known, filepath.Clean(value)
 		return s.checkPlace()
 	case "limit":
+		if s.Limit != 0 {
+			return errors.New("a pool has one limit")
+		}
 		if s.Limit, err = input.Size(value, input.Binary); err == nil && s.Limit < minLimit {
 			return errors.New("the limit is less than 1M")
 		}
 		return err
 	}
-	if !label().MatchString(key) || !label().MatchString(value) || s.Labels[key] != "" {
+	if !label().MatchString(key) || !label().MatchString(value) || input.Lookup(s.Labels, key) != "" {
 		return errors.New("a label is KEY=VALUE, once for each key, of letters, digits and _ - . /")
 	}
 	s.Labels[key] = value

@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -55,100 +56,52 @@ func CheckMarkName(name string) error {
 	return nil
 }
 
-// ParseMoment reads a moment as people type it: 10:42, yesterday 18:00, 2026-12-24 10:42:07, RFC 3339, 15m (ago), now, a
-// log position, or the name of a mark. A time without a zone is in that of now. A time of day alone is the last one
-// that has passed.
+// ParseMoment reads a moment as people type or paste it: 10:42, yesterday 18:00, 2026-12-24 10:42:07, RFC 3339, the times
+// of date, journalctl and systemctl, @SECONDS, 15m (ago), now, a log position, or the name of a mark. A time without a
+// zone is in that of now. A time of day alone is the last one that has passed.
 func ParseMoment(text string, now time.Time) (Moment, error) {
 	plain := strings.Join(strings.Fields(input.Unquote(strings.TrimSpace(text))), " ")
-	lower := strings.ToLower(plain)
 	if at, err := logrecord.ParsePosition(plain); err == nil {
 		return Moment{At: at}, nil
 	}
-	if span, err := ParseSpan(strings.TrimPrefix(strings.TrimSuffix(lower, " ago"), "-")); err == nil && span > 0 {
-		return Moment{Time: now.Add(-span)}, nil
-	}
-	switch day, clock, _ := strings.Cut(lower, " "); {
+	_, isNumber := input.Number(plain)
+	switch lower := strings.ToLower(plain); {
 	case lower == "now":
 		return Moment{Time: now}, nil
-	case day == "today":
-		return onDay(text, now, clock)
-	case day == "yesterday":
-		return onDay(text, now.AddDate(0, 0, -1), clock)
+	case lower == "today", lower == "yesterday":
+		return Moment{}, noMoment(text)
 	case markName().MatchString(plain):
 		return Moment{Mark: plain}, nil
-	case len(plain) >= 3 && strings.Contains(plain[:3], ":"):
-		m, err := onDay(text, now, plain)
-		if err == nil && m.Time.After(now) {
-			return onDay(text, now.AddDate(0, 0, -1), plain)
-		}
-		return m, err
+	case strings.HasSuffix(lower, " ago") && !strings.Contains(plain, ";"):
+		return parseAge(text, plain[:len(plain)-len(" ago")], now)
+	case !isNumber && !strings.ContainsAny(plain, ":@"):
+		return parseAge(text, plain, now)
 	}
-	return parseDate(text, plain, now.Location())
+	t, err := parseTime(text, plain, now)
+	return Moment{Time: t}, err
 }
 
-func onDay(typed string, day time.Time, clock string) (Moment, error) {
-	return parseDate(typed, day.Format(time.DateOnly)+" "+clock, day.Location())
+// parseAge reads a span before now. typed is for errors.
+func parseAge(typed, text string, now time.Time) (Moment, error) {
+	span, err := input.Span(strings.TrimPrefix(text, "-"))
+	switch _, ambiguous := errors.AsType[*input.AmbiguousError](err); {
+	case ambiguous:
+		return Moment{}, err
+	case err != nil || span == 0:
+		return Moment{}, noMoment(typed)
+	case text[0] == '+':
+		return Moment{}, fmt.Errorf("%q would be in the future: write '%s ago' for the past", typed, text[1:])
+	}
+	return Moment{Time: now.Add(-span)}, nil
 }
 
-// parseDate reads a date with a time of day. typed is for errors.
-func parseDate(typed, text string, zone *time.Location) (Moment, error) {
-	text = strings.ToUpper(text)
-	if n := len(time.DateOnly); len(text) > n && text[n] == 'T' {
-		text = text[:n] + " " + text[n+1:]
-	}
-	for _, layout := range []string{"2006-01-02 15:04:05", "2006-01-02 15:04"} {
-		if t, err := time.ParseInLocation(layout, text, zone); err == nil {
-			return Moment{Time: t}, checkUnique(typed, t, text[len(time.DateOnly)+1:])
-		}
-		for _, offset := range []string{"Z07:00", " Z07:00", "-0700", " -0700", "-07", " -07"} {
-			if t, err := time.Parse(layout+offset, text); err == nil {
-				return Moment{Time: t}, nil
-			}
-		}
-		// Only these names of zones have one meaning.
-		for _, in := range []*time.Location{time.UTC, zone} {
-			if t, err := time.ParseInLocation(layout+" MST", text, in); err == nil && t.Location() == in {
-				return Moment{Time: t}, nil
-			}
-		}
-	}
-	return Moment{}, fmt.Errorf("%q is not a moment: write 10:42, 'yesterday 18:00', '2026-12-24 10:42:07', 15m, "+
+func noMoment(typed string) error {
+	return fmt.Errorf("%q is not a moment: write 10:42, 'yesterday 18:00', '2026-12-24 10:42:07', 15m, "+
 		"the name of a mark, or a log position", typed)
 }
 
-// checkUnique refuses a time of day that the clocks of its zone have skipped or shown twice.
-func checkUnique(typed string, t time.Time, clock string) error {
-	same := func(u time.Time) bool { return u.Format(time.DateTime) == t.Format(time.DateTime) }
-	skipped := !strings.HasPrefix(clock, t.Format("15:04")) && !strings.HasPrefix("0"+clock, t.Format("15:04"))
-	if skipped || same(t.Add(time.Hour)) || same(t.Add(-time.Hour)) {
-		return fmt.Errorf("%q is not unique, because the clocks were changed then: add the zone, as in '%s'", typed, TimeText(t))
-	}
-	return nil
-}
+// ParseSpan is input.Span.
+func ParseSpan(text string) (time.Duration, error) { return input.Span(text) }
 
-var daysForm = input.Pattern(`^([0-9]{1,4}) ?(?:days?|d) ?(.*)$`)
-
-// ParseSpan reads a span of time that can begin with days: 15m, 24h, 7d, 1d12h.
-func ParseSpan(text string) (span time.Duration, err error) {
-	rest := strings.ToLower(strings.TrimSpace(text))
-	if m := daysForm().FindStringSubmatch(rest); m != nil {
-		days, _ := time.ParseDuration(m[1] + "h") // it has at most four digits
-		if span, rest = 24*days, m[2]; rest == "" {
-			return span, nil
-		}
-	}
-	more, err := input.Duration(rest)
-	if err != nil || more < 0 || span+more < span {
-		return 0, fmt.Errorf("%q is not a span of time like 15m, 24h or 7d", text)
-	}
-	return span + more, nil
-}
-
-// SpanText is the inverse of ParseSpan.
-func SpanText(span time.Duration) string {
-	const day = 24 * time.Hour
-	if span > day && span%day == 0 {
-		return fmt.Sprintf("%dd", span/day)
-	}
-	return input.FormatDuration(span)
-}
+// SpanText is input.FormatSpan.
+func SpanText(span time.Duration) string { return input.FormatSpan(span) }

@@ -61,8 +61,7 @@ func parseLine(line string) (name, value string, err error) {
 		line, _, _ = strings.Cut(line, "#")
 		return "", "", fmt.Errorf("%q is not SETTING = VALUE", strings.TrimSpace(line))
 	}
-	name = strings.ToLower(strings.TrimSpace(line[:i]))
-	name = strings.ReplaceAll(strings.TrimPrefix(name, "--"), "_", "-")
+	name = strings.TrimPrefix(input.Key(line[:i]), "--")
 	value, err = parseValue(strings.TrimSpace(line[i+1:]))
 	return name, value, err
 }

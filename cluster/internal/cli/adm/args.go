@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/cli/macro"
+	"mars/internal/format/input"
 )
 
 // arity tells whether an option takes a value.
@@ -201,7 +202,7 @@ type normalised struct {
 }
 
 // normalise turns a command line in the style of the original into the form for the flag parser: options may stand anywhere; blanks
-// around '=' inside one word are tolerated; --a_b is --a-b; --ip-PEER has a variable name; `force-CMD` is `--force CMD`; h, v, help and
+// around '=' inside one word are tolerated; --A_b is --a-b; --ip-PEER has a variable name; `force-CMD` is `--force CMD`; h, v, help and
 // version work without dashes; a negative number is a word. An unknown option is an error. It is a pure function.
 func normalise(argv []string) (normalised, error) {
 	n := normalised{peerIPs: make(map[string]string)}
@@ -237,7 +238,9 @@ func normalise(argv []string) (normalised, error) {
 		switch {
 		case opt.ignored:
 		case hasValue:
-			opts = append(opts, "--"+opt.name+"="+value)
+			if opts, err = addOption(opts, opt.name, value); err != nil {
+				return normalised{}, err
+			}
 		default:
 			opts = append(opts, "--"+opt.name)
 		}
@@ -262,11 +265,10 @@ func (n *normalised) lookup(name, value string, hasValue bool) (*option, error) 
 		}
 		return findOption(long), nil
 	}
-	long := strings.ReplaceAll(name[2:], "_", "-")
-	if opt := findOption(long); opt != nil {
+	if opt := findOption(input.Key(name[2:])); opt != nil {
 		return opt, nil
 	}
-	if peer, ok := strings.CutPrefix(name, "--ip-"); ok && peer != "" {
+	if kind, peer, _ := strings.Cut(name[2:], "-"); input.Key(kind) == "ip" && peer != "" {
 		if !hasValue || value == "" {
 			return nil, refusal.Usage("option %s needs a value: %s=ADDR", name, name)
 		}
@@ -333,8 +335,8 @@ func isNumber(s string) bool {
 
 // parseOnOff parses the argument of a command that sets a switch.
 func parseOnOff(command, text string) (on bool, err error) {
-	if on = strings.EqualFold(text, "on"); !on && !strings.EqualFold(text, "off") {
-		return false, refusal.Usage("%s: %q is neither on nor off", command, text)
+	if on, err = input.Switch(text); err != nil {
+		return false, refusal.Usage("%s: %v", command, err)
 	}
 	return on, nil
 }

@@ -21,11 +21,10 @@ import (
 
 // setBlockSize changes the sector size that clients see, not the data on the device.
 func setBlockSize(_ context.Context, j *job) error {
-	word := j.args[0]
-	if bytes, err := input.Size(word, input.Binary); err == nil {
-		word = strconv.FormatInt(bytes, 10)
+	n, err := input.Size(j.args[0], input.Binary)
+	if err == nil {
+		n, err = value.ParseBlockSize(strconv.FormatInt(n, 10))
 	}
-	n, err := value.ParseBlockSize(word)
 	if err != nil {
 		return refusal.Usage("%v", err)
 	}

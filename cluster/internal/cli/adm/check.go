@@ -5,13 +5,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/remote/remotestatus"
 	"mars/cluster/status"
-	"mars/internal/format/input"
 )
 
 // checkExit ends `marsadm check` with the exit code of a severity. The output has been written already.
@@ -24,40 +22,6 @@ func checkVerbs() []verb {
 		help:     "monitoring plugin: exit 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN, with performance data",
 		readOnly: true, anyResource: true, max: -1, json: true, run: checkVerb}}
 }
-
-// limitsFlag is the value of an option WARN:CRIT.
-type limitsFlag struct {
-	to      *status.Limit
-	bytes   bool
-	falling bool // small numbers are bad
-}
-
-func (f *limitsFlag) Set(v string) error {
-	w, c, ok := strings.Cut(v, ":")
-	warn, err1 := f.number(w)
-	crit, err2 := f.number(c)
-	if !ok || err1 != nil || err2 != nil || (f.falling && warn < crit) || (!f.falling && warn > crit) {
-		return fmt.Errorf("%q is not WARN:CRIT, two numbers of which CRIT is the worse one", v)
-	}
-	*f.to = status.Limit{Warn: warn, Crit: crit}
-	return nil
-}
-
-func (f *limitsFlag) number(s string) (float64, error) {
-	n, err := strconv.ParseFloat(s, 64)
-	if err != nil && f.bytes {
-		var size int64
-		size, err = input.Size(s, input.BinaryAndDecimal)
-		n = float64(size)
-	}
-	if err == nil && !(n >= 0 && n < 1e19) {
-		err = strconv.ErrRange
-	}
-	return n, err
-}
-
-func (f *limitsFlag) String() string { return "" }
-func (f *limitsFlag) Type() string   { return "limits" }
 
 // problem is a finding as monitoring gets it.
 type problem struct {

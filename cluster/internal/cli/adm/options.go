@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -25,7 +24,7 @@ type options struct {
 	stuck, keepBackups   time.Duration
 	threshold            int64
 	threshLogfiles       int
-	threshLogsize        float64 // GB
+	threshLogsize        int64
 	force                int
 	dryRun               bool
 	verbose              int
@@ -70,7 +69,7 @@ func bind(fs *pflag.FlagSet) *options {
 		keepBackups:    d.KeepBackups,
 		threshold:      status.DefaultThreshold,
 		threshLogfiles: d.ManyLogs,
-		threshLogsize:  float64(d.BigLog) / 1e9,
+		threshLogsize:  d.BigLog,
 		check:          status.DefaultLimits(),
 		systemd:        1,
 	}
@@ -85,8 +84,8 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.Var(spanFlag(&o.stuck, time.Second), "stuck-seconds", "")
 	fs.Var(spanFlag(&o.keepBackups, time.Hour), "keep-backup-hours", "")
 	fs.Var(input.NewFlag(&o.threshold, "size", ParseSize, func(n int64) string { return fmt.Sprint(n) }), "threshold", "")
-	fs.IntVar(&o.threshLogfiles, "thresh-logfiles", o.threshLogfiles, "")
-	fs.Float64Var(&o.threshLogsize, "thresh-logsize", o.threshLogsize, "")
+	fs.Var(countFlag(&o.threshLogfiles), "thresh-logfiles", "")
+	fs.Var(input.NewFlag(&o.threshLogsize, "size", parseGigabytes, input.FormatSize), "thresh-logsize", "")
 	fs.CountVar(&o.force, "force", "")
 	fs.BoolVar(&o.dryRun, "dry-run", false, "")
 	fs.Var(levelFlag(&o.verbose), "verbose", "")
@@ -109,7 +108,7 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.StringVar(&o.kept, "kept", "", "")
 	fs.StringVar(&o.from, "from", "", "")
 	fs.StringVar(&o.to, "to", "", "")
-	fs.IntVar(&o.daily, "daily", 0, "")
+	fs.Var(countFlag(&o.daily), "daily", "")
 	fs.StringVar(&o.maxSize, "max-size", "", "")
 	fs.StringVar(&o.token, "token", "", "")
 	fs.StringVar(&o.backup, "backup", "", "")
@@ -118,11 +117,11 @@ func bind(fs *pflag.FlagSet) *options {
 	fs.Var(input.NewFlag(&o.parallel, "workers", parseWorkers, strconv.Itoa), "parallel", "")
 	fs.Lookup("parallel").NoOptDefVal = "0"
 	fs.BoolVar(&o.json, "json", false, "")
-	fs.Var(&limitsFlag{to: &o.check.Lag}, "check-lag", "")
-	fs.Var(&limitsFlag{to: &o.check.Rest, bytes: true}, "check-rest", "")
-	fs.Var(&limitsFlag{to: &o.check.Silent}, "check-silent", "")
-	fs.Var(&limitsFlag{to: &o.check.Used}, "check-used", "")
-	fs.Var(&limitsFlag{to: &o.check.Free, bytes: true, falling: true}, "check-free", "")
+	fs.Var(limitFlag(&o.check.Lag, "lag"), "check-lag", "")
+	fs.Var(limitFlag(&o.check.Rest, "rest"), "check-rest", "")
+	fs.Var(limitFlag(&o.check.Silent, "silent"), "check-silent", "")
+	fs.Var(limitFlag(&o.check.Used, "used"), "check-used", "")
+	fs.Var(limitFlag(&o.check.Free, "free"), "check-free", "")
 	fs.StringVar(&o.macro, "macro", "", "")
 	fs.Var(spanFlag(&o.watch, time.Second), "watch", "")
 	fs.Lookup("watch").NoOptDefVal = "2"
@@ -144,37 +143,30 @@ func (o *options) common() control.Options {
 		Root: o.root, Node: o.node, Host: o.host, Secret: o.secret,
 		Force: o.force > 0, DryRun: o.dryRun, NoWait: o.noWait, NoServices: o.systemd == 0,
 		Timeout: o.timeout, Window: o.window, Stuck: o.stuck, KeepBackups: o.keepBackups,
-		ManyLogs: o.threshLogfiles, BigLog: int64(o.threshLogsize * 1e9),
+		ManyLogs: o.threshLogfiles, BigLog: o.threshLogsize,
 	}
 }
 
 // spanFlag returns an option for a duration, which can be given as a number of units.
 func spanFlag(to *time.Duration, unit time.Duration) pflag.Value {
-	return input.NewFlag(to, "seconds", func(v string) (time.Duration, error) { return parseUnits(v, unit) }, time.Duration.String)
+	return input.NewFlag(to, "seconds", func(v string) (time.Duration, error) { return input.SpanIn(v, unit) }, time.Duration.String)
 }
 
-var unitNames = map[time.Duration]string{time.Second: "seconds", time.Hour: "hours", 24 * time.Hour: "days"}
+// countFlag returns an option for a whole number.
+func countFlag(to *int) pflag.Value { return input.NewFlag(to, "int", input.Count, strconv.Itoa) }
 
-func parseUnits(v string, unit time.Duration) (time.Duration, error) {
-	f, err := strconv.ParseFloat(v, 64)
-	if err != nil {
-		var d time.Duration
-		d, err = input.Duration(v)
-		f = float64(d) / float64(unit)
+// parseGigabytes reads a size. A number alone counts in GB.
+func parseGigabytes(v string) (int64, error) {
+	if n, ok := input.Number(v); ok {
+		return int64(min(n*1e9, input.MaxSize)), nil
 	}
-	if err != nil || f < 0 || f*float64(unit) > float64(1<<62) || f != f {
-		return 0, fmt.Errorf("%q is not a number of %s, 0 or more, nor a span of time like 90s or 5m", v, unitNames[unit])
-	}
-	return time.Duration(f * float64(unit)), nil
+	return input.Size(v, input.BinaryAndDecimal)
 }
 
 // optionalSpanFlag returns an option for a duration that has no default.
 func optionalSpanFlag(to **time.Duration) pflag.Value {
 	return input.NewFlag(to, "seconds", func(v string) (*time.Duration, error) {
-		if _, err := input.Size(v, input.Binary); err == nil && strings.ContainsAny(v, "KMGTPB") {
-			return nil, fmt.Errorf("%q is a size: give a span of time like 10s or 5m", v)
-		}
-		d, err := parseUnits(v, time.Second)
+		d, err := input.SpanIn(v, time.Second)
 		return &d, err
 	}, func(*time.Duration) string { return "" })
 }
@@ -185,8 +177,8 @@ func levelFlag(to *int) pflag.Value {
 		if v == "+1" {
 			return *to + 1, nil
 		}
-		n, err := strconv.Atoi(v)
-		if err != nil || n < 0 {
+		n, err := input.Count(v)
+		if err != nil {
 			return 0, fmt.Errorf("%q is not a level of detail (0, 1, 2)", v)
 		}
 		return n, nil
@@ -195,8 +187,8 @@ func levelFlag(to *int) pflag.Value {
 
 // parseWorkers reads the value of --parallel. 0 means no limit, and is returned as -1.
 func parseWorkers(v string) (int, error) {
-	n, err := strconv.Atoi(v)
-	if err != nil || n < 0 {
+	n, err := input.Count(v)
+	if err != nil {
 		return 0, fmt.Errorf("%q is not a number of workers (0 = no limit)", v)
 	}
 	return cmp.Or(n, -1), nil
@@ -214,14 +206,4 @@ func ParseSize(s string) (int64, error) {
 			s, n, rules.PageSize, n-n%rules.PageSize, n-n%rules.PageSize+rules.PageSize)
 	}
 	return n, nil
-}
-
-// wholeUnits reads a number of units, or a span of time that is a multiple of the unit. It is 0 or more.
-func wholeUnits(word string, unit time.Duration) (n int, ok bool) {
-	n, err := strconv.Atoi(word)
-	if err == nil {
-		return n, n >= 0
-	}
-	d, err := input.Duration(word)
-	return int(d / unit), err == nil && d >= 0 && d%unit == 0
 }

@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -50,9 +51,12 @@ func paramVerbs() []verb {
 	return out
 }
 
+// inForce returns the value of a link, or what marsd uses instead of a broken one.
+func (s *session) inForce(path string) (string, bool) { return s.context(string(s.Res)).Tree.Get(path) }
+
 // printLink prints a parameter, or nothing if it is not set.
 func (s *session) printLink(path string) error {
-	if v, ok := s.Tree.Get(path); ok {
+	if v, ok := s.inForce(path); ok {
 		s.print("%s\n", v)
 	}
 	return nil
@@ -60,7 +64,7 @@ func (s *session) printLink(path string) error {
 
 // printLinkOr prints a parameter, or standard, the value that applies if it is not set.
 func (s *session) printLinkOr(path, standard string) error {
-	if !rules.Has(s.Tree, path) {
+	if _, ok := s.inForce(path); !ok {
 		s.print("%s\n", standard)
 	}
 	return s.printLink(path)
@@ -80,6 +84,9 @@ var (
 	compressionFlags = []flagName{{"COMPRESS_LZO", 0x1000000}, {"COMPRESS_LZ4", 0x2000000}, {"COMPRESS_ZLIB", 0x4000000}}
 )
 
+// barList splits a list in which '|' separates items, too.
+func barList(text string) []string { return input.Words(strings.ReplaceAll(text, "|", ",")) }
+
 // parseFlags reads names and numbers (decimal, 0x hexadecimal, 0 octal) that are
 // separated by '|' or blanks.
 func parseFlags(text string, known []flagName) (uint32, error) {
@@ -89,7 +96,7 @@ func parseFlags(text string, known []flagName) (uint32, error) {
 		names, all = append(names, k.name), all|k.bit
 	}
 	mask := uint32(0)
-	for _, word := range strings.FieldsFunc(text, func(r rune) bool { return r == '|' || r == ' ' || r == '\t' || r == ',' }) {
+	for _, word := range barList(text) {
 		bit := uint32(0)
 		for _, k := range known {
 			if strings.EqualFold(word, k.name) {
@@ -138,7 +145,7 @@ func (s *session) unset(path string) error {
 
 func setPrefList(_ context.Context, j *job) error {
 	var hosts []string
-	for _, h := range strings.FieldsFunc(strings.Join(j.args, ","), func(r rune) bool { return r == ',' || r == ' ' || r == '|' }) {
+	for _, h := range barList(strings.Join(j.args, ",")) {
 		if !schema.Address.Of(h).Exists(j.Tree) {
 			return refusal.NotFound.New("hosts of this cluster: "+rules.Words(symlinktree.Hosts(j.Tree)), "no host %s in the cluster", h)
 		}

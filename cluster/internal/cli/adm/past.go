@@ -12,7 +12,6 @@ import (
 	"mars/cluster/internal/past/pastops"
 	"mars/cluster/status"
 	"mars/internal/format/input"
-	"mars/internal/format/timeline"
 )
 
 func pastVerbs() []verb {
@@ -69,16 +68,17 @@ func init() {
 func (s *session) local(t time.Time) time.Time { return t.In(s.env.Now().Location()) }
 
 func setProtection(ctx context.Context, j *job) error {
-	if j.args[0] != "on" && j.args[0] != "off" {
-		return refusal.Usage("unknown word %q", j.args[0])
+	on, err := parseOnOff("set-protection", j.args[0])
+	if err != nil {
+		return err
 	}
-	return pastops.SetProtection(ctx, j.Session, j.args[0] == "on")
+	return pastops.SetProtection(ctx, j.Session, on)
 }
 
 func setRetention(ctx context.Context, j *job) (err error) {
 	r := admin.Retention{Daily: j.opt.daily}
 	if !strings.EqualFold(j.args[0], "off") {
-		if r.Keep, err = timeline.ParseSpan(j.args[0]); err != nil {
+		if r.Keep, err = input.Span(j.args[0]); err != nil {
 			return refusal.Usage("%v; 0 switches retention off", err)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 
 	"mars/cluster/internal/admin/change"
@@ -32,57 +31,56 @@ func trafficLimit(class, rate string, classes ...string) (int64, error) {
 	if !slices.Contains(classes, class) {
 		return 0, refusal.Usage("%q is not one of %s", class, strings.Join(classes, ", "))
 	}
-	n, err := strconv.ParseInt(rate, 10, 64)
+	kib, err := input.Count(rate)
+	n := int64(kib)
 	// Mb would be bits
-	if size := strings.TrimSuffix(rate, "/s"); err != nil && strings.ContainsAny(size, "KMG") &&
-		!strings.HasSuffix(size, "b") {
-		if n, err = input.Size(size, input.Binary); n >= 1024 {
-			n /= 1024
-		} else {
-			n = min(n, 1)
+	if size := strings.TrimSuffix(rate, "/s"); err != nil && strings.ContainsAny(size, "KMGTkmg") && !strings.HasSuffix(size, "b") {
+		if n, err = input.Size(size, input.Binary); err != nil {
+			return 0, refusal.Usage("%v", err)
 		}
+		n = max(n/1024, min(n, 1))
 	}
-	if err != nil || n < 0 || n > math.MaxInt32 {
+	if err != nil || n > math.MaxInt32 {
 		return 0, refusal.Usage("%q is not a number of KiB per second, 0 or more, nor a size like 10M", rate)
 	}
 	return n, nil
 }
 
 func setTrafficLimit(_ context.Context, s *session, args []string) error {
-	rate, err := trafficLimit(args[0], args[1], "log", "sync", "tree")
+	class := input.Key(args[0])
+	rate, err := trafficLimit(class, args[1], "log", "sync", "tree")
 	if err != nil {
 		return err
 	}
-	link := schema.TrafficLimit.Of(s.Host, args[0])
+	link := schema.TrafficLimit.Of(s.Host, class)
 	if len(args) > 2 {
 		peer := args[2]
 		if !schema.Address.Of(peer).Exists(s.Tree) || peer == s.Host {
 			return refusal.New("marsadm lowlevel-ls-host-ips", "%s is no peer of %s", peer, s.Host)
 		}
-		link = schema.PeerTrafficLimit.Of(s.Host, args[0], peer)
+		link = schema.PeerTrafficLimit.Of(s.Host, class, peer)
 	}
 	return s.Apply([]change.Op{change.Set(link.To(rate))})
 }
 
 func setResourceTrafficLimit(_ context.Context, j *job) error {
-	rate, err := trafficLimit(j.args[0], j.args[1], "log", "sync")
+	class := input.Key(j.args[0])
+	rate, err := trafficLimit(class, j.args[1], "log", "sync")
 	if err != nil {
 		return err
 	}
-	return j.Apply([]change.Op{change.Set(schema.ResourceTrafficLimit.Of(j.Res, j.Host, j.args[0]).To(rate))})
+	return j.Apply([]change.Op{change.Set(schema.ResourceTrafficLimit.Of(j.Res, j.Host, class).To(rate))})
 }
 
 func getTrafficLimit(_ context.Context, s *session, _ []string) error {
-	dirs := []string{schema.HostDefaultsDir.Of(s.Host).Path}
+	links := s.context("").Tree.List(schema.HostDefaultsDir.Of(s.Host).Path)
 	for _, r := range symlinktree.Resources(s.Tree) {
-		dirs = append(dirs, schema.MemberDefaultsDir.Of(r, s.Host).Path)
+		links = append(links, s.context(string(r)).Tree.List(schema.MemberDefaultsDir.Of(r, s.Host).Path)...)
 	}
-	for _, dir := range dirs {
-		for _, e := range s.Tree.List(dir) {
-			if schema.TrafficLimit.Matches(e.Path) || schema.PeerTrafficLimit.Matches(e.Path) ||
-				schema.ResourceTrafficLimit.Matches(e.Path) {
-				s.print("%s %s\n", e.Path, e.Value)
-			}
+	for _, e := range links {
+		if schema.TrafficLimit.Matches(e.Path) || schema.PeerTrafficLimit.Matches(e.Path) ||
+			schema.ResourceTrafficLimit.Matches(e.Path) {
+			s.print("%s %s\n", e.Path, e.Value)
 		}
 	}
 	return nil

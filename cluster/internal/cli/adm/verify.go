@@ -3,7 +3,6 @@ package adm
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/verify/verifyops"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/verifyreport"
 )
@@ -91,14 +91,9 @@ func verifyJSON(res string, copies []admin.Copy) verifyReport {
 }
 
 func setVerifyInterval(ctx context.Context, j *job) error {
-	const day = 24 * 3600
-	seconds, ok := wholeUnits(j.args[0], time.Second)
-	if number, isDays := strings.CutSuffix(j.args[0], "d"); isDays && !ok {
-		days, err := strconv.ParseUint(number, 10, 14)
-		seconds, ok = int(days)*day, err == nil
-	}
-	if !ok || seconds > int(verifyops.MaxVerifyInterval/time.Second) {
-		return refusal.Usage("%q is not an interval of up to ten years, like 12h or 7d; 0 ends the schedule", j.args[0])
+	seconds, err := input.WholeSpan(j.args[0], time.Second, verifyops.MaxVerifyInterval)
+	if err != nil {
+		return refusal.Usage("%v; 0 ends the schedule", err)
 	}
 	return errorOf(j.client().SetVerifyInterval(ctx, string(j.Res), time.Duration(seconds)*time.Second, j.options()))
 }

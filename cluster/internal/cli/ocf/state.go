@@ -2,11 +2,10 @@ package ocf
 
 import (
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"mars/cluster/status"
+	"mars/internal/format/input"
 )
 
 // Order is the state that Pacemaker expects. The tree does not have it: marsd replicates also while the clone is stopped.
@@ -79,7 +78,7 @@ func (s State) String() string {
 		s.Code, s.Score, s.Role, s.MaxLoss, s.Fence, digit[s.Resume], digit[s.Sending], s.Reason)
 }
 
-// Decide returns the state of a resource. maxLoss is the parameter max_loss of the agent: seconds, or empty.
+// Decide returns the state of a resource. maxLoss is the parameter max_loss of the agent: a span, seconds, or empty.
 func Decide(f Facts, order Order, maxLoss string) State {
 	if !f.Member {
 		return State{Code: codeNotRunning, Role: roleNone, Reason: "this node is no member of the resource"}
@@ -176,16 +175,16 @@ func primaryScore(f Facts, order Order) (int, string) {
 
 func replicaScore(f Facts, maxLoss string) (int, string) {
 	p, lacks := f.Primary, "lacks "+status.HumanNumber(float64(f.Lacks))+" written on "+f.Primary.Host
-	limit, err := strconv.ParseUint(strings.TrimSuffix(maxLoss, "s"), 10, 31)
+	limit, err := input.SpanIn(maxLoss, time.Second)
 	atRisk := f.Lacks > 0 && !f.Replicated // a failover fetches what other replicas have
 	switch {
 	case f.Unusable != "":
 		return 0, f.Unusable
 	case maxLoss != "" && err != nil:
-		return 0, "max_loss is not a number of seconds"
+		return 0, fmt.Sprintf("max_loss: %v", err)
 	case atRisk && leftInOrder(p, maxLoss) && (p.Stopped || p.Silence > 0):
 		return 0, lacks + ", which has left in order: start marsd there, or accept the loss with marsadm failover"
-	case atRisk && !p.Released && maxLoss != "" && (limit == 0 || f.Loss < 0 || f.Loss > time.Duration(limit)*time.Second):
+	case atRisk && !p.Released && maxLoss != "" && (limit == 0 || f.Loss < 0 || f.Loss > limit):
 		return 0, lacks + ", more than max_loss allows"
 	case f.Impaired != "":
 		return scoreLastChoice, f.Impaired

@@ -33,7 +33,7 @@ func TestParameters(t *testing.T) {
 	}
 	for _, bad := range []string{
 		"copies=0", "copies=two", "replicas=2", "syncMode=C", "syncMode=sync copies=1", "syncMode=sync,2",
-		"retention=long", "retentionSize=1G", "maxLoss=-1s", "maxLoss=10", "access=all",
+		"retention=long", "retentionSize=1G", "maxLoss=-1s", "maxLoss=10M", "access=all",
 	} {
 		key, _, _ := strings.Cut(bad, "=")
 		if _, err := parse(bad); status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), key) {

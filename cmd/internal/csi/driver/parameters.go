@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,7 +16,6 @@ import (
 	"mars/cluster/admin"
 	"mars/internal/format/input"
 	"mars/internal/format/schema/value"
-	"mars/internal/format/timeline"
 )
 
 // parameters are those of a StorageClass.
@@ -43,7 +41,7 @@ const (
 )
 
 func parseAccess(text string) (access, error) {
-	switch a := access(text); a {
+	switch a := access(input.Key(text)); a {
 	case local, "local":
 		return local, nil
 	case anywhere, migratable:
@@ -68,12 +66,12 @@ const (
 	sidecarPrefix = "csi.storage.k8s.io/"
 )
 
-// syncModes has the short forms, with the defaults of marsadm set-sync-mode.
-var syncModes = map[string]string{"sync": "sync,1", "near": "near,1,100"}
-
 func parseParameters(given map[string]string) (parameters, error) {
 	p := parameters{Copies: 2, MaxLoss: "0s"}
 	for key, text := range given {
+		if input.Lookup(given, strings.ToLower(key)) != text {
+			return p, invalid("parameter %s is given twice, with different values", key)
+		}
 		if err := p.set(key, text); err != nil {
 			return p, invalid("parameter %s: %v", key, err)
 		}
@@ -88,28 +86,27 @@ func parseParameters(given map[string]string) (parameters, error) {
 }
 
 func (p *parameters) set(key, text string) (err error) {
-	switch key {
+	switch input.Key(key) {
 	case "copies":
-		if p.Copies, err = strconv.Atoi(text); err != nil || p.Copies < 1 {
+		if p.Copies, err = input.Count(text); err != nil || p.Copies < 1 {
 			return fmt.Errorf("%q is not a positive number", text)
 		}
 	case "pool":
 		p.Pool = text
 	case "spread":
 		p.Spread = text
-	case "replaceAfter":
-		p.ReplaceAfter, err = timeline.ParseSpan(text)
-	case "syncMode":
-		p.SyncMode, err = value.ParseSyncMode(cmp.Or(syncModes[text], text))
+	case "replaceafter":
+		p.ReplaceAfter, err = input.Span(text)
+	case "syncmode":
+		p.SyncMode, err = input.SyncMode(text)
 	case "retention":
-		p.Retention.Keep, err = timeline.ParseSpan(text)
-	case "retentionSize":
+		p.Retention.Keep, err = input.Span(text)
+	case "retentionsize":
 		p.Retention.MaxSize, err = input.Size(text, input.Binary)
 	case keyAccess:
 		p.Access, err = parseAccess(text)
-	case keyMaxLoss:
-		p.MaxLoss = text
-		_, err = parseMaxLoss(text)
+	case "maxloss":
+		p.MaxLoss, err = storedMaxLoss(text)
 	default:
 		if !strings.HasPrefix(key, sidecarPrefix) {
 			return errors.New("unknown; there are copies, pool, spread, replaceAfter, syncMode, retention, retentionSize, maxLoss and access")
@@ -126,14 +123,27 @@ type lossLimit struct {
 
 // parseMaxLoss reads a span of time, "any" or "manual". An empty text allows no known loss.
 func parseMaxLoss(text string) (lossLimit, error) {
-	if text == "any" || text == "manual" {
-		return lossLimit{manual: text == "manual"}, nil
+	if word := input.Key(text); word == "any" || word == "manual" {
+		return lossLimit{manual: word == "manual"}, nil
 	}
-	limit, err := time.ParseDuration(cmp.Or(text, "0"))
-	if err != nil || limit < 0 {
-		return lossLimit{}, fmt.Errorf("%q is not a span of time like 10s, any, or manual", text)
+	limit, err := input.SpanIn(cmp.Or(text, "0"), time.Second)
+	if err != nil {
+		return lossLimit{}, fmt.Errorf("%w; there are also any and manual", err)
 	}
 	return lossLimit{limit: &limit}, nil
+}
+
+// storedMaxLoss returns the text for the context of a volume, which older drivers read with time.ParseDuration. A text
+// that they accept stays, because a repeated request has to equal the one that they have stored.
+func storedMaxLoss(text string) (string, error) {
+	loss, err := parseMaxLoss(text)
+	if loss.limit == nil {
+		return input.Key(text), err
+	}
+	if _, err := time.ParseDuration(cmp.Or(text, "0")); err != nil {
+		text = input.FormatDuration(*loss.limit)
+	}
+	return text, nil
 }
 
 // Sizes of volumes, in bytes.
@@ -167,7 +177,7 @@ func checkCapabilities(attributes map[string]string, list ...*csi.VolumeCapabili
 	if len(list) == 0 || slices.Contains(list, nil) {
 		return required("volume capability", "")
 	}
-	a, err := parseAccess(attributes[keyAccess])
+	a, err := parseAccess(input.Lookup(attributes, keyAccess))
 	if err != nil {
 		return invalid("parameter %s: %v", keyAccess, err)
 	}
