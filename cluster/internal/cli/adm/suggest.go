@@ -80,7 +80,7 @@ func meaningOf(name string) string {
 // spelling is a name that a user can try for a command.
 type spelling struct{ name, command string }
 
-func spellings() (all []spelling) {
+func knownSpellings() (all []spelling) {
 	for _, v := range verbsFor("") {
 		if !isMacroCommand(v.name) {
 			all = append(all, spelling{v.name, v.name})
@@ -96,7 +96,7 @@ func spellings() (all []spelling) {
 
 // commandsWhere returns the commands with a spelling that matches, in sorted order.
 func commandsWhere(matches func(spelling) bool) []string {
-	found := lists.Map(lists.Filter(spellings(), matches), func(s spelling) string { return s.command })
+	found := lists.Map(lists.Filter(knownSpellings(), matches), func(s spelling) string { return s.command })
 	slices.Sort(found)
 	return slices.Compact(found)
 }
