@@ -349,26 +349,13 @@ func (p *pair) handovers(ctx context.Context, o options, rep *report) error {
 		if err := to.view(ctx, "work-rest", "0"); err != nil {
 			return err
 		}
-		begin := time.Now()
-		if _, err := to.adm(ctx, "primary", "r0"); err != nil {
-			return err
-		}
-		c, err := nbdclient.Dial(ctx, nbdclient.Options{Network: "unix", Address: to.socket, Export: "r0"})
+		seconds, err := to.timePromotion(ctx, "primary", "r0")
 		if err != nil {
 			return err
 		}
-		err = c.Read(ctx, make([]byte, 4096), 0)
-		took = append(took, time.Since(begin).Seconds())
-		c.Close()
-		if err != nil {
-			return err
-		}
+		took = append(took, seconds)
 		to, from = from, to
 	}
-	lo, hi := bounds(took)
-	t := &table{Title: "Planned handover, nothing left to replay",
-		Head: []string{"command to first read on the other node, s", "smallest", "largest", "times"},
-		Rows: [][]string{{fmt.Sprintf("%.2f", median(took)), fmt.Sprintf("%.2f", lo), fmt.Sprintf("%.2f", hi), fmt.Sprint(len(took))}}}
-	rep.add(t)
+	rep.add(promotionTable("Planned handover, nothing left to replay", took))
 	return nil
 }

@@ -115,6 +115,7 @@ func run(ctx context.Context, o options) error {
 		func() error { return spindleTable(ctx, o, rep) },
 		func() error { return replicationTable(ctx, o, bin, rep) },
 		func() error { return syncTable(ctx, o, bin, rep) },
+		func() error { return failoverTable(ctx, o, bin, rep) },
 		func() error { return remoteTables(ctx, o, bin, rep) },
 		func() error { return volumeTable(ctx, o, bin, rep) },
 		func() error { return snapshotTable(ctx, o, bin, rep) },
