@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 GO    ?= go
 
-.PHONY: all build install packages image test test-all parts compile lint vmtest soak bench demo deps fuzz man clean
+.PHONY: all build install install-doc packages image test test-all parts compile lint vmtest soak bench demo deps fuzz man clean
 
 all: build
 
@@ -21,16 +21,24 @@ DESTDIR ?=
 OCFDIR  ?= /usr/lib/ocf
 INSTALL := install -D -m 644
 
-install: build ## programs, manuals, completion, units, settings, alerts, dashboard
+DOCDIR   = $(DESTDIR)$(PREFIX)/share/doc/mars
+# The manual, and the sources to which it links. They keep their paths, so that the links work.
+MANUAL   = README.md CHANGELOG.md docs/*.md docs/*/*.md docs/*.png \
+           cluster/internal/*/DESIGN.md internal/format/snapshot/DESIGN.md cluster/admin/doc.go cluster/admin/example_test.go
+
+install-doc: ## the manual and its examples
+	$(INSTALL) LICENSE $(DOCDIR)/copyright
+	set -e; for file in $(MANUAL); do $(INSTALL) $$file $(DOCDIR)/$$file; done
+	install -D -t $(DOCDIR)/examples packaging/examples/postgresql-snapshot
+	$(INSTALL) -t $(DOCDIR)/examples/systemd-templates packaging/examples/systemd-templates/*
+
+install: build install-doc ## programs, manuals, completion, units, settings, alerts, dashboard
 	install -D -t $(DESTDIR)$(PREFIX)/sbin $(BIN)/marsd $(BIN)/marsadm
 	$(INSTALL) -t $(DESTDIR)$(PREFIX)/share/man/man8 docs/man/marsd.8 docs/man/marsadm.8
 	$(INSTALL) -t $(DESTDIR)$(PREFIX)/share/man/man5 docs/man/mars.5
 	$(INSTALL) packaging/completion/marsadm.bash $(DESTDIR)$(PREFIX)/share/bash-completion/completions/marsadm
 	$(INSTALL) packaging/completion/_marsadm $(DESTDIR)$(PREFIX)/share/zsh/site-functions/_marsadm
 	$(INSTALL) packaging/completion/marsadm.fish $(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d/marsadm.fish
-	$(INSTALL) -t $(DESTDIR)$(PREFIX)/share/doc/mars README.md CHANGELOG.md
-	$(INSTALL) -t $(DESTDIR)$(PREFIX)/share/doc/mars/docs docs/*.md docs/page.png
-	$(INSTALL) LICENSE $(DESTDIR)$(PREFIX)/share/doc/mars/copyright
 	for unit in packaging/systemd/*; do \
 	  sed -E 's,/usr/(sbin|lib)/mars,$(PREFIX)/\1/mars,g' $$unit | $(INSTALL) /dev/stdin $(DESTDIR)$(PREFIX)/lib/systemd/system/$${unit##*/}; done
 	sed 's|/usr/lib/|$(PREFIX)/lib/|g' packaging/generator/mars | install -D /dev/stdin $(DESTDIR)$(PREFIX)/lib/systemd/system-generators/mars

@@ -36,8 +36,10 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer, env Env) 
 		InTerminal: env.InTerminal, OutTerminal: env.OutTerminal, Terminal: env.ErrTerminal})
 }
 
-// Manual returns the manual page of marsadm, and its section about the differences from the original as plain text.
-func Manual() (page, differences string) { return adm.Manual(), adm.Differences }
+// Manual returns the manual page of marsadm and, in Markdown, its commands and its differences from the original.
+func Manual() (page, reference, differences string) {
+	return adm.Manual(), adm.Reference(), adm.Differences
+}
 
 // CompletionScript returns the completion of marsadm for bash, zsh or fish.
 func CompletionScript(shell string) (string, error) { return adm.CompletionScript(shell) }

@@ -2,6 +2,7 @@ package services
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -21,6 +22,8 @@ import (
 //	<!-- prepare COMMANDS -->    runs commands that the page needs and does not show. Their output is ignored.
 //	<!-- output TEXT -->         after a block without prompts: the expected output of all its commands.
 //	<!-- not run: REASON -->     before a block that cannot be tested here.
+//
+// A block without prompts is typed on hosta.
 
 // step is a command of the manual.
 type step struct {
@@ -145,16 +148,20 @@ func testNames(t testing.TB) string {
 	return b.String()
 }
 
+// manualFiles returns the pages of the manual, relative to the repository.
 func manualFiles(t testing.TB) []string {
 	t.Helper()
-	list, err := filepath.Glob("../../docs/*.md")
-	if err != nil || len(list) == 0 {
+	list := []string{"README.md"}
+	err := fs.WalkDir(os.DirFS("../.."), "docs", func(path string, _ fs.DirEntry, err error) error {
+		if filepath.Ext(path) == ".md" {
+			list = append(list, path)
+		}
+		return err
+	})
+	if err != nil {
 		t.Fatal("no manual: ", err)
 	}
-	for i := range list {
-		list[i] = strings.TrimPrefix(list[i], "../../")
-	}
-	return append(list, "README.md")
+	return list
 }
 
 // TestManualQuickStart runs the commands of the README's quick start in a network namespace.

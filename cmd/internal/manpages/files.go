@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +14,9 @@ import (
 	"mars/cmd/internal/settings"
 	"mars/internal/format/roff"
 )
+
+// generatedMark begins a comment in each page that is generated as a whole.
+const generatedMark = "<!-- made by make man"
 
 // write brings all generated files below root up to date.
 func write(root string) error {
@@ -34,8 +38,10 @@ func write(root string) error {
 
 // generate returns the generated files by their names.
 func generate(root string) (map[string]string, error) {
-	manual, differences := cli.Manual()
+	manual, reference, differences := cli.Manual()
 	files := map[string]string{"docs/man/marsadm.8": manual, "docs/man/mars.5": tree(), "docs/reference/CONDITIONS.md": conditions()}
+	files["docs/reference/COMMANDS.md"] = commandsPage(reference)
+	maps.Copy(files, redirects())
 	for shell, name := range map[string]string{"bash": "marsadm.bash", "zsh": "_marsadm", "fish": "marsadm.fish"} {
 		text, err := cli.CompletionScript(shell)
 		if err != nil {
@@ -116,7 +122,7 @@ var units = map[string]string{"size": "bytes, K, M, G, T", "duration": "ms, s, m
 // settingsPage returns docs/reference/SETTINGS.md.
 func settingsPage(flags *pflag.FlagSet) string {
 	var b strings.Builder
-	b.WriteString(`<!-- made by make man from cmd/internal/settings -->
+	b.WriteString(generatedMark + ` from cmd/internal/settings -->
 # All settings of marsd
 
 A setting is a line ` + "`SETTING = VALUE` in `/etc/mars/marsd.conf`, followed by `systemctl reload marsd`, or a flag\n`--SETTING VALUE`" + `. Sizes count in units of 1024.

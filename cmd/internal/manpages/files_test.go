@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -9,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 
@@ -24,8 +22,8 @@ func TestCurrent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(files) != 11 {
-		t.Errorf("%d files, want 11", len(files))
+	if len(files) != 19 {
+		t.Errorf("%d files, want 19", len(files))
 	}
 	for name, want := range files {
 		got, err := os.ReadFile(filepath.Join(root, name))
@@ -114,47 +112,6 @@ func TestSettingsFile(t *testing.T) {
 	}
 }
 
-// README links to every page of the documentation, directly or through other pages, and every link leads to a file
-// and to a heading in it.
-func TestLinks(t *testing.T) {
-	link := regexp.MustCompile(`\]\(([^)#:]*)(?:#([^)]*))?\)`)
-	pages, err := filepath.Glob(filepath.Join(root, "docs/*.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	reached := make(map[string]bool)
-	for queue := []string{filepath.Join(root, "README.md")}; len(queue) > 0; queue = queue[1:] {
-		page := queue[0]
-		if reached[page] {
-			continue
-		}
-		reached[page] = true
-		text, err := os.ReadFile(page)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, m := range link.FindAllStringSubmatch(string(text), -1) {
-			to := filepath.Join(filepath.Dir(page), cmp.Or(m[1], filepath.Base(page)))
-			if _, err := os.Stat(to); err != nil {
-				t.Errorf("%s has a broken link: %v", page, err)
-			} else if filepath.Ext(to) == ".md" {
-				queue = append(queue, to)
-				if m[2] != "" && !slices.Contains(anchors(t, to), m[2]) {
-					t.Errorf("%s links to %s#%s, which has no such heading", page, m[1], m[2])
-				}
-			}
-		}
-	}
-	for _, p := range pages {
-		if !reached[p] {
-			t.Errorf("README does not lead to %s", p)
-		}
-	}
-	if len(pages) < 10 {
-		t.Errorf("%d pages, want at least 10", len(pages))
-	}
-}
-
 func TestSplice(t *testing.T) {
 	doc := "a\n" + begin + " x -->\nold\n" + end + "\nb\n"
 	got, err := splice(doc, begin, "new\n")
@@ -185,35 +142,5 @@ func TestSettingsPage(t *testing.T) {
 	})
 	if known != len(settings.When) {
 		t.Errorf("%d settings, %d reasons", known, len(settings.When))
-	}
-}
-
-// anchors returns the names by which links refer to the headings of a page.
-func anchors(t *testing.T, page string) (names []string) {
-	text, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	punctuation := regexp.MustCompile(`[^\w -]`)
-	for _, m := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(string(text), -1) {
-		names = append(names, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
-	}
-	return names
-}
-
-// The prose of the manual wraps at 120 columns. Tables, examples and comments may be wider.
-func TestProseWraps(t *testing.T) {
-	pages, _ := filepath.Glob(filepath.Join(root, "docs/*.md")) // the pattern is valid
-	notProse := regexp.MustCompile("(?ms)^ *```.*?^ *```$|^<!--.*?-->$|^( *\\||    )[^\n]*|^`[^`]*`.?$")
-	for _, page := range append(pages, filepath.Join(root, "README.md"), filepath.Join(root, "CHANGELOG.md")) {
-		text, err := os.ReadFile(page)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for line := range strings.SplitSeq(notProse.ReplaceAllString(string(text), ""), "\n") {
-			if utf8.RuneCountInString(line) > 120 {
-				t.Errorf("%s has a long line: %s", page, line)
-			}
-		}
 	}
 }

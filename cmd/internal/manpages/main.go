@@ -1,5 +1,5 @@
-// Command manpages writes the generated files: docs/man, packaging/completion, packaging/marsd.conf, docs/reference/SETTINGS.md, docs/reference/CONDITIONS.md
-// the tables of docs/internals/TREE-SCHEMA.md and the copy of the differences in docs/start/MIGRATION.md. `make man` runs it in the root of the project.
+// Command manpages writes docs/man, packaging/completion, packaging/marsd.conf, and the generated pages and blocks of
+// the manual. `make man` runs it in the root of the project.
 package main
 
 import (

@@ -68,17 +68,20 @@ func manualVerb(p *roff.Page, v *verb) {
 	}
 }
 
+// exitMeanings explains the exit codes.
+var exitMeanings = []struct {
+	code int
+	text string
+}{
+	{ExitDone, "Done."}, {ExitFailed, "Refused or failed. The error says why, the hint what to do."},
+	{ExitUsage, "The command line says nothing sensible."},
+	{ExitTimeout, "What was waited for did not come within --timeout. A timeout is never reported as success."},
+	{ExitDifferent, "verify has found a copy that differs or is unreadable."}, {ExitIncomplete, "verify has not compared all copies."},
+}
+
 func manualEnd(p *roff.Page) {
 	p.Section("EXIT STATUS")
-	for _, c := range []struct {
-		code int
-		text string
-	}{
-		{ExitDone, "Done."}, {ExitFailed, "Refused or failed. The error says why, the hint what to do."},
-		{ExitUsage, "The command line says nothing sensible."},
-		{ExitTimeout, "What was waited for did not come within --timeout. A timeout is never reported as success."},
-		{ExitDifferent, "verify has found a copy that differs or is unreadable."}, {ExitIncomplete, "verify has not compared all copies."},
-	} {
+	for _, c := range exitMeanings {
 		p.Item(fmt.Sprint(c.code), c.text)
 	}
 	p.Para("With several resources each is tried; one that fails does not keep the others from being done.")

@@ -1,0 +1,59 @@
+package adm
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Reference returns the help of all commands and options as sections of Markdown.
+func Reference() string {
+	var index, body strings.Builder
+	index.WriteString("| subject | commands |\n|---|---|\n")
+	for _, g := range groups() {
+		fmt.Fprintf(&body, "\n## %s\n", g.title)
+		var links []string
+		for i := range g.verbs {
+			v := &g.verbs[i]
+			links = append(links, fmt.Sprintf("[%s](#marsadm-%s)", v.name, strings.ToLower(v.name)))
+			referenceVerb(&body, v)
+		}
+		fmt.Fprintf(&index, "| %s | %s |\n", g.title, strings.Join(links, ", "))
+	}
+	body.WriteString("\n## Options\n\n| option | meaning |\n|---|---|\n")
+	cell := strings.NewReplacer("|", `\|`)
+	for _, o := range globalOptions {
+		if !o.ignored {
+			fmt.Fprintf(&body, "| `%s` | %s |\n", cell.Replace(optionText(o)), cell.Replace(escapeMarkdown(o.help)))
+		}
+	}
+	body.WriteString("\n## Exit codes\n\n| code | meaning |\n|---|---|\n")
+	for _, c := range exitMeanings {
+		fmt.Fprintf(&body, "| %d | %s |\n", c.code, c.text)
+	}
+	return index.String() + body.String()
+}
+
+// referenceVerb adds the section of a command. Another name of a command gets only its summary.
+func referenceVerb(b *strings.Builder, v *verb) {
+	fmt.Fprintf(b, "\n### marsadm %s\n\n    marsadm %s\n", v.name, strings.TrimSpace(v.name+" "+v.args))
+	paragraph := func(text string) {
+		if text != "" {
+			b.WriteString("\n" + wrap("", escapeMarkdown(text)))
+		}
+	}
+	paragraph(upperFirst(strings.TrimSuffix(summary(v), ".")) + ".")
+	if v.help == "" {
+		return
+	}
+	d, _ := detailOf(v.name)
+	paragraph(d.about)
+	paragraph(needsOf(v))
+	if d.example != "" {
+		b.WriteString("\nExample:\n\n    " + strings.ReplaceAll(d.example, "\n", "\n    ") + "\n")
+	}
+}
+
+// escapeMarkdown keeps plain text from being read as markup.
+func escapeMarkdown(text string) string {
+	return strings.NewReplacer(`\`, `\\`, "*", `\*`, "<", `\<`, ">", `\>`, "#", `\#`, "$", `\$`).Replace(text)
+}

@@ -1,0 +1,12 @@
+package main
+
+// commandsPage returns docs/reference/COMMANDS.md, with the given help of marsadm.
+func commandsPage(reference string) string {
+	return generatedMark + ` from the help of marsadm -->
+# All commands of marsadm
+
+` + "`marsadm help COMMAND`" + ` prints the same texts. [Options](#options) can stand before or after the command.
+[VALUES](VALUES.md) explains spans, moments and sizes, and [CLI-JSON](CLI-JSON.md) the output for programs.
+
+` + reference
+}
