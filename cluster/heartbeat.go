@@ -145,6 +145,7 @@ func (n *Node) publishNodeStatus() {
 		n.put(schema.LogsLayouts.Of(node).To(tag))
 		n.put(schema.Forwards.Of(node).To(tag))
 		n.put(schema.Archiving.Of(node).To(tag))
+		n.put(schema.CopiesSnapshots.Of(node).To(tag))
 		n.put(schema.Buildtag.Of(node).To(tag))
 	}
 	if tag, ok := schema.Buildtag.Of(node).Lookup(n.tree); ok {

@@ -45,6 +45,12 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 	w.past = past.New(w.Replica, past.Config{
 		Store: w.snapshots.Store, Now: n.cfg.Now, Peer: n.peers.Client, Alive: n.peers.Alive, BeforeRewind: w.clients.NewEpoch,
 		Room: w.snapshots.CheckRoom, ReadRate: n.verifiers.Share, Poll: n.cfg.Scan, Patience: pastPatienceScans * n.cfg.Scan,
+		Other: func(r symlinktree.Resource) *past.Past {
+			if other := n.worker(r); other != nil && other.Engine() != nil {
+				return other.past
+			}
+			return nil
+		},
 	})
 	w.archiver = archiver.New(w.Replica, archiver.Config{
 		Store: w.snapshots.Store, Past: w.past, Now: n.cfg.Now, Peer: n.peers.Client, Turns: n.archiveTurns, Poll: n.cfg.Scan,

@@ -9,7 +9,7 @@
 //   - Every error is an [*Error] with a [Code]. An operation that its checks refuse has changed nothing.
 //   - An operation that has been carried out succeeds when it is repeated in the state that it has left. One that was
 //     interrupted is finished by repeating it. [Client.Invalidate], a finished [Client.Verify] and the operations
-//     with a temporary snapshot start over each time, and [Client.TakeSnapshot] refuses a name that exists.
+//     with a temporary snapshot start over each time, and [Client.TakeSnapshot] and [Client.Clone] refuse a name that exists.
 //   - With [Options.DryRun] an operation makes its checks, changes nothing, and returns the changes that it would make.
 //   - Every wait ends: at [Options.Timeout], with its context, or when marsd on this node stops.
 //   - A handover that fails before this node has all writes gives the role back to the old primary.

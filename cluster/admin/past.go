@@ -53,7 +53,8 @@ type Rewound struct {
 	Time     time.Time // of its last write
 	Changed  int64     // bytes that were written since the moment
 	Written  int64     // ... and have differed; 0 in a dry run
-	Before   string    // the position with the former content; a rewind to it undoes this one
+	Before   string    // the position with the former content; a rewind to it undoes this one, unless Undo is set
+	Undo     string    // the new snapshot with the former content, if no member keeps the past
 	Result
 }
 
@@ -62,7 +63,7 @@ type Rewound struct {
 func (c *Client) Rewind(ctx context.Context, res, to string, o Options) (r Rewound, err error) {
 	r.Result, err = c.onResource(ctx, "rewind", res, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
 		done, err := pastops.Rewind(ctx, s, to)
-		r = Rewound{Position: done.At, Time: done.Time, Changed: done.Data + done.Zeroes, Written: done.Written, Before: done.Before}
+		r = Rewound{Position: done.At, Time: done.Time, Changed: done.Data + done.Zeroes, Written: done.Written, Before: done.Before, Undo: done.Undo}
 		return err
 	})
 	return r, err

@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/internal/admin/control"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/past/pastrules"
 	"mars/cluster/internal/remote/remoteops"
 	"mars/internal/format/schema"
 )
@@ -19,6 +20,9 @@ type OpenDeviceOptions struct {
 // OpenDevice gives this node the device of a resource, with or without a replica. Its requests go to the primary.
 func (c *Client) OpenDevice(ctx context.Context, res string, o OpenDeviceOptions) (Result, error) {
 	return c.onResource(ctx, "open-device", res, rules.Access{AnyResource: true}, o.Options, func(ctx context.Context, s *control.Session) error {
+		if err := pastrules.CheckComplete(s.Tree, s.Res); err != nil {
+			return err
+		}
 		return remoteops.Open(ctx, s, o.Migrate)
 	})
 }

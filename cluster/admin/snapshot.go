@@ -59,8 +59,8 @@ func snapshotOf(r status.SnapshotReport) Snapshot {
 type SnapshotOptions struct {
 	Options
 	Writable bool // writes go to scratch space, and never reach the resource
-	// At is a moment of the past that this node keeps, as marsadm takes it: a time, a span of time before now, a mark, or a
-	// log position. Empty: the present.
+	// At is a moment of the past that this node keeps, as marsadm takes it: a time, a span of time before now, a mark, a
+	// snapshot, or a log position. Empty: the present.
 	At string
 }
 

@@ -105,7 +105,7 @@ func (d *decision) Serve() {
 	if volumeplan.LogLayout(d.Decision) {
 		return
 	}
-	if !d.Facts.Exported && !d.Facts.Withheld {
+	if !d.Facts.Exported && !d.Facts.Withheld && !d.Facts.Incomplete {
 		d.Transition(Export{})
 		return
 	}

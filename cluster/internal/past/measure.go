@@ -29,7 +29,11 @@ func (w *rewinder) measure(ctx context.Context, eng *device.Engine, moment strin
 	}
 	var reasons []error
 	var risky, doubtful []schema.RewindResult
-	for _, m := range w.sources() {
+	sources := w.sources()
+	if m, ok := schema.ParseSnapshotMoment(moment); ok {
+		sources = []string{m.Host}
+	}
+	for _, m := range sources {
 		result, at, err := w.askAmount(ctx, m, query{Moment: moment, Since: present, Force: force})
 		if err == nil {
 			if err = verifystate.CheckPast(w.r.Links(), w.r.Res, m, at); err != nil {
@@ -51,6 +55,14 @@ func (w *rewinder) measure(ctx context.Context, eng *device.Engine, moment strin
 		return rest[0], nil
 	}
 	return schema.RewindResult{}, cmp.Or(errors.Join(reasons...), errors.New("no member keeps the past"))
+}
+
+// momentOn returns how a member finds a moment whose position is known: by its snapshot, or else by that position.
+func momentOn(member, moment, at string) string {
+	if m, ok := schema.ParseSnapshotMoment(moment); ok && m.Host == member {
+		return moment
+	}
+	return at
 }
 
 // askAmount returns the amount of a rewind from a member, and the position of its moment.

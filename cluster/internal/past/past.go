@@ -20,6 +20,7 @@ import (
 	"mars/internal/format/volume"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
+	"mars/symlinktree"
 	"mars/transport"
 )
 
@@ -32,6 +33,8 @@ type Config struct {
 	Now   func() time.Time
 	Peer  func(name string) *transport.Peer // nil: it is not known
 	Alive func() map[string]bool
+	// Other returns the Past of another resource on this node; nil if its disk is not open.
+	Other func(symlinktree.Resource) *Past
 	// Room returns why the snapshots of the resource must not grow by so many bytes, and its logs by so many.
 	Room func(snapshots, logs int64) error
 
@@ -100,6 +103,9 @@ func (p *Past) ConsistentEngine() (*device.Engine, error) {
 
 // Open takes the snapshot of a past moment.
 func (p *Past) Open(ctx context.Context, spec snapshot.Spec, moment string) (*snapshot.Snapshot, error) {
+	if m, ok := schema.ParseSnapshotMoment(moment); ok {
+		return p.reopen(ctx, spec, m)
+	}
 	m, err := timeline.ParseMoment(moment, p.cfg.Now())
 	if err := cmp.Or(err, snapshot.MissingDir(p.cfg.Store)); err != nil {
 		return nil, err
@@ -110,6 +116,30 @@ func (p *Past) Open(ctx context.Context, spec snapshot.Spec, moment string) (*sn
 		}
 	}
 	return p.open(ctx, spec, m)
+}
+
+// reopen is Open for the moment of a snapshot of this node.
+func (p *Past) reopen(ctx context.Context, spec snapshot.Spec, m schema.SnapshotMoment) (*snapshot.Snapshot, error) {
+	from, err := p.userSnapshot(m.Name)
+	if err != nil {
+		return nil, err
+	}
+	if from.Info().At.String() != m.At {
+		return nil, fmt.Errorf("the snapshot %s was replaced meanwhile", m.Name)
+	}
+	return p.store.Reopen(ctx, spec, from)
+}
+
+// userSnapshot returns a snapshot that a user has taken, if that is one moment.
+func (p *Past) userSnapshot(name string) (*snapshot.Snapshot, error) {
+	snap := p.cfg.Store.Get(name)
+	switch {
+	case snap == nil || snapshot.IsInternal(name):
+		return nil, fmt.Errorf("the snapshot %s was deleted", name)
+	case snapshot.InsideRewind(snap):
+		return nil, fmt.Errorf("the snapshot %s was taken during a rewind, so it is a mixture of two moments", name)
+	}
+	return snap, nil
 }
 
 // open is Open for a moment up to which this member is known to have every write.
@@ -143,6 +173,9 @@ func (p *Past) Job(ctx context.Context, r schema.SnapshotRequest, progress func(
 		return p.mark(ctx, r)
 	case schema.OrderUnmark:
 		return "", p.store.Unpin(r.Name)
+	case schema.OrderFill:
+		at, err := p.fill(ctx, r.Name, progress)
+		return at.String(), err
 	case schema.OrderKeepContent, schema.OrderKeepMixture:
 		return "", p.rewinder.keepContent(ctx, r.Order == schema.OrderKeepMixture, progress)
 	}

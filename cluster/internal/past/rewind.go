@@ -30,7 +30,7 @@ type Device struct {
 // rewinder rewinds the device of a primary, and undoes interrupted rewinds.
 type rewinder struct {
 	*Past
-	turn chan struct{} // has a value while a rewind or an undo runs
+	turn chan struct{} // has a value while a rewind, an undo or a fill runs
 
 	mu       sync.Mutex
 	device   Device
@@ -170,11 +170,11 @@ func (w *rewinder) run(ctx context.Context, r schema.SnapshotRequest, progress f
 		return result, err
 	}
 	progress("the rewind is complete here, and marsd waits until members confirm it, as for a FLUSH")
-	return result, awaitConfirmed(ctx, eng)
+	return result, awaitConfirmed(ctx, eng, "the rewind")
 }
 
-// awaitConfirmed waits until as many members have the log as the sync mode wants.
-func awaitConfirmed(ctx context.Context, eng *device.Engine) error {
+// awaitConfirmed waits until as many members have the log as the sync mode wants. what has written it.
+func awaitConfirmed(ctx context.Context, eng *device.Engine, what string) error {
 	done := make(chan error, 1)
 	eng.Backend().Sync(func(err error) { done <- err })
 	select {
@@ -182,7 +182,7 @@ func awaitConfirmed(ctx context.Context, eng *device.Engine) error {
 		return context.Cause(ctx)
 	case err := <-done:
 		if err != nil {
-			return fmt.Errorf("the rewind is complete on the primary, but a failover can lose it: %w", err)
+			return fmt.Errorf("%s is complete on the primary, but a failover can lose it: %w", what, err)
 		}
 		return nil
 	}
@@ -216,7 +216,10 @@ func (w *rewinder) rewind(
 		return result, err
 	}
 	progress("marsd compares the moment with the other members")
-	if result, err = w.confirm(ctx, result, r.Order != schema.OrderRewind); err != nil {
+	if result, err = w.confirm(ctx, r.Moment, result, r.Order != schema.OrderRewind); err != nil {
+		return result, err
+	}
+	if err := w.keepPresent(ctx, eng, r, &result); err != nil {
 		return result, err
 	}
 	if err := w.cfg.BeforeRewind(); err != nil {
@@ -236,7 +239,7 @@ func (w *rewinder) rewind(
 	}
 	w.r.Log.Warn("rewind begins", "to", result.At, "source", result.Source, logkey.Pos, at.String())
 	a := applier{eng: eng, progress: w.reporter(schema.RewindRunning, result.Data+result.Zeroes, progress)}
-	q := query{Moment: result.At, Since: at, Token: token}
+	q := query{Moment: momentOn(result.Source, r.Moment, result.At), Since: at, Token: token}
 	if err := a.apply(ctx, func(ctx context.Context, out io.Writer) error { return w.ask(ctx, result.Source, q, out) }); err != nil {
 		w.r.Log.Error("rewind has failed", logkey.Err, err)
 		return result, fmt.Errorf("the rewind has failed, and is being undone: %w", err)

@@ -22,7 +22,7 @@ import (
 	"mars/logfile"
 )
 
-// query is what a primary asks a member that keeps the past.
+// query is what a primary asks a member that keeps the past or a snapshot.
 type query struct {
 	Moment string
 	Since  logfile.Position // of the primary; the member has to reach it first
@@ -57,7 +57,7 @@ func (p *Past) Serve(ctx context.Context, peer string, values url.Values, w io.W
 }
 
 func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
-	if !p.store.On() {
+	if _, ofSnapshot := schema.ParseSnapshotMoment(q.Moment); !ofSnapshot && !p.store.On() {
 		return errors.New("retention is off")
 	}
 	if err := snapshot.MissingDir(p.cfg.Store); err != nil {
@@ -67,11 +67,7 @@ func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
 	if err := p.reach(ctx, q); err != nil {
 		return err
 	}
-	m, err := timeline.ParseMoment(q.Moment, p.cfg.Now())
-	if err != nil {
-		return err
-	}
-	snap, err := p.open(ctx, spec, m)
+	snap, err := p.openReached(ctx, spec, q.Moment)
 	if err != nil {
 		return err
 	}
@@ -88,6 +84,18 @@ func (p *Past) serve(ctx context.Context, q query, w io.Writer) (err error) {
 		return err
 	}
 	return json.NewEncoder(w).Encode(result)
+}
+
+// openReached is Open after reach.
+func (p *Past) openReached(ctx context.Context, spec snapshot.Spec, moment string) (*snapshot.Snapshot, error) {
+	if m, ok := schema.ParseSnapshotMoment(moment); ok {
+		return p.reopen(ctx, spec, m)
+	}
+	m, err := timeline.ParseMoment(moment, p.cfg.Now())
+	if err != nil {
+		return nil, err
+	}
+	return p.open(ctx, spec, m)
 }
 
 // describe returns the amount of a rewind to a snapshot. Unless the query is forced, it fails if the rewind does not fit,

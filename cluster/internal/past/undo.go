@@ -2,9 +2,11 @@ package past
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"mars/cluster/internal/verify/verifystate"
@@ -15,6 +17,33 @@ import (
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
+
+// keepPresent takes a snapshot before a rewind to a snapshot, unless the past of a member has the present content. So a
+// complete rewind can be undone without retention, too.
+func (w *rewinder) keepPresent(ctx context.Context, eng *device.Engine, r schema.SnapshotRequest, result *schema.RewindResult) error {
+	s := w.r.Links()
+	members := symlinktree.Members(s, w.r.Res)
+	keeps := func(m string) bool {
+		return schema.Retained.Of(w.r.Res, m).Get(s).Growing && (m == w.r.Node || w.cfg.Alive()[m])
+	}
+	if _, ofSnapshot := schema.ParseSnapshotMoment(r.Moment); !ofSnapshot || w.Unfinished() || slices.ContainsFunc(members, keeps) {
+		return nil
+	}
+	spec := snapshot.Spec{Token: rand.Text()}
+	hasName := func(m string) bool { return schema.Snapshot.Of(w.r.Res, m, spec.Name).Exists(s) }
+	for n := 1; spec.Name == "" || w.cfg.Store.Get(spec.Name) != nil || slices.ContainsFunc(members, hasName); n++ {
+		spec.Name = fmt.Sprint("before-rewind-", n)
+	}
+	switch _, err := eng.TakeSnapshot(ctx, spec); {
+	case err == nil:
+		result.Undo = spec.Name
+	case r.Order == schema.OrderForceRewind:
+		result.Before, result.Risk = "", "the former content is not kept: "+err.Error()
+	default:
+		return fmt.Errorf("the present content cannot be kept, so nothing could undo the rewind (--force accepts that): %w", err)
+	}
+	return nil
+}
 
 // undo writes the content from before an unfinished rewind, if this node has that. The caller has taken the turn.
 func (w *rewinder) undo() {

@@ -63,14 +63,18 @@ func (w *rewinder) witnesses(source string, at logfile.Position) []string {
 	if faked(source) {
 		return nil
 	}
-	return slices.DeleteFunc(w.sources(), func(m string) bool {
+	members := w.sources()
+	if !slices.Contains(members, source) { // it has only a snapshot
+		members = append(members, source)
+	}
+	return slices.DeleteFunc(members, func(m string) bool {
 		return m != source && (w.holdsBack(m) || faked(m) || !trust.MaySupply(s, r, m) || verifystate.CheckPast(s, r, m, at) != nil)
 	})
 }
 
 // confirm compares the source of a rewind with the witnesses, while the device is closed. It returns the rewind from a
 // member of their majority. If they differ without a majority, only force keeps the source.
-func (w *rewinder) confirm(ctx context.Context, planned schema.RewindResult, force bool) (schema.RewindResult, error) {
+func (w *rewinder) confirm(ctx context.Context, moment string, planned schema.RewindResult, force bool) (schema.RewindResult, error) {
 	at, err := logfile.ParsePosition(planned.At)
 	since, sinceErr := logfile.ParsePosition(planned.Before)
 	members := w.witnesses(planned.Source, at)
@@ -82,7 +86,8 @@ func (w *rewinder) confirm(ctx context.Context, planned schema.RewindResult, for
 	for i, m := range members {
 		wg.Go(func() {
 			var err error
-			if answers[i], _, err = w.askAmount(ctx, m, query{Moment: planned.At, Since: since, Force: true, Digest: true}); err != nil {
+			q := query{Moment: momentOn(m, moment, planned.At), Since: since, Force: true, Digest: true}
+			if answers[i], _, err = w.askAmount(ctx, m, q); err != nil {
 				w.r.Log.Info("a member cannot confirm the moment of a rewind", logkey.Peer, m, logkey.Err, err)
 			}
 		})

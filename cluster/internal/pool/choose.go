@@ -26,7 +26,8 @@ type Request struct {
 	Spread    string   // the label whose values have to differ
 	Taken     []string // values of that label that other replicas have
 
-	ReplaceAfter int64 // see schema.CopyWish
+	ReplaceAfter int64             // see schema.CopyWish
+	Clone        schema.CloneOrder // if it has a source, the resource begins as an incomplete clone
 }
 
 // Choose returns a pool on another host for each copy: first on the required hosts, then on the preferred ones, then

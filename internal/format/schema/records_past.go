@@ -91,6 +91,22 @@ func parseMarkedPosition(v string) (m MarkedPosition, err error) {
 	return m, nil
 }
 
+// SnapshotMoment is the moment at which a snapshot was taken. The position tells it from a later snapshot of that name.
+type SnapshotMoment struct{ Name, Host, At string }
+
+// String returns the moment for requests and queries. Older releases refuse this text.
+func (m SnapshotMoment) String() string {
+	return "snapshot/" + m.Name + "/" + m.Host + "/" + m.At + "/"
+}
+
+// ParseSnapshotMoment is the inverse of SnapshotMoment.String. ok is false for other moments.
+func ParseSnapshotMoment(text string) (m SnapshotMoment, ok bool) {
+	if f := strings.Split(text, "/"); len(f) == 5 && f[0] == "snapshot" {
+		return SnapshotMoment{f[1], f[2], f[3]}, true
+	}
+	return m, false
+}
+
 // RewindPhase is the state of a member in a rewind.
 type RewindPhase string
 
@@ -154,6 +170,7 @@ type RewindResult struct {
 	Written int64  `json:"written"` // bytes that have differed
 	Before  string `json:"before"`  // the position before the rewind; "": it lies inside another one
 
+	Undo   string `json:"undo,omitempty"`   // the snapshot of the primary with the former content, if no member keeps the past
 	Risk   string `json:"risk,omitempty"`   // why the source refuses the rewind without --force
 	Digest string `json:"digest,omitempty"` // of what the rewind would write; only if the primary has asked for it
 }

@@ -38,12 +38,13 @@ const (
 	OrderKeepMixture SnapshotOrder = "keep-mixture" // ... and that of this primary
 	OrderRestoreKept SnapshotOrder = "restore-kept" // write what the repair with the token Moment has kept of the member Name
 	OrderArchive     SnapshotOrder = "archive"      // Moment is an order to the archiver in JSON
+	OrderFill        SnapshotOrder = "fill"         // carry out the CloneOrder with the token Name; the result is the position after it
 )
 
 // IsJob reports whether the order is one about the past.
 func (o SnapshotOrder) IsJob() bool {
 	return slices.Contains([]SnapshotOrder{OrderMark, OrderUnmark, OrderMeasure, OrderRewind, OrderForceRewind,
-		OrderKeepContent, OrderKeepMixture, OrderRestoreKept, OrderArchive}, o)
+		OrderKeepContent, OrderKeepMixture, OrderRestoreKept, OrderArchive, OrderFill}, o)
 }
 
 // SnapshotRequest is a request of marsadm about the snapshot Name.

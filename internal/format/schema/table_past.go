@@ -37,8 +37,10 @@ var (
 var (
 	SnapshotSupport = ofHost("local-H/can-snapshot", text, marsd, 0,
 		"the `buildtag` of the last marsd that could take snapshots here")
+	CopiesSnapshots = ofHost("actual-H/copies-snapshots", text, marsd, Ours,
+		"H takes a snapshot as a moment, and obeys `incomplete`, while this link equals `buildtag`")
 	SnapshotAsk = ofHostKeys("local-H/snapshot-R.TOKEN",
-		snapshotRequest, by("snapshot, snapshot-delete, rehearse, bisect, mark, rewind"), Request,
+		snapshotRequest, by("snapshot, snapshot-delete, rehearse, bisect, mark, rewind, clone"), Request,
 		"take or delete a snapshot of R, or use its past. It counts while it is touched every 10 seconds; "+
 			"a temporary snapshot ends with it")
 	SnapshotReply = ofHostKeys("local-H/snapshotted-R.TOKEN", snapshotAnswer, marsd, 0,

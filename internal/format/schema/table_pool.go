@@ -23,6 +23,8 @@ var (
 		"how many copies R has to have, where, and when the primary replaces one. Missing: as many as `placement` has")
 	Activation = ofResource("resource-R/defaults/activation", onOff, by("create-resource --size, set-activation"), Ours,
 		"0: udev activates no volume group and no RAID on the devices of R; missing: it does")
+	Incomplete = ofResource("resource-R/defaults/incomplete", jsonType[CloneOrder]("JSON object"), by("clone"), Ours,
+		"R is a clone whose replicas can lack a part of the content, so a primary exports no device")
 	Allocated = ofMember("resource-R/actual-H/allocated", bytes, marsd, Ours,
 		"the space that the sparse pool disks of H take, rounded down by up to 3 %; a new replica needs about as much")
 	CopyStopped = ofMember("resource-R/actual-H/copy-stopped", boolean, marsd, Ours,
@@ -39,6 +41,23 @@ type CopyWish struct {
 	Spread       string `json:"spread,omitempty"`
 	ReplaceAfter int64  `json:"replace_after,omitempty"` // seconds; 0: marsd replaces no copy
 	Exact        bool   `json:"exact,omitempty"`         // further copies are reported as surplus
+}
+
+// CloneOrder describes an incomplete clone.
+type CloneOrder struct {
+	Creator  string `json:"creator"`            // as in the Placement; the order does not apply to a later resource of that name
+	Source   string `json:"source"`             // the resource
+	Moment   string `json:"moment,omitempty"`   // for --at of a repeated command; "": the present
+	Snapshot string `json:"snapshot,omitempty"` // of the source, on the primary of the clone
+	Token    string `json:"token,omitempty"`    // of the one copy that may write
+}
+
+// CloneOf returns the order of a resource, and whether that is an incomplete clone.
+func CloneOf(t Getter, r value.Resource) (CloneOrder, bool) {
+	if order, ok := Incomplete.Of(r).Lookup(t); ok && order.Creator == Placed.Of(r).Get(t).Creator {
+		return order, true
+	}
+	return CloneOrder{}, false
 }
 
 // PoolIdentity is what a node remembers of a pool.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -45,6 +46,39 @@ func (p *Past) Open(ctx context.Context, spec Spec, m timeline.Moment) (*Snapsho
 	}
 	s.cfg.Log.Info("snapshot of the past taken", "snapshot", spec.Name, "position", place.At.String())
 	return snap, nil
+}
+
+// Reopen makes the moment of a snapshot a further snapshot, which outlasts the deletion of the first one. It lacks the
+// writes to a writable snapshot, and needs no retention.
+func (p *Past) Reopen(ctx context.Context, spec Spec, from *Snapshot) (*Snapshot, error) {
+	snap, err := p.insertAfter(spec, from)
+	if err != nil {
+		return nil, err
+	}
+	if err := snap.loadOverlay(ctx); err != nil {
+		return nil, errors.Join(err, p.s.Delete(spec.Name))
+	}
+	return snap, nil
+}
+
+// insertAfter adds a snapshot that shares the period and the log of another one.
+func (p *Past) insertAfter(spec Spec, from *Snapshot) (*Snapshot, error) {
+	s := p.s
+	s.change.Lock()
+	defer s.change.Unlock()
+	info := from.info.Load()
+	if from.period == nil {
+		return nil, fmt.Errorf("snapshot %s: %w", info.Name, ErrEnded)
+	}
+	snap := s.newSnapshot(Info{Spec: spec, At: info.At, Time: info.Time, Size: info.Size})
+	snap.overlay, snap.past.Log, snap.period, snap.insideRewind = new(logIndex), slices.Clone(from.past.Log), from.period, from.insideRewind
+	if err := s.admit(snap); err != nil {
+		return nil, fmt.Errorf("take snapshot %s: %w", spec.Name, err)
+	}
+	if err := s.createScratch(snap); err != nil {
+		return nil, err
+	}
+	return snap, s.insert(snap, slices.Index(s.all(), from)+1)
 }
 
 // find returns the place of a moment. No lock is held.

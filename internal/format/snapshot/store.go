@@ -114,6 +114,9 @@ func Open(cfg Config) *Store {
 // Observer is a file layer that learns of each Store on it. A simulation has no exports, and reads snapshots that way.
 type Observer interface{ StoreOpened(*Store) }
 
+// StateDirOf returns Config.StateDir, by which an Observer tells the stores of a node apart.
+func StateDirOf(s *Store) string { return s.cfg.StateDir }
+
 // Close flushes writable snapshots and closes all files.
 func (s *Store) Close() error {
 	s.change.Lock()

@@ -142,8 +142,22 @@ func parseMoment(s *control.Session, text string) (timeline.Moment, error) {
 // lagTolerance is by how much a time may lie after what a member has replayed.
 const lagTolerance = 5 * time.Second
 
-// LocalMoment reads a moment of the past that this node keeps.
+// LocalMoment reads a moment of the timeline of this node. A snapshot stands for its position.
 func LocalMoment(s *control.Session, text string) (timeline.Moment, error) {
+	list, err := namedSnapshots(s, text)
+	if len(list) > 0 {
+		var x status.SnapshotReport
+		x, err = oneSnapshot(s, list)
+		text = x.Position
+	}
+	if err != nil {
+		return timeline.Moment{}, err
+	}
+	return keptMoment(s, text)
+}
+
+// keptMoment is LocalMoment for a moment that is no snapshot.
+func keptMoment(s *control.Session, text string) (timeline.Moment, error) {
 	m, err := parseMoment(s, text)
 	if err == nil {
 		err = NeedRetention(s)

@@ -24,16 +24,16 @@ import (
 	"mars/symlinktree"
 )
 
-// Rewind makes a moment of the past the present. It tells the amount first; a dry run ends there.
+// Rewind makes a moment of the past, or that of a snapshot, the present. It tells the amount first; a dry run ends there.
 func Rewind(ctx context.Context, s *control.Session, to string) (result schema.RewindResult, err error) {
-	m, err := parseMoment(s, to)
+	moment, err := anyMoment(ctx, s, to)
 	if err != nil {
 		return result, err
 	}
 	if err := checkRewind(ctx, s); err != nil {
 		return result, err
 	}
-	if result, err = measureRewind(ctx, s, m); err != nil {
+	if result, err = measureRewind(ctx, s, moment); err != nil {
 		return result, err
 	}
 	s.Inform("%s has %s at %s, with the writes up to %s",
@@ -57,6 +57,9 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 		return result, nil
 	}
 	order := schema.SnapshotRequest{Order: schema.OrderRewind, Name: "-", Moment: result.At}
+	if _, ofSnapshot := schema.ParseSnapshotMoment(moment); ofSnapshot {
+		order.Moment = moment
+	}
 	if s.Force {
 		order.Order = schema.OrderForceRewind
 	}
@@ -67,7 +70,7 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	if result, err = rewindJob(ctx, s, "the rewind is complete", order); err != nil {
 		return result, err
 	}
-	if result.Risk != "" && risk == "" {
+	if result.Risk != "" && (risk == "" || result.Risk != risk && result.Before == "") {
 		s.Warn("%s", result.Risk)
 	}
 	if result.Source != planned {
@@ -75,7 +78,10 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 		warnWrongPast(s, result.Source, at)
 	}
 	s.Done("%s has the content of %s again; %s have differed", s.Res, result.At, status.SizeText(result.Written))
-	if result.Before != "" {
+	if result.Undo != "" {
+		s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, result.Undo)
+		s.Inform("that snapshot takes space until: marsadm snapshot-delete %s %s", s.Res, result.Undo)
+	} else if result.Before != "" {
 		s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, result.Before)
 	}
 	return result, awaitRewound(ctx, s)
@@ -90,7 +96,7 @@ func rewindJob(ctx context.Context, s *control.Session, what string, order schem
 }
 
 // measureRewind asks marsd for the amount of a rewind. That changes nothing, so a dry run asks, too.
-func measureRewind(ctx context.Context, s *control.Session, m timeline.Moment) (schema.RewindResult, error) {
+func measureRewind(ctx context.Context, s *control.Session, moment string) (schema.RewindResult, error) {
 	if s.DryRun {
 		asker := s.For(string(s.Res))
 		asker.DryRun = false
@@ -99,7 +105,7 @@ func measureRewind(ctx context.Context, s *control.Session, m timeline.Moment) (
 		}
 		s = asker
 	}
-	return rewindJob(ctx, s, "the amount is known", schema.SnapshotRequest{Order: schema.OrderMeasure, Name: "-", Moment: m.String()})
+	return rewindJob(ctx, s, "the amount is known", schema.SnapshotRequest{Order: schema.OrderMeasure, Name: "-", Moment: moment})
 }
 
 // checkRewindHost refuses unless this node is the primary, and its marsd can rewind.
@@ -115,9 +121,6 @@ func checkRewindHost(ctx context.Context, s *control.Session) error {
 
 // checkRewind refuses a rewind that cannot work, or that a failover could expose half done.
 func checkRewind(ctx context.Context, s *control.Session) error {
-	if len(keepers(s)) == 0 {
-		return noRetention(s)
-	}
 	if err := cmp.Or(checkRewindHost(ctx, s), pastrules.CheckPosition(s.Tree, s.Res, s.Host)); err != nil {
 		return err
 	}

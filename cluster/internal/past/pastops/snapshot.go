@@ -64,11 +64,10 @@ func takeSnapshot(
 	}
 	hint := fmt.Sprintf("marsadm why %s", s.Res)
 	if order.Moment != "" {
-		m, err := LocalMoment(s, order.Moment)
-		if err != nil {
+		if order.Moment, err = ownMoment(s, order.Moment); err != nil {
 			return nil, taken, err
 		}
-		order.Moment, hint = m.String(), fmt.Sprintf("marsadm timeline %s shows the moments and marks", s.Res)
+		hint = fmt.Sprintf("marsadm timeline %s shows the moments and marks", s.Res)
 		if others := otherKeepers(s); len(others) > 0 {
 			hint += "; other members with a past: " + rules.Words(others)
 		}

@@ -49,6 +49,25 @@ func CheckPosition(t status.Tree, r symlinktree.Resource, host string) error {
 	case schema.IsEmergency.Of(r, host).Get(t):
 		return refusal.New(why, "%s is in emergency mode, so its disk has no log position", host)
 	}
+	return CheckComplete(t, r)
+}
+
+// CheckComplete refuses a clone that lacks a part of its content.
+func CheckComplete(t status.Tree, r symlinktree.Resource) error {
+	if order, incomplete := schema.CloneOf(t, r); incomplete {
+		return refusal.New(fmt.Sprintf("marsadm why %s", r), "it is an incomplete clone of %s", order.Source)
+	}
+	return nil
+}
+
+// CheckCopiesSnapshots refuses if one of the hosts has a release that can neither clone nor take a snapshot as a moment.
+func CheckCopiesSnapshots(t status.Tree, hosts ...string) error {
+	for _, host := range hosts {
+		if !buildtag.Supports(t, host, schema.CopiesSnapshots) {
+			return refusal.New("install the present release there, then: systemctl reload marsd",
+				"marsd on %s is of an older release, and cannot copy from a snapshot", host)
+		}
+	}
 	return nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
+	"mars/cluster/internal/state/buildtag"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 )
@@ -51,7 +52,7 @@ func Provision(ctx context.Context, s *control.Session, q pool.Request) error {
 		}
 		s.Warn("%v", err)
 		failed = append(failed, disk)
-		settings := rules.DeleteAll(s.Tree, schema.WantedCopies.Of(s.Res).Path, schema.Activation.Of(s.Res).Path)
+		settings := rules.DeleteAll(s.Tree, schema.WantedCopies.Of(s.Res).Path, schema.Activation.Of(s.Res).Path, schema.Incomplete.Of(s.Res).Path)
 		if err := s.Undoing().Apply(poolrules.PlanUnplace(s.Tree, s.Res, settings)); err != nil {
 			return err
 		}
@@ -72,6 +73,9 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 	}
 	offers := poolrules.Offers(s.Status())
 	for i, o := range offers {
+		if q.Clone.Source != "" && !buildtag.Supports(s.Tree, o.Host, schema.CopiesSnapshots) {
+			offers[i].Problem = "its older release would export an incomplete clone"
+		}
 		for _, f := range failed {
 			if f.replica.Host == o.Host && f.replica.Pool == o.Name {
 				offers[i].Problem = f.report.Problem
@@ -88,10 +92,14 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 	}
 	warnEvacuated(s, q.Nodes...)
 	wish := schema.CopyWish{Copies: q.Copies, Pool: q.Pool, Spread: q.Spread, ReplaceAfter: q.ReplaceAfter, Exact: q.ReplaceAfter > 0}
-	return s.Apply([]change.Op{
+	var batch []change.Op
+	if q.Clone.Creator = p.Creator; q.Clone.Source != "" {
+		batch = append(batch, change.Set(schema.Incomplete.Of(s.Res).To(q.Clone)))
+	}
+	return s.Apply(append(batch,
 		change.Set(schema.WantedCopies.Of(s.Res).To(wish)), change.Set(schema.Activation.Of(s.Res).To(false)),
 		change.Set(schema.Placed.Of(s.Res).To(p)),
-	})
+	))
 }
 
 // finishProvision waits for the replicas and the device. err is the result of the wait for the disks.
@@ -99,7 +107,8 @@ func finishProvision(ctx context.Context, s *control.Session, replicas []schema.
 	if err == nil {
 		err = awaitReplicas(ctx, s, "all replicas are consistent", replicas, func(r schema.PlacedReplica) string {
 			primary := schema.Primary.Of(s.Res).Is(s.Tree, r.Host)
-			if primary && !(rules.Serves(s.Tree, s.Res, r.Host) && schema.DeviceOn.Of(s.Res, r.Host).Get(s.Tree)) {
+			_, incomplete := schema.CloneOf(s.Tree, s.Res)
+			if primary && !(rules.Serves(s.Tree, s.Res, r.Host) && (incomplete || schema.DeviceOn.Of(s.Res, r.Host).Get(s.Tree))) {
 				return r.Host + " has no device yet"
 			}
 			return missingReplica(s, r.Host)

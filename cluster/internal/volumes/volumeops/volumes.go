@@ -222,7 +222,7 @@ func tellMissingDisks(s *control.Session, v volume.Volume) {
 
 // awaitVolumeDevice waits until the primary exports a volume, and has its block device if the first volume has one.
 func awaitVolumeDevice(ctx context.Context, s *control.Session, name string) error {
-	if s.NoWait {
+	if _, incomplete := schema.CloneOf(s.Tree, s.Res); s.NoWait || incomplete {
 		return nil
 	}
 	state := schema.Volume.Of(s.Res, s.Host, name)

@@ -5,10 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
-	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"mars/cluster/admin"
@@ -28,6 +25,7 @@ type agent struct {
 const (
 	retryPause    = time.Second
 	sweepInterval = 30 * time.Second
+	copyTime      = 10000 * time.Hour // only the withdrawal of its task ends a copy
 )
 
 // run works until ctx ends.
@@ -213,19 +211,8 @@ func (a *agent) copySnapshot(ctx context.Context, t task) error {
 	if v, found, err := volumes.find(ctx, a.Admin, t.For); !found || v.Ready {
 		return cmp.Or(err, refused("%s is not being created, so it is not overwritten", t.For))
 	}
-	if err := a.Admin.Wait(ctx, t.For, "is-device", admin.Options{Timeout: time.Minute}); err != nil {
-		return err
-	}
-	to, err := a.Admin.Status(ctx, t.For, admin.Options{})
-	if err != nil {
-		return err
-	}
-	cmd := exec.CommandContext(ctx, "nbdcopy", "--destination-is-zero", "--flush", from.URI, "nbd+unix:///?socket="+to.Socket)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // it must not write once the volume is in use
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("copy %s@%s to %s: %w: %s", t.Volume, t.Snapshot, t.For, err, strings.TrimSpace(string(out)))
-	}
-	return nil
+	_, err = a.Admin.CopySnapshot(ctx, from, t.For, admin.Options{Force: true, Timeout: copyTime})
+	return err
 }
 
 // sweep deletes the stages of this node that have no mount, as after a reboot. They would keep the volume here.

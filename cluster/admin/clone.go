@@ -1,0 +1,41 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/pool"
+	"mars/cluster/internal/pool/poolops"
+)
+
+// CloneOptions are the options of Clone. The fields after At are as in ProvisionOptions.
+type CloneOptions struct {
+	Options
+	At string // as in SnapshotOptions
+
+	Copies int
+	Pool   string
+	Nodes  []string // the first one has to be this node
+	Spread string
+}
+
+// Clone makes an independent resource in pools, with all volumes of a moment that this node has. This node needs a pool,
+// and becomes the primary. The clone has no device until all its replicas have the data. A repetition continues an
+// interrupted call, and refuses a complete clone with CodeExists.
+func (c *Client) Clone(ctx context.Context, res, clone string, o CloneOptions) (Result, error) {
+	q := pool.Request{Copies: cmp.Or(o.Copies, len(o.Nodes), 2), Pool: o.Pool, Spread: o.Spread, Nodes: o.Nodes}
+	return c.onResource(ctx, "clone", res, rules.Access{Mounted: true}, o.Options, func(ctx context.Context, s *control.Session) error {
+		return poolops.Clone(ctx, s, clone, o.At, q)
+	})
+}
+
+// CopySnapshot is the copy of Clone, for a caller that takes the snapshot and calls Provision itself. This node has the
+// snapshot, and is the primary of the target, whose volumes can be larger. Unless the target is an incomplete clone, it
+// needs Force, and the caller keeps users away from its device.
+func (c *Client) CopySnapshot(ctx context.Context, from Snapshot, target string, o Options) (Result, error) {
+	return c.onResource(ctx, "clone", target, rules.Access{}, o, func(ctx context.Context, s *control.Session) error {
+		return poolops.CopySnapshot(ctx, s, from.Resource, from.Name)
+	})
+}

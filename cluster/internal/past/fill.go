@@ -1,0 +1,149 @@
+package past
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"mars/cluster/internal/state/progress"
+	"mars/device"
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/volume"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+var errOtherFill = errors.New("another command has taken the clone over, or has deleted it")
+
+// fill carries out schema.OrderFill: it gives each volume of this primary the content of the volume of that name in a
+// snapshot of another resource. It writes only what differs, so a repetition continues an interrupted copy.
+func (p *Past) fill(ctx context.Context, token string, report func(string)) (at logfile.Position, err error) {
+	f, begin := filler{Past: p, token: token, report: report}, time.Now()
+	err = p.rewinder.await(ctx, func() (bool, error) { // the request can overtake its order
+		if err := f.checkOrder(); err == nil || time.Since(begin) > p.cfg.Patience {
+			return true, err
+		}
+		return false, nil
+	})
+	if err != nil {
+		return at, err
+	}
+	eng, err := p.rewinder.begin(ctx, report) // the copy of an earlier command ends first
+	if err != nil {
+		return at, err
+	}
+	f.to = applier{eng: eng, progress: func(int64) {}, want: make([]byte, window), have: make([]byte, window)}
+	if err = f.copyVolumes(ctx); err == nil {
+		at, err = writeBack(ctx, eng)
+	}
+	if p.rewinder.finish(); err != nil {
+		return at, err
+	}
+	return at, awaitConfirmed(ctx, eng, "the copy")
+}
+
+// filler is one run of fill.
+type filler struct {
+	*Past
+	token  string
+	report func(string)
+	from   *snapshot.Snapshot
+	to     applier
+
+	meter       progress.Meter
+	done, total int64 // bytes
+	reported    time.Time
+}
+
+// checkOrder returns an error unless this run may write.
+func (f *filler) checkOrder() error {
+	if order, _ := schema.CloneOf(f.r.Tree, f.r.Res); order.Token != f.token {
+		return errOtherFill
+	}
+	return nil
+}
+
+func (f *filler) copyVolumes(ctx context.Context) error {
+	order, _ := schema.CloneOf(f.r.Tree, f.r.Res)
+	source := f.cfg.Other(symlinktree.Resource(order.Source))
+	if source == nil {
+		return cmp.Or(f.checkOrder(), fmt.Errorf("the disk of %s is not open", order.Source))
+	}
+	eng, err := source.engine()
+	if err != nil {
+		return err
+	}
+	if f.from, err = source.userSnapshot(order.Snapshot); err != nil {
+		return err
+	}
+	from, to := device.LayoutOf(eng).Cut(f.from.Size()), device.LayoutOf(f.to.eng)
+	for _, v := range from.Volumes() {
+		if f.total += v.Size; to.SizeOf(v.Name) < v.Size {
+			return fmt.Errorf("%s is missing, or has fewer than %d bytes", volume.DeviceName(f.r.Res, v.Name), v.Size)
+		}
+	}
+	for src := range from.Pieces(0, from.Size()) {
+		if src.Hole {
+			continue
+		}
+		for dst := range to.PiecesOf(src.Volume, src.Off, src.Len) {
+			if err := f.copyRange(ctx, src.Addr+dst.Off-src.Off, dst.Addr, dst.Len); err != nil {
+				return err
+			}
+		}
+	}
+	if source.r.Engine() != eng || len(device.LayoutOf(eng).Cut(f.from.Size()).Volumes()) != len(to.Volumes()) { // a hole reads as zeroes
+		return fmt.Errorf("the volumes of %s have changed meanwhile", order.Source)
+	}
+	return nil
+}
+
+// copyRange copies from an address of the snapshot to one of the clone. It does not read what is known to be zero.
+func (f *filler) copyRange(ctx context.Context, from, to, length int64) error {
+	for end := from + length; from < end; {
+		n, zero, err := f.from.Extent(from, end)
+		if err != nil {
+			return err
+		}
+		if zero {
+			if err = f.advance(ctx, n); err == nil {
+				err = f.to.zero(ctx, to, to+n)
+			}
+		} else {
+			n = min(max(n, window), end-from) // asking for each short hole costs more than reading it
+			err = f.copyData(ctx, from, to, n)
+		}
+		if err != nil {
+			return err
+		}
+		from, to = from+n, to+n
+	}
+	return nil
+}
+
+func (f *filler) copyData(ctx context.Context, from, to, length int64) error {
+	for off := int64(0); off < length; off += window {
+		data := f.to.want[:min(window, length-off)]
+		if err := cmp.Or(f.from.ReadAt(data, from+off), f.advance(ctx, int64(len(data)))); err != nil {
+			return err
+		}
+		if err := f.to.write(data, to+off); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// advance counts the bytes that are written next. It returns an error if they must not be written.
+func (f *filler) advance(ctx context.Context, bytes int64) error {
+	if now := time.Now(); now.Sub(f.reported) >= f.cfg.Poll {
+		f.reported = now
+		f.report(f.meter.Text(now, f.done, f.total))
+		f.r.Wake() // the worker rotates the log
+	}
+	f.done += bytes
+	return cmp.Or(context.Cause(ctx), f.checkOrder())
+}

@@ -1,0 +1,135 @@
+package poolops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/past/pastops"
+	"mars/cluster/internal/past/pastrules"
+	"mars/cluster/internal/pool"
+	"mars/cluster/status"
+	"mars/internal/format/schema"
+	"mars/internal/format/timeline"
+	"mars/internal/format/volume"
+	"mars/symlinktree"
+)
+
+// Clone makes a new resource in pools with a moment that this node has of the session's resource; "": the present. This
+// node becomes its primary. q tells where the replicas go. An incomplete clone of the same resource is continued.
+func Clone(ctx context.Context, s *control.Session, name, at string, q pool.Request) error {
+	target := s.For(name)
+	if err := checkClone(s, target, at, q); err != nil {
+		return err
+	}
+	if len(q.Nodes) == 0 {
+		q.Nodes = []string{s.Node}
+	}
+	q.Block, q.Clone.Source = schema.BlockSize.Of(s.Res).Get(s.Tree), string(s.Res)
+	var failed error
+	complete := false
+	err := pastops.WithSnapshot(ctx, s, pastops.SnapshotOptions{At: at}, func(snap status.SnapshotReport) {
+		q.Size, q.Clone.Snapshot, q.Clone.Moment = snap.SizeBytes, snap.Name, repeatable(s, at, snap)
+		if failed = provisionClone(ctx, target, q, snap); failed == nil {
+			failed = copySnapshot(ctx, target, q.Clone, false)
+		}
+		if complete = failed == nil; complete {
+			s.Done("%s has the content of %s on %s at %s", name, s.Res, s.Node, snap.Position)
+		}
+	})
+	switch _, incomplete := schema.CloneOf(s.Tree, target.Res); {
+	case complete:
+		return nil // marsd has read the whole snapshot, so its later end does not matter
+	case s.DryRun && err == nil:
+		return planClone(ctx, s, target, q)
+	case incomplete:
+		s.Warn("%s is incomplete, and has no device: repeat the command, or: marsadm delete-resource %[1]s", name)
+	}
+	return cmp.Or(failed, err)
+}
+
+// checkClone has the checks of Clone that need no snapshot.
+func checkClone(s, target *control.Session, at string, q pool.Request) error {
+	if err := symlinktree.ValidName(string(target.Res)); err != nil {
+		return refusal.Usage("resource %q: %v", target.Res, err)
+	}
+	order, _ := schema.CloneOf(s.Tree, target.Res)
+	switch primary := schema.Primary.Of(target.Res).Get(s.Tree); {
+	case target.Res == "all":
+		return refusal.Usage("all is no name for a resource")
+	case s.NoWait || s.Host != s.Node:
+		return refusal.Usage("this node copies the data while the command runs, so --no-wait and --host do not apply")
+	case len(q.Nodes) > 0 && q.Nodes[0] != s.Node:
+		return refusal.Usage("--on has to begin with this node, which copies the data")
+	case rules.Exists(s.Tree, string(target.Res)) && order.Source != string(s.Res):
+		return cloneExists(target)
+	case primary != "" && primary != s.Node:
+		return refusal.New(fmt.Sprintf("run it on %s, or first: marsadm delete-resource %s", primary, target.Res),
+			"the incomplete clone %s has the primary %s", target.Res, primary)
+	}
+	if err := cmp.Or(pastrules.CheckCopiesSnapshots(s.Tree, s.Node), pastrules.CheckComplete(s.Tree, s.Res)); err != nil || at != "" {
+		return err
+	}
+	if lag := s.Status().Report(s.Node).Replay.Lag; lag != nil && *lag >= 1 && !rules.Serves(s.Tree, s.Res, s.Node) {
+		s.Warn("%s lags by %s, so the clone lacks the latest writes", s.Node, status.SpanText(*lag))
+	}
+	return pastrules.CheckPosition(s.Tree, s.Res, s.Node) // a snapshot could lack a volume
+}
+
+func cloneExists(target *control.Session) error {
+	return refusal.Exists.New("choose another name", "the resource %s exists already", target.Res)
+}
+
+// repeatable returns a typed moment in a form that means the same later.
+func repeatable(s *control.Session, at string, snap status.SnapshotReport) string {
+	if m, err := timeline.ParseMoment(at, s.Env.Now()); err == nil && !m.Time.IsZero() && !schema.Snapshot.Of(s.Res, s.Node, at).Exists(s.Tree) {
+		return snap.Position
+	}
+	return at
+}
+
+// planClone ends a dry run, which has no snapshot, with the present size of the source.
+func planClone(ctx context.Context, s, target *control.Session, q pool.Request) error {
+	if q.Size = schema.Layout.Of(s.Res).Get(s.Tree).SizeOf(volume.First); !schema.Placed.Of(target.Res).Exists(s.Tree) {
+		if err := Provision(ctx, target, q); err != nil {
+			return err
+		}
+	}
+	s.Plan("would copy all volumes of that snapshot to %s", target.Res)
+	return nil
+}
+
+// provisionClone gives a clone the volumes of a snapshot, as far as an earlier command has not.
+func provisionClone(ctx context.Context, s *control.Session, q pool.Request, snap status.SnapshotReport) (err error) {
+	if _, begun := schema.CloneOf(s.Tree, s.Res); begun {
+		err = finishProvision(ctx, s, pool.Replicas(s.Tree, s.Res), nil)
+	} else {
+		err = Provision(ctx, s, q)
+	}
+	if order, _ := schema.CloneOf(s.Tree, s.Res); err != nil || order.Source != snap.Resource { // another command can have made it
+		return cmp.Or(err, cloneExists(s))
+	}
+	wanted := append([]status.SnapshotVolumeReport{{Name: volume.First, SizeBytes: snap.SizeBytes}}, snap.Volumes...)
+	for _, v := range schema.Layout.Of(s.Res).Get(s.Tree).Volumes() {
+		if !slices.ContainsFunc(wanted, func(w status.SnapshotVolumeReport) bool { return w.Name == v.Name && w.SizeBytes == v.Size }) {
+			return refusal.Exists.New(fmt.Sprintf("first: marsadm delete-resource %s", s.Res),
+				"the incomplete clone %s has other volumes or sizes than this moment", s.Res)
+		}
+	}
+	for _, v := range snap.Volumes {
+		if err := AddPoolVolume(ctx, s, v.Name, v.SizeBytes); err != nil {
+			return err
+		}
+		if block, ok := schema.VolumeBlockSize.Of(symlinktree.Resource(snap.Resource), v.Name).Lookup(s.Tree); ok {
+			if err := s.Quietly().Apply([]change.Op{change.Set(schema.VolumeBlockSize.Of(s.Res, v.Name).To(block))}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,99 @@
+package poolops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"mars/cluster/internal/admin/change"
+	"mars/cluster/internal/admin/control"
+	"mars/cluster/internal/admin/operation"
+	"mars/cluster/internal/admin/refusal"
+	"mars/cluster/internal/past/pastops"
+	"mars/cluster/internal/past/pastrules"
+	"mars/cluster/internal/pool"
+	"mars/internal/format/extent"
+	"mars/internal/format/position"
+	"mars/internal/format/schema"
+	"mars/logfile"
+	"mars/symlinktree"
+)
+
+// CopySnapshot overwrites the session's resource with a snapshot that this node has of another one. Without Force the
+// resource has to be an incomplete clone.
+func CopySnapshot(ctx context.Context, s *control.Session, source, snapshot string) error {
+	if err := cmp.Or(s.NeedDaemon(ctx), pastrules.CheckCopiesSnapshots(s.Tree, s.Node)); err != nil {
+		return err
+	}
+	if source == string(s.Res) || !schema.Snapshot.Of(symlinktree.Resource(source), s.Node, snapshot).Exists(s.Tree) {
+		return refusal.NotFound.New("marsadm list snapshots", "%s@%s is no snapshot of another resource on %s", source, snapshot, s.Node)
+	}
+	return copySnapshot(ctx, s, schema.CloneOrder{Source: source, Snapshot: snapshot, Moment: source + "@" + snapshot}, s.Force)
+}
+
+// copySnapshot carries out an order. With overwrite the resource need not be an incomplete clone.
+func copySnapshot(ctx context.Context, s *control.Session, order schema.CloneOrder, overwrite bool) error {
+	c := copying{Session: s}
+	if err := c.run(ctx, order, overwrite); err != nil || s.DryRun {
+		return err
+	}
+	return c.finish(ctx)
+}
+
+// copying is one attempt to complete a clone. A later attempt replaces its token, which ends it.
+type copying struct {
+	*control.Session
+	token      string
+	designated symlinktree.Stamp // of the link primary; a takeover can lose a part of the copy
+	end        logfile.Position
+}
+
+// run lets marsd copy the snapshot of an order to the primary.
+func (c *copying) run(ctx context.Context, order schema.CloneOrder, overwrite bool) error {
+	err := c.Alone(ctx, func() error {
+		primary := schema.Primary.Of(c.Res).Read(c.Tree)
+		order.Creator, order.Token = schema.Placed.Of(c.Res).Get(c.Tree).Creator, pool.NewID()
+		c.token, c.designated = order.Token, primary.Stamp
+		switch _, incomplete := schema.CloneOf(c.Tree, c.Res); {
+		case !incomplete && !overwrite:
+			return refusal.WouldLoseData.New("choose another name", "%s is complete, and the copy would overwrite it", c.Res)
+		case order.Creator == "" || primary.V != c.Node:
+			return refusal.New("marsadm status", "%s is no resource in pools with the primary %s", c.Res, c.Node)
+		}
+		return c.Quietly().Apply([]change.Op{change.Set(schema.Incomplete.Of(c.Res).To(order))})
+	})
+	if err != nil || c.DryRun {
+		return err
+	}
+	end, err := pastops.RunJob(ctx, c.Session, fmt.Sprintf("%s has the data", c.Res), schema.SnapshotRequest{Order: schema.OrderFill, Name: c.token})
+	if err == nil {
+		c.end, err = logfile.ParsePosition(end)
+	}
+	return err
+}
+
+// finish declares the clone complete when all its disks have the copy, because a part of a copy is no moment of the
+// source. It returns when the device is there.
+func (c *copying) finish(ctx context.Context) error {
+	missing := func(r schema.PlacedReplica) string {
+		if at := position.Start(schema.Replay.Of(c.Res, r.Host).Get(c.Tree)); extent.After(c.end, at) {
+			return fmt.Sprintf("%s is at %v of %v", r.Host, at, c.end)
+		}
+		return missingReplica(c.Session, r.Host)
+	}
+	for _, r := range pool.Replicas(c.Tree, c.Res) {
+		if err := awaitReplicas(ctx, c.Measuring(control.CatchUp(r.Host)), r.Host+" has the data", []schema.PlacedReplica{r}, missing); err != nil {
+			return operation.WithHint(err, fmt.Sprintf("marsadm why %s", c.Res))
+		}
+	}
+	err := c.Alone(ctx, func() error {
+		if order, _ := schema.CloneOf(c.Tree, c.Res); order.Token != c.token || schema.Primary.Of(c.Res).Read(c.Tree).Stamp != c.designated {
+			return refusal.New("repeat the command", "another command has changed %s meanwhile", c.Res)
+		}
+		return c.Quietly().Apply([]change.Op{change.Delete(schema.Incomplete.Of(c.Res).Path)})
+	})
+	if err != nil {
+		return err
+	}
+	return c.AwaitLinks(ctx, "the device is present", control.Reads(schema.DeviceOn.Of(c.Res, c.Node), true))
+}
