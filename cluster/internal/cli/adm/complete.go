@@ -17,6 +17,7 @@ import (
 	"mars/cluster/internal/cli/macro"
 	"mars/cluster/internal/cli/systemd"
 	"mars/cluster/status"
+	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
@@ -142,6 +143,22 @@ func (c *completer) resources(v *verb) []string {
 	return out
 }
 
+// namedMoments returns the names of the marks and snapshots of a resource.
+func (c *completer) namedMoments(res string) (names []string) {
+	s, ok := c.tree()
+	if !ok || symlinktree.ValidName(res) != nil {
+		return nil
+	}
+	for at := range schema.Mark.In(s.Tree.List(symlinktree.Resource(res).Dir())) {
+		names = append(names, at.Key)
+	}
+	for _, snap := range s.For(res).Status().Snapshots(status.Members(s.Tree, res)...) {
+		names = append(names, snap.Name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // templateUnits returns the names that set-systemd-unit accepts first.
 func (c *completer) templateUnits() []string {
 	dirs := lists.Map(searchPath(c.env), func(d string) string { return filepath.Join(d, "systemd-templates") })
@@ -171,6 +188,10 @@ func (c *completer) values(v *verb, place int) ([]string, cobra.ShellCompDirecti
 	case (name == "create-resource" || name == "join-resource" || name == "set-disk") && place == 0,
 		name == "add-volume" && place == 1, hasAnyPrefix(name, "log-dump", "log-verify", "cat"):
 		return nil, files
+	case name == "list" && place == 0:
+		return listWords(), words
+	case name == "list":
+		return c.resources(&verb{anyResource: true}), words
 	case name == "archive" && place == 0:
 		return slices.Sorted(maps.Keys(archiveWords)), words
 	case slices.Contains(withTarget, name):
@@ -304,8 +325,10 @@ func (c *completer) attach(root *cobra.Command) {
 	}
 	root.PersistentFlags().VisitAll(func(f *pflag.Flag) {
 		name := f.Name
-		complete := func(_ *cobra.Command, _ []string, begun string) ([]string, cobra.ShellCompDirective) {
+		complete := func(_ *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
 			switch {
+			case (name == "at" || name == "to") && len(args) > 0:
+				return matching(append(c.namedMoments(args[0]), moments...), begun), cobra.ShellCompDirectiveNoFileComp
 			case name == "host" || name == "node" || name == "on":
 				return matching(c.hosts(), begun), cobra.ShellCompDirectiveNoFileComp
 			case name == "from-resource":

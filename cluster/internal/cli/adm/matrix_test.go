@@ -166,6 +166,8 @@ restore $DIR/none $DIR/restored                                    | R R R R R R
 archive wait r0                                                    | R R R R R R R R R R R R R R
 set-archive r0 /backup 7d                                          | R R R R R R R R R R R R R R
 rewind r0 --to 15m                                                 | R R R R R R R R R R R R R R
+clone r0 r1                                                        | R R R R R R R R R R R R R R
+list settings r0                                                   | R n n n n n n n n n n n n n
 snapshot-delete r0 s                                               | R R n n n n n n n n R n n n
 snapshot-list r0                                                   | R n n n n n n n n n n n n n
 consistent r0 -- true                                              | R R n n n n n n n n R n n n

@@ -11,7 +11,6 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/past/pastops"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
@@ -42,7 +41,7 @@ func init() {
 		"Without an NBD driver the block device needs attach-fuse. It stays until snapshot-delete, " +
 		"but ends if space gets short, in emergency mode, and at a full sync of a host without retention. " +
 		"With --at it shows a moment of the past that this host keeps (set-retention): 10:42, 'yesterday 18:00', " +
-		"'2026-12-24 10:42:07', 15m, a mark, or a log position. " +
+		"'2026-12-24 10:42:07', 15m, a mark, a snapshot, or a log position. " +
 		"With COMMAND the snapshot is temporary. COMMAND gets MARS_DEVICE, MARS_URI, MARS_SOCKET, MARS_SNAPSHOT, " +
 		"MARS_RESOURCE and MARS_POSITION in its environment, and --timeout does not limit it. " +
 		"A further volume such as wal is /dev/mars/RES.wal@NAME; COMMAND gets MARS_DEVICE_wal, " +
@@ -163,12 +162,9 @@ type snapshotDocument struct {
 	Snapshots []status.SnapshotReport `json:"snapshots"`
 }
 
-func snapshotList(ctx context.Context, s *session, args []string) (err error) {
-	resources := listOf(args)
-	if resources == nil {
-		resources = rules.Known(s.Tree)
-		slices.SortFunc(resources, status.NaturalCompare)
-	} else if resources, err = s.resources(ctx, &verb{name: s.Command, anyResource: true}, args[0]); err != nil {
+func snapshotList(ctx context.Context, s *session, args []string) error {
+	resources, err := listedResources(ctx, s, args)
+	if err != nil {
 		return err
 	}
 	list := []status.SnapshotReport{}

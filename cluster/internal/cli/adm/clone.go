@@ -1,0 +1,39 @@
+package adm
+
+import (
+	"context"
+
+	"mars/cluster/admin"
+	"mars/cluster/internal/admin/refusal"
+	"mars/internal/format/input"
+)
+
+func cloneVerbs() []verb {
+	return []verb{{name: "clone", args: "RES NEW", help: "copy a resource, or with --at one of its moments, to a new one in pools",
+		res: oneRes, min: 1, max: 1, single: true, mounted: true, unlimited: true, each: clone}}
+}
+
+func init() {
+	details["clone"] = detail{"Run it on a member that has a pool, and the snapshot or the past that --at names. " +
+		"That node becomes the primary of NEW, which gets all volumes and is independent of RES. RES can be in use. " +
+		"--copies, --pool, --on and --spread are as for create-resource. NEW has no device until all its replicas have the data. " +
+		"After an interruption, repeat the command, or delete NEW. Only an explicit --timeout limits the time.",
+		"marsadm clone r0 r1 --at before-upgrade"}
+}
+
+func clone(ctx context.Context, j *job) error {
+	p := j.opt.pool
+	o := admin.CloneOptions{Options: j.options(), At: j.opt.at, Copies: p.copies, Pool: p.name, Spread: p.spread, Nodes: input.List(p.on)}
+	switch {
+	case j.opt.given("copies") && o.Copies < 1:
+		return refusal.Usage("clone: --copies is 1 or more")
+	case j.opt.given("on") && len(o.Nodes) == 0:
+		return refusal.Usage("clone: --on is empty")
+	}
+	j.liftTimeout()
+	_, err := j.client().Clone(ctx, string(j.Res), j.args[0], o)
+	if err == nil {
+		j.recordState(j.args[0])
+	}
+	return err
+}
