@@ -62,3 +62,38 @@ func TestAdvicePools(t *testing.T) {
 		}, a, []string{"move-unfinished"}},
 	})
 }
+
+// TestAdviceClone: an interrupted clone has no device, also after a restart, until the advised command completes it.
+func TestAdviceClone(t *testing.T) {
+	_, a, b, _ := rig.ThreePools(t)
+	a.Adm("create-resource", "source", "--size=8M", "--on=hosta")
+	image := a.RandomDisk("image", 8*rig.MiB)
+	rig.Tool(t, "nbdcopy", "--flush", image, a.URI("source"))
+	a.Adm("snapshot", "source", "s1")
+	a.FillDevice("source", rig.MiB, 'L')
+	a.Adm("set-traffic-limit", "log", "128")
+	ended := make(chan int, 1)
+	go func() {
+		_, _, code := a.Try("clone", "source", "r0", "--at=s1", "--on=hosta,hostb", "--timeout=10")
+		ended <- code
+	}()
+	a.WaitFor("reports the copy", func() bool {
+		out, _, _ := a.Try("why", "r0", "--json")
+		return strings.Contains(out, "clone-running")
+	})
+	if <-ended == 0 {
+		t.Fatal("the clone is complete before hostb has it")
+	}
+	a.Adm("set-traffic-limit", "log", "0")
+	a.Kill()
+	a.Start()
+	a.Adm("wait-resource", "r0", "is-primary")
+	operator.Finds(a, "clone-incomplete", nil)
+	if _, err := rig.TryTool(t, "nbdinfo", a.URI("r0")); err == nil {
+		t.Error("the incomplete clone has a device")
+	}
+	rig.WantSaid(a, 1, "incomplete clone", "snapshot", "r0", "s2")
+	operator.Follow(a, "clone-incomplete")
+	rig.Tool(t, "qemu-img", "compare", "-f", "raw", "-F", "raw", image, a.URI("r0"))
+	b.StoresInPool(rig.ReadFile(t, image))
+}

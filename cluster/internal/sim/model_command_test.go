@@ -184,6 +184,9 @@ func (m *model) judge(c *command) {
 	if m.noteNamedLosses(c); namesLostBlocks.MatchString(c.text) {
 		m.corruption = nil
 	}
+	if c.args[0] == "clone" {
+		m.checkClone(c)
+	}
 	switch {
 	case c.code == adm.ExitDone:
 		m.succeeded[c.args[0]]++

@@ -80,7 +80,7 @@ func (m *model) takeInventory() {
 		} else if store != nil {
 			x.holdings = holdings{line: snapshot.PastOf(store).Timeline()}
 			for _, info := range store.List() {
-				if info.Ended == "" && !snapshot.IsInternal(info.Name) {
+				if info.Ended == "" && !snapshot.IsInternal(info.Name) && !info.Temporary {
 					x.holdings.snapshots = append(x.holdings.snapshots, info.Name)
 				}
 			}

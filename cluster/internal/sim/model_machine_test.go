@@ -21,6 +21,7 @@ import (
 	"mars/internal/format/snapshot"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/crashfs"
+	"mars/symlinktree"
 )
 
 // This file has the parts of a machine that only scenarios need: devices for the model, a pool, the store of
@@ -123,7 +124,9 @@ func (d *modelDevice) flush() bool {
 }
 
 // readReplica returns the content of the disks of a member.
-func (n *node) readReplica() (state, error) {
+func (n *node) readReplica() (state, error) { return n.readReplicaOf(res) }
+
+func (n *node) readReplicaOf(res symlinktree.Resource) (state, error) {
 	t := n.snapshot()
 	if t == nil {
 		return state{}, errors.New("marsd does not run")
@@ -167,7 +170,9 @@ func (f modelFS) StoreOpened(s *snapshot.Store) {
 	m := f.n.w.model
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.stores[f.n] = s
+	if strings.Contains(snapshot.StateDirOf(s), res.Dir()+"/") { // a clone has its own
+		m.stores[f.n] = s
+	}
 }
 
 // store returns the snapshots of a node; nil if marsd does not run.

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -65,6 +66,24 @@ func (m *model) tookSnapshot(c *command) {
 	}
 	if m.snapshots[id] == nil {
 		m.snapshots[id] = &keptSnapshot{have, snap.Info().Token}
+		m.taken[id.name] = append(m.taken[id.name], &version{state: have, from: m.w.now()})
+	}
+}
+
+var undoSnapshot = regexp.MustCompile(`--to (before-rewind-\d+)`)
+
+// noteUndo: the snapshot that a rewind names has the content from before that rewind.
+func (m *model) noteUndo(c *command) {
+	found := undoSnapshot.FindStringSubmatch(c.text)
+	if found == nil || !c.undisturbed || !c.hadDevice || len(m.heads) > 1 {
+		return
+	}
+	id := snapshotName{c.on, found[1]}
+	before := slices.DeleteFunc(m.seen(c), func(v *version) bool { return v == m.heads[c.on] && v != c.head })
+	if snap, have := m.readSnapshot(id); snap == nil || m.mismatch(have, before) != "" {
+		m.w.violation("done", "%q has not kept the former content in %s", c, id.name)
+	} else {
+		m.taken[id.name] = append(m.taken[id.name], &version{state: have, from: m.w.now()})
 	}
 }
 
@@ -104,7 +123,7 @@ func (m *model) checkKeptSnapshots() {
 		}
 		for _, info := range store.List() {
 			// Only a member with retention keeps its snapshots through a full sync.
-			if info.Ended != "" && info.Ended != snapshot.ByFullSync && !snapshot.IsInternal(info.Name) {
+			if info.Ended != "" && info.Ended != snapshot.ByFullSync && !snapshot.IsInternal(info.Name) && !info.Temporary {
 				m.w.violation("P22", "the snapshot %s on %s has ended: %s", info.Name, n.name, info.Detail)
 			}
 		}

@@ -33,8 +33,9 @@ type model struct {
 	times      map[string]time.Duration
 	marks      map[string][]*version
 	snapshots  map[snapshotName]*keptSnapshot
-	rotten     map[int64]bool // addresses of blocks that a disk has corrupted; the past can have them
-	corruption *corruption    // that is not repaired yet; nil: none
+	taken      map[string][]*version // what the snapshots of a name had at first
+	rotten     map[int64]bool        // addresses of blocks that a disk has corrupted; the past can have them
+	corruption *corruption           // that is not repaired yet; nil: none
 	assets     map[asset]*assetState
 	clients    clientModel
 	users      []*user    // also those that have ended
@@ -70,7 +71,7 @@ type machineState struct {
 func newModel(s *scenario) *model {
 	return &model{scenario: s, rng: rand.New(rand.NewPCG(s.seed, 0x6d6f646c)), heads: map[*node]*version{},
 		times: map[string]time.Duration{}, marks: map[string][]*version{}, snapshots: map[snapshotName]*keptSnapshot{},
-		rotten: map[int64]bool{}, machines: map[*node]*machineState{}, succeeded: map[string]int{},
+		taken: map[string][]*version{}, rotten: map[int64]bool{}, machines: map[*node]*machineState{}, succeeded: map[string]int{},
 		devices: map[*node]*modelDevice{}, stores: map[*node]*snapshot.Store{}, assets: map[asset]*assetState{}}
 }
 
@@ -276,11 +277,11 @@ func (m *model) mismatch(have state, candidates []*version) string {
 	return cmp.Or(otherLayout, wrong)
 }
 
-// versionsOf returns the versions that a moment of a scenario can mean on a node: a mark, or a noted time.
+// versionsOf returns the versions that a moment of a scenario can mean on a node: a mark, a snapshot, or a noted time.
 func (m *model) versionsOf(moment string, n *node) (list []*version) {
 	at, isTime := m.times[moment]
 	if !isTime {
-		return m.marks[moment]
+		return slices.Concat(m.marks[moment], m.taken[moment])
 	}
 	// A time means the branch of the primary that the node knows.
 	if p := m.w.named(n.get(res.PrimaryPath())); p != nil && p == m.latest && m.heads[p] != nil {

@@ -179,6 +179,28 @@ func (d drawer) moment() string {
 	return d.pick(slices.Concat(slices.Sorted(maps.Keys(d.marks)), slices.Sorted(maps.Keys(d.times)))...)
 }
 
+// liveSnapshot returns a snapshot with its node; "" if there is none.
+func (d drawer) liveSnapshot() (on, name string) {
+	var list []string
+	for id := range d.snapshots {
+		list = append(list, id.on.name+" "+id.name)
+	}
+	slices.Sort(list)
+	on, name, _ = strings.Cut(d.pick(list...), " ")
+	return on, name
+}
+
+// localMoment returns a node, and the option for a moment that it can have; "" for the present.
+func (d drawer) localMoment() (on, option string) {
+	if on, name := d.liveSnapshot(); name != "" && d.rng.IntN(4) == 0 {
+		return on, " --at " + name
+	}
+	if moment := d.moment(); moment != "" && d.rng.IntN(3) > 0 {
+		return d.keeper(), " --at " + moment
+	}
+	return d.member(), ""
+}
+
 func drawPrimary(d drawer) string {
 	n := d.secondary()
 	if d.rng.IntN(5) == 0 {
@@ -294,10 +316,8 @@ func drawRemoveVolume(d drawer) string {
 }
 
 func drawSnapshot(d drawer) string {
-	n, name, at := d.member(), d.unique("s"), ""
-	if moment := d.moment(); moment != "" && d.rng.IntN(3) > 0 {
-		n, at = d.keeper(), " --at "+moment
-	}
+	n, at := d.localMoment()
+	name := d.unique("s")
 	text := fmt.Sprintf("%s: snapshot r %s%s", n, name, at)
 	if d.rng.IntN(3) == 0 {
 		text += fmt.Sprintf(" --writable\nwrite-snapshot %s %s %d", n, name, d.rng.IntN(16))
@@ -306,12 +326,10 @@ func drawSnapshot(d drawer) string {
 }
 
 func drawSnapshotDelete(d drawer) string {
-	var list []string
-	for id := range d.snapshots {
-		list = append(list, id.on.name+": snapshot-delete r "+id.name)
+	if on, name := d.liveSnapshot(); name != "" {
+		return on + ": snapshot-delete r " + name
 	}
-	slices.Sort(list)
-	return d.pick(list...)
+	return ""
 }
 
 func drawMark(d drawer) string {
@@ -322,6 +340,9 @@ func drawMark(d drawer) string {
 }
 
 func drawRewind(d drawer) string {
+	if _, name := d.liveSnapshot(); name != "" && d.rng.IntN(2) == 0 {
+		return d.primary().name + ": rewind r --to " + name
+	}
 	if moment := d.moment(); moment != "" {
 		return d.primary().name + ": rewind r --to " + moment
 	}

@@ -72,6 +72,7 @@ func init() { // the functions refer to the table
 		"set-protection": {weight: 1, draw: func(d drawer) string { return d.secondary() + ": set-protection r " + d.pick("on", "on", "off") }},
 		"mark":           {weight: 8, draw: drawMark, done: marked},
 		"rewind":         {weight: 8, draw: drawRewind, done: rewound},
+		"clone":          {weight: 4, draw: drawClone}, // judge checks it after each exit code
 
 		"set-archive": {weight: 8, draw: drawSetArchive, inSteps: true},
 		"backup":      {weight: 5, draw: func(d drawer) string { return d.member() + ": backup r " + backupTarget }, done: noteStored},
@@ -98,7 +99,7 @@ func init() { // the functions refer to the table
 // notDrawn has the other commands that can change something, as patterns, with the reason.
 var notDrawn = map[string]string{
 	`(dis)?connect(-.*)?|(pause|resume)-.*-(local|global)|log-delete(-one|-all-replayed)?|(err|link)-purge-all`: "another name or a part of a command that is drawn",
-	`create-(cluster|uuid|resource)|delete-resource|(join|merge)-cluster.*|split-cluster|lowlevel-.*`:           "a scenario has one cluster with one resource",
+	`create-(cluster|uuid|resource)|delete-resource|(join|merge)-cluster.*|split-cluster|lowlevel-.*`:           "a scenario has one cluster with one resource, and its clones",
 	`invite|set-(key|backup|admission)|rotate-secret`:                                                           "all simulated nodes have fixed keys",
 	`fake-sync|set-replay|set-link|delete-file`:                                                                 "an expert overrules the checks, so no result is promised",
 	`consistent|rehearse|bisect|set-activation|set-systemd-.*|systemd-.*|(at|de)tach-fuse`:                      "it needs other programs or the kernel",
@@ -258,6 +259,7 @@ func marked(m *model, c *command) {
 
 // rewound: the device has had the content of the moment. In mode sync that counts as confirmed.
 func rewound(m *model, c *command) {
+	m.noteUndo(c)
 	overtaken := m.pending(func(x *command) bool { return x != c && x.args[0] == "rewind" && !c.alone }) != nil
 	if c.moment() == "" || m.device(c.on) == nil || overtaken {
 		return
