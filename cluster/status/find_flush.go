@@ -49,7 +49,7 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 		if m == primary {
 			continue
 		}
-		if o := x.obstacle(primary, m); o.text != "" {
+		if o := x.c.obstacle(primary, m); o.text != "" {
 			o.member = m
 			obstacles = append(obstacles, o)
 		} else {
@@ -113,8 +113,8 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 
 // obstacle returns why member m cannot confirm the log of primary; the zero value if no reason is known. A member
 // confirms what it has fetched, if its replica is consistent. It need not replay.
-func (x *finder) obstacle(primary, m string) obstacle {
-	c, res := x.c, x.r.Resource
+func (c *Context) obstacle(primary, m string) obstacle {
+	res := c.Res
 	switch {
 	case schema.Key.Of(m).Get(c.Tree).Revoked:
 		return obstacle{text: "the key of " + m + " is revoked"}
@@ -136,13 +136,13 @@ func (x *finder) obstacle(primary, m string) obstacle {
 	case c.isOff(schema.Connect, m):
 		return obstacle{text: "fetching is paused on " + m, command: "marsadm resume-fetch " + res, at: m}
 	case !c.is(schema.IsAttached, m):
-		return obstacle{text: "marsd on " + m + " has not opened its disk", passes: AttachError(c.Tree, x.Res, m) == ""}
+		return obstacle{text: "marsd on " + m + " has not opened its disk", passes: AttachError(c.Tree, c.Resource(), m) == ""}
 	case withoutVolumeDisk(c, m) != "":
 		name := withoutVolumeDisk(c, m)
 		return obstacle{text: m + " has no disk for the volume " + name, command: "marsadm add-volume " + res + " " + name + " DISK", at: m}
 	case c.SyncRest(m) > 0 && c.isOff(schema.AllowSync, m):
 		return obstacle{text: "the full sync of " + m + " is paused", command: "marsadm resume-sync " + res, at: m}
-	case Unsynced(c.Tree, x.Res, m) != nil:
+	case Unsynced(c.Tree, c.Resource(), m) != nil:
 		return obstacle{text: "the full sync of " + m + " has not ended"}
 	case c.is(schema.HasEmergency, m), schema.SpaceLevel.Of(m).Get(c.Tree) >= fetchStopLevel:
 		return obstacle{text: m + " has no space for logs"}

@@ -30,7 +30,8 @@ type Finding struct {
 	About    string // the host whose state it is: Host or another member
 	Link     string // the link that shows it, or empty
 
-	logSpaceFull bool // the cause is a full file system of the logs
+	logSpaceFull bool   // the cause is a full file system of the logs
+	outage       string // in a summary: the node whose silence is the cause
 }
 
 // Command returns the action. Unless it has to be typed only on node, it names the hosts: "on b, c: COMMAND".
@@ -44,7 +45,7 @@ func (f *Finding) Command(node string) string {
 // publicFindings converts the findings about a resource; res is empty for a node.
 func publicFindings(res string, found ...condition.Finding) []Finding {
 	return lists.Map(found, func(f condition.Finding) Finding {
-		return Finding{f.Row, res, f.Host, f.About, f.Link, f.LogSpaceFull}
+		return Finding{f.Row, res, f.Host, f.About, f.Link, f.LogSpaceFull, ""}
 	})
 }
 
@@ -57,6 +58,13 @@ var (
 	// effects of other conditions, if there are any
 	lagConditions    = []string{"behind", "not-replayed", "backlog", "primary-fine", "secondary-fine"}
 	daemonConditions = []string{"daemon-awaited", "daemon-never", "daemon-stopped", "daemon-silent", "tree-unwritable"}
+	// a node does not answer; the action brings it back
+	contactConditions = []string{"daemon-never", "daemon-stopped", "daemon-silent", "primary-silent", "primary-silent-partial",
+		"primary-silent-last", "primary-unheard", "old-primary-silent", "replica-silent", "replica-stopped", "replica-unheard"}
+	// effects of the silence of the node that they are about, if it is silent
+	absenceConditions = []string{"split-brain-silent", "opener-silent", "archive-behind"}
+	// too few members work
+	shortageConditions = []string{"copies-missing", "no-living-copy", "flush-waits", "flush-will-wait"}
 )
 
 func (f *Finding) in(group []string) bool { return slices.Contains(group, f.Name) }

@@ -17,12 +17,12 @@ const maxListed = 8
 // group merges the findings that several resources have in common, the worst first. An action for several nodes gives
 // one problem for each node. total is the number of resources in the cluster.
 func group(found []Finding, total int) []Problem {
-	type key struct{ name, about, on string }
+	type key struct{ name, about, on, outage string }
 	keyOf := func(f Finding) key {
 		if (f.Name == "broken-link" || f.Name == "key-differs") && f.Resource == "" { // each node reports it
 			return key{name: f.Name}
 		}
-		return key{f.Name, f.About, f.On}
+		return key{f.Name, f.About, f.On, f.outage}
 	}
 	count := make(map[key]int)
 	for _, f := range found {
@@ -67,7 +67,7 @@ func sameText(a, resA, b, resB string) bool {
 func merge(list []Finding, total int) Problem {
 	f := list[0]
 	p := Problem{Condition: f.Name, Host: f.About, Text: f.Problem, Effect: f.Effect, Action: f.Action,
-		Command: f.Action, Link: f.Link, Resources: []string{}}
+		Command: f.Action, Link: f.Link, Resources: []string{}, SilentNode: f.outage}
 	worst := Info
 	for _, f := range list {
 		if f.Resource != "" && !slices.Contains(p.Resources, f.Resource) {

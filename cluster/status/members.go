@@ -18,6 +18,12 @@ func Resources(t Tree) []string {
 	return out
 }
 
+// Exists reports whether a resource has more links than the one of the highest log number, which outlasts its deletion.
+func Exists(t Tree, res string) bool {
+	r := symlinktree.Resource(res)
+	return slices.ContainsFunc(t.List(r.Dir()), func(e symlinktree.Entry) bool { return e.Path != schema.MaxNr.Of(r).Path })
+}
+
 // ResourcesOf lists the resources of which host is a member or a guest. On that host, `all` stands for them.
 func ResourcesOf(t Tree, host string) []string {
 	return lists.Filter(Resources(t), func(r string) bool {

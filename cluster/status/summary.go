@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/cluster/internal/admission/trust"
 	"mars/cluster/internal/pool/poolstatus"
 	"mars/cluster/internal/remote/remotestatus"
 	"mars/cluster/internal/state/buildtag"
@@ -23,6 +24,9 @@ type Summary struct {
 	Pools     []PoolReport      `json:"pools,omitempty"`
 	Resources []ResourceSummary `json:"resources"`
 	Notes     []string          `json:"notes,omitempty"` // about the rights of nodes; they are no problems
+
+	BackupNodes map[string][]string `json:"backup_nodes,omitempty"` // by node: the resources that it may store
+	LastCopies  map[string][]string `json:"last_copies,omitempty"`  // by node: the deleted resources that it protects
 }
 
 // Problem is a finding that needs attention. A problem that several resources have in common is listed once.
@@ -39,6 +43,8 @@ type Problem struct {
 	On        string   `json:"action_host"` // the one node to type it on; empty without an action
 	Link      string   `json:"link"`
 	Since     *float64 `json:"since_seconds"` // null: unknown
+
+	SilentNode string `json:"silent_node,omitempty"` // the node whose silence is the cause
 }
 
 // NodeSummary is one node of the cluster.
@@ -65,6 +71,7 @@ type ResourceSummary struct {
 	Primary   *string         `json:"designated_primary"`
 	Members   []MemberSummary `json:"members"`     // primaries first
 	Split     []string        `json:"split_brain"` // the writer of the primary's side, and all members of other sides
+	Safety    Safety          `json:"safety"`
 
 	Volumes    []VolumeReport       `json:"volumes,omitempty"` // on all members that are not silent; missing if there is only one
 	Snapshots  []SnapshotReport     `json:"snapshots"`
@@ -138,18 +145,26 @@ func (c *Context) MemberSummaries(r *Report) []MemberSummary {
 	return out
 }
 
-// Summary reports on resources of the cluster. If the host of the context is not a member of a resource, the report is
-// that of its primary.
+// reporter returns the host whose report stands for the resource: that of the context if it takes part, else the primary. If the
+// primary is silent, a member that answers tells more.
+func (c *Context) reporter() string {
+	members := Members(c.Tree, c.Res)
+	if len(members) == 0 || slices.Contains(Peers(c.Tree, c.Res), c.Host) {
+		return c.Host
+	}
+	if p := c.Designated(); slices.Contains(members, p) {
+		members = append([]string{p}, members...)
+	}
+	return members[max(0, slices.IndexFunc(members, func(m string) bool { return !c.Silent(m) && !trust.IsBackup(c.Tree, m) }))]
+}
+
+// Summary reports on resources of the cluster, also on those of which the host of the context is not a member.
 func (c *Context) Summary(resources []string) *Summary {
 	s := &Summary{Level: Info.String(), Nodes: []NodeSummary{}, Resources: make([]ResourceSummary, 0, len(resources))}
 	var found []Finding
 	for _, res := range resources {
 		one := c.about(res, c.Host)
-		if members := Members(c.Tree, res); len(members) > 0 && !slices.Contains(Peers(c.Tree, res), c.Host) {
-			if one.Host = one.Designated(); !slices.Contains(members, one.Host) {
-				one.Host = members[0]
-			}
-		}
+		one.Host = one.reporter()
 		r := one.Report(one.Host)
 		list := slices.DeleteFunc(Problems(Causes(one.Findings(r))), func(f Finding) bool { return f.AboutDaemon() })
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary,
@@ -165,12 +180,13 @@ func (c *Context) Summary(resources []string) *Summary {
 		}
 		slices.Sort(sum.Split)
 		worst := Info
-		for _, f := range list {
-			worst = max(worst, f.Severity)
+		for i, f := range list {
+			worst, list[i].outage = max(worst, f.Severity), one.outageOf(f)
 		}
-		sum.Level = worst.String()
+		sum.Level, sum.Safety = worst.String(), one.safety(sum, list)
 		s.Resources, found = append(s.Resources, sum), append(found, list...)
 	}
+	s.addKeepers(c)
 	own := s.addNodes(c, found)
 	found = append(own, Besides(own, found)...)
 	s.Problems = group(found, len(Resources(c.Tree)))
@@ -185,7 +201,7 @@ func (c *Context) Summary(resources []string) *Summary {
 func Causes(list []Finding) []Finding {
 	told := slices.DeleteFunc(slices.Clone(list), func(f Finding) bool { return f.in(lagConditions) })
 	if slices.ContainsFunc(Problems(told), func(f Finding) bool {
-		return !verifystatus.Finds(f.Name) && !strings.HasPrefix(f.Name, "archive-") && !f.in(poolstatus.CopyConditions) &&
+		return !verifystatus.Finds(f.Name) && !aboutArchive(f) && !f.in(poolstatus.CopyConditions) &&
 			!remotestatus.Finds(f.Name)
 	}) {
 		return told
@@ -238,10 +254,24 @@ func (s *Summary) addNodes(c *Context, found []Finding) []Finding {
 			out = append(out, Problems(node.NodeFindings(r))...)
 		}
 		if f := node.DaemonFinding(); f != nil && f.Severity > Info && !told {
+			f.outage = node.outageOf(*f)
 			out = append(out, *f)
 		}
 	}
 	return out
+}
+
+// addKeepers adds the backup nodes, and the last copies of deleted resources.
+func (s *Summary) addKeepers(c *Context) {
+	s.BackupNodes, s.LastCopies = make(map[string][]string), make(map[string][]string)
+	for _, h := range Hosts(c.Tree) {
+		if trust.StandingOf(c.Tree, h) == trust.Backup {
+			s.BackupNodes[h] = emptyNotNil(schema.Backup.Of(h).Get(c.Tree))
+		}
+		if list := schema.LastCopies.Of(h).Get(c.Tree); len(list) > 0 {
+			s.LastCopies[h] = list
+		}
+	}
 }
 
 // spaceForLogs returns the space for logs, without the reserves of marsd. The links have it in GiB. For a small file
@@ -260,25 +290,6 @@ func (p ProgressReport) Progress() float64 {
 		return 1
 	}
 	return math.Min(1, float64(p.Size-p.Rest)/float64(p.Size))
-}
-
-// FoldProblems returns the problems as people read them. A summary has one entry for each node that has to act. FoldProblems joins such
-// entries, and lists their nodes in On: "b, c".
-func FoldProblems(problems []Problem) []Problem {
-	var out []Problem
-	for _, p := range problems {
-		if last := len(out) - 1; last >= 0 && differOnlyInNode(out[last], p) {
-			out[last].On += ", " + p.On
-		} else {
-			out = append(out, p)
-		}
-	}
-	return out
-}
-
-func differOnlyInNode(a, b Problem) bool {
-	return a.On != "" && b.On != "" && a.On != b.On && a.Level == b.Level && a.Condition == b.Condition && a.Host == b.Host &&
-		a.Text == b.Text && a.Effect == b.Effect && a.Command == b.Command && slices.Equal(a.Resources, b.Resources)
 }
 
 // SnapshotLines returns the last rehearsal of the resource, and the snapshots, the past and the archives of each member in words.

@@ -109,7 +109,15 @@ func TestPage(t *testing.T) {
 	for i := range 60 {
 		a.Adm("create-resource", fmt.Sprintf("vm%d", i), a.Disk(fmt.Sprint("vm", i), rig.MiB))
 	}
-	b.Shows("62 resources", "vm59")
+	b.Shows("62 resources", "all data", "Show all 62")
+	const visibleRows = `[...document.querySelectorAll("#resources tbody tr")].filter(r => r.checkVisibility()).length`
+	const typeFilter = `{ const f = document.querySelector("#filter"); f.value = %q; f.dispatchEvent(new Event("input", {bubbles: true})) }`
+	b.WaitFor("the list is folded", visibleRows+" == 12")
+	b.Eval(fmt.Sprintf(typeFilter, "VM59"))
+	b.WaitFor("the filter leaves one row", visibleRows+" == 1")
+	b.Eval(fmt.Sprintf(typeFilter, ""))
+	b.Eval(`document.querySelector("#resources .more").click()`)
+	b.WaitFor("all rows are shown", visibleRows+" == 62")
 	b.Size(1920, 1080, "dark")
 	b.Picture("many-wall")
 	b.Size(360, 800, "light")

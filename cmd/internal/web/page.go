@@ -149,12 +149,12 @@ func (v *view) render() ([]part, error) {
 		out = append(out, part{id, b.String()})
 		return err
 	}
-	for _, name := range []string{"title", "head", "problems", "picture", "charts", "events", "replicas", "snapshots", "past"} {
+	for _, name := range []string{"title", "head", "problems", "picture", "charts", "events", "replicas", "verdict", "upper", "lower", "past"} {
 		if err := add(name, name, v); err != nil {
 			return nil, err
 		}
 	}
-	for _, row := range v.Rows {
+	for _, row := range v.Resources.Rows {
 		if err := add(row.ID, "row", row); err != nil {
 			return nil, err
 		}

@@ -72,7 +72,11 @@ func picture(sum *status.Summary, m marks, all bool) (flows []flow, alone []box)
 	var order []string
 	for _, n := range sum.Nodes {
 		if all || roles[n.Host] != nil {
-			boxes[n.Host] = newBox(n, roles[n.Host], m)
+			b := newBox(n, roles[n.Host], m)
+			if _, backup := sum.BackupNodes[n.Host]; backup {
+				b.Role = "backup node"
+			}
+			boxes[n.Host] = b
 			order = append(order, n.Host)
 		}
 	}
@@ -276,7 +280,7 @@ func newBox(n status.NodeSummary, r *role, m marks) box {
 		b.State, b.Mark = "emergency mode", critical
 	}
 	if n.RestSpace != nil && n.TotalSpace != nil && *n.TotalSpace > 0 {
-		b.Space = status.SizeText(*n.RestSpace) + " free"
+		b.Space = status.SizeText(*n.RestSpace) + " free for logs"
 		b.Used = int(100 - 100*float64(*n.RestSpace)/float64(*n.TotalSpace))
 	}
 	return b

@@ -234,10 +234,10 @@ func TestPageProblems(t *testing.T) {
 	if want := "1 problem 60 resources on 2 nodes"; !strings.Contains(text, want) {
 		t.Errorf("no %q in %s", want, text[:200])
 	}
-	if want := "vm41, vm42, vm43 and 2 more : replay stopped for 00:01:15 effect b gets no new data action on b, c : marsadm invalidate vm41,vm42,vm43,vm44,vm45 a primary"; !strings.Contains(text, want) {
+	if want := "vm41, vm42, vm43 and 2 more : replay stopped for 00:01:15 effect b gets no new data action on b, c : marsadm invalidate vm41,vm42,vm43,vm44,vm45 affects 5 resources vm41 vm42 vm43 vm44 vm45 Resources"; !strings.Contains(text, want) {
 		t.Errorf("no %q in %s", want, text[:400])
 	}
-	if _, list, found := strings.Cut(html, `<li id="row-0">`); !found || !strings.HasPrefix(words(list), "vm41 a → b") {
+	if _, list, found := strings.Cut(html, `<tr id="row-0">`); !found || !strings.HasPrefix(words(list), "vm41 ") {
 		t.Errorf("the first resource is %.80s, want vm41", words(list))
 	}
 }
@@ -264,7 +264,7 @@ func TestLive(t *testing.T) {
 			time.Sleep(maxAge)
 			return strings.Join(slices.Sorted(maps.Keys(parts)), " ")
 		}
-		if got := ids(); got != "charts events head past picture problems replicas resources snapshots title" {
+		if got := ids(); got != "charts events head lower past picture problems replicas resources title upper verdict" {
 			t.Errorf("the first message has %s", got)
 		}
 		if got := ids(); got != "head" { // the time
@@ -290,11 +290,11 @@ func TestLive(t *testing.T) {
 	})
 }
 
-// Each number in the list of resources has a label.
+// The list of resources has their sizes, and the rates of those that are written.
 func TestPageLabels(t *testing.T) {
 	written := member("a", isPrimary, func(m *status.MemberSummary) { m.State.WriteRate = 1 << 20 })
 	text := words(pageOf(t, clusterOf(resource("r0", member("a", isPrimary)), resource("r1", written))).get("/").Body.String())
-	if want := "r0 a size 1.0 GiB r1 a writes 1.0 MiB/s"; !strings.Contains(text, want) {
+	if want := "Size r0 1.0 GiB r1 1.0 GiB writes 1.0 MiB/s"; !strings.Contains(text, want) {
 		t.Errorf("no %q in %s", want, text)
 	}
 }
@@ -406,20 +406,19 @@ func TestPageNamesDelay(t *testing.T) {
 func TestPageRehearsal(t *testing.T) {
 	r := resource("r0", member("hosta", isPrimary), member("hostb"))
 	r.Rehearsals = []status.RehearsalReport{{Host: "hostb", Passed: true, Age: 100000, Duration: 14}}
-	r.Snapshots = []status.SnapshotReport{{Host: "hostb", UsedBytes: 4096}, {Host: "hostb", EndCause: "space"}}
-	s := pageOf(t, clusterOf(r))
+	taken := time.Date(2026, 5, 4, 15, 0, 0, 0, time.Local)
+	r.Snapshots = []status.SnapshotReport{{Resource: "r0", Name: "old", Host: "hostb", State: "ended", Problem: "no space", Exact: taken},
+		{Resource: "r0", Name: "new", Host: "hostb", State: "ready", UsedBytes: 4096, Exact: taken.Add(time.Hour)}}
 	for _, path := range []string{"/", "/?resource=r0"} {
-		const want = "r0 last rehearsed: yesterday on hostb, passed, 14 s r0 snapshots: 1 on hostb, 4.0 KiB"
-		if got := words(s.get(path).Body.String()); !strings.Contains(got, want) {
-			t.Errorf("%s lacks %q: %s", path, want, got)
-		}
+		wantWords(t, clusterOf(r), path, "Last rehearsed r0 yesterday on hostb, passed, 14 s",
+			"r0 new hostb 2026-05-04 16:00 4.0 KiB ready r0 old hostb 2026-05-04 15:00 0 B ended no space")
 	}
 }
 
 func TestPageOpenings(t *testing.T) {
 	r := resource("r0", member("hosta", isPrimary))
 	r.Openings = []status.OpeningReport{{Host: "hostc", Writes: true, Forwarded: true, OpenCount: 1}}
-	const want = "Devices r0 open on hostc, writes, requests cross the network"
+	const want = "Devices Resource State r0 open on hostc, writes, requests cross the network"
 	if got := words(pageOf(t, clusterOf(r)).get("/").Body.String()); !strings.Contains(got, want) {
 		t.Errorf("the page lacks %q: %s", want, got)
 	}

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"mars/cluster/status"
 	"mars/cluster/trend"
+	"mars/internal/sys/lists"
 )
 
 // mark is a state, shown as a colour and a sign.
@@ -20,13 +20,15 @@ type mark string
 
 const (
 	fine     mark = "fine"
-	busy     mark = "busy" // a full sync
+	busy     mark = "busy"   // a full sync
+	absent   mark = "absent" // not set up; it has no rank
+	unknown  mark = "unknown"
 	warning  mark = "warning"
 	critical mark = "critical"
 )
 
-// ranks are all marks, the worst last.
-var ranks = []mark{fine, busy, warning, critical}
+// ranks are the marks, the worst last.
+var ranks = []mark{fine, busy, unknown, warning, critical}
 
 // worst returns the worse of two marks. No mark counts as fine.
 func worst(a, b mark) mark { return ranks[max(0, slices.Index(ranks, a), slices.Index(ranks, b))] }
@@ -61,13 +63,15 @@ type view struct {
 	Alone    []box // nodes without replicas
 	Charts   []chart
 	Events   []event
-	Rows     []row       // of resources, problems first
 	Replicas []replica   // of the only resource
 	Volumes  []volumeRow // likewise
 	Verified *verified   // likewise
 	Past     *past       // likewise
-	Openings []note      // where devices are open
-	Notes    []note      // about snapshots and rehearsals
+
+	Resources *table
+	Verdict   string   // the resources, counted by their safety
+	Upper     []*table // above the picture
+	Lower     []*table // below the picture
 
 	id    string                 // tells this view from all others, also from those of an earlier marsd
 	parts func() ([]part, error) // result of render, made once for all clients
@@ -78,25 +82,12 @@ type problem struct {
 	Mark                            mark
 	Resources                       string
 	Text, Effect, Action, On, Since string
+	All                             []resourceLink // its resources, if Resources does not name all
+	Parts                           []problem      // that one silent node causes
 }
 
-// row is a resource in the list.
-type row struct {
-	ID       string
-	Resource string
-	Link     string // its name for the address, not changed to be printable
-	Mark     mark
-	Primary  string
-	Replicas []replica
-	Size     string
-	Writes   string
-}
-
-// note is a line about the snapshots or the last rehearsal of a resource.
-type note struct{ Resource, Text string }
-
-// maxNotes limits the notes of a page.
-const maxNotes = 20
+// resourceLink leads to the page of a resource. Link is not changed to be printable.
+type resourceLink struct{ Name, Link string }
 
 // replica is a member of a resource.
 type replica struct {
@@ -109,7 +100,7 @@ type replica struct {
 }
 
 // known reports whether the resource exists.
-func (v *view) known() bool { return len(v.Rows) > 0 }
+func (v *view) known() bool { return len(v.Resources.Rows) > 0 }
 
 // maxOpenProblems is the number of problems that are shown unfolded.
 const maxOpenProblems = 6
@@ -123,34 +114,25 @@ func newView(node, resource string, sum *status.Summary, t *trend.Trend, now tim
 	}
 	m := newMarks(sum.Problems)
 	for _, p := range status.FoldProblems(sum.Problems) {
-		v.Problems = append(v.Problems, newProblem(p))
+		v.Problems = append(v.Problems, newProblem(p.Problem, p.Parts...))
 	}
 	if n := len(v.Problems); n > maxOpenProblems+1 {
 		v.Problems, v.More = v.Problems[:maxOpenProblems], v.Problems[maxOpenProblems:]
 	}
-	for _, r := range sum.Resources {
-		v.Rows = append(v.Rows, newRow(r, m))
-		for _, o := range r.Openings {
-			if len(v.Openings) < maxNotes {
-				v.Openings = append(v.Openings, note{status.Printable(r.Resource), status.Printable(o.String())})
-			}
-		}
-		for _, line := range r.SnapshotLines() {
-			if len(v.Notes) < maxNotes {
-				v.Notes = append(v.Notes, note{status.Printable(r.Resource), status.Printable(line)})
-			}
-		}
-	}
-	if resource != "" && v.known() {
+	sum = withoutFormerMembers(sum, node)
+	v.Resources, v.Verdict = resourceTable(sum, m), verdict(sum.Resources)
+	shared := []*table{backupTable(sum, m), deviceTable(sum), snapshotTable(sum), rehearsalTable(sum)}
+	if resource == "" {
+		v.Upper = []*table{lastCopyTable(sum), operationTable(sum)}
+		v.Lower = append([]*table{poolTable(sum)}, shared...)
+	} else if v.known() {
+		v.Upper = []*table{factTable(sum.Resources[0].Safety), operationTable(sum)}
+		v.Lower = append(shared, keptTable(sum, sum.Resources[0]))
 		v.Volumes = newVolumeRows(sum.Resources[0].Volumes)
 		v.Verified = newVerified(sum.Resources[0].Verify)
 		for _, member := range sum.Resources[0].Members {
 			v.Replicas = append(v.Replicas, newReplica(sum.Resources[0], member, m))
 		}
-	}
-	slices.SortStableFunc(v.Rows, func(a, b row) int { return cmp.Compare(slices.Index(ranks, b.Mark), slices.Index(ranks, a.Mark)) })
-	for i := range v.Rows {
-		v.Rows[i].ID = rowID + strconv.Itoa(i)
 	}
 	v.Flows, v.Alone = picture(sum, m, resource == "")
 	v.Events = newEvents(t.Events(resource), now)
@@ -159,18 +141,37 @@ func newView(node, resource string, sum *status.Summary, t *trend.Trend, now tim
 	return v
 }
 
+// withoutFormerMembers returns a summary in which node is the only member of the deleted resources that it protects.
+func withoutFormerMembers(sum *status.Summary, node string) *status.Summary {
+	out := *sum
+	out.Resources = slices.Clone(sum.Resources)
+	for i := range out.Resources {
+		if r := &out.Resources[i]; slices.Contains(sum.LastCopies[node], r.Resource) {
+			r.Members = lists.Filter(r.Members, func(m status.MemberSummary) bool { return m.Host == node })
+			r.Snapshots = lists.Filter(r.Snapshots, func(s status.SnapshotReport) bool { return s.Host == node })
+			r.Timelines = lists.Filter(r.Timelines, func(t status.TimelineReport) bool { return t.Host == node })
+			r.Volumes = lists.Filter(r.Volumes, func(v status.VolumeReport) bool { return v.Host == node })
+			r.Operations, r.Openings = nil, nil
+		}
+	}
+	return &out
+}
+
 func (v *view) headline(sum *status.Summary) {
 	switch n := len(v.Problems) + len(v.More); {
 	case len(sum.Nodes) == 0:
 		v.Headline, v.Mark = "No cluster yet", warning
 	case n == 0:
 		v.Headline = "No problems"
+		if slices.ContainsFunc(sum.Nodes, func(n status.NodeSummary) bool { return n.State != "alive" }) {
+			v.Headline, v.Mark = "No known problems", unknown
+		}
 	default:
 		v.Headline = plural(n, "problem")
 	}
-	v.Subtitle = plural(len(v.Rows), "resource") + " on " + plural(len(sum.Nodes), "node")
+	v.Subtitle = plural(len(sum.Resources), "resource") + " on " + plural(len(sum.Nodes), "node")
 	if v.Resource != "" && v.known() {
-		v.Subtitle = v.Rows[0].Size
+		v.Subtitle = status.SizeText(sum.Resources[0].SizeBytes)
 	}
 }
 
@@ -215,32 +216,23 @@ func names(list []string) string {
 	return status.Printable(strings.Join(list, ", ")) + rest
 }
 
-func newProblem(p status.Problem) problem {
+func newProblem(p status.Problem, parts ...status.Problem) problem {
 	out := problem{Mark: markOf(p.Level), Resources: names(p.Resources), Text: status.Printable(p.Text),
 		Effect: status.Printable(p.Effect), On: status.Printable(p.On)}
 	out.Action = status.Printable(p.Command)
+	for _, x := range parts {
+		part := newProblem(x)
+		if part.All != nil {
+			part.Resources = plural(len(part.All), "resource")
+		}
+		out.Parts = append(out.Parts, part)
+	}
+	if len(p.Resources) > maxNames+1 {
+		out.All = lists.Map(p.Resources, func(res string) resourceLink { return resourceLink{status.Printable(res), res} })
+	}
 	if p.Since != nil {
 		out.Since = status.SpanText(*p.Since)
 	}
-	return out
-}
-
-func newRow(r status.ResourceSummary, m marks) row {
-	out := row{Resource: status.Printable(r.Resource), Link: r.Resource, Mark: markOf(r.Level), Size: status.SizeText(r.SizeBytes)}
-	var primaries []string
-	var writes int64
-	for _, member := range r.Members {
-		if !member.Primary {
-			out.Replicas = append(out.Replicas, newReplica(r, member, m))
-			continue
-		}
-		primaries = append(primaries, member.Host)
-		if member.State != nil {
-			writes += member.State.WriteRate
-		}
-	}
-	out.Primary = status.Printable(strings.Join(primaries, ", "))
-	out.Writes = rateText(writes)
 	return out
 }
 

@@ -28,6 +28,46 @@ func putMany(t *testing.T, r *rig, base string) {
 	r.put(all)
 }
 
+// safetyOf returns facts of a resource that runs on hosta.
+func safetyOf(copies, loss, past, verified, archive string) status.Safety {
+	f := func(text string) status.Fact { return status.Fact{State: status.FactGood, Text: text} }
+	return status.Safety{Runs: f("hosta"), Copies: f(copies), Loss: f(loss), Past: f(past), Verify: f(verified), Archive: f(archive)}
+}
+
+// A row of several resources has the worst value of each column.
+func TestSafetyRowsKeepWorst(t *testing.T) {
+	var list []status.ResourceSummary
+	for _, n := range []int64{2, 3, 1} {
+		text, age := fmt.Sprint(n), float64(n)
+		s := safetyOf("2 of 2", text, text, text, text)
+		s.LossBytes, s.Past.Seconds, s.Verify.Seconds, s.Archive.Seconds = &n, &age, &age, &age
+		list = append(list, status.ResourceSummary{Safety: s})
+	}
+	rows := safetyRows(list, true)
+	if s := rows[0].Safety; len(rows) != 1 || s.Loss.Text+s.Past.Text+s.Verify.Text+s.Archive.Text != "3133" {
+		t.Errorf("%d rows, the first with %+v", len(rows), s)
+	}
+}
+
+func TestStatusOfDeadNode(t *testing.T) {
+	got := (&page{}).render(&status.Summary{Problems: []status.Problem{
+		{Level: "CRITICAL", Condition: "primary-silent", SilentNode: "b", Resources: []string{"r1"}, Text: "no primary", Effect: "no device", Command: "ping b"},
+		{Level: "WARNING", Condition: "copies-missing", SilentNode: "b", Resources: []string{"r0", "r1"}, Text: "1 of 2", Command: "add"}}})
+	const want = `: 1 critical problem
+
+CRITICAL r0, r1: the node b does not answer
+  action: ping b
+  - r1: no primary
+    effect: no device
+  - r0, r1: 1 of 2
+    action: add
+
+`
+	if !strings.Contains(got, want) {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+}
+
 // TestStatusFitsScreen: with 60 resources, everything important fits on 24 lines of 80 columns.
 func TestStatusFitsScreen(t *testing.T) {
 	rest, lag, age := int64(3<<20), 2.5, 3000.0
@@ -39,7 +79,9 @@ func TestStatusFitsScreen(t *testing.T) {
 	for i := range 60 {
 		r := status.ResourceSummary{Resource: fmt.Sprintf("r%d", i), Level: "CRITICAL", SizeBytes: 64 << 20, Members: []status.MemberSummary{{Host: "hosta", Primary: true, State: &fine},
 			{Host: "hostb", Lag: &lag, Rest: &rest, State: &fine}, {Host: "hostc", Silent: true, NewsAge: &age}}}
+		r.Safety = safetyOf("2 of 3", "3.0 MiB", "none", "never", "none")
 		if i == 7 {
+			r.Safety = safetyOf("1 of 3", "unknown", "none", "never", "none")
 			r.Members[1].State = &syncing
 		}
 		sum.Resources, sum.Problems[0].Resources = append(sum.Resources, r), append(sum.Problems[0].Resources, r.Resource)
@@ -55,6 +97,10 @@ NODE   STATE                PRIMARY  DISKS  SPACE FOR LOGS  VERSION
 hosta  alive                      0      0  -               -
 hostb  alive                      0      0  -               -
 hostc  silent for 00:50:00        0      0  -               -
+
+RESOURCE        RUNS ON  COPIES  WOULD LOSE  PAST  VERIFIED  ARCHIVE
+r0 and 58 more  hosta    2 of 3  3.0 MiB     none  never     none
+r7              hosta    1 of 3  unknown     none  never     none
 
 RESOURCE      SIZE  PRIMARY     WRITES  REPLICA  STATE
 r7          64 MiB  hosta    1.0 MiB/s  hostb    sync 75 %, 2.5 s left
@@ -97,8 +143,9 @@ actual-hostc/time -> $NOW-3000`)
 	res := r.run("status")
 	t.Log("\n" + res.out)
 	lines := strings.Split(strings.TrimSuffix(res.out, "\n"), "\n")
-	if res.code != ExitDone || len(lines) > 24 {
-		t.Errorf("exit %d, %d lines, want at most 24", res.code, len(lines))
+	first, _, _ := strings.Cut(res.out, "REPLICA")
+	if n := strings.Count(first, "\n"); res.code != ExitDone || n > 24 || len(lines) > 28 {
+		t.Errorf("exit %d, %d lines, %d of them above the replicas, want at most 28 and 24", res.code, len(lines), n)
 	}
 	for _, l := range lines {
 		if utf8.RuneCountInString(l) > pageWidth {
@@ -133,6 +180,9 @@ func TestStatusOfManual(t *testing.T) {
 			resource("r0", 64, 5347737, 14<<20, 2.6, status.ProgressReport{}),
 			resource("r1", 10, 0, 0, 0, status.ProgressReport{})}}
 	sum.Resources[0].Level = "WARNING"
+	sum.Resources[0].Safety = safetyOf("1 of 2", "no standby", "none", "never", "none")
+	sum.Resources[1].Safety = safetyOf("2 of 2", "1 s, 2.0 MiB", "7 days", "8 h ago", "6 s old")
+	sum.Resources[2].Safety = safetyOf("2 of 2", "none known", "24 h", "8 h ago", "none")
 	p := page{node: "hosta"}
 	if got := p.render(sum); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)

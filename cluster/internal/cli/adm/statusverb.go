@@ -11,7 +11,6 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/status"
 	"mars/cluster/trend"
-	"mars/internal/format/input"
 )
 
 func statusVerbs() []verb {
@@ -21,6 +20,7 @@ func statusVerbs() []verb {
 
 func init() {
 	details["status"] = detail{"Problems come first, each with its effect and the command that ends it. " +
+		"WOULD LOSE is what the best other copy lacks if the primary dies now. PAST is the age of the oldest moment that can be restored. " +
 		"Lag is how old the oldest write is that is not on the disk of a replica. " +
 		"Resources without problems are summed up if there are many; --verbose lists all. " +
 		"--watch[=SECONDS] shows it again and again, --json is for programs.",
@@ -142,6 +142,7 @@ func (p *page) render(sum *status.Summary) string {
 	for _, note := range sum.Notes {
 		p.b.WriteString(wrapAt("", "Note: "+printable(note)+".", "  ", p.columns()) + "\n")
 	}
+	p.safety(sum.Resources)
 	p.resources(sum.Resources)
 	p.openings(sum.Resources)
 	p.operations(sum.Resources)
@@ -172,37 +173,6 @@ func (p *page) headline(sum *status.Summary) {
 	}
 	fmt.Fprintf(&p.b, "%s, %s: %s\n\n", countOf(len(sum.Nodes), "node", "nodes"),
 		countOf(len(sum.Resources), "resource", "resources"), verdict)
-}
-
-// hasSpan matches texts that contain a duration.
-var hasSpan = input.Pattern(`\b[0-9]+:[0-9]{2}:[0-9]{2}\b`)
-
-// problem writes a problem, and with full its effect and action, too.
-func (p *page) problem(x status.Problem, full bool) {
-	head := x.Level + " "
-	text := x.Text
-	if x.Since != nil && !hasSpan().MatchString(text) {
-		text += ", for " + span(*x.Since)
-	}
-	if len(x.Resources) > 0 {
-		text = manyNames(x.Resources, 3) + ": " + text
-	}
-	lines := strings.SplitAfter(wrapAt("", head+printable(text), "  ", p.columns()), "\n")
-	lines[0] = p.paint(levelColours[x.Level], x.Level) + strings.TrimPrefix(lines[0], x.Level)
-	p.b.WriteString(strings.Join(lines, ""))
-	if !full {
-		return
-	}
-	if x.Effect != "" {
-		p.b.WriteString(wrapAt("  ", "effect: "+printable(x.Effect), "          ", p.columns()))
-	}
-	if action := x.Command; action != "" {
-		if x.On != "" && x.On != p.node {
-			action = "on " + x.On + ": " + action
-		}
-		p.b.WriteString("  action: " + p.paint(bold, printable(action)) + "\n") // in one line, so that it can be copied
-	}
-	p.b.WriteString("\n")
 }
 
 func (p *page) nodes(list []status.NodeSummary) {

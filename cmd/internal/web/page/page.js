@@ -25,6 +25,17 @@
     before.slice(after.length).forEach(n => n.remove());
   };
 
+  // filter hides the resources whose row lacks one of the typed words.
+  const filter = () => {
+    const words = (document.getElementById('filter')?.value ?? '').toLowerCase().split(/\s+/);
+    for (const row of document.querySelectorAll('#resources tbody tr')) {
+      const text = row.textContent.toLowerCase();
+      row.hidden = !words.every(word => text.includes(word));
+    }
+  };
+  document.addEventListener('input', filter);
+  document.body.classList.add('scripted');
+
   const show = message => {
     heard = new Date();
     stale.hidden = true;
@@ -34,6 +45,7 @@
       template.innerHTML = html;
       if (old) change(old, template.content.firstElementChild);
     }
+    filter();
   };
   const connect = () => {
     const source = new EventSource(document.body.dataset.live);

@@ -1,0 +1,93 @@
+package adm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"mars/cluster/status"
+)
+
+var factColours = map[string]string{status.FactRisk: yellow, status.FactUnknown: yellow}
+
+// safetyRow is the safety of a resource, or the worst values of several that are alike.
+type safetyRow struct {
+	status.ResourceSummary
+	others int
+}
+
+// safety writes how well each resource is protected: those with problems first, then those with risks.
+func (p *page) safety(list []status.ResourceSummary) {
+	if len(list) == 0 {
+		return
+	}
+	rows := safetyRows(list, !p.all && len(list) > manyResources)
+	rank := map[string]int{status.FactUnknown: 1, status.FactRisk: 2}
+	slices.SortStableFunc(rows, func(a, b *safetyRow) int {
+		return cmp.Or(cmp.Compare(b.Severity(), a.Severity()), cmp.Compare(rank[b.Safety.State()], rank[a.Safety.State()]))
+	})
+	t := table{page: p, head: []string{"RESOURCE", "RUNS ON", "COPIES", "WOULD LOSE", "PAST", "VERIFIED", "ARCHIVE"}, optional: []int{1}}
+	for _, r := range rows {
+		cells := []cell{{r.Resource, levelColours[r.Level]}}
+		if r.others > 0 {
+			cells[0].text += fmt.Sprintf(" and %d more", r.others)
+		}
+		for _, f := range r.Safety.Facts() {
+			cells = append(cells, cell{f.Text, factColours[f.State]})
+		}
+		t.add(cells...)
+	}
+	t.write()
+	p.b.WriteString("\n")
+}
+
+// safetyRows returns a row for each resource. With short, resources that differ only in amounts and ages share one.
+func safetyRows(list []status.ResourceSummary, short bool) (rows []*safetyRow) {
+	alike := make(map[string]*safetyRow)
+	for _, r := range list {
+		key := safetyKey(r)
+		if row := alike[key]; short && row != nil {
+			row.add(r.Safety)
+			continue
+		}
+		alike[key] = &safetyRow{ResourceSummary: r}
+		rows = append(rows, alike[key])
+	}
+	return rows
+}
+
+// safetyKey returns the facts of a resource without their amounts and ages.
+func safetyKey(r status.ResourceSummary) string {
+	key := r.Level
+	if r.Safety.LossBytes != nil {
+		r.Safety.Loss.Text = ""
+	}
+	for _, f := range r.Safety.Facts() {
+		if f.Seconds != nil {
+			f.Text = ""
+		}
+		key += fmt.Sprintln(f.State, f.Text)
+	}
+	return key
+}
+
+// add keeps the larger loss, the shorter past, and the older verify and archive.
+func (r *safetyRow) add(s status.Safety) {
+	r.others++
+	worst := &r.Safety
+	if exceeds(s.LossBytes, worst.LossBytes) {
+		worst.Loss, worst.LossBytes = s.Loss, s.LossBytes
+	}
+	if exceeds(worst.Past.Seconds, s.Past.Seconds) {
+		worst.Past = s.Past
+	}
+	if exceeds(s.Verify.Seconds, worst.Verify.Seconds) {
+		worst.Verify = s.Verify
+	}
+	if exceeds(s.Archive.Seconds, worst.Archive.Seconds) {
+		worst.Archive = s.Archive
+	}
+}
+
+// exceeds reports whether both numbers are known, and a is the larger one.
+func exceeds[T cmp.Ordered](a, b *T) bool { return a != nil && b != nil && *a > *b }

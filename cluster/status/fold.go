@@ -1,0 +1,83 @@
+package status
+
+import (
+	"slices"
+
+	"mars/cluster/internal/admission/trust"
+	"mars/internal/sys/lists"
+)
+
+// outageOf returns the node whose silence causes a finding about the resource of the context, or about a node. It is empty if
+// the finding has another cause, or several.
+func (c *Context) outageOf(f Finding) string {
+	if (f.in(contactConditions) || f.in(absenceConditions)) && c.Silent(f.About) {
+		return f.About
+	}
+	if !f.in(shortageConditions) {
+		return ""
+	}
+	members := lists.Filter(Members(c.Tree, c.Res), func(m string) bool { return !trust.IsBackup(c.Tree, m) })
+	p := c.designatedOrLast()
+	unable := lists.Filter(members, func(m string) bool { return c.Silent(m) || m != p && c.obstacle(p, m).text != "" })
+	if len(unable) != 1 || !c.Silent(unable[0]) {
+		return ""
+	}
+	if copies := c.Copies(); f.Name == "copies-missing" && copies.Sound+1 < copies.Wanted {
+		return ""
+	}
+	return unable[0]
+}
+
+// FoldedProblem is a problem as people read it.
+type FoldedProblem struct {
+	Problem
+	// Parts are the problems that one silent node causes, the worst first. They do not repeat the command of the whole.
+	Parts []Problem
+}
+
+// FoldProblems joins the entries of a summary that are one problem for people. An entry for each node that has to act becomes one
+// that lists the nodes in On: "b, c". Several entries with the same SilentNode become the parts of one problem.
+func FoldProblems(problems []Problem) (out []FoldedProblem) {
+	var joined []Problem
+	for _, p := range problems {
+		if last := len(joined) - 1; last >= 0 && differOnlyInNode(joined[last], p) {
+			joined[last].On += ", " + p.On
+		} else {
+			joined = append(joined, p)
+		}
+	}
+	folded := make(map[string]bool)
+	for _, p := range joined {
+		parts := lists.Filter(joined, func(q Problem) bool { return q.SilentNode != "" && q.SilentNode == p.SilentNode })
+		if len(parts) < 2 {
+			out = append(out, FoldedProblem{Problem: p})
+		} else if !folded[p.SilentNode] {
+			out, folded[p.SilentNode] = append(out, foldOutage(parts)), true
+		}
+	}
+	return out
+}
+
+func differOnlyInNode(a, b Problem) bool {
+	return a.On != "" && b.On != "" && a.On != b.On && a.Level == b.Level && a.Condition == b.Condition && a.Host == b.Host &&
+		a.Text == b.Text && a.Effect == b.Effect && a.Command == b.Command && slices.Equal(a.Resources, b.Resources)
+}
+
+// foldOutage joins the problems of one silent node. The action of the whole is the one that brings the node back.
+func foldOutage(parts []Problem) FoldedProblem {
+	node := parts[0].SilentNode
+	whole := Problem{Level: parts[0].Level, Host: node, SilentNode: node, Text: "the node " + node + " does not answer"}
+	if i := slices.IndexFunc(parts, func(p Problem) bool { return slices.Contains(contactConditions, p.Condition) }); i >= 0 {
+		whole.Command, whole.On = parts[i].Command, parts[i].On
+	}
+	for i, p := range parts {
+		whole.Resources = append(whole.Resources, p.Resources...)
+		if p.Command == whole.Command && p.On == whole.On {
+			parts[i].Command, parts[i].On = "", ""
+		}
+	}
+	slices.Sort(whole.Resources)
+	whole.Resources = slices.Compact(whole.Resources)
+	slices.SortStableFunc(whole.Resources, NaturalCompare)
+	return FoldedProblem{whole, parts}
+}

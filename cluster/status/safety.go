@@ -1,0 +1,137 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"mars/cluster/internal/admission/trust"
+	"mars/internal/sys/lists"
+)
+
+// Safety tells how well the data of a resource are protected. marsadm status and the page show it as one row.
+type Safety struct {
+	Runs    Fact `json:"runs"`    // on which node
+	Copies  Fact `json:"copies"`  // sound ones, of those wanted
+	Loss    Fact `json:"loss"`    // if the primary died now; Seconds is the age of the oldest lost write
+	Past    Fact `json:"past"`    // Seconds is the age of the oldest moment that can be restored
+	Verify  Fact `json:"verify"`  // Seconds is the age of the oldest proof, if each copy has one
+	Archive Fact `json:"archive"` // Seconds is the age of the newest moment in an archive or a backup
+
+	SoundCopies  *int   `json:"sound_copies"`  // without backup nodes; null: unknown
+	WantedCopies int    `json:"wanted_copies"` // the number of members if no number was asked for
+	LossBytes    *int64 `json:"loss_bytes"`    // of log; null: unknown, or no copy can take over
+}
+
+// Fact is one answer of Safety.
+type Fact struct {
+	State   string   `json:"state"`
+	Text    string   `json:"text"`    // for a cell of a table
+	Detail  string   `json:"detail"`  // a sentence without its full stop
+	Seconds *float64 `json:"seconds"` // null: unknown, or there is no such time
+}
+
+// The states of a Fact. A risk need not be a Problem: a single copy can be intended.
+const (
+	FactGood    = "good"
+	FactNone    = "none" // it is not set up, or does not apply
+	FactUnknown = "unknown"
+	FactRisk    = "risk"
+)
+
+// Facts returns the facts in the order of their fields.
+func (s Safety) Facts() []Fact { return []Fact{s.Runs, s.Copies, s.Loss, s.Past, s.Verify, s.Archive} }
+
+// State returns FactRisk or else FactUnknown if a fact has that state, and otherwise FactGood.
+func (s Safety) State() string {
+	for _, state := range []string{FactRisk, FactUnknown} {
+		if slices.ContainsFunc(s.Facts(), func(f Fact) bool { return f.State == state }) {
+			return state
+		}
+	}
+	return FactGood
+}
+
+func fact(state, text, detail string) Fact { return Fact{State: state, Text: text, Detail: detail} }
+
+func unknownFact(why string) Fact { return fact(FactUnknown, "unknown", why) }
+
+// safety derives the facts of a resource from its summary and its problems.
+func (c *Context) safety(r ResourceSummary, problems []Finding) Safety {
+	copies := c.Copies()
+	s := Safety{WantedCopies: copies.Wanted, Verify: verifyFact(r.Verify)}
+	if s.WantedCopies == 0 {
+		s.WantedCopies = len(copies.Replicas)
+	}
+	switch {
+	case c.Silent(c.Node) || c.TreeFault(c.Node) != "":
+		f := unknownFact(c.Node + " has no current state of the cluster")
+		s.Runs, s.Copies, s.Loss, s.Past, s.Verify, s.Archive = f, f, f, f, f, f
+	case trust.KeepsDeleted(c.Tree, c.Resource(), c.Node): // the links of the other members are out of date
+		own := ResourceSummary{Snapshots: c.Snapshots(c.Node), Timelines: c.Timelines(c.Node), Archives: c.Archives(c.Node)}
+		s.Runs = fact(FactNone, "deleted", "the other nodes have deleted the resource")
+		s.Copies = fact(FactRisk, "last copy", c.Node+" protects the last copy")
+		s.Loss = fact(FactNone, "-", "there is no primary")
+		s.Past, s.Archive = c.pastFact(own), archiveFact(own, problems)
+	default:
+		s.Runs, s.Copies, s.SoundCopies = c.runsFact(r), copiesFact(copies, s.WantedCopies), &copies.Sound
+		s.Loss, s.LossBytes = c.lossFact(r, copies)
+		s.Past, s.Archive = c.pastFact(r), archiveFact(r, problems)
+	}
+	return s
+}
+
+// runningPrimaries returns the primaries that answer.
+func runningPrimaries(r ResourceSummary) []string {
+	running := lists.Filter(r.Members, func(m MemberSummary) bool { return m.Primary && !m.Silent })
+	return lists.Map(running, func(m MemberSummary) string { return m.Host })
+}
+
+func (c *Context) runsFact(r ResourceSummary) Fact {
+	running := runningPrimaries(r)
+	switch p := c.Designated(); {
+	case len(running) > 1:
+		return fact(FactRisk, strings.Join(running, ", "), "several nodes are primary")
+	case len(running) == 1:
+		p = running[0]
+		for _, o := range r.Openings {
+			if o.Writes && o.Forwarded && !o.Silent && !o.Stale && !o.Waits {
+				return fact(FactGood, o.Host+" via "+p, o.Host+" writes through the primary "+p)
+			}
+		}
+		return fact(FactGood, p, p+" is primary")
+	case p == "":
+		return fact(FactNone, "no node", "no primary is designated")
+	case c.Silent(p) && !c.Contact(p).Ended:
+		return unknownFact("the primary " + p + " does not answer")
+	default:
+		return fact(FactRisk, "no node", "the designated primary "+p+" does not serve the resource")
+	}
+}
+
+func copiesFact(copies *CopiesReport, wanted int) Fact {
+	if len(copies.Replicas) == 0 {
+		return fact(FactRisk, "none", "no member has a copy that can be primary")
+	}
+	states := lists.Map(copies.Replicas, func(x CopyReport) string { return x.Host + ": " + x.State })
+	f := fact(FactGood, fmt.Sprintf("%d of %d", copies.Sound, wanted), strings.Join(states, ", "))
+	if copies.Sound < wanted {
+		f.State = FactRisk
+	}
+	return f
+}
+
+// roughSpan returns a span in one unit, rounded down.
+func roughSpan(seconds float64) string {
+	const minute, hour, day = 60, 3600, 86400
+	switch n := int64(max(0, seconds)); {
+	case n < 2*minute:
+		return fmt.Sprintf("%d s", n)
+	case n < 2*hour:
+		return fmt.Sprintf("%d min", n/minute)
+	case n < 2*day:
+		return fmt.Sprintf("%d h", n/hour)
+	default:
+		return fmt.Sprintf("%d days", n/day)
+	}
+}

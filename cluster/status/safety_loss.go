@@ -1,0 +1,115 @@
+package status
+
+import (
+	"math"
+	"slices"
+
+	"mars/cluster/history"
+	"mars/cluster/internal/pool"
+	"mars/cluster/internal/role/takeover"
+	"mars/cluster/internal/state/wording"
+	"mars/internal/format/schema"
+	"mars/logfile"
+)
+
+// standby is a sound copy that can take over.
+type standby struct {
+	host  string
+	lacks int64            // bytes of log
+	end   logfile.Position // of its logs
+}
+
+// lossFact tells what a failover to the best copy would lose. bytes is nil unless that is known.
+func (c *Context) lossFact(r ResourceSummary, copies *CopiesReport) (f Fact, bytes *int64) {
+	p, running := c.designatedOrLast(), runningPrimaries(r)
+	switch {
+	case !IsMember(c.Tree, c.Res, p) || Unconfirmed(c.Tree, c.Res, p):
+		return unknownFact("no member is known to have the newest writes"), nil
+	case len(r.Members) == 1 && !slices.ContainsFunc(r.Archives, func(a ArchiveReport) bool { return a.NewestAge != nil }):
+		return fact(FactRisk, "all data", p+" has the only copy, and no archive is known"), nil
+	case c.Silent(p):
+		return unknownFact(p + " does not answer, and may have written since the last contact"), nil
+	case slices.ContainsFunc(running, func(h string) bool { return h != p }), len(running) == 0 && c.Designated() != "":
+		return unknownFact(p + " is designated, but is not primary, or not the only one"), nil
+	case c.is(schema.HasEmergency, p):
+		return fact(FactRisk, "unknown", p+" is in emergency mode: its writes reach no other copy"), nil
+	}
+	switch best, doubt := c.bestStandby(p, copies); {
+	case best.host != "":
+		return c.lossAt(best, p), &best.lacks
+	case doubt != "":
+		return unknownFact(doubt), nil
+	}
+	return fact(FactRisk, "no standby", "no other member has a sound copy that can take over"), nil
+}
+
+// bestStandby returns the copy that lacks least of the log of a primary. doubt tells why another copy cannot be judged.
+func (c *Context) bestStandby(primary string, copies *CopiesReport) (best standby, doubt string) {
+	for _, x := range copies.Replicas {
+		m := x.Host
+		if x.State == string(pool.Silent) {
+			doubt = m + " does not answer, and no other copy can take over"
+		}
+		if m == primary || x.State != string(pool.Sound) || !hasUsableDisk(c.Tree, c.Resource(), m) ||
+			schema.ReplayCode.Of(c.Resource(), m).Get(c.Tree).Code < 0 {
+			continue
+		}
+		switch kind := c.history().Relate(m, primary).Kind; {
+		case kind == history.Unknown, !c.Amounts(m).ok:
+			doubt = "the histories of " + m + " and " + primary + " cannot be compared"
+		case kind == history.Equal, kind == history.Behind, kind == history.Ahead:
+			if s := c.standby(m); best.host == "" || s.lacks < best.lacks {
+				best = s
+			}
+		}
+	}
+	return best, doubt
+}
+
+// standby measures the logs of a member. Logs that it has fetched and not replayed are not lost.
+func (c *Context) standby(host string) standby {
+	a, h := c.Amounts(host), c.history()
+	s := standby{host, a.FetchRest(), positionIn(a.FetchNr, a.FetchOff)}
+	if host == c.Node { // Amounts has counted the files
+		return s
+	}
+	for _, part := range h.Ahead(host, false) {
+		if part.Log.Seq <= a.FetchNr {
+			continue
+		}
+		n, ok := takeover.Holds(c.Tree, c.Resource(), h, host, part.Log)
+		if !ok {
+			break
+		}
+		if part.End >= 0 {
+			n = min(n, part.End)
+		}
+		s.lacks, s.end = max(0, s.lacks-n), positionIn(part.Log.Seq, n)
+	}
+	return s
+}
+
+// lossAt describes the loss of a failover to s. It is a risk beyond the limits of check, and if s cannot fetch.
+func (c *Context) lossAt(s standby, primary string) Fact {
+	f := Fact{FactGood, "none known", s.host + " has all writes of " + primary + " that are known here; newer ones can be on their way",
+		new(0.0)}
+	if s.lacks > 0 {
+		f = fact(FactGood, SizeText(s.lacks), "the best copy, on "+s.host+", lacks "+SizeText(s.lacks)+" of the log of "+primary)
+		limits := c.ResourceLimits()
+		level := limits.Rest.Rising(float64(s.lacks))
+		if age, known := c.WriteAge(s.end); known {
+			span := roughSpan(max(1, math.Ceil(age.Seconds())))
+			f.Seconds, f.Text, f.Detail = wording.Seconds(age), span+", "+f.Text, f.Detail+", written in the last "+span
+			level = max(level, limits.Lag.Rising(age.Seconds()))
+		} else if least, known := c.Lag(s.host, "fetch"); known { // a lower limit, which is too low to show
+			level = max(level, limits.Lag.Rising(least))
+		}
+		if level > Info {
+			f.State = FactRisk
+		}
+	}
+	if o := c.obstacle(primary, s.host); o.text != "" {
+		f.State, f.Detail = FactRisk, f.Detail+". Each write adds to the loss: "+o.text
+	}
+	return f
+}

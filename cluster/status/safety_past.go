@@ -1,0 +1,90 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"mars/internal/format/verifyreport"
+)
+
+// pastFact tells the oldest moment that can be restored. The past on a silent member and an archive with an error do not count.
+// Neither does a writable snapshot, whose content can have changed.
+func (c *Context) pastFact(r ResourceSummary) Fact {
+	f := fact(FactNone, "none", "no retention, snapshot or archive has an earlier moment")
+	offer := func(age *float64, reachable bool, source string) {
+		switch {
+		case age == nil:
+		case reachable && (f.Seconds == nil || *age > *f.Seconds):
+			f = Fact{FactGood, roughSpan(*age), "the oldest moment is in " + source, age}
+		case f.Seconds == nil:
+			f = unknownFact("the state of " + source + " is unknown")
+		}
+	}
+	for _, t := range r.Timelines {
+		offer(t.OldestAge, !c.Silent(t.Host), "the past on "+t.Host)
+	}
+	for _, s := range r.Snapshots {
+		if s.EndCause == "" && !s.Temporary && !s.Writable {
+			offer(&s.Age, !c.Silent(s.Host), "the snapshot "+s.Name+" on "+s.Host)
+		}
+	}
+	for _, a := range r.Archives {
+		if a.Keep == 0 {
+			offer(a.NewestAge, true, "the last backup in "+a.Target)
+		} else {
+			offer(a.OldestAge, a.Problem == "", "the archive "+a.Target)
+		}
+	}
+	return f
+}
+
+// verifyFact tells when all copies were last proven equal.
+func verifyFact(r *verifyreport.Report) Fact {
+	f := fact(FactNone, "never", "no verify has proven the copies equal")
+	if r == nil {
+		return f
+	}
+	var oldest float64
+	var unproven []string
+	for _, x := range r.Copies {
+		switch {
+		case x.Defect != nil:
+			return fact(FactRisk, "differs", x.Host+": "+x.Text)
+		case x.EqualAge == nil:
+			unproven = append(unproven, x.Host)
+		default:
+			oldest = max(oldest, *x.EqualAge)
+		}
+	}
+	switch all := len(r.Copies); len(unproven) {
+	case all:
+	case 0:
+		f = Fact{FactGood, roughSpan(oldest) + " ago", "each copy was proven equal then or later", &oldest}
+	default:
+		f = fact(FactNone, fmt.Sprintf("%d of %d", all-len(unproven), all), "never proven equal: "+strings.Join(unproven, ", "))
+	}
+	if slices.ContainsFunc(r.Copies, func(x verifyreport.Copy) bool { return x.Overdue }) {
+		f.State, f.Detail = FactRisk, f.Detail+". The scheduled verify is overdue"
+	}
+	return f
+}
+
+// archiveFact tells the age of the newest moment outside of the cluster.
+func archiveFact(r ResourceSummary, problems []Finding) Fact {
+	if len(r.Archives) == 0 {
+		return fact(FactNone, "none", "no member has reported an archive or a backup")
+	}
+	f := fact(FactRisk, "empty", "the archive has no moment yet")
+	for _, a := range r.Archives {
+		if age := a.NewestAge; age != nil && (f.Seconds == nil || *age < *f.Seconds) {
+			f = Fact{FactGood, roughSpan(*age) + " old", "the newest moment is in " + a.Target + ", stored by " + a.Host, age}
+		}
+	}
+	if slices.ContainsFunc(problems, aboutArchive) || slices.ContainsFunc(r.Archives, func(a ArchiveReport) bool { return a.Problem != "" }) {
+		f.State = FactRisk
+	}
+	return f
+}
+
+func aboutArchive(f Finding) bool { return strings.HasPrefix(f.Name, "archive-") }

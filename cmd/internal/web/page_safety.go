@@ -1,0 +1,113 @@
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"mars/cluster/status"
+	"mars/internal/sys/lists"
+)
+
+// factHeads are the headings of status.Safety.Facts.
+var factHeads = []string{"Runs on", "Copies", "Loss if primary dies", "Goes back", "Verified", "Archive"}
+
+var factMarks = map[string]mark{status.FactGood: fine, status.FactNone: absent, status.FactUnknown: unknown, status.FactRisk: warning}
+
+// resourceMark is fine only if the resource has no problem, no risk and no unknown fact.
+func resourceMark(r status.ResourceSummary) mark {
+	return worst(markOf(r.Level), factMarks[r.Safety.State()])
+}
+
+// resourceTable has a row for each resource: those with problems first, then those with risks.
+func resourceTable(sum *status.Summary, m marks) *table {
+	list := slices.Clone(sum.Resources)
+	slices.SortStableFunc(list, func(a, b status.ResourceSummary) int {
+		return cmp.Or(cmp.Compare(b.Severity(), a.Severity()), slices.Index(ranks, resourceMark(b))-slices.Index(ranks, resourceMark(a)))
+	})
+	t := newTable("Resources", slices.Concat([]string{"Resource"}, factHeads, []string{"Size"})...)
+	for i, r := range list {
+		cells := lists.Map(r.Safety.Facts(), func(f status.Fact) cell { return cell{Text: f.Text, Hint: f.Detail, Mark: factMarks[f.State]} })
+		cells[0].Note = replicaNote(sum, r, m)
+		t.add(rowOf(r.Resource, resourceMark(r)), append(cells, sizeCell(r))...)
+		t.Rows[i].ID = rowID + strconv.Itoa(i)
+	}
+	return t
+}
+
+// replicaNote names the members to which the log flows, with their unusual states.
+func replicaNote(sum *status.Summary, r status.ResourceSummary, m marks) string {
+	var hosts []string
+	for _, member := range r.Members {
+		_, backup := sum.BackupNodes[member.Host]
+		switch rep := newReplica(r, member, m); {
+		case member.Primary:
+		case member.Silent:
+			hosts = append(hosts, member.Host+" (silent)")
+		case rep.Mark != fine && rep.State != upToDate:
+			hosts = append(hosts, member.Host+" ("+rep.State+")")
+		case backup:
+			hosts = append(hosts, member.Host+" (backup)")
+		default:
+			hosts = append(hosts, member.Host)
+		}
+	}
+	if hosts == nil {
+		return ""
+	}
+	return "→ " + strings.Join(hosts, ", ")
+}
+
+func sizeCell(r status.ResourceSummary) cell {
+	c, writes := plain(status.SizeText(r.SizeBytes)), int64(0)
+	for _, member := range r.Members {
+		if member.Primary && member.State != nil {
+			writes += member.State.WriteRate
+		}
+	}
+	if writes > 0 {
+		c.Note = "writes " + rateText(writes)
+	}
+	return c
+}
+
+// verdict counts the resources by their safety.
+func verdict(list []status.ResourceSummary) string {
+	count := make(map[mark]int)
+	for _, r := range list {
+		count[resourceMark(r)]++
+	}
+	var parts []string
+	for _, x := range []struct {
+		n    int
+		text string
+	}{{count[critical] + count[warning], "with a problem or risk"}, {count[unknown], "unknown"}, {count[fine], "with a copy that can take over"}} {
+		if x.n > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", x.n, x.text))
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+// factTable explains the facts of one resource.
+func factTable(s status.Safety) *table {
+	t := newTable("Is the data safe?", "Question", "Answer", "Why")
+	for i, f := range s.Facts() {
+		t.add(row{Name: factHeads[i], Mark: factMarks[f.State]}, cell{Text: f.Text, Mark: factMarks[f.State]}, plain(f.Detail))
+	}
+	return t
+}
+
+// lastCopyTable lists the deleted resources that a node protects. It has no links, because a new resource can have the same name.
+func lastCopyTable(sum *status.Summary) *table {
+	t := newTable("Last copies of deleted resources", "Resource", "Kept on", "To see its moments there")
+	for _, host := range slices.Sorted(maps.Keys(sum.LastCopies)) {
+		for _, res := range sum.LastCopies[host] {
+			t.add(row{Name: res, Mark: warning}, nodeCell(sum, host), plain("marsadm timeline "+res))
+		}
+	}
+	return t
+}
