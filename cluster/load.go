@@ -39,5 +39,5 @@ func (n *Node) ClockOffsets() map[string]time.Duration { return n.peers.ClockOff
 
 // StatusContext returns the inputs for one report about the node that has its tree on this machine.
 func StatusContext(tree *symlinktree.Tree, node string) *status.Context {
-	return machine.Context(tree, node)
+	return machine.Context(tree, node).InForce()
 }

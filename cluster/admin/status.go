@@ -62,7 +62,7 @@ func (c *Client) Status(ctx context.Context, res string, o Options) (st Status, 
 	o.NoWait = true
 	_, err = c.onResource(ctx, "status", res, rules.Access{ReadOnly: true, AnyResource: true}, o,
 		func(_ context.Context, s *control.Session) error {
-			st = statusOf(s.Status())
+			st = statusOf(s.Status().InForce())
 			st.Unheard = s.Unheard(st.Members)
 			return nil
 		})

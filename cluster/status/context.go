@@ -72,6 +72,8 @@ type Context struct {
 	Root string
 
 	cached *evaluation
+
+	asWritten, inForce *symlinktree.Snapshot // Tree before and after InForce
 }
 
 // evaluation caches what follows from the history of a resource. A snapshot does not change, so each result is computed
@@ -113,6 +115,9 @@ func (c *Context) evaluateSplit() *evaluation {
 func (c *Context) about(res, host string) *Context {
 	other := *c
 	other.Res, other.Host = res, host
+	if c.inForce != nil {
+		other.InForce()
+	}
 	return &other
 }
 

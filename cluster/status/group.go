@@ -124,7 +124,7 @@ func resourceWord(list []string, total int) string {
 var marsadmCommand = input.Pattern(`\bmarsadm ([a-z-]+)(?: --[a-z-]+)* ([^ ;,]*[^ ;,.])`)
 
 // singleVerbs are the advised verbs of marsadm that refuse a list of resources.
-var singleVerbs = []string{"join-resource", "create-resource", "rehearse", "timeline", "rewind", "add-volume"}
+var singleVerbs = []string{"join-resource", "create-resource", "rehearse", "timeline", "rewind", "add-volume", "clone"}
 
 // replaceResource replaces res by word where it is the RES word of a command in text. complete is false if a command
 // accepts no list, and has kept res.

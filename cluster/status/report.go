@@ -218,7 +218,7 @@ func (c *Context) Report(host string) *Report {
 	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), paststatus.Rehearsals(c.view(), r.Members)
 	r.Timelines, r.Archives = c.Timelines(r.Members...), c.Archives(r.Members...)
 	r.Messages = reportMessages(c, message.Of(c.Resource(), host))
-	r.Broken = brokenLinks(c.Tree, schema.ResourceDir.Of(c.Resource()).Path, schema.ResourceDefaultsDir.Of(c.Resource()).Path,
+	r.Broken = brokenLinks(c.AsWritten(), schema.ResourceDir.Of(c.Resource()).Path, schema.ResourceDefaultsDir.Of(c.Resource()).Path,
 		schema.StatusDir.Of(c.Resource(), host).Path, schema.TodoDir.Of(c.Resource(), host).Path)
 	r.addVolumes(c)
 	return r
@@ -378,7 +378,7 @@ func (c *Context) NodeReport() *NodeReport {
 	r := &NodeReport{Node: c.Node, Host: c.Host, UUID: schema.UUID.Get(c.Tree), Hosts: emptyNotNil(Hosts(c.Tree)),
 		Running: c.DaemonRuns(), Emergency: schema.SpaceLevel.Of(c.Host).Get(c.Tree),
 		LamportSlip: *wording.Seconds(c.Now.Time().Sub(c.Real)), Messages: reportMessages(c, message.OfNode(c.Host)),
-		Broken: brokenLinks(c.Tree, "", schema.AddressDir.Path, schema.OrdersDir.Path, schema.DefaultsDir.Path, schema.HostDefaultsDir.Of(c.Host).Path,
+		Broken: brokenLinks(c.AsWritten(), "", schema.AddressDir.Path, schema.OrdersDir.Path, schema.DefaultsDir.Path, schema.HostDefaultsDir.Of(c.Host).Path,
 			schema.HostStatusDir.Of(c.Host).Path)}
 	for _, h := range r.Hosts {
 		for _, m := range reportMessages(c, message.OfNode(h)) {

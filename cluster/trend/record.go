@@ -172,6 +172,7 @@ func threadTime() time.Duration {
 func (r *Recorder) check(c *status.Context, res string, l *schedule) (map[Series]Sample, []Event) {
 	now := c.Real
 	c.Res = res
+	c.InForce()
 	defer func() {
 		if l.confirmAt = r.o.nextConfirmation(res); !l.confirmAt.IsZero() && l.confirmAt.Before(l.next) {
 			l.next = l.confirmAt

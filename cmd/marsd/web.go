@@ -55,7 +55,7 @@ func summary(node *cluster.Node, name string, resources []string) (*status.Summa
 		return nil, err
 	}
 	c := cluster.StatusContext(node.Tree(), name)
-	all := status.Resources(c.Tree)
+	all := slices.DeleteFunc(status.Resources(c.Tree), func(r string) bool { return !status.Exists(c.Tree, r) })
 	if len(resources) > 0 {
 		all = slices.DeleteFunc(all, func(r string) bool { return !slices.Contains(resources, r) })
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/state/exclusion"
-	"mars/cluster/status"
+	"mars/cluster/internal/state/progress"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
@@ -274,17 +274,16 @@ func (w *rewinder) closeDevice(ctx context.Context) error {
 }
 
 // reporter returns the function that reports the progress of a rewind or an undo of total bytes; 0: it is not known.
-func (w *rewinder) reporter(phase schema.RewindPhase, total int64, progress func(string)) func(compared int64) {
+func (w *rewinder) reporter(phase schema.RewindPhase, total int64, report func(string)) func(compared int64) {
+	var meter progress.Meter
 	var last time.Time
 	return func(compared int64) {
 		if time.Since(last) < w.cfg.Poll {
 			return
 		}
-		text := status.SizeText(compared)
-		if last = time.Now(); total > 0 {
-			text += " of " + status.SizeText(total)
-		}
-		progress(text + " are done")
-		w.update(func(w *rewinder) { w.state = schema.RewindState{Phase: phase, Text: text + " are done"} })
+		last = time.Now()
+		text := meter.Text(last, compared, total)
+		report(text)
+		w.update(func(w *rewinder) { w.state = schema.RewindState{Phase: phase, Text: text} })
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"mars/cluster/internal/owned"
 	"mars/cluster/internal/state/loss"
+	"mars/cluster/internal/state/progress"
 	"mars/cluster/internal/verify/verifystate"
 	"mars/cluster/plan"
 	"mars/internal/format/extent"
@@ -160,6 +161,7 @@ func (m *mover) attempt(ctx context.Context, order schema.PlacedReplica, report 
 	}
 	report(schema.TransferRuns, "it begins")
 	reported, last := time.Now(), time.Now()
+	var meter progress.Meter
 	return snapshot.Receiver{Store: m.cfg.Store, Ask: m.asker(from),
 		Progress: func(done, total, read int64) {
 			if rate := m.cfg.ReadRate(); rate > 0 {
@@ -167,7 +169,7 @@ func (m *mover) attempt(ctx context.Context, order schema.PlacedReplica, report 
 			}
 			if last = time.Now(); last.Sub(reported) >= m.cfg.Poll {
 				reported = last
-				report(schema.TransferRuns, fmt.Sprintf("%d of %d MiB are copied or compared", done>>20, total>>20))
+				report(schema.TransferRuns, meter.Text(last, done, total))
 			}
 		},
 	}.Run(ctx)

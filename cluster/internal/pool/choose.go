@@ -83,7 +83,7 @@ const EvacuatedText = "the node is evacuated"
 
 // obstacle returns why a pool cannot get a replica; "" if it can.
 func (q Request) obstacle(o Offer) string {
-	switch value := o.Labels[q.Spread]; {
+	switch value := input.Lookup(o.Labels, q.Spread); {
 	case o.Problem != "":
 		return o.Problem
 	case o.Free < q.Size:
@@ -126,7 +126,7 @@ type matching struct {
 // add gives host a pool. It moves hosts that were added before to other pools if that is necessary.
 func (m matching) add(host string, tried map[string]bool) bool {
 	for _, o := range m.fitting[host] {
-		value := cmp.Or(o.Labels[m.spread], host)
+		value := cmp.Or(input.Lookup(o.Labels, m.spread), host)
 		if tried[value] {
 			continue
 		}

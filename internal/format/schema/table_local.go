@@ -46,7 +46,7 @@ var (
 	HostLastValidFile = ofHost("local-H/last-valid", file, marsd, 0,
 		"JSON: the last valid value and stamp of each broken link of the cluster")
 	LastValidFile = ofMember("resource-R/local-H/last-valid", file, marsd, 0, "the same for the links of R")
-	AttachFuse = ofMember("resource-R/local-H/attach-fuse", onOff, by("attach-fuse, detach-fuse"), 0,
+	AttachFuse    = ofMember("resource-R/local-H/attach-fuse", onOff, by("attach-fuse, detach-fuse"), 0,
 		"H provides R as a block device with FUSE whenever it is primary")
 	KernelDevice = ofMember("resource-R/local-H/nbd-device", kernelIndex, marsd, 0,
 		"/dev/nbdINDEX is the device of R since that boot. A restarted marsd finds it so on kernels without backend marks (before 5.14)")

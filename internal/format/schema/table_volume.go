@@ -38,7 +38,7 @@ var (
 )
 
 // layoutSyntax is the syntax of the links that hold a size.
-const layoutSyntax = "bytes, or `volumes=` and segments NAME:BYTES, joined by `+` ([VOLUMES](../storage/VOLUMES.md))"
+const layoutSyntax = "bytes, or `volumes=` and segments NAME:BYTES, joined by `+` ([layout](#how-volumes-are-stored))"
 
 // The types of these rows.
 var (

@@ -22,6 +22,8 @@ type logIndex struct {
 	loading sync.Mutex
 	loaded  atomic.Bool
 
+	read, total atomic.Int64 // bytes of log, while it is built
+
 	// Changed under Store.view.
 	index *extent.Index
 	files map[*extent.Log]*timeline.SegmentFile
@@ -135,8 +137,10 @@ func (snap *Snapshot) loadOverlay(ctx context.Context) error {
 	log := snap.past.Log // only the log of a point is changed without this lock
 	s.view.RUnlock()
 	built := logIndex{index: extent.NewIndex(snap.info.Load().At, extent.Limits{}), files: make(map[*extent.Log]*timeline.SegmentFile)}
+	o.read.Store(0)
+	o.total.Store(timeline.Point{Log: log}.Length())
 	for _, seg := range log {
-		if err := built.add(ctx, s.past.files(), seg); err != nil {
+		if err := built.add(ctx, s.past.files(), seg, &o.read); err != nil {
 			built.close()
 			s.past.handleDamage(err)
 			return fmt.Errorf("snapshot %s: %w: %w", snap.Info().Name, syscall.EIO, err)
@@ -151,8 +155,16 @@ func (snap *Snapshot) loadOverlay(ctx context.Context) error {
 	return nil
 }
 
-// add indexes the records of a segment.
-func (o *logIndex) add(ctx context.Context, files timeline.Files, seg timeline.Segment) error {
+// Indexed returns how much of its log the snapshot of a past moment has read. total is 0 until that has begun.
+func Indexed(s *Store, name string) (read, total int64) {
+	if snap := s.Get(name); snap != nil && snap.overlaid() {
+		return snap.overlay.read.Load(), snap.overlay.total.Load()
+	}
+	return 0, 0
+}
+
+// add indexes the records of a segment, and adds their bytes to read.
+func (o *logIndex) add(ctx context.Context, files timeline.Files, seg timeline.Segment, read *atomic.Int64) error {
 	if seg.Length() == 0 {
 		return nil
 	}
@@ -164,11 +176,13 @@ func (o *logIndex) add(ctx context.Context, files timeline.Files, seg timeline.S
 	o.files[log] = f
 	o.index.BeginLog(log)
 	var refused error
+	before := read.Load()
 	err = f.Scan(ctx, seg.End, func(rec *logrecord.Record) bool {
 		var x extent.Extent
 		if x, refused = extent.FromRecord(rec, seg.Log); refused == nil {
 			o.index.Add(x, "", rec.End())
 		}
+		read.Store(before + rec.End() - seg.Start)
 		return refused == nil
 	})
 	return cmp.Or(err, refused)

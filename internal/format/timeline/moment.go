@@ -99,9 +99,3 @@ func noMoment(typed string) error {
 	return fmt.Errorf("%q is not a moment: write 10:42, 'yesterday 18:00', '2026-12-24 10:42:07', 15m, "+
 		"the name of a mark, or a log position", typed)
 }
-
-// ParseSpan is input.Span.
-func ParseSpan(text string) (time.Duration, error) { return input.Span(text) }
-
-// SpanText is input.FormatSpan.
-func SpanText(span time.Duration) string { return input.FormatSpan(span) }

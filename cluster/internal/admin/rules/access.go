@@ -86,10 +86,7 @@ func OnlyGuest(t status.Tree, r symlinktree.Resource, host string, a Access) boo
 }
 
 // Exists reports whether a resource has more links than the one of the highest log number.
-func Exists(t status.Tree, res string) bool {
-	r := symlinktree.Resource(res)
-	return slices.ContainsFunc(t.List(r.Dir()), func(e symlinktree.Entry) bool { return e.Path != schema.MaxNr.Of(r).Path })
-}
+func Exists(t status.Tree, res string) bool { return status.Exists(t, res) }
 
 // Known returns the resources of the cluster that exist.
 func Known(t status.Tree) []string {

@@ -22,6 +22,7 @@ import (
 	"mars/cluster/internal/past/pastrules"
 	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/timeline"
 	"mars/internal/sys/vfs"
@@ -118,7 +119,7 @@ const queueRetention = time.Hour
 func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, interval time.Duration) error {
 	switch {
 	case p.Keep < time.Hour || p.Keep > schema.MaxKeep:
-		return refusal.Usage("an archive keeps from one hour to ten years, as in 7d; %s is outside of that", timeline.SpanText(p.Keep))
+		return refusal.Usage("an archive keeps from one hour to ten years, as in 7d; %s is outside of that", input.FormatSpan(p.Keep))
 	case p.Daily < 0 || p.Daily > schema.MaxDaily:
 		return refusal.Usage("--daily takes 0 to %d days", schema.MaxDaily)
 	case p.Lock != 0 && (p.Lock < time.Hour || p.Lock > schema.MaxKeep):

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/internal/archive/store"
 	"mars/cluster/internal/past/branch"
 	"mars/device"
+	"mars/internal/format/input"
 	"mars/internal/format/position"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
@@ -73,7 +74,7 @@ func (a *Archiver) carryOut(ctx context.Context, o archive.Order, progress func(
 	case o.Action == archive.Set && set && t.Key != (archive.Key{}).Fingerprint() && file.Key == "" && !o.Plain:
 		return none, errEncrypted(t.Target)
 	case o.Action == archive.Set && o.Policy.Lock < t.Policy.Lock && !o.Force:
-		return none, fmt.Errorf("the archive has --lock %s: give that again; --force shortens or ends it for new moments", timeline.SpanText(t.Policy.Lock))
+		return none, fmt.Errorf("the archive has --lock %s: give that again; --force shortens or ends it for new moments", input.FormatSpan(t.Policy.Lock))
 	case o.Action == archive.Set:
 		return none, a.set(ctx, settings{Target: o.Target, Policy: o.Policy, Interval: o.Interval}, file.Access, o)
 	case o.Action != archive.BackUp:

@@ -8,8 +8,8 @@ import (
 
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/wording"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
-	"mars/internal/format/timeline"
 )
 
 // Conditions is the part of status.Conditions that this package finds.
@@ -67,7 +67,7 @@ func Reports(c *condition.View, hosts ...string) (list []ArchiveReport) {
 
 // PolicyText returns in words what an archive keeps.
 func PolicyText(keep time.Duration, daily int) string {
-	text := "every write of " + timeline.SpanText(keep)
+	text := "every write of " + input.FormatSpan(keep)
 	if daily > 0 {
 		text += fmt.Sprintf(", and a moment of each of %d days", daily)
 	}

@@ -2,11 +2,10 @@ package adm
 
 import (
 	"context"
-	"strings"
 
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admission/admissionops"
-	"mars/internal/format/timeline"
+	"mars/internal/format/input"
 )
 
 func admissionVerbs() []verb {
@@ -43,13 +42,13 @@ func resourceList(word string) []string {
 	if word == "none" {
 		return nil
 	}
-	return strings.FieldsFunc(word, func(c rune) bool { return c == ',' || c == ' ' })
+	return input.Words(word)
 }
 
 func invite(ctx context.Context, s *session, args []string) (err error) {
 	o := admissionops.InviteOptions{Valid: admissionops.DefaultValidity, Backup: s.opt.given("backup"), Resources: resourceList(s.opt.backup)}
 	if s.opt.given("valid") {
-		if o.Valid, err = timeline.ParseSpan(s.opt.valid); err != nil {
+		if o.Valid, err = input.Span(s.opt.valid); err != nil {
 			return refusal.Usage("--valid: %v", err)
 		}
 	}

@@ -74,8 +74,8 @@ func (a *archiveOptions) bind(fs *pflag.FlagSet) {
 	fs.StringVar(&a.Branch, "branch", "", "")
 	fs.StringVar(&a.StoredBefore, "stored-before", "", "")
 	fs.StringVar(&a.as, "as", "", "")
-	fs.Var(input.NewFlag(&a.lock, "span", timeline.ParseSpan, timeline.SpanText), "lock", "")
-	fs.Var(input.NewFlag(&a.interval, "span", timeline.ParseSpan, timeline.SpanText), "interval", "")
+	fs.Var(input.NewFlag(&a.lock, "span", input.Span, input.FormatSpan), "lock", "")
+	fs.Var(input.NewFlag(&a.interval, "span", input.Span, input.FormatSpan), "interval", "")
 	fs.BoolVar(&a.read, "read", false, "")
 }
 
@@ -99,9 +99,12 @@ func setArchive(ctx context.Context, j *job) error {
 		}
 		return archiveops.Off(ctx, j.Session, strings.Join(j.args[:len(j.args)-1], ""))
 	}
-	keep, err := timeline.ParseSpan(last)
-	if err != nil || len(j.args) < 2 {
+	if len(j.args) < 2 {
 		return refusal.Usage("set-archive takes a target, and then a span like 7d")
+	}
+	keep, err := input.Span(last)
+	if err != nil {
+		return refusal.Usage("set-archive: %v", err)
 	}
 	return archiveops.Set(ctx, j.Session, j.source(j.args[0]).Target, archive.Policy{Keep: keep, Daily: j.opt.daily, Lock: o.lock}, o.interval)
 }
@@ -135,7 +138,7 @@ func (j *job) provisionFor(ctx context.Context, p *archive.Place) error {
 	o := admin.ProvisionOptions{Options: j.options(), Size: volumes[0].Size, BlockSize: p.BlockSizes[volumes[0].Name],
 		Pool: wish.name, Spread: wish.spread, Nodes: []string{j.Node}, Copies: cmp.Or(wish.copies, 2)}
 	if wish.on != "" {
-		if o.Nodes, o.Copies = strings.Split(wish.on, ","), wish.copies; o.Nodes[0] != j.Node {
+		if o.Nodes, o.Copies = input.List(wish.on), wish.copies; o.Nodes[0] != j.Node {
 			return refusal.Usage("restore: --on has to begin with this node, which writes the data")
 		}
 	}
@@ -171,7 +174,10 @@ func archiveVerb(ctx context.Context, s *session, args []string) (err error) {
 	}
 	policy := archive.Policy{Daily: s.opt.daily}
 	if word == "prune" && len(rest) > 0 {
-		if policy.Keep, err = timeline.ParseSpan(rest[0]); err != nil || policy.Keep == 0 || strings.HasSuffix(rest[0], "M") {
+		if policy.Keep, err = input.Span(rest[0]); err != nil {
+			return refusal.Usage("archive prune: %v", err)
+		}
+		if policy.Keep == 0 {
 			return refusal.Usage("archive prune: %q is not a span like 30d", rest[0])
 		}
 		rest = rest[1:]

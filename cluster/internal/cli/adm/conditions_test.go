@@ -25,6 +25,7 @@ var elsewhere = map[string]string{
 	"links-refused": "e2e TestAdviceTrust", "many-links": "e2e TestAdviceTrust", "protection-holds": "e2e TestAdviceTrust",
 	"pool-broken": "e2e TestAdvicePools", "pool-low": "e2e TestAdvicePools", "pool-disk-unused": "e2e TestAdvicePools",
 	"pool-disk-failed": "e2e TestAdvicePools", "pool-order-unfinished": "e2e TestAdvicePools",
+	"clone-running": "e2e TestAdviceClone", "clone-incomplete": "e2e TestAdviceClone",
 	"move-unfinished": "e2e TestAdvicePools", "pool-disk-awaited": "e2e TestPoolInterrupted",
 	"pool-copy-stopped": "e2e TestAdviceCopyStopped", "copies-not-spread": "e2e TestAdviceCopies", "evacuated": "resource/copies.txt",
 	"last-copy-elsewhere": "e2e TestAdviceLastCopy",
@@ -125,7 +126,7 @@ func TestConditionsAreFound(t *testing.T) {
 // a condition advises for a resource is checked.
 func TestMergedCommandsAreAccepted(t *testing.T) {
 	advised := regexp.MustCompile(`marsadm ([a-z-]+)(?: --[a-z-]+)* \{res\}`)
-	withoutLists := []string{"join-resource", "create-resource", "rehearse", "timeline", "rewind", "add-volume"} // as in cluster/status/group.go
+	withoutLists := []string{"join-resource", "create-resource", "rehearse", "timeline", "rewind", "add-volume", "clone"} // as in cluster/status/group.go
 	for _, c := range status.Conditions {
 		for _, m := range advised.FindAllStringSubmatch(c.Action+" "+c.Effect, -1) {
 			v := findVerb(m[1])

@@ -2,11 +2,11 @@ package adm
 
 import (
 	"context"
-	"strconv"
 
 	"mars/cluster/admin"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/replica/replicaops"
+	"mars/internal/format/input"
 )
 
 func dataVerbs() []verb {
@@ -27,7 +27,7 @@ func invalidate(ctx context.Context, j *job) error {
 }
 
 func setReplay(ctx context.Context, j *job) error {
-	n, err := strconv.Atoi(j.args[0])
+	n, err := input.Count(j.args[0])
 	if err != nil || n < 1 || n > 999_999_999 {
 		return refusal.Usage("%q is not the number of a log", j.args[0])
 	}

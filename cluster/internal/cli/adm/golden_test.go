@@ -48,12 +48,13 @@ func TestGolden(t *testing.T) {
 		}
 		t.Run(strings.TrimSuffix(strings.TrimPrefix(file, "testdata/"), ".txt"), func(t *testing.T) {
 			t.Parallel()
-			golden(t, file)
+			golden(t, file, nil)
 		})
 	}
 }
 
-func golden(t *testing.T, file string) {
+// golden plays a file. If instead is not nil, it runs and checks each command.
+func golden(t *testing.T, file string, instead func(r *rig, words []string, want string)) {
 	comment, parts := treetext.ReadParts(t, file)
 	node := "hosta"
 	if len(parts) > 0 && strings.HasPrefix(parts[0].Head, "node ") {
@@ -113,6 +114,10 @@ func golden(t *testing.T, file string) {
 					words[k] = ""
 				}
 			}
+			if instead != nil {
+				instead(r, words, p.Body)
+				continue
+			}
 			out := ""
 			if word == "long" {
 				out = strings.TrimSuffix(file, ".txt") + fmt.Sprintf(".%d.out", i)
@@ -127,7 +132,7 @@ func golden(t *testing.T, file string) {
 			t.Fatalf("unknown part %q", p.Head)
 		}
 	}
-	if *update && !t.Failed() {
+	if *update && !t.Failed() && instead == nil {
 		var b strings.Builder
 		if comment != "" {
 			b.WriteString(comment + "\n")

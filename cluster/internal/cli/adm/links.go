@@ -3,12 +3,11 @@ package adm
 import (
 	"context"
 	"path/filepath"
-	"strconv"
 	"strings"
 
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/refusal"
-	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -47,8 +46,8 @@ func linkVerbs() []verb {
 }
 
 func setEmergencyLimit(_ context.Context, j *job) error {
-	n, err := strconv.Atoi(strings.TrimSuffix(j.args[0], "%"))
-	if err != nil || n < 0 || n > 100 {
+	n, err := input.Count(strings.TrimSuffix(j.args[0], "%"))
+	if err != nil || n > 100 {
 		return refusal.Usage("%q is not a percentage from 0 to 100", j.args[0])
 	}
 	return j.Apply([]change.Op{change.Set(schema.EmergencyLimit.Of(j.Res, j.Host).To(int64(n)))})
@@ -60,11 +59,12 @@ func getEmergencyLimit(_ context.Context, j *job) error {
 
 func setCheckLimits(_ context.Context, j *job) error {
 	path, text := schema.CheckLimits.Of(j.Res).Path, strings.Join(j.args, ",")
-	if text == "default" {
+	if input.Key(text) == "default" {
 		return j.Apply([]change.Op{change.Delete(path)})
 	}
-	if err := new(status.Limits).Set(text); err != nil {
-		return refusal.Usage("%v", err)
+	text, err := storedLimits(text)
+	if err != nil {
+		return err
 	}
 	return j.Apply([]change.Op{change.Set(path, text)})
 }
@@ -74,15 +74,15 @@ func getCheckLimits(_ context.Context, j *job) error {
 }
 
 func setSyncLimit(_ context.Context, s *session, args []string) error {
-	n, err := strconv.Atoi(args[0])
-	if err != nil || n < 0 {
+	n, err := input.Count(args[0])
+	if err != nil {
 		return refusal.Usage("%q is not a number, 0 or more", args[0])
 	}
 	return s.Apply([]change.Op{change.Set(schema.SyncLimit.Of(s.Host).To(int64(n)))})
 }
 
 func getSyncLimit(_ context.Context, s *session, _ []string) error {
-	v, ok := s.Tree.Get(schema.SyncLimit.Of(s.Host).Path)
+	v, ok := s.inForce(schema.SyncLimit.Of(s.Host).Path)
 	if !ok {
 		return refusal.New("marsadm set-global-sync-limit-value N", "it is not set on %s", s.Host)
 	}

@@ -56,6 +56,7 @@ func init() {
 		"Exit code 0: the moment was found.",
 		"marsadm bisect r0 -- /usr/local/sbin/check-database"}
 	details["rewind"] = detail{"Run it on the primary while the device is closed. " +
+		"MOMENT can be a snapshot of any member, also without retention. " +
 		"It writes the blocks that differ as new writes, with data from any member that has the moment. " +
 		"If verify has found that member's copy different, it needs --force. " +
 		"Replicas follow, and another rewind undoes it. --dry-run shows the amount. If marsadm, " +
@@ -104,6 +105,7 @@ type rewindReport struct {
 	Changed  int64   `json:"changed_bytes"`
 	Written  int64   `json:"written_bytes"`
 	Before   string  `json:"position_before"`
+	Undo     string  `json:"snapshot_before,omitempty"`
 }
 
 func unixSeconds(t time.Time) float64 { return float64(t.UnixMicro()) / 1e6 }
@@ -120,7 +122,7 @@ func rewind(ctx context.Context, j *job) error {
 	}
 	r, err := j.client().Rewind(ctx, string(j.Res), j.opt.to, j.options())
 	if err == nil && j.result != nil {
-		j.result.Rewind = &rewindReport{r.Position, unixSeconds(r.Time), r.Changed, r.Written, r.Before}
+		j.result.Rewind = &rewindReport{r.Position, unixSeconds(r.Time), r.Changed, r.Written, r.Before, r.Undo}
 	}
 	return err
 }

@@ -3,8 +3,6 @@ package adm
 import (
 	"context"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -14,9 +12,9 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/pool/poolops"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/poolspec"
 	"mars/internal/format/schema"
-	"mars/internal/format/timeline"
 )
 
 func poolVerbs() []verb {
@@ -68,7 +66,7 @@ type poolOptions struct {
 
 func (p *poolOptions) bind(fs *pflag.FlagSet) {
 	fs.StringVar(&p.size, "size", "", "")
-	fs.IntVar(&p.copies, "copies", 0, "")
+	fs.Var(countFlag(&p.copies), "copies", "")
 	fs.StringVar(&p.name, "pool", "", "")
 	fs.StringVar(&p.on, "on", "", "")
 	fs.StringVar(&p.spread, "spread", "", "")
@@ -94,7 +92,7 @@ func createResource(ctx context.Context, j *job) (err error) {
 	case j.opt.given("copies") && p.copies < 1:
 		return refusal.Usage("create-resource: --copies is 1 or more")
 	case j.opt.given("on"):
-		o.Nodes = strings.Split(p.on, ",")
+		o.Nodes = input.List(p.on)
 	}
 	if o.ReplaceAfter, err = p.patience(); err != nil {
 		return err
@@ -133,10 +131,10 @@ func evacuate(ctx context.Context, s *session, args []string) error {
 
 // patience returns the value of --replace-after.
 func (p *poolOptions) patience() (time.Duration, error) {
-	if p.replaceAfter == "" || p.replaceAfter == "off" {
+	if p.replaceAfter == "" || input.Key(p.replaceAfter) == "off" {
 		return 0, nil
 	}
-	span, err := timeline.ParseSpan(p.replaceAfter)
+	span, err := input.Span(p.replaceAfter)
 	if err != nil {
 		return 0, refusal.Usage("--replace-after: %v", err)
 	}
@@ -144,7 +142,7 @@ func (p *poolOptions) patience() (time.Duration, error) {
 }
 
 func setCopies(ctx context.Context, j *job) error {
-	copies, err := strconv.Atoi(j.args[0])
+	copies, err := input.Count(j.args[0])
 	if err != nil {
 		return refusal.Usage("set-copies: %q is no number", j.args[0])
 	}

@@ -54,7 +54,7 @@ func interfaceOfScripts() map[string]bool {
 	for name, doc := range map[string]any{
 		"view": viewDocument{}, "view-NAME": macroDocument{}, "check": checkDocument{}, "why": whyDocument{}, "tree": treeDocument{},
 		"status": statusDocument{}, "history": historyDocument{}, "snapshot-list": snapshotDocument{}, "timeline": timelineDocument{},
-		"result": resultDocument{}, "log-dump": logfile.DumpRecord{}, "log-dump-defect": logfile.DumpDefect{},
+		"list": listDocument{}, "result": resultDocument{}, "log-dump": logfile.DumpRecord{}, "log-dump-defect": logfile.DumpDefect{},
 	} {
 		addKeys(items, "json "+name+" ", reflect.TypeOf(doc))
 	}

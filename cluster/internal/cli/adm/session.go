@@ -15,6 +15,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/cli/macro"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/symlinktree"
 )
 
@@ -89,7 +90,7 @@ func (j *job) snap() *symlinktree.Snapshot { return j.Tree.Snapshot() }
 
 // context returns the Context in which the views of a resource are computed.
 func (s *session) context(res string) *macro.Context {
-	c := s.For(res).Status()
+	c := s.For(res).Status().InForce()
 	c.Threshold, c.Limits = s.opt.threshold, &s.opt.check
 	return &macro.Context{Context: *c, Timeout: s.Timeout, Warn: func(line string) { s.Warn("%s", line) }}
 }
@@ -103,7 +104,7 @@ func (s *session) resources(ctx context.Context, v *verb, word string) ([]string
 		}
 		return list, nil
 	}
-	names := strings.Split(word, ",")
+	names := input.List(word)
 	if v.single && len(names) > 1 {
 		return nil, s.refuseSeveral()
 	}
@@ -125,7 +126,7 @@ func listOf(args []string) []string {
 	if len(args) == 0 || args[0] == "all" {
 		return nil
 	}
-	return strings.Split(args[0], ",")
+	return input.List(args[0])
 }
 
 // each runs the verb on every resource: one after the other, or several at once with --parallel. After a failure it continues with the

@@ -75,7 +75,7 @@ type group struct {
 func groups() []group {
 	return []group{
 		{"Cluster", slices.Concat(clusterVerbs(), admissionVerbs(), secretVerbs(), mergeVerbs())},
-		{"Resources", slices.Concat(resourceVerbs(), volumeVerbs(), poolVerbs(), guestVerbs())},
+		{"Resources", slices.Concat(resourceVerbs(), volumeVerbs(), poolVerbs(), cloneVerbs(), guestVerbs())},
 		{"Switches", switchVerbs()},
 		{"Roles", slices.Concat(failoverVerbs(), roleVerbs(), remoteVerbs(), clientVerbs())},
 		{"Consistency and size", slices.Concat(dataVerbs(), verifyVerbs(), consistentVerbs(), diskErrorVerbs())},
@@ -86,7 +86,7 @@ func groups() []group {
 		{"Logs and housekeeping", maintenanceVerbs()},
 		{"Services", systemdVerbs()},
 		{"Parameters and links", slices.Concat(paramVerbs(), trafficVerbs(), fuseVerbs(), defaultExportVerbs(), linkVerbs())},
-		{"Views", slices.Concat(statusVerbs(), topVerbs(), historyVerbs(), viewVerbs(), explainVerbs(), checkVerbs(),
+		{"Views", slices.Concat(statusVerbs(), listVerbs(), topVerbs(), historyVerbs(), viewVerbs(), explainVerbs(), checkVerbs(),
 			treeVerbs(), legacyVerbs())},
 		{"Tools", toolVerbs()},
 	}

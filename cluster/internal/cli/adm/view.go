@@ -308,6 +308,7 @@ func (v *viewer) context(res string) *macro.Context {
 		}
 		now := s.Status()
 		c.Tree, c.Now, c.Real, c.Logs, c.LinkAge, c.LogAge = now.Tree, now.Now, now.Real, now.Logs, now.LinkAge, now.LogAge
+		c.InForce()
 	}
 	c.Sleep = func(ctx context.Context, d time.Duration) error {
 		err := wait.Sleep(ctx, d)

@@ -68,9 +68,9 @@ func reasons(c *status.Context, list []status.Finding) []reason {
 		if f.On != c.Node {
 			e.WaitsFor = f.On
 		}
-		if v, ok := c.Tree.Get(f.Link); ok && f.Link != "" {
+		if v, ok := c.AsWritten().Get(f.Link); ok && f.Link != "" {
 			e.Value = v
-			if entry, ok := c.Tree.Entry(f.Link); ok {
+			if entry, ok := c.AsWritten().Entry(f.Link); ok {
 				age := max(0, c.Age(entry.Stamp).Round(time.Millisecond).Seconds())
 				e.Since = &age
 			}

@@ -383,7 +383,8 @@ var contextBuiltins = map[string]builtin{
 		if !ok {
 			return "", &expectedError{fmt.Sprintf("path %.80q", a[0]), "a path below " + m.c.root()}
 		}
-		return m.observed(m.c.Value(rel)), nil
+		written, _ := m.c.AsWritten().Get(rel)
+		return m.observed(written), nil
 	}),
 	"setlink": eager("{value}{path}", 2, func(m *machine, a Args) (string, error) {
 		rel, ok := m.c.relative(a[1])

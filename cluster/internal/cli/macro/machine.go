@@ -261,6 +261,9 @@ func (m *machine) context() *Context {
 	if v, ok := m.vars.get("host"); ok {
 		sub.Host = v
 	}
+	if sub.Res != m.c.Res {
+		sub.InForce()
+	}
 	if v, ok := m.vars.get("window"); ok {
 		sub.Window = parseSeconds(v)
 	}

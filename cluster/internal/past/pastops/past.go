@@ -226,6 +226,7 @@ func Mark(ctx context.Context, s *control.Session, name string) error {
 	if err := s.Apply([]change.Op{change.Set(link.To(schema.MarkedPosition{Time: symlinktree.Stamp(at.UnixNano()), At: m.At}))}); err != nil {
 		return err
 	}
+	s.Reached(m.At.String())
 	s.Done("mark %s of %s is at %v, %s", name, s.Res, m.At, timeline.TimeText(at))
 	return nil
 }

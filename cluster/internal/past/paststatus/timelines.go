@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/state/wording"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
 	"mars/internal/format/timeline"
@@ -68,7 +69,7 @@ func (r TimelineReport) reach() string {
 
 // Wanted returns the retention in words.
 func (r TimelineReport) Wanted() string {
-	text := "every moment of " + timeline.SpanText(time.Duration(r.Keep)*time.Second)
+	text := "every moment of " + input.FormatSpan(time.Duration(r.Keep)*time.Second)
 	if r.Daily > 0 {
 		text += fmt.Sprintf(", %d daily points", r.Daily)
 	}
@@ -94,7 +95,7 @@ func FindTimelines(x *condition.Finder, timelines []TimelineReport) {
 			name = "snapshot-dir-missing"
 		}
 		x.Add(name, schema.Retained.Of(x.Res, t.Host).Path, "member", t.Host, "cause", t.Problem,
-			"wanted", timeline.SpanText(time.Duration(t.Keep)*time.Second), "range", "it has "+t.reach())
+			"wanted", input.FormatSpan(time.Duration(t.Keep)*time.Second), "range", "it has "+t.reach())
 	}
 	for _, host := range x.Members {
 		link := schema.Rewinding.Of(x.Res, host)

@@ -13,6 +13,7 @@ import (
 
 	"mars/cluster/export"
 	"mars/cluster/internal/inherited"
+	"mars/cluster/internal/state/progress"
 	"mars/cluster/local"
 	"mars/cluster/plan"
 	"mars/device"
@@ -77,6 +78,19 @@ type attempt struct {
 	spec   snapshot.Spec
 	cancel context.CancelFunc
 	result chan error
+
+	meter    progress.Meter
+	measured time.Time
+	indexed  string
+}
+
+// describe tells how much of the kept log is read. The text changes once a second, because each change writes a link.
+func (t *attempt) describe(store *snapshot.Store) string {
+	if read, total := snapshot.Indexed(store, t.spec.Name); total > 0 && time.Since(t.measured) >= time.Second {
+		t.measured = time.Now()
+		t.indexed = t.meter.Text(t.measured, read, total)
+	}
+	return t.indexed
 }
 
 // Intervals of a Keeper.
@@ -202,7 +216,7 @@ func (k *Keeper) facts(list []snapshot.Info, eng *device.Engine, in func() plan.
 	}
 	f.Jobs = slices.Sorted(maps.Keys(k.jobs))
 	if k.taking != nil {
-		f.Taking = k.taking.spec.Token
+		f.Taking, f.Indexed = k.taking.spec.Token, k.taking.describe(k.cfg.Store)
 	}
 	switch {
 	case eng != nil:
@@ -256,7 +270,7 @@ func (k *Keeper) act(a action, eng *device.Engine) {
 // beginTake takes a snapshot in the background, because it waits for writeback.
 func (k *Keeper) beginTake(a take, eng *device.Engine) {
 	ctx, cancel := context.WithCancel(k.ctx)
-	t := &attempt{a.Spec, cancel, make(chan error, 1)}
+	t := &attempt{spec: a.Spec, cancel: cancel, result: make(chan error, 1), measured: time.Now()}
 	k.taking = t
 	k.wg.Go(func() {
 		defer k.Wake()

@@ -14,6 +14,7 @@ type facts struct {
 	Orphans   []string  // tokens of answers without a request
 	Snapshots []kept    // without those that marsd keeps for itself
 	Taking    string    // token of the request whose snapshot is being taken
+	Indexed   string    // how much of the kept log that snapshot has read; "": not known
 	Jobs      []string  // tokens of the requests whose jobs run
 
 	Closed  string // why snapshots cannot be read; "": the disk is open
@@ -154,6 +155,8 @@ func (d *decision) take(r request) {
 	say := func(v schema.SnapshotVerdict, text string) { d.emit(answer{r.Token, v, text}) }
 	refused := d.Refusal != "" && (r.Moment == "" || d.Closed != "") // the past is exact, whatever the disk has now
 	switch s, badName := d.snapshot(r.Name), snapshot.CheckName(r.Name); {
+	case d.Taking == r.Token && d.Indexed != "":
+		say(schema.SnapshotWaits, "reading the log: "+d.Indexed)
 	case d.Taking == r.Token && r.Moment != "":
 		say(schema.SnapshotWaits, "marsd reads the kept log")
 	case d.Taking == r.Token:

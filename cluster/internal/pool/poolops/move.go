@@ -147,7 +147,7 @@ func awaitTarget(ctx context.Context, s *control.Session, host string) error {
 		return refusal.NoSpace.New(fmt.Sprintf("enlarge the pool, and repeat the command; marsadm move %s %s %s cancels the move", s.Res, host, target.Replaces),
 			"%s has stopped the copy, because the other disks of its pool %s need the remaining space", host, target.Pool)
 	})
-	return awaitReplicas(ctx, s, host+" has caught up", []schema.PlacedReplica{target}, func(schema.PlacedReplica) string {
+	return awaitReplicas(ctx, s.Measuring(control.CatchUp(host)), host+" has caught up", []schema.PlacedReplica{target}, func(schema.PlacedReplica) string {
 		missing := missingReplica(s, host)
 		if missing == "" && symlinktree.CompareReplay(schema.Replay.Of(s.Res, host).Get(s.Tree), goal) < 0 {
 			return host + " replays the log"

@@ -115,7 +115,7 @@ func awaitTransfer(ctx context.Context, s *control.Session, to schema.PlacedRepl
 		schema.ReplayDelay.Of(s.Res, from).Get(s.Tree) > 0
 	skipsWait := held && (s.Force || len(operation.LossOn(s, loss.Snapshots|loss.Past, from)) == 0)
 	what := fmt.Sprintf("%s has the snapshots and the past of %s", to.Host, from)
-	err = awaitReplicas(ctx, s, what, []schema.PlacedReplica{to}, func(schema.PlacedReplica) string {
+	err = awaitReplicas(ctx, s.Measuring(control.InWords), what, []schema.PlacedReplica{to}, func(schema.PlacedReplica) string {
 		now, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(to.Host) // another command can have ordered a transfer, or ended the move
 		report = schema.TransferTo(s.Tree, s.Res, now)
 		if report.Ended() || now.Replaces == "" || report.Phase == schema.TransferWaits && skipsWait {

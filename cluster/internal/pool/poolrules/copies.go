@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -47,7 +48,7 @@ func CheckWishedPools(t status.Tree, w schema.CopyWish) error {
 	switch {
 	case w.Pool != "" && len(named) == 0:
 		return refusal.NotFound.New(PoolHint, "no node has a pool %q", w.Pool)
-	case w.Spread != "" && !slices.ContainsFunc(named, func(o pool.Offer) bool { return o.Labels[w.Spread] != "" }):
+	case w.Spread != "" && !slices.ContainsFunc(named, func(o pool.Offer) bool { return input.Lookup(o.Labels, w.Spread) != "" }):
 		return refusal.NotFound.New(PoolHint, "no pool has the label %q", w.Spread)
 	}
 	return nil

@@ -19,6 +19,7 @@ import (
 	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -108,7 +109,7 @@ func PlanMove(t status.Tree, r symlinktree.Resource, offers []pool.Offer, m Move
 	taken := append(status.Peers(t, string(r)), m.From)
 	for _, x := range pool.Replicas(t, r) {
 		if taken = append(taken, x.Host); x.Host != m.From {
-			q.Taken = append(q.Taken, schema.Pool.Of(x.Host, x.Pool).Get(t).Labels[q.Spread])
+			q.Taken = append(q.Taken, input.Lookup(schema.Pool.Of(x.Host, x.Pool).Get(t).Labels, q.Spread))
 		}
 	}
 	if m.To != "" {

@@ -9,6 +9,7 @@ import (
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/state/condition"
 	"mars/cluster/internal/verify/verifystate"
+	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -57,9 +58,9 @@ func takeCensus(c *condition.View) pool.Census {
 		x := pool.Copy{Host: host}
 		x.State, x.For = copyState(c, host, replica)
 		if census.Spread != "" {
-			x.Label = schema.Pool.Of(host, replica.Pool).Get(t).Labels[census.Spread]
+			x.Label = input.Lookup(schema.Pool.Of(host, replica.Pool).Get(t).Labels, census.Spread)
 			for _, o := range pool.OffersOf(t, host) { // for a disk outside of pools
-				x.Label = cmp.Or(x.Label, o.Labels[census.Spread])
+				x.Label = cmp.Or(x.Label, input.Lookup(o.Labels, census.Spread))
 			}
 		}
 		x.For = max(0, x.For)

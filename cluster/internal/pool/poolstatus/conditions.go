@@ -32,6 +32,9 @@ var Conditions = []condition.Row{
 	{"pool-order-unfinished", condition.Warning, "",
 		"the pools have disks of {size} for {device}, but the command has not finished",
 		"the new space is not used", "{command}", "{host}"},
+	{"clone-running", condition.Info, "", "{member} copies {source} to {res}", "the clone is complete when all replicas have the data", "", ""},
+	{"clone-incomplete", condition.Warning, "", "{res} is an incomplete clone of {source}",
+		"it has no device. The action continues the copy; marsadm delete-resource {res} frees its disks", "{command}", "{member}"},
 	{"move-unfinished", condition.Warning, "", "the move of {res} from {from} to {to} has not finished",
 		"both nodes keep a replica{hint}", "marsadm move {res} {nodes}", "{host}"},
 }

@@ -86,7 +86,7 @@ func FindPlacement(x *condition.Finder) (found bool) {
 			unfinishedMove(x, replica)
 		}
 	}
-	if len(x.Findings) == before {
+	if findClone(x); len(x.Findings) == before {
 		diskOrder(x)
 	}
 	condition.Sort(x.Findings[before:])

@@ -67,7 +67,7 @@ func (p *Part) steerGate(s *symlinktree.Snapshot, f *planning.Facts, list []remo
 	if f.Busy != "" {
 		return
 	}
-	if !p.logging || f.Withheld && !f.Exported {
+	if !p.logging || (f.Withheld || f.Incomplete) && !f.Exported {
 		p.Gate.Close()
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"mars/cluster/admin"
+	"mars/internal/format/input"
 )
 
 func topologyOf(host string) *csi.Topology {
@@ -39,7 +40,7 @@ func (c *controller) GetCapacity(ctx context.Context, req *csi.GetCapacityReques
 func largestVolume(pools []admin.Pool, p parameters, host string) (size int64) {
 	domain := func(pool admin.Pool) string { // no two replicas share one
 		if p.Spread != "" {
-			return pool.Labels[p.Spread]
+			return input.Lookup(pool.Labels, p.Spread)
 		}
 		return pool.Node
 	}

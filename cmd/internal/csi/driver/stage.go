@@ -14,6 +14,7 @@ import (
 
 	"mars/cluster/admin"
 	"mars/cmd/internal/csi/mounts"
+	"mars/internal/format/input"
 	"mars/internal/sys/logkey"
 )
 
@@ -119,12 +120,12 @@ func (d *Driver) stage(ctx context.Context, req stageRequest) (*mounts.Mount, er
 // mount acquires a volume and mounts it.
 func (d *Driver) mount(ctx context.Context, req stageRequest) (*mounts.Mount, error) {
 	volume, path, c := req.GetVolumeId(), stagedPath(req), req.GetVolumeCapability()
-	loss, err := parseMaxLoss(req.GetVolumeContext()[keyMaxLoss])
+	loss, err := parseMaxLoss(input.Lookup(req.GetVolumeContext(), keyMaxLoss))
 	if err != nil {
 		return nil, invalid("%s: %v", keyMaxLoss, err)
 	}
-	a, _ := parseAccess(req.GetVolumeContext()[keyAccess]) // checkCapabilities has accepted it
-	s := stage{Volume: volume, Host: d.Host, Path: path, Opens: a != local, MaxLoss: req.GetVolumeContext()[keyMaxLoss]}
+	a, _ := parseAccess(input.Lookup(req.GetVolumeContext(), keyAccess)) // checkCapabilities has accepted it
+	s := stage{Volume: volume, Host: d.Host, Path: path, Opens: a != local, MaxLoss: input.Lookup(req.GetVolumeContext(), keyMaxLoss)}
 	device, err := d.acquire(ctx, s, loss, shared(c))
 	if err != nil {
 		return nil, err
