@@ -77,8 +77,7 @@ func CheckUnused(t status.Tree, r symlinktree.Resource, host string, force bool)
 // CheckNoOpening refuses while open-device or a live handover keeps the device open on a node.
 func CheckNoOpening(t status.Tree, r symlinktree.Resource) error {
 	if list := remote.Openings(t, r); len(list) > 0 {
-		return refusal.InUse.New(fmt.Sprintf("stop its users, then marsadm close-device %s there; "+
-			"marsadm primary %s --live moves the role under an open device", r, r), "the device is open on %s", list[0].Host)
+		return refusal.InUse.New(fmt.Sprintf("stop its users, then marsadm close-device %s there", r), "the device is open on %s", list[0].Host)
 	}
 	return nil
 }

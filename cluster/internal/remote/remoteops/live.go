@@ -69,7 +69,7 @@ func awaitDesignation(ctx context.Context, s *control.Session, old string, order
 		case state.Failed == order:
 			return false, "", refusal.New(fmt.Sprintf("marsadm why %s; a slow line needs a longer --max-pause", s.Res),
 				"%s stays primary: %s", old, state.Problem)
-		case s.Status().Silent(old):
+		case !s.Status().Alive(old): // not Silent: the writeback of the handover can delay heartbeats on a slow machine
 			return false, "", rolerules.CheckReachable(t, s.Res, old, []string{old})
 		}
 		return false, s.Host + " is catching up", nil
