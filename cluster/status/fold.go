@@ -46,10 +46,15 @@ func FoldProblems(problems []Problem) (out []FoldedProblem) {
 			joined = append(joined, p)
 		}
 	}
+	causedBy := make(map[string][]Problem)
+	for _, p := range joined {
+		if p.SilentNode != "" {
+			causedBy[p.SilentNode] = append(causedBy[p.SilentNode], p)
+		}
+	}
 	folded := make(map[string]bool)
 	for _, p := range joined {
-		parts := lists.Filter(joined, func(q Problem) bool { return q.SilentNode != "" && q.SilentNode == p.SilentNode })
-		if len(parts) < 2 {
+		if parts := causedBy[p.SilentNode]; len(parts) < 2 {
 			out = append(out, FoldedProblem{Problem: p})
 		} else if !folded[p.SilentNode] {
 			out, folded[p.SilentNode] = append(out, foldOutage(parts)), true

@@ -43,7 +43,8 @@ func (c *Context) lossFact(r ResourceSummary, copies *CopiesReport) (f Fact, byt
 	return fact(FactRisk, "no standby", "no other member has a sound copy that can take over"), nil
 }
 
-// bestStandby returns the copy that lacks least of the log of a primary. doubt tells why another copy cannot be judged.
+// bestStandby returns the copy that lacks least of the log of a primary; of equal ones, one without an obstacle.
+// doubt tells why another copy cannot be judged.
 func (c *Context) bestStandby(primary string, copies *CopiesReport) (best standby, doubt string) {
 	for _, x := range copies.Replicas {
 		m := x.Host
@@ -58,7 +59,8 @@ func (c *Context) bestStandby(primary string, copies *CopiesReport) (best standb
 		case kind == history.Unknown, !c.Amounts(m).ok:
 			doubt = "the histories of " + m + " and " + primary + " cannot be compared"
 		case kind == history.Equal, kind == history.Behind, kind == history.Ahead:
-			if s := c.standby(m); best.host == "" || s.lacks < best.lacks {
+			if s := c.standby(m); best.host == "" || s.lacks < best.lacks ||
+				s.lacks == best.lacks && c.obstacle(primary, best.host).text != "" && c.obstacle(primary, m).text == "" {
 				best = s
 			}
 		}
@@ -98,8 +100,8 @@ func (c *Context) lossAt(s standby, primary string) Fact {
 		limits := c.ResourceLimits()
 		level := limits.Rest.Rising(float64(s.lacks))
 		if age, known := c.WriteAge(s.end); known {
-			span := roughSpan(max(1, math.Ceil(age.Seconds())))
-			f.Seconds, f.Text, f.Detail = wording.Seconds(age), span+", "+f.Text, f.Detail+", written in the last "+span
+			f.Seconds = wording.Seconds(age)
+			f.Text, f.Detail = LossText(s.lacks, f.Seconds), f.Detail+", written in the last "+lossSpan(*f.Seconds)
 			level = max(level, limits.Lag.Rising(age.Seconds()))
 		} else if least, known := c.Lag(s.host, "fetch"); known { // a lower limit, which is too low to show
 			level = max(level, limits.Lag.Rising(least))
@@ -113,3 +115,13 @@ func (c *Context) lossAt(s standby, primary string) Fact {
 	}
 	return f
 }
+
+// LossText describes a loss of some bytes. seconds is the span in which they were written; nil if that is unknown.
+func LossText(bytes int64, seconds *float64) string {
+	if seconds == nil {
+		return SizeText(bytes)
+	}
+	return lossSpan(*seconds) + ", " + SizeText(bytes)
+}
+
+func lossSpan(seconds float64) string { return roughSpan(max(1, math.Ceil(seconds))) }

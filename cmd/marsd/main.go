@@ -46,6 +46,9 @@ are its user interface. "marsd demo" shows everything on this machine.`,
 				s.Print(cmd.OutOrStdout())
 			}
 			if check || show {
+				for _, w := range s.Warnings() {
+					fmt.Fprintln(cmd.ErrOrStderr(), "marsd: warning:", w)
+				}
 				if err := s.CheckStart(); err != nil {
 					return err
 				}

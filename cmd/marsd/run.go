@@ -32,6 +32,7 @@ func run(ctx context.Context, s *settings.Settings) error {
 	handler, lostMessages := newLogHandler(os.Stderr, level)
 	log := slog.New(handler)
 	s.Node.Log, s.Node.Build = log, build.Version()
+	warnOfSettings(log, s)
 	up := newUpgrade(s.Node.Root)
 	up.node, up.devDir = s.Node.Node, s.Kernel.Dir
 	inherited, err := up.inherit()
@@ -72,6 +73,12 @@ func run(ctx context.Context, s *settings.Settings) error {
 		return nil
 	}
 	return up.exec(node.Handed())
+}
+
+func warnOfSettings(log *slog.Logger, s *settings.Settings) {
+	for _, w := range s.Warnings() {
+		log.Warn("a setting is ambiguous", "reading", w)
+	}
 }
 
 // awaitReady waits until the node serves its resources. It returns false if ctx ends before.
@@ -121,6 +128,7 @@ func reloadOnSignal(ctx context.Context, hup <-chan os.Signal, node *cluster.Nod
 			now.Node.Log.Error("settings not reloaded: the old ones stay", "err", err)
 			continue
 		}
+		warnOfSettings(now.Node.Log, next)
 		node.Reload(next.Node)
 		level.Set(next.LogLevel)
 		waiting := slices.DeleteFunc(next.Changed(now), func(name string) bool { return slices.Contains(settings.Reloadable, name) })

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mars/cluster/cli"
+	"mars/internal/format/input"
 )
 
 // Options of the demo.
@@ -33,8 +34,7 @@ type Options struct {
 
 // Command is `marsd demo`.
 func Command() *cobra.Command {
-	var o Options
-	var mib int64
+	o := Options{Size: defaultSize}
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "a cluster of three nodes on this machine, driven and explained step by step",
@@ -46,7 +46,6 @@ written, destroys the filesystem and brings it back. Exit code 0: everything was
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o.Terminal = isTerminal(os.Stdout) && os.Getenv("TERM") != "dumb"
 			o.NoColor = os.Getenv("NO_COLOR") != ""
-			o.Size = mib << 20
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 			defer stop()
 			err := Run(ctx, o, cmd.OutOrStdout())
@@ -58,7 +57,8 @@ written, destroys the filesystem and brings it back. Exit code 0: everything was
 	}
 	cmd.Flags().BoolVar(&o.Keep, "keep", false, "leave the cluster running, and tell how to play with it")
 	cmd.Flags().StringVar(&o.Dir, "dir", "", "directory to create for the nodes (a temporary one)")
-	cmd.Flags().Int64Var(&mib, "size", defaultSize>>20, "size of the replicated device in MiB")
+	cmd.Flags().Var(input.NewFlag(&o.Size, "size", parseSize, input.FormatSize), "size",
+		"size of the replicated device; a number alone counts in MiB")
 	cmd.AddCommand(marsadmCommand(), checkCommand())
 	return cmd
 }
@@ -88,6 +88,14 @@ func marsadmCommand() *cobra.Command {
 func isTerminal(f *os.File) bool {
 	_, err := terminalWidth(f)
 	return err == nil
+}
+
+// parseSize reads a size. A number alone counts in MiB.
+func parseSize(text string) (int64, error) {
+	if n, err := input.Count(text); err == nil {
+		text = fmt.Sprintf("%dM", n)
+	}
+	return input.Size(text, input.Binary)
 }
 
 // checkSize returns an error for sizes that leave no room beside the filesystem image.

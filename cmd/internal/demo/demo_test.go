@@ -192,3 +192,12 @@ func TestStopStubborn(t *testing.T) {
 	}
 	n.stop(time.Second) // again, without a daemon
 }
+
+func TestSizeOption(t *testing.T) {
+	for _, text := range []string{"64", "064", "64M", "64 MiB"} {
+		size := Command().Flags().Lookup("size").Value
+		if err := size.Set(text); err != nil || size.String() != "64M" {
+			t.Errorf("%q is read as %v, %v", text, size, err)
+		}
+	}
+}

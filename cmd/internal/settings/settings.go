@@ -202,6 +202,19 @@ func (s *Settings) Complete(f *pflag.FlagSet) error {
 	return readFile(s.File, f)
 }
 
+// Warnings tells how the values with two meanings were read.
+func (s *Settings) Warnings() (list []string) {
+	s.flags.VisitAll(func(f *pflag.Flag) {
+		if v, ok := f.Value.(*spanValue); ok && v.warning != "" {
+			list = append(list, f.Name+" "+v.warning)
+		}
+	})
+	for _, p := range s.Pools {
+		list = append(list, p.Warnings...)
+	}
+	return list
+}
+
 // Changed returns the names of the settings that differ from those in before.
 func (s *Settings) Changed(before *Settings) (names []string) {
 	s.flags.VisitAll(func(f *pflag.Flag) {

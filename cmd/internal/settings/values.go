@@ -29,8 +29,32 @@ func text[T any](to *T, parse func(string) (T, error)) pflag.Value {
 	return input.NewFlag(to, "string", parse, plain)
 }
 
+// spanValue is a flag for a span of time. It also takes what only version 0.3 took, so that marsd starts after an upgrade.
+type spanValue struct {
+	pflag.Value
+	warning string
+}
+
 func duration(to *time.Duration) pflag.Value {
-	return input.NewFlag(to, "duration", input.Span, input.FormatDuration)
+	v := &spanValue{}
+	v.Value = input.NewFlag(to, "duration", v.parse, input.FormatDuration)
+	return v
+}
+
+func (v *spanValue) parse(s string) (time.Duration, error) {
+	span, refused := input.Span(s)
+	if v.warning = ""; refused == nil {
+		return span, nil
+	}
+	span, err := input.Span(strings.ToLower(s))
+	if err != nil {
+		span, err = time.ParseDuration(strings.TrimSpace(s))
+	}
+	if err != nil {
+		return 0, refused
+	}
+	v.warning = fmt.Sprintf("is read as %s: %v", input.FormatDuration(span), refused)
+	return span, nil
 }
 
 // group returns a flag for a group of users, by name or number.

@@ -58,8 +58,15 @@ func poolTable(sum *status.Summary) *table {
 func backupTable(sum *status.Summary, m marks) *table {
 	t := newTable("Backup nodes", "Resource", "Node", "Replica", "Retention")
 	for _, host := range slices.Sorted(maps.Keys(sum.BackupNodes)) {
+		listed := make(map[string]bool)
+		for _, res := range sum.BackupNodes[host] {
+			listed[res] = true
+		}
+		for _, res := range sum.LastCopies[host] {
+			delete(listed, res)
+		}
 		for _, r := range sum.Resources {
-			if !slices.Contains(sum.BackupNodes[host], r.Resource) || slices.Contains(sum.LastCopies[host], r.Resource) {
+			if !listed[r.Resource] {
 				continue
 			}
 			rep, retention := replica{State: "not joined", Mark: absent}, cell{Text: "none", Mark: absent}

@@ -144,3 +144,20 @@ func TestPageOfLastCopy(t *testing.T) {
 	links := healthyLinks(t, "r0") + "actual-hosta/last-copies -> r0\n" + ofR0("local-hosta/protected -> 1", "local-hosta/last-copy -> 1")
 	wantWords(t, summaryOn("hosta", links), "/", "r0 deleted last copy - none", "hostb no replicas")
 }
+
+func TestLossPrefersCopyThatFetches(t *testing.T) {
+	for _, paused := range []string{"hostb", "hostc"} {
+		sum := summaryOn("hostd", healthyLinks(t, "r0")+outsider+ofR0("todo-"+paused+"/connect -> 0"))
+		if loss := sum.Resources[0].Safety.Loss; loss.State != status.FactGood {
+			t.Errorf("%s is paused: %+v", paused, loss)
+		}
+	}
+}
+
+func TestTextOfOneResourceIsExample(t *testing.T) {
+	for text, want := range map[string]string{"db has 1 copy": "for example, db has 1 copy", "dbhost is silent": "dbhost is silent"} {
+		if got := newProblem(status.Problem{Resources: []string{"db", "vm"}, Text: text}).Text; got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}

@@ -220,6 +220,9 @@ func newProblem(p status.Problem, parts ...status.Problem) problem {
 	out := problem{Mark: markOf(p.Level), Resources: names(p.Resources), Text: status.Printable(p.Text),
 		Effect: status.Printable(p.Effect), On: status.Printable(p.On)}
 	out.Action = status.Printable(p.Command)
+	if len(p.Resources) > 1 && hasWord(p.Text, p.Resources[0]) && len(parts) == 0 {
+		out.Text = "for example, " + out.Text
+	}
 	for _, x := range parts {
 		part := newProblem(x)
 		if part.All != nil {
@@ -234,6 +237,10 @@ func newProblem(p status.Problem, parts ...status.Problem) problem {
 		out.Since = status.SpanText(*p.Since)
 	}
 	return out
+}
+
+func hasWord(text, word string) bool {
+	return slices.Contains(strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" ,.:;()/@", r) }), word)
 }
 
 func rateText(n int64) string {

@@ -27,6 +27,8 @@ type Spec struct {
 	Place  string // the directory, GROUP or GROUP/POOL
 	Limit  int64  // of the sizes of all disks together; 0: the space that Place has for them
 	Labels map[string]string
+
+	Warnings []string // about words with two meanings, which are read as version 0.3 does
 }
 
 const (
@@ -68,7 +70,8 @@ func parseSpec(words []string) (Spec, error) {
 	if !word().MatchString(s.Name) {
 		return s, errors.New("the first word is a name of at most 32 letters, digits, _ and -, as in: fast lvm=vg")
 	}
-	for _, w := range words[1:] {
+	// A key in lower case wins over its other spellings, wherever it stands.
+	for _, w := range append(lists.Filter(words[1:], hasLowerKey), slices.DeleteFunc(slices.Clone(words[1:]), hasLowerKey)...) {
 		key, value, _ := strings.Cut(w, "=")
 		if err := s.set(key, value); err != nil {
 			return s, fmt.Errorf("%s: %w", w, err)
@@ -83,28 +86,67 @@ func parseSpec(words []string) (Spec, error) {
 	return s, nil
 }
 
+func hasLowerKey(word string) bool {
+	key, _, _ := strings.Cut(word, "=")
+	return key == strings.ToLower(key)
+}
+
+// set reads one word. A place or a limit in another letter case is a label if it can only be that.
 func (s *Spec) set(key, value string) (err error) {
-	switch known := input.Key(key); known {
+	known, next := input.Key(key), *s
+	switch known {
 	case Dir, LVM, Thin:
-		if s.Kind != "" {
-			return errors.New("a pool has one place; a comma separates pools")
-		}
-		s.Kind, s.Place = known, filepath.Clean(value)
-		return s.checkPlace()
+		err = next.setPlace(known, value)
 	case "limit":
-		if s.Limit != 0 {
-			return errors.New("a pool has one limit")
-		}
-		if s.Limit, err = input.Size(value, input.Binary); err == nil && s.Limit < minLimit {
-			return errors.New("the limit is less than 1M")
-		}
+		err = next.setLimit(key, value)
+	default:
+		return s.setLabel(key, value)
+	}
+	switch {
+	case err == nil:
+		*s = next
+	case key != known && s.setLabel(key, value) == nil:
+		s.warn("%s=%s is read as a label, not as %s=%s: %v", key, value, known, value, err)
+	default:
 		return err
 	}
-	if !label().MatchString(key) || !label().MatchString(value) || input.Lookup(s.Labels, key) != "" {
+	return nil
+}
+
+func (s *Spec) setPlace(kind, place string) error {
+	if s.Kind != "" {
+		return errors.New("a pool has one place; a comma separates pools")
+	}
+	s.Kind, s.Place = kind, filepath.Clean(place)
+	return s.checkPlace()
+}
+
+func (s *Spec) setLimit(key, value string) (err error) {
+	if s.Limit != 0 {
+		if !hasLowerKey(key) {
+			return errors.New("a pool has one limit")
+		}
+		s.warn("the limit is %s, not %s: the last one counts", value, input.FormatSize(s.Limit))
+	}
+	if s.Limit, err = input.Size(value, input.Binary); err == nil && s.Limit < minLimit {
+		return errors.New("the limit is less than 1M")
+	}
+	return err
+}
+
+func (s *Spec) setLabel(key, value string) error {
+	if !label().MatchString(key) || !label().MatchString(value) || s.Labels[key] != "" {
 		return errors.New("a label is KEY=VALUE, once for each key, of letters, digits and _ - . /")
+	}
+	if other := input.Lookup(s.Labels, key); other != "" {
+		s.warn("%s=%s is read as a further label, not as a new value for %s=%s", key, value, strings.ToLower(key), other)
 	}
 	s.Labels[key] = value
 	return nil
+}
+
+func (s *Spec) warn(format string, args ...any) {
+	s.Warnings = append(s.Warnings, "pool "+s.Name+": "+fmt.Sprintf(format, args...))
 }
 
 func (s *Spec) checkPlace() error {

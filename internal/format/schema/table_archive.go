@@ -20,6 +20,7 @@ type ArchiveState struct {
 	Keep      int64       `json:"keep,omitempty"` // seconds
 	Daily     int         `json:"daily,omitempty"`
 	Interval  int64       `json:"interval,omitempty"` // seconds between two uploads
+	Lock      int64       `json:"lock,omitempty"`     // seconds for which nobody can delete a moment
 	Oldest    value.Stamp `json:"oldest,omitempty"`
 	From      value.Stamp `json:"from,omitempty"`      // it has each write since then ...
 	To        value.Stamp `json:"to,omitempty"`        // ... and up to then

@@ -275,6 +275,9 @@ func (n *normalised) lookup(name, value string, hasValue bool) (*option, error) 
 		if !hasValue || value == "" {
 			return nil, refusal.Usage("option %s needs a value: %s=ADDR", name, name)
 		}
+		if first, given := n.peerIPs[peer]; given && first != value {
+			return nil, givenTwice(name[2:])
+		}
 		n.peerIPs[peer] = value
 		return nil, nil
 	}

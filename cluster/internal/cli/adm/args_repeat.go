@@ -25,7 +25,11 @@ func addOption(opts []string, name, value string) ([]string, error) {
 	case slices.Contains(listOptions, name):
 		opts[i] += "," + value
 	default:
-		return nil, refusal.Usage("option --%s is given twice, with different values", name)
+		return nil, givenTwice(name)
 	}
 	return opts, nil
+}
+
+func givenTwice(name string) error {
+	return refusal.Usage("option --%s is given twice, with different values", name)
 }

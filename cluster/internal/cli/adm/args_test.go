@@ -83,6 +83,7 @@ func TestNormalise(t *testing.T) {
 		"-5":                      "unknown command",
 		"--timeout=3|up|--":       "",
 		"--size=1G|--Size=2G":     "--size is given twice",
+		"--ip-b=1|--ip-b=2|up":    "--ip-b is given twice",
 		"--host=a|--host=b|up":    "--host is given twice",
 		"=|--=|view":              "unknown option --",
 		"--unknown|--help":        "unknown option --unknown",

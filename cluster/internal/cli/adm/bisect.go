@@ -52,21 +52,9 @@ func bisect(ctx context.Context, j *job) error {
 	}
 	if err == nil {
 		j.printBoundary(found)
-		j.record(func(d *resultDocument) {
-			d.Bisect = &bisectReport{placeJSON(found.Good), placeJSON(found.Bad), found.Skipped}
-		})
 	}
 	return err
 }
-
-// bisectReport is the result of `bisect --json`.
-type bisectReport struct {
-	Good    placeReport `json:"last_good"`
-	Bad     placeReport `json:"first_bad"`
-	Skipped int         `json:"skipped"`
-}
-
-func placeJSON(p timeline.Place) placeReport { return placeReport{p.At.String(), unixSeconds(p.Time)} }
 
 // bisectRange returns the timeline, and the places that the options name.
 func (j *job) bisectRange(ctx context.Context) (line timeline.Timeline, from, to timeline.Place, err error) {

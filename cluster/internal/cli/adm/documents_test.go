@@ -20,7 +20,7 @@ func TestDocumentsOfSeveralResources(t *testing.T) {
 			Resource  string
 			Resources []whyDocument
 		}
-		must(t, json.Unmarshal([]byte(r.run(strings.Fields(command)...).out), &doc))
+		must(t, json.Unmarshal([]byte(r.run(strings.SplitN(command, " ", 3)...).out), &doc))
 		got := strings.Join(lists.Map(doc.Resources, func(d whyDocument) string { return d.Resource }), ",")
 		if doc.Resource != top || got != list {
 			t.Errorf("%s: resource %q and resources %q, want %q and %q", command, doc.Resource, got, top, list)
@@ -30,7 +30,8 @@ func TestDocumentsOfSeveralResources(t *testing.T) {
 	check("why --json", "r0", "r0")
 	r.put(secondResource)
 	check("why r0,r1 --json", "", "r0,r1")
-	check("--parallel why all --json", "", "r0,r1")
+	check("why --json r0 r1", "", "r0,r1") // the list is one word
+	check("--parallel why --json", "", "r0,r1")
 }
 
 func TestKeysOfResults(t *testing.T) {

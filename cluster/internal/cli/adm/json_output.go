@@ -15,7 +15,7 @@ import (
 var bareOutput = map[string]string{
 	"invite":   "It prints the token as text also with --json.",
 	"log-dump": "With --json each record is one line.",
-	"snapshot": childKeepsOutput, "consistent": childKeepsOutput,
+	"snapshot": childKeepsOutput, "consistent": childKeepsOutput, "rehearse": childKeepsOutput, "bisect": childKeepsOutput,
 	"cat": staysText, "help": staysText, "completion": staysText, "dump-macros": staysText, "dump-all-macros": staysText,
 }
 
@@ -44,7 +44,8 @@ func newJSONOutput(args []string, stream *lineWriter) *jsonOutput {
 	if !slices.Contains(args, "--json") {
 		return nil
 	}
-	return &jsonOutput{stream: stream, resultDocument: resultDocument{Errors: []errorReport{}, Messages: []string{}}}
+	return &jsonOutput{stream: stream, resultDocument: resultDocument{Errors: []errorReport{}, Messages: []string{},
+		byResource: map[string]*resourceResult{}}}
 }
 
 // capture makes o the output of a session.

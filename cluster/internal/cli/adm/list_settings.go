@@ -20,7 +20,8 @@ type listedSetting struct {
 	Command  string `json:"command"`
 	Value    string `json:"value"` // in the words of the command
 	Link     string `json:"link"`
-	Broken   bool   `json:"broken"` // Value is the text of a link that cannot be read
+	Broken   bool   `json:"broken"`             // Value is the text of a link that cannot be read
+	InForce  string `json:"in_force,omitempty"` // instead of a broken link
 }
 
 // settingCommands corrects the writers that the schema names. A setting that stays on its node is known from the state that
@@ -69,6 +70,9 @@ func (l *lister) addSettings(dirs []string) {
 	for _, dir := range dirs {
 		for _, e := range l.s.Tree.List(dir) {
 			if setting := settingOf(l.s.Tree, e); setting.Value != "" {
+				if setting.Broken {
+					setting.InForce = l.settingInForce(setting)
+				}
 				list = append(list, setting)
 			}
 		}
@@ -81,8 +85,25 @@ func (l *lister) addSettings(dirs []string) {
 		if x.Broken {
 			x.Value = fmt.Sprintf("%q is broken: marsadm why", x.Value)
 		}
+		if x.InForce != "" {
+			x.Value = x.InForce + " is in force; " + x.Value
+		}
 		l.row(x.Resource, x.Host, x.Command, x.Value)
 	}
+}
+
+// settingInForce returns what marsd uses instead of a broken setting: a value, or "default". It is empty until marsd has told.
+func (l *lister) settingInForce(x listedSetting) string {
+	c := l.s.For(x.Resource).Status()
+	c.Host = cmp.Or(x.Host, c.Host)
+	e, ok := c.InForce().Tree.Entry(x.Link)
+	if !ok {
+		return "default"
+	}
+	if used := settingOf(c.Tree, e); !used.Broken {
+		return used.Value
+	}
+	return ""
 }
 
 // settingOf describes a link. Value is empty if the link is no setting, or only repeats a local one.
@@ -99,7 +120,7 @@ func settingOf(t schema.Getter, e symlinktree.Entry) listedSetting {
 	case x.Command == "set-link":
 		x.Value = e.Value + " " + e.Path
 	default:
-		x.Value = settingText(at, value, e.Value)
+		x.Value = settingText(at, value, plainNumber(e.Path, e.Value))
 	}
 	return x
 }
@@ -138,7 +159,7 @@ func typedSettingText(at schema.Place, value any, stored string) string {
 		return input.FormatSpan(v.Keep) + settingOption("daily", v.Daily, v.Daily) + settingOption("max-size", v.MaxSize, input.FormatSize(v.MaxSize))
 	case schema.ArchiveState:
 		return v.Target + " " + settingSpan(v.Keep) + settingOption("daily", v.Daily, v.Daily) +
-			settingOption("interval", v.Interval, settingSpan(v.Interval))
+			settingOption("interval", v.Interval, settingSpan(v.Interval)) + settingOption("lock", v.Lock, settingSpan(v.Lock))
 	case schema.CopyWish:
 		return fmt.Sprint(v.Copies) + settingOption("pool", v.Pool, v.Pool) + settingOption("spread", v.Spread, v.Spread) +
 			settingOption("replace-after", v.ReplaceAfter, settingSpan(v.ReplaceAfter))

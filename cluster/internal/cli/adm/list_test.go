@@ -31,7 +31,7 @@ var settingCases = map[string]struct{ args, link, want string }{
 	"set-verify-interval":                 {args: "r0 7d", want: "7d"},
 
 	"set-admission":    {link: "todo-global/token-required -> 1", want: "token"},
-	"set-archive":      {link: `resource-r0/actual-hostb/archive -> {"target":"/b","keep":604800}`, want: "/b 7d"},
+	"set-archive":      {link: `resource-r0/actual-hostb/archive -> {"target":"/b","keep":604800,"lock":172800}`, want: "/b 7d --lock 2d"},
 	"set-backup":       {link: "todo-global/backup-hostb -> r0", want: "r0"},
 	"set-copies":       {link: `resource-r0/defaults/copies -> {"copies":3,"spread":"site"}`, want: "3 --spread site"},
 	"set-disk":         {link: "resource-r0/data-hostb -> /dev/new", want: "/dev/new"},
@@ -88,4 +88,18 @@ func TestListDocuments(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestListShowsValueInForce(t *testing.T) {
+	const link = "resource-r0/todo-hostb/replay-delay"
+	r := pairRig(t, "hosta", "")
+	for last, want := range map[string]string{`"600"`: "10m", `""`: "default"} {
+		r.put(link + ` -> soon
+resource-r0/actual-hostb/msg-err-broken-link -> $NOW-9 $NOW-9 broken links are ignored
+resource-r0/actual-hostb/reason-err-broken-link -> $NOW-9 $NOW-9 broken-links ` + link + "=" + last)
+		if out := r.run("list", "settings").out; !strings.Contains(out, want+` is in force; "soon" is broken`) {
+			t.Errorf("want %s in force:\n%s", want, out)
+		}
+	}
+	r.put(link + " -> 0")
 }

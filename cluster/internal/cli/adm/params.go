@@ -52,7 +52,19 @@ func paramVerbs() []verb {
 }
 
 // inForce returns the value of a link, or what marsd uses instead of a broken one.
-func (s *session) inForce(path string) (string, bool) { return s.context(string(s.Res)).Tree.Get(path) }
+func (s *session) inForce(path string) (string, bool) {
+	text, ok := s.context(string(s.Res)).Tree.Get(path)
+	return plainNumber(path, text), ok
+}
+
+// plainNumber returns the value of a numeric link without the text after its number, which marsd ignores. Other values stay.
+func plainNumber(path, text string) string {
+	value, err := schema.Find(path).Decode(text)
+	if n, numeric := value.(int64); numeric && err == nil {
+		return strconv.FormatInt(n, 10)
+	}
+	return text
+}
 
 // printLink prints a parameter, or nothing if it is not set.
 func (s *session) printLink(path string) error {

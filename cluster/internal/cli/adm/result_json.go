@@ -23,10 +23,11 @@ type resultDocument struct {
 	Snapshot    *status.SnapshotReport `json:"snapshot,omitempty"`
 	Rewind      *rewindReport          `json:"rewind,omitempty"`
 	Verify      []verifyReport         `json:"verify,omitempty"`
-	Bisect      *bisectReport          `json:"bisect,omitempty"`
 	Log         *logReport             `json:"log,omitempty"`
 	Opened      []openedReport         `json:"opened,omitempty"`
 	Version     *versionReport         `json:"version,omitempty"`
+
+	byResource map[string]*resourceResult // of Results
 }
 
 // resultMu guards a jsonOutput, because --parallel runs several resources at once.
@@ -63,13 +64,11 @@ type resourceResult struct {
 
 // of returns the result for a resource, and adds it if there is none.
 func (d *resultDocument) of(res string) *resourceResult {
-	for _, r := range d.Results {
-		if r.Resource == res {
-			return r
-		}
+	if d.byResource[res] == nil {
+		d.byResource[res] = &resourceResult{Resource: res}
+		d.Results = append(d.Results, d.byResource[res])
 	}
-	d.Results = append(d.Results, &resourceResult{Resource: res})
-	return d.Results[len(d.Results)-1]
+	return d.byResource[res]
 }
 
 // record lets add change the document. It does nothing without --json.

@@ -89,6 +89,9 @@ func TestSnapshotCommand(t *testing.T) {
 			t.Errorf("%s: the request %s is still there", c.line, e.Path)
 		}
 	}
+	if res := r.run("rehearse", "r0", "--json", "--", "echo", "dump"); !strings.HasPrefix(res.out, "dump\n") {
+		t.Errorf("with --json the program does not keep the output: %+v", res)
+	}
 }
 
 // The command of a temporary snapshot gets the devices of all volumes.

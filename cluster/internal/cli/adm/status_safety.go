@@ -75,9 +75,7 @@ func safetyKey(r status.ResourceSummary) string {
 func (r *safetyRow) add(s status.Safety) {
 	r.others++
 	worst := &r.Safety
-	if exceeds(s.LossBytes, worst.LossBytes) {
-		worst.Loss, worst.LossBytes = s.Loss, s.LossBytes
-	}
+	r.addLoss(s)
 	if exceeds(worst.Past.Seconds, s.Past.Seconds) {
 		worst.Past = s.Past
 	}
@@ -87,6 +85,20 @@ func (r *safetyRow) add(s status.Safety) {
 	if exceeds(s.Archive.Seconds, worst.Archive.Seconds) {
 		worst.Archive = s.Archive
 	}
+}
+
+// addLoss keeps the most bytes and the longest span, which can be those of different resources. If one span is unknown,
+// the row has none.
+func (r *safetyRow) addLoss(s status.Safety) {
+	worst := &r.Safety
+	if worst.LossBytes == nil || s.LossBytes == nil || *s.LossBytes == 0 {
+		return
+	}
+	if s.Loss.Seconds == nil || exceeds(s.Loss.Seconds, worst.Loss.Seconds) {
+		worst.Loss.Seconds = s.Loss.Seconds
+	}
+	worst.LossBytes = new(max(*worst.LossBytes, *s.LossBytes))
+	worst.Loss.Text = status.LossText(*worst.LossBytes, worst.Loss.Seconds)
 }
 
 // exceeds reports whether both numbers are known, and a is the larger one.

@@ -40,11 +40,12 @@ func TestSafetyRowsKeepWorst(t *testing.T) {
 	for _, n := range []int64{2, 3, 1} {
 		text, age := fmt.Sprint(n), float64(n)
 		s := safetyOf("2 of 2", text, text, text, text)
-		s.LossBytes, s.Past.Seconds, s.Verify.Seconds, s.Archive.Seconds = &n, &age, &age, &age
+		s.LossBytes, s.Past.Seconds, s.Verify.Seconds, s.Archive.Seconds = new(n<<20), &age, &age, &age
+		s.Loss.Seconds = new(60 / age)
 		list = append(list, status.ResourceSummary{Safety: s})
 	}
 	rows := safetyRows(list, true)
-	if s := rows[0].Safety; len(rows) != 1 || s.Loss.Text+s.Past.Text+s.Verify.Text+s.Archive.Text != "3133" {
+	if s := rows[0].Safety; len(rows) != 1 || s.Loss.Text != "60 s, 3.0 MiB" || s.Past.Text+s.Verify.Text+s.Archive.Text != "133" {
 		t.Errorf("%d rows, the first with %+v", len(rows), s)
 	}
 }

@@ -215,3 +215,5 @@ func (j *job) markTable(p *page, marks []timeline.Mark, line timeline.Timeline) 
 	p.b.WriteString("\n")
 	t.write()
 }
+
+func placeJSON(p timeline.Place) placeReport { return placeReport{p.At.String(), unixSeconds(p.Time)} }

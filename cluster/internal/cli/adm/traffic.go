@@ -80,7 +80,7 @@ func getTrafficLimit(_ context.Context, s *session, _ []string) error {
 	for _, e := range links {
 		if schema.TrafficLimit.Matches(e.Path) || schema.PeerTrafficLimit.Matches(e.Path) ||
 			schema.ResourceTrafficLimit.Matches(e.Path) {
-			s.print("%s %s\n", e.Path, e.Value)
+			s.print("%s %s\n", e.Path, plainNumber(e.Path, e.Value))
 		}
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/status"
+	"mars/internal/format/input"
 )
 
 // resMode tells whether a command takes a RES word.
@@ -273,7 +274,7 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 		return refusal.Usage("%s: --watch and --macro are for views only", s.Command)
 	case s.opt.json && v.name == "top":
 		return &refusal.UsageError{Reason: "top is for terminals", Hint: "marsadm status --json --watch prints the same for programs"}
-	case s.opt.maxLoss != nil && v.name != "failover":
+	case s.opt.maxLoss != nil && v.name != "failover" && v.name != "version": // the Pacemaker agent checks max_loss with version
 		return refusal.Usage("%s: --max-loss is for failover only", s.Command)
 	case s.checkOptions(v) != nil:
 		return s.checkOptions(v)
@@ -316,7 +317,7 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 		return err
 	}
 	if s.result != nil {
-		s.result.several = v.readOnly && v.json && (res == "all" || strings.Contains(res, ","))
+		s.result.several = v.readOnly && v.json && (res == "all" || len(input.List(res)) > 1)
 	}
 	return s.each(ctx, v, list, rest)
 }
