@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -101,7 +100,7 @@ func NewNode(cfg Config) (*Node, error) {
 		space:        space.NewWatch(cfg.Reserves, cfg.Emergency),
 	}
 	n.filter.Log = n.log
-	n.filter.KeepIn(cfg.FS, filepath.Join(cfg.Root, schema.HostLastValidFile.Of(cfg.Node).Path))
+	n.filter.KeepIn(cfg.FS, cfg.Root, schema.HostLastValidFile.Of(cfg.Node).Path)
 	n.peers = peers.New(n.peersConfig())
 	n.pageCache = pagecache.New(cfg.PageCache)
 	n.archiveTurns = archiver.NewTurns()

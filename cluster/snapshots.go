@@ -45,6 +45,7 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 	w.past = past.New(w.Replica, past.Config{
 		Store: w.snapshots.Store, Now: n.cfg.Now, Peer: n.peers.Client, Alive: n.peers.Alive, BeforeRewind: w.clients.NewEpoch,
 		Room: w.snapshots.CheckRoom, ReadRate: n.verifiers.Share, Poll: n.cfg.Scan, Patience: pastPatienceScans * n.cfg.Scan,
+		LogsShort: w.logsShort, Ends: w.Closing.Load,
 		Other: func(r symlinktree.Resource) *past.Past {
 			if other := n.worker(r); other != nil && other.Engine() != nil {
 				return other.past
@@ -68,14 +69,14 @@ func (w *worker) openSnapshots(left map[schema.SnapshotPart]snapshots.Leftover) 
 }
 
 // job is snapshots.Config.Job.
-func (w *worker) job(ctx context.Context, r schema.SnapshotRequest, progress func(string)) (string, error) {
+func (w *worker) job(ctx context.Context, request string, r schema.SnapshotRequest, progress func(string)) (string, error) {
 	switch r.Order {
 	case schema.OrderArchive:
 		return w.archiver.Job(ctx, r.Moment, progress)
 	case schema.OrderRestoreKept:
 		return w.verify.RestoreKept(ctx, r.Moment, r.Name)
 	}
-	return w.past.Job(ctx, r, progress)
+	return w.past.Job(ctx, request, r, progress)
 }
 
 // snapshotOpener returns snapshots.Config.Open.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mars/cluster/fetch"
+	"mars/cluster/space"
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/sys/logkey"
@@ -61,6 +62,13 @@ func (n *Node) lookAtSpace() {
 			eng.SetUsed(100 * float64(total-free) / float64(total))
 		}
 	}
+}
+
+// logsShort is past.Config.LogsShort. It is true before snapshots have to give their space back.
+func (w *worker) logsShort() bool {
+	w.n.lookAtSpace()
+	st := w.n.space.State(string(w.Res), w.emergencyLimit())
+	return st.Level >= space.LevelWarn || st.Near || st.Emergency
 }
 
 // emergencyLimit returns the emergency-limit of the resource in percent, 0 if it has none.

@@ -29,7 +29,7 @@ func (c *Client) Primary(ctx context.Context, res string, o PrimaryOptions) (Res
 		if o.Live {
 			return remoteops.Live(ctx, s, o.MaxPause, o.IgnoreSync)
 		}
-		return roleops.Primary(ctx, s, o.IgnoreSync)
+		return remoteops.SuggestLive(s, roleops.Primary(ctx, s, o.IgnoreSync))
 	})
 }
 

@@ -25,9 +25,13 @@ type Filter struct {
 	good map[string]symlinktree.Entry // path -> last valid value of a broken link
 
 	fs     vfs.FS // nil without KeepIn
+	root   string
 	file   string
 	stored map[string]lastValid // the content of file, by path
 }
+
+// noLink is what is wrong with a link that has vanished from the tree.
+const noLink = "it is no link with a text any more"
 
 // maxBrokenListed is the number of links that a message lists.
 const maxBrokenListed = 4
@@ -38,7 +42,8 @@ func (v *Filter) Clean(s *symlinktree.Snapshot, dirs []string) *symlinktree.Snap
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.bad == nil {
-		v.bad, v.good = make(map[string]string), v.load(s)
+		v.bad, v.good = make(map[string]string), make(map[string]symlinktree.Entry)
+		v.load(s)
 	}
 	for _, dir := range dirs {
 		if v.last == nil {
@@ -76,7 +81,7 @@ func (v *Filter) compare(before, now []symlinktree.Entry) {
 	}
 	for path, e := range was {
 		if !e.IsDeleted() {
-			v.markBroken(path, "it is no link with a text any more", e, true)
+			v.markBroken(path, noLink, e, true)
 		}
 	}
 }

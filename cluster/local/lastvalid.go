@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
+	"path/filepath"
 
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/vfs"
@@ -16,18 +17,39 @@ const maxLastValid = 16 << 20
 
 // lastValid is what a link was before it broke. With the stamp of the broken link, a finished order would count as new.
 type lastValid struct {
-	Value string `json:"value"`
+	Value  string   `json:"value"`
+	Stamp  int64    `json:"stamp"`
+	Broken breakage `json:"broken"`
+}
+
+// breakage is what has replaced a valid link. If it differs after a restart, the link can have had other values meanwhile.
+type breakage struct {
+	Value string `json:"value"` // "": it is no link
 	Stamp int64  `json:"stamp"`
 }
 
-// KeepIn makes the last valid values outlast a restart. The file exists only while a link is broken. Call it before Clean.
-func (v *Filter) KeepIn(fsys vfs.FS, file string) { v.fs, v.file = fsys, file }
+// breakageAt returns what is at a path; false if nothing is, because the file must not bring a removed directory back.
+func (v *Filter) breakageAt(s *symlinktree.Snapshot, path string) (breakage, bool) {
+	if e, ok := s.Entry(path); ok {
+		return breakage{e.Value, int64(e.Stamp)}, !e.IsDeleted() && symlinktree.CheckValue(path, e.Value) != nil
+	}
+	info, err := v.fs.Lstat(filepath.Join(v.root, path))
+	if err != nil {
+		return breakage{}, false
+	}
+	return breakage{Stamp: info.ModTime().UnixNano()}, true
+}
 
-// load returns the entries that an earlier marsd has stored for links that are still broken.
-func (v *Filter) load(s *symlinktree.Snapshot) map[string]symlinktree.Entry {
-	good := make(map[string]symlinktree.Entry)
+// KeepIn makes the last valid values outlast a restart. The file, a path in the tree at root, exists only while a link is
+// broken. Call it before Clean.
+func (v *Filter) KeepIn(fsys vfs.FS, root, file string) {
+	v.fs, v.root, v.file = fsys, root, filepath.Join(root, file)
+}
+
+// load restores the entries that an earlier marsd has stored for links that are still broken.
+func (v *Filter) load(s *symlinktree.Snapshot) {
 	if v.fs == nil {
-		return good
+		return
 	}
 	b, err := vfs.ReadFile(v.fs, v.file, maxLastValid)
 	if err == nil {
@@ -37,11 +59,13 @@ func (v *Filter) load(s *symlinktree.Snapshot) map[string]symlinktree.Entry {
 		v.Log.Warn("cannot read the last valid values of broken links", logkey.Path, v.file, logkey.Err, err)
 	}
 	for path, old := range v.stored {
-		if now, ok := s.Get(path); ok && symlinktree.CheckValue(path, now) != nil && symlinktree.CheckValue(path, old.Value) == nil {
-			good[path] = symlinktree.Entry{Path: path, Value: old.Value, Stamp: symlinktree.Stamp(old.Stamp)}
+		if now, ok := v.breakageAt(s, path); ok && now == old.Broken && symlinktree.CheckValue(path, old.Value) == nil {
+			v.good[path] = symlinktree.Entry{Path: path, Value: old.Value, Stamp: symlinktree.Stamp(old.Stamp)}
+			if now.Value == "" { // compare finds the others
+				v.markBroken(path, noLink, v.good[path], true)
+			}
 		}
 	}
-	return good
 }
 
 // store writes the last valid values if they have changed. After a failure it waits for the next change.
@@ -51,8 +75,8 @@ func (v *Filter) store(s *symlinktree.Snapshot) {
 	}
 	values := make(map[string]lastValid)
 	for path, e := range v.good {
-		if _, ok := s.Get(path); ok { // the file must not bring a removed directory back
-			values[path] = lastValid{e.Value, int64(e.Stamp)}
+		if now, ok := v.breakageAt(s, path); ok {
+			values[path] = lastValid{e.Value, int64(e.Stamp), now}
 		}
 	}
 	if maps.Equal(values, v.stored) {

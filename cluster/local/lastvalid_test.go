@@ -1,7 +1,10 @@
 package local
 
 import (
+	"errors"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"mars/internal/sys/vfs"
@@ -35,5 +38,26 @@ func TestLastValidAfterRestart(t *testing.T) {
 	r.Put(path, "no")
 	if got, ok := start().Links().Get(path); ok {
 		t.Errorf("the outdated value %q is in force", got)
+	}
+
+	r.Links() // stores "0"
+	r.Put(path, "1")
+	r.Put(path, "no")
+	if got, ok := start().Links().Get(path); ok {
+		t.Errorf("%q is in force, although the link has had another value since", got)
+	}
+
+	r.Put(path, "1")
+	r.Links()
+	file := filepath.Join(tree.Root(), path)
+	if err := errors.Join(os.Remove(file), os.Mkdir(file, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := tree.Rescan(); err != nil {
+		t.Fatal(err)
+	}
+	r.Links()
+	if got, _ := start().Links().Get(path); got != "1" {
+		t.Errorf("the link that has become a directory is %q", got)
 	}
 }

@@ -46,7 +46,7 @@ type Replica struct {
 // Init initializes a replica whose exported fields are set.
 func (r *Replica) Init() *Replica {
 	r.filter.Log, r.wake = r.Log, make(chan struct{}, 1)
-	r.filter.KeepIn(r.FS, filepath.Join(r.Root, schema.LastValidFile.Of(r.Res, r.Node).Path))
+	r.filter.KeepIn(r.FS, r.Root, schema.LastValidFile.Of(r.Res, r.Node).Path)
 	return r
 }
 

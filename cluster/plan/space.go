@@ -99,7 +99,7 @@ func (d *decision) logAfterGap() logfile.Name {
 func (d *decision) purge() {
 	sp := d.Facts.Space
 	primary := d.Facts.Mode == ModeLogging
-	if sp.Level < space.LevelWarn && !sp.Near && !sp.Emergency || !primary && sp.Level < space.LevelPurge {
+	if sp.Level < space.LevelWarn && !sp.Near && !sp.Emergency && !d.fillsClone() || !primary && sp.Level < space.LevelPurge {
 		return
 	}
 	needs := d.History.Needs()
@@ -129,17 +129,35 @@ func (d *decision) keptFor() string {
 }
 
 // makeRoom reports whether to rotate the log so that the old one can be deleted. This helps only if all members are in
-// the current log and if that is large enough.
+// the current log and if that is large enough. The copy of a clone waits for the members instead.
 func (d *decision) makeRoom() bool {
 	sp := d.Facts.Space
-	if sp.Level < space.LevelWarn && !sp.Near || d.Facts.LogSize < max(minRotate, sp.Free/8) {
+	short := sp.Level >= space.LevelWarn || sp.Near
+	if d.fillsClone() {
+		return d.Facts.LogSize >= cloneRotate || short && d.Facts.LogSize >= minRotate
+	}
+	if !short || d.Facts.LogSize < max(minRotate, sp.Free/8) {
 		return false
 	}
 	needs := d.History.Needs()
 	return needs.Known && !slices.ContainsFunc(needs.List, func(m history.Need) bool { return m.From < d.Facts.Current.Seq })
 }
 
-const minRotate = 1 << 20 // bytes; see makeRoom
+// Sizes of logs in bytes; see makeRoom.
+const (
+	minRotate   = 1 << 20
+	cloneRotate = 256 << 20
+)
+
+// fillsClone reports whether all data of a clone passes through the log. Such logs are small and deleted early, because
+// another member can have less space than the primary.
+func (d *decision) fillsClone() bool {
+	if !d.Facts.Incomplete {
+		return false
+	}
+	order, _ := schema.CloneOf(d.Tree, d.Res)
+	return order.Token != ""
+}
 
 // laterGap returns a host whose history has a gap after the position of this node. If there is a head, only that
 // counts.

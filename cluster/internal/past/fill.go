@@ -11,7 +11,9 @@ import (
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
+	"mars/internal/format/timeline"
 	"mars/internal/format/volume"
+	"mars/internal/sys/wait"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -43,6 +45,14 @@ func (p *Past) fill(ctx context.Context, token string, report func(string)) (at 
 		return at, err
 	}
 	return at, awaitConfirmed(ctx, eng, "the copy")
+}
+
+// skipCopy interrupts the timeline of a resource that has become an incomplete clone. A part of a copy is no moment.
+func (p *Past) skipCopy() error {
+	if _, incomplete := schema.CloneOf(p.r.Tree, p.r.Res); !incomplete {
+		return nil
+	}
+	return p.store.Interrupt(timeline.GapFullSync)
 }
 
 // filler is one run of fill.
@@ -77,6 +87,9 @@ func (f *filler) copyVolumes(ctx context.Context) error {
 		return err
 	}
 	if f.from, err = source.userSnapshot(order.Snapshot); err != nil {
+		return err
+	}
+	if err := f.skipCopy(); err != nil {
 		return err
 	}
 	from, to := device.LayoutOf(eng).Cut(f.from.Size()), device.LayoutOf(f.to.eng)
@@ -145,5 +158,23 @@ func (f *filler) advance(ctx context.Context, bytes int64) error {
 		f.r.Wake() // the worker rotates the log
 	}
 	f.done += bytes
-	return cmp.Or(context.Cause(ctx), f.checkOrder())
+	return f.awaitRoom(ctx)
+}
+
+// awaitRoom returns when the log can take more data. The worker deletes the logs that all members have replayed.
+func (f *filler) awaitRoom(ctx context.Context) error {
+	for ; ; wait.Sleep(ctx, f.cfg.Poll/minPause) {
+		switch err := cmp.Or(context.Cause(ctx), f.checkOrder()); {
+		case err != nil:
+			return err
+		case bypassesLog(f.to.eng.Status()):
+			return fmt.Errorf("the copy would not reach the other replicas: %w", device.ErrDirect)
+		case !schema.Primary.Of(f.r.Res).Is(f.r.Tree, f.r.Node):
+			return errNotPrimary
+		case !f.cfg.LogsShort():
+			return nil
+		}
+		f.report("the copy waits for space for logs on " + f.r.Node)
+		f.r.Wake()
+	}
 }

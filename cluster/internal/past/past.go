@@ -37,6 +37,10 @@ type Config struct {
 	Other func(symlinktree.Resource) *Past
 	// Room returns why the snapshots of the resource must not grow by so many bytes, and its logs by so many.
 	Room func(snapshots, logs int64) error
+	// LogsShort measures the space for logs, and reports whether a writer that can wait has to do so.
+	LogsShort func() bool
+	// Ends reports whether marsd is stopping.
+	Ends func() bool
 
 	// ReadRate returns how many bytes a second a transfer may read from the disk; 0: no limit.
 	ReadRate func() int64
@@ -92,6 +96,9 @@ func (p *Past) engine() (*device.Engine, error) {
 
 // ConsistentEngine is engine for a disk that has to be consistent.
 func (p *Past) ConsistentEngine() (*device.Engine, error) {
+	if order, incomplete := schema.CloneOf(p.r.Tree, p.r.Res); incomplete {
+		return nil, fmt.Errorf("it is an incomplete clone of %s", order.Source)
+	}
 	if lacks := growth.LacksAtPosition(p.r.Links(), p.r.Res, p.r.Node); len(lacks) > 0 {
 		return nil, fmt.Errorf("it lacks the volume %s", volume.DeviceName(p.r.Res, lacks[0].Name))
 	}
@@ -167,7 +174,7 @@ func (p *Past) open(ctx context.Context, spec snapshot.Spec, m timeline.Moment) 
 }
 
 // Job carries out an order about the past; see snapshots.Config.Job.
-func (p *Past) Job(ctx context.Context, r schema.SnapshotRequest, progress func(string)) (string, error) {
+func (p *Past) Job(ctx context.Context, request string, r schema.SnapshotRequest, progress func(string)) (string, error) {
 	switch r.Order {
 	case schema.OrderMark:
 		return p.mark(ctx, r)
@@ -179,7 +186,7 @@ func (p *Past) Job(ctx context.Context, r schema.SnapshotRequest, progress func(
 	case schema.OrderKeepContent, schema.OrderKeepMixture:
 		return "", p.rewinder.keepContent(ctx, r.Order == schema.OrderKeepMixture, progress)
 	}
-	result, err := p.rewinder.run(ctx, r, progress)
+	result, err := p.rewinder.run(ctx, request, r, progress)
 	if err != nil {
 		return "", err
 	}
@@ -194,10 +201,14 @@ func writeBack(ctx context.Context, eng *device.Engine) (logfile.Position, error
 		return logfile.Position{}, err
 	}
 	st := eng.Status()
-	if st.Mode == device.Bypassing || st.Mode == device.Draining {
+	if bypassesLog(st) {
 		return logfile.Position{}, device.ErrDirect
 	}
 	return st.Applied, nil
+}
+
+func bypassesLog(st device.Status) bool {
+	return st.Mode == device.Bypassing || st.Mode == device.Draining
 }
 
 // Publish sets a status link, or deletes it if the value is zero. A former member publishes nothing.

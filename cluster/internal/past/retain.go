@@ -76,7 +76,7 @@ func (t *retainer) run() {
 
 // step does what is due, and returns the time until the next step if nothing wakes the retainer.
 func (t *retainer) step() time.Duration {
-	err := errors.Join(t.applyPolicy(), t.pinMarks())
+	err := errors.Join(t.applyPolicy(), t.skipCopy(), t.pinMarks())
 	if faked := schema.Faked.Of(t.r.Res, t.r.Node).Read(t.r.Tree); faked.V.All && faked.Stamp != t.faked {
 		t.faked = faked.Stamp
 		t.store.KeepSamples()

@@ -160,12 +160,15 @@ func mark(ctx context.Context, eng *device.Engine, prefix string) (token string,
 }
 
 // run carries out OrderMeasure, OrderRewind or OrderForceRewind.
-func (w *rewinder) run(ctx context.Context, r schema.SnapshotRequest, progress func(string)) (schema.RewindResult, error) {
+func (w *rewinder) run(ctx context.Context, request string, r schema.SnapshotRequest, progress func(string)) (schema.RewindResult, error) {
 	eng, err := w.begin(ctx, progress)
 	if err != nil {
 		return schema.RewindResult{}, err
 	}
-	result, err := w.rewind(ctx, eng, r, progress)
+	result, err := w.rewind(ctx, eng, request, r, progress)
+	if kept, ok := w.keptFor(request); err != nil && ok && kept.Ended == "" {
+		err = fmt.Errorf("%w; the snapshot %s has the content from before this command", err, kept.Name)
+	}
 	if w.finish(); err != nil || r.Order == schema.OrderMeasure {
 		return result, err
 	}
@@ -201,7 +204,7 @@ func (w *rewinder) checkRunning() error {
 
 // rewind is run while the caller has the turn.
 func (w *rewinder) rewind(
-	ctx context.Context, eng *device.Engine, r schema.SnapshotRequest, progress func(string),
+	ctx context.Context, eng *device.Engine, request string, r schema.SnapshotRequest, progress func(string),
 ) (result schema.RewindResult, err error) {
 	if r.Order != schema.OrderMeasure {
 		progress("marsd removes the device")
@@ -219,11 +222,24 @@ func (w *rewinder) rewind(
 	if result, err = w.confirm(ctx, r.Moment, result, r.Order != schema.OrderRewind); err != nil {
 		return result, err
 	}
-	if err := w.keepPresent(ctx, eng, r, &result); err != nil {
+	taken, err := w.keepPresent(ctx, eng, request, r, &result)
+	if err != nil {
 		return result, err
 	}
+	if err := w.overwrite(ctx, eng, r.Moment, &result, progress); err != nil {
+		return result, errors.Join(err, w.dropPresent(taken))
+	}
+	if _, _, err := mark(w.ctx, eng, snapshot.EndRewind); err != nil {
+		return result, fmt.Errorf("the end of the rewind is not confirmed, so it may be undone: %w", err)
+	}
+	w.r.Log.Warn("rewind is complete", "to", result.At, "bytes", result.Written)
+	return result, nil
+}
+
+// overwrite begins a rewind, and writes the moment. After an error the content is unchanged, or the rewind is undone.
+func (w *rewinder) overwrite(ctx context.Context, eng *device.Engine, moment string, result *schema.RewindResult, progress func(string)) error {
 	if err := w.cfg.BeforeRewind(); err != nil {
-		return result, err
+		return err
 	}
 	wasOpen, prefix := w.Unfinished(), snapshot.BeginRewind
 	if wasOpen {
@@ -231,25 +247,21 @@ func (w *rewinder) rewind(
 	}
 	token, at, err := mark(ctx, eng, prefix)
 	if err != nil {
-		return result, err
+		return err
 	}
 	if open := w.store.Rewinding(); open != nil && open.Info().Ended != "" && !wasOpen {
 		_, _, err := mark(w.ctx, eng, snapshot.EndRewind)
-		return result, errors.Join(fmt.Errorf("nothing was changed, because the rewind could not be undone: %s", open.Info().Detail), err)
+		return errors.Join(fmt.Errorf("nothing was changed, because the rewind could not be undone: %s", open.Info().Detail), err)
 	}
 	w.r.Log.Warn("rewind begins", "to", result.At, "source", result.Source, logkey.Pos, at.String())
 	a := applier{eng: eng, progress: w.reporter(schema.RewindRunning, result.Data+result.Zeroes, progress)}
-	q := query{Moment: momentOn(result.Source, r.Moment, result.At), Since: at, Token: token}
+	q := query{Moment: momentOn(result.Source, moment, result.At), Since: at, Token: token}
 	if err := a.apply(ctx, func(ctx context.Context, out io.Writer) error { return w.ask(ctx, result.Source, q, out) }); err != nil {
 		w.r.Log.Error("rewind has failed", logkey.Err, err)
-		return result, fmt.Errorf("the rewind has failed, and is being undone: %w", err)
+		return fmt.Errorf("the rewind has failed, and is being undone: %w", err)
 	}
-	if _, _, err := mark(w.ctx, eng, snapshot.EndRewind); err != nil {
-		return result, fmt.Errorf("the end of the rewind is not confirmed, so it may be undone: %w", err)
-	}
-	w.r.Log.Warn("rewind is complete", "to", result.At, "bytes", a.written)
 	result.Written = a.written
-	return result, nil
+	return nil
 }
 
 // usersPatience is how long a rewind waits until marsd has noticed that the last client has gone.

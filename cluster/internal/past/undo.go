@@ -2,7 +2,6 @@ package past
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -19,30 +18,66 @@ import (
 )
 
 // keepPresent takes a snapshot before a rewind to a snapshot, unless the past of a member has the present content. So a
-// complete rewind can be undone without retention, too.
-func (w *rewinder) keepPresent(ctx context.Context, eng *device.Engine, r schema.SnapshotRequest, result *schema.RewindResult) error {
+// complete rewind can be undone without retention, too. It returns the name of a new snapshot.
+func (w *rewinder) keepPresent(
+	ctx context.Context, eng *device.Engine, request string, r schema.SnapshotRequest, result *schema.RewindResult,
+) (taken string, err error) {
+	if kept, ok := w.keptFor(request); ok { // by an earlier marsd, which can have changed the content
+		if result.Before = ""; kept.Ended == "" {
+			result.Undo = kept.Name
+			return "", nil
+		}
+		return "", withoutUndo(r, result, errors.New(kept.Detail))
+	}
 	s := w.r.Links()
 	members := symlinktree.Members(s, w.r.Res)
 	keeps := func(m string) bool {
 		return schema.Retained.Of(w.r.Res, m).Get(s).Growing && (m == w.r.Node || w.cfg.Alive()[m])
 	}
 	if _, ofSnapshot := schema.ParseSnapshotMoment(r.Moment); !ofSnapshot || w.Unfinished() || slices.ContainsFunc(members, keeps) {
-		return nil
+		return "", nil
 	}
-	spec := snapshot.Spec{Token: rand.Text()}
+	spec := snapshot.Spec{Token: undoPrefix + request}
 	hasName := func(m string) bool { return schema.Snapshot.Of(w.r.Res, m, spec.Name).Exists(s) }
 	for n := 1; spec.Name == "" || w.cfg.Store.Get(spec.Name) != nil || slices.ContainsFunc(members, hasName); n++ {
 		spec.Name = fmt.Sprint("before-rewind-", n)
 	}
-	switch _, err := eng.TakeSnapshot(ctx, spec); {
-	case err == nil:
-		result.Undo = spec.Name
-	case r.Order == schema.OrderForceRewind:
-		result.Before, result.Risk = "", "the former content is not kept: "+err.Error()
-	default:
-		return fmt.Errorf("the present content cannot be kept, so nothing could undo the rewind (--force accepts that): %w", err)
+	if _, err := eng.TakeSnapshot(ctx, spec); err != nil {
+		return "", withoutUndo(r, result, err)
 	}
+	result.Undo = spec.Name
+	return spec.Name, nil
+}
+
+// withoutUndo refuses a rewind whose former content is not kept, unless it is forced.
+func withoutUndo(r schema.SnapshotRequest, result *schema.RewindResult, why error) error {
+	if r.Order != schema.OrderForceRewind {
+		return fmt.Errorf("the present content cannot be kept, so nothing could undo the rewind (--force accepts that): %w", why)
+	}
+	result.Before, result.Risk = "", "the former content is not kept: "+why.Error()
 	return nil
+}
+
+// undoPrefix and the token of a request are the token of the snapshot of keepPresent.
+const undoPrefix = "undo-"
+
+// keptFor returns the snapshot that keepPresent has taken for a request.
+func (w *rewinder) keptFor(request string) (snapshot.Info, bool) {
+	for _, info := range w.cfg.Store.List() {
+		if info.Token == undoPrefix+request {
+			return info, true
+		}
+	}
+	return snapshot.Info{}, false
+}
+
+// dropPresent deletes the new snapshot of keepPresent after a failure. It stays if the next marsd continues the request,
+// or if nothing else can undo the writes.
+func (w *rewinder) dropPresent(name string) error {
+	if open := w.store.Rewinding(); name == "" || w.cfg.Ends() || open != nil && open.Info().Ended != "" {
+		return nil
+	}
+	return w.cfg.Store.Delete(name)
 }
 
 // undo writes the content from before an unfinished rewind, if this node has that. The caller has taken the turn.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/state/buildtag"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
@@ -147,6 +148,9 @@ func FurtherReplica(t trust.Tree, r symlinktree.Resource, offers []Offer, taken 
 	for _, v := range schema.Layout.Of(r).Get(t).Volumes() {
 		q.Size, q.Names = q.Size+v.Size, append(q.Names, v.Name)
 	}
+	if _, incomplete := schema.CloneOf(t, r); incomplete {
+		MarkUnfitForClone(t, offers)
+	}
 	placed := schema.Placement{Replicas: Replicas(t, r)}
 	for i, o := range offers {
 		if _, ordered := placed.On(o.Host); ordered || schema.Disk.Of(r, o.Host).Exists(t) || schema.Device.Of(r, o.Host).Exists(t) {
@@ -154,4 +158,13 @@ func FurtherReplica(t trust.Tree, r symlinktree.Resource, offers []Offer, taken 
 		}
 	}
 	return q
+}
+
+// MarkUnfitForClone marks the offers of the nodes that must not get a replica of an incomplete clone.
+func MarkUnfitForClone(t schema.Getter, offers []Offer) {
+	for i, o := range offers {
+		if !buildtag.Supports(t, o.Host, schema.CopiesSnapshots) {
+			offers[i].Problem = "its older release would export an incomplete clone"
+		}
+	}
 }

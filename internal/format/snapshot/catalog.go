@@ -52,7 +52,8 @@ type record struct {
 	Position string `json:"position"`
 	Period   uint64 `json:"period,omitempty"` // 0: it has ended
 	Released int64  `json:"released,omitempty"`
-	ID       uint64 `json:"id,omitempty"` // of a snapshot that shares the period of a point
+	ID       uint64 `json:"id,omitempty"`            // of a snapshot that shares the period of a point
+	Mixture  bool   `json:"inside_rewind,omitempty"` // see InsideRewind
 	pastFields
 }
 
@@ -133,7 +134,7 @@ func (s *Store) catalog() catalog {
 		c.Periods = append(c.Periods, *p)
 	}
 	for _, snap := range s.all() {
-		r := record{Info: *snap.info.Load(), Released: snap.released, pastFields: snap.past}
+		r := record{Info: *snap.info.Load(), Released: snap.released, Mixture: snap.insideRewind, pastFields: snap.past}
 		if r.Position = r.At.String(); snap.period != nil {
 			r.Period = snap.period.ID
 		}

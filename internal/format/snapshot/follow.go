@@ -178,6 +178,14 @@ func (p *Past) enterLog(log logrecord.Name) error {
 	}
 }
 
+// Interrupt leaves the following writes out of the timeline, until the next point.
+func (p *Past) Interrupt(why timeline.Gap) error {
+	defer p.s.hurry()()
+	p.s.change.Lock()
+	defer p.s.change.Unlock()
+	return p.interrupt(why)
+}
+
 // interrupt ends the log of the newest point. The next point begins a new range. change is held.
 func (p *Past) interrupt(why timeline.Gap) error {
 	point := p.growing()

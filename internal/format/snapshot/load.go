@@ -55,7 +55,7 @@ func (s *Store) buildLists(c catalog) (periods []*period, list []*Snapshot) {
 		p.file = newBlockFile(s.path(&p, p.ID, oldSuffix), nil, p.Size, false)
 	}
 	for _, r := range c.Snapshots {
-		snap := &Snapshot{store: s, id: r.fileID(), released: r.Released, past: r.pastFields}
+		snap := &Snapshot{store: s, id: r.fileID(), released: r.Released, past: r.pastFields, insideRewind: r.Mixture}
 		snap.info.Store(&r.Info)
 		if list = append(list, snap); r.Ended != "" {
 			continue

@@ -555,3 +555,17 @@ func TestLogLimit(t *testing.T) {
 		line.Points, kept = append(line.Points, timeline.Point{Log: []timeline.Segment{{End: limit}}}), kept+limit
 	}
 }
+
+func TestInsideRewindIsStored(t *testing.T) {
+	w := newPastWorld(t, 1, timeline.Policy{Keep: time.Hour})
+	for _, name := range []string{BeginRewind, EndRewind} {
+		must(t, w.past.AtRewindMark(name, w.at, pastSize, nil))
+		_, err := w.Take(Spec{Name: name}, w.at, pastSize)
+		must(t, err)
+	}
+	must(t, w.Close())
+	w.open()
+	if during, after := InsideRewind(w.Get(BeginRewind)), InsideRewind(w.Get(EndRewind)); !during || after {
+		t.Errorf("the snapshot during the rewind is a mixture: %v; that after it: %v", during, after)
+	}
+}

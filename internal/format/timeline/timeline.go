@@ -59,7 +59,7 @@ type Gap string
 // The gaps.
 const (
 	GapDaily    Gap = "daily"     // the log has expired, and the point remains
-	GapFullSync Gap = "full-sync" // also after emergency mode of the primary, a split brain, and fake-sync
+	GapFullSync Gap = "full-sync" // also after emergency mode of the primary, a split brain, fake-sync, and the copy of a clone
 	GapResize   Gap = "resize"    // the device has grown by a part whose content is in no log
 	GapRewind   Gap = "rewind"    // its positions are mixtures of two states
 	GapLostLog  Gap = "lost-log"  // the resource has continued without the end of a log

@@ -29,7 +29,7 @@ func CheckSnapshot(t status.Tree, r symlinktree.Resource, host, name string, pas
 	}
 	partial := len(growth.LacksAtPosition(t, r, host)) > 0 && !status.Unconfirmed(t, string(r), host)
 	if (past || partial) && schema.Attach.Of(r, host).Get(t) {
-		return nil
+		return CheckComplete(t, r)
 	}
 	return CheckPosition(t, r, host)
 }

@@ -24,7 +24,7 @@ func (k *Keeper) startJob(r request) {
 	k.wg.Go(func() {
 		defer k.Wake()
 		defer cancel()
-		switch result, err := k.cfg.Job(ctx, r.SnapshotRequest, func(text string) { say(schema.SnapshotWaits, text) }); {
+		switch result, err := k.cfg.Job(ctx, r.Token, r.SnapshotRequest, func(text string) { say(schema.SnapshotWaits, text) }); {
 		case err == nil:
 			say(schema.SnapshotDone, result)
 		case k.cfg.Ends(): // the next marsd starts it again

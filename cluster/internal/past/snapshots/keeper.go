@@ -37,9 +37,9 @@ type Config struct {
 	Fuse  export.FuseMaker    // nil: none; used if Block is nil
 
 	// OpenPast takes the snapshot of a past moment. Job carries out an order about the past, and returns its result; it
-	// can call progress from any goroutine.
+	// can call progress from any goroutine. The token request stays the same when the next marsd starts the job again.
 	OpenPast func(ctx context.Context, spec snapshot.Spec, moment string) (*snapshot.Snapshot, error)
-	Job      func(ctx context.Context, r schema.SnapshotRequest, progress func(string)) (string, error)
+	Job      func(ctx context.Context, request string, r schema.SnapshotRequest, progress func(string)) (string, error)
 
 	Leftovers map[schema.SnapshotPart]Leftover // the Keeper owns them
 	Down      time.Time                        // last heartbeat of the marsd that has left them

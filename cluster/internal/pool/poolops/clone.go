@@ -35,7 +35,8 @@ func Clone(ctx context.Context, s *control.Session, name, at string, q pool.Requ
 	complete := false
 	err := pastops.WithSnapshot(ctx, s, pastops.SnapshotOptions{At: at}, func(snap status.SnapshotReport) {
 		q.Size, q.Clone.Snapshot, q.Clone.Moment = snap.SizeBytes, snap.Name, repeatable(s, at, snap)
-		if failed = provisionClone(ctx, target, q, snap); failed == nil {
+		warnOmitted(s, snap)
+		if failed = provisionClone(ctx, whileReplicasLive(target), q, snap); failed == nil {
 			failed = copySnapshot(ctx, target, q.Clone, false)
 		}
 		if complete = failed == nil; complete {
@@ -79,6 +80,15 @@ func checkClone(s, target *control.Session, at string, q pool.Request) error {
 		s.Warn("%s lags by %s, so the clone lacks the latest writes", s.Node, status.SpanText(*lag))
 	}
 	return pastrules.CheckPosition(s.Tree, s.Res, s.Node) // a snapshot could lack a volume
+}
+
+// warnOmitted warns of the volumes of the source that a clone of a snapshot does not get.
+func warnOmitted(s *control.Session, snap status.SnapshotReport) {
+	for _, v := range schema.Layout.Of(s.Res).Get(s.Tree).Volumes() {
+		if v.Name != volume.First && !slices.ContainsFunc(snap.Volumes, func(x status.SnapshotVolumeReport) bool { return x.Name == v.Name }) {
+			s.Warn("that moment lacks the volume %s, so the clone has only the other volumes", volume.DeviceName(s.Res, v.Name))
+		}
+	}
 }
 
 func cloneExists(target *control.Session) error {

@@ -33,11 +33,30 @@ func CopySnapshot(ctx context.Context, s *control.Session, source, snapshot stri
 
 // copySnapshot carries out an order. With overwrite the resource need not be an incomplete clone.
 func copySnapshot(ctx context.Context, s *control.Session, order schema.CloneOrder, overwrite bool) error {
-	c := copying{Session: s}
+	c := copying{Session: whileReplicasLive(s)}
 	if err := c.run(ctx, order, overwrite); err != nil || s.DryRun {
 		return err
 	}
 	return c.finish(ctx)
+}
+
+// whileReplicasLive returns a copy of the session whose waits end when a node of an incomplete clone is not alive.
+func whileReplicasLive(s *control.Session) *control.Session {
+	return s.Watching(func() error {
+		if _, incomplete := schema.CloneOf(s.Tree, s.Res); !incomplete {
+			return nil
+		}
+		for _, r := range pool.Replicas(s.Tree, s.Res) {
+			if _, err := s.Tree.Rescan(schema.HostStatusDir.Of(r.Host).Path); err != nil {
+				return err
+			}
+			if r.Host != s.Node && !s.Status().Alive(r.Host) {
+				return refusal.New(fmt.Sprintf("repeat the command when %s is back; or marsadm delete-resource %s, and clone to other nodes", r.Host, s.Res),
+					"%s does not answer, so its replica of %s cannot get the data", r.Host, s.Res)
+			}
+		}
+		return nil
+	})
 }
 
 // copying is one attempt to complete a clone. A later attempt replaces its token, which ends it.

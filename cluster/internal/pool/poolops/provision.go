@@ -14,7 +14,6 @@ import (
 	"mars/cluster/internal/admin/rules"
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
-	"mars/cluster/internal/state/buildtag"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 )
@@ -72,10 +71,10 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 		return err
 	}
 	offers := poolrules.Offers(s.Status())
+	if q.Clone.Source != "" {
+		pool.MarkUnfitForClone(s.Tree, offers)
+	}
 	for i, o := range offers {
-		if q.Clone.Source != "" && !buildtag.Supports(s.Tree, o.Host, schema.CopiesSnapshots) {
-			offers[i].Problem = "its older release would export an incomplete clone"
-		}
 		for _, f := range failed {
 			if f.replica.Host == o.Host && f.replica.Pool == o.Name {
 				offers[i].Problem = f.report.Problem

@@ -83,3 +83,13 @@ func TestPlanReplacement(t *testing.T) {
 		}
 	}
 }
+
+func TestIncompleteCloneAvoidsOlderRelease(t *testing.T) {
+	c := fivePools()
+	tree := c.Tree.(memtree.Tree)
+	tree[schema.Incomplete.Of("r").Path], tree[schema.CopiesSnapshots.Of("e").Path] = `{"creator":"","source":"s"}`, "x"
+	offers := Offers(c)
+	if got, err := pool.Choose(offers, pool.FurtherReplica(tree, "r", offers, nil)); err != nil || got[0].Host != "e" {
+		t.Errorf("chosen: %v, %v; want the pool on e", got, err)
+	}
+}

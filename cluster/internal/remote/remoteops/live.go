@@ -59,6 +59,17 @@ func Live(ctx context.Context, s *control.Session, maxPause time.Duration, ignor
 	return awaitHandover(ctx, s)
 }
 
+// SuggestLive adds a live handover to the hint of a handover that was refused for an open device, if one is possible.
+func SuggestLive(s *control.Session, err error) error {
+	if r, ok := errors.AsType[*refusal.Error](err); ok && r.Code == refusal.InUse {
+		t := s.Tree.Snapshot()
+		if schema.OpenCount.Of(s.Res, schema.Primary.Of(s.Res).Get(t)).Get(t) > 0 && remoterules.CheckLive(t, s.Res, s.Host, true) == nil {
+			r.Hint += fmt.Sprintf("; or marsadm primary %s --live moves the role under an open device", s.Res)
+		}
+	}
+	return err
+}
+
 func awaitDesignation(ctx context.Context, s *control.Session, old string, order symlinktree.Stamp) error {
 	return s.AwaitChecked(ctx, old+" has handed the role over", func(t *symlinktree.Snapshot) (bool, string, error) {
 		switch primary, state := schema.Primary.Of(s.Res).Read(t), schema.Serving.Of(s.Res, old).Get(t); {

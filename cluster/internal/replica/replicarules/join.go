@@ -11,6 +11,7 @@ import (
 	"mars/cluster/internal/admin/change"
 	"mars/cluster/internal/admin/refusal"
 	"mars/cluster/internal/admin/rules"
+	"mars/cluster/internal/state/buildtag"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/cluster/status"
 	"mars/internal/format/position"
@@ -93,6 +94,9 @@ func CheckJoin(t status.Tree, in JoinResourceInput) error {
 	if key := schema.Key.Of(h).Get(t); key.Revoked {
 		return refusal.New(fmt.Sprintf("on a member: marsadm set-key %s %s", h, key.Key),
 			"the cluster has revoked the key of %s, so it gets no data", h)
+	}
+	if _, incomplete := schema.CloneOf(t, r); incomplete && !buildtag.Supports(t, h, schema.CopiesSnapshots) {
+		return refusal.New("complete the clone first, or upgrade marsd on "+h, "the older release on %s would export an incomplete clone", h)
 	}
 	if err := rules.CheckDiskUse(t, r, h, in.Disk); err != nil {
 		return err

@@ -228,8 +228,7 @@ func (f *failover) finish(ctx context.Context, x *Outcome) (err error) {
 	switch x.Method {
 	case rolerules.Unchanged:
 		if !s.DryRun && !s.NoWait {
-			err = whileDesignated(s).WhileSwitched(true, schema.Attach).AwaitLinks(ctx, "the device is present",
-				control.Reads(schema.DeviceOn.Of(s.Res, s.Host), true))
+			err = whileDesignated(s).WhileSwitched(true, schema.Attach).AwaitLinks(ctx, "the device is present", serves(s))
 		}
 		if err == nil && f.AdmitClients {
 			err = AdmitClients(ctx, s)

@@ -268,14 +268,21 @@ func redesignate(s *control.Session, old string) error {
 	return s.Apply([]change.Op{change.Set(schema.Primary.Of(s.Res).To(old))})
 }
 
+// serves is the condition that the host has its device, or only the role if the resource is an incomplete clone.
+func serves(s *control.Session) control.LinkIs {
+	if _, incomplete := schema.CloneOf(s.Tree, s.Res); incomplete {
+		return control.Reads(schema.IsPrimary.Of(s.Res, s.Host), true)
+	}
+	return control.Reads(schema.DeviceOn.Of(s.Res, s.Host), true)
+}
+
 // AwaitPrimary waits for the device, and then turns all switches on. After a forced handover into a split brain fetch stays off until the
 // administrator decides.
 func AwaitPrimary(ctx context.Context, s *control.Session) error {
 	if s.NoWait {
 		return nil
 	}
-	present := []control.LinkIs{control.Reads(schema.DeviceOn.Of(s.Res, s.Host), true),
-		control.Reads(schema.IsPrimary.Of(s.Res, s.Host), true)}
+	present := []control.LinkIs{serves(s), control.Reads(schema.IsPrimary.Of(s.Res, s.Host), true)}
 	err := s.WhileSwitched(true, schema.Attach).AwaitChecked(ctx, "the device is present",
 		func(t *symlinktree.Snapshot) (bool, string, error) {
 			missing := control.Unmet(t, present)
@@ -284,7 +291,9 @@ func AwaitPrimary(ctx context.Context, s *control.Session) error {
 	if err != nil {
 		return s.Explain(err, "err-resize", "inf-primary", "err-primary-inconsistent", "err-replay-stop", "err-transition")
 	}
-	if err := operation.AwaitFuse(ctx, s); err != nil {
+	if order, incomplete := schema.CloneOf(s.Tree, s.Res); incomplete {
+		s.Warn("%s is an incomplete clone of %s, and has no device: marsadm why %[1]s", s.Res, order.Source)
+	} else if err := operation.AwaitFuse(ctx, s); err != nil {
 		return err
 	}
 	WarnRefusedClients(s)

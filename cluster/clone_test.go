@@ -1,0 +1,63 @@
+package cluster
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/symlinktree"
+)
+
+// The copy of a clone waits for space. Its logs are deleted, and its past begins afterwards.
+func TestFillClone(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		a, _, bad, c := brokenPair(t, endEmergencySoon)
+		c.Close()
+		a.retain()
+		a.disk += "-source"
+		a.makeDisk('S')
+		a.create("source")
+		a.device("source").Close()
+		if _, err := a.node.worker("source").Engine().TakeSnapshot(t.Context(), snapshot.Spec{Name: "s"}); err != nil {
+			t.Fatal(err)
+		}
+		link := schema.Incomplete.Of("r0")
+		a.put(link.To(schema.CloneOrder{Source: "source", Snapshot: "s", Token: "T"}))
+		o, fill := a.newOrder(), schema.SnapshotRequest{Order: schema.OrderFill, Name: "T"}.String()
+		bad.free.Store(31 * mib)
+		o.await(fill, "wait,the copy waits for space")
+		bad.free.Store(64 * mib)
+		o.await(fill, "done,")
+		if a.past().Timeline().Growing() {
+			t.Error("the incomplete clone has a past")
+		}
+		last := a.logEnd().Log
+		a.rotateLog(last.Seq + 1)
+		a.await("deletes the log", func() bool { return !isRegular(filepath.Join(a.cfg.Root, d0, last.String())) })
+		a.edit(func(tr *symlinktree.Tree) error { return tr.Delete(link.Path) })
+		a.await("has a timeline", func() bool { return a.past().Timeline().Growing() })
+	})
+}
+
+// The next marsd repeats a rewind whose request is still there. It names the snapshot of the first attempt.
+func TestRepeatedRewindKeepsUndo(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		a := newSnapshotNode(t)
+		w := a.node.worker("r0")
+		snap, err := w.Engine().TakeSnapshot(t.Context(), snapshot.Spec{Name: "s"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		a.fillWithNoise(1)
+		a.awaitLink(d0+"actual-a/open-count", "0")
+		moment := schema.SnapshotMoment{Name: "s", Host: "a", At: snap.Info().At.String()}
+		for range 2 {
+			result, err := w.job(t.Context(), "T", schema.SnapshotRequest{Order: schema.OrderRewind, Moment: moment.String()}, func(string) {})
+			if err != nil || !strings.Contains(result, "before-rewind-1") {
+				t.Fatalf("result %s, %v; want the undo before-rewind-1", result, err)
+			}
+		}
+	})
+}
