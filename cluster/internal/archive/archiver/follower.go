@@ -317,7 +317,7 @@ func stampOf(t time.Time) symlinktree.Stamp {
 
 // show publishes the state. An idle archive keeps its link unchanged.
 func (f *follower) show() {
-	s := schema.ArchiveState{Target: f.Target, Keep: int64(f.Policy.Keep / time.Second), Daily: f.Policy.Daily,
+	s := schema.ArchiveState{Target: f.Target, Keep: int64(f.Policy.Keep / time.Second), Daily: f.Policy.Daily, Lock: int64(f.Policy.Lock / time.Second),
 		Interval: int64(f.Interval / time.Second), Current: f.checkCurrent(), Oldest: stampOf(f.Oldest), To: stampOf(f.complete)}
 	p := &followerState{served: f.served, tip: f.Tip, text: f.describe()}
 	if f.Tip.ID != "" {

@@ -2,6 +2,7 @@ package adm
 
 import (
 	"context"
+	"slices"
 
 	"mars/cluster/admin"
 	"mars/cluster/internal/admin/refusal"
@@ -23,12 +24,15 @@ func init() {
 
 func clone(ctx context.Context, j *job) error {
 	p := j.opt.pool
-	o := admin.CloneOptions{Options: j.options(), At: j.opt.at, Copies: p.copies, Pool: p.name, Spread: p.spread, Nodes: input.List(p.on)}
+	o := admin.CloneOptions{Options: j.options(), At: j.opt.at, Copies: p.copies, Pool: p.name, Spread: p.spread}
+	if j.opt.given("on") {
+		o.Nodes = input.List(p.on)
+	}
 	switch {
 	case j.opt.given("copies") && o.Copies < 1:
 		return refusal.Usage("clone: --copies is 1 or more")
-	case j.opt.given("on") && len(o.Nodes) == 0:
-		return refusal.Usage("clone: --on is empty")
+	case slices.Contains(o.Nodes, ""):
+		return refusal.Usage("clone: --on has an empty name")
 	}
 	j.liftTimeout()
 	_, err := j.client().Clone(ctx, string(j.Res), j.args[0], o)

@@ -113,6 +113,8 @@ func listVerb(ctx context.Context, s *session, args []string) (err error) {
 		return err
 	case s.opt.json:
 		return s.printJSON(s.out.write, l.doc)
+	case len(l.table.rows) == 0 && !l.whole:
+		fmt.Fprintf(&p.b, "no %s of %s\n", listKinds[i].name, rules.Words(l.resources))
 	case len(l.table.rows) == 0:
 		fmt.Fprintf(&p.b, "no %s: %s\n", listKinds[i].name, listKinds[i].hint)
 	default:

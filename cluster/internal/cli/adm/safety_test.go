@@ -26,7 +26,7 @@ func TestBadWords(t *testing.T) {
 		for _, line := range [][]string{
 			{"--frce", c, "r0"}, {c, "--frce", "r0"}, {c, "r0", "--frce"}, {c, "r0", "-x"}, {c, "r0", "--host"},
 			{"--hots=hostb", c, "r0"}, {c, "r0", "--timeout=soon"}, {c, "r0", "--timeout=-1"},
-			{c}, {c, "r0", "r1"}, {c, "r0", "force"}, {c, ""}, {c, "a/b"}, {c, "../r0"}, {c, ".."}, {c, "r0\n"}, {c, "r0,"}, {c, ",r0"}, {c, "r0,../x"}, {c, "(none)"},
+			{c}, {c, "r0", "r1"}, {c, "r0", "force"}, {c, ""}, {c, "a/b"}, {c, "../r0"}, {c, ".."}, {c, "r0\x1b"}, {c, "r0,"}, {c, ",r0"}, {c, "r0,../x"}, {c, "(none)"},
 			{c, "r0", ""}, {c, strings.Repeat("x", 300)}, {c, "--", "r0", "--force"},
 		} {
 			res := r.run(line...)

@@ -96,7 +96,7 @@ func TestSpellingsOfCommands(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, "hosta")
 	r.use("pair")
-	r.put(canVerify)
+	r.put(canVerify + "\nlocal-hosta/can-snapshot -> marsd-userspace[v1]")
 	r.startDaemon("")
 	inSeconds := func(s string) (time.Duration, error) { return time.ParseDuration(s + "s") }
 	inBytes := func(s string) (int64, error) { return strconv.ParseInt(s, 10, 64) }
@@ -124,7 +124,7 @@ func TestValueInForce(t *testing.T) {
 	r := newRig(t, "hostb")
 	r.use("pair")
 	r.put(`resource-r0/todo-hostb/allow-replay -> yes
-resource-r0/todo-hostb/replay-delay -> 10m
+resource-r0/todo-hostb/replay-delay -> soon
 resource-r0/actual-hostb/msg-err-broken-link -> $NOW-9 $NOW-9 broken links are ignored
 resource-r0/actual-hostb/reason-err-broken-link -> $NOW-9 $NOW-9 broken-links ` +
 		`resource-r0/todo-hostb/allow-replay="1" resource-r0/todo-hostb/replay-delay="" resource-r0/todo-hostb/connect="0"`)
@@ -141,5 +141,18 @@ resource-r0/actual-hostb/reason-err-broken-link -> $NOW-9 $NOW-9 broken-links ` 
 	if out := r.run("status").out; !strings.Contains(out, "broken link") || strings.Contains(out, "paused") {
 		t.Errorf("status says:\n%s", out)
 	}
-	r.put("resource-r0/todo-hostb/allow-replay -> 1\nresource-r0/todo-hostb/replay-delay -> 0")
+	r.put("resource-r0/todo-hostb/allow-replay -> 1\nresource-r0/todo-hostb/replay-delay -> 10m")
+	if got := r.run("get-replay-delay", "r0").out; got != "10\n" {
+		t.Errorf("the valid link 10m gives %q, want its number", got)
+	}
+}
+
+// The Pacemaker agent checks its parameter max_loss with this command line.
+func TestVersionChecksMaxLoss(t *testing.T) {
+	r := newRig(t, "hosta")
+	for text, want := range map[string]int{"0": ExitDone, "10s": ExitDone, "ten": ExitUsage} {
+		if got := r.run("--max-loss="+text, "version"); got.code != want {
+			t.Errorf("%s gives %+v, want exit code %d", text, got, want)
+		}
+	}
 }

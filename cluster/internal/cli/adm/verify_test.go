@@ -129,7 +129,7 @@ func TestDefectWarnings(t *testing.T) {
 func TestVerifyInterval(t *testing.T) {
 	t.Parallel()
 	r := verifyRig(t, nil)
-	for word, want := range map[string]string{"7d": "604800", "12h": "43200", "90": "90", "0": "0", "d": "", "1.5d": "", "4000d": "", "1ms": "", "weekly": ""} {
+	for word, want := range map[string]string{"7d": "604800", "12h": "43200", "90": "90", "0": "0", "d": "", "1.5d": "129600", "4000d": "", "1ms": "", "weekly": ""} {
 		set, get := r.run("set-verify-interval", "r0", word), r.run("get-verify-interval", "r0")
 		if want == "" && set.code != ExitUsage || want != "" && get.out != want+"\n" {
 			t.Errorf("%s: want %q, got %+v and %+v", word, want, set, get)
