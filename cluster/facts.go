@@ -37,7 +37,6 @@ func (w *worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	rewinds := w.past.WantsClosed()
 	st := eng.Status()
 	f.Withheld = rewinds || st.RewindMark || w.past.Unfinished() // in the order in which a rewind, the index and the store have its mark
-	_, f.Incomplete = schema.CloneOf(s, w.Res)
 	w.engineFacts(&f, chain, st)
 	w.logs.staleFacts(&f, st, w.versions.lineage)
 	f.Unheard, f.Refused = n.peers.PendingMember(members, f.Current.Host), n.peers.RefusedMember(members)

@@ -105,7 +105,7 @@ func (d *decision) Serve() {
 	if volumeplan.LogLayout(d.Decision) {
 		return
 	}
-	if !d.Facts.Exported && !d.Facts.Withheld && !d.Facts.Incomplete {
+	if _, incomplete := schema.CloneOf(d.Tree, d.Res); !d.Facts.Exported && !d.Facts.Withheld && !incomplete {
 		d.Transition(Export{})
 		return
 	}

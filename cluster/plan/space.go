@@ -152,9 +152,6 @@ const (
 // fillsClone reports whether all data of a clone passes through the log. Such logs are small and deleted early, because
 // another member can have less space than the primary.
 func (d *decision) fillsClone() bool {
-	if !d.Facts.Incomplete {
-		return false
-	}
 	order, _ := schema.CloneOf(d.Tree, d.Res)
 	return order.Token != ""
 }

@@ -49,7 +49,7 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 		if m == primary {
 			continue
 		}
-		if o := x.c.obstacle(primary, m); o.text != "" {
+		if o := obstacleOf(x.c, primary, m); o.text != "" {
 			o.member = m
 			obstacles = append(obstacles, o)
 		} else {
@@ -111,9 +111,9 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 	return []string{"cause", strings.Join(causes, "; "), "hint", hint, "command", command, "at", at}
 }
 
-// obstacle returns why member m cannot confirm the log of primary; the zero value if no reason is known. A member
+// obstacleOf returns why member m cannot confirm the log of primary; the zero value if no reason is known. A member
 // confirms what it has fetched, if its replica is consistent. It need not replay.
-func (c *Context) obstacle(primary, m string) obstacle {
+func obstacleOf(c *Context, primary, m string) obstacle {
 	res := c.Res
 	switch {
 	case schema.Key.Of(m).Get(c.Tree).Revoked:

@@ -56,8 +56,11 @@ func fact(state, text, detail string) Fact { return Fact{State: state, Text: tex
 
 func unknownFact(why string) Fact { return fact(FactUnknown, "unknown", why) }
 
+// safetyCheck derives the Safety of the resource of its context.
+type safetyCheck struct{ *Context }
+
 // safety derives the facts of a resource from its summary and its problems.
-func (c *Context) safety(r ResourceSummary, problems []Finding) Safety {
+func (c safetyCheck) safety(r ResourceSummary, problems []Finding) Safety {
 	copies := c.Copies()
 	s := Safety{WantedCopies: copies.Wanted, Verify: verifyFact(r.Verify)}
 	if s.WantedCopies == 0 {
@@ -87,7 +90,7 @@ func runningPrimaries(r ResourceSummary) []string {
 	return lists.Map(running, func(m MemberSummary) string { return m.Host })
 }
 
-func (c *Context) runsFact(r ResourceSummary) Fact {
+func (c safetyCheck) runsFact(r ResourceSummary) Fact {
 	running := runningPrimaries(r)
 	switch p := c.Designated(); {
 	case len(running) > 1:

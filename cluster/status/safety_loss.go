@@ -20,7 +20,7 @@ type standby struct {
 }
 
 // lossFact tells what a failover to the best copy would lose. bytes is nil unless that is known.
-func (c *Context) lossFact(r ResourceSummary, copies *CopiesReport) (f Fact, bytes *int64) {
+func (c safetyCheck) lossFact(r ResourceSummary, copies *CopiesReport) (f Fact, bytes *int64) {
 	p, running := c.designatedOrLast(), runningPrimaries(r)
 	switch {
 	case !IsMember(c.Tree, c.Res, p) || Unconfirmed(c.Tree, c.Res, p):
@@ -45,7 +45,7 @@ func (c *Context) lossFact(r ResourceSummary, copies *CopiesReport) (f Fact, byt
 
 // bestStandby returns the copy that lacks least of the log of a primary; of equal ones, one without an obstacle.
 // doubt tells why another copy cannot be judged.
-func (c *Context) bestStandby(primary string, copies *CopiesReport) (best standby, doubt string) {
+func (c safetyCheck) bestStandby(primary string, copies *CopiesReport) (best standby, doubt string) {
 	for _, x := range copies.Replicas {
 		m := x.Host
 		if x.State == string(pool.Silent) {
@@ -60,7 +60,7 @@ func (c *Context) bestStandby(primary string, copies *CopiesReport) (best standb
 			doubt = "the histories of " + m + " and " + primary + " cannot be compared"
 		case kind == history.Equal, kind == history.Behind, kind == history.Ahead:
 			if s := c.standby(m); best.host == "" || s.lacks < best.lacks ||
-				s.lacks == best.lacks && c.obstacle(primary, best.host).text != "" && c.obstacle(primary, m).text == "" {
+				s.lacks == best.lacks && obstacleOf(c.Context, primary, best.host).text != "" && obstacleOf(c.Context, primary, m).text == "" {
 				best = s
 			}
 		}
@@ -69,7 +69,7 @@ func (c *Context) bestStandby(primary string, copies *CopiesReport) (best standb
 }
 
 // standby measures the logs of a member. Logs that it has fetched and not replayed are not lost.
-func (c *Context) standby(host string) standby {
+func (c safetyCheck) standby(host string) standby {
 	a, h := c.Amounts(host), c.history()
 	s := standby{host, a.FetchRest(), positionIn(a.FetchNr, a.FetchOff)}
 	if host == c.Node { // Amounts has counted the files
@@ -92,7 +92,7 @@ func (c *Context) standby(host string) standby {
 }
 
 // lossAt describes the loss of a failover to s. It is a risk beyond the limits of check, and if s cannot fetch.
-func (c *Context) lossAt(s standby, primary string) Fact {
+func (c safetyCheck) lossAt(s standby, primary string) Fact {
 	f := Fact{FactGood, "none known", s.host + " has all writes of " + primary + " that are known here; newer ones can be on their way",
 		new(0.0)}
 	if s.lacks > 0 {
@@ -110,7 +110,7 @@ func (c *Context) lossAt(s standby, primary string) Fact {
 			f.State = FactRisk
 		}
 	}
-	if o := c.obstacle(primary, s.host); o.text != "" {
+	if o := obstacleOf(c.Context, primary, s.host); o.text != "" {
 		f.State, f.Detail = FactRisk, f.Detail+". Each write adds to the loss: "+o.text
 	}
 	return f

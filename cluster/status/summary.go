@@ -147,7 +147,7 @@ func (c *Context) MemberSummaries(r *Report) []MemberSummary {
 
 // reporter returns the host whose report stands for the resource: that of the context if it takes part, else the primary. If the
 // primary is silent, a member that answers tells more.
-func (c *Context) reporter() string {
+func reporter(c *Context) string {
 	members := Members(c.Tree, c.Res)
 	if len(members) == 0 || slices.Contains(Peers(c.Tree, c.Res), c.Host) {
 		return c.Host
@@ -164,7 +164,7 @@ func (c *Context) Summary(resources []string) *Summary {
 	var found []Finding
 	for _, res := range resources {
 		one := c.about(res, c.Host)
-		one.Host = one.reporter()
+		one.Host = reporter(one)
 		r := one.Report(one.Host)
 		list := slices.DeleteFunc(Problems(Causes(one.Findings(r))), func(f Finding) bool { return f.AboutDaemon() })
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary,
@@ -181,9 +181,9 @@ func (c *Context) Summary(resources []string) *Summary {
 		slices.Sort(sum.Split)
 		worst := Info
 		for i, f := range list {
-			worst, list[i].outage = max(worst, f.Severity), one.outageOf(f)
+			worst, list[i].outage = max(worst, f.Severity), outageOf(one, f)
 		}
-		sum.Level, sum.Safety = worst.String(), one.safety(sum, list)
+		sum.Level, sum.Safety = worst.String(), safetyCheck{one}.safety(sum, list)
 		s.Resources, found = append(s.Resources, sum), append(found, list...)
 	}
 	s.addKeepers(c)
@@ -254,7 +254,7 @@ func (s *Summary) addNodes(c *Context, found []Finding) []Finding {
 			out = append(out, Problems(node.NodeFindings(r))...)
 		}
 		if f := node.DaemonFinding(); f != nil && f.Severity > Info && !told {
-			f.outage = node.outageOf(*f)
+			f.outage = outageOf(node, *f)
 			out = append(out, *f)
 		}
 	}

@@ -67,7 +67,7 @@ func (p *Part) steerGate(s *symlinktree.Snapshot, f *planning.Facts, list []remo
 	if f.Busy != "" {
 		return
 	}
-	if !p.logging || (f.Withheld || f.Incomplete) && !f.Exported {
+	if _, incomplete := schema.CloneOf(s, p.Res); !p.logging || (f.Withheld || incomplete) && !f.Exported {
 		p.Gate.Close()
 		return
 	}

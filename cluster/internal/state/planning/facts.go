@@ -108,7 +108,6 @@ type Facts struct {
 
 	Exported   bool
 	Unexported bool // a volume is not exported, although others are
-	Incomplete bool // the resource is an incomplete clone, which has no device
 	Withheld   bool // a rewind is unfinished, so a primary must not export its device
 	Held       bool // an earlier marsd has left a block device in the kernel
 	HeldInUse  bool // ... and clients have had it open since then
