@@ -34,12 +34,13 @@ type Config struct {
 
 // State is the state of a Client.
 type State struct {
-	Primary      string // "": there is no connection
-	Writes, Held bool   // it has, and it has ever had, the right to write
-	Stale        bool
-	Epoch        int64 // of the last primary
-	HasEpoch     bool  // there was one
-	Problem      error // why it is stale, or has no connection
+	Primary    string // "": there is no connection
+	Writes     bool   // it has the right to write
+	Superseded bool   // it has lost that right for good
+	Stale      bool
+	Epoch      int64 // of the last primary
+	HasEpoch   bool  // there was one
+	Problem    error // why it is stale, or has no connection
 }
 
 // Client is the device of one opening. It is safe for concurrent use.
@@ -105,10 +106,10 @@ func (c *Client) Steer(primary string) {
 func (c *Client) State() State {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s := State{Held: c.ledger.held, Stale: c.ledger.stale, Epoch: c.ledger.epoch, HasEpoch: c.ledger.primaryBoot != 0,
+	s := State{Stale: c.ledger.stale, Epoch: c.ledger.epoch, HasEpoch: c.ledger.primaryBoot != 0,
 		Problem: cmp.Or(c.final, c.overdue, c.problem)}
 	if c.link != nil && c.final == nil {
-		s.Primary, s.Writes = c.link.node, c.shape.Load().Writer == c.cfg.Opening
+		s.Primary, s.Writes, s.Superseded = c.link.node, c.shape.Load().Writer == c.cfg.Opening, c.ledger.superseded
 	}
 	return s
 }

@@ -189,7 +189,7 @@ func TestEmergency(t *testing.T) {
 // A mapped memory outlasts its process, but neither its opening nor the boot.
 func TestMappedMemory(t *testing.T) {
 	path := filepath.Join(testutil.Tmpfs(t), "memory")
-	stored := memory{opening: 1, boot: 2, primaryBoot: 3, epoch: 4, needed: Point{5, 6, 7}, newest: Point{8, 9, 10}, held: true}
+	stored := memory{opening: 1, boot: 2, primaryBoot: 3, epoch: 4, needed: Point{5, 6, 7}, newest: Point{8, 9, 10}, held: true, regrant: true}
 	for _, want := range []memory{{opening: 1, boot: 2}, stored, {opening: 9, boot: 2}, {opening: 1, boot: 9}} {
 		f, got, err := openMemory(vfs.OS, path, want.opening, want.boot)
 		if err != nil || got != want || !f.mapped || f.store(stored) != nil {
@@ -197,4 +197,55 @@ func TestMappedMemory(t *testing.T) {
 		}
 		f.close()
 	}
+}
+
+// A failover loses the log of the grant, with an unflushed write. The device continues unless another one writes first.
+func TestLostGrant(t *testing.T) {
+	for _, foreign := range []string{"", "before it connects", "before the new grant"} {
+		inWorld(t, func(w *world) {
+			writeIf := func(when string) {
+				if foreign == when {
+					w.want(w.engine.Submit([]nbd.Op{writeOp(0, 9)}), nil)
+				}
+			}
+			w.want(w.engine.Submit([]nbd.Op{writeOp(0, 1, 1)}), nil)
+			beforeGrant, c := w.engine.length(), w.open("c", false)
+			w.idle()
+			w.want(w.submit(c, writeOp(0, 2)), nil)
+			c.Steer("")
+			w.promote("b", beforeGrant, w.engine.epoch)
+			writeIf("before it connects")
+			c.Steer("b")
+			time.Sleep(maxRetry) // the world grants nothing meanwhile
+			writeIf("before the new grant")
+			if w.idle(); foreign == "" {
+				w.want(w.submit(c, writeOp(1, 3)), nil)
+				w.want(w.read(c, 2, 3), nil)
+				return
+			}
+			w.want(w.submit(c, writeOp(1, 3)), syscall.EIO)
+			got := make([]byte, 2)
+			if w.want(w.engine.ReadAt(got, 0), nil); got[0] != 9 || got[1] != 1 {
+				w.t.Errorf("a write of another device %s: the primary has %v, want [9 1]", foreign, got)
+			}
+		})
+	}
+}
+
+// A primary in emergency mode grants nothing. The first write of a successor fails then, and leaves the right where it is.
+func TestGrantIsOverdue(t *testing.T) {
+	inWorld(t, func(w *world) {
+		old := w.open("b", false)
+		w.idle()
+		next := w.open("c", true)
+		w.idle()
+		began := time.Now()
+		w.want(<-beginSubmit(next, writeOp(0, 1)), syscall.EIO)
+		if took := time.Since(began); took != patience {
+			w.t.Errorf("the write has failed after %v, want %v", took, patience)
+		}
+		w.idle()
+		w.want(w.submit(old, writeOp(0, 2)), nil)
+		w.want(w.read(next, 2), nil)
+	})
 }

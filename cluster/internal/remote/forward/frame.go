@@ -116,7 +116,8 @@ func (e *deviceError) Unwrap() error { return e.errno }
 // hello is the payload of the first frame of a Client.
 type hello struct {
 	Opening uint64 `json:"opening,string"`
-	Held    bool   `json:"held"` // it has had the right to write, and so never takes it again
+	Held    bool   `json:"held"`    // it has had the right to write, and so never takes it again ...
+	Regrant bool   `json:"regrant"` // ... unless a failover has lost the grant
 }
 
 // welcome is the reply to a hello. When any of it changes, except the end of History, the Gate ends the connection.

@@ -27,10 +27,13 @@ var errEnded = &deviceError{"the primary has ended the connection", syscall.ESHU
 
 var errNotWriter = &deviceError{"the device is open for writing on another node; see marsadm status", syscall.EPERM}
 
+var errNoGrant = &deviceError{"the primary cannot begin a log for a new writer; see marsadm status", syscall.EIO}
+
 // Gate admits the requests of openings on a primary, and lets one of them write. It is safe for concurrent use.
 type Gate struct {
-	node string
-	wake func()
+	node     string
+	patience time.Duration
+	wake     func()
 
 	mu       sync.Mutex
 	changed  sync.Cond
@@ -44,9 +47,10 @@ type Gate struct {
 	due      time.Time // when that rate allows the next write
 }
 
-// NewGate returns a closed gate. It calls wake when NextWriter may have a new result.
-func NewGate(node string, wake func()) *Gate {
-	g := &Gate{node: node, wake: wake, sessions: map[string]*session{}}
+// NewGate returns a closed gate. A write waits at most for patience until its opening gets the right. The gate calls wake
+// when NextWriter may have a new result.
+func NewGate(node string, patience time.Duration, wake func()) *Gate {
+	g := &Gate{node: node, patience: patience, wake: wake, sessions: map[string]*session{}}
 	g.changed.L = &g.mu
 	return g
 }
@@ -143,15 +147,17 @@ func (g *Gate) Throttle(rate float64) {
 
 // awaitWrites waits until no write runs. mu is held.
 func (g *Gate) awaitWrites(ctx context.Context) error {
-	defer context.AfterFunc(ctx, func() {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		g.changed.Broadcast()
-	})()
+	defer context.AfterFunc(ctx, g.broadcast)()
 	for g.running > 0 && ctx.Err() == nil {
 		g.changed.Wait()
 	}
 	return context.Cause(ctx)
+}
+
+func (g *Gate) broadcast() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.changed.Broadcast()
 }
 
 // admit replaces the session of a node. It returns when the previous one can write nothing any more.
@@ -204,7 +210,7 @@ func (g *Gate) submit(s *session, to device.Space, ops []nbd.Op) error {
 func (g *Gate) enter(s *session) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for ; ; g.changed.Wait() {
+	for deadline := (time.Time{}); ; g.changed.Wait() {
 		switch {
 		case s != nil && s.ctx.Err() != nil:
 			return errEnded
@@ -214,9 +220,13 @@ func (g *Gate) enter(s *session) error {
 			return nil
 		case s == nil || !g.rights.mayTake(s.claim):
 			return errNotWriter
-		case !s.writing:
-			s.writing = true
+		case deadline.IsZero():
+			s.writing, deadline = true, time.Now().Add(g.patience)
+			defer time.AfterFunc(g.patience, g.broadcast).Stop()
 			g.wake()
+		case !time.Now().Before(deadline):
+			s.writing = false
+			return errNoGrant
 		}
 	}
 }

@@ -98,15 +98,30 @@ func (l *ledger) common(w *welcome) Point {
 	return Point{}
 }
 
+// endsAt reports whether a history reaches a point, and has no write after it.
+func endsAt(history []Point, p Point) bool {
+	for _, end := range history {
+		if end == p || end.Log == 0 || end.Offset > 0 {
+			return end == p && p.Log != 0
+		}
+	}
+	return false
+}
+
 // continueWith checks a primary. It returns the kept writes that this primary lacks, or why the device is stale.
 func (l *ledger) continueWith(w *welcome) (lacking []*keptWrite, err error) {
 	common, writes := l.common(w), w.Writer == l.opening
+	// A primary can lack the log of the grant. The opening gets the right again if no other device has written meanwhile.
+	unchanged := endsAt(w.History, l.needed)
+	regrant := l.held && !l.superseded && w.Writer < l.opening && unchanged
 	switch {
 	case l.needed.after(common):
 		return nil, errors.New("the primary may lack writes that were flushed or answered here")
 	case l.superseded && writes:
 		return nil, errors.New("the primary has lost the writes of the successor")
-	case l.primaryBoot != 0 && w.Epoch != l.epoch && !(l.held && writes): // only the writer knows all flushed writes
+	case l.regrant && w.Writer <= l.opening && !unchanged:
+		return nil, errors.New("a failover has lost the right to write, and another device has written since")
+	case l.primaryBoot != 0 && w.Epoch != l.epoch && !(l.held && writes) && !regrant: // only the writer knows all flushed writes
 		return nil, errors.New("the primary may have lost writes, or was rewound")
 	}
 	for _, k := range l.kept {
@@ -121,7 +136,7 @@ func (l *ledger) continueWith(w *welcome) (lacking []*keptWrite, err error) {
 		}
 		l.seen = append(l.seen, end.Log)
 	}
-	l.superseded = l.held && !writes
+	l.superseded, l.regrant = l.held && !writes && !regrant, regrant
 	l.newest, l.held, l.epoch, l.primaryBoot = w.History[0], l.held || writes, w.Epoch, w.Boot
 	return lacking, nil
 }

@@ -80,7 +80,8 @@ func (c *Client) connect(ctx context.Context, l *link) error {
 func (c *Client) use(l *link, conn io.ReadWriteCloser) (err error) {
 	defer conn.Close()
 	r, w := bufio.NewReader(conn), bufio.NewWriterSize(conn, bufferSize)
-	if err := writeJSON(w, kindHello, hello{c.cfg.Opening, c.State().Held}); err != nil {
+	h := c.hello()
+	if err := writeJSON(w, kindHello, h); err != nil {
 		return err
 	}
 	var s shape
@@ -90,7 +91,7 @@ func (c *Client) use(l *link, conn io.ReadWriteCloser) (err error) {
 	if s.layout, err = volume.Parse(s.Layout); err != nil || len(s.History) == 0 || len(s.History) > MaxHistory {
 		return fmt.Errorf("%w: the welcome lacks the layout or the history", errMalformed)
 	}
-	if err := c.resume(l, &s); err != nil {
+	if err := c.resume(l, h, &s); err != nil {
 		return err
 	}
 	go func() {
@@ -106,8 +107,17 @@ func (c *Client) use(l *link, conn io.ReadWriteCloser) (err error) {
 	return err
 }
 
+func (c *Client) hello() hello {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return hello{c.cfg.Opening, c.ledger.held, c.ledger.regrant}
+}
+
+// errRegrant ends a connection whose hello has not asked for the lost right to write.
+var errRegrant = errors.New("the device asks for the right to write again")
+
 // resume checks the primary. Then it sends the answered writes that are missing there, and after them all open requests.
-func (c *Client) resume(l *link, s *shape) error {
+func (c *Client) resume(l *link, sent hello, s *shape) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	lacking, err := c.ledger.continueWith(&s.welcome)
@@ -116,6 +126,9 @@ func (c *Client) resume(l *link, s *shape) error {
 	}
 	if err := c.remember(Point{}); err != nil {
 		return err
+	}
+	if c.ledger.regrant && !sent.Regrant {
+		return errRegrant
 	}
 	c.shape.Store(s)
 	c.timer.Stop()

@@ -23,6 +23,7 @@ type memory struct {
 	held        bool // see hello
 	stale       bool
 	superseded  bool // a primary has named another writer since it was held
+	regrant     bool // see hello
 }
 
 // The file has a version, the number of the valid slot, and two slots. So a kill leaves a whole memory.
@@ -78,12 +79,12 @@ func (f *memoryFile) load() memory {
 	word := func(i int) uint64 { return le.Uint64(f.slot(f.data[1])[8*i:]) }
 	point := func(i int) Point { return Point{word(i), int64(word(i + 1)), int64(word(i + 2))} }
 	return memory{word(0), word(1), word(2), int64(word(3)), point(4), point(7),
-		word(10)&1 != 0, word(10)&2 != 0 || f.data[0] != memoryVersion, word(10)&4 != 0}
+		word(10)&1 != 0, word(10)&2 != 0 || f.data[0] != memoryVersion, word(10)&4 != 0, word(10)&8 != 0}
 }
 
 func (f *memoryFile) store(m memory) (err error) {
 	var flags uint64
-	for i, set := range [...]bool{m.held, m.stale, m.superseded} {
+	for i, set := range [...]bool{m.held, m.stale, m.superseded, m.regrant} {
 		if set {
 			flags |= 1 << i
 		}

@@ -21,7 +21,7 @@ type model struct {
 	writer  *Client
 	content [4]byte // after all answered writes
 	value   byte    // of the last write
-	needed  int     // the writer cannot repeat so many records: they are its grant, flushed, local, or older than its marsd
+	needed  int     // the writer cannot repeat so many records: they are flushed, local, or older than its grant or its marsd
 	lacking bool    // the writer may have answered writes to resend
 	mayFail bool    // something needed was lost
 	events  []string
@@ -91,7 +91,7 @@ func (m *model) openWriter() {
 		m.t.Fatalf("the only opening does not write: %+v", m.writer.State())
 	}
 	m.want(m.engine.ReadAt(m.content[:], 0), nil)
-	m.need()
+	m.needed = m.engine.length() - 1 // without the grant
 }
 
 func (m *model) nextWrite(off int64) nbd.Op {
@@ -204,7 +204,7 @@ func (m *model) failOverUnderReader() {
 func (m *model) migrate() {
 	old, next := m.writer, m.openSuccessor()
 	m.flushWriter()
-	m.writer, m.needed = next, m.needed+1 // the grant
+	m.writer = next
 	m.want(m.write(m.anyOffset()), nil)
 	outlives := m.rnd.IntN(3) == 0
 	if outlives {

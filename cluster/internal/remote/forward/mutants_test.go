@@ -29,6 +29,7 @@ func TestMutants(t *testing.T) {
 		{"a successor needs no write", "rights.go", "!awaitsWrite", "ON || OLD"},
 		{"a predecessor still writes", "rights.go", "r.writer == c.opening", "ON && c.held || OLD"},
 		{"a lost right returns", "rights.go", "case c.held", "OLD && !ON"},
+		{"a lost grant is not repeated", "rights.go", "!c.regrant", "(ON || OLD)"},
 	}
 	patches := []overlay.Patch{{File: dir + "mutant.go", New: `package forward; import "os"; var mutant = os.Getenv("MARS_MUTANT")`}}
 	for _, m := range mutants {

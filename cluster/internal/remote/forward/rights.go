@@ -21,6 +21,7 @@ type claim struct {
 	opening uint64
 	local   bool // on the primary
 	held    bool // see hello
+	regrant bool // likewise
 	writing bool // a write waits for the right
 }
 
@@ -35,7 +36,7 @@ func (r *rights) mayWrite(c claim) bool {
 // mayTake reports whether an opening gets the right when it writes.
 func (r *rights) mayTake(c claim) bool {
 	switch order := r.orders[c.node]; {
-	case c.held || c.opening == r.writer:
+	case c.held && !c.regrant || c.opening == r.writer:
 		return false
 	case order.Migrate:
 		return c.opening > r.writer

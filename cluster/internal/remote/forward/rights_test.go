@@ -35,6 +35,10 @@ func TestRights(t *testing.T) {
 		{"... is older than the writer", "migrate writing", 7, 7, false, 7},
 		{"a predecessor", "held writing", 7, 7, false, 7},
 		{"... on the primary", "held writing local unused", 0, 0, false, 0},
+		{"a writer whose grant was lost", "held regrant unused", 0, 0, false, 5},
+		{"... on the primary", "held regrant local", 0, 0, false, 5},
+		{"... as a successor", "held regrant migrate writing", 3, 3, false, 5},
+		{"... while the primary's device is in use", "held regrant writing", 0, 0, false, 0},
 		{"the right returns to the primary", "held writing unused", 7, 0, false, 0},
 		{"... not while its device is in use", "held", 7, 0, false, 7},
 		{"... unless that has inherited it", "held inherited", 7, 0, false, 0},
@@ -46,7 +50,7 @@ func TestRights(t *testing.T) {
 		if c.other != 0 {
 			r.orders["c"] = schema.Opening{ID: c.other}
 		}
-		own := claim{node: "b", opening: 5, local: is("local"), held: is("held"), writing: is("writing")}
+		own := claim{node: "b", opening: 5, local: is("local"), held: is("held"), regrant: is("regrant"), writing: is("writing")}
 		if writes, next := r.mayWrite(own), r.next([]claim{own}); writes != c.writes || next != c.next {
 			t.Errorf("%+v: writes %v, next %d", c, writes, next)
 		}

@@ -85,7 +85,7 @@ func (s *session) greet(r *bufio.Reader, w *bufio.Writer) error {
 	if err := readJSON(r, kindHello, &h); err != nil {
 		return err
 	}
-	s.opening, s.held = h.Opening, h.Held
+	s.opening, s.held, s.regrant = h.Opening, h.Held, h.Regrant
 	writer, err := s.gate.admit(s)
 	if err != nil {
 		refusal := failure(0, err)

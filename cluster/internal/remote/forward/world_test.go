@@ -135,7 +135,7 @@ func inWorld(t *testing.T, test func(*world)) {
 		w := &world{t: t, dir: t.TempDir(), gates: map[string]*Gate{}, orders: map[string]schema.Opening{}, primary: "a",
 			engine: &engine{records: []record{{end: Point{1, 1, 0}}}}, ids: 1, wake: make(chan struct{}, 1)}
 		for _, node := range nodes {
-			w.gates[node] = NewGate(node, func() { wait.TrySend(w.wake) })
+			w.gates[node] = NewGate(node, patience, func() { wait.TrySend(w.wake) })
 		}
 		defer func() {
 			for _, c := range w.clients {

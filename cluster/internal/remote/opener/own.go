@@ -238,7 +238,7 @@ func (p *Part) publishOwn(s *symlinktree.Snapshot, msgs message.Set) {
 		problem = errors.New(text)
 	}
 	state.ID, state.Primary, state.Writes, state.Stale, state.Problem = p.own.id, c.Primary, c.Writes, c.Stale, brief(problem)
-	state.Superseded = c.Held && !c.Writes && c.Primary != ""
+	state.Superseded = c.Superseded
 	p.Put(link.To(state))
 }
 

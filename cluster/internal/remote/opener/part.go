@@ -54,7 +54,7 @@ type Part struct {
 
 // New returns the part of a resource.
 func New(cfg Config) *Part {
-	gate := forward.NewGate(cfg.Node, cfg.Wake)
+	gate := forward.NewGate(cfg.Node, cfg.Patience, cfg.Wake)
 	return &Part{Config: cfg, Gate: gate, Route: &forward.Route{Gate: gate},
 		live: liveState{retry: local.Backoff{Min: time.Minute, Max: time.Hour}}}
 }
