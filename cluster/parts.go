@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/internal/merge"
 	"mars/cluster/internal/peers"
+	"mars/cluster/local"
 	"mars/device"
 	"mars/symlinktree"
 )
@@ -43,7 +44,7 @@ func (n *Node) mergeConfig() merge.Config {
 		Proofs: n.proofs, MaxLinks: n.cfg.maxLinks(),
 		Replica: func(r symlinktree.Resource) merge.Replica {
 			if w := n.worker(r); w != nil {
-				return mergeReplica{w}
+				return mergeReplica{w.Replica}
 			}
 			return nil
 		},
@@ -53,8 +54,8 @@ func (n *Node) mergeConfig() merge.Config {
 	}
 }
 
-// mergeReplica is a worker as merge.Replica.
-type mergeReplica struct{ *worker }
+// mergeReplica is the replica of a worker as merge.Replica.
+type mergeReplica struct{ *local.Replica }
 
 func (r mergeReplica) Open() bool { return r.Engine() != nil }
 

@@ -29,7 +29,8 @@ func (w *worker) closeDeviceForRewind(f *plan.Facts) {
 		return
 	}
 	w.device.Reserve(rewindReason)
-	if w.device.Facts(f); f.OpenCount > 0 || len(remote.Openings(w.Links(), w.Res)) > 0 { // again, now that no client can connect
+	var now plan.Facts // counted again, because no client can connect any more
+	if w.device.Facts(&now); now.OpenCount > 0 || len(remote.Openings(w.Links(), w.Res)) > 0 {
 		w.past.DeviceInUse()
 		return
 	}

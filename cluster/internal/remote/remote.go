@@ -60,6 +60,12 @@ func Serving(t schema.Getter, r symlinktree.Resource) (state schema.ServingState
 	return state
 }
 
+// HandedOver reports whether a live handover of host has made the present designation.
+func HandedOver(t schema.Reader, r symlinktree.Resource, host string) bool {
+	designated := schema.Primary.Of(r).Read(t).Stamp
+	return designated != 0 && schema.Serving.Of(r, host).Read(t).V.Handed == designated
+}
+
 // IsOpener reports whether a node has an opening, or still has the device of a revoked one.
 func IsOpener(t schema.Getter, r symlinktree.Resource, host string) bool {
 	return schema.OpenOrder.Of(r, host).Exists(t) || schema.Opened.Of(r, host).Exists(t)

@@ -3,6 +3,7 @@ package clients
 import (
 	"slices"
 
+	"mars/cluster/internal/remote"
 	"mars/cluster/internal/role/takeover"
 	"mars/cluster/internal/state/buildtag"
 	"mars/internal/format/schema"
@@ -87,7 +88,7 @@ func mayLoseWrites(s *symlinktree.Snapshot, r symlinktree.Resource, node string,
 		return true
 	case lossless.V && lossless.Stamp > designated:
 		return false
-	case designated != 0 && schema.Serving.Of(r, current.Host).Get(s).Handed == designated: // node had the whole log by then
+	case remote.HandedOver(s, r, current.Host): // node had the whole log by then
 		return false
 	case current.Host == node: // it takes the role back without the logs of its successor
 		return forced && schema.PrevPrimary.Of(r).Exists(s) && designated > schema.Epoch.Of(r, node).Read(s).Stamp

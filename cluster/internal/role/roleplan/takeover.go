@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"mars/cluster/internal/admission/trust"
+	"mars/cluster/internal/remote"
 	"mars/cluster/internal/role/takeover"
 	"mars/cluster/internal/state/message"
 	"mars/cluster/internal/state/planning"
@@ -73,7 +74,7 @@ func otherPrimary(d *planning.Decision) string {
 // follow an older designation and become primary at the same moment, if two administrators have designated two nodes.
 func memberWithOldDesignation(d *planning.Decision) string {
 	order := schema.Primary.Of(d.Res).Read(d.Tree)
-	if slices.ContainsFunc(d.Members, func(m string) bool { return schema.Serving.Of(d.Res, m).Get(d.Tree).Handed == order.Stamp }) && order.Stamp != 0 {
+	if slices.ContainsFunc(d.Members, func(m string) bool { return remote.HandedOver(d.Tree, d.Res, m) }) {
 		return "" // the role comes straight from the actual primary, and an application waits
 	}
 	for _, m := range d.Members {

@@ -238,9 +238,17 @@ func checkLack(t status.Tree, r symlinktree.Resource, host string, f Failover, i
 	return nil
 }
 
-// planRevoke closes the opening on a primary that host passes over, so that the application can start elsewhere.
+// revokedOpener returns the primary that host passes over, if that has an opening; else "".
+func revokedOpener(t status.Tree, r symlinktree.Resource, host string) string {
+	if old := rules.OldPrimary(t, r); old != host && schema.OpenOrder.Of(r, old).Exists(t) {
+		return old
+	}
+	return ""
+}
+
+// planRevoke closes the opening of revokedOpener, so that the application can start elsewhere.
 func planRevoke(t status.Tree, r symlinktree.Resource, host string) []change.Op {
-	if old := rules.OldPrimary(t, r); old != "" && old != host && schema.OpenOrder.Of(r, old).Exists(t) {
+	if old := revokedOpener(t, r, host); old != "" {
 		return []change.Op{change.Delete(schema.OpenOrder.Of(r, old).Path)}
 	}
 	return nil

@@ -50,7 +50,7 @@ func (f *Failover) describeOpenings(c *status.Context) {
 	for _, o := range remote.Openings(t, r) {
 		fate := "it can become stale, and then its users get errors"
 		switch {
-		case o.Host != c.Host && o.Host == rules.OldPrimary(t, r): // see planRevoke
+		case o.Host == revokedOpener(t, r, c.Host):
 			fate = "it is closed by force, and its users get errors"
 		case o.Host != c.Host && c.Silent(o.Host):
 			fate = fmt.Sprintf("that node is silent; if it stays dead: marsadm close-device %s --host=%s --force", r, o.Host)
