@@ -41,6 +41,29 @@ func TestFillClone(t *testing.T) {
 	})
 }
 
+// The past of a member that lags may never get the present content, so the primary keeps that itself.
+func TestRewindBesideLaggingPast(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		x := newVerified(t, nil, "a", "b")
+		a, b := x.nodes[0], x.nodes[1]
+		b.retain()
+		a.await("hears of the past of b", func() bool { return schema.Retained.Of("r0", "b").Get(a.node.tree).Growing })
+		w := a.node.worker("r0")
+		snap, err := w.Engine().TakeSnapshot(t.Context(), snapshot.Spec{Name: "s"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.put(schema.Connect.Of("r0", "b").To(false))
+		x.writeBlock(0, 7)
+		a.awaitLink(d0+"actual-a/open-count", "0")
+		moment := schema.SnapshotMoment{Name: "s", Host: "a", At: snap.Info().At.String()}
+		result, err := w.job(t.Context(), "T", schema.SnapshotRequest{Order: schema.OrderRewind, Moment: moment.String()}, func(string) {})
+		if err != nil || !strings.Contains(result, "before-rewind-1") {
+			t.Errorf("got %v, %v; want the snapshot before-rewind-1", result, err)
+		}
+	})
+}
+
 // The next marsd repeats a rewind whose request is still there. It names the snapshot of the first attempt.
 func TestRepeatedRewindKeepsUndo(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {

@@ -54,7 +54,7 @@ type Rewound struct {
 	Changed  int64     // bytes that were written since the moment
 	Written  int64     // ... and have differed; 0 in a dry run
 	Before   string    // the position with the former content; a rewind to it undoes this one, unless Undo is set
-	Undo     string    // the new snapshot with the former content, if no member keeps the past
+	Undo     string    // the new snapshot with the former content, if the primary keeps no past
 	Result
 }
 

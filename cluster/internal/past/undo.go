@@ -17,8 +17,9 @@ import (
 	"mars/symlinktree"
 )
 
-// keepPresent takes a snapshot before a rewind to a snapshot, unless the past of a member has the present content. So a
-// complete rewind can be undone without retention, too. It returns the name of a new snapshot.
+// keepPresent takes a snapshot before a rewind to a snapshot, unless the past of this node has the present content.
+// The past of another member does not count: that member can lag, and never get the content. It returns the name of a
+// new snapshot.
 func (w *rewinder) keepPresent(
 	ctx context.Context, eng *device.Engine, request string, r schema.SnapshotRequest, result *schema.RewindResult,
 ) (taken string, err error) {
@@ -30,11 +31,8 @@ func (w *rewinder) keepPresent(
 		return "", withoutUndo(r, result, errors.New(kept.Detail))
 	}
 	s := w.r.Links()
-	members := symlinktree.Members(s, w.r.Res)
-	keeps := func(m string) bool {
-		return schema.Retained.Of(w.r.Res, m).Get(s).Growing && (m == w.r.Node || w.cfg.Alive()[m])
-	}
-	if _, ofSnapshot := schema.ParseSnapshotMoment(r.Moment); !ofSnapshot || w.Unfinished() || slices.ContainsFunc(members, keeps) {
+	members, keeps := symlinktree.Members(s, w.r.Res), w.store.Timeline().Growing()
+	if _, ofSnapshot := schema.ParseSnapshotMoment(r.Moment); !ofSnapshot || w.Unfinished() || keeps {
 		return "", nil
 	}
 	spec := snapshot.Spec{Token: undoPrefix + request}

@@ -170,7 +170,7 @@ type RewindResult struct {
 	Written int64  `json:"written"` // bytes that have differed
 	Before  string `json:"before"`  // the position before the rewind; "": it lies inside another one
 
-	Undo   string `json:"undo,omitempty"`   // the snapshot of the primary with the former content, if no member keeps the past
+	Undo   string `json:"undo,omitempty"`   // the snapshot of the primary with the former content, if it keeps no past
 	Risk   string `json:"risk,omitempty"`   // why the source refuses the rewind without --force
 	Digest string `json:"digest,omitempty"` // of what the rewind would write; only if the primary has asked for it
 }
