@@ -133,6 +133,31 @@ func TestArchiveOverDays(t *testing.T) {
 	})
 }
 
+// TestArchiveAtStop: a write between two uploads ends the state "current" at once, and a stop of marsd stores that write.
+func TestArchiveAtStop(t *testing.T) {
+	for _, names := range [][]string{{"a"}, {"a", "b"}} {
+		runInFakeTime(t, strings.Join(names, ""), func(t *testing.T) {
+			policy := archive.Policy{Keep: 24 * time.Hour}
+			x := newArchived(t, policy, names...)
+			x.order(archive.Order{Action: archive.Set, Target: x.target, Policy: policy, Interval: 10 * time.Minute}, "done")
+			x.store(1)
+			x.writer.await("has a current archive", func() bool { return x.state().Current })
+			x.writeBlock(2*4096, 2)
+			began, end := time.Now(), x.nodes[0].logEnd()
+			x.writer.await("has an archive that lacks a write", func() bool { return !x.state().Current })
+			if took := time.Since(began); took > 2*x.writer.cfg.Scan {
+				t.Errorf("the archive has counted as current for %v after a write", took)
+			}
+			if x.has(end, 2) {
+				t.Fatal("the write was stored before the interval has passed")
+			}
+			if x.writer.stop(); !x.has(end, 2) {
+				t.Error("the archive lacks the last write")
+			}
+		})
+	}
+}
+
 // TestArchiveAfterLongOutage: the target is away for longer than the retention. One image of the changes bridges the gap.
 func TestArchiveAfterLongOutage(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {

@@ -166,6 +166,9 @@ func (w *worker) run() {
 			return
 		}
 		if w.Closing.Load() && w.step.name == "" && w.Engine() == nil && !w.device.Exported() {
+			if !w.n.HandsOver() { // otherwise clients wait for the next marsd, which continues the archive
+				w.archiver.Drain()
+			}
 			w.logs.closeChain()
 			return
 		}

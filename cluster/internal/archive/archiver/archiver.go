@@ -77,6 +77,28 @@ func New(r *local.Replica, cfg Config) *Archiver {
 	return a
 }
 
+// drainLimit is how long a stop of marsd waits for the archive.
+const drainLimit = 10 * time.Second
+
+// Drain stores the writes that the past has and the continuous archive lacks, before marsd stops. It does not wait for a
+// target that fails, nor for an image.
+func (a *Archiver) Drain() {
+	f := a.continuous.Load()
+	if f == nil || !a.r.Member() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(a.ctx, drainLimit)
+	defer cancel()
+	_, err := a.awaitDemand(ctx, &demand{}, func(string) {
+		if f.progress.Load().hindered {
+			cancel()
+		}
+	})
+	if err != nil {
+		a.r.Log.Warn("the archive can lack the last writes until marsd runs again", "state", f.progress.Load().text)
+	}
+}
+
 // Close ends all work. No Job may run.
 func (a *Archiver) Close() {
 	a.stop()
@@ -92,6 +114,9 @@ func (a *Archiver) hasEnded() bool {
 
 // Round starts the work that is due. The worker of the resource calls it in each round. It does not block.
 func (a *Archiver) Round() {
+	if f, eng := a.continuous.Load(), a.r.Engine(); f != nil && eng != nil {
+		f.noticeWrites(eng)
+	}
 	if a.ctx.Err() != nil || !wait.TrySend(a.orders) {
 		return
 	}

@@ -53,6 +53,16 @@ type followerState struct {
 	served *demand // the last one that is fulfilled
 	tip    state
 	text   string
+
+	current  logfile.Position // the archive is published as current at this position; zero: it is not current
+	hindered bool             // a failure, or the image after a gap, comes before the next writes
+}
+
+// noticeWrites wakes the follower if it has published as current an archive that lacks writes now.
+func (f *follower) noticeWrites(eng *device.Engine) {
+	if at := f.progress.Load().current; !at.Log.IsZero() && at != eng.Status().IngestEnd {
+		wait.TrySend(f.wake)
+	}
 }
 
 // follow starts the follower. orders is held.
@@ -319,12 +329,12 @@ func stampOf(t time.Time) symlinktree.Stamp {
 func (f *follower) show() {
 	s := schema.ArchiveState{Target: f.Target, Keep: int64(f.Policy.Keep / time.Second), Daily: f.Policy.Daily, Lock: int64(f.Policy.Lock / time.Second),
 		Interval: int64(f.Interval / time.Second), Current: f.checkCurrent(), Oldest: stampOf(f.Oldest), To: stampOf(f.complete)}
-	p := &followerState{served: f.served, tip: f.Tip, text: f.describe()}
+	p := &followerState{served: f.served, tip: f.Tip, text: f.describe(), hindered: f.problem != nil || f.Pending.Gap != ""}
 	if f.Tip.ID != "" {
 		s.From, s.At = stampOf(f.From), f.Cursor.At.String()
 	}
 	if s.Current {
-		s.To = stampOf(f.Tip.Time)
+		s.To, p.current = stampOf(f.Tip.Time), f.Cursor.At
 	}
 	if !f.older(f.From, min(day, f.Policy.Keep)) && f.Pending.Gap == "" {
 		s.Gap = f.Gap

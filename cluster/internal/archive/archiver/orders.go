@@ -204,9 +204,21 @@ func (a *Archiver) await(ctx context.Context, awaitReplay bool, progress func(st
 	if err == nil {
 		_, err = a.cfg.Past.Position(ctx) // the timeline has the writes now
 	}
+	if err != nil {
+		return result, err
+	}
+	tip, err := a.awaitDemand(ctx, d, progress)
+	if err == nil {
+		result.At, result.Time = tip.At.String(), tip.Time
+	}
+	return result, err
+}
+
+// awaitDemand passes a demand to the follower, and returns the newest stored state when the follower has fulfilled it.
+func (a *Archiver) awaitDemand(ctx context.Context, d *demand, progress func(string)) (tip state, err error) {
 	for d.number = a.demands.Add(1); err == nil; err = wait.Sleep(ctx, a.cfg.Poll/10) {
 		if _, set := a.file.continuous(); !set {
-			return result, fmt.Errorf("%s has no archive of %s", a.r.Node, a.r.Res)
+			return tip, fmt.Errorf("%s has no archive of %s", a.r.Node, a.r.Res)
 		}
 		f := a.continuous.Load()
 		if f == nil {
@@ -217,11 +229,10 @@ func (a *Archiver) await(ctx context.Context, awaitReplay bool, progress func(st
 		}
 		p := f.progress.Load()
 		if progress(p.text); p.served != nil && p.served.number >= d.number {
-			result.At, result.Time = p.tip.At.String(), p.tip.Time
-			break
+			return p.tip, nil
 		}
 	}
-	return result, err
+	return tip, err
 }
 
 // lagPolls is how long a backup waits for replay, in multiples of Config.Poll.
