@@ -71,7 +71,7 @@ func newTestNodes(t *testing.T, names ...string) map[string]*testNode {
 	secret := transport.NewSecret()
 	nodes := make(map[string]*testNode)
 	for i, name := range names {
-		dir := t.TempDir()
+		dir := testutil.MemoryDir(t)
 		addr := testutil.Loopback()
 		cfg := DefaultConfig(filepath.Join(dir, "mars"), name)
 		network, inMemory := networks.Load(t)

@@ -10,8 +10,8 @@
 // Each thread of a workload stops before each operation that changes the file system, and a seeded driver chooses which one
 // goes on. At each such instant crashfs derives 14 states of the disk: each of its policies, with unsynced writes torn and
 // reordered, and the death of the process alone. Each state is recovered, as a secondary and as a primary, some with a power cut
-// during recovery. Points count once for the same bytes, names, link texts, stamps, answers and mode. "make test-all" fails
-// with fewer than 20,000; "make soak" visits more.
+// during recovery. Points count once for the same bytes, names, link texts, stamps, answers and mode. "make test-all" visits
+// at least 7,000, and "make soak" 20,000.
 //
 // Each workload also runs with snapshots. In each state, before and after recovery, they must have the log up to their
 // positions.

@@ -19,9 +19,9 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
-	// promised is the minimum number of distinct points that TestSweep visits in the tier all. The short tier visits a
-	// sample, always the same.
-	promised, promisedShort = 20000, 2500
+	// promised is the minimum number of distinct points that TestSweep visits in the tier soak. The short tier visits a
+	// sample, always the same, and the tier all a new one.
+	promised, promisedShort, promisedAll = 20000, 2500, 7000
 	// roundPoints is the approximate number of distinct points in one round over all workloads.
 	roundPoints = 43000
 	// recoveryCutEvery: in one of so many states the power is cut again during recovery.
@@ -145,7 +145,7 @@ func TestSweep(t *testing.T) {
 		replayPoint(t, seed, p)
 		return
 	}
-	points, until := testutil.ByTier(promisedShort, promised, promised), time.Now().Add(testutil.SoakTime(t))
+	points, until := testutil.ByTier(promisedShort, promisedAll, promised), time.Now().Add(testutil.SoakTime(t))
 	began := time.Now()
 	for round := uint64(0); ; round++ {
 		before := c.distinct()

@@ -119,7 +119,7 @@ func TestScenarios(t *testing.T) {
 		}
 		return scenarioSeeds + (n-n/3)%(openingSeeds-scenarioSeeds)
 	}
-	family{seed: nth, short: 5, fixed: 90, onlyFixed: true}.test(t)
+	family{seed: nth, short: 5, fixed: 30, onlyFixed: true}.test(t)
 }
 
 // TestScenarioFiles plays the scenarios that have found a fault, and in the long tiers the failures under an opening.

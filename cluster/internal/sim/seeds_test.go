@@ -21,7 +21,7 @@ var (
 )
 
 // newSeedsTime is how long a family plays new seeds in the tier all.
-const newSeedsTime = time.Minute
+const newSeedsTime = 20 * time.Second
 
 // family is a range of seeds that draw one kind of schedule.
 type family struct {

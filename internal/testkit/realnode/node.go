@@ -64,7 +64,7 @@ func (n *Node) Link(path string) string {
 // Environ returns the whole environment of the node's programs.
 func (n *Node) Environ() []string {
 	env := slices.DeleteFunc(os.Environ(), func(e string) bool {
-		return strings.HasPrefix(e, "MARS_") || strings.HasPrefix(e, "NOTIFY_SOCKET=")
+		return strings.HasPrefix(e, "MARS_") || strings.HasPrefix(e, "NOTIFY_SOCKET=") || strings.HasPrefix(e, "GOGC=")
 	})
 	env = append(env, "MARS_ROOT="+n.Root(), "MARS_NODE="+n.Name, "MARS_SECRET="+n.Secret, "GORACE=atexit_sleep_ms=0")
 	return append(env, n.Env...)

@@ -18,6 +18,9 @@ import (
 // with one thread can take six times its processor time.
 const hangLimit = 90 * time.Minute
 
+// rareCollection lets compiler, linker and tests trade memory for processor time. Package realnode hides it from marsd.
+const rareCollection = "GOGC=400"
+
 // report is the result of a part.
 type report struct {
 	results
@@ -59,7 +62,7 @@ func (s *suite) runCommands(p *part, scenario time.Duration) (processor time.Dur
 	}
 	defer os.RemoveAll(scratch)
 	lines, err := s.commands(p, scratch)
-	env := slices.Concat(os.Environ(), p.env, []string{"MARS_TESTS=" + p.runsAs().String(), testutil.RequireVariable + "=1"})
+	env := slices.Concat(os.Environ(), p.env, []string{"MARS_TESTS=" + p.runsAs().String(), testutil.RequireVariable + "=1", rareCollection})
 	if p.scenarios > 0 {
 		env = append(env, "MARS_SOAK="+max(scenario, time.Second).Round(time.Second).String())
 	}

@@ -62,11 +62,11 @@ func run() error {
 	return s.test(chosen)
 }
 
-// choose returns the parts that a tier runs: the tier all includes the short parts, and soak has only its own. If names
-// is not empty, it returns only the parts that match one of its patterns.
+// choose returns the parts that a tier runs: its own, and in the tier all the short ones that no long part repeats. If
+// names is not empty, it returns only the parts that match one of its patterns.
 func choose(table []part, tier testutil.Tier, names string) ([]part, error) {
 	chosen := slices.DeleteFunc(slices.Clone(table), func(p part) bool {
-		return p.tier != tier && (tier != testutil.TierAll || p.tier != testutil.TierShort)
+		return p.tier != tier && (tier != testutil.TierAll || p.tier != testutil.TierShort || p.repeated)
 	})
 	patterns := strings.FieldsFunc(names, func(r rune) bool { return r == ',' || r == ' ' })
 	if len(patterns) == 0 {

@@ -35,6 +35,8 @@ type part struct {
 	exact     bool     // with the runtime that repeats a simulation exactly, on one processor
 	env       []string // further environment
 
+	repeated bool // of the short tier: long parts run all its tests, too, so make test-all leaves it out
+
 	waits bool // starts real programs and mostly waits for them, so it runs beside parts that compute
 	alone bool // needs all processors
 

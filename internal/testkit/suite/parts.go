@@ -45,8 +45,12 @@ var (
 		"cluster:TestVolumeIsAddedInUse", "cluster:TestMergeByLinks", "cluster:TestDamagedCopyHeals",
 	}
 
-	// buildMutants has the short tests that only start go test, for which the race detector does nothing.
-	buildMutants = []string{"device:TestLineageMutants", "cluster/history:TestMutants", forward + ":TestMutants"}
+	// concurrentFeatures adds to concurrent in make test-all. make soak runs all other tests with the race detector.
+	concurrentFeatures = []string{
+		"cluster:TestArchiveAtStop", "cluster:TestArchiveOfWrongCopy", "cluster:TestFillClone", "cluster:TestRepairByLog",
+		"cluster/fetch", "cluster/fullsync", "cluster/export", "cluster/internal/pool/...", "device/kernel",
+		sim + ":TestSnapshots", sim + ":TestLiveHandoverFaults",
+	}
 
 	seeds   = []string{sim + ":TestSim", sim + ":TestRounds", sim + ":TestVolumes", sim + ":TestScenarios"}
 	stories = []string{sim + ":TestStories", sim + ":TestRoundStories"}
@@ -58,17 +62,17 @@ var (
 
 var shortParts = []part{
 	{name: "e2e", about: "real programs and foreign clients, one test for each feature", budget: 3 * minute,
-		tests: append([]string{"e2e/storage", "e2e/csi"}, e2ePackages()...), waits: true, reads: manual},
+		tests: append([]string{"e2e/storage", "e2e/csi"}, e2ePackages()...), waits: true, repeated: true, reads: manual},
 	{name: "sim", about: "simulated clusters: each story once, 25 seeds, the mutants", budget: 2*minute + 30*second,
-		tests: []string{sim}, exact: true},
+		tests: []string{sim}, exact: true, repeated: true},
 	{name: "race", about: "the race detector where goroutines share state", budget: 2*minute + 30*second,
 		tests: concurrent, race: true, reads: manual},
 	{name: "unit", about: "all other short tests", budget: 4 * minute,
-		tests: []string{adm, "cluster", "..."}, except: slices.Concat(special, concurrent), reads: everything},
+		tests: []string{adm, "cluster", "..."}, except: slices.Concat(special, concurrent), repeated: true, reads: everything},
 	{name: "lint", about: "gofmt, go vet, staticcheck, go mod tidy", budget: minute,
 		command: []string{"make", "--no-print-directory", "lint"}, reads: everything},
 	{name: "sweep", about: "a sample of the crash points, and their mutants", budget: 30 * second,
-		tests: []string{"device/sweep"}},
+		tests: []string{"device/sweep"}, repeated: true},
 }
 
 // e2eGroups divides the tests with real programs by feature. The budgets are those of the tier all.
@@ -106,22 +110,16 @@ func e2eParts(change func(p *part)) []part {
 }
 
 var longParts = slices.Concat(e2eParts(func(*part) {}), []part{
-	{name: "sim-seeds", about: "the recorded seeds, then new ones for a minute", budget: 4 * minute,
+	{name: "sim-seeds", about: "the recorded seeds, then new ones", budget: 4 * minute,
 		tests: seeds[:1], exact: true},
 	{name: "unit-nodes", about: "long tests and mutants of nodes", budget: 5 * minute,
 		tests: []string{"cluster"}, reads: manual},
 	{name: "sim-rounds", about: "as sim-seeds, with several rounds, with volumes, and with all commands", budget: 4 * minute,
 		tests: seeds[1:], exact: true},
-	{name: "race-nodes", about: "the other short tests of nodes, with the race detector", budget: 5 * minute,
-		tests:  []string{"cluster", "cluster/...", sim + ":TestSnapshots"},
-		except: slices.Concat(concurrent, buildMutants, []string{sim + "/...", "cluster/internal/cli/..."}),
-		race:   true, onlyShort: true, reads: manual},
+	{name: "race-features", about: "the goroutines of further features, with the race detector", budget: 2 * minute,
+		tests: concurrentFeatures, race: true, onlyShort: true},
 	{name: "sim-stories", about: "the schedules that have found a fault, in three variants", budget: 3 * minute,
 		tests: stories, exact: true},
-	{name: "race-other", about: "the other short tests of marsd's packages, with the race detector", budget: 5 * minute,
-		tests:  []string{"device", "transport", "device/...", "internal/...", "cmd/marsd", "cmd/internal/web", "e2e/internal/crashdisk"},
-		except: slices.Concat(concurrent, buildMutants, special, []string{"internal/testkit/released", ownDir}),
-		race:   true, onlyShort: true, reads: manual},
 	{name: "sim-scripts", about: "scripted simulations with more seeds", budget: 3 * minute,
 		tests: []string{sim}, except: slices.Concat(seeds, stories), exact: true},
 	{name: "unit-other", about: "long tests and mutants of all other packages", budget: 5 * minute, reads: everything,
@@ -131,7 +129,7 @@ var longParts = slices.Concat(e2eParts(func(*part) {}), []part{
 	{name: "unit-planners", about: "long tests and mutants of the packages below cluster", budget: 4 * minute,
 		tests: []string{"cluster/..."}, except: []string{"cluster", adm, sim + "/..."}, reads: manual},
 	{name: "unit-marsadm", about: "long tests of marsadm", budget: 3 * minute, tests: []string{adm}, reads: manual},
-	{name: "sweep-all", about: "20,000 crash points or more", budget: 7 * minute, tests: []string{"device/sweep"}},
+	{name: "sweep-all", about: "a new and larger sample of the crash points", budget: 2 * minute, tests: []string{"device/sweep"}},
 	{name: "vm", about: "a stock kernel in virtual machines: restart, power cut, handover", budget: 5 * minute,
 		tests: []string{"vmtest"}, except: slices.Concat(ublkOnly, measurements), env: []string{"VMTEST=require"}, alone: true},
 })

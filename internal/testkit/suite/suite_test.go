@@ -31,6 +31,10 @@ func TestEachTestHasAPart(t *testing.T) {
 		if !inShort && x.dir != "vmtest" && x.dir != "e2e/kubernetes" {
 			t.Errorf("make test does not select %s", x)
 		}
+		isLong := func(p part) bool { return p.runsAs() == testutil.TierAll && p.selects(x) }
+		if slices.ContainsFunc(parts, func(p part) bool { return p.repeated && p.selects(x) }) && !slices.ContainsFunc(parts, isLong) {
+			t.Errorf("make test-all does not select %s", x)
+		}
 		first := map[string]string{}
 		for _, p := range parts {
 			if p.tier == testutil.TierSoak || !p.selects(x) {
@@ -242,13 +246,14 @@ func TestPlanSoak(t *testing.T) {
 }
 
 func TestChoose(t *testing.T) {
-	table := []part{{name: "unit"}, {name: "e2e-a", tier: testutil.TierAll}, {name: "e2e-b", tier: testutil.TierAll}, {name: "vm", tier: testutil.TierSoak}}
+	table := []part{{name: "unit"}, {name: "sim", repeated: true},
+		{name: "e2e-a", tier: testutil.TierAll}, {name: "e2e-b", tier: testutil.TierAll}, {name: "vm", tier: testutil.TierSoak}}
 	for _, row := range []struct {
 		tier  testutil.Tier
 		names string
 		want  int // -1: an error
 	}{
-		{testutil.TierShort, "", 1}, {testutil.TierAll, "", 3}, {testutil.TierSoak, "", 1},
+		{testutil.TierShort, "", 2}, {testutil.TierAll, "", 3}, {testutil.TierSoak, "", 1},
 		{testutil.TierAll, "e2e-*", 2}, {testutil.TierAll, "unit, e2e-b", 2}, {testutil.TierAll, "unit,vm", -1}, {testutil.TierAll, "[", -1},
 	} {
 		chosen, err := choose(table, row.tier, row.names)

@@ -46,18 +46,3 @@ func DropCached(name string) error {
 	}
 	return errors.Join(f.Sync(), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED), f.Close())
 }
-
-// Tmpfs is t.TempDir on a tmpfs. It skips the test if there is none.
-func Tmpfs(t testing.TB) string {
-	t.Helper()
-	dir, err := os.MkdirTemp("/dev/shm", "mars-test-")
-	if err != nil {
-		Skip(t, err.Error())
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	var fs unix.Statfs_t
-	if unix.Statfs(dir, &fs) != nil || fs.Type != unix.TMPFS_MAGIC {
-		Skip(t, "/dev/shm is no tmpfs")
-	}
-	return dir
-}

@@ -67,8 +67,13 @@ type rig struct {
 	seen    int64         // rounds of the simulated marsd until then
 }
 
+// rigDirLength is the length of the path of a rig. The columns and line breaks of expected outputs depend on it.
+const rigDirLength = 52
+
 func newRig(t testing.TB, node string) *rig {
-	dir := t.TempDir()
+	dir := testutil.MemoryDir(t) + "/"
+	dir += strings.Repeat("x", max(1, rigDirLength-len(dir)))
+	must(t, os.Mkdir(dir, 0o700))
 	r := &rig{t: t, root: filepath.Join(dir, "mars"), dir: dir, node: node, vars: map[string]string{}, looked: time.Now()}
 	r.Place = treetext.Place{Root: r.root, Dir: dir}
 	must(t, os.Mkdir(r.root, 0o700))
