@@ -23,6 +23,14 @@ func members(t *testing.T, r string) (a, b *testNode) {
 	return a, b
 }
 
+// stopFetch returns when a knows that b fetches no more.
+func stopFetch(a, b *testNode) {
+	a.t.Helper()
+	a.awaitLink("resource-r0/actual-b/is-copying", "1") // a 0 could be older than the order
+	b.put("resource-r0/todo-b/connect", "0")
+	a.awaitLink("resource-r0/actual-b/is-copying", "0")
+}
+
 // flushAsync starts a FLUSH.
 func flushAsync(c *nbdclient.Client) <-chan error {
 	ended := make(chan error, 1)
@@ -66,8 +74,7 @@ func testSyncModes(t *testing.T) {
 	}
 	degraded(false)
 
-	b.put("resource-r0/todo-b/connect", "0")
-	a.awaitLink("resource-r0/actual-b/is-copying", "0")
+	stopFetch(a, b)
 	write(t, c, 4096, []byte{2: 2, 4095: 0})
 	f := flushAsync(c)
 	a.awaitLink("resource-r0/actual-a/sync-waiting", "1")
@@ -87,8 +94,7 @@ func testSyncModes(t *testing.T) {
 
 	a.put(mode, "near,1,300")
 	shows("near,1,300")
-	b.put("resource-r0/todo-b/connect", "0")
-	a.awaitLink("resource-r0/actual-b/is-copying", "0")
+	stopFetch(a, b)
 	write(t, c, 8192, []byte{3: 3, 4095: 0})
 	began := time.Now()
 	if err := <-flushAsync(c); err != nil || time.Since(began) < 250*time.Millisecond {
@@ -172,8 +178,7 @@ func testDegradedStays(t *testing.T) {
 	const state = "resource-r0/actual-a/sync-degraded"
 	a, b := members(t, r)
 	c := a.device(r)
-	b.put("resource-r0/todo-b/connect", "0")
-	a.awaitLink("resource-r0/actual-b/is-copying", "0")
+	stopFetch(a, b)
 	write(t, c, 0, []byte{1: 1, 4095: 0})
 	if err := c.Flush(t.Context()); err != nil {
 		t.Fatal(err)

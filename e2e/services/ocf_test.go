@@ -350,7 +350,7 @@ func TestOCFFailover(t *testing.T) {
 func TestOCFInstalled(t *testing.T) {
 	t.Parallel()
 	dir := rig.WorkDir(t)
-	rig.Tool(t, "make", "--silent", "-C", "../..", "-o", "build", "install", "BIN="+rig.Bin, "DESTDIR="+dir, "VERSION=test")
+	rig.Tool(t, "make", "--silent", "-C", "../..", "-o", "build", "install", "BIN="+rig.Bin, "DESTDIR="+dir, "PREFIX=/usr/local", "VERSION=test")
 	if _, err := exec.LookPath(filepath.Join(dir, "usr/lib/ocf/resource.d/mars/device")); err != nil {
 		t.Error(err)
 	}
