@@ -69,7 +69,7 @@ func CheckMember(t status.Tree, r symlinktree.Resource, host string, a Access, f
 	}
 	if !schema.Disk.Of(r, host).Exists(t) && !schema.Device.Of(r, host).Exists(t) {
 		return refusal.NotFound.New("members: "+Words(status.Members(t, string(r)))+
-			fmt.Sprintf("; marsadm join-resource %s DISK makes this host one", r),
+			fmt.Sprintf("; run it on one of them, or join with marsadm join-resource %s DISK", r),
 			"%s is not a member of it", host)
 	}
 	if have, want := schema.DiskSize.Of(r, host).Read(t), firstDiskNeeds(t, r, host); have.State != schema.Missing && have.V < want {

@@ -41,7 +41,8 @@ func (src Source) each(ctx context.Context, s *control.Session, single bool, vis
 	if err != nil {
 		return refusal.NotFound.New("", "%v", err)
 	} else if single && len(dirs) > 1 {
-		return refusal.New("choose one with --resource NAME", "%s has several resources: %s", name, strings.Join(dirs, ", "))
+		return refusal.New("choose one with --resource NAME; marsadm archive list shows their moments",
+			"%s has several resources: %s", name, strings.Join(dirs, ", "))
 	}
 	return refusal.Join(lists.Map(dirs, func(dir string) error {
 		a, err := archive.Open(ctx, st, dir, key, before.Time)
