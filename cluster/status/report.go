@@ -2,6 +2,7 @@ package status
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -220,6 +221,10 @@ func (c *Context) Report(host string) *Report {
 	r.Messages = reportMessages(c, message.Of(c.Resource(), host))
 	r.Broken = brokenLinks(c.AsWritten(), schema.ResourceDir.Of(c.Resource()).Path, schema.ResourceDefaultsDir.Of(c.Resource()).Path,
 		schema.StatusDir.Of(c.Resource(), host).Path, schema.TodoDir.Of(c.Resource(), host).Path)
+	for _, path := range slices.Sorted(maps.Keys(schema.LocalSettingsInForce(c.AsWritten(), c.Resource(), host))) {
+		text, _ := c.AsWritten().Get(path)
+		r.Broken = append(r.Broken, BrokenReport{path, symlinktree.CheckValue(path, text).Error()})
+	}
 	r.addVolumes(c)
 	return r
 }

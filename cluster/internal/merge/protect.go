@@ -16,7 +16,7 @@ import (
 const keptWhileProtected = schema.KeptWhileOpen | schema.KeptWhilePrimary | schema.Authored | schema.MergedFirst
 
 func (m *Merger) protects(r symlinktree.Resource) bool {
-	return schema.Protect.Of(r, m.cfg.Node).Get(m.tree)
+	return schema.ProtectionInForce(m.tree, r, m.cfg.Node)
 }
 
 // isProtected reports whether a protected replica depends on a link.

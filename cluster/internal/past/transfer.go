@@ -143,7 +143,7 @@ func (m *mover) attempt(ctx context.Context, order schema.PlacedReplica, report 
 	if err := cmp.Or(err, loss.CheckTransfer(m.r.Links(), m.r.Res, order)); err != nil {
 		return err
 	}
-	if schema.Protect.Of(m.r.Res, m.r.Node).Get(m.r.Tree) {
+	if schema.ProtectionInForce(m.r.Tree, m.r.Res, m.r.Node) {
 		return fmt.Errorf("%s protects its own past", m.r.Node)
 	}
 	if err := m.adoptRetention(ctx, from); err != nil {

@@ -78,7 +78,7 @@ func OrderFor(t status.Tree, node string, batch []change.Op) (order Order) {
 
 // CheckUnprotected refuses what would end the past that host protects. what completes "HOST does not".
 func CheckUnprotected(t status.Tree, r symlinktree.Resource, host, what string) error {
-	if !schema.Protect.Of(r, host).Get(t) && !schema.Protected.Of(r, host).Get(t) {
+	if !schema.ProtectionInForce(t, r, host) && !schema.Protected.Of(r, host).Get(t) {
 		return nil
 	}
 	return refusal.New(fmt.Sprintf("on %s: marsadm set-protection %s off", host, r),

@@ -142,5 +142,5 @@ func RevokedMaySee(node, peer string, e symlinktree.Entry, at schema.Place) bool
 // KeepsDeleted reports whether node protects its replica of a resource that another node has deleted. Only the tree of
 // node shows that.
 func KeepsDeleted(t schema.Getter, r symlinktree.Resource, node string) bool {
-	return schema.Protect.Of(r, node).Get(t) && schema.LastCopy.Of(r, node).Get(t)
+	return schema.ProtectionInForce(t, r, node) && schema.LastCopy.Of(r, node).Get(t)
 }

@@ -140,7 +140,7 @@ func Set(ctx context.Context, s *control.Session, t Target, p archive.Policy, in
 	case was.Target == name && shorter && !s.Force:
 		return refusal.WouldLoseData.New("--force sets it anyway; a --daily that is left out is reset", "this deletes moments that the archive keeps now")
 	}
-	needsPast := schema.Retention.Of(s.Res, s.Node).Get(s.Tree).Keep == 0
+	needsPast := schema.RetentionInForce(s.Tree, s.Res, s.Node).Keep == 0
 	if needsPast {
 		if err := pastops.SetRetention(ctx, s, schema.RetentionPolicy{Keep: queueRetention}); err != nil {
 			return err

@@ -100,6 +100,7 @@ func (l *lister) settingInForce(x listedSetting) string {
 	if !ok {
 		return "default"
 	}
+	e.Value = cmp.Or(schema.LocalSettingsInForce(c.Tree, c.Resource(), c.Host)[x.Link], e.Value)
 	if used := settingOf(c.Tree, e); !used.Broken {
 		return used.Value
 	}

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"mars/internal/format/schema"
 )
 
 // settingCases has a value for each set-* command. The test runs the command with args. If that needs marsd or another
@@ -102,4 +104,28 @@ resource-r0/actual-hostb/reason-err-broken-link -> $NOW-9 $NOW-9 broken-links ` 
 		}
 	}
 	r.put(link + " -> 0")
+}
+
+// A broken setting that stays on its node keeps the value that marsd has published, for each screen and for set-archive.
+func TestBrokenLocalSettings(t *testing.T) {
+	r := pairRig(t, "hostb", `resource-r0/local-hostb/retention -> 2w
+resource-r0/local-hostb/protected -> yes
+resource-r0/actual-hostb/protected -> 1`)
+	path, state := schema.Retained.Of("r0", "hostb").To(schema.TimelineState{Keep: 14 * 86400, Growing: true})
+	r.put(path + " -> " + state)
+	for command, wants := range map[string][]string{
+		"list settings": {`14d is in force; "2w" is broken`, `on is in force; "yes" is broken`},
+		"why r0":        {"broken link resource-r0/local-hostb/retention", `stays in force: "1209600,0,0"`, `stays in force: "1"`},
+	} {
+		out := r.run(strings.Fields(command)...).out
+		for _, want := range wants {
+			if !strings.Contains(out, want) {
+				t.Errorf("%s lacks %q:\n%s", command, want, out)
+			}
+		}
+	}
+	if out := r.run("--dry-run", "set-archive", "r0", r.dir+"/archive", "7d"); strings.Contains(out.out+out.err, "retention") {
+		t.Errorf("set-archive replaces the retention:\n%s%s", out.out, out.err)
+	}
+	r.put("resource-r0/local-hostb/retention -> 0,0,0\nresource-r0/local-hostb/protected -> 0")
 }

@@ -20,7 +20,7 @@ func SetProtection(ctx context.Context, s *control.Session, on bool) error {
 	if s.Host != s.Node {
 		return refusal.New("run it on "+s.Host, "only %s itself can set its protection", s.Host)
 	}
-	switch retention := schema.Retention.Of(s.Res, s.Host).Get(s.Tree); {
+	switch retention := schema.RetentionInForce(s.Tree, s.Res, s.Host); {
 	case !on:
 	case replicarules.CheckNotPrimary(s.Tree, s.Res, s.Host, false) != nil:
 		return refusal.New("protect the past on a secondary",

@@ -49,7 +49,7 @@ func (st *Storage) LacksRoom() string {
 }
 
 // Protected reports whether no order of another node may end the past of the resource here.
-func (st *Storage) Protected() bool { return schema.Protect.Of(st.r.Res, st.r.Node).Get(st.r.Tree) }
+func (st *Storage) Protected() bool { return schema.ProtectionInForce(st.r.Tree, st.r.Res, st.r.Node) }
 
 // EndForeign ends the snapshots before a disk is used that need not have its former content: they read the
 // unchanged blocks from the disk. A disk that differs and stays closed ends nothing, because the right one can return.

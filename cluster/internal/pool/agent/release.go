@@ -40,7 +40,7 @@ func (a *agent) release(ctx context.Context, s *control.Session, order pool.Rele
 func (a *agent) deleteDisks(ctx context.Context, s *control.Session, order pool.Release) error {
 	st := a.stores[order.Pool]
 	switch {
-	case schema.Protect.Of(s.Res, a.node).Get(a.tree):
+	case schema.ProtectionInForce(a.tree, s.Res, a.node):
 		return fmt.Errorf("%s protects its past of %s", a.node, s.Res)
 	case st == nil:
 		return errNoPool
@@ -76,7 +76,7 @@ func (a *agent) deleteDisks(ctx context.Context, s *control.Session, order pool.
 
 // deleteLogs deletes the logs that a deleted resource has left on this node.
 func (a *agent) deleteLogs(s *control.Session) error {
-	if schema.Protect.Of(s.Res, a.node).Get(a.tree) {
+	if schema.ProtectionInForce(a.tree, s.Res, a.node) {
 		return nil
 	}
 	return s.Apply(poolrules.PlanDeletedLogs(a.tree.Snapshot(), s.Res, s.Logs().List(string(s.Res))))

@@ -66,7 +66,7 @@ func PlanJoinPlaced(t status.Tree, in replicarules.JoinResourceInput) (batch []c
 func PlanMovedRetention(t status.Tree, r symlinktree.Resource, replica schema.PlacedReplica) []change.Op {
 	link := schema.Retention.Of(r, replica.Host)
 	policy := link.Parse(replica.Retention).V
-	if policy.Keep == 0 || link.Get(t).Keep > 0 {
+	if policy.Keep == 0 || schema.RetentionInForce(t, r, replica.Host).Keep > 0 {
 		return nil
 	}
 	return append(change.Mkdirs(schema.MemberLocalDir.Of(r, replica.Host)), change.Set(link.To(policy)))
