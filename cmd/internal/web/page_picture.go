@@ -181,8 +181,8 @@ func addEdges(edges map[edge]*streams, r status.ResourceSummary, m marks) {
 			edges[e] = s
 		}
 		rep := newReplica(r, member, m)
-		if member.Silent {
-			rep.State = "no connection" // its box tells for how long
+		if member.Silent || source.Silent && rep.State == upToDate {
+			rep.State = "no connection" // the box of the silent node tells for how long
 		}
 		s.replicas = append(s.replicas, rep)
 		split := rep.State == splitBrain

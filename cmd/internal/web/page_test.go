@@ -196,6 +196,8 @@ func TestPicture(t *testing.T) {
 		{"silent secondary", clusterOf(resource("r0", member("a", isPrimary), member("b", isSilent))), "a (primary) -x->[warning no connection ] b (secondarysilent for 00:01:30);\n"},
 		{"silent primary", clusterOf(resource("r0", member("a", isPrimary, isSilent), member("b", func(m *status.MemberSummary) { m.State.ReplicationState = "PrimaryUnreachable" }))),
 			"a (was primary) -x->[warning no connection to the primary ] b (secondary);\n"},
+		{"... which the secondary has not reported yet", clusterOf(resource("r0", member("a", isPrimary, isSilent), member("b"))),
+			"a (was primary) -x->[warning no connection ] b (secondary);\n"},
 		{"emergency mode", clusterOf(resource("r0", member("a", isPrimary, func(m *status.MemberSummary) { m.State.Emergency = true }), member("b", func(m *status.MemberSummary) { m.State.ReplicationState = "BehindHole" }))),
 			"a (primary) -x->[warning before a gap ] b (secondary);\n"},
 		{"after emergency mode", clusterOf(resource("r0", member("a", isPrimary), member("b", func(m *status.MemberSummary) { m.State.ReplicationState = "BehindHole" }))),
