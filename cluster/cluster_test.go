@@ -70,6 +70,7 @@ func newTestNodes(t *testing.T, names ...string) map[string]*testNode {
 	t.Helper()
 	secret := transport.NewSecret()
 	nodes := make(map[string]*testNode)
+	t.TempDir() // the first call registers the clean-up of all, which has to follow the stop of the nodes
 	for i, name := range names {
 		dir := testutil.MemoryDir(t)
 		addr := testutil.Loopback()
