@@ -288,6 +288,7 @@ func TestAdviceRoles(t *testing.T) {
 			a.Primary()
 			rig.Settle(a, b)
 			b.Adm("pause-fetch", "r0")
+			b.WaitView("is-fetch", "0")
 			rig.WriteAt(t, a, 0, 'E')
 			b.Adm("primary", "--force", "r0")
 			b.Adm("resume-fetch", "r0")
@@ -302,6 +303,7 @@ func TestAdviceRoles(t *testing.T) {
 			a.Primary()
 			rig.Settle(a, b)
 			b.Adm("pause-fetch", "r0")
+			b.WaitView("is-fetch", "0")
 			rig.WriteAt(t, a, 0, 'O')
 			b.Adm("primary", "--force", "r0")
 			b.Adm("resume-fetch", "r0")
@@ -386,6 +388,7 @@ func TestAdviceDeadPrimary(t *testing.T) {
 		{"primary never heard", neverHeard(b, a), b, []string{"primary-unheard"}},
 		{"version and lineage links removed", func() {
 			b.Adm("pause-fetch", "r0")
+			b.WaitView("is-fetch", "0")
 			for range 2 {
 				log, _, _ := strings.Cut(b.Res("replay-hosta"), ",")
 				rig.WriteAt(t, a, 0, 'V')
@@ -403,6 +406,7 @@ func TestAdviceDeadPrimary(t *testing.T) {
 			a.Primary()
 			rig.Settle(a, b)
 			b.Adm("pause-fetch", "r0")
+			b.WaitView("is-fetch", "0")
 			rig.WriteAt(t, a, 0, 'O')
 			b.WaitFor("knows that it lacks a write", func() bool { return b.View("fetch-rest", "r0") != "0" })
 			a.Kill()

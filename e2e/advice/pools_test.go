@@ -70,7 +70,7 @@ func TestAdviceClone(t *testing.T) {
 	image := a.RandomDisk("image", 8*rig.MiB)
 	rig.Tool(t, "nbdcopy", "--flush", image, a.URI("source"))
 	a.Adm("snapshot", "source", "s1")
-	a.FillDevice("source", rig.MiB, 'L')
+	a.FillDevice("source", 8*rig.MiB, 'L')
 	a.Adm("set-traffic-limit", "log", "128")
 	ended := make(chan int, 1)
 	go func() {

@@ -95,6 +95,7 @@ func TestAdviceReplicaHasMore(t *testing.T) {
 func forcedWhileLagging(t *testing.T) (cl *rig.Cluster, a, b, c *rig.Node) {
 	cl, a, b, c = rig.AdvisedThree(t)
 	b.Adm("pause-fetch", "r0")
+	b.WaitView("is-fetch", "0")
 	rig.WriteAt(t, a, 4096, 'L')
 	rig.Settle(a, c)
 	a.Kill()

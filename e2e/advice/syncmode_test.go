@@ -41,7 +41,11 @@ func TestAdviceSyncMode(t *testing.T) {
 	}
 	waits := []string{"flush-waits"}
 	mend(t, c, []trouble{
-		{"paused", func() { b.Adm("pause-fetch", "r0"); stall("fetching is paused on hostb", a, b) }, b, waits},
+		{"paused", func() {
+			b.Adm("pause-fetch", "r0")
+			b.WaitView("is-fetch", "0")
+			stall("fetching is paused on hostb", a, b)
+		}, b, waits},
 		{"down", func() { b.Adm("down", "r0"); stall("the disk of hostb is detached", a, b) }, a, waits},
 		{"stopped", func() { b.Stop(); stall("marsd on hostb is stopped", a) }, a, waits},
 		{"killed", func() { b.Kill(); stall("hostb is silent", a) }, a, waits},

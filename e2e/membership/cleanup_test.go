@@ -94,6 +94,7 @@ func TestRemovedLog(t *testing.T) {
 	l := rig.StartLoad(a, image)
 	l.More(a, 20)
 	b.Adm("pause-fetch", "r0")
+	b.WaitView("is-fetch", "0")
 	l.More(a, 20)
 	a.Hand("rm resource-r0/log-0*")
 	a.WaitFor("writes the next log", func() bool { return strings.Contains(rig.HighestVersion(a, a.Name), "log-000000002-") })

@@ -67,6 +67,7 @@ func TestDiscardedWritesAreKept(t *testing.T) {
 	data := a.FillDevice("r0", rig.MiB, 'A')
 	b.StoresInPool(data)
 	b.Adm("pause-fetch", "r0")
+	b.WaitView("is-fetch", "0")
 	rig.WriteAt(t, a, 0, 'L')
 	b.Adm("primary", "r0", "--force")
 	a.WaitView("is-primary", "0")

@@ -85,6 +85,7 @@ func TestStaleOpener(t *testing.T) {
 	vm.Works(c, "write -f -P 1 0 4k")
 	rig.Settle(a, b)
 	b.Adm("pause-fetch", "r0")
+	b.WaitView("is-fetch", "0")
 	vm.Works(c, "write -f -P 2 0 4k")
 	a.Kill()
 	b.Failover("", "r0")

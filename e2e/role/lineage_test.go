@@ -54,6 +54,7 @@ func forkAndRepair(c *rig.Cluster, image []byte) {
 func handOverPastLag(c *rig.Cluster, image []byte) {
 	a, b, next := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	b.Adm("pause-fetch", "r0")
+	b.WaitView("is-fetch", "0")
 	a.Rotate()
 	a.QemuWrite(image, 3, 256<<10)
 	next.Primary()
@@ -194,6 +195,7 @@ func TestSetReplayKeepsOwnLogs(t *testing.T) {
 	image, disks := replicateAll(c)
 	a.QemuWrite(image, 1, 0)
 	b.Adm("pause-fetch", "r0")
+	b.WaitView("is-fetch", "0")
 	a.Rotate()
 	a.QemuWrite(image, 2, 0)
 	a.QemuWrite(image, 3, 64<<10)

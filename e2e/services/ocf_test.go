@@ -254,6 +254,7 @@ func TestOCFPlannedMove(t *testing.T) {
 	b.holds("1")
 
 	a.Adm("pause-fetch", "r0")
+	a.WaitView("is-fetch", "0")
 	b.write("2")
 	b.want("demote", ocfSuccess)
 	a.call("promote", shortTimeout)
