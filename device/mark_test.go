@@ -336,7 +336,7 @@ func TestVerifyMutants(t *testing.T) {
 			New: "\tl := x.newest()\n\tif token != \"\" || l.Mark == \"\" {\n\t\tl.Mark = token\n\t\treturn false\n\t}\n"},
 		"snapshot in a dirty zone":    {File: "device/internal/writeback/cycle.go", Old: "l.End == w.announced)", New: "true)"},
 		"joined layers keep the mark": {File: extent + "index.go", Old: "y.FrozenAt, y.Mark", New: "y.FrozenAt, l.Mark"},
-		"restart forgets marks":       {File: extent + "read.go", Old: "MarkOf(rec)", New: `""`},
+		"restart forgets marks":       {File: "device/internal/logio/read.go", Old: "extent.MarkOf(rec)", New: `""`},
 		"delay forgets marks":         {File: "device/internal/replay/loop.go", Old: "y.x, y.mark)", New: `y.x, "")`},
 		"rewrite ignores clients":     {File: logging + "append.go", Old: "l.watches.note(placed)", New: ""},
 		"rewrite is not atomic":       {File: logging + "rewrite.go", Old: "r.mu.Lock()\n\tdefer r.mu.Unlock()", New: "r.mu.RLock()\n\tdefer r.mu.RUnlock()"},

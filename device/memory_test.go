@@ -71,6 +71,7 @@ func resident(tb testing.TB) int64 {
 // continue when the disk does.
 func TestMemoryBound(t *testing.T) {
 	testutil.Long(t)
+	defer debug.SetGCPercent(debug.SetGCPercent(100)) // as in marsd, whatever GOGC is
 	limit := 1 << 20
 	if testutil.CurrentTier() == testutil.TierSoak {
 		limit = 100 / extent.ThrottleStartPercent * 100 << 30 / 4096

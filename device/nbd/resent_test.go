@@ -2,6 +2,7 @@ package nbd
 
 import (
 	"errors"
+	"io"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -128,6 +129,9 @@ func TestHungUp(t *testing.T) {
 			addr = ts.withPort()
 		}
 		nc, err := net.Dial(network, addr)
+		check(t, err)
+		// The peer would close the socket if it could not send its greeting.
+		_, err = io.ReadFull(nc, make([]byte, len("NBDMAGICIHAVEOPT")+2))
 		check(t, err)
 		w := newSockWire(nc)
 		w.Drain()

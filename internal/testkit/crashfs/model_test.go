@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -266,8 +267,10 @@ func TestTornAndReordered(t *testing.T) {
 	write(t, h, strings.Repeat("a", 4*sectorSize), 0)
 	write(t, h, strings.Repeat("b", 4*sectorSize), 4*sectorSize)
 	seen := map[string]bool{}
+	wanted := []string{"........", "aaaabbbb", "aaaa....", "....bbbb", "aaaab...", "aaaabb..", "aaaa.b.b", "a.a....."}
+	lacks := func(state string) bool { return !seen[state] }
 	r := rnd(seed)
-	for i := range 6000 {
+	for i := 0; i < 6000 || i < 600000 && slices.ContainsFunc(wanted, lacks); i++ { // some states are rare
 		p, err := f.Crash([]Policy{Subset, Policies[i%len(Policies)]}[i%2], r).ReadFile("/disk")
 		must(t, err)
 		sig := make([]byte, n)
@@ -279,8 +282,8 @@ func TestTornAndReordered(t *testing.T) {
 		}
 		seen[string(sig)] = true
 	}
-	for _, want := range []string{"........", "aaaabbbb", "aaaa....", "....bbbb", "aaaab...", "aaaabb..", "aaaa.b.b", "a.a....."} {
-		if !seen[want] {
+	for _, want := range wanted {
+		if lacks(want) {
 			t.Errorf("state %s did not occur among %d different ones", want, len(seen))
 		}
 	}
