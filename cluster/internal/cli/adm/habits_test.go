@@ -57,8 +57,8 @@ func (c *column) runCut(links int64, out io.Writer, command []string) (code int,
 var errSignal = errors.New("signal hangup")
 
 var (
-	someStamp  = regexp.MustCompile(`\b\d{9,}\.\d{9}\b`)
-	deletedLog = regexp.MustCompile(`^x .*/log-\d+-`) // each command deletes logs that no member needs any more
+	someStamp  = regexp.MustCompile(`\b\d{9,}\.?\d{9}\b`) // without the point it is the ID of an opening
+	deletedLog = regexp.MustCompile(`^x .*/log-\d+-`)     // each command deletes logs that no member needs any more
 )
 
 // made returns how the tree has changed since the column began, without stamps.

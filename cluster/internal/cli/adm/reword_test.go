@@ -18,6 +18,8 @@ import (
 // messageLine matches a line of rig.put with a message: directory, resource, host, key, stamps, text, time.
 var messageLine = regexp.MustCompile(`(?m)^((?:resource-([^/]+)/)?actual-([^/]+))/msg-(\S+) -> (\S+ \S+) (.+?)( @\S+)?$`)
 
+var someDisk = regexp.MustCompile(`\$DIR/[\w-]+`)
+
 // oneLink is a tree with one link.
 type oneLink struct{ path, value string }
 
@@ -42,6 +44,9 @@ func (w *rewording) apply(text string) (bare, withReasons string) {
 		f := messageLine.FindStringSubmatch(line)
 		dir, source, key, stamps, at := f[1], message.Of(symlinktree.Resource(f[2]), f[3]), f[4], f[5], f[7]
 		if r := source.Get(oneLink{source.Link(key), "1.000000000 1.000000000 " + f[6]}, key).Reason; r.Code != "" {
+			if disk := someDisk.FindString(r.Arg(message.Cause)); r.Code == message.DiskError && disk != "" {
+				r = r.With(message.Path, disk) // as message.OfDisk does
+			}
 			reasons += fmt.Sprintf("\n%s/reason-%s -> %s %s%s", dir, key, stamps, r, at)
 			w.codes = append(w.codes, r.Code)
 		}
