@@ -16,8 +16,7 @@ func TestLastWritesWithoutDisk(t *testing.T) {
 		a.device("r0").Close()
 		b.join("r0", "a")
 		b.await("is settled", func() bool { return settled(a, b, "r0") })
-		b.put("resource-r0/todo-b/connect", "0")
-		b.awaitLink("resource-r0/actual-b/is-copying", "0")
+		b.pauseFetch()
 		a.stop()
 		a.cfg.Publish = time.Hour
 		a.start()

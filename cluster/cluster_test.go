@@ -276,6 +276,15 @@ func (n *testNode) awaitLink(path, value string) {
 	n.await(fmt.Sprintf("%s -> %s (is %q)", path, value, n.get(path)), func() bool { return n.get(path) == value })
 }
 
+// pauseFetch returns when the node, which fetches the logs of r0, has stopped that.
+func (n *testNode) pauseFetch() {
+	n.t.Helper()
+	copying := "resource-r0/actual-" + n.name + "/is-copying"
+	n.awaitLink(copying, "1") // a 0 could be older than the order
+	n.put("resource-r0/todo-"+n.name+"/connect", "0")
+	n.awaitLink(copying, "0")
+}
+
 func (n *testNode) device(r string) *nbdclient.Client {
 	n.t.Helper()
 	n.awaitLink("resource-"+r+"/actual-"+n.name+"/if-on", "1")
@@ -442,8 +451,7 @@ func testSplitBrainByLinks(t *testing.T) {
 	b.await("has the same disk", func() bool { return settled(a, b, "r0") && b.diskSum() == want })
 
 	// From here on b fetches nothing: a continues, b takes over by force.
-	b.put("resource-r0/todo-b/connect", "0")
-	b.awaitLink("resource-r0/actual-b/is-copying", "0")
+	b.pauseFetch()
 	write(t, ca, 8192, []byte(strings.Repeat("a", 4096)))
 	if err := ca.Flush(context.Background()); err != nil {
 		t.Fatal(err)

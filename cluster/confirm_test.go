@@ -27,7 +27,7 @@ func members(t *testing.T, r string) (a, b *testNode) {
 func stopFetch(a, b *testNode) {
 	a.t.Helper()
 	a.awaitLink("resource-r0/actual-b/is-copying", "1") // a 0 could be older than the order
-	b.put("resource-r0/todo-b/connect", "0")
+	b.pauseFetch()
 	a.awaitLink("resource-r0/actual-b/is-copying", "0")
 }
 

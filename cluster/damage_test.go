@@ -77,8 +77,7 @@ func TestDamagedOwnLog(t *testing.T) {
 			kept := contentSum(t, c)
 			b.await("is settled", func() bool { return settled(a, b, "r0") && b.diskSum() == kept })
 			at := a.node.worker("r0").Engine().Status().IngestEnd
-			b.put("resource-r0/todo-b/connect", "0") // b lacks the following writes
-			b.awaitLink("resource-r0/actual-b/is-copying", "0")
+			b.pauseFetch()       // b lacks the following writes
 			bad.disk.Store(true) // no writeback: the restart needs the log
 			write(t, c, 8192, bytes.Repeat([]byte("2"), 4096))
 			write(t, c, 16384, bytes.Repeat([]byte("3"), 4096))

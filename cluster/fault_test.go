@@ -212,8 +212,7 @@ func TestFailedLogWhileDeviceInUse(t *testing.T) {
 func testFailedLogWhileDeviceInUse(t *testing.T) {
 	a, b, bad, c := brokenPair(t)
 	defer c.Close()
-	b.put(d0+"todo-b/connect", "0")
-	b.awaitLink(d0+"actual-b/is-copying", "0")
+	b.pauseFetch()
 	b.force()
 	a.await("remains primary", func() bool { return strings.Contains(a.get(actualA+"msg-inf-primary"), "remains") })
 	bad.logSync.Store(true)

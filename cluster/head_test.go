@@ -40,8 +40,7 @@ func TestLateReplicaFollowsTheNewPrimary(t *testing.T) {
 	a, b, c, dev := threeNodes(t)
 	c.put(d0+"todo-c/allow-replay", "0")
 	c.awaitLink(d0+"actual-c/is-replaying", "0")
-	b.put(d0+"todo-b/connect", "0")
-	b.awaitLink(d0+"actual-b/is-copying", "0")
+	b.pauseFetch()
 	for i := range 8 {
 		write(t, dev, int64(i)*8192, pattern('a'))
 	}

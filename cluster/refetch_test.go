@@ -26,8 +26,7 @@ func testRefetchAfterRepair(t *testing.T) {
 	flush(t, c)
 	b.join("r0", "a")
 	b.await("is settled", func() bool { return settled(a, b, "r0") })
-	b.put("resource-r0/todo-b/connect", "0")
-	b.awaitLink("resource-r0/actual-b/is-copying", "0")
+	b.pauseFetch()
 	at := a.node.worker("r0").Engine().Status().IngestEnd
 	write(t, c, 8192, bytes.Repeat([]byte("2"), 4096))
 	flush(t, c)

@@ -24,8 +24,7 @@ func testRemovedLog(t *testing.T, lost bool) {
 	b.join("r0", "a")
 	write(t, c, 0, pattern('1'))
 	b.await("is settled", func() bool { return settled(a, b, "r0") })
-	b.put(d0+"todo-b/connect", "0")
-	b.awaitLink(d0+"actual-b/is-copying", "0")
+	b.pauseFetch()
 	write(t, c, 4096, pattern('2'))
 	flush(t, c)
 

@@ -160,8 +160,7 @@ func testResyncWithoutLogs(t *testing.T) {
 	b.await("is in sync", func() bool { return settled(a, b, "r0") && b.diskSum() == a.diskSum() })
 	fork := strings.TrimSuffix(b.get(d0+"replay-b"), ",0")
 
-	b.put(d0+"todo-b/connect", "0")
-	b.awaitLink(d0+"actual-b/is-copying", "0")
+	b.pauseFetch()
 	b.force()
 	cb := b.device("r0")
 	write(t, cb, 3<<20, pattern('b'))

@@ -64,8 +64,7 @@ func testFetchLeavesASourceThatFallsBehind(t *testing.T) {
 	if s := c.source(); s != "b" {
 		t.Fatalf("c fetches from %s, want b", s)
 	}
-	b.put("resource-r0/todo-b/connect", "0")
-	b.awaitLink("resource-r0/actual-b/is-copying", "0")
+	b.pauseFetch()
 	fill(t, dev, '2')
 	want := contentSum(t, dev)
 	c.await("fetches from the primary", func() bool { return settled(a, c, "r0") && c.diskSum() == want && c.source() == "a" })
@@ -120,8 +119,7 @@ func TestDamageFromASecondaryIsFetchedElsewhere(t *testing.T) {
 
 func testDamageFromASecondaryIsFetchedElsewhere(t *testing.T) {
 	a, b, c, dev := newTrio(t)
-	c.put("resource-r0/todo-c/connect", "0")
-	c.awaitLink("resource-r0/actual-c/is-copying", "0")
+	c.pauseFetch()
 	at := c.node.worker("r0").Engine().Status().IngestEnd
 	fill(t, dev, '1')
 	want := contentSum(t, dev)

@@ -314,8 +314,7 @@ func testSecondaryKeepsLogsForOthers(t *testing.T) {
 		n.join("r0", "a")
 		n.await("is settled", func() bool { return settled(a, n, "r0") })
 	}
-	late.put(d0+"todo-c/connect", "0")
-	late.awaitLink(d0+"actual-c/is-copying", "0")
+	late.pauseFetch()
 	for seq := 2; seq <= 4; seq++ {
 		write(t, c, int64(seq)*4096, pattern('1'))
 		a.rotateLog(seq)

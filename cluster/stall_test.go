@@ -19,8 +19,7 @@ func TestStalledFetchIsReported(t *testing.T) {
 func testStalledFetchIsReported(t *testing.T) {
 	a, b, c, dev := newTrio(t)
 	for _, n := range []*testNode{b, c} {
-		n.put(d0+"todo-"+n.name+"/connect", "0")
-		n.awaitLink(d0+"actual-"+n.name+"/is-copying", "0")
+		n.pauseFetch()
 	}
 	fill(t, dev, '1')
 	want := contentSum(t, dev)

@@ -20,7 +20,7 @@ func TestAdvice(t *testing.T) {
 		{"marsd of the primary killed", func() { a.Kill() }, b, []string{"primary-silent"}},
 		{"marsd hangs", func() { b.Freeze() }, b, []string{"daemon-silent"}},
 		{"detached", func() { b.Adm("detach", "r0") }, b, []string{"detached"}},
-		{"fetching paused", func() { b.Adm("pause-fetch", "r0"); b.WaitView("is-fetch", "0"); rig.WriteAt(t, a, 0, 'F') }, b, []string{"fetch-paused"}},
+		{"fetching paused", func() { b.PauseFetch(); rig.WriteAt(t, a, 0, 'F') }, b, []string{"fetch-paused"}},
 		{"replay paused", func() { b.Adm("pause-replay", "r0"); rig.WriteAt(t, a, 0, 'R') }, b, []string{"replay-paused"}},
 		{"sync paused", func() { invalidatePaused(b) }, b, []string{"sync-paused", "sync-running"}},
 		{"replay paused, seen by the primary", func() { b.Adm("pause-replay", "r0"); rig.WriteAt(t, a, 0, 'P') }, a, []string{"replay-paused"}},
@@ -56,8 +56,7 @@ func TestAdvice(t *testing.T) {
 		}, b, []string{"old-primary-silent"}},
 		{"split brain", func() {
 			a.Primary()
-			b.Adm("pause-fetch", "r0")
-			b.WaitView("is-fetch", "0")
+			b.PauseFetch()
 			rig.WriteAt(t, a, 0, 'S')
 			b.Adm("primary", "--force", "r0")
 			b.Adm("resume-fetch", "r0")

@@ -118,8 +118,7 @@ func TestAdviceLogs(t *testing.T) {
 		{"after an emergency", emergency, b, []string{"before-gap"}},
 		{"after an emergency, seen by the primary", emergency, a, []string{"replica-before-gap"}},
 		{"log deleted that a member needs", func() {
-			b.Adm("pause-fetch", "r0")
-			b.WaitView("is-fetch", "0")
+			b.PauseFetch()
 			rig.WriteAt(t, a, 0, '1')
 			lost := strings.Split(a.Res("replay-"+a.Name), ",")[0]
 			a.Adm("log-rotate", "r0")

@@ -287,8 +287,7 @@ func TestAdviceRoles(t *testing.T) {
 		{"forced takeover without writes", func() {
 			a.Primary()
 			rig.Settle(a, b)
-			b.Adm("pause-fetch", "r0")
-			b.WaitView("is-fetch", "0")
+			b.PauseFetch()
 			rig.WriteAt(t, a, 0, 'E')
 			b.Adm("primary", "--force", "r0")
 			b.Adm("resume-fetch", "r0")
@@ -302,8 +301,7 @@ func TestAdviceRoles(t *testing.T) {
 		{"split brain, and the new primary made secondary", func() {
 			a.Primary()
 			rig.Settle(a, b)
-			b.Adm("pause-fetch", "r0")
-			b.WaitView("is-fetch", "0")
+			b.PauseFetch()
 			rig.WriteAt(t, a, 0, 'O')
 			b.Adm("primary", "--force", "r0")
 			b.Adm("resume-fetch", "r0")
@@ -387,8 +385,7 @@ func TestAdviceDeadPrimary(t *testing.T) {
 		{"secondary never heard", neverHeard(a, b), a, []string{"replica-unheard"}},
 		{"primary never heard", neverHeard(b, a), b, []string{"primary-unheard"}},
 		{"version and lineage links removed", func() {
-			b.Adm("pause-fetch", "r0")
-			b.WaitView("is-fetch", "0")
+			b.PauseFetch()
 			for range 2 {
 				log, _, _ := strings.Cut(b.Res("replay-hosta"), ",")
 				rig.WriteAt(t, a, 0, 'V')
@@ -405,8 +402,7 @@ func TestAdviceDeadPrimary(t *testing.T) {
 		{"old primary dead, with writes of its own", func() {
 			a.Primary()
 			rig.Settle(a, b)
-			b.Adm("pause-fetch", "r0")
-			b.WaitView("is-fetch", "0")
+			b.PauseFetch()
 			rig.WriteAt(t, a, 0, 'O')
 			b.WaitFor("knows that it lacks a write", func() bool { return b.View("fetch-rest", "r0") != "0" })
 			a.Kill()

@@ -94,8 +94,7 @@ func TestAdviceReplicaHasMore(t *testing.T) {
 // forcedWhileLagging returns a cluster in which a is dead, and b was made primary by force without a write that c has.
 func forcedWhileLagging(t *testing.T) (cl *rig.Cluster, a, b, c *rig.Node) {
 	cl, a, b, c = rig.AdvisedThree(t)
-	b.Adm("pause-fetch", "r0")
-	b.WaitView("is-fetch", "0")
+	b.PauseFetch()
 	rig.WriteAt(t, a, 4096, 'L')
 	rig.Settle(a, c)
 	a.Kill()

@@ -42,8 +42,7 @@ func TestAdviceSyncMode(t *testing.T) {
 	waits := []string{"flush-waits"}
 	mend(t, c, []trouble{
 		{"paused", func() {
-			b.Adm("pause-fetch", "r0")
-			b.WaitView("is-fetch", "0")
+			b.PauseFetch()
 			stall("fetching is paused on hostb", a, b)
 		}, b, waits},
 		{"down", func() { b.Adm("down", "r0"); stall("the disk of hostb is detached", a, b) }, a, waits},

@@ -50,8 +50,7 @@ func TestHighLatency(t *testing.T) {
 		b.Args = append(b.Args, "--log-connections", strconv.Itoa(connections))
 		b.Start()
 		b.WaitView("is-attach", "1")
-		b.Adm("pause-fetch", "r0")
-		b.WaitView("is-fetch", "0")
+		b.PauseFetch()
 		a.Adm("log-rotate", "r0")
 		for off := 0; off < written; off += rig.MiB {
 			p := image[off : off+rig.MiB]

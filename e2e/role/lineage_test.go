@@ -53,8 +53,7 @@ func forkAndRepair(c *rig.Cluster, image []byte) {
 // handOverPastLag moves the role from the first node to the third, while the second one lacks two logs.
 func handOverPastLag(c *rig.Cluster, image []byte) {
 	a, b, next := c.Nodes[0], c.Nodes[1], c.Nodes[2]
-	b.Adm("pause-fetch", "r0")
-	b.WaitView("is-fetch", "0")
+	b.PauseFetch()
 	a.Rotate()
 	a.QemuWrite(image, 3, 256<<10)
 	next.Primary()
@@ -157,8 +156,7 @@ func refuseLog(c *rig.Cluster, image []byte, disks map[*rig.Node]string) (before
 	t, a, b := c.T, c.Nodes[0], c.Nodes[1]
 	a.QemuWrite(image, 1, 0)
 	rig.Settle(a, b)
-	b.Adm("pause-fetch", "r0")
-	b.WaitView("is-fetch", "0")
+	b.PauseFetch()
 	before, position := bytes.Clone(image), b.Res("replay-"+b.Name)
 	a.QemuWrite(image, 2, 64<<10)
 	for i := range 2 {
@@ -194,8 +192,7 @@ func TestSetReplayKeepsOwnLogs(t *testing.T) {
 	a, b := c.Nodes[0], c.Nodes[1]
 	image, disks := replicateAll(c)
 	a.QemuWrite(image, 1, 0)
-	b.Adm("pause-fetch", "r0")
-	b.WaitView("is-fetch", "0")
+	b.PauseFetch()
 	a.Rotate()
 	a.QemuWrite(image, 2, 0)
 	a.QemuWrite(image, 3, 64<<10)

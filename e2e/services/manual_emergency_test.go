@@ -51,8 +51,7 @@ func TestEmergencyPage(t *testing.T) {
 	// lacks.
 	both := func() (client *nbdclient.Client) {
 		client = a.Client()
-		b.Adm("pause-fetch", "r0")
-		b.WaitView("is-fetch", "0")
+		b.PauseFetch()
 		if err := client.Write(t.Context(), bytes.Repeat([]byte{'A'}, 4096), 0); err != nil {
 			t.Fatal(err)
 		}

@@ -253,8 +253,7 @@ func TestOCFPlannedMove(t *testing.T) {
 	b.want("promote", ocfSuccess)
 	b.holds("1")
 
-	a.Adm("pause-fetch", "r0")
-	a.WaitView("is-fetch", "0")
+	a.PauseFetch()
 	b.write("2")
 	b.want("demote", ocfSuccess)
 	a.call("promote", shortTimeout)

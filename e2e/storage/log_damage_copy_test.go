@@ -204,8 +204,7 @@ func cutDamage(w *scenario.World, a, b *rig.Node, d copyDamage) {
 func byHand(w *scenario.World, a, b *rig.Node) {
 	w.T.Helper()
 	backlog(w, a, b)
-	b.Adm("pause-fetch", "r0")
-	b.WaitView("is-fetch", "0")
+	b.PauseFetch()
 	log, at := damage(w, b, copyDamages[0])
 	b.Adm("resume-replay", "r0")
 	b.WaitFor("replay stops before the damage", func() bool { return b.Res("replay-"+b.Name) == fmt.Sprintf("%s,%d,0", log, at) })

@@ -39,8 +39,7 @@ func TestDamagedOwnLog(t *testing.T) {
 		copy(image[n<<16:], bytes.Repeat([]byte{byte(n)}, 4096))
 	}
 	rig.AwaitLog(a, b)
-	b.Adm("pause-fetch", "r0")
-	b.WaitView("is-fetch", "0")
+	b.PauseFetch()
 	for n := 8; n < 16; n++ {
 		put(n)
 	}

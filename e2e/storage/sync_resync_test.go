@@ -179,8 +179,7 @@ func cutShort(t *testing.T, size int64) (a, b *rig.Node, image []byte, put func(
 	a.Adm("log-rotate", "r0")
 	put(13*rig.MiB, 2)
 	rig.Replicates(a, b, "r0")
-	b.Adm("pause-fetch", "r0")
-	b.WaitView("is-fetch", "0")
+	b.PauseFetch()
 	return a, b, image, put
 }
 

@@ -44,6 +44,13 @@ func MustFail(n *Node, timeout time.Duration, args ...string) (stderr string) {
 	return stderr
 }
 
+// PauseFetch returns when n fetches no more logs of r0.
+func (n *Node) PauseFetch() {
+	n.T.Helper()
+	n.Adm("pause-fetch", "r0")
+	n.WaitView("is-fetch", "0")
+}
+
 // TakeOver makes n primary by force, with the commands of the manual.
 func (n *Node) TakeOver() {
 	n.T.Helper()
