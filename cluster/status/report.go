@@ -223,7 +223,9 @@ func (c *Context) Report(host string) *Report {
 		schema.StatusDir.Of(c.Resource(), host).Path, schema.TodoDir.Of(c.Resource(), host).Path)
 	for _, path := range slices.Sorted(maps.Keys(schema.LocalSettingsInForce(c.AsWritten(), c.Resource(), host))) {
 		text, _ := c.AsWritten().Get(path)
-		r.Broken = append(r.Broken, BrokenReport{path, symlinktree.CheckValue(path, text).Error()})
+		if err := symlinktree.CheckValue(path, text); err != nil {
+			r.Broken = append(r.Broken, BrokenReport{path, err.Error()})
+		}
 	}
 	r.addVolumes(c)
 	return r
