@@ -12,7 +12,6 @@ import (
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
-	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -143,32 +142,6 @@ func (w *worker) decide(s *symlinktree.Snapshot, f plan.Facts) []plan.Action {
 		w.versions.branchedAt.Store(&p.Left)
 	}
 	return p.Actions
-}
-
-// cleanUp deletes the status links of this node after it has left the resource. Tombstones arrive in any order, so a
-// node that has not received that of its membership yet can publish status links again.
-func (w *worker) cleanUp(s *symlinktree.Snapshot) {
-	node, t := w.Node, w.Tree
-	if plan.HasLeft(s, w.Res, node) {
-		if err := w.snapshots.DeleteAll(); err != nil {
-			w.Log.Error("cannot delete the snapshots", logkey.Err, err)
-		}
-		if link := schema.LastCopy.Of(w.Res, node); link.Exists(s) {
-			if err := t.Unlink(link.Path); err != nil {
-				w.Log.Error("cannot remove link", logkey.Path, link.Path, logkey.Err, err)
-			}
-		}
-		if err := errors.Join(w.Remove(w.Path(schema.ResyncFile)), w.Remove(w.Path(schema.WrittenFile)),
-			w.Remove(w.Path(schema.LineageFile)), w.Remove(w.Path(schema.LogAgesFile))); err != nil {
-			w.Log.Error("cannot remove a file", logkey.Path, w.Dir(), logkey.Err, err)
-		}
-	}
-	for _, path := range plan.Leftovers(s, w.Res, node) {
-		if w.Member() || schema.Device.Of(w.Res, node).Exists(t) {
-			return // it joins again
-		}
-		w.Delete(path)
-	}
 }
 
 // replayPausedStamp returns the stamp of the switch that has paused replay, if the disk is exactly at a log position

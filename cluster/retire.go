@@ -1,10 +1,57 @@
 package cluster
 
 import (
+	"errors"
+	"path/filepath"
+
 	"mars/cluster/internal/remote"
 	"mars/cluster/plan"
+	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
+	"mars/internal/sys/logkey"
+	"mars/symlinktree"
 )
+
+// cleanUp deletes the status links of this node after it has left the resource. Tombstones arrive in any order, so a
+// node that has not received that of its membership yet can publish status links again.
+func (w *worker) cleanUp(s *symlinktree.Snapshot) {
+	node, t := w.Node, w.Tree
+	if plan.HasLeft(s, w.Res, node) {
+		if err := w.snapshots.DeleteAll(); err != nil {
+			w.Log.Error("cannot delete the snapshots", logkey.Err, err)
+		}
+		if link := schema.LastCopy.Of(w.Res, node); link.Exists(s) {
+			if err := t.Unlink(link.Path); err != nil {
+				w.Log.Error("cannot remove link", logkey.Path, link.Path, logkey.Err, err)
+			}
+		}
+		if err := errors.Join(w.Remove(w.Path(schema.ResyncFile)), w.Remove(w.Path(schema.WrittenFile)),
+			w.Remove(w.Path(schema.LineageFile)), w.Remove(w.Path(schema.LogAgesFile))); err != nil {
+			w.Log.Error("cannot remove a file", logkey.Path, w.Dir(), logkey.Err, err)
+		}
+	}
+	for _, path := range plan.Leftovers(s, w.Res, node) {
+		old, known := t.Entry(path) // before joinsAgain: Replace keeps a link that marsadm writes after that check
+		if w.joinsAgain() {
+			return
+		}
+		if !known {
+			continue
+		}
+		if _, err := t.Replace(old, symlinktree.Deleted); err != nil && !errors.Is(err, symlinktree.ErrStale) {
+			w.Log.Error("cannot delete link", logkey.Path, path, logkey.Err, err)
+		}
+	}
+}
+
+// joinsAgain reports whether marsadm has begun to make this node a member or a guest again. marsadm writes the device
+// link before the links that cleanUp deletes, but the tree in memory can get them in any order. So joinsAgain also
+// reads that link from the file system.
+func (w *worker) joinsAgain() bool {
+	link := schema.Device.Of(w.Res, w.Node)
+	text, err := w.FS.Readlink(filepath.Join(w.Root, link.Path))
+	return err == nil && text != symlinktree.Deleted || w.Member() || link.Exists(w.Tree)
+}
 
 // removable reports whether the worker is not needed any more: this node has left the resource, has deleted its status
 // links, and has no disk, device, snapshot or log of it. Logs stay until no member needs them, and are served until then.

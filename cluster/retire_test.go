@@ -6,9 +6,10 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"strings"
 	"testing"
+	"testing/synctest"
 
+	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
 )
@@ -74,14 +75,25 @@ func testDeletedResourcesCostNothing(t *testing.T) {
 	a.createAndDelete(names...)
 	a.await("has no more goroutines than before", func() bool { return runtime.NumGoroutine() <= before+2 })
 	a.edit(func(tr *symlinktree.Tree) error { return tr.Unlink("resource-r/log-000000001-a") })
-	t.Cleanup(func() {
-		if t.Failed() { // a rare hang that the log does not explain
-			for _, dir := range a.node.tree.Snapshot().AllDirs() {
-				if strings.HasPrefix(dir+"/", "resource-r/") {
-					t.Log(a.node.tree.List(dir))
-				}
-			}
-		}
-	})
 	a.createAndDelete("r")
+}
+
+// marsadm creates a deleted resource again, and marsd reads the new replay link before the links of the membership. marsd
+// does not delete it as a leftover.
+func TestCreateAgainWithLateEvents(t *testing.T) { fakeTime(t, testCreateAgainWithLateEvents) }
+
+func testCreateAgainWithLateEvents(t *testing.T) {
+	const replay, start = "resource-r/replay-a", "log-000000002-a,0,0"
+	a := newTestNodes(t, "a")["a"]
+	a.start()
+	a.createAndDelete("r")
+	withoutEvents := *a
+	withoutEvents.files = vfs.OS
+	withoutEvents.put("resource-r/data-a", a.disk, "resource-r/device-a", "r")
+	a.put(replay, start)
+	a.await("has read the replay link", func() bool { return a.node.worker("r") != nil || a.get(replay) != start })
+	synctest.Wait() // for the first round of the worker
+	if got := a.get(replay); got != start {
+		t.Errorf("%s is %q, want %q", replay, got, start)
+	}
 }
