@@ -185,7 +185,6 @@ func (w *Writer) stopFill() (cut bool, err error) {
 	f := &w.fill
 	f.mu.Lock()
 	f.stopped = true
-	_ = w.prealloc.wait() // trim frees the space
 	if cut = f.fileSize > f.logEnd; cut {
 		if err = w.file.Truncate(f.logEnd); err == nil {
 			f.fileSize, w.prealloc.allocated = f.logEnd, f.logEnd

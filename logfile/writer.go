@@ -153,7 +153,6 @@ func (w *Writer) writeBegin(dir string) error {
 		return err
 	}
 	if err = w.opt.FS.SyncDir(dir); err != nil {
-		_ = w.prealloc.wait()
 		w.prealloc = preallocator{} // otherwise Close would lengthen the file again
 		w.file.Truncate(0)          // an empty log can be created again
 	}
