@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"runtime"
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
@@ -18,8 +19,15 @@ import (
 // maxThreads replaces the limit of 10,000 of Go. Each resource can hold several threads while its disk is stalled.
 const maxThreads = 100_000
 
+// spareProcs is added to GOMAXPROCS for goroutines that wait in the kernel for a client or the disk. If these hold all
+// processors of the runtime, it takes them away in each such call, which costs more thread switches than the request.
+const spareProcs = 6
+
 func main() {
 	debug.SetMaxThreads(maxThreads)
+	if os.Getenv("GOMAXPROCS") == "" {
+		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + spareProcs)
+	}
 	if err := newCommand().Execute(); err != nil {
 		fmt.Fprintln(os.Stderr, "marsd:", err)
 		os.Exit(1)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -99,7 +100,7 @@ func (w *connWire) Close() { w.nc.Close() }
 func (w *connWire) HungUp() (gone bool) {
 	if sc, ok := w.raw.(syscall.Conn); ok {
 		if raw, err := sc.SyscallConn(); err == nil {
-			raw.Control(func(fd uintptr) { gone = hungUp(int(fd)) })
+			raw.Control(func(fd uintptr) { gone = pollHungUp(int(fd)) || peerClosedTCP(int(fd)) })
 		}
 	}
 	return gone
@@ -116,10 +117,12 @@ func (w *connWire) Shutdown() {
 // scheduling round for each request, while an idle connection needs no thread.
 type sockWire struct {
 	fd      int
+	local   bool   // a unix socket
 	unread  []byte // data that another process has read from fd, and Read has not returned yet
 	stopped atomic.Bool
 	idle    atomic.Bool // a receive waits in the poller, without a thread
 	spinner spinner
+	yielded time.Time // when the receiving goroutine last passed through the scheduler
 	// released is set when another process continues to serve the connection: no further request is read.
 	released atomic.Bool
 
@@ -134,6 +137,10 @@ var errReleased = errors.New("handed over to another process")
 // idleAfter is how long a receive blocks its thread before the connection counts as idle.
 const idleAfter = 20 * time.Millisecond
 
+// yieldInterval is how often the receiving goroutine passes through the scheduler. After 10 ms without that, the runtime
+// takes its processor away in each system call, and then looks for more such calls every 20 µs.
+const yieldInterval = 5 * time.Millisecond
+
 // newSockWire returns nil if nc is not a socket that can be taken over.
 func newSockWire(nc net.Conn) *sockWire {
 	sc, ok := nc.(syscall.Conn)
@@ -145,6 +152,7 @@ func newSockWire(nc net.Conn) *sockWire {
 		return nil
 	}
 	w := &sockWire{fd: -1}
+	_, w.local = nc.(*net.UnixConn)
 	raw.Control(func(fd uintptr) {
 		dup, err := unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0)
 		if err != nil {
@@ -186,6 +194,10 @@ func (w *sockWire) read(p []byte, atRequest bool) (int, error) {
 			}
 		}
 		began := time.Now()
+		if began.Sub(w.yielded) > yieldInterval {
+			runtime.Gosched()
+			w.yielded = began
+		}
 		n, err := unix.Read(w.fd, p)
 		switch {
 		case n > 0:
@@ -313,17 +325,20 @@ func (w *sockWire) Drain() {
 func (w *sockWire) Shutdown() { w.shut(unix.SHUT_RDWR) }
 
 // HungUp implements wire.
-func (w *sockWire) HungUp() bool { return hungUp(w.fd) }
+func (w *sockWire) HungUp() bool { return pollHungUp(w.fd) || !w.local && peerClosedTCP(w.fd) }
+
+// pollHungUp reports whether the connection has ended in both directions. StopReading alone does not count.
+func pollHungUp(fd int) bool {
+	p := []unix.PollFd{{Fd: int32(fd)}}
+	n, err := unix.Poll(p, 0)
+	return err == nil && n > 0 && p[0].Revents&(unix.POLLHUP|unix.POLLERR) != 0
+}
 
 // tcpCloseWait is TCP_CLOSE_WAIT: the peer has closed its side.
 const tcpCloseWait = 8
 
-// hungUp reports whether the peer has closed the connection. A shutdown by this side does not count.
-func hungUp(fd int) bool {
-	p := []unix.PollFd{{Fd: int32(fd)}}
-	if n, err := unix.Poll(p, 0); err == nil && n > 0 && p[0].Revents&(unix.POLLHUP|unix.POLLERR) != 0 {
-		return true
-	}
+// peerClosedTCP reports whether the peer of a TCP connection has closed its side.
+func peerClosedTCP(fd int) bool {
 	info, err := unix.GetsockoptTCPInfo(fd, unix.SOL_TCP, unix.TCP_INFO) // fails on a unix socket
 	return err == nil && info.State == tcpCloseWait
 }

@@ -53,7 +53,7 @@ const maxSealers = 4
 // NewBuilder returns a Builder without records.
 func NewBuilder(k Key) *Builder {
 	b := &Builder{key: k}
-	b.sealers.SetLimit(min(maxSealers, runtime.GOMAXPROCS(0)))
+	b.sealers.SetLimit(min(maxSealers, runtime.NumCPU()))
 	return b
 }
 
