@@ -22,20 +22,21 @@ func startBare(ctx context.Context, bin, dir, disk string, args ...string) (*ser
 	return s, s.await()
 }
 
-// startBarePair is startBare with a replica, whose disk is replicaDisk(dir).
+// startBarePair is startBare with a replica, whose files are in o.replicaDir.
 func startBarePair(ctx context.Context, o options, bin, dir, disk string, args ...string) (*server, error) {
 	address, err := freeAddress("127.0.0.62")
 	if err != nil {
 		return nil, err
 	}
-	replicaDir := filepath.Dir(replicaDisk(dir))
+	replicaDir := o.replicaDir(dir, "bare")
+	ownDisk := filepath.Join(replicaDir, "disk")
 	if err := os.Mkdir(replicaDir, 0o700); err != nil {
 		return nil, err
 	}
-	if err := makeDisk(replicaDisk(dir), o.size); err != nil {
+	if err := makeDisk(ownDisk, o.size); err != nil {
 		return nil, err
 	}
-	b, err := startBare(ctx, bin, replicaDir, replicaDisk(dir), append([]string{"-listen", address}, args...)...)
+	b, err := startBare(ctx, bin, replicaDir, ownDisk, append([]string{"-listen", address}, args...)...)
 	if err != nil {
 		return nil, err
 	}
@@ -46,11 +47,19 @@ func startBarePair(ctx context.Context, o options, bin, dir, disk string, args .
 	}
 	a.replicaLogs = b.logs
 	alone := a.stop
-	a.stop = func() { alone(); b.stop() }
+	a.stop = func() { alone(); b.stop(); os.RemoveAll(replicaDir) }
 	return a, nil
 }
 
 func replicaDisk(dir string) string { return filepath.Join(dir, "replica", "disk") }
+
+// replicaDir returns the directory for the replica of a server whose own files are in dir.
+func (o options) replicaDir(dir, server string) string {
+	if o.replicaApart {
+		return filepath.Join(o.tmpfs, fmt.Sprintf("mars-bench-%d-%s", os.Getpid(), server))
+	}
+	return filepath.Dir(replicaDisk(dir))
+}
 
 // settleBare makes bench/bare and its replica write everything back and free their logs.
 func settleBare(ctx context.Context, s *server) error {

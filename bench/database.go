@@ -15,21 +15,26 @@ import (
 // databaseSize is the size of the device below PostgreSQL, in bytes.
 const databaseSize = 640 << 20
 
-// databaseTable runs pgbench on marsd with and without a replica, on nbdkit and on the bare server. They take turns.
+// databaseTable runs pgbench on marsd and the bare server, with and without a replica, and on nbdkit. They take turns.
 func databaseTable(ctx context.Context, o options, bin string, rep *report) (err error) {
 	if !o.rows.MatchString("pgbench") {
 		return nil
 	}
 	o.size = databaseSize
-	bare := starter{start: func(ctx context.Context, o options, dir string) (*server, error) {
-		disk, err := preparedDisk(o, "bare")
-		if err != nil {
-			return nil, err
-		}
-		return startBare(ctx, bin, dir, disk)
-	}}
+	bare := func(replicated bool) starter {
+		return starter{start: func(ctx context.Context, o options, dir string) (*server, error) {
+			disk, err := preparedDisk(o, "bare")
+			if err != nil {
+				return nil, err
+			}
+			if o.replicaApart = true; replicated {
+				return startBarePair(ctx, o, bin, dir, disk)
+			}
+			return startBare(ctx, bin, dir, disk)
+		}}
+	}
 	var databases []*database
-	for _, st := range []starter{starters(bin)[0], withReplica(bin, true), starters(bin)[1], bare} {
+	for _, st := range []starter{starters(bin)[0], withReplica(bin, true), starters(bin)[1], bare(false), bare(true)} {
 		own := o
 		if own.dir, err = os.MkdirTemp(o.dir, "pgbench-"); err != nil {
 			return err
@@ -47,7 +52,7 @@ func databaseTable(ctx context.Context, o options, bin string, rep *report) (err
 		defer db.stop()
 		databases = append(databases, db)
 	}
-	var rates [4][]float64
+	var rates [5][]float64
 	for turn := range o.rounds * len(rates) {
 		i := (turn + turn/len(rates)) % len(rates)
 		rate, err := databases[i].pgbench(ctx, o.transactions)
@@ -58,7 +63,7 @@ func databaseTable(ctx context.Context, o options, bin string, rep *report) (err
 	}
 	rep.add(&table{Title: "pgbench on ext4, a loop device and nbdfuse", Head: []string{"transactions/s", "marsd", "nbdkit", "ratio", "goal"},
 		Rows: [][]string{comparedRow("alone", rates[0], rates[2], "1.0"), comparedRow("with a replica on tmpfs", rates[1], rates[2], "0.9"),
-			comparedRow("bare log and writeback", rates[3], rates[2], "-")}})
+			comparedRow("bare log and writeback", rates[3], rates[2], "-"), comparedRow("bare with a replica", rates[4], rates[2], "-")}})
 	return nil
 }
 

@@ -185,10 +185,7 @@ func startPairNodes(ctx context.Context, o options, bin, dir string) (a, b *mars
 	if a, err = startNode(ctx, o, bin, dir); err != nil {
 		return nil, nil, err
 	}
-	replicaDir := filepath.Dir(replicaDisk(dir))
-	if o.replicaApart {
-		replicaDir = filepath.Join(o.tmpfs, fmt.Sprint("mars-bench-", os.Getpid()))
-	}
+	replicaDir := o.replicaDir(dir, "marsd")
 	b, err = newMarsNode(bin, replicaDir, "nodeb", "127.0.0.62", a.Secret)
 	if err == nil {
 		err = makeDisk(b.disk, o.size)
