@@ -10,6 +10,10 @@ import (
 	"strings"
 )
 
+// NoDebugInfo is a flag of go test that saves a tenth of the compiler's time. It is for builds that share no package with
+// the default one: those with WriteExact or the race detector.
+const NoDebugInfo = "-gcflags=all=-dwarf=false"
+
 // WriteExact is Write for a build in which a simulation runs the same way each time. If this release of Go does not fit
 // the patches of the runtime, it prints a warning and leaves them out.
 func WriteExact(dir string, more []Patch) (flag string, err error) {

@@ -95,7 +95,7 @@ func (s *suite) commands(p *part, scratch string) (lines [][]string, err error) 
 	goTest := []string{"go", "test", "-json", "-count=1", "-vet=off", "-timeout=" + limit.String()}
 	var testFlags []string
 	if p.race {
-		goTest = append(goTest, "-race")
+		goTest = append(goTest, "-race", overlay.NoDebugInfo)
 	}
 	if p.sharesLoad() {
 		goTest = append(goTest, "-p=2")
@@ -105,7 +105,7 @@ func (s *suite) commands(p *part, scratch string) (lines [][]string, err error) 
 		if err != nil {
 			return nil, err
 		}
-		goTest, testFlags = append(goTest, flag), []string{"-sim.share=0/1"}
+		goTest, testFlags = append(goTest, flag, overlay.NoDebugInfo), []string{"-sim.share=0/1"}
 	}
 	for _, b := range p.batches(s.catalog) {
 		line := slices.Concat(goTest, b.packages, testFlags)
