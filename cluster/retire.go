@@ -2,9 +2,9 @@ package cluster
 
 import (
 	"errors"
-	"path/filepath"
 
 	"mars/cluster/internal/remote"
+	"mars/cluster/internal/replica"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
 	"mars/internal/format/snapshot"
@@ -44,13 +44,11 @@ func (w *worker) cleanUp(s *symlinktree.Snapshot) {
 	}
 }
 
-// joinsAgain reports whether marsadm has begun to make this node a member or a guest again. marsadm writes the device
-// link before the links that cleanUp deletes, but the tree in memory can get them in any order. So joinsAgain also
-// reads that link from the file system.
+// joinsAgain reports whether marsadm has begun to make this node a member or a guest again. It writes the device link
+// before the links that the new replica needs.
 func (w *worker) joinsAgain() bool {
 	link := schema.Device.Of(w.Res, w.Node)
-	text, err := w.FS.Readlink(filepath.Join(w.Root, link.Path))
-	return err == nil && text != symlinktree.Deleted || w.Member() || link.Exists(w.Tree)
+	return w.Member() || link.Exists(w.Tree) || replica.ExistsOnDisk(w.Replica, link.Path)
 }
 
 // removable reports whether the worker is not needed any more: this node has left the resource, has deleted its status

@@ -366,3 +366,29 @@ func testWriteThrottle(t *testing.T) {
 	bad.free.Store(64 * mib)
 	a.awaitLink(message, symlinktree.MessageOK)
 }
+
+// The space that is allocated after the end of a log counts as free, because emergency mode would give it back.
+func TestAllocatedAhead(t *testing.T) { fakeTime(t, testAllocatedAhead) }
+
+func testAllocatedAhead(t *testing.T) {
+	const allocated = 4 << 20
+	a := newTestNodes(t, "a")["a"]
+	a.makeDisk('A')
+	a.start()
+	a.create("r0")
+	dev := a.device("r0")
+	defer dev.Close()
+	write(t, dev, 0, pattern('1'))
+	st := a.node.worker("r0").Engine().Status()
+	log, err := vfs.OS.OpenFile(a.cfg.Root+"/"+d0+st.Current.String(), os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	if err := log.(vfs.Allocator).Allocate(st.LogEnd, allocated); err != nil { // on tmpfs, marsd itself does not
+		t.Fatal(err)
+	}
+	if got := a.node.allocatedAhead(a.node.allWorkers()); got < allocated || got >= 2*allocated {
+		t.Errorf("%d bytes count as allocated ahead, want about %d", got, allocated)
+	}
+}

@@ -21,6 +21,7 @@ const maxThreads = 100_000
 
 // spareProcs is added to GOMAXPROCS for goroutines that wait in the kernel for a client or the disk. If these hold all
 // processors of the runtime, it takes them away in each such call, which costs more thread switches than the request.
+// The runtime then no longer follows changes of a cgroup's CPU limit. The environment variable GOMAXPROCS overrides all this.
 const spareProcs = 6
 
 func main() {

@@ -117,7 +117,7 @@ func (w *connWire) Shutdown() {
 // scheduling round for each request, while an idle connection needs no thread.
 type sockWire struct {
 	fd      int
-	local   bool   // a unix socket
+	isUnix  bool
 	unread  []byte // data that another process has read from fd, and Read has not returned yet
 	stopped atomic.Bool
 	idle    atomic.Bool // a receive waits in the poller, without a thread
@@ -152,7 +152,7 @@ func newSockWire(nc net.Conn) *sockWire {
 		return nil
 	}
 	w := &sockWire{fd: -1}
-	_, w.local = nc.(*net.UnixConn)
+	_, w.isUnix = nc.(*net.UnixConn)
 	raw.Control(func(fd uintptr) {
 		dup, err := unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0)
 		if err != nil {
@@ -188,16 +188,16 @@ func (w *sockWire) read(p []byte, atRequest bool) (int, error) {
 			}
 			return n, nil
 		}
+		if time.Since(w.yielded) > yieldInterval {
+			runtime.Gosched()
+			w.yielded = time.Now()
+		}
 		if atRequest {
 			if n, ok := w.spinner.receive(w.fd, p, maxSpinners); ok {
 				return n, nil
 			}
 		}
 		began := time.Now()
-		if began.Sub(w.yielded) > yieldInterval {
-			runtime.Gosched()
-			w.yielded = began
-		}
 		n, err := unix.Read(w.fd, p)
 		switch {
 		case n > 0:
@@ -325,7 +325,7 @@ func (w *sockWire) Drain() {
 func (w *sockWire) Shutdown() { w.shut(unix.SHUT_RDWR) }
 
 // HungUp implements wire.
-func (w *sockWire) HungUp() bool { return pollHungUp(w.fd) || !w.local && peerClosedTCP(w.fd) }
+func (w *sockWire) HungUp() bool { return pollHungUp(w.fd) || !w.isUnix && peerClosedTCP(w.fd) }
 
 // pollHungUp reports whether the connection has ended in both directions. StopReading alone does not count.
 func pollHungUp(fd int) bool {

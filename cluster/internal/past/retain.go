@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mars/cluster/internal/past/snapshots"
+	"mars/cluster/internal/replica"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
@@ -99,7 +100,7 @@ func (t *retainer) step() time.Duration {
 // all of it has expired.
 func (t *retainer) applyPolicy() error {
 	policy, set := t.link().Lookup(t.r.Tree)
-	if plan.HasLeft(t.r.Links(), t.r.Res, t.r.Node) {
+	if plan.HasLeft(t.r.Links(), t.r.Res, t.r.Node) && !replica.ExistsOnDisk(t.r, schema.Disk.Of(t.r.Res, t.r.Node).Path) {
 		now, points := t.store.ExpiryTime(), t.store.Timeline().Points
 		if len(points) == 0 ||
 			now.AddDate(0, 0, -policy.Daily).After(
