@@ -10,6 +10,22 @@ import (
 	"mars/e2e/internal/rig"
 )
 
+// TestPoolResizeDuringSync: resize waits for a short full sync, such as one after add-volume, before it refuses.
+func TestPoolResizeDuringSync(t *testing.T) {
+	_, a, b, _ := rig.ThreePools(t)
+	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
+	a.Adm("add-volume", "r0", "wal", "--size=1M")
+	b.StoresInPool(a.FillDevice("r0.wal", rig.MiB, 'W'))
+	b.Adm("pause-sync", "r0")
+	b.Adm("detach", "r0")
+	b.Hand("ln -sfn 0 resource-r0/syncstatus-hostb") // as invalidate, which would also start the sync
+	b.Adm("attach", "r0")
+	rig.WantSaid(a, 1, "hostb has not ended its full sync", "resize", "r0.wal", "2M", "--timeout=3", "--verbose")
+	b.Adm("resume-sync", "r0")
+	a.Adm("resize", "r0.wal", "2M")
+	b.StoresInPool(a.FillDevice("r0.wal", 2*rig.MiB, 'X'))
+}
+
 // TestPoolLostDisks: a node gets new disks in place of lost ones, and another node a further replica.
 func TestPoolLostDisks(t *testing.T) {
 	cl, a, b, c := rig.ThreePools(t)

@@ -15,6 +15,7 @@ import (
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/internal/state/exclusion"
+	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/volumeops"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/internal/format/schema"
@@ -43,26 +44,46 @@ func onPrimary(ctx context.Context, s *control.Session, name string,
 	})
 }
 
-// awaitSameVolumes gives the replicas a moment to follow the previous change of the volumes. The rules refuse the
+// awaitBriefly gives the running replicas a moment, until missing returns "" for their hosts. The rules refuse the
 // command if that is not enough.
-func awaitSameVolumes(ctx context.Context, s *control.Session, silent []string) {
+func awaitBriefly(ctx context.Context, s *control.Session, what string, silent []string, missing func(host string) string) {
 	ctx, cancel := s.Within(ctx, volumeops.RolePatience)
 	defer cancel()
-	missing := func(r schema.PlacedReplica) string {
+	err := awaitReplicas(ctx, s, what, pool.Replicas(s.Tree, s.Res), func(r schema.PlacedReplica) string {
 		if slices.Contains(silent, r.Host) || !schema.IsAttached.Of(s.Res, r.Host).Get(s.Tree) {
 			return ""
 		}
-		for _, v := range schema.Layout.Of(s.Res).Get(s.Tree).Volumes() {
-			if volumerules.DiskSizeOf(s.Tree, s.Res, r.Host, v.Name) == 0 {
-				return r.Host + " has not opened all disks"
-			}
-		}
-		return volumerules.MissingSize(s.Tree, s.Res, r.Host)
-	}
-	if err := awaitReplicas(ctx, s, "all replicas have all volumes", pool.Replicas(s.Tree, s.Res),
-		missing); err != nil {
+		return missing(r.Host)
+	})
+	if err != nil {
 		s.Detail("%v", err)
 	}
+}
+
+// awaitSameVolumes lets the replicas follow the previous change of the volumes.
+func awaitSameVolumes(ctx context.Context, s *control.Session, silent []string) {
+	awaitBriefly(ctx, s, "all replicas have all volumes", silent, func(host string) string {
+		for _, v := range schema.Layout.Of(s.Res).Get(s.Tree).Volumes() {
+			if volumerules.DiskSizeOf(s.Tree, s.Res, host, v.Name) == 0 {
+				return host + " has not opened all disks"
+			}
+		}
+		return volumerules.MissingSize(s.Tree, s.Res, host)
+	})
+}
+
+// awaitCopiedVolumes lets the replicas end a short full sync, such as that of a volume that has just been added. A
+// resource with several volumes cannot be resized before.
+func awaitCopiedVolumes(ctx context.Context, s *control.Session, silent []string) {
+	if schema.Layout.Of(s.Res).Get(s.Tree).IsPlain() {
+		return
+	}
+	awaitBriefly(ctx, s, "all replicas have copied all volumes", silent, func(host string) string {
+		if rules.NeedsSync(s.Tree, s.Res, host) || len(growth.Lacks(s.Tree, s.Res, host)) > 0 {
+			return host + " has not ended its full sync"
+		}
+		return ""
+	})
 }
 
 // orderDisks gives an order to all replicas in pools, and waits for their disks. It withdraws the order if one fails.
@@ -91,6 +112,7 @@ func Resize(ctx context.Context, s *control.Session, name string, size int64, ke
 			return err
 		}
 		if size > v.Size {
+			awaitCopiedVolumes(ctx, s, in.Silent)
 			_, err := volumerules.CheckResize(s.Tree, s.Res, s.Host, name, v.Size)
 			err = cmp.Or(poolrules.CheckRoom(s.Tree, s.Res, in.Silent, name, size), err,
 				poolrules.CheckOtherDisks(s.Tree, s.Res, v, size),
