@@ -15,7 +15,6 @@ import (
 	"mars/cluster/internal/pool"
 	"mars/cluster/internal/pool/poolrules"
 	"mars/cluster/internal/state/exclusion"
-	"mars/cluster/internal/volumes/growth"
 	"mars/cluster/internal/volumes/volumeops"
 	"mars/cluster/internal/volumes/volumerules"
 	"mars/internal/format/schema"
@@ -79,7 +78,7 @@ func awaitCopiedVolumes(ctx context.Context, s *control.Session, silent []string
 		return
 	}
 	awaitBriefly(ctx, s, "all replicas have copied all volumes", silent, func(host string) string {
-		if rules.NeedsSync(s.Tree, s.Res, host) || len(growth.Lacks(s.Tree, s.Res, host)) > 0 {
+		if volumerules.NeedsCopy(s.Tree, s.Res, host) {
 			return host + " has not ended its full sync"
 		}
 		return ""

@@ -56,12 +56,17 @@ func checkGrowable(t status.Tree, r symlinktree.Resource, host, name string) err
 			}
 			return refusal.New(hint, "%s has not replayed an earlier resize", m)
 		}
-		if lacks := growth.Lacks(t, r, m); len(lacks) > 0 || rules.NeedsSync(t, r, m) {
+		if NeedsCopy(t, r, m) {
 			return refusal.New(fmt.Sprintf("wait until it is copied: marsadm view %s", r), "%s lacks %s", m,
-				cmp.Or(rules.DeviceNames(r, lacks), "a part of the volumes"))
+				cmp.Or(rules.DeviceNames(r, growth.Lacks(t, r, m)), "a part of the volumes"))
 		}
 	}
 	return nil
+}
+
+// NeedsCopy reports whether host lacks a volume, or a part of one.
+func NeedsCopy(t status.Tree, r symlinktree.Resource, host string) bool {
+	return len(growth.Lacks(t, r, host)) > 0 || rules.NeedsSync(t, r, host)
 }
 
 // DataSize returns the size of all volumes together, in bytes.
