@@ -24,20 +24,24 @@ func checkAllocateAhead(t *testing.T, dir string) {
 		}
 	}
 	name := Name{Seq: 1, Host: "a"}
-	allocatesAhead := func() bool {
-		var st syscall.Stat_t
-		must(syscall.Stat(filepath.Join(dir, name.String()), &st))
-		return st.Blocks*512-st.Size > minPrealloc/2
-	}
 	w, err := Create(dir, name, WriterOptions{FS: vfs.OS})
 	must(err)
+	// surplus returns the bytes that are allocated after the log, and the size of a page.
+	surplus := func() (n, page int64) {
+		var st syscall.Stat_t
+		if must(syscall.Stat(filepath.Join(dir, name.String()), &st)); st.Size != w.End() {
+			t.Errorf("the file has %d bytes, the log %d", st.Size, w.End())
+		}
+		return st.Blocks*512 - st.Size, int64(st.Blksize)
+	}
 	_, err = w.Append([]Entry{{Code: CodeWrite, Data: bytes.Repeat([]byte{1}, 4096)}})
 	must(err)
-	if got, want := allocatesAhead(), !vfs.InMemory(w.file); got != want {
-		t.Errorf("space is allocated after the log: %v, want %v", got, want)
+	n, page := surplus()
+	if inMemory := vfs.InMemory(w.file); inMemory && n >= page || !inMemory && n < minPrealloc {
+		t.Errorf("%d bytes are allocated ahead; on tmpfs: %v", n, inMemory)
 	}
 	must(w.Close())
-	if allocatesAhead() {
-		t.Error("Close has not freed the space after the log")
+	if n, page := surplus(); n >= page {
+		t.Errorf("after Close %d bytes are allocated ahead", n)
 	}
 }
