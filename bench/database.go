@@ -27,7 +27,8 @@ func databaseTable(ctx context.Context, o options, bin string, rep *report) (err
 			if err != nil {
 				return nil, err
 			}
-			if o.replicaApart = true; replicated {
+			if replicated {
+				o.replicaApart = true
 				return startBarePair(ctx, o, bin, dir, disk)
 			}
 			return startBare(ctx, bin, dir, disk)
