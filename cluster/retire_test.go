@@ -8,7 +8,11 @@ import (
 	"runtime"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"mars/internal/format/schema"
+	"mars/internal/format/snapshot"
+	"mars/internal/format/timeline"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/testutil"
 	"mars/symlinktree"
@@ -95,5 +99,32 @@ func testCreateAgainWithLateEvents(t *testing.T) {
 	synctest.Wait() // for the first round of the worker
 	if got := a.get(replay); got != start {
 		t.Errorf("%s is %q, want %q", replay, got, start)
+	}
+}
+
+// A former member removes its retention link when its past has expired. It keeps the link if marsadm has begun to join
+// the resource again, even if marsd has not read the new disk link yet.
+func TestJoinAgainKeepsRetention(t *testing.T) {
+	for name, joins := range map[string]bool{"joins again": true, "stays away": false} {
+		runInFakeTime(t, name, func(t *testing.T) {
+			a := newVerified(t, nil, "a").nodes[0]
+			a.retain()
+			a.put("resource-r0/primary", symlinktree.NoHost, "resource-r0/todo-a/attach", "0")
+			a.awaitLink("resource-r0/actual-a/is-attached", "0")
+			a.edit(func(tr *symlinktree.Tree) error { return tr.Delete("resource-r0/data-a") })
+			a.await("has left", func() bool { return !a.node.worker("r0").Member() })
+			synctest.Wait()
+			if joins {
+				withoutEvents := *a
+				withoutEvents.files = vfs.OS
+				withoutEvents.put("resource-r0/data-a", a.disk)
+			}
+			link := schema.Retention.Of("r0", "a")
+			a.put(link.To(schema.RetentionPolicy{Keep: time.Second}))
+			time.Sleep(3 * snapshot.Interval(timeline.Policy{Keep: time.Second})) // fake time, in which the past expires
+			if kept := a.get(link.Path) != ""; kept != joins {
+				t.Errorf("%s exists: %v, want %v", link.Path, kept, joins)
+			}
+		})
 	}
 }
