@@ -47,13 +47,14 @@ type Builder struct {
 	sealers errgroup.Group
 }
 
-// maxSealers is how many processors one Builder can use.
-const maxSealers = 4
+// maxSealers is how many processors one Builder can use. It is set before marsd raises GOMAXPROCS, so it follows the CPU
+// limit of a cgroup.
+var maxSealers = min(4, runtime.GOMAXPROCS(0))
 
 // NewBuilder returns a Builder without records.
 func NewBuilder(k Key) *Builder {
 	b := &Builder{key: k}
-	b.sealers.SetLimit(min(maxSealers, runtime.NumCPU()))
+	b.sealers.SetLimit(maxSealers)
 	return b
 }
 
