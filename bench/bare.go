@@ -51,14 +51,12 @@ func startBarePair(ctx context.Context, o options, bin, dir, disk string, args .
 	return a, nil
 }
 
-func replicaDisk(dir string) string { return filepath.Join(dir, "replica", "disk") }
-
 // replicaDir returns the directory for the replica of a server whose own files are in dir.
 func (o options) replicaDir(dir, server string) string {
 	if o.replicaApart {
 		return filepath.Join(o.tmpfs, fmt.Sprintf("mars-bench-%d-%s", os.Getpid(), server))
 	}
-	return filepath.Dir(replicaDisk(dir))
+	return filepath.Join(dir, "replica")
 }
 
 // settleBare makes bench/bare and its replica write everything back and free their logs.

@@ -100,7 +100,7 @@ func (w *connWire) Close() { w.nc.Close() }
 func (w *connWire) HungUp() (gone bool) {
 	if sc, ok := w.raw.(syscall.Conn); ok {
 		if raw, err := sc.SyscallConn(); err == nil {
-			raw.Control(func(fd uintptr) { gone = pollHungUp(int(fd)) || peerClosedTCP(int(fd)) })
+			raw.Control(func(fd uintptr) { gone = hungUp(int(fd), true) })
 		}
 	}
 	return gone
@@ -325,7 +325,10 @@ func (w *sockWire) Drain() {
 func (w *sockWire) Shutdown() { w.shut(unix.SHUT_RDWR) }
 
 // HungUp implements wire.
-func (w *sockWire) HungUp() bool { return pollHungUp(w.fd) || !w.isUnix && peerClosedTCP(w.fd) }
+func (w *sockWire) HungUp() bool { return hungUp(w.fd, !w.isUnix) }
+
+// hungUp implements wire.HungUp for a socket.
+func hungUp(fd int, mayBeTCP bool) bool { return pollHungUp(fd) || mayBeTCP && peerClosedTCP(fd) }
 
 // pollHungUp reports whether the connection has ended in both directions. StopReading alone does not count.
 func pollHungUp(fd int) bool {
