@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -105,7 +106,7 @@ func (s *suite) commands(p *part, scratch string) (lines [][]string, err error) 
 		if err != nil {
 			return nil, err
 		}
-		goTest, testFlags = append(goTest, flag, overlay.NoDebugInfo), []string{"-sim.share=0/1"}
+		goTest, testFlags = append(goTest, flag, overlay.NoDebugInfo), []string{"-sim.share=" + cmp.Or(p.share, "0/1")}
 	}
 	for _, b := range p.batches(s.catalog) {
 		line := slices.Concat(goTest, b.packages, testFlags)

@@ -33,6 +33,7 @@ type part struct {
 	onlyShort bool     // runs the tests as the short tier does
 	race      bool     // with the race detector
 	exact     bool     // with the runtime that repeats a simulation exactly, on one processor
+	share     string   // "I/N": an exact part plays every N-th seed from the I-th on; "" for all seeds
 	env       []string // further environment
 
 	repeated bool // of the short tier: long parts run all its tests, too, so make test-all leaves it out
