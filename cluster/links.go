@@ -18,7 +18,7 @@ func (n *Node) links() *symlinktree.Snapshot {
 	s := n.tree.Snapshot()
 	dirs := []string{"", schema.AddressDir.Path, schema.OrdersDir.Path, schema.DefaultsDir.Path}
 	for _, d := range s.Dirs("") {
-		if schema.HostDefaultsDir.Matches(d) {
+		if schema.HostDefaultsDir.Row.Matches(d) {
 			dirs = append(dirs, d)
 		}
 	}

@@ -165,7 +165,7 @@ func (vs *versionLinks) relink(list []symlinktree.Version) {
 // deleteAfter deletes this node's version links of the logs after last, which were discarded.
 func (vs *versionLinks) deleteAfter(last logfile.Name) error {
 	for _, e := range vs.Tree.Snapshot().List(vs.Res.Dir()) {
-		if at, ok := schema.Version.Match(e.Path); !ok || at.Host != vs.Node || at.Seq <= last.Seq {
+		if at, ok := schema.Version.Row.Match(e.Path); !ok || at.Host != vs.Node || at.Seq <= last.Seq {
 			continue
 		}
 		if err := vs.Tree.Delete(e.Path); err != nil {

@@ -19,7 +19,7 @@ type Reader interface {
 func Resources(s Reader) []Resource {
 	var list []Resource
 	for _, d := range s.Dirs("") {
-		if at, ok := schema.ResourceDir.Match(d); ok {
+		if at, ok := schema.ResourceDir.Row.Match(d); ok {
 			list = append(list, at.Res)
 		}
 	}
@@ -46,7 +46,7 @@ func hostsIn(s Reader, link schema.Link[string]) []string {
 		links = func(dir string) []Entry { return s.ListPrefix(dir, prefix) }
 	}
 	for _, e := range links(dir) {
-		if at, ok := link.Match(e.Path); ok {
+		if at, ok := link.Row.Match(e.Path); ok {
 			list = append(list, at.Host)
 		}
 	}

@@ -226,7 +226,9 @@ func isLogName(path string) bool {
 
 // IsBeacon reports whether path is a heartbeat of a host. Merge writes it last, so a reader that sees it also sees all
 // earlier changes.
-func IsBeacon(path string) bool { return schema.Time.Matches(path) || schema.Alive.Matches(path) }
+func IsBeacon(path string) bool {
+	return schema.Time.Row.Matches(path) || schema.Alive.Row.Matches(path)
+}
 
 // DaemonLock is the file in the root that marsd holds locked while it runs.
 const DaemonLock = ".marsd.lock"

@@ -13,7 +13,7 @@ import (
 // isRemovable reports whether an administrator can delete the link by removing it from the disk. Without the uuid and
 // the addresses the cluster would not work.
 func isRemovable(path string) bool {
-	return !schema.UUID.Matches(path) && !schema.Address.Matches(path)
+	return !schema.UUID.Row.Matches(path) && !schema.Address.Row.Matches(path)
 }
 
 // handleMissing handles a link that is missing on the disk. It forgets a tombstone or an unreplicated link, and reports

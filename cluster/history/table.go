@@ -70,18 +70,18 @@ func readLinks(t Tree, dir string) (versions, lineages links, replays []replayLi
 
 func parseLinks(list []symlinktree.Entry) (p part) {
 	for _, e := range list {
-		if at, ok := schema.Version.Match(e.Path); ok {
+		if at, ok := schema.Version.Row.Match(e.Path); ok {
 			if v := schema.Version.Of(at.Res, at.Seq, at.Host).Parse(e.Value); v.State == schema.Present {
 				p.links = append(p.links, newLink(at.Host, v.V))
 			}
-		} else if at, ok := schema.Lineage.Match(e.Path); ok {
+		} else if at, ok := schema.Lineage.Row.Match(e.Path); ok {
 			if v := schema.Lineage.Of(at.Res, at.Seq, at.Host).Parse(e.Value); v.State == schema.Present {
 				l := v.V
 				l.Stamp = e.Stamp.Time()
 				p.lineages = append(p.lineages,
 					link{host: at.Host, Version: symlinktree.Version{Seq: at.Seq, Origin: at.Host}, lineage: &l})
 			}
-		} else if at, ok := schema.Replay.Match(e.Path); ok {
+		} else if at, ok := schema.Replay.Row.Match(e.Path); ok {
 			if v := schema.Replay.Of(at.Res, at.Host).Parse(e.Value); v.State == schema.Present {
 				p.replays = append(p.replays, replayLink{at.Host, v.V})
 			}

@@ -58,7 +58,7 @@ func Leftovers(s *symlinktree.Snapshot, r symlinktree.Resource, node string) (li
 		return list
 	}
 	for _, e := range s.List(r.Dir()) {
-		if at, ok := schema.Version.Match(e.Path); ok && at.Host == node {
+		if at, ok := schema.Version.Row.Match(e.Path); ok && at.Host == node {
 			list = append(list, e.Path)
 		}
 	}

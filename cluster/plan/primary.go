@@ -74,7 +74,7 @@ func (d *decision) StartOwnLog() {
 func (d *decision) unusedLog() logfile.Name {
 	n := max(d.Facts.Current.Seq, d.Facts.GivenUp, d.History.Highest(d.Facts.Node))
 	for _, e := range d.Tree.Dir(d.Res.Dir()) { // tombstones
-		if log, ok := schema.Log.Match(e.Path); ok && log.Host == d.Facts.Node {
+		if log, ok := schema.Log.Row.Match(e.Path); ok && log.Host == d.Facts.Node {
 			n = max(n, log.Seq)
 		}
 	}

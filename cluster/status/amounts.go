@@ -222,7 +222,7 @@ func (c *Context) StampOf(host, what string) symlinktree.Stamp {
 		return schema.Time.Of(host).Get(c.Tree)
 	}
 	var newest symlinktree.Stamp
-	for at, e := range schema.Version.In(c.Tree.List(schema.ResourceDir.Of(c.Resource()).Path)) {
+	for at, e := range schema.Version.Row.In(c.Tree.List(schema.ResourceDir.Of(c.Resource()).Path)) {
 		if at.Host == host {
 			newest = max(newest, e.Stamp)
 		}

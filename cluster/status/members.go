@@ -62,7 +62,7 @@ func Members(t Tree, res string) []string {
 // Peers lists the members and guests of a resource, and the hosts that have only a replay link.
 func Peers(t Tree, res string) []string {
 	out := append(append([]string{}, Members(t, res)...), Guests(t, res)...)
-	for at := range schema.Replay.In(t.List(schema.ResourceDir.Of(symlinktree.Resource(res)).Path)) {
+	for at := range schema.Replay.Row.In(t.List(schema.ResourceDir.Of(symlinktree.Resource(res)).Path)) {
 		out = append(out, at.Host)
 	}
 	slices.Sort(out)

@@ -106,7 +106,7 @@ func (c *Context) BehindHole(host string) string {
 // the common log.
 func (c *Context) ForkStamp(fork symlinktree.Replay) symlinktree.Stamp {
 	var first symlinktree.Stamp
-	for at, e := range schema.Version.In(c.Tree.List(schema.ResourceDir.Of(c.Resource()).Path)) {
+	for at, e := range schema.Version.Row.In(c.Tree.List(schema.ResourceDir.Of(c.Resource()).Path)) {
 		if at.Seq == fork.Seq && (first == 0 || e.Stamp < first) {
 			first = e.Stamp
 		}

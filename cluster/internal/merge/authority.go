@@ -130,7 +130,7 @@ func (m *Merger) DropUnproven(peer string, before *symlinktree.Snapshot, dirs []
 			continue
 		}
 		for _, e := range before.List(dir) {
-			if now, _ := m.tree.Entry(e.Path); now == e && m.cfg.Proofs.Newest(e.Path).Stamp == 0 && !schema.Time.Matches(e.Path) {
+			if now, _ := m.tree.Entry(e.Path); now == e && m.cfg.Proofs.Newest(e.Path).Stamp == 0 && !schema.Time.Row.Matches(e.Path) {
 				m.log.Warn("removing a link that its node does not have", logkey.Peer, peer, logkey.Path, e.Path, logkey.Value, e.Value)
 				err = errors.Join(err, m.tree.Unlink(e.Path))
 			}

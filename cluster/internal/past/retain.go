@@ -124,7 +124,7 @@ func (t *retainer) pinMarks() (err error) {
 		return nil
 	}
 	refused := make(map[schema.MarkedPosition]time.Time)
-	for at := range schema.Mark.In(t.r.Tree.List(t.r.Res.Dir())) {
+	for at := range schema.Mark.Row.In(t.r.Tree.List(t.r.Res.Dir())) {
 		name := at.Key
 		m, ok := schema.Mark.Of(t.r.Res, name).Lookup(t.r.Tree)
 		kept := func(k timeline.Mark) bool { return k.Name == name && k.At == m.At }

@@ -86,7 +86,7 @@ func with[V any](m map[string]V, key string, value V) map[string]V {
 // get it again while the author is down. The last heartbeat before a change of the key has a proof by the old one.
 func (s *Set) isSuspect(e symlinktree.Entry) bool {
 	author := trust.Author(e, schema.Find(e.Path))
-	if schema.Time.Matches(e.Path) {
+	if schema.Time.Row.Matches(e.Path) {
 		return false
 	}
 	return author == "" || author == s.cfg.Node || s.sendsHeartbeats(author)

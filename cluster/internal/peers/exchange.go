@@ -99,7 +99,7 @@ type intake struct {
 // fetch fetches and merges directories. Those come first whose links decide about others.
 func (in *intake) fetch(ctx context.Context, dirs []string) error {
 	rank := func(dir string) int {
-		if dir == schema.OrdersDir.Path || schema.ResourceDefaultsDir.Matches(dir) {
+		if dir == schema.OrdersDir.Path || schema.ResourceDefaultsDir.Row.Matches(dir) {
 			return 0
 		}
 		return 1
@@ -169,7 +169,7 @@ func differing(mine, theirs map[string][16]byte) (list []string) {
 func (s *Set) merge(ctx context.Context, b merge.Batch) (merge.Result, error) {
 	from := b.From.Name()
 	got, err := s.merger.Merge(ctx, b)
-	if i := slices.IndexFunc(got.Refused, func(e symlinktree.Entry) bool { return !schema.Time.Matches(e.Path) }); i >= 0 {
+	if i := slices.IndexFunc(got.Refused, func(e symlinktree.Entry) bool { return !schema.Time.Row.Matches(e.Path) }); i >= 0 {
 		s.quiet.Warn("authority "+from, "ignoring links that the peer may not write, or has not proven",
 			logkey.Peer, from, "count", len(got.Refused), logkey.Path, got.Refused[i].Path)
 	}

@@ -71,7 +71,7 @@ const beatBatches = 2
 // urgent reports whether a change has to reach peers at once. Heartbeats of other nodes are collected, because there
 // are as many as nodes.
 func (s *Set) urgent(e symlinktree.Entry) bool {
-	at, beat := schema.Time.Match(e.Path)
+	at, beat := schema.Time.Row.Match(e.Path)
 	return !beat || at.Host == s.cfg.Node
 }
 

@@ -64,7 +64,7 @@ func (s *Set) probeInto(ctx context.Context, peer, addr string, put func(path, v
 		return err
 	}
 	for dir := range dirs {
-		if at, ok := schema.ResourceDir.Match(dir); ok {
+		if at, ok := schema.ResourceDir.Row.Match(dir); ok {
 			if err := s.probeResource(ctx, c, at.Res, put); err != nil {
 				return err
 			}
@@ -75,7 +75,7 @@ func (s *Set) probeInto(ctx context.Context, peer, addr string, put func(path, v
 		return err
 	}
 	for _, e := range ips {
-		if at, ok := schema.Address.Match(e.Path); ok && e.Value != symlinktree.Deleted {
+		if at, ok := schema.Address.Row.Match(e.Path); ok && e.Value != symlinktree.Deleted {
 			put(schema.ProbedAddress.Of(s.cfg.Node, at.Host).To(e.Value))
 		}
 	}

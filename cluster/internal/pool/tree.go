@@ -28,7 +28,7 @@ func Offers(t trust.Tree) (list []Offer) {
 
 // OffersOf returns the pools of one host.
 func OffersOf(t trust.Tree, host string) (list []Offer) {
-	for at := range schema.Pool.In(t.List(schema.HostStatusDir.Of(host).Path)) {
+	for at := range schema.Pool.Row.In(t.List(schema.HostStatusDir.Of(host).Path)) {
 		if o, ok := OfferOf(t, host, at.Key); ok {
 			list = append(list, o)
 		}
@@ -85,7 +85,7 @@ type Release struct {
 
 // Releases returns the open orders to delete disks of a resource.
 func Releases(t trust.Tree, r symlinktree.Resource) (list []Release) {
-	for at := range schema.Release.In(t.List(schema.ResourceDefaultsDir.Of(r).Path)) {
+	for at := range schema.Release.Row.In(t.List(schema.ResourceDefaultsDir.Of(r).Path)) {
 		list = append(list, Release{at.Key, schema.Release.Of(r, at.Key).Get(t)})
 	}
 	return list

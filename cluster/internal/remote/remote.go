@@ -19,7 +19,7 @@ type Opening struct {
 
 // Openings returns the openings of a resource, the oldest first. Only those of full members of the cluster count.
 func Openings(t trust.Tree, r symlinktree.Resource) (list []Opening) {
-	for at := range schema.OpenOrder.In(t.List(r.Dir())) {
+	for at := range schema.OpenOrder.Row.In(t.List(r.Dir())) {
 		if o, ok := OpeningOn(t, r, at.Host); ok {
 			list = append(list, o)
 		}

@@ -47,7 +47,7 @@ func schemaTables() string {
 	for _, m := range mergeRules {
 		fmt.Fprintf(&b, "| %s | %s |\n", m.word, m.text)
 	}
-	inResource := func(r *schema.Row) bool { return strings.HasPrefix(r.Pattern, schema.ResourceDir.Pattern) }
+	inResource := func(r *schema.Row) bool { return strings.HasPrefix(r.Pattern, schema.ResourceDir.Row.Pattern) }
 	done := map[*schema.Row]bool{}
 	for _, table := range []struct {
 		title, prefix string
@@ -55,7 +55,7 @@ func schemaTables() string {
 	}{
 		{"Directories", "", (*schema.Row).IsDir},
 		{"Requests, and what a node keeps for itself", "", isLocal},
-		{"Links of a resource", schema.ResourceDir.Pattern, inResource},
+		{"Links of a resource", schema.ResourceDir.Row.Pattern, inResource},
 		{"Links of the cluster", "", func(*schema.Row) bool { return true }},
 	} {
 		path := "path"

@@ -41,8 +41,11 @@ type Value[T any] struct {
 }
 
 // Link is one link of the tree, with values of type T.
+//
+// Link and the typed rows do not embed Row. Each package that uses them compiles all their methods again for each T,
+// including the promoted ones.
 type Link[T any] struct {
-	*Row
+	Row  *Row
 	Path string
 
 	typ *valueType[T]
@@ -112,13 +115,13 @@ func (l Link[T]) ToEmpty() (path, text string) { return l.Path, l.typ.empty }
 
 // Row1 is a row whose pattern has one name.
 type Row1[A ~string, T any] struct {
-	*Row
+	Row *Row
 	typ *valueType[T]
 }
 
 // Of returns the link with that name in its path.
 func (r Row1[A, T]) Of(a A) Link[T] {
-	return Link[T]{Row: r.Row, typ: r.typ, Path: r.texts[0] + string(a) + r.texts[1]}
+	return Link[T]{Row: r.Row, typ: r.typ, Path: r.Row.texts[0] + string(a) + r.Row.texts[1]}
 }
 
 // Row2 is a row whose pattern has two names.
@@ -126,7 +129,7 @@ type Row2[A, B ~string, T any] Row1[A, T]
 
 // Of returns the link with these names in its path, in the order of the pattern.
 func (r Row2[A, B, T]) Of(a A, b B) Link[T] {
-	return Link[T]{Row: r.Row, typ: r.typ, Path: r.texts[0] + string(a) + r.texts[1] + string(b) + r.texts[2]}
+	return Link[T]{Row: r.Row, typ: r.typ, Path: r.Row.texts[0] + string(a) + r.Row.texts[1] + string(b) + r.Row.texts[2]}
 }
 
 // Flag is the row of a switch or a state that each member has.
@@ -140,7 +143,7 @@ type Row3[A ~string, T any] Row1[A, T]
 
 // Of returns the link with these names in its path, in the order of the pattern.
 func (r Row3[A, T]) Of(a A, b, c string) Link[T] {
-	return Link[T]{Row: r.Row, typ: r.typ, Path: r.texts[0] + string(a) + r.texts[1] + b + r.texts[2] + c + r.texts[3]}
+	return Link[T]{Row: r.Row, typ: r.typ, Path: r.Row.texts[0] + string(a) + r.Row.texts[1] + b + r.Row.texts[2] + c + r.Row.texts[3]}
 }
 
 // LogRow is a row whose pattern has a resource, the number of a log and a host.

@@ -17,7 +17,7 @@ import (
 func ApplySwitch(s *control.Session, sw schema.Flag, on, global bool) error {
 	batch, already := rules.PlanSetSwitch(s.Tree.Snapshot(), s.Res, s.Host, sw, on, global)
 	if already {
-		s.Detail("%s of %s on %s is already activated", sw.Name(), s.Res, s.Host)
+		s.Detail("%s of %s on %s is already activated", sw.Row.Name(), s.Res, s.Host)
 		return nil
 	}
 	return s.Apply(batch)

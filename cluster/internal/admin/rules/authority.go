@@ -96,7 +96,7 @@ func CheckMayServe(t status.Tree, r symlinktree.Resource, host string) error {
 // PlanDeparted deletes the status links of hosts that have left the cluster before limit, and the messages of other hosts about the
 // connection with them. Only the tombstone of the address stays. marsd on such a host may have written links even after leave-cluster.
 func PlanDeparted(snap *symlinktree.Snapshot, node string, limit symlinktree.Stamp) (batch []change.Op) {
-	for at, e := range schema.Address.In(snap.Dir(schema.AddressDir.Path)) {
+	for at, e := range schema.Address.Row.In(snap.Dir(schema.AddressDir.Path)) {
 		host := at.Host
 		if host == node || !e.IsDeleted() || e.Stamp >= limit {
 			continue
@@ -107,7 +107,7 @@ func PlanDeparted(snap *symlinktree.Snapshot, node string, limit symlinktree.Sta
 				batch = append(batch, change.Rmdir(dir))
 			}
 			for _, l := range snap.List(dir) {
-				if key, _, _ := message.KeyOf(l.Path); own || schema.HostStatusDir.Matches(dir) && key == message.KeyConnection+host {
+				if key, _, _ := message.KeyOf(l.Path); own || schema.HostStatusDir.Row.Matches(dir) && key == message.KeyConnection+host {
 					batch = append(batch, change.Delete(l.Path))
 				}
 			}

@@ -35,7 +35,7 @@ func LogsOnlyAt(t status.Tree, r symlinktree.Resource, host string) Loss {
 		l.Logs = append(l.Logs, part.Log.String())
 	}
 	var newest, known symlinktree.Stamp
-	for at, e := range schema.Version.In(t.List(r.Dir())) {
+	for at, e := range schema.Version.Row.In(t.List(r.Dir())) {
 		switch {
 		case at.Host == host:
 			newest = max(newest, e.Stamp)

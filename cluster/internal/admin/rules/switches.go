@@ -28,7 +28,7 @@ func PlanSetSwitch(t status.Tree, r symlinktree.Resource, host string, sw schema
 	if global {
 		hosts = nil
 		for _, dir := range ResourceDirs(t, r) {
-			if at, ok := schema.TodoDir.Match(dir); ok && sw.Of(r, at.Host).Exists(t) {
+			if at, ok := schema.TodoDir.Row.Match(dir); ok && sw.Of(r, at.Host).Exists(t) {
 				hosts = append(hosts, at.Host)
 			}
 		}

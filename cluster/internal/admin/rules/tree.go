@@ -107,7 +107,7 @@ func ResourceDirs(t status.Tree, r symlinktree.Resource) []string {
 
 // LiveSnapshots returns the names of the snapshots of host that have not ended, and the users of the first one in use.
 func LiveSnapshots(t status.Tree, r symlinktree.Resource, host string) (names []string, used string) {
-	for at := range schema.Snapshot.In(t.List(schema.StatusDir.Of(r, host).Path)) {
+	for at := range schema.Snapshot.Row.In(t.List(schema.StatusDir.Of(r, host).Path)) {
 		s, ok := schema.Snapshot.Of(r, host, at.Key).Lookup(t)
 		if !ok || s.Ended != "" {
 			continue

@@ -81,7 +81,7 @@ func Invite(ctx context.Context, s *control.Session, host string, o InviteOption
 	}
 	dir := schema.LocalDir.Of(s.Node)
 	batch := change.Mkdirs(dir)
-	for at, e := range schema.Invited.In(s.Tree.List(dir.Path)) {
+	for at, e := range schema.Invited.Row.In(s.Tree.List(dir.Path)) {
 		if schema.Invited.Of(at.Host, at.Peer).Parse(e.Value).V.Expires.Time().Before(s.Env.Now()) {
 			batch = append(batch, change.Unlink(e.Path))
 		}

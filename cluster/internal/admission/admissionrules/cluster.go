@@ -193,7 +193,7 @@ func planForgetOpenings(t status.Tree, host string) (batch []change.Op) {
 	for _, r := range symlinktree.Resources(t) {
 		batch = append(batch, rules.DeleteAll(t, schema.OpenOrder.Of(r, host).Path, schema.Opened.Of(r, host).Path)...)
 		for _, e := range t.List(schema.StatusDir.Of(r, host).Path) {
-			if remote.IsDeviceLink(e.Path) && !schema.Client.Matches(e.Path) {
+			if remote.IsDeviceLink(e.Path) && !schema.Client.Row.Matches(e.Path) {
 				batch = append(batch, change.Delete(e.Path))
 			}
 		}

@@ -24,10 +24,10 @@ type OtherCluster struct {
 func ReadProbe(t status.Tree, host string) OtherCluster {
 	f := OtherCluster{UUID: schema.ProbedUUID.Of(host).Get(t), IPs: map[string]string{}}
 	links := t.List(schema.ProbeDir.Of(host).Path)
-	for at, e := range schema.ProbedAddress.In(links) {
+	for at, e := range schema.ProbedAddress.Row.In(links) {
 		f.IPs[at.Peer] = e.Value
 	}
-	for at := range schema.ProbedResource.In(links) {
+	for at := range schema.ProbedResource.Row.In(links) {
 		f.Resources = append(f.Resources, string(at.Res))
 	}
 	slices.SortFunc(f.Resources, status.NaturalCompare)

@@ -92,7 +92,7 @@ func (k *Keeper) enqueue(p provenEntry) {
 		k.queue, k.file.overrun = nil, true
 	}
 	wait.TrySend(k.file.queued)
-	if schema.Lineage.Matches(p.Path) || schema.Disk.Matches(p.Path) {
+	if schema.Lineage.Row.Matches(p.Path) || schema.Disk.Row.Matches(p.Path) {
 		wait.TrySend(k.file.urgent)
 	}
 }

@@ -130,7 +130,7 @@ func (k *Keeper) keep(p provenEntry) {
 	}
 	p.before = was.TreeEntry
 	k.proven[p.Path] = p
-	if !schema.Time.Matches(p.Path) { // an idle node writes nothing
+	if !schema.Time.Row.Matches(p.Path) { // an idle node writes nothing
 		k.enqueue(p)
 	}
 }
@@ -146,7 +146,7 @@ func (k *Keeper) Newest(path string) symlinktree.Entry {
 func (k *Keeper) DirsWithout(s *symlinktree.Snapshot) []string {
 	lacks := func(e symlinktree.Entry) bool {
 		author := trust.Author(e, schema.Find(e.Path))
-		if author == "" || author == k.cfg.Node || !trust.CanProve(s, author) || schema.Time.Matches(e.Path) {
+		if author == "" || author == k.cfg.Node || !trust.CanProve(s, author) || schema.Time.Row.Matches(e.Path) {
 			return false
 		}
 		k.mu.Lock()

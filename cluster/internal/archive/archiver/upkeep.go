@@ -59,7 +59,7 @@ func (w *writer) presentFacts(ctx context.Context) archive.Facts {
 	// Another node can delete the link of a mark, but not the mark that this member keeps.
 	maps.Copy(facts.Marks, w.facts.Marks)
 	maps.DeleteFunc(facts.Marks, func(name, _ string) bool { return w.r.Member() && !schema.Mark.Of(r, name).Exists(t) })
-	for at := range schema.Mark.In(t.List(r.Dir())) {
+	for at := range schema.Mark.Row.In(t.List(r.Dir())) {
 		if m, ok := schema.Mark.Of(r, at.Key).Lookup(t); ok && timeline.CheckMarkName(at.Key) == nil {
 			facts.Marks[at.Key] = m.At.String()
 		}

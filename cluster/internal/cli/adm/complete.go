@@ -149,7 +149,7 @@ func (c *completer) namedMoments(res string) (names []string) {
 	if !ok || symlinktree.ValidName(res) != nil {
 		return nil
 	}
-	for at := range schema.Mark.In(s.Tree.List(symlinktree.Resource(res).Dir())) {
+	for at := range schema.Mark.Row.In(s.Tree.List(symlinktree.Resource(res).Dir())) {
 		names = append(names, at.Key)
 	}
 	for _, snap := range s.For(res).Status().Snapshots(status.Members(s.Tree, res)...) {

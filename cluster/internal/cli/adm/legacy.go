@@ -111,7 +111,7 @@ func showErrors(_ context.Context, j *job) error {
 	status := readMatching(filepath.Join(j.Tree.Root(), j.Res.Dir(), "logstatus-"+j.Host+".status"))
 	j.print("%s", status)
 	n := strings.Count(status, "\n")
-	for at, e := range schema.Message.In(j.Tree.List(schema.StatusDir.Of(j.Res, j.Host).Path)) {
+	for at, e := range schema.Message.Row.In(j.Tree.List(schema.StatusDir.Of(j.Res, j.Host).Path)) {
 		if strings.HasPrefix(at.Key, "err-") && e.Value != symlinktree.MessageOK {
 			j.print("%s: %s\n", at.Key, pretty(e.Value))
 			n++

@@ -43,9 +43,9 @@ func paramVerbs() []verb {
 	} {
 		path := p.link.Path
 		out = append(out,
-			verb{name: "set-global-" + p.link.Name(), args: "[FLAG|FLAG...]", help: p.what + "; nothing = unset", max: -1,
+			verb{name: "set-global-" + p.link.Row.Name(), args: "[FLAG|FLAG...]", help: p.what + "; nothing = unset", max: -1,
 				run: func(_ context.Context, s *session, args []string) error { return s.setFlags(path, p.flags, args) }},
-			verb{name: "get-global-" + p.link.Name(), hidden: true, help: "print them", readOnly: true,
+			verb{name: "get-global-" + p.link.Row.Name(), hidden: true, help: "print them", readOnly: true,
 				run: func(_ context.Context, s *session, _ []string) error { return s.printLink(path) }})
 	}
 	return out

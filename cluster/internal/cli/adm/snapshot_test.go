@@ -10,7 +10,7 @@ import (
 
 // answerSnapshots is the part of the simulated marsd that carries out a request about a snapshot.
 func answerSnapshots(tree *symlinktree.Tree, e symlinktree.Entry) (acted bool) {
-	to, ok := schema.SnapshotAsk.Match(e.Path)
+	to, ok := schema.SnapshotAsk.Row.Match(e.Path)
 	if !ok {
 		return false
 	}
@@ -85,7 +85,7 @@ func TestSnapshotCommand(t *testing.T) {
 		if last, ok := schema.Rehearsed.Of("r0", "hostb").Lookup(tree); ok != (c.recorded >= 0) || ok && last.Code != c.recorded {
 			t.Errorf("%s: the last rehearsal is %v, want exit code %d", c.line, last, c.recorded)
 		}
-		for _, e := range schema.SnapshotAsk.In(tree.List("local-hostb")) {
+		for _, e := range schema.SnapshotAsk.Row.In(tree.List("local-hostb")) {
 			t.Errorf("%s: the request %s is still there", c.line, e.Path)
 		}
 	}

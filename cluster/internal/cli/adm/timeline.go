@@ -99,7 +99,7 @@ func (j *job) archives() []status.ArchiveReport {
 // marks returns the marks of the tree, and those that only this node still keeps, oldest first.
 func (j *job) marks(line timeline.Timeline) []timeline.Mark {
 	list := slices.Clone(line.Marks)
-	for at := range schema.Mark.In(j.Tree.List(j.Res.Dir())) {
+	for at := range schema.Mark.Row.In(j.Tree.List(j.Res.Dir())) {
 		m, ok := schema.Mark.Of(j.Res, at.Key).Lookup(j.Tree)
 		if ok && !slices.ContainsFunc(list, func(k timeline.Mark) bool { return k.Name == at.Key && k.At == m.At }) {
 			list = append(list, timeline.Mark{Name: at.Key, Place: timeline.Place{At: m.At, Time: m.Time.Time()}})

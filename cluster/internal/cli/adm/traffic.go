@@ -78,8 +78,8 @@ func getTrafficLimit(_ context.Context, s *session, _ []string) error {
 		links = append(links, s.context(string(r)).Tree.List(schema.MemberDefaultsDir.Of(r, s.Host).Path)...)
 	}
 	for _, e := range links {
-		if schema.TrafficLimit.Matches(e.Path) || schema.PeerTrafficLimit.Matches(e.Path) ||
-			schema.ResourceTrafficLimit.Matches(e.Path) {
+		if schema.TrafficLimit.Row.Matches(e.Path) || schema.PeerTrafficLimit.Row.Matches(e.Path) ||
+			schema.ResourceTrafficLimit.Row.Matches(e.Path) {
 			s.print("%s %s\n", e.Path, plainNumber(e.Path, e.Value))
 		}
 	}

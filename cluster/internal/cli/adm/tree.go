@@ -219,9 +219,9 @@ func (b *treeBuilder) pending(p schema.Place) string {
 		}
 		switch wanted, is := sw.Of(p.Res, p.Host).Get(t), state.Of(p.Res, p.Host).Get(t); {
 		case !wanted && is:
-			return state.Name() + " is still 1"
+			return state.Row.Name() + " is still 1"
 		case wanted && !is && sw == schema.Attach:
-			return state.Name() + " is still 0"
+			return state.Row.Name() + " is still 0"
 		}
 	}
 	return ""

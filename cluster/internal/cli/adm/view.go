@@ -283,7 +283,7 @@ func (v *viewer) warnNode() {
 	for _, b := range node.Broken {
 		s.Warn("broken link is ignored: %s; set it again", b.Error)
 	}
-	for at, e := range schema.Address.In(s.Tree.Dir(schema.AddressDir.Path)) {
+	for at, e := range schema.Address.Row.In(s.Tree.Dir(schema.AddressDir.Path)) {
 		host := at.Host
 		heard := schema.Time.Of(host).Exists(s.Tree)
 		_, left := s.Tree.Entry(schema.OldDeleted.Of(host).Path) // it has left by leave-cluster

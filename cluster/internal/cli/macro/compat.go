@@ -103,7 +103,7 @@ func compatMacros() []Macro {
 		mask int64
 	}{{schema.LogCompressions, compressionMask}, {schema.NetCompressions, compressionMask},
 		{schema.DisabledLogDigests, digestMask}, {schema.DisabledNetDigests, digestMask}} {
-		out = append(out, prim(k.link.Name(), "", "cluster-wide setting of the original", func(c *Context, _ Args) string {
+		out = append(out, prim(k.link.Row.Name(), "", "cluster-wide setting of the original", func(c *Context, _ Args) string {
 			return flagText(int64(k.link.Get(c.Tree)) & k.mask)
 		}))
 	}

@@ -46,7 +46,7 @@ func Snapshots(c *condition.View, hosts ...string) []SnapshotReport {
 	list := []SnapshotReport{}
 	for _, host := range hosts {
 		first := len(list)
-		for at := range schema.Snapshot.In(c.Tree.List(schema.StatusDir.Of(c.Res, host).Path)) {
+		for at := range schema.Snapshot.Row.In(c.Tree.List(schema.StatusDir.Of(c.Res, host).Path)) {
 			link := schema.Snapshot.Of(c.Res, host, at.Key)
 			if s, ok := link.Lookup(c.Tree); ok {
 				list = append(list, snapshotReport(c, host, at.Key, link.Path, s))
@@ -178,7 +178,7 @@ type SnapshotVolumeReport struct {
 // snapshotVolumes returns the further volumes of a snapshot, in the order in which they were added.
 func snapshotVolumes(c *condition.View, s SnapshotReport) (list []SnapshotVolumeReport) {
 	starts := make(map[string]int64)
-	for at := range schema.SnapshotVolume.In(c.Tree.List(schema.StatusDir.Of(c.Res, s.Host).Path)) {
+	for at := range schema.SnapshotVolume.Row.In(c.Tree.List(schema.StatusDir.Of(c.Res, s.Host).Path)) {
 		part := schema.SnapshotPartOf(at.Key)
 		if part.Snapshot != s.Name || s.EndCause != "" {
 			continue

@@ -41,7 +41,7 @@ func (k *Keeper) readRequests() (list []request, orphans []string) {
 	}
 	entries := k.r.Tree.List(dir)
 	k.leases = make(map[string]*leased, len(former))
-	for at, e := range schema.SnapshotAsk.In(entries) {
+	for at, e := range schema.SnapshotAsk.Row.In(entries) {
 		if at.Res != k.r.Res {
 			continue
 		}
@@ -62,7 +62,7 @@ func (k *Keeper) readRequests() (list []request, orphans []string) {
 		l.order, k.leases[at.Key], list = r.Order, l, append(list, r)
 	}
 	k.looked = true
-	for at := range schema.SnapshotReply.In(entries) {
+	for at := range schema.SnapshotReply.Row.In(entries) {
 		if at.Res == k.r.Res && k.leases[at.Key] == nil {
 			orphans = append(orphans, at.Key)
 		}
@@ -145,7 +145,7 @@ func (k *Keeper) publishStates(eng *device.Engine) {
 // SavedDevices returns the kernel devices of the snapshots of a resource as marsd has stored them.
 func SavedDevices(t *symlinktree.Snapshot, r symlinktree.Resource, node string) map[schema.SnapshotPart]schema.SnapshotIndex {
 	saved := make(map[schema.SnapshotPart]schema.SnapshotIndex)
-	for at := range schema.SnapshotDevice.In(t.List(schema.MemberLocalDir.Of(r, node).Path)) {
+	for at := range schema.SnapshotDevice.Row.In(t.List(schema.MemberLocalDir.Of(r, node).Path)) {
 		if index, ok := schema.SnapshotDevice.Of(r, node, at.Key).Lookup(t); ok {
 			saved[schema.SnapshotPartOf(at.Key)] = index
 		}

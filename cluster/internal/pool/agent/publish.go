@@ -24,7 +24,7 @@ func shorten(text string) string { return strings.ToValidUTF8(text[:min(len(text
 // scan reads and publishes all pools, and withdraws those that the settings do not have. The next scan repeats a write
 // that has failed.
 func (a *agent) scan(ctx context.Context) {
-	for at, e := range schema.Pool.In(a.tree.List(schema.HostStatusDir.Of(a.node).Path)) {
+	for at, e := range schema.Pool.Row.In(a.tree.List(schema.HostStatusDir.Of(a.node).Path)) {
 		if a.stores[at.Key] == nil {
 			_ = a.withdraw(e.Path)
 		}

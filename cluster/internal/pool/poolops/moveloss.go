@@ -74,7 +74,7 @@ func transferObstacle(s *control.Session, to schema.PlacedReplica) error {
 
 // hasPast reports whether a member has snapshots or a retention.
 func hasPast(s *control.Session, host string) bool {
-	for range schema.Snapshot.In(s.Tree.List(schema.StatusDir.Of(s.Res, host).Path)) {
+	for range schema.Snapshot.Row.In(s.Tree.List(schema.StatusDir.Of(s.Res, host).Path)) {
 		return true
 	}
 	return schema.Retained.Of(s.Res, host).Exists(s.Tree)

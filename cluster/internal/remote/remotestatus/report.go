@@ -26,7 +26,7 @@ type OpeningReport struct {
 
 // Reports returns the devices that were closed by force and still have users, and then the openings, the oldest first.
 func Reports(c *condition.View) (list []OpeningReport) {
-	for at := range schema.Opened.In(c.Tree.List(c.Res.Dir())) {
+	for at := range schema.Opened.Row.In(c.Tree.List(c.Res.Dir())) {
 		state, revoked := schema.Opened.Of(c.Res, at.Host).Get(c.Tree), !schema.OpenOrder.Of(c.Res, at.Host).Exists(c.Tree)
 		if revoked && state.Stale && !c.Silent(at.Host) && trust.StandingOf(c.Tree, at.Host) == trust.Member {
 			list = append(list, report(c, remote.Opening{Host: at.Host, State: state}))

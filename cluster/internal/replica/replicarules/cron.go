@@ -62,7 +62,7 @@ func PlanLeftoverLogs(t status.Tree, r symlinktree.Resource, logs []logfile.Info
 func GlobalDirs(t status.Tree) []string {
 	dirs := []string{""}
 	for _, d := range t.Dirs("") {
-		if !schema.ResourceDir.Matches(d) {
+		if !schema.ResourceDir.Row.Matches(d) {
 			dirs = append(dirs, d)
 		}
 	}

@@ -30,7 +30,7 @@ func CheckInvalidate(t status.Tree, r symlinktree.Resource, host string, force b
 // source on.
 func PlanDiscardReplica(t status.Tree, r symlinktree.Resource, host string, src Source) []change.Op {
 	batch := []change.Op{change.Set(schema.SyncStatus.Of(r, host).To(0))}
-	for at, e := range schema.Version.In(t.List(r.Dir())) {
+	for at, e := range schema.Version.Row.In(t.List(r.Dir())) {
 		if at.Host == host && at.Seq >= src.Replay.Seq {
 			batch = append(batch, change.Delete(e.Path))
 		}

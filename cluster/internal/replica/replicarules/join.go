@@ -146,7 +146,7 @@ func PlanJoin(t status.Tree, in JoinResourceInput) ([]change.Op, error) {
 	batch = append(batch, planJoinVolumes(t, in)...)
 	batch = append(batch, memberLinks(r, h, in.Path, in.Device)...)
 	if status.Unconfirmed(t, string(r), h) {
-		for at, e := range schema.Version.In(t.List(r.Dir())) {
+		for at, e := range schema.Version.Row.In(t.List(r.Dir())) {
 			if at.Host == h {
 				batch = append(batch, change.Delete(e.Path))
 			}

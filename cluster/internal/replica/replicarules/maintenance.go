@@ -154,7 +154,7 @@ func PlanPurge(t status.Tree, r symlinktree.Resource, host string, logs []logfil
 			batch = append(batch, change.Delete(schema.Log.For(r, l.Name).Path))
 		}
 	}
-	for at, e := range schema.Version.In(t.List(r.Dir())) {
+	for at, e := range schema.Version.Row.In(t.List(r.Dir())) {
 		if at.Host != host && !foreign {
 			continue
 		}

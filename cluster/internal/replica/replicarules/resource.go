@@ -159,7 +159,7 @@ func checkLeftovers(t status.Tree, r symlinktree.Resource, host string, logs []l
 		}
 	}
 	replaced := status.Unconfirmed(t, string(r), host) // PlanJoin deletes its version links
-	for at, e := range schema.Version.In(t.List(r.Dir())) {
+	for at, e := range schema.Version.Row.In(t.List(r.Dir())) {
 		if at.Host == host && at.Seq >= from && !replaced {
 			found = append(found, filepath.Base(e.Path))
 		}
@@ -224,7 +224,7 @@ func PlanDelete(t status.Tree, r symlinktree.Resource, logs []logfile.Info) []ch
 	for _, dir := range t.Dirs(r.Dir()) {
 		for _, e := range t.List(filepath.Join(r.Dir(), dir)) {
 			if symlinktree.Replicated(e.Path) && e.Path != schema.Deleted.Of(r).Path &&
-				!schema.Release.Matches(e.Path) {
+				!schema.Release.Row.Matches(e.Path) {
 				batch = append(batch, change.Delete(e.Path))
 			}
 		}
@@ -233,7 +233,7 @@ func PlanDelete(t status.Tree, r symlinktree.Resource, logs []logfile.Info) []ch
 		batch = append(batch, change.Delete(schema.Log.For(r, l.Name).Path))
 	}
 	for _, e := range t.List(r.Dir()) {
-		if schema.Disk.Matches(e.Path) {
+		if schema.Disk.Row.Matches(e.Path) {
 			first = append(first, change.Delete(e.Path))
 		} else if e.Path != schema.MaxNr.Of(r).Path {
 			batch = append(batch, change.Delete(e.Path))
@@ -330,7 +330,7 @@ func PlanLeave(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 
 // isLastClientRecord reports whether a link records a client that no other member has recorded. The next primary needs it.
 func isLastClientRecord(t status.Tree, r symlinktree.Resource, path string) bool {
-	at, ok := schema.Client.Match(path)
+	at, ok := schema.Client.Row.Match(path)
 	return ok && !slices.ContainsFunc(symlinktree.Members(t, r), func(m string) bool {
 		return m != at.Host && schema.Client.Of(r, m, at.Key).Exists(t)
 	})

@@ -42,7 +42,7 @@ func PlanResync(t status.Tree, r symlinktree.Resource, host string, src Source, 
 	if full {
 		return "", "--full was given"
 	}
-	for at, e := range schema.Faked.In(t.List(r.Dir())) {
+	for at, e := range schema.Faked.Row.In(t.List(r.Dir())) {
 		switch h := at.Host; {
 		case schema.Faked.Of(r, h).Get(t).All:
 			return "", "fake-sync or set-replay was used on " + h

@@ -62,7 +62,7 @@ func CheckDetached(t status.Tree, r symlinktree.Resource, host string) error {
 
 // PlanSetReplay moves the replica of host to the position to. The operations in forget delete its old position and come first.
 func PlanSetReplay(t status.Tree, r symlinktree.Resource, host string, to symlinktree.Replay) (forget, start []change.Op) {
-	for at, e := range schema.Version.In(t.List(r.Dir())) {
+	for at, e := range schema.Version.Row.In(t.List(r.Dir())) {
 		if at.Host == host && at.Seq >= to.Seq {
 			forget = append(forget, change.Delete(e.Path))
 		}

@@ -38,7 +38,7 @@ type record struct {
 // recordsOf returns the records that a host has written.
 func (a *addresses) recordsOf(host string) (list []record) {
 	prefix := schema.Client.Of(a.r.Res, host, "").Path
-	for at, e := range schema.Client.In(a.r.Tree.Snapshot().ListPrefix(path.Dir(prefix), path.Base(prefix))) {
+	for at, e := range schema.Client.Row.In(a.r.Tree.Snapshot().ListPrefix(path.Dir(prefix), path.Base(prefix))) {
 		list = append(list, record{at.Key, a.link(at.Key).Parse(e.Value).V, e.Stamp})
 	}
 	return list
@@ -48,7 +48,7 @@ func (a *addresses) recordsOf(host string) (list []record) {
 func (a *addresses) records(v validity) (list []record) {
 	s := a.r.Tree.Snapshot()
 	list = a.recordsOf(a.r.Node) // an opener need not be a member
-	for at := range schema.Disk.In(s.Dir(a.r.Res.Dir())) {
+	for at := range schema.Disk.Row.In(s.Dir(a.r.Res.Dir())) {
 		if at.Host != a.r.Node && !trust.IsBackup(s, at.Host) {
 			list = append(list, a.recordsOf(at.Host)...)
 		}

@@ -169,7 +169,7 @@ func hostsWithDisk(t status.Tree, r symlinktree.Resource) (hosts []string) {
 	}); ok { // with tombstones
 		entries = all.Dir(r.Dir())
 	}
-	for at := range schema.Disk.In(entries) {
+	for at := range schema.Disk.Row.In(entries) {
 		hosts = append(hosts, at.Host)
 	}
 	return hosts

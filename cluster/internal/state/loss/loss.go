@@ -172,7 +172,7 @@ func (x *counter) blocks(m string) {
 
 func (x *counter) snapshots(m string) {
 	var names []string
-	for at := range schema.Snapshot.In(x.t.List(schema.StatusDir.Of(x.r, m).Path)) {
+	for at := range schema.Snapshot.Row.In(x.t.List(schema.StatusDir.Of(x.r, m).Path)) {
 		s, ok := schema.Snapshot.Of(x.r, m, at.Key).Lookup(x.t)
 		hasCopy := func(other string) bool {
 			o := schema.Snapshot.Of(x.r, other, at.Key).Get(x.t)
@@ -223,7 +223,7 @@ func (x *counter) past(m string) {
 
 func (x *counter) marks() {
 	var names []string
-	for at := range schema.Mark.In(x.t.List(x.r.Dir())) {
+	for at := range schema.Mark.Row.In(x.t.List(x.r.Dir())) {
 		set := schema.Mark.Of(x.r, at.Key).Get(x.t).Time
 		keeps := func(m string) bool { oldest := x.timeline(m).Oldest; return oldest != 0 && oldest <= set }
 		if x.onlyGone(keeps) && !slices.ContainsFunc(x.gone, x.transferred) {

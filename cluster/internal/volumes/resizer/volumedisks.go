@@ -123,7 +123,7 @@ func (rs *Resizer) PublishVolumes(s *symlinktree.Snapshot, msgs message.Set) {
 		rs.Devices.Describe(v.Name, &state)
 		rs.Put(schema.Volume.Of(rs.Res, rs.Node, v.Name).To(state))
 	}
-	for at, e := range schema.Volume.In(s.List(schema.StatusDir.Of(rs.Res, rs.Node).Path)) {
+	for at, e := range schema.Volume.Row.In(s.List(schema.StatusDir.Of(rs.Res, rs.Node).Path)) {
 		if !slices.ContainsFunc(volumes, func(v volume.Volume) bool { return v.Name == at.Key }) {
 			rs.Delete(e.Path)
 		}

@@ -269,7 +269,7 @@ func giveDisk(ctx context.Context, s *control.Session, v volume.Volume, a rules.
 	s.Done("%s copies %s to %s, which is overwritten; marsadm view %s shows the progress", s.Host, device, a.Path, s.Res)
 	for _, sw := range []schema.Flag{schema.Attach, schema.AllowSync} {
 		if !sw.Of(s.Res, s.Host).Get(s.Tree) {
-			s.Warn("the switch %s is off on %s: the copy begins after marsadm up %s", sw.Name(), s.Host, s.Res)
+			s.Warn("the switch %s is off on %s: the copy begins after marsadm up %s", sw.Row.Name(), s.Host, s.Res)
 		}
 	}
 	return nil

@@ -68,7 +68,7 @@ func checkReady(t status.Tree, r symlinktree.Resource, primary, member string) e
 	for _, sw := range []schema.Flag{schema.Attach, schema.Connect, schema.AllowReplay} {
 		if behind && !sw.Of(r, member).Get(t) {
 			return refusal.New(fmt.Sprintf("on %s: marsadm up %s", member, r),
-				"%s has not caught up with %s, and its switch %s is off", member, r, sw.Name())
+				"%s has not caught up with %s, and its switch %s is off", member, r, sw.Row.Name())
 		}
 	}
 	return nil
