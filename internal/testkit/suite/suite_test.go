@@ -40,11 +40,29 @@ func TestEachTestHasAPart(t *testing.T) {
 			if p.tier == testutil.TierSoak || !p.selects(x) {
 				continue
 			}
-			form := fmt.Sprint(p.tier, p.runsAs())
+			form := fmt.Sprint(p.tier, p.runsAs(), p.share)
 			if first[form] != "" {
 				t.Errorf("the parts %s and %s both run %s", first[form], p.name, x)
 			}
 			first[form] = p.name
+		}
+	}
+}
+
+// Parts that divide their seeds play all shares together.
+func TestSharesAreComplete(t *testing.T) {
+	shares := map[string][]string{}
+	for _, p := range parts {
+		if p.share != "" {
+			tests := fmt.Sprint(p.tier, p.tests)
+			shares[tests] = append(shares[tests], p.share)
+		}
+	}
+	for tests, list := range shares {
+		for i := range list {
+			if want := fmt.Sprintf("%d/%d", i, len(list)); !slices.Contains(list, want) {
+				t.Errorf("the parts for %s play the shares %v, but not %s", tests, list, want)
+			}
 		}
 	}
 }
